@@ -1,8 +1,9 @@
-//! Compiles the protocol definitions without `protoc`, and the descriptor set for reflection.
+//! Compiles the protocol definitions without `protoc`, and writes the descriptor set for
+//! reflection.
 
 use std::{env, fs, path::PathBuf};
 
-/// Every file of the wire, relative to `proto/`.
+/// All protocol definition files, relative to `proto/`.
 const FILES: [&str; 11] = [
     "admission.proto",
     "api.proto",

@@ -1,4 +1,4 @@
-//! Brings a stack up from a template and follows it to the end.
+//! Creates or updates a stack from a template, and prints its events until it converges or fails.
 //!
 //! `cargo run -p anneal-client --example up -- 127.0.0.1:7400 web web.yaml`
 

@@ -1,44 +1,50 @@
-//! The calls of the `Access` service: who may do what.
+//! Client methods for the `Access` service: identity, tokens and certificate revocation.
 
 use std::time::Duration;
 
 use anneal_proto::v1::{self, access_client::AccessClient};
 
 use crate::{
-    client::{ANSWER_LIMIT, Client},
-    endpoint::Line,
+    client::{Client, MAX_RESPONSE_BYTES},
+    endpoint::Connection,
     error::Error,
     name::RequestId,
     token::NewToken,
 };
 
-fn on(line: Line) -> AccessClient<Line> {
-    AccessClient::new(line).max_decoding_message_size(ANSWER_LIMIT)
+fn access_stub(connection: Connection) -> AccessClient<Connection> {
+    AccessClient::new(connection).max_decoding_message_size(MAX_RESPONSE_BYTES)
 }
 
 impl Client {
-    /// As whom this client's calls are taken.
+    /// Returns the identity and roles that the cluster associates with this client.
     ///
     /// # Errors
-    /// Refused if the cluster does not know who calls.
+    /// [`Error::Refused`] if the client is not authenticated.
     pub async fn who_am_i(&self) -> Result<v1::WhoAmIReply, Error> {
-        self.read(|line| async move { on(line).who_am_i(v1::WhoAmIRequest {}).await })
-            .await
+        self.read(|connection| async move {
+            access_stub(connection).who_am_i(v1::WhoAmIRequest {}).await
+        })
+        .await
     }
 
-    /// A code with which one browser is signed in as whoever makes this client's calls, and at which member.
+    /// Returns a single-use code that signs a browser in with this client's identity, and the
+    /// member that accepts the code.
     ///
     /// # Errors
-    /// Refused if the cluster does not know who calls.
+    /// [`Error::Refused`] if the client is not authenticated.
     pub async fn sign_in(&self) -> Result<v1::SignInReply, Error> {
-        self.read(|line| async move { on(line).sign_in(v1::SignInRequest {}).await })
-            .await
+        self.read(|connection| async move {
+            access_stub(connection).sign_in(v1::SignInRequest {}).await
+        })
+        .await
     }
 
-    /// Makes a token good for these roles, for so long; `None`: until it is revoked.
+    /// Registers `token` with the given role grants. Without a `lifetime`, the token is valid until
+    /// revoked.
     ///
     /// # Errors
-    /// Refused if they are more than an administrator of the same namespaces could give.
+    /// [`Error::Refused`] if the grants exceed the namespaces that the caller administers.
     pub async fn create_token(
         &self,
         request_id: &RequestId,
@@ -59,17 +65,17 @@ impl Client {
             lifetime_ms: lifetime,
             by: self.by.to_string(),
         };
-        self.change(request_id, |line| {
+        self.change(request_id, |connection| {
             let request = request.clone();
-            async move { on(line).create_token(request).await }
+            async move { access_stub(connection).create_token(request).await }
         })
         .await
     }
 
-    /// From now on a token is good for nothing.
+    /// Revokes the access token with the given id.
     ///
     /// # Errors
-    /// Not found.
+    /// [`Error::NotFound`] if the token does not exist.
     pub async fn revoke_token(
         &self,
         request_id: &RequestId,
@@ -79,17 +85,18 @@ impl Client {
             request_id: request_id.to_string(),
             id: id.to_owned(),
         };
-        self.change(request_id, |line| {
+        self.change(request_id, |connection| {
             let request = request.clone();
-            async move { on(line).revoke_token(request).await }
+            async move { access_stub(connection).revoke_token(request).await }
         })
         .await
     }
 
-    /// From now on a certificate is good for nothing. Who revokes it, and the request id, are filled in.
+    /// Revokes a client certificate. The `request_id` and `by` fields of `certificate` are filled
+    /// in by this method.
     ///
     /// # Errors
-    /// Refused unless the caller is an administrator of all namespaces.
+    /// [`Error::Refused`] unless the caller is an administrator of all namespaces.
     pub async fn revoke_certificate(
         &self,
         request_id: &RequestId,
@@ -100,19 +107,23 @@ impl Client {
             by: self.by.to_string(),
             ..certificate
         };
-        self.change(request_id, |line| {
+        self.change(request_id, |connection| {
             let request = request.clone();
-            async move { on(line).revoke_certificate(request).await }
+            async move { access_stub(connection).revoke_certificate(request).await }
         })
         .await
     }
 
-    /// Tokens, and certificates that were revoked, as far as the caller may know of them.
+    /// Lists the access tokens and revoked certificates that are visible to the caller.
     ///
     /// # Errors
-    /// Unavailable.
+    /// [`Error::Unavailable`] if no member can serve the request.
     pub async fn access(&self, local: bool) -> Result<v1::ListAccessReply, Error> {
-        self.read(|line| async move { on(line).list(v1::ListAccessRequest { local }).await })
-            .await
+        self.read(|connection| async move {
+            access_stub(connection)
+                .list(v1::ListAccessRequest { local })
+                .await
+        })
+        .await
     }
 }

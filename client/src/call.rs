@@ -1,5 +1,6 @@
-//! How a call finds a member that can do it: which endpoint next, how long an attempt, when to give up. Knows nothing
-//! of what the calls mean.
+//! Failover and retries: endpoint order, per-attempt timeouts and the overall deadline.
+//!
+//! This module is independent of the individual RPCs.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -14,51 +15,55 @@ use tonic::{Status, transport::ClientTlsConfig};
 
 use crate::{
     crash::{self, CrashGuard},
-    endpoint::{self, EndpointError, Headers, Line},
-    error::{Attempts, Error, Verdict, judge},
+    endpoint::{self, Connection, EndpointError, Headers},
+    error::{AttemptError, Attempts, Error, classify_status},
     name::RequestId,
 };
 
-/// An endpoint that does not answer within this is passed over, as long as there is another to ask.
-pub(crate) const ATTEMPT: Duration = Duration::from_secs(2);
+/// Timeout for the first attempt on an endpoint. Applies only if the client has other endpoints to
+/// try.
+pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// In later rounds an attempt may take longer, in case all of them are merely slow: at most this many doublings.
-const ATTEMPT_DOUBLINGS: u32 = 3;
+/// Maximum number of times the attempt timeout doubles. Later rounds wait longer in case all
+/// members are slow rather than down.
+const MAX_TIMEOUT_DOUBLINGS: u32 = 3;
 
-/// Between two rounds over all endpoints: short at first, since an election takes a second or two.
-const BACK_OFF_FIRST: Duration = Duration::from_millis(50);
-/// And never longer than this, so that the end of an outage is noticed.
-const BACK_OFF_LIMIT: Duration = Duration::from_secs(1);
+/// Initial delay between two rounds over all endpoints. Short, because a leader election takes only
+/// a second or two.
+const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
+/// Maximum delay between rounds, so that the client notices promptly when an outage ends.
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
-/// A refusal may name a leader, which may name another: so many are followed in one round.
-const REDIRECTS_A_ROUND: u32 = 3;
+/// Maximum number of leader redirects followed in one round.
+const MAX_REDIRECTS_PER_ROUND: u32 = 3;
 
-/// How long an answer may take.
+/// Determines whether a timeout applies to the response.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Pace<'a> {
-    /// It comes at once or not at all.
-    Brisk,
-    /// It takes as long as it takes. Whether anybody is there is asked beforehand.
-    Patient,
-    /// Like `Patient`, for a submission that is not sent again if it may have crashed a member.
+pub(crate) enum ResponseTimeout<'a> {
+    /// The response is expected immediately, so the attempt timeout applies.
+    Bounded,
+    /// The response may take arbitrarily long. The attempt timeout applies only to a health check
+    /// that precedes the request.
+    Unbounded,
+    /// Like `Unbounded`, for a submission that must not be resent if it may have crashed a member.
     Guarded(&'a CrashGuard),
 }
 
-/// What a call may leave behind when no answer comes.
+/// The side effect that a request may have had if its response is lost.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Effect<'a> {
-    /// Nothing.
+pub(crate) enum SideEffect<'a> {
+    /// The request is read-only or idempotent.
     None,
-    /// What this request asks for.
-    Of(&'a RequestId),
+    /// The mutation with this request id may have been committed.
+    Mutation(&'a RequestId),
 }
 
-/// The endpoints, and where the last answer came from.
+/// Sends requests to the cluster with failover, preferring the endpoint that responded last.
 #[derive(Debug)]
 pub(crate) struct Caller {
     addresses: Vec<String>,
-    channels: Mutex<HashMap<String, Line>>,
-    last_good: Mutex<Option<String>>,
+    channels: Mutex<HashMap<String, Connection>>,
+    preferred_endpoint: Mutex<Option<String>>,
     tls: Option<ClientTlsConfig>,
     headers: Headers,
     call_deadline: Duration,
@@ -73,68 +78,76 @@ impl Caller {
     ) -> Result<Self, EndpointError> {
         let mut channels = HashMap::new();
         for address in &addresses {
-            let line = endpoint::line(address, tls.as_ref(), &headers)?;
-            channels.insert(address.clone(), line);
+            let connection = endpoint::connect_lazy(address, tls.as_ref(), &headers)?;
+            channels.insert(address.clone(), connection);
         }
         Ok(Self {
             addresses,
             channels: Mutex::new(channels),
-            last_good: Mutex::new(None),
+            preferred_endpoint: Mutex::new(None),
             tls,
             headers,
             call_deadline,
         })
     }
 
-    /// Asks until somebody gives a final answer or the deadline has passed.
+    /// Retries `send` across all endpoints until a member returns a final response or the deadline
+    /// passes.
     ///
-    /// A patient call is never cut; the deadline then says how long to look for somebody who takes it. Time in which somebody had
-    /// taken it does not count: a member that ends in the middle of a large change leaves as long to find another one.
+    /// An unbounded request is never interrupted; the deadline limits only the search for a member
+    /// that accepts it. Time spent waiting on such a member extends the deadline, so a member that
+    /// fails in the middle of a large change does not use up the time for failover.
     pub(crate) async fn call<T, Ask, Answer>(
         &self,
-        pace: Pace<'_>,
-        effect: Effect<'_>,
-        ask: Ask,
+        response_timeout: ResponseTimeout<'_>,
+        effect: SideEffect<'_>,
+        send: Ask,
     ) -> Result<T, Error>
     where
-        Ask: Fn(Line) -> Answer,
+        Ask: Fn(Connection) -> Answer,
         Answer: Future<Output = Result<T, Status>>,
     {
         let mut deadline = Instant::now() + self.call_deadline;
         let mut attempts = Attempts::default();
-        let mut maybe_done = false;
+        let mut maybe_applied = false;
         let mut round = 0;
         loop {
-            let mut redirects = REDIRECTS_A_ROUND;
-            let mut order = self.order();
+            let mut redirects = MAX_REDIRECTS_PER_ROUND;
+            let mut order = self.endpoint_order();
             while let Some(address) = order.pop_front() {
-                let cut = self.cut(round, deadline);
-                let began = Instant::now();
-                match self.attempt(&address, pace, cut, &ask).await {
+                let time_limit = self.attempt_timeout(round, deadline);
+                let started = Instant::now();
+                match self
+                    .attempt(&address, response_timeout, time_limit, &send)
+                    .await
+                {
                     Ok(value) => {
-                        self.remember(address);
+                        self.set_preferred_endpoint(address);
                         return Ok(value);
                     }
-                    Err(Verdict::Final(error)) => {
-                        self.remember(address);
+                    Err(AttemptError::Final(error)) => {
+                        self.set_preferred_endpoint(address);
                         return Err(error);
                     }
-                    Err(Verdict::TryElsewhere {
-                        why,
-                        maybe_done: this_maybe_done,
+                    Err(AttemptError::Retryable {
+                        reason,
+                        maybe_applied: attempt_maybe_applied,
                         leader,
-                        silent,
+                        is_timeout,
                     }) => {
-                        tracing::debug!(endpoint = %address, %why, "passed over");
-                        maybe_done |= this_maybe_done;
-                        if matches!(pace, Pace::Guarded(guard) if guard.has_tripped()) {
-                            let last = Attempts(vec![crash::last_attempt(&address, &why)]);
-                            return Err(gave_up(effect, maybe_done, last));
+                        tracing::debug!(endpoint = %address, %reason, "endpoint failed, trying the next one");
+                        maybe_applied |= attempt_maybe_applied;
+                        if matches!(response_timeout, ResponseTimeout::Guarded(guard) if guard.has_tripped())
+                        {
+                            let last = Attempts(vec![crash::last_attempt(&address, &reason)]);
+                            return Err(exhausted_error(effect, maybe_applied, last));
                         }
-                        if this_maybe_done && !matches!(pace, Pace::Brisk) {
-                            deadline += began.elapsed();
+                        if attempt_maybe_applied
+                            && !matches!(response_timeout, ResponseTimeout::Bounded)
+                        {
+                            deadline += started.elapsed();
                         }
-                        attempts.note(&address, why, silent);
+                        attempts.record(&address, reason, is_timeout);
                         if let Some(leader) = leader.filter(|leader| *leader != address)
                             && redirects > 0
                         {
@@ -148,9 +161,9 @@ impl Caller {
                     break;
                 }
             }
-            let pause = back_off(round);
+            let pause = backoff(round);
             if Instant::now() + pause >= deadline {
-                return Err(gave_up(effect, maybe_done, attempts));
+                return Err(exhausted_error(effect, maybe_applied, attempts));
             }
             sleep(pause).await;
             round += 1;
@@ -160,115 +173,121 @@ impl Caller {
     async fn attempt<T, Ask, Answer>(
         &self,
         address: &str,
-        pace: Pace<'_>,
-        cut: Duration,
-        ask: &Ask,
-    ) -> Result<T, Verdict>
+        response_timeout: ResponseTimeout<'_>,
+        time_limit: Duration,
+        send: &Ask,
+    ) -> Result<T, AttemptError>
     where
-        Ask: Fn(Line) -> Answer,
+        Ask: Fn(Connection) -> Answer,
         Answer: Future<Output = Result<T, Status>>,
     {
         let channel = self
             .channel(address)
-            .map_err(|error| unusable(error.to_string()))?;
-        let answer = match pace {
-            Pace::Brisk => timeout(cut, ask(channel))
+            .map_err(|error| invalid_endpoint(error.to_string()))?;
+        let response = match response_timeout {
+            ResponseTimeout::Bounded => timeout(time_limit, send(channel))
                 .await
-                .map_err(|_| silent(cut, true))?,
-            Pace::Patient | Pace::Guarded(_) => {
-                let member = timeout(cut, is_there(channel.clone()))
+                .map_err(|_| timed_out(time_limit, true))?,
+            ResponseTimeout::Unbounded | ResponseTimeout::Guarded(_) => {
+                let member = timeout(time_limit, check_health(channel.clone()))
                     .await
-                    .map_err(|_| silent(cut, false))?
-                    .map_err(|status| judge(&status))?;
-                let answer = ask(channel).await;
-                if let (Pace::Guarded(guard), Err(status)) = (pace, &answer) {
+                    .map_err(|_| timed_out(time_limit, false))?
+                    .map_err(|status| classify_status(&status))?;
+                let response = send(channel).await;
+                if let (ResponseTimeout::Guarded(guard), Err(status)) =
+                    (response_timeout, &response)
+                {
                     guard.observe(status, &member);
                 }
-                answer
+                response
             }
         };
-        answer.map_err(|status| judge(&status))
+        response.map_err(|status| classify_status(&status))
     }
 
-    /// How long the next attempt may take: what is left, and less while there is another endpoint to ask.
-    fn cut(&self, round: u32, deadline: Instant) -> Duration {
-        let left = deadline.saturating_duration_since(Instant::now());
+    /// Returns the timeout for the next attempt: the time until `deadline`, capped if the client
+    /// has other endpoints to try.
+    fn attempt_timeout(&self, round: u32, deadline: Instant) -> Duration {
+        let remaining = deadline.saturating_duration_since(Instant::now());
         if self.addresses.len() == 1 {
-            return left;
+            return remaining;
         }
-        left.min(ATTEMPT * 2_u32.pow(round.min(ATTEMPT_DOUBLINGS)))
+        remaining.min(ATTEMPT_TIMEOUT * 2_u32.pow(round.min(MAX_TIMEOUT_DOUBLINGS)))
     }
 
-    /// Where the last answer came from, then the list as it was given.
-    fn order(&self) -> VecDeque<String> {
-        let last_good = self
-            .last_good
+    /// Returns the endpoints in the order to try: the last responsive endpoint, then the rest in
+    /// configured order.
+    fn endpoint_order(&self) -> VecDeque<String> {
+        let preferred = self
+            .preferred_endpoint
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .clone();
-        let mut order: VecDeque<String> = last_good.iter().cloned().collect();
+        let mut order: VecDeque<String> = preferred.iter().cloned().collect();
         for address in &self.addresses {
-            if Some(address) != last_good.as_ref() {
+            if Some(address) != preferred.as_ref() {
                 order.push_back(address.clone());
             }
         }
         order
     }
 
-    fn remember(&self, address: String) {
+    fn set_preferred_endpoint(&self, address: String) {
         *self
-            .last_good
+            .preferred_endpoint
             .lock()
             .unwrap_or_else(PoisonError::into_inner) = Some(address);
     }
 
-    /// Asks somebody else first next time: this one fell silent in the middle of a stream.
-    pub(crate) fn distrust_last(&self) {
+    /// Stops preferring the last responsive endpoint. Called when a stream from that endpoint
+    /// breaks or stalls.
+    pub(crate) fn clear_preferred_endpoint(&self) {
         *self
-            .last_good
+            .preferred_endpoint
             .lock()
             .unwrap_or_else(PoisonError::into_inner) = None;
     }
 
-    fn channel(&self, address: &str) -> Result<Line, EndpointError> {
+    fn channel(&self, address: &str) -> Result<Connection, EndpointError> {
         let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(channel) = channels.get(address) {
             return Ok(channel.clone());
         }
-        let channel = endpoint::line(address, self.tls.as_ref(), &self.headers)?;
+        let channel = endpoint::connect_lazy(address, self.tls.as_ref(), &self.headers)?;
         channels.insert(address.to_owned(), channel.clone());
         Ok(channel)
     }
 }
 
-/// Whether a member is there that belongs to a cluster; a dead, frozen or not-yet-joined one says no, or nothing.
-async fn is_there(channel: Line) -> Result<v1::ClusterStatus, Status> {
+/// Checks that the endpoint is a responsive member of a cluster. Fails or hangs if the member is
+/// down, frozen or has not joined yet.
+async fn check_health(channel: Connection) -> Result<v1::ClusterStatus, Status> {
     let request = v1::MembersRequest { local: true };
     let status = ClusterClient::new(channel).status(request).await?;
     Ok(status.into_inner())
 }
 
-fn silent(cut: Duration, maybe_done: bool) -> Verdict {
-    Verdict::TryElsewhere {
-        why: format!("no answer within {:.1} s", cut.as_secs_f64()),
-        maybe_done,
+fn timed_out(time_limit: Duration, maybe_applied: bool) -> AttemptError {
+    AttemptError::Retryable {
+        reason: format!("no response within {:.1} s", time_limit.as_secs_f64()),
+        maybe_applied,
         leader: None,
-        silent: true,
+        is_timeout: true,
     }
 }
 
-fn unusable(why: String) -> Verdict {
-    Verdict::TryElsewhere {
-        why,
-        maybe_done: false,
+fn invalid_endpoint(reason: String) -> AttemptError {
+    AttemptError::Retryable {
+        reason,
+        maybe_applied: false,
         leader: None,
-        silent: false,
+        is_timeout: false,
     }
 }
 
-fn gave_up(effect: Effect<'_>, maybe_done: bool, attempts: Attempts) -> Error {
+fn exhausted_error(effect: SideEffect<'_>, maybe_applied: bool, attempts: Attempts) -> Error {
     match effect {
-        Effect::Of(request_id) if maybe_done => Error::OutcomeUnknown {
+        SideEffect::Mutation(request_id) if maybe_applied => Error::OutcomeUnknown {
             request_id: request_id.clone(),
             attempts: attempts.0,
         },
@@ -276,10 +295,11 @@ fn gave_up(effect: Effect<'_>, maybe_done: bool, attempts: Attempts) -> Error {
     }
 }
 
-/// Doubles, and varies by half, so that clients that lost the same member do not come back together.
-pub(crate) fn back_off(round: u32) -> Duration {
-    let full = BACK_OFF_FIRST
+/// Returns an exponential backoff with 50% jitter, so that clients that lost the same member do not
+/// all retry at once.
+pub(crate) fn backoff(round: u32) -> Duration {
+    let full = INITIAL_BACKOFF
         .saturating_mul(2_u32.saturating_pow(round))
-        .min(BACK_OFF_LIMIT);
+        .min(MAX_BACKOFF);
     full.mul_f64(rand::random_range(0.5..=1.0))
 }

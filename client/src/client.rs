@@ -1,31 +1,34 @@
-//! The client and its settings. What it can be asked is in the module of each service.
+//! [`Client`] and its builder. The RPC methods are defined in a separate module for each service.
 
 use std::{sync::Arc, time::Duration};
 
 use tonic::transport::ClientTlsConfig;
 
 use crate::{
-    call::{Caller, Effect, Pace},
-    endpoint::{EndpointError, Headers, Line, parse_endpoints},
+    call::{Caller, ResponseTimeout, SideEffect},
+    endpoint::{Connection, EndpointError, Headers, parse_endpoints},
     error::Error,
     token::TokenError,
 };
 
-/// A call that is not done within this gives up, unless set otherwise. Streams, submissions and waits are not cut.
-const CALL_DEADLINE: Duration = Duration::from_secs(10);
+/// Default deadline for a call, including retries. The deadline does not interrupt streams,
+/// submissions or waits.
+const DEFAULT_CALL_DEADLINE: Duration = Duration::from_secs(10);
 
-/// The largest answer that is taken, in bytes. One resource may carry a scalar of 16 MiB and its digests.
-pub(crate) const ANSWER_LIMIT: usize = 64 * 1024 * 1024;
+/// Maximum size of a response, in bytes. A single resource may contain a 16 MiB scalar plus its
+/// digests.
+pub(crate) const MAX_RESPONSE_BYTES: usize = 64 * 1024 * 1024;
 
-/// Typed calls to a cluster, over whichever of its members answers. Cheap to clone; clones share connections.
+/// A client for an Anneal cluster that fails over between members. Cheap to clone; clones share
+/// connections.
 #[derive(Debug, Clone)]
 pub struct Client {
     pub(crate) caller: Arc<Caller>,
-    /// Who asks; empty: nobody says.
+    /// Author recorded with each change. Empty if not specified.
     pub(crate) by: Arc<str>,
 }
 
-/// How a client is to behave.
+/// Builder for a [`Client`] with custom settings.
 #[derive(Debug, Clone)]
 pub struct ClientBuilder {
     endpoints: Vec<String>,
@@ -36,107 +39,119 @@ pub struct ClientBuilder {
 }
 
 impl Client {
-    /// A client with the defaults. Connects when it is first used.
+    /// Creates a client with default settings. Connections are established on first use.
     ///
     /// # Errors
-    /// When the list is not HOST:PORT, comma-separated.
+    /// Fails if `endpoints` is not a comma-separated list of `HOST:PORT`.
     pub fn connect(endpoints: &str) -> Result<Self, EndpointError> {
         Self::builder(endpoints)?.build()
     }
 
-    /// A client with settings of its own.
+    /// Returns a builder for a client with custom settings.
     ///
     /// # Errors
-    /// When the list is not HOST:PORT, comma-separated.
+    /// Fails if `endpoints` is not a comma-separated list of `HOST:PORT`.
     pub fn builder(endpoints: &str) -> Result<ClientBuilder, EndpointError> {
         Ok(ClientBuilder {
             endpoints: parse_endpoints(endpoints)?,
             tls: None,
             headers: Headers::default(),
-            call_deadline: CALL_DEADLINE,
+            call_deadline: DEFAULT_CALL_DEADLINE,
             by: String::new(),
         })
     }
 
-    /// A call that only reads and whose answer comes at once.
-    pub(crate) async fn read<T, Answer>(&self, ask: impl Fn(Line) -> Answer) -> Result<T, Error>
+    /// Sends a read-only request whose response is expected immediately.
+    pub(crate) async fn read<T, Answer>(
+        &self,
+        send: impl Fn(Connection) -> Answer,
+    ) -> Result<T, Error>
     where
         Answer: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
     {
-        let answer = self.caller.call(Pace::Brisk, Effect::None, ask).await?;
-        Ok(answer.into_inner())
+        let response = self
+            .caller
+            .call(ResponseTimeout::Bounded, SideEffect::None, send)
+            .await?;
+        Ok(response.into_inner())
     }
 
-    /// A call that only reads, and may take its time.
-    pub(crate) async fn read_patiently<T, Answer>(
+    /// Sends a read-only or idempotent request without a timeout on the response.
+    pub(crate) async fn read_unbounded<T, Answer>(
         &self,
-        ask: impl Fn(Line) -> Answer,
+        send: impl Fn(Connection) -> Answer,
     ) -> Result<T, Error>
     where
         Answer: Future<Output = Result<T, tonic::Status>>,
     {
-        self.caller.call(Pace::Patient, Effect::None, ask).await
+        self.caller
+            .call(ResponseTimeout::Unbounded, SideEffect::None, send)
+            .await
     }
 
-    /// A call that changes something once, however often it is asked.
+    /// Sends a mutating request. Retries reuse `request_id`, so the change is applied at most once.
     pub(crate) async fn change<T, Answer>(
         &self,
         request_id: &crate::RequestId,
-        ask: impl Fn(Line) -> Answer,
+        send: impl Fn(Connection) -> Answer,
     ) -> Result<T, Error>
     where
         Answer: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
     {
-        let effect = Effect::Of(request_id);
-        let answer = self.caller.call(Pace::Brisk, effect, ask).await?;
-        Ok(answer.into_inner())
+        let effect = SideEffect::Mutation(request_id);
+        let response = self
+            .caller
+            .call(ResponseTimeout::Bounded, effect, send)
+            .await?;
+        Ok(response.into_inner())
     }
 }
 
 impl ClientBuilder {
-    /// How long a call may take before it gives up.
+    /// Sets the deadline for each call, including retries. The default is 10 seconds.
     #[must_use]
     pub fn call_deadline(mut self, deadline: Duration) -> Self {
         self.call_deadline = deadline;
         self
     }
 
-    /// Who asks, such as `user@host`: it is kept with every revision that this client makes. One line, at most 255
-    /// characters.
+    /// Sets the author, such as `user@host`, that is recorded with every revision this client
+    /// creates. Must be a single line of at most 255 characters.
     #[must_use]
     pub fn by(mut self, by: impl Into<String>) -> Self {
         self.by = by.into();
         self
     }
 
-    /// Shows this token with every call: what it lets its bearer do may be done. It goes over TLS, or to this machine.
+    /// Authenticates every call with a bearer token. The token is sent only over TLS or to a
+    /// loopback address.
     ///
     /// # Errors
-    /// When it can't be a token.
+    /// Fails if `token` is malformed.
     pub fn token(mut self, token: &str) -> Result<Self, TokenError> {
-        self.headers.show(token)?;
+        self.headers.set_token(token)?;
         Ok(self)
     }
 
-    /// The trace that the calls are a part of, as a W3C `traceparent`: members that record spans go on with it, up to what their
-    /// providers are asked.
+    /// Attaches a W3C `traceparent` header to every call. Members with tracing enabled continue the
+    /// trace down to their provider calls.
     #[must_use]
     pub fn trace(mut self, traceparent: &str) -> Self {
-        self.headers.go_on_with(traceparent);
+        self.headers.set_traceparent(traceparent);
         self
     }
 
-    /// Encrypted, and with a client certificate if the settings have one.
+    /// Enables TLS, with a client certificate if `tls` contains an identity.
     #[must_use]
     pub fn tls(mut self, tls: ClientTlsConfig) -> Self {
         self.tls = Some(tls);
         self
     }
 
-    /// The client. Connects when it is first used.
+    /// Builds the client. Connections are established on first use.
     ///
     /// # Errors
-    /// When the TLS settings do not fit an endpoint.
+    /// Fails if the TLS settings are invalid for an endpoint.
     pub fn build(self) -> Result<Client, EndpointError> {
         let caller = Caller::new(self.endpoints, self.tls, self.headers, self.call_deadline)?;
         Ok(Client {

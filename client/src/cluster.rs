@@ -1,44 +1,48 @@
-//! The calls of the `Cluster` service. Those on members carry no request id: asking twice for the same thing is the
-//! same as asking once.
+//! Client methods for the `Cluster` service. Membership changes are idempotent, so they carry no
+//! request id.
 
 use anneal_proto::v1::{self, cluster_client::ClusterClient};
 use tonic::Streaming;
 
 use crate::{
-    client::{ANSWER_LIMIT, Client},
-    endpoint::Line,
+    client::{Client, MAX_RESPONSE_BYTES},
+    endpoint::Connection,
     error::Error,
     name::RequestId,
     pages::Pages,
-    stacks::broken,
+    stacks::stream_error,
 };
 
-/// The file of a backup, as it comes.
+/// A backup file, streamed in chunks.
 #[derive(Debug)]
 pub struct Backup(Streaming<v1::BackupChunk>);
 
 impl Backup {
-    /// The next bytes, or `None` after the last.
+    /// Returns the next chunk, or `None` at the end of the backup.
     ///
     /// # Errors
-    /// When the stream breaks; the backup is then to be made again.
+    /// Fails if the stream breaks. A backup cannot be resumed and must be requested again.
     pub async fn next(&mut self) -> Result<Option<Vec<u8>>, Error> {
-        let chunk = self.0.message().await.map_err(|status| broken(&status))?;
+        let chunk = self
+            .0
+            .message()
+            .await
+            .map_err(|status| stream_error(&status))?;
         Ok(chunk.map(|chunk| chunk.data.to_vec()))
     }
 }
 
-fn on(channel: Line) -> ClusterClient<Line> {
-    ClusterClient::new(channel).max_decoding_message_size(ANSWER_LIMIT)
+fn cluster_stub(channel: Connection) -> ClusterClient<Connection> {
+    ClusterClient::new(channel).max_decoding_message_size(MAX_RESPONSE_BYTES)
 }
 
 macro_rules! member_verb {
     ($(#[$doc:meta])* $name:ident, $call:ident) => {
         $(#[$doc])*
         pub async fn $name(&self, member: v1::MemberVerbRequest) -> Result<v1::MemberVerbReply, Error> {
-            self.read_patiently(|channel| {
+            self.read_unbounded(|channel| {
                 let member = member.clone();
-                async move { on(channel).$call(member).await }
+                async move { cluster_stub(channel).$call(member).await }
             })
             .await
             .map(tonic::Response::into_inner)
@@ -47,72 +51,82 @@ macro_rules! member_verb {
 }
 
 impl Client {
-    /// The members, with what each has of the log.
+    /// Lists the cluster's members and their replication progress.
     ///
     /// # Errors
-    /// Unavailable.
+    /// [`Error::Unavailable`] if no member can serve the request.
     pub async fn members(&self, local: bool) -> Result<v1::MembersReply, Error> {
-        self.read(|channel| async move { on(channel).members(v1::MembersRequest { local }).await })
-            .await
+        self.read(|channel| async move {
+            cluster_stub(channel)
+                .members(v1::MembersRequest { local })
+                .await
+        })
+        .await
     }
 
-    /// The cluster as a member sees it.
+    /// Returns the cluster's status as seen by the responding member.
     ///
     /// # Errors
-    /// Unavailable.
+    /// [`Error::Unavailable`] if no member can serve the request.
     pub async fn cluster_status(&self, local: bool) -> Result<v1::ClusterStatus, Error> {
-        self.read(|channel| async move { on(channel).status(v1::MembersRequest { local }).await })
-            .await
+        self.read(|channel| async move {
+            cluster_stub(channel)
+                .status(v1::MembersRequest { local })
+                .await
+        })
+        .await
     }
 
     member_verb! {
-        /// Makes a learner a voter, as soon as it has caught up.
+        /// Promotes a learner to voter once it has caught up with the log.
         ///
         /// # Errors
-        /// Not found, or it does not catch up.
+        /// Fails if the member does not exist or does not catch up.
         promote, promote
     }
     member_verb! {
-        /// Makes a voter a learner.
+        /// Demotes a voter to learner.
         ///
         /// # Errors
-        /// Not found, or the quorum would be lost.
+        /// Fails if the member does not exist or the cluster would lose its quorum.
         demote, demote
     }
     member_verb! {
-        /// Removes a member for good.
+        /// Removes a member from the cluster permanently.
         ///
         /// # Errors
-        /// Not found, or the quorum would be lost.
+        /// Fails if the member does not exist or the cluster would lose its quorum.
         remove_member, remove
     }
     member_verb! {
-        /// Hands leadership over; to any fit voter if the member is 0 and the address empty.
+        /// Transfers leadership to the given member, or to any eligible voter if the member id is 0
+        /// and the address is empty.
         ///
         /// # Errors
-        /// Not found, not a voter, or it did not take over in time.
+        /// Fails if the member does not exist, is not a voter, or does not become leader in time.
         transfer_leader, transfer_leader
     }
 
     member_verb! {
-        /// Takes a member's engine out of service: it gets nothing new, also after a restart.
+        /// Drains a member, so that its engine receives no new assignments. The setting persists
+        /// across restarts.
         ///
         /// # Errors
-        /// Not found.
+        /// [`Error::NotFound`] if the member does not exist.
         drain_member, drain
     }
     member_verb! {
-        /// Puts a member's engine back into service.
+        /// Returns a drained member's engine to service.
         ///
         /// # Errors
-        /// Not found.
+        /// [`Error::NotFound`] if the member does not exist.
         undrain_member, undrain
     }
 
-    /// Clears an alarm that a person has seen; of all members if the member is 0.
+    /// Clears an alarm on the given member, or on all members if `member` is 0.
     ///
     /// # Errors
-    /// Unavailable, or not allowed.
+    /// Fails if the cluster is unavailable or the caller lacks permission.
     pub async fn clear_alarm(&self, name: &str, member: u64) -> Result<bool, Error> {
         let request = v1::ClearAlarmRequest {
             name: name.to_owned(),
@@ -120,15 +134,18 @@ impl Client {
         };
         let reply = self.read(|channel| {
             let request = request.clone();
-            async move { on(channel).clear_alarm(request).await }
+            async move { cluster_stub(channel).clear_alarm(request).await }
         });
         Ok(reply.await?.changed)
     }
 
-    /// Who asked for what, the newest first: of a namespace, or of all and of the cluster; about one stack, or any.
+    /// Lists audit log entries, newest first.
+    ///
+    /// Without a `namespace`, the listing covers all namespaces and cluster-wide operations. An
+    /// empty `stack` matches every stack.
     pub fn audit(&self, namespace: Option<&str>, stack: &str) -> Pages<v1::AuditEntry> {
         let client = self.clone();
-        let asked = v1::AuditRequest {
+        let base_request = v1::AuditRequest {
             namespace: namespace.unwrap_or_default().to_owned(),
             all_namespaces: namespace.is_none(),
             stack: stack.to_owned(),
@@ -138,12 +155,12 @@ impl Client {
             let client = client.clone();
             let request = v1::AuditRequest {
                 before_index: page_token.parse().unwrap_or_default(),
-                ..asked.clone()
+                ..base_request.clone()
             };
             async move {
                 let reply = client.read(|channel| {
                     let request = request.clone();
-                    async move { on(channel).audit(request).await }
+                    async move { cluster_stub(channel).audit(request).await }
                 });
                 let reply = reply.await?;
                 let next = match reply.next_before_index {
@@ -155,33 +172,37 @@ impl Client {
         })
     }
 
-    /// Raises the cluster's feature level to the newest that all members know.
+    /// Raises the cluster's feature level to the highest level that all members support.
     ///
     /// # Errors
-    /// Refused if a member is too old or does not answer.
+    /// Fails if a member is too old or unreachable.
     pub async fn upgrade(&self) -> Result<v1::UpgradeReply, Error> {
-        self.read_patiently(
-            |channel| async move { on(channel).upgrade(v1::UpgradeRequest {}).await },
-        )
+        self.read_unbounded(|channel| async move {
+            cluster_stub(channel).upgrade(v1::UpgradeRequest {}).await
+        })
         .await
         .map(tonic::Response::into_inner)
     }
 
-    /// The engines and their leases.
+    /// Lists the engines and their leases.
     ///
     /// # Errors
-    /// Unavailable.
+    /// [`Error::Unavailable`] if no member can serve the request.
     pub async fn engines(&self, local: bool) -> Result<Vec<v1::Engine>, Error> {
         let reply = self
-            .read(|channel| async move { on(channel).engines(v1::MembersRequest { local }).await })
+            .read(|channel| async move {
+                cluster_stub(channel)
+                    .engines(v1::MembersRequest { local })
+                    .await
+            })
             .await?;
         Ok(reply.engines)
     }
 
-    /// Says that a host is gone for good: what lived on it is made again elsewhere.
+    /// Declares a host permanently lost, so that its resources are recreated on other hosts.
     ///
     /// # Errors
-    /// Not found, or one of its engines is alive.
+    /// Fails if the host is unknown or still has a live engine.
     pub async fn forget_host(
         &self,
         request_id: &RequestId,
@@ -193,36 +214,38 @@ impl Client {
         };
         self.change(request_id, |channel| {
             let request = request.clone();
-            async move { on(channel).forget_host(request).await }
+            async move { cluster_stub(channel).forget_host(request).await }
         })
         .await
     }
 
-    /// All that the cluster knows, as the bytes of one file, which only its administrators may read.
+    /// Streams a backup of the entire cluster state as a single file. Requires a cluster
+    /// administrator.
     ///
     /// # Errors
-    /// Unavailable, or not allowed.
+    /// Fails if the cluster is unavailable or the caller lacks permission.
     pub async fn backup(&self) -> Result<Backup, Error> {
         let request = v1::MembersRequest { local: false };
-        self.read_patiently(|channel| async move {
-            let chunks = on(channel).backup(request).await?.into_inner();
+        self.read_unbounded(|channel| async move {
+            let chunks = cluster_stub(channel).backup(request).await?.into_inner();
             Ok(Backup(chunks))
         })
         .await
     }
 
-    /// Nothing is made, changed or deleted any more, in no stack, until [`Client::resume_cluster`].
+    /// Pauses all creates, updates and deletes in every stack until [`Client::resume_cluster`] is
+    /// called.
     ///
     /// # Errors
-    /// Unavailable, or not allowed.
+    /// Fails if the cluster is unavailable or the caller lacks permission.
     pub async fn pause_cluster(&self, request_id: &RequestId) -> Result<v1::ChangeReply, Error> {
         self.set_paused(request_id, true).await
     }
 
-    /// What is due is made, changed and deleted again.
+    /// Resumes convergence after [`Client::pause_cluster`].
     ///
     /// # Errors
-    /// Unavailable, or not allowed.
+    /// Fails if the cluster is unavailable or the caller lacks permission.
     pub async fn resume_cluster(&self, request_id: &RequestId) -> Result<v1::ChangeReply, Error> {
         self.set_paused(request_id, false).await
     }
@@ -239,18 +262,18 @@ impl Client {
             let request = request.clone();
             async move {
                 match paused {
-                    true => on(channel).pause(request).await,
-                    false => on(channel).resume(request).await,
+                    true => cluster_stub(channel).pause(request).await,
+                    false => cluster_stub(channel).resume(request).await,
                 }
             }
         })
         .await
     }
 
-    /// The resource types, with their schemas; one of them, or all.
+    /// Returns the schemas of all resource types, or only of the type named by `only`.
     ///
     /// # Errors
-    /// Not found.
+    /// [`Error::NotFound`] if the named type does not exist.
     pub async fn provider_types(&self, only: Option<&str>) -> Result<Vec<v1::ProviderType>, Error> {
         let request = v1::ProvidersRequest {
             r#type: only.unwrap_or_default().to_owned(),
@@ -258,7 +281,7 @@ impl Client {
         let reply = self
             .read(|channel| {
                 let request = request.clone();
-                async move { on(channel).providers(request).await }
+                async move { cluster_stub(channel).providers(request).await }
             })
             .await?;
         Ok(reply.types)

@@ -1,11 +1,11 @@
 //! Prevents resending a submission that may have crashed a member.
 //!
-//! A member that dies while it compiles a submission cannot say why. The submission is sent again
-//! only if it cannot have been the cause:
+//! A member that crashes while compiling a submission cannot report the cause. The submission is
+//! resent only if it cannot have caused the failure:
 //!
-//! * the member had not received all of it, or was only forwarding it;
+//! * the member had not received the whole submission, or was only forwarding it;
 //! * the member reported the failure itself, for example when it lost its leadership or shut down;
-//! * the member fell silent without closing the connection, as after a power failure or in a
+//! * the member stopped responding without closing the connection, as after a power failure or in a
 //!   network partition (once only, because a member that runs out of memory may stall, too);
 //! * the next leader has parts of the change in its log, so compilation had finished.
 
@@ -20,7 +20,7 @@ use prost::Message as _;
 use tonic::{Code, Status};
 
 use crate::{
-    error::{Attempt, Error, Verdict, judge},
+    error::{Attempt, AttemptError, Error, classify_status},
     submission::{Text, chunks},
 };
 
@@ -32,16 +32,16 @@ const INQUIRY_BASE: u64 = u64::MAX;
 /// Number of members that may stop responding during one submission before the client gives up.
 const MAX_SILENT_LOSSES: u32 = 2;
 
-/// Where a submission is compiled.
+/// The member that compiles a submission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CompiledBy {
-    /// The leader, to which other members forward it.
+    /// The leader; other members forward the submission.
     Leader,
-    /// The member that receives it.
+    /// The member that receives the submission.
     Receiver,
 }
 
-/// Follows the attempts to send one submission.
+/// Tracks the attempts to send a submission, and trips if an attempt may have crashed a member.
 #[derive(Debug)]
 pub(crate) struct CrashGuard {
     compiled_by: CompiledBy,
@@ -61,7 +61,7 @@ impl CrashGuard {
         }
     }
 
-    /// Wraps the chunks of an attempt, to notice when the last one is sent.
+    /// Wraps the chunk stream of an attempt to detect when the final chunk is sent.
     pub(crate) fn watch<S>(&self, chunks: S) -> impl Stream<Item = v1::SubmitChunk> + use<S>
     where
         S: Stream<Item = v1::SubmitChunk>,
@@ -74,14 +74,14 @@ impl CrashGuard {
         })
     }
 
-    /// Records whether a failed attempt must be the last one. `member` is the status that the
+    /// Trips the guard if the failed attempt must not be retried. `member` is the status that the
     /// endpoint reported before the attempt.
     pub(crate) fn observe(&self, status: &Status, member: &v1::ClusterStatus) {
         let uploaded = self.uploaded.swap(false, Ordering::Relaxed);
         let is_lost = matches!(
-            judge(status),
-            Verdict::TryElsewhere {
-                maybe_done: true,
+            classify_status(status),
+            AttemptError::Retryable {
+                maybe_applied: true,
                 ..
             }
         );
@@ -112,11 +112,11 @@ impl CrashGuard {
 }
 
 /// Describes the attempt after which the submission is not sent again.
-pub(crate) fn last_attempt(endpoint: &str, why: &str) -> Attempt {
+pub(crate) fn last_attempt(endpoint: &str, reason: &str) -> Attempt {
     Attempt {
         endpoint: endpoint.to_owned(),
         why: format!(
-            "a member was lost while it compiled this submission ({why}). The submission may have \
+            "a member was lost while it compiled this submission ({reason}). The submission may have \
              crashed the member, so it was not sent to another one. Check that member's log, and \
              submit again if the failure had another cause"
         ),

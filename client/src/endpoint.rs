@@ -1,4 +1,4 @@
-//! Endpoint lists: how they are written, and one lazily connected channel for each. Knows nothing of calls.
+//! Parses endpoint lists and creates a lazily connected channel for each endpoint.
 
 use std::{net::IpAddr, time::Duration};
 
@@ -11,53 +11,56 @@ use tonic::{
 
 use crate::token::{self, TokenError};
 
-/// An address that does not accept a connection within this is passed over.
-pub(crate) const CONNECT_WITHIN: Duration = Duration::from_secs(2);
+/// Timeout for establishing a connection, after which the next endpoint is tried.
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// On a connection with an open call: ask whether the other side is still there this often, and give it that long.
-/// Longer than a busy machine keeps a process waiting, short enough that a stream notices a frozen member.
+/// HTTP/2 keep-alive interval and timeout while a call is open. Long enough to tolerate scheduling
+/// delays on a busy machine, and short enough for a stream to detect a frozen member.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
 
-/// Errors travel in headers, with every problem of a template: more than the usual 16 KiB.
-const HEADER_LIMIT: u32 = 256 * 1024;
+/// Maximum size of response headers, in bytes. Error details travel in headers and list every
+/// problem in a template, which can exceed the default of 16 KiB.
+const MAX_HEADER_BYTES: u32 = 256 * 1024;
 
-/// An endpoint list that can't be read.
+/// An invalid endpoint list or connection setting.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum EndpointError {
-    /// Nothing in it.
+    /// The list contains no endpoints.
     #[error("no endpoint given: expected HOST:PORT, comma-separated")]
     Empty,
-    /// One of them is not HOST:PORT.
-    #[error("`{0}` is no endpoint: expected HOST:PORT")]
+    /// An endpoint is not of the form `HOST:PORT`.
+    #[error("invalid endpoint `{0}`: expected HOST:PORT")]
     Malformed(String),
-    /// The TLS settings do not fit.
+    /// The TLS settings cannot be used with an endpoint.
     #[error("TLS settings for {address}: {why}")]
     Tls {
-        /// The endpoint.
+        /// The endpoint's address.
         address: String,
-        /// What is wrong.
+        /// The reason why the settings were rejected.
         why: String,
     },
 }
 
-/// Reads `HOST:PORT,HOST:PORT…`. Blanks around a comma and an empty last item are forgiven, duplicates dropped.
+/// Parses a comma-separated list of `HOST:PORT` endpoints. Ignores surrounding whitespace, empty
+/// items and duplicates.
 ///
 /// # Errors
-/// The first item that is not HOST:PORT, or [`EndpointError::Empty`].
+/// [`EndpointError::Malformed`] for the first invalid item, or [`EndpointError::Empty`] if the list
+/// has no items.
 pub fn parse_endpoints(text: &str) -> Result<Vec<String>, EndpointError> {
-    let mut found: Vec<String> = Vec::new();
+    let mut endpoints: Vec<String> = Vec::new();
     for item in text.split(',').map(str::trim).filter(|i| !i.is_empty()) {
         if !is_host_port(item) {
             return Err(EndpointError::Malformed(item.to_owned()));
         }
-        if !found.iter().any(|known| known == item) {
-            found.push(item.to_owned());
+        if !endpoints.iter().any(|known| known == item) {
+            endpoints.push(item.to_owned());
         }
     }
-    if found.is_empty() {
+    if endpoints.is_empty() {
         return Err(EndpointError::Empty);
     }
-    Ok(found)
+    Ok(endpoints)
 }
 
 fn is_host_port(item: &str) -> bool {
@@ -69,10 +72,10 @@ fn is_host_port(item: &str) -> bool {
     (bracketed || plain) && port.parse::<u16>().is_ok_and(|port| port != 0)
 }
 
-/// The way to one endpoint.
-pub(crate) type Line = InterceptedService<Channel, Headers>;
+/// A channel to an endpoint that adds [`Headers`] to every request.
+pub(crate) type Connection = InterceptedService<Channel, Headers>;
 
-/// The headers of every call: who asks, and the trace that the call belongs to.
+/// Authorization and tracing headers added to every request.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Headers {
     token: Option<MetadataValue<Ascii>>,
@@ -80,15 +83,16 @@ pub(crate) struct Headers {
 }
 
 impl Headers {
-    pub(crate) fn show(&mut self, token: &str) -> Result<(), TokenError> {
-        let mut shown: MetadataValue<Ascii> = token::header(token)?;
-        shown.set_sensitive(true);
-        self.token = Some(shown);
+    pub(crate) fn set_token(&mut self, token: &str) -> Result<(), TokenError> {
+        let mut authorization: MetadataValue<Ascii> = token::authorization_header(token)?;
+        authorization.set_sensitive(true);
+        self.token = Some(authorization);
         Ok(())
     }
 
-    /// The calls from now on belong to this trace; to none if it can't stand in a header.
-    pub(crate) fn go_on_with(&mut self, trace: &str) {
+    /// Sets the `traceparent` header for later requests, or clears it if `trace` is not a valid
+    /// header value.
+    pub(crate) fn set_traceparent(&mut self, trace: &str) {
         self.trace = trace.parse().ok();
     }
 }
@@ -96,8 +100,8 @@ impl Headers {
 impl Interceptor for Headers {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
         let metadata = request.metadata_mut();
-        if let Some(shown) = &self.token {
-            metadata.insert("authorization", shown.clone());
+        if let Some(authorization) = &self.token {
+            metadata.insert("authorization", authorization.clone());
         }
         if let Some(trace) = &self.trace {
             metadata.insert("traceparent", trace.clone());
@@ -106,19 +110,20 @@ impl Interceptor for Headers {
     }
 }
 
-/// One that connects when it is first used, and again whenever it must.
+/// Creates a channel that connects on first use and reconnects as needed.
 ///
 /// # Errors
-/// When the settings don't fit: whoever listens on the way could use a token that goes in plain text.
-pub(crate) fn line(
+/// Fails if the TLS settings are invalid, or if a token would be sent over the network in
+/// plaintext.
+pub(crate) fn connect_lazy(
     address: &str,
     tls: Option<&ClientTlsConfig>,
     headers: &Headers,
-) -> Result<Line, EndpointError> {
-    if headers.token.is_some() && tls.is_none() && !is_this_machine(address) {
+) -> Result<Connection, EndpointError> {
+    if headers.token.is_some() && tls.is_none() && !is_loopback(address) {
         return Err(EndpointError::Tls {
             address: address.to_owned(),
-            why: "a token is shown over TLS only, or on this machine: say whom to trust (--tls-ca)"
+            why: "tokens are sent only over TLS or to a loopback address; pass --tls-ca to enable TLS"
                 .to_owned(),
         });
     }
@@ -126,7 +131,7 @@ pub(crate) fn line(
     Ok(InterceptedService::new(channel, headers.clone()))
 }
 
-fn is_this_machine(address: &str) -> bool {
+fn is_loopback(address: &str) -> bool {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     let ip = host
         .trim_start_matches('[')
@@ -140,26 +145,26 @@ fn channel(address: &str, tls: Option<&ClientTlsConfig>) -> Result<Channel, Endp
     let malformed = |_| EndpointError::Malformed(address.to_owned());
     let mut endpoint = Endpoint::from_shared(format!("{scheme}://{address}"))
         .map_err(malformed)?
-        .connect_timeout(CONNECT_WITHIN)
+        .connect_timeout(CONNECT_TIMEOUT)
         .tcp_nodelay(true)
         .http2_keep_alive_interval(KEEP_ALIVE)
         .keep_alive_timeout(KEEP_ALIVE)
-        .http2_max_header_list_size(HEADER_LIMIT);
+        .http2_max_header_list_size(MAX_HEADER_BYTES);
     if let Some(tls) = tls {
         endpoint = endpoint
             .tls_config(tls.clone())
             .map_err(|error| EndpointError::Tls {
                 address: address.to_owned(),
-                why: innermost(&error),
+                why: root_cause(&error),
             })?;
     }
     Ok(endpoint.connect_lazy())
 }
 
-/// The innermost cause, which is the one that says something.
-pub(crate) fn innermost(error: &dyn std::error::Error) -> String {
+/// Returns the message of the root cause, which is more specific than the errors that wrap it.
+pub(crate) fn root_cause(error: &dyn std::error::Error) -> String {
     match error.source() {
-        Some(source) => innermost(source),
+        Some(source) => root_cause(source),
         None => error.to_string(),
     }
 }
@@ -178,7 +183,8 @@ mod tests {
             if let Ok(list) = parse_endpoints(&text) {
                 prop_assert_eq!(parse_endpoints(&list.join(",")), Ok(list.clone()));
                 for endpoint in list {
-                    // What the list takes may still be no address for the transport: an error, then.
+                    // The transport may reject an endpoint that the parser accepts, but must not
+                    // panic.
                     let address = format!("http://{endpoint}");
                     let _ = Endpoint::from_shared(address);
                 }
@@ -187,13 +193,13 @@ mod tests {
     }
 
     #[test]
-    fn a_list_is_read_in_order_and_without_duplicates() {
+    fn parse_keeps_order_and_drops_duplicates() {
         let list = parse_endpoints(" a:1, b:2 ,a:1,[::1]:7400,").unwrap();
         assert_eq!(list, ["a:1", "b:2", "[::1]:7400"]);
     }
 
     #[test]
-    fn what_is_not_host_and_port_is_named() {
+    fn parse_reports_the_malformed_endpoint() {
         for bad in [
             "a",
             "a:",

@@ -1,5 +1,4 @@
-//! What can become of a call, as a type: refused, unavailable, or unknown. Made from a gRPC status here and nowhere
-//! else.
+//! Client error types. This is the only module that interprets gRPC status codes.
 
 use std::fmt;
 
@@ -8,27 +7,28 @@ use prost::Message as _;
 use tonic::{Code, Status};
 
 use crate::{
-    endpoint::{EndpointError, innermost},
+    endpoint::{EndpointError, root_cause},
     name::RequestId,
 };
 
-/// A "no" that a member gave, with its reason.
+/// A member's rejection of a request.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Refusal {
-    /// The gRPC code.
+    /// The gRPC status code.
     pub code: Code,
-    /// A stable word: `stack_exists`, `base_moved`, `invalid_template`, … Empty if the member gave none.
+    /// Stable, machine-readable error code, such as `stack_exists`, `base_moved` or
+    /// `invalid_template`. Empty if the member sent no code.
     pub reason: String,
-    /// For people.
+    /// Human-readable error message.
     pub message: String,
-    /// With an invalid template: every problem, with line and column.
+    /// For an invalid template, every problem with its line and column.
     pub problems: Vec<v1::Problem>,
-    /// With `base_moved`: the revision that won.
+    /// For `base_moved`, the stack's current revision.
     pub revision: u64,
 }
 
 impl Refusal {
-    /// Whether the member's release does not have the call at all.
+    /// Returns whether the member runs a release that does not implement the RPC.
     pub fn is_not_implemented(&self) -> bool {
         self.code == Code::Unimplemented
     }
@@ -40,12 +40,12 @@ impl fmt::Display for Refusal {
     }
 }
 
-/// What one endpoint said, or why it said nothing.
+/// A failed attempt to send a request to an endpoint.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Attempt {
-    /// HOST:PORT.
+    /// The endpoint, as `HOST:PORT`.
     pub endpoint: String,
-    /// For people.
+    /// Human-readable description of the failure.
     pub why: String,
 }
 
@@ -59,14 +59,15 @@ impl Attempt {
     }
 }
 
-/// The attempts of one call, as one line.
+/// The most recent failed attempt for each endpoint during a call.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Attempts(pub(crate) Vec<Attempt>);
 
 impl Attempts {
-    /// Keeps the last word of each endpoint; that there was none, only if there never was one.
-    pub(crate) fn note(&mut self, endpoint: &str, why: String, silent: bool) {
-        if silent && self.0.iter().any(|known| known.endpoint == endpoint) {
+    /// Records the latest failure of `endpoint`. A timeout never overwrites an earlier, more
+    /// informative failure.
+    pub(crate) fn record(&mut self, endpoint: &str, why: String, is_timeout: bool) {
+        if is_timeout && self.0.iter().any(|known| known.endpoint == endpoint) {
             return;
         }
         let endpoint = endpoint.to_owned();
@@ -75,7 +76,7 @@ impl Attempts {
     }
 }
 
-fn list(attempts: &[Attempt]) -> String {
+fn format_attempts(attempts: &[Attempt]) -> String {
     let lines: Vec<String> = attempts
         .iter()
         .map(|attempt| format!("{}: {}", attempt.endpoint, attempt.why))
@@ -83,53 +84,55 @@ fn list(attempts: &[Attempt]) -> String {
     lines.join("; ")
 }
 
-/// Why a call did not give what was asked for.
+/// An error returned by a [`Client`](crate::Client) call.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The endpoint list can't be used.
+    /// The endpoint list is invalid.
     #[error(transparent)]
     Endpoints(#[from] EndpointError),
-    /// There is no such stack, resource or member.
+    /// The stack, resource or member does not exist.
     #[error("{0}")]
     NotFound(Refusal),
-    /// It exists already.
+    /// The object to create already exists.
     #[error("{0}")]
     AlreadyExists(Refusal),
-    /// The request can't be read or is wrong in itself; the problems say where.
+    /// The request or its template is invalid. [`Error::problems`] returns the locations.
     #[error("{0}")]
     Invalid(Refusal),
-    /// The base that was given is not the current revision any more; the refusal names the one that won.
+    /// The given base revision is no longer current. [`Refusal::revision`] holds the current
+    /// revision.
     #[error("{0}")]
     BaseMoved(Refusal),
-    /// The state of the cluster forbids it: protected, being deleted, a plan that has gone stale, …
+    /// The caller lacks permission, or the cluster's state does not allow the request, for example
+    /// because the stack is protected or being deleted, or the plan is stale.
     #[error("{0}")]
     Refused(Refusal),
-    /// A limit would be passed.
+    /// The request exceeds a limit.
     #[error("{0}")]
     TooLarge(Refusal),
-    /// The history no longer reaches back to where a watch wanted to start.
+    /// The events at the watch's starting position are no longer retained.
     #[error("{0}")]
     HistoryGone(Refusal),
-    /// No member could do it now. Nothing was changed.
-    #[error("unavailable: {}", list(.0))]
+    /// No member could serve the request. No change was applied.
+    #[error("unavailable: {}", format_attempts(.0))]
     Unavailable(Vec<Attempt>),
-    /// No answer came to a request that was sent: it may be committed, now or later. Asking again with the same
-    /// request id is safe, and tells.
-    #[error("outcome unknown (request id {request_id}): {}", list(.attempts))]
+    /// The request was sent, but no response arrived, so the change may be committed now or later.
+    /// Retrying with the same request id is safe and reveals the outcome.
+    #[error("outcome unknown (request id {request_id}): {}", format_attempts(.attempts))]
     OutcomeUnknown {
-        /// To ask again with.
+        /// The request id to use when retrying.
         request_id: RequestId,
-        /// What each endpoint said last.
+        /// The last failure of each endpoint.
         attempts: Vec<Attempt>,
     },
-    /// A member answered against the protocol, or failed inside.
+    /// A member failed internally or violated the protocol.
     #[error("{0}")]
     Internal(Refusal),
 }
 
 impl Error {
-    /// The refusal in it, if a member gave one.
+    /// Returns the member's rejection, if the error was caused by one.
     pub fn refusal(&self) -> Option<&Refusal> {
         match self {
             Self::NotFound(refusal)
@@ -144,31 +147,31 @@ impl Error {
         }
     }
 
-    /// Every problem that the refusal names.
+    /// Returns the problems listed in the rejection, or an empty slice.
     pub fn problems(&self) -> &[v1::Problem] {
         self.refusal().map_or(&[], |refusal| &refusal.problems)
     }
 }
 
-/// How a failed attempt is to be taken.
+/// Classification of a failed attempt as final or retryable.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Verdict {
-    /// Final: every member would say the same.
+pub(crate) enum AttemptError {
+    /// Retrying is pointless, because every member would return the same error.
     Final(Error),
-    /// Another member, or the same one later, may do it.
-    TryElsewhere {
-        why: String,
-        /// Something was sent and may still take effect.
-        maybe_done: bool,
-        /// The leader's address, if the member knew it.
+    /// The request may succeed on another member, or later on the same member.
+    Retryable {
+        reason: String,
+        /// Whether the request was sent and may still take effect.
+        maybe_applied: bool,
+        /// The leader's address, if the member reported it.
         leader: Option<String>,
-        /// Nothing was said at all.
-        silent: bool,
+        /// Whether the attempt timed out without any response.
+        is_timeout: bool,
     },
 }
 
-/// Reads a status: what a member said, or what the transport did.
-pub(crate) fn judge(status: &Status) -> Verdict {
+/// Classifies a gRPC status, which may originate from a member or from the transport.
+pub(crate) fn classify_status(status: &Status) -> AttemptError {
     let detail = v1::ErrorDetail::decode(status.details()).unwrap_or_default();
     let refusal = || Refusal {
         code: status.code(),
@@ -178,7 +181,7 @@ pub(crate) fn judge(status: &Status) -> Verdict {
         revision: detail.revision,
     };
     if detail.reason == "base_moved" {
-        return Verdict::Final(Error::BaseMoved(refusal()));
+        return AttemptError::Final(Error::BaseMoved(refusal()));
     }
     let error = match status.code() {
         Code::NotFound => Error::NotFound(refusal()),
@@ -190,37 +193,38 @@ pub(crate) fn judge(status: &Status) -> Verdict {
         | Code::Unauthenticated => Error::Refused(refusal()),
         Code::ResourceExhausted => Error::TooLarge(refusal()),
         Code::OutOfRange if detail.reason == "history_gone" => Error::HistoryGone(refusal()),
-        Code::Unavailable => return elsewhere(status, &detail),
-        // What the transport itself makes of a connection that broke; a member's own has a reason with it.
+        Code::Unavailable => return retryable(status, &detail),
+        // The transport uses these codes for a broken connection. Errors from a member always carry
+        // a reason.
         Code::Unknown | Code::Cancelled | Code::DeadlineExceeded | Code::Internal
             if detail.reason.is_empty() =>
         {
-            return elsewhere(status, &detail);
+            return retryable(status, &detail);
         }
         _ => Error::Internal(refusal()),
     };
-    Verdict::Final(error)
+    AttemptError::Final(error)
 }
 
-fn elsewhere(status: &Status, detail: &v1::ErrorDetail) -> Verdict {
-    let said_by_member = !detail.reason.is_empty();
-    let maybe_done = if said_by_member {
+fn retryable(status: &Status, detail: &v1::ErrorDetail) -> AttemptError {
+    let is_from_member = !detail.reason.is_empty();
+    let maybe_applied = if is_from_member {
         detail.outcome_unknown
     } else {
         !never_connected(status)
     };
-    Verdict::TryElsewhere {
-        why: match said_by_member {
-            true => format!("{} [{}]", reason_of(status), detail.reason),
-            false => reason_of(status),
+    AttemptError::Retryable {
+        reason: match is_from_member {
+            true => format!("{} [{}]", describe_status(status), detail.reason),
+            false => describe_status(status),
         },
-        maybe_done,
+        maybe_applied,
         leader: Some(detail.leader_address.clone()).filter(|address| !address.is_empty()),
-        silent: false,
+        is_timeout: false,
     }
 }
 
-/// The connection was never made, so nothing was sent.
+/// Returns whether the connection was never established, in which case the request was not sent.
 fn never_connected(status: &Status) -> bool {
     let mut source = std::error::Error::source(status);
     while let Some(error) = source {
@@ -232,9 +236,10 @@ fn never_connected(status: &Status) -> bool {
     false
 }
 
-/// The innermost cause; a status without one speaks for itself.
-fn reason_of(status: &Status) -> String {
-    match std::error::Error::source(status).map(innermost) {
+/// Returns the root cause of a status, falling back to its message and then to the description of
+/// its code.
+fn describe_status(status: &Status) -> String {
+    match std::error::Error::source(status).map(root_cause) {
         Some(text) if !text.is_empty() => text,
         _ if status.message().is_empty() => status.code().description().to_owned(),
         _ => status.message().to_owned(),
@@ -250,46 +255,51 @@ mod tests {
     }
 
     #[test]
-    fn a_moved_base_names_the_revision_that_won() {
+    fn base_moved_error_carries_the_current_revision() {
         let detail = v1::ErrorDetail {
             reason: "base_moved".into(),
             revision: 7,
             ..Default::default()
         };
-        let Verdict::Final(Error::BaseMoved(refusal)) = judge(&status(Code::Aborted, detail))
+        let AttemptError::Final(Error::BaseMoved(refusal)) =
+            classify_status(&status(Code::Aborted, detail))
         else {
-            panic!("a moved base is final");
+            panic!("`base_moved` should be a final error");
         };
         assert_eq!(refusal.revision, 7);
     }
 
     #[test]
-    fn a_member_without_a_leader_is_passed_over_and_changed_nothing() {
+    fn no_leader_error_is_retryable_and_has_no_effect() {
         let detail = v1::ErrorDetail {
             reason: "no_leader".into(),
             leader_address: "b:2".into(),
             ..Default::default()
         };
-        let expected = Verdict::TryElsewhere {
-            why: "no [no_leader]".into(),
-            maybe_done: false,
+        let expected = AttemptError::Retryable {
+            reason: "no [no_leader]".into(),
+            maybe_applied: false,
             leader: Some("b:2".into()),
-            silent: false,
+            is_timeout: false,
         };
-        assert_eq!(judge(&status(Code::Unavailable, detail)), expected);
+        assert_eq!(
+            classify_status(&status(Code::Unavailable, detail)),
+            expected
+        );
     }
 
     #[test]
     fn a_broken_connection_leaves_the_outcome_unknown() {
-        let Verdict::TryElsewhere { maybe_done, .. } = judge(&Status::unknown("broken pipe"))
+        let AttemptError::Retryable { maybe_applied, .. } =
+            classify_status(&Status::unknown("broken pipe"))
         else {
-            panic!("another member may know");
+            panic!("a broken connection should be retryable");
         };
-        assert!(maybe_done);
+        assert!(maybe_applied);
     }
 
     #[test]
-    fn every_problem_of_a_template_is_kept_with_its_place() {
+    fn invalid_template_error_keeps_all_problems_with_locations() {
         let problem = v1::Problem {
             line: 3,
             column: 7,
@@ -301,7 +311,8 @@ mod tests {
             problems: vec![problem.clone(), problem],
             ..Default::default()
         };
-        let Verdict::Final(error) = judge(&status(Code::InvalidArgument, detail)) else {
+        let AttemptError::Final(error) = classify_status(&status(Code::InvalidArgument, detail))
+        else {
             panic!("final");
         };
         assert_eq!(error.problems().len(), 2);

@@ -1,4 +1,4 @@
-//! The calls of the `Events` service.
+//! Client methods for the `Events` service.
 
 use anneal_proto::v1;
 
@@ -7,11 +7,11 @@ use crate::{
     follow::{Follow, Goal},
     name::{Read, StackName},
     pages::Pages,
-    watch::{From, Watch, on},
+    watch::{From, Watch, events_stub},
 };
 
 impl Client {
-    /// What is kept of a stack's events, oldest first; of one resource, or all.
+    /// Lists a stack's retained events, oldest first, optionally filtered by resource.
     pub fn list_events(
         &self,
         stack: &StackName,
@@ -33,7 +33,7 @@ impl Client {
                 let reply = client
                     .read(|channel| {
                         let request = request.clone();
-                        async move { on(channel).list(request).await }
+                        async move { events_stub(channel).list(request).await }
                     })
                     .await?;
                 Ok((reply.events, reply.next_page_token))
@@ -41,19 +41,21 @@ impl Client {
         })
     }
 
-    /// Everything that happens to a stack, in order, without a gap and without a repetition, whatever member dies.
-    /// With `snapshots`, the stack itself too whenever its status or counts changed.
+    /// Streams a stack's events in order, without gaps or duplicates, even if members fail.
+    ///
+    /// With `snapshots`, the stream also yields the stack whenever its status or resource counts
+    /// change.
     pub fn watch(&self, stack: &StackName, from: From, snapshots: bool) -> Watch {
         Watch::new(self.clone(), stack.clone(), from, snapshots)
     }
 
-    /// The same for every stack of a namespace; without snapshots.
+    /// Like [`Client::watch`], but for every stack in a namespace and without snapshots.
     pub fn watch_namespace(&self, namespace: &str, from: From) -> Watch {
         Watch::new(self.clone(), StackName::within(namespace, ""), from, false)
     }
 
-    /// Follows a stack to the end of what was asked of it. `index` is that of the reply that asked it: what was
-    /// before does not count.
+    /// Follows a stack until it reaches `goal` or fails. `index` is the log index from the reply to
+    /// the change; earlier states of the stack are ignored.
     pub fn follow(&self, stack: &StackName, goal: Goal, index: u64) -> Follow {
         Follow::new(self.clone(), stack.clone(), goal, index)
     }

@@ -1,4 +1,4 @@
-//! Follows a stack until what was asked of it has come to an end.
+//! Follows a stack until a requested change completes or fails.
 
 use std::time::Duration;
 
@@ -13,129 +13,132 @@ use crate::{
     watch::{Cursor, From, Watch, WatchItem},
 };
 
-/// What is waited for.
+/// The stack state that a [`Follow`] waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Goal {
-    /// That this revision, or a newer one, has converged.
+    /// The given revision, or a newer revision, has converged.
     Converged {
-        /// As the reply of the change gave it.
+        /// The revision from the reply to the change.
         revision: u64,
     },
-    /// That the stack is gone.
+    /// The stack has been deleted.
     Deleted,
-    /// That it is paused and nothing of it runs any more.
+    /// The stack is paused and has no actions in flight.
     Quiet,
 }
 
-/// How it ended.
+/// The final outcome of following a stack.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Ended {
-    /// What was waited for came. A stack that has converged is as [`Client::show_stack`] gives it; of another, outputs may be
-    /// missing; for a deletion it is the last that was seen.
+    /// The goal was reached. A converged stack is complete, as from [`Client::show_stack`];
+    /// otherwise outputs may be missing. For a deletion, this is the last snapshot received.
     Reached(Box<v1::Stack>),
-    /// Nothing can move any more; the stack's `reason` says why.
+    /// The stack cannot make further progress. Its `reason` field explains why.
     Failed(Box<v1::Stack>),
-    /// The stack is gone; also the answer to a deletion that was over before it could be seen.
+    /// The stack no longer exists. Also returned for a deletion that finished before the first
+    /// snapshot arrived.
     Gone,
-    /// The time was up; with the last that was seen.
+    /// The deadline passed. Contains the last snapshot received, if any.
     DeadlinePassed(Option<Box<v1::Stack>>),
 }
 
-/// One step on the way.
+/// A progress update from [`Follow::next`].
 #[derive(Debug, Clone, PartialEq)]
 #[expect(
     clippy::large_enum_variant,
-    reason = "programs match on it as it is, and have one at a time"
+    reason = "boxing would break the public API, and callers hold only one value at a time"
 )]
 pub enum Step {
-    /// Something happened.
+    /// An event of the stack.
     Event(v1::Event),
-    /// The stack as it is now.
+    /// A snapshot of the stack's current state.
     Stack(Box<v1::Stack>),
-    /// It ended. Later steps say the same.
+    /// The final outcome. Later calls return the same outcome.
     Ended(Ended),
 }
 
 impl Client {
-    /// Submits a change, and waits until the stack is as it says, or can't be.
+    /// Submits a change and waits until the stack converges or fails.
     ///
     /// # Errors
-    /// As those of [`Client::submit`] and [`Watch::next`], except unavailable after it was committed.
+    /// The errors of [`Client::submit`] and [`Watch::next`]. Once the change is committed,
+    /// [`Error::Unavailable`] is retried instead of returned.
     pub async fn converge(&self, submission: &Submission) -> Result<Ended, Error> {
-        let taken = self.submit(submission).await?;
+        let reply = self.submit(submission).await?;
         let goal = Goal::Converged {
-            revision: taken.revision,
+            revision: reply.revision,
         };
-        let mut follow = self.follow(&submission.stack, goal, taken.index);
+        let mut follow = self.follow(&submission.stack, goal, reply.index);
         follow.to_end(None).await
     }
 }
 
-/// See [`Client::follow`].
+/// Tracks a stack's progress towards a [`Goal`]. Created by [`Client::follow`].
 #[derive(Debug)]
 pub struct Follow {
     watch: Watch,
     goal: Goal,
     index: u64,
-    last: Option<Box<v1::Stack>>,
-    /// Given once as a step, and not yet as an end.
+    last_snapshot: Option<Box<v1::Stack>>,
+    /// Outcome to return on the next call, after the snapshot that determined it.
     pending: Option<Ended>,
     ended: Option<Ended>,
 }
 
 impl Follow {
     pub(crate) fn new(client: Client, stack: StackName, goal: Goal, index: u64) -> Self {
-        // From just before the change, so that its own event is seen too.
+        // Start just before the change, so that the change's own event is included.
         let from = From::After(Cursor::through(index.saturating_sub(1)));
         Self {
             watch: Watch::new(client, stack, from, true),
             goal,
             index,
-            last: None,
+            last_snapshot: None,
             pending: None,
             ended: None,
         }
     }
 
-    /// The next step. Cancel-safe.
+    /// Returns the next progress update. This method is cancel-safe.
     ///
     /// # Errors
-    /// As those of [`Watch::next`].
+    /// The errors of [`Watch::next`].
     pub async fn next(&mut self) -> Result<Step, Error> {
         if let Some(ended) = &self.ended {
             return Ok(Step::Ended(ended.clone()));
         }
         if let Some(ended) = self.pending.take() {
-            return Ok(self.end(ended));
+            return Ok(self.finish(ended));
         }
         loop {
             match self.watch.next().await {
                 Ok(Some(WatchItem::Event(event))) => return Ok(Step::Event(event)),
                 Ok(Some(WatchItem::Stack { stack, index })) => {
-                    self.last = Some(stack.clone());
+                    self.last_snapshot = Some(stack.clone());
                     if index >= self.index {
-                        self.pending = judge(self.goal, &stack);
+                        self.pending = evaluate_goal(self.goal, &stack);
                     }
                     return Ok(Step::Stack(stack));
                 }
                 Ok(Some(WatchItem::Progress(_))) => {}
                 Ok(None) => {
-                    let ended = self.gone();
-                    return Ok(self.end(ended));
+                    let ended = self.deletion_outcome();
+                    return Ok(self.finish(ended));
                 }
                 Err(Error::NotFound(_)) => {
-                    let ended = self.gone();
-                    return Ok(self.end(ended));
+                    let ended = self.deletion_outcome();
+                    return Ok(self.finish(ended));
                 }
                 Err(error) => return Err(error),
             }
         }
     }
 
-    /// Goes all the way, or until the deadline. Members that come and go are ridden out for as long.
+    /// Waits for the final outcome, for at most `within` if given. Keeps retrying while the cluster
+    /// is unavailable.
     ///
     /// # Errors
-    /// As those of [`Watch::next`], except unavailable.
+    /// The errors of [`Watch::next`], except [`Error::Unavailable`].
     pub async fn to_end(&mut self, within: Option<Duration>) -> Result<Ended, Error> {
         let deadline = within.map(|within| Instant::now() + within);
         loop {
@@ -143,7 +146,7 @@ impl Follow {
                 None => self.next().await,
                 Some(deadline) => match timeout_at(deadline, self.next()).await {
                     Ok(next) => next,
-                    Err(_) => return Ok(Ended::DeadlinePassed(self.last.clone())),
+                    Err(_) => return Ok(Ended::DeadlinePassed(self.last_snapshot.clone())),
                 },
             };
             match next {
@@ -154,26 +157,27 @@ impl Follow {
         }
     }
 
-    /// The stack as last seen.
+    /// Returns the most recent snapshot of the stack.
     pub fn stack(&self) -> Option<&v1::Stack> {
-        self.last.as_deref()
+        self.last_snapshot.as_deref()
     }
 
-    fn gone(&self) -> Ended {
-        match (self.goal, &self.last) {
+    fn deletion_outcome(&self) -> Ended {
+        match (self.goal, &self.last_snapshot) {
             (Goal::Deleted, Some(stack)) => Ended::Reached(stack.clone()),
             _ => Ended::Gone,
         }
     }
 
-    fn end(&mut self, ended: Ended) -> Step {
+    fn finish(&mut self, ended: Ended) -> Step {
         self.ended = Some(ended.clone());
         Step::Ended(ended)
     }
 }
 
-/// What a snapshot that is not older than the change says about the goal.
-fn judge(goal: Goal, stack: &v1::Stack) -> Option<Ended> {
+/// Returns the outcome for `goal`, or `None` if the stack is still in progress. The snapshot must
+/// not be older than the change.
+fn evaluate_goal(goal: Goal, stack: &v1::Stack) -> Option<Ended> {
     let running = stack.counts.as_ref().map_or(0, |counts| counts.in_flight);
     match (goal, stack.status.as_str()) {
         (Goal::Converged { revision }, "converged") if stack.revision >= revision => {
@@ -209,31 +213,34 @@ mod tests {
     }
 
     #[test]
-    fn an_older_revision_that_converged_is_not_the_end() {
+    fn converged_older_revision_does_not_reach_the_goal() {
         let goal = Goal::Converged { revision: 3 };
-        assert_eq!(judge(goal, &stack("converged", 2, 0)), None);
+        assert_eq!(evaluate_goal(goal, &stack("converged", 2, 0)), None);
         assert!(matches!(
-            judge(goal, &stack("converged", 4, 0)),
+            evaluate_goal(goal, &stack("converged", 4, 0)),
             Some(Ended::Reached(_))
         ));
     }
 
     #[test]
-    fn a_pause_is_reached_when_nothing_runs_any_more_and_never_ends_a_convergence() {
-        assert_eq!(judge(Goal::Quiet, &stack("paused", 1, 2)), None);
-        assert!(judge(Goal::Quiet, &stack("paused", 1, 0)).is_some());
+    fn idle_paused_stack_reaches_quiet_but_not_converged() {
+        assert_eq!(evaluate_goal(Goal::Quiet, &stack("paused", 1, 2)), None);
+        assert!(evaluate_goal(Goal::Quiet, &stack("paused", 1, 0)).is_some());
         assert_eq!(
-            judge(Goal::Converged { revision: 1 }, &stack("paused", 1, 0)),
+            evaluate_goal(Goal::Converged { revision: 1 }, &stack("paused", 1, 0)),
             None
         );
     }
 
     #[test]
-    fn a_stack_that_somebody_deleted_is_gone_and_one_that_failed_has_failed() {
+    fn deleted_or_failed_stack_ends_the_wait() {
         let goal = Goal::Converged { revision: 1 };
-        assert_eq!(judge(goal, &stack("deleted", 1, 0)), Some(Ended::Gone));
+        assert_eq!(
+            evaluate_goal(goal, &stack("deleted", 1, 0)),
+            Some(Ended::Gone)
+        );
         assert!(matches!(
-            judge(goal, &stack("failed", 1, 0)),
+            evaluate_goal(goal, &stack("failed", 1, 0)),
             Some(Ended::Failed(_))
         ));
     }

@@ -1,10 +1,13 @@
-//! The client library of Anneal: typed calls over `anneal.v1`, for scripts, programs and the command line.
+//! Client library for Anneal's gRPC API (`anneal.v1`), used by the CLI and by other Rust programs.
 //!
-//! A [`Client`] knows a list of endpoints and hides which of them is up: each is tried in turn, dead, frozen and
-//! not-yet-joined ones are passed over, a leader named by a refusal is asked next, and a call that changes something
-//! carries a request id, so that trying again never does it twice. What a caller must still tell apart, the
-//! [`Error`] tells: refused, invalid (with line and column), *unavailable* (nothing happened) and *outcome unknown*
-//! (it may still be committed; ask again with the same request id).
+//! A [`Client`] takes a list of endpoints and fails over between them. It skips members that are
+//! down, unresponsive or not yet part of a cluster, and follows redirects to the leader. Mutating
+//! calls carry a request id, so retries are idempotent.
+//!
+//! [`Error`] distinguishes the cases that a caller must handle: the request was rejected, the
+//! template is invalid (with line and column), the cluster is *unavailable* (no change was
+//! applied), or the *outcome is unknown* (the request may still be committed; retry with the same
+//! request id).
 //!
 //! ```no_run
 //! use anneal_client::{Client, Ended, Goal, StackName, Submission};
@@ -21,16 +24,18 @@
 //! match follow.to_end(None).await? {
 //!     Ended::Reached(stack) => println!("{} is {}", stack.name, stack.status),
 //!     Ended::Failed(stack) => println!("failed: {}", stack.reason),
-//!     Ended::Gone => println!("somebody deleted it"),
-//!     Ended::DeadlinePassed(_) => unreachable!("no deadline was given"),
+//!     Ended::Gone => println!("the stack was deleted"),
+//!     Ended::DeadlinePassed(_) => unreachable!("no deadline was set"),
 //! }
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! `client/examples/up.rs` is the same as a program to run. To carry out resource types of your own, see [`worker`].
+//! See `client/examples/up.rs` for a runnable version, and [`worker`] to implement custom resource
+//! types.
 //!
-//! This crate knows the wire alone: nothing of templates, of the state machine or of how a member works.
+//! This crate depends only on the wire protocol, not on templates, the state machine or member
+//! internals.
 
 #![warn(missing_docs)]
 
@@ -63,6 +68,10 @@ pub use follow::{Ended, Follow, Goal, Step};
 pub use name::{Read, RequestId, ResourceName, StackName};
 pub use pages::Pages;
 pub use stacks::Preview;
-pub use submission::{More, Submission, Text, chunks};
+pub use submission::{Submission, SubmitOptions, Text, chunks};
 pub use token::{NewToken, TokenError};
 pub use watch::{Cursor, From, Watch, WatchItem};
+
+/// The name of [`SubmitOptions`] in earlier releases.
+#[doc(hidden)]
+pub use SubmitOptions as More;

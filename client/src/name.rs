@@ -1,28 +1,29 @@
-//! The names by which calls say what they mean. Whether such a thing exists, only the cluster knows.
+//! Identifiers for stacks, resources and requests. Only the cluster checks whether the named
+//! objects exist.
 
 use std::fmt;
 
 use anneal_proto::v1;
 
-/// The namespace of a stack whose name has none.
+/// The namespace used when none is specified.
 const DEFAULT_NAMESPACE: &str = "default";
 
-/// A stack, by namespace and name.
+/// Identifies a stack by namespace and name.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct StackName {
-    /// The namespace; `default` if none was said.
+    /// The namespace, which is `default` unless specified.
     pub namespace: String,
-    /// The name, unique in its namespace.
+    /// The stack's name, unique within its namespace.
     pub name: String,
 }
 
 impl StackName {
-    /// A stack of the namespace `default`.
+    /// Creates a stack name in the `default` namespace.
     pub fn new(name: impl Into<String>) -> Self {
         Self::within(DEFAULT_NAMESPACE, name)
     }
 
-    /// A stack of a namespace.
+    /// Creates a stack name in the given namespace.
     pub fn within(namespace: impl Into<String>, name: impl Into<String>) -> Self {
         Self {
             namespace: namespace.into(),
@@ -50,17 +51,17 @@ impl fmt::Display for StackName {
     }
 }
 
-/// A resource of a stack.
+/// Identifies a resource within a stack.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct ResourceName {
-    /// The stack.
+    /// The stack that contains the resource.
     pub stack: StackName,
-    /// The path name of the resource within it.
+    /// The resource's path within the stack.
     pub name: String,
 }
 
 impl ResourceName {
-    /// A resource of a stack.
+    /// Creates a name for a resource of `stack`.
     pub fn new(stack: StackName, name: impl Into<String>) -> Self {
         Self {
             stack,
@@ -69,33 +70,35 @@ impl ResourceName {
     }
 }
 
-/// How to read.
+/// Options for read requests.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Read {
-    /// The asked member's replica as it is, without finding out whether it is behind.
+    /// Read from the responding member's local replica, which may be stale.
     pub local: bool,
-    /// Hidden parameters and what is computed from them in clear.
+    /// Return hidden parameters, and values derived from them, without redaction.
     pub show_secrets: bool,
 }
 
-/// The name of one request: the same id twice gets the first answer.
+/// Idempotency key of a request. Repeating a request with the same id returns the original
+/// response.
 ///
-/// Ordered by time (UUIDv7), which is how the cluster knows an id that is too old to be remembered.
+/// Ids are time-ordered (UUIDv7), which lets the cluster recognize an id that is too old to be
+/// deduplicated.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct RequestId(String);
 
 impl RequestId {
-    /// A new one.
+    /// Generates a new request id.
     pub fn fresh() -> Self {
         Self(uuid::Uuid::now_v7().to_string())
     }
 
-    /// One that was made earlier, to ask again what became of it.
+    /// Wraps an existing request id, to retry a request whose outcome is unknown.
     pub fn known(id: impl Into<String>) -> Self {
         Self(id.into())
     }
 
-    /// As text.
+    /// Returns the id as a string slice.
     pub fn as_str(&self) -> &str {
         &self.0
     }

@@ -1,4 +1,4 @@
-//! Listings that come in pages, walked without the caller seeing a token.
+//! Paginated listings that hide page tokens from the caller.
 
 use std::{future::Future, pin::Pin};
 
@@ -7,10 +7,11 @@ use crate::error::Error;
 type Fetch<T> =
     dyn Fn(String) -> Pin<Box<dyn Future<Output = Result<(Vec<T>, String), Error>> + Send>> + Send;
 
-/// A listing. Each page is read when it is asked for; what changes in between may or may not be in it.
+/// A paginated listing. Pages are fetched on demand, so changes between fetches may or may not be
+/// reflected.
 pub struct Pages<T> {
     fetch: Box<Fetch<T>>,
-    /// The token of the next page; `None` once the last was given.
+    /// Token of the next page, or `None` after the last page.
     next: Option<String>,
 }
 
@@ -25,10 +26,10 @@ impl<T> Pages<T> {
         }
     }
 
-    /// The next page, or `None` after the last.
+    /// Fetches the next page. Returns `None` after the last page.
     ///
     /// # Errors
-    /// Those of the call; the same page can be asked for again.
+    /// Fails if the request fails. Calling this method again retries the same page.
     pub async fn next(&mut self) -> Result<Option<Vec<T>>, Error> {
         let Some(token) = self.next.clone() else {
             return Ok(None);
@@ -38,10 +39,10 @@ impl<T> Pages<T> {
         Ok(Some(items))
     }
 
-    /// Everything that is left, at once.
+    /// Fetches all remaining pages and concatenates their items.
     ///
     /// # Errors
-    /// Those of the first call that failed.
+    /// Returns the error of the first request that fails.
     pub async fn all(mut self) -> Result<Vec<T>, Error> {
         let mut all = Vec::new();
         while let Some(page) = self.next().await? {

@@ -1,20 +1,24 @@
-//! The calls of the `Resources` service.
+//! Client methods for the `Resources` service.
 
 use anneal_proto::v1::{self, resolve_request::Verdict, resources_client::ResourcesClient};
 
 use crate::{
-    client::{ANSWER_LIMIT, Client},
-    endpoint::Line,
+    client::{Client, MAX_RESPONSE_BYTES},
+    endpoint::Connection,
     error::Error,
     name::{Read, RequestId, ResourceName, StackName},
     pages::Pages,
 };
 
-fn on(channel: Line) -> ResourcesClient<Line> {
-    ResourcesClient::new(channel).max_decoding_message_size(ANSWER_LIMIT)
+fn resources_stub(channel: Connection) -> ResourcesClient<Connection> {
+    ResourcesClient::new(channel).max_decoding_message_size(MAX_RESPONSE_BYTES)
 }
 
-fn import(request_id: String, resource: &ResourceName, physical_id: &str) -> v1::ImportRequest {
+fn import_request(
+    request_id: String,
+    resource: &ResourceName,
+    physical_id: &str,
+) -> v1::ImportRequest {
     v1::ImportRequest {
         request_id,
         namespace: resource.stack.namespace.clone(),
@@ -25,7 +29,7 @@ fn import(request_id: String, resource: &ResourceName, physical_id: &str) -> v1:
 }
 
 impl Client {
-    /// The resources of a stack in the order of names; `brief` leaves out attributes and edges.
+    /// Lists a stack's resources, sorted by name. `brief` omits attributes and dependency edges.
     pub fn list_resources(
         &self,
         stack: &StackName,
@@ -47,7 +51,7 @@ impl Client {
                 let reply = client
                     .read(|channel| {
                         let request = request.clone();
-                        async move { on(channel).list(request).await }
+                        async move { resources_stub(channel).list(request).await }
                     })
                     .await?;
                 Ok((reply.resources, reply.next_page_token))
@@ -55,10 +59,10 @@ impl Client {
         })
     }
 
-    /// A resource, with everything that is known of it.
+    /// Returns the full details of a resource.
     ///
     /// # Errors
-    /// Not found.
+    /// [`Error::NotFound`] if the stack or resource does not exist.
     pub async fn show_resource(
         &self,
         resource: &ResourceName,
@@ -71,32 +75,33 @@ impl Client {
         };
         self.read(|channel| {
             let request = request.clone();
-            async move { on(channel).show(request).await }
+            async move { resources_stub(channel).show(request).await }
         })
         .await
     }
 
-    /// Stops what runs for a resource and starts it again as it is; returns once that is healthy.
+    /// Restarts a resource's process with unchanged settings, and waits until the process is
+    /// healthy.
     ///
     /// # Errors
-    /// Not found, nothing runs for it, or it doesn't become healthy again.
+    /// Fails if the resource does not exist, has no process, or does not become healthy again.
     pub async fn restart_resource(&self, resource: &ResourceName) -> Result<(), Error> {
         let request = v1::ResourceRef {
             stack: Some(resource.stack.reference(Read::default())),
             name: resource.name.clone(),
             ..Default::default()
         };
-        let ask = |channel| {
+        let send = |channel| {
             let request = request.clone();
-            async move { on(channel).restart(request).await }
+            async move { resources_stub(channel).restart(request).await }
         };
-        self.read_patiently(ask).await.map(drop)
+        self.read_unbounded(send).await.map(drop)
     }
 
-    /// Forgets the failure of a resource and tries again now.
+    /// Clears a resource's failure and retries its action immediately.
     ///
     /// # Errors
-    /// Not found, or nothing to try again.
+    /// Fails if the resource does not exist or has no failed action to retry.
     pub async fn retry_resource(
         &self,
         request_id: &RequestId,
@@ -110,15 +115,16 @@ impl Client {
         };
         self.change(request_id, |channel| {
             let request = request.clone();
-            async move { on(channel).retry(request).await }
+            async move { resources_stub(channel).retry(request).await }
         })
         .await
     }
 
-    /// Says that the object of a resource is not well, and to be replaced; or that it is well after all.
+    /// Marks a resource as unhealthy, so that its object is replaced, or as healthy again.
     ///
     /// # Errors
-    /// Not found, protected, without an object, or being changed.
+    /// Fails if the resource does not exist, is protected, has no object, or has an action in
+    /// flight.
     pub async fn mark_resource(
         &self,
         request_id: &RequestId,
@@ -137,51 +143,54 @@ impl Client {
         };
         self.change(request_id, |channel| {
             let request = request.clone();
-            async move { on(channel).mark_health(request).await }
+            async move { resources_stub(channel).mark_health(request).await }
         })
         .await
     }
 
-    /// Has a resource take over an object that somebody else has made.
+    /// Imports an existing object into a resource.
     ///
     /// # Errors
-    /// Not found, or the resource has an object already.
+    /// Fails if the resource does not exist or already has an object.
     pub async fn import_resource(
         &self,
         request_id: &RequestId,
         resource: &ResourceName,
         physical_id: &str,
     ) -> Result<v1::ChangeReply, Error> {
-        let request = import(request_id.to_string(), resource, physical_id);
+        let request = import_request(request_id.to_string(), resource, physical_id);
         self.change(request_id, |channel| {
             let request = request.clone();
-            async move { on(channel).import(request).await }
+            async move { resources_stub(channel).import(request).await }
         })
         .await
     }
 
-    /// What the resource would change of that object. Changes nothing.
+    /// Returns the changes that would be applied to an existing object after importing it. Has no
+    /// side effects.
     ///
     /// # Errors
-    /// Not found.
+    /// [`Error::NotFound`] if the stack or resource does not exist.
     pub async fn preview_import(
         &self,
         resource: &ResourceName,
         physical_id: &str,
     ) -> Result<v1::CheckReply, Error> {
-        let request = import(String::new(), resource, physical_id);
+        let request = import_request(String::new(), resource, physical_id);
         self.read(|channel| {
             let request = request.clone();
-            async move { on(channel).preview_import(request).await }
+            async move { resources_stub(channel).preview_import(request).await }
         })
         .await
     }
 
-    /// The end of what the commands or the process of a resource have printed, or what was printed after an earlier answer
-    /// (`after`: its `end`). With `whole_lines`, a line that is still being printed is left for the next answer.
+    /// Returns the latest output of a resource's commands or process.
+    ///
+    /// To fetch only new output, pass the `end` of a previous reply as `after`. With `whole_lines`,
+    /// an incomplete last line is held back until the next call.
     ///
     /// # Errors
-    /// Not found, or nothing that it has printed is kept.
+    /// Fails if the resource does not exist or has no retained output.
     pub async fn resource_logs(
         &self,
         resource: &ResourceName,
@@ -198,16 +207,17 @@ impl Client {
         };
         self.read(|channel| {
             let request = request.clone();
-            async move { on(channel).logs(request).await }
+            async move { resources_stub(channel).logs(request).await }
         })
         .await
     }
 
-    /// Says, in a person's words, what became of an instance whose provider can't look: absent, or present under a
-    /// physical id. `instance` 0 is the current one.
+    /// Resolves an instance that is on hold because its provider cannot read it, by declaring its
+    /// object absent or present under a physical id. An `instance` of 0 selects the current
+    /// instance.
     ///
     /// # Errors
-    /// Not found, or the instance is not on hold.
+    /// Fails if the resource does not exist or the instance is not on hold.
     pub async fn resolve_resource(
         &self,
         request_id: &RequestId,
@@ -225,7 +235,7 @@ impl Client {
         };
         self.change(request_id, |channel| {
             let request = request.clone();
-            async move { on(channel).resolve(request).await }
+            async move { resources_stub(channel).resolve(request).await }
         })
         .await
     }

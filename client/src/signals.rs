@@ -1,24 +1,24 @@
-//! The calls of the `Signals` service.
+//! Client methods for the `Signals` service.
 
 use anneal_proto::v1::{self, signals_client::SignalsClient};
 
 use crate::{
-    client::{ANSWER_LIMIT, Client},
-    endpoint::Line,
+    client::{Client, MAX_RESPONSE_BYTES},
+    endpoint::Connection,
     error::Error,
     name::{Read, RequestId, ResourceName},
 };
 
-fn on(channel: Line) -> SignalsClient<Line> {
-    SignalsClient::new(channel).max_decoding_message_size(ANSWER_LIMIT)
+fn signals_stub(channel: Connection) -> SignalsClient<Connection> {
+    SignalsClient::new(channel).max_decoding_message_size(MAX_RESPONSE_BYTES)
 }
 
 impl Client {
-    /// Tells a resource something: a JSON object. A later signal of the same `id` takes the place of an earlier one; with an empty
-    /// one it gets the next number.
+    /// Sends a signal with a JSON object as payload to a resource. The signal replaces any earlier
+    /// signal with the same `id`. If `id` is empty, the next sequence number is used.
     ///
     /// # Errors
-    /// Not found, or the resource takes no signals.
+    /// Fails if the resource does not exist or does not accept signals.
     pub async fn signal_resource(
         &self,
         request_id: &RequestId,
@@ -37,15 +37,15 @@ impl Client {
         };
         self.change(request_id, |channel| {
             let request = request.clone();
-            async move { on(channel).send(request).await }
+            async move { signals_stub(channel).send(request).await }
         })
         .await
     }
 
-    /// What a resource was signalled.
+    /// Returns a resource's metadata, including the signals that it has received.
     ///
     /// # Errors
-    /// Not found.
+    /// [`Error::NotFound`] if the stack or resource does not exist.
     pub async fn resource_metadata(
         &self,
         resource: &ResourceName,
@@ -58,15 +58,15 @@ impl Client {
         };
         self.read(|channel| {
             let request = request.clone();
-            async move { on(channel).metadata(request).await }
+            async move { signals_stub(channel).metadata(request).await }
         })
         .await
     }
 
-    /// Lets a resource go on that waits at a hook, such as `pre-update`.
+    /// Clears a hook, such as `pre-update`, so that the waiting resource can proceed.
     ///
     /// # Errors
-    /// Not found, or it does not wait there.
+    /// Fails if the resource does not exist or is not waiting at this hook.
     pub async fn clear_hook(
         &self,
         request_id: &RequestId,
@@ -82,7 +82,7 @@ impl Client {
         };
         self.change(request_id, |channel| {
             let request = request.clone();
-            async move { on(channel).clear_hook(request).await }
+            async move { signals_stub(channel).clear_hook(request).await }
         })
         .await
     }

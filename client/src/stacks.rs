@@ -1,38 +1,38 @@
-//! The calls of the `Stacks` service.
+//! Client methods for the `Stacks` service.
 
 use anneal_proto::v1::{self, stacks_client::StacksClient};
 use tonic::Streaming;
 
 use crate::{
-    call::{Effect, Pace},
-    client::{ANSWER_LIMIT, Client},
-    endpoint::Line,
-    error::{Error, Verdict, judge},
+    call::{ResponseTimeout, SideEffect},
+    client::{Client, MAX_RESPONSE_BYTES},
+    endpoint::Connection,
+    error::{AttemptError, Error, classify_status},
     name::{Read, RequestId, StackName},
     pages::Pages,
 };
 
-pub(crate) fn on(channel: Line) -> StacksClient<Line> {
-    StacksClient::new(channel).max_decoding_message_size(ANSWER_LIMIT)
+pub(crate) fn stacks_stub(channel: Connection) -> StacksClient<Connection> {
+    StacksClient::new(channel).max_decoding_message_size(MAX_RESPONSE_BYTES)
 }
 
-/// What would happen, resource by resource.
+/// The planned changes of a submission, streamed one resource at a time.
 #[derive(Debug)]
 pub struct Preview {
-    /// The counts, and the id of the plan.
+    /// The change counts and the plan id.
     pub summary: v1::PreviewSummary,
     pub(crate) items: Streaming<v1::PreviewItem>,
 }
 
 impl Preview {
-    /// The next resource, in the order of names, or `None` after the last.
+    /// Returns the planned change for the next resource in name order, or `None` at the end.
     ///
     /// # Errors
-    /// When the stream breaks; the preview is then to be asked for again.
+    /// Fails if the stream breaks. A preview cannot be resumed and must be requested again.
     pub async fn next(&mut self) -> Result<Option<v1::PreviewResource>, Error> {
         use v1::preview_item::Item;
         loop {
-            match self.items.message().await.map_err(|s| broken(&s))? {
+            match self.items.message().await.map_err(|s| stream_error(&s))? {
                 None => return Ok(None),
                 Some(v1::PreviewItem {
                     item: Some(Item::Resource(resource)),
@@ -43,11 +43,11 @@ impl Preview {
     }
 }
 
-/// A stream that was not to be taken up again ended early.
-pub(crate) fn broken(status: &tonic::Status) -> Error {
-    match judge(status) {
-        Verdict::Final(error) => error,
-        Verdict::TryElsewhere { why, .. } => Error::Unavailable(vec![crate::Attempt {
+/// Converts the status that interrupted a non-resumable stream into an [`Error`].
+pub(crate) fn stream_error(status: &tonic::Status) -> Error {
+    match classify_status(status) {
+        AttemptError::Final(error) => error,
+        AttemptError::Retryable { reason: why, .. } => Error::Unavailable(vec![crate::Attempt {
             endpoint: "the stream".to_owned(),
             why,
         }]),
@@ -55,10 +55,10 @@ pub(crate) fn broken(status: &tonic::Status) -> Error {
 }
 
 impl Client {
-    /// Deletes a stack; returns when that is committed.
+    /// Starts deleting a stack. Returns once the request is committed.
     ///
     /// # Errors
-    /// Not found, protected, or the base moved.
+    /// Fails if the stack does not exist, is protected, or is no longer at `base_revision`.
     pub async fn delete_stack(
         &self,
         request_id: &RequestId,
@@ -74,68 +74,72 @@ impl Client {
         };
         self.change(request_id, |channel| {
             let request = request.clone();
-            async move { on(channel).delete(request).await }
+            async move { stacks_stub(channel).delete(request).await }
         })
         .await
     }
 
-    /// Nothing new starts; what runs finishes.
+    /// Pauses a stack. Running actions finish, but no new actions start.
     ///
     /// # Errors
-    /// Not found, or being deleted.
+    /// Fails if the stack does not exist or is being deleted.
     pub async fn pause(
         &self,
         request_id: &RequestId,
         stack: &StackName,
     ) -> Result<v1::ChangeReply, Error> {
-        let request = self.verb(request_id, stack);
+        let request = self.verb_request(request_id, stack);
         self.change(request_id, |channel| {
             let request = request.clone();
-            async move { on(channel).pause(request).await }
+            async move { stacks_stub(channel).pause(request).await }
         })
         .await
     }
 
-    /// Ends a pause.
+    /// Resumes a paused or suspended stack.
     ///
     /// # Errors
-    /// Not found.
+    /// [`Error::NotFound`] if the stack does not exist.
     pub async fn resume(
         &self,
         request_id: &RequestId,
         stack: &StackName,
     ) -> Result<v1::ChangeReply, Error> {
-        let request = self.verb(request_id, stack);
+        let request = self.verb_request(request_id, stack);
         self.change(request_id, |channel| {
             let request = request.clone();
-            async move { on(channel).resume(request).await }
+            async move { stacks_stub(channel).resume(request).await }
         })
         .await
     }
 
-    /// Has the servers of a stack sleep; [`Client::resume`] wakes them. Not cut by the deadline of calls.
+    /// Suspends a stack's servers until [`Client::resume`] is called. The call deadline does not
+    /// apply.
     ///
     /// # Errors
-    /// Not found, or being deleted.
+    /// Fails if the stack does not exist or is being deleted.
     pub async fn suspend(
         &self,
         request_id: &RequestId,
         stack: &StackName,
     ) -> Result<v1::ChangeReply, Error> {
-        let request = self.verb(request_id, stack);
-        let ask = |channel| {
+        let request = self.verb_request(request_id, stack);
+        let send = |channel| {
             let request = request.clone();
-            async move { on(channel).suspend(request).await }
+            async move { stacks_stub(channel).suspend(request).await }
         };
-        let effect = Effect::Of(request_id);
-        let answer = self.caller.call(Pace::Patient, effect, ask).await?;
-        Ok(answer.into_inner())
+        let effect = SideEffect::Mutation(request_id);
+        let response = self
+            .caller
+            .call(ResponseTimeout::Unbounded, effect, send)
+            .await?;
+        Ok(response.into_inner())
     }
 
-    /// Forgets a stack, and leaves what it has made where it is.
+    /// Removes a stack from the cluster without deleting the objects that it created.
     ///
     /// # Errors
-    /// Not found, protected, or the base moved.
+    /// Fails if the stack does not exist, is protected, or is no longer at `base_revision`.
     pub async fn abandon_stack(
         &self,
         request_id: &RequestId,
@@ -151,21 +155,21 @@ impl Client {
         };
         self.change(request_id, |channel| {
             let request = request.clone();
-            async move { on(channel).abandon(request).await }
+            async move { stacks_stub(channel).abandon(request).await }
         })
         .await
     }
 
-    /// The stack in the form in which Heat exports it, as JSON. Not cut by the deadline of calls.
+    /// Exports a stack as JSON in Heat's export format. The call deadline does not apply.
     ///
     /// # Errors
-    /// Not found, or changed while it was read.
+    /// Fails if the stack does not exist or changes during the export.
     pub async fn export_stack(&self, stack: &StackName, read: Read) -> Result<Vec<u8>, Error> {
         let reference = stack.reference(read);
-        self.read_patiently(|channel| {
+        self.read_unbounded(|channel| {
             let reference = reference.clone();
             async move {
-                let mut parts = on(channel).export(reference).await?.into_inner();
+                let mut parts = stacks_stub(channel).export(reference).await?.into_inner();
                 let mut text = Vec::new();
                 while let Some(part) = parts.message().await? {
                     text.extend_from_slice(&part.data);
@@ -176,28 +180,29 @@ impl Client {
         .await
     }
 
-    /// Keeps what a stack declares now, under this name and the request's id.
+    /// Saves the stack's current revision as a snapshot named `name`. The request id becomes the
+    /// snapshot's id.
     ///
     /// # Errors
-    /// Not found, or it has too many snapshots.
+    /// Fails if the stack does not exist or has too many snapshots.
     pub async fn take_snapshot(
         &self,
         request_id: &RequestId,
         stack: &StackName,
         name: &str,
     ) -> Result<v1::ChangeReply, Error> {
-        let request = self.snapshot(request_id, stack, name);
+        let request = self.snapshot_request(request_id, stack, name);
         self.change(request_id, |channel| {
             let request = request.clone();
-            async move { on(channel).take_snapshot(request).await }
+            async move { stacks_stub(channel).take_snapshot(request).await }
         })
         .await
     }
 
-    /// The snapshots of a stack, oldest first.
+    /// Lists a stack's snapshots, oldest first.
     ///
     /// # Errors
-    /// Not found.
+    /// [`Error::NotFound`] if the stack does not exist.
     pub async fn snapshots(
         &self,
         stack: &StackName,
@@ -207,54 +212,58 @@ impl Client {
         let reply = self
             .read(|channel| {
                 let reference = reference.clone();
-                async move { on(channel).snapshots(reference).await }
+                async move { stacks_stub(channel).snapshots(reference).await }
             })
             .await?;
         Ok(reply.snapshots)
     }
 
-    /// Goes back to what a snapshot keeps. Not cut by the deadline of calls.
+    /// Rolls a stack back to the revision saved in a snapshot. The call deadline does not apply.
     ///
     /// # Errors
-    /// Not found: the stack, or a snapshot of this id.
+    /// [`Error::NotFound`] if the stack or snapshot does not exist.
     pub async fn restore_snapshot(
         &self,
         request_id: &RequestId,
         stack: &StackName,
         id: &str,
     ) -> Result<v1::ChangeReply, Error> {
-        let request = self.snapshot(request_id, stack, id);
-        let ask = |channel| {
+        let request = self.snapshot_request(request_id, stack, id);
+        let send = |channel| {
             let request = request.clone();
-            async move { on(channel).restore_snapshot(request).await }
+            async move { stacks_stub(channel).restore_snapshot(request).await }
         };
-        let effect = Effect::Of(request_id);
-        let answer = self.caller.call(Pace::Patient, effect, ask).await?;
-        Ok(answer.into_inner())
+        let effect = SideEffect::Mutation(request_id);
+        let response = self
+            .caller
+            .call(ResponseTimeout::Unbounded, effect, send)
+            .await?;
+        Ok(response.into_inner())
     }
 
-    /// Forgets a snapshot.
+    /// Deletes a snapshot.
     ///
     /// # Errors
-    /// Not found: the stack, or a snapshot of this id.
+    /// [`Error::NotFound`] if the stack or snapshot does not exist.
     pub async fn delete_snapshot(
         &self,
         request_id: &RequestId,
         stack: &StackName,
         id: &str,
     ) -> Result<v1::ChangeReply, Error> {
-        let request = self.snapshot(request_id, stack, id);
+        let request = self.snapshot_request(request_id, stack, id);
         self.change(request_id, |channel| {
             let request = request.clone();
-            async move { on(channel).delete_snapshot(request).await }
+            async move { stacks_stub(channel).delete_snapshot(request).await }
         })
         .await
     }
 
-    /// Interrupts what the stack is doing: pauses it, or goes back to the last settled revision.
+    /// Cancels the change in progress by pausing the stack or, with `rollback`, by returning to the
+    /// last settled revision.
     ///
     /// # Errors
-    /// Not found, or nothing to go back to.
+    /// Fails if the stack does not exist or has no revision to roll back to.
     pub async fn cancel(
         &self,
         request_id: &RequestId,
@@ -271,16 +280,17 @@ impl Client {
         };
         self.change(request_id, |channel| {
             let request = request.clone();
-            async move { on(channel).cancel(request).await }
+            async move { stacks_stub(channel).cancel(request).await }
         })
         .await
     }
 
-    /// Goes back to a revision, or to the last settled one. Not cut by the deadline of calls: the difference may be
-    /// large.
+    /// Rolls a stack back to `to_revision`, or by default to the last settled revision. The call
+    /// deadline does not apply, because the diff may be large.
     ///
     /// # Errors
-    /// Not found, the revision is not kept any more, or the base moved.
+    /// Fails if the stack does not exist, the revision is no longer retained, or the stack is no
+    /// longer at `base_revision`.
     pub async fn rollback(
         &self,
         request_id: &RequestId,
@@ -296,48 +306,56 @@ impl Client {
             base_revision,
             by: self.by.to_string(),
         };
-        let ask = |channel| {
+        let send = |channel| {
             let request = request.clone();
-            async move { on(channel).rollback(request).await }
+            async move { stacks_stub(channel).rollback(request).await }
         };
-        let effect = Effect::Of(request_id);
-        let answer = self.caller.call(Pace::Patient, effect, ask).await?;
-        Ok(answer.into_inner())
+        let effect = SideEffect::Mutation(request_id);
+        let response = self
+            .caller
+            .call(ResponseTimeout::Unbounded, effect, send)
+            .await?;
+        Ok(response.into_inner())
     }
 
-    /// Reads every resource of the stack now. Not cut by the deadline of calls.
+    /// Checks every resource of a stack for drift now. The call deadline does not apply.
     ///
     /// # Errors
-    /// Not found, or unavailable. Resources that can't be read are in the reply.
+    /// Fails if the stack does not exist or the cluster is unavailable. Resources that cannot be
+    /// read are listed in the reply instead.
     pub async fn check(
         &self,
         request_id: &RequestId,
         stack: &StackName,
     ) -> Result<v1::CheckReply, Error> {
-        let request = self.verb(request_id, stack);
-        let ask = |channel| {
+        let request = self.verb_request(request_id, stack);
+        let send = |channel| {
             let request = request.clone();
-            async move { on(channel).check(request).await }
+            async move { stacks_stub(channel).check(request).await }
         };
-        let effect = Effect::Of(request_id);
-        let answer = self.caller.call(Pace::Patient, effect, ask).await?;
-        Ok(answer.into_inner())
+        let effect = SideEffect::Mutation(request_id);
+        let response = self
+            .caller
+            .call(ResponseTimeout::Unbounded, effect, send)
+            .await?;
+        Ok(response.into_inner())
     }
 
-    /// A stack, with its outputs.
+    /// Returns a stack, including its outputs.
     ///
     /// # Errors
-    /// Not found.
+    /// [`Error::NotFound`] if the stack does not exist.
     pub async fn show_stack(&self, stack: &StackName, read: Read) -> Result<v1::Stack, Error> {
         let reference = stack.reference(read);
         self.read(|channel| {
             let reference = reference.clone();
-            async move { on(channel).show(reference).await }
+            async move { stacks_stub(channel).show(reference).await }
         })
         .await
     }
 
-    /// The stacks of a namespace, or of all (`None`), in the order of names and without outputs.
+    /// Lists the stacks of a namespace, or of all namespaces if `None`, sorted by name. Outputs are
+    /// omitted.
     pub fn list_stacks(&self, namespace: Option<&str>, local: bool) -> Pages<v1::Stack> {
         self.find_stacks(v1::ListStacksRequest {
             namespace: namespace.unwrap_or_default().to_owned(),
@@ -347,7 +365,7 @@ impl Client {
         })
     }
 
-    /// The stacks that a request asks for, page by page.
+    /// Lists the stacks that match the filters in `request`.
     pub fn find_stacks(&self, request: v1::ListStacksRequest) -> Pages<v1::Stack> {
         let client = self.clone();
         Pages::new(move |page_token| {
@@ -360,7 +378,7 @@ impl Client {
                 let reply = client
                     .read(|channel| {
                         let request = request.clone();
-                        async move { on(channel).list(request).await }
+                        async move { stacks_stub(channel).list(request).await }
                     })
                     .await?;
                 Ok((reply.stacks, reply.next_page_token))
@@ -368,17 +386,17 @@ impl Client {
         })
     }
 
-    /// The stored template, whole, in normal form. Not cut by the deadline of calls.
+    /// Returns a stack's stored template in normalized form. The call deadline does not apply.
     ///
     /// # Errors
-    /// Not found.
+    /// [`Error::NotFound`] if the stack does not exist.
     pub async fn stack_template(&self, stack: &StackName, read: Read) -> Result<String, Error> {
         let reference = stack.reference(read);
         let bytes = self
-            .read_patiently(|channel| {
+            .read_unbounded(|channel| {
                 let reference = reference.clone();
                 async move {
-                    let mut parts = on(channel).template(reference).await?.into_inner();
+                    let mut parts = stacks_stub(channel).template(reference).await?.into_inner();
                     let mut text = Vec::new();
                     while let Some(part) = parts.message().await? {
                         text.extend_from_slice(&part.data);
@@ -398,10 +416,10 @@ impl Client {
         })
     }
 
-    /// Outputs by name, or all of them.
+    /// Returns the named outputs of a stack, or all outputs if `names` is empty.
     ///
     /// # Errors
-    /// Not found: the stack, or an output of that name.
+    /// [`Error::NotFound`] if the stack or a named output does not exist.
     pub async fn outputs(
         &self,
         stack: &StackName,
@@ -415,22 +433,22 @@ impl Client {
         let reply = self
             .read(|channel| {
                 let request = request.clone();
-                async move { on(channel).outputs(request).await }
+                async move { stacks_stub(channel).outputs(request).await }
             })
             .await?;
         Ok(reply.outputs)
     }
 
-    /// Every resource and what it requires. Not cut by the deadline of calls.
+    /// Returns a stack's dependency graph. The call deadline does not apply.
     ///
     /// # Errors
-    /// Not found.
+    /// [`Error::NotFound`] if the stack does not exist.
     pub async fn graph(&self, stack: &StackName, read: Read) -> Result<Vec<v1::GraphNode>, Error> {
         let reference = stack.reference(read);
-        self.read_patiently(|channel| {
+        self.read_unbounded(|channel| {
             let reference = reference.clone();
             async move {
-                let mut parts = on(channel).graph(reference).await?.into_inner();
+                let mut parts = stacks_stub(channel).graph(reference).await?.into_inner();
                 let mut nodes = Vec::new();
                 while let Some(part) = parts.message().await? {
                     nodes.extend(part.nodes);
@@ -441,10 +459,10 @@ impl Client {
         .await
     }
 
-    /// Why the stack, or one of its resources, is not further than it is.
+    /// Explains why a stack, or a single resource, is blocked.
     ///
     /// # Errors
-    /// Not found.
+    /// [`Error::NotFound`] if the stack or resource does not exist.
     pub async fn explain(
         &self,
         stack: &StackName,
@@ -457,12 +475,12 @@ impl Client {
         };
         self.read(|channel| {
             let request = request.clone();
-            async move { on(channel).explain(request).await }
+            async move { stacks_stub(channel).explain(request).await }
         })
         .await
     }
 
-    /// The revisions of a stack that are kept, oldest first, with who made each.
+    /// Lists a stack's retained revisions and their authors, oldest first.
     pub fn history(&self, stack: &StackName, read: Read) -> Pages<v1::Revision> {
         let client = self.clone();
         let reference = stack.reference(read);
@@ -477,7 +495,7 @@ impl Client {
                 let reply = client
                     .read(|channel| {
                         let request = request.clone();
-                        async move { on(channel).history(request).await }
+                        async move { stacks_stub(channel).history(request).await }
                     })
                     .await?;
                 Ok((reply.revisions, reply.next_page_token))
@@ -485,7 +503,7 @@ impl Client {
         })
     }
 
-    fn snapshot(
+    fn snapshot_request(
         &self,
         request_id: &RequestId,
         stack: &StackName,
@@ -500,7 +518,7 @@ impl Client {
         }
     }
 
-    fn verb(&self, request_id: &RequestId, stack: &StackName) -> v1::StackVerbRequest {
+    fn verb_request(&self, request_id: &RequestId, stack: &StackName) -> v1::StackVerbRequest {
         v1::StackVerbRequest {
             request_id: request_id.to_string(),
             namespace: stack.namespace.clone(),

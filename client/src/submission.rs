@@ -1,5 +1,7 @@
-//! What is submitted: a template or patch with its environments, files and parameters, and how it goes over the wire
-//! in chunks. The texts are opaque here; only the cluster compiles them.
+//! A template or patch with its environments, files and parameters, and its encoding as a stream of
+//! chunks.
+//!
+//! The client treats all documents as opaque bytes; only the cluster compiles them.
 
 use anneal_proto::v1::{self, submit_chunk::Chunk, text_part::Kind};
 use bytes::Bytes;
@@ -7,20 +9,20 @@ use futures_util::Stream;
 
 use crate::name::{RequestId, StackName};
 
-/// The most that one message carries, in bytes: the wire's own limit on a text part.
-const CHUNK: usize = 1024 * 1024;
+/// Maximum size of a `TextPart` payload, in bytes, as required by the protocol.
+const MAX_PART_BYTES: usize = 1024 * 1024;
 
-/// A text and the name by which messages and `get_file` know it.
+/// A named document, such as a template, an environment or an included file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Text {
-    /// A path, or the name as in the template.
+    /// The path or name that identifies the document in error messages and in `get_file`.
     pub name: String,
-    /// Its content.
+    /// The document's contents.
     pub data: Bytes,
 }
 
 impl Text {
-    /// A text.
+    /// Creates a document from its name and contents.
     pub fn new(name: impl Into<String>, data: impl Into<Bytes>) -> Self {
         Self {
             name: name.into(),
@@ -29,50 +31,51 @@ impl Text {
     }
 }
 
-/// What a submission says more rarely.
+/// Less common options for a [`Submission`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct More {
-    /// Objects that are there already, and become the resources' own: names of resources, each with the object's physical id.
+pub struct SubmitOptions {
+    /// Existing objects to import, as pairs of resource name and physical id.
     pub imports: Vec<(String, String)>,
-    /// New resources take over what a lost cluster has left of them; what is not there is made.
+    /// Let new resources adopt objects left behind by a lost cluster. Missing objects are created.
     pub adopt: bool,
-    /// Words to find the stack by, in place of those that it has; `None`: they stay.
+    /// Replaces the stack's tags. `None` keeps the current tags.
     pub tags: Option<Vec<String>>,
-    /// Of an update: what it does not say stays as it was. An empty document is none.
+    /// On update, keep the current value of every input that the submission omits. An empty
+    /// document counts as omitted.
     pub keep_absent: bool,
-    /// With that: parameters that have their defaults again.
+    /// With `keep_absent`, the parameters to reset to their defaults.
     pub clear_parameters: Vec<String>,
-    /// The document is an exported stack, whose objects a new one takes over.
+    /// Treat the document as an exported stack, whose objects the new stack adopts.
     pub is_export: bool,
 }
 
-/// A change of a stack to be submitted, previewed or validated.
+/// A change to a stack that can be submitted, previewed or validated.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Submission {
-    /// The same id twice gets the first answer.
+    /// Idempotency key. Submitting again with the same id returns the original response.
     pub request_id: RequestId,
-    /// The stack.
+    /// The stack to change.
     pub stack: StackName,
-    /// Create, update, up (whichever fits) or patch.
+    /// The operation: create, update, up (create or update as needed) or patch.
     pub verb: v1::Verb,
     /// The template, or the patch document.
     pub document: Text,
-    /// In order; a later one wins.
+    /// Environment files. Later files override earlier files.
     pub environments: Vec<Text>,
-    /// What `get_file` refers to, under the names that the template uses.
+    /// Files for `get_file`, under the names that the template uses.
     pub files: Vec<Text>,
-    /// Name and value; these win over the environments.
+    /// Parameter names and values. These override the environments.
     pub parameters: Vec<(String, String)>,
-    /// What is not set keeps what the stack has.
+    /// Stack options. Unset options keep their current values.
     pub options: v1::StackOptions,
-    /// Refuse if the stack is not at this revision.
+    /// If set, the submission is rejected unless the stack is at this revision.
     pub base_revision: Option<u64>,
-    /// Apply exactly what this preview showed, or refuse.
+    /// If set, the submission is rejected unless it results in exactly this previewed plan.
     pub plan_id: Option<String>,
 }
 
 impl Submission {
-    /// A submission with nothing but its document.
+    /// Creates a submission with a new request id and no environments, files or parameters.
     pub fn new(verb: v1::Verb, stack: StackName, document: Text) -> Self {
         Self {
             request_id: RequestId::fresh(),
@@ -88,17 +91,18 @@ impl Submission {
         }
     }
 
-    /// Create or update, whichever fits.
+    /// Creates a submission that creates the stack, or updates the stack if it exists.
     pub fn up(stack: StackName, path: impl Into<String>, template: impl Into<Bytes>) -> Self {
         Self::new(v1::Verb::Up, stack, Text::new(path, template))
     }
 
-    /// Set or remove named resources, without the rest of the template.
+    /// Creates a submission that sets or removes individual resources without resending the whole
+    /// template.
     pub fn patch(stack: StackName, path: impl Into<String>, patch: impl Into<Bytes>) -> Self {
         Self::new(v1::Verb::Patch, stack, Text::new(path, patch))
     }
 
-    pub(crate) fn header(&self, more: &More, by: &str) -> v1::SubmitHeader {
+    pub(crate) fn header(&self, options: &SubmitOptions, by: &str) -> v1::SubmitHeader {
         let parameter = |(name, value): &(String, String)| v1::Parameter {
             name: name.clone(),
             value: value.clone(),
@@ -116,28 +120,29 @@ impl Submission {
             options: Some(self.options),
             parameters: self.parameters.iter().map(parameter).collect(),
             plan_id: self.plan_id.clone(),
-            imports: more.imports.iter().map(import).collect(),
-            adopt: more.adopt,
+            imports: options.imports.iter().map(import).collect(),
+            adopt: options.adopt,
             by: by.to_owned(),
-            tags: more.tags.clone().map(|tags| v1::Tags { tags }),
-            keep_absent: more.keep_absent,
-            clear_parameters: more.clear_parameters.clone(),
-            // The member says it, of whoever shows it a token of another service.
+            tags: options.tags.clone().map(|tags| v1::Tags { tags }),
+            keep_absent: options.keep_absent,
+            clear_parameters: options.clear_parameters.clone(),
+            // The member sets this field for callers that authenticate with another service's
+            // token.
             delegated: String::new(),
             in_full: false,
-            // A person who says no timeout wants none.
+            // Without an explicit timeout, the stack has no timeout.
             usual_timeout_ms: 0,
         }
     }
 
-    /// The header, every text in parts, and the end. The texts are not copied.
+    /// Encodes the submission as a stream of chunks, without copying the documents.
     pub(crate) fn chunks(
         &self,
-        more: &More,
+        options: &SubmitOptions,
         by: &str,
     ) -> impl Stream<Item = v1::SubmitChunk> + Send + 'static {
-        let header = self.header(more, by);
-        let document = match more.is_export {
+        let header = self.header(options, by);
+        let document = match options.is_export {
             true => Kind::Export,
             false => Kind::Template,
         };
@@ -153,7 +158,7 @@ impl Submission {
     }
 }
 
-/// A submission as it goes over the wire: the header, every text in parts, and the end.
+/// Encodes a submission for the wire: the header, each document in parts, and an end marker.
 pub fn chunks(
     header: v1::SubmitHeader,
     texts: Vec<(Kind, Text)>,
@@ -161,7 +166,7 @@ pub fn chunks(
     let bytes = texts.iter().map(|(_, text)| text.data.len() as u64).sum();
     let parts = texts
         .into_iter()
-        .flat_map(|(kind, text)| parts(kind, text))
+        .flat_map(|(kind, text)| split_into_parts(kind, text))
         .map(Chunk::Text);
     let chunks = std::iter::once(Chunk::Header(header))
         .chain(parts)
@@ -170,18 +175,19 @@ pub fn chunks(
     futures_util::stream::iter(chunks)
 }
 
-/// A text in parts of at most [`CHUNK`] bytes; an empty one in a single empty part, since it is there.
-fn parts(kind: Kind, text: Text) -> impl Iterator<Item = v1::TextPart> + Send {
-    let count = text.data.len().div_ceil(CHUNK).max(1);
+/// Splits a document into parts of at most [`MAX_PART_BYTES`] bytes. An empty document yields a
+/// single empty part, so that the member knows it exists.
+fn split_into_parts(kind: Kind, text: Text) -> impl Iterator<Item = v1::TextPart> + Send {
+    let count = text.data.len().div_ceil(MAX_PART_BYTES).max(1);
     (0..count).map(move |n| {
-        let from = n * CHUNK;
-        let to = (from + CHUNK).min(text.data.len());
+        let from = n * MAX_PART_BYTES;
+        let to = (from + MAX_PART_BYTES).min(text.data.len());
         v1::TextPart {
             kind: kind.into(),
             name: text.name.clone(),
             data: text.data.slice(from..to),
             offset: from as u64,
-            // So that one that is too large is refused before it was sent.
+            // Lets the member reject an oversized document before it is fully uploaded.
             size: text.data.len() as u64,
         }
     })
@@ -194,11 +200,17 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_large_text_goes_in_parts_and_an_empty_one_still_goes() {
-        let mut submission = Submission::up(StackName::new("s"), "t.yaml", vec![b'x'; CHUNK + 1]);
+    async fn large_document_is_split_and_empty_document_is_sent() {
+        let mut submission = Submission::up(
+            StackName::new("s"),
+            "t.yaml",
+            vec![b'x'; MAX_PART_BYTES + 1],
+        );
         submission.files.push(Text::new("empty", ""));
-        let chunks: Vec<v1::SubmitChunk> =
-            submission.chunks(&More::default(), "me").collect().await;
+        let chunks: Vec<v1::SubmitChunk> = submission
+            .chunks(&SubmitOptions::default(), "me")
+            .collect()
+            .await;
         let sizes: Vec<Option<usize>> = chunks
             .iter()
             .map(|chunk| match chunk.chunk.as_ref().unwrap() {
@@ -206,6 +218,6 @@ mod tests {
                 _ => None,
             })
             .collect();
-        assert_eq!(sizes, [None, Some(CHUNK), Some(1), Some(0), None]);
+        assert_eq!(sizes, [None, Some(MAX_PART_BYTES), Some(1), Some(0), None]);
     }
 }

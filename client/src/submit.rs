@@ -3,10 +3,10 @@
 use anneal_proto::v1;
 
 use crate::{
-    Client, Error, More, Preview, Submission,
-    call::{Effect, Pace},
+    Client, Error, Preview, Submission, SubmitOptions,
+    call::{ResponseTimeout, SideEffect},
     crash::{self, CompiledBy, CrashGuard},
-    stacks::on,
+    stacks::stacks_stub,
 };
 
 impl Client {
@@ -16,7 +16,8 @@ impl Client {
     /// # Errors
     /// See [`Error`]. The error for an invalid template lists every problem.
     pub async fn submit(&self, submission: &Submission) -> Result<v1::SubmitReply, Error> {
-        self.submit_with(submission, &More::default()).await
+        self.submit_with(submission, &SubmitOptions::default())
+            .await
     }
 
     /// Like [`Client::submit`], with additional options. The options are separate from
@@ -27,40 +28,50 @@ impl Client {
     pub async fn submit_with(
         &self,
         submission: &Submission,
-        more: &More,
+        options: &SubmitOptions,
     ) -> Result<v1::SubmitReply, Error> {
-        let effect = Effect::Of(&submission.request_id);
+        let effect = SideEffect::Mutation(&submission.request_id);
         let mut may_resend = true;
         loop {
             let guard = &CrashGuard::new(CompiledBy::Leader);
-            let ask = |channel| async move {
-                let chunks = guard.watch(submission.chunks(more, &self.by));
-                on(channel).submit(chunks).await
+            let send = |channel| async move {
+                let chunks = guard.watch(submission.chunks(options, &self.by));
+                stacks_stub(channel).submit(chunks).await
             };
-            let lost = match self.caller.call(Pace::Guarded(guard), effect, ask).await {
-                Err(lost) if guard.has_tripped() => lost,
-                answer => return Ok(answer?.into_inner()),
+            let original_error = match self
+                .caller
+                .call(ResponseTimeout::Guarded(guard), effect, send)
+                .await
+            {
+                Err(original_error) if guard.has_tripped() => original_error,
+                response => return Ok(response?.into_inner()),
             };
-            let header = &submission.header(more, &self.by);
-            let ask = |channel| async move { on(channel).submit(crash::inquiry(header)).await };
-            match self.caller.call(Pace::Patient, effect, ask).await {
+            let header = &submission.header(options, &self.by);
+            let send =
+                |channel| async move { stacks_stub(channel).submit(crash::inquiry(header)).await };
+            match self
+                .caller
+                .call(ResponseTimeout::Unbounded, effect, send)
+                .await
+            {
                 Ok(committed) => return Ok(committed.into_inner()),
                 // Resend only once: the staged parts stay in the log, so they prove nothing about a
                 // second attempt.
                 Err(rejection) if may_resend && crash::had_compiled(&rejection) => {
                     may_resend = false
                 }
-                Err(_) => return Err(lost),
+                Err(_) => return Err(original_error),
             }
         }
     }
 
-    /// Returns the changes that a submission would make, without applying them.
+    /// Returns the planned changes for a submission, without applying them.
     ///
     /// # Errors
     /// As for [`Client::submit`], except that the outcome is never unknown.
     pub async fn preview(&self, submission: &Submission) -> Result<Preview, Error> {
-        self.preview_with(submission, &More::default()).await
+        self.preview_with(submission, &SubmitOptions::default())
+            .await
     }
 
     /// Like [`Client::preview`], with additional options.
@@ -70,21 +81,23 @@ impl Client {
     pub async fn preview_with(
         &self,
         submission: &Submission,
-        more: &More,
+        options: &SubmitOptions,
     ) -> Result<Preview, Error> {
         let guard = &CrashGuard::new(CompiledBy::Receiver);
-        let ask = |channel| async move {
-            let mut items = on(channel)
-                .preview(guard.watch(submission.chunks(more, &self.by)))
+        let send = |channel| async move {
+            let mut items = stacks_stub(channel)
+                .preview(guard.watch(submission.chunks(options, &self.by)))
                 .await?
                 .into_inner();
             match items.message().await?.and_then(|first| first.item) {
                 Some(v1::preview_item::Item::Summary(summary)) => Ok(Preview { summary, items }),
-                _ => Err(tonic::Status::internal("a preview without a summary")),
+                _ => Err(tonic::Status::internal(
+                    "the preview stream did not start with a summary",
+                )),
             }
         };
         self.caller
-            .call(Pace::Guarded(guard), Effect::None, ask)
+            .call(ResponseTimeout::Guarded(guard), SideEffect::None, send)
             .await
     }
 
@@ -95,14 +108,14 @@ impl Client {
     /// successful response.
     pub async fn validate(&self, submission: &Submission) -> Result<Vec<v1::Problem>, Error> {
         let guard = &CrashGuard::new(CompiledBy::Receiver);
-        let ask = |channel| async move {
-            let chunks = guard.watch(submission.chunks(&More::default(), &self.by));
-            on(channel).validate(chunks).await
+        let send = |channel| async move {
+            let chunks = guard.watch(submission.chunks(&SubmitOptions::default(), &self.by));
+            stacks_stub(channel).validate(chunks).await
         };
-        let answer = self
+        let response = self
             .caller
-            .call(Pace::Guarded(guard), Effect::None, ask)
+            .call(ResponseTimeout::Guarded(guard), SideEffect::None, send)
             .await?;
-        Ok(answer.into_inner().problems)
+        Ok(response.into_inner().problems)
     }
 }

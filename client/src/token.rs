@@ -1,42 +1,50 @@
-//! Access tokens: drawn here, so that their secret is known to nobody else.
+//! Access tokens. Tokens are generated on the client, so the cluster stores only a digest of the
+//! secret.
 
 use rand::RngExt as _;
 use sha2::{Digest as _, Sha256};
 use tonic::metadata::{Ascii, MetadataValue};
 
-const ID_CHARACTERS: usize = 8;
-const ID_LETTERS: &[u8] = b"0123456789abcdefghijklmnopqrstuvwxyz";
-const SECRET_CHARACTERS: usize = 44;
-const LETTERS: &[u8] = b"0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
+const ID_LENGTH: usize = 8;
+const ID_ALPHABET: &[u8] = b"0123456789abcdefghijklmnopqrstuvwxyz";
+const SECRET_LENGTH: usize = 44;
+const SECRET_ALPHABET: &[u8] = b"0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 
-/// Bytes of the shortest token that Keystone gives.
-const SHORTEST_OF_OTHERS: usize = 32;
+/// Length of the shortest token that Keystone issues, in bytes.
+const MIN_KEYSTONE_TOKEN_BYTES: usize = 32;
 
-/// A text that can't be a token.
+/// The error returned for a malformed token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("this is no token: one looks like anneal_ID_SECRET")]
+#[error("malformed token: expected the form anneal_ID_SECRET")]
 pub struct TokenError;
 
-/// A token that nobody knows yet. [`Client::create_token`](crate::Client::create_token) makes it good for something.
+/// A newly generated access token. The token is not valid until registered with
+/// [`Client::create_token`](crate::Client::create_token).
 #[derive(Clone, PartialEq, Eq)]
 pub struct NewToken {
-    /// By which it is listed and revoked.
+    /// The public id, used to list and revoke the token.
     pub id: String,
     text: String,
 }
 
 impl NewToken {
-    /// Draws one.
+    /// The name of [`Self::generate`] in earlier releases.
+    #[doc(hidden)]
     pub fn draw() -> Self {
-        let id = letters(ID_LETTERS, ID_CHARACTERS);
-        let secret = letters(LETTERS, SECRET_CHARACTERS);
+        Self::generate()
+    }
+
+    /// Generates a token with a random id and secret.
+    pub fn generate() -> Self {
+        let id = random_string(ID_ALPHABET, ID_LENGTH);
+        let secret = random_string(SECRET_ALPHABET, SECRET_LENGTH);
         Self {
             text: format!("anneal_{id}_{secret}"),
             id,
         }
     }
 
-    /// What its bearer shows. Whoever has this text may do what the token is for.
+    /// Returns the full bearer token. Keep this value secret: it grants all of the token's roles.
     pub fn text(&self) -> &str {
         &self.text
     }
@@ -52,20 +60,22 @@ impl std::fmt::Debug for NewToken {
     }
 }
 
-fn letters(from: &[u8], count: usize) -> String {
+fn random_string(alphabet: &[u8], count: usize) -> String {
     let mut rng = rand::rng();
-    let mut letter = || char::from(from[rng.random_range(0..from.len())]);
+    let mut letter = || char::from(alphabet[rng.random_range(0..alphabet.len())]);
     (0..count).map(|_| letter()).collect()
 }
 
-/// How a token goes with a call.
-pub(crate) fn header(token: &str) -> Result<MetadataValue<Ascii>, TokenError> {
+/// Validates a token's format and returns the `authorization` header value.
+pub(crate) fn authorization_header(token: &str) -> Result<MetadataValue<Ascii>, TokenError> {
     let token = token.trim();
     let is_token = match token.starts_with("anneal") {
         true => token.starts_with("anneal_") && token.split('_').count() == 3,
-        // It may be Keystone's: members that let the people of a cloud in ask there.
+        // This may be a Keystone token, which members with Keystone authentication validate
+        // remotely.
         false => {
-            token.len() >= SHORTEST_OF_OTHERS && token.bytes().all(|byte| byte.is_ascii_graphic())
+            token.len() >= MIN_KEYSTONE_TOKEN_BYTES
+                && token.bytes().all(|byte| byte.is_ascii_graphic())
         }
     };
     let header = format!("Bearer {token}").parse();
@@ -77,14 +87,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_is_drawn_anew_each_time_and_not_told_by_accident() {
-        let (one, other) = (NewToken::draw(), NewToken::draw());
+    fn tokens_are_unique_redacted_in_debug_and_validated() {
+        let (one, other) = (NewToken::generate(), NewToken::generate());
         assert_ne!(one, other);
         assert!(!format!("{one:?}").contains(&one.text[16..]));
-        assert!(header(one.text()).is_ok());
-        for none in ["", "secret", "anneal_a", "anneal_a_b\nc"] {
-            assert_eq!(header(none).err(), Some(TokenError), "{none}");
+        assert!(authorization_header(one.text()).is_ok());
+        for malformed in ["", "secret", "anneal_a", "anneal_a_b\nc"] {
+            assert_eq!(
+                authorization_header(malformed).err(),
+                Some(TokenError),
+                "{malformed}"
+            );
         }
-        assert!(header("95140ae9c3d948e2ab13cda782b60ae1").is_ok());
+        assert!(authorization_header("95140ae9c3d948e2ab13cda782b60ae1").is_ok());
     }
 }

@@ -1,5 +1,4 @@
-//! A stream of events that outlives the member it came from: it is taken up again at another endpoint, from its
-//! cursor.
+//! An event stream that survives member failures by resuming from its cursor on another endpoint.
 
 use std::time::Duration;
 
@@ -9,28 +8,29 @@ use tokio::time::{sleep, timeout};
 use tonic::Streaming;
 
 use crate::{
-    call::back_off,
-    client::{ANSWER_LIMIT, Client},
-    endpoint::Line,
-    error::{Error, Verdict, judge},
+    call::backoff,
+    client::{Client, MAX_RESPONSE_BYTES},
+    endpoint::Connection,
+    error::{AttemptError, Error, classify_status},
     name::StackName,
 };
 
-/// A member says something at least every two seconds, if only how far it is. One that is silent for three times that
-/// is frozen or cut off.
-const SILENCE: Duration = Duration::from_secs(6);
+/// Idle time after which a member is considered frozen or partitioned. Members send a progress
+/// message at least every two seconds, and this timeout allows for three intervals.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// A place in the history: everything up to and including it was seen.
+/// A position in the event history. All events up to and including this position have been
+/// delivered.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Cursor {
     /// The log index.
     pub index: u64,
-    /// The event within that index.
+    /// The event's sequence number within the log entry.
     pub sequence: u32,
 }
 
 impl Cursor {
-    /// Everything up to and including an index.
+    /// Returns the cursor after the last event of the log entry at `index`.
     pub fn through(index: u64) -> Self {
         Self {
             index,
@@ -39,38 +39,38 @@ impl Cursor {
     }
 }
 
-/// Where a watch begins.
+/// The starting position of a watch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum From {
-    /// What comes after this call.
+    /// Deliver only events that occur after the watch starts.
     Now,
-    /// The oldest that is kept.
+    /// Start at the oldest retained event.
     Oldest,
-    /// What comes after the cursor.
+    /// Start with the first event after the cursor.
     After(Cursor),
 }
 
-/// One thing that a watch saw.
+/// An item yielded by a [`Watch`].
 #[derive(Debug, Clone, PartialEq)]
 #[expect(
     clippy::large_enum_variant,
-    reason = "programs match on it as it is, and have one at a time"
+    reason = "boxing would break the public API, and callers hold only one value at a time"
 )]
 pub enum WatchItem {
-    /// Something happened.
+    /// An event of the watched stack or namespace.
     Event(v1::Event),
-    /// The stack as it was at an index.
+    /// A snapshot of the stack.
     Stack {
-        /// The stack.
+        /// The stack's state.
         stack: Box<v1::Stack>,
-        /// The log index.
+        /// The log index at which the snapshot was taken.
         index: u64,
     },
-    /// Everything up to this index was seen.
+    /// All events up to this log index have been delivered.
     Progress(u64),
 }
 
-/// See [`Client::watch`].
+/// A resumable stream of events. Created by [`Client::watch`].
 #[derive(Debug)]
 pub struct Watch {
     client: Client,
@@ -78,11 +78,11 @@ pub struct Watch {
     from: From,
     snapshots: bool,
     stream: Option<Streaming<v1::WatchReply>>,
-    /// The index of the newest snapshot given.
+    /// Log index of the newest snapshot delivered.
     snapshot_index: u64,
-    /// How often in a row it was taken up again without a word from the other side.
+    /// Number of consecutive reconnects without receiving a message.
     failures: u32,
-    over: bool,
+    finished: bool,
 }
 
 impl Watch {
@@ -95,24 +95,27 @@ impl Watch {
             stream: None,
             snapshot_index: 0,
             failures: 0,
-            over: false,
+            finished: false,
         }
     }
 
-    /// Begins now, not with the first call of [`Self::next`]: what happens from then on is kept for that. Of a stack that goes, this
-    /// is the only way to hear all of it, since its history goes with it.
+    /// Opens the stream immediately instead of on the first call to [`Self::next`]. Events are
+    /// buffered from then on.
+    ///
+    /// Call this before deleting a stack to receive all of its events, because the history is
+    /// deleted with the stack.
     ///
     /// # Errors
-    /// Not found; unavailable if no member could be found within the deadline of calls.
+    /// Fails if the stack does not exist, or no member responds within the call deadline.
     pub async fn begin(&mut self) -> Result<(), Error> {
-        if self.stream.is_none() && !self.over {
+        if self.stream.is_none() && !self.finished {
             self.stream = Some(self.open().await?);
         }
         Ok(())
     }
 
-    /// Where to begin a later watch that is to see what this one has not; `None` while nothing at all was heard of a
-    /// watch from now on.
+    /// Returns the position from which a later watch can resume. Returns `None` if the watch
+    /// started at [`From::Now`] and has not yet received a position.
     pub fn cursor(&self) -> Option<Cursor> {
         match self.from {
             From::Now => None,
@@ -121,43 +124,46 @@ impl Watch {
         }
     }
 
-    /// What comes next, or `None` when the stack is deleted and everything about it was given. Cancel-safe.
+    /// Returns the next item, or `None` once the stack is deleted and all its events have been
+    /// delivered. This method is cancel-safe.
     ///
     /// # Errors
-    /// Not found; [`Error::HistoryGone`] if the history no longer reaches back; unavailable if no member could be
-    /// found within the deadline of calls (asking again goes on looking, from the same cursor).
+    /// * [`Error::NotFound`] if the stack does not exist.
+    /// * [`Error::HistoryGone`] if the events at the cursor are no longer retained.
+    /// * [`Error::Unavailable`] if no member responds within the call deadline. Calling this method
+    ///   again resumes from the same cursor.
     pub async fn next(&mut self) -> Result<Option<WatchItem>, Error> {
-        while !self.over {
+        while !self.finished {
             if self.stream.is_none() {
                 self.stream = Some(self.open().await?);
             }
             let Some(stream) = self.stream.as_mut() else {
                 continue;
             };
-            let broken = match timeout(SILENCE, stream.message()).await {
+            let stream_error = match timeout(IDLE_TIMEOUT, stream.message()).await {
                 Ok(Ok(Some(reply))) => {
                     self.failures = 0;
-                    match self.take(reply) {
+                    match self.handle_message(reply) {
                         Some(item) => return Ok(Some(item)),
                         None => continue,
                     }
                 }
                 Ok(Ok(None)) => {
-                    self.over = true;
+                    self.finished = true;
                     continue;
                 }
                 Ok(Err(status)) => Some(status),
                 Err(_) => None,
             };
             self.stream = None;
-            self.client.caller.distrust_last();
-            if let Some(status) = broken
-                && let Verdict::Final(error) = judge(&status)
+            self.client.caller.clear_preferred_endpoint();
+            if let Some(status) = stream_error
+                && let AttemptError::Final(error) = classify_status(&status)
             {
-                self.over = matches!(error, Error::HistoryGone(_));
+                self.finished = matches!(error, Error::HistoryGone(_));
                 return Err(error);
             }
-            sleep(back_off(self.failures)).await;
+            sleep(backoff(self.failures)).await;
             self.failures = self.failures.saturating_add(1);
         }
         Ok(None)
@@ -174,25 +180,26 @@ impl Watch {
             from_now: self.from == From::Now,
         };
         self.client
-            .read_patiently(|channel| {
+            .read_unbounded(|channel| {
                 let request = request.clone();
-                async move { Ok(on(channel).watch(request).await?.into_inner()) }
+                async move { Ok(events_stub(channel).watch(request).await?.into_inner()) }
             })
             .await
     }
 
-    /// Takes a message into account; nothing comes of one that was already seen from another member.
-    fn take(&mut self, message: v1::WatchReply) -> Option<WatchItem> {
+    /// Advances the cursor and converts a message into an item. Returns `None` for a duplicate that
+    /// another member has already delivered.
+    fn handle_message(&mut self, message: v1::WatchReply) -> Option<WatchItem> {
         match message.reply? {
             Reply::Event(event) => {
-                let at = Cursor {
+                let position = Cursor {
                     index: event.index,
                     sequence: event.sequence,
                 };
-                if self.is_seen(at) {
+                if self.is_delivered(position) {
                     return None;
                 }
-                self.from = From::After(at);
+                self.from = From::After(position);
                 Some(WatchItem::Event(event))
             }
             Reply::Stack(stack) => {
@@ -205,22 +212,22 @@ impl Watch {
                 Some(WatchItem::Stack { stack, index })
             }
             Reply::Progress(index) => {
-                let at = Cursor::through(index);
-                // A member that is behind what another one has already told.
-                if self.is_seen(at) {
+                let position = Cursor::through(index);
+                // This member lags behind the member that served the stream before.
+                if self.is_delivered(position) {
                     return None;
                 }
-                self.from = From::After(at);
+                self.from = From::After(position);
                 Some(WatchItem::Progress(index))
             }
         }
     }
 
-    fn is_seen(&self, at: Cursor) -> bool {
-        matches!(self.from, From::After(cursor) if at <= cursor)
+    fn is_delivered(&self, position: Cursor) -> bool {
+        matches!(self.from, From::After(cursor) if position <= cursor)
     }
 }
 
-pub(crate) fn on(channel: Line) -> EventsClient<Line> {
-    EventsClient::new(channel).max_decoding_message_size(ANSWER_LIMIT)
+pub(crate) fn events_stub(channel: Connection) -> EventsClient<Connection> {
+    EventsClient::new(channel).max_decoding_message_size(MAX_RESPONSE_BYTES)
 }

@@ -1,7 +1,9 @@
-//! Looks for what C and C++ libraries below this workspace are built with, and says in one sentence what to install where something is
-//! missing. Without it, cargo would end with the panic of one of their build scripts.
+//! Checks for the tools needed to build the workspace's C and C++ dependencies, and prints the
+//! packages to install if any are missing. Otherwise the build would fail with an obscure panic in
+//! a dependency's build script.
 //!
-//! It belongs to this crate since others stand on it and it on no other: so it comes before the bindings of RocksDB.
+//! The check lives in this crate because it has no workspace dependencies, so it is built before
+//! the RocksDB bindings.
 
 use std::{
     env, fs,
@@ -11,7 +13,7 @@ use std::{
 
 fn main() {
     let mut missing = Vec::new();
-    if !runs("CC", "cc") {
+    if !has_compiler("CC", "cc") {
         missing.push(("a C compiler", "gcc"));
     }
     if !has_libclang() {
@@ -24,8 +26,8 @@ fn main() {
                 "librocksdb-dev",
             ));
         }
-        // It is compiled then.
-        None if !runs("CXX", "c++") => missing.push(("a C++ compiler", "g++")),
+        // Without a prebuilt library, RocksDB is compiled from source.
+        None if !has_compiler("CXX", "c++") => missing.push(("a C++ compiler", "g++")),
         _ => {}
     }
     if !missing.is_empty() {
@@ -40,9 +42,9 @@ fn main() {
     println!("cargo::rerun-if-changed=build.rs");
 }
 
-/// Whether a compiler is named by its variable, or starts.
-fn runs(variable: &str, usual: &str) -> bool {
-    let mut version = Command::new(usual);
+/// Returns whether the environment variable is set or the default compiler can be started.
+fn has_compiler(variable: &str, default_command: &str) -> bool {
+    let mut version = Command::new(default_command);
     version
         .arg("--version")
         .stdout(Stdio::null())
@@ -50,7 +52,7 @@ fn runs(variable: &str, usual: &str) -> bool {
     env::var_os(variable).is_some() || version.status().is_ok()
 }
 
-/// Looks where the bindings' generator does.
+/// Searches for libclang in the same locations as bindgen.
 fn has_libclang() -> bool {
     let named = env::var_os("LD_LIBRARY_PATH").unwrap_or_default();
     let named = env::split_paths(&named).any(|dir| has_library(&dir, "libclang", 0));
@@ -71,12 +73,13 @@ fn has_libclang() -> bool {
         || libraries.any(|dir| has_library(&dir, "libclang", 2))
 }
 
-/// Whether a directory, or one that is at most so deep in it, has a library whose file is called like this.
-fn has_library(dir: &Path, start: &str, deep: u8) -> bool {
+/// Returns whether `dir`, or a subdirectory at most `depth` levels below, contains a library whose
+/// file name starts with `prefix`.
+fn has_library(dir: &Path, prefix: &str, depth: u8) -> bool {
     entries(dir).into_iter().any(|path| {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        let is_it = name.starts_with(start) && (name.contains(".so") || name.ends_with(".a"));
-        is_it || deep > 0 && path.is_dir() && has_library(&path, start, deep - 1)
+        let is_match = name.starts_with(prefix) && (name.contains(".so") || name.ends_with(".a"));
+        is_match || depth > 0 && path.is_dir() && has_library(&path, prefix, depth - 1)
     })
 }
 

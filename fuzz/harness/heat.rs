@@ -18,12 +18,12 @@ use tokio::runtime::{Builder, Runtime};
 use tonic::Status;
 use tower::ServiceExt as _;
 
-/// The calls that the fake member answers successfully. All others are not found.
+/// The RPCs for which the fake member returns success. All other RPCs return `NOT_FOUND`.
 const ACCEPTED: [&str; 3] = ["/WhoAmI", "/Validate", "/Submit"];
 
 static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| {
     let runtime = Builder::new_current_thread().enable_time().build();
-    runtime.expect("a runtime")
+    runtime.expect("failed to build the Tokio runtime")
 });
 
 /// A gRPC response body.
@@ -66,7 +66,8 @@ pub(crate) fn router() -> Router {
     anneal_heat::router(tower::service_fn(member), "cluster")
 }
 
-/// Sends one request: a line `METHOD PATH`, then the body. Returns whether it succeeded.
+/// Sends the request in `input`: a line `METHOD PATH`, then the body. Returns whether the request
+/// succeeded.
 pub(crate) fn request(input: &[u8]) -> bool {
     static ROUTER: LazyLock<Router> = LazyLock::new(router);
     let mut parts = input.splitn(2, |byte| *byte == b'\n');

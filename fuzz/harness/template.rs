@@ -3,14 +3,14 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use anneal_template::{
-    Files, Input, Known, Limits, Lookup, MapCatalog, SourceText, TypeSchema, compile, evaluate,
-    evaluate_output, evaluate_partial, files_used, render_template, today,
+    Files, Input, KnownValue, Limits, Lookup, MapCatalog, SourceText, TypeSchema, compile,
+    evaluate, evaluate_output, evaluate_partial, files_used, render_template, to_hot_json,
 };
 use serde_json::json;
 
 /// Separates the documents of a template input.
 const SEPARATOR: &str = "\n===\n";
-/// The names of those documents. All of them can be included.
+/// File names given to the documents of an input. The template can include any of these files.
 const NAMES: [&str; 4] = ["main.yaml", "environment.yaml", "a.yaml", "lib/b.yaml"];
 
 /// Returns limits at which an input that exhausts the budget still takes well under a second.
@@ -25,7 +25,7 @@ fn limits() -> Limits {
     }
 }
 
-/// Reports the same values for every resource.
+/// A fake attribute lookup that returns the same values for every resource.
 struct Attributes;
 
 impl Lookup for Attributes {
@@ -33,15 +33,15 @@ impl Lookup for Attributes {
         Some("1".to_owned())
     }
 
-    fn reference_id(&self, resource: &str) -> Option<Known> {
-        Some(Known {
+    fn reference_id(&self, resource: &str) -> Option<KnownValue> {
+        Some(KnownValue {
             value: resource.into(),
             sensitive: false,
         })
     }
 
-    fn attribute(&self, _: &str, attribute: &str) -> Option<Known> {
-        Some(Known {
+    fn attribute(&self, _: &str, attribute: &str) -> Option<KnownValue> {
+        Some(KnownValue {
             value: json!({ "list": [1, "two", null], "name": attribute }),
             sensitive: attribute.len() > 5,
         })
@@ -57,11 +57,11 @@ pub(crate) fn template(input: &[u8]) -> bool {
         .map(|(name, text)| SourceText { name, text })
         .collect();
     let _ = files_used(documents[0], &limits());
-    let _ = today(documents[0].text, &limits());
+    let _ = to_hot_json(documents[0].text, &limits());
     compile_and_evaluate(&documents)
 }
 
-/// Evaluates a yaql expression over fixed data. Returns whether it had a result.
+/// Evaluates a yaql expression over fixed data. Returns whether the expression was valid.
 pub(crate) fn yaql(input: &[u8]) -> bool {
     let data = json!({ "list": [3, 1, 2.5, "x", null], "map": { "a": [1], "b": "text" } });
     let call = json!({ "expression": String::from_utf8_lossy(input), "data": data });
@@ -76,7 +76,7 @@ pub(crate) fn yaql(input: &[u8]) -> bool {
 }
 
 fn compile_and_evaluate(documents: &[SourceText<'_>]) -> bool {
-    let file = |it: &SourceText<'_>| (it.name.to_owned(), Arc::from(it.text.as_bytes()));
+    let file = |item: &SourceText<'_>| (item.name.to_owned(), Arc::from(item.text.as_bytes()));
     let files: Files = documents.iter().map(file).collect();
     let any = TypeSchema {
         any_property: true,
@@ -101,7 +101,9 @@ fn compile_and_evaluate(documents: &[SourceText<'_>]) -> bool {
         return false;
     };
     let resources = compiled.resources.iter();
-    let fragments = resources.clone().map(|it| (&*it.name, &*it.fragment.text));
+    let fragments = resources
+        .clone()
+        .map(|item| (&*item.name, &*item.fragment.text));
     let _ = render_template(&compiled.head.text, fragments);
     anneal_template::Budget::new(&limits()).run(|| {
         for definition in resources.filter_map(|resource| resource.definition.as_ref()) {

@@ -1,7 +1,9 @@
-//! How long single entries take to apply, by kind: the product's state machine in one thread, without Raft, network or disk, so
-//! that nothing else is in the figures. A stack is made, updated as a whole and deleted, in the shares in which a leader does it.
-//! Last, the share of the digest by which members compare their states in all that they do to apply: to change memory and to
-//! encode the rows.
+//! Measures how long log entries take to apply, by command kind.
+//!
+//! Runs the real state machine on a single thread, without Raft, network or disk. A stack is
+//! created, fully updated and deleted, using the same batch sizes as a leader. The last line
+//! reports the time spent on the state digest, which members use to compare their states, as a
+//! share of the total time for applying entries, encoding rows and hashing.
 //!
 //! `cargo run --release -p anneal-node --example apply_pace -- --resources 1000000 --edges 3`
 
@@ -18,7 +20,7 @@ use anneal_statemachine::{
     StateMachine,
     command::{
         ActionResult, AssignItem, AssignWork, Blob, Change, ChangeStack, Command, CommandKind,
-        CommitStaged, Definition, Difference, Done, Policy, RegisterEngine, ReportItem,
+        CommitStaged, Definition, Difference, Policy, RegisterEngine, ReportItem, ReportedObject,
         SetResource, StagePart, Stamp, TypeTraits,
     },
     digest::{blob_digest, definition_digest},
@@ -29,10 +31,10 @@ use anneal_statemachine::{
 };
 use clap::Parser;
 
-/// Items of a part, as the leader makes them.
-const PART: usize = 500;
-/// Actions given, and reported, in one entry.
-const BATCH: usize = 256;
+/// Number of resources per staged part, matching the leader's part size.
+const PART_SIZE: usize = 500;
+/// Number of actions assigned or reported in a single entry.
+const BATCH_SIZE: usize = 256;
 const ENGINE: EngineRef = EngineRef {
     member: 1,
     incarnation: 1,
@@ -40,36 +42,36 @@ const ENGINE: EngineRef = EngineRef {
 
 #[derive(Parser)]
 struct Cli {
-    /// Resources of the stack
+    /// Number of resources in the stack
     #[arg(long, default_value_t = 100_000)]
     resources: usize,
-    /// Earlier resources that each depends on
+    /// Number of dependencies per resource
     #[arg(long, default_value_t = 0)]
     edges: usize,
-    /// Protect each of them until the stack is deleted
+    /// Protect every resource until just before the stack is deleted
     #[arg(long)]
     protect: bool,
 }
 
-/// What entries of one kind took.
+/// Apply times for the entries of a single command kind.
 #[derive(Default)]
-struct Took {
+struct Timings {
     entries: u64,
-    all: Duration,
+    total: Duration,
     longest: Duration,
 }
 
-struct Run {
+struct Benchmark {
     machine: StateMachine,
     index: u64,
-    took: BTreeMap<&'static str, Took>,
+    took: BTreeMap<&'static str, Timings>,
     applied: Duration,
     encoded: Duration,
     digested: Duration,
     digest: StateDigest,
 }
 
-impl Run {
+impl Benchmark {
     fn apply(&mut self, kind: CommandKind) -> Outcome {
         self.index += 1;
         let name = kind.name();
@@ -77,35 +79,36 @@ impl Run {
             stamp: Stamp::default(),
             kind,
         };
-        let began = Instant::now();
+        let started = Instant::now();
         let applied = self.machine.apply(self.index, command);
-        let passed = began.elapsed();
+        let elapsed = started.elapsed();
         let took = self.took.entry(name).or_default();
         took.entries += 1;
-        took.all += passed;
-        took.longest = took.longest.max(passed);
-        self.applied += passed;
+        took.total += elapsed;
+        took.longest = took.longest.max(elapsed);
+        self.applied += elapsed;
         self.digest(&applied.rows);
         applied.outcome
     }
 
-    /// What a member does with the changed rows before it hands them on to be written.
+    /// Encodes the changed rows and updates the state digest, as a member does before writing the
+    /// rows.
     fn digest(&mut self, rows: &[RowChange]) {
-        let began = Instant::now();
+        let started = Instant::now();
         let encoded = rows.iter().map(|change| {
             let value = change.value.as_ref().map(codec::encode_row);
             (key::encode(&change.key), value)
         });
         let encoded: Vec<_> = encoded.collect();
-        self.encoded += began.elapsed();
-        let began = Instant::now();
+        self.encoded += started.elapsed();
+        let started = Instant::now();
         for (key, value) in &encoded {
-            self.digest = self.digest.after(key, value.as_deref());
+            self.digest = self.digest.with_change(key, value.as_deref());
         }
-        self.digested += began.elapsed();
+        self.digested += started.elapsed();
     }
 
-    /// Stages a whole declaration and takes it in.
+    /// Stages a complete declaration in parts, then commits it.
     fn submit(&mut self, items: Vec<SetResource>, stack: Option<StackId>, change: Change) {
         let stage = RequestId(
             self.index
@@ -121,12 +124,12 @@ impl Run {
                 stage,
                 part: parts,
                 stack,
-                set: items.by_ref().take(PART).collect(),
+                set: items.by_ref().take(PART_SIZE).collect(),
                 remove: Vec::new(),
             }));
             parts += 1;
         }
-        let change = changed(stage, change);
+        let change = change_command(stage, change);
         self.apply(CommandKind::CommitStaged(CommitStaged {
             stage,
             parts,
@@ -141,29 +144,29 @@ impl Run {
         }
     }
 
-    /// Gives what is ready and reports it done, until nothing is.
+    /// Assigns ready work and reports success until no ready work remains.
     fn converge(&mut self, stack: StackId) {
         loop {
             let items: Vec<AssignItem> = self
                 .machine
                 .ready_in(stack, 0)
-                .take(BATCH)
+                .take(BATCH_SIZE)
                 .filter_map(|work| self.item(work))
                 .collect();
             if items.is_empty() {
                 return;
             }
-            let Outcome::Assigned(answers) = self.apply(CommandKind::Assign { items }) else {
-                panic!("an assign is answered item by item");
+            let Outcome::Assigned(results) = self.apply(CommandKind::Assign { items }) else {
+                panic!("`Assign` should return one result per item");
             };
-            let items = answers.into_iter().flatten().map(|given| ReportItem {
+            let items = results.into_iter().flatten().map(|assigned| ReportItem {
                 id_scope: Default::default(),
-                instance: given.instance,
-                token: given.token,
+                instance: assigned.instance,
+                token: assigned.token,
                 engine: ENGINE,
-                result: ActionResult::Done(Done {
-                    physical_id: Some(given.instance.to_string().into()),
-                    ..Done::default()
+                result: ActionResult::Done(ReportedObject {
+                    physical_id: Some(assigned.instance.to_string().into()),
+                    ..ReportedObject::default()
                 }),
             });
             let items = items.collect();
@@ -176,11 +179,11 @@ impl Run {
         let definition = self.machine.work(work)?.definition;
         Some(AssignItem {
             work: match work {
-                Work::Make(resource) => AssignWork::Make {
+                Work::Apply(resource) => AssignWork::Apply {
                     resource,
                     definition,
                 },
-                Work::Look(instance) => AssignWork::Look { instance },
+                Work::Probe(instance) => AssignWork::Probe { instance },
                 Work::Delete(instance) => AssignWork::Delete { instance },
             },
             engine: ENGINE,
@@ -189,37 +192,38 @@ impl Run {
         })
     }
 
-    fn print(&mut self, what: &str) {
+    fn print(&mut self, operation: &str) {
         for (kind, took) in std::mem::take(&mut self.took) {
             println!(
-                "| {what} | {kind} | {} | {:.2} | {:.2} | {:.2} |",
+                "| {operation} | {kind} | {} | {:.2} | {:.2} | {:.2} |",
                 took.entries,
-                took.all.as_secs_f64(),
-                took.all.as_secs_f64() * 1e3 / took.entries as f64,
+                took.total.as_secs_f64(),
+                took.total.as_secs_f64() * 1e3 / took.entries as f64,
                 took.longest.as_secs_f64() * 1e3,
             );
         }
     }
 }
 
-fn changed(request: RequestId, change: Change) -> ChangeStack {
+fn change_command(request: RequestId, change: Change) -> ChangeStack {
     ChangeStack {
         request,
         namespace: "default".into(),
         name: "large".into(),
-        by: None,
+        author: None,
         change,
     }
 }
 
-/// Every resource in dependency order, each upon earlier ones at random distances that are the same in every run.
+/// Generates all resources in dependency order. Dependencies are drawn from a fixed seed, so every
+/// run uses the same graph.
 fn declaration(cli: &Cli, value: u32, protect: bool) -> Vec<SetResource> {
-    let mut chance = 0x9e37_79b9_7f4a_7c15_u64;
+    let mut rng_state = 0x9e37_79b9_7f4a_7c15_u64;
     let mut below = |limit: usize| {
-        chance ^= chance << 13;
-        chance ^= chance >> 7;
-        chance ^= chance << 17;
-        (chance % limit as u64) as usize
+        rng_state ^= rng_state << 13;
+        rng_state ^= rng_state >> 7;
+        rng_state ^= rng_state << 17;
+        (rng_state % limit as u64) as usize
     };
     let body = format!("value {value}");
     (0..cli.resources)
@@ -252,7 +256,7 @@ fn declaration(cli: &Cli, value: u32, protect: bool) -> Vec<SetResource> {
 
 fn main() {
     let cli = Cli::parse();
-    let mut run = Run {
+    let mut run = Benchmark {
         machine: StateMachine::new(),
         index: 0,
         took: BTreeMap::new(),
@@ -268,7 +272,7 @@ fn main() {
         capacity: 64,
         offers: vec!["thing".into()],
         labels: Vec::new(),
-        follows: None,
+        previous_incarnation: None,
     }));
     run.took.clear();
     println!(
@@ -280,7 +284,7 @@ fn main() {
     let stack = run
         .machine
         .stack_named("default", "large")
-        .expect("it was made");
+        .expect("the stack should exist");
     run.converge(stack);
     run.print("create");
     let update = |base| Change::Update {
@@ -296,14 +300,14 @@ fn main() {
         run.print("update that ends the protection");
     }
     let request = RequestId(*b"delete the stack");
-    let delete = changed(request, Change::Delete { base: None });
+    let delete = change_command(request, Change::Delete { base: None });
     run.apply(CommandKind::ChangeStack(delete));
     run.advance();
     run.converge(stack);
     run.print("delete");
     assert!(
         run.machine.stack_named("default", "large").is_none(),
-        "all of it is gone"
+        "the stack should be deleted"
     );
     let all = run.applied + run.encoded + run.digested;
     println!(

@@ -1,11 +1,14 @@
-//! A member with a type of its own, `notes::Note`, and a stack with one of these: `cargo run -p anneal-node --example own_provider`
+//! Starts a member with a custom resource type, `notes::Note`, and creates a stack that uses the
+//! type.
+//!
+//! Run with `cargo run -p anneal-node --example own_provider`.
 
 use std::{error::Error, fs, io::ErrorKind, path::PathBuf, sync::Arc};
 
 use anneal_client::{Client, StackName, Submission};
 use anneal_node::{Config, Member};
 use anneal_provider::{
-    CallContext, Failure, Kind, Made, Objects, PropertySchema, Registry, SimpleProvider,
+    CallContext, Failure, Kind, ObjectState, Objects, PropertySchema, Registry, SimpleProvider,
     TypeSchema, Values,
 };
 
@@ -13,18 +16,18 @@ const TEMPLATE: &str = "
 heat_template_version: 2021-04-16
 resources: {note: {type: 'notes::Note', properties: {text: hello}}}";
 
-/// A note is a file in this directory, with the name of the object that it is.
+/// Stores each note as a file in this directory, named after its instance id.
 struct Notes(PathBuf);
 
 #[async_trait::async_trait]
 impl Objects for Notes {
-    async fn make(&self, ctx: &CallContext, wanted: &Values) -> Result<Made, Failure> {
+    async fn make(&self, ctx: &CallContext, wanted: &Values) -> Result<ObjectState, Failure> {
         fs::write(self.0.join(&ctx.instance_id), wanted["text"].to_string())?;
-        Ok(Made::named(&ctx.instance_id))
+        Ok(ObjectState::named(&ctx.instance_id))
     }
-    async fn find(&self, ctx: &CallContext) -> Result<Option<Made>, Failure> {
-        let is_there = self.0.join(&ctx.instance_id).try_exists()?;
-        Ok(is_there.then(|| Made::named(&ctx.instance_id)))
+    async fn find(&self, ctx: &CallContext) -> Result<Option<ObjectState>, Failure> {
+        let exists = self.0.join(&ctx.instance_id).try_exists()?;
+        Ok(exists.then(|| ObjectState::named(&ctx.instance_id)))
     }
     async fn delete(&self, ctx: &CallContext) -> Result<(), Failure> {
         match fs::remove_file(self.0.join(&ctx.instance_id)) {

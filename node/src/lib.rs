@@ -15,13 +15,13 @@ pub use member::{Config, Member};
 
 /// Authentication and authorization of callers.
 pub mod access {
-    pub use anneal_api::access::{calls, visitor};
+    pub use anneal_api::access::{calls, external_user};
     pub use anneal_store::network::certificate;
 }
 
 /// Backup files and their schedule.
 pub mod backup {
-    pub use anneal_store::backup::{Backups, inspect};
+    pub use anneal_store::backup::{BackupSchedule, inspect};
 
     pub use crate::member::{MissingKey, stack_names};
 }
@@ -29,7 +29,7 @@ pub mod backup {
 /// The executor, which carries out the assignments of an engine.
 pub mod execute {
     pub use anneal_runtime::{
-        execute::{Execution, Surroundings, start},
+        execute::{ExecutorConfig, ProviderEnv, start},
         lease::outbox,
     };
 }
@@ -38,7 +38,7 @@ pub mod execute {
 pub mod network {
     pub use anneal_store::{
         network::{
-            Addressed, Addressee, Channels, MESSAGE_BYTES, PeerNetwork, Purpose, Tls, TlsError,
+            Addressed, Addressee, Channels, MAX_MESSAGE_BYTES, PeerNetwork, Purpose, Tls, TlsError,
             TlsFiles,
         },
         replica::PeerService,
@@ -54,7 +54,7 @@ pub mod preview {
 pub mod replica {
     pub use anneal_store::{
         StateDigest,
-        network::{ClusterLevel, TooOld},
+        network::{ClusterLevel, UnsupportedLevel},
         replica::*,
         types,
     };
@@ -69,11 +69,12 @@ pub mod seen {
 pub mod submit {
     pub use anneal_planner::{
         submit::{
-            Answers, Checkers, Claim, Compiler, Invalid, KNOWN_BYTES, Page, Pool, Prepared,
-            Questions, Received, Receiver, Refused, StackNow, Stored, Text, TooLarge, Unavailable,
-            Validated, author, catalog, check_name, is_by_cluster, namespace, plan_id, request_id,
-            rollback_difference, with_effects,
+            Claim, Compiler, ConstraintCheckers, ConstraintChecks, ConstraintResults, CurrentStack,
+            DesiredPage, InvalidTemplate, MAX_IMPORT_STATE_BYTES, Pool, PreparedChange,
+            ReceivedSubmission, StackReader, SubmissionReceiver, SubmitError, SubmittedFile,
+            TooLarge, Unavailable, ValidatedTemplate, author, catalog, check_name, is_by_cluster,
+            namespace, plan_id, request_id, rollback_difference, with_effects,
         },
-        submitter::{Answer, Asked, Submitter},
+        submitter::{ChangeContext, SubmitOutcome, Submitter},
     };
 }

@@ -1,7 +1,8 @@
-//! The wire: client API, engine traffic, peer traffic and the durable log format. No logic.
+//! Protobuf definitions for the client API, engine and peer traffic, and the durable log format.
 //!
-//! Everything here but [`codes`] is generated from `proto/proto/*.proto`, where each message is documented. This crate knows
-//! nothing of the state machine: whoever needs both converts at its own edge.
+//! Everything except [`codes`] is generated from `proto/proto/*.proto`, where each message is
+//! documented. This crate does not depend on the state machine: crates that use both convert
+//! between the types themselves.
 
 pub mod codes;
 
@@ -27,7 +28,7 @@ pub mod log {
     }
 }
 
-/// What is in the file of a backup.
+/// The backup file format.
 #[allow(
     missing_docs,
     clippy::all,
@@ -39,7 +40,7 @@ pub mod backup {
     }
 }
 
-/// Traffic between members of one cluster.
+/// RPCs between the members of a cluster.
 #[allow(
     missing_docs,
     clippy::all,
@@ -51,7 +52,7 @@ pub mod peer {
     }
 }
 
-/// Traffic between engines and the leader, `anneal.engine.v1`.
+/// RPCs between engines and the leader, `anneal.engine.v1`.
 #[allow(
     missing_docs,
     clippy::all,
@@ -63,7 +64,7 @@ pub mod engine {
     }
 }
 
-/// Traffic between workers and members, `anneal.worker.v1`.
+/// RPCs between workers and members, `anneal.worker.v1`.
 #[allow(
     missing_docs,
     clippy::all,
@@ -75,7 +76,7 @@ pub mod worker {
     }
 }
 
-/// What a stack's blobs contain: head, parameters, fragments.
+/// The contents of a stack's blobs: template head, parameters and resource fragments.
 #[allow(
     missing_docs,
     clippy::all,

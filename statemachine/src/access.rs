@@ -1,27 +1,27 @@
-//! Who may do what: access tokens, and certificates that are no longer accepted. Knows nothing of who calls, or of how
-//! a secret is checked.
+//! Access control data: roles, access tokens and revoked certificates. Authenticating callers and
+//! verifying secrets is outside this module.
 
 use crate::digest::Digest;
 use crate::id::Text;
 use std::fmt;
 
-/// What somebody may do. A later one may do all that an earlier one may.
+/// A permission level. Each role includes the permissions of the roles listed before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Role {
-    /// Read.
+    /// Read-only access.
     Viewer,
-    /// Also change stacks.
+    /// Can also modify stacks.
     Operator,
-    /// Also change who may do what, and the cluster itself.
+    /// Can also manage access control and the cluster.
     Admin,
 }
 
 impl Role {
-    /// Every role, the least first.
+    /// All roles, from least to most privileged.
     pub const ALL: [Role; 3] = [Role::Viewer, Role::Operator, Role::Admin];
 
-    /// The word that people write and listings show.
-    pub fn word(self) -> &'static str {
+    /// Returns the role's name, as entered by users and shown in listings.
+    pub fn as_str(self) -> &'static str {
         match self {
             Role::Viewer => "viewer",
             Role::Operator => "operator",
@@ -29,24 +29,24 @@ impl Role {
         }
     }
 
-    /// The role of this word.
-    pub fn of(word: &str) -> Option<Role> {
-        Role::ALL.into_iter().find(|role| role.word() == word)
+    /// Parses a role name. Matching is case-sensitive.
+    pub fn from_name(name: &str) -> Option<Role> {
+        Role::ALL.into_iter().find(|role| role.as_str() == name)
     }
 }
 
-/// A role in one namespace, or in all and in the cluster itself.
+/// A role, granted either in a single namespace or cluster-wide.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Grant {
-    /// What may be done.
     pub role: Role,
-    /// Where; `None`: in all namespaces and in the cluster itself.
+    /// The namespace in which the role applies. `None` covers all namespaces and the cluster
+    /// itself.
     pub namespace: Option<Text>,
 }
 
 impl fmt::Display for Grant {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.role.word())?;
+        f.write_str(self.role.as_str())?;
         match &self.namespace {
             Some(namespace) => write!(f, "/{namespace}"),
             None => Ok(()),
@@ -54,38 +54,37 @@ impl fmt::Display for Grant {
     }
 }
 
-/// An access token. Of its secret only a digest is kept.
+/// An access token. Only a digest of the secret is stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Token {
-    /// Names it; no secret.
+    /// Public identifier of the token.
     pub id: Text,
-    /// The digest of its secret.
+    /// Digest of the token's secret.
     pub secret: Digest,
-    /// What it is for, in the words of whoever created it.
+    /// Description provided by the token's creator.
     pub name: Text,
-    /// What its bearer may do.
+    /// Roles granted to the bearer.
     pub grants: Box<[Grant]>,
-    /// Wall time of its creation. Milliseconds since 1970.
+    /// Creation time, in milliseconds since the Unix epoch.
     pub created_ms: u64,
-    /// It is accepted until this wall time; `None`: until it is revoked. Milliseconds since 1970.
+    /// Expiry time, in milliseconds since the Unix epoch. If `None`, the token is valid until
+    /// revoked.
     pub expires_ms: Option<u64>,
-    /// Who created it.
-    pub by: Option<Text>,
+    pub created_by: Option<Text>,
 }
 
-/// A certificate that is no longer accepted.
+/// A record of a revoked certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Revoked {
-    /// The digest of the certificate.
+pub struct Revocation {
+    /// Digest of the certificate.
     pub fingerprint: Digest,
-    /// Whom it names.
+    /// Name of the certificate's subject.
     pub name: Text,
-    /// The wall time at which it ends by itself. Milliseconds since 1970.
+    /// The certificate's expiry time, in milliseconds since the Unix epoch.
     pub not_after_ms: u64,
-    /// Wall time of its revocation. Milliseconds since 1970.
+    /// Revocation time, in milliseconds since the Unix epoch.
     pub revoked_ms: u64,
-    /// Who revoked it.
-    pub by: Option<Text>,
+    pub revoked_by: Option<Text>,
 }
 
 /// Starts the fingerprint of a revocation that covers all earlier certificates. The cutoff time
@@ -94,15 +93,15 @@ const CUTOFF_PREFIX: [u8; 24] = [0; 24];
 /// How long a cutoff is stored, in milliseconds: 50 years, longer than any certificate is valid.
 const CUTOFF_LIFETIME_MS: u64 = 50 * 365 * 24 * 60 * 60 * 1000;
 
-impl Revoked {
+impl Revocation {
     /// Revokes every certificate whose validity starts at or before `cutoff_ms` (since 1970).
-    pub fn all_until(cutoff_ms: u64, name: Text, by: Option<Text>) -> Revoked {
-        Revoked {
+    pub fn all_until(cutoff_ms: u64, name: Text, by: Option<Text>) -> Revocation {
+        Revocation {
             fingerprint: cutoff_fingerprint(cutoff_ms),
             name,
             not_after_ms: cutoff_ms.saturating_add(CUTOFF_LIFETIME_MS),
             revoked_ms: 0,
-            by,
+            revoked_by: by,
         }
     }
 }
@@ -121,17 +120,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn roles_are_ordered_and_have_words() {
+    fn roles_are_ordered_and_round_trip_through_names() {
         assert!(Role::Viewer < Role::Operator && Role::Operator < Role::Admin);
         assert!(Role::ALL.is_sorted());
         for role in Role::ALL {
-            assert_eq!(Role::of(role.word()), Some(role));
+            assert_eq!(Role::from_name(role.as_str()), Some(role));
         }
-        assert_eq!(Role::of("Admin"), None);
+        assert_eq!(Role::from_name("Admin"), None);
     }
 
     #[test]
-    fn a_grant_says_where_it_holds() {
+    fn grant_displays_role_and_namespace() {
         let role = Role::Operator;
         let everywhere = Grant {
             role,

@@ -2,17 +2,14 @@
 
 use std::fmt;
 
-/// What is done to an instance.
+/// An operation that an engine performs on an instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Action {
-    /// Make it.
     Create,
-    /// Make it right.
     Update,
-    /// Unmake it.
     Delete,
-    /// See what is there.
-    Look,
+    /// Reads the object to resolve an `Unknown` state.
+    Probe,
 }
 
 impl fmt::Display for Action {
@@ -21,7 +18,7 @@ impl fmt::Display for Action {
             Action::Create => "create",
             Action::Update => "update",
             Action::Delete => "delete",
-            Action::Look => "look",
+            Action::Probe => "look",
         })
     }
 }

@@ -1,7 +1,8 @@
-//! Log entries: what the leader may propose. Knows nothing of how they are encoded or carried out.
+//! The commands that the leader can propose as log entries. Encoding and execution are defined
+//! elsewhere.
 //!
-//! A member stops at a kind that it does not know. So a new kind is proposed only once the cluster's feature level has
-//! it: [`CommandKind::since`].
+//! A member stops when it encounters an unknown command, so a new command may only be proposed once
+//! the cluster's feature level supports it. See [`CommandKind::since`].
 
 mod change;
 mod engine;
@@ -11,246 +12,218 @@ mod scope;
 
 pub use crate::digest::{Input, Reference};
 pub use change::{
-    Blob, Change, ChangeStack, CommitStaged, Definition, DeletionPolicy, Difference, Drift,
-    Existing, Import, OnFailure, Placement, Policy, ReplacementPolicy, Restricted, SetResource,
-    StackAction, StackOptions, StagePart, TypeTraits,
+    Blob, Change, ChangeStack, CommitStaged, Definition, DeletionPolicy, Difference, DriftPolicy,
+    ExistingObject, Import, OnFailure, Placement, Policy, ReplacementPolicy, RestrictedActions,
+    SetResource, StackAction, StackOptions, StagePart, TypeTraits,
 };
 pub use engine::{AssignItem, AssignWork, RegisterEngine};
 pub use hook::{Hook, Hooks};
 pub use report::{
-    ActionResult, Done, ErrorClass, Failure, Left, Looked, ObserveItem, ReportItem, Seen, Value,
-    Waits,
+    ActionResult, DriftObservation, ErrorClass, Failure, ObserveItem, PartialObject, ProbeResult,
+    ReportItem, ReportedObject, SignalWait, Value,
 };
 pub use scope::{IdScope, ReportedScope};
 
-use crate::access::{Revoked, Token};
+use crate::access::{Revocation, Token};
 use crate::id::{EngineRef, InstanceId, RequestId, Revision, StackId, Text};
 use bytes::Bytes;
 
-/// The leader's time, written into each command. The state machine knows no other clock.
+/// The leader's time when it proposed a command. This is the state machine's only source of time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stamp {
-    /// State time: the last stamp in the log plus the leader's monotonic time since it took over. It
-    /// never jumps; all deadlines are in it. Milliseconds.
+    /// State time in milliseconds: the last stamp in the log plus the monotonic time elapsed since
+    /// the leader was elected. State time never jumps, so all deadlines use this clock.
     pub state_ms: u64,
-    /// Wall time, for people and for the age of requests. Milliseconds since 1970.
+    /// Wall time in milliseconds since the Unix epoch. Used for display and to determine the age of
+    /// requests.
     pub wall_ms: u64,
 }
 
-/// One log entry.
+/// The payload of a log entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Command {
-    /// When the leader proposed it.
+    /// The time at which the leader proposed the command.
     pub stamp: Stamp,
-    /// What it asks for.
     pub kind: CommandKind,
 }
 
-/// Every kind of log entry.
+/// The operation that a command performs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CommandKind {
-    /// An engine makes itself known; the entry's index is its incarnation.
+    /// Registers an engine. The index of the log entry becomes the engine's incarnation.
     RegisterEngine(RegisterEngine),
-    /// This incarnation's lease is over: what it held becomes `Unknown`.
+    /// Expires an engine's lease. Instances with an action in flight on the engine become
+    /// `Unknown`.
     ExpireEngine(EngineRef),
-    /// This incarnation takes nothing new.
+    /// Stops assigning new work to this engine incarnation.
     DrainEngine(EngineRef),
-    /// A person says that a host is gone for good: its instances are forgotten.
-    ForgetHost {
-        /// The client's request.
-        request: RequestId,
-        /// The host id.
-        host: Text,
-    },
-    /// A user's change of one stack.
+    /// Declares a host permanently gone and forgets the instances bound to that host.
+    ForgetHost { request: RequestId, host: Text },
+    /// Applies a user's change to a stack.
     ChangeStack(ChangeStack),
-    /// One part of a change too large for one entry.
+    /// Adds a part to a change that is too large for a single log entry.
     StagePart(StagePart),
-    /// The last entry of a staged change, which makes it a revision.
+    /// Commits a staged change as a new revision.
     CommitStaged(CommitStaged),
-    /// Carry on what waits in the state's queues.
+    /// Processes the next batch of queued work.
     Advance,
-    /// Give work to engines; each item is checked by itself.
+    /// Assigns work to engines. Each item is validated independently.
     Assign {
-        /// In order; the items of one chunk in dependency order.
+        /// The assignments. Items of the same chunk must be in dependency order.
         items: Vec<AssignItem>,
     },
-    /// What engines did; each item is judged by itself.
+    /// Reports action results from engines. Each item is validated independently.
     Report {
-        /// In the order in which it happened on each engine.
+        /// The results, in the order in which each engine produced them.
         items: Vec<ReportItem>,
     },
-    /// What background observation found to differ.
+    /// Reports the results of background drift checks.
     Observe {
-        /// Each judged by itself.
+        /// The observations, each of which is validated independently.
         items: Vec<ObserveItem>,
     },
-    /// A person says: try this resource again now.
+    /// Retries a resource immediately, on an operator's request.
     Retry {
-        /// The client's request.
         request: RequestId,
-        /// The stack.
         stack: StackId,
-        /// The resource's name.
         resource: Text,
     },
-    /// A person says what there is, where no provider can look.
+    /// Records an operator's decision about an instance whose state the provider cannot determine.
     Resolve {
-        /// The client's request.
         request: RequestId,
-        /// The stack.
         stack: StackId,
-        /// The resource's name.
         resource: Text,
-        /// Which instance; without it, the one that is on hold.
+        /// The instance to resolve. Defaults to the instance that is on hold.
         instance: Option<InstanceId>,
-        /// `None`: there is nothing. `Some(id)`: it is there, under this physical id.
+        /// The id of the existing object, or `None` if no object exists.
         physical_id: Option<Text>,
     },
-    /// A person says which objects, made by somebody else, become the resources' own.
+    /// Imports existing objects into resources of a stack.
     Import {
-        /// The client's request.
         request: RequestId,
-        /// The stack.
         stack: StackId,
-        /// All are taken, or none.
+        /// The imports, which are accepted or rejected together.
         items: Vec<Import>,
     },
-    /// A person, or what watches for them, says how an object is that its provider finds nothing wrong with.
+    /// Marks an object as unhealthy or clears the mark. Lets an operator or monitor report a fault
+    /// that the provider cannot detect.
     MarkHealth {
-        /// The client's request.
         request: RequestId,
-        /// The stack.
         stack: StackId,
-        /// The resource's name.
         resource: Text,
-        /// It is not well, and to be replaced; else it is well after all.
+        /// `true` to mark the object for replacement, `false` to clear the mark.
         unhealthy: bool,
-        /// Why, in the client's words.
+        /// Free-form reason provided by the client.
         reason: Text,
-        /// It stays until the stack's next change, also where drift is healed.
+        /// Defers the replacement until the stack's next change, even if the stack repairs drift.
         with_next_change: bool,
     },
-    /// Fire every deadline that lies before the stamp.
+    /// Fires all deadlines that have passed at the command's state time.
     FireDeadlines,
-    /// Forget old revisions and events of a stack.
+    /// Removes old revisions and events of a stack.
     ExpireHistory {
-        /// The stack.
         stack: StackId,
-        /// Deltas up to and including the one that made this revision are dropped (never those that
-        /// the last settled revision needs).
+        /// Undo records up to and including this revision are removed, unless they are needed to
+        /// roll back to the last settled revision.
         revisions_through: Revision,
-        /// Events of entries before this log index are dropped.
+        /// Events before this log index are removed.
         events_before: u64,
     },
-    /// Forget answered requests, and instances kept only for late reports, from before the window.
+    /// Removes request outcomes and tombstones that are older than the request window.
     ExpireRequests,
-    /// Set cluster-wide limits.
+    /// Replaces the cluster-wide settings.
     ClusterSettings {
-        /// The client's request.
         request: RequestId,
-        /// All of them, as they are to be.
         settings: Settings,
     },
-    /// From now on commands of this feature level may be proposed.
+    /// Raises the feature level, which allows commands of that level to be proposed.
     FeatureLevel {
-        /// Never smaller than the present one.
+        /// The new level, which must not be lower than the current level.
         level: u32,
     },
-    /// Take a member id that was never used.
+    /// Allocates a member id that has never been used.
     AllocateMemberId {
-        /// The request of the member that joins.
+        /// The joining member's request id.
         request: RequestId,
     },
-    /// Somebody may do something from now on who has the secret.
+    /// Creates an access token.
     CreateToken {
-        /// The client's request.
         request: RequestId,
-        /// The token. When it was created is what the stamp says.
+        /// The token to create. Its creation time is taken from the command's stamp.
         token: Token,
     },
-    /// An access token is no longer accepted.
-    RevokeToken {
-        /// The client's request.
-        request: RequestId,
-        /// The token's id.
-        id: Text,
-    },
-    /// A certificate is no longer accepted.
+    /// Revokes an access token.
+    RevokeToken { request: RequestId, id: Text },
+    /// Revokes a certificate.
     RevokeCertificate {
-        /// The client's request.
         request: RequestId,
-        /// The certificate. When it was revoked is what the stamp says.
-        certificate: Revoked,
+        /// The certificate to revoke. The revocation time is taken from the command's stamp.
+        certificate: Revocation,
     },
-    /// The outside tells an instance that something has happened.
+    /// Delivers a signal from an external system to an instance.
     Signal {
-        /// The sender's request.
         request: RequestId,
-        /// Whom.
         instance: InstanceId,
-        /// Names the signal; `None`: it gets the next number.
+        /// The signal's id. If `None`, the next free number is used.
         id: Option<Text>,
-        /// What is told. Opaque.
+        /// The signal's payload, which the state machine does not interpret.
         body: Bytes,
     },
-    /// A person lets a resource go on that waits at a hook.
+    /// Releases a resource that is waiting at a hook.
     ClearHook {
-        /// The client's request.
         request: RequestId,
-        /// The stack.
         stack: StackId,
-        /// The resource's name.
         resource: Text,
-        /// At which it waits.
         hook: Hook,
     },
-    /// A person says that nothing is made, changed or deleted in the whole cluster, or again what is due. Looks go on.
+    /// Pauses or resumes all creates, updates and deletes in the cluster. Probes continue during a
+    /// pause.
     PauseCluster {
-        /// The client's request.
         request: RequestId,
-        /// Nothing is; else what is due.
+        /// `true` to pause, `false` to resume.
         paused: bool,
     },
-    /// A person takes a member's engine out of service, or puts it back: it gets nothing new, also after a restart.
+    /// Drains or undrains a member. A drained member receives no new work, even after a restart.
     DrainMember {
-        /// The client's request.
         request: RequestId,
-        /// The member.
         member: u64,
-        /// Out of service.
+        /// `true` to drain, `false` to undrain.
         drained: bool,
     },
-    /// A person asks for what no entry does, such as a change of the membership. It is there to be kept, within `Asked`.
-    TakeNote {
-        /// One for each time that it is asked for.
+    /// Records an operation that has no command of its own, such as a membership change, in the
+    /// audit log. Only has an effect when wrapped in `Audited`.
+    AuditNote {
+        /// A unique id for each occurrence of the operation.
         request: RequestId,
-        /// What is done, in a word.
+        /// The operation's name, as a single word.
         action: Text,
-        /// To what.
-        about: Text,
+        /// The object of the operation.
+        target: Text,
     },
-    /// What somebody asked for, with who that was and from where: it is kept for those who ask later.
-    Asked {
-        /// Who, and from where.
-        by: Text,
-        /// The trace that this is a part of, as a `traceparent`.
+    /// Wraps a command with the caller's identity for the audit log.
+    Audited {
+        /// The caller's identity and address.
+        caller: Text,
+        /// The request's trace context, as a W3C `traceparent`.
         trace: Option<Text>,
-        /// What they asked for.
+        /// The wrapped command.
         kind: Box<CommandKind>,
     },
-    /// Workers have these types of resources. All members check templates by them.
+    /// Registers or removes worker-defined resource types. All members use the schemas to validate
+    /// templates.
     DeclareTypes {
-        /// Each by its name, as whoever has it describes it; `None`: nobody has it any more.
+        /// Pairs of type name and schema. A schema of `None` removes the type.
         types: Vec<(Text, Option<Bytes>)>,
     },
-    /// The state came out of a backup, or out of the files of one survivor, and a cluster of its own begins with it. What was done
-    /// since then is not known: its engines are lost, the cluster is paused, and ids go on beyond this entry's index.
-    BeginAnew,
+    /// Starts a new cluster from a backup or from the files of a single surviving member.
+    ///
+    /// Actions performed after the state was saved are unknown. All engines are therefore expired,
+    /// the cluster is paused, and new ids start above this entry's index.
+    Rebootstrap,
 }
 
 impl CommandKind {
-    /// The client's request, if somebody asks for this from outside and may want to know later who it was.
+    /// Returns the request id of an external request that may be audited.
     pub fn request(&self) -> Option<RequestId> {
         Some(match self {
             Self::ChangeStack(change) => change.request,
@@ -264,7 +237,7 @@ impl CommandKind {
             | Self::Import { request, .. }
             | Self::PauseCluster { request, .. }
             | Self::DrainMember { request, .. }
-            | Self::TakeNote { request, .. }
+            | Self::AuditNote { request, .. }
             | Self::ClusterSettings { request, .. }
             | Self::CreateToken { request, .. }
             | Self::RevokeToken { request, .. }
@@ -273,7 +246,7 @@ impl CommandKind {
         })
     }
 
-    /// What it is called in a member's own log.
+    /// Returns the command's name for log messages.
     pub fn name(&self) -> &'static str {
         match self {
             Self::RegisterEngine(_) => "register_engine",
@@ -303,68 +276,76 @@ impl CommandKind {
             Self::Signal { .. } => "signal",
             Self::ClearHook { .. } => "clear_hook",
             Self::PauseCluster { .. } => "pause_cluster",
-            Self::BeginAnew => "begin_anew",
+            Self::Rebootstrap => "begin_anew",
             Self::DrainMember { .. } => "drain_member",
-            Self::TakeNote { .. } => "take_note",
+            Self::AuditNote { .. } => "take_note",
             Self::DeclareTypes { .. } => "declare_types",
-            Self::Asked { kind, .. } => kind.name(),
+            Self::Audited { kind, .. } => kind.name(),
         }
     }
 }
 
-/// Cluster-wide limits, all in the log, so that every replica decides alike.
+/// Cluster-wide limits. They are stored in the Raft log so that all replicas make the same
+/// decisions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
-    /// How long an answered request is remembered, and how old one may be. Milliseconds.
+    /// How long request outcomes are retained for deduplication, in milliseconds. Older requests
+    /// are rejected.
     pub request_window_ms: u64,
-    /// How long staged parts wait for the next one or the commit. Milliseconds.
+    /// How long a staged change waits for its next part or commit before expiring, in milliseconds.
     pub stage_lifetime_ms: u64,
-    /// Most resources of one stack.
+    /// Maximum number of resources per stack.
     pub max_resources: u64,
-    /// First wait after a failure; it doubles with each further one. Milliseconds.
+    /// Delay before the first retry, in milliseconds. The delay doubles after each failure.
     pub retry_base_ms: u64,
-    /// Longest wait between attempts. Milliseconds.
+    /// Maximum delay between retries, in milliseconds.
     pub retry_max_ms: u64,
-    /// Attempts at one goal before transient failures fail the resource.
+    /// Number of attempts before transient errors mark a resource as failed.
     pub transient_attempts: u32,
-    /// The same for exceeded quotas, which other deletions may lift.
+    /// Number of attempts before quota errors mark a resource as failed. Deletions elsewhere may
+    /// free up quota in the meantime.
     pub quota_attempts: u32,
-    /// The same for failures that the provider calls permanent.
+    /// Number of attempts before permanent errors mark a resource as failed.
     pub permanent_attempts: u32,
-    /// The same for a name that something else holds.
+    /// Number of attempts before name conflicts mark a resource as failed.
     pub conflict_attempts: u32,
-    /// Most items of a queued change, or failures forgotten, that one entry takes; at least one. Of items with edges it takes fewer.
+    /// Maximum number of queued items (resource changes or failure resets) processed per log entry,
+    /// at least 1. Items with dependency edges count extra.
     pub items_per_entry: u32,
-    /// Most dependents that one entry tells that something they require is settled; at least one.
-    pub tells_per_entry: u32,
+    /// Maximum number of dependents notified of a settled or unsettled dependency per log entry, at
+    /// least 1.
+    pub notifications_per_entry: u32,
 }
 
-/// How many items of [`Settings::items_per_entry`] one with so many edges, taken down or put up, counts for: an edge half of one.
-pub const fn items_with(edges: usize) -> usize {
+/// Returns the cost of an item against [`Settings::items_per_entry`]. Each dependency edge added or
+/// removed costs half an item.
+pub const fn item_cost(edges: usize) -> usize {
     1 + edges / 2
 }
 
-/// What a cluster gets that this release founds. Nothing else may depend on it: other releases have other ones.
+/// The settings for a cluster bootstrapped by this release. Defaults differ between releases, so no
+/// other code may depend on them.
 impl Default for Settings {
     fn default() -> Settings {
         Settings {
-            // A client that retries for longer than a day is not the same client any more.
+            // No client is expected to retry the same request for more than a day.
             request_window_ms: 24 * 60 * 60 * 1000,
-            // A node proposes parts back to back; ten minutes covers any election.
+            // Parts are proposed back to back, and ten minutes is enough for any leader election.
             stage_lifetime_ms: 10 * 60 * 1000,
             max_resources: 1_000_000,
-            // 1 + 2 + 4 + 8 s: about a quarter of a minute before a person is told.
+            // Retries after 1, 2, 4 and 8 s, so a failure is reported after about 15 s.
             retry_base_ms: 1000,
             retry_max_ms: 5 * 60 * 1000,
             transient_attempts: 5,
-            // Quotas free up as other stacks go, which takes longer: some ten minutes.
+            // Quota is freed as other stacks are deleted, so keep retrying for about ten minutes.
             quota_attempts: 10,
             permanent_attempts: 1,
             conflict_attempts: 3,
-            // Some tens of milliseconds of work each, on a busy machine too, so that an entry holds up neither a heartbeat
-            // nor what others ask for meanwhile. Counted, not timed: replicas would not agree on a time.
+            // Each limit amounts to tens of milliseconds of work, even on a busy machine, so an
+            // entry does not delay heartbeats or other requests. The limits are counts because
+            // replicas would not agree on elapsed time.
             items_per_entry: 500,
-            tells_per_entry: 2_500,
+            notifications_per_entry: 2_500,
         }
     }
 }

@@ -1,65 +1,68 @@
-//! One entry being applied: the state, what was touched, and what is said about it. Every change of
-//! the state goes through here, so that rows and indexes always follow. Decides nothing.
+//! The context in which a log entry is applied.
+//!
+//! All state changes go through [`ApplyContext`], which keeps rows and indexes consistent and
+//! collects events. This module contains no convergence rules.
 
 mod edit;
 mod finish;
-mod hold;
 mod holder;
+mod refcount;
 
 use crate::command::{StackAction, Stamp};
 use crate::digest::Digest;
-use crate::event::{Begun, Event, EventKind};
+use crate::event::{ActionStart, Event, EventKind};
 use crate::id::{InstanceId, RequestId, ResourceId, Revision, StackId, Text};
 use crate::level::Feature;
 use crate::message::{Message, stored};
-use crate::row::{End, RowKey, RowValue, StackRow};
+use crate::row::{RowKey, RowValue, StackActionResult, StackRow};
 use crate::state::State;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-pub(crate) use finish::trouble_row;
+pub(crate) use finish::put_retry_row;
 
-/// One entry being applied.
+/// Mutable access to the state, plus the changes and events accumulated while applying a log entry.
 pub(crate) struct ApplyContext<'s> {
     pub(crate) state: &'s mut State,
     pub(crate) index: u64,
     pub(crate) stamp: Stamp,
-    touched: Touched,
-    /// Rows whose content memory does not keep, and removals.
+    touched: DirtyKeys,
+    /// Pending writes of rows that are not held in memory, and pending row deletions.
     rows: BTreeMap<RowKey, Option<RowValue>>,
     events: Vec<Event>,
-    /// Resources to be examined before the entry ends.
-    pub(crate) examine: VecDeque<ResourceId>,
-    /// Resources that may have an instance to retain.
+    /// Resources to evaluate before the entry finishes.
+    pub(crate) to_evaluate: VecDeque<ResourceId>,
+    /// Resources that may have an instance to forget under `deletion_policy: retain`.
     pub(crate) retaining: BTreeSet<ResourceId>,
-    /// Settled resources that have dependents to tell; the last is carried on first.
-    pub(crate) telling: Vec<ResourceId>,
-    /// Resources that are settled no more and have dependents that have yet to hear; likewise.
+    /// Newly settled resources with dependents left to notify, processed last in, first out.
+    pub(crate) settling: Vec<ResourceId>,
+    /// Newly unsettled resources with dependents left to notify, processed last in, first out.
     pub(crate) unsettling: Vec<ResourceId>,
-    /// How many dependents this entry may still tell, of either.
+    /// The entry's remaining budget for settle and unsettle notifications combined.
     pub(crate) notifications_left: usize,
-    /// The rest of whose cones is not what their row says.
-    pub(crate) respread: BTreeSet<StackId>,
-    /// Who asks for what it changes, in the client's words.
-    pub(crate) by: Option<Text>,
-    /// The trace that their request is a part of.
+    /// Stacks whose persisted notification cursors are out of date.
+    pub(crate) stale_cursors: BTreeSet<StackId>,
+    /// The author of the change, as reported by the client.
+    pub(crate) author: Option<Text>,
+    /// Trace context of the request.
     pub(crate) trace: Option<Text>,
-    /// What it does to a stack as a whole.
+    /// The stack action that the entry performs.
     pub(crate) action: StackAction,
-    /// The instance that a report is about, its resource, and when what is reported began.
-    pub(crate) begun: Option<(InstanceId, ResourceId, Begun)>,
-    /// The scope of the physical id in the report that is being judged.
+    /// The instance, resource and start time of the action whose report is being applied.
+    pub(crate) action_start: Option<(InstanceId, ResourceId, ActionStart)>,
+    /// The scope of the physical id in the report that is being applied.
     pub(crate) reported: crate::command::ReportedScope,
-    /// Rows are being loaded: nothing is said, what was told is told again.
+    /// Set while the state is loaded from rows. Notifications are replayed without side effects
+    /// such as events.
     pub(crate) loading: bool,
 }
 
-/// What must be written when the entry ends.
+/// Keys of the rows to write or delete when the entry finishes.
 #[derive(Default)]
-struct Touched {
+struct DirtyKeys {
     cluster: bool,
     stacks: BTreeSet<StackId>,
-    /// Stacks whose row stands, but whose counts moved.
-    moved: BTreeSet<StackId>,
+    /// Stacks that need an end-of-entry check, even if only their in-memory counts changed.
+    to_check: BTreeSet<StackId>,
     resources: BTreeSet<ResourceId>,
     instances: BTreeSet<InstanceId>,
     engines: BTreeSet<u64>,
@@ -74,38 +77,38 @@ struct Touched {
 
 impl<'s> ApplyContext<'s> {
     pub(crate) fn new(state: &'s mut State, index: u64, stamp: Stamp) -> ApplyContext<'s> {
-        let notifications_left = state.cluster.settings.tells_per_entry.max(1) as usize;
+        let notifications_left = state.cluster.settings.notifications_per_entry.max(1) as usize;
         ApplyContext {
             state,
             index,
             stamp,
-            touched: Touched::default(),
+            touched: DirtyKeys::default(),
             rows: BTreeMap::new(),
             events: Vec::new(),
-            examine: VecDeque::new(),
+            to_evaluate: VecDeque::new(),
             retaining: BTreeSet::new(),
-            telling: Vec::new(),
+            settling: Vec::new(),
             unsettling: Vec::new(),
             notifications_left,
-            respread: BTreeSet::new(),
-            by: None,
+            stale_cursors: BTreeSet::new(),
+            author: None,
             trace: None,
             action: StackAction::Update,
-            begun: None,
+            action_start: None,
             reported: Default::default(),
             loading: false,
         }
     }
 
-    /// Most items of a queue that this entry takes.
+    /// Returns the maximum number of queued items that this entry may process.
     pub(crate) fn items_per_entry(&self) -> usize {
         self.state.cluster.settings.items_per_entry.max(1) as usize
     }
 
-    /// Changes a stack's row.
+    /// Returns a stack's row for modification and marks the row as dirty.
     pub(crate) fn edit_stack(&mut self, id: StackId) -> &mut StackRow {
         self.touched.stacks.insert(id);
-        self.touched.moved.insert(id);
+        self.touched.to_check.insert(id);
         &mut self.state.stack_mut(id).row
     }
 
@@ -133,45 +136,45 @@ impl<'s> ApplyContext<'s> {
         self.touched.tombstones.insert(id);
     }
 
-    /// An access token came or went.
+    /// Marks an access token as created or removed.
     pub(crate) fn touch_token(&mut self, id: Text) {
         self.touched.tokens.insert(id);
-        self.access_changes();
+        self.record_access_change();
     }
 
-    /// The revocation of a certificate came or went.
+    /// Marks a certificate revocation as created or removed.
     pub(crate) fn touch_revoked(&mut self, fingerprint: Digest) {
         self.touched.revoked.insert(fingerprint);
-        self.access_changes();
+        self.record_access_change();
     }
 
-    fn access_changes(&mut self) {
+    fn record_access_change(&mut self) {
         self.state.cluster.access_changed = self.index;
         self.touch_cluster();
     }
 
-    /// The stack's end-of-entry checks are due.
-    pub(crate) fn stack_moved(&mut self, id: StackId) {
-        self.touched.moved.insert(id);
+    /// Schedules the end-of-entry check for a stack.
+    pub(crate) fn schedule_stack_check(&mut self, id: StackId) {
+        self.touched.to_check.insert(id);
     }
 
-    /// Writes a row that memory does not keep.
+    /// Writes a row that is not held in memory.
     pub(crate) fn put(&mut self, key: RowKey, value: RowValue) {
         self.rows.insert(key, Some(value));
     }
 
-    /// Removes a row.
+    /// Deletes a row.
     pub(crate) fn remove(&mut self, key: RowKey) {
         self.rows.insert(key, None);
     }
 
-    /// Has the resource examined before the entry ends.
+    /// Schedules a resource for evaluation before the entry finishes.
     pub(crate) fn enqueue(&mut self, id: ResourceId) {
         if let Some(resource) = self.state.resources.get_mut(&id)
             && !resource.queued
         {
             resource.queued = true;
-            self.examine.push_back(id);
+            self.to_evaluate.push_back(id);
         }
     }
 
@@ -187,7 +190,7 @@ impl<'s> ApplyContext<'s> {
         InstanceId(self.state.cluster.last_instance)
     }
 
-    /// Tells what happened to a stack or to the cluster.
+    /// Emits an event for a stack, or for the cluster if `stack` is `None`.
     pub(crate) fn emit(&mut self, stack: Option<StackId>, kind: EventKind, message: Message) {
         let revision = match stack {
             Some(id) => self.state.stack(id).row.revision,
@@ -196,14 +199,17 @@ impl<'s> ApplyContext<'s> {
         self.push_event(stack, None, None, revision, kind, &message);
     }
 
-    /// Says of the last event which action begins or ends with it.
-    pub(crate) fn tell_action(&mut self, action: Option<(StackAction, Option<End>)>) {
+    /// Sets the stack action that starts or ends with the most recently emitted event.
+    pub(crate) fn set_event_action(
+        &mut self,
+        action: Option<(StackAction, Option<StackActionResult>)>,
+    ) {
         if let Some(event) = self.events.last_mut() {
             event.action = action;
         }
     }
 
-    /// Tells what happened to a resource.
+    /// Emits an event for a resource.
     pub(crate) fn emit_resource(&mut self, id: ResourceId, kind: EventKind, message: Message) {
         let row = &self.state.resource(id).row;
         let (stack, name) = (row.stack, row.name.clone());
@@ -218,7 +224,7 @@ impl<'s> ApplyContext<'s> {
         );
     }
 
-    /// Tells what happened to an instance.
+    /// Emits an event for an instance.
     pub(crate) fn emit_instance(&mut self, id: InstanceId, kind: EventKind, message: Message) {
         let resource = self.state.instance(id).row.resource;
         let row = &self.state.resource(resource).row;
@@ -249,20 +255,24 @@ impl<'s> ApplyContext<'s> {
         kind: EventKind,
         message: &Message,
     ) {
-        let tells = resource.is_none() && kind.tells_of_action();
-        let stack_row = stack.filter(|_| tells).map(|id| &self.state.stack(id).row);
-        let keeps_id = self.state.has(Feature::EventsNameObjects);
+        let carries_action = resource.is_none() && kind.carries_stack_action();
+        let stack_row = stack
+            .filter(|_| carries_action)
+            .map(|id| &self.state.stack(id).row);
+        let keeps_id = self.state.has(Feature::EventPhysicalIds);
         let physical_id = instance.filter(|_| keeps_id);
         let physical_id =
             physical_id.and_then(|id| self.state.instance(id).row.physical_id.clone());
-        let begun = self.begun.filter(|(id, owner, _)| match instance {
+        let start = self.action_start.filter(|(id, owner, _)| match instance {
             Some(instance) => instance == *id,
             None => resource.as_ref().is_some_and(|(id, _)| id == owner),
         });
-        let begun = begun.filter(|_| kind.ends_action_on_object());
+        let start = start.filter(|_| kind.ends_instance_action());
         let last = stack_row.and_then(|row| row.last_action);
-        let last = last.filter(|last| !kind.may_end_action() || last.end == Some(End::Failed));
-        let action = last.map(|last| (last.action, last.end));
+        let last = last.filter(|last| {
+            !kind.may_fail_stack_action() || last.result == Some(StackActionResult::Failed)
+        });
+        let action = last.map(|last| (last.action, last.result));
         self.events.push(Event {
             index: self.index,
             ordinal: self.events.len() as u32,
@@ -271,7 +281,7 @@ impl<'s> ApplyContext<'s> {
             resource,
             instance,
             physical_id,
-            begun: begun.map(|(_, _, begun)| begun),
+            action_start: start.map(|(_, _, start)| start),
             revision,
             kind,
             text: self.encode(kind, message),

@@ -1,5 +1,5 @@
-//! Content addresses and fingerprints: BLAKE3 with a domain for each kind of content, so that a
-//! digest of one kind never equals one of another. Knows nothing of the state.
+//! Content digests and fingerprints. Each kind of content is hashed with BLAKE3 under its own
+//! domain, so digests of different kinds never collide.
 
 use crate::id::Text;
 use std::fmt;
@@ -26,12 +26,12 @@ impl fmt::Display for Digest {
     }
 }
 
-/// Feeds fields to a digest so that no two different lists of fields give the same bytes.
-struct Fields(blake3::Hasher);
+/// Hashes length-prefixed fields, so that different field lists never produce the same input.
+struct FieldHasher(blake3::Hasher);
 
-impl Fields {
-    fn new(domain: &str) -> Fields {
-        let mut fields = Fields(blake3::Hasher::new());
+impl FieldHasher {
+    fn new(domain: &str) -> FieldHasher {
+        let mut fields = FieldHasher(blake3::Hasher::new());
         fields.add(domain.as_bytes());
         fields
     }
@@ -41,42 +41,44 @@ impl Fields {
         self.0.update(bytes);
     }
 
-    fn end(self) -> Digest {
+    fn finish(self) -> Digest {
         Digest(*self.0.finalize().as_bytes())
     }
 }
 
-/// The digest of a definition: its type and its body (properties, with parameters, conditions and
-/// files put in), nothing else.
+/// Computes the digest of a definition from its type and body only. The body holds the properties,
+/// with parameters, conditions and files already substituted.
 pub fn definition_digest(type_name: &str, body: &[u8]) -> Digest {
-    let mut fields = Fields::new("anneal definition 1");
+    let mut fields = FieldHasher::new("anneal definition 1");
     fields.add(type_name.as_bytes());
     fields.add(body);
-    fields.end()
+    fields.finish()
 }
 
-/// The digest of a template head, a fragment or a parameter text.
+/// Computes the digest of a template head, a template fragment or a set of parameter values.
 pub fn blob_digest(bytes: &[u8]) -> Digest {
-    let mut fields = Fields::new("anneal blob 1");
+    let mut fields = FieldHasher::new("anneal blob 1");
     fields.add(bytes);
-    fields.end()
+    fields.finish()
 }
 
-/// The digest of an attribute value (or a reference id) in its canonical form.
+/// Computes the digest of an attribute value or reference id in canonical encoding.
 pub fn value_digest(bytes: &[u8]) -> Digest {
-    let mut fields = Fields::new("anneal value 1");
+    let mut fields = FieldHasher::new("anneal value 1");
     fields.add(bytes);
-    fields.end()
+    fields.finish()
 }
 
-/// What stands for the digest of an attribute that the provider did not report.
+/// Returns the placeholder digest for an attribute that the provider did not report.
 pub fn missing_value() -> Digest {
-    Fields::new("anneal missing value 1").end()
+    FieldHasher::new("anneal missing value 1").finish()
 }
 
-/// The fingerprint: a definition together with the digests of all values that it refers to. An input
-/// that is not given counts as [`missing_value`]; inputs that the definition does not refer to do not
-/// count.
+/// Computes the fingerprint of a definition together with all values that the definition
+/// references.
+///
+/// A reference without a matching input is hashed as [`missing_value`]. Unreferenced inputs are
+/// ignored.
 pub fn fingerprint(definition: Digest, references: &[Reference], inputs: &[Input]) -> Digest {
     fingerprint_with(definition, references, |resource, attribute| {
         inputs
@@ -86,7 +88,7 @@ pub fn fingerprint(definition: Digest, references: &[Reference], inputs: &[Input
     })
 }
 
-/// As [`fingerprint`], with the digests looked up.
+/// Computes a [`fingerprint`], calling `value` to get the digest of each referenced value.
 pub fn fingerprint_with(
     definition: Digest,
     references: &[Reference],
@@ -95,11 +97,11 @@ pub fn fingerprint_with(
     let mut order: Vec<&Reference> = references.iter().collect();
     order.sort();
     order.dedup();
-    let mut fields = Fields::new("anneal fingerprint 1");
+    let mut fields = FieldHasher::new("anneal fingerprint 1");
     fields.add(&definition.0);
     for reference in order {
         fields.add(reference.resource.as_bytes());
-        // A present attribute is marked, so that an empty name is not the reference id.
+        // Tag each case, so that an empty attribute name hashes differently from the reference id.
         match &reference.attribute {
             Some(attribute) => {
                 fields.add(b"attribute");
@@ -110,26 +112,26 @@ pub fn fingerprint_with(
         let digest = value(&reference.resource, reference.attribute.as_ref());
         fields.add(&digest.unwrap_or_else(missing_value).0);
     }
-    fields.end()
+    fields.finish()
 }
 
-/// A value that a definition refers to.
+/// A reference from a definition to a value of another resource.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Reference {
-    /// Name of a resource in the same stack.
+    /// Name of the referenced resource, in the same stack.
     pub resource: Text,
-    /// A whole attribute of it; `None` is its reference id (`get_resource`).
+    /// The top-level attribute, or `None` for the resource's reference id (`get_resource`).
     pub attribute: Option<Text>,
 }
 
-/// A value that an action used.
+/// A dependency's value that an action used.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Input {
-    /// The resource's name, as the definition refers to it.
+    /// The dependency's name, as referenced in the definition.
     pub resource: Text,
-    /// The attribute; `None` is the reference id.
+    /// The attribute name, or `None` for the reference id.
     pub attribute: Option<Text>,
-    /// Digest of the value used ([`crate::digest::missing_value`] if there was none).
+    /// Digest of the value, or [`crate::digest::missing_value`] if the attribute was missing.
     pub digest: Digest,
 }
 
@@ -153,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn kinds_of_content_never_share_a_digest() {
+    fn content_kinds_have_distinct_digests() {
         let all = [
             blob_digest(b"x"),
             value_digest(b"x"),
@@ -168,10 +170,10 @@ mod tests {
     }
 
     #[test]
-    fn a_fingerprint_knows_neither_order_nor_what_is_not_referred_to() {
+    fn fingerprint_ignores_order_and_unreferenced_inputs() {
         let definition = definition_digest("file", b"body");
         let references = [reference("b", Some("path")), reference("a", None)];
-        let turned = [
+        let reordered = [
             reference("a", None),
             reference("b", Some("path")),
             reference("a", None),
@@ -180,12 +182,12 @@ mod tests {
         let more = [inputs[1].clone(), input("c", None, b"3"), inputs[0].clone()];
         assert_eq!(
             fingerprint(definition, &references, &inputs),
-            fingerprint(definition, &turned, &more)
+            fingerprint(definition, &reordered, &more)
         );
     }
 
     #[test]
-    fn a_fingerprint_moves_with_each_value_and_with_a_missing_one() {
+    fn fingerprint_changes_with_each_changed_or_missing_value() {
         let definition = definition_digest("file", b"body");
         let references = [reference("a", None), reference("a", Some(""))];
         let inputs = [input("a", None, b"1"), input("a", Some(""), b"2")];

@@ -1,40 +1,40 @@
-//! What happened, for people and watchers. Events are appended by the node under (stack, log index,
-//! place in the entry). Knows nothing of their storage or bounds.
+//! Events for users and watchers. The node stores each event under its stack, log index and
+//! ordinal, and handles retention.
 
 use crate::command::StackAction;
 use crate::id::{InstanceId, ResourceId, Revision, StackId, Text};
 use crate::message::{Message, stored};
-use crate::row::End;
+use crate::row::StackActionResult;
 use std::fmt;
 
-/// One thing that happened to a stack.
+/// An event in the history of a stack or of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
-    /// The log index of the entry.
+    /// Index of the log entry that produced the event.
     pub index: u64,
-    /// Its place among the entry's events, from 0.
+    /// Zero-based position among the entry's events.
     pub ordinal: u32,
-    /// Wall time of the entry. Milliseconds since 1970.
+    /// Wall time of the entry, in milliseconds since the Unix epoch.
     pub wall_ms: u64,
-    /// The stack; `None` concerns the cluster.
+    /// The affected stack, or `None` for a cluster event.
     pub stack: Option<StackId>,
-    /// The resource, if one.
+    /// The id and name of the affected resource, if any.
     pub resource: Option<(ResourceId, Text)>,
-    /// The instance, if one.
+    /// The affected instance, if any.
     pub instance: Option<InstanceId>,
-    /// The provider's id for it, if it had one then: of what is gone, nothing else tells.
+    /// The instance's physical id at the time of the event. After a deletion, this is the only
+    /// record of the id.
     pub physical_id: Option<Text>,
-    /// When the action began that ends here, if one does.
-    pub begun: Option<Begun>,
-    /// The revision that was the newest then.
+    /// If the event ends an action, the start of that action.
+    pub action_start: Option<ActionStart>,
+    /// The stack's latest revision at the time of the event.
     pub revision: Revision,
-    /// What kind of thing.
     pub kind: EventKind,
     /// The message in its storage encoding. Never show this text: use [`Event::message`].
     pub text: String,
-    /// An action of the whole stack begins here (`None`), or has this end. Of a resource that has failed, or waits for
-    /// a signal: what was tried.
-    pub action: Option<(StackAction, Option<End>)>,
+    /// The stack action that starts (with result `None`) or ends with this event. For a resource
+    /// that failed or waits for a signal, the action that was attempted.
+    pub action: Option<(StackAction, Option<StackActionResult>)>,
 }
 
 impl Event {
@@ -44,28 +44,29 @@ impl Event {
     }
 }
 
-/// The beginning of an action on an instance.
+/// The start of an action on an instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Begun {
-    /// Log index of its first assignment; 0: another event has told of it.
+pub struct ActionStart {
+    /// Log index of the action's first assignment, or 0 if an earlier event already reported the
+    /// start.
     pub index: u64,
-    /// Wall time of the last one. Milliseconds since 1970.
+    /// Wall time of the latest assignment, in milliseconds since the Unix epoch.
     pub wall_ms: u64,
 }
 
 macro_rules! kinds {
     ($($(#[$doc:meta])* $name:ident = $word:literal,)*) => {
-        /// What kind of thing happened.
+        /// The type of an [`Event`].
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum EventKind {
             $($(#[$doc])* $name,)*
         }
 
         impl EventKind {
-            /// Every kind.
+            /// All event kinds.
             pub const ALL: &'static [EventKind] = &[$(EventKind::$name,)*];
 
-            /// The word that listings show.
+            /// Returns the kind's name as shown in listings.
             pub fn word(self) -> &'static str {
                 match self {
                     $(EventKind::$name => $word,)*
@@ -76,25 +77,25 @@ macro_rules! kinds {
 }
 
 kinds! {
-    /// A new revision.
+    /// A new revision was created.
     Revised = "revised",
-    /// An unchanged declaration: failures are forgotten.
+    /// The stack was resubmitted without changes, which resets its failures.
     Unchanged = "unchanged",
-    /// Paused.
+    /// The stack was paused.
     Paused = "paused",
-    /// Resumed.
+    /// The stack was resumed.
     Resumed = "resumed",
-    /// Cancelled.
+    /// The stack's current action was cancelled.
     Cancelled = "cancelled",
-    /// The stack is to go.
+    /// Deletion of the stack has started.
     Deleting = "deleting",
-    /// The stack is gone.
+    /// The stack was deleted.
     Deleted = "deleted",
-    /// All is as declared.
+    /// The stack reached its desired state.
     Converged = "converged",
-    /// Nothing can move.
+    /// The stack cannot make further progress.
     Stuck = "stuck",
-    /// Halted, timed out, or due to be rolled back.
+    /// The stack was halted by a failure, timed out, or is about to be rolled back.
     Halted = "halted",
     /// A resource was created.
     Created = "created",
@@ -102,70 +103,70 @@ kinds! {
     Updated = "updated",
     /// An instance was deleted.
     InstanceDeleted = "instance_deleted",
-    /// An instance is to be replaced.
+    /// An instance is being replaced.
     Replacing = "replacing",
-    /// A deposed instance is current again.
-    TakenBack = "taken_back",
-    /// An action failed and is tried again.
+    /// An earlier instance or definition was restored, or an instance moved to a renamed resource.
+    Restored = "taken_back",
+    /// An action failed and will be retried.
     Retrying = "retrying",
-    /// A resource or a deletion failed.
+    /// An action failed and has exhausted its attempts.
     Failed = "failed",
-    /// An action ended without a verdict, or its engine was lost.
+    /// The result of an action is unknown, or its engine was lost.
     Unknown = "unknown",
-    /// A look came to an end.
+    /// A probe finished.
     Looked = "looked",
-    /// A person must decide.
+    /// An instance is on hold until an operator resolves its state.
     OnHold = "on_hold",
-    /// A person has decided.
+    /// An operator retried, resolved or imported a resource.
     Resolved = "resolved",
     /// An engine declined an assignment.
     Declined = "declined",
-    /// An instance vanished.
+    /// An instance's object no longer exists.
     Gone = "gone",
-    /// An instance was forgotten without being deleted.
+    /// An instance was removed from the state without deleting its object.
     Forgotten = "forgotten",
-    /// A late physical id was kept.
+    /// A physical id from a late report was recorded.
     IdKept = "id_kept",
-    /// Observation found a difference.
+    /// An instance's drift status changed.
     Drifted = "drifted",
-    /// The outside has told something.
+    /// An instance received a signal.
     Signalled = "signalled",
-    /// An action ends with a signal.
+    /// An action is waiting for a signal.
     AwaitsSignal = "awaits_signal",
-    /// A resource waits at a hook.
+    /// A resource is waiting at a hook.
     AtHook = "at_hook",
     /// A hook was cleared.
     HookCleared = "hook_cleared",
-    /// An engine came.
+    /// An engine registered or was undrained.
     EngineRegistered = "engine_registered",
-    /// An engine went.
+    /// An engine's lease expired.
     EngineExpired = "engine_expired",
-    /// An engine takes nothing new.
+    /// An engine stopped accepting new work.
     EngineDraining = "engine_draining",
-    /// A host is gone for good.
+    /// A host was declared permanently gone.
     HostForgotten = "host_forgotten",
-    /// The objects of a stack are to be looked at.
+    /// A drift check of the stack started.
     Checking = "checking",
-    /// They have been.
+    /// A drift check of the stack finished.
     Checked = "checked",
-    /// What a stack declares was kept.
+    /// A snapshot of the stack was taken.
     SnapshotTaken = "snapshot_taken",
 }
 
 impl EventKind {
-    /// Whether an action of the whole stack may begin or end with it.
-    pub(crate) fn tells_of_action(self) -> bool {
+    /// Returns whether an event of this kind can start or end a stack action.
+    pub(crate) fn carries_stack_action(self) -> bool {
         use EventKind::{
             Checked, Checking, Converged, Deleted, Revised, SnapshotTaken, Stuck, Unchanged,
         };
         matches!(
             self,
             Revised | Unchanged | Converged | Deleted | Stuck | Checking | Checked | SnapshotTaken
-        ) || self.may_end_action()
+        ) || self.may_fail_stack_action()
     }
 
-    /// Whether an action on an instance may end with it.
-    pub(crate) fn ends_action_on_object(self) -> bool {
+    /// Returns whether an event of this kind can end an action on an instance.
+    pub(crate) fn ends_instance_action(self) -> bool {
         use EventKind::{AwaitsSignal, Created, Failed, InstanceDeleted, Updated};
         matches!(
             self,
@@ -173,8 +174,9 @@ impl EventKind {
         )
     }
 
-    /// Whether an action of the whole stack may fail with it, or have ended before.
-    pub(crate) fn may_end_action(self) -> bool {
+    /// Returns whether an event of this kind fails the stack action, unless that action has already
+    /// ended.
+    pub(crate) fn may_fail_stack_action(self) -> bool {
         matches!(self, EventKind::Halted | EventKind::Cancelled)
     }
 }

@@ -1,10 +1,9 @@
-//! The names by which the state machine knows things. Plain numbers, each its own type, so that one
-//! can't be passed for another. Knows nothing of what they name.
+//! Identifier types. Each numeric id is a newtype, so ids of different kinds cannot be mixed up.
 
 use std::fmt;
 use std::sync::Arc;
 
-/// A shared, immutable piece of text: a name, a type, a host id, a physical id.
+/// A shared, immutable string, used for names, types, host ids and physical ids.
 pub type Text = Arc<str>;
 
 macro_rules! number {
@@ -22,39 +21,43 @@ macro_rules! number {
 }
 
 number!(
-    /// A stack: the log index of the entry that made it.
+    /// Identifies a stack by the index of the log entry that created the stack.
     StackId
 );
 number!(
-    /// A resource of some stack, never used again.
+    /// Identifies a resource across all stacks. Never reused.
     ResourceId
 );
 number!(
-    /// One incarnation of a resource, never used again. Providers tag what they make with it.
+    /// Identifies an instance of a resource. Never reused. Providers tag the objects they create
+    /// with this id.
     InstanceId
 );
 number!(
-    /// A fencing token: the log index of the `Assign` entry. A later holder's is always larger.
+    /// A fencing token: the log index of the `Assign` entry. Later assignments always have larger
+    /// tokens.
     Token
 );
 number!(
-    /// The n-th desired state of a stack; 0 is the empty one before the first.
+    /// A version number of a stack's desired state. Revision 0 is the empty state before the first
+    /// change.
     Revision
 );
 
 impl Revision {
-    /// The revision that the next accepted change makes.
+    /// Returns the revision that the next accepted change creates.
     pub fn next(self) -> Revision {
         Revision(self.0 + 1)
     }
 }
 
-/// One registration of one member's engine. Registering again ends the older incarnation.
+/// Identifies a registration of a member's engine. Registering again invalidates the previous
+/// incarnation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct EngineRef {
-    /// The member that the engine runs on.
+    /// Id of the member that runs the engine.
     pub member: u64,
-    /// The log index of the entry that registered it.
+    /// Log index of the engine's registration.
     pub incarnation: u64,
 }
 
@@ -64,13 +67,14 @@ impl fmt::Display for EngineRef {
     }
 }
 
-/// A client's request: a version 7 UUID, so that its first 48 bits are its wall time in milliseconds
-/// and requests sort by age.
+/// Identifies a client request. The id is a version 7 UUID, whose first 48 bits are a timestamp in
+/// milliseconds, so requests sort by age.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub [u8; 16]);
 
 impl RequestId {
-    /// When the client made it, by the client's wall clock (milliseconds since 1970).
+    /// Returns the request's creation time according to the client's clock, in milliseconds since
+    /// the Unix epoch.
     pub fn wall_ms(&self) -> u64 {
         self.0[..6]
             .iter()
@@ -86,8 +90,8 @@ impl fmt::Debug for RequestId {
 
 impl fmt::Display for RequestId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (at, byte) in self.0.iter().enumerate() {
-            if matches!(at, 4 | 6 | 8 | 10) {
+        for (position, byte) in self.0.iter().enumerate() {
+            if matches!(position, 4 | 6 | 8 | 10) {
                 f.write_str("-")?;
             }
             write!(f, "{byte:02x}")?;
@@ -96,13 +100,12 @@ impl fmt::Display for RequestId {
     }
 }
 
-/// What can be in trouble on its own: a resource that can't be made, or an instance that can't be
-/// looked at or deleted.
+/// The resource or instance that failed attempts are counted against.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Subject {
-    /// The making of a resource.
+pub enum RetrySubject {
+    /// Failures to create or update a resource.
     Resource(ResourceId),
-    /// The looking at, or deleting of, an instance.
+    /// Failures to probe or delete an instance.
     Instance(InstanceId),
 }
 
@@ -111,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn requests_know_when_they_were_made_and_sort_by_it() {
+    fn request_ids_expose_and_sort_by_creation_time() {
         let early = RequestId([
             0x01, 0x8b, 0xcf, 0xe5, 0x68, 0, 0x70, 0xff, 0, 0, 0, 0, 0, 0, 0, 9,
         ]);

@@ -1,87 +1,97 @@
-//! Feature levels: every change of what an entry does since the first release, and the level that brings it.
+//! Feature levels: every change to the behaviour of log entries since the first release, and the
+//! level that enables each change.
 //!
-//! All replicas of a log have to do the same with the same entry, also while they run different releases, and also when
-//! a later release replays it. So an old rule is never changed in place: the new rule is a [`Feature`], and the code asks
-//! `State::has` which of the two holds. The same goes for every new command, and every new field of a command or a row:
-//! nobody writes one before the cluster has its level.
+//! All replicas must apply an entry identically, even if they run different releases or a later
+//! release replays the log. An existing rule is therefore never changed in place. The new rule
+//! becomes a [`Feature`], and the code calls `State::has` to choose between the two. Likewise, a
+//! new command or a new field of a command or row must not be written until the cluster reaches its
+//! level.
 //!
-//! A new feature belongs to level [`NEWEST`] as long as no release in `tests/released/` knows that level; else `NEWEST`
-//! is raised by one first.
+//! Add a new feature to level [`NEWEST`], unless a release in `tests/released/` already supports
+//! that level. In that case, increment `NEWEST` first.
 
 use crate::command::{
-    ActionResult, Change, ChangeStack, CommandKind, Definition, Difference, Done, ErrorClass,
-    Failure, Hooks, Policy, ReplacementPolicy, Restricted,
+    ActionResult, Change, ChangeStack, CommandKind, Definition, Difference, ErrorClass, Failure,
+    Hooks, Policy, ReplacementPolicy, ReportedObject, RestrictedActions,
 };
 
 /// The newest level that this build supports. Release `ece02ab` has level 0, and `4b966fbe` has level 1.
 pub const NEWEST: u32 = 2;
 
-/// A change of what entries do.
+/// A change to the behaviour of log entries, enabled by a feature level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Feature {
-    /// When an instance that was replaced has been deleted, its successor is looked at: where both had one name, the
-    /// deletion took the new object too.
-    SuccessorIsLookedAt,
-    /// When the successor of an instance that went first can't be made, the earlier definition is made again.
-    EarlierDefinitionIsPutBack,
-    /// A type whose objects may share a name is replaced delete-first, unless the template says otherwise.
-    TypeChoosesOrder,
-    /// Another attempt at a successor that never came to be begins with its predecessor: the order may be another by now.
-    ReplacementIsAskedAnew,
-    /// Members keep a digest of what changes in their rows, and compare it.
-    MembersCompareStates,
-    /// Resources may stand for objects that exist already. Engines of the first release would make and delete those.
-    ObjectsAreReferredTo,
-    /// Resources may take over objects that exist already.
-    ObjectsAreImported,
-    /// What has failed is tried again all the same, further and further apart, and at once when what it requires has changed. A
-    /// stack that is settled is not halted by what can't be healed.
-    FailedIsTriedAgain,
-    /// A resource that gets another name keeps what was made under the old one.
-    ResourcesAreRenamed,
-    /// A call that was assigned and never begun has no late effect, however long it might have taken.
-    DeclinedCallIsOver,
-    /// An object that is declared no longer, and whose name another resource needs, goes though others still require it.
+    /// After a replaced instance is deleted, its replacement is probed. If both objects had the
+    /// same name, the deletion also removed the new object.
+    ProbeAfterReplacement,
+    /// If the create in a delete-first replacement fails, the previous definition is recreated.
+    ReplacementFallback,
+    /// Types whose old and new objects may share a name are replaced delete-first, unless the
+    /// template specifies otherwise.
+    ReplacementOrderByType,
+    /// Retrying a failed replacement starts again from the old instance, because the replacement
+    /// order may have changed.
+    ReplanReplacementOnRetry,
+    /// Members maintain a digest of their row changes and compare digests with each other.
+    StateDigests,
+    /// Resources can reference existing objects without managing them. Engines of the first release
+    /// would create and delete such objects.
+    ExternalReferences,
+    /// Resources can import existing objects.
+    Imports,
+    /// Failed resources keep retrying at increasing intervals, and immediately when a dependency
+    /// changes. A failed drift repair does not halt a settled stack.
+    RetryAfterFailure,
+    /// A renamed resource keeps the instances created under its previous name.
+    ResourceRenames,
+    /// A declined call is known to have no late effect, regardless of its deadline.
+    DeclinedCallsHaveNoEffect,
+    /// An object of a removed resource is deleted despite remaining dependents if another resource
+    /// needs its name.
     NeededNamesAreFreed,
-    /// Who made a revision is kept with it.
-    RevisionsSayWhoMadeThem,
-    /// What a provider remarks of an action that went well is told with it.
+    /// Revisions record their author.
+    RevisionAuthors,
+    /// Successful action results can include a remark from the provider.
     ResultsHaveRemarks,
-    /// An operator may leave where it is what can't be deleted.
-    UndeletableIsLeft,
-    /// Of what followed a create that made nothing, in a chunk that was lost, it is known that it was never called.
+    /// An operator can forget an instance that cannot be deleted.
+    ForgetUndeletable,
+    /// If a create in a lost chunk had no effect, the dependent creates are known to have never
+    /// been called.
     FollowersWereNotCalled,
-    /// Access tokens are kept, and which certificates were revoked.
-    AccessIsKept,
-    /// Whoever says what is there takes nothing from another namespace.
-    NamespacesKeepTheirOwn,
-    /// Instances are signalled, and actions end with signals.
-    SignalsAreKept,
-    /// Resources wait at hooks, and may be restricted.
-    HooksHold,
-    /// What was last done to a stack is kept, and how it ended; when objects came and were changed; and which stacks are gone.
-    ActionsAreKept,
-    /// Stacks are abandoned, checked in the background, suspended, tagged, and kept as snapshots; objects are marked as not well.
-    StacksAreOperated,
-    /// Revisions say when nobody has declared anything.
-    ClusterGoesOn,
-    /// Events keep the physical id of the instance that they are about.
-    EventsNameObjects,
-    /// Events about the end of an action say when it began.
-    EventsTellBeginnings,
-    /// The whole cluster can be paused, and go on from a backup.
-    ClustersPause,
-    /// Who asked for what is kept, and engines are taken out of service by their member.
-    RequestsAreKept,
-    /// Workers have types of their own, which all members know.
-    TypesAreDeclared,
-    /// Who asked for a change of the membership is kept too.
-    MembershipIsNoted,
-    /// What refers to an object that makes way, and can't be changed in place, goes before it.
-    UsersGoFirst,
-    /// Programs bring types, which engines offer as one.
-    ProgramsBringTypes,
-    /// A lost call that goes on without its engine is looked at from the same host.
+    /// Access tokens and certificate revocations are stored.
+    AccessControl,
+    /// `resolve` cannot take a physical id from an instance in another namespace.
+    ResolveWithinNamespace,
+    /// Instances can receive signals, and actions can wait for signals.
+    Signals,
+    /// Resources can have hooks and restricted actions.
+    Hooks,
+    /// The state records each stack's last action and its result, object creation and update times,
+    /// and deleted stacks.
+    StackActionHistory,
+    /// Stacks support abandon, background checks, suspend, tags and snapshots. Objects can be
+    /// marked unhealthy.
+    StackOperations,
+    /// Changes can be flagged as automatic re-expansions.
+    AutomaticRevisions,
+    /// Events include the physical id of their instance.
+    EventPhysicalIds,
+    /// Events that end an action include the action's start.
+    EventStartTimes,
+    /// The whole cluster can be paused, and re-bootstrapped from a backup.
+    ClusterPause,
+    /// Requests are recorded in the audit log, and members can be drained.
+    AuditLog,
+    /// Workers can register their own resource types with all members.
+    WorkerTypes,
+    /// Membership changes are recorded in the audit log.
+    MembershipAudit,
+    /// In a delete-first replacement, dependents that cannot be updated in place are deleted before
+    /// the replaced object.
+    CascadingReplacement,
+    /// Provider plugins can supply resource types, which engines offer collectively as `hosted`.
+    ProviderPlugins,
+    /// A lost call that outlives its engine is probed from the same host.
     CallsOutliveEngines,
     /// Signals are recorded in the audit log.
     SignalsAreAudited,
@@ -93,7 +103,7 @@ pub enum Feature {
     ScalingGroupsHaveGaps,
     /// Reports carry the scope of their physical id, and equal ids conflict only within a scope.
     IdsAreScoped,
-    /// An assignment that would delete a retained instance as part of a chunk is refused.
+    /// An assignment that would delete a retained instance as part of a chunk is rejected.
     ChunksSpareRetained,
     /// Text from a provider is stored with an escape if it would be decoded as one of Anneal's own
     /// messages.
@@ -101,39 +111,39 @@ pub enum Feature {
 }
 
 impl Feature {
-    /// The first level at which it holds.
+    /// Returns the lowest feature level that enables this feature.
     pub const fn since(self) -> u32 {
         match self {
-            Self::SuccessorIsLookedAt
-            | Self::EarlierDefinitionIsPutBack
-            | Self::TypeChoosesOrder
-            | Self::ReplacementIsAskedAnew
-            | Self::MembersCompareStates
-            | Self::ObjectsAreReferredTo
-            | Self::ObjectsAreImported
-            | Self::FailedIsTriedAgain
-            | Self::ResourcesAreRenamed
-            | Self::DeclinedCallIsOver
+            Self::ProbeAfterReplacement
+            | Self::ReplacementFallback
+            | Self::ReplacementOrderByType
+            | Self::ReplanReplacementOnRetry
+            | Self::StateDigests
+            | Self::ExternalReferences
+            | Self::Imports
+            | Self::RetryAfterFailure
+            | Self::ResourceRenames
+            | Self::DeclinedCallsHaveNoEffect
             | Self::NeededNamesAreFreed
-            | Self::RevisionsSayWhoMadeThem
+            | Self::RevisionAuthors
             | Self::ResultsHaveRemarks
-            | Self::UndeletableIsLeft
+            | Self::ForgetUndeletable
             | Self::FollowersWereNotCalled
-            | Self::AccessIsKept
-            | Self::NamespacesKeepTheirOwn
-            | Self::SignalsAreKept
-            | Self::HooksHold
-            | Self::ActionsAreKept
-            | Self::StacksAreOperated
-            | Self::ClusterGoesOn
-            | Self::EventsNameObjects
-            | Self::EventsTellBeginnings
-            | Self::ClustersPause
-            | Self::RequestsAreKept
-            | Self::TypesAreDeclared
-            | Self::MembershipIsNoted
-            | Self::UsersGoFirst
-            | Self::ProgramsBringTypes
+            | Self::AccessControl
+            | Self::ResolveWithinNamespace
+            | Self::Signals
+            | Self::Hooks
+            | Self::StackActionHistory
+            | Self::StackOperations
+            | Self::AutomaticRevisions
+            | Self::EventPhysicalIds
+            | Self::EventStartTimes
+            | Self::ClusterPause
+            | Self::AuditLog
+            | Self::WorkerTypes
+            | Self::MembershipAudit
+            | Self::CascadingReplacement
+            | Self::ProviderPlugins
             | Self::CallsOutliveEngines => 1,
             Self::SignalsAreAudited
             | Self::NestedResourcesAreMarked
@@ -146,7 +156,8 @@ impl Feature {
 }
 
 impl CommandKind {
-    /// The first level at which every member can read this kind: it is not proposed to a cluster below.
+    /// Returns the lowest feature level at which every member can decode this command. The command
+    /// must not be proposed below that level.
     pub const fn since(&self) -> u32 {
         match self {
             Self::MarkHealth { .. }
@@ -158,7 +169,7 @@ impl CommandKind {
                     | Change::TakeSnapshot { .. }
                     | Change::DeleteSnapshot { .. },
                 ..
-            }) => Feature::StacksAreOperated.since(),
+            }) => Feature::StackOperations.since(),
             Self::RegisterEngine(_)
             | Self::ExpireEngine(_)
             | Self::DrainEngine(_)
@@ -178,29 +189,29 @@ impl CommandKind {
             | Self::ClusterSettings { .. }
             | Self::FeatureLevel { .. }
             | Self::AllocateMemberId { .. } => 0,
-            Self::Import { .. } => Feature::ObjectsAreImported.since(),
+            Self::Import { .. } => Feature::Imports.since(),
             Self::CreateToken { .. }
             | Self::RevokeToken { .. }
-            | Self::RevokeCertificate { .. } => Feature::AccessIsKept.since(),
-            Self::Signal { .. } => Feature::SignalsAreKept.since(),
-            Self::ClearHook { .. } => Feature::HooksHold.since(),
-            Self::PauseCluster { .. } | Self::BeginAnew => Feature::ClustersPause.since(),
-            Self::DrainMember { .. } | Self::Asked { .. } => Feature::RequestsAreKept.since(),
-            Self::DeclareTypes { .. } => Feature::TypesAreDeclared.since(),
-            Self::TakeNote { .. } => Feature::MembershipIsNoted.since(),
+            | Self::RevokeCertificate { .. } => Feature::AccessControl.since(),
+            Self::Signal { .. } => Feature::Signals.since(),
+            Self::ClearHook { .. } => Feature::Hooks.since(),
+            Self::PauseCluster { .. } | Self::Rebootstrap => Feature::ClusterPause.since(),
+            Self::DrainMember { .. } | Self::Audited { .. } => Feature::AuditLog.since(),
+            Self::DeclareTypes { .. } => Feature::WorkerTypes.since(),
+            Self::AuditNote { .. } => Feature::MembershipAudit.since(),
         }
     }
 
-    /// The same as it is proposed in a cluster of this level: newer fields are put back to what older members write, or
-    /// dropped. Newer kinds are refused before: see [`Self::since`].
+    /// Downgrades the command for a cluster at `level` by resetting fields that older members do
+    /// not support. Unsupported commands must be rejected beforehand; see [`Self::since`].
     pub fn at_level(mut self, level: u32) -> CommandKind {
-        if level < Feature::TypeChoosesOrder.since() {
-            without_choice_of_order(&mut self);
+        if level < Feature::ReplacementOrderByType.since() {
+            downgrade_replacement_order(&mut self);
         }
-        if level < Feature::ResourcesAreRenamed.since() {
-            each_set(&mut self, |policy| policy.moved_from = None);
+        if level < Feature::ResourceRenames.since() {
+            for_each_policy(&mut self, |policy| policy.moved_from = None);
         }
-        if level < Feature::StacksAreOperated.since()
+        if level < Feature::StackOperations.since()
             && let Some(difference) = difference_of(&mut self)
         {
             difference.action = None;
@@ -209,18 +220,18 @@ impl CommandKind {
                 options.suspended = false;
             }
         }
-        if level < Feature::ClusterGoesOn.since()
+        if level < Feature::AutomaticRevisions.since()
             && let Some(difference) = difference_of(&mut self)
         {
-            difference.goes_on = false;
+            difference.automatic = false;
         }
-        if level < Feature::StacksAreOperated.since()
+        if level < Feature::StackOperations.since()
             && let Self::ChangeStack(ChangeStack {
-                change: Change::Cancel { lets_finish },
+                change: Change::Cancel { allow_finish },
                 ..
             }) = &mut self
         {
-            *lets_finish = false;
+            *allow_finish = false;
         }
         if level < Feature::ResultsHaveRemarks.since()
             && let CommandKind::Report { items } = &mut self
@@ -231,12 +242,16 @@ impl CommandKind {
                 }
             }
         }
-        if level < Feature::SignalsAreKept.since()
+        if level < Feature::Signals.since()
             && let CommandKind::Report { items } = &mut self
         {
             items.iter_mut().for_each(|item| {
-                if let ActionResult::Done(Done { waits: Some(_), .. }) = &item.result {
-                    item.result = cannot_wait();
+                if let ActionResult::Done(ReportedObject {
+                    signal_wait: Some(_),
+                    ..
+                }) = &item.result
+                {
+                    item.result = signals_unsupported();
                 }
             });
         }
@@ -247,26 +262,28 @@ impl CommandKind {
                 item.id_scope = Default::default();
             }
         }
-        if level < Feature::HooksHold.since() {
-            each_set(&mut self, |policy| {
+        if level < Feature::Hooks.since() {
+            for_each_policy(&mut self, |policy| {
                 policy.hooks = Hooks::default();
-                policy.restricted = Restricted::default();
-                policy.renewed = false;
+                policy.restricted = RestrictedActions::default();
+                policy.always_update = false;
             });
         }
-        if level < Feature::UsersGoFirst.since() {
-            each_definition(&mut self, |definition| definition.traits.made_anew = false);
+        if level < Feature::CascadingReplacement.since() {
+            for_each_definition(&mut self, |definition| {
+                definition.traits.replace_only = false
+            });
         }
         if level < Feature::CallsOutliveEngines.since() {
-            each_definition(&mut self, |definition| {
+            for_each_definition(&mut self, |definition| {
                 definition.traits.outlives_engine = false;
                 definition.traits.realm = 0;
             });
         }
-        if level < Feature::RevisionsSayWhoMadeThem.since() {
+        if level < Feature::RevisionAuthors.since() {
             match &mut self {
-                CommandKind::ChangeStack(change) => change.by = None,
-                CommandKind::CommitStaged(commit) => commit.change.by = None,
+                CommandKind::ChangeStack(change) => change.author = None,
+                CommandKind::CommitStaged(commit) => commit.change.author = None,
                 _ => {}
             }
         }
@@ -274,47 +291,49 @@ impl CommandKind {
     }
 }
 
-/// Older members would take it for settled.
-fn cannot_wait() -> ActionResult {
+/// Returns the failure that replaces a signal wait, which older members would mistake for a
+/// completed action.
+fn signals_unsupported() -> ActionResult {
     ActionResult::Failed(Failure {
         class: ErrorClass::Permanent,
         before_effect: true,
-        left_something: false,
+        partially_applied: false,
         message: "it waits for signals, which this cluster takes once every member runs a release that has them".into(),
         retry_after_ms: None,
         physical_id: None,
-        left: None,
+        partial_object: None,
     })
 }
 
-/// At first every replacement was create-first unless the template said otherwise.
-fn without_choice_of_order(kind: &mut CommandKind) {
+/// Downgrades a command to the first release's behaviour, in which replacements are create-first
+/// unless the template specifies otherwise.
+fn downgrade_replacement_order(kind: &mut CommandKind) {
     if let CommandKind::Report { items } = kind {
         for item in items {
             if let ActionResult::NeedsReplace {
                 may_share_name,
-                along,
+                cascade,
                 ..
             } = &mut item.result
             {
                 *may_share_name = false;
-                along.clear();
+                cascade.clear();
             }
         }
     }
-    each_set(kind, |policy| {
+    for_each_policy(kind, |policy| {
         if policy.replacement == ReplacementPolicy::CreateFirst {
             policy.replacement = ReplacementPolicy::ByType;
         }
     });
 }
 
-/// Changes the policy of everything that a command declares.
-fn each_set(kind: &mut CommandKind, change: impl Fn(&mut Policy)) {
-    each_definition(kind, |definition| change(&mut definition.policy));
+/// Applies `change` to the policy of every definition in a command.
+fn for_each_policy(kind: &mut CommandKind, change: impl Fn(&mut Policy)) {
+    for_each_definition(kind, |definition| change(&mut definition.policy));
 }
 
-fn each_definition(kind: &mut CommandKind, change: impl Fn(&mut Definition)) {
+fn for_each_definition(kind: &mut CommandKind, change: impl Fn(&mut Definition)) {
     let set = match kind {
         CommandKind::StagePart(part) => Some(&mut part.set),
         kind => difference_of(kind).map(|difference| &mut difference.set),
@@ -325,7 +344,7 @@ fn each_definition(kind: &mut CommandKind, change: impl Fn(&mut Definition)) {
         .for_each(change);
 }
 
-/// What a command asks of a stack as a difference.
+/// Returns the stack difference in a command, if any.
 fn difference_of(kind: &mut CommandKind) -> Option<&mut Difference> {
     let change = match kind {
         CommandKind::ChangeStack(ChangeStack { change, .. }) => change,
@@ -378,24 +397,26 @@ mod tests {
             request: RequestId([0; 16]),
             namespace: "default".into(),
             name: "s".into(),
-            by: None,
+            author: None,
             change: Change::Create { difference },
         })
     }
 
     #[test]
-    fn the_first_release_is_never_told_that_an_object_is_made_anew() {
-        let made_anew = |is: bool| {
+    fn replace_only_trait_is_cleared_at_level_0() {
+        let replace_only = |value: bool| {
             let mut kind = create(ReplacementPolicy::ByType);
-            each_definition(&mut kind, |definition| definition.traits.made_anew = is);
+            for_each_definition(&mut kind, |definition| {
+                definition.traits.replace_only = value
+            });
             kind
         };
-        assert_eq!(made_anew(true).at_level(1), made_anew(true));
-        assert_eq!(made_anew(true).at_level(0), made_anew(false));
+        assert_eq!(replace_only(true).at_level(1), replace_only(true));
+        assert_eq!(replace_only(true).at_level(0), replace_only(false));
     }
 
     #[test]
-    fn the_first_release_is_never_told_of_an_order_that_it_does_not_know() {
+    fn create_first_policy_is_downgraded_at_level_0() {
         let chosen = create(ReplacementPolicy::CreateFirst);
         assert_eq!(chosen.clone().at_level(1), chosen);
         assert_eq!(chosen.at_level(0), create(ReplacementPolicy::ByType));

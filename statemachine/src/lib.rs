@@ -1,26 +1,30 @@
-//! The deterministic heart of Anneal: commands in; outcomes, row changes and events out.
+//! Anneal's deterministic state machine. Applies commands and returns outcomes, row changes and
+//! events.
 //!
-//! It must not know: time, chance, threads, files, the network, how anything is encoded, or what a
-//! definition means. Everything it needs is in the command, everything it decides is in the result.
+//! This crate must not depend on clocks, randomness, threads, files, the network, encodings, or the
+//! meaning of a definition. All input is in the command and all output is in the result.
 //!
-//! # The laws
+//! # Invariants
 //!
-//! 1. **Deterministic.** The same commands in the same order lead to the same outcomes, rows and events,
-//!    on every replica.
-//! 2. **Total.** Every command has an outcome or a rejection. Nothing panics but a broken assertion, which
-//!    is a bug.
-//! 3. **Memory is a function of the rows.** A state loaded from its rows behaves as the one that wrote
-//!    them.
-//! 4. **Drift is the only cause of work**: what is desired differs from what is, or is about to be.
-//! 5. **Level-triggered.** Rules look at the state, never at how it came about. There is no traversal
-//!    that could be lost.
-//! 6. **Look first.** What may have happened is looked at before anything else is done about it.
-//! 7. **At most one assignment an instance**, under a token that only grows. A report under an older
-//!    token changes nothing, except that a physical id is never lost.
-//! 8. **Deletion is one way**, and in order: what others stand on goes after them.
-//! 9. **A change is taken at any moment**, and costs what it touches.
-//! 10. **The leader chooses, the state machine checks**: whether an action may start is decided here,
-//!     and only here.
+//! 1. **Deterministic.** The same commands in the same order produce the same outcomes, rows and
+//!    events on every replica.
+//! 2. **Total.** Every command produces an outcome or a rejection. Only a failed assertion panics,
+//!    and that is a bug.
+//! 3. **In-memory state is derived from the rows.** A state loaded from rows behaves like the state
+//!    that wrote them.
+//! 4. **Drift is the only cause of work.** An action starts only when the desired state differs
+//!    from the observed or anticipated state.
+//! 5. **Level-triggered.** Rules depend on the current state, never on its history, so no graph
+//!    traversal can be lost.
+//! 6. **Probe first.** If the result of an action is unknown, the instance is probed before any
+//!    other action on that instance.
+//! 7. **At most one assignment per instance**, with an increasing fencing token. A report with a
+//!    stale token is ignored, except that its physical id is always recorded.
+//! 8. **Deletion is irreversible and ordered.** Dependents are deleted before their dependencies.
+//! 9. **A change is accepted at any time**, and its cost is proportional to the resources it
+//!    affects.
+//! 10. **The leader schedules, the state machine validates.** Only this crate decides whether an
+//!     action may start.
 
 pub mod access;
 mod action;
@@ -30,6 +34,7 @@ mod context;
 pub mod digest;
 pub mod event;
 pub mod id;
+mod implicit_settings;
 pub mod level;
 mod load;
 pub mod message;
@@ -37,7 +42,6 @@ pub mod outcome;
 pub mod row;
 mod rules;
 mod state;
-mod unsaid;
 pub mod view;
 mod wait;
 
@@ -48,29 +52,31 @@ use crate::outcome::Applied;
 use crate::row::{RowKey, RowValue};
 use crate::state::State;
 
-/// The state, and all that may be done to it. Reading is in [`view`].
+/// The replicated state of a cluster. Read-only queries are in [`view`].
 #[derive(Clone, Debug, Default)]
 pub struct StateMachine {
     pub(crate) state: State,
 }
 
 impl StateMachine {
-    /// An empty one, as before the first entry.
+    /// Creates an empty state machine, to which no log entry has been applied.
     pub fn new() -> StateMachine {
         StateMachine::default()
     }
 
-    /// One that behaves as the one that wrote these rows. Rows may come in any order.
+    /// Restores a state machine from persisted rows, which may be in any order.
     ///
     /// # Errors
-    /// Rows that do not fit together: storage is damaged, or from a newer release.
+    ///
+    /// Returns an error if the rows are inconsistent, which means that storage is corrupt or was
+    /// written by a newer release.
     pub fn load(
         rows: impl IntoIterator<Item = (RowKey, RowValue)>,
     ) -> Result<StateMachine, LoadError> {
         load::load(rows).map(|state| StateMachine { state })
     }
 
-    /// Applies the log entry of this index. Indexes only grow.
+    /// Applies the log entry at `index`. Indexes must increase from call to call.
     pub fn apply(&mut self, index: u64, command: Command) -> Applied {
         apply::apply(&mut self.state, index, command)
     }

@@ -1,5 +1,5 @@
-//! From rows to memory. Memory is a function of the rows: a state that was loaded behaves exactly as
-//! the one that wrote them. Knows nothing of where rows are kept.
+//! Rebuilds the in-memory state from persisted rows. The loaded state behaves exactly like the
+//! state that wrote the rows.
 
 mod fill;
 
@@ -7,23 +7,24 @@ use crate::command::Stamp;
 use crate::context::ApplyContext;
 use crate::id::ResourceId;
 use crate::row::{RowKey, RowValue};
-use crate::state::{State, Tally};
+use crate::state::{DeclaredCounts, State};
 
-/// Rows that make no state.
+/// An inconsistency in the persisted rows.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LoadError {
-    /// A row's value is of another kind than its key.
+    /// A row's value has a different kind than its key.
     #[error("row {0:?} has a value of the wrong type")]
     WrongKind(RowKey),
-    /// A row refers to one that is not there.
+    /// A row refers to a row that does not exist.
     #[error("row {0:?} references {1}, which does not exist")]
     Dangling(RowKey, String),
-    /// The rows were not all written by one entry: the rules would still change them.
+    /// The convergence rules would modify the rows, so the rows do not reflect the end of a single
+    /// log entry.
     #[error("the rows are inconsistent: loading would change {0:?}")]
     NotAtRest(RowKey),
 }
 
-/// Makes a state of rows, in any order.
+/// Builds the state from rows in any order.
 pub(crate) fn load(rows: impl IntoIterator<Item = (RowKey, RowValue)>) -> Result<State, LoadError> {
     let mut state = fill::fill(rows)?;
     let mut context = ApplyContext::new(&mut state, 0, Stamp::default());
@@ -33,7 +34,7 @@ pub(crate) fn load(rows: impl IntoIterator<Item = (RowKey, RowValue)>) -> Result
         context.enqueue(id);
     }
     context.apply_rules();
-    context.take_moved();
+    context.take_stacks_to_check();
     let applied = context.finish(Default::default());
     if let Some(change) = applied.rows.into_iter().next() {
         return Err(LoadError::NotAtRest(change.key));
@@ -42,11 +43,11 @@ pub(crate) fn load(rows: impl IntoIterator<Item = (RowKey, RowValue)>) -> Result
         .stacks
         .values()
         .map(|stack| state.count_declared(stack, stack.declared));
-    let declared: Vec<Tally> = declared.collect();
+    let declared: Vec<DeclaredCounts> = declared.collect();
     for (stack, declared) in state.stacks.values_mut().zip(declared) {
         stack.declared = declared;
         stack.converged =
-            stack.settled() && !stack.row.deleting && stack.row.named && stack.unwanted == 0;
+            stack.settled() && !stack.row.deleting && stack.row.owns_name && stack.unwanted == 0;
     }
     Ok(state)
 }

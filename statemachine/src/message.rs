@@ -1,7 +1,7 @@
 //! Coded messages: the descriptions of events, failures, wait reasons and stack statuses.
 //!
-//! A [`Message`] is a stable code with named arguments. Programs match on the code. The text for
-//! people is rendered by `Display` and may change in any release. Rows hold neither of the two, but
+//! A [`Message`] is a stable code with named arguments. Programs match on the code. The
+//! readable text is rendered by `Display` and may change in any release. Rows hold neither of the two, but
 //! the frozen encoding of [`stored`].
 
 mod catalog;
@@ -112,7 +112,7 @@ macro_rules! messages {
         #[doc = $description:literal]
         $variant:ident $({ $($field:ident: $type:ty),+ })? = $code:literal => ($($text:tt)+);
     )+})+) => {
-        /// A stable code with its arguments. `Display` renders the text for people.
+        /// A stable code with its arguments. `Display` renders the human-readable text.
         #[derive(Clone, Debug, PartialEq, Eq)]
         pub enum Message {$($(
             #[doc = $description]

@@ -1,173 +1,150 @@
-//! What is durable: every piece of state that a restart needs is a row. Memory is a function of the
-//! rows alone. Knows nothing of how rows are encoded or stored.
+//! The persistent state. All state that must survive a restart is stored in rows, and the in-memory
+//! state is derived from rows alone. Encoding and storage are defined elsewhere.
 //!
-//! Three kinds of rows are never read back by the state machine, only written and removed: attribute
-//! values, private bytes and properties. Events travel beside the rows.
+//! The state machine writes but never reads three kinds of rows: attribute values, private provider
+//! data and properties. Events are returned separately from rows.
 
-mod asked;
+mod audit;
 mod cluster;
 mod engine;
 pub(crate) mod outcome;
 mod stack;
 
 pub use crate::action::Action;
-pub use asked::AskedRow;
+pub use audit::AuditRow;
 pub use cluster::ClusterRow;
-pub(crate) use engine::is_hosted;
-pub use engine::{APART, EngineRow, HOSTED, LeaseState};
+pub(crate) use engine::is_plugin_type;
+pub use engine::{EngineRow, HOSTED, ID_SUFFIX_SEPARATOR, LeaseState};
 pub use stack::{
-    Deadline, End, GoneRow, LastAction, Pending, Snapshot, StackRow, Stop, Telling, Unsettling,
+    Deadline, DeletedStackRow, LastAction, PendingStep, SettleCursor, Snapshot, StackActionResult,
+    StackRow, StopReason, UnsettleCursor,
 };
 
 use crate::access;
 use crate::command::{
-    ErrorClass, Existing, Hook, Hooks, IdScope, Policy, Reference, StackOptions, TypeTraits,
+    ErrorClass, ExistingObject, Hook, Hooks, IdScope, Policy, Reference, StackOptions, TypeTraits,
 };
 use crate::digest::Digest;
 use crate::id::{
-    EngineRef, InstanceId, RequestId, ResourceId, Revision, StackId, Subject, Text, Token,
+    EngineRef, InstanceId, RequestId, ResourceId, RetrySubject, Revision, StackId, Text, Token,
 };
 use crate::row::outcome::Outcome;
 use bytes::Bytes;
 
-/// One row written (`Some`) or removed (`None`).
+/// A write or deletion of a row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RowChange {
-    /// Which row.
     pub key: RowKey,
-    /// What it says from now on.
+    /// The new value, or `None` to delete the row.
     pub value: Option<RowValue>,
 }
 
-/// Names a row.
+/// The key of a persisted row.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RowKey {
-    /// Counters, settings, the last stamp.
+    /// Cluster-wide counters and settings.
     Cluster,
-    /// A stack.
     Stack(StackId),
-    /// A resource and what it should be.
+    /// A resource and its desired state.
     Resource(ResourceId),
-    /// An instance.
     Instance(InstanceId),
-    /// A value that an instance offers; `None`: its reference id.
+    /// An attribute value of an instance. `None` selects the reference id.
     Attribute(InstanceId, Option<Text>),
-    /// The provider's private bytes.
+    /// An instance's private provider data.
     Private(InstanceId),
-    /// The evaluated properties that an instance was last made from.
+    /// The evaluated properties that were last applied to an instance.
     Properties(InstanceId),
-    /// Failures of a resource's making, or of an instance's look or deletion.
-    Trouble(Subject),
+    /// The retry state of a resource (create or update) or an instance (probe or delete).
+    Retry(RetrySubject),
     /// A definition's type, references and body.
     Definition(Digest),
-    /// A template head, a fragment, or a parameter text.
+    /// A template head, a template fragment or a set of parameter values.
     Blob(Digest),
-    /// An engine.
+    /// An engine, keyed by member id.
     Engine(u64),
-    /// An answered request.
+    /// The stored outcome of a request, used for deduplication.
     Request(RequestId),
-    /// What a change replaced in the stack as a whole: undoing it leads to the revision before.
+    /// The stack-level state that a revision replaced, used for rollback.
     Revision(StackId, Revision),
-    /// What a change replaced in one resource.
-    Past(StackId, Revision, Text),
-    /// A staged change.
+    /// The desired state of a resource before a revision changed it, used for rollback.
+    Undo(StackId, Revision, Text),
+    /// The progress of a staged change.
     Stage(RequestId),
-    /// Resources of a staged change that came together: their positions go on from this one.
+    /// The items in a part of a staged change, keyed by the position of the first item.
     Staged(RequestId, u32),
-    /// An instance that was forgotten while a call on it might still land.
+    /// A forgotten instance for which a lost call may still take effect.
     Tombstone(InstanceId),
-    /// An access token, by its id.
+    /// An access token, keyed by id.
     Token(Text),
-    /// A certificate that is no longer accepted, by its fingerprint.
+    /// A certificate revocation, keyed by the certificate's fingerprint.
     RevokedCertificate(Digest),
-    /// What an instance was signalled, by the signal's id.
+    /// A signal that an instance received, keyed by signal id.
     Signal(InstanceId, Text),
-    /// A stack that is gone.
-    Gone(StackId),
-    /// What somebody asked for in the entry of this index.
-    Asked(u64),
-    /// A type that workers have, by its name.
+    /// The record of a deleted stack.
+    DeletedStack(StackId),
+    /// An audit record, keyed by log index.
+    Audit(u64),
+    /// The schema of a worker-defined resource type, keyed by type name.
     Type(Text),
 }
 
-/// What a row says.
+/// The value of a persisted row. Each variant corresponds to the [`RowKey`] variant of the same
+/// name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RowValue {
-    /// See [`RowKey::Cluster`].
     Cluster(ClusterRow),
-    /// See [`RowKey::Stack`].
     Stack(Box<StackRow>),
-    /// See [`RowKey::Resource`].
     Resource(Box<ResourceRow>),
-    /// See [`RowKey::Instance`].
     Instance(Box<InstanceRow>),
-    /// See [`RowKey::Attribute`].
     Attribute(AttributeRow),
-    /// See [`RowKey::Private`].
     Private(Bytes),
-    /// See [`RowKey::Properties`].
     Properties(Bytes),
-    /// See [`RowKey::Trouble`].
-    Trouble(TroubleRow),
-    /// See [`RowKey::Definition`].
+    Retry(RetryRow),
     Definition(DefinitionRow),
-    /// See [`RowKey::Blob`].
     Blob(Bytes),
-    /// See [`RowKey::Engine`].
     Engine(Box<EngineRow>),
-    /// See [`RowKey::Request`].
     Request(Outcome),
-    /// See [`RowKey::Revision`].
     Revision(Box<RevisionRow>),
-    /// See [`RowKey::Past`].
-    Past(Option<Box<DesiredRow>>),
-    /// See [`RowKey::Stage`].
+    Undo(Option<Box<DesiredRow>>),
     Stage(StageRow),
-    /// See [`RowKey::Staged`].
     Staged(Box<[StagedRow]>),
-    /// See [`RowKey::Tombstone`].
     Tombstone(Box<TombstoneRow>),
-    /// See [`RowKey::Token`].
     Token(Box<access::Token>),
-    /// See [`RowKey::RevokedCertificate`].
-    RevokedCertificate(Box<access::Revoked>),
-    /// See [`RowKey::Signal`].
+    RevokedCertificate(Box<access::Revocation>),
     Signal(SignalRow),
-    /// See [`RowKey::Asked`].
-    Asked(Box<AskedRow>),
-    /// See [`RowKey::Gone`].
-    Gone(Box<GoneRow>),
-    /// See [`RowKey::Type`].
+    Audit(Box<AuditRow>),
+    DeletedStack(Box<DeletedStackRow>),
     Type(Bytes),
 }
 
-/// What a resource should be.
+/// The stored desired state of a resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DesiredRow {
-    /// The definition; `None`: in the template, but its condition is false.
+    /// Digest of the definition, or `None` if the resource's condition is false.
     pub definition: Option<Digest>,
-    /// Its piece of the template.
+    /// Digest of the template fragment that declares the resource.
     pub fragment: Digest,
-    /// What must be settled first without being referred to.
+    /// Explicit dependencies: resources that must settle first although the definition does not
+    /// reference them.
     pub depends_on: Box<[Text]>,
-    /// Parameters that the definition was computed from.
+    /// Parameters that the definition depends on.
     pub parameters_used: Box<[Text]>,
-    /// How it is to be treated; `None`: in the default way.
+    /// The resource's policy, or `None` for the default policy.
     pub policy: Option<Box<Policy>>,
-    /// What its type can do.
+    /// Capabilities of the resource type.
     pub traits: TypeTraits,
-    /// The revision that said so.
+    /// The revision that set this desired state.
     pub revision: Revision,
 }
 
 impl DesiredRow {
-    /// It must be kept.
-    pub fn protects(&self) -> bool {
+    /// Returns whether the resource is enabled and protected against deletion.
+    pub fn is_protected(&self) -> bool {
         let policy = self.policy.as_deref();
         self.definition.is_some() && policy.is_some_and(|policy| policy.protect)
     }
 
-    /// Sets the name that it had before.
+    /// Sets the resource's previous name, storing a default policy as `None`.
     pub(crate) fn set_moved_from(&mut self, name: Option<Text>) {
         let policy = self.policy.as_deref();
         if policy.and_then(|policy| policy.moved_from.as_ref()) == name.as_ref() {
@@ -181,345 +158,341 @@ impl DesiredRow {
     }
 }
 
-/// A resource.
+/// The persisted state of a resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResourceRow {
-    /// Its stack.
     pub stack: StackId,
-    /// Its name.
     pub name: Text,
-    /// What it should be; `None`: it is in no template any more.
+    /// The desired state, or `None` if the resource is not in the template.
     pub desired: Option<DesiredRow>,
-    /// The policy for what is left of a resource that is no longer desired.
+    /// The last declared policy, which governs the remaining instances of a removed resource.
     pub last_policy: Option<Box<Policy>>,
-    /// What the desired definition requires, without repetition, in id order.
+    /// Dependencies of the desired definition, sorted by id and deduplicated.
     pub requires: Box<[ResourceId]>,
-    /// The fingerprint for which the provider demanded a replacement.
+    /// The desired fingerprint for which the provider required a replacement.
     pub replacing: Option<Box<Digest>>,
-    /// The instance that went before its successor was made; `None` again once that is settled.
+    /// The instance that was deleted ahead of its replacement. Cleared once the replacement
+    /// settles.
     pub predecessor: Option<Box<Predecessor>>,
-    /// The object that it takes over instead of making one; `None` again once it has one.
-    pub import: Option<Box<Existing>>,
-    /// Where it waits, or will wait, for somebody to let it go on.
+    /// An existing object to import instead of creating a new object. Cleared once the resource has
+    /// an object.
+    pub import: Option<Box<ExistingObject>>,
+    /// The resource's pending hooks, if any.
     pub hooks: Option<Box<HookRow>>,
 }
 
-/// The hooks of a resource since the last change of its stack.
+/// The state of a resource's hooks since the last change to its stack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HookRow {
-    /// Those that nobody has cleared yet.
-    pub due: Hooks,
-    /// The one at which it waits.
-    pub at: Option<Hook>,
+    /// Hooks that have not been cleared yet.
+    pub pending: Hooks,
+    /// The hook at which the resource is currently waiting.
+    pub waiting_at: Option<Hook>,
 }
 
-/// An instance that was deleted so that its successor could be made.
+/// An instance that was deleted before its replacement was created.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Predecessor {
-    /// The definition that it was made by.
+    /// The definition that was last applied to the deleted instance.
     pub definition: Digest,
-    /// What the type of that can do.
+    /// Capabilities of the deleted instance's type.
     pub traits: TypeTraits,
-    /// Why its successor can't be made, once that is certain.
+    /// The error message, once creating the replacement has exhausted its attempts.
     pub failure: Option<Text>,
-    /// Its definition is to be made again, since the desired one could not be after so many attempts.
-    pub put_back_after: Option<u32>,
+    /// Set when the resource falls back to this definition. Holds the number of failed attempts at
+    /// the desired definition.
+    pub fallback_after: Option<u32>,
 }
 
-/// What is known of an instance.
+/// The last known state of an instance's object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Observed {
-    /// Nothing is there.
+pub enum ObservedState {
+    /// The object does not exist.
     Absent,
-    /// Something may be there.
+    /// The object may or may not exist.
     Unknown,
-    /// It is there.
-    Present {
-        /// And well.
-        healthy: bool,
-    },
+    /// The object exists.
+    Present { healthy: bool },
 }
 
-/// What an instance is to its resource.
+/// The role of an instance within its resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
-    /// The one that counts.
+    /// The instance that dependents refer to. A resource has at most one current instance.
     Current,
-    /// It waits to be deleted.
+    /// A replaced instance that is waiting to be deleted.
     Deposed {
-        /// Log index of its deposing: the newest is taken back first.
+        /// Log index at which the instance was deposed. The most recently deposed instance is
+        /// restored first.
         since: u64,
-        /// It goes before its successor is made.
+        /// Whether the instance must be deleted before its replacement is created.
         before_successor: bool,
     },
 }
 
-/// The right and duty of one engine to do one thing.
+/// An engine's exclusive assignment to perform an action on an instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AssignmentRow {
-    /// Who.
     pub engine: EngineRef,
-    /// The fencing token.
+    /// The fencing token: the log index of the assignment.
     pub token: Token,
-    /// What.
     pub action: Action,
-    /// The definition aimed at (create, update), made by (delete), or looked for.
+    /// The definition to apply, or the definition of the object to delete or probe.
     pub definition: Digest,
-    /// The call must not run after this state time. Milliseconds.
+    /// Deadline for the provider call, in milliseconds of state time.
     pub not_after_ms: u64,
-    /// Chunk number within the entry, and place in the chunk.
+    /// The chunk number within the log entry, and the position within the chunk.
     pub chunk: Option<(u32, u32)>,
-    /// Its engine's lease ended before it reported: it is not in flight, but a late report counts as
-    /// long as no newer assignment is given.
+    /// Set if the engine's lease ended before the engine reported. The action is no longer in
+    /// flight, but a late report is accepted until the instance is reassigned.
     pub lost: bool,
-    /// State time of the assignment. Milliseconds.
+    /// Time of the assignment, in milliseconds of state time.
     pub since_ms: u64,
-    /// What the instance required before; it does again if the assignment is declined.
+    /// The instance's dependencies before the action, which are restored if the assignment is
+    /// declined.
     pub requires_before: Box<[InstanceId]>,
-    /// What it requires if all goes well. While the action runs, it is both.
+    /// The instance's dependencies if the action succeeds. While the action runs, both the old and
+    /// the new dependencies apply.
     pub requires_after: Box<[InstanceId]>,
-    /// This delete is the instance's first: declining it makes the instance wanted again.
+    /// Set for the first delete attempt. If that attempt is declined, the instance can become
+    /// desired again.
     pub first_delete: bool,
-    /// Instances that required this one until its delete-first deletion began.
-    pub cut: Box<[InstanceId]>,
+    /// Dependents that were detached when this delete-before-create deletion started.
+    pub detached: Box<[InstanceId]>,
 }
 
-/// The effect that is under way, over all attempts at it.
+/// An intended change to an object, tracked across all attempts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EffectRow {
-    /// The idempotency key's last part: log index of the first assignment of this effect.
+    /// Log index of the effect's first assignment. Forms the last part of the idempotency key.
     pub key: u64,
-    /// What kind.
     pub action: Action,
-    /// The definition aimed at.
+    /// The target definition.
     pub definition: Digest,
-    /// The fingerprint aimed at; `None`: not known (yet).
-    pub aim: Option<Digest>,
-    /// After this state time no call of it runs any more. Milliseconds.
+    /// The target fingerprint, or `None` if the inputs are not known yet.
+    pub target_fingerprint: Option<Digest>,
+    /// The state time, in milliseconds, after which no attempt can still be running.
     pub not_after_ms: u64,
-    /// An attempt ended without a verdict: it may have been carried out.
+    /// Set if an attempt had an indeterminate result, so the effect may have happened.
     pub in_doubt: bool,
-    /// A look has seen nothing.
+    /// Set if a probe has found no object.
     pub seen_absent: bool,
-    /// The host that it was last called from, if only engines there can tell how the call ends.
+    /// The host of the last attempt, if only engines on that host can determine the call's result.
     pub host: Option<Text>,
 }
 
-/// Drift that waits for something: to be healed by the next change, or only told.
+/// Drift that has been recorded but not repaired yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReportedDrift {
-    /// It is not there.
+    /// The object no longer exists.
     Vanished,
-    /// It differs.
+    /// The object differs from its definition.
     Changed,
-    /// It is not well.
+    /// The provider reports the object as unhealthy.
     Unhealthy,
-    /// A person says that it is not well: the stack's next change replaces it.
+    /// The object was marked unhealthy, and the stack's next change will replace it.
     Marked,
-    /// The same, and it is to be replaced as soon as what it requires is settled.
+    /// The object was marked unhealthy and will be replaced as soon as its dependencies are
+    /// settled.
     Replaced,
 }
 
 impl ReportedDrift {
-    /// Whether a person said so: no provider knows better.
+    /// Returns whether the drift comes from a health mark, which takes precedence over provider
+    /// observations.
     pub fn is_mark(self) -> bool {
         matches!(self, ReportedDrift::Marked | ReportedDrift::Replaced)
     }
 }
 
-/// A value that an instance offers.
+/// The digest of an instance's attribute value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Output {
-    /// The attribute; `None`: the reference id.
+    /// The attribute name, or `None` for the reference id.
     pub name: Option<Text>,
-    /// The value's digest.
     pub digest: Digest,
 }
 
-/// An instance.
+/// The persisted state of an instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InstanceRow {
-    /// Its resource.
     pub resource: ResourceId,
-    /// What it is to it.
     pub role: Role,
-    /// The instance id that its object is tagged with: its own, but for late finds.
+    /// The instance id in the object's ownership tag. Differs from the instance's own id only for
+    /// orphans found through a late report.
     pub origin: InstanceId,
-    /// What its type can do.
+    /// Capabilities of the instance's type.
     pub traits: TypeTraits,
-    /// Where it lives, if host-bound.
+    /// The instance's host, if the type is host-bound.
     pub host: Option<Text>,
-    /// The provider's id for it.
+    /// The provider's id for the object.
     pub physical_id: Option<Text>,
-    /// Where `physical_id` is unique.
+    /// The scope in which `physical_id` is unique.
     pub id_scope: IdScope,
-    /// The definition that it was last made (or is being made) from.
+    /// The definition that was last applied, or is being created.
     pub definition: Digest,
-    /// What it was last made to match; `None`: it must be updated.
+    /// The fingerprint that was last applied. `None` forces an update.
     pub fingerprint: Option<Digest>,
-    /// What it offers.
+    /// Digests of the instance's attribute values.
     pub outputs: Box<[Output]>,
-    /// The instances it was built on, in id order.
+    /// The instances that this instance depends on, sorted by id.
     pub requires: Box<[InstanceId]>,
-    /// What is known of it.
-    pub observed: Observed,
-    /// A provider has seen it.
+    pub observed: ObservedState,
+    /// Set once the object has been confirmed to exist.
     pub seen_present: bool,
-    /// Its deletion was begun; there is no way back.
+    /// Set once deletion has started, which is irreversible.
     pub delete_begun: bool,
-    /// Its create failed half-way, or it is a late find: it can't be kept.
-    pub condemned: bool,
-    /// A call on it may have been lost at some time.
-    pub lost_once: bool,
-    /// Its provider can't look; a person decides.
+    /// Set if the instance must be deleted because its create failed partway or its object is an
+    /// orphan.
+    pub tainted: bool,
+    /// Set if a call on this instance may ever have been lost.
+    pub had_lost_call: bool,
+    /// Set if a probe was inconclusive and an operator must resolve the instance.
     pub on_hold: bool,
-    /// Drift that is only told.
+    /// Drift that has been reported but not repaired.
     pub drift: Option<ReportedDrift>,
-    /// It was marked, and a person has said since its last action that it is well.
-    pub said_well: bool,
-    /// Something that it stands on makes way for a successor, which it could not be changed to refer to.
-    pub replaced_along: bool,
-    /// Its one assignment.
+    /// Set if an operator has cleared an unhealthy mark since the last action.
+    pub marked_healthy: bool,
+    /// Set if a dependency is being replaced delete-first and this instance cannot be updated to
+    /// refer to the replacement.
+    pub cascade_replace: bool,
+    /// The current assignment, if any.
     pub assignment: Option<Box<AssignmentRow>>,
-    /// The effect under way.
+    /// The effect in progress, which persists across attempts.
     pub effect: Option<Box<EffectRow>>,
-    /// It ends with a signal.
-    pub awaits: Option<Box<AwaitsRow>>,
-    /// Log index of the last entry that assigned, judged or changed it.
+    /// Set while the instance's action is waiting for a signal.
+    pub signal_wait: Option<Box<SignalWaitRow>>,
+    /// Index of the last log entry that assigned, reported on or modified the instance.
     pub last_change: u64,
-    /// Wall time at which it was first known to be there. Seconds since 1970; 0: not known.
-    pub made_s: u32,
-    /// Wall time of its last update. Seconds since 1970; 0: none, or not known.
+    /// When the object was first known to exist, in seconds since the Unix epoch. Zero if unknown.
+    pub created_s: u32,
+    /// When the object was last updated, in seconds since the Unix epoch. Zero if unknown or never
+    /// updated.
     pub updated_s: u32,
 }
 
-/// An action that is over for its engine, and comes to its end with a signal.
+/// An action that the engine has finished but that completes only after a signal.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AwaitsRow {
-    /// What the instance will match then.
+pub struct SignalWaitRow {
+    /// The instance's fingerprint once the action completes.
     pub fingerprint: Digest,
-    /// Whose signals count, in id order.
+    /// The instances whose signals are relevant, sorted by id.
     pub sources: Box<[InstanceId]>,
-    /// Signals of entries up to this log index were looked at.
-    pub known: u64,
-    /// It ends at this state time without them; `None`: not by itself. Milliseconds.
+    /// Signals up to this log index have already been processed.
+    pub processed_through: u64,
+    /// Deadline for the signals, in milliseconds of state time. `None` means no deadline.
     pub until_ms: Option<u64>,
-    /// What was begun.
+    /// The action that started the wait.
     pub action: Action,
 }
 
-/// A signal.
+/// A signal that an instance received.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SignalRow {
-    /// Log index of its entry.
+    /// Index of the log entry that delivered the signal.
     pub index: u64,
-    /// Wall time of its entry. Milliseconds since 1970.
+    /// Arrival time, in milliseconds since the Unix epoch.
     pub wall_ms: u64,
-    /// What was told (not kept in memory).
+    /// The signal's payload. Not held in memory.
     pub body: Bytes,
 }
 
-/// A value.
+/// A stored attribute value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AttributeRow {
-    /// Its digest.
     pub digest: Digest,
-    /// Its canonical bytes.
+    /// The value in canonical encoding.
     pub bytes: Bytes,
-    /// Masked when shown.
+    /// Whether the value must be redacted in output.
     pub sensitive: bool,
 }
 
-/// Failures, and what follows from them.
+/// The persisted retry state of a resource or instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TroubleRow {
-    /// Attempts that failed.
+pub struct RetryRow {
+    /// Number of failed attempts.
     pub attempts: u32,
-    /// The last one's class.
+    /// Error class of the last failure.
     pub class: ErrorClass,
-    /// Not tried again before this state time. Milliseconds.
+    /// Earliest time of the next attempt, in milliseconds of state time.
     pub not_before_ms: u64,
-    /// Not tried again at all until something changes.
+    /// Set once the attempts are exhausted.
     pub failed: bool,
-    /// The instance that holds the name it needs.
+    /// The instance that holds the name that the resource needs.
     pub holder: Option<InstanceId>,
-    /// The last failure's words (not kept in memory).
+    /// Error message of the last failure. Not held in memory.
     pub message: Text,
 }
 
-/// A definition without policy.
+/// A stored definition. The policy is stored separately, in [`DesiredRow`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DefinitionRow {
-    /// The type.
     pub type_name: Text,
-    /// What it refers to.
+    /// The references that appear in `body`.
     pub references: Box<[Reference]>,
-    /// Opaque (not kept in memory).
+    /// The encoded properties. Opaque, and not held in memory.
     pub body: Bytes,
 }
 
-/// What a change replaced in the stack as a whole.
+/// Metadata of a revision, and the stack-level state that the revision replaced.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RevisionRow {
-    /// The head before.
+    /// The previous template head.
     pub head: Option<Digest>,
-    /// The parameters before.
+    /// The previous parameter values.
     pub parameters: Option<Digest>,
-    /// The options before.
+    /// The previous stack options.
     pub options: StackOptions,
-    /// Wall time of the change. Milliseconds since 1970.
+    /// Time of the change, in milliseconds since the Unix epoch.
     pub wall_ms: u64,
-    /// The revision that this one put back, if it was a rollback.
+    /// For a rollback, the revision that was restored.
     pub rollback_to: Option<Revision>,
-    /// Who made the change, in the client's words.
-    pub by: Option<Text>,
-    /// The trace that their request is a part of, as a `traceparent`: whoever carries the change out goes on with it.
+    /// The author of the change, as reported by the client.
+    pub author: Option<Text>,
+    /// The request's trace context, as a W3C `traceparent`. Engines continue this trace when they
+    /// execute the change.
     pub trace: Option<Text>,
 }
 
-/// A staged change.
+/// The progress of a staged change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StageRow {
-    /// Parts taken.
+    /// Number of parts received.
     pub parts: u32,
-    /// Items taken.
+    /// Number of items received.
     pub items: u32,
-    /// Items before this position have been taken in, or dropped; their rows may still be there.
+    /// Items before this position have been applied or dropped, although their rows may still
+    /// exist.
     pub done: u32,
-    /// It is dropped at this state time unless committed; `None`: it is committed. Milliseconds.
+    /// Deadline for the commit, in milliseconds of state time. `None` once the change is committed.
     pub expires_ms: Option<u64>,
 }
 
-/// One item of a staged change; its bytes are rows of their own.
+/// An item of a staged change. Its definition and template fragment are stored in separate rows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StagedRow {
-    /// The resource's name.
     pub name: Text,
-    /// What it is to be; `None`: it is to be removed.
+    /// The new desired state, or `None` to remove the resource.
     pub desired: Option<DesiredRow>,
 }
 
-/// What a forgotten instance was, for a late physical id.
+/// The record of a forgotten instance, retained in case a late report returns a physical id.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TombstoneRow {
-    /// Its stack.
     pub stack: StackId,
-    /// Its stack's namespace.
     pub namespace: Text,
-    /// Its stack's name.
     pub stack_name: Text,
-    /// Its resource's name.
     pub resource: Text,
-    /// Its definition.
     pub definition: Digest,
-    /// What its type can do.
     pub traits: TypeTraits,
-    /// Where it lived.
+    /// The instance's host, if the type is host-bound.
     pub host: Option<Text>,
-    /// The token of its last assignment.
+    /// Log index at which the instance was forgotten, which is an upper bound on its fencing
+    /// tokens.
     pub token: Token,
-    /// Wall time of its forgetting. Milliseconds since 1970.
+    /// When the instance was forgotten, in milliseconds since the Unix epoch.
     pub wall_ms: u64,
-    /// What was left in the world on purpose: hearing of it late is no reason to delete it.
+    /// The id of an object that was deliberately retained. A late report of this id must not cause
+    /// a deletion.
     pub retained: Option<Text>,
 }

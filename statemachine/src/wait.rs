@@ -1,130 +1,121 @@
-//! Why something does not happen now, in words for people.
+//! Reasons why an action cannot start, with user-facing messages.
 
 use crate::id::{EngineRef, InstanceId, Text};
 use crate::message::Message;
 use std::fmt;
 
-/// Why something does not happen now.
+/// The reason a resource or instance is not starting an action.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WaitReason {
-    /// It could start; the dispatcher has not taken it yet.
+    /// The action is ready but has not been dispatched yet.
     Ready,
-    /// It could start, and its stack has as many actions in flight as it may.
+    /// The action is ready, but the stack has reached its parallelism limit.
     Parallelism(u32),
-    /// It runs.
+    /// An action is already running.
     InFlight {
-        /// The action.
         action: crate::action::Action,
-        /// Where.
         engine: EngineRef,
     },
-    /// Something it requires is not settled.
+    /// At least one dependency is not settled.
     Requires {
-        /// The name of the first of them by id.
+        /// Name of the unsettled dependency with the lowest id.
         first: Text,
-        /// How many.
+        /// Number of unsettled dependencies.
         count: u32,
     },
-    /// An action is in flight on what requires it.
+    /// Dependents have actions in flight.
     RequirersInFlight {
-        /// How many.
+        /// Number of dependents with an action in flight.
         count: u32,
     },
-    /// Instances still require it.
+    /// The instance cannot be deleted while other instances depend on it.
     StillRequired {
-        /// The name of one of them.
+        /// Name of the first such dependent.
         first: Text,
     },
-    /// Its successor's resource is not settled.
+    /// The deposed instance is retained until its replacement is settled.
     SuccessorNotSettled,
-    /// The old instance goes first.
+    /// The old instance must be deleted before the replacement is created.
     PredecessorFirst(InstanceId),
-    /// The current instance is unwanted.
+    /// The current instance is obsolete and must be deleted first.
     UnwantedFirst(InstanceId),
-    /// Another instance holds its name, and goes.
+    /// An obsolete instance holds the required name and must be deleted first.
     NameHeld(InstanceId),
-    /// It is `Unknown`; something it requires is looked at first.
-    LookOrder(InstanceId),
-    /// It was seen absent, and a late effect can't be excluded yet.
+    /// The instance is `Unknown`, and the given dependency must be probed first.
+    ProbeOrder(InstanceId),
+    /// A probe found no object, but a lost call may still take effect.
     LateEffect {
-        /// Until then.
+        /// End of the waiting period, in milliseconds of state time.
         until_ms: u64,
     },
-    /// It backs off after a failure.
+    /// The action is backing off after a failed attempt.
     BackingOff {
-        /// Attempts so far.
+        /// Number of failed attempts.
         attempts: u32,
-        /// When.
+        /// Time of the next attempt, in milliseconds of state time.
         not_before_ms: u64,
     },
-    /// It has failed.
+    /// The action has exhausted its attempts.
     Failed {
-        /// Attempts.
+        /// Number of failed attempts.
         attempts: u32,
-        /// It is tried again all the same at this state time; `None`: not by itself. Milliseconds.
-        again_ms: Option<u64>,
+        /// Time of the next automatic retry, in milliseconds of state time. `None` if no retry is
+        /// scheduled.
+        retry_at_ms: Option<u64>,
     },
-    /// No provider can look; a person decides.
+    /// The provider cannot determine the instance's state, so an operator must resolve the
+    /// instance.
     OnHold(InstanceId),
-    /// What it requires lives on different hosts.
+    /// The resource's dependencies are bound to different hosts.
     HostsDiffer(Text, Text),
-    /// No engine of the host is live.
+    /// The required host has no live engine.
     HostGone(Text),
-    /// A call on it was lost with its engine, and no engine of that host is live.
-    ToldOnLostHost {
-        /// What was lost.
+    /// A call was lost with its engine, and the only host that can determine the result has no live
+    /// engine.
+    CallHostLost {
+        /// The action whose result was lost.
         action: crate::action::Action,
-        /// Where.
+        /// The host from which the call was made.
         host: Text,
     },
-    /// Live engines of the host there are, but none that offers its type.
-    TypeNotOfferedOn {
-        /// The host.
-        host: Text,
-        /// The type.
-        type_name: Text,
-    },
-    /// No live engine offers its type.
+    /// The required host has live engines, but none of them supports the resource type.
+    TypeNotOfferedOn { host: Text, type_name: Text },
+    /// No live engine supports the resource type.
     TypeNotOffered(Text),
-    /// No worker runs that has its type, and nothing else could have it.
+    /// The resource type is worker-defined, and no such worker is running.
     NoWorker(Text),
-    /// No live engine that could do it has a label that `placement` asks for.
-    LabelMissing {
-        /// The label's name.
-        name: Text,
-        /// Its value.
-        value: Text,
-    },
-    /// Engines that could do it there are, and all of them were taken out of service.
+    /// Every otherwise eligible engine lacks a label that `placement` requires.
+    LabelMissing { name: Text, value: Text },
+    /// All eligible engines are drained.
     OutOfService,
-    /// It goes on when it is signalled.
+    /// The resource is waiting for a signal.
     Signal {
-        /// At most until this state time; `None`: for as long as the stack may take. Milliseconds.
+        /// Deadline in milliseconds of state time. If `None`, only the stack's timeout applies.
         until_ms: Option<u64>,
     },
-    /// It goes on when somebody says so.
+    /// The resource is waiting for an operator to clear a hook.
     Hook(crate::command::Hook),
-    /// The stack starts nothing.
-    Stack(StackStops),
-    /// Nothing is to be done.
+    /// The whole stack is blocked.
+    Stack(StackBlocker),
+    /// No action is needed.
     Settled,
 }
 
-/// Why a whole stack starts nothing.
+/// The reason a stack cannot start new actions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StackStops {
-    /// A person paused it.
+pub enum StackBlocker {
+    /// A user paused the stack.
     Paused,
-    /// A person paused everything, or the cluster has begun anew from a backup.
+    /// An operator paused the cluster, or the cluster was re-bootstrapped from a backup.
     ClusterPaused,
     /// A resource failed, and `on_failure` is `halt`.
     Halted,
-    /// The stack's timeout passed.
+    /// The stack's timeout expired.
     TimedOut,
     /// A resource failed, and `on_failure` is `rollback`.
     RollbackDue,
-    /// A change is still being taken in.
-    Queue,
+    /// A change to the stack is still being applied.
+    ChangePending,
 }
 
 impl WaitReason {
@@ -152,7 +143,7 @@ impl WaitReason {
             Self::PredecessorFirst(id) => Message::WaitingForPredecessor { instance: id.0 },
             Self::UnwantedFirst(id) => Message::WaitingForTainted { instance: id.0 },
             Self::NameHeld(id) => Message::WaitingForName { instance: id.0 },
-            Self::LookOrder(id) => Message::WaitingForRefresh { instance: id.0 },
+            Self::ProbeOrder(id) => Message::WaitingForRefresh { instance: id.0 },
             Self::LateEffect { until_ms } => Message::WaitingForLateEffect {
                 remaining_ms: remaining(until_ms),
             },
@@ -169,7 +160,7 @@ impl WaitReason {
             Self::OnHold(id) => Message::OnHold { instance: id.0 },
             Self::HostsDiffer(host, other_host) => Message::HostsDiffer { host, other_host },
             Self::HostGone(host) => Message::HostUnavailable { host },
-            Self::ToldOnLostHost { action, host } => Message::CallHostUnavailable {
+            Self::CallHostLost { action, host } => Message::CallHostUnavailable {
                 action: action_name(action),
                 host,
             },
@@ -184,7 +175,7 @@ impl WaitReason {
                 remaining_ms: until_ms.map(remaining),
             },
             Self::Hook(hook) => Message::WaitingAtHook {
-                hook: hook.word().into(),
+                hook: hook.as_str().into(),
             },
             Self::Stack(stops) => stops.message(),
             Self::Settled => Message::Settled,
@@ -194,7 +185,7 @@ impl WaitReason {
 
 fn action_name(action: crate::row::Action) -> Text {
     match action {
-        crate::row::Action::Look => "refresh".into(),
+        crate::row::Action::Probe => "refresh".into(),
         action => action.to_string().into(),
     }
 }
@@ -220,7 +211,7 @@ impl fmt::Display for WaitReason {
     }
 }
 
-impl StackStops {
+impl StackBlocker {
     /// Returns the coded message.
     pub fn message(self) -> Message {
         match self {
@@ -229,12 +220,12 @@ impl StackStops {
             Self::Halted => Message::StackHalted,
             Self::TimedOut => Message::StackTimedOut,
             Self::RollbackDue => Message::RollbackPending,
-            Self::Queue => Message::ChangePending,
+            Self::ChangePending => Message::ChangePending,
         }
     }
 }
 
-impl fmt::Display for StackStops {
+impl fmt::Display for StackBlocker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.message().fmt(f)
     }

@@ -1,4 +1,5 @@
-//! A real browser without a window, led as somebody leads it who sits before it: by what is written on the page.
+//! Drives a headless browser over WebDriver. Elements are located by their visible text, as a user
+//! would find them.
 
 use std::{
     fs,
@@ -12,13 +13,14 @@ use rustix::process::{Pid, Signal, geteuid, kill_process_group};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::{PATIENCE, eventually_async, poll};
+use crate::{TEST_TIMEOUT, eventually_async, poll};
 
-/// Debian's packages `chromium` and `chromium-driver`; `make test` installs them.
+/// WebDriver binary. Requires the Debian packages `chromium` and `chromium-driver`, which `make
+/// test` installs.
 const DRIVER: &str = "chromedriver";
 
-/// It asks nobody but the pages that it is led to.
-const ALONE: [&str; 10] = [
+/// Chromium flags for headless operation with no network traffic except to the pages under test.
+const ISOLATION_FLAGS: [&str; 10] = [
     "--headless=new",
     "--disable-gpu",
     "--disable-quic",
@@ -30,22 +32,22 @@ const ALONE: [&str; 10] = [
     "--no-proxy-server",
     "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.0.0.1",
 ];
-/// Where a browser writes, whatever its profile is.
-const PLACES: [&str; 4] = ["HOME", "TMPDIR", "XDG_CONFIG_HOME", "XDG_CACHE_HOME"];
-/// Chromium makes no narrower window: a smaller screen has to be emulated.
-const NARROWEST_WINDOW: u32 = 500;
+/// Environment variables for directories that Chromium writes to regardless of its profile.
+const DIRECTORY_VARIABLES: [&str; 4] = ["HOME", "TMPDIR", "XDG_CONFIG_HOME", "XDG_CACHE_HOME"];
+/// Minimum window width that Chromium supports, in pixels. Narrower screens must be emulated.
+const MIN_WINDOW_WIDTH: u32 = 500;
 
-/// The name of an element's id in answers of the driver (W3C WebDriver, 11).
-const ELEMENT: &str = "element-6066-11e4-a52e-4f735466cecf";
-/// Keys as the protocol writes them (17.4.2).
+/// JSON key of an element ID in WebDriver responses (W3C WebDriver, section 11).
+const ELEMENT_ID_KEY: &str = "element-6066-11e4-a52e-4f735466cecf";
+/// WebDriver code for the Tab key (W3C WebDriver, section 17.4.2).
 pub const TAB: char = '\u{e004}';
-/// See [`TAB`].
+/// WebDriver code for the Enter key.
 pub const ENTER: char = '\u{e007}';
 
-/// Dropping it ends its processes and removes its files.
+/// A browser session. Dropping the session kills its processes and removes its files.
 pub struct Browser {
-    calls: reqwest::Client,
-    /// Of the session, at the driver.
+    http: reqwest::Client,
+    /// URL of the WebDriver session.
     url: String,
     driver: Child,
     home: TempDir,
@@ -55,30 +57,31 @@ impl Drop for Browser {
     fn drop(&mut self) {
         let _ = kill_process_group(Pid::from_child(&self.driver), Signal::KILL);
         let _ = self.driver.wait();
-        // Only the driver can be waited for, and the others may be in the middle of making a file.
+        // Retry the removal: only the driver process can be awaited, and browser processes may
+        // still be creating files.
         let home = self.home.path();
-        let _ = poll(PATIENCE, || {
+        let _ = poll(TEST_TIMEOUT, || {
             fs::remove_dir_all(home).is_ok() || !home.exists()
         });
     }
 }
 
-/// What the driver is asked for.
+/// Returns the WebDriver capabilities for a new session.
 fn capabilities(width: u32, height: u32) -> Value {
-    let mut arguments: Vec<String> = ALONE.map(str::to_owned).into();
+    let mut arguments: Vec<String> = ISOLATION_FLAGS.map(str::to_owned).into();
     arguments.push(format!("--window-size={width},{height}"));
-    // The browser ends when the pipe does, so also with a test that is killed.
+    // The browser exits when this pipe closes, so it also exits if the test is killed.
     arguments.push("--remote-debugging-pipe".to_owned());
     if geteuid().is_root() {
         arguments.push("--no-sandbox".to_owned());
     }
     let mut options = json!({ "args": arguments });
-    if width < NARROWEST_WINDOW {
+    if width < MIN_WINDOW_WIDTH {
         options["mobileEmulation"] =
             json!({ "deviceMetrics": { "width": width, "height": height, "pixelRatio": 1 } });
     }
     json!({ "capabilities": { "alwaysMatch": {
-        // For members whose authority a test has made.
+        // Members use certificates from a CA that the test generated.
         "acceptInsecureCerts": true,
         "goog:chromeOptions": options,
         "goog:loggingPrefs": { "browser": "ALL" },
@@ -86,62 +89,70 @@ fn capabilities(width: u32, height: u32) -> Value {
 }
 
 impl Browser {
-    /// With a window of so many pixels; a narrow one is a phone's. It does not outlive the thread that opens it.
+    /// Opens a browser with the given window size in pixels. Narrow sizes emulate a phone. The
+    /// browser is killed when the calling thread exits.
     pub async fn open(width: u32, height: u32) -> Self {
-        let home = TempDir::with_prefix("anneal-test-").expect("a directory");
+        let home =
+            TempDir::with_prefix("anneal-test-").expect("failed to create a temporary directory");
         let mut driver = Command::new("setpriv")
             .args(["--pdeathsig", "KILL", DRIVER, "--port=0"])
-            .envs(PLACES.map(|place| (place, home.path())))
+            .envs(DIRECTORY_VARIABLES.map(|variable| (variable, home.path())))
             .process_group(0)
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
             .spawn()
-            .expect("setpriv starts");
-        let said = BufReader::new(driver.stdout.as_mut().expect("it is piped"));
-        let port = said.lines().map_while(Result::ok).find_map(|line| {
+            .expect("failed to start `setpriv`");
+        let stdout = BufReader::new(driver.stdout.as_mut().expect("stdout should be piped"));
+        let port = stdout.lines().map_while(Result::ok).find_map(|line| {
             let port = line.split_once("successfully on port ")?.1;
             port.trim_end_matches('.').parse::<u16>().ok()
         });
-        let port = port.expect("the packages chromium and chromium-driver are installed");
+        let port = port.expect(
+            "chromedriver did not report a port; install the packages chromium and chromium-driver",
+        );
         let wanted = capabilities(width, height);
         let mut browser = Self {
-            calls: reqwest::Client::new(),
+            http: reqwest::Client::new(),
             url: format!("http://127.0.0.1:{port}"),
             driver,
             home,
         };
-        let session = browser.ask(Method::POST, "/session", wanted).await;
-        let session = session.expect("the driver starts a browser");
-        let id = session["sessionId"].as_str().expect("an id");
+        let session = browser.request(Method::POST, "/session", wanted).await;
+        let session = session.expect("failed to start a browser session");
+        let id = session["sessionId"]
+            .as_str()
+            .expect("the response should contain a session ID");
         browser.url = format!("{}/session/{id}", browser.url);
         browser
     }
 
-    async fn ask(&self, method: Method, path: &str, body: Value) -> Result<Value, String> {
+    async fn request(&self, method: Method, path: &str, body: Value) -> Result<Value, String> {
         let call = self
-            .calls
+            .http
             .request(method.clone(), format!("{}{path}", self.url));
         let call = match method {
             Method::POST => call.body(body.to_string()),
             _ => call,
         };
-        let answer = call.send().await.map_err(|error| error.to_string())?;
-        let text = answer.text().await.map_err(|error| error.to_string())?;
-        let mut answer: Value = serde_json::from_str(&text).map_err(|error| error.to_string())?;
-        match answer["value"]["error"].as_str() {
-            Some(error) => Err(format!("{error}: {}", answer["value"]["message"])),
-            None => Ok(answer["value"].take()),
+        let response = call.send().await.map_err(|error| error.to_string())?;
+        let text = response.text().await.map_err(|error| error.to_string())?;
+        let mut response: Value = serde_json::from_str(&text).map_err(|error| error.to_string())?;
+        match response["value"]["error"].as_str() {
+            Some(error) => Err(format!("{error}: {}", response["value"]["message"])),
+            None => Ok(response["value"].take()),
         }
     }
 
-    /// Leads it to a page.
-    pub async fn go(&self, url: &str) {
-        let went = self.ask(Method::POST, "/url", json!({ "url": url })).await;
-        went.expect("a page");
+    /// Navigates to `url`.
+    pub async fn navigate(&self, url: &str) {
+        let result = self
+            .request(Method::POST, "/url", json!({ "url": url }))
+            .await;
+        result.expect("failed to navigate to the page");
     }
 
-    /// Whatever can be read on the page now.
+    /// Returns the visible text of the current page.
     pub async fn text(&self) -> String {
         let text = self
             .run("return document.body ? document.body.innerText : ''")
@@ -149,31 +160,35 @@ impl Browser {
         text.as_str().unwrap_or_default().to_owned()
     }
 
-    /// Waits until this can be read on the page.
-    pub async fn sees(&self, what: &str) {
-        self.sees_in("body", what).await;
+    /// Waits until the page contains the `expected` text.
+    pub async fn wait_for_text(&self, expected: &str) {
+        self.wait_for_text_in("body", expected).await;
     }
 
-    /// Waits until this can be read in an element that the CSS selector finds.
-    pub async fn sees_in(&self, selector: &str, what: &str) {
-        let (texts, what) = (texts(selector), json!(what));
-        self.until(&format!("{texts}.some(it => it.includes({what}))"), true)
-            .await;
+    /// Waits until an element that matches the CSS `selector` contains the `expected` text.
+    pub async fn wait_for_text_in(&self, selector: &str, expected: &str) {
+        let (texts, expected) = (texts(selector), json!(expected));
+        self.wait_for_value(
+            &format!("{texts}.some(it => it.includes({expected}))"),
+            true,
+        )
+        .await;
     }
 
-    /// Waits until the elements that the CSS selector finds have exactly these texts, in this order.
-    pub async fn lists(&self, selector: &str, all: &[&str]) {
-        self.until(&texts(selector), all).await;
+    /// Waits until the elements that match the CSS `selector` have exactly the given texts, in
+    /// order.
+    pub async fn wait_for_texts(&self, selector: &str, all: &[&str]) {
+        self.wait_for_value(&texts(selector), all).await;
     }
 
-    /// Waits until an expression of JavaScript has this value.
-    pub async fn until(&self, expression: &str, wanted: impl Into<Value>) {
+    /// Waits until a JavaScript expression evaluates to `wanted`.
+    pub async fn wait_for_value(&self, expression: &str, wanted: impl Into<Value>) {
         let wanted = wanted.into();
         let script = json!({ "script": format!("return {expression}"), "args": [] });
         eventually_async(&format!("{expression} is {wanted}"), async || {
             // Scripts can fail while a page loads.
             match self
-                .ask(Method::POST, "/execute/sync", script.clone())
+                .request(Method::POST, "/execute/sync", script.clone())
                 .await
             {
                 Ok(value) if value == wanted => Ok(()),
@@ -183,77 +198,81 @@ impl Browser {
         .await;
     }
 
-    /// What a command of Chromium's DevTools protocol answers.
-    pub async fn devtools(&self, command: &str, with: Value) -> Value {
-        let asked = json!({ "cmd": command, "params": with });
-        let answer = self.ask(Method::POST, "/goog/cdp/execute", asked).await;
-        answer.unwrap_or_else(|error| panic!("{command}: {error}"))
+    /// Sends a Chrome DevTools Protocol command and returns the result.
+    pub async fn devtools(&self, command: &str, params: Value) -> Value {
+        let payload = json!({ "cmd": command, "params": params });
+        let response = self
+            .request(Method::POST, "/goog/cdp/execute", payload)
+            .await;
+        response.unwrap_or_else(|error| panic!("{command}: {error}"))
     }
 
-    /// Clicks what an XPath finds, once it finds something.
+    /// Waits for an element that matches the XPath `path`, then clicks the element.
     pub async fn click(&self, path: &str) {
         self.act(path, "click", json!({})).await;
     }
 
-    /// Chooses from the list with this label.
+    /// Selects `option` in the drop-down list with the given label.
     pub async fn choose(&self, label: &str, option: &str) {
         let (list, option) = (labelled(label), quoted(option));
         self.click(&format!("({list})/option[.={option}]")).await;
     }
 
-    /// Presses the button, link, tab or choice that is called so, once there is one.
+    /// Waits for the button, link, tab or option called `name`, then clicks it.
     pub async fn press(&self, name: &str) {
         self.click(&named(&["button", "a", "summary", "label"], name))
             .await;
     }
 
-    /// Puts text into the field with this label, in place of what is there.
+    /// Replaces the content of the field with the given label.
     pub async fn fill(&self, label: &str, text: &str) {
         let field = labelled(label);
         self.act(&field, "clear", json!({})).await;
         self.act(&field, "value", json!({ "text": text })).await;
     }
 
-    /// Presses keys where the focus is.
+    /// Sends key presses to the focused element.
     pub async fn keys(&self, keys: &[char]) {
         let presses = keys.iter().flat_map(|key| {
-            ["keyDown", "keyUp"].map(|what| json!({ "type": what, "value": key.to_string() }))
+            ["keyDown", "keyUp"].map(|event| json!({ "type": event, "value": key.to_string() }))
         });
         let presses: Vec<Value> = presses.collect();
         let actions = json!({ "actions": [{ "type": "key", "id": "keys", "actions": presses }] });
-        let pressed = self.ask(Method::POST, "/actions", actions).await;
-        pressed.expect("it takes keys");
+        let pressed = self.request(Method::POST, "/actions", actions).await;
+        pressed.expect("failed to send key presses");
     }
 
-    /// What a script returns.
+    /// Executes a script and returns its result.
     pub async fn run(&self, script: &str) -> Value {
         let script = json!({ "script": script, "args": [] });
-        let ran = self
-            .ask(Method::POST, "/execute/sync", script.clone())
+        let result = self
+            .request(Method::POST, "/execute/sync", script.clone())
             .await;
-        ran.unwrap_or_else(|error| panic!("{script}: {error}"))
+        result.unwrap_or_else(|error| panic!("{script}: {error}"))
     }
 
-    /// What the browser had to complain of since this was last asked: errors of scripts, and breaches of the content policy.
-    pub async fn complaints(&self) -> Vec<String> {
+    /// Returns the console errors logged since the last call, such as script errors and Content
+    /// Security Policy violations.
+    pub async fn console_errors(&self) -> Vec<String> {
         let log = self
-            .ask(Method::POST, "/se/log", json!({ "type": "browser" }))
+            .request(Method::POST, "/se/log", json!({ "type": "browser" }))
             .await;
-        let log = log.expect("a log");
+        let log = log.expect("failed to read the browser log");
         let entries = log.as_array().into_iter().flatten();
         let bad = entries.filter(|entry| entry["level"] == "SEVERE");
         bad.map(|entry| entry["message"].to_string()).collect()
     }
 
-    /// Does something with an element, once there is one that lets it: a page may put another in its place in between.
-    async fn act(&self, path: &str, action: &str, with: Value) {
+    /// Performs `action` on the element at the XPath `path`, retrying until the action succeeds.
+    /// The page may replace the element between the lookup and the action.
+    async fn act(&self, path: &str, action: &str, params: Value) {
         eventually_async(&format!("{action} {path}"), async || {
-            let sought = json!({ "using": "xpath", "value": path });
-            let done = match self.ask(Method::POST, "/element", sought).await {
+            let locator = json!({ "using": "xpath", "value": path });
+            let done = match self.request(Method::POST, "/element", locator).await {
                 Ok(found) => {
-                    let id = found[ELEMENT].as_str().unwrap_or_default();
+                    let id = found[ELEMENT_ID_KEY].as_str().unwrap_or_default();
                     let path = format!("/element/{id}/{action}");
-                    self.ask(Method::POST, &path, with.clone()).await
+                    self.request(Method::POST, &path, params.clone()).await
                 }
                 Err(error) => Err(error),
             };
@@ -268,23 +287,23 @@ impl Browser {
     /// Appends the page's text, if available, to the message of a failed wait.
     async fn with_page_text(&self, message: String) -> String {
         let script = json!({ "script": "return document.body.innerText", "args": [] });
-        let text = self.ask(Method::POST, "/execute/sync", script).await;
+        let text = self.request(Method::POST, "/execute/sync", script).await;
         let text = text.unwrap_or_default();
         format!("{message} in:\n{}", text.as_str().unwrap_or_default())
     }
 }
 
-/// An expression for the texts of all that a CSS selector finds.
+/// Returns a JavaScript expression for the texts of all elements that match a CSS selector.
 fn texts(selector: &str) -> String {
     let selector = json!(selector);
     format!("[...document.querySelectorAll({selector})].map(it => it.innerText.trim())")
 }
 
-/// Elements of these kinds with this text or label.
+/// Returns an XPath for elements with one of the given tags whose text or ARIA label is `name`.
 fn named(kinds: &[&str], name: &str) -> String {
     let name = quoted(name);
     let kinds = kinds.iter().map(|kind| {
-        // In a picture it has another namespace.
+        // Match on `local-name()` because SVG elements are in a different namespace.
         format!(
             "//*[local-name()='{kind}' and not(@hidden or @disabled) and (normalize-space(.)={name} or @aria-label={name})]"
         )
@@ -292,7 +311,7 @@ fn named(kinds: &[&str], name: &str) -> String {
     kinds.collect::<Vec<_>>().join(" | ")
 }
 
-/// The field of a label.
+/// Returns an XPath for the form field with the given label.
 fn labelled(label: &str) -> String {
     let label = quoted(label);
     let fields = ["input", "textarea", "select"].map(|kind| {
@@ -303,7 +322,8 @@ fn labelled(label: &str) -> String {
     fields.join(" | ")
 }
 
-/// XPath has no escapes.
+/// Quotes `text` as an XPath literal. XPath has no escape sequences, so the quote character depends
+/// on the text.
 fn quoted(text: &str) -> String {
     match text.contains('\'') {
         true => format!("\"{text}\""),

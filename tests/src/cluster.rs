@@ -1,4 +1,4 @@
-//! A cluster of member processes in one temporary directory.
+//! A test cluster of member processes that share a temporary directory.
 
 use std::path::Path;
 
@@ -6,51 +6,53 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::{
-    Anneal, Build, Credentials, Entrance, Launch, MemberProcess, Network, PATIENCE, SmallDisk,
-    Variables, eventually, free_port,
+    Anneal, Build, ClusterConnector, Credentials, Launch, MemberProcess, Network, SmallDisk,
+    TEST_TIMEOUT, Variables, eventually, free_port,
 };
 
-/// What is waited for until a cluster is there.
+/// Description of the condition that cluster startup waits for. Chaos runs match on this text to
+/// recognize a startup timeout.
 pub(crate) const ALL_VOTE: &str = "all members vote";
 
-/// Members of one cluster. Dropping it kills them and removes their directories.
+/// A running test cluster. Dropping the cluster kills its members and removes their directories.
 #[derive(Debug)]
 pub struct Cluster {
-    /// The processes, in the order of their start; the first founded the cluster.
+    /// Member processes in start order. The first member bootstrapped the cluster.
     pub members: Vec<MemberProcess>,
-    /// The build that further members are started with.
+    /// Build used to start additional members.
     pub build: Build,
-    /// A disk of its own that one of them is on. Dropped after the members, and before the directory.
+    /// Dedicated disk of one of the members. Must be dropped after `members` and before `dir`.
     pub disk: Option<SmallDisk>,
     dir: TempDir,
-    /// Directories that were lost so far.
-    lost: usize,
-    /// By which the members know an OpenStack cloud.
+    /// Number of data directories abandoned so far, used to name their replacements.
+    abandoned_dirs: usize,
+    /// OpenStack environment variables passed to every member.
     openstack: Variables,
-    /// None: loopback is enough, or a network that everybody trusts.
+    /// TLS certificates and encryption key. `None` if the cluster runs on loopback or a trusted
+    /// network.
     credentials: Option<Credentials>,
-    /// Dropped after the members.
+    /// Must be dropped after `members`.
     network: Option<Network>,
 }
 
 impl Cluster {
-    /// Starts `size` members and waits until all of them vote.
+    /// Starts `size` members and waits until all of them are voters.
     pub fn start(size: usize, flags: &[&str]) -> Self {
         Self::start_with(Variables::new(), size, flags)
     }
 
-    /// The same with variables by which the members know an OpenStack cloud.
+    /// Like [`Self::start`], but passes OpenStack environment variables to the members.
     pub fn start_with(openstack: Variables, size: usize, flags: &[&str]) -> Self {
-        Self::start_as(Build::todays(), None, false, openstack, size, flags)
+        Self::start_as(Build::current(), None, false, openstack, size, flags)
     }
 
-    /// The same with certificates, and an encryption key.
+    /// Like [`Self::start_with`], but enables TLS and an encryption key.
     pub fn start_secure(variables: Variables, size: usize, flags: &[&str]) -> Self {
-        Self::start_as(Build::todays(), None, true, variables, size, flags)
+        Self::start_as(Build::current(), None, true, variables, size, flags)
     }
 
-    /// The same of any build, and on a network whose members can be cut off from each other. `is_secure`: with certificates and
-    /// an encryption key.
+    /// Starts a cluster from any build, optionally on a network that can be partitioned.
+    /// `is_secure` enables TLS and an encryption key.
     pub fn start_as(
         build: Build,
         network: Option<Network>,
@@ -59,19 +61,20 @@ impl Cluster {
         size: usize,
         flags: &[&str],
     ) -> Self {
-        let dir = TempDir::with_prefix("anneal-test-").expect("a temporary directory");
+        let dir =
+            TempDir::with_prefix("anneal-test-").expect("failed to create a temporary directory");
         let hosts = match &network {
             Some(network) => network.addresses(),
             None => vec!["127.0.0.1".to_owned()],
         };
-        let credentials = || Credentials::make(&dir.path().join("credentials"), hosts);
+        let credentials = || Credentials::generate(&dir.path().join("credentials"), hosts);
         let mut cluster = Self {
             credentials: is_secure.then(credentials),
             members: Vec::new(),
             build,
             disk: None,
             dir,
-            lost: 0,
+            abandoned_dirs: 0,
             openstack,
             network,
         };
@@ -82,12 +85,12 @@ impl Cluster {
         cluster
     }
 
-    /// Starts one more member, which joins those that are there.
+    /// Starts an additional member that joins the cluster.
     pub fn add(&mut self, flags: &[&str]) -> &mut MemberProcess {
         self.add_with(&[], flags)
     }
 
-    /// The same with variables of its own.
+    /// Like [`Self::add`], but sets additional environment variables for the new member.
     pub fn add_with(
         &mut self,
         variables: &[(String, String)],
@@ -121,42 +124,46 @@ impl Cluster {
             }),
             variables: [&self.openstack, variables].concat(),
         };
-        let member = MemberProcess::start_as(self.build.clone(), launch, "");
+        let member = MemberProcess::start_with_build(self.build.clone(), launch, "");
         self.members.push(member);
         if self.members.len() == 1 {
             self.wait_for_voters(1);
         }
-        self.members.last_mut().expect("one was just added")
+        self.members.last_mut().expect("a member was just added")
     }
 
-    /// A member that was removed from the cluster loses its directory, and starts at its address as a new one.
-    pub fn start_anew(&mut self, position: usize) {
-        self.lost += 1;
-        let data_dir = self.dir.path().join(format!("anew-{}", self.lost));
+    /// Restarts a removed member with an empty data directory, so that it joins as a new member at
+    /// the same address.
+    pub fn restart_as_new_member(&mut self, position: usize) {
+        self.abandoned_dirs += 1;
+        let data_dir = self
+            .dir
+            .path()
+            .join(format!("replacement-{}", self.abandoned_dirs));
         let others = self.members.iter().enumerate();
         let join = others
             .filter(|(n, _)| *n != position)
             .map(|(_, member)| member.address().to_owned())
             .collect();
-        self.members[position].start_anew(data_dir, join);
+        self.members[position].restart_with_data_dir(data_dir, join);
     }
 
-    /// Kills a member that is no part of the cluster any more, and removes its directory.
+    /// Kills a member that has left the cluster and deletes its data directory.
     pub fn discard(&mut self, position: usize) {
         self.members.remove(position).discard();
     }
 
-    /// A directory that lives as long as the cluster, for templates and objects.
+    /// Returns a directory for templates and objects that lives as long as the cluster.
     pub fn dir(&self) -> &Path {
         self.dir.path()
     }
 
-    /// The network of its own that it is on, if it is.
+    /// Returns the cluster's isolated network, if any.
     pub fn network(&self) -> Option<&Network> {
         self.network.as_ref()
     }
 
-    /// Every member's address, comma-separated.
+    /// Returns the comma-separated addresses of all members.
     pub fn endpoints(&self) -> String {
         self.members
             .iter()
@@ -165,35 +172,38 @@ impl Cluster {
             .join(",")
     }
 
-    /// The command line against every member.
+    /// Returns a CLI runner that uses all members as endpoints.
     pub fn anneal(&self) -> Anneal {
-        let shown = self.credentials.as_ref().map(Credentials::variables);
-        Anneal::against(&self.endpoints(), self.dir()).showing(shown.unwrap_or_default())
+        let tls_variables = self.credentials.as_ref().map(Credentials::variables);
+        Anneal::against(&self.endpoints(), self.dir())
+            .with_variables(tls_variables.unwrap_or_default())
     }
 
-    /// How clients get in.
-    pub fn entrance(&self) -> Entrance {
-        Entrance::new(self.endpoints(), self.credentials.as_ref())
+    /// Returns the connection settings for clients.
+    pub fn connector(&self) -> ClusterConnector {
+        ClusterConnector::new(self.endpoints(), self.credentials.as_ref())
     }
 
-    /// What its members show, if they show anything.
+    /// Returns the cluster's credentials, if the cluster is secure.
     pub fn credentials(&self) -> Option<&Credentials> {
         self.credentials.as_ref()
     }
 
-    /// The members as they are listed.
-    pub fn listing(&self) -> Result<Vec<Value>, String> {
+    /// Returns the members reported by `anneal cluster members`.
+    pub fn list_members(&self) -> Result<Vec<Value>, String> {
         match self.anneal().json(&["cluster", "members"])? {
             Value::Array(members) => Ok(members),
-            other => Err(format!("not a listing: {other}")),
+            other => Err(format!(
+                "`cluster members` did not return a JSON array: {other}"
+            )),
         }
     }
 
-    /// Waits until exactly `count` members vote, one of them leading.
+    /// Waits until the cluster has exactly `count` voters, including a leader.
     pub fn wait_for_voters(&self, count: usize) {
-        eventually(ALL_VOTE, PATIENCE, || {
+        eventually(ALL_VOTE, TEST_TIMEOUT, || {
             let roles: Vec<_> = self
-                .listing()?
+                .list_members()?
                 .iter()
                 .map(|m| m["role"].as_str().unwrap_or("").to_owned())
                 .collect();
@@ -201,8 +211,8 @@ impl Cluster {
                 .iter()
                 .filter(|role| *role == "voter" || *role == "leader")
                 .count();
-            let led = roles.iter().filter(|role| *role == "leader").count() == 1;
-            if voting == count && led {
+            let has_leader = roles.iter().filter(|role| *role == "leader").count() == 1;
+            if voting == count && has_leader {
                 Ok(())
             } else {
                 Err(format!("{roles:?}"))
@@ -210,10 +220,10 @@ impl Cluster {
         });
     }
 
-    /// Position in `members` of the one that leads.
+    /// Waits for a leader and returns its index in `members`.
     pub fn leader(&self) -> usize {
-        eventually("a leader is known", PATIENCE, || {
-            let listing = self.listing()?;
+        eventually("a leader is known", TEST_TIMEOUT, || {
+            let listing = self.list_members()?;
             let leader = listing
                 .iter()
                 .find(|m| m["role"] == "leader")
@@ -222,7 +232,9 @@ impl Cluster {
             self.members
                 .iter()
                 .position(|m| m.address() == address)
-                .ok_or_else(|| format!("unknown {address}"))
+                .ok_or_else(|| {
+                    format!("the leader address {address} does not belong to a known member")
+                })
         })
     }
 }

@@ -1,5 +1,5 @@
-//! What members and clients show each other, and the key with which members encrypt: made as an administrator makes them, and
-//! replaced while the cluster runs.
+//! TLS certificates and encryption keys for a test cluster. They are generated as an administrator
+//! would generate them, and can be rotated while the cluster runs.
 
 use std::{
     fs,
@@ -13,32 +13,33 @@ use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity
 
 use crate::{Anneal, Variables};
 
-/// Whose the clients' certificate is.
+/// Name in the client certificate.
 const CLIENT: &str = "tester";
 
-/// The files of one cluster. All its members share one certificate.
+/// Certificate and key files of a cluster. All members share a single certificate.
 #[derive(Debug)]
 pub struct Credentials {
     dir: PathBuf,
     hosts: Vec<String>,
-    /// Encryption keys that there were so far.
+    /// Number of encryption keys generated so far.
     keys: AtomicU32,
 }
 
 impl Credentials {
-    /// Makes them, in a new directory, for members that are reached as these hosts.
-    pub fn make(dir: &Path, hosts: Vec<String>) -> Self {
-        let own = Self {
+    /// Generates credentials in the new directory `dir`, with a member certificate that is valid
+    /// for `hosts`.
+    pub fn generate(dir: &Path, hosts: Vec<String>) -> Self {
+        let credentials = Self {
             dir: dir.to_owned(),
             hosts,
             keys: AtomicU32::new(0),
         };
-        fs::create_dir(dir).expect("a directory");
-        own.tls(&["ca"]);
-        own.tls(&["client", CLIENT, "--role", "admin"]);
-        own.tls(&own.member(&[]));
-        own.new_key();
-        own
+        fs::create_dir(dir).expect("failed to create the credentials directory");
+        credentials.tls(&["ca"]);
+        credentials.tls(&["client", CLIENT, "--role", "admin"]);
+        credentials.tls(&credentials.member_args(&[]));
+        credentials.new_key();
+        credentials
     }
 
     fn tls(&self, arguments: &[&str]) {
@@ -47,7 +48,7 @@ impl Credentials {
         Anneal::in_dir(&self.dir).ok(&all);
     }
 
-    fn member<'a>(&'a self, more: &[&'a str]) -> Vec<&'a str> {
+    fn member_args<'a>(&'a self, more: &[&'a str]) -> Vec<&'a str> {
         let hosts = self.hosts.iter().map(String::as_str);
         ["member"]
             .into_iter()
@@ -60,26 +61,28 @@ impl Credentials {
         self.dir.join(name).to_string_lossy().into_owned()
     }
 
-    /// Another certificate in the place of the members' one.
+    /// Replaces the member certificate with a newly issued certificate.
     pub fn renew_certificate(&self) {
-        self.tls(&self.member(&["--renew"]));
+        self.tls(&self.member_args(&["--renew"]));
     }
 
-    /// Another key above those of before, which a member that is down now still needs.
+    /// Prepends a new encryption key to the key file. Old keys are kept because members that are
+    /// currently down still need them.
     pub fn new_key(&self) {
         let number = self.keys.fetch_add(1, Ordering::Relaxed);
         let path = self.dir.join("encryption.key");
         let before = fs::read_to_string(&path).unwrap_or_default();
         let key = format!("{number:032}");
-        fs::write(&path, format!("{key}\n{before}")).expect("a key file");
+        fs::write(&path, format!("{key}\n{before}"))
+            .expect("failed to write the encryption key file");
     }
 
-    /// Where the members' encryption key is.
+    /// Returns the path of the encryption key file.
     pub fn encryption_key_file(&self) -> String {
         self.file("encryption.key")
     }
 
-    /// Of every member.
+    /// Returns the TLS and encryption flags for starting a member.
     pub fn flags(&self) -> Vec<String> {
         let host = &self.hosts[0];
         let files = [
@@ -94,7 +97,7 @@ impl Credentials {
             .collect()
     }
 
-    /// By which commands show who they are.
+    /// Returns the environment variables that make the CLI use the client certificate.
     pub fn variables(&self) -> Variables {
         let variable = |name: &str, file: String| (format!("ANNEAL_TLS_{name}"), file);
         vec![
@@ -104,8 +107,10 @@ impl Credentials {
         ]
     }
 
-    fn client(&self) -> ClientTlsConfig {
-        let read = |end: &str| fs::read(self.dir.join(end)).expect("a file that was made");
+    fn client_tls_config(&self) -> ClientTlsConfig {
+        let read = |file_name: &str| {
+            fs::read(self.dir.join(file_name)).expect("failed to read a generated TLS file")
+        };
         let identity = Identity::from_pem(
             read(&format!("{CLIENT}.crt")),
             read(&format!("{CLIENT}.key")),
@@ -116,22 +121,22 @@ impl Credentials {
     }
 }
 
-/// How clients get in.
+/// Endpoints and TLS settings for connecting to a cluster.
 #[derive(Clone, Debug)]
-pub struct Entrance {
-    /// HOST:PORT of members, comma-separated.
+pub struct ClusterConnector {
+    /// Comma-separated member addresses (`HOST:PORT`).
     pub endpoints: String,
     tls: Option<ClientTlsConfig>,
 }
 
-impl Entrance {
-    /// To these members, with what their cluster wants to see.
+impl ClusterConnector {
+    /// Creates a connector for `endpoints` that uses TLS if `credentials` are given.
     pub fn new(endpoints: String, credentials: Option<&Credentials>) -> Self {
-        let tls = credentials.map(Credentials::client);
+        let tls = credentials.map(Credentials::client_tls_config);
         Self { endpoints, tls }
     }
 
-    /// To one member.
+    /// Returns a connector for a single member, with the same TLS settings.
     #[must_use]
     pub fn at(&self, member: &str) -> Self {
         Self {
@@ -140,13 +145,14 @@ impl Entrance {
         }
     }
 
-    /// A client that gives a call up after this.
+    /// Builds a client with the given deadline for each call.
     ///
     /// # Errors
-    /// When the endpoints are none.
-    pub fn client(&self, within: Duration) -> Result<Client, String> {
+    ///
+    /// Returns an error if the endpoints are invalid.
+    pub fn client(&self, deadline: Duration) -> Result<Client, String> {
         let builder = Client::builder(&self.endpoints).map_err(|error| error.to_string())?;
-        let builder = builder.call_deadline(within);
+        let builder = builder.call_deadline(deadline);
         let builder = match &self.tls {
             Some(tls) => builder.tls(tls.clone()),
             None => builder,
@@ -154,10 +160,12 @@ impl Entrance {
         builder.build().map_err(|error| error.to_string())
     }
 
-    /// A connection to the one member, for what the client library has no call for.
+    /// Opens a raw gRPC channel, for calls that the client library does not expose. The connector
+    /// must have a single endpoint.
     ///
     /// # Errors
-    /// When it can't be made.
+    ///
+    /// Returns an error if the connection fails.
     pub async fn connect(&self) -> Result<Channel, tonic::transport::Error> {
         let scheme = if self.tls.is_some() { "https" } else { "http" };
         let endpoint = Endpoint::from_shared(format!("{scheme}://{}", self.endpoints))?;

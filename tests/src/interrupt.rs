@@ -1,13 +1,14 @@
-//! Being asked to end, as a program of its own.
+//! Termination signal handling for the harness binaries.
 
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Returns at Ctrl-C, or SIGTERM. `program` is who says on standard error that the latter can't be heard.
+/// Waits for Ctrl-C or `SIGTERM`. If the signal handler cannot be installed, prints a warning
+/// prefixed with `program` and never returns.
 pub async fn interrupted(program: &str) {
     let mut terminate = match signal(SignalKind::terminate()) {
         Ok(terminate) => terminate,
         Err(error) => {
-            eprintln!("{program}: SIGTERM will not be heard: {error}");
+            eprintln!("{program}: failed to install the SIGTERM handler: {error}");
             return std::future::pending().await;
         }
     };

@@ -1,5 +1,5 @@
-//! Members in network namespaces of their own, so that they can be cut off from each other. Needs root; everything is
-//! made here, and removed at the end.
+//! Runs members in separate network namespaces so that tests can partition them. Requires root. All
+//! interfaces and namespaces are created here and removed on drop.
 
 use std::{
     fs,
@@ -8,36 +8,38 @@ use std::{
     sync::atomic::{AtomicU32, Ordering},
 };
 
-/// Networks that one process can have at a time. Each takes one letter in its interface names.
+/// Maximum number of concurrent networks per process. Each network is identified by a letter in its
+/// interface names.
 const NETWORKS_PER_PROCESS: u32 = 26;
 
 /// Subnets of size /24 in 10.128.0.0/10.
 const SUBNETS: u32 = 64 * 256;
 
-/// A bridge, and a namespace for each member. Dropping it removes them all.
+/// A bridge with one network namespace per member. Dropping the network removes the bridge and the
+/// namespaces.
 #[derive(Debug)]
 pub struct Network {
     name: String,
-    /// The first three numbers of its addresses.
+    /// First three octets of the network's IPv4 addresses.
     prefix: String,
     size: usize,
 }
 
-fn ip(words: &str) -> Result<(), String> {
+fn ip(args: &str) -> Result<(), String> {
     let output = Command::new("ip")
-        .args(words.split_whitespace())
+        .args(args.split_whitespace())
         .stdin(Stdio::null())
         .output()
-        .map_err(|e| format!("ip {words}: {e}"))?;
+        .map_err(|e| format!("ip {args}: {e}"))?;
     if output.status.success() {
         return Ok(());
     }
-    let said = String::from_utf8_lossy(&output.stderr);
-    Err(format!("ip {words}: {}", said.trim()))
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    Err(format!("ip {args}: {}", stderr.trim()))
 }
 
-/// Removes the networks of processes that were killed before they could.
-fn remove_left_over() {
+/// Removes networks left behind by processes that were killed before they could clean up.
+fn remove_stale_networks() {
     let is_dead = |name: &str| {
         let digits = name
             .strip_prefix("anl")
@@ -50,9 +52,10 @@ fn remove_left_over() {
         let names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
         names.filter(|name| is_dead(name)).collect()
     };
-    // With a namespace goes what is in it. Another run may be at it too, and be faster.
-    for space in names("/run/netns") {
-        let _ = ip(&format!("netns del {space}"));
+    // Deleting a namespace also deletes its interfaces. Errors are ignored because a concurrent run
+    // may delete them first.
+    for namespace in names("/run/netns") {
+        let _ = ip(&format!("netns del {namespace}"));
     }
     for link in names("/sys/class/net") {
         let _ = ip(&format!("link del {link}"));
@@ -60,13 +63,14 @@ fn remove_left_over() {
 }
 
 impl Network {
-    /// A network of so many members.
+    /// Creates a network for `size` members.
     ///
     /// # Errors
-    /// When the system does not let us.
-    pub fn make(size: usize) -> Result<Self, String> {
+    ///
+    /// Returns an error if an `ip` command fails, for example without root.
+    pub fn create(size: usize) -> Result<Self, String> {
         static CREATED: AtomicU32 = AtomicU32::new(0);
-        remove_left_over();
+        remove_stale_networks();
         let serial = CREATED.fetch_add(1, Ordering::Relaxed) % NETWORKS_PER_PROCESS;
         let letter = char::from_digit(10 + serial, 36).expect("the serial is below 26");
         let pid = std::process::id();
@@ -83,100 +87,106 @@ impl Network {
         ip(&format!("addr add {prefix}.2/24 dev {name}"))?;
         ip(&format!("link set {name} up"))?;
         for n in 0..size {
-            let (space, inside) = (network.namespace(n), network.address(n));
-            ip(&format!("netns add {space}"))?;
+            let (namespace, inside) = (network.namespace(n), network.address(n));
+            ip(&format!("netns add {namespace}"))?;
             ip(&format!(
-                "link add {space} type veth peer name eth0 netns {space}"
+                "link add {namespace} type veth peer name eth0 netns {namespace}"
             ))?;
-            ip(&format!("link set {space} master {name} up"))?;
-            ip(&format!("-n {space} addr add {inside}/24 dev eth0"))?;
-            ip(&format!("-n {space} link set eth0 up"))?;
-            ip(&format!("-n {space} link set lo up"))?;
+            ip(&format!("link set {namespace} master {name} up"))?;
+            ip(&format!("-n {namespace} addr add {inside}/24 dev eth0"))?;
+            ip(&format!("-n {namespace} link set eth0 up"))?;
+            ip(&format!("-n {namespace} link set lo up"))?;
         }
         Ok(network)
     }
 
-    /// Where clients are.
+    /// Returns the IP address used by clients.
     pub fn clients(&self) -> String {
         format!("{}.1", self.prefix)
     }
 
-    /// Where the cloud is.
+    /// Returns the IP address of the simulated cloud.
     pub fn cloud(&self) -> String {
         format!("{}.2", self.prefix)
     }
 
-    /// The addresses of all members that there is room for.
+    /// Returns the IP addresses of all members that the network can hold.
     pub fn addresses(&self) -> Vec<String> {
         (0..self.size).map(|member| self.address(member)).collect()
     }
 
-    /// Where a member is.
+    /// Returns the IP address of a member.
     pub fn address(&self, member: usize) -> String {
         format!("{}.{}", self.prefix, 10 + member)
     }
 
-    /// The namespace of a member.
+    /// Returns the name of a member's network namespace.
     pub fn namespace(&self, member: usize) -> String {
         format!("{}-{member}", self.name)
     }
 
-    /// What one member sends to another is lost, which breaks all connections between them.
+    /// Drops all packets from member `from` to member `to`, which breaks every connection between
+    /// them.
     ///
     /// # Errors
-    /// When the system does not let us.
+    ///
+    /// Returns an error if the blackhole route cannot be added.
     pub fn cut(&self, from: usize, to: usize) -> Result<(), String> {
-        self.lose(from, &self.address(to))
+        self.add_blackhole(from, &self.address(to))
     }
 
-    /// Ends [`Network::cut`].
+    /// Reverts [`Network::cut`].
     ///
     /// # Errors
-    /// When there was none.
-    pub fn mend(&self, from: usize, to: usize) -> Result<(), String> {
-        self.let_through(from, &self.address(to))
+    ///
+    /// Returns an error if the link was not cut.
+    pub fn heal(&self, from: usize, to: usize) -> Result<(), String> {
+        self.remove_blackhole(from, &self.address(to))
     }
 
-    /// What a member answers to clients is lost.
+    /// Drops all packets from a member to clients.
     ///
     /// # Errors
-    /// When the system does not let us.
+    ///
+    /// Returns an error if the blackhole route cannot be added.
     pub fn cut_from_clients(&self, member: usize) -> Result<(), String> {
-        self.lose(member, &self.clients())
+        self.add_blackhole(member, &self.clients())
     }
 
-    /// Ends [`Network::cut_from_clients`].
+    /// Reverts [`Network::cut_from_clients`].
     ///
     /// # Errors
-    /// When there was none.
-    pub fn mend_to_clients(&self, member: usize) -> Result<(), String> {
-        self.let_through(member, &self.clients())
+    ///
+    /// Returns an error if the link was not cut.
+    pub fn heal_to_clients(&self, member: usize) -> Result<(), String> {
+        self.remove_blackhole(member, &self.clients())
     }
 
-    fn lose(&self, from: usize, address: &str) -> Result<(), String> {
-        let space = self.namespace(from);
-        ip(&format!("-n {space} route add blackhole {address}/32"))
+    fn add_blackhole(&self, from: usize, address: &str) -> Result<(), String> {
+        let namespace = self.namespace(from);
+        ip(&format!("-n {namespace} route add blackhole {address}/32"))
     }
 
-    fn let_through(&self, from: usize, address: &str) -> Result<(), String> {
-        let space = self.namespace(from);
-        ip(&format!("-n {space} route del blackhole {address}/32"))
+    fn remove_blackhole(&self, from: usize, address: &str) -> Result<(), String> {
+        let namespace = self.namespace(from);
+        ip(&format!("-n {namespace} route del blackhole {address}/32"))
     }
 
-    /// Whether nothing that one member sends to another gets there.
+    /// Returns `true` if packets from member `from` to member `to` are dropped.
     pub fn is_cut(&self, from: usize, to: usize) -> bool {
-        let (space, address) = (self.namespace(from), self.address(to));
-        ip(&format!("-n {space} route get {address}")).is_err()
+        let (namespace, address) = (self.namespace(from), self.address(to));
+        ip(&format!("-n {namespace} route get {address}")).is_err()
     }
 
-    /// Ends whatever is cut.
+    /// Heals all partitions.
     ///
     /// # Errors
-    /// When the system does not let us.
-    pub fn mend_all(&self) -> Result<(), String> {
+    ///
+    /// Returns an error if the blackhole routes cannot be removed.
+    pub fn heal_all(&self) -> Result<(), String> {
         (0..self.size).try_for_each(|n| {
-            let space = self.namespace(n);
-            ip(&format!("-n {space} route flush type blackhole"))
+            let namespace = self.namespace(n);
+            ip(&format!("-n {namespace} route flush type blackhole"))
         })
     }
 }
@@ -184,11 +194,12 @@ impl Network {
 impl Drop for Network {
     fn drop(&mut self) {
         for n in 0..self.size {
-            // A namespace lasts as long as a process or a socket is in it, and providers outlive members. So its link is removed by
-            // itself, or the next network would find the name taken. What was not made yet is not there to be removed.
-            let space = self.namespace(n);
-            let _ = ip(&format!("link del {space}"));
-            let _ = ip(&format!("netns del {space}"));
+            // A namespace persists while any process or socket uses it, and provider plugins
+            // outlive members. Delete the link explicitly so that the next network can reuse its
+            // name. Errors are ignored because setup may have been incomplete.
+            let namespace = self.namespace(n);
+            let _ = ip(&format!("link del {namespace}"));
+            let _ = ip(&format!("netns del {namespace}"));
         }
         let _ = ip(&format!("link del {}", self.name));
     }

@@ -1,5 +1,8 @@
-//! A witness outside of Anneal: objects that are directories, made and removed by commands which write down every
-//! effect. It, not our own state, says whether something was made twice, lost, left over or out of order.
+//! External objects for tests: directories managed by commands that record every side effect in a
+//! journal.
+//!
+//! Tests use these records, not Anneal's own state, to detect duplicated, lost, leaked or
+//! misordered objects.
 
 use std::{
     collections::BTreeMap,
@@ -8,22 +11,22 @@ use std::{
     time::SystemTime,
 };
 
-/// The place where the objects and their journal live.
+/// A directory that holds the test objects and their journal.
 #[derive(Clone, Debug)]
 pub struct Objects {
     dir: PathBuf,
 }
 
 impl Objects {
-    /// An empty place below `dir`.
-    pub fn below(dir: &Path) -> Self {
+    /// Creates an empty object directory under `dir`.
+    pub fn new_in(dir: &Path) -> Self {
         let dir = dir.join("objects");
-        fs::create_dir_all(&dir).expect("a directory for objects");
+        fs::create_dir_all(&dir).expect("failed to create the object directory");
         Self { dir }
     }
 
-    /// A template of `layers` × `width` objects; each refers to one of the layer above. Each create takes `seconds`
-    /// before its effect and as long after it.
+    /// Returns a template of `layers` × `width` objects, each referencing an object in the previous
+    /// layer. Each create sleeps for `seconds` before and after its side effect.
     pub fn template(&self, layers: usize, width: usize, seconds: f64) -> String {
         let mut text = String::from("heat_template_version: 2021-04-16\nresources:\n");
         for layer in 0..layers {
@@ -38,18 +41,18 @@ impl Objects {
         text
     }
 
-    fn resource(&self, name: &str, above: Option<String>, seconds: f64) -> String {
+    fn resource(&self, name: &str, dependency: Option<String>, seconds: f64) -> String {
         let journal = self.dir.join("journal").display().to_string();
         let object = self
             .dir
             .join(format!("{name}.object"))
             .display()
             .to_string();
-        let above = above.map_or(String::new(), |above| {
-            format!("        ABOVE: {{ get_attr: [{above}, name] }}\n")
+        let dependency = dependency.map_or(String::new(), |dependency| {
+            format!("        ABOVE: {{ get_attr: [{dependency}, name] }}\n")
         });
         format!(
-            "  {name}:\n    type: Anneal::Command\n    properties:\n      environment:\n        NAME: {name}\n{above}      \
+            "  {name}:\n    type: Anneal::Command\n    properties:\n      environment:\n        NAME: {name}\n{dependency}      \
              create: |\n        sleep {seconds}\n        mkdir {object} && echo made {name} >> {journal} || echo twice {name} >> {journal}\n        \
              sleep {seconds}\n        echo '{{\"id\": \"{name}\", \"name\": \"{name}\"}}'\n      \
              read: |\n        test -d {object} && echo '{{\"id\": \"{name}\", \"name\": \"{name}\"}}'\n      \
@@ -57,7 +60,7 @@ impl Objects {
         )
     }
 
-    /// Every line of the journal, in the order of the effects.
+    /// Returns the journal lines, in the order in which the side effects occurred.
     pub fn journal(&self) -> Vec<String> {
         fs::read_to_string(self.dir.join("journal"))
             .unwrap_or_default()
@@ -66,18 +69,19 @@ impl Objects {
             .collect()
     }
 
-    /// When an object that exists was made.
+    /// Returns the creation time of an object, or `None` if the object does not exist.
     ///
-    /// The journal does not tell for certain: who is killed between the making and the line writes none.
-    pub fn made_at(&self, name: &str) -> Option<SystemTime> {
+    /// The journal is not reliable for this purpose: a command that is killed right after creating
+    /// the object writes no journal line.
+    pub fn created_at(&self, name: &str) -> Option<SystemTime> {
         let object = fs::metadata(self.dir.join(format!("{name}.object")));
         object.and_then(|object| object.modified()).ok()
     }
 
-    /// The names of the objects that exist now, sorted.
+    /// Returns the sorted names of the existing objects.
     pub fn present(&self) -> Vec<String> {
         let mut names: Vec<_> = fs::read_dir(&self.dir)
-            .expect("the objects' directory")
+            .expect("failed to read the object directory")
             .filter_map(|entry| {
                 entry
                     .ok()?
@@ -91,13 +95,14 @@ impl Objects {
         names
     }
 
-    /// How often each object was made, and that nothing was made while it was there.
-    pub fn times_made(&self) -> BTreeMap<String, usize> {
+    /// Returns how many times each object was created. Panics if a create ran for an object that
+    /// already existed.
+    pub fn create_counts(&self) -> BTreeMap<String, usize> {
         let mut times = BTreeMap::new();
         for line in self.journal() {
             assert!(
                 !line.starts_with("twice"),
-                "made while it was there: {line}\n{:#?}",
+                "create ran for an object that already existed: {line}\n{:#?}",
                 self.journal()
             );
             if let Some(name) = line.strip_prefix("made ") {

@@ -1,7 +1,7 @@
-//! An OpenStack cloud as tests, the benchmark and chaos runs have it: the stand-in of `tests/openstack`, or a real one. What they
-//! ask it goes straight over HTTP, with nothing around the calls.
+//! A minimal OpenStack client for tests, benchmarks and chaos runs. Connects to the fake in
+//! `tests/openstack` or to a real cloud, and sends plain HTTP requests with no extra logic.
 //!
-//! Knows nothing of Anneal.
+//! This module does not depend on Anneal.
 
 mod find;
 
@@ -10,7 +10,7 @@ use std::{
     sync::atomic::{AtomicUsize, Ordering},
 };
 
-use anneal_openstack_stand_in::{Options, StandIn};
+use anneal_openstack_stand_in::{FakeOpenStack, Options};
 use axum::http::{Method, Request, header::CONTENT_TYPE};
 use openstack_sdk::{
     AsyncOpenStack,
@@ -20,16 +20,17 @@ use openstack_sdk::{
 };
 use serde_json::{Map, Value, json};
 
-pub(crate) use self::find::{Kind, NETWORK, PORT, SERVER, SUBNET, VOLUME};
+pub(crate) use self::find::{NETWORK, ObjectKind, PORT, SERVER, SUBNET, VOLUME};
 use crate::Variables;
 
-/// Names a cloud of `clouds.yaml`, for tests that otherwise use the stand-in.
+/// Environment variable that selects a real cloud from `clouds.yaml` for tests that otherwise use
+/// the fake.
 pub const TEST_CLOUD: &str = "ANNEAL_TEST_CLOUD";
 
-/// Objects on one page of a listing, at most.
+/// Maximum number of objects per page of a list request.
 pub const PAGE: usize = 1_000;
 
-/// The services that are asked.
+/// Services whose endpoints are discovered when connecting.
 static SERVICES: [ServiceType; 4] = [
     ServiceType::Compute,
     ServiceType::BlockStorage,
@@ -37,7 +38,7 @@ static SERVICES: [ServiceType; 4] = [
     ServiceType::Image,
 ];
 
-/// Kinds of objects that a project has: the service, the path of a listing, and what leads to them there.
+/// Object kinds in a project, as `(service, list path, JSON key in the response)`.
 static KINDS: [(ServiceType, &str, &str); 10] = [
     (ServiceType::Compute, "servers/detail", "servers"),
     (ServiceType::Compute, "os-keypairs", "keypairs"),
@@ -51,53 +52,60 @@ static KINDS: [(ServiceType, &str, &str); 10] = [
     (ServiceType::Network, "security-groups", "security_groups"),
 ];
 
-/// A cloud, and a session with it.
+/// An authenticated session with a real or fake OpenStack cloud.
 pub struct OpenStack {
-    /// None: the cloud is a real one.
-    pub stand_in: Option<StandIn>,
-    /// By which a member knows it.
+    /// The fake server, or `None` for a real cloud.
+    pub fake: Option<FakeOpenStack>,
+    /// Environment variables that connect a member to this cloud.
     pub variables: Variables,
     session: AsyncOpenStack,
-    asked: AtomicUsize,
+    request_count: AtomicUsize,
 }
 
-/// What the stand-in says, as members take it.
-pub fn variables(told: Vec<(&'static str, String)>) -> Variables {
-    let told = told.into_iter();
-    told.map(|(name, value)| (name.to_owned(), value)).collect()
+/// Converts the fake's environment variables to the form used to start members.
+pub fn variables(pairs: Vec<(&'static str, String)>) -> Variables {
+    let pairs = pairs.into_iter();
+    pairs
+        .map(|(name, value)| (name.to_owned(), value))
+        .collect()
 }
 
 impl OpenStack {
-    /// A fresh stand-in.
+    /// Starts a fake cloud on localhost and connects to it.
     ///
     /// # Errors
-    /// When it does not start.
-    pub async fn stand_in() -> Result<Self, String> {
-        Self::stand_in_at(Ipv4Addr::LOCALHOST.into()).await
+    ///
+    /// Returns an error if the fake fails to start.
+    pub async fn fake() -> Result<Self, String> {
+        Self::fake_at(Ipv4Addr::LOCALHOST.into()).await
     }
 
-    /// One on a free port of this address.
+    /// Starts a fake cloud on a free port of `host` and connects to it.
     ///
     /// # Errors
-    /// When it does not start.
-    pub async fn stand_in_at(host: IpAddr) -> Result<Self, String> {
+    ///
+    /// Returns an error if the fake fails to start.
+    pub async fn fake_at(host: IpAddr) -> Result<Self, String> {
         let options = Options {
             listen: (host, 0).into(),
             ..Options::default()
         };
-        let cloud = StandIn::start_with(options).await;
-        let cloud = cloud.map_err(|error| format!("the stand-in does not start: {error}"))?;
+        let cloud = FakeOpenStack::start_with(options).await;
+        let cloud =
+            cloud.map_err(|error| format!("failed to start the fake OpenStack: {error}"))?;
         let variables = variables(cloud.env());
         let config = serde_json::from_value(configuration(&variables));
         let config: CloudConfig = config.map_err(|error| error.to_string())?;
         Self::connect(Some(cloud), variables, &config).await
     }
 
-    /// The cloud that the environment names: by `OS_CLOUD`, or by `OS_AUTH_URL` and the rest of an openrc file.
+    /// Connects to the cloud selected by `OS_CLOUD`, or by `OS_AUTH_URL` and the other openrc
+    /// variables.
     ///
     /// # Errors
-    /// When it names none, or that one lets nobody in.
-    pub async fn of_environment() -> Result<Self, String> {
+    ///
+    /// Returns an error if no cloud is configured or authentication fails.
+    pub async fn from_environment() -> Result<Self, String> {
         let variables = anneal_test_support::openstack_variables();
         let value = |wanted: &str| {
             let mut found = variables.iter().filter(|(name, _)| name == wanted);
@@ -107,80 +115,85 @@ impl OpenStack {
             (Some(name), _) => return Self::named(&name).await,
             (None, Some(_)) => CloudConfig::from_env().map_err(|error| error.to_string())?,
             (None, None) => {
-                let needed = "set OS_CLOUD to a cloud of clouds.yaml, or source an openrc file";
-                return Err(format!("which cloud? {needed}"));
+                let hint = "set OS_CLOUD to a cloud of clouds.yaml, or source an openrc file";
+                return Err(format!("no OpenStack cloud is configured: {hint}"));
             }
         };
         Self::connect(None, variables, &config).await
     }
 
-    /// A cloud of `clouds.yaml`.
+    /// Connects to the cloud called `name` in `clouds.yaml`.
     ///
     /// # Errors
-    /// When there is none of that name, or it lets nobody in.
+    ///
+    /// Returns an error if the cloud is not defined or authentication fails.
     pub async fn named(name: &str) -> Result<Self, String> {
         let file = ConfigFile::new().map_err(|error| error.to_string())?;
         let config = file.get_cloud_config(name);
         let config = config.map_err(|error| error.to_string())?;
-        let config = config.ok_or_else(|| format!("clouds.yaml has no cloud {name}"))?;
+        let config = config.ok_or_else(|| format!("cloud {name} is not defined in clouds.yaml"))?;
         let mut variables = anneal_test_support::openstack_variables();
         variables.retain(|(variable, _)| variable != "OS_CLOUD");
         variables.push(("OS_CLOUD".to_owned(), name.to_owned()));
         Self::connect(None, variables, &config).await
     }
 
-    /// The real cloud that [`TEST_CLOUD`] names, else a fresh stand-in.
+    /// Connects to the real cloud selected by [`TEST_CLOUD`], or starts a fake if the variable is
+    /// unset or empty.
     ///
     /// # Errors
-    /// As those say.
+    ///
+    /// Returns an error if the connection fails or the fake fails to start.
     pub async fn for_tests() -> Result<Self, String> {
         match std::env::var(TEST_CLOUD) {
             Ok(name) if !name.is_empty() => Self::named(&name).await,
-            _ => Self::stand_in().await,
+            _ => Self::fake().await,
         }
     }
 
     async fn connect(
-        stand_in: Option<StandIn>,
+        fake: Option<FakeOpenStack>,
         variables: Variables,
         config: &CloudConfig,
     ) -> Result<Self, String> {
         let session = AsyncOpenStack::builder(config).disable_auth_cache(true);
         let session = session.connect().await;
-        let session = session.map_err(|error| format!("no session with the cloud: {error}"))?;
+        let session =
+            session.map_err(|error| format!("failed to connect to OpenStack: {error}"))?;
         for service in &SERVICES {
             let found = session.discover_service_endpoint(service).await;
             found.map_err(|error| format!("{service}: {error}"))?;
         }
         Ok(Self {
-            stand_in,
+            fake,
             variables,
             session,
-            asked: AtomicUsize::new(0),
+            request_count: AtomicUsize::new(0),
         })
     }
 
-    /// Calls that went through [`ask`](Self::ask).
-    pub fn asked(&self) -> usize {
-        self.asked.load(Ordering::Relaxed)
+    /// Returns the number of requests sent through this session.
+    pub fn request_count(&self) -> usize {
+        self.request_count.load(Ordering::Relaxed)
     }
 
-    /// Makes one call; what its answer says.
+    /// Sends a request and returns the JSON response body.
     ///
     /// # Errors
-    /// When there is no answer, or one that is no success.
-    pub async fn ask(
+    ///
+    /// Returns an error if the request fails or the response status is not a success.
+    pub async fn request(
         &self,
         method: Method,
         service: &ServiceType,
         path: &str,
         body: Value,
     ) -> Result<Value, String> {
-        let what = format!("{method} {service} {path}");
+        let description = format!("{method} {service} {path}");
         let endpoint = self.session.get_service_endpoint(service, None).await;
-        let endpoint = endpoint.map_err(|error| format!("{what}: {error}"))?;
+        let endpoint = endpoint.map_err(|error| format!("{description}: {error}"))?;
         let url = endpoint.build_request_url(path);
-        let url = url.map_err(|error| format!("{what}: {error}"))?;
+        let url = url.map_err(|error| format!("{description}: {error}"))?;
         let request = Request::builder().method(method).uri(url.as_str());
         let (request, body) = match body {
             Value::Null => (request, Vec::new()),
@@ -189,41 +202,45 @@ impl OpenStack {
                 (request, body.to_string().into_bytes())
             }
         };
-        self.asked.fetch_add(1, Ordering::Relaxed);
-        let answer = self.session.rest_async(request, body).await;
-        let answer = answer.map_err(|error| format!("{what}: {error}"))?;
-        if !answer.status().is_success() {
-            let words = String::from_utf8_lossy(answer.body());
-            return Err(format!("{what}: {} {words}", answer.status()));
+        self.request_count.fetch_add(1, Ordering::Relaxed);
+        let response = self.session.rest_async(request, body).await;
+        let response = response.map_err(|error| format!("{description}: {error}"))?;
+        if !response.status().is_success() {
+            let message = String::from_utf8_lossy(response.body());
+            return Err(format!("{description}: {} {message}", response.status()));
         }
-        Ok(serde_json::from_slice(answer.body()).unwrap_or_default())
+        Ok(serde_json::from_slice(response.body()).unwrap_or_default())
     }
 
-    /// The objects of a listing.
+    /// Sends a list request and returns the objects under `key` in the response.
     ///
     /// # Errors
-    /// As [`ask`](Self::ask).
+    ///
+    /// Returns an error if the request fails or the response has no such list.
     pub async fn list(
         &self,
         service: &ServiceType,
         path: &str,
         key: &str,
     ) -> Result<Vec<Value>, String> {
-        let mut answer = self.ask(Method::GET, service, path, Value::Null).await?;
-        match answer[key].take() {
-            // Nova lists a server for a moment after it has ended.
+        let mut response = self
+            .request(Method::GET, service, path, Value::Null)
+            .await?;
+        match response[key].take() {
+            // Nova briefly keeps listing a server after its deletion.
             Value::Array(mut objects) => {
                 objects.retain(|object| object["status"] != "DELETED");
                 Ok(objects)
             }
-            _ => Err(format!("{path}: the answer has no {key}")),
+            _ => Err(format!("{path}: the response has no `{key}` list")),
         }
     }
 
-    /// Everything that the project has, as text, one object each.
+    /// Returns a string representation of every object in the project.
     ///
     /// # Errors
-    /// As [`ask`](Self::ask).
+    ///
+    /// Returns an error if a list request fails.
     pub async fn objects(&self) -> Result<Vec<String>, String> {
         let mut all = Vec::new();
         for (service, path, key) in &KINDS {
@@ -234,7 +251,7 @@ impl OpenStack {
     }
 }
 
-/// What `clouds.yaml` would say of a cloud that these variables name.
+/// Converts `OS_*` environment variables to the equivalent `clouds.yaml` entry.
 fn configuration(variables: &Variables) -> Value {
     let mut auth = Map::new();
     let mut region = Value::Null;

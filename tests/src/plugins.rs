@@ -1,4 +1,4 @@
-//! Where members find the provider of Terraform that tests bring, and no other.
+//! A local plugin mirror that restricts members to the Terraform provider built for the tests.
 
 use std::{fs, io, os::unix::fs::symlink, path::Path};
 
@@ -6,18 +6,19 @@ use tempfile::TempDir;
 
 use crate::Variables;
 
-/// A folder as Terraform lays it out, and the host directory of those who use it. Dropping it removes both, and whatever was started
-/// from them ends soon after.
+/// A temporary directory with a Terraform filesystem mirror and the members' host directory.
+/// Dropping the value removes both, and plugins started from them exit shortly afterwards.
 #[derive(Debug)]
 pub struct Plugins {
     dir: TempDir,
 }
 
 impl Plugins {
-    /// With this program as `anneal/rehearsal` 1.0.0.
+    /// Creates a mirror that provides `program` as `anneal/rehearsal` 1.0.0.
     ///
     /// # Errors
-    /// When it can't be written.
+    ///
+    /// Returns an error if the files cannot be written.
     pub fn with(program: &Path) -> io::Result<Self> {
         let dir = TempDir::with_prefix("anneal-plugins-")?;
         let platform = match std::env::consts::ARCH {
@@ -25,10 +26,13 @@ impl Plugins {
             _ => "linux_amd64",
         };
         let versions = dir.path().join("registry.terraform.io/anneal/rehearsal");
-        let place = versions.join("1.0.0").join(platform);
-        fs::create_dir_all(&place)?;
-        symlink(program, place.join("terraform-provider-rehearsal_v1.0.0"))?;
-        // Nothing is looked for anywhere else, on no server either.
+        let plugin_dir = versions.join("1.0.0").join(platform);
+        fs::create_dir_all(&plugin_dir)?;
+        symlink(
+            program,
+            plugin_dir.join("terraform-provider-rehearsal_v1.0.0"),
+        )?;
+        // Make the mirror the only installation method, so that no registry is contacted.
         let settings = format!(
             "provider_installation {{\n  filesystem_mirror {{\n    path = \"{}\"\n  }}\n}}\n",
             dir.path().display()
@@ -37,14 +41,15 @@ impl Plugins {
         Ok(Self { dir })
     }
 
-    /// Whether the provider carries out a call: the file of one begins with `k` until it has the answer.
+    /// Returns `true` if a provider call is in progress. A call's file starts with `k` until the
+    /// response is recorded.
     pub fn is_busy(&self) -> bool {
         let calls = fs::read_dir(self.dir.path().join("host/terraform/calls"));
         let mut calls = calls.into_iter().flatten().flatten();
-        calls.any(|call| fs::read(call.path()).is_ok_and(|kept| kept.starts_with(b"k")))
+        calls.any(|call| fs::read(call.path()).is_ok_and(|content| content.starts_with(b"k")))
     }
 
-    /// By which members and commands find it.
+    /// Returns the environment variables that point members and the CLI at this mirror.
     pub fn variables(&self) -> Variables {
         let variable = |name: &str, path: &str| {
             let path = self.dir.path().join(path);

@@ -1,4 +1,4 @@
-//! Python with packages from PyPI, for tests of what speaks Python.
+//! Python virtual environments with PyPI packages, for tests of Python clients.
 
 use std::{
     fs,
@@ -8,41 +8,44 @@ use std::{
 
 use crate::binary;
 
-/// Says that an environment is whole, and with what.
+/// Marker file that is written once an environment is complete. Contains the installed package
+/// list.
 const READY: &str = "ready";
 
-/// A virtual environment with these packages, as pip names them one a line. It is made once, below the target directory.
+/// Returns the interpreter of a virtual environment with `packages` (pip requirements, one per
+/// line). The environment is created once and cached in the target directory.
 ///
 /// # Errors
-/// This machine can't have them; why.
+///
+/// Returns an error if the environment cannot be created or the packages cannot be installed.
 pub fn python(name: &str, packages: &str) -> Result<PathBuf, String> {
     let target = binary()
         .ancestors()
         .nth(2)
-        .expect("it is in a target directory");
-    let place = target.join(name);
-    let python = place.join("bin/python");
+        .expect("the binary should be inside a target directory");
+    let venv = target.join(name);
+    let python = venv.join("bin/python");
     // Concurrent tests share the environment; the first one creates it.
-    let lock = fs::File::create(place.with_extension("lock")).map_err(|error| error.to_string())?;
+    let lock = fs::File::create(venv.with_extension("lock")).map_err(|error| error.to_string())?;
     lock.lock().map_err(|error| error.to_string())?;
-    if fs::read_to_string(place.join(READY)).is_ok_and(|ready| ready == packages) {
+    if fs::read_to_string(venv.join(READY)).is_ok_and(|ready| ready == packages) {
         return Ok(python);
     }
     let run = |command: &mut Command| {
-        let ended = command.stdin(Stdio::null()).output();
-        let ended = ended.map_err(|error| format!("{command:?}: {error}"))?;
-        match ended.status.success() {
+        let output = command.stdin(Stdio::null()).output();
+        let output = output.map_err(|error| format!("{command:?}: {error}"))?;
+        match output.status.success() {
             true => Ok(()),
-            false => Err(String::from_utf8_lossy(&ended.stderr).into_owned()),
+            false => Err(String::from_utf8_lossy(&output.stderr).into_owned()),
         }
     };
     run(Command::new("python3")
         .args(["-m", "venv", "--clear"])
-        .arg(&place))?;
+        .arg(&venv))?;
     let packages_only = packages.lines().filter(|line| !line.trim().is_empty());
     run(Command::new(&python)
         .args(["-m", "pip", "install", "--quiet", "--no-compile"])
         .args(packages_only))?;
-    fs::write(place.join(READY), packages).map_err(|error| error.to_string())?;
+    fs::write(venv.join(READY), packages).map_err(|error| error.to_string())?;
     Ok(python)
 }

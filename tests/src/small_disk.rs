@@ -1,4 +1,4 @@
-//! A directory on a disk of its own, which is small and can be filled. Needs root.
+//! Moves a directory to a small dedicated file system that tests can fill up. Requires root.
 
 use std::{
     fs::{self, OpenOptions},
@@ -7,18 +7,19 @@ use std::{
     process::{Command, Stdio},
 };
 
-/// What fills it.
+/// Name of the file that consumes the free space.
 const FILLER: &str = "FILLER";
 
-/// A disk in memory, mounted at a directory. Dropping it unmounts it; what was on it is lost then.
+/// A tmpfs mounted over a directory. Dropping the value unmounts the tmpfs and discards its
+/// content.
 #[derive(Debug)]
 pub struct SmallDisk {
-    at: PathBuf,
-    /// Where the directory comes from, and goes back to.
-    aside: PathBuf,
+    mount_point: PathBuf,
+    /// Location of the original directory while the tmpfs is mounted.
+    backup_dir: PathBuf,
 }
 
-fn system(program: &str, arguments: &[&str]) -> Result<(), String> {
+fn run_command(program: &str, arguments: &[&str]) -> Result<(), String> {
     let output = Command::new(program)
         .args(arguments)
         .stdin(Stdio::null())
@@ -27,40 +28,42 @@ fn system(program: &str, arguments: &[&str]) -> Result<(), String> {
     if output.status.success() {
         return Ok(());
     }
-    let said = String::from_utf8_lossy(&output.stderr);
-    Err(format!("{program} {arguments:?}: {}", said.trim()))
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    Err(format!("{program} {arguments:?}: {}", stderr.trim()))
 }
 
-fn bytes_below(directory: &Path) -> std::io::Result<u64> {
+fn directory_size(directory: &Path) -> std::io::Result<u64> {
     let mut bytes = 0;
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
         let metadata = entry.metadata()?;
         bytes += match metadata.is_dir() {
-            true => bytes_below(&entry.path())?,
+            true => directory_size(&entry.path())?,
             false => metadata.len(),
         };
     }
     Ok(bytes)
 }
 
-/// Copies what is in a directory into another, which is there.
+/// Copies the content of `from` into the existing directory `to`.
 pub(crate) fn copy_all(from: &Path, to: &Path) -> Result<(), String> {
     let from = from.join(".");
-    system(
+    run_command(
         "cp",
         &["-a", &from.to_string_lossy(), &to.to_string_lossy()],
     )
 }
 
 impl SmallDisk {
-    /// Puts a disk with so much room to spare below a directory that nobody uses.
+    /// Moves `directory` to a new tmpfs with `spare_bytes` of free space. The directory must not be
+    /// in use.
     ///
     /// # Errors
-    /// When the system does not let us.
-    pub fn below(directory: &Path, spare_bytes: u64) -> Result<Self, String> {
+    ///
+    /// Returns an error if mounting or copying fails.
+    pub fn mount(directory: &Path, spare_bytes: u64) -> Result<Self, String> {
         let failed = |error: std::io::Error| format!("{}: {error}", directory.display());
-        let size = bytes_below(directory).map_err(failed)? + spare_bytes;
+        let size = directory_size(directory).map_err(failed)? + spare_bytes;
         let aside = directory.with_extension("aside");
         fs::rename(directory, &aside).map_err(failed)?;
         fs::create_dir(directory).map_err(failed)?;
@@ -68,38 +71,39 @@ impl SmallDisk {
             format!("size={size},mode=0700"),
             directory.to_string_lossy(),
         );
-        let mounted = system(
+        let mounted = run_command(
             "mount",
             &["-t", "tmpfs", "-o", &options, "anneal-small-disk", &at],
         );
-        if let Err(why) = mounted {
+        if let Err(mount_error) = mounted {
             fs::remove_dir(directory)
                 .and_then(|()| fs::rename(&aside, directory))
                 .map_err(failed)?;
-            return Err(why);
+            return Err(mount_error);
         }
         let disk = Self {
-            at: directory.to_owned(),
-            aside,
+            mount_point: directory.to_owned(),
+            backup_dir: aside,
         };
-        copy_all(&disk.aside, &disk.at)?;
+        copy_all(&disk.backup_dir, &disk.mount_point)?;
         Ok(disk)
     }
 
-    /// Leaves no room on it.
+    /// Consumes all free space on the disk.
     ///
     /// # Errors
-    /// When something else than the lack of room ends it.
+    ///
+    /// Returns an error if a write fails for any reason other than a full disk.
     pub fn fill(&self) -> Result<(), String> {
-        let failed = |error: std::io::Error| format!("{}: {error}", self.at.display());
-        let filler = self.at.join(FILLER);
+        let failed = |error: std::io::Error| format!("{}: {error}", self.mount_point.display());
+        let filler = self.mount_point.join(FILLER);
         let mut options = OpenOptions::new();
         let mut filler = options
             .create(true)
             .append(true)
             .open(filler)
             .map_err(failed)?;
-        // The last byte too.
+        // Use decreasing write sizes to fill the disk to the last byte.
         for piece in [1 << 20, 4 << 10, 1] {
             let piece = vec![0; piece];
             loop {
@@ -114,27 +118,30 @@ impl SmallDisk {
         Ok(())
     }
 
-    /// Makes the room again, if it was filled.
+    /// Releases the space consumed by [`Self::fill`], if any.
     ///
     /// # Errors
-    /// When the system does not let us.
+    ///
+    /// Returns an error if the filler file cannot be removed.
     pub fn free(&self) -> Result<(), String> {
-        match fs::remove_file(self.at.join(FILLER)) {
+        match fs::remove_file(self.mount_point.join(FILLER)) {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(error.to_string()),
             _ => Ok(()),
         }
     }
 
-    /// Brings the directory, which nobody uses now, back to where it came from.
+    /// Moves the directory back to its original file system and unmounts the tmpfs. The directory
+    /// must not be in use.
     ///
     /// # Errors
-    /// When the system does not let us.
-    pub fn bring_back(self) -> Result<(), String> {
-        let failed = |error: std::io::Error| format!("{}: {error}", self.at.display());
-        fs::remove_dir_all(&self.aside).map_err(failed)?;
-        fs::create_dir(&self.aside).map_err(failed)?;
-        copy_all(&self.at, &self.aside)?;
-        let (at, aside) = (self.at.clone(), self.aside.clone());
+    ///
+    /// Returns an error if copying or renaming fails.
+    pub fn restore(self) -> Result<(), String> {
+        let failed = |error: std::io::Error| format!("{}: {error}", self.mount_point.display());
+        fs::remove_dir_all(&self.backup_dir).map_err(failed)?;
+        fs::create_dir(&self.backup_dir).map_err(failed)?;
+        copy_all(&self.mount_point, &self.backup_dir)?;
+        let (at, aside) = (self.mount_point.clone(), self.backup_dir.clone());
         drop(self);
         fs::remove_dir(&at)
             .and_then(|()| fs::rename(&aside, &at))
@@ -144,8 +151,8 @@ impl SmallDisk {
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        // At once, also if somebody still has a file of it open.
-        let unmounted = system("umount", &["-l", &self.at.to_string_lossy()]);
+        // Unmount lazily, so that open files do not block the unmount.
+        let unmounted = run_command("umount", &["-l", &self.mount_point.to_string_lossy()]);
         if let Err(error) = unmounted {
             eprintln!("{error}");
         }

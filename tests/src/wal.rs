@@ -1,9 +1,15 @@
-//! A member's log on disk, damaged as a power cut or a bad disk would.
+//! Corrupts a member's write-ahead log (WAL) to simulate a power failure or a faulty disk.
 //!
-//! Knows how RocksDB writes it (RocksDB's wiki, "Write Ahead Log File Format"): blocks of 32 KiB of fragments, each with
-//! a head of checksum (4 bytes), length (2) and kind (1); a record is a whole fragment (1), or a first (2), middle ones (3)
-//! and a last one (4). A record is a batch: the number of its first write (8), how many there are (4), and the writes,
-//! each with a tag and the number of its column family. The rest of a block that has no room for a head is empty.
+//! This module depends on RocksDB's on-disk format (see "Write Ahead Log File Format" in the
+//! RocksDB wiki):
+//!
+//! - The file consists of 32 KiB blocks of fragments. A block is padded if the remaining space is
+//!   too small for a header.
+//! - A fragment header holds a checksum (4 bytes), a length (2 bytes) and a type (1 byte).
+//! - A record is either a full fragment (type 1), or a first fragment (2), any middle fragments (3)
+//!   and a last fragment (4).
+//! - Each record is a write batch: the sequence number of the first write (8 bytes), the write
+//!   count (4 bytes), and the writes, each with a tag and a column family ID.
 
 use std::{
     fs::{self, OpenOptions},
@@ -12,34 +18,36 @@ use std::{
     path::{Path, PathBuf},
 };
 
-const BLOCK: usize = 32 << 10;
-const HEAD: usize = 7;
-/// Where the length is in a head.
-const LENGTH: usize = 4;
-/// Bytes of a batch before its first write.
-const BATCH_HEAD: usize = 12;
-/// The tag of a write to a column family, and the number of the family with the entries: the first that a member makes.
-const ENTRY: [u8; 2] = [5, 1];
+const BLOCK_BYTES: usize = 32 << 10;
+const HEADER_BYTES: usize = 7;
+/// Offset of the length field in a fragment header.
+const LENGTH_OFFSET: usize = 4;
+/// Size in bytes of the batch header that precedes the first write.
+const BATCH_HEADER_BYTES: usize = 12;
+/// Prefix of a write that stores a Raft entry: the tag for a column family write, and the ID of the
+/// entries column family (the first that a member creates).
+const ENTRY_WRITE_PREFIX: [u8; 2] = [5, 1];
 
-/// How a record that was on disk is damaged.
+/// Ways to corrupt a record that was already flushed to disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Damage {
-    /// A bit of what it says is another.
+    /// A bit in the payload is flipped.
     Flipped,
-    /// Its length is another, so that it seems not to end in the file: as if it had never been written to its end.
+    /// The length field points past the end of the file, so the record looks like an incomplete
+    /// write.
     Endless,
-    /// The file ends before it.
+    /// The file is truncated just before the record.
     CutOff,
 }
 
-/// The file that RocksDB writes to, in a member's data directory.
+/// The active RocksDB WAL file in a member's data directory.
 #[derive(Debug)]
 pub struct Wal {
     path: PathBuf,
     bytes: Vec<u8>,
 }
 
-/// A record: its fragments, heads included.
+/// A WAL record, as the byte ranges of its fragments including their headers.
 #[derive(Debug, PartialEq, Eq)]
 struct Record {
     fragments: Vec<Range<usize>>,
@@ -47,10 +55,11 @@ struct Record {
 }
 
 impl Wal {
-    /// Reads it; nobody may be writing.
+    /// Reads the newest WAL file in `data_dir`. The member must not be writing to the file.
     ///
     /// # Errors
-    /// If there is none.
+    ///
+    /// Returns an error if no WAL file exists.
     pub fn newest_of(data_dir: &Path) -> io::Result<Self> {
         let mut logs: Vec<PathBuf> = Vec::new();
         for entry in fs::read_dir(data_dir.join("raft"))? {
@@ -59,52 +68,55 @@ impl Wal {
                 logs.push(path);
             }
         }
-        let none = || io::Error::other("RocksDB has no log there");
-        let path = logs.into_iter().max().ok_or_else(none)?;
+        let not_found = || io::Error::other("no RocksDB WAL file found in the data directory");
+        let path = logs.into_iter().max().ok_or_else(not_found)?;
         let bytes = fs::read(&path)?;
         Ok(Self { path, bytes })
     }
 
-    /// Appends the head of a record and some of it: what a crash in mid-write leaves.
-    pub fn begin_record(&self) -> io::Result<()> {
+    /// Appends a record header and a partial payload, simulating a crash during a write.
+    pub fn append_partial_record(&self) -> io::Result<()> {
         let mut file = OpenOptions::new().append(true).open(&self.path)?;
         file.write_all(&[1, 2, 3, 4, 0, 16, 1, 7, 7, 7, 7, 7])
     }
 
-    /// Takes away the second half of the last record.
+    /// Truncates the file halfway through the last fragment of the last record.
     ///
     /// # Errors
-    /// If there is no record.
+    ///
+    /// Returns an error if the WAL has no records.
     pub fn tear_last(&self) -> io::Result<()> {
         let records = self.records();
         let last = records.last().and_then(|record| record.fragments.last());
-        let last = last.ok_or_else(|| io::Error::other("there is no record"))?;
-        self.cut(last.start + (last.len() - HEAD) / 2 + HEAD)
+        let last = last.ok_or_else(|| io::Error::other("the WAL has no records"))?;
+        self.truncate(last.start + (last.len() - HEADER_BYTES) / 2 + HEADER_BYTES)
     }
 
-    /// Damages the last but one record that holds entries: whoever wrote another after it has flushed it.
+    /// Corrupts the second-to-last record that contains Raft entries. That record must have been
+    /// flushed, because another such record follows it.
     ///
     /// # Errors
-    /// If there is none.
+    ///
+    /// Returns an error if fewer than two records contain entries.
     pub fn damage(&mut self, damage: Damage) -> io::Result<()> {
         let records = self.records();
         let mut with_entries = records.iter().rev().filter(|record| record.holds_entries);
-        let none = || io::Error::other("there are no two records with entries");
-        let record = with_entries.nth(1).ok_or_else(none)?;
+        let not_found = || io::Error::other("the WAL has fewer than two records with Raft entries");
+        let record = with_entries.nth(1).ok_or_else(not_found)?;
         let (first, end) = (record.fragments[0].clone(), self.bytes.len());
         match damage {
             Damage::Flipped => self.bytes[first.end - 1] ^= 0x10,
             Damage::Endless => {
                 let too_long = u16::try_from(end - first.start + 1).unwrap_or(u16::MAX);
-                let length = first.start + LENGTH..first.start + LENGTH + 2;
+                let length = first.start + LENGTH_OFFSET..first.start + LENGTH_OFFSET + 2;
                 self.bytes[length].copy_from_slice(&too_long.to_le_bytes());
             }
-            Damage::CutOff => return self.cut(first.start),
+            Damage::CutOff => return self.truncate(first.start),
         }
         fs::write(&self.path, &self.bytes)
     }
 
-    fn cut(&self, length: usize) -> io::Result<()> {
+    fn truncate(&self, length: usize) -> io::Result<()> {
         let file = OpenOptions::new().write(true).open(&self.path)?;
         file.set_len(length as u64)
     }
@@ -112,23 +124,27 @@ impl Wal {
     fn records(&self) -> Vec<Record> {
         let mut records: Vec<Record> = Vec::new();
         let mut at = 0;
-        while at + HEAD <= self.bytes.len() {
-            let room = BLOCK - at % BLOCK;
-            if room < HEAD {
+        while at + HEADER_BYTES <= self.bytes.len() {
+            let room = BLOCK_BYTES - at % BLOCK_BYTES;
+            if room < HEADER_BYTES {
                 at += room;
                 continue;
             }
-            let head = &self.bytes[at..at + HEAD];
-            let length = usize::from(u16::from_le_bytes([head[LENGTH], head[LENGTH + 1]]));
-            let fragment = at..at + HEAD + length;
-            let Some(data) = self.bytes.get(at + HEAD..fragment.end) else {
+            let header = &self.bytes[at..at + HEADER_BYTES];
+            let length = usize::from(u16::from_le_bytes([
+                header[LENGTH_OFFSET],
+                header[LENGTH_OFFSET + 1],
+            ]));
+            let fragment = at..at + HEADER_BYTES + length;
+            let Some(data) = self.bytes.get(at + HEADER_BYTES..fragment.end) else {
                 break;
             };
             at = fragment.end;
-            match head[HEAD - 1] {
+            match header[HEADER_BYTES - 1] {
                 1 | 2 => records.push(Record {
                     fragments: vec![fragment],
-                    holds_entries: data.get(BATCH_HEAD..BATCH_HEAD + 2) == Some(&ENTRY),
+                    holds_entries: data.get(BATCH_HEADER_BYTES..BATCH_HEADER_BYTES + 2)
+                        == Some(&ENTRY_WRITE_PREFIX),
                 }),
                 3 | 4 => {
                     if let Some(record) = records.last_mut() {
@@ -152,19 +168,19 @@ mod tests {
     }
 
     fn batch(family: u8, length: usize) -> Vec<u8> {
-        let mut batch = vec![0; BATCH_HEAD];
-        batch.extend([ENTRY[0], family]);
+        let mut batch = vec![0; BATCH_HEADER_BYTES];
+        batch.extend([ENTRY_WRITE_PREFIX[0], family]);
         batch.resize(length, 0);
         batch
     }
 
     #[test]
     fn records_are_found_across_blocks() {
-        let mut bytes = fragment(1, &batch(1, BLOCK - 2 * HEAD - 20 - 3));
+        let mut bytes = fragment(1, &batch(1, BLOCK_BYTES - 2 * HEADER_BYTES - 20 - 3));
         bytes.extend(fragment(1, &batch(2, 20)));
-        // No room for a head: the next block begins.
+        // Padding: the rest of the block is too small for a header.
         bytes.extend([0; 3]);
-        bytes.extend(fragment(2, &batch(1, BLOCK - HEAD)));
+        bytes.extend(fragment(2, &batch(1, BLOCK_BYTES - HEADER_BYTES)));
         bytes.extend(fragment(4, &[0; 5]));
         let wal = Wal {
             path: PathBuf::new(),
@@ -173,7 +189,10 @@ mod tests {
         let records = wal.records();
         let holds: Vec<_> = records.iter().map(|one| one.holds_entries).collect();
         assert_eq!(holds, [true, false, true]);
-        let last = [BLOCK..2 * BLOCK, 2 * BLOCK..2 * BLOCK + HEAD + 5];
+        let last = [
+            BLOCK_BYTES..2 * BLOCK_BYTES,
+            2 * BLOCK_BYTES..2 * BLOCK_BYTES + HEADER_BYTES + 5,
+        ];
         assert_eq!(records[2].fragments, last);
     }
 }

@@ -1,5 +1,7 @@
-//! What templates can say of a type, from the struct that its arguments are read into: serde tells the names of the fields, asks each
-//! for its kind, and complains of those that are missing.
+//! Derives a resource type's property schema from the struct that holds its arguments.
+//!
+//! A probing deserializer drives the struct's `Deserialize` implementation to discover the field
+//! names, the kind of each field, and the required fields.
 
 use std::{
     cell::{Cell, RefCell},
@@ -12,72 +14,74 @@ use serde::de::{
     value::{MapDeserializer, SeqDeserializer},
 };
 
-/// A type with the properties that these arguments have.
-pub(super) fn told<Arguments: DeserializeOwned>() -> Type {
-    let told = RefCell::new(Type::default());
-    let _ = Arguments::deserialize(Ask::Names(&told));
-    let mut told = told.into_inner();
-    for property in &mut told.properties {
+/// Returns a type schema with a property for each field of `Arguments`.
+pub(super) fn derive_schema<Arguments: DeserializeOwned>() -> Type {
+    let schema = RefCell::new(Type::default());
+    let _ = Arguments::deserialize(SchemaProbe::FieldNames(&schema));
+    let mut schema = schema.into_inner();
+    for property in &mut schema.properties {
         let kind = Cell::new(Kind::Any);
-        let given = [(property.name.as_str(), Ask::Kind(&kind))];
-        let _ = Arguments::deserialize(Ask::Given(&given));
+        let fields = [(property.name.as_str(), SchemaProbe::Kind(&kind))];
+        let _ = Arguments::deserialize(SchemaProbe::Fields(&fields));
         property.kind = kind.get().into();
     }
-    // One after the other is missed, until all are there that have to be.
+    // Serde reports only the first missing field, so add required fields until no field is missing.
     loop {
-        let needed = told.properties.iter().filter(|it| it.required);
-        let given: Vec<_> = needed.map(|it| (it.name.as_str(), Ask::Anything)).collect();
-        let answer = Arguments::deserialize(Ask::Given(&given));
-        let Err(Told::Missing(name)) = answer else {
-            return told;
+        let required = schema.properties.iter().filter(|field| field.required);
+        let fields: Vec<_> = required
+            .map(|field| (field.name.as_str(), SchemaProbe::Placeholder))
+            .collect();
+        let result = Arguments::deserialize(SchemaProbe::Fields(&fields));
+        let Err(ProbeStop::MissingField(name)) = result else {
+            return schema;
         };
-        let mut others = told.properties.iter_mut().filter(|it| !it.required);
-        let Some(missing) = others.find(|it| it.name == name) else {
-            return told;
+        let mut optional = schema.properties.iter_mut().filter(|field| !field.required);
+        let Some(missing) = optional.find(|field| field.name == name) else {
+            return schema;
         };
         missing.required = true;
     }
 }
 
-/// What a type is read from, to learn something of it.
+/// A deserializer that records the shape of the target type instead of reading data.
 #[derive(Clone, Copy)]
-enum Ask<'a> {
-    /// Which fields has it?
-    Names(&'a RefCell<Type>),
-    /// Does it take these fields, and no others?
-    Given(&'a [(&'a str, Ask<'a>)]),
-    /// What kind of value is it?
+enum SchemaProbe<'a> {
+    /// Records the struct's field names.
+    FieldNames(&'a RefCell<Type>),
+    /// Supplies exactly these fields to the struct.
+    Fields(&'a [(&'a str, SchemaProbe<'a>)]),
+    /// Records the kind of value that a field expects.
     Kind(&'a Cell<Kind>),
-    /// A value that it takes.
-    Anything,
+    /// Supplies a placeholder value of the expected kind.
+    Placeholder,
 }
 
-/// Why nothing was read: mostly because it was never meant to be.
+/// Ends a probe. Most probes stop on purpose once they have recorded their result.
 #[derive(Debug)]
-enum Told {
-    Enough,
-    Missing(&'static str),
+enum ProbeStop {
+    Done,
+    MissingField(&'static str),
 }
 
-impl Display for Told {
+impl Display for ProbeStop {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{self:?}")
     }
 }
 
-impl std::error::Error for Told {}
+impl std::error::Error for ProbeStop {}
 
-impl de::Error for Told {
+impl de::Error for ProbeStop {
     fn custom<T: Display>(_: T) -> Self {
-        Self::Enough
+        Self::Done
     }
 
     fn missing_field(field: &'static str) -> Self {
-        Self::Missing(field)
+        Self::MissingField(field)
     }
 }
 
-impl<'de> IntoDeserializer<'de, Told> for Ask<'_> {
+impl<'de> IntoDeserializer<'de, ProbeStop> for SchemaProbe<'_> {
     type Deserializer = Self;
 
     fn into_deserializer(self) -> Self {
@@ -85,32 +89,36 @@ impl<'de> IntoDeserializer<'de, Told> for Ask<'_> {
     }
 }
 
-impl Ask<'_> {
-    /// Notes what is asked for; a value of it, if one is wanted.
-    fn answer<T>(self, kind: Kind, value: impl FnOnce() -> Result<T, Told>) -> Result<T, Told> {
+impl SchemaProbe<'_> {
+    /// Records the requested `kind`, or produces a value if this probe supplies placeholders.
+    fn record_or_supply<T>(
+        self,
+        kind: Kind,
+        value: impl FnOnce() -> Result<T, ProbeStop>,
+    ) -> Result<T, ProbeStop> {
         match self {
-            Self::Anything => return value(),
-            Self::Kind(asked) => asked.set(kind),
-            // Arguments without names of their own.
-            Self::Names(told) => {
-                told.borrow_mut().any_property = matches!(kind, Kind::Any | Kind::Map);
+            Self::Placeholder => return value(),
+            Self::Kind(recorded) => recorded.set(kind),
+            // The arguments are not a struct, so they have no fixed property names.
+            Self::FieldNames(schema) => {
+                schema.borrow_mut().any_property = matches!(kind, Kind::Any | Kind::Map);
             }
-            Self::Given(_) => {}
+            Self::Fields(_) => {}
         }
-        Err(Told::Enough)
+        Err(ProbeStop::Done)
     }
 }
 
 macro_rules! answer {
     ($($method:ident: $kind:ident, $visitor:ident => $value:expr;)*) => {
-        $(fn $method<V: Visitor<'de>>(self, $visitor: V) -> Result<V::Value, Told> {
-            self.answer(Kind::$kind, || $value)
+        $(fn $method<V: Visitor<'de>>(self, $visitor: V) -> Result<V::Value, ProbeStop> {
+            self.record_or_supply(Kind::$kind, || $value)
         })*
     };
 }
 
-impl<'de> Deserializer<'de> for Ask<'_> {
-    type Error = Told;
+impl<'de> Deserializer<'de> for SchemaProbe<'_> {
+    type Error = ProbeStop;
 
     answer! {
         deserialize_any: Any, it => it.visit_unit();
@@ -134,8 +142,8 @@ impl<'de> Deserializer<'de> for Ask<'_> {
         deserialize_identifier: String, it => it.visit_str("a");
         deserialize_bytes: List, it => it.visit_bytes(&[]);
         deserialize_byte_buf: List, it => it.visit_bytes(&[]);
-        deserialize_seq: List, it => it.visit_seq(SeqDeserializer::new(std::iter::empty::<Ask>()));
-        deserialize_map: Map, it => it.visit_map(MapDeserializer::new(std::iter::empty::<(Ask, Ask)>()));
+        deserialize_seq: List, it => it.visit_seq(SeqDeserializer::new(std::iter::empty::<SchemaProbe>()));
+        deserialize_map: Map, it => it.visit_map(MapDeserializer::new(std::iter::empty::<(SchemaProbe, SchemaProbe)>()));
     }
 
     fn deserialize_struct<V: Visitor<'de>>(
@@ -143,25 +151,25 @@ impl<'de> Deserializer<'de> for Ask<'_> {
         _: &'static str,
         fields: &'static [&'static str],
         visitor: V,
-    ) -> Result<V::Value, Told> {
+    ) -> Result<V::Value, ProbeStop> {
         match self {
-            Self::Given(given) => {
-                return visitor.visit_map(MapDeserializer::new(given.iter().copied()));
+            Self::Fields(supplied) => {
+                return visitor.visit_map(MapDeserializer::new(supplied.iter().copied()));
             }
-            Self::Names(told) => {
+            Self::FieldNames(schema) => {
                 let property = |name: &&str| Property {
                     name: (*name).to_owned(),
                     ..Property::default()
                 };
-                told.borrow_mut().properties = fields.iter().map(property).collect();
+                schema.borrow_mut().properties = fields.iter().map(property).collect();
             }
-            Self::Kind(asked) => asked.set(Kind::Map),
-            Self::Anything => {}
+            Self::Kind(recorded) => recorded.set(Kind::Map),
+            Self::Placeholder => {}
         }
-        Err(Told::Enough)
+        Err(ProbeStop::Done)
     }
 
-    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Told> {
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ProbeStop> {
         visitor.visit_some(self)
     }
 
@@ -169,7 +177,7 @@ impl<'de> Deserializer<'de> for Ask<'_> {
         self,
         _: &'static str,
         visitor: V,
-    ) -> Result<V::Value, Told> {
+    ) -> Result<V::Value, ProbeStop> {
         visitor.visit_newtype_struct(self)
     }
 
@@ -178,25 +186,25 @@ impl<'de> Deserializer<'de> for Ask<'_> {
         _: &'static str,
         variants: &'static [&'static str],
         visitor: V,
-    ) -> Result<V::Value, Told> {
+    ) -> Result<V::Value, ProbeStop> {
         let first = variants.first().copied().unwrap_or_default();
-        self.answer(Kind::Any, || visitor.visit_enum(first.into_deserializer()))
+        self.record_or_supply(Kind::Any, || visitor.visit_enum(first.into_deserializer()))
     }
 
-    fn deserialize_unit<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Told> {
-        Err(Told::Enough)
+    fn deserialize_unit<V: Visitor<'de>>(self, _: V) -> Result<V::Value, ProbeStop> {
+        Err(ProbeStop::Done)
     }
 
     fn deserialize_unit_struct<V: Visitor<'de>>(
         self,
         _: &'static str,
         _: V,
-    ) -> Result<V::Value, Told> {
-        Err(Told::Enough)
+    ) -> Result<V::Value, ProbeStop> {
+        Err(ProbeStop::Done)
     }
 
-    fn deserialize_tuple<V: Visitor<'de>>(self, _: usize, _: V) -> Result<V::Value, Told> {
-        self.answer(Kind::List, || Err(Told::Enough))
+    fn deserialize_tuple<V: Visitor<'de>>(self, _: usize, _: V) -> Result<V::Value, ProbeStop> {
+        self.record_or_supply(Kind::List, || Err(ProbeStop::Done))
     }
 
     fn deserialize_tuple_struct<V: Visitor<'de>>(
@@ -204,7 +212,7 @@ impl<'de> Deserializer<'de> for Ask<'_> {
         _: &'static str,
         length: usize,
         visitor: V,
-    ) -> Result<V::Value, Told> {
+    ) -> Result<V::Value, ProbeStop> {
         self.deserialize_tuple(length, visitor)
     }
 }
@@ -222,7 +230,7 @@ mod tests {
     }
 
     #[derive(Deserialize)]
-    #[allow(dead_code, reason = "only its shape counts")]
+    #[allow(dead_code, reason = "the fields are only used to derive the schema")]
     struct Invoice {
         customer: String,
         #[serde(default)]
@@ -236,11 +244,11 @@ mod tests {
     }
 
     #[test]
-    fn templates_are_told_what_a_struct_says() {
-        let told = told::<Invoice>();
-        let properties = told.properties.iter();
-        let said: Vec<_> = properties
-            .map(|it| (it.name.as_str(), it.kind(), it.required))
+    fn schema_is_derived_from_struct_fields() {
+        let schema = derive_schema::<Invoice>();
+        let properties = schema.properties.iter();
+        let actual: Vec<_> = properties
+            .map(|property| (property.name.as_str(), property.kind(), property.required))
             .collect();
         let expected = [
             ("customer", Kind::String, true),
@@ -251,14 +259,14 @@ mod tests {
             ("lines", Kind::List, true),
             ("anything", Kind::Any, true),
         ];
-        assert_eq!(said, expected);
-        assert!(!told.any_property);
+        assert_eq!(actual, expected);
+        assert!(!schema.any_property);
     }
 
     #[test]
-    fn arguments_without_names_are_any() {
-        assert!(super::told::<serde_json::Value>().any_property);
-        assert!(super::told::<std::collections::HashMap<String, u8>>().any_property);
-        assert_eq!(super::told::<()>(), Type::default());
+    fn map_arguments_accept_any_property() {
+        assert!(super::derive_schema::<serde_json::Value>().any_property);
+        assert!(super::derive_schema::<std::collections::HashMap<String, u8>>().any_property);
+        assert_eq!(super::derive_schema::<()>(), Type::default());
     }
 }

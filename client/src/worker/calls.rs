@@ -1,4 +1,6 @@
-//! Carries out calls: each effect once, however often it is asked for. Knows nothing of streams beyond where a step's words go.
+//! Executes a worker's calls, deduplicating them by idempotency key.
+//!
+//! This module uses the stream only to send a step's progress messages.
 
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},
@@ -19,118 +21,128 @@ use tokio::{sync::watch, time::Instant};
 
 use super::{
     Context, Failed,
-    session::Said,
-    step::{Functions, Given},
+    session::OutboundSender,
+    step::{StepFunctions, StepInput},
 };
 
-/// Answers that are kept, for whoever asks again.
-const REMEMBERED: usize = 10_000;
-/// The first word of a new lease may come just after the first call.
-const FIRST_LEASE: Duration = Duration::from_secs(2);
-/// The attribute that is the whole of what a step gave. Other attributes are its fields.
-const RESULT: &str = "result";
+/// Maximum number of calls whose results are cached for deduplication.
+const MAX_CACHED_CALLS: usize = 10_000;
+/// Provisional lease duration. The first message of a new lease may arrive just after the first
+/// call.
+const PROVISIONAL_LEASE: Duration = Duration::from_secs(2);
+/// Name of the attribute that holds a step's entire result. The result's fields become the other
+/// attributes.
+const RESULT_ATTRIBUTE: &str = "result";
 
-/// The steps of a worker, and what became of their calls.
-pub(super) struct Calls {
-    steps: BTreeMap<String, Functions>,
-    /// When the right to act ends.
+/// Runs a worker's steps and caches the results of their calls.
+pub(super) struct CallExecutor {
+    steps: BTreeMap<String, StepFunctions>,
+    /// Expiry time of the worker's lease. Running calls are aborted when the lease expires.
     lease: watch::Sender<Instant>,
-    effects: Mutex<Effects>,
+    cache: Mutex<CallCache>,
 }
 
-/// Calls that were to change something, by their keys.
+/// Recent mutating calls, by idempotency key.
 #[derive(Default)]
-struct Effects {
-    by_key: HashMap<String, Call>,
-    /// The oldest first.
+struct CallCache {
+    by_key: HashMap<String, CachedCall>,
+    /// Keys in insertion order, for eviction.
     keys: VecDeque<String>,
 }
 
 #[derive(Clone)]
-struct Call {
+struct CachedCall {
     ctx: Context,
-    end: watch::Receiver<Option<Answer>>,
+    result: watch::Receiver<Option<Answer>>,
 }
 
-impl Call {
-    /// Whether to ask again means to try again.
+impl CachedCall {
+    /// Returns whether the call has failed, in which case a repeated request runs the step again.
     fn has_failed(&self) -> bool {
-        matches!(*self.end.borrow(), Some(Answer::Failure(_)))
+        matches!(*self.result.borrow(), Some(Answer::Failure(_)))
     }
 
-    async fn ended(mut self) -> Answer {
-        let end = self.end.wait_for(Option::is_some).await;
-        let end = end.ok().and_then(|end| end.clone());
-        end.unwrap_or_else(|| lost("the step has come to no end"))
+    async fn wait(mut self) -> Answer {
+        let result = self.result.wait_for(Option::is_some).await;
+        let result = result.ok().and_then(|result| result.clone());
+        result
+            .unwrap_or_else(|| unknown_outcome("the step was aborted before it returned a result"))
     }
 }
 
-impl Calls {
-    pub(super) fn new(steps: BTreeMap<String, Functions>) -> Self {
+impl CallExecutor {
+    pub(super) fn new(steps: BTreeMap<String, StepFunctions>) -> Self {
         Self {
             steps,
             lease: watch::Sender::new(Instant::now()),
-            effects: Mutex::default(),
+            cache: Mutex::default(),
         }
     }
 
-    pub(super) fn may_act_until(&self, end: Instant) {
-        self.lease.send_replace(end);
+    pub(super) fn renew_lease(&self, expiry: Instant) {
+        self.lease.send_replace(expiry);
     }
 
-    /// Begins a call, or joins the one that has the same effect. Whoever cancels it does so by the context.
-    pub(super) fn take(
+    /// Starts a call, or joins an earlier call with the same idempotency key. The returned context
+    /// can cancel the call.
+    pub(super) fn start(
         self: Arc<Self>,
         call: proto::Call,
-        said: Said,
+        outbound: OutboundSender,
     ) -> (Context, BoxFuture<'static, Answer>) {
-        let first = Instant::now() + FIRST_LEASE;
-        self.lease.send_if_modified(|end| {
-            let is_over = *end <= Instant::now();
-            *end = if is_over { first } else { *end };
-            is_over
+        let provisional_expiry = Instant::now() + PROVISIONAL_LEASE;
+        self.lease.send_if_modified(|expiry| {
+            let is_expired = *expiry <= Instant::now();
+            *expiry = if is_expired {
+                provisional_expiry
+            } else {
+                *expiry
+            };
+            is_expired
         });
-        let ctx = Context::new(call.clone(), said);
-        let mut effects = self.effects.lock().unwrap_or_else(PoisonError::into_inner);
-        let before = effects.by_key.get(&call.key).cloned();
-        let before = before.filter(|before| !before.has_failed());
+        let ctx = Context::new(call.clone(), outbound);
+        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        let previous = cache.by_key.get(&call.key).cloned();
+        let previous = previous.filter(|previous| !previous.has_failed());
         if call.action() == Action::Look {
-            drop(effects);
-            let before = before.filter(|_| call.lost() != Action::Unspecified);
-            let seen = ctx.clone();
-            return (ctx, Box::pin(self.look(call, seen, before)));
+            drop(cache);
+            let previous = previous.filter(|_| call.lost() != Action::Unspecified);
+            let read_ctx = ctx.clone();
+            return (ctx, Box::pin(self.read(call, read_ctx, previous)));
         }
-        if let Some(before) = before {
-            return (before.ctx.clone(), Box::pin(before.ended()));
+        if let Some(previous) = previous {
+            return (previous.ctx.clone(), Box::pin(previous.wait()));
         }
-        let (ends, end) = watch::channel(None);
-        let begun = Call {
+        let (result_sender, expiry) = watch::channel(None);
+        let cached = CachedCall {
             ctx: ctx.clone(),
-            end,
+            result: expiry,
         };
-        effects.remember(call.key.clone(), begun);
-        drop(effects);
-        let acts = ctx.clone();
+        cache.insert(call.key.clone(), cached);
+        drop(cache);
+        let apply_ctx = ctx.clone();
         let answer = async move {
-            let answer = self.act(call, acts).await;
-            ends.send_replace(Some(answer.clone()));
+            let answer = self.apply(call, apply_ctx).await;
+            result_sender.send_replace(Some(answer.clone()));
             answer
         };
         (ctx, Box::pin(answer))
     }
 
-    fn step(&self, call: &proto::Call) -> Result<&Functions, Failed> {
+    fn step(&self, call: &proto::Call) -> Result<&StepFunctions, Failed> {
         let step = self.steps.get(&call.r#type);
-        step.ok_or_else(|| Failed::give_up("this worker has no such type"))
+        step.ok_or_else(|| {
+            Failed::give_up("this worker does not implement the requested resource type")
+        })
     }
 
-    async fn act(&self, call: proto::Call, ctx: Context) -> Answer {
+    async fn apply(&self, call: proto::Call, ctx: Context) -> Answer {
         let step = match self.step(&call) {
             Ok(step) => step,
             Err(unknown) => return failure(unknown, Effect::None),
         };
-        let given = given(&call);
-        let asked = async {
+        let given = step_input(&call);
+        let future = async {
             Ok(match call.action() {
                 Action::Delete => {
                     if let Some(undo) = &step.undo {
@@ -138,64 +150,66 @@ impl Calls {
                     }
                     Answer::Absent(proto::Absent {})
                 }
-                Action::Update if step.change.is_some() => {
-                    let change = step.change.as_ref().expect("there is one");
-                    Answer::Made(made(step, change(ctx.clone(), given).await?))
+                Action::Update if step.update.is_some() => {
+                    let change = step.update.as_ref().expect("checked by the match guard");
+                    Answer::Made(success(step, change(ctx.clone(), given).await?))
                 }
-                _ => Answer::Made(made(step, (step.make)(ctx.clone(), given).await?)),
+                _ => Answer::Made(success(step, (step.create)(ctx.clone(), given).await?)),
             })
         };
-        let failed = match self.bounded(&call, asked).await {
+        let failed = match self.run_with_deadline(&call, future).await {
             Ok(Ok(answer)) => return answer,
             Ok(Err(failed)) => failed,
-            Err(why) => return lost(&why),
+            Err(reason) => return unknown_outcome(&reason),
         };
-        let half_made = ctx.take_half_made();
-        if let (Some(left), Action::Create) = (half_made, call.action()) {
+        let partial_result = ctx.take_partial_result();
+        if let (Some(left), Action::Create) = (partial_result, call.action()) {
             let Answer::Failure(failure) = failure(failed, Effect::Left) else {
-                unreachable!("a failure is one");
+                unreachable!("`failure` always returns `Answer::Failure`");
             };
             return Answer::Failure(proto::Failure {
-                left: Some(made(step, left)),
+                left: Some(success(step, left)),
                 ..failure
             });
         }
-        // What the world can be asked, it is.
+        // If the step has a `read` function, report an unknown effect so that the object is probed.
         match step.read {
             Some(_) => failure(failed, Effect::Unknown),
             None => failure(failed, Effect::None),
         }
     }
 
-    /// Says what is there.
-    async fn look(
+    /// Reads the current state of an object. `previous` is the lost call, if this worker ran it.
+    async fn read(
         self: Arc<Self>,
         call: proto::Call,
         ctx: Context,
-        before: Option<Call>,
+        previous: Option<CachedCall>,
     ) -> Answer {
-        if let Some(before) = before {
-            // It was lost to others only.
-            let ended = before.ended().await;
-            if !matches!(ended, Answer::Failure(_)) {
-                return ended;
+        if let Some(previous) = previous {
+            // The cluster lost track of the call, but this worker still has its result.
+            let result = previous.wait().await;
+            if !matches!(result, Answer::Failure(_)) {
+                return result;
             }
         }
         let step = match self.step(&call) {
             Ok(step) => step,
             Err(unknown) => return failure(unknown, Effect::None),
         };
-        let given = given(&call);
-        let (arguments, known) = (given.arguments.clone(), given.made.clone());
+        let given = step_input(&call);
+        let (arguments, known) = (given.arguments.clone(), given.result.clone());
         let found = match &step.read {
-            Some(read) => match self.bounded(&call, read(ctx, given)).await {
+            Some(read) => match self.run_with_deadline(&call, read(ctx, given)).await {
                 Ok(Ok(found)) => found,
                 Ok(Err(failed)) => return failure(failed, Effect::Unknown),
-                Err(why) => return lost(&why),
+                Err(reason) => return unknown_outcome(&reason),
             },
             None if call.lost() != Action::Create => Some(known),
-            None if step.asks_when_lost => {
-                let failed = Failed::give_up("nobody knows whether it was done: a person decides");
+            None if step.holds_when_lost => {
+                let failed = Failed::give_up(
+                    "the outcome of the interrupted call is unknown; an operator must resolve it",
+                );
                 return match failure(failed, Effect::Unknown) {
                     Answer::Failure(failure) => Answer::Failure(proto::Failure {
                         cannot_tell: true,
@@ -209,11 +223,11 @@ impl Calls {
         let Some(found) = found else {
             return Answer::Absent(proto::Absent {});
         };
-        let mut found = made(step, found);
+        let mut found = success(step, found);
         if call.lost() == Action::Update
             && let Some(property) = arguments.as_object().and_then(|all| all.keys().next())
         {
-            // It is done again.
+            // Report a difference, so that the lost update is repeated.
             found.differences.push(proto::Difference {
                 property: property.clone(),
                 ..proto::Difference::default()
@@ -222,34 +236,35 @@ impl Calls {
         Answer::Made(found)
     }
 
-    /// Has a step run for as long as it may. An error says why it has come to no end.
-    async fn bounded<T>(
+    /// Runs a step until it finishes, panics, times out or loses the lease. The error describes why
+    /// the step did not finish.
+    async fn run_with_deadline<T>(
         &self,
         call: &proto::Call,
-        asked: impl Future<Output = T>,
+        future: impl Future<Output = T>,
     ) -> Result<T, String> {
         let ends_in = Duration::from_millis(call.ends_in_ms);
-        let end = (call.ends_in_ms > 0).then(|| Instant::now() + ends_in);
+        let deadline = (call.ends_in_ms > 0).then(|| Instant::now() + ends_in);
         tokio::select! {
-            // An answer that came in time counts.
+            // Prefer a finished result over a timeout that fires at the same time.
             biased;
-            answer = AssertUnwindSafe(asked).catch_unwind() => answer.map_err(|panic| {
-                let words = panic.downcast_ref::<String>().map(String::as_str);
-                let words = words.or_else(|| panic.downcast_ref::<&str>().copied());
-                format!("the step panicked: {}", words.unwrap_or("it does not say why"))
+            answer = AssertUnwindSafe(future).catch_unwind() => answer.map_err(|panic| {
+                let message = panic.downcast_ref::<String>().map(String::as_str);
+                let message = message.or_else(|| panic.downcast_ref::<&str>().copied());
+                format!("the step panicked: {}", message.unwrap_or("no panic message"))
             }),
-            () = is_over(self.lease.subscribe()) => Err("the worker has lost its cluster".to_owned()),
-            () = at(end) => Err("its time is over".to_owned()),
+            () = lease_expired(self.lease.subscribe()) => Err("the worker's lease expired".to_owned()),
+            () = sleep_until_deadline(deadline) => Err("the call timed out".to_owned()),
         }
     }
 }
 
-impl Effects {
-    fn remember(&mut self, key: String, call: Call) {
+impl CallCache {
+    fn insert(&mut self, key: String, call: CachedCall) {
         if self.by_key.insert(key.clone(), call).is_none() {
             self.keys.push_back(key);
         }
-        while self.keys.len() > REMEMBERED
+        while self.keys.len() > MAX_CACHED_CALLS
             && let Some(oldest) = self.keys.pop_front()
         {
             self.by_key.remove(&oldest);
@@ -257,37 +272,37 @@ impl Effects {
     }
 }
 
-async fn is_over(mut lease: watch::Receiver<Instant>) {
+async fn lease_expired(mut lease: watch::Receiver<Instant>) {
     loop {
-        let end = *lease.borrow_and_update();
+        let expiry = *lease.borrow_and_update();
         tokio::select! {
-            () = tokio::time::sleep_until(end) => return,
+            () = tokio::time::sleep_until(expiry) => return,
             changed = lease.changed() => if changed.is_err() { return },
         }
     }
 }
 
-async fn at(end: Option<Instant>) {
-    match end {
-        Some(end) => tokio::time::sleep_until(end).await,
+async fn sleep_until_deadline(deadline: Option<Instant>) {
+    match deadline {
+        Some(deadline) => tokio::time::sleep_until(deadline).await,
         None => std::future::pending().await,
     }
 }
 
-fn given(call: &proto::Call) -> Given {
+fn step_input(call: &proto::Call) -> StepInput {
     let read = |text: &str| serde_json::from_str(text).unwrap_or(Value::Null);
     let known = call.known.clone().unwrap_or_default();
     let arguments = match call.properties_json.as_str() {
         "" => &known.properties_json,
-        wanted => wanted,
+        desired => desired,
     };
-    Given {
+    StepInput {
         arguments: read(arguments),
-        made: read(&known.attributes_json)[RESULT].take(),
+        result: read(&known.attributes_json)[RESULT_ATTRIBUTE].take(),
     }
 }
 
-fn made(step: &Functions, result: Value) -> proto::Made {
+fn success(step: &StepFunctions, result: Value) -> proto::Made {
     let mut attributes = match &result {
         Value::Object(fields) => fields.clone(),
         _ => Map::new(),
@@ -295,9 +310,9 @@ fn made(step: &Functions, result: Value) -> proto::Made {
     let is_secret = |name: &&String| attributes.contains_key(*name);
     let mut secret: Vec<String> = step.secret.iter().filter(is_secret).cloned().collect();
     if !secret.is_empty() {
-        secret.push(RESULT.to_owned());
+        secret.push(RESULT_ATTRIBUTE.to_owned());
     }
-    attributes.insert(RESULT.to_owned(), result);
+    attributes.insert(RESULT_ATTRIBUTE.to_owned(), result);
     proto::Made {
         attributes_json: Value::Object(attributes).to_string(),
         secret,
@@ -306,7 +321,7 @@ fn made(step: &Functions, result: Value) -> proto::Made {
 }
 
 fn failure(failed: Failed, effect: Effect) -> Answer {
-    let class = match failed.passes {
+    let class = match failed.is_transient {
         true => Class::Transient,
         false => Class::Permanent,
     };
@@ -319,7 +334,7 @@ fn failure(failed: Failed, effect: Effect) -> Answer {
     })
 }
 
-/// The end of a call that nobody knows anything of.
-fn lost(why: &str) -> Answer {
-    failure(Failed::try_again(why), Effect::Unknown)
+/// Returns a retryable failure for a call whose effect is unknown.
+fn unknown_outcome(reason: &str) -> Answer {
+    failure(Failed::try_again(reason), Effect::Unknown)
 }

@@ -1,4 +1,4 @@
-//! What a step is told of its surroundings.
+//! The context passed to a step's functions.
 
 use std::{
     fmt::Display,
@@ -12,95 +12,113 @@ use tokio::sync::{mpsc, watch};
 
 use super::Failed;
 
-/// What one call is told of its surroundings. Cheap to clone.
+/// Describes the current call, and provides logging and cancellation. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Context {
-    told: Arc<Told>,
+    inner: Arc<ContextInner>,
 }
 
 #[derive(Debug)]
-struct Told {
+struct ContextInner {
     call: proto::Call,
-    said: mpsc::UnboundedSender<proto::FromWorker>,
+    outbound: mpsc::UnboundedSender<proto::FromWorker>,
     cancelled: watch::Sender<bool>,
-    half_made: Mutex<Option<Value>>,
+    partial_result: Mutex<Option<Value>>,
 }
 
 impl Context {
-    pub(super) fn new(call: proto::Call, said: mpsc::UnboundedSender<proto::FromWorker>) -> Self {
+    pub(super) fn new(
+        call: proto::Call,
+        outbound: mpsc::UnboundedSender<proto::FromWorker>,
+    ) -> Self {
         Self {
-            told: Arc::new(Told {
+            inner: Arc::new(ContextInner {
                 call,
-                said,
+                outbound,
                 cancelled: watch::Sender::new(false),
-                half_made: Mutex::default(),
+                partial_result: Mutex::default(),
             }),
         }
     }
 
-    /// Names the one effect that is wanted: all attempts at it have the same. Services that take such a key do it once.
+    /// Returns the idempotency key, which is the same for all attempts at an effect. Pass the key
+    /// to external services that deduplicate requests.
     pub fn key(&self) -> &str {
-        &self.told.call.key
+        &self.inner.call.key
     }
 
-    /// Grows with every call for the same object: who keeps the largest can refuse one that comes late.
+    /// Returns the fencing token, which increases with every call for the same object. A service
+    /// that stores the highest token can reject late calls.
     pub fn token(&self) -> u64 {
-        self.told.call.token
+        self.inner.call.token
     }
 
-    /// The stack.
+    /// Returns the name of the stack.
     pub fn stack(&self) -> &str {
-        &self.told.call.stack
+        &self.inner.call.stack
     }
 
-    /// The resource's name in its template.
+    /// Returns the resource's name in its template.
     pub fn resource(&self) -> &str {
-        &self.told.call.resource
+        &self.inner.call.resource
     }
 
-    /// Names the object that the call is about. No other has the same name, whatever the cluster.
+    /// Returns an identifier for the object that this call acts on. The identifier is unique across
+    /// clusters.
     pub fn object(&self) -> &str {
-        &self.told.call.instance
+        &self.inner.call.instance
     }
 
-    /// Tells people something. It is kept with the end of the call.
+    /// Reports a progress message, which is stored with the call's result.
     pub fn log(&self, text: impl Display) {
         let progress = proto::Progress {
-            call: self.told.call.id,
+            call: self.inner.call.id,
             text: text.to_string(),
             ..proto::Progress::default()
         };
-        // Nobody listens any more: nobody needs it.
-        let _ = self.told.said.send(proto::FromWorker {
+        // If the stream has closed, the progress message can be dropped.
+        let _ = self.inner.outbound.send(proto::FromWorker {
             message: Some(proto::from_worker::Message::Progress(progress)),
         });
     }
 
-    /// Says what is there already. Should the step fail after this, `undo` is called with it.
+    /// Records a partial result. If the step fails afterwards, `undo` is called with this value.
     ///
     /// # Errors
-    /// It is nothing that JSON has a word for.
-    pub fn made(&self, made: &impl Serialize) -> Result<(), Failed> {
-        *self.half_made() = Some(serde_json::to_value(made)?);
+    /// Fails if the value cannot be serialized as JSON.
+    pub fn record_partial(&self, result: &impl Serialize) -> Result<(), Failed> {
+        *self.partial_result() = Some(serde_json::to_value(result)?);
         Ok(())
     }
 
-    /// Waits until somebody wants it no more. A step that can, ends then; one that doesn't look goes on to its end.
+    /// The name of [`Self::record_partial`] in earlier releases.
+    #[doc(hidden)]
+    pub fn made(&self, result: &impl Serialize) -> Result<(), Failed> {
+        self.record_partial(result)
+    }
+
+    /// Completes when the call is cancelled. Cancellation is cooperative: a step that ignores it
+    /// runs to completion.
     pub async fn cancelled(&self) {
-        // The sender is held here.
-        let _ = self.told.cancelled.subscribe().wait_for(|it| *it).await;
+        // Cannot fail, because `self` owns the sender.
+        let _ = self
+            .inner
+            .cancelled
+            .subscribe()
+            .wait_for(|is_cancelled| *is_cancelled)
+            .await;
     }
 
     pub(super) fn cancel(&self) {
-        self.told.cancelled.send_replace(true);
+        self.inner.cancelled.send_replace(true);
     }
 
-    pub(super) fn take_half_made(&self) -> Option<Value> {
-        self.half_made().take()
+    pub(super) fn take_partial_result(&self) -> Option<Value> {
+        self.partial_result().take()
     }
 
-    fn half_made(&self) -> std::sync::MutexGuard<'_, Option<Value>> {
-        let half_made = self.told.half_made.lock();
-        half_made.unwrap_or_else(PoisonError::into_inner)
+    fn partial_result(&self) -> std::sync::MutexGuard<'_, Option<Value>> {
+        let guard = self.inner.partial_result.lock();
+        guard.unwrap_or_else(PoisonError::into_inner)
     }
 }

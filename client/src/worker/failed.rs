@@ -1,36 +1,37 @@
-//! How a step says that it did not do what it was asked.
+//! The error type returned by a step's functions.
 
 use std::{error::Error, fmt, io, time::Duration};
 
-/// Why a step has failed, and whether it is worth trying again.
+/// A step's failure, classified as transient or permanent.
 ///
-/// Any error becomes one by `?`: those of the network and of files may pass by themselves, all others stay until something is changed.
+/// Any error converts into this type with `?`. I/O errors and timeouts are transient; all other
+/// errors are permanent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failed {
     pub(super) message: String,
-    pub(super) passes: bool,
+    pub(super) is_transient: bool,
     pub(super) after: Duration,
 }
 
 impl Failed {
-    /// It may go well later, and is tried again soon.
-    pub fn try_again(why: impl fmt::Display) -> Self {
+    /// Creates a transient failure, which is retried soon.
+    pub fn try_again(reason: impl fmt::Display) -> Self {
         Self {
-            message: why.to_string(),
-            passes: true,
+            message: reason.to_string(),
+            is_transient: true,
             after: Duration::ZERO,
         }
     }
 
-    /// To try again would change nothing.
-    pub fn give_up(why: impl fmt::Display) -> Self {
+    /// Creates a permanent failure, which retrying would not fix.
+    pub fn give_up(reason: impl fmt::Display) -> Self {
         Self {
-            passes: false,
-            ..Self::try_again(why)
+            is_transient: false,
+            ..Self::try_again(reason)
         }
     }
 
-    /// Not before this time has passed.
+    /// Sets the minimum delay before the next attempt.
     #[must_use]
     pub fn after(mut self, wait: Duration) -> Self {
         self.after = wait;
@@ -41,25 +42,25 @@ impl Failed {
 impl<E: Error + 'static> From<E> for Failed {
     fn from(error: E) -> Self {
         let mut message = error.to_string();
-        let mut passes = error_of_the_system(&error);
+        let mut is_transient = is_io_or_timeout(&error);
         let mut cause = error.source();
         while let Some(error) = cause {
-            // Many say their cause themselves.
-            let said = error.to_string();
-            if !message.contains(&said) {
-                message = format!("{message}: {said}");
+            // Many errors already include their source in their own message.
+            let cause_message = error.to_string();
+            if !message.contains(&cause_message) {
+                message = format!("{message}: {cause_message}");
             }
-            passes |= error_of_the_system(error);
+            is_transient |= is_io_or_timeout(error);
             cause = error.source();
         }
         Self {
-            passes,
+            is_transient,
             ..Self::try_again(message)
         }
     }
 }
 
-fn error_of_the_system(error: &(dyn Error + 'static)) -> bool {
+fn is_io_or_timeout(error: &(dyn Error + 'static)) -> bool {
     error.is::<io::Error>() || error.is::<tokio::time::error::Elapsed>()
 }
 
@@ -72,12 +73,12 @@ mod tests {
     struct Closed(#[source] io::Error);
 
     #[test]
-    fn an_error_passes_if_the_system_is_at_the_bottom_of_it() {
+    fn error_caused_by_io_is_transient() {
         let refused = io::Error::other("connection refused");
         let failed = Failed::from(Closed(refused));
         let expected = Failed::try_again("the shop is closed: connection refused");
         assert_eq!(failed, expected);
         let number = "x".parse::<u8>().unwrap_err();
-        assert!(!Failed::from(number).passes);
+        assert!(!Failed::from(number).is_transient);
     }
 }

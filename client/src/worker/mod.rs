@@ -1,4 +1,4 @@
-//! Resource types of your own: a program that carries them out, for stacks of any template.
+//! Implements custom resource types in a worker process. Any template can use these types.
 //!
 //! ```no_run
 //! use anneal_client::{Client, worker::{Context, Failed, Step, Worker}};
@@ -20,21 +20,23 @@
 //!     let number = SHOP.bill(ctx.key(), &order.customer, order.amount).await?;
 //!     Ok(Invoice { number })
 //! })
-//! .undo(|_, made| async move { Ok(SHOP.void(made.number).await?) });
+//! .undo(|_, invoice| async move { Ok(SHOP.void(invoice.number).await?) });
 //!
 //! let client = Client::connect("127.0.0.1:7400,127.0.0.1:7401")?;
 //! let worker = Worker::named("billing").step("shop::Invoice", invoice).serve(&client).await?;
-//! tokio::signal::ctrl_c().await.expect("signals can be heard");
+//! tokio::signal::ctrl_c().await.expect("failed to listen for Ctrl-C");
 //! worker.leave().await;
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! Templates have `type: shop::Invoice` then, with the properties `customer` and `amount`, and read `get_attr: [NAME, number]`.
+//! A template can then declare `type: shop::Invoice` with the properties `customer` and `amount`,
+//! and read the result with `get_attr: [NAME, number]`.
 //!
-//! What a step promises: it is called once for each effect that is wanted, also when the connection was lost meanwhile. If the program
-//! itself is lost, nobody knows what its calls did: `read` is asked, or else the step is called again with the same [`Context::key`].
-//! A call whose time is over, or whose program has lost its cluster, is dropped at its next `await`.
+//! A step runs once per intended effect, even if the connection drops in the meantime. If the
+//! worker process dies, the outcome of its calls is unknown: Anneal calls the step's `read`
+//! function if there is one, and otherwise runs the step again with the same [`Context::key`]. A
+//! call that times out, or whose worker loses its lease, is dropped at its next `await`.
 
 mod arguments;
 mod calls;
@@ -49,52 +51,55 @@ use anneal_proto::worker::v1 as proto;
 use tokio::{sync::watch, task::JoinHandle};
 
 pub use self::{context::Context, failed::Failed, step::Step};
-use self::{session::Session, step::Functions};
+use self::{session::Session, step::StepFunctions};
 use crate::{Client, Error};
 
-/// Calls at a time, unless it is told otherwise.
-const CAPACITY: u32 = 16;
+/// Default maximum number of concurrent calls.
+const DEFAULT_CAPACITY: u32 = 16;
 
-/// A program that has resource types of its own. Several may have the same: the calls are shared out.
-#[must_use = "it does nothing until it serves"]
+/// A process that implements custom resource types. Calls are distributed among all workers that
+/// provide the same type.
+#[must_use = "a worker does nothing until `serve` is called"]
 pub struct Worker {
     hello: proto::Hello,
-    steps: BTreeMap<String, Functions>,
+    steps: BTreeMap<String, StepFunctions>,
 }
 
 impl Worker {
-    /// One that has nothing yet. The name is for people, such as `billing@host`.
+    /// Creates a worker without any resource types. `name` is a display name, such as
+    /// `billing@host`.
     pub fn named(name: impl Into<String>) -> Self {
         Self {
             hello: proto::Hello {
                 name: name.into(),
-                capacity: CAPACITY,
+                capacity: DEFAULT_CAPACITY,
                 ..proto::Hello::default()
             },
             steps: BTreeMap::new(),
         }
     }
 
-    /// Has it carry out a type, whose name is words with `::` between them, such as `shop::Invoice`.
+    /// Registers `step` as the implementation of a resource type. The type name consists of
+    /// segments separated by `::`, such as `shop::Invoice`.
     pub fn step<Arguments, Made>(
         mut self,
         type_name: impl Into<String>,
         step: Step<Arguments, Made>,
     ) -> Self {
         let mut functions = step.functions;
-        functions.known.name = type_name.into();
-        let name = functions.known.name.clone();
+        functions.schema.name = type_name.into();
+        let name = functions.schema.name.clone();
         self.steps.insert(name, functions);
         self
     }
 
-    /// So many calls at a time; 16 unless it is told otherwise.
+    /// Sets the maximum number of concurrent calls. The default is 16.
     pub fn capacity(mut self, calls: u32) -> Self {
         self.hello.capacity = calls;
         self
     }
 
-    /// A label, for `placement` in templates.
+    /// Adds a label that templates can select with `placement`.
     pub fn label(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         self.hello.labels.push(proto::Label {
             name: name.into(),
@@ -103,49 +108,55 @@ impl Worker {
         self
     }
 
-    /// Begins, and returns once the cluster knows its types. From then on it works by itself: if its member is lost, it goes on with
-    /// another one.
+    /// Starts the worker, and returns once the cluster has registered its types. The worker then
+    /// runs in the background and reconnects to another member if its connection fails.
     ///
     /// # Errors
-    /// No member answers, or the cluster refuses it or one of its types.
+    /// Fails if no member responds, or if the cluster rejects the worker or any of its types.
     pub async fn serve(mut self, client: &Client) -> Result<Serving, Error> {
-        let known = self.steps.values().map(|step| step.known.clone());
-        self.hello.types = known.collect();
+        let schemas = self.steps.values().map(|step| step.schema.clone());
+        self.hello.types = schemas.collect();
         let (is_leaving, leaving) = watch::channel(false);
-        let (is_welcome, mut welcome) = watch::channel(false);
+        let (is_registered, mut registered) = watch::channel(false);
         let session = Session::new(client.clone(), self.hello, self.steps, leaving);
         let mut serving = Serving {
             is_leaving,
-            running: tokio::spawn(session.run(is_welcome)),
+            running: tokio::spawn(session.run(is_registered)),
         };
-        match welcome.wait_for(|is_welcome| *is_welcome).await.is_ok() {
+        match registered
+            .wait_for(|is_registered| *is_registered)
+            .await
+            .is_ok()
+        {
             true => Ok(serving),
             false => Err(serving.refused().await),
         }
     }
 }
 
-/// A worker at work. Dropped without [`Serving::leave`], it ends as if it had crashed.
+/// Handle to a running worker. Dropping the handle without calling [`Serving::leave`] aborts the
+/// worker as if it had crashed.
 #[derive(Debug)]
-#[must_use = "it ends when it is dropped"]
+#[must_use = "dropping this handle stops the worker"]
 pub struct Serving {
     is_leaving: watch::Sender<bool>,
     running: JoinHandle<Result<(), Error>>,
 }
 
 impl Serving {
-    /// Takes nothing new, finishes what it has, and ends.
+    /// Shuts down gracefully: stops accepting calls and waits for running calls to finish.
     pub async fn leave(mut self) {
         self.is_leaving.send_replace(true);
-        // Who is refused has left too.
+        // A rejected worker has already stopped, so the error can be ignored.
         let _ = (&mut self.running).await;
     }
 
-    /// Waits until the cluster wants it no more, such as when its token is revoked, and says why.
+    /// Waits until the cluster rejects the worker, for example because its token was revoked, and
+    /// returns the error.
     pub async fn refused(&mut self) -> Error {
         match (&mut self.running).await {
             Ok(Err(error)) => error,
-            // It ends by itself for no other reason.
+            // A rejection is the only expected reason for the task to end by itself.
             Ok(Ok(())) | Err(_) => Error::Unavailable(Vec::new()),
         }
     }

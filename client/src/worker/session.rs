@@ -1,4 +1,6 @@
-//! The worker's end of its stream to a member: opens it, and another one when it breaks. Knows nothing of what steps do.
+//! Maintains a worker's stream to a member, and reconnects when the stream breaks.
+//!
+//! This module is independent of the step implementations.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -17,156 +19,165 @@ use tokio::{
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::Streaming;
 
-use super::{Context, calls::Calls, step::Functions};
+use super::{Context, calls::CallExecutor, step::StepFunctions};
 use crate::{
     Client, Error,
-    call::{Effect, Pace},
-    client::ANSWER_LIMIT,
+    call::{ResponseTimeout, SideEffect},
+    client::MAX_RESPONSE_BYTES,
 };
 
-/// Before another stream is opened.
-const AGAIN: Duration = Duration::from_millis(300);
+/// Delay before reconnecting.
+const RECONNECT_DELAY: Duration = Duration::from_millis(300);
 
-/// What goes to a member on one stream.
-pub(super) type Said = mpsc::UnboundedSender<FromWorker>;
+/// Sender for the messages to the member on the current stream.
+pub(super) type OutboundSender = mpsc::UnboundedSender<FromWorker>;
 
-/// A worker, whichever member it talks to.
+/// The state of a worker that persists across reconnects.
 pub(super) struct Session {
     client: Client,
     hello: proto::Hello,
-    calls: Arc<Calls>,
+    calls: Arc<CallExecutor>,
     leaving: watch::Receiver<bool>,
-    /// They go on when a stream breaks.
+    /// Running calls, which continue when a stream breaks.
     running: JoinSet<()>,
 }
 
-/// Why a stream is over.
+/// The reason why a stream ended.
 #[derive(Debug, PartialEq, Eq)]
-enum Over {
-    /// The worker has left.
-    Left,
-    /// Another one is needed.
-    Lost,
+enum StreamEnd {
+    /// The worker shut down gracefully.
+    Shutdown,
+    /// The connection was lost, and the worker must reconnect.
+    Disconnected,
 }
 
 impl Session {
     pub(super) fn new(
         client: Client,
         hello: proto::Hello,
-        steps: BTreeMap<String, Functions>,
+        steps: BTreeMap<String, StepFunctions>,
         leaving: watch::Receiver<bool>,
     ) -> Self {
         Self {
             client,
             hello,
-            calls: Arc::new(Calls::new(steps)),
+            calls: Arc::new(CallExecutor::new(steps)),
             leaving,
             running: JoinSet::new(),
         }
     }
 
-    /// Works until it has left, or is refused. Nobody is waited for before the first welcome.
-    pub(super) async fn run(mut self, is_welcome: watch::Sender<bool>) -> Result<(), Error> {
+    /// Serves calls until the worker shuts down or is rejected. An unavailable cluster is an error
+    /// only before the first successful registration.
+    pub(super) async fn run(mut self, is_registered: watch::Sender<bool>) -> Result<(), Error> {
         loop {
             match self.open().await {
-                Ok((said, inbound)) => {
-                    if self.converse(said, inbound, &is_welcome).await == Over::Left {
+                Ok((outbound, inbound)) => {
+                    if self.serve_stream(outbound, inbound, &is_registered).await
+                        == StreamEnd::Shutdown
+                    {
                         break;
                     }
-                    self.client.caller.distrust_last();
+                    self.client.caller.clear_preferred_endpoint();
                 }
-                Err(Error::Unavailable(attempts)) if *is_welcome.borrow() => {
-                    tracing::debug!(?attempts, "no member takes this worker now");
+                Err(Error::Unavailable(attempts)) if *is_registered.borrow() => {
+                    tracing::debug!(?attempts, "no member is available for this worker");
                     if *self.leaving.borrow() {
                         break;
                     }
                 }
                 Err(error) => return Err(error),
             }
-            sleep(AGAIN).await;
+            sleep(RECONNECT_DELAY).await;
         }
         while self.running.join_next().await.is_some() {}
         Ok(())
     }
 
-    async fn open(&self) -> Result<(Said, Streaming<proto::ToWorker>), Error> {
-        let open = |line| {
-            let (said, unsent) = mpsc::unbounded_channel();
+    async fn open(&self) -> Result<(OutboundSender, Streaming<proto::ToWorker>), Error> {
+        let open = |connection| {
+            let (outbound, receiver) = mpsc::unbounded_channel();
             let hello = Message::Hello(self.hello.clone());
             async move {
-                // The other end is here.
-                let _ = said.send(FromWorker {
+                // Cannot fail, because the receiver is still in scope.
+                let _ = outbound.send(FromWorker {
                     message: Some(hello),
                 });
-                let mut workers = WorkersClient::new(line).max_decoding_message_size(ANSWER_LIMIT);
-                let inbound = workers.serve(UnboundedReceiverStream::new(unsent)).await?;
-                Ok((said, inbound.into_inner()))
+                let mut workers =
+                    WorkersClient::new(connection).max_decoding_message_size(MAX_RESPONSE_BYTES);
+                let inbound = workers
+                    .serve(UnboundedReceiverStream::new(receiver))
+                    .await?;
+                Ok((outbound, inbound.into_inner()))
             }
         };
         let caller = &self.client.caller;
-        caller.call(Pace::Patient, Effect::None, open).await
+        caller
+            .call(ResponseTimeout::Unbounded, SideEffect::None, open)
+            .await
     }
 
-    async fn converse(
+    async fn serve_stream(
         &mut self,
-        said: Said,
+        outbound: OutboundSender,
         mut inbound: Streaming<proto::ToWorker>,
-        is_welcome: &watch::Sender<bool>,
-    ) -> Over {
-        let under_way = UnderWay::default();
+        is_registered: &watch::Sender<bool>,
+    ) -> StreamEnd {
+        let in_flight = InFlightCalls::default();
         let mut leaving = self.leaving.clone();
-        let mut leaves = false;
+        let mut is_leaving = false;
         loop {
             tokio::select! {
-                heard = inbound.message() => match heard {
-                    Ok(Some(heard)) => self.hear(heard, &said, &under_way, is_welcome),
-                    Ok(None) if leaves => return Over::Left,
-                    Ok(None) => return Over::Lost,
+                message = inbound.message() => match message {
+                    Ok(Some(message)) => self.handle_message(message, &outbound, &in_flight, is_registered),
+                    Ok(None) if is_leaving => return StreamEnd::Shutdown,
+                    Ok(None) => return StreamEnd::Disconnected,
                     Err(status) => {
-                        tracing::debug!(%status, "the member is lost");
-                        return Over::Lost;
+                        tracing::debug!(%status, "lost the connection to the member");
+                        return StreamEnd::Disconnected;
                     }
                 },
-                // Without its sender, this is being dropped.
-                _ = leaving.wait_for(|leaves| *leaves), if !leaves => {
-                    leaves = true;
+                // An error means that the `Serving` handle was dropped, which also ends the
+                // session.
+                _ = leaving.wait_for(|is_leaving| *is_leaving), if !is_leaving => {
+                    is_leaving = true;
                     let leaving = Message::Leaving(proto::Leaving {});
-                    let _ = said.send(FromWorker { message: Some(leaving) });
+                    let _ = outbound.send(FromWorker { message: Some(leaving) });
                 }
             }
         }
     }
 
-    fn hear(
+    fn handle_message(
         &mut self,
-        heard: proto::ToWorker,
-        said: &Said,
-        under_way: &UnderWay,
-        is_welcome: &watch::Sender<bool>,
+        message: proto::ToWorker,
+        outbound: &OutboundSender,
+        in_flight: &InFlightCalls,
+        is_registered: &watch::Sender<bool>,
     ) {
-        match heard.message {
+        match message.message {
             Some(to_worker::Message::Welcome(_)) => {
-                is_welcome.send_replace(true);
+                is_registered.send_replace(true);
             }
             Some(to_worker::Message::Lease(lease)) => {
                 let ends_in = Duration::from_millis(lease.ends_in_ms);
-                self.calls.may_act_until(Instant::now() + ends_in);
+                self.calls.renew_lease(Instant::now() + ends_in);
             }
-            Some(to_worker::Message::Cancel(cancel)) => under_way.cancel(cancel.call),
+            Some(to_worker::Message::Cancel(cancel)) => in_flight.cancel(cancel.call),
             Some(to_worker::Message::Call(call)) => {
                 while self.running.try_join_next().is_some() {}
-                let (id, said) = (call.id, said.clone());
-                let (ctx, answer) = Arc::clone(&self.calls).take(call, said.clone());
-                under_way.begins(id, ctx);
-                let under_way = under_way.clone();
+                let (id, outbound) = (call.id, outbound.clone());
+                let (ctx, answer) = Arc::clone(&self.calls).start(call, outbound.clone());
+                in_flight.insert(id, ctx);
+                let in_flight = in_flight.clone();
                 self.running.spawn(async move {
                     let answer = proto::Answer {
                         call: id,
                         answer: Some(answer.await),
                     };
-                    under_way.ends(id);
-                    // If the stream is lost, somebody asks again.
-                    let _ = said.send(FromWorker {
+                    in_flight.remove(id);
+                    // If the stream is lost, the cluster requests the result again.
+                    let _ = outbound.send(FromWorker {
                         message: Some(Message::Answer(answer)),
                     });
                 });
@@ -176,25 +187,25 @@ impl Session {
     }
 }
 
-/// The calls of one stream that have no answer yet, by the number that they have there.
+/// The unanswered calls of a stream, by call id.
 #[derive(Clone, Default)]
-struct UnderWay(Arc<Mutex<HashMap<u64, Context>>>);
+struct InFlightCalls(Arc<Mutex<HashMap<u64, Context>>>);
 
-impl UnderWay {
-    fn all(&self) -> std::sync::MutexGuard<'_, HashMap<u64, Context>> {
+impl InFlightCalls {
+    fn lock(&self) -> std::sync::MutexGuard<'_, HashMap<u64, Context>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn begins(&self, call: u64, ctx: Context) {
-        self.all().insert(call, ctx);
+    fn insert(&self, call: u64, ctx: Context) {
+        self.lock().insert(call, ctx);
     }
 
-    fn ends(&self, call: u64) {
-        self.all().remove(&call);
+    fn remove(&self, call: u64) {
+        self.lock().remove(&call);
     }
 
     fn cancel(&self, call: u64) {
-        if let Some(ctx) = self.all().get(&call) {
+        if let Some(ctx) = self.lock().get(&call) {
             ctx.cancel();
         }
     }

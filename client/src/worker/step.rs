@@ -1,4 +1,5 @@
-//! A resource type, as the functions that carry it out. Knows nothing of connections.
+//! Defines a custom resource type as a set of functions. This module is independent of the
+//! transport.
 
 use std::{marker::PhantomData, time::Duration};
 
@@ -9,33 +10,34 @@ use serde_json::{Map, Value};
 
 use super::{Context, Failed, arguments};
 
-type Run<T> = BoxFuture<'static, Result<T, Failed>>;
-type Function<T> = Box<dyn Fn(Context, Given) -> Run<T> + Send + Sync>;
+type StepFuture<T> = BoxFuture<'static, Result<T, Failed>>;
+type StepFunction<T> = Box<dyn Fn(Context, StepInput) -> StepFuture<T> + Send + Sync>;
 
-/// What a function of a step is given, as JSON. Null is nothing.
+/// The JSON inputs of a step function. `null` means absent.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Given {
+pub(super) struct StepInput {
     pub(super) arguments: Value,
-    pub(super) made: Value,
+    pub(super) result: Value,
 }
 
-/// The functions that make what a resource of one type stands for, and take it back.
+/// The functions that create, read, update and delete the objects of a custom resource type.
 ///
-/// `Arguments` are what templates say of it: the fields of a struct are the type's properties, with their kinds, and a misspelt one is
-/// refused with its template. `Made` is what the step gives; templates read it with `get_attr`, and the other functions are given it.
+/// The fields of `Arguments` define the type's properties and their kinds, so a template with a
+/// misspelled property is rejected on submission. `Made` is the step's result. Templates read the
+/// result with `get_attr`, and the step's other functions receive it as an argument.
 pub struct Step<Arguments, Made> {
-    pub(super) functions: Functions,
+    pub(super) functions: StepFunctions,
     _types: PhantomData<fn(Arguments) -> Made>,
 }
 
-pub(super) struct Functions {
-    pub(super) known: proto::Type,
+pub(super) struct StepFunctions {
+    pub(super) schema: proto::Type,
     pub(super) secret: Vec<String>,
-    pub(super) asks_when_lost: bool,
-    pub(super) make: Function<Value>,
-    pub(super) change: Option<Function<Value>>,
-    pub(super) undo: Option<Function<()>>,
-    pub(super) read: Option<Function<Option<Value>>>,
+    pub(super) holds_when_lost: bool,
+    pub(super) create: StepFunction<Value>,
+    pub(super) update: Option<StepFunction<Value>>,
+    pub(super) undo: Option<StepFunction<()>>,
+    pub(super) read: Option<StepFunction<Option<Value>>>,
 }
 
 impl<Arguments, Made> Step<Arguments, Made>
@@ -43,23 +45,24 @@ where
     Arguments: DeserializeOwned + Send + 'static,
     Made: Serialize + DeserializeOwned + Send + 'static,
 {
-    /// A step that does this. When nobody knows how a call ended, it is done again, with the same [`Context::key`].
-    pub fn new<F, R>(make: F) -> Self
+    /// Creates a step from its create function. If the outcome of a call is unknown, the function
+    /// runs again with the same [`Context::key`].
+    pub fn new<F, R>(create: F) -> Self
     where
         F: Fn(Context, Arguments) -> R + Send + Sync + 'static,
         R: Future<Output = Result<Made, Failed>> + Send + 'static,
     {
-        let make = function(
-            move |ctx, given| Ok(make(ctx, arguments_of(given.arguments)?)),
-            json,
+        let create = erase_types(
+            move |ctx, input| Ok(create(ctx, deserialize_arguments(input.arguments)?)),
+            serialize_result,
         );
         Self {
-            functions: Functions {
-                known: arguments::told::<Arguments>(),
+            functions: StepFunctions {
+                schema: arguments::derive_schema::<Arguments>(),
                 secret: Vec::new(),
-                asks_when_lost: false,
-                make,
-                change: None,
+                holds_when_lost: false,
+                create,
+                update: None,
                 undo: None,
                 read: None,
             },
@@ -67,129 +70,161 @@ where
         }
     }
 
-    /// Takes back what the step has made. Without it, there is nothing to take back.
+    /// Sets the function that undoes the step when its resource is deleted. By default, deletion
+    /// has no effect.
     #[must_use]
     pub fn undo<F, R>(mut self, undo: F) -> Self
     where
         F: Fn(Context, Made) -> R + Send + Sync + 'static,
         R: Future<Output = Result<(), Failed>> + Send + 'static,
     {
-        let undo = function(move |ctx, given| Ok(undo(ctx, made_of(given.made)?)), Ok);
+        let undo = erase_types(
+            move |ctx, input| Ok(undo(ctx, deserialize_result(input.result)?)),
+            Ok,
+        );
         self.functions.undo = Some(undo);
-        self.functions.known.undoes = true;
+        self.functions.schema.undoes = true;
         self
     }
 
-    /// Says what is there now, if anything is. It is asked from time to time, and after a call that nobody knows the end of: what the
-    /// step gave is not known then, if that was to make something.
+    /// Sets the function that reads the object's current state, or returns `None` if the object
+    /// does not exist.
+    ///
+    /// The function is called periodically to detect drift, and after a call whose outcome is
+    /// unknown. After a lost create, no previous result is available.
     #[must_use]
     pub fn read<F, R>(mut self, read: F) -> Self
     where
         F: Fn(Context, Arguments, Option<Made>) -> R + Send + Sync + 'static,
         R: Future<Output = Result<Option<Made>, Failed>> + Send + 'static,
     {
-        let ask = move |ctx, given: Given| {
-            let made = match given.made {
+        let start = move |ctx, input: StepInput| {
+            let result = match input.result {
                 Value::Null => None,
-                made => Some(made_of(made)?),
+                result => Some(deserialize_result(result)?),
             };
-            Ok(read(ctx, arguments_of(given.arguments)?, made))
+            Ok(read(ctx, deserialize_arguments(input.arguments)?, result))
         };
-        let read = function(ask, |found: Option<Made>| found.map(json).transpose());
+        let read = erase_types(start, |found: Option<Made>| {
+            found.map(serialize_result).transpose()
+        });
         self.functions.read = Some(read);
-        self.functions.known.reads = true;
+        self.functions.schema.reads = true;
         self
     }
 
-    /// Changes what is there when its arguments change. Without it, another is made, and the old one undone.
+    /// Sets the function that updates the object in place when its arguments change. By default, a
+    /// new object is created and the old object is undone.
     #[must_use]
     pub fn change<F, R>(mut self, change: F) -> Self
     where
         F: Fn(Context, Arguments, Made) -> R + Send + Sync + 'static,
         R: Future<Output = Result<Made, Failed>> + Send + 'static,
     {
-        let ask = move |ctx, given: Given| {
-            let arguments = arguments_of(given.arguments)?;
-            Ok(change(ctx, arguments, made_of(given.made)?))
+        let start = move |ctx, input: StepInput| {
+            let arguments = deserialize_arguments(input.arguments)?;
+            Ok(change(ctx, arguments, deserialize_result(input.result)?))
         };
-        self.functions.change = Some(function(ask, json));
-        for property in &mut self.functions.known.properties {
+        self.functions.update = Some(erase_types(start, serialize_result));
+        for property in &mut self.functions.schema.properties {
             property.in_place = true;
         }
         self
     }
 
-    /// What it is for, as `anneal provider show` says it.
+    /// Sets the description shown by `anneal provider show`.
     #[must_use]
     pub fn about(mut self, text: &str) -> Self {
-        text.clone_into(&mut self.functions.known.description);
+        text.clone_into(&mut self.functions.schema.description);
         self
     }
 
-    /// Arguments, and fields of what it makes, that nobody is shown.
+    /// Marks the named arguments and result fields as secret, so that they are redacted.
     #[must_use]
     pub fn secret(mut self, names: &[&str]) -> Self {
         self.functions.secret = names.iter().map(|&name| name.to_owned()).collect();
-        for property in &mut self.functions.known.properties {
+        for property in &mut self.functions.schema.properties {
             property.secret = names.contains(&property.name.as_str());
         }
         self
     }
 
-    /// The longest time for one call.
+    /// Sets the timeout for each call.
     #[must_use]
-    pub fn timeout(mut self, longest: Duration) -> Self {
-        self.functions.known.timeout_ms = u64::try_from(longest.as_millis()).unwrap_or(u64::MAX);
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.functions.schema.timeout_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
         self
     }
 
-    /// So many calls at most, over all workers.
+    /// Limits the number of concurrent calls for this type across all workers.
     #[must_use]
-    pub fn at_a_time(mut self, most: u32) -> Self {
-        self.functions.known.calls_at_a_time = most;
+    pub fn concurrency(mut self, limit: u32) -> Self {
+        self.functions.schema.calls_at_a_time = limit;
         self
     }
 
-    /// When nobody knows whether something was made, and there is no `read`, a person is asked. Else it is made again.
+    /// Puts the resource on hold for an operator if the outcome of a create is unknown and the step
+    /// has no `read` function. By default, the create is repeated.
     #[must_use]
-    pub fn ask_when_lost(mut self) -> Self {
-        self.functions.asks_when_lost = true;
+    pub fn hold_when_lost(mut self) -> Self {
+        self.functions.holds_when_lost = true;
         self
+    }
+
+    /// The name of [`Self::concurrency`] in earlier releases.
+    #[doc(hidden)]
+    pub fn at_a_time(self, limit: u32) -> Self {
+        self.concurrency(limit)
+    }
+
+    /// The name of [`Self::hold_when_lost`] in earlier releases.
+    #[doc(hidden)]
+    pub fn ask_when_lost(self) -> Self {
+        self.hold_when_lost()
     }
 }
 
-/// A function of values, as one of JSON.
-fn function<T, U, R>(
-    ask: impl Fn(Context, Given) -> Result<R, Failed> + Send + Sync + 'static,
-    end: impl Fn(T) -> Result<U, Failed> + Copy + Send + Sync + 'static,
-) -> Function<U>
+/// Wraps a typed step function so that its input and output are JSON.
+fn erase_types<T, U, R>(
+    start: impl Fn(Context, StepInput) -> Result<R, Failed> + Send + Sync + 'static,
+    finish: impl Fn(T) -> Result<U, Failed> + Copy + Send + Sync + 'static,
+) -> StepFunction<U>
 where
     R: Future<Output = Result<T, Failed>> + Send + 'static,
     U: Send + 'static,
 {
-    Box::new(move |ctx, given| match ask(ctx, given) {
-        Ok(asked) => Box::pin(async move { end(asked.await?) }),
+    Box::new(move |ctx, input| match start(ctx, input) {
+        Ok(future) => Box::pin(async move { finish(future.await?) }),
         Err(failed) => Box::pin(async { Err(failed) }),
     })
 }
 
-fn json(made: impl Serialize) -> Result<Value, Failed> {
-    serde_json::to_value(made)
-        .map_err(|why| Failed::give_up(format!("what the step gave is no JSON: {why}")))
+fn serialize_result(result: impl Serialize) -> Result<Value, Failed> {
+    serde_json::to_value(result).map_err(|error| {
+        Failed::give_up(format!(
+            "failed to serialize the step's result as JSON: {error}"
+        ))
+    })
 }
 
-fn arguments_of<T: DeserializeOwned>(arguments: Value) -> Result<T, Failed> {
-    let given = match arguments {
-        Value::Object(given) => given,
+fn deserialize_arguments<T: DeserializeOwned>(arguments: Value) -> Result<T, Failed> {
+    let input = match arguments {
+        Value::Object(input) => input,
         _ => Map::new(),
     };
-    // In templates, null is the same as nothing.
-    let given = given.into_iter().filter(|(_, value)| !value.is_null());
-    serde_json::from_value(Value::Object(given.collect()))
-        .map_err(|why| Failed::give_up(format!("the arguments can't be read: {why}")))
+    // In templates, `null` is equivalent to an omitted property.
+    let input = input.into_iter().filter(|(_, value)| !value.is_null());
+    serde_json::from_value(Value::Object(input.collect())).map_err(|error| {
+        Failed::give_up(format!(
+            "failed to deserialize the step's arguments: {error}"
+        ))
+    })
 }
 
-fn made_of<T: DeserializeOwned>(made: Value) -> Result<T, Failed> {
-    serde_json::from_value(made)
-        .map_err(|why| Failed::give_up(format!("what was made can't be read: {why}")))
+fn deserialize_result<T: DeserializeOwned>(result: Value) -> Result<T, Failed> {
+    serde_json::from_value(result).map_err(|error| {
+        Failed::give_up(format!(
+            "failed to deserialize the step's stored result: {error}"
+        ))
+    })
 }

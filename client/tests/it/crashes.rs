@@ -4,7 +4,7 @@ use anneal_client::{Client, Error, StackName, Submission, v1};
 use prost::Message as _;
 use tonic::{Code, Status};
 
-use crate::fake::{Member, Script};
+use crate::fake::{FakeMember, Script};
 
 fn rejection(reason: &str) -> Status {
     let detail = v1::ErrorDetail {
@@ -14,11 +14,11 @@ fn rejection(reason: &str) -> Status {
     Status::with_details(Code::Aborted, reason, detail.encode_to_vec().into())
 }
 
-/// Submits to a member whose connection breaks. Returns the result, and the names of the documents
-/// that the next member received; that member responds with `errors` first.
+/// Submits to a member whose connection breaks. Returns the result and the names of the documents
+/// that the next member received. That member responds with `errors` first.
 async fn after_crash(errors: Vec<Status>) -> (Result<v1::SubmitReply, Error>, Vec<String>) {
     let member = |errors: Vec<Status>| {
-        Member::start(Script {
+        FakeMember::start(Script {
             submit: errors.into(),
             ..Default::default()
         })

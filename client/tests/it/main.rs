@@ -1,6 +1,6 @@
 //! Integration tests of the client library.
 
 mod crashes;
+mod failover;
 mod fake;
-mod finding_a_member;
 mod watching;

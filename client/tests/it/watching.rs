@@ -1,48 +1,48 @@
-//! What a watch sees when the members it comes from go away.
+//! Tests for watches whose member fails mid-stream.
 
 use std::time::Duration;
 
-use crate::fake::{Member, Say, Script, unavailable};
+use crate::fake::{FakeMember, Script, WatchStep, unavailable};
 use anneal_client::{Client, Cursor, Ended, Error, From, Goal, StackName, Watch, WatchItem, v1};
 use tonic::{Code, Status};
 
-fn event(index: u64, sequence: u32) -> Say {
+fn event(index: u64, sequence: u32) -> WatchStep {
     let event = v1::Event {
         index,
         sequence,
         ..Default::default()
     };
-    Say::Reply(Box::new(v1::WatchReply {
+    WatchStep::Reply(Box::new(v1::WatchReply {
         reply: Some(v1::watch_reply::Reply::Event(event)),
         progress_index: index,
     }))
 }
 
-fn progress(index: u64) -> Say {
-    Say::Reply(Box::new(v1::WatchReply {
+fn progress(index: u64) -> WatchStep {
+    WatchStep::Reply(Box::new(v1::WatchReply {
         reply: Some(v1::watch_reply::Reply::Progress(index)),
         progress_index: index,
     }))
 }
 
-fn snapshot(index: u64, status: &str) -> Say {
+fn snapshot(index: u64, status: &str) -> WatchStep {
     let stack = v1::Stack {
         status: status.to_owned(),
         revision: 1,
         ..Default::default()
     };
-    Say::Reply(Box::new(v1::WatchReply {
+    WatchStep::Reply(Box::new(v1::WatchReply {
         reply: Some(v1::watch_reply::Reply::Stack(stack)),
         progress_index: index,
     }))
 }
 
-fn lost() -> Say {
-    Say::Break(unavailable("shutting_down", "", false))
+fn member_shutdown() -> WatchStep {
+    WatchStep::Fail(unavailable("shutting_down", "", false))
 }
 
-async fn member(watches: Vec<Vec<Say>>) -> Member {
-    Member::start(Script {
+async fn member(watches: Vec<Vec<WatchStep>>) -> FakeMember {
+    FakeMember::start(Script {
         watches,
         ..Default::default()
     })
@@ -63,23 +63,23 @@ async fn next_event(watch: &mut Watch) -> Option<(u64, u32)> {
 }
 
 #[tokio::test]
-async fn a_watch_goes_on_at_another_member_with_no_gap_and_no_repetition() {
+async fn watch_resumes_on_another_member_without_gaps_or_duplicates() {
     let first = member(vec![vec![
         event(5, 0),
         event(5, 1),
         progress(9),
         event(10, 0),
-        lost(),
+        member_shutdown(),
     ]])
     .await;
-    // Its history begins a little earlier than where it is asked to go on.
+    // The second member starts slightly before the requested cursor.
     let second = member(vec![vec![event(10, 0), event(10, 1), event(12, 0)]]).await;
     let client = Client::connect(&format!("{},{}", first.address, second.address)).unwrap();
 
     let mut watch = client.watch(&web(), From::Oldest, false);
     let mut seen = Vec::new();
-    while let Some(at) = next_event(&mut watch).await {
-        seen.push(at);
+    while let Some(position) = next_event(&mut watch).await {
+        seen.push(position);
     }
     assert_eq!(seen, [(5, 0), (5, 1), (10, 0), (10, 1), (12, 0)]);
     let resumed = second.script.lock().unwrap().seen_watches[0].clone();
@@ -87,8 +87,8 @@ async fn a_watch_goes_on_at_another_member_with_no_gap_and_no_repetition() {
 }
 
 #[tokio::test]
-async fn a_member_that_falls_silent_in_mid_watch_is_left() {
-    let first = member(vec![vec![event(5, 0), Say::FallSilent]]).await;
+async fn watch_fails_over_when_member_stops_responding() {
+    let first = member(vec![vec![event(5, 0), WatchStep::Hang]]).await;
     let second = member(vec![vec![event(6, 0)]]).await;
     let client = Client::connect(&format!("{},{}", first.address, second.address)).unwrap();
     let mut watch = client.watch(&web(), From::Now, false);
@@ -105,26 +105,35 @@ async fn a_member_that_falls_silent_in_mid_watch_is_left() {
 }
 
 #[tokio::test]
-async fn a_history_that_is_gone_is_said_and_not_skipped() {
+async fn watch_reports_expired_history() {
     let detail = v1::ErrorDetail {
         reason: "history_gone".to_owned(),
         ..Default::default()
     };
     let gone = Status::with_details(
         Code::OutOfRange,
-        "the history begins at 900",
+        "the retained history starts at index 900",
         prost::Message::encode_to_vec(&detail).into(),
     );
-    let member = member(vec![vec![Say::Break(gone)]]).await;
+    let member = member(vec![vec![WatchStep::Fail(gone)]]).await;
     let client = Client::connect(&member.address).unwrap();
     let mut watch = client.watch(&web(), From::After(Cursor::through(3)), false);
     assert!(matches!(watch.next().await, Err(Error::HistoryGone(_))));
-    assert_eq!(watch.next().await, Ok(None), "and then it is over");
+    assert_eq!(
+        watch.next().await,
+        Ok(None),
+        "the watch should end after the error"
+    );
 }
 
 #[tokio::test]
-async fn a_follower_rides_out_a_lost_member_and_ignores_the_state_before_its_change() {
-    let first = member(vec![vec![snapshot(6, "converged"), event(7, 0), lost()]]).await;
+async fn follow_survives_member_loss_and_ignores_earlier_snapshots() {
+    let first = member(vec![vec![
+        snapshot(6, "converged"),
+        event(7, 0),
+        member_shutdown(),
+    ]])
+    .await;
     let second = member(vec![vec![snapshot(8, "converging"), snapshot(9, "failed")]]).await;
     let client = Client::connect(&format!("{},{}", first.address, second.address)).unwrap();
     let mut follow = client.follow(&web(), Goal::Converged { revision: 1 }, 7);
@@ -136,10 +145,10 @@ async fn a_follower_rides_out_a_lost_member_and_ignores_the_state_before_its_cha
 }
 
 #[tokio::test]
-async fn a_follower_gives_up_at_its_deadline_with_what_it_saw() {
-    // A busy machine may need longer than the first deadline to see anything.
+async fn follow_returns_last_snapshot_at_deadline() {
+    // On a busy machine, the shortest deadline may pass before the first snapshot arrives.
     for deadline in [500, 5_000, 50_000].map(Duration::from_millis) {
-        let member = member(vec![vec![snapshot(9, "converging"), Say::FallSilent]]).await;
+        let member = member(vec![vec![snapshot(9, "converging"), WatchStep::Hang]]).await;
         let client = Client::connect(&member.address).unwrap();
         let mut follow = client.follow(&web(), Goal::Deleted, 7);
         match follow.to_end(Some(deadline)).await.unwrap() {
@@ -151,5 +160,5 @@ async fn a_follower_gives_up_at_its_deadline_with_what_it_saw() {
             other => panic!("{other:?}"),
         }
     }
-    panic!("it saw nothing");
+    panic!("no snapshot arrived before any deadline");
 }

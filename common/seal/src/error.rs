@@ -1,34 +1,36 @@
 use std::io;
 
-/// Why something can't be sealed or read.
+/// An error while loading keys or decrypting data.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyError {
-    /// A text that can't be a master key.
+    /// The master key is shorter than the minimum length.
     #[error(
-        "the encryption key has {0} characters, and needs at least 32: `openssl rand -hex 32` makes one"
+        "the encryption key has {0} characters, but needs at least 32; generate a key with \
+         `openssl rand -hex 32`"
     )]
     TooShort(usize),
-    /// There is no key at all.
-    #[error("the encryption key is empty: `openssl rand -hex 32` makes one")]
+    /// The master key is empty.
+    #[error("the encryption key is empty; generate a key with `openssl rand -hex 32`")]
     Empty,
-    /// What is there was sealed, and no key was given.
-    #[error("{0} is encrypted: give the key with which it was")]
+    /// The data is encrypted, but no master key was provided.
+    #[error("{0} is encrypted, but no encryption key was provided")]
     NoKey(String),
-    /// What is there was sealed with another key.
-    #[error("the given encryption key does not open {0}: it was encrypted with another one")]
+    /// The data was encrypted with a different master key.
+    #[error("failed to decrypt {0}: it was encrypted with a different key")]
     WrongKey(String),
-    /// A file of keys that can't be understood.
-    #[error("{0} is damaged: it does not hold encryption keys")]
+    /// The key file cannot be parsed.
+    #[error("{0} is corrupt: it does not contain valid encryption keys")]
     Damaged(String),
-    /// Sealed bytes that are not what was written, or not at that place.
-    #[error("encrypted data can't be read: {0}")]
+    /// The ciphertext is corrupt, was encrypted for a different context, or uses an unknown data
+    /// key.
+    #[error("failed to decrypt data: {0}")]
     Unreadable(&'static str),
-    /// The file of keys can't be read or written.
+    /// Reading or writing the key file failed.
     #[error("{path}: {source}")]
     Io {
-        /// The file.
+        /// Path of the key file.
         path: String,
-        /// What the system says.
+        /// The underlying I/O error.
         source: io::Error,
     },
 }

@@ -1,12 +1,15 @@
-//! Encryption at rest. What is written is sealed with a *data key* (AES-256-GCM). Data keys are kept in a file beside the data,
-//! each wrapped with the *master key*, which comes from outside and is written nowhere. So a new master key costs one small file.
+//! Encryption at rest, using envelope encryption.
 //!
-//! Knows nothing of what is sealed, and of whom the keys belong to.
+//! Data is encrypted (*sealed*) with a *data key* using AES-256-GCM. Data keys are stored in a key
+//! file next to the data, each wrapped with the *master key*, which the operator supplies and which
+//! is never written to disk. Rotating the master key therefore rewrites only the key file.
+//!
+//! This crate treats the data as opaque bytes and does not depend on the owner of the keys.
 
 mod data_key;
 mod error;
+mod key_file;
 mod master;
-mod ring_file;
 mod seals;
 mod write_key;
 

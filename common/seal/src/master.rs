@@ -1,48 +1,57 @@
-//! The key that comes from outside.
+//! The master key, which the operator supplies.
 
 use crate::KeyError;
 
-/// A master key has so many characters at least: 32 random bytes in hexadecimal or base64 are more.
+/// Minimum length of a master key. 32 random bytes encoded as hexadecimal or base64 exceed this
+/// length.
 pub const MASTER_MIN_BYTES: usize = 32;
 
-/// Hexadecimal digits of a key id: enough to tell apart the keys of one operator.
+/// Number of hexadecimal digits in a key id, enough to distinguish an operator's keys.
 const ID_DIGITS: usize = 12;
 
-/// Separates these keys from whatever else is made of the same text.
-const PURPOSE: &str = "anneal 2026-12 master key of encryption at rest";
+/// Key derivation context, which separates the master key from other keys derived from the same
+/// secret.
+const DERIVATION_CONTEXT: &str = "anneal 2026-12 master key of encryption at rest";
 
-/// A master key. What it is made of is forgotten; printed, it says nothing.
+/// A master key. The secret from which the key was derived is not retained, and `Debug` output is
+/// redacted.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Master(pub(crate) [u8; 32]);
 
 impl Master {
-    /// Of a text: the whole of it counts, but for white space around it.
+    /// Derives a master key from `secret`, ignoring surrounding whitespace.
     ///
     /// # Errors
-    /// If it is too short to be a key.
-    pub fn of(text: &str) -> Result<Self, KeyError> {
-        match text.trim() {
+    /// Fails if the secret is empty or too short.
+    pub fn from_secret(secret: &str) -> Result<Self, KeyError> {
+        match secret.trim() {
             "" => Err(KeyError::Empty),
-            text if text.len() < MASTER_MIN_BYTES => Err(KeyError::TooShort(text.len())),
-            text => Ok(Self(blake3::derive_key(PURPOSE, text.as_bytes()))),
+            secret if secret.len() < MASTER_MIN_BYTES => Err(KeyError::TooShort(secret.len())),
+            secret => Ok(Self(blake3::derive_key(
+                DERIVATION_CONTEXT,
+                secret.as_bytes(),
+            ))),
         }
     }
 
-    /// The keys of a text of several lines: the first seals, all of them open. An administrator who changes the key leaves the old
-    /// one below the new one until every member has seen it.
+    /// Parses a list of master keys, one per line. The first key encrypts, and all keys can
+    /// decrypt.
+    ///
+    /// To rotate keys, the operator lists the old key below the new key until every member has
+    /// loaded the new key.
     ///
     /// # Errors
-    /// If there is none, or one is too short.
-    pub fn list(text: &str) -> Result<Vec<Self>, KeyError> {
+    /// Fails if the list is empty or a key is too short.
+    pub fn parse_list(text: &str) -> Result<Vec<Self>, KeyError> {
         let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
-        let keys: Vec<_> = lines.map(Self::of).collect::<Result<_, _>>()?;
+        let keys: Vec<_> = lines.map(Self::from_secret).collect::<Result<_, _>>()?;
         match keys.is_empty() {
             true => Err(KeyError::Empty),
             false => Ok(keys),
         }
     }
 
-    /// A short identifier that is safe to show and is the same on every machine.
+    /// Returns a short identifier that is safe to display and is the same on every machine.
     pub fn id(&self) -> String {
         blake3::keyed_hash(&self.0, b"key id").to_hex()[..ID_DIGITS].to_owned()
     }

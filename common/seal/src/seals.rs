@@ -1,4 +1,4 @@
-//! Sealing and opening.
+//! Encrypts and decrypts data with the keys of a key file.
 
 use std::{
     collections::{HashMap, hash_map::Entry},
@@ -11,203 +11,222 @@ use ring::aead::{Aad, NONCE_LEN, Nonce};
 
 use crate::{
     KeyError, Master, WriteKey,
-    data_key::{DataKey, KEY_BYTES, is_sealed, key_of, random},
-    ring_file::{RingFile, Wrapped},
+    data_key::{DataKey, KEY_BYTES, is_sealed, key_id, random},
+    key_file::{KeyFile, WrappedKey},
 };
 
-/// Seals and opens what belongs to one file of keys; clones share it.
+/// Encrypts and decrypts data with the data keys of a key file. Clones share the same keys.
 #[derive(Clone, Default)]
 pub struct Seals {
-    /// None: nothing is sealed.
-    shared: Option<Arc<Shared>>,
+    /// `None` if encryption is disabled.
+    shared: Option<Arc<SharedKeyRing>>,
 }
 
-struct Shared {
+struct SharedKeyRing {
     path: PathBuf,
-    keys: RwLock<Keys>,
-    /// Held by whoever writes the file: who seals or opens meanwhile does not wait for the disk.
-    writing: Mutex<()>,
+    keys: RwLock<KeyRing>,
+    /// Serializes writes of the key file. Separate from `keys`, so that encryption and decryption
+    /// never wait for the disk.
+    write_lock: Mutex<()>,
 }
 
 #[derive(Clone)]
-struct Keys {
+struct KeyRing {
     master: Master,
     current: Arc<DataKey>,
-    /// Those of other files among them, once they were needed.
+    /// Data keys by id, including keys loaded on demand from sibling key files.
     all: HashMap<u32, Arc<DataKey>>,
-    /// As they are listed in the file.
+    /// Key ids in the order of the key file.
     order: Vec<u32>,
 }
 
 impl Seals {
-    /// Takes the keys of this file, made if it is not there. Of the master keys the first seals data keys from now on, and any of
-    /// them opens them.
+    /// Loads the key file at `path`, creating the file if needed. Any key in `masters` may unwrap
+    /// the existing data keys, which are then wrapped with the first key.
     ///
     /// # Errors
-    /// If none of them opens what is there, or the file can't be read or written.
+    /// Fails if no master key can unwrap the data keys, or the file cannot be read or written.
     pub fn open(path: &Path, masters: &[Master]) -> Result<Self, KeyError> {
         let Some(first) = masters.first() else {
-            return match RingFile::read(path)? {
+            return match KeyFile::read(path)? {
                 None => Ok(Self::default()),
-                Some(_) => Err(KeyError::NoKey(told(path))),
+                Some(_) => Err(KeyError::NoKey(directory_name(path))),
             };
         };
-        let (mut keys, mut is_new) = match RingFile::read(path)? {
-            None => (Keys::first(first.clone()), true),
+        let (mut keys, mut needs_write) = match KeyFile::read(path)? {
+            None => (KeyRing::generate(first.clone()), true),
             Some(file) => {
-                let opened = masters.iter().find_map(|master| Keys::read(&file, master));
-                let mut keys = opened.ok_or_else(|| KeyError::WrongKey(told(path)))?;
-                let is_other = keys.master != *first;
-                if is_other {
-                    keys.renew(first.clone());
+                let opened = masters
+                    .iter()
+                    .find_map(|master| KeyRing::unwrap_file(&file, master));
+                let mut keys = opened.ok_or_else(|| KeyError::WrongKey(directory_name(path)))?;
+                let master_changed = keys.master != *first;
+                if master_changed {
+                    keys.rotate(first.clone());
                 }
-                (keys, is_other)
+                (keys, master_changed)
             }
         };
-        // Who wrote those may be gone, and nobody would give them a later master key.
-        for file in files_beside(path) {
-            let theirs = masters.iter().find_map(|master| Keys::read(&file, master));
-            is_new |= theirs.is_some_and(|theirs| keys.take(theirs));
+        // Copy the keys from sibling files. Their writers may be gone, in which case those files
+        // would never be rewrapped with a new master key.
+        for file in sibling_key_files(path) {
+            let sibling_keys = masters
+                .iter()
+                .find_map(|master| KeyRing::unwrap_file(&file, master));
+            needs_write |= sibling_keys.is_some_and(|sibling_keys| keys.merge(sibling_keys));
         }
-        if is_new {
+        if needs_write {
             keys.write(path)?;
         }
-        Ok(Self::of(path, keys))
+        Ok(Self::from_key_ring(path, keys))
     }
 
-    /// Opens what was sealed with the keys of such a file, which came from elsewhere (`from`) and stays as it is.
+    /// Loads a read-only copy of a key file. `from` names the file's origin in error messages.
     ///
     /// # Errors
-    /// If it is none, or none of the master keys opens it.
+    /// Fails if `file` is not a valid key file, or no master key can unwrap its data keys.
     pub fn of_copy(file: &[u8], from: &Path, masters: &[Master]) -> Result<Self, KeyError> {
         let name = || from.display().to_string();
-        let file = RingFile::of(file).ok_or_else(|| KeyError::Damaged(name()))?;
-        let keys = masters.iter().find_map(|master| Keys::read(&file, master));
+        let file = KeyFile::parse(file).ok_or_else(|| KeyError::Damaged(name()))?;
+        let keys = masters
+            .iter()
+            .find_map(|master| KeyRing::unwrap_file(&file, master));
         let keys = keys.ok_or_else(|| match masters.is_empty() {
             true => KeyError::NoKey(name()),
             false => KeyError::WrongKey(name()),
         })?;
-        Ok(Self::of(Path::new(""), keys))
+        Ok(Self::from_key_ring(Path::new(""), keys))
     }
 
-    fn of(path: &Path, keys: Keys) -> Self {
-        let shared = Shared {
+    fn from_key_ring(path: &Path, keys: KeyRing) -> Self {
+        let shared = SharedKeyRing {
             path: path.to_owned(),
             keys: RwLock::new(keys),
-            writing: Mutex::new(()),
+            write_lock: Mutex::new(()),
         };
         Self {
             shared: Some(Arc::new(shared)),
         }
     }
 
-    /// Whether anything is sealed.
+    /// Returns whether encryption is enabled.
     pub fn is_on(&self) -> bool {
         self.shared.is_some()
     }
 
-    /// The data key of what is sealed now; 0: nothing is.
+    /// Returns the id of the data key used for new writes, or 0 if encryption is disabled.
     pub fn current(&self) -> u32 {
         let keys = self.shared.as_ref().map(|shared| shared.read());
         keys.map_or(0, |keys| keys.current.id)
     }
 
-    /// The id of the oldest data key, which stays the same for as long as the file does; 0: there is none.
+    /// Returns the id of the oldest data key, which is stable for the lifetime of the key file, or
+    /// 0 if encryption is disabled.
     pub fn first(&self) -> u32 {
         let keys = self.shared.as_ref().map(|shared| shared.read());
         keys.and_then(|keys| keys.order.first().copied())
             .unwrap_or(0)
     }
 
-    /// Tells the present master key from others, and gives nothing of it away; 0: nothing is sealed. Elsewhere (`at`), the same key has
-    /// another mark.
-    pub fn mark(&self, at: &str) -> u64 {
+    /// Returns a fingerprint that identifies the current master key without revealing it, or 0 if
+    /// encryption is disabled. The fingerprint differs for each `scope`.
+    pub fn mark(&self, scope: &str) -> u64 {
         let Some(shared) = &self.shared else {
             return 0;
         };
-        let mark = blake3::keyed_hash(&shared.read().master.0, at.as_bytes());
-        let (first, _) = mark.as_bytes().split_first_chunk().expect("it is longer");
+        let mark = blake3::keyed_hash(&shared.read().master.0, scope.as_bytes());
+        let (first, _) = mark
+            .as_bytes()
+            .split_first_chunk()
+            .expect("a BLAKE3 hash is longer than 8 bytes");
         u64::from_le_bytes(*first).max(1)
     }
 
-    /// The [id](Master::id) of the current master key; `None` if nothing is sealed.
+    /// Returns the [id](Master::id) of the current master key, or `None` if encryption is disabled.
     pub fn master_id(&self) -> Option<String> {
         Some(self.shared.as_ref()?.read().master.id())
     }
 
-    /// Takes another master key, with a new data key for what is sealed from now on. Whether it is another one.
+    /// Rotates to a new master key and generates a new data key for later writes. Returns whether
+    /// the master key changed.
     ///
     /// # Errors
-    /// If the file can't be written; then nothing has changed.
+    /// Fails if the key file cannot be written, in which case the old keys remain in use.
     pub fn renew(&self, master: &Master) -> Result<bool, KeyError> {
         let Some(shared) = &self.shared else {
             return Ok(false);
         };
-        let _writing = shared.writing.lock();
+        let _writing = shared.write_lock.lock();
         let mut renewed = shared.read().clone();
         if renewed.master == *master {
             return Ok(false);
         }
-        renewed.renew(master.clone());
+        renewed.rotate(master.clone());
         renewed.write(&shared.path)?;
         *shared.keys.write().unwrap_or_else(PoisonError::into_inner) = renewed;
         Ok(true)
     }
 
-    /// The bytes as they may be stored: sealed, if there are keys. Opened again only under the same place, such as the name of
-    /// what they belong to.
-    pub fn seal(&self, place: &[u8], plain: &[u8]) -> Vec<u8> {
+    /// Encrypts `plaintext` for storage, or copies it unchanged if encryption is disabled.
+    ///
+    /// `context` is authenticated data, such as the name of the owning record. Decryption requires
+    /// the same context.
+    pub fn seal(&self, context: &[u8], plaintext: &[u8]) -> Vec<u8> {
         let mut stored = Vec::new();
-        self.seal_onto(place, plain, &mut stored);
+        self.seal_onto(context, plaintext, &mut stored);
         stored
     }
 
-    /// The same, put behind what the buffer holds.
-    pub fn seal_onto(&self, place: &[u8], plain: &[u8], stored: &mut Vec<u8>) {
+    /// Like [`Self::seal`], but appends the result to `stored`.
+    pub fn seal_onto(&self, context: &[u8], plaintext: &[u8], stored: &mut Vec<u8>) {
         let Some(shared) = &self.shared else {
-            return stored.extend_from_slice(plain);
+            return stored.extend_from_slice(plaintext);
         };
         let current = Arc::clone(&shared.read().current);
-        current.seal_onto(place, plain, stored);
+        current.seal_onto(context, plaintext, stored);
     }
 
-    /// The plain bytes of stored ones, sealed or not.
+    /// Decrypts stored bytes. Unencrypted input is returned unchanged.
     ///
     /// # Errors
-    /// If there is no key for them, or they are not what was sealed for this place.
-    pub fn unseal(&self, place: &[u8], mut stored: Vec<u8>) -> Result<Vec<u8>, KeyError> {
+    /// Fails if the data key is unknown, or the data is corrupt or was encrypted for a different
+    /// context.
+    pub fn unseal(&self, context: &[u8], mut stored: Vec<u8>) -> Result<Vec<u8>, KeyError> {
         if !is_sealed(&stored) {
             return Ok(stored);
         }
-        let length = self.key_of(&stored)?.unseal(place, &mut stored)?;
+        let length = self.data_key_for(&stored)?.unseal(context, &mut stored)?;
         stored.truncate(length);
         Ok(stored)
     }
 
-    fn key_of(&self, sealed: &[u8]) -> Result<Arc<DataKey>, KeyError> {
-        let id = key_of(sealed)?;
+    fn data_key_for(&self, sealed: &[u8]) -> Result<Arc<DataKey>, KeyError> {
+        let id = key_id(sealed)?;
         let shared = self.shared.as_ref();
         let known = shared.and_then(|shared| shared.read().all.get(&id).cloned());
-        let key = known.or_else(|| shared?.find_beside(id));
-        key.ok_or(KeyError::Unreadable("its key is not there"))
+        let key = known.or_else(|| shared?.find_in_sibling_files(id));
+        key.ok_or(KeyError::Unreadable("the data key is missing"))
     }
 
-    /// A key for another process that only writes; none if nothing is sealed.
+    /// Derives a key for another process that only needs to encrypt. Returns `None` if encryption
+    /// is disabled.
     pub fn write_key(&self) -> Option<WriteKey> {
         let shared = self.shared.as_ref()?;
         let current = Arc::clone(&shared.read().current);
-        Some(WriteKey::of(&current))
+        Some(WriteKey::derive(&current))
     }
 
-    /// What a [`WriteKey`] has sealed.
+    /// Decrypts data that was encrypted with a [`WriteKey`].
     ///
     /// # Errors
-    /// If there is no key for it, or it is not what was sealed for this place.
-    pub fn unseal_written(&self, place: &[u8], sealed: &[u8]) -> Result<Vec<u8>, KeyError> {
-        WriteKey::unseal(place, sealed, |sealed| self.key_of(sealed))
+    /// Fails if the data key is unknown, or the data is corrupt or was encrypted for a different
+    /// context.
+    pub fn unseal_written(&self, context: &[u8], sealed: &[u8]) -> Result<Vec<u8>, KeyError> {
+        WriteKey::unseal(context, sealed, |sealed| self.data_key_for(sealed))
     }
 
-    /// All data keys, for somebody who gets what they have sealed, over a line that is safe.
+    /// Exports all data keys in plaintext for a recipient of the encrypted data. Send the keys only
+    /// over a secure channel.
     pub fn give(&self) -> Vec<(u32, Vec<u8>)> {
         let Some(shared) = &self.shared else {
             return Vec::new();
@@ -217,27 +236,28 @@ impl Seals {
         all.map(|key| (key.id, key.bytes.to_vec())).collect()
     }
 
-    /// Opens what was sealed with keys that somebody gave. It seals nothing worth keeping: its keys are in no file.
+    /// Imports the data keys exported by [`Self::give`]. Use the result only for decryption,
+    /// because its keys are not persisted.
     ///
     /// # Errors
-    /// If one is no key.
+    /// Fails if a key has the wrong length.
     pub fn given(keys: &[(u32, Vec<u8>)]) -> Result<Self, KeyError> {
         let mut all = HashMap::new();
         for (id, bytes) in keys {
             let bytes = bytes.as_slice().try_into();
-            let bytes = bytes.map_err(|_| KeyError::Damaged("a key that was given".to_owned()))?;
+            let bytes = bytes.map_err(|_| KeyError::Damaged("the received key list".to_owned()))?;
             all.insert(*id, Arc::new(DataKey::new(*id, bytes)));
         }
         let Some(current) = all.values().next().cloned() else {
             return Ok(Self::default());
         };
-        let keys = Keys {
+        let keys = KeyRing {
             master: Master(random()),
             current,
             order: all.keys().copied().collect(),
             all,
         };
-        Ok(Self::of(Path::new(""), keys))
+        Ok(Self::from_key_ring(Path::new(""), keys))
     }
 }
 
@@ -247,60 +267,63 @@ impl fmt::Debug for Seals {
     }
 }
 
-impl Shared {
-    fn read(&self) -> RwLockReadGuard<'_, Keys> {
+impl SharedKeyRing {
+    fn read(&self) -> RwLockReadGuard<'_, KeyRing> {
         self.keys.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A data key of another file of keys in the same directory. Several processes may share what is sealed there: each writes
-    /// its own file, so that none loses a key of another, and opens what was sealed by those with the same master key.
-    fn find_beside(&self, id: u32) -> Option<Arc<DataKey>> {
+    /// Searches the sibling key files for a data key.
+    ///
+    /// Several processes may share a directory. Each process writes its own key file, so that no
+    /// process overwrites another's keys, and can decrypt the data of all processes with the same
+    /// master key.
+    fn find_in_sibling_files(&self, id: u32) -> Option<Arc<DataKey>> {
         let master = self.read().master.clone();
-        let mut files = files_beside(&self.path).into_iter();
-        let found = files.find_map(|file| Keys::read(&file, &master)?.all.remove(&id))?;
+        let mut files = sibling_key_files(&self.path).into_iter();
+        let found = files.find_map(|file| KeyRing::unwrap_file(&file, &master)?.all.remove(&id))?;
         let mut keys = self.keys.write().unwrap_or_else(PoisonError::into_inner);
         keys.all.insert(id, Arc::clone(&found));
         Some(found)
     }
 }
 
-/// The files of keys of others who share the directory: of the same name up to the first dash.
-fn files_beside(path: &Path) -> Vec<RingFile> {
+/// Reads the other key files in the directory, whose names match `path` up to the first dash.
+fn sibling_key_files(path: &Path) -> Vec<KeyFile> {
     let own = path.file_name().and_then(|name| name.to_str());
     let kind = own.and_then(|name| name.split_once('-'));
     let files = path.parent().and_then(|parent| fs::read_dir(parent).ok());
     let (Some((kind, _)), Some(files)) = (kind, files) else {
         return Vec::new();
     };
-    let is_one = |name: &str| {
+    let is_key_file = |name: &str| {
         name.strip_prefix(kind)
             .is_some_and(|rest| rest.starts_with('-'))
     };
     let files = files.flatten().filter(|file| {
         let name = file.file_name();
         let name = name.to_str();
-        name != own && name.is_some_and(is_one)
+        name != own && name.is_some_and(is_key_file)
     });
-    let read = |file: fs::DirEntry| RingFile::read(&file.path()).ok()?;
+    let read = |file: fs::DirEntry| KeyFile::read(&file.path()).ok()?;
     files.filter_map(read).collect()
 }
 
-impl Keys {
-    /// Keeps what others have too. Whether any of it was new.
-    fn take(&mut self, others: Self) -> bool {
+impl KeyRing {
+    /// Adds the data keys of `other`. Returns whether any key was new.
+    fn merge(&mut self, other: Self) -> bool {
         let known = self.order.len();
-        for (id, key) in others.all {
-            if let Entry::Vacant(place) = self.all.entry(id) {
-                place.insert(key);
-                // The newest stays last.
+        for (id, key) in other.all {
+            if let Entry::Vacant(entry) = self.all.entry(id) {
+                entry.insert(key);
+                // Insert at the front, because the last key is the current key.
                 self.order.insert(0, id);
             }
         }
         self.order.len() > known
     }
 
-    fn first(master: Master) -> Self {
-        let current = Arc::new(DataKey::draw(&[]));
+    fn generate(master: Master) -> Self {
+        let current = Arc::new(DataKey::generate(&[]));
         Self {
             master,
             all: HashMap::from([(current.id, Arc::clone(&current))]),
@@ -309,16 +332,20 @@ impl Keys {
         }
     }
 
-    /// `None`: another master key has sealed them.
-    fn read(file: &RingFile, master: &Master) -> Option<Self> {
+    /// Unwraps the data keys in `file`. Returns `None` if they were wrapped with a different master
+    /// key.
+    fn unwrap_file(file: &KeyFile, master: &Master) -> Option<Self> {
         let wrapping = DataKey::new(0, master.0);
         let mut all = HashMap::new();
         let mut order = Vec::new();
         for wrapped in &file.keys {
             let mut sealed = wrapped.sealed.clone();
             let nonce = Nonce::try_assume_unique_for_key(&wrapped.nonce).ok()?;
-            let place = Aad::from(wrapped.id.to_le_bytes());
-            let opened = wrapping.key.open_in_place(nonce, place, &mut sealed).ok()?;
+            let context = Aad::from(wrapped.id.to_le_bytes());
+            let opened = wrapping
+                .key
+                .open_in_place(nonce, context, &mut sealed)
+                .ok()?;
             let bytes = <[u8; KEY_BYTES]>::try_from(&*opened).ok()?;
             all.insert(wrapped.id, Arc::new(DataKey::new(wrapped.id, bytes)));
             order.push(wrapped.id);
@@ -332,8 +359,8 @@ impl Keys {
         })
     }
 
-    fn renew(&mut self, master: Master) {
-        let current = Arc::new(DataKey::draw(&self.order));
+    fn rotate(&mut self, master: Master) {
+        let current = Arc::new(DataKey::generate(&self.order));
         self.master = master;
         self.order.push(current.id);
         self.all.insert(current.id, Arc::clone(&current));
@@ -345,23 +372,23 @@ impl Keys {
         let wrap = |id: &u32| {
             let nonce: [u8; NONCE_LEN] = random();
             let mut sealed = self.all[id].bytes.to_vec();
-            let place = Aad::from(id.to_le_bytes());
+            let context = Aad::from(id.to_le_bytes());
             let unique = Nonce::assume_unique_for_key(nonce);
-            let done = wrapping
+            let result = wrapping
                 .key
-                .seal_in_place_append_tag(unique, place, &mut sealed);
-            done.expect("a key is short");
-            Wrapped {
+                .seal_in_place_append_tag(unique, context, &mut sealed);
+            result.expect("a key is below the AES-GCM size limit");
+            WrappedKey {
                 id: *id,
                 nonce: nonce.to_vec(),
                 sealed,
             }
         };
-        RingFile::new(self.order.iter().map(wrap).collect()).write(path)
+        KeyFile::new(self.order.iter().map(wrap).collect()).write(path)
     }
 }
 
-fn told(path: &Path) -> String {
+fn directory_name(path: &Path) -> String {
     let directory = path.parent().unwrap_or(path);
     directory.display().to_string()
 }

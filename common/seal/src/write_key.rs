@@ -1,4 +1,4 @@
-//! Keys for processes that write and never read.
+//! Derived keys for processes that only encrypt.
 
 use std::{fmt, sync::Arc};
 
@@ -6,13 +6,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     KeyError,
-    data_key::{DataKey, HEAD_BYTES, KEY_BYTES, random},
+    data_key::{DataKey, HEADER_BYTES, KEY_BYTES, random},
 };
 
 const SALT_BYTES: usize = 16;
 const TAG_BYTES: usize = 16;
 
-/// Seals what one process writes. It is made of the data key of that time, which can't be found out from it.
+/// A key that lets another process encrypt its output. Derived from the current data key, which
+/// cannot be recovered from it.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WriteKey {
     data_key: u32,
@@ -20,18 +21,18 @@ pub struct WriteKey {
     bytes: [u8; KEY_BYTES],
 }
 
-/// The same, ready for use.
+/// Encrypts data with a [`WriteKey`].
 pub struct Writer {
     salt: [u8; SALT_BYTES],
     key: DataKey,
 }
 
 impl WriteKey {
-    pub(crate) fn of(data_key: &DataKey) -> Self {
-        Self::salted(data_key, random())
+    pub(crate) fn derive(data_key: &DataKey) -> Self {
+        Self::derive_with_salt(data_key, random())
     }
 
-    fn salted(data_key: &DataKey, salt: [u8; SALT_BYTES]) -> Self {
+    fn derive_with_salt(data_key: &DataKey, salt: [u8; SALT_BYTES]) -> Self {
         Self {
             data_key: data_key.id,
             salt,
@@ -39,7 +40,7 @@ impl WriteKey {
         }
     }
 
-    /// Ready for use.
+    /// Creates a [`Writer`] that encrypts with this key.
     pub fn writer(&self) -> Writer {
         Writer {
             salt: self.salt,
@@ -48,29 +49,32 @@ impl WriteKey {
     }
 
     pub(crate) fn unseal(
-        place: &[u8],
+        context: &[u8],
         written: &[u8],
         data_key: impl FnOnce(&[u8]) -> Result<Arc<DataKey>, KeyError>,
     ) -> Result<Vec<u8>, KeyError> {
         let (salt, sealed) = written
             .split_first_chunk()
-            .ok_or(KeyError::Unreadable("it is cut short"))?;
-        let key = Self::salted(&*data_key(sealed)?, *salt).writer().key;
+            .ok_or(KeyError::Unreadable("the ciphertext is truncated"))?;
+        let key = Self::derive_with_salt(&*data_key(sealed)?, *salt)
+            .writer()
+            .key;
         let mut sealed = sealed.to_vec();
-        let length = key.unseal(place, &mut sealed)?;
+        let length = key.unseal(context, &mut sealed)?;
         sealed.truncate(length);
         Ok(sealed)
     }
 }
 
 impl Writer {
-    /// So much longer than the plain bytes are the sealed ones.
-    pub const OVERHEAD_BYTES: usize = SALT_BYTES + HEAD_BYTES + TAG_BYTES;
+    /// Number of bytes that encryption adds to the plaintext.
+    pub const OVERHEAD_BYTES: usize = SALT_BYTES + HEADER_BYTES + TAG_BYTES;
 
-    /// Seals bytes for a place, to be opened with [`crate::Seals::unseal_written`].
-    pub fn seal(&self, place: &[u8], plain: &[u8]) -> Vec<u8> {
+    /// Encrypts `plaintext` for the given context. Decrypt the result with
+    /// [`crate::Seals::unseal_written`].
+    pub fn seal(&self, context: &[u8], plaintext: &[u8]) -> Vec<u8> {
         let mut sealed = self.salt.to_vec();
-        self.key.seal_onto(place, plain, &mut sealed);
+        self.key.seal_onto(context, plaintext, &mut sealed);
         sealed
     }
 }

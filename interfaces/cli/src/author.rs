@@ -1,45 +1,47 @@
-//! Who runs this command, as it is kept with the revisions that it makes.
+//! Identifies the user who runs the command. The cluster records this author with each revision.
 
 use std::fs;
 
 use rustix::process::getuid;
 use rustix::system::uname;
 
-/// Set, it says who asks: a CI system knows the person behind a job, and the machine does not.
-const GIVEN: &str = "ANNEAL_BY";
-/// Characters of a user's or a machine's name that are told.
-const NAME_CHARACTERS: usize = 100;
+/// Environment variable that overrides the author, so that a CI system can name the user who
+/// triggered a job.
+const AUTHOR_VARIABLE: &str = "ANNEAL_BY";
+/// Maximum number of characters kept from a user name or host name.
+const MAX_NAME_CHARS: usize = 100;
 
-/// `user@host`, or what `ANNEAL_BY` says.
+/// Returns the value of `ANNEAL_BY` if set, and `user@host` otherwise.
 pub(crate) fn author() -> String {
-    let given = variable(GIVEN);
+    let given = non_empty_env_var(AUTHOR_VARIABLE);
     given.unwrap_or_else(|| {
-        let user = variable("USER").or_else(|| variable("LOGNAME"));
-        let user = user.unwrap_or_else(user_of_process);
+        let user = non_empty_env_var("USER").or_else(|| non_empty_env_var("LOGNAME"));
+        let user = user.unwrap_or_else(process_user_name);
         let host = uname().nodename().to_string_lossy().into_owned();
-        format!("{}@{}", name(&user), name(&host))
+        format!("{}@{}", sanitize_name(&user), sanitize_name(&host))
     })
 }
 
-fn variable(name: &str) -> Option<String> {
+fn non_empty_env_var(name: &str) -> Option<String> {
     let value = std::env::var_os(name)?.to_string_lossy().into_owned();
     Some(value).filter(|value| !value.trim().is_empty())
 }
 
-/// Without what could not be told on one line.
-fn name(text: &str) -> String {
-    let shown = text.chars().filter(|c| !c.is_control());
-    shown.take(NAME_CHARACTERS).collect()
+/// Strips control characters from a name and truncates the result, so that the name fits on one
+/// line.
+fn sanitize_name(text: &str) -> String {
+    let printable = text.chars().filter(|c| !c.is_control());
+    printable.take(MAX_NAME_CHARS).collect()
 }
 
-fn user_of_process() -> String {
+fn process_user_name() -> String {
     let uid = getuid().as_raw().to_string();
     let users = fs::read_to_string("/etc/passwd").unwrap_or_default();
-    user_in(&users, &uid).map_or_else(|| format!("uid {uid}"), str::to_owned)
+    find_user_name(&users, &uid).map_or_else(|| format!("uid {uid}"), str::to_owned)
 }
 
-/// The name of a user id in the lines of `/etc/passwd`.
-fn user_in<'a>(users: &'a str, uid: &str) -> Option<&'a str> {
+/// Looks up the user name for `uid` in the contents of `/etc/passwd`.
+fn find_user_name<'a>(users: &'a str, uid: &str) -> Option<&'a str> {
     users.lines().find_map(|line| {
         let mut fields = line.split(':');
         let name = fields.next()?;
@@ -52,16 +54,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_user_without_a_variable_is_found_by_id() {
+    fn user_name_is_looked_up_by_uid() {
         let users =
             "root:x:0:0:root:/root:/bin/bash\nodd line\nann:x:1000:1000::/home/ann:/bin/sh\n";
-        assert_eq!(user_in(users, "1000"), Some("ann"));
-        assert_eq!(user_in(users, "7"), None);
+        assert_eq!(find_user_name(users, "1000"), Some("ann"));
+        assert_eq!(find_user_name(users, "7"), None);
     }
 
     #[test]
-    fn a_name_is_told_on_one_line() {
-        assert_eq!(name("a\nb\u{1b}[2J"), "ab[2J");
-        assert_eq!(name(&"x".repeat(500)).len(), NAME_CHARACTERS);
+    fn names_are_sanitized_and_truncated() {
+        assert_eq!(sanitize_name("a\nb\u{1b}[2J"), "ab[2J");
+        assert_eq!(sanitize_name(&"x".repeat(500)).len(), MAX_NAME_CHARS);
     }
 }

@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 
-use crate::duration::{self, FAR};
+use crate::duration::{self, FOREVER};
 use crate::limits::TemplateLimits;
 
-/// What every command takes, before or after its name.
+/// Global options, accepted before or after the command name.
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Common options")]
-pub(crate) struct Common {
-    /// Members to ask, each tried in turn
+pub(crate) struct GlobalArgs {
+    /// Cluster members to connect to, tried in order
     #[arg(
         long,
         global = true,
@@ -37,21 +37,21 @@ pub(crate) struct Common {
     )]
     pub(crate) namespace: String,
 
-    /// Form of the answer
+    /// Output format
     #[arg(
         short,
         long,
         global = true,
         value_name = "FORM",
         value_enum,
-        default_value_t = Form::Table,
+        default_value_t = OutputFormat::Table,
         hide_possible_values = true,
-        help = "Form of the answer: table or json"
+        help = "Output format: table or json"
     )]
-    pub(crate) output: Form,
+    pub(crate) output: OutputFormat,
 
-    /// Time between two lines that say what runs, where progress goes to no terminal [default: 10s]; 0 for none. Given, they
-    /// are said with -o json too, on standard error
+    /// Interval between progress lines when output is not a terminal, or 0 to disable them
+    /// [default: 10s]. If set, progress is also printed with -o json, on standard error
     #[arg(
         long,
         global = true,
@@ -62,7 +62,8 @@ pub(crate) struct Common {
     )]
     pub(crate) progress_interval: Option<Duration>,
 
-    /// File with an access token, shown with every call; without it, ANNEAL_TOKEN has the token itself
+    /// File containing the access token to send with each request. Alternatively, set ANNEAL_TOKEN
+    /// to the token itself
     #[arg(
         long,
         global = true,
@@ -73,14 +74,15 @@ pub(crate) struct Common {
     pub(crate) token_file: Option<PathBuf>,
 
     #[command(flatten)]
-    pub(crate) tls: Tls,
+    pub(crate) tls: TlsArgs,
 }
 
-/// TLS. For `serve` these are the member's own, for every other command the client's; with a token the authority's will do.
+/// TLS files: the member's for `serve`, and the client's for all other commands. A client with a
+/// token needs only the CA certificate.
 #[derive(Debug, Clone, Default, Args)]
 #[command(next_help_heading = "TLS (PEM files)")]
-pub(crate) struct Tls {
-    /// Certificates of the authority that signed the other side's
+pub(crate) struct TlsArgs {
+    /// CA certificates used to verify the peer's certificate
     #[arg(
         long,
         global = true,
@@ -90,7 +92,7 @@ pub(crate) struct Tls {
     )]
     pub(crate) tls_ca: Option<PathBuf>,
 
-    /// This side's certificate
+    /// Certificate to present to the peer
     #[arg(
         long,
         global = true,
@@ -100,7 +102,7 @@ pub(crate) struct Tls {
     )]
     pub(crate) tls_cert: Option<PathBuf>,
 
-    /// The key of this side's certificate
+    /// Private key for --tls-cert
     #[arg(
         long,
         global = true,
@@ -111,27 +113,29 @@ pub(crate) struct Tls {
     pub(crate) tls_key: Option<PathBuf>,
 }
 
-/// How answers are written.
+/// Output format selected by `--output`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Form {
-    /// For people.
+pub(crate) enum OutputFormat {
+    /// Human-readable text and tables.
     Table,
-    /// For programs: one array for a listing, one object for a thing, one object a line for a stream.
+    /// JSON: an array for a listing, an object for a single item, and one object per line for a
+    /// stream.
     Json,
 }
 
-/// The limit of one call, on every command that calls and has no other `--timeout`.
+/// The `--timeout` flag of commands that send requests and have no stack timeout.
 #[derive(Debug, Clone, Args)]
-pub(crate) struct CallLimit {
-    /// Longest time for one call [default: 10s]; streams, submissions and --wait are not cut by it
+pub(crate) struct RequestTimeout {
+    /// Timeout for each request [default: 10s]. Does not apply to streams, submissions or --wait
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) timeout: Option<Duration>,
 }
 
-/// `--wait`, on every command that changes something.
+/// The `--wait` flag of commands that return once the change is committed.
 #[derive(Debug, Clone, Default, Args)]
-pub(crate) struct Wait {
-    /// Follow the change to its end, for at most DURATION; without it, return when it is committed
+pub(crate) struct WaitArgs {
+    /// Wait for the change to complete, for at most DURATION if given. By default, return as soon
+    /// as the change is committed
     #[arg(
         long,
         value_name = "DURATION",
@@ -142,10 +146,10 @@ pub(crate) struct Wait {
     wait: Option<Option<Duration>>,
 }
 
-/// `--wait`, on the commands that follow in any case.
+/// The `--wait` flag of commands that always wait for the change to complete.
 #[derive(Debug, Clone, Args)]
-pub(crate) struct WaitAtMost {
-    /// Follow for at most DURATION; without it, to the end
+pub(crate) struct WaitLimitArgs {
+    /// Stop waiting after DURATION. By default, wait until the change completes
     #[arg(
         long,
         value_name = "DURATION",
@@ -156,57 +160,55 @@ pub(crate) struct WaitAtMost {
     wait: Option<Option<Duration>>,
 }
 
-impl WaitAtMost {
-    /// What was asked for, as one value.
-    pub(crate) fn patience(&self) -> Patience {
+impl WaitLimitArgs {
+    pub(crate) fn mode(&self) -> WaitMode {
         match self.wait {
-            Some(Some(limit)) => Patience::Limited(limit),
-            None | Some(None) => Patience::Endless,
+            Some(Some(limit)) => WaitMode::Limited(limit),
+            None | Some(None) => WaitMode::Unlimited,
         }
     }
 }
 
-/// How long a change is followed.
+/// How long a command waits for its change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Patience {
-    /// Until the command is committed.
-    Committed,
-    /// To the end.
-    Endless,
-    /// To the end, or until this much time has passed.
+pub(crate) enum WaitMode {
+    /// Return as soon as the change is committed to the log.
+    UntilCommitted,
+    /// Wait until the change completes.
+    Unlimited,
+    /// Wait until the change completes or the timeout elapses.
     Limited(Duration),
 }
 
-impl Patience {
-    /// For how long a change is followed, if it is.
+impl WaitMode {
+    /// Returns the wait timeout, which is effectively infinite unless the mode is `Limited`.
     pub(crate) fn limit(self) -> Duration {
         match self {
             Self::Limited(limit) => limit,
-            Self::Committed | Self::Endless => FAR,
+            Self::UntilCommitted | Self::Unlimited => FOREVER,
         }
     }
 
-    /// The patience that is left when so much time has passed.
-    pub(crate) fn less(self, passed: Duration) -> Self {
+    /// Returns the wait mode with `elapsed` subtracted from its timeout.
+    pub(crate) fn remaining_after(self, elapsed: Duration) -> Self {
         match self {
-            Self::Limited(limit) => Self::Limited(limit.saturating_sub(passed)),
-            endless => endless,
+            Self::Limited(limit) => Self::Limited(limit.saturating_sub(elapsed)),
+            other => other,
         }
     }
 }
 
-impl Wait {
-    /// What was asked for, as one value.
-    pub(crate) fn patience(&self) -> Patience {
+impl WaitArgs {
+    pub(crate) fn mode(&self) -> WaitMode {
         match self.wait {
-            None => Patience::Committed,
-            Some(None) => Patience::Endless,
-            Some(Some(limit)) => Patience::Limited(limit),
+            None => WaitMode::UntilCommitted,
+            Some(None) => WaitMode::Unlimited,
+            Some(Some(limit)) => WaitMode::Limited(limit),
         }
     }
 }
 
-/// HOST:PORT of a member.
+/// Validates a member endpoint of the form `HOST:PORT`.
 pub(crate) fn parse_endpoint(text: &str) -> Result<String, String> {
     let text = text.trim();
     let (host, port) = text
@@ -221,23 +223,23 @@ pub(crate) fn parse_endpoint(text: &str) -> Result<String, String> {
     }
 }
 
-/// What goes with a template.
+/// Environments, parameters and limits that accompany a template.
 #[derive(Debug, Clone, Args)]
-pub(crate) struct Inputs {
-    /// An environment; of several, the later wins
+pub(crate) struct TemplateInputs {
+    /// Environment file. May be repeated; later files take precedence
     #[arg(short, long = "environment", value_name = "FILE")]
     pub(crate) environments: Vec<PathBuf>,
 
-    /// A parameter's value, winning over environments
-    #[arg(short, long = "parameter", value_name = "KEY=VALUE", value_parser = parameter)]
+    /// Set a template parameter, overriding environment files. May be repeated
+    #[arg(short, long = "parameter", value_name = "KEY=VALUE", value_parser = parse_key_value)]
     pub(crate) parameters: Vec<(String, String)>,
 
     #[command(flatten)]
     pub(crate) limits: TemplateLimits,
 }
 
-/// KEY=VALUE.
-pub(crate) fn parameter(text: &str) -> Result<(String, String), String> {
+/// Parses `KEY=VALUE`.
+pub(crate) fn parse_key_value(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((name, value)) if !name.is_empty() => Ok((name.to_string(), value.to_string())),
         _ => Err("expected KEY=VALUE".into()),
@@ -249,7 +251,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn endpoints_are_host_and_port() {
+    fn endpoint_requires_host_and_port() {
         for good in ["127.0.0.1:7400", "[::1]:7400", "db.example:1"] {
             assert_eq!(parse_endpoint(good), Ok(good.to_string()));
         }
@@ -268,9 +270,9 @@ mod tests {
 
     #[test]
     fn a_parameter_is_split_at_its_first_equals_sign() {
-        assert_eq!(parameter("a=b=c"), Ok(("a".into(), "b=c".into())));
-        assert_eq!(parameter("a="), Ok(("a".into(), String::new())));
-        assert!(parameter("=b").is_err());
-        assert!(parameter("a").is_err());
+        assert_eq!(parse_key_value("a=b=c"), Ok(("a".into(), "b=c".into())));
+        assert_eq!(parse_key_value("a="), Ok(("a".into(), String::new())));
+        assert!(parse_key_value("=b").is_err());
+        assert!(parse_key_value("a").is_err());
     }
 }

@@ -1,29 +1,29 @@
-//! Durations as people write them on a command line: `90s`, `5m`, `1h30m`, `0.5s`, `300ms`, `45` (seconds).
+//! Parses command-line durations such as `90s`, `5m`, `1h30m`, `0.5s`, `300ms` and `45` (seconds).
 
 use std::time::Duration;
 
-/// Longest duration that is taken: a hundred years. Longer ones are typing mistakes, and would overflow deadlines.
+/// Maximum accepted duration (100 years). Longer values are typos and would overflow deadlines.
 const MAX_SECONDS: f64 = 100.0 * 365.25 * 86_400.0;
 
-/// As good as for ever: deadlines can't hold more.
-pub(crate) const FAR: Duration = Duration::from_secs(100 * 365 * 86_400);
+/// An effectively infinite duration that can still be added to an `Instant` without overflow.
+pub(crate) const FOREVER: Duration = Duration::from_secs(100 * 365 * 86_400);
 
-/// Parses a duration; the error says what is accepted.
+/// Parses a duration. The error message lists the accepted forms.
 pub(crate) fn parse(text: &str) -> Result<Duration, String> {
-    let seconds = seconds_of(text.trim())
+    let seconds = parse_seconds(text.trim())
         .ok_or_else(|| "expected a duration such as 30s, 5m, 1h30m or 500ms".to_string())?;
     if seconds > MAX_SECONDS {
-        return Err("longer than a hundred years".into());
+        return Err("the duration must not exceed 100 years".into());
     }
     Ok(Duration::from_secs_f64(seconds))
 }
 
-/// The shortest way to write a duration, for messages.
+/// Formats a duration compactly for messages.
 pub(crate) fn show(duration: Duration) -> String {
     humantime::format_duration(duration).to_string()
 }
 
-fn seconds_of(text: &str) -> Option<f64> {
+fn parse_seconds(text: &str) -> Option<f64> {
     if text.is_empty() {
         return None;
     }
@@ -38,7 +38,8 @@ fn seconds_of(text: &str) -> Option<f64> {
         let letters = rest
             .find(|c: char| !c.is_ascii_alphabetic())
             .unwrap_or(rest.len());
-        // A number alone is seconds, but only when it is all there is: `1m30` is a mistake.
+        // A number without a unit means seconds only if the number is the entire input, so `1m30`
+        // is rejected.
         let unit = match &rest[..letters] {
             "" if digits == text.len() => 1.0,
             "ms" => 0.001,
@@ -73,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn people_write_durations_in_many_ways() {
+    fn parses_all_supported_duration_forms() {
         for (text, millis) in [
             ("0", 0),
             ("45", 45_000),
@@ -90,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_a_duration_is_refused() {
+    fn invalid_durations_are_rejected() {
         for text in [
             "",
             "s",

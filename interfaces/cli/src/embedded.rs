@@ -1,7 +1,8 @@
-//! The one-member cluster of a directory: made by `anneal up` when no cluster is named, and asked by every other
-//! command that names none.
+//! The embedded single-member cluster in `./.anneal`. `anneal up` creates this cluster when no
+//! endpoints are configured, and other commands then use it by default.
 //!
-//! Knows where it lives and how long it lives: as long as one command. Nothing of what the command does.
+//! The member runs only for the duration of one command. This module does not depend on any
+//! individual command.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,69 +12,76 @@ use anneal_node::member::{Config, Member, MemberError};
 use anneal_node::replica::{Replica, ReplicaConfig};
 use anneal_node::storage::directory::DirectoryError;
 
-use crate::cli::Patience;
-use crate::duration::FAR;
-use crate::exit::{Failure, GAVE_UP, Outcome, REFUSED};
+use crate::cli::WaitMode;
+use crate::duration::FOREVER;
+use crate::exit::{FAILURE, Failure, GAVE_UP, Outcome};
 use crate::interrupt::Interrupts;
 use crate::limits::TemplateLimits;
 use crate::{encryption_key, member_error, memory, output, providers};
 
-/// Where it lives, in the directory in which the command is run.
+/// State directory, relative to the working directory.
 const DIRECTORY: &str = ".anneal";
-/// The file in it that says where the running member listens.
-const ADDRESS: &str = "address";
-/// The file in it that makes it a data directory.
-const VERSION: &str = "VERSION";
+/// File in the state directory that holds the running member's address.
+const ADDRESS_FILE: &str = "address";
+/// File whose presence marks an initialized data directory.
+const VERSION_FILE: &str = "VERSION";
 /// Keeps the directory out of version control: its state contains secrets.
 const GITIGNORE: (&str, &str) = (
     ".gitignore",
     "# Anneal's local state, which contains secrets.\n*\n",
 );
-/// It is alone, so its elections are quick: a command should not wait for seconds to begin.
+/// Raft heartbeat interval. The member has no peers, so short timeouts are safe and keep startup
+/// fast.
 const HEARTBEAT: Duration = Duration::from_millis(50);
-/// See [`HEARTBEAT`].
+/// Minimum and maximum election timeout. See [`HEARTBEAT`].
 const ELECTION: (Duration, Duration) = (Duration::from_millis(100), Duration::from_millis(200));
 
-/// The feature level of an old directory is raised within this.
-const LEVEL_PATIENCE: Duration = Duration::from_secs(3);
+/// Maximum time to wait for the feature level of an older state directory to be raised.
+const LEVEL_UPGRADE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What the member is wanted for.
+/// Determines whether and when the embedded member executes actions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// To be asked, or to take a change that somebody else carries out.
-    Look,
-    /// To carry out actions.
-    Act,
-    /// To take a change, and to carry out actions after [`Embedded::begin_work`]. What an earlier command has left to do would else
-    /// run ahead of the change: a stack could be gone before it is asked for, or lose what the change wants to keep.
-    Change,
+    /// Serve reads and commit changes, but execute no actions.
+    RequestOnly,
+    /// Execute actions immediately.
+    Execute,
+    /// Commit a change first, and execute actions only after [`Embedded::start_executing`].
+    ///
+    /// Otherwise, work left over from an earlier command could run ahead of the change. A stack
+    /// could be deleted before the command refers to it, or lose resources that the change would
+    /// keep.
+    ChangeThenExecute,
 }
 
 impl Purpose {
-    /// Of a command that changes something: what nobody waits for would be cut off with the command, so it is not begun.
-    pub(crate) fn of(patience: Patience) -> Self {
-        match patience {
-            Patience::Committed => Self::Look,
-            Patience::Endless | Patience::Limited(_) => Self::Change,
+    /// Returns the purpose for a mutating command. Without `--wait` no actions are started, because
+    /// they would be interrupted when the command exits.
+    pub(crate) fn for_wait_mode(wait_mode: WaitMode) -> Self {
+        match wait_mode {
+            WaitMode::UntilCommitted => Self::RequestOnly,
+            WaitMode::Unlimited | WaitMode::Limited(_) => Self::ChangeThenExecute,
         }
     }
 }
 
-/// An embedded member that can be asked.
+/// A handle to a running embedded member.
 pub(crate) struct Embedded {
     address: String,
-    /// None: it belongs to another process.
+    /// `None` if another process runs the member.
     member: Option<Member>,
 }
 
 impl Embedded {
-    /// Whether this directory has one.
+    /// Returns `true` if the working directory has local state.
     pub(crate) fn exists() -> bool {
-        Path::new(DIRECTORY).join(VERSION).exists()
+        Path::new(DIRECTORY).join(VERSION_FILE).exists()
     }
 
-    /// The one of this directory, if there is one. One that another process runs can be asked too, but not be made to
-    /// outlive that process.
+    /// Opens the embedded cluster, or returns `None` if no local state exists.
+    ///
+    /// A member that another process is running is used only for [`Purpose::RequestOnly`], because
+    /// the member stops when that process exits.
     pub(crate) async fn open_existing(
         purpose: Purpose,
         templates: TemplateLimits,
@@ -81,51 +89,56 @@ impl Embedded {
         if !Self::exists() {
             return Ok(None);
         }
-        let refused = match start(purpose, templates).await {
+        let error = match start(purpose, templates).await {
             Ok(embedded) => return Ok(Some(embedded)),
-            Err(refused) => refused,
+            Err(error) => error,
         };
-        match (&refused, running_elsewhere()) {
+        match (&error, read_address_file()) {
             (MemberError::Directory(DirectoryError::InUse { .. }), Some(address))
-                if purpose == Purpose::Look =>
+                if purpose == Purpose::RequestOnly =>
             {
                 Ok(Some(Self {
                     address,
                     member: None,
                 }))
             }
-            _ => Err(failure(refused)),
+            _ => Err(failure(error)),
         }
     }
 
-    /// The one of this directory, made if there is none.
-    pub(crate) async fn open_or_make(purpose: Purpose, templates: TemplateLimits) -> Outcome<Self> {
+    /// Opens the embedded cluster, creating the state directory if necessary.
+    pub(crate) async fn open_or_create(
+        purpose: Purpose,
+        templates: TemplateLimits,
+    ) -> Outcome<Self> {
         start(purpose, templates).await.map_err(failure)
     }
 
-    /// HOST:PORT it listens on.
+    /// Returns the member's listen address as `HOST:PORT`.
     pub(crate) fn address(&self) -> &str {
         &self.address
     }
 
-    /// The command has made its [change](Purpose::Change).
-    pub(crate) fn begin_work(&self) {
+    /// Allows a member opened with [`Purpose::ChangeThenExecute`] to start executing actions.
+    pub(crate) fn start_executing(&self) {
         let config = self.member.as_ref().map(|it| &it.context().config);
         if let Some(after) = config.and_then(|config| config.assigns_after.as_ref()) {
-            // `up` calls this twice, and the second call changes nothing.
+            // `up` calls this method twice. The second call has no effect.
             let _ = after.set(());
         }
     }
 
-    /// Ends it in order: what runs is finished. A signal ends it at once.
+    /// Shuts the member down after its running actions finish. A signal exits the process
+    /// immediately.
     pub(crate) async fn close(self) {
         let Some(member) = self.member else {
             return;
         };
-        // A stale address is only a refused connection; the next start writes a new one.
+        // A stale address file only causes a refused connection, and the next start overwrites the
+        // file.
         let _ = std::fs::remove_file(address_file());
         if is_busy(&member) {
-            output::note("finishing what runs; Ctrl-C ends at once");
+            output::note("waiting for running actions to finish; press Ctrl-C to exit immediately");
         }
         let interrupted = async {
             match Interrupts::listen() {
@@ -134,22 +147,22 @@ impl Embedded {
             }
         };
         tokio::select! {
-            ended = member.shutdown() => {
-                if let Err(error) = ended {
-                    output::note(&format!("the embedded member ended badly: {error}"));
+            result = member.shutdown() => {
+                if let Err(error) = result {
+                    output::note(&format!("the embedded member failed to shut down cleanly: {error}"));
                 }
             }
-            () = interrupted => end_at_once(GAVE_UP),
+            () = interrupted => exit_immediately(GAVE_UP),
         }
     }
 }
 
 async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, MemberError> {
-    memory::give_back_aside();
+    memory::enable_background_purging();
     let mut config = Config::new(DIRECTORY);
     config.listen = Some("127.0.0.1:0".into());
     config.limits = templates.limits();
-    config.encryption = encryption_key::given();
+    config.encryption = encryption_key::from_env();
     config.replica = ReplicaConfig {
         heartbeat: HEARTBEAT,
         election_min: ELECTION.0,
@@ -157,27 +170,33 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
         ..ReplicaConfig::default()
     };
     match purpose {
-        Purpose::Look => config.capacity = 0,
-        Purpose::Act | Purpose::Change => {
-            config.assigns_after = (purpose == Purpose::Change).then(Arc::default);
-            // Nobody else is there whom a newer level could leave behind.
+        Purpose::RequestOnly => config.capacity = 0,
+        Purpose::Execute | Purpose::ChangeThenExecute => {
+            config.assigns_after = (purpose == Purpose::ChangeThenExecute).then(Arc::default);
+            // Raise the feature level immediately, because no other member could be excluded by the
+            // upgrade.
             config.raise_level_after = Some(Duration::ZERO);
-            // Nor is there anybody who would go on with a migration that was killed half-way.
-            config.drain_timeout = FAR;
+            // Wait indefinitely on shutdown, because no other member could resume an interrupted
+            // action such as a migration.
+            config.drain_timeout = FOREVER;
         }
     }
     let member = Member::start(config, providers::registry()).await;
     // Written only after the start, because a member refuses to initialize a non-empty directory.
     write_gitignore();
     let member = member?;
-    if purpose != Purpose::Look {
-        // What is asked for next is done by the newest rules. A directory whose cluster has other members keeps its level.
-        member.replica().until_newest_level(LEVEL_PATIENCE).await;
+    if purpose != Purpose::RequestOnly {
+        // Process the next request at the newest feature level. A state directory whose cluster has
+        // other members keeps its level.
+        member
+            .replica()
+            .wait_for_newest_level(LEVEL_UPGRADE_TIMEOUT)
+            .await;
     }
     let stopped = member.context().stop.clone().cancelled_owned();
-    tokio::spawn(end_when_it_fails(member.replica().clone(), stopped));
+    tokio::spawn(exit_on_fatal_error(member.replica().clone(), stopped));
     let address = member.address().to_string();
-    // Without it other processes cannot ask this one, and say that the directory is in use.
+    // If the write fails, other processes cannot connect and report that the directory is in use.
     let _ = std::fs::write(address_file(), &address);
     Ok(Embedded {
         address,
@@ -185,7 +204,7 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
     })
 }
 
-/// Adds a `.gitignore` to the state directory, unless it already has one.
+/// Adds a `.gitignore` to the state directory, unless that file already exists.
 fn write_gitignore() {
     let (name, content) = GITIGNORE;
     let path = Path::new(DIRECTORY).join(name);
@@ -200,47 +219,56 @@ fn write_gitignore() {
     }
 }
 
-/// Whether its engine is in the middle of something.
+/// Returns `true` if the member's engine has running actions.
 fn is_busy(member: &Member) -> bool {
     let replica = member.replica();
-    let runs = replica.read(|machine| machine.stacks().any(|stack| stack.running > 0));
-    // A member that only looks runs nothing: what counts as running was begun by an engine before it.
-    runs && member.context().config.capacity > 0
+    let has_running_actions =
+        replica.read(|machine| machine.stacks().any(|stack| stack.running > 0));
+    // A member with zero capacity executes no actions. Any action recorded as running was started
+    // by an earlier engine.
+    has_running_actions && member.context().config.capacity > 0
 }
 
-/// The command cannot be carried out without its member, and must not wait for it: neither for an answer, nor for the end of
-/// what runs.
-async fn end_when_it_fails(replica: Replica, stopped: impl Future<Output = ()>) {
-    let why = tokio::select! {
-        why = replica.failed() => why,
-        // The member's files can be closed only once everybody has let go of them.
+/// Exits the process if the replica fails. The command cannot succeed without its member, and must
+/// not hang waiting for a response or for running actions.
+async fn exit_on_fatal_error(replica: Replica, stopped: impl Future<Output = ()>) {
+    let reason = tokio::select! {
+        reason = replica.failed() => reason,
+        // Drop the replica handle on shutdown, because the member's files are closed only after all
+        // handles are gone.
         () = stopped => return,
     };
-    output::note(&format!("error: the embedded member cannot go on: {why}"));
-    end_at_once(REFUSED);
+    output::note(&format!(
+        "error: the embedded member stopped after a fatal error: {reason}"
+    ));
+    exit_immediately(FAILURE);
 }
 
-/// Without the storage library's destructors, under which its threads may still run.
-fn end_at_once(code: u8) -> ! {
+/// Exits without running the storage library's destructors, because its threads may still be
+/// running.
+fn exit_immediately(code: u8) -> ! {
     signal_hook::low_level::exit(i32::from(code))
 }
 
 fn address_file() -> PathBuf {
-    Path::new(DIRECTORY).join(ADDRESS)
+    Path::new(DIRECTORY).join(ADDRESS_FILE)
 }
 
-fn running_elsewhere() -> Option<String> {
+fn read_address_file() -> Option<String> {
     let address = std::fs::read_to_string(address_file()).ok()?;
     let address = address.trim().to_string();
     (!address.is_empty()).then_some(address)
 }
 
 fn failure(error: MemberError) -> Failure {
-    match (&error, running_elsewhere()) {
+    match (&error, read_address_file()) {
         (MemberError::Directory(DirectoryError::InUse { .. }), Some(address)) => {
-            Failure::refused_with(
+            Failure::with_hint(
                 error.to_string(),
-                format!("wait until it ends, or ask it while it runs: --endpoints {address}"),
+                format!(
+                    "wait for the other command to finish, or connect to its member with \
+                 --endpoints {address}"
+                ),
             )
         }
         _ => member_error::failure(error),

@@ -1,29 +1,32 @@
-//! The key of a member that is given in the environment. It is taken out of there at once, so that no process that the member
-//! starts inherits it.
+//! Reads the member's encryption key from the environment. The variable is removed at startup so
+//! that child processes do not inherit the key.
 
 use std::{env, sync::OnceLock};
 
 use anneal_node::member::KeySource;
 
-/// The variable.
 const VARIABLE: &str = "ANNEAL_ENCRYPTION_KEY";
 
-static GIVEN: OnceLock<String> = OnceLock::new();
+static ENV_KEY: OnceLock<String> = OnceLock::new();
 
-/// Takes it. Before any thread is started.
+/// Moves the key out of the environment. Must be called before any thread is spawned.
 pub(crate) fn take() {
     let Some(key) = env::var_os(VARIABLE) else {
         return;
     };
-    // An empty one too: who sets it means to encrypt, and is told.
-    let _ = GIVEN.set(key.to_string_lossy().into_owned());
-    #[allow(unsafe_code, reason = "no other thread runs yet that could look at it")]
+    // Keep an empty value too: setting the variable signals intent to encrypt, so an empty key must
+    // be reported as an error.
+    let _ = ENV_KEY.set(key.to_string_lossy().into_owned());
+    #[allow(
+        unsafe_code,
+        reason = "no other thread exists yet that could read the environment"
+    )]
     unsafe {
         env::remove_var(VARIABLE);
     }
 }
 
-/// What was in the environment.
-pub(crate) fn given() -> Option<KeySource> {
-    GIVEN.get().cloned().map(KeySource::Text)
+/// Returns the key that was set in the environment, if any.
+pub(crate) fn from_env() -> Option<KeySource> {
+    ENV_KEY.get().cloned().map(KeySource::Text)
 }

@@ -1,89 +1,89 @@
-//! How a command ends: the exit codes that scripts rely on, and the text that people read.
+//! Command failures, with the exit codes that scripts rely on and the messages shown to users.
 //!
-//! Knows nothing of any single command.
+//! This module does not depend on any individual command.
 
 use std::fmt;
 use std::io;
 
-/// Refused, not found, invalid, unavailable.
-pub(crate) const REFUSED: u8 = 1;
-/// Wrong flags.
+/// General failure: rejected request, missing object, invalid input or unavailable cluster.
+pub(crate) const FAILURE: u8 = 1;
+/// Invalid command-line arguments.
 pub(crate) const USAGE: u8 = 2;
-/// The stack ended `failed`.
+/// The stack ended in the `failed` status.
 pub(crate) const STACK_FAILED: u8 = 3;
-/// Gave up waiting.
+/// The wait timed out or was interrupted.
 pub(crate) const GAVE_UP: u8 = 4;
-/// Another revision overtook the one that was followed.
-pub(crate) const OVERTAKEN: u8 = 5;
-/// Something differed, and the exit code was asked to say so.
-pub(crate) const DIFFERED: u8 = 6;
+/// Another revision superseded the awaited revision.
+pub(crate) const SUPERSEDED: u8 = 5;
+/// Drift was detected and `--detailed-exitcode` was given.
+pub(crate) const DRIFT_DETECTED: u8 = 6;
 
-/// A member's cluster goes on without it: to start it again changes nothing.
-pub(crate) const LEFT_OUT: u8 = 7;
+/// The member is no longer part of its cluster. Restarting the member does not help.
+pub(crate) const EXCLUDED: u8 = 7;
 
-/// Why a command did not do what it was asked.
+/// The reason why a command failed.
 #[derive(Debug)]
 pub(crate) enum Failure {
-    /// Refused, not found, invalid, unavailable: what happened and, if there is something, what to do.
-    Refused {
-        /// What went wrong, and where.
+    /// A rejected request, missing object, invalid input or unavailable cluster.
+    General {
         message: String,
-        /// What to do about it; empty when there is nothing to say.
+        /// Suggested next step. Empty if no hint applies.
         hint: String,
     },
-    /// The flags are fine one by one but make no sense together.
+    /// Invalid arguments that clap cannot detect, such as a conflicting combination.
     Usage(String),
-    /// The stack ended `failed`, or settled on something other than what was asked; already told.
+    /// The stack failed, or was rolled back instead of reaching the requested revision.
     StackFailed(String),
-    /// The stack was still on its way when the wait ended; it goes on without us.
+    /// The wait ended before the stack reached its goal. The change remains in effect.
     GaveUp(String),
-    /// Somebody declared something else before the stack was as it was asked to be.
-    Overtaken(String),
-    /// The cluster of the member that was to be served goes on without it.
-    LeftOut(String),
-    /// Everything was told already; only the code is left to give.
+    /// Another change was submitted before the stack reached its goal.
+    Superseded(String),
+    /// The member started by `serve` is no longer part of its cluster.
+    Excluded(String),
+    /// The error has already been printed, so only the exit code remains.
     Silent(u8),
-    /// Writing the answer failed.
+    /// Writing to standard output failed.
     Output(io::Error),
 }
 
-/// What a command returns.
+/// The result of a command.
 pub(crate) type Outcome<T = ()> = Result<T, Failure>;
 
 impl Failure {
-    /// A refusal without advice.
-    pub(crate) fn refused(message: impl Into<String>) -> Self {
-        Self::Refused {
+    /// Creates a general failure without a hint.
+    pub(crate) fn new(message: impl Into<String>) -> Self {
+        Self::General {
             message: message.into(),
             hint: String::new(),
         }
     }
 
-    /// A refusal that says what to do.
-    pub(crate) fn refused_with(message: impl Into<String>, hint: impl Into<String>) -> Self {
-        Self::Refused {
+    /// Creates a general failure with a suggested next step.
+    pub(crate) fn with_hint(message: impl Into<String>, hint: impl Into<String>) -> Self {
+        Self::General {
             message: message.into(),
             hint: hint.into(),
         }
     }
 
-    /// The process's exit code.
+    /// Returns the process exit code.
     pub(crate) fn code(&self) -> u8 {
         match self {
-            Self::Refused { .. } => REFUSED,
+            Self::General { .. } => FAILURE,
             Self::Usage(_) => USAGE,
             Self::StackFailed(_) => STACK_FAILED,
             Self::GaveUp(_) => GAVE_UP,
-            Self::Overtaken(_) => OVERTAKEN,
-            Self::LeftOut(_) => LEFT_OUT,
+            Self::Superseded(_) => SUPERSEDED,
+            Self::Excluded(_) => EXCLUDED,
             Self::Silent(code) => *code,
-            // Whoever read our output has seen enough (`anneal stack list | head`): that is not our failure.
+            // A reader that closes the pipe early, as in `anneal stack list | head`, is not an
+            // error.
             Self::Output(error) if error.kind() == io::ErrorKind::BrokenPipe => 0,
-            Self::Output(_) => REFUSED,
+            Self::Output(_) => FAILURE,
         }
     }
 
-    /// Whether there is anything to print about it.
+    /// Returns `true` if no error message should be printed.
     pub(crate) fn is_silent(&self) -> bool {
         match self {
             Self::Silent(_) => true,
@@ -96,7 +96,7 @@ impl Failure {
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Refused { message, hint } => {
+            Self::General { message, hint } => {
                 write!(f, "error: {message}")?;
                 if !hint.is_empty() {
                     write!(f, "\n  {hint}")?;
@@ -106,10 +106,10 @@ impl fmt::Display for Failure {
             Self::Usage(message)
             | Self::StackFailed(message)
             | Self::GaveUp(message)
-            | Self::LeftOut(message)
-            | Self::Overtaken(message) => write!(f, "error: {message}"),
+            | Self::Excluded(message)
+            | Self::Superseded(message) => write!(f, "error: {message}"),
             Self::Silent(_) => Ok(()),
-            Self::Output(error) => write!(f, "error: cannot write the answer: {error}"),
+            Self::Output(error) => write!(f, "error: cannot write to standard output: {error}"),
         }
     }
 }
@@ -125,18 +125,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_ending_has_the_documented_code() {
-        assert_eq!(Failure::refused("no such stack").code(), 1);
+    fn each_failure_has_its_documented_exit_code() {
+        assert_eq!(Failure::new("no such stack").code(), 1);
         assert_eq!(Failure::Usage("no".into()).code(), 2);
         assert_eq!(Failure::StackFailed("no".into()).code(), 3);
         assert_eq!(Failure::GaveUp("no".into()).code(), 4);
-        assert_eq!(Failure::Overtaken("no".into()).code(), 5);
-        assert_eq!(Failure::Silent(DIFFERED).code(), 6);
-        assert_eq!(Failure::LeftOut("no".into()).code(), 7);
+        assert_eq!(Failure::Superseded("no".into()).code(), 5);
+        assert_eq!(Failure::Silent(DRIFT_DETECTED).code(), 6);
+        assert_eq!(Failure::Excluded("no".into()).code(), 7);
     }
 
     #[test]
-    fn a_reader_that_has_seen_enough_is_no_failure() {
+    fn broken_pipe_is_not_a_failure() {
         let closed = Failure::from(io::Error::from(io::ErrorKind::BrokenPipe));
         assert_eq!(closed.code(), 0);
         assert!(closed.is_silent());

@@ -1,21 +1,22 @@
-//! Ctrl-C, SIGTERM and SIGHUP, as futures.
+//! Async listeners for Ctrl-C, SIGTERM and SIGHUP.
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::exit::{Failure, Outcome};
 
-/// Ctrl-C and SIGTERM. While this lives, and after, neither ends the process by itself.
+/// Listens for Ctrl-C and SIGTERM. Once a listener has been created, these signals no longer
+/// terminate the process, even after the listener is dropped.
 pub(crate) struct Interrupts {
     interrupt: Signal,
     terminate: Signal,
 }
 
 impl Interrupts {
-    /// Listens from now on.
+    /// Installs the signal handlers.
     pub(crate) fn listen() -> Outcome<Self> {
         let listen = |kind| {
             signal(kind)
-                .map_err(|error| Failure::refused(format!("cannot listen for signals: {error}")))
+                .map_err(|error| Failure::new(format!("cannot listen for signals: {error}")))
         };
         Ok(Self {
             interrupt: listen(SignalKind::interrupt())?,
@@ -23,7 +24,7 @@ impl Interrupts {
         })
     }
 
-    /// Ends when the next one comes.
+    /// Waits for the next signal.
     pub(crate) async fn next(&mut self) {
         tokio::select! {
             _ = self.interrupt.recv() => {}
@@ -32,23 +33,24 @@ impl Interrupts {
     }
 }
 
-/// SIGHUP. While this lives, and after, it does not end the process.
+/// Listens for SIGHUP. Once a listener has been created, the signal no longer terminates the
+/// process, even after the listener is dropped.
 pub(crate) struct HangUps(Signal);
 
 impl HangUps {
-    /// Listens from now on.
+    /// Installs the signal handler.
     pub(crate) fn listen() -> Outcome<Self> {
         let listen = signal(SignalKind::hangup());
         listen
             .map(Self)
-            .map_err(|error| Failure::refused(format!("cannot listen for signals: {error}")))
+            .map_err(|error| Failure::new(format!("cannot listen for signals: {error}")))
     }
 
-    /// Does something each time; never ends.
-    pub(crate) async fn each(&mut self, mut act: impl FnMut()) -> std::convert::Infallible {
+    /// Calls `handler` for every SIGHUP. Never returns.
+    pub(crate) async fn on_each(&mut self, mut handler: impl FnMut()) -> std::convert::Infallible {
         loop {
             self.0.recv().await;
-            act();
+            handler();
         }
     }
 }

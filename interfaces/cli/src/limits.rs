@@ -1,109 +1,112 @@
-//! The bounds of templates, as flags and variables: a member checks what it takes, a client what it sends.
+//! Flags and environment variables for template limits. Members apply the limits to the templates
+//! they receive, and clients to the templates they send.
 //!
-//! Knows the names; what they bound, the template crate knows.
+//! The template crate defines and enforces the limits.
 
 use anneal_template::Limits;
 use clap::Args;
 
 use crate::size;
 
-/// Where help lists them.
-const BOUNDS: &str = "Bounds of templates (the same on every member)";
+/// Help heading for the template limit flags.
+const LIMITS_HEADING: &str = "Template limits (must be the same on every member)";
 
-/// Bounds that can be set. The same on every member, and for clients that send more than the defaults.
+/// Configurable template limits. The values must match on all members, and on clients that exceed
+/// the defaults.
 #[derive(Debug, Clone, Copy, Default, Args)]
 pub(crate) struct TemplateLimits {
-    /// Resources of one template [default: 1000000]
+    /// Maximum number of resources in a template [default: 1000000]
     #[arg(
         long,
         value_name = "N",
         env = "ANNEAL_MAX_RESOURCES",
         hide_env_values = true,
-        help_heading = BOUNDS
+        help_heading = LIMITS_HEADING
     )]
     max_resources: Option<usize>,
 
-    /// Bytes of one template [default: 512 MiB]
+    /// Maximum size of a template [default: 512 MiB]
     #[arg(
         long,
         value_name = "BYTES",
         value_parser = size::parse,
         env = "ANNEAL_MAX_TEMPLATE_BYTES",
         hide_env_values = true,
-        help_heading = BOUNDS
+        help_heading = LIMITS_HEADING
     )]
     max_template_bytes: Option<usize>,
 
-    /// Bytes of one scalar or included file [default: 16 MiB]
+    /// Maximum size of a scalar or an included file [default: 16 MiB]
     #[arg(
         long,
         value_name = "BYTES",
         value_parser = size::parse,
         env = "ANNEAL_MAX_SCALAR_BYTES",
         hide_env_values = true,
-        help_heading = BOUNDS
+        help_heading = LIMITS_HEADING
     )]
     max_scalar_bytes: Option<usize>,
 
-    /// Levels of lists and maps inside each other, at most 1024; properties and outputs never have more than 126 [default: 128]
+    /// Maximum nesting depth of lists and maps, up to 1024. Properties and outputs are always
+    /// limited to 126 [default: 128]
     #[arg(
         long,
         value_name = "N",
         env = "ANNEAL_MAX_NESTING",
-        value_parser = nesting,
+        value_parser = parse_nesting,
         hide_env_values = true,
-        help_heading = BOUNDS
+        help_heading = LIMITS_HEADING
     )]
     max_nesting: Option<usize>,
 
-    /// Evaluation steps of one submission, plus 2000 for each resource [default: 100000000]
+    /// Maximum evaluation steps for a submission, plus 2000 for each resource [default: 100000000]
     #[arg(
         long,
         value_name = "N",
         env = "ANNEAL_MAX_TEMPLATE_STEPS",
         hide_env_values = true,
-        help_heading = BOUNDS
+        help_heading = LIMITS_HEADING
     )]
     max_template_steps: Option<u64>,
 }
 
-/// What a member may take of its machine.
+/// Limits on a member's use of its machine.
 #[derive(Debug, Clone, Copy, Default, Args)]
 pub(crate) struct MemberLimits {
-    /// Memory that this member counts on; submissions that need more are refused [default: what the machine and its
-    /// control groups give]
+    /// Memory available to this member. Submissions that need more are rejected [default: the
+    /// machine's memory or the cgroup limit]
     #[arg(long, value_name = "BYTES", value_parser = size::parse)]
     max_memory: Option<usize>,
 }
 
 impl MemberLimits {
-    /// In bytes; none: as much as there is.
+    /// Returns the memory limit in bytes, or `None` to use all available memory.
     pub(crate) fn memory_bytes(self) -> Option<u64> {
         self.max_memory.map(|bytes| bytes as u64)
     }
 }
 
 impl TemplateLimits {
-    /// The bounds, with defaults for what was not set.
+    /// Returns the limits, using defaults for unset flags.
     pub(crate) fn limits(&self) -> Limits {
-        let usual = Limits::default();
+        let defaults = Limits::default();
         Limits {
-            resources: self.max_resources.unwrap_or(usual.resources),
-            text_bytes: self.max_template_bytes.unwrap_or(usual.text_bytes),
-            scalar_bytes: self.max_scalar_bytes.unwrap_or(usual.scalar_bytes),
-            nesting: self.max_nesting.unwrap_or(usual.nesting),
-            steps: self.max_template_steps.unwrap_or(usual.steps),
-            ..usual
+            resources: self.max_resources.unwrap_or(defaults.resources),
+            text_bytes: self.max_template_bytes.unwrap_or(defaults.text_bytes),
+            scalar_bytes: self.max_scalar_bytes.unwrap_or(defaults.scalar_bytes),
+            nesting: self.max_nesting.unwrap_or(defaults.nesting),
+            steps: self.max_template_steps.unwrap_or(defaults.steps),
+            ..defaults
         }
     }
 }
 
-fn nesting(text: &str) -> Result<usize, String> {
+fn parse_nesting(text: &str) -> Result<usize, String> {
     match text.parse() {
-        Ok(levels) if (1..=Limits::NESTING_MOST).contains(&levels) => Ok(levels),
+        Ok(levels) if (1..=Limits::MAX_NESTING).contains(&levels) => Ok(levels),
         _ => Err(format!(
             "expected a number from 1 to {}",
-            Limits::NESTING_MOST
+            Limits::MAX_NESTING
         )),
     }
 }

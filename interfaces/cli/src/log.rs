@@ -1,49 +1,53 @@
-//! The log of this process, on standard error. `ANNEAL_LOG` says what is logged.
-//!
-//! Knows nothing of what is logged.
+//! Configures logging to standard error, filtered by `ANNEAL_LOG`.
 
 use std::io::IsTerminal;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use tracing_subscriber::EnvFilter;
 
-/// The variable that says what is logged.
-const VARIABLE: &str = "ANNEAL_LOG";
-/// The variable that says in which form: `json`, or as people read it.
-const FORMAT: &str = "ANNEAL_LOG_FORMAT";
-/// What a member logs unless told otherwise.
-const SERVING: &str = "info,openraft=error,h2=warn,tower=warn,openstack_sdk=warn";
-/// The target of a member's own words at its start and its end, which no filter hides.
-pub(crate) const SAID: &str = "anneal::said";
+/// Environment variable that holds the log filter.
+const FILTER_VARIABLE: &str = "ANNEAL_LOG";
+/// Environment variable that selects the log format: `json`, or human-readable text by default.
+const FORMAT_VARIABLE: &str = "ANNEAL_LOG_FORMAT";
+/// Default log filter of `anneal serve`.
+const DEFAULT_SERVE_FILTER: &str = "info,openraft=error,h2=warn,tower=warn,openstack_sdk=warn";
+/// Log target for a member's startup and shutdown messages. This target is enabled regardless of
+/// the filter.
+pub(crate) const LIFECYCLE_TARGET: &str = "anneal::said";
 
-static FOR_PROGRAMS: AtomicBool = AtomicBool::new(false);
+static JSON_ONLY: AtomicBool = AtomicBool::new(false);
 
-/// Whether this is a member whose every line has to be JSON.
-pub(crate) fn is_for_programs() -> bool {
-    FOR_PROGRAMS.load(Ordering::Relaxed)
+/// Returns `true` if this process is a member whose output must consist only of JSON lines.
+pub(crate) fn is_json_only() -> bool {
+    JSON_ONLY.load(Ordering::Relaxed)
 }
 
-/// For a member: there is always a log.
-pub(crate) fn start_serving() {
-    let given = std::env::var(VARIABLE).unwrap_or_default();
-    let filter = if given.is_empty() { SERVING } else { &given };
-    start(&format!("{filter},{SAID}=info"));
-    FOR_PROGRAMS.store(is_json(), Ordering::Relaxed);
+/// Initializes logging for `anneal serve`, where logging is always enabled.
+pub(crate) fn init_for_serve() {
+    let given = std::env::var(FILTER_VARIABLE).unwrap_or_default();
+    let filter = if given.is_empty() {
+        DEFAULT_SERVE_FILTER
+    } else {
+        &given
+    };
+    init(&format!("{filter},{LIFECYCLE_TARGET}=info"));
+    JSON_ONLY.store(is_json(), Ordering::Relaxed);
 }
 
-/// For every other command: only if it is asked for, since the answer is what people want to read.
-pub(crate) fn start_if_asked() {
-    match std::env::var(VARIABLE) {
-        Ok(given) if !given.is_empty() => start(&given),
+/// Initializes logging for other commands only if `ANNEAL_LOG` is set, so that logs do not clutter
+/// their output.
+pub(crate) fn init_if_enabled() {
+    match std::env::var(FILTER_VARIABLE) {
+        Ok(given) if !given.is_empty() => init(&given),
         _ => {}
     }
 }
 
 fn is_json() -> bool {
-    std::env::var(FORMAT).is_ok_and(|form| form.eq_ignore_ascii_case("json"))
+    std::env::var(FORMAT_VARIABLE).is_ok_and(|format| format.eq_ignore_ascii_case("json"))
 }
 
-fn start(filter: &str) {
+fn init(filter: &str) {
     let colour = std::io::stderr().is_terminal()
         && std::env::var_os("NO_COLOR").is_none_or(|no| no.is_empty());
     let log = tracing_subscriber::fmt()
@@ -51,7 +55,7 @@ fn start(filter: &str) {
         .with_writer(std::io::stderr)
         .with_ansi(colour)
         .log_internal_errors(false);
-    // A second log in one process is a second call of this function, and there is none.
+    // `try_init` fails only if called twice, and each process calls this function at most once.
     let _ = match is_json() {
         true => log.json().flatten_event(true).try_init(),
         false => log.try_init(),

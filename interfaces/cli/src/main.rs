@@ -1,19 +1,20 @@
-//! Anneal: a convergence engine for infrastructure stacks. The one binary: the command line, `serve`, and the
-//! embedded member of `up`.
+//! The `anneal` binary: the CLI, the `serve` command and the embedded member of Anneal, a
+//! convergence engine for infrastructure stacks.
 //!
-//! This crate turns arguments into typed calls and answers into text; it decides nothing about stacks.
+//! This crate converts arguments into API requests and responses into text. All decisions about
+//! stacks are taken in other crates.
 
 mod author;
-mod call;
 mod certificates;
 mod cli;
+mod client_error;
 mod command;
+mod context;
 mod duration;
 mod embedded;
 mod encryption_key;
 mod exit;
 mod follow;
-mod habits;
 mod interrupt;
 mod limits;
 mod log;
@@ -22,10 +23,10 @@ mod memory;
 mod open_files;
 mod output;
 mod providers;
-mod refusal;
 mod run;
 mod size;
 mod submission;
+mod suggestions;
 #[cfg(feature = "openstack")]
 mod tenants;
 mod tfstate;
@@ -38,7 +39,8 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     open_files::restore();
-    // What outlives an engine is this program again, and must not carry the rest of it.
+    // Companion processes, which outlive an engine, re-execute this binary and must skip the rest
+    // of the startup.
     if let Some(code) = anneal_provider::companion_main().or_else(anneal_terraform::companion_main)
     {
         return code;
@@ -46,8 +48,9 @@ fn main() -> ExitCode {
     open_files::raise();
     encryption_key::take();
     let code = run::run(std::env::args_os());
-    // What is not written by now never will be; whoever read it may be gone.
+    // Ignore flush errors: the reader may already have closed the pipe.
     let _ = std::io::stdout().flush();
-    // Threads of a member may still run: the storage library's destructors must not run under them.
+    // Exit without running the storage library's destructors, because member threads may still be
+    // running.
     signal_hook::low_level::exit(i32::from(code))
 }

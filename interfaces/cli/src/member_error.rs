@@ -4,40 +4,45 @@ use anneal_node::member::MemberError;
 
 use crate::exit::Failure;
 
-/// Why a member did not start, and what to do.
+/// Converts a member's startup error into a CLI failure with a hint.
 pub(crate) fn failure(error: MemberError) -> Failure {
     use anneal_node::storage::directory::DirectoryError;
-    if let MemberError::LeftBehind(why) = error {
-        return Failure::LeftOut(why);
+    if let MemberError::LeftBehind(reason) = error {
+        return Failure::Excluded(reason);
     }
     let hint = match &error {
         MemberError::Directory(DirectoryError::InUse { .. }) => {
-            "one process has a data directory at a time: end the other one, or use another directory"
+            "only one process can use a data directory at a time; stop the other process or \
+             use another directory"
         }
-        MemberError::Directory(DirectoryError::Newer { .. }) => "start the newer release on it",
+        MemberError::Directory(DirectoryError::Newer { .. }) => {
+            "use the newer release with this data directory"
+        }
         MemberError::Listen { .. } => {
-            "choose another address with --listen HOST:PORT, or end what listens there"
+            "choose another address with --listen HOST:PORT, or stop the process that is \
+             using the port"
         }
-        MemberError::OtherCluster { .. } => {
-            "join with an empty data directory, or leave --join out"
-        }
-        _ if is_damage(&error) => {
-            "if the other members are well, put a new one in its place: start it with an empty data directory and --join HOST:PORT, then \
-             `anneal cluster replace` the old one; if this is the only one, go on from a backup (`anneal cluster restore`)"
+        MemberError::OtherCluster { .. } => "join with an empty data directory, or omit --join",
+        _ if is_corruption(&error) => {
+            "if the other members are healthy, start a new member with an empty data \
+             directory and --join HOST:PORT, then run `anneal cluster replace` for the old \
+             member; if this is the only member, restore a backup with `anneal cluster \
+             restore`"
         }
         _ => "",
     };
-    Failure::refused_with(error.to_string(), hint)
+    Failure::with_hint(error.to_string(), hint)
 }
 
-/// Files that can't be read as they were written, and not a lack of room or rights.
-fn is_damage(error: &MemberError) -> bool {
+/// Returns `true` if the error indicates data corruption, as opposed to a full disk or missing
+/// permissions.
+fn is_corruption(error: &MemberError) -> bool {
     let MemberError::Storage(error) = error else {
         return false;
     };
-    let says = error.to_string();
+    let message = error.to_string();
     error.kind() == std::io::ErrorKind::InvalidData
         || ["Corruption", "MANIFEST", "damaged"]
             .iter()
-            .any(|word| says.contains(word))
+            .any(|word| message.contains(word))
 }

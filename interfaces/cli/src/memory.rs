@@ -1,8 +1,8 @@
-//! Where this process gets its memory: from jemalloc, for Rust's side and RocksDB's.
+//! Configures jemalloc as the allocator for both Rust and RocksDB.
 //!
-//! A large stack is many small allocations that are made and freed by different threads and live long. With glibc's
-//! allocator they take an eighth of all CPU time more, and the peak differs from run to run
-//! (docs/decisions/memory-from-jemalloc.md).
+//! A large stack consists of many small, long-lived allocations that are allocated and freed on
+//! different threads. With glibc's allocator, total CPU time is one eighth higher and peak memory
+//! varies between runs (see `docs/decisions/memory-from-jemalloc.md`).
 
 use std::{convert::Infallible, time::Duration};
 
@@ -13,37 +13,43 @@ use tracing::Level;
 #[global_allocator]
 static ALLOCATOR: Jemalloc = Jemalloc;
 
-/// Two arenas: by default there are four for each processor, and what one thread has freed, a compiled template for instance,
-/// another can't use again. What has been free for 200 ms goes back to the kernel. A large allocation takes the pages that it needs:
-/// by default it takes one more, so as to begin anywhere in a page, and then a page of the state's tables has five instead of four.
-/// `MALLOC_CONF` in the environment prevails.
+/// jemalloc options, which `MALLOC_CONF` in the environment overrides.
+///
+/// - `narenas:2`: the default is four arenas per CPU, which prevents a thread from reusing memory
+///   that another thread has freed, such as a compiled template.
+/// - `dirty_decay_ms:200`: memory that has been free for 200 ms is returned to the kernel.
+/// - `cache_oblivious:false`: by default a large allocation gets an extra page to randomize its
+///   offset, so a page of the state's tables would take five pages instead of four.
 #[allow(
     unsafe_code,
-    reason = "jemalloc looks for its settings under this name, and nothing else here has it"
+    reason = "jemalloc reads its options from this symbol, and no other item exports the name"
 )]
 #[unsafe(export_name = "malloc_conf")]
 static SETTINGS: &[u8; 93] =
     b"narenas:2,dirty_decay_ms:200,muzzy_decay_ms:0,max_background_threads:1,cache_oblivious:false\0";
 
-/// For a member: memory is given back by a thread of its own. Otherwise whoever asks for memory next does it, and what a large
-/// template leaves takes tenths of a second, in which a heartbeat may have to go out.
-pub(crate) fn give_back_aside() {
+/// Enables jemalloc's background thread for releasing memory.
+///
+/// Without that thread, the next allocating thread does the work. After a large template this takes
+/// tenths of a second and can delay a heartbeat.
+pub(crate) fn enable_background_purging() {
     if let Err(error) = tikv_jemalloc_ctl::background_thread::write(true) {
-        tracing::debug!(%error, "memory is given back by whoever asks for some");
+        tracing::debug!(%error, "cannot enable jemalloc's background thread; allocating threads will release memory");
     }
 }
 
-/// Between two looks at what is used.
-const TOLD_EVERY: Duration = Duration::from_millis(500);
+/// Interval between memory usage log records.
+const LOG_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Tells in the log what is used, for as long as it is polled, if that is logged at all (target `anneal::memory`, level debug).
-pub(crate) async fn tell() -> Infallible {
+/// Logs memory usage periodically if the `anneal::memory` target is enabled at debug level. Never
+/// completes.
+pub(crate) async fn log_usage() -> Infallible {
     if !tracing::enabled!(target: "anneal::memory", Level::DEBUG) {
         return std::future::pending().await;
     }
     loop {
-        match used() {
-            Ok(Used {
+        match read_usage() {
+            Ok(MemoryUsage {
                 allocated,
                 resident,
                 allocations,
@@ -53,35 +59,36 @@ pub(crate) async fn tell() -> Infallible {
             ),
             Err(error) => tracing::debug!(target: "anneal::memory", %error, "memory"),
         }
-        tokio::time::sleep(TOLD_EVERY).await;
+        tokio::time::sleep(LOG_INTERVAL).await;
     }
 }
 
-struct Used {
-    /// Bytes that somebody holds.
+struct MemoryUsage {
+    /// Bytes currently allocated by the application.
     allocated: usize,
-    /// Bytes for which the kernel gives memory: those, what they leave free between them, and what is not given back yet.
+    /// Resident bytes, including fragmentation and freed memory that has not been returned to the
+    /// kernel.
     resident: usize,
-    /// How often somebody has asked for memory since the process began.
+    /// Number of allocation requests since the process started.
     allocations: u64,
 }
 
-fn used() -> Result<Used, tikv_jemalloc_ctl::Error> {
+fn read_usage() -> Result<MemoryUsage, tikv_jemalloc_ctl::Error> {
     epoch::advance()?;
-    Ok(Used {
+    Ok(MemoryUsage {
         allocated: stats::allocated::read()?,
         resident: stats::resident::read()?,
-        allocations: number(b"stats.arenas.4096.small.nrequests\0")?
-            + number(b"stats.arenas.4096.large.nrequests\0")?,
+        allocations: read_counter(b"stats.arenas.4096.small.nrequests\0")?
+            + read_counter(b"stats.arenas.4096.large.nrequests\0")?,
     })
 }
 
-/// A counter of jemalloc; 4096 stands for all arenas.
+/// Reads a jemalloc counter by name. Arena index 4096 selects the total over all arenas.
 #[allow(
     unsafe_code,
-    reason = "the library has a name of its own for some counters only, and these are 64 bits wide"
+    reason = "the crate has no safe accessor for these counters, which are 64 bits wide"
 )]
-fn number(name: &[u8]) -> Result<u64, tikv_jemalloc_ctl::Error> {
+fn read_counter(name: &[u8]) -> Result<u64, tikv_jemalloc_ctl::Error> {
     unsafe { raw::read(name) }
 }
 
@@ -90,10 +97,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_held_is_counted() {
-        let before = used().expect("jemalloc counts");
+    fn allocations_are_reflected_in_statistics() {
+        let before = read_usage().expect("jemalloc statistics should be available");
         let held = std::hint::black_box(vec![1_u8; 64 << 20]);
-        let after = used().expect("jemalloc counts");
+        let after = read_usage().expect("jemalloc statistics should be available");
         assert!(after.allocated >= before.allocated + held.len() / 2);
         assert!(after.allocations > before.allocations);
     }

@@ -1,40 +1,55 @@
-//! How many files this process may have open: as many as the system allows at all. The usual limit, 1,024, is for programs
-//! that can't count further, and the commands that a member starts may be such: they get what was usual before.
+//! Raises the open file limit of this process to the hard limit.
+//!
+//! The usual soft limit of 1,024 protects programs that cannot handle higher descriptor numbers.
+//! Commands started by a member may be such programs, so they get the original limit back.
 
 use std::env;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Tells the processes between a member and a command what was usual. The command does not see it.
-const USUAL: &str = "ANNEAL_USUAL_OPEN_FILES";
+/// Environment variable that passes the original limit to a member's helper processes. The variable
+/// is removed before the command starts.
+const ORIGINAL_LIMIT_VARIABLE: &str = "ANNEAL_USUAL_OPEN_FILES";
 
-/// In a process that a member has started: the limit is again what it was before the member raised it. First thing in `main`.
+/// Restores the original limit in a process that a member has started. Must be the first call in
+/// `main`.
 pub(crate) fn restore() {
-    let usual = env::var(USUAL).ok().and_then(|usual| usual.parse().ok());
-    let Some(usual) = usual else { return };
-    set(Some(usual));
-    #[allow(unsafe_code, reason = "no other thread runs yet that could look at it")]
+    let original = env::var(ORIGINAL_LIMIT_VARIABLE)
+        .ok()
+        .and_then(|original| original.parse().ok());
+    let Some(original) = original else { return };
+    set_soft_limit(Some(original));
+    #[allow(
+        unsafe_code,
+        reason = "no other thread exists yet that could read the environment"
+    )]
     unsafe {
-        env::remove_var(USUAL);
+        env::remove_var(ORIGINAL_LIMIT_VARIABLE);
     }
 }
 
-/// Raises the limit as far as it goes. Before any thread is started.
+/// Raises the soft limit to the hard limit. Must be called before any thread is spawned.
 pub(crate) fn raise() {
     let limit = getrlimit(Resource::Nofile);
-    let Some(usual) = limit.current else { return };
+    let Some(original) = limit.current else {
+        return;
+    };
     if limit.current == limit.maximum {
         return;
     }
-    set(limit.maximum);
-    #[allow(unsafe_code, reason = "no other thread runs yet that could look at it")]
+    set_soft_limit(limit.maximum);
+    #[allow(
+        unsafe_code,
+        reason = "no other thread exists yet that could read the environment"
+    )]
     unsafe {
-        env::set_var(USUAL, usual.to_string());
+        env::set_var(ORIGINAL_LIMIT_VARIABLE, original.to_string());
     }
 }
 
-/// Without it, a member has room for fewer connections, and no command notices.
-fn set(current: Option<u64>) {
+/// Sets the soft limit. Errors are ignored, because the only consequence is that a member can hold
+/// fewer connections.
+fn set_soft_limit(current: Option<u64>) {
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
     let _ = setrlimit(Resource::Nofile, Rlimit { current, maximum });
 }

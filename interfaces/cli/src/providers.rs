@@ -1,6 +1,6 @@
-//! The resource types that are built into this binary.
+//! Assembles the providers that are built into this binary.
 //!
-//! Knows schemas; calls no provider.
+//! This module reads provider schemas but never calls a provider.
 
 use std::sync::Arc;
 
@@ -10,15 +10,16 @@ use anneal_openstack::OpenStackProvider;
 use anneal_provider::{Companion, Registry};
 use anneal_terraform::TerraformProviders;
 
-/// Every built-in provider. Their companion processes are this binary under a hidden name.
+/// Returns a registry of all built-in providers. Their companion processes re-execute this binary
+/// under a hidden name.
 pub(crate) fn registry() -> Registry {
     let registry = built_in();
     #[cfg(feature = "openstack")]
-    let registry = with(registry, OpenStackProvider::default());
+    let registry = with_openstack(registry, OpenStackProvider::default());
     registry
 }
 
-/// All but OpenStack.
+/// Returns a registry of the built-in providers except OpenStack.
 fn built_in() -> Registry {
     let companion = Companion::this_program();
     let mut registry = Registry::built_in(&companion);
@@ -31,21 +32,22 @@ pub(crate) fn warn(problem: &str) {
     crate::output::note(&format!("warning: {problem}"));
 }
 
-/// The same, with an OpenStack that also acts with the rights that others have handed on.
+/// Returns a registry whose OpenStack provider can also act with the delegated permissions of
+/// Keystone users.
 #[cfg(feature = "openstack")]
 pub(crate) fn for_tenants_of(keystone: &anneal_openstack::Keystone) -> Registry {
-    with(built_in(), OpenStackProvider::for_tenants_of(keystone))
+    with_openstack(built_in(), OpenStackProvider::with_keystone(keystone))
 }
 
 #[cfg(feature = "openstack")]
-fn with(mut registry: Registry, provider: OpenStackProvider) -> Registry {
+fn with_openstack(mut registry: Registry, provider: OpenStackProvider) -> Registry {
     registry
         .add(Arc::new(provider))
-        .expect("OpenStack's types have names of their own");
+        .expect("OpenStack type names should not collide with built-in types");
     registry
 }
 
-/// Their types, as a cluster lists them.
+/// Returns the built-in resource types in the format of the cluster API.
 pub(crate) fn types() -> Vec<v1::ProviderType> {
     let registry = registry();
     registry
@@ -59,7 +61,7 @@ pub(crate) fn types() -> Vec<v1::ProviderType> {
         .collect()
 }
 
-/// The provider's name: the part of the type before its last word.
+/// Returns the provider name of a type, which is the part before the last `::`.
 fn provider_of(kind: &str) -> &str {
     kind.rsplit_once("::")
         .map_or(kind, |(provider, _)| provider)

@@ -5,31 +5,31 @@ use std::time::Duration;
 
 use clap::Parser;
 
-use crate::call::Call;
 use crate::command::settings;
 use crate::command::{Cli, Command};
+use crate::context::CliContext;
 use crate::exit::{Failure, Outcome};
-use crate::{exit, habits, log};
+use crate::{exit, log, suggestions};
 
-/// Longest one call to a member may take, unless `--timeout` says otherwise.
-const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+/// Default timeout for a single request to a member. `--timeout` overrides this value.
+const DEFAULT_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Runs the command that `arguments` name; its exit code.
+/// Parses `arguments`, runs the selected command and returns its exit code.
 pub(crate) fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
-    let arguments = habits::as_meant(arguments.into_iter().collect());
-    let arguments = match settings::completed(arguments) {
+    let arguments = suggestions::rewrite_help(arguments.into_iter().collect());
+    let arguments = match settings::merge_into_arguments(arguments) {
         Ok(arguments) => arguments,
         Err(problems) => {
             let failure = Failure::Usage(problems.to_string());
-            crate::output::complain(&failure);
+            crate::output::print_failure(&failure);
             return failure.code();
         }
     };
     let cli = match Cli::try_parse_from(arguments) {
         Ok(cli) => cli,
         Err(error) => {
-            let error = habits::with_tip(error);
-            // A closed pipe under `anneal --help | head -1` is no failure.
+            let error = suggestions::with_tip(error);
+            // Ignore a closed pipe, as in `anneal --help | head -1`.
             let _ = error.print();
             return if error.use_stderr() { exit::USAGE } else { 0 };
         }
@@ -38,7 +38,7 @@ pub(crate) fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
         Ok(()) => 0,
         Err(failure) => {
             if !failure.is_silent() {
-                crate::output::complain(&failure);
+                crate::output::print_failure(&failure);
             }
             failure.code()
         }
@@ -47,17 +47,21 @@ pub(crate) fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
 
 fn execute(cli: Cli) -> Outcome {
     if !matches!(cli.command, Command::Serve(_)) {
-        log::start_if_asked();
+        log::init_if_enabled();
     }
     let limit = cli.command.call_timeout().or(cli.call_timeout);
     let templates = cli.command.template_limits().unwrap_or_default();
-    let call = Call::new(cli.common, limit.unwrap_or(CALL_TIMEOUT), templates);
+    let ctx = CliContext::new(
+        cli.common,
+        limit.unwrap_or(DEFAULT_REQUEST_TIMEOUT),
+        templates,
+    );
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
-        .map_err(|error| Failure::refused(format!("cannot start the runtime: {error}")))?;
-    let outcome = runtime.block_on(cli.command.run(&call));
-    // Threads that still read from a terminal or a dead peer must not hold up the end of the process.
+        .map_err(|error| Failure::new(format!("cannot start the runtime: {error}")))?;
+    let outcome = runtime.block_on(cli.command.run(&ctx));
+    // Threads blocked on a terminal or an unresponsive peer must not delay process exit.
     runtime.shutdown_background();
     outcome
 }

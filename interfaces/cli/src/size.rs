@@ -1,6 +1,6 @@
-//! Amounts of bytes as people write them on a command line: `16MiB`, `1.5 GiB`, `512K`, `4096`.
+//! Parses command-line byte sizes such as `16MiB`, `1.5 GiB`, `512K` and `4096`.
 
-/// Each unit and what it stands for, in bytes.
+/// Unit suffixes and their sizes in bytes.
 const UNITS: [(&str, u64); 8] = [
     ("", 1),
     ("b", 1),
@@ -12,13 +12,13 @@ const UNITS: [(&str, u64); 8] = [
     ("gib", 1 << 30),
 ];
 
-/// Parses an amount; the error says what is accepted.
+/// Parses a size. The error message lists the accepted forms.
 pub(crate) fn parse(text: &str) -> Result<usize, String> {
-    bytes_of(text.trim())
+    parse_bytes(text.trim())
         .ok_or_else(|| "expected bytes, such as 4096, 512KiB, 16MiB or 1.5GiB".to_string())
 }
 
-fn bytes_of(text: &str) -> Option<usize> {
+fn parse_bytes(text: &str) -> Option<usize> {
     let digits = text.find(|c: char| !c.is_ascii_digit() && c != '.');
     let (number, unit) = text.split_at(digits.unwrap_or(text.len()));
     let unit = unit.trim_start().to_ascii_lowercase();
@@ -27,7 +27,8 @@ fn bytes_of(text: &str) -> Option<usize> {
         return usize::try_from(whole.checked_mul(unit)?).ok();
     }
     let bytes = number.parse::<f64>().ok()? * unit as f64;
-    // A part of a byte is a typing mistake, and more than this is not exact any more.
+    // Reject fractional byte counts as typos, and values above 2^53, which `f64` cannot represent
+    // exactly.
     (unit > 1 && bytes < (1_u64 << 53) as f64).then_some(bytes as usize)
 }
 
@@ -36,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn amounts_are_read_as_they_are_written() {
+    fn parses_valid_sizes_and_rejects_invalid_sizes() {
         for (text, bytes) in [
             ("4096", 4_096),
             ("16MiB", 16 << 20),

@@ -1,7 +1,7 @@
-//! Gathers what a template needs from this machine: its text, environments, and the files that it includes, and
-//! makes the submission.
+//! Loads a template, its environments and its included files from disk, and builds the submission.
 //!
-//! Paths are relative to the document that names them. Knows nothing of what the texts mean.
+//! Paths are resolved relative to the document that contains them. This module does not interpret
+//! the documents beyond finding their includes.
 
 mod files;
 
@@ -17,52 +17,57 @@ use anneal_template::{Limits, Problem, Severity, SourceText};
 use bytes::Bytes;
 use percent_encoding::percent_decode_str;
 
-use self::files::Files;
-use crate::cli::Inputs;
-use crate::exit::{Failure, Outcome, REFUSED};
+use self::files::IncludedFiles;
+use crate::cli::TemplateInputs;
+use crate::exit::{FAILURE, Failure, Outcome};
 use crate::output;
 use crate::output::problems;
 use crate::output::problems::Sources;
 
-/// What was gathered: everything that the cluster (or `validate`) compiles.
+/// All inputs that the cluster or `anneal validate` needs to compile a template.
 #[derive(Debug)]
-pub(crate) struct Gathered {
-    /// The template, or the patch document.
+pub(crate) struct TemplateBundle {
+    /// The template or patch document.
     pub(crate) document: Text,
-    /// In order; a later one wins.
+    /// Environments in command-line order. Later environments take precedence.
     pub(crate) environments: Vec<Text>,
-    /// What `get_file` refers to, under the names that the template uses.
+    /// Files referenced by `get_file`, under the names that the template uses.
     pub(crate) files: Vec<Text>,
-    /// Name and value.
+    /// Parameter names and values from the command line.
     pub(crate) parameters: Vec<(String, String)>,
 }
 
-/// What was gathered, and what could not be.
+/// The inputs that were loaded, and the problems found while loading.
 #[derive(Debug)]
-pub(crate) struct Found {
-    /// All that there is. A file that is missing is in it as an empty one.
-    pub(crate) gathered: Gathered,
-    /// Problems of the document as text, of the files that it includes, and of the parameters beside it.
+pub(crate) struct LoadedInputs {
+    /// The loaded inputs. A missing file is included with empty contents.
+    pub(crate) bundle: TemplateBundle,
+    /// Problems with the documents' encoding or syntax, the included files and the parameters.
     pub(crate) problems: Vec<v1::Problem>,
-    /// The document or an environment is no text at all: there is nothing to compile.
-    pub(crate) is_no_text: bool,
+    /// Whether the document or an environment is not valid UTF-8, which makes compilation
+    /// impossible.
+    pub(crate) has_invalid_encoding: bool,
 }
 
-impl Gathered {
-    /// Reads everything, or tells all that cannot be read, each where it is named.
-    pub(crate) fn read(document: &Path, inputs: &Inputs) -> Outcome<Self> {
-        Self::look(document, inputs)?.complete()
+impl TemplateBundle {
+    /// Loads all inputs, or prints every problem with its location and fails.
+    pub(crate) fn read(document: &Path, inputs: &TemplateInputs) -> Outcome<Self> {
+        Self::load(document, inputs)?.into_bundle()
     }
 
-    /// Reads what can be read.
-    pub(crate) fn look(document: &Path, inputs: &Inputs) -> Outcome<Found> {
+    /// Loads as many inputs as possible and collects the problems.
+    pub(crate) fn load(document: &Path, inputs: &TemplateInputs) -> Outcome<LoadedInputs> {
         let limits = inputs.limits.limits();
         let text = read_document(document, &limits)?;
-        Self::around(text, &base_of(document), inputs)
+        Self::load_for_document(text, &base_directory(document), inputs)
     }
 
-    /// The same around a document that is in memory, with the directory that its paths are relative to.
-    pub(crate) fn around(document: Text, base: &Path, inputs: &Inputs) -> Outcome<Found> {
+    /// Loads the inputs for an in-memory document whose paths are relative to `base`.
+    pub(crate) fn load_for_document(
+        document: Text,
+        base: &Path,
+        inputs: &TemplateInputs,
+    ) -> Outcome<LoadedInputs> {
         let limits = inputs.limits.limits();
         let environments = inputs
             .environments
@@ -71,35 +76,35 @@ impl Gathered {
             .collect::<Outcome<Vec<_>>>()?;
         let texts = std::iter::once(&document).chain(&environments);
         let mut problems: Vec<v1::Problem> = texts
-            .filter_map(|text| text_of(text).err())
+            .filter_map(|text| decode_utf8(text).err())
             .map(|problem| *problem)
             .collect();
-        let is_no_text = !problems.is_empty();
-        let mut files = Files::new(&limits);
-        let bases = inputs.environments.iter().map(|path| base_of(path));
+        let has_invalid_encoding = !problems.is_empty();
+        let mut files = IncludedFiles::new(&limits);
+        let bases = inputs.environments.iter().map(|path| base_directory(path));
         let bases = std::iter::once(base.to_owned()).chain(bases);
         for (text, base) in std::iter::once(&document).chain(&environments).zip(bases) {
             files.read_all(text, &base);
         }
-        let (files, found) = files.end();
-        if !is_no_text {
+        let (files, found) = files.finish();
+        if !has_invalid_encoding {
             problems = found;
         }
-        problems.extend(given_twice(&inputs.parameters));
-        let gathered = Self {
+        problems.extend(duplicate_parameter_warnings(&inputs.parameters));
+        let bundle = Self {
             document,
             environments,
             files,
             parameters: inputs.parameters.clone(),
         };
-        Ok(Found {
-            gathered,
+        Ok(LoadedInputs {
+            bundle,
             problems,
-            is_no_text,
+            has_invalid_encoding,
         })
     }
 
-    /// The texts, for excerpts of what is wrong with them.
+    /// Returns the source text of the documents, for excerpts in error messages.
     pub(crate) fn sources(&self) -> Sources {
         let mut sources = Sources::default();
         for text in std::iter::once(&self.document).chain(&self.environments) {
@@ -108,7 +113,7 @@ impl Gathered {
         sources
     }
 
-    /// The submission of it.
+    /// Converts the inputs into a submission for `stack`.
     pub(crate) fn submission(self, verb: v1::Verb, stack: StackName) -> Submission {
         let mut submission = Submission::new(verb, stack, self.document);
         submission.environments = self.environments;
@@ -118,26 +123,26 @@ impl Gathered {
     }
 }
 
-impl Found {
-    /// All of it, or the problems told. Warnings are told, and stop nothing.
-    pub(crate) fn complete(self) -> Outcome<Gathered> {
+impl LoadedInputs {
+    /// Prints any problems, and returns the inputs unless a problem is an error.
+    pub(crate) fn into_bundle(self) -> Outcome<TemplateBundle> {
         if self.problems.is_empty() {
-            return Ok(self.gathered);
+            return Ok(self.bundle);
         }
-        output::note(problems::show(&self.problems, &self.gathered.sources()).trim_end());
+        output::note(problems::show(&self.problems, &self.bundle.sources()).trim_end());
         let is_warning = |problem: &v1::Problem| problem.severity == "warning";
         if self.problems.iter().all(is_warning) {
-            return Ok(self.gathered);
+            return Ok(self.bundle);
         }
         output::note(&format!(
             "error: {}",
-            problems::sum_by_text(&self.problems, 0)
+            problems::summarize_with_source(&self.problems, 0)
         ));
-        Err(Failure::Silent(REFUSED))
+        Err(Failure::Silent(FAILURE))
     }
 }
 
-/// The compiler's problems in the client's words.
+/// Converts compiler problems to the client API's type.
 pub(crate) fn problems_of(found: impl IntoIterator<Item = Problem>) -> Vec<v1::Problem> {
     found
         .into_iter()
@@ -160,23 +165,22 @@ pub(crate) fn problems_of(found: impl IntoIterator<Item = Problem>) -> Vec<v1::P
         .collect()
 }
 
-/// The text of a document, if it is text at all.
-pub(crate) fn text_of(text: &Text) -> Result<SourceText<'_>, Box<v1::Problem>> {
+/// Decodes a document as UTF-8, or returns a problem at the first invalid byte.
+pub(crate) fn decode_utf8(text: &Text) -> Result<SourceText<'_>, Box<v1::Problem>> {
     match std::str::from_utf8(&text.data) {
         Ok(content) => Ok(SourceText {
             name: &text.name,
             text: content,
         }),
         Err(error) => {
-            let (before, wrong) = text.data.split_at(error.valid_up_to());
+            let (before, invalid) = text.data.split_at(error.valid_up_to());
             let line = 1 + before.iter().filter(|byte| **byte == b'\n').count();
             let in_line = before.rsplit(|byte| *byte == b'\n').next();
             let column = 1 + String::from_utf8_lossy(in_line.unwrap_or_default())
                 .chars()
                 .count();
-            let byte = wrong.first().copied().unwrap_or_default();
-            let message =
-                format!("the byte 0x{byte:02X} is no text in UTF-8: save the file as UTF-8");
+            let byte = invalid.first().copied().unwrap_or_default();
+            let message = format!("invalid UTF-8 byte 0x{byte:02X}; save the file as UTF-8");
             let bounded = |number: usize| number.try_into().unwrap_or(0);
             Err(Box::new(problem_at(
                 &text.name,
@@ -188,13 +192,14 @@ pub(crate) fn text_of(text: &Text) -> Result<SourceText<'_>, Box<v1::Problem>> {
     }
 }
 
-/// UTF-16, which some editors save as "Unicode", as UTF-8; anything else as it is.
+/// Converts UTF-16, which some editors call "Unicode", to UTF-8. Other data is returned unchanged.
 pub(crate) fn as_utf8(data: Bytes) -> Bytes {
     let pair = |bytes: &[u8]| [bytes[0], bytes[1]];
     let read: Option<fn([u8; 2]) -> u16> = match *data {
         [0xff, 0xfe, ..] => Some(u16::from_le_bytes),
         [0xfe, 0xff, ..] => Some(u16::from_be_bytes),
-        // Without a mark the first characters tell: they are ASCII.
+        // Without a byte order mark, detect UTF-16 from the first two characters, which are assumed
+        // to be ASCII.
         [1..=0xff, 0, 1..=0xff, 0, ..] => Some(u16::from_le_bytes),
         [0, 1..=0xff, 0, 1..=0xff, ..] => Some(u16::from_be_bytes),
         _ => None,
@@ -210,7 +215,8 @@ pub(crate) fn as_utf8(data: Bytes) -> Bytes {
     }
 }
 
-/// Where a file that is included lies. In templates that Heat has shown it is `file:///srv/my%20page.html`.
+/// Converts a file reference to a path. Templates exported by Heat use URLs such as
+/// `file:///srv/my%20page.html`.
 fn path_of(reference: &str) -> PathBuf {
     match reference.strip_prefix("file://") {
         Some(url) => OsString::from_vec(percent_decode_str(url).collect()).into(),
@@ -223,8 +229,9 @@ fn is_remote(reference: &str) -> bool {
     schemes.iter().any(|scheme| reference.starts_with(scheme))
 }
 
-/// Warns of parameters that have two values: to Heat's client such a one is a list.
-fn given_twice(parameters: &[(String, String)]) -> Vec<v1::Problem> {
+/// Warns about parameters given twice with different values, which Heat's client would treat as a
+/// list.
+fn duplicate_parameter_warnings(parameters: &[(String, String)]) -> Vec<v1::Problem> {
     let mut last = BTreeMap::new();
     let mut twice = BTreeSet::new();
     for (name, value) in parameters {
@@ -239,7 +246,8 @@ fn given_twice(parameters: &[(String, String)]) -> Vec<v1::Problem> {
         code: anneal_template::ProblemCode::RepeatedParameter.to_string(),
         arguments: [("name".to_owned(), name.clone())].into(),
         message: format!(
-            "it is given more than once, and the last value counts; a list is given as {name}=ONE,OTHER"
+            "specified more than once, so the last value is used; to pass a list, use \
+             {name}=ONE,OTHER"
         ),
         ..Default::default()
     };
@@ -258,15 +266,15 @@ fn problem_at(source: &str, line: u32, column: u32, message: String) -> v1::Prob
     }
 }
 
-/// The directory that a document's paths are relative to.
-fn base_of(document: &Path) -> PathBuf {
+/// Returns the directory against which a document's paths are resolved.
+fn base_directory(document: &Path) -> PathBuf {
     match document.parent() {
         Some(parent) => parent.to_path_buf(),
         None => PathBuf::new(),
     }
 }
 
-/// The text of a file, `-` for standard input.
+/// Reads a document from a file, or from standard input if `path` is `-`.
 pub(crate) fn read_document(path: &Path, limits: &Limits) -> Outcome<Text> {
     let name = path.display().to_string();
     let read = if path == Path::new("-") {
@@ -276,19 +284,20 @@ pub(crate) fn read_document(path: &Path, limits: &Limits) -> Outcome<Text> {
     };
     match read {
         Ok(Some(data)) => Ok(Text::new(name, as_utf8(data))),
-        Ok(None) => Err(Failure::refused(format!(
+        Ok(None) => Err(Failure::new(format!(
             "{name}: larger than {} bytes",
             limits.text_bytes
         ))),
-        Err(error) => Err(Failure::refused(format!("cannot read {name}: {error}"))),
+        Err(error) => Err(Failure::new(format!("cannot read {name}: {error}"))),
     }
 }
 
-/// What can be read, or none if it is more than `limit` bytes: a device or a pipe may have no end.
+/// Reads `source` to the end, or returns `None` after `limit` bytes. A device or pipe may be
+/// endless.
 fn read_bounded(source: impl Read, limit: usize) -> io::Result<Option<Bytes>> {
     let mut data = Vec::new();
-    let most = u64::try_from(limit).unwrap_or(u64::MAX).saturating_add(1);
-    source.take(most).read_to_end(&mut data)?;
+    let read_limit = u64::try_from(limit).unwrap_or(u64::MAX).saturating_add(1);
+    source.take(read_limit).read_to_end(&mut data)?;
     Ok((data.len() <= limit).then(|| data.into()))
 }
 
@@ -297,11 +306,15 @@ mod tests {
     use super::*;
     use crate::limits::TemplateLimits;
 
-    fn look(template: &str, files: &[(&str, &[u8])]) -> Found {
-        look_with(template, files, &[])
+    fn load_template(template: &str, files: &[(&str, &[u8])]) -> LoadedInputs {
+        load_with_parameters(template, files, &[])
     }
 
-    fn look_with(template: &str, files: &[(&str, &[u8])], parameters: &[(&str, &str)]) -> Found {
+    fn load_with_parameters(
+        template: &str,
+        files: &[(&str, &[u8])],
+        parameters: &[(&str, &str)],
+    ) -> LoadedInputs {
         let directory = tempfile::tempdir().expect("a directory");
         let document = directory.path().join("web.yaml");
         std::fs::write(&document, template).expect("a template");
@@ -309,30 +322,30 @@ mod tests {
             std::fs::write(directory.path().join(name), content).expect("a file");
         }
         let parameters = parameters.iter();
-        let inputs = Inputs {
+        let inputs = TemplateInputs {
             environments: Vec::new(),
             parameters: parameters
                 .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
                 .collect(),
             limits: TemplateLimits::default(),
         };
-        Gathered::look(&document, &inputs).expect("the template can be read")
+        TemplateBundle::load(&document, &inputs).expect("the template should be readable")
     }
 
     #[test]
-    fn a_file_that_is_included_twice_is_sent_once() {
-        let found = look(
+    fn file_included_twice_is_sent_once() {
+        let found = load_template(
             "a: { get_file: page.html }\nb: [{ get_file: page.html }, { get_file: style.css }]\n",
             &[("page.html", b"\xff\x00"), ("style.css", b"")],
         );
         assert_eq!(found.problems, []);
-        let names: Vec<_> = found.gathered.files.iter().map(|file| &file.name).collect();
+        let names: Vec<_> = found.bundle.files.iter().map(|file| &file.name).collect();
         assert_eq!(names, ["page.html", "style.css"]);
-        assert_eq!(found.gathered.files[0].data, &b"\xff\x00"[..]);
+        assert_eq!(found.bundle.files[0].data, &b"\xff\x00"[..]);
     }
 
     #[test]
-    fn what_a_template_includes_that_stands_for_a_type_is_found_beside_it() {
+    fn nested_template_includes_resolve_relative_to_that_template() {
         let directory = tempfile::tempdir().expect("a directory");
         let write = |name: &str, text: &str| {
             std::fs::write(directory.path().join(name), text).expect("a file");
@@ -345,21 +358,21 @@ mod tests {
         );
         write("lib/x.sh", "x");
         write("c.yaml", "c: { type: lib/a.yaml }\n");
-        let inputs = Inputs {
+        let inputs = TemplateInputs {
             environments: Vec::new(),
             parameters: Vec::new(),
             limits: TemplateLimits::default(),
         };
-        let found = Gathered::look(&directory.path().join("web.yaml"), &inputs);
-        let found = found.expect("the template can be read");
+        let found = TemplateBundle::load(&directory.path().join("web.yaml"), &inputs);
+        let found = found.expect("the template should be readable");
         assert_eq!(found.problems, []);
-        let names: Vec<_> = found.gathered.files.iter().map(|file| &file.name).collect();
+        let names: Vec<_> = found.bundle.files.iter().map(|file| &file.name).collect();
         assert_eq!(names, ["c.yaml", "lib/a.yaml", "lib/x.sh"]);
     }
 
     #[test]
-    fn every_missing_file_is_told_where_it_is_named() {
-        let found = look("a: { get_file: one }\nb:\n  get_file: two\n", &[]);
+    fn each_missing_file_is_reported_at_its_reference() {
+        let found = load_template("a: { get_file: one }\nb:\n  get_file: two\n", &[]);
         let places: Vec<_> = found
             .problems
             .iter()
@@ -374,43 +387,47 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_found_by_its_url_and_one_of_another_host_is_not_fetched() {
+    fn file_urls_are_read_and_remote_urls_are_rejected() {
         let directory = tempfile::tempdir().expect("a directory");
         std::fs::write(directory.path().join("my page.html"), "<p>").expect("a file");
         let url = format!("file://{}/my%20page.html", directory.path().display());
-        let found = look(&format!("a: {{ get_file: \"{url}\" }}\n"), &[]);
+        let found = load_template(&format!("a: {{ get_file: \"{url}\" }}\n"), &[]);
         assert_eq!(found.problems, []);
-        let file = &found.gathered.files[0];
+        let file = &found.bundle.files[0];
         assert_eq!((&*file.name, &file.data[..]), (&*url, &b"<p>"[..]));
 
-        let found = look("a: { get_file: \"http://example.com/x.sh\" }\n", &[]);
-        let told = &found.problems[0].message;
+        let found = load_template("a: { get_file: \"http://example.com/x.sh\" }\n", &[]);
+        let reported = &found.problems[0].message;
         assert!(
-            told.starts_with("http://example.com/x.sh is not fetched"),
-            "{told}"
+            reported.starts_with("http://example.com/x.sh is a remote URL"),
+            "{reported}"
         );
     }
 
     #[test]
-    fn a_parameter_with_two_values_is_told_and_stops_nothing() {
+    fn duplicate_parameter_is_only_a_warning() {
         let given = [("l", "x"), ("m", "x"), ("l", "y"), ("m", "x")];
-        let found = look_with("a: 1\n", &[], &given);
-        let told: Vec<_> = found.problems.iter().map(|told| &*told.field).collect();
-        assert_eq!(told, ["parameters.l"]);
-        let gathered = found.complete().expect("a warning only");
-        assert_eq!(gathered.parameters.len(), 4);
+        let found = load_with_parameters("a: 1\n", &[], &given);
+        let reported: Vec<_> = found
+            .problems
+            .iter()
+            .map(|reported| &*reported.field)
+            .collect();
+        assert_eq!(reported, ["parameters.l"]);
+        let bundle = found.into_bundle().expect("a warning only");
+        assert_eq!(bundle.parameters.len(), 4);
     }
 
     #[test]
-    fn what_is_not_text_is_told_with_its_line() {
+    fn invalid_utf_8_is_reported_with_its_position() {
         let text = Text::new("web.yaml", &b"a: 1\nb: K\xf6ln\n"[..]);
-        let problem = text_of(&text).expect_err("not text");
+        let problem = decode_utf8(&text).expect_err("not text");
         assert_eq!((problem.line, problem.column), (2, 5));
         assert!(problem.message.contains("0xF6"), "{}", problem.message);
     }
 
     #[test]
-    fn what_was_saved_as_utf_16_is_read_all_the_same() {
+    fn utf_16_documents_are_converted() {
         let text = "b: Zürich 😀\n";
         let saved = |mark: &str, bytes: fn(u16) -> [u8; 2]| -> Bytes {
             let units = mark.encode_utf16().chain(text.encode_utf16());
@@ -426,7 +443,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_without_an_end_is_not_read_to_its_end() {
+    fn endless_input_stops_at_the_limit() {
         let endless = std::io::repeat(b'a');
         assert_eq!(read_bounded(endless, 1_000).expect("readable"), None);
         let whole = read_bounded(&b"abc"[..], 3).expect("readable");

@@ -1,34 +1,39 @@
-//! People who show tokens of a cloud's Keystone: what they may do here, and how they hand on their rights.
+//! Authenticates Keystone users: maps their roles to Anneal roles and delegates their permissions
+//! through trusts.
 //!
-//! Knows Keystone's roles, and nothing of its protocol.
+//! The Keystone protocol itself is implemented in the OpenStack provider.
 
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
-use anneal_node::access::visitor::{Grant, Identities, Known, Role};
-use anneal_openstack::{Holder, Keystone};
+use anneal_node::access::external_user::{ExternalIdentity, Grant, Identities, Role};
+use anneal_openstack::{Keystone, TokenIdentity};
 use anneal_template::Delegated;
 use async_trait::async_trait;
 use serde_json::json;
 
-/// Who may administer what there is of all projects.
-const ADMINISTERS: &str = "admin";
-/// Who may change what there is of a project, as in Heat. Everybody else who has a role there may look at it.
-const CHANGES: [&str; 5] = ["admin", "manager", "member", "_member_", "heat_stack_owner"];
-/// What Heat gives to servers, which may do nothing by themselves.
-const OF_SERVERS: &str = "heat_stack_user";
+/// Keystone role that can grant administrative access to all projects.
+const ADMIN_ROLE: &str = "admin";
+/// Keystone roles that may change a project's stacks, as in Heat. Other roles get read-only access.
+const OPERATOR_ROLES: [&str; 5] = ["admin", "manager", "member", "_member_", "heat_stack_owner"];
+/// Keystone role that Heat assigns to servers. This role grants no access.
+const SERVER_ROLE: &str = "heat_stack_user";
 
-/// The people of a cloud.
+/// Identity source for the users of an OpenStack cloud.
 #[derive(Debug)]
-pub(crate) struct Tenants(pub(crate) Arc<Keystone>);
+pub(crate) struct KeystoneIdentities(pub(crate) Arc<Keystone>);
 
 #[async_trait]
-impl Identities for Tenants {
-    async fn whose(&self, token: &str) -> Result<Option<Known>, String> {
-        Ok(self.0.whose(token).await?.map(|holder| known(&holder)))
+impl Identities for KeystoneIdentities {
+    async fn validate_token(&self, token: &str) -> Result<Option<ExternalIdentity>, String> {
+        Ok(self
+            .0
+            .validate_token(token)
+            .await?
+            .map(|holder| to_identity(&holder)))
     }
 
-    async fn hand_on(&self, token: &str) -> Result<Delegated, String> {
+    async fn delegate(&self, token: &str) -> Result<Delegated, String> {
         let trust = self.0.trust(token).await?;
         Ok(Delegated {
             source: "openstack".to_owned(),
@@ -37,26 +42,26 @@ impl Identities for Tenants {
     }
 }
 
-fn known(holder: &Holder) -> Known {
+fn to_identity(holder: &TokenIdentity) -> ExternalIdentity {
     let has = |name: &str| holder.roles.iter().any(|(role, _)| role == name);
-    let of_project = |role| Grant {
+    let project_grant = |role| Grant {
         role,
         namespace: Some(holder.project.as_str().into()),
     };
-    let grant = if has(ADMINISTERS) && holder.may_administer {
+    let grant = if has(ADMIN_ROLE) && holder.may_administer {
         Some(Grant {
             role: Role::Admin,
             namespace: None,
         })
-    } else if CHANGES.iter().any(|name| has(name)) {
-        Some(of_project(Role::Operator))
+    } else if OPERATOR_ROLES.iter().any(|name| has(name)) {
+        Some(project_grant(Role::Operator))
     } else {
-        let others = holder.roles.iter().any(|(role, _)| role != OF_SERVERS);
-        others.then(|| of_project(Role::Viewer))
+        let has_other_role = holder.roles.iter().any(|(role, _)| role != SERVER_ROLE);
+        has_other_role.then(|| project_grant(Role::Viewer))
     };
     let expires = holder.expires.duration_since(UNIX_EPOCH);
     let expires = expires.unwrap_or_default().as_millis();
-    Known {
+    ExternalIdentity {
         name: format!("{} of Keystone", holder.user),
         grants: grant.into_iter().collect(),
         expires_ms: u64::try_from(expires).unwrap_or(u64::MAX),
@@ -70,7 +75,7 @@ mod tests {
     use super::*;
 
     fn grants(roles: &[&str], may_administer: bool) -> Vec<String> {
-        let holder = Holder {
+        let holder = TokenIdentity {
             roles: roles
                 .iter()
                 .map(|role| ((*role).to_owned(), String::new()))
@@ -81,13 +86,13 @@ mod tests {
             project: "p1".to_owned(),
             expires: UNIX_EPOCH + Duration::from_secs(1),
         };
-        let known = known(&holder);
+        let known = to_identity(&holder);
         assert_eq!(known.expires_ms, 1_000);
         known.grants.iter().map(ToString::to_string).collect()
     }
 
     #[test]
-    fn roles_of_keystone_are_roles_here() {
+    fn keystone_roles_map_to_anneal_roles() {
         assert_eq!(grants(&["member", "reader"], true), ["operator/p1"]);
         assert_eq!(grants(&["reader"], true), ["viewer/p1"]);
         assert_eq!(grants(&["auditor"], true), ["viewer/p1"]);

@@ -1,5 +1,5 @@
-//! The traces of a member, for whoever collects them by OpenTelemetry's protocol. The variables of its specification say where they
-//! go, and which: without an endpoint there are none.
+//! Exports a member's traces over OTLP, configured by the standard OpenTelemetry environment
+//! variables. Tracing is disabled unless an endpoint is set.
 
 use std::{env, time::Duration};
 
@@ -25,29 +25,31 @@ const PROTOCOLS: [&str; 2] = [
     "OTEL_EXPORTER_OTLP_TRACES_PROTOCOL",
     "OTEL_EXPORTER_OTLP_PROTOCOL",
 ];
-/// Where collectors take gRPC, unless told otherwise.
+/// Default OTLP gRPC port, used to infer the protocol when no protocol is configured.
 const GRPC_PORT: &str = ":4317";
-/// A collector that is gone must not keep a member from ending.
-const LAST_SPANS_WITHIN: Duration = Duration::from_secs(2);
+/// Timeout for flushing spans, so that an unreachable collector cannot block shutdown.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Records spans, and sends them to the collector.
+/// Records spans and sends them to the collector.
 pub(crate) struct Traces(SdkTracerProvider);
 
-/// Begins to record spans, if there is somebody to send them to.
+/// Starts recording spans if a collector endpoint is configured.
 ///
 /// # Errors
-/// When a variable says something that can't be done.
+///
+/// Returns an error if the protocol is unsupported or the exporter cannot be created.
 pub(crate) fn start(address: &str) -> Outcome<Option<Traces>> {
-    let is_off = given("OTEL_SDK_DISABLED").is_some_and(|it| it.eq_ignore_ascii_case("true"))
-        || given("OTEL_TRACES_EXPORTER").is_some_and(|it| it == "none");
-    let Some(endpoint) = first(ENDPOINTS).filter(|_| !is_off) else {
+    let is_off = non_empty_env_var("OTEL_SDK_DISABLED")
+        .is_some_and(|it| it.eq_ignore_ascii_case("true"))
+        || non_empty_env_var("OTEL_TRACES_EXPORTER").is_some_and(|it| it == "none");
+    let Some(endpoint) = first_env_var(ENDPOINTS).filter(|_| !is_off) else {
         return Ok(None);
     };
     let exporter = exporter(&endpoint)?;
     let mut resource = Resource::builder()
         .with_attribute(KeyValue::new("service.version", env!("CARGO_PKG_VERSION")))
         .with_attribute(KeyValue::new("service.instance.id", address.to_owned()));
-    if given("OTEL_SERVICE_NAME").is_none() {
+    if non_empty_env_var("OTEL_SERVICE_NAME").is_none() {
         resource = resource.with_service_name("anneal");
     }
     let provider = SdkTracerProvider::builder()
@@ -55,27 +57,30 @@ pub(crate) fn start(address: &str) -> Outcome<Option<Traces>> {
         .with_resource(resource.build())
         .build();
     let tracer = BoxedTracer::new(Box::new(provider.tracer("anneal")));
-    anneal_node::seen::traces::record_with(tracer);
+    anneal_node::seen::traces::install_tracer(tracer);
     Ok(Some(Traces(provider)))
 }
 
 impl Traces {
-    /// Sends what is left.
-    pub(crate) async fn end(self) {
-        let sent = spawn_blocking(move || self.0.shutdown_with_timeout(LAST_SPANS_WITHIN));
-        if let Ok(Err(why)) = sent.await {
-            tracing::warn!("the last traces were not sent: {why}");
+    /// Flushes the remaining spans and shuts down the exporter.
+    pub(crate) async fn shutdown(self) {
+        let sent = spawn_blocking(move || self.0.shutdown_with_timeout(FLUSH_TIMEOUT));
+        if let Ok(Err(reason)) = sent.await {
+            tracing::warn!("failed to flush traces on shutdown: {reason}");
         }
     }
 }
 
 fn exporter(endpoint: &str) -> Outcome<SpanExporter> {
-    let is_grpc = match first(PROTOCOLS).as_deref() {
+    let is_grpc = match first_env_var(PROTOCOLS).as_deref() {
         Some("grpc") => true,
         Some("http/protobuf") => false,
         Some(other) => {
-            let known = "grpc and http/protobuf are known";
-            let message = format!("{}: `{other}` can't be spoken: {known}", PROTOCOLS[1]);
+            let expected = "expected grpc or http/protobuf";
+            let message = format!(
+                "{}: unsupported protocol `{other}`; {expected}",
+                PROTOCOLS[1]
+            );
             return Err(Failure::Usage(message));
         }
         None => endpoint.trim_end_matches('/').ends_with(GRPC_PORT),
@@ -92,36 +97,38 @@ fn exporter(endpoint: &str) -> Outcome<SpanExporter> {
         }
         false => SpanExporter::builder()
             .with_http()
-            .with_http_client(Posts(Handle::current()))
+            .with_http_client(OtlpHttpClient(Handle::current()))
             .build(),
     };
-    exporter.map_err(|why| Failure::Usage(format!("traces can't be sent to {endpoint}: {why}")))
+    exporter
+        .map_err(|reason| Failure::Usage(format!("cannot export traces to {endpoint}: {reason}")))
 }
 
-/// Sends them by the client that all else here uses. Whoever asks it to is a thread of its own, and no task.
+/// Sends OTLP requests with Anneal's shared HTTP client. The exporter calls from its own thread, so
+/// each request is spawned on the Tokio runtime.
 #[derive(Debug)]
-struct Posts(Handle);
+struct OtlpHttpClient(Handle);
 
 #[async_trait]
-impl HttpClient for Posts {
+impl HttpClient for OtlpHttpClient {
     async fn send_bytes(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
         let posted = self.0.spawn(async move {
             let client = client_for(&request.uri().to_string());
-            let answer = client.execute(request.try_into()?).await?;
-            let mut response = Response::builder().status(answer.status());
+            let reply = client.execute(request.try_into()?).await?;
+            let mut response = Response::builder().status(reply.status());
             if let Some(headers) = response.headers_mut() {
-                *headers = answer.headers().clone();
+                *headers = reply.headers().clone();
             }
-            Ok::<_, HttpError>(response.body(answer.bytes().await?)?)
+            Ok::<_, HttpError>(response.body(reply.bytes().await?)?)
         });
         posted.await?
     }
 }
 
-fn given(name: &str) -> Option<String> {
+fn non_empty_env_var(name: &str) -> Option<String> {
     env::var(name).ok().filter(|value| !value.is_empty())
 }
 
-fn first(names: [&str; 2]) -> Option<String> {
-    names.into_iter().find_map(given)
+fn first_env_var(names: [&str; 2]) -> Option<String> {
+    names.into_iter().find_map(non_empty_env_var)
 }

@@ -1,4 +1,5 @@
-//! How stacks are called. A client says a name or an id, and is redirected to the address that has both.
+//! Stack lookup and URLs. A request that specifies only a stack's name or id is redirected to the
+//! canonical URL, which contains both.
 
 use anneal_proto::v1;
 use axum::{
@@ -11,70 +12,73 @@ use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
 
 use crate::{
-    Heat,
-    call::{Call, encode},
-    failure::Failure,
-    nested::Stack,
+    ApiState,
+    call::{Call, encode_segment},
+    failure::ApiError,
+    nested::HeatStack,
     uid::is_uid,
 };
 
-/// What begins the long form of an address, which `get_resource` of a nested stack gives.
-const ARN: &str = "arn:";
-/// Paths below `/stacks` that are no stack's.
-const OTHERS: [&str; 2] = ["preview", "detail"];
+/// Prefix of a stack ARN, the form that `get_resource` returns for a nested stack.
+const ARN_PREFIX: &str = "arn:";
+/// Path segments under `/stacks` that are endpoints rather than stack names.
+const RESERVED_SEGMENTS: [&str; 2] = ["preview", "detail"];
 
-/// Redirects whoever calls a stack by its name or id alone; lets all others through.
-pub(crate) async fn lead_to_stack(
-    State(heat): State<Heat>,
+/// Middleware that redirects a request to the stack's canonical URL if the path has only a name, id
+/// or ARN. Other requests pass through.
+pub(crate) async fn redirect_to_canonical_url(
+    State(heat): State<ApiState>,
     request: Request,
     next: Next,
 ) -> Response {
-    let Some(asked) = Asked::read(request.uri().path()) else {
+    let Some(partial_path) = PartialStackPath::parse(request.uri().path()) else {
         return next.run(request).await;
     };
     let (parts, _) = request.into_parts();
-    let call = Call::new(&heat, &parts, asked.project);
-    let stack = match call.find(&asked.stack).await {
+    let call = Call::new(&heat, &parts, partial_path.project);
+    let stack = match call.find_stack(&partial_path.stack).await {
         Ok(stack) => stack,
         Err(failure) => return failure.into_response(),
     };
-    let mut to = call.address(&stack) + &asked.rest;
+    let mut location = call.stack_url(&stack) + &partial_path.rest;
     if let Some(query) = parts.uri.query() {
-        to = format!("{to}?{query}");
+        location = format!("{location}?{query}");
     }
-    let found = [(header::LOCATION, to)];
-    (StatusCode::FOUND, found).into_response()
+    let headers = [(header::LOCATION, location)];
+    (StatusCode::FOUND, headers).into_response()
 }
 
-/// A path that names a stack, but not in full.
+/// A request path that identifies a stack without giving both its name and id.
 #[derive(Debug, PartialEq, Eq)]
-struct Asked {
+struct PartialStackPath {
     project: String,
-    /// A name, an id, or an ARN.
+    /// The stack's name, id or ARN.
     stack: String,
-    /// The rest of the path, as it was written.
+    /// The remainder of the path, still percent-encoded.
     rest: String,
 }
 
-impl Asked {
-    /// `None`: the path is whole, or names no stack.
-    fn read(path: &str) -> Option<Self> {
+impl PartialStackPath {
+    /// Parses a request path. Returns `None` if the path is already canonical or does not refer to
+    /// a stack.
+    fn parse(path: &str) -> Option<Self> {
         let path = path.strip_prefix("/v1/")?;
         let (project, path) = path.split_once("/stacks/")?;
         let (stack, rest) = path.split_once('/').unwrap_or((path, ""));
         let decode = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
         let (mut stack, mut rest) = (decode(stack), rest);
-        if stack.starts_with(ARN) && !stack.contains('/') {
-            // It was written with plain slashes: its name and id come next.
+        if stack.starts_with(ARN_PREFIX) && !stack.contains('/') {
+            // The ARN's slashes were not escaped, so the next two segments are the stack's name and
+            // id.
             let (_, after) = rest.split_once('/')?;
             let (id, after) = after.split_once('/').unwrap_or((after, ""));
-            (stack, rest) = (format!("{ARN}{id}"), after);
+            (stack, rest) = (format!("{ARN_PREFIX}{id}"), after);
         }
         let next = rest.split('/').next().unwrap_or_default();
         if project.contains('/') || stack.is_empty() || is_uid(next) {
             return None;
         }
-        if rest.is_empty() && OTHERS.contains(&&*stack) {
+        if rest.is_empty() && RESERVED_SEGMENTS.contains(&&*stack) {
             return None;
         }
         Some(Self {
@@ -88,53 +92,54 @@ impl Asked {
     }
 }
 
-/// `BASE/stacks/NAME/ID`.
-pub(crate) fn address(base: &str, name: &str, id: &str) -> String {
-    format!("{base}/stacks/{}/{id}", encode(name))
+/// Returns a stack's canonical URL, `BASE/stacks/NAME/ID`.
+pub(crate) fn stack_url(base: &str, name: &str, id: &str) -> String {
+    format!("{base}/stacks/{}/{id}", encode_segment(name))
 }
 
-/// A link as Heat lists them.
+/// Builds an entry for a `links` array in Heat's format.
 pub(crate) fn link(rel: &str, href: &str) -> Value {
     json!({ "href": href, "rel": rel })
 }
 
 impl Call {
-    /// The stack that a client calls by its name, its id or an ARN.
+    /// Looks up a stack by name, id or ARN.
     ///
     /// # Errors
-    /// There is none, or it may not be seen.
-    async fn find(&self, called: &str) -> Result<Stack, Failure> {
-        let id = match called.strip_prefix(ARN) {
+    /// Fails if the stack does not exist or the caller may not read it.
+    async fn find_stack(&self, identifier: &str) -> Result<HeatStack, ApiError> {
+        let id = match identifier.strip_prefix(ARN_PREFIX) {
             Some(arn) => arn.rsplit('/').next().unwrap_or_default(),
-            None => called,
+            None => identifier,
         };
-        if let Some(ids) = self.uids.read(id)
-            && let Ok(stack) = self.by_id(called, ids).await
+        if let Some(ids) = self.uids.decode(id)
+            && let Ok(stack) = self.stack_by_id(identifier, ids).await
         {
             return Ok(stack);
         }
         let by_name = v1::StackRef {
             namespace: self.project.clone(),
-            name: called.to_owned(),
+            name: identifier.to_owned(),
             hide_values_only: true,
             ..Default::default()
         };
-        let missing = match self.member.stacks().show(by_name).await {
-            Ok(stack) => return Ok(Stack::new(self.uids, stack.into_inner())),
-            Err(status) => Failure::of_stack(called)(status),
+        let not_found = match self.member.stacks().show(by_name).await {
+            Ok(stack) => return Ok(HeatStack::new(self.uids, stack.into_inner())),
+            Err(status) => ApiError::for_stack(identifier)(status),
         };
-        match missing.status {
-            StatusCode::NOT_FOUND => self.nested_named(called).await?.ok_or(missing),
-            _ => Err(missing),
+        match not_found.status {
+            StatusCode::NOT_FOUND => self.find_nested_by_name(identifier).await?.ok_or(not_found),
+            _ => Err(not_found),
         }
     }
 
-    /// The stack with an id, also one that is gone. `called`: for messages.
-    pub(crate) async fn by_id(
+    /// Looks up a stack by its decoded id, including deleted stacks. `identifier` is used only in
+    /// error messages.
+    pub(crate) async fn stack_by_id(
         &self,
-        called: &str,
-        (id, marked): (u64, u64),
-    ) -> Result<Stack, Failure> {
+        identifier: &str,
+        (id, nested_id): (u64, u64),
+    ) -> Result<HeatStack, ApiError> {
         let by_id = v1::StackRef {
             namespace: self.project.clone(),
             id,
@@ -142,85 +147,82 @@ impl Call {
             ..Default::default()
         };
         let stack = self.member.stacks().show(by_id).await;
-        let stack = stack.map_err(Failure::of_stack(called))?;
-        let stack = Stack::new(self.uids, stack.into_inner());
-        if marked == 0 {
+        let stack = stack.map_err(ApiError::for_stack(identifier))?;
+        let stack = HeatStack::new(self.uids, stack.into_inner());
+        if nested_id == 0 {
             return Ok(stack);
         }
         let nested = match stack.deleted_ms > 0 {
             true => None,
-            false => match self.nested(stack.clone(), marked).await {
-                // The whole stack has gone since it was shown.
+            false => match self.find_nested_by_id(stack.clone(), nested_id).await {
+                // The root stack was deleted after the lookup above.
                 Err(failure) if failure.status == StatusCode::NOT_FOUND => None,
                 nested => nested?,
             },
         };
         let nested = match nested {
-            None => self.nested_before(&stack, marked).await?,
+            None => self.find_deleted_nested(&stack, nested_id).await?,
             found => found,
         };
-        nested.ok_or_else(|| Failure::no_stack(called))
+        nested.ok_or_else(|| ApiError::stack_not_found(identifier))
     }
 
-    /// The stack of the path, also one that is gone.
+    /// Returns the stack named in the request path, even if the stack has been deleted.
     ///
     /// # Errors
-    /// There is none, or it may not be seen.
-    pub(crate) async fn stack(&self) -> Result<Stack, Failure> {
-        let name = self.name("stack");
-        let ids = self.uids.read(self.name("id"));
-        let ids = ids.ok_or_else(|| Failure::no_stack(name))?;
-        let stack = self.by_id(name, ids).await?;
+    /// Fails if the stack is unknown or the caller may not read it.
+    pub(crate) async fn stack(&self) -> Result<HeatStack, ApiError> {
+        let name = self.path_param("stack");
+        let ids = self.uids.decode(self.path_param("id"));
+        let ids = ids.ok_or_else(|| ApiError::stack_not_found(name))?;
+        let stack = self.stack_by_id(name, ids).await?;
         match stack.name == name {
             true => Ok(stack),
-            false => Err(Failure::no_stack(name)),
+            false => Err(ApiError::stack_not_found(name)),
         }
     }
 
-    /// The same, as long as it is there.
-    ///
-    /// # Errors
-    /// As above.
-    pub(crate) async fn living_stack(&self) -> Result<Stack, Failure> {
+    /// Returns the stack named in the request path, treating a deleted stack as not found.
+    pub(crate) async fn live_stack(&self) -> Result<HeatStack, ApiError> {
         let stack = self.stack().await?;
         match stack.deleted_ms > 0 || stack.status == "deleted" {
-            true => Err(Failure::no_stack(&stack.name)),
+            true => Err(ApiError::stack_not_found(&stack.name)),
             false => Ok(stack),
         }
     }
 
-    /// The same, if it is a whole one, which can be changed.
+    /// Returns the stack named in the request path, for operations that apply only to root stacks.
     ///
     /// # Errors
-    /// It is nested; or as above.
-    pub(crate) async fn whole_stack(&self) -> Result<Stack, Failure> {
-        let stack = self.living_stack().await?;
+    /// Fails if the stack is nested, deleted or unknown.
+    pub(crate) async fn root_stack(&self) -> Result<HeatStack, ApiError> {
+        let stack = self.live_stack().await?;
         if !stack.is_nested() {
             return Ok(stack);
         }
         let text = format!(
-            "{} is nested in another stack: this can only be done with the stack around it.",
+            "{} is a nested stack: this operation is only supported on its root stack.",
             stack.name
         );
-        Err(Failure::new(StatusCode::BAD_REQUEST, "NotSupported", text))
+        Err(ApiError::new(StatusCode::BAD_REQUEST, "NotSupported", text))
     }
 
-    /// What a stack is called everywhere.
-    pub(crate) fn arn(&self, stack: &Stack) -> String {
+    /// Returns the stack's ARN.
+    pub(crate) fn arn(&self, stack: &HeatStack) -> String {
         format!(
-            "{ARN}openstack:heat::{}:stacks/{}/{}",
+            "{ARN_PREFIX}openstack:heat::{}:stacks/{}/{}",
             self.project, stack.name, stack.uid
         )
     }
 
-    /// The address of a stack.
-    pub(crate) fn address(&self, stack: &Stack) -> String {
-        address(&self.base, &stack.name, &stack.uid)
+    /// Returns the stack's canonical URL.
+    pub(crate) fn stack_url(&self, stack: &HeatStack) -> String {
+        stack_url(&self.base, &stack.name, &stack.uid)
     }
 }
 
-impl Stack {
-    /// What the services call it by: as a whole, also if it is nested.
+impl HeatStack {
+    /// Returns a gRPC reference to the root stack, even if this stack is nested.
     pub(crate) fn reference(&self) -> v1::StackRef {
         v1::StackRef {
             namespace: self.namespace.clone(),
@@ -237,42 +239,42 @@ mod tests {
 
     const ID: &str = "0100008a-bc00-8def-8123-000000000000";
 
-    fn asked(path: &str) -> Option<(String, String)> {
-        Asked::read(path).map(|asked| (asked.stack, asked.rest))
+    fn parse_path(path: &str) -> Option<(String, String)> {
+        PartialStackPath::parse(path).map(|parsed| (parsed.stack, parsed.rest))
     }
 
     #[test]
-    fn whoever_says_half_of_the_address_is_led_to_the_whole() {
-        let by = |stack: &str, rest: &str| Some((stack.to_owned(), rest.to_owned()));
-        assert_eq!(asked("/v1/default/stacks/web"), by("web", ""));
-        assert_eq!(asked(&format!("/v1/p/stacks/{ID}")), by(ID, ""));
+    fn partial_stack_paths_are_parsed_for_redirect() {
+        let expected = |stack: &str, rest: &str| Some((stack.to_owned(), rest.to_owned()));
+        assert_eq!(parse_path("/v1/default/stacks/web"), expected("web", ""));
+        assert_eq!(parse_path(&format!("/v1/p/stacks/{ID}")), expected(ID, ""));
         assert_eq!(
-            asked("/v1/p/stacks/web/resources/a%2Fb"),
-            by("web", "/resources/a%2Fb")
+            parse_path("/v1/p/stacks/web/resources/a%2Fb"),
+            expected("web", "/resources/a%2Fb")
         );
         let arn = format!("arn:openstack:heat::p:stacks/web/{ID}");
-        let written = arn.replace('/', "%2F");
+        let escaped = arn.replace('/', "%2F");
         assert_eq!(
-            asked(&format!("/v1/p/stacks/{written}/events")),
-            by(&arn, "/events")
+            parse_path(&format!("/v1/p/stacks/{escaped}/events")),
+            expected(&arn, "/events")
         );
         assert_eq!(
-            asked(&format!("/v1/p/stacks/{arn}/events")),
-            by(&format!("arn:{ID}"), "/events")
+            parse_path(&format!("/v1/p/stacks/{arn}/events")),
+            expected(&format!("arn:{ID}"), "/events")
         );
     }
 
     #[test]
-    fn all_else_goes_on() {
-        let whole = format!("/v1/p/stacks/web/{ID}/resources");
+    fn canonical_and_non_stack_paths_are_not_redirected() {
+        let canonical = format!("/v1/p/stacks/web/{ID}/resources");
         for path in [
-            whole.as_str(),
+            canonical.as_str(),
             "/v1/p/stacks",
             "/v1/p/stacks/preview",
             "/v1/p/validate",
             "/",
         ] {
-            assert_eq!(asked(path), None, "{path}");
+            assert_eq!(parse_path(path), None, "{path}");
         }
     }
 }

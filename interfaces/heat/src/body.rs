@@ -1,4 +1,5 @@
-//! Limits on request bodies: how many large ones are held at a time, and how many values they have.
+//! Limits on request bodies: the number of large bodies in memory, and the number of JSON values
+//! per body.
 
 use std::{
     collections::HashMap,
@@ -23,7 +24,7 @@ pub(crate) struct LargeBodies {
     total: Arc<Semaphore>,
 }
 
-/// Permission to hold one large body.
+/// A permit to hold one large body in memory.
 pub(crate) struct Slot {
     _project: OwnedSemaphorePermit,
     _total: OwnedSemaphorePermit,
@@ -37,8 +38,8 @@ impl LargeBodies {
         }
     }
 
-    /// Waits for a slot of `project`. Callers without a role there share one set of slots, so that
-    /// they cannot occupy those of the project.
+    /// Waits for a slot of `project`. Callers without a role in the project share a separate set of
+    /// slots, so that they cannot exhaust the project's slots.
     pub(crate) async fn slot(&self, caller: &v1::WhoAmIReply, project: &str) -> Option<Slot> {
         let covers = |grant: &v1::Grant| grant.namespace.as_ref().is_none_or(|own| own == project);
         let has_role = caller.grants.iter().any(covers);
@@ -61,7 +62,8 @@ impl LargeBodies {
     }
 }
 
-/// Whether a JSON document has more than [`MAX_VALUES`] values, without parsing it.
+/// Returns whether a JSON document has more than [`MAX_VALUES`] values, without parsing the
+/// document.
 pub(crate) fn has_too_many_values(json: &[u8]) -> bool {
     if json.len() <= MAX_VALUES {
         return false;

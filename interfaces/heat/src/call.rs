@@ -1,4 +1,4 @@
-//! One request, read; and answers in JSON.
+//! Request parsing and JSON responses.
 
 use std::time::Duration;
 
@@ -15,86 +15,91 @@ use serde_json::{Map, Value, json};
 use tokio::time::timeout;
 
 use crate::{
-    Heat, Secure,
+    ApiState, Secure,
     body::{MAX_VALUES, Slot, has_too_many_values},
-    failure::Failure,
-    member::Member,
-    uid::Uids,
+    failure::ApiError,
+    member::MemberClient,
+    uid::UuidCodec,
 };
 
-pub(crate) use crate::response::answer;
+pub(crate) use crate::response::json_response;
 
-/// The largest body that is taken: as much as the templates of a member may have by default, with room for its files.
-const BODY_LIMIT: usize = 64 << 20;
-/// As much is taken of anybody, before it is known who it is: a signal may have so many bytes, and most bodies have far less.
-const SMALL: usize = (1 << 20) + 1024;
-/// A body has to be here within this: whoever sends it more slowly keeps room from others.
-const BODY_WITHIN: Duration = Duration::from_secs(120);
+/// Maximum body size, in bytes. Fits the default limit on template size, plus included files.
+const MAX_BODY_BYTES: usize = 64 << 20;
+/// Maximum body size accepted before authentication, in bytes. Fits the largest signal; most bodies
+/// are much smaller.
+const MAX_SMALL_BODY_BYTES: usize = (1 << 20) + 1024;
+/// Timeout for receiving a body, so that a slow upload cannot hold its slot indefinitely.
+const BODY_TIMEOUT: Duration = Duration::from_secs(120);
 
-const TOKEN: &str = "x-auth-token";
+const TOKEN_HEADER: &str = "x-auth-token";
 
-/// What a handler answers.
-pub(crate) type Answer = Result<Response, Failure>;
+/// The return type of all handlers.
+pub(crate) type ApiResult = Result<Response, ApiError>;
 
-/// A JSON object.
-pub(crate) type Object = Map<String, Value>;
+pub(crate) type JsonObject = Map<String, Value>;
 
-/// One request of a client.
+/// A parsed request, with gRPC clients that act as its caller.
 pub(crate) struct Call {
-    pub(crate) member: Member,
-    pub(crate) uids: Uids,
-    /// The project in the path, which is the namespace.
+    pub(crate) member: MemberClient,
+    pub(crate) uids: UuidCodec,
+    /// The project from the path, which is used as the namespace.
     pub(crate) project: String,
-    /// Where the project begins: `http://HOST:PORT/v1/PROJECT`.
+    /// The project's base URL, `http://HOST:PORT/v1/PROJECT`.
     pub(crate) base: String,
-    /// The other names in the path.
-    names: Vec<(String, String)>,
+    /// The path parameters other than the project.
+    path_params: Vec<(String, String)>,
     query: Vec<(String, String)>,
-    /// The header by which Heat's clients show a token.
-    shown: String,
+    /// Value of the `X-Auth-Token` header.
+    auth_token: String,
     body: Bytes,
-    /// Held for a large body.
-    _room: Option<Slot>,
+    /// Memory slot, held for as long as a large body is in memory.
+    _slot: Option<Slot>,
 }
 
-impl FromRequest<Heat> for Call {
-    type Rejection = Failure;
+impl FromRequest<ApiState> for Call {
+    type Rejection = ApiError;
 
-    async fn from_request(request: Request, heat: &Heat) -> Result<Self, Failure> {
+    async fn from_request(request: Request, heat: &ApiState) -> Result<Self, ApiError> {
         let (mut parts, body) = request.into_parts();
-        let names = Path::<Vec<(String, String)>>::from_request_parts(&mut parts, heat).await;
-        let Path(mut names) = names.map_err(|_| Failure::no_such_path())?;
-        let project = match names.iter().position(|(name, _)| name == "project") {
-            Some(place) => names.remove(place).1,
+        let path_params = Path::<Vec<(String, String)>>::from_request_parts(&mut parts, heat).await;
+        let Path(mut path_params) = path_params.map_err(|_| ApiError::unknown_path())?;
+        let project = match path_params.iter().position(|(name, _)| name == "project") {
+            Some(index) => path_params.remove(index).1,
             None => String::new(),
         };
         let call = Self::new(heat, &parts, project);
         let bytes = body.size_hint().upper();
-        let is_large = bytes.is_none_or(|bytes| bytes > SMALL as u64);
-        let mut room = None;
+        let is_large = bytes.is_none_or(|bytes| bytes > MAX_SMALL_BODY_BYTES as u64);
+        let mut slot = None;
         if is_large && let Ok(caller) = call.authenticate().await {
-            room = heat.large_bodies.slot(&caller, &call.project).await;
+            slot = heat.large_bodies.slot(&caller, &call.project).await;
         }
-        let limit = if room.is_some() { BODY_LIMIT } else { SMALL };
-        let body = timeout(BODY_WITHIN, to_bytes(body, limit)).await;
-        let body = body.map_err(|_| Failure::bad_request("the body did not come in time"))?;
+        let limit = if slot.is_some() {
+            MAX_BODY_BYTES
+        } else {
+            MAX_SMALL_BODY_BYTES
+        };
+        let body = timeout(BODY_TIMEOUT, to_bytes(body, limit)).await;
+        let body =
+            body.map_err(|_| ApiError::bad_request("timed out while reading the request body"))?;
         Ok(Self {
-            names,
+            path_params,
             body: body.map_err(|_| too_large(limit))?,
-            _room: room,
+            _slot: slot,
             ..call
         })
     }
 }
 
-fn too_large(limit: usize) -> Failure {
+fn too_large(limit: usize) -> ApiError {
     let text = format!(
         "Request limit exceeded: JSON body size exceeds maximum allowed size ({limit} bytes)."
     );
-    Failure::new(StatusCode::BAD_REQUEST, "RequestLimitExceeded", text)
+    ApiError::new(StatusCode::BAD_REQUEST, "RequestLimitExceeded", text)
 }
 
-/// `http://HOST:PORT`, as the client has written it.
+/// Returns `http(s)://HOST:PORT`, using the host that the client requested.
 pub(crate) fn origin(parts: &Parts) -> String {
     let scheme = match parts.extensions.get::<Secure>() {
         Some(Secure) => "https",
@@ -108,135 +113,139 @@ pub(crate) fn origin(parts: &Parts) -> String {
     format!("{scheme}://{authority}")
 }
 
-fn shown(headers: &HeaderMap) -> String {
-    let shown = headers.get(TOKEN).and_then(|shown| shown.to_str().ok());
-    shown.unwrap_or_default().to_owned()
+fn token_header(headers: &HeaderMap) -> String {
+    let token = headers
+        .get(TOKEN_HEADER)
+        .and_then(|token| token.to_str().ok());
+    token.unwrap_or_default().to_owned()
 }
 
-fn query(parts: &Parts) -> Vec<(String, String)> {
+fn parse_query(parts: &Parts) -> Vec<(String, String)> {
     let query = parts.uri.query().unwrap_or_default();
     form_urlencoded::parse(query.as_bytes())
         .into_owned()
         .collect()
 }
 
-/// A part of a path as it stands in a link.
-pub(crate) fn encode(part: &str) -> String {
+/// Percent-encodes a path segment for use in a link.
+pub(crate) fn encode_segment(part: &str) -> String {
     use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-    const KEPT: &AsciiSet = &NON_ALPHANUMERIC
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
         .remove(b'-')
         .remove(b'.')
         .remove(b'_')
         .remove(b'~');
-    utf8_percent_encode(part, KEPT).to_string()
+    utf8_percent_encode(part, ESCAPED).to_string()
 }
 
 impl Call {
-    /// A request of which only the head was read.
-    pub(crate) fn new(heat: &Heat, parts: &Parts, project: String) -> Self {
+    /// Creates a `Call` from the request head, without a body or path parameters.
+    pub(crate) fn new(heat: &ApiState, parts: &Parts, project: String) -> Self {
         Self {
-            member: Member::of(&heat.services, parts),
+            member: MemberClient::for_request(&heat.services, parts),
             uids: heat.uids,
-            base: format!("{}/v1/{}", origin(parts), encode(&project)),
-            query: query(parts),
-            shown: shown(&parts.headers),
+            base: format!("{}/v1/{}", origin(parts), encode_segment(&project)),
+            query: parse_query(parts),
+            auth_token: token_header(&parts.headers),
             project,
-            names: Vec::new(),
+            path_params: Vec::new(),
             body: Bytes::new(),
-            _room: None,
+            _slot: None,
         }
     }
 
-    /// What stands in the path under this name.
-    pub(crate) fn name(&self, name: &str) -> &str {
-        let found = self.names.iter().find(|(known, _)| known == name);
+    /// Returns a path parameter, or an empty string if the route has no such parameter.
+    pub(crate) fn path_param(&self, name: &str) -> &str {
+        let found = self.path_params.iter().find(|(key, _)| key == name);
         found.map_or("", |(_, value)| value)
     }
 
-    /// The token of a resource, in the path or else in a header.
+    /// Returns the resource's signal token from the path, falling back to the `X-Auth-Token`
+    /// header.
     pub(crate) fn token(&self) -> &str {
-        match self.name("token") {
-            "" => &self.shown,
+        match self.path_param("token") {
+            "" => &self.auth_token,
             token => token,
         }
     }
 
-    /// What the query says under this name; the last counts.
+    /// Returns the last value of a query parameter, or `None` if the parameter is missing or empty.
     pub(crate) fn query(&self, name: &str) -> Option<&str> {
-        let mut given = self.query.iter().rev();
-        let (_, value) = given.find(|(known, _)| known == name)?;
+        let mut params = self.query.iter().rev();
+        let (_, value) = params.find(|(key, _)| key == name)?;
         Some(value.as_str()).filter(|value| !value.is_empty())
     }
 
-    /// All that the query says under this name.
-    pub(crate) fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
-        let of = self.query.iter().filter(move |(known, _)| known == name);
-        of.map(|(_, value)| value.as_str())
+    /// Returns all non-empty values of a query parameter.
+    pub(crate) fn query_values<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
+        let matching = self.query.iter().filter(move |(key, _)| key == name);
+        matching
+            .map(|(_, value)| value.as_str())
             .filter(|value| !value.is_empty())
     }
 
-    /// The names in the query.
-    pub(crate) fn asked(&self) -> impl Iterator<Item = &str> {
+    /// Returns the names of all query parameters.
+    pub(crate) fn query_keys(&self) -> impl Iterator<Item = &str> {
         self.query.iter().map(|(name, _)| name.as_str())
     }
 
-    /// A yes or no in the query.
+    /// Parses a boolean query parameter, which defaults to `false`.
     ///
     /// # Errors
-    /// It is neither.
-    pub(crate) fn flag(&self, name: &str) -> Result<bool, Failure> {
+    /// Fails if the value is not a boolean.
+    pub(crate) fn bool_param(&self, name: &str) -> Result<bool, ApiError> {
         let Some(text) = self.query(name) else {
             return Ok(false);
         };
-        truth(text).ok_or_else(|| {
-            Failure::bad_request(format!(
+        parse_bool(text).ok_or_else(|| {
+            ApiError::bad_request(format!(
                 "Unable to convert value {text:?} of {name} to a boolean: expected true or false"
             ))
         })
     }
 
-    /// A whole number in the query.
+    /// Parses an optional integer query parameter.
     ///
     /// # Errors
-    /// It is none, or negative.
-    pub(crate) fn number(&self, name: &str) -> Result<Option<usize>, Failure> {
+    /// Fails if the value is not a non-negative integer.
+    pub(crate) fn usize_param(&self, name: &str) -> Result<Option<usize>, ApiError> {
         let Some(text) = self.query(name) else {
             return Ok(None);
         };
         text.parse().map(Some).map_err(|_| {
-            Failure::bad_request(format!(
-                "Only integer is allowed by {name}, and none below 0: {text:?}"
+            ApiError::bad_request(format!(
+                "Only integer is allowed by {name}, and it must not be negative: {text:?}"
             ))
         })
     }
 
-    /// Whether a list is to begin with what is oldest.
+    /// Returns whether `sort_dir` requests ascending order. The default is descending.
     ///
     /// # Errors
-    /// The query says neither.
-    pub(crate) fn ascends(&self) -> Result<bool, Failure> {
+    /// Fails if the value is neither `asc` nor `desc`.
+    pub(crate) fn is_ascending(&self) -> Result<bool, ApiError> {
         match self.query("sort_dir") {
             None | Some("desc") => Ok(false),
             Some("asc") => Ok(true),
             Some(other) => {
                 let text = format!("Unknown sort direction, must be asc or desc: {other:?}");
-                Err(Failure::bad_request(text))
+                Err(ApiError::bad_request(text))
             }
         }
     }
 
-    /// The body; a client that has nothing to say sends none, or `null`.
+    /// Parses the body as a JSON object. An empty body or `null` yields an empty object.
     ///
     /// # Errors
-    /// It is no JSON object.
-    pub(crate) fn body(&self) -> Result<Object, Failure> {
+    /// Fails if the body is not a JSON object or has too many values.
+    pub(crate) fn body(&self) -> Result<JsonObject, ApiError> {
         if self.body.trim_ascii().is_empty() {
-            return Ok(Object::new());
+            return Ok(JsonObject::new());
         }
         if has_too_many_values(&self.body) {
             let text =
                 format!("Request limit exceeded: JSON body has more than {MAX_VALUES} values.");
-            return Err(Failure::new(
+            return Err(ApiError::new(
                 StatusCode::BAD_REQUEST,
                 "RequestLimitExceeded",
                 text,
@@ -244,37 +253,39 @@ impl Call {
         }
         match serde_json::from_slice(&self.body) {
             Ok(Value::Object(body)) => Ok(body),
-            Ok(Value::Null) => Ok(Object::new()),
-            Ok(_) => Err(Failure::bad_request("the body is no JSON object")),
-            Err(error) => Err(Failure::bad_request(format!("JSON parse error: {error}"))),
+            Ok(Value::Null) => Ok(JsonObject::new()),
+            Ok(_) => Err(ApiError::bad_request(
+                "the request body must be a JSON object",
+            )),
+            Err(error) => Err(ApiError::bad_request(format!("JSON parse error: {error}"))),
         }
     }
 
-    /// Makes sure that somebody who may ask for anything asks, where no service is asked.
+    /// Authenticates the caller explicitly, for handlers that call no other service.
     ///
     /// # Errors
-    /// Nobody knows who it is.
-    pub(crate) async fn authenticate(&self) -> Result<v1::WhoAmIReply, Failure> {
-        let who = self.member.access().who_am_i(v1::WhoAmIRequest {}).await;
-        Ok(who?.into_inner())
+    /// Fails if the caller is not authenticated.
+    pub(crate) async fn authenticate(&self) -> Result<v1::WhoAmIReply, ApiError> {
+        let identity = self.member.access().who_am_i(v1::WhoAmIRequest {}).await;
+        Ok(identity?.into_inner())
     }
 
-    /// Makes sure that whoever asks administers all projects.
+    /// Checks that the caller is an administrator of all projects.
     ///
     /// # Errors
-    /// They do not: the refusal.
-    pub(crate) async fn administers_all(&self, refusal: &str) -> Result<(), Failure> {
-        let who = self.authenticate().await?;
+    /// Returns 403 with `message` for any other caller.
+    pub(crate) async fn require_cluster_admin(&self, message: &str) -> Result<(), ApiError> {
+        let identity = self.authenticate().await?;
         let is_admin = |grant: &v1::Grant| grant.role == "admin" && grant.namespace.is_none();
-        match who.grants.iter().any(is_admin) {
+        match identity.grants.iter().any(is_admin) {
             true => Ok(()),
-            false => Err(Failure::new(StatusCode::FORBIDDEN, "Forbidden", refusal)),
+            false => Err(ApiError::new(StatusCode::FORBIDDEN, "Forbidden", message)),
         }
     }
 }
 
-/// Heat's words for yes and no.
-pub(crate) fn truth(text: &str) -> Option<bool> {
+/// Parses the strings that Heat accepts as booleans.
+pub(crate) fn parse_bool(text: &str) -> Option<bool> {
     match &*text.to_ascii_lowercase() {
         "true" | "1" | "yes" | "on" | "t" | "y" => Some(true),
         "false" | "0" | "no" | "off" | "f" | "n" => Some(false),
@@ -282,18 +293,18 @@ pub(crate) fn truth(text: &str) -> Option<bool> {
     }
 }
 
-/// 200 with one thing, or one list, under its name.
-pub(crate) fn found(name: &str, value: impl Into<Value>) -> Answer {
+/// Builds a 200 response with the body `{name: value}`.
+pub(crate) fn wrapped_response(name: &str, value: impl Into<Value>) -> ApiResult {
     let value: Value = value.into();
-    Ok(answer(StatusCode::OK, &json!({ name: value })))
+    Ok(json_response(StatusCode::OK, &json!({ name: value })))
 }
 
-/// An answer that only says that it is done.
-pub(crate) fn done(status: StatusCode) -> Answer {
+/// Builds a success response without a payload.
+pub(crate) fn empty_response(status: StatusCode) -> ApiResult {
     Ok(match status {
         StatusCode::NO_CONTENT => status.into_response(),
-        // Some clients look for a stack in it.
-        StatusCode::ACCEPTED => answer(status, &json!({})),
-        status => answer(status, &Value::Null),
+        // Some clients look up a `stack` key in the body, so the body must be an object.
+        StatusCode::ACCEPTED => json_response(status, &json!({})),
+        status => json_response(status, &Value::Null),
     })
 }

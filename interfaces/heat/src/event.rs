@@ -1,10 +1,10 @@
-//! What happened to a stack, in Heat's words. Clients follow a change by these.
+//! Handlers for stack and resource events. Heat clients poll these events to follow a change.
 
-mod each;
-mod gone;
+mod deleted;
+mod fan_out;
 mod nested;
 mod read;
-mod told;
+mod translate;
 
 use std::collections::BTreeMap;
 
@@ -13,21 +13,21 @@ use axum::http::StatusCode;
 use serde_json::{Value, json};
 
 use self::{
-    read::Back,
-    told::{OWN, SLOTS, Told, beside},
+    read::Lookback,
+    translate::{BASE_SLOT, HeatEvent, SLOTS_PER_EVENT, with_slot},
 };
 use crate::{
     address::link,
-    call::{Answer, Call, Object, encode, found},
-    failure::Failure,
-    nested::Stack,
+    call::{ApiResult, Call, JsonObject, encode_segment, wrapped_response},
+    failure::ApiError,
+    formatting::{HeatState, format_time, non_empty_or, stack_reason},
+    nested::HeatStack,
     resource,
-    stack::show::object,
+    stack::show::into_object,
     uid,
-    words::{State, or, stack_reason, time},
 };
 
-/// What a list can be narrowed down by.
+/// Query parameters that filter an event list.
 const FILTERS: [&str; 6] = [
     "resource_type",
     "resource_status",
@@ -37,129 +37,137 @@ const FILTERS: [&str; 6] = [
     "name",
 ];
 
-/// The type of a stack among resources.
-const STACK: &str = "OS::Heat::Stack";
+/// The resource type reported for a stack's own events.
+const STACK_TYPE: &str = "OS::Heat::Stack";
 
-/// Whose events are asked for.
-enum Of {
+/// Selects the events to list.
+enum EventScope {
     All,
-    /// Of one resource, by its name in the cluster.
+    /// The events of a single resource, identified by its full path.
     Resource(String),
-    /// Of one that stands for others.
-    Nest(String),
+    /// The events of a resource that expands to a nested stack.
+    NestedStack(String),
 }
 
-impl Of {
-    fn read(resource: &v1::Resource) -> Self {
+impl EventScope {
+    fn for_resource(resource: &v1::Resource) -> Self {
         match resource.nests {
-            true => Self::Nest(resource.name.clone()),
+            true => Self::NestedStack(resource.name.clone()),
             false => Self::Resource(resource.name.clone()),
         }
     }
 }
 
-/// `GET S/events`, `GET S/resources/{resource}/events`.
-pub(crate) async fn list(call: Call) -> Answer {
+/// Handles `GET /stacks/{stack}/{id}/events` and `GET
+/// /stacks/{stack}/{id}/resources/{resource}/events`.
+pub(crate) async fn list(call: Call) -> ApiResult {
     let stack = call.stack().await?;
-    let resource = call.name("resource");
-    let of = match resource {
-        "" => Of::All,
-        _ => named(&call, &stack, resource).await?.0,
+    let resource = call.path_param("resource");
+    let scope = match resource {
+        "" => EventScope::All,
+        _ => resolve_scope(&call, &stack, resource).await?.0,
     };
-    let depth = call.depth()?;
-    let ascending = call.ascends()?;
+    let depth = call.nested_depth()?;
+    let ascending = call.is_ascending()?;
     let marker = match call.query("marker") {
         None => None,
-        Some(id) => Some(call.uids.read(id).ok_or_else(|| no_event(id))?),
+        Some(id) => Some(call.uids.decode(id).ok_or_else(|| event_not_found(id))?),
     };
-    let limit = call.number("limit")?.filter(|limit| *limit > 0);
-    let types = types(&call, &stack, depth).await?;
-    let is_wanted = |event: &Told| {
+    let limit = call.usize_param("limit")?.filter(|limit| *limit > 0);
+    let types = resource_types(&call, &stack, depth).await?;
+    let is_selected = |event: &HeatEvent| {
         let is_after = marker.is_none_or(|marker| match ascending {
-            true => event.place > marker,
-            false => event.place < marker,
+            true => event.position > marker,
+            false => event.position < marker,
         });
-        is_after && is_wanted(&call, &stack, &types, event)
+        is_after && matches_filters(&call, &stack, &types, event)
     };
-    let back = match (ascending, marker, limit) {
-        (true, Some(marker), _) => Some(Back::To(marker)),
-        (false, _, Some(limit)) => Some(Back::Count(limit, marker, &is_wanted)),
+    let lookback = match (ascending, marker, limit) {
+        (true, Some(marker), _) => Some(Lookback::To(marker)),
+        (false, _, Some(limit)) => Some(Lookback::Count(limit, marker, &is_selected)),
         _ => None,
     };
-    let mut events = told(&call, &stack, &of, depth, back).await?;
+    let mut events = load_events(&call, &stack, &scope, depth, lookback).await?;
     if !ascending {
         events.reverse();
     }
-    events.retain(is_wanted);
+    events.retain(is_selected);
     events.truncate(limit.unwrap_or(usize::MAX));
     if events.is_empty() && !resource.is_empty() && marker.is_none() {
         let text = format!("No events found for resource {resource}");
-        return Err(Failure::new(StatusCode::NOT_FOUND, "HTTPNotFound", text));
+        return Err(ApiError::new(StatusCode::NOT_FOUND, "HTTPNotFound", text));
     }
     let with_root = call.query("nested_depth").is_some();
-    let shown = events.iter().map(|event| {
-        let mut shown = shown(
+    let rendered = events.iter().map(|event| {
+        let mut rendered = render_event(
             &call,
-            &stack.around(call.uids, &event.event.resource),
+            &stack.containing_stack(call.uids, &event.event.resource),
             event,
         );
-        if let (true, Some(Value::Array(links))) = (with_root, shown.get_mut("links")) {
-            links.push(link("root_stack", &call.address(&stack)));
+        if let (true, Some(Value::Array(links))) = (with_root, rendered.get_mut("links")) {
+            links.push(link("root_stack", &call.stack_url(&stack)));
         }
-        Value::from(shown)
+        Value::from(rendered)
     });
-    found("events", shown.collect::<Vec<Value>>())
+    wrapped_response("events", rendered.collect::<Vec<Value>>())
 }
 
-/// Whose events are meant by the name of a resource, which may have gone since; and the resource.
-async fn named(
+/// Resolves a resource name to an event scope. Also returns the resource, unless it has been
+/// deleted.
+async fn resolve_scope(
     call: &Call,
-    stack: &Stack,
+    stack: &HeatStack,
     name: &str,
-) -> Result<(Of, Option<v1::Resource>), Failure> {
-    let missing = match stack.deleted_ms > 0 {
+) -> Result<(EventScope, Option<v1::Resource>), ApiError> {
+    let not_found = match stack.deleted_ms > 0 {
         true => None,
-        false => match resource::named(call, stack).await {
-            Ok(resource) => return Ok((Of::read(&resource), Some(resource))),
-            Err(missing) => Some(missing),
+        false => match resource::requested_resource(call, stack).await {
+            Ok(resource) => return Ok((EventScope::for_resource(&resource), Some(resource))),
+            Err(not_found) => Some(not_found),
         },
     };
-    match missing {
+    match not_found {
         Some(failure) if failure.status != StatusCode::NOT_FOUND => Err(failure),
-        _ => Ok((Of::Nest(format!("{}{name}", stack.path)), None)),
+        _ => Ok((
+            EventScope::NestedStack(format!("{}{name}", stack.path)),
+            None,
+        )),
     }
 }
 
-/// The events that are asked for, oldest first; not all that are earlier than `back` says, if later ones can be told without them.
-async fn told(
+/// Loads the events in `scope`, oldest first. Events older than `lookback` may be omitted if they
+/// are not needed to translate the newer events.
+async fn load_events(
     call: &Call,
-    stack: &Stack,
-    of: &Of,
+    stack: &HeatStack,
+    scope: &EventScope,
     depth: usize,
-    back: Option<Back<'_>>,
-) -> Result<Vec<Told>, Failure> {
-    let is_whole = matches!(of, Of::All) && !stack.is_nested() && stack.deleted_ms == 0;
-    if let Some(back) = back.filter(|_| is_whole)
-        && let Some(newest) = read::newest(call, stack, back).await?
+    lookback: Option<Lookback<'_>>,
+) -> Result<Vec<HeatEvent>, ApiError> {
+    let is_live_root_stack =
+        matches!(scope, EventScope::All) && !stack.is_nested() && stack.deleted_ms == 0;
+    if let Some(lookback) = lookback.filter(|_| is_live_root_stack)
+        && let Some(newest) = read::fetch_recent(call, stack, lookback).await?
     {
-        return nested::told(call, stack, of, depth, newest).await;
+        return nested::add_nested_events(call, stack, scope, depth, newest).await;
     }
-    let resource = match of {
-        Of::Resource(name) => name,
-        Of::All | Of::Nest(_) => "",
+    let resource = match scope {
+        EventScope::Resource(name) => name,
+        EventScope::All | EventScope::NestedStack(_) => "",
     };
-    let events = each::told(read::all(call, stack, resource).await?);
+    let events = fan_out::expand_events(read::fetch_all(call, stack, resource).await?);
     if events.is_empty() && stack.deleted_ms > 0 && !stack.is_nested() {
-        return Ok(vec![end(stack)]);
+        return Ok(vec![deletion_event(stack)]);
     }
-    nested::told(call, stack, of, depth, events).await
+    nested::add_nested_events(call, stack, scope, depth, events).await
 }
 
-/// The last that is told of a stack, when the rest of its history is forgotten: programs wait for this.
-fn end(stack: &Stack) -> Told {
-    let state = State::new("delete", "complete");
-    Told {
-        place: uid::LAST,
+/// Synthesizes the `DELETE_COMPLETE` event of a stack whose history has been discarded. Clients
+/// wait for this event.
+fn deletion_event(stack: &HeatStack) -> HeatEvent {
+    let state = HeatState::new("delete", "complete");
+    HeatEvent {
+        position: uid::LAST_POSITION,
         reason: stack_reason(&state, ""),
         state,
         event: v1::Event {
@@ -169,54 +177,62 @@ fn end(stack: &Stack) -> Told {
     }
 }
 
-/// `GET S/resources/{resource}/events/{event}`.
-pub(crate) async fn show(call: Call) -> Answer {
+/// Handles `GET /stacks/{stack}/{id}/resources/{resource}/events/{event}`.
+pub(crate) async fn show(call: Call) -> ApiResult {
     let stack = call.stack().await?;
-    let id = call.name("event");
-    let place = call.uids.read(id).ok_or_else(|| no_event(id))?;
-    let name = call.name("resource");
-    // The events of a stack stand under its own name.
-    let is_of_stack = name == stack.name;
-    let (of, resource) = match is_of_stack {
-        true => (Of::All, None),
-        false => named(&call, &stack, name).await?,
+    let id = call.path_param("event");
+    let position = call.uids.decode(id).ok_or_else(|| event_not_found(id))?;
+    let name = call.path_param("resource");
+    // A stack's own events use the stack's name as their resource name.
+    let is_stack_event = name == stack.name;
+    let (scope, resource) = match is_stack_event {
+        true => (EventScope::All, None),
+        false => resolve_scope(&call, &stack, name).await?,
     };
-    let events = told(&call, &stack, &of, 0, None).await?;
-    let event = events.iter().find(|event| event.place == place);
-    let event = event.ok_or_else(|| no_event(id))?;
-    let mut shown = shown(&call, &stack, event);
-    let type_name = match event.is_of_stack() {
-        true => STACK.to_owned(),
-        false => resource.as_ref().map_or_else(String::new, |it| {
-            or(&it.declared_type, &it.r#type).to_owned()
-        }),
+    let events = load_events(&call, &stack, &scope, 0, None).await?;
+    let event = events.iter().find(|event| event.position == position);
+    let event = event.ok_or_else(|| event_not_found(id))?;
+    let mut rendered = render_event(&call, &stack, event);
+    let type_name = match event.is_stack_event() {
+        true => STACK_TYPE.to_owned(),
+        false => resource
+            .as_ref()
+            .map_or_else(String::new, |found_resource| {
+                non_empty_or(&found_resource.declared_type, &found_resource.r#type).to_owned()
+            }),
     };
-    // They are those of now: what they were is not kept.
-    let properties = resource.map(|it| serde_json::from_str(&it.properties_json));
+    // Report the current properties, because historical values are not stored.
+    let properties =
+        resource.map(|found_resource| serde_json::from_str(&found_resource.properties_json));
     let properties = properties.and_then(Result::ok).unwrap_or_else(|| json!({}));
-    shown.insert("resource_type".to_owned(), type_name.into());
-    shown.insert("resource_properties".to_owned(), properties);
-    found("event", shown)
+    rendered.insert("resource_type".to_owned(), type_name.into());
+    rendered.insert("resource_properties".to_owned(), properties);
+    wrapped_response("event", rendered)
 }
 
-fn no_event(id: &str) -> Failure {
+fn event_not_found(id: &str) -> ApiError {
     let text = format!("The Event ({id}) could not be found.");
-    Failure::new(StatusCode::NOT_FOUND, "EntityNotFound", text)
+    ApiError::new(StatusCode::NOT_FOUND, "EntityNotFound", text)
 }
 
-/// The types of resources by their names in the cluster, if a list is to be narrowed down by them.
-async fn types(
+/// Returns the type of each resource by full path. The map is empty unless the request filters by
+/// `resource_type`.
+async fn resource_types(
     call: &Call,
-    stack: &Stack,
+    stack: &HeatStack,
     depth: usize,
-) -> Result<BTreeMap<String, String>, Failure> {
+) -> Result<BTreeMap<String, String>, ApiError> {
     let mut types = BTreeMap::new();
-    let mut open = vec![(stack.path.clone(), depth)];
-    let is_asked = call.query("resource_type").is_some();
-    while let Some((path, depth)) = open.pop().filter(|_| is_asked) {
-        for resource in call.level_if_there(stack, &path).await?.unwrap_or_default() {
+    let mut pending = vec![(stack.path.clone(), depth)];
+    let filters_by_type = call.query("resource_type").is_some();
+    while let Some((path, depth)) = pending.pop().filter(|_| filters_by_type) {
+        for resource in call
+            .try_list_children(stack, &path)
+            .await?
+            .unwrap_or_default()
+        {
             if resource.nests && depth > 0 {
-                open.push((format!("{}/", resource.name), depth - 1));
+                pending.push((format!("{}/", resource.name), depth - 1));
             }
             types.insert(resource.name, resource.r#type);
         }
@@ -224,46 +240,59 @@ async fn types(
     Ok(types)
 }
 
-fn is_wanted(call: &Call, stack: &Stack, types: &BTreeMap<String, String>, event: &Told) -> bool {
+fn matches_filters(
+    call: &Call,
+    stack: &HeatStack,
+    types: &BTreeMap<String, String>,
+    event: &HeatEvent,
+) -> bool {
     let resource = &*event.event.resource;
     FILTERS.iter().all(|filter| {
-        let mut values = call.all(filter).peekable();
+        let mut values = call.query_values(filter).peekable();
         values.peek().is_none()
             || values.any(|value| match *filter {
                 "resource_action" => value == event.state.action,
-                "resource_status" => value == event.state.status || value == event.state.text(),
+                "resource_status" => value == event.state.status || value == event.state.label(),
                 "physical_resource_id" => value == event.event.physical_id,
-                "resource_type" if event.is_of_stack() => value == STACK,
-                "resource_type" => types.get(resource).is_some_and(|it| it == value),
-                _ if event.is_of_stack() => value == stack.around(call.uids, resource).name,
+                "resource_type" if event.is_stack_event() => value == STACK_TYPE,
+                "resource_type" => types
+                    .get(resource)
+                    .is_some_and(|type_name| type_name == value),
+                _ if event.is_stack_event() => {
+                    value == stack.containing_stack(call.uids, resource).name
+                }
                 _ => value == resource.rsplit('/').next().unwrap_or_default(),
             })
     })
 }
 
-fn shown(call: &Call, stack: &Stack, told: &Told) -> Object {
-    let event = &told.event;
-    let address = call.address(stack);
-    let (name, physical_id) = match told.is_of_stack() {
+fn render_event(call: &Call, stack: &HeatStack, heat_event: &HeatEvent) -> JsonObject {
+    let event = &heat_event.event;
+    let address = call.stack_url(stack);
+    let (name, physical_id) = match heat_event.is_stack_event() {
         true => (&*stack.name, Value::from(&*stack.uid)),
         false => (
-            stack.own_name(&event.resource).unwrap_or(&event.resource),
+            stack
+                .relative_name(&event.resource)
+                .unwrap_or(&event.resource),
             match event.physical_id.as_str() {
                 "" => Value::Null,
                 id => id.into(),
             },
         ),
     };
-    let id = call.uids.write(told.place.0, told.place.1);
-    let resource = format!("{address}/resources/{}", encode(name));
-    object(json!({
+    let id = call
+        .uids
+        .encode(heat_event.position.0, heat_event.position.1);
+    let resource = format!("{address}/resources/{}", encode_segment(name));
+    into_object(json!({
         "id": id,
-        "event_time": time(event.time_ms),
+        "event_time": format_time(event.time_ms),
         "resource_name": name,
         "logical_resource_id": name,
         "physical_resource_id": physical_id,
-        "resource_status": told.state.text(),
-        "resource_status_reason": told.reason,
+        "resource_status": heat_event.state.label(),
+        "resource_status_reason": heat_event.reason,
         "links": [
             link("self", &format!("{resource}/events/{id}")),
             link("resource", &resource),

@@ -1,4 +1,5 @@
-//! What is answered when a call can't be done: Heat's errors, of which clients print `message` and programs read `type`.
+//! Error responses in Heat's format. Clients display the `message` field and match on the `type`
+//! field.
 
 mod reason;
 
@@ -12,18 +13,18 @@ use prost::Message as _;
 use serde_json::json;
 use tonic::{Code, Status};
 
-use crate::response::answer;
+use crate::response::json_response;
 
-/// A call that was not done.
+/// An error response of Heat's API.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Failure {
+pub(crate) struct ApiError {
     pub(crate) status: StatusCode,
-    /// One of Heat's words for it.
+    /// Heat's exception name, returned as the error's `type`.
     pub(crate) kind: &'static str,
     pub(crate) message: String,
 }
 
-impl Failure {
+impl ApiError {
     pub(crate) fn new(status: StatusCode, kind: &'static str, message: impl Into<String>) -> Self {
         Self {
             status,
@@ -32,43 +33,41 @@ impl Failure {
         }
     }
 
-    /// The request itself is wrong.
     pub(crate) fn bad_request(message: impl Into<String>) -> Self {
         Self::new(StatusCode::BAD_REQUEST, "HTTPBadRequest", message)
     }
 
-    /// It is nobody's fault but this side's.
     pub(crate) fn internal(message: impl Into<String>) -> Self {
         let status = StatusCode::INTERNAL_SERVER_ERROR;
         Self::new(status, "HTTPInternalServerError", message)
     }
 
-    pub(crate) fn no_such_path() -> Self {
+    pub(crate) fn unknown_path() -> Self {
         let text = "The resource could not be found.";
         Self::new(StatusCode::NOT_FOUND, "HTTPNotFound", text)
     }
 
-    pub(crate) fn wrong_method() -> Self {
+    pub(crate) fn method_not_allowed() -> Self {
         let text = "The method specified is not allowed for this resource.";
         Self::new(StatusCode::METHOD_NOT_ALLOWED, "HTTPMethodNotAllowed", text)
     }
 
-    pub(crate) fn no_stack(name: &str) -> Self {
+    pub(crate) fn stack_not_found(name: &str) -> Self {
         let text = format!("The Stack ({name}) could not be found.");
         Self::new(StatusCode::NOT_FOUND, "EntityNotFound", text)
     }
 
-    pub(crate) fn no_resource(stack: &str, name: &str) -> Self {
+    pub(crate) fn resource_not_found(stack: &str, name: &str) -> Self {
         let text = format!("The Resource ({name}) could not be found in Stack {stack}.");
         Self::new(StatusCode::NOT_FOUND, "ResourceNotFound", text)
     }
 
-    /// Says which stack a refusal of the services is about.
-    pub(crate) fn of_stack(name: &str) -> impl Fn(Status) -> Self {
+    /// Returns a function that converts a gRPC status into Heat's error for the stack `name`.
+    pub(crate) fn for_stack(name: &str) -> impl Fn(Status) -> Self {
         move |status| {
-            let reason = detail(&status).reason;
+            let reason = error_detail(&status).reason;
             match &*reason {
-                "stack_not_found" => Self::no_stack(name),
+                "stack_not_found" => Self::stack_not_found(name),
                 "stack_exists" => {
                     let text = format!("The Stack ({name}) already exists.");
                     Self::new(StatusCode::CONFLICT, "StackExists", text)
@@ -87,41 +86,50 @@ impl Failure {
     }
 }
 
-impl Failure {
-    /// A template or what was given with it: all that is wrong, under the word for the first of it.
-    pub(crate) fn invalid(problems: &[Problem], message: &str) -> Self {
-        let errors = problems.iter().filter(|it| it.severity != "warning");
+impl ApiError {
+    /// Builds the error for an invalid template, environment or parameters. The message lists all
+    /// errors, and the first error determines the `type`.
+    pub(crate) fn invalid_template(problems: &[Problem], message: &str) -> Self {
+        let errors = problems
+            .iter()
+            .filter(|candidate| candidate.severity != "warning");
         let errors: Vec<&Problem> = errors.collect();
         let Some(first) = errors.first() else {
             return Self::new(StatusCode::BAD_REQUEST, "StackValidationFailed", message);
         };
         let (immutable, others): (Vec<&Problem>, Vec<&Problem>) = errors
             .iter()
-            .partition(|problem| kind(problem) == IMMUTABLE);
+            .partition(|problem| exception_name(problem) == IMMUTABLE);
         let mut texts = Vec::new();
         if !immutable.is_empty() {
-            let names = immutable.iter().filter_map(|problem| parameter(problem));
+            let names = immutable
+                .iter()
+                .filter_map(|problem| parameter_name(problem));
             let names: Vec<&str> = names.collect();
             texts.push(format!(
                 "The following parameters are immutable and may not be updated: {}",
                 names.join(", ")
             ));
         }
-        texts.extend(others.into_iter().map(in_words));
-        Self::new(StatusCode::BAD_REQUEST, kind(first), texts.join("\n"))
+        texts.extend(others.into_iter().map(format_problem));
+        Self::new(
+            StatusCode::BAD_REQUEST,
+            exception_name(first),
+            texts.join("\n"),
+        )
     }
 }
 
-fn detail(status: &Status) -> ErrorDetail {
+fn error_detail(status: &Status) -> ErrorDetail {
     ErrorDetail::decode(status.details()).unwrap_or_default()
 }
 
-impl From<Status> for Failure {
+impl From<Status> for ApiError {
     fn from(status: Status) -> Self {
-        let detail = detail(&status);
+        let detail = error_detail(&status);
         let message = status.message();
         if detail.reason == "invalid_template" {
-            return Self::invalid(&detail.problems, message);
+            return Self::invalid_template(&detail.problems, message);
         }
         let (status, kind) = match (&*detail.reason, status.code()) {
             ("too_large", _) => (StatusCode::BAD_REQUEST, "RequestLimitExceeded"),
@@ -149,16 +157,16 @@ impl From<Status> for Failure {
 
 const IMMUTABLE: &str = "ImmutableParameterModified";
 
-/// The parameter that a problem is about.
-fn parameter(problem: &Problem) -> Option<&str> {
+/// Returns the name of the parameter that `problem` refers to, if any.
+fn parameter_name(problem: &Problem) -> Option<&str> {
     problem.field.strip_prefix("parameters.")
 }
 
-fn kind(problem: &Problem) -> &'static str {
+fn exception_name(problem: &Problem) -> &'static str {
     if problem.field == "heat_template_version" {
         return "InvalidTemplateVersion";
     }
-    match (ProblemCode::parse(&problem.code), parameter(problem)) {
+    match (ProblemCode::parse(&problem.code), parameter_name(problem)) {
         (Some(ProblemCode::MissingParameter), _) | (Some(ProblemCode::UnknownParameter), None) => {
             "UserParameterMissing"
         }
@@ -169,10 +177,11 @@ fn kind(problem: &Problem) -> &'static str {
     }
 }
 
-/// As Heat says it where programs compare, else what was found, with its place.
-fn in_words(problem: &Problem) -> String {
+/// Formats a problem with Heat's wording where clients match on it, and otherwise as location and
+/// message.
+fn format_problem(problem: &Problem) -> String {
     let name = problem.argument("name").unwrap_or_default();
-    match kind(problem) {
+    match exception_name(problem) {
         "UserParameterMissing" => format!("The Parameter ({name}) was not provided."),
         "UnknownUserParameter" => {
             format!("The Parameter ({name}) was not defined in template.")
@@ -181,17 +190,21 @@ fn in_words(problem: &Problem) -> String {
             format!("The template version is invalid: {}", problem.message)
         }
         _ => {
-            format!("{}{}", place(problem), reason::in_words(problem))
+            format!(
+                "{}{}",
+                location_prefix(problem),
+                reason::heat_message(problem)
+            )
         }
     }
 }
 
-/// Where something is wrong, through all the templates around it.
-fn place(problem: &Problem) -> String {
+/// Formats the location of a problem as a message prefix, including the enclosing templates.
+fn location_prefix(problem: &Problem) -> String {
     if problem.code == ProblemCode::UnknownResource.as_str() {
         return String::new();
     }
-    // The resource itself is meant.
+    // Heat reports an error in `type` at the resource itself.
     let field = problem.field.trim_end_matches(".type");
     let path = match problem.within.as_str() {
         "" => field.to_owned(),
@@ -200,7 +213,7 @@ fn place(problem: &Problem) -> String {
     match field.strip_prefix("resources.") {
         _ if path.is_empty() => path,
         None if problem.field.starts_with("parameters.") => {
-            let name = parameter(problem).unwrap_or_default();
+            let name = parameter_name(problem).unwrap_or_default();
             format!("Parameter '{name}' is invalid: ")
         }
         None => format!("{path}: "),
@@ -211,14 +224,14 @@ fn place(problem: &Problem) -> String {
     }
 }
 
-impl IntoResponse for Failure {
+impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         let title = self.status.canonical_reason().unwrap_or_default();
         let explanation = match self.status {
             StatusCode::NOT_FOUND => "The resource could not be found.",
             StatusCode::CONFLICT => "There was a conflict when trying to complete your request.",
             StatusCode::FORBIDDEN => "Access was denied to this resource.",
-            status if status.is_server_error() => "The server could not do what was asked.",
+            status if status.is_server_error() => "The server could not complete the request.",
             _ => {
                 "The server could not comply with the request since it is either malformed or otherwise incorrect."
             }
@@ -229,7 +242,7 @@ impl IntoResponse for Failure {
             "explanation": explanation,
             "error": { "type": self.kind, "message": self.message, "traceback": null },
         });
-        answer(self.status, &body)
+        json_response(self.status, &body)
     }
 }
 
@@ -244,21 +257,23 @@ mod tests {
 
     use super::*;
 
-    /// What the compiler says of a template, as the wire has it.
+    /// Compiles an invalid template and returns its problems in wire format.
     fn problems(template: &str, environment: &str) -> Vec<Problem> {
         problems_with(template, environment, None)
     }
 
-    /// Types: `T` with a required number `size` and the attribute `value`. Parameters of before: `a` and `b`.
+    /// Like `problems`, with an optional nested template `page.yaml`. Type `T` has a required
+    /// integer `size` and an attribute `value`; the previous revision has the parameters `a` and
+    /// `b`.
     fn problems_with(template: &str, environment: &str, page: Option<&str>) -> Vec<Problem> {
         let size = PropertySchema::of(Kind::Integer).required();
-        let known = TypeSchema {
+        let schema = TypeSchema {
             properties: [("size".to_owned(), size)].into(),
             attributes: [("value".to_owned(), AttributeSchema::default())].into(),
             ..TypeSchema::default()
         };
         let catalog = MapCatalog {
-            types: [("T".to_owned(), known)].into(),
+            types: [("T".to_owned(), schema)].into(),
         };
         let file = |text: &str| ("page.yaml".to_owned(), Arc::from(text.as_bytes()));
         let value = ParameterValue {
@@ -285,7 +300,7 @@ mod tests {
             catalog: &catalog,
             limits: &Limits::default(),
         };
-        let problems = compile(&input).expect_err("it is refused");
+        let problems = compile(&input).expect_err("the template should be rejected");
         let wire = |problem: &anneal_template::Problem| Problem {
             severity: "error".to_owned(),
             field: problem.path.clone(),
@@ -299,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn what_programs_compare_is_said_as_heat_says_it() {
+    fn parameter_and_version_errors_use_heats_wording() {
         let head = "heat_template_version: 2021-04-16\n";
         let cases = [
             (
@@ -330,20 +345,21 @@ mod tests {
             ),
         ];
         for (template, environment, kind, text) in cases {
-            let failure = Failure::invalid(&problems(&template, environment), "");
+            let failure = ApiError::invalid_template(&problems(&template, environment), "");
             assert_eq!(failure.kind, kind);
             assert!(failure.message.starts_with(text), "{}", failure.message);
         }
     }
 
     #[test]
-    fn what_is_wrong_with_a_resource_is_said_with_its_place_through_all_templates() {
+    fn resource_errors_include_the_path_through_nested_templates() {
         let head = "heat_template_version: 2021-04-16\n";
         let page =
             format!("{head}resources: {{ inner: {{ type: T, properties: {{ size: x }} }} }}");
         let message = |template: &str, environment: &str, page: &str| {
             let template = format!("{head}{template}");
-            Failure::invalid(&problems_with(&template, environment, Some(page)), "").message
+            ApiError::invalid_template(&problems_with(&template, environment, Some(page)), "")
+                .message
         };
         let own = "resources: { web: { type: T, properties: { size: x } } }";
         assert_eq!(
@@ -364,12 +380,12 @@ mod tests {
     }
 
     #[test]
-    fn what_stands_for_a_type_has_what_that_has() {
+    fn provider_template_must_match_its_facade_type() {
         let template = "heat_template_version: 2021-04-16\nresources: { web: { type: T } }";
         let lacking = |page: &str| {
             let page = format!("heat_template_version: 2021-04-16\n{page}");
             let registry = "resource_registry: { T: page.yaml }";
-            Failure::invalid(&problems_with(template, registry, Some(&page)), "").message
+            ApiError::invalid_template(&problems_with(template, registry, Some(&page)), "").message
         };
         assert!(lacking("").contains("Required property size for facade T missing in provider"));
         let declared = "parameters: { size: { type: number } }";
@@ -428,18 +444,19 @@ mod tests {
                 "{}",
             );
             found.iter_mut().for_each(|problem| problem.message.clear());
-            let message = Failure::invalid(&found, "").message;
+            let message = ApiError::invalid_template(&found, "").message;
             assert!(message.contains(expected), "{template}: {message}");
         }
     }
 
     #[test]
-    fn immutable_parameters_are_told_on_one_line() {
+    fn immutable_parameters_are_listed_on_one_line() {
         let declared = "{ type: number, immutable: true }";
         let template = format!(
             "heat_template_version: 2021-04-16\nparameters: {{ a: {declared}, b: {declared} }}"
         );
-        let failure = Failure::invalid(&problems(&template, "parameters: { a: 2, b: 2 }"), "");
+        let failure =
+            ApiError::invalid_template(&problems(&template, "parameters: { a: 2, b: 2 }"), "");
         assert_eq!(failure.kind, IMMUTABLE);
         assert_eq!(
             failure.message,

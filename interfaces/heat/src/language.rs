@@ -1,4 +1,4 @@
-//! Which versions and functions there are, of the API and of the template language.
+//! Handlers that describe the API versions, template versions, template functions and engines.
 
 use anneal_proto::v1;
 use anneal_template as template;
@@ -7,56 +7,64 @@ use serde_json::{Value, json};
 
 use crate::{
     address::link,
-    call::{Answer, Call, answer, found, origin},
-    failure::Failure,
-    words::or,
+    call::{ApiResult, Call, json_response, origin, wrapped_response},
+    failure::ApiError,
+    formatting::non_empty_or,
 };
 
-/// What begins the name of a version.
-const HOT: &str = "heat_template_version.";
-/// What each function does.
-const DESCRIBED: &[(&str, &str)] = &[
-    ("and", "Whether all of its conditions hold."),
-    ("contains", "Whether a value is in a list or text."),
-    ("digest", "The digest of a text."),
-    ("equals", "Whether two values are the same."),
-    ("filter", "A list without certain values."),
-    ("get_attr", "An attribute of a resource."),
-    ("get_file", "The content of a file."),
-    ("get_param", "The value of a parameter."),
-    ("get_resource", "The reference id of a resource."),
-    ("if", "One of two values, as a condition says."),
-    ("list_concat", "Several lists as one."),
+/// Prefix of a HOT version name.
+const HOT_VERSION_PREFIX: &str = "heat_template_version.";
+/// Descriptions of the HOT functions.
+const HOT_DESCRIPTIONS: &[(&str, &str)] = &[
+    ("and", "Returns true if all conditions are true."),
+    (
+        "contains",
+        "Returns true if a list or string contains a value.",
+    ),
+    ("digest", "Computes the digest of a string."),
+    ("equals", "Returns true if two values are equal."),
+    ("filter", "Removes the given values from a list."),
+    ("get_attr", "Returns an attribute of a resource."),
+    ("get_file", "Returns the contents of a file."),
+    ("get_param", "Returns the value of a parameter."),
+    ("get_resource", "Returns the reference id of a resource."),
+    ("if", "Chooses between two values based on a condition."),
+    ("list_concat", "Concatenates lists."),
     (
         "list_concat_unique",
-        "Several lists as one, each item once.",
+        "Concatenates lists and removes duplicates.",
     ),
-    ("list_join", "The items of lists as one text."),
-    ("make_url", "A URL made of its parts."),
-    ("map_merge", "Several maps as one."),
-    ("map_replace", "A map with other keys and values."),
-    ("not", "Whether a condition does not hold."),
-    ("or", "Whether one of its conditions holds."),
-    ("repeat", "A template for each item of lists."),
+    ("list_join", "Joins the items of lists into a string."),
+    ("make_url", "Builds a URL from its components."),
+    ("map_merge", "Merges maps."),
+    ("map_replace", "Replaces keys and values in a map."),
+    ("not", "Negates a condition."),
+    ("or", "Returns true if any condition is true."),
+    (
+        "repeat",
+        "Expands a template for each item of the given lists.",
+    ),
     (
         "resource_facade",
-        "What the parent template says beside the properties.",
+        "Returns the metadata or a policy that the parent template sets on this resource.",
     ),
-    ("str_replace", "A text with values in place of words."),
+    ("str_replace", "Replaces placeholders in a string."),
     (
         "str_replace_strict",
-        "The same, where each word must occur.",
+        "Replaces placeholders in a string; every placeholder must occur.",
     ),
     (
         "str_replace_vstrict",
-        "The same, where no value may be empty either.",
+        "Replaces placeholders in a string; every placeholder must occur and have a \
+         non-empty value.",
     ),
-    ("str_split", "A text as a list."),
-    ("yaql", "What a YAQL expression gives."),
+    ("str_split", "Splits a string into a list."),
+    ("yaql", "Evaluates a YAQL expression."),
 ];
 
-/// Which version of the language each function came with, but for those that the first one had. All are taken in every version.
-const SINCE: &[(&str, &[&str])] = &[
+/// The HOT version that introduced each function; unlisted functions date from the first version.
+/// Used only for listings, because the compiler accepts every function in every version.
+const INTRODUCED_IN: &[(&str, &[&str])] = &[
     ("2015-04-30", &["digest", "repeat"]),
     ("2015-10-15", &["str_split"]),
     ("2016-04-08", &["map_merge"]),
@@ -76,8 +84,8 @@ const SINCE: &[(&str, &[&str])] = &[
         ],
     ),
 ];
-/// Functions of CloudFormation's that the first version of the language had, and the last version that had them.
-const UNTIL: &[(&str, &[&str])] = &[
+/// CloudFormation functions that HOT originally included, by the last HOT version that had them.
+const LAST_SUPPORTED_IN: &[(&str, &[&str])] = &[
     (
         "2013-05-23",
         &[
@@ -94,134 +102,147 @@ const UNTIL: &[(&str, &[&str])] = &[
     ("2015-04-30", &["Fn::Select"]),
 ];
 
-/// What each function of CloudFormation's does.
-const OLDER: &[(&str, &str)] = &[
-    ("Fn::Base64", "A text as it is."),
-    ("Fn::FindInMap", "A value of a mapping."),
-    ("Fn::GetAZs", "The availability zones."),
-    ("Fn::GetAtt", "An attribute of a resource."),
-    ("Fn::If", "One of two values, as a condition says."),
-    ("Fn::Join", "The items of a list as one text."),
-    ("Fn::MemberListToMap", "A list of pairs as a map."),
-    ("Fn::Replace", "A text with values in place of words."),
+/// Descriptions of the CloudFormation functions.
+const CFN_DESCRIPTIONS: &[(&str, &str)] = &[
+    ("Fn::Base64", "Returns a string unchanged."),
+    ("Fn::FindInMap", "Looks up a value in a mapping."),
+    ("Fn::GetAZs", "Returns the availability zones."),
+    ("Fn::GetAtt", "Returns an attribute of a resource."),
+    ("Fn::If", "Chooses between two values based on a condition."),
+    ("Fn::Join", "Joins the items of a list into a string."),
+    (
+        "Fn::MemberListToMap",
+        "Converts a list of key-value pairs into a map.",
+    ),
+    ("Fn::Replace", "Replaces placeholders in a string."),
     (
         "Fn::ResourceFacade",
-        "What the parent template says beside the properties.",
+        "Returns the metadata or a policy that the parent template sets on this resource.",
     ),
-    ("Fn::Select", "An item of a list or map."),
-    ("Fn::Split", "A text as a list."),
-    ("Ref", "A parameter's value, or a resource's reference id."),
+    ("Fn::Select", "Selects an item from a list or map."),
+    ("Fn::Split", "Splits a string into a list."),
+    (
+        "Ref",
+        "Returns the value of a parameter or the reference id of a resource.",
+    ),
 ];
 
-/// `GET /`: which versions of the API there are.
+/// Handles `GET /`, which lists the API versions.
 pub(crate) async fn api_versions(request: Request) -> Response {
     let (parts, _) = request.into_parts();
     let address = format!("{}/v1/", origin(&parts));
     let version = json!({ "id": "v1.0", "status": "CURRENT", "links": [link("self", &address)] });
-    answer(
+    json_response(
         StatusCode::MULTIPLE_CHOICES,
         &json!({ "versions": [version] }),
     )
 }
 
-/// `GET /template_versions`.
-pub(crate) async fn template_versions(call: Call) -> Answer {
+/// Handles `GET /template_versions`.
+pub(crate) async fn template_versions(call: Call) -> ApiResult {
     call.authenticate().await?;
-    let shown =
+    let render =
         |version: String, kind: &str| json!({ "version": version, "type": kind, "aliases": [] });
-    let older = template::older_versions().iter();
-    let older = older.map(|version| shown(older_name(version), "cfn"));
+    let cfn = template::legacy_versions().iter();
+    let cfn = cfn.map(|version| render(cfn_version_name(version), "cfn"));
     let hot = template::versions().iter();
-    let hot = hot.map(|version| shown(format!("{HOT}{version}"), "hot"));
-    found(
-        "template_versions",
-        older.chain(hot).collect::<Vec<Value>>(),
-    )
+    let hot = hot.map(|version| render(format!("{HOT_VERSION_PREFIX}{version}"), "hot"));
+    wrapped_response("template_versions", cfn.chain(hot).collect::<Vec<Value>>())
 }
 
-/// `GET /template_versions/{version}/functions`.
-pub(crate) async fn functions(call: Call) -> Answer {
+/// Handles `GET /template_versions/{version}/functions`.
+pub(crate) async fn functions(call: Call) -> ApiResult {
     call.authenticate().await?;
-    let asked = call.name("version");
-    let version = asked.strip_prefix(HOT).unwrap_or(asked);
-    let mut older = template::older_versions().iter();
-    if older.any(|version| older_name(version) == asked) {
-        let functions = template::older_functions().iter();
-        let shown = functions
-            .map(|name| json!({ "functions": name, "description": older_described(name) }));
-        return found("template_functions", shown.collect::<Vec<Value>>());
+    let requested = call.path_param("version");
+    let version = requested
+        .strip_prefix(HOT_VERSION_PREFIX)
+        .unwrap_or(requested);
+    let mut cfn = template::legacy_versions().iter();
+    if cfn.any(|version| cfn_version_name(version) == requested) {
+        let functions = template::legacy_functions().iter();
+        let rendered = functions
+            .map(|name| json!({ "functions": name, "description": cfn_description(name) }));
+        return wrapped_response("template_functions", rendered.collect::<Vec<Value>>());
     }
     if !template::versions().contains(&version) {
-        let text = format!("Template with version {asked} not found");
-        return Err(Failure::new(StatusCode::NOT_FOUND, "NotFound", text));
+        let text = format!("Template with version {requested} not found");
+        return Err(ApiError::new(StatusCode::NOT_FOUND, "NotFound", text));
     }
-    // Those of conditions come only if they are asked for.
-    let with_conditions = call.flag("with_condition_func")?;
-    let of_conditions = template::condition_functions().filter(|_| with_conditions);
-    let all = template::functions().chain(of_conditions);
-    let had = all.filter(|name| is_of(name, version));
-    let shown = had.chain(had_until(version)).map(|name| {
-        let does = or(described(name), older_described(name));
-        json!({ "functions": name, "description": does })
+    // Condition functions are listed only on request.
+    let with_conditions = call.bool_param("with_condition_func")?;
+    let condition_functions = template::condition_functions().filter(|_| with_conditions);
+    let all = template::functions().chain(condition_functions);
+    let available = all.filter(|name| is_available_in(name, version));
+    let rendered = available.chain(legacy_functions(version)).map(|name| {
+        let description = non_empty_or(hot_description(name), cfn_description(name));
+        json!({ "functions": name, "description": description })
     });
-    found("template_functions", shown.collect::<Vec<Value>>())
+    wrapped_response("template_functions", rendered.collect::<Vec<Value>>())
 }
 
-/// Whether a version comes after another one, or is the same.
-fn is_from(version: &str, other: &str) -> bool {
-    let place = |wanted| template::versions().iter().position(|it| *it == wanted);
-    place(version) >= place(other)
+/// Returns whether `version` is the same as or newer than `other`.
+fn is_at_least(version: &str, other: &str) -> bool {
+    let position = |wanted| {
+        template::versions()
+            .iter()
+            .position(|candidate| *candidate == wanted)
+    };
+    position(version) >= position(other)
 }
 
-/// Whether a version of the language had a function.
-fn is_of(name: &str, version: &str) -> bool {
-    let since = SINCE.iter().find(|(_, names)| names.contains(&name));
-    since.is_none_or(|(since, _)| is_from(version, since))
+/// Returns whether the HOT function `name` is available in `version`.
+fn is_available_in(name: &str, version: &str) -> bool {
+    let since = INTRODUCED_IN
+        .iter()
+        .find(|(_, names)| names.contains(&name));
+    since.is_none_or(|(since, _)| is_at_least(version, since))
 }
 
-/// CloudFormation's functions that a version of the language still had.
-fn had_until(version: &str) -> impl Iterator<Item = &'static str> {
-    let had = UNTIL.iter().filter(|(until, _)| is_from(until, version));
-    had.flat_map(|(_, names)| names.iter().copied())
+/// Returns the CloudFormation functions that the given HOT version still included.
+fn legacy_functions(version: &str) -> impl Iterator<Item = &'static str> {
+    let available = LAST_SUPPORTED_IN
+        .iter()
+        .filter(|(until, _)| is_at_least(until, version));
+    available.flat_map(|(_, names)| names.iter().copied())
 }
 
+/// Formats the name of a CloudFormation template version, such as
 /// `HeatTemplateFormatVersion.2012-12-12`.
-fn older_name((key, version): &(&str, &str)) -> String {
+fn cfn_version_name((key, version): &(&str, &str)) -> String {
     format!("{key}.{version}")
 }
 
-/// What a function of CloudFormation's does.
-fn older_described(name: &str) -> &'static str {
-    let found = OLDER.iter().find(|(known, _)| *known == name);
-    found.map_or("", |(_, does)| does)
+fn cfn_description(name: &str) -> &'static str {
+    let found = CFN_DESCRIPTIONS.iter().find(|(known, _)| *known == name);
+    found.map_or("", |(_, description)| description)
 }
 
-fn described(name: &str) -> &'static str {
-    let found = DESCRIBED.iter().find(|(known, _)| *known == name);
-    found.map_or("", |(_, does)| does)
+fn hot_description(name: &str) -> &'static str {
+    let found = HOT_DESCRIPTIONS.iter().find(|(known, _)| *known == name);
+    found.map_or("", |(_, description)| description)
 }
 
-/// `GET /build_info`.
-pub(crate) async fn build_info(call: Call) -> Answer {
+/// Handles `GET /build_info`.
+pub(crate) async fn build_info(call: Call) -> ApiResult {
     call.authenticate().await?;
     let revision = json!({ "revision": env!("CARGO_PKG_VERSION") });
     let body = json!({ "api": revision, "engine": revision });
-    Ok(answer(StatusCode::OK, &body))
+    Ok(json_response(StatusCode::OK, &body))
 }
 
-/// `GET /services`: the engines, for whoever administers them.
-pub(crate) async fn services(call: Call) -> Answer {
-    let refusal = "You are not authorized to complete this action.";
-    call.administers_all(refusal).await?;
+/// Handles `GET /services`, which lists the engines. Requires a cluster administrator.
+pub(crate) async fn services(call: Call) -> ApiResult {
+    let message = "You are not authorized to complete this action.";
+    call.require_cluster_admin(message).await?;
     let engines = call
         .member
         .cluster()
         .engines(v1::MembersRequest::default())
         .await?;
-    let shown = engines.into_inner().engines.into_iter().map(|engine| {
+    let rendered = engines.into_inner().engines.into_iter().map(|engine| {
         let status = if engine.lease == "live" { "up" } else { "down" };
         json!({
-            "id": call.uids.write(engine.member_id, engine.incarnation),
+            "id": call.uids.encode(engine.member_id, engine.incarnation),
             "engine_id": engine.member_id.to_string(),
             "binary": "anneal",
             "host": engine.host_id,
@@ -234,7 +255,7 @@ pub(crate) async fn services(call: Call) -> Answer {
             "deleted_at": null,
         })
     });
-    found("services", shown.collect::<Vec<Value>>())
+    wrapped_response("services", rendered.collect::<Vec<Value>>())
 }
 
 #[cfg(test)]
@@ -242,30 +263,36 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_version_has_its_functions() {
-        let of = |version: &str| -> Vec<&str> {
-            let had = template::functions().filter(|name| is_of(name, version));
-            had.chain(had_until(version)).collect()
+    fn each_version_lists_its_own_functions() {
+        let functions_of = |version: &str| -> Vec<&str> {
+            let available = template::functions().filter(|name| is_available_in(name, version));
+            available.chain(legacy_functions(version)).collect()
         };
-        let mut kilo = of("2015-04-30");
+        let mut kilo = functions_of("2015-04-30");
         kilo.sort_unstable();
         let expected = "Fn::Select digest get_attr get_file get_param get_resource list_join repeat resource_facade str_replace";
         assert_eq!(kilo.join(" "), expected);
-        assert_eq!(of("2013-05-23").len(), 16);
-        assert!(of("newton").contains(&"yaql") && !of("newton").contains(&"filter"));
-        assert!(of("wallaby").into_iter().eq(template::functions()));
-        let newer = SINCE.iter().flat_map(|(_, names)| names.iter());
-        let mut unknown = newer.filter(|name| described(name).is_empty());
+        assert_eq!(functions_of("2013-05-23").len(), 16);
+        assert!(
+            functions_of("newton").contains(&"yaql") && !functions_of("newton").contains(&"filter")
+        );
+        assert!(
+            functions_of("wallaby")
+                .into_iter()
+                .eq(template::functions())
+        );
+        let newer = INTRODUCED_IN.iter().flat_map(|(_, names)| names.iter());
+        let mut unknown = newer.filter(|name| hot_description(name).is_empty());
         assert_eq!(unknown.next(), None);
     }
 
     #[test]
     fn every_function_is_described() {
         for name in template::functions().chain(template::condition_functions()) {
-            assert_ne!(described(name), "", "{name}");
+            assert_ne!(hot_description(name), "", "{name}");
         }
-        for name in template::older_functions() {
-            assert_ne!(older_described(name), "", "{name}");
+        for name in template::legacy_functions() {
+            assert_ne!(cfn_description(name), "", "{name}");
         }
     }
 }

@@ -1,22 +1,24 @@
-//! Heat's REST API, version 1, for the clients that speak it.
+//! An implementation of Heat's REST API (version 1), for existing Heat clients.
 //!
-//! A façade: every call becomes calls of the member's own services (`anneal.v1`), made as whoever asks. So there is one way to
-//! change a stack, and one table of who may do what. This crate has no state, and knows nothing of Raft, storage or connections.
+//! This crate is a stateless façade. Each request is translated into calls to the member's gRPC
+//! services (`anneal.v1`) with the caller's credentials, so both APIs share the same code paths and
+//! authorization rules. The crate does not depend on Raft, storage or connection handling.
 //!
-//! | module | |
+//! | module | purpose |
 //! |---|---|
-//! | `call`, `failure` | one request, and what is answered if it can't be done |
-//! | `member` | the services of the member, as the caller sees them |
-//! | `address`, `uid`, `nested` | how Heat calls stacks, and the redirects that tell; which parts of a stack are stacks to it |
-//! | `stack`, `resource`, `event` | what there is, in Heat's words, and changes of it |
-//! | `signal`, `software` | what servers tell and ask, and what is deployed on them |
-//! | `validate`, `types`, `language` | templates, and what may stand in them |
+//! | `call`, `failure` | request parsing and error responses |
+//! | `member` | in-process gRPC clients that act as the caller |
+//! | `address`, `uid`, `nested` | stack names, ids and redirects; nested stacks |
+//! | `stack`, `resource`, `event` | handlers for stacks, resources and events |
+//! | `signal`, `software` | signals, metadata and software deployments |
+//! | `validate`, `types`, `language` | template validation, resource types and functions |
 
 mod address;
 mod body;
 mod call;
 mod event;
 mod failure;
+mod formatting;
 mod language;
 mod member;
 mod nested;
@@ -28,7 +30,6 @@ mod stack;
 mod types;
 mod uid;
 mod validate;
-mod words;
 
 use std::{convert::Infallible, sync::Arc};
 
@@ -44,26 +45,26 @@ use http_body::Body as HttpBody;
 use tonic::{Status, body::Body};
 use tower::Service;
 
-use crate::{body::LargeBodies, failure::Failure, member::Services, uid::Uids};
+use crate::{body::LargeBodies, failure::ApiError, member::Services, uid::UuidCodec};
 
-pub use nested::Nested;
-pub use software::deployments_on;
+pub use nested::NestedStackRef;
+pub use software::deployment_stack_prefix;
 
-/// An extension of requests that came over TLS: links in answers begin with `https` then.
+/// Request extension that marks a TLS connection, so that links in the response use `https`.
 #[derive(Clone, Copy, Debug)]
 pub struct Secure;
 
-/// What every call works with.
+/// State shared by all handlers.
 #[derive(Clone)]
-pub(crate) struct Heat {
+pub(crate) struct ApiState {
     services: Services,
-    uids: Uids,
-    /// Room for large bodies.
+    uids: UuidCodec,
+    /// Limits how many large request bodies are in memory at once.
     large_bodies: Arc<LargeBodies>,
 }
 
-/// The API. `services` answers `anneal.v1` for whoever the extensions and headers of a request say; `cluster_id` makes the ids of
-/// stacks different from those of other clusters.
+/// Builds the router for Heat's API. `services` serves `anneal.v1` and authenticates each request
+/// from its extensions and headers. `cluster_id` makes stack ids unique across clusters.
 pub fn router<S, B>(services: S, cluster_id: &str) -> Router
 where
     S: Service<Request<Body>, Response = Response<B>, Error = Infallible>
@@ -74,32 +75,34 @@ where
     S::Future: Send + 'static,
     B: HttpBody<Data = Bytes, Error = Status> + Send + 'static,
 {
-    let heat = Heat {
+    let heat = ApiState {
         services: Services::new(services),
-        uids: Uids::of(cluster_id),
+        uids: UuidCodec::for_cluster(cluster_id),
         large_bodies: Arc::new(LargeBodies::new()),
     };
     let router = all_routes().fold(Router::new(), |router, (path, methods)| {
         router.route(&path, methods)
     });
     router
-        .fallback(async || Failure::no_such_path())
-        .method_not_allowed_fallback(async || Failure::wrong_method())
+        .fallback(async || ApiError::unknown_path())
+        .method_not_allowed_fallback(async || ApiError::method_not_allowed())
         .layer(middleware::from_fn_with_state(
             heat.clone(),
-            address::lead_to_stack,
+            address::redirect_to_canonical_url,
         ))
         .with_state(heat)
 }
 
-/// A refusal of a request that has not come as far as the API.
-pub fn forbidden(why: &str) -> axum::response::Response {
-    Failure::new(StatusCode::FORBIDDEN, "Forbidden", why).into_response()
+/// Builds a 403 response in Heat's format, for a request that is rejected before it reaches the
+/// router.
+pub fn forbidden(reason: &str) -> axum::response::Response {
+    ApiError::new(StatusCode::FORBIDDEN, "Forbidden", reason).into_response()
 }
 
-/// The same of somebody whom the member does not let in.
-pub fn refused(status: Status) -> axum::response::Response {
-    Failure::from(status).into_response()
+/// Builds an error response in Heat's format for a caller that the member's authentication layer
+/// rejected.
+pub fn error_response(status: Status) -> axum::response::Response {
+    ApiError::from(status).into_response()
 }
 
 /// Returns the pattern of every path that the API serves, such as `/v1/{project}/stacks`.
@@ -107,7 +110,7 @@ pub fn paths() -> Vec<String> {
     all_routes().map(|(path, _)| path).collect()
 }
 
-fn all_routes() -> impl Iterator<Item = (String, MethodRouter<Heat>)> {
+fn all_routes() -> impl Iterator<Item = (String, MethodRouter<ApiState>)> {
     let global = [
         ("/", get(language::api_versions)),
         // Some clients use this path for version discovery.
@@ -120,13 +123,13 @@ fn all_routes() -> impl Iterator<Item = (String, MethodRouter<Heat>)> {
         ("/v1/metadata/{token}", get(signal::metadata_by_token)),
     ];
     let global = global.map(|(path, methods)| (path.to_owned(), methods));
-    let in_project = routes().into_iter();
+    let in_project = project_routes().into_iter();
     let in_project = in_project.map(|(path, methods)| (format!("/v1/{{project}}{path}"), methods));
     global.into_iter().chain(in_project)
 }
 
-/// Every path below the project, and who answers there.
-fn routes() -> Vec<(&'static str, MethodRouter<Heat>)> {
+/// Returns the routes under `/v1/{project}` and their handlers.
+fn project_routes() -> Vec<(&'static str, MethodRouter<ApiState>)> {
     vec![
         (
             "/stacks",
@@ -138,12 +141,12 @@ fn routes() -> Vec<(&'static str, MethodRouter<Heat>)> {
             "/stacks/{stack}/{id}",
             get(stack::show::show)
                 .put(stack::change::replace)
-                .patch(stack::change::alter)
+                .patch(stack::change::patch)
                 .delete(stack::change::delete),
         ),
         (
             "/stacks/{stack}/{id}/preview",
-            put(stack::preview::replace).patch(stack::preview::alter),
+            put(stack::preview::replace).patch(stack::preview::patch),
         ),
         (
             "/stacks/{stack}/{id}/template",
@@ -159,7 +162,10 @@ fn routes() -> Vec<(&'static str, MethodRouter<Heat>)> {
             "/stacks/{stack}/{id}/abandon",
             delete(stack::source::abandon),
         ),
-        ("/stacks/{stack}/{id}/actions", post(stack::action::act)),
+        (
+            "/stacks/{stack}/{id}/actions",
+            post(stack::action::run_action),
+        ),
         ("/stacks/{stack}/{id}/outputs", get(stack::output::list)),
         (
             "/stacks/{stack}/{id}/outputs/{output}",
@@ -180,7 +186,7 @@ fn routes() -> Vec<(&'static str, MethodRouter<Heat>)> {
         ("/stacks/{stack}/{id}/resources", get(resource::list)),
         (
             "/stacks/{stack}/{id}/resources/{resource}",
-            get(resource::show).patch(resource::mark),
+            get(resource::show).patch(resource::mark_health),
         ),
         (
             "/stacks/{stack}/{id}/resources/{resource}/signal",

@@ -1,4 +1,4 @@
-//! The services of the member, asked as whoever has called would ask them.
+//! In-process gRPC clients for the member's services, which forward the caller's credentials.
 
 use std::{
     convert::Infallible,
@@ -19,7 +19,7 @@ use http_body::Body as HttpBody;
 use tonic::{Status, body::Body};
 use tower::{Service, ServiceExt as _, util::BoxCloneSyncService};
 
-/// Answers gRPC within this process.
+/// The member's gRPC services, called in-process.
 #[derive(Clone)]
 pub(crate) struct Services(BoxCloneSyncService<Request<Body>, Response<Body>, Infallible>);
 
@@ -34,33 +34,33 @@ impl Services {
         S::Future: Send + 'static,
         B: HttpBody<Data = Bytes, Error = Status> + Send + 'static,
     {
-        let services = services.map_response(|answer: Response<B>| answer.map(Body::new));
+        let services = services.map_response(|response: Response<B>| response.map(Body::new));
         Self(BoxCloneSyncService::new(services))
     }
 }
 
-/// The services as one caller has them.
+/// The member's services, bound to the credentials of a single caller.
 #[derive(Clone)]
-pub(crate) struct Member {
+pub(crate) struct MemberClient {
     services: Services,
-    /// What is known of the connection.
+    /// Extensions of the original request, which describe its connection.
     extensions: Extensions,
-    /// The token, if one was shown.
+    /// The `Authorization` header of the original request.
     authorization: Option<HeaderValue>,
 }
 
-/// Defines a client of each service.
+/// Defines a method that returns a client for each listed service.
 macro_rules! clients {
     ($($name:ident: $client:ident,)*) => {
         $(pub(crate) fn $name(&self) -> $client<Self> {
-            // Each bounds its answers itself.
+            // Each service limits the size of its own responses.
             $client::new(self.clone()).max_decoding_message_size(usize::MAX)
         })*
     };
 }
 
-impl Member {
-    pub(crate) fn of(services: &Services, request: &Parts) -> Self {
+impl MemberClient {
+    pub(crate) fn for_request(services: &Services, request: &Parts) -> Self {
         Self {
             services: services.clone(),
             extensions: request.extensions.clone(),
@@ -78,7 +78,7 @@ impl Member {
     }
 }
 
-impl Service<Request<Body>> for Member {
+impl Service<Request<Body>> for MemberClient {
     type Response = Response<Body>;
     type Error = Infallible;
     type Future = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> + Send>>;
@@ -89,8 +89,10 @@ impl Service<Request<Body>> for Member {
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         request.extensions_mut().extend(self.extensions.clone());
-        if let Some(shown) = &self.authorization {
-            request.headers_mut().insert(AUTHORIZATION, shown.clone());
+        if let Some(authorization) = &self.authorization {
+            request
+                .headers_mut()
+                .insert(AUTHORIZATION, authorization.clone());
         }
         self.services.0.call(request)
     }

@@ -1,5 +1,7 @@
-//! Nested stacks. To the cluster a template or group within a stack is a part of its one graph, whose resources have path names
-//! (`group/0/server`). Heat's clients know each such part as a stack with a name and an id.
+//! Presents nested templates and groups as Heat's nested stacks.
+//!
+//! The cluster flattens them into a single graph, in which resources have path names such as
+//! `group/0/server`. Heat clients expect each level to be a stack with its own name and id.
 
 use std::ops::Deref;
 
@@ -8,33 +10,34 @@ use axum::http::StatusCode;
 
 use crate::{
     call::Call,
-    failure::Failure,
-    uid::Uids,
-    words::{State, of_resource, of_stack, resource_reason},
+    failure::ApiError,
+    formatting::{HeatState, resource_reason, resource_state, stack_state},
+    uid::UuidCodec,
 };
 
-/// Letters of what makes the name of a nested stack its own, and how many it has.
-const LETTERS: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
-const ENDING: usize = 12;
-/// Letters of a name at most.
-const LONGEST: usize = 255;
+/// Alphabet of the suffix that makes a nested stack's name unique.
+const SUFFIX_ALPHABET: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
+const SUFFIX_LENGTH: usize = 12;
+/// Maximum length of a stack name, in characters.
+const MAX_NAME_LENGTH: usize = 255;
 
-/// A stack as Heat counts them.
+/// A stack as seen by Heat clients: either a root stack or a nested stack.
 #[derive(Clone, Debug)]
-pub(crate) struct Stack {
-    /// The cluster's own. Of a nested one, what holds for the whole; only the name is its own.
+pub(crate) struct HeatStack {
+    /// The cluster's stack. For a nested stack, a copy of the root stack under the nested stack's
+    /// name.
     inner: v1::Stack,
     pub(crate) uid: String,
-    /// The name of the cluster's own stack.
-    pub(crate) whole_name: String,
-    /// What the names of its resources begin with in the cluster: nothing, or `group/`.
+    /// Name of the root stack.
+    pub(crate) root_name: String,
+    /// Prefix of this stack's resource names, such as `group/`. Empty for a root stack.
     pub(crate) path: String,
-    /// The id of the stack around it.
+    /// Id of the parent stack.
     pub(crate) parent: Option<String>,
-    pub(crate) state: State,
+    pub(crate) state: HeatState,
 }
 
-impl Deref for Stack {
+impl Deref for HeatStack {
     type Target = v1::Stack;
 
     fn deref(&self) -> &v1::Stack {
@@ -42,14 +45,14 @@ impl Deref for Stack {
     }
 }
 
-impl Stack {
-    pub(crate) fn new(uids: Uids, inner: v1::Stack) -> Self {
+impl HeatStack {
+    pub(crate) fn new(uids: UuidCodec, inner: v1::Stack) -> Self {
         Self {
-            uid: uids.stack(inner.id),
-            whole_name: inner.name.clone(),
+            uid: uids.stack_id(inner.id),
+            root_name: inner.name.clone(),
             path: String::new(),
             parent: None,
-            state: of_stack(&inner),
+            state: stack_state(&inner),
             inner,
         }
     }
@@ -58,19 +61,20 @@ impl Stack {
         !self.path.is_empty()
     }
 
-    /// What one of its resources is called here; `None`: it is not directly in it.
-    pub(crate) fn own_name<'a>(&self, name: &'a str) -> Option<&'a str> {
-        let own = name.strip_prefix(&self.path)?;
-        (!own.contains('/')).then_some(own)
+    /// Returns a resource's name relative to this stack, or `None` if the resource is not a direct
+    /// child.
+    pub(crate) fn relative_name<'a>(&self, name: &'a str) -> Option<&'a str> {
+        let local_name = name.strip_prefix(&self.path)?;
+        (!local_name.contains('/')).then_some(local_name)
     }
 
-    /// The stack that one of its resources stands for.
-    pub(crate) fn below(&self, uids: Uids, resource: &v1::Resource) -> Self {
+    /// Returns the nested stack that `resource` expands to.
+    pub(crate) fn child(&self, uids: UuidCodec, resource: &v1::Resource) -> Self {
         let path = format!("{}/", resource.name);
-        let own = self.own_name(&resource.name).unwrap_or(&resource.name);
-        let mark = mark(&path);
+        let local_name = self.relative_name(&resource.name).unwrap_or(&resource.name);
+        let nested_id = path_id(&path);
         let mut inner = self.inner.clone();
-        inner.name = name_below(&self.name, own, &path);
+        inner.name = nested_stack_name(&self.name, local_name, &path);
         inner.outputs.clear();
         inner.parameters.clear();
         inner.description.clear();
@@ -81,123 +85,128 @@ impl Stack {
             false => Vec::new(),
         };
         Self {
-            uid: uids.write(inner.id, mark),
-            whole_name: self.whole_name.clone(),
+            uid: uids.encode(inner.id, nested_id),
+            root_name: self.root_name.clone(),
             inner,
             parent: Some(self.uid.clone()),
-            state: of_resource(resource),
+            state: resource_state(resource),
             path,
         }
     }
 
-    /// The stack that a resource of this name stands for.
-    pub(crate) fn inside(&self, uids: Uids, name: &str) -> Self {
+    /// Returns the nested stack for the child resource `name`, without the resource's state.
+    pub(crate) fn child_named(&self, uids: UuidCodec, name: &str) -> Self {
         let resource = v1::Resource {
             name: format!("{}{name}", self.path),
             ..Default::default()
         };
-        self.below(uids, &resource)
+        self.child(uids, &resource)
     }
 
-    /// The nested stack that was at a path, and is gone since then.
-    pub(crate) fn gone(&self, uids: Uids, path: &str, at_ms: u64) -> Self {
-        let mut stack = self.around(uids, &format!("{path}."));
-        stack.state = State::new("delete", "complete");
+    /// Returns a placeholder for the nested stack at `path`, which was deleted at `at_ms`.
+    pub(crate) fn deleted_descendant(&self, uids: UuidCodec, path: &str, at_ms: u64) -> Self {
+        let mut stack = self.containing_stack(uids, &format!("{path}."));
+        stack.state = HeatState::new("delete", "complete");
         stack.inner.deleted_ms = at_ms;
         stack
     }
 
-    /// The nested stack that a resource further in is directly in.
-    pub(crate) fn around(&self, uids: Uids, resource: &str) -> Self {
-        let own = resource.strip_prefix(&self.path).unwrap_or_default();
-        let Some((next, _)) = own.split_once('/') else {
+    /// Returns the stack that directly contains `resource`, which is this stack or a descendant.
+    pub(crate) fn containing_stack(&self, uids: UuidCodec, resource: &str) -> Self {
+        let local_name = resource.strip_prefix(&self.path).unwrap_or_default();
+        let Some((next, _)) = local_name.split_once('/') else {
             return self.clone();
         };
-        self.inside(uids, next).around(uids, resource)
+        self.child_named(uids, next)
+            .containing_stack(uids, resource)
     }
 }
 
-/// What stands for others in a stack of a cluster.
+/// Identifies a nested stack, to compute the name and ARN that Heat clients see.
 #[derive(Clone, Copy, Debug)]
-pub struct Nested<'a> {
-    /// The cluster's own id.
+pub struct NestedStackRef<'a> {
+    /// The cluster's id.
     pub cluster_id: &'a str,
-    /// The namespace.
+    /// The stack's namespace.
     pub project: &'a str,
-    /// The name and the id of the whole stack.
+    /// Name and id of the root stack.
     pub stack: (&'a str, u64),
-    /// The name of the resource there: its path.
+    /// Full path of the resource that expands to the nested stack.
     pub resource: &'a str,
 }
 
-impl Nested<'_> {
-    /// The name of the nested stack.
+impl NestedStackRef<'_> {
+    /// Returns the nested stack's name.
     pub fn name(&self) -> String {
         let ends = self.resource.match_indices('/').map(|(end, _)| end);
         let ends = ends.chain([self.resource.len()]);
         let mut begin = 0;
-        ends.fold(self.stack.0.to_owned(), |around, end| {
-            let own = &self.resource[begin..end];
+        ends.fold(self.stack.0.to_owned(), |parent, end| {
+            let local_name = &self.resource[begin..end];
             begin = end + 1;
-            name_below(&around, own, &format!("{}/", &self.resource[..end]))
+            nested_stack_name(&parent, local_name, &format!("{}/", &self.resource[..end]))
         })
     }
 
-    /// Its name and id in the long form that tells whose they are.
+    /// Returns the nested stack's ARN, which contains its project, name and id.
     pub fn arn(&self) -> String {
-        let uids = Uids::of(self.cluster_id);
-        let id = uids.write(self.stack.1, mark(&format!("{}/", self.resource)));
+        let uids = UuidCodec::for_cluster(self.cluster_id);
+        let id = uids.encode(self.stack.1, path_id(&format!("{}/", self.resource)));
         let (project, name) = (self.project, self.name());
         format!("arn:openstack:heat::{project}:stacks/{name}/{id}")
     }
 }
 
-/// The name of the stack at a path. `around`: that of the stack around it. As in Heat, a long one keeps
-/// two letters of its beginning, and its end.
-fn name_below(around: &str, own: &str, path: &str) -> String {
-    let name = format!("{around}-{own}-{}", ending(path));
-    let Some(too_many) = name.chars().count().checked_sub(LONGEST + 1) else {
+/// Builds a nested stack's name from its parent's name, its resource name and a suffix derived from
+/// `path`. As in Heat, an overlong name keeps its first two characters and its end.
+fn nested_stack_name(parent: &str, local_name: &str, path: &str) -> String {
+    let name = format!("{parent}-{local_name}-{}", name_suffix(path));
+    let Some(excess) = name.chars().count().checked_sub(MAX_NAME_LENGTH + 1) else {
         return name;
     };
     let begin: String = name.chars().take(2).collect();
-    // The dash takes a place too.
-    let end: String = name.chars().skip(too_many + 4).collect();
+    // The dash also takes a character.
+    let end: String = name.chars().skip(excess + 4).collect();
     format!("{begin}-{end}")
 }
 
-/// A number that stands for a path, or a resource, in an id (FNV-1a, cut to the 47 bits that there is room for). Never 0, which is the
-/// whole stack.
-pub(crate) fn mark(path: &str) -> u64 {
-    (digest(path) >> 17) | 1 << 47
+/// Hashes a path or resource name for use in an id (FNV-1a, truncated to 47 bits). Never returns 0,
+/// which denotes the root stack.
+pub(crate) fn path_id(path: &str) -> u64 {
+    (fnv1a(path) >> 17) | 1 << 47
 }
 
-pub(crate) fn digest(path: &str) -> u64 {
+pub(crate) fn fnv1a(path: &str) -> u64 {
     let step = |digest: u64, byte| (digest ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
     path.bytes().fold(0xcbf2_9ce4_8422_2325, step)
 }
 
-fn ending(path: &str) -> String {
-    let digest = digest(path);
-    let letter =
-        |place: usize| char::from(LETTERS[(digest >> (5 * place)) as usize % LETTERS.len()]);
-    (0..ENDING).map(letter).collect()
+fn name_suffix(path: &str) -> String {
+    let digest = fnv1a(path);
+    let letter = |index: usize| {
+        char::from(SUFFIX_ALPHABET[(digest >> (5 * index)) as usize % SUFFIX_ALPHABET.len()])
+    };
+    (0..SUFFIX_LENGTH).map(letter).collect()
 }
 
 impl Call {
-    /// The same stack, with the description, parameters and outputs of its own template if it is nested.
+    /// Loads a nested stack's own description, parameters and outputs. Returns a root or deleted
+    /// stack unchanged.
     ///
     /// # Errors
-    /// As below.
-    pub(crate) async fn with_inside(&self, mut stack: Stack) -> Result<Stack, Failure> {
+    /// Fails if the stack no longer exists or the caller may not read it.
+    pub(crate) async fn load_details(&self, mut stack: HeatStack) -> Result<HeatStack, ApiError> {
         if !stack.is_nested() || stack.deleted_ms > 0 {
             return Ok(stack);
         }
-        let asked = v1::StackRef {
+        let request = v1::StackRef {
             path: stack.path.clone(),
             ..stack.reference()
         };
-        let found = self.member.stacks().show(asked).await;
-        let found = found.map_err(Failure::of_stack(&stack.name))?.into_inner();
+        let found = self.member.stacks().show(request).await;
+        let found = found
+            .map_err(ApiError::for_stack(&stack.name))?
+            .into_inner();
         stack.inner.description = found.description;
         stack.inner.parameters = found.parameters;
         stack.inner.outputs = found.outputs;
@@ -205,28 +214,25 @@ impl Call {
         Ok(stack)
     }
 
-    /// The resources directly in a stack.
+    /// Lists the resources that are direct children of `stack`.
     ///
     /// # Errors
-    /// They may not be seen, or the stack is gone by now.
-    pub(crate) async fn level(
+    /// Fails if the stack no longer exists or the caller may not read it.
+    pub(crate) async fn list_children(
         &self,
-        stack: &Stack,
+        stack: &HeatStack,
         brief: bool,
-    ) -> Result<Vec<v1::Resource>, Failure> {
-        self.level_at(stack, &stack.path, brief).await
+    ) -> Result<Vec<v1::Resource>, ApiError> {
+        self.list_children_at(stack, &stack.path, brief).await
     }
 
-    /// The resources directly below a path of the whole stack.
-    ///
-    /// # Errors
-    /// As above.
-    pub(crate) async fn level_at(
+    /// Lists the resources directly below `path`, which is relative to the root stack.
+    pub(crate) async fn list_children_at(
         &self,
-        stack: &Stack,
+        stack: &HeatStack,
         path: &str,
         brief: bool,
-    ) -> Result<Vec<v1::Resource>, Failure> {
+    ) -> Result<Vec<v1::Resource>, ApiError> {
         let request = v1::ListResourcesRequest {
             stack: Some(stack.reference()),
             path: Some(path.to_owned()),
@@ -234,40 +240,38 @@ impl Call {
             no_attributes: true,
             ..Default::default()
         };
-        self.resources(stack, request).await
+        self.list_resources(stack, request).await
     }
 
-    /// The same in brief; `None`: the stack has gone since it was found.
+    /// Lists the resources directly below `path` in brief form. Returns `None` if the stack has
+    /// been deleted.
     ///
     /// # Errors
-    /// They may not be seen.
-    pub(crate) async fn level_if_there(
+    /// Fails if the caller may not read the stack.
+    pub(crate) async fn try_list_children(
         &self,
-        stack: &Stack,
+        stack: &HeatStack,
         path: &str,
-    ) -> Result<Option<Vec<v1::Resource>>, Failure> {
+    ) -> Result<Option<Vec<v1::Resource>>, ApiError> {
         if stack.deleted_ms > 0 {
             return Ok(None);
         }
-        match self.level_at(stack, path, true).await {
+        match self.list_children_at(stack, path, true).await {
             Err(failure) if failure.status == StatusCode::NOT_FOUND => Ok(None),
             resources => resources.map(Some),
         }
     }
 
-    /// All resources of a stack that a request asks for.
-    ///
-    /// # Errors
-    /// As above.
-    pub(crate) async fn resources(
+    /// Fetches all pages of a resource listing.
+    pub(crate) async fn list_resources(
         &self,
-        stack: &Stack,
+        stack: &HeatStack,
         mut request: v1::ListResourcesRequest,
-    ) -> Result<Vec<v1::Resource>, Failure> {
+    ) -> Result<Vec<v1::Resource>, ApiError> {
         let mut resources = Vec::new();
         loop {
             let page = self.member.resources().list(request.clone()).await;
-            let page = page.map_err(Failure::of_stack(&stack.name))?.into_inner();
+            let page = page.map_err(ApiError::for_stack(&stack.name))?.into_inner();
             resources.extend(page.resources);
             if page.next_page_token.is_empty() {
                 return Ok(resources);
@@ -276,37 +280,37 @@ impl Call {
         }
     }
 
-    /// The stack with this mark within another one.
-    ///
-    /// # Errors
-    /// As above.
-    pub(crate) async fn nested(
+    /// Finds the nested stack under `root` whose path hashes to `nested_id`.
+    pub(crate) async fn find_nested_by_id(
         &self,
-        around: Stack,
-        marked: u64,
-    ) -> Result<Option<Stack>, Failure> {
-        self.nested_that(around, |stack, _| mark(&stack.path) == marked)
+        root: HeatStack,
+        nested_id: u64,
+    ) -> Result<Option<HeatStack>, ApiError> {
+        self.find_nested(root, |stack, _| path_id(&stack.path) == nested_id)
             .await
     }
 
-    /// The nested stack of this name, which begins with those of the stacks around it. What was made by the first releases is known by the
-    /// id of what stands for it, which begins so too.
+    /// Finds a nested stack by name. The name starts with the root stack's name, so each prefix is
+    /// tried as a root.
     ///
-    /// # Errors
-    /// As above.
-    pub(crate) async fn nested_named(&self, name: &str) -> Result<Option<Stack>, Failure> {
+    /// Nested stacks created by early releases are matched by the physical id of their resource,
+    /// which has the same prefix.
+    pub(crate) async fn find_nested_by_name(
+        &self,
+        name: &str,
+    ) -> Result<Option<HeatStack>, ApiError> {
         for (end, _) in name.match_indices('-') {
-            let whole = v1::StackRef {
+            let root = v1::StackRef {
                 namespace: self.project.clone(),
                 name: name[..end].to_owned(),
                 ..Default::default()
             };
-            let Ok(whole) = self.member.stacks().show(whole).await else {
+            let Ok(root) = self.member.stacks().show(root).await else {
                 continue;
             };
-            let whole = Stack::new(self.uids, whole.into_inner());
-            let is_wanted = |stack: &Stack, id: &str| stack.name == name || id == name;
-            let found = self.nested_that(whole, is_wanted).await?;
+            let root = HeatStack::new(self.uids, root.into_inner());
+            let predicate = |stack: &HeatStack, id: &str| stack.name == name || id == name;
+            let found = self.find_nested(root, predicate).await?;
             if found.is_some() {
                 return Ok(found);
             }
@@ -314,22 +318,22 @@ impl Call {
         Ok(None)
     }
 
-    async fn nested_that(
+    async fn find_nested(
         &self,
-        around: Stack,
-        is_wanted: impl Fn(&Stack, &str) -> bool,
-    ) -> Result<Option<Stack>, Failure> {
-        let mut open = vec![around];
-        while let Some(stack) = open.pop() {
-            for resource in self.level(&stack, true).await? {
+        root: HeatStack,
+        predicate: impl Fn(&HeatStack, &str) -> bool,
+    ) -> Result<Option<HeatStack>, ApiError> {
+        let mut pending = vec![root];
+        while let Some(stack) = pending.pop() {
+            for resource in self.list_children(&stack, true).await? {
                 if !resource.nests {
                     continue;
                 }
-                let below = stack.below(self.uids, &resource);
-                if is_wanted(&below, &resource.physical_id) {
-                    return Ok(Some(below));
+                let child = stack.child(self.uids, &resource);
+                if predicate(&child, &resource.physical_id) {
+                    return Ok(Some(child));
                 }
-                open.push(below);
+                pending.push(child);
             }
         }
         Ok(None)
@@ -341,50 +345,53 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_nested_stack_has_a_name_and_an_id_of_its_own_which_stay() {
-        let uids = Uids::of("");
+    fn nested_stack_has_a_stable_name_and_id() {
+        let uids = UuidCodec::for_cluster("");
         let inner = v1::Stack {
             name: "shop".to_owned(),
             id: 7,
             ..Default::default()
         };
-        let shop = Stack::new(uids, inner);
+        let shop = HeatStack::new(uids, inner);
         let resource = |name: &str| v1::Resource {
             name: name.to_owned(),
             phase: "settled".to_owned(),
             ..Default::default()
         };
-        let group = shop.below(uids, &resource("group"));
-        let member = group.below(uids, &resource("group/0"));
+        let group = shop.child(uids, &resource("group"));
+        let member = group.child(uids, &resource("group/0"));
         assert!(group.name.starts_with("shop-group-"), "{}", group.name);
-        assert_eq!(group.name.len(), "shop-group-".len() + ENDING);
+        assert_eq!(group.name.len(), "shop-group-".len() + SUFFIX_LENGTH);
         assert!(member.name.starts_with(&format!("{}-0-", group.name)));
         assert_eq!(member.parent.as_ref(), Some(&group.uid));
-        assert_eq!(member.own_name("group/0/server"), Some("server"));
-        assert_eq!(group.own_name("group/0/server"), None);
-        assert_eq!(uids.read(&member.uid), Some((7, mark("group/0/"))));
+        assert_eq!(member.relative_name("group/0/server"), Some("server"));
+        assert_eq!(group.relative_name("group/0/server"), None);
+        assert_eq!(uids.decode(&member.uid), Some((7, path_id("group/0/"))));
         assert_ne!(group.uid, member.uid);
-        assert!(mark("group/0/") < 1 << 48);
-        let known = Nested {
+        assert!(path_id("group/0/") < 1 << 48);
+        let reference = NestedStackRef {
             cluster_id: "",
             project: "default",
             stack: ("shop", 7),
             resource: "group/0",
         };
-        assert_eq!(known.name(), member.name);
+        assert_eq!(reference.name(), member.name);
         let arn = format!("default:stacks/{}/{}", member.name, member.uid);
-        assert!(known.arn().ends_with(&arn), "{}", known.arn());
+        assert!(reference.arn().ends_with(&arn), "{}", reference.arn());
     }
 
     #[test]
-    fn a_long_name_is_cut_in_front() {
-        let around = format!("ab{}", "c".repeat(238));
-        let fits = name_below(&around, "x", "x/");
-        assert_eq!(fits, format!("{around}-x-{}", ending("x/")));
+    fn long_nested_stack_name_is_truncated_at_the_front() {
+        let parent = format!("ab{}", "c".repeat(238));
+        let fits = nested_stack_name(&parent, "x", "x/");
+        assert_eq!(fits, format!("{parent}-x-{}", name_suffix("x/")));
         assert_eq!(fits.len(), 255);
-        let cut = name_below(&around, "xyz", "xyz/");
-        let end = format!("c-xyz-{}", ending("xyz/"));
-        assert!(cut.starts_with("ab-c") && cut.ends_with(&end), "{cut}");
-        assert_eq!(cut.len(), 255);
+        let truncated = nested_stack_name(&parent, "xyz", "xyz/");
+        let end = format!("c-xyz-{}", name_suffix("xyz/"));
+        assert!(
+            truncated.starts_with("ab-c") && truncated.ends_with(&end),
+            "{truncated}"
+        );
+        assert_eq!(truncated.len(), 255);
     }
 }

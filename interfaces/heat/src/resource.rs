@@ -1,4 +1,4 @@
-//! The resources of a stack.
+//! Handlers for the resources of a stack.
 
 use anneal_client::RequestId;
 use anneal_proto::v1;
@@ -7,15 +7,17 @@ use serde_json::{Value, json};
 
 use crate::{
     address::link,
-    call::{Answer, Call, Object, done, encode, found, truth},
-    failure::Failure,
-    nested::Stack,
+    call::{
+        ApiResult, Call, JsonObject, empty_response, encode_segment, parse_bool, wrapped_response,
+    },
+    failure::ApiError,
+    formatting::{format_time, non_empty_or, resource_reason, resource_state},
+    nested::HeatStack,
     software,
-    stack::show::object,
-    words::{of_resource, or, resource_reason, time},
+    stack::show::into_object,
 };
 
-/// What a list can be narrowed down by.
+/// Query parameters that filter a resource list.
 const FILTERS: [&str; 6] = [
     "name",
     "type",
@@ -24,60 +26,63 @@ const FILTERS: [&str; 6] = [
     "id",
     "physical_resource_id",
 ];
-/// What else its query may say.
-const SETTINGS: [&str; 4] = ["nested_depth", "with_detail", "limit", "marker"];
-/// As deep as anybody means by a word such as `all`.
-pub(crate) const DEEPEST: usize = 32;
+/// The other query parameters that a resource list accepts.
+const OTHER_PARAMS: [&str; 4] = ["nested_depth", "with_detail", "limit", "marker"];
+/// Maximum `nested_depth`, also used when the client requests all levels.
+pub(crate) const MAX_NESTED_DEPTH: usize = 32;
 
-/// `GET S/resources`.
-pub(crate) async fn list(call: Call) -> Answer {
-    let known = |name: &&str| FILTERS.contains(name) || SETTINGS.contains(name);
-    if let Some(unknown) = call.asked().find(|name| !known(name)) {
+/// Handles `GET /stacks/{stack}/{id}/resources`.
+pub(crate) async fn list(call: Call) -> ApiResult {
+    let is_known = |name: &&str| FILTERS.contains(name) || OTHER_PARAMS.contains(name);
+    if let Some(unknown) = call.query_keys().find(|name| !is_known(name)) {
         let text = format!("Invalid filter parameters {unknown}");
-        return Err(Failure::bad_request(text));
+        return Err(ApiError::bad_request(text));
     }
-    let depth = call.depth()?;
-    let with_detail = call.flag("with_detail")?;
-    let mut open = vec![(call.stack().await?, depth)];
+    let depth = call.nested_depth()?;
+    let with_detail = call.bool_param("with_detail")?;
+    let mut pending = vec![(call.stack().await?, depth)];
     let mut resources = Vec::new();
-    while let Some((stack, depth)) = open.pop() {
-        for resource in call.level(&stack, false).await? {
+    while let Some((stack, depth)) = pending.pop() {
+        for resource in call.list_children(&stack, false).await? {
             if resource.nests && depth > 0 {
-                open.push((stack.below(call.uids, &resource), depth - 1));
+                pending.push((stack.child(call.uids, &resource), depth - 1));
             }
-            let mut shown = shown(&call, &stack, &resource);
-            if !is_wanted(&call, &stack, &resource, &shown) {
+            let mut rendered = render_resource(&call, &stack, &resource);
+            if !matches_filters(&call, &stack, &resource, &rendered) {
                 continue;
             }
             if with_detail {
-                shown.insert("attributes".to_owned(), attributes(&resource).into());
+                rendered.insert("attributes".to_owned(), own_attributes(&resource).into());
             }
-            resources.push(Value::from(shown));
+            resources.push(Value::from(rendered));
         }
     }
-    found("resources", resources)
+    wrapped_response("resources", resources)
 }
 
 impl Call {
-    /// How many levels of nested stacks are asked for.
+    /// Parses the `nested_depth` query parameter.
     ///
     /// # Errors
-    /// It is no number.
-    pub(crate) fn depth(&self) -> Result<usize, Failure> {
-        // Heat takes a yes for all levels.
+    /// Fails if the value is neither a number nor a boolean.
+    pub(crate) fn nested_depth(&self) -> Result<usize, ApiError> {
+        // Heat treats a true value as "all levels".
         match self
             .query("nested_depth")
-            .and_then(|text| truth(text).filter(|_| text.len() > 1))
+            .and_then(|text| parse_bool(text).filter(|_| text.len() > 1))
         {
-            Some(true) => Ok(DEEPEST),
+            Some(true) => Ok(MAX_NESTED_DEPTH),
             Some(false) => Ok(0),
-            None => Ok(self.number("nested_depth")?.unwrap_or(0).min(DEEPEST)),
+            None => Ok(self
+                .usize_param("nested_depth")?
+                .unwrap_or(0)
+                .min(MAX_NESTED_DEPTH)),
         }
     }
 }
 
-/// What a resource tells of itself.
-fn attributes(resource: &v1::Resource) -> Object {
+/// Returns a resource's attributes as a JSON object.
+fn own_attributes(resource: &v1::Resource) -> JsonObject {
     let attributes = resource.attributes.iter().map(|attribute| {
         let value = serde_json::from_str(&attribute.json).unwrap_or(Value::Null);
         (attribute.name.clone(), value)
@@ -85,52 +90,58 @@ fn attributes(resource: &v1::Resource) -> Object {
     attributes.collect()
 }
 
-fn is_wanted(call: &Call, stack: &Stack, resource: &v1::Resource, shown: &Object) -> bool {
+fn matches_filters(
+    call: &Call,
+    stack: &HeatStack,
+    resource: &v1::Resource,
+    rendered: &JsonObject,
+) -> bool {
     let state = match resource.nests {
-        true => stack.below(call.uids, resource).state,
-        false => of_resource(resource),
+        true => stack.child(call.uids, resource).state,
+        false => resource_state(resource),
     };
     FILTERS.iter().all(|filter| {
-        let mut values = call.all(filter).peekable();
+        let mut values = call.query_values(filter).peekable();
         values.peek().is_none()
             || values.any(|value| match *filter {
-                "name" => shown["resource_name"] == value,
-                "type" => shown["resource_type"] == value,
+                "name" => rendered["resource_name"] == value,
+                "type" => rendered["resource_type"] == value,
                 "action" => value == state.action,
-                "status" => value == state.status || value == state.text(),
-                _ => shown["physical_resource_id"] == value,
+                "status" => value == state.status || value == state.label(),
+                _ => rendered["physical_resource_id"] == value,
             })
     })
 }
 
-/// `GET S/resources/{resource}`.
-pub(crate) async fn show(call: Call) -> Answer {
+/// Handles `GET /stacks/{stack}/{id}/resources/{resource}`.
+pub(crate) async fn show(call: Call) -> ApiResult {
     let stack = call.stack().await?;
-    let resource = named(&call, &stack).await?;
-    let mut shown = shown(&call, &stack, &resource);
+    let resource = requested_resource(&call, &stack).await?;
+    let mut rendered = render_resource(&call, &stack, &resource);
     let mut attributes = all_attributes(&call, &stack, &resource).await?;
-    for name in call.all("with_attr") {
+    for name in call.query_values("with_attr") {
         if !attributes.contains_key(name) {
-            let value = further_in(&call, &stack, &resource, name).await?;
+            let value = nested_attribute(&call, &stack, &resource, name).await?;
             attributes.insert(name.to_owned(), value);
         }
     }
-    shown.insert("attributes".to_owned(), attributes.into());
-    found("resource", shown)
+    rendered.insert("attributes".to_owned(), attributes.into());
+    wrapped_response("resource", rendered)
 }
 
-/// What a resource tells of itself; a nested template its outputs too, and a group what it has as a whole.
+/// Returns a resource's attributes, including the outputs of a nested template or the aggregate
+/// attributes of a group.
 async fn all_attributes(
     call: &Call,
-    stack: &Stack,
+    stack: &HeatStack,
     resource: &v1::Resource,
-) -> Result<Object, Failure> {
-    let mut attributes = attributes(resource);
+) -> Result<JsonObject, ApiError> {
+    let mut attributes = own_attributes(resource);
     if resource.nests {
-        // These were asked of something further in.
+        // Dotted names refer to attributes of resources inside the nested stack.
         attributes.retain(|name, _| !name.contains('.'));
-        let inside = call.with_inside(stack.below(call.uids, resource)).await?;
-        attributes.extend(inside.outputs.iter().map(|output| {
+        let nested = call.load_details(stack.child(call.uids, resource)).await?;
+        attributes.extend(nested.outputs.iter().map(|output| {
             let value = serde_json::from_str(&output.json).unwrap_or(Value::Null);
             (output.name.clone(), value)
         }));
@@ -138,56 +149,68 @@ async fn all_attributes(
     Ok(attributes)
 }
 
-/// An attribute of a resource in a nested one: `resource.1.output`. Null: there is none.
-async fn further_in(
+/// Resolves an attribute path into a nested stack, such as `resource.1.output`. Returns null if the
+/// attribute does not exist.
+async fn nested_attribute(
     call: &Call,
-    stack: &Stack,
+    stack: &HeatStack,
     resource: &v1::Resource,
-    asked: &str,
-) -> Result<Value, Failure> {
-    let (mut stack, mut resource, mut asked) = (stack.clone(), resource.clone(), asked);
-    while let Some(further) = asked.strip_prefix("resource.") {
-        let Some((member, attribute)) = further.split_once('.').filter(|_| resource.nests) else {
+    attribute_path: &str,
+) -> Result<Value, ApiError> {
+    let (mut stack, mut resource, mut attribute_path) =
+        (stack.clone(), resource.clone(), attribute_path);
+    while let Some(rest) = attribute_path.strip_prefix("resource.") {
+        let Some((member, attribute)) = rest.split_once('.').filter(|_| resource.nests) else {
             return Ok(Value::Null);
         };
-        stack = stack.below(call.uids, &resource);
-        resource = match called(call, &stack, member).await {
+        stack = stack.child(call.uids, &resource);
+        resource = match fetch_resource(call, &stack, member).await {
             Err(missing) if missing.status == StatusCode::NOT_FOUND => return Ok(Value::Null),
             found => found?,
         };
-        asked = attribute;
+        attribute_path = attribute;
     }
     let mut attributes = all_attributes(call, &stack, &resource).await?;
-    Ok(attributes.remove(asked).unwrap_or_default())
+    Ok(attributes.remove(attribute_path).unwrap_or_default())
 }
 
-/// The resource of the path.
+/// Fetches the resource named in the request path.
 ///
 /// # Errors
-/// There is none.
-pub(crate) async fn named(call: &Call, stack: &Stack) -> Result<v1::Resource, Failure> {
-    called(call, stack, call.name("resource")).await
+/// Fails if the resource does not exist.
+pub(crate) async fn requested_resource(
+    call: &Call,
+    stack: &HeatStack,
+) -> Result<v1::Resource, ApiError> {
+    fetch_resource(call, stack, call.path_param("resource")).await
 }
 
-async fn called(call: &Call, stack: &Stack, own: &str) -> Result<v1::Resource, Failure> {
-    let name = format!("{}{own}", stack.path);
+async fn fetch_resource(
+    call: &Call,
+    stack: &HeatStack,
+    local_name: &str,
+) -> Result<v1::Resource, ApiError> {
+    let name = format!("{}{local_name}", stack.path);
     let request = v1::ResourceRef {
         stack: Some(stack.reference()),
         name: name.clone(),
-        // An event tells them.
-        properties: !call.name("event").is_empty(),
+        // Only the event details need the properties.
+        properties: !call.path_param("event").is_empty(),
         desired: false,
     };
     let found = match call.member.resources().show(request).await {
-        // How it stands for others, only a list tells.
-        Ok(resource) if resource.get_ref().r#type != NESTED => return Ok(resource.into_inner()),
+        // For a nested stack, the declared type and aggregate state are available only from a
+        // listing.
+        Ok(resource) if resource.get_ref().r#type != NESTED_TYPE => {
+            return Ok(resource.into_inner());
+        }
         Ok(resource) => Some(resource.into_inner()),
         Err(status) if status.code() == tonic::Code::NotFound => None,
         Err(status) => return Err(status.into()),
     };
-    let level = call.level(stack, true).await?;
-    let listed = level.into_iter().find(|resource| resource.name == name);
-    let listed = listed.ok_or_else(|| Failure::no_resource(&stack.name, own))?;
+    let children = call.list_children(stack, true).await?;
+    let listed = children.into_iter().find(|resource| resource.name == name);
+    let listed = listed.ok_or_else(|| ApiError::resource_not_found(&stack.name, local_name))?;
     Ok(match found {
         None => listed,
         Some(found) => v1::Resource {
@@ -203,76 +226,83 @@ async fn called(call: &Call, stack: &Stack, own: &str) -> Result<v1::Resource, F
     })
 }
 
-/// The name in the cluster of the resource that the path names, or whose object it names by its id.
-async fn held(call: &Call, stack: &Stack) -> Result<String, Failure> {
-    let missing = match named(call, stack).await {
+/// Returns the full path of the resource that the request identifies by name or by physical id.
+async fn resolve_resource_path(call: &Call, stack: &HeatStack) -> Result<String, ApiError> {
+    let missing = match requested_resource(call, stack).await {
         Err(missing) if missing.status == StatusCode::NOT_FOUND => missing,
         found => return found.map(|resource| resource.name),
     };
-    let id = call.name("resource");
-    let level = call.level(stack, true).await?;
-    let found = level.into_iter().find(|resource| match resource.nests {
-        true => stack.below(call.uids, resource).uid == id,
+    let id = call.path_param("resource");
+    let children = call.list_children(stack, true).await?;
+    let found = children.into_iter().find(|resource| match resource.nests {
+        true => stack.child(call.uids, resource).uid == id,
         false => resource.physical_id == id,
     });
     found.map(|resource| resource.name).ok_or(missing)
 }
 
-/// What stands for others, if something refers to it.
-const NESTED: &str = "Anneal::Nested";
+/// Type of the resource that represents a nested stack in the cluster. This resource exists only if
+/// the nested stack is referenced.
+const NESTED_TYPE: &str = "Anneal::Nested";
 
-/// `PATCH S/resources/{resource}`: somebody says that it is not well, or well after all.
-pub(crate) async fn mark(call: Call) -> Answer {
+/// Handles `PATCH /stacks/{stack}/{id}/resources/{resource}`, which marks a resource as unhealthy
+/// or healthy.
+pub(crate) async fn mark_health(call: Call) -> ApiResult {
     let body = call.body()?;
     let unhealthy = body.get("mark_unhealthy");
-    let unhealthy = unhealthy.and_then(|flag| flag.as_bool().or_else(|| truth(flag.as_str()?)));
+    let unhealthy =
+        unhealthy.and_then(|flag| flag.as_bool().or_else(|| parse_bool(flag.as_str()?)));
     let unhealthy = unhealthy.ok_or_else(|| {
-        Failure::bad_request("mark_unhealthy: expected true or false; nothing else can be changed")
+        ApiError::bad_request(
+            "mark_unhealthy: expected true or false; other fields cannot be updated",
+        )
     })?;
-    let stack = call.living_stack().await?;
+    let stack = call.live_stack().await?;
     let reason = body.get("resource_status_reason").and_then(Value::as_str);
     let request = v1::MarkHealthRequest {
         request_id: RequestId::fresh().as_str().to_owned(),
         namespace: stack.namespace.clone(),
-        stack: stack.whole_name.clone(),
-        name: held(&call, &stack).await?,
+        stack: stack.root_name.clone(),
+        name: resolve_resource_path(&call, &stack).await?,
         unhealthy,
         reason: reason.unwrap_or_default().to_owned(),
         with_next_change: true,
     };
-    let marked = call.member.resources().mark_health(request).await;
-    marked.map_err(Failure::of_stack(&stack.name))?;
-    done(StatusCode::OK)
+    let result = call.member.resources().mark_health(request).await;
+    result.map_err(ApiError::for_stack(&stack.name))?;
+    empty_response(StatusCode::OK)
 }
 
-/// A resource as lists have it.
-fn shown(call: &Call, stack: &Stack, resource: &v1::Resource) -> Object {
-    let nested = resource.nests.then(|| stack.below(call.uids, resource));
+/// Renders a resource in the format of Heat's resource list.
+fn render_resource(call: &Call, stack: &HeatStack, resource: &v1::Resource) -> JsonObject {
+    let nested = resource.nests.then(|| stack.child(call.uids, resource));
     let state = match &nested {
         Some(nested) => nested.state.clone(),
-        None => of_resource(resource),
+        None => resource_state(resource),
     };
     let reason = match state.has_failed() {
         true => resource_reason(&stack.path, resource),
         false if state.action == "INIT" => String::new(),
-        // Somebody has said so.
+        // The reason was supplied by the user who marked the resource.
         false if state.action == "CHECK" && !resource.failure.is_empty() => {
             resource.failure.clone()
         }
         false => "state changed".to_owned(),
     };
-    let name = stack.own_name(&resource.name).unwrap_or(&resource.name);
+    let name = stack
+        .relative_name(&resource.name)
+        .unwrap_or(&resource.name);
     let required_by = resource.required_by.iter();
     let required_by: Vec<&str> = required_by
-        .filter_map(|name| stack.own_name(name))
+        .filter_map(|name| stack.relative_name(name))
         .collect();
-    let address = call.address(stack);
-    let own = format!("{address}/resources/{}", encode(name));
-    let mut links = vec![link("self", &own), link("stack", &address)];
+    let address = call.stack_url(stack);
+    let self_url = format!("{address}/resources/{}", encode_segment(name));
+    let mut links = vec![link("self", &self_url), link("stack", &address)];
     links.extend(
         nested
             .as_ref()
-            .map(|nested| link("nested", &call.address(nested))),
+            .map(|nested| link("nested", &call.stack_url(nested))),
     );
     let physical_id = match &nested {
         Some(nested) => nested.uid.clone(),
@@ -282,22 +312,22 @@ fn shown(call: &Call, stack: &Stack, resource: &v1::Resource) -> Object {
         0 if resource.nests => stack.created_ms,
         created_ms => created_ms,
     };
-    let mut shown = object(json!({
+    let mut rendered = into_object(json!({
         "resource_name": name,
         "logical_resource_id": name,
         "physical_resource_id": physical_id,
-        "resource_type": or(&resource.declared_type, &resource.r#type),
-        "resource_status": state.text(),
+        "resource_type": non_empty_or(&resource.declared_type, &resource.r#type),
+        "resource_status": state.label(),
         "resource_status_reason": reason,
-        "creation_time": time(created_ms),
-        "updated_time": time(resource.updated_ms.max(created_ms)),
+        "creation_time": format_time(created_ms),
+        "updated_time": format_time(resource.updated_ms.max(created_ms)),
         "required_by": required_by,
         "description": resource.description,
         "links": links,
     }));
-    if let Some(around) = stack.path.strip_suffix('/') {
-        let around = around.rsplit('/').next().unwrap_or_default();
-        shown.insert("parent_resource".to_owned(), around.into());
+    if let Some(parent) = stack.path.strip_suffix('/') {
+        let parent = parent.rsplit('/').next().unwrap_or_default();
+        rendered.insert("parent_resource".to_owned(), parent.into());
     }
-    shown
+    rendered
 }

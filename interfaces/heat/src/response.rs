@@ -5,8 +5,8 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use serde_json::Value;
 
-/// An answer with JSON. Without its content type clients take it for empty.
-pub(crate) fn answer(status: StatusCode, body: &Value) -> Response {
+/// Builds a JSON response. Clients treat a response without the content type as empty.
+pub(crate) fn json_response(status: StatusCode, body: &Value) -> Response {
     let content = [(header::CONTENT_TYPE, "application/json")];
     (status, content, Body::from(body.to_string())).into_response()
 }

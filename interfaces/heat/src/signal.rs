@@ -1,5 +1,7 @@
-//! What the world outside tells a resource, and what it asks of it. Scripts on servers have a URL with a token of that one resource in
-//! it, and know nothing else of the stack.
+//! Handlers for signals and resource metadata.
+//!
+//! Scripts on servers use URLs with a per-resource token, which grants no other access to the
+//! stack.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -9,30 +11,30 @@ use axum::http::{HeaderValue, StatusCode, header};
 use serde_json::Value;
 
 use crate::{
-    call::{Answer, Call, Object, answer, done, found},
-    failure::Failure,
-    nested::Stack,
+    call::{ApiResult, Call, JsonObject, empty_response, json_response, wrapped_response},
+    failure::ApiError,
+    nested::HeatStack,
 };
 
-/// What clears a hook, in place of a signal.
+/// Body key that turns a signal request into a request to clear a hook.
 const UNSET_HOOK: &str = "unset_hook";
 
-/// `POST S/resources/{resource}/signal`.
-pub(crate) async fn signal(call: Call) -> Answer {
+/// Handles `POST /stacks/{stack}/{id}/resources/{resource}/signal`.
+pub(crate) async fn signal(call: Call) -> ApiResult {
     let body = call.body()?;
-    let stack = call.living_stack().await?;
-    let name = stack.path.clone() + call.name("resource");
-    let whole = stack.whole_name.clone();
+    let stack = call.live_stack().await?;
+    let name = stack.path.clone() + call.path_param("resource");
+    let root_name = stack.root_name.clone();
     let request_id = RequestId::fresh().as_str().to_owned();
     let mut signals = call.member.signals();
     let hook = body.get(UNSET_HOOK).and_then(Value::as_str);
     let hook = hook.map(str::to_owned);
-    let answer = match &hook {
+    let response = match &hook {
         Some(hook) => {
             let request = v1::ClearHookRequest {
                 request_id,
                 namespace: stack.namespace.clone(),
-                stack: whole,
+                stack: root_name,
                 name: name.clone(),
                 hook: hook.clone(),
             };
@@ -42,93 +44,101 @@ pub(crate) async fn signal(call: Call) -> Answer {
             let request = v1::SignalRequest {
                 request_id,
                 namespace: stack.namespace.clone(),
-                stack: whole,
+                stack: root_name,
                 name: name.clone(),
-                json: json(body),
+                json: signal_payload(body),
                 ..Default::default()
             };
             signals.send(request).await
         }
     };
-    answer.map_err(|status| match status.code() {
-        tonic::Code::NotFound => Failure::no_resource(&stack.name, &name),
-        // Its type takes none.
-        tonic::Code::FailedPrecondition if hook.is_none() => Failure::new(
+    response.map_err(|status| match status.code() {
+        tonic::Code::NotFound => ApiError::resource_not_found(&stack.name, &name),
+        // The resource's type does not accept signals.
+        tonic::Code::FailedPrecondition if hook.is_none() => ApiError::new(
             StatusCode::BAD_REQUEST,
             "ResourceActionNotSupported",
             status.message(),
         ),
-        tonic::Code::FailedPrecondition => Failure::new(
+        tonic::Code::FailedPrecondition => ApiError::new(
             StatusCode::BAD_REQUEST,
             "InvalidBreakPointHook",
             status.message(),
         ),
         _ => status.into(),
     })?;
-    done(StatusCode::OK)
+    empty_response(StatusCode::OK)
 }
 
-fn json(body: Object) -> String {
+fn signal_payload(body: JsonObject) -> String {
     match body.is_empty() {
         true => String::new(),
         false => Value::from(body).to_string(),
     }
 }
 
-/// `GET S/resources/{resource}/metadata`.
-pub(crate) async fn metadata(call: Call) -> Answer {
-    let stack = call.living_stack().await?;
-    let name = call.name("resource");
-    let told = told(&call, &stack, &format!("{}{name}", stack.path)).await;
-    let told = told.map_err(|status| match status.code() {
-        tonic::Code::NotFound => Failure::no_resource(&stack.name, name),
+/// Handles `GET /stacks/{stack}/{id}/resources/{resource}/metadata`.
+pub(crate) async fn metadata(call: Call) -> ApiResult {
+    let stack = call.live_stack().await?;
+    let name = call.path_param("resource");
+    let resource_metadata = fetch_metadata(&call, &stack, &format!("{}{name}", stack.path)).await;
+    let resource_metadata = resource_metadata.map_err(|status| match status.code() {
+        tonic::Code::NotFound => ApiError::resource_not_found(&stack.name, name),
         _ => status.into(),
     })?;
-    found("metadata", told)
+    wrapped_response("metadata", resource_metadata)
 }
 
-/// What a resource was told. `name`: as the cluster has it.
-pub(crate) async fn told(call: &Call, stack: &Stack, name: &str) -> Result<Value, tonic::Status> {
+/// Fetches a resource's metadata, which contains the signals that the resource has received. `name`
+/// is the resource's full path.
+pub(crate) async fn fetch_metadata(
+    call: &Call,
+    stack: &HeatStack,
+    name: &str,
+) -> Result<Value, tonic::Status> {
     let request = v1::MetadataRequest {
         stack: Some(v1::StackRef {
-            name: stack.whole_name.clone(),
+            name: stack.root_name.clone(),
             ..stack.reference()
         }),
         name: name.to_owned(),
         ..Default::default()
     };
     let reply = call.member.signals().metadata(request).await?;
-    Ok(read(&reply.into_inner()))
+    Ok(parse_metadata(&reply.into_inner()))
 }
 
-fn read(reply: &v1::MetadataReply) -> Value {
-    serde_json::from_str(&reply.json).unwrap_or_else(|_| Object::new().into())
+fn parse_metadata(reply: &v1::MetadataReply) -> Value {
+    serde_json::from_str(&reply.json).unwrap_or_else(|_| JsonObject::new().into())
 }
 
-/// `POST /v1/signal/{token}`, and `/v1/signal` with the token in a header.
-pub(crate) async fn signal_by_token(call: Call) -> Answer {
+/// Handles `POST /v1/signal/{token}`, and `POST /v1/signal` with the token in a header.
+pub(crate) async fn signal_by_token(call: Call) -> ApiResult {
     let request = v1::SignalRequest {
         token: call.token().to_owned(),
-        json: json(call.body()?),
+        json: signal_payload(call.body()?),
         ..Default::default()
     };
     call.member.signals().send(request).await?;
-    done(StatusCode::OK)
+    empty_response(StatusCode::OK)
 }
 
-/// `GET /v1/metadata/{token}`. Agents ask often, and look whether it has changed.
-pub(crate) async fn metadata_by_token(call: Call) -> Answer {
+/// Handles `GET /v1/metadata/{token}`. Agents poll this endpoint and use `Last-Modified` to detect
+/// changes.
+pub(crate) async fn metadata_by_token(call: Call) -> ApiResult {
     let request = v1::MetadataRequest {
         token: call.token().to_owned(),
         ..Default::default()
     };
     let reply = call.member.signals().metadata(request).await?.into_inner();
-    let mut answer = answer(StatusCode::OK, &read(&reply));
+    let mut response = json_response(StatusCode::OK, &parse_metadata(&reply));
     let changed = UNIX_EPOCH + Duration::from_millis(reply.changed_ms);
     if reply.changed_ms > 0
         && let Ok(changed) = HeaderValue::from_str(&httpdate::fmt_http_date(changed))
     {
-        answer.headers_mut().insert(header::LAST_MODIFIED, changed);
+        response
+            .headers_mut()
+            .insert(header::LAST_MODIFIED, changed);
     }
-    Ok(answer)
+    Ok(response)
 }

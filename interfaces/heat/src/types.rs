@@ -1,4 +1,4 @@
-//! The resource types that stacks may have.
+//! Handlers that describe the available resource types.
 
 use anneal_proto::v1;
 use axum::http::StatusCode;
@@ -6,23 +6,23 @@ use regex::Regex;
 use serde_json::{Value, json};
 
 use crate::{
-    call::{Answer, Call, Object, answer, found},
-    failure::Failure,
+    call::{ApiResult, Call, JsonObject, json_response, wrapped_response},
+    failure::ApiError,
 };
 
-/// `GET /resource_types`.
-pub(crate) async fn list(call: Call) -> Answer {
+/// Handles `GET /resource_types`.
+pub(crate) async fn list(call: Call) -> ApiResult {
     let pattern = call
         .query("name")
         .map(|name| Regex::new(&format!("^(?:{name})")));
-    let pattern = pattern
-        .transpose()
-        .map_err(|error| Failure::bad_request(format!("Invalid filter parameter name: {error}")))?;
-    let mut types = types(&call, "").await?;
-    types.retain(|it| {
+    let pattern = pattern.transpose().map_err(|error| {
+        ApiError::bad_request(format!("Invalid filter parameter name: {error}"))
+    })?;
+    let mut types = fetch_types(&call, "").await?;
+    types.retain(|entry| {
         pattern
             .as_ref()
-            .is_none_or(|pattern| pattern.is_match(&it.r#type))
+            .is_none_or(|pattern| pattern.is_match(&entry.r#type))
     });
     if call
         .query("support_status")
@@ -31,15 +31,15 @@ pub(crate) async fn list(call: Call) -> Answer {
         types.clear();
     }
     types.sort_by(|a, b| a.r#type.cmp(&b.r#type));
-    let with_description = call.flag("with_description")?;
-    let shown = types.iter().map(|it| match with_description {
-        true => json!({ "resource_type": it.r#type, "description": it.description }),
-        false => it.r#type.as_str().into(),
+    let with_description = call.bool_param("with_description")?;
+    let rendered = types.iter().map(|entry| match with_description {
+        true => json!({ "resource_type": entry.r#type, "description": entry.description }),
+        false => entry.r#type.as_str().into(),
     });
-    found("resource_types", shown.collect::<Vec<Value>>())
+    wrapped_response("resource_types", rendered.collect::<Vec<Value>>())
 }
 
-async fn types(call: &Call, name: &str) -> Result<Vec<v1::ProviderType>, Failure> {
+async fn fetch_types(call: &Call, name: &str) -> Result<Vec<v1::ProviderType>, ApiError> {
     let request = v1::ProvidersRequest {
         r#type: name.to_owned(),
     };
@@ -47,49 +47,50 @@ async fn types(call: &Call, name: &str) -> Result<Vec<v1::ProviderType>, Failure
     Ok(reply.into_inner().types)
 }
 
-/// The schema of the type in the path.
-async fn schema(call: &Call) -> Result<Value, Failure> {
-    let name = call.name("type");
-    let types = types(call, name).await;
+/// Fetches the schema of the resource type named in the request path.
+async fn fetch_schema(call: &Call) -> Result<Value, ApiError> {
+    let name = call.path_param("type");
+    let types = fetch_types(call, name).await;
     let found = types
         .ok()
-        .and_then(|types| types.into_iter().find(|it| it.r#type == name));
+        .and_then(|types| types.into_iter().find(|entry| entry.r#type == name));
     let found = found.ok_or_else(|| {
         let text = format!("The Resource Type ({name}) could not be found.");
-        Failure::new(StatusCode::NOT_FOUND, "EntityNotFound", text)
+        ApiError::new(StatusCode::NOT_FOUND, "EntityNotFound", text)
     })?;
-    serde_json::from_str(&found.schema_json)
-        .map_err(|error| Failure::internal(format!("the schema of {name} can't be read: {error}")))
+    serde_json::from_str(&found.schema_json).map_err(|error| {
+        ApiError::internal(format!("failed to parse the schema of {name}: {error}"))
+    })
 }
 
-/// The items of a list in a schema, by their names.
-fn by_name<'a>(schema: &'a Value, list: &str) -> impl Iterator<Item = (&'a str, &'a Value)> {
+/// Iterates over the entries of a list in a schema, paired with their names.
+fn named_entries<'a>(schema: &'a Value, list: &str) -> impl Iterator<Item = (&'a str, &'a Value)> {
     let items = schema[list].as_array().into_iter().flatten();
     items.filter_map(|item| Some((item["name"].as_str()?, item)))
 }
 
-/// `GET /resource_types/{type}`.
-pub(crate) async fn show(call: Call) -> Answer {
+/// Handles `GET /resource_types/{type}`.
+pub(crate) async fn show(call: Call) -> ApiResult {
     call.authenticate().await?;
-    let schema = schema(&call).await?;
-    let properties = by_name(&schema, "properties");
-    let properties: Object = properties
-        .filter(|(_, it)| it["refused"].is_null())
-        .map(|(name, it)| (name.to_owned(), property(it)))
+    let schema = fetch_schema(&call).await?;
+    let properties = named_entries(&schema, "properties");
+    let properties: JsonObject = properties
+        .filter(|(_, entry)| entry["refused"].is_null())
+        .map(|(name, entry)| (name.to_owned(), render_property(entry)))
         .collect();
-    let mut attributes: Object = by_name(&schema, "attributes")
-        .map(|(name, it)| {
-            let kind = kind(&it["kind"]);
-            let shown = json!({ "type": kind, "description": it["description"] });
-            (name.to_owned(), shown)
+    let mut attributes: JsonObject = named_entries(&schema, "attributes")
+        .map(|(name, entry)| {
+            let kind = heat_type_name(&entry["kind"]);
+            let rendered = json!({ "type": kind, "description": entry["description"] });
+            (name.to_owned(), rendered)
         })
         .collect();
-    // Each resource has this one.
+    // In Heat, every resource type has a `show` attribute.
     attributes.entry("show").or_insert_with(
         || json!({ "type": "map", "description": "Detailed information about resource." }),
     );
-    let mut shown = json!({
-        "resource_type": call.name("type"),
+    let mut rendered = json!({
+        "resource_type": call.path_param("type"),
         "properties": properties,
         "attributes": attributes,
         "support_status": {
@@ -99,42 +100,42 @@ pub(crate) async fn show(call: Call) -> Answer {
             "previous_status": null,
         },
     });
-    if call.flag("with_description")? {
-        shown["description"] = schema["description"].clone();
+    if call.bool_param("with_description")? {
+        rendered["description"] = schema["description"].clone();
     }
-    Ok(answer(StatusCode::OK, &shown))
+    Ok(json_response(StatusCode::OK, &rendered))
 }
 
-fn property(it: &Value) -> Value {
-    let mut shown = json!({
-        "type": it["kinds"].as_array().and_then(|kinds| kinds.first()).map_or("any", kind),
-        "description": it["description"],
-        "required": it["required"],
-        "update_allowed": it["update"] == "in_place",
+fn render_property(entry: &Value) -> Value {
+    let mut rendered = json!({
+        "type": entry["kinds"].as_array().and_then(|kinds| kinds.first()).map_or("any", heat_type_name),
+        "description": entry["description"],
+        "required": entry["required"],
+        "update_allowed": entry["update"] == "in_place",
         "immutable": false,
     });
-    if !it["default"].is_null() {
-        shown["default"] = it["default"].clone();
+    if !entry["default"].is_null() {
+        rendered["default"] = entry["default"].clone();
     }
-    let constraints = it["constraints"].as_array().into_iter().flatten();
-    let constraints: Vec<Value> = constraints.map(constraint).collect();
+    let constraints = entry["constraints"].as_array().into_iter().flatten();
+    let constraints: Vec<Value> = constraints.map(render_constraint).collect();
     if !constraints.is_empty() {
-        shown["constraints"] = constraints.into();
+        rendered["constraints"] = constraints.into();
     }
-    shown
+    rendered
 }
 
-/// Heat names one that a service checks `custom_constraint`.
-fn constraint(it: &Value) -> Value {
-    match it.get("custom") {
+/// Renders a constraint. Heat calls constraints that a service validates `custom_constraint`.
+fn render_constraint(entry: &Value) -> Value {
+    match entry.get("custom") {
         Some(name) => json!({ "custom_constraint": name }),
-        None => it.clone(),
+        None => entry.clone(),
     }
 }
 
-/// Heat's word for what a value is.
-fn kind(it: &Value) -> &'static str {
-    match it.as_str().unwrap_or_default() {
+/// Returns Heat's name for a value type.
+fn heat_type_name(entry: &Value) -> &'static str {
+    match entry.as_str().unwrap_or_default() {
         "string" | "mode" => "string",
         "integer" => "integer",
         "number" => "number",
@@ -145,33 +146,36 @@ fn kind(it: &Value) -> &'static str {
     }
 }
 
-/// `GET /resource_types/{type}/template`: a template with one resource of the type, whose properties are its parameters.
-pub(crate) async fn template(call: Call) -> Answer {
-    let schema = schema(&call).await?;
+/// Handles `GET /resource_types/{type}/template`, which generates a template with a single resource
+/// and a parameter for each property.
+pub(crate) async fn template(call: Call) -> ApiResult {
+    let schema = fetch_schema(&call).await?;
     let is_hot = match call.query("template_type") {
         None | Some("cfn") => false,
         Some("hot") => true,
         Some(other) => {
             let text = format!("Template type is not supported: {other}");
-            return Err(Failure::bad_request(text));
+            return Err(ApiError::bad_request(text));
         }
     };
-    let name = call.name("type");
+    let name = call.path_param("type");
     let (mut parameters, mut properties, mut outputs) =
-        (Object::new(), Object::new(), Object::new());
-    for (property, it) in by_name(&schema, "properties").filter(|(_, it)| it["refused"].is_null()) {
-        parameters.insert(property.to_owned(), declared(it, is_hot));
-        let refer = if is_hot { "get_param" } else { "Ref" };
-        properties.insert(property.to_owned(), json!({ refer: property }));
+        (JsonObject::new(), JsonObject::new(), JsonObject::new());
+    for (property, entry) in
+        named_entries(&schema, "properties").filter(|(_, entry)| entry["refused"].is_null())
+    {
+        parameters.insert(property.to_owned(), parameter_declaration(entry, is_hot));
+        let function = if is_hot { "get_param" } else { "Ref" };
+        properties.insert(property.to_owned(), json!({ function: property }));
     }
-    for (attribute, it) in by_name(&schema, "attributes") {
+    for (attribute, entry) in named_entries(&schema, "attributes") {
         let output = match is_hot {
             true => json!({
-                "description": it["description"],
+                "description": entry["description"],
                 "value": { "get_attr": ["TestResource", attribute] },
             }),
             false => json!({
-                "Description": it["description"],
+                "Description": entry["description"],
                 "Value": { "Fn::GetAtt": ["TestResource", attribute] },
             }),
         };
@@ -193,25 +197,25 @@ pub(crate) async fn template(call: Call) -> Answer {
             "Outputs": outputs,
         }),
     };
-    Ok(answer(StatusCode::OK, &body))
+    Ok(json_response(StatusCode::OK, &body))
 }
 
-/// A property as a parameter.
-fn declared(it: &Value, is_hot: bool) -> Value {
-    let kinds = it["kinds"].as_array().and_then(|kinds| kinds.first());
-    let (hot, cfn) = match kinds.map_or("any", kind) {
+/// Renders a property as a template parameter declaration.
+fn parameter_declaration(entry: &Value, is_hot: bool) -> Value {
+    let kinds = entry["kinds"].as_array().and_then(|kinds| kinds.first());
+    let (hot, cfn) = match kinds.map_or("any", heat_type_name) {
         "integer" | "number" => ("number", "Number"),
         "boolean" => ("boolean", "Boolean"),
         "list" => ("comma_delimited_list", "CommaDelimitedList"),
         "map" => ("json", "Json"),
         _ => ("string", "String"),
     };
-    let mut shown = match is_hot {
-        true => json!({ "type": hot, "description": it["description"] }),
-        false => json!({ "Type": cfn, "Description": it["description"] }),
+    let mut rendered = match is_hot {
+        true => json!({ "type": hot, "description": entry["description"] }),
+        false => json!({ "Type": cfn, "Description": entry["description"] }),
     };
-    if !it["default"].is_null() {
-        shown[if is_hot { "default" } else { "Default" }] = it["default"].clone();
+    if !entry["default"].is_null() {
+        rendered[if is_hot { "default" } else { "Default" }] = entry["default"].clone();
     }
-    shown
+    rendered
 }

@@ -1,47 +1,49 @@
-//! Ids as Heat's clients know them: UUIDs. The numbers by which the cluster counts stand in them, so nothing has to be kept or
-//! searched to know what one means.
+//! Encodes the cluster's numeric ids as the UUIDs that Heat clients expect. The encoding is
+//! reversible, so no mapping has to be stored.
 
 use uuid::Uuid;
 
-/// Bytes of each of the two numbers: log indexes and what is counted by them stay far below 2^48.
+/// Size of each of the two encoded numbers, in bytes. Log indexes and the ids derived from them
+/// stay far below 2^48.
 const NUMBER_BYTES: usize = 6;
 
-/// After everything that there is.
-pub(crate) const LAST: (u64, u64) = ((1 << (8 * NUMBER_BYTES)) - 1, 0);
+/// A position that sorts after every real event.
+pub(crate) const LAST_POSITION: (u64, u64) = ((1 << (8 * NUMBER_BYTES)) - 1, 0);
 
-/// The ids of one cluster.
+/// Encodes and decodes the UUIDs of a specific cluster.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Uids {
-    /// 26 bits of the cluster's own id, in their places.
-    mark: [u8; 4],
+pub(crate) struct UuidCodec {
+    /// 26 bits of the cluster id, combined with the UUID version and variant bits.
+    cluster_tag: [u8; 4],
 }
 
-impl Uids {
-    pub(crate) fn of(cluster_id: &str) -> Self {
-        // One that began anew from a backup keeps the ids that people know.
+impl UuidCodec {
+    pub(crate) fn for_cluster(cluster_id: &str) -> Self {
+        // Ignore the suffix added by a restore from backup, so that existing ids stay valid.
         let first = cluster_id.split('.').next();
         let id = first.and_then(|id| Uuid::parse_str(id).ok());
         let id = id.unwrap_or_default();
         let [.., a, b, c, d] = *id.as_bytes();
-        // A version for ids of one's own making (8), and the variant that all have.
-        let mark = [a & 0x0f | 0x80, b, c & 0x3f | 0x80, d];
-        Self { mark }
+        // Set UUID version 8 (custom) and the standard variant.
+        let cluster_tag = [a & 0x0f | 0x80, b, c & 0x3f | 0x80, d];
+        Self { cluster_tag }
     }
 
-    /// The first number stands in front with its last byte first: people tell ids apart by how they begin.
-    pub(crate) fn write(self, first: u64, second: u64) -> String {
+    /// Encodes two numbers as a UUID. The first number is little-endian, so that consecutive ids
+    /// differ in their leading digits and are easy to tell apart.
+    pub(crate) fn encode(self, first: u64, second: u64) -> String {
         let mut bytes = [0; 16];
         bytes[..NUMBER_BYTES].copy_from_slice(&first.to_le_bytes()[..NUMBER_BYTES]);
-        bytes[NUMBER_BYTES..10].copy_from_slice(&self.mark);
+        bytes[NUMBER_BYTES..10].copy_from_slice(&self.cluster_tag);
         bytes[10..].copy_from_slice(&second.to_be_bytes()[8 - NUMBER_BYTES..]);
         Uuid::from_bytes(bytes).to_string()
     }
 
-    /// `None`: it is none of this cluster's.
-    pub(crate) fn read(self, text: &str) -> Option<(u64, u64)> {
+    /// Decodes a UUID. Returns `None` if the UUID is malformed or belongs to another cluster.
+    pub(crate) fn decode(self, text: &str) -> Option<(u64, u64)> {
         let id = Uuid::parse_str(text).ok()?;
         let bytes = id.as_bytes();
-        if bytes[NUMBER_BYTES..10] != self.mark {
+        if bytes[NUMBER_BYTES..10] != self.cluster_tag {
             return None;
         }
         let (mut first, mut second) = ([0; 8], [0; 8]);
@@ -50,12 +52,12 @@ impl Uids {
         Some((u64::from_le_bytes(first), u64::from_be_bytes(second)))
     }
 
-    pub(crate) fn stack(self, id: u64) -> String {
-        self.write(id, 0)
+    pub(crate) fn stack_id(self, id: u64) -> String {
+        self.encode(id, 0)
     }
 }
 
-/// Whether it has the form of an id, of whichever cluster.
+/// Returns whether `text` is a UUID, regardless of the cluster that issued it.
 pub(crate) fn is_uid(text: &str) -> bool {
     Uuid::parse_str(text).is_ok()
 }
@@ -67,20 +69,20 @@ mod tests {
     const CLUSTER: &str = "0198f3a0-1111-7222-8333-444455556666";
 
     #[test]
-    fn an_id_says_what_it_means_and_whose_it_is() {
-        let uids = Uids::of(CLUSTER);
+    fn id_round_trips_and_is_specific_to_its_cluster() {
+        let uids = UuidCodec::for_cluster(CLUSTER);
         for numbers in [(1, 0), (7_000_001, 3), ((1 << 48) - 1, (1 << 48) - 1)] {
-            let text = uids.write(numbers.0, numbers.1);
-            assert_eq!(uids.read(&text), Some(numbers), "{text}");
+            let text = uids.encode(numbers.0, numbers.1);
+            assert_eq!(uids.decode(&text), Some(numbers), "{text}");
             assert_eq!(Uuid::parse_str(&text).unwrap().get_version_num(), 8);
-            let other = Uids::of("0198f3a0-1111-7222-8333-444455556667");
-            assert_eq!(other.read(&text), None);
+            let other = UuidCodec::for_cluster("0198f3a0-1111-7222-8333-444455556667");
+            assert_eq!(other.decode(&text), None);
         }
     }
 
     #[test]
-    fn ids_that_follow_each_other_begin_differently() {
-        let uids = Uids::of(CLUSTER);
-        assert_ne!(uids.stack(1)[..8], uids.stack(2)[..8]);
+    fn consecutive_ids_have_different_prefixes() {
+        let uids = UuidCodec::for_cluster(CLUSTER);
+        assert_ne!(uids.stack_id(1)[..8], uids.stack_id(2)[..8]);
     }
 }

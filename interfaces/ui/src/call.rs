@@ -1,5 +1,8 @@
-//! One call of a page. Its body has a message in JSON on each line, and so has the answer, in which each is told as it comes:
-//! `{"message": …}`, and at last `{"end": {"code": …}}`. An answer without an end was cut off.
+//! Forwards a request from the web UI to a gRPC method.
+//!
+//! Request and response bodies are newline-delimited JSON. The response streams a `{"message": …}`
+//! line for each message, followed by `{"end": {"code": …}}`. A response without the final line was
+//! truncated.
 
 use std::{
     convert::Infallible,
@@ -30,17 +33,18 @@ use tower::{Service, ServiceExt as _, util::BoxCloneSyncService};
 
 use crate::codec::{self, Method};
 
-/// As much as the texts of a submission may have by default, with room for what JSON adds.
-const BODY_LIMIT: usize = 32 << 20;
-/// In so many parts a submission of that size comes.
-const MESSAGES: usize = 10_000;
-/// Larger requests than the next that are held at a time.
-const LARGE_AT_ONCE: usize = 4;
-/// As much is taken of anybody.
-const SMALL: u64 = 64 << 10;
-/// A body has to be here within this.
-const BODY_WITHIN: Duration = Duration::from_secs(60);
-/// What every call has to say of its content: no form of another page can.
+/// Maximum body size, in bytes. Fits the default limit on a submission, plus the overhead of JSON.
+const MAX_BODY_BYTES: usize = 32 << 20;
+/// Maximum number of messages in a request. Sufficient for the chunks of the largest submission.
+const MAX_MESSAGES: usize = 10_000;
+/// Maximum number of bodies above [`MAX_SMALL_BODY_BYTES`] that are held in memory at once.
+const MAX_LARGE_BODIES: usize = 4;
+/// Maximum body size accepted before authentication, in bytes.
+const MAX_SMALL_BODY_BYTES: u64 = 64 << 10;
+/// Timeout for receiving a request body.
+const BODY_TIMEOUT: Duration = Duration::from_secs(60);
+/// Required content type. An HTML form on another site cannot send this type, which prevents
+/// cross-site request forgery.
 const JSON_LINES: &str = "application/x-ndjson";
 
 const HEADERS: [(HeaderName, HeaderValue); 3] = [
@@ -49,7 +53,7 @@ const HEADERS: [(HeaderName, HeaderValue); 3] = [
     (X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff")),
 ];
 
-/// Answers gRPC within this process.
+/// The member's gRPC services, called in-process.
 #[derive(Clone)]
 pub(crate) struct Services {
     grpc: BoxCloneSyncService<Request<Body>, Response<Body>, Infallible>,
@@ -67,15 +71,15 @@ impl Services {
         S::Future: Send + 'static,
         B: HttpBody<Data = Bytes, Error = Status> + Send + 'static,
     {
-        let services = services.map_response(|answer: Response<B>| answer.map(Body::new));
+        let services = services.map_response(|response: Response<B>| response.map(Body::new));
         Self {
             grpc: BoxCloneSyncService::new(services),
-            large_bodies: Arc::new(Semaphore::new(LARGE_AT_ONCE)),
+            large_bodies: Arc::new(Semaphore::new(MAX_LARGE_BODIES)),
         }
     }
 }
 
-/// The services as whoever looks at the page has them.
+/// The member's services, bound to the credentials of a single browser request.
 #[derive(Clone)]
 struct Caller {
     services: Services,
@@ -84,9 +88,8 @@ struct Caller {
 }
 
 impl Caller {
-    /// # Errors
-    /// The member does not let them in.
-    async fn is_known(&self) -> Result<(), Status> {
+    /// Checks that the member accepts the caller's credentials.
+    async fn authenticate(&self) -> Result<(), Status> {
         let mut access = AccessClient::new(self.clone());
         access.who_am_i(WhoAmIRequest {}).await.map(drop)
     }
@@ -103,8 +106,10 @@ impl Service<Request<Body>> for Caller {
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         request.extensions_mut().extend(self.extensions.clone());
-        if let Some(shown) = &self.authorization {
-            request.headers_mut().insert(AUTHORIZATION, shown.clone());
+        if let Some(authorization) = &self.authorization {
+            request
+                .headers_mut()
+                .insert(AUTHORIZATION, authorization.clone());
         }
         self.services.grpc.call(request)
     }
@@ -118,7 +123,7 @@ pub(crate) async fn call(
     let (parts, body) = request.into_parts();
     let content = parts.headers.get(CONTENT_TYPE);
     if content.is_none_or(|content| content.as_bytes() != JSON_LINES.as_bytes()) {
-        let text = format!("expected a body of the type {JSON_LINES}\n");
+        let text = format!("expected Content-Type {JSON_LINES}\n");
         return (StatusCode::UNSUPPORTED_MEDIA_TYPE, text).into_response();
     }
     let caller = Caller {
@@ -126,80 +131,85 @@ pub(crate) async fn call(
         authorization: parts.headers.get(AUTHORIZATION).cloned(),
         extensions: parts.extensions,
     };
-    match begin(caller, &service, &method, body).await {
-        Ok(messages) => (HEADERS, WebBody::from_stream(lines(messages))).into_response(),
-        Err(refused) => (HEADERS, line(&end(&refused))).into_response(),
+    match start_rpc(caller, &service, &method, body).await {
+        Ok(messages) => (HEADERS, WebBody::from_stream(response_lines(messages))).into_response(),
+        Err(status) => (HEADERS, encode_line(&end_frame(&status))).into_response(),
     }
 }
 
-async fn begin(
+async fn start_rpc(
     caller: Caller,
     service: &str,
     method: &str,
     body: WebBody,
 ) -> Result<Streaming<prost_reflect::DynamicMessage>, Status> {
     let method = Method::find(service, method)
-        .ok_or_else(|| Status::unimplemented(format!("there is no call {service}/{method}")))?;
-    // Nobody else's texts are held in memory.
-    let is_small = body.size_hint().upper().is_some_and(|it| it <= SMALL);
-    let (limit, _room) = match is_small {
-        true => (SMALL as usize, None),
+        .ok_or_else(|| Status::unimplemented(format!("unknown method {service}/{method}")))?;
+    // Buffer a large body only for an authenticated caller.
+    let is_small = body
+        .size_hint()
+        .upper()
+        .is_some_and(|size| size <= MAX_SMALL_BODY_BYTES);
+    let (limit, _permit) = match is_small {
+        true => (MAX_SMALL_BODY_BYTES as usize, None),
         false => {
-            caller.is_known().await?;
-            let room = Arc::clone(&caller.services.large_bodies).acquire_owned();
-            (BODY_LIMIT, room.await.ok())
+            caller.authenticate().await?;
+            let permit = Arc::clone(&caller.services.large_bodies).acquire_owned();
+            (MAX_BODY_BYTES, permit.await.ok())
         }
     };
-    let body = timeout(BODY_WITHIN, to_bytes(body, limit)).await;
-    let body = body.map_err(|_| Status::deadline_exceeded("the request did not come in time"))?;
+    let body = timeout(BODY_TIMEOUT, to_bytes(body, limit)).await;
+    let body =
+        body.map_err(|_| Status::deadline_exceeded("timed out while reading the request body"))?;
     let body = body.map_err(|_| {
-        let text = format!("the request is larger than {} MiB", BODY_LIMIT >> 20);
+        let text = format!("the request is larger than {} MiB", MAX_BODY_BYTES >> 20);
         Status::invalid_argument(text)
     })?;
-    let text = std::str::from_utf8(&body).map_err(|_| Status::invalid_argument("no UTF-8"))?;
-    let given = text.lines().filter(|line| !line.trim().is_empty());
-    if given.clone().nth(MESSAGES).is_some() {
-        let text = format!("a request has {MESSAGES} messages at most");
+    let text = std::str::from_utf8(&body)
+        .map_err(|_| Status::invalid_argument("the request body is not valid UTF-8"))?;
+    let messages = text.lines().filter(|line| !line.trim().is_empty());
+    if messages.clone().nth(MAX_MESSAGES).is_some() {
+        let text = format!("the request has more than {MAX_MESSAGES} messages");
         return Err(Status::invalid_argument(text));
     }
-    let given = given.map(|line| method.read(line));
-    let given: Result<Vec<_>, String> = given.collect();
-    let given = given.map_err(Status::invalid_argument)?;
+    let messages = messages.map(|line| method.parse_request(line));
+    let messages: Result<Vec<_>, String> = messages.collect();
+    let messages = messages.map_err(Status::invalid_argument)?;
     let path = PathAndQuery::try_from(&*method.path);
     let path = path.map_err(|error| Status::internal(error.to_string()))?;
     let mut client = Grpc::new(caller).max_decoding_message_size(usize::MAX);
     let Ok(()) = client.ready().await;
-    let request = tonic::Request::new(stream::iter(given));
-    let answer = client.streaming(request, path, method).await?;
-    Ok(answer.into_inner())
+    let request = tonic::Request::new(stream::iter(messages));
+    let response = client.streaming(request, path, method).await?;
+    Ok(response.into_inner())
 }
 
-/// Each message when it comes, and the end.
-fn lines(
+/// Encodes each response message as a JSON line, followed by a line with the final status.
+fn response_lines(
     messages: Streaming<prost_reflect::DynamicMessage>,
 ) -> impl Stream<Item = Result<Bytes, Infallible>> {
     stream::unfold(Some(messages), async |messages| {
         let mut messages = messages?;
-        let (told, rest) = match messages.next().await {
-            Some(Ok(message)) => match codec::json(&message) {
+        let (frame, rest) = match messages.next().await {
+            Some(Ok(message)) => match codec::to_json(&message) {
                 Ok(message) => (json!({ "message": message }), Some(messages)),
-                Err(error) => (end(&Status::internal(error)), None),
+                Err(error) => (end_frame(&Status::internal(error)), None),
             },
-            Some(Err(status)) => (end(&status), None),
-            None => (end(&Status::ok("")), None),
+            Some(Err(status)) => (end_frame(&status), None),
+            None => (end_frame(&Status::ok("")), None),
         };
-        Some((Ok(line(&told)), rest))
+        Some((Ok(encode_line(&frame)), rest))
     })
 }
 
-fn end(status: &Status) -> Value {
+fn end_frame(status: &Status) -> Value {
     json!({ "end": {
         "code": i32::from(status.code()),
         "message": status.message(),
-        "detail": codec::detail(status.details()),
+        "detail": codec::error_detail(status.details()),
     } })
 }
 
-fn line(value: &Value) -> Bytes {
+fn encode_line(value: &Value) -> Bytes {
     format!("{value}\n").into()
 }

@@ -1,4 +1,4 @@
-//! Messages of any call, by the description of the protocol: JSON to a page, bytes to the services.
+//! Converts between JSON and protobuf for any RPC, using the protocol's descriptors.
 
 use std::sync::LazyLock;
 
@@ -13,10 +13,10 @@ use tonic::{
 static PROTOCOL: LazyLock<Option<DescriptorPool>> =
     LazyLock::new(|| DescriptorPool::decode(anneal_proto::DESCRIPTORS).ok());
 
-/// The calls of pages are those of clients; members and workers have others.
-const PACKAGE: &str = "anneal.v1.";
+/// The only package exposed to the web UI. Peer and worker RPCs are in other packages.
+const CLIENT_API_PACKAGE: &str = "anneal.v1.";
 
-/// One call of the protocol.
+/// An RPC method and the descriptors of its messages.
 #[derive(Clone, Debug)]
 pub(crate) struct Method {
     pub(crate) path: String,
@@ -25,13 +25,15 @@ pub(crate) struct Method {
 }
 
 impl Method {
-    /// `None`: there is no such call.
+    /// Looks up a method of the client API. Returns `None` for unknown or internal methods.
     pub(crate) fn find(service: &str, method: &str) -> Option<Self> {
         let pool = PROTOCOL.as_ref()?;
         let service = pool.get_service_by_name(service)?;
-        let is_clients = service.full_name().starts_with(PACKAGE);
-        let found = service.methods().find(|it| it.name() == method);
-        let found = found.filter(|_| is_clients)?;
+        let is_client_api = service.full_name().starts_with(CLIENT_API_PACKAGE);
+        let found = service
+            .methods()
+            .find(|candidate| candidate.name() == method);
+        let found = found.filter(|_| is_client_api)?;
         Some(Self {
             path: format!("/{}/{method}", service.full_name()),
             input: found.input(),
@@ -39,11 +41,11 @@ impl Method {
         })
     }
 
-    /// A message that a page sends.
+    /// Parses a request message from a line of JSON.
     ///
     /// # Errors
-    /// It is none; says where.
-    pub(crate) fn read(&self, line: &str) -> Result<DynamicMessage, String> {
+    /// Fails if the line is not a valid request message. The error includes the position.
+    pub(crate) fn parse_request(&self, line: &str) -> Result<DynamicMessage, String> {
         let mut json = serde_json::Deserializer::from_str(line);
         let message = DynamicMessage::deserialize(self.input.clone(), &mut json);
         let message = message.map_err(|error| error.to_string())?;
@@ -52,8 +54,9 @@ impl Method {
     }
 }
 
-/// As pages read it: with the names of the protocol and whatever has its default, numbers as numbers.
-pub(crate) fn json(message: &DynamicMessage) -> Result<Value, String> {
+/// Serializes a message for the web UI, with the original field names, default values included, and
+/// 64-bit integers as numbers.
+pub(crate) fn to_json(message: &DynamicMessage) -> Result<Value, String> {
     let options = SerializeOptions::new()
         .use_proto_field_name(true)
         .skip_default_fields(false)
@@ -62,33 +65,33 @@ pub(crate) fn json(message: &DynamicMessage) -> Result<Value, String> {
     json.map_err(|error| error.to_string())
 }
 
-/// What stands with a refusal.
-pub(crate) fn detail(bytes: &[u8]) -> Option<Value> {
-    let described = PROTOCOL
+/// Decodes the `ErrorDetail` of a gRPC status into JSON.
+pub(crate) fn error_detail(bytes: &[u8]) -> Option<Value> {
+    let descriptor = PROTOCOL
         .as_ref()?
         .get_message_by_name("anneal.v1.ErrorDetail")?;
-    let message = DynamicMessage::decode(described, bytes).ok()?;
-    json(&message).ok()
+    let message = DynamicMessage::decode(descriptor, bytes).ok()?;
+    to_json(&message).ok()
 }
 
 impl Codec for Method {
     type Encode = DynamicMessage;
     type Decode = DynamicMessage;
-    type Encoder = Bytes;
-    type Decoder = Messages;
+    type Encoder = MessageEncoder;
+    type Decoder = MessageDecoder;
 
-    fn encoder(&mut self) -> Bytes {
-        Bytes
+    fn encoder(&mut self) -> MessageEncoder {
+        MessageEncoder
     }
 
-    fn decoder(&mut self) -> Messages {
-        Messages(self.output.clone())
+    fn decoder(&mut self) -> MessageDecoder {
+        MessageDecoder(self.output.clone())
     }
 }
 
-pub(crate) struct Bytes;
+pub(crate) struct MessageEncoder;
 
-impl Encoder for Bytes {
+impl Encoder for MessageEncoder {
     type Item = DynamicMessage;
     type Error = Status;
 
@@ -98,9 +101,9 @@ impl Encoder for Bytes {
     }
 }
 
-pub(crate) struct Messages(MessageDescriptor);
+pub(crate) struct MessageDecoder(MessageDescriptor);
 
-impl Decoder for Messages {
+impl Decoder for MessageDecoder {
     type Item = DynamicMessage;
     type Error = Status;
 
@@ -117,21 +120,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_go_there_and_back_and_mistakes_are_told() {
-        let show = Method::find("anneal.v1.Stacks", "Show").expect("a call");
+    fn messages_round_trip_and_invalid_input_is_rejected() {
+        let show = Method::find("anneal.v1.Stacks", "Show").expect("the method exists");
         assert_eq!(show.path, "/anneal.v1.Stacks/Show");
-        let message = show.read(r#"{"namespace": "team", "name": "shöp"}"#);
-        let json = json(&message.expect("a message")).expect("JSON");
+        let message = show.parse_request(r#"{"namespace": "team", "name": "shöp"}"#);
+        let json = to_json(&message.expect("the request is valid")).expect("JSON");
         assert_eq!(json["name"], "shöp");
-        assert_eq!(json["local"], false, "defaults are there");
+        assert_eq!(json["local"], false, "default values should be included");
         for wrong in ["", "{", r#"{"nmae": "x"}"#, r#"{"name": 1}"#, "{} {}"] {
-            assert!(show.read(wrong).is_err(), "{wrong}");
+            assert!(show.parse_request(wrong).is_err(), "{wrong}");
         }
-        for none in [
+        for unknown in [
             ("anneal.peer.v1.Peer", "Vote"),
             ("anneal.v1.Stacks", "Shwo"),
         ] {
-            assert!(Method::find(none.0, none.1).is_none());
+            assert!(Method::find(unknown.0, unknown.1).is_none());
         }
     }
 }

@@ -1,14 +1,14 @@
-//! What a member shows to browsers: pages that are built into it, and the calls that they make.
+//! The web UI: embedded static files, and a JSON bridge to the gRPC API.
 //!
-//! A façade: the pages ask the member's own services (`anneal.v1`) as whoever looks at them, with messages in JSON. So there is one
-//! table of who may do what, and whatever the services can do, a page can. This crate has no state, and knows nothing of Raft,
-//! storage or connections.
+//! This crate is a stateless façade. The UI calls the member's services (`anneal.v1`) with the
+//! signed-in user's credentials, so it has the same capabilities and authorization rules as any
+//! other client. The crate does not depend on Raft, storage or connection handling.
 //!
-//! | path | |
+//! | path | purpose |
 //! |---|---|
-//! | `src/pages.rs` | the files of `web/`, and what browsers may do with them |
-//! | `src/call.rs`, `src/codec.rs` | one call of a page: messages in, messages out |
-//! | `web/` | the pages themselves |
+//! | `src/pages.rs` | serves the files in `web/` with security headers |
+//! | `src/call.rs`, `src/codec.rs` | translates between JSON and gRPC |
+//! | `web/` | the HTML, CSS and JavaScript |
 
 mod call;
 mod codec;
@@ -28,10 +28,11 @@ use tower::Service;
 
 use crate::call::Services;
 
-/// Where the pages are. Everything below is the browser's.
+/// Path prefix reserved for the web UI.
 pub const PATH: &str = "/ui/";
 
-/// The pages and their calls. `services` answers `anneal.v1` for whoever the extensions and headers of a request say.
+/// Builds the router for the web UI. `services` serves `anneal.v1` and authenticates each request
+/// from its extensions and headers.
 pub fn router<S, B>(services: S) -> Router
 where
     S: Service<Request<Body>, Response = Response<B>, Error = Infallible>
@@ -45,7 +46,7 @@ where
     Router::new()
         .route("/ui", get(pages::page))
         .route("/ui/", get(pages::page))
-        // Which page that is, its scripts read from the path.
+        // Every other path serves the index page; routing happens in the browser.
         .route("/ui/{*path}", get(pages::page))
         .route("/ui/files/{*path}", get(pages::file))
         .route("/ui/call/{service}/{method}", post(call::call))

@@ -1,5 +1,5 @@
-//! The files of the pages. They come with the strictest rules that browsers know: nothing is loaded from elsewhere, nothing of a
-//! page is run that is no file of it, and no text becomes markup.
+//! Serves the web UI's static files with a strict Content Security Policy: no third-party
+//! resources, no inline scripts, and no conversion of strings into markup.
 
 use axum::{
     extract::Path,
@@ -14,17 +14,18 @@ use axum::{
 };
 use rust_embed::{EmbeddedFile, RustEmbed};
 
-/// Part of the binary; a debug build reads them as they are now, so that a change is seen at once.
+/// The files in `web/`. Release builds embed the files; debug builds read them from disk, so edits
+/// take effect immediately.
 #[derive(RustEmbed)]
 #[folder = "web/"]
-struct Files;
+struct Assets;
 
 const INDEX: &str = "index.html";
 
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; manifest-src 'self'; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
 
-const RULES: [(HeaderName, HeaderValue); 6] = [
+const RESPONSE_HEADERS: [(HeaderName, HeaderValue); 6] = [
     (CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY)),
     (X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff")),
     (REFERRER_POLICY, HeaderValue::from_static("no-referrer")),
@@ -36,41 +37,44 @@ const RULES: [(HeaderName, HeaderValue); 6] = [
         HeaderName::from_static("cross-origin-resource-policy"),
         HeaderValue::from_static("same-origin"),
     ),
-    // Asked for again each time: after an upgrade the old scripts would not fit the new member.
+    // Revalidate on every load, because cached scripts may not match the member after an upgrade.
     (CACHE_CONTROL, HeaderValue::from_static("no-cache")),
 ];
 
 pub(crate) async fn page(headers: HeaderMap) -> Response {
-    answer(INDEX, &headers)
+    serve_asset(INDEX, &headers)
 }
 
 pub(crate) async fn file(Path(path): Path<String>, headers: HeaderMap) -> Response {
-    answer(&path, &headers)
+    serve_asset(&path, &headers)
 }
 
-fn answer(path: &str, headers: &HeaderMap) -> Response {
-    let Some(file) = Files::get(path) else {
-        return (StatusCode::NOT_FOUND, RULES, "there is no such file\n").into_response();
+fn serve_asset(path: &str, headers: &HeaderMap) -> Response {
+    let Some(file) = Assets::get(path) else {
+        return (StatusCode::NOT_FOUND, RESPONSE_HEADERS, "file not found\n").into_response();
     };
-    let tag = tag(&file);
+    let tag = etag(&file);
     if headers
         .get(IF_NONE_MATCH)
-        .is_some_and(|it| it.as_bytes() == tag.as_bytes())
+        .is_some_and(|value| value.as_bytes() == tag.as_bytes())
     {
-        return (StatusCode::NOT_MODIFIED, RULES, [(ETAG, tag)]).into_response();
+        return (StatusCode::NOT_MODIFIED, RESPONSE_HEADERS, [(ETAG, tag)]).into_response();
     }
-    let content = [(CONTENT_TYPE, kind(path).to_owned()), (ETAG, tag)];
-    (RULES, content, file.data.into_owned()).into_response()
+    let content = [(CONTENT_TYPE, content_type(path).to_owned()), (ETAG, tag)];
+    (RESPONSE_HEADERS, content, file.data.into_owned()).into_response()
 }
 
-fn tag(file: &EmbeddedFile) -> String {
+fn etag(file: &EmbeddedFile) -> String {
     let digest = file.metadata.sha256_hash();
-    let digest: String = digest[..16].iter().map(|it| format!("{it:02x}")).collect();
+    let digest: String = digest[..16]
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect();
     format!("\"{digest}\"")
 }
 
-fn kind(path: &str) -> &'static str {
-    match path.rsplit_once('.').map_or("", |(_, ending)| ending) {
+fn content_type(path: &str) -> &'static str {
+    match path.rsplit_once('.').map_or("", |(_, extension)| extension) {
         "html" => "text/html; charset=utf-8",
         "js" => "text/javascript; charset=utf-8",
         "css" => "text/css; charset=utf-8",

@@ -1,35 +1,40 @@
-//! The bytes of a definition: canonical JSON in which only what waits for resources is left to compute.
-//! Knows values and functions, no templates.
+//! Encodes and decodes definition bodies. A body is canonical JSON in which only the functions that
+//! depend on other resources remain unevaluated. This module does not depend on template syntax.
 //!
-//! Version 1. A resource is `{"properties":P,"type":T,"v":1}`, an output `{"v":1,"value":V}`; keys are sorted
-//! where their order means nothing, and there is no space, so equal meaning is equal bytes. Plain data stands for itself; beside it there are
+//! In version 1, a resource is `{"properties":P,"type":T,"v":1}` and an output is
+//! `{"v":1,"value":V}`. Keys are sorted unless their order is significant, and whitespace is
+//! omitted, so equivalent definitions have equal bytes. Plain data is encoded as is, with these
+//! special forms:
 //!
 //! | form | meaning |
 //! |---|---|
 //! | `{"$call":["get_attr",["web","address"]]}` | a function and its arguments |
-//! | `{"$sensitive":V}` | V, to be masked wherever it is shown |
-//! | `{"$$x":V}` | a map whose key is `$x`: a key that starts with `$` gets another one |
+//! | `{"$sensitive":V}` | V, which must be masked in all output |
+//! | `{"$$x":V}` | a map with the key `$x`: a leading `$` is escaped by doubling |
 //!
-//! One that stands for an object which exists already begins with `"external":ID`, the id of that. A resource whose provider is configured has `"provider":{"config":C,"secrets":N}` too: what may be seen of its
-//! configuration, and the name under which the rest stands among the hidden parameters, if there is more.
+//! The body of an external resource starts with `"external":ID`, the id of the existing object. A
+//! resource with a configured provider also has `"provider":{"config":C,"secrets":N}`. `C` is the
+//! public part of the configuration, and the optional `N` names the hidden parameter that holds the
+//! secret part.
 
 use serde_json::{Map, Value as Json};
 
 use crate::value::{Call, Callee, Entries, Value, float_text};
 
-/// What a body says beside the properties of a resource that sleeps.
+/// Key that marks a resource as suspended. Stored next to `properties`.
 const SUSPENDED: &str = "suspended";
 
-/// The version this code writes, and the only one it reads.
+/// The only body format version that this release reads and writes.
 const VERSION: u64 = 1;
-/// Levels of lists and maps in a body: serde_json follows no more than 127, and every literal that
-/// [`Limits`](crate::Limits) lets through by default has fewer.
-pub const LEVELS: usize = 126;
+/// Maximum nesting depth of a body. `serde_json` parses at most 127 levels, and every literal that
+/// the default [`Limits`](crate::Limits) accept is shallower.
+pub const MAX_DEPTH: usize = 126;
 
-/// What is said of a definition that has more.
-pub fn too_deep() -> String {
+/// Returns the error message for a definition that is nested deeper than [`MAX_DEPTH`].
+pub fn too_deep_message() -> String {
     format!(
-        "nested deeper than {LEVELS} levels, with parameters and functions put in; no option allows more in properties and outputs"
+        "nested deeper than {MAX_DEPTH} levels after expanding parameters and functions; \
+         this limit on properties and outputs cannot be raised"
     )
 }
 
@@ -43,64 +48,64 @@ pub const GET_RESOURCE: &str = "get_resource";
 /// Finds a front end's function by the name that is stored in a body.
 pub type Resolver = fn(&str) -> Option<Callee>;
 
-/// Why bytes are no body. Never the user's fault.
+/// A body could not be decoded. Never caused by user input.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BodyError {
-    #[error("not JSON: {0}")]
+    #[error("invalid JSON: {0}")]
     Json(String),
-    #[error("version {0} is not known to this release")]
+    #[error("format version {0} is not supported by this release")]
     Version(u64),
     #[error("{0}")]
-    Form(&'static str),
+    Malformed(&'static str),
 }
 
-/// What a resource's body says beside type and properties.
+/// Optional fields of a resource body, besides the type and properties.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Beside<'a> {
-    /// The id of the object that it stands for, if that exists already.
+pub struct BodyExtras<'a> {
+    /// The id of the existing object, for an external resource.
     pub external_id: Option<&'a str>,
-    /// The configuration of its provider, from [`encode_provider`].
+    /// The provider configuration, as encoded by [`encode_provider`].
     pub provider: Option<&'a str>,
 }
 
-/// What stands before the id of an object that exists already. No other key of a body is as early in the alphabet.
+/// Prefix of the external id. This key sorts before all other keys of a body.
 const EXTERNAL: &str = "\"external\":";
 
-/// In which order the keys of maps are written.
+/// The order in which map keys are encoded.
 #[derive(Clone, Copy)]
-enum Order {
-    /// By alphabet: it means nothing.
+enum KeyOrder {
+    /// Alphabetical order, for maps whose key order is insignificant.
     Sorted,
-    /// As in the text.
-    Kept,
+    /// Source order.
+    Preserved,
 }
 
-/// Bytes of a resource's body.
-pub fn encode_resource(type_name: &str, properties: &Entries, beside: Beside<'_>) -> Vec<u8> {
+/// Encodes the body of a resource.
+pub fn encode_resource(type_name: &str, properties: &Entries, extras: BodyExtras<'_>) -> Vec<u8> {
     let mut out = String::from("{");
-    if let Some(id) = beside.external_id {
+    if let Some(id) = extras.external_id {
         out.push_str(EXTERNAL);
         write_text(id, &mut out);
         out.push(',');
     }
     out.push_str("\"properties\":");
-    write_entries(properties, |_| Order::Sorted, Order::Sorted, &mut out);
-    if let Some(provider) = beside.provider {
+    write_entries(properties, |_| KeyOrder::Sorted, KeyOrder::Sorted, &mut out);
+    if let Some(provider) = extras.provider {
         out.push_str(",\"provider\":");
         out.push_str(provider);
     }
     out.push_str(",\"type\":");
     write_text(type_name, &mut out);
     out.push_str(",\"v\":1}");
-    // There may be 10^6 of them.
+    // A stack can hold 10^6 bodies, so release the spare capacity.
     out.shrink_to_fit();
     out.into_bytes()
 }
 
-/// What a resource's body says of the configuration of its provider.
+/// Encodes the provider configuration for a resource body.
 pub fn encode_provider(config: &Value, secrets: Option<&str>) -> String {
     let mut out = String::from("{\"config\":");
-    write(config, Order::Sorted, &mut out);
+    write(config, KeyOrder::Sorted, &mut out);
     if let Some(secrets) = secrets {
         out.push_str(",\"secrets\":");
         write_text(secrets, &mut out);
@@ -109,41 +114,51 @@ pub fn encode_provider(config: &Value, secrets: Option<&str>) -> String {
     out
 }
 
-/// Bytes of an output's body.
+/// Encodes the body of an output.
 pub fn encode_output(value: &Value) -> Vec<u8> {
     let mut out = String::from("{\"v\":1,\"value\":");
-    write(value, Order::Sorted, &mut out);
+    write(value, KeyOrder::Sorted, &mut out);
     out.push('}');
     out.into_bytes()
 }
 
-/// Levels that the body of a resource will have.
-pub fn levels_of_resource(properties: &Entries) -> usize {
-    2 + properties.values().map(levels).max().unwrap_or_default()
+/// Returns the nesting depth of a resource body with these properties.
+pub fn resource_depth(properties: &Entries) -> usize {
+    2 + properties
+        .values()
+        .map(encoded_depth)
+        .max()
+        .unwrap_or_default()
 }
 
-/// Levels that a body will have with this configuration.
-pub fn levels_of_provider(config: &Value) -> usize {
-    2 + levels(config)
+/// Returns the nesting depth of a body with this provider configuration.
+pub fn provider_depth(config: &Value) -> usize {
+    2 + encoded_depth(config)
 }
 
-/// Levels that the body of an output will have.
-pub fn levels_of_output(value: &Value) -> usize {
-    1 + levels(value)
+/// Returns the nesting depth of an output body with this value.
+pub fn output_depth(value: &Value) -> usize {
+    1 + encoded_depth(value)
 }
 
 /// Returns the depth of a value as it is encoded.
-pub fn levels(value: &Value) -> usize {
+pub fn encoded_depth(value: &Value) -> usize {
     match value {
-        Value::List(items) => 1 + items.iter().map(levels).max().unwrap_or_default(),
-        Value::Map(entries) => 1 + entries.values().map(levels).max().unwrap_or_default(),
-        Value::Sensitive(inner) => 1 + levels(inner),
-        Value::Call(call) => 2 + levels(&call.arguments),
+        Value::List(items) => 1 + items.iter().map(encoded_depth).max().unwrap_or_default(),
+        Value::Map(entries) => {
+            1 + entries
+                .values()
+                .map(encoded_depth)
+                .max()
+                .unwrap_or_default()
+        }
+        Value::Sensitive(inner) => 1 + encoded_depth(inner),
+        Value::Call(call) => 2 + encoded_depth(&call.arguments),
         _ => 0,
     }
 }
 
-fn write(value: &Value, order: Order, out: &mut String) {
+fn write(value: &Value, order: KeyOrder, out: &mut String) {
     match value {
         Value::Null | Value::Unknown => out.push_str("null"),
         Value::Bool(flag) => out.push_str(if *flag { "true" } else { "false" }),
@@ -170,13 +185,15 @@ fn write(value: &Value, order: Order, out: &mut String) {
             write_text(call.function.name, out);
             out.push(',');
             match &call.arguments {
-                // What is computed later must come out as if it had been computed at once.
+                // Preserve significant key order, so that deferred evaluation gives the same result
+                // as immediate evaluation.
                 Value::Map(arguments) => {
-                    let beneath = |key: &str| match call.function.ordered_arguments.contains(&key) {
-                        true => Order::Kept,
-                        false => order,
-                    };
-                    write_entries(arguments, beneath, order, out);
+                    let child_order =
+                        |key: &str| match call.function.ordered_arguments.contains(&key) {
+                            true => KeyOrder::Preserved,
+                            false => order,
+                        };
+                    write_entries(arguments, child_order, order, out);
                 }
                 arguments => write(arguments, order, out),
             }
@@ -185,15 +202,15 @@ fn write(value: &Value, order: Order, out: &mut String) {
     }
 }
 
-/// `beneath`: the order in what stands under a key.
+/// Encodes a map. `child_order` returns the key order to use inside the value of each key.
 fn write_entries(
     entries: &Entries,
-    beneath: impl Fn(&str) -> Order,
-    order: Order,
+    child_order: impl Fn(&str) -> KeyOrder,
+    order: KeyOrder,
     out: &mut String,
 ) {
     let mut ordered: Vec<(&String, &Value)> = entries.iter().collect();
-    if matches!(order, Order::Sorted) {
+    if matches!(order, KeyOrder::Sorted) {
         ordered.sort_by_key(|(key, _)| *key);
     }
     out.push('{');
@@ -207,12 +224,12 @@ fn write_entries(
             write_text(key, out);
         }
         out.push(':');
-        write(value, beneath(key), out);
+        write(value, child_order(key), out);
     }
     out.push('}');
 }
 
-/// A number; a float in a form that YAML 1.1 reads as one too.
+/// Encodes a number. Floats use a notation that YAML 1.1 also parses as a float.
 pub fn write_number(number: &serde_json::Number, out: &mut String) {
     match number.as_f64() {
         Some(float) if number.is_f64() => out.push_str(&float_text(float)),
@@ -220,7 +237,7 @@ pub fn write_number(number: &serde_json::Number, out: &mut String) {
     }
 }
 
-/// A JSON string.
+/// Encodes a JSON string.
 pub fn write_text(text: &str, out: &mut String) {
     out.push('"');
     let mut plain = 0;
@@ -246,18 +263,18 @@ pub fn write_text(text: &str, out: &mut String) {
     out.push('"');
 }
 
-/// The same definition of a resource that sleeps, or of one that does not: it has a property of that name, which no template
-/// sets.
-pub fn with_sleep(body: &[u8], sleeps: bool) -> Vec<u8> {
+/// Returns a copy of a resource body with the suspended flag set or cleared. The flag is decoded as
+/// the property `suspended`, which templates never set.
+pub fn with_suspended(body: &[u8], suspended: bool) -> Vec<u8> {
     let mut body = body.to_vec();
     let mark = format!(",\"{SUSPENDED}\":true").into_bytes();
-    // After this there is only the type's name.
+    // Search from the end, because only the type name and version follow this key.
     let type_key = b",\"type\":";
     let mut starts = (0..body.len()).rev();
     let Some(at) = starts.find(|at| body[*at..].starts_with(type_key)) else {
         return body;
     };
-    match (body[..at].ends_with(&mark), sleeps) {
+    match (body[..at].ends_with(&mark), suspended) {
         (false, true) => drop(body.splice(at..at, mark)),
         (true, false) => drop(body.drain(at - mark.len()..at)),
         _ => {}
@@ -265,29 +282,29 @@ pub fn with_sleep(body: &[u8], sleeps: bool) -> Vec<u8> {
     body
 }
 
-/// A resource's type and properties.
+/// Decodes the type name and properties of a resource.
 pub fn decode_resource(body: &[u8], resolve: Resolver) -> Result<(String, Entries), BodyError> {
     let mut fields = fields(body)?;
-    let sleeps = fields.remove(SUSPENDED) == Some(Json::Bool(true));
+    let suspended = fields.remove(SUSPENDED) == Some(Json::Bool(true));
     let Some(Json::String(type_name)) = fields.remove("type") else {
-        return Err(BodyError::Form("no type"));
+        return Err(BodyError::Malformed("missing `type`"));
     };
     let Some(Json::Object(properties)) = fields.remove("properties") else {
-        return Err(BodyError::Form("no properties"));
+        return Err(BodyError::Malformed("missing `properties`"));
     };
     let mut properties = decode_entries(properties, resolve)?;
-    if sleeps {
+    if suspended {
         properties.insert(SUSPENDED.to_owned(), Value::Bool(true));
     }
     Ok((type_name, properties))
 }
 
-/// A resource's properties as they stand in its body; none if it is damaged.
+/// Returns the raw JSON properties of a resource body, or `None` if the body is corrupt.
 pub fn properties(body: &[u8]) -> Option<Json> {
     fields(body).ok()?.remove("properties")
 }
 
-/// What stands in a body, without its mark.
+/// Removes the `$sensitive` wrappers around an encoded value.
 pub fn unmarked(value: &Json) -> &Json {
     match value {
         Json::Object(map) if map.len() == 1 => map.get(SENSITIVE).map_or(value, unmarked),
@@ -295,52 +312,53 @@ pub fn unmarked(value: &Json) -> &Json {
     }
 }
 
-/// The resource whose reference id this is.
-pub fn referred(value: &Json) -> Option<&str> {
+/// Returns the target resource if `value` is an encoded `get_resource` call.
+pub fn referenced_resource(value: &Json) -> Option<&str> {
     match value.get(CALL)?.as_array()?.as_slice() {
         [Json::String(function), Json::String(name)] if function == GET_RESOURCE => Some(name),
         _ => None,
     }
 }
 
-/// The same, of a value as text.
-pub fn referred_in(value: &str) -> Option<String> {
-    referred(&serde_json::from_str(value).ok()?).map(str::to_owned)
+/// Like [`referenced_resource`], for a value serialized as a JSON string.
+pub fn referenced_resource_in(value: &str) -> Option<String> {
+    referenced_resource(&serde_json::from_str(value).ok()?).map(str::to_owned)
 }
 
-/// The id of the object that a resource stands for, if that exists already. Costs nothing where there is none.
+/// Returns the id of an external resource. Other bodies are rejected by their prefix, without
+/// parsing.
 pub fn external_id(body: &[u8]) -> Option<String> {
     let rest = body.strip_prefix(b"{")?.strip_prefix(EXTERNAL.as_bytes())?;
     let mut texts = serde_json::Deserializer::from_slice(rest).into_iter::<String>();
     texts.next()?.ok()
 }
 
-/// What it says of the configuration of its provider, and the name of the secrets in that.
+/// Decodes the public provider configuration and the name of the parameter that holds its secrets.
 pub fn decode_provider(body: &[u8]) -> Result<Option<(Value, Option<String>)>, BodyError> {
     let Some(provider) = fields(body)?.remove("provider") else {
         return Ok(None);
     };
     let Json::Object(mut provider) = provider else {
-        return Err(BodyError::Form("a provider is a map"));
+        return Err(BodyError::Malformed("`provider` is not a map"));
     };
     let config = provider
         .remove("config")
-        .ok_or(BodyError::Form("a provider without a configuration"))?;
+        .ok_or(BodyError::Malformed("missing provider `config`"))?;
     let secrets = match provider.remove("secrets") {
         None => None,
         Some(Json::String(name)) => Some(name),
-        Some(_) => return Err(BodyError::Form("secrets have a name")),
+        Some(_) => return Err(BodyError::Malformed("provider `secrets` is not a string")),
     };
     // The configuration is fully evaluated at compile time, so it contains no calls.
     Ok(Some((decode(config, |_| None)?, secrets)))
 }
 
-/// An output's value.
+/// Decodes the value of an output.
 pub fn decode_output(body: &[u8], resolve: Resolver) -> Result<Value, BodyError> {
     decode(
         fields(body)?
             .remove("value")
-            .ok_or(BodyError::Form("no value"))?,
+            .ok_or(BodyError::Malformed("missing `value`"))?,
         resolve,
     )
 }
@@ -352,7 +370,7 @@ fn fields(body: &[u8]) -> Result<Map<String, Json>, BodyError> {
     match fields.get("v").and_then(Json::as_u64) {
         Some(VERSION) => Ok(fields),
         Some(other) => Err(BodyError::Version(other)),
-        None => Err(BodyError::Form("no version")),
+        None => Err(BodyError::Malformed("missing format version")),
     }
 }
 
@@ -372,7 +390,7 @@ fn decode(json: Json, resolve: Resolver) -> Result<Value, BodyError> {
             (1, Some(SENSITIVE)) => {
                 let inner = map
                     .remove(SENSITIVE)
-                    .ok_or(BodyError::Form("nothing marked"))?;
+                    .ok_or(BodyError::Malformed("`$sensitive` has no value"))?;
                 Value::Sensitive(Box::new(decode(inner, resolve)?))
             }
             (1, Some(CALL)) => decode_call(map.remove(CALL), resolve)?,
@@ -383,12 +401,15 @@ fn decode(json: Json, resolve: Resolver) -> Result<Value, BodyError> {
 
 fn decode_call(call: Option<Json>, resolve: Resolver) -> Result<Value, BodyError> {
     let Some(Json::Array(parts)) = call else {
-        return Err(BodyError::Form("a call is a list"));
+        return Err(BodyError::Malformed("`$call` is not a list"));
     };
     let Ok([Json::String(name), arguments]) = <[Json; 2]>::try_from(parts) else {
-        return Err(BodyError::Form("a call is a name and arguments"));
+        return Err(BodyError::Malformed(
+            "`$call` is not a pair of a name and arguments",
+        ));
     };
-    let function = resolve(&name).ok_or(BodyError::Form("a call of no known function"))?;
+    let function =
+        resolve(&name).ok_or(BodyError::Malformed("`$call` names an unknown function"))?;
     Ok(Value::Call(Box::new(Call {
         function,
         arguments: decode(arguments, resolve)?,
@@ -400,7 +421,7 @@ fn decode_entries(map: Map<String, Json>, resolve: Resolver) -> Result<Entries, 
     for (key, value) in map {
         let key = match key.strip_prefix(ESCAPE) {
             Some(rest) if rest.starts_with(ESCAPE) => rest.to_owned(),
-            Some(_) => return Err(BodyError::Form("a key that means nothing")),
+            Some(_) => return Err(BodyError::Malformed("a key starts with an unescaped `$`")),
             None => key,
         };
         entries.insert(key, decode(value, resolve)?);
@@ -431,27 +452,27 @@ mod tests {
     fn entries(json: Json) -> Entries {
         match Value::from_json(&json) {
             Value::Map(entries) => entries,
-            _ => panic!("a map"),
+            _ => panic!("expected a map"),
         }
     }
 
     #[test]
-    fn a_resource_that_sleeps_has_a_property_more() {
+    fn suspended_flag_round_trips_as_an_extra_property() {
         let mut properties = Entries::new();
         properties.insert("a".to_owned(), Value::Text(",\"type\":".to_owned()));
-        let body = encode_resource("A::B", &properties, Beside::default());
-        let sleeping = with_sleep(&body, true);
-        assert_eq!(with_sleep(&sleeping, true), sleeping);
-        assert_eq!(with_sleep(&sleeping, false), body);
-        assert_eq!(with_sleep(&body, false), body);
-        let (type_name, mut read) = decode_resource(&sleeping, resolve).unwrap();
+        let body = encode_resource("A::B", &properties, BodyExtras::default());
+        let suspended = with_suspended(&body, true);
+        assert_eq!(with_suspended(&suspended, true), suspended);
+        assert_eq!(with_suspended(&suspended, false), body);
+        assert_eq!(with_suspended(&body, false), body);
+        let (type_name, mut read) = decode_resource(&suspended, resolve).unwrap();
         assert_eq!(type_name, "A::B");
         assert_eq!(read.shift_remove("suspended"), Some(Value::Bool(true)));
         assert_eq!(read, properties);
     }
 
     #[test]
-    fn the_bytes_of_a_body_are_these() {
+    fn body_encoding_matches_golden_bytes() {
         let mut properties =
             entries(json!({"z": [1, 1.5, 1e20, null], "$call": "q\"\n\u{1}é", "$$": true}));
         let address = Value::List(vec![Value::Text("web".into()), Value::Text("ip".into())]);
@@ -462,7 +483,7 @@ mod tests {
             r#""a":{"$sensitive":{"$call":["get_attr",["web","ip"]]}},"#,
             r#""id":{"$call":["stack_id",null]},"z":[1,1.5,1.0e+20,null]},"type":"A::B","v":1}"#
         );
-        let body = encode_resource("A::B", &properties, Beside::default());
+        let body = encode_resource("A::B", &properties, BodyExtras::default());
         assert_eq!(String::from_utf8(body.clone()).unwrap(), golden);
         assert_eq!(
             decode_resource(&body, resolve).unwrap(),
@@ -471,24 +492,24 @@ mod tests {
     }
 
     #[test]
-    fn the_order_of_keys_does_not_reach_the_bytes() {
+    fn key_order_does_not_affect_encoding() {
         let (a, b) = (
             entries(json!({"x": {"b": 1, "a": 2}, "w": 0})),
             entries(json!({"w": 0, "x": {"a": 2, "b": 1}})),
         );
-        let bytes = |entries| encode_resource("T", entries, Beside::default());
+        let bytes = |entries| encode_resource("T", entries, BodyExtras::default());
         assert_eq!(bytes(&a), bytes(&b));
     }
 
     #[test]
-    fn what_stands_beside_the_properties_is_found_again() {
+    fn external_id_and_provider_round_trip() {
         let config = Value::from_json(&json!({"region": "r"}));
         let provider = encode_provider(&config, Some("s"));
-        let beside = Beside {
+        let extras = BodyExtras {
             external_id: Some("a\"b"),
             provider: Some(&provider),
         };
-        let body = encode_resource("T", &Entries::new(), beside);
+        let body = encode_resource("T", &Entries::new(), extras);
         let golden = concat!(
             r#"{"external":"a\"b","properties":{},"#,
             r#""provider":{"config":{"region":"r"},"secrets":"s"},"type":"T","v":1}"#
@@ -497,13 +518,13 @@ mod tests {
         assert_eq!(external_id(&body).as_deref(), Some("a\"b"));
         let found = decode_provider(&body).unwrap();
         assert_eq!(found, Some((config, Some("s".to_owned()))));
-        let plain = encode_resource("T", &Entries::new(), Beside::default());
+        let plain = encode_resource("T", &Entries::new(), BodyExtras::default());
         assert_eq!(external_id(&plain), None);
         assert_eq!(decode_provider(&plain), Ok(None));
     }
 
     #[test]
-    fn bytes_of_a_newer_version_are_refused() {
+    fn newer_version_and_malformed_bodies_are_rejected() {
         assert_eq!(
             decode_output(br#"{"v":2,"value":1}"#, resolve),
             Err(BodyError::Version(2))

@@ -88,7 +88,7 @@ struct Shared {
 #[derive(Debug, Default)]
 struct Usage {
     steps_left: u64,
-    live: Live,
+    live: LiveUsage,
     /// Bytes granted by the allowance so far, which is the peak of `live.bytes`.
     reserved_bytes: usize,
     exhausted: Option<Exhausted>,
@@ -96,7 +96,7 @@ struct Usage {
 
 /// Usage that ends when the compilation or evaluation returns.
 #[derive(Clone, Copy, Debug, Default)]
-struct Live {
+struct LiveUsage {
     bytes: usize,
     /// Resources of the root template and of all expansions.
     resources: usize,
@@ -164,8 +164,8 @@ fn with_current<T>(read: impl FnOnce(&Budget) -> T) -> Option<T> {
     CURRENT.with_borrow(|current| current.as_ref().map(read))
 }
 
-/// Applies a charge to the current budget, if there is one, and records the first failure.
-fn charge(apply: impl FnOnce(&mut Usage, &Limits) -> Result<(), Exhausted>) -> Charged {
+/// Applies a charge to the current budget, if any, and records the first failure.
+fn charge(apply: impl FnOnce(&mut Usage, &Limits) -> Result<(), Exhausted>) -> ChargeResult {
     let charged = with_current(|budget| {
         let mut usage = budget.usage();
         if usage.exhausted.is_none() {
@@ -180,10 +180,10 @@ fn charge(apply: impl FnOnce(&mut Usage, &Limits) -> Result<(), Exhausted>) -> C
 }
 
 /// The result of a charge.
-pub type Charged = Result<(), Exhausted>;
+pub type ChargeResult = Result<(), Exhausted>;
 
-/// Runs an entry point of this crate on the caller's budget, or on a new one if there is none.
-/// Memory and resources that `job` charged are released when it returns; steps are not.
+/// Runs an entry point of this crate on the caller's budget, or on a new budget if none is
+/// installed. Memory and resources that `job` charged are released on return; steps are not.
 pub fn metered<T>(limits: &Limits, job: impl FnOnce() -> T) -> T {
     let Some(budget) = with_current(Budget::clone) else {
         return Budget::new(limits).run(|| metered(limits, job));
@@ -206,7 +206,7 @@ pub fn exhausted() -> Option<Exhausted> {
 }
 
 /// Charges steps. `spend(0)` only checks for exhaustion and cancellation.
-pub fn spend(steps: usize) -> Charged {
+pub fn spend(steps: usize) -> ChargeResult {
     charge(|usage, limits| {
         let left = usage.steps_left.checked_sub(steps as u64);
         usage.steps_left = left.ok_or(Exhausted::Steps(limits.steps))?;
@@ -215,7 +215,7 @@ pub fn spend(steps: usize) -> Charged {
 }
 
 /// Charges the steps for copying or scanning `bytes`.
-pub fn spend_bytes(bytes: usize) -> Charged {
+pub fn spend_bytes(bytes: usize) -> ChargeResult {
     spend(1 + bytes / BYTES_PER_STEP)
 }
 
@@ -234,7 +234,7 @@ pub fn credit_resource() {
 
 /// Counts resources before they are compiled. `expanded` is true for the resources of a nested
 /// template or group.
-pub fn admit(count: usize, expanded: bool) -> Charged {
+pub fn admit(count: usize, expanded: bool) -> ChargeResult {
     charge(|usage, limits| {
         let live = &mut usage.live;
         live.resources = live.resources.saturating_add(count);
@@ -249,7 +249,7 @@ pub fn admit(count: usize, expanded: bool) -> Charged {
 }
 
 /// Fails if `count` more expanded resources would not be admitted.
-pub fn check_expansion(count: usize) -> Charged {
+pub fn check_expansion(count: usize) -> ChargeResult {
     charge(|usage, limits| {
         match usage.live.expanded.saturating_add(count) > limits.expanded_resources() {
             true => Err(Exhausted::Expansion(limits.expanded_resources())),
@@ -259,20 +259,20 @@ pub fn check_expansion(count: usize) -> Charged {
 }
 
 /// Charges memory that stays allocated until the entry point returns.
-pub fn retain(bytes: usize) -> Charged {
+pub fn retain(bytes: usize) -> ChargeResult {
     charge(|usage, limits| {
         usage.live.bytes = usage.reserve(bytes, limits)?;
         Ok(())
     })
 }
 
-/// Checks that there is room for a temporary allocation.
-pub fn probe(bytes: usize) -> Charged {
+/// Checks that a temporary allocation fits in the budget.
+pub fn probe(bytes: usize) -> ChargeResult {
     charge(|usage, limits| usage.reserve(bytes, limits).map(drop))
 }
 
-/// Checks that there is room for the values that result from parsing or splitting `text`.
-pub fn probe_values_in(text: &str) -> Charged {
+/// Checks that the values that result from parsing or splitting `text` fit in the budget.
+pub fn probe_values_in(text: &str) -> ChargeResult {
     /// Memory of one value, once as JSON and once as a `Value`, in bytes.
     const VALUE_BYTES: usize = 200;
     let separators = text.bytes().filter(|byte| b",[{".contains(byte)).count();
@@ -281,15 +281,15 @@ pub fn probe_values_in(text: &str) -> Charged {
 }
 
 /// Charges memory until the returned guard is dropped.
-pub fn hold(bytes: usize) -> Result<Held, Exhausted> {
-    retain(bytes).map(|()| Held(bytes))
+pub fn hold(bytes: usize) -> Result<MemoryGuard, Exhausted> {
+    retain(bytes).map(|()| MemoryGuard(bytes))
 }
 
 /// Memory that is charged until this guard is dropped.
 #[must_use]
-pub struct Held(usize);
+pub struct MemoryGuard(usize);
 
-impl Drop for Held {
+impl Drop for MemoryGuard {
     fn drop(&mut self) {
         with_current(|budget| {
             let live = &mut budget.usage().live;
@@ -325,7 +325,7 @@ impl Drop for ConditionLevel {
 }
 
 impl Usage {
-    /// Makes room for `bytes` more, and returns the new total.
+    /// Reserves `bytes` more, and returns the new total.
     fn reserve(&mut self, bytes: usize, limits: &Limits) -> Result<usize, Exhausted> {
         let total = self.live.bytes.saturating_add(bytes);
         let for_resources = self.live.resources.saturating_mul(BYTES_PER_RESOURCE);

@@ -1,4 +1,4 @@
-//! What comes out of a compilation. Plain data; knows nothing of how it is made.
+//! The results of a compilation, as plain data without any dependency on the compiler.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,75 +8,76 @@ use serde_json::Value as Json;
 use crate::problem::Problem;
 use crate::value::Value;
 
-/// Contents of files by the path that templates call them by.
+/// File contents, keyed by the path that templates use.
 pub type Files = BTreeMap<String, Arc<[u8]>>;
 
 /// Parameter values by name.
 pub type ParameterValues = BTreeMap<String, ParameterValue>;
 
-/// The name now, by the names before.
+/// Maps old resource names to current names.
 pub type Moved = BTreeMap<String, String>;
 
-/// A whole template, compiled.
+/// A compiled template.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Compiled {
-    /// All but the resources.
+    /// The template without its resources.
     pub head: Head,
     /// Normal form (JSON) of the merged environments, without the parameter values.
     pub environment: String,
-    /// Every declared parameter's value.
+    /// The value of every declared parameter.
     pub parameters: ParameterValues,
-    /// Every resource of the text: those with a definition first, dependencies before dependents, then
-    /// those that a condition leaves out, by name.
+    /// All resources of the template. Resources with a definition come first, in dependency order,
+    /// followed by those disabled by a condition, sorted by name.
     pub resources: Vec<CompiledResource>,
-    /// Outputs by name.
+    /// The outputs, sorted by name.
     pub outputs: Vec<CompiledOutput>,
-    /// Which resources have what was made under other names.
+    /// Resource renames from the `moved` section.
     pub moved: Moved,
-    /// Resources that stand for others which are not known yet: what is there of them stays.
+    /// Nested templates and groups that cannot be expanded yet. Their existing resources must be
+    /// retained.
     pub awaiting: Vec<String>,
-    /// What the caller has to check of the parameters.
+    /// Custom parameter constraints that the caller must check.
     pub custom_checks: Vec<CustomCheck>,
-    /// What is odd but not wrong.
+    /// Problems that do not prevent compilation.
     pub warnings: Vec<Problem>,
 }
 
-/// A patch, compiled: what becomes of the stack.
+/// The changes that a patch applies to a stack.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CompiledPatch {
-    /// Resources that the document sets, and those that had to be compiled anew because of it, what is
-    /// needed first. Some may be as they were.
+    /// The resources that the patch sets or that had to be recompiled, in dependency order. Some
+    /// may be unchanged.
     pub resources: Vec<CompiledResource>,
-    /// Resources that go; sorted.
+    /// Sorted names of the removed resources.
     pub removed: Vec<String>,
     /// The new head, if it changed.
     pub head: Option<Head>,
     /// All parameter values, if any changed.
     pub parameters: Option<ParameterValues>,
-    /// Which resources have what was made under other names.
+    /// Resource renames from the `moved` section.
     pub moved: Moved,
-    /// All outputs by name, compiled anew.
+    /// All outputs of the stack, recompiled and sorted by name.
     pub outputs: Vec<CompiledOutput>,
-    /// What the caller has to check of the parameters that the patch gives.
+    /// Custom constraints that the caller must check for the parameters that the patch sets.
     pub custom_checks: Vec<CustomCheck>,
-    /// What is odd but not wrong.
+    /// Problems that do not prevent compilation.
     pub warnings: Vec<Problem>,
 }
 
-/// A parameter's value that must satisfy a `custom_constraint`.
+/// A parameter value that must satisfy a `custom_constraint`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CustomCheck {
     /// The constraint, such as `nova.flavor`.
     pub constraint: String,
-    /// What the template says of it.
+    /// The constraint's `description` in the template.
     pub description: Option<String>,
-    /// The value.
+    /// The value to check.
     pub value: Json,
-    /// The value is to be masked wherever it is shown.
+    /// Whether the value must be masked in all output.
     pub hidden: bool,
-    /// Where to tell that there is no such constraint.
+    /// Location at which to report an unknown constraint.
     pub declared: Problem,
-    /// Where to tell that the value does not satisfy it.
+    /// Location at which to report a value that violates the constraint.
     pub given: Problem,
 }
 
@@ -87,48 +88,49 @@ pub struct Head {
     pub text: String,
     /// Files that the outputs include; sorted by path.
     pub files: Vec<FileContent>,
-    /// The whole template as it was written (JSON), if that is one of CloudFormation's which is not too large to be kept twice; else
-    /// empty.
+    /// The original CloudFormation template as JSON. Empty for a HOT template, or if the template
+    /// is too large to store twice.
     pub written: String,
 }
 
-/// One resource of a text.
+/// A compiled resource.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CompiledResource {
-    /// Its name.
+    /// The resource's name in the stack.
     pub name: String,
-    /// What the user wrote.
+    /// The resource's source.
     pub fragment: Fragment,
-    /// What it should be; none if its condition is false.
+    /// The desired state, or `None` if the resource's condition is false.
     pub definition: Option<Definition>,
 }
 
-/// A resource as the user wrote it, with all that it takes to compile it again without the rest.
+/// The source of a resource, with the data needed to recompile the resource on its own.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Fragment {
     /// Normal form (JSON) of the resource.
     pub text: String,
-    /// Parameters that it depends on, by way of conditions too; sorted.
+    /// Sorted names of the parameters that the resource uses, directly or through conditions.
     pub parameters: Vec<String>,
-    /// Files that it includes; sorted by path.
+    /// Included files, sorted by path.
     pub files: Vec<FileContent>,
-    /// Canonical bytes of its metadata, for [`evaluate_output`](crate::Evaluator::evaluate_output); empty if it has none. What they refer to
-    /// comes before the resource.
+    /// The encoded metadata, for [`evaluate_output`](crate::evaluate_output), or empty if the
+    /// resource has no metadata. The resource depends on every resource that its metadata
+    /// references.
     pub metadata: Vec<u8>,
-    /// It stands for others, of which there may be none.
+    /// Whether the resource is a nested template or group, which may be empty.
     pub nests: bool,
 }
 
 /// A file that a fragment includes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct FileContent {
-    /// The path as the template has it.
+    /// The path as written in the template.
     pub path: String,
-    /// All of it.
+    /// The file's contents.
     pub content: Arc<[u8]>,
 }
 
-/// What a resource should be.
+/// The desired state of a resource.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Definition {
     /// Name of the resource type, with the environment's aliases resolved.
@@ -136,64 +138,68 @@ pub struct Definition {
     /// Canonical, versioned bytes of type and properties (`body.rs` has the format): equal meaning, equal
     /// bytes. For [`evaluate`](crate::Evaluator::evaluate).
     pub body: Vec<u8>,
-    /// What of other resources the body refers to; sorted, each once.
+    /// The attributes and ids of other resources that the body references. Sorted and deduplicated.
     pub references: Vec<Reference>,
-    /// What must be settled before this one beyond what it refers to; sorted, each once; only resources
-    /// that have a definition.
+    /// Resources that must be settled first, in addition to `references`. Sorted and deduplicated,
+    /// and limited to resources that have a definition.
     pub depends_on: Vec<String>,
-    /// What never reaches a provider.
+    /// Settings that are never sent to a provider.
     pub meta: Arc<Meta>,
 }
 
-/// A use of another resource's value. Counts per whole attribute.
+/// A reference to another resource's id or to a whole attribute. Paths into the attribute are not
+/// tracked.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Reference {
-    /// The resource referred to.
+    /// The name of the referenced resource.
     pub resource: String,
-    /// Its attribute; none is its reference id.
+    /// The referenced attribute, or `None` for the reference id.
     pub attribute: Option<String>,
 }
 
-/// What a resource says beside type and properties. A change of it alone never calls a provider.
+/// A resource's settings other than its type and properties. Changing only these settings never
+/// calls a provider.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Meta {
-    /// Free text.
+    /// The resource's free-form `description`.
     pub description: Option<String>,
-    /// Free data, null if there is none. Whoever wants to read it later finds it in [`Fragment::metadata`].
+    /// The resource's `metadata`, or null. Code outside the compiler reads [`Fragment::metadata`]
+    /// instead.
     pub metadata: Value,
-    /// What becomes of the outside object when the resource goes.
+    /// Whether the external object is deleted with the resource.
     pub deletion_policy: DeletionPolicy,
-    /// In which order an object is replaced.
+    /// The order of creation and deletion in a replacement.
     pub replacement_policy: ReplacementPolicy,
-    /// Where a host-bound resource may live.
+    /// Placement constraints for a host-bound resource.
     pub placement: Placement,
-    /// What to do about drift; none is as the stack says.
+    /// The drift policy, or `None` to use the stack's policy.
     pub drift: Option<DriftPolicy>,
-    /// Its deletion and replacement are refused.
+    /// Whether deletion and replacement are forbidden.
     pub protect: bool,
-    /// Bound of one provider call, milliseconds; none is the provider's default.
+    /// Timeout of a provider call in milliseconds, or `None` for the provider's default.
     pub timeout_ms: Option<u64>,
-    /// Physical id of an object that exists already and is only referred to.
+    /// Physical id of an existing object that is referenced but not managed.
     pub external_id: Option<String>,
-    /// Where it waits until somebody lets it go on, as the environment says: `pre-create` and so on.
+    /// Hooks from the environment, such as `pre-create`. The resource waits at each hook until the
+    /// hook is cleared.
     pub hooks: BTreeSet<String>,
-    /// What is not done to it, as the environment says: `update`, `replace`.
+    /// Actions that the environment forbids: `update` or `replace`.
     pub restricted_actions: BTreeSet<String>,
 }
 
-/// What becomes of the outside object when the resource goes.
+/// Determines whether the external object is deleted when its resource is removed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DeletionPolicy {
-    /// It is deleted.
+    /// Delete the object.
     #[default]
     Delete,
-    /// It is left alone and forgotten.
+    /// Leave the object in place and stop managing it.
     Retain,
 }
 
 impl DeletionPolicy {
-    /// As templates write it first of all.
-    pub fn word(self) -> &'static str {
+    /// Returns the canonical spelling in templates.
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::Delete => "Delete",
             Self::Retain => "Retain",
@@ -201,57 +207,57 @@ impl DeletionPolicy {
     }
 }
 
-/// In which order an object is replaced.
+/// The order of creation and deletion in a replacement.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ReplacementPolicy {
-    /// As suits the type of the resource.
+    /// Use the default order of the resource type.
     #[default]
     ByType,
-    /// The successor is made before the old one is deleted.
+    /// Create the new object before deleting the old object.
     CreateFirst,
-    /// The old one is deleted before the successor is made.
+    /// Delete the old object before creating the new object.
     DeleteFirst,
 }
 
-/// What to do about drift.
+/// Determines how detected drift is handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DriftPolicy {
-    /// Mend it.
+    /// Repair the drift.
     Heal,
-    /// Only tell.
+    /// Report the drift without repairing it.
     Report,
 }
 
-/// Where a host-bound resource may live.
+/// Placement constraints for a host-bound resource.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Placement {
-    /// Exactly this host id.
+    /// The required host id.
     pub host: Option<String>,
-    /// Only engines with all these labels.
+    /// Labels that the engine must have.
     pub labels: BTreeMap<String, String>,
 }
 
-/// One output.
+/// A compiled output.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CompiledOutput {
-    /// Its name.
+    /// The output's name.
     pub name: String,
-    /// Free text.
+    /// The output's free-form `description`.
     pub description: Option<String>,
-    /// Canonical bytes of the value, null if its condition is false. For
-    /// [`evaluate_output`](crate::Evaluator::evaluate_output).
+    /// The encoded value, for [`evaluate_output`](crate::evaluate_output). Encodes null if the
+    /// output's condition is false.
     pub body: Vec<u8>,
-    /// What of resources the value refers to; sorted, each once.
+    /// The resource attributes and ids that the value references. Sorted and deduplicated.
     pub references: Vec<Reference>,
 }
 
 /// The value of a parameter.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ParameterValue {
-    /// The value, of the declared type.
+    /// The value, converted to the declared type.
     pub value: Json,
-    /// Masked wherever it is shown.
+    /// Whether the value must be masked in all output.
     pub hidden: bool,
-    /// Given by the user, not a default.
+    /// Whether the user supplied the value, as opposed to a default.
     pub given: bool,
 }

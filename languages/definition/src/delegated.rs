@@ -1,31 +1,33 @@
-//! Rights that whoever declares a stack has handed on. Knows no service that does so.
+//! Credentials that a user delegates to a stack, independent of the service that issues them.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 
 use crate::definition::ParameterValues;
 
-/// The name under which a stack keeps them among its hidden parameters. Those of secrets that are declared end with a digest.
+/// Name of the hidden parameter that stores the credentials. Cannot collide with the secrets of
+/// declared providers, whose names end with a digest.
 pub const NAME: &str = "$provider.delegated";
-/// The key under which a provider's configuration has them.
+/// Key of the credentials in a provider's configuration.
 pub const KEY: &str = "delegated";
 
-/// Rights that whoever declares a stack has handed on, so that its resources are made with them.
+/// Credentials delegated by the user who submitted a stack. Providers use them to manage the
+/// stack's resources.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Delegated {
-    /// Of which providers' calls.
+    /// The provider source to which the credentials apply.
     pub source: String,
-    /// What those are told of it, under `delegated` in their configuration.
+    /// The value that providers receive under `delegated` in their configuration.
     pub config: Json,
 }
 
 impl Delegated {
-    /// What the values of a stack keep of it.
-    pub fn kept(values: &ParameterValues) -> Option<Self> {
+    /// Reads the credentials stored in a stack's parameter values.
+    pub fn from_parameters(values: &ParameterValues) -> Option<Self> {
         serde_json::from_value(values.get(NAME)?.value.clone()).ok()
     }
 
-    /// The configuration of a provider that is told nothing else.
+    /// Returns a provider configuration that contains only these credentials.
     pub fn as_config(&self) -> Json {
         json!({ KEY: self.config })
     }

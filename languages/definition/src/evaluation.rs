@@ -6,93 +6,96 @@ use crate::body::BodyError;
 use crate::budget::Exhausted;
 use crate::definition::Reference;
 
-/// Values of resources, as they are known at the moment.
+/// Provides the currently known ids and attributes of resources.
 pub trait Lookup {
-    /// The id of the stack.
+    /// Returns the id of the stack, or `None` if the id is not known yet.
     fn stack_id(&self) -> Option<String>;
-    /// What `get_resource` gives; none if not known yet.
-    fn reference_id(&self, resource: &str) -> Option<Known>;
-    /// A whole attribute; none if not known yet. An attribute that a resource does not report is null.
-    fn attribute(&self, resource: &str, attribute: &str) -> Option<Known>;
+    /// Returns the result of `get_resource`, or `None` if the id is not known yet.
+    fn reference_id(&self, resource: &str) -> Option<KnownValue>;
+    /// Returns a whole attribute, or `None` if the attribute is not known yet. An attribute that
+    /// the resource does not report is null.
+    fn attribute(&self, resource: &str, attribute: &str) -> Option<KnownValue>;
 }
 
-/// A known value.
+/// A resolved attribute or reference id.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Known {
+pub struct KnownValue {
     /// The value.
     pub value: Json,
-    /// To be masked wherever it is shown.
+    /// Whether the value must be masked in all output.
     pub sensitive: bool,
 }
 
-/// A definition's properties.
+/// The fully evaluated properties of a definition.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Evaluated {
     /// The resource type.
     pub type_name: String,
-    /// Its properties.
+    /// The evaluated properties.
     pub properties: Map<String, Json>,
-    /// JSON pointers into the properties: what is to be masked.
+    /// JSON pointers to the property values that must be masked.
     pub sensitive: Vec<String>,
 }
 
-/// A definition's properties as far as they are known.
+/// The properties of a definition, some of which may still be unknown.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PartlyEvaluated {
     /// The resource type.
     pub type_name: String,
-    /// Its properties; what is unknown is null.
+    /// The evaluated properties, with null in place of unknown values.
     pub properties: Map<String, Json>,
-    /// JSON pointers into the properties: what is unknown.
+    /// JSON pointers to the unknown property values.
     pub unknown: Vec<String>,
-    /// JSON pointers into the properties: what is to be masked.
+    /// JSON pointers to the property values that must be masked.
     pub sensitive: Vec<String>,
 }
 
-/// An output's value.
+/// The evaluated value of an output.
 #[derive(Clone, Debug, PartialEq)]
 pub struct EvaluatedOutput {
-    /// The value; what is unknown is null.
+    /// The value, with null in place of unknown parts.
     pub value: Json,
-    /// JSON pointers into the value: what is unknown.
+    /// JSON pointers to the unknown parts of the value.
     pub unknown: Vec<String>,
-    /// JSON pointers into the value: what is to be masked. The empty one is all of it.
+    /// JSON pointers to the parts that must be masked. The empty pointer masks the whole value.
     pub sensitive: Vec<String>,
 }
 
-/// Why a body has no value.
+/// An error that occurred while evaluating a body.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EvaluateError {
-    /// Something that it refers to is not known yet.
+    /// A referenced attribute or id is not known yet.
     #[error("{} of {} is not known yet", .0.attribute.as_deref().unwrap_or("the id"), .0.resource)]
     NotKnown(Reference),
     /// The id of the stack is not known yet.
     #[error("the id of the stack is not known yet")]
     StackIdNotKnown,
-    /// A function refuses the values it was given. The user's fault, and permanent for these values.
+    /// A function rejected its arguments. This is a user error, and retrying with the same values
+    /// fails again.
     #[error("{}{function}: {message}", place(.path))]
     Function {
-        /// Where, as a JSON pointer.
+        /// JSON pointer to the function call.
         path: String,
-        /// Which function.
+        /// The function's name.
         function: &'static str,
-        /// Why.
+        /// The reason for the failure.
         message: String,
     },
-    /// A value does not fit the schema. The user's fault, and permanent for these values.
+    /// A value does not match the schema. This is a user error, and retrying with the same values
+    /// fails again.
     #[error("{}{message}", place(.path))]
     Value {
-        /// Where, as a JSON pointer.
+        /// JSON pointer to the value.
         path: String,
-        /// Why.
+        /// The parser's error message.
         message: String,
     },
-    /// The bytes are no body: a bug, or written by a newer release.
-    #[error("the definition cannot be read: {0}")]
+    /// The body cannot be decoded, because of a bug or because a newer release wrote it.
+    #[error("failed to decode the definition: {0}")]
     Body(String),
 }
 
-/// A JSON pointer before what is said of its spot. The empty one leads to the whole, of which there is nothing to say.
+/// Formats a JSON pointer as a message prefix. The root pointer produces no prefix.
 fn place(path: &str) -> String {
     match path {
         "" => String::new(),
@@ -115,7 +118,7 @@ impl From<Exhausted> for EvaluateError {
     }
 }
 
-/// Adds a component to a JSON pointer.
+/// Appends an escaped component to a JSON pointer.
 pub fn push_pointer(pointer: &mut String, component: &str) {
     pointer.push('/');
     pointer.push_str(&component.replace('~', "~0").replace('/', "~1"));

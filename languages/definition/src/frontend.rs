@@ -7,10 +7,10 @@ use serde_json::Value as Json;
 
 use crate::definition::{Compiled, CompiledPatch, ParameterValues};
 use crate::evaluation::{EvaluateError, Evaluated, EvaluatedOutput, Lookup, PartlyEvaluated};
-use crate::input::{Input, PatchInput, RenderError, SourceText, StoredText, WholeText};
+use crate::input::{Input, PatchInput, PatchedTemplate, RenderError, SourceText, StoredText};
 use crate::limits::Limits;
 use crate::locate::Locator;
-use crate::nested::{DeployedGroups, Inside};
+use crate::nested::{DeployedGroups, NestedView};
 use crate::problem::Problems;
 
 /// The run-time half of a language: computes the calls that remain in a compiled body.
@@ -54,7 +54,7 @@ pub trait Evaluator: Send + Sync {
     fn evaluate_inside(
         &self,
         body: &[u8],
-        _inside: &Inside,
+        _inside: &NestedView,
         values: &dyn Lookup,
     ) -> Result<EvaluatedOutput, EvaluateError> {
         self.evaluate_output(body, values)
@@ -105,7 +105,7 @@ pub trait Frontend: Evaluator {
         patch: SourceText<'_>,
         parameters: &BTreeMap<String, Json>,
         limits: &Limits,
-    ) -> Result<WholeText, Problems>;
+    ) -> Result<PatchedTemplate, Problems>;
 
     /// Reassembles a source from the stored head and the name and text of each fragment. Compiling
     /// the result yields the same definitions again.
@@ -148,7 +148,7 @@ pub trait Frontend: Evaluator {
     ///
     /// # Errors
     /// Fails if the stored source no longer compiles.
-    fn inside(&self, _input: &Input<'_>, _resource: &str) -> Result<Option<Inside>, Problems> {
+    fn inside(&self, _input: &Input<'_>, _resource: &str) -> Result<Option<NestedView>, Problems> {
         Ok(None)
     }
 

@@ -1,4 +1,5 @@
-//! Order and circles among resources. Knows numbers and edges only; the questions are petgraph's.
+//! Topological ordering and cycle detection for resources, which are identified by index. Built on
+//! petgraph.
 
 use std::collections::VecDeque;
 
@@ -6,16 +7,16 @@ use petgraph::Direction;
 use petgraph::algo::{kosaraju_scc, toposort};
 use petgraph::graph::{DiGraph, NodeIndex};
 
-/// Which resources, by their numbers, need which.
+/// A dependency graph over resource indices.
 #[derive(Debug, Default)]
-pub struct Needs {
-    /// An edge leads from what is needed to what needs it.
+pub struct DependencyGraph {
+    /// Edges point from a dependency to its dependent.
     graph: DiGraph<(), ()>,
 }
 
-impl Needs {
-    /// Resources from 0 on that need nothing yet.
-    pub fn among(count: usize) -> Self {
+impl DependencyGraph {
+    /// Creates a graph of the resources `0..count`, without edges.
+    pub fn with_nodes(count: usize) -> Self {
         let mut graph = DiGraph::with_capacity(count, count);
         for _ in 0..count {
             graph.add_node(());
@@ -23,17 +24,19 @@ impl Needs {
         Self { graph }
     }
 
-    /// Lets one need another.
+    /// Adds a dependency of `resource` on `needed`.
     ///
     /// # Panics
-    /// There are not so many resources.
+    ///
+    /// Panics if either index is out of range.
     pub fn add(&mut self, resource: usize, needed: usize) {
         self.graph
             .add_edge(NodeIndex::new(needed), NodeIndex::new(resource), ());
     }
 
-    /// Lets one need another, of each pair, unless that closes a circle; earlier pairs go first. Says of each whether it was let.
-    pub fn add_where_open(&mut self, pairs: &[(usize, usize)]) -> Vec<bool> {
+    /// Adds each `(resource, dependency)` pair that does not close a cycle, giving priority to
+    /// earlier pairs. Returns whether each pair was added.
+    pub fn add_acyclic(&mut self, pairs: &[(usize, usize)]) -> Vec<bool> {
         let mut all = Self {
             graph: self.graph.clone(),
         };
@@ -42,7 +45,7 @@ impl Needs {
             *self = all;
             return vec![true; pairs.len()];
         }
-        // Every circle is within one component.
+        // Every cycle lies within a single strongly connected component.
         let mut component = vec![0_u32; all.graph.node_count()];
         for (number, members) in (0..).zip(kosaraju_scc(&all.graph)) {
             members.iter().for_each(|at| component[at.index()] = number);
@@ -52,15 +55,15 @@ impl Needs {
         for (one, other) in pairs.iter().filter(|pair| !within(pair)) {
             self.add(*one, *other);
         }
-        let mut search = Search {
+        let mut search = ReachabilitySearch {
             component: &component,
-            seen: vec![0; component.len()],
+            visited_by: vec![0; component.len()],
             searches: 0,
             steps: 0,
         };
         let mut open = vec![true; pairs.len()];
         for (open, pair) in open.iter_mut().zip(pairs).filter(|(_, pair)| within(pair)) {
-            *open = !search.leads(&self.graph, pair.0, pair.1);
+            *open = !search.reaches(&self.graph, pair.0, pair.1);
             if *open {
                 self.add(pair.0, pair.1);
             }
@@ -68,15 +71,19 @@ impl Needs {
         open
     }
 
-    /// All resources, what is needed first: by the length of the longest way to each, then by number.
+    /// Returns all resources in dependency order, sorted by depth (the longest path from a root)
+    /// and then by index.
     ///
-    /// Neighbours in this order are mostly neighbours by number too. Whoever keeps them by name finds the next one near the last.
+    /// Adjacent entries therefore tend to have adjacent indices, which improves locality for
+    /// callers that store resources by name.
     ///
     /// # Errors
-    /// The circles: each as the resources of a shortest one, every one needing the next, the last the first.
+    ///
+    /// Returns a shortest cycle for each cyclic component. Each resource in a cycle depends on the
+    /// next, and the last depends on the first.
     pub fn order(&self) -> Result<Vec<usize>, Vec<Vec<usize>>> {
         let Ok(mut order) = toposort(&self.graph, None) else {
-            return Err(self.circles());
+            return Err(self.cycles());
         };
         let mut steps = vec![0_u32; order.len()];
         for at in &order {
@@ -88,23 +95,24 @@ impl Needs {
         Ok(order.into_iter().map(NodeIndex::index).collect())
     }
 
-    fn circles(&self) -> Vec<Vec<usize>> {
-        let mut circles: Vec<Vec<usize>> = Vec::new();
-        // Not Tarjan's algorithm: petgraph's recurses as deep as the chain is long.
+    fn cycles(&self) -> Vec<Vec<usize>> {
+        let mut cycles: Vec<Vec<usize>> = Vec::new();
+        // Avoid petgraph's implementation of Tarjan's algorithm, whose recursion is as deep as the
+        // longest chain.
         for component in kosaraju_scc(&self.graph) {
             let Some(start) = component.iter().min().copied() else {
                 continue;
             };
             if component.len() > 1 || self.graph.contains_edge(start, start) {
-                circles.push(self.circle_through(start));
+                cycles.push(self.cycle_through(start));
             }
         }
-        circles.sort();
-        circles
+        cycles.sort();
+        cycles
     }
 
-    /// A shortest way from a resource back to itself, along what it needs.
-    fn circle_through(&self, start: NodeIndex) -> Vec<usize> {
+    /// Returns a shortest cycle of dependencies through `start`.
+    fn cycle_through(&self, start: NodeIndex) -> Vec<usize> {
         let mut came_from = vec![None; self.graph.node_count()];
         let mut open = VecDeque::from([start]);
         while let Some(at) = open.pop_front() {
@@ -115,7 +123,7 @@ impl Needs {
             needed.sort_unstable();
             for next in needed {
                 if next == start {
-                    return way_back(&came_from, start, at);
+                    return trace_path(&came_from, start, at);
                 }
                 if came_from[next.index()].is_none() {
                     came_from[next.index()] = Some(at);
@@ -123,36 +131,38 @@ impl Needs {
                 }
             }
         }
-        unreachable!("a resource in a circle leads back to itself")
+        unreachable!("a resource in a cycle must be reachable from itself")
     }
 }
 
-/// Steps that are taken to find out which pairs close circles: some tenths of a second.
-const SEARCH_STEPS: usize = 20_000_000;
+/// Maximum number of edges visited to determine which pairs close cycles. Takes a few tenths of a
+/// second.
+const MAX_SEARCH_STEPS: usize = 20_000_000;
 
-/// Ways among the resources of a component.
-struct Search<'x> {
+/// Reachability search within a strongly connected component.
+struct ReachabilitySearch<'x> {
     component: &'x [u32],
-    /// The last search that came by each.
-    seen: Vec<u32>,
+    /// For each node, the number of the last search that visited the node.
+    visited_by: Vec<u32>,
     searches: u32,
     steps: usize,
 }
 
-impl Search<'_> {
-    /// Whether `to` needs `from`, by way of others too. When the steps are used up: yes, unseen.
-    fn leads(&mut self, graph: &DiGraph<(), ()>, from: usize, to: usize) -> bool {
+impl ReachabilitySearch<'_> {
+    /// Returns whether `to` depends on `from`, directly or transitively. Conservatively returns
+    /// true once [`MAX_SEARCH_STEPS`] is reached.
+    fn reaches(&mut self, graph: &DiGraph<(), ()>, from: usize, to: usize) -> bool {
         self.searches += 1;
         let mut open = vec![NodeIndex::new(from)];
         while let Some(at) = open.pop() {
-            if at.index() == to || self.steps >= SEARCH_STEPS {
+            if at.index() == to || self.steps >= MAX_SEARCH_STEPS {
                 return true;
             }
             for next in graph.neighbors(at) {
                 self.steps += 1;
-                let fresh = self.seen[next.index()] != self.searches;
+                let fresh = self.visited_by[next.index()] != self.searches;
                 if fresh && self.component[next.index()] == self.component[from] {
-                    self.seen[next.index()] = self.searches;
+                    self.visited_by[next.index()] = self.searches;
                     open.push(next);
                 }
             }
@@ -161,15 +171,15 @@ impl Search<'_> {
     }
 }
 
-fn way_back(came_from: &[Option<NodeIndex>], start: NodeIndex, end: NodeIndex) -> Vec<usize> {
-    let mut circle = vec![end.index()];
+fn trace_path(came_from: &[Option<NodeIndex>], start: NodeIndex, end: NodeIndex) -> Vec<usize> {
+    let mut cycle = vec![end.index()];
     let mut at = end;
     while at != start {
-        at = came_from[at.index()].expect("every resource on the way was come to from another");
-        circle.push(at.index());
+        at = came_from[at.index()].expect("every resource on the path has a predecessor");
+        cycle.push(at.index());
     }
-    circle.reverse();
-    circle
+    cycle.reverse();
+    cycle
 }
 
 #[cfg(test)]
@@ -177,9 +187,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_needed_comes_first_and_a_long_chain_is_no_trouble() {
+    fn orders_a_long_chain_without_stack_overflow() {
         let count = 100_000;
-        let mut needs = Needs::among(count);
+        let mut needs = DependencyGraph::with_nodes(count);
         for n in 1..count {
             needs.add(n - 1, n);
         }
@@ -190,8 +200,8 @@ mod tests {
     }
 
     #[test]
-    fn what_could_come_at_once_comes_by_number() {
-        let mut needs = Needs::among(6);
+    fn resources_of_equal_depth_are_ordered_by_index() {
+        let mut needs = DependencyGraph::with_nodes(6);
         for (resource, needed) in [(0, 5), (3, 1), (2, 3), (2, 5)] {
             needs.add(resource, needed);
         }
@@ -199,19 +209,19 @@ mod tests {
     }
 
     #[test]
-    fn of_what_would_close_a_circle_the_earlier_is_let() {
-        let mut needs = Needs::among(6);
+    fn earlier_edge_wins_when_edges_would_form_a_cycle() {
+        let mut needs = DependencyGraph::with_nodes(6);
         needs.add(2, 0);
         let pairs = [(0, 1), (1, 2), (0, 2), (3, 0), (4, 5), (5, 4), (1, 1)];
-        let open = needs.add_where_open(&pairs);
+        let open = needs.add_acyclic(&pairs);
         assert_eq!(open, [true, false, false, true, true, false, false]);
         assert_eq!(needs.order().unwrap(), [1, 5, 0, 4, 2, 3]);
-        assert_eq!(needs.add_where_open(&[(1, 3), (5, 3)]), [false, true]);
+        assert_eq!(needs.add_acyclic(&[(1, 3), (5, 3)]), [false, true]);
     }
 
     #[test]
-    fn a_circle_is_told_as_the_shortest_way_round() {
-        let mut needs = Needs::among(6);
+    fn reports_the_shortest_cycle() {
+        let mut needs = DependencyGraph::with_nodes(6);
         for (resource, needed) in [(0, 1), (1, 2), (2, 0), (2, 3), (3, 1), (5, 5), (4, 0)] {
             needs.add(resource, needed);
         }

@@ -10,16 +10,16 @@ use crate::limits::Limits;
 use crate::schema::Catalog;
 use crate::stack_view::StackView;
 
-/// A text and the name that problems call it by.
+/// A source document and the name under which its problems are reported.
 #[derive(Clone, Copy, Debug)]
 pub struct SourceText<'a> {
-    /// Its name, usually of a file.
+    /// The document's name, usually a file name.
     pub name: &'a str,
-    /// All of it.
+    /// The document's contents.
     pub text: &'a str,
 }
 
-/// What a compilation looks at.
+/// The input of a compilation.
 #[derive(Clone, Copy)]
 pub struct Input<'a> {
     /// Name of the stack (`OS::stack_name`).
@@ -28,23 +28,26 @@ pub struct Input<'a> {
     pub namespace: &'a str,
     /// The template.
     pub template: SourceText<'a>,
-    /// Environments; later ones win.
+    /// Environments, in order of increasing precedence.
     pub environments: &'a [SourceText<'a>],
-    /// Parameters given beside the environments; they win over those. Text is taken for any type.
+    /// Parameter values that override the environments. A string is accepted for any parameter
+    /// type.
     pub parameters: &'a BTreeMap<String, Json>,
     /// Contents of the files that the template includes.
     pub files: &'a Files,
-    /// The values of the revision before, if there is one: immutable ones must not change.
+    /// Parameter values of the previous revision, if any. Immutable parameters must keep these
+    /// values.
     pub previous: Option<&'a ParameterValues>,
-    /// What whoever submits this has handed on. None: nothing, and what was handed on before still holds.
+    /// Credentials delegated by the submitting user. If `None`, previously delegated credentials
+    /// stay in effect.
     pub delegated: Option<&'a Delegated>,
-    /// The resource types that exist.
+    /// The available resource types.
     pub catalog: &'a dyn Catalog,
-    /// The bounds.
+    /// Size and work limits.
     pub limits: &'a Limits,
 }
 
-/// What the compilation of a patch looks at.
+/// The input of a patch compilation.
 #[derive(Clone, Copy)]
 pub struct PatchInput<'a> {
     /// Name of the stack (`OS::stack_name`).
@@ -55,46 +58,47 @@ pub struct PatchInput<'a> {
     pub view: &'a dyn StackView,
     /// The patch document: any of `resources`, `remove`, `moved`, `parameters`, `outputs`.
     pub patch: SourceText<'a>,
-    /// Parameters given beside the document; they win over those in it. Null is back to the default.
+    /// Parameter values that override those in the document. Null resets a parameter to its
+    /// default.
     pub parameters: &'a BTreeMap<String, serde_json::Value>,
     /// Contents of the files that the document includes.
     pub files: &'a Files,
     /// As in [`Input`](crate::Input).
     pub delegated: Option<&'a Delegated>,
-    /// The resource types that exist.
+    /// The available resource types.
     pub catalog: &'a dyn Catalog,
-    /// The bounds.
+    /// Size and work limits.
     pub limits: &'a Limits,
 }
 
-/// A stack as it is stored.
+/// The stored source of a stack.
 #[derive(Clone, Copy)]
 pub struct StoredText<'a> {
-    /// The text of its head.
+    /// The source of the head.
     pub head: &'a str,
     /// The merged environments.
     pub environment: &'a str,
-    /// The text of each resource, by name.
+    /// The source of each resource, by name.
     pub fragments: &'a BTreeMap<String, String>,
     /// The parameter values.
     pub parameters: &'a ParameterValues,
 }
 
-/// The whole of a stack, to be compiled.
+/// A patched template and its parameters, ready for compilation.
 #[derive(Clone, Debug, PartialEq)]
-pub struct WholeText {
+pub struct PatchedTemplate {
     /// The template.
     pub template: String,
-    /// The values that were given for its parameters.
+    /// The parameter values supplied by the user.
     pub parameters: BTreeMap<String, Json>,
 }
 
-/// A stored text is not what a compilation wrote. Never the user's fault.
+/// A stored document cannot be parsed. Never caused by user input.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the stored text of {of} cannot be read: {message}")]
+#[error("failed to parse the stored source of {of}: {message}")]
 pub struct RenderError {
-    /// Whose.
+    /// The resource or section whose source is corrupt.
     pub of: String,
-    /// Why.
+    /// The reason for the failure.
     pub message: String,
 }

@@ -41,11 +41,11 @@ pub use definition::{
 };
 pub use delegated::Delegated;
 pub use evaluation::{
-    EvaluateError, Evaluated, EvaluatedOutput, Known, Lookup, PartlyEvaluated, push_pointer,
+    EvaluateError, Evaluated, EvaluatedOutput, KnownValue, Lookup, PartlyEvaluated, push_pointer,
 };
 pub use frontend::{Evaluator, Frontend};
-pub use graph::Needs;
-pub use input::{Input, PatchInput, RenderError, SourceText, StoredText, WholeText};
+pub use graph::DependencyGraph;
+pub use input::{Input, PatchInput, PatchedTemplate, RenderError, SourceText, StoredText};
 pub use limits::{Allowance, Limits};
 pub use locate::{Locator, Step};
 pub use problem::{Position, Problem, Problems, Severity};

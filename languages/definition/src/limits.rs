@@ -1,4 +1,4 @@
-//! The bounds of everything a template can make us hold or do. Knows no template language.
+//! Limits on the memory and work that a template can consume.
 
 use std::{fmt, sync::Arc};
 
@@ -6,56 +6,62 @@ use std::{fmt, sync::Arc};
 /// never a truncation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Resources in one template. One stack of this size is what a member is measured with.
+    /// Maximum number of resources in a template. Members are benchmarked with a stack of this
+    /// size.
     pub resources: usize,
-    /// Bytes of one source text. Also bounds what the tree of it can hold.
+    /// Maximum size of a source document in bytes. Also bounds the size of its syntax tree.
     pub text_bytes: usize,
-    /// Bytes of one scalar, of one file, and of any string that a function makes.
+    /// Maximum size of a scalar, an included file or a string returned by a function, in bytes.
     pub scalar_bytes: usize,
-    /// Levels of lists and maps inside each other. Reading and folding recurse this deep.
+    /// Maximum nesting depth of lists and maps. Parsing and folding recurse to this depth.
     pub nesting: usize,
-    /// Nodes that aliases may add to a text by standing for what their anchor marks.
+    /// Maximum number of nodes that expanding YAML aliases may add to a document.
     pub alias_nodes: usize,
-    /// Bytes of scalars that aliases may add to a text.
+    /// Maximum bytes of scalars that expanding YAML aliases may add to a document.
     pub alias_bytes: usize,
-    /// Bytes of one compiled definition: a definition travels to the replicas in one piece.
+    /// Maximum size of a compiled definition in bytes. A definition is never split for replication.
     pub definition_bytes: usize,
-    /// Bytes of one compiled definition and of the resource's text, without its files: both travel together.
+    /// Maximum combined size of a resource's definition and source in bytes, excluding files. The
+    /// two are replicated together.
     pub resource_bytes: usize,
-    /// Bytes of all compiled definitions of one template together.
+    /// Maximum total size of a template's compiled definitions, in bytes.
     pub compiled_bytes: usize,
-    /// Bytes of all that is put together for one definition or output: files, parameters, attributes, and what functions make of
-    /// them. A few lines can name a large file a thousand times.
+    /// Maximum total bytes of the files, parameters, attributes and function results substituted
+    /// into a definition or output. A short template can reference a large file thousands of times.
     pub gathered_bytes: usize,
-    /// Items of any list that a function makes (`repeat` multiplies its lists).
+    /// Maximum length of a list returned by a function. `repeat` multiplies the lengths of its
+    /// inputs.
     pub list_items: usize,
-    /// Dependencies that are found though the template does not write them, and what it takes to look for them.
-    pub unwritten_dependencies: usize,
-    /// Steps of one [`Budget`](crate::Budget), beside those that each resource adds. The default is
-    /// about ten seconds of work.
+    /// Maximum number of steps spent on finding implicit dependencies. Each dependency found counts
+    /// as a step.
+    pub implicit_dependencies: usize,
+    /// Steps per [`Budget`](crate::Budget), in addition to those that each resource adds. The
+    /// default is about ten seconds of work.
     pub steps: u64,
-    /// Bytes of intermediate values in one [`Budget`](crate::Budget), beside those that each resource
-    /// adds. Syntax trees and compiled definitions have their own limits.
+    /// Bytes of intermediate values per [`Budget`](crate::Budget), in addition to those that each
+    /// resource adds. Syntax trees and compiled definitions have their own limits.
     pub working_bytes: usize,
-    /// Problems that are listed; the rest are only counted.
+    /// Maximum number of problems to list. Further problems are only counted.
     pub problems: usize,
-    /// Whom to ask before memory is used for more.
+    /// Callback that approves additional memory use.
     pub memory: Allowance,
 }
 
-/// Memory is asked for before it is used, wherever it grows with what is read. By default there is always enough.
+/// A callback that approves memory before every allocation that grows with the input. The default
+/// approves all requests.
 #[derive(Clone, Default)]
 pub struct Allowance(Option<Arc<dyn Fn(usize) -> bool + Send + Sync>>);
 
 impl Allowance {
-    /// Asks this for each piece, in bytes. After the first no, what is read or compiled ends with an error.
-    pub fn asked_of(ask: impl Fn(usize) -> bool + Send + Sync + 'static) -> Self {
-        Self(Some(Arc::new(ask)))
+    /// Creates an allowance that calls `approve` with the size of each request, in bytes. After the
+    /// first denial, parsing or compilation fails with an error.
+    pub fn from_fn(approve: impl Fn(usize) -> bool + Send + Sync + 'static) -> Self {
+        Self(Some(Arc::new(approve)))
     }
 
-    /// Whether there is enough for so many bytes more.
+    /// Requests `bytes` of additional memory, and returns whether the request was approved.
     pub fn grants(&self, bytes: usize) -> bool {
-        self.0.as_ref().is_none_or(|ask| ask(bytes))
+        self.0.as_ref().is_none_or(|approve| approve(bytes))
     }
 }
 
@@ -68,7 +74,7 @@ impl fmt::Debug for Allowance {
     }
 }
 
-/// Two are the same if they ask the same.
+/// Allowances are equal if they share the same callback.
 impl PartialEq for Allowance {
     fn eq(&self, other: &Self) -> bool {
         match (&self.0, &other.0) {
@@ -83,11 +89,13 @@ impl Eq for Allowance {}
 const MIB: usize = 1 << 20;
 
 impl Limits {
-    /// As much [`nesting`](Self::nesting) as can be had: reading recurses this deep, on a stack of a thread's usual size.
-    pub const NESTING_MOST: usize = 1024;
+    /// The highest supported value of [`nesting`](Self::nesting). Parsing recurses to this depth
+    /// and must fit on a default-sized thread stack.
+    pub const MAX_NESTING: usize = 1024;
 
-    /// Returns the limit on the resources in all nested templates and groups of a stack. It is twice
-    /// [`resources`](Self::resources), because a member that is a template counts beside its content.
+    /// Returns the limit on the resources in all nested templates and groups of a stack. The limit
+    /// is twice [`resources`](Self::resources), because a member that is a template counts in
+    /// addition to its contents.
     pub fn expanded_resources(&self) -> usize {
         self.resources.saturating_mul(2)
     }
@@ -107,7 +115,7 @@ impl Default for Limits {
             compiled_bytes: 1024 * MIB,
             gathered_bytes: 256 * MIB,
             list_items: 1_000_000,
-            unwritten_dependencies: 10_000_000,
+            implicit_dependencies: 10_000_000,
             steps: 100_000_000,
             working_bytes: 1024 * MIB,
             problems: 100,

@@ -2,12 +2,12 @@
 
 use crate::problem::Position;
 
-/// One step into a text.
+/// A component of a path into a document.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step<'p> {
-    /// To the value of a key.
+    /// Selects the value of a map key.
     Key(&'p str),
-    /// To an item of a list, from 0.
+    /// Selects a list item by zero-based index.
     Item(usize),
 }
 

@@ -1,11 +1,11 @@
-//! Hash tables for lookup only: it has no iteration, so no order that depends on hashing gets out. The one
-//! place of this crate that knows hashing.
+//! A hash table for lookup only: it has no iteration, so hash order cannot leak into the output. No
+//! other module of this crate uses hash tables.
 
 use std::borrow::Borrow;
 use std::collections::hash_map::{Entry, HashMap};
 use std::hash::Hash;
 
-/// Values by key.
+/// A hash map without iteration.
 #[derive(Debug)]
 pub struct LookupTable<K, V>(HashMap<K, V>);
 
@@ -14,7 +14,7 @@ impl<K: Eq + Hash, V> LookupTable<K, V> {
         Self(HashMap::with_capacity(capacity))
     }
 
-    /// Whether the key is new. The value of one that is not stays.
+    /// Inserts the value unless the key is present. Returns whether the key was new.
     pub fn insert_new(&mut self, key: K, value: V) -> bool {
         match self.0.entry(key) {
             Entry::Occupied(_) => false,
@@ -25,8 +25,8 @@ impl<K: Eq + Hash, V> LookupTable<K, V> {
         }
     }
 
-    /// The value of a key, empty if the key is new.
-    pub fn of(&mut self, key: K) -> &mut V
+    /// Returns the value for `key`, inserting the default if the key is absent.
+    pub fn get_or_default(&mut self, key: K) -> &mut V
     where
         V: Default,
     {

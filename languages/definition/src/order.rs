@@ -1,51 +1,51 @@
-//! Puts compiled resources in order, what is needed first, and tells the circles that make that impossible.
+//! Sorts compiled resources in dependency order and reports dependency cycles.
 
 use crate::definition::{CompiledResource, Definition};
-use crate::graph::Needs;
+use crate::graph::DependencyGraph;
 use crate::lookup::LookupTable;
 use crate::problem::{Collector, Position, Reported, SourceId};
 use crate::problem_code::ProblemCode;
 
-/// Sorts resources, what is needed first, and those that a condition leaves out last. The order depends on
-/// nothing but the set. `positions`: where each stands in the text.
-pub fn in_order(
+/// Sorts resources in dependency order, with disabled resources last. The result does not depend on
+/// the input order. `positions` holds the source position of each resource.
+pub fn sort_topologically(
     resources: &mut [CompiledResource],
     positions: &[Position],
     source: SourceId,
     collector: &mut Collector,
 ) -> Result<(), Reported> {
     let by_name = by_name(resources);
-    match needs(resources, &by_name).order() {
+    match build_graph(resources, &by_name).order() {
         Ok(ranks) => {
             let mut order: Vec<usize> = ranks.into_iter().map(|rank| by_name[rank]).collect();
-            // These have no edges, so that the graph puts them anywhere.
+            // Resources without a definition have no edges, so the graph does not sort them last.
             order.sort_by_key(|at| resources[*at].definition.is_none());
             permute(resources, &order);
             Ok(())
         }
-        Err(circles) => {
-            for circle in circles {
-                let mut names: Vec<&str> = circle
+        Err(cycles) => {
+            for cycle in cycles {
+                let mut names: Vec<&str> = cycle
                     .iter()
                     .map(|rank| resources[by_name[*rank]].name.as_str())
                     .collect();
                 names.push(names[0]);
-                tell_circle(&names, positions[by_name[circle[0]]], source, collector);
+                report_cycle(&names, positions[by_name[cycle[0]]], source, collector);
             }
             Err(Reported)
         }
     }
 }
 
-/// Places of the resources in the order of their names.
+/// Returns the indices of the resources, sorted by resource name.
 pub fn by_name(resources: &[CompiledResource]) -> Vec<usize> {
     let mut by_name: Vec<usize> = (0..resources.len()).collect();
     by_name.sort_unstable_by(|a, b| resources[*a].name.cmp(&resources[*b].name));
     by_name
 }
 
-/// Names of what a definition needs, some more than once.
-pub fn needed(definition: &Definition) -> impl Iterator<Item = &str> {
+/// Returns the names of a definition's dependencies, possibly with duplicates.
+pub fn dependency_names(definition: &Definition) -> impl Iterator<Item = &str> {
     let references = definition
         .references
         .iter()
@@ -53,22 +53,23 @@ pub fn needed(definition: &Definition) -> impl Iterator<Item = &str> {
     references.chain(definition.depends_on.iter().map(String::as_str))
 }
 
-/// The graph of the resources, each called by its rank in the alphabet.
-pub fn needs(resources: &[CompiledResource], by_name: &[usize]) -> Needs {
+/// Builds the dependency graph. Each node is a resource's index in `by_name`.
+pub fn build_graph(resources: &[CompiledResource], by_name: &[usize]) -> DependencyGraph {
     let ranks: LookupTable<&str, usize> = by_name
         .iter()
         .enumerate()
         .map(|(rank, at)| (resources[*at].name.as_str(), rank))
         .collect();
-    let mut needs = Needs::among(resources.len());
+    let mut needs = DependencyGraph::with_nodes(resources.len());
     for (rank, at) in by_name.iter().enumerate() {
         let Some(definition) = &resources[*at].definition else {
             continue;
         };
         let mut last = None;
-        for name in needed(definition) {
-            // Several attributes of one resource follow each other. One that is not there is broken, and
-            // that has been told, or stored and not touched.
+        for name in dependency_names(definition) {
+            // References to the same resource are adjacent, so skip repeats. A missing dependency
+            // either had an error that was already reported, or is a stored resource that the patch
+            // does not touch.
             if last != Some(name)
                 && let Some(needed) = ranks.get(name)
             {
@@ -80,7 +81,7 @@ pub fn needs(resources: &[CompiledResource], by_name: &[usize]) -> Needs {
     needs
 }
 
-/// Moves what is at `order[n]` to n, for all n.
+/// Moves the element at `order[n]` to index `n`, for every `n`.
 fn permute(resources: &mut [CompiledResource], order: &[usize]) {
     let mut goes_to = vec![0; order.len()];
     for (to, from) in order.iter().enumerate() {
@@ -95,20 +96,21 @@ fn permute(resources: &mut [CompiledResource], order: &[usize]) {
     }
 }
 
-/// How many resources of a circle are named.
-const CIRCLE_NAMES: usize = 50;
+/// Maximum number of resources listed in a cycle error.
+const MAX_CYCLE_NAMES: usize = 50;
 
-/// Tells a circle: its names in order, the first once more at the end.
-pub fn tell_circle(
+/// Reports a dependency cycle. `names` lists the cycle in order and repeats the first name at the
+/// end.
+pub fn report_cycle(
     names: &[&str],
     position: Position,
     source: SourceId,
     collector: &mut Collector,
 ) {
-    let shown = if names.len() > CIRCLE_NAMES {
+    let shown = if names.len() > MAX_CYCLE_NAMES {
         format!(
             "{} → … → {}",
-            names[..CIRCLE_NAMES].join(" → "),
+            names[..MAX_CYCLE_NAMES].join(" → "),
             names[names.len() - 1]
         )
     } else {
@@ -120,7 +122,7 @@ pub fn tell_circle(
         position,
         path,
         ProblemCode::DependencyCycle
-            .message(format!("resources need each other in a circle: {shown}"))
+            .message(format!("dependency cycle: {shown}"))
             .with("cycle", shown),
     );
 }

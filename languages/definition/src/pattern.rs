@@ -1,4 +1,5 @@
-//! Patterns of `allowed_pattern`, as Heat has them: those of Python's `re`. Knows no constraints and no parameters.
+//! Compiles and matches regular expressions in the syntax of Python's `re`, which Heat uses for
+//! `allowed_pattern`.
 
 mod cost;
 mod python;
@@ -7,34 +8,36 @@ use std::sync::Arc;
 
 pub use cost::Linear;
 use cost::PatternCache;
-use python::translated;
+use python::translate_python;
 
 use crate::budget;
 
-/// How often a pattern may go back and try something else, for one text. Passwords take some dozens.
-const STEPS_MOST: usize = 10_000;
-/// Bytes of a text for a pattern that goes back: each step may look through all of it.
-const TEXT_MOST: usize = 1 << 10;
-/// Bytes of a pattern that goes back: each part of it is compiled by itself.
-const PATTERN_MOST: usize = 1 << 10;
-/// Bytes of each part of a compiled pattern that does not go back, and instructions of the rest.
-const COMPILED_MOST: usize = 1 << 20;
-const INSTRUCTIONS_MOST: usize = 20_000;
+/// Maximum number of backtracking steps per match. Typical password patterns need a few dozen.
+const MAX_BACKTRACK_STEPS: usize = 10_000;
+/// Maximum input size for a backtracking pattern, in bytes. Each step may scan the whole input.
+const MAX_INPUT_BYTES: usize = 1 << 10;
+/// Maximum size of a backtracking pattern, in bytes. Each part of such a pattern is compiled
+/// separately.
+const MAX_PATTERN_BYTES: usize = 1 << 10;
+/// Size limit in bytes for each non-backtracking part of a backtracking pattern. The next constant
+/// limits the instructions of the remainder.
+const MAX_COMPILED_BYTES: usize = 1 << 20;
+const MAX_INSTRUCTIONS: usize = 20_000;
 /// Memory of a backtracking pattern for each byte of its source, in bytes.
 const BACKTRACKING_BYTES: usize = 16 << 10;
 /// Budget steps of a backtracking match for each byte of the text.
 const BACKTRACKING_STEPS: usize = 16;
 
-/// Compiles a pattern that is searched for anywhere in a text, without look-around and
-/// back-references. Also returns the bytes that were allocated, which is zero for a cached pattern.
-pub fn searching(pattern: &str, flags: &str) -> Result<(Arc<Linear>, usize), String> {
-    let pattern = format!("{flags}{}", translated(pattern));
+/// Compiles an unanchored pattern without look-around or back-references. Also returns the number
+/// of bytes allocated, which is zero for a cached pattern.
+pub fn compile_unanchored(pattern: &str, flags: &str) -> Result<(Arc<Linear>, usize), String> {
+    let pattern = format!("{flags}{}", translate_python(pattern));
     let cached = with_patterns(|cache| cache.searching.get(&pattern).cloned());
     if let Some(cached) = cached.flatten() {
         return Ok((cached, 0));
     }
     let compiled = Linear::compile(&pattern)?;
-    let compiled = Arc::new(compiled.map_err(|why| unusable(&last_line(&why)))?);
+    let compiled = Arc::new(compiled.map_err(|reason| invalid_pattern(&last_line(&reason)))?);
     let bytes = compiled.bytes;
     with_patterns(|cache| {
         cache.make_room(bytes);
@@ -48,17 +51,17 @@ fn with_patterns<T>(access: impl FnOnce(&mut PatternCache) -> T) -> Option<T> {
     budget::with_cache(access)
 }
 
-fn unusable(why: &str) -> String {
-    format!("the pattern cannot be used: {why}")
+fn invalid_pattern(reason: &str) -> String {
+    format!("invalid pattern: {reason}")
 }
 
-/// A pattern that matches the whole of a text or nothing.
+/// A pattern that must match the entire input.
 #[derive(Debug)]
 pub enum Pattern {
-    /// Takes time in proportion to the text.
+    /// A pattern that matches in time linear in the input.
     Linear(Linear),
-    /// Has look-around or back-references, for which it may have to try every way to match.
-    GoesBack(fancy_regex::Regex),
+    /// A pattern with look-around or back-references, which can take exponential time.
+    Backtracking(fancy_regex::Regex),
 }
 
 impl Pattern {
@@ -69,11 +72,11 @@ impl Pattern {
         if let Some(cached) = cached.flatten() {
             return Ok(cached);
         }
-        let compiled = Arc::new(Self::new(pattern).map_err(|why| unusable(&why))?);
+        let compiled = Arc::new(Self::new(pattern).map_err(|reason| invalid_pattern(&reason))?);
         with_patterns(|cache| {
             cache.make_room(match &*compiled {
                 Self::Linear(linear) => linear.bytes,
-                Self::GoesBack(_) => pattern.len() * BACKTRACKING_BYTES,
+                Self::Backtracking(_) => pattern.len() * BACKTRACKING_BYTES,
             });
             cache
                 .whole
@@ -83,58 +86,66 @@ impl Pattern {
     }
 
     fn new(pattern: &str) -> Result<Self, String> {
-        let pattern = translated(pattern);
+        let pattern = translate_python(pattern);
         let whole = format!("^(?:{pattern})$");
-        // By itself too: `a)|(?:b` is a pattern only between other brackets.
+        // Also compile the pattern unwrapped, because `a)|(?:b` would become valid inside the
+        // wrapping group.
         let linear = match Linear::compile(&pattern)? {
             Ok(_) => Linear::compile(&whole)?,
             invalid => invalid,
         };
-        let why_not = match linear {
+        let linear_error = match linear {
             Ok(linear) => return Ok(Self::Linear(linear)),
             Err(error) => error,
         };
-        if pattern.len() > PATTERN_MOST {
+        if pattern.len() > MAX_PATTERN_BYTES {
             return Err(format!(
-                "{}; with look-around or back-references it may have at most {PATTERN_MOST} bytes",
-                last_line(&why_not)
+                "{}; a pattern with look-around or back-references is limited to \
+                 {MAX_PATTERN_BYTES} bytes",
+                last_line(&linear_error)
             ));
         }
         budget::probe(pattern.len() * BACKTRACKING_BYTES)?;
         budget::spend(pattern.len() * BACKTRACKING_BYTES / cost::COMPILED_BYTES_PER_STEP)?;
-        going_back(&pattern)
-            .and_then(|_| going_back(&whole))
-            .map(Self::GoesBack)
-            .map_err(|error| in_words(&error))
+        compile_backtracking(&pattern)
+            .and_then(|_| compile_backtracking(&whole))
+            .map(Self::Backtracking)
+            .map_err(|error| describe_error(&error))
     }
 
-    /// Whether the whole text matches; an error if that takes too long to find out.
+    /// Returns whether the entire input matches, or an error if matching exceeds a limit.
     pub fn matches(&self, text: &str) -> Result<bool, String> {
         match self {
             Self::Linear(regex) => regex.charge_search(text)?,
-            Self::GoesBack(_) => budget::spend(text.len().min(TEXT_MOST) * BACKTRACKING_STEPS)?,
+            Self::Backtracking(_) => {
+                budget::spend(text.len().min(MAX_INPUT_BYTES) * BACKTRACKING_STEPS)?
+            }
         }
         match self {
             Self::Linear(regex) => Ok(regex.is_match(text)),
-            Self::GoesBack(_) if text.len() > TEXT_MOST => Err(format!(
-                "a pattern with look-around or back-references is matched with at most {TEXT_MOST} bytes"
+            Self::Backtracking(_) if text.len() > MAX_INPUT_BYTES => Err(format!(
+                "a pattern with look-around or back-references can match at most \
+                 {MAX_INPUT_BYTES} bytes of input"
             )),
-            Self::GoesBack(regex) => regex.is_match(text).map_err(|_| {
-                format!("matching takes more than {STEPS_MOST} steps; write the pattern so that it has fewer ways to match")
+            Self::Backtracking(regex) => regex.is_match(text).map_err(|_| {
+                format!(
+                    "matching takes more than {MAX_BACKTRACK_STEPS} steps; simplify the pattern \
+                 to reduce backtracking"
+                )
             }),
         }
     }
 }
 
-fn going_back(pattern: &str) -> Result<fancy_regex::Regex, fancy_regex::Error> {
+fn compile_backtracking(pattern: &str) -> Result<fancy_regex::Regex, fancy_regex::Error> {
     fancy_regex::RegexBuilder::new(pattern)
-        .backtrack_limit(STEPS_MOST)
-        .delegate_size_limit(COMPILED_MOST)
-        .max_prog_size(INSTRUCTIONS_MOST)
+        .backtrack_limit(MAX_BACKTRACK_STEPS)
+        .delegate_size_limit(MAX_COMPILED_BYTES)
+        .max_prog_size(MAX_INSTRUCTIONS)
         .build()
 }
 
-fn in_words(error: &fancy_regex::Error) -> String {
+fn describe_error(error: &fancy_regex::Error) -> String {
     use fancy_regex::{CompileError, Error};
     if let Error::CompileError(compiling) = error
         && let CompileError::InnerError(inner) = &**compiling
@@ -145,7 +156,8 @@ fn in_words(error: &fancy_regex::Error) -> String {
     error.to_string()
 }
 
-/// What is wrong with a pattern; the lines before show where.
+/// Returns the last line of a regex error, which holds the message. The earlier lines show the
+/// position.
 fn last_line(error: &impl std::fmt::Display) -> String {
     let text = error.to_string();
     let last = text.lines().last().unwrap_or_default();

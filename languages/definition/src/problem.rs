@@ -1,5 +1,5 @@
-//! What is wrong with a text, said so that a person can mend it: where, what, and the nearest word that
-//! would have been right. Knows nothing of templates.
+//! Diagnostics for source documents. Each problem has a position, a message and an optional
+//! spelling suggestion. This module does not depend on the template language.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,46 +8,47 @@ use std::sync::Arc;
 use crate::budget;
 use crate::problem_code::{ProblemCode, ProblemMessage};
 
-/// A place in a source text.
+/// A position in a source document.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Position {
-    /// Line, from 1; 0 if the problem belongs to no line.
+    /// Line number, starting at 1. Zero if the problem has no position.
     pub line: u32,
-    /// Column in characters, from 1.
+    /// Column in characters, starting at 1.
     pub column: u32,
 }
 
 /// Whether a problem stops the compilation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
-    /// Nothing is compiled.
+    /// The compilation fails.
     Error,
-    /// Compiled all the same.
+    /// The compilation can still succeed.
     Warning,
 }
 
-/// One thing that is wrong.
+/// An error or warning in a source document.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
-    /// Name of the text, as the caller gave it.
+    /// The document's name, as given by the caller.
     pub source: Arc<str>,
-    /// Line, from 1; 0 if the problem belongs to no line.
+    /// Line number, starting at 1. Zero if the problem has no position.
     pub line: u32,
-    /// Column in characters, from 1.
+    /// Column in characters, starting at 1.
     pub column: u32,
-    /// The field, as a path: `resources.web.properties.port`.
+    /// The path of the field, such as `resources.web.properties.port`.
     pub path: String,
-    /// The resources around it, if it is in a nested template: `resources.web<page.yaml>`. Empty: it is in none.
+    /// The enclosing resources of a problem in a nested template, such as
+    /// `resources.web<page.yaml>`. Empty in the root template.
     pub within: String,
-    /// What is wrong, without place and suggestion.
+    /// The message, without the position and the suggestion.
     pub message: String,
     /// The stable class of the problem.
     pub code: ProblemCode,
     /// The values that the message mentions, by name.
     pub arguments: BTreeMap<String, String>,
-    /// The nearest known word.
+    /// The closest valid name, for a misspelt name.
     pub suggestion: Option<String>,
-    /// Whether it stops the compilation.
+    /// Whether the problem is an error or a warning.
     pub severity: Severity,
 }
 
@@ -72,12 +73,13 @@ impl fmt::Display for Problem {
     }
 }
 
-/// All that is wrong, sorted by position, the list bounded by [`Limits::problems`](crate::Limits).
+/// The problems of a failed compilation, sorted by position and truncated to
+/// [`Limits::problems`](crate::Limits).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Problems {
-    /// The first ones.
+    /// The first problems, up to the limit.
     pub list: Vec<Problem>,
-    /// How many were found, listed or not.
+    /// The total number of problems, including those not listed.
     pub total: usize,
 }
 
@@ -95,13 +97,16 @@ impl fmt::Display for Problems {
 
 impl std::error::Error for Problems {}
 
-/// How many problems are held per listed one, so that sorting by position has something to choose from.
-const HELD_PER_LISTED: usize = 10;
-/// How many problems get a suggestion per listed one: looking for it costs up to some milliseconds.
+/// Number of problems buffered per listed problem, so that sorting can select the earliest
+/// positions.
+const BUFFERED_PER_LISTED: usize = 10;
+/// Number of problems that get a suggestion, per listed problem. Finding a suggestion can take
+/// several milliseconds.
 const SUGGESTED_PER_LISTED: usize = 2;
-/// How many known words a suggestion is looked for in: comparing is linear, and a stack has up to 10^6 names.
+/// Maximum number of candidates compared for a suggestion. The search is linear, and a stack can
+/// have 10^6 names.
 const SUGGESTION_CANDIDATES: usize = 10_000;
-/// Similarity (Jaro-Winkler) from which on two words are taken to be meant the same.
+/// Minimum Jaro-Winkler similarity for a suggestion.
 const SUGGESTION_SIMILARITY: f64 = 0.8;
 
 /// Maximum length of the words compared for a suggestion, in bytes: the comparison is quadratic.
@@ -109,16 +114,17 @@ const SUGGESTION_BYTES: usize = 256;
 /// Longest message or path of a problem, in bytes: both may quote values of many megabytes.
 const MESSAGE_BYTES: usize = 16 << 10;
 
-/// Gathers problems; bounded.
+/// Collects a bounded number of problems.
 #[derive(Debug)]
 pub struct Collector {
-    /// Sources in the order they are listed in, and whether their positions mean anything to a person.
+    /// The source names in reporting order, each with whether its positions are meaningful to the
+    /// user.
     sources: Vec<(Arc<str>, bool)>,
-    held: Vec<(usize, Problem)>,
+    buffered: Vec<(usize, Problem)>,
     errors: usize,
     warnings: usize,
     listed: usize,
-    /// The resources around what is looked at.
+    /// The enclosing resources of the nested template being compiled.
     within: String,
     /// The error that reports the exhausted budget. Later problems are only its consequences.
     over_budget: Option<Problem>,
@@ -130,7 +136,7 @@ pub struct Collector {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SourceId(usize);
 
-/// Says that the problem has been told already; carries nothing.
+/// Marker for an error that has already been added to the collector.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reported;
 
@@ -138,7 +144,7 @@ impl Collector {
     pub fn new(listed: usize) -> Self {
         Self {
             sources: Vec::new(),
-            held: Vec::new(),
+            buffered: Vec::new(),
             errors: 0,
             warnings: 0,
             listed,
@@ -148,14 +154,15 @@ impl Collector {
         }
     }
 
-    /// What is told from now on is in the template that stands for this resource. Gives what it was in.
+    /// Attributes subsequent problems to the nested template of `resource`. Returns the previous
+    /// context, to be passed to [`Self::leave`].
     pub fn enter(&mut self, resource: &str) -> String {
         let dot = if self.within.is_empty() { "" } else { "." };
         let inner = format!("{}{dot}{resource}", self.within);
         std::mem::replace(&mut self.within, inner)
     }
 
-    /// What is told from now on is in what was around that.
+    /// Restores the context that [`Self::enter`] returned.
     pub fn leave(&mut self, outer: String) {
         self.within = outer;
     }
@@ -165,20 +172,21 @@ impl Collector {
         SourceId(self.sources.len() - 1)
     }
 
-    /// Whether it is a text that a person has written.
-    pub fn is_placed(&self, source: SourceId) -> bool {
+    /// Returns whether the user wrote the source, so that its positions are meaningful.
+    pub fn has_positions(&self, source: SourceId) -> bool {
         self.sources[source.0].1
     }
 
-    /// A source that no person has seen as a text.
-    pub fn unplaced_source(&mut self, name: &str) -> SourceId {
+    /// Registers a generated source, whose problems are reported without positions.
+    pub fn generated_source(&mut self, name: &str) -> SourceId {
         self.sources.push((Arc::from(name), false));
         SourceId(self.sources.len() - 1)
     }
 
-    /// Whether another problem would still be kept: what costs time to word is worded only then.
+    /// Returns whether another problem would be buffered. Callers can skip building expensive
+    /// messages otherwise.
     fn has_room(&self) -> bool {
-        self.held.len() < self.listed * HELD_PER_LISTED
+        self.buffered.len() < self.listed * BUFFERED_PER_LISTED
     }
 
     pub fn error(
@@ -216,7 +224,7 @@ impl Collector {
         );
     }
 
-    /// An error about a word that is not known, with the nearest of the known ones.
+    /// Reports an unknown name, suggesting the closest of `known`.
     pub fn unknown_word<'w>(
         &mut self,
         source: SourceId,
@@ -226,7 +234,7 @@ impl Collector {
         word: &str,
         known: impl Iterator<Item = &'w str>,
     ) -> Reported {
-        let suggestion = if self.held.len() < self.listed * SUGGESTED_PER_LISTED {
+        let suggestion = if self.buffered.len() < self.listed * SUGGESTED_PER_LISTED {
             nearest(word, known)
         } else {
             None
@@ -256,7 +264,7 @@ impl Collector {
                 self.over_budget = Some(Problem {
                     message: exhausted.to_string(),
                     code: ProblemCode::BudgetExhausted,
-                    ..self.place(source, position, truncated(path))
+                    ..self.problem_at(source, position, truncated(path))
                 });
             }
             self.errors += 1;
@@ -279,9 +287,9 @@ impl Collector {
             arguments: message.arguments,
             suggestion,
             severity,
-            ..self.place(source, position, truncated(path))
+            ..self.problem_at(source, position, truncated(path))
         };
-        self.held.push((source.0, problem));
+        self.buffered.push((source.0, problem));
     }
 
     /// Counts an error whose cause has been reported already.
@@ -289,7 +297,8 @@ impl Collector {
         self.errors += 1;
     }
 
-    /// Adds the include cycle in which the budget ran out to that error, unless it names one already.
+    /// Adds the include cycle in which the budget ran out to the budget error, unless that error
+    /// already names a cycle.
     pub fn blame_cycle(&mut self, cycle: impl FnOnce() -> Option<String>) {
         if let (Some(problem), false) = (&mut self.over_budget, self.names_cycle)
             && let Some(cycle) = cycle()
@@ -299,8 +308,8 @@ impl Collector {
         }
     }
 
-    /// A place for an error that is still to be worded.
-    pub fn place(&self, source: SourceId, position: Position, path: String) -> Problem {
+    /// Returns an error at this location with an empty message, for the caller to fill in.
+    pub fn problem_at(&self, source: SourceId, position: Position, path: String) -> Problem {
         let (name, placed) = &self.sources[source.0];
         let position = if *placed {
             position
@@ -321,21 +330,25 @@ impl Collector {
         }
     }
 
-    /// Returns the number of errors so far. An exhausted budget counts as one.
+    /// Returns the number of errors so far. An exhausted budget counts as an error.
     pub fn errors(&self) -> usize {
         self.errors + usize::from(budget::exhausted().is_some())
     }
 
-    /// The errors if there are any (with the warnings among them), else the warnings.
+    /// Returns the warnings if no error was reported. Otherwise fails with all errors and warnings.
     pub fn finish(mut self) -> Result<Vec<Problem>, Problems> {
         if budget::exhausted().is_some() && !self.sources.is_empty() {
             self.error(SourceId(0), Position::default(), String::new(), "");
         }
-        self.held.sort_by(|(a, p), (b, q)| {
+        self.buffered.sort_by(|(a, p), (b, q)| {
             (a, p.line, p.column, p.severity).cmp(&(b, q.line, q.column, q.severity))
         });
-        let mut list: Vec<Problem> = self.held.into_iter().map(|(_, problem)| problem).collect();
-        // One template may stand for many resources.
+        let mut list: Vec<Problem> = self
+            .buffered
+            .into_iter()
+            .map(|(_, problem)| problem)
+            .collect();
+        // A template that is used by many resources reports each problem many times.
         list.dedup_by(|next, first| {
             next.within.clone_from(&first.within);
             next == first
@@ -346,7 +359,7 @@ impl Collector {
             list.truncate(self.listed);
             return Ok(list);
         }
-        let total = if list.len() < self.listed * HELD_PER_LISTED {
+        let total = if list.len() < self.listed * BUFFERED_PER_LISTED {
             list.len()
         } else {
             self.errors + self.warnings
@@ -363,13 +376,17 @@ fn truncated(text: String) -> String {
     }
 }
 
-/// The known word most like `word`, if any is like it enough.
+/// Returns the candidate most similar to `word`, if any is similar enough.
 pub fn nearest<'w>(word: &str, known: impl Iterator<Item = &'w str>) -> Option<String> {
     if word.len() > SUGGESTION_BYTES {
         return None;
     }
     let known = known.filter(|candidate| candidate.len() <= SUGGESTION_BYTES);
-    let lower: String = word.chars().map(narrow).collect::<String>().to_lowercase();
+    let lower: String = word
+        .chars()
+        .map(to_half_width)
+        .collect::<String>()
+        .to_lowercase();
     let mut best: Option<(f64, &str)> = None;
     for candidate in known.take(SUGGESTION_CANDIDATES) {
         let similarity = similarity(&lower, &candidate.to_lowercase());
@@ -380,8 +397,8 @@ pub fn nearest<'w>(word: &str, known: impl Iterator<Item = &'w str>) -> Option<S
     best.map(|(_, candidate)| candidate.to_owned())
 }
 
-/// Letters as wide as Chinese ones, which some keyboards give, as common ones.
-fn narrow(c: char) -> char {
+/// Maps a full-width character, as produced by CJK input methods, to its ASCII equivalent.
+fn to_half_width(c: char) -> char {
     const WIDER_BY: u32 = 0xfee0;
     match c {
         '\u{ff01}'..='\u{ff5e}' => char::from_u32(u32::from(c) - WIDER_BY).unwrap_or(c),
@@ -389,11 +406,13 @@ fn narrow(c: char) -> char {
     }
 }
 
-/// Jaro-Winkler similarity, but that of a short word with a single slip counts as just enough. Names of types are as similar as their
-/// least similar parts: `OS::Heat::Stack` is not a slip of `OS::Heat::None`.
+/// Returns the Jaro-Winkler similarity, raised to the threshold for a short word with a single
+/// typo. Type names score as their least similar segment, so `OS::Heat::Stack` does not suggest
+/// `OS::Heat::None`.
 fn similarity(word: &str, candidate: &str) -> f64 {
-    /// A shorter word is one slip away from too many.
-    const LETTERS: usize = 3;
+    /// Minimum length for the single-typo rule. Shorter words are within one edit of too many
+    /// candidates.
+    const MIN_LENGTH: usize = 3;
     if let (Some((family, word)), Some((other, candidate))) =
         (word.rsplit_once("::"), candidate.rsplit_once("::"))
     {
@@ -401,7 +420,7 @@ fn similarity(word: &str, candidate: &str) -> f64 {
     }
     let similarity = strsim::jaro_winkler(word, candidate);
     if similarity < SUGGESTION_SIMILARITY
-        && word.len() >= LETTERS
+        && word.len() >= MIN_LENGTH
         && strsim::osa_distance(word, candidate) == 1
     {
         return SUGGESTION_SIMILARITY;
@@ -414,7 +433,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn problems_come_sorted_by_position_and_bounded_with_the_count_of_the_rest() {
+    fn problems_are_sorted_truncated_and_counted() {
         let mut collector = Collector::new(2);
         let source = collector.source("a.yaml");
         for line in [9, 3, 7] {
@@ -433,7 +452,7 @@ mod tests {
     }
 
     #[test]
-    fn warnings_alone_stop_nothing() {
+    fn warnings_do_not_fail_the_compilation() {
         let mut collector = Collector::new(2);
         let source = collector.source("a.yaml");
         collector.warning(source, Position::default(), String::new(), "old");
@@ -441,7 +460,7 @@ mod tests {
     }
 
     #[test]
-    fn a_misspelt_word_is_answered_with_the_nearest_one_and_a_strange_one_with_none() {
+    fn suggests_only_similar_names() {
         let known = ["get_param", "get_attr", "str_replace"];
         assert_eq!(
             nearest("get_parm", known.into_iter()).as_deref(),

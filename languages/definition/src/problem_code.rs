@@ -147,7 +147,7 @@ pub struct ProblemMessage {
     pub code: Option<ProblemCode>,
     /// Named values. An argument must never reveal more than `text` does.
     pub arguments: BTreeMap<String, String>,
-    /// The text for people.
+    /// The human-readable message.
     pub text: String,
 }
 

@@ -7,51 +7,54 @@ use crate::body;
 use crate::definition::{ParameterValue, ParameterValues};
 use crate::evaluation::EvaluateError;
 
-/// What the names of secrets among the parameters begin with.
+/// Prefix of the hidden parameters that store provider secrets.
 pub const PREFIX: &str = "$provider.";
 
-/// The key under which a provider's configuration has the program that was chosen.
-pub const HOSTED: &str = "$program";
+/// Key of the selected plugin in a provider's configuration.
+pub const PLUGIN_KEY: &str = "$program";
 
-/// Where programs are looked for that say nothing else.
-const USUAL_REGISTRY: &str = "registry.terraform.io/";
+/// The registry used for addresses without a host name.
+const DEFAULT_REGISTRY: &str = "registry.terraform.io/";
 
-static NOTHING: Json = Json::Null;
+static NO_SECRETS: Json = Json::Null;
 
-/// What a definition says of the configuration of its provider.
+/// The provider configuration stored in a definition.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ProviderConfig {
-    /// What may be seen of it.
-    pub open: Json,
-    /// The name of the rest among the parameter values.
+    /// The non-secret part of the configuration.
+    pub public: Json,
+    /// The name of the hidden parameter that holds the secret part.
     secrets: Option<String>,
 }
 
 impl ProviderConfig {
-    /// What a resource's body says; none if no provider is declared for it.
+    /// Decodes the provider configuration of a resource body. Returns `None` if the resource has no
+    /// declared provider.
     ///
     /// # Errors
-    /// If the bytes are no body.
+    ///
+    /// Fails if the body cannot be decoded.
     pub fn of(body: &[u8]) -> Result<Option<Self>, EvaluateError> {
         let found = body::decode_provider(body)?;
         Ok(found.map(|(open, secrets)| Self {
-            open: open.to_json(),
+            public: open.to_json(),
             secrets,
         }))
     }
 
-    /// What is secret in it; null if nothing is, none if that is not kept.
+    /// Looks up the secret part of the configuration. Returns null if the configuration has no
+    /// secrets, and `None` if the secrets are no longer stored.
     pub fn secrets<'a>(&self, parameters: &'a ParameterValues) -> Option<&'a Json> {
         match &self.secrets {
-            None => Some(&NOTHING),
+            None => Some(&NO_SECRETS),
             Some(name) => parameters.get(name).map(|parameter| &parameter.value),
         }
     }
 
-    /// All of it, with what is secret put in.
-    pub fn with(self, secrets: &Json) -> Json {
-        let mut whole = self.open;
-        put_in(&mut whole, secrets);
+    /// Returns the complete configuration, with `secrets` merged in.
+    pub fn with_secrets(self, secrets: &Json) -> Json {
+        let mut whole = self.public;
+        merge_secrets(&mut whole, secrets);
         whole
     }
 
@@ -67,47 +70,50 @@ impl ProviderConfig {
     }
 }
 
-fn put_in(whole: &mut Json, secrets: &Json) {
+fn merge_secrets(whole: &mut Json, secrets: &Json) {
     match (whole, secrets) {
         (_, Json::Null) => {}
         (Json::Object(whole), Json::Object(secrets)) => {
             for (key, secret) in secrets {
-                put_in(whole.entry(key.clone()).or_insert(Json::Null), secret);
+                merge_secrets(whole.entry(key.clone()).or_insert(Json::Null), secret);
             }
         }
         (whole, secret) => *whole = secret.clone(),
     }
 }
 
-/// The program that was chosen for a source when these values were declared.
-pub fn program_of<'a>(values: &'a ParameterValues, source: &str) -> Option<&'a Json> {
+/// Returns the plugin that was selected for `source` in the revision with these values.
+pub fn selected_plugin<'a>(values: &'a ParameterValues, source: &str) -> Option<&'a Json> {
     let secrets = values.iter().filter(|(name, _)| name.starts_with(PREFIX));
-    let programs =
-        secrets.filter_map(|(_, secret)| Some((secret.given, secret.value.get(HOSTED)?)));
-    let is_it = |(_, program): &(bool, &Json)| {
-        let of = program.get("source").and_then(Json::as_str);
+    let plugins =
+        secrets.filter_map(|(_, secret)| Some((secret.given, secret.value.get(PLUGIN_KEY)?)));
+    let matches_source = |(_, plugin): &(bool, &Json)| {
+        let of = plugin.get("source").and_then(Json::as_str);
         of.is_some_and(|of| short_address(of) == source)
     };
-    // What is only kept of an earlier declaration comes last.
-    let found = programs.filter(is_it).min_by_key(|(is_kept, _)| *is_kept);
-    found.map(|(_, program)| program)
+    // Prefer current declarations over secrets retained from earlier revisions.
+    let found = plugins
+        .filter(matches_source)
+        .min_by_key(|(is_retained, _)| *is_retained);
+    found.map(|(_, plugin)| plugin)
 }
 
-/// The one way to write an address.
+/// Normalizes a plugin address: converts to lower case and strips the default registry.
 pub fn short_address(source: &str) -> String {
     let source = source.to_lowercase();
-    let short = source.strip_prefix(USUAL_REGISTRY).map(str::to_owned);
+    let short = source.strip_prefix(DEFAULT_REGISTRY).map(str::to_owned);
     short.unwrap_or(source)
 }
 
-/// Keeps what earlier declarations say in secret: what was made with it is deleted with it. One that is only kept counts as
-/// `given`.
+/// Retains the provider secrets of earlier revisions, which are needed to delete the objects
+/// created with them. A retained secret is marked as `given`.
 ///
-/// `nothing_left`: all that there is was made as last declared, so that what was only kept has served its time.
+/// `all_current` means that every existing object matches the previous declaration, so secrets
+/// retained from older revisions can be dropped.
 pub fn keep_provider_secrets(
     values: &mut ParameterValues,
     before: &ParameterValues,
-    nothing_left: bool,
+    all_current: bool,
 ) {
     fn declared(values: &ParameterValues) -> impl Iterator<Item = &String> {
         let secrets = values.iter().filter(|(name, _)| name.starts_with(PREFIX));
@@ -115,10 +121,11 @@ pub fn keep_provider_secrets(
             .filter(|(_, value)| !value.given)
             .map(|(name, _)| name)
     }
-    // The same declaration again changes nothing, whatever is kept beside it.
-    let drop_kept = nothing_left && !declared(values).eq(declared(before));
+    // Resubmitting the same declaration must not change the values, so drop secrets only if the
+    // declared set changes.
+    let drop_retained = all_current && !declared(values).eq(declared(before));
     let earlier = before.iter().filter(|(name, _)| name.starts_with(PREFIX));
-    for (name, value) in earlier.filter(|(_, value)| !(drop_kept && value.given)) {
+    for (name, value) in earlier.filter(|(_, value)| !(drop_retained && value.given)) {
         values
             .entry(name.clone())
             .or_insert_with(|| ParameterValue {

@@ -1,34 +1,35 @@
-//! What a resource type takes and gives, as the caller tells it. Knows nothing of providers.
+//! Schemas of resource types, which the caller supplies. This module does not depend on providers.
 
 use std::collections::BTreeMap;
 
 use serde_json::Value as Json;
 
-/// The key under which bytes that are no text are given.
+/// The key under which binary file contents are passed.
 pub const BASE64: &str = "base64";
 
-/// The resource types that exist. The caller makes it from what its providers say.
+/// The available resource types. The caller builds the catalog from its providers' schemas.
 pub trait Catalog {
-    /// The schema of a type, by its exact name.
+    /// Returns the schema of the type with exactly this name.
     fn resource_type(&self, name: &str) -> Option<&TypeSchema>;
-    /// Names of all types, for suggestions.
+    /// Returns the names of all types, for spelling suggestions.
     fn type_names(&self) -> Box<dyn Iterator<Item = &str> + '_>;
 
-    /// Has a program bring its types, from now on: one that a template's `providers` name by an address such as `hashicorp/aws`.
-    /// What is chosen stands in its configuration, so that every engine takes the same. An error says why there is none.
-    fn host(&self, source: &str, _versions: &str) -> Result<Json, String> {
+    /// Loads the provider plugin at an address such as `hashicorp/aws` and adds its types to the
+    /// catalog. Returns a description of the selected plugin, which is stored in the provider
+    /// configuration so that every engine runs the same plugin.
+    fn load_plugin(&self, source: &str, _versions: &str) -> Result<Json, String> {
         Err(format!(
-            "nobody here runs programs that bring resource types, such as {source}"
+            "cannot load {source}: provider plugins are not available here"
         ))
     }
 
-    /// Names of the types that such programs have, for suggestions.
-    fn hosted_names(&self) -> Vec<String> {
+    /// Returns the type names of the loaded plugins, for spelling suggestions.
+    fn plugin_type_names(&self) -> Vec<String> {
         Vec::new()
     }
 }
 
-/// A catalog kept in a map.
+/// A catalog backed by a map.
 #[derive(Clone, Debug, Default)]
 pub struct MapCatalog {
     /// Schema by type name.
@@ -45,78 +46,82 @@ impl Catalog for MapCatalog {
     }
 }
 
-/// What one resource type takes and gives.
+/// The properties and attributes of a resource type.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct TypeSchema {
-    /// Which providers have it: those that say so in `providers`. None: it is built in.
+    /// The `source` of the providers that implement the type, or `None` for a built-in type.
     pub source: Option<String>,
-    /// The properties it knows.
+    /// The declared properties.
     pub properties: BTreeMap<String, PropertySchema>,
-    /// The attributes it reports.
+    /// The declared attributes.
     pub attributes: BTreeMap<String, AttributeSchema>,
-    /// Properties not listed are taken too, as they come (`OS::Heat::None`).
+    /// Whether undeclared properties are accepted without validation, as by `OS::Heat::None`.
     pub any_property: bool,
-    /// Attributes not listed may be asked for too (a command prints what it likes).
+    /// Whether undeclared attributes may be referenced. A command, for example, can output any
+    /// attribute.
     pub any_attribute: bool,
-    /// The reference id (what `get_resource` gives) is a secret.
+    /// Whether the reference id, which `get_resource` returns, is a secret.
     pub secret_reference_id: bool,
-    /// There is nothing that `get_resource` could give.
+    /// Whether the type has no reference id, so that `get_resource` is an error.
     pub no_reference_id: bool,
-    /// What comes before a resource of this type although it refers to nothing of it.
+    /// Rules for dependencies on resources that are not referenced explicitly.
     pub comes_after: Vec<ComesAfter>,
 }
 
-/// Every resource of a type comes first if it says the same at one place as this resource at another. Values are the same if
-/// they are the same text, or refer to the same resource.
+/// An implicit dependency rule. A resource depends on every resource of type `type_name` whose
+/// value at the path `others` equals its own value at the path `own`. Values are equal if they are
+/// the same string or reference the same resource.
 ///
-/// A place is a key in the properties, `a.b` a key in a map, `a[].b` one in each map of a list, `a|b` whichever of two names is
-/// there, and `a>b` the place b in the resource that `get_resource` refers to at a.
+/// A path starts with a property name. `a.b` selects a map key, `a[].b` selects the key in each
+/// list item, and `a|b` selects the first key that is present. `a>b` follows the `get_resource` at
+/// `a` and selects `b` in the referenced resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ComesAfter {
-    /// The other's type.
+    /// The type of the dependency.
     pub type_name: String,
-    /// The place in this resource.
+    /// The property path in the dependent resource.
     pub own: String,
-    /// The place in the other one.
+    /// The property path in the dependency.
     pub others: String,
 }
 
-/// One attribute of a type.
+/// The schema of an attribute.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AttributeSchema {
-    /// Masked wherever it is shown.
+    /// Whether the value must be masked in all output.
     pub secret: bool,
 }
 
-/// One property of a type.
+/// The schema of a property.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct PropertySchema {
-    /// Kinds it may have, tried in order; none means any. A value that is of one of them already stays as
-    /// it is, else the first kind that it can be read as wins.
+    /// The accepted kinds. An empty list accepts any value. A value that already has an accepted
+    /// kind is unchanged, and any other value is converted to the first kind possible.
     pub kinds: Vec<Kind>,
-    /// It must be given, unless it has a default.
+    /// Whether the property must be set, unless it has a default.
     pub required: bool,
-    /// What the provider takes if it is not given. Not put into definitions: the provider does that.
+    /// The default value. The provider applies the default, so definitions do not include it.
     pub default: Option<Json>,
-    /// What a null says that is written out; none: the same as if it were not there.
+    /// The value that replaces an explicit null. If `None`, null counts as unset.
     pub null: Option<Json>,
-    /// What its value must satisfy.
+    /// The constraints on the value.
     pub constraints: Vec<Constraint>,
-    /// What is inside a list or a map.
+    /// The schema of the list items or map values.
     pub nested: Option<Nested>,
-    /// Masked wherever it is shown.
+    /// Whether the value must be masked in all output.
     pub secret: bool,
-    /// An unquoted literal is taken as the text that was written, not as the number YAML makes of it
-    /// (`mode: 0644` is `"0644"`, not 420). Needs [`Kind::String`] among the kinds.
+    /// Whether an unquoted literal is used as its source text instead of its YAML value, so that
+    /// `mode: 0644` is `"0644"` and not 420. Requires [`Kind::String`] in `kinds`.
     pub as_written: bool,
-    /// The attribute that `get_resource` gives it, where the other resource has that, in place of its id.
-    pub whole: Option<String>,
-    /// Why it is refused though it is known (a property that means nothing here).
-    pub refused: Option<String>,
+    /// An attribute that replaces the id when the property is set with `get_resource`, if the
+    /// referenced resource has that attribute.
+    pub reference_attribute: Option<String>,
+    /// The error message for a property that is recognized but not supported.
+    pub unsupported: Option<String>,
 }
 
 impl PropertySchema {
-    /// A property of one kind, optional.
+    /// Creates an optional property of the given kind.
     pub fn of(kind: Kind) -> Self {
         Self {
             kinds: vec![kind],
@@ -124,27 +129,27 @@ impl PropertySchema {
         }
     }
 
-    /// What it says of the items of a list; none if nothing.
-    pub fn of_items(&self) -> Option<&Self> {
+    /// Returns the schema of the list items, if any.
+    pub fn item_schema(&self) -> Option<&Self> {
         match self.nested.as_ref()? {
             Nested::Each(items) => Some(items),
             Nested::Keys(_) => None,
         }
     }
 
-    /// What it says of a map that stands where a list of maps may: that map is the only item. None if a map is not taken so.
-    pub fn of_only_item(&self) -> Option<&Self> {
-        let item = self.of_items()?;
+    /// Returns the item schema if the property accepts a single map in place of a list of maps.
+    pub fn single_item_schema(&self) -> Option<&Self> {
+        let item = self.item_schema()?;
         let takes_both = [Kind::List, Kind::Map]
             .iter()
             .all(|kind| self.kinds.contains(kind));
         (takes_both && matches!(item.nested, Some(Nested::Keys(_)))).then_some(item)
     }
 
-    /// What it says of what stands under a key; none if nothing.
-    pub fn of_key(&self, name: &str) -> Option<&Self> {
-        if let Some(item) = self.of_only_item() {
-            return item.of_key(name);
+    /// Returns the schema of the value under the key `name`, if any.
+    pub fn key_schema(&self, name: &str) -> Option<&Self> {
+        if let Some(item) = self.single_item_schema() {
+            return item.key_schema(name);
         }
         match self.nested.as_ref()? {
             Nested::Each(values) => Some(values),
@@ -152,48 +157,48 @@ impl PropertySchema {
         }
     }
 
-    /// What is at the end of a way of keys and indices into it; none if it says nothing of that.
+    /// Returns the schema at a path of keys and indices, if any.
     pub fn at(&self, path: &[String]) -> Option<&Self> {
         path.iter()
-            .try_fold(self, |schema, step| schema.of_key(step))
+            .try_fold(self, |schema, step| schema.key_schema(step))
     }
 
-    /// Whether it takes what is in a file that is no text, as `{base64: …}`.
+    /// Returns whether the property accepts binary data as `{base64: …}`.
     pub fn takes_bytes(&self) -> bool {
         let is_only_key =
             |keys: &BTreeMap<String, Self>| keys.len() == 1 && keys.contains_key(BASE64);
         matches!(&self.nested, Some(Nested::Keys(keys)) if is_only_key(keys))
     }
 
-    /// The same, required.
+    /// Marks the property as required.
     pub fn required(mut self) -> Self {
         self.required = true;
         self
     }
 }
 
-/// What kind of value a property has.
+/// The type of a property value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
-    /// Text; integers and booleans are turned into it.
+    /// A string. Integers and booleans are converted.
     String,
-    /// A whole number; text of one is turned into it.
+    /// An integer. Numeric strings are converted.
     Integer,
-    /// Any number; text of one is turned into it.
+    /// An integer or float. Numeric strings are converted.
     Number,
-    /// true or false; text of one is turned into it.
+    /// A boolean. The strings `true` and `false` are converted.
     Boolean,
-    /// A list; JSON text of one is turned into it.
+    /// A list. A string that contains a JSON array is converted.
     List,
-    /// A map; JSON text of one is turned into it.
+    /// A map. A string that contains a JSON object is converted.
     Map,
-    /// Anything, as it comes.
+    /// Any value, without conversion.
     Any,
 }
 
 impl Kind {
-    /// The kind in words, with article.
-    pub fn in_words(self) -> &'static str {
+    /// Returns the kind's name with its article, for messages.
+    pub fn describe(self) -> &'static str {
         match self {
             Self::String => "a string",
             Self::Integer => "an integer",
@@ -206,44 +211,45 @@ impl Kind {
     }
 }
 
-/// What is inside a list or a map.
+/// The schema of the contents of a list or map.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Nested {
-    /// Every item of a list, every value of a map whose keys are free.
+    /// The schema of every list item, or of every value in a map with arbitrary keys.
     Each(Box<PropertySchema>),
-    /// The keys of a map that are known; others are errors.
+    /// The schemas of a map's declared keys. Other keys are errors.
     Keys(BTreeMap<String, PropertySchema>),
 }
 
-/// What a value must satisfy. The same for properties and for parameters.
+/// A constraint on a property or parameter value.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Constraint {
-    /// Characters of a string, items of a list or map.
+    /// Bounds on the number of characters in a string, or of items in a list or map.
     Length {
-        /// At least.
+        /// Inclusive lower bound.
         min: Option<u64>,
-        /// At most.
+        /// Inclusive upper bound.
         max: Option<u64>,
     },
-    /// A number, both ends included.
+    /// Bounds on a number.
     Range {
-        /// At least.
+        /// Inclusive lower bound.
         min: Option<f64>,
-        /// At most.
+        /// Inclusive upper bound.
         max: Option<f64>,
     },
-    /// A whole number that is `offset` more than a multiple of `step`.
+    /// Requires an integer that equals `offset` plus a multiple of `step`.
     Modulo {
-        /// Distance of allowed numbers.
+        /// The interval between allowed numbers.
         step: i64,
-        /// The first of them.
+        /// The offset from the multiples of `step`.
         offset: i64,
     },
-    /// One of these; every item of a list.
+    /// The value, or each item of a list, must be among these values.
     AllowedValues(Vec<Json>),
     /// The whole string matches this regular expression.
     AllowedPattern(String),
-    /// The text is an address or the like, if it is one of [`text_constraints`](crate::text_constraints); else there is such a thing
-    /// outside, which only the caller can ask: see [`CustomCheck`](crate::CustomCheck).
+    /// A named constraint. The compiler checks those in
+    /// [`text_constraints`](crate::text_constraints). The others need an external lookup, which the
+    /// caller performs: see [`CustomCheck`](crate::CustomCheck).
     Custom(String),
 }

@@ -1,26 +1,27 @@
-//! What a patch asks of the stored stack: look-ups of single things, so that its cost does not depend on the
-//! stack's size. Knows nothing of how a stack is stored.
+//! The interface through which patch compilation reads a stored stack. Only point lookups are used,
+//! so the cost of a patch does not depend on the stack's size.
 
 use crate::definition::{Fragment, Head, ParameterValues};
 
-/// A stored stack, seen through single look-ups.
+/// Point lookups into a stored stack.
 pub trait StackView {
-    /// The stored head ([`Compiled::head`](crate::Compiled)).
+    /// Returns the stored head ([`Compiled::head`](crate::Compiled)).
     fn head(&self) -> Head;
-    /// The stored environment ([`Compiled::environment`](crate::Compiled)).
+    /// Returns the stored environment ([`Compiled::environment`](crate::Compiled)).
     fn environment(&self) -> String;
-    /// The stored values of all parameters.
+    /// Returns the stored values of all parameters.
     fn parameters(&self) -> ParameterValues;
-    /// The resolved type of a resource that has a definition.
+    /// Returns the resolved type of a resource that has a definition.
     fn type_of(&self, resource: &str) -> Option<String>;
-    /// The stored [`Definition::body`](crate::Definition) of a resource that has a definition.
+    /// Returns the stored [`Definition::body`](crate::Definition) of a resource that has a
+    /// definition.
     fn body_of(&self, resource: &str) -> Option<Vec<u8>>;
-    /// What the user wrote of a resource, with a definition or left out by a condition.
+    /// Returns the source of a resource, even if a condition disables the resource.
     fn fragment(&self, resource: &str) -> Option<Fragment>;
-    /// Resources whose fragment depends on a parameter ([`Fragment::parameters`]).
+    /// Returns the resources whose fragments use `parameter` ([`Fragment::parameters`]).
     fn users_of_parameter(&self, parameter: &str) -> Vec<String>;
-    /// Resources whose definition refers to, or depends on, this one.
+    /// Returns the resources that reference or depend on `resource`.
     fn dependents_of(&self, resource: &str) -> Vec<String>;
-    /// Resources that this one's definition refers to or depends on.
+    /// Returns the resources that `resource` references or depends on.
     fn dependencies_of(&self, resource: &str) -> Vec<String>;
 }

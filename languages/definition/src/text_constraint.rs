@@ -1,29 +1,35 @@
-//! Custom constraints that ask nobody: whether a text is an address or a name, by Heat's rules. Knows no templates.
+//! Custom constraints that need no external lookup: syntax checks for addresses and DNS names,
+//! following Heat's rules.
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// A constraint's name, and whether a text fits it.
-type Known = (&'static str, fn(&str) -> bool);
+/// A constraint's name and its predicate.
+type NamedCheck = (&'static str, fn(&str) -> bool);
 
-/// All of them, by name.
-const KNOWN: [Known; 7] = [
-    ("dns_domain", |text| is_name(text) && text.ends_with('.')),
-    ("dns_name", is_name),
+/// All syntactic constraints, sorted by name.
+const CHECKS: [NamedCheck; 7] = [
+    ("dns_domain", |text| {
+        is_dns_name(text) && text.ends_with('.')
+    }),
+    ("dns_name", is_dns_name),
     ("ip_addr", is_address),
     ("ip_or_cidr", |text| is_address(text) || is_network(text)),
     ("mac_addr", is_mac),
     ("net_cidr", is_network),
-    ("rel_dns_name", |text| is_name(text) && !text.ends_with('.')),
+    ("rel_dns_name", |text| {
+        is_dns_name(text) && !text.ends_with('.')
+    }),
 ];
 
-/// Names of the custom constraints that the language checks by itself.
+/// Returns the names of the custom constraints that the compiler checks itself.
 pub fn text_constraints() -> impl Iterator<Item = &'static str> {
-    KNOWN.iter().map(|(name, _)| *name)
+    CHECKS.iter().map(|(name, _)| *name)
 }
 
-/// Whether a text satisfies a custom constraint; none if only others can tell. The empty text is no value, and satisfies all.
+/// Returns whether `text` satisfies a custom constraint, or `None` if the constraint needs an
+/// external lookup. The empty string counts as unset and always passes.
 pub fn satisfies(text: &str, constraint: &str) -> Option<bool> {
-    let (_, fits) = KNOWN.iter().find(|(name, _)| *name == constraint)?;
+    let (_, fits) = CHECKS.iter().find(|(name, _)| *name == constraint)?;
     Some(text.is_empty() || fits(text))
 }
 
@@ -31,14 +37,14 @@ fn is_address(text: &str) -> bool {
     text.parse::<IpAddr>().is_ok()
 }
 
-/// An address, and after a slash how many of its bits name the network, or a mask of them. `10/8` is `10.0.0.0/8`.
+/// Accepts an address with an optional prefix length or netmask. `10/8` is short for `10.0.0.0/8`.
 fn is_network(text: &str) -> bool {
     let Some((address, network)) = text.split_once('/') else {
         return is_address(text);
     };
-    let bits = |most: u32| {
+    let bits = |max: u32| {
         let digits = !network.is_empty() && network.bytes().all(|byte| byte.is_ascii_digit());
-        digits && network.parse::<u32>().is_ok_and(|bits| bits <= most)
+        digits && network.parse::<u32>().is_ok_and(|bits| bits <= max)
     };
     if address.parse::<Ipv6Addr>().is_ok() {
         return bits(Ipv6Addr::BITS);
@@ -49,18 +55,19 @@ fn is_network(text: &str) -> bool {
     is_v4 && (bits(Ipv4Addr::BITS) || network.parse().is_ok_and(is_mask))
 }
 
-/// Ones, then zeros; or the other way round.
+/// Accepts a netmask (ones followed by zeros) or a host mask (zeros followed by ones).
 fn is_mask(mask: Ipv4Addr) -> bool {
     let mask = mask.to_bits();
     mask.leading_ones() + mask.trailing_zeros() >= u32::BITS
         || mask.leading_zeros() + mask.trailing_ones() >= u32::BITS
 }
 
-/// Twelve digits: in six groups with `:` or `-`, in three with `:`, `-` or `.`, or in one.
+/// Accepts twelve hex digits: ungrouped, in six groups separated by `:` or `-`, or in three groups
+/// separated by `:`, `-` or `.`.
 fn is_mac(text: &str) -> bool {
-    let grouped = |by: char, groups: usize, most: usize| {
+    let grouped = |by: char, groups: usize, max: usize| {
         let fits = |group: &str| {
-            (1..=most).contains(&group.len()) && group.bytes().all(|byte| byte.is_ascii_hexdigit())
+            (1..=max).contains(&group.len()) && group.bytes().all(|byte| byte.is_ascii_hexdigit())
         };
         text.split(by).count() == groups && text.split(by).all(fits)
     };
@@ -69,19 +76,19 @@ fn is_mac(text: &str) -> bool {
     one || few || grouped(':', 6, 2) || grouped('-', 6, 2)
 }
 
-/// A name of DNS, with or without the dot of the root.
-fn is_name(text: &str) -> bool {
-    /// Characters of a whole name, and of what is between two dots.
-    const MOST: (usize, usize) = (255, 63);
+/// Accepts a DNS name, with or without the trailing dot.
+fn is_dns_name(text: &str) -> bool {
+    /// Maximum lengths of the whole name and of a label.
+    const MAX_LENGTHS: (usize, usize) = (255, 63);
     let is_part = |part: &str| {
         let known = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
         let ends = part.starts_with('-') || part.ends_with('-');
-        (1..=MOST.1).contains(&part.len()) && part.bytes().all(known) && !ends
+        (1..=MAX_LENGTHS.1).contains(&part.len()) && part.bytes().all(known) && !ends
     };
     let name = text.strip_suffix('.').unwrap_or(text);
     let last = name.rsplit_once('.').map(|(_, last)| last);
     let numeric = last.is_some_and(|last| last.bytes().all(|byte| byte.is_ascii_digit()));
-    text.len() <= MOST.0 && name.split('.').all(is_part) && !numeric
+    text.len() <= MAX_LENGTHS.0 && name.split('.').all(is_part) && !numeric
 }
 
 #[cfg(test)]
@@ -89,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_are_told_apart_as_heat_does() {
+    fn constraints_accept_the_same_strings_as_heat() {
         let cases = [
             (
                 "ip_addr",
@@ -116,11 +123,11 @@ mod tests {
             ("rel_dns_name", "web.example", "web.example."),
         ];
         for (constraint, right, wrong) in cases {
-            for (texts, wanted) in [(right, true), (wrong, false)] {
+            for (texts, expected) in [(right, true), (wrong, false)] {
                 for text in texts.split(' ') {
                     assert_eq!(
                         satisfies(text, constraint),
-                        Some(wanted),
+                        Some(expected),
                         "{constraint} {text}"
                     );
                 }

@@ -1,14 +1,15 @@
-//! Values while they are computed: JSON, plus what is not known yet and what is secret. Knows no template.
+//! The value type used during folding and evaluation: JSON, extended with unevaluated calls,
+//! unknown values and sensitivity marks.
 
 use std::fmt;
 
 use indexmap::IndexMap;
 use serde_json::{Number, Value as Json};
 
-/// Entries of a map, in the order they were written.
+/// The entries of a map, in source order.
 pub type Entries = IndexMap<String, Value>;
 
-/// A value, or an expression that becomes one.
+/// A value, or an expression that is not fully evaluated.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub enum Value {
     #[default]
@@ -18,15 +19,15 @@ pub enum Value {
     Text(String),
     List(Vec<Value>),
     Map(Entries),
-    /// To be masked wherever it is shown.
+    /// A value that must be masked in all output.
     Sensitive(Box<Value>),
-    /// A function that waits for values of resources.
+    /// A function call that depends on other resources.
     Call(Box<Call>),
-    /// A value that a preview cannot know.
+    /// A value that is not known during a preview.
     Unknown,
 }
 
-/// A function and what it is given.
+/// A function and its arguments.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Call {
     pub function: Callee,
@@ -65,7 +66,7 @@ impl Value {
         }
     }
 
-    /// The value without its own mark, and whether it had one.
+    /// Returns the value without its outer sensitivity mark, and whether the value was marked.
     pub fn unmarked(&self) -> (&Self, bool) {
         match self {
             Self::Sensitive(inner) => (inner.unmarked().0, true),
@@ -73,7 +74,7 @@ impl Value {
         }
     }
 
-    /// Takes all marks off, inside too; whether there were any.
+    /// Removes all sensitivity marks recursively. Returns whether any mark was found.
     pub fn strip(&mut self) -> bool {
         let mut found = false;
         while let Self::Sensitive(inner) = self {
@@ -90,7 +91,7 @@ impl Value {
         found
     }
 
-    /// Whether anything in it is to be masked.
+    /// Returns whether any part of the value is sensitive.
     pub fn is_marked(&self) -> bool {
         match self {
             Self::Sensitive(_) => true,
@@ -100,7 +101,7 @@ impl Value {
         }
     }
 
-    /// Whether anything in it waits for a value of a resource.
+    /// Returns whether any part of the value is an unevaluated call or unknown.
     pub fn is_pending(&self) -> bool {
         match self {
             Self::Call(_) | Self::Unknown => true,
@@ -111,7 +112,7 @@ impl Value {
         }
     }
 
-    /// Whether anything in it is unknown for good.
+    /// Returns whether the value contains `Unknown`, including in call arguments.
     pub fn has_unknown(&self) -> bool {
         match self {
             Self::Unknown => true,
@@ -123,7 +124,7 @@ impl Value {
         }
     }
 
-    /// About how much memory it takes, in bytes.
+    /// Estimates the memory of the value, in bytes.
     pub fn weight(&self) -> usize {
         let within = match self {
             Self::Text(text) => text.len(),
@@ -154,7 +155,7 @@ impl Value {
         }
     }
 
-    /// The value as JSON, without marks; what is pending is null.
+    /// Converts the value to JSON. Sensitivity marks are dropped, and pending values become null.
     pub fn to_json(&self) -> Json {
         match self {
             Self::Null | Self::Call(_) | Self::Unknown => Json::Null,
@@ -172,8 +173,8 @@ impl Value {
         }
     }
 
-    /// What the value is, in words with article.
-    pub fn in_words(&self) -> &'static str {
+    /// Returns the name of the value's type with its article, for messages.
+    pub fn describe_type(&self) -> &'static str {
         match self.unmarked().0 {
             Self::Null => "nothing",
             Self::Bool(_) => "a boolean",
@@ -181,7 +182,7 @@ impl Value {
             Self::Text(_) => "a string",
             Self::List(_) => "a list",
             Self::Map(_) => "a map",
-            Self::Sensitive(_) | Self::Call(_) | Self::Unknown => "a value not known yet",
+            Self::Sensitive(_) | Self::Call(_) | Self::Unknown => "a value that is not known yet",
         }
     }
 }
@@ -200,7 +201,7 @@ pub fn json_weight(json: &Json) -> usize {
     size_of::<Json>() + within
 }
 
-/// Text of a float as Python and YAML 1.1 write it.
+/// Formats a float in a form that both Python and YAML 1.1 parse as a float.
 pub fn float_text(value: f64) -> String {
     if value == 0.0 {
         return if value.is_sign_negative() {
@@ -215,13 +216,13 @@ pub fn float_text(value: f64) -> String {
     if (-4..16).contains(&power) {
         return format!("{value:?}");
     }
-    // A point, always: without one YAML 1.1 would take it for text.
+    // YAML 1.1 parses a number with an exponent but no decimal point as a string.
     let point = if digits.contains('.') { "" } else { ".0" };
     let sign = if power < 0 { '-' } else { '+' };
     format!("{digits}{point}e{sign}{:02}", power.abs())
 }
 
-/// Text of a number as Python's `str` writes it.
+/// Formats a number like Python's `str`.
 pub fn number_text(number: &Number) -> String {
     match number.as_f64() {
         Some(value) if number.is_f64() => float_text(value).replace(".0e", "e"),
@@ -229,7 +230,8 @@ pub fn number_text(number: &Number) -> String {
     }
 }
 
-/// JSON text as Python's `json.dumps` writes it with sorted keys: Heat's functions put it into strings.
+/// Formats a value like Python's `json.dumps` with sorted keys. Heat's functions use this format to
+/// embed values in strings.
 pub fn json_text(value: &Value) -> String {
     let mut out = String::new();
     write_json_text(value, &mut out);
@@ -298,7 +300,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_and_json_become_the_text_that_python_makes() {
+    fn numbers_and_json_are_formatted_like_python() {
         assert_eq!(float_text(1.5), "1.5");
         assert_eq!(float_text(1e20), "1.0e+20");
         assert_eq!(number_text(&Number::from_f64(1e20).unwrap()), "1e+20");

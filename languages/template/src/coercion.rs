@@ -3,8 +3,8 @@
 use anneal_definition::value::Value;
 use serde_json::Number;
 
-/// The number a text stands for: whole if it can be.
-pub(crate) fn number_of(text: &str) -> Option<Number> {
+/// Parses a number, as an integer if possible.
+pub(crate) fn parse_number(text: &str) -> Option<Number> {
     let text = text.trim();
     match text.parse::<i64>() {
         Ok(whole) => Some(whole.into()),
@@ -12,8 +12,8 @@ pub(crate) fn number_of(text: &str) -> Option<Number> {
     }
 }
 
-/// The boolean that a word stands for where a parameter is one.
-pub(crate) fn flag_of(word: &str) -> Option<bool> {
+/// Parses the string form of a boolean parameter.
+pub(crate) fn parse_bool(word: &str) -> Option<bool> {
     match word.trim().to_lowercase().as_str() {
         "t" | "true" | "on" | "y" | "yes" | "1" => Some(true),
         "f" | "false" | "off" | "n" | "no" | "0" => Some(false),
@@ -21,8 +21,8 @@ pub(crate) fn flag_of(word: &str) -> Option<bool> {
     }
 }
 
-/// Whether two values are equal as Python has it: `1`, `1.0` and true are.
-pub(crate) fn same(a: &Value, b: &Value) -> bool {
+/// Compares two values with Python semantics, under which `1`, `1.0` and `true` are equal.
+pub(crate) fn python_eq(a: &Value, b: &Value) -> bool {
     let number = |value: &Value| match value {
         Value::Bool(flag) => Some(f64::from(u8::from(*flag))),
         Value::Number(number) => number.as_f64(),
@@ -32,12 +32,12 @@ pub(crate) fn same(a: &Value, b: &Value) -> bool {
     match (a, b) {
         (Value::Number(x), Value::Number(y)) if !x.is_f64() && !y.is_f64() => x == y,
         (Value::List(x), Value::List(y)) => {
-            x.len() == y.len() && x.iter().zip(y).all(|(x, y)| same(x, y))
+            x.len() == y.len() && x.iter().zip(y).all(|(x, y)| python_eq(x, y))
         }
         (Value::Map(x), Value::Map(y)) => {
             x.len() == y.len()
                 && x.iter()
-                    .all(|(key, value)| y.get(key).is_some_and(|other| same(value, other)))
+                    .all(|(key, value)| y.get(key).is_some_and(|other| python_eq(value, other)))
         }
         _ => match (number(a), number(b)) {
             (Some(x), Some(y)) => x == y,

@@ -1,4 +1,5 @@
-//! Compiles a whole template. Knows the order of the steps; what each does is elsewhere.
+//! Compiles a whole template. This module only sequences the compilation steps, which other
+//! modules implement.
 //!
 //! The submodules form one recursive unit: a resource folds expressions, an expression evaluates
 //! conditions, and a nested template compiles resources again.
@@ -15,8 +16,8 @@ use std::cell::RefCell;
 
 use anneal_definition::budget::{self, KEYS_PER_STEP};
 use anneal_definition::lookup::LookupTable;
-use anneal_definition::nested::{DeployedGroups, Inside, NESTED};
-use anneal_definition::order::in_order;
+use anneal_definition::nested::{DeployedGroups, NESTED, NestedView};
+use anneal_definition::order::sort_topologically;
 use anneal_definition::problem::{Collector, SourceId};
 use anneal_definition::{
     Compiled, CompiledOutput, CompiledResource, Delegated, Head, Input, Moved, ParameterValue,
@@ -26,22 +27,23 @@ use anneal_definition::{
 use self::condition::Conditions;
 use self::fold::{Folder, Neighbour, Neighbours, Scope, Uses};
 use self::nested::{
-    Deployed, Grown, Level, OF_MEMBER, SizeEstimator, Wanted, former_names, join, keep_heard,
+    Deployed, ExpandedResources, InspectionTarget, MEMBER_PREFIX, NestingLevel, SizeEstimator,
+    former_names, join, keep_processed_signals,
 };
 use self::provider::providers;
-use self::resource::{Outline, ResourceCompiler, State, Surroundings};
+use self::resource::{Outline, ResourceCompiler, ResourceKind, StackContext};
 use crate::environment::Environment;
+use crate::field_path::FieldPath;
 use crate::head::{self, Sections};
+use crate::implicit::{self, ImplicitRules};
+use crate::legacy::{legacy_source, translate_legacy};
 use crate::literal::Reporter;
 use crate::moved::moved;
-use crate::older::{in_todays_words, older_text};
-use crate::parameter::{self, Given, Parameters};
-use crate::place::Place;
-use crate::source::{finish, read, says_nothing};
+use crate::parameter::{self, Parameters, SuppliedValue};
+use crate::source::{finish, is_blank, read};
 use crate::tree::{NodeKind, NodeRef};
-use crate::unwritten::{self, Rules};
 
-/// Compiles a whole template, or tells all that is wrong.
+/// Compiles a whole template, or returns all problems found.
 pub fn compile(input: &Input<'_>) -> Result<Compiled, Problems> {
     compile_update(input, None)
 }
@@ -60,29 +62,30 @@ pub fn compile_update(
     })
 }
 
-/// What the nested template that stands for this resource is given and gives; none if none does. `input`: as the stack was compiled.
-pub fn inside(input: &Input<'_>, resource: &str) -> Result<Option<Inside>, Problems> {
-    let wanted = Wanted {
+/// Returns the parameters and outputs of the nested template or group behind `resource`, or `None`
+/// for any other resource. `input` must be the input from which the stack was compiled.
+pub fn inspect_nested(input: &Input<'_>, resource: &str) -> Result<Option<NestedView>, Problems> {
+    let target = InspectionTarget {
         name: resource.to_owned(),
         found: RefCell::default(),
     };
     let compiled = budget::metered(input.limits, || {
         let mut collector = Collector::new(input.limits.problems);
-        let compiled = compile_into(input, Some(&wanted), None, &mut collector);
+        let compiled = compile_into(input, Some(&target), None, &mut collector);
         finish(collector, compiled, |_, _| {})
     })?;
-    Ok(wanted.end(compiled.resources))
+    Ok(target.finish(compiled.resources))
 }
 
-/// Environments merged, and the parameters given beside them; none if one of them can't be read: what is missing then is
-/// nobody's fault, and telling it would hide the cause.
+/// Merges the environments and the explicit parameter values. Returns `None` if an environment
+/// cannot be parsed, because follow-up errors about missing values would hide the cause.
 fn environment(input: &Input<'_>, collector: &mut Collector) -> Option<Environment> {
     let mut environment = Environment::default();
     let mut unreadable = false;
     for text in input.environments {
         let source = collector.source(text.name);
-        if says_nothing(text.text) {
-            let message = "the text is empty, so this environment sets nothing";
+        if is_blank(text.text) {
+            let message = "the environment is empty and has no effect";
             collector.warning(source, Position::default(), String::new(), message);
             continue;
         }
@@ -94,11 +97,11 @@ fn environment(input: &Input<'_>, collector: &mut Collector) -> Option<Environme
             None => unreadable = true,
         }
     }
-    let source = collector.unplaced_source("parameters");
+    let source = collector.generated_source("parameters");
     for (name, value) in input.parameters {
         environment.parameters.insert(
             name.clone(),
-            Given {
+            SuppliedValue {
                 value: value.clone(),
                 source,
                 position: None,
@@ -111,23 +114,23 @@ fn environment(input: &Input<'_>, collector: &mut Collector) -> Option<Environme
 
 fn compile_into(
     input: &Input<'_>,
-    wanted: Option<&Wanted>,
+    target: Option<&InspectionTarget>,
     deployed: Option<&dyn DeployedGroups>,
     collector: &mut Collector,
 ) -> Option<Compiled> {
     let source = collector.source(input.template.name);
-    // A text has fewer nodes than bytes, so this pays for parsing it.
+    // A document has fewer nodes than bytes, so this credit covers the cost of parsing.
     budget::credit(input.template.text.len() as u64);
     let tree = read(input.template.text, source, input.limits, collector);
     let errors_before = collector.errors();
     let mut environment = environment(input, collector)?;
-    let is_environment_wrong = collector.errors() > errors_before;
+    let environment_has_errors = collector.errors() > errors_before;
     let mut reporter = Reporter { collector, source };
     let tree = tree?;
-    let written = older_text(&tree).unwrap_or_default();
-    let tree = in_todays_words(tree, input.limits, &mut reporter)?;
+    let written = legacy_source(&tree).unwrap_or_default();
+    let tree = translate_legacy(tree, input.limits, &mut reporter)?;
     let sections = head::sections(tree.root(), &mut reporter)?;
-    let mut parameters = Parameters::new(is_environment_wrong);
+    let mut parameters = Parameters::new(environment_has_errors);
     add_parameters(
         &mut parameters,
         &sections,
@@ -142,10 +145,10 @@ fn compile_into(
         parameters: &parameters,
         files: input.files,
         limits: input.limits,
-        neighbours: &Nobody,
-        level: Level::default(),
+        neighbours: &NoNeighbours,
+        level: NestingLevel::default(),
     };
-    let conditions = decide(sections.conditions, scope, reporter);
+    let conditions = evaluate_conditions(sections.conditions, scope, reporter);
     let providers = providers(
         sections.providers,
         &environment,
@@ -155,109 +158,117 @@ fn compile_into(
         input
             .delegated
             .cloned()
-            .or_else(|| Delegated::kept(input.previous?)),
+            .or_else(|| Delegated::from_parameters(input.previous?)),
         Reporter { collector, source },
     );
     let former_names = former_names(sections.moved, sections.resources);
-    let around = Surroundings {
+    let context = StackContext {
         environment: &environment,
         catalog: input.catalog,
         providers: &providers,
         previous: input.previous,
-        wanted,
+        inspection: target,
         deployed: Deployed {
             groups: deployed,
             former_names: Some(&former_names),
         },
     };
-    let mut compiler = ResourceCompiler::new(collector, source, around, &conditions);
-    let whole = Whole {
+    let mut compiler = ResourceCompiler::new(collector, source, context, &conditions);
+    let template = TemplateCompiler {
         sections: &sections,
         scope,
         conditions: &conditions,
         source,
     };
-    let (mut grown, mut uses) = (Grown::default(), Uses::default());
-    let outputs = whole.compile(&mut compiler, &mut grown, &mut uses)?;
-    let rules = match grown.joints.is_empty() {
+    let (mut expanded, mut uses) = (ExpandedResources::default(), Uses::default());
+    let outputs = template.compile(&mut compiler, &mut expanded, &mut uses)?;
+    let rules = match expanded.composites.is_empty() {
         true => compiler.rules(),
-        false => Rules::of_all(input.catalog),
+        false => ImplicitRules::of_all(input.catalog),
     };
-    let missing = match wanted {
+    let missing = match target {
         None => {
-            let mut missing = join(&mut grown.resources, &grown.joints, &outputs);
-            // What only an output refers to may be gone: that is null then.
-            budget::spend(missing.len() * grown.resources.len() / KEYS_PER_STEP).ok()?;
-            missing.retain(|missing| is_needed(&grown.resources, missing));
+            let mut missing = join(&mut expanded.resources, &expanded.composites, &outputs);
+            // Only resources require the member to exist. An output that references a missing
+            // member is null.
+            budget::spend(missing.len() * expanded.resources.len() / KEYS_PER_STEP).ok()?;
+            missing.retain(|missing| is_member_referenced(&expanded.resources, missing));
             missing
         }
-        Some(wanted) => {
-            // What nobody else refers to may lack something: it is null then.
-            join(&mut grown.resources, &grown.joints, &wanted.with(&outputs));
+        Some(target) => {
+            // When inspecting a nested template, references to missing members evaluate to null.
+            join(
+                &mut expanded.resources,
+                &expanded.composites,
+                &target.extend_outputs(&outputs),
+            );
             Vec::new()
         }
     };
     for (resource, member) in missing {
-        let at = grown
+        let at = expanded
             .resources
             .iter()
             .position(|found| found.name == resource);
-        let position = at.map_or(Position::default(), |at| grown.positions[at]);
+        let position = at.map_or(Position::default(), |at| expanded.positions[at]);
         let message =
-            format!("something refers to its resource {member:?}, which it does not have");
+            format!("has no nested resource {member:?}, but another resource references it");
         collector.error(source, position, format!("resources.{resource}"), message);
     }
-    let Grown {
+    let ExpandedResources {
         mut resources,
         positions,
         ..
-    } = grown;
-    custom_checks.append(&mut grown.custom_checks);
+    } = expanded;
+    custom_checks.append(&mut expanded.custom_checks);
     providers.add_files(&mut uses);
-    uses.written.sort_unstable();
+    uses.verbatim_nodes.sort_unstable();
     let mut moved = moved(
         sections.moved,
         resources.iter().map(|resource| &*resource.name),
         &mut Reporter { collector, source },
     );
-    move_all_within(&mut moved, &resources, |name| {
-        grown.joints.contains_key(name)
+    extend_moves_to_nested(&mut moved, &resources, |name| {
+        expanded.composites.contains_key(name)
     });
-    let awaiting = grown.joints.iter().filter(|(_, joint)| joint.awaits());
+    let awaiting = expanded
+        .composites
+        .iter()
+        .filter(|(_, joint)| joint.is_deferred());
     let awaiting = awaiting.map(|(path, _)| path.clone()).collect();
     let head = Head {
-        text: head::normal_form(tree.root(), &uses.written, None),
+        text: head::normal_form(tree.root(), &uses.verbatim_nodes, None),
         files: uses.file_contents(),
         written,
     };
     budget::spend(0).ok()?;
-    // The tree of a template of 10^6 resources is as large as what they are compiled to.
+    // Free the tree early: with 10^6 resources it is as large as the compiled definitions.
     drop(tree);
     if !rules.is_empty() {
-        let found = unwritten::add(&mut resources, &rules, input.limits);
-        if let Err(much) = found {
-            let position = positions[much.resource];
-            let path = format!("resources.{}", resources[much.resource].name);
-            collector.error(source, position, path, much.message);
+        let found = implicit::add(&mut resources, &rules, input.limits);
+        if let Err(exceeded) = found {
+            let position = positions[exceeded.resource];
+            let path = format!("resources.{}", resources[exceeded.resource].name);
+            collector.error(source, position, path, exceeded.message);
         }
     }
-    in_order(&mut resources, &positions, source, collector).ok()?;
+    sort_topologically(&mut resources, &positions, source, collector).ok()?;
     if collector.errors() > 0 {
         return None;
     }
     let environment = environment.normal_form();
     let mut parameters = parameters.into_values();
     providers.put_secrets(&mut parameters);
-    if !grown.joints.is_empty() {
-        let said = ParameterValue {
+    if !expanded.composites.is_empty() {
+        let marker = ParameterValue {
             value: true.into(),
             hidden: true,
             given: false,
         };
-        parameters.insert(NESTED.to_owned(), said);
+        parameters.insert(NESTED.to_owned(), marker);
     }
-    parameters.append(&mut grown.kept);
-    keep_heard(&mut parameters, input.previous, &resources);
+    parameters.append(&mut expanded.internal_state);
+    keep_processed_signals(&mut parameters, input.previous, &resources);
     Some(Compiled {
         head,
         environment,
@@ -271,28 +282,32 @@ fn compile_into(
     })
 }
 
-/// Whether a resource refers to a member of another one.
-fn is_needed(resources: &[CompiledResource], (group, member): &(String, String)) -> bool {
-    let of_member = format!("{OF_MEMBER}{member}");
-    let is_it = |attribute: &str| {
+/// Returns whether any resource references `member` of `group`.
+fn is_member_referenced(
+    resources: &[CompiledResource],
+    (group, member): &(String, String),
+) -> bool {
+    let of_member = format!("{MEMBER_PREFIX}{member}");
+    let matches_member = |attribute: &str| {
         let rest = attribute.strip_prefix(&of_member);
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
     };
     let definitions = resources.iter().filter_map(|it| it.definition.as_ref());
     let mut references = definitions.flat_map(|definition| &definition.references);
-    references
-        .any(|found| found.resource == *group && found.attribute.as_deref().is_some_and(is_it))
+    references.any(|found| {
+        found.resource == *group && found.attribute.as_deref().is_some_and(matches_member)
+    })
 }
 
-/// What stands for others has moved with all of them.
-fn move_all_within(
+/// Extends the rename of a nested template or group to all resources inside it.
+fn extend_moves_to_nested(
     moved: &mut Moved,
     resources: &[CompiledResource],
-    stands_for_others: impl Fn(&str) -> bool,
+    is_composite: impl Fn(&str) -> bool,
 ) {
     let outer: Vec<(String, String)> = moved
         .iter()
-        .filter(|(_, new)| stands_for_others(new))
+        .filter(|(_, new)| is_composite(new))
         .map(|(old, new)| (old.clone(), new.clone()))
         .collect();
     if budget::spend(outer.len() * resources.len() / KEYS_PER_STEP).is_err() {
@@ -336,8 +351,8 @@ fn add_parameters(
     );
 }
 
-/// Decides the conditions of a section.
-pub(crate) fn decide(
+/// Evaluates the `conditions` section.
+pub(crate) fn evaluate_conditions(
     section: Option<NodeRef<'_>>,
     scope: Scope<'_>,
     reporter: Reporter<'_>,
@@ -349,17 +364,17 @@ pub(crate) fn decide(
         scope,
         conditions: None,
         reporter,
-        place: Place::default(),
+        place: FieldPath::default(),
         uses: Uses::default(),
         constant: Some("a condition"),
     };
     condition::decide(section, &mut folder)
 }
 
-/// Stands for the neighbours where none may be referred to.
-pub(crate) struct Nobody;
+/// An empty resource namespace, for contexts in which resources cannot be referenced.
+pub(crate) struct NoNeighbours;
 
-impl Neighbours for Nobody {
+impl Neighbours for NoNeighbours {
     fn neighbour(&self, _: &str) -> Neighbour<'_> {
         Neighbour::Missing
     }
@@ -369,13 +384,13 @@ impl Neighbours for Nobody {
     }
 }
 
-/// The resources of one text, by name.
-struct Neighbourhood<'x, 't, 'a> {
+/// The resources of a single template, indexed by name.
+struct TemplateResources<'x, 't, 'a> {
     outlines: &'x [Outline<'t, 'a>],
     index: LookupTable<&'t str, u32>,
 }
 
-impl Neighbours for Neighbourhood<'_, '_, '_> {
+impl Neighbours for TemplateResources<'_, '_, '_> {
     fn neighbour(&self, name: &str) -> Neighbour<'_> {
         match self.index.get(name) {
             Some(index) => self.outlines[*index as usize].as_neighbour(),
@@ -394,11 +409,11 @@ fn check_minimum_size(
     compiler: &mut ResourceCompiler<'_, '_>,
     scope: Scope<'_>,
 ) -> Option<()> {
-    let registry = &compiler.around.environment.registry;
+    let registry = &compiler.context.environment.registry;
     let mut estimator = SizeEstimator::new(scope.files, registry, scope.limits);
     let mut total: usize = 0;
     for outline in outlines {
-        if let State::Nesting(_) = outline.state {
+        if let ResourceKind::Composite(_) = outline.state {
             total = total.saturating_add(estimator.minimum(outline.entry.value));
             compiler.charged(budget::check_expansion(total), outline.entry)?;
         }
@@ -406,20 +421,21 @@ fn check_minimum_size(
     Some(())
 }
 
-/// A whole template, when parameters and conditions are known.
-pub(crate) struct Whole<'x, 't, 'a> {
+/// Compiles the resources and outputs of a template whose parameters and conditions are resolved.
+pub(crate) struct TemplateCompiler<'x, 't, 'a> {
     pub(crate) sections: &'x Sections<'t>,
     pub(crate) scope: Scope<'a>,
     pub(crate) conditions: &'a Conditions,
     pub(crate) source: SourceId,
 }
 
-impl<'t, 'a> Whole<'_, 't, 'a> {
-    /// Adds the resources, in the order of the text, and gives the outputs. `uses`: what those use.
+impl<'t, 'a> TemplateCompiler<'_, 't, 'a> {
+    /// Adds the resources in source order and returns the outputs. The parameters and files used by
+    /// the outputs are recorded in `uses`.
     pub(crate) fn compile(
         &self,
         compiler: &mut ResourceCompiler<'a, '_>,
-        grown: &mut Grown,
+        expanded: &mut ExpandedResources,
         uses: &mut Uses,
     ) -> Option<Vec<CompiledOutput>> {
         let outlines = self.outlines(compiler)?;
@@ -428,7 +444,7 @@ impl<'t, 'a> Whole<'_, 't, 'a> {
             .enumerate()
             .map(|(at, outline)| (outline.name, at as u32))
             .collect();
-        let neighbourhood = Neighbourhood {
+        let neighbourhood = TemplateResources {
             outlines: &outlines,
             index,
         };
@@ -439,10 +455,10 @@ impl<'t, 'a> Whole<'_, 't, 'a> {
         if scope.level.depth == 0 {
             check_minimum_size(&outlines, compiler, scope)?;
         }
-        grown.resources.reserve(outlines.len());
-        grown.positions.reserve(outlines.len());
+        expanded.resources.reserve(outlines.len());
+        expanded.positions.reserve(outlines.len());
         for outline in &outlines {
-            compiler.add(outline, scope, grown);
+            compiler.add(outline, scope, expanded);
             compiler.charged(budget::spend(0), outline.entry)?;
         }
         Some(self.outputs(scope, compiler.collector, uses))
@@ -455,7 +471,7 @@ impl<'t, 'a> Whole<'_, 't, 'a> {
         if section.kind() == NodeKind::Null {
             return Some(Vec::new());
         }
-        let mut tell = |message: String| {
+        let mut report = |message: String| {
             compiler.collector.error(
                 self.source,
                 section.position(),
@@ -464,19 +480,19 @@ impl<'t, 'a> Whole<'_, 't, 'a> {
             );
         };
         let Some(entries) = section.entries() else {
-            tell(format!("must be a map, not {}", section.in_words()));
+            report(format!("must be a map, not {}", section.describe_type()));
             return None;
         };
         if section.len() > self.scope.limits.resources {
-            tell(format!(
-                "there are {} resources; at most {} are taken",
+            report(format!(
+                "the template has {} resources, but the limit is {}",
                 section.len(),
                 self.scope.limits.resources
             ));
             return None;
         }
         if let Err(exhausted) = budget::admit(section.len(), self.scope.level.depth > 0) {
-            tell(exhausted.to_string());
+            report(exhausted.to_string());
             return None;
         }
         let outlines = entries.map(|entry| {
@@ -499,7 +515,7 @@ impl<'t, 'a> Whole<'_, 't, 'a> {
             return Vec::new();
         }
         let Some(entries) = section.entries() else {
-            let message = format!("must be a map, not {}", section.in_words());
+            let message = format!("must be a map, not {}", section.describe_type());
             collector.error(
                 self.source,
                 section.position(),

@@ -1,14 +1,14 @@
-//! Whether a value satisfies its constraints. The same for properties and parameters.
+//! Checks property and parameter values against constraints.
 
-use crate::coercion::{flag_of, number_of, same};
+use crate::coercion::{parse_bool, parse_number, python_eq};
 use anneal_definition::pattern::Pattern;
 use anneal_definition::text_constraint::satisfies;
 use anneal_definition::value::{Value, number_text};
 use anneal_definition::{Constraint, budget};
 use anneal_definition::{ProblemCode, ProblemMessage};
 
-/// A number as it is shown in a message: whole ones without a fraction.
-fn shown_float(value: f64) -> String {
+/// Formats a number for a message, omitting the fraction of whole numbers.
+fn format_bound(value: f64) -> String {
     if value.fract() == 0.0 && value.abs() < 1e15 {
         format!("{value:.0}")
     } else {
@@ -25,8 +25,8 @@ fn bounds(min: Option<String>, max: Option<String>) -> String {
     }
 }
 
-/// What the constraint says, for messages: `range: between 1 and 5`.
-fn in_words(constraint: &Constraint) -> String {
+/// Formats a constraint for a message, as in `range: between 1 and 5`.
+fn describe_constraint(constraint: &Constraint) -> String {
     match constraint {
         Constraint::Length { min, max } => {
             format!(
@@ -36,7 +36,7 @@ fn in_words(constraint: &Constraint) -> String {
         }
         Constraint::Range { min, max } => format!(
             "range: {}",
-            bounds(min.map(shown_float), max.map(shown_float))
+            bounds(min.map(format_bound), max.map(format_bound))
         ),
         Constraint::Modulo { step, offset } => {
             format!("modulo: {offset} more than a multiple of {step}")
@@ -50,15 +50,16 @@ fn in_words(constraint: &Constraint) -> String {
     }
 }
 
-/// What is wrong with a known value: `does not satisfy range: between 1 and 5`.
+/// Describes how a known value violates the constraint, as in
+/// `does not satisfy range: between 1 and 5`.
 ///
 /// `shown` formats the value as the message may quote it.
-pub(crate) fn misfit(
+pub(crate) fn describe_violation(
     value: &Value,
     constraint: &Constraint,
     shown: impl FnOnce() -> String,
 ) -> Option<ProblemMessage> {
-    let words = || in_words(constraint);
+    let words = || describe_constraint(constraint);
     match satisfied(value, constraint) {
         Ok(true) => None,
         Ok(false) => {
@@ -67,9 +68,14 @@ pub(crate) fn misfit(
             let message = ProblemCode::ConstraintViolated.message(text);
             Some(with_rule(message.with("value", shown), constraint))
         }
-        Err(why) => {
-            Some(format!("{} cannot be checked against {}: {why}", shown(), words()).into())
-        }
+        Err(reason) => Some(
+            format!(
+                "{} cannot be checked against {}: {reason}",
+                shown(),
+                words()
+            )
+            .into(),
+        ),
     }
 }
 
@@ -82,8 +88,8 @@ fn with_rule(message: ProblemMessage, constraint: &Constraint) -> ProblemMessage
             .with_optional("max", *max),
         Constraint::Range { min, max } => message
             .with("constraint", "range")
-            .with_optional("min", min.map(shown_float))
-            .with_optional("max", max.map(shown_float)),
+            .with_optional("min", min.map(format_bound))
+            .with_optional("max", max.map(format_bound)),
         Constraint::Modulo { .. } => message.with("constraint", "modulo"),
         Constraint::AllowedValues(values) => {
             let values: Vec<String> = values.iter().map(ToString::to_string).collect();
@@ -98,9 +104,12 @@ fn with_rule(message: ProblemMessage, constraint: &Constraint) -> ProblemMessage
     }
 }
 
-/// Whether a known value satisfies the constraint. A constraint on a kind of value that it does not apply
-/// to is satisfied: the kind is checked elsewhere. So is a custom one that is about more than the text: by whoever
-/// knows what is outside. An error says why it cannot be told.
+/// Returns whether a known value satisfies the constraint, or an error if the check cannot be
+/// performed.
+///
+/// A constraint that does not apply to the value's type is satisfied, because types are checked
+/// separately. A custom constraint that needs an external lookup is also satisfied, because the
+/// caller checks it.
 fn satisfied(value: &Value, constraint: &Constraint) -> Result<bool, String> {
     let value = value.unmarked().0;
     budget::spend_bytes(value.weight())?;
@@ -162,15 +171,15 @@ fn is_allowed(value: &Value, allowed: &[serde_json::Value]) -> bool {
             let candidate = Value::from_json(candidate);
             // An exhausted budget ends the search here, and the caller reports the error.
             budget::spend_bytes(candidate.weight()).is_err()
-                || same(value, &candidate)
+                || python_eq(value, &candidate)
                 || match (value, &candidate) {
                     (Value::Text(text), Value::Number(number)) => *text == number_text(number),
-                    // In quotes they are allowed all the same.
-                    (Value::Number(_), Value::Text(text)) => {
-                        number_of(text).is_some_and(|number| same(value, &Value::Number(number)))
-                    }
-                    (Value::Bool(flag), Value::Text(text)) => flag_of(text) == Some(*flag),
-                    // A string that was given as `yes`, where `yes` is allowed.
+                    // Allowed values may be written as quoted strings.
+                    (Value::Number(_), Value::Text(text)) => parse_number(text)
+                        .is_some_and(|number| python_eq(value, &Value::Number(number))),
+                    (Value::Bool(flag), Value::Text(text)) => parse_bool(text) == Some(*flag),
+                    // An unquoted `yes` is a boolean in the allowed list, but becomes `True` as a
+                    // string value.
                     (Value::Text(text), Value::Bool(flag)) => {
                         *text == if *flag { "True" } else { "False" }
                     }

@@ -1,4 +1,4 @@
-//! Environments: parameter values, defaults, and which resource type stands for which. Knows no resources.
+//! Parses and merges environments: parameter values, parameter defaults and resource type aliases.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use serde_json::{Map, Value as Json};
 use crate::guard::Guards;
 use crate::literal::Reporter;
 use crate::misread::Misread;
-use crate::parameter::{self, Declaration, Given, Strategy};
+use crate::parameter::{self, Declaration, MergeStrategy, SuppliedValue};
 use crate::tree::{Entry, NodeKind, NodeRef};
 
 const SECTIONS: &[&str] = &[
@@ -22,42 +22,46 @@ const SECTIONS: &[&str] = &[
     "parameter_merge_strategies",
 ];
 
-/// Sections and keys that are known and refused, and why.
-const REFUSED: &[(&str, &str)] = &[(
+/// Heat sections and keys that are not supported, each with its error message.
+const UNSUPPORTED: &[(&str, &str)] = &[(
     "event_sinks",
-    "event sinks need OpenStack's message queues; `anneal stack watch` streams events",
+    "event sinks require OpenStack's message queues and are not supported; use `anneal stack \
+     watch` to stream events",
 )];
 
-/// How many aliases may lead to one type: each environment adds one or two.
-const ALIAS_STEPS: usize = 32;
+/// Maximum length of an alias chain. An environment typically adds one or two links.
+const MAX_ALIAS_STEPS: usize = 32;
 
-/// All environments of a stack, merged in their order.
+/// All environments of a stack, merged in order.
 #[derive(Debug, Default)]
 pub(crate) struct Environment {
-    pub(crate) parameters: BTreeMap<String, Given>,
-    pub(crate) defaults: BTreeMap<String, Given>,
-    /// What earlier environments give that later ones don't replace.
-    earlier: Vec<Earlier>,
-    /// By parameter, as the first environment that gives it a value has it.
-    strategies: BTreeMap<String, Strategy>,
+    pub(crate) parameters: BTreeMap<String, SuppliedValue>,
+    pub(crate) defaults: BTreeMap<String, SuppliedValue>,
+    /// Values from earlier environments that must be merged with later values instead of being
+    /// overwritten.
+    earlier: Vec<EarlierValue>,
+    /// The merge strategy of each parameter, fixed by the first environment that sets the
+    /// parameter.
+    strategies: BTreeMap<String, MergeStrategy>,
     pub(crate) registry: Registry,
-    /// As they are written: functions are computed when the parameters are known.
+    /// Unevaluated provider declarations. Their functions are evaluated once the parameters are
+    /// resolved.
     pub(crate) providers: BTreeMap<String, Json>,
 }
 
-/// A value that a later one is merged with.
+/// A value from an earlier environment that is still to be merged with a later value.
 #[derive(Debug)]
-struct Earlier {
+struct EarlierValue {
     is_default: bool,
     parameter: String,
     value: Json,
 }
 
-/// Which type stands for which.
+/// The `resource_registry`: type aliases, hooks and restricted actions.
 #[derive(Debug, Default)]
 pub(crate) struct Registry {
     types: Aliases,
-    /// By resource name.
+    /// Aliases that apply to a single resource, by resource name.
     resources: BTreeMap<String, Aliases>,
     pub(crate) guards: Guards,
 }
@@ -65,7 +69,7 @@ pub(crate) struct Registry {
 #[derive(Debug, Default)]
 struct Aliases {
     exact: BTreeMap<String, String>,
-    /// By what stands before the star.
+    /// Wildcard aliases, keyed by the prefix before the `*`.
     globs: BTreeMap<String, String>,
 }
 
@@ -108,30 +112,32 @@ impl Aliases {
 }
 
 impl Registry {
-    /// The type that a resource's type stands for in the end; an error if aliases go in a circle. `resource`: its name in the stack.
+    /// Follows the aliases of `type_name` to the final type, and fails on a cycle. `resource` is
+    /// the resource's full name in the stack.
     pub(crate) fn resolve(&self, resource: &str, type_name: &str) -> Result<String, String> {
-        self.resolve_but(resource, type_name, |_| false)
+        self.resolve_excluding(resource, type_name, |_| false)
     }
 
-    /// The same, but for aliases that lead to such a template: what stands for a type may use that type.
-    pub(crate) fn resolve_but(
+    /// Like [`Self::resolve`], but ignores aliases to templates for which `is_excluded` is true.
+    /// This lets a template use the type that it overrides.
+    pub(crate) fn resolve_excluding(
         &self,
         resource: &str,
         type_name: &str,
-        is_left_out: impl Fn(&str) -> bool,
+        is_excluded: impl Fn(&str) -> bool,
     ) -> Result<String, String> {
         let own = self.resources.get(resource);
         let mut seen = BTreeSet::new();
         let mut name = type_name.to_owned();
-        for _ in 0..ALIAS_STEPS {
+        for _ in 0..MAX_ALIAS_STEPS {
             let next = own
                 .and_then(|aliases| aliases.find(&name))
                 .or_else(|| self.types.find(&name));
-            match next.filter(|next| !(is_template_file(next) && is_left_out(next))) {
+            match next.filter(|next| !(is_template_file(next) && is_excluded(next))) {
                 Some(next) if next != name => {
                     if !seen.insert(name.clone()) || seen.contains(&next) {
                         return Err(format!(
-                            "the aliases of {type_name:?} in the environment go in a circle"
+                            "the environment's aliases for {type_name:?} form a cycle"
                         ));
                     }
                     name = next;
@@ -140,11 +146,12 @@ impl Registry {
             }
         }
         Err(format!(
-            "more than {ALIAS_STEPS} aliases in the environment lead on from {type_name:?}"
+            "the environment's alias chain for {type_name:?} is longer than \
+             {MAX_ALIAS_STEPS} steps"
         ))
     }
 
-    /// All names that an alias stands under.
+    /// Returns the type names that have an exact alias.
     pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
         self.types.exact.keys().map(String::as_str)
     }
@@ -154,14 +161,14 @@ impl Registry {
         !self.resources.is_empty()
     }
 
-    /// Whether no type stands for another.
+    /// Returns whether the registry has no type aliases.
     pub(crate) fn is_empty(&self) -> bool {
         self.types.exact.is_empty() && self.types.globs.is_empty() && self.resources.is_empty()
     }
 }
 
 impl Environment {
-    /// Merges a further environment; what it says wins.
+    /// Merges another environment, which takes precedence over the earlier environments.
     pub(crate) fn merge(&mut self, root: NodeRef<'_>, reporter: &mut Reporter<'_>) {
         if root.kind() == NodeKind::Null {
             return;
@@ -170,7 +177,7 @@ impl Environment {
             reporter.error(
                 root,
                 "",
-                format!("an environment is a map, not {}", root.in_words()),
+                format!("an environment must be a map, not {}", root.describe_type()),
             );
             return;
         };
@@ -186,7 +193,8 @@ impl Environment {
                 "parameter_merge_strategies" => {}
                 "encrypted_param_names" => {
                     if section.value.len() > 0 {
-                        let message = "it is ignored: members that have an encryption key encrypt all that they store";
+                        let message = "this section is ignored: members with an encryption key encrypt all \
+                         stored data";
                         reporter.warning(section.key, section.name(), message);
                     }
                 }
@@ -198,29 +206,31 @@ impl Environment {
                     self.providers
                         .extend(providers.map(|(name, given)| (name, given.value)));
                 }
-                other => refused_or_unknown(section, other, "section", SECTIONS, other, reporter),
+                other => report_unsupported_or_unknown(
+                    section, other, "section", SECTIONS, other, reporter,
+                ),
             }
         }
     }
 
-    /// Values of a further environment, and what has to be merged with them.
+    /// Adds the values of a section, and records the earlier values that must be merged with them.
     fn add_values(
         &mut self,
         section: Entry<'_>,
-        strategies: &BTreeMap<String, Strategy>,
+        strategies: &BTreeMap<String, MergeStrategy>,
         reporter: &mut Reporter<'_>,
     ) {
         let is_default = section.name() == "parameter_defaults";
         let mut given = BTreeMap::new();
         values(section, &mut given, reporter);
         for (name, given) in given {
-            let there = match is_default {
+            let target = match is_default {
                 true => &mut self.defaults,
                 false => &mut self.parameters,
             };
-            // Left blank it is as if it were not there: what an earlier environment says stays.
+            // A null value counts as unset, so the value from an earlier environment is retained.
             if given.value.is_null() {
-                there.entry(name).or_insert(given);
+                target.entry(name).or_insert(given);
                 continue;
             }
             let own = strategies.get(&name).copied();
@@ -229,7 +239,7 @@ impl Environment {
             let strategy = own.or(first).unwrap_or(default);
             if first.is_some_and(|first| first != strategy) {
                 let message =
-                    "another environment before this one has another merge strategy for it";
+                    "the merge strategy for this parameter conflicts with an earlier environment";
                 let position = given.position.unwrap_or_default();
                 let path = format!("{}.{name}", section.name());
                 reporter
@@ -237,10 +247,10 @@ impl Environment {
                     .error(reporter.source, position, path, message.to_owned());
             }
             self.strategies.insert(name.clone(), strategy);
-            let before = there.insert(name.clone(), given);
-            let is_merged = strategy != Strategy::Overwrite;
+            let before = target.insert(name.clone(), given);
+            let is_merged = strategy != MergeStrategy::Overwrite;
             if let Some(before) = before.filter(|before| is_merged && !before.value.is_null()) {
-                self.earlier.push(Earlier {
+                self.earlier.push(EarlierValue {
                     is_default,
                     parameter: name,
                     value: before.value,
@@ -249,38 +259,41 @@ impl Environment {
         }
     }
 
-    /// Merges the values of declared parameters, whose kinds say how.
+    /// Merges the values of the declared parameters according to their types and merge strategies.
     pub(crate) fn merge_values(&mut self, declared: &[Declaration], collector: &mut Collector) {
-        // The last one first, so that each is put before what was merged already.
+        // Iterate in reverse, so that each value is prepended to the result merged so far.
         for earlier in std::mem::take(&mut self.earlier).into_iter().rev() {
             let name = &earlier.parameter;
             let Some(declared) = declared.iter().find(|declared| declared.name == *name) else {
                 continue;
             };
-            let there = match earlier.is_default {
+            let target = match earlier.is_default {
                 true => &mut self.defaults,
                 false => &mut self.parameters,
             };
-            // What is given beside the environments counts alone.
-            let Some((later, position)) = there
+            // An explicit parameter value has no position, and is never merged with environment
+            // values.
+            let Some((later, position)) = target
                 .get_mut(name)
                 .and_then(|later| later.position.map(|position| (later, position)))
             else {
                 continue;
             };
             let strategy = self.strategies.get(name).copied().unwrap_or_default();
-            match parameter::merged(declared, &earlier.value, &later.value, strategy) {
+            match parameter::merge_parameter(declared, &earlier.value, &later.value, strategy) {
                 Ok(merged) => later.value = merged,
                 Err(message) => {
                     let path = format!("parameters.{name}");
-                    let message = format!("it can't be merged with an earlier value: {message}");
+                    let message = format!(
+                        "cannot merge with the value from an earlier environment: {message}"
+                    );
                     collector.error(later.source, position, path, message);
                 }
             }
         }
     }
 
-    /// The normal form of what later compilations need: all but the parameter values.
+    /// Returns the normal form that later compilations need. Parameter values are omitted.
     pub(crate) fn normal_form(&self) -> String {
         let mut registry = self.registry.types.to_json();
         if !self.registry.resources.is_empty() || !self.registry.guards.is_empty() {
@@ -312,12 +325,12 @@ impl Environment {
         let providers = self.providers.iter();
         Json::Object(
             providers
-                .map(|(name, said)| (name.clone(), said.clone()))
+                .map(|(name, declaration)| (name.clone(), declaration.clone()))
                 .collect(),
         )
     }
 
-    /// The providers as a text of their own.
+    /// Serializes the `providers` section as a separate document.
     pub(crate) fn providers_text(&self) -> String {
         let mut out = String::new();
         write_json_value(&self.providers_json(), &mut out);
@@ -325,23 +338,29 @@ impl Environment {
     }
 }
 
-/// How values are merged: by parameter, and under `default`.
-fn strategies(section: NodeRef<'_>, reporter: &mut Reporter<'_>) -> BTreeMap<String, Strategy> {
+/// Parses `parameter_merge_strategies`. The keys are parameter names or `default`.
+fn strategies(
+    section: NodeRef<'_>,
+    reporter: &mut Reporter<'_>,
+) -> BTreeMap<String, MergeStrategy> {
     let path = "parameter_merge_strategies";
     if section.entries().is_none() && section.kind() != NodeKind::Null {
-        let message = format!("must be a map, not {}", section.in_words());
+        let message = format!("must be a map, not {}", section.describe_type());
         reporter.error(section, path, message);
     }
     let mut strategies = BTreeMap::new();
     for entry in section.entries().into_iter().flatten() {
-        let word = entry.value.written();
-        match Strategy::WORDS.iter().find(|(known, _)| *known == word) {
+        let word = entry.value.raw_text();
+        match MergeStrategy::NAMES
+            .iter()
+            .find(|(known, _)| *known == word)
+        {
             Some((_, strategy)) => {
                 strategies.insert(entry.name().to_owned(), *strategy);
             }
             None => {
                 let path = format!("{path}.{}", entry.name());
-                let known = Strategy::WORDS.iter().map(|(known, _)| *known);
+                let known = MergeStrategy::NAMES.iter().map(|(known, _)| *known);
                 reporter.unknown(entry.value, path, "merge strategy", word, known);
             }
         }
@@ -349,7 +368,7 @@ fn strategies(section: NodeRef<'_>, reporter: &mut Reporter<'_>) -> BTreeMap<Str
     strategies
 }
 
-/// JSON in the one form that all stored texts have.
+/// Writes JSON in the normal form shared by all stored documents.
 fn write_json_value(json: &Json, out: &mut String) {
     match json {
         Json::Number(number) => anneal_definition::body::write_number(number, out),
@@ -380,31 +399,31 @@ fn write_json_value(json: &Json, out: &mut String) {
     }
 }
 
-fn refused_or_unknown(
+fn report_unsupported_or_unknown(
     entry: Entry<'_>,
     word: &str,
-    what: &str,
+    category: &str,
     known: &[&str],
     path: &str,
     reporter: &mut Reporter<'_>,
 ) {
-    // An exported environment has all sections, and most of them empty.
+    // Exported environments contain every section, so accept unsupported sections that are empty.
     let is_empty = match entry.value.kind() {
         NodeKind::Null => true,
         NodeKind::List | NodeKind::Map => entry.value.len() == 0,
         _ => false,
     };
-    match REFUSED.iter().find(|(refused, _)| *refused == word) {
+    match UNSUPPORTED.iter().find(|(refused, _)| *refused == word) {
         Some(_) if is_empty => return,
-        Some((_, why)) => reporter.error(entry.key, path, *why),
-        None => reporter.unknown(entry.key, path, what, word, known.iter().copied()),
+        Some((_, reason)) => reporter.error(entry.key, path, *reason),
+        None => reporter.unknown(entry.key, path, category, word, known.iter().copied()),
     };
 }
 
-/// Parameter values of a section, or of a `parameters` map given elsewhere.
+/// Reads the parameter values of an environment section, or of the `parameters` section of a patch.
 pub(crate) fn values(
     section: Entry<'_>,
-    values: &mut BTreeMap<String, Given>,
+    values: &mut BTreeMap<String, SuppliedValue>,
     reporter: &mut Reporter<'_>,
 ) {
     if section.value.kind() == NodeKind::Null {
@@ -414,7 +433,7 @@ pub(crate) fn values(
         reporter.error(
             section.value,
             section.name(),
-            format!("must be a map, not {}", section.value.in_words()),
+            format!("must be a map, not {}", section.value.describe_type()),
         );
         return;
     };
@@ -424,13 +443,13 @@ pub(crate) fn values(
             .literal(entry.value, &path)
             .map(|value: Value| value.to_json())
         {
-            let given = Given {
+            let given = SuppliedValue {
                 value,
                 source: reporter.source,
                 position: Some(entry.value.position()),
                 misread: Misread::all_in(entry.value),
             };
-            // Left blank it is as if it were not there: what an earlier environment says stays.
+            // A null value counts as unset, so an existing value is retained.
             if given.value.is_null() && values.contains_key(entry.name()) {
                 continue;
             }
@@ -448,7 +467,7 @@ impl Registry {
             reporter.error(
                 section.value,
                 section.name(),
-                format!("must be a map, not {}", section.value.in_words()),
+                format!("must be a map, not {}", section.value.describe_type()),
             );
             return;
         };
@@ -469,7 +488,7 @@ impl Registry {
                     reporter.error(
                         entry.value,
                         path,
-                        format!("must be a map, not {}", entry.value.in_words()),
+                        format!("must be a map, not {}", entry.value.describe_type()),
                     );
                 }
                 _ => alias(entry, &path, &mut self.types, reporter),
@@ -477,7 +496,8 @@ impl Registry {
         }
     }
 
-    /// `outer`: what stands before the resource's name in the stack.
+    /// Merges the registry entries of a resource. `outer` is the path prefix of the resource in the
+    /// stack.
     fn merge_resource(
         &mut self,
         resource: Entry<'_>,
@@ -490,13 +510,13 @@ impl Registry {
             reporter.error(
                 resource.value,
                 path,
-                format!("must be a map, not {}", resource.value.in_words()),
+                format!("must be a map, not {}", resource.value.describe_type()),
             );
             return;
         };
         for entry in entries {
             let path = format!("{path}.{}", entry.name());
-            if self.guards.take(&name, entry, &path, reporter) {
+            if self.guards.merge_entry(&name, entry, &path, reporter) {
             } else if entry.value.kind() == NodeKind::Map {
                 self.merge_resource(entry, &format!("{name}/"), &path, reporter);
             } else {
@@ -511,7 +531,7 @@ impl Registry {
     }
 }
 
-/// Whether a type name is the name of a template file.
+/// Returns whether a type name refers to a template file.
 pub(crate) fn is_template_file(type_name: &str) -> bool {
     [".yaml", ".yml", ".template", ".json"]
         .iter()
@@ -521,14 +541,21 @@ pub(crate) fn is_template_file(type_name: &str) -> bool {
 fn alias(entry: Entry<'_>, path: &str, aliases: &mut Aliases, reporter: &mut Reporter<'_>) {
     match entry.value.text() {
         Some(value) if value.ends_with('*') && !entry.name().ends_with('*') => {
-            reporter.error(entry.value, path, "a pattern can stand only for a pattern");
+            reporter.error(
+                entry.value,
+                path,
+                "an alias can map to a wildcard only if its own name ends with `*`",
+            );
         }
         Some(value) if !value.is_empty() => aliases.set(entry.name(), value),
         _ => {
             reporter.error(
                 entry.value,
                 path,
-                format!("must be the name of a type, not {}", entry.value.in_words()),
+                format!(
+                    "must be the name of a type, not {}",
+                    entry.value.describe_type()
+                ),
             );
         }
     }

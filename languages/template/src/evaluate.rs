@@ -1,9 +1,10 @@
-//! What a definition's properties are, once what it refers to is known. Knows bodies, no templates.
+//! Evaluates definition bodies against the attributes of the resources that they reference. This
+//! module does not depend on template syntax.
 
 use anneal_definition::value::{Callee, Entries, Value, json_weight};
 use anneal_definition::{
-    EvaluateError, Evaluated, EvaluatedOutput, Known, Limits, Lookup, PartlyEvaluated, Reference,
-    body, budget, push_pointer,
+    EvaluateError, Evaluated, EvaluatedOutput, KnownValue, Limits, Lookup, PartlyEvaluated,
+    Reference, body, budget, push_pointer,
 };
 use serde_json::{Map, Value as Json};
 
@@ -12,8 +13,8 @@ use crate::function::{self, Function};
 /// Runs one evaluation on the budget.
 fn metered<T>(job: impl FnOnce() -> Result<T, EvaluateError>) -> Result<T, EvaluateError> {
     budget::metered(&Limits::default(), || {
-        // A preview evaluates every definition of a stack on one budget. Evaluations that a
-        // `Lookup` starts belong to the outer one.
+        // A preview evaluates every definition of a stack on a single budget. Evaluations that a
+        // `Lookup` starts are part of the outer evaluation and earn no credit.
         if budget::depth() == 1 {
             budget::credit_resource();
         }
@@ -24,11 +25,11 @@ fn metered<T>(job: impl FnOnce() -> Result<T, EvaluateError>) -> Result<T, Evalu
     })
 }
 
-/// A definition's properties; an error if anything that it refers to is not known.
+/// Evaluates a definition's properties. Fails if any referenced value is unknown.
 pub fn evaluate(body: &[u8], lookup: &dyn Lookup) -> Result<Evaluated, EvaluateError> {
     let (type_name, properties) = body::decode_resource(body, function::resolve)?;
     let properties = metered(|| Evaluation::new(lookup, false).entries(properties))?;
-    let found = Findings::in_entries(&properties);
+    let found = PointerCollector::in_entries(&properties);
     Ok(Evaluated {
         type_name,
         properties: json_entries(&properties),
@@ -36,14 +37,14 @@ pub fn evaluate(body: &[u8], lookup: &dyn Lookup) -> Result<Evaluated, EvaluateE
     })
 }
 
-/// A definition's properties as far as they are known.
+/// Evaluates a definition's properties, and lists the unknown values instead of failing.
 pub fn evaluate_partial(
     body: &[u8],
     lookup: &dyn Lookup,
 ) -> Result<PartlyEvaluated, EvaluateError> {
     let (type_name, properties) = body::decode_resource(body, function::resolve)?;
     let properties = metered(|| Evaluation::new(lookup, true).entries(properties))?;
-    let found = Findings::in_entries(&properties);
+    let found = PointerCollector::in_entries(&properties);
     let properties = json_entries(&properties);
     Ok(PartlyEvaluated {
         type_name,
@@ -53,19 +54,19 @@ pub fn evaluate_partial(
     })
 }
 
-/// An output's value as far as it is known.
+/// Evaluates an output, and lists the unknown values instead of failing.
 pub fn evaluate_output(body: &[u8], lookup: &dyn Lookup) -> Result<EvaluatedOutput, EvaluateError> {
     evaluate_value(body::decode_output(body, function::resolve)?, lookup)
 }
 
-/// A value as far as it is known.
+/// Evaluates a decoded value, and lists the unknown values instead of failing.
 pub(crate) fn evaluate_value(
     value: Value,
     lookup: &dyn Lookup,
 ) -> Result<EvaluatedOutput, EvaluateError> {
     let value = metered(|| Evaluation::new(lookup, true).value(value))?;
-    let mut found = Findings::default();
-    found.look(&value, &mut String::new(), false);
+    let mut found = PointerCollector::default();
+    found.visit(&value, &mut String::new(), false);
     Ok(EvaluatedOutput {
         value: value.to_json(),
         unknown: found.unknown,
@@ -82,12 +83,12 @@ fn json_entries(entries: &Entries) -> Map<String, Json> {
 
 struct Evaluation<'a> {
     lookup: &'a dyn Lookup,
-    /// What is not known becomes unknown instead of an error.
+    /// If true, an unresolved reference becomes `Value::Unknown` instead of an error.
     partial: bool,
-    /// Where it is, as a JSON pointer.
+    /// JSON pointer to the value being evaluated.
     path: String,
     limits: Limits,
-    /// Bytes of what was put in the place of functions so far.
+    /// Total size of the function results so far, in bytes.
     gathered_bytes: usize,
 }
 
@@ -129,20 +130,22 @@ impl<'a> Evaluation<'a> {
             Value::Map(entries) => self.entries(entries).map(Value::Map),
             Value::Sensitive(inner) => Ok(self.value(*inner)?.marked(true)),
             Value::Call(call) => {
-                // A path within arguments would point to nothing the user wrote.
+                // Report errors at the call itself. A path into the arguments would not match the
+                // user's source.
                 let length = self.path.len();
                 let arguments = self.value(call.arguments)?;
                 self.path.truncate(length);
                 let value = self.call(call.function, arguments)?;
-                self.gather(&value)?;
+                self.charge_result(&value)?;
                 Ok(value)
             }
             known => Ok(known),
         }
     }
 
-    /// A few lines can name a large attribute a thousand times.
-    fn gather(&mut self, value: &Value) -> Result<(), EvaluateError> {
+    /// Charges a function result against the size limit. A short template can reference a large
+    /// attribute thousands of times.
+    fn charge_result(&mut self, value: &Value) -> Result<(), EvaluateError> {
         function::check_depth(value, &self.limits).map_err(|message| EvaluateError::Value {
             path: self.path.clone(),
             message,
@@ -156,12 +159,12 @@ impl<'a> Evaluation<'a> {
         }
         Err(EvaluateError::Value {
             path: self.path.clone(),
-            message: format!("what is put together up to here has more than {limit} bytes"),
+            message: format!("function results exceed the total size limit of {limit} bytes"),
         })
     }
 
     fn call(&self, callee: Callee, arguments: Value) -> Result<Value, EvaluateError> {
-        let function = Function::in_body(callee.name)
+        let function = Function::from_body_name(callee.name)
             .ok_or_else(|| EvaluateError::Body(format!("{} is not a HOT function", callee.name)))?;
         if arguments.has_unknown() {
             return Ok(Value::Unknown);
@@ -176,13 +179,13 @@ impl<'a> Evaluation<'a> {
                     self.known(self.lookup.reference_id(resource), resource, None)
                 }
                 _ => Err(EvaluateError::Body(
-                    "get_resource names no resource".to_owned(),
+                    "get_resource has no resource name".to_owned(),
                 )),
             },
             Function::GetAttr => match &arguments {
                 Value::List(parts) => self.attribute(parts),
                 _ => Err(EvaluateError::Body(
-                    "get_attr names no attribute".to_owned(),
+                    "get_attr has no attribute name".to_owned(),
                 )),
             },
             _ => function::apply(function, arguments, &self.limits).map_err(|message| {
@@ -198,7 +201,7 @@ impl<'a> Evaluation<'a> {
     fn attribute(&self, parts: &[Value]) -> Result<Value, EvaluateError> {
         let [Value::Text(resource), Value::Text(attribute), path @ ..] = parts else {
             return Err(EvaluateError::Body(
-                "get_attr names no attribute".to_owned(),
+                "get_attr has no attribute name".to_owned(),
             ));
         };
         let whole = self.known(
@@ -215,7 +218,7 @@ impl<'a> Evaluation<'a> {
 
     fn known(
         &self,
-        known: Option<Known>,
+        known: Option<KnownValue>,
         resource: &str,
         attribute: Option<&str>,
     ) -> Result<Value, EvaluateError> {
@@ -244,46 +247,47 @@ impl<'a> Evaluation<'a> {
 }
 
 #[derive(Default)]
-struct Findings {
+struct PointerCollector {
     unknown: Vec<String>,
     sensitive: Vec<String>,
 }
 
-impl Findings {
+impl PointerCollector {
     fn in_entries(entries: &Entries) -> Self {
         let mut found = Self::default();
-        found.look_into(entries, &mut String::new(), false);
+        found.visit_entries(entries, &mut String::new(), false);
         found
     }
 
-    fn look_into(&mut self, entries: &Entries, path: &mut String, masked: bool) {
+    fn visit_entries(&mut self, entries: &Entries, path: &mut String, masked: bool) {
         for (key, value) in entries {
             let length = path.len();
             push_pointer(path, key);
-            self.look(value, path, masked);
+            self.visit(value, path, masked);
             path.truncate(length);
         }
     }
 
-    /// `masked`: something around it is in the list already.
-    fn look(&mut self, value: &Value, path: &mut String, masked: bool) {
+    /// Records the unknown and sensitive parts of `value`. `masked` is true if an enclosing value
+    /// is already recorded as sensitive.
+    fn visit(&mut self, value: &Value, path: &mut String, masked: bool) {
         match value {
             Value::Unknown | Value::Call(_) => self.unknown.push(path.clone()),
             Value::Sensitive(inner) => {
                 if !masked {
                     self.sensitive.push(path.clone());
                 }
-                self.look(inner, path, true);
+                self.visit(inner, path, true);
             }
             Value::List(items) => {
                 for (index, item) in items.iter().enumerate() {
                     let length = path.len();
                     push_pointer(path, &index.to_string());
-                    self.look(item, path, masked);
+                    self.visit(item, path, masked);
                     path.truncate(length);
                 }
             }
-            Value::Map(entries) => self.look_into(entries, path, masked),
+            Value::Map(entries) => self.visit_entries(entries, path, masked),
             _ => {}
         }
     }
@@ -301,16 +305,16 @@ mod tests {
             Some("7".to_owned())
         }
 
-        fn reference_id(&self, resource: &str) -> Option<Known> {
+        fn reference_id(&self, resource: &str) -> Option<KnownValue> {
             self.attribute(resource, "")
         }
 
-        fn attribute(&self, resource: &str, attribute: &str) -> Option<Known> {
+        fn attribute(&self, resource: &str, attribute: &str) -> Option<KnownValue> {
             let found = self
                 .0
                 .iter()
                 .find(|(r, a, ..)| *r == resource && *a == attribute)?;
-            Some(Known {
+            Some(KnownValue {
                 value: found.2.clone(),
                 sensitive: found.3,
             })
@@ -322,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn references_are_replaced_and_functions_over_them_computed() {
+    fn resolves_references_and_evaluates_functions() {
         let lookup = Attributes(vec![
             ("web", "", json!("id-1"), false),
             ("web", "ips", json!(["a", {"b": "c"}]), false),
@@ -340,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_computed_from_a_secret_is_a_secret() {
+    fn value_derived_from_a_secret_is_sensitive() {
         let lookup = Attributes(vec![("r", "value", json!("s3"), true)]);
         let body = body(
             r#"{"a":{"$call":["list_join",["",[{"$call":["get_attr",["r","value"]]}]]]},"b":{"c/d":[{"$sensitive":1},2]}}"#,
@@ -351,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn an_engine_is_told_what_is_missing_and_a_preview_what_is_unknown() {
+    fn unknown_reference_fails_unless_evaluation_is_partial() {
         let lookup = Attributes(vec![]);
         let body = body(
             r#"{"a":1,"b":[{"$call":["list_join",["",[{"$call":["get_attr",["r","value"]]}]]]}]}"#,
@@ -373,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn a_function_that_refuses_its_values_says_where() {
+    fn function_error_includes_its_path() {
         let lookup = Attributes(vec![("r", "value", json!(5), false)]);
         let body = body(
             r#"{"a":{"b":{"$call":["list_join",["",[{"$call":["get_attr",["r","value"]]}]]]}}}"#,
@@ -381,7 +385,7 @@ mod tests {
         let error = evaluate(&body, &lookup).unwrap_err();
         assert_eq!(
             error.to_string(),
-            "/a/b: list_join: joins strings, maps and lists, not a number; quote it, or put it into a text with str_replace"
+            "/a/b: list_join: list items must be strings, maps or lists, not a number; quote it or convert it to a string with str_replace"
         );
         let whole =
             br#"{"v":1,"value":{"$call":["digest",["md5",{"$call":["get_attr",["r","value"]]}]]}}"#;

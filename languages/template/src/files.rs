@@ -1,4 +1,4 @@
-//! Which files a text includes, so that the caller can fetch them. Knows no files.
+//! Finds the files that a document includes, so that the caller can fetch them. Performs no I/O.
 
 use std::sync::Arc;
 
@@ -7,34 +7,34 @@ use anneal_definition::{Files, Limits, Problems, SourceText};
 
 use crate::environment::is_template_file;
 use crate::function::Function;
-use crate::source::says_nothing;
+use crate::source::is_blank;
 use crate::tree::{Entry, NodeRef, Tree};
 
 /// The resource type whose `template` property contains a whole template.
 pub(crate) const STACK: &str = "OS::Heat::Stack";
 
-/// A file that a text includes.
+/// A reference to an included file.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FileReference {
-    /// The path as the text has it: relative to the text's own place.
+    /// The path as written, relative to the including document.
     pub path: String,
-    /// Line, from 1.
+    /// Line number, starting at 1.
     pub line: u32,
-    /// Column in characters, from 1.
+    /// Column in characters, starting at 1.
     pub column: u32,
-    /// It is named as a resource type, and may include files itself.
+    /// Whether the file is used as a resource type, and so may include further files.
     pub is_template: bool,
 }
 
-/// Every file that a template, patch or environment includes by `get_file` or names as a type, in the order of the text, each use. Only the
-/// text's syntax is checked.
+/// Returns every use of a file in a template, patch or environment, in source order. A file is used
+/// through `get_file` or as a resource type. Only the document's syntax is checked.
 pub fn files_used(text: SourceText<'_>, limits: &Limits) -> Result<Vec<FileReference>, Problems> {
     let mut collector = Collector::new(limits.problems);
     let source = collector.source(text.name);
     let mut found = Vec::new();
     match Tree::read(text.text, limits) {
-        // Whoever compiles it says so.
-        Err(_) if says_nothing(text.text) => {}
+        // The compiler reports blank documents.
+        Err(_) if is_blank(text.text) => {}
         Err(error) => {
             collector.error(source, error.position, String::new(), error.message);
         }
@@ -61,8 +61,8 @@ pub fn files_used(text: SourceText<'_>, limits: &Limits) -> Result<Vec<FileRefer
                         }
                         None => {
                             let message = format!(
-                                "get_file takes a path as it is, not {}",
-                                entry.value.in_words()
+                                "get_file requires a literal path, not {}",
+                                entry.value.describe_type()
                             );
                             collector.error(source, position, String::new(), message);
                         }
@@ -72,17 +72,17 @@ pub fn files_used(text: SourceText<'_>, limits: &Limits) -> Result<Vec<FileRefer
         }
     }
     collector.finish()?;
-    // A file that is both is a template first.
+    // If a file is used both ways at the same position, list the template use first.
     found.sort_by_key(|file| (file.line, file.column, file.path.clone(), !file.is_template));
     Ok(found)
 }
 
-/// Templates that stand for types: as the `type` of a resource, in the list of a chain, and in an environment; and that of an
-/// `OS::Heat::Stack`.
+/// Returns the nested templates that `entry` names: in a resource's `type`, the list of a
+/// `ResourceChain`, a `resource_registry`, or the `template` of an `OS::Heat::Stack`.
 fn templates_in(entry: Entry<'_>) -> Vec<FileReference> {
     let mut named = Vec::new();
     match entry.name() {
-        // So it is called in CloudFormation's form.
+        // CloudFormation spells the key `Type`.
         "type" | "Type" => named.push(entry.value),
         "resources" => named.extend(entry.value.items().into_iter().flatten()),
         "resource_registry" => {
@@ -121,8 +121,9 @@ fn templates_in(entry: Entry<'_>) -> Vec<FileReference> {
     named.into_iter().filter_map(template).collect()
 }
 
-/// The path under which a file is supplied that a text in this folder names: relative ones lead from there.
-pub fn path_from(folder: &str, path: &str) -> String {
+/// Resolves `path` relative to `folder`, giving the key under which the file is supplied. Absolute
+/// paths and URLs are unchanged.
+pub fn resolve_path(folder: &str, path: &str) -> String {
     if folder.is_empty() || path.starts_with('/') || path.contains("://") {
         return path.to_owned();
     }
@@ -139,19 +140,19 @@ pub fn path_from(folder: &str, path: &str) -> String {
     steps.join("/")
 }
 
-/// The folder of a file, empty if its path names none.
+/// Returns the directory part of `path`, which is empty for a bare file name.
 pub fn folder_of(path: &str) -> &str {
     path.rsplit_once('/').map_or("", |(folder, _)| folder)
 }
 
-/// The supplied file that a text in this folder names, and the path under which it is supplied.
+/// Looks up a file referenced from a document in `folder`. Returns the file's key and contents.
 pub(crate) fn find<'f>(
     files: &'f Files,
     folder: &str,
     path: &str,
 ) -> Option<(&'f String, &'f Arc<[u8]>)> {
-    let found = files.get_key_value(&path_from(folder, path));
-    // A client may have written out where each file is.
+    let found = files.get_key_value(&resolve_path(folder, path));
+    // The client may have resolved the paths already.
     found.or_else(|| files.get_key_value(path))
 }
 
@@ -173,13 +174,13 @@ mod tests {
     }
 
     #[test]
-    fn every_use_of_a_file_is_found_with_its_place() {
+    fn finds_every_file_use_with_its_position() {
         let text = "a:\n  - {get_file: x}\nb: {if: [c, {get_file: y}, {get_file: x}]}\nc: {get_file: z, other: 1}\n";
         assert_eq!(used(text).unwrap(), ["2:16:x", "3:24:y", "3:39:x"]);
     }
 
     #[test]
-    fn templates_are_found_wherever_they_stand_for_a_type() {
+    fn finds_templates_used_as_types() {
         let text = "resources:
   a: {type: web.yaml}
   b: {type: OS::Heat::ResourceGroup, properties: {resource_def: {type: lib/db.yaml}}}
@@ -192,7 +193,7 @@ resource_registry: {My::Own: own.yaml, resources: {d: {X: d.yaml}}}
     }
 
     #[test]
-    fn the_template_of_a_stack_is_read_for_what_it_names_itself() {
+    fn stack_template_is_listed_as_template_and_file() {
         let text = "a: {type: OS::Heat::Stack, properties: {template: {get_file: far.yaml}}}\n";
         let text = SourceText {
             name: "t.yaml",
@@ -207,23 +208,23 @@ resource_registry: {My::Own: own.yaml, resources: {d: {X: d.yaml}}}
     }
 
     #[test]
-    fn a_relative_path_leads_from_the_folder_of_its_text() {
-        assert_eq!(path_from("", "./x"), "./x");
-        assert_eq!(path_from("lib", "./x"), "lib/x");
-        assert_eq!(path_from("lib/web", "../x"), "lib/x");
-        assert_eq!(path_from("../lib", "../../x"), "../../x");
-        assert_eq!(path_from("lib", "/x"), "/x");
-        assert_eq!(path_from("file:///srv/lib", "../x"), "file:///srv/x");
-        assert_eq!(path_from("lib", "file:///x"), "file:///x");
+    fn relative_path_is_resolved_against_the_including_folder() {
+        assert_eq!(resolve_path("", "./x"), "./x");
+        assert_eq!(resolve_path("lib", "./x"), "lib/x");
+        assert_eq!(resolve_path("lib/web", "../x"), "lib/x");
+        assert_eq!(resolve_path("../lib", "../../x"), "../../x");
+        assert_eq!(resolve_path("lib", "/x"), "/x");
+        assert_eq!(resolve_path("file:///srv/lib", "../x"), "file:///srv/x");
+        assert_eq!(resolve_path("lib", "file:///x"), "file:///x");
         assert_eq!((folder_of("lib/web/x"), folder_of("x")), ("lib/web", ""));
     }
 
     #[test]
-    fn a_path_that_is_computed_cannot_be_fetched_beforehand() {
+    fn computed_path_is_rejected() {
         let error = used("a: {get_file: {get_param: p}}\n").unwrap_err();
         assert_eq!(
             error,
-            "t.yaml:1:15: get_file takes a path as it is, not a map\n"
+            "t.yaml:1:15: get_file requires a literal path, not a map\n"
         );
     }
 }

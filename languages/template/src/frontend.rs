@@ -3,21 +3,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use anneal_definition::nested::{DeployedGroups, Inside};
+use anneal_definition::nested::{DeployedGroups, NestedView};
 use anneal_definition::{
     Compiled, CompiledPatch, EvaluateError, Evaluated, EvaluatedOutput, Evaluator, Frontend, Input,
-    Limits, Locator, Lookup, ParameterValues, PartlyEvaluated, PatchInput, Problems, RenderError,
-    SourceText, StoredText, WholeText,
+    Limits, Locator, Lookup, ParameterValues, PartlyEvaluated, PatchInput, PatchedTemplate,
+    Problems, RenderError, SourceText, StoredText,
 };
 use serde_json::Value as Json;
 
-use crate::compile::nested::{Through, bring_heard, longest_pause_ms, nests, refusing};
-use crate::compile::provider::bring_provider_secrets;
-use crate::compile::{compile_update, inside};
+use crate::compile::nested::{
+    NestedLookup, carry_scaling_state, is_composite_type, longest_pause_ms, with_rejection,
+};
+use crate::compile::provider::carry_provider_secrets;
+use crate::compile::{compile_update, inspect_nested};
 use crate::evaluate::{evaluate, evaluate_output, evaluate_partial};
-use crate::listed::declared_parameters;
-use crate::locate::Places;
-use crate::patch::{compile_patch, needs_whole, patched};
+use crate::introspect::declared_parameters;
+use crate::locate::SourceLocator;
+use crate::patch::{compile_patch, merge_patch, needs_full_compile};
 use crate::render::render_template;
 
 /// The front end for Heat Orchestration Templates (HOT), including the CloudFormation syntax that
@@ -49,10 +51,16 @@ impl Evaluator for Hot {
     fn evaluate_inside(
         &self,
         body: &[u8],
-        inside: &Inside,
+        inside: &NestedView,
         values: &dyn Lookup,
     ) -> Result<EvaluatedOutput, EvaluateError> {
-        evaluate_output(body, &Through { inside, values })
+        evaluate_output(
+            body,
+            &NestedLookup {
+                view: inside,
+                values,
+            },
+        )
     }
 }
 
@@ -72,7 +80,7 @@ impl Frontend for Hot {
         parameters: &ParameterValues,
         limits: &Limits,
     ) -> bool {
-        needs_whole(patch, environment, parameters, limits)
+        needs_full_compile(patch, environment, parameters, limits)
     }
 
     fn compile_patch(&self, input: &PatchInput<'_>) -> Result<CompiledPatch, Problems> {
@@ -85,8 +93,8 @@ impl Frontend for Hot {
         patch: SourceText<'_>,
         parameters: &BTreeMap<String, Json>,
         limits: &Limits,
-    ) -> Result<WholeText, Problems> {
-        patched(stored, patch, parameters, limits)
+    ) -> Result<PatchedTemplate, Problems> {
+        merge_patch(stored, patch, parameters, limits)
     }
 
     fn render(
@@ -105,7 +113,7 @@ impl Frontend for Hot {
     }
 
     fn locator(&self, source: &str, limits: &Limits) -> Box<dyn Locator> {
-        Box::new(Places::of(source, limits))
+        Box::new(SourceLocator::of(source, limits))
     }
 
     fn keep_across_rollback(
@@ -115,16 +123,16 @@ impl Frontend for Hot {
         texts: [&str; 2],
         has_resource: &dyn Fn(&str) -> bool,
     ) {
-        bring_provider_secrets(values, present, texts);
-        bring_heard(values, present, has_resource);
+        carry_provider_secrets(values, present, texts);
+        carry_scaling_state(values, present, has_resource);
     }
 
     fn nests(&self, type_name: &str) -> bool {
-        nests(type_name)
+        is_composite_type(type_name)
     }
 
-    fn inside(&self, input: &Input<'_>, resource: &str) -> Result<Option<Inside>, Problems> {
-        inside(input, resource)
+    fn inside(&self, input: &Input<'_>, resource: &str) -> Result<Option<NestedView>, Problems> {
+        inspect_nested(input, resource)
     }
 
     fn longest_pause_ms(&self, values: &ParameterValues, before: &ParameterValues) -> u64 {
@@ -132,6 +140,6 @@ impl Frontend for Hot {
     }
 
     fn refusing(&self, body: &[u8], why: &str) -> Option<Vec<u8>> {
-        refusing(body, why)
+        with_rejection(body, why)
     }
 }

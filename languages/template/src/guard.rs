@@ -1,5 +1,6 @@
-//! Hooks and restricted actions: where resources wait until somebody lets them go on, and what is not done to them. Environments say
-//! so by the resources' names, in which `*` stands for any text. Knows nothing of what follows from either.
+//! Parses hooks and restricted actions from the `resource_registry` of an environment. They apply
+//! to resources by name pattern, in which `*` matches any string. Enforcement happens outside this
+//! crate.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +22,7 @@ const HOOK_WORDS: [&str; 6] = [
 ];
 const RESTRICTED_WORDS: [&str; 2] = ["update", "replace"];
 
-/// What is said of each name or pattern.
+/// Hooks and restricted actions, by resource name or pattern.
 #[derive(Debug, Default)]
 pub(crate) struct Guards {
     by_pattern: BTreeMap<String, Guard>,
@@ -38,8 +39,9 @@ impl Guards {
         self.by_pattern.is_empty()
     }
 
-    /// Takes a key of a resource, if it is one of these. What a later environment says of a pattern holds.
-    pub(crate) fn take(
+    /// Parses `entry` if its key is `hooks` or `restricted_actions`, and returns whether it was. A
+    /// later environment overrides the setting for the same pattern.
+    pub(crate) fn merge_entry(
         &mut self,
         resource: &str,
         entry: Entry<'_>,
@@ -51,7 +53,7 @@ impl Guards {
             RESTRICTED => &RESTRICTED_WORDS,
             _ => return false,
         };
-        let words = words(entry, known, path, reporter);
+        let words = parse_keywords(entry, known, path, reporter);
         let guard = self.by_pattern.entry(resource.to_owned()).or_default();
         match entry.name() {
             HOOKS => guard.hooks = Some(words),
@@ -60,13 +62,13 @@ impl Guards {
         true
     }
 
-    /// Says in the meta data of a resource what holds for it: everything that is said of a pattern that fits.
-    pub(crate) fn fill(&self, resource: &str, meta: &mut Meta) {
+    /// Adds the hooks and restricted actions of all matching patterns to `meta`.
+    pub(crate) fn apply_to(&self, resource: &str, meta: &mut Meta) {
         if budget::spend(self.by_pattern.len()).is_err() {
             return;
         }
         for (pattern, guard) in &self.by_pattern {
-            if fits(pattern, resource) {
+            if matches_pattern(pattern, resource) {
                 meta.hooks.extend(guard.hooks.iter().flatten().cloned());
                 let restricted = guard.restricted.iter().flatten().cloned();
                 meta.restricted_actions.extend(restricted);
@@ -74,35 +76,36 @@ impl Guards {
         }
     }
 
-    /// Puts them beside what else is said of resources.
+    /// Serializes the settings into the `resources` map of the registry.
     pub(crate) fn add_to(&self, resources: &mut Map<String, Json>) {
         for (pattern, guard) in &self.by_pattern {
-            let said = resources.entry(pattern.clone());
-            let Json::Object(said) = said.or_insert_with(|| Json::Object(Map::new())) else {
+            let settings = resources.entry(pattern.clone());
+            let Json::Object(settings) = settings.or_insert_with(|| Json::Object(Map::new()))
+            else {
                 continue;
             };
             for (key, words) in [(HOOKS, &guard.hooks), (RESTRICTED, &guard.restricted)] {
                 if let Some(words) = words {
                     let words = words.iter().cloned().map(Json::from);
-                    said.insert(key.to_owned(), words.collect());
+                    settings.insert(key.to_owned(), words.collect());
                 }
             }
         }
     }
 }
 
-/// One word, or a list of them.
-fn words(
+/// Parses a keyword or a list of keywords, each of which must be in `known`.
+fn parse_keywords(
     entry: Entry<'_>,
     known: &[&str],
     path: &str,
     reporter: &mut Reporter<'_>,
 ) -> BTreeSet<String> {
-    let said = match reporter.literal(entry.value, path) {
+    let settings = match reporter.literal(entry.value, path) {
         Ok(value) => value.to_json(),
         Err(_) => return BTreeSet::new(),
     };
-    let all = match said {
+    let all = match settings {
         Json::Null => Vec::new(),
         Json::Array(items) => items,
         one => vec![one],
@@ -122,8 +125,8 @@ fn words(
     words
 }
 
-/// `*` stands for any text.
-fn fits(pattern: &str, name: &str) -> bool {
+/// Returns whether `name` matches `pattern`, in which `*` matches any string.
+fn matches_pattern(pattern: &str, name: &str) -> bool {
     let mut parts = pattern.split('*');
     let first = parts.next().unwrap_or_default();
     let Some(mut rest) = name.strip_prefix(first) else {
@@ -146,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_star_stands_for_any_text() {
+    fn wildcard_matches_any_string() {
         for (pattern, name) in [
             ("*", "web"),
             ("web", "web"),
@@ -154,7 +157,7 @@ mod tests {
             ("*_a*_*", "group_a1_b"),
             ("w*b", "web"),
         ] {
-            assert!(fits(pattern, name), "{pattern} {name}");
+            assert!(matches_pattern(pattern, name), "{pattern} {name}");
         }
         for (pattern, name) in [
             ("web", "web2"),
@@ -162,7 +165,7 @@ mod tests {
             ("*a", "web"),
             ("", "web"),
         ] {
-            assert!(!fits(pattern, name), "{pattern} {name}");
+            assert!(!matches_pattern(pattern, name), "{pattern} {name}");
         }
     }
 }

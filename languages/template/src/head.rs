@@ -1,4 +1,5 @@
-//! The sections of a template, and the head: all of it but the resources. Knows no resource types.
+//! Splits a template into sections and builds its head, which consists of every section except
+//! `resources`.
 
 use crate::literal::{Reporter, write_json};
 use crate::tree::{NodeKind, NodeRef};
@@ -16,7 +17,8 @@ const SECTIONS: &[&str] = &[
     "outputs",
 ];
 
-/// Versions of the language, as dates and as names of releases. All are read as the last one.
+/// Accepted values of `heat_template_version`: dates and release names. All are treated as the
+/// latest version.
 pub(crate) const VERSIONS: &[&str] = &[
     "2013-05-23",
     "2014-10-16",
@@ -37,7 +39,7 @@ pub(crate) const VERSIONS: &[&str] = &[
     "wallaby",
 ];
 
-/// The sections of a template that are there.
+/// The sections present in a template.
 #[derive(Default)]
 pub(crate) struct Sections<'t> {
     pub(crate) parameters: Option<NodeRef<'t>>,
@@ -49,13 +51,13 @@ pub(crate) struct Sections<'t> {
     pub(crate) outputs: Option<NodeRef<'t>>,
 }
 
-/// Finds the sections, and what is wrong with the outermost level.
+/// Finds the sections of a template and validates its top level.
 pub(crate) fn sections<'t>(root: NodeRef<'t>, reporter: &mut Reporter<'_>) -> Option<Sections<'t>> {
     let Some(entries) = root.entries() else {
         reporter.error(
             root,
             "",
-            format!("a template is a map, not {}", root.in_words()),
+            format!("a template must be a map, not {}", root.describe_type()),
         );
         return None;
     };
@@ -87,7 +89,7 @@ pub(crate) fn sections<'t>(root: NodeRef<'t>, reporter: &mut Reporter<'_>) -> Op
         reporter.error(
             root,
             "heat_template_version",
-            "it is missing; the newest is 2021-04-16",
+            "the version is required; the latest is 2021-04-16",
         );
     }
     Some(found)
@@ -97,17 +99,22 @@ fn check_version(value: NodeRef<'_>, reporter: &mut Reporter<'_>) {
     let path = "heat_template_version";
     let Some(version) = reporter.text(value, path) else {
         if value.kind() == NodeKind::Null {
-            reporter.error(value, path, "it is empty; the newest is 2021-04-16");
+            reporter.error(
+                value,
+                path,
+                "the version is empty; the latest is 2021-04-16",
+            );
         }
         return;
     };
     if !VERSIONS.contains(&version) {
-        let message = format!("unknown version {version:?}; the newest is 2021-04-16");
+        let message = format!("unknown version {version:?}; the latest is 2021-04-16");
         reporter.error(value, path, message);
     }
 }
 
-/// The normal form of all but the resources. `written`: see [`write_json`]. `outputs`: what stands for the outputs, as JSON.
+/// Returns the normal form of all sections except `resources`. See [`write_json`] for `written`. If
+/// `outputs` is set, that JSON replaces the `outputs` section.
 pub(crate) fn normal_form(root: NodeRef<'_>, written: &[u32], outputs: Option<&str>) -> String {
     let mut out = String::from("{");
     let mut put = |name: &str, write: &mut dyn FnMut(&mut String)| {
@@ -120,7 +127,7 @@ pub(crate) fn normal_form(root: NodeRef<'_>, written: &[u32], outputs: Option<&s
     for section in SECTIONS.iter().filter(|section| **section != "resources") {
         match (*section, outputs, root.get(section)) {
             ("outputs", Some(json), _) => put(section, &mut |out| out.push_str(json)),
-            // A version is a word, whatever YAML makes of it.
+            // Always store the version as a string, regardless of its YAML type.
             ("heat_template_version", _, Some(value)) => {
                 put(section, &mut |out| write_json(value, &[value.index()], out))
             }

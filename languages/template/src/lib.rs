@@ -1,17 +1,18 @@
-//! HOT text, parameters and environments in; a graph of resource definitions out; and later, the value of a
-//! definition, given the attributes that it refers to.
+//! Compiles HOT templates, parameters and environments into a graph of resource definitions, and
+//! evaluates a definition once the attributes that it references are known.
 //!
-//! Pure: no files, network, clock, threads, chance or logging, and no order that depends on hashing. The same input gives
-//! the same bytes. All problems are told at once, each with its place.
+//! The crate is pure: no files, network, clock, threads, randomness, logging or hash-dependent
+//! ordering. The same input yields the same bytes. All problems are reported together, each with
+//! its source position.
 //!
-//! | step | what happens |
+//! | function | result |
 //! |---|---|
-//! | [`files_used`] | which files the texts include, so that the caller can fetch them |
+//! | [`files_used`] | the files that the documents include, for the caller to fetch |
 //! | [`compile`](fn@compile) | a whole template: every resource's [`Definition`] and [`Fragment`] |
-//! | [`compile_patch`] | a patch document against a stored stack, at the cost of what it touches |
-//! | [`evaluate`](fn@evaluate) | a definition's properties, when what it refers to is known |
-//! | [`evaluate_partial`] | the same for a preview, saying what is unknown |
-//! | [`render_template`] | the stored template as one YAML text |
+//! | [`compile_patch`] | a patch document against a stored stack, compiling only the affected resources |
+//! | [`evaluate`](fn@evaluate) | a definition's properties, once its references are known |
+//! | [`evaluate_partial`] | the same for a preview, with unknown values marked |
+//! | [`render_template`] | the stored template as one YAML document |
 //!
 //! Compiling and evaluating are charged to a [`Budget`]: the caller's if it runs one, else a new one for each call.
 //!
@@ -19,61 +20,68 @@
 //! [`Frontend`](anneal_definition::Frontend). The language-neutral types are defined in
 //! [`anneal_definition`] and re-exported here.
 
+mod coerce;
 mod coercion;
 mod compile;
 mod constraint;
 mod environment;
 mod evaluate;
+mod field_path;
 mod files;
-mod fit;
 mod frontend;
 mod function;
 mod guard;
 mod head;
-mod listed;
+mod implicit;
+mod introspect;
+mod legacy;
 mod literal;
 mod locate;
 mod misread;
 mod moved;
-mod older;
 mod parameter;
 mod patch;
-mod place;
 mod render;
 mod scalar;
 mod source;
 mod tree;
-mod unwritten;
 
-pub use anneal_definition::body::{external_id, with_sleep};
+pub use anneal_definition::body::{external_id, with_suspended};
 pub use anneal_definition::nested::{
-    ALL_GROUPS, DeployedGroups, Inside, KNOWN, KNOWN_ATTRIBUTE, LastScaling, MemberHealth,
-    MemberReferences, SCALED, SCALING_POLICY, Scale, forget_refused, is_group, is_kept, is_nested,
-    mark_known, put_known, reference_text, refuse_known, refuse_used,
+    ALL_GROUPS, DeployedGroups, LAST_SIGNAL_PREFIX, LastScaling, MemberHealth, MemberReferences,
+    NestedView, RESOLVED_ATTRIBUTE, RESOLVED_PREFIX, SCALING_POLICY, Scale, clear_rejections,
+    is_group, is_internal_parameter, is_nested, mark_sensitive_properties, reference_text,
+    reject_on_rollback, reject_resolved, store_resolved,
 };
-pub use anneal_definition::provider::{HOSTED, ProviderConfig, keep_provider_secrets, program_of};
+pub use anneal_definition::provider::{
+    PLUGIN_KEY, ProviderConfig, keep_provider_secrets, selected_plugin,
+};
 pub use anneal_definition::{
     Allowance, AttributeSchema, Budget, Catalog, ComesAfter, Compiled, CompiledOutput,
     CompiledPatch, CompiledResource, Constraint, CustomCheck, Definition, Delegated,
-    DeletionPolicy, DriftPolicy, EvaluateError, Evaluated, EvaluatedOutput, Exhausted, FileContent,
-    Files, Fragment, Head, Input, Kind, Known, Limits, Lookup, MapCatalog, Meta, Moved, Needs,
-    Nested, ParameterValue, ParameterValues, PartlyEvaluated, PatchInput, Placement, Position,
-    Problem, Problems, PropertySchema, Reference, RenderError, ReplacementPolicy, Severity,
-    SourceText, StackView, Step, StoredText, TypeSchema, WholeText, text_constraints,
+    DeletionPolicy, DependencyGraph, DriftPolicy, EvaluateError, Evaluated, EvaluatedOutput,
+    Exhausted, FileContent, Files, Fragment, Head, Input, Kind, KnownValue, Limits, Lookup,
+    MapCatalog, Meta, Moved, Nested, ParameterValue, ParameterValues, PartlyEvaluated, PatchInput,
+    PatchedTemplate, Placement, Position, Problem, Problems, PropertySchema, Reference,
+    RenderError, ReplacementPolicy, Severity, SourceText, StackView, Step, StoredText, TypeSchema,
+    text_constraints,
 };
 
 pub use anneal_definition::{ProblemCode, ProblemMessage};
-pub use compile::nested::{Through, bring_heard, longest_pause_ms, nests, note_group, refusing};
-pub use compile::provider::bring_provider_secrets;
-pub use compile::{compile, compile_update, inside};
-pub use evaluate::{evaluate, evaluate_output, evaluate_partial};
-pub use files::{FileReference, files_used, folder_of, path_from};
-pub use fit::fit_evaluated;
-pub use frontend::Hot;
-pub use listed::{
-    condition_functions, declared_parameters, document, functions, older_functions, older_versions,
-    today, versions,
+pub use coerce::coerce_evaluated;
+pub use compile::nested::{
+    NestedLookup, adopt_group, carry_scaling_state, is_composite_type, longest_pause_ms,
+    with_rejection,
 };
-pub use locate::Places;
-pub use patch::{compile_patch, needs_whole, patched};
-pub use render::{Rendering, as_json, hide_defaults, render_template};
+pub use compile::provider::carry_provider_secrets;
+pub use compile::{compile, compile_update, inspect_nested};
+pub use evaluate::{evaluate, evaluate_output, evaluate_partial};
+pub use files::{FileReference, files_used, folder_of, resolve_path};
+pub use frontend::Hot;
+pub use introspect::{
+    condition_functions, declared_parameters, document, functions, legacy_functions,
+    legacy_versions, to_hot_json, versions,
+};
+pub use locate::SourceLocator;
+pub use patch::{compile_patch, merge_patch, needs_full_compile};
+pub use render::{TemplateRenderer, as_json, hide_defaults, render_template};

@@ -1,4 +1,5 @@
-//! Parts of a text that are plain data: their values, and their normal form as JSON. Knows no functions.
+//! Reads plain data from a syntax tree and writes nodes in their JSON normal form. Functions are
+//! not evaluated here.
 
 use anneal_definition::body::{write_number, write_text};
 use anneal_definition::problem::{Collector, Reported, SourceId};
@@ -8,7 +9,7 @@ use serde_json::{Map, Value as Json};
 use crate::tree::{NodeKind, NodeRef};
 use anneal_definition::{ProblemCode, ProblemMessage};
 
-/// Where a reader of a section tells its problems.
+/// Reports problems for the nodes of a single source document.
 pub(crate) struct Reporter<'c> {
     pub(crate) collector: &'c mut Collector,
     pub(crate) source: SourceId,
@@ -35,16 +36,16 @@ impl Reporter<'_> {
             .warning(self.source, node.position(), path.into(), message);
     }
 
-    /// An error about a key or word that is not known.
+    /// Reports an unknown key or keyword, suggesting the closest of `known`.
     pub(crate) fn unknown<'w>(
         &mut self,
         node: NodeRef<'_>,
         path: impl Into<String>,
-        what: &str,
+        category: &str,
         word: &str,
         known: impl Iterator<Item = &'w str>,
     ) -> Reported {
-        self.unknown_as(ProblemCode::UnknownName, node, path, what, word, known)
+        self.unknown_as(ProblemCode::UnknownName, node, path, category, word, known)
     }
 
     /// As [`Self::unknown`], with a specific code.
@@ -70,16 +71,16 @@ impl Reporter<'_> {
         )
     }
 
-    /// A number that 64 bits or JSON cannot hold.
+    /// Reports a number that does not fit in 64 bits or that JSON cannot represent.
     pub(crate) fn bad_number(&mut self, node: NodeRef<'_>, path: impl Into<String>) -> Reported {
         let message = format!(
-            "{} is no number that can be held; quote it if it is meant as text",
-            node.written()
+            "the number {} is out of range; quote it to use it as a string",
+            node.raw_text()
         );
         self.error(node, path, message)
     }
 
-    /// The value of a part that is plain data.
+    /// Converts a node to a value without evaluating functions.
     pub(crate) fn literal(&mut self, node: NodeRef<'_>, path: &str) -> Result<Value, Reported> {
         Ok(match node.kind() {
             NodeKind::Null => Value::Null,
@@ -88,7 +89,7 @@ impl Reporter<'_> {
                 Some(number) => Value::Number(number),
                 None => return Err(self.bad_number(node, path)),
             },
-            NodeKind::Text => Value::Text(node.written().to_owned()),
+            NodeKind::Text => Value::Text(node.raw_text().to_owned()),
             NodeKind::List => {
                 let items = node.items().into_iter().flatten();
                 Value::List(
@@ -107,12 +108,12 @@ impl Reporter<'_> {
         })
     }
 
-    /// The same as JSON.
+    /// Like [`Self::literal`], but returns JSON.
     pub(crate) fn literal_json(&mut self, node: NodeRef<'_>, path: &str) -> Result<Json, Reported> {
         self.literal(node, path).map(|value| value.to_json())
     }
 
-    /// Text, or an error; null is none.
+    /// Returns the text of a scalar, or `None` for null. Reports an error for a list or map.
     pub(crate) fn text<'t>(
         &mut self,
         node: NodeRef<'t>,
@@ -124,45 +125,49 @@ impl Reporter<'_> {
                 self.error(
                     node,
                     path,
-                    format!("must be a string, not {}", node.in_words()),
+                    format!("must be a string, not {}", node.describe_type()),
                 );
                 None
             }
-            _ => Some(node.written()),
+            _ => Some(node.raw_text()),
         }
     }
 
-    /// A boolean, or an error. Words that Heat takes for one are taken.
+    /// Reads a boolean or reports an error. Like Heat, also accepts the strings `true` and `false`
+    /// in any case.
     pub(crate) fn flag(&mut self, node: NodeRef<'_>, path: impl Into<String>) -> Option<bool> {
         match node.kind() {
             NodeKind::Bool(flag) => return Some(flag),
-            NodeKind::Text if node.written().eq_ignore_ascii_case("true") => return Some(true),
-            NodeKind::Text if node.written().eq_ignore_ascii_case("false") => return Some(false),
+            NodeKind::Text if node.raw_text().eq_ignore_ascii_case("true") => return Some(true),
+            NodeKind::Text if node.raw_text().eq_ignore_ascii_case("false") => return Some(false),
             _ => {}
         }
         self.error(
             node,
             path,
-            format!("must be true or false, not {}", node.in_words()),
+            format!("must be true or false, not {}", node.describe_type()),
         );
         None
     }
 }
 
-/// Writes a part of a text as JSON. `written`, sorted: scalars that stand for their text, not for the number that
-/// YAML makes of it, and what `list_concat_unique` is given, which has to be told from what the first releases stored.
+/// Writes a node as JSON.
+///
+/// `written` is a sorted list of node indices. A listed scalar is written as its source text
+/// instead of its YAML value. A listed list or map is the argument of `list_concat_unique`, and
+/// gets the leading null that distinguishes it from calls stored by early releases.
 pub(crate) fn write_json(node: NodeRef<'_>, written: &[u32], out: &mut String) {
     let is_written = || written.binary_search(&node.index()).is_ok();
     match node.kind() {
         NodeKind::Null => out.push_str("null"),
         NodeKind::List => {
             out.push('[');
-            let is_told_apart = is_written();
-            if is_told_apart {
+            let needs_marker = is_written();
+            if needs_marker {
                 out.push_str("null");
             }
             for (count, item) in node.items().into_iter().flatten().enumerate() {
-                if is_told_apart || count > 0 {
+                if needs_marker || count > 0 {
                     out.push(',');
                 }
                 write_json(item, written, out);
@@ -170,8 +175,8 @@ pub(crate) fn write_json(node: NodeRef<'_>, written: &[u32], out: &mut String) {
             out.push(']');
         }
         NodeKind::Map => {
-            let is_told_apart = is_written();
-            if is_told_apart {
+            let needs_marker = is_written();
+            if needs_marker {
                 out.push_str("[null,{\"list_concat\":");
             }
             out.push('{');
@@ -184,17 +189,17 @@ pub(crate) fn write_json(node: NodeRef<'_>, written: &[u32], out: &mut String) {
                 write_json(entry.value, written, out);
             }
             out.push('}');
-            if is_told_apart {
+            if needs_marker {
                 out.push_str("}]");
             }
         }
-        _ if is_written() => write_text(node.written(), out),
+        _ if is_written() => write_text(node.raw_text(), out),
         NodeKind::Bool(flag) => out.push_str(if flag { "true" } else { "false" }),
         NodeKind::Int | NodeKind::Float => match node.number() {
             Some(number) => write_number(&number, out),
-            None => write_text(node.written(), out),
+            None => write_text(node.raw_text(), out),
         },
-        NodeKind::Text => write_text(node.written(), out),
+        NodeKind::Text => write_text(node.raw_text(), out),
     }
 }
 
@@ -205,10 +210,10 @@ pub(crate) fn json(node: NodeRef<'_>) -> Json {
         NodeKind::Bool(flag) => Json::Bool(flag),
         NodeKind::Int | NodeKind::Float => match node.number() {
             Some(number) => Json::Number(number),
-            // One that JSON has no number for.
-            None => node.written().into(),
+            // JSON cannot represent this number, so use its source text.
+            None => node.raw_text().into(),
         },
-        NodeKind::Text => node.written().into(),
+        NodeKind::Text => node.raw_text().into(),
         NodeKind::List => node.items().into_iter().flatten().map(json).collect(),
         NodeKind::Map => {
             let entries = node.entries().into_iter().flatten();

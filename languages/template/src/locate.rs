@@ -1,22 +1,23 @@
-//! Where in a text something is that only those find wrong who know more than the compiler.
+//! Finds source positions for problems that are detected outside the compiler.
 //!
-//! Reads the text again: it is asked for when something is wrong, and not before.
+//! The document is parsed again, which is acceptable because positions are needed only on the error
+//! path.
 
 use anneal_definition::problem::Collector;
 use anneal_definition::{Limits, Locator, Position, Step};
 
+use crate::legacy::translate_legacy;
 use crate::literal::Reporter;
-use crate::older::in_todays_words;
 use crate::tree::Tree;
 
-/// The places in one text.
+/// Maps paths to source positions in a document.
 #[derive(Debug)]
-pub struct Places {
+pub struct SourceLocator {
     tree: Option<Tree>,
 }
 
-impl Places {
-    /// Of a text that was compiled; one that can't be read has none.
+impl SourceLocator {
+    /// Parses a previously compiled document. If parsing fails, every lookup returns `None`.
     pub fn of(text: &str, limits: &Limits) -> Self {
         let mut collector = Collector::new(0);
         let source = collector.source("");
@@ -26,12 +27,13 @@ impl Places {
         };
         let tree = Tree::read(text, limits).ok();
         Self {
-            tree: tree.and_then(|tree| in_todays_words(tree, limits, &mut reporter)),
+            tree: tree.and_then(|tree| translate_legacy(tree, limits, &mut reporter)),
         }
     }
 
-    /// Where the value at the end of a path stands, or the last on the way to it that is written out: what a function
-    /// makes has no place but the function's. `None` if not even the first `needed` steps are.
+    /// Returns the position of the value at `path`, or of its closest ancestor in the source. A
+    /// value produced by a function is located at the call. Returns `None` if fewer than `needed`
+    /// leading steps exist.
     pub fn find(&self, path: &[Step<'_>], needed: usize) -> Option<Position> {
         let mut node = self.tree.as_ref()?.root();
         for (taken, step) in path.iter().enumerate() {
@@ -49,9 +51,9 @@ impl Places {
     }
 }
 
-impl Locator for Places {
+impl Locator for SourceLocator {
     fn find(&self, path: &[Step<'_>], needed: usize) -> Option<Position> {
-        Places::find(self, path, needed)
+        SourceLocator::find(self, path, needed)
     }
 }
 
@@ -62,20 +64,20 @@ mod tests {
     const TEXT: &str = "resources:\n  page:\n    properties:\n      modes: [1, two]\n      content: { get_file: x }\n";
 
     fn find(path: &[Step<'_>]) -> Option<(u32, u32)> {
-        let found = Places::of(TEXT, &Limits::default()).find(path, 1);
+        let found = SourceLocator::of(TEXT, &Limits::default()).find(path, 1);
         found.map(|position| (position.line, position.column))
     }
 
     #[test]
-    fn a_path_is_followed_as_far_as_it_is_written() {
+    fn finds_the_closest_ancestor_in_the_source() {
         use Step::{Item, Key};
         let page = [Key("resources"), Key("page"), Key("properties")];
         assert_eq!(
             find(&[&page[..], &[Key("modes"), Item(1)]].concat()),
             Some((4, 18))
         );
-        let made = [&page[..], &[Key("content"), Key("deep"), Item(3)]].concat();
-        assert_eq!(find(&made), Some((5, 16)));
+        let computed = [&page[..], &[Key("content"), Key("deep"), Item(3)]].concat();
+        assert_eq!(find(&computed), Some((5, 16)));
         assert_eq!(find(&[Key("outputs")]), None);
     }
 }

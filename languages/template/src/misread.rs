@@ -1,58 +1,58 @@
-//! Words and numbers that stand without quotes and are something else to YAML than to most people: `NO`, `0644`, `12:30`, `1.10`.
-//! Knows scalars, not what they are for.
+//! Detects unquoted scalars that YAML 1.1 interprets differently than most users expect, such as
+//! `NO`, `0644`, `12:30` and `1.10`.
 
 use anneal_definition::value::{Value, float_text, number_text};
 use anneal_definition::{Kind, Position, PropertySchema};
 
 use crate::tree::{NodeKind, NodeRef};
 
-/// What is wanted where a scalar stands, from what is misread most to what is misread least.
+/// The type expected at a scalar's position, ordered from the most warnings to the fewest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Wanted {
-    /// Text.
+pub(crate) enum ExpectedType {
+    /// A string is expected.
     Text,
-    /// Anything, so that most numbers and `yes` are meant as what they are.
+    /// Any type is accepted, so `yes` and most numbers are probably intentional.
     Anything,
-    /// A number.
+    /// A number is expected.
     Number,
 }
 
-/// A scalar that becomes something else than what is written.
+/// An unquoted scalar whose YAML value differs from its source text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Misread {
-    /// Keys and indices that lead to it.
+    /// The keys and indices that lead to the scalar.
     pub(crate) path: Vec<String>,
     pub(crate) position: Position,
     written: String,
-    /// What YAML makes of it, in words.
+    /// A description of the YAML value, for messages.
     read_as: String,
-    /// Where it is hardly meant so: also where this or less is wanted.
-    surprises: Wanted,
+    /// The scalar gets a warning if the expected type is this variant or a lower variant.
+    surprises: ExpectedType,
 }
 
-/// How many misread scalars of one value are told.
-const MOST: usize = 1000;
+/// Maximum number of misread scalars reported for a value.
+const MAX_REPORTED: usize = 1000;
 
 impl Misread {
-    /// If the scalar is one.
+    /// Returns `Some` if the YAML value of `node` differs from its source text.
     pub(crate) fn of(node: NodeRef<'_>) -> Option<Self> {
-        let written = node.written();
+        let written = node.raw_text();
         let (read_as, surprises) = match node.kind() {
             NodeKind::Bool(flag) => {
                 if written.eq_ignore_ascii_case("true") || written.eq_ignore_ascii_case("false") {
                     return None;
                 }
-                // Countries and states, rather than switches.
+                // In upper case these are more likely Norway and Ontario than booleans.
                 let is_code = matches!(written, "NO" | "ON");
                 let surprises = if is_code {
-                    Wanted::Anything
+                    ExpectedType::Anything
                 } else {
-                    Wanted::Text
+                    ExpectedType::Text
                 };
                 (format!("the boolean {flag}"), surprises)
             }
             NodeKind::Int => {
-                // Nearly all are as they are written.
+                // Fast path: most integers are written in canonical form.
                 if !is_odd_integer(written) {
                     return None;
                 }
@@ -65,9 +65,9 @@ impl Misread {
                     && !digits.starts_with("0x")
                     && !digits.starts_with("0b");
                 let surprises = match written {
-                    _ if is_octal || written.contains(':') => Wanted::Number,
-                    _ if written.starts_with('+') => Wanted::Anything,
-                    _ => Wanted::Text,
+                    _ if is_octal || written.contains(':') => ExpectedType::Number,
+                    _ if written.starts_with('+') => ExpectedType::Anything,
+                    _ => ExpectedType::Text,
                 };
                 (format!("the number {number}"), surprises)
             }
@@ -78,9 +78,9 @@ impl Misread {
                     return None;
                 }
                 let surprises = if written.contains(':') {
-                    Wanted::Number
+                    ExpectedType::Number
                 } else {
-                    Wanted::Anything
+                    ExpectedType::Anything
                 };
                 (format!("the number {text}"), surprises)
             }
@@ -95,14 +95,14 @@ impl Misread {
         })
     }
 
-    /// All in a part of a text.
+    /// Returns all misread scalars below `node`.
     pub(crate) fn all_in(node: NodeRef<'_>) -> Vec<Self> {
         let (mut found, mut path) = (Vec::new(), Vec::new());
-        look(node, &mut path, &mut found);
+        collect_misread(node, &mut path, &mut found);
         found
     }
 
-    /// The rest of the way to it from what is at the end of a path; none if it is not there.
+    /// Returns the scalar's path relative to `path`, or `None` if the scalar is not below `path`.
     pub(crate) fn below(&self, path: &[Value]) -> Option<&[String]> {
         let mut rest = self.path.as_slice();
         for step in path {
@@ -117,21 +117,21 @@ impl Misread {
         Some(rest)
     }
 
-    /// Whether it is hardly meant as what it becomes where this is wanted.
-    pub(crate) fn surprises(&self, wanted: Wanted) -> bool {
-        self.surprises >= wanted
+    /// Returns whether the YAML value is probably unintended in a position that expects this type.
+    pub(crate) fn surprises(&self, expected: ExpectedType) -> bool {
+        self.surprises >= expected
     }
 
     pub(crate) fn message(&self) -> String {
-        format!("{}; quote it if it is meant as text", self.in_words())
+        format!("{}; quote it to use it as a string", self.describe())
     }
 
-    /// The same without the value, which is nobody's business.
+    /// Variant of [`Self::message`] for hidden values, which must not be quoted.
     pub(crate) const HIDDEN_MESSAGE: &str =
-        "it is not read as it is written; quote it if it is meant as text";
+        "YAML changes this unquoted value; quote it to use it as a string";
 
-    /// What is written, and what it becomes.
-    pub(crate) fn in_words(&self) -> String {
+    /// Describes the source text and its YAML value.
+    pub(crate) fn describe(&self) -> String {
         format!("{} is read as {}", self.written, self.read_as)
     }
 }
@@ -140,22 +140,22 @@ fn is_odd_integer(written: &str) -> bool {
     written.starts_with(['0', '+', '-']) && written.len() > 1 || written.contains([':', '_'])
 }
 
-fn look(node: NodeRef<'_>, path: &mut Vec<String>, found: &mut Vec<Misread>) {
-    if found.len() >= MOST {
+fn collect_misread(node: NodeRef<'_>, path: &mut Vec<String>, found: &mut Vec<Misread>) {
+    if found.len() >= MAX_REPORTED {
         return;
     }
     match node.kind() {
         NodeKind::List => {
             for (index, item) in node.items().into_iter().flatten().enumerate() {
                 path.push(index.to_string());
-                look(item, path, found);
+                collect_misread(item, path, found);
                 path.pop();
             }
         }
         NodeKind::Map => {
             for entry in node.entries().into_iter().flatten() {
                 path.push(entry.name().to_owned());
-                look(entry.value, path, found);
+                collect_misread(entry.value, path, found);
                 path.pop();
             }
         }
@@ -166,17 +166,17 @@ fn look(node: NodeRef<'_>, path: &mut Vec<String>, found: &mut Vec<Misread>) {
     }
 }
 
-/// What is wanted of a word or number without quotes.
-pub(crate) fn wanted(schema: &PropertySchema) -> Wanted {
+/// Returns the type expected of an unquoted scalar in this property.
+pub(crate) fn wanted(schema: &PropertySchema) -> ExpectedType {
     let is_text = |kind: &Kind| matches!(kind, Kind::String | Kind::List | Kind::Map);
     if schema.kinds.is_empty() || schema.kinds.contains(&Kind::Any) {
-        Wanted::Anything
+        ExpectedType::Anything
     } else if !schema.kinds.contains(&Kind::String) {
-        Wanted::Number
+        ExpectedType::Number
     } else if schema.kinds.iter().all(is_text) {
-        Wanted::Text
+        ExpectedType::Text
     } else {
-        Wanted::Anything
+        ExpectedType::Anything
     }
 }
 
@@ -186,22 +186,22 @@ mod tests {
     use crate::tree::Tree;
     use anneal_definition::Limits;
 
-    fn surprises(text: &str) -> Option<Wanted> {
+    fn surprises(text: &str) -> Option<ExpectedType> {
         let tree = Tree::read(&format!("a: {text}\n"), &Limits::default()).unwrap();
         let found = Misread::all_in(tree.root());
         found.first().map(|misread| misread.surprises)
     }
 
     #[test]
-    fn what_is_written_is_compared_with_what_it_becomes() {
+    fn classifies_scalars_that_yaml_reinterprets() {
         for text in ["0644", "02134", "12:30", "22:22", "-010", "1:30.5"] {
-            assert_eq!(surprises(text), Some(Wanted::Number), "{text}");
+            assert_eq!(surprises(text), Some(ExpectedType::Number), "{text}");
         }
         for text in ["1.10", "3.20", "NO", "ON", "+4930123", "1."] {
-            assert_eq!(surprises(text), Some(Wanted::Anything), "{text}");
+            assert_eq!(surprises(text), Some(ExpectedType::Anything), "{text}");
         }
         for text in ["no", "on", "Yes", "0x1F", "1_000"] {
-            assert_eq!(surprises(text), Some(Wanted::Text), "{text}");
+            assert_eq!(surprises(text), Some(ExpectedType::Text), "{text}");
         }
         for text in [
             "0", "-1", "644", "1.5", "1.0", "1.0e+20", "true", "False", "'0644'", "~", "1.2.3",
@@ -212,14 +212,14 @@ mod tests {
     }
 
     #[test]
-    fn the_way_to_each_is_kept() {
+    fn records_path_and_position() {
         let tree = Tree::read("a: [x, {b: 0644}]\n", &Limits::default()).unwrap();
         let found = Misread::all_in(tree.root());
         assert_eq!(found[0].path, ["a", "1", "b"]);
         assert_eq!((found[0].position.line, found[0].position.column), (1, 12));
         assert_eq!(
             found[0].message(),
-            "0644 is read as the number 420; quote it if it is meant as text"
+            "0644 is read as the number 420; quote it to use it as a string"
         );
     }
 }

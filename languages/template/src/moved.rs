@@ -1,4 +1,5 @@
-//! `moved`: which resource has what was made under another name. Knows no stack: whether anything was made is for others.
+//! Parses the `moved` section, which renames resources. The caller checks whether instances exist
+//! under the old names.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +8,7 @@ use anneal_definition::Moved;
 use crate::literal::Reporter;
 use crate::tree::{Entry, NodeKind, NodeRef};
 
-/// Reads the section. `declared`: the resources that the text declares.
+/// Parses the `moved` section. `declared` lists the resources of the template.
 pub(crate) fn moved<'t>(
     section: Option<NodeRef<'t>>,
     declared: impl Iterator<Item = &'t str>,
@@ -19,7 +20,7 @@ pub(crate) fn moved<'t>(
     let Some(entries) = section.entries() else {
         let message = format!(
             "must be a map of old names to new ones, not {}",
-            section.in_words()
+            section.describe_type()
         );
         reporter.error(section, "moved", message);
         return Moved::new();
@@ -33,10 +34,10 @@ pub(crate) fn moved<'t>(
             continue;
         };
         if declared.contains(old) {
-            let message = format!("{old} is declared still, so what was made for it stays there");
+            let message = format!("{old} is still declared, so it is not moved");
             reporter.warning(entry.key, path, message);
         } else if let Some(other) = taken.insert(new, old) {
-            let message = format!("{new} has what was made for {other} already");
+            let message = format!("{other} is already moved to {new}");
             reporter.error(entry.value, path, message);
         } else {
             written.insert(old, (new, entry));
@@ -44,7 +45,8 @@ pub(crate) fn moved<'t>(
     }
     let mut moved = Moved::new();
     for (old, (new, entry)) in &written {
-        // Renamed again since: each step is a line of its own, for stacks that saw only some of them.
+        // Follow chains of renames. Each rename has its own entry, because a stack may have applied
+        // only some of them.
         let mut name = *new;
         for _ in 0..written.len() {
             match written.get(name) {
@@ -55,7 +57,8 @@ pub(crate) fn moved<'t>(
         if declared.contains(name) {
             moved.insert((*old).to_owned(), name.to_owned());
         } else {
-            let message = format!("there is no resource {name:?} here, so this moves nothing");
+            let message =
+                format!("the resource {name:?} is not declared, so this entry has no effect");
             reporter.warning(entry.value, path(*entry), message);
         }
     }

@@ -1,4 +1,5 @@
-//! The stored template as YAML text: what compiles again to the very same. Knows no meaning.
+//! Renders a stored template as YAML that compiles to the same result. The rendering is purely
+//! syntactic.
 
 use anneal_definition::body::write_text;
 use anneal_definition::nested::is_nested;
@@ -12,19 +13,21 @@ use crate::tree::{Entry, NodeKind, NodeRef, Tree};
 /// Spaces per level.
 const INDENT: usize = 2;
 
-/// The stored template as text, piece by piece: nobody has to hold all of a large one.
+/// Renders a stored template incrementally, so that a large template need not be held in memory.
 #[derive(Debug)]
-pub struct Rendering {
-    /// What comes after the resources.
+pub struct TemplateRenderer {
+    /// The rendered `outputs` section, which follows the resources.
     outputs: String,
     has_resources: bool,
 }
 
-impl Rendering {
-    /// From the text of a head ([`Head::text`](crate::Head)): writes what comes before the resources.
+impl TemplateRenderer {
+    /// Writes the sections that precede the resources, given the source of a head
+    /// ([`Head::text`](crate::Head)).
     ///
     /// # Errors
-    /// If it is no head.
+    ///
+    /// Fails if `head` cannot be parsed.
     pub fn begin(head: &str, out: &mut String) -> Result<Self, RenderError> {
         let head = stored_tree("the head", head)?;
         let mut outputs = String::new();
@@ -41,17 +44,19 @@ impl Rendering {
         })
     }
 
-    /// Writes the next resource, from the text of its fragment ([`Fragment::text`](crate::Fragment)).
+    /// Writes the next resource, given the source of its fragment
+    /// ([`Fragment::text`](crate::Fragment)).
     ///
     /// # Errors
-    /// If it is no fragment.
+    ///
+    /// Fails if `fragment` cannot be parsed.
     pub fn resource(
         &mut self,
         name: &str,
         fragment: &str,
         out: &mut String,
     ) -> Result<(), RenderError> {
-        // What others stand for is in their templates.
+        // Nested resources are declared by their parent's template or group.
         if is_nested(name) {
             return Ok(());
         }
@@ -64,7 +69,7 @@ impl Rendering {
         Ok(())
     }
 
-    /// Writes what comes after the last resource.
+    /// Writes the sections that follow the resources.
     pub fn end(self, out: &mut String) {
         if !self.has_resources {
             out.push_str("resources: {}\n");
@@ -73,13 +78,14 @@ impl Rendering {
     }
 }
 
-/// The whole template, from the text of its head and name and text of each fragment, in the order they come.
+/// Renders a whole template from its head and the `(name, source)` pairs of its fragments, in the
+/// given order.
 pub fn render_template<N: AsRef<str>, F: AsRef<str>>(
     head: &str,
     fragments: impl IntoIterator<Item = (N, F)>,
 ) -> Result<String, RenderError> {
     let mut out = String::new();
-    let mut rendering = Rendering::begin(head, &mut out)?;
+    let mut rendering = TemplateRenderer::begin(head, &mut out)?;
     for (name, text) in fragments {
         rendering.resource(name.as_ref(), text.as_ref(), &mut out)?;
     }
@@ -87,10 +93,11 @@ pub fn render_template<N: AsRef<str>, F: AsRef<str>>(
     Ok(out)
 }
 
-/// What was written as YAML, as JSON.
+/// Converts a YAML or JSON document to JSON.
 ///
 /// # Errors
-/// If it is neither.
+///
+/// Fails if the document cannot be parsed.
 pub fn as_json(text: &str) -> Result<String, RenderError> {
     let tree = stored_tree("the head", text)?;
     let mut out = String::new();
@@ -98,11 +105,12 @@ pub fn as_json(text: &str) -> Result<String, RenderError> {
     Ok(out)
 }
 
-/// The text of a head without the defaults of hidden parameters and the secrets of providers, for those who may not see them.
-/// Taken as a template again, it asks for the values of the parameters.
+/// Renders a head without the defaults of hidden parameters and without provider secrets, for users
+/// who may not see them. Submitting the result as a template requires values for those parameters.
 ///
 /// # Errors
-/// If it is no head.
+///
+/// Fails if `head` cannot be parsed.
 pub fn hide_defaults(head: &str) -> Result<String, RenderError> {
     let head = stored_tree("the head", head)?;
     let mut out = String::new();
@@ -131,7 +139,7 @@ pub fn hide_defaults(head: &str) -> Result<String, RenderError> {
     Ok(out)
 }
 
-/// An entry of `providers`, or of what is in it, with its key; its own indentation stands already.
+/// Writes `providers` or a nested entry, omitting secrets. The caller has already indented the key.
 fn write_without_secrets(entry: Entry<'_>, level: usize, out: &mut String) {
     let inner = entry.value.entries().filter(|_| entry.value.len() > 0);
     let Some(inner) = inner else {
@@ -139,19 +147,21 @@ fn write_without_secrets(entry: Entry<'_>, level: usize, out: &mut String) {
     };
     write_scalar_text(entry.name(), None, out);
     out.push_str(":\n");
-    for entry in inner.filter(|entry| !tells_secret(*entry)) {
+    for entry in inner.filter(|entry| !reveals_secret(*entry)) {
         indent(level + INDENT, out);
         write_without_secrets(entry, level + INDENT, out);
     }
 }
 
-/// Whether a secret is written there. The name of a parameter or of a file is none.
-fn tells_secret(entry: Entry<'_>) -> bool {
+/// Returns whether `entry` contains a literal secret. A `get_param` or `get_file` call reveals only
+/// a name, and does not count.
+fn reveals_secret(entry: Entry<'_>) -> bool {
     let value = entry.value;
     if is_secret_name(entry.name()) {
-        let asks = ["get_param", "get_file"];
-        let asked = value.len() == 1 && asks.iter().any(|name| value.get(name).is_some());
-        return !asked && value.kind() != NodeKind::Null;
+        let indirections = ["get_param", "get_file"];
+        let is_indirect =
+            value.len() == 1 && indirections.iter().any(|name| value.get(name).is_some());
+        return !is_indirect && value.kind() != NodeKind::Null;
     }
     value.kind() == NodeKind::List && has_secret(value)
 }
@@ -159,7 +169,7 @@ fn tells_secret(entry: Entry<'_>) -> bool {
 fn has_secret(node: NodeRef<'_>) -> bool {
     let mut items = node.items().into_iter().flatten();
     let mut entries = node.entries().into_iter().flatten();
-    items.any(has_secret) || entries.any(|entry| tells_secret(entry) || has_secret(entry.value))
+    items.any(has_secret) || entries.any(|entry| reveals_secret(entry) || has_secret(entry.value))
 }
 
 fn is_hidden(parameter: NodeRef<'_>) -> bool {
@@ -178,13 +188,13 @@ fn write_without_default(parameter: Entry<'_>, out: &mut String) {
     }
 }
 
-/// The tree of a text that a compilation has stored.
+/// Parses a document that an earlier compilation stored.
 pub(crate) fn stored_tree(of: &str, text: &str) -> Result<Tree, RenderError> {
-    // What was taken once must be given back whatever the limits are by now.
+    // A stored document must remain readable even if the limits have been lowered since.
     let limits = Limits {
         scalar_bytes: usize::MAX,
         text_bytes: usize::MAX,
-        nesting: Limits::NESTING_MOST,
+        nesting: Limits::MAX_NESTING,
         ..Limits::default()
     };
     Tree::read(text, &limits).map_err(|error| RenderError {
@@ -197,7 +207,7 @@ pub(crate) fn indent(spaces: usize, out: &mut String) {
     out.extend(std::iter::repeat_n(' ', spaces));
 }
 
-/// A key and its value; the key's own indentation stands already.
+/// Writes a key and its value. The caller has already indented the key.
 pub(crate) fn write_entry(key: &str, value: NodeRef<'_>, level: usize, out: &mut String) {
     write_scalar_text(key, None, out);
     out.push(':');
@@ -216,7 +226,7 @@ fn is_block(value: NodeRef<'_>) -> bool {
     matches!(value.kind(), NodeKind::List | NodeKind::Map) && value.len() > 0
 }
 
-/// A list or map that has something in it; the first line's indentation stands already.
+/// Writes a non-empty list or map. The caller has already indented the first line.
 fn write_block(value: NodeRef<'_>, level: usize, out: &mut String) {
     let mut first = true;
     let mut next_line = |out: &mut String| {
@@ -240,22 +250,23 @@ fn write_block(value: NodeRef<'_>, level: usize, out: &mut String) {
     }
 }
 
-/// A scalar, or an empty list or map. `level`: of the lines of a text with several.
+/// Writes a scalar or an empty collection. `level` is the indentation for multi-line strings.
 fn write_scalar(value: NodeRef<'_>, level: usize, out: &mut String) {
     match value.kind() {
         NodeKind::Null => out.push_str("null"),
-        // Read again it is the same, and where text is wanted, too.
-        NodeKind::Bool(_) | NodeKind::Int | NodeKind::Float => out.push_str(value.written()),
-        NodeKind::Text => write_scalar_text(value.written(), Some(level), out),
+        // Use the source text, so that the value round-trips even where a string is expected.
+        NodeKind::Bool(_) | NodeKind::Int | NodeKind::Float => out.push_str(value.raw_text()),
+        NodeKind::Text => write_scalar_text(value.raw_text(), Some(level), out),
         NodeKind::List => out.push_str("[]"),
         NodeKind::Map => out.push_str("{}"),
     }
 }
 
-/// Text: plain where that reads back the same, in lines if it has several and may (`level`), else quoted.
+/// Writes a string. Uses a block scalar for multiple lines if `level` is set, a plain scalar if
+/// that round-trips, and quotes otherwise.
 fn write_scalar_text(text: &str, level: Option<usize>, out: &mut String) {
     match level {
-        Some(level) if fits_in_lines(text) => write_lines(text, level, out),
+        Some(level) if fits_block_scalar(text) => write_lines(text, level, out),
         _ if is_plain(text) => out.push_str(text),
         _ => write_quoted(text, out),
     }
@@ -276,7 +287,7 @@ fn is_plain(text: &str) -> bool {
         && scalar::resolve(text) == Scalar::Text
 }
 
-fn fits_in_lines(text: &str) -> bool {
+fn fits_block_scalar(text: &str) -> bool {
     let printable = |c: char| c == '\n' || c == '\t' || !(c.is_control() || is_break_or_mark(c));
     text.contains('\n')
         && !text.starts_with([' ', '\t', '\n'])
@@ -286,7 +297,7 @@ fn fits_in_lines(text: &str) -> bool {
             .all(|line| line.is_empty() || !line.trim().is_empty())
 }
 
-/// Characters that some reader takes for a line break or drops.
+/// Returns whether some YAML parsers drop `c` or treat it as a line break.
 fn is_break_or_mark(c: char) -> bool {
     matches!(
         c,
@@ -333,11 +344,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_normal_form_reads_well() {
+    fn renders_readable_yaml() {
         let head = r#"{"heat_template_version":"2021-04-16","outputs":{"o":{"value":[1,{"a":"b","c":[]},["x"]]}}}"#;
         let web = r#"{"type":"A::B","properties":{"mode":"0644","yes":"yes","t":"a\n b\n","u":"a: b","n":null,"f":1.5}}"#;
         let text = render_template(head, [("web", web)]).unwrap();
-        let wanted = r#"heat_template_version: 2021-04-16
+        let expected = r#"heat_template_version: 2021-04-16
 resources:
   web:
     type: A::B
@@ -358,7 +369,7 @@ outputs:
         c: []
       - - x
 "#;
-        assert_eq!(text, wanted);
+        assert_eq!(text, expected);
         let none: [(&str, &str); 0] = [];
         assert_eq!(render_template("{}", none).unwrap(), "resources: {}\n");
     }
@@ -382,7 +393,7 @@ outputs:
     }
 
     #[test]
-    fn hidden_defaults_are_left_out_and_nothing_else() {
+    fn hide_defaults_removes_only_hidden_defaults() {
         let head = "parameters:\n  secret:\n    type: string\n    hidden: true\n    default: swordfish\n  open:\n    type: string\n    default: x\noutputs:\n  o:\n    value: 1\n";
         let expected = head.replace("    default: swordfish\n", "");
         assert_eq!(hide_defaults(head).unwrap(), expected);

@@ -1,9 +1,9 @@
-//! What an unquoted scalar means: YAML 1.1 as PyYAML resolves it, dates staying text, as Heat reads it.
-//! Knows nothing of trees.
+//! Resolves unquoted scalars as Heat does: by PyYAML's YAML 1.1 rules, except that dates remain
+//! strings.
 
 use serde_json::Number;
 
-/// What an unquoted scalar was resolved to.
+/// The type of an unquoted scalar.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Scalar {
     Null,
@@ -69,7 +69,7 @@ fn is_int(text: &str) -> bool {
         && parts.all(is_sexagesimal)
 }
 
-/// A part of a base-60 number: `1:30` is 90 to YAML 1.1.
+/// Returns whether `part` is a base-60 digit. YAML 1.1 parses `1:30` as 90.
 fn is_sexagesimal(part: &str) -> bool {
     match part.as_bytes() {
         [digit] => digit.is_ascii_digit(),
@@ -90,7 +90,7 @@ fn is_float(text: &str) -> bool {
         Some((fraction, exponent)) => (fraction, Some(exponent)),
         None => (rest, None),
     };
-    // PyYAML wants a sign in the exponent: `1.0e5` is text to it.
+    // PyYAML requires a sign in the exponent, and parses `1.0e5` as a string.
     let exponent_fits =
         exponent.is_none_or(|e| e.starts_with(['-', '+']) && all(&e[1..], |b| b.is_ascii_digit()));
     let number = |t: &str| all(t, |b| b.is_ascii_digit() || b == b'_');
@@ -110,8 +110,8 @@ fn is_float(text: &str) -> bool {
     number(whole) && whole.as_bytes()[0].is_ascii_digit() && fraction_fits && exponent_fits
 }
 
-/// The number that an [`Scalar::Int`] text stands for; none if it does not fit into 64 bits.
-pub(crate) fn int_of(text: &str) -> Option<Number> {
+/// Parses a [`Scalar::Int`]. Returns `None` if the number does not fit in 64 bits.
+pub(crate) fn parse_int(text: &str) -> Option<Number> {
     let negative = text.starts_with('-');
     let digits: String = unsigned(text).chars().filter(|c| *c != '_').collect();
     let magnitude: u64 = if let Some(rest) = digits.strip_prefix("0b") {
@@ -132,9 +132,8 @@ pub(crate) fn int_of(text: &str) -> Option<Number> {
     }
 }
 
-/// The number that a [`Scalar::Float`] text stands for; none for infinities and not-a-number, which JSON
-/// cannot hold.
-pub(crate) fn float_of(text: &str) -> Option<Number> {
+/// Parses a [`Scalar::Float`]. Returns `None` for infinity and NaN, which JSON cannot represent.
+pub(crate) fn parse_float(text: &str) -> Option<Number> {
     let negative = text.starts_with('-');
     let digits: String = unsigned(text).chars().filter(|c| *c != '_').collect();
     let mut value = 0.0f64;
@@ -149,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_and_numbers_are_read_as_yaml_1_1() {
+    fn scalars_resolve_as_in_yaml_1_1() {
         for yes in ["yes", "On", "TRUE"] {
             assert_eq!(resolve(yes), Scalar::Bool(true), "{yes}");
         }
@@ -180,13 +179,13 @@ mod tests {
 
     #[test]
     fn a_leading_zero_is_octal_and_a_colon_is_base_sixty() {
-        assert_eq!(int_of("0644"), Some(Number::from(420)));
-        assert_eq!(int_of("-0x10"), Some(Number::from(-16)));
-        assert_eq!(int_of("1:30"), Some(Number::from(90)));
-        assert_eq!(int_of("1_000"), Some(Number::from(1000)));
-        assert_eq!(int_of("99999999999999999999"), None);
-        assert_eq!(float_of("1:30.5"), Number::from_f64(90.5));
-        assert_eq!(float_of("1."), Number::from_f64(1.0));
-        assert_eq!(float_of(".inf"), None);
+        assert_eq!(parse_int("0644"), Some(Number::from(420)));
+        assert_eq!(parse_int("-0x10"), Some(Number::from(-16)));
+        assert_eq!(parse_int("1:30"), Some(Number::from(90)));
+        assert_eq!(parse_int("1_000"), Some(Number::from(1000)));
+        assert_eq!(parse_int("99999999999999999999"), None);
+        assert_eq!(parse_float("1:30.5"), Number::from_f64(90.5));
+        assert_eq!(parse_float("1."), Number::from_f64(1.0));
+        assert_eq!(parse_float(".inf"), None);
     }
 }

@@ -5,7 +5,7 @@ use anneal_definition::{Limits, Problem, Problems};
 
 use crate::tree::Tree;
 
-/// Reads a text into a tree; its syntax error is told.
+/// Parses a document and reports its syntax errors and warnings.
 pub(crate) fn read(
     text: &str,
     source: SourceId,
@@ -14,13 +14,13 @@ pub(crate) fn read(
 ) -> Option<Tree> {
     match Tree::read(text, limits) {
         Ok(tree) => {
-            for fault in tree.faults() {
+            for fault in tree.errors() {
                 collector.error(source, fault.position, String::new(), fault.message.clone());
             }
-            for doubt in tree.doubts() {
+            for doubt in tree.warnings() {
                 collector.warning(source, doubt.position, String::new(), doubt.message.clone());
             }
-            (!tree.is_misshapen()).then_some(tree)
+            (!tree.is_malformed()).then_some(tree)
         }
         Err(error) => {
             collector.error(source, error.position, String::new(), error.message);
@@ -29,21 +29,21 @@ pub(crate) fn read(
     }
 }
 
-/// Whether there is nothing in an environment but comments.
-pub(crate) fn says_nothing(text: &str) -> bool {
+/// Returns whether a document contains only comments, blank lines and `---`.
+pub(crate) fn is_blank(text: &str) -> bool {
     let text = text.trim_start_matches('\u{feff}');
     let mut lines = text.lines().map(str::trim);
     lines.all(|line| line.is_empty() || line == "---" || line.starts_with('#'))
 }
 
-/// The result, if nothing was wrong.
+/// Returns `result` with the collected warnings, or the collected problems if any is an error.
 pub(crate) fn finish<T>(
     collector: Collector,
     result: Option<T>,
     put_warnings: impl FnOnce(&mut T, Vec<Problem>),
 ) -> Result<T, Problems> {
     let warnings = collector.finish()?;
-    let mut result = result.expect("a compilation that gives nothing tells why");
+    let mut result = result.expect("a compilation without a result must have reported an error");
     put_warnings(&mut result, warnings);
     Ok(result)
 }

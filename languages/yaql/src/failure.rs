@@ -4,59 +4,63 @@ use std::fmt::Write;
 
 use anneal_definition::Exhausted;
 
-/// Why an expression has no value.
+/// An error from parsing or evaluating a YAQL expression.
 #[derive(Debug)]
-pub(crate) struct Failure {
-    /// The character that it is about.
-    at: Option<usize>,
+pub(crate) struct YaqlError {
+    /// Character offset of the error in the expression.
+    offset: Option<usize>,
     message: String,
 }
 
-pub(crate) type Outcome<T> = Result<T, Failure>;
+pub(crate) type YaqlResult<T> = Result<T, YaqlError>;
 
-impl Failure {
-    pub(crate) fn new(at: usize, message: impl Into<String>) -> Self {
+impl YaqlError {
+    pub(crate) fn new(offset: usize, message: impl Into<String>) -> Self {
         Self {
-            at: Some(at),
+            offset: Some(offset),
             message: message.into(),
         }
     }
 
-    /// The innermost place counts.
-    pub(crate) fn or_at(mut self, at: usize) -> Self {
-        self.at.get_or_insert(at);
+    /// Sets the error's offset unless it is already set, so that the innermost location is
+    /// reported.
+    pub(crate) fn or_offset(mut self, offset: usize) -> Self {
+        self.offset.get_or_insert(offset);
         self
     }
 
-    /// With the place in the expression.
-    pub(crate) fn in_words(self, expression: &str) -> String {
-        let mut place = String::new();
-        if let Some(at) = self.at {
-            let before: Vec<char> = expression.chars().take(at).collect();
+    /// Formats the message, prefixed with its location in `expression`.
+    pub(crate) fn to_message(self, expression: &str) -> String {
+        let mut location = String::new();
+        if let Some(offset) = self.offset {
+            let before: Vec<char> = expression.chars().take(offset).collect();
             let line = before.iter().filter(|c| **c == '\n').count() + 1;
             let column = before.iter().rev().take_while(|c| **c != '\n').count() + 1;
             if expression.trim_end().contains('\n') {
-                let _ = write!(place, "line {line}, ");
+                let _ = write!(location, "line {line}, ");
             }
-            let _ = write!(place, "character {column} of the expression: ");
+            let _ = write!(location, "character {column} of the expression: ");
         }
-        place + &self.message
+        location + &self.message
     }
 }
 
-impl From<String> for Failure {
+impl From<String> for YaqlError {
     fn from(message: String) -> Self {
-        Self { at: None, message }
+        Self {
+            offset: None,
+            message,
+        }
     }
 }
 
-impl From<Exhausted> for Failure {
+impl From<Exhausted> for YaqlError {
     fn from(exhausted: Exhausted) -> Self {
         exhausted.to_string().into()
     }
 }
 
-impl From<&str> for Failure {
+impl From<&str> for YaqlError {
     fn from(message: &str) -> Self {
         message.to_owned().into()
     }

@@ -1,6 +1,6 @@
-//! The text of an expression as words. Knows no grammar.
+//! Splits a YAQL expression into tokens.
 
-use crate::failure::{Failure, Outcome};
+use crate::failure::{YaqlError, YaqlResult};
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Token {
@@ -9,79 +9,79 @@ pub(super) enum Token {
     False,
     Int(i128),
     Float(f64),
-    /// In quotes.
+    /// A quoted string literal.
     Text(String),
-    /// A name without quotes, or an operator that is one.
+    /// An identifier, or a keyword operator such as `and`.
     Word(String),
-    /// A name right before its bracket, which is no token of its own then.
+    /// An identifier directly followed by `(`. The token includes the parenthesis.
     Call(String),
-    /// `$name`, without the sign.
+    /// A variable reference `$name`, stored without the `$`.
     Variable(String),
-    Sign(&'static str),
+    Symbol(&'static str),
 }
 
-/// Longer ones first.
-const SIGNS: &[&str] = &[
+/// Operators and punctuation. Longer symbols come first so that the longest match wins.
+const SYMBOLS: &[&str] = &[
     "=>", "->", "?.", "=~", "!~", ">=", "<=", "!=", "=", ">", "<", "+", "-", "*", "/", ".", ",",
     "(", ")", "[", "]", "{", "}",
 ];
 
-/// The tokens, each with the number of its first character.
-pub(super) fn tokens(text: &str) -> Outcome<Vec<(usize, Token)>> {
+/// Tokenizes `text`. Each token is paired with the character offset at which it starts.
+pub(super) fn tokenize(text: &str) -> YaqlResult<Vec<(usize, Token)>> {
     let characters: Vec<char> = text.chars().collect();
-    let mut reader = Reader {
+    let mut lexer = Lexer {
         rest: &characters,
         length: characters.len(),
     };
     let mut found = Vec::new();
     loop {
-        reader.take_while(|c| matches!(c, ' ' | '\t' | '\r' | '\n'));
-        let at = reader.at();
-        let Some(first) = reader.rest.first() else {
+        lexer.take_while(|c| matches!(c, ' ' | '\t' | '\r' | '\n'));
+        let at = lexer.offset();
+        let Some(first) = lexer.rest.first() else {
             return Ok(found);
         };
         let token = match first {
             '$' => {
-                reader.rest = &reader.rest[1..];
-                Token::Variable(reader.take_while(is_in_word))
+                lexer.rest = &lexer.rest[1..];
+                Token::Variable(lexer.take_while(is_identifier_char))
             }
-            '\'' | '"' | '`' => reader.quoted(*first)?,
-            '0'..='9' => reader.number()?,
-            c if is_in_word(*c) => reader.word(),
-            _ => reader.sign()?,
+            '\'' | '"' | '`' => lexer.quoted(*first)?,
+            '0'..='9' => lexer.number()?,
+            c if is_identifier_char(*c) => lexer.word(),
+            _ => lexer.symbol()?,
         };
         found.push((at, token));
     }
 }
 
-fn is_in_word(c: char) -> bool {
+fn is_identifier_char(c: char) -> bool {
     c == '_' || c.is_alphanumeric()
 }
 
-struct Reader<'c> {
+struct Lexer<'c> {
     rest: &'c [char],
     length: usize,
 }
 
-impl Reader<'_> {
-    fn at(&self) -> usize {
+impl Lexer<'_> {
+    fn offset(&self) -> usize {
         self.length - self.rest.len()
     }
 
-    fn take_while(&mut self, fits: impl Fn(char) -> bool) -> String {
-        let end = self.rest.iter().position(|c| !fits(*c));
+    fn take_while(&mut self, predicate: impl Fn(char) -> bool) -> String {
+        let end = self.rest.iter().position(|c| !predicate(*c));
         let (taken, rest) = self.rest.split_at(end.unwrap_or(self.rest.len()));
         self.rest = rest;
         taken.iter().collect()
     }
 
     fn word(&mut self) -> Token {
-        let word = self.take_while(is_in_word);
+        let word = self.take_while(is_identifier_char);
         match word.as_str() {
             "null" => Token::Null,
             "true" => Token::True,
             "false" => Token::False,
-            // Operators, also before a bracket.
+            // Keyword operators are never function calls, even before a parenthesis.
             "and" | "or" | "not" | "in" | "mod" => Token::Word(word),
             _ if self.rest.first() == Some(&'(') => {
                 self.rest = &self.rest[1..];
@@ -91,8 +91,8 @@ impl Reader<'_> {
         }
     }
 
-    fn number(&mut self) -> Outcome<Token> {
-        let at = self.at();
+    fn number(&mut self) -> YaqlResult<Token> {
+        let at = self.offset();
         let mut digits = self.take_while(|c| c.is_ascii_digit());
         let is_float = matches!(self.rest, ['.', next, ..] if next.is_ascii_digit());
         if is_float {
@@ -105,32 +105,38 @@ impl Reader<'_> {
             false => digits.parse().ok().map(Token::Int),
         };
         match read {
-            Some(number) if !self.rest.first().is_some_and(|c| is_in_word(*c)) => Ok(number),
-            _ => Err(Failure::new(at, "this is no number")),
+            Some(number) if !self.rest.first().is_some_and(|c| is_identifier_char(*c)) => {
+                Ok(number)
+            }
+            _ => Err(YaqlError::new(at, "invalid number")),
         }
     }
 
-    fn sign(&mut self) -> Outcome<Token> {
-        let is_next = |sign: &&&str| {
+    fn symbol(&mut self) -> YaqlResult<Token> {
+        let is_next = |symbol: &&&str| {
             let mut rest = self.rest.iter();
-            sign.chars().all(|c| rest.next() == Some(&c))
+            symbol.chars().all(|c| rest.next() == Some(&c))
         };
-        let Some(sign) = SIGNS.iter().find(is_next) else {
-            let message = format!("the character {:?} has no meaning here", self.rest[0]);
-            return Err(Failure::new(self.at(), message));
+        let Some(symbol) = SYMBOLS.iter().find(is_next) else {
+            let message = format!("unexpected character {:?}", self.rest[0]);
+            return Err(YaqlError::new(self.offset(), message));
         };
-        self.rest = &self.rest[sign.len()..];
-        Ok(Token::Sign(sign))
+        self.rest = &self.rest[symbol.len()..];
+        Ok(Token::Symbol(symbol))
     }
 
-    /// Between backquotes everything but `` \` `` stands for itself.
-    fn quoted(&mut self, quote: char) -> Outcome<Token> {
-        let at = self.at();
+    /// Reads a string literal. Strings in backticks are raw, except that an escaped backtick does
+    /// not end the string.
+    fn quoted(&mut self, quote: char) -> YaqlResult<Token> {
+        let at = self.offset();
         self.rest = &self.rest[1..];
         let mut text = String::new();
         loop {
             let Some((c, rest)) = self.rest.split_first() else {
-                return Err(Failure::new(at, format!("the closing {quote} is missing")));
+                return Err(YaqlError::new(
+                    at,
+                    format!("unterminated string: missing closing {quote}"),
+                ));
             };
             self.rest = rest;
             match c {
@@ -145,7 +151,8 @@ impl Reader<'_> {
         }
     }
 
-    /// What stands after a backslash; one that begins no escape is itself.
+    /// Reads the escape sequence after a backslash. If the sequence is invalid, the backslash is
+    /// kept literally.
     fn escaped(&mut self, text: &mut String) {
         let Some((c, rest)) = self.rest.split_first() else {
             return;

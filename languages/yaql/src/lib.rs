@@ -1,14 +1,15 @@
-//! YAQL, the query language of Heat's function `yaql`: an expression over data. Knows no templates.
+//! An interpreter for YAQL, the query language of Heat's `yaql` function. Has no knowledge of
+//! templates.
 //!
-//! | step | |
+//! | module | role |
 //! |---|---|
-//! | `lexer.rs`, `interpreter/parser.rs` | the text of an expression to a tree of nodes; unknown functions are told here |
-//! | `interpreter/evaluator.rs` | a node's value, in bounds |
-//! | `interpreter/functions/` | what each function does |
-//! | `interpreter/item.rs` | values while they are computed |
+//! | `lexer.rs`, `interpreter/parser.rs` | parses an expression and reports unknown functions |
+//! | `interpreter/evaluator.rs` | evaluates a node within the limits |
+//! | `interpreter/functions/` | implements the functions |
+//! | `interpreter/item.rs` | intermediate values |
 //!
-//! What the language has as lazy sequences is computed at once, so what has no end is refused; and so are chance and time, since
-//! an expression must give the same wherever it is computed.
+//! Lazy sequences are evaluated eagerly, so infinite sequences are rejected. Random and time
+//! functions are rejected too, because evaluation must be deterministic.
 //!
 //! The crate is pure. From [`anneal_definition`] it uses only values, limits, the budget, regular
 //! expressions and spelling suggestions.

@@ -1,6 +1,7 @@
-//! Refusals and operating errors as gRPC statuses with details. The one place that knows which code means what.
+//! Converts rejections and operational errors to gRPC statuses with error details. The mapping to
+//! status codes is defined here.
 
-use anneal_planner::submit::{Refused, STACK_CHANGED, Unavailable, unsure};
+use anneal_planner::submit::{STACK_CHANGED, SubmitError, Unavailable, from_read_error};
 use anneal_proto::v1;
 use anneal_statemachine::outcome::Rejection;
 use anneal_store::replica::{MembershipError, ReadError};
@@ -10,12 +11,13 @@ use tonic::{Code, Status};
 /// The name by which operators select this module's events in `ANNEAL_LOG`.
 const LOG_TARGET: &str = "anneal_node::service::status";
 
-/// Details travel in a header; this many bytes of problems fit into what clients take.
-const PROBLEMS_BYTES: usize = 32 * 1024;
-/// The message travels in a header too.
-const MESSAGE_BYTES: usize = 4 * 1024;
+/// Maximum encoded size of the problems in an error's details. Details are sent in a header, whose
+/// size clients limit.
+const MAX_PROBLEMS_BYTES: usize = 32 * 1024;
+/// Maximum size of a status message, which is also sent in a header.
+const MAX_MESSAGE_BYTES: usize = 4 * 1024;
 
-/// A status with a stable word for its reason.
+/// Creates a status whose details carry a stable, machine-readable reason.
 pub(crate) fn status(code: Code, reason: &str, message: &str) -> Status {
     let detail = v1::ErrorDetail {
         reason: reason.to_owned(),
@@ -25,56 +27,59 @@ pub(crate) fn status(code: Code, reason: &str, message: &str) -> Status {
 }
 
 fn with_detail(code: Code, message: &str, detail: &v1::ErrorDetail) -> Status {
-    let end = message.floor_char_boundary(MESSAGE_BYTES);
+    let end = message.floor_char_boundary(MAX_MESSAGE_BYTES);
     Status::with_details(code, &message[..end], detail.encode_to_vec().into())
 }
 
-/// Whether a read has failed only because its stack was changed meanwhile.
+/// Whether a read failed only because its stack changed concurrently.
 pub(super) fn is_stack_changed(status: &Status) -> bool {
     v1::ErrorDetail::decode(status.details()).is_ok_and(|detail| detail.reason == STACK_CHANGED)
 }
 
-/// A refusal of a change.
-pub(crate) fn refused(refused: Refused) -> Status {
-    let message = refused.to_string();
-    match refused {
-        Refused::Argument(_) => status(Code::InvalidArgument, "invalid_argument", &message),
-        Refused::Invalid(invalid) => {
+/// Converts a failed request to a status.
+pub(crate) fn to_status(error: SubmitError) -> Status {
+    let message = error.to_string();
+    match error {
+        SubmitError::Argument(_) => status(Code::InvalidArgument, "invalid_argument", &message),
+        SubmitError::Invalid(invalid) => {
             let detail = v1::ErrorDetail {
                 reason: "invalid_template".to_owned(),
-                problems: listed(invalid.problems, invalid.total),
+                problems: truncate_problems(invalid.problems, invalid.total),
                 ..Default::default()
             };
             with_detail(Code::InvalidArgument, &message, &detail)
         }
-        Refused::TooLarge(_) => status(Code::ResourceExhausted, "too_large", &message),
-        // Not unavailable: whoever asked would go on to the next member with it.
-        Refused::NoMemory { .. } => status(Code::ResourceExhausted, "no_memory", &message),
-        Refused::Rejected(rejection) => rejected(&rejection),
-        Refused::PlanStale { .. } => status(Code::FailedPrecondition, "plan_stale", &message),
-        Refused::Unplanned { .. } => status(Code::FailedPrecondition, "plan_unknown", &message),
-        Refused::Protected { .. } => {
+        SubmitError::TooLarge(_) => status(Code::ResourceExhausted, "too_large", &message),
+        // Not `Unavailable`, because the client would then retry the oversized request on the next
+        // member.
+        SubmitError::NoMemory { .. } => status(Code::ResourceExhausted, "no_memory", &message),
+        SubmitError::Rejected(rejection) => rejection_status(&rejection),
+        SubmitError::PlanStale { .. } => status(Code::FailedPrecondition, "plan_stale", &message),
+        SubmitError::PlanUnavailable { .. } => {
+            status(Code::FailedPrecondition, "plan_unknown", &message)
+        }
+        SubmitError::Protected { .. } => {
             status(Code::FailedPrecondition, "resource_protected", &message)
         }
-        Refused::Deleting(_) => status(Code::FailedPrecondition, "deleting", &message),
-        Refused::RevisionGone(_) => status(Code::NotFound, "revision_gone", &message),
-        Refused::TooBusy(_) => status(Code::Aborted, "too_busy", &message),
-        Refused::Unavailable(known) => unavailable(known),
-        Refused::Internal(_) => {
-            anneal_telemetry::error!(target: LOG_TARGET, %message, "a request failed inside");
+        SubmitError::Deleting(_) => status(Code::FailedPrecondition, "deleting", &message),
+        SubmitError::RevisionGone(_) => status(Code::NotFound, "revision_gone", &message),
+        SubmitError::TooBusy(_) => status(Code::Aborted, "too_busy", &message),
+        SubmitError::Unavailable(details) => unavailable(details),
+        SubmitError::Internal(_) => {
+            anneal_telemetry::error!(target: LOG_TARGET, %message, "request failed with an internal error");
             status(Code::Internal, "internal", &message)
         }
     }
 }
 
-/// The first problems, as many as fit.
-fn listed(problems: Vec<v1::Problem>, total: usize) -> Vec<v1::Problem> {
+/// Returns the leading problems that fit within `MAX_PROBLEMS_BYTES`.
+fn truncate_problems(problems: Vec<v1::Problem>, total: usize) -> Vec<v1::Problem> {
     let mut bytes = 0;
     let mut listed: Vec<v1::Problem> = problems
         .into_iter()
         .take_while(|problem| {
             bytes += problem.encoded_len();
-            bytes <= PROBLEMS_BYTES
+            bytes <= MAX_PROBLEMS_BYTES
         })
         .collect();
     let omitted = total.saturating_sub(listed.len());
@@ -84,8 +89,8 @@ fn listed(problems: Vec<v1::Problem>, total: usize) -> Vec<v1::Problem> {
     listed
 }
 
-/// A deterministic "no".
-fn rejected(rejection: &Rejection) -> Status {
+/// Converts a deterministic rejection by the state machine to a status.
+fn rejection_status(rejection: &Rejection) -> Status {
     let (code, reason) = match rejection {
         Rejection::AlreadyExists { .. } => (Code::AlreadyExists, "stack_exists"),
         Rejection::StackNotFound { .. } => (Code::NotFound, "stack_not_found"),
@@ -131,28 +136,28 @@ fn rejected(rejection: &Rejection) -> Status {
     with_detail(code, &rejection.to_string(), &detail)
 }
 
-/// Nobody can do it now.
-pub(crate) fn unavailable(known: Unavailable) -> Status {
+/// Creates an `Unavailable` status with a leader hint.
+pub(crate) fn unavailable(details: Unavailable) -> Status {
     let detail = v1::ErrorDetail {
-        reason: known.reason.to_owned(),
-        leader: known.leader,
-        leader_address: known.leader_address,
-        outcome_unknown: known.outcome_unknown,
+        reason: details.reason.to_owned(),
+        leader: details.leader,
+        leader_address: details.leader_address,
+        outcome_unknown: details.outcome_unknown,
         ..Default::default()
     };
-    with_detail(Code::Unavailable, &known.message, &detail)
+    with_detail(Code::Unavailable, &details.message, &detail)
 }
 
-/// A read that can't be served now.
-pub(crate) fn unreadable(error: ReadError) -> Status {
-    refused(unsure(error))
+/// Converts the error of a linearizable read to a status.
+pub(crate) fn read_error_status(error: ReadError) -> Status {
+    to_status(from_read_error(error))
 }
 
-/// A change of the membership that was not made.
-pub(crate) fn membership(error: MembershipError) -> Status {
+/// Converts a failed membership change to a status.
+pub(crate) fn membership_error_status(error: MembershipError) -> Status {
     let message = error.to_string();
     let (code, reason) = match error {
-        MembershipError::NotLeader(hint) => return unreadable(ReadError::NotLeader(hint)),
+        MembershipError::NotLeader(hint) => return read_error_status(ReadError::NotLeader(hint)),
         MembershipError::Unavailable(_) => (Code::Unavailable, "no_quorum"),
         MembershipError::Stopped(_) => (Code::Unavailable, "stopped"),
         MembershipError::NoSuchMember(_) => (Code::NotFound, "no_such_member"),
@@ -163,14 +168,15 @@ pub(crate) fn membership(error: MembershipError) -> Status {
     status(code, reason, &message)
 }
 
-/// Rows can't be read: the disk, or a bug. The member has been told by whoever read them, and is about to end.
-pub(crate) fn storage(error: impl std::fmt::Display) -> Status {
-    refused(Refused::storage(error))
+/// Converts a storage error, caused by a disk failure or a bug, to a status. The reader has already
+/// reported the error as fatal, so the member is about to exit.
+pub(crate) fn storage_error_status(error: impl std::fmt::Display) -> Status {
+    to_status(SubmitError::storage(error))
 }
 
 #[cfg(test)]
 mod tests {
-    use anneal_planner::submit::Invalid;
+    use anneal_planner::submit::InvalidTemplate;
     use anneal_statemachine::id::Revision;
 
     use super::*;
@@ -180,26 +186,26 @@ mod tests {
     }
 
     #[test]
-    fn a_moved_base_says_which_revision_won() {
+    fn base_moved_status_includes_the_current_revision() {
         let current = Revision(9);
-        let status = rejected(&Rejection::BaseMoved { current });
+        let status = rejection_status(&Rejection::BaseMoved { current });
         assert_eq!(status.code(), Code::Aborted);
         assert_eq!(detail(&status).reason, "base_moved");
         assert_eq!(detail(&status).revision, 9);
     }
 
     #[test]
-    fn a_thousand_problems_fit_into_a_header_and_the_message_counts_them() {
+    fn problems_are_truncated_to_fit_the_header_and_counted() {
         let problem = v1::Problem {
             message: "x".repeat(200),
             ..Default::default()
         };
-        let invalid = Invalid {
+        let invalid = InvalidTemplate {
             problems: vec![problem; 1000],
             total: 1000,
         };
-        let status = refused(invalid.into());
-        assert!(status.details().len() < PROBLEMS_BYTES + 1024);
+        let status = to_status(invalid.into());
+        assert!(status.details().len() < MAX_PROBLEMS_BYTES + 1024);
         let listed = detail(&status).problems;
         assert!(listed.len() > 100);
         assert_eq!(listed.len() as u64 + listed.last().unwrap().omitted, 1000);

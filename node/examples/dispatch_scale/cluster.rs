@@ -1,18 +1,21 @@
-//! A simulated cluster: one log, engines that only pretend, stacks of two sizes; and the chooser that is measured.
+//! A simulated cluster for benchmarking the `Scheduler`, with a single log, fake engines, and large
+//! and small stacks.
 //!
-//! Time is the simulation's: a round is one flight of the log. What is measured is real time, of single calls.
+//! The cluster runs on simulated time, where each round represents a log commit. Individual calls
+//! are measured in real time.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use std::time::{Duration, Instant};
 
-use anneal_node::dispatch::choose::Chooser;
-use anneal_node::dispatch::select::{Candidate, Picked};
+use anneal_node::dispatch::scheduler::Scheduler;
+use anneal_node::dispatch::select::{Candidate, SelectedWork};
 use anneal_provider::{Limits, Registry};
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{
-    ActionResult, Blob, Change, ChangeStack, Command, CommandKind, Definition, Difference, Done,
-    Looked, RegisterEngine, ReportItem, SetResource, StackOptions, Stamp, TypeTraits,
+    ActionResult, Blob, Change, ChangeStack, Command, CommandKind, Definition, Difference,
+    ProbeResult, RegisterEngine, ReportItem, ReportedObject, SetResource, StackOptions, Stamp,
+    TypeTraits,
 };
 use anneal_statemachine::digest::{blob_digest, definition_digest};
 use anneal_statemachine::id::{EngineRef, InstanceId, RequestId, StackId, Token};
@@ -22,34 +25,35 @@ use anneal_statemachine::view::Status;
 
 use crate::Flags;
 use crate::memory;
-use crate::numbers::{Dice, Samples};
-use crate::report::Figures;
+use crate::report::Measurements;
+use crate::stats::{Samples, SplitMix64};
 use crate::types::{Kind, registry};
 
 const INLINE: &str = "Scale::Inline";
-/// Calls are of several types, as engines offer more than one.
+/// Number of non-inline resource types. Real engines also offer several types.
 const CALLS: u64 = 16;
-/// One flight of the log, with its fsync.
+/// Simulated latency of a log commit, including the fsync.
 const ROUND_MS: u64 = 5;
-/// How long a call takes, at least and at most.
+/// Minimum and maximum duration of a provider call.
 const CALL_MS: (u64, u64) = (50, 500);
-/// Batches on their way at a time, as the product has them.
+/// Maximum number of uncommitted batches, matching the real dispatcher.
 const MAX_PENDING: usize = 3;
-/// Results in one entry.
+/// Maximum number of results per entry.
 const MAX_RESULTS: usize = 256;
-/// A stack of ten resources comes with every so many decisions.
+/// Number of decisions between the creation of two small stacks.
 const SMALL_EVERY: u64 = 20;
 const SMALL: u64 = 10;
-/// An engine is lost in every so many rounds, and is back after some.
+/// An engine expires every `EXPIRY_EVERY` rounds and registers again `BACK_AFTER` rounds later.
 const EXPIRY_EVERY: u64 = 40;
 const BACK_AFTER: u64 = 30;
-/// So many rounds without a decision are the end: longer than anything rests.
+/// The run ends after this many rounds without a decision. Must exceed the longest cooldown.
 const QUIET_ROUNDS: u64 = 600;
 
-/// A small stack, by the number of the decision that it waits since.
-struct Small {
+/// Progress of a small stack. `declared_at` is the number of the decision at which the stack was
+/// created.
+struct SmallStack {
     declared_at: u64,
-    given: u64,
+    assigned: u64,
 }
 
 type Running = Reverse<(u64, InstanceId, Token, EngineRef)>;
@@ -71,19 +75,19 @@ pub(crate) struct Cluster {
     machine: StateMachine,
     index: u64,
     now_ms: u64,
-    dice: Dice,
+    dice: SplitMix64,
     registry: Registry,
-    chooser: Chooser,
-    pending: VecDeque<Vec<Picked>>,
+    chooser: Scheduler,
+    pending: VecDeque<Vec<SelectedWork>>,
     running: BinaryHeap<Running>,
-    /// Until when the chunk of an entry is walked.
-    walks: BTreeMap<(Token, u32), u64>,
-    small: BTreeMap<StackId, Small>,
-    away: VecDeque<(u64, u64)>,
+    /// Time at which the last action of each chunk finishes.
+    chunk_ends: BTreeMap<(Token, u32), u64>,
+    small: BTreeMap<StackId, SmallStack>,
+    expired_engines: VecDeque<(u64, u64)>,
     times: Times,
-    figures: Figures,
-    /// The moment of time 0.
-    began: Instant,
+    figures: Measurements,
+    /// The instant that corresponds to simulated time 0.
+    epoch: Instant,
 }
 
 impl Cluster {
@@ -93,7 +97,7 @@ impl Cluster {
             derived,
             limits: Limits::default(),
         };
-        let calls = (0..CALLS).map(|number| kind(call(number), false));
+        let calls = (0..CALLS).map(|number| kind(call_type(number), false));
         let kinds: Vec<Kind> = calls.chain([kind(INLINE.to_owned(), true)]).collect();
         let registry = registry(&kinds);
         Self {
@@ -101,27 +105,27 @@ impl Cluster {
             machine: StateMachine::new(),
             index: 0,
             now_ms: 0,
-            dice: Dice::new(flags.seed),
-            chooser: Chooser::new(&registry),
+            dice: SplitMix64::new(flags.seed),
+            chooser: Scheduler::new(&registry),
             registry,
             pending: VecDeque::new(),
             running: BinaryHeap::new(),
-            walks: BTreeMap::new(),
+            chunk_ends: BTreeMap::new(),
             small: BTreeMap::new(),
-            away: VecDeque::new(),
+            expired_engines: VecDeque::new(),
             times: Times::default(),
-            figures: Figures {
+            figures: Measurements {
                 engines,
                 resources: flags.resources,
                 stacks: flags.stacks,
-                ..Figures::default()
+                ..Measurements::default()
             },
-            began: Instant::now(),
+            epoch: Instant::now(),
         }
     }
 
-    /// Runs until everything has converged or enough was seen.
-    pub(crate) fn measure(mut self) -> Figures {
+    /// Runs until all stacks have converged or the decision or time limit is reached.
+    pub(crate) fn measure(mut self) -> Measurements {
         let before = memory::resident();
         (1..=self.figures.engines).for_each(|member| self.register(member));
         self.decide();
@@ -134,28 +138,28 @@ impl Cluster {
         (0..others).for_each(|_| {
             self.declare(half / others);
         });
-        self.rounds();
+        self.run_rounds();
         self.figures.converged = self
             .machine
             .stacks()
             .all(|stack| stack.status == Status::Converged);
         self.figures.peak_bytes = memory::peak();
         let times = &self.times;
-        Figures {
-            decision: times.decision.spread(),
-            item: times.item.spread(),
-            idle: times.idle.spread(),
-            candidates: times.candidates.spread(),
-            applied: times.applied.spread(),
-            decided: times.decided.spread(),
-            apply: times.apply.spread(),
-            count_all: times.count_all.spread(),
+        Measurements {
+            decision: times.decision.percentiles(),
+            item: times.item.percentiles(),
+            idle: times.idle.percentiles(),
+            candidates: times.candidates.percentiles(),
+            applied: times.applied.percentiles(),
+            decided: times.decided.percentiles(),
+            apply: times.apply.percentiles(),
+            count_all: times.count_all.percentiles(),
             ..self.figures
         }
     }
 
-    fn rounds(&mut self) {
-        let until = Instant::now() + Duration::from_secs(self.flags.patience);
+    fn run_rounds(&mut self) {
+        let until = Instant::now() + Duration::from_secs(self.flags.time_limit);
         let (mut decisions, mut quiet, mut round) = (0, 0, 0_u64);
         while decisions < self.flags.decisions && quiet < QUIET_ROUNDS && Instant::now() < until {
             round += 1;
@@ -165,9 +169,9 @@ impl Cluster {
                 quiet = 0;
                 if decisions % SMALL_EVERY == 0 {
                     let stack = self.declare(SMALL);
-                    let small = Small {
+                    let small = SmallStack {
                         declared_at: decisions,
-                        given: 0,
+                        assigned: 0,
                     };
                     self.small.insert(stack, small);
                     self.figures.small_stacks += 1;
@@ -176,16 +180,16 @@ impl Cluster {
             while let Some(picked) = self.pending.pop_front() {
                 self.commit(picked, decisions);
             }
-            self.count_anew();
+            self.measure_recount();
             self.now_ms += ROUND_MS;
             self.report();
-            self.come_and_go(round);
-            self.chooser.wake(self.moment());
+            self.churn_engines(round);
+            self.chooser.expire_cooldowns(self.now());
         }
     }
 
-    fn moment(&self) -> Instant {
-        self.began + Duration::from_millis(self.now_ms)
+    fn now(&self) -> Instant {
+        self.epoch + Duration::from_millis(self.now_ms)
     }
 
     fn apply(&mut self, kind: CommandKind) -> (Outcome, Duration) {
@@ -196,7 +200,7 @@ impl Cluster {
         };
         let began = Instant::now();
         let applied = self.machine.apply(self.index, Command { stamp, kind });
-        let took = began.elapsed();
+        let elapsed = began.elapsed();
         let instances: BTreeSet<InstanceId> = applied
             .rows
             .iter()
@@ -206,16 +210,16 @@ impl Cluster {
             })
             .collect();
         let instances: Vec<InstanceId> = instances.into_iter().collect();
-        let now = self.moment();
+        let now = self.now();
         let began = Instant::now();
         self.chooser
-            .applied(&self.machine, &instances, &applied.events, now);
+            .on_applied(&self.machine, &instances, &applied.events, now);
         self.times.applied.add(began.elapsed());
-        (applied.outcome, took)
+        (applied.outcome, elapsed)
     }
 
     fn register(&mut self, member: u64) {
-        let calls = (0..CALLS).map(|number| call(number).as_str().into());
+        let calls = (0..CALLS).map(|number| call_type(number).as_str().into());
         self.apply(CommandKind::RegisterEngine(RegisterEngine {
             member,
             host: format!("host-{member}").into(),
@@ -223,21 +227,22 @@ impl Cluster {
             capacity: self.flags.capacity,
             offers: calls.chain([INLINE.into()]).collect(),
             labels: Vec::new(),
-            follows: None,
+            previous_incarnation: None,
         }));
     }
 
-    /// A stack of so many resources, a third of them inline; one in ten calls is bound to its host.
+    /// Creates a stack of `count` resources. A third are inline, and a tenth of the rest are
+    /// host-bound.
     fn declare(&mut self, count: u64) -> StackId {
-        let resource = |place: u64| {
-            let type_name = match place % 3 {
+        let resource = |position: u64| {
+            let type_name = match position % 3 {
                 0 => INLINE.to_owned(),
-                _ => call(place % CALLS),
+                _ => call_type(position % CALLS),
             };
-            let body = bytes::Bytes::from(place.to_string());
+            let body = bytes::Bytes::from(position.to_string());
             let text = bytes::Bytes::from_static(b"{}");
             SetResource {
-                name: format!("r{place}").into(),
+                name: format!("r{position}").into(),
                 definition: Some(Definition {
                     digest: definition_digest(&type_name, &body),
                     type_name: type_name.as_str().into(),
@@ -246,9 +251,9 @@ impl Cluster {
                     depends_on: Vec::new(),
                     policy: Default::default(),
                     traits: TypeTraits {
-                        can_look: true,
+                        can_probe: true,
                         derived_id: type_name == INLINE,
-                        host_bound: type_name != INLINE && place.is_multiple_of(10),
+                        host_bound: type_name != INLINE && position.is_multiple_of(10),
                         ..TypeTraits::default()
                     },
                 }),
@@ -270,7 +275,7 @@ impl Cluster {
             request: RequestId(request),
             namespace: "default".into(),
             name: format!("s{}", self.index).into(),
-            by: None,
+            author: None,
             change: Change::Create { difference },
         }));
         while self.machine.wants_advance() {
@@ -291,30 +296,30 @@ impl Cluster {
 
     fn decide(&mut self) -> bool {
         let candidates = self.candidates();
-        let now = self.moment();
+        let now = self.now();
         let began = Instant::now();
         let picked = self
             .chooser
-            .decide(&self.machine, self.now_ms, now, &candidates);
-        let took = began.elapsed();
+            .select_batch(&self.machine, self.now_ms, now, &candidates);
+        let elapsed = began.elapsed();
         if picked.is_empty() {
-            self.times.idle.add(took);
+            self.times.idle.add(elapsed);
             return false;
         }
-        self.times.decision.add(took);
-        self.times.item.add_each(took, picked.len());
+        self.times.decision.add(elapsed);
+        self.times.item.add_per_item(elapsed, picked.len());
         self.pending.push_back(picked);
         true
     }
 
-    fn commit(&mut self, picked: Vec<Picked>, decisions: u64) {
+    fn commit(&mut self, picked: Vec<SelectedWork>, decisions: u64) {
         let items = picked.iter().map(|picked| picked.item.clone()).collect();
-        let (outcome, took) = self.apply(CommandKind::Assign { items });
-        self.times.apply.add(took);
-        let Outcome::Assigned(answers) = outcome else {
-            panic!("an assignment is answered item by item");
+        let (outcome, elapsed) = self.apply(CommandKind::Assign { items });
+        self.times.apply.add(elapsed);
+        let Outcome::Assigned(results) = outcome else {
+            panic!("`Assign` should return one result per item");
         };
-        for (picked, answer) in picked.iter().zip(&answers) {
+        for (picked, answer) in picked.iter().zip(&results) {
             let Ok(assigned) = answer else {
                 self.figures.refused += 1;
                 continue;
@@ -326,9 +331,12 @@ impl Cluster {
             };
             let mut end_ms = self.now_ms + takes_ms;
             if let Some(chunk) = picked.item.chunk {
-                let walked = self.walks.entry((assigned.token, chunk)).or_insert(end_ms);
-                end_ms = end_ms.max(*walked + takes_ms);
-                *walked = end_ms;
+                let chunk_end = self
+                    .chunk_ends
+                    .entry((assigned.token, chunk))
+                    .or_insert(end_ms);
+                end_ms = end_ms.max(*chunk_end + takes_ms);
+                *chunk_end = end_ms;
             }
             let running = (
                 end_ms,
@@ -337,45 +345,47 @@ impl Cluster {
                 picked.item.engine,
             );
             self.running.push(Reverse(running));
-            self.given(picked.stack, decisions);
+            self.record_assignment(picked.stack, decisions);
         }
-        let now = self.moment();
+        let now = self.now();
         let began = Instant::now();
-        self.chooser.decided(&self.machine, picked, answers, now);
+        self.chooser
+            .on_batch_outcome(&self.machine, picked, results, now);
         self.times.decided.add(began.elapsed());
     }
 
-    /// A stack was given something: if it is one of the small ones, how long did it wait?
-    fn given(&mut self, stack: StackId, decisions: u64) {
+    /// Records an assignment for `stack` and, for a small stack, the number of decisions it waited.
+    fn record_assignment(&mut self, stack: StackId, decisions: u64) {
         let Some(small) = self.small.get_mut(&stack) else {
             return;
         };
         let waited = decisions - small.declared_at;
-        small.given += 1;
+        small.assigned += 1;
         let figures = &mut self.figures;
-        if small.given == 1 {
+        if small.assigned == 1 {
             figures.longest_wait_first = figures.longest_wait_first.max(waited);
         }
-        if small.given == SMALL {
+        if small.assigned == SMALL {
             figures.longest_wait_last = figures.longest_wait_last.max(waited);
             self.small.remove(&stack);
         }
     }
 
-    /// Once, when engines have much: what another leader does first.
-    fn count_anew(&mut self) {
+    /// Measures the full recount that a new leader performs. Runs once, when the engines are
+    /// heavily loaded.
+    fn measure_recount(&mut self) {
         let room = self.figures.engines * u64::from(self.flags.capacity);
-        let much = room.min(self.flags.resources / 8) * 3 / 4;
+        let threshold = room.min(self.flags.resources / 8) * 3 / 4;
         let in_flight = self.running.len() as u64;
-        if self.figures.most_in_flight > 0 || in_flight < much {
+        if self.figures.most_in_flight > 0 || in_flight < threshold {
             return;
         }
         self.figures.most_in_flight = in_flight;
         let candidates = self.candidates();
         let before = memory::resident();
-        let mut another = Chooser::new(&self.registry);
+        let mut new_chooser = Scheduler::new(&self.registry);
         let began = Instant::now();
-        another.count_all(&self.machine, &candidates);
+        new_chooser.recount(&self.machine, &candidates);
         self.times.count_all.add(began.elapsed());
         let grown = memory::resident().saturating_sub(before);
         self.figures.bytes_per_assignment = grown / in_flight.max(1);
@@ -392,12 +402,12 @@ impl Cluster {
             let Some(assignment) = assignment.filter(|found| found.token == token) else {
                 continue;
             };
-            let done = Done {
+            let done = ReportedObject {
                 physical_id: Some(format!("o{instance}").into()),
-                ..Done::default()
+                ..ReportedObject::default()
             };
             let result = match assignment.action {
-                Action::Look => ActionResult::Looked(Looked::AsAimed(done)),
+                Action::Probe => ActionResult::Probed(ProbeResult::MatchesTarget(done)),
                 _ => ActionResult::Done(done),
             };
             items.push(ReportItem {
@@ -417,9 +427,12 @@ impl Cluster {
         }
     }
 
-    /// Engines are lost, and come back.
-    fn come_and_go(&mut self, round: u64) {
-        while let Some((_, member)) = self.away.pop_front_if(|(back, _)| *back <= round) {
+    /// Periodically expires a random engine, and registers expired engines again when they are due.
+    fn churn_engines(&mut self, round: u64) {
+        while let Some((_, member)) = self
+            .expired_engines
+            .pop_front_if(|(back, _)| *back <= round)
+        {
             self.register(member);
         }
         if !round.is_multiple_of(EXPIRY_EVERY) || self.figures.engines < 2 {
@@ -429,14 +442,14 @@ impl Cluster {
         let found = self.machine.engine(member).map(|found| found.engine);
         if let Some(engine) = found {
             let (outcome, _) = self.apply(CommandKind::ExpireEngine(engine));
-            if matches!(outcome, Outcome::Taken) {
+            if matches!(outcome, Outcome::Accepted) {
                 self.figures.expired += 1;
-                self.away.push_back((round + BACK_AFTER, member));
+                self.expired_engines.push_back((round + BACK_AFTER, member));
             }
         }
     }
 }
 
-fn call(number: u64) -> String {
+fn call_type(number: u64) -> String {
     format!("Scale::Call{number}")
 }

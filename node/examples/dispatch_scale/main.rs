@@ -1,12 +1,13 @@
-//! How the dispatcher grows with the number of engines: the product's own chooser over the product's own state machine, in
-//! one thread, without Raft, network or disk, with engines that only pretend. Prints a Markdown table.
+//! Measures how the dispatcher scales with the number of engines, and prints a Markdown table.
 //!
-//! Every size runs in a process of its own, so that its peak of memory is its own too.
+//! Runs the real chooser and state machine on a single thread with fake engines, without Raft,
+//! network or disk. Each cluster size runs in a separate process, so that peak memory is measured
+//! per size.
 
 mod cluster;
 mod memory;
-mod numbers;
 mod report;
+mod stats;
 #[path = "../../tests/it/dispatch/types.rs"]
 #[allow(unreachable_pub, reason = "shared with the simulation's tests")]
 mod types;
@@ -17,36 +18,36 @@ use std::process::Command;
 use clap::Parser;
 
 use cluster::Cluster;
-use report::Figures;
+use report::Measurements;
 
 #[derive(Clone, Debug, Parser)]
-#[command(about = "Measures the dispatcher alone and prints a Markdown table")]
+#[command(about = "Benchmark the dispatcher in isolation and print a Markdown table")]
 struct Flags {
-    /// Numbers of engines to measure.
+    /// Engine counts to measure.
     #[arg(long, value_delimiter = ',', default_value = "10,100,1000,10000")]
     engines: Vec<u64>,
-    /// Calls at a time of each engine.
+    /// Maximum number of concurrent calls per engine.
     #[arg(long, default_value_t = 16)]
     capacity: u32,
-    /// Resources in all; half of them in one stack.
+    /// Total number of resources. Half of them belong to a single stack.
     #[arg(long, default_value_t = 100_000)]
     resources: u64,
-    /// Stacks at the beginning.
+    /// Initial number of stacks.
     #[arg(long, default_value_t = 100)]
     stacks: u64,
-    /// Decisions that are measured, at most.
+    /// Maximum number of decisions to measure.
     #[arg(long, default_value_t = 2_000)]
     decisions: u64,
-    /// Stop measuring a size after this many seconds.
+    /// Time limit for each engine count, in seconds.
     #[arg(long, default_value_t = 60)]
-    patience: u64,
-    /// Where chance begins.
+    time_limit: u64,
+    /// Seed for the random number generator.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Write the figures to this file as well.
+    /// Also write the results to this file as JSON.
     #[arg(long)]
     json: Option<std::path::PathBuf>,
-    /// Measure one size in this process and print its figures as JSON.
+    /// Measure in the current process and print the results as JSON.
     #[arg(long, hide = true)]
     alone: bool,
 }
@@ -62,7 +63,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     }
     let mut all = Vec::new();
     for engines in &flags.engines {
-        all.push(measured_alone(&flags, *engines)?);
+        all.push(measure_in_subprocess(&flags, *engines)?);
     }
     print!("{}", report::table(&all));
     if let Some(path) = &flags.json {
@@ -71,15 +72,15 @@ fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Measures one size in a process of its own.
-fn measured_alone(flags: &Flags, engines: u64) -> Result<Figures, Box<dyn Error>> {
+/// Measures a single engine count in a child process.
+fn measure_in_subprocess(flags: &Flags, engines: u64) -> Result<Measurements, Box<dyn Error>> {
     let numbers = [
         ("--engines", engines),
         ("--capacity", flags.capacity.into()),
         ("--resources", flags.resources),
         ("--stacks", flags.stacks),
         ("--decisions", flags.decisions),
-        ("--patience", flags.patience),
+        ("--time-limit", flags.time_limit),
         ("--seed", flags.seed),
     ];
     let mut command = Command::new(std::env::current_exe()?);

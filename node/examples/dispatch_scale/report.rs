@@ -1,56 +1,57 @@
-//! The figures of one size, and the table of all. Pure.
+//! Benchmark results and their Markdown rendering. Performs no I/O.
 
 use std::fmt::Write as _;
 
 use serde::{Deserialize, Serialize};
 
-use crate::numbers::Spread;
+use crate::stats::Percentiles;
 
-/// What was measured with one number of engines.
+/// Measurements for a single engine count.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Figures {
+pub(crate) struct Measurements {
     pub(crate) engines: u64,
     pub(crate) resources: u64,
     pub(crate) stacks: u64,
-    /// Everything had converged before the measurement was ended.
+    /// Whether all stacks converged before the run ended.
     pub(crate) converged: bool,
-    /// Items that were given to engines.
+    /// Number of items assigned to engines.
     pub(crate) assigned: u64,
-    /// Items that the state machine refused.
+    /// Number of items that the state machine rejected.
     pub(crate) refused: u64,
-    /// Engines that were expired, and came back.
+    /// Number of engine expiries.
     pub(crate) expired: u64,
-    /// One decision; those that found nothing to give are not among them.
-    pub(crate) decision: Spread,
-    /// The same for each of its items.
-    pub(crate) item: Spread,
-    /// Decisions that found nothing to give.
-    pub(crate) idle: Spread,
-    /// Gathering who takes work.
-    pub(crate) candidates: Spread,
-    /// Being told of one entry that was applied.
-    pub(crate) applied: Spread,
-    /// Being told of the answer to a batch.
-    pub(crate) decided: Spread,
-    /// Applying one batch of assignments; the state machine's, for comparison.
-    pub(crate) apply: Spread,
-    /// Counting anew with this many actions in flight.
-    pub(crate) count_all: Spread,
+    /// Time per decision, excluding decisions that assigned no work.
+    pub(crate) decision: Percentiles,
+    /// Decision time per assigned item.
+    pub(crate) item: Percentiles,
+    /// Time per decision that assigned no work.
+    pub(crate) idle: Percentiles,
+    /// Time to collect the candidate engines.
+    pub(crate) candidates: Percentiles,
+    /// Time for the chooser to process an applied entry.
+    pub(crate) applied: Percentiles,
+    /// Time for the chooser to process the results of a batch.
+    pub(crate) decided: Percentiles,
+    /// Time for the state machine to apply a batch of assignments, for comparison.
+    pub(crate) apply: Percentiles,
+    /// Time for a full recount with `most_in_flight` actions in flight.
+    pub(crate) count_all: Percentiles,
     pub(crate) most_in_flight: u64,
-    /// The longest that a stack of ten waited for its first action, and for its last, in decisions that gave something.
+    /// Longest wait of a small stack for its first and last assignment, counted in decisions that
+    /// assigned work.
     pub(crate) longest_wait_first: u64,
     pub(crate) longest_wait_last: u64,
-    /// How many such stacks there were.
+    /// Number of small stacks created.
     pub(crate) small_stacks: u64,
     pub(crate) peak_bytes: u64,
-    /// Of the state and the dispatcher, by resident memory.
+    /// Resident memory per engine, for the state machine and the dispatcher together.
     pub(crate) bytes_per_engine: u64,
-    /// Of the dispatcher, by resident memory.
+    /// Resident memory of the dispatcher per assignment.
     pub(crate) bytes_per_assignment: u64,
 }
 
-/// One row for each size.
-pub(crate) fn table(all: &[Figures]) -> String {
+/// Renders a Markdown table with a row per engine count.
+pub(crate) fn table(all: &[Measurements]) -> String {
     let mut table = String::from(
         "| engines | decisions | decision µs p50 / p99 / max | item µs p50 / p99 | none to give µs p50 / max \
          | who takes work µs p50 / max | applied µs p50 / p99 | decided µs p50 / p99 | apply µs p50 / p99 \
@@ -63,39 +64,39 @@ pub(crate) fn table(all: &[Figures]) -> String {
     table
 }
 
-fn row(table: &mut String, of: &Figures) {
+fn row(table: &mut String, result: &Measurements) {
     let line = format!(
         "| {} | {}{} | {:.0} / {:.0} / {:.0} | {:.2} / {:.2} | {:.0} / {:.0} | {:.0} / {:.0} | {:.0} / {:.0} \
          | {:.0} / {:.0} | {:.0} / {:.0} | {:.1} ({}) | {} ({}) | {} | {} / {} ({}) | {} | {} | {} |",
-        of.engines,
-        of.decision.count,
-        if of.converged { "" } else { " (cut short)" },
-        of.decision.p50_us,
-        of.decision.p99_us,
-        of.decision.max_us,
-        of.item.p50_us,
-        of.item.p99_us,
-        of.idle.p50_us,
-        of.idle.max_us,
-        of.candidates.p50_us,
-        of.candidates.max_us,
-        of.applied.p50_us,
-        of.applied.p99_us,
-        of.decided.p50_us,
-        of.decided.p99_us,
-        of.apply.p50_us,
-        of.apply.p99_us,
-        of.count_all.max_us / 1_000.0,
-        of.most_in_flight,
-        of.assigned,
-        of.refused,
-        of.expired,
-        of.longest_wait_first,
-        of.longest_wait_last,
-        of.small_stacks,
-        of.bytes_per_engine,
-        of.bytes_per_assignment,
-        of.peak_bytes >> 20,
+        result.engines,
+        result.decision.count,
+        if result.converged { "" } else { " (cut short)" },
+        result.decision.p50_us,
+        result.decision.p99_us,
+        result.decision.max_us,
+        result.item.p50_us,
+        result.item.p99_us,
+        result.idle.p50_us,
+        result.idle.max_us,
+        result.candidates.p50_us,
+        result.candidates.max_us,
+        result.applied.p50_us,
+        result.applied.p99_us,
+        result.decided.p50_us,
+        result.decided.p99_us,
+        result.apply.p50_us,
+        result.apply.p99_us,
+        result.count_all.max_us / 1_000.0,
+        result.most_in_flight,
+        result.assigned,
+        result.refused,
+        result.expired,
+        result.longest_wait_first,
+        result.longest_wait_last,
+        result.small_stacks,
+        result.bytes_per_engine,
+        result.bytes_per_assignment,
+        result.peak_bytes >> 20,
     );
     let _ = writeln!(table, "{line}");
 }
@@ -105,12 +106,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_row_has_as_many_columns_as_the_head_and_says_if_it_was_cut_short() {
-        let converged = Figures {
+    fn rows_match_header_width_and_flag_incomplete_runs() {
+        let converged = Measurements {
             converged: true,
-            ..Figures::default()
+            ..Measurements::default()
         };
-        let table = table(&[converged, Figures::default()]);
+        let table = table(&[converged, Measurements::default()]);
         let columns: Vec<usize> = table
             .lines()
             .map(|line| line.matches('|').count())

@@ -1,28 +1,29 @@
-//! Points between two steps at which a member can be made to die or to wait: for tests, and only if it is built with
-//! the feature `failpoints`. Without it, passing a point costs nothing.
+//! Failpoints at which tests can crash or pause a member.
 //!
-//! The environment says what happens, once, when the member starts: `FAILPOINTS=NAME=ACTION;…`, in the language of the
-//! crate `fail`, where the last action of a point is one of
-//! * `return(die)`: the process ends at once, as by `kill -9`;
-//! * `return(sleep MS)`: whoever passes waits so many milliseconds.
+//! Failpoints are only compiled in with the `failpoints` feature and have no cost otherwise. They
+//! are configured once at startup through `FAILPOINTS=NAME=ACTION;…`, using the syntax of the
+//! `fail` crate. The last action of a failpoint must be one of:
 //!
-//! So `log_before_flush=40*off->return(die)` dies when the log is flushed for the 41st time. `wall_clock=return(MS)` puts the
-//! wall clock by which a leader stamps its commands so far ahead, or behind if negative. Knows nothing of what is done at a
-//! point.
+//! * `return(die)`: terminate the process immediately, like `kill -9`.
+//! * `return(sleep MS)`: block the calling thread for `MS` milliseconds.
+//!
+//! For example, `log_before_flush=40*off->return(die)` crashes the member on the 41st log flush.
+//! `wall_clock=return(MS)` adds a positive or negative offset to the wall clock that the leader
+//! uses to timestamp commands. This module does not depend on the code that it instruments.
 
 macro_rules! points {
     ($($(#[doc = $doc:literal])+ $point:ident = $name:literal,)+) => {
-        /// Where a member can be made to die or to wait.
+        /// A location in the code where a test can crash or pause the member.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Failpoint {
             $($(#[doc = $doc])+ $point,)+
         }
 
         impl Failpoint {
-            /// All there are.
+            /// All failpoints, in declaration order.
             pub const ALL: &[Self] = &[$(Self::$point),+];
 
-            /// As in the environment.
+            /// Returns the name used in the `FAILPOINTS` environment variable.
             pub const fn name(self) -> &'static str {
                 match self {
                     $(Self::$point => $name,)+
@@ -33,68 +34,70 @@ macro_rules! points {
 }
 
 points! {
-    /// A group is about to be written to the log.
+    /// Before a batch is written to the log.
     LogBeforeWrite = "log_before_write",
-    /// A group is written to the log, and not flushed.
+    /// After a batch is written to the log, before the flush.
     LogBeforeFlush = "log_before_flush",
-    /// A group is on disk, and the log does not say yet that it counts on it.
+    /// After a batch is flushed, before the watermark is updated.
     LogBeforeWatermark = "log_before_watermark",
-    /// A group is on disk, and nobody has been told.
+    /// After a batch is durable, before the write is acknowledged.
     LogBeforeAnswer = "log_before_answer",
-    /// A vote is about to be given to the log.
+    /// Before a vote is written to the log store.
     VoteBeforeSave = "vote_before_save",
-    /// A vote is on disk, and Raft has not been told.
+    /// After a vote is durable, before Raft is notified.
     VoteSaved = "vote_saved",
-    /// Entries are about to leave the log.
+    /// Before entries are purged from the log.
     PurgeBeforeWrite = "purge_before_write",
-    /// Entries have left the log, and Raft has not been told.
+    /// After entries are purged, before Raft is notified.
     Purged = "purged",
-    /// Entries are committed, and about to be applied.
+    /// Before committed entries are applied.
     ApplyBegins = "apply_begins",
-    /// Some entries of a group are applied in memory, others are not, and no row is written.
+    /// Midway through applying a batch of entries in memory, before any rows are written.
     ApplyMidGroup = "apply_mid_group",
-    /// A group is applied in memory, and nobody has been told; its rows wait to be written.
+    /// After a batch is applied in memory and its rows are queued, before subscribers and proposers
+    /// are notified.
     GroupApplied = "group_applied",
-    /// Rows of applied groups are written, which may be some time after everybody was told.
+    /// After the rows of applied batches are written, which may be well after the proposers were
+    /// notified.
     RowsWritten = "rows_written",
-    /// The files of a checkpoint are made, and not on disk for certain.
+    /// After the files of a checkpoint are created, before they are synced.
     CheckpointUnflushed = "checkpoint_unflushed",
-    /// A checkpoint is complete, and has not got its name.
+    /// After a checkpoint is complete, before the rename to its final name.
     CheckpointUnnamed = "checkpoint_unnamed",
-    /// A checkpoint has its name, and nobody knows.
+    /// After a checkpoint is renamed, before it becomes the current checkpoint.
     CheckpointNamed = "checkpoint_named",
-    /// Some files of an older checkpoint are removed, and others are not.
+    /// Midway through removing the files of an old checkpoint.
     CheckpointHalfRemoved = "checkpoint_half_removed",
-    /// A file of a checkpoint was received, and the whole of it was not.
+    /// After one file of a checkpoint is received, before the transfer is complete.
     CheckpointHalfReceived = "checkpoint_half_received",
-    /// A checkpoint was received and is on disk, and Raft has not been told.
+    /// After a received checkpoint is durable, before Raft is notified.
     CheckpointReceived = "checkpoint_received",
-    /// What a received checkpoint contains is copied, and is not the state yet.
+    /// After a received checkpoint is copied, before the copy becomes the on-disk state.
     InstallUnnamed = "install_unnamed",
-    /// What a received checkpoint contains is the state on disk, and not in memory.
+    /// After a received checkpoint becomes the on-disk state, before it is loaded into memory.
     InstallNamed = "install_named",
-    /// A received checkpoint is the state, and Raft has not been told.
+    /// After a received checkpoint is installed, before Raft is notified.
     Installed = "installed",
-    /// The leader has proposed assignments, and has not heard what became of them.
+    /// After the leader proposes assignments, before it learns the outcome.
     AssignProposed = "assign_proposed",
-    /// The leader has results of an engine, and has not proposed them.
+    /// After the leader receives an engine's results, before it proposes them.
     ReportReceived = "report_received",
-    /// Results are applied, and their engine has not been told.
+    /// After results are applied, before the engine receives the confirmation.
     ReportDecided = "report_decided",
-    /// An engine is registered, and has not been told.
+    /// After an engine's registration is applied, before the engine receives the response.
     Registered = "registered",
-    /// An engine is about to call a provider.
+    /// Before an engine calls a provider.
     CallBegins = "call_begins",
-    /// A provider has answered, and nothing of it is on its way to the leader.
+    /// After a provider responds, before the result is sent to the leader.
     CallEnded = "call_ended",
 }
 
-/// Passes a point.
+/// No-op, because the `failpoints` feature is disabled.
 #[cfg(not(feature = "failpoints"))]
 #[inline(always)]
 pub fn pass(_: Failpoint) {}
 
-/// The wall clock.
+/// Returns the current wall-clock time.
 #[cfg(not(feature = "failpoints"))]
 #[inline(always)]
 pub fn wall_clock() -> std::time::SystemTime {
@@ -120,39 +123,40 @@ mod armed {
     /// The `tracing` target, below `anneal_node` like every other event of a member.
     const LOG_TARGET: &str = "anneal_node::failpoint::armed";
 
-    /// What sets the wall clock off, besides the points.
+    /// Name of the `FAILPOINTS` entry that offsets the wall clock.
     const WALL_CLOCK: &str = "wall_clock";
 
-    /// Arms the points that the environment names, until it is dropped.
+    /// Enables the failpoints listed in `FAILPOINTS` until the returned guard is dropped.
     ///
     /// # Panics
-    /// If the environment does not say what it should.
+    ///
+    /// Panics if the variable is malformed or names an unknown failpoint.
     pub fn arm() -> impl Drop {
         let armed = fail::FailScenario::setup();
         for (name, _) in fail::list() {
             let known = Failpoint::ALL.iter().any(|point| point.name() == name);
             assert!(
                 known || name == WALL_CLOCK,
-                "FAILPOINTS names {name}, which does not exist"
+                "FAILPOINTS contains the unknown failpoint {name}"
             );
         }
         tracing::warn!(target: LOG_TARGET, points = ?fail::list(), "built with failpoints: for tests only");
         armed
     }
 
-    /// Passes a point.
+    /// Runs the action configured for `point`, if any.
     pub fn pass(point: Failpoint) {
         fail::fail_point!(point.name(), |action| act(point, action.as_deref()));
     }
 
-    /// The wall clock, and as many milliseconds more as it is told, or less.
+    /// Returns the wall-clock time, shifted by the configured offset in milliseconds.
     pub fn wall_clock() -> SystemTime {
-        let told = fail::eval(WALL_CLOCK, |ms| ms.and_then(|ms| ms.parse().ok()));
-        let off_ms: i64 = told.flatten().unwrap_or(0);
-        let off = Duration::from_millis(off_ms.unsigned_abs());
-        match off_ms < 0 {
-            true => SystemTime::now() - off,
-            false => SystemTime::now() + off,
+        let configured = fail::eval(WALL_CLOCK, |ms| ms.and_then(|ms| ms.parse().ok()));
+        let offset_ms: i64 = configured.flatten().unwrap_or(0);
+        let offset = Duration::from_millis(offset_ms.unsigned_abs());
+        match offset_ms < 0 {
+            true => SystemTime::now() - offset,
+            false => SystemTime::now() + offset,
         }
     }
 
@@ -161,7 +165,7 @@ mod armed {
         let sleep_ms = action.strip_prefix("sleep ").and_then(|ms| ms.parse().ok());
         match sleep_ms {
             Some(ms) => {
-                tracing::warn!(target: LOG_TARGET, "failpoint {}: sleeps {ms} ms", point.name());
+                tracing::warn!(target: LOG_TARGET, "failpoint {}: sleeping for {ms} ms", point.name());
                 thread::sleep(Duration::from_millis(ms));
             }
             None => {
@@ -172,7 +176,7 @@ mod armed {
     }
 
     fn die() -> ! {
-        // Nothing is written, flushed or closed any more, and no other thread gets further than it is.
+        // SIGKILL stops all threads at once, without writing, flushing or closing any file.
         let _ = kill_process(getpid(), Signal::KILL);
         loop {
             thread::park();
@@ -198,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn every_point_is_passed_in_one_place_and_has_a_name_of_its_own() {
+    fn every_failpoint_has_one_call_site_and_unique_name() {
         let mut text = String::new();
         // Scan `anneal-node` and every crate in a directory below it, except this one.
         let this_crate = Path::new(env!("CARGO_MANIFEST_DIR"));

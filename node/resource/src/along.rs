@@ -8,33 +8,35 @@ use anneal_statemachine::{
     id::{InstanceId, ResourceId, Text},
 };
 
-/// The objects that can't outlive another.
+/// The dependents that must be deleted before the object that they depend on.
 #[derive(Default)]
-pub struct Along {
+pub struct ReplacementCascade {
     pub instances: Vec<InstanceId>,
-    /// The first of them that is to stay until its own successor is there.
+    /// The first dependent whose replacement policy is `create_first`.
     pub create_first: Option<Text>,
-    /// The object below them goes first whatever its type would choose.
-    pub must_go_first: bool,
+    /// Whether the replaced object explicitly sets `delete_first`, overriding the default of its
+    /// type.
+    pub forces_delete_first: bool,
 }
 
-/// Whether an object of Terraform's providers that is to be replaced would be deleted from under another. Other providers don't tell
-/// which values a successor will have.
-pub fn may_take_along(state: &StateMachine, id: InstanceId, may_share_name: bool) -> bool {
+/// Returns whether replacing a Terraform object would delete it while another Terraform object
+/// depends on it. Other providers do not report the values of a replacement in advance.
+pub fn may_cascade(state: &StateMachine, id: InstanceId, may_share_name: bool) -> bool {
     let Some(instance) = state.instance(id) else {
         return false;
     };
-    let goes_first = replacement(state, instance.row.resource).deletes_first(may_share_name);
-    let hosted = |id| {
-        let type_name = state.glance(id).and_then(|it| it.type_name());
+    let deletes_first =
+        replacement_policy(state, instance.row.resource).deletes_first(may_share_name);
+    let is_plugin = |id| {
+        let type_name = state.resource_brief(id).and_then(|it| it.type_name());
         type_name.is_some_and(|type_name| is_hosted(type_name))
     };
     let own = instance.row.resource;
-    goes_first && hosted(own) && state.required_by(own).any(hosted)
+    deletes_first && is_plugin(own) && state.required_by(own).any(is_plugin)
 }
 
 /// Returns the replacement policy of a resource.
-pub fn replacement(state: &StateMachine, id: ResourceId) -> ReplacementPolicy {
+pub fn replacement_policy(state: &StateMachine, id: ResourceId) -> ReplacementPolicy {
     let policy = state.resource(id).and_then(|it| it.policy);
     policy.map(|it| it.replacement).unwrap_or_default()
 }

@@ -1,41 +1,41 @@
-//! Differences as people may see them: by JSON pointer, with what is secret masked.
+//! Formats property differences for display, with secrets masked.
 //!
-//! Pure. Secret is what the type's schema says, and whatever was computed from a hidden parameter or a secret
-//! attribute; if that can't be told any more, everything is.
+//! A value is secret if the type's schema marks it as secret, or if it was computed from a hidden
+//! parameter or a secret attribute. If that cannot be determined, all values are masked.
 
 use anneal_provider::{PropertyDifference, PropertyPath, Step, TypeSchema};
 
-use crate::secrets::{Secrets, carries};
+use crate::secrets::{Secrets, contains_secret};
 
-/// Stands where a secret would.
+/// JSON text shown in place of a secret value.
 pub(crate) const MASK: &str = "\"***\"";
-/// A value longer than this is cut: differences travel in log entries.
+/// Values are truncated to this length, because differences are stored in log entries.
 const MAX_VALUE_BYTES: usize = 512;
 
-/// One difference, ready to be shown.
+/// A property difference that is safe to display.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Masked {
+pub struct MaskedDifference {
     /// JSON pointer within the properties.
     pub path: String,
-    /// JSON text.
+    /// The desired value, as JSON.
     pub desired: String,
-    /// JSON text.
+    /// The actual value, as JSON.
     pub found: String,
 }
 
-impl Masked {
-    /// Whether both values are masked: all that can be said is that they differ.
+impl MaskedDifference {
+    /// Returns whether both values are masked.
     pub fn is_hidden(&self) -> bool {
         self.desired == MASK && self.found == MASK
     }
 }
 
-/// Masks differences. Without `secrets` it is not known what is secret.
+/// Masks the secret values in `differences`. If `secrets` is `None`, all values are masked.
 pub fn masked(
     differences: &[PropertyDifference],
     secrets: Option<&Secrets>,
     schema: Option<&TypeSchema>,
-) -> Vec<Masked> {
+) -> Vec<MaskedDifference> {
     let one = |difference: &PropertyDifference| {
         let path = pointer(&difference.path);
         let by_schema = difference
@@ -44,20 +44,23 @@ pub fn masked(
             .and_then(|name| schema?.property(name))
             .is_some_and(|property| property.secret);
         let by_value = secrets.is_none_or(|secrets| {
-            // A provider may repeat a secret in a property that no template names.
+            // A provider may copy a secret into a property that the template does not set.
             let mut sides = [&difference.desired, &difference.found].into_iter();
-            secrets.at.iter().any(|secret| touches(&path, secret))
-                || sides.any(|side| carries(side, &secrets.texts))
+            secrets
+                .at
+                .iter()
+                .any(|secret| pointers_overlap(&path, secret))
+                || sides.any(|side| contains_secret(side, &secrets.texts))
         });
         let secret = by_schema || by_value;
         let show = |value: &serde_json::Value| {
             if secret {
                 MASK.to_owned()
             } else {
-                cut(value.to_string())
+                truncate_value(value.to_string())
             }
         };
-        Masked {
+        MaskedDifference {
             desired: show(&difference.desired),
             found: show(&difference.found),
             path,
@@ -66,7 +69,7 @@ pub fn masked(
     differences.iter().map(one).collect()
 }
 
-/// A path as a JSON pointer.
+/// Converts a property path to a JSON pointer.
 pub(crate) fn pointer(path: &PropertyPath) -> String {
     let mut pointer = String::new();
     for step in &path.0 {
@@ -79,8 +82,8 @@ pub(crate) fn pointer(path: &PropertyPath) -> String {
     pointer
 }
 
-/// Whether one is the other or contains it.
-fn touches(one: &str, other: &str) -> bool {
+/// Returns whether two JSON pointers are equal, or either is a prefix of the other.
+fn pointers_overlap(one: &str, other: &str) -> bool {
     let within = |inner: &str, outer: &str| {
         inner
             .strip_prefix(outer)
@@ -89,7 +92,7 @@ fn touches(one: &str, other: &str) -> bool {
     within(one, other) || within(other, one)
 }
 
-fn cut(mut text: String) -> String {
+fn truncate_value(mut text: String) -> String {
     if text.len() > MAX_VALUE_BYTES {
         text.truncate(text.floor_char_boundary(MAX_VALUE_BYTES));
         text.push('…');
@@ -117,12 +120,12 @@ mod tests {
         }
     }
 
-    fn shown(path: PropertyPath, sensitive: &[&str]) -> Masked {
+    fn shown(path: PropertyPath, sensitive: &[&str]) -> MaskedDifference {
         masked(&[difference(path)], Some(&at(sensitive)), None).remove(0)
     }
 
     #[test]
-    fn a_secret_is_masked_where_a_provider_repeats_it() {
+    fn masks_secret_copied_to_another_property() {
         let declared = json!({ "tags": { "key": "hunter2" } });
         let secrets = Secrets::at(declared.as_object().unwrap(), &["/tags/key".to_owned()]);
         let repeated = [difference(PropertyPath::property("tags_all").name("key"))];
@@ -130,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_is_masked_wherever_it_is_part_of_what_differs() {
+    fn masks_difference_that_overlaps_secret_path() {
         let content = PropertyPath::property("content");
         assert_eq!(shown(content.clone(), &[]).desired, "\"hunter2\"");
         assert_eq!(shown(content.clone(), &["/content"]).desired, MASK);
@@ -140,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn the_content_of_a_file_is_shown_unless_it_was_computed_from_a_secret() {
+    fn shows_file_content_unless_derived_from_secret() {
         let companion = anneal_provider::Companion::this_program();
         let registry = anneal_provider::Registry::built_in(&companion);
         let schema = registry.schema("Anneal::File");
@@ -155,14 +158,14 @@ mod tests {
     }
 
     #[test]
-    fn if_it_is_not_known_what_is_secret_everything_is() {
+    fn masks_all_values_if_secrets_are_unknown() {
         let found = masked(&[difference(PropertyPath::property("mode"))], None, None);
         assert_eq!(found[0].desired, MASK);
         assert_eq!(found[0].path, "/mode");
     }
 
     #[test]
-    fn a_secret_property_of_the_type_is_masked_and_a_pointer_is_escaped() {
+    fn masks_schema_secret_and_escapes_pointer() {
         let mut schema = TypeSchema::new("T", "A type.");
         let secret = anneal_provider::PropertySchema::new("a/b", &[], "A secret.").secret();
         schema.properties.push(secret);

@@ -2,8 +2,8 @@
 
 use anneal_provider::{ActionKind, Aim, Prior, ReadRequest, Values};
 
-/// The question what is there.
-pub fn question<'a>(
+/// Builds the request that reads the external object.
+pub fn read_request<'a>(
     type_name: &'a str,
     id: &'a str,
     properties: &'a Values,

@@ -1,29 +1,31 @@
-//! Which of the values that a resource reports carry a secret that it was made from. Pure.
+//! Detects and redacts secrets in the values and messages that providers return.
 //!
-//! Goes by the text itself: whatever path a secret takes through a provider, it shows where it comes out.
+//! Detection is based on string matching, so it works regardless of how a secret passed through the
+//! provider.
 
 use anneal_provider::Values;
 use serde_json::Value as Json;
 
-/// A shorter secret is found in everything by chance: it only counts where it is all there is.
-const TELLING_CHARACTERS: usize = 4;
-/// What stands for a secret.
+/// Minimum length for substring matching. A shorter secret would match by chance, so it must equal
+/// the whole value.
+const MIN_SUBSTRING_CHARS: usize = 4;
+/// Replacement text for a redacted secret.
 const MASK: &str = "***";
 
 /// Schemes of the `Authorization` header. Servers quote the credentials without the scheme.
 const AUTHORIZATION_SCHEMES: [&str; 5] = ["ApiKey", "Basic", "Bearer", "OAuth", "Token"];
 
-/// What is secret among the properties of a resource.
+/// The secrets among a resource's properties.
 #[derive(Clone, Debug, Default)]
 pub struct Secrets {
-    /// The texts that must not come out.
+    /// Strings that must be redacted.
     pub texts: Vec<String>,
-    /// JSON pointers into the properties.
+    /// JSON pointers to the secret properties.
     pub at: Vec<String>,
 }
 
 impl Secrets {
-    /// Those at these JSON pointers into some properties.
+    /// Collects the secrets at the given JSON pointers into `properties`.
     pub fn at(properties: &Values, pointers: &[String]) -> Self {
         let texts = match pointers.is_empty() {
             true => Vec::new(),
@@ -35,8 +37,8 @@ impl Secrets {
         }
     }
 
-    /// Whether a property is secret, as a whole or in part.
-    pub fn are_in(&self, property: &str) -> bool {
+    /// Returns whether `property` is secret or contains a secret.
+    pub fn covers_property(&self, property: &str) -> bool {
         self.at.iter().any(|pointer| {
             let rest = pointer
                 .strip_prefix('/')
@@ -46,7 +48,7 @@ impl Secrets {
     }
 }
 
-/// The texts of what JSON pointers into some properties point to.
+/// Returns the strings found at the given JSON pointers into `properties`.
 pub fn texts_at(properties: &Json, pointers: &[String]) -> Vec<String> {
     let pointed = pointers
         .iter()
@@ -54,10 +56,10 @@ pub fn texts_at(properties: &Json, pointers: &[String]) -> Vec<String> {
     pointed.flat_map(texts_of).collect()
 }
 
-/// The texts of a value that is secret as a whole.
+/// Returns the strings to redact for a value that is entirely secret.
 pub fn texts_of(secret: &Json) -> Vec<String> {
     let mut texts = Vec::new();
-    each_text(secret, &mut |text| {
+    visit_scalars(secret, &mut |text| {
         texts.push(text.to_owned());
         texts.extend(credentials_in(text).map(str::to_owned));
     });
@@ -72,29 +74,29 @@ fn credentials_in(header: &str) -> Option<&str> {
     Some(credentials.trim()).filter(|it| is_header && !it.is_empty())
 }
 
-/// Whether a value carries one of the secrets.
-pub fn carries(value: &Json, secrets: &[String]) -> bool {
+/// Returns whether `value` contains any of `secrets`.
+pub fn contains_secret(value: &Json, secrets: &[String]) -> bool {
     let mut found = false;
-    each_text(value, &mut |text| {
+    visit_scalars(value, &mut |text| {
         found |= secrets.iter().any(|secret| {
-            let telling = secret.chars().count() >= TELLING_CHARACTERS;
-            text == secret || (telling && text.contains(secret.as_str()))
+            let long_enough = secret.chars().count() >= MIN_SUBSTRING_CHARS;
+            text == secret || (long_enough && text.contains(secret.as_str()))
         });
     });
     found
 }
 
-/// A text that people will read, without the secrets in it.
+/// Replaces all secrets in a message with `***`.
 pub fn masked(text: String, secrets: &[String]) -> String {
-    let telling = secrets
+    let long_enough = secrets
         .iter()
-        .filter(|secret| secret.chars().count() >= TELLING_CHARACTERS);
+        .filter(|secret| secret.chars().count() >= MIN_SUBSTRING_CHARS);
     let mut masked = text;
-    for secret in telling {
+    for secret in long_enough {
         if masked.contains(secret.as_str()) {
             masked = masked.replace(secret.as_str(), MASK);
         }
-        // As providers quote what they were given.
+        // Providers often quote their input, so also match the JSON-escaped form.
         let quoted = serde_json::Value::from(secret.as_str()).to_string();
         let quoted = quoted.trim_matches('"');
         if quoted != secret && masked.contains(quoted) {
@@ -107,15 +109,16 @@ pub fn masked(text: String, secrets: &[String]) -> String {
     masked
 }
 
-/// The texts of strings and numbers in a value. What is null, a boolean or empty keeps no secret.
-fn each_text(value: &Json, take: &mut impl FnMut(&str)) {
+/// Calls `visit` for every string and number in `value`. Nulls, booleans and empty strings cannot
+/// be secret and are skipped.
+fn visit_scalars(value: &Json, visit: &mut impl FnMut(&str)) {
     match value {
         Json::Null | Json::Bool(_) => {}
-        Json::Number(number) => take(&number.to_string()),
+        Json::Number(number) => visit(&number.to_string()),
         Json::String(text) if text.is_empty() => {}
-        Json::String(text) => take(text),
-        Json::Array(items) => items.iter().for_each(|item| each_text(item, take)),
-        Json::Object(entries) => entries.values().for_each(|item| each_text(item, take)),
+        Json::String(text) => visit(text),
+        Json::Array(items) => items.iter().for_each(|item| visit_scalars(item, visit)),
+        Json::Object(entries) => entries.values().for_each(|item| visit_scalars(item, visit)),
     }
 }
 
@@ -126,35 +129,39 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_shows_wherever_it_comes_out() {
+    fn detects_secret_in_nested_value() {
         let properties = json!({"user": "admin", "login": {"password": "swordfish", "pin": 12}});
         let secrets = texts_at(&properties, &["/login".to_owned()]);
-        assert!(carries(
+        assert!(contains_secret(
             &json!({"url": ["http://admin:swordfish@x"]}),
             &secrets
         ));
-        assert!(carries(&json!("12"), &secrets));
-        assert!(!carries(&json!("admin, 1234, swordfis"), &secrets));
-        assert!(!carries(&json!(null), &secrets));
+        assert!(contains_secret(&json!("12"), &secrets));
+        assert!(!contains_secret(&json!("admin, 1234, swordfis"), &secrets));
+        assert!(!contains_secret(&json!(null), &secrets));
     }
 
     #[test]
-    fn words_about_a_failure_keep_the_secret() {
+    fn redacts_secrets_in_error_messages() {
         let secrets = ["sword\nfish".to_owned(), "12".to_owned()];
         let masked = |text: &str| masked(text.to_owned(), &secrets);
         assert_eq!(masked("bad password sword\nfish!"), "bad password ***!");
         assert_eq!(masked(r#"got "sword\nfish""#), r#"got "***""#);
-        assert_eq!(masked("exit code 12"), "exit code 12", "too short to tell");
+        assert_eq!(
+            masked("exit code 12"),
+            "exit code 12",
+            "short secrets are not matched as substrings"
+        );
         assert_eq!(masked("12"), "***");
     }
 
     #[test]
-    fn what_is_computed_from_a_secret_property_is_known_by_its_pointer() {
+    fn property_is_secret_if_pointer_is_within_it() {
         let secrets = Secrets {
             texts: Vec::new(),
             at: vec!["/content".to_owned(), "/login/password".to_owned()],
         };
-        assert!(secrets.are_in("content") && secrets.are_in("login"));
-        assert!(!secrets.are_in("path") && !secrets.are_in("cont"));
+        assert!(secrets.covers_property("content") && secrets.covers_property("login"));
+        assert!(!secrets.covers_property("path") && !secrets.covers_property("cont"));
     }
 }

@@ -1,11 +1,11 @@
-//! The values that a definition refers to, as an action sees them.
+//! Resolves the attribute values that a definition references.
 //!
-//! Knows nothing of where they come from but their order: what an earlier step of the same chunk made comes
-//! before what the replica has.
+//! Values produced by an earlier step in the same chunk take precedence over values stored in the
+//! replica.
 
 use std::collections::BTreeMap;
 
-use anneal_definition::{Known, Lookup};
+use anneal_definition::{KnownValue, Lookup};
 use anneal_statemachine::command::{Input, Reference, Value};
 use anneal_statemachine::digest::{Digest, missing_value, value_digest};
 use anneal_statemachine::id::Text;
@@ -13,18 +13,17 @@ use anneal_statemachine::row::AttributeRow;
 use bytes::Bytes;
 use serde_json::Value as Json;
 
-/// A value as it is stored.
+/// An attribute value in its stored form.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Stored {
-    /// Its digest.
+pub struct StoredValue {
     pub(crate) digest: Digest,
-    /// Its canonical form.
+    /// The value as canonical JSON.
     pub(crate) bytes: Bytes,
-    /// To be masked wherever it is shown.
+    /// Whether the value must be masked in all output.
     pub(crate) sensitive: bool,
 }
 
-impl From<AttributeRow> for Stored {
+impl From<AttributeRow> for StoredValue {
     fn from(row: AttributeRow) -> Self {
         Self {
             digest: row.digest,
@@ -34,32 +33,30 @@ impl From<AttributeRow> for Stored {
     }
 }
 
-/// Why a value can't be used.
+/// A stored value could not be parsed as JSON.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the stored value of {resource} is not readable: {message}")]
-pub struct Unreadable {
-    /// Whose.
+#[error("failed to parse the stored value of {resource}: {message}")]
+pub struct UnreadableValue {
     pub(crate) resource: Text,
-    /// Why.
     pub(crate) message: String,
 }
 
-/// What the steps of a chunk have made so far, by resource name.
+/// The values produced by the completed steps of a chunk, by resource name.
 #[derive(Clone, Debug, Default)]
-pub struct Produced(BTreeMap<Text, Vec<Value>>);
+pub struct ChunkValues(BTreeMap<Text, Vec<Value>>);
 
-impl Produced {
-    /// Notes what a resource offers from now on.
+impl ChunkValues {
+    /// Records the values that `resource` produced.
     pub fn add(&mut self, resource: Text, values: Vec<Value>) {
         self.0.insert(resource, values);
     }
 
-    fn find(&self, reference: &Reference) -> Option<Option<Stored>> {
+    fn find(&self, reference: &Reference) -> Option<Option<StoredValue>> {
         let values = self.0.get(&reference.resource)?;
         let value = values
             .iter()
             .find(|value| value.name == reference.attribute);
-        Some(value.map(|value| Stored {
+        Some(value.map(|value| StoredValue {
             digest: value.digest,
             bytes: value.bytes.clone(),
             sensitive: value.sensitive,
@@ -67,26 +64,27 @@ impl Produced {
     }
 }
 
-/// Everything that one definition refers to.
+/// The resolved values of all references in a definition.
 #[derive(Debug, Default)]
-pub struct Values {
+pub struct ResolvedValues {
     stack_id: String,
-    known: BTreeMap<(Text, Option<Text>), Known>,
+    known: BTreeMap<(Text, Option<Text>), KnownValue>,
     inputs: Vec<Input>,
 }
 
-impl Values {
-    /// Collects the values of all references. `stored` says what the replica has: nothing at all for a resource
-    /// that is not there, `Some(None)` for a value that a resource does not offer.
+impl ResolvedValues {
+    /// Resolves `references`. `stored` looks a value up in the replica: it returns `None` if the
+    /// resource does not exist, and `Some(None)` if the resource lacks the attribute.
     ///
     /// # Errors
-    /// If a stored value is not JSON.
+    ///
+    /// Returns an error if a stored value is not valid JSON.
     pub fn collect(
         stack_id: String,
         references: &[Reference],
-        produced: &Produced,
-        mut stored: impl FnMut(&Reference) -> Option<Option<Stored>>,
-    ) -> Result<Self, Unreadable> {
+        produced: &ChunkValues,
+        mut stored: impl FnMut(&Reference) -> Option<Option<StoredValue>>,
+    ) -> Result<Self, UnreadableValue> {
         let mut values = Self {
             stack_id,
             ..Self::default()
@@ -99,30 +97,34 @@ impl Values {
         Ok(values)
     }
 
-    /// What was collected, for the report.
+    /// Returns the digests of the resolved values, for inclusion in the action's report.
     pub fn inputs(&self) -> &[Input] {
         &self.inputs
     }
 
-    /// Those among the values that are secret.
+    /// Returns the values that are marked as sensitive.
     pub fn sensitive(&self) -> impl Iterator<Item = &Json> {
         let sensitive = self.known.values().filter(|known| known.sensitive);
         sensitive.map(|known| &known.value)
     }
 
-    fn add(&mut self, reference: &Reference, found: Option<Stored>) -> Result<(), Unreadable> {
+    fn add(
+        &mut self,
+        reference: &Reference,
+        found: Option<StoredValue>,
+    ) -> Result<(), UnreadableValue> {
         let digest = found
             .as_ref()
             .map_or_else(missing_value, |stored| stored.digest);
         let known = match found {
-            Some(stored) => Known {
-                value: serde_json::from_slice(&stored.bytes).map_err(|error| Unreadable {
+            Some(stored) => KnownValue {
+                value: serde_json::from_slice(&stored.bytes).map_err(|error| UnreadableValue {
                     resource: reference.resource.clone(),
                     message: error.to_string(),
                 })?,
                 sensitive: stored.sensitive,
             },
-            None => Known {
+            None => KnownValue {
                 value: Json::Null,
                 sensitive: false,
             },
@@ -137,35 +139,35 @@ impl Values {
         Ok(())
     }
 
-    fn find(&self, resource: &str, attribute: Option<&str>) -> Option<Known> {
+    fn find(&self, resource: &str, attribute: Option<&str>) -> Option<KnownValue> {
         let key = (Text::from(resource), attribute.map(Text::from));
         self.known.get(&key).cloned()
     }
 }
 
-impl Lookup for Values {
+impl Lookup for ResolvedValues {
     fn stack_id(&self) -> Option<String> {
         Some(self.stack_id.clone())
     }
 
-    fn reference_id(&self, resource: &str) -> Option<Known> {
+    fn reference_id(&self, resource: &str) -> Option<KnownValue> {
         self.find(resource, None)
     }
 
-    fn attribute(&self, resource: &str, attribute: &str) -> Option<Known> {
+    fn attribute(&self, resource: &str, attribute: &str) -> Option<KnownValue> {
         self.find(resource, Some(attribute))
     }
 }
 
-/// The one form of a value that its digest is taken of: compact JSON with sorted keys.
+/// Serializes a value to the canonical form used for digests: compact JSON with sorted keys.
 pub fn canonical(value: &Json) -> Bytes {
     let mut text = Vec::new();
     write_sorted(value, &mut text);
     Bytes::from(text)
 }
 
-/// A value as a report carries it.
-pub fn offered(name: Option<&str>, value: &Json, sensitive: bool) -> Value {
+/// Encodes an attribute value for a report.
+pub fn reported_value(name: Option<&str>, value: &Json, sensitive: bool) -> Value {
     let bytes = canonical(value);
     Value {
         name: name.map(Into::into),
@@ -179,8 +181,8 @@ fn write_sorted(value: &Json, text: &mut Vec<u8>) {
     match value {
         Json::Array(items) => {
             text.push(b'[');
-            for (place, item) in items.iter().enumerate() {
-                if place > 0 {
+            for (index, item) in items.iter().enumerate() {
+                if index > 0 {
                     text.push(b',');
                 }
                 write_sorted(item, text);
@@ -191,8 +193,8 @@ fn write_sorted(value: &Json, text: &mut Vec<u8>) {
             let mut sorted: Vec<_> = entries.iter().collect();
             sorted.sort_by_key(|(key, _)| *key);
             text.push(b'{');
-            for (place, (key, item)) in sorted.into_iter().enumerate() {
-                if place > 0 {
+            for (index, (key, item)) in sorted.into_iter().enumerate() {
+                if index > 0 {
                     text.push(b',');
                 }
                 write_plain(&Json::from(key.as_str()), text);
@@ -206,7 +208,7 @@ fn write_sorted(value: &Json, text: &mut Vec<u8>) {
 }
 
 fn write_plain(value: &Json, text: &mut Vec<u8>) {
-    serde_json::to_writer(text, value).expect("plain JSON is always written to memory");
+    serde_json::to_writer(text, value).expect("writing JSON to a Vec cannot fail");
 }
 
 #[cfg(test)]
@@ -221,9 +223,9 @@ mod tests {
         }
     }
 
-    fn stored(value: &Json) -> Stored {
-        let value = offered(None, value, false);
-        Stored {
+    fn stored(value: &Json) -> StoredValue {
+        let value = reported_value(None, value, false);
+        StoredValue {
             digest: value.digest,
             bytes: value.bytes,
             sensitive: false,
@@ -231,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn equal_values_have_equal_bytes_whatever_the_order_of_their_keys() {
+    fn canonical_form_ignores_key_order() {
         let one = canonical(&json!({"b": [1, {"z": null, "a": "é"}], "a": 1.5}));
         let other = canonical(&json!({"a": 1.5, "b": [1, {"a": "é", "z": null}]}));
         assert_eq!(one, other);
@@ -239,12 +241,12 @@ mod tests {
     }
 
     #[test]
-    fn a_step_sees_what_an_earlier_step_made_rather_than_what_the_replica_has() {
-        let mut produced = Produced::default();
-        produced.add("a".into(), vec![offered(None, &json!("new"), false)]);
+    fn chunk_values_take_precedence_over_replica() {
+        let mut produced = ChunkValues::default();
+        produced.add("a".into(), vec![reported_value(None, &json!("new"), false)]);
         let references = [reference("a", None), reference("b", Some("x"))];
-        let values = Values::collect("7".into(), &references, &produced, |asked| {
-            assert_ne!(&*asked.resource, "a", "the replica is not asked");
+        let values = ResolvedValues::collect("7".into(), &references, &produced, |requested| {
+            assert_ne!(&*requested.resource, "a", "the replica must not be queried");
             Some(Some(stored(&json!("old"))))
         });
         let values = values.expect("readable");
@@ -260,11 +262,14 @@ mod tests {
     }
 
     #[test]
-    fn a_value_not_offered_is_null_and_one_not_there_is_not_known() {
+    fn missing_attribute_is_null_and_missing_resource_is_unknown() {
         let references = [reference("a", Some("x")), reference("b", None)];
-        let values = Values::collect("7".into(), &references, &Produced::default(), |asked| {
-            (&*asked.resource == "a").then_some(None)
-        });
+        let values = ResolvedValues::collect(
+            "7".into(),
+            &references,
+            &ChunkValues::default(),
+            |requested| (&*requested.resource == "a").then_some(None),
+        );
         let values = values.expect("readable");
         assert_eq!(
             values.attribute("a", "x").map(|known| known.value),

@@ -1,21 +1,23 @@
-//! A rate that is kept to over any time.
+//! Token bucket rate limiter.
 //!
-//! Pure: moments are arguments. Knows nothing of what is begun.
+//! The current time is passed in as an argument. The limiter does not depend on the kind of
+//! operation being limited.
 
-/// Parts of one: what costs less than others is counted in these.
-pub(crate) const PARTS: usize = 1_000;
+/// Number of fractional units per token, for operations that cost less than a whole token.
+pub(crate) const PARTS_PER_TOKEN: usize = 1_000;
 
-/// What may begin: so many per second, and no burst beyond one second's worth.
+/// Token bucket that refills at `per_second` tokens per second. Bursts are limited to one second's
+/// worth of tokens.
 #[derive(Debug)]
-pub(crate) struct Budget {
+pub(crate) struct TokenBucket {
     per_second: u64,
-    /// Thousandths of one.
+    /// Available tokens, in thousandths.
     milli_tokens: u64,
     filled_at_ms: u64,
 }
 
-impl Budget {
-    /// A full one.
+impl TokenBucket {
+    /// Creates a full bucket.
     pub(crate) fn new(per_second: u64, now_ms: u64) -> Self {
         Self {
             per_second,
@@ -24,34 +26,34 @@ impl Budget {
         }
     }
 
-    /// How many may begin now.
+    /// Refills the bucket and returns the number of whole tokens available.
     pub(crate) fn available(&mut self, now_ms: u64) -> usize {
-        self.available_parts(now_ms) / PARTS
+        self.available_parts(now_ms) / PARTS_PER_TOKEN
     }
 
-    /// The same in parts.
+    /// Refills the bucket and returns the available tokens in thousandths.
     pub(crate) fn available_parts(&mut self, now_ms: u64) -> usize {
-        let passed_ms = now_ms.saturating_sub(self.filled_at_ms);
+        let elapsed_ms = now_ms.saturating_sub(self.filled_at_ms);
         self.filled_at_ms = now_ms;
         let filled = self
             .milli_tokens
-            .saturating_add(passed_ms.saturating_mul(self.per_second));
+            .saturating_add(elapsed_ms.saturating_mul(self.per_second));
         self.milli_tokens = filled.min(self.per_second * 1_000);
         usize::try_from(self.milli_tokens).unwrap_or(usize::MAX)
     }
 
-    /// So many begin.
-    pub(crate) fn spend(&mut self, begun: usize) {
-        self.spend_parts(begun.saturating_mul(PARTS));
+    /// Consumes `count` whole tokens.
+    pub(crate) fn spend(&mut self, count: usize) {
+        self.spend_parts(count.saturating_mul(PARTS_PER_TOKEN));
     }
 
-    /// So many parts begin.
-    pub(crate) fn spend_parts(&mut self, begun: usize) {
-        let spent = u64::try_from(begun).unwrap_or(u64::MAX);
+    /// Consumes `count` thousandths of a token.
+    pub(crate) fn spend_parts(&mut self, count: usize) {
+        let spent = u64::try_from(count).unwrap_or(u64::MAX);
         self.milli_tokens = self.milli_tokens.saturating_sub(spent);
     }
 
-    /// How long until one more may begin.
+    /// Returns the time in milliseconds until a whole token is available.
     pub(crate) fn wait_ms(&self) -> u64 {
         if self.per_second == 0 {
             return u64::MAX;
@@ -66,15 +68,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_begins_keeps_to_the_rate_over_any_time() {
-        let mut budget = Budget::new(100, 0);
-        let mut begun = 0;
+    fn sustained_rate_stays_within_limit() {
+        let mut budget = TokenBucket::new(100, 0);
+        let mut count = 0;
         for now_ms in 0..10_000 {
             let now = budget.available(now_ms);
             budget.spend(now);
-            begun += now;
+            count += now;
         }
-        assert!((1_000..=1_100).contains(&begun), "{begun} in ten seconds");
+        assert!(
+            (1_000..=1_100).contains(&count),
+            "{count} operations started in ten seconds"
+        );
         let last = budget.available(10_000);
         budget.spend(last);
         assert!((1..=10).contains(&budget.wait_ms()));

@@ -2,19 +2,19 @@
 //! observes resources for drift.
 //!
 //! [`engine::start`] is the entry point. This crate knows nothing of submissions or the client API.
-//! It reaches the planner only through [`dispatch::Revise`] and [`execute::ReplacedAlong`].
+//! It reaches the planner only through [`dispatch::AutoReviser`] and [`execute::ReplacedAlong`].
 
 mod budget;
 pub mod dispatch;
 pub mod engine;
 pub mod execute;
+mod fair_queue;
 pub mod host;
 #[cfg(test)]
 #[path = "../../../providers/provider/src/hostile.rs"]
 mod hostile;
-mod in_turn;
 pub mod lease;
 pub mod observe;
-pub mod programs;
+pub mod plugins;
 pub mod queue;
 pub mod worker;

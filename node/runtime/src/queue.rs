@@ -1,7 +1,7 @@
-//! For how long work has waited that could start.
+//! Estimates how long ready work has been waiting for dispatch.
 //!
-//! Nobody writes down when something became ready. But the dispatcher takes the work of a stack in order, so what is next in a stack
-//! changes for as long as it moves on.
+//! The state does not record when work became ready. However, the dispatcher takes each stack's
+//! work in order, so the head of a stack's queue keeps changing while the stack makes progress.
 
 use std::{
     collections::BTreeMap,
@@ -12,42 +12,45 @@ use std::{
 use anneal_statemachine::{StateMachine, id::StackId, view::Work};
 use anneal_store::replica::Replica;
 
-/// What was next in each stack, and since when that was seen.
-static NEXT: Mutex<BTreeMap<StackId, (Work, Instant)>> = Mutex::new(BTreeMap::new());
+/// The head of each stack's ready queue, and the time when that work was first observed at the
+/// head.
+static QUEUE_HEADS: Mutex<BTreeMap<StackId, (Work, Instant)>> = Mutex::new(BTreeMap::new());
 
-/// For how long the same work has been next, in the stack where that is longest. Seen only when somebody asks.
+/// Returns the longest time that any stack's queue head has stayed the same. Queues are sampled
+/// only when this function is called.
 pub fn age(replica: &Replica) -> Duration {
     let now_ms = replica.state_ms_now();
-    let found = replica.read(|state| next(state, now_ms));
-    let mut known = NEXT.lock().unwrap_or_else(PoisonError::into_inner);
-    update(&mut known, found, Instant::now())
+    let observed = replica.read(|state| queue_heads(state, now_ms));
+    let mut heads = QUEUE_HEADS.lock().unwrap_or_else(PoisonError::into_inner);
+    update_heads(&mut heads, observed, Instant::now())
 }
 
-fn next(state: &StateMachine, now_ms: u64) -> Vec<(StackId, Work)> {
+fn queue_heads(state: &StateMachine, now_ms: u64) -> Vec<(StackId, Work)> {
     let stacks = state.ready_stacks(.., now_ms);
-    // One that has as many actions in flight as it may waits for itself.
-    let has_room = |id: &StackId| {
+    // Skip stacks that are at their own parallelism limit, because they are not waiting for the
+    // dispatcher.
+    let is_below_limit = |id: &StackId| {
         state.stack(*id).is_some_and(|stack| {
-            let most = stack.row.options.parallelism;
-            most.is_none_or(|most| stack.running < u64::from(most))
+            let limit = stack.row.options.parallelism;
+            limit.is_none_or(|limit| stack.running < u64::from(limit))
         })
     };
-    let stacks = stacks.filter(has_room);
+    let stacks = stacks.filter(is_below_limit);
     let next = stacks.filter_map(|id| Some((id, state.ready_in(id, now_ms).next()?)));
     next.collect()
 }
 
-fn update(
-    known: &mut BTreeMap<StackId, (Work, Instant)>,
-    found: Vec<(StackId, Work)>,
+fn update_heads(
+    heads: &mut BTreeMap<StackId, (Work, Instant)>,
+    observed: Vec<(StackId, Work)>,
     now: Instant,
 ) -> Duration {
-    let before = std::mem::take(known);
-    for (stack, work) in found {
+    let before = std::mem::take(heads);
+    for (stack, work) in observed {
         let since = before.get(&stack).filter(|(same, _)| *same == work);
-        known.insert(stack, (work, since.map_or(now, |(_, since)| *since)));
+        heads.insert(stack, (work, since.map_or(now, |(_, since)| *since)));
     }
-    let ages = known.values().map(|(_, since)| now.duration_since(*since));
+    let ages = heads.values().map(|(_, since)| now.duration_since(*since));
     ages.max().unwrap_or_default()
 }
 
@@ -58,19 +61,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_moves_on_does_not_age() {
-        let mut known = BTreeMap::new();
+    fn queue_age_resets_when_the_head_changes() {
+        let mut heads = BTreeMap::new();
         let begin = Instant::now();
         let second = Duration::from_secs(1);
-        let next = |stack, resource| (StackId(stack), Work::Make(ResourceId(resource)));
+        let next = |stack, resource| (StackId(stack), Work::Apply(ResourceId(resource)));
         assert_eq!(
-            update(&mut known, vec![next(1, 5), next(2, 7)], begin),
+            update_heads(&mut heads, vec![next(1, 5), next(2, 7)], begin),
             Duration::ZERO
         );
-        let later = update(&mut known, vec![next(1, 6), next(2, 7)], begin + second);
+        let later = update_heads(&mut heads, vec![next(1, 6), next(2, 7)], begin + second);
         assert_eq!(later, second);
         assert_eq!(
-            update(&mut known, vec![next(1, 8)], begin + 3 * second),
+            update_heads(&mut heads, vec![next(1, 8)], begin + 3 * second),
             Duration::ZERO
         );
     }

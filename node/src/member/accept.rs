@@ -1,11 +1,12 @@
-//! Takes connections in, one after the other, for as long as the member listens. With certificates, each is handed on once these
-//! were exchanged, which keeps no other waiting.
+//! The accept loop of the member's listener.
 //!
-//! Knows that there are not always files for another one, and nothing of what is said on them.
+//! TLS handshakes run concurrently, so that a slow client does not delay other clients. The loop
+//! backs off when the process runs out of file descriptors. It does not depend on the application
+//! protocol.
 
 use std::{io, time::Duration};
 
-use anneal_api::access::line::Line;
+use anneal_api::access::connection_info::ConnectionInfo;
 use anneal_store::network::Tls;
 use futures_util::{Stream, StreamExt as _, stream};
 use tokio::{
@@ -17,116 +18,124 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::server::{Connected as _, TcpIncoming};
 
-use super::{connection::Connection, connections::Connections, wire::Wire};
+use super::{connection::Connection, connections::Connections, transport::Transport};
 
-/// A connection that can't be taken in for want of files or memory can't be either a moment later.
-const AGAIN: Duration = Duration::from_millis(100);
-/// Certificates are exchanged within this, or the connection is closed.
-const TLS_WITHIN: Duration = Duration::from_secs(10);
+/// Delay after a failed `accept`. A shortage of file descriptors or memory does not resolve
+/// immediately.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
+/// A connection is closed if its TLS handshake takes longer than this.
+const TLS_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
-struct Accepting {
+struct AcceptLoop {
     incoming: TcpIncoming,
     tls: Option<Tls>,
-    /// Connections on which certificates are being exchanged.
-    exchanges: JoinSet<Option<Wire>>,
+    /// TLS handshakes in progress.
+    handshakes: JoinSet<Option<Transport>>,
     connections: Connections,
-    all: CancellationToken,
-    /// The last one could not be taken in, and that was said.
-    in_trouble: bool,
+    close_all: CancellationToken,
+    /// Whether the last `accept` failed and the failure has been logged.
+    is_failing: bool,
 }
 
-/// The connections that come in. `all` cuts every one of them.
+/// Returns the stream of incoming connections. Cancelling `close_all` closes all of them.
 pub(super) fn accept(
     socket: TcpListener,
     tls: Option<Tls>,
     keep_alive: Duration,
     connections: Connections,
-    all: CancellationToken,
-) -> impl Stream<Item = io::Result<Wire>> + Unpin {
-    let accepting = Accepting {
+    close_all: CancellationToken,
+) -> impl Stream<Item = io::Result<Transport>> + Unpin {
+    let accept_loop = AcceptLoop {
         incoming: TcpIncoming::from(socket).with_keepalive(Some(keep_alive)),
         tls,
-        exchanges: JoinSet::new(),
+        handshakes: JoinSet::new(),
         connections,
-        all,
-        in_trouble: false,
+        close_all,
+        is_failing: false,
     };
-    let next = |mut accepting: Accepting| async move {
-        let wire = accepting.next().await?;
-        Some((Ok(wire), accepting))
+    let next = |mut accept_loop: AcceptLoop| async move {
+        let transport = accept_loop.next().await?;
+        Some((Ok(transport), accept_loop))
     };
-    Box::pin(stream::unfold(accepting, next))
+    Box::pin(stream::unfold(accept_loop, next))
 }
 
-impl Accepting {
-    async fn next(&mut self) -> Option<Wire> {
+impl AcceptLoop {
+    async fn next(&mut self) -> Option<Transport> {
         loop {
-            let taken = tokio::select! {
-                // Whoever gave up, or had no certificates to exchange, is not heard of again.
-                Some(exchanged) = self.exchanges.join_next() => match exchanged {
-                    Ok(Some(wire)) => return Some(wire),
+            let accepted = tokio::select! {
+                // Connections whose handshake failed or timed out are dropped silently.
+                Some(handshake) = self.handshakes.join_next() => match handshake {
+                    Ok(Some(transport)) => return Some(transport),
                     _ => continue,
                 },
-                taken = self.incoming.next() => taken?,
+                accepted = self.incoming.next() => accepted?,
             };
-            let stream = match taken {
+            let stream = match accepted {
                 Ok(stream) => stream,
                 Err(error) => {
-                    self.wait_after(&error).await;
+                    self.back_off(&error).await;
                     continue;
                 }
             };
-            if std::mem::take(&mut self.in_trouble) {
-                tracing::info!("connections are taken in again");
+            if std::mem::take(&mut self.is_failing) {
+                tracing::info!("resumed accepting connections");
             }
-            if let Some(wire) = self.take(stream) {
-                return Some(wire);
+            if let Some(transport) = self.register(stream) {
+                return Some(transport);
             }
         }
     }
 
-    /// The connection, if all that has to be known of it is known.
-    fn take(&mut self, stream: TcpStream) -> Option<Wire> {
-        let ends = stream.connect_info();
-        // `None`: it has ended already, or there is no room for it and it is closed.
-        let place = self.connections.admit(&ends, &self.all)?;
-        let connection = Connection::new(stream, place).ok()?;
-        let line = Line::new(ends);
+    /// Registers an accepted socket. Returns a plaintext connection immediately, or starts the TLS
+    /// handshake and returns `None`.
+    fn register(&mut self, stream: TcpStream) -> Option<Transport> {
+        let addresses = stream.connect_info();
+        // `admit` returns `None` if the peer has disconnected or the connection limit is reached.
+        // Returning closes the socket.
+        let slot = self.connections.admit(&addresses, &self.close_all)?;
+        let connection = Connection::new(stream, slot).ok()?;
+        let info = ConnectionInfo::new(addresses);
         match self.tls.clone() {
-            None => Some(Wire::plain(connection, line)),
+            None => Some(Transport::plain(connection, info)),
             Some(tls) => {
-                self.exchanges.spawn(exchange(tls, connection, line));
+                self.handshakes.spawn(tls_handshake(tls, connection, info));
                 None
             }
         }
     }
 
-    /// Tried again at once, it would fail at once, and take a processor for itself.
-    async fn wait_after(&mut self, error: &io::Error) {
-        if !gave_up(error) {
-            if !std::mem::replace(&mut self.in_trouble, true) {
-                tracing::warn!(%error, "a connection could not be taken in; trying on");
+    /// Backs off after a failed `accept`, because an immediate retry would fail again and spin the
+    /// CPU.
+    async fn back_off(&mut self, error: &io::Error) {
+        if !is_client_disconnect(error) {
+            if !std::mem::replace(&mut self.is_failing, true) {
+                tracing::warn!(%error, "failed to accept a connection; retrying");
             }
-            self.connections.make_room();
+            self.connections.evict_idle();
         }
-        tokio::time::sleep(AGAIN).await;
+        tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
     }
 }
 
-async fn exchange(tls: Tls, connection: Connection, line: Line) -> Option<Wire> {
+async fn tls_handshake(
+    tls: Tls,
+    connection: Connection,
+    info: ConnectionInfo,
+) -> Option<Transport> {
     let acceptor = TlsAcceptor::from(tls.server());
-    match timeout(TLS_WITHIN, acceptor.accept(connection)).await {
-        Ok(Ok(stream)) => Some(Wire::secure(stream, line, &tls)),
+    match timeout(TLS_HANDSHAKE_TIMEOUT, acceptor.accept(connection)).await {
+        Ok(Ok(stream)) => Some(Transport::secure(stream, info, &tls)),
         Ok(Err(error)) => {
-            tracing::debug!(from = ?line.ends.remote_addr, %error, "no certificates were exchanged");
+            tracing::debug!(from = ?info.addresses.remote_addr, %error, "TLS handshake failed");
             None
         }
         Err(_) => None,
     }
 }
 
-/// Whoever called has gone before it was its turn.
-fn gave_up(error: &io::Error) -> bool {
+/// Whether the error only means that the client disconnected before being accepted.
+fn is_client_disconnect(error: &io::Error) -> bool {
     use io::ErrorKind::{ConnectionAborted, ConnectionReset, Interrupted};
     matches!(
         error.kind(),

@@ -1,6 +1,7 @@
-//! Letting members in: an id from the log, and a place in the membership.
+//! Admits new members: allocates a member id through the log and adds the member to the Raft
+//! membership.
 //!
-//! Whoever is asked passes it on to the leader.
+//! A follower forwards admission requests to the leader.
 
 use anneal_proto::peer::v1::{
     AdmitRequest, AdmitResponse, EnlistRequest, EnlistResponse, IdentifyRequest, IdentifyResponse,
@@ -8,7 +9,7 @@ use anneal_proto::peer::v1::{
     admission_client::AdmissionClient,
     admission_server::{Admission, AdmissionServer},
 };
-use anneal_runtime::host::machine;
+use anneal_runtime::host::machine_fingerprint;
 use anneal_statemachine::{StateMachine, command::CommandKind, id::RequestId, outcome::Outcome};
 use anneal_store::{
     codec,
@@ -21,13 +22,13 @@ use tonic::{Request, Response, Status, transport::Channel};
 use super::{
     clones,
     identity::FOUNDER,
-    meet::{runs_already, runs_at},
+    roster_exchange::{already_running_message, has_duplicate_at},
 };
 
-/// Marks a call that was passed on: it is not passed on again.
-const PASSED_ON: &str = "anneal-passed-on";
+/// Header that marks a forwarded request, which must not be forwarded again.
+const FORWARDED_HEADER: &str = "anneal-passed-on";
 
-/// Lets members in, through one member.
+/// A member's implementation of the `Admission` gRPC service.
 pub(super) struct AdmissionService {
     replica: Replica,
 }
@@ -37,14 +38,15 @@ impl AdmissionService {
         AdmissionServer::new(Self { replica })
     }
 
-    /// The leader, and the call to be passed on to it.
-    fn pass_on<T>(
+    /// Returns a client for the leader and the request to forward. Fails if no leader is known or
+    /// the request was already forwarded.
+    fn prepare_forward<T>(
         &self,
         leader: Option<LeaderHint>,
-        passed_on: bool,
+        forwarded: bool,
         message: T,
     ) -> Result<(AdmissionClient<Channel>, Request<T>), Status> {
-        let leader = leader.filter(|_| !passed_on);
+        let leader = leader.filter(|_| !forwarded);
         let leader = leader.ok_or_else(|| Status::unavailable("no leader is known"))?;
         let channel = self.replica.channels().get(&leader.address, Purpose::Calls);
         let channel = channel.map_err(|error| Status::unavailable(error.to_string()))?;
@@ -53,38 +55,45 @@ impl AdmissionService {
             member_id: leader.member_id,
         };
         let mut request = addressee.address(message);
-        let mark = "1".parse().expect("a digit is a header value");
-        request.metadata_mut().insert(PASSED_ON, mark);
+        let mark = "1".parse().expect("\"1\" is a valid header value");
+        request.metadata_mut().insert(FORWARDED_HEADER, mark);
         Ok((AdmissionClient::new(channel), request))
     }
 
-    /// Whether a call was passed on; one that was is for this member. Another cluster, at what was a member's address, would
-    /// let in whom this one meant to.
-    fn was_passed_on<T>(&self, request: &Request<T>) -> Result<bool, Status> {
-        let passed_on = request.metadata().contains_key(PASSED_ON);
-        if passed_on {
+    /// Returns whether the request was forwarded, and checks that a forwarded request is addressed
+    /// to this member.
+    ///
+    /// Without the check, another cluster that has taken over a former member's address could admit
+    /// the joining member.
+    fn was_forwarded<T>(&self, request: &Request<T>) -> Result<bool, Status> {
+        let forwarded = request.metadata().contains_key(FORWARDED_HEADER);
+        if forwarded {
             self.replica.addressee().check(request.metadata())?;
         }
-        Ok(passed_on)
+        Ok(forwarded)
     }
 
-    /// Refuses a process of a member that runs elsewhere already, where it was seen last.
-    async fn check_alone(
+    /// Rejects the request if a different process with the same member id still responds at the
+    /// member's last known address.
+    async fn reject_duplicate_process(
         &self,
         member_id: u64,
         process: u64,
-        elsewhere: &str,
+        last_address: &str,
     ) -> Result<(), Status> {
         let cluster_id = &self.replica.addressee().cluster_id;
         let channels = self.replica.channels();
-        match runs_at(channels, (cluster_id, member_id), process, elsewhere).await {
-            true => Err(Status::already_exists(runs_already(member_id, elsewhere))),
+        match has_duplicate_at(channels, (cluster_id, member_id), process, last_address).await {
+            true => Err(Status::already_exists(already_running_message(
+                member_id,
+                last_address,
+            ))),
             false => Ok(()),
         }
     }
 
-    /// An id that no member has had.
-    async fn allocate(&self) -> Result<u64, ProposeError> {
+    /// Allocates a member id that has never been used.
+    async fn allocate_member_id(&self) -> Result<u64, ProposeError> {
         loop {
             let request = RequestId(uuid::Uuid::now_v7().into_bytes());
             let allocate = CommandKind::AllocateMemberId { request };
@@ -92,8 +101,9 @@ impl AdmissionService {
                 Outcome::Member(id) if id > FOUNDER => return Ok(id),
                 Outcome::Member(_) => {}
                 other => {
-                    let why = format!("no member id was given: {other:?}");
-                    return Err(ProposeError::Unavailable(why));
+                    let reason =
+                        format!("unexpected outcome when allocating a member id: {other:?}");
+                    return Err(ProposeError::Unavailable(reason));
                 }
             }
         }
@@ -106,14 +116,14 @@ impl Admission for AdmissionService {
         &self,
         request: Request<AdmitRequest>,
     ) -> Result<Response<AdmitResponse>, Status> {
-        let passed_on = self.was_passed_on(&request)?;
+        let forwarded = self.was_forwarded(&request)?;
         let message = request.into_inner();
         self.replica.level().admit(message.newest_level)?;
-        let refusal = clones::refusal(&self.replica, &message.host, &message.machine);
-        if let Some(why) = refusal.await {
-            return Err(Status::already_exists(why));
+        let conflict = clones::host_id_conflict(&self.replica, &message.host, &message.machine);
+        if let Some(reason) = conflict.await {
+            return Err(Status::already_exists(reason));
         }
-        match self.allocate().await {
+        match self.allocate_member_id().await {
             Ok(member_id) => {
                 tracing::info!(member_id, address = message.address, "admitted");
                 let cluster_id = self.replica.addressee().cluster_id.clone();
@@ -123,7 +133,7 @@ impl Admission for AdmissionService {
                 }))
             }
             Err(ProposeError::NotLeader(leader)) => {
-                let (mut client, request) = self.pass_on(leader, passed_on, message)?;
+                let (mut client, request) = self.prepare_forward(leader, forwarded, message)?;
                 client.admit(request).await
             }
             Err(error) => Err(Status::unavailable(error.to_string())),
@@ -134,10 +144,12 @@ impl Admission for AdmissionService {
         &self,
         request: Request<EnlistRequest>,
     ) -> Result<Response<EnlistResponse>, Status> {
-        let passed_on = self.was_passed_on(&request)?;
+        let forwarded = self.was_forwarded(&request)?;
         let message = request.into_inner();
         if message.cluster_id != self.replica.addressee().cluster_id {
-            return Err(Status::failed_precondition("this is another cluster"));
+            return Err(Status::failed_precondition(
+                "the request is addressed to a different cluster",
+            ));
         }
         self.replica.level().admit(message.newest_level)?;
         let EnlistRequest {
@@ -148,15 +160,15 @@ impl Admission for AdmissionService {
             process,
             ..
         } = message.clone();
-        let leads = self.replica.leadership().borrow().leading().is_some();
+        let is_leader = self.replica.leadership().borrow().leading().is_some();
         let listed = self.replica.membership().get_node(&member_id).cloned();
-        if let Some(listed) = listed.filter(|listed| leads && listed.address != address) {
-            self.check_alone(member_id, process, &listed.address)
+        if let Some(listed) = listed.filter(|listed| is_leader && listed.address != address) {
+            self.reject_duplicate_process(member_id, process, &listed.address)
                 .await?;
         }
         match self
             .replica
-            .enlist(
+            .add_or_update_member(
                 member_id,
                 MemberNode {
                     address,
@@ -168,7 +180,7 @@ impl Admission for AdmissionService {
         {
             Ok(()) => Ok(Response::new(EnlistResponse {})),
             Err(MembershipError::NotLeader(leader)) => {
-                let (mut client, request) = self.pass_on(leader, passed_on, message)?;
+                let (mut client, request) = self.prepare_forward(leader, forwarded, message)?;
                 client.enlist(request).await
             }
             Err(error) => Err(error.status()),
@@ -190,17 +202,17 @@ impl Admission for AdmissionService {
             leader_id,
             leader_address,
             process: self.replica.roster().process(),
-            machine: machine(),
-            is_led: self.replica.is_led(),
+            machine: machine_fingerprint(),
+            is_led: self.replica.has_active_leader(),
             is_paused: self.replica.read(StateMachine::is_paused),
         }))
     }
 
     async fn meet(&self, request: Request<Roster>) -> Result<Response<Roster>, Status> {
-        let told = request.into_inner();
+        let peer_roster = request.into_inner();
         let addressee = self.replica.addressee();
-        if told.cluster_id != addressee.cluster_id {
-            // That much anybody may know.
+        if peer_roster.cluster_id != addressee.cluster_id {
+            // A member of another cluster receives only the cluster id and member id.
             return Ok(Response::new(Roster {
                 cluster_id: addressee.cluster_id.clone(),
                 member_id: addressee.member_id,
@@ -208,24 +220,26 @@ impl Admission for AdmissionService {
             }));
         }
         let roster = self.replica.roster();
-        let asks = told.sightings.iter();
-        let mut asks = asks.filter(|it| it.member_id == told.member_id);
-        let (process, address) = asks.next().map_or((0, ""), |it| (it.process, &it.address));
-        let known = roster.sighting(told.member_id);
+        let sender = peer_roster.sightings.iter();
+        let mut sender = sender.filter(|it| it.member_id == peer_roster.member_id);
+        let (process, address) = sender
+            .next()
+            .map_or((0, ""), |it| (it.process, &it.address));
+        let known = roster.sighting(peer_roster.member_id);
         if known.process != process && known.address != address {
-            self.check_alone(told.member_id, process, &known.address)
+            self.reject_duplicate_process(peer_roster.member_id, process, &known.address)
                 .await?;
         }
         let failed = |error: &dyn std::fmt::Display| {
             self.replica.fail(error);
             Status::unavailable(error.to_string())
         };
-        roster.check(&told).map_err(|error| failed(&error))?;
-        let kept = self.replica.note_promises().and_then(|()| {
+        roster.check(&peer_roster).map_err(|error| failed(&error))?;
+        let merged = self.replica.record_promises().and_then(|()| {
             let known = roster.message();
-            roster.learn(told).map(|()| known)
+            roster.merge(peer_roster).map(|()| known)
         });
-        kept.map(Response::new).map_err(|error| failed(&error))
+        merged.map(Response::new).map_err(|error| failed(&error))
     }
 
     async fn take_back(
@@ -234,15 +248,19 @@ impl Admission for AdmissionService {
     ) -> Result<Response<TakeBackResponse>, Status> {
         let TakeBackRequest { cluster_id, after } = request.into_inner();
         if cluster_id != self.replica.addressee().cluster_id {
-            return Err(Status::failed_precondition("this is another cluster"));
+            return Err(Status::failed_precondition(
+                "the request is addressed to a different cluster",
+            ));
         }
-        let after = after.ok_or_else(|| Status::invalid_argument("no entry is named"))?;
+        let after = after
+            .ok_or_else(|| Status::invalid_argument("the request does not specify a log entry"))?;
         let following = self
             .replica
             .log()
-            .following(codec::raft::read_log_id(after));
+            .entries_after(codec::raft::read_log_id(after));
         let following = following.map_err(|error| Status::unavailable(error.to_string()))?;
-        let following = following.ok_or_else(|| Status::not_found("that entry is not here"))?;
+        let following = following
+            .ok_or_else(|| Status::not_found("the requested entry is not in this member's log"))?;
         let entries = following.iter().map(codec::raft::entry).collect();
         Ok(Response::new(TakeBackResponse { entries }))
     }

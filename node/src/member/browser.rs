@@ -1,13 +1,15 @@
-//! Browsers: somebody signs one in, by a code that they were given or with a token. From then on it shows a cookie, and its pages a
-//! key: browsers send a cookie to every port of a host, and let only the pages of one port read what these have put aside. Whoever
-//! needs to show nothing needs neither.
+//! Signs browsers in to the web UI, with a single-use code or an access token.
+//!
+//! The session secret is split between a cookie and a key that the UI sends in a header. Browsers
+//! send cookies to every port of a host but isolate web storage by port, so a server on another
+//! port cannot obtain the key. Users who have access without credentials need no session.
 
 use std::sync::Arc;
 
 use anneal_api::access::{
-    caller::{AUTHORIZATION, BEARER, Callers},
-    line::Line,
-    sessions::{SESSION_HOLDS, Sessions},
+    caller::{AUTHORIZATION, Authenticator, BEARER},
+    connection_info::ConnectionInfo,
+    sessions::{SESSION_LIFETIME, Sessions},
 };
 use axum::{
     Json, Router,
@@ -22,99 +24,105 @@ use axum::{
 use serde::Deserialize;
 use tonic::body::Body;
 
-use super::door::Door;
+use super::auth_layer::AuthLayer;
 
-const SESSION: &str = "/ui/session";
-/// The header with the key.
-const KEY: &str = "x-anneal-key";
+const SESSION_PATH: &str = "/ui/session";
+/// Header that carries the second half of the session secret.
+const SESSION_KEY_HEADER: &str = "x-anneal-key";
 
-/// An extension of requests that come with a session: no page of somebody else's has it.
+/// Request extension that marks a request with a valid session, which another website cannot forge.
 #[derive(Clone, Copy)]
 pub(super) struct SignedIn;
 
-/// What a browser shows once.
+/// The credential that a browser submits to sign in.
 #[derive(Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Shown {
-    /// Of `anneal ui`.
+enum SignInCredential {
+    /// A single-use code from `anneal ui`.
     Code(String),
     /// An access token.
     Token(String),
 }
 
 #[derive(Clone)]
-pub(super) struct Browsers {
-    door: Door,
+pub(super) struct BrowserAuth {
+    auth: AuthLayer,
     sessions: Sessions,
-    /// Its name has the port, so that one member's does not replace another's.
+    /// Name of the session cookie. Includes the port, so that members on the same host do not
+    /// overwrite each other's cookies.
     cookie: Arc<str>,
 }
 
-impl Browsers {
-    pub(super) fn new(door: Door, sessions: Sessions) -> Self {
-        let port = door.address.rsplit_once(':').map_or("", |(_, port)| port);
+impl BrowserAuth {
+    pub(super) fn new(auth: AuthLayer, sessions: Sessions) -> Self {
+        let port = auth.address.rsplit_once(':').map_or("", |(_, port)| port);
         Self {
             cookie: format!("anneal-{port}").into(),
-            door,
+            auth,
             sessions,
         }
     }
 
     pub(super) fn router(&self) -> Router {
         Router::new()
-            .route(SESSION, post(sign_in).delete(sign_out))
+            .route(SESSION_PATH, post(sign_in).delete(sign_out))
             .with_state(self.clone())
     }
 
-    /// Has a request of a page show what its session stands for.
-    pub(super) fn recognise(&self, request: &mut Request<Body>) {
+    /// Attaches the credentials of a web UI request's session to the request.
+    pub(super) fn apply_session(&self, request: &mut Request<Body>) {
         if !request.uri().path().starts_with(anneal_ui::PATH) {
             return;
         }
         let session = self.secret(request.headers());
         let session = session.and_then(|secret| self.sessions.find(&secret));
-        let Some((shown, headers)) = session.and_then(|proof| self.door.callers.shown(&proof))
+        let Some((presented, headers)) =
+            session.and_then(|credentials| self.auth.authenticator.reverify(&credentials))
         else {
             return;
         };
-        // Whoever knows the token of another service is asked anew what it is good for.
-        let visitor = shown.visitor.as_ref().and_then(|visitor| visitor.shown());
-        if let Some(line) = request.extensions_mut().get_mut::<Line>() {
-            // Where the call comes from stays true.
-            *line = Line {
-                ends: line.ends.clone(),
-                is_secure: line.is_secure,
-                visitor: None,
-                ..shown
+        // An external token is sent through validation by the identity service again.
+        let external_user = presented
+            .external_user
+            .as_ref()
+            .and_then(|external_user| external_user.authorization_header());
+        if let Some(connection) = request.extensions_mut().get_mut::<ConnectionInfo>() {
+            // Keep the addresses and TLS state of the actual connection.
+            *connection = ConnectionInfo {
+                addresses: connection.addresses.clone(),
+                is_secure: connection.is_secure,
+                external_user: None,
+                ..presented
             };
         }
         request.headers_mut().extend(headers);
-        if let Some(visitor) = visitor {
-            request.headers_mut().insert(AUTHORIZATION, visitor);
+        if let Some(external_user) = external_user {
+            request.headers_mut().insert(AUTHORIZATION, external_user);
         }
         request.extensions_mut().insert(SignedIn);
     }
 
-    /// That of the session: a half of it is in the cookie, and the other is the key.
+    /// Reassembles the session secret from the cookie and the key header.
     fn secret(&self, headers: &HeaderMap) -> Option<String> {
-        let key = headers.get(KEY)?.to_str().ok()?;
+        let key = headers.get(SESSION_KEY_HEADER)?.to_str().ok()?;
         let cookies = headers.get_all(COOKIE).iter();
         let cookies = cookies.filter_map(|cookies| cookies.to_str().ok());
         let mut cookies = cookies.flat_map(|cookies| cookies.split("; "));
-        let whole = |cookie: &str| {
+        let join_halves = |cookie: &str| {
             let half = cookie.strip_prefix(&*self.cookie)?.strip_prefix('=')?;
             Some(format!("{half}{key}"))
         };
-        cookies.find_map(whole)
+        cookies.find_map(join_halves)
     }
 
-    /// The cookie with a half of a session's secret. With an empty one, the browser forgets the one that it has.
+    /// Builds the `Set-Cookie` header for the first half of a session secret. An empty `half`
+    /// deletes the cookie.
     fn cookie(
         &self,
         half: &str,
         is_secure: bool,
     ) -> AppendHeaders<Option<(HeaderName, HeaderValue)>> {
-        let (name, seconds) = (&self.cookie, SESSION_HOLDS.as_secs());
+        let (name, seconds) = (&self.cookie, SESSION_LIFETIME.as_secs());
         let seconds = if half.is_empty() { 0 } else { seconds };
         let secure = if is_secure { "; Secure" } else { "" };
         let cookie = format!(
@@ -124,62 +132,71 @@ impl Browsers {
     }
 }
 
-/// Somebody who opens the port's address in a browser, and no client of Heat: some of these would take HTML too.
-pub(super) fn wants_pages(request: &Request<Body>) -> bool {
+/// Whether a browser is requesting the root URL. Tests for XHTML in `Accept`, because some Heat
+/// clients also accept HTML.
+pub(super) fn is_browser_at_root(request: &Request<Body>) -> bool {
     let accept = request.headers().get(ACCEPT);
     let accept = accept.and_then(|accept| accept.to_str().ok());
     request.uri().path() == "/"
         && accept.is_some_and(|accept| accept.contains("application/xhtml+xml"))
 }
 
-pub(super) fn to_pages() -> Response {
+pub(super) fn redirect_to_ui() -> Response {
     Redirect::to(anneal_ui::PATH).into_response()
 }
 
 async fn sign_in(
-    State(browsers): State<Browsers>,
-    axum::Extension(line): axum::Extension<Line>,
-    Json(shown): Json<Shown>,
+    State(browsers): State<BrowserAuth>,
+    axum::Extension(connection): axum::Extension<ConnectionInfo>,
+    Json(presented): Json<SignInCredential>,
 ) -> Response {
-    let refuse = |why: &str| (StatusCode::UNAUTHORIZED, why.to_owned()).into_response();
-    let (who, proof) = match shown {
-        Shown::Code(code) => match browsers.sessions.take(&code) {
-            Some(shown) => shown,
+    let unauthorized = |reason: &str| (StatusCode::UNAUTHORIZED, reason.to_owned()).into_response();
+    let (user, credentials) = match presented {
+        SignInCredential::Code(code) => match browsers.sessions.redeem_code(&code) {
+            Some(presented) => presented,
             None => {
-                return refuse(
-                    "this code was used already, or is too old: `anneal ui` gives another",
+                return unauthorized(
+                    "the sign-in code has expired or was already used: run `anneal ui` to \
+                     get a new code",
                 );
             }
         },
-        Shown::Token(token) => {
+        SignInCredential::Token(token) => {
             let mut headers = HeaderMap::new();
             let Ok(value) = format!("{BEARER}{}", token.trim()).parse() else {
-                return refuse("this is no token: one looks like anneal_ID_SECRET");
+                return unauthorized(
+                    "malformed access token: expected the format anneal_ID_SECRET",
+                );
             };
             headers.insert(AUTHORIZATION, value);
-            match browsers.door.callers.find(&line, &headers) {
+            match browsers
+                .auth
+                .authenticator
+                .authenticate(&connection, &headers)
+            {
                 Ok(caller) => {
-                    let proof = Callers::proof(line.clone(), &headers);
-                    (caller.name(), Arc::new(proof))
+                    let credentials =
+                        Authenticator::capture_credentials(connection.clone(), &headers);
+                    (caller.name(), Arc::new(credentials))
                 }
-                Err(refused) => return refuse(refused.message()),
+                Err(status) => return unauthorized(status.message()),
             }
         }
     };
-    let secret = browsers.sessions.begin(who, proof);
+    let secret = browsers.sessions.begin(user, credentials);
     let (half, key) = secret.split_at(secret.len() / 2);
     let key = Json(serde_json::json!({ "key": key }));
-    (browsers.cookie(half, line.is_secure), key).into_response()
+    (browsers.cookie(half, connection.is_secure), key).into_response()
 }
 
 async fn sign_out(
-    State(browsers): State<Browsers>,
-    axum::Extension(line): axum::Extension<Line>,
+    State(browsers): State<BrowserAuth>,
+    axum::Extension(connection): axum::Extension<ConnectionInfo>,
     headers: HeaderMap,
 ) -> Response {
     if let Some(secret) = browsers.secret(&headers) {
         browsers.sessions.end(&secret);
     }
-    let forgotten = browsers.cookie("", line.is_secure);
-    (StatusCode::NO_CONTENT, forgotten).into_response()
+    let expired_cookie = browsers.cookie("", connection.is_secure);
+    (StatusCode::NO_CONTENT, expired_cookie).into_response()
 }

@@ -1,107 +1,123 @@
-//! Looks out for machines that say they are this one, and are not: clones share their machine id. What is bound to one of them would
-//! be looked for on the other.
+//! Detects cloned machines, which share a machine id and therefore appear to be the same host.
+//! Anneal would look for the host-bound resources of one clone on the other.
 //!
-//! One that is new is not let in. Those that are in already are told of, since what they have is theirs.
+//! A clone that tries to join is rejected. Clones that are already members only cause a warning,
+//! because they may own resources.
 
 use std::{collections::BTreeSet, time::Duration};
 
-use anneal_runtime::host::{Host, machine};
+use anneal_runtime::host::{Host, machine_fingerprint};
 use anneal_statemachine::{id::EngineRef, row::LeaseState};
 use anneal_store::{network::identify::identify, replica::Replica};
 use tokio::sync::broadcast::error::RecvError;
 
 use super::Context;
 
-/// Who could not be asked is asked again after this.
-const ASK_AGAIN: Duration = Duration::from_secs(30);
-/// Whoever wants to be let in waits no longer for what others say; those who say nothing are noticed later.
-const ASK_WITHIN: Duration = Duration::from_millis(500);
+/// Delay before contacting an unreachable member again.
+const RETRY_INTERVAL: Duration = Duration::from_secs(30);
+/// Maximum time that admission waits for existing members to identify their machine. The background
+/// check covers members that do not respond in time.
+const ADMISSION_CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// An engine that may be on this machine.
-struct Namesake {
+/// An engine whose host id matches the host being checked.
+struct SameHostEngine {
     engine: EngineRef,
     address: String,
     host: String,
 }
 
-/// The engines that are not expired and whose host is such.
-fn namesakes(replica: &Replica, is_host: impl Fn(&str) -> bool) -> Vec<Namesake> {
+/// Returns the unexpired engines whose host id satisfies `is_host`.
+fn engines_on_host(replica: &Replica, is_host: impl Fn(&str) -> bool) -> Vec<SameHostEngine> {
     replica.read(|machine| {
         let engines = machine.engines();
         let live = engines.filter(|found| found.row.lease != LeaseState::Expired);
-        let alike = live.filter(|found| is_host(&found.row.host) && !found.row.address.is_empty());
-        let alike = alike.map(|found| Namesake {
+        let matching =
+            live.filter(|found| is_host(&found.row.host) && !found.row.address.is_empty());
+        let matching = matching.map(|found| SameHostEngine {
             engine: found.engine,
             address: found.row.address.to_string(),
             host: found.row.host.to_string(),
         });
-        alike.collect()
+        matching.collect()
     })
 }
 
-/// Whether a member runs on another machine than this one; none if it can't be asked.
-async fn is_elsewhere(replica: &Replica, namesake: &Namesake, machine: &str) -> Option<bool> {
-    let met = identify(replica.channels(), &namesake.address).await.ok()?;
-    // The first release does not say.
-    let known = !met.machine.is_empty() && !machine.is_empty();
-    let is_it = met.member_id == namesake.engine.member;
-    is_it.then_some(known && met.machine != machine)
+/// Returns whether the engine's member runs on a machine other than `machine`, or `None` if the
+/// member is unreachable.
+async fn is_on_other_machine(
+    replica: &Replica,
+    candidate: &SameHostEngine,
+    machine: &str,
+) -> Option<bool> {
+    let peer = identify(replica.channels(), &candidate.address)
+        .await
+        .ok()?;
+    // The first release does not report a machine fingerprint.
+    let known = !peer.machine.is_empty() && !machine.is_empty();
+    let is_expected_member = peer.member_id == candidate.engine.member;
+    is_expected_member.then_some(known && peer.machine != machine)
 }
 
-/// What is wrong with a machine that wants to be let in, if it says that it is another.
-pub(super) async fn refusal(replica: &Replica, host: &str, machine: &str) -> Option<String> {
+/// Returns the rejection message for a joining member whose host id is already used by a different
+/// machine.
+pub(super) async fn host_id_conflict(
+    replica: &Replica,
+    host: &str,
+    machine: &str,
+) -> Option<String> {
     if host.is_empty() {
         return None;
     }
-    let namesakes = namesakes(replica, |known| Host::is_called(known, host));
-    let asked = namesakes.iter().map(async |namesake| {
-        let answer = is_elsewhere(replica, namesake, machine);
-        let answer = tokio::time::timeout(ASK_WITHIN, answer).await;
-        (answer == Ok(Some(true))).then_some(namesake)
+    let candidates = engines_on_host(replica, |known| Host::matches_detected_id(known, host));
+    let checks = candidates.iter().map(async |candidate| {
+        let result = is_on_other_machine(replica, candidate, machine);
+        let result = tokio::time::timeout(ADMISSION_CHECK_TIMEOUT, result).await;
+        (result == Ok(Some(true))).then_some(candidate)
     });
-    let answers = futures_util::future::join_all(asked).await;
-    let other = answers.into_iter().flatten().next()?;
+    let results = futures_util::future::join_all(checks).await;
+    let other = results.into_iter().flatten().next()?;
     Some(format!(
-        "its machine has the id of another one, on which member {} runs at {}. Clones share /etc/machine-id: start this member \
-         with --host-id NAME, or give its machine an id of its own (remove /etc/machine-id, run systemd-machine-id-setup)",
+        "this machine has the same id as the machine on which member {} runs ({}). Cloned \
+         machines share /etc/machine-id: start this member with --host-id NAME, or generate \
+         a new id (remove /etc/machine-id, then run systemd-machine-id-setup)",
         other.engine.member, other.address
     ))
 }
 
-/// Tells of every member that says it is on this machine, and is on another.
-pub(super) async fn look_out(context: Context) {
-    if context.host.found().is_none() {
+/// Logs a warning for every member that has this member's host id but runs on a different machine.
+pub(super) async fn detect(context: Context) {
+    if context.host.detected_id().is_none() {
         return;
     }
     tokio::select! {
         () = context.stop.cancelled() => {}
-        () = look_around(&context) => {}
+        () = compare_machines(&context) => {}
     }
 }
 
-async fn look_around(context: &Context) {
+async fn compare_machines(context: &Context) {
     let replica = &context.replica;
     let me = replica.member_id();
-    let own = machine();
+    let own = machine_fingerprint();
     let mut changes = replica.changes();
     let mut compared = BTreeSet::new();
     loop {
         let host = replica.read(|machine| Some(machine.engine(me)?.row.host.clone()));
-        let here = namesakes(replica, |known| {
+        let here = engines_on_host(replica, |known| {
             host.as_ref().is_some_and(|host| **host == *known)
         });
         let others = here.into_iter().filter(|other| other.engine.member != me);
-        let mut silent = false;
+        let mut any_unreachable = false;
         for other in others {
             if compared.contains(&other.engine) {
                 continue;
             }
-            let Some(is_elsewhere) = is_elsewhere(replica, &other, &own).await else {
-                silent = true;
+            let Some(is_clone) = is_on_other_machine(replica, &other, &own).await else {
+                any_unreachable = true;
                 continue;
             };
-            if is_elsewhere {
-                tell(me, &other);
+            if is_clone {
+                warn_about_clone(me, &other);
             }
             compared.insert(other.engine);
         }
@@ -116,15 +132,16 @@ async fn look_around(context: &Context) {
         };
         tokio::select! {
             () = engines_change => {}
-            () = tokio::time::sleep(ASK_AGAIN), if silent => {}
+            () = tokio::time::sleep(RETRY_INTERVAL), if any_unreachable => {}
         }
     }
 }
 
-fn tell(me: u64, other: &Namesake) {
+fn warn_about_clone(me: u64, other: &SameHostEngine) {
     tracing::warn!(
-        "members {me} and {} (at {}) run on two machines that say they are the same host, {}: files, processes and commands of \
-         one are looked for on the other. Clones share /etc/machine-id: start one of them with --host-id NAME",
+        "members {me} and {} (at {}) run on different machines with the same host id {}, so \
+         Anneal may look for files, processes and commands on the wrong machine. Cloned \
+         machines share /etc/machine-id: start one of the members with --host-id NAME",
         other.engine.member,
         other.address,
         other.host

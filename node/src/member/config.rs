@@ -1,12 +1,12 @@
-//! Everything a member can be told, with its defaults.
+//! Member configuration and its defaults.
 
 use std::{net::ToSocketAddrs, path::PathBuf, sync::Arc, time::Duration};
 
-use anneal_api::access::visitor::Identities;
+use anneal_api::access::external_user::Identities;
 use anneal_runtime::{dispatch::HistoryLimits, lease::table::LeaseSettings};
 use anneal_statemachine::command::Settings;
 use anneal_store::{
-    backup::Backups,
+    backup::BackupSchedule,
     network::{Tls, TlsFiles},
     replica::ReplicaConfig,
 };
@@ -14,75 +14,80 @@ use tokio::sync::SetOnce;
 
 use super::{KeySource, MemberError};
 
-/// Actions at a time of one engine, unless it is told otherwise: most wait for something outside.
+/// Default number of concurrent actions per engine. Most actions spend their time waiting on
+/// external systems.
 const CAPACITY: u32 = 64;
-/// How long actions may run on when the member is asked to stop.
+/// Default time that running actions may take to finish during shutdown.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time to notice that a new release does harm, and to go back to the old one.
+/// Default delay before the feature level is raised automatically, which leaves time to roll back a
+/// faulty release.
 const RAISE_LEVEL_AFTER: Duration = Duration::from_secs(10 * 60);
-/// Where members listen unless they are told otherwise.
+/// The default listen address.
 pub const LISTEN: &str = "127.0.0.1:7400";
 
-/// Everything a member can be told.
+/// Configuration of a cluster member.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Where it keeps what it knows.
+    /// Directory in which the member stores its log and state.
     pub data_dir: PathBuf,
-    /// HOST:PORT to listen on, port 0 for any; `None`: nobody can call it.
+    /// `HOST:PORT` to listen on. Port 0 selects a free port, and `None` disables the listener.
     pub listen: Option<String>,
-    /// HOST:PORT where others reach it; `None`: where it listens.
+    /// `HOST:PORT` at which other members and clients reach this member. Defaults to the listen
+    /// address.
     pub advertise: Option<String>,
-    /// URL under which servers and whatever else runs elsewhere signal resources; `None`: where others reach this member.
+    /// Base URL to which servers and other external agents send signals. Defaults to the advertised
+    /// address.
     pub signal_url: Option<String>,
-    /// Members to ask to be let in, HOST:PORT.
+    /// Existing members (`HOST:PORT`) to contact when joining a cluster.
     pub join: Vec<String>,
-    /// Members that are not where they were last, and where they are: id and HOST:PORT.
+    /// Member ids and new addresses (`HOST:PORT`) of members that have moved.
     pub peers: Vec<(u64, String)>,
-    /// When it joins: stay a learner.
+    /// Whether to remain a learner after joining instead of becoming a voter.
     pub learner: bool,
-    /// Which machine this is; `None`: as the machine says.
+    /// Identifier of this host. Derived from the machine id by default.
     pub host_id: Option<String>,
-    /// Labels for placement.
+    /// Engine labels used for placement.
     pub labels: Vec<(String, String)>,
-    /// Actions at a time; 0: no engine runs here.
+    /// Maximum number of concurrent actions. With 0, the member runs no engine.
     pub capacity: u32,
-    /// While it leads, it assigns no action before this is set; `None`: it does at once.
+    /// If present, this member assigns no actions as leader until the cell is set.
     pub assigns_after: Option<Arc<SetOnce<()>>>,
-    /// Certificates.
+    /// TLS certificate and key files. `None` disables TLS.
     pub tls: Option<TlsFiles>,
-    /// Where the key comes from with which everything that it writes is encrypted; `None`: it is not.
+    /// Source of the key for encryption at rest. `None` disables encryption.
     pub encryption: Option<KeySource>,
-    /// Take certificates that don't say who they are for as those of members and administrators.
+    /// Treat certificates without roles as those of administrators and cluster members.
     pub any_certificate: bool,
-    /// Listen in plain text although the address is not loopback, and let everybody do everything.
+    /// Allow plaintext on a non-loopback address, and grant every client full access.
     pub insecure: bool,
-    /// Let every user of this machine do everything.
+    /// Grant full access to every local user.
     pub open_loopback: bool,
-    /// Another service whose people may use this cluster, each as that service says.
+    /// External identity service whose users may access the cluster, with the roles that the
+    /// service assigns.
     pub identities: Option<Arc<dyn Identities>>,
-    /// Raft and storage.
+    /// Raft and storage settings.
     pub replica: ReplicaConfig,
-    /// What a cluster that it founds gets.
+    /// Initial cluster settings, used only if this member bootstraps the cluster.
     pub settings: Settings,
-    /// Engine leases.
+    /// Engine lease settings.
     pub leases: LeaseSettings,
-    /// How long every member has to have known a newer feature level before the cluster gets it by itself; `None`: only
-    /// a person raises it.
+    /// How long all members must have supported a newer feature level before the level is raised
+    /// automatically. With `None`, only an operator raises the level.
     pub raise_level_after: Option<Duration>,
-    /// How much history stacks keep, while it leads.
+    /// Limits on stack history, enforced while this member is the leader.
     pub history: HistoryLimits,
-    /// How long actions may run on when it is asked to stop.
+    /// How long running actions may take to finish during shutdown.
     pub drain_timeout: Duration,
-    /// The bounds of templates that it takes while it leads.
+    /// Limits on submitted templates, enforced while this member is the leader.
     pub limits: anneal_definition::Limits,
-    /// Backups that it makes by itself.
-    pub backups: Option<Backups>,
-    /// Memory that it may take; `None`: as much as the machine gives.
+    /// Settings for scheduled backups. `None` disables them.
+    pub backups: Option<BackupSchedule>,
+    /// Memory limit in bytes. Defaults to the memory available on the machine.
     pub memory_bytes: Option<u64>,
 }
 
 impl Config {
-    /// The defaults, for a member that keeps what it knows in this directory.
+    /// Creates the default configuration for the given data directory.
     pub fn new(data_dir: impl Into<PathBuf>) -> Self {
         Self {
             data_dir: data_dir.into(),
@@ -115,11 +120,14 @@ impl Config {
     }
 }
 
-/// Whether a member could start with this, as far as that is known without its directory and its port: its certificates and its
-/// encryption key are read, and it must not listen to everybody in plain text.
+/// Validates a configuration without opening the data directory or binding the port.
+///
+/// Reads the certificates and the encryption key, and checks that the member would not expose a
+/// plaintext listener.
 ///
 /// # Errors
-/// What it would not start with.
+///
+/// Returns the error with which the member would fail to start.
 pub async fn check(config: &Config) -> Result<(), MemberError> {
     anneal_provider::choose_tls();
     read_tls(config)?;
@@ -130,14 +138,14 @@ pub async fn check(config: &Config) -> Result<(), MemberError> {
     Ok(())
 }
 
-/// The certificates, read.
+/// Loads the configured TLS certificates, if any.
 pub(super) fn read_tls(config: &Config) -> Result<Option<Tls>, MemberError> {
     let files = config.tls.clone();
     let tls = files.map(|files| Tls::read(files, config.any_certificate));
     Ok(tls.transpose()?)
 }
 
-/// Refuses to listen to the world in plain text.
+/// Rejects a plaintext listener on a non-loopback address, unless `insecure` is set.
 pub(super) fn check_exposure(config: &Config) -> Result<(), MemberError> {
     let Some(listen) = &config.listen else {
         return Ok(());
@@ -160,19 +168,19 @@ pub(super) fn check_exposure(config: &Config) -> Result<(), MemberError> {
     }
 }
 
-/// HOST:PORT where others reach a member that listens at this address.
-pub(super) fn advertised(config: &Config, listens: &str) -> String {
+/// Returns the `HOST:PORT` to advertise to other members, and warns if that is a wildcard address.
+pub(super) fn advertised(config: &Config, listen_address: &str) -> String {
     if let Some(advertised) = &config.advertise {
         return advertised.clone();
     }
-    let resolved = listens.to_socket_addrs().ok();
+    let resolved = listen_address.to_socket_addrs().ok();
     if resolved.is_some_and(|mut all| all.any(|address| address.ip().is_unspecified())) {
         tracing::warn!(
-            "this member listens at {listens}, where others find only themselves: say with --advertise HOST:PORT where they \
-             reach it"
+            "this member listens on the wildcard address {listen_address}, which other \
+             members cannot connect to: set a reachable address with --advertise HOST:PORT"
         );
     }
-    listens.to_owned()
+    listen_address.to_owned()
 }
 
 #[cfg(test)]
@@ -187,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn only_loopback_is_plain_text_unasked() {
+    fn plaintext_on_non_loopback_address_requires_insecure() {
         assert!(check_exposure(&listening("127.0.0.1:0")).is_ok());
         assert!(check_exposure(&listening("[::1]:0")).is_ok());
         let open = listening("0.0.0.0:0");

@@ -1,8 +1,10 @@
-//! One connection to a member, which can be cut: streams that never end would keep it open after the member's end.
-//! It ends by itself when whoever called says nothing.
+//! An incoming TCP connection that can be closed from outside and that times out when the client is
+//! silent.
 //!
-//! Knows nothing of what is said on it, except how HTTP/2 begins, and that HTTP/1 is silent until the answer is there. Whether
-//! somebody still waits for that, TCP asks.
+//! Forced closing is needed because long-lived streams would otherwise keep the connection open
+//! after shutdown. This module assumes only two protocol facts: the length of the HTTP/2 preface,
+//! and that an HTTP/1 client is silent while awaiting a response. TCP keepalive detects dead HTTP/1
+//! clients.
 
 use std::{
     io,
@@ -19,86 +21,91 @@ use tokio::{
 use tokio_util::sync::WaitForCancellationFutureOwned;
 use tonic::transport::server::{Connected, TcpConnectInfo};
 
-use super::connections::Place;
+use super::connections::ConnectionSlot;
 
-/// A silent connection is looked at this often. Looks are counted, not time: a process that was frozen looks once when it
-/// goes on.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
-/// Bytes that every HTTP/2 connection begins with. A TLS one begins with more.
+/// Interval between idle checks. The timeout counts checks instead of elapsed time, so that a
+/// suspended process counts only a single check when it resumes.
+const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// Length of the HTTP/2 connection preface. A TLS handshake is longer.
 const PREFACE_BYTES: usize = 24;
-/// They have to be there within so many looks.
-const LOOKS_FOR_PREFACE: u32 = 2;
-/// Who is there answers a question that HTTP/2 asks every 5 s. Who has said nothing for so many looks is not.
-const LOOKS_IN_SILENCE: u32 = 4;
+/// Number of idle checks within which the client must send the preface.
+const PREFACE_TIMEOUT_CHECKS: u32 = 2;
+/// Number of idle checks without received data after which the client is considered dead. A live
+/// HTTP/2 client acknowledges a ping every 5 s.
+const IDLE_TIMEOUT_CHECKS: u32 = 4;
 
-/// A TCP connection that ends, for this side, when it is cut.
+/// A TCP connection whose reads and writes fail once its cancellation token is cancelled.
 pub(super) struct Connection {
-    // Given up before the connection's ends can be another's.
-    place: Place,
+    // Declared before `stream`, so that the slot is released before another connection can reuse
+    // the addresses.
+    slot: ConnectionSlot,
     stream: TcpStream,
-    cut: Pin<Box<WaitForCancellationFutureOwned>>,
-    silence: Silence,
+    cancelled: Pin<Box<WaitForCancellationFutureOwned>>,
+    idle_timer: IdleTimer,
 }
 
 impl Connection {
-    /// A connection until it has to make way. Small messages wait for nothing: a round of Raft would take 40 ms more.
-    pub(super) fn new(stream: TcpStream, place: Place) -> io::Result<Self> {
+    /// Wraps an accepted socket. Sets `TCP_NODELAY`, because Nagle's algorithm would add 40 ms to
+    /// each Raft round trip.
+    pub(super) fn new(stream: TcpStream, slot: ConnectionSlot) -> io::Result<Self> {
         stream.set_nodelay(true)?;
-        let cut = Box::pin(place.cut.clone().cancelled_owned());
+        let cancelled = Box::pin(slot.close.clone().cancelled_owned());
         Ok(Self {
-            place,
+            slot,
             stream,
-            cut,
-            silence: Silence::new(),
+            cancelled,
+            idle_timer: IdleTimer::new(),
         })
     }
 
-    /// Whoever is not read from must not keep a connection open by not reading either.
-    fn check(&self) -> io::Result<()> {
-        match self.place.cut.is_cancelled() {
+    /// Fails if the connection was cancelled. Writes check this too, so that a client cannot keep
+    /// the connection open by not reading.
+    fn ensure_open(&self) -> io::Result<()> {
+        match self.slot.close.is_cancelled() {
             true => Err(io::ErrorKind::ConnectionAborted.into()),
             false => Ok(()),
         }
     }
 }
 
-/// How long nothing has been heard.
-struct Silence {
-    looks: Interval,
-    /// Looks since something was heard; while the preface is not whole, since the beginning.
-    count: u32,
-    heard_bytes: usize,
+/// Tracks how long a connection has received no data.
+struct IdleTimer {
+    ticks: Interval,
+    /// Idle checks since data was last received, or since the connection opened if the preface is
+    /// incomplete.
+    idle_checks: u32,
+    received_bytes: usize,
 }
 
-impl Silence {
+impl IdleTimer {
     fn new() -> Self {
-        let mut looks = interval(LOOK_EVERY);
-        looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        // The first tick is now.
-        looks.reset();
+        let mut ticks = interval(IDLE_CHECK_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        // Skip the first tick, which would fire immediately.
+        ticks.reset();
         Self {
-            looks,
-            count: 0,
-            heard_bytes: 0,
+            ticks,
+            idle_checks: 0,
+            received_bytes: 0,
         }
     }
 
-    fn heard(&mut self, bytes: usize) {
-        self.heard_bytes = self.heard_bytes.saturating_add(bytes);
-        if self.heard_bytes >= PREFACE_BYTES {
-            self.count = 0;
+    fn record_received(&mut self, bytes: usize) {
+        self.received_bytes = self.received_bytes.saturating_add(bytes);
+        if self.received_bytes >= PREFACE_BYTES {
+            self.idle_checks = 0;
         }
     }
 
-    fn is_over_long(&mut self, context: &mut Context<'_>) -> bool {
-        while self.looks.poll_tick(context).is_ready() {
-            self.count += 1;
+    fn has_expired(&mut self, context: &mut Context<'_>) -> bool {
+        while self.ticks.poll_tick(context).is_ready() {
+            self.idle_checks += 1;
         }
-        let at_most = match self.heard_bytes < PREFACE_BYTES {
-            true => LOOKS_FOR_PREFACE,
-            false => LOOKS_IN_SILENCE,
+        let limit = match self.received_bytes < PREFACE_BYTES {
+            true => PREFACE_TIMEOUT_CHECKS,
+            false => IDLE_TIMEOUT_CHECKS,
         };
-        self.count >= at_most
+        self.idle_checks >= limit
     }
 }
 
@@ -116,16 +123,17 @@ impl AsyncRead for Connection {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if self.cut.as_mut().poll(context).is_ready() {
+        if self.cancelled.as_mut().poll(context).is_ready() {
             return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
         }
         let before = buffer.filled().len();
         let read = Pin::new(&mut self.stream).poll_read(context, buffer);
         if read.is_ready() {
-            self.silence.heard(buffer.filled().len() - before);
+            self.idle_timer
+                .record_received(buffer.filled().len() - before);
             return read;
         }
-        match self.silence.is_over_long(context) && !self.place.is_waited_on() {
+        match self.idle_timer.has_expired(context) && !self.slot.is_awaiting_response() {
             true => Poll::Ready(Err(io::ErrorKind::TimedOut.into())),
             false => Poll::Pending,
         }
@@ -138,7 +146,7 @@ impl AsyncWrite for Connection {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        self.check()?;
+        self.ensure_open()?;
         Pin::new(&mut self.stream).poll_write(context, bytes)
     }
 
@@ -147,7 +155,7 @@ impl AsyncWrite for Connection {
         context: &mut Context<'_>,
         pieces: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.check()?;
+        self.ensure_open()?;
         Pin::new(&mut self.stream).poll_write_vectored(context, pieces)
     }
 

@@ -1,6 +1,6 @@
-//! The connections that a member has open: how many there may be, and which one makes way for the next.
+//! Tracks a member's open connections, enforces the connection limit, and evicts idle connections.
 //!
-//! Knows of each how many calls are open on it, and nothing of what they say.
+//! This module tracks which calls are open on each connection, but does not inspect their contents.
 
 use std::{
     collections::HashMap,
@@ -8,266 +8,293 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use anneal_api::access::caller::Proof;
+use anneal_api::access::caller::CallCredentials;
 use rustix::process::{Resource, getrlimit};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::server::TcpConnectInfo;
 
-/// Open files that are kept for all else: the rows have 512, the log and checkpoints theirs, and so have the commands
-/// that run and the calls that they make.
-const FILES_KEPT: usize = 768;
-/// Each takes some tens of KiB while it is idle.
-const MOST_CONNECTIONS: usize = 10_000;
-/// So many more are let in for other members while clients hold all that there may be.
-const FOR_MEMBERS: usize = 32;
+/// File descriptors reserved for other uses: 512 for the row store, and the rest for the log,
+/// checkpoints, child processes and outgoing calls.
+const RESERVED_FILES: usize = 768;
+/// Upper bound on the connection limit. An idle connection uses some tens of KiB of memory.
+const MAX_CONNECTIONS: usize = 10_000;
+/// Extra connections reserved for other members when clients have exhausted the limit.
+const RESERVED_FOR_MEMBERS: usize = 32;
 
-/// Both ends of a connection: no two that are open have the same.
-type Ends = (SocketAddr, SocketAddr);
+/// The local and remote address, which uniquely identify an open connection.
+type AddressPair = (SocketAddr, SocketAddr);
 
-/// The open connections of a member; clones share them.
+/// The registry of a member's open connections. Clones share the same state.
 #[derive(Clone)]
 pub(super) struct Connections {
-    open: Arc<Mutex<Open>>,
-    at_most: usize,
+    table: Arc<Mutex<ConnectionTable>>,
+    limit: usize,
 }
 
 #[derive(Default)]
-struct Open {
-    connections: HashMap<Ends, Known>,
-    /// Grows with everything that happens: what is idle longest has the smallest.
-    moment: u64,
+struct ConnectionTable {
+    connections: HashMap<AddressPair, ConnectionState>,
+    /// Logical clock that advances with every event. Used to find the connection that has been idle
+    /// longest.
+    clock: u64,
 }
 
-/// What is known of one connection.
-struct Known {
-    /// The moment at which it was made: another may have the same ends later.
-    made: u64,
-    /// Those that are open, by the moment of their begin, with what shows who makes each.
-    calls: HashMap<u64, Arc<Proof>>,
-    /// When it was made, or when its last call ended.
+/// The state of an open connection.
+struct ConnectionState {
+    /// Logical time at which the connection was accepted. Distinguishes connections that reuse the
+    /// same addresses.
+    accepted_at: u64,
+    /// The credentials of each open call, keyed by the logical time at which the call started.
+    calls: HashMap<u64, Arc<CallCredentials>>,
+    /// Logical time at which the connection was accepted or its last call ended.
     idle_since: u64,
-    /// The certificate that was shown on it, if any was.
-    shown: Option<Arc<Proof>>,
-    /// Whoever calls on it says nothing until the answer is there, as HTTP/1 has it.
-    is_patient: bool,
-    /// Another member has called on it.
-    is_members: bool,
-    /// There was no room for it, except for another member.
-    is_late: bool,
-    cut: CancellationToken,
+    /// The client certificate presented on the connection, if any.
+    certificate: Option<Arc<CallCredentials>>,
+    /// Whether the client uses HTTP/1, and is therefore silent while awaiting a response.
+    is_http1: bool,
+    /// Whether a cluster member has used the connection. Such connections are never evicted.
+    is_member: bool,
+    /// Whether the connection was accepted above the limit, into the capacity reserved for members.
+    is_over_limit: bool,
+    close: CancellationToken,
 }
 
-/// An open connection's place among the others, until it is dropped.
-pub(super) struct Place {
+/// A connection's registration, which is removed on drop.
+pub(super) struct ConnectionSlot {
     connections: Connections,
-    ends: Ends,
-    made: u64,
-    /// Says when it has to make way.
-    pub(super) cut: CancellationToken,
+    addresses: AddressPair,
+    accepted_at: u64,
+    /// Cancelled when the connection must close.
+    pub(super) close: CancellationToken,
 }
 
-/// A call that is open, until it is dropped.
+/// Guard that counts a call as open until the guard is dropped.
 pub(super) struct OpenCall {
     connections: Connections,
-    ends: Ends,
-    made: u64,
-    begun: u64,
+    addresses: AddressPair,
+    accepted_at: u64,
+    started_at: u64,
 }
 
-/// A client calls on a connection that there is room for only if it is another member's.
+/// A client made a call on a connection that occupies capacity reserved for members.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Crowded;
+pub(super) struct ConnectionLimitReached;
 
 impl Connections {
-    /// As many as the limit of open files of this process has room for.
-    pub(super) fn as_files_allow() -> Self {
+    /// Creates a registry whose connection limit is derived from the process's open file limit.
+    pub(super) fn from_file_limit() -> Self {
         let files = getrlimit(Resource::Nofile).current;
         let files = files.and_then(|files| usize::try_from(files).ok());
-        Self::of(at_most(files.unwrap_or(usize::MAX)))
+        Self::with_limit(connection_limit(files.unwrap_or(usize::MAX)))
     }
 
-    fn of(at_most: usize) -> Self {
+    fn with_limit(limit: usize) -> Self {
         Self {
-            open: Arc::default(),
-            at_most,
+            table: Arc::default(),
+            limit,
         }
     }
 
-    fn open(&self) -> MutexGuard<'_, Open> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+    fn table(&self) -> MutexGuard<'_, ConnectionTable> {
+        self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Gives a new connection its place; the one that has been idle longest makes way for it if it has to. `None`: it can't be
-    /// kept. `all` cuts every connection.
-    pub(super) fn admit(&self, info: &TcpConnectInfo, all: &CancellationToken) -> Option<Place> {
-        let ends = ends(info)?;
-        let mut open = self.open();
-        let is_late = open.connections.len() >= self.at_most && !open.cut_idle();
-        if is_late && open.connections.len() >= self.at_most + FOR_MEMBERS {
+    /// Registers a new connection, evicting the longest-idle connection if the limit is reached.
+    /// Returns `None` if the connection must be closed. Cancelling `close_all` closes every
+    /// connection.
+    pub(super) fn admit(
+        &self,
+        info: &TcpConnectInfo,
+        close_all: &CancellationToken,
+    ) -> Option<ConnectionSlot> {
+        let addresses = address_pair(info)?;
+        let mut table = self.table();
+        let is_over_limit = table.connections.len() >= self.limit && !table.close_longest_idle();
+        if is_over_limit && table.connections.len() >= self.limit + RESERVED_FOR_MEMBERS {
             return None;
         }
-        let cut = all.child_token();
-        let made = open.next_moment();
-        let known = Known {
-            made,
+        let close = close_all.child_token();
+        let accepted_at = table.tick();
+        let connection = ConnectionState {
+            accepted_at,
             calls: HashMap::new(),
-            shown: None,
-            is_patient: false,
-            idle_since: made,
-            is_members: false,
-            is_late,
-            cut: cut.clone(),
+            certificate: None,
+            is_http1: false,
+            idle_since: accepted_at,
+            is_member: false,
+            is_over_limit,
+            close: close.clone(),
         };
-        open.connections.insert(ends, known);
-        Some(Place {
+        table.connections.insert(addresses, connection);
+        Some(ConnectionSlot {
             connections: self.clone(),
-            ends,
-            made,
-            cut,
+            addresses,
+            accepted_at,
+            close,
         })
     }
 
-    /// Ends the connection that has been idle longest, if there is one.
-    pub(super) fn make_room(&self) {
-        self.open().cut_idle();
+    /// Closes the connection that has been idle longest, if any.
+    pub(super) fn evict_idle(&self) {
+        self.table().close_longest_idle();
     }
 
-    /// A call begins on a connection.
+    /// Registers the start of a call on a connection.
     ///
     /// # Errors
-    /// There is no room for clients on it.
-    pub(super) fn begin(
+    ///
+    /// Fails if a client uses capacity that is reserved for members.
+    pub(super) fn begin_call(
         &self,
         info: &TcpConnectInfo,
-        of_member: bool,
-        proof: Arc<Proof>,
-    ) -> Result<Option<OpenCall>, Crowded> {
-        let mut open = self.open();
-        let begun = open.next_moment();
-        let is_full = open.connections.len() > self.at_most;
-        let Some((ends, known)) =
-            ends(info).and_then(|ends| Some((ends, open.connections.get_mut(&ends)?)))
+        is_member: bool,
+        credentials: Arc<CallCredentials>,
+    ) -> Result<Option<OpenCall>, ConnectionLimitReached> {
+        let mut table = self.table();
+        let started_at = table.tick();
+        let is_full = table.connections.len() > self.limit;
+        let Some((addresses, connection)) = address_pair(info)
+            .and_then(|addresses| Some((addresses, table.connections.get_mut(&addresses)?)))
         else {
-            // It has made way already.
+            // The connection was already evicted.
             return Ok(None);
         };
-        known.is_members |= of_member;
-        if known.is_late && is_full && !known.is_members {
-            return Err(Crowded);
+        connection.is_member |= is_member;
+        if connection.is_over_limit && is_full && !connection.is_member {
+            return Err(ConnectionLimitReached);
         }
-        known.is_late = false;
-        known.calls.insert(begun, proof);
-        let made = known.made;
+        connection.is_over_limit = false;
+        connection.calls.insert(started_at, credentials);
+        let accepted_at = connection.accepted_at;
         Ok(Some(OpenCall {
             connections: self.clone(),
-            ends,
-            made,
-            begun,
+            addresses,
+            accepted_at,
+            started_at,
         }))
     }
 
-    /// A certificate was shown on a connection. It is looked at again, also while no call is open: whoever keeps the connection would
-    /// never be let in again, though he has a new one by now.
-    pub(super) fn note_certificate(&self, info: &TcpConnectInfo, proof: impl FnOnce() -> Proof) {
-        let mut open = self.open();
-        let known = ends(info).and_then(|ends| open.connections.get_mut(&ends));
-        if let Some(known) = known.filter(|known| known.shown.is_none()) {
-            known.shown = Some(Arc::new(proof()));
+    /// Records the connection's client certificate, so that the certificate is revalidated even
+    /// while no call is open.
+    ///
+    /// Otherwise a client that has renewed its certificate would keep being rejected on the old
+    /// connection.
+    pub(super) fn record_certificate(
+        &self,
+        info: &TcpConnectInfo,
+        credentials: impl FnOnce() -> CallCredentials,
+    ) {
+        let mut table = self.table();
+        let connection =
+            address_pair(info).and_then(|addresses| table.connections.get_mut(&addresses));
+        if let Some(connection) = connection.filter(|connection| connection.certificate.is_none()) {
+            connection.certificate = Some(Arc::new(credentials()));
         }
     }
 
-    /// Whoever calls on this connection can give no sign of life while they wait for an answer.
-    pub(super) fn let_wait(&self, info: &TcpConnectInfo) {
-        let mut open = self.open();
-        if let Some(known) = ends(info).and_then(|ends| open.connections.get_mut(&ends)) {
-            known.is_patient = true;
+    /// Exempts an HTTP/1 connection from the idle timeout while a call is open, because the client
+    /// cannot send pings.
+    pub(super) fn mark_http1(&self, info: &TcpConnectInfo) {
+        let mut table = self.table();
+        if let Some(connection) =
+            address_pair(info).and_then(|addresses| table.connections.get_mut(&addresses))
+        {
+            connection.is_http1 = true;
         }
     }
 
-    /// Cuts every connection whose caller may not go on. Whoever may after all, with a new certificate, connects again.
-    pub(super) fn cut_unless(&self, may_go_on: impl Fn(&Proof) -> bool) -> usize {
-        let calls = |known: &Known| {
-            let proofs = known.calls.values().chain(&known.shown);
-            let proofs: Vec<_> = proofs.cloned().collect();
-            (proofs, known.cut.clone())
+    /// Closes every connection whose credentials fail `is_valid`, and returns the number closed.
+    /// Clients with renewed credentials can reconnect.
+    pub(super) fn close_unless(&self, is_valid: impl Fn(&CallCredentials) -> bool) -> usize {
+        let calls = |connection: &ConnectionState| {
+            let all_credentials = connection.calls.values().chain(&connection.certificate);
+            let all_credentials: Vec<_> = all_credentials.cloned().collect();
+            (all_credentials, connection.close.clone())
         };
-        // Looked at without the lock: that takes a while.
-        let known: Vec<_> = self.open().connections.values().map(calls).collect();
-        let over = known
-            .iter()
-            .filter(|(proofs, _)| !proofs.iter().all(|proof| may_go_on(proof)));
-        over.map(|(_, cut)| cut.cancel()).count()
+        // Validation is slow, so run it without holding the lock.
+        let connection: Vec<_> = self.table().connections.values().map(calls).collect();
+        let invalid = connection.iter().filter(|(all_credentials, _)| {
+            !all_credentials
+                .iter()
+                .all(|credentials| is_valid(credentials))
+        });
+        invalid.map(|(_, close)| close.cancel()).count()
     }
 }
 
-impl Place {
-    /// Whether it is for this side to say something.
-    pub(super) fn is_waited_on(&self) -> bool {
-        let mut open = self.connections.open();
-        let known = open.known(&self.ends, self.made);
-        known.is_some_and(|known| known.is_patient && !known.calls.is_empty())
+impl ConnectionSlot {
+    /// Whether an HTTP/1 client is waiting for a response on this connection.
+    pub(super) fn is_awaiting_response(&self) -> bool {
+        let mut table = self.connections.table();
+        let connection = table.find_mut(&self.addresses, self.accepted_at);
+        connection.is_some_and(|connection| connection.is_http1 && !connection.calls.is_empty())
     }
 }
 
-impl Open {
-    fn next_moment(&mut self) -> u64 {
-        self.moment += 1;
-        self.moment
+impl ConnectionTable {
+    fn tick(&mut self) -> u64 {
+        self.clock += 1;
+        self.clock
     }
 
-    /// The one that was made between these ends at that moment, if it has not made way.
-    fn known(&mut self, ends: &Ends, made: u64) -> Option<&mut Known> {
+    /// Returns the connection with these addresses and accept time, unless it was evicted.
+    fn find_mut(
+        &mut self,
+        addresses: &AddressPair,
+        accepted_at: u64,
+    ) -> Option<&mut ConnectionState> {
         self.connections
-            .get_mut(ends)
-            .filter(|known| known.made == made)
+            .get_mut(addresses)
+            .filter(|connection| connection.accepted_at == accepted_at)
     }
 
-    /// Whether there was one.
-    fn cut_idle(&mut self) -> bool {
+    /// Closes the longest-idle client connection. Returns `false` if no client connection is idle.
+    fn close_longest_idle(&mut self) -> bool {
         let idle = self.connections.iter();
-        let idle = idle.filter(|(_, known)| known.calls.is_empty() && !known.is_members);
-        let Some(ends) = idle
-            .min_by_key(|(_, known)| known.idle_since)
-            .map(|(ends, _)| *ends)
+        let idle =
+            idle.filter(|(_, connection)| connection.calls.is_empty() && !connection.is_member);
+        let Some(addresses) = idle
+            .min_by_key(|(_, connection)| connection.idle_since)
+            .map(|(addresses, _)| *addresses)
         else {
             return false;
         };
-        if let Some(known) = self.connections.remove(&ends) {
-            known.cut.cancel();
+        if let Some(connection) = self.connections.remove(&addresses) {
+            connection.close.cancel();
         }
         true
     }
 }
 
-impl Drop for Place {
+impl Drop for ConnectionSlot {
     fn drop(&mut self) {
-        let mut open = self.connections.open();
-        if open.known(&self.ends, self.made).is_some() {
-            open.connections.remove(&self.ends);
+        let mut table = self.connections.table();
+        if table.find_mut(&self.addresses, self.accepted_at).is_some() {
+            table.connections.remove(&self.addresses);
         }
     }
 }
 
 impl Drop for OpenCall {
     fn drop(&mut self) {
-        let mut open = self.connections.open();
-        let moment = open.next_moment();
-        if let Some(known) = open.known(&self.ends, self.made) {
-            known.calls.remove(&self.begun);
-            known.idle_since = moment;
+        let mut table = self.connections.table();
+        let now = table.tick();
+        if let Some(connection) = table.find_mut(&self.addresses, self.accepted_at) {
+            connection.calls.remove(&self.started_at);
+            connection.idle_since = now;
         }
     }
 }
 
-fn ends(info: &TcpConnectInfo) -> Option<Ends> {
+fn address_pair(info: &TcpConnectInfo) -> Option<AddressPair> {
     Some((info.local_addr?, info.remote_addr?))
 }
 
-/// How many connections there may be when so many files may be open.
-fn at_most(files: usize) -> usize {
-    let beside = files.saturating_sub(FILES_KEPT);
-    // Of very few files each has to take what it gets.
-    beside.max(files / 4).min(MOST_CONNECTIONS)
+/// Returns the connection limit for a given open file limit.
+fn connection_limit(files: usize) -> usize {
+    let available = files.saturating_sub(RESERVED_FILES);
+    // With a very low file limit, use a quarter of the descriptors despite the reserve.
+    available.max(files / 4).min(MAX_CONNECTIONS)
 }
 
 #[cfg(test)]
@@ -282,96 +309,104 @@ mod tests {
         }
     }
 
-    fn admit(connections: &Connections, port: u16) -> Place {
-        let place = connections.admit(&info(port), &CancellationToken::new());
-        place.expect("there is room")
+    fn admit(connections: &Connections, port: u16) -> ConnectionSlot {
+        let slot = connections.admit(&info(port), &CancellationToken::new());
+        slot.expect("connection should be admitted")
     }
 
     #[test]
-    fn most_files_are_for_connections_only_where_there_are_many() {
-        assert_eq!(at_most(256), 64);
-        assert_eq!(at_most(1_024), 256);
-        assert_eq!(at_most(4_096), 4_096 - FILES_KEPT);
-        assert_eq!(at_most(1 << 20), MOST_CONNECTIONS);
+    fn connection_limit_scales_with_open_file_limit() {
+        assert_eq!(connection_limit(256), 64);
+        assert_eq!(connection_limit(1_024), 256);
+        assert_eq!(connection_limit(4_096), 4_096 - RESERVED_FILES);
+        assert_eq!(connection_limit(1 << 20), MAX_CONNECTIONS);
     }
 
     #[test]
-    fn the_one_that_is_idle_longest_makes_way_and_none_with_an_open_call() {
-        let connections = Connections::of(3);
+    fn longest_idle_connection_without_open_calls_is_evicted() {
+        let connections = Connections::with_limit(3);
         let [first, second, third] = [1, 2, 3].map(|port| admit(&connections, port));
         let watch = connections
-            .begin(&info(1), false, Arc::default())
-            .expect("there is room");
-        drop(connections.begin(&info(2), false, Arc::default()));
+            .begin_call(&info(1), false, Arc::default())
+            .expect("call should be admitted");
+        drop(connections.begin_call(&info(2), false, Arc::default()));
         let fourth = admit(&connections, 4);
-        let gone = [&first, &second, &third, &fourth].map(|place| place.cut.is_cancelled());
+        let gone = [&first, &second, &third, &fourth].map(|slot| slot.close.is_cancelled());
         assert_eq!(gone, [false, false, true, false]);
         drop(watch);
         let _fifth = admit(&connections, 5);
-        assert!(second.cut.is_cancelled() && !first.cut.is_cancelled());
+        assert!(second.close.is_cancelled() && !first.close.is_cancelled());
     }
 
     #[test]
-    fn members_get_in_when_clients_hold_all_that_there_may_be() {
-        let connections = Connections::of(2);
-        let _places = [1, 2].map(|port| admit(&connections, port));
+    fn members_are_admitted_when_clients_exhaust_the_limit() {
+        let connections = Connections::with_limit(2);
+        let _slots = [1, 2].map(|port| admit(&connections, port));
         let watches = [1, 2].map(|port| {
             connections
-                .begin(&info(port), false, Arc::default())
-                .expect("there is room")
+                .begin_call(&info(port), false, Arc::default())
+                .expect("call should be admitted")
         });
         let mut late = admit(&connections, 3);
         assert_eq!(
-            connections.begin(&info(3), false, Arc::default()).err(),
-            Some(Crowded)
+            connections
+                .begin_call(&info(3), false, Arc::default())
+                .err(),
+            Some(ConnectionLimitReached)
         );
-        assert!(connections.begin(&info(3), true, Arc::default()).is_ok());
-        // From now on that is a member's, which never makes way.
+        assert!(
+            connections
+                .begin_call(&info(3), true, Arc::default())
+                .is_ok()
+        );
+        // The connection now belongs to a member and is never evicted.
         let other = admit(&connections, 4);
         let _another = admit(&connections, 5);
-        assert!(other.cut.is_cancelled() && !late.cut.is_cancelled());
+        assert!(other.close.is_cancelled() && !late.close.is_cancelled());
         drop(watches);
         late = admit(&connections, 6);
         assert!(
-            connections.begin(&info(6), false, Arc::default()).is_ok(),
-            "clients have left"
+            connections
+                .begin_call(&info(6), false, Arc::default())
+                .is_ok(),
+            "a client should be admitted after other clients have left"
         );
         drop(late);
     }
 
     #[test]
-    fn more_than_members_need_is_not_let_in() {
-        let connections = Connections::of(1);
-        let hold = |port: u16, of_member| {
-            let place = admit(&connections, port);
-            let call = connections.begin(&info(port), of_member, Arc::default());
-            (place, call.expect("there is room"))
+    fn connections_beyond_the_member_reserve_are_rejected() {
+        let connections = Connections::with_limit(1);
+        let hold = |port: u16, is_member| {
+            let slot = admit(&connections, port);
+            let call = connections.begin_call(&info(port), is_member, Arc::default());
+            (slot, call.expect("call should be admitted"))
         };
         let _client = hold(1, false);
         let _members: Vec<_> = (2..)
-            .take(FOR_MEMBERS)
+            .take(RESERVED_FOR_MEMBERS)
             .map(|port| hold(port, true))
             .collect();
-        let all = CancellationToken::new();
-        assert!(connections.admit(&info(1_000), &all).is_none());
+        let close_all = CancellationToken::new();
+        assert!(connections.admit(&info(1_000), &close_all).is_none());
     }
 
     #[test]
-    fn a_call_that_outlives_its_connection_is_not_counted_on_the_next_between_the_same_ends() {
-        let connections = Connections::of(2);
+    fn call_outliving_its_connection_does_not_affect_the_successor() {
+        let connections = Connections::with_limit(2);
         let first = admit(&connections, 1);
         let call = connections
-            .begin(&info(1), false, Arc::default())
-            .expect("there is room");
+            .begin_call(&info(1), false, Arc::default())
+            .expect("call should be admitted");
         drop(first);
         let _second = admit(&connections, 1);
         drop(call);
         assert_eq!(
             connections
-                .open()
+                .table()
                 .connections
                 .values()
-                .map(|known| known.calls.len())
+                .map(|connection| connection.calls.len())
                 .sum::<usize>(),
             0
         );

@@ -5,12 +5,12 @@
 //! request, because members need theirs to form the cluster.
 
 use anneal_statemachine::{
-    access::{Revoked, Token},
+    access::{Revocation, Token},
     command::CommandKind,
     id::RequestId,
 };
 
-use super::AnewError;
+use super::RebootstrapError;
 
 /// `anneal tls` backdates a certificate's validity by this many milliseconds, to allow for clock
 /// skew. The revocation cutoff is backdated equally, so that new certificates work immediately.
@@ -36,11 +36,14 @@ impl KeptCredentials {
         }
     }
 
-    /// Splits the tokens of a backup into those to keep and those to revoke.
-    pub(super) fn split(&self, tokens: Vec<Token>) -> Result<(Vec<Token>, Vec<Token>), AnewError> {
+    /// Partitions the tokens of a backup into kept and revoked tokens.
+    pub(super) fn split(
+        &self,
+        tokens: Vec<Token>,
+    ) -> Result<(Vec<Token>, Vec<Token>), RebootstrapError> {
         let exists = |id: &str| tokens.iter().any(|token| *token.id == *id);
         if let Some(unknown) = self.token_ids.iter().find(|id| !exists(id)) {
-            return Err(AnewError::UnknownToken(unknown.clone()));
+            return Err(RebootstrapError::UnknownToken(unknown.clone()));
         }
         let is_kept =
             |token: &Token| self.all_tokens || self.token_ids.iter().any(|id| **id == *token.id);
@@ -56,14 +59,14 @@ impl KeptCredentials {
         });
         let certificates = (!self.certificates).then(|| CommandKind::RevokeCertificate {
             request: request(),
-            certificate: Revoked::all_until(
+            certificate: Revocation::all_until(
                 now_ms.saturating_sub(CERTIFICATE_BACKDATING_MS),
                 "all certificates issued before the restore".into(),
                 Some(by.into()),
             ),
         });
-        let audited = |kind| CommandKind::Asked {
-            by: by.into(),
+        let audited = |kind| CommandKind::Audited {
+            caller: by.into(),
             trace: None,
             kind: Box::new(kind),
         };

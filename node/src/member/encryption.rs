@@ -1,7 +1,8 @@
-//! With what a member encrypts: where its key comes from, and when it is another one.
+//! Loads and reloads the keys for encryption at rest.
 //!
-//! The data keys of its own directory are in the file KEYS there. Those of what it leaves for other engines on the same host
-//! are in a file of its own in the directory that they share. Knows nothing of what is encrypted.
+//! The data keys of the data directory are stored in its `KEYS` file. Records shared with other
+//! engines on the host use separate data keys, stored in a per-member file in the host directory.
+//! This module does not depend on the data being encrypted.
 
 use std::{
     fmt,
@@ -17,20 +18,21 @@ use tokio::{fs::File, io::AsyncReadExt, sync::Mutex};
 
 use super::{Config, key_command};
 
-/// Bytes of a file or an output that keys are read from: more than any list of them has.
-pub(super) const MOST_BYTES: u64 = 64 << 10;
-/// The flags that name a key, for whoever has to give one.
-const FLAGS: &str =
+/// Maximum number of bytes read from a key file or key command, far more than any key list needs.
+pub(super) const MAX_KEY_BYTES: u64 = 64 << 10;
+/// The options that supply a key, for use in error messages.
+const KEY_OPTIONS: &str =
     "--encryption-key-file, --encryption-key-command or the variable ANNEAL_ENCRYPTION_KEY";
 
-/// Where a key comes from: one a line, of which the first encrypts, and all of them open.
+/// The source of the master keys, which are given one per line. The first key encrypts, and all
+/// keys can decrypt.
 #[derive(Clone)]
 pub enum KeySource {
-    /// From a file, which is read again when it changes.
+    /// A file, which is reloaded when it changes.
     File(PathBuf),
-    /// It is what this shell command prints.
+    /// The standard output of a shell command.
     Command(String),
-    /// This is it.
+    /// The keys themselves.
     Text(String),
 }
 
@@ -44,28 +46,28 @@ impl fmt::Debug for KeySource {
     }
 }
 
-/// Why there is no key, or why it is of no use.
+/// An error from loading or using an encryption key.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyError {
-    /// It is no key, or not the one for what is there.
-    #[error("{0} ({flags})", flags = FLAGS)]
-    Unfit(SealError),
-    /// A backup was encrypted with a key that was not given.
+    /// The key is missing, malformed, or does not match the stored data.
+    #[error("{0} ({flags})", flags = KEY_OPTIONS)]
+    InvalidKey(SealError),
+    /// The backup was encrypted with a key that was not supplied.
     #[error(transparent)]
     Backup(super::key::MissingKey),
-    /// The data keys beside the data can't be read or written.
+    /// The data key file cannot be read or written.
     #[error(transparent)]
     Keys(SealError),
-    /// Its file can't be read.
-    #[error("--encryption-key-file {path}: {why}")]
+    /// The key file cannot be read.
+    #[error("--encryption-key-file {path}: {reason}")]
     File {
-        /// The file.
+        /// Path of the key file.
         path: String,
-        /// What is wrong.
-        why: String,
+        /// Description of the failure.
+        reason: String,
     },
-    /// The command that gives it has failed.
-    #[error("--encryption-key-command has failed: {0}")]
+    /// The key command failed.
+    #[error("--encryption-key-command failed: {0}")]
     Command(String),
 }
 
@@ -75,35 +77,35 @@ impl From<SealError> for KeyError {
             SealError::TooShort(_)
             | SealError::Empty
             | SealError::NoKey(_)
-            | SealError::WrongKey(_) => Self::Unfit(error),
+            | SealError::WrongKey(_) => Self::InvalidKey(error),
             _ => Self::Keys(error),
         }
     }
 }
 
-/// What a member encrypts with; clones share it.
+/// A member's encryption keys. Clones share the same keys.
 #[derive(Clone, Default)]
 pub struct Encryption {
     data: Seals,
     host: Seals,
-    source: Option<Arc<Source>>,
+    source: Option<Arc<ReloadableKey>>,
 }
 
-struct Source {
+struct ReloadableKey {
     from: KeySource,
-    /// The file as it was when it was read last. Held while the key is read.
-    seen: Mutex<Option<Stamp>>,
+    /// The version of the key file at the last read. The lock is held for the duration of a reload.
+    last_version: Mutex<Option<FileVersion>>,
 }
 
-/// Changes when a file is written or replaced.
+/// File metadata that changes whenever the file is written or replaced.
 #[derive(Clone, Copy, PartialEq, Eq)]
-struct Stamp {
+struct FileVersion {
     file: (u64, u64),
     bytes: u64,
     changed: (i64, i64),
 }
 
-impl Stamp {
+impl FileVersion {
     fn of(file: &Metadata) -> Self {
         Self {
             file: (file.dev(), file.ino()),
@@ -114,18 +116,19 @@ impl Stamp {
 }
 
 impl Encryption {
-    /// Of a member that has its data directory.
+    /// Loads the master keys and opens the data keys. The caller must already hold the data
+    /// directory.
     pub(super) async fn open(config: &Config) -> Result<Self, KeyError> {
-        let (masters, seen) = match &config.encryption {
+        let (masters, last_version) = match &config.encryption {
             None => (Vec::new(), None),
             Some(from) => {
-                let seen = stamp(from).await?;
-                (read_keys(from).await?, seen)
+                let last_version = key_file_version(from).await?;
+                (read_keys(from).await?, last_version)
             }
         };
         let data_dir = config.data_dir.clone();
         let has_engine = config.capacity > 0;
-        let (data, host) = off_the_runtime(move || {
+        let (data, host) = run_blocking(move || {
             let data = Seals::open(&data_dir.join("KEYS"), &masters)?;
             let host = match data.is_on() && has_engine {
                 true => host_seals(&default_host_dir(), &data, &masters)?,
@@ -135,55 +138,59 @@ impl Encryption {
         })
         .await?;
         let source = config.encryption.clone().map(|from| {
-            let seen = Mutex::new(seen);
-            Arc::new(Source { from, seen })
+            let last_version = Mutex::new(last_version);
+            Arc::new(ReloadableKey { from, last_version })
         });
         Ok(Self { data, host, source })
     }
 
-    /// For what is in the data directory.
+    /// Returns the keys for the data directory.
     pub fn data(&self) -> &Seals {
         &self.data
     }
 
-    /// For what is in the directory that all engines of a host share. Off where no engine runs.
+    /// Returns the keys for the directory shared by the host's engines. Encryption is disabled for
+    /// that directory if the member runs no engine.
     pub fn host(&self) -> &Seals {
         &self.host
     }
 
-    /// Takes another key if there is one: what is written from now on is encrypted with it, and the rest when the member starts
-    /// the next time. Whether there was one. A file that has not changed is not read, and a command is run only if this is
-    /// forced.
+    /// Reloads the master key and returns whether the key changed.
+    ///
+    /// New data is encrypted with the new key immediately, and existing data at the member's next
+    /// start. Unless `force` is set, an unchanged file is not read and a key command is not run.
     ///
     /// # Errors
-    /// If the key can't be read or is none; the present one stays. Of a file this is said once, until it changes again.
+    ///
+    /// Fails if the key is unreadable or malformed, in which case the current key stays in use. A
+    /// malformed file is reported once per modification.
     pub async fn reload(&self, force: bool) -> Result<bool, KeyError> {
         let Some(source) = &self.source else {
             return Ok(false);
         };
-        let mut seen = source.seen.lock().await;
-        let now = match &source.from {
+        let mut last_version = source.last_version.lock().await;
+        let current = match &source.from {
             KeySource::Text(_) => return Ok(false),
             KeySource::Command(_) if !force => return Ok(false),
             KeySource::Command(_) => None,
-            KeySource::File(_) => match stamp(&source.from).await? {
-                now if now == *seen && !force => return Ok(false),
-                now => now,
+            KeySource::File(_) => match key_file_version(&source.from).await? {
+                current if current == *last_version && !force => return Ok(false),
+                current => current,
             },
         };
         let masters = match read_keys(&source.from).await {
-            Err(KeyError::Unfit(why)) => {
-                *seen = now;
-                return Err(KeyError::Unfit(why));
+            Err(KeyError::InvalidKey(reason)) => {
+                *last_version = current;
+                return Err(KeyError::InvalidKey(reason));
             }
             read => read?,
         };
-        if now.is_some() && stamp(&source.from).await? != now {
-            // Somebody is writing it. It is looked at again.
+        if current.is_some() && key_file_version(&source.from).await? != current {
+            // The file changed during the read. The next reload retries.
             return Ok(false);
         }
         let (host, data) = (self.host.clone(), self.data.clone());
-        let renewed = off_the_runtime(move || {
+        let renewed = run_blocking(move || {
             let Some(first) = masters.first() else {
                 return Ok(false);
             };
@@ -191,19 +198,19 @@ impl Encryption {
             Ok(data.renew(first)? || host)
         })
         .await?;
-        *seen = now;
+        *last_version = current;
         Ok(renewed)
     }
 }
 
-/// The data keys of this member in the directory of the host. Its file is called after the first data key of the data directory:
-/// members with other keys may share the host.
+/// Opens this member's data keys in the host directory. The file is named after the data
+/// directory's first data key, because members with different master keys may share a host.
 fn host_seals(host_dir: &Path, data: &Seals, masters: &[Master]) -> Result<Seals, SealError> {
-    let made = DirBuilder::new()
+    let created = DirBuilder::new()
         .recursive(true)
         .mode(0o700)
         .create(host_dir);
-    made.map_err(|source| SealError::Io {
+    created.map_err(|source| SealError::Io {
         path: host_dir.display().to_string(),
         source,
     })?;
@@ -211,14 +218,14 @@ fn host_seals(host_dir: &Path, data: &Seals, masters: &[Master]) -> Result<Seals
     Seals::open(&host_dir.join(file), masters)
 }
 
-/// What a file is like before it is read; `None`: there is no file.
-async fn stamp(from: &KeySource) -> Result<Option<Stamp>, KeyError> {
+/// Returns the current version of the key file, or `None` if the key does not come from a file.
+async fn key_file_version(from: &KeySource) -> Result<Option<FileVersion>, KeyError> {
     let KeySource::File(path) = from else {
         return Ok(None);
     };
     let found = tokio::fs::metadata(path).await;
-    let found = found.map_err(|error| unreadable(path, error))?;
-    Ok(Some(Stamp::of(&found)))
+    let found = found.map_err(|error| key_file_error(path, error))?;
+    Ok(Some(FileVersion::of(&found)))
 }
 
 pub(crate) async fn read_keys(from: &KeySource) -> Result<Vec<Master>, KeyError> {
@@ -230,24 +237,24 @@ pub(crate) async fn read_keys(from: &KeySource) -> Result<Vec<Master>, KeyError>
         KeySource::File(path) => {
             let mut text = String::new();
             let file = File::open(path).await;
-            let file = file.map_err(|error| unreadable(path, error))?;
-            let read = file.take(MOST_BYTES).read_to_string(&mut text).await;
-            read.map_err(|error| unreadable(path, error))?;
+            let file = file.map_err(|error| key_file_error(path, error))?;
+            let read = file.take(MAX_KEY_BYTES).read_to_string(&mut text).await;
+            read.map_err(|error| key_file_error(path, error))?;
             text
         }
     };
-    Ok(Master::list(&text)?)
+    Ok(Master::parse_list(&text)?)
 }
 
-fn unreadable(path: &Path, why: impl ToString) -> KeyError {
+fn key_file_error(path: &Path, reason: impl ToString) -> KeyError {
     KeyError::File {
         path: path.display().to_string(),
-        why: why.to_string(),
+        reason: reason.to_string(),
     }
 }
 
-/// Files of keys are small, but flushed.
-async fn off_the_runtime<T: Send + 'static>(
+/// Runs key file I/O on a blocking thread. The files are small, but writes are flushed to disk.
+async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, SealError> + Send + 'static,
 ) -> Result<T, KeyError> {
     let done = tokio::task::spawn_blocking(work).await;
@@ -265,7 +272,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_command_is_run_again_only_if_that_is_forced() {
+    async fn key_command_reruns_only_on_forced_reload() {
         let directory = tempfile::tempdir().unwrap();
         let runs = directory.path().join("runs");
         let command = format!(
@@ -285,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_not_printed() {
+    fn debug_output_omits_the_key() {
         let mut config = Config::new("unused");
         config.encryption = Some(KeySource::Text("secret".into()));
         assert!(!format!("{config:?}").contains("secret"));

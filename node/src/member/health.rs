@@ -1,4 +1,5 @@
-//! grpc.health.v1: serving once this member knows a leader and has caught up with it.
+//! Implements `grpc.health.v1`. The member reports `SERVING` once it knows a leader and has caught
+//! up with that leader.
 
 use std::time::Duration;
 
@@ -6,46 +7,46 @@ use tonic_health::{ServingStatus, server::HealthReporter};
 
 use super::Context;
 
-/// Between two looks.
+/// Interval between readiness checks.
 const INTERVAL: Duration = Duration::from_millis(100);
 
-/// Why a member can't be asked for more.
+/// The reason why a member is not ready to serve requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Unready {
-    #[error("this member is ending")]
-    Ending,
+pub(super) enum NotReadyReason {
+    #[error("this member is shutting down")]
+    ShuttingDown,
     #[error("no leader is known")]
-    NotLed,
-    #[error("this member has yet to catch up")]
+    NoLeader,
+    #[error("this member has not caught up with the leader yet")]
     Behind,
 }
 
-/// As of now; `None`: it can.
-pub(super) fn unready(context: &Context) -> Option<Unready> {
+/// Returns why the member is currently not ready, or `None` if the member is ready.
+pub(super) fn not_ready_reason(context: &Context) -> Option<NotReadyReason> {
     if *context.draining.borrow() {
-        Some(Unready::Ending)
-    } else if !context.replica.is_led() {
-        Some(Unready::NotLed)
+        Some(NotReadyReason::ShuttingDown)
+    } else if !context.replica.has_active_leader() {
+        Some(NotReadyReason::NoLeader)
     } else if !context.replica.has_caught_up() {
-        Some(Unready::Behind)
+        Some(NotReadyReason::Behind)
     } else {
         None
     }
 }
 
-/// Keeps what is reported right until the member stops.
+/// Keeps the reported health status up to date until the member stops.
 pub(super) async fn report(context: Context, reporter: HealthReporter) {
     let mut serving = false;
     loop {
-        let now = match unready(&context) {
+        let is_ready = match not_ready_reason(&context) {
             None => true,
-            // Once caught up, it stays so as long as there is a leader to follow.
-            Some(Unready::Behind) => serving,
-            Some(Unready::Ending | Unready::NotLed) => false,
+            // After catching up once, the member stays ready for as long as it has a leader.
+            Some(NotReadyReason::Behind) => serving,
+            Some(NotReadyReason::ShuttingDown | NotReadyReason::NoLeader) => false,
         };
-        if now != serving {
-            serving = now;
-            let status = if now {
+        if is_ready != serving {
+            serving = is_ready;
+            let status = if is_ready {
                 ServingStatus::Serving
             } else {
                 ServingStatus::NotServing

@@ -1,4 +1,4 @@
-//! Whose a data directory is: settled when it is fresh, and for good.
+//! Assigns a permanent cluster id and member id to a new data directory.
 
 use std::{
     collections::HashMap,
@@ -9,37 +9,38 @@ use anneal_proto::{
     log::v1::{Identity, Standing},
     peer::v1::AdmitRequest,
 };
-use anneal_runtime::host::{Host, machine};
+use anneal_runtime::host::{Host, machine_fingerprint};
 use anneal_statemachine::level::NEWEST;
 use anneal_store::{
-    network::{Channels, identify::client},
+    network::{Channels, identify::connect_admission},
     storage::log::LogStore,
 };
 use tonic::{Code, Status};
 
-use super::{Config, MemberError, meet::innermost};
+use super::{Config, MemberError, roster_exchange::root_cause};
 
-/// The id of a cluster's first member. No later one gets it: those are larger.
+/// The member id of a cluster's first member. All later members get larger ids.
 pub(crate) const FOUNDER: u64 = 1;
-/// One member is asked for no longer.
-const ASK_TIMEOUT: Duration = Duration::from_secs(2);
-/// Why it is not let in is said again after this.
-const TELL_AGAIN: Duration = Duration::from_secs(30);
-/// Before all are asked again.
-const ASK_AGAIN: Duration = Duration::from_millis(500);
+/// Timeout for an admission request to a single member.
+const ADMIT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Minimum interval between repeated log messages about the same join error.
+const LOG_REPEAT_INTERVAL: Duration = Duration::from_secs(30);
+/// Delay between rounds of admission requests.
+const JOIN_RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// The identity of a fresh directory, given before anything else is in it.
-pub(super) async fn settle(
+/// Creates and persists the identity of a new data directory. Must run before any log entry is
+/// written.
+pub(super) async fn initialize(
     log: &LogStore,
     config: &Config,
     address: &str,
     channels: &Channels,
 ) -> Result<Identity, MemberError> {
     if log.last().is_some() {
-        return Err(MemberError::Nameless);
+        return Err(MemberError::MissingIdentity);
     }
     let identity = if config.join.is_empty() {
-        found()
+        founder_identity()
     } else {
         join(config, address, channels).await?
     };
@@ -47,7 +48,7 @@ pub(super) async fn settle(
     Ok(identity)
 }
 
-fn found() -> Identity {
+fn founder_identity() -> Identity {
     Identity {
         cluster_id: uuid::Uuid::new_v4().simple().to_string(),
         member_id: FOUNDER,
@@ -57,21 +58,22 @@ fn found() -> Identity {
     }
 }
 
-/// Asks until somebody lets it in, or says that it never will be.
+/// Requests admission from the `--join` addresses until a member accepts or permanently rejects the
+/// request.
 async fn join(
     config: &Config,
     address: &str,
     channels: &Channels,
 ) -> Result<Identity, MemberError> {
-    let host = Host::of(config.host_id.as_deref());
-    let host = host.found().filter(|_| config.capacity > 0);
+    let host = Host::detect(config.host_id.as_deref());
+    let host = host.detected_id().filter(|_| config.capacity > 0);
     let request = AdmitRequest {
         address: address.to_owned(),
         newest_level: NEWEST,
         host: host.unwrap_or_default().to_owned(),
-        machine: machine(),
+        machine: machine_fingerprint(),
     };
-    let mut told: HashMap<&str, (String, Instant)> = HashMap::new();
+    let mut logged: HashMap<&str, (String, Instant)> = HashMap::new();
     loop {
         for asked in &config.join {
             match admit(channels, asked, request.clone()).await {
@@ -89,31 +91,37 @@ async fn join(
                 Err(status)
                     if matches!(status.code(), Code::Unimplemented | Code::AlreadyExists) =>
                 {
-                    return Err(MemberError::NotLetIn(status.message().into()));
+                    return Err(MemberError::JoinRejected(status.message().into()));
                 }
                 Err(status) => {
-                    let why = innermost(&status);
-                    let known = told.get(asked.as_str());
-                    if known.is_none_or(|(of, at)| *of != why || at.elapsed() > TELL_AGAIN) {
-                        tracing::warn!(asked, error = why, "not let in yet; asking on");
-                        told.insert(asked, (why, Instant::now()));
+                    let reason = root_cause(&status);
+                    let last_logged = logged.get(asked.as_str());
+                    if last_logged
+                        .is_none_or(|(of, at)| *of != reason || at.elapsed() > LOG_REPEAT_INTERVAL)
+                    {
+                        tracing::warn!(
+                            asked,
+                            error = reason,
+                            "failed to join the cluster; retrying"
+                        );
+                        logged.insert(asked, (reason, Instant::now()));
                     }
                 }
             }
         }
-        tokio::time::sleep(ASK_AGAIN).await;
+        tokio::time::sleep(JOIN_RETRY_DELAY).await;
     }
 }
 
 async fn admit(
     channels: &Channels,
-    asked: &str,
+    address: &str,
     request: AdmitRequest,
 ) -> Result<(String, u64), Status> {
-    let mut client = client(channels, asked)?;
-    let answer = tokio::time::timeout(ASK_TIMEOUT, client.admit(request)).await;
-    let answer = answer
-        .map_err(|_| Status::deadline_exceeded("no answer"))??
+    let mut client = connect_admission(channels, address)?;
+    let response = tokio::time::timeout(ADMIT_TIMEOUT, client.admit(request)).await;
+    let response = response
+        .map_err(|_| Status::deadline_exceeded("request timed out"))??
         .into_inner();
-    Ok((answer.cluster_id, answer.member_id))
+    Ok((response.cluster_id, response.member_id))
 }

@@ -1,4 +1,4 @@
-//! Opens the data keys of an encrypted backup, or says which encryption key is missing.
+//! Decrypts the data keys of an encrypted backup, or reports which encryption key is missing.
 
 use std::{
     fmt, io,
@@ -13,11 +13,11 @@ use prost::Message as _;
 
 use super::{KeyError, KeySource, MemberError, read_keys};
 
-/// None of the given encryption keys opens a backup.
+/// Error returned when none of the supplied encryption keys can decrypt a backup.
 #[derive(Debug)]
 pub struct MissingKey {
     backup: String,
-    /// Empty if the release that wrote the backup did not record the id.
+    /// ID of the required key. Empty if the release that wrote the backup did not record the ID.
     key_id: String,
     created_ms: u64,
     given_ids: Vec<String>,
@@ -47,7 +47,7 @@ impl fmt::Display for MissingKey {
 
 impl std::error::Error for MissingKey {}
 
-/// Opens the data keys of an encrypted backup.
+/// Decrypts the data keys of an encrypted backup with the encryption keys from `source`.
 pub(crate) async fn open_keys(
     backup: &Path,
     head: &Head,
@@ -68,10 +68,12 @@ pub(crate) async fn open_keys(
     })
 }
 
-/// The names in a backup, as NAMESPACE/NAME; `None`: they are encrypted, and no key is given.
+/// Returns the stack names in a backup as `NAMESPACE/NAME`, or `None` if the names are encrypted
+/// and no key is given.
 ///
 /// # Errors
-/// If the key can't be read, or is another one than the cluster had.
+///
+/// Returns an error if the key cannot be read or is not the key that the cluster used.
 pub async fn stack_names(
     backup: &Path,
     head: &Head,

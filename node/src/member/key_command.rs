@@ -1,4 +1,4 @@
-//! The command whose output is a key.
+//! Runs the shell command that prints the encryption key.
 
 use std::{process::Stdio, time::Duration};
 
@@ -8,34 +8,37 @@ use tokio::{
     process::Command,
 };
 
-use super::encryption::MOST_BYTES;
+use super::encryption::MAX_KEY_BYTES;
 
-/// It has to be done within this.
-const PATIENCE: Duration = Duration::from_secs(30);
-/// Characters of its errors that are told: the last ones say why.
-const TOLD: usize = 500;
+/// The key command is killed if it runs longer than this.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
+/// Number of trailing characters of standard error to include in an error message. The cause is
+/// usually at the end.
+const MAX_STDERR_CHARS: usize = 500;
 
-/// Ends what the command has started when nobody waits for it any more.
-struct Group(Option<Pid>);
+/// Kills the command's process group on drop.
+struct ProcessGroupGuard(Option<Pid>);
 
-impl Drop for Group {
+impl Drop for ProcessGroupGuard {
     fn drop(&mut self) {
         if let Some(group) = self.0 {
-            // An error says that nothing of it is left.
+            // An error means that the group has already exited.
             let _ = kill_process_group(group, Signal::KILL);
         }
     }
 }
 
-/// What it prints.
+/// Runs the command and returns its standard output.
 ///
 /// # Errors
-/// Why there is no key: never what it has printed, which may be half of one.
+///
+/// Returns a description of the failure. The description never includes standard output, which may
+/// contain part of a key.
 pub(super) async fn run(command: &str) -> Result<String, String> {
-    run_within(command, PATIENCE).await
+    run_with_timeout(command, COMMAND_TIMEOUT).await
 }
 
-async fn run_within(command: &str, patience: Duration) -> Result<String, String> {
+async fn run_with_timeout(command: &str, time_limit: Duration) -> Result<String, String> {
     let mut child = Command::new("sh")
         .args(["-c", command])
         .stdin(Stdio::null())
@@ -46,37 +49,40 @@ async fn run_within(command: &str, patience: Duration) -> Result<String, String>
         .spawn()
         .map_err(|error| format!("sh: {error}"))?;
     let pid = child.id().and_then(|id| i32::try_from(id).ok());
-    let mut group = Group(pid.and_then(Pid::from_raw));
-    let (printed, said) = (child.stdout.take(), child.stderr.take());
-    let ended = async { tokio::join!(all(printed), all(said), child.wait()) };
-    let Ok((printed, said, status)) = tokio::time::timeout(patience, ended).await else {
-        return Err(format!("it was not done after {} s", patience.as_secs()));
+    let mut group = ProcessGroupGuard(pid.and_then(Pid::from_raw));
+    let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
+    let finished = async { tokio::join!(read_capped(stdout), read_capped(stderr), child.wait()) };
+    let Ok((stdout, stderr, status)) = tokio::time::timeout(time_limit, finished).await else {
+        return Err(format!("timed out after {} s", time_limit.as_secs()));
     };
-    // Whoever has its number now is somebody else.
+    // The process was reaped, so its id may be reused and must not be signalled.
     group.0 = None;
     let status = status.map_err(|error| error.to_string())?;
     if !status.success() {
-        let said = String::from_utf8_lossy(&said);
-        let said = said.trim();
-        let skipped = said.chars().count().saturating_sub(TOLD);
-        let said: String = said.chars().skip(skipped).collect();
-        return Err(match said.is_empty() {
+        let stderr = String::from_utf8_lossy(&stderr);
+        let stderr = stderr.trim();
+        let skipped = stderr.chars().count().saturating_sub(MAX_STDERR_CHARS);
+        let stderr: String = stderr.chars().skip(skipped).collect();
+        return Err(match stderr.is_empty() {
             true => status.to_string(),
-            false => format!("{status}: {said}"),
+            false => format!("{status}: {stderr}"),
         });
     }
-    String::from_utf8(printed).map_err(|_| "what it prints is no text".to_owned())
+    String::from_utf8(stdout).map_err(|_| "the output is not valid UTF-8".to_owned())
 }
 
-/// All that comes, of which no more is kept than any key has.
-async fn all(pipe: Option<impl AsyncRead + Unpin>) -> Vec<u8> {
-    let mut kept = Vec::new();
+/// Drains a pipe and returns at most the first `MAX_KEY_BYTES` bytes.
+async fn read_capped(pipe: Option<impl AsyncRead + Unpin>) -> Vec<u8> {
+    let mut output = Vec::new();
     if let Some(mut pipe) = pipe {
-        // What can't be read is missing, and noticed as that.
-        let _ = (&mut pipe).take(MOST_BYTES).read_to_end(&mut kept).await;
+        // Read errors are ignored here and surface later as a missing key.
+        let _ = (&mut pipe)
+            .take(MAX_KEY_BYTES)
+            .read_to_end(&mut output)
+            .await;
         let _ = tokio::io::copy(&mut pipe, &mut tokio::io::sink()).await;
     }
-    kept
+    output
 }
 
 #[cfg(test)]
@@ -86,20 +92,23 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_it_prints_is_the_key_and_is_never_told() {
+    async fn stdout_is_the_key_and_never_appears_in_errors() {
         let key = run("echo 0123456789").await.unwrap();
         assert_eq!(key, "0123456789\n");
-        let why = run("echo 0123456789; echo no such vault >&2; exit 7").await;
-        let why = why.unwrap_err();
-        assert!(why.contains('7') && why.contains("no such vault"), "{why}");
-        assert!(!why.contains("0123456789"), "{why}");
+        let error = run("echo 0123456789; echo no such vault >&2; exit 7").await;
+        let error = error.unwrap_err();
+        assert!(
+            error.contains('7') && error.contains("no such vault"),
+            "{error}"
+        );
+        assert!(!error.contains("0123456789"), "{error}");
     }
 
     #[tokio::test]
-    async fn one_that_does_not_end_is_ended_with_all_it_has_started() {
-        let began = Instant::now();
-        let why = run_within("sleep 600 & sleep 600", Duration::from_millis(200)).await;
-        assert!(why.unwrap_err().contains("not done"));
-        assert!(began.elapsed() < Duration::from_secs(60));
+    async fn hanging_command_is_killed_with_its_children() {
+        let started = Instant::now();
+        let error = run_with_timeout("sleep 600 & sleep 600", Duration::from_millis(200)).await;
+        assert!(error.unwrap_err().contains("timed out"));
+        assert!(started.elapsed() < Duration::from_secs(60));
     }
 }

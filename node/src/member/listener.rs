@@ -1,8 +1,8 @@
-//! The one port: peers, engines and clients, Heat's among them.
+//! The member's single port, which serves peers, engines, gRPC clients and Heat clients.
 
 use std::time::Duration;
 
-use anneal_api::access::caller::{Callers, Open};
+use anneal_api::access::caller::{AuthPolicy, Authenticator};
 use anneal_store::{network::Tls, replica::PeerService};
 use tokio::{net::TcpListener, task::JoinHandle};
 use tokio_util::sync::CancellationToken;
@@ -10,26 +10,29 @@ use tonic::{service::RoutesBuilder, transport::Server};
 use tonic_health::ServingStatus;
 
 use super::{
-    Config, Context, MemberError, accept::accept, admission::AdmissionService, browser::Browsers,
-    connections::Connections, door::Door, health, port::Serving, recheck, web,
+    Config, Context, MemberError, accept::accept, admission::AdmissionService,
+    auth_layer::AuthLayer, browser::BrowserAuth, connections::Connections, health, port::PortLayer,
+    recheck, web,
 };
 
-/// Whoever called and is silent is asked for a sign of life this often: a client that vanished without a word would keep
-/// its calls and what they hold for as long as the member runs. Before that, TCP asks.
-const KEEP_ALIVE: Duration = Duration::from_secs(5);
-/// And given up after this: longer than a busy machine keeps a process waiting.
-const ALIVE_WITHIN: Duration = Duration::from_secs(10);
+/// Interval between HTTP/2 pings on a silent connection. Without pings, a vanished client would
+/// hold its calls and their resources until the member stops. TCP keepalive uses the same interval
+/// and covers the time before HTTP/2 is established.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
+/// Time to wait for a ping acknowledgement. Chosen to exceed scheduling delays on a heavily loaded
+/// machine.
+const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A port that is taken and not yet served.
+/// A bound socket that is not serving yet.
 pub(super) struct Listener {
-    /// HOST:PORT, as it was asked for; with the real port if any was.
+    /// The configured `HOST:PORT`, with port 0 replaced by the assigned port.
     pub(super) address: String,
     socket: TcpListener,
     tls: Option<Tls>,
 }
 
 impl Listener {
-    /// Takes the configured port; `None` if none is.
+    /// Binds the configured address, or returns `None` if no address is configured.
     pub(super) async fn bind(
         config: &Config,
         tls: Option<Tls>,
@@ -54,8 +57,10 @@ impl Listener {
         }))
     }
 
-    /// Serves peers, health, reflection and what parts have added, until the member stops and the last call has
-    /// ended, or is cut by the token.
+    /// Serves the peer, health and reflection services together with `routes`.
+    ///
+    /// The returned task ends after the member has stopped and the last call has finished.
+    /// Cancelling the returned token closes all remaining connections.
     pub(super) async fn serve(
         self,
         context: &Context,
@@ -63,7 +68,7 @@ impl Listener {
     ) -> Result<(JoinHandle<()>, CancellationToken), MemberError> {
         let replica = &context.replica;
         let (reporter, health_service) = tonic_health::server::health_reporter();
-        // It would be reported as serving until it is looked at.
+        // The reporter defaults to `SERVING`, which would be wrong until the first readiness check.
         reporter
             .set_service_status("", ServingStatus::NotServing)
             .await;
@@ -72,78 +77,91 @@ impl Listener {
                 .register_encoded_file_descriptor_set(anneal_proto::DESCRIPTORS)
                 .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
         };
-        let failed = |error| MemberError::Part(format!("reflection: {error}"));
-        // Many tools still ask by the name that it had before it was settled.
-        let early = reflection().build_v1alpha().map_err(failed)?;
+        let failed = |error| {
+            MemberError::Part(format!(
+                "failed to start the gRPC reflection service: {error}"
+            ))
+        };
+        // Many tools still use the `v1alpha` name of the reflection service.
+        let reflection_v1alpha = reflection().build_v1alpha().map_err(failed)?;
         let reflection = reflection().build_v1().map_err(failed)?;
         routes
             .add_service(health_service)
             .add_service(reflection)
-            .add_service(early)
+            .add_service(reflection_v1alpha)
             .add_service(PeerService::server(
                 replica.addressee().clone(),
                 replica.clone(),
             ))
             .add_service(AdmissionService::server(replica.clone()));
         let config = &context.config;
-        let open = Open {
-            to_loopback: config.open_loopback,
-            to_all: config.insecure && self.tls.is_none(),
-            to_any_certificate: config.any_certificate,
+        let policy = AuthPolicy {
+            trust_local_users: config.open_loopback,
+            trust_everyone: config.insecure && self.tls.is_none(),
+            trust_any_certificate: config.any_certificate,
         };
-        let connections = Connections::as_files_allow();
-        let door = Door {
+        let connections = Connections::from_file_limit();
+        let auth = AuthLayer {
             connections: connections.clone(),
-            callers: Callers::new(replica.clone(), self.tls.clone(), open),
+            authenticator: Authenticator::new(replica.clone(), self.tls.clone(), policy),
             address: context.address.as_str().into(),
             identities: config.identities.clone(),
         };
-        let watched_door = tokio::spawn(recheck::keep(
-            door.clone(),
+        let revalidation = tokio::spawn(recheck::run(
+            auth.clone(),
             self.tls.clone(),
             context.stop.clone(),
         ));
-        replica.oversee_errand("what looks at callers again", watched_door);
-        let browsers = Browsers::new(door.clone(), context.sessions.clone());
+        replica.supervise_finite("the credential revalidation task", revalidation);
+        let browsers = BrowserAuth::new(auth.clone(), context.sessions.clone());
         let stop = context.stop.clone();
-        let cut = CancellationToken::new();
-        let incoming = accept(self.socket, self.tls, KEEP_ALIVE, connections, cut.clone());
+        let close_all = CancellationToken::new();
+        let incoming = accept(
+            self.socket,
+            self.tls,
+            KEEPALIVE_INTERVAL,
+            connections,
+            close_all.clone(),
+        );
         let serving = Server::builder()
             .accept_http1(true)
-            .layer(Serving {
-                door,
+            .layer(PortLayer {
+                auth,
                 cluster_id: replica.addressee().cluster_id.clone(),
                 monitors: web::router(context),
                 browsers,
             })
             .http2_adaptive_window(Some(true))
-            .http2_keepalive_interval(Some(KEEP_ALIVE))
-            .http2_keepalive_timeout(Some(ALIVE_WITHIN))
+            .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
+            .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
             .add_routes(routes.routes())
             .serve_with_incoming_shutdown(incoming, stop.cancelled_owned());
         let health = tokio::spawn(health::report(context.clone(), reporter));
-        replica.oversee_errand("the health report", health);
-        let serving = tokio::spawn(watched(context.clone(), tokio::spawn(serving)));
-        Ok((serving, cut))
+        replica.supervise_finite("the health reporting task", health);
+        let serving = tokio::spawn(supervise_server(context.clone(), tokio::spawn(serving)));
+        Ok((serving, close_all))
     }
 }
 
-/// Waits until the listener has ended; a member that nobody can call any more ends too.
-async fn watched(context: Context, serving: JoinHandle<Result<(), tonic::transport::Error>>) {
+/// Waits for the server task, and fails the member if the server exits unexpectedly.
+async fn supervise_server(
+    context: Context,
+    serving: JoinHandle<Result<(), tonic::transport::Error>>,
+) {
     match serving.await {
         Ok(Ok(())) if context.stop.is_cancelled() => {}
-        Ok(Ok(())) => context.replica.fail("the listener has ended"),
+        Ok(Ok(())) => context.replica.fail("the listener stopped unexpectedly"),
         Ok(Err(error)) => {
             let error = std::error::Error::source(&error)
                 .map_or(error.to_string(), |source| format!("{error}: {source}"));
             context
                 .replica
-                .fail(format_args!("the listener has ended: {error}"));
+                .fail(format_args!("the listener failed: {error}"));
         }
         Err(error) if error.is_panic() => {
             context
                 .replica
-                .fail(format_args!("the listener has panicked: {error}"));
+                .fail(format_args!("the listener panicked: {error}"));
         }
         Err(_) => {}
     }

@@ -1,35 +1,36 @@
-//! A whole member, put together: data directory, identity, replica, listener, and the parts that work on them.
+//! Assembles a cluster member from its data directory, identity, replica, listener and components.
 //!
-//! It knows the order in which things start and stop, and nothing of what they do.
+//! This module controls the order of start-up and shutdown. It does not depend on what the
+//! components do.
 
 mod accept;
 mod admission;
-mod anew;
+mod auth_layer;
 mod browser;
 mod clones;
 mod config;
 mod connection;
 mod connections;
 mod credentials;
-mod door;
 mod encryption;
 mod health;
 mod identity;
 mod key;
 mod key_command;
 mod listener;
-mod meet;
+mod log_recovery;
 mod parts;
 mod port;
-mod presence;
+mod rebootstrap;
 mod recheck;
+mod registration;
 mod renew;
 mod revisions;
+mod roster_exchange;
 mod scrape;
-mod take_back;
+mod transport;
 mod watch;
 mod web;
-mod wire;
 
 use std::{io, sync::Arc, time::Duration};
 
@@ -40,9 +41,9 @@ use anneal_seal::Seals;
 use anneal_store::{
     backup,
     network::{Addressee, Channels, TlsError},
-    replica::{Files, LeadershipView, Replica, RolledBack, Roster, StartError},
+    replica::{LeadershipView, Replica, ReplicaStorage, RolledBack, Roster, StartError},
     storage::{
-        directory::{DataDirectory, DirectoryError, READS_ENCRYPTED},
+        directory::{DataDirectory, DirectoryError, MIN_ENCRYPTION_LEVEL},
         log::LogStore,
     },
     types::MemberNode,
@@ -54,95 +55,101 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-pub use anew::{AnewError, Begun, recover, restore, restore_keeping};
 pub use config::{Config, LISTEN, check};
 pub use credentials::KeptCredentials;
 pub(crate) use encryption::read_keys;
 pub use encryption::{Encryption, KeyError, KeySource};
 pub use key::{MissingKey, stack_names};
 pub use parts::Context;
+pub use rebootstrap::{RebootstrapError, RebootstrapSummary, recover, restore, restore_keeping};
 
 pub use anneal_runtime::{engine::Part, host::Host};
 pub use anneal_store::network::TlsFiles;
 
 use self::listener::Listener;
 
-/// Leadership moves within this, or the others elect a leader by themselves.
-const HANDOVER: Duration = Duration::from_secs(2);
-/// Open calls end within this once nothing new is taken.
-const LAST_CALLS: Duration = Duration::from_secs(1);
+/// Time allowed for transferring leadership at shutdown. After this timeout, the remaining members
+/// hold a normal election.
+const LEADERSHIP_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time allowed for open calls to finish after the listener stops accepting requests.
+const OPEN_CALLS_GRACE_PERIOD: Duration = Duration::from_secs(1);
 
-/// Why a member does not start.
+/// An error that prevents a member from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum MemberError {
-    /// Its data directory cannot be used.
+    /// The data directory is unusable.
     #[error(transparent)]
     Directory(#[from] DirectoryError),
-    /// There is no key for what it has encrypted, or another one.
+    /// The encryption key is missing or does not match the stored data.
     #[error(transparent)]
     Key(#[from] KeyError),
-    /// What is in the directory cannot be used.
+    /// The replica cannot be started from the stored data.
     #[error(transparent)]
     Start(#[from] StartError),
-    /// The log cannot be opened.
+    /// The Raft log cannot be opened.
     #[error(transparent)]
     Storage(#[from] io::Error),
-    /// It cannot listen.
+    /// The listen address cannot be resolved or bound.
     #[error("cannot listen on {address}: {source}")]
     Listen {
-        /// Where.
+        /// The configured listen address.
         address: String,
-        /// What the system says.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// It would take calls from anybody.
+    /// The member would accept unauthenticated calls on a non-loopback address.
     #[error(
-        "{0} is not a loopback address: whoever can reach it could run commands here. Give certificates \
-         (--tls-ca, --tls-cert, --tls-key), or --insecure if the network is trusted"
+        "refusing to listen on the non-loopback address {0} without TLS, because any client \
+         could run commands on this machine. Configure certificates (--tls-ca, --tls-cert, \
+         --tls-key), or pass --insecure if the network is trusted"
     )]
     Insecure(String),
-    /// Its certificates are not to be used.
+    /// The TLS certificates are unusable.
     #[error(transparent)]
     Certificates(#[from] TlsError),
-    /// The directory is another cluster's.
+    /// The data directory belongs to a different cluster than a configured peer does.
     #[error(
-        "the data directory belongs to cluster {own}, and {asked} is a member of cluster {found}"
+        "the data directory belongs to cluster {own}, and {peer} is a member of cluster {found}"
     )]
     OtherCluster {
-        /// Whose the directory is.
+        /// The cluster id stored in the data directory.
         own: String,
-        /// Who was asked.
-        asked: String,
-        /// What it belongs to.
+        /// Address of the peer that was contacted.
+        peer: String,
+        /// The cluster id that the peer reported.
         found: String,
     },
-    /// Another process is the member that the directory belongs to.
+    /// Another process is already running with this member's identity.
     #[error(
-        "{0}: a copy of a data directory can't run beside its original. To add a member, start it with an empty data \
-         directory and --join HOST:PORT"
+        "{0}: a copy of a data directory cannot run alongside the original. To add a member, \
+         start it with an empty data directory and --join HOST:PORT"
     )]
-    RunsAlready(String),
-    /// Its cluster has begun anew without it.
+    AlreadyRunning(String),
+    /// The cluster was restored or recovered without this member.
     #[error("{0}")]
     LeftBehind(String),
-    /// A cluster can't begin anew there, or not with that.
+    /// Restoring or recovering a cluster failed.
     #[error(transparent)]
-    Anew(#[from] AnewError),
-    /// The directory holds less than its member has promised.
+    Rebootstrap(#[from] RebootstrapError),
+    /// The data directory was rolled back: it lacks a vote or log entries that the member had
+    /// acknowledged.
     #[error(transparent)]
     RolledBack(RolledBack),
-    /// The cluster does not take it.
-    #[error("this member can't join: {0}")]
-    NotLetIn(String),
-    /// The directory has a log and nobody's name on it.
-    #[error("the data directory has a log, but does not say whose")]
-    Nameless,
-    /// A part of it does not start.
+    /// The cluster rejected the request to join.
+    #[error("failed to join the cluster: {0}")]
+    JoinRejected(String),
+    /// The data directory contains a log but no member identity.
+    #[error("the data directory contains a log but no member identity")]
+    MissingIdentity,
+    /// A component of the member failed to start.
     #[error("{0}")]
     Part(String),
 }
 
-/// A running member. Dropped without [`Member::shutdown`], it ends as if it had crashed, but for the listener.
+/// A running cluster member.
+///
+/// Dropping a member without calling [`Member::shutdown`] has the effect of a crash, except for the
+/// listener.
 pub struct Member {
     context: Context,
     listens: String,
@@ -161,32 +168,33 @@ fn addressee(identity: &Identity) -> Addressee {
     }
 }
 
-/// Opens the log and the rest of a directory. That may take long: what is not encrypted with the present key is encrypted
-/// first.
+/// Opens the log and the other files of a data directory. This can be slow, because data that is
+/// not encrypted with the current key is re-encrypted first.
 async fn open_files(
     directory: &Arc<DataDirectory>,
     cache_bytes: usize,
     seals: Seals,
-) -> Result<(LogStore, Files), MemberError> {
+) -> Result<(LogStore, ReplicaStorage), MemberError> {
     let directory = Arc::clone(directory);
     let opened = tokio::task::spawn_blocking(move || {
         if seals.is_on() {
-            // Before the first encrypted byte is there.
-            directory.mark().raise(READS_ENCRYPTED)?;
+            // Record the required format version before any encrypted data is written.
+            directory.format_marker().raise(MIN_ENCRYPTION_LEVEL)?;
         }
         let log = LogStore::open_sealed(&directory.log(), cache_bytes, &seals)?;
-        let files = Files::open(&directory, log.clone(), &seals)?;
+        let files = ReplicaStorage::open(&directory, log.clone(), &seals)?;
         Ok((log, files))
     });
     let opened = opened.await;
     opened.unwrap_or_else(|panic| Err(io::Error::other(panic).into()))
 }
 
-/// Who a directory belongs to, if it was used before, and what is known of the others by now.
-async fn come_back(
+/// Loads the identity of a previously used data directory and refreshes the roster from the other
+/// members. Returns `None` for a new directory.
+async fn resume_identity(
     config: &Config,
     log: &LogStore,
-    files: &Files,
+    files: &ReplicaStorage,
     channels: &Channels,
 ) -> Result<Option<(Identity, Roster)>, MemberError> {
     let Some(identity) = log.identity()? else {
@@ -194,13 +202,16 @@ async fn come_back(
     };
     let roster = Roster::open(addressee(&identity), log.clone())?;
     let membership = files.membership()?;
-    meet::ask_around(config, &identity, &membership, &roster, log, channels).await?;
+    roster_exchange::check_with_peers(config, &identity, &membership, &roster, log, channels)
+        .await?;
     Ok(Some((identity, roster)))
 }
 
 impl Member {
-    /// Starts a member from its data directory: as the first of a new cluster, as one that asks to be let in, or as the
-    /// one that the directory belongs to.
+    /// Starts a member from its data directory.
+    ///
+    /// With an empty directory, the member bootstraps a new cluster or joins an existing cluster.
+    /// Otherwise it resumes with the stored identity.
     pub async fn start(config: Config, providers: Registry) -> Result<Self, MemberError> {
         anneal_provider::choose_tls();
         let tls = config::read_tls(&config)?;
@@ -210,46 +221,47 @@ impl Member {
         let channels = Channels::new(tls.clone());
         let (cache_bytes, seals) = (config.replica.log_cache_bytes, encryption.data().clone());
         let (log, files) = open_files(&directory, cache_bytes, seals).await?;
-        // Not once it listens: others that start would wait for its answer, and it for theirs.
-        let before = come_back(&config, &log, &files, &channels).await?;
+        // Contact the peers before binding the port. Otherwise members that start simultaneously
+        // would wait for each other's responses.
+        let existing = resume_identity(&config, &log, &files, &channels).await?;
         let bound = Listener::bind(&config, tls.clone()).await?;
-        let listens = bound.as_ref().map(|bound| bound.address.clone());
-        let listens = listens.unwrap_or_default();
-        let address = config::advertised(&config, &listens);
-        let (identity, roster) = match before {
-            Some(before) => before,
+        let listen_address = bound.as_ref().map(|bound| bound.address.clone());
+        let listen_address = listen_address.unwrap_or_default();
+        let address = config::advertised(&config, &listen_address);
+        let (identity, roster) = match existing {
+            Some(existing) => existing,
             None => {
-                let identity = identity::settle(&log, &config, &address, &channels).await?;
+                let identity = identity::initialize(&log, &config, &address, &channels).await?;
                 let roster = Roster::open(addressee(&identity), log)?;
                 (identity, roster)
             }
         };
-        roster.begin(&address).await?;
+        roster.record_start(&address).await?;
         let of = addressee(&identity);
         let replica = Replica::start(&config.replica, of, files, channels, roster).await?;
-        replica.seal_host_records(encryption.host().clone());
+        replica.set_host_seals(encryption.host().clone());
         if identity.founder {
             let node = MemberNode {
                 address: address.clone(),
                 becomes_voter: true,
             };
             tokio::select! {
-                founded = replica.found(node, config.settings.clone()) => founded?,
-                // What it waits for may never come then.
-                why = replica.failed() => return Err(MemberError::Part(why)),
+                founded = replica.bootstrap(node, config.settings.clone()) => founded?,
+                // Bootstrapping may never complete once the replica has failed.
+                reason = replica.failed() => return Err(MemberError::Part(reason)),
             }
         }
         replica.raise_level_after(config.raise_level_after);
         let stop = CancellationToken::new();
         let context = Context {
-            host: Host::of(config.host_id.as_deref()),
+            host: Host::detect(config.host_id.as_deref()),
             config: Arc::new(config),
             encryption,
             replica,
             providers,
             frontend: Arc::new(Hot),
             address,
-            before: identity.before.clone().into(),
+            previous_addresses: identity.before.clone().into(),
             draining: channel::Sender::new(false),
             sessions: Sessions::default(),
             stop: stop.clone(),
@@ -262,40 +274,42 @@ impl Member {
             Some(bound) => Some(bound.serve(&context, routes).await?),
             None => None,
         };
-        let meetings = tokio::spawn(meet::keep(context.clone()));
+        let exchange_task = tokio::spawn(roster_exchange::run(context.clone()));
         context
             .replica
-            .oversee_errand("what meets the other members", meetings);
-        let clones = tokio::spawn(clones::look_out(context.clone()));
+            .supervise_finite("the roster exchange task", exchange_task);
+        let clones = tokio::spawn(clones::detect(context.clone()));
         context
             .replica
-            .oversee_errand("what looks out for clones of this machine", clones);
-        let presence = tokio::spawn(presence::keep(context.clone(), identity));
-        let what = "what keeps this member in the membership";
-        context.replica.oversee_errand(what, presence);
-        let watched = tokio::spawn(watch::run(context.clone(), tls.clone()));
-        let what = "what looks out for alarms";
-        context.replica.oversee_errand(what, watched);
+            .supervise_finite("the cloned machine detection task", clones);
+        let presence = tokio::spawn(registration::run(context.clone(), identity));
+        let task_name = "the membership registration task";
+        context.replica.supervise_finite(task_name, presence);
+        let alarm_task = tokio::spawn(watch::run(context.clone(), tls.clone()));
+        let task_name = "the alarm monitoring task";
+        context.replica.supervise_finite(task_name, alarm_task);
         if let Some(backups) = context.config.backups.clone() {
             let (replica, data_dir) = (context.replica.clone(), context.config.data_dir.clone());
-            let made = tokio::spawn(backup::run(
+            let backup_task = tokio::spawn(backup::run(
                 replica,
                 data_dir,
                 backups,
                 context.stop.clone(),
             ));
-            let what = "what makes backups";
-            context.replica.oversee_errand(what, made);
+            let task_name = "the scheduled backup task";
+            context.replica.supervise_finite(task_name, backup_task);
         }
         let renew = Arc::new(Notify::new());
         let encryption = context.encryption.clone();
-        let kept = renew::keep(tls, encryption, renew.clone(), context.stop.clone());
-        let what = "what reads certificates and keys again";
-        context.replica.oversee_errand(what, tokio::spawn(kept));
+        let reload_task = renew::run(tls, encryption, renew.clone(), context.stop.clone());
+        let task_name = "the certificate and key reload task";
+        context
+            .replica
+            .supervise_finite(task_name, tokio::spawn(reload_task));
         let drain_timeout = context.config.drain_timeout;
         Ok(Self {
             context,
-            listens,
+            listens: listen_address,
             parts,
             stop,
             listener,
@@ -305,40 +319,46 @@ impl Member {
         })
     }
 
-    /// HOST:PORT it listens on; empty without a listener.
+    /// Returns the `HOST:PORT` that the member listens on, or an empty string if it has no
+    /// listener.
     pub fn address(&self) -> &str {
         &self.listens
     }
 
-    /// Its replica.
+    /// Returns the member's Raft replica.
     pub fn replica(&self) -> &Replica {
         &self.context.replica
     }
 
-    /// What its parts were given.
+    /// Returns the context shared by the member's components.
     pub fn context(&self) -> &Context {
         &self.context
     }
 
-    /// Reads its certificates and its encryption key again, now. It does so by itself some seconds after their files have changed.
+    /// Reloads the TLS certificates and the encryption key immediately. Changed files are also
+    /// detected automatically within a few seconds.
     pub fn reload(&self) {
         self.renew.notify_one();
     }
 
-    /// Waits until it can go on no more, and says why. The process has to end then: its log, rows or state machine have
-    /// failed, or a part that has to run for as long as it does.
+    /// Waits for a fatal error and returns its description. The process must then exit.
+    ///
+    /// A failure of the log, the row store, the state machine or an essential background task is
+    /// fatal.
     pub async fn failed(&self) -> String {
         self.context.replica.failed().await
     }
 
-    /// Whether it can't go on because its cluster does so without it.
+    /// Whether the member failed because it is no longer part of its cluster.
     pub fn is_left_out(&self) -> bool {
-        self.context.replica.is_left_out()
+        self.context.replica.is_excluded()
     }
 
-    /// Ends it in order: leadership moves away, nothing new starts, what runs ends within the configured time.
+    /// Shuts down gracefully: stops starting actions, transfers leadership, and waits up to the
+    /// drain timeout for running actions.
     pub async fn shutdown(self) -> io::Result<()> {
-        // Said only once it is so: whoever hears of it may count on it.
+        // Drain the components before publishing the flag, because observers of the flag assume
+        // that no new action starts.
         self.parts.iter().for_each(|part| part.drain());
         self.context.draining.send_replace(true);
         self.hand_over().await;
@@ -347,7 +367,10 @@ impl Member {
             .await
             .is_err()
         {
-            tracing::warn!("actions still run; others will look at what they did");
+            tracing::warn!(
+                "drain timeout expired with actions still running; their resources will be \
+             probed before any retry"
+            );
         }
         futures_util::future::join_all(self.parts.iter().map(|part| part.stop())).await;
         self.stop.cancel();
@@ -360,16 +383,17 @@ impl Member {
         drop(parts);
         let replica = context.replica.clone();
         drop(context);
-        // Streams of peers end with Raft; those without an end are cut.
+        // Peer streams end when Raft stops. Streams that remain open after the grace period are
+        // cancelled.
         let listener = async {
-            let Some((mut serving, cut)) = listener else {
+            let Some((mut serving, abort)) = listener else {
                 return;
             };
-            if tokio::time::timeout(LAST_CALLS, &mut serving)
+            if tokio::time::timeout(OPEN_CALLS_GRACE_PERIOD, &mut serving)
                 .await
                 .is_err()
             {
-                cut.cancel();
+                abort.cancel();
                 let _ = serving.await;
             }
         };
@@ -377,18 +401,18 @@ impl Member {
     }
 
     async fn hand_over(&self) {
-        let leads = !matches!(
+        let is_leader = !matches!(
             &*self.context.replica.leadership().borrow(),
             LeadershipView::None | LeadershipView::Follower(_)
         );
-        if !leads {
+        if !is_leader {
             return;
         }
-        let moved = self.context.replica.transfer_leader(None);
-        match tokio::time::timeout(HANDOVER, moved).await {
-            Ok(Ok(leader)) => tracing::info!(member = leader.member_id, "leadership moved"),
-            Ok(Err(error)) => tracing::debug!(%error, "leadership did not move"),
-            Err(_) => tracing::warn!("leadership did not move in time"),
+        let transfer = self.context.replica.transfer_leader(None);
+        match tokio::time::timeout(LEADERSHIP_TRANSFER_TIMEOUT, transfer).await {
+            Ok(Ok(leader)) => tracing::info!(member = leader.member_id, "transferred leadership"),
+            Ok(Err(error)) => tracing::debug!(%error, "failed to transfer leadership"),
+            Err(_) => tracing::warn!("timed out transferring leadership"),
         }
     }
 }

@@ -1,23 +1,24 @@
-//! What a member is made of beside its replica: each part is started here, and adds its services to the port.
+//! Starts the components that run on top of a member's replica, and registers their services with
+//! the listener.
 //!
-//! Knows that parts exist and in which order, and nothing of what they do.
+//! This module knows the start order of the components, but not their behaviour.
 
 use std::sync::Arc;
 
 use anneal_api::{access::sessions::Sessions, service};
 use anneal_definition::Frontend;
 use anneal_planner::{
-    machine::Machine,
-    preview::replaced_along,
+    machine::MemoryMonitor,
+    preview::plan_cascade,
     submit::{Compiler, Pool},
     submitter::Submitter,
 };
 use anneal_provider::Registry;
 use anneal_runtime::{
-    dispatch::Revise,
+    dispatch::AutoReviser,
     engine::{self, Part},
     host::Host,
-    programs, worker,
+    plugins, worker,
 };
 use anneal_store::replica::Replica;
 use tokio::sync::watch;
@@ -26,37 +27,38 @@ use tonic::service::RoutesBuilder;
 
 use super::{Config, Encryption, revisions::Revisions};
 
-/// What every part is given; clones share it.
+/// State shared by all components of a member. Cheap to clone.
 #[derive(Clone)]
 pub struct Context {
-    /// The replica.
+    /// The member's Raft replica.
     pub replica: Replica,
-    /// Who carries actions out.
+    /// The providers that execute actions.
     pub providers: Registry,
     /// The template language of all stacks.
     pub frontend: Arc<dyn Frontend>,
-    /// What the member was told.
+    /// The member's configuration.
     pub config: Arc<Config>,
-    /// What is written to disk is encrypted with this.
+    /// Keys for encrypting data at rest.
     pub encryption: Encryption,
-    /// Which machine this is.
+    /// The identity of the machine that the member runs on.
     pub host: Host,
-    /// HOST:PORT where others reach it; empty without a listener.
+    /// The advertised `HOST:PORT`. Empty if the member has no listener.
     pub address: String,
-    /// Where members of the cluster before listened, if this one began anew from its state.
-    pub before: Arc<[String]>,
-    /// Browsers that were signed in here.
+    /// Member addresses of the previous cluster, if this cluster was restored or recovered.
+    pub previous_addresses: Arc<[String]>,
+    /// Web UI sessions on this member.
     pub(crate) sessions: Sessions,
-    /// Nothing new starts once this is true.
+    /// Set to `true` when shutdown begins. No new action starts afterwards.
     pub draining: watch::Sender<bool>,
-    /// The end.
+    /// Cancelled when the member shuts down.
     pub stop: CancellationToken,
 }
 
-/// Starts every part, and adds its services.
+/// Starts all components and adds their services to `routes`.
 ///
 /// # Errors
-/// What is wrong, for a person.
+///
+/// Returns a human-readable message if a component fails to start.
 pub(super) async fn start(
     context: &Context,
     routes: &mut RoutesBuilder,
@@ -66,13 +68,13 @@ pub(super) async fn start(
         Arc::new(context.providers.clone()),
     );
     compiler.limits = Arc::new(context.config.limits.clone());
-    let memory = Pool::of(Machine::here(context.config.memory_bytes));
+    let memory = Pool::of(MemoryMonitor::local(context.config.memory_bytes));
     let submitter = Submitter::new(context.replica.clone(), compiler).with_memory(memory);
-    let revisions: Arc<dyn Revise> = Arc::new(Revisions(submitter.clone()));
+    let revisions: Arc<dyn AutoReviser> = Arc::new(Revisions(submitter.clone()));
     let runtime = runtime_context(context);
     let (engine, handles) = engine::start(&runtime, routes, Some(revisions))?;
     let workers = worker::mount(&runtime, routes, handles.hub);
-    programs::mount(&context.replica, &context.providers, routes);
+    plugins::mount(&context.replica, &context.providers, routes);
     service::mount(api_context(context), routes, submitter, handles.observer);
     Ok(vec![engine, workers])
 }
@@ -92,7 +94,7 @@ fn runtime_context(context: &Context) -> engine::Context {
         leases: config.leases,
         history: config.history,
         assigns_after: config.assigns_after.clone(),
-        replaced_along,
+        replaced_along: plan_cascade,
         draining: context.draining.subscribe(),
         stop: context.stop.clone(),
     }
@@ -105,14 +107,14 @@ fn api_context(context: &Context) -> service::Context {
         providers: context.providers.clone(),
         data_dir: context.config.data_dir.clone(),
         host: context.host.clone(),
-        before: Arc::clone(&context.before),
+        before: Arc::clone(&context.previous_addresses),
         address: context.address.clone(),
         sessions: context.sessions.clone(),
         stop: context.stop.clone(),
     }
 }
 
-/// Where resources are signalled: at this member, unless it was told otherwise.
+/// Returns the base URL for signalling resources. Defaults to this member's address.
 fn signal_url(context: &Context) -> String {
     let scheme = match context.config.tls {
         Some(_) => "https",

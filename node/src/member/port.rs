@@ -1,6 +1,7 @@
-//! What is served on the one port: gRPC, and beside it plain HTTP, for Heat's clients, monitors and browsers.
+//! Routes requests on the member's port to the gRPC services or to the plain HTTP handlers for Heat
+//! clients, monitoring and the web UI.
 //!
-//! Knows how a request shows which of the two it is, and nothing of what is asked.
+//! The content type selects the protocol. Request bodies are not inspected.
 
 use std::{
     convert::Infallible,
@@ -10,7 +11,7 @@ use std::{
     task::{Context, Poll},
 };
 
-use anneal_api::access::{line::Line, token::without_tokens};
+use anneal_api::access::{connection_info::ConnectionInfo, token::redact_tokens};
 use anneal_telemetry::traces::TracedCall;
 use axum::Router;
 use tonic::{
@@ -25,133 +26,141 @@ use tonic::{
 use tower::{Layer, Service};
 
 use super::{
-    browser::{self, Browsers},
-    door::{Counted, Door, Guarded},
+    auth_layer::{AuthLayer, AuthService, TrackedBody},
+    browser::{self, BrowserAuth},
     web,
 };
 
-/// What gRPC requests say of their content, and no other.
-const GRPC: &[u8] = b"application/grpc";
+/// Content type prefix that identifies a gRPC request.
+const GRPC_CONTENT_TYPE: &[u8] = b"application/grpc";
 
-/// Makes the port's service of the gRPC services.
+/// A Tower layer that adds authentication and the HTTP handlers to the gRPC routes.
 #[derive(Clone)]
-pub(super) struct Serving {
-    pub(super) door: Door,
+pub(super) struct PortLayer {
+    pub(super) auth: AuthLayer,
     pub(super) cluster_id: String,
-    /// What monitors ask.
+    /// Routes for health probes and metrics.
     pub(super) monitors: Router,
-    pub(super) browsers: Browsers,
+    pub(super) browsers: BrowserAuth,
 }
 
-impl Layer<Routes> for Serving {
-    type Service = Port;
+impl Layer<Routes> for PortLayer {
+    type Service = PortService;
 
-    fn layer(&self, grpc: Routes) -> Port {
-        let grpc = self.door.layer(grpc);
-        // It asks the services as whoever calls it would, through the same door.
+    fn layer(&self, grpc: Routes) -> PortService {
+        let grpc = self.auth.layer(grpc);
+        // The Heat API and the web UI call the gRPC services with their own caller's credentials,
+        // through the same authentication layer.
         let heat = anneal_heat::router(grpc.clone(), &self.cluster_id);
-        let pages = anneal_ui::router(grpc.clone()).merge(self.browsers.router());
-        Port {
-            door: self.door.clone(),
+        let ui = anneal_ui::router(grpc.clone()).merge(self.browsers.router());
+        PortService {
+            auth: self.auth.clone(),
             grpc,
-            web: self.monitors.clone().merge(pages).merge(heat),
+            web: self.monitors.clone().merge(ui).merge(heat),
             browsers: self.browsers.clone(),
         }
     }
 }
 
-/// The services of the port.
+/// The service that handles every request on the member's port.
 #[derive(Clone)]
-pub(super) struct Port {
-    door: Door,
-    grpc: Guarded<Routes>,
+pub(super) struct PortService {
+    auth: AuthLayer,
+    grpc: AuthService<Routes>,
     web: Router,
-    browsers: Browsers,
+    browsers: BrowserAuth,
 }
 
-type Answer = Pin<Box<dyn Future<Output = Result<Response<Counted>, Infallible>> + Send>>;
+type ResponseFuture =
+    Pin<Box<dyn Future<Output = Result<Response<TrackedBody>, Infallible>> + Send>>;
 
-impl Service<Request<Body>> for Port {
-    type Response = Response<Counted>;
+impl Service<Request<Body>> for PortService {
+    type Response = Response<TrackedBody>;
     type Error = Infallible;
-    type Future = Answer;
+    type Future = ResponseFuture;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        // The other one is a router too, which always is.
+        // The HTTP router is always ready.
         self.grpc.poll_ready(context)
     }
 
-    fn call(&mut self, mut request: Request<Body>) -> Answer {
-        self.browsers.recognise(&mut request);
-        let Some(visitor) = self.door.visitor(&mut request) else {
-            return self.answer(request);
+    fn call(&mut self, mut request: Request<Body>) -> ResponseFuture {
+        self.browsers.apply_session(&mut request);
+        let Some(external_user) = self.auth.authenticate_external(&mut request) else {
+            return self.route(request);
         };
         let mut port = self.clone();
         Box::pin(async move {
-            match visitor.await {
-                Ok(visitor) => {
-                    if let Some(line) = request.extensions_mut().get_mut::<Line>() {
-                        line.visitor = Some(Arc::new(visitor));
+            match external_user.await {
+                Ok(external_user) => {
+                    if let Some(connection) = request.extensions_mut().get_mut::<ConnectionInfo>() {
+                        connection.external_user = Some(Arc::new(external_user));
                     }
-                    port.answer(request).await
+                    port.route(request).await
                 }
-                Err(refused) if is_grpc(&request) => {
-                    let refused = refused.into_http::<Body>();
-                    Ok(refused.map(|body| Counted::grpc(body, None)))
+                Err(rejection) if is_grpc(&request) => {
+                    let rejection = rejection.into_http::<Body>();
+                    Ok(rejection.map(|body| TrackedBody::grpc(body, None)))
                 }
-                Err(refused) => {
-                    let refused = anneal_heat::refused(refused);
-                    Ok(refused.map(|body| Counted::new(body, None)))
+                Err(rejection) => {
+                    let rejection = anneal_heat::error_response(rejection);
+                    Ok(rejection.map(|body| TrackedBody::new(body, None)))
                 }
             }
         })
     }
 }
 
-impl Port {
-    fn answer(&mut self, mut request: Request<Body>) -> Answer {
+impl PortService {
+    fn route(&mut self, mut request: Request<Body>) -> ResponseFuture {
         if is_grpc(&request) {
-            // No client sends that, and every browser does: a page would be taken for whoever looks at it.
+            // Only browsers send `Origin`. Reject such requests, because a website would otherwise
+            // act with the access of the local user.
             if request.headers().contains_key(ORIGIN) {
-                let refused = Status::permission_denied("a web page may not call this member");
-                let refused = refused.into_http::<Body>();
-                return Box::pin(ready(Ok(refused.map(|body| Counted::grpc(body, None)))));
+                let rejection =
+                    Status::permission_denied("gRPC requests from web pages are not allowed");
+                let rejection = rejection.into_http::<Body>();
+                return Box::pin(ready(Ok(
+                    rejection.map(|body| TrackedBody::grpc(body, None))
+                )));
             }
             return self.grpc.call(request);
         }
-        let wants_pages = browser::wants_pages(&request);
+        let wants_ui = browser::is_browser_at_root(&request);
         let path = request.uri().path();
-        let is_open = web::OPEN.contains(&path);
-        let is_measured = path == web::METRICS;
-        let refuse = |refused: axum::response::Response| -> Answer {
-            Box::pin(ready(Ok(refused.map(|body| Counted::new(body, None)))))
+        let is_public = web::PUBLIC_PATHS.contains(&path);
+        let is_metrics = path == web::METRICS_PATH;
+        let respond = |rejection: axum::response::Response| -> ResponseFuture {
+            Box::pin(ready(
+                Ok(rejection.map(|body| TrackedBody::new(body, None))),
+            ))
         };
-        let call = match is_open {
+        let call = match is_public {
             true => None,
-            false => match self.door.let_web_in(&mut request) {
+            false => match self.auth.admit_http(&mut request) {
                 Ok(call) => call,
-                Err(why) => return refuse(anneal_heat::forbidden(&why)),
+                Err(reason) => return respond(anneal_heat::forbidden(&reason)),
             },
         };
-        if wants_pages {
-            return refuse(browser::to_pages());
+        if wants_ui {
+            return respond(browser::redirect_to_ui());
         }
-        if is_measured && let Err(why) = self.door.check_viewer(&request) {
-            return refuse(anneal_heat::refused(why));
+        if is_metrics && let Err(reason) = self.auth.check_viewer(&request) {
+            return respond(anneal_heat::error_response(reason));
         }
-        let traced = (!is_open && !is_measured).then(|| TracedCall::http(&request, without_tokens));
-        let answer = self.web.call(request.map(axum::body::Body::new));
+        let traced = (!is_public && !is_metrics).then(|| TracedCall::http(&request, redact_tokens));
+        let response = self.web.call(request.map(axum::body::Body::new));
         Box::pin(async move {
-            let answer = match traced {
-                Some(traced) => traced.answer(answer).await?,
-                None => answer.await?,
+            let response = match traced {
+                Some(traced) => traced.run(response).await?,
+                None => response.await?,
             };
-            Ok(answer.map(|body| Counted::new(body, call)))
+            Ok(response.map(|body| TrackedBody::new(body, call)))
         })
     }
 }
 
 fn is_grpc(request: &Request<Body>) -> bool {
     let content = request.headers().get(CONTENT_TYPE);
-    content.is_some_and(|content| content.as_bytes().starts_with(GRPC))
+    content.is_some_and(|content| content.as_bytes().starts_with(GRPC_CONTENT_TYPE))
 }

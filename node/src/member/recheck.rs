@@ -1,44 +1,44 @@
-//! Callers are looked at again while their calls are open: a token or certificate may end, or be revoked, and a watch never ends by
-//! itself.
+//! Periodically revalidates the credentials of open calls. A token or certificate can expire or be
+//! revoked during a long-lived call such as a watch.
 
 use std::time::{Duration, Instant};
 
 use anneal_store::network::Tls;
 use tokio_util::sync::CancellationToken;
 
-use super::door::Door;
+use super::auth_layer::AuthLayer;
 
-/// Between two looks at whether anything was revoked.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// What ends by itself is noticed within this.
-const ALL_EVERY: Duration = Duration::from_secs(10);
+/// Interval between checks for new revocations.
+const REVOCATION_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval between full revalidations, which detect expired credentials.
+const FULL_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Goes on until the member stops.
-pub(super) async fn keep(door: Door, tls: Option<Tls>, stop: CancellationToken) {
+/// Closes connections whose credentials are no longer valid, until the member stops.
+pub(super) async fn run(auth: AuthLayer, tls: Option<Tls>, stop: CancellationToken) {
     let mut changed = 0;
-    let mut looked = Instant::now();
+    let mut last_check = Instant::now();
     loop {
         tokio::select! {
             () = stop.cancelled() => return,
-            () = tokio::time::sleep(LOOK_EVERY) => {}
+            () = tokio::time::sleep(REVOCATION_POLL_INTERVAL) => {}
         }
-        let now = door.callers.changed();
-        if now == changed && looked.elapsed() < ALL_EVERY {
+        let now = auth.authenticator.last_access_change();
+        if now == changed && last_check.elapsed() < FULL_CHECK_INTERVAL {
             continue;
         }
         if now != changed
             && let Some(tls) = &tls
         {
-            tls.set_revoked(door.callers.revoked());
+            tls.set_revoked(auth.authenticator.revoked_digests());
         }
-        (changed, looked) = (now, Instant::now());
-        let cut = door
+        (changed, last_check) = (now, Instant::now());
+        let cut = auth
             .connections
-            .cut_unless(|proof| door.callers.may_go_on(proof));
+            .close_unless(|credentials| auth.authenticator.is_still_valid(credentials));
         if cut > 0 {
             tracing::info!(
                 cut,
-                "connections were ended, since whoever called may not any more"
+                "closed connections whose credentials expired or were revoked"
             );
         }
     }

@@ -1,5 +1,5 @@
-//! Certificates and the encryption key are read again when their files have changed, or when somebody asks for it. The end of
-//! certificates is told in time.
+//! Reloads certificates and the encryption key when their files change or on request, and warns
+//! before certificates expire.
 
 use std::{
     collections::HashMap,
@@ -14,38 +14,40 @@ use tokio_util::sync::CancellationToken;
 
 use super::Encryption;
 
-/// Between two looks at the files.
-const LOOK_EVERY: Duration = Duration::from_secs(10);
-/// Time to make new ones, also for whoever reads his logs once a week.
-const TELL_BEFORE: Duration = Duration::from_secs(30 * 86_400);
-/// What was told is told again.
-const TELL_EVERY: Duration = Duration::from_secs(86_400);
+/// Interval between checks for changed files.
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
+/// How long before a certificate expires the warnings start. Leaves enough time even if logs are
+/// only reviewed weekly.
+const EXPIRY_WARNING_PERIOD: Duration = Duration::from_secs(30 * 86_400);
+/// Interval at which an expiry warning is repeated.
+const EXPIRY_WARNING_INTERVAL: Duration = Duration::from_secs(86_400);
 
-/// Goes on until the member stops. `asked`: somebody wants it now, and to hear of it.
-pub(super) async fn keep(
+/// Runs until the member stops. Notifying `reload_requested` forces an immediate reload and logs
+/// the result.
+pub(super) async fn run(
     tls: Option<Tls>,
     encryption: Encryption,
-    asked: Arc<Notify>,
+    reload_requested: Arc<Notify>,
     stop: CancellationToken,
 ) {
-    let mut certificates = tls.map(|tls| Certificates {
+    let mut certificates = tls.map(|tls| CertificateMonitor {
         tls,
-        refused: String::new(),
-        told: HashMap::new(),
+        last_error: String::new(),
+        warned: HashMap::new(),
     });
     loop {
         if let Some(certificates) = &mut certificates {
-            certificates.tell_ends();
+            certificates.warn_about_expiry();
         }
         let waited = tokio::select! {
             () = stop.cancelled() => return,
-            waited = timeout(LOOK_EVERY, asked.notified()) => waited,
+            waited = timeout(POLL_INTERVAL, reload_requested.notified()) => waited,
         };
-        let is_asked = waited.is_ok();
+        let is_forced = waited.is_ok();
         if let Some(certificates) = &mut certificates {
-            certificates.read(is_asked).await;
+            certificates.reload(is_forced).await;
         }
-        match encryption.reload(is_asked).await {
+        match encryption.reload(is_forced).await {
             Ok(true) => tracing::info!(
                 key_id = encryption.data().master_id(),
                 "a new encryption key is in use; keep the previous key for as long as you keep \
@@ -53,69 +55,71 @@ pub(super) async fn keep(
             ),
             Ok(false) => {}
             Err(error) => {
-                tracing::error!(%error, "a new encryption key is not used; the one of before stays in use");
+                tracing::error!(%error, "failed to reload the encryption key; continuing with the previous key");
             }
         }
     }
 }
 
-struct Certificates {
+struct CertificateMonitor {
     tls: Tls,
-    /// Why they could not be read last: said once.
-    refused: String,
-    /// Ends that were told, by file, and when.
-    told: HashMap<(PathBuf, bool), (SystemTime, SystemTime)>,
+    /// The last reload error, remembered so that a repeated error is logged only once.
+    last_error: String,
+    /// For each file and whether its certificate has expired: the expiry time that was logged, and
+    /// the time of that log message.
+    warned: HashMap<(PathBuf, bool), (SystemTime, SystemTime)>,
 }
 
-impl Certificates {
-    async fn read(&mut self, asked: bool) {
+impl CertificateMonitor {
+    async fn reload(&mut self, is_forced: bool) {
         let tls = self.tls.clone();
         let read = tokio::task::spawn_blocking(move || tls.reload()).await;
         match read {
             Ok(Ok(changed)) => {
-                self.refused.clear();
-                match (changed, asked) {
-                    (true, _) => tracing::info!("new certificates are in use"),
-                    (false, true) => tracing::info!("the certificates are as before"),
+                self.last_error.clear();
+                match (changed, is_forced) {
+                    (true, _) => tracing::info!("reloaded the certificates"),
+                    (false, true) => tracing::info!("the certificates are unchanged"),
                     (false, false) => {}
                 }
             }
             Ok(Err(error)) => {
-                let why = error.to_string();
-                if asked || why != self.refused {
-                    tracing::error!(%error, "new certificates are not used; those of before stay in use");
+                let message = error.to_string();
+                if is_forced || message != self.last_error {
+                    tracing::error!(%error, "failed to reload the certificates; continuing with the previous certificates");
                 }
-                self.refused = why;
+                self.last_error = message;
             }
-            Err(panic) => tracing::error!(%panic, "certificates can't be read"),
+            Err(panic) => tracing::error!(%panic, "the certificate reload task panicked"),
         }
     }
 
-    fn tell_ends(&mut self) {
+    fn warn_about_expiry(&mut self) {
         let now = SystemTime::now();
-        for (file, name, end) in self.tls.ends() {
+        for (file, name, end) in self.tls.expirations() {
             let file = (file.to_owned(), end <= now);
-            let known = self.told.get(&file);
-            let is_told = known.is_some_and(|(of, at)| {
+            let last_warning = self.warned.get(&file);
+            let already_warned = last_warning.is_some_and(|(of, at)| {
                 *of == end
                     && now
                         .duration_since(*at)
-                        .is_ok_and(|since| since < TELL_EVERY)
+                        .is_ok_and(|since| since < EXPIRY_WARNING_INTERVAL)
             });
-            if is_told || end > now + TELL_BEFORE {
+            if already_warned || end > now + EXPIRY_WARNING_PERIOD {
                 continue;
             }
             let at = humantime::format_rfc3339_seconds(end);
             let file_name = file.0.display();
             match end <= now {
                 true => {
-                    tracing::error!(%file_name, name, %at, "a certificate has ended: nobody can connect with it")
+                    tracing::error!(%file_name, name, %at, "a certificate has expired and can no longer be used for connections")
                 }
                 false => {
-                    tracing::warn!(%file_name, name, %at, "a certificate ends soon: make a new one, it is used as soon as it is in the file")
+                    tracing::warn!(%file_name, name, %at, "a certificate expires soon: replace the file with a new certificate, \
+                     which is loaded automatically")
                 }
             }
-            self.told.insert(file, (end, now));
+            self.warned.insert(file, (end, now));
         }
     }
 }

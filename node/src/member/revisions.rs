@@ -1,7 +1,7 @@
 //! Connects the dispatcher to the planner, neither of which depends on the other.
 
 use anneal_planner::submitter::Submitter;
-use anneal_runtime::dispatch::Revise;
+use anneal_runtime::dispatch::AutoReviser;
 use anneal_statemachine::id::StackId;
 use anneal_store::replica::Leadership;
 use async_trait::async_trait;
@@ -10,13 +10,13 @@ use async_trait::async_trait;
 pub(super) struct Revisions(pub(super) Submitter);
 
 #[async_trait]
-impl Revise for Revisions {
+impl AutoReviser for Revisions {
     async fn roll_back(&self, _: &Leadership, stack: StackId) -> Result<(), String> {
         self.0.roll_back_failed(stack).await
     }
 
     async fn expand(&self, _: &Leadership, stack: StackId) -> Result<bool, String> {
-        let expanded = self.0.expand_known(stack).await;
+        let expanded = self.0.propose_expansion(stack).await;
         expanded.map_err(|refused| refused.to_string())
     }
 }

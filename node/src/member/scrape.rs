@@ -1,4 +1,5 @@
-//! What is measured, in the text form of Prometheus (OpenMetrics): what has happened here, and how everything stands now.
+//! Encodes the member's metrics in the OpenMetrics text format for Prometheus, including gauges
+//! computed from the current state.
 
 use std::{collections::BTreeMap, fmt, path::Path, sync::atomic::AtomicU64};
 
@@ -6,19 +7,19 @@ use anneal_runtime::queue;
 use anneal_statemachine::{
     StateMachine,
     row::LeaseState,
-    view::{Counts, Status},
+    view::{PhaseCounts, Status},
 };
 use anneal_store::backup;
-use anneal_telemetry::measures::MEASURES;
+use anneal_telemetry::metrics::METRICS;
 use prometheus_client::{
     encoding::text,
     metrics::{counter::Counter, family::Family, gauge::Gauge, info::Info},
     registry::Registry,
 };
 
-use super::{Context, watch::Room};
+use super::{Context, watch::DiskSpace};
 
-/// How the answer is called.
+/// Content type of a scrape response.
 pub(crate) const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 const PREFIX: &str = "anneal";
@@ -32,9 +33,9 @@ const STATUSES: [Status; 5] = [
 ];
 const LEASES: [LeaseState; 3] = [LeaseState::Live, LeaseState::Draining, LeaseState::Expired];
 
-/// Stacks, resources and engines, as the state has them.
+/// Counts of stacks, resources and engines, read from the state machine.
 #[derive(Default)]
-struct Held {
+struct StateCounts {
     stacks: BTreeMap<&'static str, i64>,
     resources: BTreeMap<&'static str, i64>,
     engines: BTreeMap<&'static str, i64>,
@@ -44,13 +45,13 @@ struct Held {
     paused: bool,
 }
 
-/// Everything, as text.
-pub(crate) fn text(context: &Context) -> Result<String, fmt::Error> {
+/// Encodes all metrics in the OpenMetrics text format.
+pub(crate) fn encode_metrics(context: &Context) -> Result<String, fmt::Error> {
     let mut registry = Registry::with_prefix(PREFIX);
-    MEASURES.register(&mut registry);
-    standing(context, &mut registry);
+    METRICS.register(&mut registry);
+    register_state(context, &mut registry);
     let mut common = Registry::default();
-    process(&mut common);
+    register_process(&mut common);
     let mut out = String::new();
     text::encode_registry(&mut out, &registry)?;
     text::encode(&mut out, &common)?;
@@ -61,214 +62,221 @@ fn as_gauge(value: u64) -> i64 {
     i64::try_from(value).unwrap_or(i64::MAX)
 }
 
-fn gauge(registry: &mut Registry, name: &str, help: &str, value: u64) {
+fn register_gauge(registry: &mut Registry, name: &str, help: &str, value: u64) {
     let gauge: Gauge = Gauge::default();
     gauge.set(as_gauge(value));
     registry.register(name, help, gauge);
 }
 
-fn seconds(registry: &mut Registry, name: &str, help: &str, value: f64) {
+fn register_seconds(registry: &mut Registry, name: &str, help: &str, value: f64) {
     let gauge: Gauge<f64, AtomicU64> = Gauge::default();
     gauge.set(value);
     registry.register(name, help, gauge);
 }
 
-/// One value for each word of a label.
-fn by(
+/// Registers a gauge with one time series per label value.
+fn register_labelled(
     registry: &mut Registry,
     (name, label): (&str, &'static str),
     help: &str,
     values: BTreeMap<&'static str, i64>,
 ) {
     let family = Family::<Vec<(String, String)>, Gauge>::default();
-    for (word, value) in values {
-        let labels = vec![(label.to_owned(), word.to_owned())];
+    for (label_value, value) in values {
+        let labels = vec![(label.to_owned(), label_value.to_owned())];
         family.get_or_create(&labels).set(value);
     }
     registry.register(name, help, family);
 }
 
-fn standing(context: &Context, registry: &mut Registry) {
+fn register_state(context: &Context, registry: &mut Registry) {
     let replica = &context.replica;
     let cluster = replica.cluster();
-    let held = replica.read(held);
+    let held = replica.read(count_state);
     registry.register(
         "build",
-        "What this member runs",
+        "Build information of this member",
         Info::new([("version", env!("CARGO_PKG_VERSION"))]),
     );
-    let leads = cluster.leader == Some(replica.member_id());
-    gauge(
+    let is_leader = cluster.leader == Some(replica.member_id());
+    register_gauge(
         registry,
         "member_id",
         "The id of this member",
         replica.member_id(),
     );
-    gauge(
+    register_gauge(
         registry,
         "has_leader",
-        "1 if this member knows a leader",
-        replica.is_led().into(),
+        "1 if the cluster has a leader known to this member",
+        replica.has_active_leader().into(),
     );
-    gauge(
+    register_gauge(
         registry,
         "is_leader",
-        "1 if this member leads",
-        leads.into(),
+        "1 if this member is the leader",
+        is_leader.into(),
     );
-    gauge(
+    register_gauge(
         registry,
         "term",
-        "Raft's term, which rises with each election",
+        "Current Raft term, which increases with each election",
         cluster.term,
     );
-    gauge(
+    register_gauge(
         registry,
         "voters",
-        "Members that vote",
+        "Number of voting members",
         cluster.voters as u64,
     );
-    gauge(
+    register_gauge(
         registry,
         "learners",
-        "Members that don't",
+        "Number of non-voting members",
         cluster.learners as u64,
     );
-    gauge(
+    register_gauge(
         registry,
         "log_last_index",
-        "The last entry in this member's log",
+        "Index of the last entry in this member's log",
         cluster.last_log_index,
     );
-    gauge(
+    register_gauge(
         registry,
         "log_applied_index",
-        "The last entry that this member has applied",
+        "Index of the last log entry applied by this member",
         cluster.applied_index,
     );
-    gauge(
+    register_gauge(
         registry,
         "apply_lag_entries",
-        "Entries in this member's log that it has yet to apply",
+        "Number of log entries that this member has not applied yet",
         cluster.last_log_index.saturating_sub(cluster.applied_index),
     );
-    gauge(
+    register_gauge(
         registry,
         "feature_level",
         "The cluster's feature level",
         held.level,
     );
-    gauge(
+    register_gauge(
         registry,
         "paused",
         "1 if the whole cluster is paused",
         held.paused.into(),
     );
-    by(
+    register_labelled(
         registry,
         ("stacks", "status"),
-        "Stacks, by status",
+        "Number of stacks, by status",
         held.stacks,
     );
-    by(
+    register_labelled(
         registry,
         ("resources", "phase"),
-        "Resources, by phase",
+        "Number of resources, by phase",
         held.resources,
     );
-    by(
+    register_labelled(
         registry,
         ("engines", "lease"),
-        "Engines, by lease, as the last leader that was heard of had them",
+        "Number of engines, by lease state as last recorded by a leader",
         held.engines,
     );
-    gauge(
+    register_gauge(
         registry,
         "actions_in_flight",
-        "Actions that run, on all engines",
+        "Number of running actions across all engines",
         held.in_flight,
     );
-    gauge(
+    register_gauge(
         registry,
         "actions_capacity",
-        "Actions that live engines take at a time",
+        "Maximum number of concurrent actions across all live engines",
         held.capacity,
     );
-    seconds(
+    register_seconds(
         registry,
         "queue_age_seconds",
-        "For how long the same action of a stack has been the next that could start; the longest of all stacks, since it was first seen here",
+        "Longest time that an action has been at the head of a stack's ready queue, since \
+         this member first observed it",
         queue::age(replica).as_secs_f64(),
     );
     let alarms = context.replica.alarms().all().into_iter();
-    by(
+    register_labelled(
         registry,
         ("alarms", "alarm"),
-        "Alarms that this member has raised: see anneal cluster alarms",
+        "Active alarms on this member; see anneal cluster alarms",
         alarms.map(|alarm| (alarm.name, 1)).collect(),
     );
-    disk(&context.config.data_dir, registry);
-    if let Some(made) = context.config.backups.as_ref().and_then(backup::age) {
-        gauge(
+    register_disk(&context.config.data_dir, registry);
+    if let Some(age) = context.config.backups.as_ref().and_then(backup::age) {
+        register_gauge(
             registry,
             "backup_age_seconds",
-            "Since the newest backup in the directory of --backup-dir was made",
-            made.as_secs(),
+            "Age of the newest backup in --backup-dir",
+            age.as_secs(),
         );
     }
 }
 
-fn disk(directory: &Path, registry: &mut Registry) {
-    let Ok(room) = Room::at(directory) else {
+fn register_disk(directory: &Path, registry: &mut Registry) {
+    let Ok(space) = DiskSpace::at(directory) else {
         return;
     };
-    gauge(
+    register_gauge(
         registry,
         "disk_free_bytes",
-        "Room on the disk of the data directory",
-        room.free,
+        "Free space on the disk that holds the data directory",
+        space.free,
     );
-    gauge(
+    register_gauge(
         registry,
         "disk_total_bytes",
-        "The size of that disk",
-        room.total,
+        "Total size of the disk that holds the data directory",
+        space.total,
     );
 }
 
-fn held(state: &StateMachine) -> Held {
-    let mut held = Held {
+fn count_state(state: &StateMachine) -> StateCounts {
+    let mut state_counts = StateCounts {
         level: state.feature_level().into(),
         paused: state.is_paused(),
-        ..Held::default()
+        ..StateCounts::default()
     };
-    // Also those that there are none of: otherwise it would not show when the last one goes.
-    held.stacks = STATUSES.map(|status| (status.word(), 0)).into();
-    held.engines = LEASES.map(|lease| (lease.word(), 0)).into();
-    let phases = Counts::default().by_phase();
-    held.resources = phases.map(|(phase, _)| (phase.word(), 0)).into();
-    for stack in state.stacks().filter(|stack| stack.row.named) {
-        *held.stacks.entry(stack.status.word()).or_default() += 1;
+    // Report zero counts too. Otherwise a series would disappear instead of dropping to zero.
+    state_counts.stacks = STATUSES.map(|status| (status.as_str(), 0)).into();
+    state_counts.engines = LEASES.map(|lease| (lease.as_str(), 0)).into();
+    let phases = PhaseCounts::default().by_phase();
+    state_counts.resources = phases.map(|(phase, _)| (phase.as_str(), 0)).into();
+    for stack in state.stacks().filter(|stack| stack.row.owns_name) {
+        *state_counts
+            .stacks
+            .entry(stack.status.as_str())
+            .or_default() += 1;
         for (phase, count) in stack.counts.by_phase() {
-            *held.resources.entry(phase.word()).or_default() += as_gauge(count);
+            *state_counts.resources.entry(phase.as_str()).or_default() += as_gauge(count);
         }
-        held.in_flight += stack.running;
+        state_counts.in_flight += stack.running;
     }
     for engine in state.engines() {
-        *held.engines.entry(engine.row.lease.word()).or_default() += 1;
+        *state_counts
+            .engines
+            .entry(engine.row.lease.as_str())
+            .or_default() += 1;
         if engine.row.lease == LeaseState::Live {
-            held.capacity += u64::from(engine.row.capacity);
+            state_counts.capacity += u64::from(engine.row.capacity);
         }
     }
-    held
+    state_counts
 }
 
-/// What Prometheus's own libraries tell of every process, under the names that dashboards know.
-fn process(registry: &mut Registry) {
+/// Registers the standard process metrics, under the names that Prometheus client libraries use.
+fn register_process(registry: &mut Registry) {
     let Ok(stat) = std::fs::read_to_string("/proc/self/stat") else {
         return;
     };
-    // The name of the program may hold anything, and ends with the last bracket.
+    // The command name can contain any character, so split at the last closing parenthesis.
     let after = stat.rsplit_once(") ").map_or("", |(_, after)| after);
     let field = |at: usize| {
         after
@@ -282,28 +290,28 @@ fn process(registry: &mut Registry) {
     cpu.inc_by(cpu_seconds);
     registry.register("process_cpu_seconds", "CPU time of this process", cpu);
     let resident = field(21).unwrap_or(0) * rustix::param::page_size() as u64;
-    gauge(
+    register_gauge(
         registry,
         "process_resident_memory_bytes",
-        "Memory that it holds",
+        "Resident memory of this process, in bytes",
         resident,
     );
     if let Ok(files) = std::fs::read_dir("/proc/self/fd") {
-        gauge(
+        register_gauge(
             registry,
             "process_open_fds",
-            "Files that it has open",
+            "Number of open file descriptors",
             files.count() as u64,
         );
     }
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    let began = now
+    let started = now
         .unwrap_or_default()
-        .saturating_sub(MEASURES.began.elapsed());
-    seconds(
+        .saturating_sub(METRICS.started.elapsed());
+    register_seconds(
         registry,
         "process_start_time_seconds",
-        "When it began, in seconds since 1970",
-        began.as_secs_f64(),
+        "Start time of this process, in seconds since the Unix epoch",
+        started.as_secs_f64(),
     );
 }

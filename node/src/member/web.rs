@@ -1,4 +1,4 @@
-//! What monitors ask a member, by plain HTTP: whether it lives, whether it can be asked for more, and what it has measured.
+//! HTTP endpoints for monitoring: liveness, readiness and metrics.
 
 use axum::{
     Router,
@@ -7,32 +7,33 @@ use axum::{
     routing::get,
 };
 
-use super::{Context, health::unready, scrape};
+use super::{Context, health::not_ready_reason, scrape};
 
-/// For everybody who reaches the port: these tell nothing of what is there.
-pub(super) const OPEN: [&str; 2] = ["/livez", "/readyz"];
-/// For whoever may look at the cluster.
-pub(super) const METRICS: &str = "/metrics";
+/// Paths that need no authentication, because they reveal no cluster data.
+pub(super) const PUBLIC_PATHS: [&str; 2] = ["/livez", "/readyz"];
+/// Path of the metrics endpoint, which requires the viewer role.
+pub(super) const METRICS_PATH: &str = "/metrics";
 
 pub(super) fn router(context: &Context) -> Router {
     let ready = context.clone();
-    let measured = context.clone();
+    let metrics_context = context.clone();
     Router::new()
-        .route(OPEN[0], get(async || "ok\n"))
-        .route(OPEN[1], get(async move || readiness(&ready)))
-        .route(METRICS, get(async move || metrics(&measured)))
+        .route(PUBLIC_PATHS[0], get(async || "ok\n"))
+        .route(PUBLIC_PATHS[1], get(async move || readiness(&ready)))
+        .route(METRICS_PATH, get(async move || metrics(&metrics_context)))
 }
 
-/// As the health service of gRPC has it, with the reason.
+/// Reports whether the member is ready, using the same conditions as the gRPC health service. A
+/// failure response includes the reason.
 fn readiness(context: &Context) -> Response {
-    match unready(context) {
+    match not_ready_reason(context) {
         None => "ok\n".into_response(),
-        Some(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")).into_response(),
+        Some(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")).into_response(),
     }
 }
 
 fn metrics(context: &Context) -> Response {
-    match scrape::text(context) {
+    match scrape::encode_metrics(context) {
         Ok(text) => ([(CONTENT_TYPE, scrape::CONTENT_TYPE)], text).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
     }

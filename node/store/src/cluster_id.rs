@@ -1,21 +1,23 @@
-//! What a cluster's id says. A cluster that began anew, from a backup or from a survivor's files, has the id of the one before it
-//! with the first number that it gives to instances: objects carry the id that their cluster had when they were made, and
-//! members of the one before are told from its own.
+//! Cluster IDs and the lineage that they encode.
+//!
+//! A cluster that is re-bootstrapped from a backup or from a surviving member's files takes its
+//! predecessor's ID and appends the first instance ID that it will allocate. This serves two
+//! purposes: external objects keep the cluster ID under which they were created, and members of the
+//! old cluster can be distinguished from members of the new cluster.
 
 use anneal_statemachine::id::InstanceId;
 
-/// Between the parts.
-const THEN: char = '.';
+const SEPARATOR: char = '.';
 
-/// The id of a cluster that begins anew, and whose instances have numbers from `first` on.
-pub fn anew(id: &str, first: u64) -> String {
-    format!("{id}{THEN}{first:x}")
+/// Returns the ID of a re-bootstrapped cluster whose instance IDs start at `first`.
+pub fn successor_id(id: &str, first: u64) -> String {
+    format!("{id}{SEPARATOR}{first:x}")
 }
 
-/// The id that a cluster had when it made an instance.
-pub fn when_made(id: &str, instance: InstanceId) -> &str {
+/// Returns the ID that the cluster had when it created `instance`.
+pub fn id_at_creation(id: &str, instance: InstanceId) -> &str {
     let mut id = id;
-    while let Some((before, first)) = id.rsplit_once(THEN) {
+    while let Some((before, first)) = id.rsplit_once(SEPARATOR) {
         if u64::from_str_radix(first, 16).is_ok_and(|first| first <= instance.0) {
             break;
         }
@@ -24,15 +26,16 @@ pub fn when_made(id: &str, instance: InstanceId) -> &str {
     id
 }
 
-/// The id of the cluster from whose state this one began; `None`: it is the first.
-pub fn before(id: &str) -> Option<&str> {
-    id.rsplit_once(THEN).map(|(before, _)| before)
+/// Returns the ID of the cluster from which cluster `id` was re-bootstrapped, if any.
+pub fn predecessor_id(id: &str) -> Option<&str> {
+    id.rsplit_once(SEPARATOR).map(|(before, _)| before)
 }
 
-/// Whether a cluster began anew from the state of this one, or of one that did.
-pub fn went_on(id: &str, before: &str) -> bool {
-    let rest = id.strip_prefix(before);
-    rest.is_some_and(|rest| rest.starts_with(THEN))
+/// Returns whether cluster `id` was re-bootstrapped from cluster `ancestor`, directly or
+/// transitively.
+pub fn descends_from(id: &str, ancestor: &str) -> bool {
+    let rest = id.strip_prefix(ancestor);
+    rest.is_some_and(|rest| rest.starts_with(SEPARATOR))
 }
 
 #[cfg(test)]
@@ -40,22 +43,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_instance_has_the_id_of_the_cluster_that_made_it() {
-        let second = anew("c0ffee", 1000);
-        let third = anew(&second, 5000);
+    fn instance_maps_to_id_of_creating_cluster() {
+        let second = successor_id("c0ffee", 1000);
+        let third = successor_id(&second, 5000);
         assert_eq!(third, "c0ffee.3e8.1388");
-        for (instance, made) in [(7, "c0ffee"), (1000, "c0ffee.3e8"), (5001, &third)] {
-            assert_eq!(when_made(&third, InstanceId(instance)), made);
+        for (instance, expected) in [(7, "c0ffee"), (1000, "c0ffee.3e8"), (5001, &third)] {
+            assert_eq!(id_at_creation(&third, InstanceId(instance)), expected);
         }
-        assert_eq!(when_made("c0ffee", InstanceId(7)), "c0ffee");
-        assert_eq!((before(&third), before("c0ffee")), (Some(&*second), None));
+        assert_eq!(id_at_creation("c0ffee", InstanceId(7)), "c0ffee");
+        assert_eq!(
+            (predecessor_id(&third), predecessor_id("c0ffee")),
+            (Some(&*second), None)
+        );
     }
 
     #[test]
-    fn who_went_on_is_known_to_those_left_behind() {
-        assert!(went_on("c0ffee.3e8.1388", "c0ffee"));
-        assert!(went_on("c0ffee.3e8.1388", "c0ffee.3e8"));
-        assert!(!went_on("c0ffee", "c0ffee"));
-        assert!(!went_on("c0ffeeee", "c0ffee"));
+    fn descendant_is_recognized_by_id_prefix() {
+        assert!(descends_from("c0ffee.3e8.1388", "c0ffee"));
+        assert!(descends_from("c0ffee.3e8.1388", "c0ffee.3e8"));
+        assert!(!descends_from("c0ffee", "c0ffee"));
+        assert!(!descends_from("c0ffeeee", "c0ffee"));
     }
 }

@@ -1,27 +1,30 @@
-//! A digest of the state, by which members notice that one of them has another.
+//! Rolling digest of the state, used to detect diverged replicas.
 //!
-//! It is taken of all that changes in the rows, entry by entry, as these are applied: no row is read for it. Who has
-//! applied the same entries to the same state has the same digest; who differs once differs ever after, in all that follows.
+//! The digest is updated with every row change as entries are applied, so no rows need to be read.
+//! Replicas that applied the same entries to the same state have the same digest. Once two digests
+//! differ, all later digests differ too.
 
 use std::collections::BTreeMap;
 
 use twox_hash::XxHash3_64;
 
-/// Members remember their digest at every index that is a multiple of this,
-const EVERY_ENTRIES: u64 = 256;
-/// as many of them: some ten seconds of full load, by which one may be behind the others and be compared all the same.
-const REMEMBERED: usize = 32;
+/// Members record their digest at every log index that is a multiple of this value.
+const SAMPLE_INTERVAL_ENTRIES: u64 = 256;
+/// Number of digests retained. Covers roughly ten seconds at full load, so a member that lags by
+/// that much can still be compared.
+const MAX_SAMPLES: usize = 32;
 
-/// The digest of all changes up to an entry. Durable, and the same in every release: XXH3, with 64 bits.
+/// 64-bit XXH3 digest of all row changes up to an entry. The digest is persisted and must be
+/// computed identically by every release.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StateDigest(pub u64);
 
 impl StateDigest {
-    /// The digest after one more change: a row's key, and its bytes if it is not removed.
-    pub fn after(self, key: &[u8], value: Option<&[u8]>) -> Self {
+    /// Returns the digest updated with one row change. `value` is `None` if the row was deleted.
+    pub fn with_change(self, key: &[u8], value: Option<&[u8]>) -> Self {
         let value = match value {
             Some(value) => XxHash3_64::oneshot(value),
-            // No row has this digest but by chance.
+            // Sentinel for a deletion. A row value hashes to this only by chance.
             None => !0,
         };
         let parts = [self.0, XxHash3_64::oneshot(key), value];
@@ -33,26 +36,25 @@ impl StateDigest {
     }
 }
 
-/// Digests by index.
+/// State digests keyed by log index.
 pub(crate) type Digests = BTreeMap<u64, u64>;
 
-/// Digests at the newest indexes at which members compare them.
+/// The most recent digests, sampled at the indexes where members compare them.
 #[derive(Debug, Default)]
-pub(crate) struct Remembered(Digests);
+pub(crate) struct DigestHistory(Digests);
 
-impl Remembered {
-    /// An entry was applied.
-    pub(crate) fn note(&mut self, index: u64, digest: Option<StateDigest>) {
-        let Some(digest) = digest.filter(|_| index.is_multiple_of(EVERY_ENTRIES)) else {
+impl DigestHistory {
+    /// Records the digest after applying entry `index`, if that index is a sampling point.
+    pub(crate) fn record(&mut self, index: u64, digest: Option<StateDigest>) {
+        let Some(digest) = digest.filter(|_| index.is_multiple_of(SAMPLE_INTERVAL_ENTRIES)) else {
             return;
         };
-        if self.0.len() == REMEMBERED {
+        if self.0.len() == MAX_SAMPLES {
             self.0.pop_first();
         }
         self.0.insert(index, digest.0);
     }
 
-    /// All of them.
     pub(crate) fn all(&self) -> &Digests {
         &self.0
     }
@@ -63,10 +65,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_digest_of_the_same_changes_is_the_same_in_every_release() {
-        let begin = StateDigest::default();
-        let written = begin.after(b"key", Some(b"value"));
-        let removed = written.after(b"key", None);
+    fn digest_values_are_stable_across_releases() {
+        let initial = StateDigest::default();
+        let written = initial.with_change(b"key", Some(b"value"));
+        let removed = written.with_change(b"key", None);
         assert_eq!(
             [written.0, removed.0],
             [0xe694_30ac_9845_dad4, 0x486c_b4c4_b75f_5ea3]
@@ -74,36 +76,39 @@ mod tests {
     }
 
     #[test]
-    fn every_difference_changes_it_for_good() {
-        let begin = StateDigest::default();
+    fn different_changes_produce_permanently_different_digests() {
+        let initial = StateDigest::default();
         let other = [
-            begin.after(b"key", Some(b"")),
-            begin.after(b"key", None),
-            begin.after(b"ke", Some(b"y")),
-            begin.after(b"key", Some(b"value")),
+            initial.with_change(b"key", Some(b"")),
+            initial.with_change(b"key", None),
+            initial.with_change(b"ke", Some(b"y")),
+            initial.with_change(b"key", Some(b"value")),
         ];
         for (at, one) in other.iter().enumerate() {
             for another in &other[at + 1..] {
                 assert_ne!(one, another);
-                assert_ne!(one.after(b"k", Some(b"v")), another.after(b"k", Some(b"v")));
+                assert_ne!(
+                    one.with_change(b"k", Some(b"v")),
+                    another.with_change(b"k", Some(b"v"))
+                );
             }
         }
     }
 
     #[test]
-    fn digests_are_remembered_at_the_same_indexes_everywhere() {
-        let mut remembered = Remembered::default();
-        remembered.note(256, None);
-        for index in 1..=100 * EVERY_ENTRIES {
-            remembered.note(index, Some(StateDigest(index)));
+    fn digests_are_sampled_at_fixed_indexes() {
+        let mut history = DigestHistory::default();
+        history.record(256, None);
+        for index in 1..=100 * SAMPLE_INTERVAL_ENTRIES {
+            history.record(index, Some(StateDigest(index)));
         }
-        let indexes: Vec<u64> = remembered.all().keys().copied().collect();
-        assert_eq!(indexes.len(), REMEMBERED);
-        assert_eq!(indexes.last(), Some(&(100 * EVERY_ENTRIES)));
+        let indexes: Vec<u64> = history.all().keys().copied().collect();
+        assert_eq!(indexes.len(), MAX_SAMPLES);
+        assert_eq!(indexes.last(), Some(&(100 * SAMPLE_INTERVAL_ENTRIES)));
         assert!(
             indexes
                 .iter()
-                .all(|index| index.is_multiple_of(EVERY_ENTRIES))
+                .all(|index| index.is_multiple_of(SAMPLE_INTERVAL_ENTRIES))
         );
     }
 }

@@ -4,7 +4,7 @@
 //! [`replica::Replica`] is the entry point. This crate knows nothing of templates, providers,
 //! engines or the client API.
 
-pub mod asked;
+pub mod attribution;
 pub mod backup;
 pub mod cluster_id;
 pub mod codec;

@@ -1,6 +1,6 @@
-//! The types that the Raft library is told to use, and the one place that names them.
+//! The openraft type configuration and its type aliases.
 //!
-//! Knows nothing of storage, the network or the state machine.
+//! This module does not depend on storage, the network or the state machine's implementation.
 
 use std::fmt;
 
@@ -11,32 +11,32 @@ use openraft::alias::{
 };
 
 openraft::declare_raft_types!(
-    /// The one instantiation of the Raft library in this program.
+    /// The openraft type configuration for Anneal.
     pub TypeConfig:
         D = Proposal,
-        R = Answer,
+        R = ApplyResponse,
         NodeId = u64,
         Node = MemberNode,
 );
 
-/// Where an entry stands in the log: term, leader and index.
+/// Identifies a log entry by term, leader and index.
 pub type LogId = LogIdOf<TypeConfig>;
-/// A log entry, its command still encoded.
+/// A log entry whose command is still encoded.
 pub type Entry = EntryOf<TypeConfig>;
-/// A member's promise.
+/// A Raft vote: a term, a candidate and whether a quorum has granted the vote.
 pub type Vote = VoteOf<TypeConfig>;
-/// One leadership: term and member, never the same twice.
+/// Uniquely identifies a period of leadership by term and member.
 pub type LeadershipId = CommittedLeaderIdOf<TypeConfig>;
-/// A membership with the entry that made it.
+/// A membership config together with the ID of the log entry that introduced it.
 pub type StoredMembership = StoredMembershipOf<TypeConfig>;
-/// Who takes part.
+/// The voters and learners of the cluster.
 pub type Membership = openraft::Membership<u64, MemberNode>;
-/// What a checkpoint contains.
+/// The last log ID and membership included in a checkpoint.
 pub type CheckpointMeta = SnapshotMetaOf<TypeConfig>;
-/// What an entry carries.
+/// Payload of a log entry: blank, a command or a membership config.
 pub type EntryPayload = openraft::EntryPayload<Proposal, u64, MemberNode>;
 
-/// A command, encoded once by the member that proposes it; every later holder shares these bytes.
+/// A command encoded by its proposer. Clones share the bytes.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Proposal {
     /// An encoded `anneal.log.v1.Command`.
@@ -49,15 +49,15 @@ impl fmt::Display for Proposal {
     }
 }
 
-/// What a proposer is told once its entry is applied; `None` for entries without a command.
+/// Response to the proposer once its entry is applied. Holds `None` for entries without a command.
 #[derive(Clone, Debug, Default)]
-pub struct Answer(pub Option<Outcome>);
+pub struct ApplyResponse(pub Option<Outcome>);
 
-/// What the membership says of a member, beside its id.
+/// Per-member data stored in the membership config.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct MemberNode {
-    /// HOST:PORT, as given to `--listen`; empty for a member without a listener.
+    /// The `HOST:PORT` passed to `--listen`. Empty for a member without a listener.
     pub address: String,
-    /// A learner that becomes a voter by itself as soon as it has caught up.
+    /// Whether the member is promoted from learner to voter automatically once it has caught up.
     pub becomes_voter: bool,
 }

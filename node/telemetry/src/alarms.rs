@@ -1,6 +1,7 @@
-//! What a member has noticed, and somebody should see to before it does harm.
+//! Alarms for conditions that an operator should fix before they cause damage.
 //!
-//! An alarm stands for as long as its cause does. One whose cause is over in a moment stands until a person clears it.
+//! An alarm stays active as long as its cause persists. An alarm for a momentary event stays active
+//! until an operator clears it.
 
 use std::{
     collections::BTreeMap,
@@ -12,27 +13,28 @@ use crate::clock::now_ms;
 /// The name by which operators select this module's events in `ANNEAL_LOG`.
 const LOG_TARGET: &str = "anneal_node::seen::alarms";
 
-/// Something to see to.
+/// A condition that needs an operator's attention.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Alarm {
-    /// What it is about: one word that never changes.
+    /// Stable identifier of the condition, such as `disk_low`.
     pub name: &'static str,
-    /// Since when, in milliseconds since 1970.
+    /// Time at which the alarm was raised, in milliseconds since the Unix epoch.
     pub since_ms: u64,
-    /// What was found, and what to do.
+    /// Description of the problem and how to fix it.
     pub text: String,
 }
 
-/// The alarms of one member; clones share them.
+/// The active alarms of a member. Clones share the same set.
 #[derive(Clone, Debug, Default)]
 pub struct Alarms(Arc<Mutex<BTreeMap<&'static str, Alarm>>>);
 
 impl Alarms {
-    /// Tells of something, in the log too if it is new.
+    /// Raises the alarm `name` and logs a warning. If the alarm is already active, only updates its
+    /// text.
     pub fn raise(&self, name: &'static str, text: String) {
-        let mut all = self.lock();
-        if let Some(known) = all.get_mut(name) {
-            known.text = text;
+        let mut alarms = self.lock();
+        if let Some(active) = alarms.get_mut(name) {
+            active.text = text;
             return;
         }
         crate::warn!(target: LOG_TARGET, alarm = name, "{text}");
@@ -42,27 +44,27 @@ impl Alarms {
             since_ms,
             text,
         };
-        all.insert(name, alarm);
+        alarms.insert(name, alarm);
     }
 
-    /// It is over, or a person has seen it. Whether it was there.
+    /// Clears the alarm `name`. Returns whether the alarm was active.
     pub fn clear(&self, name: &str) -> bool {
-        let was = self.lock().remove(name).is_some();
-        if was {
-            crate::info!(target: LOG_TARGET, alarm = name, "over");
+        let was_active = self.lock().remove(name).is_some();
+        if was_active {
+            crate::info!(target: LOG_TARGET, alarm = name, "alarm cleared");
         }
-        was
+        was_active
     }
 
-    /// Raises it or clears it.
-    pub fn set(&self, name: &'static str, found: Option<String>) {
-        match found {
+    /// Raises the alarm `name` if `message` is `Some`, and clears the alarm otherwise.
+    pub fn set(&self, name: &'static str, message: Option<String>) {
+        match message {
             Some(text) => self.raise(name, text),
             None => drop(self.clear(name)),
         }
     }
 
-    /// All of them, by name.
+    /// Returns the active alarms, sorted by name.
     pub fn all(&self) -> Vec<Alarm> {
         self.lock().values().cloned().collect()
     }
@@ -77,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_alarm_keeps_its_beginning_for_as_long_as_it_stands() {
+    fn active_alarm_keeps_its_start_time() {
         let alarms = Alarms::default();
         alarms.raise("disk_low", "3 GiB are free".into());
         let since = alarms.all()[0].since_ms;

@@ -8,7 +8,7 @@ pub mod alarms;
 pub mod clock;
 #[doc(hidden)]
 pub mod log;
-pub mod measures;
+pub mod metrics;
 pub mod pace;
 pub mod totals;
 pub mod traces;

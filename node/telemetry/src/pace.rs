@@ -1,63 +1,65 @@
-//! How even the pace is and what it costs: the longest that something has taken since the process began, told in the log each
-//! time that is outdone, and how much there has been of it (target `anneal_node::pace`, level debug).
+//! Latency and write volume statistics, logged at debug level under the target `anneal_node::pace`.
+//!
+//! A latency is logged whenever it exceeds the maximum seen since the process started. Byte totals
+//! are logged as they grow.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// The longest of one kind of time.
-pub struct Longest {
-    what: &'static str,
+/// Tracks the maximum duration of one kind of operation.
+pub struct MaxDuration {
+    label: &'static str,
     us: AtomicU64,
 }
 
-impl Longest {
-    /// Nothing has been taken yet. `what` is how it is called in the log.
-    pub const fn new(what: &'static str) -> Self {
+impl MaxDuration {
+    /// Creates a tracker that appears in the log as `label`.
+    pub const fn new(label: &'static str) -> Self {
         let us = AtomicU64::new(0);
-        Self { what, us }
+        Self { label, us }
     }
 
-    /// It took so long this time.
-    pub fn took(&self, time: Duration) {
-        self.note(None, time);
+    /// Records a duration and logs any new maximum.
+    pub fn record(&self, time: Duration) {
+        self.update(None, time);
     }
 
-    /// It took so long this time, because of this.
-    pub fn took_for(&self, cause: &'static str, time: Duration) {
-        self.note(Some(cause), time);
+    /// Records a duration along with its cause, and logs both if the duration is a new maximum.
+    pub fn record_with_cause(&self, cause: &'static str, time: Duration) {
+        self.update(Some(cause), time);
     }
 
-    fn note(&self, cause: Option<&'static str>, time: Duration) {
+    fn update(&self, cause: Option<&'static str>, time: Duration) {
         let us = u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
         if us > self.us.fetch_max(us, Ordering::Relaxed) {
             let ms = us as f64 / 1_000.0;
-            crate::debug!(ms, cause, "{} so far", self.what);
+            crate::debug!(ms, cause, "{} so far", self.label);
         }
     }
 }
 
-/// Bytes until a total is told again.
-const TOLD_EVERY: u64 = 16 << 10;
+/// A total is logged each time it crosses a multiple of this many bytes.
+const LOG_INTERVAL_BYTES: u64 = 16 << 10;
 
-/// How many bytes there have been of something.
-pub struct Total {
-    what: &'static str,
+/// Cumulative byte counter.
+pub struct ByteCounter {
+    label: &'static str,
     bytes: AtomicU64,
 }
 
-impl Total {
-    /// None yet. `what` is how they are called in the log.
-    pub const fn new(what: &'static str) -> Self {
+impl ByteCounter {
+    /// Creates a counter that appears in the log as `label`.
+    pub const fn new(label: &'static str) -> Self {
         let bytes = AtomicU64::new(0);
-        Self { what, bytes }
+        Self { label, bytes }
     }
 
-    /// So many more.
+    /// Adds `more` bytes to the total.
     pub fn add(&self, more: usize) {
         let more = more as u64;
         let bytes = self.bytes.fetch_add(more, Ordering::Relaxed) + more;
-        if bytes / TOLD_EVERY != (bytes - more) / TOLD_EVERY {
-            crate::debug!(bytes, "{} so far", self.what);
+        if bytes / LOG_INTERVAL_BYTES != (bytes - more) / LOG_INTERVAL_BYTES {
+            crate::debug!(bytes, "{} so far", self.label);
         }
     }
 }

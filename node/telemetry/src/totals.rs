@@ -1,20 +1,20 @@
-//! How much the state holds.
+//! Cluster-wide counts of stacks, resources and running actions.
 
 use anneal_statemachine::StateMachine;
 
-/// Of all stacks together.
+/// Totals across all stacks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
     pub stacks: u64,
     pub resources: u64,
-    /// Actions in flight.
+    /// Number of actions in flight.
     pub running: u64,
 }
 
 impl Totals {
     pub fn of(state: &StateMachine) -> Self {
         let mut totals = Self::default();
-        for stack in state.stacks().filter(|stack| stack.row.named) {
+        for stack in state.stacks().filter(|stack| stack.row.owns_name) {
             totals.stacks += 1;
             totals.resources += stack.counts.total();
             totals.running += stack.running;

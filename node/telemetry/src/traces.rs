@@ -1,7 +1,8 @@
-//! Traces for OpenTelemetry: a span for each call of a client, and one for each action that follows from it, in the trace that the
-//! client began, or else in one that begins with the call. The log takes the trace from the call to whoever acts.
+//! OpenTelemetry tracing. Each client request gets a span, and so does each action that results
+//! from the request. The spans join the client's trace, or start a new trace if the client sent
+//! none. The Raft log carries the trace context to the engines.
 //!
-//! A member that was given no tracer makes no spans, and passes on what others have begun.
+//! A member without a tracer creates no spans, but still propagates incoming trace context.
 
 use std::{future::Future, sync::OnceLock};
 
@@ -18,30 +19,30 @@ use tonic::{
     metadata::MetadataMap,
 };
 
-/// By which a trace goes from one program to the next: W3C Trace Context.
-const HEADER: &str = "traceparent";
+/// The W3C Trace Context header, which propagates a trace between processes.
+const TRACEPARENT_HEADER: &str = "traceparent";
 
-/// The spans of this process go here.
+/// The process-wide tracer.
 static TRACER: OnceLock<BoxedTracer> = OnceLock::new();
 
 tokio::task_local! {
-    /// The span of the call that is being answered.
-    static AROUND: SpanContext;
+    /// Span context of the request being handled.
+    static CURRENT_SPAN: SpanContext;
 }
 
-/// Has the spans of this process recorded. The first tracer counts.
-pub fn record_with(tracer: BoxedTracer) {
+/// Installs the process-wide tracer. Only the first call has an effect.
+pub fn install_tracer(tracer: BoxedTracer) {
     let _ = TRACER.set(tracer);
 }
 
-/// A call that is about to be answered.
+/// Tracing state of an incoming request.
 pub struct TracedCall {
     span: Option<BoxedSpan>,
-    around: Option<SpanContext>,
+    context: Option<SpanContext>,
 }
 
 impl TracedCall {
-    /// A call of gRPC.
+    /// Starts a span for a gRPC request.
     pub fn grpc<B>(request: &Request<B>) -> Self {
         let path = request.uri().path().trim_start_matches('/');
         let attributes = || {
@@ -52,10 +53,10 @@ impl TracedCall {
                 KeyValue::new("rpc.method", method.to_owned()),
             ]
         };
-        Self::begin(path, request.headers(), attributes)
+        Self::start(path, request.headers(), attributes)
     }
 
-    /// Any other call, such as one of Heat's clients.
+    /// Starts a span for a plain HTTP request, such as a Heat API call.
     ///
     /// `redact` removes secrets from the URL path before the path is recorded.
     pub fn http<B>(request: &Request<B>, redact: fn(&str) -> String) -> Self {
@@ -66,59 +67,61 @@ impl TracedCall {
                 KeyValue::new("url.path", redact(request.uri().path())),
             ]
         };
-        Self::begin(method, request.headers(), attributes)
+        Self::start(method, request.headers(), attributes)
     }
 
-    fn begin(name: &str, headers: &HeaderMap, attributes: impl FnOnce() -> Vec<KeyValue>) -> Self {
-        let shown = headers.get(HEADER).and_then(|shown| shown.to_str().ok());
-        let parent = shown.and_then(read);
-        // A call that this member makes of itself, for a client of Heat's.
-        let parent = parent.or_else(|| AROUND.try_with(SpanContext::clone).ok());
+    fn start(name: &str, headers: &HeaderMap, attributes: impl FnOnce() -> Vec<KeyValue>) -> Self {
+        let header = headers
+            .get(TRACEPARENT_HEADER)
+            .and_then(|header| header.to_str().ok());
+        let parent = header.and_then(parse_traceparent);
+        // Inherit the current span when the member calls itself on behalf of a Heat client.
+        let parent = parent.or_else(|| CURRENT_SPAN.try_with(SpanContext::clone).ok());
         let Some(tracer) = TRACER.get() else {
             return Self {
                 span: None,
-                around: parent,
+                context: parent,
             };
         };
         let span = SpanBuilder::from_name(name.to_owned())
             .with_kind(SpanKind::Server)
             .with_attributes(attributes());
-        let span = tracer.build_with_context(span, &below(parent));
+        let span = tracer.build_with_context(span, &parent_context(parent));
         Self {
-            around: Some(span.span_context().clone()),
+            context: Some(span.span_context().clone()),
             span: Some(span),
         }
     }
 
-    /// Answers it. It ends with the beginning of its answer.
-    pub async fn answer<B, E>(
+    /// Runs the request handler within the span. The span ends when the response starts.
+    pub async fn run<B, E>(
         self,
-        answer: impl Future<Output = Result<Response<B>, E>>,
+        response: impl Future<Output = Result<Response<B>, E>>,
     ) -> Result<Response<B>, E> {
-        let Some(around) = self.around else {
-            return answer.await;
+        let Some(span_context) = self.context else {
+            return response.await;
         };
-        let answer = AROUND.scope(around, answer).await;
-        if let (Some(mut span), Ok(answer)) = (self.span, &answer) {
-            note_answer(&mut span, answer);
+        let response = CURRENT_SPAN.scope(span_context, response).await;
+        if let (Some(mut span), Ok(response)) = (self.span, &response) {
+            record_status(&mut span, response);
         }
-        answer
+        response
     }
 }
 
-/// What a request ended with. What is the caller's own mistake is no error of the service.
-fn note_answer<B>(span: &mut BoxedSpan, answer: &Response<B>) {
-    // An answer that has a body says it there, at its end.
-    let code = answer.headers().get("grpc-status");
+/// Records the response status on `span`. Client errors do not mark the span as failed.
+fn record_status<B>(span: &mut BoxedSpan, response: &Response<B>) {
+    // A gRPC response with a body carries its status in the trailers, so the header may be absent.
+    let code = response.headers().get("grpc-status");
     let code = code.and_then(|code| code.to_str().ok()?.parse::<i64>().ok());
-    let is_fault = match code {
+    let is_server_error = match code {
         Some(code) => {
             span.set_attribute(KeyValue::new("rpc.grpc.status_code", code));
             // Unknown, deadline exceeded, unimplemented, internal, unavailable, data loss.
             matches!(code, 2 | 4 | 12..=15)
         }
         None => {
-            let status = answer.status().as_u16();
+            let status = response.status().as_u16();
             span.set_attribute(KeyValue::new(
                 "http.response.status_code",
                 i64::from(status),
@@ -126,56 +129,62 @@ fn note_answer<B>(span: &mut BoxedSpan, answer: &Response<B>) {
             status >= 500
         }
     };
-    if is_fault {
+    if is_server_error {
         span.set_status(Status::error(""));
     }
 }
 
-/// The trace that the call that is being answered is a part of, for the log. `None`: nobody follows it.
-pub fn current() -> Option<String> {
-    let around = AROUND.try_with(|around| around.is_sampled().then(|| written(around)));
-    around.ok().flatten()
+/// Returns the `traceparent` of the current request, for storing in the log. Returns `None` if the
+/// request is not sampled.
+pub fn current_traceparent() -> Option<String> {
+    let span_context = CURRENT_SPAN.try_with(|span_context| {
+        span_context
+            .is_sampled()
+            .then(|| format_traceparent(span_context))
+    });
+    span_context.ok().flatten()
 }
 
-/// Passes it on with a call to another member.
-pub fn pass_on(metadata: &mut MetadataMap) {
-    let around = AROUND.try_with(written);
-    if let Ok(around) = around
-        && let Ok(around) = around.parse()
+/// Adds the current trace context to a request for another member.
+pub fn propagate(metadata: &mut MetadataMap) {
+    let span_context = CURRENT_SPAN.try_with(format_traceparent);
+    if let Ok(span_context) = span_context
+        && let Ok(span_context) = span_context.parse()
     {
-        metadata.insert(HEADER, around);
+        metadata.insert(TRACEPARENT_HEADER, span_context);
     }
 }
 
-/// The span of something that is done for a call of before, which has left this in the log. `None`: nobody follows it.
-pub fn follow(
+/// Starts a span for work caused by an earlier request, whose `traceparent` was stored in the log.
+/// Returns `None` without a tracer or a valid `trace`.
+pub fn start_child_span(
     trace: Option<&str>,
     name: impl FnOnce() -> String,
     attributes: impl FnOnce() -> Vec<KeyValue>,
 ) -> Option<BoxedSpan> {
     let tracer = TRACER.get()?;
-    let parent = read(trace?)?;
+    let parent = parse_traceparent(trace?)?;
     let span = SpanBuilder::from_name(name())
         .with_kind(SpanKind::Internal)
         .with_attributes(attributes());
-    Some(tracer.build_with_context(span, &below(Some(parent))))
+    Some(tracer.build_with_context(span, &parent_context(Some(parent))))
 }
 
-fn below(parent: Option<SpanContext>) -> Context {
+fn parent_context(parent: Option<SpanContext>) -> Context {
     match parent {
         Some(parent) => Context::new().with_remote_span_context(parent),
         None => Context::new(),
     }
 }
 
-fn written(span: &SpanContext) -> String {
+fn format_traceparent(span: &SpanContext) -> String {
     let (trace, id, flags) = (span.trace_id(), span.span_id(), span.trace_flags());
     format!("00-{trace}-{id}-{:02x}", flags.to_u8())
 }
 
-/// Later versions may say more behind it.
-fn read(shown: &str) -> Option<SpanContext> {
-    let mut parts = shown.trim().split('-');
+/// Parses a `traceparent` header. Versions after `00` may append further fields.
+fn parse_traceparent(header: &str) -> Option<SpanContext> {
+    let mut parts = header.trim().split('-');
     let mut part = |digits: usize| {
         let part = parts.next()?;
         let is_hex = part
@@ -202,20 +211,26 @@ fn read(shown: &str) -> Option<SpanContext> {
 mod tests {
     use super::*;
 
-    const SHOWN: &str = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
+    const EXAMPLE: &str = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
 
     #[test]
-    fn what_is_passed_on_is_what_was_shown() {
-        let context = read(SHOWN).expect("an example of the specification");
+    fn traceparent_round_trips() {
+        let context =
+            parse_traceparent(EXAMPLE).expect("the example from the specification should parse");
         assert!(context.is_sampled() && context.is_remote());
-        assert_eq!(written(&context), SHOWN);
-        let later = format!("01{}-more", &SHOWN[2..]);
-        assert_eq!(read(&later).map(|it| written(&it)).as_deref(), Some(SHOWN));
+        assert_eq!(format_traceparent(&context), EXAMPLE);
+        let later = format!("01{}-more", &EXAMPLE[2..]);
+        assert_eq!(
+            parse_traceparent(&later)
+                .map(|it| format_traceparent(&it))
+                .as_deref(),
+            Some(EXAMPLE)
+        );
     }
 
     #[test]
-    fn what_is_no_trace_begins_none() {
-        for wrong in [
+    fn invalid_traceparent_is_rejected() {
+        for invalid in [
             "",
             "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7",
             "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01-more",
@@ -224,7 +239,7 @@ mod tests {
             "00-00000000000000000000000000000000-00f067aa0ba902b7-01",
             "00-4bf92f3577b34da6a3ce929d0e0e4736-0000000000000000-01",
         ] {
-            assert_eq!(read(wrong), None, "{wrong}");
+            assert_eq!(parse_traceparent(invalid), None, "{invalid}");
         }
     }
 }

@@ -1,12 +1,12 @@
-//! Members listen elsewhere than before, one of them or all at once, and find each other again.
+//! Tests that members find each other after some or all of their addresses change.
 
 use crate::cluster::{config, propose, register, registered, start, until_leading, until_voters};
 use anneal_node::{Config, Member};
 use anneal_test_support::{eventually_async, free_address};
 use tempfile::TempDir;
 
-/// Three voters, the first leading, with a row that says so.
-async fn three(directories: &[TempDir]) -> Vec<Member> {
+/// Starts three voters, with the first as leader, and commits a marker row.
+async fn start_three_voters(directories: &[TempDir]) -> Vec<Member> {
     let first = start(config(directories[0].path(), &[])).await;
     until_leading(first.replica()).await;
     let address = first.address().to_owned();
@@ -21,24 +21,27 @@ fn directories() -> Vec<TempDir> {
     (0..3).map(|_| tempfile::tempdir().unwrap()).collect()
 }
 
-/// Every member is listed where it is, and takes part.
-async fn all_are_found(members: &[Member]) {
+/// Asserts that every member is up to date, reachable and listed at its current address.
+async fn assert_all_reachable(members: &[Member]) {
     let all: Vec<&Member> = members.iter().collect();
     propose(&all, register(2, "after")).await;
     for member in members {
-        eventually_async("it has everything", async || {
+        eventually_async("the member has caught up", async || {
             member.replica().linearize().await.ok()
         })
         .await;
         assert!(registered(member.replica(), 1) && registered(member.replica(), 2));
-        eventually_async("everybody is listed where it is", async || {
-            let listed = member.replica().members().await;
-            let is_there = |other: &Member| {
-                let mut listed = listed.iter();
-                listed.any(|it| it.address == other.address() && it.reachable)
-            };
-            members.iter().all(is_there).then_some(())
-        })
+        eventually_async(
+            "every member is listed at its current address",
+            async || {
+                let listed = member.replica().members().await;
+                let is_listed = |other: &Member| {
+                    let mut listed = listed.iter();
+                    listed.any(|it| it.address == other.address() && it.reachable)
+                };
+                members.iter().all(is_listed).then_some(())
+            },
+        )
         .await;
     }
     for member in members {
@@ -53,9 +56,9 @@ async fn stop(members: Vec<Member>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_that_has_moved_is_found_by_a_leader_that_stays() {
+async fn leader_finds_follower_at_new_address() {
     let directories = directories();
-    let mut members = three(&directories).await;
+    let mut members = start_three_voters(&directories).await;
     let term = members[0].replica().cluster().term;
     let third = members.remove(2);
     let before = third.address().to_owned();
@@ -66,15 +69,15 @@ async fn one_that_has_moved_is_found_by_a_leader_that_stays() {
     };
     members.push(start(moved).await);
     assert_ne!(members[2].address(), before);
-    all_are_found(&members).await;
+    assert_all_reachable(&members).await;
     assert_eq!(members[0].replica().cluster().term, term);
     stop(members).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn all_move_at_once_and_are_told_where_the_others_are() {
+async fn all_members_move_with_configured_peer_addresses() {
     let directories = directories();
-    let members = three(&directories).await;
+    let members = start_three_voters(&directories).await;
     let ids = [0, 1, 2].map(|n: usize| members[n].replica().member_id());
     stop(members).await;
     let addresses = [0, 1, 2].map(|_| free_address());
@@ -90,14 +93,14 @@ async fn all_move_at_once_and_are_told_where_the_others_are() {
             })
         });
     let members = futures_util::future::join_all(starts).await;
-    all_are_found(&members).await;
+    assert_all_reachable(&members).await;
     stop(members).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn all_move_at_once_and_know_where_one_of_them_is() {
+async fn all_members_move_with_one_known_address() {
     let directories = directories();
-    stop(three(&directories).await).await;
+    stop(start_three_voters(&directories).await).await;
     let first = free_address();
     let starts = directories.iter().enumerate().map(|(n, directory)| {
         let (listen, join) = match n {
@@ -110,14 +113,14 @@ async fn all_move_at_once_and_know_where_one_of_them_is() {
         })
     });
     let members = futures_util::future::join_all(starts).await;
-    all_are_found(&members).await;
+    assert_all_reachable(&members).await;
     stop(members).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn members_that_have_changed_places_are_told_apart() {
+async fn members_can_swap_addresses() {
     let directories = directories();
-    let members = three(&directories).await;
+    let members = start_three_voters(&directories).await;
     let addresses = [0, 1, 2].map(|n: usize| members[n].address().to_owned());
     stop(members).await;
     let starts = directories.iter().enumerate().map(|(n, directory)| {
@@ -127,12 +130,12 @@ async fn members_that_have_changed_places_are_told_apart() {
         })
     });
     let members = futures_util::future::join_all(starts).await;
-    all_are_found(&members).await;
+    assert_all_reachable(&members).await;
     stop(members).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn others_are_told_the_advertised_address() {
+async fn peers_use_the_advertised_address() {
     let directories: Vec<_> = (0..2).map(|_| tempfile::tempdir().unwrap()).collect();
     let listen = free_address();
     let advertised = listen.replace("127.0.0.1", "localhost");

@@ -1,4 +1,4 @@
-//! What a certificate tells of its holder, and what is refused as none.
+//! Tests for parsing an `Identity` from a certificate and rejecting malformed input.
 
 use anneal_node::access::certificate::Identity;
 use proptest::prelude::*;
@@ -34,7 +34,7 @@ fn member() -> CertificateParams {
 }
 
 #[test]
-fn a_members_certificate_tells_everything() {
+fn member_certificate_parses_all_fields() {
     let (der, key) = signed(&member());
     let identity = Identity::from_der(&der).expect("a certificate");
     let expected = Identity {
@@ -52,24 +52,24 @@ fn a_members_certificate_tells_everything() {
             .iter()
             .map(|byte| format!("{byte:02x}"))
             .collect(),
-        signed: identity.signed.clone(),
+        tbs_digest: identity.tbs_digest.clone(),
     };
     assert_eq!(identity, expected);
 }
 
 #[test]
-fn another_signature_makes_no_other_certificate() {
+fn changed_signature_keeps_signed_part() {
     let (mut der, _) = signed(&member());
     let before = Identity::from_der(&der).expect("a certificate");
-    // Nothing here checks signatures: the last byte is of one.
+    // The last byte belongs to the signature, which the parser does not verify.
     *der.last_mut().expect("bytes") ^= 1;
     let after = Identity::from_der(&der).expect("a certificate");
-    assert_eq!(after.signed, before.signed);
+    assert_eq!(after.tbs_digest, before.tbs_digest);
     assert_ne!(after.fingerprint, before.fingerprint);
 }
 
 #[test]
-fn one_side_alone_is_told_from_both() {
+fn server_only_and_client_only_usages_are_detected() {
     for (usage, for_servers) in [
         (ExtendedKeyUsagePurpose::ServerAuth, true),
         (ExtendedKeyUsagePurpose::ClientAuth, false),
@@ -83,7 +83,7 @@ fn one_side_alone_is_told_from_both() {
 }
 
 #[test]
-fn an_authority_is_told_from_who_is_none() {
+fn ca_flag_is_detected() {
     for (is_ca, expected) in [
         (IsCa::Ca(BasicConstraints::Unconstrained), true),
         (IsCa::ExplicitNoCa, false),
@@ -96,7 +96,7 @@ fn an_authority_is_told_from_who_is_none() {
 }
 
 #[test]
-fn without_extensions_it_has_no_names_and_serves_both_sides() {
+fn certificate_without_extensions_has_no_names_and_both_usages() {
     let mut parameters = CertificateParams::default();
     parameters.distinguished_name = DistinguishedName::new();
     let identity = Identity::from_der(&signed(&parameters).0).expect("a certificate");
@@ -107,11 +107,11 @@ fn without_extensions_it_has_no_names_and_serves_both_sides() {
 }
 
 #[test]
-fn damaged_or_doubled_names_are_no_identity() {
+fn malformed_or_duplicate_names_are_rejected() {
     const ALTERNATIVE_NAMES: &[u64] = &[2, 5, 29, 17];
     let names =
         |content: &[u8]| CustomExtension::from_oid_content(ALTERNATIVE_NAMES, content.to_vec());
-    // One address of five bytes; text that is none; an extension that is no list.
+    // A five-byte IP address, a URI that is invalid UTF-8, and an extension that is not a sequence.
     let address: &[u8] = &[0x30, 7, 0x87, 5, 1, 2, 3, 4, 5];
     for content in [address, &[0x30, 4, 0x86, 2, 0xff, 0xfe], &[1, 2, 3]] {
         let mut parameters = CertificateParams::default();
@@ -127,7 +127,7 @@ fn damaged_or_doubled_names_are_no_identity() {
 }
 
 #[test]
-fn what_is_cut_off_or_followed_by_more_is_refused() {
+fn truncated_or_trailing_bytes_are_rejected() {
     let (mut der, _) = signed(&member());
     for length in 0..der.len() {
         assert!(Identity::from_der(&der[..length]).is_err(), "{length}");
@@ -135,7 +135,7 @@ fn what_is_cut_off_or_followed_by_more_is_refused() {
     der.push(0);
     let error = Identity::from_der(&der).expect_err("a byte too many");
     assert!(
-        error.to_string().starts_with("more bytes follow"),
+        error.to_string().starts_with("unexpected trailing bytes"),
         "{error}"
     );
 }
@@ -146,7 +146,7 @@ proptest! {
         let (mut der, _) = signed(&member());
         let at = at.index(der.len());
         der[at] = byte;
-        // It may be readable still; it must only come to an end.
+        // The mutated certificate may still parse. Parsing only has to terminate without a panic.
         let _ = Identity::from_der(&der);
         let _ = Identity::from_der(&noise);
     }

@@ -1,4 +1,5 @@
-//! Members compare their states: one that differs ends and says so, and nobody else does, whatever happens to them.
+//! Tests for state digest comparison. A diverged member stops with an error, while restarts,
+//! checkpoints and leader changes never cause a false alarm.
 
 use std::{collections::BTreeMap, path::Path};
 
@@ -13,12 +14,12 @@ use anneal_node::{
 };
 use anneal_provider::Registry;
 use anneal_statemachine::row::{RowKey, RowValue};
-use anneal_test_support::{PATIENCE, eventually_async};
+use anneal_test_support::{TEST_TIMEOUT, eventually_async};
 
-/// Members compare at multiples of this.
-const EVERY: u64 = 256;
+/// Number of log entries between digest comparisons.
+const DIGEST_INTERVAL: u64 = 256;
 
-async fn three(directories: &[tempfile::TempDir]) -> Vec<Member> {
+async fn start_voters(directories: &[tempfile::TempDir]) -> Vec<Member> {
     let first = start(config(directories[0].path(), &[])).await;
     let address = first.address().to_owned();
     let mut members = vec![first];
@@ -29,21 +30,24 @@ async fn three(directories: &[tempfile::TempDir]) -> Vec<Member> {
     members
 }
 
-/// Proposes until the log has come past an index.
-async fn past(index: u64, members: &[&Member]) {
+/// Proposes commands until the applied index exceeds `index`.
+async fn advance_past(index: u64, members: &[&Member]) {
     while members[0].replica().progress().1 <= index {
         propose(members, allocate()).await;
     }
 }
 
-/// Changes a row on disk, as a damaged disk or a wrong build would.
-fn damage(directory: &Path) {
+/// Modifies a row on disk to simulate disk corruption or a faulty build.
+fn corrupt_state(directory: &Path) {
     let store = StateStore::open(&directory.join("state"), &key::FAMILIES).unwrap();
     let (family, key) = (key::family(&RowKey::Cluster), key::encode(&RowKey::Cluster));
-    let bytes = store.get(family, &key).unwrap().expect("it is there");
+    let bytes = store
+        .get(family, &key)
+        .unwrap()
+        .expect("the cluster row should exist");
     let RowValue::Cluster(mut row) = codec::decode_row(&RowKey::Cluster, bytes.into()).unwrap()
     else {
-        panic!("it is another row");
+        panic!("expected a cluster row");
     };
     row.last_member += 1000;
     let mut batch = store.batch();
@@ -52,48 +56,57 @@ fn damage(directory: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_whose_state_differs_ends_and_says_how_to_replace_it() {
+async fn diverged_member_stops_and_explains_replacement() {
     let directories: Vec<_> = (0..3).map(|_| tempfile::tempdir().unwrap()).collect();
-    let mut members = three(&directories).await;
-    let third = members.pop().expect("there are three");
+    let mut members = start_voters(&directories).await;
+    let third = members
+        .pop()
+        .expect("the cluster should have three members");
     propose(&[&members[0], &members[1]], allocate()).await;
     third.replica().linearize().await.unwrap();
     let id = third.replica().member_id();
     third.shutdown().await.unwrap();
-    damage(directories[2].path());
+    corrupt_state(directories[2].path());
     let third = start(config(directories[2].path(), &[])).await;
 
     let rest: Vec<&Member> = members.iter().collect();
-    past(2 * EVERY, &rest).await;
-    let why = tokio::time::timeout(PATIENCE, third.failed()).await;
-    let why = why.expect("it notices");
-    assert!(why.contains("differs from that of the others"), "{why}");
+    advance_past(2 * DIGEST_INTERVAL, &rest).await;
+    let reason = tokio::time::timeout(TEST_TIMEOUT, third.failed()).await;
+    let reason = reason.expect("the member should detect the divergence");
     assert!(
-        why.contains(&format!("anneal cluster remove {id}")),
-        "{why}"
+        reason.contains("differs from that of the others"),
+        "{reason}"
+    );
+    assert!(
+        reason.contains(&format!("anneal cluster remove {id}")),
+        "{reason}"
     );
     drop(third);
     for member in &members {
-        eventually_async("the others know which one it was", async || {
-            let differing = member.replica().differing();
-            (differing.keys().eq([&id])).then_some(())
-        })
+        eventually_async(
+            "the healthy members identify the diverged member",
+            async || {
+                let differing = member.replica().diverged_members();
+                (differing.keys().eq([&id])).then_some(())
+            },
+        )
         .await;
     }
     let again =
         crate::cluster::try_start(config(directories[2].path(), &[]), Registry::empty()).await;
     let refused = again
         .err()
-        .expect("it would go on from the same rows")
+        .expect("a restart on diverged state should fail")
         .to_string();
-    assert!(refused.contains("not to be used again"), "{refused}");
+    assert!(refused.contains("must not be used again"), "{refused}");
     for member in members {
         member.shutdown().await.unwrap();
     }
 }
 
-/// The newest digest that two members have at one index; they are the same wherever both have one.
-fn common(one: &Replica, other: &Replica) -> Option<u64> {
+/// Returns the highest index for which both replicas have a digest. Asserts that the digests match
+/// at every shared index.
+fn newest_common_index(one: &Replica, other: &Replica) -> Option<u64> {
     let other: BTreeMap<u64, u64> = other.digests();
     let both = one.digests().into_iter().filter_map(|(index, digest)| {
         assert_eq!(digest, *other.get(&index)?, "at entry {index}");
@@ -105,7 +118,7 @@ fn common(one: &Replica, other: &Replica) -> Option<u64> {
 async fn until_compared(members: &[&Member], from: u64) {
     for member in &members[1..] {
         eventually_async("both have a digest of the same entry", async || {
-            let newest = common(members[0].replica(), member.replica())?;
+            let newest = newest_common_index(members[0].replica(), member.replica())?;
             (newest >= from).then_some(())
         })
         .await;
@@ -113,7 +126,7 @@ async fn until_compared(members: &[&Member], from: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn states_are_the_same_through_restarts_checkpoints_and_leaders() {
+async fn digests_match_across_restarts_checkpoints_and_elections() {
     let directories: Vec<_> = (0..3).map(|_| tempfile::tempdir().unwrap()).collect();
     let small = |at: usize, join: &[&str]| {
         let mut config = config(directories[at].path(), join);
@@ -125,32 +138,36 @@ async fn states_are_the_same_through_restarts_checkpoints_and_leaders() {
     let address = first.address().to_owned();
     let second = start(small(1, &[&address])).await;
     until_voters(first.replica(), 2).await;
-    for engine in 0..EVERY {
+    for engine in 0..DIGEST_INTERVAL {
         propose(&[&first, &second], register(engine, "before")).await;
     }
-    until_compared(&[&first, &second], EVERY).await;
+    until_compared(&[&first, &second], DIGEST_INTERVAL).await;
 
     eventually_async("the log is purged", async || {
-        (first.replica().cluster().purged_index > EVERY / 2).then_some(())
+        (first.replica().cluster().purged_index > DIGEST_INTERVAL / 2).then_some(())
     })
     .await;
 
-    // It is given a checkpoint, and the digest with it.
+    // The new member receives a checkpoint that includes the digest.
     let third = start(small(2, &[&address])).await;
     until_voters(first.replica(), 3).await;
     assert!(third.replica().cluster().checkpoint_index > 0);
-    past(2 * EVERY, &[&first, &second, &third]).await;
-    until_compared(&[&first, &second, &third], 2 * EVERY).await;
+    advance_past(2 * DIGEST_INTERVAL, &[&first, &second, &third]).await;
+    until_compared(&[&first, &second, &third], 2 * DIGEST_INTERVAL).await;
 
-    // Another leads, and the first comes back.
+    // Force a leader change, then restart the former leader.
     first.shutdown().await.unwrap();
-    past(3 * EVERY, &[&second, &third]).await;
+    advance_past(3 * DIGEST_INTERVAL, &[&second, &third]).await;
     let first = start(small(0, &[])).await;
-    past(4 * EVERY, &[&second, &third, &first]).await;
-    until_compared(&[&second, &third, &first], 4 * EVERY).await;
+    advance_past(4 * DIGEST_INTERVAL, &[&second, &third, &first]).await;
+    until_compared(&[&second, &third, &first], 4 * DIGEST_INTERVAL).await;
     for member in [&first, &second, &third] {
-        assert!(member.replica().differing().is_empty());
-        member.replica().linearize().await.expect("it lives");
+        assert!(member.replica().diverged_members().is_empty());
+        member
+            .replica()
+            .linearize()
+            .await
+            .expect("the member should still be running");
     }
     for member in [third, second, first] {
         member.shutdown().await.unwrap();

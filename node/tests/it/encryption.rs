@@ -1,20 +1,23 @@
-//! What a member writes is encrypted, if it has a key: also what was there before, and what others send.
+//! Tests that a member with a key encrypts all data at rest, including existing data and
+//! checkpoints received from peers.
 
 use std::{
     fs,
     path::{Path, PathBuf},
 };
 
-use crate::cluster::{FAKE, config, propose, register, small_log, start, until_leading};
+use crate::cluster::{
+    FIRST_FAKE_MEMBER, config, propose, register, small_log, start, until_leading,
+};
 use anneal_node::{Config, Member, member::KeySource, replica::Replica};
 use anneal_provider::Registry;
 use anneal_test_support::eventually_async;
 
-/// In the environment of the process that dies: where its member lives.
+/// Environment variable that passes the data directory to the child process.
 #[cfg(feature = "failpoints")]
-const DIRECTORY: &str = "ANNEAL_TEST_ENCRYPTED_DIRECTORY";
+const DIRECTORY_VAR: &str = "ANNEAL_TEST_ENCRYPTED_DIRECTORY";
 const SECRET: &str = "correct-horse-battery-staple";
-/// Enough for a checkpoint and a purge.
+/// Number of entries that triggers a checkpoint and a purge.
 const ENTRIES: u64 = 120;
 
 fn key(letter: char) -> String {
@@ -27,7 +30,7 @@ fn encrypted(directory: &Path, join: &[&str], key: &str) -> Config {
     config
 }
 
-fn with(key: Option<&str>, directory: &Path, join: &[&str]) -> Config {
+fn with_optional_key(key: Option<&str>, directory: &Path, join: &[&str]) -> Config {
     match key {
         Some(key) => encrypted(directory, join, key),
         None => plain(directory, join),
@@ -40,7 +43,7 @@ fn plain(directory: &Path, join: &[&str]) -> Config {
     config
 }
 
-/// The files under a directory that hold the secret.
+/// Returns the files under `directory` that contain the secret in plaintext.
 fn leaks(directory: &Path) -> Vec<PathBuf> {
     let mut leaks = Vec::new();
     for entry in fs::read_dir(directory).unwrap() {
@@ -59,8 +62,8 @@ fn holds_secret(bytes: &[u8]) -> bool {
     bytes.windows(secret.len()).any(|part| part == secret)
 }
 
-/// Has the member write secrets until it has made a checkpoint and purged its log.
-async fn work(member: &Member) {
+/// Writes secrets until the member has taken a checkpoint and purged its log.
+async fn write_secrets(member: &Member) {
     until_leading(member.replica()).await;
     let purged = member.replica().cluster().purged_index;
     for number in 0..ENTRIES {
@@ -75,19 +78,19 @@ async fn work(member: &Member) {
 fn has_secrets(replica: &Replica) -> bool {
     let has = |number| {
         replica.read(|state| {
-            let engine = state.engine(FAKE + number);
+            let engine = state.engine(FIRST_FAKE_MEMBER + number);
             engine.is_some_and(|engine| *engine.row.address == *SECRET)
         })
     };
     (0..30).all(has)
 }
 
-async fn error_of_start(config: Config) -> String {
+async fn start_error(config: Config) -> String {
     let started = crate::cluster::try_start(config, Registry::empty()).await;
-    started.err().expect("it starts").to_string()
+    started.err().expect("the start should fail").to_string()
 }
 
-/// The names of what is in a directory.
+/// Returns the sorted entry names of `directory`.
 fn names(directory: &Path) -> Vec<String> {
     let entries = fs::read_dir(directory).unwrap();
     let names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());
@@ -97,11 +100,11 @@ fn names(directory: &Path) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_secret_is_in_no_byte_of_the_directory() {
+async fn encrypted_directory_contains_no_plaintext_secret() {
     let directory = tempfile::tempdir().unwrap();
     for _ in 0..2 {
         let member = start(encrypted(directory.path(), &[], &key('a'))).await;
-        work(&member).await;
+        write_secrets(&member).await;
         assert_eq!(leaks(directory.path()), Vec::<PathBuf>::new());
         member.shutdown().await.unwrap();
         assert_eq!(leaks(directory.path()), Vec::<PathBuf>::new());
@@ -110,25 +113,25 @@ async fn a_secret_is_in_no_byte_of_the_directory() {
     assert!(has_secrets(member.replica()));
     member.shutdown().await.unwrap();
 
-    for (config, why) in [
+    for (config, reason) in [
         (plain(directory.path(), &[]), "is encrypted"),
         (
             encrypted(directory.path(), &[], &key('b')),
-            "encrypted with another one",
+            "encrypted with a different key",
         ),
         (encrypted(directory.path(), &[], "short"), "at least 32"),
     ] {
-        let error = error_of_start(config).await;
-        assert!(error.contains(why), "{error}");
+        let error = start_error(config).await;
+        assert!(error.contains(reason), "{error}");
         assert!(error.contains("--encryption-key-file"), "{error}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_plain_directory_is_encrypted_once() {
+async fn plaintext_directory_is_encrypted_once() {
     let directory = tempfile::tempdir().unwrap();
     let member = start(plain(directory.path(), &[])).await;
-    work(&member).await;
+    write_secrets(&member).await;
     member.shutdown().await.unwrap();
     for part in ["raft", "state", "checkpoints"] {
         assert!(!leaks(&directory.path().join(part)).is_empty(), "{part}");
@@ -154,13 +157,13 @@ async fn a_plain_directory_is_encrypted_once() {
         until_leading(member.replica()).await;
         assert!(has_secrets(member.replica()));
         member.shutdown().await.unwrap();
-        assert_eq!(names(&state), after, "nothing is copied again");
+        assert_eq!(names(&state), after, "the state should not be copied again");
         assert_eq!(names(&checkpoints), checkpoint);
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_key_is_changed_while_the_member_runs() {
+async fn key_can_be_rotated_while_running() {
     let directory = tempfile::tempdir().unwrap();
     let keys = tempfile::tempdir().unwrap();
     let file = keys.path().join("key");
@@ -170,23 +173,26 @@ async fn a_key_is_changed_while_the_member_runs() {
         ..plain(directory.path(), &[])
     };
     let member = start(with_file()).await;
-    work(&member).await;
+    write_secrets(&member).await;
     let encryption = member.context().encryption.clone();
     assert!(!encryption.reload(false).await.unwrap());
     fs::write(&file, "no key").unwrap();
-    let why = encryption.reload(false).await.unwrap_err().to_string();
-    assert!(why.contains("at least 32"), "{why}");
-    assert!(!encryption.reload(false).await.unwrap(), "it is said once");
+    let reason = encryption.reload(false).await.unwrap_err().to_string();
+    assert!(reason.contains("at least 32"), "{reason}");
+    assert!(
+        !encryption.reload(false).await.unwrap(),
+        "the error should be reported only once"
+    );
 
     fs::write(&file, format!("{}\n{}\n", key('b'), key('a'))).unwrap();
     assert!(encryption.reload(false).await.unwrap());
     assert!(!encryption.reload(true).await.unwrap());
-    work(&member).await;
+    write_secrets(&member).await;
     drop(encryption);
     member.shutdown().await.unwrap();
 
-    let error = error_of_start(encrypted(directory.path(), &[], &key('a'))).await;
-    assert!(error.contains("encrypted with another one"), "{error}");
+    let error = start_error(encrypted(directory.path(), &[], &key('a'))).await;
+    assert!(error.contains("encrypted with a different key"), "{error}");
     fs::write(&file, key('b')).unwrap();
     let member = start(with_file()).await;
     until_leading(member.replica()).await;
@@ -196,20 +202,25 @@ async fn a_key_is_changed_while_the_member_runs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn members_with_other_keys_or_none_take_each_other_s_checkpoints() {
+async fn checkpoints_transfer_between_members_with_different_keys() {
     for first_key in [Some(key('a')), None] {
         let directory = tempfile::tempdir().unwrap();
-        let first = start(with(first_key.as_deref(), directory.path(), &[])).await;
-        work(&first).await;
+        let first = start(with_optional_key(
+            first_key.as_deref(),
+            directory.path(),
+            &[],
+        ))
+        .await;
+        write_secrets(&first).await;
         for other_key in [Some(key('b')), None] {
             let joined = tempfile::tempdir().unwrap();
             let join = [first.address()];
             let other = start(Config {
                 learner: true,
-                ..with(other_key.as_deref(), joined.path(), &join)
+                ..with_optional_key(other_key.as_deref(), joined.path(), &join)
             })
             .await;
-            eventually_async("the checkpoint has come", async || {
+            eventually_async("the checkpoint is installed", async || {
                 has_secrets(other.replica()).then_some(())
             })
             .await;
@@ -221,11 +232,12 @@ async fn members_with_other_keys_or_none_take_each_other_s_checkpoints() {
     }
 }
 
-/// Not a test by itself: the process that dies while it encrypts its directory.
+/// Entry point of the child process that is killed while encrypting its directory. Returns
+/// immediately in a normal test run.
 #[cfg(feature = "failpoints")]
 #[tokio::test(flavor = "multi_thread")]
 async fn process_that_dies() {
-    let Ok(directory) = std::env::var(DIRECTORY) else {
+    let Ok(directory) = std::env::var(DIRECTORY_VAR) else {
         return;
     };
     let _armed = anneal_node::failpoint::arm();
@@ -235,14 +247,14 @@ async fn process_that_dies() {
 
 #[cfg(feature = "failpoints")]
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_dies_while_it_encrypts_its_directory_loses_nothing() {
+async fn crash_during_encryption_loses_no_data() {
     use std::{os::unix::process::ExitStatusExt, process::Command};
 
     let directory = tempfile::tempdir().unwrap();
     let member = start(plain(directory.path(), &[])).await;
-    work(&member).await;
+    write_secrets(&member).await;
     member.shutdown().await.unwrap();
-    // In the order in which it passes them. Each start goes on where the last one died.
+    // Failpoints in execution order. Each start resumes where the previous process was killed.
     for point in [
         "install_unnamed",
         "checkpoint_unflushed",
@@ -251,14 +263,14 @@ async fn a_member_that_dies_while_it_encrypts_its_directory_loses_nothing() {
         "checkpoint_half_removed",
     ] {
         let this = std::env::current_exe().unwrap();
-        let ended = Command::new(this)
+        let output = Command::new(this)
             .args(["encryption::process_that_dies", "--exact", "--nocapture"])
-            .env(DIRECTORY, directory.path())
+            .env(DIRECTORY_VAR, directory.path())
             .env("FAILPOINTS", format!("{point}=return(die)"))
             .output()
             .unwrap();
-        let said = String::from_utf8_lossy(&ended.stderr);
-        assert_eq!(ended.status.signal(), Some(9), "{point}: {said}");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.signal(), Some(9), "{point}: {stderr}");
     }
     let member = start(encrypted(directory.path(), &[], &key('a'))).await;
     until_leading(member.replica()).await;

@@ -1,10 +1,11 @@
-//! Stacks converge on one member: incidents, in one process.
+//! Convergence scenarios on a single in-process member.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::engine::{
-    IMPOSSIBLE, LISTED, World, change, quick, start_alone, submit, until, until_converged,
+    FakeCloud, IMPOSSIBLE, LISTED, change, short_lease_config, start_alone, submit,
+    until_converged, until_status,
 };
 use anneal_proto::v1::{OnFailure, StackOptions, Verb};
 use anneal_statemachine::command::Change;
@@ -12,11 +13,11 @@ use anneal_statemachine::view::{Phase, Status};
 use anneal_test_support::eventually_async;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stack_converges_follows_a_change_and_goes() {
+async fn stack_converges_after_create_update_and_removal() {
     let directory = tempfile::tempdir().unwrap();
     let files = tempfile::tempdir().unwrap();
-    let world = Arc::new(World::new());
-    let member = start_alone(quick(directory.path(), &[], "a"), &world).await;
+    let world = Arc::new(FakeCloud::new());
+    let member = start_alone(short_lease_config(directory.path(), &[], "a"), &world).await;
     let path = files.path().join("config");
     let template = |value: &str| {
         format!(
@@ -47,29 +48,29 @@ resources:
     assert_eq!(
         world.effects_on("untouched"),
         ["create"],
-        "nobody asked for more"
+        "an unchanged resource should not be updated"
     );
 
     let empty = "heat_template_version: 2021-04-16\nresources: {}\n";
     submit(&member, Verb::Update, "web", empty, None).await;
     until_converged(&member, stack).await;
     assert!(!path.exists());
-    assert!(world.things.lock().unwrap().is_empty());
+    assert!(world.objects.lock().unwrap().is_empty());
     member.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_chain_takes_a_few_entries_per_chunk() {
+async fn dependency_chain_needs_few_entries_per_chunk() {
     let directory = tempfile::tempdir().unwrap();
-    let world = Arc::new(World::new());
-    let member = start_alone(quick(directory.path(), &[], "a"), &world).await;
+    let world = Arc::new(FakeCloud::new());
+    let member = start_alone(short_lease_config(directory.path(), &[], "a"), &world).await;
     let mut template = String::from(
         "heat_template_version: 2021-04-16\nresources:\n  r0: { type: OS::Heat::None }\n",
     );
     const LENGTH: u64 = 200;
-    for place in 1..LENGTH {
-        let before = place - 1;
-        template += &format!("  r{place}: {{ type: OS::Heat::None, depends_on: r{before} }}\n");
+    for position in 1..LENGTH {
+        let before = position - 1;
+        template += &format!("  r{position}: {{ type: OS::Heat::None, depends_on: r{before} }}\n");
     }
     let before = member.replica().progress().1;
     let stack = submit(&member, Verb::Create, "chain", &template, None).await;
@@ -84,11 +85,11 @@ async fn a_chain_takes_a_few_entries_per_chunk() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_provider_that_panics_is_no_verdict_and_is_asked_again() {
+async fn provider_panic_is_probed_and_retried() {
     let directory = tempfile::tempdir().unwrap();
-    let world = Arc::new(World::new());
+    let world = Arc::new(FakeCloud::new());
     world.panics.lock().unwrap().push("thing".into());
-    let member = start_alone(quick(directory.path(), &[], "a"), &world).await;
+    let member = start_alone(short_lease_config(directory.path(), &[], "a"), &world).await;
     let template = "
 heat_template_version: 2021-04-16
 resources:
@@ -97,18 +98,18 @@ resources:
     let stack = submit(&member, Verb::Create, "web", template, None).await;
     until_converged(&member, stack).await;
     assert!(
-        !world.looks.lock().unwrap().is_empty(),
-        "it was looked at first"
+        !world.probes.lock().unwrap().is_empty(),
+        "the resource should be probed before the retry"
     );
     assert_eq!(world.effects_on("thing"), ["create"]);
     member.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_thing_changed_behind_our_back_is_seen_and_healed() {
+async fn external_change_is_detected_and_repaired() {
     let directory = tempfile::tempdir().unwrap();
-    let world = Arc::new(World::new());
-    let member = start_alone(quick(directory.path(), &[], "a"), &world).await;
+    let world = Arc::new(FakeCloud::new());
+    let member = start_alone(short_lease_config(directory.path(), &[], "a"), &world).await;
     let template = "
 heat_template_version: 2021-04-16
 resources:
@@ -122,14 +123,14 @@ resources:
     let stack = submit(&member, Verb::Create, "web", template, Some(options)).await;
     until_converged(&member, stack).await;
     {
-        let mut things = world.things.lock().unwrap();
+        let mut things = world.objects.lock().unwrap();
         things.retain(|_, thing| thing.value != "there");
         things
             .values_mut()
             .for_each(|thing| thing.value = "wrong".into());
     }
-    eventually_async("both are mended", async || {
-        let things = world.things.lock().unwrap();
+    eventually_async("both objects are repaired", async || {
+        let things = world.objects.lock().unwrap();
         let values: Vec<&str> = things.values().map(|thing| thing.value.as_str()).collect();
         (values.contains(&"right") && values.contains(&"there")).then_some(())
     })
@@ -137,23 +138,23 @@ resources:
     until_converged(&member, stack).await;
     let quiet = member.replica().progress().1;
     let rounds = world.reads() + 4;
-    eventually_async("both are read twice more", async || {
+    eventually_async("both objects are read two more times", async || {
         (world.reads() >= rounds).then_some(())
     })
     .await;
     assert_eq!(
         member.replica().progress().1,
         quiet,
-        "sameness writes nothing"
+        "reads without drift should not write log entries"
     );
     member.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn things_that_are_answered_together_are_read_together() {
+async fn batched_type_is_read_concurrently() {
     let directory = tempfile::tempdir().unwrap();
-    let world = Arc::new(World::new());
-    let member = start_alone(quick(directory.path(), &[], "a"), &world).await;
+    let world = Arc::new(FakeCloud::new());
+    let member = start_alone(short_lease_config(directory.path(), &[], "a"), &world).await;
     let mut template = "heat_template_version: 2021-04-16\nresources:\n".to_owned();
     for n in 0..LISTED {
         template.push_str(&format!(
@@ -166,7 +167,7 @@ async fn things_that_are_answered_together_are_read_together() {
     };
     let stack = submit(&member, Verb::Create, "web", &template, Some(options)).await;
     until_converged(&member, stack).await;
-    eventually_async("all are read at a time", async || {
+    eventually_async("all objects are read concurrently", async || {
         (world.reads() >= LISTED).then_some(())
     })
     .await;
@@ -174,10 +175,10 @@ async fn things_that_are_answered_together_are_read_together() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stack_that_fails_stops_and_a_mended_one_goes_on() {
+async fn failed_stack_resumes_after_template_is_fixed() {
     let directory = tempfile::tempdir().unwrap();
-    let world = Arc::new(World::new());
-    let member = start_alone(quick(directory.path(), &[], "a"), &world).await;
+    let world = Arc::new(FakeCloud::new());
+    let member = start_alone(short_lease_config(directory.path(), &[], "a"), &world).await;
     let template = |fail: bool| {
         format!(
             "
@@ -196,7 +197,7 @@ resources:
         )
     };
     let stack = submit(&member, Verb::Create, "web", &template(true), None).await;
-    until(&member, stack, Some(Status::Failed)).await;
+    until_status(&member, stack, Some(Status::Failed)).await;
     assert!(world.effects_on("after").is_empty());
     submit(&member, Verb::Update, "web", &template(false), None).await;
     until_converged(&member, stack).await;
@@ -204,15 +205,15 @@ resources:
     member.shutdown().await.unwrap();
 }
 
-/// Options of a stack that goes back when a change fails.
-fn goes_back() -> StackOptions {
+/// Returns stack options that roll back a failed change.
+fn rollback_options() -> StackOptions {
     StackOptions {
         on_failure: OnFailure::Rollback.into(),
         ..StackOptions::default()
     }
 }
 
-/// A stack of one thing.
+/// Returns a template with a single `Test::Thing`.
 fn template(value: &str) -> String {
     format!(
         "
@@ -224,10 +225,10 @@ resources:
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_change_that_fails_goes_back_by_itself() {
+async fn failed_change_is_rolled_back_automatically() {
     let directory = tempfile::tempdir().unwrap();
-    let world = Arc::new(World::new());
-    let member = start_alone(quick(directory.path(), &[], "a"), &world).await;
+    let world = Arc::new(FakeCloud::new());
+    let member = start_alone(short_lease_config(directory.path(), &[], "a"), &world).await;
     let template = |value: &str, path: &str| {
         format!(
             "
@@ -240,12 +241,19 @@ resources:
     };
     let path = directory.path().join("file").display().to_string();
     let good = template("good", &path);
-    let stack = submit(&member, Verb::Create, "web", &good, Some(goes_back())).await;
+    let stack = submit(
+        &member,
+        Verb::Create,
+        "web",
+        &good,
+        Some(rollback_options()),
+    )
+    .await;
     until_converged(&member, stack).await;
     let bad = template("bad", "/proc/nowhere/file");
     submit(&member, Verb::Update, "web", &bad, None).await;
-    eventually_async("it is back", async || {
-        let things = world.things.lock().unwrap();
+    eventually_async("the change is rolled back", async || {
+        let things = world.objects.lock().unwrap();
         let back = things.values().all(|thing| thing.value == "good");
         (back && world.effects_on("thing").len() >= 3).then_some(())
     })
@@ -257,72 +265,79 @@ resources:
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_change_that_fails_goes_back_not_only_the_first() {
+async fn every_failed_change_is_rolled_back() {
     let directory = tempfile::tempdir().unwrap();
-    let world = Arc::new(World::new());
-    let member = start_alone(quick(directory.path(), &[], "a"), &world).await;
+    let world = Arc::new(FakeCloud::new());
+    let member = start_alone(short_lease_config(directory.path(), &[], "a"), &world).await;
     let good = template("good");
-    let stack = submit(&member, Verb::Create, "web", &good, Some(goes_back())).await;
+    let stack = submit(
+        &member,
+        Verb::Create,
+        "web",
+        &good,
+        Some(rollback_options()),
+    )
+    .await;
     until_converged(&member, stack).await;
-    for back_at in [3, 5] {
+    for rollback_revision in [3, 5] {
         submit(&member, Verb::Update, "web", &template(IMPOSSIBLE), None).await;
-        eventually_async("it has gone back", async || {
+        eventually_async("the change is rolled back", async || {
             let revision = member
                 .replica()
                 .read(|machine| machine.stack(stack).map(|stack| stack.row.revision.0));
-            (revision == Some(back_at)).then_some(())
+            (revision == Some(rollback_revision)).then_some(())
         })
         .await;
         until_converged(&member, stack).await;
-        let things = world.things.lock().unwrap();
+        let things = world.objects.lock().unwrap();
         assert!(things.values().all(|thing| thing.value == "good"));
     }
     member.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_rollback_that_comes_due_in_a_pause_follows_when_it_ends() {
+async fn rollback_due_during_pause_runs_after_resume() {
     let directory = tempfile::tempdir().unwrap();
-    let world = Arc::new(World::new());
-    let member = start_alone(quick(directory.path(), &[], "a"), &world).await;
+    let world = Arc::new(FakeCloud::new());
+    let member = start_alone(short_lease_config(directory.path(), &[], "a"), &world).await;
     let stack = submit(
         &member,
         Verb::Create,
         "web",
         &template("good"),
-        Some(goes_back()),
+        Some(rollback_options()),
     )
     .await;
     until_converged(&member, stack).await;
     world.held.lock().unwrap().push("thing".into());
     submit(&member, Verb::Update, "web", &template(IMPOSSIBLE), None).await;
-    eventually_async("the call runs", async || {
+    eventually_async("the call is in progress", async || {
         (world.effects_on("thing").last() == Some(&"refuse")).then_some(())
     })
     .await;
     change(&member, "web", Change::Pause).await;
     world.release();
-    eventually_async("it has failed", async || {
+    eventually_async("the call has failed", async || {
         let running = member.replica().read(|machine| machine.running_in(stack));
         (running == 0).then_some(())
     })
     .await;
-    until(&member, stack, Some(Status::Paused)).await;
+    until_status(&member, stack, Some(Status::Paused)).await;
     change(&member, "web", Change::Resume).await;
     until_converged(&member, stack).await;
     let revision = member
         .replica()
         .read(|machine| machine.stack(stack).map(|stack| stack.row.revision.0));
-    assert_eq!(revision, Some(3), "it went back");
+    assert_eq!(revision, Some(3), "the stack should be rolled back");
     member.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_is_asked_to_stop_lets_what_runs_finish() {
+async fn shutdown_waits_for_running_actions() {
     let directory = tempfile::tempdir().unwrap();
-    let world = Arc::new(World::new());
+    let world = Arc::new(FakeCloud::new());
     world.held.lock().unwrap().push("slow".into());
-    let mut config = quick(directory.path(), &[], "a");
+    let mut config = short_lease_config(directory.path(), &[], "a");
     config.drain_timeout = Duration::from_secs(20);
     let member = start_alone(config.clone(), &world).await;
     let template = "
@@ -332,43 +347,53 @@ resources:
   after: { type: Test::Thing, depends_on: slow, properties: { value: x } }
 ";
     let stack = submit(&member, Verb::Create, "web", template, None).await;
-    eventually_async("the call runs", async || {
+    eventually_async("the call is in progress", async || {
         (!world.effects_on("slow").is_empty()).then_some(())
     })
     .await;
     let mut draining = member.context().draining.subscribe();
     let shutdown = tokio::spawn(member.shutdown());
     draining.wait_for(|draining| *draining).await.unwrap();
-    assert!(!shutdown.is_finished(), "a call is under way");
+    assert!(
+        !shutdown.is_finished(),
+        "shutdown should wait for the running call"
+    );
     world.release();
     shutdown.await.unwrap().unwrap();
-    assert!(world.effects_on("after").is_empty(), "nothing new starts");
-    let again = start_alone(config, &world).await;
-    again.replica().linearize().await.unwrap();
-    let settled = again.replica().read(|machine| {
+    assert!(
+        world.effects_on("after").is_empty(),
+        "no new action should start"
+    );
+    let restarted = start_alone(config, &world).await;
+    restarted.replica().linearize().await.unwrap();
+    let settled = restarted.replica().read(|machine| {
         let slow = machine.resource_named(stack, "slow").unwrap();
         machine.resource(slow).unwrap().phase
     });
     assert_eq!(
         settled,
         Some(Phase::Settled),
-        "what ran has finished and was reported"
+        "the running action should have finished and been reported"
     );
-    until_converged(&again, stack).await;
-    assert_eq!(world.effects_on("slow"), ["create"], "it was made once");
+    until_converged(&restarted, stack).await;
+    assert_eq!(
+        world.effects_on("slow"),
+        ["create"],
+        "expected a single create"
+    );
     assert!(
-        world.looks.lock().unwrap().is_empty(),
-        "nothing was unknown"
+        world.probes.lock().unwrap().is_empty(),
+        "no probe should be needed"
     );
-    again.shutdown().await.unwrap();
+    restarted.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_only_waits_keeps_nothing_else_from_beginning() {
+async fn waiting_calls_do_not_use_engine_capacity() {
     const THINGS: usize = 200;
     let directory = tempfile::tempdir().unwrap();
-    let world = Arc::new(World::new());
-    let mut config = quick(directory.path(), &[], "a");
+    let world = Arc::new(FakeCloud::new());
+    let mut config = short_lease_config(directory.path(), &[], "a");
     config.capacity = 4;
     let member = start_alone(config, &world).await;
     let mut template = "heat_template_version: 2021-04-16\nresources:\n".to_owned();
@@ -379,7 +404,7 @@ async fn what_only_waits_keeps_nothing_else_from_beginning() {
         ));
     }
     let stack = submit(&member, Verb::Create, "web", &template, None).await;
-    eventually_async("all are under way at a time", async || {
+    eventually_async("all calls are in progress concurrently", async || {
         (world.effects.lock().unwrap().len() == THINGS).then_some(())
     })
     .await;

@@ -1,10 +1,11 @@
-//! Engines die, and others go on: incidents, on loopback, in one process.
+//! Recovery from engine failures, with in-process members on loopback.
 
 use std::sync::Arc;
 
 use crate::cluster::until_voters;
 use crate::engine::{
-    World, change, leader, quick, start, start_alone, submit, until, until_converged,
+    FakeCloud, change, leader, short_lease_config, start, start_alone, submit, until_converged,
+    until_status,
 };
 use anneal_proto::v1::Verb;
 use anneal_statemachine::command::Change;
@@ -20,27 +21,27 @@ resources:
 ";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_engine_restarts_and_looks_at_what_it_did_not_finish() {
+async fn restarted_engine_probes_unfinished_action() {
     let directory = tempfile::tempdir().unwrap();
-    let world = Arc::new(World::new());
-    world.stuck.lock().unwrap().push("stuck".into());
-    let member = start_alone(quick(directory.path(), &[], "a"), &world).await;
+    let world = Arc::new(FakeCloud::new());
+    world.hang_after_effect.lock().unwrap().push("stuck".into());
+    let member = start_alone(short_lease_config(directory.path(), &[], "a"), &world).await;
     let stack = submit(&member, Verb::Create, "web", STUCK, None).await;
-    eventually_async("the call is under way", async || {
+    eventually_async("the call is in progress", async || {
         (!world.effects_on("stuck").is_empty()).then_some(())
     })
     .await;
     member.shutdown().await.unwrap();
 
-    let again = start_alone(quick(directory.path(), &[], "a"), &world).await;
-    until_converged(&again, stack).await;
+    let restarted = start_alone(short_lease_config(directory.path(), &[], "a"), &world).await;
+    until_converged(&restarted, stack).await;
     assert_eq!(
         world.effects_on("stuck"),
         ["create"],
-        "it was seen, and not made twice"
+        "the probe should prevent a second create"
     );
     assert_eq!(world.effects_on("after"), ["create"]);
-    again.shutdown().await.unwrap();
+    restarted.shutdown().await.unwrap();
 }
 
 const TIED: &str = "
@@ -50,13 +51,22 @@ resources:
   tie: { type: Test::Tie, properties: { value: { get_attr: [thing, value] } } }
 ";
 
-/// An engine ends before it has made the thing that the tie was to follow.
-async fn lose_thing_and_tie(directory: &std::path::Path, world: &Arc<World>) -> StackId {
-    world.idle.lock().unwrap().push("thing".into());
-    let member = start_alone(quick(directory, &[], "a"), world).await;
+/// Stops the engine before `thing`, a dependency of `tie`, is created.
+async fn interrupt_before_create(directory: &std::path::Path, world: &Arc<FakeCloud>) -> StackId {
+    world
+        .hang_before_effect
+        .lock()
+        .unwrap()
+        .push("thing".into());
+    let member = start_alone(short_lease_config(directory, &[], "a"), world).await;
     let stack = submit(&member, Verb::Create, "web", TIED, None).await;
-    eventually_async("the call is under way", async || {
-        world.idle.lock().unwrap().is_empty().then_some(())
+    eventually_async("the call is in progress", async || {
+        world
+            .hang_before_effect
+            .lock()
+            .unwrap()
+            .is_empty()
+            .then_some(())
     })
     .await;
     member.shutdown().await.unwrap();
@@ -64,31 +74,31 @@ async fn lose_thing_and_tie(directory: &std::path::Path, world: &Arc<World>) -> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_to_be_built_on_something_that_was_never_made_is_made_with_it() {
+async fn dependent_of_lost_create_is_created_after_restart() {
     let directory = tempfile::tempdir().unwrap();
-    let world = Arc::new(World::new());
-    let stack = lose_thing_and_tie(directory.path(), &world).await;
-    let again = start_alone(quick(directory.path(), &[], "a"), &world).await;
-    until_converged(&again, stack).await;
+    let world = Arc::new(FakeCloud::new());
+    let stack = interrupt_before_create(directory.path(), &world).await;
+    let restarted = start_alone(short_lease_config(directory.path(), &[], "a"), &world).await;
+    until_converged(&restarted, stack).await;
     assert_eq!(world.effects_on("thing"), ["create"]);
     assert_eq!(world.effects_on("tie"), ["create"]);
-    again.shutdown().await.unwrap();
+    restarted.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_never_made_does_not_hold_up_the_deletion_of_its_stack() {
+async fn uncreated_resource_does_not_block_stack_deletion() {
     let directory = tempfile::tempdir().unwrap();
-    let world = Arc::new(World::new());
-    let stack = lose_thing_and_tie(directory.path(), &world).await;
-    let again = start_alone(quick(directory.path(), &[], "a"), &world).await;
-    change(&again, "web", Change::Delete { base: None }).await;
-    until(&again, stack, None).await;
+    let world = Arc::new(FakeCloud::new());
+    let stack = interrupt_before_create(directory.path(), &world).await;
+    let restarted = start_alone(short_lease_config(directory.path(), &[], "a"), &world).await;
+    change(&restarted, "web", Change::Delete { base: None }).await;
+    until_status(&restarted, stack, None).await;
     assert_eq!(world.effects_on("tie"), [""; 0]);
-    again.shutdown().await.unwrap();
+    restarted.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_made_with_a_value_that_was_lost_with_it_is_not_made_again() {
+async fn object_is_not_recreated_when_its_inline_input_is_lost() {
     const VALUED: &str = "
 heat_template_version: 2021-04-16
 resources:
@@ -96,41 +106,49 @@ resources:
   tie: { type: Test::Tie, properties: { value: { get_attr: [word, value] } } }
 ";
     let directory = tempfile::tempdir().unwrap();
-    let world = Arc::new(World::new());
-    world.stuck.lock().unwrap().push("tie".into());
-    let member = start_alone(quick(directory.path(), &[], "a"), &world).await;
+    let world = Arc::new(FakeCloud::new());
+    world.hang_after_effect.lock().unwrap().push("tie".into());
+    let member = start_alone(short_lease_config(directory.path(), &[], "a"), &world).await;
     let stack = submit(&member, Verb::Create, "web", VALUED, None).await;
-    eventually_async("the call is under way", async || {
+    eventually_async("the call is in progress", async || {
         (!world.effects_on("tie").is_empty()).then_some(())
     })
     .await;
     member.shutdown().await.unwrap();
 
-    let again = start_alone(quick(directory.path(), &[], "a"), &world).await;
-    until_converged(&again, stack).await;
+    let restarted = start_alone(short_lease_config(directory.path(), &[], "a"), &world).await;
+    until_converged(&restarted, stack).await;
     assert_eq!(world.effects_on("tie"), ["create"]);
-    again.shutdown().await.unwrap();
+    restarted.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_engine_dies_mid_create_and_another_looks_first() {
+async fn another_engine_probes_after_crash_during_create() {
     let directories: Vec<_> = (0..3).map(|_| tempfile::tempdir().unwrap()).collect();
-    let world = Arc::new(World::new());
-    let first = start_alone(quick(directories[0].path(), &[], "a"), &world).await;
+    let world = Arc::new(FakeCloud::new());
+    let first = start_alone(short_lease_config(directories[0].path(), &[], "a"), &world).await;
     let address = first.address().to_owned();
-    let second = start(quick(directories[1].path(), &[&address], "b"), &world).await;
-    let third = start(quick(directories[2].path(), &[&address], "c"), &world).await;
+    let second = start(
+        short_lease_config(directories[1].path(), &[&address], "b"),
+        &world,
+    )
+    .await;
+    let third = start(
+        short_lease_config(directories[2].path(), &[&address], "c"),
+        &world,
+    )
+    .await;
     until_voters(first.replica(), 3).await;
     let members = [&first, &second, &third];
-    eventually_async("three engines are there", async || {
+    eventually_async("three engines are registered", async || {
         let engines = first.replica().read(|machine| machine.engines().count());
         (engines == 3).then_some(())
     })
     .await;
-    world.stuck.lock().unwrap().push("stuck".into());
+    world.hang_after_effect.lock().unwrap().push("stuck".into());
     let leading = leader(&members).await;
     let stack = submit(leading, Verb::Create, "web", STUCK, None).await;
-    let holder = eventually_async("the call is under way", async || {
+    let holder = eventually_async("the call is in progress", async || {
         let held = leading.replica().read(|machine| {
             machine
                 .engines()
@@ -161,7 +179,7 @@ async fn an_engine_dies_mid_create_and_another_looks_first() {
     assert_eq!(
         world.effects_on("stuck"),
         ["create"],
-        "it was seen, and not made twice"
+        "the probe should prevent a second create"
     );
     assert_eq!(world.effects_on("after"), ["create"]);
     for member in survivors {
@@ -169,18 +187,18 @@ async fn an_engine_dies_mid_create_and_another_looks_first() {
     }
 }
 
-/// The member ends at once: what it runs is not waited for.
+/// Stops the member immediately, without draining its running actions.
 async fn crash(member: anneal_node::Member) {
     member.replica().clone().stop().await.unwrap();
     drop(member);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_stops_and_ends_before_its_files_are_closed_loses_nothing() {
+async fn exit_before_files_are_closed_loses_no_data() {
     let directory = tempfile::tempdir().unwrap();
-    let world = Arc::new(World::new());
+    let world = Arc::new(FakeCloud::new());
     let home = directory.path().join("member");
-    let member = start_alone(quick(&home, &[], "a"), &world).await;
+    let member = start_alone(short_lease_config(&home, &[], "a"), &world).await;
     let template = "
 heat_template_version: 2021-04-16
 resources:
@@ -191,13 +209,13 @@ resources:
     let still_open = member.replica().clone();
     member.shutdown().await.unwrap();
 
-    // What is on disk now is what a process would leave that ends here.
+    // Copy the files while they are still open, as if the process had exited here.
     let left = directory.path().join("left");
     copy(&home, &left);
-    let again = start_alone(quick(&left, &[], "a"), &world).await;
-    until_converged(&again, stack).await;
+    let restarted = start_alone(short_lease_config(&left, &[], "a"), &world).await;
+    until_converged(&restarted, stack).await;
     assert_eq!(world.effects_on("thing"), ["create"]);
-    again.shutdown().await.unwrap();
+    restarted.shutdown().await.unwrap();
     drop(still_open);
 }
 

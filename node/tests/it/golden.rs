@@ -1,7 +1,7 @@
-//! The durable format, pinned: what was written once is read for ever.
+//! Golden tests for the durable format. Data written by any release must remain readable.
 //!
-//! Each line of a file in `golden/` is a name and the bytes that a release has written. A line is never changed or removed; a new
-//! kind of command or row adds one, which `BLESS=1` writes.
+//! Each line of a file in `golden/` holds a sample name and the bytes that a release wrote. Never
+//! change or remove a line. Run with `BLESS=1` to add the line for a new kind of command or row.
 
 use std::{collections::BTreeSet, env, fmt::Debug, fs, path::Path};
 
@@ -12,29 +12,30 @@ use bytes::Bytes;
 use prost::Message;
 use prost_reflect::{DescriptorPool, DynamicMessage, Value};
 
-/// What the first release wrote otherwise than later ones do, which read it as ever: it left out some settings.
-const WRITTEN_BY_THE_FIRST_ONLY: [&str; 3] = ["cluster", "cluster_forgetting", "cluster_settings"];
-/// No bytes at all, in a file.
-const NONE: &str = "-";
+/// Samples in the first release's encoding, which omitted some settings. Later releases decode
+/// these samples but encode them differently.
+const DECODE_ONLY_SAMPLES: [&str; 3] = ["cluster", "cluster_forgetting", "cluster_settings"];
+/// Represents an empty byte string in a golden file.
+const EMPTY: &str = "-";
 
 fn hex(bytes: &[u8]) -> String {
     if bytes.is_empty() {
-        return NONE.into();
+        return EMPTY.into();
     }
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn bytes(hex: &str) -> Bytes {
-    let digits: Vec<char> = hex.replace(NONE, "").chars().collect();
+    let digits: Vec<char> = hex.replace(EMPTY, "").chars().collect();
     let byte = |pair: &[char]| {
         u8::from_str_radix(&pair.iter().collect::<String>(), 16).expect("two digits")
     };
     digits.chunks(2).map(byte).collect()
 }
 
-/// Holds every sample against its line in this file: written as before, and read as it is. With `BLESS` set, adds the lines
-/// that are missing, and changes none.
-fn hold<T: Debug + PartialEq>(
+/// Checks that each sample encodes to its line in `file` and decodes back to the same value. With
+/// `BLESS` set, appends missing lines but never changes existing lines.
+fn check_golden<T: Debug + PartialEq>(
     file: &str,
     samples: &[Sample<T>],
     write: impl Fn(&T) -> Vec<u8>,
@@ -50,13 +51,13 @@ fn hold<T: Debug + PartialEq>(
         match lines.into_iter().find(|(known, _)| known == name) {
             None => missing.push(format!("{name} {written}\n")),
             Some((_, known)) => {
-                if !WRITTEN_BY_THE_FIRST_ONLY.contains(name) {
-                    assert_eq!(known, written, "{name} is written differently than before");
+                if !DECODE_ONLY_SAMPLES.contains(name) {
+                    assert_eq!(known, written, "the encoding of {name} has changed");
                 }
                 assert_eq!(
                     &read(value, bytes(known)),
                     value,
-                    "{name} is read as something else"
+                    "{name} decodes to a different value"
                 );
             }
         }
@@ -73,13 +74,13 @@ fn hold<T: Debug + PartialEq>(
     let names: BTreeSet<_> = samples.iter().map(|sample| sample.name).collect();
     for line in golden.lines() {
         let name = line.split(' ').next().unwrap_or_default();
-        assert!(names.contains(name), "nothing reads {name} any more");
+        assert!(names.contains(name), "golden line {name} has no sample");
     }
 }
 
 #[test]
-fn commands_are_written_and_read_as_ever() {
-    hold(
+fn commands_match_golden_bytes() {
+    check_golden(
         "commands.txt",
         &commands::all(),
         |command| codec::encode_command(command).to_vec(),
@@ -88,7 +89,7 @@ fn commands_are_written_and_read_as_ever() {
 }
 
 #[test]
-fn every_kind_of_command_has_a_sample() {
+fn every_command_kind_has_a_sample() {
     let pool = DescriptorPool::decode(anneal_proto::DESCRIPTORS).unwrap();
     let command = pool.get_message_by_name("anneal.log.v1.Command").unwrap();
     let kinds = command.oneofs().find(|oneof| oneof.name() == "kind");
@@ -98,21 +99,21 @@ fn every_kind_of_command_has_a_sample() {
     });
     let samples: Vec<_> = samples.collect();
     for kind in kinds.expect("a command has a kind").fields() {
-        let has_one = samples.iter().any(|sample| sample.has_field(&kind));
-        assert!(has_one, "samples/commands.rs has no {}", kind.name());
+        let has_sample = samples.iter().any(|sample| sample.has_field(&kind));
+        assert!(has_sample, "samples/commands.rs has no {}", kind.name());
     }
 }
 
 #[test]
-fn rows_and_their_keys_are_written_and_read_as_ever() {
+fn rows_and_keys_match_golden_bytes() {
     let samples = rows::all();
-    hold(
+    check_golden(
         "rows.txt",
         &samples,
         |(_, value)| codec::encode_row(value).to_vec(),
         |(key, _), bytes| (key.clone(), codec::decode_row(key, bytes).unwrap()),
     );
-    hold(
+    check_golden(
         "keys.txt",
         &samples,
         |(key, _)| codec::key::encode(key),
@@ -121,8 +122,8 @@ fn rows_and_their_keys_are_written_and_read_as_ever() {
 }
 
 #[test]
-fn events_are_written_and_read_as_ever() {
-    hold(
+fn events_match_golden_bytes() {
+    check_golden(
         "events.txt",
         &events::all(),
         |event| codec::encode_events(&[event]),
@@ -135,17 +136,17 @@ fn events_are_written_and_read_as_ever() {
 }
 
 #[test]
-fn events_of_one_entry_are_written_and_read_as_ever() {
-    hold(
+fn event_batches_match_golden_bytes() {
+    check_golden(
         "entry_events.txt",
-        &events::of_one_entry(),
+        &events::entry_batches(),
         |events| codec::encode_events(&events.iter().collect::<Vec<_>>()),
         |events, bytes| codec::decode_events(&codec::event_key(&events[0]), bytes).unwrap(),
     );
 }
 
 #[test]
-fn events_of_one_entry_are_in_rows_of_their_stacks_and_none_is_lost() {
+fn entry_events_are_split_into_rows_by_stack_without_loss() {
     let sample = events::all().remove(0).value;
     let events: Vec<_> = (0..300)
         .map(|ordinal| anneal_statemachine::event::Event {
@@ -160,14 +161,14 @@ fn events_of_one_entry_are_in_rows_of_their_stacks_and_none_is_lost() {
         rows += 1;
         found.extend(codec::decode_events(&key, row.into()).unwrap());
     }
-    assert_eq!(rows, 6, "five of the stack, one of the cluster");
+    assert_eq!(rows, 6, "expected five stack rows and one cluster row");
     found.sort_by_key(|event| event.ordinal);
     assert_eq!(found, events);
 }
 
 #[test]
-fn log_records_are_written_and_read_as_ever() {
-    hold(
+fn log_records_match_golden_bytes() {
+    check_golden(
         "records.txt",
         &entries::all(),
         |entry| codec::raft::record(entry).to_vec(),
@@ -176,31 +177,33 @@ fn log_records_are_written_and_read_as_ever() {
 }
 
 #[test]
-fn a_command_of_a_newer_release_is_refused_and_not_skipped() {
-    // A field that no release has used for a kind of command: 2047, an empty message.
+fn unknown_command_kind_is_rejected() {
+    // An empty message in field 2047, which no release uses as a command kind.
     let newer = Bytes::from_static(&[0x08, 0x01, 0xfa, 0x7f, 0x00]);
     assert!(codec::decode_command(newer).is_err());
 }
 
-/// Puts a field that no release has used, 2047 with nothing in it, into a message or the n-th one within it.
-fn spoil(message: &mut DynamicMessage, n: &mut usize) -> bool {
+/// Inserts an unknown empty field (2047) into the `n`-th message in depth-first order, where 0 is
+/// `message` itself. Returns `false` if `n` is out of range.
+fn insert_unknown_field(message: &mut DynamicMessage, n: &mut usize) -> bool {
     if *n == 0 {
         message.merge(&[0xfa, 0x7f, 0x00][..]).unwrap();
         return true;
     }
     *n -= 1;
     message.fields_mut().any(|(_, value)| match value {
-        Value::Message(inner) => spoil(inner, n),
+        Value::Message(inner) => insert_unknown_field(inner, n),
         Value::List(list) => list.iter_mut().any(|item| match item {
-            Value::Message(inner) => spoil(inner, n),
+            Value::Message(inner) => insert_unknown_field(inner, n),
             _ => false,
         }),
         _ => false,
     })
 }
 
-/// Reads a message with an unknown field anywhere in it; returns at how many places there could be one.
-fn refused_anywhere<T: Debug>(
+/// Asserts that decoding fails with an unknown field at any nesting position. Returns the number of
+/// positions tested.
+fn assert_rejects_unknown_fields<T: Debug>(
     message: &str,
     bytes: &[u8],
     read: impl Fn(Bytes) -> Result<T, codec::DecodeError>,
@@ -209,25 +212,25 @@ fn refused_anywhere<T: Debug>(
     let message = format!("anneal.log.v1.{message}");
     let descriptor = pool
         .get_message_by_name(&message)
-        .expect("it is one of ours");
-    let mut places = 0;
+        .expect("the message type should exist");
+    let mut positions = 0;
     loop {
-        let mut spoilt = DynamicMessage::decode(descriptor.clone(), bytes).unwrap();
-        if !spoil(&mut spoilt, &mut places.clone()) {
-            return places;
+        let mut mutated = DynamicMessage::decode(descriptor.clone(), bytes).unwrap();
+        if !insert_unknown_field(&mut mutated, &mut positions.clone()) {
+            return positions;
         }
-        let read = read(spoilt.encode_to_vec().into());
-        assert!(read.is_err(), "{message}, place {places}: {read:?}");
-        places += 1;
+        let read = read(mutated.encode_to_vec().into());
+        assert!(read.is_err(), "{message}, position {positions}: {read:?}");
+        positions += 1;
     }
 }
 
 #[test]
-fn what_a_newer_release_says_beside_the_rest_is_never_dropped() {
-    let mut places = 0;
+fn unknown_fields_are_rejected_at_any_depth() {
+    let mut positions = 0;
     for Sample { value, .. } in commands::all() {
         let bytes = codec::encode_command(&value);
-        places += refused_anywhere("Command", &bytes, codec::decode_command);
+        positions += assert_rejects_unknown_fields("Command", &bytes, codec::decode_command);
     }
     for Sample { value, .. } in rows::all() {
         let (key, value) = value;
@@ -237,33 +240,33 @@ fn what_a_newer_release_says_beside_the_rest_is_never_dropped() {
             RowValue::Resource(_) => "ResourceRow",
             RowValue::Instance(_) => "InstanceRow",
             RowValue::Attribute(_) => "AttributeRow",
-            RowValue::Trouble(_) => "TroubleRow",
+            RowValue::Retry(_) => "TroubleRow",
             RowValue::Definition(_) => "DefinitionRow",
             RowValue::Engine(_) => "EngineRow",
             RowValue::Request(_) => "AnswerRow",
             RowValue::Revision(_) => "RevisionRow",
-            RowValue::Past(_) => "PastRow",
+            RowValue::Undo(_) => "PastRow",
             RowValue::Stage(_) => "StageRow",
             RowValue::Staged(_) => "StagedRow",
             RowValue::Tombstone(_) => "TombstoneRow",
             RowValue::Token(_) => "AccessToken",
             RowValue::RevokedCertificate(_) => "RevokedCertificate",
             RowValue::Signal(_) => "SignalRow",
-            RowValue::Gone(_) => "GoneRow",
-            RowValue::Asked(_) => "AskedRow",
+            RowValue::DeletedStack(_) => "GoneRow",
+            RowValue::Audit(_) => "AskedRow",
             RowValue::Private(_)
             | RowValue::Properties(_)
             | RowValue::Blob(_)
             | RowValue::Type(_) => continue,
         };
         let read = |bytes| codec::decode_row(&key, bytes);
-        places += refused_anywhere(message, &codec::encode_row(&value), read);
+        positions += assert_rejects_unknown_fields(message, &codec::encode_row(&value), read);
     }
-    for Sample { value, .. } in events::of_one_entry() {
+    for Sample { value, .. } in events::entry_batches() {
         let key = codec::event_key(&value[0]);
         let bytes = codec::encode_events(&value.iter().collect::<Vec<_>>());
         let read = |bytes| codec::decode_events(&key, bytes);
-        places += refused_anywhere("EventRow", &bytes, read);
+        positions += assert_rejects_unknown_fields("EventRow", &bytes, read);
     }
-    assert!(places > 300, "only {places}");
+    assert!(positions > 300, "only {positions} positions were tested");
 }

@@ -1,4 +1,4 @@
-//! Which members a group keeps, and which signals scale it, on a one-member cluster.
+//! Tests for group member selection and scaling signals on a single-member cluster.
 
 mod unrequested;
 
@@ -8,7 +8,7 @@ use anneal_client::{Read, ResourceName, StackName, Submission, v1};
 use anneal_test_support::eventually_async;
 use serde_json::{Value, json};
 
-use crate::service::{World, file, id, template, up};
+use crate::service::{TestServer, file, id, template, up};
 
 const STACK: &str = "web";
 
@@ -79,18 +79,18 @@ fn resource(name: &str) -> ResourceName {
     ResourceName::new(StackName::new(STACK), name)
 }
 
-struct Fixture(World);
+struct Fixture(TestServer);
 
 impl Fixture {
     async fn new() -> Self {
-        let world = World::with(|config| config.settings.conflict_attempts = 1).await;
+        let world = TestServer::with(|config| config.settings.conflict_attempts = 1).await;
         fs::create_dir(world.path("members")).unwrap();
         Self(world)
     }
 
     async fn with(body: &str) -> Self {
         let fixture = Self::new().await;
-        fixture.apply(&fixture.whole(body)).await;
+        fixture.apply(&fixture.submission(body)).await;
         fixture
     }
 
@@ -99,7 +99,7 @@ impl Fixture {
         path.display().to_string()
     }
 
-    fn whole(&self, body: &str) -> Submission {
+    fn submission(&self, body: &str) -> Submission {
         let home = self.0.path("members").display().to_string();
         let mut submission = up(STACK, &template(body));
         let member = template(&MEMBER.replace("HOME", &home));
@@ -109,7 +109,7 @@ impl Fixture {
 
     async fn apply(&self, submission: &Submission) -> v1::SubmitReply {
         let reply = self.0.client.submit(submission).await.unwrap();
-        self.0.converges(STACK, &reply).await;
+        self.0.wait_converged(STACK, &reply).await;
         reply
     }
 
@@ -152,15 +152,15 @@ impl Fixture {
         sent.unwrap();
     }
 
-    /// Waits until the leader has judged the signals sent so far. It goes through stacks in order
-    /// of creation, so it has done so once it has scaled a newer stack.
+    /// Waits until the leader has processed all signals sent so far. The leader visits stacks in
+    /// creation order, so scaling a newer stack acts as a barrier.
     async fn flush_signals(&self) {
         let name = format!("probe-{}", id());
         let probe = scaling_group(1).replace(
             "{ type: member.yaml, properties: { delay: { get_param: delay } } }",
             "{ type: OS::Heat::None }",
         );
-        self.0.converged(&name, &template(&probe)).await;
+        self.0.up_and_converge(&name, &template(&probe)).await;
         let more = ResourceName::new(StackName::new(&name), "more");
         let sent = self.0.client.signal_resource(&id(), &more, "", "{}").await;
         sent.unwrap();
@@ -208,11 +208,11 @@ async fn shrinking_by_update_patch_or_signal_removes_the_failed_member() {
     let stack = Fixture::with(&scaling_group(2)).await;
     for (failing, revision) in [("g-2", 2), ("g-3", 4), ("g-4", 6)] {
         fs::write(stack.path(failing), "foreign").unwrap();
-        let grow = stack.whole(&scaling_group(3));
+        let grow = stack.submission(&scaling_group(3));
         stack.0.client.submit(&grow).await.unwrap();
         stack.wait_for(revision, "failed").await;
         match failing {
-            "g-2" => drop(stack.apply(&stack.whole(&scaling_group(2))).await),
+            "g-2" => drop(stack.apply(&stack.submission(&scaling_group(2))).await),
             "g-3" => drop(stack.apply(&patch(&json!({ "size": 2 }))).await),
             _ => stack.signal("less").await,
         }
@@ -268,7 +268,11 @@ async fn removal_by_stack_id_works_in_a_patch_and_an_unknown_entry_warns() {
     assert_eq!(stack.apply(&remove).await.warnings, []);
     assert_eq!(stack.members(), "g-1 g-2");
     let grown = stack.apply(&patch(&json!({ "size": 3 }))).await;
-    assert_eq!(grown.warnings, [], "the entry has removed its member");
+    assert_eq!(
+        grown.warnings,
+        [],
+        "an entry that has removed its member should not warn"
+    );
     assert_eq!(stack.members(), "g-1 g-2 g-3");
 
     let typo = patch(&json!({ "gone": ["typo"] }));
@@ -284,7 +288,7 @@ async fn removal_by_stack_id_works_in_a_patch_and_an_unknown_entry_warns() {
 async fn removal_by_reference_works_inside_templates_and_groups() {
     let stack = Fixture::new().await;
     let outer = |gone: &str| {
-        let mut submission = stack.whole(&format!(
+        let mut submission = stack.submission(&format!(
             "resources:
   outer:
     type: OS::Heat::ResourceGroup
@@ -313,19 +317,19 @@ async fn removed_members_stay_removed_when_the_count_is_deferred_or_the_group_is
     stack
         .0
         .client
-        .submit(&stack.whole(&deferred))
+        .submit(&stack.submission(&deferred))
         .await
         .unwrap();
     stack.wait_for(4, "converged").await;
     assert_eq!(stack.members(), "g-1 g-2");
     let renamed = literal.replace("  g:", "  h:") + "moved: { g: h }\n";
-    stack.apply(&stack.whole(&renamed)).await;
+    stack.apply(&stack.submission(&renamed)).await;
     assert_eq!(stack.members(), "h-1 h-2");
     assert_eq!(stack.instance("h/2/slow").await, survivor);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn group_cooldown_applies_to_policies_without_one() {
+async fn group_cooldown_applies_to_policies_without_cooldown() {
     let stack = Fixture::with(&scaling_group(1)).await;
     stack.apply(&patch(&json!({ "cooldown": 3600 }))).await;
     stack.signal("more").await;
@@ -343,7 +347,7 @@ async fn group_cooldown_applies_to_policies_without_one() {
 #[tokio::test(flavor = "multi_thread")]
 async fn signals_during_scaling_are_ignored() {
     let stack = Fixture::new().await;
-    let mut submission = stack.whole(&scaling_group(1));
+    let mut submission = stack.submission(&scaling_group(1));
     let hooks =
         "resource_registry: {resources: {g: {'1': {file: {hooks: [pre-create, pre-delete]}}}}}";
     submission.environments = vec![file("hooks.yaml", hooks)];

@@ -1,4 +1,4 @@
-//! A cluster's feature level: who gets it when, and who is kept out.
+//! Tests for raising the cluster's feature level and rejecting incompatible releases.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -21,7 +21,7 @@ use anneal_node::{
     storage::{
         directory::DataDirectory,
         log::LogStore,
-        state::{Position, StateStore},
+        state::{AppliedPosition, StateStore},
     },
 };
 use anneal_proto::log::v1::Identity;
@@ -35,8 +35,8 @@ use anneal_statemachine::{
 use anneal_test_support::eventually_async;
 use openraft::storage::RaftLogStorageExt;
 
-/// What the first release leaves of a cluster that it has just founded.
-async fn founded_by_first_release(directory: &Path) {
+/// Writes the data directory that the first release leaves after bootstrapping a cluster.
+async fn bootstrap_as_first_release(directory: &Path) {
     let directory = DataDirectory::open(directory).unwrap();
     let mut log = LogStore::open(&directory.log(), 1 << 20).unwrap();
     log.set_identity(&Identity {
@@ -76,55 +76,55 @@ fn level(member: &Member) -> u32 {
         .read(anneal_statemachine::StateMachine::feature_level)
 }
 
-/// Only a person raises the level.
-fn by_hand(directory: &Path, join: &[&str]) -> Config {
+/// Returns a configuration that disables automatic feature level upgrades.
+fn manual_upgrade_config(directory: &Path, join: &[&str]) -> Config {
     Config {
         raise_level_after: None,
         ..config(directory, join)
     }
 }
 
-fn other_settings() -> Settings {
+fn custom_settings() -> Settings {
     Settings {
         items_per_entry: 7,
-        tells_per_entry: 9,
+        notifications_per_entry: 9,
         ..Settings::default()
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_founds_a_cluster_says_all_settings_and_everybody_goes_by_them() {
+async fn bootstrap_settings_apply_to_all_members() {
     let directories: Vec<_> = (0..2).map(|_| tempfile::tempdir().unwrap()).collect();
-    let mut founding = config(directories[0].path(), &[]);
-    founding.settings = other_settings();
-    let first = start(founding).await;
+    let mut bootstrap = config(directories[0].path(), &[]);
+    bootstrap.settings = custom_settings();
+    let first = start(bootstrap).await;
     assert_eq!(level(&first), NEWEST);
     assert_eq!(format(directories[0].path()), format!("{}\n", NEWEST + 1));
     let settings = |member: &Member| member.replica().read(|state| state.settings().clone());
-    assert_eq!(settings(&first), other_settings());
+    assert_eq!(settings(&first), custom_settings());
 
-    // It would found one with other settings.
+    // The second member has default settings, which must be ignored when joining.
     let second = start(config(directories[1].path(), &[first.address()])).await;
     until_voters(first.replica(), 2).await;
     second.replica().linearize().await.unwrap();
-    assert_eq!(settings(&second), other_settings());
+    assert_eq!(settings(&second), custom_settings());
     assert_eq!(format(directories[1].path()), format!("{}\n", NEWEST + 1));
     second.shutdown().await.unwrap();
     first.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_log_that_says_no_settings_means_what_it_ever_did() {
+async fn log_without_settings_uses_first_release_defaults() {
     let directory = tempfile::tempdir().unwrap();
-    founded_by_first_release(directory.path()).await;
-    let mut told_others = by_hand(directory.path(), &[]);
-    told_others.settings = other_settings();
-    let member = start(told_others).await;
+    bootstrap_as_first_release(directory.path()).await;
+    let mut custom = manual_upgrade_config(directory.path(), &[]);
+    custom.settings = custom_settings();
+    let member = start(custom).await;
     until_leading(member.replica()).await;
     propose(&[&member], allocate()).await;
     let settings = member.replica().read(|state| state.settings().clone());
     assert_eq!(
-        (settings.items_per_entry, settings.tells_per_entry),
+        (settings.items_per_entry, settings.notifications_per_entry),
         (500, 2_500)
     );
     assert_eq!(
@@ -134,18 +134,18 @@ async fn a_log_that_says_no_settings_means_what_it_ever_did() {
     member.shutdown().await.unwrap();
 }
 
-/// The other members may still go back to an older release.
+/// Encryption must not raise the feature level, because other members may still be downgraded.
 #[tokio::test(flavor = "multi_thread")]
-async fn encryption_keeps_older_releases_out_of_its_directory_and_raises_no_cluster() {
+async fn encryption_raises_directory_version_but_not_feature_level() {
     let directory = tempfile::tempdir().unwrap();
-    founded_by_first_release(directory.path()).await;
+    bootstrap_as_first_release(directory.path()).await;
     for _ in 0..2 {
-        let mut encrypted = by_hand(directory.path(), &[]);
+        let mut encrypted = manual_upgrade_config(directory.path(), &[]);
         encrypted.encryption = Some(KeySource::Text("k".repeat(32)));
         let member = start(encrypted).await;
         until_leading(member.replica()).await;
         propose(&[&member], allocate()).await;
-        // Else it would be raised at once.
+        // The level is eligible for an upgrade, so only the configuration holds it back.
         assert_eq!(member.replica().next_level().await, Ok(NEWEST));
         assert_eq!(
             (level(&member), format(directory.path()).as_str()),
@@ -156,21 +156,21 @@ async fn encryption_keeps_older_releases_out_of_its_directory_and_raises_no_clus
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_is_raised_when_every_member_knows_more() {
+async fn level_is_raised_only_when_all_members_support_it() {
     let directories: Vec<_> = (0..3).map(|_| tempfile::tempdir().unwrap()).collect();
-    founded_by_first_release(directories[0].path()).await;
-    let first = start(by_hand(directories[0].path(), &[])).await;
+    bootstrap_as_first_release(directories[0].path()).await;
+    let first = start(manual_upgrade_config(directories[0].path(), &[])).await;
     until_leading(first.replica()).await;
     let address = first.address().to_owned();
-    let second = start(by_hand(directories[1].path(), &[&address])).await;
-    let third = start(by_hand(directories[2].path(), &[&address])).await;
+    let second = start(manual_upgrade_config(directories[1].path(), &[&address])).await;
+    let third = start(manual_upgrade_config(directories[2].path(), &[&address])).await;
     until_voters(first.replica(), 3).await;
     propose(&[&first], register(1, "before")).await;
     let id = third.replica().member_id();
     third.shutdown().await.unwrap();
 
-    // As what it will come back nobody knows.
-    let held_back = eventually_async("the one that is down is noticed", async || {
+    // A stopped member blocks the upgrade, because it could restart with any release.
+    let held_back = eventually_async("the stopped member blocks the upgrade", async || {
         first.replica().raise_level().await.err()
     })
     .await;
@@ -185,7 +185,7 @@ async fn a_cluster_is_raised_when_every_member_knows_more() {
         [id]
     );
     assert!(
-        held_back.to_string().contains("does not answer"),
+        held_back.to_string().contains("is unreachable"),
         "{held_back}"
     );
     assert_eq!(
@@ -193,13 +193,17 @@ async fn a_cluster_is_raised_when_every_member_knows_more() {
         (0, "1\n")
     );
 
-    let third = start(by_hand(directories[2].path(), &[])).await;
-    eventually_async("all are there", async || {
+    let third = start(manual_upgrade_config(directories[2].path(), &[])).await;
+    eventually_async("all members are reachable", async || {
         first.replica().next_level().await.ok()
     })
     .await;
     assert_eq!(first.replica().raise_level().await, Ok(NEWEST));
-    assert_eq!(first.replica().raise_level().await, Ok(NEWEST), "it has it");
+    assert_eq!(
+        first.replica().raise_level().await,
+        Ok(NEWEST),
+        "raising the level again should succeed"
+    );
     for (member, directory) in [&first, &second, &third].into_iter().zip(&directories) {
         member.replica().linearize().await.unwrap();
         assert_eq!(level(member), NEWEST);
@@ -212,17 +216,17 @@ async fn a_cluster_is_raised_when_every_member_knows_more() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_command_that_an_earlier_release_cannot_read_is_not_proposed() {
+async fn command_above_feature_level_is_not_proposed() {
     let directory = tempfile::tempdir().unwrap();
-    founded_by_first_release(directory.path()).await;
-    let member = start(by_hand(directory.path(), &[])).await;
+    bootstrap_as_first_release(directory.path()).await;
+    let member = start(manual_upgrade_config(directory.path(), &[])).await;
     until_leading(member.replica()).await;
     let import = || CommandKind::Import {
         request: RequestId(uuid::Uuid::now_v7().into_bytes()),
         stack: StackId(1),
         items: Vec::new(),
     };
-    // What the first release knows is taken.
+    // Commands that the first release supports are accepted.
     propose(&[&member], allocate()).await;
     let refused = member.replica().propose(import()).await.unwrap_err();
     assert_eq!(
@@ -236,23 +240,23 @@ async fn a_command_that_an_earlier_release_cannot_read_is_not_proposed() {
     let text = refused.to_string();
     assert!(text.contains("anneal cluster upgrade"), "{text}");
 
-    // The level itself is raised by a command, which the first release knows too.
+    // The first release also supports the command that raises the level.
     eventually_async("the level is raised", async || {
         member.replica().raise_level().await.ok()
     })
     .await;
-    assert_eq!(propose(&[&member], import()).await, Outcome::Taken);
+    assert_eq!(propose(&[&member], import()).await, Outcome::Accepted);
     member.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_raises_the_level_by_itself_after_a_while() {
+async fn leader_raises_level_automatically_after_delay() {
     let directory = tempfile::tempdir().unwrap();
-    founded_by_first_release(directory.path()).await;
+    bootstrap_as_first_release(directory.path()).await;
     let mut soon = config(directory.path(), &[]);
     soon.raise_level_after = Some(Duration::from_millis(300));
     let member = start(soon).await;
-    eventually_async("it has the newest level", async || {
+    eventually_async("the cluster has the newest level", async || {
         (level(&member) == NEWEST).then_some(())
     })
     .await;
@@ -260,13 +264,13 @@ async fn a_leader_raises_the_level_by_itself_after_a_while() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn alone_and_without_a_listener_it_has_the_newest_level_at_once() {
+async fn embedded_member_raises_level_immediately() {
     let directory = tempfile::tempdir().unwrap();
-    founded_by_first_release(directory.path()).await;
-    let mut embedded = by_hand(directory.path(), &[]);
+    bootstrap_as_first_release(directory.path()).await;
+    let mut embedded = manual_upgrade_config(directory.path(), &[]);
     embedded.listen = None;
     let member = start(embedded).await;
-    eventually_async("it has the newest level", async || {
+    eventually_async("the cluster has the newest level", async || {
         (level(&member) == NEWEST).then_some(())
     })
     .await;
@@ -274,18 +278,21 @@ async fn alone_and_without_a_listener_it_has_the_newest_level_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rows_of_a_level_that_is_not_known_are_not_opened() {
+async fn state_with_unknown_level_is_not_opened() {
     let directory = tempfile::tempdir().unwrap();
     let member = start(config(directory.path(), &[])).await;
     member.shutdown().await.unwrap();
     let store = StateStore::open(&directory.path().join("state"), &key::FAMILIES).unwrap();
-    let position = Position {
+    let position = AppliedPosition {
         level: NEWEST + 1,
         ..store.position().unwrap()
     };
     store.batch().write(&position).unwrap();
     drop(store);
     let started = crate::cluster::try_start(config(directory.path(), &[]), Registry::empty()).await;
-    let error = started.err().expect("it is too old").to_string();
+    let error = started
+        .err()
+        .expect("the start should fail on an unknown level")
+        .to_string();
     assert!(error.contains("install the release"), "{error}");
 }

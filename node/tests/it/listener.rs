@@ -1,4 +1,4 @@
-//! The one port: health, reflection, certificates.
+//! Tests for the member's listener: health checks, reflection and TLS.
 
 use std::{fs, path::Path};
 
@@ -10,7 +10,7 @@ use anneal_proto::peer::v1::{
 };
 use anneal_proto::v1::{ErrorDetail, StackVerbRequest, stacks_client::StacksClient};
 use anneal_provider::Registry;
-use anneal_test_support::{PATIENCE, eventually_async};
+use anneal_test_support::{TEST_TIMEOUT, eventually_async};
 use prost::Message as _;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, SanType};
 use tokio::{
@@ -39,30 +39,30 @@ async fn channel(address: &str) -> Channel {
 
 async fn health(address: &str) -> ServingStatus {
     let mut client = HealthClient::new(channel(address).await);
-    let answer = client
+    let response = client
         .check(HealthCheckRequest {
             service: String::new(),
         })
         .await;
-    answer.unwrap().into_inner().status()
+    response.unwrap().into_inner().status()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_serves_once_it_knows_a_leader_and_not_without_one() {
+async fn member_is_serving_only_while_it_has_a_leader() {
     let directories: Vec<_> = (0..2).map(|_| tempfile::tempdir().unwrap()).collect();
     let first = start(config(directories[0].path(), &[])).await;
     let address = first.address().to_owned();
     let second = start(config(directories[1].path(), &[&address])).await;
     until_voters(first.replica(), 2).await;
     for address in [first.address(), second.address()] {
-        eventually_async("it serves", async || {
+        eventually_async("the member is serving", async || {
             (health(address).await == ServingStatus::Serving).then_some(())
         })
         .await;
     }
-    // One of two alone has no quorum, and soon no leader.
+    // The remaining voter has no quorum and soon loses its leader.
     first.shutdown().await.unwrap();
-    eventually_async("it serves no more", async || {
+    eventually_async("the member stops serving", async || {
         (health(second.address()).await == ServingStatus::NotServing).then_some(())
     })
     .await;
@@ -72,7 +72,7 @@ async fn a_member_serves_once_it_knows_a_leader_and_not_without_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_does_not_serve_before_it_has_looked() {
+async fn member_starts_as_not_serving() {
     let directories: Vec<_> = (0..2).map(|_| tempfile::tempdir().unwrap()).collect();
     let first = start(config(directories[0].path(), &[])).await;
     let address = first.address().to_owned();
@@ -81,7 +81,7 @@ async fn a_member_does_not_serve_before_it_has_looked() {
     first.shutdown().await.unwrap();
     let address = second.address().to_owned();
     second.shutdown().await.unwrap();
-    // Without the other it knows no leader, from the very first answer on.
+    // Without its peer the member has no leader, so even the first health check must fail.
     let again = Config {
         listen: Some(address),
         ..config(directories[1].path(), &[])
@@ -91,8 +91,9 @@ async fn a_member_does_not_serve_before_it_has_looked() {
     second.shutdown().await.unwrap();
 }
 
-/// Many tools know reflection only by that.
-async fn assert_reflects_by_its_early_name(address: &str) {
+/// Asserts that the `v1alpha` reflection service works, because many tools support only that
+/// version.
+async fn assert_v1alpha_reflection(address: &str) {
     use tonic_reflection::pb::v1alpha::{
         ServerReflectionRequest, server_reflection_client::ServerReflectionClient,
         server_reflection_request::MessageRequest,
@@ -104,15 +105,15 @@ async fn assert_reflects_by_its_early_name(address: &str) {
             "anneal.v1.Stacks".into(),
         )),
     };
-    let answers = client
+    let responses = client
         .server_reflection_info(tokio_stream::once(request))
         .await
         .unwrap();
-    let answer = answers.into_inner().message().await.unwrap().unwrap();
-    let answer = format!("{:?}", answer.message_response);
+    let response = responses.into_inner().message().await.unwrap().unwrap();
+    let response = format!("{:?}", response.message_response);
     assert!(
-        answer.starts_with("Some(FileDescriptorResponse"),
-        "{answer}"
+        response.starts_with("Some(FileDescriptorResponse"),
+        "{response}"
     );
 }
 
@@ -125,19 +126,19 @@ async fn reflection_lists_every_service() {
         host: String::new(),
         message_request: Some(MessageRequest::ListServices(String::new())),
     };
-    let answers = client
+    let responses = client
         .server_reflection_info(tokio_stream::once(request))
         .await
         .unwrap();
-    let answer = answers
+    let response = responses
         .into_inner()
         .message()
         .await
         .unwrap()
         .unwrap()
         .message_response;
-    let Some(MessageResponse::ListServicesResponse(list)) = answer else {
-        panic!("{answer:?}")
+    let Some(MessageResponse::ListServicesResponse(list)) = response else {
+        panic!("{response:?}")
     };
     let names: Vec<_> = list
         .service
@@ -152,12 +153,12 @@ async fn reflection_lists_every_service() {
         assert!(names.contains(&name), "{names:?}");
     }
 
-    assert_reflects_by_its_early_name(member.address()).await;
+    assert_v1alpha_reflection(member.address()).await;
     member.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_call_for_another_member_is_refused() {
+async fn call_addressed_to_another_member_is_rejected() {
     let directory = tempfile::tempdir().unwrap();
     let member = start(config(directory.path(), &[])).await;
     until_leading(member.replica()).await;
@@ -169,29 +170,30 @@ async fn a_call_for_another_member_is_refused() {
         .await
         .unwrap_err();
     assert_eq!(refused.code(), Code::FailedPrecondition);
-    let meant_for_another =
+    let is_wrong_member =
         |status: &tonic::Status| status.message().contains("this is member 1 of cluster");
-    assert!(meant_for_another(&refused), "{refused}");
-    // A client's call names nobody, unless a member passed it on.
+    assert!(is_wrong_member(&refused), "{refused}");
+    // A client request is addressed to a specific member only if another member forwarded the
+    // request.
     let mut clients = StacksClient::new(channel(member.address()).await);
     let direct = clients.pause(StackVerbRequest::default()).await;
     assert_eq!(direct.unwrap_err().code(), Code::InvalidArgument);
     let mut forwarded = other.address(StackVerbRequest::default());
-    let mark = "1".parse().unwrap();
-    forwarded.metadata_mut().insert("anneal-forwarded", mark);
+    let header = "1".parse().unwrap();
+    forwarded.metadata_mut().insert("anneal-forwarded", header);
     let refused = clients.pause(forwarded).await.unwrap_err();
     assert_eq!(refused.code(), Code::Unavailable);
-    assert!(meant_for_another(&refused), "{refused}");
+    assert!(is_wrong_member(&refused), "{refused}");
     let detail = ErrorDetail::decode(refused.details()).unwrap();
     assert_eq!(detail.reason, "wrong_member");
     let mut admission = AdmissionClient::new(channel(member.address()).await);
     let mut passed_on = other.address(AdmitRequest::default());
-    let mark = "1".parse().unwrap();
-    passed_on.metadata_mut().insert("anneal-passed-on", mark);
+    let header = "1".parse().unwrap();
+    passed_on.metadata_mut().insert("anneal-passed-on", header);
     let refused = admission.admit(passed_on).await.unwrap_err();
-    assert!(meant_for_another(&refused), "{refused}");
-    let meant = member.replica().addressee().address(ReadIndexRequest {});
-    client.read_index(meant).await.unwrap();
+    assert!(is_wrong_member(&refused), "{refused}");
+    let addressed = member.replica().addressee().address(ReadIndexRequest {});
+    client.read_index(addressed).await.unwrap();
     member.shutdown().await.unwrap();
 }
 
@@ -220,7 +222,7 @@ fn issue(issuer: &CertifiedIssuer<'static, KeyPair>, directory: &Path) -> TlsFil
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn members_with_certificates_talk_to_each_other_and_to_nobody_else() {
+async fn tls_members_accept_only_trusted_peers() {
     let (files, directories) = (
         tempfile::tempdir().unwrap(),
         [(); 2].map(|()| tempfile::tempdir().unwrap()),
@@ -238,7 +240,7 @@ async fn members_with_certificates_talk_to_each_other_and_to_nobody_else() {
     second.replica().linearize().await.unwrap();
     assert!(registered(second.replica(), 1));
 
-    // Neither plain text nor a certificate of somebody else's.
+    // Plaintext connections and certificates from another CA are both rejected.
     let plain = Channel::from_shared(format!("http://{address}"))
         .unwrap()
         .connect_lazy();
@@ -248,17 +250,17 @@ async fn members_with_certificates_talk_to_each_other_and_to_nobody_else() {
             .await
             .is_err()
     );
-    let strange_files = tempfile::tempdir().unwrap();
-    let strange = issue(&issuer(), strange_files.path());
+    let untrusted_files = tempfile::tempdir().unwrap();
+    let untrusted = issue(&issuer(), untrusted_files.path());
     let read = |path| fs::read(path).unwrap();
-    let strange = ClientTlsConfig::new()
+    let untrusted = ClientTlsConfig::new()
         .ca_certificate(Certificate::from_pem(read(&tls.ca)))
         .identity(Identity::from_pem(
-            read(&strange.certificate),
-            read(&strange.key),
+            read(&untrusted.certificate),
+            read(&untrusted.key),
         ));
     let endpoint = Channel::from_shared(format!("https://{address}")).unwrap();
-    let channel = endpoint.tls_config(strange).unwrap().connect_lazy();
+    let channel = endpoint.tls_config(untrusted).unwrap().connect_lazy();
     assert!(
         AdmissionClient::new(channel)
             .identify(IdentifyRequest {})
@@ -270,30 +272,34 @@ async fn members_with_certificates_talk_to_each_other_and_to_nobody_else() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_world_is_not_listened_to_in_plain_text() {
+async fn public_plaintext_listener_requires_insecure_flag() {
     let directory = tempfile::tempdir().unwrap();
     let mut open = config(directory.path(), &[]);
     open.listen = Some("0.0.0.0:0".into());
     let error = Member::start(open, Registry::empty())
         .await
         .err()
-        .expect("it is refused");
+        .expect("the start should fail");
     assert!(error.to_string().contains("--insecure"), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_caller_that_vanished_without_a_word_is_given_up() {
+async fn unresponsive_connection_is_closed() {
     let directory = tempfile::tempdir().unwrap();
     let member = start(config(directory.path(), &[])).await;
-    let mut line = TcpStream::connect(member.address()).await.unwrap();
-    // The beginning of HTTP/2, no settings to speak of, and never an answer to anything.
-    line.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
+    let mut stream = TcpStream::connect(member.address()).await.unwrap();
+    // Send the HTTP/2 preface and an empty SETTINGS frame, then stop responding.
+    stream
+        .write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
         .await
         .unwrap();
-    line.write_all(&[0, 0, 0, 4, 0, 0, 0, 0, 0]).await.unwrap();
-    let mut heard = Vec::new();
-    let ended = tokio::time::timeout(PATIENCE, line.read_to_end(&mut heard)).await;
-    // However it ends.
-    ended.expect("it is closed").ok();
+    stream
+        .write_all(&[0, 0, 0, 4, 0, 0, 0, 0, 0])
+        .await
+        .unwrap();
+    let mut received = Vec::new();
+    let ended = tokio::time::timeout(TEST_TIMEOUT, stream.read_to_end(&mut received)).await;
+    // Both a clean close and a reset are acceptable.
+    ended.expect("the connection should be closed").ok();
     member.shutdown().await.unwrap();
 }

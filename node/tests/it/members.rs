@@ -1,4 +1,4 @@
-//! Members come, go, lead and follow: incidents, on loopback, in one process.
+//! Membership and leadership scenarios, with in-process members on loopback.
 
 use std::time::Duration;
 
@@ -12,10 +12,10 @@ use anneal_node::{
 };
 use anneal_provider::Registry;
 use anneal_statemachine::outcome::Outcome;
-use anneal_test_support::{PATIENCE, eventually_async};
+use anneal_test_support::{TEST_TIMEOUT, eventually_async};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_fresh_directory_is_a_working_cluster_of_one_and_stays_it() {
+async fn fresh_directory_bootstraps_cluster_that_survives_restart() {
     let directory = tempfile::tempdir().unwrap();
     let member = start(config(directory.path(), &[])).await;
     until_leading(member.replica()).await;
@@ -36,9 +36,9 @@ async fn a_fresh_directory_is_a_working_cluster_of_one_and_stays_it() {
     until_leading(again.replica()).await;
     assert_eq!(again.replica().addressee().cluster_id, cluster_id);
     assert!(again.replica().linearize().await.unwrap() > index);
-    // The row is there, and so is what memory makes of it.
+    // The in-memory state is rebuilt from the persisted row.
     assert!(registered(again.replica(), 1));
-    // It listens elsewhere now, and the membership says so.
+    // The member restarted on a new port, so the membership must be updated.
     eventually_async("the membership has the new address", async || {
         let members = again.replica().members().await;
         (members[0].address == again.address()).then_some(())
@@ -48,14 +48,14 @@ async fn a_fresh_directory_is_a_working_cluster_of_one_and_stays_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_joins_becomes_a_voter_by_itself_and_has_everything() {
+async fn joining_member_catches_up_and_becomes_voter() {
     let directories: Vec<_> = (0..3).map(|_| tempfile::tempdir().unwrap()).collect();
     let first = start(config(directories[0].path(), &[])).await;
     until_leading(first.replica()).await;
     propose(&[&first], register(1, "before")).await;
     let address = first.address().to_owned();
     let second = start(config(directories[1].path(), &[&address])).await;
-    // Any member lets others in.
+    // Join through a follower instead of the leader.
     let through_second = second.address().to_owned();
     let third = start(config(directories[2].path(), &[&through_second])).await;
     until_voters(first.replica(), 3).await;
@@ -66,7 +66,7 @@ async fn who_joins_becomes_a_voter_by_itself_and_has_everything() {
         member.replica().linearize().await.unwrap();
         assert!(registered(member.replica(), 1));
         let refused = member.replica().propose(allocate()).await;
-        assert!(refused.is_err(), "a follower took a proposal");
+        assert!(refused.is_err(), "a follower accepted a proposal");
     }
     for member in [first, second, third] {
         member.shutdown().await.unwrap();
@@ -74,7 +74,7 @@ async fn who_joins_becomes_a_voter_by_itself_and_has_everything() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_leader_goes_and_another_leads_with_everything_decided_before() {
+async fn new_leader_has_all_committed_entries() {
     let directories: Vec<_> = (0..3).map(|_| tempfile::tempdir().unwrap()).collect();
     let first = start(config(directories[0].path(), &[])).await;
     until_leading(first.replica()).await;
@@ -103,7 +103,7 @@ async fn the_leader_goes_and_another_leads_with_everything_decided_before() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_missed_more_than_the_log_keeps_is_sent_a_checkpoint() {
+async fn member_behind_purged_log_receives_checkpoint() {
     let directories: Vec<_> = (0..2).map(|_| tempfile::tempdir().unwrap()).collect();
     let mut small = config(directories[0].path(), &[]);
     small.replica.limits = crate::cluster::small_log();
@@ -124,12 +124,12 @@ async fn a_member_that_missed_more_than_the_log_keeps_is_sent_a_checkpoint() {
     second.replica().linearize().await.unwrap();
     assert!(
         second.replica().cluster().checkpoint_index > 100,
-        "it got the log instead"
+        "the member should have received a checkpoint, not the log"
     );
     for engine in [0, 199, 1000] {
         assert!(registered(second.replica(), engine));
     }
-    // What was installed is what a restart finds.
+    // The installed checkpoint survives a restart.
     let id = second.replica().member_id();
     second.shutdown().await.unwrap();
     let second = start(config(directories[1].path(), &[])).await;
@@ -140,7 +140,7 @@ async fn a_member_that_missed_more_than_the_log_keeps_is_sent_a_checkpoint() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_membership_changes_only_as_far_as_a_quorum_is_left() {
+async fn membership_changes_preserve_quorum() {
     let directories: Vec<_> = (0..3).map(|_| tempfile::tempdir().unwrap()).collect();
     let first = start(config(directories[0].path(), &[])).await;
     until_leading(first.replica()).await;
@@ -167,10 +167,10 @@ async fn the_membership_changes_only_as_far_as_a_quorum_is_left() {
         .replica()
         .promote(second_id)
         .await
-        .expect("promoting a voter is fine");
+        .expect("promoting a voter should succeed");
     until_voters(first.replica(), 2).await;
 
-    // Leadership moves first; whoever leads now does it.
+    // Demoting the leader first transfers leadership. The new leader then performs the demotion.
     let moved = first.replica().demote(own).await;
     let Err(MembershipError::NotLeader(Some(leader))) = moved else {
         panic!("{moved:?}")
@@ -182,7 +182,7 @@ async fn the_membership_changes_only_as_far_as_a_quorum_is_left() {
     let unknown = second.replica().remove(999).await;
     assert_eq!(unknown, Err(MembershipError::NoSuchMember(999)));
     second.replica().remove(own).await.unwrap();
-    eventually_async("the removed one is no member", async || {
+    eventually_async("the removed member leaves the membership", async || {
         let members = second.replica().members().await;
         (members.len() == 1).then_some(())
     })
@@ -193,7 +193,7 @@ async fn the_membership_changes_only_as_far_as_a_quorum_is_left() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_voter_is_kept_while_another_is_away() {
+async fn live_voter_cannot_be_removed_while_another_is_down() {
     let directories: Vec<_> = (0..3).map(|_| tempfile::tempdir().unwrap()).collect();
     let first = start(config(directories[0].path(), &[])).await;
     until_leading(first.replica()).await;
@@ -203,13 +203,15 @@ async fn a_voter_is_kept_while_another_is_away() {
     until_voters(first.replica(), 3).await;
     let (second_id, third_id) = (second.replica().member_id(), third.replica().member_id());
     third.shutdown().await.unwrap();
-    // One of the two that are left may not go; the one that is away may.
-    let refused = eventually_async("the absence is noticed", async || {
-        match first.replica().remove(second_id).await {
-            Err(error @ MembershipError::LosesQuorum { .. }) => Some(error),
-            Err(MembershipError::Unavailable(_)) => None,
-            other => panic!("{other:?}"),
-        }
+    // Removing a live voter would lose the quorum, but the stopped voter can be removed.
+    let refused = eventually_async("the leader detects the stopped voter", async || match first
+        .replica()
+        .remove(second_id)
+        .await
+    {
+        Err(error @ MembershipError::LosesQuorum { .. }) => Some(error),
+        Err(MembershipError::Unavailable(_)) => None,
+        other => panic!("{other:?}"),
     })
     .await;
     let expected = MembershipError::LosesQuorum {
@@ -224,11 +226,13 @@ async fn a_voter_is_kept_while_another_is_away() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_directory_is_neither_shared_nor_taken_to_another_cluster() {
+async fn directory_cannot_be_shared_or_join_another_cluster() {
     let (own, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let first = start(config(own.path(), &[])).await;
     let second = Member::start(config(own.path(), &[]), Registry::empty()).await;
-    let error = second.err().expect("two members in one directory");
+    let error = second
+        .err()
+        .expect("two members should not share a directory");
     assert!(
         error.to_string().contains("in use by another process"),
         "{error}"
@@ -236,15 +240,16 @@ async fn a_directory_is_neither_shared_nor_taken_to_another_cluster() {
 
     let elsewhere = start(config(other.path(), &[])).await;
     first.shutdown().await.unwrap();
-    let asked = elsewhere.address().to_owned();
-    let moved = crate::cluster::try_start(config(own.path(), &[&asked]), Registry::empty()).await;
-    let error = moved.err().expect("a member of two clusters");
+    let join_address = elsewhere.address().to_owned();
+    let moved =
+        crate::cluster::try_start(config(own.path(), &[&join_address]), Registry::empty()).await;
+    let error = moved.err().expect("joining a second cluster should fail");
     assert!(matches!(error, MemberError::OtherCluster { .. }), "{error}");
     elsewhere.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_port_in_use_is_a_clear_error() {
+async fn port_in_use_reports_clear_error() {
     let (one, two) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let first = start(config(one.path(), &[])).await;
     let mut taken = config(two.path(), &[]);
@@ -252,7 +257,7 @@ async fn a_port_in_use_is_a_clear_error() {
     let error = Member::start(taken, Registry::empty())
         .await
         .err()
-        .expect("two listeners");
+        .expect("two members should not share a port");
     assert!(
         error.to_string().starts_with("cannot listen on 127.0.0.1:"),
         "{error}"
@@ -261,7 +266,7 @@ async fn a_port_in_use_is_a_clear_error() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_command_that_no_message_could_carry_is_refused_before_it_is_in_the_log() {
+async fn oversized_command_is_rejected_before_append() {
     let directory = tempfile::tempdir().unwrap();
     let member = start(config(directory.path(), &[])).await;
     until_leading(member.replica()).await;
@@ -278,14 +283,14 @@ async fn a_command_that_no_message_could_carry_is_refused_before_it_is_in_the_lo
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_proposes_while_the_quorum_is_lost_is_told_that_the_outcome_is_not_known() {
+async fn proposal_during_quorum_loss_is_undecided() {
     let directories: Vec<_> = (0..2).map(|_| tempfile::tempdir().unwrap()).collect();
     let first = start(config(directories[0].path(), &[])).await;
     until_leading(first.replica()).await;
     let address = first.address().to_owned();
     let second = start(config(directories[1].path(), &[&address])).await;
     until_voters(first.replica(), 2).await;
-    // One proposal after the other, so that one is under way when the other voter vanishes without a word.
+    // Propose continuously, so that a proposal is in flight when the other voter stops abruptly.
     let refused = async {
         loop {
             if let Err(error) = first.replica().propose(allocate()).await {
@@ -293,43 +298,43 @@ async fn who_proposes_while_the_quorum_is_lost_is_told_that_the_outcome_is_not_k
             }
         }
     };
-    let refused = tokio::time::timeout(PATIENCE, refused);
+    let refused = tokio::time::timeout(TEST_TIMEOUT, refused);
     let (refused, stopped) = tokio::join!(refused, second.replica().clone().stop());
     stopped.unwrap();
-    assert_eq!(refused.expect("it is answered"), ProposeError::Undecided);
+    assert_eq!(
+        refused.expect("the proposal should return before the timeout"),
+        ProposeError::Undecided
+    );
     first.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_ends_with_what_has_to_run_as_long_as_it_does() {
-    for (what, part) in [
-        ("panicked: lost its way", true),
-        ("ended, and nobody asked", false),
+async fn member_fails_when_critical_task_exits_or_panics() {
+    for (expected, panics) in [
+        ("a part has panicked: lost its way", true),
+        ("a part exited unexpectedly", false),
     ] {
         let directory = tempfile::tempdir().unwrap();
         let member = start(config(directory.path(), &[])).await;
         let replica = member.replica();
-        // What may end, and what was aborted, is nobody's loss.
-        replica.oversee_errand("an errand", tokio::spawn(async {}));
+        // A finished one-off task and an aborted task are not failures.
+        replica.supervise_finite("an errand", tokio::spawn(async {}));
         let aborted = tokio::spawn(std::future::pending());
         aborted.abort();
-        replica.oversee("what was aborted", aborted);
-        replica.oversee(
+        replica.supervise("what was aborted", aborted);
+        replica.supervise(
             "a part",
-            tokio::spawn(async move { assert!(!part, "lost its way") }),
+            tokio::spawn(async move { assert!(!panics, "lost its way") }),
         );
-        let why = tokio::time::timeout(PATIENCE, member.failed()).await;
-        let why = why.expect("it is noticed");
-        assert!(
-            why.starts_with("a part has ") && why.contains(what),
-            "{why}"
-        );
+        let reason = tokio::time::timeout(TEST_TIMEOUT, member.failed()).await;
+        let reason = reason.expect("the member should fail");
+        assert!(reason.starts_with(expected), "{reason}");
         member.shutdown().await.unwrap();
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_is_asked_to_stop_has_not_failed() {
+async fn graceful_shutdown_is_not_a_failure() {
     let directory = tempfile::tempdir().unwrap();
     let with_engine = Config {
         capacity: 1,
@@ -345,7 +350,7 @@ async fn a_member_that_is_asked_to_stop_has_not_failed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_was_removed_while_it_was_away_does_not_let_itself_in_again() {
+async fn member_removed_while_offline_cannot_rejoin() {
     let directories: Vec<_> = (0..3).map(|_| tempfile::tempdir().unwrap()).collect();
     let first = start(config(directories[0].path(), &[])).await;
     until_leading(first.replica()).await;
@@ -358,10 +363,10 @@ async fn a_member_that_was_removed_while_it_was_away_does_not_let_itself_in_agai
     third.shutdown().await.unwrap();
     first.replica().remove(id).await.unwrap();
 
-    // It does not know yet, and listens elsewhere now, which it has to tell the others.
+    // The member is unaware of its removal, and announces its new address after the restart.
     let third = start(config(directories[2].path(), &[])).await;
     assert_eq!(third.replica().member_id(), id);
-    let told = first.replica().enlist(
+    let enlisted = first.replica().add_or_update_member(
         id,
         MemberNode {
             address: third.address().to_owned(),
@@ -369,15 +374,15 @@ async fn a_member_that_was_removed_while_it_was_away_does_not_let_itself_in_agai
         },
         true,
     );
-    assert_eq!(told.await, Err(MembershipError::NoSuchMember(id)));
-    // That something does not happen can only be watched for a while: it asks every 200 ms.
-    let comes_back = async {
+    assert_eq!(enlisted.await, Err(MembershipError::NoSuchMember(id)));
+    // The member retries every 200 ms. Watch several attempts to confirm that it is not readmitted.
+    let rejoined = async {
         while first.replica().membership().get_node(&id).is_none() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    let watched = tokio::time::timeout(Duration::from_secs(2), comes_back).await;
-    assert!(watched.is_err(), "it is in the membership again");
+    let watched = tokio::time::timeout(Duration::from_secs(2), rejoined).await;
+    assert!(watched.is_err(), "the removed member rejoined");
     for member in [first, second, third] {
         member.shutdown().await.unwrap();
     }

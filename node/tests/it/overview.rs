@@ -1,8 +1,8 @@
-//! When shapes are found, and which of them is shown: on a real member, with stacks that count as large from 200 resources on.
+//! Tests layout caching and prefetching on a real member. Stacks count as large from 200 resources.
 
 use std::time::Duration;
 
-use anneal_api::overview::{Overviews, inspect};
+use anneal_api::overview::{OverviewCache, inspect};
 use anneal_client::{Client, Goal, RequestId, StackName, Submission};
 use anneal_node::{Config, Member};
 use anneal_provider::{Companion, Registry};
@@ -10,16 +10,16 @@ use anneal_statemachine::id::StackId;
 use serde_json::{Map, Value, json};
 use tokio::time::{sleep, timeout};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-struct Stage {
+struct Fixture {
     member: Member,
     client: Client,
-    overviews: Overviews,
+    overviews: OverviewCache,
     _directory: tempfile::TempDir,
 }
 
-impl Stage {
+impl Fixture {
     async fn new() -> Self {
         let directory = tempfile::tempdir().unwrap();
         let mut config = Config::new(directory.path().join("member"));
@@ -34,7 +34,7 @@ impl Stage {
         }
     }
 
-    /// Makes a stack have the resources with these numbers.
+    /// Deploys the stack `name` with one resource per number, and waits for convergence.
     async fn converge(&self, name: &str, numbers: std::ops::Range<u32>) -> StackId {
         let resources = numbers.map(|it| (format!("r{it}"), json!({ "type": "OS::Heat::None" })));
         let resources: Map<String, Value> = resources.collect();
@@ -45,89 +45,97 @@ impl Stage {
         let revision = reply.revision;
         let goal = Goal::Converged { revision };
         let mut follow = self.client.follow(&stack, goal, reply.index);
-        follow.to_end(Some(PATIENCE)).await.unwrap();
+        follow.to_end(Some(TIMEOUT)).await.unwrap();
         let replica = self.member.replica();
         replica.read(|state| state.stack_named("default", name).unwrap())
     }
 
-    /// The revision of the shape that is kept of a stack, without asking for one.
-    async fn kept(&self, stack: StackId) -> Option<u64> {
+    /// Returns the revision of the cached layout, without triggering a rendering.
+    async fn cached_revision(&self, stack: StackId) -> Option<u64> {
         inspect::cached_revision(&self.overviews, self.member.replica(), stack).await
     }
 
-    async fn until(&self, what: &str, holds: impl AsyncFn() -> bool) {
+    async fn wait_until(&self, description: &str, condition: impl AsyncFn() -> bool) {
         let held = async {
-            while !holds().await {
+            while !condition().await {
                 sleep(Duration::from_millis(10)).await;
             }
         };
-        timeout(PATIENCE, held).await.expect(what);
+        timeout(TIMEOUT, held).await.expect(description);
     }
 
-    /// Revision and resources of a picture that is drawn long after the last one.
-    async fn look(&self, stack: StackId) -> (u64, u64) {
+    /// Waits for the cache to expire, then returns the revision and resource count of the overview.
+    async fn request_overview(&self, stack: StackId) -> (u64, u64) {
         let _pinned = inspect::pin(&self.overviews, stack);
-        self.until("the shape grows old", async || {
+        self.wait_until("layout should expire", async || {
             inspect::expire(&self.overviews, stack).await
         })
         .await;
-        let drawn = self.overviews.of(self.member.replica(), stack).await;
-        let drawn = drawn.unwrap().expect("the stack is there");
-        (drawn.overview.revision, drawn.resources())
+        let rendered = self
+            .overviews
+            .get_or_render(self.member.replica(), stack)
+            .await;
+        let rendered = rendered.unwrap().expect("stack should exist");
+        (rendered.overview.revision, rendered.resource_count())
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_large_stack_is_folded_unasked_whenever_it_has_grown_much() {
-    let stage = Stage::new().await;
-    let before = stage.converge("before", 0..200).await;
-    let replica = stage.member.replica().clone();
-    let ahead = tokio::spawn(stage.overviews.clone().fold_ahead(replica));
-    let is_folded = async |stack, revision| {
-        let is_kept = async || stage.kept(stack).await == Some(revision);
-        stage.until("it is folded", is_kept).await;
+async fn large_stack_is_prefetched_after_significant_growth() {
+    let fixture = Fixture::new().await;
+    let before = fixture.converge("before", 0..200).await;
+    let replica = fixture.member.replica().clone();
+    let prefetcher = tokio::spawn(fixture.overviews.clone().prefetch_layouts(replica));
+    let wait_for_prefetch = async |stack, revision| {
+        let is_cached = async || fixture.cached_revision(stack).await == Some(revision);
+        fixture
+            .wait_until("layout should be prefetched", is_cached)
+            .await;
     };
-    is_folded(before, 1).await;
+    wait_for_prefetch(before, 1).await;
 
-    let small = stage.converge("small", 0..199).await;
-    stage.converge("before", 0..210).await;
-    // More than one entry takes in. Changes are seen to in their order, so the other two have had their turn.
-    let large = stage.converge("large", 0..1200).await;
-    is_folded(large, 1).await;
-    assert_eq!(stage.look(large).await, (1, 1200));
-    assert_eq!(stage.kept(small).await, None);
-    assert_eq!(stage.kept(before).await, Some(1));
+    let small = fixture.converge("small", 0..199).await;
+    fixture.converge("before", 0..210).await;
+    // This change spans several log entries. Changes are processed in order, so the previous two
+    // have been handled by now.
+    let large = fixture.converge("large", 0..1200).await;
+    wait_for_prefetch(large, 1).await;
+    assert_eq!(fixture.request_overview(large).await, (1, 1200));
+    assert_eq!(fixture.cached_revision(small).await, None);
+    assert_eq!(fixture.cached_revision(before).await, Some(1));
 
-    stage.converge("before", 0..230).await;
-    is_folded(before, 3).await;
+    fixture.converge("before", 0..230).await;
+    wait_for_prefetch(before, 3).await;
 
-    // Pictures of other stacks do not displace it, as long as it is there.
+    // Other stacks cannot evict the layout while the stack exists.
     for other in (1000..).take(2 * inspect::CAPACITY) {
-        inspect::pin(&stage.overviews, StackId(other));
+        inspect::pin(&fixture.overviews, StackId(other));
     }
-    assert_eq!(stage.kept(before).await, Some(3));
+    assert_eq!(fixture.cached_revision(before).await, Some(3));
     let name = StackName::new("before");
     let id = RequestId::fresh();
-    stage.client.delete_stack(&id, &name, None).await.unwrap();
-    let is_forgotten = async || stage.kept(before).await.is_none();
-    stage.until("it is forgotten", is_forgotten).await;
-    ahead.abort();
+    fixture.client.delete_stack(&id, &name, None).await.unwrap();
+    let is_evicted = async || fixture.cached_revision(before).await.is_none();
+    fixture
+        .wait_until("layout should be evicted", is_evicted)
+        .await;
+    prefetcher.abort();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_outdated_shape_stands_in_once_and_only_for_nearly_all_of_a_large_stack() {
-    let stage = Stage::new().await;
-    let large = stage.converge("large", 0..300).await;
-    assert_eq!(stage.look(large).await, (1, 300));
-    stage.converge("large", 0..310).await;
-    assert_eq!(stage.look(large).await, (1, 300));
-    assert_eq!(stage.look(large).await, (2, 310));
-    // As many as before, and a third of them others.
-    stage.converge("large", 100..410).await;
-    assert_eq!(stage.look(large).await, (3, 310));
+async fn stale_layout_is_served_once_if_large_and_nearly_complete() {
+    let fixture = Fixture::new().await;
+    let large = fixture.converge("large", 0..300).await;
+    assert_eq!(fixture.request_overview(large).await, (1, 300));
+    fixture.converge("large", 0..310).await;
+    assert_eq!(fixture.request_overview(large).await, (1, 300));
+    assert_eq!(fixture.request_overview(large).await, (2, 310));
+    // Keep the resource count, but replace a third of the resources.
+    fixture.converge("large", 100..410).await;
+    assert_eq!(fixture.request_overview(large).await, (3, 310));
 
-    let small = stage.converge("small", 0..100).await;
-    assert_eq!(stage.look(small).await, (1, 100));
-    stage.converge("small", 0..101).await;
-    assert_eq!(stage.look(small).await, (2, 101));
+    let small = fixture.converge("small", 0..100).await;
+    assert_eq!(fixture.request_overview(small).await, (1, 100));
+    fixture.converge("small", 0..101).await;
+    assert_eq!(fixture.request_overview(small).await, (2, 101));
 }

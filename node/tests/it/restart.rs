@@ -1,5 +1,5 @@
-//! A member is killed at any moment, finds its disk full, or its log damaged: nothing that it acknowledged is lost, or
-//! it says so and does not start.
+//! Crash recovery tests. After a kill, a full disk or log corruption, a member either has every
+//! acknowledged entry or refuses to start with an error.
 
 use std::{
     collections::BTreeMap,
@@ -12,45 +12,45 @@ use std::{
 };
 
 use crate::cluster::{
-    FAKE, config, propose, register, small_log, start, until_leading, until_voters,
+    FIRST_FAKE_MEMBER, config, propose, register, small_log, start, until_leading, until_voters,
 };
 use anneal_node::{Member, replica::Replica};
 use anneal_provider::Registry;
 use anneal_statemachine::{outcome::Outcome, view::EngineView};
-use anneal_test_support::{PATIENCE, eventually_async};
+use anneal_test_support::{TEST_TIMEOUT, eventually_async};
 use rustix::process::{Pid, Signal, kill_process};
 
-/// In the environment of the process that is killed: where its member lives.
-const DIRECTORY: &str = "ANNEAL_TEST_MEMBER_DIRECTORY";
-/// There, if it makes checkpoints.
-const CHECKPOINTS: &str = "ANNEAL_TEST_MEMBER_CHECKPOINTS";
-/// Engines that its commands are about.
+/// Environment variable that passes the data directory to the child process.
+const DIRECTORY_VAR: &str = "ANNEAL_TEST_MEMBER_DIRECTORY";
+/// Environment variable that makes the child process take frequent checkpoints.
+const CHECKPOINTS_VAR: &str = "ANNEAL_TEST_MEMBER_CHECKPOINTS";
+/// Number of fake engines that the commands register.
 const ENGINES: u64 = 40;
-/// How often it is killed.
+/// Number of times that the child process is killed.
 const ROUNDS: u64 = 6;
 
-/// Not a test by itself: the process that the tests start, and that works until it is killed. It tells every command
-/// that is acknowledged.
+/// Entry point of the child process, which proposes commands until killed and prints each
+/// acknowledged value. Returns immediately in a normal test run.
 #[tokio::test(flavor = "multi_thread")]
 async fn member_process() {
-    let Ok(directory) = std::env::var(DIRECTORY) else {
+    let Ok(directory) = std::env::var(DIRECTORY_VAR) else {
         return;
     };
     let mut config = config(Path::new(&directory), &[]);
-    if std::env::var(CHECKPOINTS).is_ok() {
+    if std::env::var(CHECKPOINTS_VAR).is_ok() {
         config.replica.limits = small_log();
     }
     let member = start(config).await;
     until_leading(member.replica()).await;
     let work = async {
-        let begin = value_of_newest(member.replica()) + 1;
+        let begin = newest_value(member.replica()) + 1;
         for value in begin.. {
             let command = register(value % ENGINES, &value.to_string());
             if !matches!(
                 member.replica().propose(command).await,
                 Ok(Outcome::Registered(_))
             ) {
-                // It fails for good: the other branch says why.
+                // The failure is fatal. The other `select!` branch prints the reason.
                 std::future::pending::<()>().await;
             }
             println!("acknowledged {value}");
@@ -58,8 +58,8 @@ async fn member_process() {
     };
     tokio::select! {
         () = work => {}
-        why = member.failed() => {
-            eprintln!("this member has failed: {why}");
+        reason = member.failed() => {
+            eprintln!("this member has failed: {reason}");
             std::process::exit(3);
         }
     }
@@ -73,28 +73,28 @@ fn values(replica: &Replica) -> BTreeMap<u64, u64> {
                 .address
                 .parse()
                 .expect("the addresses here are numbers");
-            (engine.engine.member - FAKE, value)
+            (engine.engine.member - FIRST_FAKE_MEMBER, value)
         };
-        let fake = |engine: &EngineView<'_>| engine.engine.member >= FAKE;
+        let fake = |engine: &EngineView<'_>| engine.engine.member >= FIRST_FAKE_MEMBER;
         state.engines().filter(fake).map(value).collect()
     })
 }
 
-fn value_of_newest(replica: &Replica) -> u64 {
+fn newest_value(replica: &Replica) -> u64 {
     values(replica).into_values().max().unwrap_or(0)
 }
 
-/// A process that is killed when a test is over, whatever its end.
-struct Process(Child);
+/// A child process that is killed on drop, even if the test panics.
+struct KillOnDrop(Child);
 
-impl Drop for Process {
+impl Drop for KillOnDrop {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
-fn spawn(directory: &Path, limit_blocks: Option<u64>) -> Process {
+fn spawn(directory: &Path, limit_blocks: Option<u64>) -> KillOnDrop {
     let this = std::env::current_exe().unwrap();
     let limit = limit_blocks.map_or("unlimited".into(), |blocks| blocks.to_string());
     let script = format!(
@@ -102,25 +102,26 @@ fn spawn(directory: &Path, limit_blocks: Option<u64>) -> Process {
     );
     let mut command = Command::new("sh");
     if limit_blocks.is_none() {
-        command.env(CHECKPOINTS, "");
+        command.env(CHECKPOINTS_VAR, "");
     }
     let child = command
         .args(["-c", &script, this.to_str().unwrap()])
-        .env(DIRECTORY, directory)
+        .env(DIRECTORY_VAR, directory)
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
-    Process(child)
+    KillOnDrop(child)
 }
 
-/// Every value that the process has acknowledged until it ended, or until enough of them came and it was killed.
-fn acknowledged(process: &mut Process, kill_after: Option<usize>) -> Vec<u64> {
+/// Collects the acknowledged values until the process exits. Kills the process after `kill_after`
+/// values, if set.
+fn acknowledged(process: &mut KillOnDrop, kill_after: Option<usize>) -> Vec<u64> {
     let lines = BufReader::new(process.0.stdout.take().unwrap()).lines();
     let mut values = Vec::new();
     for line in lines {
         let line = line.unwrap();
-        // The test harness writes on the same line.
+        // The test harness may print a prefix on the same line.
         let Some((_, value)) = line.rsplit_once("acknowledged ") else {
             continue;
         };
@@ -134,9 +135,10 @@ fn acknowledged(process: &mut Process, kill_after: Option<usize>) -> Vec<u64> {
     values
 }
 
-/// Everything acknowledged is there; at most the one command that was under way is there too.
-fn check(replica: &Replica, last: u64) {
-    let newest = value_of_newest(replica);
+/// Asserts that all values up to `last` are present. At most one further command, which was in
+/// flight, may have been applied.
+fn assert_recovered(replica: &Replica, last: u64) {
+    let newest = newest_value(replica);
     assert!(
         newest == last || newest == last + 1,
         "acknowledged {last}, found {newest}"
@@ -153,15 +155,18 @@ fn check(replica: &Replica, last: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn killed_again_and_again_it_loses_nothing_it_acknowledged() {
+async fn repeated_kills_lose_no_acknowledged_entry() {
     let directory = tempfile::tempdir().unwrap();
     let mut last = 0;
     for round in 0..ROUNDS {
-        // Between two writes, in one, before and after a checkpoint: wherever it happens to be.
+        // Vary the kill point to hit writes, gaps between writes, and checkpoints.
         let after = usize::try_from(20 + 37 * round).unwrap();
         let mut process = spawn(directory.path(), None);
         let values = acknowledged(&mut process, Some(after));
-        assert!(values.len() >= after, "it ended by itself: {values:?}");
+        assert!(
+            values.len() >= after,
+            "the process exited before the kill: {values:?}"
+        );
         assert!(
             values[0] == last + 1 || values[0] == last + 2,
             "{} after {last}",
@@ -171,9 +176,10 @@ async fn killed_again_and_again_it_loses_nothing_it_acknowledged() {
     }
     let member = start(config(directory.path(), &[])).await;
     until_leading(member.replica()).await;
-    check(member.replica(), last);
+    assert_recovered(member.replica(), last);
 
-    // Whoever gets everything from it has the same state, to the last bit of memory.
+    // A new member that replicates from the recovered member must reach an identical in-memory
+    // state.
     let other = tempfile::tempdir().unwrap();
     let address = member.address().to_owned();
     let second = start(config(other.path(), &[&address])).await;
@@ -187,27 +193,31 @@ async fn killed_again_and_again_it_loses_nothing_it_acknowledged() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_disk_ends_the_process_with_a_clear_message_and_loses_nothing() {
+async fn full_disk_exits_with_clear_error_and_loses_no_data() {
     let directory = tempfile::tempdir().unwrap();
     let mut process = spawn(directory.path(), Some(2048));
     let began = Instant::now();
     let values = acknowledged(&mut process, None);
-    let mut said = String::new();
+    let mut output = String::new();
     let mut stderr = process.0.stderr.take().unwrap();
-    std::io::Read::read_to_string(&mut stderr, &mut said).unwrap();
-    assert!(said.contains("this member has failed: "), "{said}");
-    assert!(said.contains("File too large"), "{said}");
-    assert!(began.elapsed() < PATIENCE);
-    let last = values.last().copied().expect("it worked until then");
+    std::io::Read::read_to_string(&mut stderr, &mut output).unwrap();
+    assert!(output.contains("this member has failed: "), "{output}");
+    assert!(output.contains("File too large"), "{output}");
+    assert!(began.elapsed() < TEST_TIMEOUT);
+    let last = values
+        .last()
+        .copied()
+        .expect("some commands should succeed before the disk fills");
 
     let member = start(config(directory.path(), &[])).await;
     until_leading(member.replica()).await;
-    check(member.replica(), last);
+    assert_recovered(member.replica(), last);
     member.shutdown().await.unwrap();
 }
 
-/// A directory with some decided commands, and the file that the newest of them are in.
-async fn worked_in(directory: &Path) -> PathBuf {
+/// Commits 30 commands in `directory` and returns the path of the RocksDB write-ahead log that
+/// holds them.
+async fn populate_log(directory: &Path) -> PathBuf {
     let member = start(config(directory, &[])).await;
     until_leading(member.replica()).await;
     for value in 1..=30 {
@@ -221,36 +231,36 @@ async fn worked_in(directory: &Path) -> PathBuf {
         .expect("RocksDB keeps a log")
 }
 
-async fn error_of_start(directory: &Path) -> String {
+async fn start_error(directory: &Path) -> String {
     let started = crate::cluster::try_start(config(directory, &[]), Registry::empty()).await;
     started
         .err()
-        .expect("it starts on a damaged log")
+        .expect("the start should fail on a corrupt log")
         .to_string()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_write_that_never_ended_is_dropped() {
+async fn torn_write_is_discarded() {
     let directory = tempfile::tempdir().unwrap();
-    let log = worked_in(directory.path()).await;
-    // The head of a record of 4096 bytes, and few of them: what a crash in mid-write leaves.
+    let log = populate_log(directory.path()).await;
+    // Simulate a torn write: the header of a 4096-byte record, followed by only a few bytes.
     let mut torn = OpenOptions::new().append(true).open(&log).unwrap();
     torn.write_all(&[1, 2, 3, 4, 0, 16, 1, 7, 7, 7, 7, 7])
         .unwrap();
     let member = start(config(directory.path(), &[])).await;
     until_leading(member.replica()).await;
-    check(member.replica(), 30);
+    assert_recovered(member.replica(), 30);
     member.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_acknowledged_end_that_is_cut_off_is_noticed() {
+async fn truncation_of_acknowledged_entries_is_detected() {
     let directory = tempfile::tempdir().unwrap();
-    let log = worked_in(directory.path()).await;
+    let log = populate_log(directory.path()).await;
     let file = OpenOptions::new().write(true).open(&log).unwrap();
     let length = file.metadata().unwrap().len();
     file.set_len(length * 2 / 3).unwrap();
-    let error = error_of_start(directory.path()).await;
+    let error = start_error(directory.path()).await;
     assert!(
         error.contains("this member has acknowledged entries up to"),
         "{error}"
@@ -262,20 +272,20 @@ async fn an_acknowledged_end_that_is_cut_off_is_noticed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_flipped_bit_in_the_log_is_noticed() {
+async fn bit_flip_in_log_is_detected() {
     let directory = tempfile::tempdir().unwrap();
-    let log = worked_in(directory.path()).await;
+    let log = populate_log(directory.path()).await;
     let file = File::options().read(true).write(true).open(&log).unwrap();
     let middle = file.metadata().unwrap().len() / 2;
     let mut byte = [0];
     file.read_exact_at(&mut byte, middle).unwrap();
     file.write_all_at(&[byte[0] ^ 1], middle).unwrap();
-    let error = error_of_start(directory.path()).await;
-    assert!(error.contains("damaged"), "{error}");
+    let error = start_error(directory.path()).await;
+    assert!(error.contains("is corrupt"), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn lost_rows_come_back_from_the_log_or_a_checkpoint() {
+async fn lost_state_is_rebuilt_from_checkpoint_and_log() {
     let directory = tempfile::tempdir().unwrap();
     let mut small = config(directory.path(), &[]);
     small.replica.limits = small_log();
@@ -292,11 +302,14 @@ async fn lost_rows_come_back_from_the_log_or_a_checkpoint() {
     fs::remove_dir_all(directory.path().join("state")).unwrap();
     let member = start(config(directory.path(), &[])).await;
     until_leading(member.replica()).await;
-    check(member.replica(), 150);
+    assert_recovered(member.replica(), 150);
     member.shutdown().await.unwrap();
-    // Without the checkpoint too, nothing can fill the gap.
+    // Without the checkpoint, the purged entries cannot be recovered.
     fs::remove_dir_all(directory.path().join("state")).unwrap();
     fs::remove_dir_all(directory.path().join("checkpoints")).unwrap();
-    let error = error_of_start(directory.path()).await;
-    assert!(error.contains("the rows end at entry 0"), "{error}");
+    let error = start_error(directory.path()).await;
+    assert!(
+        error.contains("the stored state ends at entry 0"),
+        "{error}"
+    );
 }

@@ -1,6 +1,6 @@
-//! Groups that grow with signals, over the wire of a one-member cluster.
+//! Tests for signal-driven group scaling through the API of a single-member cluster.
 
-use crate::service::{World, file, id, template, up};
+use crate::service::{TestServer, file, id, template, up};
 use anneal_client::{Read, ResourceName, StackName, Submission, Text, v1};
 use anneal_test_support::eventually_async;
 
@@ -23,7 +23,8 @@ outputs:
   size: { value: { get_attr: [group, current_size] } }
 ";
 
-/// A file with the name of its own stack, such as `web-group-1`: it can't be made where there is one.
+/// A group member that creates a file named after its stack, such as `web-group-1`. Creation fails
+/// if the file already exists.
 const MEMBER: &str = "
 resources:
   file:
@@ -31,7 +32,7 @@ resources:
     properties: { path: { list_join: ['', [HOME/, { get_param: 'OS::stack_name' }]] }, content: '' }
 ";
 
-fn scaled(world: &World, name: &str) -> Submission {
+fn scaling_submission(world: &TestServer, name: &str) -> Submission {
     let mut submission = up(name, &template(SCALED));
     let member = MEMBER.replace("HOME", &world.path("").display().to_string());
     submission.files = vec![file("member.yaml", &template(&member))];
@@ -39,23 +40,27 @@ fn scaled(world: &World, name: &str) -> Submission {
     submission
 }
 
-async fn begin(names: &[&str]) -> World {
-    let world = World::with(|config| config.settings.conflict_attempts = 1).await;
+async fn setup(names: &[&str]) -> TestServer {
+    let world = TestServer::with(|config| config.settings.conflict_attempts = 1).await;
     for name in names {
-        let reply = world.client.submit(&scaled(&world, name)).await.unwrap();
-        world.converges(name, &reply).await;
+        let reply = world
+            .client
+            .submit(&scaling_submission(&world, name))
+            .await
+            .unwrap();
+        world.wait_converged(name, &reply).await;
     }
     world
 }
 
-async fn signal(world: &World, stack: &str, policy: &str) {
+async fn signal(world: &TestServer, stack: &str, policy: &str) {
     let policy = ResourceName::new(StackName::new(stack), policy);
     let signalled = world.client.signal_resource(&id(), &policy, "", "{}").await;
     signalled.unwrap();
 }
 
-/// Waits until a stack has converged at a revision.
-async fn until(world: &World, name: &str, revision: u64) -> v1::Stack {
+/// Waits until the stack has converged at `revision`.
+async fn until_revision(world: &TestServer, name: &str, revision: u64) -> v1::Stack {
     let stack = eventually_async(&format!("{name} reaches revision {revision}"), async || {
         let stack = world.show(name).await;
         (stack.revision >= revision && stack.status == "converged").then_some(stack)
@@ -69,7 +74,7 @@ fn size(stack: &v1::Stack) -> &str {
     &stack.outputs[0].json
 }
 
-async fn token(world: &World) -> String {
+async fn token(world: &TestServer) -> String {
     let handle = ResourceName::new(StackName::new("web"), "handle");
     let read = Read {
         show_secrets: true,
@@ -81,53 +86,60 @@ async fn token(world: &World) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_fails_is_given_up_until_the_next_signal() {
-    let world = begin(&["web"]).await;
+async fn failed_scale_up_is_rolled_back_until_next_signal() {
+    let world = setup(&["web"]).await;
     let before = token(&world).await;
     std::fs::write(world.path("web-group-1"), "").unwrap();
     signal(&world, "web", "more").await;
-    let back = until(&world, "web", 3).await;
-    assert_eq!(size(&back), "1");
+    let rolled_back = until_revision(&world, "web", 3).await;
+    assert_eq!(size(&rolled_back), "1");
     std::fs::remove_file(world.path("web-group-1")).unwrap();
     signal(&world, "web", "more").await;
-    let grown = until(&world, "web", 4).await;
+    let grown = until_revision(&world, "web", 4).await;
     assert_eq!(size(&grown), "2");
-    assert_eq!(token(&world).await, before, "nobody has declared anything");
+    assert_eq!(
+        token(&world).await,
+        before,
+        "scaling should not renew the handle"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_size_for_which_there_is_no_room_is_told_and_holds_nothing_back() {
-    let world = begin(&["web"]).await;
+async fn oversized_scaling_is_reported_and_does_not_block_later_signals() {
+    let world = setup(&["web"]).await;
     signal(&world, "web", "most").await;
-    assert_eq!(size(&until(&world, "web", 2).await), "1");
+    assert_eq!(size(&until_revision(&world, "web", 2).await), "1");
     signal(&world, "web", "more").await;
-    assert_eq!(size(&until(&world, "web", 3).await), "2");
+    assert_eq!(size(&until_revision(&world, "web", 3).await), "2");
     let mut history = world
         .client
         .history(&StackName::new("web"), Read::default());
     let history = history.next().await.unwrap().unwrap();
-    let told = |it: &v1::Revision| it.by.contains("policy most") && it.by.contains("room for");
-    assert!(history.iter().any(told), "{history:?}");
+    let reports_limit = |it: &v1::Revision| {
+        it.by.contains("policy most") && it.by.contains("the resource limit allows")
+    };
+    assert!(history.iter().any(reports_limit), "{history:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_signal_ends_no_pause() {
-    let world = begin(&["web", "other"]).await;
+async fn signal_does_not_resume_paused_stack() {
+    let world = setup(&["web", "other"]).await;
     let web = StackName::new("web");
     world.client.pause(&id(), &web).await.unwrap();
     signal(&world, "web", "more").await;
-    // Whoever has heard this has heard the other.
+    // Barrier: once the leader has processed this signal, it has also processed the previous
+    // signal.
     signal(&world, "other", "more").await;
-    until(&world, "other", 2).await;
+    until_revision(&world, "other", 2).await;
     assert_eq!(world.show("web").await.revision, 1);
     world.client.resume(&id(), &web).await.unwrap();
-    assert_eq!(size(&until(&world, "web", 2).await), "2");
+    assert_eq!(size(&until_revision(&world, "web", 2).await), "2");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_signal_is_heard_as_soon_as_its_policy_is_settled() {
-    let world = begin(&["web", "other"]).await;
-    let mut submission = scaled(&world, "web");
+async fn signal_is_processed_once_its_policy_settles() {
+    let world = setup(&["web", "other"]).await;
+    let mut submission = scaling_submission(&world, "web");
     let hooks = "resource_registry: {resources: {more: {hooks: pre-update}}}";
     submission.environments = vec![Text::new("hooks.yaml", hooks.to_owned())];
     world.client.submit(&submission).await.unwrap();
@@ -138,10 +150,11 @@ async fn a_signal_is_heard_as_soon_as_its_policy_is_settled() {
     })
     .await;
     signal(&world, "web", "more").await;
-    // Whoever has heard this has heard the other.
+    // Barrier: once the leader has processed this signal, it has also processed the previous
+    // signal.
     signal(&world, "other", "more").await;
-    until(&world, "other", 2).await;
+    until_revision(&world, "other", 2).await;
     let cleared = world.client.clear_hook(&id(), &more, "pre-update").await;
     cleared.unwrap();
-    assert_eq!(size(&until(&world, "web", 3).await), "2");
+    assert_eq!(size(&until_revision(&world, "web", 3).await), "2");
 }

@@ -1,13 +1,13 @@
-//! Changes of a stack, asked for over the wire of a one-member cluster.
+//! Tests for stack changes through the API of a single-member cluster.
 
-use crate::service::{World, file, id, template, up, values};
+use crate::service::{TestServer, file, id, template, up, values};
 use anneal_client::{Ended, Error, Read, ResourceName, StackName, Submission, v1};
 
 fn name(name: &str) -> StackName {
     StackName::new(name)
 }
 
-/// Two values, the second made from the first.
+/// Two values, of which the second is derived from the first.
 const CHAIN: &str = "
 parameters:
   word: {type: string, default: hello}
@@ -19,7 +19,7 @@ resources:
     type: OS::Heat::Value
     properties: {value: {str_replace: {template: W there, params: {W: {get_attr: [first, value]}}}}}
 outputs:
-  said: {value: {get_attr: [second, value]}}
+  message: {value: {get_attr: [second, value]}}
 ";
 
 fn output(stack: &v1::Stack, name: &str) -> String {
@@ -28,13 +28,13 @@ fn output(stack: &v1::Stack, name: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stack_is_made_changed_by_parameter_and_left_alone_when_nothing_changed() {
-    let world = World::new().await;
+async fn stack_is_created_updated_and_unchanged_on_resubmit() {
+    let world = TestServer::new().await;
     let text = template(CHAIN);
     let reply = world.up("web", &text).await.unwrap();
     assert!(reply.created && reply.changed);
-    let stack = world.converges("web", &reply).await;
-    assert_eq!(output(&stack, "said"), r#""hello there""#);
+    let stack = world.wait_converged("web", &reply).await;
+    assert_eq!(output(&stack, "message"), r#""hello there""#);
 
     let again = world.up("web", &text).await.unwrap();
     assert!(!again.changed && !again.created);
@@ -44,17 +44,17 @@ async fn a_stack_is_made_changed_by_parameter_and_left_alone_when_nothing_change
     changed.parameters.push(("word".into(), "bye".into()));
     let reply = world.client.submit(&changed).await.unwrap();
     assert_eq!(reply.revision, 2);
-    let stack = world.converges("web", &reply).await;
-    assert_eq!(output(&stack, "said"), r#""bye there""#);
+    let stack = world.wait_converged("web", &reply).await;
+    assert_eq!(output(&stack, "message"), r#""bye there""#);
 
-    // A parameter that is not given returns to its default.
-    let stack = world.converged("web", &text).await;
-    assert_eq!(output(&stack, "said"), r#""hello there""#);
+    // An omitted parameter reverts to its default.
+    let stack = world.up_and_converge("web", &text).await;
+    assert_eq!(output(&stack, "message"), r#""hello there""#);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_verb_wants_what_it_is_about_to_be_there_or_not() {
-    let world = World::new().await;
+async fn create_requires_absent_stack_and_update_requires_existing() {
+    let world = TestServer::new().await;
     let submit = |verb| {
         let text = template("resources: {}\n");
         let document = file("stack.yaml", &text);
@@ -71,13 +71,16 @@ async fn each_verb_wants_what_it_is_about_to_be_there_or_not() {
         "{refused:?}"
     );
     submit(v1::Verb::Update).await.unwrap();
-    let strange = world.up("1web", "resources: {}").await;
-    assert!(matches!(strange, Err(Error::Invalid(_))), "{strange:?}");
+    let invalid_name = world.up("1web", "resources: {}").await;
+    assert!(
+        matches!(invalid_name, Err(Error::Invalid(_))),
+        "{invalid_name:?}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_same_request_twice_gets_the_first_answer() {
-    let world = World::new().await;
+async fn repeated_request_returns_original_reply() {
+    let world = TestServer::new().await;
     let document = file("stack.yaml", &template(CHAIN));
     let submission = Submission::new(v1::Verb::Create, name("web"), document);
     let first = world.client.submit(&submission).await.unwrap();
@@ -86,32 +89,35 @@ async fn the_same_request_twice_gets_the_first_answer() {
         (first.stack_id, first.revision),
         (second.stack_id, second.revision)
     );
-    assert!(second.created, "asked anew it would be refused");
+    assert!(
+        second.created,
+        "a new request would be rejected, so this must be the stored reply"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_base_that_moved_is_refused_and_names_the_revision_that_won() {
-    let world = World::new().await;
-    world.converged("web", &template(CHAIN)).await;
+async fn stale_base_is_rejected_with_current_revision() {
+    let world = TestServer::new().await;
+    world.up_and_converge("web", &template(CHAIN)).await;
     let mut mine = up("web", &values(3));
     mine.base_revision = Some(1);
     let mut theirs = up("web", &values(2));
     theirs.base_revision = Some(1);
     world.client.submit(&theirs).await.unwrap();
     let Err(Error::BaseMoved(refusal)) = world.client.submit(&mine).await else {
-        panic!("it moved");
+        panic!("expected `BaseMoved`");
     };
     assert_eq!(refusal.revision, 2);
-    // Without a base, the two are taken one after the other.
+    // Without a base revision, the second change is applied on top of the first.
     mine.base_revision = None;
     mine.request_id = id();
     assert_eq!(world.client.submit(&mine).await.unwrap().revision, 3);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn two_clients_at_once_are_both_taken_in_some_order() {
-    let world = World::new().await;
-    world.converged("web", &values(2)).await;
+async fn concurrent_submissions_are_serialized() {
+    let world = TestServer::new().await;
+    world.up_and_converge("web", &values(2)).await;
     let submissions = (3..9)
         .map(|count| up("web", &values(count)))
         .collect::<Vec<_>>();
@@ -128,14 +134,14 @@ async fn two_clients_at_once_are_both_taken_in_some_order() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn all_problems_of_a_template_come_at_once_with_their_places() {
-    let world = World::new().await;
+async fn all_template_errors_are_reported_with_locations() {
+    let world = TestServer::new().await;
     let text = template(
         "resources:\n  a: {type: OS::Heat::Vallue}\n  b:\n    type: OS::Heat::Value\n    properties:\n      \
          value: {get_attr: [c, value]}\n",
     );
     let Err(error @ Error::Invalid(_)) = world.up("web", &text).await else {
-        panic!("it is wrong");
+        panic!("expected `Invalid`");
     };
     let lines: Vec<u32> = error
         .problems()
@@ -149,23 +155,23 @@ async fn all_problems_of_a_template_come_at_once_with_their_places() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_patch_changes_one_resource_and_the_stored_template_is_the_patched_whole() {
-    let world = World::new().await;
+async fn patch_is_merged_into_stored_template() {
+    let world = TestServer::new().await;
     let mut text = up("web", &template(CHAIN));
     text.parameters.push(("word".into(), "bye".into()));
     let reply = world.client.submit(&text).await.unwrap();
-    world.converges("web", &reply).await;
+    world.wait_converged("web", &reply).await;
 
     let patch = "resources:\n  third:\n    type: OS::Heat::Value\n    properties: {value: {get_attr: [second, value]}}\n\
                  outputs:\n  third: {value: {get_attr: [third, value]}}\n";
     let reply = world.patch("web", patch).await.unwrap();
-    let stack = world.converges("web", &reply).await;
+    let stack = world.wait_converged("web", &reply).await;
     assert_eq!(
         output(&stack, "third"),
         r#""bye there""#,
         "parameters are kept"
     );
-    assert_eq!(output(&stack, "said"), r#""bye there""#);
+    assert_eq!(output(&stack, "message"), r#""bye there""#);
 
     let whole = world.template("web").await;
     assert!(
@@ -183,63 +189,70 @@ async fn a_patch_changes_one_resource_and_the_stored_template_is_the_patched_who
         .patch("web", "remove: [third]\noutputs: {third: null}\n")
         .await
         .unwrap();
-    let stack = world.converges("web", &reply).await;
+    let stack = world.wait_converged("web", &reply).await;
     assert_eq!(stack.counts.unwrap().total, 2);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_change_that_fits_into_no_entry_is_staged_and_taken_as_one() {
-    let world = World::new().await;
-    let stack = world.converged("large", &values(12_000)).await;
+async fn oversized_change_is_staged_and_committed_atomically() {
+    let world = TestServer::new().await;
+    let stack = world.up_and_converge("large", &values(12_000)).await;
     assert_eq!(stack.counts.unwrap().settled, 12_000);
     assert_eq!(stack.revision, 1);
-    // And all but one of it goes, as one.
-    let stack = world.converged("large", &values(1)).await;
+    // Removing all resources but one is also a single revision.
+    let stack = world.up_and_converge("large", &values(1)).await;
     assert_eq!((stack.counts.unwrap().total, stack.revision), (1, 2));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rollback_goes_to_the_last_settled_revision_or_to_a_named_one() {
-    let world = World::new().await;
-    let first = world.converged("web", &template(CHAIN)).await;
-    world.converged("web", &values(3)).await;
+async fn rollback_targets_last_settled_or_given_revision() {
+    let world = TestServer::new().await;
+    let first = world.up_and_converge("web", &template(CHAIN)).await;
+    world.up_and_converge("web", &values(3)).await;
     let broken = template(
         "resources:\n  v00000:\n    type: OS::Heat::TestResource\n    properties: {value: x, fail: true}\n",
     );
     let reply = world.up("web", &broken).await.unwrap();
-    assert!(matches!(world.ended("web", &reply).await, Ended::Failed(_)));
+    assert!(matches!(
+        world.wait_for_outcome("web", &reply).await,
+        Ended::Failed(_)
+    ));
 
-    let back = world
+    let rollback = world
         .client
         .rollback(&id(), &name("web"), None, None)
         .await
         .unwrap();
     let reply = v1::SubmitReply {
-        revision: back.revision,
-        index: back.index,
+        revision: rollback.revision,
+        index: rollback.index,
         ..Default::default()
     };
-    let stack = world.converges("web", &reply).await;
-    assert_eq!(stack.counts.unwrap().settled, 3, "as revision 2 was");
+    let stack = world.wait_converged("web", &reply).await;
+    assert_eq!(
+        stack.counts.unwrap().settled,
+        3,
+        "the stack should match revision 2"
+    );
 
-    let back = world
+    let rollback = world
         .client
         .rollback(&id(), &name("web"), Some(1), None)
         .await
         .unwrap();
     let reply = v1::SubmitReply {
-        revision: back.revision,
-        index: back.index,
+        revision: rollback.revision,
+        index: rollback.index,
         ..Default::default()
     };
-    let stack = world.converges("web", &reply).await;
-    assert_eq!(output(&stack, "said"), output(&first, "said"));
+    let stack = world.wait_converged("web", &reply).await;
+    assert_eq!(output(&stack, "message"), output(&first, "message"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_rollback_that_had_nothing_to_do_is_remembered() {
-    let world = World::new().await;
-    world.converged("web", &values(1)).await;
+async fn no_op_rollback_is_deduplicated() {
+    let world = TestServer::new().await;
+    world.up_and_converge("web", &values(1)).await;
     let request = id();
     let first = world
         .client
@@ -247,8 +260,8 @@ async fn a_rollback_that_had_nothing_to_do_is_remembered() {
         .await
         .unwrap();
     assert_eq!((first.revision, first.changed), (1, false));
-    world.converged("web", &values(2)).await;
-    // What an attempt comes to that was delayed until now.
+    world.up_and_converge("web", &values(2)).await;
+    // Simulate a delayed retry of the same request.
     let again = world
         .client
         .rollback(&request, &name("web"), Some(1), None)
@@ -259,17 +272,17 @@ async fn a_rollback_that_had_nothing_to_do_is_remembered() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_failure_is_rolled_back_by_itself_if_the_stack_says_so() {
-    let world = World::new().await;
+async fn on_failure_rollback_reverts_automatically() {
+    let world = TestServer::new().await;
     let mut good = up("web", &values(2));
     good.options.on_failure = v1::OnFailure::Rollback.into();
     let reply = world.client.submit(&good).await.unwrap();
-    world.converges("web", &reply).await;
+    world.wait_converged("web", &reply).await;
     let broken = template(
         "resources:\n  bad:\n    type: OS::Heat::TestResource\n    properties: {value: x, fail: true}\n",
     );
     let reply = world.up("web", &broken).await.unwrap();
-    let stack = world.converges("web", &reply).await;
+    let stack = world.wait_converged("web", &reply).await;
     assert_eq!(
         (stack.revision, stack.counts.unwrap().settled),
         (reply.revision + 1, 2)
@@ -277,8 +290,8 @@ async fn a_failure_is_rolled_back_by_itself_if_the_stack_says_so() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_pause_holds_a_resume_goes_on_and_a_deletion_ends_it() {
-    let world = World::new().await;
+async fn stack_can_be_paused_resumed_and_deleted() {
+    let world = TestServer::new().await;
     let slow = template(
         "resources:\n  a:\n    type: OS::Heat::TestResource\n    properties: {value: x, wait_secs: 0.3}\n  b:\n    \
          type: OS::Heat::Value\n    properties: {value: {get_attr: [a, output]}}\n",
@@ -288,11 +301,11 @@ async fn a_pause_holds_a_resume_goes_on_and_a_deletion_ends_it() {
     let goal = anneal_client::Goal::Quiet;
     let mut quiet = world.client.follow(&name("web"), goal, reply.index);
     let Ended::Reached(stack) = quiet.to_end(None).await.unwrap() else {
-        panic!("it comes to rest");
+        panic!("the stack should become idle");
     };
     assert_eq!(stack.status, "paused");
     world.client.resume(&id(), &name("web")).await.unwrap();
-    world.converges("web", &reply).await;
+    world.wait_converged("web", &reply).await;
 
     let deleted = world
         .client
@@ -311,33 +324,34 @@ async fn a_pause_holds_a_resume_goes_on_and_a_deletion_ends_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_protected_is_neither_deleted_nor_taken_out() {
-    let world = World::new().await;
-    let mut guarded = up("web", &values(1));
-    guarded.options.protect = Some(true);
-    let reply = world.client.submit(&guarded).await.unwrap();
-    world.converges("web", &reply).await;
+async fn protected_stack_and_resource_cannot_be_removed() {
+    let world = TestServer::new().await;
+    let mut protected = up("web", &values(1));
+    protected.options.protect = Some(true);
+    let reply = world.client.submit(&protected).await.unwrap();
+    world.wait_converged("web", &reply).await;
     let refused = world.client.delete_stack(&id(), &name("web"), None).await;
     assert!(matches!(refused, Err(Error::Refused(_))), "{refused:?}");
 
     let kept = template(
         "resources:\n  kept:\n    type: OS::Heat::Value\n    protect: true\n    properties: {value: 1}\n",
     );
-    world.converged("other", &kept).await;
+    world.up_and_converge("other", &kept).await;
     let refused = world.patch("other", "remove: [kept]\n").await;
     assert!(matches!(refused, Err(Error::Refused(_))), "{refused:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stack_that_is_being_deleted_can_be_wanted_again() {
-    let world = World::new().await;
-    // A busy machine may need longer for the questions than the first deletions take.
+async fn stack_can_be_resubmitted_during_deletion() {
+    let world = TestServer::new().await;
+    // On a busy machine the deletion may finish before the requests below, so retry with slower
+    // deletions.
     for seconds in ["0.3", "3", "30"] {
         let slow = template(&format!(
             "resources:\n  a:\n    type: OS::Heat::TestResource\n    \
              properties: {{value: x, action_wait_secs: {{delete: {seconds}}}}}\n"
         ));
-        let first = world.converged("web", &slow).await;
+        let first = world.up_and_converge("web", &slow).await;
         let deleted = world
             .client
             .delete_stack(&id(), &name("web"), None)
@@ -346,7 +360,7 @@ async fn a_stack_that_is_being_deleted_can_be_wanted_again() {
         let shown = world.client.show_stack(&name("web"), Read::default()).await;
         let patched = world.patch("web", "remove: [a]\n").await;
         let reply = world.up("web", &slow).await.unwrap();
-        let stack = world.converges("web", &reply).await;
+        let stack = world.wait_converged("web", &reply).await;
         assert_eq!(stack.counts.unwrap().settled, 1);
         if reply.stack_id == first.id {
             assert_eq!(reply.revision, deleted.revision + 1);
@@ -355,17 +369,20 @@ async fn a_stack_that_is_being_deleted_can_be_wanted_again() {
             return;
         }
     }
-    panic!("it was another stack each time");
+    panic!("the deletion finished before the resubmission in every attempt");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_failed_resource_is_tried_again_when_a_person_says_so() {
-    let world = World::new().await;
+async fn failed_resource_is_retried_on_request() {
+    let world = TestServer::new().await;
     let broken = template(
         "resources:\n  bad:\n    type: OS::Heat::TestResource\n    properties: {value: x, fail: true}\n",
     );
     let reply = world.up("web", &broken).await.unwrap();
-    assert!(matches!(world.ended("web", &reply).await, Ended::Failed(_)));
+    assert!(matches!(
+        world.wait_for_outcome("web", &reply).await,
+        Ended::Failed(_)
+    ));
     let failures = async || {
         let pages = world
             .client
@@ -381,17 +398,21 @@ async fn a_failed_resource_is_tried_again_when_a_person_says_so() {
         index: retried.index,
         ..Default::default()
     };
-    assert!(matches!(world.ended("web", &again).await, Ended::Failed(_)));
+    assert!(matches!(
+        world.wait_for_outcome("web", &again).await,
+        Ended::Failed(_)
+    ));
     assert_eq!(failures().await, before + 1);
-    let nobody = ResourceName::new(name("web"), "nobody");
-    let refused = world.client.retry_resource(&id(), &nobody).await;
+    let missing = ResourceName::new(name("web"), "nobody");
+    let refused = world.client.retry_resource(&id(), &missing).await;
     assert!(matches!(refused, Err(Error::NotFound(_))), "{refused:?}");
 }
 
-/// What is patched waits to be taken in: who names it and what uses a parameter is found there all the same.
+/// A patch must see dependents and parameter uses in a staged revision that is not fully applied
+/// yet.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_large_stack_is_patched_while_it_is_being_taken_in() {
-    let world = World::new().await;
+async fn large_stack_can_be_patched_while_staged_change_applies() {
+    let world = TestServer::new().await;
     let many = values(6_000);
     let many = many.strip_prefix(&template("")).unwrap();
     let last = "  zz:
@@ -399,7 +420,7 @@ async fn a_large_stack_is_patched_while_it_is_being_taken_in() {
     properties: {value: {str_replace: {template: W N, params: {W: {get_param: word}, N: {get_attr: [v00000, value]}}}}}
 ";
     let parameters = "parameters:\n  word: {type: string, default: hello}\n";
-    let outputs = "outputs:\n  said: {value: {get_attr: [zz, value]}}\n";
+    let outputs = "outputs:\n  message: {value: {get_attr: [zz, value]}}\n";
     let text = template(&format!("{parameters}{many}{last}{outputs}"));
     let created = world.up("large", &text).await.unwrap();
     assert_eq!(created.revision, 1);
@@ -416,10 +437,10 @@ async fn a_large_stack_is_patched_while_it_is_being_taken_in() {
     assert_eq!(patched.revision, 2);
     let exported = world.template("large").await;
     assert!(exported.contains("77") && exported.contains("v05998") && !exported.contains("v05999"));
-    let stack = world.converges("large", &patched).await;
-    assert_eq!(output(&stack, "said"), r#""bye 77""#);
+    let stack = world.wait_converged("large", &patched).await;
+    assert_eq!(output(&stack, "message"), r#""bye 77""#);
     assert_eq!(stack.counts.unwrap_or_default().settled, 6_000);
-    // What was patched is what the whole template says with the same changes.
+    // The patched stack is identical to the full template with the same changes.
     let whole = text.replacen("{value: 0}", "{value: 77}", 1);
     let whole = whole.replacen(
         "  v05999:\n    type: OS::Heat::Value\n    properties: {value: 5999}\n",
@@ -429,5 +450,5 @@ async fn a_large_stack_is_patched_while_it_is_being_taken_in() {
     let mut whole = up("large", &whole);
     whole.parameters.push(("word".into(), "bye".into()));
     let same = world.client.submit(&whole).await.unwrap();
-    assert_eq!(same.revision, 2, "nothing is different");
+    assert_eq!(same.revision, 2, "the template should be unchanged");
 }

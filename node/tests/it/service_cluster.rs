@@ -1,4 +1,5 @@
-//! Three members: any of them takes any call, and a client does not notice which one leads, or that one went.
+//! Tests against a three-member cluster. Any member accepts any call, and leader changes are
+//! transparent to clients.
 
 use std::time::Duration;
 
@@ -10,26 +11,26 @@ use anneal_client::{
 };
 use anneal_node::{Config, Member, replica::LeadershipView};
 use anneal_provider::{Companion, Registry};
-use anneal_test_support::{PATIENCE, eventually_async};
+use anneal_test_support::{TEST_TIMEOUT, eventually_async};
 
 fn web() -> StackName {
     StackName::new("web")
 }
 
-struct Three {
+struct ThreeMembers {
     members: Vec<Member>,
     directories: Vec<tempfile::TempDir>,
 }
 
-impl Three {
+impl ThreeMembers {
     async fn start() -> Self {
-        let mut three = Self {
+        let mut cluster = Self {
             members: Vec::new(),
             directories: Vec::new(),
         };
         for n in 0..3 {
             let directory = tempfile::tempdir().unwrap();
-            let join = three
+            let join = cluster
                 .members
                 .first()
                 .map(|first| first.address().to_owned());
@@ -44,11 +45,11 @@ impl Three {
             if n == 0 {
                 until_leading(member.replica()).await;
             }
-            three.members.push(member);
-            three.directories.push(directory);
+            cluster.members.push(member);
+            cluster.directories.push(directory);
         }
-        until_voters(three.members[0].replica(), 3).await;
-        three
+        until_voters(cluster.members[0].replica(), 3).await;
+        cluster
     }
 
     async fn leader(&self) -> usize {
@@ -58,7 +59,10 @@ impl Three {
                 LeadershipView::Leading(_)
             )
         };
-        eventually_async("one leads", async || self.members.iter().position(leads)).await
+        eventually_async("a leader is elected", async || {
+            self.members.iter().position(leads)
+        })
+        .await
     }
 
     fn client(&self) -> Client {
@@ -67,8 +71,8 @@ impl Three {
     }
 }
 
-/// Submits a stack by a single message, as clients do for which a stream costs much.
-async fn submit_in_one(address: &str, name: &str) -> v1::SubmitReply {
+/// Submits a stack in a single message, as used by clients for which streaming is expensive.
+async fn submit_single_message(address: &str, name: &str) -> v1::SubmitReply {
     let text = values(1);
     let whole = v1::SubmitWhole {
         header: Some(v1::SubmitHeader {
@@ -89,21 +93,21 @@ async fn submit_in_one(address: &str, name: &str) -> v1::SubmitReply {
     };
     let address = format!("http://{address}");
     let mut stacks = StacksClient::connect(address).await.unwrap();
-    let taken = stacks.submit(tokio_stream::iter([chunk])).await;
-    taken.unwrap().into_inner()
+    let response = stacks.submit(tokio_stream::iter([chunk])).await;
+    response.unwrap().into_inner()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_takes_every_call_and_answers_with_everything_decided() {
-    let three = Three::start().await;
-    let leader = three.leader().await;
-    let follower = &three.members[(leader + 1) % 3];
+async fn follower_accepts_all_calls_and_reads_are_linearizable() {
+    let cluster = ThreeMembers::start().await;
+    let leader = cluster.leader().await;
+    let follower = &cluster.members[(leader + 1) % 3];
     let client = Client::connect(follower.address()).unwrap();
 
     let reply = client.submit(&up("web", &values(20))).await.unwrap();
     assert!(reply.created);
-    // At once, and from the third: what was committed is seen.
-    let other = Client::connect(three.members[(leader + 2) % 3].address()).unwrap();
+    // The committed change is immediately visible on the third member.
+    let other = Client::connect(cluster.members[(leader + 2) % 3].address()).unwrap();
     let shown = other.show_stack(&web(), Read::default()).await.unwrap();
     assert_eq!(shown.revision, 1);
 
@@ -130,10 +134,10 @@ async fn a_follower_takes_every_call_and_answers_with_everything_decided() {
         "problems survive the forwarding"
     );
 
-    for member in &three.members {
+    for member in &cluster.members {
         let name = format!("small-{}", member.replica().member_id());
-        let taken = submit_in_one(member.address(), &name).await;
-        assert!(taken.created, "{taken:?}");
+        let response = submit_single_message(member.address(), &name).await;
+        assert!(response.created, "{response:?}");
     }
 
     let roles = client.members(false).await.unwrap();
@@ -153,9 +157,9 @@ async fn a_follower_takes_every_call_and_answers_with_everything_decided() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_rides_out_the_loss_of_the_leader_with_one_answer_and_every_event() {
-    let mut three = Three::start().await;
-    let client = three.client();
+async fn client_survives_leader_loss_without_duplicates_or_missed_events() {
+    let mut cluster = ThreeMembers::start().await;
+    let client = cluster.client();
     let slow = template(
         "resources:\n  a:\n    type: OS::Heat::TestResource\n    properties: {value: x, wait_secs: 1}\n  b:\n    \
          type: OS::Heat::Value\n    properties: {value: {get_attr: [a, output]}}\n",
@@ -164,8 +168,8 @@ async fn a_client_rides_out_the_loss_of_the_leader_with_one_answer_and_every_eve
     let mut watch = client.watch(&web(), From::Oldest, false);
     watch.next().await.unwrap();
 
-    let leader = three.leader().await;
-    let leader = three.members.remove(leader);
+    let leader = cluster.leader().await;
+    let leader = cluster.members.remove(leader);
     let shutdown = tokio::spawn(leader.shutdown());
     let submission = up("other", &values(3));
     let other = client.submit(&submission).await.unwrap();
@@ -177,7 +181,7 @@ async fn a_client_rides_out_the_loss_of_the_leader_with_one_answer_and_every_eve
 
     let goal = Goal::Converged { revision: 1 };
     let mut follow = client.follow(&web(), goal, reply.index);
-    let ended = follow.to_end(Some(PATIENCE)).await.unwrap();
+    let ended = follow.to_end(Some(TEST_TIMEOUT)).await.unwrap();
     assert!(matches!(ended, Ended::Reached(_)), "{ended:?}");
     shutdown.await.unwrap().unwrap();
 
@@ -193,44 +197,45 @@ async fn a_client_rides_out_the_loss_of_the_leader_with_one_answer_and_every_eve
             seen.push((event.index, event.sequence));
         }
     }
-    // The first was taken before the leader went.
+    // The first watch item was consumed before the leader stopped.
     assert!(listed.ends_with(&seen) && listed.len() <= seen.len() + 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_quorum_a_member_says_who_is_there_and_a_local_read_still_works() {
-    let mut three = Three::start().await;
-    let keep = three.members.remove(0);
-    let patient = Client::connect(keep.address()).unwrap();
-    patient.submit(&up("web", &values(1))).await.unwrap();
-    let client = Client::builder(keep.address())
+async fn quorum_loss_lists_reachable_members_and_allows_local_reads() {
+    let mut cluster = ThreeMembers::start().await;
+    let survivor = cluster.members.remove(0);
+    let default_client = Client::connect(survivor.address()).unwrap();
+    default_client.submit(&up("web", &values(1))).await.unwrap();
+    let client = Client::builder(survivor.address())
         .unwrap()
         .call_deadline(Duration::from_secs(4))
         .build()
         .unwrap();
-    // They vanish without a word.
+    // Stop the other two members abruptly.
     let mut stops = Vec::new();
-    for member in &three.members {
+    for member in &cluster.members {
         stops.push(tokio::spawn(member.replica().clone().stop()));
         assert_eq!(member.replica().stopped().await, None);
     }
-    // It may have been deposed by now and not know it, so it can't say what there is not.
-    let nothing = StackName::new("nothing");
-    let patch = Submission::patch(nothing.clone(), "patch.yaml", "remove: [a]");
+    // The member may have been deposed without noticing, so it must not report that a stack does
+    // not exist.
+    let missing = StackName::new("nothing");
+    let patch = Submission::patch(missing.clone(), "patch.yaml", "remove: [a]");
     let ids = [id(), id()];
     let (patched, back, deleted) = tokio::join!(
         client.submit(&patch),
-        client.rollback(&ids[0], &nothing, None, None),
-        client.delete_stack(&ids[1], &nothing, Some(1)),
+        client.rollback(&ids[0], &missing, None, None),
+        client.delete_stack(&ids[1], &missing, Some(1)),
     );
     for error in [patched.err(), back.err(), deleted.err()] {
-        let unsure = matches!(
+        let is_indeterminate = matches!(
             error,
             Some(Error::Unavailable(_) | Error::OutcomeUnknown { .. })
         );
-        assert!(unsure, "{error:?}");
+        assert!(is_indeterminate, "{error:?}");
     }
-    let error = eventually_async("it is noticed", async || {
+    let error = eventually_async("the loss of quorum is detected", async || {
         client.show_stack(&web(), Read::default()).await.err()
     })
     .await;
@@ -238,7 +243,7 @@ async fn without_a_quorum_a_member_says_who_is_there_and_a_local_read_still_work
         panic!("{error:?}");
     };
     assert!(
-        attempts[0].why.contains("members that answer"),
+        attempts[0].why.contains("reachable members: "),
         "{}",
         attempts[0].why
     );
@@ -248,7 +253,7 @@ async fn without_a_quorum_a_member_says_who_is_there_and_a_local_read_still_work
     };
     let shown = client.show_stack(&web(), local).await.unwrap();
     assert_eq!(shown.name, "web");
-    eventually_async("it does not call itself healthy", async || {
+    eventually_async("the member reports the cluster as unhealthy", async || {
         let status = client.cluster_status(true).await.unwrap();
         (!status.healthy && status.leader == 0).then_some(())
     })

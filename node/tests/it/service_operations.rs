@@ -1,14 +1,15 @@
-//! What Heat's users do to stacks beyond changing them, asked for over the wire of a one-member cluster.
+//! Tests for Heat-style stack operations (export, adopt, check, snapshot, suspend) through the API
+//! of a single-member cluster.
 
-use crate::service::{World, file, id, template, up};
+use crate::service::{TestServer, file, id, template, up};
 use anneal_client::{
-    Ended, Error, Goal, More, Read, ResourceName, StackName, Submission, Text,
+    Ended, Error, Goal, Read, ResourceName, StackName, Submission, SubmitOptions, Text,
     v1::{
         self, events_client::EventsClient, resources_client::ResourcesClient,
         signals_client::SignalsClient, stacks_client::StacksClient,
     },
 };
-use anneal_test_support::{PATIENCE, eventually_async};
+use anneal_test_support::{TEST_TIMEOUT, eventually_async};
 use serde_json::json;
 
 fn web() -> StackName {
@@ -27,49 +28,49 @@ outputs:
   said: {value: {get_attr: [said, value]}}
 ";
 
-/// Follows a change that is no submission to its end.
-async fn converges(world: &World, reply: v1::ChangeReply) -> Box<v1::Stack> {
+/// Waits for the stack to converge after an operation that returns a `ChangeReply`.
+async fn converges(world: &TestServer, reply: v1::ChangeReply) -> Box<v1::Stack> {
     let reply = v1::SubmitReply {
         revision: reply.revision,
         index: reply.index,
         ..Default::default()
     };
-    world.converges("web", &reply).await
+    world.wait_converged("web", &reply).await
 }
 
-/// An update that says nothing but this.
+/// Submits an update that only sets `parameters` and clears `clear`, keeping the rest of the stack.
 async fn update(
-    world: &World,
+    world: &TestServer,
     parameters: &[(&str, &str)],
     clear: &[&str],
 ) -> Result<Box<v1::Stack>, Error> {
     let mut submission = Submission::new(v1::Verb::Update, web(), file("nothing", ""));
     let given = parameters.iter();
     submission.parameters = given.map(|(k, v)| (k.to_string(), v.to_string())).collect();
-    let more = More {
+    let more = SubmitOptions {
         keep_absent: true,
         clear_parameters: clear.iter().map(ToString::to_string).collect(),
-        ..More::default()
+        ..SubmitOptions::default()
     };
     let reply = world.client.submit_with(&submission, &more).await?;
-    Ok(world.converges("web", &reply).await)
+    Ok(world.wait_converged("web", &reply).await)
 }
 
-fn said(stack: &v1::Stack) -> &str {
+fn first_output(stack: &v1::Stack) -> &str {
     &stack.outputs[0].json
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_update_can_keep_what_it_does_not_say_and_clear_parameters() {
-    let world = World::new().await;
+async fn update_can_keep_omitted_values_and_clear_parameters() {
+    let world = TestServer::new().await;
     let mut submission = up("web", &template(GREETING));
     submission.parameters.push(("word".into(), "bye".into()));
-    let more = More {
+    let more = SubmitOptions {
         tags: Some(vec!["blue".into(), "shop".into()]),
-        ..More::default()
+        ..SubmitOptions::default()
     };
     let reply = world.client.submit_with(&submission, &more).await.unwrap();
-    world.converges("web", &reply).await;
+    world.wait_converged("web", &reply).await;
     let stack = world.show("web").await;
     assert_eq!(
         (&*stack.action, &*stack.action_status),
@@ -82,14 +83,14 @@ async fn an_update_can_keep_what_it_does_not_say_and_clear_parameters() {
     assert_eq!((&*name.json, name.given), ("\"you\"", false));
 
     let stack = update(&world, &[("name", "all")], &[]).await.unwrap();
-    assert_eq!(said(&stack), "\"bye all\"");
-    assert_eq!(stack.tags, ["blue", "shop"], "nobody said otherwise");
+    assert_eq!(first_output(&stack), "\"bye all\"");
+    assert_eq!(stack.tags, ["blue", "shop"], "omitted tags should be kept");
     assert_eq!(
         (&*stack.action, &*stack.action_status),
         ("update", "complete")
     );
     let stack = update(&world, &[], &["word"]).await.unwrap();
-    assert_eq!(said(&stack), "\"hello all\"");
+    assert_eq!(first_output(&stack), "\"hello all\"");
     let refused = update(&world, &[], &["world", "wort"]).await.unwrap_err();
     assert!(refused.to_string().contains("world, wort"), "{refused}");
 
@@ -107,7 +108,7 @@ async fn an_update_can_keep_what_it_does_not_say_and_clear_parameters() {
     assert_eq!(listed(&[], &["shop"]).await, 0);
 }
 
-/// A stack with a file of this path.
+/// Returns a template that creates a file at `path`.
 fn page(path: &std::path::Path) -> String {
     let path = path.display();
     template(&format!(
@@ -124,8 +125,8 @@ resources:
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stack_is_exported_abandoned_and_adopted_again() {
-    let world = World::new().await;
+async fn stack_can_be_exported_abandoned_and_adopted() {
+    let world = TestServer::new().await;
     let path = world.path("page.html");
     let (page, pages) = (page(&path), world.path("page"));
     let group = format!(
@@ -137,7 +138,7 @@ async fn a_stack_is_exported_abandoned_and_adopted_again() {
 ",
         pages.display()
     );
-    let stack = world.converged("web", &(page + &group)).await;
+    let stack = world.up_and_converge("web", &(page + &group)).await;
     let exported = world.client.export_stack(&web(), Read::default()).await;
     let exported = exported.unwrap();
     let read: serde_json::Value = serde_json::from_slice(&exported).unwrap();
@@ -164,14 +165,18 @@ async fn a_stack_is_exported_abandoned_and_adopted_again() {
         .await
         .unwrap();
     let mut follow = world.client.follow(&web(), Goal::Deleted, reply.index);
-    let ended = follow.to_end(Some(PATIENCE)).await.unwrap();
+    let ended = follow.to_end(Some(TEST_TIMEOUT)).await.unwrap();
     assert!(
         matches!(ended, Ended::Reached(_) | Ended::Gone),
         "{ended:?}"
     );
-    assert_eq!(std::fs::read(&path).unwrap(), b"hello", "it stays");
+    assert_eq!(
+        std::fs::read(&path).unwrap(),
+        b"hello",
+        "the file should be kept"
+    );
 
-    // What is gone is still known for some time, by its id.
+    // A deleted stack can still be looked up by id for a while.
     let address = format!("http://{}", world.member.address());
     let mut raw = StacksClient::connect(address).await.unwrap();
     let reference = v1::StackRef {
@@ -184,12 +189,12 @@ async fn a_stack_is_exported_abandoned_and_adopted_again() {
 
     let mut adopting = Submission::new(v1::Verb::Create, web(), Text::new("web.json", exported));
     adopting.request_id = id();
-    let more = More {
+    let more = SubmitOptions {
         is_export: true,
-        ..More::default()
+        ..SubmitOptions::default()
     };
     let reply = world.client.submit_with(&adopting, &more).await.unwrap();
-    let stack = world.converges("web", &reply).await;
+    let stack = world.wait_converged("web", &reply).await;
     assert_eq!(
         (&*stack.action, &*stack.action_status),
         ("adopt", "complete")
@@ -200,16 +205,19 @@ async fn a_stack_is_exported_abandoned_and_adopted_again() {
         .await
         .unwrap();
     let mut follow = world.client.follow(&web(), Goal::Deleted, reply.index);
-    follow.to_end(Some(PATIENCE)).await.unwrap();
-    assert!(!path.exists(), "the adopted file was the stack's own");
+    follow.to_end(Some(TEST_TIMEOUT)).await.unwrap();
+    assert!(
+        !path.exists(),
+        "the adopted file should be deleted with the stack"
+    );
     assert!(
         !std::path::Path::new(&member).exists(),
-        "that of a group's member too"
+        "the adopted group member's file should be deleted too"
     );
 }
 
-/// A stack as Heat exports it, with files of these paths, and with more resources.
-fn exported(page: &str, member: &str, more: serde_json::Value) -> Submission {
+/// Returns a Heat stack export with files at `page` and `member`, plus the resources in `more`.
+fn heat_export(page: &str, member: &str, more: serde_json::Value) -> Submission {
     let file = |path: &str| json!({"path": path, "content": "hello"});
     let mut resources = json!({
         "page": {"type": "Anneal::File", "properties": file(page)},
@@ -252,32 +260,39 @@ fn exported(page: &str, member: &str, more: serde_json::Value) -> Submission {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_heat_has_exported_goes_on_as_it_was() {
-    let world = World::new().await;
+async fn heat_export_is_adopted_with_its_state() {
+    let world = TestServer::new().await;
     let (page, member) = (world.path("page"), world.path("other"));
     let (page, member) = (page.display().to_string(), member.display().to_string());
     for path in [&page, &member] {
         std::fs::write(path, "hello").unwrap();
     }
-    let adopted = More {
+    let adopted = SubmitOptions {
         is_export: true,
-        ..More::default()
+        ..SubmitOptions::default()
     };
-    // What it can't complete, it gives back.
+    // Rolling back a failed adoption leaves the objects in place.
     let fails = json!({"fails": {"type": "OS::Heat::TestResource", "properties": {"fail": true}}});
-    let mut failing = exported(&page, &member, fails);
+    let mut failing = heat_export(&page, &member, fails);
     failing.options.on_failure = v1::OnFailure::Rollback.into();
     let reply = world.client.submit_with(&failing, &adopted).await.unwrap();
     let mut follow = world.client.follow(&web(), Goal::Deleted, reply.index);
-    follow.to_end(Some(PATIENCE)).await.unwrap();
+    follow.to_end(Some(TEST_TIMEOUT)).await.unwrap();
     assert!(std::fs::exists(&page).unwrap() && std::fs::exists(&member).unwrap());
 
-    let whole = exported(&page, &member, json!({}));
+    let whole = heat_export(&page, &member, json!({}));
     let reply = world.client.submit_with(&whole, &adopted).await.unwrap();
-    let told = |it: &v1::Problem| it.message.contains("g-1 is left where it is");
-    assert!(reply.warnings.iter().any(told), "{:?}", reply.warnings);
-    let stack = world.converges("web", &reply).await;
-    assert_eq!(said(&stack), "\"xyzzy\"");
+    let is_leftover_warning = |it: &v1::Problem| {
+        it.message
+            .contains("g-1 is not imported and is left unchanged")
+    };
+    assert!(
+        reply.warnings.iter().any(is_leftover_warning),
+        "{:?}",
+        reply.warnings
+    );
+    let stack = world.wait_converged("web", &reply).await;
+    assert_eq!(first_output(&stack), "\"xyzzy\"");
     let read = Read {
         show_secrets: true,
         ..Read::default()
@@ -291,10 +306,14 @@ async fn what_heat_has_exported_goes_on_as_it_was() {
     assert_eq!(shown.unwrap().physical_id, member);
 }
 
-async fn until(world: &World, what: &str, is_so: impl Fn(&v1::Stack) -> bool) -> v1::Stack {
-    eventually_async(what, async || {
+async fn until(
+    world: &TestServer,
+    description: &str,
+    predicate: impl Fn(&v1::Stack) -> bool,
+) -> v1::Stack {
+    eventually_async(description, async || {
         let stack = world.show("web").await;
-        match is_so(&stack) {
+        match predicate(&stack) {
             true => Ok(stack),
             false => Err(format!("{stack:?}")),
         }
@@ -303,10 +322,10 @@ async fn until(world: &World, what: &str, is_so: impl Fn(&v1::Stack) -> bool) ->
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_marked_is_replaced_and_a_check_is_kept() {
-    let world = World::new().await;
+async fn unhealthy_resource_is_replaced_and_check_is_recorded() {
+    let world = TestServer::new().await;
     let path = world.path("page.html");
-    world.converged("web", &page(&path)).await;
+    world.up_and_converge("web", &page(&path)).await;
     let resource = ResourceName::new(web(), "page");
     let shown = async || {
         let shown = world.client.show_resource(&resource, Read::default()).await;
@@ -326,7 +345,10 @@ async fn what_is_marked_is_replaced_and_a_check_is_kept() {
     mark("page").await.unwrap();
     until(&world, "healed", |stack| stack.status == "converged").await;
     let after = shown().await;
-    assert!(after.instance > before.instance, "it is another one");
+    assert!(
+        after.instance > before.instance,
+        "the instance should be replaced"
+    );
     assert!(path.exists());
     let refused = mark("paige").await;
     assert!(matches!(refused, Err(Error::NotFound(_))), "{refused:?}");
@@ -346,7 +368,7 @@ async fn what_is_marked_is_replaced_and_a_check_is_kept() {
         .await
     };
     assert_eq!(check().await.action_status, "complete");
-    // Whoever waits for the answer has it kept too.
+    // A synchronous check also records its result.
     std::fs::remove_file(&path).unwrap();
     let reply = world.client.check(&id(), &web()).await.unwrap();
     assert_eq!(reply.drifts.len(), 1);
@@ -354,13 +376,13 @@ async fn what_is_marked_is_replaced_and_a_check_is_kept() {
         stack.status == "converged" && stack.action_status == "complete"
     })
     .await;
-    assert!(path.exists(), "it was healed");
+    assert!(path.exists(), "the file should be restored");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stack_goes_back_to_a_snapshot() {
-    let world = World::new().await;
-    world.converged("web", &template(GREETING)).await;
+async fn snapshot_can_be_restored() {
+    let world = TestServer::new().await;
+    world.up_and_converge("web", &template(GREETING)).await;
     world
         .client
         .take_snapshot(&id(), &web(), "before")
@@ -373,7 +395,7 @@ async fn a_stack_goes_back_to_a_snapshot() {
     );
     let other = GREETING.replace("default: hello", "default: bye");
     for text in [&other, GREETING, &other] {
-        world.converged("web", &template(text)).await;
+        world.up_and_converge("web", &template(text)).await;
     }
     let snapshots = world
         .client
@@ -389,7 +411,7 @@ async fn a_stack_goes_back_to_a_snapshot() {
         .restore_snapshot(&id(), &web(), &snapshot.id)
         .await;
     let stack = converges(&world, restored.unwrap()).await;
-    assert_eq!(said(&stack), "\"hello you\"");
+    assert_eq!(first_output(&stack), "\"hello you\"");
     assert_eq!(
         (&*stack.action, &*stack.action_status),
         ("restore", "complete")
@@ -405,7 +427,7 @@ async fn a_stack_goes_back_to_a_snapshot() {
         .await;
     assert!(matches!(again, Err(Error::Invalid(_))), "{again:?}");
 
-    // Nothing of it can sleep, and it is suspended all the same.
+    // The stack is marked as suspended even though none of its resources supports suspension.
     let reply = world.client.suspend(&id(), &web()).await.unwrap();
     let stack = converges(&world, reply).await;
     assert!(stack.suspended && stack.action == "suspend");
@@ -444,8 +466,8 @@ outputs:
 ";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_stands_for_others_is_told_as_one_with_them() {
-    let world = World::new().await;
+async fn nested_resource_reports_aggregate_status_of_children() {
+    let world = TestServer::new().await;
     let change = async |given: &[(&str, &str)]| {
         let mut submission = up("web", &template(NESTING));
         submission.files = vec![file("inner.yaml", &template(INNER))];
@@ -454,10 +476,14 @@ async fn what_stands_for_others_is_told_as_one_with_them() {
         world.client.submit(&submission).await.unwrap()
     };
     let reply = change(&[]).await;
-    let stack = world.converges("web", &reply).await;
+    let stack = world.wait_converged("web", &reply).await;
     let password: String = serde_json::from_str(&stack.outputs[0].json).unwrap();
-    assert_eq!(password.len(), 9, "it is told as every password: {stack:?}");
-    assert!(!password.contains('*'), "it is in clear");
+    assert_eq!(
+        password.len(),
+        9,
+        "the password should be returned in full: {stack:?}"
+    );
+    assert!(!password.contains('*'), "the password should not be masked");
     let without = &stack.outputs[1].error;
     assert_eq!(without, "Member '0' not found in group resource 'none'.");
 
@@ -475,27 +501,28 @@ async fn what_stands_for_others_is_told_as_one_with_them() {
         let reply = resources.list(request).await.unwrap().into_inner();
         reply.resources
     };
-    let stand = |resources: &[v1::Resource]| {
-        let stand = resources.iter().map(|it| {
+    let statuses = |resources: &[v1::Resource]| {
+        let statuses = resources.iter().map(|it| {
             let (action, status) = (&it.last_action, &it.last_action_status);
             format!("{} {action} {status}", it.name)
         });
-        stand.collect::<Vec<_>>()
+        statuses.collect::<Vec<_>>()
     };
     let expected = [
         "inner create complete",
         "none create complete",
         "sometimes create complete",
     ];
-    assert_eq!(stand(&shown().await), expected);
+    assert_eq!(statuses(&shown().await), expected);
 
-    // What a condition leaves out is not there, and the rest was updated with the stack.
+    // A resource with a false condition is not listed. The remaining resources report the stack's
+    // update.
     let reply = change(&[("more", "false")]).await;
-    world.converges("web", &reply).await;
+    world.wait_converged("web", &reply).await;
     let expected = ["inner update complete", "none update complete"];
-    assert_eq!(stand(&shown().await), expected);
+    assert_eq!(statuses(&shown().await), expected);
 
-    // By the id of the stack.
+    // Look up the metadata by stack id.
     let mut signals = SignalsClient::connect(address).await.unwrap();
     let request = v1::MetadataRequest {
         stack: Some(v1::StackRef {
@@ -511,18 +538,18 @@ async fn what_stands_for_others_is_told_as_one_with_them() {
     change(&[("more", "false"), ("fail", "true")]).await;
     until(&world, "failed", |stack| stack.action_status == "failed").await;
     let found = shown().await;
-    assert_eq!(stand(&found)[0], "inner update failed");
+    assert_eq!(statuses(&found)[0], "inner update failed");
     let failure = (&*found[0].failed, &*found[0].failure);
     assert_eq!(failure, ("inner/test", "Test Resource failed test"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_well_after_all_is_said_to_be() {
-    let world = World::new().await;
-    world.converged("web", &template(GREETING)).await;
+async fn unhealthy_mark_can_be_cleared() {
+    let world = TestServer::new().await;
+    world.up_and_converge("web", &template(GREETING)).await;
     let address = format!("http://{}", world.member.address());
     let mut resources = ResourcesClient::connect(address).await.unwrap();
-    let mut said = async |unhealthy: bool, reason: &str| {
+    let mut set_health = async |unhealthy: bool, reason: &str| {
         let request = v1::MarkHealthRequest {
             request_id: id().to_string(),
             stack: "web".into(),
@@ -538,22 +565,23 @@ async fn what_is_well_after_all_is_said_to_be() {
         let shown = shown.unwrap();
         (shown.last_action, shown.last_action_status, shown.failure)
     };
-    let expect = |action: &str, status: &str, why: &str| (action.into(), status.into(), why.into());
+    let expect =
+        |action: &str, status: &str, failure: &str| (action.into(), status.into(), failure.into());
     assert_eq!(
-        said(true, "tired").await,
+        set_health(true, "tired").await,
         expect("check", "failed", "tired")
     );
     assert_eq!(
-        said(false, "rested").await,
+        set_health(false, "rested").await,
         expect("check", "complete", "rested")
     );
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn events_outlive_their_stack_and_say_when_something_began() {
-    let world = World::new().await;
+async fn events_outlive_their_stack_and_record_start_times() {
+    let world = TestServer::new().await;
     let path = world.path("page.html");
-    let stack = world.converged("web", &page(&path)).await.id;
+    let stack = world.up_and_converge("web", &page(&path)).await.id;
     world
         .client
         .delete_stack(&id(), &web(), None)
@@ -561,7 +589,7 @@ async fn events_outlive_their_stack_and_say_when_something_began() {
         .unwrap();
     let address = format!("http://{}", world.member.address());
     let mut events = EventsClient::connect(address).await.unwrap();
-    let told = eventually_async("the deletion is recorded", async || {
+    let listed = eventually_async("the deletion is recorded", async || {
         let request = v1::ListEventsRequest {
             stack: Some(v1::StackRef {
                 id: stack,
@@ -569,11 +597,11 @@ async fn events_outlive_their_stack_and_say_when_something_began() {
             }),
             ..Default::default()
         };
-        let told = events.list(request).await.unwrap().into_inner().events;
-        if told.last().is_some_and(|event| event.kind == "deleted") {
-            return Ok(told);
+        let listed = events.list(request).await.unwrap().into_inner().events;
+        if listed.last().is_some_and(|event| event.kind == "deleted") {
+            return Ok(listed);
         }
-        Err(format!("{told:?}"))
+        Err(format!("{listed:?}"))
     })
     .await;
     assert!(
@@ -584,8 +612,8 @@ async fn events_outlive_their_stack_and_say_when_something_began() {
             .is_err()
     );
     for kind in ["created", "instance_deleted"] {
-        let ended = told.iter().find(|event| event.kind == kind);
-        let ended = ended.unwrap_or_else(|| panic!("{kind} is not among {told:?}"));
+        let ended = listed.iter().find(|event| event.kind == kind);
+        let ended = ended.unwrap_or_else(|| panic!("{kind} is not among {listed:?}"));
         let since = ended.begun_index;
         assert!(since > stack && since < ended.index, "{ended:?}");
         assert!(ended.begun_ms > 0 && ended.begun_ms <= ended.time_ms);

@@ -1,6 +1,7 @@
-//! Previews: by name, without effect, and applied exactly or not at all.
+//! Tests that previews list changes by resource name without side effects, and that a plan is
+//! applied exactly or rejected.
 
-use crate::service::{World, id, template, up};
+use crate::service::{TestServer, id, template, up};
 use anneal_client::{Error, RequestId, StackName, Submission};
 
 fn site(content: &str, extra: &str, directory: &str) -> String {
@@ -18,8 +19,8 @@ fn pairs(expected: &[(&str, &str)]) -> Vec<(String, String)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_preview_says_what_would_happen_by_name_and_changes_nothing() {
-    let world = World::new().await;
+async fn preview_lists_changes_without_side_effects() {
+    let world = TestServer::new().await;
     let directory = world.path("").display().to_string();
     let first = up("web", &site("one", ALONE, &directory));
     let (summary, resources) = world.preview(&first).await;
@@ -27,10 +28,10 @@ async fn a_preview_says_what_would_happen_by_name_and_changes_nothing() {
     assert_eq!(resources, pairs(&expected));
     assert_eq!((summary.create, summary.base_revision), (3, 0));
     let listed = world.client.list_stacks(None, false).all().await.unwrap();
-    assert!(listed.is_empty(), "it changed nothing");
+    assert!(listed.is_empty(), "the preview should not create a stack");
 
     world
-        .converged("web", &site("one", ALONE, &directory))
+        .up_and_converge("web", &site("one", ALONE, &directory))
         .await;
     let (summary, resources) = world
         .preview(&up("web", &site("one", ALONE, &directory)))
@@ -40,7 +41,7 @@ async fn a_preview_says_what_would_happen_by_name_and_changes_nothing() {
     let (summary, resources) = world
         .preview(&up("web", &site("two", "", &directory)))
         .await;
-    // What refers to the page's digest follows.
+    // `note` references the page's digest, so it is updated too.
     let expected = [("alone", "delete"), ("note", "update"), ("page", "update")];
     assert_eq!(resources, pairs(&expected));
     assert_eq!(summary.base_revision, 1);
@@ -49,10 +50,12 @@ async fn a_preview_says_what_would_happen_by_name_and_changes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn another_path_replaces_a_file_and_the_preview_says_why() {
-    let world = World::new().await;
+async fn preview_explains_replacement_after_path_change() {
+    let world = TestServer::new().await;
     let directory = world.path("").display().to_string();
-    world.converged("web", &site("one", "", &directory)).await;
+    world
+        .up_and_converge("web", &site("one", "", &directory))
+        .await;
     let moved = up(
         "web",
         &site("one", "", &directory).replace("/page,", "/other,"),
@@ -71,10 +74,12 @@ async fn another_path_replaces_a_file_and_the_preview_says_why() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_plan_is_applied_exactly_or_refused() {
-    let world = World::new().await;
+async fn plan_is_applied_exactly_or_rejected() {
+    let world = TestServer::new().await;
     let directory = world.path("").display().to_string();
-    world.converged("web", &site("one", "", &directory)).await;
+    world
+        .up_and_converge("web", &site("one", "", &directory))
+        .await;
     let change = up("web", &site("two", "", &directory));
     let (summary, _) = world.preview(&change).await;
     let planned = |request_id| Submission {
@@ -82,11 +87,11 @@ async fn a_plan_is_applied_exactly_or_refused() {
         request_id,
         ..change.clone()
     };
-    // Somebody else comes first, so that the plan is stale.
+    // A concurrent change makes the plan stale.
     let patch = "resources:\n  alone:\n    type: OS::Heat::Value\n    properties: {value: 1}\n";
     world.patch("web", patch).await.unwrap();
     let Err(Error::Refused(refusal)) = world.client.submit(&planned(id())).await else {
-        panic!("it is stale");
+        panic!("the stale plan should be rejected");
     };
     assert_eq!(refusal.reason, "plan_stale");
 
@@ -98,27 +103,35 @@ async fn a_plan_is_applied_exactly_or_refused() {
     };
     let reply = world.client.submit(&fresh).await.unwrap();
     assert_eq!(reply.revision, 3);
-    let stack = world.converges("web", &reply).await;
+    let stack = world.wait_converged("web", &reply).await;
     assert_eq!(stack.name, StackName::new("web").name);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_would_replace_something_protected_is_refused_and_the_preview_says_so() {
-    let world = World::new().await;
+async fn replacing_protected_resource_is_rejected_and_shown_in_preview() {
+    let world = TestServer::new().await;
     let directory = world.path("").display().to_string();
-    let guarded = |path: &str, content: &str| {
+    let protected = |path: &str, content: &str| {
         template(&format!(
             "resources:\n  page:\n    type: Anneal::File\n    protect: true\n    properties: {{path: {directory}/{path}, content: {content}}}\n"
         ))
     };
-    world.converged("web", &guarded("page", "one")).await;
-    world.converged("web", &guarded("page", "two")).await;
+    world
+        .up_and_converge("web", &protected("page", "one"))
+        .await;
+    world
+        .up_and_converge("web", &protected("page", "two"))
+        .await;
 
-    let moved = up("web", &guarded("other", "two"));
+    let moved = up("web", &protected("other", "two"));
     let mut preview = world.client.preview(&moved).await.unwrap();
     let page = preview.next().await.unwrap().unwrap();
     assert_eq!(page.action, "replace");
-    assert!(page.because.contains("refused"), "{}", page.because);
+    assert!(
+        page.because.contains("would be rejected"),
+        "{}",
+        page.because
+    );
 
     let refused = world.client.submit(&moved).await.unwrap_err();
     let Error::Refused(refusal) = refused else {
@@ -126,17 +139,21 @@ async fn what_would_replace_something_protected_is_refused_and_the_preview_says_
     };
     assert_eq!(refusal.reason, "resource_protected");
     assert!(refusal.message.contains("page"), "{}", refusal.message);
-    assert_eq!(world.show("web").await.revision, 2, "nothing was changed");
+    assert_eq!(
+        world.show("web").await.revision,
+        2,
+        "the stack should be unchanged"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_of_a_protected_stack_is_replaced_and_it_does_not_go_back_to_nothing() {
-    let world = World::new().await;
+async fn protected_stack_rejects_replacement_and_rollback_to_empty() {
+    let world = TestServer::new().await;
     let directory = world.path("").display().to_string();
     let mut first = up("web", &site("one", "", &directory));
     first.options.protect = Some(true);
     let reply = world.client.submit(&first).await.unwrap();
-    world.converges("web", &reply).await;
+    world.wait_converged("web", &reply).await;
 
     let moved = site("one", "", &directory).replace("/page,", "/other,");
     let refused = world.client.submit(&up("web", &moved)).await;
@@ -147,18 +164,20 @@ async fn nothing_of_a_protected_stack_is_replaced_and_it_does_not_go_back_to_not
         .rollback(&RequestId::fresh(), &stack, Some(0), None)
         .await;
     assert!(matches!(back, Err(Error::Refused(_))), "{back:?}");
-    world.converged("web", &site("two", "", &directory)).await;
+    world
+        .up_and_converge("web", &site("two", "", &directory))
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_never_made_is_previewed_as_made() {
-    let world = World::new().await;
+async fn uncreated_resources_are_previewed_as_create() {
+    let world = TestServer::new().await;
     let text = template(
         "resources:\n  bad:\n    type: Anneal::File\n    properties: {path: /proc/nowhere/file, content: x}\n  \
          after:\n    type: OS::Heat::Value\n    depends_on: bad\n    properties: {value: 1}\n",
     );
     let reply = world.up("web", &text).await.unwrap();
-    let ended = world.ended("web", &reply).await;
+    let ended = world.wait_for_outcome("web", &reply).await;
     assert!(
         matches!(ended, anneal_client::Ended::Failed(_)),
         "{ended:?}"

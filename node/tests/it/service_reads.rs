@@ -1,15 +1,15 @@
-//! What is read of a stack: pages, edges, secrets, reasons, events and watches.
+//! Tests for reading stacks: pagination, dependencies, secrets, explanations, events and watches.
 
-use crate::service::{World, template, up, values};
+use crate::service::{TestServer, template, up, values};
 use anneal_client::{
     Cursor, Ended, Error, From, Goal, Read, RequestId, ResourceName, StackName, WatchItem,
 };
 use anneal_proto::v1::{self, stacks_client::StacksClient};
 use anneal_statemachine::{
-    command::{ActionResult, CommandKind, Done, ReportItem},
+    command::{ActionResult, CommandKind, ReportItem, ReportedObject},
     id::{EngineRef, InstanceId, Revision, StackId, Token},
 };
-use anneal_test_support::{PATIENCE, eventually_async};
+use anneal_test_support::{TEST_TIMEOUT, eventually_async};
 use tokio_util::sync::CancellationToken;
 use tonic::Code;
 
@@ -32,9 +32,9 @@ outputs:
 ";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_comes_from_a_hidden_parameter_is_masked_unless_asked_for() {
-    let world = World::new().await;
-    world.converged("web", &template(SECRETS)).await;
+async fn hidden_parameter_values_are_masked_unless_requested() {
+    let world = TestServer::new().await;
+    world.up_and_converge("web", &template(SECRETS)).await;
     let shown = world.show("web").await;
     let output = |name: &str| shown.outputs.iter().find(|it| it.name == name).unwrap();
     assert_eq!(output("plain").json, r#""******""#);
@@ -44,7 +44,7 @@ async fn what_comes_from_a_hidden_parameter_is_masked_unless_asked_for() {
     assert_eq!(
         output("random").json.len(),
         14,
-        "in clear: JSON is for programs"
+        "the JSON value should not be masked"
     );
 
     let secrets = Read {
@@ -71,9 +71,9 @@ async fn what_comes_from_a_hidden_parameter_is_masked_unless_asked_for() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn listings_are_paged_without_a_gap_and_in_the_order_of_names() {
-    let world = World::new().await;
-    world.converged("web", &values(2500)).await;
+async fn listings_are_paginated_in_name_order() {
+    let world = TestServer::new().await;
+    world.up_and_converge("web", &values(2500)).await;
     let mut pages = world.client.list_resources(&web(), Read::default(), true);
     let mut sizes = Vec::new();
     let mut names = Vec::new();
@@ -88,7 +88,9 @@ async fn listings_are_paged_without_a_gap_and_in_the_order_of_names() {
     assert_eq!(graph.len(), 2500);
 
     for name in ["a", "b", "c"] {
-        world.converged(name, &template("resources: {}\n")).await;
+        world
+            .up_and_converge(name, &template("resources: {}\n"))
+            .await;
     }
     let stacks = world.client.list_stacks(None, false).all().await.unwrap();
     let names: Vec<&str> = stacks.iter().map(|stack| stack.name.as_str()).collect();
@@ -96,8 +98,8 @@ async fn listings_are_paged_without_a_gap_and_in_the_order_of_names() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_waits_for_its_turn_says_so_and_not_that_it_wants_an_engine() {
-    let world = World::new().await;
+async fn explain_reports_parallelism_limit() {
+    let world = TestServer::new().await;
     let mut submission = up(
         "web",
         &template(
@@ -107,28 +109,30 @@ async fn what_waits_for_its_turn_says_so_and_not_that_it_wants_an_engine() {
     );
     submission.options.parallelism = Some(1);
     world.client.submit(&submission).await.unwrap();
-    let why = eventually_async("one resource is running", async || {
-        let why = world.client.explain(&web(), None, Read::default()).await;
-        let why = why.unwrap().reasons.join("\n");
-        why.contains("in progress on engine").then_some(why)
+    let explanation = eventually_async("one resource is running", async || {
+        let explanation = world.client.explain(&web(), None, Read::default()).await;
+        let explanation = explanation.unwrap().reasons.join("\n");
+        explanation
+            .contains("in progress on engine")
+            .then_some(explanation)
     })
     .await;
     assert!(
-        why.contains("ready, waiting for a free slot: the stack's parallelism is 1"),
-        "{why}"
+        explanation.contains("ready, waiting for a free slot: the stack's parallelism is 1"),
+        "{explanation}"
     );
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_failure_says_why_and_what_waits_for_it_names_it() {
-    let world = World::new().await;
+async fn failure_has_reason_and_dependents_name_it_as_blocker() {
+    let world = TestServer::new().await;
     let text = template(
         "resources:\n  bad:\n    type: OS::Heat::TestResource\n    properties: {value: x, fail: true}\n  after:\n    \
          type: OS::Heat::Value\n    properties: {value: {get_attr: [bad, output]}}\n",
     );
     let reply = world.up("web", &text).await.unwrap();
-    let Ended::Failed(stack) = world.ended("web", &reply).await else {
-        panic!("it fails");
+    let Ended::Failed(stack) = world.wait_for_outcome("web", &reply).await else {
+        panic!("the stack should fail");
     };
     assert!(stack.reason.contains("bad"), "{}", stack.reason);
     let bad = ResourceName::new(web(), "bad");
@@ -176,9 +180,9 @@ async fn a_failure_says_why_and_what_waits_for_it_names_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_watch_sees_every_event_once_however_it_is_split() {
-    let world = World::new().await;
-    world.converged("web", &values(50)).await;
+async fn resumed_watch_sees_each_event_once() {
+    let world = TestServer::new().await;
+    world.up_and_converge("web", &values(50)).await;
     let listed = world
         .client
         .list_events(&web(), None, Read::default())
@@ -210,9 +214,9 @@ async fn a_watch_sees_every_event_once_however_it_is_split() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_watch_from_now_on_sees_what_comes_and_ends_with_the_stack() {
-    let world = World::new().await;
-    world.converged("web", &values(1)).await;
+async fn watch_from_now_sees_new_events_until_stack_is_deleted() {
+    let world = TestServer::new().await;
+    world.up_and_converge("web", &values(1)).await;
     let mut watch = world.client.watch(&web(), From::Now, true);
     while watch.cursor().is_none() {
         watch.next().await.unwrap();
@@ -227,7 +231,10 @@ async fn a_watch_from_now_on_sees_what_comes_and_ends_with_the_stack() {
     while let Some(item) = watch.next().await.unwrap() {
         match item {
             WatchItem::Event(event) => {
-                assert!(event.index >= deleted.index, "only what comes after");
+                assert!(
+                    event.index >= deleted.index,
+                    "the watch should skip earlier events"
+                );
                 kinds.push(event.kind);
             }
             WatchItem::Stack { stack, .. } => last = stack.status,
@@ -239,13 +246,13 @@ async fn a_watch_from_now_on_sees_what_comes_and_ends_with_the_stack() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_of_one_says_who_it_is_and_what_it_can_do() {
-    let world = World::new().await;
+async fn single_member_cluster_reports_status_engines_and_types() {
+    let world = TestServer::new().await;
     let members = world.client.members(false).await.unwrap();
     assert_eq!(members.members.len(), 1);
     assert_eq!(members.members[0].role, "leader");
     assert_eq!(members.members[0].address, world.member.address());
-    world.converged("web", &values(3)).await;
+    world.up_and_converge("web", &values(3)).await;
     let status = world.client.cluster_status(false).await.unwrap();
     assert_eq!((status.stacks, status.resources, status.voters), (1, 3, 1));
     assert!(status.healthy);
@@ -259,7 +266,7 @@ async fn a_cluster_of_one_says_who_it_is_and_what_it_can_do() {
     assert!(types[0].schema_json.contains("content"));
     let unknown = world.client.provider_types(Some("Anneal::Fille")).await;
     let Err(Error::NotFound(refusal)) = unknown else {
-        panic!("there is none");
+        panic!("expected `NotFound`");
     };
     assert!(
         refusal.message.contains("Anneal::File?"),
@@ -269,18 +276,18 @@ async fn a_cluster_of_one_says_who_it_is_and_what_it_can_do() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_check_finds_what_was_changed_by_hand() {
-    let world = World::new().await;
+async fn check_detects_manual_change() {
+    let world = TestServer::new().await;
     let path = world.path("page");
     let text = template(&format!(
         "resources:\n  page:\n    type: Anneal::File\n    properties: {{path: {}, content: one}}\n",
         path.display()
     ));
-    let mut told = up("web", &text);
-    told.options.drift = anneal_client::v1::DriftPolicy::Report.into();
-    told.options.observe_interval_ms = Some(0);
-    let reply = world.client.submit(&told).await.unwrap();
-    world.converges("web", &reply).await;
+    let mut submission = up("web", &text);
+    submission.options.drift = anneal_client::v1::DriftPolicy::Report.into();
+    submission.options.observe_interval_ms = Some(0);
+    let reply = world.client.submit(&submission).await.unwrap();
+    world.wait_converged("web", &reply).await;
     let checked = world
         .client
         .check(&crate::service::id(), &web())
@@ -299,11 +306,11 @@ async fn a_check_finds_what_was_changed_by_hand() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_namespace_is_watched_as_one_history_from_the_oldest_on() {
-    let world = World::new().await;
-    world.converged("first", &values(30)).await;
-    world.converged("second", &values(30)).await;
-    world.converged("first", &values(5)).await;
+async fn namespace_watch_merges_stack_histories_in_order() {
+    let world = TestServer::new().await;
+    world.up_and_converge("first", &values(30)).await;
+    world.up_and_converge("second", &values(30)).await;
+    world.up_and_converge("first", &values(5)).await;
     let mut expected = Vec::new();
     for name in ["first", "second"] {
         let name = StackName::new(name);
@@ -324,8 +331,8 @@ async fn a_namespace_is_watched_as_one_history_from_the_oldest_on() {
         }
     }
     assert_eq!(seen, expected);
-    // And it goes on with a stack that did not exist when it began.
-    world.converged("third", &values(1)).await;
+    // The watch also covers a stack that is created later.
+    world.up_and_converge("third", &values(1)).await;
     loop {
         if let Some(WatchItem::Event(event)) = watch.next().await.unwrap()
             && (event.stack.as_str(), event.kind.as_str()) == ("third", "converged")
@@ -336,8 +343,8 @@ async fn a_namespace_is_watched_as_one_history_from_the_oldest_on() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn old_history_is_forgotten_and_who_asks_for_it_is_told() {
-    let world = World::with(|config| {
+async fn expired_history_returns_errors() {
+    let world = TestServer::with(|config| {
         config.history = anneal_node::dispatch::HistoryLimits {
             event_bytes: 2_000,
             revisions: 4,
@@ -349,7 +356,7 @@ async fn old_history_is_forgotten_and_who_asks_for_it_is_told() {
         let text = format!(
             "resources:\n  one:\n    type: OS::Heat::Value\n    properties: {{value: {value}}}\n"
         );
-        world.converged("web", &template(&text)).await;
+        world.up_and_converge("web", &template(&text)).await;
         last = world.show("web").await.revision;
     }
     assert_eq!(last, 30);
@@ -373,17 +380,17 @@ async fn old_history_is_forgotten_and_who_asks_for_it_is_told() {
     assert_eq!(
         near.unwrap().revision,
         31,
-        "what is kept can be gone back to"
+        "rollback to a retained revision should succeed"
     );
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_comes_from_a_random_string_alone_is_a_secret_of_its_type_however_it_came() {
-    let world = World::new().await;
+async fn copy_of_random_string_is_sensitive_but_not_hidden() {
+    let world = TestServer::new().await;
     let text = "resources:\n  random: {type: OS::Heat::RandomString, properties: {length: 12}}\n  \
         copy:\n    type: OS::Heat::Value\n    properties: {value: {get_attr: [random, value]}}\n\
         outputs:\n  copy: {value: {get_attr: [copy, value]}}\n";
-    let stack = world.converged("web", &template(text)).await;
+    let stack = world.up_and_converge("web", &template(text)).await;
     let shown = world.show("web").await;
     assert!(
         shown.outputs[0].sensitive && !shown.outputs[0].hidden,
@@ -404,15 +411,15 @@ async fn what_comes_from_a_random_string_alone_is_a_secret_of_its_type_however_i
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_namespace_is_told_of_stacks_that_are_gone_by_the_time_it_looks() {
-    let world = World::new().await;
+async fn namespace_watch_reports_already_deleted_stacks() {
+    let world = TestServer::new().await;
     let empty = template("resources: {}\n");
-    world.converged("before", &empty).await;
+    world.up_and_converge("before", &empty).await;
     let mut watch = world.client.watch_namespace("default", From::Now);
     while watch.cursor().is_none() {
         watch.next().await.unwrap();
     }
-    // Nothing to take down: it goes in the entry that says that it shall.
+    // An empty stack is removed by the same log entry that requests its deletion.
     for name in ["before", "brief"] {
         if name == "brief" {
             world.up(name, &empty).await.unwrap();
@@ -432,11 +439,11 @@ async fn a_namespace_is_told_of_stacks_that_are_gone_by_the_time_it_looks() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_namespace_whose_history_has_a_gap_after_the_cursor_is_told_so() {
-    let world = World::new().await;
-    world.converged("kept", &values(1)).await;
+async fn namespace_watch_fails_on_gap_after_cursor() {
+    let world = TestServer::new().await;
+    world.up_and_converge("kept", &values(1)).await;
     let cursor = Cursor::through(world.member.replica().progress().1);
-    let passing = world.converged("passing", &values(1)).await;
+    let passing = world.up_and_converge("passing", &values(1)).await;
     let from = From::After(cursor);
     let mut watch = world.client.watch_namespace("default", from);
     assert!(watch.next().await.is_ok());
@@ -449,14 +456,14 @@ async fn a_namespace_whose_history_has_a_gap_after_the_cursor_is_told_so() {
     let mut watch = world.client.watch_namespace("default", from);
     let refused = watch.next().await;
     assert!(matches!(refused, Err(Error::HistoryGone(_))), "{refused:?}");
-    // From the oldest on is from what is kept, and another namespace has lost nothing.
+    // `From::Oldest` starts at the retained history, and other namespaces have no gap.
     let mut watch = world.client.watch_namespace("default", From::Oldest);
     assert!(watch.next().await.is_ok());
     let mut watch = world.client.watch_namespace("other", from);
     assert!(watch.next().await.is_ok());
 
     let cursor = Cursor::through(world.member.replica().progress().1);
-    let kept = world.converged("kept", &values(2)).await;
+    let kept = world.up_and_converge("kept", &values(2)).await;
     let expire = CommandKind::ExpireHistory {
         stack: StackId(kept.id),
         revisions_through: Revision(0),
@@ -469,27 +476,30 @@ async fn a_namespace_whose_history_has_a_gap_after_the_cursor_is_told_so() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_saw_half_of_the_entry_in_which_a_stack_went_is_told_that_the_rest_is_gone() {
-    let world = World::new().await;
-    world.converged("brief", &template("resources: {}\n")).await;
+async fn cursor_inside_deletion_entry_returns_history_gone() {
+    let world = TestServer::new().await;
+    world
+        .up_and_converge("brief", &template("resources: {}\n"))
+        .await;
     let mut watch = world.client.watch_namespace("default", From::Now);
     while watch.cursor().is_none() {
         watch.next().await.unwrap();
     }
-    // It goes in the entry that says that it shall, so that this one has several events.
+    // An empty stack is removed by the entry that requests its deletion, so that entry has several
+    // events.
     let (id, name) = (crate::service::id(), StackName::new("brief"));
     world.client.delete_stack(&id, &name, None).await.unwrap();
-    let mut heard = Vec::new();
+    let mut received = Vec::new();
     let through = loop {
         match watch.next().await.unwrap() {
-            Some(WatchItem::Event(event)) => heard.push(event),
-            Some(WatchItem::Progress(index)) if !heard.is_empty() => break index,
+            Some(WatchItem::Event(event)) => received.push(event),
+            Some(WatchItem::Progress(index)) if !received.is_empty() => break index,
             _ => {}
         }
     };
-    let gone = heard.last().unwrap();
+    let gone = received.last().unwrap();
     assert_eq!((gone.kind.as_str(), gone.index), ("deleted", through));
-    assert!(gone.sequence > 0, "{heard:?}");
+    assert!(gone.sequence > 0, "{received:?}");
     let before = Cursor {
         index: gone.index,
         sequence: gone.sequence - 1,
@@ -502,50 +512,56 @@ async fn who_saw_half_of_the_entry_in_which_a_stack_went_is_told_that_the_rest_i
     assert!(later.is_ok(), "{later:?}");
 }
 
-/// Everything that a watch says up to an index.
-async fn heard_through(
+/// Collects events from `watch` until its progress reaches `index`.
+async fn events_through(
     watch: &mut anneal_client::Watch,
     index: u64,
 ) -> Vec<anneal_client::v1::Event> {
-    let mut heard = Vec::new();
+    let mut received = Vec::new();
     loop {
-        let item = tokio::time::timeout(PATIENCE, watch.next());
-        match item.await.expect("in time").unwrap() {
-            Some(WatchItem::Progress(through)) if through >= index => return heard,
-            Some(WatchItem::Event(event)) => heard.push(event),
+        let item = tokio::time::timeout(TEST_TIMEOUT, watch.next());
+        match item
+            .await
+            .expect("timed out waiting for the watch")
+            .unwrap()
+        {
+            Some(WatchItem::Progress(through)) if through >= index => return received,
+            Some(WatchItem::Event(event)) => received.push(event),
             _ => {}
         }
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_long_history_is_read_from_the_oldest_on_though_a_stack_is_gone_since() {
-    let world = World::new().await;
+async fn long_history_is_readable_after_another_stack_is_deleted() {
+    let world = TestServer::new().await;
     let mut resources = String::from("resources:\n");
     for n in 0..1100 {
         resources.push_str(&format!("  v{n}: {{type: OS::Heat::None}}\n"));
     }
-    world.converged("long", &template(&resources)).await;
-    world.converged("brief", &template("resources: {}\n")).await;
+    world.up_and_converge("long", &template(&resources)).await;
+    world
+        .up_and_converge("brief", &template("resources: {}\n"))
+        .await;
     let (id, name) = (crate::service::id(), StackName::new("brief"));
     let gone = world.client.delete_stack(&id, &name, None).await.unwrap();
     let mut watch = world.client.watch_namespace("default", From::Oldest);
-    let heard = heard_through(&mut watch, gone.index).await;
-    let made = heard.iter().filter(|event| event.kind == "created");
-    assert_eq!(made.count(), 1100);
+    let received = events_through(&mut watch, gone.index).await;
+    let created = received.iter().filter(|event| event.kind == "created");
+    assert_eq!(created.count(), 1100);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_namespace_is_told_of_what_is_left_of_a_stack_that_is_gone() {
-    let world = World::new().await;
+async fn namespace_watch_reports_leftovers_of_deleted_stack() {
+    let world = TestServer::new().await;
     let path = world.path("file");
     let file = template(&format!(
         "resources:\n  made: {{type: Anneal::File, properties: {{path: {path:?}, content: a}}}}\n"
     ));
-    world.converged("web", &file).await;
-    let made = ResourceName::new(web(), "made");
+    world.up_and_converge("web", &file).await;
+    let created = ResourceName::new(web(), "made");
     let read = Read::default();
-    let made = world.client.show_resource(&made, read).await.unwrap();
+    let created = world.client.show_resource(&created, read).await.unwrap();
     let engines = world.client.engines(false).await.unwrap();
     let late = |instance, physical_id: &str| {
         let item = ReportItem {
@@ -556,9 +572,9 @@ async fn a_namespace_is_told_of_what_is_left_of_a_stack_that_is_gone() {
                 member: engines[0].member_id,
                 incarnation: engines[0].incarnation,
             },
-            result: ActionResult::Done(Done {
+            result: ActionResult::Done(ReportedObject {
                 physical_id: Some(physical_id.into()),
-                ..Done::default()
+                ..ReportedObject::default()
             }),
         };
         world
@@ -566,52 +582,58 @@ async fn a_namespace_is_told_of_what_is_left_of_a_stack_that_is_gone() {
             .replica()
             .propose(CommandKind::Report { items: vec![item] })
     };
-    // What is found beside it is an instance of its own, the next one. It is looked at, and is not there.
+    // A late report with a different physical id creates an instance with the next id. The probe
+    // then finds no object.
     let now = Cursor::through(world.member.replica().progress().1);
-    late(made.instance, "/another").await.unwrap();
+    late(created.instance, "/another").await.unwrap();
     let mut watch = world.client.watch(&web(), From::After(now), false);
-    until(&mut watch, "gone").await;
+    until_event(&mut watch, "gone").await;
     let reply = world
         .client
         .delete_stack(&crate::service::id(), &web(), None)
         .await
         .unwrap();
-    until(&mut watch, "deleted").await;
-    // The same comes again as soon as an engine has looked: then what is left is gone too, with its history.
+    until_event(&mut watch, "deleted").await;
+    // The leftover stack and its history disappear as soon as an engine probes the object, so retry
+    // until the watch wins the race.
     for _ in 0..50 {
         let cursor = Cursor::through(world.member.replica().progress().1);
-        late(made.instance + 1, "/third").await.unwrap();
+        late(created.instance + 1, "/third").await.unwrap();
         let from = From::After(cursor);
         let mut watch = world.client.watch_namespace("default", from);
         match watch.next().await {
             Err(Error::HistoryGone(_)) => {}
             Ok(Some(WatchItem::Event(event))) => {
-                let told = (event.kind.as_str(), event.stack_id);
-                assert_eq!(told, ("id_kept", reply.stack_id));
+                let actual = (event.kind.as_str(), event.stack_id);
+                assert_eq!(actual, ("id_kept", reply.stack_id));
                 return;
             }
-            other => panic!("what is left of it is passed over: {other:?}"),
+            other => panic!("the watch skipped the leftover stack: {other:?}"),
         }
     }
-    panic!("it was never seen while it was there");
+    panic!("the watch never saw the leftover stack");
 }
 
-/// Waits for an event of a kind.
-async fn until(watch: &mut anneal_client::Watch, kind: &str) {
+/// Waits for an event of the given kind.
+async fn until_event(watch: &mut anneal_client::Watch, kind: &str) {
     loop {
-        let item = tokio::time::timeout(PATIENCE, watch.next());
-        match item.await.expect("in time").unwrap() {
+        let item = tokio::time::timeout(TEST_TIMEOUT, watch.next());
+        match item
+            .await
+            .expect("timed out waiting for the watch")
+            .unwrap()
+        {
             Some(WatchItem::Event(event)) if event.kind == kind => return,
             Some(_) => {}
-            None => panic!("it ended without {kind}"),
+            None => panic!("the watch ended without a {kind} event"),
         }
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_hub_is_shown_with_everything_that_requires_it() {
+async fn resource_lists_all_of_many_dependents() {
     const DEPENDENTS: usize = 10_001;
-    let world = World::new().await;
+    let world = TestServer::new().await;
     let mut resources =
         String::from("resources:\n  hub: {type: OS::Heat::Value, properties: {value: 0}}\n");
     for n in 0..DEPENDENTS {
@@ -619,7 +641,7 @@ async fn a_hub_is_shown_with_everything_that_requires_it() {
             "  v{n:05}: {{type: OS::Heat::Value, properties: {{value: 1}}, depends_on: hub}}\n"
         ));
     }
-    world.converged("web", &template(&resources)).await;
+    world.up_and_converge("web", &template(&resources)).await;
     let read = Read::default();
     let hub = ResourceName::new(web(), "hub");
     let hub = world.client.show_resource(&hub, read).await.unwrap();
@@ -632,10 +654,10 @@ async fn a_hub_is_shown_with_everything_that_requires_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stack_that_goes_while_it_is_read_is_there_whole_or_not_at_all() {
-    let world = World::new().await;
+async fn read_during_deletion_returns_whole_stack_or_not_found() {
+    let world = TestServer::new().await;
     let address = format!("http://{}", world.member.address());
-    // Not our client, which would ask again.
+    // Use the raw gRPC client, because `Client` would hide errors by retrying.
     let stacks = StacksClient::connect(address).await.unwrap();
     let stop = CancellationToken::new();
     let readers = (0..6).map(|number| {
@@ -670,7 +692,7 @@ async fn a_stack_that_goes_while_it_is_read_is_there_whole_or_not_at_all() {
         }))
     });
     let readers: Vec<_> = readers.collect();
-    // Without resources it goes with the entry that deletes it.
+    // An empty stack is removed by the entry that requests its deletion.
     let text = template(
         "parameters: {size: {type: number, default: 1}}\noutputs: {size: {value: {get_param: size}}}",
     );
@@ -686,8 +708,8 @@ async fn a_stack_that_goes_while_it_is_read_is_there_whole_or_not_at_all() {
 }
 
 #[tokio::test]
-async fn of_all_that_a_resource_waits_for_what_has_failed_is_followed() {
-    let world = World::new().await;
+async fn explain_follows_the_failed_blocker_first() {
+    let world = TestServer::new().await;
     let body = "resources:
   handle: {type: OS::Heat::WaitConditionHandle}
   awaited: {type: OS::Heat::WaitCondition, properties: {handle: {get_resource: handle}, timeout: 3600}}

@@ -1,6 +1,6 @@
-//! Signals, wait conditions and hooks, over the wire of a one-member cluster.
+//! Tests for signals, wait conditions and hooks through the API of a single-member cluster.
 
-use crate::service::{World, id, template, up};
+use crate::service::{TestServer, id, template, up};
 use anneal_client::{Error, Read, RequestId, ResourceName, StackName, Submission, Text, v1};
 use anneal_proto::v1::signals_client::SignalsClient;
 use anneal_test_support::eventually_async;
@@ -11,7 +11,7 @@ fn resource(name: &str) -> ResourceName {
     ResourceName::new(StackName::new("web"), name)
 }
 
-/// `app` is made once the handle was signalled twice.
+/// `app` is created after the handle has received two signals.
 const WAIT: &str = "
 resources:
   handle: { type: OS::Heat::WaitConditionHandle, metadata: { tier: web } }
@@ -22,10 +22,10 @@ resources:
     type: OS::Heat::Value
     properties: { value: { get_attr: [ready, data] } }
 outputs:
-  said: { value: { get_attr: [app, value] } }
+  message: { value: { get_attr: [app, value] } }
 ";
 
-async fn shown(world: &World, name: &str) -> v1::Resource {
+async fn shown(world: &TestServer, name: &str) -> v1::Resource {
     let read = Read {
         show_secrets: true,
         ..Read::default()
@@ -34,11 +34,15 @@ async fn shown(world: &World, name: &str) -> v1::Resource {
     shown.unwrap()
 }
 
-/// Waits until a resource is as it should be.
-async fn until(world: &World, name: &str, is: impl Fn(&v1::Resource) -> bool) -> v1::Resource {
+/// Waits until the resource satisfies `predicate`.
+async fn until(
+    world: &TestServer,
+    name: &str,
+    predicate: impl Fn(&v1::Resource) -> bool,
+) -> v1::Resource {
     eventually_async(&format!("{name} reaches the expected state"), async || {
         let shown = shown(world, name).await;
-        is(&shown).then_some(shown)
+        predicate(&shown).then_some(shown)
     })
     .await
 }
@@ -55,8 +59,9 @@ fn last_action(resource: &v1::Resource) -> (&str, &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_waits_goes_on_with_the_signals_of_whoever_has_the_token() {
-    let world = World::with(|config| config.signal_url = Some("https://anneal.test".into())).await;
+async fn wait_condition_completes_on_signals_with_valid_token() {
+    let world =
+        TestServer::with(|config| config.signal_url = Some("https://anneal.test".into())).await;
     let reply = world.up("web", &template(WAIT)).await.unwrap();
     let waits = until(&world, "ready", |it| it.awaits_signal).await;
     assert_eq!(waits.phase, "waiting");
@@ -81,14 +86,14 @@ async fn what_waits_goes_on_with_the_signals_of_whoever_has_the_token() {
         .show_resource(&resource("handle"), Read::default())
         .await
         .unwrap();
-    let told = hidden
+    let with_token = hidden
         .attributes
         .iter()
         .filter(|it| it.json.contains(&token));
     assert!(
-        told.clone().all(|it| it.sensitive),
+        with_token.clone().all(|it| it.sensitive),
         "{:?}",
-        told.collect::<Vec<_>>()
+        with_token.collect::<Vec<_>>()
     );
 
     let address = format!("http://{}", world.member.address());
@@ -109,7 +114,7 @@ async fn what_waits_goes_on_with_the_signals_of_whoever_has_the_token() {
         .await
         .unwrap_err();
     assert_eq!(refused.code(), Code::InvalidArgument);
-    // The same request twice counts once.
+    // A repeated request counts as a single signal.
     let first = id();
     for _ in 0..2 {
         signals
@@ -123,20 +128,20 @@ async fn what_waits_goes_on_with_the_signals_of_whoever_has_the_token() {
     });
     let metadata = metadata.await.unwrap().into_inner().json;
     let metadata: serde_json::Value = serde_json::from_str(&metadata).unwrap();
-    let told = json!({"tier": "web", "1": {"data": "one"}});
-    assert_eq!(metadata, told);
+    let with_token = json!({"tier": "web", "1": {"data": "one"}});
+    assert_eq!(metadata, with_token);
     assert!(shown(&world, "ready").await.awaits_signal);
 
     let second = r#"{"id": "disk", "status": "SUCCESS", "data": 2}"#;
     signals.send(signal(&token, &id(), second)).await.unwrap();
-    let stack = world.converges("web", &reply).await;
-    let said: String = serde_json::from_str(&stack.outputs[0].json).unwrap();
-    assert_eq!(said, r#"{"1":"one","disk":2}"#);
+    let stack = world.wait_converged("web", &reply).await;
+    let output: String = serde_json::from_str(&stack.outputs[0].json).unwrap();
+    assert_eq!(output, r#"{"1":"one","disk":2}"#);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_failure_that_is_signalled_is_told_and_a_later_attempt_waits_anew() {
-    let world = World::new().await;
+async fn failure_signal_is_reported_and_retry_waits_again() {
+    let world = TestServer::new().await;
     world.up("web", &template(WAIT)).await.unwrap();
     until(&world, "ready", |it| it.awaits_signal).await;
     let signal = async |json: &str| {
@@ -155,7 +160,7 @@ async fn a_failure_that_is_signalled_is_told_and_a_later_attempt_waits_anew() {
         .await
         .unwrap_err();
     assert!(
-        refused.to_string().contains("takes no signals"),
+        refused.to_string().contains("does not accept signals"),
         "{refused}"
     );
 
@@ -174,8 +179,8 @@ async fn a_failure_that_is_signalled_is_told_and_a_later_attempt_waits_anew() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_resource_waits_at_its_hooks_and_what_is_restricted_stays_as_it_is() {
-    let world = World::new().await;
+async fn hooks_pause_resource_and_restricted_actions_fail() {
+    let world = TestServer::new().await;
     let submit = |value: &str, environment: &str| {
         let body = format!(
             "resources:\n  a: {{ type: OS::Heat::TestResource, properties: {{ value: {value} }} }}\n"
@@ -196,9 +201,9 @@ async fn a_resource_waits_at_its_hooks_and_what_is_restricted_stays_as_it_is() {
     let early = clear("pre-update").await;
     assert!(matches!(early, Err(Error::Refused(_))), "{early:?}");
     clear("pre-create").await.unwrap();
-    world.converges("web", &reply).await;
+    world.wait_converged("web", &reply).await;
 
-    // Also where nothing changes.
+    // The hook also triggers if the resource is unchanged.
     let held: Submission = submit("1", "a: {hooks: [pre-update]}");
     world.client.submit(&held).await.unwrap();
     until(&world, "a", |it| it.hook == "pre-update").await;
@@ -219,6 +224,6 @@ async fn a_resource_waits_at_its_hooks_and_what_is_restricted_stays_as_it_is() {
     assert_eq!(attribute(&failed, "output"), "1");
     let free = submit("2", "a: {restricted_actions: replace}");
     let reply = world.client.submit(&free).await.unwrap();
-    world.converges("web", &reply).await;
+    world.wait_converged("web", &reply).await;
     assert_eq!(attribute(&shown(&world, "a").await, "output"), "2");
 }

@@ -1,54 +1,62 @@
-//! Who may call what: the whole table of calls, both ways, over every way in.
+//! Checks the authorization of every RPC, allowed and denied, for every role and authentication
+//! method.
 
-use crate::callers::{Way, ways};
+use crate::callers::{Caller, test_cases};
 use crate::cluster::{start, until_leading};
-use anneal_node::access::calls::{CALLS, Needs};
+use anneal_node::access::calls::{CALLS, RequiredAccess};
 use anneal_statemachine::access::Role;
 
-/// Whether a caller may make the call about something in the default namespace, as the page says.
-fn may(way: &Way, needs: Needs) -> bool {
-    let has = |role: Role, only_all: bool| {
-        way.grants.iter().any(|grant| match &grant.namespace {
+/// Returns whether the documented rules allow `caller` to make a call in the default namespace.
+fn is_allowed(caller: &Caller, needs: RequiredAccess) -> bool {
+    let has = |role: Role, cluster_wide: bool| {
+        caller.grants.iter().any(|grant| match &grant.namespace {
             None => grant.role >= role,
-            Some(namespace) => !only_all && &**namespace == "default" && grant.role >= role,
+            Some(namespace) => !cluster_wide && &**namespace == "default" && grant.role >= role,
         })
     };
     match needs {
-        Needs::Nothing => true,
-        Needs::Somewhere(role) => way.grants.iter().any(|grant| grant.role >= role),
-        // Shown no token of a resource.
-        Needs::InNamespace(role) | Needs::OfResource(role) => has(role, false),
-        Needs::Everywhere(role) => has(role, true),
-        Needs::Member => way.is_member,
+        RequiredAccess::Public => true,
+        RequiredAccess::InAnyNamespace(role) => {
+            caller.grants.iter().any(|grant| grant.role >= role)
+        }
+        // No caller presents a resource token, so only the namespace role applies.
+        RequiredAccess::InNamespace(role) | RequiredAccess::RoleOrResourceToken(role) => {
+            has(role, false)
+        }
+        RequiredAccess::InAllNamespaces(role) => has(role, true),
+        RequiredAccess::Member => caller.is_member,
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_call_is_let_in_from_whoever_may_and_refused_to_everybody_else() {
+async fn every_call_is_let_in_only_for_authorized_callers() {
     let directory = tempfile::tempdir().unwrap();
-    let mut wrong = Vec::new();
-    let (mut let_in, mut refused) = (0, 0);
-    for (config, ways) in ways(directory.path()) {
+    let mut mismatches = Vec::new();
+    let (mut allowed, mut denied) = (0, 0);
+    for (config, ways) in test_cases(directory.path()) {
         let member = start(config).await;
         until_leading(member.replica()).await;
-        for way in ways {
-            let way = way.open(&member).await;
+        for caller in ways {
+            let caller = caller.connect(&member).await;
             for (service, methods) in CALLS {
                 for (method, needs) in *methods {
-                    let answer = way.call(service, method).await;
-                    let expected = may(&way, *needs);
+                    let result = caller.call(service, method).await;
+                    let expected = is_allowed(&caller, *needs);
                     match expected {
-                        true => let_in += 1,
-                        false => refused += 1,
+                        true => allowed += 1,
+                        false => denied += 1,
                     }
-                    if answer.is_refused() == expected {
-                        wrong.push(format!("{}: {service}/{method}: {answer:?}", way.name));
+                    if result.is_denied() == expected {
+                        mismatches.push(format!("{}: {service}/{method}: {result:?}", caller.name));
                     }
                 }
             }
         }
         member.shutdown().await.unwrap();
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    assert!(let_in > 200 && refused > 200, "{let_in} and {refused}");
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
+    assert!(
+        allowed > 200 && denied > 200,
+        "{allowed} allowed, {denied} denied"
+    );
 }

@@ -1,6 +1,6 @@
-//! The provider whose types a worker has: each question goes to the worker, and its answer comes back.
+//! A provider that forwards each request to a worker and returns the worker's response.
 //!
-//! Knows nothing of streams beyond a place to put messages.
+//! This module only uses a message channel, and knows nothing about the underlying stream.
 
 use std::{
     collections::HashMap,
@@ -13,86 +13,92 @@ use std::{
 
 use anneal_proto::worker::v1::{self as proto, call::Action, failure, to_worker::Message};
 use anneal_provider::{
-    ActionKind, Applied, ApplyRequest, BootTime, CallContext, Failure, FailureClass, Found,
-    IdScope, IdScopeRequest, LookUpRequest, Made, Observed, OnChange, Plan, PlanRequest,
-    PlannedAction, Prior, Progress, PropertyDifference, PropertyPath, Provider, ReadRequest,
-    Recorded, TypeSchema, Values, Verdict,
+    ActionKind, Applied, ApplyRequest, BootTime, CallContext, Failure, FailureClass, FailureEffect,
+    Found, IdScope, IdScopeRequest, LookUpRequest, ObjectState, Observed, OnChange, Plan,
+    PlanRequest, PlannedAction, Prior, Progress, PropertyDifference, PropertyDigests, PropertyPath,
+    Provider, ReadRequest, TypeSchema, Values,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
 use serde_json::Value;
 use tokio::sync::{mpsc, oneshot};
 
-use super::types::as_declared;
+use super::types::coerce_properties;
 
-/// What is on its way to one worker, and what it has not answered yet.
-pub struct Calls {
+/// The outgoing messages and pending calls of one worker.
+pub struct WorkerCalls {
     outbound: mpsc::Sender<Message>,
-    last: AtomicU64,
-    waiting: Mutex<HashMap<u64, Waiting>>,
+    last_id: AtomicU64,
+    pending: Mutex<HashMap<u64, PendingCall>>,
 }
 
-struct Waiting {
-    answer: oneshot::Sender<proto::answer::Answer>,
+struct PendingCall {
+    response: oneshot::Sender<proto::answer::Answer>,
     progress: Option<Arc<dyn Progress>>,
 }
 
-impl Calls {
+impl WorkerCalls {
     pub fn new(outbound: mpsc::Sender<Message>) -> Self {
         Self {
             outbound,
-            last: AtomicU64::new(0),
-            waiting: Mutex::default(),
+            last_id: AtomicU64::new(0),
+            pending: Mutex::default(),
         }
     }
 
-    fn waiting(&self) -> std::sync::MutexGuard<'_, HashMap<u64, Waiting>> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    fn pending(&self) -> std::sync::MutexGuard<'_, HashMap<u64, PendingCall>> {
+        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes an answer; one to a call that nobody waits for any more says nothing.
-    pub fn answered(&self, answer: proto::Answer) {
-        let waiting = self.waiting().remove(&answer.call);
-        if let (Some(waiting), Some(answer)) = (waiting, answer.answer) {
-            let _ = waiting.answer.send(answer);
+    /// Delivers a response to its caller. Responses to abandoned calls are ignored.
+    pub fn on_response(&self, answer: proto::Answer) {
+        let pending = self.pending().remove(&answer.call);
+        if let (Some(pending), Some(answer)) = (pending, answer.answer) {
+            let _ = pending.response.send(answer);
         }
     }
 
-    pub fn progressed(&self, said: &proto::Progress) {
-        let waiting = self.waiting();
-        let progress = waiting.get(&said.call);
-        if let Some(progress) = progress.and_then(|waiting| waiting.progress.as_ref()) {
-            if !said.id.is_empty() {
-                progress.physical_id(&said.id);
+    pub fn on_progress(&self, update: &proto::Progress) {
+        let pending = self.pending();
+        let progress = pending.get(&update.call);
+        if let Some(progress) = progress.and_then(|pending| pending.progress.as_ref()) {
+            if !update.id.is_empty() {
+                progress.physical_id(&update.id);
             }
-            if !said.text.is_empty() {
-                progress.remark(&said.text);
+            if !update.text.is_empty() {
+                progress.remark(&update.text);
             }
         }
     }
 
-    /// The worker is gone: whoever waits hears that nobody knows.
-    pub fn end(&self) {
-        self.waiting().clear();
+    /// Fails all pending calls with an unknown outcome, after the worker has disconnected.
+    pub fn fail_all(&self) {
+        self.pending().clear();
     }
 
-    async fn ask(
+    async fn send_call(
         &self,
         ctx: &CallContext,
         call: proto::Call,
     ) -> Result<proto::answer::Answer, Failure> {
-        let id = self.last.fetch_add(1, Ordering::Relaxed) + 1;
+        let id = self.last_id.fetch_add(1, Ordering::Relaxed) + 1;
         let (answer, answered) = oneshot::channel();
         let progress = ctx.progress.clone();
-        self.waiting().insert(id, Waiting { answer, progress });
-        let mut under_way = UnderWay {
+        self.pending().insert(
+            id,
+            PendingCall {
+                response: answer,
+                progress,
+            },
+        );
+        let mut guard = CancelOnDrop {
             calls: self,
             id,
-            is_over: false,
+            completed: false,
         };
         let call = proto::Call { id, ..call };
         if self.outbound.send(Message::Call(call)).await.is_err() {
-            let message = "the worker is gone";
+            let message = "the worker has disconnected";
             return Err(Failure::nothing_done(FailureClass::Transient, message));
         }
         tokio::pin!(answered);
@@ -100,58 +106,60 @@ impl Calls {
             biased;
             answer = &mut answered => answer,
             () = ctx.cancel.cancelled() => {
-                // A worker that can, ends it. Otherwise it goes on, and has its effect.
-                under_way.cancel("it is not wanted any more");
+                // Cancellation is best effort. The call may still take effect, so wait for the
+                // response.
+                guard.cancel("the call is no longer needed");
                 answered.await
             }
         };
-        under_way.is_over = true;
+        guard.completed = true;
         answer.map_err(|_| {
-            let message = "the worker was lost during the call";
-            Failure::no_verdict(FailureClass::Transient, message)
+            let message = "the worker disconnected during the call";
+            Failure::unknown_outcome(FailureClass::Transient, message)
         })
     }
 }
 
-/// Whoever gives a call up tells the worker so.
-struct UnderWay<'a> {
-    calls: &'a Calls,
+/// Guard that sends a cancellation to the worker if a call is dropped before its response arrives.
+struct CancelOnDrop<'a> {
+    calls: &'a WorkerCalls,
     id: u64,
-    is_over: bool,
+    completed: bool,
 }
 
-impl UnderWay<'_> {
-    fn cancel(&self, why: &str) {
+impl CancelOnDrop<'_> {
+    fn cancel(&self, reason: &str) {
         let cancel = proto::Cancel {
             call: self.id,
-            why: why.to_owned(),
+            why: reason.to_owned(),
         };
-        // A worker that reads nothing loses its lease.
+        // If the queue is full, the worker has stopped reading and will lose its lease.
         let _ = self.calls.outbound.try_send(Message::Cancel(cancel));
     }
 }
 
-impl Drop for UnderWay<'_> {
+impl Drop for CancelOnDrop<'_> {
     fn drop(&mut self) {
-        if self.is_over {
+        if self.completed {
             return;
         }
-        self.calls.waiting().remove(&self.id);
-        self.cancel("its time, or the right to act, is over");
+        self.calls.pending().remove(&self.id);
+        self.cancel("the call timed out or the lease expired");
     }
 }
 
-/// The types of workers; `None`: to check templates only.
-pub struct WorkerTypes {
+/// The provider for worker types. Without a connection (`calls` is `None`), it can only validate
+/// templates.
+pub struct WorkerProvider {
     schemas: Vec<TypeSchema>,
-    /// Names of those that can see what is there.
+    /// Names of the types that implement reads.
     read: Vec<String>,
-    calls: Option<Arc<Calls>>,
+    calls: Option<Arc<WorkerCalls>>,
 }
 
-impl WorkerTypes {
-    /// As everybody knows them.
-    pub fn known(schema: TypeSchema) -> Self {
+impl WorkerProvider {
+    /// Creates a provider that has only the schema of a declared type, without a connected worker.
+    pub fn schema_only(schema: TypeSchema) -> Self {
         Self {
             schemas: vec![schema],
             read: Vec::new(),
@@ -159,7 +167,7 @@ impl WorkerTypes {
         }
     }
 
-    pub fn of_worker(schemas: Vec<TypeSchema>, read: Vec<String>, calls: Arc<Calls>) -> Self {
+    pub fn connected(schemas: Vec<TypeSchema>, read: Vec<String>, calls: Arc<WorkerCalls>) -> Self {
         Self {
             schemas,
             read,
@@ -170,17 +178,19 @@ impl WorkerTypes {
     fn schema(&self, type_name: &str) -> Result<&TypeSchema, Failure> {
         let mut schemas = self.schemas.iter();
         let found = schemas.find(|schema| schema.name == type_name);
-        found.ok_or_else(|| Failure::refused(format!("no worker here has the type {type_name}")))
+        found.ok_or_else(|| {
+            Failure::refused(format!("the worker does not implement type {type_name}"))
+        })
     }
 
-    async fn ask(
+    async fn send_call(
         &self,
         ctx: &CallContext,
         call: proto::Call,
     ) -> Result<proto::answer::Answer, Failure> {
         let calls = self.calls.as_ref();
         let calls = calls.ok_or_else(|| {
-            let message = "no worker has this type now";
+            let message = "no worker for this type is connected";
             Failure::nothing_done(FailureClass::Transient, message)
         })?;
         let ends_in = match ctx.not_after {
@@ -196,10 +206,10 @@ impl WorkerTypes {
             ends_in_ms: u64::try_from(ends_in.as_millis()).unwrap_or(0),
             ..call
         };
-        calls.ask(ctx, call).await
+        calls.send_call(ctx, call).await
     }
 
-    async fn see(
+    async fn read_object(
         &self,
         ctx: &CallContext,
         request: ReadRequest<'_>,
@@ -213,30 +223,30 @@ impl WorkerTypes {
         let call = proto::Call {
             action: Action::Look.into(),
             r#type: request.type_name.to_owned(),
-            properties_json: properties(schema, wanted),
-            known: Some(known(schema, request.prior)),
+            properties_json: properties_json(schema, wanted),
+            known: Some(encode_prior(schema, request.prior)),
             lost: lost.into(),
             ..proto::Call::default()
         };
-        match self.ask(ctx, call).await? {
+        match self.send_call(ctx, call).await? {
             proto::answer::Answer::Made(found) => {
                 let differences = found.differences.iter().map(difference);
                 let differences: Vec<PropertyDifference> = differences.collect();
                 Ok(Observed::Present(Box::new(Found {
-                    made: made(ctx, found)?,
+                    made: decode_object(ctx, found)?,
                     as_aimed: differences.is_empty(),
                     differences,
                 })))
             }
             proto::answer::Answer::Absent(_) => Ok(Observed::absent()),
-            proto::answer::Answer::Failure(failure) => Err(failed(ctx, failure)),
-            proto::answer::Answer::Replace(_) => Err(misplaced(Action::Look)),
+            proto::answer::Answer::Failure(failure) => Err(decode_failure(ctx, failure)),
+            proto::answer::Answer::Replace(_) => Err(unexpected_response(Action::Look)),
         }
     }
 }
 
 #[async_trait]
-impl Provider for WorkerTypes {
+impl Provider for WorkerProvider {
     fn schemas(&self) -> &[TypeSchema] {
         &self.schemas
     }
@@ -257,9 +267,9 @@ impl Provider for WorkerTypes {
         let Some(prior) = request.prior else {
             return Ok(Plan::create());
         };
-        let mut changed = changed(schema, prior, request.properties);
+        let mut changed = changed_properties(schema, prior, request.properties);
         changed.retain(|path| !request.unknown.iter().any(|unknown| path.covers(unknown)));
-        let because = replaced(schema, &changed);
+        let because = forcing_replacement(schema, &changed);
         let unknown = request.unknown.iter().cloned();
         let changed: Vec<PropertyPath> = changed.into_iter().chain(unknown).collect();
         Ok(Plan {
@@ -284,7 +294,8 @@ impl Provider for WorkerTypes {
                 properties, prior, ..
             } => {
                 if prior.properties.is_some() {
-                    let because = replaced(schema, &changed(schema, prior, properties));
+                    let because =
+                        forcing_replacement(schema, &changed_properties(schema, prior, properties));
                     if !because.is_empty() {
                         return Ok(Applied::NeedsReplace { because });
                     }
@@ -296,13 +307,13 @@ impl Provider for WorkerTypes {
         let call = proto::Call {
             action: action.into(),
             r#type: request.type_name().to_owned(),
-            properties_json: properties(schema, wanted),
-            known: prior.map(|prior| known(schema, prior)),
+            properties_json: properties_json(schema, wanted),
+            known: prior.map(|prior| encode_prior(schema, prior)),
             ..proto::Call::default()
         };
-        match (self.ask(ctx, call).await?, action) {
+        match (self.send_call(ctx, call).await?, action) {
             (proto::answer::Answer::Made(answer), Action::Create | Action::Update) => {
-                Ok(Applied::Done(made(ctx, answer)?))
+                Ok(Applied::Done(decode_object(ctx, answer)?))
             }
             (proto::answer::Answer::Absent(_), Action::Delete) => Ok(Applied::Deleted),
             (proto::answer::Answer::Absent(_), Action::Update) => Ok(Applied::Gone),
@@ -313,24 +324,24 @@ impl Provider for WorkerTypes {
                     because: because.collect(),
                 })
             }
-            (proto::answer::Answer::Failure(failure), _) => Err(failed(ctx, failure)),
-            (_, action) => Err(misplaced(action)),
+            (proto::answer::Answer::Failure(failure), _) => Err(decode_failure(ctx, failure)),
+            (_, action) => Err(unexpected_response(action)),
         }
     }
 
     async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
         if !self.read.iter().any(|read| read == request.type_name) {
-            // Nobody can see more than what is known.
+            // The type does not implement reads, so report the stored state.
             let prior = request.prior;
-            let made = Made {
+            let made = ObjectState {
                 physical_id: prior.physical_id.unwrap_or(&ctx.instance_id).to_owned(),
                 attributes: prior.attributes.cloned().unwrap_or_default(),
                 private: Bytes::copy_from_slice(prior.private),
-                ..Made::default()
+                ..ObjectState::default()
             };
             return Ok(Observed::present(made, Vec::new()));
         }
-        self.see(ctx, request, Action::Unspecified).await
+        self.read_object(ctx, request, Action::Unspecified).await
     }
 
     async fn look_up(
@@ -338,7 +349,7 @@ impl Provider for WorkerTypes {
         _ctx: &CallContext,
         _request: LookUpRequest<'_>,
     ) -> Result<Option<String>, Failure> {
-        // It is looked at as a whole.
+        // Not needed, because `look` delegates the entire probe to the worker.
         Ok(None)
     }
 
@@ -349,52 +360,52 @@ impl Provider for WorkerTypes {
             Some(ActionKind::Delete) => Action::Delete,
             None => return self.read(ctx, request).await,
         };
-        self.see(ctx, request, lost).await
+        self.read_object(ctx, request, lost).await
     }
 }
 
-fn changed(schema: &TypeSchema, prior: Prior<'_>, now: &Values) -> Vec<PropertyPath> {
+fn changed_properties(schema: &TypeSchema, prior: Prior<'_>, now: &Values) -> Vec<PropertyPath> {
     let before = prior.properties.cloned().unwrap_or_default();
-    let before = Recorded::of(&as_declared(schema, &before));
-    before.changed(schema, &as_declared(schema, now))
+    let before = PropertyDigests::of(&coerce_properties(schema, &before));
+    before.changed(schema, &coerce_properties(schema, now))
 }
 
-fn replaced(schema: &TypeSchema, changed: &[PropertyPath]) -> Vec<PropertyPath> {
-    let asks = |path: &&PropertyPath| {
+fn forcing_replacement(schema: &TypeSchema, changed: &[PropertyPath]) -> Vec<PropertyPath> {
+    let forces_replacement = |path: &&PropertyPath| {
         let property = schema.property(path.top().unwrap_or_default());
         property.is_none_or(|property| property.update == OnChange::Replace)
     };
-    changed.iter().filter(asks).cloned().collect()
+    changed.iter().filter(forces_replacement).cloned().collect()
 }
 
 fn json(values: &Values) -> String {
-    serde_json::to_string(values).expect("values have only text keys")
+    serde_json::to_string(values).expect("JSON objects have string keys")
 }
 
-/// Empty: they are not known.
-fn properties(schema: &TypeSchema, properties: Option<&Values>) -> String {
-    let properties = properties.map(|it| json(&as_declared(schema, it)));
+/// Serializes properties for the worker. An empty string means that the properties are unknown.
+fn properties_json(schema: &TypeSchema, properties: Option<&Values>) -> String {
+    let properties = properties.map(|it| json(&coerce_properties(schema, it)));
     properties.unwrap_or_default()
 }
 
-fn known(schema: &TypeSchema, prior: Prior<'_>) -> proto::Known {
+fn encode_prior(schema: &TypeSchema, prior: Prior<'_>) -> proto::Known {
     proto::Known {
         id: prior.physical_id.unwrap_or_default().to_owned(),
         attributes_json: prior.attributes.map(json).unwrap_or_default(),
         private: Bytes::copy_from_slice(prior.private),
-        properties_json: properties(schema, prior.properties),
+        properties_json: properties_json(schema, prior.properties),
     }
 }
 
-fn made(ctx: &CallContext, made: proto::Made) -> Result<Made, Failure> {
+fn decode_object(ctx: &CallContext, made: proto::Made) -> Result<ObjectState, Failure> {
     let attributes = match made.attributes_json.as_str() {
         "" => Values::new(),
-        text => serde_json::from_str(text).map_err(|why| {
-            let message = format!("the worker's answer can't be read: {why}");
-            Failure::no_verdict(FailureClass::Permanent, message)
+        text => serde_json::from_str(text).map_err(|error| {
+            let message = format!("the worker's response contains invalid attributes: {error}");
+            Failure::unknown_outcome(FailureClass::Permanent, message)
         })?,
     };
-    Ok(Made {
+    Ok(ObjectState {
         physical_id: match made.id.is_empty() {
             true => ctx.instance_id.clone(),
             false => made.id,
@@ -415,7 +426,7 @@ fn difference(difference: &proto::Difference) -> PropertyDifference {
     }
 }
 
-fn failed(ctx: &CallContext, failure: proto::Failure) -> Failure {
+fn decode_failure(ctx: &CallContext, failure: proto::Failure) -> Failure {
     let class = match failure.class() {
         failure::Class::Transient => FailureClass::Transient,
         failure::Class::Permanent => FailureClass::Permanent,
@@ -424,13 +435,16 @@ fn failed(ctx: &CallContext, failure: proto::Failure) -> Failure {
         return Failure::cannot_tell(failure.message);
     }
     let verdict = match (failure.effect(), failure.left) {
-        (failure::Effect::None, _) => Verdict::NothingDone,
+        (failure::Effect::None, _) => FailureEffect::NothingDone,
         (failure::Effect::Left, left) => {
-            // What can't be read of it is looked at.
-            let left = made(ctx, left.unwrap_or_default());
-            left.map_or(Verdict::Unknown, |left| Verdict::LeftBehind(Box::new(left)))
+            // If the partial object cannot be parsed, report an unknown outcome so that the
+            // instance is probed.
+            let left = decode_object(ctx, left.unwrap_or_default());
+            left.map_or(FailureEffect::Unknown, |left| {
+                FailureEffect::LeftBehind(Box::new(left))
+            })
         }
-        (failure::Effect::Unknown, _) => Verdict::Unknown,
+        (failure::Effect::Unknown, _) => FailureEffect::Unknown,
     };
     let wait = Duration::from_millis(failure.retry_after_ms);
     Failure {
@@ -440,7 +454,10 @@ fn failed(ctx: &CallContext, failure: proto::Failure) -> Failure {
     .after((!wait.is_zero()).then_some(wait))
 }
 
-fn misplaced(action: Action) -> Failure {
-    let message = format!("the worker's answer is none to {}", action.as_str_name());
-    Failure::no_verdict(FailureClass::Permanent, message)
+fn unexpected_response(action: Action) -> Failure {
+    let message = format!(
+        "the worker's response is not valid for {}",
+        action.as_str_name()
+    );
+    Failure::unknown_outcome(FailureClass::Permanent, message)
 }

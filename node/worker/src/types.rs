@@ -1,6 +1,6 @@
-//! What workers say of their types, as templates are checked against it.
+//! Validates the type declarations of workers and converts them to provider schemas.
 //!
-//! Pure. Knows nothing of who has a type.
+//! This module does no I/O and does not track which workers implement a type.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,88 +20,91 @@ use serde_json::Value;
 /// The name by which operators select this module's events in `ANNEAL_LOG`.
 const LOG_TARGET: &str = "anneal_node::worker::types";
 
-/// Types that one worker may have.
-const MOST_TYPES: usize = 1_000;
-/// Bytes of what is said of one of them: every member has all in memory.
-const MOST_BYTES: usize = 256 << 10;
-const MOST_LETTERS: usize = 200;
+/// Maximum number of types per worker.
+const MAX_TYPES: usize = 1_000;
+/// Maximum size of an encoded type declaration. Every member keeps all declarations in memory.
+const MAX_DECLARATION_BYTES: usize = 256 << 10;
+const MAX_NAME_BYTES: usize = 200;
 
-/// The types of a worker, in the terms of providers.
+/// Validates a worker's types and converts them to schemas.
 ///
 /// # Errors
-/// What is wrong with the worker's description of itself.
+///
+/// Returns a message that describes the first invalid declaration.
 pub fn schemas(hello: &proto::Hello, built_in: &Registry) -> Result<Vec<TypeSchema>, String> {
     if hello.types.is_empty() {
-        return Err("a worker needs at least one type".to_owned());
+        return Err("a worker must declare at least one type".to_owned());
     }
-    if hello.types.len() > MOST_TYPES {
-        return Err(format!("a worker may have {MOST_TYPES} types"));
+    if hello.types.len() > MAX_TYPES {
+        return Err(format!("a worker may declare at most {MAX_TYPES} types"));
     }
     let mut names = BTreeSet::new();
     let mut schemas = Vec::new();
     for declared in &hello.types {
         let name = &declared.name;
-        let wrong = |what: &str| Err(format!("type {name:?}: {what}"));
-        if !is_name(name) {
+        let wrong = |problem: &str| Err(format!("type {name:?}: {problem}"));
+        if !is_valid_name(name) {
             return wrong(
-                "a name has at least two words with `::` between them, such as shop::Invoice, of letters, digits, `_` and `-`",
+                "a type name must have at least two segments separated by `::`, such as \
+                 shop::Invoice, and may contain letters, digits, `_` and `-`",
             );
         }
         if built_in.schema(name).is_some() || is_reserved(name) {
-            return wrong("this name is Anneal's own; call yours otherwise, such as shop::Invoice");
+            return wrong(
+                "this name is reserved by Anneal; use your own prefix, such as shop::Invoice",
+            );
         }
         if !names.insert(name) {
-            return wrong("it is there twice");
+            return wrong("declared more than once");
         }
-        if declared.encoded_len() > MOST_BYTES {
-            return wrong("its description is longer than 256 KiB");
+        if declared.encoded_len() > MAX_DECLARATION_BYTES {
+            return wrong("the declaration is larger than 256 KiB");
         }
         match schema(declared) {
             Ok(schema) => schemas.push(schema),
-            Err(why) => return wrong(&why),
+            Err(reason) => return wrong(&reason),
         }
     }
     Ok(schemas)
 }
 
-/// The worker's types, each encoded as the cluster keeps it.
-pub fn declared(hello: &proto::Hello) -> Vec<Bytes> {
+/// Encodes the worker's types in the format that the cluster stores.
+pub fn encode_types(hello: &proto::Hello) -> Vec<Bytes> {
     let types = hello.types.iter();
     types.map(|known| known.encode_to_vec().into()).collect()
 }
 
-fn is_name(name: &str) -> bool {
-    let is_word = |word: &str| {
+fn is_valid_name(name: &str) -> bool {
+    let is_segment = |word: &str| {
         let mut letters = word.chars();
         let begins = letters
             .next()
             .is_some_and(|first| first.is_alphabetic() || first == '_');
         begins && letters.all(|letter| letter.is_alphanumeric() || "_-".contains(letter))
     };
-    name.contains("::") && name.len() <= MOST_LETTERS && name.split("::").all(is_word)
+    name.contains("::") && name.len() <= MAX_NAME_BYTES && name.split("::").all(is_segment)
 }
 
-/// Types with these beginnings may come with later releases.
+/// Returns whether the name has a prefix that is reserved for current and future built-in types.
 fn is_reserved(name: &str) -> bool {
     ["Anneal::", "OS::", "AWS::", "Heat::"]
         .iter()
         .any(|own| name.starts_with(own))
 }
 
-/// The types of workers, as the state of the cluster has them.
+/// Decodes the worker types stored in the replicated state. Invalid entries are logged and skipped.
 pub fn declared_schemas(types: &BTreeMap<Text, Bytes>) -> impl Iterator<Item = TypeSchema> + '_ {
-    types.iter().filter_map(|(name, said)| {
-        let declared = proto::Type::decode(said.clone()).map_err(|why| why.to_string());
+    types.iter().filter_map(|(name, encoded)| {
+        let declared = proto::Type::decode(encoded.clone()).map_err(|why| why.to_string());
         let schema = declared.and_then(|declared| schema(&declared));
         schema
-            .inspect_err(|why| anneal_telemetry::error!(target: LOG_TARGET, %name, why, "a worker's type can't be read"))
+            .inspect_err(|why| anneal_telemetry::error!(target: LOG_TARGET, %name, why, "failed to decode worker type"))
             .ok()
     })
 }
 
-/// Properties as the worker was promised them: of the kinds that it has declared, however a template writes them, and with its
-/// defaults.
-pub(super) fn as_declared(schema: &TypeSchema, properties: &Values) -> Values {
+/// Coerces properties to the kinds that the worker declared, and fills in default values.
+pub(super) fn coerce_properties(schema: &TypeSchema, properties: &Values) -> Values {
     let mut properties = properties.clone();
     for known in &schema.properties {
         let given = properties.get(&known.name).filter(|it| !it.is_null());
@@ -122,10 +125,11 @@ pub(super) fn as_declared(schema: &TypeSchema, properties: &Values) -> Values {
     properties
 }
 
-/// A type in the terms of providers.
+/// Converts a worker's type declaration to a schema.
 ///
 /// # Errors
-/// What is wrong with it.
+///
+/// Returns a message if a property's default value is not valid JSON.
 pub(super) fn schema(declared: &proto::Type) -> Result<TypeSchema, String> {
     let properties = declared.properties.iter().map(property);
     let mut schema = TypeSchema::new(&declared.name, &declared.description);
@@ -142,7 +146,8 @@ pub(super) fn schema(declared: &proto::Type) -> Result<TypeSchema, String> {
     };
     schema.capabilities.cancellable = true;
     if !declared.reads {
-        // To look means to do it again, which has to wait for its turn: no other may be under way with it.
+        // Without reads, a probe repeats the call, so it must be ordered like the original action
+        // and not overlap with related actions.
         schema.capabilities.finds = When::Never;
     }
     Ok(schema)
@@ -166,12 +171,12 @@ fn property(property: &proto::Property) -> Result<PropertySchema, String> {
     };
     let mut schema = PropertySchema::new(name, &[kind], &property.description).on_change(update);
     schema.required = property.required;
-    // It is a value like any other.
+    // For workers, null is an ordinary value.
     schema.null = Some(serde_json::Value::Null);
     schema.secret = property.secret;
     if !property.default_json.is_empty() {
         let default = serde_json::from_str(&property.default_json);
-        let default = default.map_err(|why| format!("default of `{name}`: {why}"))?;
+        let default = default.map_err(|error| format!("invalid default of `{name}`: {error}"))?;
         schema.default = Some(default);
     }
     Ok(schema)
@@ -192,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn a_type_has_a_name_that_can_only_be_its_own() {
+    fn type_names_must_be_namespaced_and_not_reserved() {
         let check = |name: &str| schemas(&hello(name), &Registry::empty()).map(drop);
         for good in [
             "shop::Invoice",
@@ -216,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn a_worker_is_given_what_it_has_declared_however_templates_write_it() {
+    fn properties_are_coerced_to_declared_kinds() {
         use proto::property::Kind;
         let property = |name: &str, kind: Kind, default: &str| proto::Property {
             name: name.to_owned(),
@@ -242,32 +247,32 @@ mod tests {
             "customer": "7", "amount": 12, "rate": 0.5, "paid": true, "copies": 1, "note": "1", "other": "2"
         });
         let given = given.as_object().unwrap();
-        let seen = as_declared(&schema(&declared).unwrap(), given);
+        let seen = coerce_properties(&schema(&declared).unwrap(), given);
         assert_eq!(Value::Object(seen), expected);
     }
 
     #[test]
-    fn what_can_be_changed_or_is_never_undone_stays_when_what_it_uses_is_replaced() {
+    fn only_immutable_types_with_undo_are_recreated_with_dependency() {
         let property = |in_place| proto::Property {
             name: format!("in place: {in_place}"),
             in_place,
             ..proto::Property::default()
         };
-        let is_made_anew = |undoes, properties: &[bool]| {
+        let is_recreated = |undoes, properties: &[bool]| {
             let declared = proto::Type {
                 undoes,
                 properties: properties.iter().copied().map(property).collect(),
                 ..proto::Type::default()
             };
-            schema(&declared).unwrap().is_made_anew()
+            schema(&declared).unwrap().is_recreated_with_dependencies()
         };
-        assert!(is_made_anew(true, &[false, false]));
-        assert!(!is_made_anew(true, &[false, true]));
-        assert!(!is_made_anew(false, &[false, false]));
+        assert!(is_recreated(true, &[false, false]));
+        assert!(!is_recreated(true, &[false, true]));
+        assert!(!is_recreated(false, &[false, false]));
     }
 
     #[test]
-    fn a_default_that_is_no_json_is_refused() {
+    fn invalid_json_default_is_rejected() {
         let mut wrong = hello("shop::Invoice");
         wrong.types[0].properties = vec![proto::Property {
             name: "size".to_owned(),

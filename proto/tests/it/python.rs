@@ -1,4 +1,4 @@
-//! The Python package speaks by descriptors of its own, which have to be those of today.
+//! Checks that the protobuf descriptors bundled with the Python package are up to date.
 
 use std::{env, fs, path::Path};
 
@@ -8,7 +8,7 @@ use prost_types::FileDescriptorSet;
 const FILES: [&str; 2] = ["api.proto", "worker.proto"];
 
 #[test]
-fn python_speaks_the_protocol_of_today() {
+fn python_descriptors_match_current_protocol() {
     let mut all = FileDescriptorSet::decode(anneal_proto::DESCRIPTORS).expect("descriptors");
     all.file.retain(|file| FILES.contains(&file.name()));
     for file in &mut all.file {
@@ -18,11 +18,11 @@ fn python_speaks_the_protocol_of_today() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../python/src/anneal/wire.bin");
     let bytes = all.encode_to_vec();
     if env::var_os("BLESS").is_some() {
-        fs::write(&path, &bytes).expect("it can be written");
+        fs::write(&path, &bytes).expect("failed to write wire.bin");
     }
-    let there = fs::read(&path).expect("the package has descriptors");
+    let bundled = fs::read(&path).expect("failed to read wire.bin");
     assert!(
-        there == bytes,
-        "python/src/anneal/wire.bin is old: BLESS=1 writes it anew"
+        bundled == bytes,
+        "python/src/anneal/wire.bin is out of date; run with BLESS=1 to regenerate it"
     );
 }

@@ -1,7 +1,9 @@
-//! What crossed the wire or stood on disk in an earlier release can still be read: of the messages and services that it
-//! left in `tests/released/`, none lost anything, and nothing has another number or kind. More may come.
+//! Checks that the protocol is backward compatible with every release recorded in
+//! `tests/released/`. Messages, fields and RPCs may be added, but must not be removed, renumbered
+//! or given a different type.
 //!
-//! `RECORD=NAME make test CRATE=proto ONLY=released::` writes those of this release to `tests/released/NAME/`.
+//! `RECORD=NAME make test CRATE=proto ONLY=released::` records the current protocol in
+//! `tests/released/NAME/`.
 
 use std::{
     collections::BTreeSet,
@@ -16,31 +18,36 @@ use prost_types::{
     field_descriptor_proto::{Label, Type},
 };
 
-/// An encoded `FileDescriptorSet`, without comments.
-const NAME: &str = "messages.binpb";
+/// File name of a recording, which holds an encoded `FileDescriptorSet` without comments.
+const RECORDING_FILE: &str = "messages.binpb";
 
 #[test]
-fn no_message_or_service_has_lost_anything() {
+fn protocol_is_compatible_with_recorded_releases() {
     if let Some(release) = std::env::var_os("RECORD") {
         record(&releases().join(release));
     }
-    let now = facts(anneal_proto::DESCRIPTORS);
-    let entries = fs::read_dir(releases()).expect("the recordings of releases");
-    let paths = entries.map(|entry| entry.expect("a readable directory").path().join(NAME));
+    let current = declarations(anneal_proto::DESCRIPTORS);
+    let entries = fs::read_dir(releases()).expect("failed to list the recorded releases");
+    let paths = entries.map(|entry| {
+        entry
+            .expect("failed to read a directory entry")
+            .path()
+            .join(RECORDING_FILE)
+    });
     let recorded: Vec<PathBuf> = paths.filter(|path| path.exists()).collect();
-    assert!(!recorded.is_empty(), "nothing was recorded");
+    assert!(!recorded.is_empty(), "no recorded release was found");
     for path in recorded {
-        let then = facts(&fs::read(&path).expect("a recording"));
+        let released = declarations(&fs::read(&path).expect("failed to read the recording"));
         assert!(
-            then.len() > 500,
-            "{} has {} facts",
+            released.len() > 500,
+            "{} has only {} declarations",
             path.display(),
-            then.len()
+            released.len()
         );
-        let lost: Vec<&String> = then.difference(&now).collect();
+        let missing: Vec<&String> = released.difference(&current).collect();
         assert!(
-            lost.is_empty(),
-            "{} has what is no more:\n{lost:#?}",
+            missing.is_empty(),
+            "declarations in {} were removed or changed:\n{missing:#?}",
             path.display()
         );
     }
@@ -55,56 +62,63 @@ fn record(release: &Path) {
     for file in &mut set.file {
         file.source_code_info = None;
     }
-    fs::create_dir_all(release).expect("a directory for the release");
-    fs::write(release.join(NAME), set.encode_to_vec()).expect("a recording");
+    fs::create_dir_all(release).expect("failed to create the release directory");
+    fs::write(release.join(RECORDING_FILE), set.encode_to_vec())
+        .expect("failed to write the recording");
 }
 
-/// The messages that programs are written against. Of all others, which only members read, numbers and kinds count.
-const PUBLIC: &str = "anneal.v1";
+/// The public API package, whose names must also stay stable. In the other packages, only numbers
+/// and types are compared.
+const PUBLIC_PACKAGE: &str = "anneal.v1";
 
-/// Everything that somebody on the other side relies on, one thing a line. Which file it stands in is no such thing.
-fn facts(set: &[u8]) -> BTreeSet<String> {
-    let set = FileDescriptorSet::decode(set).expect("a set of descriptors");
-    let mut facts = BTreeSet::new();
+/// Returns a line for each declaration that clients or peers depend on. File names are omitted, so
+/// declarations may move between files.
+fn declarations(set: &[u8]) -> BTreeSet<String> {
+    let set = FileDescriptorSet::decode(set).expect("failed to decode the descriptor set");
+    let mut lines = BTreeSet::new();
     for file in &set.file {
         let package = file.package();
         for message in &file.message_type {
-            message_facts(package, message, &mut facts);
+            collect_message(package, message, &mut lines);
         }
-        for of in &file.enum_type {
-            enum_facts(package, of, &mut facts);
+        for enumeration in &file.enum_type {
+            collect_enum(package, enumeration, &mut lines);
         }
         for service in &file.service {
-            service_facts(package, service, &mut facts);
+            collect_service(package, service, &mut lines);
         }
     }
-    facts
+    lines
 }
 
-fn message_facts(within: &str, message: &DescriptorProto, facts: &mut BTreeSet<String>) {
-    let name = format!("{within}.{}", message.name());
-    facts.insert(format!("message {name}"));
+fn collect_message(scope: &str, message: &DescriptorProto, lines: &mut BTreeSet<String>) {
+    let name = format!("{scope}.{}", message.name());
+    lines.insert(format!("message {name}"));
     for field in &message.field {
         let (kind, number) = (kind(field), field.number());
-        let field_name = public(&name, field.name());
-        // A lone optional field stands in a oneof of its own.
+        let field_name = name_if_public(&name, field.name());
+        // Protobuf wraps each `optional` field in a synthetic oneof.
         let group = match field.oneof_index {
             Some(_) if field.proto3_optional() => "optional ",
-            Some(index) => public(&name, message.oneof_decl[index as usize].name()),
+            Some(index) => name_if_public(&name, message.oneof_decl[index as usize].name()),
             None => "",
         };
-        facts.insert(format!("{name}.{field_name} = {number}: {group} {kind}"));
+        lines.insert(format!("{name}.{field_name} = {number}: {group} {kind}"));
     }
     for inner in &message.nested_type {
-        message_facts(&name, inner, facts);
+        collect_message(&name, inner, lines);
     }
     for inner in &message.enum_type {
-        enum_facts(&name, inner, facts);
+        collect_enum(&name, inner, lines);
     }
 }
 
-fn public<'a>(within: &str, name: &'a str) -> &'a str {
-    if within.starts_with(PUBLIC) { name } else { "" }
+fn name_if_public<'a>(scope: &str, name: &'a str) -> &'a str {
+    if scope.starts_with(PUBLIC_PACKAGE) {
+        name
+    } else {
+        ""
+    }
 }
 
 fn kind(field: &FieldDescriptorProto) -> String {
@@ -119,23 +133,23 @@ fn kind(field: &FieldDescriptorProto) -> String {
     }
 }
 
-fn enum_facts(within: &str, of: &EnumDescriptorProto, facts: &mut BTreeSet<String>) {
-    for value in &of.value {
-        let (name, number) = (public(within, value.name()), value.number());
-        facts.insert(format!("{within}.{}: {name} = {number}", of.name()));
+fn collect_enum(scope: &str, enumeration: &EnumDescriptorProto, lines: &mut BTreeSet<String>) {
+    for value in &enumeration.value {
+        let (name, number) = (name_if_public(scope, value.name()), value.number());
+        lines.insert(format!("{scope}.{}: {name} = {number}", enumeration.name()));
     }
 }
 
-fn service_facts(package: &str, service: &ServiceDescriptorProto, facts: &mut BTreeSet<String>) {
+fn collect_service(package: &str, service: &ServiceDescriptorProto, lines: &mut BTreeSet<String>) {
     for call in &service.method {
-        let many = |streams| if streams { "stream " } else { "" };
-        facts.insert(format!(
+        let stream_prefix = |streams| if streams { "stream " } else { "" };
+        lines.insert(format!(
             "{package}.{}/{}({}{}) -> {}{}",
             service.name(),
             call.name(),
-            many(call.client_streaming()),
+            stream_prefix(call.client_streaming()),
             call.input_type(),
-            many(call.server_streaming()),
+            stream_prefix(call.server_streaming()),
             call.output_type(),
         ));
     }

@@ -1,6 +1,7 @@
 //! Normalizes IP prefixes.
 
-/// `10.1.2.3/8` is `10.0.0.0/8`, and an address alone is a network of one.
+/// Normalizes a prefix to its network: `10.1.2.3/8` becomes `10.0.0.0/8`. A bare address becomes a
+/// single-host network.
 pub(crate) fn network_of(prefix: &str) -> String {
     let (address, length) = prefix.split_once('/').unwrap_or((prefix, ""));
     match address.parse::<std::net::IpAddr>() {
@@ -25,7 +26,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_prefix_is_the_network_that_it_is_in() {
+    fn prefix_is_normalized_to_its_network() {
         assert_eq!(network_of("10.1.2.3/8"), "10.0.0.0/8");
         assert_eq!(network_of("10.1.2.3"), "10.1.2.3/32");
         assert_eq!(network_of("0.0.0.0/0"), "0.0.0.0/0");

@@ -1,4 +1,4 @@
-//! Volumes.
+//! Cinder (block storage) resource types.
 
 mod attachment;
 mod encryption;
@@ -10,10 +10,10 @@ use anneal_provider::Failure;
 
 use crate::cloud::Service;
 use crate::cloud::listing::Collection;
-use crate::joined::Joined;
+use crate::link_set::LinkSetType;
 use crate::object::{Call, ResourceType};
 
-/// Volumes, whole in a listing.
+/// The volume collection. The detailed listing includes every field of a volume.
 pub(crate) const VOLUMES: Collection = Collection {
     service: Service::Volume,
     path: "volumes",
@@ -24,27 +24,27 @@ pub(crate) const VOLUMES: Collection = Collection {
     version: None,
 };
 
-/// Nova gives a server a volume that others may have too since this version.
-const SHARED: &str = "2.60";
+/// First Nova microversion that can attach a multi-attach volume.
+const MULTIATTACH_VERSION: &str = "2.60";
 
-/// The version in which Nova takes a volume; none is the first.
-pub(crate) async fn version_for(
+/// Returns the Nova microversion needed to attach `volume`, or `None` if the base version suffices.
+pub(crate) async fn attach_version(
     call: &Call<'_>,
     volume: &str,
 ) -> Result<Option<&'static str>, Failure> {
-    let volume = call.cloud.recall(&VOLUMES, volume).await?;
+    let volume = call.cloud.read_cached(&VOLUMES, volume).await?;
     let is_shared = volume.is_some_and(|volume| volume["multiattach"] == true);
-    Ok(is_shared.then_some(SHARED))
+    Ok(is_shared.then_some(MULTIATTACH_VERSION))
 }
 
-/// All types of Cinder.
-pub(crate) fn kinds() -> Vec<Box<dyn ResourceType>> {
+/// Returns the Cinder resource types.
+pub(crate) fn resource_types() -> Vec<Box<dyn ResourceType>> {
     vec![
         Box::new(volume::Volume),
         Box::new(attachment::VolumeAttachment),
         Box::new(volume_type::VolumeType),
         Box::new(encryption::EncryptedVolumeType),
         Box::new(qos::QosSpecs),
-        Box::new(Joined(qos::QosAssociation)),
+        Box::new(LinkSetType(qos::QosAssociation)),
     ]
 }

@@ -7,10 +7,10 @@ pub(crate) mod catalog;
 pub(crate) mod exchange;
 pub(crate) mod filter;
 pub(crate) mod find;
+pub(crate) mod limiter;
 pub(crate) mod listing;
 pub(crate) mod login;
 pub(crate) mod session;
-pub(crate) mod turns;
 pub(crate) mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,15 +22,15 @@ use openstack_sdk::types::ServiceType;
 use serde_json::Value;
 use tokio::sync::OnceCell;
 
-use crate::cloud::exchange::Pace;
-use crate::cloud::find::Found;
-use crate::cloud::listing::{Listings, Recalled};
+use crate::cloud::exchange::ReadBackoff;
+use crate::cloud::find::NameCache;
+use crate::cloud::limiter::WriteLimiter;
+use crate::cloud::listing::{ObjectCache, PendingReads};
 use crate::cloud::login::Logins;
 use crate::cloud::session::{Credentials, Session};
-use crate::cloud::turns::Turns;
-use crate::trust::by_trust;
+use crate::trust::trust_config;
 
-/// The services whose objects are made here.
+/// An OpenStack service that the provider sends requests to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Service {
     /// Neutron.
@@ -69,17 +69,18 @@ impl Service {
     }
 }
 
-/// A session with one cloud, region and project, as one user.
+/// A session with a cloud, scoped to a region, project and user, together with its caches and rate
+/// limits.
 pub(crate) struct Cloud {
     pub(crate) session: Session,
     /// The project and the configured region, for messages and for `Kept::place`.
     pub(crate) place: String,
     pub(crate) former_endpoints: FormerEndpoints,
-    pub(crate) pace: Pace,
-    pub(crate) turns: Turns,
-    pub(crate) listings: Listings,
-    pub(crate) found: Found,
-    pub(crate) recalled: Recalled,
+    pub(crate) backoff: ReadBackoff,
+    pub(crate) write_limiter: WriteLimiter,
+    pub(crate) pending_reads: PendingReads,
+    pub(crate) name_cache: NameCache,
+    pub(crate) object_cache: ObjectCache,
 }
 
 impl Cloud {
@@ -90,51 +91,52 @@ impl Cloud {
             place: description(project, session.configured_region.as_deref()),
             session,
             former_endpoints: FormerEndpoints::default(),
-            pace: Pace::default(),
-            turns: Turns::default(),
-            listings: Listings::default(),
-            found: Found::default(),
-            recalled: Recalled::default(),
+            backoff: ReadBackoff::default(),
+            write_limiter: WriteLimiter::default(),
+            pending_reads: PendingReads::default(),
+            name_cache: NameCache::default(),
+            object_cache: ObjectCache::default(),
         })
     }
 
-    /// The project that the session is for.
+    /// Returns the ID of the project that the session is scoped to.
     pub(crate) fn project_id(&self) -> Option<String> {
         self.session.catalog.project.clone()
     }
 }
 
-/// An error with its causes, each once.
-pub(crate) fn told_whole(error: &dyn std::error::Error) -> String {
-    let mut told = error.to_string();
+/// Formats an error and its chain of sources, omitting repeated messages.
+pub(crate) fn error_chain(error: &dyn std::error::Error) -> String {
+    let mut message = error.to_string();
     let mut cause = error.source();
     while let Some(error) = cause {
-        let words = error.to_string();
-        if !told.contains(&words) {
-            told = format!("{told}: {words}");
+        let text = error.to_string();
+        if !message.contains(&text) {
+            message = format!("{message}: {text}");
         }
         cause = error.source();
     }
-    told
+    message
 }
 
-/// All sessions of an engine, by configuration.
+/// An engine's sessions, keyed by provider configuration.
 #[derive(Default)]
 pub(crate) struct Clouds {
-    /// The user to whom others hand on their rights.
+    /// Credentials of the trustee, the user to whom Keystone users delegate their roles.
     pub(crate) trustee: Option<CloudConfig>,
     logins: Arc<Logins>,
     sessions: Mutex<BTreeMap<String, Arc<OnceCell<Arc<Cloud>>>>>,
 }
 
-/// Sessions that are kept: a stack has one, rarely a few, and those that one person has declared have the same.
+/// Maximum number of cached sessions. A stack usually needs a single session, and stacks submitted
+/// by the same user share that session.
 const MAX_SESSIONS: usize = 4096;
 
 impl Clouds {
-    /// The cloud that a configuration means; an earlier session is used again.
+    /// Returns the cloud that `config` selects, reusing a cached session if possible.
     pub(crate) async fn cloud(&self, config: &Value) -> Result<Arc<Cloud>, Failure> {
         let cell = {
-            let mut sessions = self.sessions.lock().expect("no holder panics");
+            let mut sessions = self.sessions.lock().expect("lock poisoned");
             let key = config.to_string();
             if sessions.len() >= MAX_SESSIONS && !sessions.contains_key(&key) {
                 sessions.clear();
@@ -159,29 +161,32 @@ impl Clouds {
     }
 }
 
-/// From what a template says to what the client library takes.
+/// Resolves a template's provider configuration to an SDK configuration.
 pub(crate) fn configuration(
     given: &Value,
     trustee: Option<&CloudConfig>,
 ) -> Result<CloudConfig, Failure> {
     let refused = |error: &dyn std::error::Error| {
-        Failure::refused(format!("the cloud's configuration: {}", told_whole(error)))
+        Failure::refused(format!(
+            "invalid cloud configuration: {}",
+            error_chain(error)
+        ))
     };
-    let own: CloudConfig = match given {
+    let inline: CloudConfig = match given {
         Value::Null => CloudConfig::default(),
         given => serde_json::from_value(given.clone()).map_err(|error| refused(&error))?,
     };
     let named = given.get("cloud").and_then(Value::as_str);
     if let Some(delegated) = given.get("delegated") {
-        return with_rights_of_others(own, named, delegated, trustee);
+        return delegated_config(inline, named, delegated, trustee);
     }
-    if own.auth.is_some() && named.is_none() {
-        return Ok(own);
+    if inline.auth.is_some() && named.is_none() {
+        return Ok(inline);
     }
     let file = || ConfigFile::new().map_err(|error| refused(&error));
-    let mut config = match named.map(str::to_owned).or_else(|| variable("OS_CLOUD")) {
+    let mut config = match named.map(str::to_owned).or_else(|| env_var("OS_CLOUD")) {
         Some(name) => from_file(&file()?, &name)?,
-        None if variable("OS_AUTH_URL").is_some() => {
+        None if env_var("OS_AUTH_URL").is_some() => {
             CloudConfig::from_env().map_err(|error| refused(&error))?
         }
         None => {
@@ -190,74 +195,82 @@ pub(crate) fn configuration(
                 [only] => from_file(&file, only)?,
                 [] => {
                     return Err(Failure::refused(
-                        "this engine knows no cloud: set OS_CLOUD or OS_AUTH_URL and the like for `anneal serve` or `anneal up`, or give it a clouds.yaml",
+                        "no cloud is configured on this engine; set OS_CLOUD, or OS_AUTH_URL \
+                         and the related variables, for `anneal serve` or `anneal up`, or \
+                         provide a clouds.yaml",
                     ));
                 }
                 several => {
                     return Err(Failure::refused(format!(
-                        "which cloud? clouds.yaml has {}: say `config: {{cloud: NAME}}` under `providers`, or set OS_CLOUD",
-                        listed(several)
+                        "clouds.yaml defines several clouds ({}); select one with `config: \
+                         {{cloud: NAME}}` under `providers`, or set OS_CLOUD",
+                        format_names(several)
                     )));
                 }
             }
         }
     };
-    // What the template says itself comes before what stands in the file.
-    let mut merged = own;
+    // Settings in the template take precedence over settings in `clouds.yaml`.
+    let mut merged = inline;
     merged.update(&config);
     merged.name = config.name.take().or(merged.name);
     Ok(merged)
 }
 
-/// For whoever is known to the cloud and not to this cluster: with the rights that they have handed on, or with credentials that they
-/// give, and never with those of the engine.
-fn with_rights_of_others(
-    own: CloudConfig,
+/// Builds the configuration for a stack submitted by a Keystone user. Uses the user's trust or the
+/// credentials in the template, and never the engine's own credentials.
+fn delegated_config(
+    inline: CloudConfig,
     named: Option<&str>,
     delegated: &Value,
     trustee: Option<&CloudConfig>,
 ) -> Result<CloudConfig, Failure> {
     if let Some(name) = named {
         return Err(Failure::refused(format!(
-            "the cloud `{name}` of the engines is not for you: say under `providers` who you are there (`auth`), or leave `cloud` out"
+            "Keystone users cannot use the engine's cloud `{name}`; remove `cloud` from \
+             `providers`, and set `auth` if you need different credentials"
         )));
     }
-    if own.auth.is_some() {
-        return Ok(own);
+    if inline.auth.is_some() {
+        return Ok(inline);
     }
     let trustee = trustee.ok_or_else(|| {
         Failure::refused(
-            "this engine can't act with the rights of others: start its member with --keystone, as the others",
+            "this engine cannot use a Keystone trust; start its member with --keystone, like \
+             the other members",
         )
     })?;
     let trust = delegated.get("trust").and_then(Value::as_str);
-    let mut config = by_trust(trustee, trust.unwrap_or_default());
-    config.region_name = own.region_name.or(config.region_name);
-    config.name = Some("the cloud, with the rights of whoever declared this".to_owned());
+    let mut config = trust_config(trustee, trust.unwrap_or_default());
+    config.region_name = inline.region_name.or(config.region_name);
+    config.name =
+        Some("the cloud (using the trust of the user who submitted the stack)".to_owned());
     Ok(config)
 }
 
 fn from_file(file: &ConfigFile, name: &str) -> Result<CloudConfig, Failure> {
     let found = file
         .get_cloud_config(name)
-        .map_err(|error| Failure::refused(told_whole(&error)))?;
+        .map_err(|error| Failure::refused(error_chain(&error)))?;
     found.ok_or_else(|| {
         let known = file.get_available_clouds();
         let known = if known.is_empty() {
-            "there is no clouds.yaml, or none with clouds".to_owned()
+            "clouds.yaml is missing or defines no clouds".to_owned()
         } else {
-            format!("clouds.yaml has {}", listed(&known))
+            format!("clouds.yaml defines {}", format_names(&known))
         };
-        Failure::refused(format!("this engine knows no cloud `{name}`: {known}"))
+        Failure::refused(format!(
+            "cloud `{name}` is not configured on this engine: {known}"
+        ))
     })
 }
 
-fn variable(name: &str) -> Option<String> {
+fn env_var(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
-/// Names for people, in order.
-pub(crate) fn listed(names: &[String]) -> String {
+/// Formats names as a sorted, comma-separated list.
+pub(crate) fn format_names(names: &[String]) -> String {
     let mut names: Vec<&str> = names.iter().map(String::as_str).collect();
     names.sort_unstable();
     names.join(", ")
@@ -278,13 +291,13 @@ pub(crate) struct FormerEndpoints(Mutex<BTreeSet<(Service, String)>>);
 
 impl FormerEndpoints {
     pub(crate) fn contains_any(&self, service: Service, endpoints: &BTreeSet<String>) -> bool {
-        let known = self.0.lock().expect("no holder panics");
+        let known = self.0.lock().expect("lock poisoned");
         let mut endpoints = endpoints.iter();
         endpoints.any(|endpoint| known.contains(&(service, endpoint.clone())))
     }
 
     pub(crate) fn add(&self, service: Service, endpoints: &BTreeSet<String>) {
-        let mut known = self.0.lock().expect("no holder panics");
+        let mut known = self.0.lock().expect("lock poisoned");
         known.extend(endpoints.iter().map(|it| (service, it.clone())));
     }
 }

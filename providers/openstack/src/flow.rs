@@ -1,10 +1,10 @@
-//! What becomes of an object, whatever its type: made, changed, deleted, looked at.
+//! The create, update, delete and read steps that all resource types share.
 //!
-//! **A lost create is found by its mark**: OpenStack has no idempotency keys, so each object carries the instance's name in a place
-//! that is written in the same call (see `mark.rs`).
+//! **Lost creates.** OpenStack has no idempotency keys. The create request therefore writes an
+//! ownership tag with the instance ID, and a probe finds the object by that tag (see `tag.rs`).
 //!
-//! **Drift is what differs from what was seen when the object had just been made**, of what was declared: what a service adds or writes
-//! otherwise is no drift.
+//! **Drift.** Declared properties are compared with the values that the service reported right
+//! after the last create or update. Values that a service adds or normalizes do not count as drift.
 
 mod adopt;
 mod import;
@@ -13,186 +13,226 @@ mod replace;
 use std::collections::BTreeSet;
 
 use anneal_provider::{
-    ActionKind, Aim, Applied, Failure, FailureClass, Found, Made, Observed, OnChange, Prior,
-    PropertyDifference, PropertyPath, Recorded, Values, Verdict,
+    ActionKind, Aim, Applied, Failure, FailureClass, FailureEffect, Found, ObjectState, Observed,
+    OnChange, Prior, PropertyDifference, PropertyDigests, PropertyPath, Values,
 };
 use serde_json::Value;
 
 use crate::cloud::listing::REFERENCE;
-use crate::object::mark::Mark;
-use crate::object::row::{Object, Takes, id, ids};
-use crate::object::status::{Stage, look};
-use crate::object::{Call, Change, Kept, OWN, ResourceType, put};
+use crate::object::descriptor::{Conversion, TypeDescriptor, id, resolve_ids};
+use crate::object::status::{Stage, read_live};
+use crate::object::tag::TagLocation;
+use crate::object::{Call, ObjectRecord, ResourceType, TYPE_DATA, UpdateOutcome, update_fields};
 
 pub(crate) use import::{link_id, names_only};
 
-/// Begins the names under which types note in an object what the service does not tell.
-const NOTED: &str = "anneal:";
+/// Prefix of the fields that resource types add to an object's JSON for their own use. These fields
+/// are omitted from the `show` attribute.
+const ANNOTATION_PREFIX: &str = "anneal:";
 
-/// Everything that a type's provider is asked, by way of its [`ResourceType`].
+/// Implements the provider operations on top of a [`ResourceType`].
 pub(crate) struct Flow<'a> {
     pub(crate) call: Call<'a>,
     pub(crate) kind: &'a dyn ResourceType,
 }
 
 impl Flow<'_> {
-    pub(crate) fn row(&self) -> &Object {
-        self.kind.object()
+    pub(crate) fn descriptor(&self) -> &TypeDescriptor {
+        self.kind.descriptor()
     }
 
-    /// Makes the object, waits until it is ready, and does what is to be done beside it.
+    /// Creates the object, waits until it is ready, and runs the type's follow-up requests.
     pub(crate) async fn create(&self, properties: &Values) -> Result<Applied, Failure> {
         let created = self.kind.create(&self.call, properties).await;
-        let object = created.inspect_err(|_| self.call.cloud.found.forget())?;
+        let object = created.inspect_err(|_| self.call.cloud.name_cache.clear())?;
         let physical_id = id(&object)?.to_owned();
-        self.call.cloud.remember(&self.row().collection, &object);
-        let own = object[OWN].clone();
+        self.call
+            .cloud
+            .cache_object(&self.descriptor().collection, &object);
+        let type_data = object[TYPE_DATA].clone();
         let all: BTreeSet<String> = properties.keys().cloned().collect();
         let made = async {
-            let object = self.named(object, properties).await?;
+            let object = self.apply_declared_name(object, properties).await?;
             self.finish(object, properties, &all, None).await
         };
         made.await
             .map(Applied::Done)
-            .map_err(|failure| self.after_effect(&physical_id, own, failure))
+            .map_err(|failure| self.failure_after_create(&physical_id, type_data, failure))
     }
 
-    /// Has what was made sleep, or wake. One that a person has suspended stays as it is.
-    pub(crate) async fn sleep(
+    /// Suspends or resumes the object to match the stack. An object that an operator suspended
+    /// manually is not resumed.
+    pub(crate) async fn sync_suspension(
         &self,
         applied: Applied,
-        slept: bool,
-        sleeps: bool,
+        was_suspended: bool,
+        suspend: bool,
     ) -> Result<Applied, Failure> {
         if let Applied::Done(made) = &applied
-            && (slept || sleeps)
+            && (was_suspended || suspend)
         {
-            let slept = self.kind.sleep(&self.call, &made.physical_id, sleeps).await;
-            slept.map_err(|failure| Failure::no_verdict(failure.class, failure.message))?;
+            let was_suspended = self
+                .kind
+                .set_suspended(&self.call, &made.physical_id, suspend)
+                .await;
+            was_suspended
+                .map_err(|failure| Failure::unknown_outcome(failure.class, failure.message))?;
         }
         Ok(applied)
     }
 
-    /// What was made under its instance's name gets the one that is declared.
-    async fn named(&self, mut object: Value, properties: &Values) -> Result<Value, Failure> {
+    /// Gives the declared name to an object that was created under its generated name.
+    async fn apply_declared_name(
+        &self,
+        mut object: Value,
+        properties: &Values,
+    ) -> Result<Value, Failure> {
         let declared = properties.get("name").filter(|name| **name != "");
-        let Some(name) = declared.filter(|_| self.row().mark == Mark::Name) else {
+        let Some(name) = declared.filter(|_| self.descriptor().tag == TagLocation::Name) else {
             return Ok(object);
         };
-        let name_alone = BTreeSet::from(["name".to_owned()]);
-        put(self.kind, &self.call, &object, properties, &name_alone)
+        let name_only = BTreeSet::from(["name".to_owned()]);
+        update_fields(self.kind, &self.call, &object, properties, &name_only)
             .await
-            // It can be said again, to an object whose id is known.
+            // The object's ID is known, so the rename can safely be repeated.
             .map_err(|failure| Failure::nothing_done(failure.class, failure.message))?;
         object["name"] = name.clone();
         Ok(object)
     }
 
-    /// From here on something is there, whatever goes wrong.
-    fn after_effect(&self, physical_id: &str, own: Value, failure: Failure) -> Failure {
+    /// Reclassifies a failure that occurred after the object was created, so that the object is not
+    /// leaked.
+    fn failure_after_create(
+        &self,
+        physical_id: &str,
+        type_data: Value,
+        failure: Failure,
+    ) -> Failure {
         let retry_after = failure.retry_after;
         match (failure.class, &failure.verdict) {
-            // It may yet become what it should be: whoever goes on finds it.
-            (FailureClass::Aborted, _) | (FailureClass::Transient, Verdict::Unknown) => {
-                Failure::no_verdict(failure.class, failure.message).after(retry_after)
+            // The object may still become ready, and the next probe will find it.
+            (FailureClass::Aborted, _) | (FailureClass::Transient, FailureEffect::Unknown) => {
+                Failure::unknown_outcome(failure.class, failure.message).after(retry_after)
             }
             (class, _) => {
-                let kept = Kept {
-                    own,
-                    ..self.half_made()
+                let record = ObjectRecord {
+                    own: type_data,
+                    ..self.incomplete_record()
                 };
-                let made = Made {
+                let made = ObjectState {
                     physical_id: physical_id.to_owned(),
-                    private: kept.written(),
-                    ..Made::default()
+                    private: record.to_bytes(),
+                    ..ObjectState::default()
                 };
                 Failure::left_behind(class, made, failure.message).after(retry_after)
             }
         }
     }
 
-    /// What the stack says of the cloud, but for its secrets: a new password leads to the same place.
-    fn asked(&self) -> Recorded {
-        Recorded::of(&crate::location::declared(&self.call.ctx.config))
+    /// Returns digests of the stack's cloud configuration. Secrets are excluded, because a new
+    /// password does not change the object's location.
+    fn config_digests(&self) -> PropertyDigests {
+        PropertyDigests::of(&crate::location::declared(&self.call.ctx.config))
     }
 
-    /// What is known of an object that never was whole.
-    fn half_made(&self) -> Kept {
-        Kept {
+    /// Returns the record of an object whose creation never completed.
+    fn incomplete_record(&self) -> ObjectRecord {
+        ObjectRecord {
             place: self.call.cloud.place.clone(),
-            asked: self.asked(),
-            ..Kept::default()
+            asked: self.config_digests(),
+            ..ObjectRecord::default()
         }
     }
 
-    /// The same with all that may be beside an object whose making was lost.
-    async fn with_own(&self, mut kept: Kept, wanted: Option<&Values>) -> Result<Kept, Failure> {
+    /// Fills in the type-specific data of an object whose create was lost, assuming that all
+    /// follow-up requests took effect.
+    async fn with_type_data(
+        &self,
+        mut record: ObjectRecord,
+        wanted: Option<&Values>,
+    ) -> Result<ObjectRecord, Failure> {
         if let Some(wanted) = wanted
-            && !kept.whole
-            && kept.own.is_null()
+            && !record.whole
+            && record.own.is_null()
         {
-            kept.own = self.kind.own(&self.call, wanted).await?;
+            record.own = self.kind.initial_type_data(&self.call, wanted).await?;
         }
-        Ok(kept)
+        Ok(record)
     }
 
-    /// Waits until it is ready, completes it, and tells how it is now.
+    /// Waits until the object is ready, runs the type's follow-up requests, and returns the
+    /// resulting state.
     async fn finish(
         &self,
         object: Value,
         properties: &Values,
         changed: &BTreeSet<String>,
-        before: Option<&Kept>,
-    ) -> Result<Made, Failure> {
-        let mut object = self.ready(object).await?;
+        before: Option<&ObjectRecord>,
+    ) -> Result<ObjectState, Failure> {
+        let mut object = self.wait_ready(object).await?;
         if let Some(completed) = self
             .kind
             .complete(&self.call, &object, properties, changed, before)
             .await?
         {
-            object = self.ready(completed).await?;
+            object = self.wait_ready(completed).await?;
         }
-        self.made(&object, properties, before).await
+        self.build_result(&object, properties, before).await
     }
 
-    async fn ready(&self, object: Value) -> Result<Value, Failure> {
-        match &self.row().status {
+    async fn wait_ready(&self, object: Value) -> Result<Value, Failure> {
+        match &self.descriptor().status {
             Some(status) => status.ready(&self.call, self.kind, object).await,
             None => Ok(object),
         }
     }
 
-    async fn made(
+    async fn build_result(
         &self,
         object: &Value,
         properties: &Values,
-        before: Option<&Kept>,
-    ) -> Result<Made, Failure> {
-        let kept = self.record(object, properties, before);
-        self.made_with(object, kept).await
+        before: Option<&ObjectRecord>,
+    ) -> Result<ObjectState, Failure> {
+        let record = self.build_record(object, properties, before);
+        self.build_result_with(object, record).await
     }
 
-    /// The state to persist for an object that matches these properties.
-    fn record(&self, object: &Value, properties: &Values, before: Option<&Kept>) -> Kept {
-        let own = self.kind.keeps(object, properties, before);
+    /// Builds the record to persist for an object that matches `properties`.
+    fn build_record(
+        &self,
+        object: &Value,
+        properties: &Values,
+        before: Option<&ObjectRecord>,
+    ) -> ObjectRecord {
+        let type_data = self.kind.type_data(object, properties, before);
         let seen = properties
             .keys()
-            // What can't be mended in place is not watched: a server that moves to another zone stays the same server.
-            .filter(|name| self.in_place(name))
-            .filter_map(|name| Some((name.clone(), self.kind.watched(object, name, &own)?)));
-        Kept {
+            // Only properties that can be repaired in place are checked for drift. For example, a
+            // server that moves to another availability zone must not be replaced.
+            .filter(|name| self.is_updatable(name))
+            .filter_map(|name| {
+                Some((
+                    name.clone(),
+                    self.kind.watched_value(object, name, &type_data)?,
+                ))
+            });
+        ObjectRecord {
             place: self.call.cloud.place.clone(),
-            asked: self.asked(),
+            asked: self.config_digests(),
             whole: true,
-            made_of: Recorded::of(properties),
+            made_of: PropertyDigests::of(properties),
             seen: seen.collect(),
-            own,
-            ..Kept::default()
+            own: type_data,
+            ..ObjectRecord::default()
         }
     }
 
-    async fn made_with(&self, object: &Value, kept: Kept) -> Result<Made, Failure> {
-        let mut attributes = self.kind.attributes(&self.call, object, &kept).await?;
+    async fn build_result_with(
+        &self,
+        object: &Value,
+        record: ObjectRecord,
+    ) -> Result<ObjectState, Failure> {
+        let mut attributes = self.kind.attributes(&self.call, object, &record).await?;
         attributes.retain(|name, _| self.call.schema.attribute(name).is_some());
         let mut show = object.clone();
         if let Value::Object(show) = &mut show {
@@ -202,19 +242,19 @@ impl Flow<'_> {
                     .attribute(name)
                     .is_some_and(|known| known.secret)
             };
-            show.retain(|name, _| !secret(name) && !name.starts_with(NOTED));
+            show.retain(|name, _| !secret(name) && !name.starts_with(ANNOTATION_PREFIX));
         }
         attributes.insert("show".to_owned(), show);
-        Ok(Made {
+        Ok(ObjectState {
             physical_id: id(object)?.to_owned(),
             reference_id: object[REFERENCE].as_str().map(str::to_owned),
             attributes,
-            private: kept.written(),
-            ..Made::default()
+            private: record.to_bytes(),
+            ..ObjectState::default()
         })
     }
 
-    /// Makes it match: what is declared otherwise than before, and what has drifted.
+    /// Applies changed properties to the object and repairs drift.
     pub(crate) async fn update(
         &self,
         prior: Prior<'_>,
@@ -223,39 +263,44 @@ impl Flow<'_> {
         let Some(physical_id) = self.known_id(prior).await? else {
             return Ok(Applied::Gone);
         };
-        let kept = Kept::of(prior.private);
-        let Some(object) = look(&self.call, self.kind, &physical_id).await? else {
+        let record = ObjectRecord::from_bytes(prior.private);
+        let Some(object) = read_live(&self.call, self.kind, &physical_id).await? else {
             return Ok(Applied::Gone);
         };
-        let own = kept.as_ref().map(|kept| kept.own.clone());
-        let known = kept.filter(|kept| kept.whole).map(|kept| Kept {
-            previous: prior.properties.cloned(),
-            ..kept
-        });
+        let type_data = record.as_ref().map(|record| record.own.clone());
+        let known = record
+            .filter(|record| record.whole)
+            .map(|record| ObjectRecord {
+                previous: prior.properties.cloned(),
+                ..record
+            });
         let mut declared: Vec<String> = match &known {
-            Some(kept) => kept
+            Some(record) => record
                 .changed(self.call.schema, properties)
                 .iter()
-                .map(top)
+                .map(top_level_name)
                 .collect(),
             None => Vec::new(),
         };
-        self.drop_respelled(&object, prior.properties, properties, &mut declared)
+        self.drop_equivalent_references(&object, prior.properties, properties, &mut declared)
             .await?;
         self.refuse_unchangeable(&declared)?;
-        if let Some(kept) = known.as_ref().filter(|kept| kept.imported)
+        if let Some(record) = known.as_ref().filter(|record| record.imported)
             && declared.is_empty()
         {
-            // This update completes the import, so it changes nothing.
-            let kept = Kept {
+            // The update that follows an import only clears the `imported` flag.
+            let record = ObjectRecord {
                 imported: false,
-                ..kept.clone()
+                ..record.clone()
             };
-            return self.made_with(&object, kept).await.map(Applied::Done);
+            return self
+                .build_result_with(&object, record)
+                .await
+                .map(Applied::Done);
         }
         let replaced: Vec<String> = declared
             .iter()
-            .filter(|name| !self.in_place(name))
+            .filter(|name| !self.is_updatable(name))
             .cloned()
             .collect();
         if !replaced.is_empty() {
@@ -263,37 +308,39 @@ impl Flow<'_> {
         }
         let mut changed: BTreeSet<String> = declared.into_iter().collect();
         match &known {
-            Some(kept) => changed.extend(
-                self.drifted(&object, kept)
+            Some(record) => changed.extend(
+                self.drifted(&object, record)
                     .into_iter()
-                    .map(|difference| top(&difference.path)),
+                    .map(|difference| top_level_name(&difference.path)),
             ),
-            // Nobody knows what it was made of: everything that can be changed is said again.
+            // The previously applied properties are unknown, so apply every differing property that
+            // can change in place.
             None => changed.extend(
                 properties
                     .iter()
                     .filter(|(name, value)| {
-                        self.in_place(name)
+                        self.is_updatable(name)
                             && !self.is_hidden(&object, name)
-                            && self.kind.seen(&object, name).as_ref() != Some(*value)
+                            && self.kind.observed_value(&object, name).as_ref() != Some(*value)
                     })
                     .map(|(name, _)| name.clone()),
             ),
         }
-        changed.retain(|name| self.in_place(name));
+        changed.retain(|name| self.is_updatable(name));
         if known.is_none() && self.stage(&object) == Stage::Failed {
-            // What never came to be, and never will, makes way.
+            // The object failed before its creation completed and will not recover, so replace it.
             return Ok(needs_replace(vec!["status".to_owned()]));
         }
         if self.stage(&object) == Stage::Failed {
-            let fault = self.kind.fault(&object);
+            let fault = self.kind.fault_message(&object);
             return Err(Failure::refused(format!(
-                "{physical_id} is in ERROR: {fault} It was whole once and may hold data, so it is left alone: delete it in the cloud, and it is made again"
+                "{physical_id} is in ERROR: {fault} The object was left untouched because it \
+                 may hold data. Delete it in the cloud to have it recreated"
             )));
         }
-        let mut object = self.ready(object).await?;
+        let mut object = self.wait_ready(object).await?;
         if !changed.is_empty()
-            && let Change::NeedsReplace(because) = self
+            && let UpdateOutcome::NeedsReplace(because) = self
                 .kind
                 .change(&self.call, &object, properties, &changed)
                 .await?
@@ -301,21 +348,21 @@ impl Flow<'_> {
             return Ok(needs_replace(because));
         }
         if !changed.is_empty() {
-            object = match look(&self.call, self.kind, &physical_id).await? {
+            object = match read_live(&self.call, self.kind, &physical_id).await? {
                 Some(object) => object,
                 None => return Ok(Applied::Gone),
             };
         }
-        let before = known.unwrap_or_else(|| Kept {
-            own: own.unwrap_or_default(),
-            ..self.half_made()
+        let before = known.unwrap_or_else(|| ObjectRecord {
+            own: type_data.unwrap_or_default(),
+            ..self.incomplete_record()
         });
         self.finish(object, properties, &changed, Some(&before))
             .await
             .map(Applied::Done)
     }
 
-    fn in_place(&self, property: &str) -> bool {
+    fn is_updatable(&self, property: &str) -> bool {
         self.call
             .schema
             .property(property)
@@ -323,49 +370,51 @@ impl Flow<'_> {
             && !self.is_unchangeable(property)
     }
 
-    /// A network that is called by its id now, and was called by its name, is the same network.
-    async fn drop_respelled(
+    /// Removes from `declared` the properties that still refer to the same object, such as a
+    /// network that is now specified by ID instead of by name.
+    async fn drop_equivalent_references(
         &self,
         object: &Value,
         previous: Option<&Values>,
         properties: &Values,
         declared: &mut Vec<String>,
     ) -> Result<(), Failure> {
-        let mut differ = Vec::with_capacity(declared.len());
+        let mut differing = Vec::with_capacity(declared.len());
         for name in std::mem::take(declared) {
             let field = self
-                .row()
+                .descriptor()
                 .fields
                 .iter()
                 .find(|field| field.property == name);
             if let (Some(field), Some(value)) = (field, properties.get(&name))
-                && let Takes::IdOf(named) = field.takes
-                && let Some(there) = object.get(field.field)
-                && ids(&self.call, named, value).await? == *there
+                && let Conversion::IdOf(named) = field.conversion
+                && let Some(existing) = object.get(field.field)
+                && resolve_ids(&self.call, named, value).await? == *existing
             {
                 continue;
             }
             let before = previous.and_then(|previous| previous.get(&name));
             if let (Some(before), Some(after)) = (before, properties.get(&name))
-                && !self.in_place(&name)
+                && !self.is_updatable(&name)
                 && self.is_same_reference(&name, before, after).await?
             {
                 continue;
             }
-            differ.push(name);
+            differing.push(name);
         }
-        *declared = differ;
+        *declared = differing;
         Ok(())
     }
 
-    /// Whether a change may ask for a successor, and the object does not show whether there is one.
+    /// Returns whether a change to `property` may force a replacement, while the object does not
+    /// expose the current value for comparison.
     fn is_hidden(&self, object: &Value, property: &str) -> bool {
         let known = self.call.schema.property(property);
         known.is_some_and(|known| known.update == OnChange::Depends)
-            && self.kind.seen(object, property).is_none()
+            && self.kind.observed_value(object, property).is_none()
     }
 
-    /// The object's id, also if it was never told.
+    /// Returns the object's ID, searching the cloud if the create response was lost.
     async fn known_id(&self, prior: Prior<'_>) -> Result<Option<String>, Failure> {
         match prior.physical_id {
             Some(id) => Ok(Some(id.to_owned())),
@@ -373,24 +422,26 @@ impl Flow<'_> {
         }
     }
 
-    /// Deletes it, and waits until it is gone.
+    /// Deletes the object and waits until the deletion has finished.
     pub(crate) async fn delete(&self, prior: Prior<'_>) -> Result<Applied, Failure> {
-        let mut kept = Kept::of(prior.private);
+        let mut record = ObjectRecord::from_bytes(prior.private);
         let found = self.known_id(prior).await?;
         if found.is_some() {
-            let mut known = kept.unwrap_or_else(|| self.half_made());
+            let mut known = record.unwrap_or_else(|| self.incomplete_record());
             known.previous = prior.properties.cloned();
-            kept = Some(self.with_own(known, prior.properties).await?);
+            record = Some(self.with_type_data(known, prior.properties).await?);
         }
         if let Some(physical_id) = &found {
             self.kind
-                .delete(&self.call, physical_id, kept.as_ref())
+                .delete(&self.call, physical_id, record.as_ref())
                 .await?;
-            if let Some(status) = &self.row().status {
-                status.gone(&self.call, self.kind, physical_id).await?;
+            if let Some(status) = &self.descriptor().status {
+                status
+                    .wait_deleted(&self.call, self.kind, physical_id)
+                    .await?;
             }
         }
-        self.kind.sweep(&self.call, kept.as_ref()).await?;
+        self.kind.clean_up(&self.call, record.as_ref()).await?;
         Ok(match found {
             Some(_) => Applied::Deleted,
             None => Applied::Gone,
@@ -398,53 +449,56 @@ impl Flow<'_> {
     }
 
     fn stage(&self, object: &Value) -> Stage {
-        self.row()
+        self.descriptor()
             .status
-            .map_or(Stage::Ready, |status| status.of(object))
+            .map_or(Stage::Ready, |status| status.stage(object))
     }
 
-    /// What is there, and how it differs from what it should be.
+    /// Reads the object and reports how it differs from the expected state.
     pub(crate) async fn read(
         &self,
         prior: Prior<'_>,
         aim: Option<Aim<'_>>,
     ) -> Result<Observed, Failure> {
-        let kept = Kept::of(prior.private);
+        let record = ObjectRecord::from_bytes(prior.private);
         let Some(physical_id) = prior.physical_id else {
             return Ok(Observed::absent());
         };
         // Only an object that Anneal does not manage is updated without any persisted state.
-        if let Some(aim) = aim.filter(|aim| aim.action == ActionKind::Update && kept.is_none())
+        if let Some(aim) = aim.filter(|aim| aim.action == ActionKind::Update && record.is_none())
             && let Some(properties) = aim.properties
         {
             let found = self.inspect(physical_id, properties).await?;
             return Ok(found.map_or_else(Observed::absent, |it| Observed::Present(Box::new(it))));
         }
-        let Some(object) = look(&self.call, self.kind, physical_id).await? else {
+        let Some(object) = read_live(&self.call, self.kind, physical_id).await? else {
             return Ok(Observed::absent());
         };
-        let kept = kept.unwrap_or_else(|| self.half_made());
+        let record = record.unwrap_or_else(|| self.incomplete_record());
         let Some(aim) = aim else {
-            let differences = self.drifted(&object, &kept);
+            let differences = self.drifted(&object, &record);
             return Ok(Observed::present(
-                self.made_with(&object, kept).await?,
+                self.build_result_with(&object, record).await?,
                 differences,
             ));
         };
-        let made_whole = aim.properties.filter(|properties| {
+        let completed_properties = aim.properties.filter(|properties| {
             aim.action == ActionKind::Create
                 && self.stage(&object) == Stage::Ready
                 && self.kind.is_complete(&object, properties)
         });
-        let made = match made_whole {
-            Some(properties) => self.made(&object, properties, Some(&kept)).await?,
-            // An update goes on from what is known of it.
+        let made = match completed_properties {
+            Some(properties) => {
+                self.build_result(&object, properties, Some(&record))
+                    .await?
+            }
+            // Keep the existing record, so that the next update resumes from it.
             None => {
-                let kept = self.with_own(kept, aim.properties).await?;
-                self.made_with(&object, kept).await?
+                let record = self.with_type_data(record, aim.properties).await?;
+                self.build_result_with(&object, record).await?
             }
         };
-        let as_aimed = made_whole.is_some();
+        let as_aimed = completed_properties.is_some();
         Ok(Observed::Present(Box::new(Found {
             made,
             as_aimed,
@@ -452,34 +506,34 @@ impl Flow<'_> {
         })))
     }
 
-    fn drifted(&self, object: &Value, kept: &Kept) -> Vec<PropertyDifference> {
-        // What has its default was declared by nobody: others may change it.
-        let declared = kept.changed(self.call.schema, &Values::new());
+    fn drifted(&self, object: &Value, record: &ObjectRecord) -> Vec<PropertyDifference> {
+        // A property with its default value counts as undeclared and may be changed outside Anneal.
+        let declared = record.changed(self.call.schema, &Values::new());
         let is_declared = |name: &str| declared.iter().any(|path| path.top() == Some(name));
-        let differs = |(name, was): (&String, &Value)| {
-            let found = self.kind.watched(object, name, &kept.own);
+        let differs = |(name, before): (&String, &Value)| {
+            let found = self.kind.watched_value(object, name, &record.own);
             let found = found.unwrap_or_default();
-            (is_declared(name) && !is_same(was, &found)).then(|| PropertyDifference {
+            (is_declared(name) && !is_unchanged(before, &found)).then(|| PropertyDifference {
                 path: PropertyPath::property(name),
-                desired: was.clone(),
+                desired: before.clone(),
                 found,
             })
         };
-        kept.seen.iter().filter_map(differs).collect()
+        record.seen.iter().filter_map(differs).collect()
     }
 }
 
-/// Whether something still is as it was. Others may add to a map.
-fn is_same(was: &Value, is: &Value) -> bool {
-    match (was, is) {
-        (Value::Object(was), Value::Object(is)) => {
-            was.iter().all(|(key, value)| is.get(key) == Some(value))
-        }
-        (was, is) => was == is,
+/// Returns whether a value is unchanged. Keys that were added to a map are ignored.
+fn is_unchanged(before: &Value, after: &Value) -> bool {
+    match (before, after) {
+        (Value::Object(before), Value::Object(after)) => before
+            .iter()
+            .all(|(key, value)| after.get(key) == Some(value)),
+        (before, after) => before == after,
     }
 }
 
-fn top(path: &PropertyPath) -> String {
+fn top_level_name(path: &PropertyPath) -> String {
     path.top().unwrap_or_default().to_owned()
 }
 

@@ -1,4 +1,6 @@
-//! `OS::Glance::WebImage`: an image that Glance fetches by itself. Its metadata are fields of its own, and so is its mark.
+//! `OS::Glance::WebImage`: an image that Glance downloads from a URL.
+//!
+//! Glance stores image metadata as top-level fields, so the ownership tag is a top-level field too.
 
 use std::collections::BTreeSet;
 
@@ -7,68 +9,68 @@ use async_trait::async_trait;
 use serde_json::{Value, json};
 
 use crate::cloud::Service;
-use crate::cloud::exchange::{Ask, in_query};
+use crate::cloud::exchange::{ServiceRequest, url_encode};
 use crate::cloud::find::is_uuid;
 use crate::cloud::listing::Collection;
-use crate::object::OWN;
-use crate::object::compare::{Compared, by_fields, mismatch, missing};
-use crate::object::mark::{KEY, Mark};
-use crate::object::row::{Field, Object, fields, id, named, texts};
-use crate::object::status::{Status, until};
-use crate::object::{Call, Change, Kept, ResourceType};
+use crate::object::TYPE_DATA;
+use crate::object::compare::{Comparison, by_fields, mismatch, missing};
+use crate::object::descriptor::{Field, TypeDescriptor, fields, id, set_name, string_set};
+use crate::object::status::{Status, poll_until};
+use crate::object::tag::{KEY, TagLocation};
+use crate::object::{Call, ObjectRecord, ResourceType, UpdateOutcome};
 
-const IMAGE: Object = Object {
+const IMAGE: TypeDescriptor = TypeDescriptor {
     type_name: "OS::Glance::WebImage",
     collection: Collection::plain(Service::Image, "images", "", "images"),
-    mark: Mark::None,
+    tag: TagLocation::None,
     status: Some(Status {
         field: "status",
-        // One without data has yet to be fetched.
+        // A `queued` image has no data yet. `complete` starts the download.
         ready: &["queued", "active", "deactivated"],
         failed: &["killed"],
-        lingers: false,
+        deletes_async: false,
     }),
     fields: &[
         Field::entries("extra_properties"),
-        Field::apart("active"),
-        Field::apart("location"),
-        Field::apart("members"),
+        Field::custom("active"),
+        Field::custom("location"),
+        Field::custom("members"),
     ],
     attributes: &[],
 };
 
-/// All types of Glance.
-pub(crate) fn kinds() -> Vec<Box<dyn ResourceType>> {
+/// Returns the Glance resource types.
+pub(crate) fn resource_types() -> Vec<Box<dyn ResourceType>> {
     vec![Box::new(WebImage)]
 }
 
-/// An image.
 struct WebImage;
 
-fn place(image: &Value) -> Result<String, Failure> {
-    Ok(IMAGE.collection.of(id(image)?))
+fn image_path(image: &Value) -> Result<String, Failure> {
+    Ok(IMAGE.collection.object_path(id(image)?))
 }
 
-/// Has Glance fetch the image, and waits until it has.
+/// Starts a `web-download` import and waits until the import finishes.
 async fn fetch(call: &Call<'_>, image: &Value, properties: &Values) -> Result<Value, Failure> {
     let from = properties.get("location").cloned().unwrap_or_default();
     let body = json!({ "method": { "name": "web-download", "uri": from } });
-    let path = format!("{}/import", place(image)?);
-    call.done(Ask::post(Service::Image, path, &body)).await?;
+    let path = format!("{}/import", image_path(image)?);
+    call.send(ServiceRequest::post(Service::Image, path, &body))
+        .await?;
     let failed = |image: &Value| {
         let stores = image["os_glance_failed_import"].as_str();
         stores.is_some_and(|stores| !stores.is_empty()) || image["status"] == "killed"
     };
     let is_over = |image: &Value| image["status"] == "active" || failed(image);
-    let image = until(call, &WebImage, id(image)?, is_over).await?;
+    let image = poll_until(call, &WebImage, id(image)?, is_over).await?;
     if failed(&image) {
-        let message = format!("Glance could not fetch {from}: its log tells why");
+        let message = format!("Glance failed to download {from}; see the Glance log for details");
         return Err(Failure::nothing_done(FailureClass::Transient, message));
     }
     Ok(image)
 }
 
-fn removed(name: &str) -> Value {
+fn remove_operation(name: &str) -> Value {
     json!({ "op": "remove", "path": format!("/{name}") })
 }
 
@@ -77,14 +79,18 @@ async fn patch(call: &Call<'_>, image: &Value, changes: Vec<Value>) -> Result<()
         return Ok(());
     }
     let body = Value::Array(changes);
-    call.done(Ask::change(Service::Image, place(image)?, &body))
-        .await
-        .map(drop)
+    call.send(ServiceRequest::partial_update(
+        Service::Image,
+        image_path(image)?,
+        &body,
+    ))
+    .await
+    .map(drop)
 }
 
 async fn members(call: &Call<'_>, image: &Value) -> Result<BTreeSet<String>, Failure> {
-    let path = format!("{}/members", place(image)?);
-    let response = call.done(Ask::get(Service::Image, path)).await?;
+    let path = format!("{}/members", image_path(image)?);
+    let response = call.send(ServiceRequest::get(Service::Image, path)).await?;
     let members = response["members"].as_array().into_iter().flatten();
     Ok(members
         .filter_map(|it| it["member_id"].as_str().map(str::to_owned))
@@ -97,26 +103,30 @@ async fn put_members(
     wanted: &BTreeSet<String>,
     before: &BTreeSet<String>,
 ) -> Result<(), Failure> {
-    let place = format!("{}/members", place(image)?);
+    let place = format!("{}/members", image_path(image)?);
     for member in wanted.difference(before) {
         let body = json!({ "member": member });
-        let ask = Ask::post(Service::Image, place.clone(), &body);
-        let answer = call.cloud.ask(call.ctx, ask).await?;
-        // Who is a member already stays one.
-        if answer.status != http::StatusCode::CONFLICT {
-            answer.done()?;
+        let request = ServiceRequest::post(Service::Image, place.clone(), &body);
+        let response = call.cloud.execute(call.ctx, request).await?;
+        // A conflict means that the project is already a member.
+        if response.status != http::StatusCode::CONFLICT {
+            response.into_body()?;
         }
     }
     for member in before.difference(wanted) {
-        let ask = Ask::delete(Service::Image, format!("{place}/{}", in_query(member)));
-        call.cloud.ask(call.ctx, ask).await?.found()?;
+        let request =
+            ServiceRequest::delete(Service::Image, format!("{place}/{}", url_encode(member)));
+        call.cloud
+            .execute(call.ctx, request)
+            .await?
+            .into_optional_body()?;
     }
     Ok(())
 }
 
 #[async_trait]
 impl ResourceType for WebImage {
-    fn object(&self) -> &Object {
+    fn descriptor(&self) -> &TypeDescriptor {
         &IMAGE
     }
 
@@ -134,11 +144,15 @@ impl ResourceType for WebImage {
 
     async fn create(&self, call: &Call<'_>, properties: &Values) -> Result<Value, Failure> {
         let mut body = fields(call, &IMAGE, properties, None).await?;
-        named(call, properties, &mut body);
+        set_name(call, properties, &mut body);
         body.insert(KEY.to_owned(), call.ctx.instance_id.clone().into());
         let body = Value::Object(body);
-        call.done(Ask::post(Service::Image, IMAGE.collection.path, &body))
-            .await
+        call.send(ServiceRequest::post(
+            Service::Image,
+            IMAGE.collection.path,
+            &body,
+        ))
+        .await
     }
 
     async fn complete(
@@ -147,7 +161,7 @@ impl ResourceType for WebImage {
         object: &Value,
         properties: &Values,
         changed: &BTreeSet<String>,
-        before: Option<&Kept>,
+        before: Option<&ObjectRecord>,
     ) -> Result<Option<Value>, Failure> {
         let mut image = object.clone();
         if image["status"] == "queued" {
@@ -155,32 +169,33 @@ impl ResourceType for WebImage {
         }
         let is_active = properties.get("active") != Some(&Value::Bool(false));
         if is_active != (image["status"] == "active") {
-            let act = match is_active {
+            let action = match is_active {
                 true => "reactivate",
                 false => "deactivate",
             };
-            let path = format!("{}/actions/{act}", place(&image)?);
-            call.done(Ask::post(Service::Image, path, &json!({})))
+            let path = format!("{}/actions/{action}", image_path(&image)?);
+            call.send(ServiceRequest::post(Service::Image, path, &json!({})))
                 .await?;
             image["status"] = json!(if is_active { "active" } else { "deactivated" });
         }
-        let mut own = before.map(|kept| kept.own.clone()).unwrap_or_default();
+        let mut type_data = before.map(|record| record.own.clone()).unwrap_or_default();
         if changed.contains("members") {
-            let wanted = texts(properties.get("members"));
-            put_members(call, &image, &wanted, &texts(own.get("members"))).await?;
-            own["members"] = json!(wanted);
+            let wanted = string_set(properties.get("members"));
+            put_members(call, &image, &wanted, &string_set(type_data.get("members"))).await?;
+            type_data["members"] = json!(wanted);
         }
         let extra = properties.get("extra_properties").cloned();
         let extra = extra.unwrap_or_default();
-        // What else stands there is Glance's, or somebody else's.
-        let before = own["properties"].as_object().into_iter().flatten();
+        // Remove only previously declared properties. Other fields belong to Glance or to other
+        // users.
+        let before = type_data["properties"].as_object().into_iter().flatten();
         let gone = before
             .map(|(name, _)| name)
             .filter(|name| extra.get(*name).is_none() && image.get(*name).is_some());
-        let gone: Vec<Value> = gone.map(|name| removed(name)).collect();
+        let gone: Vec<Value> = gone.map(|name| remove_operation(name)).collect();
         patch(call, &image, gone).await?;
-        own["properties"] = extra;
-        image[OWN] = own;
+        type_data["properties"] = extra;
+        image[TYPE_DATA] = type_data;
         Ok(Some(image))
     }
 
@@ -194,17 +209,17 @@ impl ResourceType for WebImage {
         object: &Value,
         properties: &Values,
         changed: &BTreeSet<String>,
-    ) -> Result<Change, Failure> {
+    ) -> Result<UpdateOutcome, Failure> {
         let wanted = fields(call, &IMAGE, properties, Some(changed)).await?;
         let gone = changed
             .iter()
             .filter(|name| !properties.contains_key(*name) && object.get(*name).is_some());
-        let gone = gone.map(|name| removed(name));
-        let said = wanted.iter().map(
+        let gone = gone.map(|name| remove_operation(name));
+        let additions = wanted.iter().map(
             |(name, value)| json!({ "op": "add", "path": format!("/{name}"), "value": value }),
         );
-        patch(call, object, gone.chain(said).collect()).await?;
-        Ok(Change::Made)
+        patch(call, object, gone.chain(additions).collect()).await?;
+        Ok(UpdateOutcome::Applied)
     }
 
     async fn find(
@@ -212,8 +227,8 @@ impl ResourceType for WebImage {
         call: &Call<'_>,
         _properties: Option<&Values>,
     ) -> Result<Option<String>, Failure> {
-        let query = format!("{KEY}={}", in_query(&call.ctx.instance_id));
-        let images = call.cloud.page(&IMAGE.collection, &query).await?;
+        let query = format!("{KEY}={}", url_encode(&call.ctx.instance_id));
+        let images = call.cloud.list(&IMAGE.collection, &query).await?;
         images
             .first()
             .map(|image| id(image).map(str::to_owned))
@@ -226,10 +241,10 @@ impl ResourceType for WebImage {
         object: &Value,
         properties: &Values,
         name: &str,
-    ) -> Compared {
+    ) -> Comparison {
         match (name, properties.get(name)) {
             ("members", Some(declared)) => Ok(missing(
-                &texts(Some(declared)),
+                &string_set(Some(declared)),
                 &members(call, object).await?,
             )),
             ("active", Some(declared)) => Ok(mismatch(
@@ -253,22 +268,22 @@ impl ResourceType for WebImage {
         object: &mut Value,
         properties: &Values,
     ) -> Result<(), Failure> {
-        let declared = texts(properties.get("members"));
+        let declared = string_set(properties.get("members"));
         let mut shared = BTreeSet::new();
         if !declared.is_empty() {
             shared = &declared & &members(call, object).await?;
         }
-        object[OWN] =
+        object[TYPE_DATA] =
             json!({ "members": shared, "properties": properties.get("extra_properties") });
         Ok(())
     }
 
-    async fn write_mark(&self, call: &Call<'_>, object: &Value) -> Result<(), Failure> {
+    async fn write_tag(&self, call: &Call<'_>, object: &Value) -> Result<(), Failure> {
         let tag = json!({ "op": "add", "path": format!("/{KEY}"), "value": call.ctx.instance_id });
         patch(call, object, vec![tag]).await
     }
 
-    fn has_own_mark(&self) -> bool {
+    fn has_custom_tag(&self) -> bool {
         true
     }
 }

@@ -1,4 +1,5 @@
-//! Says where the ids of a type are unique, for types whose ids are not generated UUIDs.
+//! Determines the scope in which a physical ID is unique, for types whose IDs are not generated
+//! UUIDs.
 
 use anneal_provider::{IdScope, IdScopeRequest};
 
@@ -14,7 +15,7 @@ const NAMED_TYPES: [&str; 3] = [
 ];
 
 /// The scope of an instance's id. Without a stored endpoint, equal ids count as the same object.
-pub(crate) fn of(request: IdScopeRequest<'_>) -> IdScope {
+pub(crate) fn id_scope(request: IdScopeRequest<'_>) -> IdScope {
     let (type_name, instance) = (request.type_name, request.instance);
     let id = instance.physical_id.unwrap_or_default();
     // A quota has the id of its project, which is the same in every region.

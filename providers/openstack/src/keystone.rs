@@ -1,39 +1,41 @@
-//! Who may do what, and where the services are: for administrators. What is one REST object is a row here.
+//! Keystone (identity) resource types, which require the admin role.
+//!
+//! Types that map to a single REST object are defined in the table below.
 
 mod grant;
-mod person;
+mod principal;
 
 use anneal_provider::{Failure, Values};
 use async_trait::async_trait;
 use serde_json::json;
 
 use crate::cloud::Service;
-use crate::cloud::exchange::{Ask, in_query};
+use crate::cloud::exchange::{ServiceRequest, url_encode};
 use crate::cloud::find::Named;
 use crate::cloud::listing::Collection;
 use crate::object::Leftovers;
-use crate::object::mark;
-use crate::object::mark::Mark;
-use crate::object::row::{Field, Object, ids};
-use crate::object::{Call, Kept, Plain, ResourceType};
+use crate::object::descriptor::{Field, TypeDescriptor, resolve_ids};
+use crate::object::tag;
+use crate::object::tag::TagLocation;
+use crate::object::{Call, ObjectRecord, PlainType, ResourceType};
 
 const fn row(
     type_name: &'static str,
     path: &'static str,
     key: &'static str,
     fields: &'static [Field],
-) -> Object {
-    Object {
+) -> TypeDescriptor {
+    TypeDescriptor {
         type_name,
         collection: Collection::plain(Service::Identity, path, key, path),
-        mark: Mark::Description,
+        tag: TagLocation::Description,
         status: None,
         fields,
         attributes: &[],
     }
 }
 
-const ROWS: &[Object] = &[
+const ROWS: &[TypeDescriptor] = &[
     row(
         "OS::Keystone::Project",
         "projects",
@@ -65,52 +67,68 @@ const ROWS: &[Object] = &[
     ),
 ];
 
-const DOMAIN: Object = row("OS::Keystone::Domain", "domains", "domain", &[]);
-const ROLE: Object = row(
+const DOMAIN: TypeDescriptor = row("OS::Keystone::Domain", "domains", "domain", &[]);
+const ROLE: TypeDescriptor = row(
     "OS::Keystone::Role",
     "roles",
     "role",
     &[Field::id_of("domain", "domain_id", Named::Domain)],
 );
 
-/// All types of Keystone.
-pub(crate) fn kinds() -> Vec<Box<dyn ResourceType>> {
-    let plain = |row: &'static Object| -> Box<dyn ResourceType> { Box::new(Plain(row)) };
+/// Returns the Keystone resource types.
+pub(crate) fn resource_types() -> Vec<Box<dyn ResourceType>> {
+    let plain =
+        |row: &'static TypeDescriptor| -> Box<dyn ResourceType> { Box::new(PlainType(row)) };
     let mut kinds: Vec<_> = ROWS.iter().map(plain).collect();
     kinds.push(Box::new(Domain));
     kinds.push(Box::new(Role));
-    kinds.extend(person::kinds());
-    kinds.extend(grant::kinds());
+    kinds.extend(principal::resource_types());
+    kinds.extend(grant::resource_types());
     kinds
 }
 
-/// A domain. One that is enabled can't be deleted.
+/// The `OS::Keystone::Domain` type. Keystone requires a domain to be disabled before deletion.
 struct Domain;
 
 #[async_trait]
 impl ResourceType for Domain {
-    fn object(&self) -> &Object {
+    fn descriptor(&self) -> &TypeDescriptor {
         &DOMAIN
     }
 
-    async fn delete(&self, call: &Call<'_>, id: &str, _kept: Option<&Kept>) -> Result<(), Failure> {
-        let place = DOMAIN.collection.of(id);
-        let off = json!({ "domain": { "enabled": false } });
-        let ask = Ask::change(Service::Identity, place.clone(), &off);
-        if call.cloud.ask(call.ctx, ask).await?.found()?.is_some() {
-            let ask = Ask::delete(Service::Identity, place);
-            call.cloud.ask(call.ctx, ask).await?.found()?;
+    async fn delete(
+        &self,
+        call: &Call<'_>,
+        id: &str,
+        _record: Option<&ObjectRecord>,
+    ) -> Result<(), Failure> {
+        let path = DOMAIN.collection.object_path(id);
+        let disable = json!({ "domain": { "enabled": false } });
+        let request = ServiceRequest::partial_update(Service::Identity, path.clone(), &disable);
+        if call
+            .cloud
+            .execute(call.ctx, request)
+            .await?
+            .into_optional_body()?
+            .is_some()
+        {
+            let request = ServiceRequest::delete(Service::Identity, path);
+            call.cloud
+                .execute(call.ctx, request)
+                .await?
+                .into_optional_body()?;
         }
         Ok(())
     }
 }
 
-/// A role. Those of a domain are listed by themselves.
+/// The `OS::Keystone::Role` type. Keystone lists domain-specific roles only if the query has a
+/// `domain_id`.
 struct Role;
 
 #[async_trait]
 impl ResourceType for Role {
-    fn object(&self) -> &Object {
+    fn descriptor(&self) -> &TypeDescriptor {
         &ROLE
     }
 
@@ -120,25 +138,25 @@ impl ResourceType for Role {
         properties: Option<&Values>,
     ) -> Result<Option<String>, Failure> {
         let Some(domain) = properties.and_then(|properties| properties.get("domain")) else {
-            return mark::find(self, call, properties).await;
+            return tag::find(self, call, properties).await;
         };
-        let domain = ids(call, Named::Domain, domain).await?;
+        let domain = resolve_ids(call, Named::Domain, domain).await?;
         let query = format!(
             "domain_id={}",
-            in_query(domain.as_str().unwrap_or_default())
+            url_encode(domain.as_str().unwrap_or_default())
         );
-        let roles = call.cloud.all(&ROLE.collection, &query).await?;
-        mark::own(self, call, properties, &roles).await
+        let roles = call.cloud.list_all(&ROLE.collection, &query).await?;
+        tag::find_owned(self, call, properties, &roles).await
     }
 
     async fn leftovers(&self, call: &Call<'_>, properties: &Values) -> Result<Leftovers, Failure> {
         let domain = properties.get("domain").cloned().unwrap_or_default();
-        let query = match ids(call, Named::Domain, &domain).await?.as_str() {
+        let query = match resolve_ids(call, Named::Domain, &domain).await?.as_str() {
             None | Some("") => String::new(),
-            Some(domain) => format!("domain_id={}", in_query(domain)),
+            Some(domain) => format!("domain_id={}", url_encode(domain)),
         };
-        Ok(Leftovers::Among(
-            call.cloud.all(&ROLE.collection, &query).await?,
+        Ok(Leftovers::Candidates(
+            call.cloud.list_all(&ROLE.collection, &query).await?,
         ))
     }
 }

@@ -1,16 +1,17 @@
-//! The provider of OpenStack's resource types, as Heat names them.
+//! The provider for OpenStack resource types, under the type names that Heat uses.
 //!
-//! Start with `object.rs`: what becomes of any REST object, and how a type is a row in a table. It knows nothing about stacks, Raft or
-//! templates.
+//! Start with `object.rs`, which defines the `ResourceType` trait that every type implements. This
+//! crate knows nothing about stacks, Raft or templates.
 
+mod child;
 mod cidr;
 mod cinder;
 mod cloud;
 mod flow;
 mod glance;
 mod id_scope;
-mod joined;
 mod keystone;
+mod link_set;
 mod location;
 mod neutron;
 mod nova;
@@ -19,7 +20,6 @@ mod octavia;
 mod operation;
 mod ordering;
 mod ownership;
-mod part;
 mod provider;
 mod quota;
 mod schema;
@@ -29,18 +29,18 @@ mod trust;
 use object::ResourceType;
 
 pub use provider::OpenStackProvider;
-pub use tenant::{Holder, Keystone};
+pub use tenant::{Keystone, TokenIdentity};
 
-/// Every type that is made in a cloud.
-fn kinds() -> Vec<Box<dyn ResourceType>> {
+/// Returns every resource type that the provider implements.
+fn resource_types() -> Vec<Box<dyn ResourceType>> {
     let kinds = [
-        neutron::kinds(),
-        nova::kinds(),
-        cinder::kinds(),
-        keystone::kinds(),
-        octavia::kinds(),
-        glance::kinds(),
-        quota::kinds(),
+        neutron::resource_types(),
+        nova::resource_types(),
+        cinder::resource_types(),
+        keystone::resource_types(),
+        octavia::resource_types(),
+        glance::resource_types(),
+        quota::resource_types(),
     ];
     kinds.into_iter().flatten().collect()
 }

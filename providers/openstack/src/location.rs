@@ -1,21 +1,22 @@
-//! Records where an object was created, and checks that a session is connected to that place.
+//! Records the location in which an object was created, and checks that a session is connected to
+//! that location.
 //!
-//! From any other project, region or cloud, an object looks deleted. Every operation on a stored
-//! object therefore starts with [`locate`].
+//! From any other project, region or cloud, an object appears to be deleted. Every operation on a
+//! stored object therefore starts with [`locate`].
 
 use std::collections::BTreeSet;
 use std::fmt;
 
-use anneal_provider::{Failure, Made, Prior, TypeSchema, Values};
+use anneal_provider::{Failure, ObjectState, Prior, TypeSchema, Values};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::cloud::absence::uuids;
 use crate::cloud::{Cloud, Clouds, Service};
-use crate::object::{Call, Kept, ResourceType};
+use crate::object::{Call, ObjectRecord, ResourceType};
 use crate::ownership::last_reported;
 
-/// Key of the [`Location`] in an instance's private data, next to the fields of [`Kept`].
+/// Key of the [`Location`] in an instance's private data, next to the fields of [`ObjectRecord`].
 const KEY: &str = "location";
 
 /// Configuration keys that select a cloud, and with it possibly a project and a region.
@@ -30,15 +31,15 @@ const PROJECT_KEYS: [&str; 4] = [
 /// The configuration key that selects a region.
 const REGION_KEY: &str = "region_name";
 
-/// The place of an object, in Keystone's values.
+/// The project, region and endpoints of an object, as Keystone reports them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Location {
     project: Option<String>,
     region: Option<String>,
-    /// Normalized URLs of the object's service. Empty in data that has only [`Kept::place`].
+    /// Normalized URLs of the object's service. Empty in data that has only [`ObjectRecord::place`].
     endpoints: BTreeSet<String>,
-    /// Whether the session had the `admin` role. `None` in data that has only [`Kept::place`].
+    /// Whether the session had the `admin` role. `None` in data that has only [`ObjectRecord::place`].
     admin: Option<bool>,
     /// Id of the user who owns the object. Only key pairs belong to a user.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -46,7 +47,7 @@ pub(crate) struct Location {
 }
 
 impl Location {
-    /// The place where `cloud` creates objects of `service`.
+    /// Returns the location in which `cloud` creates objects of `service`.
     pub(crate) fn of_session(cloud: &Cloud, service: Service) -> Result<Self, Failure> {
         let deployment = cloud.session.deployment(service)?;
         Ok(Self {
@@ -84,7 +85,7 @@ impl Location {
     }
 
     /// Adds the location to the private data of a result.
-    pub(crate) fn store(&self, made: &mut Made) {
+    pub(crate) fn store(&self, made: &mut ObjectState) {
         if let Ok(mut data) = serde_json::from_slice::<Values>(&made.private) {
             data.insert(KEY.to_owned(), json!(self));
             made.private = Value::Object(data).to_string().into();
@@ -125,10 +126,10 @@ pub(crate) struct DeclaredChange {
 
 impl DeclaredChange {
     pub(crate) fn between(schema: &TypeSchema, private: &[u8], config: &Value) -> Self {
-        let Some(kept) = Kept::of(private) else {
+        let Some(record) = ObjectRecord::from_bytes(private) else {
             return Self::default();
         };
-        let changed = kept.asked.changed(schema, &declared(config));
+        let changed = record.asked.changed(schema, &declared(config));
         let any_of = |keys: &[&str]| {
             let mut changed = changed.iter().filter_map(|path| path.top());
             changed.any(|key| keys.contains(&key))
@@ -145,20 +146,20 @@ impl DeclaredChange {
     }
 }
 
-/// A stored object that is not in the place that the session is connected to.
+/// A stored object whose location differs from the session's location.
 #[derive(Debug)]
 pub(crate) struct Mismatch {
-    /// The stack's configuration asks for the new place. Otherwise the engine's credentials are
-    /// wrong, and replacing the object would lose its data.
+    /// Whether the stack's configuration requests the new location. Otherwise the engine's
+    /// credentials are wrong, and replacing the object would lose its data.
     pub(crate) is_declared: bool,
     /// The error for every operation except a declared replacement.
     pub(crate) failure: Failure,
 }
 
-/// Checks that the object of `prior` belongs to the place of `call`'s session.
+/// Checks that the object of `prior` belongs to the location of `call`'s session.
 ///
-/// Stored and current values usually decide. If they are inconclusive, because a region was
-/// renamed or an endpoint has a new URL, finding the object is proof; not finding it is a mismatch.
+/// Comparing the stored and current values usually suffices. If a region was renamed or an endpoint
+/// has a new URL, the object is read instead, and a missing object counts as a mismatch.
 pub(crate) async fn locate(
     clouds: &Clouds,
     call: &Call<'_>,
@@ -168,7 +169,7 @@ pub(crate) async fn locate(
     let Some(mut stored) = Location::stored(prior.private) else {
         return Ok(None);
     };
-    let service = kind.object().collection.service;
+    let service = kind.descriptor().collection.service;
     let current = Location::of_session(&call.cloud, service)?;
     let regions = &call.cloud.session.deployment(service)?.regions;
     let change = DeclaredChange::between(call.schema, prior.private, &call.ctx.config);
@@ -213,7 +214,7 @@ pub(crate) async fn locate(
     if is_same_deployment {
         return Ok(None);
     }
-    if id.is_empty() || kind.look(call, id).await?.is_none() {
+    if id.is_empty() || kind.read(call, id).await?.is_none() {
         return mismatch(&stored, change.region);
     }
     // Names and project ids can exist in several clouds; a UUID cannot.
@@ -241,7 +242,7 @@ pub(crate) async fn require_visible(
         || object["is_public"] == false
         || object["os-flavor-access:is_public"] == false;
     let was_admin = || Location::stored(prior.private).is_some_and(|it| it.admin != Some(false));
-    if catalog.is_admin || !is_restricted || !was_admin() || kind.look(call, id).await?.is_some() {
+    if catalog.is_admin || !is_restricted || !was_admin() || kind.read(call, id).await?.is_some() {
         return Ok(());
     }
     Err(Failure::refused(format!(
@@ -266,7 +267,7 @@ async fn search_regions(
     }
     // A UUID exists in one region only, so the session's region is tried first. A name can exist
     // in several, and the default region is where the object was most likely created.
-    let service = kind.object().collection.service;
+    let service = kind.descriptor().collection.service;
     let current = call.cloud.session.deployment(service)?.region.as_ref();
     let mut regions: Vec<&String> = regions.iter().collect();
     if uuids(id).next().is_some() {
@@ -280,7 +281,7 @@ async fn search_regions(
             ctx: call.ctx,
             schema: call.schema,
         };
-        if kind.look(&call, id).await?.is_some() {
+        if kind.read(&call, id).await?.is_some() {
             return Ok(Some(region.clone()));
         }
     }

@@ -1,7 +1,10 @@
-//! Networks and what is on them. What is one REST object is a row here; the rest has files of its own.
+//! Neutron (networking) resource types.
+//!
+//! Types that map to a single REST object are defined in `table.rs`. The other types have their own
+//! modules.
 
+mod children;
 mod link;
-mod parts;
 mod port;
 mod route;
 mod router;
@@ -14,15 +17,15 @@ use crate::object::ResourceType;
 pub(crate) use port::port_body;
 pub(crate) use table::one_of;
 
-/// All types of Neutron.
-pub(crate) fn kinds() -> Vec<Box<dyn ResourceType>> {
-    let mut kinds = table::kinds();
+/// Returns the Neutron resource types.
+pub(crate) fn resource_types() -> Vec<Box<dyn ResourceType>> {
+    let mut kinds = table::resource_types();
     kinds.push(Box::new(port::Port));
     kinds.push(Box::new(router::Router));
     kinds.push(Box::new(security_group::SecurityGroup));
     kinds.push(Box::new(trunk::Trunk));
-    kinds.extend(parts::kinds());
-    kinds.extend(link::kinds());
-    kinds.extend(route::kinds());
+    kinds.extend(children::resource_types());
+    kinds.extend(link::resource_types());
+    kinds.extend(route::resource_types());
     kinds
 }

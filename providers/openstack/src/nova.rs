@@ -1,4 +1,4 @@
-//! Servers, and what they are made with.
+//! Nova (compute) resource types.
 
 mod addresses;
 mod agent;
@@ -24,7 +24,7 @@ use crate::object::ResourceType;
 
 pub(crate) use key_pair::KeyPair;
 
-/// Servers as they are in every release of Nova.
+/// The server collection, read at the base microversion that every Nova release supports.
 pub(crate) const SERVERS: Collection = Collection {
     service: Service::Compute,
     path: "servers",
@@ -35,8 +35,8 @@ pub(crate) const SERVERS: Collection = Collection {
     version: None,
 };
 
-/// All types of Nova.
-pub(crate) fn kinds() -> Vec<Box<dyn ResourceType>> {
+/// Returns the Nova resource types.
+pub(crate) fn resource_types() -> Vec<Box<dyn ResourceType>> {
     vec![
         Box::new(server::Server),
         Box::new(KeyPair::default()),

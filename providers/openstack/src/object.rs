@@ -1,16 +1,18 @@
-//! What a resource type is to this provider: a row in a table (`row.rs`), and methods for what a row can't say. `flow.rs` calls them.
+//! The [`ResourceType`] trait: a static descriptor (`descriptor.rs`), plus methods for behavior
+//! that a descriptor cannot express. `flow.rs` calls these methods.
 
 pub(crate) mod access;
 pub(crate) mod compare;
-pub(crate) mod mark;
-pub(crate) mod row;
+pub(crate) mod descriptor;
 pub(crate) mod status;
+pub(crate) mod tag;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anneal_provider::{
-    CallContext, Diagnostic, Failure, HandoverStep, PropertyPath, Recorded, TypeSchema, Values,
+    CallContext, Diagnostic, Failure, HandoverStep, PropertyDigests, PropertyPath, TypeSchema,
+    Values,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -18,16 +20,17 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::cloud::Cloud;
-use crate::cloud::exchange::Ask;
-use crate::cloud::listing::with_text_id;
-use crate::object::compare::{Compared, by_fields};
-use crate::object::mark::Mark;
-use crate::object::row::{
-    Object, Wanted, attributes, fields, id, named, named_and_marked, reset, seen,
+use crate::cloud::exchange::ServiceRequest;
+use crate::cloud::listing::with_string_id;
+use crate::object::compare::{Comparison, by_fields};
+use crate::object::descriptor::{
+    PropertyFilter, TypeDescriptor, attributes, cleared_fields, field_value, fields, id, set_name,
+    set_name_and_tag,
 };
-use crate::object::status::look;
+use crate::object::status::read_live;
+use crate::object::tag::TagLocation;
 
-/// One call of the provider, with what all its steps need.
+/// The session, context and schema that all steps of a provider call share.
 pub(crate) struct Call<'a> {
     pub(crate) cloud: Arc<Cloud>,
     pub(crate) ctx: &'a CallContext,
@@ -35,36 +38,37 @@ pub(crate) struct Call<'a> {
 }
 
 impl Call<'_> {
-    /// Asks the cloud and takes nothing but success for an answer.
-    pub(crate) async fn done(&self, ask: Ask<'_>) -> Result<Value, Failure> {
-        self.cloud.ask(self.ctx, ask).await?.done()
+    /// Sends a request and returns the response body. Any unsuccessful status is a failure.
+    pub(crate) async fn send(&self, request: ServiceRequest<'_>) -> Result<Value, Failure> {
+        self.cloud.execute(self.ctx, request).await?.into_body()
     }
 }
 
-/// What a change in place came to.
+/// The outcome of an in-place update.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Change {
-    /// It is as wanted, or on its way there.
-    Made,
-    /// These can only be had by a successor.
+pub(crate) enum UpdateOutcome {
+    /// The update was applied, or is still in progress in the cloud.
+    Applied,
+    /// The listed properties can only be changed by replacing the object.
     NeedsReplace(Vec<String>),
 }
 
-/// What is kept of an object between calls.
+/// The provider's record of an object, persisted as the instance's private data.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Kept {
-    /// Which cloud, region and project it is in.
+pub(crate) struct ObjectRecord {
+    /// The project and configured region of the object.
     pub(crate) place: String,
-    /// What the stack said of the cloud, without its secrets.
+    /// Digests of the stack's cloud configuration, excluding secrets.
     #[serde(default)]
-    pub(crate) asked: Recorded,
-    /// The object has been all that it should be.
+    pub(crate) asked: PropertyDigests,
+    /// Whether the object's creation has completed, including all follow-up requests.
     #[serde(default)]
     pub(crate) whole: bool,
-    pub(crate) made_of: Recorded,
-    /// What was declared, as it was seen in the object just after it was made, by property.
+    pub(crate) made_of: PropertyDigests,
+    /// The baseline for drift detection: each property's value as the service reported it after the
+    /// last create or update.
     pub(crate) seen: Values,
-    /// What the type keeps for itself.
+    /// Type-specific data.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub(crate) own: Value,
     /// The object was imported, and the update that follows every import has not run yet.
@@ -75,157 +79,199 @@ pub(crate) struct Kept {
     pub(crate) previous: Option<Values>,
 }
 
-impl Kept {
-    /// Which properties are declared otherwise than when the object was made.
+impl ObjectRecord {
+    /// Returns the properties that differ from the last applied properties.
     pub(crate) fn changed(&self, schema: &TypeSchema, properties: &Values) -> Vec<PropertyPath> {
         self.made_of.changed(schema, properties)
     }
 
-    /// As it is kept.
-    pub(crate) fn written(&self) -> Bytes {
-        serde_json::to_vec(self).expect("its keys are text").into()
+    /// Serializes the record as JSON.
+    pub(crate) fn to_bytes(&self) -> Bytes {
+        serde_json::to_vec(self)
+            .expect("all map keys are strings")
+            .into()
     }
 
-    /// Reads what was kept.
-    pub(crate) fn of(private: &[u8]) -> Option<Self> {
+    /// Deserializes a record from an instance's private data.
+    pub(crate) fn from_bytes(private: &[u8]) -> Option<Self> {
         serde_json::from_slice(private).ok()
     }
 }
 
-/// A resource type that is one REST object, and more if it says so.
+/// An OpenStack resource type. The default methods manage a single REST object as its descriptor
+/// specifies.
 #[async_trait]
 pub(crate) trait ResourceType: Send + Sync {
-    /// Its row.
-    fn object(&self) -> &Object;
+    /// Returns the type's descriptor.
+    fn descriptor(&self) -> &TypeDescriptor;
 
-    /// Says more of the schema than `types.json` does.
+    /// Adjusts the schema that was loaded from `types.json`.
     fn complete_schema(&self, _schema: &mut TypeSchema) {}
 
-    /// What is wrong with its properties beyond what the schema tells. Those at `unknown` paths are null.
+    /// Validates constraints on the properties that the schema cannot express. Values at `unknown`
+    /// paths are null.
     fn check(&self, _properties: &Values, _unknown: &[PropertyPath]) -> Vec<Diagnostic> {
         Vec::new()
     }
 
-    /// Properties as they go into the body of the call that makes or changes it: those that are wanted.
+    /// Converts the properties selected by `wanted` to the fields of a create or update request.
     async fn fields(
         &self,
         call: &Call<'_>,
         properties: &Values,
-        wanted: Wanted<'_>,
+        wanted: PropertyFilter<'_>,
     ) -> Result<Values, Failure> {
-        fields(call, self.object(), properties, wanted).await
+        fields(call, self.descriptor(), properties, wanted).await
     }
 
-    /// Makes it, and gives what the service answers. It must be found by its mark if the answer is lost.
+    /// Creates the object and returns the service's representation. [`Self::find`] must be able to
+    /// locate the object if the response is lost.
     async fn create(&self, call: &Call<'_>, properties: &Values) -> Result<Value, Failure> {
-        let collection = self.object().collection;
+        let collection = self.descriptor().collection;
         let mut body = self.fields(call, properties, None).await?;
-        named_and_marked(call, self.object(), properties, &mut body);
+        set_name_and_tag(call, self.descriptor(), properties, &mut body);
         let body = json!({ collection.key: body });
-        let ask = Ask::post(collection.service, collection.path, &body);
-        let ask = Ask {
+        let request = ServiceRequest::post(collection.service, collection.path, &body);
+        let request = ServiceRequest {
             version: collection.version,
-            ..ask
+            ..request
         };
-        let made = call.done(ask).await?[collection.key].take();
-        Ok(with_text_id(made))
+        let created = call.send(request).await?[collection.key].take();
+        Ok(with_string_id(created))
     }
 
-    /// What is to be done beside the object itself, once it is there and after each change of these properties: all of it can
-    /// be done again. `before` is what was kept of it before this change. Gives the object if that has changed by it.
+    /// Sends the follow-up requests for the `changed` properties, such as setting tags, after a
+    /// create or update. Must be idempotent.
+    ///
+    /// `before` is the record from before this change. Returns the updated object if the requests
+    /// changed it.
     async fn complete(
         &self,
         _call: &Call<'_>,
         _object: &Value,
         _properties: &Values,
         _changed: &BTreeSet<String>,
-        _before: Option<&Kept>,
+        _before: Option<&ObjectRecord>,
     ) -> Result<Option<Value>, Failure> {
         Ok(None)
     }
 
-    /// Has it sleep, or wake, if it can and does not already.
-    async fn sleep(&self, _call: &Call<'_>, _id: &str, _sleeps: bool) -> Result<(), Failure> {
+    /// Suspends or resumes the object. Has no effect if the type cannot be suspended or the object
+    /// is already in that state.
+    async fn set_suspended(
+        &self,
+        _call: &Call<'_>,
+        _id: &str,
+        _suspend: bool,
+    ) -> Result<(), Failure> {
         Ok(())
     }
 
-    /// Changes these properties in place. By default one call with their fields.
+    /// Updates the `changed` properties in place. The default implementation sends a single
+    /// request.
     async fn change(
         &self,
         call: &Call<'_>,
         object: &Value,
         properties: &Values,
         changed: &BTreeSet<String>,
-    ) -> Result<Change, Failure> {
-        put(self, call, object, properties, changed).await?;
-        Ok(Change::Made)
+    ) -> Result<UpdateOutcome, Failure> {
+        update_fields(self, call, object, properties, changed).await?;
+        Ok(UpdateOutcome::Applied)
     }
 
-    /// Begins its deletion.
-    async fn delete(&self, call: &Call<'_>, id: &str, _kept: Option<&Kept>) -> Result<(), Failure> {
-        let collection = self.object().collection;
-        let ask = Ask::delete(collection.service, collection.of(id));
-        call.cloud.ask(call.ctx, ask).await?.found().map(drop)
+    /// Requests the deletion of the object, without waiting for the deletion to finish.
+    async fn delete(
+        &self,
+        call: &Call<'_>,
+        id: &str,
+        _record: Option<&ObjectRecord>,
+    ) -> Result<(), Failure> {
+        let collection = self.descriptor().collection;
+        let request = ServiceRequest::delete(collection.service, collection.object_path(id));
+        call.cloud
+            .execute(call.ctx, request)
+            .await?
+            .into_optional_body()
+            .map(drop)
     }
 
-    /// The object as it is now.
-    async fn look(&self, call: &Call<'_>, id: &str) -> Result<Option<Value>, Failure> {
-        call.cloud.look(&self.object().collection, id).await
+    /// Reads the current state of the object, or returns `None` if it does not exist.
+    async fn read(&self, call: &Call<'_>, id: &str) -> Result<Option<Value>, Failure> {
+        call.cloud.read(&self.descriptor().collection, id).await
     }
 
-    /// The id of the object that carries this instance's mark.
+    /// Finds the ID of the object that carries this instance's ownership tag.
     async fn find(
         &self,
         call: &Call<'_>,
         properties: Option<&Values>,
     ) -> Result<Option<String>, Failure> {
-        crate::object::mark::find(self, call, properties).await
+        crate::object::tag::find(self, call, properties).await
     }
 
-    /// What a property looks like in the object; none if it does not show there.
-    fn seen(&self, object: &Value, property: &str) -> Option<Value> {
-        seen(self.object(), object, property)
+    /// Returns the value of a property in `object`, or `None` if the service does not report it.
+    fn observed_value(&self, object: &Value, property: &str) -> Option<Value> {
+        field_value(self.descriptor(), object, property)
     }
 
-    /// Its attributes.
+    /// Derives the resource's attributes from `object`.
     async fn attributes(
         &self,
         _call: &Call<'_>,
         object: &Value,
-        _kept: &Kept,
+        _record: &ObjectRecord,
     ) -> Result<Values, Failure> {
-        Ok(attributes(self.object(), object))
+        Ok(attributes(self.descriptor(), object))
     }
 
-    /// Which of the changed properties can only be had by a successor, by what the properties themselves say.
-    fn replaces(&self, _properties: &Values, _changed: &BTreeSet<String>) -> Vec<String> {
+    /// Returns the changed properties that force a replacement because of an update policy in
+    /// `properties`.
+    fn replaced_by_policy(&self, _properties: &Values, _changed: &BTreeSet<String>) -> Vec<String> {
         Vec::new()
     }
 
-    /// Whether everything that [`complete`](Self::complete) does is there.
+    /// Returns whether the object is known to need no follow-up requests from [`Self::complete`].
     fn is_complete(&self, _object: &Value, _properties: &Values) -> bool {
         true
     }
 
-    /// What the type keeps for itself between calls, from the object as it is and from before.
-    fn keeps(&self, object: &Value, _properties: &Values, before: Option<&Kept>) -> Value {
-        let own = object.get(OWN).or_else(|| Some(&before?.own));
-        own.cloned().unwrap_or_default()
+    /// Returns the type-specific data to persist, based on the current object and the previous
+    /// record.
+    fn type_data(
+        &self,
+        object: &Value,
+        _properties: &Values,
+        before: Option<&ObjectRecord>,
+    ) -> Value {
+        let data = object.get(TYPE_DATA).or_else(|| Some(&before?.own));
+        data.cloned().unwrap_or_default()
     }
 
-    /// What it keeps for itself once it is made of these properties, where its deletion needs that.
-    async fn own(&self, _call: &Call<'_>, _properties: &Values) -> Result<Value, Failure> {
+    /// Returns the type-specific data that a create with `properties` would persist. Used to delete
+    /// an object whose create was lost.
+    async fn initial_type_data(
+        &self,
+        _call: &Call<'_>,
+        _properties: &Values,
+    ) -> Result<Value, Failure> {
         Ok(Value::Null)
     }
 
-    /// Deletes what was made beside the object, once that is gone, or never came to be.
-    async fn sweep(&self, _call: &Call<'_>, _kept: Option<&Kept>) -> Result<(), Failure> {
+    /// Deletes auxiliary objects, such as a server's implicit ports, after the object was deleted
+    /// or was never created.
+    async fn clean_up(
+        &self,
+        _call: &Call<'_>,
+        _record: Option<&ObjectRecord>,
+    ) -> Result<(), Failure> {
         Ok(())
     }
 
-    /// The value of a property that drift detection watches. `own` is [`Kept::own`].
-    fn watched(&self, object: &Value, property: &str, _own: &Value) -> Option<Value> {
-        self.seen(object, property)
+    /// Returns the value of a property that drift detection compares. The last argument is
+    /// [`ObjectRecord::own`].
+    fn watched_value(&self, object: &Value, property: &str, _own: &Value) -> Option<Value> {
+        self.observed_value(object, property)
     }
 
     /// Translates the id given to an import, which may be in Heat's format, into the physical id.
@@ -251,11 +297,12 @@ pub(crate) trait ResourceType: Send + Sync {
         object: &Value,
         properties: &Values,
         name: &str,
-    ) -> Compared {
+    ) -> Comparison {
         by_fields(self, call, object, properties, name).await
     }
 
-    /// Adds to an imported object the notes that [`keeps`](Self::keeps) needs. Changes nothing.
+    /// Adds the annotations that [`Self::type_data`] needs to an imported object's JSON. Does not
+    /// modify the cloud.
     async fn annotate_import(
         &self,
         _call: &Call<'_>,
@@ -266,30 +313,31 @@ pub(crate) trait ResourceType: Send + Sync {
     }
 
     /// Writes the ownership tag to an imported object.
-    async fn write_mark(&self, call: &Call<'_>, object: &Value) -> Result<(), Failure> {
-        crate::object::mark::put_on(call, self.object(), object).await
+    async fn write_tag(&self, call: &Call<'_>, object: &Value) -> Result<(), Failure> {
+        crate::object::tag::tag_existing(call, self.descriptor(), object).await
     }
 
-    /// Whether the type writes the ownership tag to a place that its row does not name.
-    fn has_own_mark(&self) -> bool {
+    /// Returns whether the type stores the ownership tag in a field that its descriptor does not
+    /// specify.
+    fn has_custom_tag(&self) -> bool {
         false
     }
 
     /// Lists the objects that a lost cluster may have created for these properties.
     async fn leftovers(&self, call: &Call<'_>, properties: &Values) -> Result<Leftovers, Failure> {
-        let row = self.object();
-        if let Mark::Alike(_) = row.mark {
+        let descriptor = self.descriptor();
+        if let TagLocation::UniqueFields(_) = descriptor.tag {
             return Ok(Leftovers::Identified(
                 self.find(call, Some(properties)).await?,
             ));
         }
-        let query = match row.collection.path {
+        let query = match descriptor.collection.path {
             // Private flavors and volume types are listed only on request.
             "flavors" | "types" => "is_public=None",
             _ => "",
         };
-        Ok(Leftovers::Among(
-            call.cloud.all(&row.collection, query).await?,
+        Ok(Leftovers::Candidates(
+            call.cloud.list_all(&descriptor.collection, query).await?,
         ))
     }
 
@@ -303,81 +351,88 @@ pub(crate) trait ResourceType: Send + Sync {
         Ok(())
     }
 
-    /// What went wrong with it, in the service's words.
-    fn fault(&self, _object: &Value) -> String {
+    /// Returns the service's error message for a failed object.
+    fn fault_message(&self, _object: &Value) -> String {
         String::new()
     }
 }
 
-/// A type that is its row and nothing else.
-pub(crate) struct Plain(pub(crate) &'static Object);
+/// A resource type that its descriptor defines completely.
+pub(crate) struct PlainType(pub(crate) &'static TypeDescriptor);
 
-impl ResourceType for Plain {
-    fn object(&self) -> &Object {
+impl ResourceType for PlainType {
+    fn descriptor(&self) -> &TypeDescriptor {
         self.0
     }
 }
 
-/// Changes properties by one call with their fields.
-pub(crate) async fn put<T: ResourceType + ?Sized>(
+/// Updates the `changed` properties with a single request.
+pub(crate) async fn update_fields<T: ResourceType + ?Sized>(
     kind: &T,
     call: &Call<'_>,
     object: &Value,
     properties: &Values,
     changed: &BTreeSet<String>,
 ) -> Result<(), Failure> {
-    let row = kind.object();
-    let mut body = reset(call.schema, row, properties, changed);
+    let descriptor = kind.descriptor();
+    let mut body = cleared_fields(call.schema, descriptor, properties, changed);
     body.extend(kind.fields(call, properties, Some(changed)).await?);
     if changed.contains("name") {
-        named(call, properties, &mut body);
+        set_name(call, properties, &mut body);
     }
-    // The mark goes with what is written beside it. What is not declared there stays as it is: people write there too.
-    let marked = row.mark.field();
-    if marked.is_some_and(|field| body.contains_key(field)) {
-        row.mark.put(call.ctx, &mut body);
+    // Add the tag only if the request overwrites the tagged field anyway. Otherwise the field is
+    // left untouched, because operators may have edited it.
+    let tag_field = descriptor.tag.field();
+    if tag_field.is_some_and(|field| body.contains_key(field)) {
+        descriptor.tag.add_to(call.ctx, &mut body);
     }
     if !body.is_empty() {
-        let collection = row.collection;
+        let collection = descriptor.collection;
         let body = json!({ collection.key: body });
-        let path = collection.of(id(object)?);
-        call.done(Ask::change(collection.service, path, &body))
-            .await?;
+        let path = collection.object_path(id(object)?);
+        call.send(ServiceRequest::partial_update(
+            collection.service,
+            path,
+            &body,
+        ))
+        .await?;
     }
     Ok(())
 }
 
-/// What a type has made beside an object, and takes away again: it is kept as [`Kept::own`].
-pub(crate) const OWN: &str = "anneal:own";
+/// Field in an object's JSON that carries type-specific data, such as the links to remove on
+/// deletion. The value is persisted as [`ObjectRecord::own`].
+pub(crate) const TYPE_DATA: &str = "anneal:own";
 
 /// How a type's objects are found after their cluster is lost.
 pub(crate) enum Leftovers {
     /// The properties identify the object. Holds its id, if it exists.
     Identified(Option<String>),
-    /// The object is among these, if it exists.
-    Among(Vec<Value>),
+    /// The candidates to search, which include the object if it exists.
+    Candidates(Vec<Value>),
 }
 
 /// An object that is being replaced.
 pub(crate) struct Predecessor<'a> {
     pub(crate) id: &'a str,
-    pub(crate) kept: &'a Kept,
+    pub(crate) kept: &'a ObjectRecord,
     /// The properties of its last create or update. Empty if they are unknown.
     pub(crate) properties: &'a Values,
     pub(crate) attributes: Option<&'a Values>,
 }
 
 impl Predecessor<'_> {
-    /// Reads the object. `None` if it is gone, or if another stack has imported it since.
+    /// Reads the predecessor's object. Returns `None` if the object was deleted or imported by
+    /// another stack.
     pub(crate) async fn read(
         &self,
         call: &Call<'_>,
         kind: &dyn ResourceType,
     ) -> Result<Option<Value>, Failure> {
         let is_own = |object: &Value| {
-            let owner = kind.object().mark.instance_on(object);
+            let owner = kind.descriptor().tag.instance_on(object);
             owner.is_none_or(|owner| owner == call.ctx.instance_id)
         };
-        Ok(look(call, kind, self.id).await?.filter(is_own))
+        Ok(read_live(call, kind, self.id).await?.filter(is_own))
     }
 }

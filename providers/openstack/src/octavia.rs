@@ -1,42 +1,45 @@
-//! Load balancers and what they are made of. Each is one REST object, and all of a load balancer change one after the other.
+//! Octavia (load balancing) resource types.
+//!
+//! Each type maps to a single REST object. A load balancer and its child objects accept a single
+//! change at a time.
 
 use anneal_provider::{Diagnostic, PropertyPath, TypeSchema, Values};
 
+use crate::child::ChildType;
 use crate::cloud::find::Named;
 use crate::cloud::listing::Collection;
 use crate::neutron::one_of;
 use crate::object::ResourceType;
-use crate::object::mark::Mark;
-use crate::object::row::{Field, Object};
+use crate::object::descriptor::{Field, TypeDescriptor};
 use crate::object::status::Status;
-use crate::part::Part;
+use crate::object::tag::TagLocation;
 
 const STATUS: Status = Status {
     field: "provisioning_status",
     ready: &["ACTIVE"],
     failed: &["ERROR"],
-    lingers: true,
+    deletes_async: true,
 };
 
 const fn row(
     type_name: &'static str,
     collection: Collection,
-    mark: Mark,
+    tag: TagLocation,
     fields: &'static [Field],
-) -> Object {
-    Object {
+) -> TypeDescriptor {
+    TypeDescriptor {
         type_name,
         collection,
-        mark,
+        tag,
         status: Some(STATUS),
         fields,
         attributes: &[],
     }
 }
 
-/// The same for what is there at once.
-const fn at_once(object: Object) -> Object {
-    Object {
+/// Removes the status from a descriptor, for objects that are ready as soon as they are created.
+const fn without_status(object: TypeDescriptor) -> TypeDescriptor {
+    TypeDescriptor {
         status: None,
         ..object
     }
@@ -44,11 +47,11 @@ const fn at_once(object: Object) -> Object {
 
 const PROJECT: Field = Field::id_of("tenant_id", "project_id", Named::Project);
 
-const ROWS: &[Object] = &[
+const ROWS: &[TypeDescriptor] = &[
     row(
         "OS::Octavia::LoadBalancer",
         Collection::balancer("lbaas/loadbalancers", "loadbalancer", "loadbalancers"),
-        Mark::Description,
+        TagLocation::Description,
         &[
             Field::id_of("vip_subnet", "vip_subnet_id", Named::Subnet),
             Field::id_of("flavor", "flavor_id", Named::BalancerFlavor),
@@ -58,7 +61,7 @@ const ROWS: &[Object] = &[
     row(
         "OS::Octavia::Listener",
         Collection::balancer("lbaas/listeners", "listener", "listeners"),
-        Mark::Description,
+        TagLocation::Description,
         &[
             Field::id_of("loadbalancer", "loadbalancer_id", Named::LoadBalancer),
             Field::id_of("default_pool", "default_pool_id", Named::Pool),
@@ -69,7 +72,7 @@ const ROWS: &[Object] = &[
     row(
         "OS::Octavia::HealthMonitor",
         Collection::balancer("lbaas/healthmonitors", "healthmonitor", "healthmonitors"),
-        Mark::Name,
+        TagLocation::Name,
         &[
             Field::id_of("pool", "pool_id", Named::Pool),
             Field::or_null("expected_codes"),
@@ -81,7 +84,7 @@ const ROWS: &[Object] = &[
     row(
         "OS::Octavia::L7Policy",
         Collection::balancer("lbaas/l7policies", "l7policy", "l7policies"),
-        Mark::Description,
+        TagLocation::Description,
         &[
             Field::id_of("listener", "listener_id", Named::Listener),
             Field::id_of("redirect_pool", "redirect_pool_id", Named::Pool),
@@ -91,87 +94,88 @@ const ROWS: &[Object] = &[
     row(
         "OS::Octavia::Pool",
         Collection::balancer("lbaas/pools", "pool", "pools"),
-        Mark::Description,
+        TagLocation::Description,
         &[
             Field::id_of("listener", "listener_id", Named::Listener),
             Field::id_of("loadbalancer", "loadbalancer_id", Named::LoadBalancer),
             Field::or_null("session_persistence"),
         ],
     ),
-    at_once(row(
+    without_status(row(
         "OS::Octavia::Flavor",
         Collection::balancer("lbaas/flavors", "flavor", "flavors"),
-        Mark::Description,
+        TagLocation::Description,
         &[Field::id_of(
             "flavor_profile",
             "flavor_profile_id",
             Named::FlavorProfile,
         )],
     )),
-    at_once(row(
+    without_status(row(
         "OS::Octavia::FlavorProfile",
         Collection::balancer("lbaas/flavorprofiles", "flavorprofile", "flavorprofiles"),
-        Mark::Name,
+        TagLocation::Name,
         &[],
     )),
 ];
 
-const PARTS: &[Part] = &[
-    Part {
-        object: row(
+const CHILD_TYPES: &[ChildType] = &[
+    ChildType {
+        descriptor: row(
             "OS::Octavia::PoolMember",
             Collection::balancer("lbaas/pools/{}/members", "member", "members"),
-            Mark::Name,
+            TagLocation::Name,
             &[
-                Field::apart("pool"),
+                Field::custom("pool"),
                 Field::id_of("subnet", "subnet_id", Named::Subnet),
             ],
         ),
-        whole: ("pool", Some(Named::Pool)),
+        parent: ("pool", Some(Named::Pool)),
         after: &[],
-        // A pool has an address and port once.
-        is_alone: true,
+        // An address and port can occur only once in a pool.
+        deletes_first: true,
     },
-    Part {
-        object: row(
+    ChildType {
+        descriptor: row(
             "OS::Octavia::L7Rule",
             Collection::balancer("lbaas/l7policies/{}/rules", "rule", "rules"),
-            Mark::Alike(&["type", "compare_type", "key", "value"]),
-            &[Field::apart("l7policy"), Field::or_null("key")],
+            TagLocation::UniqueFields(&["type", "compare_type", "key", "value"]),
+            &[Field::custom("l7policy"), Field::or_null("key")],
         ),
-        whole: ("l7policy", Some(Named::L7Policy)),
+        parent: ("l7policy", Some(Named::L7Policy)),
         after: &[],
-        is_alone: false,
+        deletes_first: false,
     },
 ];
 
-/// Of these one can't be made beside another: a port has one listener, a listener one default pool, a pool one monitor, and a name one
-/// flavor.
-const ALONE: &[&str] = &[
+/// Types whose replacement cannot coexist with the old object. Octavia allows one listener per
+/// port, one default pool per listener, one monitor per pool and one flavor per name.
+const DELETE_FIRST_TYPES: &[&str] = &[
     "OS::Octavia::Listener",
     "OS::Octavia::Pool",
     "OS::Octavia::HealthMonitor",
     "OS::Octavia::Flavor",
 ];
 
-/// All types of Octavia but its quotas.
-pub(crate) fn kinds() -> Vec<Box<dyn ResourceType>> {
-    let row = |row: &'static Object| -> Box<dyn ResourceType> { Box::new(Balanced(row)) };
-    let part = |part: &'static Part| -> Box<dyn ResourceType> { Box::new(part) };
+/// Returns the Octavia resource types, except `OS::Octavia::Quota`.
+pub(crate) fn resource_types() -> Vec<Box<dyn ResourceType>> {
+    let row =
+        |row: &'static TypeDescriptor| -> Box<dyn ResourceType> { Box::new(OctaviaType(row)) };
+    let part = |part: &'static ChildType| -> Box<dyn ResourceType> { Box::new(part) };
     let rows = ROWS.iter().map(row);
-    rows.chain(PARTS.iter().map(part)).collect()
+    rows.chain(CHILD_TYPES.iter().map(part)).collect()
 }
 
-/// A load balancer, or what belongs to one.
-struct Balanced(&'static Object);
+/// A resource type backed by a top-level Octavia collection.
+struct OctaviaType(&'static TypeDescriptor);
 
-impl ResourceType for Balanced {
-    fn object(&self) -> &Object {
+impl ResourceType for OctaviaType {
+    fn descriptor(&self) -> &TypeDescriptor {
         self.0
     }
 
     fn complete_schema(&self, schema: &mut TypeSchema) {
-        schema.may_share_name = ALONE.contains(&self.0.type_name);
+        schema.may_share_name = DELETE_FIRST_TYPES.contains(&self.0.type_name);
     }
 
     fn check(&self, properties: &Values, unknown: &[PropertyPath]) -> Vec<Diagnostic> {

@@ -6,7 +6,8 @@
 use std::sync::Arc;
 
 use anneal_provider::{
-    Applied, CallContext, Failure, Made, Observed, Prior, PropertyPath, TypeSchema, Verdict,
+    Applied, CallContext, Failure, FailureEffect, ObjectState, Observed, Prior, PropertyPath,
+    TypeSchema,
 };
 
 use crate::cloud::Clouds;
@@ -36,8 +37,9 @@ impl<'a> Operation<'a> {
         prior: Prior<'a>,
     ) -> Result<Self, Failure> {
         let cloud = clouds.cloud(&ctx.config).await?;
-        let mut location = Location::of_session(&cloud, kind.object().collection.service)?;
-        let key_pair = (schema.name == KeyPair::TYPE_NAME).then(|| KeyPair::of(&cloud, prior));
+        let mut location = Location::of_session(&cloud, kind.descriptor().collection.service)?;
+        let key_pair =
+            (schema.name == KeyPair::TYPE_NAME).then(|| KeyPair::from_prior(&cloud, prior));
         location.user = key_pair.as_ref().and_then(KeyPair::owner);
         Ok(Self {
             clouds,
@@ -106,7 +108,7 @@ impl<'a> Operation<'a> {
     }
 
     /// Stores the location in the result of an import.
-    pub(crate) fn made(&self, mut made: Made) -> Made {
+    pub(crate) fn imported(&self, mut made: ObjectState) -> ObjectState {
         self.location.store(&mut made);
         made
     }
@@ -116,7 +118,7 @@ impl<'a> Operation<'a> {
         match &mut result {
             Ok(Applied::Done(made)) => self.location.store(made),
             Err(Failure {
-                verdict: Verdict::LeftBehind(made),
+                verdict: FailureEffect::LeftBehind(made),
                 ..
             }) => self.location.store(made),
             _ => {}

@@ -2,17 +2,19 @@
 
 use anneal_provider::{ComesAfter, TypeSchema};
 
-/// What comes first without being referred to: type, place in this resource, place in the other one.
-pub(crate) type After = (&'static str, &'static str, &'static str);
+/// An implicit dependency: the type that must be created first, a property path in this resource,
+/// and the path in the other resource that must have the same value.
+pub(crate) type ImplicitDependency = (&'static str, &'static str, &'static str);
 
-/// Puts into a schema what comes first. Templates may use the older names of properties.
-pub(crate) fn comes_after(schema: &mut TypeSchema, after: &[After]) {
-    let with_older = |place: &str| {
+/// Adds implicit dependencies to `schema`. The paths also match deprecated property names such as
+/// `network_id`.
+pub(crate) fn comes_after(schema: &mut TypeSchema, after: &[ImplicitDependency]) {
+    let with_aliases = |property_path: &str| {
         let word = |word: &str| match word {
             "network" | "subnet" | "router" | "floating_network" => format!("{word}|{word}_id"),
             other => other.to_owned(),
         };
-        let steps = place.split('>').map(|step| {
+        let steps = property_path.split('>').map(|step| {
             let words: Vec<String> = step.split('.').map(word).collect();
             words.join(".")
         });
@@ -20,8 +22,8 @@ pub(crate) fn comes_after(schema: &mut TypeSchema, after: &[After]) {
     };
     let after = after.iter().map(|(type_name, own, others)| ComesAfter {
         type_name: (*type_name).to_owned(),
-        own: with_older(own),
-        others: with_older(others),
+        own: with_aliases(own),
+        others: with_aliases(others),
     });
     schema.comes_after.extend(after);
 }

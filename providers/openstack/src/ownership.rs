@@ -8,12 +8,12 @@ use serde_json::Value;
 
 use crate::cloud::Service;
 use crate::cloud::find::is_uuid;
-use crate::object::mark;
-use crate::object::mark::KEY;
-use crate::object::row::Object;
+use crate::object::descriptor::TypeDescriptor;
+use crate::object::tag;
+use crate::object::tag::KEY;
 use crate::object::{Call, ResourceType};
 
-/// Immutable fields that tell apart successive objects with the same id, by resource type.
+/// Immutable fields that distinguish successive objects with the same ID, by resource type.
 const DISTINGUISHING_FIELDS: [(&str, &str); 2] = [
     ("OS::Nova::KeyPair", "public_key"),
     ("OS::Cinder::EncryptedVolumeType", "encryption_id"),
@@ -24,20 +24,21 @@ pub(crate) fn last_reported(prior: Prior<'_>) -> Option<&Value> {
     prior.attributes?.get("show").filter(|it| it.is_object())
 }
 
-/// Returns the reason why the object of `prior` must not be deleted, if there is one.
+/// Returns the reason why the object of `prior` must not be deleted, or `None` if deletion is safe.
 pub(crate) async fn objection(
     call: &Call<'_>,
     kind: &dyn ResourceType,
     prior: Prior<'_>,
 ) -> Result<Option<String>, Failure> {
-    let row = kind.object();
+    let descriptor = kind.descriptor();
     let mut fields = DISTINGUISHING_FIELDS.into_iter();
-    let field = fields.find_map(|(name, field)| (name == row.type_name).then_some(field));
-    let has_tag = row.mark.field().is_some() || row.collection.service == Service::Image;
+    let field = fields.find_map(|(name, field)| (name == descriptor.type_name).then_some(field));
+    let has_tag =
+        descriptor.tag.field().is_some() || descriptor.collection.service == Service::Image;
     let Some(id) = prior.physical_id.filter(|_| has_tag || field.is_some()) else {
         return Ok(None);
     };
-    let Some(object) = kind.look(call, id).await? else {
+    let Some(object) = kind.read(call, id).await? else {
         return Ok(None);
     };
     let reported = last_reported(prior).unwrap_or(&Value::Null);
@@ -48,8 +49,8 @@ pub(crate) async fn objection(
         return Ok((was.trim() != is.trim()).then(reason));
     }
     // An imported object that cannot be modified keeps the tag that it had.
-    let reported_owner = owner(row, reported);
-    Ok(match owner(row, &object) {
+    let reported_owner = owner(descriptor, reported);
+    Ok(match owner(descriptor, &object) {
         Some(owner) if owner == call.ctx.instance_id || Some(owner) == reported_owner => None,
         Some(owner) => Some(format!("it is tagged as belonging to instance {owner}")),
         // Users edit descriptions and metadata, and a generated id is never reused.
@@ -59,10 +60,10 @@ pub(crate) async fn objection(
 }
 
 /// The instance that an object's ownership tag names.
-fn owner<'a>(row: &Object, object: &'a Value) -> Option<&'a str> {
-    match (row.collection.service, object["public_key"].as_str()) {
+fn owner<'a>(descriptor: &TypeDescriptor, object: &'a Value) -> Option<&'a str> {
+    match (descriptor.collection.service, object["public_key"].as_str()) {
         (Service::Image, _) => object[KEY].as_str(),
-        (Service::Compute, Some(public_key)) => mark::instance_in(public_key.trim_end()),
-        _ => row.mark.instance_on(object),
+        (Service::Compute, Some(public_key)) => tag::instance_in(public_key.trim_end()),
+        _ => descriptor.tag.instance_on(object),
     }
 }

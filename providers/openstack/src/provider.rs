@@ -1,14 +1,15 @@
-//! The provider: which type a question is about, in which cloud, and with which properties.
+//! Implements [`Provider`]: resolves the resource type, cloud and normalized properties of each
+//! request.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
 use anneal_provider::{
-    Applied, ApplyRequest, BootTime, CallContext, Capabilities, Checked, Diagnostic, Failure,
-    HandoverRequest, HandoverStep, IdScope, IdScopeRequest, ImportRequest, LookUpRequest, Made,
-    Observed, OnChange, Plan, PlanRequest, PlannedAction, Prior, PropertyPath, Provider,
-    ReadRequest, SUSPENDED, TypeSchema, Values,
+    Applied, ApplyRequest, BootTime, CallContext, Capabilities, ConstraintCheck, Diagnostic,
+    Failure, HandoverRequest, HandoverStep, IdScope, IdScopeRequest, ImportRequest, LookUpRequest,
+    ObjectState, Observed, OnChange, Plan, PlanRequest, PlannedAction, Prior, PropertyPath,
+    Provider, ReadRequest, SUSPENDED, TypeSchema, Values,
 };
 use async_trait::async_trait;
 use serde_json::Value;
@@ -17,21 +18,21 @@ use std::time::Duration;
 use crate::cloud::Clouds;
 use crate::cloud::find;
 use crate::location::DeclaredChange;
-use crate::object::{Kept, ResourceType};
+use crate::object::{ObjectRecord, ResourceType};
 use crate::operation::Operation;
-use crate::schema::Types;
+use crate::schema::TypeCatalog;
 use crate::tenant::Keystone;
 
-/// After a call was lost, its service may still be carrying it out.
+/// How long a service may keep executing a request after the call was lost.
 const LAG: Duration = Duration::from_secs(5);
 
-/// So many are looked at by one listing.
+/// Maximum number of concurrent reads per type. A single listing can serve this many reads.
 const READS_AT_A_TIME: u32 = 1_000;
 
-/// The provider of `OS::Neutron`, `OS::Nova` and `OS::Cinder`.
+/// The provider for the Neutron, Nova, Cinder, Glance, Keystone and Octavia resource types.
 pub struct OpenStackProvider {
     clouds: Clouds,
-    types: Types,
+    types: TypeCatalog,
     kinds: BTreeMap<&'static str, Box<dyn ResourceType>>,
     schemas: Vec<TypeSchema>,
     constraints: Vec<&'static str>,
@@ -39,10 +40,10 @@ pub struct OpenStackProvider {
 
 impl Default for OpenStackProvider {
     fn default() -> Self {
-        let types = Types::read();
-        let kinds: BTreeMap<&'static str, Box<dyn ResourceType>> = crate::kinds()
+        let types = TypeCatalog::load();
+        let kinds: BTreeMap<&'static str, Box<dyn ResourceType>> = crate::resource_types()
             .into_iter()
-            .map(|kind| (kind.object().type_name, kind))
+            .map(|kind| (kind.descriptor().type_name, kind))
             .collect();
         let schema = |name: &str, kind: &dyn ResourceType| {
             let mut schema = types.schema(name);
@@ -69,9 +70,9 @@ impl Default for OpenStackProvider {
 }
 
 impl OpenStackProvider {
-    /// One that also acts with the rights that others have handed on.
+    /// Creates a provider that can also act on behalf of Keystone users, through their trusts.
     #[must_use]
-    pub fn for_tenants_of(keystone: &Keystone) -> Self {
+    pub fn with_keystone(keystone: &Keystone) -> Self {
         let mut provider = Self::default();
         provider.clouds.trustee = Some(keystone.trustee.clone());
         provider
@@ -83,7 +84,7 @@ impl OpenStackProvider {
         match (kind, schema) {
             (Some(kind), Some(schema)) => Ok((kind.as_ref(), schema)),
             _ => Err(Failure::refused(format!(
-                "{type_name} is no type of OpenStack"
+                "{type_name} is not an OpenStack resource type"
             ))),
         }
     }
@@ -136,13 +137,13 @@ impl Provider for OpenStackProvider {
         &self.constraints
     }
 
-    async fn check_constraint(&self, config: &Value, name: &str, value: &Value) -> Checked {
-        let Some(called) = anneal_provider::value::as_text(value) else {
-            return Checked::Refused("a name or an id is expected".to_owned());
+    async fn check_constraint(&self, config: &Value, name: &str, value: &Value) -> ConstraintCheck {
+        let Some(reference) = anneal_provider::value::as_text(value) else {
+            return ConstraintCheck::Refused("expected a name or an ID".to_owned());
         };
         match self.clouds.cloud(config).await {
-            Ok(cloud) => cloud.check(name, &called).await,
-            Err(failure) => Checked::NotKnown(failure.message),
+            Ok(cloud) => cloud.check(name, &reference).await,
+            Err(failure) => ConstraintCheck::NotKnown(failure.message),
         }
     }
 
@@ -151,7 +152,7 @@ impl Provider for OpenStackProvider {
             return Ok(Plan::create());
         };
         let (kind, schema) = self.kind(request.type_name)?;
-        // Only Keystone can tell whether a changed configuration names another place.
+        // Only Keystone can determine whether a changed configuration selects another location.
         if DeclaredChange::between(schema, prior.private, request.config).is_any() {
             let ctx = planning_context(request.config);
             let operation = self.begin(&ctx, request.type_name, prior).await?;
@@ -164,16 +165,16 @@ impl Provider for OpenStackProvider {
         }
         let properties = self
             .types
-            .complete(request.type_name, &awake(request.properties));
-        let mut changed = match Kept::of(prior.private) {
-            Some(kept) => kept.changed(schema, &properties),
+            .complete(request.type_name, &without_suspended(request.properties));
+        let mut changed = match ObjectRecord::from_bytes(prior.private) {
+            Some(record) => record.changed(schema, &properties),
             None => Vec::new(),
         };
         changed.retain(|path| !request.unknown.iter().any(|unknown| path.covers(unknown)));
         let names = changed
             .iter()
             .filter_map(|path| path.top().map(str::to_owned));
-        let by_policy = kind.replaces(&properties, &names.collect());
+        let by_policy = kind.replaced_by_policy(&properties, &names.collect());
         let replaces = |path: &PropertyPath| {
             let known = path.top().and_then(|name| schema.property(name));
             known.is_some_and(|property| {
@@ -211,13 +212,19 @@ impl Provider for OpenStackProvider {
         let flow = operation.flow();
         let complete = |prior: Prior<'_>| {
             let properties = prior.properties;
-            properties.map(|properties| self.types.complete(type_name, &awake(properties)))
+            properties.map(|properties| {
+                self.types
+                    .complete(type_name, &without_suspended(properties))
+            })
         };
         match request {
             ApplyRequest::Create { properties, .. } => {
-                let complete = self.types.complete(type_name, &awake(properties));
+                let complete = self
+                    .types
+                    .complete(type_name, &without_suspended(properties));
                 let created = operation.applied(flow.create(&complete).await)?;
-                flow.sleep(created, false, sleeps(properties)).await
+                flow.sync_suspension(created, false, is_suspended(properties))
+                    .await
             }
             ApplyRequest::Update {
                 prior, properties, ..
@@ -226,14 +233,17 @@ impl Provider for OpenStackProvider {
                     return Ok(Applied::NeedsReplace { because });
                 }
                 let before = complete(prior);
-                let slept = prior.properties.is_some_and(sleeps);
+                let was_suspended = prior.properties.is_some_and(is_suspended);
                 let prior = Prior {
                     properties: before.as_ref(),
                     ..prior
                 };
-                let properties_awake = self.types.complete(type_name, &awake(properties));
-                let updated = operation.applied(flow.update(prior, &properties_awake).await)?;
-                flow.sleep(updated, slept, sleeps(properties)).await
+                let template_properties = self
+                    .types
+                    .complete(type_name, &without_suspended(properties));
+                let updated = operation.applied(flow.update(prior, &template_properties).await)?;
+                flow.sync_suspension(updated, was_suspended, is_suspended(properties))
+                    .await
             }
             ApplyRequest::Delete { prior, .. } => {
                 operation.require_same_location().await?;
@@ -255,8 +265,10 @@ impl Provider for OpenStackProvider {
         let operation = self.begin(ctx, request.type_name, request.prior).await?;
         operation.require_same_location().await?;
         let aimed = request.aim.and_then(|aim| aim.properties);
-        let aimed =
-            aimed.map(|properties| self.types.complete(request.type_name, &awake(properties)));
+        let aimed = aimed.map(|properties| {
+            self.types
+                .complete(request.type_name, &without_suspended(properties))
+        });
         let aim = request.aim.map(|aim| anneal_provider::Aim {
             properties: aimed.as_ref(),
             ..aim
@@ -297,7 +309,7 @@ impl Provider for OpenStackProvider {
     }
 
     fn id_scope(&self, request: IdScopeRequest<'_>) -> IdScope {
-        crate::id_scope::of(request)
+        crate::id_scope::id_scope(request)
     }
 
     fn is_import_alias(&self, type_name: &str, given: &str, physical_id: &str) -> bool {
@@ -305,14 +317,18 @@ impl Provider for OpenStackProvider {
             .is_ok_and(|(kind, _)| kind.is_import_alias(given, physical_id))
     }
 
-    async fn import(&self, ctx: &CallContext, request: ImportRequest<'_>) -> Result<Made, Failure> {
+    async fn import(
+        &self,
+        ctx: &CallContext,
+        request: ImportRequest<'_>,
+    ) -> Result<ObjectState, Failure> {
         let operation = self.begin(ctx, request.type_name, Prior::default()).await?;
         let flow = operation.flow();
         let properties = self
             .types
-            .complete(request.type_name, &awake(request.properties));
+            .complete(request.type_name, &without_suspended(request.properties));
         let made = flow.import(request.physical_id, &properties).await?;
-        Ok(operation.made(made))
+        Ok(operation.imported(made))
     }
 
     async fn hand_over(
@@ -327,7 +343,10 @@ impl Provider for OpenStackProvider {
             return Ok(());
         }
         let flow = operation.flow();
-        let complete = |given: &Values| self.types.complete(request.type_name, &awake(given));
+        let complete = |given: &Values| {
+            self.types
+                .complete(request.type_name, &without_suspended(given))
+        };
         let properties = request.predecessor.properties.map(complete);
         let prior = Prior {
             properties: properties.as_ref(),
@@ -365,13 +384,13 @@ fn planning_context(config: &Value) -> CallContext {
     }
 }
 
-/// Whether an object with these properties is to sleep.
-fn sleeps(properties: &Values) -> bool {
+/// Returns whether `properties` request that the object be suspended.
+fn is_suspended(properties: &Values) -> bool {
     properties.get(SUSPENDED) == Some(&Value::Bool(true))
 }
 
-/// The properties that a template gives it.
-fn awake(properties: &Values) -> Values {
+/// Returns `properties` without the engine's `suspended` flag.
+fn without_suspended(properties: &Values) -> Values {
     let mut properties = properties.clone();
     properties.remove(SUSPENDED);
     properties

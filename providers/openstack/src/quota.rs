@@ -1,4 +1,5 @@
-//! How much a project may have, by service. A project always has a quota: to delete one is to go back to what is usual.
+//! Per-service project quotas. A project always has a quota, so deleting the resource restores the
+//! defaults.
 
 use std::collections::BTreeSet;
 
@@ -7,34 +8,34 @@ use async_trait::async_trait;
 use serde_json::{Value, json};
 
 use crate::cloud::Service;
-use crate::cloud::exchange::Ask;
+use crate::cloud::exchange::ServiceRequest;
 use crate::cloud::find::Named;
 use crate::cloud::listing::Collection;
 use crate::flow::names_only;
 use crate::object::Leftovers;
-use crate::object::mark::{Mark, known};
-use crate::object::row::{Field, Object, fields, id, ids};
-use crate::object::{Call, Change, ResourceType};
+use crate::object::descriptor::{Field, TypeDescriptor, fields, id, resolve_ids};
+use crate::object::tag::{TagLocation, require_properties};
+use crate::object::{Call, ResourceType, UpdateOutcome};
 
-const FIELDS: &[Field] = &[Field::apart("project")];
+const FIELDS: &[Field] = &[Field::custom("project")];
 
 const fn quota(
     type_name: &'static str,
     service: Service,
     path: &'static str,
     key: &'static str,
-) -> Object {
-    Object {
+) -> TypeDescriptor {
+    TypeDescriptor {
         type_name,
         collection: Collection::plain(service, path, key, ""),
-        mark: Mark::None,
+        tag: TagLocation::None,
         status: None,
         fields: FIELDS,
         attributes: &[],
     }
 }
 
-const QUOTAS: &[Object] = &[
+const QUOTAS: &[TypeDescriptor] = &[
     quota(
         "OS::Nova::Quota",
         Service::Compute,
@@ -56,19 +57,19 @@ const QUOTAS: &[Object] = &[
     ),
 ];
 
-/// The quotas of all services.
-pub(crate) fn kinds() -> Vec<Box<dyn ResourceType>> {
-    let kind = |row: &'static Object| -> Box<dyn ResourceType> { Box::new(Quota(row)) };
+/// Returns the quota resource types of all services.
+pub(crate) fn resource_types() -> Vec<Box<dyn ResourceType>> {
+    let kind = |row: &'static TypeDescriptor| -> Box<dyn ResourceType> { Box::new(Quota(row)) };
     QUOTAS.iter().map(kind).collect()
 }
 
-/// A project's quota of one service. Known as the project.
-struct Quota(&'static Object);
+/// A project's quota for a service. The physical ID is the project ID.
+struct Quota(&'static TypeDescriptor);
 
 impl Quota {
     async fn project(&self, call: &Call<'_>, properties: &Values) -> Result<String, Failure> {
-        let called = properties.get("project").cloned().unwrap_or_default();
-        let project = ids(call, Named::Project, &called).await?;
+        let reference = properties.get("project").cloned().unwrap_or_default();
+        let project = resolve_ids(call, Named::Project, &reference).await?;
         Ok(project.as_str().unwrap_or_default().to_owned())
     }
 
@@ -81,8 +82,9 @@ impl Quota {
         let collection = self.0.collection;
         let body = fields(call, self.0, properties, None).await?;
         let body = json!({ collection.key: body });
-        let ask = Ask::put(collection.service, collection.of(project), &body);
-        let mut quota = call.done(ask).await?[collection.key].take();
+        let request =
+            ServiceRequest::put(collection.service, collection.object_path(project), &body);
+        let mut quota = call.send(request).await?[collection.key].take();
         quota["id"] = project.into();
         Ok(quota)
     }
@@ -90,7 +92,7 @@ impl Quota {
 
 #[async_trait]
 impl ResourceType for Quota {
-    fn object(&self) -> &Object {
+    fn descriptor(&self) -> &TypeDescriptor {
         self.0
     }
 
@@ -105,20 +107,25 @@ impl ResourceType for Quota {
         object: &Value,
         properties: &Values,
         changed: &BTreeSet<String>,
-    ) -> Result<Change, Failure> {
+    ) -> Result<UpdateOutcome, Failure> {
         let project = id(object)?;
         if changed.iter().any(|name| !properties.contains_key(name)) {
-            // What is not declared any more is as usual again.
+            // Reset the quota first, so that limits that are no longer declared return to their
+            // defaults.
             self.delete(call, project, None).await?;
         }
         self.put(call, project, properties).await?;
-        Ok(Change::Made)
+        Ok(UpdateOutcome::Applied)
     }
 
-    async fn look(&self, call: &Call<'_>, id: &str) -> Result<Option<Value>, Failure> {
+    async fn read(&self, call: &Call<'_>, id: &str) -> Result<Option<Value>, Failure> {
         let collection = self.0.collection;
-        let ask = Ask::get(collection.service, collection.of(id));
-        let found = call.cloud.ask(call.ctx, ask).await?.found()?;
+        let request = ServiceRequest::get(collection.service, collection.object_path(id));
+        let found = call
+            .cloud
+            .execute(call.ctx, request)
+            .await?
+            .into_optional_body()?;
         Ok(found.map(|mut found| {
             let mut quota = found[collection.key].take();
             quota["id"] = id.into();
@@ -131,12 +138,12 @@ impl ResourceType for Quota {
         call: &Call<'_>,
         properties: Option<&Values>,
     ) -> Result<Option<String>, Failure> {
-        let properties = known(properties)?;
+        let properties = require_properties(properties)?;
         let project = self.project(call, properties).await?;
-        let quota = self.look(call, &project).await?.unwrap_or_default();
+        let quota = self.read(call, &project).await?.unwrap_or_default();
         let wanted = fields(call, self.0, properties, None).await?;
-        let is_so = wanted.iter().all(|(name, value)| quota[name] == *value);
-        Ok(is_so.then_some(project))
+        let is_applied = wanted.iter().all(|(name, value)| quota[name] == *value);
+        Ok(is_applied.then_some(project))
     }
 
     fn is_import_alias(&self, given: &str, id: &str) -> bool {

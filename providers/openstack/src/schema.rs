@@ -1,5 +1,5 @@
-//! What each type takes and gives: `types.json`, in which the properties, constraints, defaults and attributes of Heat's own types
-//! stand, as this program's schemas. Knows no service.
+//! Loads `types.json`, which holds the properties, constraints, defaults and attributes of Heat's
+//! resource types, and converts it to Anneal schemas. This module knows nothing about services.
 
 use std::collections::BTreeMap;
 
@@ -9,14 +9,14 @@ use anneal_provider::{
 use serde::Deserialize;
 use serde_json::Value;
 
-/// One type as it stands in the file.
+/// A resource type's entry in `types.json`.
 #[derive(Deserialize)]
-struct Type {
+struct TypeEntry {
     properties: BTreeMap<String, Property>,
     attributes: BTreeMap<String, String>,
 }
 
-/// One property, or a key in one.
+/// The definition of a property, or of a key nested in a property.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Property {
@@ -24,35 +24,36 @@ pub(crate) struct Property {
     kind: String,
     #[serde(default)]
     required: bool,
-    /// A change of it is made in place.
+    /// Whether the property can be updated in place.
     #[serde(default)]
     update: bool,
     #[serde(default)]
     secret: bool,
     default: Option<Value>,
-    /// What a null says that is written out; otherwise that is as if nothing were there.
+    /// The value that an explicit null stands for. If unset, an explicit null is treated as an
+    /// omitted property.
     null: Option<Value>,
     one_of: Option<Vec<Value>>,
     range: Option<(Option<f64>, Option<f64>)>,
     length: Option<(Option<usize>, Option<usize>)>,
     custom: Option<String>,
-    /// The newer name of the same property: what is given here counts as given there.
+    /// The current name of the property, if this name is a deprecated alias.
     stands_for: Option<String>,
     keys: Option<BTreeMap<String, Property>>,
     of: Option<Box<Property>>,
 }
 
-/// All types of the file.
-pub(crate) struct Types {
+/// The property definitions and schemas of all types in `types.json`.
+pub(crate) struct TypeCatalog {
     properties: BTreeMap<String, BTreeMap<String, Property>>,
     schemas: BTreeMap<String, TypeSchema>,
 }
 
-impl Types {
-    /// Reads the file that is built in.
-    pub(crate) fn read() -> Self {
-        let types: BTreeMap<String, Type> =
-            serde_json::from_str(include_str!("types.json")).expect("the file is built in");
+impl TypeCatalog {
+    /// Parses the embedded `types.json`.
+    pub(crate) fn load() -> Self {
+        let types: BTreeMap<String, TypeEntry> = serde_json::from_str(include_str!("types.json"))
+            .expect("the embedded types.json is valid");
         let schemas = types
             .iter()
             .map(|(name, found)| (name.clone(), schema(name, found)))
@@ -67,15 +68,16 @@ impl Types {
         }
     }
 
-    /// The schema of a type, for its provider to complete.
+    /// Returns the base schema of a type, before the type's own adjustments.
     pub(crate) fn schema(&self, name: &str) -> TypeSchema {
         self.schemas
             .get(name)
             .cloned()
-            .unwrap_or_else(|| panic!("{name} stands in types.json"))
+            .unwrap_or_else(|| panic!("{name} is missing from types.json"))
     }
 
-    /// Properties as Heat hands them to a resource: under their newest names, with defaults, without what is null.
+    /// Normalizes properties as Heat does: resolves deprecated aliases, applies defaults and
+    /// removes nulls.
     pub(crate) fn complete(&self, type_name: &str, given: &Values) -> Values {
         match self.properties.get(type_name) {
             Some(known) => complete(known, given),
@@ -83,7 +85,7 @@ impl Types {
         }
     }
 
-    /// The names of properties that are required, under whatever name, and not given.
+    /// Returns the required properties that are set under neither their current name nor an alias.
     pub(crate) fn missing(
         &self,
         type_name: &str,
@@ -141,10 +143,10 @@ fn completed(property: &Property, value: Value) -> Value {
     }
 }
 
-fn schema(name: &str, found: &Type) -> TypeSchema {
+fn schema(name: &str, found: &TypeEntry) -> TypeSchema {
     let mut schema = TypeSchema::new(
         name,
-        "As Heat has it; docs/openstack.md tells what differs.",
+        "Compatible with the Heat type of the same name. See docs/openstack.md for differences.",
     );
     schema.properties = properties(&found.properties);
     schema.attributes = found
@@ -154,7 +156,7 @@ fn schema(name: &str, found: &Type) -> TypeSchema {
         .chain([AttributeSchema::new(
             "show",
             Kind::Map,
-            "All that the service tells of it.",
+            "The complete object as the service reports it.",
         )])
         .collect();
     schema
@@ -168,9 +170,10 @@ fn properties(known: &BTreeMap<String, Property>) -> Vec<PropertySchema> {
     let convert = |(name, property): (&String, &Property)| {
         let mut converted = PropertySchema::new(name, &[kind(&property.kind)], "");
         if let Some(newer) = &property.stands_for {
-            converted.description = format!("An older name of `{newer}`.");
+            converted.description = format!("Deprecated alias of `{newer}`.");
         }
-        // One with an older name may be given under that: whether it is there under either, its provider checks.
+        // A required property may be set through its alias, so `validate` checks it instead of the
+        // schema.
         converted.required = property.required && !newer.contains(&name);
         converted.default = property.default.clone();
         converted.null = property.null.clone();
@@ -233,19 +236,24 @@ mod tests {
     use super::*;
 
     fn values(json: Value) -> Values {
-        json.as_object().cloned().expect("a map")
+        json.as_object()
+            .cloned()
+            .expect("the literal is a JSON object")
     }
 
     #[test]
-    fn an_older_name_counts_as_the_newer_one_also_further_in() {
-        let types = Types::read();
+    fn aliases_are_resolved_at_every_nesting_level() {
+        let types = TypeCatalog::load();
         let given = values(
             json!({"network_id": "n", "fixed_ips": [{"subnet_id": "s", "ip_address": null}]}),
         );
         let complete = types.complete("OS::Neutron::Port", &given);
         assert_eq!(complete["network"], "n");
         assert_eq!(complete["fixed_ips"], json!([{"subnet": "s"}]));
-        assert_eq!(complete["admin_state_up"], true, "defaults are put in");
+        assert_eq!(
+            complete["admin_state_up"], true,
+            "defaults should be applied"
+        );
         assert!(
             types
                 .missing("OS::Neutron::Port", &given, |_| false)
@@ -258,18 +266,22 @@ mod tests {
     }
 
     #[test]
-    fn the_newer_name_wins() {
+    fn current_name_takes_precedence_over_alias() {
         let given = values(json!({"network_id": "old", "network": "new"}));
-        let complete = Types::read().complete("OS::Neutron::Subnet", &given);
+        let complete = TypeCatalog::load().complete("OS::Neutron::Subnet", &given);
         assert_eq!(complete["network"], "new");
     }
 
     #[test]
-    fn a_null_is_a_value_where_heat_takes_it_for_one() {
-        let types = Types::read();
+    fn explicit_null_has_the_same_meaning_as_in_heat() {
+        let types = TypeCatalog::load();
         let null = |type_name: &str, name: &str| {
             let schema = types.schema(type_name);
-            schema.property(name).expect("a property").null.clone()
+            schema
+                .property(name)
+                .expect("the property exists")
+                .null
+                .clone()
         };
         assert_eq!(null("OS::Neutron::Subnet", "gateway_ip"), Some(json!("")));
         assert_eq!(
@@ -280,8 +292,8 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_changed_in_place_says_so() {
-        let schema = Types::read().schema("OS::Neutron::Subnet");
+    fn immutable_properties_force_replacement() {
+        let schema = TypeCatalog::load().schema("OS::Neutron::Subnet");
         let on_change = |name: &str| schema.property(name).map(|property| property.update);
         assert_eq!(on_change("cidr"), Some(OnChange::Replace));
         assert_eq!(on_change("gateway_ip"), Some(OnChange::InPlace));

@@ -1,6 +1,7 @@
-//! People of a cloud who call this program themselves: whose a token is, and how they hand on their rights.
+//! Authenticates Keystone users who call Anneal directly: validates their tokens and creates trusts
+//! that delegate their roles.
 //!
-//! Keystone is asked as whoever shows the token, so nobody else needs rights for that.
+//! Requests to Keystone use the caller's own token, so Anneal needs no privileged account for them.
 
 use std::collections::HashMap;
 use std::sync::Mutex;
@@ -16,45 +17,47 @@ use sha2::{Digest as _, Sha256};
 use tokio::sync::OnceCell;
 
 use crate::cloud::login::Rejection;
-use crate::cloud::{self, Service, told_whole};
-use crate::trust::by_password;
+use crate::cloud::{self, Service, error_chain};
+use crate::trust::password_login_body;
 
-/// What Keystone has said is believed for so long: a token that it revokes is good for no longer here.
-const BELIEVED: Duration = Duration::from_secs(60);
-/// Answers that are kept. Anybody can show a token that is none.
-const MAX_KEPT: usize = 10_000;
-/// Trusts that are looked at for one that fits.
-const MAX_LOOKED_AT: usize = 10;
+/// How long Keystone's responses are cached. A revoked token is accepted for at most this long.
+const CACHE_TTL: Duration = Duration::from_secs(60);
+/// Maximum number of entries per cache. Unauthenticated callers can present arbitrarily many
+/// invalid tokens.
+const MAX_CACHE_ENTRIES: usize = 10_000;
+/// Maximum number of existing trusts to inspect before a new trust is created.
+const MAX_INSPECTED_TRUSTS: usize = 10;
 
-type Kept<K, V> = Mutex<HashMap<K, (Instant, V)>>;
+type TtlCache<K, V> = Mutex<HashMap<K, (Instant, V)>>;
 
-/// The Keystone of one cloud.
+/// A client for the Keystone service of a cloud.
 pub struct Keystone {
-    /// The user to whom others hand on their rights.
+    /// Credentials of the trustee, the user to whom callers delegate their roles.
     pub(crate) trustee: CloudConfig,
-    /// Sends what comes with a token of its own.
+    /// An unauthenticated client. Each request carries its own token.
     session: OnceCell<AsyncOpenStack>,
     trustee_id: OnceCell<String>,
     /// The last rejection of the trustee's password.
     trustee_rejection: Mutex<Option<Rejection>>,
-    holders: Kept<[u8; 32], Option<Holder>>,
-    trusts: Kept<[u8; 32], String>,
+    identities: TtlCache<[u8; 32], Option<TokenIdentity>>,
+    trusts: TtlCache<[u8; 32], String>,
 }
 
-/// Whose a token is.
+/// The user, project and roles of a validated token.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Holder {
+pub struct TokenIdentity {
     /// The user's name.
     pub user: String,
-    /// And their id.
+    /// The user's ID.
     pub user_id: String,
-    /// The id of the project that the token is for.
+    /// ID of the project that the token is scoped to.
     pub project: String,
-    /// The names of the user's roles there, and their ids.
+    /// The user's roles in the project, as `(name, id)` pairs.
     pub roles: Vec<(String, String)>,
-    /// Whether the project is one of which administrators administer the cloud.
+    /// Whether the project's administrators are also cloud administrators (Keystone's
+    /// `is_admin_project`).
     pub may_administer: bool,
-    /// When the token ends.
+    /// The token's expiry time.
     pub expires: SystemTime,
 }
 
@@ -64,45 +67,47 @@ impl std::fmt::Debug for Keystone {
     }
 }
 
-fn take<K: std::hash::Hash + Eq, V: Clone>(kept: &Kept<K, V>, key: &K) -> Option<V> {
-    let kept = kept.lock().expect("no holder panics");
-    let (since, value) = kept.get(key)?;
-    (since.elapsed() < BELIEVED).then(|| value.clone())
+fn cache_get<K: std::hash::Hash + Eq, V: Clone>(cache: &TtlCache<K, V>, key: &K) -> Option<V> {
+    let cache = cache.lock().expect("lock poisoned");
+    let (since, value) = cache.get(key)?;
+    (since.elapsed() < CACHE_TTL).then(|| value.clone())
 }
 
-fn keep<K: std::hash::Hash + Eq, V>(kept: &Kept<K, V>, key: K, value: V) {
-    let mut kept = kept.lock().expect("no holder panics");
-    if kept.len() >= MAX_KEPT {
-        kept.retain(|_, (since, _)| since.elapsed() < BELIEVED);
+fn cache_insert<K: std::hash::Hash + Eq, V>(cache: &TtlCache<K, V>, key: K, value: V) {
+    let mut cache = cache.lock().expect("lock poisoned");
+    if cache.len() >= MAX_CACHE_ENTRIES {
+        cache.retain(|_, (since, _)| since.elapsed() < CACHE_TTL);
     }
-    if kept.len() < MAX_KEPT {
-        kept.insert(key, (Instant::now(), value));
+    if cache.len() < MAX_CACHE_ENTRIES {
+        cache.insert(key, (Instant::now(), value));
     }
 }
 
 impl Keystone {
-    /// That of an entry of `clouds.yaml`, which has the user to whom others hand on their rights.
+    /// Creates a client from the `clouds.yaml` entry `name`, which holds the trustee's credentials.
     ///
     /// # Errors
-    /// There is no such entry, or it has no user with a password.
-    pub fn of_cloud(name: &str) -> Result<Self, String> {
+    ///
+    /// Fails if the entry does not exist, or lacks `auth_url` or a password.
+    pub fn from_cloud(name: &str) -> Result<Self, String> {
         let found = cloud::configuration(&json!({ "cloud": name }), None);
         let mut trustee = found.map_err(|failure| failure.message)?;
         let auth = trustee.auth.as_ref();
         if !auth.is_some_and(|auth| auth.password.is_some() && auth.auth_url.is_some()) {
             return Err(format!(
-                "the cloud `{name}` needs auth_url, a user and their password: only those can act by a trust"
+                "cloud `{name}` must have `auth_url`, a user and a password, because trusts \
+                 require password authentication"
             ));
         }
-        // Tokens are written nowhere.
+        // Never write tokens to disk.
         trustee.auth_cache = Some(false);
         Ok(Self {
             trustee,
             session: OnceCell::new(),
             trustee_id: OnceCell::new(),
             trustee_rejection: Mutex::default(),
-            holders: Kept::default(),
-            trusts: Kept::default(),
+            identities: TtlCache::default(),
+            trusts: TtlCache::default(),
         })
     }
 
@@ -115,65 +120,70 @@ impl Keystone {
         url.unwrap_or_default()
     }
 
-    /// Whose a token is; `None`: nobody's any more, or it is for no project.
+    /// Validates a token. Returns `None` if the token is invalid, expired or not scoped to a
+    /// project.
     ///
     /// # Errors
-    /// Keystone gives no answer.
-    pub async fn whose(&self, token: &str) -> Result<Option<Holder>, String> {
+    ///
+    /// Fails if Keystone is unreachable or returns an unexpected status.
+    pub async fn validate_token(&self, token: &str) -> Result<Option<TokenIdentity>, String> {
         let key: [u8; 32] = Sha256::digest(token).into();
-        if let Some(known) = take(&self.holders, &key) {
+        if let Some(known) = cache_get(&self.identities, &key) {
             return Ok(known);
         }
         let path = "auth/tokens?nocatalog=1";
-        let (status, body) = self.ask(Method::GET, path, token, None).await?;
+        let (status, body) = self.send(Method::GET, path, token, None).await?;
         let holder = match status {
-            StatusCode::OK => holder(&body["token"]),
+            StatusCode::OK => parse_token(&body["token"]),
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN | StatusCode::NOT_FOUND => None,
-            _ => return Err(refusal(status, &body)),
+            _ => return Err(error_message(status, &body)),
         };
-        keep(&self.holders, key, holder.clone());
+        cache_insert(&self.identities, key, holder.clone());
         Ok(holder)
     }
 
-    /// A trust by which the rights of whoever shows a token are handed on to the trustee. It does not end with the token. There is
-    /// one for each user, project and set of roles.
+    /// Returns the ID of a trust that delegates the token's roles to the trustee, creating the
+    /// trust if necessary.
+    ///
+    /// The trust outlives the token, and is reused for the same user, project and set of roles.
     ///
     /// # Errors
-    /// Keystone refuses it, or gives no answer.
+    ///
+    /// Fails if Keystone rejects the request or is unreachable.
     pub async fn trust(&self, token: &str) -> Result<String, String> {
-        let holder = self.whose(token).await?;
-        let holder = holder.ok_or("the token has ended")?;
+        let holder = self.validate_token(token).await?;
+        let holder = holder.ok_or("the token is invalid or has expired")?;
         let mut roles: Vec<&str> = holder.roles.iter().map(|(_, id)| &**id).collect();
         roles.sort_unstable();
         let key = format!("{} {} {}", holder.user_id, holder.project, roles.join(" "));
         let key: [u8; 32] = Sha256::digest(key).into();
-        if let Some(trust) = take(&self.trusts, &key) {
+        if let Some(trust) = cache_get(&self.trusts, &key) {
             return Ok(trust);
         }
         let trustee = self
             .trustee_id
             .get_or_try_init(|| self.find_trustee())
             .await?;
-        let trust = match self.made(token, &holder, trustee, &roles).await? {
+        let trust = match self.find_trust(token, &holder, trustee, &roles).await? {
             Some(trust) => trust,
-            None => self.make(token, &holder, trustee, &roles).await?,
+            None => self.create_trust(token, &holder, trustee, &roles).await?,
         };
-        keep(&self.trusts, key, trust.clone());
+        cache_insert(&self.trusts, key, trust.clone());
         Ok(trust)
     }
 
-    /// One that was made earlier, for the same.
-    async fn made(
+    /// Finds an existing trust with the same trustor, trustee, project and roles.
+    async fn find_trust(
         &self,
         token: &str,
-        holder: &Holder,
+        holder: &TokenIdentity,
         trustee: &str,
         roles: &[&str],
     ) -> Result<Option<String>, String> {
         let path = format!("OS-TRUST/trusts?trustor_user_id={}", holder.user_id);
-        let (status, body) = self.ask(Method::GET, &path, token, None).await?;
+        let (status, body) = self.send(Method::GET, &path, token, None).await?;
         if status != StatusCode::OK {
-            return Err(refusal(status, &body));
+            return Err(error_message(status, &body));
         }
         let fits = |trust: &&Value| {
             trust["trustee_user_id"] == trustee
@@ -185,24 +195,24 @@ impl Keystone {
         let trusts = body["trusts"].as_array().into_iter().flatten().filter(fits);
         for id in trusts
             .filter_map(|trust| trust["id"].as_str())
-            .take(MAX_LOOKED_AT)
+            .take(MAX_INSPECTED_TRUSTS)
         {
             let path = format!("OS-TRUST/trusts/{id}");
-            let (status, body) = self.ask(Method::GET, &path, token, None).await?;
-            let its = body["trust"]["roles"].as_array().into_iter().flatten();
-            let mut its: Vec<&str> = its.filter_map(|role| role["id"].as_str()).collect();
-            its.sort_unstable();
-            if status == StatusCode::OK && its == roles {
+            let (status, body) = self.send(Method::GET, &path, token, None).await?;
+            let role_ids = body["trust"]["roles"].as_array().into_iter().flatten();
+            let mut role_ids: Vec<&str> = role_ids.filter_map(|role| role["id"].as_str()).collect();
+            role_ids.sort_unstable();
+            if status == StatusCode::OK && role_ids == roles {
                 return Ok(Some(id.to_owned()));
             }
         }
         Ok(None)
     }
 
-    async fn make(
+    async fn create_trust(
         &self,
         token: &str,
-        holder: &Holder,
+        holder: &TokenIdentity,
         trustee: &str,
         roles: &[&str],
     ) -> Result<String, String> {
@@ -216,28 +226,31 @@ impl Keystone {
             "roles": roles,
         }});
         let path = "OS-TRUST/trusts";
-        let (status, body) = self.ask(Method::POST, path, token, Some(&body)).await?;
+        let (status, body) = self.send(Method::POST, path, token, Some(&body)).await?;
         match body["trust"]["id"].as_str() {
             Some(id) if status.is_success() => Ok(id.to_owned()),
-            _ => Err(refusal(status, &body)),
+            _ => Err(error_message(status, &body)),
         }
     }
 
-    /// The id of the trustee: a login tells it.
+    /// Logs in as the trustee to obtain the trustee's user ID.
     async fn find_trustee(&self) -> Result<String, String> {
-        let last_rejection = || self.trustee_rejection.lock().expect("no holder panics");
+        let last_rejection = || self.trustee_rejection.lock().expect("lock poisoned");
         let previous = last_rejection().clone();
         if let Some(rejection) = previous.as_ref().filter(|it| it.is_active(Instant::now())) {
             return Err(rejection.message());
         }
         let auth = serde_json::to_value(&self.trustee.auth).map_err(|error| error.to_string())?;
-        let body = by_password(|field| auth[field].as_str().map(str::to_owned));
-        let asked = self.ask(Method::POST, "auth/tokens", "", Some(&body));
-        let (status, body) = asked.await?;
+        let body = password_login_body(|field| auth[field].as_str().map(str::to_owned));
+        let pending = self.send(Method::POST, "auth/tokens", "", Some(&body));
+        let (status, body) = pending.await?;
         if let Some(id) = body["token"]["user"]["id"].as_str() {
             return Ok(id.to_owned());
         }
-        let reason = format!("the user of --keystone: {}", refusal(status, &body));
+        let reason = format!(
+            "failed to log in as the --keystone user: {}",
+            error_message(status, &body)
+        );
         if status == StatusCode::UNAUTHORIZED {
             let rejection = Rejection::after(previous.as_ref(), reason.clone(), Instant::now());
             *last_rejection() = Some(rejection);
@@ -245,8 +258,9 @@ impl Keystone {
         Err(reason)
     }
 
-    /// Asks as whoever shows a token; empty: as nobody.
-    async fn ask(
+    /// Sends a request authenticated with `token`, or an unauthenticated request if `token` is
+    /// empty.
+    async fn send(
         &self,
         method: Method,
         path: &str,
@@ -256,20 +270,21 @@ impl Keystone {
         let kind = Service::Identity.service_type();
         let connect = async || {
             let mut session = AsyncOpenStack::new_impl(&self.trustee, Auth::None)?;
-            // Nobody else is to be asked as.
+            // After a 401, the SDK must not retry the request with the trustee's credentials.
             session.set_max_auth_retries(0);
             session.discover_service_endpoint(&kind).await?;
             Ok::<_, openstack_sdk::OpenStackError>(session)
         };
         let session = self.session.get_or_try_init(connect).await;
-        let session = session.map_err(|error| told_whole(&error))?;
+        let session = session.map_err(|error| error_chain(&error))?;
         let endpoint = session.get_service_endpoint(&kind, None).await;
-        let endpoint = endpoint.map_err(|error| told_whole(&error))?;
+        let endpoint = endpoint.map_err(|error| error_chain(&error))?;
         let url = endpoint
             .build_request_url(path)
-            .map_err(|error| told_whole(&error))?;
-        let mut shown = HeaderValue::from_str(token).map_err(|_| "this can be no token")?;
-        shown.set_sensitive(true);
+            .map_err(|error| error_chain(&error))?;
+        let mut token_header =
+            HeaderValue::from_str(token).map_err(|_| "the token contains invalid characters")?;
+        token_header.set_sensitive(true);
         let request = http::Request::builder()
             .method(method)
             .uri(url.as_str())
@@ -278,33 +293,34 @@ impl Keystone {
         let request = match token {
             "" => request,
             _ => request
-                .header("X-Auth-Token", shown.clone())
-                .header("X-Subject-Token", shown),
+                .header("X-Auth-Token", token_header.clone())
+                .header("X-Subject-Token", token_header),
         };
         let body = body
             .map(|body| body.to_string().into_bytes())
             .unwrap_or_default();
-        let answer = session.rest_async(request, body).await;
-        let answer = answer.map_err(|error| told_whole(&error))?;
-        let status = StatusCode::from_u16(answer.status().as_u16()).unwrap_or_default();
+        let response = session.rest_async(request, body).await;
+        let response = response.map_err(|error| error_chain(&error))?;
+        let status = StatusCode::from_u16(response.status().as_u16()).unwrap_or_default();
         Ok((
             status,
-            serde_json::from_slice(answer.body()).unwrap_or_default(),
+            serde_json::from_slice(response.body()).unwrap_or_default(),
         ))
     }
 }
 
-fn refusal(status: StatusCode, body: &Value) -> String {
+fn error_message(status: StatusCode, body: &Value) -> String {
     let message = body["error"]["message"].as_str();
     let message = message.unwrap_or("no reason given").trim_end_matches('.');
     format!("Keystone: {status}: {message}")
 }
 
-/// What Keystone says of a token. One that is for no project can't be used here.
-fn holder(token: &Value) -> Option<Holder> {
+/// Parses Keystone's description of a token. Returns `None` if the token is not scoped to a
+/// project.
+fn parse_token(token: &Value) -> Option<TokenIdentity> {
     let text = |value: &Value| value.as_str().map(str::to_owned);
     let roles = token["roles"].as_array().into_iter().flatten();
-    Some(Holder {
+    Some(TokenIdentity {
         user: text(&token["user"]["name"])?,
         user_id: text(&token["user"]["id"])?,
         project: text(&token["project"]["id"])?,
@@ -321,20 +337,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_token_for_a_project_is_somebodys_here() {
+    fn only_project_scoped_tokens_are_accepted() {
         let mut token = json!({
             "user": { "id": "u1", "name": "ann" },
             "project": { "id": "p1", "name": "web" },
             "roles": [{ "id": "r1", "name": "member" }],
             "expires_at": "2030-01-01T00:00:00.000000Z",
         });
-        let found = holder(&token).expect("a holder");
+        let found = parse_token(&token).expect("the token is project-scoped");
         assert_eq!((&*found.user, &*found.project), ("ann", "p1"));
         assert_eq!(found.roles, [("member".to_owned(), "r1".to_owned())]);
         assert!(found.may_administer);
         token["is_admin_project"] = false.into();
-        assert!(!holder(&token).expect("a holder").may_administer);
+        assert!(
+            !parse_token(&token)
+                .expect("the token is project-scoped")
+                .may_administer
+        );
         token["project"] = Value::Null;
-        assert_eq!(holder(&token), None);
+        assert_eq!(parse_token(&token), None);
     }
 }

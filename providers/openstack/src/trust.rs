@@ -1,6 +1,7 @@
-//! Login by a trust: as the user to whom somebody has handed on their rights in a project, with those.
+//! An authentication plugin that logs in as the trustee with a trust-scoped token.
 //!
-//! The client library knows no trusts, and lets others add ways to log in.
+//! The OpenStack SDK does not support trusts, but allows additional authentication methods to be
+//! registered.
 
 use std::collections::HashMap;
 
@@ -14,10 +15,12 @@ use openstack_sdk_auth_core::{
 use secrecy::{ExposeSecret as _, SecretString};
 use serde_json::{Value, json};
 
-/// The library takes only the names of ways that it knows itself. Nobody has added this one.
-const WAY: &str = "v3multifactor";
-/// Where the id of the trust stands in a configuration: of its fields one that no login by password has.
-const TRUST: &str = "scope";
+/// The name under which the plugin is registered. The SDK accepts only method names that it knows,
+/// and no other plugin registers this name.
+const AUTH_METHOD: &str = "v3multifactor";
+/// The configuration field that carries the trust ID. Password authentication does not use this
+/// field.
+const TRUST_FIELD: &str = "scope";
 
 struct TrustLogin;
 
@@ -27,22 +30,26 @@ inventory::submit! {
     AuthPluginRegistration { method: &LOGIN }
 }
 
-/// The configuration of a session by a trust. `trustee`: whom it names, who logs in with a password.
-pub(crate) fn by_trust(trustee: &CloudConfig, trust: &str) -> CloudConfig {
-    // What registers the way to log in is only linked if something refers to it.
+/// Returns the configuration for a trust-scoped session. `trustee` must hold password credentials.
+pub(crate) fn trust_config(trustee: &CloudConfig, trust: &str) -> CloudConfig {
+    // Reference the plugin, so that the linker keeps its registration.
     std::hint::black_box(&LOGIN);
     let mut config = without_scope(trustee);
-    config.auth_type = Some(WAY.to_owned());
+    config.auth_type = Some(AUTH_METHOD.to_owned());
     if let Some(auth) = &mut config.auth {
         auth.scope = Some(trust.to_owned());
     }
     config
 }
 
-/// The same user and secret, without a project, domain, system scope or trust.
+/// Returns `config` with the same user and secret, but without a project, domain, system scope or
+/// trust.
 pub(crate) fn without_scope(config: &CloudConfig) -> CloudConfig {
     let mut config = config.clone();
-    let uses_trust = config.auth_type.take_if(|name| name == WAY).is_some();
+    let uses_trust = config
+        .auth_type
+        .take_if(|name| name == AUTH_METHOD)
+        .is_some();
     if let Some(auth) = &mut config.auth {
         if uses_trust {
             auth.scope = None;
@@ -58,8 +65,8 @@ pub(crate) fn without_scope(config: &CloudConfig) -> CloudConfig {
     config
 }
 
-/// What a login by password says, for no project. `given`: the fields of a configuration.
-pub(crate) fn by_password(given: impl Fn(&str) -> Option<String>) -> Value {
+/// Builds the body of an unscoped password login. `given` looks up a configuration field by name.
+pub(crate) fn password_login_body(given: impl Fn(&str) -> Option<String>) -> Value {
     let mut user = json!({ "password": given("password") });
     match given("user_id") {
         Some(id) => user["id"] = id.into(),
@@ -77,7 +84,7 @@ pub(crate) fn by_password(given: impl Fn(&str) -> Option<String>) -> Value {
 #[async_trait]
 impl OpenStackAuthType for TrustLogin {
     fn get_supported_auth_methods(&self) -> Vec<&'static str> {
-        vec![WAY]
+        vec![AUTH_METHOD]
     }
 
     fn requirements(&self, _hints: Option<&Value>) -> Result<Value, AuthError> {
@@ -85,10 +92,10 @@ impl OpenStackAuthType for TrustLogin {
         let secret = json!({ "type": "string", "format": "password" });
         Ok(json!({
             "type": "object",
-            "required": ["password", TRUST],
+            "required": ["password", TRUST_FIELD],
             "properties": {
                 "password": secret,
-                TRUST: text,
+                TRUST_FIELD: text,
                 "user_id": text,
                 "username": text,
                 "user_domain_id": text,
@@ -110,8 +117,8 @@ impl OpenStackAuthType for TrustLogin {
         _hints: Option<&Value>,
     ) -> Result<Auth, AuthError> {
         let given = |name: &str| Some(values.get(name)?.expose_secret().to_owned());
-        let mut body = by_password(given);
-        body["auth"]["scope"] = json!({ "OS-TRUST:trust": { "id": given(TRUST) } });
+        let mut body = password_login_body(given);
+        body["auth"]["scope"] = json!({ "OS-TRUST:trust": { "id": given(TRUST_FIELD) } });
         let request = client
             .post(identity.join("auth/tokens")?)
             .header(CONTENT_TYPE, "application/json")

@@ -1,6 +1,6 @@
-//! What one provider call is told about its surroundings: who asks, under which lease, and until when.
+//! The context of a provider call: the target instance, the engine's lease and the deadline.
 //!
-//! Knows nothing about Raft, assignments or how a lease is kept.
+//! This module does not depend on Raft, assignments or lease renewal.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,8 @@ use serde_json::Value;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-/// A moment on this machine's clock that counts suspend (CLOCK_BOOTTIME), in milliseconds since boot.
+/// A point in time on `CLOCK_BOOTTIME`, the monotonic clock that keeps running while the machine is
+/// suspended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct BootTime {
@@ -23,10 +24,10 @@ pub struct BootTime {
 }
 
 impl BootTime {
-    /// Later than any moment: no end.
+    /// A deadline that never expires.
     pub const NEVER: Self = Self { boot_ms: u64::MAX };
 
-    /// This moment.
+    /// Returns the current time.
     pub fn now() -> Self {
         let now = clock_gettime(ClockId::Boottime);
         let (seconds, nanos) = (now.tv_sec.unsigned_abs(), now.tv_nsec.unsigned_abs());
@@ -35,7 +36,7 @@ impl BootTime {
         }
     }
 
-    /// The moment `wait` from this one.
+    /// Returns this time plus `wait`, saturating at [`NEVER`](Self::NEVER).
     #[must_use]
     pub fn after(self, wait: Duration) -> Self {
         let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
@@ -44,7 +45,8 @@ impl BootTime {
         }
     }
 
-    /// The moment `wait` before this one; an end that never comes stays so.
+    /// Returns this time minus `wait`, saturating at zero. [`NEVER`](Self::NEVER) is returned
+    /// unchanged.
     #[must_use]
     pub fn before(self, wait: Duration) -> Self {
         let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
@@ -57,135 +59,153 @@ impl BootTime {
         }
     }
 
-    /// How long it is until this moment; zero if it has passed.
+    /// Returns the duration from now until this time, or zero if this time is in the past.
     pub fn remaining(self) -> Duration {
         Duration::from_millis(self.boot_ms.saturating_sub(Self::now().boot_ms))
     }
 
-    /// Whether this moment has passed.
+    /// Returns `true` if the clock has reached this time.
     pub fn has_passed(self) -> bool {
         Self::now() >= self
     }
 }
 
-/// Told as soon as a provider knows the physical id of what it is making, so that a lost call can be found again.
+/// Receives progress updates from a running provider call.
 pub trait Progress: Send + Sync {
-    /// The object being made will be known by this id.
+    /// Reports the physical id of the object being created, so that the object can be found even if
+    /// the call is lost.
     fn physical_id(&self, physical_id: &str);
 
-    /// Whether the call only waits from here on: it needs neither a place among the engine's calls nor a connection.
+    /// Reports whether the call is now only waiting. A waiting call needs no connection and does
+    /// not count against the engine's concurrency limit.
     fn waiting(&self, _waiting: bool) {}
 
-    /// Something that a person should know, although the call may end well.
+    /// Reports a warning for the operator. The call may still succeed.
     fn remark(&self, _remark: &str) {}
 }
 
-/// Told by a provider, at once, of what has happened to instances without a call.
-pub trait Attention: Send + Sync {
-    /// Something has happened to the instance that calls know by this [`CallContext::instance_id`]: it is looked at now, and
-    /// not only at the next observation. Whether anything is wrong with it, that look finds out.
+/// Receives notifications from [`Provider::watch`](crate::Provider::watch) about instances that
+/// changed outside of a provider call.
+pub trait ChangeListener: Send + Sync {
+    /// Requests an immediate refresh of the instance with this [`CallContext::instance_id`], ahead
+    /// of the next periodic drift check. The refresh determines whether the instance has drifted.
     fn look_at(&self, instance_id: &str);
 
-    /// What happens is not noticed, or not all of it. Says why, and what a person can do.
-    fn cannot_watch(&self, why: &str);
+    /// Reports that the provider cannot detect some or all changes. `reason` explains the cause and
+    /// how the operator can fix the problem.
+    fn cannot_watch(&self, reason: &str);
 }
 
-/// What one call is told about its surroundings. Cheap to make: shared parts are shared.
+/// The context of a single provider call. Cheap to construct, because shared data is
+/// reference-counted.
 #[derive(Clone)]
 pub struct CallContext {
-    /// The instance, as text that no other cluster on this host uses too: objects are marked with it.
+    /// The instance id, unique across all clusters on this host. Providers use this id as the
+    /// ownership tag of an object.
     pub instance_id: String,
-    /// The name of the one intended effect, the same over all attempts at it, in no other cluster the same.
+    /// Identifies the intended effect. The key is the same for all retries of an action and is
+    /// unique across clusters.
     pub idempotency_key: String,
-    /// Larger than that of any earlier holder of this instance. 0 for a look that nobody was assigned.
+    /// Greater than the token of every earlier assignment for this instance. 0 for a read without
+    /// an assignment, such as a background refresh.
     pub fencing_token: u64,
-    /// The instance lives on this host and on no other, or the lost call that is looked for was made from here: what this host has no
-    /// record of never began.
+    /// Whether the instance is bound to this host, or the lost call being probed ran on this host.
+    /// If so, an operation that has no record on this host never started.
     pub host_bound: bool,
-    /// The stack's name, for messages and for names that people read.
+    /// The stack name, for messages and human-readable object names.
     pub stack: Arc<str>,
-    /// The resource's name, for the same.
+    /// The resource name, for messages and human-readable object names.
     pub resource: Arc<str>,
-    /// The call must have no effect after this; a provider that waits ends by then.
+    /// The deadline of the call. The call must have no effect after this time, and a waiting
+    /// provider must return by then.
     pub not_after: BootTime,
-    /// The end of the engine's lease as last known. Grows while the engine lives.
+    /// The expiry time of the engine's lease. Advances with every lease renewal.
     pub lease: watch::Receiver<BootTime>,
-    /// Set when the call is no longer wanted. A provider that can, stops.
+    /// Cancelled when the call is no longer needed. Providers should stop early if they can.
     pub cancel: CancellationToken,
-    /// Where the records and locks are that all engines of this host share; see [`default_host_dir`].
+    /// The directory for the records and locks shared by all engines on this host. See
+    /// [`default_host_dir`].
     pub host_dir: Arc<Path>,
-    /// With what the records there are sealed. Clones share their keys; the default seals nothing.
+    /// The keys that encrypt the records in `host_dir`. Clones share their keys. The default value
+    /// disables encryption.
     pub seals: Seals,
-    /// Where what runs elsewhere reaches the cluster, to signal resources: `https://HOST:PORT`.
+    /// The base URL (`https://HOST:PORT`) at which external agents reach the cluster to signal
+    /// resources.
     pub signal_url: Arc<str>,
-    /// What the stack's `providers` say of the one that carries this out, secrets put in; null if they say nothing.
+    /// This provider's configuration from the stack's `providers` section, with secrets resolved.
+    /// Null if the stack has no such configuration.
     pub config: Arc<Value>,
-    /// What `get_resource` is to give for the nested stack that the resource stands for.
+    /// The value that `get_resource` should return if the resource represents a nested stack.
     pub nested_id: Option<String>,
-    /// Told of an early physical id.
+    /// Receives progress updates, such as a physical id that is known before the call returns.
     pub progress: Option<Arc<dyn Progress>>,
 }
 
 impl CallContext {
-    /// Whether an instance id is of another cluster: what carries one of this cluster is some other resource's.
+    /// Returns `true` if `instance_id` was issued by another cluster. An object tagged by this
+    /// cluster belongs to another of its resources and is not an orphan.
     pub fn is_of_another_cluster(&self, instance_id: &str) -> bool {
         let cluster = |id: &str| id.rsplit_once('-').map(|(cluster, _)| cluster.to_owned());
         cluster(instance_id) != cluster(&self.instance_id)
     }
 
-    /// Whether a mark on an object, an instance id or an idempotency key, is of this cluster.
-    pub(crate) fn is_of_this_cluster(&self, mark: &str) -> bool {
+    /// Returns `true` if an ownership tag (an instance id or idempotency key) was issued by this
+    /// cluster.
+    pub(crate) fn is_of_this_cluster(&self, tag: &str) -> bool {
         let cluster = self
             .instance_id
             .rsplit_once('-')
             .map(|(cluster, _)| cluster);
-        let rest = cluster.and_then(|cluster| mark.strip_prefix(cluster));
+        let rest = cluster.and_then(|cluster| tag.strip_prefix(cluster));
         rest.is_some_and(|rest| rest.starts_with('-'))
     }
 
-    /// Whether this cluster was restored from the state of another cluster. A restore appends `.`
-    /// and a number to the cluster id.
+    /// Returns `true` if this cluster was restored from the state of another cluster. A restore
+    /// appends `.` and a number to the cluster id.
     pub(crate) fn has_predecessor(&self) -> bool {
         self.instance_id.contains('.')
     }
 
-    /// Whether an ownership tag is of a cluster from whose state this cluster was restored.
-    pub(crate) fn is_of_predecessor(&self, mark: &str) -> bool {
+    /// Returns `true` if an ownership tag was issued by a cluster from which this cluster was
+    /// restored.
+    pub(crate) fn is_of_predecessor(&self, tag: &str) -> bool {
         let dots = self.instance_id.match_indices('.');
         let mut predecessors = dots.map(|(at, _)| &self.instance_id[..at]);
         predecessors.any(|id| {
-            mark.strip_prefix(id)
+            tag.strip_prefix(id)
                 .is_some_and(|rest| rest.starts_with('-'))
         })
     }
 
-    /// Reports the physical id as soon as it is known.
+    /// Reports the physical id before the call returns, so that the object can be found if the call
+    /// is lost.
     pub fn report_physical_id(&self, physical_id: &str) {
         if let Some(progress) = &self.progress {
             progress.physical_id(physical_id);
         }
     }
 
-    /// Reports whether the call only waits from here on.
+    /// Reports whether the call is now only waiting. See [`Progress::waiting`].
     pub fn report_waiting(&self, waiting: bool) {
         if let Some(progress) = &self.progress {
             progress.waiting(waiting);
         }
     }
 
-    /// Reports what a person should know, although the call may end well.
+    /// Reports a warning for the operator. The call may still succeed.
     pub fn remark(&self, remark: &str) {
         if let Some(progress) = &self.progress {
             progress.remark(remark);
         }
     }
 
-    /// Whether effects are still permitted now: neither the lease nor the call's time is over, and nobody cancelled.
+    /// Returns `true` if the call may still have side effects: the call is not cancelled, and
+    /// neither the lease nor the deadline has expired.
     pub fn may_act(&self) -> bool {
         !self.cancel.is_cancelled() && !self.ends_at().has_passed()
     }
 
-    /// The moment at which effects cease to be permitted, as far as is known now.
+    /// Returns the earlier of the call's deadline and the current lease expiry.
     pub fn ends_at(&self) -> BootTime {
         self.not_after.min(*self.lease.borrow())
     }
@@ -202,24 +222,26 @@ impl fmt::Debug for CallContext {
     }
 }
 
-/// Overrides [`default_host_dir`].
+/// The environment variable that overrides [`default_host_dir`].
 pub const HOST_DIR_VARIABLE: &str = "ANNEAL_HOST_DIR";
 
-/// The directory that all engines of this user on this host share: `$ANNEAL_HOST_DIR`, for root
-/// `/var/lib/anneal/host`, else `$XDG_STATE_HOME/anneal` or `~/.local/state/anneal`.
+/// Returns the directory shared by all engines that this user runs on this host.
+///
+/// Uses `$ANNEAL_HOST_DIR` if set. Otherwise uses `/var/lib/anneal/host` for root, and
+/// `$XDG_STATE_HOME/anneal` or `~/.local/state/anneal` for other users.
 pub fn default_host_dir() -> PathBuf {
-    let given = |name: &str| {
+    let env_path = |name: &str| {
         std::env::var_os(name)
             .filter(|value| !value.is_empty())
             .map(PathBuf::from)
     };
-    if let Some(dir) = given(HOST_DIR_VARIABLE) {
+    if let Some(dir) = env_path(HOST_DIR_VARIABLE) {
         return dir;
     }
     if rustix::process::geteuid().is_root() {
         return PathBuf::from("/var/lib/anneal/host");
     }
-    let state =
-        given("XDG_STATE_HOME").or_else(|| given("HOME").map(|home| home.join(".local/state")));
+    let state = env_path("XDG_STATE_HOME")
+        .or_else(|| env_path("HOME").map(|home| home.join(".local/state")));
     state.unwrap_or_else(std::env::temp_dir).join("anneal")
 }

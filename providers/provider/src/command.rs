@@ -1,11 +1,12 @@
-//! `Anneal::Command`: whatever scripts make, look at, change and delete.
+//! `Anneal::Command`: a resource that is created, read, updated and deleted by user-supplied
+//! commands.
 
-mod act;
+mod actions;
 mod output;
+mod ownership;
 mod schema;
 mod scope;
-mod told;
-mod whose;
+mod spec;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -13,28 +14,31 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use serde_json::Value;
 
-use self::act::physical_id_of;
+use self::actions::physical_id_of;
+use self::ownership::{
+    ObjectOwnership, ReadOutcome, determine_ownership, record_absence, record_owner,
+};
 use self::schema::{on_change, schema};
-use self::told::Told;
-use self::whose::{Sight, Whose, has, seen_absent, whose};
-use crate::call::{Attention, CallContext};
+use self::spec::CommandSpec;
+use crate::call::{CallContext, ChangeListener};
 use crate::companion::Companion;
 use crate::compare::Comparison;
 use crate::failure::Failure;
 use crate::identity::{IdScope, IdScopeRequest, Occupant, OccupantRequest};
 use crate::instance_record::InstanceRecords;
+use crate::log_file::{Logs, LogsRequest, log_read_failure};
 use crate::name::physical_name;
 use crate::path::PropertyPath;
-use crate::printed::{Logs, LogsRequest, unreadable};
 use crate::provider::Provider;
 use crate::read_values::given;
 use crate::request::{
-    ActionKind, Applied, ApplyRequest, Diagnostic, Found, ImportRequest, LookUpRequest, Made,
-    Observed, Plan, PlanRequest, Prior, ReadRequest, Values,
+    ActionKind, Applied, ApplyRequest, Diagnostic, Found, ImportRequest, LookUpRequest,
+    ObjectState, Observed, Plan, PlanRequest, Prior, ReadRequest, Values,
 };
 use crate::schema::{OnChange, TypeSchema};
 
-/// What its creation was told: the commands that read and delete it.
+/// Stores the `CommandSpec` of each create on the host, so that the object can be read and deleted
+/// even if the result of the create is lost.
 const RECORDS: InstanceRecords = InstanceRecords { kind: "commands" };
 
 /// The provider of `Anneal::Command`.
@@ -44,7 +48,7 @@ pub struct CommandProvider {
 }
 
 impl CommandProvider {
-    /// One that runs its commands under guards started from `companion`.
+    /// Creates a provider that runs each command under a guard process started from `companion`.
     pub fn new(companion: Companion) -> Self {
         Self {
             schemas: vec![schema()],
@@ -53,7 +57,7 @@ impl CommandProvider {
     }
 }
 
-/// All that are here.
+/// Returns the providers of this module, for the registry.
 pub(crate) fn providers(companion: &Companion) -> Vec<Arc<dyn Provider>> {
     vec![Arc::new(CommandProvider::new(companion.clone()))]
 }
@@ -70,33 +74,34 @@ impl Provider for CommandProvider {
         properties: &Values,
         unknown: &[PropertyPath],
     ) -> Vec<Diagnostic> {
-        let mut found = self.schemas[0].check(properties, unknown);
+        let mut diagnostics = self.schemas[0].check(properties, unknown);
         for name in ["create", "update", "read", "delete"] {
             let path = PropertyPath::property(name);
             let empty = given(properties, name)
                 .and_then(Value::as_array)
                 .is_some_and(Vec::is_empty);
             if empty && !unknown.contains(&path) {
-                found.push(Diagnostic {
+                diagnostics.push(Diagnostic {
                     path,
-                    message: "at least the program's name is needed".to_owned(),
+                    message: "the list must contain at least the program name".to_owned(),
                 });
             }
         }
-        found
+        diagnostics
     }
 
     async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
         let Some(prior) = request.prior else {
             return Ok(Plan::create());
         };
-        let mut compared = Comparison::new(&request);
-        if let Some(was) = Told::known(prior).and_then(|was| was.made_of) {
+        let mut comparison = Comparison::new(&request);
+        if let Some(previous) = CommandSpec::from_prior(prior).and_then(|previous| previous.made_of)
+        {
             let has_update = given(request.properties, "update").is_some();
             let effect = |name: &str| on_change(name, has_update).unwrap_or(OnChange::InPlace);
-            compared.recorded(&was, &self.schemas[0], request.properties, effect);
+            comparison.recorded(&previous, &self.schemas[0], request.properties, effect);
         }
-        Ok(compared.into_plan())
+        Ok(comparison.into_plan())
     }
 
     async fn apply(
@@ -104,21 +109,26 @@ impl Provider for CommandProvider {
         ctx: &CallContext,
         request: ApplyRequest<'_>,
     ) -> Result<Applied, Failure> {
-        RECORDS.seal_earlier(ctx);
-        output::seal_earlier(ctx);
+        RECORDS.seal_plaintext(ctx);
+        output::seal_plaintext(ctx);
         match request {
             ApplyRequest::Create { properties, .. } => {
-                self.create(ctx, Told::of(properties)?).await
+                self.create(ctx, CommandSpec::parse(properties)?).await
             }
             ApplyRequest::Update {
                 prior, properties, ..
-            } => self.update(ctx, prior, &Told::of(properties)?).await,
-            ApplyRequest::Delete {
-                prior, half_made, ..
             } => {
-                let deleted = self.delete(ctx, prior, half_made).await;
+                self.update(ctx, prior, &CommandSpec::parse(properties)?)
+                    .await
+            }
+            ApplyRequest::Delete {
+                prior,
+                half_made: tainted,
+                ..
+            } => {
+                let deleted = self.delete(ctx, prior, tainted).await;
                 if deleted.is_ok() {
-                    output::forget(ctx);
+                    output::remove(ctx);
                 }
                 deleted
             }
@@ -126,45 +136,47 @@ impl Provider for CommandProvider {
     }
 
     async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
-        RECORDS.seal_earlier(ctx);
-        output::seal_earlier(ctx);
+        RECORDS.seal_plaintext(ctx);
+        output::seal_plaintext(ctx);
         let prior = request.prior;
-        let aimed = request
+        let intended = request
             .aim
             .and_then(|aim| aim.properties)
-            .map(Told::of)
+            .map(CommandSpec::parse)
             .transpose()?;
-        let told = match aimed {
-            None => Told::known_here(ctx, prior)?,
-            aimed => aimed,
+        let spec = match intended {
+            None => CommandSpec::from_prior_or_host(ctx, prior)?,
+            intended => intended,
         };
         let lost_create = request
             .aim
             .is_some_and(|aim| aim.action == ActionKind::Create);
-        // Of what was ever known to be there, its provider's own bytes are kept.
+        // Private data is stored once an object is known to exist, so a create with private data is
+        // not lost.
         let lost_create = lost_create && prior.private.is_empty();
-        let Some(told) = told else {
+        let Some(spec) = spec else {
             if !lost_create {
-                return Err(not_known());
+                return Err(unknown_read_command());
             }
-            return never_begun(ctx).map(|()| Observed::absent());
+            return ensure_never_started(ctx).map(|()| Observed::absent());
         };
-        let Some(printed) = self.look_at(ctx, &told, prior).await? else {
+        let Some(printed) = self.read_attributes(ctx, &spec, prior).await? else {
             if lost_create {
-                seen_absent(ctx)?;
+                record_absence(ctx)?;
             }
             return Ok(Observed::absent());
         };
-        if lost_create && !is_ours(ctx, &told)? {
-            let because = "`read` finds one that this resource has not made".to_owned();
+        if lost_create && !is_ours(ctx, &spec)? {
+            let because = "`read` found an object that this resource did not create".to_owned();
             return Ok(Observed::Absent {
                 because: Some(because),
             });
         }
-        // A lost create cannot be told from a finished one; only an update makes sure, if there is one.
+        // `read` cannot distinguish an interrupted create from a completed create. If the resource
+        // has an `update` command, report a difference so that the update runs.
         let as_aimed = match request.aim.map(|aim| aim.action) {
             None => true,
-            Some(ActionKind::Create) => told.update.is_none(),
+            Some(ActionKind::Create) => spec.update.is_none(),
             Some(ActionKind::Update | ActionKind::Delete) => false,
         };
         let mut attributes = prior.attributes.cloned().unwrap_or_default();
@@ -173,18 +185,18 @@ impl Provider for CommandProvider {
             .map(str::to_owned)
             .or_else(|| physical_id_of(&printed));
         attributes.extend(printed);
-        let told = Told {
-            made_of: told.made_of.filter(|_| as_aimed),
-            ours: told.ours.or(lost_create.then_some(true)),
-            ..told
+        let spec = CommandSpec {
+            made_of: spec.made_of.filter(|_| as_aimed),
+            ours: spec.ours.or(lost_create.then_some(true)),
+            ..spec
         };
         let physical_id = physical_id.unwrap_or_else(|| ctx.idempotency_key.clone());
         if lost_create {
-            has(ctx, &told, &physical_id);
+            record_owner(ctx, &spec, &physical_id);
         }
-        let made = told.made(physical_id, attributes);
+        let object = spec.to_object(physical_id, attributes);
         Ok(Observed::Present(Box::new(Found {
-            made,
+            made: object,
             as_aimed,
             differences: Vec::new(),
         })))
@@ -195,56 +207,57 @@ impl Provider for CommandProvider {
         ctx: &CallContext,
         request: LookUpRequest<'_>,
     ) -> Result<Option<String>, Failure> {
-        let told = match request.properties {
-            Some(properties) => Some(Told::of(properties)?),
-            None => RECORDS.recall(ctx)?,
+        let spec = match request.properties {
+            Some(properties) => Some(CommandSpec::parse(properties)?),
+            None => RECORDS.load(ctx)?,
         };
-        let Some(told) = told else {
-            return never_begun(ctx).map(|()| None);
+        let Some(spec) = spec else {
+            return ensure_never_started(ctx).map(|()| None);
         };
-        let found = self.look_at(ctx, &told, Prior::default()).await?;
-        let Some(printed) = found else {
+        let attributes = self.read_attributes(ctx, &spec, Prior::default()).await?;
+        let Some(printed) = attributes else {
             return Ok(None);
         };
         let id = physical_id_of(&printed).unwrap_or_else(|| ctx.idempotency_key.clone());
-        Ok(is_ours(ctx, &told)?.then_some(id))
+        Ok(is_ours(ctx, &spec)?.then_some(id))
     }
 
-    /// The look is one run of `read`, which is told no physical id if none is known.
+    /// Probes by running `read` once. `ANNEAL_PHYSICAL_ID` is empty if the id is unknown.
     async fn look(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
         self.read(ctx, request).await
     }
 
-    /// Commands leave no marks: it is what `read` finds.
+    /// Treats any object that `read` finds as an orphan, because commands do not tag their objects.
     async fn left_by_another_cluster(
         &self,
         ctx: &CallContext,
         request: LookUpRequest<'_>,
     ) -> Result<Option<String>, Failure> {
-        let told = request.properties.map(Told::of).transpose()?;
-        let Some(told) = told.filter(|told| told.sight().is_some()) else {
+        let spec = request.properties.map(CommandSpec::parse).transpose()?;
+        let Some(spec) = spec.filter(|spec| spec.effective_read().is_some()) else {
             return Ok(None);
         };
-        Ok(match self.see(ctx, &told, Prior::default()).await? {
-            Sight::There(printed) => {
+        Ok(match self.run_read(ctx, &spec, Prior::default()).await? {
+            ReadOutcome::Exists(printed) => {
                 Some(physical_id_of(&printed).unwrap_or_else(|| physical_name(ctx)))
             }
-            // Some tell only after the create that something is there.
-            Sight::Nothing | Sight::Unclear(_) => None,
+            // Some `read` commands only work after `create` has run.
+            ReadOutcome::Absent | ReadOutcome::Inconclusive(_) => None,
         })
     }
 
     fn duplicate_risk(&self, _type_name: &str, properties: &Values) -> Option<String> {
-        let can_see = match Told::of(properties) {
-            Ok(told) => told.sight().is_some(),
-            // Some values are not known yet.
+        let can_read = match CommandSpec::parse(properties) {
+            Ok(spec) => spec.effective_read().is_some(),
+            // Parsing fails while some property values are still unknown.
             Err(_) => properties.contains_key("read"),
         };
-        (!can_see).then(|| "without a `read` command, `create` runs again".to_owned())
+        (!can_read).then(|| "it has no `read` command, so `create` will run again".to_owned())
     }
 
     fn id_scope(&self, request: IdScopeRequest<'_>) -> IdScope {
-        Told::known(request.instance).map_or(IdScope::Type, |told| told.id_scope(request))
+        CommandSpec::from_prior(request.instance)
+            .map_or(IdScope::Type, |spec| spec.id_scope(request))
     }
 
     async fn occupant(
@@ -252,36 +265,41 @@ impl Provider for CommandProvider {
         ctx: &CallContext,
         request: OccupantRequest<'_>,
     ) -> Result<Option<Occupant>, Failure> {
-        let told = Told::of(request.properties)?;
-        if !told.adopt || told.sight().is_none() {
+        let spec = CommandSpec::parse(request.properties)?;
+        if !spec.adopt || spec.effective_read().is_none() {
             return Ok(None);
         }
-        let printed = self.look_at(ctx, &told, Prior::default()).await?;
+        let printed = self.read_attributes(ctx, &spec, Prior::default()).await?;
         let physical_id = printed.and_then(|printed| physical_id_of(&printed));
         Ok(physical_id.map(Occupant::untagged))
     }
 
-    async fn import(&self, ctx: &CallContext, request: ImportRequest<'_>) -> Result<Made, Failure> {
-        let told = Told::of(request.properties)?;
+    async fn import(
+        &self,
+        ctx: &CallContext,
+        request: ImportRequest<'_>,
+    ) -> Result<ObjectState, Failure> {
+        let spec = CommandSpec::parse(request.properties)?;
         let prior = Prior {
             physical_id: Some(request.physical_id),
             ..Prior::default()
         };
-        match self.look_at(ctx, &told, prior).await? {
+        match self.read_attributes(ctx, &spec, prior).await? {
             Some(attributes) => {
-                has(ctx, &told, request.physical_id);
-                Ok(told.made(request.physical_id.to_owned(), attributes))
+                record_owner(ctx, &spec, request.physical_id);
+                Ok(spec.to_object(request.physical_id.to_owned(), attributes))
             }
             None => Err(Failure::refused(format!(
-                "`read` says that {} is not there",
+                "cannot import {}: `read` reports that the object does not exist",
                 request.physical_id
             ))),
         }
     }
 
-    /// Nothing of a command goes on by itself; only what nobody will ask for any more is removed.
-    async fn watch(&self, host_dir: &Path, _attention: &dyn Attention) {
-        output::clear(host_dir);
+    /// Only removes expired log files. Commands do not run in the background, so no watch is
+    /// needed.
+    async fn watch(&self, host_dir: &Path, _attention: &dyn ChangeListener) {
+        output::remove_expired(host_dir);
     }
 
     async fn logs(
@@ -289,31 +307,33 @@ impl Provider for CommandProvider {
         ctx: &CallContext,
         request: LogsRequest<'_>,
     ) -> Result<Option<Logs>, Failure> {
-        output::read(ctx, request).map_err(unreadable)
+        output::read(ctx, request).map_err(log_read_failure)
     }
 }
 
-/// Of what this host has no record: a create writes that before its command runs.
-fn never_begun(ctx: &CallContext) -> Result<(), Failure> {
+/// Checks that a create without a host record never started. A create writes the record before
+/// running the command, so this is certain only for a host-bound call.
+fn ensure_never_started(ctx: &CallContext) -> Result<(), Failure> {
     if ctx.host_bound {
         Ok(())
     } else {
-        Err(not_known())
+        Err(unknown_read_command())
     }
 }
 
-/// Whether a lost create has made what `read` finds.
-fn is_ours(ctx: &CallContext, told: &Told) -> Result<bool, Failure> {
-    match whose(ctx, told)? {
-        Whose::Ours => Ok(true),
-        Whose::Others => Ok(false),
-        Whose::NotKnown => Err(Failure::cannot_tell(
-            "`read` finds it, and nobody knows whether it was there before the create that was lost: say whether it is \
-             this resource's (`anneal resource resolve`)",
+/// Returns `true` if the object found by `read` belongs to the lost create. Fails if the owner
+/// cannot be determined.
+fn is_ours(ctx: &CallContext, spec: &CommandSpec) -> Result<bool, Failure> {
+    match determine_ownership(ctx, spec)? {
+        ObjectOwnership::Ours => Ok(true),
+        ObjectOwnership::Foreign => Ok(false),
+        ObjectOwnership::Unknown => Err(Failure::cannot_tell(
+            "`read` found an object, but it may have existed before the interrupted create; \
+             run `anneal resource resolve` to specify whether it belongs to this resource",
         )),
     }
 }
 
-fn not_known() -> Failure {
-    Failure::cannot_tell("the command that reads it is not known")
+fn unknown_read_command() -> Failure {
+    Failure::cannot_tell("cannot read the object: its `read` command is not known")
 }

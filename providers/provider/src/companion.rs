@@ -1,19 +1,20 @@
-//! The program that carries the guard of commands and the supervisor of processes.
+//! Entry points for the command guard and the process supervisor.
 //!
-//! Both must outlive a frozen or killed engine, so they are processes of their own: this program again,
-//! in a hidden mode.
+//! Both must keep running when the engine is frozen or killed, so they run as separate processes.
+//! The engine starts them by re-executing its own binary with a hidden subcommand.
 
 use std::path::PathBuf;
 
-/// Where the guard and the supervisor are to be started from.
+/// The executable that provides the command guard and the process supervisor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Companion {
-    /// A program that calls [`companion_main`](crate::companion_main) first thing.
+    /// Path of a program that calls [`companion_main`] at the start of `main`.
     pub program: PathBuf,
 }
 
 impl Companion {
-    /// This very program, also after its file was replaced by a newer one.
+    /// Returns the running executable. The path stays valid even if an upgrade replaces the binary
+    /// on disk.
     pub fn this_program() -> Self {
         Self {
             program: PathBuf::from("/proc/self/exe"),
@@ -21,17 +22,18 @@ impl Companion {
     }
 }
 
-/// By which the engine itself would show others who it is. What runs for a stack is somebody else.
-const CREDENTIALS: [&str; 4] = [
+/// Environment variables that hold the engine's own credentials. Commands that run for a stack must
+/// not inherit them.
+const CREDENTIAL_VARIABLES: [&str; 4] = [
     "ANNEAL_TOKEN",
     "ANNEAL_TOKEN_FILE",
     "ANNEAL_TLS_CERT",
     "ANNEAL_TLS_KEY",
 ];
 
-/// Keeps the engine's own credentials from a process and all that it starts.
+/// Removes the engine's credentials from the environment of `command` and its descendants.
 pub fn without_credentials(command: &mut tokio::process::Command) -> &mut tokio::process::Command {
-    for name in CREDENTIALS {
+    for name in CREDENTIAL_VARIABLES {
         command.env_remove(name);
     }
     command

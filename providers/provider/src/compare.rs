@@ -1,4 +1,4 @@
-//! From properties compared one by one to a plan.
+//! Builds a plan by comparing previous and desired properties.
 
 use std::collections::BTreeMap;
 
@@ -11,36 +11,44 @@ use crate::read_values::digest;
 use crate::request::{Plan, PlanRequest, PlannedAction, Values};
 use crate::schema::{OnChange, TypeSchema};
 
-/// The digests of the properties that something was made of, by name: small, and telling no secret.
+/// Digests of the last applied properties, by property name. Digests keep the stored state small
+/// and do not reveal secret values.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Recorded(BTreeMap<String, String>);
+pub struct PropertyDigests(BTreeMap<String, String>);
 
-impl Recorded {
-    /// Records properties; one that is null is not there.
+impl PropertyDigests {
+    /// Computes the digest of each property. Null properties are treated as unset.
     pub fn of(properties: &Values) -> Self {
-        let there = properties.iter().filter(|(_, value)| !value.is_null());
+        let non_null = properties.iter().filter(|(_, value)| !value.is_null());
         Self(
-            there
+            non_null
                 .map(|(name, value)| (name.clone(), value_digest(value)))
                 .collect(),
         )
     }
 
-    /// Which properties are not what was recorded. To write out a default changes nothing.
+    /// Returns the properties that differ from the recorded digests. Setting a property to its
+    /// default value is not a change.
     pub fn changed(&self, schema: &TypeSchema, properties: &Values) -> Vec<PropertyPath> {
         self.changed_to(schema, &Self::of(properties))
     }
 
-    /// Which of the changed properties ask for a replacement.
-    pub(crate) fn replaced(&self, schema: &TypeSchema, properties: &Values) -> Vec<PropertyPath> {
+    /// Returns the changed properties that force a replacement.
+    pub(crate) fn changes_forcing_replacement(
+        &self,
+        schema: &TypeSchema,
+        properties: &Values,
+    ) -> Vec<PropertyPath> {
         let mut changed = self.changed(schema, properties);
-        changed
-            .retain(|path| schema.change_of(path.top().unwrap_or_default()) == OnChange::Replace);
+        changed.retain(|path| {
+            schema.effect_of_change(path.top().unwrap_or_default()) == OnChange::Replace
+        });
         changed
     }
 
-    /// The same as `changed`, against what was recorded of other properties.
+    /// Returns the properties whose digests differ between `self` and `now`, taking defaults into
+    /// account.
     pub(crate) fn changed_to(&self, schema: &TypeSchema, now: &Self) -> Vec<PropertyPath> {
         let names: std::collections::BTreeSet<&String> =
             self.0.keys().chain(now.0.keys()).collect();
@@ -65,7 +73,7 @@ fn value_digest(value: &Value) -> String {
     digest(canonical(value).to_string().as_bytes())
 }
 
-/// The same value with the keys of all maps in order.
+/// Returns a copy of `value` with all map keys sorted, recursively.
 fn canonical(value: &Value) -> Value {
     match value {
         Value::Object(entries) => {
@@ -82,7 +90,7 @@ fn canonical(value: &Value) -> Value {
     }
 }
 
-/// Gathers which properties differ, and what that asks for.
+/// Collects the changed properties and whether each change forces a replacement.
 pub(crate) struct Comparison<'a> {
     unknown: &'a [PropertyPath],
     changed: Vec<PropertyPath>,
@@ -90,7 +98,7 @@ pub(crate) struct Comparison<'a> {
 }
 
 impl<'a> Comparison<'a> {
-    /// Starts with what is not known yet, which may turn out to be a change.
+    /// Starts a comparison. Properties with unknown values count as changed.
     pub(crate) fn new(request: &PlanRequest<'a>) -> Self {
         Self {
             unknown: request.unknown,
@@ -99,7 +107,7 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// Compares one property, unless its value is not known yet.
+    /// Compares a single property. Skips the property if its value is not known yet.
     pub(crate) fn property(
         &mut self,
         name: &str,
@@ -121,15 +129,15 @@ impl<'a> Comparison<'a> {
         Ok(())
     }
 
-    /// Compares all properties with those that were recorded.
+    /// Compares all properties with the recorded digests.
     pub(crate) fn recorded(
         &mut self,
-        was: &Recorded,
+        previous: &PropertyDigests,
         schema: &TypeSchema,
         properties: &Values,
         on_change: impl Fn(&str) -> OnChange,
     ) {
-        for path in was.changed(schema, properties) {
+        for path in previous.changed(schema, properties) {
             if self.unknown.iter().any(|unknown| path.covers(unknown)) {
                 continue;
             }
@@ -140,7 +148,7 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// The plan for an instance that is there.
+    /// Returns the plan for an existing instance: replace, update or no change.
     pub(crate) fn into_plan(self) -> Plan {
         let action = match (self.replaced.is_empty(), self.changed.is_empty()) {
             (false, _) => PlannedAction::Replace {
@@ -159,7 +167,7 @@ impl<'a> Comparison<'a> {
 }
 
 impl Plan {
-    /// It would be made; its attributes are not known before.
+    /// Returns a plan to create the object, with all attributes unknown.
     pub fn create() -> Self {
         Self {
             action: PlannedAction::Create,

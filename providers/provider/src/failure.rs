@@ -1,97 +1,104 @@
-//! How a provider call ends badly.
+//! Errors returned by provider calls.
 //!
-//! Says what is known about the outside world afterwards; what to do about it is not decided here.
+//! A failure describes the error and its possible side effects. The engine decides how to react.
 
 use std::fmt;
 use std::time::Duration;
 
-use crate::request::Made;
+use crate::request::ObjectState;
 
-/// What kind of error it was, which sets how soon and how often it is worth another attempt.
+/// The category of a failure, which determines the retry delay and the number of attempts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FailureClass {
-    /// Likely to pass by itself.
+    /// A temporary error. A retry is likely to succeed.
     Transient,
-    /// The outside world asks for fewer or later calls.
+    /// The external system reported a rate limit or an exceeded quota.
     Quota,
-    /// Will not pass until something is changed.
+    /// Retries will keep failing until the configuration or the environment changes.
     Permanent,
-    /// Ended by us: the call was cancelled, or the engine's lease or the call's time was over.
+    /// Anneal stopped the call: the call was cancelled, or the lease or the deadline expired.
     Aborted,
 }
 
-/// What is known of the outside world after the failure.
+/// The side effects that a failed call may have had on the external system.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Verdict {
-    /// Certain that the call had no effect that remains, and that none will come.
+pub enum FailureEffect {
+    /// The call certainly had no lasting effect and will have none later.
     NothingDone,
-    /// The action has ended and can have no later effect, but it failed and may have left something behind,
-    /// which can be deleted with what is given here.
-    LeftBehind(Box<Made>),
-    /// Nobody can tell whether it had an effect, or will yet have one. It must be looked at.
+    /// The action has ended and can have no later effect, but may have left a partially created
+    /// object. Holds the state needed to delete that object.
+    LeftBehind(Box<ObjectState>),
+    /// The call may have taken effect, or may still take effect. The instance must be probed.
     Unknown,
-    /// Of a look: there is no way to find out, however often it is tried. A person must say what is there.
+    /// A read or probe cannot determine the object's state, and retrying will not help. An operator
+    /// must resolve the resource.
     CannotTell,
 }
 
-/// A provider call that did not end well.
+/// The error of a failed provider call.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Failure {
-    /// What kind of error it was.
+    /// The category of the error.
     pub class: FailureClass,
-    /// What is known of the outside world now.
-    pub verdict: Verdict,
-    /// The provider's words, without the values of secret properties. Bounded by [`MESSAGE_MAX_BYTES`].
+    /// The side effects that the call may have had.
+    pub verdict: FailureEffect,
+    /// The error message, at most [`MESSAGE_MAX_BYTES`] long. Must not contain the values of secret
+    /// properties.
     pub message: String,
-    /// When the outside world said that another attempt is welcome, up to an hour from then.
+    /// The retry delay requested by the external system, capped at one hour.
     pub retry_after: Option<Duration>,
 }
 
-/// A message is kept in replicated state, once per failed resource; beyond this it is cut in the middle.
+/// Maximum length of a failure message. Each failed resource stores a message in replicated state,
+/// so longer messages are truncated in the middle.
 pub const MESSAGE_MAX_BYTES: usize = 4 * 1024;
 
-/// An outside world that asks for more is asked again after an hour all the same: a slip of its operator must not keep a
-/// resource from being made for a year.
-pub(crate) const LONGEST_WAIT: Duration = Duration::from_secs(60 * 60);
+/// Upper bound on a requested retry delay, so that a misconfigured server cannot block a resource
+/// indefinitely.
+pub(crate) const RETRY_AFTER_MAX: Duration = Duration::from_secs(60 * 60);
 
 impl Failure {
-    /// A failure that is certain to have come before any effect.
+    /// Creates a failure for a call that certainly had no effect.
     pub fn nothing_done(class: FailureClass, message: impl Into<String>) -> Self {
-        Self::new(class, Verdict::NothingDone, message)
+        Self::new(class, FailureEffect::NothingDone, message)
     }
 
-    /// A failure after which nobody knows.
-    pub fn no_verdict(class: FailureClass, message: impl Into<String>) -> Self {
-        Self::new(class, Verdict::Unknown, message)
+    /// Creates a failure for a call that may or may not have taken effect.
+    pub fn unknown_outcome(class: FailureClass, message: impl Into<String>) -> Self {
+        Self::new(class, FailureEffect::Unknown, message)
     }
 
-    /// A failure that may have left something behind.
-    pub fn left_behind(class: FailureClass, made: Made, message: impl Into<String>) -> Self {
-        Self::new(class, Verdict::LeftBehind(Box::new(made)), message)
+    /// Creates a failure for a call that may have left a partially created object.
+    pub fn left_behind(
+        class: FailureClass,
+        object: ObjectState,
+        message: impl Into<String>,
+    ) -> Self {
+        Self::new(class, FailureEffect::LeftBehind(Box::new(object)), message)
     }
 
-    /// Shorthand for the commonest one: wrong input, found before anything was done.
+    /// Creates a permanent failure without side effects, typically for invalid input.
     pub fn refused(message: impl Into<String>) -> Self {
         Self::nothing_done(FailureClass::Permanent, message)
     }
 
-    /// A look that can't find out what is there, and never will.
+    /// Creates a failure for a read or probe that can never determine the object's state.
     pub fn cannot_tell(message: impl Into<String>) -> Self {
-        Self::new(FailureClass::Permanent, Verdict::CannotTell, message)
+        Self::new(FailureClass::Permanent, FailureEffect::CannotTell, message)
     }
 
-    /// The same failure, with the time that the outside world asked to wait, up to an hour.
+    /// Sets the retry delay requested by the external system, capped at one hour.
     #[must_use]
     pub fn after(mut self, wait: Option<Duration>) -> Self {
-        self.retry_after = wait.map(|wait| wait.min(LONGEST_WAIT));
+        self.retry_after = wait.map(|wait| wait.min(RETRY_AFTER_MAX));
         self
     }
 
-    fn new(class: FailureClass, verdict: Verdict, message: impl Into<String>) -> Self {
+    fn new(class: FailureClass, verdict: FailureEffect, message: impl Into<String>) -> Self {
         Self {
             class,
             verdict,
-            message: bounded(message.into()),
+            message: truncate_message(message.into()),
             retry_after: None,
         }
     }
@@ -105,14 +112,15 @@ impl fmt::Display for Failure {
 
 impl std::error::Error for Failure {}
 
-/// The system's own errors may pass by themselves, and say nothing of what was done before them.
+/// Treats an I/O error as transient with an unknown outcome, because earlier steps of the call may
+/// have taken effect.
 impl From<std::io::Error> for Failure {
     fn from(error: std::io::Error) -> Self {
-        Self::no_verdict(FailureClass::Transient, error.to_string())
+        Self::unknown_outcome(FailureClass::Transient, error.to_string())
     }
 }
 
-fn bounded(message: String) -> String {
+fn truncate_message(message: String) -> String {
     if message.len() <= MESSAGE_MAX_BYTES {
         return message;
     }
@@ -127,13 +135,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_outside_world_can_ask_for_more_than_an_hour() {
+    fn retry_after_is_capped_at_one_hour() {
         let failure = Failure::refused("later").after(Some(Duration::from_secs(31_536_000)));
-        assert_eq!(failure.retry_after, Some(LONGEST_WAIT));
+        assert_eq!(failure.retry_after, Some(RETRY_AFTER_MAX));
     }
 
     #[test]
-    fn a_long_message_keeps_its_ends_and_its_bound() {
+    fn long_message_is_truncated_in_the_middle() {
         let failure = Failure::refused(format!("start{}end", "ä".repeat(MESSAGE_MAX_BYTES)));
         assert!(failure.message.len() <= MESSAGE_MAX_BYTES);
         assert!(failure.message.starts_with("start") && failure.message.ends_with("end"));

@@ -1,18 +1,18 @@
-//! `Anneal::File` and `Anneal::Directory`: named objects on a host's disk.
+//! `Anneal::File` and `Anneal::Directory`: files and directories on the engine's host.
 
 mod accounts;
 mod directory;
 mod excerpt;
 mod file;
-mod mark;
+mod fs_util;
+mod inspect;
+mod install;
 mod mount;
 mod named;
 mod object;
 mod occupant;
-mod place;
-mod put;
 mod read;
-mod seen;
+mod tag;
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ pub type FileProvider = NamedProvider<File>;
 /// The provider of `Anneal::Directory`.
 pub type DirectoryProvider = NamedProvider<Directory>;
 
-/// All that are here.
+/// Returns the providers of this module, for the registry.
 pub(crate) fn providers() -> Vec<Arc<dyn Provider>> {
     vec![
         Arc::new(FileProvider::default()),

@@ -1,12 +1,13 @@
-//! The guard: a small process between an engine and a command that it runs.
+//! The guard: a small process that runs a command on behalf of an engine.
 //!
-//! It holds a host-wide lock on the instance and a pipe to the engine, checks the lease just before the
-//! command starts, and ends all of the command's process group when the command is done, when its time is
-//! over, when the pipe closes (the engine is gone), or when the last lease end that it was told of passes,
-//! even if the engine is frozen. It knows nothing about resources.
+//! The guard holds a host-wide lock on the instance and checks the lease just before starting the
+//! command. The guard kills the command's process group when the command exits or times out, when
+//! the pipe to the engine closes, or when the last reported lease expires. This works even if the
+//! engine is frozen. The guard has no knowledge of resources.
 //!
-//! The engine writes one [`Order`] as a line of JSON to the guard's input, then a [`Renewal`] whenever its
-//! lease grows; the guard writes one [`Report`] to its output and ends.
+//! The engine writes a [`GuardRequest`] to the guard's stdin as a line of JSON, followed by a
+//! [`LeaseRenewal`] for each lease extension. The guard writes a single [`GuardReport`] to stdout
+//! and exits.
 
 mod engine_side;
 mod output;
@@ -20,25 +21,26 @@ use serde::{Deserialize, Serialize};
 
 use crate::call::BootTime;
 
-pub(crate) use engine_side::{Ended, Guarded, run};
+pub(crate) use engine_side::{CommandExit, GuardedCommand, run};
 pub(crate) use start::{start_arguments, start_main};
 pub(crate) use watch::guard_main;
 
-/// The hidden first argument that makes this program a guard.
-pub(crate) const GUARD_WORD: &str = "guard";
-/// The hidden first argument of the step between guard and command.
-pub(crate) const START_WORD: &str = "guard-start";
-/// So much of the end of a command's output is kept, per stream. A line that is longer carries no attributes.
+/// The hidden subcommand that runs the guard.
+pub(crate) const GUARD_SUBCOMMAND: &str = "guard";
+/// The hidden subcommand that checks the lease and then executes the command.
+pub(crate) const START_SUBCOMMAND: &str = "guard-start";
+/// Number of trailing output bytes retained per stream. A longer last line is not parsed as
+/// attributes.
 pub(crate) const OUTPUT_MAX_BYTES: usize = 1024 * 1024;
-/// So much of the end of a command's error output is told when it fails.
+/// Number of trailing stderr bytes included in the failure message.
 pub(crate) const ERROR_TAIL_BYTES: usize = 2 * 1024;
-/// The file with the output of an instance's commands is cut when it is longer.
+/// Size above which an instance's command log is truncated.
 pub(crate) const LOG_MAX_BYTES: u64 = 1024 * 1024;
 
-/// What the guard is to run.
+/// The command that the guard should run, with its deadlines and log settings.
 #[derive(Debug, Serialize, Deserialize)]
-struct Order {
-    /// What nobody else of this host may hold meanwhile. None for what only looks.
+struct GuardRequest {
+    /// The lock file to hold while the command runs. `None` for background reads and health checks.
     lock: Option<PathBuf>,
     lease_end: BootTime,
     not_after: BootTime,
@@ -46,58 +48,59 @@ struct Order {
     program: Vec<String>,
     environment: Vec<(String, String)>,
     working_directory: Option<PathBuf>,
-    /// The file that keeps the end of what it prints.
+    /// The log file for the command's output.
     #[serde(default)]
     log: Option<PathBuf>,
-    /// It is sealed with this.
+    /// The key that encrypts the log.
     #[serde(default)]
     log_key: Option<WriteKey>,
 }
 
-/// A process that a command had left in the background, and that was ended with it.
+/// A process that the command left running in the background and that the guard killed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Left {
+pub(crate) struct BackgroundProcess {
     pub(crate) pid: i32,
-    /// The kernel's name for it. Its arguments may hold secrets.
+    /// The process name from `/proc`. The arguments are omitted because they may contain secrets.
     pub(crate) name: String,
 }
 
-/// The lease has grown.
+/// Notifies the guard that the engine's lease was extended.
 #[derive(Debug, Serialize, Deserialize)]
-struct Renewal {
+struct LeaseRenewal {
     lease_end: BootTime,
 }
 
-/// How it went.
+/// The outcome that the guard reports to the engine.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-enum Report {
-    /// The command was not started. `busy` if that is because another guard holds the instance.
+enum GuardReport {
+    /// The command did not start. `busy` is set if another guard holds the instance lock.
     NotStarted { busy: bool, message: String },
-    /// The lease ended: nothing was started if `before`, else what ran was killed.
+    /// The lease expired. If `before` is set, the command never started. Otherwise the guard killed
+    /// the command.
     LeaseOver { before: bool },
-    /// The command has ended, and its process group with it.
+    /// The command has terminated, and the guard has killed the rest of its process group.
     Ended {
-        how: HowEnded,
+        how: Termination,
         last_line: Option<String>,
         error_tail: String,
         #[serde(default)]
-        left: Vec<Left>,
+        left: Vec<BackgroundProcess>,
     },
-    /// The command should have ended, and runs on: another user's process, which may not be killed. The instance stays locked
-    /// until it ends.
+    /// The guard cannot kill the process, because the process belongs to another user. The instance
+    /// stays locked until the process exits.
     RunsOn { pid: i32 },
 }
 
-/// How a command ended.
+/// The way in which a command terminated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum HowEnded {
-    /// By itself, with this exit code.
+pub(crate) enum Termination {
+    /// The command exited with this code.
     Exited(i32),
-    /// By this signal.
+    /// The command was killed by this signal.
     Signalled(i32),
-    /// By the guard, because its time was over.
+    /// The guard killed the command after its timeout.
     TimedOut {
-        /// How long it ran.
+        /// The time for which the command ran.
         after_ms: u64,
     },
 }
@@ -107,10 +110,10 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::hostile::spoilt;
+    use crate::hostile::corrupted;
 
-    fn order() -> Order {
-        Order {
+    fn sample_request() -> GuardRequest {
+        GuardRequest {
             lock: Some("/run/lock".into()),
             lease_end: BootTime { boot_ms: 5_000 },
             not_after: BootTime::NEVER,
@@ -123,18 +126,18 @@ mod tests {
         }
     }
 
-    fn reports() -> Vec<Report> {
+    fn sample_reports() -> Vec<GuardReport> {
         vec![
-            Report::NotStarted {
+            GuardReport::NotStarted {
                 busy: true,
                 message: "é".to_owned(),
             },
-            Report::LeaseOver { before: false },
-            Report::Ended {
-                how: HowEnded::Exited(i32::MIN),
+            GuardReport::LeaseOver { before: false },
+            GuardReport::Ended {
+                how: Termination::Exited(i32::MIN),
                 last_line: Some("{\"a\": 1}".to_owned()),
                 error_tail: "\u{0}".to_owned(),
-                left: vec![Left {
+                left: vec![BackgroundProcess {
                     pid: 7,
                     name: "é".to_owned(),
                 }],
@@ -142,26 +145,26 @@ mod tests {
         ]
     }
 
-    fn written(value: &impl Serialize) -> Vec<u8> {
+    fn to_json(value: &impl Serialize) -> Vec<u8> {
         serde_json::to_vec(value).unwrap()
     }
 
     proptest! {
         #[test]
-        fn spoilt_orders_and_renewals_are_refused_or_read_the_same_again(bytes in spoilt(written(&order()))) {
-            if let Ok(order) = serde_json::from_slice::<Order>(&bytes) {
-                let again: Order = serde_json::from_slice(&written(&order)).unwrap();
+        fn corrupted_requests_are_rejected_or_round_trip(bytes in corrupted(to_json(&sample_request()))) {
+            if let Ok(order) = serde_json::from_slice::<GuardRequest>(&bytes) {
+                let again: GuardRequest = serde_json::from_slice(&to_json(&order)).unwrap();
                 prop_assert_eq!(format!("{order:?}"), format!("{again:?}"));
             }
-            let _ = serde_json::from_slice::<Renewal>(&bytes);
+            let _ = serde_json::from_slice::<LeaseRenewal>(&bytes);
         }
 
         #[test]
-        fn spoilt_reports_are_refused_or_read_the_same_again(
-            bytes in prop::sample::select(reports()).prop_flat_map(|report| spoilt(written(&report))),
+        fn corrupted_reports_are_rejected_or_round_trip(
+            bytes in prop::sample::select(sample_reports()).prop_flat_map(|report| corrupted(to_json(&report))),
         ) {
-            if let Ok(report) = serde_json::from_slice::<Report>(&bytes) {
-                prop_assert_eq!(serde_json::from_slice::<Report>(&written(&report)).unwrap(), report);
+            if let Ok(report) = serde_json::from_slice::<GuardReport>(&bytes) {
+                prop_assert_eq!(serde_json::from_slice::<GuardReport>(&to_json(&report)).unwrap(), report);
             }
         }
     }

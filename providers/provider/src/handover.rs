@@ -18,8 +18,9 @@ pub struct HandoverRequest<'a> {
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub enum HandoverStep<'a> {
-    /// The successor is about to be created: free the attachments that it needs. An error fails the
-    /// create. A rollback also sends this step with the roles swapped, and ignores an error.
+    /// The successor is about to be created, so release the attachments that the successor needs.
+    /// An error fails the create. A rollback also sends this step with the roles swapped, and
+    /// ignores an error.
     Release {
         /// The properties of the successor.
         successor: &'a Values,

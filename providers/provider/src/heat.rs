@@ -1,4 +1,5 @@
-//! Heat's own types that need no cloud. None of them has an outside: nothing to look at, nothing to lose.
+//! The built-in Heat types that need no cloud. These types have no external object, so they cannot
+//! drift or leak.
 
 mod config;
 mod delay;
@@ -34,12 +35,12 @@ use crate::failure::Failure;
 use crate::name::physical_name;
 use crate::provider::Provider;
 use crate::request::{
-    ActionKind, Applied, ApplyRequest, Found, ImportRequest, Made, Observed, Prior, ReadRequest,
-    Values,
+    ActionKind, Applied, ApplyRequest, Found, ImportRequest, ObjectState, Observed, Prior,
+    ReadRequest, Values,
 };
 use crate::schema::{Capabilities, TypeSchema, When};
 
-/// All that are here.
+/// Returns the providers of this module, for the registry.
 pub(crate) fn providers() -> Vec<Arc<dyn Provider>> {
     vec![
         Arc::new(NoneProvider::default()),
@@ -56,77 +57,83 @@ pub(crate) fn providers() -> Vec<Arc<dyn Provider>> {
     ]
 }
 
-/// The id of what has no outside: the one that it has, or else its physical name.
+/// Returns the instance's existing physical id, or its generated physical name if the instance is
+/// new.
 fn id_of(ctx: &CallContext, prior: Option<Prior<'_>>) -> String {
     let known = prior.and_then(|prior| prior.physical_id);
     known.map_or_else(|| physical_name(ctx), str::to_owned)
 }
 
-/// The id of what was made elsewhere: the one that it had there. Who knows none says the resource's name.
-fn id_elsewhere(ctx: &CallContext, request: &ImportRequest<'_>) -> String {
+/// Returns the physical id for an imported resource. A request that passes the resource name has no
+/// previous id, so a name is generated.
+fn imported_id(ctx: &CallContext, request: &ImportRequest<'_>) -> String {
     match *request.physical_id == *ctx.resource {
         true => physical_name(ctx),
         false => request.physical_id.to_owned(),
     }
 }
 
-/// Takes over what is made at once, and has nothing but its properties: it is made here, with the id that it had.
-async fn made_elsewhere(
+/// Imports a resource whose state is derived only from its properties, by running a create and
+/// keeping the previous physical id.
+async fn import_by_create(
     provider: &dyn Provider,
     ctx: &CallContext,
     request: ImportRequest<'_>,
-) -> Result<Made, Failure> {
+) -> Result<ObjectState, Failure> {
     let create = ApplyRequest::Create {
         type_name: request.type_name,
         properties: request.properties,
     };
     match provider.apply(ctx, create).await? {
-        Applied::Done(made) => Ok(Made {
-            physical_id: id_elsewhere(ctx, &request),
-            ..made
+        Applied::Done(object) => Ok(ObjectState {
+            physical_id: imported_id(ctx, &request),
+            ..object
         }),
-        _ => Err(Failure::refused("it is not made at once")),
+        _ => Err(Failure::refused(
+            "cannot import the resource: its create did not complete immediately",
+        )),
     }
 }
 
-/// What follows for a type from having no outside.
-fn without_outside(schema: &mut TypeSchema) {
+/// Sets the capabilities of a type that has no external object.
+fn mark_internal(schema: &mut TypeSchema) {
     schema.capabilities = Capabilities {
         honours_keys: When::Always,
         derived_id: true,
         cancellable: true,
         ..Capabilities::plain()
     };
-    // Nothing can be left half-done where nothing is done.
+    // Cancelling is safe, because these types have no side effects.
     schema.cancels_safely = true;
     schema.has_no_outside = true;
 }
 
-/// What has no outside is there as it was last reported; only a lost update may or may not have been it.
-fn as_reported(request: ReadRequest<'_>, reference_id: Option<String>) -> Observed {
+/// Reads a resource without an external object by returning its last reported state. After a lost
+/// update or delete, that state is reported as not matching.
+fn last_reported_state(request: ReadRequest<'_>, reference_id: Option<String>) -> Observed {
     let prior = request.prior;
     let Some(physical_id) = prior.physical_id else {
         return Observed::absent();
     };
-    let made = Made {
+    let object = ObjectState {
         physical_id: physical_id.to_owned(),
         reference_id,
         attributes: prior.attributes.cloned().unwrap_or_default(),
         private: bytes::Bytes::copy_from_slice(prior.private),
-        ..Made::default()
+        ..ObjectState::default()
     };
     let as_aimed = request
         .aim
         .is_none_or(|aim| aim.action == ActionKind::Create);
     Observed::Present(Box::new(Found {
-        made,
+        made: object,
         as_aimed,
         differences: Vec::new(),
     }))
 }
 
-/// Attributes with one value.
-fn single(name: &str, value: serde_json::Value) -> Values {
+/// Returns an attribute map with a single entry.
+fn single_attribute(name: &str, value: serde_json::Value) -> Values {
     let mut values = Values::new();
     values.insert(name.to_owned(), value);
     values

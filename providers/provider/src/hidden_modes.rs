@@ -5,16 +5,19 @@ use std::process::ExitCode;
 
 use crate::{guard, process};
 
-/// Does the work of a hidden mode, if the program was started in one. A program that embeds an engine calls
-/// it first thing in `main`, before it starts threads, and exits with the code if there is one.
+/// Runs the guard or supervisor if the program was started with one of their hidden subcommands,
+/// and returns `None` otherwise.
+///
+/// A program that embeds an engine must call this at the start of `main`, before spawning threads,
+/// and exit with the returned code, if any.
 pub fn companion_main() -> Option<ExitCode> {
     let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
-    let (word, rest) = arguments.split_first()?;
-    match word.to_str()? {
-        guard::GUARD_WORD => Some(guard::guard_main()),
-        guard::START_WORD => Some(guard::start_main(rest)),
-        process::LAUNCH_WORD => Some(process::launch_main(rest)),
-        process::SUPERVISE_WORD => Some(process::supervise_main(rest)),
+    let (subcommand, rest) = arguments.split_first()?;
+    match subcommand.to_str()? {
+        guard::GUARD_SUBCOMMAND => Some(guard::guard_main()),
+        guard::START_SUBCOMMAND => Some(guard::start_main(rest)),
+        process::LAUNCH_SUBCOMMAND => Some(process::launch_main(rest)),
+        process::SUPERVISE_SUBCOMMAND => Some(process::supervise_main(rest)),
         _ => None,
     }
 }

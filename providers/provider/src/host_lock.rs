@@ -1,4 +1,4 @@
-//! A lock that all processes of a host respect, and that ends with the process that holds it.
+//! A host-wide file lock that is released when the holding process exits.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
-/// How often a lock that is held is tried again.
-const TICK: Duration = Duration::from_millis(5);
+/// Interval between attempts to take a held lock.
+const RETRY_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Held until dropped.
+/// An exclusive host-wide lock, released on drop.
 #[derive(Debug)]
 pub struct HostLock {
     path: PathBuf,
@@ -21,7 +21,8 @@ pub struct HostLock {
 }
 
 impl HostLock {
-    /// Takes the lock at `path`, making its directory; none if somebody else holds it.
+    /// Takes the lock at `path`, creating the parent directory if needed. Returns `None` if the
+    /// lock is already held.
     pub fn try_take(path: &Path) -> io::Result<Option<Self>> {
         if let Some(dir) = path.parent() {
             DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
@@ -39,8 +40,9 @@ impl HostLock {
                 Err(Errno::WOULDBLOCK) => return Ok(None),
                 Err(error) => return Err(error.into()),
             }
-            // The last holder removes the file as it goes; then what we locked is nobody's lock any more.
-            if is_still(&file, path)? {
+            // The previous holder unlinks the file on release. If that happened after the open, the
+            // locked file is stale, so retry.
+            if is_file_at(&file, path)? {
                 return Ok(Some(Self {
                     path: path.to_owned(),
                     _file: file,
@@ -49,19 +51,20 @@ impl HostLock {
         }
     }
 
-    /// The same, trying for so long: whoever asks whether the lock is held holds it for a moment too.
-    pub fn take_within(path: &Path, patience: Duration) -> io::Result<Option<Self>> {
-        let until = Instant::now() + patience;
+    /// Takes the lock at `path`, retrying for up to `timeout`. Retries are needed because
+    /// [`is_held`](Self::is_held) also takes the lock briefly.
+    pub fn take_within(path: &Path, timeout: Duration) -> io::Result<Option<Self>> {
+        let until = Instant::now() + timeout;
         loop {
             let taken = Self::try_take(path)?;
             if taken.is_some() || Instant::now() >= until {
                 return Ok(taken);
             }
-            thread::sleep(TICK);
+            thread::sleep(RETRY_INTERVAL);
         }
     }
 
-    /// Whether somebody holds the lock at `path`.
+    /// Returns `true` if any process holds the lock at `path`.
     pub fn is_held(path: &Path) -> io::Result<bool> {
         match OpenOptions::new().read(true).open(path) {
             Ok(file) => match flock(&file, FlockOperation::NonBlockingLockShared) {
@@ -77,15 +80,15 @@ impl HostLock {
 
 impl Drop for HostLock {
     fn drop(&mut self) {
-        // A file that stays behind is only a name: the lock itself ends with the open file.
+        // A leftover file is harmless, because closing the file releases the lock.
         let _ = fs::remove_file(&self.path);
     }
 }
 
-fn is_still(file: &File, path: &Path) -> io::Result<bool> {
+fn is_file_at(file: &File, path: &Path) -> io::Result<bool> {
     let ours = file.metadata()?;
     match fs::metadata(path) {
-        Ok(there) => Ok((there.dev(), there.ino()) == (ours.dev(), ours.ino())),
+        Ok(on_disk) => Ok((on_disk.dev(), on_disk.ino()) == (ours.dev(), ours.ino())),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
         Err(error) => Err(error),
     }
@@ -96,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_holds_it_at_a_time() {
+    fn lock_is_exclusive_until_dropped() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("locks/one");
         let held = HostLock::try_take(&path).unwrap().unwrap();

@@ -1,4 +1,5 @@
-//! Files of records in the host directory: written whole, readable to nobody else, and sealed if the host has a key.
+//! Record files in the host directory. Records are written atomically, readable only by the owner,
+//! and encrypted if the host has a key.
 
 use std::fs::{self, DirBuilder};
 use std::io::{self, Write};
@@ -10,62 +11,68 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
 use tempfile::NamedTempFile;
 
-/// One such file.
+/// A record file in the host directory.
 #[derive(Debug)]
 pub(crate) struct HostRecord {
     path: PathBuf,
-    /// Its path within the host directory. What was sealed for one place opens at no other.
-    place: PathBuf,
+    /// The path relative to the host directory. Encryption is bound to this path, so a record
+    /// copied to another path cannot be decrypted.
+    relative_path: PathBuf,
 }
 
 impl HostRecord {
-    /// The file at `place` within the host directory.
-    pub(crate) fn at(host_dir: &Path, place: impl Into<PathBuf>) -> Self {
-        let place = place.into();
+    /// Returns the record at `relative_path` in the host directory.
+    pub(crate) fn at(host_dir: &Path, relative_path: impl Into<PathBuf>) -> Self {
+        let relative_path = relative_path.into();
         Self {
-            path: host_dir.join(&place),
-            place,
+            path: host_dir.join(&relative_path),
+            relative_path,
         }
     }
 
-    /// The bytes as they are stored; none if there is no such file.
-    pub(crate) fn stored(&self) -> io::Result<Option<Vec<u8>>> {
+    /// Returns the stored bytes without decrypting them, or `None` if the file does not exist.
+    pub(crate) fn read_raw(&self) -> io::Result<Option<Vec<u8>>> {
         match fs::read(&self.path) {
             Ok(stored) => Ok(Some(stored)),
-            Err(error) if is_nothing(&error) => Ok(None),
-            Err(error) => Err(self.told(&error)),
+            Err(error) if is_not_found(&error) => Ok(None),
+            Err(error) => Err(self.with_path(&error)),
         }
     }
 
-    /// What was written; none if there is no such file. One that was written without a key is read as it is.
+    /// Returns the decrypted record, or `None` if the file does not exist. An unencrypted record is
+    /// returned as is.
     ///
     /// # Errors
-    /// If it is sealed and there is no key for it: it must never be taken for one that is not there.
+    /// Fails if the record is encrypted with an unavailable key. Such a record must not be treated
+    /// as missing.
     pub(crate) fn read(&self, seals: &Seals) -> io::Result<Option<Vec<u8>>> {
-        let Some(stored) = self.stored()? else {
+        let Some(stored) = self.read_raw()? else {
             return Ok(None);
         };
-        let plain = seals.unseal(self.place(), stored).map_err(|error| {
-            let message = format!(
-                "{error}. Start the member with the encryption key that it had when it wrote this"
-            );
-            self.told(&io::Error::new(io::ErrorKind::InvalidData, message))
-        })?;
+        let plain = seals
+            .unseal(self.relative_path(), stored)
+            .map_err(|error| {
+                let message = format!(
+                    "{error}. Start the member with the encryption key that was used to write \
+                 this record"
+                );
+                self.with_path(&io::Error::new(io::ErrorKind::InvalidData, message))
+            })?;
         Ok(Some(plain))
     }
 
-    /// Replaces it; once this returns it is on disk.
+    /// Replaces the record atomically, syncing the content to disk.
     pub(crate) fn write(&self, seals: &Seals, plain: &[u8]) -> io::Result<()> {
         self.put(seals, plain, true)
     }
 
-    /// Replaces it. The disk need not have it yet: what it says ends with the machine.
+    /// Replaces the record without syncing, for data that is only relevant until the next reboot.
     pub(crate) fn write_until_reboot(&self, seals: &Seals, plain: &[u8]) -> io::Result<()> {
         self.put(seals, plain, false)
     }
 
     fn put(&self, seals: &Seals, plain: &[u8], durably: bool) -> io::Result<()> {
-        let file = self.prepared(&seals.seal(self.place(), plain))?;
+        let file = self.write_temp(&seals.seal(self.relative_path(), plain))?;
         if durably {
             file.as_file().sync_data()?;
         }
@@ -73,15 +80,15 @@ impl HostRecord {
         Ok(())
     }
 
-    /// Seals what was written without a key, as it is. If somebody replaces or removes it meanwhile, that stands.
+    /// Encrypts a plaintext record in place. A concurrent write or removal takes precedence.
     pub(crate) fn seal(&self, seals: &Seals) -> io::Result<()> {
-        let written = self.stored()?.filter(|stored| !is_sealed(stored));
+        let written = self.read_raw()?.filter(|stored| !is_sealed(stored));
         let (Some(plain), true) = (written, seals.is_on()) else {
             return Ok(());
         };
-        let file = self.prepared(&seals.seal(self.place(), &plain))?;
+        let file = self.write_temp(&seals.seal(self.relative_path(), &plain))?;
         file.as_file().sync_data()?;
-        let mut here = fs::read(file.path())?;
+        let mut installed = fs::read(file.path())?;
         let mut expected = plain;
         loop {
             match renameat_with(CWD, file.path(), CWD, &self.path, RenameFlags::EXCHANGE) {
@@ -89,46 +96,51 @@ impl HostRecord {
                 Err(Errno::NOENT) => return Ok(()),
                 Err(error) => return Err(error.into()),
             }
-            let there = fs::read(file.path())?;
-            if there == expected {
+            let displaced = fs::read(file.path())?;
+            if displaced == expected {
                 return Ok(());
             }
-            // It is newer than what has just taken its place, and goes back.
-            expected = std::mem::replace(&mut here, there);
+            // The exchange displaced a concurrent write. Swap the newer record back in.
+            expected = std::mem::replace(&mut installed, displaced);
         }
     }
 
-    /// Removes it. One that stays behind is looked for only by an instance that is not there any more.
+    /// Removes the record. Errors are ignored, because only the deleted instance would read a
+    /// leftover record.
     pub(crate) fn remove(&self) {
         let _ = fs::remove_file(&self.path);
     }
 
-    /// A file beside it, which goes if it does not come to take its place.
-    fn prepared(&self, bytes: &[u8]) -> io::Result<NamedTempFile> {
-        let dir = self.path.parent().expect("it was joined to a directory");
+    /// Writes `bytes` to a temporary file in the record's directory. The file is deleted on drop
+    /// unless persisted.
+    fn write_temp(&self, bytes: &[u8]) -> io::Result<NamedTempFile> {
+        let dir = self
+            .path
+            .parent()
+            .expect("a record path has a parent directory");
         DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
         let mut file = NamedTempFile::new_in(dir)?;
         file.write_all(bytes)?;
         Ok(file)
     }
 
-    fn place(&self) -> &[u8] {
-        self.place.as_os_str().as_encoded_bytes()
+    fn relative_path(&self) -> &[u8] {
+        self.relative_path.as_os_str().as_encoded_bytes()
     }
 
-    /// Whether it is there, and sealed.
+    /// Returns `true` if the record exists and is encrypted.
     pub(crate) fn is_sealed(&self) -> bool {
-        self.stored()
+        self.read_raw()
             .is_ok_and(|stored| stored.is_some_and(|stored| is_sealed(&stored)))
     }
 
-    fn told(&self, error: &io::Error) -> io::Error {
+    fn with_path(&self, error: &io::Error) -> io::Error {
         let message = format!("cannot read {}: {error}", self.path.display());
         io::Error::new(error.kind(), message)
     }
 }
 
-fn is_nothing(error: &io::Error) -> bool {
+fn is_not_found(error: &io::Error) -> bool {
     matches!(
         error.kind(),
         io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
@@ -142,12 +154,12 @@ mod tests {
     use super::*;
 
     fn keys(dir: &Path, name: &str) -> Seals {
-        let master = Master::of(&name.repeat(32)).unwrap();
+        let master = Master::from_secret(&name.repeat(32)).unwrap();
         Seals::open(&dir.join(name), &[master]).unwrap()
     }
 
     #[test]
-    fn a_sealed_record_opens_at_its_place_with_its_key_and_is_never_taken_for_none() {
+    fn sealed_record_requires_its_key_and_path() {
         let dir = tempfile::tempdir().unwrap();
         let (none, ours, other) = (
             Seals::default(),
@@ -164,7 +176,7 @@ mod tests {
 
         record.write(&ours, b"{\"a\": \"swordfish\"}").unwrap();
         assert!(record.is_sealed());
-        let stored = record.stored().unwrap().unwrap();
+        let stored = record.read_raw().unwrap().unwrap();
         assert!(!stored.windows(9).any(|part| part == b"swordfish"));
         let read = record.read(&ours).unwrap();
         assert_eq!(read.as_deref(), Some(&b"{\"a\": \"swordfish\"}"[..]));
@@ -180,7 +192,7 @@ mod tests {
         assert!(record.is_sealed());
         assert_eq!(record.read(&ours).unwrap().as_deref(), Some(&b"[7]"[..]));
         let files = fs::read_dir(host_dir.join("kind")).unwrap();
-        assert_eq!(files.count(), 1, "nothing is left beside it");
+        assert_eq!(files.count(), 1, "no temporary file should remain");
 
         fs::copy(host_dir.join("kind/one"), host_dir.join("kind/two")).unwrap();
         assert!(HostRecord::at(&host_dir, "kind/two").read(&ours).is_err());

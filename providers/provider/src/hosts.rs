@@ -1,6 +1,7 @@
-//! Types that are not built in, and are not known before a template names the program that brings them.
+//! Interfaces for resource types that come from provider plugins. These types are unknown until a
+//! template names the plugin.
 //!
-//! Knows nothing of these programs.
+//! This module does not depend on any plugin protocol.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -11,82 +12,92 @@ use serde_json::Value;
 
 use crate::provider::Provider;
 
-/// By this word an engine says that it can carry out whatever [`is_hosted`].
+/// The capability that an engine advertises if the engine can run every type for which
+/// [`is_hosted`] is true.
 pub const HOSTS: &str = "hosted";
 
-/// Whether a type with this name is brought by a program: all others have `::` in their names.
+/// Returns `true` if the type comes from a provider plugin. All other type names contain `::`.
 pub fn is_hosted(type_name: &str) -> bool {
     !type_name.contains("::")
 }
 
-/// Stands between the id that a program gives an object and what tells it from others: several may have the same.
-const APART: &str = "@anneal:";
+/// Separates a plugin's object id from the instance id in a physical id. Plugins may give several
+/// objects the same id.
+const ID_SEPARATOR: &str = "@anneal:";
 
-/// The physical id of a program's object; empty: it has none of its own.
+/// Builds the physical id of a plugin-managed object. `id` is empty if the plugin did not assign an
+/// id.
 pub fn hosted_id(id: &str, instance_id: &str) -> String {
-    format!("{id}{APART}{instance_id}")
+    format!("{id}{ID_SEPARATOR}{instance_id}")
 }
 
-/// A physical id as people know it.
+/// Returns the physical id in the form shown to users.
 pub fn shown_id(physical_id: &str) -> &str {
-    match physical_id.split_once(APART) {
+    match physical_id.split_once(ID_SEPARATOR) {
         Some(("", instance_id)) => instance_id,
         Some((id, _)) => id,
         None => physical_id,
     }
 }
 
-/// The id that a program gave an object, if this is the physical id of one; empty: it has none of its own. What a person or a
-/// template has named has no such id.
+/// Returns the id that the plugin assigned, which is empty if the plugin assigned none. Returns
+/// `None` for a physical id that [`hosted_id`] did not build, such as an id from a user or a
+/// template.
 pub fn own_id(physical_id: &str) -> Option<&str> {
-    physical_id.split_once(APART).map(|(id, _)| id)
+    physical_id.split_once(ID_SEPARATOR).map(|(id, _)| id)
 }
 
-/// A program that is to come from others.
+/// A provider plugin to download from other cluster members.
 #[derive(Clone, Copy, Debug)]
-pub struct Wanted<'a> {
-    /// As [`Hosts::choose`] chose it.
+pub struct PluginDownload<'a> {
+    /// The plugin version, as returned by [`Hosts::choose`].
     pub chosen: &'a Value,
-    /// Its SHA-256, in small hexadecimal digits.
+    /// The expected SHA-256 digest, in lowercase hex.
     pub sha256: &'a str,
-    /// It is not larger.
+    /// The maximum size of the plugin, in bytes.
     pub bytes_max: u64,
 }
 
-/// Whether others had a program.
+/// The result of downloading a plugin from other cluster members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Lent {
-    /// All of it has been written.
+pub enum DownloadOutcome {
+    /// The plugin was downloaded completely.
     Whole,
-    /// Nobody has it.
+    /// No other member has the plugin.
     ByNobody,
 }
 
-/// The other machines of a cluster, which may have programs that this one lacks.
+/// The other cluster members, which may have provider plugins that this host lacks.
 #[async_trait]
-pub trait Lenders: Send + Sync {
-    /// Whether there are any.
+pub trait PluginPeers: Send + Sync {
+    /// Returns `true` if the cluster has other members.
     fn are_there(&self) -> bool;
 
-    /// The newest that each has of a source for machines like this one, among these versions, as [`Hosts::choose`] chose it.
+    /// Returns each member's newest plugin from `source` that matches `versions` and this host's
+    /// platform, in the format of [`Hosts::choose`].
     async fn offered(&self, source: &str, versions: &str) -> Vec<Value>;
 
-    /// Writes a program to a file, from where the file ends: what one of them has begun, another goes on with. What has another
-    /// digest in the end is thrown away, and the next one is asked.
+    /// Downloads a plugin, appending to the file `into` so that a partial download can resume from
+    /// another member. A download with the wrong digest is discarded, and the next member is tried.
     ///
     /// # Errors
-    /// Why it did not come whole from those that have it.
-    async fn lend(&self, wanted: Wanted<'_>, into: &Path) -> Result<Lent, String>;
+    /// Fails if some members have the plugin but none delivered a complete copy.
+    async fn lend(
+        &self,
+        wanted: PluginDownload<'_>,
+        into: &Path,
+    ) -> Result<DownloadOutcome, String>;
 }
 
-/// Who runs the programs that bring types.
+/// Installs and runs provider plugins.
 #[async_trait]
 pub trait Hosts: Send + Sync {
-    /// Chooses a program for templates: the newest one whose version is as wanted, or the one that was chosen before, as long as
-    /// that is. What is chosen stands in the configuration of its resources, under the key that the template language has for it.
+    /// Selects a plugin version for a template. Keeps the previous selection `before` if that still
+    /// satisfies `versions`, and otherwise selects the newest matching version. The caller stores
+    /// the selection in the provider configuration of the plugin's resources.
     ///
     /// # Errors
-    /// Why there is none, for people.
+    /// Returns a user-facing message if no version can be selected.
     async fn choose(
         &self,
         source: &str,
@@ -94,41 +105,44 @@ pub trait Hosts: Send + Sync {
         before: Option<&Value>,
     ) -> Result<Value, String>;
 
-    /// Names of all types that a chosen program has.
+    /// Returns the names of all types that the selected plugin provides.
     ///
     /// # Errors
-    /// Why it can't be asked.
+    /// Fails if the plugin cannot be queried.
     async fn names(&self, chosen: &Value) -> Result<Vec<String>, String>;
 
-    /// These types of a chosen program: schemas, and what it has against properties. Nothing is carried out by it.
+    /// Returns a provider that supplies schemas and validation for the given types of the selected
+    /// plugin. The provider does not run actions.
     ///
     /// # Errors
-    /// Why it can't be asked.
+    /// Fails if the plugin cannot be queried.
     async fn types(&self, chosen: &Value, names: &[&str]) -> Result<Arc<dyn Provider>, String>;
 
-    /// Asks these for programs that are not here.
-    fn borrow_from(&self, lenders: Arc<dyn Lenders>);
+    /// Sets the members from which missing plugins are downloaded.
+    fn borrow_from(&self, lenders: Arc<dyn PluginPeers>);
 
-    /// The newest that is here of a source, among these versions, as it would be chosen.
+    /// Returns the newest local plugin from `source` that matches `versions`, in the format of
+    /// [`choose`](Self::choose).
     ///
     /// # Errors
-    /// Why that can't be told.
+    /// Fails if the local plugins cannot be searched.
     async fn here(&self, source: &str, versions: &str) -> Result<Option<Value>, String>;
 
-    /// The file of a chosen program, if it is here.
+    /// Returns the path of the selected plugin, if the plugin is installed on this host.
     ///
     /// # Errors
-    /// Why that can't be told.
+    /// Fails if the local plugins cannot be searched.
     async fn file(&self, chosen: &Value) -> Result<Option<PathBuf>, String>;
 
-    /// Forgets what is kept on this host of calls that have ended, but for those whose
-    /// [`idempotency_key`](crate::CallContext::idempotency_key) is still needed. Waits for disks.
+    /// Deletes this host's records of finished calls, unless `is_needed` returns `true` for the
+    /// call's [`idempotency_key`](crate::CallContext::idempotency_key). Blocks on disk I/O.
     ///
     /// # Errors
-    /// If it can't be looked through.
+    /// Fails if the records cannot be listed.
     fn forget_calls(&self, host_dir: &Path, is_needed: &dyn Fn(&str) -> bool) -> io::Result<()>;
 
-    /// Carries out whatever is asked for any such type, by the program that the configuration of the call names. It has one schema,
-    /// which says what holds for all of them.
+    /// Returns the provider that handles calls for all plugin types, by dispatching to the plugin
+    /// named in the call's configuration. The provider has a single schema, which describes the
+    /// behaviour common to all plugin types.
     fn provider(&self) -> Arc<dyn Provider>;
 }

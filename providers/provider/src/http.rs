@@ -1,26 +1,26 @@
-//! `Anneal::Http`: an object behind a REST API, or only a look at one.
+//! `Anneal::Http`: manages an object through a REST API, or only reads a URL.
 
-mod act;
+mod actions;
 mod clients;
 mod exchange;
 mod fields;
-mod look;
 mod orphans;
+mod ownership;
+mod probe;
 mod schema;
 mod scope;
-mod told;
-mod whose;
+mod spec;
 
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use serde_json::Value;
 
-use self::exchange::Answer;
-use self::look::Lost;
+use self::exchange::ApiResponse;
+use self::ownership::clear_pending_create;
+use self::probe::LostCreateOutcome;
 use self::schema::schema;
-use self::told::{NO_POINTER, Told, is_pointer};
-use self::whose::settled;
+use self::spec::{HttpSpec, INVALID_POINTER, is_pointer};
 use crate::call::CallContext;
 use crate::compare::Comparison;
 use crate::failure::Failure;
@@ -29,17 +29,17 @@ use crate::path::PropertyPath;
 use crate::provider::Provider;
 use crate::read_values::{from_private, given, to_private};
 use crate::request::{
-    Applied, ApplyRequest, Certain, Diagnostic, ImportRequest, LookUpRequest, Made, Observed, Plan,
-    PlanRequest, Prior, ReadRequest, Values,
+    Applied, ApplyRequest, Diagnostic, ImportRequest, LookUpRequest, ObjectState, Observed,
+    PartialProperties, Plan, PlanRequest, Prior, ReadRequest, Values,
 };
 use crate::schema::{OnChange, TypeSchema};
 use crate::value::as_text;
 
-pub(crate) use clients::PROBES;
+pub(crate) use clients::HEALTH_CHECK_CLIENT;
 pub use clients::{choose_tls, client_for};
-pub(crate) use exchange::told_whole;
+pub(crate) use exchange::error_chain;
 
-/// A text answer that is longer is no attribute.
+/// Maximum size of a non-JSON response that is stored in the `body` attribute.
 const TEXT_ATTRIBUTE_MAX_BYTES: usize = 64 * 1024;
 
 /// The provider of `Anneal::Http`.
@@ -55,21 +55,21 @@ impl Default for HttpProvider {
     }
 }
 
-impl Told {
-    fn known(prior: Prior<'_>) -> Option<Self> {
-        from_private(prior.private).or_else(|| Self::of(prior.properties?).ok())
+impl HttpSpec {
+    fn from_prior(prior: Prior<'_>) -> Option<Self> {
+        from_private(prior.private).or_else(|| Self::parse(prior.properties?).ok())
     }
 
-    /// Enough to find it and to delete it: all but the body, which says what it should be and not where it is. It is not
-    /// enough to make it, or to say that it is as it should be.
-    fn certain(certain: Certain<'_>) -> Option<Self> {
+    /// Builds a spec from partial properties if only `body` is missing. Such a spec can find and
+    /// delete the object, but cannot create the object or check for drift.
+    fn from_partial(certain: PartialProperties<'_>) -> Option<Self> {
         if certain.left_out.iter().any(|name| name != "body") {
             return None;
         }
-        let told = Self::of(certain.properties).ok()?;
+        let spec = Self::parse(certain.properties).ok()?;
         Some(Self {
             made_of: None,
-            ..told
+            ..spec
         })
     }
 
@@ -80,8 +80,8 @@ impl Told {
             .filter(|id| !id.is_empty())
     }
 
-    /// The id of an object that has none of its own: where it is.
-    fn place(&self) -> String {
+    /// Returns the URL that serves as the physical id of an object without a server-assigned id.
+    fn url_id(&self) -> String {
         let action = self.read.as_ref().or(self.create.as_ref());
         format!(
             "{}{}",
@@ -92,24 +92,31 @@ impl Told {
         )
     }
 
-    /// The id as it is known; empty if it has one, and nobody knows it.
-    fn id_or_place(&self, physical_id: Option<&str>) -> String {
+    /// Returns the known physical id, or else the object's URL. Returns an empty string if the
+    /// object needs a server-assigned id that is unknown.
+    fn id_or_url(&self, physical_id: Option<&str>) -> String {
         let place = || {
             if self.needs_id() {
                 String::new()
             } else {
-                self.place()
+                self.url_id()
             }
         };
         physical_id.map_or_else(place, str::to_owned)
     }
 
-    fn made(&self, physical_id: String, answer: Option<&Answer>, before: Option<&Values>) -> Made {
+    fn to_object(
+        &self,
+        physical_id: String,
+        response: Option<&ApiResponse>,
+        before: Option<&Values>,
+    ) -> ObjectState {
         let mut attributes = before.cloned().unwrap_or_default();
-        if let Some(answer) = answer {
-            let object = answer.json();
-            attributes.insert("status".to_owned(), answer.status.into());
-            let text = (answer.text.len() <= TEXT_ATTRIBUTE_MAX_BYTES).then(|| answer.text.clone());
+        if let Some(response) = response {
+            let object = response.json();
+            attributes.insert("status".to_owned(), response.status.into());
+            let text =
+                (response.text.len() <= TEXT_ATTRIBUTE_MAX_BYTES).then(|| response.text.clone());
             let body = if object.is_null() {
                 text.into()
             } else {
@@ -122,38 +129,42 @@ impl Told {
                 }
             }
         }
-        Made {
+        ObjectState {
             physical_id,
             attributes,
             private: to_private(self),
-            ..Made::default()
+            ..ObjectState::default()
         }
     }
 
-    fn having_seen(mut self, answer: &Answer) -> Self {
+    fn with_observed_fields(mut self, response: &ApiResponse) -> Self {
         if let Some(desired) = self.desired() {
-            self.seen_fields = fields::told_fields(desired, &answer.json());
+            self.seen_fields = fields::present_fields(desired, &response.json());
         }
         self
     }
 }
 
-fn wrong_fields(told: &Told, answer: &Answer) -> Vec<crate::request::PropertyDifference> {
-    told.desired()
-        .map(|desired| fields::differences(desired, &answer.json(), &told.seen_fields))
+fn drifted_fields(
+    spec: &HttpSpec,
+    response: &ApiResponse,
+) -> Vec<crate::request::PropertyDifference> {
+    spec.desired()
+        .map(|desired| fields::differences(desired, &response.json(), &spec.seen_fields))
         .unwrap_or_default()
 }
 
-/// How to look: as aimed, else as it was made, else by what is certain of the aim.
-fn told_of(request: &ReadRequest<'_>) -> Result<Told, Failure> {
-    let aimed = request.aim.and_then(|aim| aim.properties);
-    let aimed = aimed.map(Told::of).transpose()?;
-    let told = aimed.or_else(|| Told::known(request.prior));
-    told.or_else(|| Told::certain(request.aim?.certain?))
-        .ok_or_else(not_known)
+/// Returns the spec for a read. Prefers the properties of the lost call, then the last applied
+/// spec, then the lost call's partial properties.
+fn spec_for_read(request: &ReadRequest<'_>) -> Result<HttpSpec, Failure> {
+    let intended = request.aim.and_then(|aim| aim.properties);
+    let intended = intended.map(HttpSpec::parse).transpose()?;
+    let spec = intended.or_else(|| HttpSpec::from_prior(request.prior));
+    spec.or_else(|| HttpSpec::from_partial(request.aim?.certain?))
+        .ok_or_else(unknown_spec_error)
 }
 
-/// Every JSON pointer that is given, and where.
+/// Returns all JSON pointers in the properties, each with its property path.
 fn pointers(properties: &Values) -> Vec<(PropertyPath, &str)> {
     let id = given(properties, "id").map(|id| (PropertyPath::property("id"), id));
     let find = given(properties, "find").and_then(Value::as_object);
@@ -169,19 +180,19 @@ fn pointers(properties: &Values) -> Vec<(PropertyPath, &str)> {
         .collect()
 }
 
-fn not_known() -> Failure {
-    Failure::cannot_tell("how to look at it is not known any more")
+fn unknown_spec_error() -> Failure {
+    Failure::cannot_tell("cannot read the object: its request settings are no longer known")
 }
 
-/// A read has no effect, however it fails.
+/// Marks a failure as having no side effects, which holds for every failed read.
 fn without_effect(failure: Failure) -> Failure {
     Failure {
-        verdict: crate::failure::Verdict::NothingDone,
+        verdict: crate::failure::FailureEffect::NothingDone,
         ..failure
     }
 }
 
-/// All that are here.
+/// Returns the providers of this module, for the registry.
 pub(crate) fn providers() -> Vec<Arc<dyn Provider>> {
     vec![Arc::new(HttpProvider::default())]
 }
@@ -198,47 +209,47 @@ impl Provider for HttpProvider {
         properties: &Values,
         unknown: &[PropertyPath],
     ) -> Vec<Diagnostic> {
-        let mut found = self.schemas[0].check(properties, unknown);
-        if found.is_empty()
+        let mut diagnostics = self.schemas[0].check(properties, unknown);
+        if diagnostics.is_empty()
             && unknown.is_empty()
-            && let Err(failure) = Told::of(properties)
+            && let Err(failure) = HttpSpec::parse(properties)
         {
-            found.push(Diagnostic {
+            diagnostics.push(Diagnostic {
                 path: PropertyPath::default(),
                 message: failure.message,
             });
         }
         for (path, pointer) in pointers(properties) {
             if !is_pointer(pointer) {
-                found.push(Diagnostic {
+                diagnostics.push(Diagnostic {
                     path,
-                    message: NO_POINTER.to_owned(),
+                    message: INVALID_POINTER.to_owned(),
                 });
             }
         }
-        found
+        diagnostics
     }
 
     async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
         let Some(prior) = request.prior else {
             return Ok(Plan::create());
         };
-        let mut compared = Comparison::new(&request);
-        if let Some(was) = Told::known(prior) {
+        let mut comparison = Comparison::new(&request);
+        if let Some(previous) = HttpSpec::from_prior(prior) {
             let has = |name: &str| given(request.properties, name).is_some();
             let effect = |name: &str| match name {
                 "url" => OnChange::Replace,
                 "create" | "body" if has("create") && !has("update") => OnChange::Replace,
                 _ => OnChange::InPlace,
             };
-            compared.recorded(
-                &was.made_of.unwrap_or_default(),
+            comparison.recorded(
+                &previous.made_of.unwrap_or_default(),
                 &self.schemas[0],
                 request.properties,
                 effect,
             );
         }
-        Ok(compared.into_plan())
+        Ok(comparison.into_plan())
     }
 
     async fn apply(
@@ -248,14 +259,14 @@ impl Provider for HttpProvider {
     ) -> Result<Applied, Failure> {
         match request {
             ApplyRequest::Create { properties, .. } => {
-                self.create(ctx, Told::of(properties)?).await
+                self.create(ctx, HttpSpec::parse(properties)?).await
             }
             ApplyRequest::Update {
                 prior, properties, ..
-            } => self.update(ctx, prior, Told::of(properties)?).await,
+            } => self.update(ctx, prior, HttpSpec::parse(properties)?).await,
             ApplyRequest::Delete { prior, .. } => {
                 let deleted = self.delete(ctx, prior).await;
-                settled(ctx, &deleted);
+                clear_pending_create(ctx, &deleted);
                 deleted
             }
         }
@@ -263,40 +274,42 @@ impl Provider for HttpProvider {
 
     async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
         let prior = request.prior;
-        let told = told_of(&request)?;
-        let id = told.id_or_place(prior.physical_id);
-        let Some(action) = &told.read else {
-            // Nobody can look. Its id is known, so a change or a deletion can be sent again, and finds out.
+        let spec = spec_for_read(&request)?;
+        let id = spec.id_or_url(prior.physical_id);
+        let Some(action) = &spec.read else {
+            // Without `read`, assume that the object exists. The id is known, so a lost update or
+            // delete can be resent and will reveal the actual state.
             let as_aimed = request.aim.is_none();
-            let made = told.made(id, None, prior.attributes);
+            let object = spec.to_object(id, None, prior.attributes);
             let found = crate::request::Found {
-                made,
+                made: object,
                 as_aimed,
                 differences: Vec::new(),
             };
             return Ok(Observed::Present(Box::new(found)));
         };
-        let answer = self
-            .send(ctx, &told, action, Some(&id))
+        let response = self
+            .send(ctx, &spec, action, Some(&id))
             .await
             .map_err(without_effect)?;
-        if answer.says_absent() && !action.expects(answer.status) {
+        if response.is_not_found() && !action.expects(response.status) {
             return Ok(Observed::absent());
         }
-        if !action.expects(answer.status) {
-            return Err(without_effect(answer.failure("read")));
+        if !action.expects(response.status) {
+            return Err(without_effect(response.failure("read")));
         }
-        let differences = if told.create.is_some() {
-            if !told.seen_fields.is_empty() {
-                // A page that says nothing of them does not say that they are gone.
-                answer.parsed("read")?;
+        let differences = if spec.create.is_some() {
+            if !spec.seen_fields.is_empty() {
+                // Reject a non-JSON response, such as an error page, instead of reporting all
+                // fields as missing.
+                response.parsed("read")?;
             }
-            wrong_fields(&told, &answer)
+            drifted_fields(&spec, &response)
         } else {
             Vec::new()
         };
         Ok(Observed::present(
-            told.made(id, Some(&answer), prior.attributes),
+            spec.to_object(id, Some(&response), prior.attributes),
             differences,
         ))
     }
@@ -307,12 +320,12 @@ impl Provider for HttpProvider {
         request: LookUpRequest<'_>,
     ) -> Result<Option<String>, Failure> {
         let Some(properties) = request.properties else {
-            return Err(not_known());
+            return Err(unknown_spec_error());
         };
-        match self.find(ctx, &Told::of(properties)?, None).await? {
-            Lost::Absent => Ok(None),
-            Lost::Known(id) => Ok(Some(id)),
-            Lost::Made(found) => Ok(Some(found.made.physical_id)),
+        match self.find(ctx, &HttpSpec::parse(properties)?, None).await? {
+            LostCreateOutcome::Absent => Ok(None),
+            LostCreateOutcome::Known(id) => Ok(Some(id)),
+            LostCreateOutcome::Resent(found) => Ok(Some(found.made.physical_id)),
         }
     }
 
@@ -320,14 +333,14 @@ impl Provider for HttpProvider {
         if request.prior.physical_id.is_some() {
             return self.read(ctx, request).await;
         }
-        let told = told_of(&request)?;
-        // Only one whose body is known is sent again.
+        let spec = spec_for_read(&request)?;
+        // A lost create can only be resent if its body is known.
         let known = request.aim.filter(|aim| aim.properties.is_some());
         let lost = known.map(|aim| aim.action);
-        match self.find(ctx, &told, lost).await? {
-            Lost::Absent => Ok(Observed::absent()),
-            Lost::Made(found) => Ok(Observed::Present(found)),
-            Lost::Known(id) => {
+        match self.find(ctx, &spec, lost).await? {
+            LostCreateOutcome::Absent => Ok(Observed::absent()),
+            LostCreateOutcome::Resent(found) => Ok(Observed::Present(found)),
+            LostCreateOutcome::Known(id) => {
                 let prior = Prior {
                     physical_id: Some(&id),
                     ..request.prior
@@ -344,8 +357,8 @@ impl Provider for HttpProvider {
     ) -> Result<Option<String>, Failure> {
         match request.properties {
             Some(properties) => {
-                let orphan = self.orphan(ctx, &Told::of(properties)?).await?;
-                Ok(orphan.map(|seen| seen.id))
+                let orphan = self.orphan(ctx, &HttpSpec::parse(properties)?).await?;
+                Ok(orphan.map(|candidate| candidate.id))
             }
             None => Ok(None),
         }
@@ -356,7 +369,7 @@ impl Provider for HttpProvider {
     }
 
     fn id_scope(&self, request: IdScopeRequest<'_>) -> IdScope {
-        Told::known(request.instance).map_or(IdScope::Type, |told| told.id_scope())
+        HttpSpec::from_prior(request.instance).map_or(IdScope::Type, |spec| spec.id_scope())
     }
 
     async fn occupant(
@@ -364,28 +377,32 @@ impl Provider for HttpProvider {
         ctx: &CallContext,
         request: OccupantRequest<'_>,
     ) -> Result<Option<Occupant>, Failure> {
-        let told = Told::of(request.properties)?;
-        let create = told.create.as_ref().filter(|_| told.adopt);
-        let Some(finder) = create.and_then(|create| told.replaced_by(create)) else {
+        let spec = HttpSpec::parse(request.properties)?;
+        let create = spec.create.as_ref().filter(|_| spec.adopt);
+        let Some(finder) = create.and_then(|create| spec.overwrite_finder(create)) else {
             return Ok(None);
         };
-        let found = self.found_by(ctx, &told, &finder).await?.pop();
-        Ok(found.map(|seen| Occupant::untagged(seen.id)))
+        let found = self.search(ctx, &spec, &finder).await?.pop();
+        Ok(found.map(|candidate| Occupant::untagged(candidate.id)))
     }
 
-    async fn import(&self, ctx: &CallContext, request: ImportRequest<'_>) -> Result<Made, Failure> {
-        let told = Told::of(request.properties)?;
-        let Some(action) = &told.read else {
-            return self.import_by_search(ctx, told, request.physical_id).await;
+    async fn import(
+        &self,
+        ctx: &CallContext,
+        request: ImportRequest<'_>,
+    ) -> Result<ObjectState, Failure> {
+        let spec = HttpSpec::parse(request.properties)?;
+        let Some(action) = &spec.read else {
+            return self.import_by_search(ctx, spec, request.physical_id).await;
         };
-        let answer = self
-            .send(ctx, &told, action, Some(request.physical_id))
+        let response = self
+            .send(ctx, &spec, action, Some(request.physical_id))
             .await
             .map_err(without_effect)?;
-        if !action.expects(answer.status) {
-            return Err(without_effect(answer.failure("read")));
+        if !action.expects(response.status) {
+            return Err(without_effect(response.failure("read")));
         }
-        let told = told.clone().having_seen(&answer);
-        Ok(told.made(request.physical_id.to_owned(), Some(&answer), None))
+        let spec = spec.clone().with_observed_fields(&response);
+        Ok(spec.to_object(request.physical_id.to_owned(), Some(&response), None))
     }
 }

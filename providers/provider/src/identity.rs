@@ -1,37 +1,41 @@
-//! How a provider says which object a physical id refers to, and who else may own that object.
+//! Types that describe which object a physical id refers to, and which other instance may own that
+//! object.
 
 use crate::request::{Prior, Values};
 
-/// Where the physical ids of a resource are unique. Equal ids in different scopes are unrelated.
+/// The scope in which the physical ids of a resource are unique. Equal ids in different scopes are
+/// unrelated.
 ///
-/// The cluster stores digests of `location` and `account`, so both may contain secrets, and a
+/// The cluster stores only digests of `location` and `account`, so both may contain secrets. A
 /// provider must derive them in the same way in every release.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum IdScope {
-    /// An id names one object among all objects of the type (on one host, if host-bound).
+    /// An id is unique among all objects of the type (per host, for host-bound types).
     Type,
     /// The id is never used to reach an object that another instance could own.
     Instance,
-    /// An id names one object at a location. A create that reports an id which another instance
-    /// holds there has returned that instance's object, and is a conflict.
+    /// An id identifies a single object at a location. If a create reports an id that another
+    /// instance holds at that location, the create returned that instance's object and is a
+    /// conflict.
     Exclusive {
-        /// The place that issues the ids, such as a REST collection.
+        /// The location that issues the ids, such as a REST collection.
         location: String,
         /// The account within the location; empty matches every account.
         account: String,
     },
-    /// Ids are free text, and equal ids are never a conflict. Instances with equal ids in one scope
-    /// would make the same delete call, so only the last of them makes it.
+    /// Ids are free text, and equal ids never conflict. Instances with equal ids in the same scope
+    /// would send the same delete call, so only the last instance sends the call.
     Shared {
-        /// The inputs that certainly decide which object a delete call removes.
+        /// The inputs that certainly determine which object a delete call removes.
         location: String,
-        /// The inputs that may also decide it; empty matches every account.
+        /// Further inputs that may affect which object is removed. An empty string matches every
+        /// account.
         account: String,
     },
 }
 
-/// Asks for the [`IdScope`] of an instance.
+/// A request for the [`IdScope`] of an instance.
 #[derive(Clone, Copy, Debug)]
 pub struct IdScopeRequest<'a> {
     /// The resource type.
@@ -44,18 +48,18 @@ pub struct IdScopeRequest<'a> {
     pub resource: &'a str,
 }
 
-/// Asks which existing object a create would overwrite or take over.
+/// A request to identify the existing object that a create would overwrite or adopt.
 #[derive(Clone, Copy, Debug)]
 pub struct OccupantRequest<'a> {
     /// The resource type.
     pub type_name: &'a str,
     /// The desired properties.
     pub properties: &'a Values,
-    /// The operator asked to import or adopt the object, whatever the properties say.
+    /// Whether the operator asked to import or adopt the object, regardless of the properties.
     pub importing: bool,
 }
 
-/// The object that a create would overwrite or take over.
+/// The existing object that a create would overwrite or adopt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Occupant {
     /// The object's physical id.
@@ -65,7 +69,7 @@ pub struct Occupant {
 }
 
 impl Occupant {
-    /// An object without an ownership tag.
+    /// Creates an occupant without an ownership tag.
     pub fn untagged(physical_id: String) -> Self {
         Self {
             physical_id,

@@ -1,7 +1,8 @@
-//! What a host keeps of an instance from before its creation until its deletion.
+//! Per-instance records on the host, written before a create and removed after the delete.
 //!
-//! A create that ended half-way, or whose report was lost, has given its engine nothing to keep; how to find and
-//! delete what it made must be known all the same. What a host has no record of never began on it.
+//! If a create is interrupted or its result is lost, the cluster has no private data for the
+//! instance. The record still lets the provider find and delete the object. A create without a
+//! record never started on this host.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -11,10 +12,10 @@ use crate::failure::{Failure, FailureClass};
 use crate::host_record::HostRecord;
 use crate::read_values::{digest, from_private, to_private};
 
-/// The records of one kind of instance.
+/// The store of instance records for one provider.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct InstanceRecords {
-    /// Their directory within the host's.
+    /// The subdirectory of the host directory that contains the records.
     pub(crate) kind: &'static str,
 }
 
@@ -24,17 +25,13 @@ impl InstanceRecords {
         HostRecord::at(&ctx.host_dir, format!("{}/{name}", self.kind))
     }
 
-    /// Writes it down, durably.
-    pub(crate) fn remember<T: Serialize>(
-        self,
-        ctx: &CallContext,
-        record: &T,
-    ) -> Result<(), Failure> {
-        self.remember_as(ctx, &ctx.instance_id, record)
+    /// Writes the record of the calling instance durably.
+    pub(crate) fn save<T: Serialize>(self, ctx: &CallContext, record: &T) -> Result<(), Failure> {
+        self.save_as(ctx, &ctx.instance_id, record)
     }
 
-    /// The same, of something that outlives the instance, under a name of its own.
-    pub(crate) fn remember_as<T: Serialize>(
+    /// Writes a record under an explicit `name`, for data that outlives the instance.
+    pub(crate) fn save_as<T: Serialize>(
         self,
         ctx: &CallContext,
         name: &str,
@@ -49,19 +46,17 @@ impl InstanceRecords {
         })
     }
 
-    /// Reads it back, if it was written on this host.
+    /// Reads the record of the calling instance, or returns `None` if this host has no record.
     ///
     /// # Errors
-    /// If it is there and can't be opened. What it says is not known then, and must not be guessed.
-    pub(crate) fn recall<T: DeserializeOwned>(
-        self,
-        ctx: &CallContext,
-    ) -> Result<Option<T>, Failure> {
-        self.recall_as(ctx, &ctx.instance_id)
+    /// Fails if the record exists but cannot be read or decrypted. Such a record must not be
+    /// treated as missing.
+    pub(crate) fn load<T: DeserializeOwned>(self, ctx: &CallContext) -> Result<Option<T>, Failure> {
+        self.load_as(ctx, &ctx.instance_id)
     }
 
-    /// The same, under a name of its own.
-    pub(crate) fn recall_as<T: DeserializeOwned>(
+    /// Reads the record stored under `name`.
+    pub(crate) fn load_as<T: DeserializeOwned>(
         self,
         ctx: &CallContext,
         name: &str,
@@ -72,20 +67,21 @@ impl InstanceRecords {
         Ok(read.and_then(|bytes| from_private(&bytes)))
     }
 
-    /// Seals the instance's record if it was written before there was a key. Others of this host may have other keys, or none, so
-    /// that theirs stay as they are.
-    pub(crate) fn seal_earlier(self, ctx: &CallContext) {
-        // What can't be sealed now is at the next call.
+    /// Encrypts the instance's record if the record was written before a key was configured. Other
+    /// records are left alone, because other clusters on this host may use different keys or no
+    /// key.
+    pub(crate) fn seal_plaintext(self, ctx: &CallContext) {
+        // On failure, the next call retries.
         let _ = self.record(ctx, &ctx.instance_id).seal(&ctx.seals);
     }
 
-    /// It is not needed any more.
-    pub(crate) fn forget(self, ctx: &CallContext) {
-        self.forget_as(ctx, &ctx.instance_id);
+    /// Removes the record of the calling instance.
+    pub(crate) fn remove(self, ctx: &CallContext) {
+        self.remove_as(ctx, &ctx.instance_id);
     }
 
-    /// The same, under a name of its own.
-    pub(crate) fn forget_as(self, ctx: &CallContext, name: &str) {
+    /// Removes the record stored under `name`.
+    pub(crate) fn remove_as(self, ctx: &CallContext, name: &str) {
         self.record(ctx, name).remove();
     }
 }

@@ -1,10 +1,12 @@
-//! The Provider trait and the built-in providers.
+//! The [`Provider`] trait and the built-in providers.
 //!
-//! A provider is the adapter to one kind of outside world. This crate knows nothing about stacks, Raft or
-//! templates: it is given plain values and a call's surroundings, and answers what it did or found.
+//! A provider manages the objects of an external system, such as a file system or a REST API. This
+//! crate knows nothing about stacks, Raft or templates: a provider receives plain values and a
+//! [`CallContext`], and returns the result of an action or the state of an object.
 
 #![warn(missing_docs)]
 
+mod aliases;
 mod call;
 mod command;
 mod companion;
@@ -23,10 +25,10 @@ mod hosts;
 mod http;
 mod identity;
 mod instance_record;
+mod log_file;
 pub mod mime;
 mod name;
 mod path;
-mod printed;
 mod process;
 mod process_id;
 mod provider;
@@ -40,13 +42,17 @@ mod simple;
 pub mod value;
 mod wait;
 
-/// The keys of [`CallContext::seals`], and those for processes that only write.
+pub use aliases::*;
+/// Encryption key types: the key set in [`CallContext::seals`], and the write-only key given to
+/// child processes.
 pub use anneal_seal::{Seals, WriteKey};
-pub use call::{Attention, BootTime, CallContext, HOST_DIR_VARIABLE, Progress, default_host_dir};
+pub use call::{
+    BootTime, CallContext, ChangeListener, HOST_DIR_VARIABLE, Progress, default_host_dir,
+};
 pub use command::CommandProvider;
 pub use companion::{Companion, without_credentials};
-pub use compare::Recorded;
-pub use failure::{Failure, FailureClass, MESSAGE_MAX_BYTES, Verdict};
+pub use compare::PropertyDigests;
+pub use failure::{Failure, FailureClass, FailureEffect, MESSAGE_MAX_BYTES};
 pub use files::{DirectoryProvider, FileProvider};
 pub use handover::{HandoverRequest, HandoverStep};
 pub use heat::{
@@ -56,19 +62,22 @@ pub use heat::{
 };
 pub use hidden_modes::companion_main;
 pub use host_lock::HostLock;
-pub use hosts::{HOSTS, Hosts, Lenders, Lent, Wanted, hosted_id, is_hosted, own_id, shown_id};
+pub use hosts::{
+    DownloadOutcome, HOSTS, Hosts, PluginDownload, PluginPeers, hosted_id, is_hosted, own_id,
+    shown_id,
+};
 pub use http::{HttpProvider, choose_tls, client_for};
 pub use identity::{IdScope, IdScopeRequest, Occupant, OccupantRequest};
+pub use log_file::{Logs, LogsRequest};
 pub use name::{is_physical_name_of, physical_name};
 pub use path::{PropertyPath, Step};
-pub use printed::{Logs, LogsRequest};
 pub use process::ProcessProvider;
 pub use provider::Provider;
-pub use registry::{DoubleType, Registry};
+pub use registry::{DuplicateTypeError, Registry};
 pub use request::{
-    ActionKind, Aim, Applied, ApplyRequest, Certain, Checked, Diagnostic, Found, Heard,
-    ImportRequest, LookUpRequest, Made, Observed, Plan, PlanRequest, PlannedAction, Prior,
-    PropertyDifference, ReadRequest, Signal, Values,
+    ActionKind, Aim, Applied, ApplyRequest, ConstraintCheck, Diagnostic, Found, ImportRequest,
+    LookUpRequest, ObjectState, Observed, PartialProperties, Plan, PlanRequest, PlannedAction,
+    Prior, PropertyDifference, ReadRequest, ReceivedSignals, Signal, Values,
 };
 pub use schema::{
     AttributeSchema, Capabilities, ComesAfter, Constraint, Kind, Limits, Nested, OnChange,

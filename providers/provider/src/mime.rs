@@ -1,55 +1,59 @@
-//! Messages of several parts, as cloud-init reads them.
+//! Builds and parses MIME multipart messages for cloud-init.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
 use crate::read_values::digest;
 
-/// One part of a message.
+/// A part of a multipart message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Part {
-    /// A text that gets a head.
+    /// Text content, for which the part headers are generated.
     Text {
-        /// What it is: `x-shellscript`, `cloud-config`. Of `plain` the reader looks at the first line.
+        /// The MIME subtype, such as `x-shellscript` or `cloud-config`. For `plain`, cloud-init
+        /// infers the type from the first line.
         subtype: String,
-        /// The name under which it is kept, if it has one.
+        /// The file name for the `Content-Disposition` header, if any.
         filename: Option<String>,
-        /// All of it.
+        /// The content of the part.
         text: String,
     },
-    /// A part of another message, with its head.
+    /// A complete part from another message, including its headers.
     Whole(String),
 }
 
-/// How long a line may be.
-const LINE: usize = 76;
-/// Letters of the digest that parts are told apart by.
-const BOUNDARY: usize = 24;
+/// Line length of base64-encoded content.
+const BASE64_LINE_CHARS: usize = 76;
+/// Number of digest characters in the boundary string.
+const BOUNDARY_CHARS: usize = 24;
 
-/// Nova takes 65,535 bytes of base64 for a server, which carry no more than these.
+/// Maximum size of user data before encoding. Nova accepts at most 65,535 bytes of base64.
 const MAX_BYTES: usize = 49_149;
-/// How long a line may be that is not encoded.
-const PLAIN_LINE: usize = 998;
+/// Maximum line length of unencoded (`7bit`) content.
+const PLAIN_LINE_MAX_BYTES: usize = 998;
 
-/// A message with these parts: the same each time, so that nothing changes that was not changed.
+/// Builds a multipart message. The output is deterministic, so unchanged parts never cause an
+/// update.
 pub fn message(parts: &[Part]) -> String {
-    let encoded = written(parts, false);
+    let encoded = render(parts, false);
     if encoded.len() <= MAX_BYTES {
         return encoded;
     }
-    // No server could have had it so: none sees its user data change.
-    written(parts, true)
+    // The encoded form is too large for Nova, so no existing server uses that form and this
+    // fallback changes no user data.
+    render(parts, true)
 }
 
-/// Parts are encoded, unless those that need not be `may_be_plain`.
-fn written(parts: &[Part], may_be_plain: bool) -> String {
+/// Renders the message with base64-encoded parts. If `may_be_plain` is set, parts that are valid
+/// `7bit` content are left unencoded.
+fn render(parts: &[Part], may_be_plain: bool) -> String {
     let all: String = parts
         .iter()
         .map(|part| match part {
             Part::Text { text, .. } | Part::Whole(text) => text.as_str(),
         })
         .collect();
-    let boundary = format!("==={}==", &digest(all.as_bytes())[..BOUNDARY]);
+    let boundary = format!("==={}==", &digest(all.as_bytes())[..BOUNDARY_CHARS]);
     let mut message =
         format!("Content-Type: multipart/mixed; boundary=\"{boundary}\"\nMIME-Version: 1.0\n");
     for part in parts {
@@ -63,10 +67,11 @@ fn written(parts: &[Part], may_be_plain: bool) -> String {
             } => {
                 let is_plain = may_be_plain && is_plain(text);
                 let encoding = if is_plain { "7bit" } else { "base64" };
-                write_head(subtype, filename.as_deref(), encoding, &mut message);
+                write_headers(subtype, filename.as_deref(), encoding, &mut message);
                 if is_plain {
                     message.push('\n');
-                    // The line end that follows each part is the text's own.
+                    // A newline is appended after each part, so strip the text's own trailing
+                    // newline.
                     message.push_str(text.strip_suffix('\n').unwrap_or(text));
                 } else {
                     write_encoded(text, &mut message);
@@ -79,15 +84,15 @@ fn written(parts: &[Part], may_be_plain: bool) -> String {
     message
 }
 
-/// Whether a text passes every reader as it is.
+/// Returns `true` if `text` can be sent unencoded: only printable ASCII, with no overlong lines.
 fn is_plain(text: &str) -> bool {
     text.bytes()
         .all(|byte| matches!(byte, b'\t' | b'\n' | b' '..=b'~'))
-        && text.lines().all(|line| line.len() <= PLAIN_LINE)
+        && text.lines().all(|line| line.len() <= PLAIN_LINE_MAX_BYTES)
 }
 
-fn write_head(subtype: &str, filename: Option<&str>, encoding: &str, message: &mut String) {
-    let subtype = word(subtype);
+fn write_headers(subtype: &str, filename: Option<&str>, encoding: &str, message: &mut String) {
+    let subtype = sanitize_subtype(subtype);
     message.push_str(&format!(
         "Content-Type: text/{subtype}; charset=\"utf-8\"\nMIME-Version: 1.0\n\
          Content-Transfer-Encoding: {encoding}\n"
@@ -101,7 +106,7 @@ fn write_head(subtype: &str, filename: Option<&str>, encoding: &str, message: &m
 }
 
 fn write_encoded(text: &str, message: &mut String) {
-    for line in BASE64.encode(text).as_bytes().chunks(LINE) {
+    for line in BASE64.encode(text).as_bytes().chunks(BASE64_LINE_CHARS) {
         message.push('\n');
         message.extend(line.iter().copied().map(char::from));
     }
@@ -118,15 +123,16 @@ pub fn decoded_parts(text: &str) -> impl Iterator<Item = String> {
     })
 }
 
-/// A subtype is one word, whatever was declared.
-fn word(subtype: &str) -> String {
-    let kept = subtype
+/// Removes all characters that are not allowed in a MIME subtype.
+fn sanitize_subtype(subtype: &str) -> String {
+    let allowed = subtype
         .chars()
         .filter(|letter| letter.is_ascii_alphanumeric() || "-+._".contains(*letter));
-    kept.collect()
+    allowed.collect()
 }
 
-/// The parts of a message, as they stand in it; none if it is no message of several parts.
+/// Splits a multipart message into its raw parts, including their headers. Returns `None` if
+/// `message` is not multipart.
 pub fn raw_parts(message: &str) -> Option<Vec<&str>> {
     let (head, body) = message
         .split_once("\n\n")
@@ -140,8 +146,8 @@ pub fn raw_parts(message: &str) -> Option<Vec<&str>> {
     let (_, after) = head.split_once("boundary=")?;
     let boundary = after.trim_start_matches('"');
     let boundary = boundary.split(['"', ';', '\r', '\n']).next()?;
-    let sign = format!("--{boundary}");
-    let whole = body.split(sign.as_str()).skip(1);
+    let delimiter = format!("--{boundary}");
+    let whole = body.split(delimiter.as_str()).skip(1);
     Some(
         whole
             .take_while(|part| !part.starts_with("--"))
@@ -163,45 +169,48 @@ mod tests {
     }
 
     #[test]
-    fn parts_come_back_as_they_were_put_in() {
+    fn parts_round_trip() {
         let script = "#!/bin/sh\necho é\n".repeat(20);
         let message = message(&[part("x-shellscript", &script), part("plain", "")]);
-        let parts = raw_parts(&message).expect("several parts");
+        let parts = raw_parts(&message).expect("the message is multipart");
         assert_eq!(parts.len(), 2);
-        let (head, body) = parts[0].split_once("\n\n").expect("a head");
+        let (head, body) = parts[0].split_once("\n\n").expect("the part has headers");
         assert!(head.contains("text/x-shellscript"), "{head}");
         let encoded: String = body.split_whitespace().collect();
         assert_eq!(BASE64.decode(encoded).expect("base64"), script.as_bytes());
     }
 
     #[test]
-    fn a_text_that_would_be_too_long_for_a_server_is_not_encoded() {
+    fn oversized_message_falls_back_to_plain_encoding() {
         let long = "#!/bin/sh\n".to_owned() + &"echo hello\n".repeat(4_000);
         let short = message(&[part("x-shellscript", "#!/bin/sh\n")]);
-        assert!(short.contains("base64"), "as it always was: {short}");
+        assert!(
+            short.contains("base64"),
+            "a short message should stay base64-encoded: {short}"
+        );
         let message = message(&[part("x-shellscript", &long), part("plain", "é")]);
         assert!(message.len() <= MAX_BYTES, "{}", message.len());
         assert!(message.contains(&format!("7bit\n\n{long}\n--")));
-        let parts = raw_parts(&message).expect("several parts");
+        let parts = raw_parts(&message).expect("the message is multipart");
         assert!(parts[0].ends_with(long.trim_end()), "{}", parts[0]);
         assert!(parts[1].contains("base64"), "{}", parts[1]);
     }
 
     #[test]
-    fn what_was_declared_cannot_end_a_line_of_the_head() {
-        let odd = Part::Text {
+    fn subtype_and_filename_cannot_inject_headers() {
+        let malicious = Part::Text {
             subtype: "plain\nX: y".to_owned(),
             filename: Some("a\"\nX: y".to_owned()),
             text: "text".to_owned(),
         };
-        let message = message(&[odd]);
+        let message = message(&[malicious]);
         assert!(!message.contains("\nX: y"), "{message}");
     }
 
     #[test]
-    fn parts_of_one_message_go_into_another_as_they_are() {
+    fn raw_parts_are_embedded_unchanged() {
         let inner = message(&[part("plain", "one"), part("plain", "two")]);
-        let whole = raw_parts(&inner).expect("several parts");
+        let whole = raw_parts(&inner).expect("the message is multipart");
         let whole: Vec<Part> = whole
             .into_iter()
             .map(|part| Part::Whole(part.to_owned()))
@@ -211,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn other_text_has_no_parts() {
+    fn non_multipart_text_has_no_parts() {
         assert_eq!(raw_parts("#!/bin/sh\n\necho"), None);
         assert_eq!(raw_parts(""), None);
     }

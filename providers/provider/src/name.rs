@@ -1,30 +1,33 @@
-//! Names for what has none of its own.
+//! Generates names for objects that have no explicit name.
 
 use crate::call::CallContext;
 use crate::read_values::digest;
 
-/// How much of the instance id's digest a physical name ends with. Heat's random part has 12 letters.
+/// Length of the name suffix, which is derived from the instance id. Matches the length of Heat's
+/// random suffix.
 const NAME_SUFFIX_CHARS: usize = 12;
-/// A physical name is at most this long, as in Heat.
+/// Maximum length of a physical name, as in Heat.
 const NAME_MAX_CHARS: usize = 255;
 
-/// The physical name, as Heat forms it, but with a last part that is always the same for an instance.
+/// Returns a Heat-style physical name, `STACK-RESOURCE-SUFFIX`. Unlike in Heat, the suffix is
+/// deterministic for each instance.
 pub fn physical_name(ctx: &CallContext) -> String {
     let suffix = &digest(ctx.instance_id.as_bytes())[..NAME_SUFFIX_CHARS];
-    format!("{}-{suffix}", head(ctx))
+    format!("{}-{suffix}", name_prefix(ctx))
 }
 
-/// Whether a name is that of some instance of the same resource, in whatever cluster.
+/// Returns `true` if `name` could be the physical name of any instance of this resource, in any
+/// cluster.
 pub fn is_physical_name_of(ctx: &CallContext, name: &str) -> bool {
-    let suffix = name.strip_prefix(&head(ctx));
+    let suffix = name.strip_prefix(&name_prefix(ctx));
     let suffix = suffix.and_then(|rest| rest.strip_prefix('-'));
     suffix.is_some_and(|suffix| {
         suffix.len() == NAME_SUFFIX_CHARS && suffix.bytes().all(|it| it.is_ascii_hexdigit())
     })
 }
 
-fn head(ctx: &CallContext) -> String {
+fn name_prefix(ctx: &CallContext) -> String {
     let head = format!("{}-{}", ctx.stack, ctx.resource);
-    let most = NAME_MAX_CHARS - 1 - NAME_SUFFIX_CHARS;
-    head.chars().take(most).collect()
+    let max_chars = NAME_MAX_CHARS - 1 - NAME_SUFFIX_CHARS;
+    head.chars().take(max_chars).collect()
 }

@@ -1,48 +1,49 @@
-//! Where in a resource's properties something is.
+//! Paths to values within a resource's properties.
 //!
-//! Knows nothing about schemas, templates or the text that a property came from.
+//! This module does not depend on schemas, templates or source positions.
 
 use std::fmt;
 
 use serde::{Serialize, Serializer};
 
-/// One step into a value.
+/// A segment of a [`PropertyPath`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Step {
-    /// Into a map, by key.
+    /// A map key.
     Name(String),
-    /// Into a list, by position from 0.
+    /// A zero-based list index.
     Index(usize),
 }
 
-/// A path into the properties of a resource, shown as `health.command[0]`. The empty path means all of them.
+/// A path into the properties of a resource, displayed as `health.command[0]`. The empty path
+/// refers to all properties.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct PropertyPath(pub Vec<Step>);
 
 impl PropertyPath {
-    /// The path of a top-level property.
+    /// Returns the path of a top-level property.
     pub fn property(name: &str) -> Self {
         Self(vec![Step::Name(name.to_owned())])
     }
 
-    /// This path and one key more.
+    /// Returns this path extended by a map key.
     #[must_use]
     pub fn name(&self, name: &str) -> Self {
         self.step(Step::Name(name.to_owned()))
     }
 
-    /// This path and one position more.
+    /// Returns this path extended by a list index.
     #[must_use]
     pub fn index(&self, index: usize) -> Self {
         self.step(Step::Index(index))
     }
 
-    /// Whether `other` is this path or lies beneath it.
+    /// Returns `true` if `other` equals this path or is nested under this path.
     pub fn covers(&self, other: &Self) -> bool {
         other.0.starts_with(&self.0)
     }
 
-    /// The name of the top-level property, if the path has one.
+    /// Returns the name of the top-level property, if any.
     pub fn top(&self) -> Option<&str> {
         match self.0.first() {
             Some(Step::Name(name)) => Some(name),
@@ -82,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_path_is_shown_as_people_write_it() {
+    fn path_displays_in_dotted_notation() {
         let path = PropertyPath::property("health").name("command").index(0);
         assert_eq!(path.to_string(), "health.command[0]");
         assert!(PropertyPath::property("health").covers(&path));

@@ -1,13 +1,14 @@
-//! `Anneal::Process`: a long-running process that lives as long as its resource, not as its engine.
+//! `Anneal::Process`: a supervised process whose lifetime is tied to its resource instead of the
+//! engine.
 
 mod health;
-mod left;
+mod health_history;
 mod listener;
+mod orphans;
 mod output;
 mod record;
 mod run;
 mod supervisor;
-mod trial;
 mod watch;
 
 use std::net::SocketAddr;
@@ -19,41 +20,43 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use self::health::Health;
-use self::listener::{Listener, listener};
-use self::record::{Order, Record, Restart, State};
-use crate::call::{Attention, CallContext};
+use self::health::HealthCheck;
+use self::listener::{PortOwner, find_port_owner};
+use self::record::{ProcessConfig, ProcessRecord, RestartPolicy, SupervisorState};
+use crate::call::{CallContext, ChangeListener};
 use crate::companion::Companion;
-use crate::compare::{Comparison, Recorded};
+use crate::compare::{Comparison, PropertyDigests};
 use crate::failure::{Failure, FailureClass};
+use crate::log_file::{Logs, LogsRequest, log_read_failure};
 use crate::name::physical_name;
 use crate::path::PropertyPath;
-use crate::printed::{Logs, LogsRequest, unreadable};
-use crate::process_id::{ProcessId, tagged};
+use crate::process_id::{ProcessId, tagged_processes};
 use crate::provider::Provider;
 use crate::read_values::{
     from_private, optional_seconds, optional_text, program, text_map, to_private,
 };
 use crate::request::{
-    Applied, ApplyRequest, Diagnostic, ImportRequest, LookUpRequest, Made, Observed, Plan,
+    Applied, ApplyRequest, Diagnostic, ImportRequest, LookUpRequest, ObjectState, Observed, Plan,
     PlanRequest, Prior, PropertyDifference, ReadRequest, Values,
 };
 use crate::schema::{
     AttributeSchema, Capabilities, Kind, Nested, OnChange, PropertySchema, Scope, TypeSchema, When,
 };
-use crate::wait::ended;
+use crate::wait::ensure_active;
 
-pub(crate) use supervisor::{LAUNCH_WORD, SUPERVISE_WORD, launch_main, supervise_main};
+pub(crate) use supervisor::{LAUNCH_SUBCOMMAND, SUPERVISE_SUBCOMMAND, launch_main, supervise_main};
 
 const DEFAULT_STOP_TIMEOUT: Duration = Duration::from_secs(10);
-/// So much of the end of what it printed is told when it fails.
+/// Number of trailing log bytes included in the failure message.
 const PROCESS_LOG_TAIL_BYTES: u64 = 2 * 1024;
-/// A supervisor that has given up ends within this, or is stuck.
-const GIVING_UP: Duration = Duration::from_secs(2);
-const GIVING_UP_TICK: Duration = Duration::from_millis(5);
-/// An unhealthy answer counts after so many in a row: one that was only slow is not restarted for it.
-const UNHEALTHY_ANSWERS: usize = 3;
-const ANSWER_TICK: Duration = Duration::from_millis(300);
+/// Time to wait for a supervisor to exit after its final state is written. A supervisor that takes
+/// longer is considered stuck.
+const SUPERVISOR_EXIT_TIMEOUT: Duration = Duration::from_secs(2);
+const SUPERVISOR_EXIT_POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// Number of consecutive failed health checks before a process counts as unhealthy. Avoids
+/// restarting a process that was only slow.
+const UNHEALTHY_THRESHOLD: usize = 3;
+const HEALTH_RETRY_INTERVAL: Duration = Duration::from_millis(300);
 
 /// The provider of `Anneal::Process`.
 pub struct ProcessProvider {
@@ -62,7 +65,7 @@ pub struct ProcessProvider {
 }
 
 impl ProcessProvider {
-    /// One whose supervisors are started from `companion`.
+    /// Creates a provider whose supervisors are started from `companion`.
     pub fn new(companion: Companion) -> Self {
         Self {
             schemas: vec![schema()],
@@ -74,47 +77,58 @@ impl ProcessProvider {
 fn schema() -> TypeSchema {
     let mut schema = TypeSchema::new(
         "Anneal::Process",
-        "A supervised long-running process on the engine's host. It ends with its resource, not with the \
-         engine. A change of what it runs stops it and starts it again.",
+        "A supervised long-running process on the engine's host. The process keeps running \
+         when the engine stops and is stopped when the resource is deleted. Changing the \
+         command, environment or working directory restarts the process.",
     );
     schema.properties = vec![
         PropertySchema::new(
             "command",
             &[Kind::String, Kind::List],
-            "What runs: arguments, or a string for `sh -c`.",
+            "The command to run: a list of arguments, or a string that is run with `sh -c`.",
         )
         .required()
         .nested(Nested::EachOf(vec![Kind::String])),
         PropertySchema::new(
             "environment",
             &[Kind::Map],
-            "Its variables, beside the engine's.",
+            "Environment variables to set in addition to the engine's environment.",
         )
         .nested(Nested::EachOf(vec![Kind::String])),
-        PropertySchema::new("working_directory", &[Kind::String], "Where it runs.").default("/"),
+        PropertySchema::new(
+            "working_directory",
+            &[Kind::String],
+            "The working directory of the process.",
+        )
+        .default("/"),
         health::schema(),
         PropertySchema::new(
             "restart",
             &[Kind::String],
-            "When it is started again by its supervisor after its end.",
+            "When the supervisor restarts the process after it exits.",
         )
         .words(&["never", "on_failure", "always"])
         .default("never"),
         PropertySchema::new(
             "stop_timeout_seconds",
             &[Kind::Number],
-            "How long it may take to end when it is asked to.",
+            "The number of seconds to wait after SIGTERM before the process is killed.",
         )
         .default(DEFAULT_STOP_TIMEOUT.as_secs())
         .at_least(0.0),
     ];
     schema.attributes = vec![
-        AttributeSchema::new("pid", Kind::Integer, "Its process id."),
-        AttributeSchema::new("started_at", Kind::String, "When it was last started."),
+        AttributeSchema::new("pid", Kind::Integer, "The process id."),
+        AttributeSchema::new(
+            "started_at",
+            Kind::String,
+            "The time at which the process was last started.",
+        ),
     ];
     schema.scope = Scope::HostBound;
     schema.may_share_name = true;
-    // Its supervisor goes on without whoever waits for it, and the next call finds it as it is then.
+    // The supervisor keeps running if a call is cancelled, and the next call picks up the current
+    // state.
     schema.cancels_safely = true;
     schema.capabilities = Capabilities {
         honours_keys: When::Always,
@@ -124,23 +138,24 @@ fn schema() -> TypeSchema {
     schema
 }
 
-/// The properties, read. Kept with the instance.
+/// The parsed properties of an `Anneal::Process`, stored as the instance's private data.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Told {
-    order: Order,
-    health: Option<Health>,
-    made_of: Recorded,
+struct ProcessSpec {
+    order: ProcessConfig,
+    health: Option<HealthCheck>,
+    made_of: PropertyDigests,
 }
 
-impl Told {
-    fn of(ctx: &CallContext, properties: &Values) -> Result<Self, Failure> {
+impl ProcessSpec {
+    fn parse(ctx: &CallContext, properties: &Values) -> Result<Self, Failure> {
         let restart = match optional_text(properties, "restart")?.as_deref() {
-            None | Some("never") => Restart::Never,
-            Some("on_failure") => Restart::OnFailure,
-            Some("always") => Restart::Always,
+            None | Some("never") => RestartPolicy::Never,
+            Some("on_failure") => RestartPolicy::OnFailure,
+            Some("always") => RestartPolicy::Always,
             Some(other) => {
                 return Err(Failure::refused(format!(
-                    "property `restart`: unknown word `{other}`"
+                    "property `restart`: unknown value `{other}`; expected never, on_failure \
+                     or always"
                 )));
             }
         };
@@ -148,7 +163,7 @@ impl Told {
         let mut environment = text_map(properties, "environment")?;
         environment.push(("ANNEAL_STACK".to_owned(), ctx.stack.to_string()));
         environment.push(("ANNEAL_RESOURCE".to_owned(), ctx.resource.to_string()));
-        let order = Order {
+        let config = ProcessConfig {
             instance_id: ctx.instance_id.clone(),
             program: program
                 .ok_or_else(|| Failure::refused("required property `command` is missing"))?,
@@ -159,24 +174,24 @@ impl Told {
                 .unwrap_or(DEFAULT_STOP_TIMEOUT),
         };
         Ok(Self {
-            order,
-            health: Health::of(properties)?,
-            made_of: Recorded::of(properties),
+            order: config,
+            health: HealthCheck::parse(properties)?,
+            made_of: PropertyDigests::of(properties),
         })
     }
 
-    fn made(&self, physical_id: String, state: &State) -> Made {
+    fn to_object(&self, physical_id: String, state: &SupervisorState) -> ObjectState {
         let mut attributes = Values::new();
         attributes.insert(
             "pid".to_owned(),
             json!(state.process.as_ref().map(|process| process.pid)),
         );
         attributes.insert("started_at".to_owned(), state.started_at.clone().into());
-        Made {
+        ObjectState {
             physical_id,
             attributes,
             private: to_private(self),
-            ..Made::default()
+            ..ObjectState::default()
         }
     }
 }
@@ -187,170 +202,173 @@ fn id_of(ctx: &CallContext, prior: Prior<'_>) -> String {
         .map_or_else(|| physical_name(ctx), str::to_owned)
 }
 
-fn supervised(record: &Record) -> Result<bool, Failure> {
+fn has_supervisor(record: &ProcessRecord) -> Result<bool, Failure> {
     record.is_supervised().map_err(|error| {
         let message = format!("{}: {error}", record.dir.display());
         Failure::nothing_done(FailureClass::Transient, message)
     })
 }
 
-/// Whether what runs by a record need not be started again to run as told.
-fn runs_as_told(record: &Record, told: &Told) -> Result<bool, Failure> {
-    let order = record
-        .order()
+/// Returns `true` if the recorded process already matches `spec` and needs no restart.
+fn matches_spec(record: &ProcessRecord, spec: &ProcessSpec) -> Result<bool, Failure> {
+    let config = record
+        .config()
         .map_err(|error| Failure::nothing_done(FailureClass::Transient, error.to_string()))?;
-    Ok(order.is_some_and(|order| order.runs_the_same(&told.order)))
+    Ok(config.is_some_and(|config| config.has_same_command(&spec.order)))
 }
 
-/// The same; one that has given up is about to end, and says no more than its record.
-async fn supervised_for_good(record: &Record) -> Result<bool, Failure> {
-    let began = Instant::now();
-    while supervised(record)? {
-        if !record.state().over || began.elapsed() >= GIVING_UP {
+/// Returns `true` if a supervisor is running. If the supervisor has written its final state, first
+/// waits briefly for the supervisor to exit.
+async fn has_active_supervisor(record: &ProcessRecord) -> Result<bool, Failure> {
+    let started_waiting = Instant::now();
+    while has_supervisor(record)? {
+        if !record.state().over || started_waiting.elapsed() >= SUPERVISOR_EXIT_TIMEOUT {
             return Ok(true);
         }
-        tokio::time::sleep(GIVING_UP_TICK).await;
+        tokio::time::sleep(SUPERVISOR_EXIT_POLL_INTERVAL).await;
     }
     Ok(false)
 }
 
-/// Whether a yes is about this process. The error says why it is not.
-fn is_about(
+/// Checks that a successful health check was answered by this process and not by another listener.
+fn verify_responder(
     ctx: &CallContext,
-    record: &Record,
-    health: &Health,
-    state: &State,
+    record: &ProcessRecord,
+    health: &HealthCheck,
+    state: &SupervisorState,
     process: &ProcessId,
     from: Option<SocketAddr>,
 ) -> Result<(), String> {
-    let mut trial = run::trial_of(record, health);
-    if trial.has_passed() {
+    let mut history = run::load_health_history(record, health);
+    if history.has_passed() {
         return Ok(());
     }
-    let from = from.map_or(Listener::NotKnown, |at| {
-        listener(at, process, &ctx.instance_id, record)
+    let from = from.map_or(PortOwner::Unknown, |at| {
+        find_port_owner(at, process, &ctx.instance_id, record)
     });
     let started = humantime::parse_rfc3339(&state.started_at).ok();
     let ran = started.and_then(|started| started.elapsed().ok());
-    let ran_all_its_time = ran.is_some_and(|ran| ran >= health.timeout);
-    trial.judge(from, ran_all_its_time)?;
-    // What can't be written now is found out again.
-    let _ = record.write_trial(&trial);
+    let timeout_elapsed = ran.is_some_and(|ran| ran >= health.timeout);
+    history.accept_success(from, timeout_elapsed)?;
+    // If the write fails, the next health check repeats the verification.
+    let _ = record.write_health_history(&history);
     Ok(())
 }
 
 impl ProcessProvider {
-    async fn create(&self, ctx: &CallContext, told: &Told) -> Result<Applied, Failure> {
-        let record = Record::of(ctx);
-        ended(ctx)?;
-        let state = self.brought_about(ctx, &record, told).await?;
-        Ok(Applied::Done(told.made(physical_name(ctx), &state)))
+    async fn create(&self, ctx: &CallContext, spec: &ProcessSpec) -> Result<Applied, Failure> {
+        let record = ProcessRecord::of(ctx);
+        ensure_active(ctx)?;
+        let state = self.ensure_running(ctx, &record, spec).await?;
+        Ok(Applied::Done(spec.to_object(physical_name(ctx), &state)))
     }
 
-    /// Makes the process run as told: leaves it alone if it does, changes or restarts it if it must.
-    async fn brought_about(
+    /// Ensures that the process is running and matches `spec`, starting or restarting the process
+    /// only if necessary.
+    async fn ensure_running(
         &self,
         ctx: &CallContext,
-        record: &Record,
-        told: &Told,
-    ) -> Result<State, Failure> {
-        if supervised(record)? {
-            if runs_as_told(record, told)? {
+        record: &ProcessRecord,
+        spec: &ProcessSpec,
+    ) -> Result<SupervisorState, Failure> {
+        if has_supervisor(record)? {
+            if matches_spec(record, spec)? {
                 record
-                    .write_order(&told.order)
+                    .write_config(&spec.order)
                     .map_err(|error| Failure::refused(error.to_string()))?;
                 let state = record.state();
-                let is_to_be_restarted = state.process.is_none() && !state.over;
-                let healthy = match is_to_be_restarted {
-                    // Its supervisor does that, and knows how long to wait.
-                    true => run::await_health(&self.companion, ctx, record, told).await?,
-                    false => self.healthy_now(ctx, record, told).await,
+                let restart_pending = state.process.is_none() && !state.over;
+                let healthy = match restart_pending {
+                    // The supervisor restarts the process after its backoff, so only wait.
+                    true => run::await_health(&self.companion, ctx, record, spec).await?,
+                    false => self.check_health(ctx, record, spec).await,
                 };
                 if let Ok(state) = healthy {
                     return Ok(state);
                 }
             }
-            run::stop(ctx, record, told.order.stop_timeout).await?;
+            run::stop(ctx, record, spec.order.stop_timeout).await?;
         } else {
-            // What a killed supervisor left behind may hold what the new one needs.
-            run::end_strays(ctx, record).await?;
+            // Processes left by a killed supervisor may still hold resources, such as a port.
+            run::kill_strays(ctx, record).await?;
         }
-        run::start(&self.companion, ctx, record, told).await
+        run::start(&self.companion, ctx, record, spec).await
     }
 
-    /// The state of a process that runs and answers; else what is wrong with it.
-    async fn healthy_now(
+    /// Returns the state of a running, healthy process, or the reason why the process is unhealthy.
+    async fn check_health(
         &self,
         ctx: &CallContext,
-        record: &Record,
-        told: &Told,
-    ) -> Result<State, String> {
-        let mut wrong = String::new();
-        for attempt in 0..UNHEALTHY_ANSWERS {
+        record: &ProcessRecord,
+        spec: &ProcessSpec,
+    ) -> Result<SupervisorState, String> {
+        let mut problem = String::new();
+        for attempt in 0..UNHEALTHY_THRESHOLD {
             if attempt > 0 {
-                tokio::time::sleep(ANSWER_TICK).await;
+                tokio::time::sleep(HEALTH_RETRY_INTERVAL).await;
             }
             let state = record.state();
             let running = state.process.as_ref().filter(|process| process.is_alive());
-            let answer = match (&told.health, running) {
+            let result = match (&spec.health, running) {
                 (_, None) => Err(state
                     .ended
                     .clone()
-                    .unwrap_or_else(|| "it does not run".to_owned())),
+                    .unwrap_or_else(|| "the process is not running".to_owned())),
                 (None, Some(_)) => Ok(()),
                 (Some(health), Some(process)) => {
-                    let answer = health
-                        .ask(&self.companion, ctx, told, health::ANSWER_TIMEOUT)
+                    let result = health
+                        .run(&self.companion, ctx, spec, health::CHECK_TIMEOUT)
                         .await;
-                    match answer {
-                        Ok(from) if run::is_still(record, &state, process) => {
-                            is_about(ctx, record, health, &state, process, from)
+                    match result {
+                        Ok(from) if run::is_unchanged(record, &state, process) => {
+                            verify_responder(ctx, record, health, &state, process, from)
                         }
-                        Ok(_) => Err("it has just ended".to_owned()),
-                        Err(no) => Err(no.why),
+                        Ok(_) => Err("the process exited during the health check".to_owned()),
+                        Err(failure) => Err(failure.reason),
                     }
                 }
             };
-            match answer {
+            match result {
                 Ok(()) => return Ok(state),
-                Err(why) => wrong = why,
+                Err(reason) => problem = reason,
             }
         }
-        Err(wrong)
+        Err(problem)
     }
 
     async fn update(
         &self,
         ctx: &CallContext,
         prior: Prior<'_>,
-        told: &Told,
+        spec: &ProcessSpec,
     ) -> Result<Applied, Failure> {
-        let record = Record::of(ctx);
-        ended(ctx)?;
-        if !supervised(&record)? && tagged(&ctx.instance_id, &record.dir).is_empty() {
+        let record = ProcessRecord::of(ctx);
+        ensure_active(ctx)?;
+        if !has_supervisor(&record)? && tagged_processes(&ctx.instance_id, &record.dir).is_empty() {
             return Ok(Applied::Gone);
         }
-        let state = self.brought_about(ctx, &record, told).await?;
-        Ok(Applied::Done(told.made(id_of(ctx, prior), &state)))
+        let state = self.ensure_running(ctx, &record, spec).await?;
+        Ok(Applied::Done(spec.to_object(id_of(ctx, prior), &state)))
     }
 
     async fn delete(&self, ctx: &CallContext, prior: Prior<'_>) -> Result<Applied, Failure> {
-        let record = Record::of(ctx);
-        ended(ctx)?;
-        let told = from_private::<Told>(prior.private).map(|told| told.order.terms());
-        let terms = told.or_else(|| record.terms());
+        let record = ProcessRecord::of(ctx);
+        ensure_active(ctx)?;
+        let spec = from_private::<ProcessSpec>(prior.private).map(|spec| spec.order.settings());
+        let terms = spec.or_else(|| record.settings());
         let stop_timeout = terms.map_or(DEFAULT_STOP_TIMEOUT, |terms| terms.stop_timeout);
-        let ran = supervised(&record)? || !tagged(&ctx.instance_id, &record.dir).is_empty();
+        let ran =
+            has_supervisor(&record)? || !tagged_processes(&ctx.instance_id, &record.dir).is_empty();
         if ran {
             run::stop(ctx, &record, stop_timeout).await?;
         }
-        // What is left of a record names a process that has ended, and harms nobody.
+        // A leftover record is harmless, because the process has exited.
         let _ = record.remove();
         Ok(if ran { Applied::Deleted } else { Applied::Gone })
     }
 }
 
-/// All that are here.
+/// Returns the providers of this module, for the registry.
 pub(crate) fn providers(companion: &Companion) -> Vec<Arc<dyn Provider>> {
     vec![Arc::new(ProcessProvider::new(companion.clone()))]
 }
@@ -367,24 +385,27 @@ impl Provider for ProcessProvider {
         properties: &Values,
         unknown: &[PropertyPath],
     ) -> Vec<Diagnostic> {
-        let mut found = self.schemas[0].check(properties, unknown);
-        if found.is_empty() {
-            found.extend(health::check(properties, unknown));
+        let mut diagnostics = self.schemas[0].check(properties, unknown);
+        if diagnostics.is_empty() {
+            diagnostics.extend(health::validate_health(properties, unknown));
         }
-        found
+        diagnostics
     }
 
     async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
         let Some(prior) = request.prior else {
             return Ok(Plan::create());
         };
-        let mut compared = Comparison::new(&request);
-        if let Some(was) = from_private::<Told>(prior.private) {
-            compared.recorded(&was.made_of, &self.schemas[0], request.properties, |_| {
-                OnChange::InPlace
-            });
+        let mut comparison = Comparison::new(&request);
+        if let Some(previous) = from_private::<ProcessSpec>(prior.private) {
+            comparison.recorded(
+                &previous.made_of,
+                &self.schemas[0],
+                request.properties,
+                |_| OnChange::InPlace,
+            );
         }
-        Ok(compared.into_plan())
+        Ok(comparison.into_plan())
     }
 
     async fn apply(
@@ -394,27 +415,31 @@ impl Provider for ProcessProvider {
     ) -> Result<Applied, Failure> {
         match request {
             ApplyRequest::Create { properties, .. } => {
-                self.create(ctx, &Told::of(ctx, properties)?).await
+                self.create(ctx, &ProcessSpec::parse(ctx, properties)?)
+                    .await
             }
             ApplyRequest::Update {
                 prior, properties, ..
-            } => self.update(ctx, prior, &Told::of(ctx, properties)?).await,
+            } => {
+                self.update(ctx, prior, &ProcessSpec::parse(ctx, properties)?)
+                    .await
+            }
             ApplyRequest::Delete { prior, .. } => self.delete(ctx, prior).await,
         }
     }
 
     async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
-        let record = Record::of(ctx);
-        // What can't be sealed now is at the next look.
-        let _ = record.seal_earlier();
+        let record = ProcessRecord::of(ctx);
+        // On failure, the next read retries.
+        let _ = record.seal_plaintext();
         let prior = request.prior;
-        let aimed = request.aim.and_then(|aim| aim.properties);
-        let told = aimed
-            .map(|properties| Told::of(ctx, properties))
+        let intended = request.aim.and_then(|aim| aim.properties);
+        let spec = intended
+            .map(|properties| ProcessSpec::parse(ctx, properties))
             .transpose()?;
-        let told = told.or_else(|| from_private(prior.private));
-        let is_supervised = supervised_for_good(&record).await?;
-        if !is_supervised && tagged(&ctx.instance_id, &record.dir).is_empty() {
+        let spec = spec.or_else(|| from_private(prior.private));
+        let is_supervised = has_active_supervisor(&record).await?;
+        if !is_supervised && tagged_processes(&ctx.instance_id, &record.dir).is_empty() {
             return Ok(Observed::Absent {
                 because: record.state().ended,
             });
@@ -428,45 +453,45 @@ impl Provider for ProcessProvider {
                 found,
             });
         };
-        let Some(told) = told else {
-            differ("command", Value::Null, "something runs".into());
-            let made = Made {
+        let Some(spec) = spec else {
+            differ("command", Value::Null, "an unknown command".into());
+            let object = ObjectState {
                 physical_id: id_of(ctx, prior),
-                ..Made::default()
+                ..ObjectState::default()
             };
-            return Ok(Observed::present(made, differences));
+            return Ok(Observed::present(object, differences));
         };
         if !is_supervised {
-            // Gone would mean that nobody ends what is left.
+            // Report drift instead of absence, so that a repair kills the leftover processes.
             differ("supervisor", "alive".into(), "killed".into());
-            let made = told.made(id_of(ctx, prior), &record.state());
-            return Ok(Observed::present(made, differences));
+            let object = spec.to_object(id_of(ctx, prior), &record.state());
+            return Ok(Observed::present(object, differences));
         }
-        // What it runs may hold secrets, so it is not told.
-        if !runs_as_told(&record, &told)? {
+        // The command and environment may contain secrets, so omit them from the difference.
+        if !matches_spec(&record, &spec)? {
             differ(
                 "command",
-                "as told".into(),
-                "another, or with another environment".into(),
+                "as declared".into(),
+                "a different command or environment".into(),
             );
         }
-        let state = match self.healthy_now(ctx, &record, &told).await {
+        let state = match self.check_health(ctx, &record, &spec).await {
             Ok(state) => state,
-            Err(wrong) => {
-                differ("health", "healthy".into(), wrong.into());
+            Err(problem) => {
+                differ("health", "healthy".into(), problem.into());
                 record.state()
             }
         };
-        let made = told.made(id_of(ctx, prior), &state);
+        let object = spec.to_object(id_of(ctx, prior), &state);
         let known = prior
             .attributes
             .and_then(|attributes| attributes.get("pid"));
-        if let (Some(known), Some(found)) = (known, made.attributes.get("pid"))
+        if let (Some(known), Some(found)) = (known, object.attributes.get("pid"))
             && known != found
         {
             differ("pid", known.clone(), found.clone());
         }
-        Ok(Observed::present(made, differences))
+        Ok(Observed::present(object, differences))
     }
 
     async fn look_up(
@@ -474,9 +499,10 @@ impl Provider for ProcessProvider {
         ctx: &CallContext,
         _request: LookUpRequest<'_>,
     ) -> Result<Option<String>, Failure> {
-        let record = Record::of(ctx);
-        let there = supervised(&record)? || !tagged(&ctx.instance_id, &record.dir).is_empty();
-        Ok(there.then(|| physical_name(ctx)))
+        let record = ProcessRecord::of(ctx);
+        let exists =
+            has_supervisor(&record)? || !tagged_processes(&ctx.instance_id, &record.dir).is_empty();
+        Ok(exists.then(|| physical_name(ctx)))
     }
 
     async fn left_by_another_cluster(
@@ -484,37 +510,48 @@ impl Provider for ProcessProvider {
         ctx: &CallContext,
         _request: LookUpRequest<'_>,
     ) -> Result<Option<String>, Failure> {
-        left::find(ctx)
+        orphans::find(ctx)
     }
 
     fn duplicate_risk(&self, _type_name: &str, _properties: &Values) -> Option<String> {
         None
     }
 
-    /// What another cluster has left is ended, and started as this one's: its supervisor goes by the old name.
-    async fn import(&self, ctx: &CallContext, request: ImportRequest<'_>) -> Result<Made, Failure> {
-        let told = Told::of(ctx, request.properties)?;
-        let left = left::named(ctx, request.physical_id)?;
-        run::stop(&left.call(ctx), &left.record, left.terms.stop_timeout).await?;
-        // What is left of the record names a process that has ended, and harms nobody.
-        let _ = left.record.remove();
-        let record = Record::of(ctx);
-        let state = self.brought_about(ctx, &record, &told).await?;
-        Ok(told.made(physical_name(ctx), &state))
+    /// Stops the process left by another cluster and starts a new process for this instance. The
+    /// old supervisor cannot be reused, because the supervisor is tied to the old instance id.
+    async fn import(
+        &self,
+        ctx: &CallContext,
+        request: ImportRequest<'_>,
+    ) -> Result<ObjectState, Failure> {
+        let spec = ProcessSpec::parse(ctx, request.properties)?;
+        let orphan = orphans::find_by_id(ctx, request.physical_id)?;
+        run::stop(
+            &orphan.context(ctx),
+            &orphan.record,
+            orphan.terms.stop_timeout,
+        )
+        .await?;
+        // A leftover record is harmless, because the process has exited.
+        let _ = orphan.record.remove();
+        let record = ProcessRecord::of(ctx);
+        let state = self.ensure_running(ctx, &record, &spec).await?;
+        Ok(spec.to_object(physical_name(ctx), &state))
     }
 
-    async fn watch(&self, host_dir: &Path, attention: &dyn Attention) {
-        let Err(error) = watch::run(host_dir, attention).await;
-        attention.cannot_watch(&format!(
-            "processes that end are found at the next observation only: {error}"
+    async fn watch(&self, host_dir: &Path, changes: &dyn ChangeListener) {
+        let Err(error) = watch::run(host_dir, changes).await;
+        changes.cannot_watch(&format!(
+            "cannot watch processes, so exits are only detected by the next drift check: {error}"
         ));
     }
 
     async fn restart(&self, ctx: &CallContext, prior: Prior<'_>) -> Result<bool, Failure> {
-        let record = Record::of(ctx);
-        let told = from_private::<Told>(prior.private)
-            .ok_or_else(|| Failure::refused("it has never been started"))?;
-        run::restart(&self.companion, ctx, &record, &told).await?;
+        let record = ProcessRecord::of(ctx);
+        let spec = from_private::<ProcessSpec>(prior.private).ok_or_else(|| {
+            Failure::refused("cannot restart the process because it has never been started")
+        })?;
+        run::restart(&self.companion, ctx, &record, &spec).await?;
         Ok(true)
     }
 
@@ -523,6 +560,6 @@ impl Provider for ProcessProvider {
         ctx: &CallContext,
         request: LogsRequest<'_>,
     ) -> Result<Option<Logs>, Failure> {
-        output::of(ctx, request).map_err(unreadable)
+        output::read_logs(ctx, request).map_err(log_read_failure)
     }
 }

@@ -1,4 +1,5 @@
-//! Which process: a number that the kernel uses again tells nothing, so its start and the boot are told too.
+//! Identifies processes reliably. The kernel reuses pids, so an identity also includes the start
+//! time and the boot id.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -7,23 +8,22 @@ use std::path::Path;
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use serde::{Deserialize, Serialize};
 
-/// One process of this host, as long as it lives.
+/// The identity of a process on this host, which stays unique even if the pid is reused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ProcessId {
-    /// Its number.
     pub(crate) pid: i32,
     start_ticks: u64,
     boot_id: String,
 }
 
-struct Stat {
+struct ProcStat {
     running: bool,
     group: i32,
     start_ticks: u64,
 }
 
 impl ProcessId {
-    /// The process that has this number now.
+    /// Returns the identity of the process that currently has this pid.
     pub(crate) fn of(pid: i32) -> Option<Self> {
         Some(Self {
             pid,
@@ -32,18 +32,20 @@ impl ProcessId {
         })
     }
 
-    /// Whether it still runs. One that has ended but was not waited for yet does not.
+    /// Returns `true` if the process is still running. A zombie counts as exited.
     pub(crate) fn is_alive(&self) -> bool {
         stat(self.pid).is_some_and(|now| now.running && now.start_ticks == self.start_ticks)
             && self.boot_id == boot_id()
     }
 
-    /// Sends it a signal, and certainly not to another. Whether it was there.
+    /// Sends a signal to this process, never to another process that reused the pid. Returns `true`
+    /// if the signal was sent.
     pub(crate) fn signal(&self, signal: Signal) -> bool {
         let Some(pid) = Pid::from_raw(self.pid) else {
             return false;
         };
-        // What the handle stands for can't change any more, so its start is compared after it was opened.
+        // A pidfd always refers to the same process, so verifying the start time after opening the
+        // pidfd avoids a race.
         let Ok(handle) = pidfd_open(pid, PidfdFlags::empty()) else {
             return false;
         };
@@ -51,17 +53,17 @@ impl ProcessId {
     }
 }
 
-fn stat(pid: i32) -> Option<Stat> {
+fn stat(pid: i32) -> Option<ProcStat> {
     read_stat(&fs::read(format!("/proc/{pid}/stat")).ok()?)
 }
 
-fn read_stat(stat: &[u8]) -> Option<Stat> {
-    // The name stands in parentheses and may contain anything, also half of a letter, since it is cut to 15 bytes;
-    // fields 3, 5 and 22 come after it.
+fn read_stat(stat: &[u8]) -> Option<ProcStat> {
+    // The name in parentheses may contain any bytes, including a partial UTF-8 character, because
+    // the kernel truncates names to 15 bytes. Fields 3, 5 and 22 follow the name.
     let stat = String::from_utf8_lossy(stat);
     let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
     let running = !matches!(fields.first()?.chars().next()?, 'Z' | 'X' | 'x');
-    Some(Stat {
+    Some(ProcStat {
         running,
         group: fields.get(2)?.parse().ok()?,
         start_ticks: fields.get(19)?.parse().ok()?,
@@ -73,24 +75,27 @@ fn boot_id() -> String {
     id.trim().to_owned()
 }
 
-/// The variable by which a process of an instance is known.
+/// The environment variable that tags a process with its instance id.
 pub(crate) const INSTANCE_VARIABLE: &str = "ANNEAL_INSTANCE_ID";
 
-/// The variable that names the record by which a process was started.
+/// The environment variable that identifies the record from which a process was started.
 pub(crate) const RECORD_VARIABLE: &str = "ANNEAL_PROCESS_RECORD";
 
-/// The variable by which the processes of one call are known, beside that of the instance.
+/// The environment variable that, together with the instance id, identifies the processes of a
+/// single call.
 pub(crate) const TOKEN_VARIABLE: &str = "ANNEAL_FENCING_TOKEN";
 
-/// The name of a record, the same from wherever it is seen: a copy of it is another. None if there is none.
+/// Identifies a record directory by device and inode, so that the name is independent of the path
+/// and differs for a copy. Returns `None` if the directory does not exist.
 pub(crate) fn record_name(record: &Path) -> Option<String> {
-    let is = fs::metadata(record).ok()?;
-    Some(format!("{}-{}", is.dev(), is.ino()))
+    let info = fs::metadata(record).ok()?;
+    Some(format!("{}-{}", info.dev(), info.ino()))
 }
 
-/// All processes whose environment carries the instance's tag, but for those that were started by another record: who
-/// starts an engine on a copy of its host's directory must not end what runs by the original.
-pub(crate) fn tagged(instance_id: &str, record: &Path) -> Vec<ProcessId> {
+/// Returns the processes tagged with `instance_id`, except processes started from a different
+/// record. An engine that runs on a copy of the host directory must not kill the original's
+/// processes.
+pub(crate) fn tagged_processes(instance_id: &str, record: &Path) -> Vec<ProcessId> {
     let ours = record_name(record);
     let by_record = |variable: &[u8]| {
         let name = variable.strip_prefix(RECORD_VARIABLE.as_bytes());
@@ -104,10 +109,10 @@ pub(crate) fn tagged(instance_id: &str, record: &Path) -> Vec<ProcessId> {
             _ => true,
         }
     };
-    carrying(&[format!("{INSTANCE_VARIABLE}={instance_id}")], is_ours)
+    find_by_environment(&[format!("{INSTANCE_VARIABLE}={instance_id}")], is_ours)
 }
 
-/// Whether any process of a group runs. One that has ended but was not waited for yet does not.
+/// Returns `true` if any process in `group` is running. Zombies count as exited.
 pub(crate) fn runs_in_group(group: Pid) -> bool {
     let Ok(entries) = fs::read_dir("/proc") else {
         return false;
@@ -115,20 +120,20 @@ pub(crate) fn runs_in_group(group: Pid) -> bool {
     let mut pids = entries
         .flatten()
         .filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
-    pids.any(|pid| stat(pid).is_some_and(|is| is.running && is.group == group.as_raw_pid()))
+    pids.any(|pid| stat(pid).is_some_and(|info| info.running && info.group == group.as_raw_pid()))
 }
 
-/// All processes that a call, and no other, has started.
+/// Returns the processes started by the call with this instance id and fencing token.
 pub(crate) fn started_by(instance_id: &str, fencing_token: u64) -> Vec<ProcessId> {
     let tags = [
         format!("{INSTANCE_VARIABLE}={instance_id}"),
         format!("{TOKEN_VARIABLE}={fencing_token}"),
     ];
-    carrying(&tags, |_| true)
+    find_by_environment(&tags, |_| true)
 }
 
-/// All processes whose environment has all these tags, and is `right`.
-fn carrying(tags: &[String], right: impl Fn(&[u8]) -> bool) -> Vec<ProcessId> {
+/// Returns the processes whose environment contains all `tags` and satisfies `filter`.
+fn find_by_environment(tags: &[String], filter: impl Fn(&[u8]) -> bool) -> Vec<ProcessId> {
     let Ok(entries) = fs::read_dir("/proc") else {
         return Vec::new();
     };
@@ -138,7 +143,7 @@ fn carrying(tags: &[String], right: impl Fn(&[u8]) -> bool) -> Vec<ProcessId> {
         let carries = tags.iter().all(|tag| {
             let mut variables = environment.split(|byte| *byte == 0);
             variables.any(|variable| variable == tag.as_bytes())
-        }) && right(&environment);
+        }) && filter(&environment);
         ProcessId::of(pid).filter(|found| carries && found.is_alive())
     };
     entries.flatten().filter_map(process).collect()
@@ -151,32 +156,32 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::hostile::spoilt;
+    use crate::hostile::corrupted;
 
     const STAT: &[u8] = b"7 (a (b) c) S 1 7 7 0 -1 4194560 1 0 0 0 0 0 0 0 20 0 1 0 4711 1 1 1";
 
     #[test]
-    fn fields_are_found_behind_any_name() {
+    fn stat_parses_with_any_process_name() {
         for name in [&b"sleep"[..], b") Z (", b"", b"m\xc3", b"two\nlines"] {
             let mut stat = b"7 (".to_vec();
             stat.extend(name);
             stat.extend(b") S 1 7 7 0 -1 4194560 1 0 0 0 0 0 0 0 20 0 1 0 4711 1 1");
-            let read = read_stat(&stat).expect("it is whole");
+            let read = read_stat(&stat).expect("the stat line is complete");
             assert!(read.running && read.start_ticks == 4711, "{name:?}");
         }
     }
 
     proptest! {
         #[test]
-        fn any_text_is_a_process_or_none(stat in spoilt(STAT.to_vec())) {
-            // Reading is all that is asked for: no panic.
+        fn arbitrary_stat_does_not_panic(stat in corrupted(STAT.to_vec())) {
+            // The only requirement is that parsing does not panic.
             let _ = read_stat(&stat);
         }
     }
 
-    /// The kernel cuts a name to 15 bytes, wherever a letter ends.
+    /// The kernel truncates a process name to 15 bytes, regardless of character boundaries.
     #[test]
-    fn a_process_whose_name_is_cut_within_a_letter_is_alive() {
+    fn process_with_name_truncated_mid_character_is_alive() {
         let directory = tempfile::tempdir().unwrap();
         let program = directory.path().join("fourteen-bytes\u{e9}");
         fs::copy("/bin/sleep", &program).unwrap();
@@ -190,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_is_known_by_its_tag_and_by_its_start() {
+    fn process_is_identified_by_tag_and_start_time() {
         let records = tempfile::tempdir().unwrap();
         let mut child = Command::new("sleep")
             .arg("1000")
@@ -200,15 +205,16 @@ mod tests {
             .unwrap();
         let pid = i32::try_from(child.id()).unwrap();
         let found = loop {
-            // Between fork and exec it still has our environment.
-            let found = tagged("test-tagged-7", records.path());
+            // Retry, because the child still has the parent's environment between `fork` and
+            // `exec`.
+            let found = tagged_processes("test-tagged-7", records.path());
             if !found.is_empty() {
                 break found;
             }
         };
         assert_eq!(found, [ProcessId::of(pid).unwrap()]);
         let copy = tempfile::tempdir().unwrap();
-        assert_eq!(tagged("test-tagged-7", copy.path()), []);
+        assert_eq!(tagged_processes("test-tagged-7", copy.path()), []);
         let earlier = ProcessId {
             start_ticks: found[0].start_ticks - 1,
             ..found[0].clone()

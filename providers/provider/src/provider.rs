@@ -1,41 +1,45 @@
-//! The one interface to the outside world.
+//! The [`Provider`] trait, through which engines manage all external objects.
 
 use std::path::Path;
 
 use async_trait::async_trait;
 use serde_json::Value;
 
-use crate::call::{Attention, CallContext};
+use crate::call::{CallContext, ChangeListener};
 use crate::failure::Failure;
 use crate::handover::HandoverRequest;
 use crate::identity::{IdScope, IdScopeRequest, Occupant, OccupantRequest};
+use crate::log_file::{Logs, LogsRequest};
 use crate::path::PropertyPath;
-use crate::printed::{Logs, LogsRequest};
 use crate::request::{
-    Applied, ApplyRequest, Checked, Diagnostic, ImportRequest, LookUpRequest, Made, Observed, Plan,
-    PlanRequest, Prior, ReadRequest, Values,
+    Applied, ApplyRequest, ConstraintCheck, Diagnostic, ImportRequest, LookUpRequest, ObjectState,
+    Observed, Plan, PlanRequest, Prior, ReadRequest, Values,
 };
 use crate::schema::TypeSchema;
 
-/// The adapter to one kind of outside world.
+/// Creates, reads, updates and deletes the objects of one or more resource types.
 ///
-/// What an implementation may rely on, and must hold to:
-/// * Calls for one instance never overlap, as long as its engine keeps its lease; calls for different
-///   instances do.
-/// * A call may be dropped at any await point (lease over, shutdown). That is no verdict, so it must leave
-///   things such that a later `look` finds out. Nothing that it started may go on for long after that.
-/// * `plan` and `validate` have no effect outside. `read` and `look_up` change nothing that a user would notice. A
-///   `look` may send the lost create again where idempotency keys are honoured: the outside world makes one effect of both.
-/// * What can not be found out is no absence: a look that will never tell fails with [`Failure::cannot_tell`], and a
-///   person decides.
-/// * Values of secret properties appear in no message and no difference.
+/// # Contract
+///
+/// * Calls for the same instance never overlap while the engine holds its lease. Calls for
+///   different instances may run concurrently.
+/// * A call may be dropped at any await point, for example on lease expiry or shutdown. The outcome
+///   is then unknown, so a later `look` must be able to determine the state. Work started by the
+///   call must stop soon afterwards.
+/// * `plan` and `validate` must have no side effects. `read` and `look_up` must not make
+///   user-visible changes. `look` may resend a lost create if the external system deduplicates
+///   requests by idempotency key.
+/// * An object whose state cannot be determined must not be reported as absent. If retrying cannot
+///   help, return [`Failure::cannot_tell`] so that an operator decides.
+/// * Messages and differences must not contain the values of secret properties.
 #[async_trait]
 pub trait Provider: Send + Sync {
-    /// The types it has. The same for as long as it lives.
+    /// Returns the schemas of the types that this provider implements. The result must not change
+    /// during the provider's lifetime.
     fn schemas(&self) -> &[TypeSchema];
 
-    /// Everything that is wrong with these properties. Values at `unknown` paths are not known yet and are
-    /// taken to be right.
+    /// Validates the properties and returns all errors. Values at `unknown` paths are not known yet
+    /// and are assumed to be valid.
     async fn validate(
         &self,
         type_name: &str,
@@ -52,31 +56,40 @@ pub trait Provider: Send + Sync {
         }
     }
 
-    /// The custom constraints that it can check, such as `nova.flavor`.
+    /// Returns the names of the custom constraints that this provider can check, such as
+    /// `nova.flavor`.
     fn constraints(&self) -> &[&'static str] {
         &[]
     }
 
-    /// Whether a value fulfils one of its custom constraints, by what there is outside now.
-    async fn check_constraint(&self, _config: &Value, name: &str, _value: &Value) -> Checked {
-        Checked::NotKnown(format!("nobody checks {name}"))
+    /// Checks a value against a custom constraint by querying the external system.
+    async fn check_constraint(
+        &self,
+        _config: &Value,
+        name: &str,
+        _value: &Value,
+    ) -> ConstraintCheck {
+        ConstraintCheck::NotKnown(format!("no provider can check the constraint {name}"))
     }
 
-    /// Whether what was made under one configuration is there under another too: another user or time limit changes nothing
-    /// of that, another region does, and objects are then replaced. Both come without what is secret in them; null is none.
-    fn is_same_place(&self, _made_under: &Value, _now: &Value) -> bool {
+    /// Returns `true` if objects created under one provider configuration are also reachable under
+    /// another. Otherwise the objects are replaced. For example, a different user or timeout does
+    /// not matter, but a different region does.
+    ///
+    /// Secrets are removed from both configurations. Null means no configuration.
+    fn is_same_place(&self, _previous: &Value, _now: &Value) -> bool {
         true
     }
 
-    /// What `apply` would do, without doing it; for previews.
+    /// Returns the action that `apply` would take, without side effects. Used for previews.
     async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure>;
 
-    /// Carries out an action. Whatever can not be told by [`Applied`] is a [`Failure`], whose verdict says
-    /// what is known afterwards.
+    /// Runs a create, update or delete. Any outcome that [`Applied`] cannot express is a
+    /// [`Failure`], whose `verdict` describes the possible side effects.
     async fn apply(&self, ctx: &CallContext, request: ApplyRequest<'_>)
     -> Result<Applied, Failure>;
 
-    /// What is there, of an instance whose physical id is known.
+    /// Reads the current state of an instance whose physical id is known.
     async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure>;
 
     /// Reads the object that a resource's `external_id` names. No instance owns that object, so
@@ -93,24 +106,26 @@ pub trait Provider: Send + Sync {
         }
     }
 
-    /// The physical id of what carries the mark or the idempotency key of this instance, if anything does.
+    /// Returns the physical id of the object that carries this instance's ownership tag or
+    /// idempotency key, if any.
     async fn look_up(
         &self,
         ctx: &CallContext,
         request: LookUpRequest<'_>,
     ) -> Result<Option<String>, Failure>;
 
-    /// The look that ends an `Unknown`: finds the physical id if it must, and reads.
+    /// Probes an instance after a call with an unknown outcome. By default, looks up the physical
+    /// id if needed and then reads the object.
     async fn look(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
         if request.prior.physical_id.is_some() {
             return self.read(ctx, request).await;
         }
         let properties = request.aim.and_then(|aim| aim.properties);
-        let sought = LookUpRequest {
+        let lookup = LookUpRequest {
             type_name: request.type_name,
             properties,
         };
-        match self.look_up(ctx, sought).await? {
+        match self.look_up(ctx, lookup).await? {
             None => Ok(Observed::absent()),
             Some(found) => {
                 let prior = Prior {
@@ -122,9 +137,12 @@ pub trait Provider: Send + Sync {
         }
     }
 
-    /// The physical id of what a cluster that is lost has made for the same resource, if that is still there: what carries
-    /// another cluster's mark; where there are no marks, what is in the resource's place. More than one is a failure that names
-    /// them. Changes nothing.
+    /// Returns the physical id of the object that a lost cluster created for the same resource, if
+    /// that object still exists.
+    ///
+    /// The object is recognized by another cluster's ownership tag or, for types without tags, by
+    /// its location. Several matches must produce a failure that lists them. Must have no side
+    /// effects.
     async fn left_by_another_cluster(
         &self,
         _ctx: &CallContext,
@@ -133,22 +151,24 @@ pub trait Provider: Send + Sync {
         Ok(None)
     }
 
-    /// Why [`left_by_another_cluster`](Self::left_by_another_cluster) may miss the object of a
-    /// resource with these properties, so that a create would duplicate the object. `None` if the
-    /// search is reliable. Previews show the reason. Values that are not known yet are null.
+    /// Returns the reason why [`left_by_another_cluster`](Self::left_by_another_cluster) may miss
+    /// the object of a resource with these properties, so that a create would duplicate the object.
+    /// Returns `None` if the search is reliable. Previews show the reason. Values that are not
+    /// known yet are null.
     fn duplicate_risk(&self, type_name: &str, _properties: &Values) -> Option<String> {
         Some(format!(
             "the provider of {type_name} cannot reliably find an object without its id"
         ))
     }
 
-    /// Where the physical id of an instance is unique. Must not block.
+    /// Returns the scope in which the physical id of an instance is unique. Must not block.
     fn id_scope(&self, _request: IdScopeRequest<'_>) -> IdScope {
         IdScope::Type
     }
 
-    /// The existing object that a create with these properties would overwrite or take over. The
-    /// engine refuses the create if another live resource owns that object. Changes nothing.
+    /// Returns the existing object that a create with these properties would overwrite or adopt.
+    /// The engine rejects the create if another live resource owns that object. Must have no side
+    /// effects.
     async fn occupant(
         &self,
         _ctx: &CallContext,
@@ -157,32 +177,34 @@ pub trait Provider: Send + Sync {
         Ok(None)
     }
 
-    /// What it keeps of an object, in the form in which [`import`](Self::import) takes it in another cluster. None: the id says all.
-    /// Secrets may be in it.
+    /// Exports an object's private data in the form that [`import`](Self::import) accepts in
+    /// another cluster. Returns `None` if the physical id is sufficient. The result may contain
+    /// secrets.
     fn handed_on(&self, _private: &[u8]) -> Option<Value> {
         None
     }
 
-    /// What tells an object from others of its type that have the same id, by what was [handed on](Self::handed_on) of it. Empty: its
-    /// id does.
+    /// Derives a key from an object's [exported data](Self::handed_on) that distinguishes objects
+    /// of the same type with the same id. Returns an empty string if the id alone is unique.
     fn identity(&self, _known: &[u8]) -> String {
         String::new()
     }
 
-    /// Takes over an object that exists already.
+    /// Imports an existing object, so that the instance manages the object from now on.
     async fn import(
         &self,
         _ctx: &CallContext,
         request: ImportRequest<'_>,
-    ) -> Result<Made, Failure> {
+    ) -> Result<ObjectState, Failure> {
         Err(Failure::refused(format!(
             "{} cannot be imported",
             request.type_name
         )))
     }
 
-    /// Whether `given` is another spelling that [`import`](Self::import) accepts for the object with
-    /// this physical id. Repeating an import with such an id changes nothing. Must not block.
+    /// Returns `true` if `given` is another spelling that [`import`](Self::import) accepts for the
+    /// object with this physical id. Repeating an import with such an id has no effect. Must not
+    /// block.
     fn is_import_alias(&self, _type_name: &str, _given: &str, _physical_id: &str) -> bool {
         false
     }
@@ -197,17 +219,23 @@ pub trait Provider: Send + Sync {
         Ok(())
     }
 
-    /// Runs beside an engine for as long as that does, and says which instances are to be looked at now: what has ended by
-    /// itself is not left to be found by the next observation. What happened while no engine ran is told first. `host_dir` is
-    /// that of every call. Who has nothing to say returns at once; to wait must cost nothing, however much there is.
-    async fn watch(&self, _host_dir: &Path, _attention: &dyn Attention) {}
+    /// Watches for external changes for the lifetime of the engine, and requests an immediate
+    /// refresh of the affected instances. Changes that happened while no engine was running are
+    /// reported first.
+    ///
+    /// `host_dir` is the same as [`CallContext::host_dir`]. A provider that cannot detect changes
+    /// returns immediately. An idle watch must use no CPU time, regardless of the number of
+    /// instances.
+    async fn watch(&self, _host_dir: &Path, _listener: &dyn ChangeListener) {}
 
-    /// Stops what runs for an instance and starts it again, as it is; false: nothing of this type runs.
+    /// Restarts the instance's process without changing its configuration. Returns `false` if the
+    /// type does not support restarts.
     async fn restart(&self, _ctx: &CallContext, _prior: Prior<'_>) -> Result<bool, Failure> {
         Ok(false)
     }
 
-    /// What an instance has printed on this host, for people; none if nothing is kept. Secrets may be in it.
+    /// Returns the output that an instance produced on this host, or `None` if the instance has no
+    /// log. The output may contain secrets.
     async fn logs(
         &self,
         _ctx: &CallContext,

@@ -1,4 +1,5 @@
-//! Taking properties that were checked against their schema, with a clear error if they were not.
+//! Typed accessors for properties. Properties are normally validated against the schema first, but
+//! invalid values still produce a clear error.
 
 use std::time::Duration;
 
@@ -11,33 +12,33 @@ use crate::failure::Failure;
 use crate::request::Values;
 use crate::value::{as_boolean, as_mode, as_number, as_text};
 
-/// The value of a property; null counts as not there.
+/// Returns the value of a property, treating null as unset.
 pub(crate) fn given<'a>(properties: &'a Values, name: &str) -> Option<&'a Value> {
     properties.get(name).filter(|value| !value.is_null())
 }
 
-/// The text of a property that must be there.
+/// Returns a required string property.
 pub(crate) fn text(properties: &Values, name: &str) -> Result<String, Failure> {
     optional_text(properties, name)?
         .ok_or_else(|| Failure::refused(format!("required property `{name}` is missing")))
 }
 
-/// The text of a property that may be left out.
+/// Returns an optional string property.
 pub(crate) fn optional_text(properties: &Values, name: &str) -> Result<Option<String>, Failure> {
     read(properties, name, "a string", as_text)
 }
 
-/// A boolean property.
+/// Returns a boolean property, or `default` if unset.
 pub(crate) fn boolean(properties: &Values, name: &str, default: bool) -> Result<bool, Failure> {
     Ok(read(properties, name, "a boolean", as_boolean)?.unwrap_or(default))
 }
 
-/// A number property.
+/// Returns a numeric property, or `default` if unset.
 pub(crate) fn number(properties: &Values, name: &str, default: f64) -> Result<f64, Failure> {
     Ok(read(properties, name, "a number", as_number)?.unwrap_or(default))
 }
 
-/// A property that is a number of seconds, fractions allowed.
+/// Returns an optional duration property, given in possibly fractional seconds.
 pub(crate) fn optional_seconds(
     properties: &Values,
     name: &str,
@@ -47,21 +48,21 @@ pub(crate) fn optional_seconds(
         .map(|seconds| {
             Duration::try_from_secs_f64(seconds).map_err(|_| {
                 Failure::refused(format!(
-                    "property `{name}`: {seconds} seconds is not a time"
+                    "property `{name}`: {seconds} seconds is not a valid duration"
                 ))
             })
         })
         .transpose()
 }
 
-/// File permissions.
+/// Returns an octal file mode property, or `default` if unset.
 pub(crate) fn mode(properties: &Values, name: &str, default: u32) -> Result<u32, Failure> {
     Ok(read(properties, name, "an octal mode such as \"0644\"", as_mode)?.unwrap_or(default))
 }
 
-/// A map from names to text.
+/// Returns the entries of a string map property, skipping null values.
 pub(crate) fn text_map(properties: &Values, name: &str) -> Result<Vec<(String, String)>, Failure> {
-    let wrong = || Failure::refused(format!("property `{name}`: a map of strings expected"));
+    let invalid = || Failure::refused(format!("property `{name}`: a map of strings expected"));
     match given(properties, name) {
         None => Ok(Vec::new()),
         Some(Value::Object(entries)) => {
@@ -69,18 +70,18 @@ pub(crate) fn text_map(properties: &Values, name: &str) -> Result<Vec<(String, S
             entries
                 .iter()
                 .filter(|(_, value)| !value.is_null())
-                .map(|pair| entry(pair).ok_or_else(wrong))
+                .map(|pair| entry(pair).ok_or_else(invalid))
                 .collect()
         }
-        Some(_) => Err(wrong()),
+        Some(_) => Err(invalid()),
     }
 }
 
-/// A program to run: a list of arguments as it is, a string by `sh -c`.
+/// Returns a command property as an argument list. A string is wrapped in `sh -c`.
 pub(crate) fn program(properties: &Values, name: &str) -> Result<Option<Vec<String>>, Failure> {
-    let wrong = || {
+    let invalid = || {
         Failure::refused(format!(
-            "property `{name}`: a string or a list of at least one string expected"
+            "property `{name}`: a string or a non-empty list of strings expected"
         ))
     };
     match given(properties, name) {
@@ -90,11 +91,11 @@ pub(crate) fn program(properties: &Values, name: &str) -> Result<Option<Vec<Stri
             Ok(Some(
                 arguments
                     .filter(|arguments| !arguments.is_empty())
-                    .ok_or_else(wrong)?,
+                    .ok_or_else(invalid)?,
             ))
         }
         Some(other) => {
-            let script = as_text(other).ok_or_else(wrong)?;
+            let script = as_text(other).ok_or_else(invalid)?;
             Ok(Some(vec!["sh".to_owned(), "-c".to_owned(), script]))
         }
     }
@@ -114,14 +115,15 @@ fn read<T>(
         .transpose()
 }
 
-/// A provider's own bytes, as this crate's providers write them.
+/// Serializes a provider's private data as JSON.
 pub(crate) fn to_private<T: Serialize>(value: &T) -> bytes::Bytes {
     serde_json::to_vec(value)
-        .expect("private data has only text keys")
+        .expect("private data always serializes to JSON")
         .into()
 }
 
-/// Reads them back; none if there are none, or if another version wrote what this one cannot read.
+/// Deserializes private data. Returns `None` if the data is empty or was written in a format that
+/// this version cannot read.
 pub(crate) fn from_private<T: DeserializeOwned>(private: &[u8]) -> Option<T> {
     if private.is_empty() {
         None
@@ -130,7 +132,7 @@ pub(crate) fn from_private<T: DeserializeOwned>(private: &[u8]) -> Option<T> {
     }
 }
 
-/// SHA-256, in hexadecimal.
+/// Returns the hex-encoded SHA-256 digest of `bytes`.
 pub(crate) fn digest(bytes: &[u8]) -> String {
     Sha256::digest(bytes)
         .iter()

@@ -1,4 +1,4 @@
-//! Which provider has a type.
+//! Maps resource type names to providers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,18 +12,18 @@ use crate::provider::Provider;
 use crate::schema::{TypeSchema, nearest};
 use crate::{command, files, heat, http, process};
 
-/// All providers of an engine, found by type name.
+/// The providers of an engine, indexed by type name.
 #[derive(Clone, Default)]
 pub struct Registry {
     types: BTreeMap<String, Entry>,
-    /// Who has the types that are not built in.
+    /// The plugin host, which serves the types that come from provider plugins.
     hosts: Option<Hosted>,
 }
 
 #[derive(Clone)]
 struct Hosted {
     hosts: Arc<dyn Hosts>,
-    /// What carries out their calls.
+    /// The provider that handles calls for all plugin types.
     entry: Entry,
 }
 
@@ -33,22 +33,22 @@ struct Entry {
     schema: usize,
 }
 
-/// Two providers claim one type.
+/// The error returned when two providers register the same type.
 #[derive(Debug, Error, PartialEq, Eq)]
-#[error("two providers have the type {type_name}")]
-pub struct DoubleType {
-    /// The type that both have.
+#[error("type {type_name} is already registered by another provider")]
+pub struct DuplicateTypeError {
+    /// The name of the duplicate type.
     pub type_name: String,
 }
 
 impl Registry {
-    /// One with no provider.
+    /// Creates a registry without providers.
     pub fn empty() -> Self {
         Self::default()
     }
 
-    /// One with all built-in providers. The hidden modes that commands and processes need are started from
-    /// `companion`.
+    /// Creates a registry with all built-in providers. Command guards and process supervisors are
+    /// started from `companion`.
     pub fn built_in(companion: &Companion) -> Self {
         let families = [
             files::providers(),
@@ -66,14 +66,15 @@ impl Registry {
         registry
     }
 
-    /// Adds a provider with all its types, or none of them if one is taken.
-    pub fn add(&mut self, provider: Arc<dyn Provider>) -> Result<(), DoubleType> {
+    /// Registers all types of a provider. If any type is already registered, fails without changing
+    /// the registry.
+    pub fn add(&mut self, provider: Arc<dyn Provider>) -> Result<(), DuplicateTypeError> {
         let taken = provider
             .schemas()
             .iter()
             .find(|schema| self.types.contains_key(&schema.name));
         if let Some(schema) = taken {
-            return Err(DoubleType {
+            return Err(DuplicateTypeError {
                 type_name: schema.name.clone(),
             });
         }
@@ -89,7 +90,7 @@ impl Registry {
         Ok(())
     }
 
-    /// Has somebody run the programs that bring types of their own.
+    /// Sets the plugin host, which serves the types that come from provider plugins.
     pub fn set_hosts(&mut self, hosts: Arc<dyn Hosts>) {
         let entry = Entry {
             provider: hosts.provider(),
@@ -98,7 +99,7 @@ impl Registry {
         self.hosts = Some(Hosted { hosts, entry });
     }
 
-    /// Who runs the programs that bring types of their own, if anybody does.
+    /// Returns the plugin host, if configured.
     pub fn hosts(&self) -> Option<&Arc<dyn Hosts>> {
         self.hosts.as_ref().map(|hosted| &hosted.hosts)
     }
@@ -111,38 +112,41 @@ impl Registry {
         self.types.get(type_name).or_else(hosted)
     }
 
-    /// The provider of a type.
+    /// Returns the provider that implements a type.
     pub fn provider(&self, type_name: &str) -> Option<&Arc<dyn Provider>> {
         self.entry(type_name).map(|entry| &entry.provider)
     }
 
-    /// All providers, each once.
+    /// Returns each registered provider once.
     pub fn providers(&self) -> impl Iterator<Item = &Arc<dyn Provider>> {
         let first_types = self.types.values().filter(|entry| entry.schema == 0);
         first_types.map(|entry| &entry.provider)
     }
 
-    /// The schema of a type; of one that a program brings, what holds for all of these.
+    /// Returns the schema of a type. For a plugin type, returns the generic schema shared by all
+    /// plugin types.
     pub fn schema(&self, type_name: &str) -> Option<&TypeSchema> {
         self.entry(type_name)
             .map(|entry| &entry.provider.schemas()[entry.schema])
     }
 
-    /// What an engine with these providers can carry out: the names of types, and [`HOSTS`].
+    /// Returns the capabilities that the engine advertises: all type names, plus [`HOSTS`] if a
+    /// plugin host is configured.
     pub fn offers(&self) -> Vec<String> {
         let hosts = self.hosts.as_ref().map(|_| HOSTS);
         let offers = self.type_names().chain(hosts);
         offers.map(str::to_owned).collect()
     }
 
-    /// All types, by name.
+    /// Returns the schemas of all registered types, sorted by name.
     pub fn schemas(&self) -> impl Iterator<Item = &TypeSchema> {
         self.types
             .values()
             .map(|entry| &entry.provider.schemas()[entry.schema])
     }
 
-    /// The types that templates may name, by name: also those whose resources only stand for others.
+    /// Returns the schemas of the types that templates may use, sorted by name. Includes the group
+    /// types, which have no provider.
     pub fn listed(&self) -> impl Iterator<Item = &TypeSchema> {
         let own = self.schemas().filter(|schema| schema.name != NESTED);
         let all: BTreeMap<&str, &TypeSchema> = own
@@ -152,26 +156,26 @@ impl Registry {
         all.into_values()
     }
 
-    /// The names of all types, in order.
+    /// Returns the names of all registered types, sorted.
     pub fn type_names(&self) -> impl Iterator<Item = &str> {
         self.types.keys().map(String::as_str)
     }
 
-    /// The type that was probably meant by an unknown name.
+    /// Returns the closest registered type name, as a suggestion for a misspelled name.
     pub fn nearest(&self, type_name: &str) -> Option<&str> {
         nearest(type_name, self.type_names())
     }
 
-    /// The schema of a type, as `anneal provider schema` prints it.
+    /// Returns the schema of a type as JSON, in the format of `anneal provider schema`.
     pub fn schema_json(&self, type_name: &str) -> Option<serde_json::Value> {
         self.schema(type_name).map(TypeSchema::json)
     }
 }
 
 impl TypeSchema {
-    /// The same as `anneal provider schema` prints it.
+    /// Returns the schema as JSON, in the format of `anneal provider schema`.
     pub fn json(&self) -> serde_json::Value {
-        serde_json::to_value(self).expect("a schema has only text keys")
+        serde_json::to_value(self).expect("a schema always serializes to JSON")
     }
 }
 
@@ -180,7 +184,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_types_whose_old_object_goes_first_are_those_whose_names_are_not_their_own() {
+    fn built_in_types_that_share_names_and_listed_types() {
         let companion = Companion {
             program: "/nonexistent".into(),
         };
@@ -194,7 +198,10 @@ mod tests {
         let listed: Vec<&str> = registry.listed().map(|schema| &*schema.name).collect();
         assert!(listed.contains(&"OS::Heat::ResourceGroup"), "{listed:?}");
         assert!(listed.contains(&"OS::Heat::Value"), "{listed:?}");
-        assert!(!listed.contains(&NESTED), "no template names it");
+        assert!(
+            !listed.contains(&NESTED),
+            "the internal placeholder type should not be listed"
+        );
         assert!(listed.is_sorted(), "{listed:?}");
     }
 }

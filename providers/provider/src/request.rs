@@ -1,6 +1,7 @@
-//! What a provider is asked, and what it answers.
+//! The request and response types of the [`Provider`](crate::Provider) trait.
 //!
-//! Values are plain JSON: expressions are evaluated before, secrets are masked after.
+//! Values are plain JSON. The engine evaluates expressions before a call and masks secrets
+//! afterwards.
 
 use std::time::Duration;
 
@@ -13,137 +14,146 @@ use crate::path::PropertyPath;
 /// Property or attribute values by name.
 pub type Values = Map<String, Value>;
 
-/// Why properties are not acceptable.
+/// A validation error in a resource's properties.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Diagnostic {
-    /// Which property; the empty path means the resource as a whole.
+    /// The invalid property. The empty path refers to the whole resource.
     pub path: PropertyPath,
-    /// What is wrong with it.
+    /// A description of the error.
     pub message: String,
 }
 
-/// Whether a value fulfils a custom constraint.
+/// The result of checking a value against a custom constraint.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Checked {
-    /// It does.
+pub enum ConstraintCheck {
+    /// The value satisfies the constraint.
     Fits,
-    /// It does not, and why: with what there is, if that is not much.
+    /// The value violates the constraint. The message gives the reason, and lists the valid values
+    /// if the list is short.
     Refused(String),
-    /// Nobody can tell now, and why: there are no credentials here, or the service does not answer.
+    /// The constraint cannot be checked now, for example because credentials are missing or the
+    /// service is unreachable. The message gives the reason.
     NotKnown(String),
 }
 
-/// What is known of an instance from earlier calls.
+/// The state of an instance from earlier provider calls.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Prior<'a> {
-    /// The properties it was last made to match, if the engine still knows them. The built-in providers
-    /// do without: what they need is in `private`.
+    /// The last applied properties, if the engine still has them. The built-in providers do not
+    /// depend on this field, because they store the data they need in `private`.
     pub properties: Option<&'a Values>,
-    /// The attributes last reported.
+    /// The last reported attributes.
     pub attributes: Option<&'a Values>,
     /// The physical id, if known.
     pub physical_id: Option<&'a str>,
-    /// The provider's own bytes, as it last gave them.
+    /// The private data that the provider last returned.
     pub private: &'a [u8],
 }
 
-/// Something that an instance was told from outside.
+/// A message that an external party sent to an instance.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Signal {
-    /// Its name. A later one of the same name has taken the place of an earlier one.
+    /// The signal id. A later signal with the same id replaces the earlier signal.
     pub id: String,
-    /// Larger than that of every earlier one, and than the fencing tokens of calls that were assigned before it.
+    /// A sequence number, greater than the numbers of all earlier signals and the fencing tokens of
+    /// all earlier assignments.
     pub number: u64,
-    /// What was said.
+    /// The payload of the signal.
     pub said: Value,
 }
 
-/// What has happened since an action answered that it ends with a signal.
+/// The signals and the timeout status of an instance whose last action returned [`Applied::Waits`].
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Heard<'a> {
-    /// All signals to the instance itself, and to those that its properties refer to with `get_resource`; the oldest first.
+pub struct ReceivedSignals<'a> {
+    /// All signals sent to the instance, or to the resources that its properties reference with
+    /// `get_resource`, oldest first.
     pub signals: &'a [Signal],
-    /// It has waited for as long as it said.
+    /// Whether the timeout in [`Applied::Waits`] has elapsed.
     pub time_is_over: bool,
 }
 
-/// What would have to be done?
+/// A request to plan the action for a resource.
 #[derive(Clone, Copy, Debug)]
 pub struct PlanRequest<'a> {
     /// The resource type.
     pub type_name: &'a str,
-    /// What there is; nothing for a create.
+    /// The current state of the instance. `None` for a create.
     pub prior: Option<Prior<'a>>,
-    /// What is wanted. Values at `unknown` paths are null.
+    /// The desired properties. Values at `unknown` paths are null.
     pub properties: &'a Values,
-    /// Where values are not known yet.
+    /// The paths of the values that are not known yet.
     pub unknown: &'a [PropertyPath],
-    /// What the stack's `providers` say of the one that is asked, secrets put in; null if they say nothing.
+    /// This provider's configuration from the stack's `providers` section, with secrets resolved.
+    /// Null if the stack has no such configuration.
     pub config: &'a Value,
 }
 
-/// The answer to a [`PlanRequest`].
+/// The response to a [`PlanRequest`].
 #[derive(Clone, Debug, PartialEq)]
 pub struct Plan {
-    /// What would be done.
+    /// The action that an apply would take.
     pub action: PlannedAction,
-    /// Attributes known already now, for dependents' previews. Those that are missing are unknown.
+    /// The attributes that are known before the apply, for the previews of dependents. Missing
+    /// attributes are unknown.
     pub attributes: Values,
 }
 
-/// What would be done.
+/// The action that an apply would take.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PlannedAction {
-    /// Nothing: what is there is what is wanted.
+    /// The object already matches the desired properties.
     Nothing,
-    /// It would be made.
+    /// The object would be created.
     Create,
-    /// It would be changed in place.
+    /// The object would be updated in place.
     Update {
-        /// Which properties differ.
+        /// The properties that differ.
         changed: Vec<PropertyPath>,
     },
-    /// A successor would be made in its stead.
+    /// The object would be replaced by a new object.
     Replace {
-        /// Which properties can only be had by a replacement.
+        /// The changed properties that force the replacement.
         because: Vec<PropertyPath>,
     },
 }
 
-/// An action to carry out. It never assumes that `plan` was called before.
+/// A request to create, update or delete an object. Providers must not assume that `plan` was
+/// called first.
 #[derive(Clone, Copy, Debug)]
 pub enum ApplyRequest<'a> {
-    /// Make it.
+    /// Create the object.
     Create {
         /// The resource type.
         type_name: &'a str,
-        /// What is wanted.
+        /// The desired properties.
         properties: &'a Values,
     },
-    /// Make it match, also if nothing was asked for anew but the world has drifted.
+    /// Update the object to match `properties`. Also sent with unchanged properties to repair
+    /// drift.
     Update {
         /// The resource type.
         type_name: &'a str,
-        /// What there is.
+        /// The current state of the instance.
         prior: Prior<'a>,
-        /// What is wanted.
+        /// The desired properties.
         properties: &'a Values,
-        /// Where the last call answered [`Applied::Waits`].
-        heard: Option<Heard<'a>>,
+        /// The received signals, if the previous call returned [`Applied::Waits`].
+        heard: Option<ReceivedSignals<'a>>,
     },
-    /// Delete it.
+    /// Delete the object.
     Delete {
         /// The resource type.
         type_name: &'a str,
-        /// What there is.
+        /// The current state of the instance.
         prior: Prior<'a>,
-        /// Its create has failed, or was lost: it is there because somebody said that something was left behind.
+        /// Whether the instance is tainted: its create failed or was lost, and may have left a
+        /// partial object.
         half_made: bool,
     },
 }
 
 impl<'a> ApplyRequest<'a> {
-    /// The resource type.
+    /// Returns the resource type.
     pub fn type_name(&self) -> &'a str {
         match self {
             Self::Create { type_name, .. }
@@ -153,23 +163,23 @@ impl<'a> ApplyRequest<'a> {
     }
 }
 
-/// How a provider knows what it made.
+/// The identity and attributes of an object, as reported by its provider.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Made {
-    /// Its name in the outside world.
+pub struct ObjectState {
+    /// The id of the object in the external system.
     pub physical_id: String,
-    /// What `get_resource` gives, where that is not the physical id.
+    /// The value that `get_resource` returns, if different from the physical id.
     pub reference_id: Option<String>,
-    /// All its attributes.
+    /// All attributes of the object.
     pub attributes: Values,
-    /// Attributes whose values are secret although the schema does not say so.
+    /// The names of attributes that are secret in addition to the secret attributes in the schema.
     pub secret_attributes: Vec<String>,
-    /// The provider's own bytes, given back to it with every later call.
+    /// Opaque provider data, which the engine passes back with every later call.
     pub private: Bytes,
 }
 
-impl Made {
-    /// What has this name outside, and no attributes.
+impl ObjectState {
+    /// Creates an object state that has only a physical id.
     pub fn named(physical_id: &str) -> Self {
         Self {
             physical_id: physical_id.to_owned(),
@@ -178,61 +188,63 @@ impl Made {
     }
 }
 
-/// How an action ended, if it came to a verdict.
+/// The result of an action whose outcome is known.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Applied {
-    /// Created or updated: it is there, healthy, and as wanted.
-    Done(Made),
-    /// Created or updated, and not at its end: that comes with a signal. An update follows when there is one, or the time is over;
-    /// meanwhile it takes nobody's place. Only for types that have no outside.
+    /// The object was created or updated, is healthy, and matches the desired properties.
+    Done(ObjectState),
+    /// The object was created or updated, but the action completes only after a signal. The engine
+    /// sends an update when a signal arrives or the timeout elapses, and no engine capacity is used
+    /// in the meantime. Only valid for types without an external object.
     Waits {
-        /// What there is so far.
-        made: Made,
-        /// How long it waits. None: for as long as its stack may take.
+        /// The state of the object so far.
+        made: ObjectState,
+        /// The maximum time to wait. If `None`, only the stack's timeout applies.
         longest: Option<Duration>,
     },
-    /// Deleted, and certain not to be there any more.
+    /// The object was deleted and certainly no longer exists.
     Deleted,
-    /// Update only: it cannot be had in place; nothing was changed.
+    /// Update only: the change cannot be applied in place. The object was not modified.
     NeedsReplace {
-        /// Which properties can only be had by a replacement.
+        /// The changed properties that force the replacement.
         because: Vec<PropertyPath>,
     },
-    /// Update or delete: nothing of this instance was there, and nothing was done.
+    /// Update or delete only: the instance's object does not exist, so no change was made.
     Gone,
-    /// Create only: an object of that name is there and does not carry this instance's mark; nothing was done.
+    /// Create only: an object with the same name exists and lacks this instance's ownership tag. No
+    /// change was made.
     Conflict {
-        /// The name that is taken.
+        /// The physical id of the existing object.
         physical_id: String,
-        /// What is known of the object that has it, for people.
+        /// A user-facing description of the conflict.
         message: String,
     },
 }
 
-/// Which action a lost call was carrying out.
+/// The action that a lost call was running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ActionKind {
-    /// It was to be made.
+    /// The call was creating the object.
     Create,
-    /// It was to be changed.
+    /// The call was updating the object.
     Update,
-    /// It was to be deleted.
+    /// The call was deleting the object.
     Delete,
 }
 
-/// What the lost call aimed at.
+/// The intended outcome of a lost call.
 #[derive(Clone, Copy, Debug)]
 pub struct Aim<'a> {
-    /// Which action.
+    /// The action of the lost call.
     pub action: ActionKind,
-    /// The properties that it was to bring about. None if they are not known any more.
+    /// The properties that the call was applying. `None` if they can no longer be evaluated.
     pub properties: Option<&'a Values>,
-    /// What is certain of them all the same.
-    pub certain: Option<Certain<'a>>,
+    /// The subset of the properties that is still known if `properties` is `None`.
+    pub certain: Option<PartialProperties<'a>>,
 }
 
 impl<'a> Aim<'a> {
-    /// An aim that is known, or of which nothing is.
+    /// Creates an aim without partial properties.
     pub fn new(action: ActionKind, properties: Option<&'a Values>) -> Self {
         Self {
             action,
@@ -242,95 +254,97 @@ impl<'a> Aim<'a> {
     }
 }
 
-/// What is certain of properties whose values from elsewhere are not known any more: enough, perhaps, to find the object,
-/// and never enough to make it.
+/// The properties of a lost call that remain known when values from other resources are no longer
+/// available. They may be sufficient to find the object, but never to create it.
 #[derive(Clone, Copy, Debug)]
-pub struct Certain<'a> {
-    /// The properties that refer to nothing else, whole.
+pub struct PartialProperties<'a> {
+    /// The top-level properties that contain no references.
     pub properties: &'a Values,
-    /// The names of the others.
+    /// The names of the remaining properties.
     pub left_out: &'a [String],
 }
 
-/// What is there?
+/// A request to read the current state of an object.
 #[derive(Clone, Copy, Debug)]
 pub struct ReadRequest<'a> {
     /// The resource type.
     pub type_name: &'a str,
-    /// What was known of it.
+    /// The last known state of the instance.
     pub prior: Prior<'a>,
-    /// After a lost call: what that aimed at. None for a background observation.
+    /// The intended outcome of the lost call being probed. `None` for a background refresh.
     pub aim: Option<Aim<'a>>,
 }
 
-/// What was found.
+/// The result of a read or probe.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Observed {
-    /// Nothing of this instance.
+    /// The instance has no object.
     Absent {
-        /// What is known of its end, for people ("process 12 was ended by signal 9").
+        /// A user-facing explanation, if known, such as "process 12 was killed by signal 9".
         because: Option<String>,
     },
-    /// It is there.
+    /// The object exists.
     Present(Box<Found>),
 }
 
-/// An instance that was found.
+/// An object found by a read or probe.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Found {
-    /// How it is known now. Attributes are those found.
-    pub made: Made,
-    /// Whether it is what was aimed at (with an aim), or what it was last made to be (without).
+    /// The current state of the object, with the observed attributes.
+    pub made: ObjectState,
+    /// Whether the object matches the request's aim or, without an aim, the last applied
+    /// properties.
     pub as_aimed: bool,
-    /// Where it is not, property by property. Empty if `as_aimed`.
+    /// The properties that differ. Empty if `as_aimed` is set.
     pub differences: Vec<PropertyDifference>,
 }
 
-/// One property that is not as it should be.
+/// A property whose actual value differs from the desired value.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct PropertyDifference {
-    /// Which property.
+    /// The path of the property.
     pub path: PropertyPath,
-    /// What it should be, or a digest of that where values are large or secret.
+    /// The desired value, or its digest if the value is large or secret.
     pub desired: Value,
-    /// What was found, in the same form; null if nothing.
+    /// The actual value, in the same form as `desired`. Null if the value is missing.
     pub found: Value,
 }
 
 impl Observed {
-    /// Nothing is there, and nothing is known of why.
+    /// Reports an absent object, without an explanation.
     pub fn absent() -> Self {
         Self::Absent { because: None }
     }
 
-    /// It is there, and differs from what it should be by `differences`.
-    pub fn present(made: Made, differences: Vec<PropertyDifference>) -> Self {
+    /// Reports an existing object, which is up to date if `differences` is empty.
+    pub fn present(object: ObjectState, differences: Vec<PropertyDifference>) -> Self {
         Self::Present(Box::new(Found {
-            made,
+            made: object,
             as_aimed: differences.is_empty(),
             differences,
         }))
     }
 }
 
-/// Take over what exists already.
+/// A request to import an existing object.
 #[derive(Clone, Copy, Debug)]
 pub struct ImportRequest<'a> {
     /// The resource type.
     pub type_name: &'a str,
-    /// Its name in the outside world.
+    /// The id of the object in the external system.
     pub physical_id: &'a str,
-    /// What will be wanted of it.
+    /// The desired properties of the resource.
     pub properties: &'a Values,
-    /// What its provider kept of it for whoever managed it before; empty if nothing did.
+    /// The provider data exported by the system that previously managed the object, or empty if
+    /// unavailable.
     pub private: &'a [u8],
 }
 
-/// Find what carries an instance's mark, when no physical id is known.
+/// A request to find an instance's object by its ownership tag when the physical id is unknown.
 #[derive(Clone, Copy, Debug)]
 pub struct LookUpRequest<'a> {
     /// The resource type.
     pub type_name: &'a str,
-    /// The properties that the lost create was to bring about.
+    /// The properties that the lost create was applying, if known.
     pub properties: Option<&'a Values>,
 }

@@ -1,6 +1,7 @@
-//! What a resource type has: properties, attributes, and what its provider can promise about it.
+//! Resource type schemas: properties, attributes and the guarantees of the provider.
 //!
-//! Serialises to what `anneal provider schema` prints. Knows nothing about any one type.
+//! The serialized form is the output of `anneal provider schema`. This module does not depend on
+//! any specific type.
 
 mod check;
 
@@ -15,96 +16,109 @@ use crate::request::{Diagnostic, Values};
 
 pub use check::nearest;
 
-/// One resource type.
+/// The schema of a resource type.
 #[derive(Clone, Debug, Serialize)]
 pub struct TypeSchema {
-    /// Its name in templates.
+    /// The type name used in templates.
     pub name: String,
-    /// What it is, in a sentence or two.
+    /// A short description of the type.
     pub description: String,
-    /// What a template's `providers` call those that have it, such as `openstack`. None: it is built in, and nothing is
-    /// configured.
+    /// The provider's source name in a template's `providers` section, such as `openstack`. `None`
+    /// for built-in types, which need no configuration.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source: Option<Cow<'static, str>>,
-    /// Its properties, in the order in which people should read them.
+    /// The properties, in display order.
     pub properties: Vec<PropertySchema>,
-    /// Whether any other property is accepted too, unseen.
+    /// Whether undeclared properties are accepted without validation.
     pub any_property: bool,
-    /// Its attributes.
+    /// The declared attributes.
     pub attributes: Vec<AttributeSchema>,
-    /// Whether it may have any other attribute too; one that it does not report is null.
+    /// Whether undeclared attributes may be referenced. An attribute that the provider does not
+    /// report is null.
     pub any_attribute: bool,
-    /// What `get_resource` gives.
+    /// The value that `get_resource` returns.
     pub reference: Reference,
-    /// What comes before a resource of this type although it refers to nothing of it.
+    /// Implicit dependencies: resources that are applied first even though this resource does not
+    /// reference them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub comes_after: Vec<ComesAfter>,
-    /// Where its instances live.
+    /// Whether instances are bound to a host.
     pub scope: Scope,
-    /// An object may have the name of the one that it replaces: a path that both commands make, a port, a URL. To delete
-    /// the old one would then take the new one too, so it goes first, unless the template says otherwise.
+    /// Whether a replacement may have the same name as the old object, such as a path, port or URL.
+    /// Deleting the old object last would also destroy the new object, so the old object is deleted
+    /// first unless the template overrides that.
     pub may_share_name: bool,
-    /// Keys within the items of a property, by which an object holds what only one can have: a server its ports
-    /// (`networks`, `port`). Where one is given, the old object goes first too.
+    /// Pairs of a list property and an item key that attach an exclusive resource, such as
+    /// (`networks`, `port`) for a server. If any item sets such a key, the old object is deleted
+    /// before its replacement is created.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub holds: Vec<(String, String)>,
-    /// Its objects are used until they are deleted: one that can't be changed in place goes before an object that it refers to
-    /// is replaced in that order, and is made again after it.
+    /// Whether objects use their dependencies until deleted. If a dependency is deleted before its
+    /// replacement, an object that cannot be updated in place is deleted first and recreated
+    /// afterwards.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub goes_before_used: bool,
-    /// Its objects can sleep. They are to while their properties say so: `suspended` ([`SUSPENDED`]), which no template sets.
+    /// Whether objects can be suspended. An object must stay suspended while its [`SUSPENDED`]
+    /// property is set. Templates do not set that property.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub suspends: bool,
-    /// What its provider can promise.
+    /// The guarantees that the provider offers for this type.
     pub capabilities: Capabilities,
-    /// A call can be cut off at any time without harm, so one that runs is not finished when something else is wanted by now.
+    /// Whether a call can safely be cancelled at any point. If so, a running call is cancelled when
+    /// the desired state changes.
     pub cancels_safely: bool,
-    /// Its resources are values and waits, and make nothing outside. Any other type without a [`source`](Self::source) acts with the
-    /// rights of the engine's own user.
+    /// Whether resources of this type have no external object, as with values and waits. Every
+    /// other type without a [`source`](Self::source) acts with the privileges of the engine's user.
     #[serde(skip)]
     pub has_no_outside: bool,
-    /// The outside may signal its resources. Each offers its token among its values: see [`signal_token`](crate::signal_token()).
+    /// Whether external parties can signal resources of this type. Each resource exposes its token
+    /// as a value; see [`signal_token`](crate::signal_token()).
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub takes_signals: bool,
-    /// Whatever a person declares of a stack has its resources made anew.
+    /// Whether resources of this type are replaced on every user-submitted stack update.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub renewed: bool,
-    /// It has no outside, and what another system knew of a resource of this type can be taken over all the same.
+    /// Whether the state of a resource can be imported from another system even though the type has
+    /// no external object.
     #[serde(skip)]
     pub known_elsewhere: bool,
-    /// It has no outside, and `external_id` may name anything all the same.
+    /// Whether `external_id` accepts any value even though the type has no external object.
     #[serde(skip)]
     pub stands_for_any: bool,
-    /// The boolean property by which a resource says that of its own calls.
+    /// The boolean property with which an individual resource declares its calls safe to cancel.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cancels_safely_by: Option<&'static str>,
-    /// How much its provider asks of the outside world at a time, over all engines of a cluster.
+    /// Rate and concurrency limits for this type, across all engines of a cluster.
     pub limits: Limits,
-    /// How long an action may take unless the resource says otherwise. None: no bound of its own.
+    /// The action timeout for resources that do not set their own. `None` if the type has no
+    /// default.
     #[serde(rename = "default_timeout_seconds", serialize_with = "seconds")]
     pub default_timeout: Option<Duration>,
 }
 
-/// The property of a resource whose stack is suspended.
+/// The property that is set on resources while their stack is suspended.
 pub const SUSPENDED: &str = "suspended";
 
-/// Every resource of a type comes first if it says the same at one place as this resource at another: a port waits for the
-/// subnets of its network.
+/// An implicit dependency on every resource of `type_name` whose value at `others` equals this
+/// resource's value at `own`. For example, a port waits for the subnets of its network.
 ///
-/// A place is a property, or further in: `networks[].network` is the key `network` of each item, and `port_id>network` the property
-/// `network` of the resource that `port_id` refers to with `get_resource`. `network|network_id` is whichever of the two
-/// is there.
+/// Both selectors name a property or a nested value:
+///
+/// * `networks[].network` selects the key `network` of each list item.
+/// * `port_id>network` selects the property `network` of the resource that `port_id` references
+///   with `get_resource`.
+/// * `network|network_id` selects whichever of the two properties is set.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ComesAfter {
-    /// The other's type.
+    /// The type of the resources to wait for.
     pub type_name: String,
-    /// The place in this resource.
+    /// The selector for the value in this resource.
     pub own: String,
-    /// The place in the other one.
+    /// The selector for the value in the other resource.
     pub others: String,
 }
 
-/// What `get_resource` gives.
+/// The value that `get_resource` returns for a resource.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Reference {
@@ -114,39 +128,39 @@ pub enum Reference {
     Attribute(String),
 }
 
-/// Where a type's instances live.
+/// Determines which engines can manage a type's instances.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Scope {
-    /// Somewhere that every engine can reach.
+    /// Any engine can manage the instances.
     ClusterWide,
-    /// On the host of the engine that made them.
+    /// An instance is bound to the host of the engine that created the instance.
     HostBound,
-    /// On the host, unless this property has this value.
+    /// An instance is host-bound unless `property` equals `value`.
     HostBoundUnless {
-        /// The property that says so.
+        /// The name of the property that selects the scope.
         property: String,
-        /// The value that makes it cluster-wide.
+        /// The value that makes the instance cluster-wide.
         value: String,
     },
 }
 
-/// On what a promise depends.
+/// The condition under which a capability applies.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum When {
-    /// It always holds.
+    /// The capability applies to all resources of the type.
     Always,
-    /// It never holds.
+    /// The capability never applies.
     Never,
-    /// It holds for resources that have this property.
+    /// The capability applies to resources that set this property.
     WithProperty(String),
-    /// It holds for resources that have any of these properties.
+    /// The capability applies to resources that set any of these properties.
     WithAnyProperty(Vec<String>),
 }
 
 impl When {
-    /// Whether it holds for a resource with these properties.
+    /// Returns `true` if the condition holds for a resource with these properties.
     pub fn holds(&self, properties: &Values) -> bool {
         match self {
             Self::Always => true,
@@ -161,34 +175,39 @@ fn has(properties: &Values, name: &str) -> bool {
     properties.get(name).is_some_and(|value| !value.is_null())
 }
 
-/// What a provider can promise about a type.
+/// The guarantees that a provider offers for a type.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Capabilities {
-    /// Two calls with the same idempotency key have one effect.
+    /// Whether calls with the same idempotency key take effect only once.
     pub honours_keys: When,
-    /// Having seen a fencing token, the outside world refuses smaller ones.
+    /// Whether the external system rejects fencing tokens lower than the highest token seen.
     pub fences: When,
-    /// It can find out what is there. Without it an Unknown needs a person.
+    /// Whether the provider can read an object's state. If not, an operator must resolve an unknown
+    /// outcome.
     pub looks: When,
-    /// It finds an object also if the call that made it was lost before it told the id. Without it such a call needs a
-    /// person, though what has an id is looked at.
+    /// Whether the provider can find an object whose create was lost before reporting an id. If
+    /// not, an operator must resolve such a create. Objects with a known id are still probed.
     pub finds: When,
-    /// Physical ids are names: creation is exclusive and answers Conflict, and only its own is deleted.
+    /// Whether physical ids are names. If so, a create fails with a conflict when the name is in
+    /// use, and a delete only removes the instance's own object.
     pub named: bool,
-    /// There is no outside: the physical id is made from the instance id, and an Unknown create is absent.
+    /// Whether the physical id is derived from the instance id because no external object exists. A
+    /// create with an unknown outcome then counts as absent.
     pub derived_id: bool,
-    /// A running action ends soon after it is cancelled.
+    /// Whether a running action stops promptly when cancelled.
     pub cancellable: bool,
-    /// Its calls go on when the engine that made them is lost, and only engines of the same host can tell how they end.
+    /// Whether calls keep running after their engine dies. Only engines on the same host can
+    /// determine the outcome of such a call.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub outlives_engine: bool,
-    /// How long after a call its effect may still be invisible to a look.
+    /// The maximum time for which the effect of a call may remain invisible to reads.
     #[serde(rename = "lag_ms", serialize_with = "millis")]
     pub lag: Duration,
 }
 
 impl Capabilities {
-    /// Promises nothing but that it can look.
+    /// Returns the default capabilities: the provider can read and find objects, and offers no
+    /// other guarantees.
     pub const fn plain() -> Self {
         Self {
             honours_keys: When::Never,
@@ -204,139 +223,145 @@ impl Capabilities {
     }
 }
 
-/// How much may be asked of the outside world at a time. None: as much as engines can carry out.
+/// Limits on the load that a provider puts on an external system. An unset limit leaves only the
+/// capacity of the engines as a bound.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Limits {
-    /// Actions that may begin in a second. A second's worth may begin at once.
+    /// The maximum number of actions started per second. Allows a burst of the same size.
     pub max_calls_per_second: Option<u32>,
-    /// Actions that may be under way.
+    /// The maximum number of actions in progress.
     pub max_concurrent_calls: Option<u32>,
-    /// Its provider answers reads that come at the same time together, with one question to the outside. So many may be under way
-    /// on one engine. None: each asks by itself, and few are under way.
+    /// The maximum number of concurrent reads per engine, for providers that batch concurrent reads
+    /// into a single request. `None` if reads are not batched, in which case the engine runs only a
+    /// few at a time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reads_at_a_time: Option<u32>,
 }
 
-/// What a value may be.
+/// The type of a property or attribute value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
-    /// Text. Numbers and booleans are taken as their text.
+    /// A string. Numbers and booleans are converted to strings.
     String,
-    /// A whole number, also as text.
+    /// An integer, or a string that contains an integer.
     Integer,
-    /// A number, also as text.
+    /// A number, or a string that contains a number.
     Number,
-    /// A boolean, also as one of Heat's words for it.
+    /// A boolean, or a string that Heat accepts as a boolean, such as `yes`.
     Boolean,
     /// A list.
     List,
     /// A map.
     Map,
-    /// Octal digits as written, such as `0644`.
+    /// A file mode in octal notation, such as `0644`.
     Mode,
-    /// Anything.
+    /// Any value.
     Any,
 }
 
-/// What a change of a property does.
+/// The effect of changing a property.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum OnChange {
-    /// The instance is changed.
+    /// The object is updated in place.
     InPlace,
-    /// A successor is made.
+    /// The object is replaced.
     Replace,
-    /// It depends; the type's description says on what.
+    /// The effect depends on other properties, as explained in the type's description.
     Depends,
 }
 
-/// What a value must fulfil beyond its kind.
+/// A restriction on a value in addition to its kind.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Constraint {
-    /// A number within these bounds, both included.
+    /// A number within these inclusive bounds.
     Range {
         /// Lower bound.
         min: Option<f64>,
         /// Upper bound.
         max: Option<f64>,
     },
-    /// A length (characters, items) within these bounds, both included.
+    /// A length, in characters or items, within these inclusive bounds.
     Length {
         /// Lower bound.
         min: Option<usize>,
         /// Upper bound.
         max: Option<usize>,
     },
-    /// One of these; of a list, each item.
+    /// A value from this set. For a list, the constraint applies to each item.
     AllowedValues(Vec<Value>),
-    /// What a provider can check by what there is outside, such as `nova.flavor`: see
-    /// [`Provider::check_constraint`](crate::Provider::check_constraint). Not checked by the schema.
+    /// A constraint that a provider checks against the external system, such as `nova.flavor`.
+    /// Schema validation skips this constraint; see
+    /// [`Provider::check_constraint`](crate::Provider::check_constraint).
     Custom(String),
 }
 
-/// What is inside a list or map.
+/// The schema of the contents of a list or map.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Nested {
-    /// A map with these keys and no others.
+    /// A map that may only contain these keys.
     Keys(Vec<PropertySchema>),
-    /// A list or map whose every value is of one of these kinds.
+    /// A list or map in which every value has one of these kinds.
     EachOf(Vec<Kind>),
-    /// A list of maps with these keys and no others.
+    /// A list of maps that may only contain these keys.
     ListOfKeys(Vec<PropertySchema>),
 }
 
-/// One property, or one key of a nested map.
+/// The schema of a property, or of a key in a nested map.
 #[derive(Clone, Debug, Serialize)]
 pub struct PropertySchema {
-    /// Its name.
+    /// The property name.
     pub name: String,
-    /// What it is for.
+    /// A description for users.
     pub description: String,
-    /// What it may be: any of these.
+    /// The accepted kinds of value.
     pub kinds: Vec<Kind>,
-    /// Whether it must be there.
+    /// Whether the property must be set.
     pub required: bool,
-    /// What it is when it is not there.
+    /// The value used if the property is not set.
     pub default: Option<Value>,
-    /// What a null says that a template writes out; none: the same as if it were not there.
+    /// The value that an explicit null represents. If `None`, null is equivalent to omitting the
+    /// property.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub null: Option<Value>,
-    /// What it must fulfil.
+    /// The constraints that the value must satisfy.
     pub constraints: Vec<Constraint>,
-    /// What is inside.
+    /// The schema of the contents of a list or map value.
     pub nested: Option<Nested>,
-    /// What a change of it does.
+    /// The effect of changing the property.
     pub update: OnChange,
-    /// Whether its value is secret.
+    /// Whether the value is secret.
     pub secret: bool,
-    /// The attribute that `get_resource` gives it, where the other resource has that: more than an id can say.
+    /// The attribute that `get_resource` returns instead of the id when used in this property, if
+    /// the referenced resource has that attribute.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub whole: Option<String>,
-    /// Why it is refused although it is known.
+    /// If set, the property is recognized but unsupported, and is rejected with this message.
     pub refused: Option<String>,
 }
 
-/// One attribute.
+/// The schema of an attribute.
 #[derive(Clone, Debug, Serialize)]
 pub struct AttributeSchema {
-    /// Its name.
+    /// The attribute name.
     pub name: String,
-    /// What it tells.
+    /// A description for users.
     pub description: String,
-    /// What it is.
+    /// The kind of the value.
     pub kind: Kind,
-    /// Whether its value is secret.
+    /// Whether the value is secret.
     pub secret: bool,
-    /// The property that it is computed from in a way that does not show it, such as a digest: it is secret if that is.
+    /// The property from which the attribute is derived without containing the value verbatim, as
+    /// with a digest. The attribute is secret if that property is secret.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub computed_from: Option<String>,
 }
 
 impl TypeSchema {
-    /// A type with no properties and attributes yet, cluster-wide, that promises nothing.
+    /// Creates a cluster-wide type with no properties, no attributes and the default capabilities.
     pub fn new(name: &str, description: &str) -> Self {
         Self {
             name: name.to_owned(),
@@ -366,42 +391,44 @@ impl TypeSchema {
         }
     }
 
-    /// Whether a call for a resource with these properties can be cut off without harm.
-    pub fn may_cut_off(&self, properties: &Values) -> bool {
-        let says_so = |name| crate::read_values::boolean(properties, name, false);
+    /// Returns `true` if a call for a resource with these properties can safely be cancelled.
+    pub fn is_safe_to_cancel(&self, properties: &Values) -> bool {
+        let is_enabled = |name| crate::read_values::boolean(properties, name, false);
         self.cancels_safely
             || self
                 .cancels_safely_by
-                .is_some_and(|name| says_so(name).unwrap_or(false))
+                .is_some_and(|name| is_enabled(name).unwrap_or(false))
     }
 
-    /// The property of this name.
+    /// Returns the schema of the property `name`.
     pub fn property(&self, name: &str) -> Option<&PropertySchema> {
         self.properties
             .iter()
             .find(|property| property.name == name)
     }
 
-    /// What a change of a property asks for; one that the type does not know is changed in place.
-    pub(crate) fn change_of(&self, name: &str) -> OnChange {
+    /// Returns the effect of changing the property `name`. Undeclared properties are updated in
+    /// place.
+    pub(crate) fn effect_of_change(&self, name: &str) -> OnChange {
         let property = self.property(name);
         property.map_or(OnChange::InPlace, |property| property.update)
     }
 
-    /// The attribute of this name.
+    /// Returns the schema of the attribute `name`.
     pub fn attribute(&self, name: &str) -> Option<&AttributeSchema> {
         self.attributes
             .iter()
             .find(|attribute| attribute.name == name)
     }
 
-    /// Whether `get_attr` may ask for this name.
+    /// Returns `true` if `get_attr` may reference the attribute `name`.
     pub fn has_attribute(&self, name: &str) -> bool {
         self.any_attribute || self.attribute(name).is_some()
     }
 
-    /// Whether an object has to go before its successor can be made, as far as its type knows.
-    pub fn goes_first(&self, properties: &Values) -> bool {
+    /// Returns `true` if the type requires an object with these properties to be deleted before its
+    /// replacement is created.
+    pub fn deletes_before_create(&self, properties: &Values) -> bool {
         let holds = |(property, key): &(String, String)| {
             let items = properties.get(property).and_then(Value::as_array);
             let mut items = items.into_iter().flatten();
@@ -410,13 +437,15 @@ impl TypeSchema {
         self.may_share_name || self.holds.iter().any(holds)
     }
 
-    /// Whether its objects go before one that they refer to, since any change makes another object of them.
-    pub fn is_made_anew(&self) -> bool {
+    /// Returns `true` if objects of this type are always recreated along with a dependency that is
+    /// deleted before its replacement. This holds if `goes_before_used` is set and every property
+    /// change forces a replacement.
+    pub fn is_recreated_with_dependencies(&self) -> bool {
         let mut properties = self.properties.iter();
         self.goes_before_used && properties.all(|it| it.update == OnChange::Replace)
     }
 
-    /// Whether a resource with these properties lives on the host of its engine.
+    /// Returns `true` if a resource with these properties is bound to the host of its engine.
     pub fn is_host_bound(&self, properties: &Values) -> bool {
         match &self.scope {
             Scope::ClusterWide => false,
@@ -427,15 +456,15 @@ impl TypeSchema {
         }
     }
 
-    /// Everything that is wrong with these properties, as far as the schema tells; values at `unknown`
-    /// paths are taken to be right.
+    /// Validates the properties against the schema and returns all errors. Values at `unknown`
+    /// paths are assumed to be valid.
     pub fn check(&self, properties: &Values, unknown: &[PropertyPath]) -> Vec<Diagnostic> {
         check::check(self, properties, unknown)
     }
 }
 
 impl PropertySchema {
-    /// A property that may be left out, and whose change is made in place.
+    /// Creates an optional property that is updated in place.
     pub fn new(name: &str, kinds: &[Kind], description: &str) -> Self {
         Self {
             name: name.to_owned(),
@@ -453,56 +482,57 @@ impl PropertySchema {
         }
     }
 
-    /// It must be there.
+    /// Marks the property as required.
     #[must_use]
     pub fn required(mut self) -> Self {
         self.required = true;
         self
     }
 
-    /// What it is when it is not there.
+    /// Sets the default value.
     #[must_use]
     pub fn default(mut self, value: impl Into<Value>) -> Self {
         self.default = Some(value.into());
         self
     }
 
-    /// What a change of it does.
+    /// Sets the effect of changing the property.
     #[must_use]
     pub fn on_change(mut self, update: OnChange) -> Self {
         self.update = update;
         self
     }
 
-    /// Its value is secret.
+    /// Marks the value as secret.
     #[must_use]
     pub fn secret(mut self) -> Self {
         self.secret = true;
         self
     }
 
-    /// `get_resource` gives it this attribute of the other resource, where that has it.
+    /// Makes `get_resource` in this property return `attribute` of the referenced resource, if that
+    /// resource has the attribute.
     #[must_use]
     pub fn whole(mut self, attribute: &str) -> Self {
         self.whole = Some(attribute.to_owned());
         self
     }
 
-    /// It is known, but means nothing here.
+    /// Marks the property as unsupported, so that validation rejects the property with `reason`.
     #[must_use]
     pub fn refused(mut self, reason: &str) -> Self {
         self.refused = Some(reason.to_owned());
         self
     }
 
-    /// One more thing that it must fulfil.
+    /// Adds a constraint.
     #[must_use]
     pub fn constraint(mut self, constraint: Constraint) -> Self {
         self.constraints.push(constraint);
         self
     }
 
-    /// It must be one of these words.
+    /// Restricts the value to one of the given strings.
     #[must_use]
     pub fn words(self, words: &[&str]) -> Self {
         self.constraint(Constraint::AllowedValues(
@@ -510,7 +540,7 @@ impl PropertySchema {
         ))
     }
 
-    /// It must be at least this.
+    /// Restricts the value to numbers greater than or equal to `min`.
     #[must_use]
     pub fn at_least(self, min: f64) -> Self {
         self.constraint(Constraint::Range {
@@ -519,7 +549,7 @@ impl PropertySchema {
         })
     }
 
-    /// What is inside.
+    /// Sets the schema of the contents of a list or map value.
     #[must_use]
     pub fn nested(mut self, nested: Nested) -> Self {
         self.nested = Some(nested);
@@ -528,7 +558,7 @@ impl PropertySchema {
 }
 
 impl AttributeSchema {
-    /// An attribute whose value is not secret.
+    /// Creates a non-secret attribute.
     pub fn new(name: &str, kind: Kind, description: &str) -> Self {
         Self {
             name: name.to_owned(),
@@ -539,14 +569,15 @@ impl AttributeSchema {
         }
     }
 
-    /// It is computed from a property, and as secret as that.
+    /// Marks the attribute as derived from `property`, so that the attribute is secret if the
+    /// property is secret.
     #[must_use]
     pub fn computed_from(mut self, property: &str) -> Self {
         self.computed_from = Some(property.to_owned());
         self
     }
 
-    /// Its value is secret.
+    /// Marks the value as secret.
     #[must_use]
     pub fn secret(mut self) -> Self {
         self.secret = true;

@@ -1,39 +1,41 @@
-//! Scripts that are given as a text for `sh -c`, kept out of sight: every user of a host can read the arguments of all its
-//! processes.
+//! Hides `sh -c` scripts from process listings, because every user on a host can read the arguments
+//! of all processes.
 //!
-//! The text goes to the shell in a variable, which only its own user and root can read there, and is unset before the first
-//! command of the script, so that nothing inherits it. Why not otherwise:
+//! The script is passed in an environment variable, which only the same user and root can read. The
+//! variable is unset before the script's first command, so child processes do not inherit the
+//! variable. Of the possible methods, `eval` affects scripts the least:
 //!
-//! | way | what scripts would notice |
+//! | method | effect on scripts |
 //! |---|---|
-//! | by standard input | their commands read the rest of the script |
-//! | by a file, or a pipe at `/dev/fd/N` | another `$0`; the text is on disk, or hosts without `/dev/fd` are left out |
-//! | by an alias | bash finds no here-documents in it, and takes it for one line |
-//! | by `eval` of a variable | error messages may have `eval:` before them, with the same line number |
+//! | standard input | commands that read stdin consume the rest of the script |
+//! | a file, or a pipe at `/dev/fd/N` | `$0` changes; the script is on disk, or `/dev/fd` is required |
+//! | an alias | bash does not recognize here-documents and sees a single line |
+//! | `eval` of a variable | errors may have an `eval:` prefix; line numbers are unchanged |
 //!
-//! Some shells become the last program of a `-c` text, but not that of an `eval`. A signal to the shell alone doesn't reach that
-//! program then, unless the script says `exec`; whoever ends it signals the group.
+//! Some shells `exec` the last command of a `-c` script, but not the last command of an `eval`.
+//! Unless the script uses `exec`, a signal sent only to the shell does not reach that command, so
+//! callers must signal the process group.
 
-/// The variable with the text, and the beginning of the names of others if it is long.
+/// The variable that holds the script. A long script continues in variables with a numeric suffix.
 const VARIABLE: &str = "ANNEAL_SCRIPT";
-/// The kernel refuses a variable beyond 128 KiB.
+/// Maximum script bytes per variable. Linux limits an environment variable to 128 KiB.
 const PART_BYTES: usize = 96 * 1024;
 
-/// A program as it is started.
+/// The arguments and additional environment with which a program is spawned.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Started {
+pub(crate) struct SpawnArgs {
     pub(crate) arguments: Vec<String>,
-    /// Beside those that it is given anyway.
+    /// Variables to add to the program's environment.
     pub(crate) variables: Vec<(String, String)>,
 }
 
-/// The program without the text of a script among its arguments. They say of which resource it is instead. What was given as a
-/// list of arguments stays as it is.
-pub(crate) fn out_of_sight(program: &[String], environment: &[(String, String)]) -> Started {
+/// Moves the script of an `sh -c` command from the arguments to the environment, and labels the
+/// arguments with the resource name. Other argument lists are returned unchanged.
+pub(crate) fn hide_script(program: &[String], environment: &[(String, String)]) -> SpawnArgs {
     let (shell, flag, mut rest) = match program {
         [shell, flag, script] if shell == "sh" && flag == "-c" => (shell, flag, script.as_str()),
         _ => {
-            return Started {
+            return SpawnArgs {
                 arguments: program.to_vec(),
                 variables: Vec::new(),
             };
@@ -41,31 +43,30 @@ pub(crate) fn out_of_sight(program: &[String], environment: &[(String, String)])
     };
     let mut variables = Vec::new();
     while variables.is_empty() || !rest.is_empty() {
-        let (part, others) = rest.split_at(rest.floor_char_boundary(PART_BYTES));
+        let (part, remainder) = rest.split_at(rest.floor_char_boundary(PART_BYTES));
         let name = match variables.len() {
             0 => VARIABLE.to_owned(),
             number => format!("{VARIABLE}_{number}"),
         };
         variables.push((name, part.to_owned()));
-        rest = others;
+        rest = remainder;
     }
     let names: Vec<&str> = variables.iter().map(|(name, _)| name.as_str()).collect();
     let text: String = names.iter().map(|name| format!("${{{name}}}")).collect();
-    // The text begins on the first line, so that its lines keep their numbers.
+    // The script starts on the first line, so that line numbers in errors stay correct.
     let evaluated = format!(
         "eval \"unset {}; {text}\" # {}",
         names.join(" "),
-        resource_of(environment)
+        process_label(environment)
     );
-    Started {
+    SpawnArgs {
         arguments: vec![shell.clone(), flag.clone(), evaluated],
         variables,
     }
 }
 
-/// The resource that a process with this environment belongs to, and the action that it is for, as an administrator reads them in
-/// a list of processes.
-pub(crate) fn resource_of(environment: &[(String, String)]) -> String {
+/// Returns the `stack/resource action` label that identifies a process in process listings.
+pub(crate) fn process_label(environment: &[(String, String)]) -> String {
     let variable = |wanted: &str| {
         let mut found = environment.iter().rev();
         found
@@ -73,9 +74,9 @@ pub(crate) fn resource_of(environment: &[(String, String)]) -> String {
             .map_or("", |(_, value)| value.as_str())
     };
     let (stack, resource) = (variable("ANNEAL_STACK"), variable("ANNEAL_RESOURCE"));
-    let told = format!("{stack}/{resource} {}", variable("ANNEAL_ACTION"));
-    // A comment ends with its line.
-    told.trim_end().replace(char::is_control, "?")
+    let label = format!("{stack}/{resource} {}", variable("ANNEAL_ACTION"));
+    // The label is used in a shell comment, which a newline would terminate.
+    label.trim_end().replace(char::is_control, "?")
 }
 
 #[cfg(test)]
@@ -84,28 +85,28 @@ mod tests {
 
     use super::*;
 
-    fn run(program: &Started) -> Output {
+    fn run(program: &SpawnArgs) -> Output {
         let mut command = Command::new(&program.arguments[0]);
         command.args(&program.arguments[1..]);
         command.envs(program.variables.iter().map(|(name, value)| (name, value)));
         command.output().unwrap()
     }
 
-    fn both(script: &str) -> (Output, Output) {
+    fn run_plain_and_hidden(script: &str) -> (Output, Output) {
         let program = ["sh", "-c", script].map(str::to_owned);
-        let as_given = Started {
+        let as_given = SpawnArgs {
             arguments: program.to_vec(),
             variables: Vec::new(),
         };
         let environment = [("ANNEAL_STACK", "we\nb"), ("ANNEAL_RESOURCE", "it's")];
         let environment = environment.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let hidden = out_of_sight(&program, &environment);
+        let hidden = hide_script(&program, &environment);
         assert!(hidden.arguments[2].ends_with(" # we?b/it's"), "{hidden:?}");
         (run(&as_given), run(&hidden))
     }
 
     #[test]
-    fn a_script_sees_and_does_what_it_would_as_an_argument() {
+    fn hidden_script_behaves_like_script_argument() {
         for script in [
             "",
             "# a comment",
@@ -123,36 +124,36 @@ mod tests {
             "echo one \\\n two; return 6",
             "echo '\u{e9}' \"a\\\\b\" $'c'",
         ] {
-            let (given, hidden) = both(script);
+            let (given, hidden) = run_plain_and_hidden(script);
             assert_eq!(given, hidden, "{script}");
         }
         for script in ["true\n\nno-such-program\n", "true\nif; then\nfi"] {
-            let (given, hidden) = both(script);
-            let told = |output: &Output| {
-                let told = String::from_utf8(output.stderr.clone()).unwrap();
-                told.replace("eval: ", "").replace("-c: ", "")
+            let (given, hidden) = run_plain_and_hidden(script);
+            let stderr = |output: &Output| {
+                let stderr = String::from_utf8(output.stderr.clone()).unwrap();
+                stderr.replace("eval: ", "").replace("-c: ", "")
             };
             assert_eq!(
-                (given.status, told(&given)),
-                (hidden.status, told(&hidden)),
+                (given.status, stderr(&given)),
+                (hidden.status, stderr(&hidden)),
                 "{script}"
             );
         }
     }
 
     #[test]
-    fn a_script_may_be_longer_than_an_argument() {
+    fn script_may_exceed_argument_size_limit() {
         let filler = "\u{e9}".repeat(100 * 1024);
         let script = format!("x='{filler}'\nprintf %s \"$x\" | wc -c");
-        let hidden = out_of_sight(&["sh".to_owned(), "-c".to_owned(), script], &[]);
+        let hidden = hide_script(&["sh".to_owned(), "-c".to_owned(), script], &[]);
         let printed = String::from_utf8(run(&hidden).stdout).unwrap();
         assert_eq!(printed.trim(), filler.len().to_string());
     }
 
     #[test]
-    fn arguments_that_are_given_as_such_stay() {
+    fn explicit_argument_list_is_unchanged() {
         let program = ["bash", "-c", "echo $0", "name"].map(str::to_owned);
-        let started = out_of_sight(&program, &[]);
+        let started = hide_script(&program, &[]);
         assert_eq!(
             (started.arguments, started.variables.len()),
             (program.to_vec(), 0)

@@ -1,35 +1,40 @@
-//! The token of a resource that takes signals: `signal_INSTANCE_SECRET`. It is drawn with the object, and good for nothing but signals to
-//! it, and for reading what there is to do there. Whoever checks it compares digests: it is right if the instance offers it as a value.
+//! Signal tokens, in the format `signal_INSTANCE_SECRET`.
+//!
+//! A token is generated when the resource is created. The token only authorizes signalling that
+//! instance and reading its pending deployments. A token is valid if its digest matches a value
+//! that the instance exposes.
 
 use rand::RngExt;
 
 use crate::call::CallContext;
 use crate::read_values::digest;
 
-const WORD: &str = "signal_";
-/// Of 62 letters each: more than 256 bits.
+const TOKEN_PREFIX: &str = "signal_";
+/// Length of the secret. 44 alphanumeric characters provide more than 256 bits of entropy.
 const SECRET_CHARACTERS: usize = 44;
-/// Where tokens are shown, below the cluster's URL.
+/// The path of the signal endpoint, relative to the cluster URL.
 pub const SIGNAL_PATH: &str = "/v1/signal";
-/// Where agents read what there is to do, below the cluster's URL and with their token behind it.
+/// The path from which agents fetch their deployments, relative to the cluster URL. The agent's
+/// token follows as the next segment.
 pub const METADATA_PATH: &str = "/v1/metadata";
 
-/// Draws one for the instance of a call.
+/// Generates a new signal token for the calling instance.
 pub fn signal_token(ctx: &CallContext) -> String {
     let instance = ctx.instance_id.rsplit('-').next().unwrap_or_default();
     let letters = rand::rng().sample_iter(rand::distr::Alphanumeric);
     let secret: String = letters.take(SECRET_CHARACTERS).map(char::from).collect();
-    format!("{WORD}{instance}_{secret}")
+    format!("{TOKEN_PREFIX}{instance}_{secret}")
 }
 
-/// What may be seen of a token: an instance can offer this in place of the token itself.
+/// Returns the digest of a token. The digest is not secret, and an instance may expose the digest
+/// instead of the token.
 pub fn token_digest(token: &str) -> String {
     digest(token.as_bytes())
 }
 
-/// The number of the instance that a token is for; `None`: that is none.
+/// Returns the instance number in a signal token, or `None` if the token is malformed.
 pub fn signalled_instance(token: &str) -> Option<u64> {
-    let (instance, secret) = token.strip_prefix(WORD)?.split_once('_')?;
+    let (instance, secret) = token.strip_prefix(TOKEN_PREFIX)?.split_once('_')?;
     let is_secret = secret.len() == SECRET_CHARACTERS
         && secret.bytes().all(|byte| byte.is_ascii_alphanumeric());
     instance.parse().ok().filter(|_| is_secret)
@@ -40,17 +45,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_is_told_from_everything_else() {
+    fn malformed_tokens_are_rejected() {
         let token = format!("signal_17_{}", "aB3d".repeat(11));
         assert_eq!(signalled_instance(&token), Some(17));
-        for none in [
+        for invalid in [
             "",
             "signal_17_",
             &token[..token.len() - 1],
             &token.replace("17", "x"),
             &token.replace("aB3d", "a-3d"),
         ] {
-            assert_eq!(signalled_instance(none), None, "{none}");
+            assert_eq!(signalled_instance(invalid), None, "{invalid}");
         }
     }
 }

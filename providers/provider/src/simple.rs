@@ -1,44 +1,46 @@
-//! Types that are only made, found and deleted: a provider of one's own in three functions.
+//! A simplified API for custom providers whose objects are only created, found and deleted.
 
 use async_trait::async_trait;
 
 use crate::{
     call::CallContext,
-    compare::Recorded,
+    compare::PropertyDigests,
     failure::Failure,
     provider::Provider,
     read_values::{from_private, to_private},
     request::{
-        Applied, ApplyRequest, LookUpRequest, Made, Observed, Plan, PlanRequest, PlannedAction,
-        Prior, ReadRequest, Values,
+        Applied, ApplyRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest,
+        PlannedAction, Prior, ReadRequest, Values,
     },
     schema::{OnChange, TypeSchema},
 };
 
-/// How objects of one type are made, found and deleted. A changed resource gets a new object, and the old one is deleted.
+/// The create, find and delete operations of a resource type. Any property change replaces the
+/// object.
 ///
-/// What they must hold to is said at [`Provider`]. To be found again, an object carries [`CallContext::instance_id`], as its name or
-/// its mark.
+/// Implementations must follow the contract of [`Provider`]. Store [`CallContext::instance_id`] in
+/// the object's name or in a tag, so that `find` can locate the object.
 #[async_trait]
 pub trait Objects: Send + Sync {
-    /// Makes one.
-    async fn make(&self, ctx: &CallContext, wanted: &Values) -> Result<Made, Failure>;
+    /// Creates an object with the given properties.
+    async fn make(&self, ctx: &CallContext, wanted: &Values) -> Result<ObjectState, Failure>;
 
-    /// The object that the call is about, if it is there.
-    async fn find(&self, ctx: &CallContext) -> Result<Option<Made>, Failure>;
+    /// Returns the object of the calling instance, if the object exists.
+    async fn find(&self, ctx: &CallContext) -> Result<Option<ObjectState>, Failure>;
 
-    /// Deletes it, if it is there.
+    /// Deletes the object of the calling instance. Must succeed if the object does not exist.
     async fn delete(&self, ctx: &CallContext) -> Result<(), Failure>;
 }
 
-/// The provider of such a type.
+/// A [`Provider`] for a single type, implemented by an [`Objects`] value.
 pub struct SimpleProvider<T> {
     schema: [TypeSchema; 1],
     objects: T,
 }
 
 impl<T: Objects> SimpleProvider<T> {
-    /// A type that looks like this to templates, and whose objects are these.
+    /// Creates a provider for the type described by `schema`. All properties are marked as forcing
+    /// a replacement.
     pub fn new(mut schema: TypeSchema, objects: T) -> Self {
         for property in &mut schema.properties {
             property.update = OnChange::Replace;
@@ -49,17 +51,18 @@ impl<T: Objects> SimpleProvider<T> {
         }
     }
 
-    /// Notes what it was made of. Nobody else knows it after a call was lost.
-    fn noted(made: Made, of: &Values) -> Made {
-        Made {
-            private: to_private(&Recorded::of(of)),
-            ..made
+    /// Stores digests of the applied properties as private data, so that later changes can be
+    /// detected.
+    fn with_digests(object: ObjectState, properties: &Values) -> ObjectState {
+        ObjectState {
+            private: to_private(&PropertyDigests::of(properties)),
+            ..object
         }
     }
 
-    fn planned(&self, prior: Prior<'_>, wanted: &Values) -> PlannedAction {
-        let before: Recorded = from_private(prior.private).unwrap_or_default();
-        let because = before.changed(&self.schema[0], wanted);
+    fn plan_action(&self, prior: Prior<'_>, wanted: &Values) -> PlannedAction {
+        let digests: PropertyDigests = from_private(prior.private).unwrap_or_default();
+        let because = digests.changed(&self.schema[0], wanted);
         match because.is_empty() {
             true => PlannedAction::Nothing,
             false => PlannedAction::Replace { because },
@@ -77,7 +80,7 @@ impl<T: Objects> Provider for SimpleProvider<T> {
         let Some(prior) = request.prior else {
             return Ok(Plan::create());
         };
-        let action = match self.planned(prior, request.properties) {
+        let action = match self.plan_action(prior, request.properties) {
             PlannedAction::Nothing if !request.unknown.is_empty() => PlannedAction::Replace {
                 because: request.unknown.to_vec(),
             },
@@ -96,15 +99,15 @@ impl<T: Objects> Provider for SimpleProvider<T> {
     ) -> Result<Applied, Failure> {
         match request {
             ApplyRequest::Create { properties, .. } => {
-                let made = self.objects.make(ctx, properties).await?;
-                Ok(Applied::Done(Self::noted(made, properties)))
+                let object = self.objects.make(ctx, properties).await?;
+                Ok(Applied::Done(Self::with_digests(object, properties)))
             }
             ApplyRequest::Update {
                 prior, properties, ..
-            } => match self.planned(prior, properties) {
+            } => match self.plan_action(prior, properties) {
                 PlannedAction::Replace { because } => Ok(Applied::NeedsReplace { because }),
                 _ => Ok(match self.objects.find(ctx).await? {
-                    Some(found) => Applied::Done(Self::noted(found, properties)),
+                    Some(found) => Applied::Done(Self::with_digests(found, properties)),
                     None => Applied::Gone,
                 }),
             },
@@ -121,8 +124,8 @@ impl<T: Objects> Provider for SimpleProvider<T> {
         };
         let aim = request.aim.and_then(|aim| aim.properties);
         let found = match aim.filter(|_| request.prior.private.is_empty()) {
-            Some(aim) => Self::noted(found, aim),
-            None => Made {
+            Some(aim) => Self::with_digests(found, aim),
+            None => ObjectState {
                 private: bytes::Bytes::copy_from_slice(request.prior.private),
                 ..found
             },

@@ -1,10 +1,10 @@
-//! Reading a value as the kind that a property has, with Heat's leniency.
+//! Converts JSON values to property types, with the same leniency as Heat.
 //!
-//! Knows nothing about schemas or properties.
+//! This module does not depend on schemas or properties.
 
 use serde_json::{Number, Value};
 
-/// Text; numbers and booleans as their text.
+/// Returns the value as a string. Numbers and booleans are converted.
 pub fn as_text(value: &Value) -> Option<String> {
     match value {
         Value::String(text) => Some(text.clone()),
@@ -14,7 +14,7 @@ pub fn as_text(value: &Value) -> Option<String> {
     }
 }
 
-/// A number, also from text. Never infinite or NaN.
+/// Returns the value as a finite number. Numeric strings are parsed.
 pub fn as_number(value: &Value) -> Option<f64> {
     let number = match value {
         Value::Number(number) => number.as_f64(),
@@ -24,22 +24,23 @@ pub fn as_number(value: &Value) -> Option<f64> {
     number.filter(|number| number.is_finite())
 }
 
-/// A whole number, also from text.
+/// Returns the value as an integer. Numeric strings are parsed.
 pub fn as_integer(value: &Value) -> Option<i64> {
     match value {
-        Value::Number(number) => number.as_i64().or_else(|| whole(number)),
+        Value::Number(number) => number.as_i64().or_else(|| integral_value(number)),
         Value::String(text) => text.trim().parse().ok(),
         _ => None,
     }
 }
 
-/// `3.0` is a whole number in YAML's eyes.
-fn whole(number: &Number) -> Option<i64> {
+/// Converts a float without a fractional part, such as `3.0`, to an integer.
+fn integral_value(number: &Number) -> Option<i64> {
     let float = number.as_f64().filter(|float| float.fract() == 0.0)?;
     format!("{float:.0}").parse().ok()
 }
 
-/// A boolean, also from Heat's words for it, in any case.
+/// Returns the value as a boolean. Also accepts 0, 1 and Heat's case-insensitive keywords, such as
+/// `yes` and `off`.
 pub fn as_boolean(value: &Value) -> Option<bool> {
     match value {
         Value::Bool(flag) => Some(*flag),
@@ -57,13 +58,14 @@ pub fn as_boolean(value: &Value) -> Option<bool> {
     }
 }
 
-/// The largest mode: permissions, sticky bit, set-group-id and set-user-id.
+/// The largest valid mode: all permission bits, plus the sticky, setgid and setuid bits.
 const MODE_MAX: u32 = 0o7777;
 
-/// File permissions from octal digits as written: `0644`, `"644"` and `0o644` are the same.
+/// Parses an octal file mode. `0644`, `"644"` and `0o644` are equivalent.
 ///
-/// A number is taken by its digits too, but refused where these give the group or others what the owner has
-/// not: that is what an octal number looks like after a YAML reader has turned it into a decimal one (420).
+/// The digits of a number are also read as octal. A number is rejected if the group or other users
+/// would get a permission that the owner lacks, because that suggests that a YAML parser already
+/// converted the octal literal to decimal (`0644` to 420).
 pub fn as_mode(value: &Value) -> Option<u32> {
     let text = as_text(value)?;
     let digits = text.strip_prefix("0o").unwrap_or(&text);
@@ -74,8 +76,8 @@ pub fn as_mode(value: &Value) -> Option<u32> {
         return None;
     };
     let owner = (mode >> 6) & 0o7;
-    let upside_down = ((mode >> 3) | mode) & 0o7 & !owner != 0;
-    (mode <= MODE_MAX && !(value.is_number() && upside_down)).then_some(mode)
+    let exceeds_owner = ((mode >> 3) | mode) & 0o7 & !owner != 0;
+    (mode <= MODE_MAX && !(value.is_number() && exceeds_owner)).then_some(mode)
 }
 
 #[cfg(test)]
@@ -85,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mode_is_octal_as_written() {
+    fn mode_is_parsed_as_octal() {
         for written in [json!("0644"), json!("644"), json!("0o644"), json!(644)] {
             assert_eq!(as_mode(&written), Some(0o644), "{written}");
         }
@@ -103,14 +105,14 @@ mod tests {
     }
 
     #[test]
-    fn heats_words_are_booleans() {
+    fn heat_boolean_keywords_are_accepted() {
         assert_eq!(as_boolean(&json!("Yes")), Some(true));
         assert_eq!(as_boolean(&json!("off")), Some(false));
         assert_eq!(as_boolean(&json!("maybe")), None);
     }
 
     #[test]
-    fn numbers_are_read_from_text_but_never_infinite() {
+    fn numbers_parse_from_strings_and_must_be_finite() {
         assert_eq!(as_number(&json!(" 1.5 ")), Some(1.5));
         assert_eq!(as_number(&json!("inf")), None);
         assert_eq!(as_integer(&json!(3.0)), Some(3));

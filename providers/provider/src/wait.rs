@@ -1,14 +1,17 @@
-//! Waiting inside a call: ends when it is cancelled, when its time is over, or with the lease.
+//! Sleeping within a provider call, interrupted by cancellation, the call's deadline or lease
+//! expiry.
 
 use std::time::Duration;
 
 use crate::call::{BootTime, CallContext};
 use crate::failure::{Failure, FailureClass};
 
-/// The lease grows while we wait, and timers don't count suspend, so the clock is looked at this often.
-const SLICE: Duration = Duration::from_millis(500);
+/// Maximum duration of a single sleep. The clock is rechecked because the lease may be renewed and
+/// timers do not advance during suspend.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Waits so many seconds; for ever if negative. Only for what has no effect outside while it waits.
+/// Sleeps for `seconds`, or indefinitely if negative. An interruption is reported as having no side
+/// effects, so the caller must not have caused any.
 pub(crate) async fn wait_seconds(ctx: &CallContext, seconds: f64) -> Result<(), Failure> {
     if seconds == 0.0 {
         return Ok(());
@@ -18,18 +21,21 @@ pub(crate) async fn wait_seconds(ctx: &CallContext, seconds: f64) -> Result<(), 
         Err(_) => BootTime::NEVER,
     };
     while !until.has_passed() {
-        let left = until.remaining().min(ctx.ends_at().remaining()).min(SLICE);
+        let remaining = until
+            .remaining()
+            .min(ctx.ends_at().remaining())
+            .min(POLL_INTERVAL);
         tokio::select! {
-            () = tokio::time::sleep(left) => {}
+            () = tokio::time::sleep(remaining) => {}
             () = ctx.cancel.cancelled() => {}
         }
-        ended(ctx)?;
+        ensure_active(ctx)?;
     }
     Ok(())
 }
 
-/// The failure, if the call may not go on.
-pub(crate) fn ended(ctx: &CallContext) -> Result<(), Failure> {
+/// Returns a failure if the call was cancelled, or if the lease or the deadline has expired.
+pub(crate) fn ensure_active(ctx: &CallContext) -> Result<(), Failure> {
     let nothing_done = |class, message: &str| Err(Failure::nothing_done(class, message));
     if ctx.cancel.is_cancelled() {
         nothing_done(FailureClass::Aborted, "cancelled")

@@ -2,26 +2,27 @@
 
 use tonic::Code;
 
-/// Why a call has no answer.
+/// The reason why a provider call produced no response.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
-    /// The provider's process is not there, or has ended in mid-call.
+    /// The provider process is not running, or exited during the call.
     #[error("{message}")]
     Gone {
-        /// What is known of its end.
+        /// A description of how the process exited.
         message: String,
-        /// The call had reached the provider, or may have: what it was to do may be done.
+        /// Whether the request may have reached the provider, in which case the change may have
+        /// been applied.
         begun: bool,
     },
-    /// It has answered what is no answer to this call.
-    #[error("the provider's answer can't be read: {0}")]
-    Garbage(String),
-    /// It does not carry out the call.
-    #[error("the provider refuses the call: {message} ({code})")]
+    /// The response could not be decoded.
+    #[error("cannot decode the provider's response: {0}")]
+    InvalidResponse(String),
+    /// The provider rejected the call with a gRPC error.
+    #[error("the provider rejected the call: {message} ({code})")]
     Refused {
-        /// The status that it gives.
+        /// The gRPC status code.
         code: Code,
-        /// Its reason.
+        /// The gRPC status message.
         message: String,
     },
 }

@@ -1,8 +1,8 @@
-//! Typed calls to a provider, whichever version of the protocol it speaks.
+//! A typed gRPC client for versions 5 and 6 of the Terraform plugin protocol.
 //!
-//! Knows nothing of what a call is for, and nothing of values but null: it stands where a request lacks one, since providers of
-//! the older SDK crash otherwise. What a provider finds wrong with what it was given stands in the diagnostics of its answer:
-//! only a call without an answer is an error here.
+//! The client does not interpret values, except to send an encoded null for a missing value,
+//! because providers built on the legacy SDK crash otherwise. Providers report invalid input as
+//! diagnostics in the response, so a call returns `Err` only if no usable response arrived.
 
 use std::error::Error as _;
 
@@ -14,11 +14,11 @@ use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 
 use crate::call_error::CallError;
-use crate::connection::{Collected, call};
-use crate::keeper::message::{
-    Answer, GONE, IS_ANSWER, KEY, KeyRequest, OutcomeResponse, REALM, State,
+use crate::connection::{CollectedStream, call};
+use crate::supervisor::message::{
+    CallRecord, GONE, IS_RECORD, KEY, KeyRequest, OutcomeResponse, REALM, State,
 };
-use crate::keeper::{AWAIT, OUTCOME, TAKEN, open_answer};
+use crate::supervisor::{ACKNOWLEDGE, AWAIT, OUTCOME, decode_record};
 use crate::wire::{
     ApplyResourceChangeRequest, ApplyResourceChangeResponse, ConfigureRequest, Diagnostic,
     DiagnosticsResponse, DynamicValue, Empty, IdentitySchemasResponse, ImportResourceStateRequest,
@@ -29,20 +29,20 @@ use crate::wire::{
     ValidateProviderConfigRequest, ValidateProviderConfigResponse, v5, v6,
 };
 
-/// Null, encoded.
+/// The MessagePack encoding of null.
 const MSGPACK_NIL: u8 = 0xc0;
 
-/// A version of the protocol.
+/// A major version of the plugin protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Version {
-    /// Version 5.
+    /// Protocol version 5.
     V5,
-    /// Version 6, whose attributes may have attributes of their own.
+    /// Protocol version 6, which adds nested attributes.
     V6,
 }
 
 impl Version {
-    /// None if it is one that this host does not speak.
+    /// Converts a version number. Returns `None` if the version is not supported.
     pub fn of(number: u32) -> Option<Self> {
         match number {
             5 => Some(Self::V5),
@@ -51,12 +51,12 @@ impl Version {
         }
     }
 
-    /// The path of a method that is called the same in both.
+    /// Returns the gRPC path of a method that has the same name in both versions.
     fn method(self, name: &str) -> String {
-        self.either(name, name)
+        self.versioned_method(name, name)
     }
 
-    fn either(self, in_v5: &str, in_v6: &str) -> String {
+    fn versioned_method(self, in_v5: &str, in_v6: &str) -> String {
         match self {
             Self::V5 => format!("/tfplugin5.Provider/{in_v5}"),
             Self::V6 => format!("/tfplugin6.Provider/{in_v6}"),
@@ -64,36 +64,36 @@ impl Version {
     }
 }
 
-/// What a provider says that it has.
+/// A provider's response to a schema request.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Schemas {
-    /// As version 5 has it.
+    /// The response in protocol version 5.
     V5(v5::GetProviderSchemaResponse),
-    /// As version 6 has it.
+    /// The response in protocol version 6.
     V6(v6::GetProviderSchemaResponse),
 }
 
-/// A provider's opinion of its configuration.
+/// The result of validating a provider configuration.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Prepared {
-    /// The configuration to go on with.
+pub struct PreparedConfig {
+    /// The configuration to pass to [`Client::configure`].
     pub config: Option<DynamicValue>,
-    /// What it finds wrong.
+    /// Validation errors and warnings.
     pub diagnostics: Vec<Diagnostic>,
 }
 
-/// What became of a call to apply a change.
+/// The status of an apply call, looked up by idempotency key.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Outcome {
-    /// There was none with this key, or its answer was taken.
+    /// No call with this key is recorded, or its response has already been acknowledged.
     Unknown,
-    /// It is being carried out.
+    /// The call is in progress.
     Runs,
-    /// It has ended.
+    /// The call has finished.
     Answered(Result<ApplyResourceChangeResponse, CallError>),
 }
 
-/// A connection to one provider. Clones share it.
+/// A connection to a provider plugin. Clones share the connection.
 #[derive(Clone, Debug)]
 pub struct Client {
     channel: Channel,
@@ -102,7 +102,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// Calls over this connection. Answers that were kept are opened with `seals`.
+    /// Creates a client for `channel`. Stored responses are decrypted with `seals`.
     pub(crate) fn new(channel: Channel, version: Version, seals: Seals) -> Self {
         Self {
             channel,
@@ -111,48 +111,52 @@ impl Client {
         }
     }
 
-    /// The version of the protocol that the provider speaks.
+    /// Returns the protocol version that the provider uses.
     pub fn version(&self) -> Version {
         self.version
     }
 
-    /// All schemas: several MiB for the largest providers, which take seconds for the first answer.
+    /// Fetches all schemas. For the largest providers, the response is several MiB and the first
+    /// call takes seconds.
     pub async fn schemas(&self) -> Result<Schemas, CallError> {
-        let path = self.version.either("GetSchema", "GetProviderSchema");
+        let path = self
+            .version
+            .versioned_method("GetSchema", "GetProviderSchema");
         match self.version {
             Version::V5 => Ok(Schemas::V5(self.call(&path, &Empty {}).await?)),
             Version::V6 => Ok(Schemas::V6(self.call(&path, &Empty {}).await?)),
         }
     }
 
-    /// What the provider thinks of a configuration. Version 5 may put defaults into it. The largest providers take seconds for
-    /// the first answer.
-    pub async fn prepare_config(&self, config: DynamicValue) -> Result<Prepared, CallError> {
+    /// Validates the provider configuration. In protocol version 5, the provider may also fill in
+    /// defaults. For the largest providers, the first call takes seconds.
+    pub async fn prepare_config(&self, config: DynamicValue) -> Result<PreparedConfig, CallError> {
         let request = ValidateProviderConfigRequest {
             config: Some(config),
         };
         let path = self
             .version
-            .either("PrepareProviderConfig", "ValidateProviderConfig");
+            .versioned_method("PrepareProviderConfig", "ValidateProviderConfig");
         match self.version {
             Version::V5 => {
-                let answer: PrepareProviderConfigResponse = self.call(&path, &request).await?;
-                Ok(Prepared {
-                    config: answer.prepared_config.or(request.config),
-                    diagnostics: answer.diagnostics,
+                let response: PrepareProviderConfigResponse = self.call(&path, &request).await?;
+                Ok(PreparedConfig {
+                    config: response.prepared_config.or(request.config),
+                    diagnostics: response.diagnostics,
                 })
             }
             Version::V6 => {
-                let answer: ValidateProviderConfigResponse = self.call(&path, &request).await?;
-                Ok(Prepared {
+                let response: ValidateProviderConfigResponse = self.call(&path, &request).await?;
+                Ok(PreparedConfig {
                     config: request.config,
-                    diagnostics: answer.diagnostics,
+                    diagnostics: response.diagnostics,
                 })
             }
         }
     }
 
-    /// Gives the provider its configuration. A process takes it once: whoever comes later gets the first answer again.
+    /// Configures the provider. Each process is configured only once, and later calls receive the
+    /// original response.
     pub async fn configure(
         &self,
         request: &ConfigureRequest,
@@ -161,11 +165,13 @@ impl Client {
             config: or_null(&request.config),
             ..request.clone()
         };
-        let path = self.version.either("Configure", "ConfigureProvider");
+        let path = self
+            .version
+            .versioned_method("Configure", "ConfigureProvider");
         self.call(&path, &request).await
     }
 
-    /// What the provider finds wrong with a resource.
+    /// Validates the configuration of a resource.
     pub async fn validate_resource(
         &self,
         request: &ValidateConfigRequest,
@@ -176,11 +182,11 @@ impl Client {
         };
         let path = self
             .version
-            .either("ValidateResourceTypeConfig", "ValidateResourceConfig");
+            .versioned_method("ValidateResourceTypeConfig", "ValidateResourceConfig");
         self.call(&path, &request).await
     }
 
-    /// What the provider finds wrong with a data source.
+    /// Validates the configuration of a data source.
     pub async fn validate_data_source(
         &self,
         request: &ValidateConfigRequest,
@@ -191,11 +197,11 @@ impl Client {
         };
         let path = self
             .version
-            .either("ValidateDataSourceConfig", "ValidateDataResourceConfig");
+            .versioned_method("ValidateDataSourceConfig", "ValidateDataResourceConfig");
         self.call(&path, &request).await
     }
 
-    /// A stored state as the present schema has it.
+    /// Upgrades a stored state to the provider's current schema version.
     pub async fn upgrade_state(
         &self,
         request: &UpgradeResourceStateRequest,
@@ -204,7 +210,7 @@ impl Client {
             .await
     }
 
-    /// What is there now.
+    /// Reads the current state of a remote object.
     pub async fn read(
         &self,
         request: &ReadResourceRequest,
@@ -217,7 +223,7 @@ impl Client {
             .await
     }
 
-    /// What would have to be done.
+    /// Asks the provider to plan a change.
     pub async fn plan(
         &self,
         request: &PlanResourceChangeRequest,
@@ -232,8 +238,11 @@ impl Client {
             .await
     }
 
-    /// Applies a change, once for all calls with this key: a later one gets the answer of the first, until that is
-    /// [`taken`](Self::taken). It is carried out to its end also if nobody waits for it any more.
+    /// Applies a change at most once per idempotency key.
+    ///
+    /// Later calls with the same `key` receive the first call's response, until
+    /// [`acknowledge`](Self::acknowledge) discards that response. The change runs to completion
+    /// even if the caller disconnects.
     pub async fn apply(
         &self,
         key: &str,
@@ -242,7 +251,8 @@ impl Client {
         self.apply_in("", key, request).await
     }
 
-    /// The same, and where the provider leads is kept with the answer: see [`Self::realm_of`].
+    /// Like [`Self::apply`], but also stores the provider's realm with the response. See
+    /// [`Self::realm_of`].
     pub(crate) async fn apply_in(
         &self,
         realm: &str,
@@ -260,67 +270,73 @@ impl Client {
         let realm = MetadataValue::from_bytes(realm.as_bytes());
         message.metadata_mut().insert_bin(REALM, realm);
         let path = self.version.method("ApplyResourceChange");
-        let answer = call(&self.channel, &path, message).await.map_err(told)?;
-        if answer.metadata().contains_key(IS_ANSWER) {
-            self.opened(key, answer.get_ref())
+        let response = call(&self.channel, &path, message)
+            .await
+            .map_err(call_error)?;
+        if response.metadata().contains_key(IS_RECORD) {
+            self.decode_stored(key, response.get_ref())
         } else {
-            decoded(answer.into_inner())
+            decode_response(response.into_inner())
         }
     }
 
-    /// What became of the call with this key, whichever provider of this host has got it.
+    /// Returns the status of the apply call with this key, regardless of which plugin process on
+    /// this host received the call.
     pub async fn outcome(&self, key: &str) -> Result<Outcome, CallError> {
-        self.ask(OUTCOME, key).await
+        self.query_outcome(OUTCOME, key).await
     }
 
-    /// The same once it has ended: it does not run any more.
-    pub async fn ended(&self, key: &str) -> Result<Outcome, CallError> {
-        self.ask(AWAIT, key).await
+    /// Like [`Self::outcome`], but waits for a running call to finish.
+    pub async fn wait_for_outcome(&self, key: &str) -> Result<Outcome, CallError> {
+        self.query_outcome(AWAIT, key).await
     }
 
-    /// Where the provider led when it got the call with this key; none if that has not ended, or can't be read.
+    /// Returns the realm that was stored with the apply call for `key`. Returns `None` if the call
+    /// has not finished or its record cannot be read.
     pub(crate) async fn realm_of(&self, key: &str) -> Result<Option<String>, CallError> {
         let request = KeyRequest {
             key: key.to_owned(),
         };
-        let answer: OutcomeResponse = self.call(OUTCOME, &request).await?;
-        if answer.state() != State::Answered {
+        let response: OutcomeResponse = self.call(OUTCOME, &request).await?;
+        if response.state() != State::Answered {
             return Ok(None);
         }
-        let kept = open_answer(&self.seals, key, &answer.answer).ok();
-        Ok(kept
-            .map(|kept| kept.realm)
+        let record = decode_record(&self.seals, key, &response.answer).ok();
+        Ok(record
+            .map(|record| record.realm)
             .filter(|realm| !realm.is_empty()))
     }
 
-    async fn ask(&self, path: &str, key: &str) -> Result<Outcome, CallError> {
+    async fn query_outcome(&self, path: &str, key: &str) -> Result<Outcome, CallError> {
         let request = KeyRequest {
             key: key.to_owned(),
         };
-        let answer: OutcomeResponse = self.call(path, &request).await?;
-        Ok(match answer.state() {
+        let response: OutcomeResponse = self.call(path, &request).await?;
+        Ok(match response.state() {
             State::Unknown => Outcome::Unknown,
             State::Runs => Outcome::Runs,
-            State::Answered => Outcome::Answered(self.opened(key, &answer.answer)),
+            State::Answered => Outcome::Answered(self.decode_stored(key, &response.answer)),
         })
     }
 
-    /// The answer to the call with this key is safe elsewhere. It is forgotten here, and the key is new again.
-    pub async fn taken(&self, key: &str) -> Result<(), CallError> {
+    /// Confirms that the response for `key` has been persisted elsewhere. The supervisor discards
+    /// its copy, and the key can be used again.
+    pub async fn acknowledge(&self, key: &str) -> Result<(), CallError> {
         let request = KeyRequest {
             key: key.to_owned(),
         };
-        let Empty {} = self.call(TAKEN, &request).await?;
+        let Empty {} = self.call(ACKNOWLEDGE, &request).await?;
         Ok(())
     }
 
-    /// By what objects are known for good. Older providers refuse the call.
+    /// Fetches the resource identity schemas. Providers that predate resource identity reject the
+    /// call.
     pub async fn identity_schemas(&self) -> Result<IdentitySchemasResponse, CallError> {
         let path = self.version.method("GetResourceIdentitySchemas");
         self.call(&path, &Empty {}).await
     }
 
-    /// What has this id.
+    /// Imports an existing object by id or by identity.
     pub async fn import(
         &self,
         request: &ImportResourceStateRequest,
@@ -329,17 +345,18 @@ impl Client {
             .await
     }
 
-    /// The objects of a type. The keeper collects the provider's stream.
+    /// Lists the objects of a resource type. The supervisor collects the provider's stream into a
+    /// single response.
     pub(crate) async fn list(
         &self,
         request: &ListResourceRequest,
     ) -> Result<Vec<ListResourceEvent>, CallError> {
         let path = self.version.method("ListResource");
-        let all: Collected = self.call(&path, request).await?;
-        all.messages.into_iter().map(decoded).collect()
+        let all: CollectedStream = self.call(&path, request).await?;
+        all.messages.into_iter().map(decode_response).collect()
     }
 
-    /// What a data source says.
+    /// Reads a data source.
     pub async fn read_data_source(
         &self,
         request: &ReadDataSourceRequest,
@@ -352,11 +369,12 @@ impl Client {
             .await
     }
 
-    /// Asks the provider to break off all that it does, for whomever. Says what went wrong, if anything.
+    /// Asks the provider to cancel all calls in progress, including calls from other clients.
+    /// Returns the provider's error message, if any.
     pub async fn stop(&self) -> Result<Option<String>, CallError> {
-        let path = self.version.either("Stop", "StopProvider");
-        let answer: StopResponse = self.call(&path, &Empty {}).await?;
-        Ok(Some(answer.error).filter(|error| !error.is_empty()))
+        let path = self.version.versioned_method("Stop", "StopProvider");
+        let response: StopResponse = self.call(&path, &Empty {}).await?;
+        Ok(Some(response.error).filter(|error| !error.is_empty()))
     }
 
     async fn call<M: Message + Default>(
@@ -365,24 +383,30 @@ impl Client {
         request: &impl Message,
     ) -> Result<M, CallError> {
         let request = Request::new(Bytes::from(request.encode_to_vec()));
-        let answer = call(&self.channel, path, request).await.map_err(told)?;
-        decoded(answer.into_inner())
+        let response = call(&self.channel, path, request)
+            .await
+            .map_err(call_error)?;
+        decode_response(response.into_inner())
     }
 
-    fn opened(&self, key: &str, stored: &[u8]) -> Result<ApplyResourceChangeResponse, CallError> {
-        let answer = open_answer(&self.seals, key, stored).map_err(CallError::Garbage)?;
-        match answer {
-            Answer {
+    fn decode_stored(
+        &self,
+        key: &str,
+        stored: &[u8],
+    ) -> Result<ApplyResourceChangeResponse, CallError> {
+        let record = decode_record(&self.seals, key, stored).map_err(CallError::InvalidResponse)?;
+        match record {
+            CallRecord {
                 response: Some(response),
                 ..
-            } => decoded(response),
-            Answer {
+            } => decode_response(response),
+            CallRecord {
                 gone: true,
                 message,
                 begun,
                 ..
             } => Err(CallError::Gone { message, begun }),
-            Answer { code, message, .. } => Err(CallError::Refused {
+            CallRecord { code, message, .. } => Err(CallError::Refused {
                 code: Code::from(code),
                 message,
             }),
@@ -390,7 +414,7 @@ impl Client {
     }
 }
 
-/// What is sent for a value that is there or not.
+/// Returns `value`, or an encoded null if `value` is `None`.
 fn or_null(value: &Option<DynamicValue>) -> Option<DynamicValue> {
     let null = || DynamicValue {
         msgpack: Bytes::from_static(&[MSGPACK_NIL]),
@@ -402,31 +426,30 @@ fn or_null(value: &Option<DynamicValue>) -> Option<DynamicValue> {
 fn ascii(key: &str) -> Result<AsciiMetadataValue, CallError> {
     MetadataValue::try_from(key).map_err(|_| CallError::Refused {
         code: Code::InvalidArgument,
-        message: format!("`{key}` can't be a key: it must be visible ASCII"),
+        message: format!(
+            "invalid idempotency key `{key}`: only visible ASCII characters are allowed"
+        ),
     })
 }
 
-fn decoded<M: Message + Default>(answer: Bytes) -> Result<M, CallError> {
-    M::decode(answer).map_err(|error| CallError::Garbage(error.to_string()))
+fn decode_response<M: Message + Default>(response: Bytes) -> Result<M, CallError> {
+    M::decode(response).map_err(|error| CallError::InvalidResponse(error.to_string()))
 }
 
-fn told(status: Status) -> CallError {
-    let said = status.metadata().get(GONE);
-    if said.is_none() && status.source().is_none() {
+fn call_error(status: Status) -> CallError {
+    let gone_marker = status.metadata().get(GONE);
+    if gone_marker.is_none() && status.source().is_none() {
         return CallError::Refused {
             code: status.code(),
             message: status.message().to_owned(),
         };
     }
     CallError::Gone {
-        // A connection that breaks tells nothing of how far the call came.
-        begun: said.is_none_or(|said| said == "begun"),
-        message: match said {
+        // If the connection broke, the provider may already have received the request.
+        begun: gone_marker.is_none_or(|gone_marker| gone_marker == "begun"),
+        message: match gone_marker {
             Some(_) => status.message().to_owned(),
-            None => format!(
-                "the connection to the provider is broken: {}",
-                status.message()
-            ),
+            None => format!("lost the connection to the provider: {}", status.message()),
         },
     }
 }

@@ -1,21 +1,25 @@
-//! The hidden modes of the program that hosts providers: what must outlive an engine is a process of its own, which is this
-//! program again.
+//! Hidden subcommands that start plugin supervisors and plugins.
+//!
+//! A supervisor must outlive the engine, so the engine's executable is run again as a separate
+//! process.
 
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use crate::keeper::{KEEP_WORD, LAUNCH_WORD, START_WORD, start_main};
-use crate::keeper::{keep_main, launch_main};
+use crate::supervisor::{LAUNCH_SUBCOMMAND, START_SUBCOMMAND, SUPERVISE_SUBCOMMAND, start_main};
+use crate::supervisor::{launch_main, supervisor_main};
 
-/// Does the work of a hidden mode, if the program was started in one. A program that embeds an engine calls it first thing in
-/// `main`, before it starts threads, and exits with the code if there is one.
+/// Runs a hidden subcommand if the process was started with one, and returns its exit code.
+///
+/// An executable that embeds an engine must call this function at the start of `main`, before
+/// spawning threads, and exit if the result is `Some`.
 pub fn companion_main() -> Option<ExitCode> {
     let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
-    let (word, rest) = arguments.split_first()?;
-    match word.to_str()? {
-        LAUNCH_WORD => Some(launch_main(rest)),
-        KEEP_WORD => Some(keep_main(rest)),
-        START_WORD => Some(start_main(rest)),
+    let (subcommand, rest) = arguments.split_first()?;
+    match subcommand.to_str()? {
+        LAUNCH_SUBCOMMAND => Some(launch_main(rest)),
+        SUPERVISE_SUBCOMMAND => Some(supervisor_main(rest)),
+        START_SUBCOMMAND => Some(start_main(rest)),
         _ => None,
     }
 }

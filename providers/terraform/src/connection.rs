@@ -1,4 +1,4 @@
-//! A gRPC connection over a unix socket, whose messages are bytes to it.
+//! gRPC over a Unix socket, with messages treated as opaque bytes.
 
 use std::io;
 use std::path::Path;
@@ -14,10 +14,12 @@ use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Response, Status};
 
-/// So long a message may be: providers send no longer ones. The schemas of the largest take a few tens of MiB.
+/// Maximum size of a gRPC message. Providers do not send larger messages, and the largest schemas
+/// are a few tens of MiB.
 pub(crate) const MESSAGE_MAX_BYTES: usize = 256 * 1024 * 1024;
 
-/// Connects once. When that connection ends, so do all calls over it: whoever listens next is another.
+/// Connects to `socket` without ever reconnecting, because a later listener would be a different
+/// process. All calls fail once the connection closes.
 pub(crate) async fn connect(socket: &Path) -> io::Result<Channel> {
     let mut stream = Some(TokioIo::new(UnixStream::connect(socket).await?));
     let once = tower::service_fn(move |_: Uri| {
@@ -29,36 +31,38 @@ pub(crate) async fn connect(socket: &Path) -> io::Result<Channel> {
     connected.map_err(io::Error::other)
 }
 
-/// Makes a call with one message each way.
+/// Sends a unary request.
 pub(crate) async fn call(
     channel: &Channel,
     path: &str,
     request: Request<Bytes>,
 ) -> Result<Response<Bytes>, Status> {
     let (mut grpc, path) = ready(channel, path).await?;
-    grpc.unary(request, path, Raw).await
+    grpc.unary(request, path, RawCodec).await
 }
 
-/// All messages of a stream as one.
+/// All messages of a response stream, combined into a single message.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Collected {
+pub(crate) struct CollectedStream {
     #[prost(bytes = "bytes", repeated, tag = "1")]
     pub(crate) messages: Vec<Bytes>,
 }
 
-/// Makes a call that is answered by a stream; the answer is [`Collected`].
+/// Sends a server-streaming request and returns the whole stream encoded as [`CollectedStream`].
 pub(crate) async fn collect(
     channel: &Channel,
     path: &str,
     request: Request<Bytes>,
 ) -> Result<Response<Bytes>, Status> {
     let (mut grpc, path) = ready(channel, path).await?;
-    let mut stream = grpc.server_streaming(request, path, Raw).await?;
-    let (mut all, mut bytes) = (Collected::default(), 0);
+    let mut stream = grpc.server_streaming(request, path, RawCodec).await?;
+    let (mut all, mut bytes) = (CollectedStream::default(), 0);
     while let Some(message) = stream.get_mut().message().await? {
         bytes += size_of::<Bytes>() + message.len();
         if bytes > MESSAGE_MAX_BYTES {
-            return Err(Status::resource_exhausted("its answer has no end"));
+            return Err(Status::resource_exhausted(
+                "the response stream exceeds the size limit",
+            ));
         }
         all.messages.push(message);
     }
@@ -67,7 +71,7 @@ pub(crate) async fn collect(
 
 async fn ready(channel: &Channel, path: &str) -> Result<(Grpc<Channel>, PathAndQuery), Status> {
     let path = PathAndQuery::try_from(path)
-        .map_err(|error| Status::internal(format!("`{path}` is no method: {error}")))?;
+        .map_err(|error| Status::internal(format!("invalid gRPC method `{path}`: {error}")))?;
     let mut grpc = Grpc::new(channel.clone())
         .max_decoding_message_size(MESSAGE_MAX_BYTES)
         .max_encoding_message_size(MESSAGE_MAX_BYTES);
@@ -77,11 +81,11 @@ async fn ready(channel: &Channel, path: &str) -> Result<(Grpc<Channel>, PathAndQ
     Ok((grpc, path))
 }
 
-/// Takes messages as they are.
+/// A codec that passes messages through without parsing them.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Raw;
+pub(crate) struct RawCodec;
 
-impl Codec for Raw {
+impl Codec for RawCodec {
     type Encode = Bytes;
     type Decode = Bytes;
     type Encoder = Self;
@@ -96,7 +100,7 @@ impl Codec for Raw {
     }
 }
 
-impl Encoder for Raw {
+impl Encoder for RawCodec {
     type Item = Bytes;
     type Error = Status;
 
@@ -106,7 +110,7 @@ impl Encoder for Raw {
     }
 }
 
-impl Decoder for Raw {
+impl Decoder for RawCodec {
     type Item = Bytes;
     type Error = Status;
 

@@ -1,32 +1,33 @@
-//! Data sources: what a provider can tell of things that others have made. Nothing is made, and nothing deleted.
+//! Data sources: read-only queries about objects that are managed elsewhere.
 //!
-//! They are asked when the resource is made and when its properties change, not in between: a newer image must not replace servers
-//! by itself.
+//! A data source is read only when its resource is created and when its properties change.
+//! Otherwise the release of a newer image, for example, would replace servers without a template
+//! change.
 
 use std::sync::Arc;
 
 use anneal_provider::{
-    Applied, ApplyRequest, Failure, Found, Made, Observed, Plan, PlanRequest, PlannedAction, Prior,
-    PropertyPath, Values, hosted_id,
+    Applied, ApplyRequest, Failure, Found, ObjectState, Observed, Plan, PlanRequest, PlannedAction,
+    Prior, PropertyPath, Values, hosted_id,
 };
 use serde_json::Value as Json;
 
+use crate::diagnostics::{call_failure, error_summary, format_problems, provider_failure};
 use crate::resource::secret_attributes;
-use crate::said::{complained, complaint, problems, unanswered};
 use crate::schema::Schema;
 use crate::session::{Session, Sessions};
 use crate::typed::configuration;
 use crate::value::{Type, Value};
 use crate::wire::{ReadDataSourceRequest, ValidateConfigRequest};
 
-/// One data source of a configured provider.
+/// A data source of a configured provider.
 pub(crate) struct DataSource<'a> {
     pub(crate) sessions: &'a Sessions,
     pub(crate) session: Arc<Session>,
-    /// As the provider calls it.
+    /// The provider's name for the type, without the `data.` prefix.
     pub(crate) type_name: &'a str,
     pub(crate) schema: Arc<Schema>,
-    pub(crate) of: Type,
+    pub(crate) state_type: Type,
     pub(crate) instance: &'a str,
 }
 
@@ -48,67 +49,76 @@ impl DataSource<'_> {
     pub(crate) async fn apply(&self, request: ApplyRequest<'_>) -> Result<Applied, Failure> {
         match request {
             ApplyRequest::Create { properties, .. } | ApplyRequest::Update { properties, .. } => {
-                self.ask(properties).await.map(Applied::Done)
+                self.query(properties).await.map(Applied::Done)
             }
             ApplyRequest::Delete { .. } => Ok(Applied::Deleted),
         }
     }
 
-    /// What it has said stands, until it is asked again.
+    /// Reports the stored attributes as current, without querying the provider.
     pub(crate) fn observe(&self, prior: Prior<'_>) -> Result<Observed, Failure> {
         let attributes = prior.attributes.cloned().unwrap_or_default();
         Ok(Observed::Present(Box::new(Found {
-            made: self.made(attributes),
+            made: self.to_object(attributes),
             as_aimed: true,
             differences: Vec::new(),
         })))
     }
 
-    async fn ask(&self, properties: &Values) -> Result<Made, Failure> {
+    async fn query(&self, properties: &Values) -> Result<ObjectState, Failure> {
         let provider = &self.session.program.name;
-        let refused = |why: String| Failure::refused(format!("{provider}: {why}"));
+        let reject = |reason: String| Failure::refused(format!("{provider}: {reason}"));
         let config = configuration(&self.schema.block, properties, &[])
-            .map_err(|found| refused(problems(&found)))?;
-        let config = config.to_wire(&self.of);
-        let config = Some(config.map_err(|error| refused(error.to_string()))?);
-        let question = ValidateConfigRequest {
+            .map_err(|found| reject(format_problems(&found)))?;
+        let config = config.to_wire(&self.state_type);
+        let config = Some(config.map_err(|error| reject(error.to_string()))?);
+        let request = ValidateConfigRequest {
             type_name: self.type_name.to_owned(),
             config: config.clone(),
             client_capabilities: None,
         };
-        let lost = |error| {
-            self.sessions.forget(&self.session, &error);
-            unanswered(provider, &error)
+        let on_call_error = |error| {
+            self.sessions.drop_if_broken(&self.session, &error);
+            call_failure(provider, &error)
         };
         let client = &self.session.client;
-        let checked = client.validate_data_source(&question).await.map_err(lost)?;
-        if let Some(complaint) = complaint(&checked.diagnostics) {
-            return Err(refused(complaint));
+        let checked = client
+            .validate_data_source(&request)
+            .await
+            .map_err(on_call_error)?;
+        if let Some(provider_error) = error_summary(&checked.diagnostics) {
+            return Err(reject(provider_error));
         }
-        let question = ReadDataSourceRequest {
+        let request = ReadDataSourceRequest {
             type_name: self.type_name.to_owned(),
             config,
             client_capabilities: None,
         };
-        let answer = client.read_data_source(&question).await.map_err(lost)?;
-        if let Some(complaint) = complaint(&answer.diagnostics) {
-            return Err(complained(provider, &complaint));
+        let response = client
+            .read_data_source(&request)
+            .await
+            .map_err(on_call_error)?;
+        if let Some(provider_error) = error_summary(&response.diagnostics) {
+            return Err(provider_failure(provider, &provider_error));
         }
-        let state = Value::from_wire(answer.state.as_ref(), &self.of);
-        match state.map_err(|error| refused(error.to_string()))?.to_json() {
-            Json::Object(attributes) => Ok(self.made(attributes)),
-            _ => Err(refused(format!("{} has said nothing", self.type_name))),
+        let state = Value::from_wire(response.state.as_ref(), &self.state_type);
+        match state.map_err(|error| reject(error.to_string()))?.to_json() {
+            Json::Object(attributes) => Ok(self.to_object(attributes)),
+            _ => Err(reject(format!(
+                "data source {} returned no state",
+                self.type_name
+            ))),
         }
     }
 
-    fn made(&self, attributes: Values) -> Made {
+    fn to_object(&self, attributes: Values) -> ObjectState {
         let id = attributes.get("id").and_then(Json::as_str);
-        Made {
+        ObjectState {
             physical_id: hosted_id(id.unwrap_or_default(), self.instance),
             reference_id: id.map(str::to_owned),
             attributes,
             secret_attributes: secret_attributes(&self.schema.block),
-            ..Made::default()
+            ..ObjectState::default()
         }
     }
 }

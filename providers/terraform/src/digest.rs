@@ -2,7 +2,7 @@
 
 use sha2::{Digest as _, Sha256};
 
-/// A name for these parts, as long as a file's may well be.
+/// Hashes `parts` into a 128-bit hex string, which is short enough for a file name.
 pub(crate) fn digest<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> String {
     let mut hash = Sha256::new();
     for part in parts {

@@ -1,4 +1,4 @@
-//! The engine's way to a provider: finds the keeper that has it, or starts one.
+//! Connects an engine to a provider plugin by finding or starting the plugin's supervisor.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -18,18 +18,22 @@ use tonic::transport::Channel;
 use crate::client::{Client, Version};
 use crate::connection::call;
 use crate::digest::digest;
-use crate::keeper::LAUNCH_WORD;
-use crate::keeper::message::{Order, StartRequest, StartResponse};
-use crate::keeper::{END, Lifetime, Place, START, StartError, StartProblem, reached};
+use crate::supervisor::LAUNCH_SUBCOMMAND;
+use crate::supervisor::message::{PluginSpec, StartRequest, StartResponse};
+use crate::supervisor::{
+    END, Lifetime, START, StartError, StartProblem, SupervisorDir, connect_supervisor,
+};
 
-/// Changes when keepers of different releases can't serve the same engines.
-const KEEPER_RELEASE: &[u8] = b"2";
-/// A keeper may be about to end when an engine finds it; another is there within this.
-const KEEPER_PATIENCE: Duration = Duration::from_secs(30);
+/// Version of the supervisor protocol. Increase the version when old supervisors cannot serve new
+/// engines.
+const SUPERVISOR_VERSION: &[u8] = b"2";
+/// How long to keep retrying the connection. An engine may find a supervisor that is shutting down,
+/// and then has to wait for the replacement.
+const SUPERVISOR_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Variables that differ from one start of an engine to the next and tell a provider nothing. Any other may: engines share a
-/// provider's process only if they have the same.
-const OF_ONE_START: [&str; 22] = [
+/// Environment variables that change between engine starts and do not affect providers. Engines
+/// share a plugin process only if the rest of their environment matches.
+const VOLATILE_VARIABLES: [&str; 22] = [
     "_",
     "COLUMNS",
     "INVOCATION_ID",
@@ -53,67 +57,71 @@ const OF_ONE_START: [&str; 22] = [
     "WATCHDOG_PID",
     "WATCHDOG_USEC",
 ];
-/// The engine's own.
-const OF_ENGINE: &[u8] = b"ANNEAL_";
+/// Prefix of the environment variables that configure the engine and not the provider.
+const ENGINE_VARIABLE_PREFIX: &[u8] = b"ANNEAL_";
 
-/// A provider's program.
+/// The executable of a provider plugin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Executable {
     /// The provider's name and version, for messages.
     pub name: String,
-    /// Its file.
     pub path: PathBuf,
-    /// Differs if the file does.
+    /// A digest of the file's contents.
     pub digest: String,
 }
 
-/// How long is waited.
+/// Timeouts for plugin processes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Patience {
-    /// For a provider to be ready.
+pub struct PluginTimeouts {
+    /// How long a plugin may take to become ready.
     pub start: Duration,
-    /// For another call, before a provider that nobody uses is stopped.
+    /// How long an unused plugin keeps running before being stopped.
     pub idle: Duration,
 }
 
-impl Default for Patience {
+impl Default for PluginTimeouts {
     fn default() -> Self {
         Self {
-            // As long as Terraform waits.
+            // Matches Terraform's start timeout.
             start: Duration::from_secs(60),
-            // Longer than the time between two looks at the same resources, and a start of the largest takes seconds.
+            // Longer than the refresh interval, because restarting the largest providers takes
+            // seconds.
             idle: Duration::from_secs(5 * 60),
         }
     }
 }
 
-/// The providers of this host, which all engines with the same host directory share.
+/// Access to the plugin processes on this host. All engines with the same host directory share
+/// these processes.
 #[derive(Clone, Debug)]
 pub struct Host {
     companion: Companion,
     dir: Arc<Path>,
     seals: Seals,
-    patience: Patience,
+    timeouts: PluginTimeouts,
     lifetime: Lifetime,
 }
 
 impl Host {
-    /// Keepers are started from `companion`, a program that calls [`companion_main`](crate::companion_main), and found in
-    /// `dir`, the host directory. What they keep is sealed if there are keys.
+    /// Creates a host that finds supervisors in the host directory `dir`.
+    ///
+    /// New supervisors are started from `companion`, an executable that calls
+    /// [`companion_main`](crate::companion_main). Stored responses are encrypted if `seals` has
+    /// keys.
     pub fn new(companion: Companion, dir: Arc<Path>, seals: Seals) -> Self {
         Self {
             companion,
             dir,
             seals,
-            patience: Patience::default(),
+            timeouts: PluginTimeouts::default(),
             lifetime: Lifetime::default(),
         }
     }
 
-    /// The same host with another patience.
+    /// Sets the start and idle timeouts.
     #[must_use]
-    pub fn with_patience(self, patience: Patience) -> Self {
-        Self { patience, ..self }
+    pub fn with_timeouts(self, timeouts: PluginTimeouts) -> Self {
+        Self { timeouts, ..self }
     }
 
     /// Sets when the plugin processes that this host starts are replaced.
@@ -122,24 +130,27 @@ impl Host {
         Self { lifetime, ..self }
     }
 
-    /// Connects to a provider that runs, or is started now. All who give the same `config_digest` share its process, so each
-    /// has to [configure](Client::configure) it before calls that reach the outside, and with the same configuration.
+    /// Connects to a provider plugin, starting the plugin if necessary.
+    ///
+    /// Callers with the same `config_digest` share a process. Each caller must
+    /// [configure](Client::configure) the provider, with the same configuration, before any call
+    /// that reaches a remote API.
     ///
     /// # Errors
-    /// If it can't be used. The text names the provider, and what a person can do.
+    /// Fails if the plugin cannot be started. The message names the provider and suggests a fix.
     pub async fn connect(
         &self,
         executable: &Executable,
         config_digest: &str,
     ) -> Result<Client, StartError> {
-        let place = self.place(executable, config_digest);
-        let until = Instant::now() + KEEPER_PATIENCE + self.patience.start;
+        let supervisor = self.supervisor_dir(executable, config_digest);
+        let deadline = Instant::now() + SUPERVISOR_TIMEOUT + self.timeouts.start;
         loop {
-            let found = match reached(&place).await {
+            let found = match connect_supervisor(&supervisor).await {
                 Ok(channel) => Ok(channel),
                 Err(_) => {
-                    self.launch(&place, executable).await?;
-                    reached(&place).await
+                    self.launch(&supervisor, executable).await?;
+                    connect_supervisor(&supervisor).await
                 }
             };
             let error = match found {
@@ -149,17 +160,20 @@ impl Host {
                 },
                 Err(error) => error.to_string(),
             };
-            // It was about to end.
-            if Instant::now() >= until {
-                return Err(no_keeper(executable, &error));
+            // The supervisor was probably shutting down, so retry until the deadline.
+            if Instant::now() >= deadline {
+                return Err(supervisor_error(executable, &error));
             }
         }
     }
 
-    /// Ends a provider's process and its keeper, once the calls that it carries out have ended. Nothing if there is none.
-    pub async fn end(&self, executable: &Executable, config_digest: &str) {
-        if let Ok(channel) = reached(&self.place(executable, config_digest)).await {
-            // Fails only for one that is about to end.
+    /// Asks a plugin and its supervisor to exit once their running calls have finished. Has no
+    /// effect if the plugin is not running.
+    pub async fn shut_down(&self, executable: &Executable, config_digest: &str) {
+        if let Ok(channel) =
+            connect_supervisor(&self.supervisor_dir(executable, config_digest)).await
+        {
+            // The request fails only if the supervisor is already shutting down.
             let _ = call(&channel, END, Request::new(Bytes::new())).await;
         }
     }
@@ -178,66 +192,71 @@ impl Host {
             write_key: write_key.unwrap_or_default().into(),
         };
         let request = Request::new(Bytes::from(request.encode_to_vec()));
-        let answer = call(channel, START, request).await;
-        let answer = answer.map_err(|status| status.message().to_owned())?;
-        StartResponse::decode(answer.into_inner()).map_err(|error| error.to_string())
+        let response = call(channel, START, request).await;
+        let response = response.map_err(|status| status.message().to_owned())?;
+        StartResponse::decode(response.into_inner()).map_err(|error| error.to_string())
     }
 
-    async fn launch(&self, place: &Place, executable: &Executable) -> Result<(), StartError> {
-        let order = Order {
+    async fn launch(
+        &self,
+        supervisor: &SupervisorDir,
+        executable: &Executable,
+    ) -> Result<(), StartError> {
+        let spec = PluginSpec {
             executable: executable.path.clone(),
             name: executable.name.clone(),
-            start: self.patience.start,
-            idle: self.patience.idle,
+            start: self.timeouts.start,
+            idle: self.timeouts.idle,
             lifetime: self.lifetime,
         };
-        let cannot = |error: io::Error| no_keeper(executable, &error.to_string());
-        let order = serde_json::to_string(&order).map_err(|error| cannot(error.into()))?;
+        let launch_error = |error: io::Error| supervisor_error(executable, &error.to_string());
+        let spec = serde_json::to_string(&spec).map_err(|error| launch_error(error.into()))?;
         let launched = without_credentials(&mut Command::new(&self.companion.program))
-            .arg(LAUNCH_WORD)
-            .arg(&place.dir)
-            .arg(order)
+            .arg(LAUNCH_SUBCOMMAND)
+            .arg(&supervisor.dir)
+            .arg(spec)
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(Stdio::piped())
             .process_group(0)
             .output()
             .await
-            .map_err(cannot)?;
+            .map_err(launch_error)?;
         if launched.status.success() {
             return Ok(());
         }
-        let said = String::from_utf8_lossy(&launched.stderr);
-        Err(no_keeper(executable, said.trim_end()))
+        let stderr_text = String::from_utf8_lossy(&launched.stderr);
+        Err(supervisor_error(executable, stderr_text.trim_end()))
     }
 
-    /// Where the one keeper for this provider, this configuration and these surroundings is.
-    fn place(&self, executable: &Executable, config_digest: &str) -> Place {
-        let surroundings = surroundings();
+    /// Returns the supervisor directory for this combination of executable, configuration and
+    /// environment.
+    fn supervisor_dir(&self, executable: &Executable, config_digest: &str) -> SupervisorDir {
+        let environment = environment_digest();
         let parts = [
-            KEEPER_RELEASE,
+            SUPERVISOR_VERSION,
             executable.digest.as_bytes(),
             config_digest.as_bytes(),
-            surroundings.as_bytes(),
+            environment.as_bytes(),
         ];
-        Place::new(&self.dir, &digest(parts))
+        SupervisorDir::new(&self.dir, &digest(parts))
     }
 }
 
-fn no_keeper(executable: &Executable, error: &str) -> StartError {
+fn supervisor_error(executable: &Executable, error: &str) -> StartError {
     let name = &executable.name;
-    let message = format!("provider {name}: cannot start the process that keeps it: {error}");
-    StartError::new(StartProblem::Keeper, message)
+    let message = format!("provider {name}: cannot start the plugin supervisor: {error}");
+    StartError::new(StartProblem::Supervisor, message)
 }
 
-/// A digest of the variables that a provider gets.
-fn surroundings() -> String {
-    let ours: BTreeMap<_, _> = std::env::vars_os()
+/// Returns a digest of the environment variables that can affect a provider.
+fn environment_digest() -> String {
+    let variables: BTreeMap<_, _> = std::env::vars_os()
         .filter(|(name, _)| {
-            let is_of_one_start = OF_ONE_START.iter().any(|other| name == other);
-            !is_of_one_start && !name.as_bytes().starts_with(OF_ENGINE)
+            let is_volatile = VOLATILE_VARIABLES.iter().any(|other| name == other);
+            !is_volatile && !name.as_bytes().starts_with(ENGINE_VARIABLE_PREFIX)
         })
         .collect();
-    let parts = ours.iter().flat_map(|(name, value)| [name, value]);
+    let parts = variables.iter().flat_map(|(name, value)| [name, value]);
     digest(parts.map(|part| part.as_bytes()))
 }

@@ -1,34 +1,36 @@
-//! Finds, chooses and installs the programs that are Terraform's providers: in folders as Terraform lays them out, in
-//! mirrors and in registries.
+//! Finds, selects and installs Terraform provider plugins from local directories, mirrors and
+//! registries.
 //!
-//! Knows nothing about what a provider says once it runs.
+//! This module does not depend on the plugin protocol.
 
 mod address;
-mod choose;
 mod constraint;
 mod digest;
 mod error;
 mod fetch;
+mod filter;
 mod folder;
-mod known;
-mod lent;
 mod mirror;
+mod no_match;
 mod obtain;
-mod places;
+mod peers;
 mod platform;
-mod reach;
 mod registry;
+mod select;
 mod server;
 mod settings;
 #[cfg(feature = "openpgp")]
 mod signature;
+mod sources;
 mod staged;
 mod syntax;
 
 pub use address::Address;
-pub use choose::{Chosen, choose, executable, here, program_here};
 pub use constraint::Constraint;
 pub use error::Error;
 pub use obtain::{Installed, Origin, install, installed};
-pub use places::Places;
 pub use platform::Platform;
+pub use select::{
+    SelectedProvider, choose, executable, local_executable, newest_available_locally,
+};
+pub use sources::ProviderSources;

@@ -1,7 +1,6 @@
-//! Terraform's configuration files, as far as they can be read without evaluating them: which blocks and arguments there are, and
-//! the values that are written out.
+//! Parses Terraform configuration files into blocks, arguments and literal values.
 //!
-//! Whatever an expression computes is left as text.
+//! Expressions are not evaluated, and are returned as source text.
 
 use std::collections::BTreeMap;
 
@@ -11,42 +10,42 @@ mod expression;
 
 pub use expression::{Access, Expression};
 
-/// Blocks within blocks, and brackets within brackets, go no deeper.
+/// Maximum nesting depth of blocks and brackets.
 const DEPTH_MAX: usize = 64;
 
-/// What a file says, or a block in it.
+/// The contents of a file or block.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Body {
-    /// Arguments with their expressions, as written.
+    /// The source text of each argument's expression, by argument name.
     pub arguments: BTreeMap<String, String>,
-    /// Blocks in their order.
+    /// Nested blocks, in source order.
     pub blocks: Vec<Block>,
 }
 
-/// `resource "aws_vpc" "main" { … }`.
+/// A block, such as `resource "aws_vpc" "main" { … }`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Block {
-    /// Its first word.
+    /// The block type, such as `resource`.
     pub kind: String,
-    /// The texts after it.
+    /// The labels that follow the block type.
     pub labels: Vec<String>,
-    /// What is in it.
+    /// The contents between the braces.
     pub body: Body,
 }
 
-/// Reads a whole file.
+/// Parses a whole file.
 ///
 /// # Errors
-/// What is not understood, with its line.
+/// Returns a syntax error with its line number.
 pub fn read(text: &str) -> Result<Body, String> {
-    let mut reader = Reader::of(text);
+    let mut reader = Reader::new(text);
     let read = reader.body(None, 0);
-    read.map_err(|why| format!("line {}: {why}", reader.line()))
+    read.map_err(|reason| format!("line {}: {reason}", reader.line()))
 }
 
-/// The value of an expression that computes nothing.
+/// Returns the value of `expression` if the expression consists only of literals.
 pub fn literal(expression: &str) -> Option<Json> {
-    let mut reader = Reader::of(expression);
+    let mut reader = Reader::new(expression);
     let value = reader.literal(0)?;
     reader.skip(true).ok()?;
     reader.rest().is_empty().then_some(value)
@@ -58,7 +57,7 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    fn of(text: &'a str) -> Self {
+    fn new(text: &'a str) -> Self {
         let text = text.trim_start_matches('\u{feff}');
         Self { text, at: 0 }
     }
@@ -76,7 +75,7 @@ impl<'a> Reader<'a> {
         read.matches('\n').count() + 1
     }
 
-    fn takes(&mut self, wanted: &str) -> bool {
+    fn consume(&mut self, wanted: &str) -> bool {
         let is_next = self.rest().starts_with(wanted);
         if is_next {
             self.at += wanted.len();
@@ -84,22 +83,23 @@ impl<'a> Reader<'a> {
         is_next
     }
 
-    fn until(&mut self, end: &str) -> Result<(), String> {
+    fn skip_past(&mut self, end: &str) -> Result<(), String> {
         let found = self.rest().find(end);
         self.at += found.ok_or(format!("`{end}` is missing"))? + end.len();
         Ok(())
     }
 
-    /// Passes spaces and remarks; the ends of lines only if `lines`.
+    /// Skips whitespace and comments. Newlines are skipped only if `lines` is set.
     fn skip(&mut self, lines: bool) -> Result<(), String> {
         loop {
             let rest = self.rest();
-            let kept = rest.trim_start_matches(|c: char| c.is_whitespace() && (lines || c != '\n'));
-            self.at += rest.len() - kept.len();
-            if kept.starts_with('#') || kept.starts_with("//") {
-                self.at += kept.find('\n').unwrap_or(kept.len());
-            } else if kept.starts_with("/*") {
-                self.until("*/")?;
+            let trimmed =
+                rest.trim_start_matches(|c: char| c.is_whitespace() && (lines || c != '\n'));
+            self.at += rest.len() - trimmed.len();
+            if trimmed.starts_with('#') || trimmed.starts_with("//") {
+                self.at += trimmed.find('\n').unwrap_or(trimmed.len());
+            } else if trimmed.starts_with("/*") {
+                self.skip_past("*/")?;
             } else {
                 return Ok(());
             }
@@ -114,10 +114,11 @@ impl<'a> Reader<'a> {
         rest.get(..end).filter(|word| !word.is_empty())
     }
 
-    /// Up to the closing brace, or the end of the file.
+    /// Parses arguments and blocks up to the character `end`, or to the end of the file if `end` is
+    /// `None`.
     fn body(&mut self, end: Option<char>, depth: usize) -> Result<Body, String> {
         if depth > DEPTH_MAX {
-            return Err(format!("there are more than {DEPTH_MAX} levels"));
+            return Err(format!("nesting exceeds {DEPTH_MAX} levels"));
         }
         let mut body = Body::default();
         loop {
@@ -127,10 +128,10 @@ impl<'a> Reader<'a> {
                     self.at += end.map_or(0, char::len_utf8);
                     return Ok(body);
                 }
-                None => return Err("`}` is missing at the end".to_owned()),
+                None => return Err("`}` is missing at the end of the file".to_owned()),
                 Some(found) => {
                     let word = self.word();
-                    let word = word.ok_or(format!("a name is expected, and not `{found}`"))?;
+                    let word = word.ok_or(format!("expected a name, found `{found}`"))?;
                     self.item(word, &mut body, depth)?;
                 }
             }
@@ -149,7 +150,7 @@ impl<'a> Reader<'a> {
         let mut labels = Vec::new();
         loop {
             self.skip(false)?;
-            if self.takes("{") {
+            if self.consume("{") {
                 let body_within = self.body(Some('}'), depth + 1)?;
                 body.blocks.push(Block {
                     kind: word.to_owned(),
@@ -161,20 +162,21 @@ impl<'a> Reader<'a> {
             let label = match self.next() {
                 Some('"') => {
                     let from = self.at;
-                    self.quoted()?;
+                    self.skip_quoted()?;
                     let written = self.text.get(from..self.at).unwrap_or_default();
                     written.trim_matches('"').to_owned()
                 }
                 _ => self.word().unwrap_or_default().to_owned(),
             };
             if label.is_empty() {
-                return Err(format!("after `{word}` there is neither `=` nor `{{`"));
+                return Err(format!("expected `=` or `{{` after `{word}`"));
             }
             labels.push(label);
         }
     }
 
-    /// Up to the end of the line, or of the block that it is in. Whatever is within brackets belongs to it.
+    /// Returns the source of an expression, which extends to the end of the line or of the
+    /// enclosing block. Bracketed parts may span lines.
     fn expression(&mut self) -> Result<&'a str, String> {
         self.skip(false)?;
         let from = self.at;
@@ -182,17 +184,18 @@ impl<'a> Reader<'a> {
         loop {
             match self.next() {
                 None if open > 0 => {
-                    // The end of the file says nothing of where to look.
+                    // Report the line where the expression starts, which is more useful than the
+                    // end of the file.
                     self.at = from;
-                    return Err("a bracket of this value is never closed".to_owned());
+                    return Err("unclosed bracket in this expression".to_owned());
                 }
                 None => break,
-                Some('"') => self.quoted()?,
+                Some('"') => self.skip_quoted()?,
                 Some('#') => self.skip(false)?,
                 Some('/') if self.rest().starts_with("//") || self.rest().starts_with("/*") => {
                     self.skip(false)?;
                 }
-                Some('<') if self.rest().starts_with("<<") => self.lines()?,
+                Some('<') if self.rest().starts_with("<<") => self.skip_heredoc()?,
                 Some('(' | '[' | '{') => {
                     open += 1;
                     self.at += 1;
@@ -207,25 +210,25 @@ impl<'a> Reader<'a> {
         }
         let written = self.text.get(from..self.at).unwrap_or_default().trim();
         match written.is_empty() {
-            true => Err("a value is missing".to_owned()),
+            true => Err("expected a value".to_owned()),
             false => Ok(written),
         }
     }
 
-    /// Passes a text in quotes, with the expressions in it, which may have texts too.
-    fn quoted(&mut self) -> Result<(), String> {
+    /// Skips a quoted string, including interpolations, which may contain further strings.
+    fn skip_quoted(&mut self) -> Result<(), String> {
         self.at += 1;
-        // Of each text or expression that is open, whether it is a text.
+        // A stack of open constructs: `true` for a string, `false` for an interpolation or brace.
         let mut open = vec![true];
         while let Some(is_text) = open.last().copied() {
             if open.len() > DEPTH_MAX {
-                return Err(format!("there are more than {DEPTH_MAX} levels"));
+                return Err(format!("nesting exceeds {DEPTH_MAX} levels"));
             }
-            let found = self.next().ok_or("a text does not end")?;
-            if is_text && (self.takes("$${") || self.takes("%%{")) {
+            let found = self.next().ok_or("unterminated string")?;
+            if is_text && (self.consume("$${") || self.consume("%%{")) {
                 continue;
             }
-            if is_text && (self.takes("${") || self.takes("%{")) {
+            if is_text && (self.consume("${") || self.consume("%{")) {
                 open.push(false);
                 continue;
             }
@@ -241,22 +244,22 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// Passes a text of several lines: `<<EOT`.
-    fn lines(&mut self) -> Result<(), String> {
+    /// Skips a heredoc string (`<<EOT`).
+    fn skip_heredoc(&mut self) -> Result<(), String> {
         self.at += 2;
-        self.takes("-");
+        self.consume("-");
         let Some(end) = self.word() else {
             return Ok(());
         };
         for line in self.rest().split_inclusive('\n') {
             self.at += line.len();
             if line.trim() == end {
-                // What follows begins on a line of its own.
+                // Leave the newline unread, because the newline terminates the argument.
                 self.at -= line.len() - line.trim_end().len();
                 return Ok(());
             }
         }
-        Err(format!("`{end}` is missing at the end of a text"))
+        Err(format!("unterminated heredoc: `{end}` is missing"))
     }
 
     fn literal(&mut self, depth: usize) -> Option<Json> {
@@ -267,9 +270,9 @@ impl<'a> Reader<'a> {
         match self.next()? {
             '"' => {
                 let from = self.at;
-                self.quoted().ok()?;
+                self.skip_quoted().ok()?;
                 let written = self.text.get(from..self.at)?;
-                // An expression in it computes something.
+                // A string with interpolations or directives is not a literal.
                 if written.contains("${") || written.contains("%{") {
                     return None;
                 }
@@ -280,12 +283,12 @@ impl<'a> Reader<'a> {
                 let mut items = Vec::new();
                 loop {
                     self.skip(true).ok()?;
-                    if self.takes("]") {
+                    if self.consume("]") {
                         return Some(Json::Array(items));
                     }
                     items.push(self.literal(depth + 1)?);
                     self.skip(true).ok()?;
-                    if !self.takes(",") && self.next()? != ']' {
+                    if !self.consume(",") && self.next()? != ']' {
                         return None;
                     }
                 }
@@ -295,7 +298,7 @@ impl<'a> Reader<'a> {
                 let mut entries = Map::new();
                 loop {
                     self.skip(true).ok()?;
-                    if self.takes("}") {
+                    if self.consume("}") {
                         return Some(Json::Object(entries));
                     }
                     let key = match self.next()? {
@@ -303,12 +306,12 @@ impl<'a> Reader<'a> {
                         _ => self.word()?.to_owned(),
                     };
                     self.skip(false).ok()?;
-                    if !self.takes("=") && !self.takes(":") {
+                    if !self.consume("=") && !self.consume(":") {
                         return None;
                     }
                     entries.insert(key, self.literal(depth + 1)?);
                     self.skip(true).ok()?;
-                    self.takes(",");
+                    self.consume(",");
                 }
             }
             _ => {
@@ -331,7 +334,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn blocks_and_arguments_are_found_whatever_their_expressions_are() {
+    fn parses_blocks_and_arguments_with_arbitrary_expressions() {
         let text = r##"
 # a remark with a { in it
 provider "aws" { region = "eu-west-1" }
@@ -353,7 +356,7 @@ resource "aws_instance" "web" { // another "one
   }
 }
 "##;
-        let body = read(text).expect("a file");
+        let body = read(text).expect("the file should parse");
         assert_eq!(body.blocks.len(), 2);
         assert_eq!(body.blocks[0].body.arguments["region"], "\"eu-west-1\"");
         let web = &body.blocks[1];
@@ -367,7 +370,7 @@ resource "aws_instance" "web" { // another "one
     }
 
     #[test]
-    fn only_what_is_written_out_is_a_value() {
+    fn only_literal_expressions_have_a_value() {
         let known = [
             ("\"a\\n\"", json!("a\n")),
             ("-1.5", json!(-1.5)),
@@ -393,7 +396,7 @@ resource "aws_instance" "web" { // another "one
     }
 
     #[test]
-    fn what_is_damaged_is_told_with_its_line() {
+    fn syntax_error_reports_line_number() {
         let deep = "a {".repeat(100_000);
         for (text, line) in [
             ("a = 1\nb {", 2),
@@ -404,7 +407,7 @@ resource "aws_instance" "web" { // another "one
             ("?", 1),
             ("a", 1),
         ] {
-            let error = read(text).expect_err("an error");
+            let error = read(text).expect_err("the file should be rejected");
             assert!(error.starts_with(&format!("line {line}: ")), "{error}");
         }
     }

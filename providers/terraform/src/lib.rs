@@ -1,37 +1,38 @@
-//! Hosts Terraform's providers, so that their resource types are types of templates.
+//! Runs Terraform provider plugins, so that templates can use their resource types.
 //!
-//! A provider is a program that speaks gRPC ([`wire`]). It knows nothing about stacks, Raft or templates.
+//! A provider plugin is an executable that serves gRPC (see [`wire`]). This crate does not depend
+//! on stacks, Raft or templates.
 
 mod call_error;
 mod client;
 mod companion;
 mod connection;
 mod data_source;
+mod diagnostics;
 mod digest;
 mod host;
 pub mod install;
-mod keeper;
-mod kept;
-mod known;
+mod installed;
 pub mod language;
 pub mod plan;
-mod program;
+mod portable;
 mod provider;
 mod realm;
 mod resource;
-mod said;
 pub mod schema;
 mod session;
 pub mod state_file;
+mod stored;
+mod supervisor;
 pub mod typed;
 pub mod value;
 #[allow(missing_docs)]
 pub mod wire;
 
 pub use call_error::CallError;
-pub use client::{Client, Outcome, Prepared, Schemas, Version};
+pub use client::{Client, Outcome, PreparedConfig, Schemas, Version};
 pub use companion::companion_main;
-pub use host::{Executable, Host, Patience};
-pub use keeper::{Lifetime, StartError, StartProblem};
-pub use known::Known;
+pub use host::{Executable, Host, PluginTimeouts};
+pub use portable::PortableState;
 pub use provider::TerraformProviders;
+pub use supervisor::{Lifetime, StartError, StartProblem};

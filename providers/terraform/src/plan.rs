@@ -1,7 +1,7 @@
-//! The host's part in planning: what is proposed to a provider, whether what it plans and makes is what was asked for, and what
-//! differs between two values.
+//! The host's side of Terraform planning: builds the proposed state, checks a provider's plans and
+//! results, and diffs values.
 //!
-//! Values go in and values come out: nothing here calls a provider or knows a template.
+//! All functions are pure. This module does not call providers or depend on templates.
 
 mod differences;
 mod fault;
@@ -20,7 +20,7 @@ pub use differences::differences;
 pub use normalised::normalised;
 pub use planned::plan_faults;
 pub use proposed::proposed;
-pub use replacing::{property_path, replacing};
+pub use replacing::{property_path, replacement_paths};
 pub use result::result_faults;
 pub use storable::storable;
 pub(crate) use unconfirmed::{FailedUpdate, prior_for_retry, still_unconfirmed};

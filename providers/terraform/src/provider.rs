@@ -1,4 +1,5 @@
-//! Terraform's providers as the engine knows providers: whichever is meant, the configuration of a call names it.
+//! Adapts Terraform plugins to the engine's `Provider` interface. The provider configuration of
+//! each call identifies the plugin to use.
 
 mod offline;
 
@@ -8,49 +9,54 @@ use std::sync::Arc;
 
 use anneal_provider::{
     ActionKind, Applied, ApplyRequest, CallContext, Companion, Diagnostic, Failure, Hosts,
-    ImportRequest, Lenders, LookUpRequest, Made, Observed, Plan, PlanRequest, PlannedAction,
-    Provider, ReadRequest, TypeSchema, Values, When, default_host_dir, own_id, shown_id,
+    ImportRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest, PlannedAction,
+    PluginPeers, Provider, ReadRequest, TypeSchema, Values, When, default_host_dir, own_id,
+    shown_id,
 };
 use async_trait::async_trait;
 use serde_json::Value as Json;
 
 use crate::data_source::DataSource;
-use crate::install::{Address, Chosen, Constraint, Places, choose, here, program_here};
-use crate::keeper;
-use crate::kept::Kept;
-use crate::known::Known;
-use crate::program::own_name;
-use crate::provider::offline::{Types, upgraded};
+use crate::install::{
+    Address, Constraint, ProviderSources, SelectedProvider, choose, local_executable,
+    newest_available_locally,
+};
+use crate::installed::split_type_name;
+use crate::portable::PortableState;
+use crate::provider::offline::{PluginTypes, upgrade_foreign_state};
 use crate::realm::Realm;
 use crate::resource::Resource;
 use crate::schema::Schema;
-use crate::session::{Place, Sessions};
+use crate::session::{CallEnvironment, Sessions};
+use crate::stored::StoredObject;
+use crate::supervisor;
 use crate::wire::ApplyResourceChangeResponse;
 
-/// Runs Terraform's providers.
+/// Installs and runs Terraform provider plugins.
 #[derive(Clone)]
 pub struct TerraformProviders {
-    hosted: Arc<Hosted>,
+    hosted: Arc<PluginProvider>,
 }
 
 impl TerraformProviders {
-    /// The processes that keep providers are started from `companion`: a program that calls
+    /// Creates the plugin host. Supervisors are started from `companion`, an executable that calls
     /// [`companion_main`](crate::companion_main).
     ///
-    /// `warn` is called once if Terraform's settings have a problem that is not an error.
+    /// `warn` is called once if Terraform's CLI configuration has a non-fatal problem.
     pub fn new(companion: &Companion, warn: fn(&str)) -> Self {
         Self {
-            hosted: Arc::new(Hosted {
+            hosted: Arc::new(PluginProvider {
                 sessions: Sessions::new(companion.clone(), warn),
-                schemas: vec![of_all()],
+                schemas: vec![base_schema()],
             }),
         }
     }
 
-    /// The schema of a type of a [chosen](Hosts::choose) provider, by the name that templates know; none if there is no such type.
+    /// Returns the schema for a template type name of a [selected](Hosts::choose) provider, or
+    /// `None` if the provider has no such type.
     ///
     /// # Errors
-    /// Why the provider can't tell, for people.
+    /// Returns a user-facing message if the schema cannot be loaded.
     pub async fn schema(
         &self,
         program: &Json,
@@ -62,10 +68,10 @@ impl TerraformProviders {
         schema.map_err(|failure| failure.message)
     }
 
-    /// The schema of a chosen provider's own configuration.
+    /// Returns the configuration schema of a selected provider.
     ///
     /// # Errors
-    /// Why the provider can't tell, for people.
+    /// Returns a user-facing message if the schema cannot be loaded.
     pub async fn config_schema(&self, program: &Json) -> Result<Arc<Schema>, String> {
         let program = self.hosted.program(program).await;
         let program = program.map_err(|failure| failure.message)?;
@@ -73,30 +79,33 @@ impl TerraformProviders {
         schema.map_err(|failure| failure.message)
     }
 
-    /// A state of a type, as the provider's present schema has it.
+    /// Upgrades an object's state to the provider's current schema.
     ///
     /// # Errors
-    /// Why the provider can't tell, for people. A newer one has written it, most often.
+    /// Returns a user-facing message if the upgrade fails, usually because a newer provider version
+    /// wrote the state.
     pub async fn upgraded(
         &self,
         program: &Json,
         type_name: &str,
-        known: &Known,
+        known: &PortableState,
     ) -> Result<Values, String> {
         let program = self.hosted.program(program).await;
         let program = program.map_err(|failure| failure.message)?;
-        let upgraded = upgraded(&self.hosted.sessions, &program, type_name, known).await;
+        let upgraded =
+            upgrade_foreign_state(&self.hosted.sessions, &program, type_name, known).await;
         upgraded.map_err(|failure| failure.message)
     }
 }
 
-/// What holds for every type of such a provider.
-fn of_all() -> TypeSchema {
-    let mut schema = TypeSchema::new("terraform", "A type of a provider of Terraform.");
+/// Returns the schema defaults shared by all plugin types.
+fn base_schema() -> TypeSchema {
+    let mut schema = TypeSchema::new("terraform", "A resource type from a Terraform provider.");
     schema.source = Some("terraform".into());
     schema.any_property = true;
     schema.any_attribute = true;
-    // Names are unique in most services: as Terraform does it, the old object goes first.
+    // Most services require unique names, so delete before creating the replacement, as Terraform
+    // does.
     schema.may_share_name = true;
     schema.capabilities.finds = When::Always;
     schema.capabilities.outlives_engine = true;
@@ -113,7 +122,7 @@ impl Hosts for TerraformProviders {
     ) -> Result<Json, String> {
         let address: Address = source.parse().map_err(|error| format!("{error}"))?;
         let constraint: Constraint = versions.parse().map_err(|error| format!("{error}"))?;
-        let before: Option<Chosen> =
+        let before: Option<SelectedProvider> =
             before.and_then(|before| serde_json::from_value(before.clone()).ok());
         let places = self.places()?;
         let chosen = choose(&places, &address, &constraint, before.as_ref()).await;
@@ -129,18 +138,18 @@ impl Hosts for TerraformProviders {
     async fn types(&self, program: &Json, names: &[&str]) -> Result<Arc<dyn Provider>, String> {
         let program = self.hosted.program(program).await;
         let program = program.map_err(|failure| failure.message)?;
-        let types = Types::of(Arc::clone(&self.hosted), program, names).await;
+        let types = PluginTypes::load(Arc::clone(&self.hosted), program, names).await;
         Ok(Arc::new(types.map_err(|failure| failure.message)?))
     }
 
-    fn borrow_from(&self, lenders: Arc<dyn Lenders>) {
+    fn borrow_from(&self, lenders: Arc<dyn PluginPeers>) {
         self.hosted.sessions.borrow_from(lenders);
     }
 
     async fn here(&self, source: &str, versions: &str) -> Result<Option<Json>, String> {
         let source: Address = source.parse().map_err(|error| format!("{error}"))?;
         let versions: Constraint = versions.parse().map_err(|error| format!("{error}"))?;
-        let here = here(&self.places()?, &source, &versions).await;
+        let here = newest_available_locally(&self.places()?, &source, &versions).await;
         let program = here
             .map_err(|error| error.to_string())?
             .map(serde_json::to_value);
@@ -149,12 +158,12 @@ impl Hosts for TerraformProviders {
 
     async fn file(&self, program: &Json) -> Result<Option<PathBuf>, String> {
         let chosen = serde_json::from_value(program.clone()).map_err(|error| error.to_string())?;
-        let file = program_here(&self.places()?, &chosen).await;
+        let file = local_executable(&self.places()?, &chosen).await;
         file.map_err(|error| error.to_string())
     }
 
     fn forget_calls(&self, host_dir: &Path, is_needed: &dyn Fn(&str) -> bool) -> io::Result<()> {
-        keeper::forget(host_dir, is_needed)
+        supervisor::remove_unneeded(host_dir, is_needed)
     }
 
     fn provider(&self) -> Arc<dyn Provider> {
@@ -163,101 +172,115 @@ impl Hosts for TerraformProviders {
 }
 
 impl TerraformProviders {
-    fn places(&self) -> Result<Places, String> {
+    fn places(&self) -> Result<ProviderSources, String> {
         let places = self.hosted.sessions.places(&default_host_dir());
         places.map_err(|error| error.to_string())
     }
 }
 
-/// All providers that run for this engine.
-pub(crate) struct Hosted {
+/// The engine-facing provider that routes calls to all Terraform plugins.
+pub(crate) struct PluginProvider {
     pub(crate) sessions: Sessions,
     schemas: Vec<TypeSchema>,
 }
 
-/// What a call is about.
-enum Asked<'a> {
+/// The resource or data source that a call operates on.
+enum CallTarget<'a> {
     Resource(Resource<'a>),
     DataSource(DataSource<'a>),
 }
 
-impl Hosted {
-    async fn program(&self, program: &Json) -> Result<Arc<crate::program::Program>, Failure> {
-        let chosen: Chosen = serde_json::from_value(program.clone())
-            .map_err(|error| Failure::refused(format!("no provider: {error}")))?;
-        self.sessions.program(&Place::of_preview(), &chosen).await
+impl PluginProvider {
+    async fn program(
+        &self,
+        program: &Json,
+    ) -> Result<Arc<crate::installed::InstalledPlugin>, Failure> {
+        let chosen: SelectedProvider = serde_json::from_value(program.clone())
+            .map_err(|error| Failure::refused(format!("invalid provider selection: {error}")))?;
+        self.sessions
+            .program(&CallEnvironment::for_preview(), &chosen)
+            .await
     }
 
-    async fn asked<'a>(
+    async fn resolve_target<'a>(
         &'a self,
-        place: &Place,
+        place: &CallEnvironment,
         config: &Json,
         type_name: &'a str,
         ctx: Option<&'a CallContext>,
-        kept: Option<&Kept>,
-    ) -> Result<Asked<'a>, Failure> {
-        let wanted = Realm::of(config);
-        let realm = kept.and_then(|kept| Realm::read(&kept.realm));
+        stored: Option<&StoredObject>,
+    ) -> Result<CallTarget<'a>, Failure> {
+        let wanted = Realm::from_config(config);
+        let realm = stored.and_then(|stored| Realm::parse(&stored.realm));
         let realm = realm.unwrap_or_else(|| wanted.clone());
-        // Somebody may only have written down the region that was in use all along.
+        // The new configuration may only spell out the region that was already in use.
         if realm != wanted
             && !realm.contradicts(&wanted)
-            && let Some(kept) = kept.filter(|kept| !kept.state.is_empty())
-            && let Asked::Resource(resource) =
-                self.within(wanted, place, config, type_name, ctx).await?
+            && let Some(stored) = stored.filter(|stored| !stored.state.is_empty())
+            && let CallTarget::Resource(resource) = self
+                .target_in_realm(wanted, place, config, type_name, ctx)
+                .await?
         {
-            if resource.surely_has(kept).await? {
-                return Ok(Asked::Resource(resource));
+            if resource.reaches_stored_object(stored).await? {
+                return Ok(CallTarget::Resource(resource));
             }
-            let original = self.within(realm, place, config, type_name, ctx).await?;
+            let original = self
+                .target_in_realm(realm, place, config, type_name, ctx)
+                .await?;
             let is_same = match &original {
-                Asked::Resource(original) => resource.reads_same_object(original, kept).await?,
-                Asked::DataSource(_) => false,
+                CallTarget::Resource(original) => {
+                    resource.reads_same_object(original, stored).await?
+                }
+                CallTarget::DataSource(_) => false,
             };
             return Ok(if is_same {
-                Asked::Resource(resource)
+                CallTarget::Resource(resource)
             } else {
                 original
             });
         }
-        self.within(realm, place, config, type_name, ctx).await
+        self.target_in_realm(realm, place, config, type_name, ctx)
+            .await
     }
 
-    async fn within<'a>(
+    async fn target_in_realm<'a>(
         &'a self,
         realm: Realm,
-        place: &Place,
+        place: &CallEnvironment,
         config: &Json,
         type_name: &'a str,
         ctx: Option<&'a CallContext>,
-    ) -> Result<Asked<'a>, Failure> {
+    ) -> Result<CallTarget<'a>, Failure> {
         let instance = ctx.map_or("", |ctx| &ctx.instance_id);
-        let session = self.sessions.of(place, &realm.lead_here(config)).await?;
+        let session = self
+            .sessions
+            .get_or_connect(place, &realm.apply_to(config))
+            .await?;
         let schema = session.program.schema(type_name).await?;
         let schema = schema.ok_or_else(|| {
             let provider = &session.program.name;
-            Failure::refused(format!("{provider} has no type {type_name}"))
+            Failure::refused(format!("provider {provider} has no type {type_name}"))
         })?;
         let of = schema.block.implied_type();
-        let (name, is_data_source) = own_name(type_name);
+        let (name, is_data_source) = split_type_name(type_name);
         Ok(match is_data_source {
-            true => Asked::DataSource(DataSource {
+            true => CallTarget::DataSource(DataSource {
                 sessions: &self.sessions,
                 session,
                 type_name: name,
                 schema,
-                of,
+                state_type: of,
                 instance,
             }),
-            false => Asked::Resource(Resource {
+            false => CallTarget::Resource(Resource {
                 sessions: &self.sessions,
                 session,
                 type_name: name,
                 schema,
-                of,
+                state_type: of,
                 instance,
                 ctx,
-                is_moved: realm != Realm::of(config),
+                is_moved: realm != Realm::from_config(config),
                 realm,
             }),
         })
@@ -270,23 +293,23 @@ impl Hosted {
         request: ReadRequest<'_>,
         lost_update: Option<ApplyResourceChangeResponse>,
     ) -> Result<Observed, Failure> {
-        let kept = Kept::of(request.prior.private)?;
-        let asked = self.for_call(ctx, request.type_name, kept.as_ref());
-        let resource = match asked.await? {
-            Asked::Resource(resource) => resource,
-            Asked::DataSource(source) => return source.observe(request.prior),
+        let stored = StoredObject::from_private(request.prior.private)?;
+        let target = self.for_call(ctx, request.type_name, stored.as_ref());
+        let resource = match target.await? {
+            CallTarget::Resource(resource) => resource,
+            CallTarget::DataSource(source) => return source.observe(request.prior),
         };
-        let Some(kept) = kept else {
-            let there = match request.prior.physical_id {
+        let Some(stored) = stored else {
+            let object = match request.prior.physical_id {
                 Some(id) => match own_id(id) {
-                    Some(own) => resource.heard_of(own).await?,
+                    Some(own) => resource.find_reported(own).await?,
                     // An external object (`external_id`) is only read.
                     None => Some(resource.import(id).await?),
                 },
                 None => None,
             };
-            return match there {
-                Some(there) => resource.observe(there, None).await,
+            return match object {
+                Some(object) => resource.observe(object, None).await,
                 None => Ok(Observed::absent()),
             };
         };
@@ -298,15 +321,15 @@ impl Hosted {
         let known = match &lost_update {
             Some(response) => {
                 resource
-                    .after_lost_update(&kept, key, wanted, response)
+                    .after_lost_update(&stored, key, wanted, response)
                     .await?
             }
-            None => resource.there(&kept).await?,
+            None => resource.load_stored(&stored).await?,
         };
-        let Some(there) = resource.refresh_owned(&known).await? else {
+        let Some(object) = resource.refresh_owned(&known).await? else {
             return Ok(Observed::absent());
         };
-        resource.observe(there, wanted).await
+        resource.observe(object, wanted).await
     }
 
     /// Checks that the current provider configuration can plan a new object. An object that moves to
@@ -317,7 +340,7 @@ impl Hosted {
         type_name: &str,
         properties: &Values,
     ) -> Result<(), Failure> {
-        if let Asked::Resource(resource) = self.for_call(ctx, type_name, None).await? {
+        if let CallTarget::Resource(resource) = self.for_call(ctx, type_name, None).await? {
             let config = resource.config(properties, &[])?;
             resource.plan(None, config).await?;
         }
@@ -328,23 +351,23 @@ impl Hosted {
         &'a self,
         ctx: &'a CallContext,
         type_name: &'a str,
-        kept: Option<&Kept>,
-    ) -> Result<Asked<'a>, Failure> {
-        let place = Place::of(ctx);
-        self.asked(&place, &ctx.config, type_name, Some(ctx), kept)
+        stored: Option<&StoredObject>,
+    ) -> Result<CallTarget<'a>, Failure> {
+        let place = CallEnvironment::for_call(ctx);
+        self.resolve_target(&place, &ctx.config, type_name, Some(ctx), stored)
             .await
     }
 }
 
-/// What was kept of an object that was made.
-fn kept(private: &[u8]) -> Result<Kept, Failure> {
-    Kept::of(private)?.ok_or_else(|| {
-        Failure::cannot_tell("nothing was kept of it by which its provider could find it")
+/// Decodes the stored record of an existing object. Fails if the record is missing.
+fn require_stored(private: &[u8]) -> Result<StoredObject, Failure> {
+    StoredObject::from_private(private)?.ok_or_else(|| {
+        Failure::cannot_tell("the object has no stored state, so the provider cannot locate it")
     })
 }
 
 #[async_trait]
-impl Provider for Hosted {
+impl Provider for PluginProvider {
     fn schemas(&self) -> &[TypeSchema] {
         &self.schemas
     }
@@ -355,39 +378,43 @@ impl Provider for Hosted {
         _properties: &Values,
         _unknown: &[anneal_provider::PropertyPath],
     ) -> Vec<Diagnostic> {
-        // The types that a template names are asked: see `offline`.
+        // Validation happens in `offline`, which knows the types that the template uses.
         Vec::new()
     }
 
     fn is_same_place(&self, made_under: &Json, now: &Json) -> bool {
-        // In doubt the object is asked for: see `asked`.
-        !Realm::of(made_under).contradicts(&Realm::of(now))
+        // Ambiguous cases are settled later by reading the object. See `resolve_target`.
+        !Realm::from_config(made_under).contradicts(&Realm::from_config(now))
     }
 
     async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
-        let place = Place::of_preview();
-        // A data source keeps nothing.
-        let prior = request.prior.filter(|_| !own_name(request.type_name).1);
-        let kept = prior.map(|prior| kept(prior.private)).transpose()?;
+        let place = CallEnvironment::for_preview();
+        // Data sources have no stored record.
+        let prior = request
+            .prior
+            .filter(|_| !split_type_name(request.type_name).1);
+        let stored = prior
+            .map(|prior| require_stored(prior.private))
+            .transpose()?;
         let (config, type_name) = (request.config, request.type_name);
-        let asked = self.asked(&place, config, type_name, None, kept.as_ref());
-        let resource = match asked.await? {
-            Asked::Resource(resource) => resource,
-            Asked::DataSource(source) => return source.plan(request),
+        let target = self.resolve_target(&place, config, type_name, None, stored.as_ref());
+        let resource = match target.await? {
+            CallTarget::Resource(resource) => resource,
+            CallTarget::DataSource(source) => return source.plan(request),
         };
         let config = resource.config(request.properties, request.unknown)?;
-        let there = match &kept {
-            Some(kept) => Some(resource.there(kept).await?),
+        let object = match &stored {
+            Some(stored) => Some(resource.load_stored(stored).await?),
             None => None,
         };
-        let planned = resource.plan(there.as_ref(), config).await?;
-        let action = resource.preview(there.as_ref(), &planned);
-        if let (PlannedAction::Replace { .. }, Some(there)) = (&action, &there) {
-            resource.check_replaceable(there, &planned.config)?;
+        let planned = resource.plan(object.as_ref(), config).await?;
+        let action = resource.preview(object.as_ref(), &planned);
+        if let (PlannedAction::Replace { .. }, Some(object)) = (&action, &object) {
+            resource.check_replaceable(object, &planned.config)?;
         }
         Ok(Plan {
             action,
-            attributes: resource.known(&planned),
+            attributes: resource.known_attributes(&planned),
         })
     }
 
@@ -397,22 +424,25 @@ impl Provider for Hosted {
         request: ApplyRequest<'_>,
     ) -> Result<Applied, Failure> {
         let key = &ctx.idempotency_key;
-        let kept = match &request {
+        let stored = match &request {
             ApplyRequest::Create { .. } => None,
             ApplyRequest::Update { prior, .. } | ApplyRequest::Delete { prior, .. } => {
-                Kept::of(prior.private)?
+                StoredObject::from_private(prior.private)?
             }
         };
-        let asked = self.for_call(ctx, request.type_name(), kept.as_ref());
-        let resource = match asked.await? {
-            Asked::Resource(resource) => resource,
-            Asked::DataSource(source) => return source.apply(request).await,
+        let target = self.for_call(ctx, request.type_name(), stored.as_ref());
+        let resource = match target.await? {
+            CallTarget::Resource(resource) => resource,
+            CallTarget::DataSource(source) => return source.apply(request).await,
         };
         match request {
             ApplyRequest::Create { properties, .. } => resource.create(key, properties).await,
             ApplyRequest::Update {
                 prior, properties, ..
-            } => match resource.known_by(kept.as_ref(), prior.physical_id).await? {
+            } => match resource
+                .load_or_import(stored.as_ref(), prior.physical_id)
+                .await?
+            {
                 Some(known) => {
                     if resource.is_moved {
                         self.check_destination(ctx, request.type_name(), properties)
@@ -423,7 +453,10 @@ impl Provider for Hosted {
                 None => Ok(Applied::Gone),
             },
             ApplyRequest::Delete { prior, .. } => {
-                match resource.known_by(kept.as_ref(), prior.physical_id).await? {
+                match resource
+                    .load_or_import(stored.as_ref(), prior.physical_id)
+                    .await?
+                {
                     Some(known) => resource.delete(key, &known).await,
                     None => Ok(Applied::Deleted),
                 }
@@ -440,7 +473,8 @@ impl Provider for Hosted {
         _ctx: &CallContext,
         _request: LookUpRequest<'_>,
     ) -> Result<Option<String>, Failure> {
-        // No mark can be put on what a provider makes: `look` asks the process that made it.
+        // Plugin objects cannot carry an ownership tag. A probe asks the supervisor for the call's
+        // result instead.
         Ok(None)
     }
 
@@ -450,8 +484,10 @@ impl Provider for Hosted {
             .is_some_and(|aim| aim.action == ActionKind::Create);
         if request.prior.physical_id.is_some() || !is_lost_create {
             let response = match self.for_call(ctx, request.type_name, None).await? {
-                Asked::Resource(resource) => resource.lost_ended(&ctx.idempotency_key).await?,
-                Asked::DataSource(_) => None,
+                CallTarget::Resource(resource) => {
+                    resource.wait_for_lost_call(&ctx.idempotency_key).await?
+                }
+                CallTarget::DataSource(_) => None,
             };
             let is_update = request
                 .aim
@@ -461,23 +497,24 @@ impl Provider for Hosted {
                 .await;
         }
         let mut resource = match self.for_call(ctx, request.type_name, None).await? {
-            Asked::Resource(resource) => resource,
-            Asked::DataSource(_) => return Ok(Observed::absent()),
+            CallTarget::Resource(resource) => resource,
+            CallTarget::DataSource(_) => return Ok(Observed::absent()),
         };
-        // What was secret in the configuration may be another by now, and leads elsewhere.
+        // A secret part of the configuration may have changed since the call, so use the realm
+        // recorded with the call.
         if let Some(realm) = resource.lost_realm(&ctx.idempotency_key).await? {
-            let begun = Kept {
+            let begun = StoredObject {
                 realm,
-                ..Kept::default()
+                ..StoredObject::default()
             };
-            let there = self.for_call(ctx, request.type_name, Some(&begun)).await?;
-            if let Asked::Resource(there) = there {
-                resource = there;
+            let object = self.for_call(ctx, request.type_name, Some(&begun)).await?;
+            if let CallTarget::Resource(object) = object {
+                resource = object;
             }
         }
         let wanted = request.aim.and_then(|aim| aim.properties);
         match resource.lost_create(ctx, wanted).await? {
-            Some(there) => resource.observe(there, wanted).await,
+            Some(object) => resource.observe(object, wanted).await,
             None => Ok(Observed::absent()),
         }
     }
@@ -487,35 +524,37 @@ impl Provider for Hosted {
         ctx: &CallContext,
         request: LookUpRequest<'_>,
     ) -> Result<Option<String>, Failure> {
-        let asked = self.for_call(ctx, request.type_name, None).await?;
-        match (asked, request.properties) {
-            (Asked::Resource(resource), Some(wanted)) => resource.left_over(wanted).await,
+        let target = self.for_call(ctx, request.type_name, None).await?;
+        match (target, request.properties) {
+            (CallTarget::Resource(resource), Some(wanted)) => resource.find_leftover(wanted).await,
             _ => Ok(None),
         }
     }
 
     fn handed_on(&self, private: &[u8]) -> Option<Json> {
-        let kept = Kept::of(private).ok().flatten()?;
-        serde_json::to_value(Known::of(&kept)).ok()
+        let stored = StoredObject::from_private(private).ok().flatten()?;
+        serde_json::to_value(PortableState::from_stored(&stored)).ok()
     }
 
     fn identity(&self, known: &[u8]) -> String {
-        let known: Option<Known> = serde_json::from_slice(known).ok();
+        let known: Option<PortableState> = serde_json::from_slice(known).ok();
         known.map(|known| known.identity()).unwrap_or_default()
     }
 
-    async fn import(&self, ctx: &CallContext, request: ImportRequest<'_>) -> Result<Made, Failure> {
+    async fn import(
+        &self,
+        ctx: &CallContext,
+        request: ImportRequest<'_>,
+    ) -> Result<ObjectState, Failure> {
         match self.for_call(ctx, request.type_name, None).await? {
-            Asked::Resource(resource) => {
-                let there = match Known::read(request.private)? {
-                    Some(kept) => resource.take_over(&kept).await?,
+            CallTarget::Resource(resource) => {
+                let object = match PortableState::read(request.private)? {
+                    Some(stored) => resource.adopt(&stored).await?,
                     None => resource.import(shown_id(request.physical_id)).await?,
                 };
-                resource.known_as(&there)
+                resource.to_object(&object)
             }
-            Asked::DataSource(_) => Err(Failure::refused(
-                "a data source makes nothing that could be taken over",
-            )),
+            CallTarget::DataSource(_) => Err(Failure::refused("a data source cannot be imported")),
         }
     }
 }

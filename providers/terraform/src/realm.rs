@@ -1,14 +1,15 @@
-//! Where a configuration leads: another region or account is another place, and what was made in one is not in the other.
+//! A realm is the region, project or account that a provider configuration targets. An object
+//! exists only in the realm where it was created.
 //!
-//! The realm of an object is kept with it. So it is found, and deleted, where it is, also if the configuration that leads there was
-//! secret, and is another by now.
+//! The realm is stored with each object. The object can therefore be read and deleted later, even
+//! if the original configuration was secret and has since changed.
 
 use std::borrow::Cow;
 
 use serde_json::{Map, Value as Json};
 
-/// The keys that lead somewhere, whichever provider has them.
-const KEYS: [&str; 5] = [
+/// Configuration keys that select the realm, in any provider that defines them.
+const REALM_KEYS: [&str; 5] = [
     "region",
     "project",
     "account_id",
@@ -16,14 +17,15 @@ const KEYS: [&str; 5] = [
     "tenant_id",
 ];
 
-/// The part of a configuration that leads somewhere.
+/// The subset of a provider configuration that selects the region, project or account.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Realm(Map<String, Json>);
 
 impl Realm {
-    pub(crate) fn of(config: &Json) -> Self {
-        let said = KEYS.iter().filter_map(|key| {
-            // A difference replaces every object, so two spellings of one value must be equal.
+    pub(crate) fn from_config(config: &Json) -> Self {
+        let entries = REALM_KEYS.iter().filter_map(|key| {
+            // A changed realm replaces every object, so different spellings of a value must compare
+            // equal.
             let value = match config.get(key)? {
                 Json::Null => return None,
                 Json::String(text) if text.is_empty() => return None,
@@ -33,36 +35,37 @@ impl Realm {
             };
             Some(((*key).to_owned(), value))
         });
-        Self(said.collect())
+        Self(entries.collect())
     }
 
-    /// As it was kept; none if nothing was, or it is of another release.
-    pub(crate) fn read(kept: &str) -> Option<Self> {
-        let config: Json = serde_json::from_str(kept).ok()?;
-        config.is_object().then(|| Self::of(&config))
+    /// Parses a stored realm. Returns `None` if the string is empty or has an unknown format.
+    pub(crate) fn parse(stored: &str) -> Option<Self> {
+        let config: Json = serde_json::from_str(stored).ok()?;
+        config.is_object().then(|| Self::from_config(&config))
     }
 
-    pub(crate) fn written(&self) -> String {
+    pub(crate) fn to_stored(&self) -> String {
         Json::Object(self.0.clone()).to_string()
     }
 
-    /// Whether both give a key different values. Where only one has it, the other may get the same from its surroundings.
+    /// Returns `true` if both realms set the same key to different values. A key set on only one
+    /// side is not a conflict, because the other side may get the same value from the environment.
     pub(crate) fn contradicts(&self, other: &Self) -> bool {
-        let mut said = self.0.iter();
-        said.any(|(key, value)| other.0.get(key).is_some_and(|other| other != value))
+        let mut entries = self.0.iter();
+        entries.any(|(key, value)| other.0.get(key).is_some_and(|other| other != value))
     }
 
-    /// The same configuration, leading here.
-    pub(crate) fn lead_here<'c>(&self, config: &'c Json) -> Cow<'c, Json> {
-        if Self::of(config) == *self {
+    /// Returns `config` with its realm keys replaced by this realm.
+    pub(crate) fn apply_to<'c>(&self, config: &'c Json) -> Cow<'c, Json> {
+        if Self::from_config(config) == *self {
             return Cow::Borrowed(config);
         }
-        let mut led = config.as_object().cloned().unwrap_or_default();
-        for key in KEYS {
-            led.remove(key);
+        let mut redirected = config.as_object().cloned().unwrap_or_default();
+        for key in REALM_KEYS {
+            redirected.remove(key);
         }
-        led.extend(self.0.clone());
-        Cow::Owned(Json::Object(led))
+        redirected.extend(self.0.clone());
+        Cow::Owned(Json::Object(redirected))
     }
 }
 
@@ -80,32 +83,37 @@ mod tests {
 
     #[test]
     fn spelling_of_a_value_does_not_move_objects() {
-        let stored = Realm::read(r#"{"project":42,"region":""}"#).unwrap();
-        assert_eq!(stored, Realm::of(&json!({"project": "42"})));
-        assert!(!stored.contradicts(&Realm::of(&json!({"project": 42, "region": "west"}))));
-        assert!(stored.contradicts(&Realm::of(&json!({"project": 43}))));
+        let stored = Realm::parse(r#"{"project":42,"region":""}"#).unwrap();
+        assert_eq!(stored, Realm::from_config(&json!({"project": "42"})));
+        assert!(!stored.contradicts(&Realm::from_config(
+            &json!({"project": 42, "region": "west"})
+        )));
+        assert!(stored.contradicts(&Realm::from_config(&json!({"project": 43}))));
     }
 
     #[test]
     fn case_is_ignored_only_in_uuids() {
-        let realm = |id: &str| Realm::of(&json!({ "subscription_id": id }));
+        let realm = |id: &str| Realm::from_config(&json!({ "subscription_id": id }));
         let id = "0a1b2c3d-4e5f-6a7b-8c9d-0e1f2a3b4c5d";
         assert_eq!(realm(id), realm(&id.to_uppercase()));
         assert!(realm("abc").contradicts(&realm("ABC")));
     }
 
     #[test]
-    fn what_was_made_in_another_region_is_looked_for_there() {
+    fn stored_realm_overrides_new_configuration() {
         let before = json!({"region": "west", "token": "a"});
-        let kept = Realm::read(&Realm::of(&before).written()).unwrap();
+        let stored = Realm::parse(&Realm::from_config(&before).to_stored()).unwrap();
         let now = json!({"region": "east", "project": "p", "token": "b"});
-        assert_ne!(kept, Realm::of(&now));
+        assert_ne!(stored, Realm::from_config(&now));
         assert_eq!(
-            *kept.lead_here(&now),
+            *stored.apply_to(&now),
             json!({"region": "west", "token": "b"})
         );
-        assert!(matches!(kept.lead_here(&before), Cow::Borrowed(_)));
-        assert_eq!(Realm::of(&json!(null)), Realm::of(&json!({"region": null})));
-        assert!(Realm::read("").is_none());
+        assert!(matches!(stored.apply_to(&before), Cow::Borrowed(_)));
+        assert_eq!(
+            Realm::from_config(&json!(null)),
+            Realm::from_config(&json!({"region": null}))
+        );
+        assert!(Realm::parse("").is_none());
     }
 }

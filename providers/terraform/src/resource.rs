@@ -1,12 +1,12 @@
-//! One resource with its provider: what it is to be, planned by the provider, and carried out.
+//! Plans and applies changes to a single resource through its provider plugin.
 //!
-//! Whether anything differs is always for the provider's own plan to say: a state is full of values that it has put in or written
-//! otherwise.
+//! Only the provider's plan decides whether an object differs from its configuration, because a
+//! state contains many values that the provider has added or normalized.
 
 use std::sync::Arc;
 
 use anneal_provider::{
-    Applied, CallContext, Failure, FailureClass, Found, Made, Observed, PlannedAction,
+    Applied, CallContext, Failure, FailureClass, Found, ObjectState, Observed, PlannedAction,
     PropertyDifference, PropertyPath, Values, hosted_id, shown_id,
 };
 use bytes::Bytes;
@@ -14,12 +14,14 @@ use prost::Message as _;
 use serde_json::Value as Json;
 
 use crate::call_error::CallError;
-use crate::kept::{Kept, ReplaceGuard};
-use crate::plan::{differences, normalised, plan_faults, proposed, replacing, storable};
+use crate::diagnostics::{
+    apply_failure, call_failure, error_summary, format_problems, provider_failure,
+};
+use crate::plan::{differences, normalised, plan_faults, proposed, replacement_paths, storable};
 use crate::realm::Realm;
-use crate::said::{complained, complaint, lost, problems, unanswered};
 use crate::schema::{Block, ID, Schema};
 use crate::session::{Session, Sessions};
+use crate::stored::{ReplaceGuard, StoredObject};
 use crate::typed::configuration;
 use crate::value::{Malformed, Type, Value};
 use crate::wire::{
@@ -36,51 +38,54 @@ mod lost;
 mod result;
 mod retry;
 
-/// Write-only values are given, and never kept. A provider that can't say yet must say so as an error.
-pub(crate) const ABLE: ClientCapabilities = ClientCapabilities {
+/// The capabilities advertised to providers. Write-only attributes are supported and never stored.
+/// Deferral is not supported, so a provider must return an error instead.
+pub(crate) const CLIENT_CAPABILITIES: ClientCapabilities = ClientCapabilities {
     deferral_allowed: false,
     write_only_attributes_allowed: true,
 };
 
-/// A type of a configured provider, and where its calls go.
+/// A resource type bound to a configured provider and to the current call.
 pub(crate) struct Resource<'a> {
     pub(crate) sessions: &'a Sessions,
     pub(crate) session: Arc<Session>,
-    /// As the provider calls it.
+    /// The provider's name for the resource type.
     pub(crate) type_name: &'a str,
     pub(crate) schema: Arc<Schema>,
-    /// The type of its states.
-    pub(crate) of: Type,
-    /// Tells objects apart whose provider gives them the same id.
+    /// The implied type of the resource's state.
+    pub(crate) state_type: Type,
+    /// The instance id, which distinguishes objects that have the same provider-assigned id.
     pub(crate) instance: &'a str,
-    /// The call that this is for; none: a preview.
+    /// The context of the current call, or `None` during a preview.
     pub(crate) ctx: Option<&'a CallContext>,
-    /// Where the provider leads.
+    /// The realm in which the provider operates for this call.
     pub(crate) realm: Realm,
-    /// Its configuration would lead elsewhere by now.
+    /// Whether the current provider configuration targets a realm other than `realm`.
     pub(crate) is_moved: bool,
 }
 
-/// An object as it is known: its state, and the provider's own bytes.
-pub(crate) struct There {
+/// The decoded state of an existing object, with the provider's private data.
+pub(crate) struct ExistingObject {
     pub(crate) state: Value,
     /// The state that the object has if its last update took effect despite failing.
     unconfirmed: Option<Value>,
     guard: Option<ReplaceGuard>,
     private: Bytes,
-    is_half_made: bool,
-    /// The call that made it so, until its answer is known to be safe.
+    is_tainted: bool,
+    /// The idempotency key of the call that produced this state. Empty once the call's response has
+    /// been persisted.
     key: String,
 }
 
-/// What the provider would do.
-pub(crate) struct Planned {
+/// A change that the provider has planned.
+pub(crate) struct ResourcePlan {
     pub(crate) state: Value,
-    /// The same as the provider has said it. What is normalised for comparisons would mean something else to it.
-    said: Option<DynamicValue>,
+    /// The planned state exactly as the provider encoded it. The apply request uses this form,
+    /// because normalisation would change the meaning for the provider.
+    wire_state: Option<DynamicValue>,
     private: Bytes,
-    /// Which properties can only be had by a replacement.
-    pub(crate) because: Vec<PropertyPath>,
+    /// The properties whose changes force a replacement.
+    pub(crate) requires_replace: Vec<PropertyPath>,
     /// The state that the plan starts from; null for a create.
     prior: Value,
     pub(crate) config: Value,
@@ -91,10 +96,10 @@ impl Resource<'_> {
         &self.session.program.name
     }
 
-    /// A call that changes nothing has failed.
-    fn unanswered(&self, error: &CallError) -> Failure {
-        self.sessions.forget(&self.session, error);
-        unanswered(self.provider(), error)
+    /// Converts the error from a read-only call, and drops the session if the connection is broken.
+    fn call_failure(&self, error: &CallError) -> Failure {
+        self.sessions.drop_if_broken(&self.session, error);
+        call_failure(self.provider(), error)
     }
 
     fn malformed(&self, error: &Malformed) -> Failure {
@@ -102,54 +107,61 @@ impl Resource<'_> {
         Failure::nothing_done(FailureClass::Permanent, message)
     }
 
-    fn refused(&self, why: &str) -> Failure {
-        Failure::refused(format!("{}: {why}", self.provider()))
+    fn refused(&self, reason: &str) -> Failure {
+        Failure::refused(format!("{}: {reason}", self.provider()))
     }
 
     fn wire(&self, value: &Value) -> Result<Option<DynamicValue>, Failure> {
-        let value = value.to_wire(&self.of);
+        let value = value.to_wire(&self.state_type);
         value.map(Some).map_err(|error| self.malformed(&error))
     }
 
     fn read_wire(&self, value: Option<&DynamicValue>) -> Result<Value, Failure> {
-        let value = Value::from_wire(value, &self.of).map_err(|error| self.malformed(&error))?;
+        let value =
+            Value::from_wire(value, &self.state_type).map_err(|error| self.malformed(&error))?;
         Ok(normalised(&self.schema.block, &value))
     }
 
-    /// What a template says, as the provider takes it.
+    /// Converts template properties into the provider's configuration value.
     pub(crate) fn config(
         &self,
         properties: &Values,
         unknown: &[PropertyPath],
     ) -> Result<Value, Failure> {
         configuration(&self.schema.block, properties, unknown)
-            .map_err(|found| Failure::refused(problems(&found)))
+            .map_err(|found| Failure::refused(format_problems(&found)))
     }
 
-    /// A stored object, upgraded to the provider's current schema.
-    pub(crate) async fn there(&self, kept: &Kept) -> Result<There, Failure> {
+    /// Decodes a stored object and upgrades the state to the provider's current schema.
+    pub(crate) async fn load_stored(
+        &self,
+        stored: &StoredObject,
+    ) -> Result<ExistingObject, Failure> {
         // An older provider silently drops or misreads attributes, and would plan from the result.
-        if kept.schema_version > self.schema.version {
+        if stored.schema_version > self.schema.version {
             return Err(self.refused(&format!(
                 "the state of this {} was written by a newer provider version (schema version {}; \
                  this provider supports up to {}). Select the newer version in `providers`",
-                self.type_name, kept.schema_version, self.schema.version
+                self.type_name, stored.schema_version, self.schema.version
             )));
         }
-        let state = self.upgrade(kept.schema_version, &kept.state).await?;
-        let unconfirmed = match kept.unconfirmed.is_empty() {
+        let state = self.upgrade(stored.schema_version, &stored.state).await?;
+        let unconfirmed = match stored.unconfirmed.is_empty() {
             true => None,
-            false => Some(self.upgrade(kept.schema_version, &kept.unconfirmed).await?),
+            false => Some(
+                self.upgrade(stored.schema_version, &stored.unconfirmed)
+                    .await?,
+            ),
         };
-        if !kept.key.is_empty() {
-            self.session.taken(&kept.key).await;
+        if !stored.key.is_empty() {
+            self.session.acknowledge(&stored.key).await;
         }
-        Ok(There {
+        Ok(ExistingObject {
             state,
             unconfirmed,
-            guard: kept.guard.clone(),
-            private: kept.private.clone(),
-            is_half_made: kept.is_half_made,
+            guard: stored.guard.clone(),
+            private: stored.private.clone(),
+            is_tainted: stored.is_tainted,
             key: String::new(),
         })
     }
@@ -163,12 +175,14 @@ impl Resource<'_> {
                 ..RawState::default()
             }),
         };
-        let answer = self.session.client.upgrade_state(&request).await;
-        let answer = answer.map_err(|error| self.unanswered(&error))?;
-        if let Some(complaint) = complaint(&answer.diagnostics) {
-            return Err(self.refused(&format!("cannot upgrade the stored state: {complaint}")));
+        let response = self.session.client.upgrade_state(&request).await;
+        let response = response.map_err(|error| self.call_failure(&error))?;
+        if let Some(provider_error) = error_summary(&response.diagnostics) {
+            return Err(self.refused(&format!(
+                "cannot upgrade the stored state: {provider_error}"
+            )));
         }
-        let upgraded = self.read_wire(answer.upgraded_state.as_ref())?;
+        let upgraded = self.read_wire(response.upgraded_state.as_ref())?;
         // Refreshing a null state would report the object as gone.
         if upgraded.is_null() && state != "null" {
             return Err(self.refused("cannot upgrade the stored state: the provider returned none"));
@@ -176,48 +190,53 @@ impl Resource<'_> {
         Ok(upgraded)
     }
 
-    /// Reads the object `known`, starting from `state`. `None`: the object is gone.
-    async fn read(&self, known: &There, state: &Value) -> Result<Option<There>, Failure> {
+    /// Reads the object `known`, starting from `state`. Returns `None` if the object no longer
+    /// exists.
+    async fn read(
+        &self,
+        known: &ExistingObject,
+        state: &Value,
+    ) -> Result<Option<ExistingObject>, Failure> {
         let request = ReadResourceRequest {
             type_name: self.type_name.to_owned(),
             current_state: self.wire(state)?,
             private: known.private.clone(),
-            client_capabilities: Some(ABLE),
+            client_capabilities: Some(CLIENT_CAPABILITIES),
             current_identity: None,
         };
-        let answer = self.session.client.read(&request).await;
-        let answer = answer.map_err(|error| self.unanswered(&error))?;
-        if let Some(complaint) = complaint(&answer.diagnostics) {
-            return Err(complained(self.provider(), &complaint));
+        let response = self.session.client.read(&request).await;
+        let response = response.map_err(|error| self.call_failure(&error))?;
+        if let Some(provider_error) = error_summary(&response.diagnostics) {
+            return Err(provider_failure(self.provider(), &provider_error));
         }
-        if answer.deferred.is_some() {
-            return Err(complained(
+        if response.deferred.is_some() {
+            return Err(provider_failure(
                 self.provider(),
                 "the provider deferred the refresh",
             ));
         }
-        let state = self.read_wire(answer.new_state.as_ref())?;
-        Ok((!state.is_null()).then(|| There {
+        let state = self.read_wire(response.new_state.as_ref())?;
+        Ok((!state.is_null()).then(|| ExistingObject {
             state,
             unconfirmed: None,
             guard: known.guard.clone(),
-            private: answer.private,
-            is_half_made: known.is_half_made,
+            private: response.private,
+            is_tainted: known.is_tainted,
             key: known.key.clone(),
         }))
     }
 
-    /// Has the provider say what is wrong with a configuration that is known.
+    /// Asks the provider to validate a fully known configuration.
     async fn validate(&self, config: &Value) -> Result<(), Failure> {
         let request = ValidateConfigRequest {
             type_name: self.type_name.to_owned(),
             config: self.wire(config)?,
-            client_capabilities: Some(ABLE),
+            client_capabilities: Some(CLIENT_CAPABILITIES),
         };
-        let answer = self.session.client.validate_resource(&request).await;
-        let answer = answer.map_err(|error| self.unanswered(&error))?;
-        match complaint(&answer.diagnostics) {
-            Some(complaint) => Err(self.refused(&complaint)),
+        let response = self.session.client.validate_resource(&request).await;
+        let response = response.map_err(|error| self.call_failure(&error))?;
+        match error_summary(&response.diagnostics) {
+            Some(provider_error) => Err(self.refused(&provider_error)),
             None => Ok(()),
         }
     }
@@ -228,7 +247,7 @@ impl Resource<'_> {
         prior: &Value,
         private: &[u8],
         config: Value,
-    ) -> Result<Planned, Failure> {
+    ) -> Result<ResourcePlan, Failure> {
         let proposed = proposed(&self.schema.block, prior, &config);
         let request = PlanResourceChangeRequest {
             type_name: self.type_name.to_owned(),
@@ -236,55 +255,64 @@ impl Resource<'_> {
             proposed_new_state: self.wire(&proposed)?,
             config: self.wire(&config)?,
             prior_private: Bytes::copy_from_slice(private),
-            client_capabilities: Some(ABLE),
+            client_capabilities: Some(CLIENT_CAPABILITIES),
             prior_identity: None,
         };
-        let answer = self.session.client.plan(&request).await;
-        let answer = answer.map_err(|error| self.unanswered(&error))?;
-        if let Some(complaint) = complaint(&answer.diagnostics) {
-            return Err(complained(self.provider(), &complaint));
+        let response = self.session.client.plan(&request).await;
+        let response = response.map_err(|error| self.call_failure(&error))?;
+        if let Some(provider_error) = error_summary(&response.diagnostics) {
+            return Err(provider_failure(self.provider(), &provider_error));
         }
-        let state = self.read_wire(answer.planned_state.as_ref())?;
+        let state = self.read_wire(response.planned_state.as_ref())?;
         // Applying a null state deletes the object, so the legacy SDK's tolerance does not cover it.
-        if state.is_null() || answer.deferred.is_some() {
+        if state.is_null() || response.deferred.is_some() {
             return Err(self.refused("the provider returned no plan"));
         }
         let faults = plan_faults(&self.schema.block, prior, &config, &state);
-        if let (false, Some(fault)) = (answer.legacy_type_system, faults.first()) {
-            return Err(self.refused(&format!("it has planned what was not asked for: {fault}")));
+        if let (false, Some(fault)) = (response.legacy_type_system, faults.first()) {
+            return Err(self.refused(&format!("the provider produced an invalid plan: {fault}")));
         }
         let because = match prior.is_null() {
             true => Vec::new(),
-            false => replacing(&self.schema.block, prior, &state, &answer.requires_replace),
+            false => replacement_paths(
+                &self.schema.block,
+                prior,
+                &state,
+                &response.requires_replace,
+            ),
         };
-        Ok(Planned {
+        Ok(ResourcePlan {
             state,
-            said: answer.planned_state,
-            private: answer.planned_private,
-            because,
+            wire_state: response.planned_state,
+            private: response.planned_private,
+            requires_replace: because,
             prior: prior.clone(),
             config,
         })
     }
 
-    /// What a preview shows of a plan.
-    pub(crate) fn preview(&self, there: Option<&There>, planned: &Planned) -> PlannedAction {
-        let Some(there) = there else {
+    /// Classifies a plan as a create, update, replacement or no-op.
+    pub(crate) fn preview(
+        &self,
+        object: Option<&ExistingObject>,
+        planned: &ResourcePlan,
+    ) -> PlannedAction {
+        let Some(object) = object else {
             return PlannedAction::Create;
         };
         if self.is_moved {
             return PlannedAction::Replace {
-                because: vec![led()],
+                because: vec![realm_path()],
             };
         }
-        if there.is_half_made {
+        if object.is_tainted {
             return PlannedAction::Replace {
                 because: Vec::new(),
             };
         }
-        if !planned.because.is_empty() {
+        if !planned.requires_replace.is_empty() {
             return PlannedAction::Replace {
-                because: planned.because.clone(),
+                because: planned.requires_replace.clone(),
             };
         }
         let changed = differences(&self.schema.block, &planned.prior, &planned.state);
@@ -296,8 +324,9 @@ impl Resource<'_> {
         }
     }
 
-    /// What a plan knows already of the attributes, for whatever refers to them.
-    pub(crate) fn known(&self, planned: &Planned) -> Values {
+    /// Returns the planned attributes that are already known and not secret, for previewing
+    /// dependents.
+    pub(crate) fn known_attributes(&self, planned: &ResourcePlan) -> Values {
         let Value::Map(attributes) = &planned.state else {
             return Values::new();
         };
@@ -314,30 +343,30 @@ impl Resource<'_> {
         let config = self.config(properties, &[])?;
         self.validate(&config).await?;
         let planned = self.plan(None, config).await?;
-        let answer = self.apply(key, &planned).await?;
-        self.apply_result(key, None, &planned, &answer)
+        let response = self.apply(key, &planned).await?;
+        self.apply_result(key, None, &planned, &response)
             .map(Applied::Done)
     }
 
     pub(crate) async fn update(
         &self,
         key: &str,
-        known: There,
+        known: ExistingObject,
         properties: &Values,
     ) -> Result<Applied, Failure> {
         let config = self.config(properties, &[])?;
         self.validate(&config).await?;
         // A refresh from an inconsistent state may miss the object, which would then be leaked.
-        if known.is_half_made {
+        if known.is_tainted {
             self.check_replaceable(&known, &config)?;
         }
-        let Some(mut there) = self.refresh_owned(&known).await? else {
+        let Some(mut object) = self.refresh_owned(&known).await? else {
             return Ok(Applied::Gone);
         };
-        let planned = self.plan(Some(&there), config).await?;
-        match self.preview(Some(&there), &planned) {
+        let planned = self.plan(Some(&object), config).await?;
+        match self.preview(Some(&object), &planned) {
             PlannedAction::Replace { because } => {
-                self.check_replaceable(&there, &planned.config)?;
+                self.check_replaceable(&object, &planned.config)?;
                 // The old object may be deleted first, so its successor must be plannable.
                 if !self.is_moved {
                     self.plan(None, planned.config).await?;
@@ -345,153 +374,161 @@ impl Resource<'_> {
                 Ok(Applied::NeedsReplace { because })
             }
             PlannedAction::Nothing => {
-                (there.unconfirmed, there.guard) = (None, None);
-                Ok(Applied::Done(self.known_as(&there)?))
+                (object.unconfirmed, object.guard) = (None, None);
+                Ok(Applied::Done(self.to_object(&object)?))
             }
             PlannedAction::Create | PlannedAction::Update { .. } => {
-                let answer = self.apply(key, &planned).await?;
-                self.apply_result(key, Some(&there), &planned, &answer)
+                let response = self.apply(key, &planned).await?;
+                self.apply_result(key, Some(&object), &planned, &response)
                     .map(Applied::Done)
             }
         }
     }
 
-    /// An object as it was kept; where a person has said that it is there, as it is found by its id. None: nothing has that.
-    pub(crate) async fn known_by(
+    /// Loads an object from its stored record. Without a record, as after a manual `resolve`,
+    /// imports the object by id, and returns `None` if no object has that id.
+    pub(crate) async fn load_or_import(
         &self,
-        kept: Option<&Kept>,
+        stored: Option<&StoredObject>,
         physical_id: Option<&str>,
-    ) -> Result<Option<There>, Failure> {
-        match (kept, physical_id.map(shown_id)) {
-            (Some(kept), _) => self.there(kept).await.map(Some),
+    ) -> Result<Option<ExistingObject>, Failure> {
+        match (stored, physical_id.map(shown_id)) {
+            (Some(stored), _) => self.load_stored(stored).await.map(Some),
             (None, Some(id)) => self.find(id, None).await,
             (None, None) => Err(Failure::cannot_tell(
-                "nothing was kept of it by which its provider could find it",
+                "the object has no stored state or id, so the provider cannot locate it",
             )),
         }
     }
 
-    pub(crate) async fn delete(&self, key: &str, there: &There) -> Result<Applied, Failure> {
+    pub(crate) async fn delete(
+        &self,
+        key: &str,
+        object: &ExistingObject,
+    ) -> Result<Applied, Failure> {
         // An object that cannot be read may still be deletable, so a failed refresh is ignored.
-        let refreshed = match there.unconfirmed.is_some() || there.account().is_some() {
-            true => self.look(there).await.ok().flatten(),
+        let refreshed = match object.unconfirmed.is_some() || object.account().is_some() {
+            true => self.refresh(object).await.ok().flatten(),
             false => None,
         };
-        self.check_account(there, refreshed.as_ref())?;
+        self.check_account(object, refreshed.as_ref())?;
         // A failed update may have changed an attribute that the provider finds the object by.
-        let refreshed = refreshed.filter(|_| there.unconfirmed.is_some());
-        let there = refreshed.as_ref().unwrap_or(there);
-        let mut private = there.private.clone();
+        let refreshed = refreshed.filter(|_| object.unconfirmed.is_some());
+        let object = refreshed.as_ref().unwrap_or(object);
+        let mut private = object.private.clone();
         if self.session.program.plans_deletions {
             let request = PlanResourceChangeRequest {
                 type_name: self.type_name.to_owned(),
-                prior_state: self.wire(&there.state)?,
+                prior_state: self.wire(&object.state)?,
                 proposed_new_state: self.wire(&Value::Null)?,
                 config: self.wire(&Value::Null)?,
                 prior_private: private,
-                client_capabilities: Some(ABLE),
+                client_capabilities: Some(CLIENT_CAPABILITIES),
                 prior_identity: None,
             };
-            let answer = self.session.client.plan(&request).await;
-            let answer = answer.map_err(|error| self.unanswered(&error))?;
-            if let Some(complaint) = complaint(&answer.diagnostics) {
-                return Err(complained(self.provider(), &complaint));
+            let response = self.session.client.plan(&request).await;
+            let response = response.map_err(|error| self.call_failure(&error))?;
+            if let Some(provider_error) = error_summary(&response.diagnostics) {
+                return Err(provider_failure(self.provider(), &provider_error));
             }
-            private = answer.planned_private;
+            private = response.planned_private;
         }
-        let planned = Planned {
+        let planned = ResourcePlan {
             state: Value::Null,
-            said: self.wire(&Value::Null)?,
+            wire_state: self.wire(&Value::Null)?,
             private,
-            because: Vec::new(),
-            prior: there.state.clone(),
+            requires_replace: Vec::new(),
+            prior: object.state.clone(),
             config: Value::Null,
         };
         self.check_deleted(&self.apply(key, &planned).await?)?;
         // The stored response can be dropped: if the report is lost, repeating the delete is safe.
-        self.session.taken(key).await;
+        self.session.acknowledge(key).await;
         Ok(Applied::Deleted)
     }
 
     async fn apply(
         &self,
         key: &str,
-        planned: &Planned,
+        planned: &ResourcePlan,
     ) -> Result<ApplyResourceChangeResponse, Failure> {
         let request = ApplyResourceChangeRequest {
             type_name: self.type_name.to_owned(),
             prior_state: self.wire(&planned.prior)?,
-            planned_state: planned.said.clone(),
+            planned_state: planned.wire_state.clone(),
             config: self.wire(&planned.config)?,
             planned_private: planned.private.clone(),
             planned_identity: None,
         };
-        // An earlier attempt with this key has been looked at, or has failed: what it came to is known.
-        let _ = self.session.client.taken(key).await;
+        // Any earlier attempt with this key has been probed or has failed, so discard its response
+        // to free the key.
+        let _ = self.session.client.acknowledge(key).await;
         if self.ctx.is_some_and(|ctx| !ctx.may_act()) {
-            let message = "the engine's time for it was over before it began";
+            let message = "the action was cancelled, timed out or lost its lease before the provider was called";
             return Err(Failure::nothing_done(FailureClass::Aborted, message));
         }
-        let realm = self.realm.written();
-        let answer = self.session.client.apply_in(&realm, key, &request).await;
-        answer.map_err(|error| {
-            self.sessions.forget(&self.session, &error);
-            lost(self.provider(), &error)
+        let realm = self.realm.to_stored();
+        let response = self.session.client.apply_in(&realm, key, &request).await;
+        response.map_err(|error| {
+            self.sessions.drop_if_broken(&self.session, &error);
+            apply_failure(self.provider(), &error)
         })
     }
 
-    /// An object as the engine keeps it.
-    pub(crate) fn known_as(&self, there: &There) -> Result<Made, Failure> {
-        let state = storable(&self.schema.block, &there.state);
-        let written = state.to_state(&self.of);
-        let unconfirmed = there.unconfirmed.as_ref();
-        let unconfirmed = unconfirmed.map(|it| storable(&self.schema.block, it).to_state(&self.of));
+    /// Converts an object into the form that the engine stores.
+    pub(crate) fn to_object(&self, object: &ExistingObject) -> Result<ObjectState, Failure> {
+        let state = storable(&self.schema.block, &object.state);
+        let written = state.to_state(&self.state_type);
+        let unconfirmed = object.unconfirmed.as_ref();
+        let unconfirmed =
+            unconfirmed.map(|it| storable(&self.schema.block, it).to_state(&self.state_type));
         let unconfirmed = unconfirmed.transpose();
         let unconfirmed = unconfirmed.map_err(|error| self.malformed(&error))?;
-        let kept = Kept {
+        let stored = StoredObject {
             schema_version: self.schema.version,
             state: written.map_err(|error| self.malformed(&error))?,
-            private: there.private.clone(),
-            is_half_made: there.is_half_made,
-            key: there.key.clone(),
-            realm: self.realm.written(),
+            private: object.private.clone(),
+            is_tainted: object.is_tainted,
+            key: object.key.clone(),
+            realm: self.realm.to_stored(),
             unconfirmed: unconfirmed.unwrap_or_default(),
-            guard: there.guard.clone(),
+            guard: object.guard.clone(),
         };
         let attributes = match state.to_json() {
             Json::Object(attributes) => attributes,
             _ => Values::new(),
         };
         let id = attributes.get(ID).and_then(Json::as_str).map(str::to_owned);
-        Ok(Made {
+        Ok(ObjectState {
             physical_id: hosted_id(id.as_deref().unwrap_or_default(), self.instance),
             reference_id: id,
             attributes,
             secret_attributes: secret_attributes(&self.schema.block),
-            private: kept.encode_to_vec().into(),
+            private: stored.encode_to_vec().into(),
         })
     }
 
-    /// What is there, compared with what these properties ask for; without them, with what was known of it.
+    /// Reports an object and its differences from `properties`. Without `properties`, only a change
+    /// of realm counts as a difference.
     pub(crate) async fn observe(
         &self,
-        mut there: There,
+        mut object: ExistingObject,
         properties: Option<&Values>,
     ) -> Result<Observed, Failure> {
         let mut found = Vec::new();
         if self.is_moved {
-            // It may be secret where that is.
+            // The realm may be secret, so redact both values.
             let secret = || Json::from("******");
             found.push(PropertyDifference {
-                path: led(),
+                path: realm_path(),
                 desired: secret(),
                 found: secret(),
             });
         }
         // A tainted object must be recorded even if the provider cannot plan from its state.
-        if let Some(properties) = properties.filter(|_| !there.is_half_made) {
+        if let Some(properties) = properties.filter(|_| !object.is_tainted) {
             let config = self.config(properties, &[])?;
-            let planned = self.plan(Some(&there), config).await?;
+            let planned = self.plan(Some(&object), config).await?;
             let block = &self.schema.block;
             for (path, found_value, desired) in differences(block, &planned.prior, &planned.state) {
                 let is_secret = block.is_secret(&path);
@@ -506,24 +543,24 @@ impl Resource<'_> {
                 });
             }
             if found.is_empty() {
-                (there.unconfirmed, there.guard) = (None, None);
+                (object.unconfirmed, object.guard) = (None, None);
             }
         }
-        let made = self.known_as(&there)?;
+        let reported = self.to_object(&object)?;
         Ok(Observed::Present(Box::new(Found {
-            made,
-            as_aimed: found.is_empty() && !there.is_half_made,
+            made: reported,
+            as_aimed: found.is_empty() && !object.is_tainted,
             differences: found,
         })))
     }
 }
 
-/// What is said to differ if a provider leads elsewhere than before.
-fn led() -> PropertyPath {
+/// Returns the property path that is reported as changed when the provider's realm changes.
+fn realm_path() -> PropertyPath {
     PropertyPath::property("provider").name("config")
 }
 
-/// The attributes that have something secret in them.
+/// Returns the names of the top-level attributes and blocks that contain secrets.
 pub(crate) fn secret_attributes(block: &Block) -> Vec<String> {
     let attributes = block.attributes.iter();
     let attributes = attributes.filter(|(_, attribute)| attribute.has_secrets());

@@ -1,6 +1,7 @@
-//! What a provider says of its configuration and of each type, whatever version of the protocol it speaks.
+//! Provider, resource and data source schemas, independent of the protocol version.
 //!
-//! A schema is read with `try_from` from the message of either version. Knows nothing about templates.
+//! Use `try_from` to convert the wire message of either version. This module does not depend on
+//! templates.
 
 #[cfg(test)]
 pub(crate) mod examples;
@@ -15,94 +16,95 @@ use crate::value::Type;
 pub use crate::wire::Nesting;
 pub(crate) use members::Members;
 
-/// The schema of one resource type, data source, or configuration.
+/// The schema of a resource type, data source or provider configuration.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Schema {
-    /// Grows when a stored state has to be converted.
+    /// The schema version, which the provider increases when stored states need an upgrade.
     pub version: i64,
-    /// What it has.
+    /// The top-level attributes and blocks.
     pub block: Block,
 }
 
-/// Attributes, and blocks within.
+/// A set of attributes and nested blocks.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Block {
-    /// By name.
+    /// Attributes by name.
     pub attributes: BTreeMap<String, Attribute>,
-    /// By name.
+    /// Nested block types by name.
     pub blocks: BTreeMap<String, NestedBlock>,
-    /// For people.
+    /// The user-facing description.
     pub description: String,
 }
 
-/// One value.
+/// The schema of an attribute.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Attribute {
-    /// What it is.
+    /// The attribute's type or nested attributes.
     pub kind: AttributeKind,
-    /// For people.
+    /// The user-facing description.
     pub description: String,
-    /// A configuration must have it.
+    /// Whether the configuration must set the attribute.
     pub required: bool,
-    /// A configuration may have it.
+    /// Whether the configuration may set the attribute.
     pub optional: bool,
-    /// The provider may give it a value.
+    /// Whether the provider may supply a value.
     pub computed: bool,
-    /// Nobody should see it.
+    /// Whether the value must be redacted in output.
     pub sensitive: bool,
-    /// It stands in configurations only, and in no state.
+    /// Whether the value appears only in the configuration and is never stored in the state.
     pub write_only: bool,
 }
 
 impl Attribute {
-    /// Only the provider gives it a value.
+    /// Returns `true` if only the provider can set the attribute.
     pub fn is_read_only(&self) -> bool {
         self.computed && !self.optional && !self.required
     }
 }
 
-/// What an attribute is.
+/// The shape of an attribute's value.
 #[derive(Clone, Debug, PartialEq)]
 pub enum AttributeKind {
-    /// A value of a type.
+    /// A plain value of the given type.
     Value(Type),
-    /// Attributes of its own, which may be null or unknown as a whole.
+    /// Objects with their own attribute schemas. Unlike a nested block, the whole value may be null
+    /// or unknown.
     Nested {
-        /// One, or many.
+        /// Whether the value is a single object or a list, set or map of objects.
         nesting: Nesting,
-        /// By name.
+        /// The nested attributes by name.
         attributes: BTreeMap<String, Attribute>,
     },
 }
 
-/// Blocks of one name.
+/// The schema of a nested block type.
 #[derive(Clone, Debug, PartialEq)]
 pub struct NestedBlock {
-    /// One, or many.
+    /// Whether the value is a single block or a list, set or map of blocks.
     pub nesting: Nesting,
-    /// What each has.
+    /// The schema of each block.
     pub block: Block,
-    /// At least so many.
+    /// Minimum number of blocks.
     pub min_items: u64,
-    /// At most so many; 0: any number.
+    /// Maximum number of blocks, or 0 for no limit.
     pub max_items: u64,
 }
 
-/// All that a provider has.
+/// All schemas of a provider.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ProviderSchema {
-    /// Its configuration.
+    /// The schema of the provider configuration.
     pub config: Schema,
-    /// Resource types, by name.
+    /// Resource type schemas by name.
     pub resources: BTreeMap<String, Schema>,
-    /// Data sources, by name.
+    /// Data source schemas by name.
     pub data_sources: BTreeMap<String, Schema>,
-    /// It wants to be asked about deletions too.
+    /// Whether the provider expects a plan request before each deletion.
     pub plans_deletions: bool,
 }
 
 #[cfg(test)]
 mod tests;
 
-/// The attribute that names an object, in nearly all types.
+/// The attribute that holds an object's id in almost all resource types.
 pub(crate) const ID: &str = "id";

@@ -1,4 +1,5 @@
-//! A configured provider: what all calls for the resources of one configuration go to.
+//! Caches connections to configured providers. All resources with the same provider configuration
+//! share a session.
 
 use std::collections::{HashMap, HashSet};
 use std::path::Path;
@@ -7,86 +8,94 @@ use std::sync::{Arc, Mutex, Once, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
 use anneal_provider::{
-    CallContext, Companion, Failure, FailureClass, Lenders, Seals, Values, default_host_dir,
+    CallContext, Companion, Failure, FailureClass, PluginPeers, Seals, Values, default_host_dir,
 };
 use serde_json::Value as Json;
 use tokio::sync::OnceCell;
 
 use crate::call_error::CallError;
 use crate::client::Client;
+use crate::diagnostics::{call_failure, error_summary, format_problems};
 use crate::digest::digest;
 use crate::host::Host;
-use crate::install::{Chosen, Error, Places};
-use crate::program::{NOT_CONFIGURED, Program};
-use crate::said::{complaint, problems, unanswered};
+use crate::install::{Error, ProviderSources, SelectedProvider};
+use crate::installed::{InstalledPlugin, NOT_CONFIGURED};
 use crate::typed::configuration;
 use crate::wire::ConfigureRequest;
 
-/// The key under which the template language puts the program that was chosen.
+/// The configuration key under which the template compiler stores the selected provider.
 pub(crate) const PROGRAM: &str = "$program";
-/// Providers ask for the version of Terraform, and some refuse old ones. They get that of the newest whose calls are all known here.
+/// The Terraform version reported to providers, some of which reject old versions. This is the
+/// newest version whose calls Anneal fully supports.
 const TERRAFORM_VERSION: &str = "1.11.0";
 
-/// Keys that are remembered at a time: some MiB. Whatever is forgotten is only said again.
-const MOST_TAKEN: usize = 50_000;
+/// Maximum number of cached acknowledged keys, a few MiB in total. An evicted key is simply
+/// acknowledged again.
+const ACKNOWLEDGED_MAX: usize = 50_000;
 
-/// Resources are looked at every few minutes; a start of the largest providers takes seconds.
-const UNUSED_FOR: Duration = Duration::from_secs(10 * 60);
+/// Idle time after which a session is closed. Longer than the refresh interval, because restarting
+/// the largest providers takes seconds.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
-/// A provider that has its configuration.
+/// A connection to a configured provider.
 pub(crate) struct Session {
-    pub(crate) program: Arc<Program>,
+    pub(crate) program: Arc<InstalledPlugin>,
     pub(crate) client: Client,
-    /// Keys of calls whose answers are known to be safe.
-    taken: Mutex<HashSet<String>>,
-    /// Since somebody last asked.
+    /// Idempotency keys that have already been acknowledged.
+    acknowledge: Mutex<HashSet<String>>,
+    /// Whether the session has been used since the last idle check.
     is_used: AtomicBool,
 }
 
 impl Session {
-    /// The answer to the call with this key is in the log by now, so that it need not be kept beside the provider any more.
-    pub(crate) async fn taken(&self, key: &str) {
-        let told = {
-            let mut taken = self.taken.lock().unwrap_or_else(PoisonError::into_inner);
-            if taken.len() >= MOST_TAKEN {
+    /// Notifies the supervisor that the result of the call for `key` is in the Raft log, so that
+    /// the stored response can be discarded.
+    pub(crate) async fn acknowledge(&self, key: &str) {
+        let is_acknowledged = {
+            let mut taken = self
+                .acknowledge
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner);
+            if taken.len() >= ACKNOWLEDGED_MAX {
                 taken.clear();
             }
             !taken.insert(key.to_owned())
         };
-        if !told && let Err(error) = self.client.taken(key).await {
-            // It is said again by the next engine.
-            tracing::debug!(key, %error, "an answer is kept longer than it has to be");
+        if !is_acknowledged && let Err(error) = self.client.acknowledge(key).await {
+            // The next engine to load the object repeats the acknowledgement.
+            tracing::debug!(key, %error, "failed to acknowledge a stored provider response");
         }
     }
 }
 
-/// All that this engine uses.
+/// The plugins and sessions that this engine uses.
 pub(crate) struct Sessions {
     companion: Companion,
     warn: fn(&str),
     /// The settings are read again for every submission; their warning is reported once.
     warned: Once,
-    /// The other machines of the cluster.
-    lenders: OnceLock<Arc<dyn Lenders>>,
-    programs: Known<Program>,
-    sessions: Arc<Known<Session>>,
+    /// The other cluster members, from which missing plugins are downloaded.
+    lenders: OnceLock<Arc<dyn PluginPeers>>,
+    programs: LazyMap<InstalledPlugin>,
+    sessions: Arc<LazyMap<Session>>,
 }
 
-/// What was made once, by name.
-type Known<T> = Mutex<HashMap<String, Arc<OnceCell<Arc<T>>>>>;
+/// A map of values that are initialized lazily, once per key.
+type LazyMap<T> = Mutex<HashMap<String, Arc<OnceCell<Arc<T>>>>>;
 
-/// From where a call is made.
+/// The host directory and encryption keys for a call.
 #[derive(Clone)]
-pub(crate) struct Place {
+pub(crate) struct CallEnvironment {
     host_dir: Arc<Path>,
     seals: Seals,
-    /// Previews have connections of their own: they can open no answer that is sealed.
+    /// Previews use separate sessions, because they lack the keys to decrypt stored responses.
     is_preview: bool,
 }
 
-impl Place {
-    /// Where no call of an engine says it: nothing is made then.
-    pub(crate) fn of_preview() -> Self {
+impl CallEnvironment {
+    /// Returns the environment for previews and validation, which have no call context and apply no
+    /// changes.
+    pub(crate) fn for_preview() -> Self {
         Self {
             host_dir: Arc::from(default_host_dir()),
             seals: Seals::default(),
@@ -94,7 +103,7 @@ impl Place {
         }
     }
 
-    pub(crate) fn of(ctx: &CallContext) -> Self {
+    pub(crate) fn for_call(ctx: &CallContext) -> Self {
         Self {
             host_dir: Arc::clone(&ctx.host_dir),
             seals: ctx.seals.clone(),
@@ -115,53 +124,59 @@ impl Sessions {
         }
     }
 
-    fn host(&self, place: &Place) -> Host {
+    fn host(&self, place: &CallEnvironment) -> Host {
         let dir = Arc::clone(&place.host_dir);
         Host::new(self.companion.clone(), dir, place.seals.clone())
     }
 
-    /// Asks these for programs that are not here.
-    pub(crate) fn borrow_from(&self, lenders: Arc<dyn Lenders>) {
-        // A process that is several members has their programs in one place.
+    /// Sets the members from which missing plugins are downloaded.
+    pub(crate) fn borrow_from(&self, lenders: Arc<dyn PluginPeers>) {
+        // Members in the same process share a plugin directory, so the first value is sufficient.
         let _ = self.lenders.set(lenders);
     }
 
-    /// Where providers are looked for.
-    pub(crate) fn places(&self, host_dir: &Path) -> Result<Places, Error> {
-        let places = Places::of_this_host(host_dir)?;
+    /// Loads the sources in which providers are searched.
+    pub(crate) fn places(&self, host_dir: &Path) -> Result<ProviderSources, Error> {
+        let places = ProviderSources::of_this_host(host_dir)?;
         if let Some(warning) = places.warning() {
             self.warned.call_once(|| (self.warn)(warning));
         }
-        Ok(places.and_others(self.lenders.get().cloned()))
+        Ok(places.with_peers(self.lenders.get().cloned()))
     }
 
-    /// A chosen provider, found once.
+    /// Returns the selected plugin, locating the executable on first use.
     pub(crate) async fn program(
         &self,
-        place: &Place,
-        chosen: &Chosen,
-    ) -> Result<Arc<Program>, Failure> {
-        let known = cell(&self.programs, &chosen.sha256);
-        let found = known
+        place: &CallEnvironment,
+        chosen: &SelectedProvider,
+    ) -> Result<Arc<InstalledPlugin>, Failure> {
+        let entry = cell(&self.programs, &chosen.sha256);
+        let found = entry
             .get_or_try_init(|| async {
-                let waits = |error: Error| {
+                let transient = |error: Error| {
                     Failure::nothing_done(FailureClass::Transient, error.to_string())
                 };
-                let places = self.places(&place.host_dir).map_err(waits)?;
+                let places = self.places(&place.host_dir).map_err(transient)?;
                 let host = self.host(place);
-                let program = Program::of(&host, &place.host_dir, &places, chosen).await?;
+                let program =
+                    InstalledPlugin::load(&host, &place.host_dir, &places, chosen).await?;
                 Ok::<_, Failure>(Arc::new(program))
             })
             .await;
         found.cloned()
     }
 
-    /// The provider that a configuration names, with that configuration.
-    pub(crate) async fn of(&self, place: &Place, config: &Json) -> Result<Arc<Session>, Failure> {
-        let chosen = chosen(config)?;
+    /// Returns the session for a provider configuration, connecting and configuring the plugin on
+    /// first use.
+    pub(crate) async fn get_or_connect(
+        &self,
+        place: &CallEnvironment,
+        config: &Json,
+    ) -> Result<Arc<Session>, Failure> {
+        let chosen = selected_provider(config)?;
         let program = self.program(place, &chosen).await?;
-        let said = without_program(config);
-        let text = Json::Object(said.clone()).to_string();
+        let settings = without_program(config);
+        let text = Json::Object(settings.clone()).to_string();
         let digest = digest([text.as_bytes()]);
         let key = format!(
             "{} {digest} {} {}",
@@ -169,18 +184,21 @@ impl Sessions {
             place.is_preview,
             place.host_dir.display()
         );
-        let known = cell(&self.sessions, &key);
-        let found = known
+        let entry = cell(&self.sessions, &key);
+        let found = entry
             .get_or_try_init(|| async {
                 let client = self.connect(place, &program, &digest).await?;
-                configure(&program, &client, &said).await?;
+                configure(&program, &client, &settings).await?;
                 let session = Arc::new(Session {
                     program,
                     client,
-                    taken: Mutex::default(),
+                    acknowledge: Mutex::default(),
                     is_used: AtomicBool::new(true),
                 });
-                tokio::spawn(let_go(Arc::clone(&self.sessions), Arc::downgrade(&session)));
+                tokio::spawn(expire_when_idle(
+                    Arc::clone(&self.sessions),
+                    Arc::downgrade(&session),
+                ));
                 Ok::<_, Failure>(session)
             })
             .await;
@@ -189,81 +207,89 @@ impl Sessions {
         Ok(found)
     }
 
-    /// A chosen provider without a configuration: it can tell what is wrong with properties.
+    /// Connects to an unconfigured plugin process, which is sufficient for validating properties.
     pub(crate) async fn unconfigured(
         &self,
-        place: &Place,
-        program: &Program,
+        place: &CallEnvironment,
+        program: &InstalledPlugin,
     ) -> Result<Client, Failure> {
         self.connect(place, program, NOT_CONFIGURED).await
     }
 
     async fn connect(
         &self,
-        place: &Place,
-        program: &Program,
+        place: &CallEnvironment,
+        program: &InstalledPlugin,
         digest: &str,
     ) -> Result<Client, Failure> {
         let connected = self.host(place).connect(&program.executable, digest).await;
         connected.map_err(|error| Failure::nothing_done(FailureClass::Transient, error.to_string()))
     }
 
-    /// Forgets a connection that is broken, so that the next call makes another one.
-    pub(crate) fn forget(&self, session: &Arc<Session>, error: &CallError) {
+    /// Drops the session if `error` indicates a broken connection, so that the next call
+    /// reconnects.
+    pub(crate) fn drop_if_broken(&self, session: &Arc<Session>, error: &CallError) {
         if matches!(error, CallError::Gone { .. }) {
             let mut sessions = self.sessions.lock().unwrap_or_else(PoisonError::into_inner);
-            sessions.retain(|_, known| known.get().is_none_or(|it| !Arc::ptr_eq(it, session)));
+            sessions.retain(|_, entry| entry.get().is_none_or(|it| !Arc::ptr_eq(it, session)));
         }
     }
 }
 
-/// Forgets a session that was not used for a while: its provider runs as long as somebody is connected.
-async fn let_go(all: Arc<Known<Session>>, session: Weak<Session>) {
+/// Drops a session once it has been idle, because an open connection keeps the plugin running.
+async fn expire_when_idle(all: Arc<LazyMap<Session>>, session: Weak<Session>) {
     loop {
-        tokio::time::sleep(UNUSED_FOR).await;
+        tokio::time::sleep(IDLE_TIMEOUT).await;
         let Some(session) = session.upgrade() else {
             return;
         };
         if !session.is_used.swap(false, Ordering::Relaxed) {
             let mut all = all.lock().unwrap_or_else(PoisonError::into_inner);
-            all.retain(|_, known| known.get().is_none_or(|it| !Arc::ptr_eq(it, &session)));
+            all.retain(|_, entry| entry.get().is_none_or(|it| !Arc::ptr_eq(it, &session)));
             return;
         }
     }
 }
 
-fn cell<T>(all: &Known<T>, key: &str) -> Arc<OnceCell<Arc<T>>> {
+fn cell<T>(all: &LazyMap<T>, key: &str) -> Arc<OnceCell<Arc<T>>> {
     let mut all = all.lock().unwrap_or_else(PoisonError::into_inner);
     Arc::clone(all.entry(key.to_owned()).or_default())
 }
 
-/// The program that a configuration names.
-pub(crate) fn chosen(config: &Json) -> Result<Chosen, Failure> {
+/// Extracts the selected provider from a provider configuration.
+pub(crate) fn selected_provider(config: &Json) -> Result<SelectedProvider, Failure> {
     let program = config.get(PROGRAM).cloned().unwrap_or_default();
     serde_json::from_value(program).map_err(|_| {
-        Failure::refused("no provider was chosen for it: declare one in the template's `providers`")
+        Failure::refused(
+            "no provider is selected for this resource: declare a provider in the template's \
+         `providers` section",
+        )
     })
 }
 
 fn without_program(config: &Json) -> Values {
-    let mut said = config.as_object().cloned().unwrap_or_default();
-    said.remove(PROGRAM);
-    said
+    let mut settings = config.as_object().cloned().unwrap_or_default();
+    settings.remove(PROGRAM);
+    settings
 }
 
-async fn configure(program: &Program, client: &Client, said: &Values) -> Result<(), Failure> {
+async fn configure(
+    program: &InstalledPlugin,
+    client: &Client,
+    settings: &Values,
+) -> Result<(), Failure> {
     let name = &program.name;
     let refused =
-        |why: String| Failure::refused(format!("the configuration of the provider {name}: {why}"));
+        |reason: String| Failure::refused(format!("cannot configure provider {name}: {reason}"));
     let schema = program.config_schema().await?;
-    let config =
-        configuration(&schema.block, said, &[]).map_err(|found| refused(problems(&found)))?;
+    let config = configuration(&schema.block, settings, &[])
+        .map_err(|found| refused(format_problems(&found)))?;
     let config = config.to_wire(&schema.block.implied_type());
     let config = config.map_err(|error| refused(error.to_string()))?;
     let prepared = client.prepare_config(config).await;
-    let prepared = prepared.map_err(|error| unanswered(name, &error))?;
-    if let Some(complaint) = complaint(&prepared.diagnostics) {
-        return Err(refused(complaint));
+    let prepared = prepared.map_err(|error| call_failure(name, &error))?;
+    if let Some(provider_error) = error_summary(&prepared.diagnostics) {
+        return Err(refused(provider_error));
     }
     let configured = client
         .configure(&ConfigureRequest {
@@ -272,12 +298,13 @@ async fn configure(program: &Program, client: &Client, said: &Values) -> Result<
             client_capabilities: None,
         })
         .await;
-    let configured = configured.map_err(|error| unanswered(name, &error))?;
-    match complaint(&configured.diagnostics) {
-        // What is wrong may be mended outside: credentials, a service that is down.
-        Some(complaint) => Err(Failure {
+    let configured = configured.map_err(|error| call_failure(name, &error))?;
+    match error_summary(&configured.diagnostics) {
+        // Retry, because the cause may be external, such as expired credentials or a service
+        // outage.
+        Some(provider_error) => Err(Failure {
             class: FailureClass::Transient,
-            ..refused(complaint)
+            ..refused(provider_error)
         }),
         None => Ok(()),
     }

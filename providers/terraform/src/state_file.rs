@@ -1,9 +1,9 @@
-//! State files of Terraform and OpenTofu, version 4: all releases since Terraform 0.12 write it.
+//! Reads and writes version 4 state files, the format of OpenTofu and of Terraform since 0.12.
 //!
-//! Knows their form, and nothing of what the values mean: only a provider's schema does.
+//! Attribute values are not interpreted, because that requires the provider's schema.
 
 mod address;
-mod other;
+mod detect;
 
 use std::collections::BTreeMap;
 
@@ -11,87 +11,87 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use serde_json::value::RawValue;
 
-pub use address::{Parts, Provider, address};
+pub use address::{AddressParts, Provider, address};
 
-/// The version of the form.
+/// The supported state format version.
 const VERSION: u64 = 4;
 
-/// Something that is no such file: what it is, and what to do.
+/// The error for input that is not a supported state file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
-pub struct NoState {
-    /// What it is.
+pub struct InvalidStateFile {
+    /// A description of the problem with the input.
     pub message: String,
-    /// What to do; may be empty.
+    /// The suggested fix, which may be empty.
     pub advice: String,
 }
 
-/// All that a state file says.
+/// The contents of a state file.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct StateFile {
     version: u64,
-    /// Who wrote it.
+    /// The version of Terraform or OpenTofu that wrote the file.
     #[serde(default)]
     pub terraform_version: String,
-    /// Grows with each change.
+    /// A counter that increases with every change to the state.
     #[serde(default)]
     pub serial: u64,
-    /// The same for all states that follow from one another.
+    /// A unique id shared by all successive versions of the state.
     #[serde(default)]
     pub lineage: String,
-    /// What the configuration gave out, by name.
+    /// The root module's outputs by name.
     #[serde(default)]
     pub outputs: BTreeMap<String, Output>,
-    /// Resources and data sources.
+    /// Managed resources and data sources.
     #[serde(default)]
     pub resources: Vec<Resource>,
     #[serde(default)]
     check_results: Option<Json>,
 }
 
-/// A value that the configuration gave out.
+/// An output of the root module.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Output {
-    /// What it was.
+    /// The output's value.
     pub value: Json,
-    /// In the words of `schema::Type`.
+    /// The output's type, in the JSON encoding of `value::Type`.
     #[serde(rename = "type")]
     pub kind: Json,
-    /// Nobody should see it.
+    /// Whether the value must be redacted in output.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub sensitive: bool,
 }
 
-/// A block of the configuration, with all objects that it stands for.
+/// A `resource` or `data` block with all of its instances.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Resource {
-    /// The module that has it, `module.net["a"]`; none: the configuration itself.
+    /// The containing module, such as `module.net["a"]`. `None` for the root module.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub module: Option<String>,
-    /// `managed`, or `data` for what is only read.
+    /// `managed` for a resource, or `data` for a data source.
     pub mode: String,
-    /// Its type.
+    /// The resource type, such as `aws_vpc`.
     #[serde(rename = "type")]
     pub kind: String,
-    /// Its name.
+    /// The resource's name in the configuration.
     pub name: String,
-    /// Only old releases write it.
+    /// The repetition mode, which only old Terraform releases write.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub each: Option<String>,
-    /// As `provider["registry.terraform.io/hashicorp/aws"].west`.
+    /// The provider configuration, such as `provider["registry.terraform.io/hashicorp/aws"].west`.
     pub provider: String,
-    /// Its objects.
+    /// The objects that belong to the resource.
     #[serde(default)]
     pub instances: Vec<Instance>,
 }
 
 impl Resource {
-    /// Whether it is only read.
+    /// Returns `true` for a data source.
     pub fn is_data_source(&self) -> bool {
         self.mode == "data"
     }
 
-    /// As dependencies name it: without what tells its objects apart.
+    /// Returns the address without instance keys, which is the form used in `dependencies`.
     pub fn address(&self) -> String {
         let data = if self.is_data_source() { "data." } else { "" };
         let own = format!("{data}{}.{}", self.kind, self.name);
@@ -101,57 +101,58 @@ impl Resource {
         }
     }
 
-    /// The address of one of its objects.
+    /// Returns the full address of `instance`.
     pub fn address_of(&self, instance: &Instance) -> String {
         let (module, key) = (self.module.as_deref(), instance.index_key.as_ref());
         address(module, &self.kind, &self.name, key)
     }
 }
 
-/// One object.
+/// A single object of a resource.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Instance {
-    /// Its number or key, with `count` and `for_each`.
+    /// The `count` index or `for_each` key, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub index_key: Option<Json>,
-    /// `tainted`: it is to be replaced.
+    /// `tainted` if the object must be replaced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<String>,
-    /// It was replaced, and is still to be deleted.
+    /// Set if the object has been replaced and is awaiting deletion.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deposed: Option<String>,
-    /// The version of its type's schema.
+    /// The schema version that `attributes` conforms to.
     #[serde(default)]
     pub schema_version: i64,
-    /// Its state, as the provider has given it. Numbers keep every digit.
+    /// The state that the provider returned, as raw JSON so that numbers keep their precision.
     #[serde(default)]
     pub attributes: Option<Box<RawValue>>,
-    /// The same in the form of releases before 0.12.
+    /// The attributes in the flat format used before Terraform 0.12.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attributes_flat: Option<Json>,
-    /// Paths to what nobody should see.
+    /// The paths of sensitive values.
     #[serde(default)]
     pub sensitive_attributes: Json,
-    /// The provider's own bytes, in base64.
+    /// The provider's opaque private data, in base64.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub private: Option<String>,
-    /// Addresses of what it refers to, also by way of others.
+    /// The addresses of direct and transitive dependencies.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dependencies: Vec<String>,
-    /// Its successor is made before it is deleted.
+    /// Whether a replacement is created before this object is deleted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub create_before_destroy: bool,
 }
 
 impl Instance {
-    /// The attributes as values: long numbers lose digits.
+    /// Parses the attributes. Very large or precise numbers lose digits.
     pub fn values(&self) -> serde_json::Map<String, Json> {
         let attributes = self.attributes.as_ref();
         let values = attributes.and_then(|it| serde_json::from_str(it.get()).ok());
         values.unwrap_or_default()
     }
 
-    /// The names of attributes that are sensitive, or have something in them that is.
+    /// Returns the names of the top-level attributes that are sensitive or contain a sensitive
+    /// value.
     pub fn sensitive(&self) -> Vec<&str> {
         let paths = self.sensitive_attributes.as_array().into_iter().flatten();
         let first = paths.filter_map(|path| path.get(0)?.get("value")?.as_str());
@@ -160,7 +161,7 @@ impl Instance {
 }
 
 impl StateFile {
-    /// A state with these resources.
+    /// Creates an empty state.
     pub fn new(terraform_version: &str, lineage: String, serial: u64) -> Self {
         Self {
             version: VERSION,
@@ -171,23 +172,24 @@ impl StateFile {
         }
     }
 
-    /// Reads one.
+    /// Parses a state file.
     ///
     /// # Errors
-    /// What it is instead.
-    pub fn read(data: &[u8]) -> Result<Self, NoState> {
-        let text = other::text(data)?;
-        let read: Result<Self, _> = match other::refuse(&text) {
+    /// Fails if `data` is not a version 4 state. The error identifies common mix-ups, such as a
+    /// plan file.
+    pub fn read(data: &[u8]) -> Result<Self, InvalidStateFile> {
+        let text = detect::text(data)?;
+        let read: Result<Self, _> = match detect::check_format(&text) {
             Some(other) => return Err(other),
             None => serde_json::from_str(&text),
         };
-        read.map_err(|error| NoState {
-            message: format!("it is a state file that can't be read: {error}"),
-            advice: "have it written anew: `terraform state pull`".to_owned(),
+        read.map_err(|error| InvalidStateFile {
+            message: format!("the state file cannot be parsed: {error}"),
+            advice: "export the state again with `terraform state pull`".to_owned(),
         })
     }
 
-    /// As Terraform writes it.
+    /// Serializes the state in the same format as Terraform.
     pub fn write(&self) -> Result<String, serde_json::Error> {
         let mut text = serde_json::to_string_pretty(self)?;
         text.push('\n');
@@ -195,10 +197,10 @@ impl StateFile {
     }
 }
 
-/// A state as JSON text, for an [`Instance`].
+/// Wraps JSON text for use as the attributes of an [`Instance`].
 ///
 /// # Errors
-/// If it is no JSON.
+/// Fails if `json` is not valid JSON.
 pub fn raw(json: String) -> Result<Box<RawValue>, serde_json::Error> {
     RawValue::from_string(json)
 }

@@ -1,6 +1,8 @@
-//! What a template says, as a provider takes it, and what templates can say and see of a type.
+//! Converts template properties into provider configuration values, and provider schemas into
+//! template type schemas.
 //!
-//! Everything that is wrong is said with the path of its property. Knows nothing about how values travel.
+//! Every error includes the path of the offending property. This module does not depend on the wire
+//! encoding.
 
 mod convert;
 mod describe;
@@ -11,18 +13,19 @@ use anneal_provider::{Diagnostic, PropertyPath, Values, nearest};
 use serde_json::Value as Json;
 
 use crate::schema::{Attribute, AttributeKind, Block, Members, NestedBlock, Nesting};
-use crate::value::{Value, composed};
+use crate::value::{Value, to_nfc};
 pub use describe::type_schema;
 
-/// The properties of a resource as the configuration that its provider expects: what is left out is null, or no block.
+/// Converts a resource's properties into the configuration value that its provider expects. Omitted
+/// attributes become null, and omitted blocks become empty.
 ///
-/// Values at `unknown` paths are unknown, and taken to be right.
+/// Values at the `unknown` paths become unknown and are assumed to be valid.
 pub fn configuration(
     block: &Block,
     properties: &Values,
     unknown: &[PropertyPath],
 ) -> Result<Value, Vec<Diagnostic>> {
-    let mut reader = Reader {
+    let mut reader = ConfigBuilder {
         unknown,
         found: Vec::new(),
     };
@@ -34,17 +37,17 @@ pub fn configuration(
     }
 }
 
-struct Reader<'a> {
+struct ConfigBuilder<'a> {
     unknown: &'a [PropertyPath],
     found: Vec<Diagnostic>,
 }
 
-impl Reader<'_> {
+impl ConfigBuilder<'_> {
     fn is_unknown(&self, path: &PropertyPath) -> bool {
         self.unknown.iter().any(|unknown| unknown.covers(path))
     }
 
-    fn say(&mut self, path: &PropertyPath, message: String) {
+    fn report(&mut self, path: &PropertyPath, message: String) {
         self.found.push(Diagnostic {
             path: path.clone(),
             message,
@@ -52,16 +55,13 @@ impl Reader<'_> {
     }
 
     fn mismatch(&mut self, path: &PropertyPath, wanted: &str, json: &Json) -> Value {
-        self.say(
-            path,
-            format!("{wanted} expected, but it is {}", shape(json)),
-        );
+        self.report(path, format!("expected {wanted}, found {}", shape(json)));
         Value::Null
     }
 
     fn members(&mut self, at: &PropertyPath, of: Members<'_>, values: &Values) -> Value {
         let known = || of.attributes.keys().chain(of.blocks.keys());
-        self.refuse_unknown(at, values, known().map(String::as_str));
+        self.report_unknown_keys(at, values, known().map(String::as_str));
         let given = |name: &String| values.get(name).filter(|json| !json.is_null());
         let mut read = BTreeMap::new();
         for (name, attribute) in of.attributes {
@@ -75,7 +75,7 @@ impl Reader<'_> {
         Value::Map(read)
     }
 
-    fn refuse_unknown<'k>(
+    fn report_unknown_keys<'k>(
         &mut self,
         at: &PropertyPath,
         values: &Values,
@@ -86,20 +86,23 @@ impl Reader<'_> {
             if known.clone().any(|known| known == name) {
                 continue;
             }
-            let meant = nearest(name, known.clone());
-            let meant = meant.map(|word| format!("; did you mean `{word}`?"));
-            let meant = meant.unwrap_or_default();
-            self.say(&at.name(name), format!("unknown {noun} `{name}`{meant}"));
+            let suggestion = nearest(name, known.clone());
+            let suggestion = suggestion.map(|word| format!("; did you mean `{word}`?"));
+            let suggestion = suggestion.unwrap_or_default();
+            self.report(
+                &at.name(name),
+                format!("unknown {noun} `{name}`{suggestion}"),
+            );
         }
     }
 
-    fn refuse_missing(&mut self, path: &PropertyPath) {
+    fn report_missing(&mut self, path: &PropertyPath) {
         let (parent, name) = match path.0.split_last() {
             Some((anneal_provider::Step::Name(name), parent)) => (parent.to_vec(), name.as_str()),
             _ => return,
         };
         let noun = noun(&PropertyPath(parent));
-        self.say(path, format!("required {noun} `{name}` is missing"));
+        self.report(path, format!("required {noun} `{name}` is missing"));
     }
 
     fn attribute(
@@ -110,15 +113,15 @@ impl Reader<'_> {
     ) -> Value {
         let unknown = self.is_unknown(path);
         if attribute.is_read_only() && (unknown || json.is_some()) {
-            let message = "it is known after it is made, and can't be set";
-            self.say(path, message.to_owned());
+            let message = "this attribute is computed by the provider and cannot be set";
+            self.report(path, message.to_owned());
             return Value::Null;
         }
         match (json, &attribute.kind) {
             _ if unknown => Value::Unknown,
             (None, _) => {
                 if attribute.required {
-                    self.refuse_missing(path);
+                    self.report_missing(path);
                 }
                 Value::Null
             }
@@ -129,7 +132,7 @@ impl Reader<'_> {
                     nesting,
                     attributes,
                 },
-            ) => self.nested(path, *nesting, Item::Object(attributes), json),
+            ) => self.nested(path, *nesting, NestedSchema::Object(attributes), json),
         }
     }
 
@@ -139,34 +142,40 @@ impl Reader<'_> {
         }
         let Some(json) = json else {
             if nested.min_items > 0 {
-                self.refuse_missing(path);
+                self.report_missing(path);
             }
             return nested.empty();
         };
         if let Json::Array(items) = json {
             let (count, min, max) = (items.len() as u64, nested.min_items, nested.max_items);
             if count < min {
-                self.say(
+                self.report(
                     path,
-                    format!("at least {min} expected, but there are {count}"),
+                    format!("expected at least {min} block(s), found {count}"),
                 );
             }
             if max > 0 && count > max {
-                self.say(
+                self.report(
                     path,
-                    format!("at most {max} expected, but there are {count}"),
+                    format!("expected at most {max} block(s), found {count}"),
                 );
             }
         }
-        self.nested(path, nested.nesting, Item::Block(&nested.block), json)
+        self.nested(
+            path,
+            nested.nesting,
+            NestedSchema::Block(&nested.block),
+            json,
+        )
     }
 
-    /// One object or many. A single map where many may be is one of them.
+    /// Converts a single object or a collection of objects. A lone map is accepted as a list with
+    /// one element.
     fn nested(
         &mut self,
         path: &PropertyPath,
         nesting: Nesting,
-        item: Item<'_>,
+        item: NestedSchema<'_>,
         json: &Json,
     ) -> Value {
         match (nesting, json) {
@@ -186,19 +195,23 @@ impl Reader<'_> {
             (Nesting::Map, Json::Object(values)) => {
                 let read = values
                     .iter()
-                    .map(|(name, json)| (composed(name), self.item(&path.name(name), item, json)));
+                    .map(|(name, json)| (to_nfc(name), self.item(&path.name(name), item, json)));
                 Value::Map(read.collect())
             }
             _ => self.item(path, item, json),
         }
     }
 
-    fn item(&mut self, path: &PropertyPath, item: Item<'_>, json: &Json) -> Value {
+    fn item(&mut self, path: &PropertyPath, item: NestedSchema<'_>, json: &Json) -> Value {
         match (item, json) {
-            (Item::Block(block), _) if self.is_unknown(path) => block.filled(unknown_if_settable),
-            (Item::Object(_), _) if self.is_unknown(path) => Value::Unknown,
-            (Item::Block(block), Json::Object(values)) => self.members(path, block.into(), values),
-            (Item::Object(attributes), Json::Object(values)) => {
+            (NestedSchema::Block(block), _) if self.is_unknown(path) => {
+                block.filled(unknown_if_settable)
+            }
+            (NestedSchema::Object(_), _) if self.is_unknown(path) => Value::Unknown,
+            (NestedSchema::Block(block), Json::Object(values)) => {
+                self.members(path, block.into(), values)
+            }
+            (NestedSchema::Object(attributes), Json::Object(values)) => {
                 self.members(path, attributes.into(), values)
             }
             _ => self.mismatch(path, "a map", json),
@@ -206,10 +219,10 @@ impl Reader<'_> {
     }
 }
 
-/// What is nested.
+/// The schema of a nested object.
 #[derive(Clone, Copy)]
-enum Item<'s> {
-    /// It is always there as a whole, and only its attributes can be unknown.
+enum NestedSchema<'s> {
+    /// A nested block. The block itself is always known, although its attributes may be unknown.
     Block(&'s Block),
     Object(&'s BTreeMap<String, Attribute>),
 }
@@ -222,12 +235,13 @@ fn unknown_if_settable(attribute: &Attribute) -> Value {
     }
 }
 
-/// What people call something at this place.
+/// Returns the word that messages use for an entry under `at`: "property" at the top level, and
+/// "key" below.
 fn noun(at: &PropertyPath) -> &'static str {
     if at.0.is_empty() { "property" } else { "key" }
 }
 
-/// What a value is, without telling its content, which may be secret.
+/// Describes the JSON type of a value without revealing the content, which may be secret.
 fn shape(json: &Json) -> &'static str {
     match json {
         Json::Null => "null",

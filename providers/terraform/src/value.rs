@@ -1,6 +1,6 @@
-//! Values as providers know them: of a type that a schema gives, perhaps unknown as yet.
+//! Terraform's type system and values, including values that are unknown until apply.
 //!
-//! Knows how they travel and how they are stored, and nothing about schemas or what a value is for.
+//! This module implements the wire and state file encodings, and does not depend on schemas.
 
 mod decode;
 mod encode;
@@ -18,64 +18,67 @@ use icu_normalizer::ComposingNormalizerBorrowed;
 use crate::wire::DynamicValue;
 pub use malformed::Malformed;
 
-/// What a value may be.
+/// A Terraform type.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Type {
-    /// True or false.
+    /// A boolean.
     Bool,
-    /// Any number, exactly.
+    /// An arbitrary-precision number.
     Number,
-    /// Text.
+    /// A Unicode string.
     String,
-    /// Whatever a value says that it is.
+    /// Any type. Each value carries its concrete type.
     Dynamic,
-    /// Items of one type, in order.
+    /// An ordered sequence of elements of the same type.
     List(Box<Type>),
-    /// Items of one type, each once, in no order.
+    /// An unordered collection of unique elements of the same type.
     Set(Box<Type>),
-    /// Values of one type, by name.
+    /// String keys mapped to values of the same type.
     Map(Box<Type>),
-    /// Items, each of its type.
+    /// A fixed-length sequence with a type for each element.
     Tuple(Vec<Type>),
-    /// Values by name, each of its type.
+    /// A fixed set of named attributes with a type for each attribute.
     Object(BTreeMap<String, Type>),
 }
 
-/// A value. Its type stands beside it.
+/// A Terraform value. The corresponding [`Type`] is passed separately.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
-    /// None.
+    /// The absence of a value.
     Null,
-    /// Nobody can tell yet.
+    /// A value that will be known only after apply.
     Unknown,
-    /// True or false.
+    /// A boolean.
     Bool(bool),
-    /// A number, as the shortest decimal text of it: never a binary fraction. See [`Value::number`].
+    /// A number in canonical decimal form, which avoids floating-point rounding. See
+    /// [`Value::number`].
     Number(String),
-    /// Text, in Unicode's composed form. See [`Value::text`].
+    /// A string in Unicode normalization form C. See [`Value::text`].
     String(String),
-    /// The items of a list, a set or a tuple. Those of a set are in a canonical order, each once: see [`Value::set`].
+    /// The elements of a list, set or tuple. Set elements are sorted and deduplicated by
+    /// [`Value::set`].
     List(Vec<Value>),
-    /// The values of a map or an object.
+    /// The entries of a map or object.
     Map(BTreeMap<String, Value>),
-    /// A value that says itself what it is.
+    /// A dynamically typed value together with its concrete type.
     Dynamic(Box<(Type, Value)>),
 }
 
 impl Type {
-    /// Reads what schemas and dynamic values carry: `["list","string"]`.
+    /// Parses the JSON type encoding used in schemas and dynamic values, such as
+    /// `["list","string"]`.
     pub fn from_json(json: &[u8]) -> Result<Self, Malformed> {
         let json = serde_json::from_slice(json)
-            .map_err(|error| Malformed::new(format!("the type is not JSON: {error}")))?;
+            .map_err(|error| Malformed::new(format!("the type is not valid JSON: {error}")))?;
         type_json::read(&json)
     }
 
-    /// The same as [`Type::from_json`] reads.
+    /// Returns the JSON encoding that [`Type::from_json`] parses.
     pub fn to_json(&self) -> serde_json::Value {
         type_json::write(self)
     }
 
-    /// Whether a value of this type says anywhere itself what it is.
+    /// Returns `true` if this type is or contains [`Type::Dynamic`].
     pub fn has_dynamic(&self) -> bool {
         match self {
             Self::Bool | Self::Number | Self::String => false,
@@ -88,23 +91,25 @@ impl Type {
 }
 
 impl Value {
-    /// Text in the form in which providers compare it: `é` is one letter, however it was typed.
+    /// Creates a string value, normalized to NFC because providers compare strings in that form.
     pub fn text(text: &str) -> Self {
-        Self::String(composed(text))
+        Self::String(to_nfc(text))
     }
 
-    /// A number from its decimal text, also with an exponent: `1.0` and `1` are the same. None: it is no number, or has
-    /// thousands of digits.
+    /// Parses a decimal number with an optional exponent. Equivalent spellings such as `1.0` and
+    /// `1` produce equal values.
+    ///
+    /// Returns `None` if `text` is not a number or would have thousands of digits.
     pub fn number(text: &str) -> Option<Self> {
         number::canonical(text).map(Self::Number)
     }
 
-    /// The items of a set, in the one order that they are kept in, and each once.
+    /// Creates a set by sorting `items` into canonical order and removing duplicates.
     pub fn set(items: Vec<Self>) -> Self {
         Self::List(order::canonical(items))
     }
 
-    /// What a provider sent. Nothing at all is null.
+    /// Decodes a value received from a provider. A missing or empty message decodes as null.
     pub fn from_wire(wire: Option<&DynamicValue>, of: &Type) -> Result<Self, Malformed> {
         match wire {
             Some(wire) if !wire.msgpack.is_empty() => decode::value(&wire.msgpack, of),
@@ -113,7 +118,8 @@ impl Value {
         }
     }
 
-    /// As a provider takes it. Where the type wants a dynamic value and this one says no type, that is taken from the value.
+    /// Encodes the value for a provider. Where `of` is dynamic and the value carries no type, the
+    /// type is inferred from the value.
     pub fn to_wire(&self, of: &Type) -> Result<DynamicValue, Malformed> {
         Ok(DynamicValue {
             msgpack: encode::value(self, of)?.into(),
@@ -121,28 +127,31 @@ impl Value {
         })
     }
 
-    /// What a state file holds. Attributes that it lacks are null.
+    /// Decodes a value from state file JSON. Missing attributes become null.
     pub fn from_state(json: &[u8], of: &Type) -> Result<Self, Malformed> {
         state::read(json, of)
     }
 
-    /// The JSON of state files, which no unknown value can be in.
+    /// Encodes the value as state file JSON. Fails if any part of the value is unknown.
     pub fn to_state(&self, of: &Type) -> Result<String, Malformed> {
         state::write(self, of)
     }
 
-    /// As people and templates see it: sets and tuples are lists, and what is unknown is null. A number that JSON readers would
-    /// round is text.
+    /// Converts the value to plain JSON for users and templates.
+    ///
+    /// Sets and tuples become arrays, and unknown values become null. Numbers that JSON parsers
+    /// would round become strings.
     pub fn to_json(&self) -> serde_json::Value {
         plain::json(self)
     }
 
-    /// Takes JSON for what it looks like: a list may have items of any types, and a map values of any.
+    /// Converts plain JSON without a schema. Arrays and objects may contain mixed types.
     pub fn from_json(json: &serde_json::Value) -> Result<Self, Malformed> {
         plain::value(json)
     }
 
-    /// What it looks like without a schema. Lists are tuples and maps are objects; null is of any type.
+    /// Infers a type without a schema. Lists become tuples, maps become objects, and null and
+    /// unknown values become dynamic.
     pub fn natural_type(&self) -> Type {
         match self {
             Self::Null | Self::Unknown => Type::Dynamic,
@@ -158,7 +167,7 @@ impl Value {
         }
     }
 
-    /// Itself, or what a value holds that says its own type.
+    /// Returns the value with any [`Value::Dynamic`] wrappers removed.
     pub fn bare(&self) -> &Self {
         match self {
             Self::Dynamic(typed) => typed.1.bare(),
@@ -166,7 +175,7 @@ impl Value {
         }
     }
 
-    /// Whether both are the same, whatever type one says that it is of.
+    /// Compares two values, ignoring [`Value::Dynamic`] wrappers.
     pub fn is_same(&self, other: &Self) -> bool {
         match (self.bare(), other.bare()) {
             (Self::List(one), Self::List(other)) => {
@@ -183,17 +192,17 @@ impl Value {
         }
     }
 
-    /// Whether there is none.
+    /// Returns `true` if the value is null.
     pub fn is_null(&self) -> bool {
         matches!(self.bare(), Self::Null)
     }
 
-    /// Whether nothing at all can be told of it.
+    /// Returns `true` if the value as a whole is unknown.
     pub fn is_unknown(&self) -> bool {
         matches!(self.bare(), Self::Unknown)
     }
 
-    /// Whether nothing in it is unknown.
+    /// Returns `true` if no part of the value is unknown.
     pub fn is_wholly_known(&self) -> bool {
         match self {
             Self::Unknown => false,
@@ -204,7 +213,7 @@ impl Value {
         }
     }
 
-    /// The value of this name, if it is a map or an object that has it.
+    /// Returns the entry `name` of a map or object, if present.
     pub fn get(&self, name: &str) -> Option<&Self> {
         match self.bare() {
             Self::Map(values) => values.get(name),
@@ -212,7 +221,8 @@ impl Value {
         }
     }
 
-    /// The value of this name. In what is unknown all is, and what is not there is null.
+    /// Returns the entry `name`. The result is unknown if `self` is unknown, and null if the entry
+    /// is missing.
     pub(crate) fn part(&self, name: &str) -> &Self {
         match self.bare() {
             Self::Unknown => &Self::Unknown,
@@ -220,7 +230,7 @@ impl Value {
         }
     }
 
-    /// The items of a list, a set or a tuple; none if it is something else.
+    /// Returns the elements of a list, set or tuple, or an empty slice for any other value.
     pub(crate) fn items(&self) -> &[Self] {
         match self.bare() {
             Self::List(items) => items,
@@ -228,7 +238,7 @@ impl Value {
         }
     }
 
-    /// The values of a map or an object by name; none if it is something else.
+    /// Returns the entries of a map or object, or an empty map for any other value.
     pub(crate) fn entries(&self) -> &BTreeMap<String, Self> {
         static NONE: BTreeMap<String, Value> = BTreeMap::new();
         match self.bare() {
@@ -238,8 +248,8 @@ impl Value {
     }
 }
 
-/// Unicode's composed form (NFC).
-pub(crate) fn composed(text: &str) -> String {
+/// Normalizes `text` to Unicode NFC.
+pub(crate) fn to_nfc(text: &str) -> String {
     if text.is_ascii() {
         return text.to_owned();
     }

@@ -1,13 +1,14 @@
-//! The messages of the protocol that Terraform's providers speak, versions 5 and 6.
+//! Protobuf messages of the Terraform plugin protocol, versions 5 and 6.
 //!
-//! Both versions have the same messages but for [`v5`] and [`v6`], the schemas. Fields that a host has no use for are left out.
+//! The versions differ only in their schema messages, which are in [`v5`] and [`v6`]. Fields that
+//! Anneal does not use are omitted.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use prost::{Enumeration, Message, Oneof};
 
-/// A value, encoded by the type that the schema gives it. Providers answer in msgpack.
+/// A value encoded according to its schema type. Providers respond with MessagePack.
 #[derive(Clone, PartialEq, Message)]
 pub struct DynamicValue {
     #[prost(bytes = "bytes", tag = "1")]
@@ -16,7 +17,7 @@ pub struct DynamicValue {
     pub json: Bytes,
 }
 
-/// How grave a [`Diagnostic`] is.
+/// The severity of a [`Diagnostic`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Enumeration)]
 #[repr(i32)]
 pub enum Severity {
@@ -25,7 +26,7 @@ pub enum Severity {
     Warning = 2,
 }
 
-/// What a provider has to say to people.
+/// An error or warning from a provider.
 #[derive(Clone, PartialEq, Message)]
 pub struct Diagnostic {
     #[prost(enumeration = "Severity", tag = "1")]
@@ -38,21 +39,21 @@ pub struct Diagnostic {
     pub attribute: Option<AttributePath>,
 }
 
-/// The way to a value within a resource.
+/// The path to a value within a resource.
 #[derive(Clone, PartialEq, Message)]
 pub struct AttributePath {
     #[prost(message, repeated, tag = "1")]
     pub steps: Vec<Step>,
 }
 
-/// One step of it.
+/// A step of an [`AttributePath`].
 #[derive(Clone, PartialEq, Message)]
 pub struct Step {
     #[prost(oneof = "Selector", tags = "1, 2, 3")]
     pub selector: Option<Selector>,
 }
 
-/// Where a step leads.
+/// The attribute, map key or list index that a [`Step`] selects.
 #[derive(Clone, PartialEq, Oneof)]
 pub enum Selector {
     #[prost(string, tag = "1")]
@@ -63,7 +64,7 @@ pub enum Selector {
     ElementKeyInt(i64),
 }
 
-/// A state as it was stored, whatever version of the schema it has.
+/// A stored state, which may conform to any schema version.
 #[derive(Clone, PartialEq, Message)]
 pub struct RawState {
     #[prost(bytes = "bytes", tag = "1")]
@@ -72,7 +73,7 @@ pub struct RawState {
     pub flatmap: BTreeMap<String, String>,
 }
 
-/// How nested blocks or objects stand within a value.
+/// The nesting mode of a nested block or attribute.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Enumeration)]
 #[repr(i32)]
 pub enum Nesting {
@@ -81,18 +82,18 @@ pub enum Nesting {
     List = 2,
     Set = 3,
     Map = 4,
-    /// Of blocks only: one that is always there.
+    /// A single block that is never null. Not valid for attributes.
     Group = 5,
 }
 
-/// The messages that hold schemas, of one version of the protocol.
+/// Defines the schema messages for a protocol version.
 macro_rules! schemas {
     ($(#[$about:meta])* $version:ident { $($own:tt)* }) => {
         $(#[$about])*
         pub mod $version {
             use super::*;
 
-            /// The schema of a provider's configuration, a resource type or a data source.
+            /// The schema of a provider configuration, resource type or data source.
             #[derive(Clone, PartialEq, Message)]
             pub struct Schema {
                 #[prost(int64, tag = "1")]
@@ -101,7 +102,7 @@ macro_rules! schemas {
                 pub block: Option<Block>,
             }
 
-            /// Attributes, and blocks within.
+            /// A set of attributes and nested blocks.
             #[derive(Clone, PartialEq, Message)]
             pub struct Block {
                 #[prost(int64, tag = "1")]
@@ -116,7 +117,7 @@ macro_rules! schemas {
                 pub deprecated: bool,
             }
 
-            /// Blocks of one name.
+            /// The schema of a nested block type.
             #[derive(Clone, PartialEq, Message)]
             pub struct NestedBlock {
                 #[prost(string, tag = "1")]
@@ -131,7 +132,7 @@ macro_rules! schemas {
                 pub max_items: i64,
             }
 
-            /// All that a provider has.
+            /// All schemas and capabilities of a provider.
             #[derive(Clone, PartialEq, Message)]
             pub struct GetProviderSchemaResponse {
                 #[prost(message, optional, tag = "1")]
@@ -154,9 +155,9 @@ macro_rules! schemas {
 }
 
 schemas! {
-    /// Schemas of version 5.
+    /// Schema messages of protocol version 5.
     v5 {
-        /// One value.
+        /// The schema of an attribute.
         #[derive(Clone, PartialEq, Message)]
         pub struct Attribute {
             #[prost(string, tag = "1")]
@@ -182,14 +183,14 @@ schemas! {
 }
 
 schemas! {
-    /// Schemas of version 6.
+    /// Schema messages of protocol version 6.
     v6 {
-        /// One value.
+        /// The schema of an attribute.
         #[derive(Clone, PartialEq, Message)]
         pub struct Attribute {
             #[prost(string, tag = "1")]
             pub name: String,
-            /// Empty where there is a `nested_type`.
+            /// The JSON-encoded type. Empty if `nested_type` is set.
             #[prost(bytes = "bytes", tag = "2")]
             pub r#type: Bytes,
             #[prost(string, tag = "3")]
@@ -210,7 +211,7 @@ schemas! {
             pub write_only: bool,
         }
 
-        /// Attributes within an attribute.
+        /// The nested attributes of an attribute.
         #[derive(Clone, PartialEq, Message)]
         pub struct Object {
             #[prost(message, repeated, tag = "1")]
@@ -221,7 +222,7 @@ schemas! {
     }
 }
 
-/// What a provider can do beyond the first of its version.
+/// Optional protocol features that the provider supports.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub struct ServerCapabilities {
     #[prost(bool, tag = "1")]
@@ -230,7 +231,7 @@ pub struct ServerCapabilities {
     pub get_provider_schema_optional: bool,
 }
 
-/// What the host can do.
+/// Optional protocol features that the host supports.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub struct ClientCapabilities {
     #[prost(bool, tag = "1")]
@@ -239,14 +240,14 @@ pub struct ClientCapabilities {
     pub write_only_attributes_allowed: bool,
 }
 
-/// A provider can't say yet.
+/// Indicates that the provider has postponed the operation.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub struct Deferred {
     #[prost(int32, tag = "1")]
     pub reason: i32,
 }
 
-/// What names an object for good.
+/// The resource identity of an object, which stays the same for the object's lifetime.
 #[derive(Clone, PartialEq, Message)]
 pub struct ResourceIdentityData {
     #[prost(message, optional, tag = "1")]
@@ -257,14 +258,15 @@ pub struct ResourceIdentityData {
 #[derive(Clone, Copy, PartialEq, Message)]
 pub struct Empty {}
 
-/// Whether a provider accepts its configuration: `PrepareProviderConfig` in version 5, `ValidateProviderConfig` in 6.
+/// A request to validate the provider configuration. The method is `PrepareProviderConfig` in
+/// version 5 and `ValidateProviderConfig` in version 6.
 #[derive(Clone, PartialEq, Message)]
 pub struct ValidateProviderConfigRequest {
     #[prost(message, optional, tag = "1")]
     pub config: Option<DynamicValue>,
 }
 
-/// The answer of version 5.
+/// The version 5 response to a [`ValidateProviderConfigRequest`].
 #[derive(Clone, PartialEq, Message)]
 pub struct PrepareProviderConfigResponse {
     #[prost(message, optional, tag = "1")]
@@ -273,14 +275,15 @@ pub struct PrepareProviderConfigResponse {
     pub diagnostics: Vec<Diagnostic>,
 }
 
-/// The answer of version 6.
+/// The version 6 response to a [`ValidateProviderConfigRequest`].
 #[derive(Clone, PartialEq, Message)]
 pub struct ValidateProviderConfigResponse {
     #[prost(message, repeated, tag = "2")]
     pub diagnostics: Vec<Diagnostic>,
 }
 
-/// Once a process, before anything else that reaches the outside.
+/// A request to configure the provider. Sent once per process, before any call that reaches a
+/// remote API.
 #[derive(Clone, PartialEq, Message)]
 pub struct ConfigureRequest {
     #[prost(string, tag = "1")]
@@ -291,14 +294,14 @@ pub struct ConfigureRequest {
     pub client_capabilities: Option<ClientCapabilities>,
 }
 
-/// The answer to several questions: only what is wrong.
+/// A response that contains only diagnostics, shared by several methods.
 #[derive(Clone, PartialEq, Message)]
 pub struct DiagnosticsResponse {
     #[prost(message, repeated, tag = "1")]
     pub diagnostics: Vec<Diagnostic>,
 }
 
-/// Whether a resource, or a data source, may be configured so.
+/// A request to validate the configuration of a resource or data source.
 #[derive(Clone, PartialEq, Message)]
 pub struct ValidateConfigRequest {
     #[prost(string, tag = "1")]
@@ -309,7 +312,7 @@ pub struct ValidateConfigRequest {
     pub client_capabilities: Option<ClientCapabilities>,
 }
 
-/// A stored state as the present schema has it.
+/// A request to upgrade a stored state to the current schema version.
 #[derive(Clone, PartialEq, Message)]
 pub struct UpgradeResourceStateRequest {
     #[prost(string, tag = "1")]
@@ -320,7 +323,7 @@ pub struct UpgradeResourceStateRequest {
     pub raw_state: Option<RawState>,
 }
 
-/// Its answer.
+/// The response to an [`UpgradeResourceStateRequest`].
 #[derive(Clone, PartialEq, Message)]
 pub struct UpgradeResourceStateResponse {
     #[prost(message, optional, tag = "1")]
@@ -329,7 +332,7 @@ pub struct UpgradeResourceStateResponse {
     pub diagnostics: Vec<Diagnostic>,
 }
 
-/// What is there now?
+/// A request to read the current state of a remote object.
 #[derive(Clone, PartialEq, Message)]
 pub struct ReadResourceRequest {
     #[prost(string, tag = "1")]
@@ -344,7 +347,8 @@ pub struct ReadResourceRequest {
     pub current_identity: Option<ResourceIdentityData>,
 }
 
-/// Its answer; a null state: nothing.
+/// The response to a [`ReadResourceRequest`]. A null `new_state` means that the object no longer
+/// exists.
 #[derive(Clone, PartialEq, Message)]
 pub struct ReadResourceResponse {
     #[prost(message, optional, tag = "1")]
@@ -359,7 +363,7 @@ pub struct ReadResourceResponse {
     pub new_identity: Option<ResourceIdentityData>,
 }
 
-/// What would have to be done?
+/// A request to plan a create, update or delete.
 #[derive(Clone, PartialEq, Message)]
 pub struct PlanResourceChangeRequest {
     #[prost(string, tag = "1")]
@@ -378,7 +382,7 @@ pub struct PlanResourceChangeRequest {
     pub prior_identity: Option<ResourceIdentityData>,
 }
 
-/// Its answer.
+/// The response to a [`PlanResourceChangeRequest`].
 #[derive(Clone, PartialEq, Message)]
 pub struct PlanResourceChangeResponse {
     #[prost(message, optional, tag = "1")]
@@ -389,7 +393,7 @@ pub struct PlanResourceChangeResponse {
     pub planned_private: Bytes,
     #[prost(message, repeated, tag = "4")]
     pub diagnostics: Vec<Diagnostic>,
-    /// The provider was written before values had types: what it answers may differ from what it was given.
+    /// Whether the provider uses the legacy SDK, whose plans may deviate from the configuration.
     #[prost(bool, tag = "5")]
     pub legacy_type_system: bool,
     #[prost(message, optional, tag = "6")]
@@ -398,7 +402,7 @@ pub struct PlanResourceChangeResponse {
     pub planned_identity: Option<ResourceIdentityData>,
 }
 
-/// Do it.
+/// A request to apply a planned change.
 #[derive(Clone, PartialEq, Message)]
 pub struct ApplyResourceChangeRequest {
     #[prost(string, tag = "1")]
@@ -415,7 +419,8 @@ pub struct ApplyResourceChangeRequest {
     pub planned_identity: Option<ResourceIdentityData>,
 }
 
-/// What came of it, also where it failed half-way.
+/// The response to an [`ApplyResourceChangeRequest`]. After a partial failure, the response has
+/// both errors and a new state.
 #[derive(Clone, PartialEq, Message)]
 pub struct ApplyResourceChangeResponse {
     #[prost(message, optional, tag = "1")]
@@ -430,7 +435,7 @@ pub struct ApplyResourceChangeResponse {
     pub new_identity: Option<ResourceIdentityData>,
 }
 
-/// By what objects of each type are known for good.
+/// The resource identity schemas of a provider, by resource type.
 #[derive(Clone, PartialEq, Message)]
 pub struct IdentitySchemasResponse {
     #[prost(btree_map = "string, message", tag = "1")]
@@ -439,7 +444,7 @@ pub struct IdentitySchemasResponse {
     pub diagnostics: Vec<Diagnostic>,
 }
 
-/// By what the objects of one type are.
+/// The attributes that form the identity of a resource type.
 #[derive(Clone, PartialEq, Message)]
 pub struct IdentitySchema {
     #[prost(int64, tag = "1")]
@@ -448,7 +453,7 @@ pub struct IdentitySchema {
     pub identity_attributes: Vec<IdentityAttribute>,
 }
 
-/// A part of what names an object.
+/// An attribute of a resource identity.
 #[derive(Clone, PartialEq, Message)]
 pub struct IdentityAttribute {
     #[prost(string, tag = "1")]
@@ -461,7 +466,7 @@ pub struct IdentityAttribute {
     pub optional_for_import: bool,
 }
 
-/// Which objects of this type are there?
+/// A request to list the objects of a resource type.
 #[derive(Clone, PartialEq, Message)]
 pub struct ListResourceRequest {
     #[prost(string, tag = "1")]
@@ -474,7 +479,7 @@ pub struct ListResourceRequest {
     pub limit: i64,
 }
 
-/// One of them. The answer is a stream of these.
+/// An object in the response stream for a [`ListResourceRequest`].
 #[derive(Clone, PartialEq, Message)]
 pub struct ListResourceEvent {
     #[prost(message, optional, tag = "1")]
@@ -485,7 +490,7 @@ pub struct ListResourceEvent {
     pub diagnostics: Vec<Diagnostic>,
 }
 
-/// What has this id, or this identity?
+/// A request to import an object by id or by identity.
 #[derive(Clone, PartialEq, Message)]
 pub struct ImportResourceStateRequest {
     #[prost(string, tag = "1")]
@@ -498,7 +503,8 @@ pub struct ImportResourceStateRequest {
     pub identity: Option<ResourceIdentityData>,
 }
 
-/// Its answer: each has to be read before anything is known of it.
+/// The response to an [`ImportResourceStateRequest`]. The returned states are incomplete until
+/// refreshed.
 #[derive(Clone, PartialEq, Message)]
 pub struct ImportResourceStateResponse {
     #[prost(message, repeated, tag = "1")]
@@ -507,7 +513,7 @@ pub struct ImportResourceStateResponse {
     pub diagnostics: Vec<Diagnostic>,
 }
 
-/// One object that was found.
+/// An object found by an import.
 #[derive(Clone, PartialEq, Message)]
 pub struct ImportedResource {
     #[prost(string, tag = "1")]
@@ -520,7 +526,7 @@ pub struct ImportedResource {
     pub identity: Option<ResourceIdentityData>,
 }
 
-/// What does a data source say?
+/// A request to read a data source.
 #[derive(Clone, PartialEq, Message)]
 pub struct ReadDataSourceRequest {
     #[prost(string, tag = "1")]
@@ -531,7 +537,7 @@ pub struct ReadDataSourceRequest {
     pub client_capabilities: Option<ClientCapabilities>,
 }
 
-/// Its answer.
+/// The response to a [`ReadDataSourceRequest`].
 #[derive(Clone, PartialEq, Message)]
 pub struct ReadDataSourceResponse {
     #[prost(message, optional, tag = "1")]
@@ -542,7 +548,7 @@ pub struct ReadDataSourceResponse {
     pub deferred: Option<Deferred>,
 }
 
-/// Something that a provider's process has printed.
+/// A chunk of the plugin's stdout or stderr.
 #[derive(Clone, PartialEq, Message)]
 pub struct StdioData {
     #[prost(int32, tag = "1")]
@@ -551,7 +557,7 @@ pub struct StdioData {
     pub data: Bytes,
 }
 
-/// What a provider says of being asked to break off: nothing if all is well.
+/// The response to a stop request. `error` is empty on success.
 #[derive(Clone, PartialEq, Message)]
 pub struct StopResponse {
     #[prost(string, tag = "1")]

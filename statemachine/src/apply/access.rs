@@ -1,21 +1,25 @@
-//! Access tokens and revoked certificates. Those that nobody needs any more go when others come.
+//! Commands for access tokens and certificate revocations. Expired records are removed whenever a
+//! new record is added.
 //!
-//! All replicas go by the numbers below: another one is a new [`Feature`](crate::level::Feature).
+//! All replicas must agree on the limits below, so changing a limit requires a new
+//! [`Feature`](crate::level::Feature).
 
-use crate::access::{Revoked, Token};
+use crate::access::{Revocation, Token};
 use crate::context::ApplyContext;
 use crate::id::Text;
 use crate::outcome::{Outcome, Rejection};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
-/// Every member has all tokens in memory. More than this come from a program that creates them and revokes none.
+/// Maximum number of access tokens. Every member holds all tokens in memory, and only a client that
+/// never revokes its tokens should reach this limit.
 const MAX_TOKENS: usize = 10_000;
-/// For a month people find in the list why a token is no longer accepted.
-const EXPIRED_TOKENS_KEPT_MS: u64 = 30 * DAY_MS;
-/// A member whose clock is behind accepts a certificate after its end, so its revocation is kept for longer than clocks
-/// differ.
-const ENDED_CERTIFICATES_KEPT_MS: u64 = DAY_MS;
-/// So that an entry stays short, however many have ended since the last one. The rest goes with later entries.
+/// How long an expired token stays listed, so that users can see why the token is rejected.
+const EXPIRED_TOKEN_RETENTION_MS: u64 = 30 * DAY_MS;
+/// How long a revocation is retained after the certificate expires. A member with a slow clock
+/// still accepts an expired certificate, so this period must exceed any clock skew.
+const EXPIRED_REVOCATION_RETENTION_MS: u64 = DAY_MS;
+/// Maximum number of expired records removed per log entry, to bound the time an entry takes to
+/// apply. Later entries remove the rest.
 const REMOVED_PER_ENTRY: usize = 100;
 
 impl ApplyContext<'_> {
@@ -25,9 +29,9 @@ impl ApplyContext<'_> {
         if tokens.contains_key(&token.id) {
             return Outcome::Rejected(Rejection::TokenExists { id: token.id });
         }
-        let ends = tokens.iter();
-        let ends = ends.filter_map(|(id, token)| Some((token.expires_ms?, id)));
-        let expired = ended_before(now_ms.saturating_sub(EXPIRED_TOKENS_KEPT_MS), ends);
+        let expiries = tokens.iter();
+        let expiries = expiries.filter_map(|(id, token)| Some((token.expires_ms?, id)));
+        let expired = expired_before(now_ms.saturating_sub(EXPIRED_TOKEN_RETENTION_MS), expiries);
         if tokens.len() - expired.len() >= MAX_TOKENS {
             let limit = MAX_TOKENS as u64;
             return Outcome::Rejected(Rejection::TooManyTokens { limit });
@@ -44,50 +48,58 @@ impl ApplyContext<'_> {
         };
         self.state.tokens.insert(id.clone(), token);
         self.touch_token(id);
-        Outcome::Taken
+        Outcome::Accepted
     }
 
     pub(crate) fn revoke_token(&mut self, id: Text) -> Outcome {
         match self.state.tokens.remove(&id) {
             Some(_) => {
                 self.touch_token(id);
-                Outcome::Taken
+                Outcome::Accepted
             }
             None => Outcome::Rejected(Rejection::TokenNotFound { id }),
         }
     }
 
-    /// What is revoked already stays as it was recorded first.
-    pub(crate) fn revoke_certificate(&mut self, certificate: Revoked) -> Outcome {
+    /// Revokes a certificate. If the certificate is already revoked, the original record is left
+    /// unchanged.
+    pub(crate) fn revoke_certificate(&mut self, certificate: Revocation) -> Outcome {
         let now_ms = self.stamp.wall_ms;
         let fingerprint = certificate.fingerprint;
         let revoked = &self.state.revoked;
         if revoked.contains_key(&fingerprint) {
-            return Outcome::Taken;
+            return Outcome::Accepted;
         }
-        let ends = revoked.iter().map(|(id, it)| (it.not_after_ms, id));
-        let ended = ended_before(now_ms.saturating_sub(ENDED_CERTIFICATES_KEPT_MS), ends);
-        for fingerprint in ended {
+        let expiries = revoked
+            .iter()
+            .map(|(id, revocation)| (revocation.not_after_ms, id));
+        let expired = expired_before(
+            now_ms.saturating_sub(EXPIRED_REVOCATION_RETENTION_MS),
+            expiries,
+        );
+        for fingerprint in expired {
             self.state.revoked.remove(&fingerprint);
             self.touch_revoked(fingerprint);
         }
-        let certificate = Revoked {
+        let certificate = Revocation {
             revoked_ms: now_ms,
             ..certificate
         };
         self.state.revoked.insert(fingerprint, certificate);
         self.touch_revoked(fingerprint);
-        Outcome::Taken
+        Outcome::Accepted
     }
 }
 
-/// What ended before a time, the longest ended first: as many as one entry removes.
-fn ended_before<'k, K: Clone + Ord + 'k>(
+/// Returns up to `REMOVED_PER_ENTRY` keys that expired before `time_ms`, oldest first.
+fn expired_before<'k, K: Clone + Ord + 'k>(
     time_ms: u64,
-    ends: impl Iterator<Item = (u64, &'k K)>,
+    expiries: impl Iterator<Item = (u64, &'k K)>,
 ) -> Vec<K> {
-    let mut ended: Vec<(u64, &K)> = ends.filter(|(end_ms, _)| *end_ms < time_ms).collect();
-    ended.sort_unstable();
-    let first = ended.into_iter().take(REMOVED_PER_ENTRY);
+    let mut expired: Vec<(u64, &K)> = expiries
+        .filter(|(expires_ms, _)| *expires_ms < time_ms)
+        .collect();
+    expired.sort_unstable();
+    let first = expired.into_iter().take(REMOVED_PER_ENTRY);
     first.map(|(_, key)| key.clone()).collect()
 }

@@ -1,83 +1,85 @@
-//! Carrying on what waits in the state's queues, and the end-of-entry checks of stacks.
+//! Processes queued work in bounded batches, and updates stack-level state at the end of each log
+//! entry.
 
-use crate::command::{Import, items_with};
+use crate::command::{Import, item_cost};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{RequestId, Revision, StackId, Text};
 use crate::message::Message;
 use crate::outcome::Outcome;
-use crate::row::{End, Pending};
+use crate::row::{PendingStep, StackActionResult};
 
 impl ApplyContext<'_> {
     pub(crate) fn advance(&mut self) -> Outcome {
         let mut budget = self.items_per_entry();
-        self.forget_on(&mut budget);
+        self.continue_forgetting_hosts(&mut budget);
         while budget > 0
             && let Some(stack) = self.state.queues.first().copied()
         {
-            budget = self.work_off(stack, budget);
+            budget = self.process_queue(stack, budget);
         }
         Outcome::Advanced {
             more: self.state.wants_advance(),
         }
     }
 
-    /// Takes in up to `budget` items of what waits for one stack; what is left of the budget.
-    pub(crate) fn work_off(&mut self, id: StackId, mut budget: usize) -> usize {
-        if !self.spread_on(id) {
+    /// Processes up to `budget` items from a stack's queue and returns the remaining budget.
+    pub(crate) fn process_queue(&mut self, id: StackId, mut budget: usize) -> usize {
+        if !self.resume_notifications(id) {
             return 0;
         }
         while let Some(pending) = self.state.stack(id).row.queue.first().cloned() {
             let done = match pending {
-                Pending::Forgive => self.forgive_some(id, &mut budget),
-                Pending::Switch { stage, revision } => {
-                    self.switch_some(id, stage, revision, &mut budget)
+                PendingStep::ResetFailures => self.reset_failures_batch(id, &mut budget),
+                PendingStep::ApplyStage { stage, revision } => {
+                    self.apply_stage_batch(id, stage, revision, &mut budget)
                 }
-                Pending::Clear { revision, after } => {
-                    self.clear_some(id, revision, after, &mut budget)
+                PendingStep::RemoveAll { revision, after } => {
+                    self.remove_resources_batch(id, revision, after, &mut budget)
                 }
-                Pending::Import(items) => self.import_some(id, items, &mut budget),
+                PendingStep::Import(items) => self.import_batch(id, items, &mut budget),
             };
             if !done {
                 return 0;
             }
             self.edit_stack(id).queue.remove(0);
         }
-        self.forget_past_on(id, &mut budget);
-        self.keep_queue(id);
+        self.continue_expiring_revisions(id, &mut budget);
+        self.update_queue_membership(id);
         budget
     }
 
-    /// Queues the stack for as long as something of it waits to be carried on.
-    pub(crate) fn keep_queue(&mut self, id: StackId) {
+    /// Adds the stack to the set that `Advance` processes, or removes the stack if no queued work
+    /// remains.
+    pub(crate) fn update_queue_membership(&mut self, id: StackId) {
         let stack = self.state.stack(id);
-        match stack.takes_in() || !stack.forgotten_past.is_empty() {
+        match stack.has_pending_changes() || !stack.expired_history.is_empty() {
             true => self.state.queues.insert(id),
             false => self.state.queues.remove(&id),
         };
     }
 
-    fn forgive_some(&mut self, id: StackId, budget: &mut usize) -> bool {
-        let before = self.state.stack(id).troubled.len();
-        let done = self.forgive(id, *budget);
-        *budget -= before - self.state.stack(id).troubled.len();
+    fn reset_failures_batch(&mut self, id: StackId, budget: &mut usize) -> bool {
+        let before = self.state.stack(id).retrying.len();
+        let done = self.reset_failures(id, *budget);
+        *budget -= before - self.state.stack(id).retrying.len();
         done
     }
 
-    fn import_some(&mut self, id: StackId, mut items: Vec<Import>, budget: &mut usize) -> bool {
+    fn import_batch(&mut self, id: StackId, mut items: Vec<Import>, budget: &mut usize) -> bool {
         let rest = items.split_off(items.len().min(*budget));
         let done = rest.is_empty();
         *budget -= items.len();
         if !items.is_empty()
-            && let Some(Pending::Import(left)) = self.edit_stack(id).queue.first_mut()
+            && let Some(PendingStep::Import(remaining)) = self.edit_stack(id).queue.first_mut()
         {
-            *left = rest;
+            *remaining = rest;
         }
         self.import_all(id, items);
         done
     }
 
-    fn switch_some(
+    fn apply_stage_batch(
         &mut self,
         id: StackId,
         stage: RequestId,
@@ -91,13 +93,13 @@ impl ApplyContext<'_> {
             if let Some(desired) = &mut item.desired {
                 desired.revision = revision;
             }
-            let edges = self.desire(id, &item.name, item.desired, revision);
-            *budget = budget.saturating_sub(items_with(edges));
+            let edges = self.set_desired(id, &item.name, item.desired, revision);
+            *budget = budget.saturating_sub(item_cost(edges));
         }
         !self.state.stages.contains_key(&stage)
     }
 
-    fn clear_some(
+    fn remove_resources_batch(
         &mut self,
         id: StackId,
         revision: Revision,
@@ -114,62 +116,66 @@ impl ApplyContext<'_> {
             .collect();
         let list_ends = next.len() < *budget;
         let abandons = self.state.stack(id).row.abandoning;
-        let mut left = next.into_iter();
+        let mut remaining = next.into_iter();
         let mut last = None;
         while *budget > 0
-            && let Some(name) = left.next()
+            && let Some(name) = remaining.next()
         {
-            let edges = self.desire(id, &name, None, revision);
+            let edges = self.set_desired(id, &name, None, revision);
             if abandons && let Some(resource) = self.state.stack(id).names.get(&name) {
-                // It may have been on its way out already.
+                // A resource that was already removed from the template still has to be
+                // re-evaluated.
                 self.enqueue(*resource);
             }
-            *budget = budget.saturating_sub(items_with(edges));
+            *budget = budget.saturating_sub(item_cost(edges));
             last = Some(name);
         }
-        let done = list_ends && left.len() == 0;
+        let done = list_ends && remaining.len() == 0;
         if !done
             && last.is_some()
-            && let Some(Pending::Clear { after, .. }) = self.edit_stack(id).queue.first_mut()
+            && let Some(PendingStep::RemoveAll { after, .. }) =
+                self.edit_stack(id).queue.first_mut()
         {
             *after = last;
         }
         done
     }
 
-    /// What concerns whole stacks, once everything else has been seen to.
-    pub(crate) fn settle_stacks(&mut self) {
-        for id in self.take_moved() {
+    /// Updates the settled revision, convergence and last action of every affected stack, and
+    /// removes stacks whose deletion has finished. Runs after the convergence rules.
+    pub(crate) fn update_stack_states(&mut self) {
+        for id in self.take_stacks_to_check() {
             let Some(stack) = self.state.stacks.get(&id) else {
                 continue;
             };
-            let settled = stack.settled() && !stack.row.deleting && stack.row.named;
+            let settled = stack.settled() && !stack.row.deleting && stack.row.owns_name;
             if settled && stack.row.settled_revision != stack.row.revision {
                 let row = self.edit_stack(id);
                 row.settled_revision = row.revision;
             }
             let stack = self.state.stack(id);
             let converged = settled && stack.unwanted == 0;
-            let was = stack.converged;
+            let was_converged = stack.converged;
             self.state.stack_mut(id).converged = converged;
-            let completes = self.conclude_action(id, converged, was);
+            let completes = self.conclude_action(id, converged, was_converged);
             if converged {
                 if self.state.stack(id).row.deadline.is_some() {
                     self.edit_stack(id).deadline = None;
                 }
-                if !was || completes {
+                if !was_converged || completes {
                     self.emit(Some(id), EventKind::Converged, Message::Converged);
                     if !completes {
-                        // It was mended, or worked out anew: nobody had asked for that.
-                        self.tell_action(None);
+                        // The convergence follows a drift repair or re-expansion, not a user's
+                        // action.
+                        self.set_event_action(None);
                     }
                 }
             }
             let stack = self.state.stack(id);
-            if (stack.row.deleting || !stack.row.named)
-                && !stack.takes_in()
+            if (stack.row.deleting || !stack.row.owns_name)
+                && !stack.has_pending_changes()
                 && stack.names.is_empty()
-                && self.forget_past(id, Revision(u64::MAX))
+                && self.expire_revisions(id, Revision(u64::MAX))
             {
                 self.remove_stack(id);
             }
@@ -177,12 +183,12 @@ impl ApplyContext<'_> {
     }
 
     fn remove_stack(&mut self, id: StackId) {
-        self.end_action(id, End::Complete);
-        self.remember_gone(id);
+        self.end_action(id, StackActionResult::Complete);
+        self.record_deleted_stack(id);
         self.emit(Some(id), EventKind::Deleted, Message::StackDeleted);
         self.edit_stack(id);
         let stack = self.state.stacks.remove(&id).expect("the stack exists");
-        if stack.row.named
+        if stack.row.owns_name
             && let Some(names) = self.state.stack_names.get_mut(&stack.row.namespace)
         {
             names.remove(&stack.row.name);

@@ -1,5 +1,5 @@
-//! Assign: the leader has chosen; here it is checked whether each action may start at all. The token is
-//! the entry's log index.
+//! Validates the assignments that the leader proposes and starts the accepted actions. The fencing
+//! token of each assignment is the index of the log entry.
 
 mod begin;
 
@@ -8,18 +8,18 @@ use crate::context::ApplyContext;
 use crate::digest::Digest;
 use crate::id::{EngineRef, InstanceId, ResourceId, Token};
 use crate::level::Feature;
-use crate::outcome::{Assigned, ChunkRefusal, Outcome, Refusal, WaitReason};
+use crate::outcome::{AssignRejection, Assigned, ChunkRejection, Outcome, WaitReason};
 use crate::row::Action;
-use crate::rules::look::look_standing;
-use crate::rules::make::make_standing;
-use crate::rules::placement::{instance_host, live_engine, required_host, suits};
-use crate::rules::unmake::delete_standing;
-use crate::view::chunk::{is_retained, may_follow};
+use crate::rules::create_update::apply_readiness;
+use crate::rules::delete::delete_readiness;
+use crate::rules::placement::{check_placement, instance_host, live_engine, required_host};
+use crate::rules::probe::probe_readiness;
+use crate::view::chunk::{check_chunk_follower, is_retained};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A chunk as far as this entry has filled it.
+/// The assignments accepted into a chunk so far while applying the current log entry.
 #[derive(Default)]
-struct Chunk {
+struct ChunkState {
     engine: Option<EngineRef>,
     length: u32,
     creates: BTreeSet<ResourceId>,
@@ -28,34 +28,45 @@ struct Chunk {
 
 impl ApplyContext<'_> {
     pub(crate) fn assign(&mut self, items: &[AssignItem]) -> Outcome {
-        let mut chunks: BTreeMap<u32, Chunk> = BTreeMap::new();
-        let mut answers = Vec::with_capacity(items.len());
+        let mut chunks: BTreeMap<u32, ChunkState> = BTreeMap::new();
+        let mut results = Vec::with_capacity(items.len());
         for item in items {
-            let mut alone = Chunk::default();
+            let mut standalone = ChunkState::default();
             let chunk = match item.chunk {
                 Some(number) => chunks.entry(number).or_default(),
-                None => &mut alone,
+                None => &mut standalone,
             };
-            answers.push(self.assign_one(item, chunk));
+            results.push(self.assign_one(item, chunk));
         }
-        Outcome::Assigned(answers)
+        Outcome::Assigned(results)
     }
 
-    fn assign_one(&mut self, item: &AssignItem, chunk: &mut Chunk) -> Result<Assigned, Refusal> {
+    fn assign_one(
+        &mut self,
+        item: &AssignItem,
+        chunk: &mut ChunkState,
+    ) -> Result<Assigned, AssignRejection> {
         live_engine(self.state, item.engine)?;
         if chunk.engine.is_some_and(|engine| engine != item.engine) {
-            return Err(Refusal::NotInChunk(ChunkRefusal::AnotherEngine));
+            return Err(AssignRejection::NotInChunk(ChunkRejection::AnotherEngine));
         }
-        // Chunk number, and place in the chunk; none if it goes alone.
-        let place = item.chunk.map(|number| (number, chunk.length));
+        // The chunk number and the position within the chunk, or `None` for a standalone
+        // assignment.
+        let chunk_position = item.chunk.map(|number| (number, chunk.length));
         let instance = match item.work {
-            AssignWork::Make {
+            AssignWork::Apply {
                 resource,
                 definition,
-            } => self.assign_make(item, resource, definition, chunk, place)?,
-            AssignWork::Look { instance } if place.is_none() => self.assign_look(item, instance)?,
-            AssignWork::Look { .. } => return Err(Refusal::NotInChunk(ChunkRefusal::NotACreate)),
-            AssignWork::Delete { instance } => self.assign_delete(item, instance, chunk, place)?,
+            } => self.assign_apply(item, resource, definition, chunk, chunk_position)?,
+            AssignWork::Probe { instance } if chunk_position.is_none() => {
+                self.assign_probe(item, instance)?
+            }
+            AssignWork::Probe { .. } => {
+                return Err(AssignRejection::NotInChunk(ChunkRejection::NotACreate));
+            }
+            AssignWork::Delete { instance } => {
+                self.assign_delete(item, instance, chunk, chunk_position)?
+            }
         };
         chunk.engine = Some(item.engine);
         chunk.length += 1;
@@ -65,68 +76,86 @@ impl ApplyContext<'_> {
         })
     }
 
-    fn stack_may_start(&self, resource: ResourceId, looks: bool) -> Result<(), Refusal> {
+    fn check_stack_not_blocked(
+        &self,
+        resource: ResourceId,
+        is_probe: bool,
+    ) -> Result<(), AssignRejection> {
         let stack = self.state.resource(resource).row.stack;
         let stack = self.state.stack(stack);
-        let stops = match looks {
-            true => stack.stops(),
-            false => self.state.stops(stack),
+        let blocker = match is_probe {
+            true => stack.blocker(),
+            false => self.state.blocker(stack),
         };
-        match stops {
-            Some(stops) => Err(Refusal::Waits(WaitReason::Stack(stops))),
+        match blocker {
+            Some(blocker) => Err(AssignRejection::Blocked(WaitReason::Stack(blocker))),
             None => Ok(()),
         }
     }
 
-    fn assign_make(
+    fn assign_apply(
         &mut self,
         item: &AssignItem,
         id: ResourceId,
         definition: Digest,
-        chunk: &mut Chunk,
-        place: Option<(u32, u32)>,
-    ) -> Result<InstanceId, Refusal> {
-        let resource = self.state.resources.get(&id).ok_or(Refusal::Unknown)?;
+        chunk: &mut ChunkState,
+        chunk_position: Option<(u32, u32)>,
+    ) -> Result<InstanceId, AssignRejection> {
+        let resource = self
+            .state
+            .resources
+            .get(&id)
+            .ok_or(AssignRejection::Unknown)?;
         if resource.definition() != Some(definition) {
-            return Err(Refusal::Superseded);
+            return Err(AssignRejection::Superseded);
         }
-        self.stack_may_start(id, false)?;
+        self.check_stack_not_blocked(id, false)?;
         let traits = resource.traits();
-        if place.is_some() && !traits.travels() {
-            return Err(Refusal::NotInChunk(ChunkRefusal::CannotLook));
+        if chunk_position.is_some() && !traits.is_chunkable() {
+            return Err(AssignRejection::NotInChunk(ChunkRejection::CannotProbe));
         }
         let covered = |required: ResourceId| chunk.creates.contains(&required);
-        let follows = place.is_some() && self.state.resource(id).unsettled > 0;
+        let follows = chunk_position.is_some() && self.state.resource(id).unsettled > 0;
         if follows {
-            may_follow(self.state, id, &chunk.creates).map_err(Refusal::NotInChunk)?;
+            check_chunk_follower(self.state, id, &chunk.creates)
+                .map_err(AssignRejection::NotInChunk)?;
         }
-        let action = make_standing(self.state, id, covered)
+        let action = apply_readiness(self.state, id, covered)
             .at(self.stamp.state_ms)
-            .map_err(Refusal::Waits)?;
-        if place.is_some_and(|(_, at)| at > 0) && action != Action::Create {
-            return Err(Refusal::NotInChunk(ChunkRefusal::NotACreate));
+            .map_err(AssignRejection::Blocked)?;
+        if chunk_position.is_some_and(|(_, position)| position > 0) && action != Action::Create {
+            return Err(AssignRejection::NotInChunk(ChunkRejection::NotACreate));
         }
-        let host = required_host(self.state, id)
-            .map_err(|(one, other)| Refusal::Waits(WaitReason::HostsDiffer(one, other)))?;
+        let host = required_host(self.state, id).map_err(|(first, second)| {
+            AssignRejection::Blocked(WaitReason::HostsDiffer(first, second))
+        })?;
         let engine = live_engine(self.state, item.engine)?;
         let type_name = &self.state.catalogue.definition(definition).type_name;
-        suits(self.state, engine, type_name, host.as_ref(), id, false)?;
-        let instance = self.begin_make(item, id, action, place, !follows);
+        check_placement(self.state, engine, type_name, host.as_ref(), id, false)?;
+        let instance = self.begin_apply(item, id, action, chunk_position, !follows);
         if action == Action::Create {
             chunk.creates.insert(id);
         }
         Ok(instance)
     }
 
-    fn assign_look(&mut self, item: &AssignItem, id: InstanceId) -> Result<InstanceId, Refusal> {
-        let instance = self.state.instances.get(&id).ok_or(Refusal::Unknown)?;
+    fn assign_probe(
+        &mut self,
+        item: &AssignItem,
+        id: InstanceId,
+    ) -> Result<InstanceId, AssignRejection> {
+        let instance = self
+            .state
+            .instances
+            .get(&id)
+            .ok_or(AssignRejection::Unknown)?;
         let owner = instance.row.resource;
-        self.stack_may_start(owner, true)?;
-        look_standing(self.state, id)
+        self.check_stack_not_blocked(owner, true)?;
+        probe_readiness(self.state, id)
             .at(self.stamp.state_ms)
-            .map_err(Refusal::Waits)?;
+            .map_err(AssignRejection::Blocked)?;
         self.check_instance_engine(item, id)?;
-        self.begin_look(item, id);
+        self.begin_probe(item, id);
         Ok(id)
     }
 
@@ -134,41 +163,49 @@ impl ApplyContext<'_> {
         &mut self,
         item: &AssignItem,
         id: InstanceId,
-        chunk: &mut Chunk,
-        place: Option<(u32, u32)>,
-    ) -> Result<InstanceId, Refusal> {
-        let instance = self.state.instances.get(&id).ok_or(Refusal::Unknown)?;
+        chunk: &mut ChunkState,
+        chunk_position: Option<(u32, u32)>,
+    ) -> Result<InstanceId, AssignRejection> {
+        let instance = self
+            .state
+            .instances
+            .get(&id)
+            .ok_or(AssignRejection::Unknown)?;
         let owner = instance.row.resource;
         let traits = instance.row.traits;
-        self.stack_may_start(owner, false)?;
-        if place.is_some() && !traits.travels() {
-            return Err(Refusal::NotInChunk(ChunkRefusal::CannotLook));
+        self.check_stack_not_blocked(owner, false)?;
+        if chunk_position.is_some() && !traits.is_chunkable() {
+            return Err(AssignRejection::NotInChunk(ChunkRejection::CannotProbe));
         }
         // Without its requirers in the chunk, a retained instance waits for them and is then forgotten.
         let is_spared =
             self.state.has(Feature::ChunksSpareRetained) && is_retained(self.state, owner);
         let covered = |requirer| !is_spared && chunk.deletes.contains(&requirer);
-        delete_standing(self.state, id, covered)
+        delete_readiness(self.state, id, covered)
             .at(self.stamp.state_ms)
-            .map_err(Refusal::Waits)?;
+            .map_err(AssignRejection::Blocked)?;
         self.check_instance_engine(item, id)?;
-        self.begin_delete(item, id, place);
+        self.begin_delete(item, id, chunk_position);
         chunk.deletes.insert(id);
         Ok(id)
     }
 
-    fn check_instance_engine(&self, item: &AssignItem, id: InstanceId) -> Result<(), Refusal> {
+    fn check_instance_engine(
+        &self,
+        item: &AssignItem,
+        id: InstanceId,
+    ) -> Result<(), AssignRejection> {
         let row = &self.state.instance(id).row;
         let engine = live_engine(self.state, item.engine)?;
         let type_name = &self.state.catalogue.definition(row.definition).type_name;
         let host = instance_host(self.state, id);
-        suits(
+        check_placement(
             self.state,
             engine,
             type_name,
             host.as_ref(),
             row.resource,
-            row.traits.host_bound || row.told_on().is_some(),
+            row.traits.host_bound || row.pinned_host().is_some(),
         )
     }
 }

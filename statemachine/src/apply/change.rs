@@ -1,5 +1,5 @@
-//! Changing a stack: create, update, patch, rollback, delete, pause, resume, cancel. A new revision
-//! never waits for an old one.
+//! Stack commands: create, update, patch, roll back, delete, pause, resume and cancel. A new
+//! revision is accepted without waiting for the previous revision to converge.
 
 mod check;
 mod revise;
@@ -9,23 +9,24 @@ use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{Revision, StackId, Text};
 use crate::message::Message;
-use crate::outcome::{Outcome, Rejection, StackAnswer};
-use crate::row::{End, Pending};
-use crate::state::Tally;
+use crate::outcome::{Outcome, Rejection, StackChangeOutcome};
+use crate::row::{PendingStep, StackActionResult};
+use crate::state::DeclaredCounts;
 
-/// How a revision came about.
+/// The reason a revision was created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Cause {
-    /// A person's declaration.
+pub(crate) enum RevisionCause {
+    /// A user submitted a change.
     Declared,
-    /// Back to an earlier revision; automatically, if set.
+    /// A rollback to the given revision. The flag is `true` for an automatic rollback.
     Rollback(Revision, bool),
 }
 
-impl Cause {
-    /// An automatic rollback undoes the failed revision whole, with what that one protected.
-    pub(crate) fn undoes(self) -> bool {
-        matches!(self, Cause::Rollback(_, true))
+impl RevisionCause {
+    /// Returns whether this is an automatic rollback, which undoes the failed revision entirely,
+    /// including resources that the revision protected.
+    pub(crate) fn is_automatic_rollback(self) -> bool {
+        matches!(self, RevisionCause::Rollback(_, true))
     }
 }
 
@@ -35,10 +36,10 @@ impl ApplyContext<'_> {
             request,
             namespace,
             name,
-            by,
+            author: by,
             change,
         } = change;
-        self.by = by;
+        self.author = by;
         self.action = change.action();
         if let Change::Create { difference } = change {
             return match self.check_create(&namespace, &name, &difference) {
@@ -49,7 +50,8 @@ impl ApplyContext<'_> {
         let Some(id) = self.state.stack_named(&namespace, &name) else {
             return Outcome::Rejected(Rejection::StackNotFound { name });
         };
-        // A difference that has to wait is staged under its request. What somebody else staged under that must not mix with it.
+        // A queued change is staged under its request id, so reject the request if another staged
+        // change already uses that id.
         if let Some(stage) = self.state.stages.get(&request) {
             return Outcome::Rejected(Rejection::StageIncomplete {
                 stage: request,
@@ -57,10 +59,10 @@ impl ApplyContext<'_> {
                 expected: 0,
             });
         }
-        let answer = match change {
+        let result = match change {
             Change::Create { .. } => unreachable!("creates were dealt with above"),
             Change::Update { base, difference } => {
-                self.update(id, request, base, difference, Cause::Declared)
+                self.update(id, request, base, difference, RevisionCause::Declared)
             }
             Change::Rollback {
                 base,
@@ -72,20 +74,23 @@ impl ApplyContext<'_> {
             Change::Abandon { base } => self.delete_stack(id, base, true),
             Change::Pause => Ok(self.pause(id)),
             Change::Resume => Ok(self.resume(id)),
-            Change::Cancel { lets_finish } => Ok(self.cancel(id, lets_finish)),
+            Change::Cancel { allow_finish } => Ok(self.cancel(id, allow_finish)),
             Change::BeginCheck => Ok(self.begin_check(id)),
-            Change::EndCheck { begun, found } => Ok(self.end_check(id, begun, found)),
+            Change::EndCheck {
+                start_index: begun,
+                findings: found,
+            } => Ok(self.end_check(id, begun, found)),
             Change::TakeSnapshot { name } => Ok(self.take_snapshot(id, request, name)),
             Change::DeleteSnapshot { id: snapshot } => Ok(self.delete_snapshot(id, snapshot)),
         };
-        match answer {
-            Ok(unchanged) => self.answer(id, unchanged),
+        match result {
+            Ok(unchanged) => self.stack_outcome(id, unchanged),
             Err(rejection) => Outcome::Rejected(rejection),
         }
     }
 
-    pub(crate) fn answer(&self, id: StackId, unchanged: bool) -> Outcome {
-        Outcome::Stack(StackAnswer {
+    pub(crate) fn stack_outcome(&self, id: StackId, unchanged: bool) -> Outcome {
+        Outcome::Stack(StackChangeOutcome {
             stack: id,
             revision: self.state.stack(id).row.revision,
             unchanged,
@@ -97,13 +102,13 @@ impl ApplyContext<'_> {
         namespace: Text,
         name: Text,
         mut difference: Difference,
-        declared: Tally,
+        declared: DeclaredCounts,
     ) -> Outcome {
         let id = self.add_stack(namespace, name);
-        let revision = self.revise(id, &difference, Cause::Declared, declared);
-        self.take_difference(id, revision, &difference);
-        self.import_with(id, std::mem::take(&mut difference.imports));
-        self.answer(id, false)
+        let revision = self.revise(id, &difference, RevisionCause::Declared, declared);
+        self.apply_difference(id, revision, &difference);
+        self.apply_or_queue_imports(id, std::mem::take(&mut difference.imports));
+        self.stack_outcome(id, false)
     }
 
     fn update(
@@ -112,41 +117,42 @@ impl ApplyContext<'_> {
         request: crate::id::RequestId,
         base: Revision,
         mut difference: Difference,
-        cause: Cause,
+        cause: RevisionCause,
     ) -> Result<bool, Rejection> {
         self.check_base(id, base)?;
         if difference == Difference::default()
-            && cause == Cause::Declared
+            && cause == RevisionCause::Declared
             && !self.state.stack(id).row.deleting
         {
-            self.take_unchanged(id);
+            self.resubmit_unchanged(id);
             return Ok(true);
         }
         let declared = self.check_difference(id, &difference, cause)?;
-        let waits = self.state.stack(id).takes_in();
+        let must_queue = self.state.stack(id).has_pending_changes();
         let revision = self.revise(id, &difference, cause, declared);
-        if waits {
+        if must_queue {
             self.stage_difference(id, request, revision, &difference);
         } else {
-            self.take_difference(id, revision, &difference);
+            self.apply_difference(id, revision, &difference);
         }
-        self.import_with(id, std::mem::take(&mut difference.imports));
+        self.apply_or_queue_imports(id, std::mem::take(&mut difference.imports));
         Ok(false)
     }
 
-    /// An unchanged declaration forgets failures. It is no new revision, so a pause stays.
-    fn take_unchanged(&mut self, id: StackId) {
+    /// Handles a resubmission of an unchanged stack by resetting its failures. No revision is
+    /// created, so a paused stack stays paused.
+    fn resubmit_unchanged(&mut self, id: StackId) {
         self.begin_action(id, self.action);
         if self.state.stack(id).converged {
-            self.end_action(id, End::Complete);
+            self.end_action(id, StackActionResult::Complete);
         }
         self.emit(Some(id), EventKind::Unchanged, Message::Unchanged);
-        self.give_up_marked(id);
+        self.schedule_marked_replacements(id);
         self.clear_failures(id);
         self.arm_all_hooks(id);
         self.start_timeout(id);
         if self.state.stack(id).row.paused {
-            self.hold_timeout(id);
+            self.suspend_timeout(id);
         }
     }
 
@@ -161,10 +167,11 @@ impl ApplyContext<'_> {
     ) -> Result<bool, Rejection> {
         self.check_rollback(id, to, failed)?;
         let row = &self.state.stack(id).row;
-        let is_told = difference.action.is_some();
-        if to == row.revision && !row.deleting && failed.is_none() && !is_told {
-            // Nothing is to be done. It is decided here all the same: an answer that nobody remembers would let an earlier
-            // attempt that was delayed go back to what is an old revision by then.
+        let has_explicit_action = difference.action.is_some();
+        if to == row.revision && !row.deleting && failed.is_none() && !has_explicit_action {
+            // The rollback is a no-op, but its outcome must still be recorded. Otherwise a delayed
+            // attempt of the same request could later roll back to a revision that is by then
+            // outdated.
             self.check_base(id, base)?;
             return Ok(true);
         }
@@ -173,62 +180,63 @@ impl ApplyContext<'_> {
             request,
             base,
             difference,
-            Cause::Rollback(to, failed.is_some()),
+            RevisionCause::Rollback(to, failed.is_some()),
         )
     }
 
-    /// `leaves`: what it has made stays where it is.
+    /// Starts deleting a stack. If `abandon` is set, its objects are forgotten instead of deleted.
     fn delete_stack(
         &mut self,
         id: StackId,
         base: Option<Revision>,
-        leaves: bool,
+        abandon: bool,
     ) -> Result<bool, Rejection> {
         if let Some(base) = base {
             self.check_base(id, base)?;
         }
         self.check_delete(id)?;
         let row = &self.state.stack(id).row;
-        if row.deleting && (row.abandoning || !leaves) {
-            self.take_unchanged(id);
+        if row.deleting && (row.abandoning || !abandon) {
+            self.resubmit_unchanged(id);
             return Ok(true);
         }
-        let (nothing, declared) = (Difference::default(), Tally::default());
-        let revision = self.revise(id, &nothing, Cause::Declared, declared);
+        let (empty, declared) = (Difference::default(), DeclaredCounts::default());
+        let revision = self.revise(id, &empty, RevisionCause::Declared, declared);
         let row = self.edit_stack(id);
         row.deleting = true;
-        row.abandoning = leaves;
-        row.queue.push(Pending::Clear {
+        row.abandoning = abandon;
+        row.queue.push(PendingStep::RemoveAll {
             revision,
             after: None,
         });
         self.state.queues.insert(id);
-        let message = match leaves {
+        let message = match abandon {
             true => Message::Abandoning,
             false => Message::Deleting,
         };
         self.emit(Some(id), EventKind::Deleting, message);
-        self.work_off(id, self.items_per_entry());
+        self.process_queue(id, self.items_per_entry());
         Ok(false)
     }
 
     fn pause(&mut self, id: StackId) -> bool {
         let row = self.edit_stack(id);
         let unchanged = std::mem::replace(&mut row.paused, true);
-        self.hold_timeout(id);
+        self.suspend_timeout(id);
         if !unchanged {
             self.emit(Some(id), EventKind::Paused, Message::ActionsStopped);
         }
         unchanged
     }
 
-    /// `lets_finish`: what runs comes to its own end.
-    fn cancel(&mut self, id: StackId, lets_finish: bool) -> bool {
+    /// Pauses the stack and fails its current action. Running provider calls are cancelled unless
+    /// `allow_finish` is set.
+    fn cancel(&mut self, id: StackId, allow_finish: bool) -> bool {
         let row = self.edit_stack(id);
-        let unchanged = row.paused && (row.cancelling || lets_finish);
+        let unchanged = row.paused && (row.cancelling || allow_finish);
         row.paused = true;
-        row.cancelling |= !lets_finish;
-        self.hold_timeout(id);
+        row.cancelling |= !allow_finish;
+        self.suspend_timeout(id);
         self.fail_action(id);
         if !unchanged {
             self.emit(Some(id), EventKind::Cancelled, Message::ActionsStopped);
@@ -242,7 +250,7 @@ impl ApplyContext<'_> {
         row.paused = false;
         row.cancelling = false;
         self.resume_timeout(id);
-        self.take_up_action(id);
+        self.resume_action(id);
         if !unchanged {
             self.emit(Some(id), EventKind::Resumed, Message::Resumed);
         }

@@ -1,31 +1,31 @@
-//! Cluster-wide settings, the feature level, member ids, deadlines.
+//! Commands for cluster-wide settings, the feature level, member ids and deadlines.
 
 use crate::command::Settings;
 use crate::context::ApplyContext;
-use crate::id::{InstanceId, RequestId, StackId, Subject};
+use crate::id::{InstanceId, RequestId, RetrySubject, StackId};
 use crate::level::Feature;
 use crate::outcome::{Outcome, Rejection};
-use crate::row::{Action, InstanceRow, Observed};
+use crate::row::{Action, InstanceRow, ObservedState};
 
 impl ApplyContext<'_> {
     pub(crate) fn set_settings(&mut self, settings: Settings) -> Outcome {
         self.state.cluster.settings = settings;
         self.touch_cluster();
-        Outcome::Taken
+        Outcome::Accepted
     }
 
     pub(crate) fn raise_feature_level(&mut self, level: u32) -> Outcome {
-        let present = self.state.cluster.feature_level;
-        if level < present {
-            return Outcome::Rejected(Rejection::FeatureLevelShrinks { present });
+        let current = self.state.cluster.feature_level;
+        if level < current {
+            return Outcome::Rejected(Rejection::FeatureLevelShrinks { present: current });
         }
         self.state.cluster.feature_level = level;
         self.touch_cluster();
-        let is_new = |feature: Feature| (present + 1..=level).contains(&feature.since());
-        if is_new(Feature::FailedIsTriedAgain) {
+        let is_new = |feature: Feature| (current + 1..=level).contains(&feature.since());
+        if is_new(Feature::RetryAfterFailure) {
             self.wake_failed();
         }
-        if is_new(Feature::DeclinedCallIsOver) {
+        if is_new(Feature::DeclinedCallsHaveNoEffect) {
             self.end_declined_calls();
         }
         if is_new(Feature::NeededNamesAreFreed) {
@@ -34,36 +34,40 @@ impl ApplyContext<'_> {
                 self.wake_holder(holder);
             }
         }
-        Outcome::Taken
+        Outcome::Accepted
     }
 
-    /// What had failed for good is tried again from now on.
+    /// Re-evaluates all resources with failures, so that failed resources are retried under the new
+    /// feature level.
     fn wake_failed(&mut self) {
         let stacks = self.state.stacks.values();
-        let troubled: Vec<Subject> = stacks
-            .flat_map(|stack| stack.troubled.iter().copied())
+        let subjects: Vec<RetrySubject> = stacks
+            .flat_map(|stack| stack.retrying.iter().copied())
             .collect();
-        for subject in troubled {
+        for subject in subjects {
             let owner = match subject {
-                Subject::Resource(id) => id,
-                Subject::Instance(id) => self.state.instance(id).row.resource,
+                RetrySubject::Resource(id) => id,
+                RetrySubject::Instance(id) => self.state.instance(id).row.resource,
             };
             self.enqueue(owner);
         }
     }
 
-    /// Earlier releases took a call that was never begun for one that may have an effect until its time is over, which can be
-    /// an hour.
+    /// Shortens the late-effect window of instances in an unknown state.
+    ///
+    /// Earlier releases assumed that a declined call could take effect until its deadline, which
+    /// can be an hour away.
     fn end_declined_calls(&mut self) {
-        let over_ms = self.calls_are_over_ms();
+        let deadline_ms = self.late_effect_deadline_ms();
         let waits = |row: &InstanceRow| {
             let effect = row.effect.as_ref();
-            // What is being looked at in this moment waits afterwards, if nothing is found.
-            let flight = row.flight();
-            let is_over = flight.is_none_or(|flight| flight.action == Action::Look);
-            row.observed == Observed::Unknown
-                && is_over
-                && effect.is_some_and(|effect| effect.not_after_ms > over_ms)
+            // Include instances with a probe in flight, which would wait out the window if the
+            // probe finds no object.
+            let flight = row.in_flight();
+            let is_idle_or_probing = flight.is_none_or(|flight| flight.action == Action::Probe);
+            row.observed == ObservedState::Unknown
+                && is_idle_or_probing
+                && effect.is_some_and(|effect| effect.not_after_ms > deadline_ms)
         };
         let instances = self.state.instances.iter();
         let waiting: Vec<InstanceId> = instances
@@ -73,7 +77,7 @@ impl ApplyContext<'_> {
         for id in waiting {
             self.edit(id, |row| {
                 if let Some(effect) = &mut row.effect {
-                    effect.not_after_ms = over_ms;
+                    effect.not_after_ms = deadline_ms;
                 }
             });
         }
@@ -85,7 +89,7 @@ impl ApplyContext<'_> {
         Outcome::Member(self.state.cluster.last_member)
     }
 
-    /// Everything whose deadline lies before the stamp.
+    /// Times out stacks and drops staged changes whose deadline has passed.
     pub(crate) fn fire_deadlines(&mut self) -> Outcome {
         let now_ms = self.stamp.state_ms;
         let passed = |id: &StackId| {

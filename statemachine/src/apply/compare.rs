@@ -1,28 +1,28 @@
-//! What a change makes of what a stack declares by its newest revision: whether there is room for it, and whether it keeps what
-//! is protected. Knows nothing of how a change comes, whole or in parts.
+//! Compares a change with the stack's latest revision to enforce the resource limit and resource
+//! protection. The same code handles single-entry and staged changes.
 
-use crate::apply::change::Cause;
+use crate::apply::change::RevisionCause;
 use crate::command::{Difference, SetResource};
 use crate::context::ApplyContext;
 use crate::id::{StackId, Text};
 use crate::outcome::Rejection;
 use crate::row::{DesiredRow, StagedRow};
-use crate::state::{Compared, Tally};
+use crate::state::{ChangeComparison, DeclaredCounts};
 
-/// What one item of a change makes of its name.
-pub(crate) struct Next<'a> {
+/// The state of a resource name after a change.
+pub(crate) struct ChangeItem<'a> {
     name: &'a Text,
-    /// It is set, not removed.
+    /// `true` if the change sets the resource, `false` if the change removes it.
     declared: bool,
-    /// Its type, if it has a definition.
+    /// The resource type, if the resource has a definition.
     type_name: Option<&'a Text>,
     protects: bool,
 }
 
-impl<'a> Next<'a> {
+impl<'a> ChangeItem<'a> {
     fn set(item: &'a SetResource) -> Self {
         let definition = item.definition.as_ref();
-        Next {
+        ChangeItem {
             name: &item.name,
             declared: true,
             type_name: definition.map(|definition| &definition.type_name),
@@ -31,7 +31,7 @@ impl<'a> Next<'a> {
     }
 
     fn removed(name: &'a Text) -> Self {
-        Next {
+        ChangeItem {
             name,
             declared: false,
             type_name: None,
@@ -39,66 +39,74 @@ impl<'a> Next<'a> {
         }
     }
 
-    /// All of these.
-    pub(crate) fn of(
+    /// Iterates over the resources that a change sets, then over the resources that it removes.
+    pub(crate) fn all(
         set: &'a [SetResource],
         remove: &'a [Text],
     ) -> impl Iterator<Item = Self> + use<'a> {
-        let removed = remove.iter().map(Next::removed);
-        set.iter().map(Next::set).chain(removed)
+        let removed = remove.iter().map(ChangeItem::removed);
+        set.iter().map(ChangeItem::set).chain(removed)
     }
 }
 
 impl ApplyContext<'_> {
-    /// Compares names, each with what becomes of it, to what a stack declares; `None`: there is no stack yet.
+    /// Compares the items of a change with the stack's latest revision. `stack` is `None` for a new
+    /// stack.
     pub(crate) fn compare<'a>(
         &self,
         stack: Option<StackId>,
-        items: impl Iterator<Item = Next<'a>>,
-    ) -> Compared {
+        items: impl Iterator<Item = ChangeItem<'a>>,
+    ) -> ChangeComparison {
         let stack = stack.map(|id| (id, self.state.stack(id)));
-        let mut compared = Compared::to(stack.map(|(id, stack)| (id, stack.row.revision)));
+        let mut comparison =
+            ChangeComparison::base(stack.map(|(id, stack)| (id, stack.row.revision)));
         for next in items {
             let before = stack.and_then(|(_, stack)| self.state.declared(stack, next.name));
-            compared.before.count_desired(before);
-            compared.after.count(next.declared, next.protects);
-            // What is protected is neither removed nor switched off, nor given another type, which would replace it.
-            let protects = before.is_some_and(DesiredRow::protects);
+            comparison.before.count_desired(before);
+            comparison.after.count(next.declared, next.protects);
+            // A protected resource cannot be removed, disabled by a condition, or replaced by
+            // changing its type.
+            let protects = before.is_some_and(DesiredRow::is_protected);
             if protects && self.type_of(before) != next.type_name {
-                compared.note_spoilt(next.name);
+                comparison.record_protection_violation(next.name);
             }
         }
-        compared
+        comparison
     }
 
     pub(crate) fn compare_difference(
         &self,
         stack: Option<StackId>,
         difference: &Difference,
-    ) -> Compared {
-        self.compare(stack, Next::of(&difference.set, &difference.remove))
+    ) -> ChangeComparison {
+        self.compare(stack, ChangeItem::all(&difference.set, &difference.remove))
     }
 
-    /// What the stack declares from now on, unless that is too much, or the change would spoil what is protected. A stack that is
-    /// too large already, as the limit was lowered, takes whatever does not make it larger.
+    /// Returns the stack's resource counts after the change, or rejects a change that exceeds the
+    /// resource limit or removes a protected resource.
+    ///
+    /// A stack that already exceeds a lowered limit accepts any change that does not increase its
+    /// size.
     pub(crate) fn check_compared(
         &self,
-        compared: Compared,
-        cause: Cause,
-    ) -> Result<Tally, Rejection> {
-        let stack = compared.to.map(|(id, _)| self.state.stack(id));
-        let now = stack.map(|stack| stack.declared).unwrap_or_default();
-        let then = now.exchanged(compared.before, compared.after);
-        if then.names > now.names {
-            self.check_size(then.names)?;
+        comparison: ChangeComparison,
+        cause: RevisionCause,
+    ) -> Result<DeclaredCounts, Rejection> {
+        let stack = comparison.base.map(|(id, _)| self.state.stack(id));
+        let current_counts = stack.map(|stack| stack.declared).unwrap_or_default();
+        let new_counts = current_counts.replaced(comparison.before, comparison.after);
+        if new_counts.names > current_counts.names {
+            self.check_size(new_counts.names)?;
         }
-        match compared.spoilt {
-            Some(name) if !cause.undoes() => Err(Rejection::ResourceProtected { name }),
-            _ => Ok(then),
+        match comparison.protection_violation {
+            Some(name) if !cause.is_automatic_rollback() => {
+                Err(Rejection::ResourceProtected { name })
+            }
+            _ => Ok(new_counts),
         }
     }
 
-    /// So many resources are not too many.
+    /// Checks `count` against the limit on resources per stack.
     pub(crate) fn check_size(&self, count: u64) -> Result<(), Rejection> {
         let limit = self.state.cluster.settings.max_resources;
         match count <= limit {
@@ -107,18 +115,17 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// What an item that waits makes of its name.
-    pub(crate) fn next_of<'s>(&'s self, item: &'s StagedRow) -> Next<'s> {
+    /// Converts a staged item for comparison.
+    pub(crate) fn staged_change_item<'s>(&'s self, item: &'s StagedRow) -> ChangeItem<'s> {
         let desired = item.desired.as_ref();
-        Next {
+        ChangeItem {
             name: &item.name,
             declared: desired.is_some(),
             type_name: self.type_of(desired),
-            protects: desired.is_some_and(DesiredRow::protects),
+            protects: desired.is_some_and(DesiredRow::is_protected),
         }
     }
 
-    /// The type of what is declared.
     fn type_of(&self, desired: Option<&DesiredRow>) -> Option<&Text> {
         let definition = desired?.definition?;
         Some(&self.state.catalogue.definition(definition).type_name)

@@ -1,15 +1,15 @@
-//! Changing what one resource should be: its definition, what it requires, who uses which parameter.
-//! The one place where desired state changes.
+//! Updates a resource's desired state: its definition, dependencies and parameter usage. All
+//! changes to desired state go through this module.
 
 use crate::command::{Policy, SetResource};
 use crate::context::ApplyContext;
 use crate::id::{ResourceId, Revision, StackId, Text};
 use crate::row::{DesiredRow, ResourceRow, RowKey, RowValue};
-use crate::rules::moved::heirs_of;
+use crate::rules::moved::move_targets;
 use crate::state::Resource;
 use std::collections::btree_map::Entry;
 
-/// A resource as the state keeps it.
+/// Converts a submitted resource to its stored form.
 pub(crate) fn desired_row(item: &SetResource, revision: Revision) -> DesiredRow {
     let definition = item.definition.as_ref();
     DesiredRow {
@@ -31,18 +31,21 @@ pub(crate) fn desired_row(item: &SetResource, revision: Revision) -> DesiredRow 
 }
 
 impl ApplyContext<'_> {
-    /// Makes an item's content known and held, for as long as its row is.
-    pub(crate) fn take_item(&mut self, item: &SetResource, revision: Revision) -> DesiredRow {
+    /// Stores the item's definition and template fragment. The returned row holds a reference to
+    /// both.
+    pub(crate) fn intern_item(&mut self, item: &SetResource, revision: Revision) -> DesiredRow {
         if let Some(definition) = &item.definition {
-            self.take_definition(definition);
+            self.intern_definition(definition);
         }
-        self.take_blob(&item.fragment);
+        self.intern_blob(&item.fragment);
         desired_row(item, revision)
     }
 
-    /// Sets what a resource should be. `desired` is held already; what was desired before goes into
-    /// the revision's past. How many edges that took down and put up.
-    pub(crate) fn desire(
+    /// Sets a resource's desired state and saves the previous state in the revision's undo record.
+    /// Returns the number of dependency edges removed and added.
+    ///
+    /// The caller must already hold references to the content of `desired`.
+    pub(crate) fn set_desired(
         &mut self,
         stack: StackId,
         name: &Text,
@@ -58,13 +61,13 @@ impl ApplyContext<'_> {
         if resource.row.desired.is_none() && desired.is_none() {
             return 0;
         }
-        self.disturb(id);
+        self.unsettle(id);
         let is_wanted = |desired: &DesiredRow| desired.definition.is_some();
-        self.end_put_back(id, desired.as_ref().is_some_and(is_wanted));
+        self.end_fallback(id, desired.as_ref().is_some_and(is_wanted));
         if let Some(desired) = desired.as_mut().filter(|desired| is_wanted(desired)) {
-            self.settle_former_names(id, desired);
+            self.update_moved_from(id, desired);
         }
-        let keeps_edges = self.has_edges_of(id, desired.as_ref());
+        let keeps_edges = self.has_same_edges(id, desired.as_ref());
         self.unlink(id);
         let dropped = match keeps_edges {
             true => 0,
@@ -80,7 +83,7 @@ impl ApplyContext<'_> {
         if resource.definition().is_none() {
             resource.row.import = None;
         }
-        self.remember(stack, name, before, revision);
+        self.record_undo(stack, name, before, revision);
         self.link(id);
         let added = match keeps_edges {
             true => 0,
@@ -92,29 +95,33 @@ impl ApplyContext<'_> {
         dropped + added
     }
 
-    /// What a resource was called before is said when it is declared for the first time. It holds through later changes, which may
-    /// come before anything has gone over, until that name is declared anew: then it means something else.
-    fn settle_former_names(&mut self, id: ResourceId, desired: &mut DesiredRow) {
+    /// Maintains `moved_from` when a resource is declared.
+    ///
+    /// Only a resource's first declaration sets its previous name. The name is preserved through
+    /// later changes, which may arrive before the instances have moved. Declaring the previous name
+    /// again cancels the move, because the name then refers to a new resource.
+    fn update_moved_from(&mut self, id: ResourceId, desired: &mut DesiredRow) {
         let resource = self.state.resource(id);
         if resource.definition().is_some() {
             return desired.set_moved_from(resource.moved_from().cloned());
         }
         let (stack, name) = (resource.row.stack, resource.row.name.clone());
-        let heirs: Vec<ResourceId> = heirs_of(self.state, id).collect();
-        for heir in heirs {
+        let targets: Vec<ResourceId> = move_targets(self.state, id).collect();
+        for target in targets {
             self.state
                 .stack_mut(stack)
                 .moved
-                .remove(&(name.clone(), heir));
-            if let Some(desired) = &mut self.state.resource_mut(heir).row.desired {
+                .remove(&(name.clone(), target));
+            if let Some(desired) = &mut self.state.resource_mut(target).row.desired {
                 desired.set_moved_from(None);
             }
-            self.touch_resource(heir);
+            self.touch_resource(target);
         }
     }
 
-    /// It requires by name just what this would require: most changes are of properties.
-    fn has_edges_of(&self, id: ResourceId, desired: Option<&DesiredRow>) -> bool {
+    /// Returns whether `desired` has the same dependencies as the current desired state. This is
+    /// the common case, since most changes only affect properties.
+    fn has_same_edges(&self, id: ResourceId, desired: Option<&DesiredRow>) -> bool {
         let before = self.state.resource(id).desired();
         let (Some(before), Some(after)) = (before, desired) else {
             return false;
@@ -124,7 +131,7 @@ impl ApplyContext<'_> {
             && self.required_names(before).eq(self.required_names(after))
     }
 
-    /// Names of what this requires; one may come twice.
+    /// Returns the names of the dependencies of `desired`, possibly with duplicates.
     fn required_names<'a>(&'a self, desired: &'a DesiredRow) -> impl Iterator<Item = &'a Text> {
         let definition = desired.definition;
         let references =
@@ -150,18 +157,18 @@ impl ApplyContext<'_> {
         self.state.resources.insert(id, Resource::new(row));
         self.state.stack_mut(stack).names.insert(name.clone(), id);
         self.touch_resource(id);
-        self.stack_moved(stack);
+        self.schedule_stack_check(stack);
         id
     }
 
-    /// It requires nothing any more. How many edges that took down.
+    /// Removes all dependency edges of a resource and returns the number removed.
     fn drop_edges(&mut self, id: ResourceId) -> usize {
         let resource = self.state.resource_mut(id);
         let requires = std::mem::take(&mut resource.row.requires);
         resource.unsettled = 0;
         for required in &requires {
             self.state.dependents.remove(&(*required, id));
-            // It may have stood only because this one named it.
+            // The dependency may be a placeholder that existed only for this edge.
             let other = self.state.resource(*required);
             if other.desired().is_none() && other.current.is_none() && !other.has_deposed() {
                 self.enqueue(*required);
@@ -170,7 +177,7 @@ impl ApplyContext<'_> {
         requires.len()
     }
 
-    /// It requires what its desired state says. How many edges that put up.
+    /// Adds the dependency edges of a resource's desired state and returns the number added.
     fn add_edges(&mut self, id: ResourceId) -> usize {
         let resource = self.state.resource(id);
         let stack = resource.row.stack;
@@ -180,14 +187,14 @@ impl ApplyContext<'_> {
         let names: Vec<Text> = self.required_names(desired).cloned().collect();
         let mut requires: Vec<ResourceId> = names
             .iter()
-            .map(|name| self.resource_or_shell(stack, name))
+            .map(|name| self.resource_or_placeholder(stack, name))
             .collect();
         requires.sort();
         requires.dedup();
         let mut unsettled = 0;
         for required in &requires {
             self.state.dependents.insert((*required, id));
-            unsettled += u32::from(!self.state.takes_for_settled(*required, id));
+            unsettled += u32::from(!self.state.sees_as_settled(*required, id));
         }
         let count = requires.len();
         let resource = self.state.resource_mut(id);
@@ -196,7 +203,7 @@ impl ApplyContext<'_> {
         count
     }
 
-    /// Takes a resource out of all lists that its desired state put it in.
+    /// Removes a resource from the stack indexes that are derived from its desired state.
     fn unlink(&mut self, id: ResourceId) {
         let resource = self.state.resource(id);
         let stack_id = resource.row.stack;
@@ -218,10 +225,10 @@ impl ApplyContext<'_> {
         stack.protected.remove(&id);
         stack.hooked.remove(&id);
         stack.desired -= u64::from(defined);
-        self.stack_moved(stack_id);
+        self.schedule_stack_check(stack_id);
     }
 
-    /// Puts it into the lists that its desired state asks for.
+    /// Adds a resource to the stack indexes that are derived from its desired state.
     fn link(&mut self, id: ResourceId) {
         let resource = self.state.resource(id);
         let stack_id = resource.row.stack;
@@ -231,7 +238,7 @@ impl ApplyContext<'_> {
         let parameters = desired.parameters_used.clone();
         let definition = desired.definition;
         let protect = resource.policy().is_some_and(|policy| policy.protect);
-        let hooked = resource.policy().is_some_and(Policy::is_armed);
+        let hooked = resource.policy().is_some_and(Policy::reacts_to_submission);
         let moved_from = resource.moved_from().cloned();
         let stack = self.state.stack_mut(stack_id);
         for parameter in parameters {
@@ -252,32 +259,33 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// The resource of this name. A name that is not there yet gets a shell, which never settles:
-    /// whoever named it waits, and says so.
-    fn resource_or_shell(&mut self, stack: StackId, name: &Text) -> ResourceId {
+    /// Returns the resource with this name, creating a placeholder if necessary. A placeholder
+    /// never settles, so its dependents wait and report the missing name.
+    fn resource_or_placeholder(&mut self, stack: StackId, name: &Text) -> ResourceId {
         match self.state.stack(stack).names.get(name) {
             Some(id) => *id,
             None => self.add_resource(stack, name),
         }
     }
 
-    /// Keeps what a revision replaced. Of the first revision nothing is kept: before it, nothing was.
-    fn remember(
+    /// Saves a resource's previous desired state in the revision's undo record. The first revision
+    /// has no previous state to save.
+    fn record_undo(
         &mut self,
         stack: StackId,
         name: &Text,
         before: Option<DesiredRow>,
         revision: Revision,
     ) {
-        let past = self.state.stack_mut(stack).past.get_mut(&revision);
-        let Some(past) = past.filter(|_| revision > Revision(1)) else {
+        let undo = self.state.stack_mut(stack).history.get_mut(&revision);
+        let Some(undo) = undo.filter(|_| revision > Revision(1)) else {
             if let Some(before) = before {
                 self.drop_desired(&before);
             }
             return;
         };
-        let Entry::Vacant(item) = past.items.entry(name.clone()) else {
-            // Set twice by one revision: what was before the first time counts.
+        let Entry::Vacant(item) = undo.items.entry(name.clone()) else {
+            // If a revision sets a resource twice, keep the state from before the first change.
             if let Some(before) = before {
                 self.drop_desired(&before);
             }
@@ -286,8 +294,8 @@ impl ApplyContext<'_> {
         let before = before.map(Box::new);
         item.insert(before.clone());
         self.put(
-            RowKey::Past(stack, revision, name.clone()),
-            RowValue::Past(before),
+            RowKey::Undo(stack, revision, name.clone()),
+            RowValue::Undo(before),
         );
     }
 }

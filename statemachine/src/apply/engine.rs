@@ -1,5 +1,5 @@
-//! Engines come, drain and go. What an engine held when it went is `Unknown`. Knows nothing of leases'
-//! clocks.
+//! Commands that register, drain and expire engines. When an engine is lost, the instances assigned
+//! to that engine become `Unknown`. Lease timing is the leader's responsibility.
 
 use crate::command::RegisterEngine;
 use crate::context::ApplyContext;
@@ -13,15 +13,18 @@ use crate::state::Engine;
 impl ApplyContext<'_> {
     pub(crate) fn register_engine(&mut self, engine: RegisterEngine) -> Outcome {
         let member = engine.member;
-        let present = self.state.engines.get(&member);
-        let present = present.map_or(0, |present| present.row.incarnation);
-        if engine.follows.is_some_and(|follows| follows != present) {
+        let current = self.state.engines.get(&member);
+        let current = current.map_or(0, |current| current.row.incarnation);
+        if engine
+            .previous_incarnation
+            .is_some_and(|follows| follows != current)
+        {
             return Outcome::Rejected(Rejection::EngineChanged(EngineRef {
                 member,
-                incarnation: present,
+                incarnation: current,
             }));
         }
-        self.lose_all(member);
+        self.lose_assignments(member);
         let mut offers = engine.offers;
         offers.sort();
         offers.dedup();
@@ -52,7 +55,7 @@ impl ApplyContext<'_> {
         if !self.is_current(engine) {
             return Outcome::Rejected(Rejection::EngineNotLive(engine));
         }
-        self.lose_all(engine.member);
+        self.lose_assignments(engine.member);
         self.set_lease(engine.member, LeaseState::Expired);
         let engine = engine.to_string().into();
         self.emit(
@@ -60,7 +63,7 @@ impl ApplyContext<'_> {
             EventKind::EngineExpired,
             Message::EngineExpired { engine },
         );
-        Outcome::Taken
+        Outcome::Accepted
     }
 
     pub(crate) fn drain_engine(&mut self, engine: EngineRef) -> Outcome {
@@ -74,16 +77,17 @@ impl ApplyContext<'_> {
             EventKind::EngineDraining,
             Message::EngineDraining { engine },
         );
-        Outcome::Taken
+        Outcome::Accepted
     }
 
-    /// Takes a member's engine out of service, or puts it back, whichever process of the member that is.
+    /// Drains or undrains a member. The setting also applies to future incarnations of the member's
+    /// engine.
     pub(crate) fn drain_member(&mut self, member: u64, drained: bool) -> Outcome {
         let all = &mut self.state.cluster.drained;
         match all.binary_search(&member) {
-            Err(at) if drained => all.insert(at, member),
-            Ok(at) if !drained => drop(all.remove(at)),
-            _ => return Outcome::Taken,
+            Err(position) if drained => all.insert(position, member),
+            Ok(position) if !drained => drop(all.remove(position)),
+            _ => return Outcome::Accepted,
         }
         self.touch_cluster();
         let found = self.state.engines.get(&member);
@@ -99,7 +103,7 @@ impl ApplyContext<'_> {
             };
             self.emit(None, kind, message);
         }
-        Outcome::Taken
+        Outcome::Accepted
     }
 
     fn is_current(&self, engine: EngineRef) -> bool {
@@ -114,22 +118,26 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// What the member's engine held is in doubt from now on.
-    fn lose_all(&mut self, member: u64) {
+    /// Marks every assignment in flight on the member's engine as lost.
+    fn lose_assignments(&mut self, member: u64) {
         let Some(engine) = self.state.engines.get(&member) else {
             return;
         };
-        let held: Vec<InstanceId> = engine.holds.iter().copied().collect();
-        for id in held {
-            self.becomes_unknown(id, true);
+        let assigned: Vec<InstanceId> = engine.assigned.iter().copied().collect();
+        for id in assigned {
+            self.set_unknown(id, true);
             self.emit_instance(id, EventKind::Unknown, Message::EngineLost { member });
         }
     }
 
-    /// A person says that a host is gone for good: what lived there is forgotten, and made again elsewhere. What was lost in
-    /// mid-call there, and lives anywhere, is looked at from another host. A bounded part of it at once, the rest in later entries.
-    /// Until it is through, an engine that comes (back) on the host is given nothing: what it would make, look at or delete there
-    /// may be about to be forgotten.
+    /// Handles an operator's statement that a host is permanently gone.
+    ///
+    /// Instances bound to the host are forgotten and recreated elsewhere. Unbound instances with a
+    /// call lost on the host are probed from another host.
+    ///
+    /// The work is spread over multiple log entries. Until the work finishes, engines on the host
+    /// receive no assignments, because the instances they would act on may be about to be
+    /// forgotten.
     pub(crate) fn forget_host(&mut self, host: &Text) -> Outcome {
         let on_host = |engine: &&Engine| engine.row.host == *host;
         let engines = &self.state.engines;
@@ -145,8 +153,8 @@ impl ApplyContext<'_> {
             .filter(|(_, engine)| on_host(engine))
             .map(|(id, _)| *id)
             .collect();
-        let known = self.state.cluster.forgetting.contains(host);
-        if members.is_empty() && !known && self.state.next_on(host).is_none() {
+        let in_progress = self.state.cluster.forgetting.contains(host);
+        if members.is_empty() && !in_progress && self.state.first_instance_on(host).is_none() {
             return Outcome::Rejected(Rejection::HostNotFound(host.clone()));
         }
         for member in members {
@@ -154,19 +162,19 @@ impl ApplyContext<'_> {
             self.touch_engine(member);
         }
         let mut budget = self.items_per_entry();
-        if !known && !self.forget_some(host, &mut budget) {
+        if !in_progress && !self.forget_host_batch(host, &mut budget) {
             self.touch_cluster();
             self.state.cluster.forgetting.push(host.clone());
         }
         let message = Message::HostForgotten { host: host.clone() };
         self.emit(None, EventKind::HostForgotten, message);
-        Outcome::Taken
+        Outcome::Accepted
     }
 
-    /// Carries on forgetting what lived on hosts that are gone, for as long as the budget lasts.
-    pub(crate) fn forget_on(&mut self, budget: &mut usize) {
+    /// Continues forgetting the instances of removed hosts until the budget is exhausted.
+    pub(crate) fn continue_forgetting_hosts(&mut self, budget: &mut usize) {
         while let Some(host) = self.state.cluster.forgetting.first().cloned() {
-            if !self.forget_some(&host, budget) {
+            if !self.forget_host_batch(&host, budget) {
                 return;
             }
             self.touch_cluster();
@@ -174,19 +182,21 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Forgets some of what lived on a host, or that a lost call was made from there. An instance costs as much as it is required.
-    /// True: nothing is left.
-    fn forget_some(&mut self, host: &Text, budget: &mut usize) -> bool {
-        while let Some(id) = self.state.next_on(host) {
+    /// Forgets instances bound to `host` and unpins lost calls made from `host`. Returns `true` if
+    /// no instances remain.
+    ///
+    /// Each instance costs one unit of `budget`, plus one unit per dependent.
+    fn forget_host_batch(&mut self, host: &Text, budget: &mut usize) -> bool {
+        while let Some(id) = self.state.first_instance_on(host) {
             if *budget == 0 {
                 return false;
             }
             let cost = 1 + self.state.requirers_of(id).count();
             *budget = budget.saturating_sub(cost);
-            if self.state.instance(id).row.told_on() == Some(host) {
+            if self.state.instance(id).row.pinned_host() == Some(host) {
                 let message = Message::CallLostWithHost { host: host.clone() };
                 self.emit_instance(id, EventKind::Unknown, message);
-                self.untie_call(id);
+                self.unpin_call(id);
                 continue;
             }
             let message = Message::ObjectLostWithHost { host: host.clone() };
@@ -196,8 +206,9 @@ impl ApplyContext<'_> {
         true
     }
 
-    /// The host that a lost call was made from can't tell how it ended: any engine may look.
-    pub(super) fn untie_call(&mut self, id: InstanceId) {
+    /// Allows any engine to probe the instance, because the host that made the lost call cannot
+    /// report its result.
+    pub(super) fn unpin_call(&mut self, id: InstanceId) {
         self.edit(id, |row| {
             if let Some(effect) = &mut row.effect {
                 effect.host = None;

@@ -6,20 +6,20 @@
 
 use std::collections::BTreeSet;
 
-use crate::command::{Drift, ReplacementPolicy, StackAction};
+use crate::command::{DriftPolicy, ReplacementPolicy, StackAction};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, StackId, Text};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::{Outcome, Rejection};
-use crate::row::{Observed, ReportedDrift};
+use crate::row::{ObservedState, ReportedDrift};
 use crate::rules::drift::drift_policy;
 
-/// What a person says of an object.
-pub(crate) struct Mark {
+/// The details of a health mark.
+pub(crate) struct HealthMark {
     pub(crate) reason: Text,
-    /// If it is not well, nothing is done about it before.
+    /// Defers replacement of an unhealthy object until the stack's next change.
     pub(crate) with_next_change: bool,
 }
 
@@ -34,7 +34,7 @@ impl ApplyContext<'_> {
         stack: StackId,
         name: &Text,
         unhealthy: bool,
-        mark: &Mark,
+        mark: &HealthMark,
     ) -> Outcome {
         match self.check_mark(stack, name, unhealthy) {
             Ok(instances) => {
@@ -44,7 +44,7 @@ impl ApplyContext<'_> {
                         false => self.unmark(instance, &mark.reason),
                     }
                 }
-                Outcome::Taken
+                Outcome::Accepted
             }
             Err(rejection) => Outcome::Rejected(rejection),
         }
@@ -102,14 +102,14 @@ impl ApplyContext<'_> {
         stack.row.options.protect || resource.policy().is_some_and(|policy| policy.protect)
     }
 
-    fn mark_unhealthy(&mut self, id: InstanceId, mark: &Mark) {
+    fn mark_unhealthy(&mut self, id: InstanceId, mark: &HealthMark) {
         let reason = given(&mark.reason);
         self.emit_instance(id, EventKind::Drifted, Message::MarkedUnhealthy { reason });
         match drift_policy(self.state, id) {
-            Drift::Heal if !mark.with_next_change => self.give_up(id),
-            Drift::Heal | Drift::Report => {
-                self.note(id, |row| row.drift = Some(ReportedDrift::Marked));
-                self.count_drift(id, true);
+            DriftPolicy::Heal if !mark.with_next_change => self.schedule_replacement(id),
+            DriftPolicy::Heal | DriftPolicy::Report => {
+                self.edit_metadata(id, |row| row.drift = Some(ReportedDrift::Marked));
+                self.track_drift(id, true);
             }
         }
     }
@@ -119,28 +119,29 @@ impl ApplyContext<'_> {
         if !drift.is_some_and(ReportedDrift::is_mark) {
             return;
         }
-        // What was to be replaced already is made right by an update.
-        self.note(id, |row| {
+        // If the instance was already due for replacement, its fingerprint stays cleared, so an
+        // update follows.
+        self.edit_metadata(id, |row| {
             row.drift = None;
-            row.said_well = true;
+            row.marked_healthy = true;
         });
-        self.count_drift(id, false);
+        self.track_drift(id, false);
         let reason = given(reason);
         self.emit_instance(id, EventKind::Drifted, Message::MarkedHealthy { reason });
     }
 
-    /// It is to be replaced as soon as that may be.
-    fn give_up(&mut self, id: InstanceId) {
+    /// Schedules the instance for replacement as soon as its dependencies are settled.
+    fn schedule_replacement(&mut self, id: InstanceId) {
         self.edit(id, |row| {
             row.drift = Some(ReportedDrift::Replaced);
             row.fingerprint = None;
-            row.observed = Observed::Present { healthy: false };
+            row.observed = ObservedState::Present { healthy: false };
         });
-        self.count_drift(id, true);
+        self.track_drift(id, true);
     }
 
-    /// A change of the stack replaces what is marked.
-    pub(crate) fn give_up_marked(&mut self, stack: StackId) {
+    /// Schedules the stack's marked instances for replacement. Called on every change to the stack.
+    pub(crate) fn schedule_marked_replacements(&mut self, stack: StackId) {
         if self.action == StackAction::Delete {
             return;
         }
@@ -151,28 +152,30 @@ impl ApplyContext<'_> {
         };
         let marked: Vec<InstanceId> = drifted.filter(is_marked).collect();
         for id in marked {
-            self.give_up(id);
+            self.schedule_replacement(id);
         }
     }
 
-    /// Replaces what is to be, if that may be now. The old object goes first, unless the template says otherwise: the new one may
-    /// need its name, its address or its disk. True: it was.
+    /// Starts replacing a marked instance if possible. Returns `true` if the replacement started.
+    ///
+    /// The old object is deleted first unless the template specifies otherwise, because the new
+    /// object may need its name, address or disk.
     pub(crate) fn replace_marked(&mut self, id: InstanceId) -> bool {
         let owner = self.state.instance(id).row.resource;
         if self.state.resource(owner).unsettled > 0
             || !self.state.wanted(id)
-            || !self.is_heard(owner)
+            || !self.dependents_notified(owner)
             || self.is_protected(owner)
         {
             return false;
         }
-        self.note(id, |row| row.drift = None);
-        self.count_drift(id, false);
-        let has_outside = !self.state.instance(id).row.traits.derived_id;
-        self.replace(owner, Message::ReplacingUnhealthy, has_outside);
+        self.edit_metadata(id, |row| row.drift = None);
+        self.track_drift(id, false);
+        let has_external_object = !self.state.instance(id).row.traits.derived_id;
+        self.replace(owner, Message::ReplacingUnhealthy, has_external_object);
         if self.state.has(Feature::NestedResourcesAreMarked) {
             let dependents = self.marked_dependents(id);
-            self.take_along(id, &dependents);
+            self.start_cascade(id, &dependents);
         }
         true
     }
@@ -184,12 +187,13 @@ impl ApplyContext<'_> {
             let row = &self.state.instance(*id).row;
             let policy = self.state.resource(row.resource).policy();
             row.drift == Some(ReportedDrift::Replaced)
-                && policy.is_none_or(|it| it.replacement != ReplacementPolicy::CreateFirst)
+                && policy
+                    .is_none_or(|declared| declared.replacement != ReplacementPolicy::CreateFirst)
         };
-        let (mut open, mut found) = (vec![id], BTreeSet::new());
-        while let Some(required) = open.pop() {
+        let (mut pending, mut found) = (vec![id], BTreeSet::new());
+        while let Some(required) = pending.pop() {
             let dependents = self.state.requirers_of(required).filter(is_due);
-            open.extend(dependents.filter(|id| found.insert(*id)));
+            pending.extend(dependents.filter(|id| found.insert(*id)));
         }
         found.into_iter().collect()
     }

@@ -1,5 +1,5 @@
-//! Forgetting what is old: revisions, events, answered requests, tombstones. The leader chooses what;
-//! here it is checked that nothing goes that is still needed.
+//! Expires old revisions, events, request outcomes and tombstones. The leader chooses the cutoff,
+//! and this module protects data that is still needed.
 
 use crate::context::ApplyContext;
 use crate::id::{InstanceId, RequestId, Revision, StackId};
@@ -14,55 +14,61 @@ impl ApplyContext<'_> {
         events_before: u64,
     ) -> Outcome {
         let Some(stack) = self.state.stacks.get(&id) else {
-            if self.state.gone.contains_key(&id) {
-                // Of what is gone only events are kept.
-                return Outcome::Taken;
+            if self.state.deleted_stacks.contains_key(&id) {
+                // A deleted stack has no history left except its events.
+                return Outcome::Accepted;
             }
             let name = id.to_string().into();
             return Outcome::Rejected(Rejection::StackNotFound { name });
         };
-        // Undoing every change after the settled revision leads back to it: those are kept.
+        // Keep all undo records after the settled revision, since a rollback to that revision needs
+        // them.
         let snapshots = stack.row.snapshots.iter();
-        let kept = snapshots.map(|snapshot| snapshot.revision).min();
+        let oldest_snapshot = snapshots.map(|snapshot| snapshot.revision).min();
         let through = revisions_through.min(stack.row.settled_revision);
-        let through = kept.map_or(through, |kept| through.min(kept));
+        let through =
+            oldest_snapshot.map_or(through, |oldest_snapshot| through.min(oldest_snapshot));
         if events_before > stack.row.events_from {
             self.edit_stack(id).events_from = events_before;
         }
-        self.forget_past(id, through);
-        Outcome::Taken
+        self.expire_revisions(id, through);
+        Outcome::Accepted
     }
 
-    /// Forgets what is kept of changes up to a revision: they can't be undone from now on, and what they replaced goes
-    /// bit by bit. True: nothing of it is left.
-    pub(crate) fn forget_past(&mut self, id: StackId, through: Revision) -> bool {
-        // What is being carried on has its share in each `Advance`.
-        let carried_on = !self.state.stack(id).forgotten_past.is_empty();
-        let past = &mut self.state.stack_mut(id).past;
-        let kept = past.split_off(&Revision(through.0.saturating_add(1)));
-        let old = std::mem::replace(past, kept);
-        for (revision, past) in old {
-            for blob in [past.row.head, past.row.parameters].into_iter().flatten() {
+    /// Expires the undo records up to and including revision `through`, so the changes can no
+    /// longer be rolled back. The rows are removed in batches. Returns `true` if no rows remain.
+    pub(crate) fn expire_revisions(&mut self, id: StackId, through: Revision) -> bool {
+        // If a removal is already in progress, leave the work to `Advance` entries.
+        let in_progress = !self.state.stack(id).expired_history.is_empty();
+        let history = &mut self.state.stack_mut(id).history;
+        let retained = history.split_off(&Revision(through.0.saturating_add(1)));
+        let old = std::mem::replace(history, retained);
+        for (revision, history) in old {
+            for blob in [history.row.head, history.row.parameters]
+                .into_iter()
+                .flatten()
+            {
                 self.drop_blob(blob);
             }
             self.remove(RowKey::Revision(id, revision));
-            if !past.items.is_empty() {
-                let forgotten = &mut self.state.stack_mut(id).forgotten_past;
-                forgotten.insert(revision, past.items);
+            if !history.items.is_empty() {
+                let expired = &mut self.state.stack_mut(id).expired_history;
+                expired.insert(revision, history.items);
             }
         }
-        let mut budget = match carried_on {
+        let mut budget = match in_progress {
             true => 0,
             false => self.items_per_entry(),
         };
-        let done = self.forget_past_on(id, &mut budget);
-        self.keep_queue(id);
+        let done = self.continue_expiring_revisions(id, &mut budget);
+        self.update_queue_membership(id);
         done
     }
 
-    /// Carries that on for as long as the budget lasts. It is no reason for the stack to stop.
-    pub(crate) fn forget_past_on(&mut self, id: StackId, budget: &mut usize) -> bool {
-        while let Some(mut oldest) = self.state.stack_mut(id).forgotten_past.first_entry() {
+    /// Removes rows of expired undo records until the budget is exhausted. Returns `true` if no
+    /// rows remain. This work does not block the stack.
+    pub(crate) fn continue_expiring_revisions(&mut self, id: StackId, budget: &mut usize) -> bool {
+        while let Some(mut oldest) = self.state.stack_mut(id).expired_history.first_entry() {
             if *budget == 0 {
                 return false;
             }
@@ -72,13 +78,13 @@ impl ApplyContext<'_> {
             if oldest.get().is_empty() {
                 oldest.remove();
             }
-            // If the stack only waits for this, its end is due.
-            self.stack_moved(id);
+            // A stack that is being deleted may be waiting only for this cleanup.
+            self.schedule_stack_check(id);
             if let Some((name, before)) = item {
                 if let Some(before) = before {
                     self.drop_desired(&before);
                 }
-                self.remove(RowKey::Past(id, revision, name));
+                self.remove(RowKey::Undo(id, revision, name));
             }
         }
         true
@@ -110,6 +116,6 @@ impl ApplyContext<'_> {
         for id in tombstones {
             self.drop_tombstone(id);
         }
-        Outcome::Taken
+        Outcome::Accepted
     }
 }

@@ -1,11 +1,12 @@
-//! One file per family of commands. Each checks, changes the state through an [`ApplyContext`], and answers.
-//! What follows from a change is the rules' business.
+//! Command handlers, with one module per family of commands.
+//!
+//! A handler validates its command, modifies the state through an [`ApplyContext`], and returns an
+//! outcome. The convergence rules then derive the consequences of the change.
 
 mod access;
-mod action;
 mod advance;
-mod asked;
 mod assign;
+mod audit;
 mod change;
 mod cluster;
 mod compare;
@@ -20,22 +21,23 @@ mod pause;
 mod report;
 mod request;
 mod signal;
+mod stack_action;
 mod stage;
 mod types;
 
-use crate::apply::health::Mark;
+use crate::apply::health::HealthMark;
 use crate::command::{Command, CommandKind};
 use crate::context::ApplyContext;
 use crate::outcome::{Applied, Outcome};
 use crate::state::State;
 
-/// Applies one log entry.
+/// Applies a log entry, then runs the convergence rules on the affected resources.
 pub(crate) fn apply(state: &mut State, index: u64, command: Command) -> Applied {
     let mut context = ApplyContext::new(state, index, command.stamp);
     let outcome = context.dispatch(command.kind);
     context.apply_rules();
-    context.put_off_spreading();
-    context.settle_stacks();
+    context.defer_notifications();
+    context.update_stack_states();
     context.finish(outcome)
 }
 
@@ -46,15 +48,16 @@ impl ApplyContext<'_> {
             CommandKind::ExpireEngine(engine) => self.expire_engine(engine),
             CommandKind::DrainEngine(engine) => self.drain_engine(engine),
             CommandKind::ForgetHost { request, host } => {
-                self.once(request, |context| context.forget_host(&host))
+                self.execute_once(request, |context| context.forget_host(&host))
             }
             CommandKind::ChangeStack(change) => {
-                self.once(change.request, |context| context.change_stack(change))
+                self.execute_once(change.request, |context| context.change_stack(change))
             }
             CommandKind::StagePart(part) => self.stage_part(part),
-            CommandKind::CommitStaged(commit) => self.once(commit.change.request, |context| {
-                context.commit_staged(commit)
-            }),
+            CommandKind::CommitStaged(commit) => self
+                .execute_once(commit.change.request, |context| {
+                    context.commit_staged(commit)
+                }),
             CommandKind::Advance => self.advance(),
             CommandKind::Assign { items } => self.assign(&items),
             CommandKind::Report { items } => self.report(items),
@@ -63,21 +66,21 @@ impl ApplyContext<'_> {
                 request,
                 stack,
                 resource,
-            } => self.once(request, |context| context.retry(stack, &resource)),
+            } => self.execute_once(request, |context| context.retry(stack, &resource)),
             CommandKind::Resolve {
                 request,
                 stack,
                 resource,
                 instance,
                 physical_id,
-            } => self.once(request, |context| {
+            } => self.execute_once(request, |context| {
                 context.resolve(stack, &resource, instance, physical_id)
             }),
             CommandKind::Import {
                 request,
                 stack,
                 items,
-            } => self.once(request, |context| context.import(stack, items)),
+            } => self.execute_once(request, |context| context.import(stack, items)),
             CommandKind::MarkHealth {
                 request,
                 stack,
@@ -85,8 +88,8 @@ impl ApplyContext<'_> {
                 unhealthy,
                 reason,
                 with_next_change,
-            } => self.once(request, |context| {
-                let mark = Mark {
+            } => self.execute_once(request, |context| {
+                let mark = HealthMark {
                     reason,
                     with_next_change,
                 };
@@ -100,50 +103,56 @@ impl ApplyContext<'_> {
             } => self.expire_history(stack, revisions_through, events_before),
             CommandKind::ExpireRequests => self.expire_requests(),
             CommandKind::ClusterSettings { request, settings } => {
-                self.once(request, |context| context.set_settings(settings))
+                self.execute_once(request, |context| context.set_settings(settings))
             }
             CommandKind::FeatureLevel { level } => self.raise_feature_level(level),
             CommandKind::AllocateMemberId { request } => {
-                self.once(request, ApplyContext::allocate_member)
+                self.execute_once(request, ApplyContext::allocate_member)
             }
             CommandKind::CreateToken { request, token } => {
-                self.once(request, |context| context.create_token(token))
+                self.execute_once(request, |context| context.create_token(token))
             }
             CommandKind::RevokeToken { request, id } => {
-                self.once(request, |context| context.revoke_token(id))
+                self.execute_once(request, |context| context.revoke_token(id))
             }
             CommandKind::RevokeCertificate {
                 request,
                 certificate,
-            } => self.once(request, |context| context.revoke_certificate(certificate)),
+            } => self.execute_once(request, |context| context.revoke_certificate(certificate)),
             CommandKind::Signal {
                 request,
                 instance,
                 id,
                 body,
-            } => self.once(request, |context| context.signal(instance, id, body)),
+            } => self.execute_once(request, |context| context.signal(instance, id, body)),
             CommandKind::ClearHook {
                 request,
                 stack,
                 resource,
                 hook,
-            } => self.once(request, |context| {
+            } => self.execute_once(request, |context| {
                 context.clear_hook(stack, &resource, hook)
             }),
             CommandKind::PauseCluster { request, paused } => {
-                self.once(request, |context| context.pause_cluster(paused))
+                self.execute_once(request, |context| context.pause_cluster(paused))
             }
-            CommandKind::BeginAnew => self.begin_anew(),
+            CommandKind::Rebootstrap => self.rebootstrap(),
             CommandKind::DrainMember {
                 request,
                 member,
                 drained,
-            } => self.once(request, |context| context.drain_member(member, drained)),
-            CommandKind::TakeNote { request, .. } => self.once(request, |_| Outcome::Taken),
+            } => self.execute_once(request, |context| context.drain_member(member, drained)),
+            CommandKind::AuditNote { request, .. } => {
+                self.execute_once(request, |_| Outcome::Accepted)
+            }
             CommandKind::DeclareTypes { types } => self.declare_types(types),
-            CommandKind::Asked { by, trace, kind } => {
+            CommandKind::Audited {
+                caller: by,
+                trace,
+                kind,
+            } => {
                 self.trace = trace;
-                self.asked(by, *kind)
+                self.apply_audited(by, *kind)
             }
         }
     }

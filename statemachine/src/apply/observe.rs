@@ -1,5 +1,5 @@
-//! Observe: differences that background observation found. One whose instance has, or has had, an
-//! assignment since the reading began is dropped.
+//! Applies the results of background drift checks. A result is discarded as stale if the instance
+//! has had an assignment since the read began.
 
 use crate::command::ObserveItem;
 use crate::context::ApplyContext;
@@ -7,7 +7,7 @@ use crate::outcome::Outcome;
 
 impl ApplyContext<'_> {
     pub(crate) fn observe(&mut self, items: &[ObserveItem]) -> Outcome {
-        let mut taken = Vec::with_capacity(items.len());
+        let mut accepted = Vec::with_capacity(items.len());
         for item in items {
             let fresh = self
                 .state
@@ -19,9 +19,9 @@ impl ApplyContext<'_> {
                         && row.assignment.is_none()
                         && row.is_present()
                 });
-            taken.push(fresh && self.drifted(item.instance, &item.seen));
+            accepted.push(fresh && self.apply_observation(item.instance, &item.observation));
             self.apply_rules();
         }
-        Outcome::Observed(taken)
+        Outcome::Observed(accepted)
     }
 }

@@ -1,12 +1,12 @@
-//! What a person decides about one resource: try again, or say what is there.
+//! Operator commands for a single resource: retry a failed action, or resolve an unknown state.
 
 use crate::context::ApplyContext;
 use crate::event::EventKind;
-use crate::id::{InstanceId, ResourceId, StackId, Subject, Text};
+use crate::id::{InstanceId, ResourceId, RetrySubject, StackId, Text};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::{Outcome, Rejection};
-use crate::row::{Observed, Stop};
+use crate::row::{ObservedState, StopReason};
 use crate::rules::placement::instance_host;
 
 impl ApplyContext<'_> {
@@ -15,28 +15,28 @@ impl ApplyContext<'_> {
             Ok(id) => id,
             Err(rejection) => return Outcome::Rejected(rejection),
         };
-        self.end_put_back(id, true);
-        self.ask_anew(id);
-        self.wait_anew(id);
-        self.clear_trouble(Subject::Resource(id));
+        self.end_fallback(id, true);
+        self.replan_replacement(id);
+        self.reset_signal_wait(id);
+        self.clear_retry_state(RetrySubject::Resource(id));
         let instances: Vec<_> = self.state.instances_of(id).collect();
         for instance in instances {
-            self.clear_trouble(Subject::Instance(instance));
+            self.clear_retry_state(RetrySubject::Instance(instance));
             let row = &self.state.instance(instance).row;
-            if row.on_hold && row.traits.can_look && row.is_unknown() {
-                // The provider could not look last time; perhaps it can now.
-                self.note(instance, |row| row.on_hold = false);
+            if row.on_hold && row.traits.can_probe && row.is_unknown() {
+                // The last probe was inconclusive, but another probe may succeed.
+                self.edit_metadata(instance, |row| row.on_hold = false);
             }
         }
         if matches!(
             self.state.stack(stack).row.stop,
-            Some(Stop::Halted | Stop::TimedOut)
+            Some(StopReason::Halted | StopReason::TimedOut)
         ) {
             self.edit_stack(stack).stop = None;
             self.start_timeout(stack);
         }
         self.emit_resource(id, EventKind::Resolved, Message::RetryRequested);
-        Outcome::Taken
+        Outcome::Accepted
     }
 
     pub(crate) fn resolve(
@@ -48,21 +48,22 @@ impl ApplyContext<'_> {
     ) -> Outcome {
         if (instance, &physical_id) == (None, &None)
             && let Ok(id) = self.find_resource(stack, name)
-            && self.gives_up_import(id)
+            && self.cancel_import(id)
         {
             return self.retry(stack, name);
         }
         match self.check_resolve(stack, name, instance, physical_id.as_ref()) {
             Ok(id) => {
-                self.resolved(id, physical_id);
-                Outcome::Taken
+                self.apply_resolution(id, physical_id);
+                Outcome::Accepted
             }
             Err(rejection) => Outcome::Rejected(rejection),
         }
     }
 
-    /// Nothing is there to be taken over: one is made. False: that is not what the resource waits for.
-    fn gives_up_import(&mut self, id: ResourceId) -> bool {
+    /// Cancels a pending import so that a new object is created instead. Returns `false` if the
+    /// resource is not waiting for an import.
+    fn cancel_import(&mut self, id: ResourceId) -> bool {
         let current = self.state.resource(id).current;
         let waits = current.is_none_or(|current| self.state.instance(current).row.is_absent());
         waits && self.end_import(id)
@@ -76,15 +77,15 @@ impl ApplyContext<'_> {
         physical_id: Option<&Text>,
     ) -> Result<InstanceId, Rejection> {
         let resource = self.find_resource(stack, name)?;
-        let waits = |id: &InstanceId| {
+        let is_resolvable = |id: &InstanceId| {
             let row = &self.state.instance(*id).row;
-            let in_doubt = row.is_unknown() && (row.on_hold || !row.traits.can_look);
+            let in_doubt = row.is_unknown() && (row.on_hold || !row.traits.can_probe);
             (in_doubt || (physical_id.is_none() && self.is_undeletable(*id)))
-                && instance.is_none_or(|wanted| wanted == *id)
+                && instance.is_none_or(|requested| requested == *id)
         };
-        let found = self.state.instances_of(resource).find(waits);
+        let found = self.state.instances_of(resource).find(is_resolvable);
         let id = found.ok_or_else(|| Rejection::NotOnHold { name: name.clone() })?;
-        let holder = physical_id.and_then(|it| self.other_holder_of_object(id, it));
+        let holder = physical_id.and_then(|candidate| self.other_holder_of_object(id, candidate));
         if let Some((physical_id, holder)) = physical_id.zip(holder)
             && !self.may_take_name(id, holder)
         {
@@ -94,43 +95,48 @@ impl ApplyContext<'_> {
         Ok(id)
     }
 
-    /// Where ids are names, another object may have come by this one. The word of a person counts in their namespace alone.
+    /// Returns whether an operator may reassign a physical id from `holder` to `id`.
+    ///
+    /// If ids are names, a new object may have reused the name. An operator can only reassign ids
+    /// within the same namespace.
     fn may_take_name(&self, id: InstanceId, holder: InstanceId) -> bool {
         let namespace = |id: InstanceId| {
             let resource = self.state.instance(id).row.resource;
             let stack = self.state.resource(resource).row.stack;
             &self.state.stack(stack).row.namespace
         };
-        self.state.instance(holder).row.traits.named
-            && (!self.state.has(Feature::NamespacesKeepTheirOwn)
+        self.state.instance(holder).row.traits.id_is_name
+            && (!self.state.has(Feature::ResolveWithinNamespace)
                 || namespace(id) == namespace(holder))
     }
 
-    /// It is to be deleted, and that may never come about: it has failed, though it is tried again, or nobody has the type.
+    /// Returns whether an obsolete instance may never get deleted, because its deletion has failed
+    /// (although retries continue) or no engine offers its type.
     fn is_undeletable(&self, id: InstanceId) -> bool {
         let instance = self.state.instance(id);
-        let trouble = instance.trouble.as_ref();
-        self.state.has(Feature::UndeletableIsLeft)
+        let retry_state = instance.retry_state.as_ref();
+        self.state.has(Feature::ForgetUndeletable)
             && instance.row.is_present()
-            && instance.row.flight().is_none()
+            && instance.row.in_flight().is_none()
             && !self.state.wanted(id)
-            && (trouble.is_some_and(|trouble| trouble.failed) || self.has_no_engine(id))
+            && (retry_state.is_some_and(|retry_state| retry_state.failed) || self.has_no_engine(id))
     }
 
-    /// No live engine has its type. Of what is bound to a host, people say that the host is gone.
+    /// Returns whether no live engine offers the instance's type. Always `false` for an instance
+    /// that requires a specific host, where the operator must forget the host instead.
     fn has_no_engine(&self, id: InstanceId) -> bool {
         let definition = self.state.instance(id).row.definition;
         let type_name = &self.state.catalogue.definition(definition).type_name;
         instance_host(self.state, id).is_none() && !self.state.reachable(type_name, None)
     }
 
-    fn resolved(&mut self, id: InstanceId, physical_id: Option<Text>) {
+    fn apply_resolution(&mut self, id: InstanceId, physical_id: Option<Text>) {
         let Some(physical_id) = physical_id else {
             if self.is_undeletable(id) {
                 self.emit_instance(id, EventKind::Forgotten, Message::ResolvedAbandoned);
                 return self.forget(id);
             }
-            return self.nothing_is_there(id);
+            return self.resolve_as_absent(id);
         };
         self.emit_instance(
             id,
@@ -142,16 +148,16 @@ impl ApplyContext<'_> {
         if let Some(holder) = self.other_holder(id, &physical_id) {
             let message = Message::ResolvedReassigned { instance: id.0 };
             self.emit_instance(holder, EventKind::Gone, message);
-            // Where ids are names, a person's word is newer than what was known of the holder. What
-            // still runs on that will find nothing.
-            match self.state.instance(holder).row.flight() {
+            // The id is a name, and the operator's information is newer than the holder's state. An
+            // action still in flight on the holder will find no object.
+            match self.state.instance(holder).row.in_flight() {
                 Some(_) => self.set_physical_id(holder, None),
                 None => self.forget(holder),
             }
         }
-        self.take_id(id, Some(physical_id));
+        self.replace_physical_id(id, Some(physical_id));
         self.edit(id, |row| {
-            row.observed = Observed::Present { healthy: true };
+            row.observed = ObservedState::Present { healthy: true };
             row.seen_present = true;
             row.on_hold = false;
             row.fingerprint = None;
@@ -160,13 +166,13 @@ impl ApplyContext<'_> {
         });
     }
 
-    /// By a person's word.
-    pub(crate) fn nothing_is_there(&mut self, id: InstanceId) {
+    /// Records the operator's statement that the instance has no object.
+    pub(crate) fn resolve_as_absent(&mut self, id: InstanceId) {
         self.emit_instance(id, EventKind::Resolved, Message::ResolvedAbsent);
         if self.state.instance(id).row.seen_present {
             self.forget(id);
         } else {
-            self.becomes_absent(id);
+            self.set_absent(id);
         }
     }
 

@@ -1,36 +1,41 @@
-//! The whole cluster is paused, by a person or because it begins anew, and goes on.
+//! Pauses and resumes the whole cluster, either on an operator's request or after a re-bootstrap.
 
-use crate::command::Existing;
+use crate::command::ExistingObject;
 use crate::context::ApplyContext;
 use crate::id::{EngineRef, InstanceId, ResourceId, StackId};
 use crate::outcome::Outcome;
 use crate::row::Deadline;
 
 impl ApplyContext<'_> {
-    /// Timeouts stand still meanwhile. What runs comes to its end.
+    /// Pauses or resumes the cluster. While paused, stack timeouts are suspended and running
+    /// actions finish normally.
     pub(crate) fn pause_cluster(&mut self, paused: bool) -> Outcome {
         if self.state.cluster.paused == paused {
-            return Outcome::Taken;
+            return Outcome::Accepted;
         }
         self.touch_cluster();
         self.state.cluster.paused = paused;
         if paused {
             let timed: Vec<StackId> = self.state.timed.iter().copied().collect();
-            timed.into_iter().for_each(|id| self.hold_timeout(id));
-            return Outcome::Taken;
+            timed.into_iter().for_each(|id| self.suspend_timeout(id));
+            return Outcome::Accepted;
         }
         let stacks = self.state.stacks.iter();
-        let stand = stacks.filter(|(_, stack)| {
-            !stack.row.paused && matches!(stack.row.deadline, Some(Deadline::Left(_)))
+        let suspended = stacks.filter(|(_, stack)| {
+            !stack.row.paused && matches!(stack.row.deadline, Some(Deadline::Remaining(_)))
         });
-        let stand: Vec<StackId> = stand.map(|(id, _)| *id).collect();
-        stand.into_iter().for_each(|id| self.resume_timeout(id));
-        Outcome::Taken
+        let suspended: Vec<StackId> = suspended.map(|(id, _)| *id).collect();
+        suspended.into_iter().for_each(|id| self.resume_timeout(id));
+        Outcome::Accepted
     }
 
-    /// Whoever acted for the cluster before may have done more than is known here, and under larger ids. So nothing is done
-    /// before a person has seen what there is, and no id is given twice.
-    pub(crate) fn begin_anew(&mut self) -> Outcome {
+    /// Prepares state that was restored from a backup or a single survivor for use in a new
+    /// cluster.
+    ///
+    /// The old cluster may have performed more actions and allocated larger ids than this state
+    /// records. The new cluster therefore starts paused, so that an operator can review the state,
+    /// and advances its id counters to avoid reuse.
+    pub(crate) fn rebootstrap(&mut self) -> Outcome {
         let engines = self.state.engines.iter();
         let live = engines.filter(|(_, engine)| !engine.expired());
         let live: Vec<EngineRef> = live
@@ -42,44 +47,51 @@ impl ApplyContext<'_> {
         for engine in live {
             self.expire_engine(engine);
         }
-        self.distrust_hosts();
-        self.take_over_what_was_made();
+        self.unpin_all_calls();
+        self.adopt_leftover_objects();
         let index = self.index;
         let cluster = &mut self.state.cluster;
         cluster.last_resource = cluster.last_resource.max(index);
         cluster.last_instance = cluster.last_instance.max(index);
         cluster.last_member = cluster.last_member.max(index);
-        // Those were other members.
+        // The drained member ids belong to the old cluster.
         cluster.drained.clear();
         self.touch_cluster();
         self.pause_cluster(true)
     }
 
-    /// A host drops the answer to a call once its cluster has the result, and the cluster before may have come that far. So a host
-    /// that knows nothing of a call no longer proves that it was never made.
-    fn distrust_hosts(&mut self) {
+    /// Unpins all lost calls from their hosts.
+    ///
+    /// A host discards a call's result once the cluster has recorded the result, and the old
+    /// cluster may have done so. A missing record on the host therefore no longer proves that the
+    /// call was never made.
+    fn unpin_all_calls(&mut self) {
         let all = self.state.instances.iter();
-        let told = all.filter(|(_, instance)| instance.row.told_on().is_some());
-        let told: Vec<InstanceId> = told.map(|(id, _)| id).collect();
-        told.into_iter().for_each(|id| self.untie_call(id));
+        let pinned = all.filter(|(_, instance)| instance.row.pinned_host().is_some());
+        let pinned: Vec<InstanceId> = pinned.map(|(id, _)| id).collect();
+        pinned.into_iter().for_each(|id| self.unpin_call(id));
     }
 
-    /// What was to be made may be there by now: then it is taken over, and not made twice.
-    fn take_over_what_was_made(&mut self) {
-        let is_unmade = |id: ResourceId| {
+    /// Makes every resource without an object adopt any object that the old cluster created, to
+    /// avoid duplicates.
+    fn adopt_leftover_objects(&mut self) {
+        let may_have_leftover = |id: ResourceId| {
             let resource = self.state.resource(id);
             let current = resource.current.map(|current| self.state.instance(current));
-            let is_none = current.is_none_or(|it| it.row.is_absent() && it.row.flight().is_none());
-            let has_outside = !resource.traits().derived_id && resource.row.import.is_none();
-            // Nothing marks the objects of programs: what has the name of one that could not be made is somebody else's.
-            let was_refused = resource.traits().outlives_engine && resource.trouble.is_some();
-            resource.definition().is_some() && has_outside && is_none && !was_refused
+            let has_no_object = current.is_none_or(|instance| {
+                instance.row.is_absent() && instance.row.in_flight().is_none()
+            });
+            let can_adopt = !resource.traits().derived_id && resource.row.import.is_none();
+            // Objects of provider plugins have no ownership tag. If the create has already failed,
+            // an object with the same name belongs to another owner.
+            let create_failed = resource.traits().outlives_engine && resource.retry_state.is_some();
+            resource.definition().is_some() && can_adopt && has_no_object && !create_failed
         };
         let all = self.state.resources.iter().map(|(id, _)| id);
-        let unmade: Vec<ResourceId> = all.filter(|id| is_unmade(*id)).collect();
-        for id in unmade {
-            let left = Some(Box::new(Existing::default()));
-            self.state.resource_mut(id).row.import = left;
+        let candidates: Vec<ResourceId> = all.filter(|id| may_have_leftover(*id)).collect();
+        for id in candidates {
+            let import_leftover = Some(Box::new(ExistingObject::default()));
+            self.state.resource_mut(id).row.import = import_leftover;
             self.touch_resource(id);
             self.enqueue(id);
         }

@@ -1,36 +1,39 @@
-//! Report: what engines did is judged against the assignment that stands, and against what is desired
-//! by now. A report with an older token changes nothing, except that a physical id in it is kept.
+//! Applies action results reported by engines.
+//!
+//! Each result is checked against the instance's current assignment and desired state. A report
+//! with a stale fencing token is ignored, except that its physical id is recorded.
 
 mod done;
 mod failed;
 mod late;
-mod looked;
+mod probe;
 
 use crate::command::{ActionResult, ErrorClass, Hook, ReportItem, ReportedScope};
 use crate::context::ApplyContext;
-use crate::event::{Begun, EventKind};
-use crate::id::{InstanceId, ResourceId, Subject, Text};
+use crate::event::{ActionStart, EventKind};
+use crate::id::{InstanceId, ResourceId, RetrySubject, Text};
 use crate::level::Feature;
 use crate::message::Message;
-use crate::outcome::{Judgement, Outcome};
-use crate::row::{Action, AssignmentRow, Observed};
-use crate::rules::failure::Count;
-use crate::rules::yielding::first_irreplaceable;
-use crate::view::begun;
+use crate::outcome::{Outcome, ReportOutcome};
+use crate::row::{Action, AssignmentRow, ObservedState};
+use crate::rules::cascade::first_irreplaceable;
+use crate::rules::failure::FailedAttempt;
+use crate::view::action_start;
 
 impl ApplyContext<'_> {
     pub(crate) fn report(&mut self, items: Vec<ReportItem>) -> Outcome {
-        let mut judgements = Vec::with_capacity(items.len());
+        let mut outcomes = Vec::with_capacity(items.len());
         for item in items {
-            judgements.push(self.judge(item));
+            outcomes.push(self.apply_report(item));
             self.reported = ReportedScope::default();
-            // The next item may stand on this one: a chunk reports in order.
+            // A chunk is reported in dependency order, so the next item may depend on this item
+            // being settled.
             self.apply_rules();
         }
-        Outcome::Reported(judgements)
+        Outcome::Reported(outcomes)
     }
 
-    fn judge(&mut self, item: ReportItem) -> Judgement {
+    fn apply_report(&mut self, item: ReportItem) -> ReportOutcome {
         let ReportItem {
             instance: id,
             token,
@@ -40,30 +43,30 @@ impl ApplyContext<'_> {
         } = item;
         self.accept_scope(id_scope);
         let Some(instance) = self.state.instances.get(&id) else {
-            return self.late_for_forgotten(id, result);
+            return self.on_late_report_for_tombstone(id, result);
         };
         let current = instance.row.assignment.as_deref();
         let Some(assignment) =
             current.filter(|current| current.token == token && current.engine == engine)
         else {
-            return self.late_for_known(id, result);
+            return self.on_late_report(id, result);
         };
         let assignment = assignment.clone();
         self.set_id_scope(id, self.reported.scope);
-        self.begun = self.begun_by(id);
+        self.action_start = self.reported_action_start(id);
         match result {
             ActionResult::LatePhysicalId { .. } => {
-                self.begun = None;
-                return self.late_for_known(id, result);
+                self.action_start = None;
+                return self.on_late_report(id, result);
             }
-            result => self.conclude(id, &assignment, result),
+            result => self.apply_result(id, &assignment, result),
         }
-        self.begun = None;
-        Judgement::Counts
+        self.action_start = None;
+        ReportOutcome::Counts
     }
 
-    /// Notes the scope of the report that is judged next, and stores the scope that the engine
-    /// computed for an unscoped holder of the same id.
+    /// Records the scope of the next report, and stores the scope that the engine computed for an
+    /// unscoped holder of the same id.
     fn accept_scope(&mut self, reported: ReportedScope) {
         if !self.state.has(Feature::IdsAreScoped) {
             return;
@@ -77,102 +80,110 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// When the action began that an engine reports on, if events tell that.
-    fn begun_by(&self, id: InstanceId) -> Option<(InstanceId, ResourceId, Begun)> {
-        if !self.state.has(Feature::EventsTellBeginnings) {
+    /// Returns the start of the action being reported, if the feature level records start times in
+    /// events.
+    fn reported_action_start(
+        &self,
+        id: InstanceId,
+    ) -> Option<(InstanceId, ResourceId, ActionStart)> {
+        if !self.state.has(Feature::EventStartTimes) {
             return None;
         }
         let row = &self.state.instance(id).row;
-        let begun = begun(self.state, id, self.stamp)?;
-        let begun = match row.awaits {
-            // It was told when it began to wait.
-            Some(_) => Begun { index: 0, ..begun },
+        let begun = action_start(self.state, id, self.stamp)?;
+        let begun = match row.signal_wait {
+            // The start was already reported by the event for the signal wait.
+            Some(_) => ActionStart { index: 0, ..begun },
             None => begun,
         };
         (begun.index < self.index).then_some((id, row.resource, begun))
     }
 
-    fn conclude(&mut self, id: InstanceId, assignment: &AssignmentRow, result: ActionResult) {
+    fn apply_result(&mut self, id: InstanceId, assignment: &AssignmentRow, result: ActionResult) {
         if matches!(result, ActionResult::Failed(_)) {
-            self.signals_are_known(id, assignment);
+            self.mark_signals_processed(id, assignment);
         }
         match (assignment.action, result) {
             (Action::Create | Action::Update, ActionResult::Done(done)) => {
-                self.made(id, assignment, done)
+                self.on_applied(id, assignment, done)
             }
-            (Action::Delete, ActionResult::Done(done)) => self.deleted(id, done.remark),
-            (Action::Delete, ActionResult::Gone) => self.deleted(id, None),
-            (Action::Update, ActionResult::Gone) => self.gone(id),
+            (Action::Delete, ActionResult::Done(done)) => self.on_deleted(id, done.remark),
+            (Action::Delete, ActionResult::Gone) => self.on_deleted(id, None),
+            (Action::Update, ActionResult::Gone) => self.on_gone(id),
             (
                 Action::Update,
                 ActionResult::NeedsReplace {
-                    because,
+                    reason: replace_reason,
                     may_share_name,
-                    along,
+                    cascade,
                 },
-            ) => self.needs_replace(id, assignment, &because, may_share_name, &along),
+            ) => self.on_needs_replace(id, assignment, &replace_reason, may_share_name, &cascade),
             (
                 Action::Create,
                 ActionResult::Conflict {
                     message,
                     physical_id,
                 },
-            ) => self.create_conflicts(id, assignment, message, physical_id),
-            (Action::Look, ActionResult::Looked(looked)) => self.looked(id, assignment, looked),
-            (_, ActionResult::Declined { reason }) => self.declined(id, assignment, &reason),
-            (Action::Look, ActionResult::Failed(failure)) => {
-                self.look_failed(id, failed::count(&failure))
+            ) => self.on_create_conflict(id, assignment, message, physical_id),
+            (Action::Probe, ActionResult::Probed(probe_result)) => {
+                self.on_probed(id, assignment, probe_result)
             }
-            (_, ActionResult::Failed(failure)) => self.failed(id, assignment, failure),
+            (_, ActionResult::Declined { reason }) => self.on_declined(id, assignment, &reason),
+            (Action::Probe, ActionResult::Failed(failure)) => {
+                self.on_probe_failed(id, failed::to_failed_attempt(&failure))
+            }
+            (_, ActionResult::Failed(failure)) => self.on_failed(id, assignment, failure),
             (
                 _,
-                ActionResult::NoVerdict {
+                ActionResult::Indeterminate {
                     message,
                     physical_id,
                 },
-            ) => self.no_verdict(id, assignment, Message::external(&message), physical_id),
-            // An answer that does not fit the action is no verdict.
+            ) => self.on_indeterminate(id, assignment, Message::external(&message), physical_id),
+            // A result that does not match the assigned action is treated as indeterminate.
             (_, other) => {
-                let result = kind(&other).into();
+                let result = result_name(&other).into();
                 let message = Message::UnexpectedResult { result };
                 let physical_id = other.physical_id().cloned();
-                self.no_verdict(id, assignment, message, physical_id);
+                self.on_indeterminate(id, assignment, message, physical_id);
             }
         }
     }
 
-    fn deleted(&mut self, id: InstanceId, remark: Option<Text>) {
+    fn on_deleted(&mut self, id: InstanceId, remark: Option<Text>) {
         let message = Message::InstanceDeleted { remark };
         self.emit_instance(id, EventKind::InstanceDeleted, message);
-        self.note_predecessor(id);
+        self.record_predecessor(id);
         let row = &self.state.instance(id).row;
         let (owner, physical_id) = (row.resource, row.physical_id.clone());
         let is_last = row.is_current() && self.state.resource(owner).definition().is_none();
         if is_last && self.reach_hook_after(owner, Hook::PostDelete) {
-            // Nothing that it required goes before somebody clears the hook.
+            // Keep the instance, so that its dependencies are not deleted until the hook is
+            // cleared.
             return self.edit(id, |row| {
                 row.assignment = None;
                 row.effect = None;
             });
         }
         self.forget(id);
-        self.doubt_successor(owner, physical_id.as_ref());
+        self.probe_successor(owner, physical_id.as_ref());
     }
 
-    /// Nothing was there: it is forgotten, and what is made next is a new instance.
-    fn gone(&mut self, id: InstanceId) {
+    /// Forgets an instance whose object no longer exists. The next create uses a new instance.
+    fn on_gone(&mut self, id: InstanceId) {
         self.emit_instance(id, EventKind::Gone, Message::GoneBeforeUpdate);
         self.forget(id);
     }
 
-    /// Nothing was changed: a successor is made, unless something else is desired by now.
-    fn needs_replace(
+    /// Handles an update that the provider cannot perform in place. Starts a replacement, unless
+    /// the desired state has changed since the assignment.
+    fn on_needs_replace(
         &mut self,
         id: InstanceId,
         assignment: &AssignmentRow,
         because: &Text,
         may_share_name: bool,
-        along: &[InstanceId],
+        cascade: &[InstanceId],
     ) {
         self.edit(id, |row| {
             row.assignment = None;
@@ -184,7 +195,7 @@ impl ApplyContext<'_> {
         let wanted = self.state.wanted(id)
             && resource.unsettled == 0
             && resource.definition() == Some(assignment.definition)
-            && self.state.instance(id).row.observed != Observed::Absent;
+            && self.state.instance(id).row.observed != ObservedState::Absent;
         if !wanted {
             return;
         }
@@ -193,44 +204,46 @@ impl ApplyContext<'_> {
         let protect = stack.row.options.protect || policy.is_some_and(|policy| policy.protect);
         let restricted = policy.is_some_and(|policy| policy.restricted.replace);
         let reason = because.clone();
-        let refusal = if restricted {
+        let rejection = if restricted {
             let action = "replace".into();
             Some(Message::ActionRestricted { action })
         } else if protect {
             Some(Message::ReplacementProtected { reason })
         } else {
-            first_irreplaceable(self.state, along).map(|name| Message::DependentProtected {
+            first_irreplaceable(self.state, cascade).map(|name| Message::DependentProtected {
                 dependent: name.clone(),
                 reason,
             })
         };
-        if let Some(message) = refusal {
-            let failure = Count::new(ErrorClass::Permanent, message);
-            self.count_failure(Subject::Resource(owner), failure);
+        if let Some(message) = rejection {
+            let failure = FailedAttempt::new(ErrorClass::Permanent, message);
+            self.count_failure(RetrySubject::Resource(owner), failure);
         } else {
             self.replace(owner, Message::external(because), may_share_name);
-            self.take_along(id, along);
+            self.start_cascade(id, cascade);
         }
     }
 
-    /// Never begun: all is as before the assignment. A create that was taken for lost stays unknown, since only a look ends
-    /// that; and the look is told what it was to make, or there is nothing to look by.
-    fn declined(&mut self, id: InstanceId, assignment: &AssignmentRow, reason: &Text) {
+    /// Reverts an assignment that the engine never started.
+    ///
+    /// A retry of a lost create stays `Unknown`, because only a probe can resolve that state. Its
+    /// effect is preserved, since the probe needs to know which object to search for.
+    fn on_declined(&mut self, id: InstanceId, assignment: &AssignmentRow, reason: &Text) {
         let first_attempt = |row: &crate::row::InstanceRow| {
             let key = row.effect.as_ref().map(|effect| effect.key);
-            key == Some(assignment.token.0) && assignment.action != Action::Look
+            key == Some(assignment.token.0) && assignment.action != Action::Probe
         };
-        let over_ms = self
+        let deadline_ms = self
             .state
-            .has(Feature::DeclinedCallIsOver)
-            .then(|| self.calls_are_over_ms());
+            .has(Feature::DeclinedCallsHaveNoEffect)
+            .then(|| self.late_effect_deadline_ms());
         self.edit(id, |row| {
-            let looked_for = assignment.action == Action::Create && row.is_unknown();
-            if first_attempt(row) && !looked_for {
+            let needs_probe = assignment.action == Action::Create && row.is_unknown();
+            if first_attempt(row) && !needs_probe {
                 row.effect = None;
             }
-            if let (Some(effect), Some(over_ms)) = (&mut row.effect, over_ms) {
-                effect.not_after_ms = effect.not_after_ms.min(over_ms);
+            if let (Some(effect), Some(deadline_ms)) = (&mut row.effect, deadline_ms) {
+                effect.not_after_ms = effect.not_after_ms.min(deadline_ms);
             }
             if assignment.first_delete {
                 row.delete_begun = false;
@@ -238,16 +251,16 @@ impl ApplyContext<'_> {
             row.assignment = None;
         });
         match assignment.action {
-            Action::Create => self.create_left_nothing(id),
+            Action::Create => self.on_create_without_effect(id),
             Action::Update => self.set_requires(id, assignment.requires_before.clone()),
-            Action::Delete => self.join_requirers(id, &assignment.cut),
-            Action::Look => {}
+            Action::Delete => self.reattach_requirers(id, &assignment.detached),
+            Action::Probe => {}
         }
         self.emit_instance(id, EventKind::Declined, Message::external(reason));
     }
 
-    /// Undoes [`ApplyContext::cut_requirers`] for those that are still there.
-    fn join_requirers(&mut self, id: InstanceId, requirers: &[InstanceId]) {
+    /// Undoes [`ApplyContext::detach_requirers`] for the dependents that still exist.
+    fn reattach_requirers(&mut self, id: InstanceId, requirers: &[InstanceId]) {
         for requirer in requirers {
             let Some(instance) = self.state.instances.get(requirer) else {
                 continue;
@@ -260,8 +273,9 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// A create that left nothing behind requires nothing; unless an earlier attempt may have.
-    fn create_left_nothing(&mut self, id: InstanceId) {
+    /// Clears the dependencies of an instance whose create had no effect, unless an earlier attempt
+    /// may have created an object.
+    fn on_create_without_effect(&mut self, id: InstanceId) {
         if !self.state.instance(id).row.is_unknown() {
             self.set_requires(id, Box::default());
         }
@@ -269,14 +283,14 @@ impl ApplyContext<'_> {
 }
 
 /// Names a result for [`Message::UnexpectedResult`]. The names are stored, and must not change.
-fn kind(result: &ActionResult) -> &'static str {
+fn result_name(result: &ActionResult) -> &'static str {
     match result {
         ActionResult::Done(_) => "done",
         ActionResult::NeedsReplace { .. } => "needs replace",
         ActionResult::Declined { .. } => "declined",
         ActionResult::Failed(_) => "failed",
-        ActionResult::NoVerdict { .. } => "no verdict",
-        ActionResult::Looked(_) => "looked",
+        ActionResult::Indeterminate { .. } => "no verdict",
+        ActionResult::Probed(_) => "looked",
         ActionResult::Gone => "gone",
         ActionResult::Conflict { .. } => "conflict",
         ActionResult::LatePhysicalId { .. } => "late physical id",

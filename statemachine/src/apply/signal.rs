@@ -1,7 +1,8 @@
-//! Signals: what the outside tells an instance. They are kept with it until it is gone, for whatever waits for them. Knows nothing
-//! of what they say.
+//! Stores signals, the opaque messages that external systems send to an instance. Signals are
+//! retained until the instance is removed.
 //!
-//! All replicas go by the numbers below: another one is a new [`Feature`](crate::level::Feature).
+//! All replicas must agree on the limits below, so changing a limit requires a new
+//! [`Feature`](crate::level::Feature).
 
 use crate::context::ApplyContext;
 use crate::event::EventKind;
@@ -11,13 +12,15 @@ use crate::outcome::{Outcome, Rejection};
 use crate::row::{RowKey, RowValue, SignalRow};
 use bytes::Bytes;
 
-/// A handle is signalled by each server that it was given to.
+/// Maximum number of signals per instance. A wait condition handle receives a signal from every
+/// server that uses the handle.
 const MAX_SIGNALS: usize = 10_000;
-/// Of all signals of one instance together.
+/// Maximum total size of an instance's signals.
 const MAX_BYTES: usize = 16 << 20;
 
 impl ApplyContext<'_> {
-    /// A later signal takes the place of an earlier one with the same id. Without one it gets the next number.
+    /// Stores a signal, replacing any earlier signal with the same id. A signal without an id gets
+    /// the next free number.
     pub(crate) fn signal(
         &mut self,
         instance: InstanceId,
@@ -29,15 +32,15 @@ impl ApplyContext<'_> {
             return Outcome::Rejected(Rejection::ResourceNotFound { name });
         };
         let name = &self.state.resource(found.row.resource).row.name;
-        let kept = self.state.signals.get(&instance);
-        let id = id.unwrap_or_else(|| kept.map_or_else(|| "1".into(), |kept| kept.next_id()));
-        let (others, bytes) = kept.map_or((0, 0), |kept| kept.others(&id));
-        if others >= MAX_SIGNALS || bytes + body.len() > MAX_BYTES {
+        let stored = self.state.signals.get(&instance);
+        let id = id.unwrap_or_else(|| stored.map_or_else(|| "1".into(), |stored| stored.next_id()));
+        let (other_count, bytes) = stored.map_or((0, 0), |stored| stored.usage_excluding(&id));
+        if other_count >= MAX_SIGNALS || bytes + body.len() > MAX_BYTES {
             let name = name.clone();
             return Outcome::Rejected(Rejection::TooManySignals { name });
         }
-        let kept = self.state.signals.entry(instance).or_default();
-        kept.keep(id.clone(), body.len(), self.index);
+        let stored = self.state.signals.entry(instance).or_default();
+        stored.insert(id.clone(), body.len(), self.index);
         let row = SignalRow {
             index: self.index,
             wall_ms: self.stamp.wall_ms,
@@ -47,6 +50,6 @@ impl ApplyContext<'_> {
         self.emit_instance(instance, EventKind::Signalled, message);
         self.put(RowKey::Signal(instance, id), RowValue::Signal(row));
         self.wake_waiting(instance);
-        Outcome::Taken
+        Outcome::Accepted
     }
 }

@@ -1,30 +1,31 @@
-//! Staged changes: parts do the heavy work as they arrive, one last entry switches, all or nothing.
+//! Staged changes, which are too large for a single log entry. Most of the work is done as the
+//! parts arrive, and a final entry commits the change atomically.
 
-use crate::apply::change::Cause;
-use crate::apply::compare::Next;
+use crate::apply::change::RevisionCause;
+use crate::apply::compare::ChangeItem;
 use crate::command::{Change, CommitStaged, Difference, SetResource, StagePart};
 use crate::context::ApplyContext;
 use crate::id::{RequestId, Revision, StackId, Text};
 use crate::outcome::{Outcome, Rejection};
-use crate::row::{Pending, RowKey, RowValue, StageRow, StagedRow};
-use crate::state::{Stage, Tally};
+use crate::row::{PendingStep, RowKey, RowValue, StageRow, StagedRow};
+use crate::state::{DeclaredCounts, Stage};
 
 impl ApplyContext<'_> {
     pub(crate) fn stage_part(&mut self, part: StagePart) -> Outcome {
-        let present = self
+        let received = self
             .state
             .stages
             .get(&part.stage)
             .map_or(0, |stage| stage.row.parts);
-        if part.part < present {
-            return Outcome::Staged { parts: present };
+        if part.part < received {
+            return Outcome::Staged { parts: received };
         }
         let incomplete = Rejection::StageIncomplete {
             stage: part.stage,
-            present,
+            present: received,
             expected: part.part,
         };
-        if part.part > present {
+        if part.part > received {
             return Outcome::Rejected(incomplete);
         }
         let stage = self.state.stages.get(&part.stage);
@@ -32,33 +33,35 @@ impl ApplyContext<'_> {
         if stage.is_some_and(is_closed) {
             return Outcome::Rejected(incomplete);
         }
-        if let Some(name) = repeated(stage, &part) {
+        if let Some(name) = find_duplicate_name(stage, &part) {
             return Outcome::Rejected(Rejection::DuplicateResource { name });
         }
-        let known = part.stack.filter(|id| self.state.stacks.contains_key(id));
-        // It may set as many as there may be, and remove as many: all of one stack for all of another. Where there are more
-        // already, as the limit was lowered, it may be about all of them.
-        let there = known.map_or(0, |id| self.state.stack(id).declared.names);
+        let stack_id = part.stack.filter(|id| self.state.stacks.contains_key(id));
+        // Sets and removals are limited separately, so that a change can replace every resource of
+        // a full stack. A stack that exceeds a lowered limit may still change all of its resources.
+        let declared_count = stack_id.map_or(0, |id| self.state.stack(id).declared.names);
         let (sets, removes) = stage.map_or((0, 0), Stage::size);
         let larger = (sets + part.set.len() as u64).max(removes + part.remove.len() as u64);
-        if larger > there
+        if larger > declared_count
             && let Err(rejection) = self.check_size(larger)
         {
             return Outcome::Rejected(rejection);
         }
-        let compared = self.compare(known, Next::of(&part.set, &part.remove));
+        let comparison = self.compare(stack_id, ChangeItem::all(&part.set, &part.remove));
         self.stage_items(part.stage, &part.set, &part.remove);
-        self.stage_entry(part.stage).add_compared(compared);
-        Outcome::Staged { parts: present + 1 }
+        self.stage_entry(part.stage).add_comparison(comparison);
+        Outcome::Staged {
+            parts: received + 1,
+        }
     }
 
-    /// Adds a part to a staged change.
+    /// Appends a part to a staged change.
     pub(crate) fn stage_items(&mut self, id: RequestId, set: &[SetResource], remove: &[Text]) {
         let mut items = Vec::with_capacity(set.len() + remove.len());
         for item in set {
             items.push(StagedRow {
                 name: item.name.clone(),
-                desired: Some(self.take_item(item, Revision(0))),
+                desired: Some(self.intern_item(item, Revision(0))),
             });
         }
         items.extend(remove.iter().map(|name| StagedRow {
@@ -97,32 +100,34 @@ impl ApplyContext<'_> {
             parts,
             change,
         } = commit;
-        let present = self
+        let received = self
             .state
             .stages
             .get(&stage)
             .filter(|stage| stage.row.expires_ms.is_some() && stage.row.done == 0);
-        let present = present.map_or(0, |stage| stage.row.parts);
-        if present != parts || parts == 0 {
+        let received = received.map_or(0, |stage| stage.row.parts);
+        if received != parts || parts == 0 {
             return Outcome::Rejected(Rejection::StageIncomplete {
                 stage,
-                present,
+                present: received,
                 expected: parts,
             });
         }
         let id = self.state.stack_named(&change.namespace, &change.name);
         let name = change.name.clone();
-        self.by = change.by;
+        self.author = change.author;
         self.action = change.change.action();
         let checked = match (id, change.change) {
             (None, Change::Create { difference }) => {
-                self.check_commit(None, stage, difference, Cause::Declared)
+                self.check_commit(None, stage, difference, RevisionCause::Declared)
             }
             (Some(_), Change::Create { .. }) => Err(Rejection::AlreadyExists { name }),
             (None, _) => Err(Rejection::StackNotFound { name }),
-            (Some(id), Change::Update { base, difference }) => self
-                .check_base(id, base)
-                .and_then(|()| self.check_commit(Some(id), stage, difference, Cause::Declared)),
+            (Some(id), Change::Update { base, difference }) => {
+                self.check_base(id, base).and_then(|()| {
+                    self.check_commit(Some(id), stage, difference, RevisionCause::Declared)
+                })
+            }
             (
                 Some(id),
                 Change::Rollback {
@@ -139,7 +144,7 @@ impl ApplyContext<'_> {
                         Some(id),
                         stage,
                         difference,
-                        Cause::Rollback(to, failed.is_some()),
+                        RevisionCause::Rollback(to, failed.is_some()),
                     )
                 }),
             _ => Err(Rejection::NotACommit),
@@ -149,9 +154,9 @@ impl ApplyContext<'_> {
                 let id = id.unwrap_or_else(|| self.add_stack(change.namespace, change.name));
                 let revision = self.revise(id, &difference, cause, declared);
                 self.commit_stage(id, stage, revision);
-                self.import_with(id, std::mem::take(&mut difference.imports));
-                self.work_off(id, self.items_per_entry());
-                self.answer(id, false)
+                self.apply_or_queue_imports(id, std::mem::take(&mut difference.imports));
+                self.process_queue(id, self.items_per_entry());
+                self.stack_outcome(id, false)
             }
             Err(rejection) => {
                 self.drop_stage_later(stage);
@@ -165,8 +170,8 @@ impl ApplyContext<'_> {
         id: Option<StackId>,
         stage: RequestId,
         difference: Difference,
-        cause: Cause,
-    ) -> Result<(Difference, Cause, Tally), Rejection> {
+        cause: RevisionCause,
+    ) -> Result<(Difference, RevisionCause, DeclaredCounts), Rejection> {
         if !difference.set.is_empty() || !difference.remove.is_empty() {
             return Err(Rejection::NotACommit);
         }
@@ -177,40 +182,46 @@ impl ApplyContext<'_> {
         Ok((difference, cause, declared))
     }
 
-    /// What the parts were compared to as they came is not looked up again: a commit must not cost what its parts did. It does
-    /// if that is not known, after a restart, or was another revision.
+    /// Validates a staged change using the comparison accumulated from its parts, which keeps the
+    /// commit cheap. The comparison is recomputed only after a restart or if the stack's revision
+    /// has changed.
     fn check_staged(
         &self,
         id: Option<StackId>,
         stage: &Stage,
-        cause: Cause,
-    ) -> Result<Tally, Rejection> {
-        let now = id.map(|id| (id, self.state.stack(id).row.revision));
-        let compared = stage.compared.clone().filter(|it| it.to == now);
-        let compared = compared.unwrap_or_else(|| {
-            let items = stage.after(None).map(|(_, item)| self.next_of(item));
+        cause: RevisionCause,
+    ) -> Result<DeclaredCounts, Rejection> {
+        let current = id.map(|id| (id, self.state.stack(id).row.revision));
+        let comparison = stage
+            .comparison
+            .clone()
+            .filter(|cached| cached.base == current);
+        let comparison = comparison.unwrap_or_else(|| {
+            let items = stage
+                .after(None)
+                .map(|(_, item)| self.staged_change_item(item));
             self.compare(id, items)
         });
-        self.check_compared(compared, cause)
+        self.check_compared(comparison, cause)
     }
 
-    /// The staged change is a revision from now on, and is taken in when its turn comes.
+    /// Commits a staged change as `revision` and appends the change to the stack's queue.
     pub(crate) fn commit_stage(&mut self, id: StackId, stage: RequestId, revision: Revision) {
         self.stage_entry(stage).commit();
         self.touch_stage(stage);
         self.edit_stack(id)
             .queue
-            .push(Pending::Switch { stage, revision });
+            .push(PendingStep::ApplyStage { stage, revision });
         self.state.queues.insert(id);
     }
 
-    /// The staged change is of no use any more.
+    /// Expires a staged change, so that the next `FireDeadlines` entries drop its items.
     fn drop_stage_later(&mut self, id: RequestId) {
         self.stage_entry(id).row.expires_ms = Some(0);
         self.touch_stage(id);
     }
 
-    /// Drops up to `budget` items of a staged change that nobody commits.
+    /// Drops up to `budget` items of an expired staged change.
     pub(crate) fn drop_staged(&mut self, id: RequestId, budget: usize) {
         for _ in 0..budget {
             match self.take_staged(id) {
@@ -224,7 +235,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Takes the next item out of a staged change; after the last one, the staged change is gone.
+    /// Removes and returns the next item of a staged change. The staged change is deleted with its
+    /// last item.
     pub(crate) fn take_staged(&mut self, id: RequestId) -> Option<StagedRow> {
         self.touch_stage(id);
         let stage = self.state.stages.get_mut(&id)?;
@@ -232,16 +244,17 @@ impl ApplyContext<'_> {
         if stage.is_empty() {
             self.state.stages.remove(&id);
         }
-        let (item, ended) = taken?;
-        if let Some(first) = ended {
+        let (item, finished_row) = taken?;
+        if let Some(first) = finished_row {
             self.remove(RowKey::Staged(id, first));
         }
         Some(item)
     }
 }
 
-/// A name that a part repeats, or that an earlier part has given.
-fn repeated(stage: Option<&Stage>, part: &StagePart) -> Option<Text> {
+/// Returns the first resource name that appears twice in `part` or already appeared in an earlier
+/// part.
+fn find_duplicate_name(stage: Option<&Stage>, part: &StagePart) -> Option<Text> {
     let mut names = std::collections::BTreeSet::new();
     let all = part.set.iter().map(|item| &item.name).chain(&part.remove);
     for name in all {

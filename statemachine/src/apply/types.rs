@@ -1,4 +1,5 @@
-//! Resource types of workers. What they say of themselves is for whoever checks templates: no rule looks at it.
+//! Stores the schemas of worker-defined resource types. The schemas are used only for template
+//! validation, never by the convergence rules.
 
 use std::sync::Arc;
 
@@ -12,7 +13,7 @@ use crate::row::{RowKey, RowValue};
 impl ApplyContext<'_> {
     pub(crate) fn declare_types(&mut self, types: Vec<(Text, Option<Bytes>)>) -> Outcome {
         for (name, schema) in types {
-            // Whoever holds the types of before goes on with those.
+            // Copy on write, so that readers of the previous map are unaffected.
             let all = Arc::make_mut(&mut self.state.types);
             match schema {
                 Some(schema) => {
@@ -25,6 +26,6 @@ impl ApplyContext<'_> {
                 }
             }
         }
-        Outcome::Taken
+        Outcome::Accepted
     }
 }

@@ -1,63 +1,66 @@
-//! Commands that change what a stack should be. Knows nothing of templates: a definition is opaque
-//! bytes, a digest and a list of references.
+//! Commands that change a stack's desired state.
+//!
+//! The state machine does not interpret templates. A definition consists of opaque bytes, a digest
+//! and a list of references.
 
 use crate::command::Hooks;
 use crate::digest::{Digest, Reference};
 use crate::id::{RequestId, Revision, StackId, Text};
 use bytes::Bytes;
 
-/// A piece of content, addressed by its digest (see [`crate::digest::blob_digest`]).
+/// Content that is addressed by its digest. See [`crate::digest::blob_digest`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Blob {
-    /// The digest of `bytes`, computed by the node.
+    /// Digest of `bytes`, computed by the proposer.
     pub digest: Digest,
-    /// The content.
     pub bytes: Bytes,
 }
 
-/// What a resource should be.
+/// The desired state of a resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Definition {
-    /// Digest of type and body (see [`crate::digest::definition_digest`]), computed by the node.
+    /// Digest of the type and body, computed by the proposer. See
+    /// [`crate::digest::definition_digest`].
     pub digest: Digest,
-    /// The type's name.
     pub type_name: Text,
-    /// Properties with everything put in but attributes of other resources. Opaque.
+    /// The encoded properties, fully evaluated except for references to other resources. Opaque to
+    /// the state machine.
     pub body: Bytes,
-    /// What the body refers to.
+    /// The references that appear in `body`.
     pub references: Vec<Reference>,
-    /// Names of resources that must be settled first without being referred to.
+    /// Explicit dependencies: resources that must settle first although `body` does not reference
+    /// them.
     pub depends_on: Vec<Text>,
-    /// How it is to be treated.
     pub policy: Policy,
-    /// What its type can do.
+    /// Capabilities of the resource type.
     pub traits: TypeTraits,
 }
 
-/// What becomes of an instance that is no longer wanted.
+/// Determines how an obsolete instance is removed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DeletionPolicy {
-    /// It is deleted.
+    /// Delete the object.
     #[default]
     Delete,
-    /// It is forgotten and left where it is.
+    /// Forget the instance and leave the object in place.
     Retain,
 }
 
-/// In which order an instance is replaced.
+/// The order of the create and the delete in a replacement.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ReplacementPolicy {
-    /// As suits the type: [`CreateFirst`](Self::CreateFirst), unless both objects might have one name.
+    /// Use [`CreateFirst`](Self::CreateFirst), unless the old and new objects might have the same
+    /// name.
     #[default]
     ByType,
-    /// The successor is made, then the old one deleted.
+    /// Create the replacement, then delete the old instance.
     CreateFirst,
-    /// The old one is deleted, then the successor made.
+    /// Delete the old instance, then create the replacement.
     DeleteFirst,
 }
 
 impl ReplacementPolicy {
-    /// Whether the old instance is deleted before its successor is made.
+    /// Returns whether the old instance is deleted before its replacement is created.
     pub fn deletes_first(self, may_share_name: bool) -> bool {
         match self {
             Self::ByType => may_share_name,
@@ -67,225 +70,225 @@ impl ReplacementPolicy {
     }
 }
 
-/// What is done about drift that observation finds.
+/// Determines how detected drift is handled.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Drift {
-    /// It is made right.
+pub enum DriftPolicy {
+    /// Repair the drift.
     #[default]
     Heal,
-    /// It is only told.
+    /// Report the drift without repairing it.
     Report,
 }
 
-/// Where a resource may be acted on.
+/// Constraints on the engines that may act on a resource.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Placement {
-    /// This host only.
+    /// The host that the engine must run on.
     pub host: Option<Text>,
-    /// Engines with all of these labels only (name, value).
+    /// Labels that the engine must have, as name-value pairs.
     pub labels: Vec<(Text, Text)>,
 }
 
-/// How a resource is to be treated. A change of these alone never calls a provider.
+/// Lifecycle settings of a resource. Changing only the policy never causes a provider call.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Policy {
-    /// What becomes of unwanted instances.
     pub deletion: DeletionPolicy,
-    /// In which order it is replaced.
     pub replacement: ReplacementPolicy,
-    /// Its deletion and replacement are refused.
+    /// Rejects deletion and replacement of the resource.
     pub protect: bool,
-    /// Overrides the stack's.
-    pub drift: Option<Drift>,
-    /// Where it may be acted on.
+    /// Overrides the stack's drift policy.
+    pub drift: Option<DriftPolicy>,
     pub placement: Placement,
-    /// How long one call may take; `None`: the dispatcher's default. Milliseconds.
+    /// Timeout for a single provider call, in milliseconds. `None` uses the dispatcher's default.
     pub timeout_ms: Option<u64>,
-    /// The name that it had before: what was made under that is its own.
+    /// The resource's previous name. Instances created under that name move to this resource.
     pub moved_from: Option<Text>,
-    /// Where it waits until somebody lets it go on.
+    /// Hooks at which the resource waits for an operator.
     pub hooks: Hooks,
-    /// What is not to be done to it.
-    pub restricted: Restricted,
-    /// Whatever a person declares of the stack has it compared anew with what is declared, as if that had changed.
-    pub renewed: bool,
+    pub restricted: RestrictedActions,
+    /// Forces an update whenever a user submits the stack, even if the definition is unchanged.
+    pub always_update: bool,
 }
 
 impl Policy {
-    /// Whatever a person declares of the stack concerns it.
-    pub(crate) fn is_armed(&self) -> bool {
-        self.renewed || !self.hooks.is_empty()
+    /// Returns whether every submission of the stack affects the resource, through hooks or a
+    /// forced update.
+    pub(crate) fn reacts_to_submission(&self) -> bool {
+        self.always_update || !self.hooks.is_empty()
     }
 }
 
-/// Actions that are refused when they are due.
+/// Actions that must not be performed on a resource.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Restricted {
-    /// It is not changed in place.
+pub struct RestrictedActions {
+    /// Forbids in-place updates.
     pub update: bool,
-    /// It is not replaced.
+    /// Forbids replacement.
     pub replace: bool,
 }
 
-/// What a provider's schema says about a type.
+/// Capabilities of a resource type, as declared in its provider's schema.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TypeTraits {
-    /// Instances live on one host, and only its engines can reach them.
+    /// Each instance is bound to a host and can only be reached by engines on that host.
     pub host_bound: bool,
-    /// There is no outside: the physical id is derived from the instance id.
+    /// The type has no external object, and its physical id is derived from the instance id.
     pub derived_id: bool,
-    /// A second call with the same idempotency key has no second effect.
+    /// Repeating a call with the same idempotency key has no additional effect.
     pub honours_keys: bool,
-    /// Looking with a token makes it refuse smaller ones.
+    /// After a probe with a fencing token, the provider rejects calls with smaller tokens.
     pub fences: bool,
-    /// It can say what is there.
-    pub can_look: bool,
-    /// Physical ids are names that the definition chooses (a path, a bucket).
-    pub named: bool,
-    /// A running call can be cancelled.
+    /// The provider can determine whether an object exists.
+    pub can_probe: bool,
+    /// Physical ids are names chosen by the definition, such as a path or a bucket name.
+    pub id_is_name: bool,
+    /// Running calls can be cancelled.
     pub cancellable: bool,
-    /// How long after a call's end its effect may still show up. Milliseconds.
+    /// Maximum time from the end of a call until its effect is visible, in milliseconds.
     pub lag_ms: u32,
-    /// It looks only at what it knows the id of: a create that is lost before its id is known needs a person.
+    /// The provider can only probe by physical id. An operator must resolve a create that is lost
+    /// before its id is known.
     pub by_id_only: bool,
-    /// None of its objects can be changed in place. When one that it refers to makes way for its successor, it goes before that,
-    /// and is made again after it.
-    pub made_anew: bool,
-    /// Its calls go on when the engine that made them is lost, and only engines of the same host can tell how they end. Not for
-    /// types that are bound to a host or honour keys.
+    /// Objects cannot be updated in place. If a referenced object is replaced delete-first, this
+    /// object is deleted before that replacement and recreated afterwards.
+    pub replace_only: bool,
+    /// Calls keep running after their engine is lost, and only engines on the same host can
+    /// determine the result. Not for types that are host-bound or honour idempotency keys.
     pub outlives_engine: bool,
-    /// Tells apart where its provider leads, such as two regions: there, the same id means another object. 0: nowhere in
-    /// particular.
+    /// Identifies the provider's target, such as a region. Equal ids in different realms refer to
+    /// different objects. Zero means unspecified.
     pub realm: u32,
 }
 
 impl TypeTraits {
-    /// The traits of what stands for an object that somebody else has made: nothing outside is ever its own, and what is there
-    /// is known by its id.
-    pub fn of_reference(self) -> TypeTraits {
+    /// Returns the traits for a reference to an externally managed object. Such a resource owns no
+    /// object and reads the referenced object by id.
+    pub fn for_reference(self) -> TypeTraits {
         TypeTraits {
             host_bound: self.host_bound,
             derived_id: true,
-            can_look: true,
+            can_probe: true,
             by_id_only: true,
             ..TypeTraits::default()
         }
     }
 
-    /// Whether it only stands for an object that somebody else has made.
+    /// Returns whether the resource only references an externally managed object.
     pub fn is_reference(self) -> bool {
         self.derived_id && self.by_id_only
     }
 
-    /// Whether it may travel in a chunk. Steps that were never begun are Unknown too when their engine is lost, so
-    /// only what can be found without a person may.
-    pub fn travels(&self) -> bool {
-        self.derived_id || (self.can_look && !self.by_id_only)
+    /// Returns whether actions on this type may be part of a chunk.
+    ///
+    /// When an engine is lost, even the unstarted actions of its chunks become `Unknown`, so the
+    /// type must be able to recover without an operator.
+    pub fn is_chunkable(&self) -> bool {
+        self.derived_id || (self.can_probe && !self.by_id_only)
     }
 }
 
-/// A resource as a change sets it, whole.
+/// The complete new state of a resource in a change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SetResource {
-    /// Its name, with its path (`web/3/server`).
+    /// The resource's full path, such as `web/3/server`.
     pub name: Text,
-    /// What it should be; `None`: it is in the template, but its condition is false.
+    /// The desired definition, or `None` if the resource's condition is false.
     pub definition: Option<Definition>,
-    /// Its piece of the stored template.
+    /// The part of the stored template that declares the resource.
     pub fragment: Blob,
-    /// Parameters that its definition was computed from, so that a change of one finds its users.
+    /// Parameters that the definition depends on. Used to find the resources affected by a
+    /// parameter change.
     pub parameters_used: Vec<Text>,
 }
 
-/// An object that somebody else has made.
+/// An object that was created outside this stack and can be imported.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Existing {
-    /// Its provider's id for it; empty: whatever a lost cluster has left of the same resource, or one that is made if that is nothing.
+pub struct ExistingObject {
+    /// The provider's id for the object. If empty, the provider adopts any object that a lost
+    /// cluster created for the same resource, or otherwise creates a new object.
     pub physical_id: Text,
-    /// What its provider kept of it for whoever managed it before; empty if nothing did.
+    /// Private provider data from the tool that previously managed the object, or empty.
     pub private: Bytes,
 }
 
-impl Existing {
-    /// No person has named it: the provider looks for it.
-    pub fn is_whatever_is_left(&self) -> bool {
+impl ExistingObject {
+    /// Returns whether no id was specified, so that the provider must search for an object left by
+    /// a lost cluster.
+    pub fn is_leftover(&self) -> bool {
         self.physical_id.is_empty()
     }
 }
 
-/// An object that becomes a resource's own.
+/// A request to import an existing object into a resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Import {
-    /// The resource's name.
     pub resource: Text,
-    /// The object.
-    pub object: Existing,
+    pub object: ExistingObject,
 }
 
-/// What a change asks for, as the difference to the revision it was computed from. Items are in
-/// dependency order: what one requires comes earlier or exists.
+/// A stack change, expressed relative to a base revision. Items are in dependency order: each
+/// dependency either appears earlier or already exists.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Difference {
-    /// Resources that are new or differ.
+    /// Resources to add or modify.
     pub set: Vec<SetResource>,
-    /// Names of resources that are to be no more.
+    /// Names of the resources to remove.
     pub remove: Vec<Text>,
-    /// The template without its resources, if it differs.
+    /// The template without its resources, if changed.
     pub head: Option<Blob>,
-    /// The parameter values, if they differ.
+    /// The parameter values, if changed.
     pub parameters: Option<Blob>,
-    /// The stack's options as they are to be, if they differ.
+    /// The complete stack options, if changed.
     pub options: Option<StackOptions>,
-    /// Objects that resources take over instead of making their own.
+    /// Existing objects to import instead of creating new objects.
     pub imports: Vec<Import>,
-    /// What the change is told as, if not as what it is.
+    /// Overrides the stack action that is reported for this change.
     pub action: Option<StackAction>,
-    /// Nobody has declared anything: the cluster has worked out again what was declared, with what it knows by now.
-    pub goes_on: bool,
+    /// Set if the cluster re-expanded the existing template with newer information, without a
+    /// user's submission.
+    pub automatic: bool,
 }
 
 impl Difference {
-    /// Whether a person has said what the stack is to be: hooks hold at that, and what is renewed with each change is renewed. A stack
-    /// that sleeps or wakes is what it was.
-    pub(crate) fn declares(&self) -> bool {
-        let sleeps = matches!(
+    /// Returns whether a user submitted this change, which re-arms hooks and triggers forced
+    /// updates. Suspending or resuming a stack does not count.
+    pub(crate) fn is_user_submission(&self) -> bool {
+        let is_suspend_or_resume = matches!(
             self.action,
             Some(StackAction::Suspend | StackAction::Resume)
         );
-        !self.goes_on && !sleeps
+        !self.automatic && !is_suspend_or_resume
     }
 }
 
-/// What a user does to a stack as a whole, in the words of people and their tools.
+/// A stack-level operation, as reported to users and clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StackAction {
-    /// It is new.
     Create,
-    /// It is to be otherwise.
     Update,
-    /// It is to go.
     Delete,
-    /// It is to be as it was.
+    /// Return to an earlier revision.
     Rollback,
-    /// Its objects are looked at.
+    /// Check all objects for drift.
     Check,
-    /// Its servers are to sleep.
+    /// Suspend the stack's servers.
     Suspend,
-    /// They are to wake.
+    /// Resume the stack's suspended servers.
     Resume,
-    /// It is new, and takes over objects that are there.
+    /// Create a stack from existing objects.
     Adopt,
-    /// It is to be as a snapshot has it.
+    /// Restore the stack from a snapshot.
     Restore,
-    /// What it declares is kept.
+    /// Save the current revision as a snapshot.
     Snapshot,
-    /// The same declaration is worked out anew, by the cluster itself: that goes on with whatever was done to the stack before.
+    /// An automatic re-expansion of the same template, which is reported as part of the previous
+    /// action.
     Expand,
 }
 
 impl StackAction {
-    /// The word that listings show.
-    pub fn word(self) -> &'static str {
+    /// Returns the action's name as shown in listings.
+    pub fn as_str(self) -> &'static str {
         match self {
             StackAction::Create => "create",
             StackAction::Update => "update",
@@ -302,36 +305,37 @@ impl StackAction {
     }
 }
 
-/// What happens when a resource fails for good.
+/// Determines how a stack reacts when a resource exhausts its attempts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum OnFailure {
-    /// Independent parts go on.
+    /// Continue with resources that do not depend on the failed resource.
     #[default]
     Continue,
-    /// Nothing new starts.
+    /// Start no new actions.
     Halt,
-    /// Nothing new starts, and the last settled revision is put back.
+    /// Start no new actions, and roll back to the last settled revision.
     Rollback,
 }
 
-/// Options of a stack, kept until changed.
+/// Stack options, which persist across revisions until changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StackOptions {
-    /// What happens when a resource fails for good.
     pub on_failure: OnFailure,
-    /// How long a change may take; `None`: for ever. Milliseconds.
+    /// Time limit for a change to converge, in milliseconds. `None` means no limit.
     pub timeout_ms: Option<u64>,
-    /// What is done about drift.
-    pub drift: Drift,
-    /// How often each instance is observed; 0: never. Milliseconds.
+    /// The default drift policy for the stack's resources.
+    pub drift: DriftPolicy,
+    /// Interval between drift checks of each instance, in milliseconds. Zero disables the checks.
     pub observe_interval_ms: u64,
-    /// Most actions at once; `None`: as many as the engines take. The dispatcher's to obey.
+    /// Maximum number of concurrent actions, enforced by the dispatcher. If `None`, only engine
+    /// capacity limits concurrency.
     pub parallelism: Option<u32>,
-    /// The stack's deletion is refused.
+    /// Rejects deletion of the stack.
     pub protect: bool,
-    /// Words that people find it by, in order and without repetition.
+    /// User-defined tags, sorted and deduplicated.
     pub tags: Box<[Text]>,
-    /// Its servers are to sleep. What that means for a definition is the node's to say.
+    /// Whether the stack's servers should be suspended. The node translates this option into
+    /// definition changes.
     pub suspended: bool,
 }
 
@@ -340,7 +344,7 @@ impl Default for StackOptions {
         StackOptions {
             on_failure: OnFailure::Continue,
             timeout_ms: None,
-            drift: Drift::Heal,
+            drift: DriftPolicy::Heal,
             observe_interval_ms: 5 * 60 * 1000,
             parallelism: None,
             protect: false,
@@ -350,126 +354,120 @@ impl Default for StackOptions {
     }
 }
 
-/// A user's change of one stack.
+/// A user's request to change a stack.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChangeStack {
-    /// The client's request; the same one gets the same answer.
+    /// Idempotency key. Repeating a request id returns the original outcome.
     pub request: RequestId,
-    /// The stack's namespace.
     pub namespace: Text,
-    /// The stack's name.
     pub name: Text,
-    /// Who asks, in the client's words.
-    pub by: Option<Text>,
-    /// What is asked.
+    /// The author of the change, as reported by the client.
+    pub author: Option<Text>,
     pub change: Change,
 }
 
-/// What a user asks of a stack.
+/// An operation on a stack.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// A new stack.
+    /// Creates a stack.
     Create {
-        /// All of it, as a difference to nothing.
+        /// The stack's contents, as a difference from an empty stack.
         difference: Difference,
     },
-    /// A whole new declaration, or a patch of one. An empty difference makes no revision, but forgets
-    /// failures.
+    /// Applies a new template or a patch. An empty difference resets failures without creating a
+    /// revision.
     Update {
-        /// The revision that the difference was computed from.
+        /// The revision that `difference` is relative to.
         base: Revision,
-        /// The difference.
         difference: Difference,
     },
-    /// Back to an earlier revision.
+    /// Rolls back to an earlier revision.
     Rollback {
-        /// The revision that the difference was computed from.
+        /// The revision that `difference` is relative to.
         base: Revision,
-        /// The revision that the result equals.
+        /// The revision to restore.
         to: Revision,
-        /// The difference.
         difference: Difference,
-        /// Set if it is the automatic answer to this revision's failure; taken once.
+        /// For an automatic rollback, the revision that failed. Each revision is rolled back
+        /// automatically at most once.
         failed: Option<Revision>,
     },
-    /// Everything is to go, and then the stack itself.
+    /// Deletes all resources and then the stack itself.
     Delete {
-        /// Refused if the stack is at another revision.
+        /// If set, the request is rejected unless the stack is at this revision.
         base: Option<Revision>,
     },
-    /// Nothing new starts.
+    /// Stops new actions from starting.
     Pause,
-    /// Go on.
+    /// Resumes a paused or cancelled stack.
     Resume,
-    /// As pause; and what runs is cancelled where the provider can.
+    /// Pauses the stack and cancels running actions if their provider supports cancellation.
     Cancel {
-        /// That comes to its own end all the same.
-        lets_finish: bool,
+        /// Lets running actions finish instead of cancelling them.
+        allow_finish: bool,
     },
-    /// The stack is to be forgotten, and everything that it has made to stay where it is.
+    /// Removes the stack from the state and leaves its objects in place.
     Abandon {
-        /// Refused if the stack is at another revision.
+        /// If set, the request is rejected unless the stack is at this revision.
         base: Option<Revision>,
     },
-    /// The leader is to look at all its objects, and say what came of it.
+    /// Asks the leader to check all objects for drift and report the result.
     BeginCheck,
-    /// All its objects have been looked at.
+    /// Reports the result of a drift check.
     EndCheck {
-        /// Log index of the entry that asked for it; 0: none did.
-        begun: u64,
-        /// What is not as it should be, or could not be read; `None`: nothing.
-        found: Option<Text>,
+        /// Log index of the `BeginCheck` entry, or 0 if the check had no such entry.
+        start_index: u64,
+        /// Description of the objects that have drifted or could not be read, or `None` if the
+        /// check passed.
+        findings: Option<Text>,
     },
-    /// What it declares now is kept under the request's id.
+    /// Saves the current revision as a snapshot, identified by the request id.
     TakeSnapshot {
-        /// What people call it.
+        /// User-defined name of the snapshot.
         name: Text,
     },
-    /// A snapshot is needed no more.
-    DeleteSnapshot {
-        /// Its id.
-        id: RequestId,
-    },
+    /// Deletes a snapshot.
+    DeleteSnapshot { id: RequestId },
 }
 
 impl Change {
-    /// What it does to the stack as a whole, if it makes a revision.
+    /// Returns the stack action to record if this change creates a revision.
     pub(crate) fn action(&self) -> StackAction {
-        let (usual, difference) = match self {
+        let (default_action, difference) = match self {
             Change::Create { difference } => (StackAction::Create, Some(difference)),
             Change::Rollback { difference, .. } => (StackAction::Rollback, Some(difference)),
             Change::Update { difference, .. } => (StackAction::Update, Some(difference)),
             Change::Delete { .. } | Change::Abandon { .. } => (StackAction::Delete, None),
             _ => (StackAction::Update, None),
         };
-        difference.and_then(|it| it.action).unwrap_or(usual)
+        difference
+            .and_then(|diff| diff.action)
+            .unwrap_or(default_action)
     }
 }
 
-/// One part of a change too large for one entry. Parts are numbered from 0.
+/// A part of a change that is too large for a single log entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StagePart {
-    /// Names the staged change: a fresh id for each attempt at computing it.
+    /// Identifies the staged change. Each attempt at computing the change uses a new id.
     pub stage: RequestId,
-    /// The part's number; the same one again is ignored.
+    /// Zero-based part number. Duplicate parts are ignored.
     pub part: u32,
-    /// The stack that is to be changed, if it is there: what the parts add to it is then counted as they come, and not at the
-    /// commit.
+    /// The target stack, if it exists. Allows resources to be counted as the parts arrive instead
+    /// of at commit time.
     pub stack: Option<StackId>,
-    /// Resources of this part.
+    /// Resources to add or modify.
     pub set: Vec<SetResource>,
-    /// Removals of this part.
+    /// Names of the resources to remove.
     pub remove: Vec<Text>,
 }
 
-/// The last entry of a staged change.
+/// Commits a staged change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommitStaged {
-    /// The staged change.
     pub stage: RequestId,
-    /// How many parts there are.
+    /// The total number of parts.
     pub parts: u32,
-    /// What is asked: a `Create`, `Update` or `Rollback` whose difference has no resources and no
-    /// removals of its own.
+    /// A `Create`, `Update` or `Rollback` whose own difference neither sets nor removes resources.
     pub change: ChangeStack,
 }

@@ -1,60 +1,52 @@
-//! Commands about engines and what they are given. Knows nothing of leases' clocks: the leader
-//! watches those.
+//! Commands that register engines and assign work to them. Lease timing is the leader's
+//! responsibility.
 
 use crate::digest::Digest;
 use crate::id::{EngineRef, InstanceId, ResourceId, Text};
 
-/// An engine makes itself known.
+/// Registers a member's engine with the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RegisterEngine {
-    /// The member it runs on.
+    /// Id of the member that runs the engine.
     pub member: u64,
-    /// The machine it runs on.
+    /// Id of the host that runs the engine.
     pub host: Text,
-    /// HOST:PORT of the member.
+    /// The member's address, as `HOST:PORT`.
     pub address: Text,
-    /// Most actions at once. The dispatcher's to obey.
+    /// Maximum number of concurrent actions, enforced by the dispatcher.
     pub capacity: u32,
-    /// Types that its providers offer.
+    /// Resource types that the engine's providers support.
     pub offers: Vec<Text>,
-    /// Labels for placement (name, value).
+    /// Placement labels, as name-value pairs.
     pub labels: Vec<(Text, Text)>,
-    /// The member's incarnation that this one ends, as the engine knows it, or 0; a registration that another one has
-    /// overtaken is refused by that. `None`: whichever it is.
-    pub follows: Option<u64>,
+    /// The incarnation that this registration replaces, or 0 for the first registration. The
+    /// command is rejected if the current incarnation differs. `None` skips the check.
+    pub previous_incarnation: Option<u64>,
 }
 
-/// What an engine is to do.
+/// The work to assign to an engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AssignWork {
     /// Create or update the current instance of a resource.
-    Make {
-        /// The resource.
+    Apply {
         resource: ResourceId,
-        /// Its desired definition, as the dispatcher saw it.
+        /// The desired definition at the time the dispatcher selected the work.
         definition: Digest,
     },
-    /// Look at an instance that is `Unknown`.
-    Look {
-        /// The instance.
-        instance: InstanceId,
-    },
-    /// Delete an unwanted instance.
-    Delete {
-        /// The instance.
-        instance: InstanceId,
-    },
+    /// Probe an instance whose state is `Unknown`.
+    Probe { instance: InstanceId },
+    /// Delete an obsolete instance.
+    Delete { instance: InstanceId },
 }
 
-/// One piece of work for one engine.
+/// A proposed assignment of work to an engine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AssignItem {
-    /// What is to be done.
     pub work: AssignWork,
-    /// By whom.
     pub engine: EngineRef,
-    /// After this state time the call must not run any more. Milliseconds.
+    /// Deadline for the provider call, in milliseconds of state time.
     pub not_after_ms: u64,
-    /// Items of one command with the same number are one chunk, walked in order by one engine.
+    /// Items of a command that share this number form a chunk, which a single engine executes in
+    /// order.
     pub chunk: Option<u32>,
 }

@@ -1,26 +1,28 @@
-//! Hooks: points at which a resource waits until somebody lets it go on. Knows nothing of when it comes to one.
+//! Hook types. A hook pauses a resource before or after an action until an operator clears the
+//! hook.
 
 use std::fmt;
 
-/// One of them.
+/// A point in a resource's lifecycle at which the resource can be paused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Hook {
-    /// Before it is made.
+    /// Pauses before the resource is created.
     PreCreate,
-    /// Before it is compared with a new declaration, whether that changes anything of it or not.
+    /// Pauses before the resource is compared with a new submission, even if the resource is
+    /// unchanged.
     PreUpdate,
-    /// Before it is deleted.
+    /// Pauses before the resource is deleted.
     PreDelete,
-    /// Once it is made: what requires it waits too.
+    /// Pauses after the resource is created. Dependents wait as well.
     PostCreate,
-    /// Once it was changed.
+    /// Pauses after the resource is updated.
     PostUpdate,
-    /// Once it is deleted: what it required stays until then.
+    /// Pauses after the resource is deleted. Its dependencies are not deleted until the hook is
+    /// cleared.
     PostDelete,
 }
 
 impl Hook {
-    /// Every one.
     pub const ALL: [Hook; 6] = [
         Hook::PreCreate,
         Hook::PreUpdate,
@@ -30,8 +32,8 @@ impl Hook {
         Hook::PostDelete,
     ];
 
-    /// The word that environments use.
-    pub fn word(self) -> &'static str {
+    /// Returns the hook's name as written in environment files.
+    pub fn as_str(self) -> &'static str {
         match self {
             Hook::PreCreate => "pre-create",
             Hook::PreUpdate => "pre-update",
@@ -42,12 +44,12 @@ impl Hook {
         }
     }
 
-    /// The hook of this word.
-    pub fn of(word: &str) -> Option<Hook> {
-        Hook::ALL.into_iter().find(|hook| hook.word() == word)
+    /// Parses a hook name such as `pre-create`.
+    pub fn from_name(name: &str) -> Option<Hook> {
+        Hook::ALL.into_iter().find(|hook| hook.as_str() == name)
     }
 
-    /// What it comes before or after, as Heat's users read it in events.
+    /// Returns the Heat name of the hook's action, for use in event messages.
     pub(crate) fn action(self) -> &'static str {
         match self {
             Hook::PreCreate | Hook::PostCreate => "CREATE",
@@ -63,34 +65,34 @@ impl Hook {
 
 impl fmt::Display for Hook {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.word())
+        f.write_str(self.as_str())
     }
 }
 
-/// Some of them.
+/// A set of hooks.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub struct Hooks(u8);
 
 impl Hooks {
-    /// It is among them.
-    pub fn has(self, hook: Hook) -> bool {
+    pub fn contains(self, hook: Hook) -> bool {
         self.0 & hook.bit() != 0
     }
 
-    /// All but this one.
+    /// Returns a copy of the set with `hook` removed.
     #[must_use]
     pub fn without(self, hook: Hook) -> Hooks {
         Hooks(self.0 & !hook.bit())
     }
 
-    /// There is none.
     pub fn is_empty(self) -> bool {
         self.0 == 0
     }
 
-    /// Those among them, in order.
+    /// Iterates over the hooks in the order of [`Hook::ALL`].
     pub fn iter(self) -> impl Iterator<Item = Hook> {
-        Hook::ALL.into_iter().filter(move |hook| self.has(*hook))
+        Hook::ALL
+            .into_iter()
+            .filter(move |hook| self.contains(*hook))
     }
 }
 

@@ -1,218 +1,203 @@
-//! What engines tell: results of assigned actions, and differences seen by observation. Knows nothing
-//! of how they are judged.
+//! Data that engines report: results of assigned actions and observations from drift checks.
 
 use super::ReportedScope;
 use crate::digest::{Digest, Input};
 use crate::id::{EngineRef, InstanceId, Text, Token};
 use bytes::Bytes;
 
-/// The result of one assigned action.
+/// The result of an assigned action.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReportItem {
-    /// The instance acted on.
     pub instance: InstanceId,
-    /// The assignment's token.
+    /// The assignment's fencing token.
     pub token: Token,
-    /// Who acted.
+    /// The engine that performed the action.
     pub engine: EngineRef,
-    /// How it ended.
     pub result: ActionResult,
-    /// Where the physical id in `result` is unique.
+    /// The scope in which the physical id in `result` is unique.
     pub id_scope: ReportedScope,
 }
 
-/// A value that an instance offers to others.
+/// An attribute value that an instance exposes to its dependents.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Value {
-    /// The attribute's name; `None` is the reference id.
+    /// The attribute name, or `None` for the reference id.
     pub name: Option<Text>,
-    /// Digest of `bytes` (see [`crate::digest::value_digest`]).
+    /// Digest of `bytes`. See [`crate::digest::value_digest`].
     pub digest: Digest,
-    /// The value in its canonical form.
+    /// The value in canonical encoding.
     pub bytes: Bytes,
-    /// It is masked when shown.
+    /// Whether the value must be redacted in output.
     pub sensitive: bool,
 }
 
-/// What there is after an action that went well, or a look that found something.
+/// The state of an object after a successful action, or as found by a probe.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Done {
-    /// The provider's id for it; `None` leaves the one known.
+pub struct ReportedObject {
+    /// The provider's id for the object. `None` keeps the stored id.
     pub physical_id: Option<Text>,
-    /// Everything it offers, the reference id included. Replaces what was known.
+    /// All attribute values, including the reference id. They replace the stored values.
     pub values: Vec<Value>,
-    /// The provider's private bytes; `None` leaves them.
+    /// Private provider data. `None` keeps the stored data.
     pub private: Option<Bytes>,
-    /// The evaluated properties it was made from; `None` leaves them.
+    /// The evaluated properties that were applied. `None` keeps the stored properties.
     pub properties: Option<Bytes>,
-    /// Every value that the definition refers to, with what was really used.
+    /// The value actually used for each reference in the definition.
     pub inputs: Vec<Input>,
-    /// False: it is there but not as it should be; it does not settle.
+    /// Set if the object exists but is unhealthy, which prevents the resource from settling.
     pub unhealthy: bool,
-    /// What a person should know of it, although it went well.
+    /// A note for the user about an otherwise successful action.
     pub remark: Option<Text>,
-    /// It ends with a signal. Only what has no outside may say so: it is never looked at.
-    pub waits: Option<Waits>,
+    /// Set if the action completes only after a signal. Only valid for types without an external
+    /// object, because such instances are never probed.
+    pub signal_wait: Option<SignalWait>,
 }
 
-/// An action that is over for its engine, and not for its resource.
+/// Indicates that the engine has finished an action but the resource must still wait for a signal.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Waits {
-    /// For how long at most; `None`: for as long as the stack may take. Milliseconds.
-    pub longest_ms: Option<u64>,
+pub struct SignalWait {
+    /// Maximum wait, in milliseconds. If `None`, only the stack's timeout applies.
+    pub timeout_ms: Option<u64>,
 }
 
-/// How soon trying again makes sense.
+/// The category of a provider error, which determines the number of retries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ErrorClass {
-    /// It may pass by itself.
+    /// The error may clear up without intervention.
     Transient,
-    /// A quota is exceeded.
+    /// A quota was exceeded.
     Quota,
-    /// The request itself is at fault.
+    /// The request is invalid.
     Permanent,
-    /// The name is held by something else.
+    /// The object's name is already in use.
     Conflict,
 }
 
-/// An action that the provider says has failed.
+/// An action failure reported by the provider.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
-    /// How soon trying again makes sense.
     pub class: ErrorClass,
-    /// The provider declares that nothing happened. If neither this nor `left_something` is set, the
-    /// failure is no verdict, and the instance is `Unknown`.
+    /// Set if the provider guarantees that the action had no effect. If neither this flag nor
+    /// `partially_applied` is set, the instance becomes `Unknown`.
     pub before_effect: bool,
-    /// The provider declares that the action stopped half-way.
-    pub left_something: bool,
-    /// The provider's words.
+    /// Set if the provider knows that the action failed partway.
+    pub partially_applied: bool,
+    /// The provider's error message.
     pub message: Text,
-    /// Not before this long from now. Milliseconds.
+    /// Minimum delay before the next attempt, in milliseconds.
     pub retry_after_ms: Option<u64>,
-    /// The id of what is there, as far as known.
+    /// The object's id, if known.
     pub physical_id: Option<Text>,
-    /// What else the provider tells of what the action left: without it, it might not know how to delete it.
-    pub left: Option<Box<Left>>,
+    /// State of the partially applied object, which the provider may need in order to delete the
+    /// object.
+    pub partial_object: Option<Box<PartialObject>>,
 }
 
-/// What is known of something half-made.
+/// The known state of an object after an action failed partway.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Left {
-    /// Everything it offers, as far as known.
+pub struct PartialObject {
+    /// The attribute values that are known.
     pub values: Vec<Value>,
-    /// The provider's private bytes.
+    /// Private provider data.
     pub private: Bytes,
 }
 
-/// What a look found.
+/// The result of probing an instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Looked {
-    /// Nothing.
+pub enum ProbeResult {
+    /// No object was found.
     Absent,
-    /// What the lost action aimed at.
-    AsAimed(Done),
-    /// Something else.
-    Otherwise(Done),
-    /// The provider can't tell.
-    CannotLook {
-        /// Why.
-        message: Text,
-    },
+    /// The object exists and matches the target of the lost action.
+    MatchesTarget(ReportedObject),
+    /// The object exists but differs from the target of the lost action.
+    Differs(ReportedObject),
+    /// The provider cannot determine the object's state.
+    Inconclusive { message: Text },
 }
 
-/// How an action ended.
+/// The result of an action, as reported by an engine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ActionResult {
-    /// As asked. For a delete: it is no more.
-    Done(Done),
-    /// It can't be updated in place; nothing was changed.
+    /// The action succeeded.
+    Done(ReportedObject),
+    /// The object cannot be updated in place and was left unchanged.
     NeedsReplace {
-        /// Which properties demand it.
-        because: Text,
-        /// Both objects might have one name: the deletion of the old one could hit the new one.
-        may_share_name: bool,
-        /// Instances that stand on it, directly or on each other, and would be replaced too, as their providers say.
-        along: Vec<InstanceId>,
-    },
-    /// Never begun.
-    Declined {
-        /// Why.
+        /// Describes the properties that force the replacement.
         reason: Text,
+        /// Set if the old and new objects might have the same name, so that deleting the old object
+        /// could delete the new object.
+        may_share_name: bool,
+        /// Transitive dependents that, according to their providers, must also be replaced.
+        cascade: Vec<InstanceId>,
     },
-    /// The provider says that it failed.
+    /// The engine did not start the action.
+    Declined { reason: Text },
+    /// The provider reported an error.
     Failed(Failure),
-    /// It ended without a verdict: deadline, abort, cancellation, broken connection.
-    NoVerdict {
-        /// What is known.
+    /// The outcome is unknown because the call timed out, was aborted or cancelled, or lost its
+    /// connection.
+    Indeterminate {
         message: Text,
-        /// The id of what may be there, as far as known.
+        /// The id of the object that may exist, if known.
         physical_id: Option<Text>,
     },
-    /// What a look found.
-    Looked(Looked),
-    /// An update or delete found nothing there.
+    /// A probe finished.
+    Probed(ProbeResult),
+    /// An update or delete found that the object no longer exists.
     Gone,
-    /// A create found the name held by something that is not this instance.
+    /// A create found that its name is used by an object that does not belong to this instance.
     Conflict {
-        /// The provider's words.
+        /// The provider's error message.
         message: Text,
-        /// The name.
+        /// The conflicting name.
         physical_id: Option<Text>,
     },
-    /// An id that became known after the action was reported or lost.
-    LatePhysicalId {
-        /// The id.
-        physical_id: Text,
-    },
+    /// A physical id that became known after the action was reported or lost.
+    LatePhysicalId { physical_id: Text },
 }
 
 impl ActionResult {
-    /// The physical id in it, if it says that something is there.
+    /// Returns the physical id of an object that exists, or may exist, for the instance.
     pub fn physical_id(&self) -> Option<&Text> {
         match self {
-            Self::Done(Done { physical_id, .. })
+            Self::Done(ReportedObject { physical_id, .. })
             | Self::Failed(Failure { physical_id, .. })
-            | Self::NoVerdict { physical_id, .. }
-            | Self::Looked(
-                Looked::AsAimed(Done { physical_id, .. })
-                | Looked::Otherwise(Done { physical_id, .. }),
+            | Self::Indeterminate { physical_id, .. }
+            | Self::Probed(
+                ProbeResult::MatchesTarget(ReportedObject { physical_id, .. })
+                | ProbeResult::Differs(ReportedObject { physical_id, .. }),
             ) => physical_id.as_ref(),
             Self::LatePhysicalId { physical_id } => Some(physical_id),
             Self::NeedsReplace { .. }
             | Self::Declined { .. }
             | Self::Gone
             | Self::Conflict { .. }
-            | Self::Looked(Looked::Absent | Looked::CannotLook { .. }) => None,
+            | Self::Probed(ProbeResult::Absent | ProbeResult::Inconclusive { .. }) => None,
         }
     }
 }
 
-/// What observation saw.
+/// The result of a drift check on an instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Seen {
-    /// It is as it should be again (ends a drift that was only reported).
-    Same,
-    /// It is not there any more.
+pub enum DriftObservation {
+    /// The object matches its definition again. Clears drift that was reported but not repaired.
+    InSync,
+    /// The object no longer exists.
     Vanished,
-    /// It differs.
+    /// The object differs from its definition.
     Changed {
-        /// How, property by property, for people.
+        /// Human-readable description of the differing properties.
         difference: Text,
     },
-    /// It is there, and not well.
-    Unhealthy {
-        /// Why.
-        message: Text,
-    },
+    /// The object exists but is unhealthy.
+    Unhealthy { message: Text },
 }
 
-/// A difference seen by observation.
+/// A drift check result for a specific instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ObserveItem {
-    /// The instance observed.
     pub instance: InstanceId,
-    /// Its last-change index when the reading began.
+    /// The instance's `last_change` when the read began. Used to discard stale observations.
     pub last_change: u64,
-    /// What was seen.
-    pub seen: Seen,
+    pub observation: DriftObservation,
 }

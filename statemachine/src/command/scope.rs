@@ -3,34 +3,36 @@
 
 use crate::id::InstanceId;
 
-/// Where a physical id names a single object. Two instances of one type and host that have equal
-/// ids refer to the same object only if their scopes [overlap](Self::overlaps).
+/// The scope in which a physical id identifies a single object. Two instances of the same type and
+/// host that have equal ids refer to the same object only if their scopes
+/// [overlap](Self::overlaps).
 ///
 /// The default scope covers the whole type. Instances stored below
 /// [`Feature::IdsAreScoped`](crate::level::Feature::IdsAreScoped) have the default scope.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct IdScope {
-    /// Digest of the place that issues the ids, such as a REST collection. Zero matches any place.
+    /// Digest of the location that issues the ids, such as a REST collection. Zero matches any
+    /// location.
     pub location: u64,
     /// Digest of the account within the location. Zero matches any account.
     pub account: u64,
 }
 
 impl IdScope {
-    /// Whether the scope is narrower than the whole type.
+    /// Returns whether the scope is narrower than the whole type.
     pub fn is_scoped(self) -> bool {
         self.location != 0
     }
 
-    /// Whether equal ids in the two scopes must be taken to name the same object.
+    /// Returns whether equal ids in the two scopes must be treated as the same object.
     pub fn overlaps(self, other: IdScope) -> bool {
-        let matches = |one: u64, other: u64| one == 0 || other == 0 || one == other;
+        let matches = |left: u64, other: u64| left == 0 || other == 0 || left == other;
         !self.is_scoped()
             || !other.is_scoped()
             || (self.location == other.location && matches(self.account, other.account))
     }
 
-    /// The same location, for every account.
+    /// Widens the scope to all accounts in the same location.
     #[must_use]
     pub fn in_any_account(self) -> IdScope {
         IdScope { account: 0, ..self }

@@ -1,19 +1,19 @@
-//! Changing instances: the only place where an instance's row changes. It keeps the table of legal
-//! changes, the indexes, and wakes whom a change may concern.
+//! All modifications of instance rows. These methods enforce the lifecycle transition table,
+//! maintain the indexes, and schedule affected resources for evaluation.
 
 use crate::command::IdScope;
 use crate::context::ApplyContext;
 use crate::id::{InstanceId, ResourceId, Text};
 use crate::level::Feature;
 use crate::row::{InstanceRow, Role, RowKey, TombstoneRow};
-use crate::state::displacement::may_make_way;
-use crate::state::instance::{Instance, Stance};
+use crate::state::displacement::may_delete_before_create;
+use crate::state::instance::{Instance, LifecycleState};
 
 impl ApplyContext<'_> {
-    /// Adds an instance to its resource.
+    /// Inserts a new instance and adds it to its resource and to all indexes.
     pub(crate) fn add_instance(&mut self, id: InstanceId, row: InstanceRow) {
         assert!(
-            Stance::None.may_become(Stance::of(&row)),
+            LifecycleState::None.can_transition_to(LifecycleState::of(&row)),
             "an instance begins absent or as a late find"
         );
         let resource = self.state.resource_mut(row.resource);
@@ -33,9 +33,9 @@ impl ApplyContext<'_> {
         for required in row.requires.iter() {
             self.state.required_by.insert((*required, id));
         }
-        if let Some(host) = row.tied_to() {
+        if let Some(host) = row.required_host() {
             let stack = self.state.resource(row.resource).row.stack;
-            self.state.move_in(host.clone(), id, stack);
+            self.state.add_to_host(host.clone(), id, stack);
         }
         if let Some(physical_id) = &row.physical_id {
             let type_name = self
@@ -44,7 +44,7 @@ impl ApplyContext<'_> {
                 .definition(row.definition)
                 .type_name
                 .clone();
-            self.state.held.take(
+            self.state.physical_ids.insert(
                 &type_name,
                 row.host.as_deref(),
                 physical_id,
@@ -57,50 +57,53 @@ impl ApplyContext<'_> {
         assert!(before.is_none(), "instance ids are never used again");
         self.touched.instances.insert(id);
         if current {
-            self.disturb(owner);
+            self.unsettle(owner);
         }
         self.enqueue(owner);
     }
 
-    /// Notes whether an instance is replaced along with what it stands on. By itself that unsettles nothing.
-    pub(crate) fn mark_along(&mut self, id: InstanceId, goes: bool) {
+    /// Sets whether an instance is replaced along with one of its dependencies. Does not unsettle
+    /// the resource.
+    pub(crate) fn set_cascade_replace(&mut self, id: InstanceId, cascade: bool) {
         let row = &mut self.state.instance_mut(id).row;
-        if std::mem::replace(&mut row.replaced_along, goes) != goes {
+        if std::mem::replace(&mut row.cascade_replace, cascade) != cascade {
             let owner = row.resource;
             self.touched.instances.insert(id);
             self.enqueue(owner);
         }
     }
 
-    /// Changes an instance's row in everything but its role, host, physical id and requirements. If it
-    /// is the current one of a settled resource, the resource is settled no more.
+    /// Modifies an instance's row, and unsettles the resource if the instance is current.
+    ///
+    /// `change` must not modify the role, host, physical id or dependencies, which have their own
+    /// setters.
     pub(crate) fn edit(&mut self, id: InstanceId, change: impl FnOnce(&mut InstanceRow)) {
         let instance = self.state.instance_mut(id);
-        let before = Stance::of(&instance.row);
+        let before = LifecycleState::of(&instance.row);
         let observed_before = instance.row.observed;
-        let holder_before = instance.row.flight().map(|flight| flight.engine);
+        let holder_before = instance.row.in_flight().map(|flight| flight.engine);
         let definitions_before = instance.row.definitions();
-        let tied_before = instance.row.told_on().cloned();
+        let pinned_before = instance.row.pinned_host().cloned();
         change(&mut instance.row);
         instance.row.last_change = self.index;
-        let after = Stance::of(&instance.row);
+        let after = LifecycleState::of(&instance.row);
         let observed_after = instance.row.observed;
         assert!(
-            before.may_become(after),
+            before.can_transition_to(after),
             "an instance goes from {before:?} to {after:?}, which the table forbids"
         );
-        let holder_after = instance.row.flight().map(|flight| flight.engine);
+        let holder_after = instance.row.in_flight().map(|flight| flight.engine);
         let definitions_after = instance.row.definitions();
-        let tied_after = instance.row.told_on().cloned();
+        let pinned_after = instance.row.pinned_host().cloned();
         let owner = instance.row.resource;
         let current = instance.row.is_current();
-        if tied_before != tied_after {
+        if pinned_before != pinned_after {
             let stack = self.state.resource(owner).row.stack;
-            if let Some(host) = tied_before {
-                self.state.move_out(host, id, stack);
+            if let Some(host) = pinned_before {
+                self.state.remove_from_host(host, id, stack);
             }
-            if let Some(host) = tied_after {
-                self.state.move_in(host, id, stack);
+            if let Some(host) = pinned_after {
+                self.state.add_to_host(host, id, stack);
             }
         }
         if definitions_before != definitions_after {
@@ -116,36 +119,37 @@ impl ApplyContext<'_> {
         if holder_before != holder_after {
             let engines = &mut self.state.engines;
             if let Some(engine) = holder_before.and_then(|engine| engines.get_mut(&engine.member)) {
-                engine.holds.remove(&id);
+                engine.assigned.remove(&id);
             }
             if let Some(engine) = holder_after.and_then(|engine| engines.get_mut(&engine.member)) {
-                engine.holds.insert(id);
+                engine.assigned.insert(id);
             }
         }
         self.touched.instances.insert(id);
         match (holder_before.is_some(), holder_after.is_some()) {
-            (false, true) => self.flight_began(id),
-            (true, false) => self.flight_ended(id),
+            (false, true) => self.on_action_started(id),
+            (true, false) => self.on_action_ended(id),
             _ => {}
         }
-        // A late report may put in doubt what runs, too.
+        // A late report can change the observed state even while an action is running.
         if before != after || observed_before != observed_after {
             self.wake_neighbours(id);
         }
         if current {
-            self.disturb(owner);
+            self.unsettle(owner);
         }
         self.enqueue(owner);
     }
 
-    /// Changes what neither rule nor neighbour looks at.
-    pub(crate) fn note(&mut self, id: InstanceId, change: impl FnOnce(&mut InstanceRow)) {
+    /// Modifies an instance's row without unsettling its resource or waking related instances.
+    /// `change` must not alter the lifecycle state.
+    pub(crate) fn edit_metadata(&mut self, id: InstanceId, change: impl FnOnce(&mut InstanceRow)) {
         let instance = self.state.instance_mut(id);
-        let before = Stance::of(&instance.row);
+        let before = LifecycleState::of(&instance.row);
         change(&mut instance.row);
         assert_eq!(
             before,
-            Stance::of(&instance.row),
+            LifecycleState::of(&instance.row),
             "a note changes no stance"
         );
         self.touched.instances.insert(id);
@@ -153,7 +157,7 @@ impl ApplyContext<'_> {
         self.enqueue(owner);
     }
 
-    fn flight_began(&mut self, id: InstanceId) {
+    fn on_action_started(&mut self, id: InstanceId) {
         let row = &self.state.instance(id).row;
         let (requires, owner) = (row.requires.clone(), row.resource);
         for required in requires.iter() {
@@ -161,10 +165,10 @@ impl ApplyContext<'_> {
         }
         let stack = self.state.resource(owner).row.stack;
         self.state.stack_mut(stack).running += 1;
-        self.stack_moved(stack);
+        self.schedule_stack_check(stack);
     }
 
-    fn flight_ended(&mut self, id: InstanceId) {
+    fn on_action_ended(&mut self, id: InstanceId) {
         let row = &self.state.instance(id).row;
         let (requires, owner) = (row.requires.clone(), row.resource);
         for required in requires.iter() {
@@ -172,7 +176,7 @@ impl ApplyContext<'_> {
         }
         let stack = self.state.resource(owner).row.stack;
         self.state.stack_mut(stack).running -= 1;
-        self.stack_moved(stack);
+        self.schedule_stack_check(stack);
     }
 
     fn count_busy(&mut self, required: InstanceId, began: bool) {
@@ -191,11 +195,14 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// An instance's stance moved: who goes before or after it may have to be seen anew.
+    /// Re-evaluates the dependencies and dependents that may be waiting for this instance's
+    /// lifecycle state to change.
     fn wake_neighbours(&mut self, id: InstanceId) {
-        let below: Vec<InstanceId> = self.state.instance(id).row.requires.to_vec();
-        for required in below {
-            if self.state.instances.contains_key(&required) && may_make_way(self.state, required) {
+        let dependencies: Vec<InstanceId> = self.state.instance(id).row.requires.to_vec();
+        for required in dependencies {
+            if self.state.instances.contains_key(&required)
+                && may_delete_before_create(self.state, required)
+            {
                 let owner = self.state.instance(required).row.resource;
                 self.enqueue(owner);
             }
@@ -203,22 +210,23 @@ impl ApplyContext<'_> {
         self.wake_unknown_requirers(id);
     }
 
-    /// Those built on the instance that wait for it to be looked at first.
+    /// Re-evaluates `Unknown` dependents, which may be waiting for this instance to be probed
+    /// first.
     pub(crate) fn wake_unknown_requirers(&mut self, id: InstanceId) {
-        let above: Vec<ResourceId> = self
+        let dependents: Vec<ResourceId> = self
             .state
             .requirers_of(id)
             .filter_map(|requirer| self.state.instances.get(&requirer))
             .filter(|instance| instance.row.is_unknown())
             .map(|instance| instance.row.resource)
             .collect();
-        for owner in above {
+        for owner in dependents {
             self.enqueue(owner);
         }
     }
 
-    /// Sets what an instance requires, as far as it is (still) there. Ids must be sorted and without
-    /// repetition.
+    /// Sets an instance's dependencies, skipping instances that no longer exist. `requires` must be
+    /// sorted and deduplicated.
     pub(crate) fn set_requires(&mut self, id: InstanceId, requires: Box<[InstanceId]>) {
         let instances = &self.state.instances;
         let requires = match requires
@@ -236,17 +244,23 @@ impl ApplyContext<'_> {
         if instance.row.requires == requires {
             return;
         }
-        let busy = instance.row.flight().is_some();
+        let busy = instance.row.in_flight().is_some();
         let before = std::mem::replace(&mut instance.row.requires, requires.clone());
         self.touched.instances.insert(id);
-        for added in requires.iter().filter(|x| before.binary_search(x).is_err()) {
+        for added in requires
+            .iter()
+            .filter(|dependency| before.binary_search(dependency).is_err())
+        {
             self.state.required_by.insert((*added, id));
             if busy {
                 self.count_busy(*added, true);
             }
             self.wake_deposed(*added);
         }
-        for removed in before.iter().filter(|x| requires.binary_search(x).is_err()) {
+        for removed in before
+            .iter()
+            .filter(|dependency| requires.binary_search(dependency).is_err())
+        {
             self.state.required_by.remove(&(*removed, id));
             if busy {
                 self.count_busy(*removed, false);
@@ -257,7 +271,7 @@ impl ApplyContext<'_> {
         self.enqueue(owner);
     }
 
-    /// Who requires the instance has changed; if it is on its way out, that may matter.
+    /// Re-evaluates an obsolete or deposed instance after its dependents have changed.
     fn wake_deposed(&mut self, id: InstanceId) {
         if let Some(instance) = self.state.instances.get(&id)
             && (instance.unwanted || !instance.row.is_current())
@@ -267,14 +281,14 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Sets what an instance is to its resource.
+    /// Makes an instance current or deposed.
     pub(crate) fn set_role(&mut self, id: InstanceId, role: Role) {
         let instance = self.state.instance_mut(id);
         let before = std::mem::replace(&mut instance.row.role, role);
         let owner = instance.row.resource;
         if before == Role::Current || role == Role::Current {
-            self.disturb(owner);
-            self.unsettle_all(owner);
+            self.unsettle(owner);
+            self.flush_unsettle_notifications(owner);
         }
         let resource = self.state.resource_mut(owner);
         match (before, role) {
@@ -296,7 +310,7 @@ impl ApplyContext<'_> {
         self.enqueue(owner);
     }
 
-    /// Makes an instance that of another resource in its stack, to which it is what it was to the first.
+    /// Moves an instance to another resource in the same stack, preserving its role.
     pub(crate) fn move_instance(&mut self, id: InstanceId, to: ResourceId) {
         let from = instance_owner(self, id);
         match self.state.instance(id).row.role {
@@ -308,15 +322,15 @@ impl ApplyContext<'_> {
         }
         self.state.instance_mut(id).row.resource = to;
         self.touched.instances.insert(id);
-        self.wake_yielding(id);
+        self.wake_cascade_dependents(id);
         self.enqueue(from);
         self.enqueue(to);
     }
 
     fn move_current(&mut self, id: InstanceId, from: ResourceId, to: ResourceId) {
         for resource in [from, to] {
-            self.disturb(resource);
-            self.unsettle_all(resource);
+            self.unsettle(resource);
+            self.flush_unsettle_notifications(resource);
         }
         let target = self.state.resource_mut(to);
         assert!(
@@ -327,7 +341,8 @@ impl ApplyContext<'_> {
         self.state.resource_mut(from).current = None;
     }
 
-    /// Sets an instance's physical id, which no unscoped instance holds if this one is unscoped.
+    /// Sets an instance's physical id. If the instance is unscoped, no other unscoped instance may
+    /// hold the same id.
     pub(crate) fn set_physical_id(&mut self, id: InstanceId, physical_id: Option<Text>) {
         let row = &self.state.instance(id).row;
         if row.physical_id == physical_id {
@@ -343,13 +358,13 @@ impl ApplyContext<'_> {
         let before = row.physical_id.clone();
         if let Some(before) = &before {
             self.state
-                .held
-                .free(&type_name, host.as_deref(), before, scope, id);
+                .physical_ids
+                .remove(&type_name, host.as_deref(), before, scope, id);
         }
         if let Some(after) = &physical_id {
             self.state
-                .held
-                .take(&type_name, host.as_deref(), after, scope, id);
+                .physical_ids
+                .insert(&type_name, host.as_deref(), after, scope, id);
         }
         self.state.instance_mut(id).row.physical_id = physical_id;
         self.touched.instances.insert(id);
@@ -368,7 +383,8 @@ impl ApplyContext<'_> {
         self.touched.instances.insert(id);
     }
 
-    /// Sets where an instance lives. Only before it has a physical id.
+    /// Sets the host that an instance is bound to. The host cannot change once the instance has a
+    /// physical id.
     pub(crate) fn set_host(&mut self, id: InstanceId, host: Option<Text>) {
         let row = &mut self.state.instance_mut(id).row;
         if row.host == host {
@@ -382,24 +398,25 @@ impl ApplyContext<'_> {
         let owner = row.resource;
         let stack = self.state.resource(owner).row.stack;
         if let Some(before) = before {
-            self.state.move_out(before, id, stack);
+            self.state.remove_from_host(before, id, stack);
         }
         if let Some(host) = host {
-            self.state.move_in(host, id, stack);
+            self.state.add_to_host(host, id, stack);
         }
         self.touched.instances.insert(id);
     }
 
-    /// Takes those that require an instance off it, but for those that are deleted before it.
-    pub(crate) fn cut_requirers(&mut self, id: InstanceId) -> Box<[InstanceId]> {
+    /// Detaches an instance's dependents, except for the dependents that are deleted first. Returns
+    /// the detached instances.
+    pub(crate) fn detach_requirers(&mut self, id: InstanceId) -> Box<[InstanceId]> {
         let requirers = self.state.requirers_of(id);
-        let stays = |requirer: &InstanceId| !self.state.instance(*requirer).yields;
+        let stays = |requirer: &InstanceId| !self.state.instance(*requirer).cascade_delete;
         let requirers: Box<[InstanceId]> = requirers.filter(stays).collect();
-        self.cut(id, &requirers);
+        self.detach(id, &requirers);
         requirers
     }
 
-    fn cut(&mut self, id: InstanceId, requirers: &[InstanceId]) {
+    fn detach(&mut self, id: InstanceId, requirers: &[InstanceId]) {
         for requirer in requirers {
             let requires = &self.state.instance(*requirer).row.requires;
             let without = requires
@@ -411,24 +428,24 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Takes an instance out of the state.
+    /// Removes an instance from the state without deleting its object.
     pub(crate) fn forget(&mut self, id: InstanceId) {
-        let stance = Stance::of(&self.state.instance(id).row);
-        if self.state.instance(id).row.flight().is_some() {
-            // Ends its flight first, so that all counts follow.
+        let stance = LifecycleState::of(&self.state.instance(id).row);
+        if self.state.instance(id).row.in_flight().is_some() {
+            // End the assignment first to keep the in-flight counts correct.
             self.edit(id, |row| row.assignment = None);
         }
         assert!(
-            stance.may_become(Stance::None),
+            stance.can_transition_to(LifecycleState::None),
             "nothing is forgotten from {stance:?}"
         );
         if self.state.instance(id).row.is_current() {
             let owner = instance_owner(self, id);
-            self.disturb(owner);
-            self.unsettle_all(owner);
+            self.unsettle(owner);
+            self.flush_unsettle_notifications(owner);
         }
-        self.clear_trouble(crate::id::Subject::Instance(id));
-        self.end_waiting(id);
+        self.clear_retry_state(crate::id::RetrySubject::Instance(id));
+        self.end_signal_wait(id);
         if let Some(signals) = self.state.signals.remove(&id) {
             let ids = signals.into_ids();
             ids.for_each(|signal| self.remove(RowKey::Signal(id, signal)));
@@ -436,11 +453,11 @@ impl ApplyContext<'_> {
         self.clear_slot_of_instance(id);
         self.count_unwanted(id, false);
         self.wake_neighbours(id);
-        if self.state.instance(id).row.lost_once {
-            self.bury(id);
+        if self.state.instance(id).row.had_lost_call {
+            self.write_tombstone(id);
         }
         let requirers: Vec<InstanceId> = self.state.requirers_of(id).collect();
-        self.cut(id, &requirers);
+        self.detach(id, &requirers);
         self.set_requires(id, Box::default());
         self.set_physical_id(id, None);
         let instance = self
@@ -452,9 +469,9 @@ impl ApplyContext<'_> {
         for definition in row.definitions().into_iter().flatten() {
             self.drop_definition(definition);
         }
-        if let Some(host) = row.tied_to() {
+        if let Some(host) = row.required_host() {
             let stack = self.state.resource(row.resource).row.stack;
-            self.state.move_out(host.clone(), id, stack);
+            self.state.remove_from_host(host.clone(), id, stack);
         }
         for output in row.outputs.iter() {
             self.remove(RowKey::Attribute(id, output.name.clone()));
@@ -475,14 +492,14 @@ impl ApplyContext<'_> {
         };
         let lists = self.state.stack_mut(stack);
         lists.drifted.remove(&id);
-        lists.making_way.remove(&id);
-        self.stack_moved(stack);
+        lists.early_deletes.remove(&id);
+        self.schedule_stack_check(stack);
         self.enqueue(owner);
         self.wake_blocked(id);
     }
 
-    /// Keeps what a late physical id will need.
-    fn bury(&mut self, id: InstanceId) {
+    /// Writes a tombstone, so that a late report can still be attributed to the instance.
+    fn write_tombstone(&mut self, id: InstanceId) {
         let row = &self.state.instance(id).row;
         let resource = &self.state.resource(row.resource).row;
         let stack = &self.state.stack(resource.stack).row;
@@ -503,7 +520,8 @@ impl ApplyContext<'_> {
         self.touch_tombstone(id);
     }
 
-    /// What holds a name that somebody needs, or needs no longer, may go sooner or later than before.
+    /// Re-evaluates the holder of a contested name, since its deletion order depends on whether
+    /// another resource needs the name.
     pub(crate) fn wake_holder(&mut self, holder: InstanceId) {
         if self.state.has(Feature::NeededNamesAreFreed)
             && let Some(instance) = self.state.instances.get(&holder)
@@ -513,7 +531,7 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Those whose making waits for this instance to let go of a name.
+    /// Re-evaluates the resources that are waiting for this instance to release a name.
     pub(crate) fn wake_blocked(&mut self, holder: InstanceId) {
         let waiting: Vec<ResourceId> = self
             .state

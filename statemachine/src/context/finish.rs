@@ -1,20 +1,21 @@
-//! The end of an entry: what was touched becomes rows.
+//! Finishes a log entry by converting the modified state into row changes.
 
 use crate::context::ApplyContext;
-use crate::id::Subject;
+use crate::id::RetrySubject;
 use crate::outcome::{Applied, Outcome};
-use crate::row::{RowChange, RowKey, RowValue, TroubleRow};
+use crate::row::{RetryRow, RowChange, RowKey, RowValue};
 
-/// A trouble row. Memory keeps all of it but the words, so it is written whole, once.
-pub(crate) fn trouble_row(context: &mut ApplyContext<'_>, subject: Subject, row: TroubleRow) {
-    context.put(RowKey::Trouble(subject), RowValue::Trouble(row));
+/// Writes a retry row immediately. The row cannot be rebuilt later, because its error message is
+/// not held in memory.
+pub(crate) fn put_retry_row(context: &mut ApplyContext<'_>, subject: RetrySubject, row: RetryRow) {
+    context.put(RowKey::Retry(subject), RowValue::Retry(row));
 }
 
 impl ApplyContext<'_> {
-    /// Ends the entry.
+    /// Finishes the entry and returns its outcome, row changes and events.
     pub(crate) fn finish(mut self, outcome: Outcome) -> Applied {
         assert!(
-            self.examine.is_empty(),
+            self.to_evaluate.is_empty(),
             "nothing is left to be examined when an entry ends"
         );
         self.collect_content();
@@ -30,9 +31,9 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Stacks whose counts moved in this entry.
-    pub(crate) fn take_moved(&mut self) -> Vec<crate::id::StackId> {
-        std::mem::take(&mut self.touched.moved)
+    /// Takes the stacks that need an end-of-entry check.
+    pub(crate) fn take_stacks_to_check(&mut self) -> Vec<crate::id::StackId> {
+        std::mem::take(&mut self.touched.to_check)
             .into_iter()
             .collect()
     }

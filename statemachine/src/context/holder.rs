@@ -1,12 +1,14 @@
-//! Who holds an object. A program may give several objects the same id, and one object may be found by its id from several
-//! stacks: so the two are asked for in different ways.
+//! Finds the instance that owns an object.
+//!
+//! A provider plugin may give several objects the same id, and several stacks may find the same
+//! object by its id. Lookups by exact physical id and by display id are therefore separate.
 
 use crate::command::{IdScope, TypeTraits, Value};
 use crate::context::ApplyContext;
 use crate::digest::{Digest, value_digest};
 use crate::id::{InstanceId, Text};
-use crate::row::{APART, Action, Observed};
-use crate::state::names::shown_id;
+use crate::row::{Action, ID_SUFFIX_SEPARATOR, ObservedState};
+use crate::state::physical_ids::display_id;
 
 impl ApplyContext<'_> {
     pub(crate) fn type_name_of(&self, id: InstanceId) -> &Text {
@@ -14,7 +16,8 @@ impl ApplyContext<'_> {
         &self.state.catalogue.definition(definition).type_name
     }
 
-    /// Where a definition of an instance leads. One that is wanted no longer tells nothing; what follows it does.
+    /// Returns the realm that an instance has after applying `definition`. If that definition is no
+    /// longer desired, its realm is unknown and the instance keeps its current realm.
     pub(crate) fn realm_of(&self, id: InstanceId, definition: Digest) -> u32 {
         let row = &self.state.instance(id).row;
         let resource = self.state.resource(row.resource);
@@ -24,7 +27,7 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// The scope of an id that is reported for an instance: the report's, or else the stored one.
+    /// Returns the id scope from the current report, falling back to the instance's stored scope.
     pub(crate) fn scope_of(&self, id: InstanceId) -> IdScope {
         match self.reported.scope.is_scoped() {
             true => self.reported.scope,
@@ -32,14 +35,14 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Another instance that holds this physical id in an overlapping scope.
+    /// Returns another instance that holds this physical id in an overlapping scope.
     pub(crate) fn other_holder(&self, id: InstanceId, physical_id: &str) -> Option<InstanceId> {
         let scope = self.scope_of(id);
         self.state.other_holders(id, physical_id, scope).next()
     }
 
-    /// The instance that owns the object that a create found in its way.
-    pub(crate) fn holder_in_the_way(
+    /// Returns the instance that owns the object that a create conflicted with.
+    pub(crate) fn conflicting_holder(
         &self,
         id: InstanceId,
         physical_id: &str,
@@ -62,16 +65,16 @@ impl ApplyContext<'_> {
         all.find(|holder| !self.state.wanted(*holder) && stack_of(*holder) == stack_of(id))
     }
 
-    /// The holder that keeps an instance with a scoped id from taking that id.
-    fn scoped_rival(&self, id: InstanceId, physical_id: &str) -> Option<InstanceId> {
+    /// Returns the holder that prevents an instance with a scoped id from claiming that id.
+    fn scoped_holder(&self, id: InstanceId, physical_id: &str) -> Option<InstanceId> {
         let row = &self.state.instance(id).row;
         if row.seen_present && row.physical_id.as_deref() == Some(physical_id) {
             // An update may move the scope. The object is still the one that the instance had.
             return None;
         }
-        if self.takes_over_named(id) {
-            // Nothing was created, so a refusal leaks nothing. Other credentials may well lead to
-            // the holder's object.
+        if self.is_importing_by_id(id) {
+            // No object was created, so a rejection cannot leak an object. Different credentials
+            // may still reach the holder's object.
             let scope = self.scope_of(id).in_any_account();
             return self.state.other_holders(id, physical_id, scope).next();
         }
@@ -81,8 +84,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// The unscoped holder of the object that has this id where a provider with these traits leads.
-    /// Scoped holders are checked when an engine reports, because only engines can compute scopes.
+    /// Returns the unscoped holder of a physical id in the realm of `traits`. Scoped holders are
+    /// checked when an engine reports, because only engines can compute scopes.
     pub(crate) fn holder_of_object(
         &self,
         type_name: &str,
@@ -90,88 +93,97 @@ impl ApplyContext<'_> {
         traits: TypeTraits,
         physical_id: &str,
     ) -> Option<InstanceId> {
-        let held = &self.state.held;
-        let exactly = held.holder(type_name, host, physical_id);
-        let mut known = held.known_as(type_name, shown_id(type_name, physical_id));
-        exactly.or_else(|| {
-            known.find(|holder| self.state.instance(*holder).row.traits.realm == traits.realm)
+        let held = &self.state.physical_ids;
+        let exact = held.holder(type_name, host, physical_id);
+        let mut by_display_id = held.with_display_id(type_name, display_id(type_name, physical_id));
+        exact.or_else(|| {
+            by_display_id
+                .find(|holder| self.state.instance(*holder).row.traits.realm == traits.realm)
         })
     }
 
-    /// Other instances whose objects people know by the same id, in the same place.
-    fn others_known_as(
+    /// Returns the other instances in the same realm whose objects have the same display id.
+    fn others_with_display_id(
         &self,
         id: InstanceId,
         physical_id: &str,
     ) -> impl Iterator<Item = InstanceId> {
         let type_name = self.type_name_of(id);
         let realm = self.state.instance(id).row.traits.realm;
-        let known = self
+        let by_display_id = self
             .state
-            .held
-            .known_as(type_name, shown_id(type_name, physical_id));
-        known.filter(move |holder| {
+            .physical_ids
+            .with_display_id(type_name, display_id(type_name, physical_id));
+        by_display_id.filter(move |holder| {
             *holder != id && self.state.instance(*holder).row.traits.realm == realm
         })
     }
 
-    /// The same for an object that is taken for an instance's, if another instance holds it.
+    /// Returns another instance that holds the object, matching by exact physical id and then by
+    /// display id.
     pub(crate) fn other_holder_of_object(
         &self,
         id: InstanceId,
         physical_id: &str,
     ) -> Option<InstanceId> {
-        let exactly = self.other_holder(id, physical_id);
-        exactly.or_else(|| self.others_known_as(id, physical_id).next())
+        let exact = self.other_holder(id, physical_id);
+        exact.or_else(|| self.others_with_display_id(id, physical_id).next())
     }
 
-    /// Who holds what was reported to be an instance's. What was found by its id may be another's, whatever else is of the same
-    /// name: it was to be taken over, or a lost create was to make it, of which its host can't tell any more.
-    pub(crate) fn holder_of_found(
+    /// Returns another instance that already owns the object reported for `id`.
+    ///
+    /// An object that was found by its id may belong to another instance, so display ids are
+    /// compared as well. This applies to imports, and to lost creates whose host can no longer
+    /// report the result.
+    pub(crate) fn holder_of_reported(
         &self,
         id: InstanceId,
         physical_id: &str,
         values: &[Value],
     ) -> Option<InstanceId> {
         if self.scope_of(id).is_scoped() {
-            return self.scoped_rival(id, physical_id);
+            return self.scoped_holder(id, physical_id);
         }
         let row = &self.state.instance(id).row;
         let import = self.state.resource(row.resource).row.import.as_ref();
-        let may_be_adopted = row.traits.outlives_engine && self.takes_over(id);
-        let import = import.filter(|_| self.takes_over_named(id) || may_be_adopted);
+        let may_be_adopted = row.traits.outlives_engine && self.is_importing(id);
+        let import = import.filter(|_| self.is_importing_by_id(id) || may_be_adopted);
         let effect = row.effect.as_ref().filter(|_| row.traits.outlives_engine);
-        let is_sought = row.observed == Observed::Unknown
+        let is_untracked_create = row.observed == ObservedState::Unknown
             && !row.seen_present
             && row.physical_id.is_none()
-            && effect.is_some_and(|it| it.action == Action::Create && it.host.is_none());
-        let shown = shown_id(self.type_name_of(id), physical_id);
+            && effect.is_some_and(|lost_effect| {
+                lost_effect.action == Action::Create && lost_effect.host.is_none()
+            });
+        let display = display_id(self.type_name_of(id), physical_id);
         match import {
-            // Whoever imports it has told it from others with the same id.
-            Some(object) if object.physical_id.contains(APART) => {
+            // The importer has distinguished this object from other objects with the same id.
+            Some(object) if object.physical_id.contains(ID_SUFFIX_SEPARATOR) => {
                 self.other_holder(id, physical_id)
             }
-            Some(object) if *object.physical_id == *shown => {
+            Some(object) if *object.physical_id == *display => {
                 self.other_holder_of_object(id, physical_id)
             }
-            // Some providers import by another id than they give. Others give one id to many objects, which differ in the rest.
+            // Some providers import by a different id than they report. Some give the same id to
+            // many objects, so compare the attribute values as well.
             Some(_) => self.other_holder(id, physical_id).or_else(|| {
-                let mut known = self.others_known_as(id, physical_id);
-                known.find(|holder| self.may_be(*holder, values))
+                let mut by_display_id = self.others_with_display_id(id, physical_id);
+                by_display_id.find(|holder| self.attributes_match(*holder, values))
             }),
-            None if is_sought => self.other_holder_of_object(id, physical_id),
+            None if is_untracked_create => self.other_holder_of_object(id, physical_id),
             None => self.other_holder(id, physical_id),
         }
     }
 
-    /// Whether what is known of an instance contradicts none of these values. Null says nothing: imports leave much of it.
-    fn may_be(&self, id: InstanceId, values: &[Value]) -> bool {
+    /// Returns whether `values` are consistent with an instance's stored attributes. Null matches
+    /// any value, because imports leave many attributes null.
+    fn attributes_match(&self, id: InstanceId, values: &[Value]) -> bool {
         let null = value_digest(b"null");
         let outputs = &self.state.instance(id).row.outputs;
         values.iter().all(|value| {
-            let mut known = outputs.iter().filter(|known| known.name == value.name);
-            known.all(|known| {
-                known.digest == value.digest || known.digest == null || value.digest == null
+            let mut stored = outputs.iter().filter(|stored| stored.name == value.name);
+            stored.all(|stored| {
+                stored.digest == value.digest || stored.digest == null || value.digest == null
             })
         })
     }

@@ -1,74 +1,74 @@
-//! Putting rows where they belong, and the indexes that follow from single rows. What follows from the
-//! rules is worked out afterwards, by the rules.
+//! Inserts rows into the state and builds the indexes that derive from individual rows. The
+//! convergence rules compute the remaining state afterwards.
 
 use crate::command::Policy;
-use crate::id::Subject;
+use crate::id::RetrySubject;
 use crate::id::{InstanceId, RequestId, ResourceId, Revision, StackId, Text};
 use crate::load::LoadError;
 use crate::row::{
-    DesiredRow, InstanceRow, RevisionRow, Role, RowKey, RowValue, StageRow, StagedRow, TroubleRow,
+    DesiredRow, InstanceRow, RetryRow, RevisionRow, Role, RowKey, RowValue, StageRow, StagedRow,
 };
 use crate::state::instance::Instance;
-use crate::state::stack::Past;
-use crate::state::{Engine, Resource, Span, Stack, Stage, State, Trouble};
+use crate::state::stack::UndoRecord;
+use crate::state::{DependentRange, Engine, Resource, RetryState, Stack, Stage, State};
 use std::sync::Arc;
 
-/// Rows that can only be placed once others are.
+/// Rows that can only be inserted after the rows they refer to.
 #[derive(Default)]
-struct Later {
+struct DeferredRows {
     resources: Vec<(ResourceId, Box<crate::row::ResourceRow>)>,
     instances: Vec<(InstanceId, Box<InstanceRow>)>,
-    troubles: Vec<(Subject, TroubleRow)>,
+    retries: Vec<(RetrySubject, RetryRow)>,
     revisions: Vec<(StackId, Revision, Box<RevisionRow>)>,
-    pasts: Vec<(StackId, Revision, Text, Option<Box<DesiredRow>>)>,
+    undo_items: Vec<(StackId, Revision, Text, Option<Box<DesiredRow>>)>,
     stages: Vec<(RequestId, StageRow)>,
     staged: Vec<(RequestId, u32, Box<[StagedRow]>)>,
 }
 
 pub(super) fn fill(rows: impl IntoIterator<Item = (RowKey, RowValue)>) -> Result<State, LoadError> {
     let mut state = State::default();
-    let mut later = Later::default();
+    let mut deferred = DeferredRows::default();
     for (key, value) in rows {
-        place(&mut state, &mut later, key, value)?;
+        insert_row(&mut state, &mut deferred, key, value)?;
     }
-    place_stacks(&mut state);
-    for (id, row) in later.resources {
-        place_resource(&mut state, id, *row)?;
+    index_stacks(&mut state);
+    for (id, row) in deferred.resources {
+        insert_resource(&mut state, id, *row)?;
     }
     link_resources(&mut state)?;
-    for (id, row) in later.instances {
-        place_instance(&mut state, id, row)?;
+    for (id, row) in deferred.instances {
+        insert_instance(&mut state, id, row)?;
     }
     count_busy(&mut state);
-    for (subject, row) in later.troubles {
-        place_trouble(&mut state, subject, &row)?;
+    for (subject, row) in deferred.retries {
+        insert_retry_state(&mut state, subject, &row)?;
     }
-    for (stack, revision, row) in later.revisions {
-        place_revision(&mut state, stack, revision, *row)?;
+    for (stack, revision, row) in deferred.revisions {
+        insert_revision(&mut state, stack, revision, *row)?;
     }
-    for (stack, revision, name, before) in later.pasts {
-        place_past(&mut state, stack, revision, name, before)?;
+    for (stack, revision, name, before) in deferred.undo_items {
+        insert_undo_item(&mut state, stack, revision, name, before)?;
     }
-    for (id, row) in later.stages {
+    for (id, row) in deferred.stages {
         state.stages.insert(id, Stage::new(row));
     }
-    for (id, first, items) in later.staged {
-        place_staged(&mut state, id, first, items)?;
+    for (id, first, items) in deferred.staged {
+        insert_staged(&mut state, id, first, items)?;
     }
-    let buried: Vec<_> = state
+    let tombstones: Vec<_> = state
         .tombstones
         .iter()
         .map(|(id, row)| (*id, row.definition))
         .collect();
-    for (id, definition) in buried {
+    for (id, definition) in tombstones {
         hold_definition(&mut state, definition, RowKey::Tombstone(id))?;
     }
     Ok(state)
 }
 
-fn place(
+fn insert_row(
     state: &mut State,
-    later: &mut Later,
+    deferred: &mut DeferredRows,
     key: RowKey,
     value: RowValue,
 ) -> Result<(), LoadError> {
@@ -77,13 +77,13 @@ fn place(
         (RowKey::Stack(id), RowValue::Stack(row)) => {
             state.stacks.insert(id, Stack::new(*row));
         }
-        (RowKey::Resource(id), RowValue::Resource(row)) => later.resources.push((id, row)),
-        (RowKey::Instance(id), RowValue::Instance(row)) => later.instances.push((id, row)),
-        // Read by others only.
+        (RowKey::Resource(id), RowValue::Resource(row)) => deferred.resources.push((id, row)),
+        (RowKey::Instance(id), RowValue::Instance(row)) => deferred.instances.push((id, row)),
+        // The state machine writes these rows but never reads them.
         (RowKey::Attribute(..), RowValue::Attribute(_))
         | (RowKey::Private(_), RowValue::Private(_))
         | (RowKey::Properties(_), RowValue::Properties(_)) => {}
-        (RowKey::Trouble(subject), RowValue::Trouble(row)) => later.troubles.push((subject, row)),
+        (RowKey::Retry(subject), RowValue::Retry(row)) => deferred.retries.push((subject, row)),
         (RowKey::Definition(digest), RowValue::Definition(row)) => {
             state
                 .catalogue
@@ -99,14 +99,14 @@ fn place(
             state.requests.insert(id, outcome);
         }
         (RowKey::Revision(stack, revision), RowValue::Revision(row)) => {
-            later.revisions.push((stack, revision, row))
+            deferred.revisions.push((stack, revision, row))
         }
-        (RowKey::Past(stack, revision, name), RowValue::Past(before)) => {
-            later.pasts.push((stack, revision, name, before));
+        (RowKey::Undo(stack, revision, name), RowValue::Undo(before)) => {
+            deferred.undo_items.push((stack, revision, name, before));
         }
-        (RowKey::Stage(id), RowValue::Stage(row)) => later.stages.push((id, row)),
+        (RowKey::Stage(id), RowValue::Stage(row)) => deferred.stages.push((id, row)),
         (RowKey::Staged(id, first), RowValue::Staged(items)) => {
-            later.staged.push((id, first, items))
+            deferred.staged.push((id, first, items))
         }
         (RowKey::Tombstone(id), RowValue::Tombstone(row)) => {
             state.tombstones.insert(id, *row);
@@ -119,44 +119,44 @@ fn place(
         }
         (RowKey::Signal(instance, id), RowValue::Signal(row)) => {
             let signals = state.signals.entry(instance).or_default();
-            signals.keep(id, row.body.len(), row.index);
+            signals.insert(id, row.body.len(), row.index);
         }
-        (RowKey::Asked(index), RowValue::Asked(row)) => {
+        (RowKey::Audit(index), RowValue::Audit(row)) => {
             state.audit.insert(index, &row.action);
         }
         (RowKey::Type(name), RowValue::Type(schema)) => {
             Arc::make_mut(&mut state.types).insert(name, schema);
         }
-        (RowKey::Gone(id), RowValue::Gone(row)) => {
-            state.gone.insert(id, *row);
+        (RowKey::DeletedStack(id), RowValue::DeletedStack(row)) => {
+            state.deleted_stacks.insert(id, *row);
         }
         (key, _) => return Err(LoadError::WrongKind(key)),
     }
     Ok(())
 }
 
-fn place_stacks(state: &mut State) {
+fn index_stacks(state: &mut State) {
     let mut blobs = Vec::new();
     for (id, stack) in &mut state.stacks {
         stack.unsettling = stack.row.unsettling.len();
-        if stack.row.named {
+        if stack.row.owns_name {
             let names = state
                 .stack_names
                 .entry(stack.row.namespace.clone())
                 .or_default();
             names.insert(stack.row.name.clone(), *id);
         }
-        for telling in &stack.row.telling {
-            state.notified.insert(telling.resource, telling.through);
+        for cursor in &stack.row.settling {
+            state.notified.insert(cursor.resource, cursor.through);
         }
         for unsettling in &stack.row.unsettling {
-            let span = Span {
+            let span = DependentRange {
                 after: unsettling.after,
                 through: unsettling.through,
             };
             state.unsettling.insert(unsettling.resource, span);
         }
-        if stack.takes_in() {
+        if stack.has_pending_changes() {
             state.queues.insert(*id);
         }
         if stack.row.times_out_ms().is_some() {
@@ -170,34 +170,38 @@ fn place_stacks(state: &mut State) {
     }
 }
 
-fn dangling(key: RowKey, what: impl std::fmt::Debug) -> LoadError {
-    LoadError::Dangling(key, format!("{what:?}"))
+fn dangling(key: RowKey, target: impl std::fmt::Debug) -> LoadError {
+    LoadError::Dangling(key, format!("{target:?}"))
 }
 
 fn hold_definition(
     state: &mut State,
     digest: crate::digest::Digest,
-    by: RowKey,
+    referrer: RowKey,
 ) -> Result<(), LoadError> {
     if state.catalogue.find(digest).is_none() {
-        return Err(dangling(by, digest));
+        return Err(dangling(referrer, digest));
     }
     state.catalogue.hold_definition(digest);
     Ok(())
 }
 
-fn hold_desired(state: &mut State, desired: &DesiredRow, by: &RowKey) -> Result<(), LoadError> {
+fn hold_desired(
+    state: &mut State,
+    desired: &DesiredRow,
+    referrer: &RowKey,
+) -> Result<(), LoadError> {
     if let Some(definition) = desired.definition {
-        hold_definition(state, definition, by.clone())?;
+        hold_definition(state, definition, referrer.clone())?;
     }
     if !state.catalogue.has_blob(desired.fragment) {
-        return Err(dangling(by.clone(), desired.fragment));
+        return Err(dangling(referrer.clone(), desired.fragment));
     }
     state.catalogue.hold_blob(desired.fragment);
     Ok(())
 }
 
-fn place_resource(
+fn insert_resource(
     state: &mut State,
     id: ResourceId,
     row: crate::row::ResourceRow,
@@ -221,11 +225,11 @@ fn place_resource(
         }
         if desired.definition.is_some() {
             stack.desired += 1;
-            if desired.protects() {
+            if desired.is_protected() {
                 stack.protected.insert(id);
             }
             let policy = desired.policy.as_deref();
-            if policy.is_some_and(Policy::is_armed) {
+            if policy.is_some_and(Policy::reacts_to_submission) {
                 stack.hooked.insert(id);
             }
             let moved_from = policy.and_then(|policy| policy.moved_from.clone());
@@ -233,20 +237,21 @@ fn place_resource(
         }
     }
     let resource = Resource::new(row);
-    if resource.put_back().is_some() {
-        stack.put_back.insert(id);
+    if resource.fallback().is_some() {
+        stack.fallbacks.insert(id);
     }
     state.resources.insert(id, resource);
     Ok(())
 }
 
-/// Nothing is settled to begin with, but what some take for settled.
+/// Builds the dependency index. Every dependency starts as unsettled, except for dependents that an
+/// unsettle notification has not reached yet.
 fn link_resources(state: &mut State) -> Result<(), LoadError> {
     for (id, resource) in state.resources.iter_mut() {
         for required in &resource.row.requires {
             let span = state.unsettling.get(required);
-            let taken = span.is_some_and(|span| span.contains(id));
-            resource.unsettled += u32::from(!taken);
+            let seen_as_settled = span.is_some_and(|span| span.contains(id));
+            resource.unsettled += u32::from(!seen_as_settled);
             state.dependents.insert((*required, id));
         }
     }
@@ -255,12 +260,12 @@ fn link_resources(state: &mut State) -> Result<(), LoadError> {
         .iter()
         .find(|(required, _)| !state.resources.contains_key(required))
     {
-        Some((required, by)) => Err(dangling(RowKey::Resource(*by), required)),
+        Some((required, referrer)) => Err(dangling(RowKey::Resource(*referrer), required)),
         None => Ok(()),
     }
 }
 
-fn place_instance(
+fn insert_instance(
     state: &mut State,
     id: InstanceId,
     row: Box<InstanceRow>,
@@ -285,24 +290,29 @@ fn place_instance(
     if row.drift.is_some() {
         stack.drifted.insert(id);
     }
-    if let Some(flight) = row.flight() {
+    if let Some(flight) = row.in_flight() {
         stack.running += 1;
         if let Some(engine) = state.engines.get_mut(&flight.engine.member) {
-            engine.holds.insert(id);
+            engine.assigned.insert(id);
         }
     }
     for required in &row.requires {
         state.required_by.insert((*required, id));
     }
-    let sources = row.awaits.iter().flat_map(|awaits| awaits.sources.iter());
-    state.awaiting.extend(sources.map(|source| (*source, id)));
-    if let Some(host) = row.tied_to() {
+    let sources = row
+        .signal_wait
+        .iter()
+        .flat_map(|awaits| awaits.sources.iter());
+    state
+        .signal_waiters
+        .extend(sources.map(|source| (*source, id)));
+    if let Some(host) = row.required_host() {
         let stack = state.resource(row.resource).row.stack;
-        state.move_in(host.clone(), id, stack);
+        state.add_to_host(host.clone(), id, stack);
     }
     if let Some(physical_id) = &row.physical_id {
         let type_name = state.catalogue.definition(row.definition).type_name.clone();
-        state.held.take(
+        state.physical_ids.insert(
             &type_name,
             row.host.as_deref(),
             physical_id,
@@ -317,7 +327,7 @@ fn place_instance(
 fn count_busy(state: &mut State) {
     let busy: Vec<InstanceId> = {
         let instances = state.instances.iter().map(|(_, instance)| instance);
-        let running = instances.filter(|instance| instance.row.flight().is_some());
+        let running = instances.filter(|instance| instance.row.in_flight().is_some());
         running
             .flat_map(|instance| instance.row.requires.iter().copied())
             .collect()
@@ -329,27 +339,31 @@ fn count_busy(state: &mut State) {
     }
 }
 
-fn place_trouble(state: &mut State, subject: Subject, row: &TroubleRow) -> Result<(), LoadError> {
-    let key = RowKey::Trouble(subject);
-    let trouble = Some(Box::new(Trouble::of(row)));
+fn insert_retry_state(
+    state: &mut State,
+    subject: RetrySubject,
+    row: &RetryRow,
+) -> Result<(), LoadError> {
+    let key = RowKey::Retry(subject);
+    let retry_state = Some(Box::new(RetryState::from_row(row)));
     let owner = match subject {
-        Subject::Resource(id) => {
+        RetrySubject::Resource(id) => {
             let resource = state
                 .resources
                 .get_mut(&id)
                 .ok_or_else(|| dangling(key.clone(), id))?;
-            resource.trouble = trouble;
+            resource.retry_state = retry_state;
             if let Some(holder) = row.holder {
                 state.blocked.insert((holder, id));
             }
             id
         }
-        Subject::Instance(id) => {
+        RetrySubject::Instance(id) => {
             let instance = state
                 .instances
                 .get_mut(&id)
                 .ok_or_else(|| dangling(key.clone(), id))?;
-            instance.trouble = trouble;
+            instance.retry_state = retry_state;
             instance.row.resource
         }
     };
@@ -358,11 +372,11 @@ fn place_trouble(state: &mut State, subject: Subject, row: &TroubleRow) -> Resul
         .stacks
         .get_mut(&stack)
         .ok_or_else(|| dangling(key, stack))?;
-    stack.troubled.insert(subject);
+    stack.retrying.insert(subject);
     Ok(())
 }
 
-fn place_revision(
+fn insert_revision(
     state: &mut State,
     id: StackId,
     revision: Revision,
@@ -377,18 +391,18 @@ fn place_revision(
     }
     let stack = state.stacks.get_mut(&id).ok_or_else(|| dangling(key, id))?;
     let items = Default::default();
-    stack.past.insert(revision, Past { row, items });
+    stack.history.insert(revision, UndoRecord { row, items });
     Ok(())
 }
 
-fn place_past(
+fn insert_undo_item(
     state: &mut State,
     id: StackId,
     revision: Revision,
     name: Text,
     before: Option<Box<DesiredRow>>,
 ) -> Result<(), LoadError> {
-    let key = RowKey::Past(id, revision, name.clone());
+    let key = RowKey::Undo(id, revision, name.clone());
     if let Some(before) = &before {
         hold_desired(state, before, &key)?;
     }
@@ -396,19 +410,19 @@ fn place_past(
         .stacks
         .get_mut(&id)
         .ok_or_else(|| dangling(key.clone(), id))?;
-    match stack.past.get_mut(&revision) {
-        Some(past) => past.items.insert(name, before),
+    match stack.history.get_mut(&revision) {
+        Some(undo) => undo.items.insert(name, before),
         None => {
-            // The revision is forgotten already, and this is on its way.
+            // The revision has expired, and this row is still waiting to be removed.
             state.queues.insert(id);
-            let forgotten = stack.forgotten_past.entry(revision);
+            let forgotten = stack.expired_history.entry(revision);
             forgotten.or_default().insert(name, before)
         }
     };
     Ok(())
 }
 
-fn place_staged(
+fn insert_staged(
     state: &mut State,
     id: RequestId,
     first: u32,
@@ -419,11 +433,14 @@ fn place_staged(
         Some(stage) => stage.row.done,
         None => return Err(dangling(key, id)),
     };
-    let left = items.iter().skip(done.saturating_sub(first) as usize);
-    for desired in left.filter_map(|item| item.desired.as_ref()) {
+    let remaining = items.iter().skip(done.saturating_sub(first) as usize);
+    for desired in remaining.filter_map(|item| item.desired.as_ref()) {
         hold_desired(state, desired, &key)?;
     }
-    let stage = state.stages.get_mut(&id).expect("looked up before");
+    let stage = state
+        .stages
+        .get_mut(&id)
+        .expect("the stage was found above");
     stage.add(first, items);
     Ok(())
 }

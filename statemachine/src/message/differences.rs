@@ -1,4 +1,4 @@
-//! The encoding of drifted properties in [`crate::command::Seen::Changed`] and in drift events.
+//! The encoding of drifted properties in [`crate::command::DriftObservation::Changed`] and in drift events.
 //!
 //! FROZEN: stored events hold this form, and the API decodes it into a list of differences.
 

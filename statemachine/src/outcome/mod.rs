@@ -7,12 +7,12 @@ use crate::row::RowChange;
 
 pub use crate::row::outcome::*;
 
-/// Everything that one applied command leads to. Nothing else has changed.
+/// The complete effect of applying a command.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Applied {
-    /// The answer to whoever proposed it.
+    /// The response for the proposer.
     pub outcome: Outcome,
-    /// Rows to write, each key at most once.
+    /// Rows to write or delete. Each key appears at most once.
     pub rows: Vec<RowChange>,
     /// Events to append, in order.
     pub events: Vec<Event>,

@@ -1,32 +1,31 @@
-//! The cluster as a whole: what it counts, and what all replicas go by.
+//! Persisted cluster-wide state.
 
 use crate::command::Settings;
 use crate::id::Text;
 
-/// Counters and settings.
+/// Cluster-wide id counters, settings and flags.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterRow {
-    /// The last resource id given.
+    /// The most recently allocated resource id.
     pub last_resource: u64,
-    /// The last instance id given.
+    /// The most recently allocated instance id.
     pub last_instance: u64,
-    /// The last member id given.
+    /// The most recently allocated member id.
     pub last_member: u64,
-    /// The feature level.
     pub feature_level: u32,
-    /// Cluster-wide limits.
     pub settings: Settings,
-    /// Hosts that are gone, and not all of what lived there is forgotten yet.
+    /// Removed hosts whose instances are still being forgotten.
     pub forgetting: Vec<Text>,
-    /// Log index of the last entry that created or revoked an access token, or revoked a certificate; 0: none has.
+    /// Index of the last log entry that created or revoked an access token or revoked a
+    /// certificate. Zero if no such entry exists.
     pub access_changed: u64,
-    /// Nothing is made, changed or deleted, in no stack.
+    /// Suspends creates, updates and deletes in all stacks.
     pub paused: bool,
-    /// Members whose engines are out of service, in order.
+    /// Ids of the drained members, sorted.
     pub drained: Vec<u64>,
 }
 
-/// As before the first entry.
+/// The state before the first log entry.
 impl Default for ClusterRow {
     fn default() -> ClusterRow {
         ClusterRow {
@@ -34,7 +33,7 @@ impl Default for ClusterRow {
             last_instance: 0,
             last_member: 0,
             feature_level: 0,
-            settings: Settings::unsaid(),
+            settings: Settings::implicit(),
             forgetting: Vec::new(),
             access_changed: 0,
             paused: false,

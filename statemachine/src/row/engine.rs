@@ -1,21 +1,21 @@
-//! Engines, as long as anything may have to be known of them.
+//! Persisted engine registrations.
 
 use crate::id::Text;
 
-/// What an engine's lease allows.
+/// The state of an engine's lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeaseState {
-    /// It takes work.
+    /// The engine accepts new work.
     Live,
-    /// It finishes what it has.
+    /// The engine finishes its current work but accepts no new work.
     Draining,
-    /// It is over.
+    /// The lease has ended, and the engine may no longer act.
     Expired,
 }
 
 impl LeaseState {
-    /// The word that listings show.
-    pub fn word(self) -> &'static str {
+    /// Returns the state's name as shown in listings.
+    pub fn as_str(self) -> &'static str {
         match self {
             LeaseState::Live => "live",
             LeaseState::Draining => "draining",
@@ -24,44 +24,44 @@ impl LeaseState {
     }
 }
 
-/// By this word an engine offers all types that are not built in, and that programs bring: those without `::` in their names.
+/// The offer by which an engine advertises all provider plugin types, which are the types without
+/// `::` in their names.
 pub const HOSTED: &str = "hosted";
 
-/// Whether programs bring a type. The first release has none of these.
-pub(crate) fn is_hosted(type_name: &str) -> bool {
+/// Returns whether a type comes from a provider plugin. The first release has no such types.
+pub(crate) fn is_plugin_type(type_name: &str) -> bool {
     !type_name.contains("::")
 }
 
-/// Stands between the id that a program gives an object and what tells that from others with the same id: both make its physical
-/// id.
-pub const APART: &str = "@anneal:";
+/// Separates a provider plugin's object id from the suffix that distinguishes objects with the same
+/// id. Together, the two parts form the physical id.
+pub const ID_SUFFIX_SEPARATOR: &str = "@anneal:";
 
-/// An engine.
+/// The persisted registration of an engine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EngineRow {
-    /// Log index of its registration.
+    /// Log index of the registration.
     pub incarnation: u64,
-    /// Its machine.
     pub host: Text,
-    /// HOST:PORT of its member.
+    /// The member's address, as `HOST:PORT`.
     pub address: Text,
-    /// Most actions at once.
+    /// Maximum number of concurrent actions.
     pub capacity: u32,
-    /// Types that it offers, in order.
+    /// Supported resource types, sorted.
     pub offers: Box<[Text]>,
-    /// Its labels.
+    /// Placement labels, as name-value pairs.
     pub labels: Box<[(Text, Text)]>,
-    /// Its lease.
     pub lease: LeaseState,
 }
 
 impl EngineRow {
-    /// Whether it can carry out what is asked for a type. Its offers are in order.
+    /// Returns whether the engine supports a resource type. Requires the `offers` field to be
+    /// sorted.
     pub fn offers(&self, type_name: &str) -> bool {
-        let has = |word: &str| {
-            let found = self.offers.binary_search_by(|offer| (**offer).cmp(word));
+        let has = |name: &str| {
+            let found = self.offers.binary_search_by(|offer| (**offer).cmp(name));
             found.is_ok()
         };
-        has(type_name) || (is_hosted(type_name) && has(HOSTED))
+        has(type_name) || (is_plugin_type(type_name) && has(HOSTED))
     }
 }

@@ -1,60 +1,56 @@
-//! What applying a command says back: the answer, or a deterministic "no". Knows nothing of errors of
-//! operation: those never reach the log.
+//! The results of applying a command, including deterministic rejections. Operational errors never
+//! reach the log and are not represented here.
 
 use crate::command::Hook;
 use crate::id::{EngineRef, InstanceId, RequestId, Revision, StackId, Text, Token};
 
-pub use crate::wait::{StackStops, WaitReason};
+pub use crate::wait::{StackBlocker, WaitReason};
 
-/// The answer to a command.
+/// The response to a command.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Outcome {
-    /// It was taken; there is nothing more to say.
+    /// The command was accepted and has no result data.
     #[default]
-    Taken,
-    /// A change of a stack was taken.
-    Stack(StackAnswer),
-    /// A part was taken; so many are there now.
+    Accepted,
+    /// A stack change was accepted.
+    Stack(StackChangeOutcome),
+    /// A part of a staged change was accepted.
     Staged {
-        /// Number of parts.
+        /// Number of parts received so far.
         parts: u32,
     },
-    /// An engine is registered.
+    /// An engine was registered.
     Registered(EngineRef),
-    /// A member id that was never used before.
+    /// A newly allocated member id.
     Member(u64),
-    /// The queues were carried on.
+    /// A batch of queued work was processed.
     Advanced {
-        /// More is left.
+        /// Whether queued work remains.
         more: bool,
     },
-    /// Deadlines were fired.
-    Fired {
-        /// How many.
-        count: u64,
-    },
-    /// One answer an item.
-    Assigned(Vec<Result<Assigned, Refusal>>),
-    /// One answer an item.
-    Reported(Vec<Judgement>),
-    /// One answer an item: was it taken?
+    /// Expired deadlines were fired.
+    Fired { count: u64 },
+    /// The result for each item of an `Assign` command.
+    Assigned(Vec<Result<Assigned, AssignRejection>>),
+    /// The result for each item of a `Report` command.
+    Reported(Vec<ReportOutcome>),
+    /// Whether each item of an `Observe` command was applied.
     Observed(Vec<bool>),
-    /// No.
+    /// The command was rejected.
     Rejected(Rejection),
 }
 
-/// What became of a change of a stack.
+/// The response to an accepted stack change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct StackAnswer {
-    /// The stack.
+pub struct StackChangeOutcome {
     pub stack: StackId,
-    /// Its newest revision.
+    /// The stack's latest revision.
     pub revision: Revision,
-    /// The declaration was as before: no revision was made.
+    /// Set if the request matched the existing state, so no revision was created.
     pub unchanged: bool,
 }
 
-/// An assignment that was given.
+/// An accepted assignment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Assigned {
     /// The instance to act on.
@@ -63,240 +59,188 @@ pub struct Assigned {
     pub token: Token,
 }
 
-/// Why an item of an `Assign` was not given.
+/// The reason an item of an `Assign` command was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
-    /// The work's resource or instance is gone.
+pub enum AssignRejection {
+    /// The resource or instance no longer exists.
     #[error("the resource or instance no longer exists")]
     Unknown,
-    /// The resource should be something else by now.
+    /// The desired definition has changed since the work was selected.
     #[error("the resource's desired definition has changed")]
     Superseded,
-    /// The engine can't take it.
+    /// The engine has expired or registered again.
     #[error("the engine is not live under this incarnation")]
     EngineNotLive,
-    /// The engine takes nothing new.
+    /// The engine accepts no new work.
     #[error("the engine is draining")]
     EngineDraining,
-    /// The engine offers no provider for the type.
+    /// The engine has no provider for the resource type.
     #[error("the engine does not support the type {0}")]
     TypeNotOffered(Text),
-    /// Only engines of another host can.
+    /// The work must run on a different host.
     #[error("the action can only run on host {0}")]
     WrongHost(Text),
-    /// The engine lacks a label that placement asks for.
+    /// The engine lacks a label that the resource's placement requires.
     #[error("the engine lacks the label {0}")]
     LabelMissing(Text),
-    /// It waits.
+    /// The action cannot start yet.
     #[error("{0}")]
-    Waits(WaitReason),
-    /// It can't travel in this chunk.
+    Blocked(WaitReason),
+    /// The item cannot be part of its chunk.
     #[error("the action cannot be part of a chunk: {0}")]
-    NotInChunk(ChunkRefusal),
+    NotInChunk(ChunkRejection),
 }
 
-/// Why an item can't be part of a chunk.
+/// The reason an item cannot be part of a chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ChunkRefusal {
-    /// An instance exists already.
+pub enum ChunkRejection {
+    /// The resource already has an instance, or the action is not a create.
     #[error("a chunk can only contain first creates and deletes")]
     NotACreate,
-    /// The provider can't look.
+    /// The provider cannot probe the object if the chunk is lost.
     #[error("the provider cannot probe for objects")]
-    CannotLook,
-    /// A dependency outside of the chunk is not settled.
+    CannotProbe,
+    /// A dependency outside the chunk is not settled.
     #[error("a dependency is neither settled nor earlier in the chunk")]
     Dependency,
-    /// Something outside still requires it.
+    /// An instance outside the chunk still depends on the instance.
     #[error("a dependent is outside the chunk")]
     StillRequired,
-    /// One chunk, one engine.
+    /// The chunk is already assigned to a different engine.
     #[error("a chunk must be assigned to a single engine")]
     AnotherEngine,
 }
 
-/// How a report was judged.
+/// The state machine's handling of a reported action result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Judgement {
-    /// It counts.
+pub enum ReportOutcome {
+    /// The report matched the current assignment and was applied.
     Counts,
-    /// A newer assignment was given, or this one was reported before.
+    /// The report was ignored as a duplicate or because its assignment was superseded.
     Late,
-    /// Late, but its physical id is kept.
+    /// The report was late, but its physical id was recorded.
     IdKept,
-    /// Nothing is known of the instance.
+    /// Neither the instance nor its tombstone exists.
     UnknownInstance,
 }
 
-/// A deterministic "no" to a command.
+/// The reason a command was rejected. Every replica reaches the same rejection.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Rejection {
-    /// The stack's name is taken.
+    /// A stack with this name already exists.
     #[error("stack {name} already exists")]
-    AlreadyExists {
-        /// Its name.
-        name: Text,
-    },
-    /// There is no such stack.
+    AlreadyExists { name: Text },
     // The Python package of release `4b966fbe` matches on this text, and on "exists" above.
     #[error("there is no stack {name}")]
     StackNotFound {
-        /// Its name (or id).
+        /// The stack's name or id.
         name: Text,
     },
-    /// There is no such resource.
     #[error("resource {name} not found")]
-    ResourceNotFound {
-        /// Its name.
-        name: Text,
-    },
-    /// There is no such revision.
+    ResourceNotFound { name: Text },
     #[error("revision {0} not found")]
     RevisionNotFound(Revision),
-    /// The difference was computed from another revision. Not a final answer: compute it again.
+    /// The change was computed against an outdated revision. The proposer should recompute the
+    /// change and retry.
     #[error("the stack has changed and is now at revision {current}")]
     BaseMoved {
-        /// The revision that won.
+        /// The stack's latest revision.
         current: Revision,
     },
-    /// The automatic rollback is no longer due.
+    /// The automatic rollback of this revision is no longer needed.
     #[error("no rollback of revision {0} is pending")]
     RollbackNotDue(Revision),
-    /// The stack is protected.
+    /// The stack is protected against deletion.
     #[error("stack {name} is protected")]
-    StackProtected {
-        /// Its name.
-        name: Text,
-    },
-    /// A resource that would go is protected.
+    StackProtected { name: Text },
+    /// The change would delete or replace a protected resource.
     #[error("resource {name} is protected")]
-    ResourceProtected {
-        /// Its name.
-        name: Text,
-    },
-    /// A reference to nothing.
+    ResourceProtected { name: Text },
+    /// A resource depends on a resource that does not exist.
     #[error("resource {resource} requires {requires}, which does not exist")]
     DanglingReference {
-        /// Who refers.
+        /// The dependent resource.
         resource: Text,
-        /// To what.
+        /// The missing dependency.
         requires: Text,
     },
-    /// One name twice in a difference.
+    /// A change lists the same resource twice.
     #[error("resource {name} is specified twice")]
-    DuplicateResource {
-        /// The name.
-        name: Text,
-    },
-    /// Too many resources.
+    DuplicateResource { name: Text },
+    /// The change would exceed the limit on resources per stack.
     #[error("{count} resources exceed the limit of {limit}")]
     TooManyResources {
-        /// How many there would be.
+        /// Number of resources after the change.
         count: u64,
-        /// How many there may be.
         limit: u64,
     },
-    /// The request is older than what is remembered.
+    /// The request is older than the deduplication window.
     #[error("the request is older than {window_ms} ms")]
-    RequestTooOld {
-        /// What is remembered.
-        window_ms: u64,
-    },
-    /// A staged change that is not there, or not whole.
+    RequestTooOld { window_ms: u64 },
+    /// The staged change does not exist or is missing parts.
     #[error("staged change {stage} has {present} of {expected} parts")]
     StageIncomplete {
-        /// Its id.
         stage: RequestId,
-        /// Parts there are.
+        /// Number of parts received.
         present: u32,
-        /// Parts there should be.
+        /// Number of parts expected.
         expected: u32,
     },
-    /// A commit that carries resources of its own, or does not suit one.
+    /// The commit contains resources of its own, or is not a create, update or rollback.
     #[error(
         "a staged change must be committed by a create, update or rollback that lists no resources"
     )]
     NotACommit,
-    /// Registered again, or expired.
+    /// The engine has expired or registered again.
     #[error("engine {0} is not live")]
     EngineNotLive(EngineRef),
-    /// A registration that follows another incarnation than the present one, which is this (0: there is none).
+    /// The registration expected a different previous incarnation. Contains the current
+    /// incarnation, which is 0 if the member has no engine.
     #[error("the engine has since registered as {0}")]
     EngineChanged(EngineRef),
-    /// The host can't be forgotten.
+    /// The host cannot be forgotten while it has a live engine.
     #[error("host {0} still has a live engine")]
     HostIsLive(Text),
-    /// Nothing is known of the host.
+    /// No engine or instance refers to the host.
     #[error("host {0} not found")]
     HostNotFound(Text),
-    /// Nothing for a person to decide.
+    /// The resource has no instance that needs an operator's decision.
     #[error("no instance of resource {name} is on hold")]
-    NotOnHold {
-        /// The resource's name.
-        name: Text,
-    },
-    /// Another instance has this physical id.
+    NotOnHold { name: Text },
+    /// Another instance holds this physical id.
     #[error("physical id {physical_id} is held by another instance")]
-    PhysicalIdHeld {
-        /// The id.
-        physical_id: Text,
-    },
-    /// It has an object, which is not the one to import.
+    PhysicalIdHeld { physical_id: Text },
+    /// The resource already manages an object other than the import target.
     #[error("resource {name} already has an object: {physical_id}")]
     HasObject {
-        /// The resource's name.
         name: Text,
-        /// What it has.
+        /// Id of the object that the resource already manages.
         physical_id: Text,
     },
-    /// What it is about to have is not known.
+    /// The resource's state is not known until its current action finishes.
     #[error("an action on resource {name} is in progress: wait for it to finish")]
-    ActionInFlight {
-        /// The resource's name.
-        name: Text,
-    },
-    /// Its type has no outside.
+    ActionInFlight { name: Text },
+    /// The resource's type has no external object to import.
     #[error("cannot import resource {name}: its type has no external object")]
-    NothingToImport {
-        /// The resource's name.
-        name: Text,
-    },
-    /// The access token's id is taken.
+    NothingToImport { name: Text },
+    /// An access token with this id already exists.
     #[error("token {id} already exists")]
-    TokenExists {
-        /// The id.
-        id: Text,
-    },
-    /// There is no such access token.
+    TokenExists { id: Text },
     #[error("token {id} not found")]
-    TokenNotFound {
-        /// The id.
-        id: Text,
-    },
-    /// Too many access tokens.
+    TokenNotFound { id: Text },
+    /// The limit on access tokens has been reached.
     #[error("the limit of {limit} tokens is reached: revoke unused tokens")]
-    TooManyTokens {
-        /// How many there may be.
-        limit: u64,
-    },
-    /// So much is kept of no more signals.
+    TooManyTokens { limit: u64 },
+    /// The instance has reached its limit on the number or total size of signals.
     #[error("resource {name} has reached its limit of 10,000 signals or 16 MiB of signal data")]
-    TooManySignals {
-        /// The resource's name.
-        name: Text,
-    },
-    /// Nobody waits for that.
+    TooManySignals { name: Text },
+    /// The resource is not waiting at this hook.
     #[error("resource {name} is not waiting at the {hook} hook")]
-    NotAtHook {
-        /// The resource's name.
-        name: Text,
-        /// The hook.
-        hook: Hook,
-    },
-    /// Feature levels only grow.
+    NotAtHook { name: Text, hook: Hook },
+    /// The feature level cannot be lowered.
     #[error("the feature level is already {present} and cannot be lowered")]
     FeatureLevelShrinks {
-        /// The level.
+        /// The current feature level.
         present: u32,
     },
 }

@@ -1,119 +1,114 @@
-//! A stack as a whole, and what of its changes is still to be taken in.
+//! Persisted stack-level state, including the queue of partially applied changes.
 
 use crate::command::{Import, StackAction, StackOptions};
 use crate::digest::Digest;
 use crate::id::{RequestId, ResourceId, Revision, Text};
 
-/// A stack as a whole.
+/// The persisted state of a stack.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StackRow {
-    /// Its namespace.
     pub namespace: Text,
-    /// Its name.
     pub name: Text,
-    /// It holds its name (false: kept only to delete late finds of a stack that is gone).
-    pub named: bool,
-    /// The newest revision.
+    /// `false` for a deleted stack that was recreated only to clean up orphaned objects. Such a
+    /// stack cannot be found by name.
+    pub owns_name: bool,
+    /// The latest revision.
     pub revision: Revision,
-    /// The last revision that was settled at some moment while it was the newest.
+    /// The most recent revision that settled before being superseded.
     pub settled_revision: Revision,
-    /// Its options.
     pub options: StackOptions,
-    /// The template without its resources.
+    /// Digest of the template without its resources.
     pub head: Option<Digest>,
-    /// The parameter values.
+    /// Digest of the parameter values.
     pub parameters: Option<Digest>,
-    /// Paused by a person.
+    /// Set while a user has paused or cancelled the stack.
     pub paused: bool,
-    /// What runs is to be cancelled where it can be.
+    /// Set if running actions should be cancelled where the provider supports cancellation.
     pub cancelling: bool,
-    /// Everything is to go.
+    /// Set while the stack is being deleted.
     pub deleting: bool,
-    /// A failure stopped it.
-    pub stop: Option<Stop>,
-    /// The newest revision is itself a rollback, and is not rolled back again.
+    /// Set if a failure or timeout has stopped the stack.
+    pub stop: Option<StopReason>,
+    /// Set if the latest revision is an automatic rollback, which is never rolled back itself.
     pub rolling_back: bool,
-    /// When the newest change's timeout passes.
+    /// The timeout of the latest change.
     pub deadline: Option<Deadline>,
-    /// Events of entries before this index were dropped.
+    /// Events before this log index have been removed.
     pub events_from: u64,
-    /// Changes that are accepted and not yet all taken in.
-    pub queue: Vec<Pending>,
-    /// The rest of a large cone that settles. The last is carried on first.
-    pub telling: Vec<Telling>,
-    /// The rest of a large cone that is settled no more. The last is carried on first.
-    pub unsettling: Vec<Unsettling>,
-    /// Wall time of its creation. Milliseconds since 1970.
+    /// Accepted changes that are not fully applied yet, oldest first.
+    pub queue: Vec<PendingStep>,
+    /// Unfinished notifications about settled resources, resumed last in, first out.
+    pub settling: Vec<SettleCursor>,
+    /// Unfinished notifications about unsettled resources, resumed last in, first out.
+    pub unsettling: Vec<UnsettleCursor>,
+    /// Creation time, in milliseconds since the Unix epoch.
     pub created_wall_ms: u64,
-    /// Wall time of its newest revision. Milliseconds since 1970.
+    /// Time of the latest revision, in milliseconds since the Unix epoch.
     pub revised_wall_ms: u64,
-    /// What was last done to it as a whole; `None`: nobody kept that yet.
+    /// The last stack-level action, or `None` if no action has been recorded.
     pub last_action: Option<LastAction>,
-    /// What goes is forgotten, and stays where it is.
+    /// Set if the deletion forgets objects instead of deleting them.
     pub abandoning: bool,
-    /// Revisions that are kept for going back to, oldest first.
+    /// Saved revisions that can be restored, oldest first.
     pub snapshots: Vec<Snapshot>,
 }
 
-/// An action of the whole stack, for people and their tools: no rule looks at it.
+/// The most recent stack-level action. Only reported to users, and never read by the convergence
+/// rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LastAction {
-    /// Which.
     pub action: StackAction,
-    /// Log index of the entry that began it.
+    /// Index of the log entry that started the action.
     pub since: u64,
-    /// How it ended; `None`: it is under way.
-    pub end: Option<End>,
-    /// Wall time of that entry. Milliseconds since 1970; 0: not known.
+    /// The result, or `None` while the action is in progress.
+    pub result: Option<StackActionResult>,
+    /// Start time, in milliseconds since the Unix epoch. Zero if unknown.
     pub wall_ms: u64,
 }
 
-/// How an action of a whole stack ends.
+/// The result of a stack-level action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum End {
-    /// All is as it asked for.
+pub enum StackActionResult {
+    /// The action succeeded.
     Complete,
-    /// It is stopped, whatever still runs; or nothing of it can go on but what has failed before.
+    /// The stack was stopped, or only retries of failed work remain. Provider calls may still be
+    /// running.
     Failed,
 }
 
-/// A revision that is kept.
+/// A saved revision that the stack can be restored to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Snapshot {
-    /// The request that took it.
+    /// Id of the request that created the snapshot.
     pub id: RequestId,
-    /// What people call it.
+    /// User-defined name of the snapshot.
     pub name: Text,
-    /// The revision.
     pub revision: Revision,
-    /// Wall time of its taking. Milliseconds since 1970.
+    /// Creation time, in milliseconds since the Unix epoch.
     pub wall_ms: u64,
 }
 
-/// A stack that is gone.
+/// The record of a deleted stack.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct GoneRow {
-    /// Its namespace.
+pub struct DeletedStackRow {
     pub namespace: Text,
-    /// Its name.
     pub name: Text,
-    /// Its last revision.
+    /// The stack's final revision.
     pub revision: Revision,
-    /// Its tags.
     pub tags: Box<[Text]>,
-    /// Wall time of its creation. Milliseconds since 1970.
+    /// Creation time, in milliseconds since the Unix epoch.
     pub created_wall_ms: u64,
-    /// Wall time of the end of its deletion. Milliseconds since 1970.
+    /// When the deletion finished, in milliseconds since the Unix epoch.
     pub deleted_wall_ms: u64,
 }
 
 impl StackRow {
-    /// One that begins with the entry of this index, and has no revision yet.
+    /// Returns the row for a stack created at log index `index`, before its first revision.
     pub fn new(namespace: Text, name: Text, index: u64, wall_ms: u64) -> StackRow {
         StackRow {
             namespace,
             name,
-            named: true,
+            owns_name: true,
             revision: Revision(0),
             settled_revision: Revision(0),
             options: StackOptions::default(),
@@ -127,7 +122,7 @@ impl StackRow {
             deadline: None,
             events_from: index,
             queue: Vec::new(),
-            telling: Vec::new(),
+            settling: Vec::new(),
             unsettling: Vec::new(),
             created_wall_ms: wall_ms,
             revised_wall_ms: wall_ms,
@@ -137,74 +132,73 @@ impl StackRow {
         }
     }
 
-    /// When its timeout passes, as long as that runs. State time, milliseconds.
+    /// Returns the stack's deadline in milliseconds of state time, or `None` if no timeout is
+    /// running.
     pub(crate) fn times_out_ms(&self) -> Option<u64> {
         match self.deadline {
             Some(Deadline::At(at_ms)) => Some(at_ms),
-            Some(Deadline::Left(_)) | None => None,
+            Some(Deadline::Remaining(_)) | None => None,
         }
     }
 }
 
-/// Why a stack starts nothing until its next change.
+/// The reason a stack starts no new actions until its next change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stop {
-    /// A failure under `on_failure: halt`.
+pub enum StopReason {
+    /// A resource failed with `on_failure: halt`.
     Halted,
-    /// The timeout passed.
+    /// The stack's timeout expired.
     TimedOut,
-    /// A failure under `on_failure: rollback`.
+    /// The change failed with `on_failure: rollback`.
     RollbackDue,
 }
 
-/// A timeout that stands still while the stack is paused.
+/// A stack timeout, which is suspended while the stack is paused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Deadline {
-    /// Running: it passes at this state time. Milliseconds.
+    /// The timeout expires at this state time, in milliseconds.
     At(u64),
-    /// Standing still: so much is left. Milliseconds.
-    Left(u64),
+    /// The timeout is suspended with this many milliseconds remaining.
+    Remaining(u64),
 }
 
-/// A resource that is settled, while not all that depend on it know yet.
+/// Progress of notifying a resource's dependents that the resource has settled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Telling {
-    /// The resource.
+pub struct SettleCursor {
     pub resource: ResourceId,
-    /// Dependents up to this id know.
+    /// Dependents up to and including this id have been notified.
     pub through: ResourceId,
 }
 
-/// A resource that was settled and is no more, while not all that depend on it know yet.
+/// Progress of notifying a resource's dependents that the resource is no longer settled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Unsettling {
-    /// The resource.
+pub struct UnsettleCursor {
     pub resource: ResourceId,
-    /// Dependents up to this id know.
+    /// Dependents up to and including this id have been notified.
     pub after: ResourceId,
-    /// Those beyond this one never knew that it was settled.
+    /// Dependents above this id need no notification, because they never saw the resource as
+    /// settled.
     pub through: ResourceId,
 }
 
-/// A step of an accepted change that is taken in bit by bit.
+/// A queued step of an accepted change, applied in batches over several log entries.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Pending {
-    /// Take in a staged change.
-    Switch {
-        /// The staged change.
+pub enum PendingStep {
+    /// Apply the items of a staged change.
+    ApplyStage {
         stage: RequestId,
-        /// The revision that it makes.
+        /// The revision that the staged change created.
         revision: Revision,
     },
-    /// Desire nothing any more.
-    Clear {
-        /// The revision that does.
+    /// Remove all resources from the desired state.
+    RemoveAll {
+        /// The revision that deletes the stack.
         revision: Revision,
-        /// Resources up to this name are done with.
+        /// Resources up to and including this name have been processed.
         after: Option<Text>,
     },
-    /// Forget failures.
-    Forgive,
-    /// Have objects taken over.
+    /// Reset the stack's failures.
+    ResetFailures,
+    /// Apply the change's imports.
     Import(Vec<Import>),
 }

@@ -1,15 +1,15 @@
-//! Drift that observation finds: healed, or only told. Knows nothing of how it was observed.
+//! Repairs or reports observed drift according to the drift policy.
 
-use crate::command::{Drift, Seen};
+use crate::command::{DriftObservation, DriftPolicy};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::InstanceId;
 use crate::message::Message;
-use crate::row::{Observed, ReportedDrift};
+use crate::row::{ObservedState, ReportedDrift};
 use crate::state::State;
 
-/// What is to be done about drift of an instance.
-pub(crate) fn drift_policy(state: &State, id: InstanceId) -> Drift {
+/// Returns an instance's drift policy: the resource's override, or otherwise the stack's default.
+pub(crate) fn drift_policy(state: &State, id: InstanceId) -> DriftPolicy {
     let resource = state.resource(state.instance(id).row.resource);
     resource
         .policy()
@@ -18,35 +18,46 @@ pub(crate) fn drift_policy(state: &State, id: InstanceId) -> Drift {
 }
 
 impl ApplyContext<'_> {
-    /// Takes a difference in. False: it says nothing new.
-    pub(crate) fn drifted(&mut self, id: InstanceId, seen: &Seen) -> bool {
-        let (drift, message) = match seen {
-            Seen::Same => return self.same_again(id),
-            Seen::Vanished => (ReportedDrift::Vanished, Message::Vanished),
-            Seen::Changed { difference } => (ReportedDrift::Changed, Message::external(difference)),
-            Seen::Unhealthy { message } => (ReportedDrift::Unhealthy, Message::external(message)),
+    /// Applies the result of a drift check. Returns `false` if the observation contains no new
+    /// information.
+    pub(crate) fn apply_observation(
+        &mut self,
+        id: InstanceId,
+        observation: &DriftObservation,
+    ) -> bool {
+        let (drift, message) = match observation {
+            DriftObservation::InSync => return self.clear_drift(id),
+            DriftObservation::Vanished => (ReportedDrift::Vanished, Message::Vanished),
+            DriftObservation::Changed { difference } => {
+                (ReportedDrift::Changed, Message::external(difference))
+            }
+            DriftObservation::Unhealthy { message } => {
+                (ReportedDrift::Unhealthy, Message::external(message))
+            }
         };
         let marked = self.state.instance(id).row.drift;
-        if marked.is_some_and(ReportedDrift::is_mark) && *seen != Seen::Vanished {
+        if marked.is_some_and(ReportedDrift::is_mark) && *observation != DriftObservation::Vanished
+        {
             return false;
         }
-        let told = drift_policy(self.state, id) == Drift::Report && self.state.would_stay(id);
-        if told && self.state.instance(id).row.drift == Some(drift) {
+        let report_only = drift_policy(self.state, id) == DriftPolicy::Report
+            && self.state.wanted_unless_cascaded(id);
+        if report_only && self.state.instance(id).row.drift == Some(drift) {
             return false;
         }
         self.emit_instance(id, EventKind::Drifted, message);
-        if told {
-            self.note(id, |row| row.drift = Some(drift));
-            self.count_drift(id, true);
+        if report_only {
+            self.edit_metadata(id, |row| row.drift = Some(drift));
+            self.track_drift(id, true);
         } else {
-            self.heal(id, drift);
+            self.repair_drift(id, drift);
         }
         true
     }
 
-    /// Makes drift count.
-    pub(crate) fn heal(&mut self, id: InstanceId, drift: ReportedDrift) {
-        self.count_drift(id, false);
+    /// Updates the instance to reflect the drift, so that the convergence rules repair the object.
+    pub(crate) fn repair_drift(&mut self, id: InstanceId, drift: ReportedDrift) {
+        self.track_drift(id, false);
         match drift {
             ReportedDrift::Vanished => {
                 self.emit_instance(id, EventKind::Gone, Message::Gone);
@@ -60,42 +71,43 @@ impl ApplyContext<'_> {
                 .edit(id, |row| {
                     row.drift = None;
                     row.fingerprint = None;
-                    row.observed = Observed::Present { healthy: false };
+                    row.observed = ObservedState::Present { healthy: false };
                 }),
         }
     }
 
-    /// What was only told so far is healed if the policy has changed.
-    pub(crate) fn heal_reported(&mut self, id: InstanceId) -> bool {
+    /// Starts repairing previously reported drift if the policy now allows a repair. Returns `true`
+    /// if the instance changed.
+    pub(crate) fn repair_reported_drift(&mut self, id: InstanceId) -> bool {
         let row = &self.state.instance(id).row;
         let Some(drift) = row.drift.filter(|_| row.is_present()) else {
             return false;
         };
         match drift {
-            // The next change of the stack replaces it.
+            // A marked object is replaced by the stack's next change.
             ReportedDrift::Marked => return false,
             ReportedDrift::Replaced => return self.replace_marked(id),
             _ => {}
         }
-        let due = drift_policy(self.state, id) == Drift::Heal;
-        if due {
-            self.heal(id, drift);
+        let should_repair = drift_policy(self.state, id) == DriftPolicy::Heal;
+        if should_repair {
+            self.repair_drift(id, drift);
         }
-        due
+        should_repair
     }
 
-    fn same_again(&mut self, id: InstanceId) -> bool {
+    fn clear_drift(&mut self, id: InstanceId) -> bool {
         let drift = self.state.instance(id).row.drift;
         if drift.is_none_or(ReportedDrift::is_mark) {
             return false;
         }
-        self.note(id, |row| row.drift = None);
-        self.count_drift(id, false);
+        self.edit_metadata(id, |row| row.drift = None);
+        self.track_drift(id, false);
         self.emit_instance(id, EventKind::Drifted, Message::DriftCleared);
         true
     }
 
-    pub(crate) fn count_drift(&mut self, id: InstanceId, drifted: bool) {
+    pub(crate) fn track_drift(&mut self, id: InstanceId, drifted: bool) {
         let owner = self.state.instance(id).row.resource;
         let stack = self.state.resource(owner).row.stack;
         let list = &mut self.state.stack_mut(stack).drifted;

@@ -1,33 +1,35 @@
-//! Failing: error classes, back-off with limits, and what a stack does about a resource that has failed.
-//! Attempts go on behind a failure, since whatever is in the way may pass. Knows nothing of what was attempted.
+//! Failure handling: attempt limits per error class, exponential backoff, and the stack's
+//! `on_failure` policy.
+//!
+//! Retries continue after a resource is marked as failed, because the cause may be temporary.
 
 use crate::command::{ErrorClass, OnFailure, Settings, StackAction};
-use crate::context::{ApplyContext, trouble_row};
+use crate::context::{ApplyContext, put_retry_row};
 use crate::event::EventKind;
-use crate::id::{InstanceId, ResourceId, StackId, Subject, Text};
+use crate::id::{InstanceId, ResourceId, RetrySubject, StackId, Text};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::WaitReason;
-use crate::row::{Action, End, RowKey, Stop, TroubleRow};
-use crate::rules::Standing;
-use crate::state::{State, Trouble};
+use crate::row::{Action, RetryRow, RowKey, StackActionResult, StopReason};
+use crate::rules::Readiness;
+use crate::state::{RetryState, State};
 
-/// The first wait after a failure that counts as one; it doubles with each further attempt. Long enough for whoever
-/// follows the change to see that it has failed. Milliseconds.
+/// Delay before the first retry of a resource that is marked as failed, in milliseconds. Doubles
+/// with each further attempt. Long enough for a client that follows the change to see the failure.
 const FAILED_BASE_MS: u64 = 30_000;
 
-/// A failure to be counted.
-pub(crate) struct Count {
+/// A failed attempt to record in the retry state.
+pub(crate) struct FailedAttempt {
     pub(crate) class: ErrorClass,
     pub(crate) message: Message,
     pub(crate) retry_after_ms: Option<u64>,
-    /// Who holds the name that it needs.
+    /// For a name conflict, the instance that holds the name.
     pub(crate) holder: Option<InstanceId>,
 }
 
-impl Count {
-    pub(crate) fn new(class: ErrorClass, message: Message) -> Count {
-        Count {
+impl FailedAttempt {
+    pub(crate) fn new(class: ErrorClass, message: Message) -> FailedAttempt {
+        FailedAttempt {
             class,
             message,
             retry_after_ms: None,
@@ -37,24 +39,29 @@ impl Count {
 }
 
 impl ApplyContext<'_> {
-    /// Counts one more failure. True: it has failed.
-    pub(crate) fn count_failure(&mut self, subject: Subject, failure: Count) -> bool {
-        let before = self.trouble_of(subject);
-        let goes_on = self.state.has(Feature::FailedIsTriedAgain);
-        let failed_before = goes_on && before.is_some_and(|trouble| trouble.failed);
+    /// Records a failed attempt and schedules the retry. Returns `true` if the subject is now
+    /// marked as failed.
+    pub(crate) fn count_failure(&mut self, subject: RetrySubject, failure: FailedAttempt) -> bool {
+        let before = self.retry_state_of(subject);
+        let keeps_retrying = self.state.has(Feature::RetryAfterFailure);
+        let failed_before = keeps_retrying && before.is_some_and(|retry_state| retry_state.failed);
         let attempts = before
-            .map_or(0, |trouble| trouble.attempts)
+            .map_or(0, |retry_state| retry_state.attempts)
             .saturating_add(1);
         let settings = &self.state.cluster.settings;
-        // In a stack that holds no name any more nobody can ask for another attempt: it goes on by itself.
-        let most = limit(settings, failure.class);
-        let failed = (attempts >= most || failed_before) && self.is_named(subject);
+        // Never mark work in a nameless stack as failed, because no operator can address that stack
+        // to request a retry.
+        let max_attempts = attempt_limit(settings, failure.class);
+        let failed = (attempts >= max_attempts || failed_before) && self.stack_owns_name(subject);
         let mut wait_ms = back_off_ms(settings, attempts).max(failure.retry_after_ms.unwrap_or(0));
-        if failed && goes_on {
-            wait_ms = wait_ms.max(behind_ms(settings, attempts.saturating_sub(most)));
+        if failed && keeps_retrying {
+            wait_ms = wait_ms.max(failed_back_off_ms(
+                settings,
+                attempts.saturating_sub(max_attempts),
+            ));
         }
         let stored = Text::from(self.encode(EventKind::Failed, &failure.message));
-        let row = TroubleRow {
+        let row = RetryRow {
             attempts,
             class: failure.class,
             not_before_ms: self.stamp.state_ms.saturating_add(wait_ms),
@@ -68,167 +75,173 @@ impl ApplyContext<'_> {
             EventKind::Retrying
         };
         match subject {
-            Subject::Resource(id) => self.emit_resource(id, kind, failure.message),
-            Subject::Instance(id) => self.emit_instance(id, kind, failure.message),
+            RetrySubject::Resource(id) => self.emit_resource(id, kind, failure.message),
+            RetrySubject::Instance(id) => self.emit_instance(id, kind, failure.message),
         }
-        if kind == EventKind::Failed && self.state.has(Feature::ActionsAreKept) {
-            self.tell_action(Some((self.tried(subject), Some(End::Failed))));
+        if kind == EventKind::Failed && self.state.has(Feature::StackActionHistory) {
+            self.set_event_action(Some((
+                self.attempted_action(subject),
+                Some(StackActionResult::Failed),
+            )));
         }
-        self.set_trouble(subject, row);
+        self.set_retry_state(subject, row);
         if failed
             && !failed_before
-            && let Subject::Resource(id) = subject
+            && let RetrySubject::Resource(id) = subject
         {
-            self.note_successor_failed(id, &stored);
-            self.resource_failed(id);
+            self.record_replacement_failure(id, &stored);
+            self.on_resource_failed(id);
         }
         failed
     }
 
-    /// The resource waits for the holder of a name, which goes. That is no failure.
+    /// Makes a resource wait until the obsolete holder of its name is deleted. Does not count as a
+    /// failed attempt.
     pub(crate) fn wait_for_holder(&mut self, id: ResourceId, holder: InstanceId, message: Message) {
-        let before = self.trouble_of(Subject::Resource(id));
-        let row = TroubleRow {
-            attempts: before.map_or(0, |trouble| trouble.attempts),
+        let before = self.retry_state_of(RetrySubject::Resource(id));
+        let row = RetryRow {
+            attempts: before.map_or(0, |retry_state| retry_state.attempts),
             class: ErrorClass::Conflict,
             not_before_ms: 0,
             failed: false,
             holder: Some(holder),
             message: self.encode(EventKind::Failed, &message).into(),
         };
-        self.set_trouble(Subject::Resource(id), row);
+        self.set_retry_state(RetrySubject::Resource(id), row);
     }
 
-    /// What has failed, as people have it.
-    fn tried(&self, subject: Subject) -> StackAction {
+    /// Returns the action to show to users in a failure event.
+    fn attempted_action(&self, subject: RetrySubject) -> StackAction {
         let current = match subject {
-            Subject::Instance(id) if !self.state.wanted(id) => return StackAction::Delete,
-            Subject::Instance(id) => Some(id),
-            Subject::Resource(id) => self.state.resource(id).current,
+            RetrySubject::Instance(id) if !self.state.wanted(id) => return StackAction::Delete,
+            RetrySubject::Instance(id) => Some(id),
+            RetrySubject::Resource(id) => self.state.resource(id).current,
         };
-        let is_there = |id: InstanceId| self.state.instance(id).row.is_present();
-        match current.is_some_and(is_there) {
+        let is_present = |id: InstanceId| self.state.instance(id).row.is_present();
+        match current.is_some_and(is_present) {
             true => StackAction::Update,
             false => StackAction::Create,
         }
     }
 
-    fn is_named(&self, subject: Subject) -> bool {
+    fn stack_owns_name(&self, subject: RetrySubject) -> bool {
         let owner = match subject {
-            Subject::Resource(id) => id,
-            Subject::Instance(id) => self.state.instance(id).row.resource,
+            RetrySubject::Resource(id) => id,
+            RetrySubject::Instance(id) => self.state.instance(id).row.resource,
         };
         self.state
             .stack(self.state.resource(owner).row.stack)
             .row
-            .named
+            .owns_name
     }
 
-    fn trouble_of(&self, subject: Subject) -> Option<Trouble> {
+    fn retry_state_of(&self, subject: RetrySubject) -> Option<RetryState> {
         match subject {
-            Subject::Resource(id) => self.state.resource(id).trouble.as_deref().copied(),
-            Subject::Instance(id) => self.state.instance(id).trouble.as_deref().copied(),
+            RetrySubject::Resource(id) => self.state.resource(id).retry_state.as_deref().copied(),
+            RetrySubject::Instance(id) => self.state.instance(id).retry_state.as_deref().copied(),
         }
     }
 
-    fn set_trouble(&mut self, subject: Subject, row: TroubleRow) {
-        self.clear_trouble(subject);
-        let trouble = Some(Box::new(Trouble::of(&row)));
+    fn set_retry_state(&mut self, subject: RetrySubject, row: RetryRow) {
+        self.clear_retry_state(subject);
+        let retry_state = Some(Box::new(RetryState::from_row(&row)));
         let owner = match subject {
-            Subject::Resource(id) => {
+            RetrySubject::Resource(id) => {
                 if let Some(holder) = row.holder {
                     self.state.blocked.insert((holder, id));
                     self.wake_holder(holder);
                 }
-                self.state.resource_mut(id).trouble = trouble;
+                self.state.resource_mut(id).retry_state = retry_state;
                 id
             }
-            Subject::Instance(id) => {
-                self.state.instance_mut(id).trouble = trouble;
+            RetrySubject::Instance(id) => {
+                self.state.instance_mut(id).retry_state = retry_state;
                 self.wake_unknown_requirers(id);
                 self.state.instance(id).row.resource
             }
         };
         let stack = self.state.resource(owner).row.stack;
-        self.state.stack_mut(stack).troubled.insert(subject);
-        trouble_row(self, subject, row);
+        self.state.stack_mut(stack).retrying.insert(subject);
+        put_retry_row(self, subject, row);
         self.enqueue(owner);
     }
 
-    /// Forgets the failures of one subject.
-    pub(crate) fn clear_trouble(&mut self, subject: Subject) {
+    /// Clears the retry state of a resource or instance.
+    pub(crate) fn clear_retry_state(&mut self, subject: RetrySubject) {
         let (before, owner) = match subject {
-            Subject::Resource(id) => (self.state.resource_mut(id).trouble.take(), id),
-            Subject::Instance(id) => {
+            RetrySubject::Resource(id) => (self.state.resource_mut(id).retry_state.take(), id),
+            RetrySubject::Instance(id) => {
                 let instance = self.state.instance_mut(id);
-                (instance.trouble.take(), instance.row.resource)
+                (instance.retry_state.take(), instance.row.resource)
             }
         };
         let Some(before) = before else {
             return;
         };
         match (subject, before.holder) {
-            (Subject::Resource(id), Some(holder)) => {
+            (RetrySubject::Resource(id), Some(holder)) => {
                 self.state.blocked.remove(&(holder, id));
                 self.wake_holder(holder);
             }
-            (Subject::Instance(id), _) => self.wake_unknown_requirers(id),
+            (RetrySubject::Instance(id), _) => self.wake_unknown_requirers(id),
             _ => {}
         }
         let stack = self.state.resource(owner).row.stack;
-        self.state.stack_mut(stack).troubled.remove(&subject);
-        self.remove(RowKey::Trouble(subject));
+        self.state.stack_mut(stack).retrying.remove(&subject);
+        self.remove(RowKey::Retry(subject));
         self.enqueue(owner);
     }
 
-    /// Forgets up to `limit` failures of a stack. True: none is left.
-    pub(crate) fn forgive(&mut self, stack: StackId, limit: usize) -> bool {
-        let some: Vec<Subject> = {
-            let troubled = &self.state.stack(stack).troubled;
-            troubled.iter().take(limit).copied().collect()
+    /// Resets up to `limit` failures in a stack. Returns `true` if no failures remain.
+    pub(crate) fn reset_failures(&mut self, stack: StackId, limit: usize) -> bool {
+        let batch: Vec<RetrySubject> = {
+            let retrying = &self.state.stack(stack).retrying;
+            retrying.iter().take(limit).copied().collect()
         };
-        let left = limit - some.len();
-        for subject in some {
-            if let Subject::Resource(id) = subject {
-                self.ask_anew(id);
-                self.wait_anew(id);
+        let remaining = limit - batch.len();
+        for subject in batch {
+            if let RetrySubject::Resource(id) = subject {
+                self.replan_replacement(id);
+                self.reset_signal_wait(id);
             }
-            self.clear_trouble(subject);
+            self.clear_retry_state(subject);
         }
-        let put_back: Vec<ResourceId> = {
-            let put_back = &self.state.stack(stack).put_back;
-            put_back.iter().take(left).copied().collect()
+        let fallbacks: Vec<ResourceId> = {
+            let fallbacks = &self.state.stack(stack).fallbacks;
+            fallbacks.iter().take(remaining).copied().collect()
         };
-        for id in put_back {
-            self.end_put_back(id, true);
+        for id in fallbacks {
+            self.end_fallback(id, true);
         }
         let stack = self.state.stack(stack);
-        stack.troubled.is_empty() && stack.put_back.is_empty()
+        stack.retrying.is_empty() && stack.fallbacks.is_empty()
     }
 
-    /// A resource has failed: what does its stack do?
-    fn resource_failed(&mut self, id: ResourceId) {
+    /// Applies the stack's `on_failure` policy after a resource has failed.
+    fn on_resource_failed(&mut self, id: ResourceId) {
         let stack = self.state.resource(id).row.stack;
         let row = &self.state.stack(stack).row;
         if row.stop.is_some() || row.deleting {
             return;
         }
-        let heal = row.settled_revision == row.revision;
+        let is_drift_repair = row.settled_revision == row.revision;
         let stop = match row.options.on_failure {
             OnFailure::Continue => return,
-            // What was well is to be well again, whatever else happens.
-            OnFailure::Halt if heal && self.state.has(Feature::FailedIsTriedAgain) => return,
-            OnFailure::Halt => Stop::Halted,
-            // Going back is for changes that failed, and is tried once.
-            OnFailure::Rollback if heal || row.rolling_back => return,
-            OnFailure::Rollback => Stop::RollbackDue,
+            // A failed drift repair must not block the repair of other resources.
+            OnFailure::Halt if is_drift_repair && self.state.has(Feature::RetryAfterFailure) => {
+                return;
+            }
+            OnFailure::Halt => StopReason::Halted,
+            // Roll back only failed changes, and never roll back an automatic rollback.
+            OnFailure::Rollback if is_drift_repair || row.rolling_back => return,
+            OnFailure::Rollback => StopReason::RollbackDue,
         };
         let resource = self.state.resource(id).row.name.clone();
         self.stop_stack(stack, stop, Message::StoppedByFailure { resource });
     }
 }
 
-fn limit(settings: &Settings, class: ErrorClass) -> u32 {
+fn attempt_limit(settings: &Settings, class: ErrorClass) -> u32 {
     match class {
         ErrorClass::Transient => settings.transient_attempts,
         ErrorClass::Quota => settings.quota_attempts,
@@ -237,50 +250,55 @@ fn limit(settings: &Settings, class: ErrorClass) -> u32 {
     }
 }
 
-/// Doubles with each attempt, up to the longest.
+/// Returns the retry delay, which doubles with each attempt up to `retry_max_ms`.
 fn back_off_ms(settings: &Settings, attempts: u32) -> u64 {
     doubled(settings.retry_base_ms, attempts.saturating_sub(1)).min(settings.retry_max_ms)
 }
 
-/// How long what has failed waits for its next attempt, after so many that came behind the failure.
-fn behind_ms(settings: &Settings, behind: u32) -> u64 {
-    doubled(FAILED_BASE_MS, behind).min(settings.retry_max_ms.max(FAILED_BASE_MS))
+/// Returns the retry delay after the attempt limit is reached. `extra_attempts` counts the attempts
+/// beyond the limit.
+fn failed_back_off_ms(settings: &Settings, extra_attempts: u32) -> u64 {
+    doubled(FAILED_BASE_MS, extra_attempts).min(settings.retry_max_ms.max(FAILED_BASE_MS))
 }
 
 fn doubled(base_ms: u64, times: u32) -> u64 {
     base_ms.saturating_mul(1 << times.min(32))
 }
 
-/// Where work stands that has failed before.
-pub(crate) fn standing_after(state: &State, trouble: &Trouble, action: Action) -> Standing {
-    let Trouble {
+/// Returns the readiness of an action that has failed at least once.
+pub(crate) fn retry_readiness(
+    state: &State,
+    retry_state: &RetryState,
+    action: Action,
+) -> Readiness {
+    let RetryState {
         attempts,
         not_before_ms,
         failed,
         ..
-    } = *trouble;
+    } = *retry_state;
     if !failed {
         let reason = WaitReason::BackingOff {
             attempts,
             not_before_ms,
         };
-        return Standing::Later(action, not_before_ms, reason);
+        return Readiness::Later(action, not_before_ms, reason);
     }
-    if !state.has(Feature::FailedIsTriedAgain) {
-        return Standing::Waits(failed_after(attempts));
+    if !state.has(Feature::RetryAfterFailure) {
+        return Readiness::Blocked(failed_without_retry(attempts));
     }
     let reason = WaitReason::Failed {
         attempts,
-        again_ms: Some(not_before_ms),
+        retry_at_ms: Some(not_before_ms),
     };
-    Standing::Later(action, not_before_ms, reason)
+    Readiness::Later(action, not_before_ms, reason)
 }
 
-/// It has failed, and is not tried again by itself.
-pub(crate) fn failed_after(attempts: u32) -> WaitReason {
+/// Returns the wait reason for a failure with no scheduled retry.
+pub(crate) fn failed_without_retry(attempts: u32) -> WaitReason {
     WaitReason::Failed {
         attempts,
-        again_ms: None,
+        retry_at_ms: None,
     }
 }
 
@@ -289,7 +307,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn waits_double_up_to_the_longest() {
+    fn backoff_doubles_up_to_the_maximum() {
         let settings = Settings::default();
         let waits: Vec<u64> = (1..=10)
             .map(|attempts| back_off_ms(&settings, attempts))
@@ -297,7 +315,9 @@ mod tests {
         assert_eq!(waits[..4], [1000, 2000, 4000, 8000]);
         assert_eq!(waits[9], settings.retry_max_ms);
         assert_eq!(back_off_ms(&settings, u32::MAX), settings.retry_max_ms);
-        let behind: Vec<u64> = (0..5).map(|times| behind_ms(&settings, times)).collect();
-        assert_eq!(behind, [30_000, 60_000, 120_000, 240_000, 300_000]);
+        let after_failure: Vec<u64> = (0..5)
+            .map(|times| failed_back_off_ms(&settings, times))
+            .collect();
+        assert_eq!(after_failure, [30_000, 60_000, 120_000, 240_000, 300_000]);
     }
 }

@@ -1,52 +1,53 @@
-//! The rules: local and level-triggered. Each looks at the state as it is and says what follows; none
-//! knows which command led there.
+//! The convergence rules. Each rule is local and level-triggered, so its result depends only on the
+//! current state and not on the command that produced that state.
 
+pub(crate) mod cascade;
+pub(crate) mod create_update;
+pub(crate) mod current;
+pub(crate) mod delete;
 pub(crate) mod drift;
-pub(crate) mod examine;
+pub(crate) mod evaluate;
 pub(crate) mod failure;
+pub(crate) mod fallback;
 pub(crate) mod hook;
-pub(crate) mod look;
-pub(crate) mod make;
 pub(crate) mod moved;
 pub(crate) mod names;
 pub(crate) mod notify;
 pub(crate) mod phase;
 pub(crate) mod placement;
-pub(crate) mod put_back;
-pub(crate) mod reshape;
+pub(crate) mod probe;
+pub(crate) mod propagation;
 pub(crate) mod settle;
 pub(crate) mod signal;
 pub(crate) mod slots;
-pub(crate) mod spread;
 pub(crate) mod timeouts;
-pub(crate) mod unmake;
 pub(crate) mod unsettle;
-pub(crate) mod yielding;
 
 use crate::outcome::WaitReason;
 use crate::row::Action;
 
-/// Whether a piece of work may start. Does not ask whether its whole stack is stopped: `Stack::stops` does.
+/// Whether an action on a resource or instance may start. Stack-level conditions are checked
+/// separately by `Stack::blocker`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Standing {
-    /// There is nothing to do.
-    Nothing,
-    /// It may start.
+pub(crate) enum Readiness {
+    /// No action is needed.
+    Idle,
+    /// The action may start now.
     Now(Action),
-    /// It may start from this state time on.
+    /// The action may start at the given state time.
     Later(Action, u64, WaitReason),
-    /// It may not start.
-    Waits(WaitReason),
+    /// The action is blocked for the given reason.
+    Blocked(WaitReason),
 }
 
-impl Standing {
-    /// May it start at this state time?
+impl Readiness {
+    /// Returns the action if it may start at `state_ms`, or the reason to wait.
     pub(crate) fn at(self, state_ms: u64) -> Result<Action, WaitReason> {
         match self {
-            Standing::Now(action) => Ok(action),
-            Standing::Later(action, from_ms, _) if from_ms <= state_ms => Ok(action),
-            Standing::Later(_, _, reason) | Standing::Waits(reason) => Err(reason),
-            Standing::Nothing => Err(WaitReason::Settled),
+            Readiness::Now(action) => Ok(action),
+            Readiness::Later(action, from_ms, _) if from_ms <= state_ms => Ok(action),
+            Readiness::Later(_, _, reason) | Readiness::Blocked(reason) => Err(reason),
+            Readiness::Idle => Err(WaitReason::Settled),
         }
     }
 }

@@ -1,22 +1,24 @@
-//! A resource that got another name keeps what was made under the old one. Knows nothing of who says so.
+//! Moves the instances of a renamed resource from the old name to the new name.
 
 use crate::context::ApplyContext;
 use crate::event::EventKind;
-use crate::id::{InstanceId, ResourceId, Subject};
+use crate::id::{InstanceId, ResourceId, RetrySubject};
 use crate::message::Message;
 use crate::state::State;
 
 impl ApplyContext<'_> {
-    /// Hands all instances of a resource that is wanted no more to the one that was declared in its place. True: look again.
-    pub(crate) fn hand_over(&mut self, id: ResourceId) -> bool {
-        let Some((from, to, kept)) = due(self.state, id) else {
+    /// Moves all instances of a removed resource to the resource that declares it as `moved_from`.
+    /// Returns `true` if instances moved and the resource must be re-evaluated.
+    pub(crate) fn move_renamed(&mut self, id: ResourceId) -> bool {
+        let Some((from, to, reused)) = pending_move(self.state, id) else {
             return false;
         };
         if let Some(planned) = self.state.resource(to).current {
             self.forget(planned);
         }
-        self.clear_trouble(Subject::Resource(to));
-        // In the middle of a replacement there are two. The earlier one would be deleted at once if it kept the old name.
+        self.clear_retry_state(RetrySubject::Resource(to));
+        // Move deposed instances too. During a replacement, an old instance left under the old name
+        // would be deleted immediately.
         let all: Vec<InstanceId> = self.state.instances_of(from).collect();
         for instance in all {
             self.move_instance(instance, to);
@@ -26,45 +28,50 @@ impl ApplyContext<'_> {
         self.touch_resource(from);
         self.touch_resource(to);
         let previous_name = self.state.resource(from).row.name.clone();
-        self.emit_instance(kept, EventKind::TakenBack, Message::Moved { previous_name });
+        self.emit_instance(
+            reused,
+            EventKind::Restored,
+            Message::Moved { previous_name },
+        );
         true
     }
 }
 
-/// What goes over from this resource or to it: from which, to which, and the first instance that is worth it.
-fn due(state: &State, id: ResourceId) -> Option<(ResourceId, ResourceId, InstanceId)> {
-    let to_heirs = heirs_of(state, id).map(|heir| (id, heir));
-    let from_forerunner = forerunner_of(state, id).map(|forerunner| (forerunner, id));
-    let mut pairs = to_heirs.chain(from_forerunner);
-    pairs.find_map(|(from, to)| Some((from, to, goes_over(state, from, to)?)))
+/// Finds a pending move from or to this resource. Returns the source, the target and the first
+/// reusable instance.
+fn pending_move(state: &State, id: ResourceId) -> Option<(ResourceId, ResourceId, InstanceId)> {
+    let outgoing = move_targets(state, id).map(|target| (id, target));
+    let incoming = move_source(state, id).map(|source| (source, id));
+    let mut pairs = outgoing.chain(incoming);
+    pairs.find_map(|(from, to)| Some((from, to, movable_instance(state, from, to)?)))
 }
 
-/// Who is declared to have what was made for this resource.
-pub(crate) fn heirs_of(state: &State, id: ResourceId) -> impl Iterator<Item = ResourceId> {
+/// Returns the resources that declare this resource as their previous name.
+pub(crate) fn move_targets(state: &State, id: ResourceId) -> impl Iterator<Item = ResourceId> {
     let row = &state.resource(id).row;
     let from = (row.name.clone(), ResourceId(0));
     let through = (row.name.clone(), ResourceId(u64::MAX));
-    let heirs = state.stack(row.stack).moved.range(from..=through);
-    heirs.map(|(_, heir)| *heir)
+    let targets = state.stack(row.stack).moved.range(from..=through);
+    targets.map(|(_, target)| *target)
 }
 
-/// Whose instance this resource is declared to have.
-fn forerunner_of(state: &State, id: ResourceId) -> Option<ResourceId> {
+/// Returns the resource that this resource declares as its previous name.
+fn move_source(state: &State, id: ResourceId) -> Option<ResourceId> {
     let resource = state.resource(id);
     let names = &state.stack(resource.row.stack).names;
     names.get(resource.moved_from()?).copied()
 }
 
-/// An instance that can be kept, and is not wanted under its name, while the other resource is wanted, of the same type, and
-/// has nothing.
-fn goes_over(state: &State, from: ResourceId, to: ResourceId) -> Option<InstanceId> {
+/// Returns a reusable instance of `from`, provided that `from` is no longer desired and `to` is
+/// desired, has the same type and has no object yet.
+fn movable_instance(state: &State, from: ResourceId, to: ResourceId) -> Option<InstanceId> {
     let (old, new) = (state.resource(from), state.resource(to));
     let definition = new.definition()?;
-    let nothing_there = new.current.is_none_or(|planned| {
+    let has_no_object = new.current.is_none_or(|planned| {
         let planned = &state.instance(planned).row;
-        planned.is_absent() && !planned.lost_once
+        planned.is_absent() && !planned.had_lost_call
     });
-    if old.definition().is_some() || !nothing_there || new.has_deposed() {
+    if old.definition().is_some() || !has_no_object || new.has_deposed() {
         return None;
     }
     let type_name = |digest| &state.catalogue.definition(digest).type_name;
@@ -72,7 +79,7 @@ fn goes_over(state: &State, from: ResourceId, to: ResourceId) -> Option<Instance
         let row = &state.instance(*instance).row;
         !row.is_absent()
             && !row.delete_begun
-            && !row.condemned
+            && !row.tainted
             && type_name(row.definition) == type_name(definition)
     })
 }

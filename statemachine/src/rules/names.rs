@@ -1,16 +1,17 @@
-//! Names: what happens when two want the same physical id.
+//! Resolves conflicts between instances that need the same physical id.
 
 use crate::command::ErrorClass;
 use crate::context::ApplyContext;
 use crate::event::EventKind;
-use crate::id::{InstanceId, ResourceId, Subject};
+use crate::id::{InstanceId, ResourceId, RetrySubject};
 use crate::message::Message;
 use crate::row::Role;
-use crate::rules::failure::Count;
+use crate::rules::failure::FailedAttempt;
 
 impl ApplyContext<'_> {
-    /// A making found its name held. `holder` is the instance that holds it, if one is known.
-    pub(crate) fn conflict(
+    /// Handles a create whose name is already in use. `holder` is the instance that holds the name,
+    /// if known.
+    pub(crate) fn on_name_conflict(
         &mut self,
         id: ResourceId,
         holder: Option<InstanceId>,
@@ -18,14 +19,15 @@ impl ApplyContext<'_> {
     ) {
         let Some(holder) = holder else {
             self.count_failure(
-                Subject::Resource(id),
-                Count::new(ErrorClass::Conflict, message),
+                RetrySubject::Resource(id),
+                FailedAttempt::new(ErrorClass::Conflict, message),
             );
             return;
         };
         let instance = &self.state.instance(holder).row;
         match instance.role {
-            // A successor that conflicts with its own predecessor: that one goes first.
+            // The replacement conflicts with its own predecessor, so switch to
+            // delete-before-create.
             Role::Deposed { since, .. } if instance.resource == id => {
                 let role = Role::Deposed {
                     since,
@@ -36,25 +38,25 @@ impl ApplyContext<'_> {
             }
             _ if !self.state.wanted(holder) => self.wait_for_holder(id, holder, message),
             _ => {
-                let mut count = Count::new(ErrorClass::Conflict, message);
-                count.holder = Some(holder);
-                self.count_failure(Subject::Resource(id), count);
+                let mut attempt = FailedAttempt::new(ErrorClass::Conflict, message);
+                attempt.holder = Some(holder);
+                self.count_failure(RetrySubject::Resource(id), attempt);
             }
         }
     }
 
-    /// The holder of a name that a making waits for has let go of it, or changed its mind.
-    pub(crate) fn holder_gone(&mut self, id: ResourceId) {
+    /// Clears a name conflict once the instance that held the name no longer exists.
+    pub(crate) fn clear_resolved_conflict(&mut self, id: ResourceId) {
         let holder = self
             .state
             .resource(id)
-            .trouble
+            .retry_state
             .as_ref()
-            .and_then(|trouble| trouble.holder);
+            .and_then(|retry_state| retry_state.holder);
         if let Some(holder) = holder
             && !self.state.instances.contains_key(&holder)
         {
-            self.clear_trouble(Subject::Resource(id));
+            self.clear_retry_state(RetrySubject::Resource(id));
         }
     }
 }

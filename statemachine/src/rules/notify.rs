@@ -1,27 +1,29 @@
-//! Telling dependents that something they require is settled, a bounded number an entry. What is left
-//! waits in the stack's row; until it is through, nothing of the stack starts. Knows nothing of why a
-//! resource is settled.
+//! Notifies dependents that a dependency has settled.
 //!
-//! Depth first: what a told dependent leads to comes before the next dependent. So few resources are
-//! ever half-way through, however large the cone.
+//! Each log entry delivers a bounded number of notifications. The rest are saved in the stack's
+//! row, and no action starts in the stack until all are delivered.
+//!
+//! The traversal is depth-first, so few resources have partially notified dependents at any time,
+//! regardless of the size of the graph.
 
 use crate::context::ApplyContext;
-use crate::id::{ResourceId, Subject};
+use crate::id::{ResourceId, RetrySubject};
 use crate::level::Feature;
 use crate::rules::unsettle::ALL;
 
 impl ApplyContext<'_> {
-    /// A resource is settled: its dependents are to know.
+    /// Starts notifying the dependents of a resource that has settled.
     pub(crate) fn begin_notifying(&mut self, id: ResourceId) {
         if self.loading {
             let through = self.state.notified.get(&id).copied().unwrap_or(ALL);
             let dependents = self.state.dependents_of(id);
-            let told: Vec<ResourceId> = dependents.take_while(|id| *id <= through).collect();
-            told.into_iter()
+            let notified: Vec<ResourceId> = dependents.take_while(|id| *id <= through).collect();
+            notified
+                .into_iter()
                 .for_each(|dependent| self.notify_one(dependent));
         } else if self.state.dependents_of(id).next().is_some() {
             self.state.notified.insert(id, ResourceId(0));
-            self.telling.push(id);
+            self.settling.push(id);
         }
     }
 
@@ -31,22 +33,27 @@ impl ApplyContext<'_> {
         if resource.unsettled > 0 {
             return;
         }
-        let failed = resource.trouble.as_ref().is_some_and(|it| it.failed);
-        // What it requires has changed, and was perhaps what was in its way.
-        if failed && !self.loading && self.state.has(Feature::FailedIsTriedAgain) {
-            self.clear_trouble(Subject::Resource(dependent));
+        let failed = resource
+            .retry_state
+            .as_ref()
+            .is_some_and(|retry_state| retry_state.failed);
+        // A dependency has changed, which may have fixed the cause of the failure.
+        if failed && !self.loading && self.state.has(Feature::RetryAfterFailure) {
+            self.clear_retry_state(RetrySubject::Resource(dependent));
         }
         self.enqueue(dependent);
     }
 
-    /// Tells the next dependent. False: nobody is left to be told in this entry.
+    /// Notifies the next dependent. Returns `false` if no notifications remain or the entry's
+    /// budget is exhausted.
     pub(crate) fn notify_next(&mut self) -> bool {
-        let Some(id) = self.telling.last().copied() else {
+        let Some(id) = self.settling.last().copied() else {
             return false;
         };
         let Some(through) = self.state.notified.get(&id).copied() else {
-            // It is not settled any more, or was told about at another place of the list.
-            self.telling.pop();
+            // The resource is no longer settled, or a duplicate list entry has already notified its
+            // dependents.
+            self.settling.pop();
             return true;
         };
         if self.notifications_left == 0 {
@@ -61,9 +68,10 @@ impl ApplyContext<'_> {
                 self.state.notified.insert(id, dependent);
             }
             _ => {
-                // Off the list before what follows is put on it: a long chain makes no long list.
+                // Pop before the last notification pushes more work, so that a long dependency
+                // chain does not grow the list.
                 self.state.notified.remove(&id);
-                self.telling.pop();
+                self.settling.pop();
             }
         }
         if let Some(dependent) = next {
@@ -73,11 +81,12 @@ impl ApplyContext<'_> {
         true
     }
 
-    /// A resource is settled no more. Through whom it had told that it was.
-    pub(crate) fn take_notified(&mut self, id: ResourceId) -> ResourceId {
+    /// Cancels the pending notifications of a resource that is no longer settled. Returns the
+    /// highest dependent id that was already notified.
+    pub(crate) fn cancel_notifications(&mut self, id: ResourceId) -> ResourceId {
         match self.state.notified.remove(&id) {
             Some(through) => {
-                self.respread.insert(self.state.resource(id).row.stack);
+                self.stale_cursors.insert(self.state.resource(id).row.stack);
                 through
             }
             None => ALL,

@@ -1,12 +1,13 @@
-//! Where work may be done: hosts, placement, and what an engine must be and offer. Knows nothing of
-//! load: which of the suitable engines is taken is the dispatcher's choice.
+//! Placement constraints: the host, labels and resource types that an engine needs in order to run
+//! an action. The dispatcher chooses among eligible engines based on load.
 
 use crate::id::{EngineRef, InstanceId, ResourceId, Text};
-use crate::outcome::{Refusal, WaitReason};
+use crate::outcome::{AssignRejection, WaitReason};
 use crate::row::LeaseState;
 use crate::state::{Engine, State};
 
-/// The host on which the resource must be made, if it must be one. Two that differ are an error.
+/// Returns the host on which the resource must be created or updated, if constrained. Fails with
+/// both hosts if the dependencies are bound to different hosts.
 pub(crate) fn required_host(state: &State, id: ResourceId) -> Result<Option<Text>, (Text, Text)> {
     let resource = state.resource(id);
     if resource.desired().is_none() {
@@ -40,10 +41,10 @@ pub(crate) fn required_host(state: &State, id: ResourceId) -> Result<Option<Text
     }
 }
 
-/// The host on which an instance can be looked at and deleted.
+/// Returns the host on which an instance must be probed or deleted, if constrained.
 pub(crate) fn instance_host(state: &State, id: InstanceId) -> Option<Text> {
     let row = &state.instance(id).row;
-    if let Some(host) = row.told_on() {
+    if let Some(host) = row.pinned_host() {
         return Some(host.clone());
     }
     match row.traits.host_bound {
@@ -55,43 +56,44 @@ pub(crate) fn instance_host(state: &State, id: InstanceId) -> Option<Text> {
     }
 }
 
-/// The engine, if it is live under this incarnation.
-pub(crate) fn live_engine(state: &State, engine: EngineRef) -> Result<&Engine, Refusal> {
+/// Returns the engine if this incarnation is live and accepts new work.
+pub(crate) fn live_engine(state: &State, engine: EngineRef) -> Result<&Engine, AssignRejection> {
     let found = state
         .engines
         .get(&engine.member)
         .filter(|found| found.is(engine));
-    let found = found.ok_or(Refusal::EngineNotLive)?;
+    let found = found.ok_or(AssignRejection::EngineNotLive)?;
     match found.row.lease {
         LeaseState::Live if state.cluster.forgetting.contains(&found.row.host) => {
             let host = found.row.host.clone();
-            Err(Refusal::Waits(WaitReason::HostGone(host)))
+            Err(AssignRejection::Blocked(WaitReason::HostGone(host)))
         }
         LeaseState::Live => Ok(found),
-        LeaseState::Draining => Err(Refusal::EngineDraining),
-        LeaseState::Expired => Err(Refusal::EngineNotLive),
+        LeaseState::Draining => Err(AssignRejection::EngineDraining),
+        LeaseState::Expired => Err(AssignRejection::EngineNotLive),
     }
 }
 
-/// May this engine do work of this type, on this host, for this resource?
-pub(crate) fn suits(
+/// Checks that the engine supports the type and satisfies the resource's host and label
+/// constraints.
+pub(crate) fn check_placement(
     state: &State,
     engine: &Engine,
     type_name: &Text,
     host: Option<&Text>,
     resource: ResourceId,
     bound: bool,
-) -> Result<(), Refusal> {
+) -> Result<(), AssignRejection> {
     if !engine.offers(type_name) {
-        return Err(Refusal::TypeNotOffered(type_name.clone()));
+        return Err(AssignRejection::TypeNotOffered(type_name.clone()));
     }
     if let Some(host) = host
         && engine.row.host != *host
     {
-        return Err(Refusal::WrongHost(host.clone()));
+        return Err(AssignRejection::WrongHost(host.clone()));
     }
     if bound {
-        // Where it lives is decided; labels were for choosing.
+        // Labels only apply when choosing a host, and this instance already has a host.
         return Ok(());
     }
     let Some(policy) = state.resource(resource).policy() else {
@@ -103,7 +105,7 @@ pub(crate) fn suits(
         .iter()
         .find(|label| !engine.row.labels.contains(label))
     {
-        Some((name, _)) => Err(Refusal::LabelMissing(name.clone())),
+        Some((name, _)) => Err(AssignRejection::LabelMissing(name.clone())),
         None => Ok(()),
     }
 }

@@ -1,53 +1,57 @@
-//! Settling: a resource that is as declared, and whose requirements are settled, is settled without an action. Knows
-//! nothing of what makes a resource unsettled.
+//! Marks a resource as settled once the resource matches its desired state and all of its
+//! dependencies are settled.
 
 use crate::context::ApplyContext;
 use crate::digest::{Digest, fingerprint_with};
-use crate::id::{InstanceId, ResourceId, Subject};
-use crate::row::Observed;
+use crate::id::{InstanceId, ResourceId, RetrySubject};
+use crate::row::ObservedState;
 use crate::state::State;
 
 impl ApplyContext<'_> {
-    /// A resource that is as declared is settled without an action.
-    pub(super) fn judge_settled(&mut self, id: ResourceId) {
+    /// Settles the resource, without an action, if the resource already matches its desired state.
+    pub(super) fn try_settle(&mut self, id: ResourceId) {
         let resource = self.state.resource(id);
-        let held = resource
+        let at_hook = resource
             .row
             .hooks
             .as_ref()
-            .is_some_and(|it| it.at.is_some());
-        if resource.settled && !held {
-            // It was declared again, and nothing was to be done.
-            self.pass_hooks(id);
+            .is_some_and(|hooks| hooks.waiting_at.is_some());
+        if resource.settled && !at_hook {
+            // The resource was resubmitted but needed no action.
+            self.disarm_non_delete_hooks(id);
         }
         let resource = self.state.resource(id);
-        if resource.settled || held || !self.is_heard(id) || !as_desired(self.state, id) {
+        if resource.settled
+            || at_hook
+            || !self.dependents_notified(id)
+            || !matches_desired_state(self.state, id)
+        {
             return;
         }
         let current = resource
             .current
-            .expect("what is as desired has a current instance");
+            .expect("a resource that matches its desired state has a current instance");
         let dependencies = dependency_instances(self.state, id);
-        if self.state.instance(current).row.requires != dependencies && self.holds_still(id) {
+        if self.state.instance(current).row.requires != dependencies && self.defer_settling(id) {
             return;
         }
         self.set_requires(current, dependencies);
-        self.mark_along(current, false);
-        self.clear_trouble(Subject::Resource(id));
+        self.set_cascade_replace(current, false);
+        self.clear_retry_state(RetrySubject::Resource(id));
         let resource = self.state.resource_mut(id);
         resource.settled = true;
         if resource.row.replacing.take().is_some() {
             self.touch_resource(id);
         }
-        if self.state.resource(id).put_back().is_none() {
+        if self.state.resource(id).fallback().is_none() {
             self.set_predecessor(id, None);
         }
-        self.pass_hooks(id);
+        self.disarm_non_delete_hooks(id);
         self.begin_notifying(id);
     }
 }
 
-/// The current instances of all direct dependencies, sorted.
+/// Returns the current instances of all direct dependencies, sorted by id.
 pub(crate) fn dependency_instances(state: &State, id: ResourceId) -> Box<[InstanceId]> {
     let requires = &state.resource(id).row.requires;
     let mut dependencies: Vec<InstanceId> = requires
@@ -58,7 +62,8 @@ pub(crate) fn dependency_instances(state: &State, id: ResourceId) -> Box<[Instan
     dependencies.into()
 }
 
-/// The fingerprint that the resource should have. Meaningful once all that it requires is settled.
+/// Computes the resource's desired fingerprint. The result is only meaningful once all dependencies
+/// are settled.
 pub(crate) fn desired_fingerprint(state: &State, id: ResourceId) -> Option<Digest> {
     let resource = state.resource(id);
     let definition = resource.definition()?;
@@ -74,16 +79,17 @@ pub(crate) fn desired_fingerprint(state: &State, id: ResourceId) -> Option<Diges
     ))
 }
 
-/// Whether a resource is as declared. The instances of its dependencies are not compared: they are noted when it settles.
-fn as_desired(state: &State, id: ResourceId) -> bool {
+/// Returns whether a resource matches its desired state. The identity of dependency instances is
+/// not compared; they are recorded when the resource settles.
+fn matches_desired_state(state: &State, id: ResourceId) -> bool {
     let resource = state.resource(id);
     let Some(current) = resource.current else {
         return false;
     };
     let row = &state.instance(current).row;
     resource.unsettled == 0
-        && row.observed == Observed::Present { healthy: true }
-        && row.flight().is_none()
+        && row.observed == ObservedState::Present { healthy: true }
+        && row.in_flight().is_none()
         && state.wanted(current)
         && row.fingerprint.is_some()
         && row.fingerprint == desired_fingerprint(state, id)

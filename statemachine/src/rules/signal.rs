@@ -1,45 +1,49 @@
-//! Waiting for signals. An action may be over for its engine, and come to its end only when the outside says so: then nobody works
-//! on it, and it is updated when a signal has come or its time is over. Knows nothing of what signals say.
+//! Handles actions that complete only after an external signal.
+//!
+//! No engine is busy during the wait. An update becomes ready when a signal arrives or the wait
+//! times out. Signal payloads are not interpreted here.
 
-use crate::command::{ErrorClass, StackAction, Waits};
+use crate::command::{ErrorClass, SignalWait, StackAction};
 use crate::context::ApplyContext;
 use crate::digest::Digest;
 use crate::event::EventKind;
-use crate::id::{InstanceId, ResourceId, Subject};
+use crate::id::{InstanceId, ResourceId, RetrySubject};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::WaitReason;
-use crate::row::{Action, AssignmentRow, AwaitsRow};
-use crate::rules::Standing;
-use crate::rules::failure::Count;
+use crate::row::{Action, AssignmentRow, SignalWaitRow};
+use crate::rules::Readiness;
+use crate::rules::failure::FailedAttempt;
 use crate::rules::settle::desired_fingerprint;
 use crate::state::State;
 
-fn awaits(state: &State, id: ResourceId) -> Option<&AwaitsRow> {
+fn current_signal_wait(state: &State, id: ResourceId) -> Option<&SignalWaitRow> {
     let current = state.resource(id).current?;
-    state.instance(current).row.awaits.as_deref()
+    state.instance(current).row.signal_wait.as_deref()
 }
 
-/// A signal has come that was not looked at yet.
+/// Returns whether the resource has received a signal that has not been processed yet.
 pub(crate) fn is_signalled(state: &State, id: ResourceId) -> bool {
-    awaits(state, id).is_some_and(|awaits| {
-        let last = |source: &InstanceId| state.signals.get(source).map_or(0, |it| it.last);
+    current_signal_wait(state, id).is_some_and(|awaits| {
+        let last =
+            |source: &InstanceId| state.signals.get(source).map_or(0, |signals| signals.last);
         awaits
             .sources
             .iter()
-            .any(|source| last(source) > awaits.known)
+            .any(|source| last(source) > awaits.processed_through)
     })
 }
 
-/// Where the making of a resource stands that goes on with a signal. `None`: it may go on now.
-pub(crate) fn signal_standing(state: &State, id: ResourceId) -> Option<Standing> {
-    let awaits = awaits(state, id)?;
+/// Returns the readiness of a resource that is waiting for a signal, or `None` if the resource can
+/// proceed.
+pub(crate) fn signal_readiness(state: &State, id: ResourceId) -> Option<Readiness> {
+    let awaits = current_signal_wait(state, id)?;
     if is_signalled(state, id) || desired_fingerprint(state, id) != Some(awaits.fingerprint) {
         return None;
     }
     let until_ms = awaits.until_ms;
     let reason = WaitReason::Signal { until_ms };
-    Some(Standing::Later(
+    Some(Readiness::Later(
         Action::Update,
         until_ms.unwrap_or(u64::MAX),
         reason,
@@ -47,70 +51,78 @@ pub(crate) fn signal_standing(state: &State, id: ResourceId) -> Option<Standing>
 }
 
 impl ApplyContext<'_> {
-    /// Those that wait for signals to this instance have one to look at.
+    /// Re-evaluates the resources that are waiting for signals sent to `source`.
     pub(crate) fn wake_waiting(&mut self, source: InstanceId) {
         let all = (source, InstanceId(0))..=(source, InstanceId(u64::MAX));
-        let waiting = self.state.awaiting.range(all).map(|(_, waiting)| *waiting);
+        let waiting = self
+            .state
+            .signal_waiters
+            .range(all)
+            .map(|(_, waiting)| *waiting);
         let waiting = waiting.filter_map(|id| self.state.instances.get(&id));
         let owners: Vec<ResourceId> = waiting.map(|waiting| waiting.row.resource).collect();
         owners.into_iter().for_each(|id| self.enqueue(id));
     }
 
-    /// What was done is there, and ends with a signal. As long as the same is wanted, its time goes on.
+    /// Starts or continues waiting for a signal after an action. The original deadline applies as
+    /// long as the fingerprint is unchanged.
     pub(crate) fn await_signal(
         &mut self,
         id: InstanceId,
         assignment: &AssignmentRow,
         fingerprint: Digest,
-        waits: &Waits,
+        requested: &SignalWait,
     ) {
-        let before = self.state.instance(id).row.awaits.as_deref().cloned();
-        let goes_on = before
+        let before = self.state.instance(id).row.signal_wait.as_deref().cloned();
+        let ongoing = before
             .as_ref()
             .filter(|before| before.fingerprint == fingerprint);
         let now_ms = self.stamp.state_ms;
-        let until_ms = match goes_on {
+        let until_ms = match ongoing {
             Some(before) => before.until_ms,
-            None => waits.longest_ms.map(|ms| now_ms.saturating_add(ms)),
+            None => requested.timeout_ms.map(|ms| now_ms.saturating_add(ms)),
         };
-        if goes_on.is_none() {
+        if ongoing.is_none() {
             self.emit_instance(id, EventKind::AwaitsSignal, Message::SignalExpected);
-            if self.state.has(Feature::EventsTellBeginnings) {
+            if self.state.has(Feature::EventStartTimes) {
                 let action = match assignment.action {
                     Action::Create => StackAction::Create,
                     _ => StackAction::Update,
                 };
-                self.tell_action(Some((action, None)));
+                self.set_event_action(Some((action, None)));
             }
         }
-        let is_over = goes_on.is_some() && until_ms.is_some_and(|end| assignment.since_ms >= end);
-        let awaits = AwaitsRow {
+        let timed_out = ongoing.is_some() && until_ms.is_some_and(|end| assignment.since_ms >= end);
+        let awaits = SignalWaitRow {
             fingerprint,
-            sources: self.sources_of(id, assignment.definition),
-            // Who had not waited before was shown none.
-            known: before.as_ref().map_or(0, |_| assignment.token.0),
+            sources: self.signal_sources(id, assignment.definition),
+            // The action that starts a wait does not process any signals.
+            processed_through: before.as_ref().map_or(0, |_| assignment.token.0),
             until_ms,
             action: before.map_or(assignment.action, |before| before.action),
         };
-        self.set_awaits(id, Some(awaits));
-        self.clear_trouble(Subject::Instance(id));
-        let owner = Subject::Resource(self.state.instance(id).row.resource);
-        if is_over {
+        self.set_signal_wait(id, Some(awaits));
+        self.clear_retry_state(RetrySubject::Instance(id));
+        let owner = RetrySubject::Resource(self.state.instance(id).row.resource);
+        if timed_out {
             let message = Message::SignalOverdue;
-            self.count_failure(owner, Count::new(ErrorClass::Transient, message));
+            self.count_failure(owner, FailedAttempt::new(ErrorClass::Transient, message));
         } else {
-            self.clear_trouble(owner);
+            self.clear_retry_state(owner);
         }
     }
 
-    /// Its own signals, and those to what its definition refers to by id.
-    fn sources_of(&self, id: InstanceId, definition: Digest) -> Box<[InstanceId]> {
+    /// Returns the instances whose signals are relevant: the instance itself, and the instances
+    /// that its definition references by id.
+    fn signal_sources(&self, id: InstanceId, definition: Digest) -> Box<[InstanceId]> {
         let resource = self.state.resource(self.state.instance(id).row.resource);
         let names = &self.state.stack(resource.row.stack).names;
         let references = &self.state.catalogue.definition(definition).references;
-        let by_id = references.iter().filter(|it| it.attribute.is_none());
-        let others = by_id.filter_map(|it| {
-            let other = names.get(&it.resource)?;
+        let by_id = references
+            .iter()
+            .filter(|reference| reference.attribute.is_none());
+        let others = by_id.filter_map(|reference| {
+            let other = names.get(&reference.resource)?;
             self.state.resource(*other).current
         });
         let mut sources: Vec<InstanceId> = others.chain([id]).collect();
@@ -119,43 +131,44 @@ impl ApplyContext<'_> {
         sources.into()
     }
 
-    /// It waits for no signal any more. What it was doing when it began to; `None`: it did not wait.
-    pub(crate) fn end_waiting(&mut self, id: InstanceId) -> Option<Action> {
-        let awaits = self.state.instance(id).row.awaits.as_deref()?;
+    /// Ends the wait for a signal. Returns the action that started the wait, or `None` if the
+    /// instance was not waiting.
+    pub(crate) fn end_signal_wait(&mut self, id: InstanceId) -> Option<Action> {
+        let awaits = self.state.instance(id).row.signal_wait.as_deref()?;
         let action = awaits.action;
-        self.set_awaits(id, None);
+        self.set_signal_wait(id, None);
         Some(action)
     }
 
-    /// A person asks for another attempt: what has failed waits anew, and for as long as at first.
-    pub(crate) fn wait_anew(&mut self, id: ResourceId) {
+    /// Ends the current wait, so that a retry waits for the full timeout again.
+    pub(crate) fn reset_signal_wait(&mut self, id: ResourceId) {
         if let Some(current) = self.state.resource(id).current {
-            self.end_waiting(current);
+            self.end_signal_wait(current);
         }
     }
 
-    /// An attempt has looked at the signals that had come before it.
-    pub(crate) fn signals_are_known(&mut self, id: InstanceId, assignment: &AssignmentRow) {
-        if let Some(awaits) = self.state.instance(id).row.awaits.as_deref() {
-            let known = assignment.token.0;
-            let awaits = AwaitsRow {
-                known,
+    /// Marks the signals that arrived before an assignment as processed.
+    pub(crate) fn mark_signals_processed(&mut self, id: InstanceId, assignment: &AssignmentRow) {
+        if let Some(awaits) = self.state.instance(id).row.signal_wait.as_deref() {
+            let processed_through = assignment.token.0;
+            let awaits = SignalWaitRow {
+                processed_through,
                 ..awaits.clone()
             };
-            self.set_awaits(id, Some(awaits));
+            self.set_signal_wait(id, Some(awaits));
         }
     }
 
-    fn set_awaits(&mut self, id: InstanceId, awaits: Option<AwaitsRow>) {
-        let sources = |awaits: Option<&AwaitsRow>| -> Vec<InstanceId> {
+    fn set_signal_wait(&mut self, id: InstanceId, awaits: Option<SignalWaitRow>) {
+        let sources = |awaits: Option<&SignalWaitRow>| -> Vec<InstanceId> {
             awaits.map_or_else(Vec::new, |awaits| awaits.sources.to_vec())
         };
-        for source in sources(self.state.instance(id).row.awaits.as_deref()) {
-            self.state.awaiting.remove(&(source, id));
+        for source in sources(self.state.instance(id).row.signal_wait.as_deref()) {
+            self.state.signal_waiters.remove(&(source, id));
         }
         for source in sources(awaits.as_ref()) {
-            self.state.awaiting.insert((source, id));
+            self.state.signal_waiters.insert((source, id));
         }
-        self.note(id, |row| row.awaits = awaits.map(Box::new));
+        self.edit_metadata(id, |row| row.signal_wait = awaits.map(Box::new));
     }
 }

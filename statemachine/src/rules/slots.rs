@@ -1,46 +1,46 @@
-//! What the dispatcher may read without scanning: each piece of work in its stack's lists. Knows nothing of who reads
-//! them.
+//! Maintains each stack's lists of ready and scheduled work, so that the dispatcher does not have
+//! to scan resources.
 
 use crate::context::ApplyContext;
 use crate::digest::Digest;
 use crate::id::{InstanceId, ResourceId, StackId, Text};
 use crate::outcome::WaitReason;
 use crate::row::Action;
-use crate::rules::Standing;
-use crate::rules::look::look_standing;
-use crate::rules::make::make_standing;
+use crate::rules::Readiness;
+use crate::rules::create_update::apply_readiness;
+use crate::rules::delete::delete_readiness;
 use crate::rules::placement::{instance_host, required_host};
-use crate::rules::unmake::delete_standing;
+use crate::rules::probe::probe_readiness;
 use crate::state::Slot;
-use crate::state::displacement::may_make_way;
-use crate::state::resource::Job;
+use crate::state::displacement::may_delete_before_create;
+use crate::state::resource::WorkKind;
 use crate::state::work::Work;
 
 impl ApplyContext<'_> {
-    /// Lists what can be done for the resource and its instances.
-    pub(crate) fn place_work(&mut self, id: ResourceId) {
+    /// Updates the work list entries of a resource and its instances.
+    pub(crate) fn update_slots(&mut self, id: ResourceId) {
         let instances: Vec<_> = self.state.instances_of(id).collect();
         for instance in instances {
-            self.judge_way(instance);
+            self.update_cascade(instance);
             let unwanted = !self.state.wanted(instance);
             self.count_unwanted(instance, unwanted);
-            self.place_instance(instance);
+            self.update_instance_slot(instance);
         }
-        let standing = make_standing(self.state, id, |_| false);
-        let slot = self.slot_of_make(id, &standing);
+        let readiness = apply_readiness(self.state, id, |_| false);
+        let slot = self.slot_of_apply(id, &readiness);
         let resource = self.state.resource_mut(id);
         let before = std::mem::replace(&mut resource.slot, slot);
         let stack = resource.row.stack;
-        self.move_slot(stack, before, slot, |_| Work::Make(id));
+        self.move_slot(stack, before, slot, |_| Work::Apply(id));
     }
 
-    fn place_instance(&mut self, id: InstanceId) {
-        let look = look_standing(self.state, id);
-        let standing = match look {
-            Standing::Nothing => delete_standing(self.state, id, |_| false),
+    fn update_instance_slot(&mut self, id: InstanceId) {
+        let probe = probe_readiness(self.state, id);
+        let readiness = match probe {
+            Readiness::Idle => delete_readiness(self.state, id, |_| false),
             other => other,
         };
-        let slot = self.slot_of_instance(id, &standing);
+        let slot = self.slot_of_instance(id, &readiness);
         self.set_instance_slot(id, slot);
     }
 
@@ -56,34 +56,36 @@ impl ApplyContext<'_> {
         }
         let (owner, requires) = (instance.row.resource, instance.row.requires.clone());
         let stack = self.state.resource(owner).row.stack;
-        self.move_slot(stack, before, slot, |job| match job {
-            Job::Look => Work::Look(id),
+        self.move_slot(stack, before, slot, |kind| match kind {
+            WorkKind::Probe => Work::Probe(id),
             _ => Work::Delete(id),
         });
         if before.is_awaited() == slot.is_awaited() {
             return;
         }
         for required in requires {
-            if self.state.instances.contains_key(&required) && may_make_way(self.state, required) {
+            if self.state.instances.contains_key(&required)
+                && may_delete_before_create(self.state, required)
+            {
                 let owner = self.state.instance(required).row.resource;
                 self.enqueue(owner);
             }
         }
     }
 
-    fn slot_of_make(&mut self, id: ResourceId, standing: &Standing) -> Slot {
+    fn slot_of_apply(&mut self, id: ResourceId, readiness: &Readiness) -> Slot {
         let resource = self.state.resource(id);
-        let Some(definition) = resource.definition().filter(|_| starts(standing)) else {
+        let Some(definition) = resource.definition().filter(|_| is_schedulable(readiness)) else {
             return Slot::None;
         };
         let stack = resource.row.stack;
         let host = required_host(self.state, id).ok().flatten();
         let lane = self.lane(stack, definition, host.as_ref());
-        slot(standing, Job::Make, lane)
+        slot_for(readiness, WorkKind::Apply, lane)
     }
 
-    fn slot_of_instance(&mut self, id: InstanceId, standing: &Standing) -> Slot {
-        if !starts(standing) {
+    fn slot_of_instance(&mut self, id: InstanceId, readiness: &Readiness) -> Slot {
+        if !is_schedulable(readiness) {
             return Slot::None;
         }
         let row = &self.state.instance(id).row;
@@ -91,26 +93,32 @@ impl ApplyContext<'_> {
         let definition = row.definition;
         let host = instance_host(self.state, id);
         let lane = self.lane(stack, definition, host.as_ref());
-        let job = match standing {
-            Standing::Now(Action::Look) | Standing::Later(Action::Look, ..) => Job::Look,
-            _ => Job::Delete,
+        let kind = match readiness {
+            Readiness::Now(Action::Probe) | Readiness::Later(Action::Probe, ..) => WorkKind::Probe,
+            _ => WorkKind::Delete,
         };
-        slot(standing, job, lane)
+        slot_for(readiness, kind, lane)
     }
 
     fn lane(&mut self, stack: StackId, definition: Digest, host: Option<&Text>) -> u32 {
-        let known = self.state.catalogue.definition(definition);
-        let type_name = known.type_name.clone();
+        let entry = self.state.catalogue.definition(definition);
+        let type_name = entry.type_name.clone();
         self.state.stack_mut(stack).lane(&type_name, host)
     }
 
-    fn move_slot(&mut self, id: StackId, before: Slot, after: Slot, work: impl Fn(Job) -> Work) {
+    fn move_slot(
+        &mut self,
+        id: StackId,
+        before: Slot,
+        after: Slot,
+        work: impl Fn(WorkKind) -> Work,
+    ) {
         if before == after {
             return;
         }
         let stack = self.state.stack_mut(id);
-        let last = stack.unlist(before, &work);
-        let first = stack.list(after, &work);
+        let last = stack.remove_work(before, &work);
+        let first = stack.add_work(after, &work);
         let (is_idle, has_later) = (stack.is_idle(), !stack.later.is_empty());
         let waiting = &mut self.state.waiting;
         if let Some(type_name) = last
@@ -132,20 +140,22 @@ impl ApplyContext<'_> {
             true => self.state.timed_work.insert(id),
             false => self.state.timed_work.remove(&id),
         };
-        self.stack_moved(id);
+        self.schedule_stack_check(id);
     }
 }
 
-/// It may start, now or later.
-fn starts(standing: &Standing) -> bool {
-    matches!(standing, Standing::Now(_) | Standing::Later(..))
+/// Returns whether the action can start, either now or at a known time.
+fn is_schedulable(readiness: &Readiness) -> bool {
+    matches!(readiness, Readiness::Now(_) | Readiness::Later(..))
 }
 
-fn slot(standing: &Standing, job: Job, lane: u32) -> Slot {
-    match standing {
-        Standing::Now(_) => Slot::Ready(job, lane),
-        Standing::Later(_, from_ms, WaitReason::Failed { .. }) => Slot::Behind(job, *from_ms, lane),
-        Standing::Later(_, from_ms, _) => Slot::Later(job, *from_ms, lane),
-        Standing::Waits(_) | Standing::Nothing => Slot::None,
+fn slot_for(readiness: &Readiness, kind: WorkKind, lane: u32) -> Slot {
+    match readiness {
+        Readiness::Now(_) => Slot::Ready(kind, lane),
+        Readiness::Later(_, from_ms, WaitReason::Failed { .. }) => {
+            Slot::FailedRetry(kind, *from_ms, lane)
+        }
+        Readiness::Later(_, from_ms, _) => Slot::Later(kind, *from_ms, lane),
+        Readiness::Blocked(_) | Readiness::Idle => Slot::None,
     }
 }

@@ -1,37 +1,44 @@
-//! Taking settledness away down a cone, a bounded number of steps an entry. What is left waits in the stack's row;
-//! until it is through, nothing of the stack starts. Knows nothing of what makes a resource unsettled.
+//! Propagates the loss of the settled state to a resource's transitive dependents.
 //!
-//! # Why a half-told cone is safe
+//! Each log entry delivers a bounded number of notifications. The rest are saved in the stack's
+//! row, and no action starts in the stack until all are delivered.
 //!
-//! A member that has not heard yet is still taken for settled by those above it, and goes by the values below it. So
-//! *those values must not move* while anybody has yet to hear: a resource keeps its current instance, with its outputs,
-//! until all its dependents know.
+//! # Why partial propagation is safe
 //!
-//! * Nothing starts in the stack meanwhile, what is assigned and not begun is declined, and what runs on the resource
-//!   itself does not exist: it was settled.
-//! * What needs no action waits too: such a resource is neither settled again, nor replaced, nor is an earlier instance
-//!   taken back ([`ApplyContext::is_heard`]).
-//! * What can't wait, an instance that is gone, tells all direct dependents first ([`ApplyContext::unsettle_all`]): its
-//!   forgetting takes each of them off it anyway. Those that depend on these were built on other instances, and may hear later.
-//! * A resource whose dependencies have other instances than before settles only after all pending notifications
-//!   ([`ApplyContext::holds_still`]): otherwise two instances could require each other.
+//! A dependent that has not been notified still appears settled and still relies on the values of
+//! its dependencies. *These values must not change* while notifications are pending, so a resource
+//! keeps its current instance and outputs until all of its dependents are notified:
 //!
-//! So whatever a rule decides about a member that has not heard is what it would have decided had the change come a
-//! moment later, and it follows from the rows: a restart in the middle finds the same members settled.
+//! * No action starts in the stack, and engines decline assignments that they have not started. The
+//!   resource itself has no running action, because it was settled.
+//! * Steps that need no action also wait. The resource does not settle, get replaced or restore a
+//!   deposed instance ([`ApplyContext::dependents_notified`]).
+//! * Forgetting an instance cannot wait, so all direct dependents are notified first
+//!   ([`ApplyContext::flush_unsettle_notifications`]). They have to be detached from the instance
+//!   anyway. Indirect dependents rely on other instances and can be notified later.
+//! * A resource whose dependencies have new instances settles only after all pending notifications
+//!   ([`ApplyContext::defer_settling`]). Otherwise two instances could come to depend on each
+//!   other.
 //!
-//! Depth first: few resources are ever half-way through, however large the cone.
+//! Any decision about an unnotified dependent is therefore the same as if the change had arrived
+//! slightly later. The decision also follows from the rows, so a restart during propagation finds
+//! the same resources settled.
+//!
+//! The traversal is depth-first, so few resources have partially notified dependents at any time,
+//! regardless of the size of the graph.
 
 use crate::context::ApplyContext;
 use crate::id::ResourceId;
 use crate::state::phase::Phase;
-use crate::state::resource::Span;
+use crate::state::resource::DependentRange;
 
-/// Nobody is left out.
+/// A cursor value that includes all dependents.
 pub(super) const ALL: ResourceId = ResourceId(u64::MAX);
 
 impl ApplyContext<'_> {
-    /// The resource is not (known to be) settled any more, nor is anything that depends on it.
-    pub(crate) fn disturb(&mut self, id: ResourceId) {
+    /// Marks a resource as unsettled, schedules its evaluation, and starts unsettling its
+    /// transitive dependents.
+    pub(crate) fn unsettle(&mut self, id: ResourceId) {
         self.enqueue(id);
         let resource = self.state.resource_mut(id);
         if resource.settled {
@@ -40,14 +47,14 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Dependents that know that it was settled are to hear that it is no more.
+    /// Starts notifying the dependents that currently see the resource as settled.
     fn begin_unsettling(&mut self, id: ResourceId) {
-        let through = self.take_notified(id);
-        let span = Span {
+        let through = self.cancel_notifications(id);
+        let span = DependentRange {
             after: ResourceId(0),
             through,
         };
-        if self.next_in(id, span).0.is_some() {
+        if self.next_dependent_in(id, span).0.is_some() {
             self.state.unsettling.insert(id, span);
             self.unsettling.push(id);
             let stack = self.state.resource(id).row.stack;
@@ -55,8 +62,12 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// The first in a span, and whether there are more.
-    fn next_in(&self, id: ResourceId, span: Span) -> (Option<ResourceId>, bool) {
+    /// Returns the first dependent in `span`, and whether more dependents follow.
+    fn next_dependent_in(
+        &self,
+        id: ResourceId,
+        span: DependentRange,
+    ) -> (Option<ResourceId>, bool) {
         if span.after >= span.through {
             return (None, false);
         }
@@ -66,7 +77,8 @@ impl ApplyContext<'_> {
         (first, dependents.next().is_some())
     }
 
-    /// One more dependent hears. False: nobody is left to hear in this entry.
+    /// Delivers the next unsettle notification. Returns `false` if no notifications remain or the
+    /// entry's budget is exhausted.
     pub(crate) fn unsettle_next(&mut self) -> bool {
         let Some(id) = self.unsettling.last().copied() else {
             return false;
@@ -83,39 +95,43 @@ impl ApplyContext<'_> {
         true
     }
 
-    /// All dependents hear at once: what they stand on is about to change.
-    pub(crate) fn unsettle_all(&mut self, id: ResourceId) {
-        if !self.is_heard(id) {
+    /// Notifies all direct dependents immediately, ignoring the budget, because the resource's
+    /// current instance is about to change.
+    pub(crate) fn flush_unsettle_notifications(&mut self, id: ResourceId) {
+        if !self.dependents_notified(id) {
             let stack = self.state.resource(id).row.stack;
-            self.respread.insert(stack);
+            self.stale_cursors.insert(stack);
         }
-        while !self.is_heard(id) {
+        while !self.dependents_notified(id) {
             self.notifications_left = self.notifications_left.saturating_sub(1);
             self.unsettle_step(id);
         }
     }
 
-    /// All who depend on the resource know that it is not settled, or that it is.
-    pub(crate) fn is_heard(&self, id: ResourceId) -> bool {
+    /// Returns whether the resource has no pending unsettle notifications.
+    pub(crate) fn dependents_notified(&self, id: ResourceId) -> bool {
         !self.state.unsettling.contains_key(&id)
     }
 
     fn unsettle_step(&mut self, id: ResourceId) {
         let span = self.state.unsettling[&id];
-        let (next, more) = self.next_in(id, span);
+        let (next, more) = self.next_dependent_in(id, span);
         match next.filter(|_| more) {
             Some(after) => {
-                self.state.unsettling.insert(id, Span { after, ..span });
+                self.state
+                    .unsettling
+                    .insert(id, DependentRange { after, ..span });
             }
-            None => self.heard(id),
+            None => self.finish_unsettling(id),
         }
         if let Some(dependent) = next {
-            self.unsettle_one(dependent);
+            self.unsettle_dependent(dependent);
         }
     }
 
-    /// Nobody is left to hear: what had to wait for that may be due.
-    fn heard(&mut self, id: ResourceId) {
+    /// Finishes a resource's unsettle notifications and re-evaluates the resources that were
+    /// waiting for them.
+    fn finish_unsettling(&mut self, id: ResourceId) {
         self.state.unsettling.remove(&id);
         let resource = self.state.resource(id);
         let (stack, may_settle) = (resource.row.stack, resource.unsettled == 0);
@@ -125,40 +141,44 @@ impl ApplyContext<'_> {
         let stack = self.state.stack_mut(stack);
         stack.unsettling -= 1;
         if stack.unsettling == 0 {
-            let still = std::mem::take(&mut stack.holding_still);
-            still.into_iter().for_each(|id| self.enqueue(id));
+            let deferred = std::mem::take(&mut stack.deferred_settles);
+            deferred.into_iter().for_each(|id| self.enqueue(id));
         }
     }
 
-    /// The resource would settle, but some of its stack have yet to hear. It is examined again when all have.
-    pub(crate) fn holds_still(&mut self, id: ResourceId) -> bool {
+    /// Defers settling a resource while its stack has pending unsettle notifications. Returns
+    /// `true` if deferred, in which case the resource is re-evaluated after the last notification.
+    pub(crate) fn defer_settling(&mut self, id: ResourceId) -> bool {
         let stack = self.state.resource(id).row.stack;
         let stack = self.state.stack_mut(stack);
-        let holds = stack.unsettling > 0;
-        if holds {
-            stack.holding_still.insert(id);
+        let must_defer = stack.unsettling > 0;
+        if must_defer {
+            stack.deferred_settles.insert(id);
         }
-        holds
+        must_defer
     }
 
-    fn unsettle_one(&mut self, id: ResourceId) {
+    fn unsettle_dependent(&mut self, id: ResourceId) {
         let resource = self.state.resource_mut(id);
         resource.unsettled += 1;
         if resource.settled {
             resource.settled = false;
             self.begin_unsettling(id);
-            self.waits_from_now(id);
+            self.set_waiting(id);
         } else if resource.unsettled == 1 {
             self.enqueue(id);
         }
     }
 
-    /// A member of a cone was settled and now only waits: nothing but its phase has changed, unless
-    /// deposed instances wait with it, or what it stands on makes way. No examination is due, so that a large cone costs little.
-    fn waits_from_now(&mut self, id: ResourceId) {
-        let may_yield = self.may_yield(id);
+    /// Moves a dependent from `settled` to `waiting` without a full evaluation, which keeps
+    /// propagation through large graphs cheap.
+    ///
+    /// A full evaluation is still scheduled if the resource has deposed instances or may be
+    /// affected by a cascading delete.
+    fn set_waiting(&mut self, id: ResourceId) {
+        let may_cascade = self.may_cascade_delete(id);
         let resource = self.state.resource_mut(id);
-        let only_waits = !resource.has_deposed() && !resource.queued && !may_yield;
+        let only_waits = !resource.has_deposed() && !resource.queued && !may_cascade;
         if !only_waits || resource.phase != Some(Phase::Settled) {
             self.enqueue(id);
             return;
@@ -168,6 +188,6 @@ impl ApplyContext<'_> {
         let counts = &mut self.state.stack_mut(stack).counts;
         counts.settled -= 1;
         counts.waiting += 1;
-        self.stack_moved(stack);
+        self.schedule_stack_check(stack);
     }
 }

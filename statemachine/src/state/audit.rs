@@ -11,7 +11,7 @@ const REQUESTS: usize = 100_000;
 /// signal token cannot push other requests out of the audit log.
 const SIGNALS: usize = 10_000;
 
-/// The indexes of the `Asked` rows.
+/// The log indexes of the `Audit` rows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct AuditIndex {
     requests: BTreeSet<u64>,
@@ -19,7 +19,8 @@ pub(crate) struct AuditIndex {
 }
 
 impl AuditIndex {
-    /// Adds a record, and returns the index of the record that expires to make room for it.
+    /// Adds a record. If the limit is exceeded, evicts the oldest record of the same kind and
+    /// returns its index.
     pub(crate) fn insert(&mut self, index: u64, action: &str) -> Option<u64> {
         let (records, limit) = match action {
             SIGNAL => (&mut self.signals, SIGNALS),
@@ -52,7 +53,9 @@ mod tests {
         let mut audit = AuditIndex::default();
         audit.insert(1, "delete");
         let flood = 2..2 + 2 * REQUESTS as u64;
-        let expired: Vec<u64> = flood.filter_map(|at| audit.insert(at, SIGNAL)).collect();
+        let expired: Vec<u64> = flood
+            .filter_map(|index| audit.insert(index, SIGNAL))
+            .collect();
         assert_eq!((expired[0], expired.len()), (2, 2 * REQUESTS - SIGNALS));
         assert_eq!(audit.before(None).last(), Some(1));
     }

@@ -1,5 +1,5 @@
-//! Content-addressed definitions and blobs: what memory keeps of them, and how many refer to each.
-//! Knows nothing of what they mean. Counts follow from the rows that refer.
+//! The in-memory index of content-addressed definitions and blobs. Reference counts are derived
+//! from the rows that refer to the content.
 
 use crate::command::Reference;
 use crate::digest::Digest;
@@ -7,78 +7,82 @@ use crate::id::Text;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// So many steps from one definition to the next cost about as much as a search among a million.
-const STEPS: usize = 16;
+/// Maximum number of entries to scan before falling back to a tree lookup. This many steps cost
+/// about as much as a lookup among a million definitions.
+const MAX_SCAN_STEPS: usize = 16;
 
-/// What memory keeps of a definition; its body is a row only.
+/// The in-memory part of a definition. The body is only stored in its row.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Known {
+pub(crate) struct DefinitionEntry {
     pub(crate) type_name: Text,
     pub(crate) references: Box<[Reference]>,
-    count: u32,
+    ref_count: u32,
 }
 
-/// Definitions and blobs by digest.
+/// Reference-counted definitions and blobs, by digest.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Catalogue {
-    definitions: BTreeMap<Digest, Known>,
+    definitions: BTreeMap<Digest, DefinitionEntry>,
     blobs: BTreeMap<Digest, u32>,
-    /// One copy of each type's name.
+    /// Interned type names.
     types: BTreeSet<Text>,
 }
 
 impl Catalogue {
-    /// The type and references of a definition that something refers to.
-    pub(crate) fn definition(&self, digest: Digest) -> &Known {
+    /// Returns a definition's entry. Panics if the definition is not in the catalogue.
+    pub(crate) fn definition(&self, digest: Digest) -> &DefinitionEntry {
         self.definitions
             .get(&digest)
-            .expect("a definition that is referred to is kept")
+            .expect("a referenced definition is in the catalogue")
     }
 
-    /// The same, if known.
-    pub(crate) fn find(&self, digest: Digest) -> Option<&Known> {
+    /// Returns a definition's entry, or `None` if the definition is not in the catalogue.
+    pub(crate) fn find(&self, digest: Digest) -> Option<&DefinitionEntry> {
         self.definitions.get(&digest)
     }
 
-    /// Finds many definitions. Each is looked for a few steps after the one before, and only then among all.
+    /// Looks up many definitions. Each lookup scans forward from the previous position first, which
+    /// is fast for sorted input.
     pub(crate) fn find_each(
         &self,
         digests: impl Iterator<Item = Digest>,
-    ) -> impl Iterator<Item = Option<&Known>> {
-        let mut onward = self.definitions.range(..);
-        let mut here = onward.next();
+    ) -> impl Iterator<Item = Option<&DefinitionEntry>> {
+        let mut cursor = self.definitions.range(..);
+        let mut current = cursor.next();
         digests.map(move |digest| {
-            for _ in 0..STEPS {
-                match here.map(|(at, known)| (at.cmp(&digest), known)) {
-                    Some((Ordering::Equal, known)) => return Some(known),
-                    Some((Ordering::Less, _)) => here = onward.next(),
+            for _ in 0..MAX_SCAN_STEPS {
+                match current.map(|(key, entry)| (key.cmp(&digest), entry)) {
+                    Some((Ordering::Equal, entry)) => return Some(entry),
+                    Some((Ordering::Less, _)) => current = cursor.next(),
                     Some((Ordering::Greater, _)) | None => break,
                 }
             }
-            onward = self.definitions.range(digest..);
-            here = onward.next();
-            here.filter(|(at, _)| **at == digest)
-                .map(|(_, known)| known)
+            cursor = self.definitions.range(digest..);
+            current = cursor.next();
+            current
+                .filter(|(key, _)| **key == digest)
+                .map(|(_, entry)| entry)
         })
     }
 
-    /// One more refers to a definition, which is made known. True: nothing referred to it before.
-    pub(crate) fn take_definition(
+    /// Adds a reference to a definition, inserting the definition if necessary. Returns `true` for
+    /// the first reference.
+    pub(crate) fn intern_definition(
         &mut self,
         digest: Digest,
         type_name: &Text,
         references: &[Reference],
     ) -> bool {
-        if let Some(known) = self.definitions.get_mut(&digest) {
-            known.count += 1;
-            return known.count == 1;
+        if let Some(entry) = self.definitions.get_mut(&digest) {
+            entry.ref_count += 1;
+            return entry.ref_count == 1;
         }
         self.add_definition(digest, type_name, references);
         self.hold_definition(digest);
         true
     }
 
-    /// Makes a definition known, with nothing referring to it yet.
+    /// Inserts a definition with a reference count of zero.
     pub(crate) fn add_definition(
         &mut self,
         digest: Digest,
@@ -89,28 +93,29 @@ impl Catalogue {
             return;
         }
         let type_name = match self.types.get(type_name) {
-            Some(known) => known.clone(),
+            Some(value) => value.clone(),
             None => {
                 self.types.insert(type_name.clone());
                 type_name.clone()
             }
         };
-        let known = Known {
+        let value = DefinitionEntry {
             type_name,
             references: references.into(),
-            count: 0,
+            ref_count: 0,
         };
-        self.definitions.insert(digest, known);
+        self.definitions.insert(digest, value);
     }
 
-    /// One more refers to a blob, which is made known. True: nothing referred to it before.
-    pub(crate) fn take_blob(&mut self, digest: Digest) -> bool {
+    /// Adds a reference to a blob, inserting the blob if necessary. Returns `true` for the first
+    /// reference.
+    pub(crate) fn intern_blob(&mut self, digest: Digest) -> bool {
         let count = self.blobs.entry(digest).or_default();
         *count += 1;
         *count == 1
     }
 
-    /// Makes a blob known, with nothing referring to it yet.
+    /// Inserts a blob with a reference count of zero.
     pub(crate) fn add_blob(&mut self, digest: Digest) {
         self.blobs.entry(digest).or_default();
     }
@@ -122,50 +127,50 @@ impl Catalogue {
     pub(crate) fn hold_definition(&mut self, digest: Digest) {
         self.definitions
             .get_mut(&digest)
-            .expect("only a known definition is referred to")
-            .count += 1;
+            .expect("a definition is added before it is referenced")
+            .ref_count += 1;
     }
 
     pub(crate) fn hold_blob(&mut self, digest: Digest) {
         *self
             .blobs
             .get_mut(&digest)
-            .expect("only a known blob is referred to") += 1;
+            .expect("a blob is added before it is referenced") += 1;
     }
 
-    /// True: nothing refers to it any more.
+    /// Releases a reference to a definition. Returns `true` if that was the last reference.
     pub(crate) fn drop_definition(&mut self, digest: Digest) -> bool {
-        let known = self
+        let entry = self
             .definitions
             .get_mut(&digest)
-            .expect("a definition that is referred to is kept");
-        known.count -= 1;
-        known.count == 0
+            .expect("a referenced definition is in the catalogue");
+        entry.ref_count -= 1;
+        entry.ref_count == 0
     }
 
-    /// True: nothing refers to it any more.
+    /// Releases a reference to a blob. Returns `true` if that was the last reference.
     pub(crate) fn drop_blob(&mut self, digest: Digest) -> bool {
         let count = self
             .blobs
             .get_mut(&digest)
-            .expect("a blob that is referred to is kept");
+            .expect("a referenced blob is in the catalogue");
         *count -= 1;
         *count == 0
     }
 
-    /// Removes the definition if nothing refers to it.
+    /// Removes a definition if unreferenced, and returns whether the definition was removed.
     pub(crate) fn collect_definition(&mut self, digest: Digest) -> bool {
         let unused = self
             .definitions
             .get(&digest)
-            .is_some_and(|known| known.count == 0);
+            .is_some_and(|entry| entry.ref_count == 0);
         if unused {
             self.definitions.remove(&digest);
         }
         unused
     }
 
-    /// Removes the blob if nothing refers to it.
+    /// Removes a blob if unreferenced, and returns whether the blob was removed.
     pub(crate) fn collect_blob(&mut self, digest: Digest) -> bool {
         let unused = self.blobs.get(&digest) == Some(&0);
         if unused {
@@ -182,21 +187,21 @@ mod tests {
 
     proptest! {
         #[test]
-        fn many_are_found_as_each_one_is(
-            known in prop::collection::vec(any::<u8>(), 0..200),
-            mut asked in prop::collection::vec(any::<u8>(), 0..60),
+        fn find_each_matches_individual_lookups(
+            stored in prop::collection::vec(any::<u8>(), 0..200),
+            mut queried in prop::collection::vec(any::<u8>(), 0..60),
             is_sorted: bool,
         ) {
             let digest = |number: &u8| Digest([*number; 32]);
             let mut catalogue = Catalogue::default();
-            for number in &known {
+            for number in &stored {
                 catalogue.add_definition(digest(number), &number.to_string().into(), &[]);
             }
             if is_sorted {
-                asked.sort_unstable();
+                queried.sort_unstable();
             }
-            let each = asked.iter().map(|number| catalogue.find(digest(number)));
-            prop_assert!(catalogue.find_each(asked.iter().map(digest)).eq(each));
+            let each = queried.iter().map(|number| catalogue.find(digest(number)));
+            prop_assert!(catalogue.find_each(queried.iter().map(digest)).eq(each));
         }
     }
 }

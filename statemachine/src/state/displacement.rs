@@ -4,21 +4,25 @@ use crate::id::{InstanceId, ResourceId};
 use crate::level::Feature;
 use crate::state::State;
 
-/// Whether an instance may be one that goes first, whatever is declared now.
-pub(crate) fn may_make_way(state: &State, id: InstanceId) -> bool {
+/// Returns whether an instance could be deleted before its replacement, regardless of the current
+/// desired state.
+pub(crate) fn may_delete_before_create(state: &State, id: InstanceId) -> bool {
     let instance = state.instance(id);
-    instance.yields || instance.row.may_make_way() || needs_name_of(state, id).is_some()
+    instance.cascade_delete
+        || instance.row.may_delete_before_create()
+        || name_claimant(state, id).is_some()
 }
 
-/// The first resource of the same stack that can't be made because this instance holds its name. Others would not keep what requires
-/// the instance from letting go of it.
-pub(crate) fn needs_name_of(state: &State, holder: InstanceId) -> Option<ResourceId> {
+/// Returns the first resource in the same stack that is blocked because `holder` holds its name.
+/// Other stacks are ignored, because they cannot block the holder's dependents from releasing the
+/// holder.
+pub(crate) fn name_claimant(state: &State, holder: InstanceId) -> Option<ResourceId> {
     if !state.has(Feature::NeededNamesAreFreed) {
         return None;
     }
     let all = (holder, ResourceId(0))..=(holder, ResourceId(u64::MAX));
     let stack_of = |id: ResourceId| state.resource(id).row.stack;
-    let own = stack_of(state.instance(holder).row.resource);
+    let own_stack = stack_of(state.instance(holder).row.resource);
     let mut blocked = state.blocked.range(all).map(|(_, id)| *id);
-    blocked.find(|id| stack_of(*id) == own)
+    blocked.find(|id| stack_of(*id) == own_stack)
 }

@@ -1,4 +1,4 @@
-//! An engine and what it holds. Knows nothing of leases' clocks.
+//! The in-memory state of an engine and its assignments.
 
 use crate::id::{EngineRef, InstanceId};
 use crate::row::{EngineRow, LeaseState};
@@ -8,14 +8,14 @@ use std::collections::BTreeSet;
 pub(crate) struct Engine {
     pub(crate) row: EngineRow,
     /// Instances with an assignment in flight on this incarnation.
-    pub(crate) holds: BTreeSet<InstanceId>,
+    pub(crate) assigned: BTreeSet<InstanceId>,
 }
 
 impl Engine {
     pub(crate) fn new(row: EngineRow) -> Engine {
         Engine {
             row,
-            holds: BTreeSet::new(),
+            assigned: BTreeSet::new(),
         }
     }
 

@@ -1,22 +1,23 @@
-//! An instance, and the one table of its legal changes. Knows nothing of why they happen.
+//! The in-memory state of an instance, and the table of legal lifecycle transitions.
 
 use crate::digest::Digest;
 use crate::id::Text;
-use crate::row::{Action, AssignmentRow, InstanceRow, Observed, Role};
-use crate::state::resource::{Slot, Trouble};
+use crate::row::{Action, AssignmentRow, InstanceRow, ObservedState, Role};
+use crate::state::resource::{RetryState, Slot};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Instance {
     pub(crate) row: InstanceRow,
-    /// How many of those that require it have an action in flight.
+    /// Number of dependents with an action in flight.
     pub(crate) busy_requirers: u32,
-    /// Something that it refers to makes way, and it can't be changed in place: it goes before that.
-    pub(crate) yields: bool,
-    /// It is counted among its stack's unwanted ones.
+    /// Set if the instance must be deleted first, because a dependency is replaced delete-first and
+    /// the instance cannot be updated in place.
+    pub(crate) cascade_delete: bool,
+    /// Set if the instance is included in its stack's count of obsolete instances.
     pub(crate) unwanted: bool,
-    /// Where its look or deletion stands with the dispatcher.
+    /// The work list entry for the instance's probe or delete.
     pub(crate) slot: Slot,
-    pub(crate) trouble: Option<Box<Trouble>>,
+    pub(crate) retry_state: Option<Box<RetryState>>,
 }
 
 impl Instance {
@@ -24,17 +25,17 @@ impl Instance {
         Instance {
             row,
             busy_requirers: 0,
-            yields: false,
+            cascade_delete: false,
             unwanted: false,
             slot: Slot::None,
-            trouble: None,
+            retry_state: None,
         }
     }
 }
 
 impl InstanceRow {
-    /// The assignment that is in flight.
-    pub(crate) fn flight(&self) -> Option<&AssignmentRow> {
+    /// Returns the current assignment, unless the assignment was lost.
+    pub(crate) fn in_flight(&self) -> Option<&AssignmentRow> {
         self.assignment
             .as_deref()
             .filter(|assignment| !assignment.lost)
@@ -44,7 +45,7 @@ impl InstanceRow {
         self.role == Role::Current
     }
 
-    pub(crate) fn goes_first(&self) -> bool {
+    pub(crate) fn is_delete_first(&self) -> bool {
         matches!(
             self.role,
             Role::Deposed {
@@ -54,54 +55,57 @@ impl InstanceRow {
         )
     }
 
-    /// It goes although others require it, if its resource is wanted.
-    pub(crate) fn may_make_way(&self) -> bool {
-        self.goes_first() || (self.is_current() && (self.delete_begun || self.condemned))
+    /// Returns whether the instance must be deleted despite its dependents, assuming that its
+    /// resource is still desired.
+    pub(crate) fn may_delete_before_create(&self) -> bool {
+        self.is_delete_first() || (self.is_current() && (self.delete_begun || self.tainted))
     }
 
-    /// Its first deletion is in flight, and is declined if its resource is wanted again before that has begun.
-    pub(crate) fn may_be_wanted_back(&self) -> bool {
-        let is_first = self.flight().is_some_and(|flight| flight.first_delete);
-        is_first && self.is_current() && !self.condemned
+    /// Returns whether the first delete attempt is in flight. The engine declines that attempt if
+    /// the resource becomes desired again before the call starts.
+    pub(crate) fn is_delete_revocable(&self) -> bool {
+        let is_first = self.in_flight().is_some_and(|flight| flight.first_delete);
+        is_first && self.is_current() && !self.tainted
     }
 
     pub(crate) fn is_unknown(&self) -> bool {
-        self.observed == Observed::Unknown && self.flight().is_none()
+        self.observed == ObservedState::Unknown && self.in_flight().is_none()
     }
 
-    /// The host that alone can tell how a lost call on it has ended.
-    pub fn told_on(&self) -> Option<&Text> {
+    /// Returns the only host that can determine the result of a lost call, if the call is pinned to
+    /// a host.
+    pub fn pinned_host(&self) -> Option<&Text> {
         let effect = self.effect.as_deref().filter(|_| self.is_unknown());
         effect.and_then(|effect| effect.host.as_ref())
     }
 
-    /// The host without which nothing can be done to it.
-    pub fn tied_to(&self) -> Option<&Text> {
-        self.host.as_ref().or_else(|| self.told_on())
+    /// Returns the host that any action on the instance must run on, if constrained.
+    pub fn required_host(&self) -> Option<&Text> {
+        self.host.as_ref().or_else(|| self.pinned_host())
     }
 
-    /// Whether it has an object, or may have one.
+    /// Returns whether the instance has, or may have, an object.
     pub fn may_exist(&self) -> bool {
         !self.is_absent()
     }
 
     pub(crate) fn is_absent(&self) -> bool {
-        self.observed == Observed::Absent && self.flight().is_none()
+        self.observed == ObservedState::Absent && self.in_flight().is_none()
     }
 
     pub(crate) fn is_present(&self) -> bool {
-        matches!(self.observed, Observed::Present { .. }) && self.flight().is_none()
+        matches!(self.observed, ObservedState::Present { .. }) && self.in_flight().is_none()
     }
 
-    /// A deposed instance that may become the current one again.
-    pub(crate) fn may_come_back(&self) -> bool {
-        self.observed == Observed::Present { healthy: true }
-            && self.flight().is_none()
+    /// Returns whether a deposed instance is intact and can become current again.
+    pub(crate) fn is_restorable(&self) -> bool {
+        self.observed == ObservedState::Present { healthy: true }
+            && self.in_flight().is_none()
             && !self.delete_begun
-            && !self.condemned
+            && !self.tainted
     }
 
-    /// The digest of what it offers under this name.
+    /// Returns the digest of an attribute value. `None` selects the reference id.
     pub(crate) fn output(&self, name: Option<&Text>) -> Option<Digest> {
         self.outputs
             .iter()
@@ -109,14 +113,14 @@ impl InstanceRow {
             .map(|output| output.digest)
     }
 
-    /// From this state time on, whatever the effect under way has brought about shows: a call may have its effect in the last
-    /// millisecond of its time.
-    pub(crate) fn quiet_from_ms(&self) -> Option<u64> {
+    /// Returns the state time from which the effect of any attempt is guaranteed to be visible. The
+    /// extra millisecond covers a call that takes effect exactly at its deadline.
+    pub(crate) fn effect_visible_from_ms(&self) -> Option<u64> {
         let last_ms = self.effect.as_deref()?.not_after_ms;
         Some(last_ms.saturating_add(u64::from(self.traits.lag_ms) + 1))
     }
 
-    /// Definitions that it keeps in the catalogue.
+    /// Returns the definitions that this row holds references to.
     pub(crate) fn definitions(&self) -> [Option<Digest>; 3] {
         [
             Some(self.definition),
@@ -128,50 +132,52 @@ impl InstanceRow {
     }
 }
 
-/// Where an instance stands, as far as changes are restricted.
+/// The lifecycle state of an instance, used to validate transitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Stance {
-    /// Not (yet, or any more) in the state.
+pub(crate) enum LifecycleState {
+    /// The instance has not been added yet or has been removed.
     None,
-    /// Nothing is there, nothing runs.
+    /// The object does not exist, and no action is running.
     Absent,
-    /// Something may be there, nothing runs.
+    /// The object may exist, and no action is running.
     Unknown,
-    /// It is there, nothing runs.
+    /// The object exists, and no action is running.
     Present,
-    /// This runs.
+    /// The given action is running.
     Running(Action),
 }
 
-impl Stance {
-    pub(crate) fn of(row: &InstanceRow) -> Stance {
-        match (row.flight(), row.observed) {
-            (Some(assignment), _) => Stance::Running(assignment.action),
-            (None, Observed::Absent) => Stance::Absent,
-            (None, Observed::Unknown) => Stance::Unknown,
-            (None, Observed::Present { .. }) => Stance::Present,
+impl LifecycleState {
+    pub(crate) fn of(row: &InstanceRow) -> LifecycleState {
+        match (row.in_flight(), row.observed) {
+            (Some(assignment), _) => LifecycleState::Running(assignment.action),
+            (None, ObservedState::Absent) => LifecycleState::Absent,
+            (None, ObservedState::Unknown) => LifecycleState::Unknown,
+            (None, ObservedState::Present { .. }) => LifecycleState::Present,
         }
     }
 
-    /// The table of legal changes, used for every change of every instance. Each line says which
-    /// stances may follow.
-    pub(crate) fn may_become(self, next: Stance) -> bool {
-        use Action::{Create, Delete, Look, Update};
-        use Stance::{Absent, None, Present, Running, Unknown};
-        let legal: &[Stance] = match self {
-            // It begins absent, about to be created, or as a late find.
+    /// Returns whether the transition to `next` is legal. Every change to an instance is checked
+    /// against this table.
+    pub(crate) fn can_transition_to(self, next: LifecycleState) -> bool {
+        use Action::{Create, Delete, Probe, Update};
+        use LifecycleState::{Absent, None, Present, Running, Unknown};
+        let legal: &[LifecycleState] = match self {
+            // A new instance is either about to be created or an orphan from a late report.
             None => &[Absent, Present, Unknown],
-            // Tried again, found late, reported late, or forgotten.
+            // The create is retried, a late report arrives, or the instance is forgotten.
             Absent => &[Running(Create), Present, Unknown, None],
-            // Looked at, made again under the same key, settled by a late report or a person.
-            Unknown => &[Running(Look), Running(Create), Absent, Present, None],
-            // Updated, deleted, found late to be in doubt, vanished or retained.
+            // The instance is probed, recreated under the same key, or resolved by a late report or
+            // an operator.
+            Unknown => &[Running(Probe), Running(Create), Absent, Present, None],
+            // The object is updated, deleted, put in doubt by a late report, found missing, or
+            // retained.
             Present => &[Running(Update), Running(Delete), Unknown, None],
-            // Whatever runs may end well or ill, and may be lost.
+            // A running action can succeed, fail or be lost.
             Running(Create) => &[Absent, Present, Unknown, None],
             Running(Update) => &[Present, Unknown, None],
             Running(Delete) => &[Present, Unknown, None],
-            Running(Look) => &[Absent, Present, Unknown, None],
+            Running(Probe) => &[Absent, Present, Unknown, None],
         };
         self == next || legal.contains(&next)
     }
@@ -181,38 +187,45 @@ impl Stance {
 mod tests {
     use super::*;
 
-    const ALL: [Stance; 8] = [
-        Stance::None,
-        Stance::Absent,
-        Stance::Unknown,
-        Stance::Present,
-        Stance::Running(Action::Create),
-        Stance::Running(Action::Update),
-        Stance::Running(Action::Delete),
-        Stance::Running(Action::Look),
+    const ALL: [LifecycleState; 8] = [
+        LifecycleState::None,
+        LifecycleState::Absent,
+        LifecycleState::Unknown,
+        LifecycleState::Present,
+        LifecycleState::Running(Action::Create),
+        LifecycleState::Running(Action::Update),
+        LifecycleState::Running(Action::Delete),
+        LifecycleState::Running(Action::Probe),
     ];
 
     #[test]
-    fn what_is_unknown_is_looked_at_or_made_under_its_key_but_never_updated_or_deleted() {
-        assert!(Stance::Unknown.may_become(Stance::Running(Action::Look)));
-        assert!(Stance::Unknown.may_become(Stance::Running(Action::Create)));
-        assert!(!Stance::Unknown.may_become(Stance::Running(Action::Update)));
-        assert!(!Stance::Unknown.may_become(Stance::Running(Action::Delete)));
+    fn unknown_instance_cannot_be_updated_or_deleted() {
+        assert!(LifecycleState::Unknown.can_transition_to(LifecycleState::Running(Action::Probe)));
+        assert!(LifecycleState::Unknown.can_transition_to(LifecycleState::Running(Action::Create)));
+        assert!(
+            !LifecycleState::Unknown.can_transition_to(LifecycleState::Running(Action::Update))
+        );
+        assert!(
+            !LifecycleState::Unknown.can_transition_to(LifecycleState::Running(Action::Delete))
+        );
     }
 
     #[test]
-    fn what_is_there_is_never_simply_absent_again() {
-        assert!(!Stance::Present.may_become(Stance::Absent));
-        assert!(!Stance::Running(Action::Update).may_become(Stance::Absent));
-        assert!(!Stance::Running(Action::Delete).may_become(Stance::Absent));
+    fn present_instance_never_becomes_absent() {
+        assert!(!LifecycleState::Present.can_transition_to(LifecycleState::Absent));
+        assert!(!LifecycleState::Running(Action::Update).can_transition_to(LifecycleState::Absent));
+        assert!(!LifecycleState::Running(Action::Delete).can_transition_to(LifecycleState::Absent));
     }
 
     #[test]
-    fn one_action_ends_before_another_begins() {
-        let running = |stance: &&Stance| matches!(stance, Stance::Running(_));
+    fn running_action_cannot_switch_to_another_action() {
+        let running = |lifecycle: &&LifecycleState| matches!(lifecycle, LifecycleState::Running(_));
         for one in ALL.iter().filter(running) {
             for other in ALL.iter().filter(running).filter(|other| *other != one) {
-                assert!(!one.may_become(*other), "{one:?} does not become {other:?}");
+                assert!(
+                    !one.can_transition_to(*other),
+                    "{one:?} does not become {other:?}"
+                );
             }
         }
     }

@@ -1,27 +1,28 @@
 //! The phase of a resource, and the number of resources in each phase.
 
-/// Where a resource stands.
+/// The convergence phase of a resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Phase {
-    /// Something else comes first.
+    /// The resource is waiting for a dependency or another precondition.
     Waiting,
-    /// It could start, as far as it and what it requires go: its stack may be paused, or no engine there.
+    /// An action is ready to start, although the stack may be paused or no engine may be available.
     Ready,
-    /// An action on its current instance runs.
+    /// An action is running on the current instance.
     InFlight,
-    /// It is as it should be.
+    /// The resource matches its desired state.
     Settled,
-    /// Its attempts are used up, and it is tried again less and less often; or what it requires lives on different hosts.
+    /// The resource has exhausted its attempts and is retried at increasing intervals, or its
+    /// dependencies are on different hosts.
     Failed,
-    /// A person must decide.
+    /// An operator must resolve the resource's state.
     OnHold,
-    /// It should not be any more, and something of it is left.
+    /// The resource is no longer desired but still has instances.
     Unwanted,
 }
 
 impl Phase {
-    /// The word that listings show.
-    pub fn word(self) -> &'static str {
+    /// Returns the status's name as shown in listings.
+    pub fn as_str(self) -> &'static str {
         match self {
             Phase::Waiting => "waiting",
             Phase::Ready => "ready",
@@ -34,27 +35,20 @@ impl Phase {
     }
 }
 
-/// Resources per phase.
+/// The number of resources in each [`Phase`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Counts {
-    /// See [`Phase::Waiting`].
+pub struct PhaseCounts {
     pub waiting: u64,
-    /// See [`Phase::Ready`].
     pub ready: u64,
-    /// See [`Phase::InFlight`].
     pub in_flight: u64,
-    /// See [`Phase::Settled`].
     pub settled: u64,
-    /// See [`Phase::Failed`].
     pub failed: u64,
-    /// See [`Phase::OnHold`].
     pub on_hold: u64,
-    /// See [`Phase::Unwanted`].
     pub unwanted: u64,
 }
 
-impl Counts {
-    /// How many are in each phase.
+impl PhaseCounts {
+    /// Returns each phase with its count.
     pub fn by_phase(&self) -> [(Phase, u64); 7] {
         [
             (Phase::Waiting, self.waiting),
@@ -67,7 +61,7 @@ impl Counts {
         ]
     }
 
-    /// The sum over all phases.
+    /// Returns the sum over all phases.
     pub fn total(&self) -> u64 {
         self.waiting
             + self.ready
@@ -78,8 +72,8 @@ impl Counts {
             + self.unwanted
     }
 
-    /// How many are in one phase.
-    pub fn of_mut(&mut self, phase: Phase) -> &mut u64 {
+    /// Returns a mutable reference to the count for `phase`.
+    pub fn count_mut(&mut self, phase: Phase) -> &mut u64 {
         match phase {
             Phase::Waiting => &mut self.waiting,
             Phase::Ready => &mut self.ready,

@@ -1,35 +1,35 @@
-//! Staged changes: parts that have arrived and wait to be committed, or to be taken in. Knows nothing
-//! of what they do.
+//! The in-memory state of staged changes that are waiting to be committed or applied.
 
 use crate::id::Text;
 use crate::row::{DesiredRow, StageRow, StagedRow};
-use crate::state::Compared;
+use crate::state::ChangeComparison;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Stage {
     pub(crate) row: StageRow,
-    /// Rows that are still there, by the first position that they ever had.
-    rows: BTreeMap<u32, Rest>,
-    /// Positions by name.
+    /// The remaining rows, keyed by the original position of their first item.
+    rows: BTreeMap<u32, RemainingItems>,
+    /// Item positions by resource name.
     pub(crate) names: BTreeMap<Text, u32>,
-    /// How many of them are set, not removed.
+    /// Number of remaining items that set a resource instead of removing a resource.
     sets: u64,
-    /// Names of items that are to be protected.
+    /// Names of the remaining items that are protected.
     pub(crate) protected: BTreeSet<Text>,
-    /// Compared as the parts came. It is in no row: after a restart it is not known, and has to be found out anew.
-    pub(crate) compared: Option<Compared>,
+    /// The comparison accumulated as the parts arrived. Not persisted, so it is recomputed after a
+    /// restart.
+    pub(crate) comparison: Option<ChangeComparison>,
 }
 
-/// What is left of one row: items leave at the front as they are taken in.
+/// The remaining items of a row. Items are removed from the front as they are applied.
 #[derive(Clone, Debug)]
-struct Rest {
-    /// The position of the first that is left.
+struct RemainingItems {
+    /// Position of the first remaining item.
     from: u32,
     items: VecDeque<StagedRow>,
 }
 
-impl Rest {
+impl RemainingItems {
     fn get(&self, position: u32) -> Option<&StagedRow> {
         let offset = position.checked_sub(self.from)?;
         self.items.get(offset as usize)
@@ -50,49 +50,49 @@ impl Stage {
             names: BTreeMap::new(),
             sets: 0,
             protected: BTreeSet::new(),
-            compared: None,
+            comparison: None,
         }
     }
 
-    /// Resources that it sets, and names that it removes, as far as they are left.
+    /// Returns the number of remaining sets and removals.
     pub(crate) fn size(&self) -> (u64, u64) {
         (self.sets, self.names.len() as u64 - self.sets)
     }
 
-    /// Another part was compared.
-    pub(crate) fn add_compared(&mut self, part: Compared) {
-        self.compared = match self.compared.take() {
+    /// Merges the comparison of a new part into the accumulated comparison.
+    pub(crate) fn add_comparison(&mut self, part: ChangeComparison) {
+        self.comparison = match self.comparison.take() {
             None if self.row.parts == 1 => Some(part),
-            before => before.and_then(|before| before.and(part)),
+            before => before.and_then(|before| before.merge(part)),
         };
     }
 
-    /// It is a revision of a stack from now on, and compared to that no more.
+    /// Marks the change as committed, so that it no longer expires, and drops the comparison.
     pub(crate) fn commit(&mut self) {
         self.row.expires_ms = None;
-        self.compared = None;
+        self.comparison = None;
     }
 
-    /// The item at a position at which one is left.
+    /// Returns the item at `position`. Panics if that item has already been removed.
     pub(crate) fn item(&self, position: u32) -> &StagedRow {
         let row = self.rows.range(..=position).next_back();
-        row.and_then(|(_, rest)| rest.get(position))
-            .expect("an item is asked for where one is left")
+        row.and_then(|(_, remaining)| remaining.get(position))
+            .expect("the position refers to a remaining item")
     }
 
-    /// What is left, in the order in which it is taken in, after this position.
+    /// Iterates over the remaining items after `position`, in the order in which they are applied.
     pub(crate) fn after(&self, position: Option<u32>) -> impl Iterator<Item = (u32, &StagedRow)> {
         let row = position.and_then(|position| self.rows.range(..=position).next_back());
         let from = row.map_or(0, |(first, _)| *first);
         let rows = self.rows.range(from..);
-        rows.flat_map(move |(_, rest)| rest.after(position))
+        rows.flat_map(move |(_, remaining)| remaining.after(position))
     }
 
     pub(crate) fn is_empty(&self) -> bool {
         self.rows.is_empty()
     }
 
-    /// Adds the items of one row, but for those that are done.
+    /// Adds the items of a row, skipping items that have already been processed.
     pub(crate) fn add(&mut self, first: u32, items: Box<[StagedRow]>) {
         let mut items = VecDeque::from(items.into_vec());
         let done = self.row.done.saturating_sub(first).min(items.len() as u32);
@@ -102,27 +102,27 @@ impl Stage {
         }
         let from = first + done;
         for (position, item) in (from..).zip(&items) {
-            if item.desired.as_ref().is_some_and(DesiredRow::protects) {
+            if item.desired.as_ref().is_some_and(DesiredRow::is_protected) {
                 self.protected.insert(item.name.clone());
             }
             self.sets += u64::from(item.desired.is_some());
             self.names.insert(item.name.clone(), position);
         }
-        self.rows.insert(first, Rest { from, items });
+        self.rows.insert(first, RemainingItems { from, items });
     }
 
-    /// Takes out the first item; with it, the first position of its row, if it was the last one of that.
+    /// Removes and returns the first item. If that empties a row, also returns the row's key.
     pub(crate) fn take(&mut self) -> Option<(StagedRow, Option<u32>)> {
         let mut row = self.rows.first_entry()?;
-        let rest = row.get_mut();
-        let item = rest.items.pop_front()?;
-        rest.from += 1;
-        self.row.done = rest.from;
-        let ended = rest.items.is_empty().then(|| row.remove_entry().0);
+        let remaining = row.get_mut();
+        let item = remaining.items.pop_front()?;
+        remaining.from += 1;
+        self.row.done = remaining.from;
+        let finished_row = remaining.items.is_empty().then(|| row.remove_entry().0);
         self.names.remove(&item.name);
         self.sets -= u64::from(item.desired.is_some());
         self.protected.remove(&item.name);
-        Some((item, ended))
+        Some((item, finished_row))
     }
 }
 
@@ -157,11 +157,11 @@ mod tests {
     }
 
     #[test]
-    fn items_leave_in_order_and_the_last_one_of_a_row_tells_so() {
+    fn take_returns_items_in_order_and_reports_emptied_rows() {
         let mut stage = stage(0);
         let taken = std::iter::from_fn(|| {
-            let (item, ended) = stage.take()?;
-            Some((item.name.to_string(), ended))
+            let (item, finished_row) = stage.take()?;
+            Some((item.name.to_string(), finished_row))
         });
         let taken: Vec<_> = taken.collect();
         let expected = [
@@ -171,13 +171,13 @@ mod tests {
             ("d", None),
             ("e", Some(3)),
         ];
-        let expected = expected.map(|(name, ended)| (name.to_owned(), ended));
+        let expected = expected.map(|(name, finished_row)| (name.to_owned(), finished_row));
         assert_eq!(taken, expected);
         assert!(stage.is_empty() && stage.names.is_empty());
     }
 
     #[test]
-    fn what_is_left_is_found_by_position_in_whichever_row_and_after_a_restart() {
+    fn remaining_items_are_found_by_position_after_restart() {
         let mut taken = stage(0);
         for done in 0..5 {
             let loaded = stage(done);
@@ -186,8 +186,8 @@ mod tests {
                 assert_eq!(after(stage, None), all[done as usize..]);
                 for (position, name) in &all[done as usize..] {
                     assert_eq!(&*stage.item(*position).name, *name);
-                    let rest = &all[*position as usize + 1..];
-                    assert_eq!(after(stage, Some(*position)), rest);
+                    let remaining = &all[*position as usize + 1..];
+                    assert_eq!(after(stage, Some(*position)), remaining);
                 }
                 assert_eq!(stage.names.len(), 5 - done as usize);
             }

@@ -1,74 +1,75 @@
-//! A resource, and what follows for it from the rows. Knows nothing of the rules.
+//! The in-memory state of a resource.
 
 use crate::command::{ErrorClass, Policy, TypeTraits};
 use crate::digest::Digest;
 use crate::id::{InstanceId, ResourceId, Text};
-use crate::row::{DesiredRow, Predecessor, ResourceRow, TroubleRow};
+use crate::row::{DesiredRow, Predecessor, ResourceRow, RetryRow};
 use crate::state::phase::Phase;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Resource {
     pub(crate) row: ResourceRow,
     pub(crate) current: Option<InstanceId>,
-    /// With the log index of their deposing, oldest first.
+    /// Deposed instances with the log index at which they were deposed, oldest first.
     deposed: Vec<(u64, InstanceId)>,
-    pub(crate) trouble: Option<Box<Trouble>>,
-    /// How many of what it requires are not settled.
+    pub(crate) retry_state: Option<Box<RetryState>>,
+    /// Number of dependencies that are not settled.
     pub(crate) unsettled: u32,
     pub(crate) settled: bool,
-    /// `None`: it is not counted (nothing desired, nothing there).
+    /// `None` if the resource has no definition and no instances, and is therefore not counted.
     pub(crate) phase: Option<Phase>,
-    /// It waits to be examined in this entry.
+    /// Set while the resource is queued for evaluation in the current log entry.
     pub(crate) queued: bool,
-    /// Where its making stands with the dispatcher.
+    /// The work list entry for the resource's create or update.
     pub(crate) slot: Slot,
 }
 
-/// Dependents beyond one id, up to another.
+/// The dependents with ids in the range `(after, through]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Span {
+pub(crate) struct DependentRange {
     pub(crate) after: ResourceId,
     pub(crate) through: ResourceId,
 }
 
-impl Span {
+impl DependentRange {
     pub(crate) fn contains(self, dependent: ResourceId) -> bool {
         self.after < dependent && dependent <= self.through
     }
 }
 
-/// How a piece of work is listed for the dispatcher.
+/// The position of an action in its stack's work lists.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Slot {
-    /// Not at all.
+    /// The action is not listed.
     #[default]
     None,
-    /// Ready, in this lane of its stack.
-    Ready(Job, u32),
-    /// Ready from this state time (milliseconds) on, in this lane.
-    Later(Job, u64, u32),
-    /// The same, but it has failed: nobody waits for it.
-    Behind(Job, u64, u32),
+    /// The action is ready, in the given lane.
+    Ready(WorkKind, u32),
+    /// The action becomes ready at the given state time in milliseconds, in the given lane.
+    Later(WorkKind, u64, u32),
+    /// A scheduled retry of an action that has exhausted its attempts, with its state time and
+    /// lane. Other work does not wait for such a retry.
+    FailedRetry(WorkKind, u64, u32),
 }
 
 impl Slot {
-    /// It is about to be done: others may wait for it.
+    /// Returns whether the action is expected to run soon, so that other work may wait for it.
     pub(crate) fn is_awaited(self) -> bool {
-        !matches!(self, Slot::None | Slot::Behind(..))
+        !matches!(self, Slot::None | Slot::FailedRetry(..))
     }
 }
 
-/// What the work in a slot is.
+/// The kind of work in a [`Slot`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Job {
-    Make,
-    Look,
+pub(crate) enum WorkKind {
+    Apply,
+    Probe,
     Delete,
 }
 
-/// A trouble row without its words.
+/// In-memory retry state: a `RetryRow` without the error message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Trouble {
+pub(crate) struct RetryState {
     pub(crate) attempts: u32,
     pub(crate) class: ErrorClass,
     pub(crate) not_before_ms: u64,
@@ -76,9 +77,9 @@ pub(crate) struct Trouble {
     pub(crate) holder: Option<InstanceId>,
 }
 
-impl Trouble {
-    pub(crate) fn of(row: &TroubleRow) -> Trouble {
-        Trouble {
+impl RetryState {
+    pub(crate) fn from_row(row: &RetryRow) -> RetryState {
+        RetryState {
             attempts: row.attempts,
             class: row.class,
             not_before_ms: row.not_before_ms,
@@ -94,7 +95,7 @@ impl Resource {
             row,
             current: None,
             deposed: Vec::new(),
-            trouble: None,
+            retry_state: None,
             unsettled: 0,
             settled: false,
             phase: None,
@@ -103,7 +104,7 @@ impl Resource {
         }
     }
 
-    /// Oldest first.
+    /// Returns the deposed instances, oldest first.
     pub(crate) fn deposed(&self) -> impl DoubleEndedIterator<Item = InstanceId> {
         self.deposed.iter().map(|(_, id)| *id)
     }
@@ -125,30 +126,31 @@ impl Resource {
         self.row.desired.as_ref()
     }
 
-    /// The definition to be made; `None`: it should not be. It is the desired one, unless that could not be made in place of
-    /// an earlier one.
+    /// Returns the definition to apply, or `None` if the resource should not exist. During a
+    /// fallback, this is the previous definition instead of the desired definition.
     pub(crate) fn definition(&self) -> Option<Digest> {
         let desired = self.row.desired.as_ref()?.definition?;
         Some(
-            self.put_back()
-                .map_or(desired, |earlier| earlier.definition),
+            self.fallback()
+                .map_or(desired, |previous| previous.definition),
         )
     }
 
-    /// What the type of the definition to be made can do.
+    /// Returns the type traits of the definition to apply.
     pub(crate) fn traits(&self) -> TypeTraits {
         let desired = self.row.desired.as_ref().map(|desired| desired.traits);
-        let earlier = self.put_back().map(|earlier| earlier.traits);
-        earlier.or(desired).unwrap_or_default()
+        let previous = self.fallback().map(|previous| previous.traits);
+        previous.or(desired).unwrap_or_default()
     }
 
-    /// What was there before is made again, since the desired definition could not be.
-    pub(crate) fn put_back(&self) -> Option<&Predecessor> {
+    /// Returns the predecessor whose definition is being recreated because the replacement failed,
+    /// if any.
+    pub(crate) fn fallback(&self) -> Option<&Predecessor> {
         let predecessor = self.row.predecessor.as_deref();
-        predecessor.filter(|earlier| earlier.put_back_after.is_some())
+        predecessor.filter(|previous| previous.fallback_after.is_some())
     }
 
-    /// The name that it had before, if it should be.
+    /// Returns the resource's previous name, if the resource is enabled and declares a move.
     pub(crate) fn moved_from(&self) -> Option<&Text> {
         let desired = self
             .desired()
@@ -156,7 +158,8 @@ impl Resource {
         desired.policy.as_deref()?.moved_from.as_ref()
     }
 
-    /// How it, or what is left of it, is to be treated; `None`: in the default way.
+    /// Returns the resource's policy, or its last declared policy if the resource was removed.
+    /// `None` means the default policy.
     pub(crate) fn policy(&self) -> Option<&Policy> {
         match self.desired() {
             Some(desired) if desired.definition.is_some() => desired.policy.as_deref(),

@@ -1,123 +1,127 @@
-//! A stack, its counts and its lists of ready work. Knows nothing of the rules.
+//! The in-memory state of a stack, including its counters and work lists.
 
-use crate::id::{InstanceId, ResourceId, Revision, Subject, Text};
-use crate::outcome::StackStops;
-use crate::row::{DesiredRow, Pending, RevisionRow, StackRow, Stop};
-use crate::state::phase::Counts;
-use crate::state::resource::Job;
+use crate::id::{InstanceId, ResourceId, RetrySubject, Revision, Text};
+use crate::outcome::StackBlocker;
+use crate::row::{DesiredRow, PendingStep, RevisionRow, StackRow, StopReason};
+use crate::state::phase::PhaseCounts;
+use crate::state::resource::WorkKind;
 use crate::state::work::Work;
-use crate::state::{Slot, Tally};
+use crate::state::{DeclaredCounts, Slot};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Stack {
     pub(crate) row: StackRow,
     pub(crate) names: BTreeMap<Text, ResourceId>,
-    pub(crate) counts: Counts,
-    /// What it declares by its newest revision, whether that has been taken in or not.
-    pub(crate) declared: Tally,
-    /// Resources that have a desired definition: declared, and taken in.
+    pub(crate) counts: PhaseCounts,
+    /// Resource counts of the latest revision, including queued changes.
+    pub(crate) declared: DeclaredCounts,
+    /// Number of resources with a desired definition, excluding queued changes.
     pub(crate) desired: u64,
-    /// Those of them that are protected.
+    /// Desired resources that are protected.
     pub(crate) protected: BTreeSet<ResourceId>,
-    /// Those of them that every change concerns: they have hooks, or are renewed.
+    /// Desired resources that every submission affects, because they have hooks or `always_update`.
     pub(crate) hooked: BTreeSet<ResourceId>,
-    /// Instances that are unwanted.
+    /// Number of obsolete instances.
     pub(crate) unwanted: u64,
-    /// Instances that are deleted although others require them. What is only forgotten is not among them.
-    pub(crate) making_way: BTreeSet<InstanceId>,
-    /// Instances with an action in flight.
+    /// Instances that are deleted despite remaining dependents. Excludes instances that are only
+    /// forgotten.
+    pub(crate) early_deletes: BTreeSet<InstanceId>,
+    /// Number of instances with an action in flight.
     pub(crate) running: u64,
-    /// What could start now, each with its lane.
+    /// Work that can start now, mapped to its lane.
     pub(crate) ready: BTreeMap<Work, u32>,
-    /// What could start at or after a state time.
+    /// Work that can start at a given state time.
     pub(crate) later: BTreeSet<(u64, Work)>,
     pub(crate) lanes: Vec<Lane>,
-    /// What has failed at least once since it last went well.
-    pub(crate) troubled: BTreeSet<Subject>,
-    /// Resources that could not be made as declared, and are as they were before.
-    pub(crate) put_back: BTreeSet<ResourceId>,
-    /// What drifts and is only told.
+    /// Resources and instances that have failed at least once since their last success.
+    pub(crate) retrying: BTreeSet<RetrySubject>,
+    /// Resources that have fallen back to their previous definition after a failed replacement.
+    pub(crate) fallbacks: BTreeSet<ResourceId>,
+    /// Instances with reported but unrepaired drift.
     pub(crate) drifted: BTreeSet<InstanceId>,
-    /// Resources of which some dependents have yet to hear that they are settled no more.
+    /// Number of resources with pending unsettle notifications.
     pub(crate) unsettling: usize,
-    /// Resources whose dependencies have other instances now. They settle once all pending notifications are delivered.
-    pub(crate) holding_still: BTreeSet<ResourceId>,
-    /// How many of its instances live on each host.
+    /// Resources whose dependencies have new instances. They settle once all pending notifications
+    /// are delivered.
+    pub(crate) deferred_settles: BTreeSet<ResourceId>,
+    /// Number of the stack's instances on each host.
     pub(crate) hosts: BTreeMap<Text, u64>,
-    /// Names that resources had before, with who is declared to have what was made under each.
+    /// Declared renames, as `(previous name, renamed resource)`.
     pub(crate) moved: BTreeSet<(Text, ResourceId)>,
-    /// Who uses which parameter.
+    /// Parameter usage, as `(parameter name, resource)`.
     pub(crate) parameter_users: BTreeSet<(Text, ResourceId)>,
-    pub(crate) past: BTreeMap<Revision, Past>,
-    /// What forgotten revisions replaced, as far as its rows are still there.
-    pub(crate) forgotten_past: BTreeMap<Revision, PastItems>,
-    /// It was converged at the end of the last entry that touched it.
+    pub(crate) history: BTreeMap<Revision, UndoRecord>,
+    /// Undo items of expired revisions whose rows have not been removed yet.
+    pub(crate) expired_history: BTreeMap<Revision, UndoItems>,
+    /// Whether the stack was converged after the last log entry that affected the stack.
     pub(crate) converged: bool,
 }
 
-/// Work, ready now or later, that the same engines can do.
+/// A count of the ready and scheduled work that shares a resource type and host, and can therefore
+/// run on the same engines.
 #[derive(Clone, Debug)]
 pub(crate) struct Lane {
     pub(crate) type_name: Text,
     pub(crate) host: Option<Text>,
     pub(crate) count: u64,
-    /// How much of it has failed, and is tried again.
-    pub(crate) behind: u64,
+    /// Number of actions in the lane that are retries after exhausted attempts.
+    pub(crate) failed: u64,
 }
 
-/// What one change replaced.
+/// The state that a revision replaced, used for rollback.
 #[derive(Clone, Debug)]
-pub(crate) struct Past {
+pub(crate) struct UndoRecord {
     pub(crate) row: RevisionRow,
-    pub(crate) items: PastItems,
+    pub(crate) items: UndoItems,
 }
 
-/// What resources should have been before.
-pub(crate) type PastItems = BTreeMap<Text, Option<Box<DesiredRow>>>;
+/// The previous desired state of each resource that a revision changed.
+pub(crate) type UndoItems = BTreeMap<Text, Option<Box<DesiredRow>>>;
 
 impl Stack {
     pub(crate) fn new(row: StackRow) -> Stack {
         Stack {
             row,
             names: BTreeMap::new(),
-            counts: Counts::default(),
-            declared: Tally::default(),
+            counts: PhaseCounts::default(),
+            declared: DeclaredCounts::default(),
             desired: 0,
             protected: BTreeSet::new(),
             hooked: BTreeSet::new(),
             unwanted: 0,
-            making_way: BTreeSet::new(),
+            early_deletes: BTreeSet::new(),
             running: 0,
             ready: BTreeMap::new(),
             later: BTreeSet::new(),
             lanes: Vec::new(),
-            troubled: BTreeSet::new(),
-            put_back: BTreeSet::new(),
+            retrying: BTreeSet::new(),
+            fallbacks: BTreeSet::new(),
             drifted: BTreeSet::new(),
             unsettling: 0,
-            holding_still: BTreeSet::new(),
+            deferred_settles: BTreeSet::new(),
             hosts: BTreeMap::new(),
             moved: BTreeSet::new(),
             parameter_users: BTreeSet::new(),
-            past: BTreeMap::new(),
-            forgotten_past: BTreeMap::new(),
+            history: BTreeMap::new(),
+            expired_history: BTreeMap::new(),
             converged: false,
         }
     }
 
-    /// A change, or the rest of a large cone, is still being taken in.
-    pub(crate) fn takes_in(&self) -> bool {
+    /// Returns whether the stack has queued changes or undelivered notifications.
+    pub(crate) fn has_pending_changes(&self) -> bool {
         !self.row.queue.is_empty()
             || !self.row.unsettling.is_empty()
-            || !self.row.telling.is_empty()
+            || !self.row.settling.is_empty()
     }
 
-    /// The stack is abandoned, and as far as that was carried on this resource is among what is forgotten.
+    /// Returns whether the stack is being abandoned and the batched removal has reached this
+    /// resource.
     pub(crate) fn abandons(&self, resource: &Text) -> bool {
         let newest_first = self.row.queue.iter().rev();
         let mut clears = newest_first.filter_map(|pending| match pending {
-            Pending::Clear { after, .. } => Some(after),
+            PendingStep::RemoveAll { after, .. } => Some(after),
             _ => None,
         });
         let is_reached =
@@ -125,90 +129,102 @@ impl Stack {
         self.row.abandoning && clears.next().is_none_or(is_reached)
     }
 
-    /// Why nothing of it may start.
-    pub(crate) fn stops(&self) -> Option<StackStops> {
-        if self.takes_in() {
-            return Some(StackStops::Queue);
+    /// Returns the reason the stack cannot start any action, if any.
+    pub(crate) fn blocker(&self) -> Option<StackBlocker> {
+        if self.has_pending_changes() {
+            return Some(StackBlocker::ChangePending);
         }
         if self.row.paused {
-            return Some(StackStops::Paused);
+            return Some(StackBlocker::Paused);
         }
         match self.row.stop? {
-            Stop::Halted => Some(StackStops::Halted),
-            Stop::TimedOut => Some(StackStops::TimedOut),
-            Stop::RollbackDue => Some(StackStops::RollbackDue),
+            StopReason::Halted => Some(StackBlocker::Halted),
+            StopReason::TimedOut => Some(StackBlocker::TimedOut),
+            StopReason::RollbackDue => Some(StackBlocker::RollbackDue),
         }
     }
 
-    /// Nothing of it may start, now or later.
+    /// Returns whether the stack has no ready or scheduled work.
     pub(crate) fn is_idle(&self) -> bool {
         self.ready.is_empty() && self.later.is_empty()
     }
 
-    /// The lane of this type and host. There are few: types times hosts.
+    /// Returns the index of the lane for a type and host, creating the lane if necessary. A linear
+    /// search suffices, since a stack has at most one lane per type and host.
     pub(crate) fn lane(&mut self, type_name: &Text, host: Option<&Text>) -> u32 {
         let same = |lane: &Lane| lane.type_name == *type_name && lane.host.as_ref() == host;
-        let at = self.lanes.iter().position(same).unwrap_or_else(|| {
+        let position = self.lanes.iter().position(same).unwrap_or_else(|| {
             self.lanes.push(Lane {
                 type_name: type_name.clone(),
                 host: host.cloned(),
                 count: 0,
-                behind: 0,
+                failed: 0,
             });
             self.lanes.len() - 1
         });
-        at as u32
+        position as u32
     }
 
-    /// Lists a piece of work. Its type, if there was none of that to do.
-    pub(crate) fn list(&mut self, slot: Slot, work: impl Fn(Job) -> Work) -> Option<Text> {
+    /// Adds work to the ready or scheduled list. Returns the resource type if the stack had no
+    /// other work of that type.
+    pub(crate) fn add_work(&mut self, slot: Slot, work: impl Fn(WorkKind) -> Work) -> Option<Text> {
         let lane = match slot {
             Slot::None => return None,
-            Slot::Ready(job, lane) => {
-                self.ready.insert(work(job), lane);
+            Slot::Ready(kind, lane) => {
+                self.ready.insert(work(kind), lane);
                 lane
             }
-            Slot::Later(job, from_ms, lane) | Slot::Behind(job, from_ms, lane) => {
-                self.later.insert((from_ms, work(job)));
-                self.lanes[lane as usize].behind += u64::from(matches!(slot, Slot::Behind(..)));
+            Slot::Later(kind, from_ms, lane) | Slot::FailedRetry(kind, from_ms, lane) => {
+                self.later.insert((from_ms, work(kind)));
+                self.lanes[lane as usize].failed +=
+                    u64::from(matches!(slot, Slot::FailedRetry(..)));
                 lane
             }
         };
-        let first = self.unless_awaited(lane);
+        let first = self.type_if_idle(lane);
         self.lanes[lane as usize].count += 1;
         first
     }
 
-    /// Takes a piece of work off its list. Its type, if there is none of that left to do.
-    pub(crate) fn unlist(&mut self, slot: Slot, work: impl Fn(Job) -> Work) -> Option<Text> {
+    /// Removes work from the ready or scheduled list. Returns the resource type if the stack has no
+    /// more work of that type.
+    pub(crate) fn remove_work(
+        &mut self,
+        slot: Slot,
+        work: impl Fn(WorkKind) -> Work,
+    ) -> Option<Text> {
         let lane = match slot {
             Slot::None => return None,
-            Slot::Ready(job, lane) => {
-                self.ready.remove(&work(job));
+            Slot::Ready(kind, lane) => {
+                self.ready.remove(&work(kind));
                 lane
             }
-            Slot::Later(job, from_ms, lane) | Slot::Behind(job, from_ms, lane) => {
-                self.later.remove(&(from_ms, work(job)));
-                self.lanes[lane as usize].behind -= u64::from(matches!(slot, Slot::Behind(..)));
+            Slot::Later(kind, from_ms, lane) | Slot::FailedRetry(kind, from_ms, lane) => {
+                self.later.remove(&(from_ms, work(kind)));
+                self.lanes[lane as usize].failed -=
+                    u64::from(matches!(slot, Slot::FailedRetry(..)));
                 lane
             }
         };
         self.lanes[lane as usize].count -= 1;
-        self.unless_awaited(lane)
+        self.type_if_idle(lane)
     }
 
-    /// The type of a lane, unless there is work of it, in this lane or, if it is bound to hosts, in another.
-    fn unless_awaited(&self, lane: u32) -> Option<Text> {
+    /// Returns the lane's resource type if no lane of that type, on any host, has work.
+    fn type_if_idle(&self, lane: u32) -> Option<Text> {
         let Lane {
             type_name, count, ..
         } = &self.lanes[lane as usize];
-        let mut same = self.lanes.iter().filter(|it| it.type_name == *type_name);
-        let is_awaited = *count > 0 || same.any(|lane| lane.count > 0);
-        (!is_awaited).then(|| type_name.clone())
+        let mut same = self
+            .lanes
+            .iter()
+            .filter(|other| other.type_name == *type_name);
+        let has_work = *count > 0 || same.any(|lane| lane.count > 0);
+        (!has_work).then(|| type_name.clone())
     }
 
-    /// Every desired resource is settled, and no change is still being taken in.
+    /// Returns whether every desired resource is settled and no changes are pending.
     pub(crate) fn settled(&self) -> bool {
-        !self.takes_in() && self.counts.settled == self.desired
+        !self.has_pending_changes() && self.counts.settled == self.desired
     }
 }

@@ -1,19 +1,19 @@
-//! A map from ids that are given out one after the other, and never again, to what they name. What is near in id is near
-//! in memory, and a look-up passes over few of its nodes. Knows nothing of what it holds.
+//! A paged map for sequentially allocated ids that are never reused. Adjacent ids are adjacent in
+//! memory, and a lookup visits few tree nodes.
 //!
-//! A hash map would let its order decide what happens first, and one vector would grow for ever, since ids are never used again. A
-//! page stays for as long as one of its ids does.
+//! A hash map would have nondeterministic iteration order, and a single vector would grow without
+//! bound. A page is freed when its last id is removed.
 
 use crate::id::{InstanceId, ResourceId};
 use std::collections::BTreeMap;
 
-/// Bytes of one page, at most: allocators waste nothing of this size. A page whose last id is gone goes too.
+/// Maximum size of a page in bytes, chosen so that allocators waste no space.
 const PAGE_BYTES: usize = 16 << 10;
 
-/// An id that is given out in order.
+/// A sequentially allocated id.
 pub(crate) trait Key: Copy {
     fn number(self) -> u64;
-    fn of(number: u64) -> Self;
+    fn from_number(number: u64) -> Self;
 }
 
 impl Key for ResourceId {
@@ -21,7 +21,7 @@ impl Key for ResourceId {
         self.0
     }
 
-    fn of(number: u64) -> Self {
+    fn from_number(number: u64) -> Self {
         ResourceId(number)
     }
 }
@@ -31,7 +31,7 @@ impl Key for InstanceId {
         self.0
     }
 
-    fn of(number: u64) -> Self {
+    fn from_number(number: u64) -> Self {
         InstanceId(number)
     }
 }
@@ -49,7 +49,7 @@ struct Page<V> {
 }
 
 impl<V> Page<V> {
-    /// Ids of one page.
+    /// Number of ids per page.
     const IDS: usize = PAGE_BYTES / size_of::<Option<V>>();
 
     fn new() -> Page<V> {
@@ -60,14 +60,14 @@ impl<V> Page<V> {
         }
     }
 
-    /// Where an id is: its page, and its place within.
-    fn place<K: Key>(id: K) -> (u64, usize) {
+    /// Returns the page number and the slot index for an id.
+    fn locate<K: Key>(id: K) -> (u64, usize) {
         let (number, ids) = (id.number(), Self::IDS as u64);
         (number / ids, (number % ids) as usize)
     }
 
     fn id_at<K: Key>(page: u64, slot: usize) -> K {
-        K::of(page * Self::IDS as u64 + slot as u64)
+        K::from_number(page * Self::IDS as u64 + slot as u64)
     }
 }
 
@@ -82,12 +82,12 @@ impl<K, V> Default for Table<K, V> {
 
 impl<K: Key, V> Table<K, V> {
     pub(crate) fn get(&self, id: &K) -> Option<&V> {
-        let (page, slot) = Page::<V>::place(*id);
+        let (page, slot) = Page::<V>::locate(*id);
         self.pages.get(&page)?.slots[slot].as_ref()
     }
 
     pub(crate) fn get_mut(&mut self, id: &K) -> Option<&mut V> {
-        let (page, slot) = Page::<V>::place(*id);
+        let (page, slot) = Page::<V>::locate(*id);
         self.pages.get_mut(&page)?.slots[slot].as_mut()
     }
 
@@ -95,9 +95,9 @@ impl<K: Key, V> Table<K, V> {
         self.get(id).is_some()
     }
 
-    /// Puts it in; what was there before.
+    /// Inserts a value and returns the previous value, if any.
     pub(crate) fn insert(&mut self, id: K, value: V) -> Option<V> {
-        let (page, slot) = Page::<V>::place(id);
+        let (page, slot) = Page::<V>::locate(id);
         let page = self.pages.entry(page).or_insert_with(Page::new);
         let before = page.slots[slot].replace(value);
         page.used += usize::from(before.is_none());
@@ -105,7 +105,7 @@ impl<K: Key, V> Table<K, V> {
     }
 
     pub(crate) fn remove(&mut self, id: &K) -> Option<V> {
-        let (number, slot) = Page::<V>::place(*id);
+        let (number, slot) = Page::<V>::locate(*id);
         let page = self.pages.get_mut(&number)?;
         let before = page.slots[slot].take()?;
         page.used -= 1;
@@ -115,7 +115,7 @@ impl<K: Key, V> Table<K, V> {
         Some(before)
     }
 
-    /// In the order of ids.
+    /// Iterates over the entries in id order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (K, &V)> {
         self.pages.iter().flat_map(|(page, content)| {
             let slots = content.slots.iter().enumerate();
@@ -123,7 +123,7 @@ impl<K: Key, V> Table<K, V> {
         })
     }
 
-    /// In the order of ids.
+    /// Iterates mutably over the entries in id order.
     pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (K, &mut V)> {
         self.pages.iter_mut().flat_map(|(page, content)| {
             let slots = content.slots.iter_mut().enumerate();
@@ -131,7 +131,7 @@ impl<K: Key, V> Table<K, V> {
         })
     }
 
-    /// In order.
+    /// Iterates over the ids in ascending order.
     pub(crate) fn keys(&self) -> impl Iterator<Item = K> {
         self.iter().map(|(id, _)| id)
     }
@@ -142,7 +142,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// So large that a page has few of them.
+    /// A value large enough that a page holds only a few entries.
     type Wide = [u8; 255];
 
     #[derive(Clone, Debug)]
@@ -153,7 +153,7 @@ mod tests {
     }
 
     fn step() -> impl Strategy<Value = Step> {
-        // Four pages, and one far away.
+        // Ids that span four adjacent pages and a distant page.
         let id = prop_oneof![0..200u64, (1u64 << 40)..(1u64 << 40) + 3];
         (id, any::<u8>(), 0..3u8).prop_map(|(id, value, kind)| match kind {
             0 => Step::Insert(id, [value; 255]),
@@ -164,7 +164,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_is_a_map(steps in prop::collection::vec(step(), 0..300)) {
+        fn table_behaves_like_btree_map(steps in prop::collection::vec(step(), 0..300)) {
             let mut table = Table::<ResourceId, Wide>::default();
             let mut map = BTreeMap::new();
             for step in steps {
@@ -178,9 +178,9 @@ mod tests {
                         prop_assert_eq!(before, map.remove(&ResourceId(id)));
                     }
                     Step::Change(id, value) => {
-                        let there = table.get_mut(&ResourceId(id)).map(|it| *it = value);
-                        let expected = map.get_mut(&ResourceId(id)).map(|it| *it = value);
-                        prop_assert_eq!(there, expected);
+                        let actual = table.get_mut(&ResourceId(id)).map(|stored| *stored = value);
+                        let expected = map.get_mut(&ResourceId(id)).map(|stored| *stored = value);
+                        prop_assert_eq!(actual, expected);
                     }
                 }
             }
@@ -192,7 +192,7 @@ mod tests {
             prop_assert!(table.keys().eq(map.keys().copied()));
             prop_assert!(map.keys().all(|id| table.contains_key(id)));
             let pages: std::collections::BTreeSet<u64> =
-                map.keys().map(|id| Page::<Wide>::place(*id).0).collect();
+                map.keys().map(|id| Page::<Wide>::locate(*id).0).collect();
             prop_assert!(table.pages.keys().eq(&pages), "an empty page is kept");
         }
     }

@@ -1,86 +1,100 @@
-//! How much a stack declares, and what a change makes of that. Knows nothing of what may be too much.
+//! Counts a stack's declared resources and the effect of a change on these counts. Limits are
+//! enforced elsewhere.
 
 use crate::id::{Revision, StackId, Text};
 use crate::row::DesiredRow;
 
-/// Of some names, how many are declared, be it that a condition leaves them out.
+/// Counts of declared resources, including resources whose condition is false.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Tally {
+pub(crate) struct DeclaredCounts {
     pub(crate) names: u64,
-    /// How many of those are protected.
+    /// Number of declared resources that are protected.
     pub(crate) protected: u64,
 }
 
-impl Tally {
-    /// One more name.
+impl DeclaredCounts {
+    /// Adds a resource to the counts.
     pub(crate) fn count(&mut self, declared: bool, protects: bool) {
         self.names += u64::from(declared);
         self.protected += u64::from(protects);
     }
 
-    /// One more name that should be this.
+    /// Adds a resource with the given desired state to the counts.
     pub(crate) fn count_desired(&mut self, desired: Option<&DesiredRow>) {
-        self.count(desired.is_some(), desired.is_some_and(DesiredRow::protects));
+        self.count(
+            desired.is_some(),
+            desired.is_some_and(DesiredRow::is_protected),
+        );
     }
 
-    /// These instead of those, which are among them.
-    pub(crate) fn exchanged(self, before: Tally, after: Tally) -> Tally {
-        let exchanged = |now: u64, before, after: u64| {
-            let left = now.checked_sub(before);
-            left.expect("what changes is among what is declared") + after
+    /// Returns the counts with `before` subtracted and `after` added. `before` must be included in
+    /// `self`.
+    pub(crate) fn replaced(self, before: DeclaredCounts, after: DeclaredCounts) -> DeclaredCounts {
+        let replace = |current: u64, before, after: u64| {
+            let remaining = current.checked_sub(before);
+            remaining.expect("the changed resources are included in the declared counts") + after
         };
-        Tally {
-            names: exchanged(self.names, before.names, after.names),
-            protected: exchanged(self.protected, before.protected, after.protected),
+        DeclaredCounts {
+            names: replace(self.names, before.names, after.names),
+            protected: replace(self.protected, before.protected, after.protected),
         }
     }
 
-    fn and(self, other: Tally) -> Tally {
-        Tally {
+    fn plus(self, other: DeclaredCounts) -> DeclaredCounts {
+        DeclaredCounts {
             names: self.names + other.names,
             protected: self.protected + other.protected,
         }
     }
 }
 
-/// Names of a change beside what a stack declares at a revision.
+/// The comparison of a change with a stack revision, restricted to the resources that the change
+/// lists.
 #[derive(Clone, Debug)]
-pub(crate) struct Compared {
-    /// `None`: there is no stack yet.
-    pub(crate) to: Option<(StackId, Revision)>,
-    /// These names as the stack declares them.
-    pub(crate) before: Tally,
-    /// And as the change does.
-    pub(crate) after: Tally,
-    /// The first, in the order of names, of what is protected and would not be kept.
-    pub(crate) spoilt: Option<Text>,
+pub(crate) struct ChangeComparison {
+    /// The stack and revision compared against, or `None` for a new stack.
+    pub(crate) base: Option<(StackId, Revision)>,
+    /// Counts of the listed resources before the change.
+    pub(crate) before: DeclaredCounts,
+    /// Counts of the listed resources after the change.
+    pub(crate) after: DeclaredCounts,
+    /// The first protected resource, in name order, that the change would remove or replace.
+    pub(crate) protection_violation: Option<Text>,
 }
 
-impl Compared {
-    /// No name yet.
-    pub(crate) fn to(to: Option<(StackId, Revision)>) -> Compared {
-        Compared {
-            to,
-            before: Tally::default(),
-            after: Tally::default(),
-            spoilt: None,
+impl ChangeComparison {
+    /// Creates an empty comparison against `base`.
+    pub(crate) fn base(base: Option<(StackId, Revision)>) -> ChangeComparison {
+        ChangeComparison {
+            base,
+            before: DeclaredCounts::default(),
+            after: DeclaredCounts::default(),
+            protection_violation: None,
         }
     }
 
-    pub(crate) fn note_spoilt(&mut self, name: &Text) {
-        if self.spoilt.as_ref().is_none_or(|first| name < first) {
-            self.spoilt = Some(name.clone());
+    pub(crate) fn record_protection_violation(&mut self, name: &Text) {
+        if self
+            .protection_violation
+            .as_ref()
+            .is_none_or(|first| name < first)
+        {
+            self.protection_violation = Some(name.clone());
         }
     }
 
-    /// Together with other names, if those were compared to the same.
-    pub(crate) fn and(self, other: Compared) -> Option<Compared> {
-        let both = self.to == other.to;
-        both.then(|| Compared {
-            to: self.to,
-            before: self.before.and(other.before),
-            after: self.after.and(other.after),
-            spoilt: self.spoilt.into_iter().chain(other.spoilt).min(),
+    /// Merges two comparisons. Returns `None` if they are based on different revisions.
+    pub(crate) fn merge(self, other: ChangeComparison) -> Option<ChangeComparison> {
+        let same_base = self.base == other.base;
+        same_base.then(|| ChangeComparison {
+            base: self.base,
+            before: self.before.plus(other.before),
+            after: self.after.plus(other.after),
+            protection_violation: self
+                .protection_violation
+                .into_iter()
+                .chain(other.protection_violation)
+                .min(),
         })
     }
 }

@@ -2,13 +2,14 @@
 
 use crate::id::{InstanceId, ResourceId};
 
-/// A piece of work. Looks sort before deletes before makes.
+/// A unit of work for an engine. Variants sort in dispatch order: probe, then delete, then create
+/// or update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Work {
-    /// Look at an instance.
-    Look(InstanceId),
+    /// Probe an instance.
+    Probe(InstanceId),
     /// Delete an instance.
     Delete(InstanceId),
     /// Create or update a resource.
-    Make(ResourceId),
+    Apply(ResourceId),
 }

@@ -1,17 +1,18 @@
-//! What resources should be by the newest revision, whether that has been taken in by now or not. While it is being
-//! taken in, this does not change.
+//! Queries for the desired state of a stack's latest revision, including queued changes. The
+//! results stay the same while the queued changes are applied.
 
 use crate::StateMachine;
 use crate::id::{RequestId, StackId, Text};
 use crate::row::{DesiredRow, StagedRow};
 
 impl StateMachine {
-    /// What a resource should be.
+    /// Returns a resource's desired state in the latest revision.
     pub fn declared(&self, stack: StackId, name: &str) -> Option<&DesiredRow> {
         self.state.declared(self.state.stacks.get(&stack)?, name)
     }
 
-    /// Names of a stack after this one (`None`: all), in order, with what each should be.
+    /// Iterates over resource names and their desired state in name order, starting after `after`
+    /// if given.
     pub fn declared_after(
         &self,
         stack: StackId,
@@ -22,24 +23,28 @@ impl StateMachine {
         declared.into_iter().flatten()
     }
 
-    /// A declared resource names another one.
-    pub fn names_another(&self, desired: &DesiredRow, other: &str) -> bool {
+    /// Returns whether `desired` depends on the resource named `other`, by reference or through
+    /// `depends_on`.
+    pub fn depends_on_name(&self, desired: &DesiredRow, other: &str) -> bool {
         let definition = desired
             .definition
-            .map(|it| self.state.catalogue.definition(it));
-        let mut referred = definition.iter().flat_map(|known| &known.references);
+            .map(|digest| self.state.catalogue.definition(digest));
+        let mut referred = definition.iter().flat_map(|entry| &entry.references);
         desired.depends_on.iter().any(|name| &**name == other)
             || referred.any(|reference| &*reference.resource == other)
     }
 
-    /// Changes of a stack that wait to be taken in.
+    /// Returns the ids of a stack's queued staged changes, oldest first.
     pub fn stages_of(&self, stack: StackId) -> Vec<RequestId> {
         let stack = self.state.stacks.get(&stack);
-        let stages = stack.into_iter().flat_map(|it| self.state.stages_of(it));
+        let stages = stack
+            .into_iter()
+            .flat_map(|found| self.state.stages_of(found));
         stages.map(|(id, _)| id).collect()
     }
 
-    /// What is left of one of them, in the order in which it is taken in, after this position.
+    /// Iterates over the remaining items of a staged change after position `after`, in the order in
+    /// which they are applied.
     pub fn staged_after(
         &self,
         stage: RequestId,

@@ -1,132 +1,127 @@
-//! What engines and their executors read: who is there, what each holds, and whether it may still begin.
+//! Queries for engines and their assignments, including whether an assignment may still start.
 
 use crate::StateMachine;
 use crate::digest::Digest;
 use crate::id::{EngineRef, InstanceId, ResourceId, StackId, Text, Token};
-use crate::row::{Action, EngineRow, Observed};
+use crate::row::{Action, EngineRow, ObservedState};
 use crate::rules::settle::dependency_instances;
 use crate::state::{Engine, State};
 
-/// An engine.
+/// A read-only view of an engine.
 #[derive(Clone, Debug)]
 pub struct EngineView<'s> {
-    /// Its member and incarnation.
     pub engine: EngineRef,
-    /// Its row.
     pub row: &'s EngineRow,
-    /// Actions in flight on it.
+    /// Number of actions in flight on the engine.
     pub in_flight: usize,
 }
 
-/// What an executor needs to know about one assignment.
+/// The information that an executor needs to run an assignment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AssignmentView {
-    /// The stack.
     pub stack: StackId,
-    /// The resource.
     pub resource: ResourceId,
     /// The resource's name.
     pub name: Text,
-    /// The instance.
     pub instance: InstanceId,
-    /// The instance id that its object is tagged with.
+    /// The instance id in the object's ownership tag.
     pub origin: InstanceId,
     /// The fencing token.
     pub token: Token,
-    /// Whose it is.
     pub engine: EngineRef,
-    /// What is to be done.
     pub action: Action,
-    /// The type.
     pub type_name: Text,
-    /// The definition aimed at, or, for a delete, made by.
+    /// The definition to apply or, for a delete, the definition of the existing object.
     pub definition: Digest,
-    /// The definition that the instance was last known to be made by.
+    /// The last definition known to have been applied to the instance.
     pub known_definition: Digest,
-    /// For a look: what the lost action was.
+    /// For a probe, the action whose result was lost.
     pub lost_action: Option<Action>,
-    /// The idempotency key is (instance, action, this).
+    /// The last part of the idempotency key, which is `(instance, action, key)`.
     pub key: u64,
-    /// The fingerprint aimed at, if known.
-    pub aim: Option<Digest>,
-    /// The call must not run after this state time. Milliseconds.
+    /// The target fingerprint, if known.
+    pub target_fingerprint: Option<Digest>,
+    /// Deadline for the provider call, in milliseconds of state time.
     pub not_after_ms: u64,
-    /// When it was given, in state time. Milliseconds.
+    /// Time of the assignment, in milliseconds of state time.
     pub since_ms: u64,
-    /// Chunk number within the entry, and place in it.
+    /// The chunk number within the log entry, and the position within the chunk.
     pub chunk: Option<(u32, u32)>,
-    /// The provider's id, if known.
+    /// The provider's id for the object, if known.
     pub physical_id: Option<Text>,
-    /// What is known of the instance.
-    pub observed: Observed,
-    /// Something else is wanted by now, or the stack starts nothing: if not begun, it is declined.
+    pub observed: ObservedState,
+    /// Set if the desired state has changed or the stack is blocked. The engine must decline the
+    /// action unless the action has already started.
     pub revoked: bool,
-    /// If begun, it is to be cancelled: a person says so.
+    /// Set if a user has asked to cancel running actions.
     pub cancel: bool,
-    /// Something else is wanted by now. If begun, it goes on to its end, unless cutting it short does no harm.
+    /// Set if the desired state has changed. A running action continues unless aborting is
+    /// harmless.
     pub superseded: bool,
 }
 
-/// Whether the dependencies of an assigned create or update are still as they were when it was assigned.
+/// Whether the dependencies of an assigned create or update are unchanged since the assignment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Dependencies {
-    /// All are settled, and none has changed.
+    /// All dependencies are settled and unchanged.
     Settled,
-    /// These come earlier in the same chunk.
+    /// These dependencies are earlier in the same chunk.
     InChunk(Vec<InstanceId>),
-    /// This one has changed: the action is to be declined.
+    /// The named dependency has changed, so the engine must decline the action.
     Changed(Text),
 }
 
 impl StateMachine {
-    /// All engines that are known, in member order.
+    /// Returns all registered engines in member id order.
     pub fn engines(&self) -> impl Iterator<Item = EngineView<'_>> {
         self.state
             .engines
             .iter()
-            .map(|(member, engine)| view(*member, engine))
+            .map(|(member, engine)| engine_view(*member, engine))
     }
 
-    /// One member's engine.
+    /// Returns a member's engine.
     pub fn engine(&self, member: u64) -> Option<EngineView<'_>> {
         self.state
             .engines
             .get(&member)
-            .map(|engine| view(member, engine))
+            .map(|engine| engine_view(member, engine))
     }
 
-    /// Whether what lived on a host is still being forgotten: until that is through, its engines are given nothing.
+    /// Returns whether a host's instances are still being forgotten. Engines on the host receive no
+    /// work in the meantime.
     pub fn is_forgetting(&self, host: &Text) -> bool {
         self.state.cluster.forgetting.contains(host)
     }
 
-    /// Whether something lives on a host that has no live engine: somebody may have to say that it is gone.
-    pub fn is_missed(&self, host: &Text) -> bool {
-        !self.state.is_live(host) && self.state.next_on(host).is_some()
+    /// Returns whether a host has instances but no live engine. An operator may need to forget such
+    /// a host.
+    pub fn is_host_lost(&self, host: &Text) -> bool {
+        !self.state.is_live(host) && self.state.first_instance_on(host).is_some()
     }
 
-    /// What this incarnation must be running: nothing else, and all of it.
+    /// Returns exactly the assignments that this engine incarnation must be running.
     pub fn assignments_of(&self, engine: EngineRef) -> impl Iterator<Item = AssignmentView> {
         let found = self
             .state
             .engines
             .get(&engine.member)
             .filter(move |found| found.is(engine));
-        let held = found.into_iter().flat_map(|found| found.holds.iter());
-        held.filter_map(|instance| self.assignment(*instance))
+        let assigned = found.into_iter().flat_map(|found| found.assigned.iter());
+        assigned.filter_map(|instance| self.assignment(*instance))
     }
 
-    /// The assignment in flight on an instance.
+    /// Returns the assignment in flight on an instance.
     pub fn assignment(&self, id: InstanceId) -> Option<AssignmentView> {
         let state = &self.state;
         let row = &state.instances.get(&id)?.row;
-        let flight = row.flight()?;
+        let flight = row.in_flight()?;
         let resource = state.resource(row.resource);
-        let superseded = superseded(state, id);
+        let superseded = is_superseded(state, id);
         let stack = state.stack(resource.row.stack);
-        let stops = match flight.action {
-            Action::Look => stack.stops(),
-            _ => state.stops(stack),
+        let blocker = match flight.action {
+            Action::Probe => stack.blocker(),
+            _ => state.blocker(stack),
         };
         let effect = row.effect.as_ref();
         Some(AssignmentView {
@@ -146,50 +141,56 @@ impl StateMachine {
             definition: flight.definition,
             known_definition: row.definition,
             lost_action: effect
-                .filter(|_| flight.action == Action::Look)
+                .filter(|_| flight.action == Action::Probe)
                 .map(|effect| effect.action),
             key: effect.map_or(flight.token.0, |effect| effect.key),
-            aim: effect.and_then(|effect| effect.aim),
+            target_fingerprint: effect.and_then(|effect| effect.target_fingerprint),
             not_after_ms: flight.not_after_ms,
             since_ms: flight.since_ms,
             chunk: flight.chunk,
             physical_id: row.physical_id.clone(),
             observed: row.observed,
-            revoked: superseded || stops.is_some(),
+            revoked: superseded || blocker.is_some(),
             cancel: row.traits.cancellable && stack.row.cancelling,
-            // A deletion that has begun is never taken back: to cut it short would only be to look, and to delete again.
+            // A started deletion is irreversible, so aborting would only cause a probe and another
+            // delete.
             superseded: superseded && flight.action != Action::Delete,
         })
     }
 
-    /// The dependencies of an assigned create or update; none if it is not assigned.
+    /// Checks the dependencies of an assigned create or update. Returns `None` if the instance has
+    /// no assignment in flight.
     pub fn dependencies(&self, id: InstanceId) -> Option<Dependencies> {
         let state = &self.state;
         let row = &state.instances.get(&id)?.row;
-        let flight = row.flight()?;
+        let flight = row.in_flight()?;
         let mut in_chunk = Vec::new();
         for required in state.resource(row.resource).row.requires.iter() {
-            let below = state.resource(*required);
-            let built_on = below
+            let dependency = state.resource(*required);
+            let used_instance = dependency
                 .current
                 .filter(|current| row.requires.binary_search(current).is_ok());
-            let Some(built_on) = built_on else {
-                return Some(Dependencies::Changed(below.row.name.clone()));
+            let Some(used_instance) = used_instance else {
+                return Some(Dependencies::Changed(dependency.row.name.clone()));
             };
-            if below.settled {
+            if dependency.settled {
                 continue;
             }
-            let same_chunk = state.instance(built_on).row.flight().is_some_and(|other| {
-                other.token == flight.token
-                    && other.engine == flight.engine
-                    && flight.chunk.is_some()
-                    && other.chunk.map(|(number, _)| number)
-                        == flight.chunk.map(|(number, _)| number)
-            });
+            let same_chunk = state
+                .instance(used_instance)
+                .row
+                .in_flight()
+                .is_some_and(|other| {
+                    other.token == flight.token
+                        && other.engine == flight.engine
+                        && flight.chunk.is_some()
+                        && other.chunk.map(|(number, _)| number)
+                            == flight.chunk.map(|(number, _)| number)
+                });
             if !same_chunk {
-                return Some(Dependencies::Changed(below.row.name.clone()));
+                return Some(Dependencies::Changed(dependency.row.name.clone()));
             }
-            in_chunk.push(built_on);
+            in_chunk.push(used_instance);
         }
         Some(match in_chunk.is_empty() {
             true => Dependencies::Settled,
@@ -197,8 +198,8 @@ impl StateMachine {
         })
     }
 
-    /// The instance of the named resource that this instance was (or is being) built on.
-    pub fn built_on(&self, id: InstanceId, name: &str) -> Option<InstanceId> {
+    /// Returns the instance of the named resource that instance `id` depends on.
+    pub fn dependency_instance(&self, id: InstanceId, name: &str) -> Option<InstanceId> {
         let state = &self.state;
         let row = &state.instances.get(&id)?.row;
         let stack = state.resource(row.resource).row.stack;
@@ -213,32 +214,32 @@ impl StateMachine {
     }
 }
 
-fn view(member: u64, engine: &Engine) -> EngineView<'_> {
+fn engine_view(member: u64, engine: &Engine) -> EngineView<'_> {
     EngineView {
         engine: EngineRef {
             member,
             incarnation: engine.row.incarnation,
         },
         row: &engine.row,
-        in_flight: engine.holds.len(),
+        in_flight: engine.assigned.len(),
     }
 }
 
-/// Something else is wanted by now than what is in flight.
-fn superseded(state: &State, id: InstanceId) -> bool {
+/// Returns whether the desired state has changed since the action in flight was assigned.
+fn is_superseded(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let resource = state.resource(row.resource);
-    row.flight().is_some_and(|flight| match flight.action {
+    row.in_flight().is_some_and(|flight| match flight.action {
         Action::Create | Action::Update => {
             !state.wanted(id)
                 || resource.definition() != Some(flight.definition)
                 || dependency_instances(state, row.resource) != flight.requires_after
         }
         Action::Delete => {
-            row.may_be_wanted_back()
-                && !state.instance(id).yields
+            row.is_delete_revocable()
+                && !state.instance(id).cascade_delete
                 && resource.definition().is_some()
         }
-        Action::Look => false,
+        Action::Probe => false,
     })
 }

@@ -1,69 +1,64 @@
-//! Resources and instances as people see them, each with the reason why nothing happens to it now.
+//! Views of resources and instances, and explanations of why they are waiting.
 
 use crate::StateMachine;
-use crate::command::{Drift, Existing, Hook, Policy};
+use crate::command::{DriftPolicy, ExistingObject, Hook, Policy};
 use crate::digest::Digest;
-use crate::id::{InstanceId, ResourceId, StackId, Subject, Text};
+use crate::id::{InstanceId, ResourceId, RetrySubject, StackId, Text};
 use crate::outcome::WaitReason;
 use crate::row::{Action, DesiredRow, InstanceRow};
-use crate::rules::Standing;
+use crate::rules::Readiness;
+use crate::rules::create_update::apply_readiness;
+use crate::rules::delete::delete_readiness;
 use crate::rules::drift::drift_policy;
-use crate::rules::failure::failed_after;
-use crate::rules::look::look_standing;
-use crate::rules::make::make_standing;
-use crate::rules::phase::{failed_leaving, is_put_back};
+use crate::rules::failure::failed_without_retry;
+use crate::rules::phase::{failed_with_leftover, is_idle_in_fallback};
 use crate::rules::placement::{instance_host, required_host};
+use crate::rules::probe::probe_readiness;
 use crate::rules::settle::desired_fingerprint;
-use crate::rules::unmake::delete_standing;
 use crate::state::State;
 use crate::view::{Phase, Work};
 
-/// A resource.
+/// A read-only view of a resource.
 #[derive(Clone, Debug)]
 pub struct ResourceView<'s> {
-    /// Its id.
     pub id: ResourceId,
-    /// Its stack.
     pub stack: StackId,
-    /// Its name.
     pub name: &'s Text,
-    /// What it should be; `None`: nothing, and it is in no template.
+    /// The desired state, or `None` if the resource is not in the template.
     pub desired: Option<&'s DesiredRow>,
-    /// How it is to be treated; `None`: in the default way.
+    /// The resource's policy, or `None` for the default policy.
     pub policy: Option<&'s Policy>,
-    /// Where it stands; `None`: nothing is desired and nothing is there, so it is not listed.
+    /// The phase, or `None` if the resource has no definition and no instances and is omitted from
+    /// listings.
     pub phase: Option<Phase>,
-    /// Its current instance.
     pub current: Option<InstanceView<'s>>,
-    /// The type, of what is desired or else of what is there.
+    /// The desired type, or otherwise the type of the current instance.
     pub type_name: Option<&'s Text>,
-    /// How many things that it requires are not settled.
+    /// Number of dependencies that are not settled.
     pub unsettled: u32,
-    /// Failed attempts at its present goal. The words are in its `Trouble` row.
+    /// Number of failed attempts at the current desired state. The error message is in the `Retry`
+    /// row.
     pub attempts: u32,
-    /// The fingerprint that it should have, once all that it requires is settled.
-    pub wanted_fingerprint: Option<Digest>,
-    /// Why it could not be made as desired; what was there before is made again.
-    pub put_back: Option<&'s Text>,
-    /// The object that it takes over instead of making one.
-    pub import: Option<&'s Existing>,
-    /// The hook at which it waits.
+    /// The desired fingerprint, available once all dependencies are settled.
+    pub desired_fingerprint: Option<Digest>,
+    /// The error that made the resource fall back to its previous definition, if any.
+    pub fallback_reason: Option<&'s Text>,
+    /// An existing object to import instead of creating a new object.
+    pub import: Option<&'s ExistingObject>,
+    /// The hook at which the resource is waiting.
     pub at_hook: Option<Hook>,
 }
 
-/// An instance.
+/// A read-only view of an instance.
 #[derive(Clone, Copy, Debug)]
 pub struct InstanceView<'s> {
-    /// Its id.
     pub id: InstanceId,
-    /// Its row.
     pub row: &'s InstanceRow,
-    /// It is wanted.
+    /// `false` if the instance is obsolete and due to be deleted.
     pub wanted: bool,
 }
 
 impl StateMachine {
-    /// One resource.
     pub fn resource(&self, id: ResourceId) -> Option<ResourceView<'_>> {
         let state = &self.state;
         let resource = state.resources.get(&id)?;
@@ -83,24 +78,28 @@ impl StateMachine {
                 .map(|definition| &state.catalogue.definition(definition).type_name),
             unsettled: resource.unsettled,
             attempts: resource
-                .trouble
+                .retry_state
                 .as_ref()
-                .map_or(0, |trouble| trouble.attempts),
-            wanted_fingerprint: desired_fingerprint(state, id).filter(|_| resource.unsettled == 0),
-            put_back: resource
-                .put_back()
-                .and_then(|earlier| earlier.failure.as_ref()),
+                .map_or(0, |retry_state| retry_state.attempts),
+            desired_fingerprint: desired_fingerprint(state, id).filter(|_| resource.unsettled == 0),
+            fallback_reason: resource
+                .fallback()
+                .and_then(|previous| previous.failure.as_ref()),
             import: resource.row.import.as_deref(),
-            at_hook: resource.row.hooks.as_deref().and_then(|hooks| hooks.at),
+            at_hook: resource
+                .row
+                .hooks
+                .as_deref()
+                .and_then(|hooks| hooks.waiting_at),
         })
     }
 
-    /// The resource of this name.
+    /// Looks up a resource by name.
     pub fn resource_named(&self, stack: StackId, name: &str) -> Option<ResourceId> {
         self.state.stacks.get(&stack)?.names.get(name).copied()
     }
 
-    /// Resources of a stack by name, after this name (`None`: all).
+    /// Iterates over a stack's resources in name order, starting after `after` if given.
     pub fn resources_after(
         &self,
         stack: StackId,
@@ -117,7 +116,6 @@ impl StateMachine {
         })
     }
 
-    /// One instance.
     pub fn instance(&self, id: InstanceId) -> Option<InstanceView<'_>> {
         let instance = self.state.instances.get(&id)?;
         Some(InstanceView {
@@ -127,57 +125,58 @@ impl StateMachine {
         })
     }
 
-    /// A resource's deposed instances, oldest first.
+    /// Returns a resource's deposed instances, oldest first.
     pub fn deposed(&self, id: ResourceId) -> impl Iterator<Item = InstanceView<'_>> {
         let resource = self.state.resources.get(&id).into_iter();
         let ids = resource.flat_map(|resource| resource.deposed());
         ids.filter_map(|id| self.instance(id))
     }
 
-    /// Instances of a stack in name order, for background observation.
+    /// Returns a stack's current instances in resource name order, for background drift checks.
     pub fn current_instances(&self, stack: StackId) -> impl Iterator<Item = InstanceView<'_>> {
         let ids = self.resources_after(stack, None);
         ids.filter_map(|id| self.instance(self.state.resource(id).current?))
     }
 
-    /// What is done about drift of an instance.
-    pub fn drift_policy(&self, id: InstanceId) -> Option<Drift> {
+    /// Returns the drift policy that applies to an instance.
+    pub fn drift_policy(&self, id: InstanceId) -> Option<DriftPolicy> {
         self.state.instances.get(&id)?;
         Some(drift_policy(&self.state, id))
     }
 
-    /// Why nothing happens to the resource now; [`WaitReason::Settled`] if nothing has to.
+    /// Returns the reason a resource is waiting, or [`WaitReason::Settled`] if no action is needed.
     pub fn explain(&self, id: ResourceId) -> Option<WaitReason> {
         let state = &self.state;
         let resource = state.resources.get(&id)?;
-        let put_back = resource
-            .put_back()
-            .and_then(|earlier| earlier.put_back_after);
-        if let Some(attempts) = put_back.filter(|_| is_put_back(state, id)) {
-            return Some(failed_after(attempts));
+        let fallback = resource
+            .fallback()
+            .and_then(|previous| previous.fallback_after);
+        if let Some(attempts) = fallback.filter(|_| is_idle_in_fallback(state, id)) {
+            return Some(failed_without_retry(attempts));
         }
-        if failed_leaving(state, id) {
+        if failed_with_leftover(state, id) {
             let attempts = resource
-                .trouble
+                .retry_state
                 .as_ref()
-                .map_or(0, |trouble| trouble.attempts);
-            return Some(failed_after(attempts));
+                .map_or(0, |retry_state| retry_state.attempts);
+            return Some(failed_without_retry(attempts));
         }
-        let standing = make_standing(state, id, |_| false);
+        let readiness = apply_readiness(state, id, |_| false);
         let failed = matches!(
-            standing,
-            Standing::Waits(WaitReason::Failed { .. })
-                | Standing::Later(_, _, WaitReason::Failed { .. })
+            readiness,
+            Readiness::Blocked(WaitReason::Failed { .. })
+                | Readiness::Later(_, _, WaitReason::Failed { .. })
         );
-        let makes = !failed && matches!(standing, Standing::Now(_) | Standing::Later(..));
+        let can_apply = !failed && matches!(readiness, Readiness::Now(_) | Readiness::Later(..));
         if let Some(current) = resource.current
             && !resource.settled
-            && !makes
+            && !can_apply
         {
-            // What is due for the instance comes before what the resource waits for.
-            let instance = instance_standing(state, current);
-            let due = matches!(instance, Standing::Now(_));
-            if due || (instance != Standing::Nothing && !failed) {
+            // A pending probe or delete of the instance takes precedence over the resource's own
+            // wait reason.
+            let instance = instance_readiness(state, current);
+            let is_ready = matches!(instance, Readiness::Now(_));
+            if is_ready || (instance != Readiness::Idle && !failed) {
                 return self.explain_instance(current);
             }
         }
@@ -185,7 +184,7 @@ impl StateMachine {
             .definition()
             .map(|definition| &state.catalogue.definition(definition).type_name);
         let host = required_host(state, id).ok().flatten();
-        let reason = self.reason(resource.row.stack, standing, type_name, host.clone());
+        let reason = self.wait_reason(resource.row.stack, readiness, type_name, host.clone());
         let missing = match (&reason, type_name) {
             (WaitReason::Ready | WaitReason::Parallelism(_), Some(type_name)) => {
                 missing_label(state, id, type_name, host)
@@ -195,52 +194,56 @@ impl StateMachine {
         Some(missing.unwrap_or(reason))
     }
 
-    /// Why nothing happens to an instance now.
+    /// Returns the reason an instance's probe or delete is waiting.
     pub fn explain_instance(&self, id: InstanceId) -> Option<WaitReason> {
         let state = &self.state;
         let row = &state.instances.get(&id)?.row;
-        let standing = instance_standing(state, id);
+        let readiness = instance_readiness(state, id);
         let type_name = Some(&state.catalogue.definition(row.definition).type_name);
         let host = instance_host(state, id);
         let stack = state.resource(row.resource).row.stack;
-        let reason = self.reason(stack, standing, type_name, host);
+        let reason = self.wait_reason(stack, readiness, type_name, host);
         Some(match (reason, &row.effect) {
-            (WaitReason::HostGone(host), Some(effect)) if row.told_on() == Some(&host) => {
+            (WaitReason::HostGone(host), Some(effect)) if row.pinned_host() == Some(&host) => {
                 let action = effect.action;
-                WaitReason::ToldOnLostHost { action, host }
+                WaitReason::CallHostLost { action, host }
             }
             (reason, _) => reason,
         })
     }
 
-    /// Resources of which something has failed since it last went well. One may come more than once.
-    pub fn troubled(&self, id: StackId) -> impl Iterator<Item = ResourceId> {
+    /// Returns the resources with failed attempts since their last success, possibly with
+    /// duplicates.
+    pub fn resources_with_failures(&self, id: StackId) -> impl Iterator<Item = ResourceId> {
         let stack = self.state.stacks.get(&id).into_iter();
         stack
-            .flat_map(|stack| &stack.troubled)
+            .flat_map(|stack| &stack.retrying)
             .map(|subject| match subject {
-                Subject::Resource(id) => *id,
-                Subject::Instance(id) => self.state.instance(*id).row.resource,
+                RetrySubject::Resource(id) => *id,
+                RetrySubject::Instance(id) => self.state.instance(*id).row.resource,
             })
     }
 
-    /// The first resource found that holds a stack up until a person helps or a later attempt succeeds, and why: what
-    /// failed, what waits for a person, what no live engine can do. For the reason of a stack whose status is `failed`.
-    pub fn held_up_by(&self, id: StackId) -> Option<(ResourceId, WaitReason)> {
+    /// Returns the first resource that blocks the stack, with the reason. Used to explain a
+    /// `failed` stack status.
+    ///
+    /// A resource blocks the stack if the resource has failed, is on hold, or cannot run on any
+    /// live engine.
+    pub fn blocking_resource(&self, id: StackId) -> Option<(ResourceId, WaitReason)> {
         let stack = self.state.stacks.get(&id)?;
-        let troubled = self.troubled(id);
+        let retrying = self.resources_with_failures(id);
         let work = stack.ready.keys().map(|work| match work {
-            Work::Make(id) => *id,
-            Work::Look(id) | Work::Delete(id) => self.state.instance(*id).row.resource,
+            Work::Apply(id) => *id,
+            Work::Probe(id) | Work::Delete(id) => self.state.instance(*id).row.resource,
         });
         let on_hold = stack
             .names
             .values()
             .copied()
             .filter(|_| stack.counts.on_hold > 0);
-        let put_back = stack.put_back.iter().copied();
-        let explained = troubled
-            .chain(put_back)
+        let fallback = stack.fallbacks.iter().copied();
+        let explained = retrying
+            .chain(fallback)
             .chain(work)
             .chain(on_hold)
             .filter_map(|id| Some((id, self.explain(id)?)));
@@ -250,7 +253,7 @@ impl StateMachine {
                 WaitReason::Failed { .. }
                     | WaitReason::OnHold(_)
                     | WaitReason::HostGone(_)
-                    | WaitReason::ToldOnLostHost { .. }
+                    | WaitReason::CallHostLost { .. }
                     | WaitReason::TypeNotOfferedOn { .. }
                     | WaitReason::HostsDiffer(..)
                     | WaitReason::TypeNotOffered(_)
@@ -260,29 +263,29 @@ impl StateMachine {
         stuck.next()
     }
 
-    fn reason(
+    fn wait_reason(
         &self,
         stack: StackId,
-        standing: Standing,
+        readiness: Readiness,
         type_name: Option<&Text>,
         host: Option<Text>,
     ) -> WaitReason {
         let state = &self.state;
-        let looks = matches!(
-            standing,
-            Standing::Now(Action::Look) | Standing::Later(Action::Look, ..)
+        let is_probe = matches!(
+            readiness,
+            Readiness::Now(Action::Probe) | Readiness::Later(Action::Probe, ..)
         );
-        let stops = match looks {
-            true => state.stack(stack).stops(),
-            false => state.stops(state.stack(stack)),
+        let blocker = match is_probe {
+            true => state.stack(stack).blocker(),
+            false => state.blocker(state.stack(stack)),
         };
-        match (standing, stops) {
-            (Standing::Nothing, _) => WaitReason::Settled,
-            (Standing::Waits(reason), _)
-            | (Standing::Later(_, _, reason @ WaitReason::Failed { .. }), _) => reason,
-            (Standing::Now(_) | Standing::Later(..), Some(stops)) => WaitReason::Stack(stops),
-            (Standing::Later(_, _, reason), None) => reason,
-            (Standing::Now(_), None) => match (type_name, host) {
+        match (readiness, blocker) {
+            (Readiness::Idle, _) => WaitReason::Settled,
+            (Readiness::Blocked(reason), _)
+            | (Readiness::Later(_, _, reason @ WaitReason::Failed { .. }), _) => reason,
+            (Readiness::Now(_) | Readiness::Later(..), Some(blocker)) => WaitReason::Stack(blocker),
+            (Readiness::Later(_, _, reason), None) => reason,
+            (Readiness::Now(_), None) => match (type_name, host) {
                 (Some(type_name), host) if !state.reachable(type_name, None) && host.is_none() => {
                     match state.types.contains_key(type_name) {
                         true => WaitReason::NoWorker(type_name.clone()),
@@ -301,23 +304,25 @@ impl StateMachine {
                 (Some(type_name), host) if !state.is_served(type_name, host.as_deref()) => {
                     WaitReason::OutOfService
                 }
-                _ => self.turn(stack),
+                _ => self.dispatch_wait_reason(stack),
             },
         }
     }
 
-    /// Why what could start has not started yet.
-    fn turn(&self, stack: StackId) -> WaitReason {
+    /// Explains why ready work has not started: either the stack is at its parallelism limit or the
+    /// work has not been dispatched yet.
+    fn dispatch_wait_reason(&self, stack: StackId) -> WaitReason {
         let stack = self.state.stack(stack);
-        let most = stack.row.options.parallelism;
-        match most.filter(|most| stack.running >= u64::from(*most)) {
-            Some(most) => WaitReason::Parallelism(most),
+        let limit = stack.row.options.parallelism;
+        match limit.filter(|limit| stack.running >= u64::from(*limit)) {
+            Some(limit) => WaitReason::Parallelism(limit),
             None => WaitReason::Ready,
         }
     }
 }
 
-/// The label for want of which no live engine may make or update the resource.
+/// Returns a wait reason if every otherwise eligible engine lacks a label that the resource's
+/// placement requires.
 fn missing_label(
     state: &State,
     id: ResourceId,
@@ -328,27 +333,27 @@ fn missing_label(
     if labels.is_empty() {
         return None;
     }
-    let fit = state.engines.values().filter(|engine| {
-        let here = host.as_ref().is_none_or(|host| engine.row.host == *host);
-        !engine.expired() && engine.offers(type_name) && here
+    let eligible = state.engines.values().filter(|engine| {
+        let on_host = host.as_ref().is_none_or(|host| engine.row.host == *host);
+        !engine.expired() && engine.offers(type_name) && on_host
     });
-    // Of the engine that lacks fewest: that one label is the nearest way out.
-    let lacking = fit.map(|engine| {
-        let lacking = labels
+    // Report a label from the engine with the fewest missing labels, since that is the easiest fix.
+    let missing = eligible.map(|engine| {
+        let missing = labels
             .iter()
             .filter(|label| !engine.row.labels.contains(label));
-        lacking.collect::<Vec<_>>()
+        missing.collect::<Vec<_>>()
     });
-    let (name, value) = lacking.min_by_key(Vec::len)?.first().copied()?;
+    let (name, value) = missing.min_by_key(Vec::len)?.first().copied()?;
     Some(WaitReason::LabelMissing {
         name: name.clone(),
         value: value.clone(),
     })
 }
 
-fn instance_standing(state: &State, id: InstanceId) -> Standing {
-    match look_standing(state, id) {
-        Standing::Nothing => delete_standing(state, id, |_| false),
+fn instance_readiness(state: &State, id: InstanceId) -> Readiness {
+    match probe_readiness(state, id) {
+        Readiness::Idle => delete_readiness(state, id, |_| false),
         other => other,
     }
 }

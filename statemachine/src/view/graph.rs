@@ -1,10 +1,11 @@
-//! The graph, by name and by id, both ways. Orders, cycles and drawings are for others to make of it.
+//! Queries for the dependency graph in both directions. Sorting, cycle detection and rendering are
+//! left to callers.
 
 use crate::StateMachine;
 use crate::id::{InstanceId, ResourceId};
 
 impl StateMachine {
-    /// What a resource requires by its desired definition.
+    /// Returns the direct dependencies of a resource's desired definition.
     pub fn requires(&self, id: ResourceId) -> &[ResourceId] {
         match self.state.resources.get(&id) {
             Some(resource) => &resource.row.requires,
@@ -12,17 +13,17 @@ impl StateMachine {
         }
     }
 
-    /// What requires a resource by its desired definition.
+    /// Returns the resources whose desired definitions depend directly on this resource.
     pub fn required_by(&self, id: ResourceId) -> impl Iterator<Item = ResourceId> {
         self.state.dependents_of(id)
     }
 
-    /// Instances that were built on an instance.
-    pub fn built_upon(&self, id: InstanceId) -> impl Iterator<Item = InstanceId> {
+    /// Returns the direct dependents of an instance.
+    pub fn dependent_instances(&self, id: InstanceId) -> impl Iterator<Item = InstanceId> {
         self.state.requirers_of(id)
     }
 
-    /// Every instance, in id order.
+    /// Returns all instances in id order.
     pub fn instances(&self) -> impl Iterator<Item = InstanceId> {
         self.state.instances.keys()
     }

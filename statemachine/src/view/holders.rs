@@ -1,12 +1,13 @@
-//! Which other instances hold a physical id. Engines ask before they take over or delete an object.
+//! Queries for other holders of a physical id. Engines check these before importing or deleting an
+//! object.
 
 use crate::StateMachine;
 use crate::command::IdScope;
 use crate::id::InstanceId;
 
 impl StateMachine {
-    /// The other instances of `instance`'s type and host that hold `physical_id` in a scope that
-    /// overlaps `scope`. An unscoped holder comes first.
+    /// Returns the other instances of `instance`'s type and host that hold `physical_id` in a scope
+    /// that overlaps `scope`. An unscoped holder comes first.
     pub fn other_holders(
         &self,
         instance: InstanceId,
@@ -18,8 +19,8 @@ impl StateMachine {
         holders.into_iter().flatten()
     }
 
-    /// Another instance that refers to the same object as `instance` and is not being deleted. While
-    /// a co-owner exists, `instance` must be forgotten without a delete call.
+    /// Returns another instance that refers to the same object as `instance` and is not being
+    /// deleted. While a co-owner exists, `instance` must be forgotten without a delete call.
     pub fn co_owner(&self, instance: InstanceId) -> Option<InstanceId> {
         let state = &self.state;
         let row = &state.instances.get(&instance)?.row;

@@ -1,27 +1,27 @@
-//! Read access: what the dispatcher, the executor, the leader's clocks and people may ask. Changes
-//! nothing, and keeps no copy of anything.
+//! Read-only queries for the dispatcher, the executor, the leader's timers and the client API.
+//! Queries neither modify nor cache state.
 
 mod access;
+mod brief;
 pub(crate) mod chunk;
 mod declared;
 mod engine;
 mod explain;
-mod glance;
 mod graph;
 mod holders;
 mod ready;
+mod running;
 mod stack;
 mod status;
-mod under_way;
 
-pub use crate::state::phase::{Counts, Phase};
+pub use crate::state::phase::{Phase, PhaseCounts};
 pub use crate::state::work::Work;
+pub use brief::ResourceBrief;
 pub use chunk::Chunk;
 pub use engine::{AssignmentView, Dependencies, EngineView};
 pub use explain::{InstanceView, ResourceView};
-pub use glance::Glance;
 pub use ready::WorkView;
+pub use running::RunningAction;
+pub(crate) use running::action_start;
 pub use stack::{RevisionView, StackView};
 pub use status::Status;
-pub use under_way::UnderWay;
-pub(crate) use under_way::begun;

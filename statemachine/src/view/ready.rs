@@ -1,48 +1,46 @@
-//! What could start: the dispatcher's reading list. It never scans a stack.
+//! Queries for work that the dispatcher can assign. They read precomputed lists and never scan a
+//! stack.
 
 use crate::StateMachine;
 use crate::digest::Digest;
 use crate::id::{InstanceId, ResourceId, StackId, Text};
 use crate::row::Action;
-use crate::rules::Standing;
-use crate::rules::look::look_standing;
-use crate::rules::make::make_standing;
+use crate::rules::Readiness;
+use crate::rules::create_update::apply_readiness;
+use crate::rules::delete::delete_readiness;
 use crate::rules::placement::{instance_host, required_host};
-use crate::rules::unmake::delete_standing;
+use crate::rules::probe::probe_readiness;
 use crate::state::Stack;
 use crate::state::work::Work;
 use crate::view::Chunk;
 use std::ops::{Bound, RangeBounds};
 
-/// What the dispatcher needs to know about a piece of work.
+/// The information that the dispatcher needs to assign a unit of work.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WorkView {
-    /// The work.
     pub work: Work,
-    /// What it would be.
     pub action: Action,
-    /// The stack.
     pub stack: StackId,
-    /// The resource.
     pub resource: ResourceId,
-    /// The type that the engine must offer.
+    /// The resource type that the engine must support.
     pub type_name: Text,
-    /// The definition that an `Assign` must name (of the instance, for looks and deletes).
+    /// The definition to put in the `Assign` command. For probes and deletes, the instance's
+    /// definition.
     pub definition: Digest,
-    /// The host that it must be done on.
+    /// The host that the work must run on, if constrained.
     pub host: Option<Text>,
     /// Labels that the engine must have.
     pub labels: Vec<(Text, Text)>,
-    /// Not before this state time; 0: now. Milliseconds.
+    /// Earliest start, in milliseconds of state time. Zero means immediately.
     pub not_before_ms: u64,
-    /// How long the call may take; `None`: the dispatcher's default. Milliseconds.
+    /// Timeout for the provider call, in milliseconds. `None` uses the dispatcher's default.
     pub timeout_ms: Option<u64>,
-    /// It may travel in a chunk.
+    /// Whether the work may be part of a chunk.
     pub chunkable: bool,
 }
 
-/// What a piece of work is about.
-struct About {
+/// The resource, definition and placement that a unit of work applies to.
+struct WorkTarget {
     resource: ResourceId,
     definition: Digest,
     host: Option<Text>,
@@ -50,7 +48,7 @@ struct About {
 }
 
 impl StateMachine {
-    /// Stacks within these bounds with work that may start at this state time, in id order.
+    /// Returns the stacks in `within` that have work ready at `now_ms`, in id order.
     pub fn ready_stacks(
         &self,
         within: impl RangeBounds<StackId>,
@@ -60,7 +58,8 @@ impl StateMachine {
         active.filter(move |id| self.is_ready(*id, now_ms))
     }
 
-    /// Those of them that have work of a type, which may be such that starts later.
+    /// Like [`Self::ready_stacks`], but only returns stacks with work of the given type. The work
+    /// of that type may be scheduled for later.
     pub fn ready_stacks_with(
         &self,
         type_name: &str,
@@ -76,40 +75,43 @@ impl StateMachine {
             .filter(move |id| self.is_ready(*id, now_ms))
     }
 
-    /// The types of all work that may start now or later.
+    /// Returns the resource types of all ready or scheduled work.
     pub fn waiting_types(&self) -> impl Iterator<Item = &Text> {
         self.state.waiting.keys()
     }
 
     fn is_ready(&self, id: StackId, now_ms: u64) -> bool {
         let stack = self.state.stack(id);
-        let due = self.first_later(stack).is_some_and(|at| at <= now_ms);
-        // Looks come first.
+        let due = self
+            .next_scheduled_ms(stack)
+            .is_some_and(|start_ms| start_ms <= now_ms);
+        // Probes sort first, so checking the first item is enough even while the cluster is paused.
         let ready = stack.ready.keys().next();
         let ready = ready.is_some_and(|work| self.may_start(*work));
-        stack.stops().is_none() && (due || ready)
+        stack.blocker().is_none() && (due || ready)
     }
 
-    /// While the cluster is paused, looks alone do.
+    /// Returns whether a cluster pause allows the work. Only probes run while the cluster is
+    /// paused.
     fn may_start(&self, work: Work) -> bool {
-        !self.state.cluster.paused || matches!(work, Work::Look(_))
+        !self.state.cluster.paused || matches!(work, Work::Probe(_))
     }
 
-    /// When the next of what waits for its time may start.
-    fn first_later(&self, stack: &Stack) -> Option<u64> {
+    /// Returns the earliest state time at which scheduled work in the stack can start.
+    fn next_scheduled_ms(&self, stack: &Stack) -> Option<u64> {
         let mut later = stack.later.iter();
         let first = later.find(|(_, work)| self.may_start(*work));
         first.map(|(from_ms, _)| *from_ms)
     }
 
-    /// What may start in a stack at this state time: looks, then deletes, then makes; then what has
-    /// backed off long enough. Empty if the stack starts nothing.
+    /// Returns the work that can start in a stack at `now_ms`: probes, deletes, creates and
+    /// updates, then retries whose backoff has elapsed. Empty if the stack is blocked.
     pub fn ready_in(&self, id: StackId, now_ms: u64) -> impl Iterator<Item = Work> {
         let stack = self
             .state
             .stacks
             .get(&id)
-            .filter(|stack| stack.stops().is_none());
+            .filter(|stack| stack.blocker().is_none());
         let now = stack
             .into_iter()
             .flat_map(|stack| stack.ready.keys().copied());
@@ -122,7 +124,7 @@ impl StateMachine {
         .filter(move |work| self.may_start(*work))
     }
 
-    /// As [`Self::ready_in`], from beyond a piece of work on, whether that is still ready or not.
+    /// Like [`Self::ready_in`], but resumes after `after`, even if that work is no longer ready.
     pub fn ready_after(
         &self,
         id: StackId,
@@ -134,7 +136,7 @@ impl StateMachine {
             .state
             .stacks
             .get(&id)
-            .filter(|stack| stack.stops().is_none());
+            .filter(|stack| stack.blocker().is_none());
         let now = stack
             .into_iter()
             .flat_map(move |stack| stack.ready.range((from, Bound::Unbounded)));
@@ -145,7 +147,8 @@ impl StateMachine {
             .filter(move |work| self.may_start(*work))
     }
 
-    /// The types of what may start in a stack now or later; one that it must do on several hosts comes as often.
+    /// Returns the resource types of a stack's ready or scheduled work. A type appears once per
+    /// host.
     pub fn ready_types(&self, id: StackId) -> impl Iterator<Item = &Text> {
         let stack = self.state.stacks.get(&id).into_iter();
         let lanes = stack.flat_map(|stack| stack.lanes.iter());
@@ -154,41 +157,41 @@ impl StateMachine {
             .map(|lane| &lane.type_name)
     }
 
-    /// How many actions of a stack are in flight.
+    /// Returns the number of actions in flight in a stack.
     pub fn running_in(&self, id: StackId) -> u64 {
         self.state.stacks.get(&id).map_or(0, |stack| stack.running)
     }
 
-    /// About a piece of work that may start now or later; `None`: it may not.
+    /// Returns the details of a unit of work, or `None` if the work is neither ready nor scheduled.
     pub fn work(&self, work: Work) -> Option<WorkView> {
         let state = &self.state;
-        let (standing, about) = match work {
-            Work::Make(id) => {
+        let (readiness, target) = match work {
+            Work::Apply(id) => {
                 state.resources.get(&id)?;
-                let standing = make_standing(state, id, |_| false);
-                (standing, self.about_resource(id)?)
+                let readiness = apply_readiness(state, id, |_| false);
+                (readiness, self.resource_target(id)?)
             }
-            Work::Look(instance) | Work::Delete(instance) => {
+            Work::Probe(instance) | Work::Delete(instance) => {
                 state.instances.get(&instance)?;
-                let standing = match work {
-                    Work::Look(_) => look_standing(state, instance),
-                    _ => delete_standing(state, instance, |_| false),
+                let readiness = match work {
+                    Work::Probe(_) => probe_readiness(state, instance),
+                    _ => delete_readiness(state, instance, |_| false),
                 };
-                (standing, self.about_instance(instance))
+                (readiness, self.instance_target(instance))
             }
         };
-        let (action, not_before_ms) = match standing {
-            Standing::Now(action) => (action, 0),
-            Standing::Later(action, from_ms, _) => (action, from_ms),
-            Standing::Waits(_) | Standing::Nothing => return None,
+        let (action, not_before_ms) = match readiness {
+            Readiness::Now(action) => (action, 0),
+            Readiness::Later(action, from_ms, _) => (action, from_ms),
+            Readiness::Blocked(_) | Readiness::Idle => return None,
         };
-        Some(self.work_view(work, action, about, not_before_ms))
+        Some(self.work_view(work, action, target, not_before_ms))
     }
 
-    /// `None`: it should not be, or its hosts differ.
-    fn about_resource(&self, id: ResourceId) -> Option<About> {
+    /// Returns `None` if the resource is not desired or its dependencies are on different hosts.
+    fn resource_target(&self, id: ResourceId) -> Option<WorkTarget> {
         let resource = self.state.resource(id);
-        Some(About {
+        Some(WorkTarget {
             resource: id,
             definition: resource.definition()?,
             host: required_host(&self.state, id).ok()?,
@@ -196,9 +199,9 @@ impl StateMachine {
         })
     }
 
-    fn about_instance(&self, id: InstanceId) -> About {
+    fn instance_target(&self, id: InstanceId) -> WorkTarget {
         let row = &self.state.instance(id).row;
-        About {
+        WorkTarget {
             resource: row.resource,
             definition: row.definition,
             host: instance_host(&self.state, id),
@@ -206,13 +209,19 @@ impl StateMachine {
         }
     }
 
-    fn work_view(&self, work: Work, action: Action, about: About, not_before_ms: u64) -> WorkView {
-        let About {
+    fn work_view(
+        &self,
+        work: Work,
+        action: Action,
+        target: WorkTarget,
+        not_before_ms: u64,
+    ) -> WorkView {
+        let WorkTarget {
             resource: id,
             definition,
             host,
             traits,
-        } = about;
+        } = target;
         let resource = self.state.resource(id);
         let policy = resource.policy();
         WorkView {
@@ -233,55 +242,60 @@ impl StateMachine {
                 .unwrap_or_default(),
             not_before_ms,
             timeout_ms: policy.and_then(|policy| policy.timeout_ms),
-            chunkable: traits.travels() && matches!(action, Action::Create | Action::Delete),
+            chunkable: traits.is_chunkable() && matches!(action, Action::Create | Action::Delete),
         }
     }
 
-    /// What a chunk may take along after this create: dependents whose every unsettled requirement it
-    /// holds already. In dependency order if asked for each one added.
+    /// Returns the dependents of `resource` that can join the chunk because all of their unsettled
+    /// dependencies are already in the chunk. Calling this after each addition yields dependency
+    /// order.
     pub fn creates_after(&self, chunk: &Chunk, resource: ResourceId) -> Vec<WorkView> {
-        let takes =
-            |id: &ResourceId| !chunk.has_create(*id) && chunk.takes_create(&self.state, *id);
-        let followers = self.state.dependents_of(resource).filter(takes);
+        let can_join =
+            |id: &ResourceId| !chunk.has_create(*id) && chunk.accepts_create(&self.state, *id);
+        let followers = self.state.dependents_of(resource).filter(can_join);
         followers
             .filter_map(|id| {
-                let about = self.about_resource(id)?;
-                Some(self.work_view(Work::Make(id), Action::Create, about, 0))
+                let target = self.resource_target(id)?;
+                Some(self.work_view(Work::Apply(id), Action::Create, target, 0))
             })
             .collect()
     }
 
-    /// What a chunk may take along after this delete: instances that only instances in it require.
+    /// Returns the dependencies of `instance` whose deletes can join the chunk because all of their
+    /// dependents are already in the chunk.
     pub fn deletes_after(&self, chunk: &Chunk, instance: InstanceId) -> Vec<WorkView> {
-        let Some(above) = self.state.instances.get(&instance) else {
+        let Some(dependent) = self.state.instances.get(&instance) else {
             return Vec::new();
         };
-        let takes = |id: &InstanceId| {
+        let can_join = |id: &InstanceId| {
             self.state.instances.contains_key(id)
                 && !chunk.has_delete(*id)
-                && chunk.takes_delete(&self.state, *id)
+                && chunk.accepts_delete(&self.state, *id)
         };
-        let followers = above.row.requires.iter().copied().filter(takes);
+        let followers = dependent.row.requires.iter().copied().filter(can_join);
         followers
             .map(|id| {
-                let about = self.about_instance(id);
-                self.work_view(Work::Delete(id), Action::Delete, about, 0)
+                let target = self.instance_target(id);
+                self.work_view(Work::Delete(id), Action::Delete, target, 0)
             })
             .collect()
     }
 
-    /// The next back-off or lag that ends: there will be work. State time, milliseconds.
+    /// Returns the state time, in milliseconds, at which the next scheduled work becomes ready.
     pub fn work_due_ms(&self) -> Option<u64> {
         let startable = self
             .state
             .timed_work
             .iter()
             .map(|id| self.state.stack(*id))
-            .filter(|stack| stack.stops().is_none());
-        startable.filter_map(|stack| self.first_later(stack)).min()
+            .filter(|stack| stack.blocker().is_none());
+        startable
+            .filter_map(|stack| self.next_scheduled_ms(stack))
+            .min()
     }
 
-    /// The next deadline: `FireDeadlines` is to be proposed. State time, milliseconds.
+    /// Returns the state time, in milliseconds, at which the leader must next propose
+    /// `FireDeadlines`.
     pub fn deadline_due_ms(&self) -> Option<u64> {
         let timed = self.state.timed.iter();
         let stacks = timed.filter_map(|id| self.state.stack(*id).row.times_out_ms());
@@ -293,7 +307,7 @@ impl StateMachine {
         stacks.chain(stages).min()
     }
 
-    /// Queues wait to be carried on: `Advance` is to be proposed.
+    /// Returns whether the leader must propose `Advance` to process queued work.
     pub fn wants_advance(&self) -> bool {
         self.state.wants_advance()
     }

@@ -1,61 +1,56 @@
-//! Stacks as people and submitters see them.
+//! Queries for stacks, revisions and cluster-wide state.
 
 use crate::StateMachine;
 use crate::command::{Reference, Settings};
 use crate::digest::Digest;
 use crate::id::{InstanceId, RequestId, ResourceId, Revision, StackId, Text};
-use crate::outcome::{Outcome, StackStops};
-use crate::row::{GoneRow, LastAction, RevisionRow, StackRow, Stop};
-use crate::view::status::{can_move, status_of};
-use crate::view::{Counts, Status};
+use crate::outcome::{Outcome, StackBlocker};
+use crate::row::{DeletedStackRow, LastAction, RevisionRow, StackRow, StopReason};
+use crate::view::status::{can_progress, status_of};
+use crate::view::{PhaseCounts, Status};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// A stack.
+/// A read-only view of a stack.
 #[derive(Clone, Debug)]
 pub struct StackView<'s> {
-    /// Its id.
     pub id: StackId,
-    /// Its row.
     pub row: &'s StackRow,
-    /// Where it stands.
     pub status: Status,
-    /// Resources per phase.
-    pub counts: Counts,
-    /// Actions in flight.
+    /// Number of resources in each phase.
+    pub counts: PhaseCounts,
+    /// Number of actions in flight.
     pub running: u64,
-    /// Instances to be deleted.
+    /// Number of obsolete instances waiting to be deleted.
     pub unwanted: u64,
-    /// Why nothing of it starts.
-    pub stops: Option<StackStops>,
-    /// Something of it runs or can still run. A stack that is being deleted and can't move has failed
-    /// to go.
-    pub can_move: bool,
-    /// A host on which something of it lives, and no engine does.
+    /// The reason the stack cannot start actions, if any.
+    pub blocker: Option<StackBlocker>,
+    /// Whether any action is running or can still start. If `false` during a deletion, the deletion
+    /// has failed.
+    pub can_progress: bool,
+    /// A host that has instances of the stack but no live engine.
     pub lost_host: Option<&'s Text>,
-    /// Instances that drift, which is only told.
+    /// Number of instances with reported but unrepaired drift.
     pub drifted: usize,
 }
 
-/// A change that can be undone.
+/// A revision that can still be undone.
 #[derive(Clone, Copy, Debug)]
 pub struct RevisionView<'s> {
-    /// The revision that the change made.
     pub revision: Revision,
-    /// What it replaced in the stack as a whole. What it replaced in resources are `Past` rows; the
-    /// first revision has none: before it, nothing was.
+    /// The stack-level state that the revision replaced. The previous resource states are in `Undo`
+    /// rows, which the first revision does not have.
     pub row: &'s RevisionRow,
 }
 
 impl StateMachine {
-    /// All stacks, in id order.
+    /// Returns all stacks in id order.
     pub fn stacks(&self) -> impl Iterator<Item = StackView<'_>> {
         self.state.stacks.keys().filter_map(|id| self.stack(*id))
     }
 
-    /// One stack.
     pub fn stack(&self, id: StackId) -> Option<StackView<'_>> {
         let stack = self.state.stacks.get(&id)?;
         Some(StackView {
@@ -65,74 +60,79 @@ impl StateMachine {
             counts: stack.counts,
             running: stack.running,
             unwanted: stack.unwanted,
-            stops: self.state.stops(stack),
-            can_move: can_move(&self.state, stack),
+            blocker: self.state.blocker(stack),
+            can_progress: can_progress(&self.state, stack),
             lost_host: self.state.lost_host(stack),
             drifted: stack.drifted.len(),
         })
     }
 
-    /// What was last done to a stack as a whole, and how that stands.
+    /// Returns the last stack-level action and its result.
     pub fn last_action(&self, id: StackId) -> Option<LastAction> {
         self.state.stacks.get(&id)?.row.last_action
     }
 
-    /// Whether a stack is stopped since its timeout has passed.
+    /// Returns whether a stack is stopped because its timeout expired.
     pub fn is_timed_out(&self, id: StackId) -> bool {
         let stack = self.state.stacks.get(&id);
-        stack.is_some_and(|stack| stack.row.stop == Some(Stop::TimedOut))
+        stack.is_some_and(|stack| stack.row.stop == Some(StopReason::TimedOut))
     }
 
-    /// Whether a resource was declared by the newest revision, and not by the one before.
+    /// Returns whether the latest revision added the resource.
     pub fn is_new(&self, id: StackId, name: &str) -> bool {
         let stack = self.state.stacks.get(&id);
-        let newest = stack.and_then(|stack| stack.past.get(&stack.row.revision));
-        newest.is_some_and(|past| matches!(past.items.get(name), Some(None)))
+        let newest = stack.and_then(|stack| stack.history.get(&stack.row.revision));
+        newest.is_some_and(|undo| matches!(undo.items.get(name), Some(None)))
     }
 
-    /// How many of a stack's resources are protected; which ones, what is declared of each tells.
+    /// Returns the number of protected resources in a stack. Use [`Self::declared`] to check an
+    /// individual resource.
     pub fn protected(&self, id: StackId) -> u64 {
         let stack = self.state.stacks.get(&id);
         stack.map_or(0, |stack| stack.declared.protected)
     }
 
-    /// What people have tagged a stack with.
+    /// Returns a stack's user-defined tags.
     pub fn tags(&self, id: StackId) -> &[Text] {
         let stack = self.state.stacks.get(&id);
         stack.map_or(&[], |stack| &stack.row.options.tags)
     }
 
-    /// Stacks that are gone, as far as they are remembered, in id order.
-    pub fn gone_stacks(&self) -> impl DoubleEndedIterator<Item = (StackId, &GoneRow)> {
-        self.state.gone.iter().map(|(id, row)| (*id, row))
+    /// Returns the records of recently deleted stacks in id order.
+    pub fn deleted_stacks(&self) -> impl DoubleEndedIterator<Item = (StackId, &DeletedStackRow)> {
+        self.state.deleted_stacks.iter().map(|(id, row)| (*id, row))
     }
 
-    /// One of them.
-    pub fn gone_stack(&self, id: StackId) -> Option<&GoneRow> {
-        self.state.gone.get(&id)
+    /// Returns the record of a deleted stack, if still retained.
+    pub fn deleted_stack(&self, id: StackId) -> Option<&DeletedStackRow> {
+        self.state.deleted_stacks.get(&id)
     }
 
-    /// Whether an instance of a type that is bound to no host has this physical id.
+    /// Returns whether an unscoped instance that is not host-bound holds this physical id.
     pub fn is_held(&self, type_name: &str, physical_id: &str) -> bool {
-        let holder = self.state.held.holder(type_name, None, physical_id);
+        let holder = self.state.physical_ids.holder(type_name, None, physical_id);
         holder.is_some()
     }
 
-    /// Who holds objects of such a type that people know by this id, where a provider of this realm leads.
+    /// Returns the unscoped instances that are not host-bound and hold this id, either exactly or
+    /// as a display id in `realm`.
     pub fn holders(&self, type_name: &str, realm: u32, physical_id: &str) -> Vec<InstanceId> {
         let state = &self.state;
-        let exactly = state.held.holder(type_name, None, physical_id);
-        let known = state.held.known_as(type_name, physical_id);
-        let is_there = |id: &InstanceId| state.instance(*id).row.traits.realm == realm;
-        exactly.into_iter().chain(known.filter(is_there)).collect()
+        let exact = state.physical_ids.holder(type_name, None, physical_id);
+        let by_display_id = state.physical_ids.with_display_id(type_name, physical_id);
+        let in_realm = |id: &InstanceId| state.instance(*id).row.traits.realm == realm;
+        exact
+            .into_iter()
+            .chain(by_display_id.filter(in_realm))
+            .collect()
     }
 
-    /// The stack that has this name.
+    /// Looks up a stack by name.
     pub fn stack_named(&self, namespace: &str, name: &str) -> Option<StackId> {
         self.state.stack_named(namespace, name)
     }
 
-    /// Stacks of a namespace by name, after this name.
+    /// Iterates over a namespace's stacks in name order, starting after `after`.
     pub fn stacks_after<'s>(
         &'s self,
         namespace: &str,
@@ -144,37 +144,38 @@ impl StateMachine {
         names.map(|(_, id)| *id)
     }
 
-    /// What is left of stacks of a namespace that are gone, and hold no name any more.
-    pub fn nameless<'s>(&'s self, namespace: &'s str) -> impl Iterator<Item = StackId> + 's {
+    /// Returns the deleted stacks in a namespace that were recreated without a name to clean up
+    /// orphaned objects.
+    pub fn nameless_stacks<'s>(&'s self, namespace: &'s str) -> impl Iterator<Item = StackId> + 's {
         let stacks = self.state.stacks.iter();
         stacks
-            .filter(move |(_, stack)| !stack.row.named && &*stack.row.namespace == namespace)
+            .filter(move |(_, stack)| !stack.row.owns_name && &*stack.row.namespace == namespace)
             .map(|(id, _)| *id)
     }
 
-    /// Namespaces that have stacks.
+    /// Returns the namespaces that contain stacks.
     pub fn namespaces(&self) -> impl Iterator<Item = &Text> {
         self.state.stack_names.keys()
     }
 
-    /// Changes that can be undone, oldest first.
+    /// Returns the revisions that can still be undone, oldest first.
     pub fn revisions(&self, id: StackId) -> impl Iterator<Item = RevisionView<'_>> {
         let stack = self.state.stacks.get(&id).into_iter();
         stack.flat_map(|stack| {
-            stack.past.iter().map(|(revision, past)| RevisionView {
+            stack.history.iter().map(|(revision, undo)| RevisionView {
                 revision: *revision,
-                row: &past.row,
+                row: &undo.row,
             })
         })
     }
 
-    /// The trace that the newest change of a stack is a part of, if somebody follows it.
+    /// Returns the trace context of a stack's latest change, if the change is traced.
     pub fn trace(&self, id: StackId) -> Option<&Text> {
         let stack = self.state.stacks.get(&id)?;
-        stack.past.get(&stack.row.revision)?.row.trace.as_ref()
+        stack.history.get(&stack.row.revision)?.row.trace.as_ref()
     }
 
-    /// Resources whose definitions were computed from a parameter.
+    /// Returns the resources whose definitions depend on a parameter.
     pub fn users_of_parameter<'s>(
         &'s self,
         id: StackId,
@@ -191,19 +192,19 @@ impl StateMachine {
         })
     }
 
-    /// Type and references of a definition that something refers to.
+    /// Returns the type and references of a stored definition.
     pub fn definition(&self, digest: Digest) -> Option<(&Text, &[Reference])> {
-        let known = self.state.catalogue.find(digest)?;
-        Some((&known.type_name, &known.references))
+        let entry = self.state.catalogue.find(digest)?;
+        Some((&entry.type_name, &entry.references))
     }
 
-    /// A blob is among the rows.
+    /// Returns whether a blob with this digest is stored.
     pub fn has_blob(&self, digest: Digest) -> bool {
         self.state.catalogue.has_blob(digest)
     }
 
-    /// The answer that a request was given, if it is remembered.
-    pub fn answered(&self, request: RequestId) -> Option<&Outcome> {
+    /// Returns the stored outcome of a request, if still retained.
+    pub fn request_outcome(&self, request: RequestId) -> Option<&Outcome> {
         self.state.requests.get(&request)
     }
 
@@ -212,44 +213,43 @@ impl StateMachine {
         self.state.stages.keys().copied()
     }
 
-    /// Parts of a staged change that have been taken.
+    /// Returns the number of parts received for a staged change.
     pub fn staged_parts(&self, stage: RequestId) -> Option<u32> {
         self.state.stages.get(&stage).map(|stage| stage.row.parts)
     }
 
-    /// The types of workers by name, as these describe them. The same pointer as before: nothing has changed.
+    /// Returns the schemas of worker-defined resource types by name. Callers can compare `Arc`
+    /// pointers to detect changes.
     pub fn declared_types(&self) -> &Arc<BTreeMap<Text, Bytes>> {
         &self.state.types
     }
 
-    /// Cluster-wide limits.
     pub fn settings(&self) -> &Settings {
         &self.state.cluster.settings
     }
 
-    /// The feature level.
     pub fn feature_level(&self) -> u32 {
         self.state.cluster.feature_level
     }
 
-    /// Entries in which somebody asked for something, the newest first, before this one (`None`: all). What it was stands in the
-    /// `Asked` rows.
-    pub fn asked_before(&self, before: Option<u64>) -> impl Iterator<Item = u64> {
+    /// Returns the log indexes of audit records, newest first, starting below `before` if given.
+    /// The records themselves are in `Audit` rows.
+    pub fn audit_indexes_before(&self, before: Option<u64>) -> impl Iterator<Item = u64> {
         self.state.audit.before(before)
     }
 
-    /// Members whose engines are out of service.
+    /// Returns the ids of the drained members.
     pub fn drained(&self) -> &[u64] {
         &self.state.cluster.drained
     }
 
-    /// Whether nothing is made, changed or deleted, in no stack.
+    /// Returns whether creates, updates and deletes are paused in the whole cluster.
     pub fn is_paused(&self) -> bool {
         self.state.cluster.paused
     }
 
-    /// Answered requests from before this wall time are still remembered: `ExpireRequests` would drop
-    /// some.
+    /// Returns whether any stored request outcome is older than `wall_ms`, so that `ExpireRequests`
+    /// has work to do.
     pub fn has_requests_before(&self, wall_ms: u64) -> bool {
         let first = self.state.requests.keys().next();
         first.is_some_and(|request| request.wall_ms() < wall_ms)

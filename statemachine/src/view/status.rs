@@ -1,27 +1,27 @@
-//! Phases, counts and the status of a stack, with the words that listings show.
+//! Resource phases, per-phase counts and stack statuses.
 
 use crate::state::{Stack, State};
 
-/// Where a stack stands.
+/// The overall status of a stack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Status {
-    /// Something runs or can still run.
+    /// Actions are running or can still start.
     Converging,
-    /// All is as declared, and nothing is left to delete.
+    /// All resources are settled, and no instances are left to delete.
     Converged,
-    /// Nothing can move.
+    /// The stack cannot make further progress.
     Failed,
-    /// Nothing new starts.
+    /// The stack is paused and starts no new actions.
     Paused,
-    /// Everything is to go.
+    /// The stack is being deleted.
     Deleting,
-    /// It is gone. (Only in answers about a stack that is no more.)
+    /// The stack no longer exists. Only appears in responses about deleted stacks.
     Deleted,
 }
 
 impl Status {
-    /// The word that listings show.
-    pub fn word(self) -> &'static str {
+    /// Returns the phase's name as shown in listings.
+    pub fn as_str(self) -> &'static str {
         match self {
             Status::Converging => "converging",
             Status::Converged => "converged",
@@ -33,9 +33,9 @@ impl Status {
     }
 }
 
-/// The status of a stack, a function of the state alone.
+/// Computes the status of a stack from the current state alone.
 pub(crate) fn status_of(state: &State, stack: &Stack) -> Status {
-    // Nobody knows how something is on a host that nobody is on.
+    // Objects on a host without a live engine cannot be verified, so such a stack is not converged.
     if stack.converged && state.lost_host(stack).is_none() {
         return Status::Converged;
     }
@@ -45,27 +45,28 @@ pub(crate) fn status_of(state: &State, stack: &Stack) -> Status {
     if stack.row.paused {
         return Status::Paused;
     }
-    match can_move(state, stack) {
+    match can_progress(state, stack) {
         true => Status::Converging,
         false => Status::Failed,
     }
 }
 
-/// Something runs or can still run, a due retry included.
-pub(crate) fn can_move(state: &State, stack: &Stack) -> bool {
-    use crate::outcome::StackStops;
-    // A stack that only has to forget its history before it is gone is carried on by the leader.
-    let goes = stack.row.deleting && !stack.forgotten_past.is_empty();
-    if stack.running > 0 || goes {
+/// Returns whether any action is running or can still start, including retries within the attempt
+/// limit.
+pub(crate) fn can_progress(state: &State, stack: &Stack) -> bool {
+    use crate::outcome::StackBlocker;
+    // The leader finishes deleting a stack that only has history left to remove.
+    let expires_history = stack.row.deleting && !stack.expired_history.is_empty();
+    if stack.running > 0 || expires_history {
         return true;
     }
-    match stack.stops() {
-        // The leader carries these on by itself.
-        Some(StackStops::Queue | StackStops::RollbackDue) => true,
+    match stack.blocker() {
+        // The leader resolves these states without intervention.
+        Some(StackBlocker::ChangePending | StackBlocker::RollbackDue) => true,
         Some(_) => false,
         None => {
             let reachable = |lane: &crate::state::stack::Lane| {
-                lane.count > lane.behind && state.reachable(&lane.type_name, lane.host.as_deref())
+                lane.count > lane.failed && state.reachable(&lane.type_name, lane.host.as_deref())
             };
             stack.lanes.iter().any(reachable)
         }

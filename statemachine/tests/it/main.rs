@@ -1,9 +1,9 @@
-//! Integration tests of the state machine.
+//! Integration tests for the state machine.
 
-mod large_cone;
 mod lease_model;
+mod many_dependents;
 mod member;
+mod pending_changes;
 mod simulation;
 mod stories;
-mod taken_in;
 mod tokens;

@@ -1,264 +1,277 @@
-//! Thousands of random histories on one thread: many engines, one log, lost, late and doubled reports, changes at
-//! random moments, with every law checked after every entry and the world as the last judge.
+//! Runs thousands of random histories on a single thread, with multiple engines, lost, late and
+//! duplicate reports, and changes at random times. All invariants are checked after every entry,
+//! and the simulated world is checked at the end.
 //!
-//! `ANNEAL_SIM_SEEDS=N` runs N seeds, from `ANNEAL_SIM_FIRST` on (0); `ANNEAL_SIM_SEED=S` runs one. A failing history is
-//! shrunk and printed; with `ANNEAL_SIM_STORIES=DIR` it is written there too, and the run goes on.
+//! `ANNEAL_SIM_SEEDS=N` runs N seeds, starting at `ANNEAL_SIM_FIRST` (default 0).
+//! `ANNEAL_SIM_SEED=S` runs a single seed. A failing history is shrunk and printed. With
+//! `ANNEAL_SIM_STORIES=DIR`, its trace is written to that directory and the run continues.
 
-use anneal_simulation::{config::Config, harness, leads::Leads};
+use anneal_simulation::{config::Config, dispatcher::SimDispatcher, harness};
 
-/// Seeds of an ordinary test run: what fits well under two minutes on one core.
-const ORDINARY_SEEDS: u64 = 2_000;
+/// Default number of seeds, chosen to finish in well under two minutes on one core.
+const DEFAULT_SEEDS: u64 = 2_000;
 
-/// What must have happened at least once in a run of [`ORDINARY_SEEDS`]: a fault that never came was not survived.
-const DEMANDED: &[&str] = &[
-    "a call outlives its time",
+/// Events that must occur at least once in a run of [`DEFAULT_SEEDS`] histories. A passing run
+/// proves nothing about a fault that was never injected.
+const REQUIRED_EVENTS: &[&str] = &[
+    "a call overruns its deadline",
     "a certificate is revoked",
-    "a certificate is revoked once more",
+    "a certificate is revoked again",
     "a chunk is assigned",
-    "a cone waits to be told",
-    "a cone waits to hear",
-    "a create stops half-way",
+    "settle notifications are pending",
+    "unsettle notifications are pending",
+    "a create fails partway",
     "a deadline fires",
     "a delete is assigned",
-    "a difference is observed",
-    "a failed resource is retried by hand",
-    "a failure is outwaited",
+    "drift is observed",
+    "a failed resource is retried manually",
+    "a failure is retried automatically",
     "a host is being forgotten",
     "a host is forgotten",
     "a host vanishes",
-    "a late effect lands",
-    "a late physical id is kept",
-    "a look ends without a verdict",
-    "a look finds nothing",
-    "a look finds something else",
-    "a look finds what was aimed at",
-    "a look is assigned",
-    "a make is assigned",
-    "a name is taken",
-    "a person resolves what is on hold",
-    "a provider demands a replacement",
-    "a queue is carried on",
+    "a late call takes effect",
+    "a late physical id is recorded",
+    "a probe is indeterminate",
+    "a probe finds no object",
+    "a probe finds a different state",
+    "a probe finds the target state",
+    "a probe is assigned",
+    "a create or update is assigned",
+    "a name is already in use",
+    "an operator resolves an instance on hold",
+    "a provider requires a replacement",
+    "queued work is advanced",
     "a report arrives twice",
-    "a report counts",
+    "a report is applied",
     "a report is late",
-    "a request is sent again",
+    "a request is resent",
     "a staged change is committed",
     "a stack is cancelled",
     "a stack is deleted",
     "a stack is paused",
     "a stack is resumed",
-    "a stack is rolled back by hand",
-    "a stack is rolled back by itself",
-    "a stack is wanted back while it is being deleted",
-    "a stale assign is proposed",
+    "a stack is rolled back manually",
+    "a stack is rolled back automatically",
+    "a stack is redeclared during its deletion",
+    "a stale assignment is proposed",
     "a stale observation is dropped",
-    "a state is loaded from rows",
+    "the state is reloaded from rows",
     "an access token is created",
     "an access token is revoked",
     "an assignment is declined",
-    "a revocation is forgotten after the certificate's end",
-    "a successor is looked at after its predecessor's deletion",
-    "an earlier definition is made again",
-    "an earlier leader's entry is committed late",
-    "an engine comes back at once",
+    "the revocation of an expired certificate is removed",
+    "a successor is probed after its predecessor's deletion",
+    "a resource falls back to its previous definition",
+    "a previous leader's entry is committed late",
+    "an engine restarts immediately",
     "an engine drains",
     "an engine freezes or thaws",
     "an engine is expired",
     "an engine is lost",
     "an engine is lost after the effect",
     "an engine is lost before the effect",
-    "an engine is lost, its effect lands later",
-    "an expired access token is forgotten",
-    "an inadmissible assign is refused",
-    "an object is changed by hand",
-    "an object vanishes",
-    "an update finds nothing",
-    "call aborted at the end of lease or time",
-    "engine declines what was superseded",
-    "history is being forgotten",
+    "an engine is lost and its call takes effect later",
+    "an expired access token is removed",
+    "an inadmissible assignment is rejected",
+    "an object is changed out of band",
+    "an object is deleted out of band",
+    "an update finds no object",
+    "a call is aborted at its lease end or deadline",
+    "an engine declines a superseded assignment",
+    "expired history is being removed",
     "history is expired",
-    "made, but not well",
-    "no verdict after the effect",
-    "no verdict, no effect",
-    "no verdict, the effect comes later",
-    "provider fails before any effect",
+    "an applied object is unhealthy",
+    "an interrupted call has taken effect",
+    "an interrupted call has no effect",
+    "an interrupted call takes effect later",
+    "a provider fails before any effect",
     "rejected: too many resources",
-    "something happens while a cone waits to hear",
-    "what was half told is settled no more",
+    "an entry is applied while unsettle notifications are pending",
+    "a resource unsettles while settle notifications are pending",
 ];
 
-/// Histories in which something was wrong once, and what.
-const TOLD_BEFORE: &[(u64, &str)] = &[
-    (113_913, "hard from early on"),
-    (122_251, "hard from early on"),
-    (133_018, "hard from early on"),
-    (200_128, "hard from early on"),
+/// Seeds that failed in the past, each with a description of the failure.
+const REGRESSION_SEEDS: &[(u64, &str)] = &[
+    (113_913, "early regression seed"),
+    (122_251, "early regression seed"),
+    (133_018, "early regression seed"),
+    (200_128, "early regression seed"),
     (
         231_933,
-        "what was retained is reported once more, and is not to be deleted for that",
+        "a retained object is reported again and must not be deleted as a result",
     ),
     (
         307_285,
-        "a refused staged change, dropped item by item, was taken for a state that never rests",
+        "incrementally dropping a rejected staged change was mistaken for a livelock",
     ),
     (
         313_935,
-        "a revision that retains and the next one that removes are taken in by one entry",
+        "a single entry applies both a revision that retains a resource and the next \
+         revision, which removes it",
     ),
     (
         330_655,
-        "a deposed object is removed by hand while what is protected holds up its deletion",
+        "a deposed object is deleted out of band while a protected resource blocks its deletion",
     ),
     (
         294_017,
-        "what is retained goes after those that go before it, in whatever order they are seen",
+        "a retained instance is released after the instances that precede it, in any \
+         evaluation order",
     ),
-    (
-        347_055,
-        "a staged change that expired is dropped item by item",
-    ),
+    (347_055, "an expired staged change is dropped incrementally"),
     (
         438_622,
-        "a look answers with one late id, and the other goes with its instance",
+        "a probe returns one of two late ids, and the other id is removed with its instance",
     ),
     (
         439_293,
-        "a person's word overwrites an id that was heard of meanwhile",
+        "an operator's resolution overwrites an id that was reported in the meantime",
     ),
     (
         479,
-        "something settles upon what has yet to hear, and is about to move off it: a circle",
+        "a resource settles on a dependency that has not yet been notified of a change, \
+         creating a cycle",
     ),
     (
         607_007,
-        "a late report puts in doubt what runs, and the order of looks moves",
+        "a late report makes a running instance unknown, which changes the probe order",
     ),
-    (617_255, "an effect lands on a host that is gone for good"),
+    (
+        617_255,
+        "a late call takes effect on a permanently lost host",
+    ),
     (
         910_345,
-        "what made way for a successor goes, though none is wanted any more",
+        "a delete-before-create continues although the replacement is no longer desired",
     ),
     (
         947_752,
-        "it settles within an entry that then takes in the next change",
+        "a resource settles in an entry that then applies the next queued change",
     ),
     (
         733_985,
-        "a create that may have been made keeps alive who holds its name, and waits for it",
+        "a create with an unknown outcome both waits for the holder of its name and blocks \
+         that holder's deletion",
     ),
     (
         5_007_759,
-        "a second object of a call that outlived its time, of which nobody was told",
+        "a call overruns its deadline and creates a duplicate object that is never reported",
     ),
     (
         6_092_747,
-        "a create stops half-way without a name for what it left, and the id of an earlier one is heard of",
+        "a create fails partway without an id, and then the id of an earlier create is reported",
     ),
     (
         6_114_625,
-        "a name is held by what waits for a successor that can't have its own, and a person has removed it",
+        "a name is held by an instance that was deleted out of band and waits for a \
+         successor whose own name is in use",
     ),
     (
         9_017_669,
-        "a second object of a call that outlived its time is deleted, of two of which the other was stood on, and has vanished",
+        "a duplicate from an overrunning call is deleted after the object that dependents \
+         used has vanished",
     ),
     (
         9_054_916,
-        "a call has its effect in the last millisecond of its time, in which a look has seen nothing",
+        "a call takes effect in the last millisecond of its deadline, after a probe found no \
+         object",
     ),
 ];
 
-/// The leader of the simulation itself, which proposes at random.
-fn own_leader(_: &Config) -> Option<Box<dyn Leads>> {
+/// Selects the simulation's built-in random leader.
+fn random_leader(_: &Config) -> Option<Box<dyn SimDispatcher>> {
     None
 }
 
 #[test]
-fn histories_that_failed_once_keep_every_law() {
-    for (seed, what) in TOLD_BEFORE {
-        for config in [Config::draw(*seed), Config::draw(*seed).at_first_level()] {
-            if let Err(story) = harness::examine(*seed, &config, own_leader) {
-                panic!("{what}: {story}");
+fn regression_seeds_preserve_invariants() {
+    for (seed, description) in REGRESSION_SEEDS {
+        for config in [
+            Config::from_seed(*seed),
+            Config::from_seed(*seed).at_first_level(),
+        ] {
+            if let Err(trace) = harness::check_seed(*seed, &config, random_leader) {
+                panic!("{description}: {trace}");
             }
         }
     }
 }
 
 #[test]
-fn histories_in_which_objects_are_taken_over_keep_every_law() {
-    let draw = |seed| Config::draw(seed).with_imports();
-    let (coverage, _) = harness::examine_many(ORDINARY_SEEDS / 4, draw, own_leader);
-    let demanded = ["an import is asked for", "an object is taken over"];
-    assert_eq!(coverage.missing(&demanded), Vec::<&str>::new());
+fn imports_preserve_invariants() {
+    let make_config = |seed| Config::from_seed(seed).with_imports();
+    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 4, make_config, random_leader);
+    let required = ["an import is requested", "an object is imported"];
+    assert_eq!(coverage.missing(&required), Vec::<&str>::new());
 }
 
 #[test]
-fn histories_with_equal_ids_in_different_scopes_keep_every_law() {
-    let draw = |seed| Config::draw(seed).with_scoped_ids();
-    let (coverage, _) = harness::examine_many(ORDINARY_SEEDS / 4, draw, own_leader);
-    let demanded = ["a late physical id is kept", "a create stops half-way"];
-    assert_eq!(coverage.missing(&demanded), Vec::<&str>::new());
+fn equal_ids_in_different_scopes_preserve_invariants() {
+    let make_config = |seed| Config::from_seed(seed).with_scoped_ids();
+    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 4, make_config, random_leader);
+    let required = ["a late physical id is recorded", "a create fails partway"];
+    assert_eq!(coverage.missing(&required), Vec::<&str>::new());
 }
 
 #[test]
-fn histories_in_which_resources_are_renamed_keep_every_law() {
-    let draw = |seed| Config::draw(seed).with_renames();
-    let (coverage, _) = harness::examine_many(ORDINARY_SEEDS / 4, draw, own_leader);
-    let demanded = ["an object stays under another name"];
-    assert_eq!(coverage.missing(&demanded), Vec::<&str>::new());
+fn renames_preserve_invariants() {
+    let make_config = |seed| Config::from_seed(seed).with_renames();
+    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 4, make_config, random_leader);
+    let required = ["an instance moves to a renamed resource"];
+    assert_eq!(coverage.missing(&required), Vec::<&str>::new());
 }
 
 #[test]
-fn histories_in_which_objects_are_made_anew_keep_every_law() {
-    let draw = |seed| Config::draw(seed).with_objects_made_anew(seed);
-    let (coverage, _) = harness::examine_many(ORDINARY_SEEDS / 2, draw, own_leader);
-    let demanded = ["an object goes before what it refers to"];
-    assert_eq!(coverage.missing(&demanded), Vec::<&str>::new());
+fn cascading_replacements_preserve_invariants() {
+    let make_config = |seed| Config::from_seed(seed).with_replace_only_providers(seed);
+    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 2, make_config, random_leader);
+    let required = ["a dependent is deleted in a cascade"];
+    assert_eq!(coverage.missing(&required), Vec::<&str>::new());
 }
 
 #[test]
-fn histories_in_which_calls_outlive_engines_keep_every_law() {
-    let draw = |seed| Config::draw(seed).with_calls_that_outlive_engines(seed);
-    let (coverage, _) = harness::examine_many(ORDINARY_SEEDS / 2, draw, own_leader);
-    let demanded = ["a lost call is waited for", "a host is forgotten"];
-    assert_eq!(coverage.missing(&demanded), Vec::<&str>::new());
+fn calls_that_outlive_engines_preserve_invariants() {
+    let make_config = |seed| Config::from_seed(seed).with_calls_that_outlive_engines(seed);
+    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 2, make_config, random_leader);
+    let required = ["a lost call is waited for", "a host is forgotten"];
+    assert_eq!(coverage.missing(&required), Vec::<&str>::new());
 }
 
 #[test]
-fn histories_in_which_actions_end_with_signals_and_resources_wait_at_hooks_keep_every_law() {
-    let draw = |seed| Config::draw(seed).with_signals();
-    let (coverage, _) = harness::examine_many(ORDINARY_SEEDS / 4, draw, own_leader);
-    let demanded = [
-        "a hook after a create is cleared",
-        "a hook after a deletion is cleared",
-        "a hook after an update is cleared",
-        "a hook before a create is cleared",
-        "a hook before a deletion is cleared",
-        "a hook before an update is cleared",
-        "an action ends with a signal",
+fn signals_and_hooks_preserve_invariants() {
+    let make_config = |seed| Config::from_seed(seed).with_signals();
+    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 4, make_config, random_leader);
+    let required = [
+        "a post-create hook is cleared",
+        "a post-delete hook is cleared",
+        "a post-update hook is cleared",
+        "a pre-create hook is cleared",
+        "a pre-delete hook is cleared",
+        "a pre-update hook is cleared",
+        "a signal completes an action",
         "an action waits for a signal",
         "an instance is signalled",
-        "no signal comes in time",
+        "a signal wait times out",
     ];
-    assert_eq!(coverage.missing(&demanded), Vec::<&str>::new());
+    assert_eq!(coverage.missing(&required), Vec::<&str>::new());
 }
 
 #[test]
-fn histories_in_which_stacks_are_operated_keep_every_law() {
-    let draw = |seed| Config::draw(seed).with_operations();
-    let (coverage, _) = harness::examine_many(ORDINARY_SEEDS / 4, draw, own_leader);
-    let demanded = ["a stack is abandoned", "an object is marked"];
-    assert_eq!(coverage.missing(&demanded), Vec::<&str>::new());
+fn stack_operations_preserve_invariants() {
+    let make_config = |seed| Config::from_seed(seed).with_operations();
+    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 4, make_config, random_leader);
+    let required = ["a stack is abandoned", "an object's health is marked"];
+    assert_eq!(coverage.missing(&required), Vec::<&str>::new());
 }
 
 #[test]
-fn random_histories_keep_every_law() {
-    let (coverage, count) = harness::examine_many(ORDINARY_SEEDS, Config::draw, own_leader);
-    if count >= ORDINARY_SEEDS {
+fn random_histories_preserve_invariants() {
+    let (coverage, count) = harness::check_seeds(DEFAULT_SEEDS, Config::from_seed, random_leader);
+    if count >= DEFAULT_SEEDS {
         assert_eq!(
-            coverage.missing(DEMANDED),
+            coverage.missing(REQUIRED_EVENTS),
             Vec::<&str>::new(),
-            "never happened"
+            "required events never occurred"
         );
     }
 }

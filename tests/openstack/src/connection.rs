@@ -1,4 +1,4 @@
-//! Connections that the stand-in can cut, as a gateway that fails does.
+//! TCP connections that can be dropped on demand, to simulate a failing gateway.
 
 use std::{
     io,
@@ -22,12 +22,12 @@ use tokio::{
     time::sleep,
 };
 
-/// Cuts the connection that a request came over: nothing more is written to it.
+/// Handle for dropping the connection that carried a request. Once triggered, every write fails.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Cut(Arc<AtomicBool>);
+pub(crate) struct DisconnectHandle(Arc<AtomicBool>);
 
-impl Cut {
-    pub(crate) fn now(&self) {
+impl DisconnectHandle {
+    pub(crate) fn trigger(&self) {
         self.0.store(true, Ordering::SeqCst);
     }
 
@@ -39,28 +39,28 @@ impl Cut {
     }
 }
 
-/// A listener whose connections can be cut.
-pub(crate) struct Door(pub(crate) TcpListener);
+/// A listener that attaches a `DisconnectHandle` to each connection.
+pub(crate) struct FaultyListener(pub(crate) TcpListener);
 
-/// One connection.
-pub(crate) struct Line {
+/// A TCP stream whose writes fail once its `DisconnectHandle` is triggered.
+pub(crate) struct FaultyStream {
     stream: TcpStream,
-    cut: Cut,
+    disconnect: DisconnectHandle,
 }
 
-impl Listener for Door {
-    type Io = Line;
+impl Listener for FaultyListener {
+    type Io = FaultyStream;
     type Addr = SocketAddr;
 
-    async fn accept(&mut self) -> (Line, SocketAddr) {
+    async fn accept(&mut self) -> (FaultyStream, SocketAddr) {
         loop {
             if let Ok((stream, address)) = self.0.accept().await {
-                // Answers are small and awaited: none should wait for the next one.
+                // Responses are small and the client is waiting, so disable Nagle's algorithm.
                 stream.set_nodelay(true).ok();
-                let cut = Cut::default();
-                return (Line { stream, cut }, address);
+                let disconnect = DisconnectHandle::default();
+                return (FaultyStream { stream, disconnect }, address);
             }
-            // Out of file descriptors: some connection will end.
+            // Probably out of file descriptors. Wait for another connection to close.
             sleep(Duration::from_millis(50)).await;
         }
     }
@@ -70,13 +70,13 @@ impl Listener for Door {
     }
 }
 
-impl Connected<IncomingStream<'_, Door>> for Cut {
-    fn connect_info(stream: IncomingStream<'_, Door>) -> Self {
-        stream.io().cut.clone()
+impl Connected<IncomingStream<'_, FaultyListener>> for DisconnectHandle {
+    fn connect_info(stream: IncomingStream<'_, FaultyListener>) -> Self {
+        stream.io().disconnect.clone()
     }
 }
 
-impl AsyncRead for Line {
+impl AsyncRead for FaultyStream {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -86,18 +86,18 @@ impl AsyncRead for Line {
     }
 }
 
-impl AsyncWrite for Line {
+impl AsyncWrite for FaultyStream {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        self.cut.check()?;
+        self.disconnect.check()?;
         Pin::new(&mut self.stream).poll_write(context, bytes)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.cut.check()?;
+        self.disconnect.check()?;
         Pin::new(&mut self.stream).poll_flush(context)
     }
 

@@ -1,29 +1,29 @@
-//! What goes wrong on purpose: which calls, in which way, how often.
+//! Fault injection: selects which requests fail, how, and how many times.
 
 use std::time::Duration;
 
 use regex::Regex;
 use serde_json::Value;
 
-/// How a call goes wrong.
+/// Failure mode of a matching request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
-    /// It only takes its time.
-    Slowly,
-    /// Answered with a status before anything happened.
-    Refused(u16),
-    /// Carried out, and answered with a status all the same.
-    Denied(u16),
-    /// Carried out, and the connection closes without an answer.
-    CutOff,
+enum FailureMode {
+    /// The request does not fail. Only the fault's delay and listing options apply.
+    DelayOnly,
+    /// The request is not executed and fails with this status.
+    FailBefore(u16),
+    /// The request is executed but still fails with this status.
+    FailAfter(u16),
+    /// The request is executed, then the connection closes without a response.
+    Disconnect,
 }
 
-/// Calls of one service that go wrong; without a limit, all that match.
+/// A fault to inject into matching requests. Applies to every match unless limited with `times`.
 ///
 /// ```
 /// # use anneal_openstack_stand_in::Fault;
 /// Fault::on("compute", "POST", "/servers$").refused(503).retry_after(1).times(2);
-/// Fault::on("network", "POST", "/ports$").denied(504);
+/// Fault::on("network", "POST", "/ports$").fail_after(504);
 /// Fault::on("volume", "*", ".").delayed(std::time::Duration::from_millis(50));
 /// ```
 #[derive(Clone, Debug)]
@@ -31,38 +31,42 @@ pub struct Fault {
     service: String,
     method: String,
     path: Regex,
-    way: Way,
+    mode: FailureMode,
     body: Option<Value>,
     ignores_filters: bool,
     page_size: Option<usize>,
     delay: Duration,
     retry_after: Option<u64>,
-    left: Option<u32>,
+    remaining: Option<u32>,
 }
 
-/// What a fault makes of one call.
+/// Combined effect of all faults that match a request.
 #[derive(Debug, Default)]
-pub(crate) struct Spoilt {
+pub(crate) struct FaultEffects {
     pub(crate) before: Option<u16>,
     pub(crate) after: Option<u16>,
     /// Replaces the default body of a response with the status `before`.
     pub(crate) body: Option<Value>,
     pub(crate) ignores_filters: bool,
     pub(crate) page_size: Option<usize>,
-    pub(crate) cut: bool,
+    pub(crate) disconnect: bool,
     pub(crate) delay: Duration,
     pub(crate) retry_after: Option<u64>,
 }
 
 impl Fault {
-    /// Calls of `service` (`identity`, `compute`, `network`, `volume`, `image`, or `*`) with this method (or `*`) whose path,
-    /// from the service's root on, matches a regular expression.
+    /// Creates a fault that matches requests by service, method and path.
+    ///
+    /// `service` is `identity`, `compute`, `network`, `volume`, `image`, `load-balancer` or `*`.
+    /// `method` may also be `*`. `path` is a regular expression, matched against the path relative
+    /// to the service root.
     ///
     /// # Panics
-    /// When `path` is no regular expression.
+    ///
+    /// Panics if `path` is not a valid regular expression.
     #[must_use]
     pub fn on(service: &str, method: &str, path: &str) -> Self {
-        let path = Regex::new(path).expect("the path of a fault is a regular expression");
+        let path = Regex::new(path).expect("invalid regular expression for the fault's path");
         Self::matching(service, method, path)
     }
 
@@ -71,24 +75,25 @@ impl Fault {
             service: service.to_owned(),
             method: method.to_owned(),
             path,
-            way: Way::Slowly,
+            mode: FailureMode::DelayOnly,
             body: None,
             ignores_filters: false,
             page_size: None,
             delay: Duration::ZERO,
             retry_after: None,
-            left: None,
+            remaining: None,
         }
     }
 
-    /// Answers `status` before anything happened.
+    /// Responds with `status` without executing the request.
     #[must_use]
     pub fn refused(self, status: u16) -> Self {
-        let way = Way::Refused(status);
-        Self { way, ..self }
+        let mode = FailureMode::FailBefore(status);
+        Self { mode, ..self }
     }
 
-    /// Responds with `status` and `body` without carrying the call out. A string is sent as HTML.
+    /// Responds with `status` and `body` without executing the request. A string body is sent as
+    /// HTML.
     #[must_use]
     pub fn responds(self, status: u16, body: Value) -> Self {
         let body = Some(body);
@@ -107,34 +112,34 @@ impl Fault {
         }
     }
 
-    /// Limits listings to `objects` per page, whatever the request asks for.
+    /// Limits listings to `objects` per page, overriding the request's `limit`.
     #[must_use]
     pub fn page_size(self, objects: usize) -> Self {
         let page_size = Some(objects);
         Self { page_size, ..self }
     }
 
-    /// Carries the call out, and answers `status` all the same.
+    /// Executes the request, then responds with `status` instead of the real response.
     #[must_use]
-    pub fn denied(self, status: u16) -> Self {
-        let way = Way::Denied(status);
-        Self { way, ..self }
+    pub fn fail_after(self, status: u16) -> Self {
+        let mode = FailureMode::FailAfter(status);
+        Self { mode, ..self }
     }
 
-    /// Carries the call out, and closes the connection without an answer.
+    /// Executes the request, then closes the connection without responding.
     #[must_use]
     pub fn cut_off(self) -> Self {
-        let way = Way::CutOff;
-        Self { way, ..self }
+        let mode = FailureMode::Disconnect;
+        Self { mode, ..self }
     }
 
-    /// Waits before the call is carried out.
+    /// Waits for `delay` before executing the request.
     #[must_use]
     pub fn delayed(self, delay: Duration) -> Self {
         Self { delay, ..self }
     }
 
-    /// Says in the answer when to come back, in seconds.
+    /// Adds a `Retry-After` header to the error response.
     #[must_use]
     pub fn retry_after(self, seconds: u64) -> Self {
         let retry_after = Some(seconds);
@@ -144,68 +149,83 @@ impl Fault {
         }
     }
 
-    /// Holds for so many calls only.
+    /// Limits the fault to the first `times` matching requests.
     #[must_use]
     pub fn times(self, times: u32) -> Self {
-        let left = Some(times);
-        Self { left, ..self }
+        let remaining = Some(times);
+        Self { remaining, ..self }
     }
 
-    /// A fault as `POST /faults` has it: `service`, `method` and `path` (all `*` or `.` if absent), then one of `refused`,
-    /// `denied` (a status) and `cut_off` (true), `delay_ms`, `retry_after`, `times`.
-    pub(crate) fn from_json(said: &Value) -> Result<Self, String> {
-        let word = |name: &str, default: &str| said[name].as_str().unwrap_or(default).to_owned();
+    /// Parses the body of `POST /faults`.
+    ///
+    /// `service`, `method` and `path` match all requests by default. The failure mode is `refused`
+    /// (a status), `denied` (a status) or `cut_off` (`true`). `delay_ms`, `retry_after` and `times`
+    /// are optional.
+    pub(crate) fn from_json(spec: &Value) -> Result<Self, String> {
+        let string_field =
+            |name: &str, default: &str| spec[name].as_str().unwrap_or(default).to_owned();
         let status = |name: &str| {
-            said[name]
+            spec[name]
                 .as_u64()
                 .and_then(|code| u16::try_from(code).ok())
         };
-        let path = Regex::new(&word("path", ".")).map_err(|error| error.to_string())?;
-        let mut fault = Self::matching(&word("service", "*"), &word("method", "*"), path);
+        let path = Regex::new(&string_field("path", ".")).map_err(|error| error.to_string())?;
+        let mut fault = Self::matching(
+            &string_field("service", "*"),
+            &string_field("method", "*"),
+            path,
+        );
         if let Some(code) = status("refused") {
             fault = fault.refused(code);
         } else if let Some(code) = status("denied") {
-            fault = fault.denied(code);
-        } else if said["cut_off"] == true {
+            fault = fault.fail_after(code);
+        } else if spec["cut_off"] == true {
             fault = fault.cut_off();
         }
-        fault.delay = Duration::from_millis(said["delay_ms"].as_u64().unwrap_or_default());
-        fault.retry_after = said["retry_after"].as_u64();
-        fault.left = said["times"].as_u64().and_then(|n| u32::try_from(n).ok());
+        fault.delay = Duration::from_millis(spec["delay_ms"].as_u64().unwrap_or_default());
+        fault.retry_after = spec["retry_after"].as_u64();
+        fault.remaining = spec["times"].as_u64().and_then(|n| u32::try_from(n).ok());
         Ok(fault)
     }
 
     fn matches(&self, service: &str, method: &str, path: &str) -> bool {
         (self.service == "*" || self.service == service)
             && (self.method == "*" || self.method.eq_ignore_ascii_case(method))
-            && self.left != Some(0)
+            && self.remaining != Some(0)
             && self.path.is_match(path)
     }
 }
 
-/// The first fault that matches has its way; the delays of all that match add up.
-pub(crate) fn spoil(faults: &mut [Fault], service: &str, method: &str, path: &str) -> Spoilt {
-    let mut spoilt = Spoilt::default();
+/// Combines the faults that match a request. The first fault with a failure mode determines the
+/// response, and the delays of all applied faults add up.
+pub(crate) fn apply_faults(
+    faults: &mut [Fault],
+    service: &str,
+    method: &str,
+    path: &str,
+) -> FaultEffects {
+    let mut effects = FaultEffects::default();
     let mut found = false;
     for fault in faults {
-        if !fault.matches(service, method, path) || (found && fault.way != Way::Slowly) {
+        if !fault.matches(service, method, path) || (found && fault.mode != FailureMode::DelayOnly)
+        {
             continue;
         }
-        if let Some(left) = &mut fault.left {
-            *left -= 1;
+        if let Some(remaining) = &mut fault.remaining {
+            *remaining -= 1;
         }
-        spoilt.delay += fault.delay;
-        spoilt.ignores_filters |= fault.ignores_filters;
-        spoilt.page_size = spoilt.page_size.or(fault.page_size);
-        match fault.way {
-            Way::Slowly => continue,
-            Way::Refused(status) => spoilt.before = Some(status),
-            Way::Denied(status) => spoilt.after = Some(status),
-            Way::CutOff => spoilt.cut = true,
+        effects.delay += fault.delay;
+        effects.ignores_filters |= fault.ignores_filters;
+        effects.page_size = effects.page_size.or(fault.page_size);
+        match fault.mode {
+            FailureMode::DelayOnly => continue,
+            FailureMode::FailBefore(status) => effects.before = Some(status),
+            FailureMode::FailAfter(status) => effects.after = Some(status),
+            FailureMode::Disconnect => effects.disconnect = true,
         }
-        spoilt.body.clone_from(&fault.body);
-        spoilt.retry_after = fault.retry_after;
+        effects.body.clone_from(&fault.body);
+        effects.retry_after = fault.retry_after;
         found = true;
     }
-    spoilt
+    effects
 }

@@ -1,29 +1,29 @@
-//! Every call that came, with what was answered.
+//! Journal of all requests and their response statuses.
 
 use std::time::SystemTime;
 
 use serde_json::{Value, json};
 
-/// One call.
+/// A recorded request.
 #[derive(Clone, Debug)]
-pub struct Entry {
-    /// `identity`, `compute`, `network`, `volume` or `image`.
+pub struct JournalEntry {
+    /// Service name: `identity`, `compute`, `network`, `volume`, `image` or `load-balancer`.
     pub service: String,
-    /// The HTTP method.
+    /// HTTP method.
     pub method: String,
-    /// The path from the service's root on, without the query: `/v2.1/servers`.
+    /// Path relative to the service root, without the query string, such as `/v2.1/servers`.
     pub path: String,
-    /// The query, as it came.
+    /// Raw query string.
     pub query: String,
-    /// What the body said; null without one.
+    /// JSON request body, or null if the request had none.
     pub body: Value,
-    /// The status of the answer, 0 if the connection was closed instead.
+    /// Response status, or 0 if the connection was closed without a response.
     pub status: u16,
-    /// When the call came.
+    /// Time at which the request arrived.
     pub time: SystemTime,
 }
 
-impl Entry {
+impl JournalEntry {
     pub(crate) fn to_json(&self) -> Value {
         json!({
             "service": self.service,

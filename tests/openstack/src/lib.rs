@@ -1,20 +1,21 @@
-//! A small stand-in of OpenStack's APIs, for tests where no cloud can be installed.
+//! A small fake of the OpenStack APIs, for tests that cannot install a real cloud.
 //!
-//! Keystone, Nova, Neutron, Cinder, Glance and Octavia answer on one loopback port as the real ones do: the same statuses, bodies and
-//! words of refusal, with states that take a moment. Behind them is one lock and nothing else. Tests can have calls go
-//! wrong, read what was called and see everything that exists.
+//! Keystone, Nova, Neutron, Cinder, Glance and Octavia are served on a single loopback port, with
+//! the status codes, bodies and error messages of the real services and with asynchronous state
+//! transitions. All state is in memory behind a single lock. Tests can inject faults, read the
+//! request journal and list every object.
 //!
 //! ```no_run
 //! # async fn test() {
-//! use anneal_openstack_stand_in::{Fault, StandIn};
-//! let cloud = StandIn::start().await;
-//! cloud.fault(Fault::on("compute", "POST", "/servers$").denied(504).times(1));
-//! // … a client with the variables of `cloud.env()` makes a server …
+//! use anneal_openstack_stand_in::{FakeOpenStack, Fault};
+//! let cloud = FakeOpenStack::start().await;
+//! cloud.fault(Fault::on("compute", "POST", "/servers$").fail_after(504).times(1));
+//! // … a client configured with `cloud.env()` creates a server …
 //! assert_eq!(cloud.inventory()["servers"].as_array().map(Vec::len), Some(1));
 //! # }
 //! ```
 
-mod call;
+mod api;
 mod connection;
 mod fault;
 mod journal;
@@ -36,21 +37,22 @@ use serde_json::Value;
 use tokio::runtime::{Builder, Runtime};
 
 pub use fault::Fault;
-pub use journal::Entry;
+pub use journal::JournalEntry;
 
-use connection::Door;
-use serve::{Shared, Stage, lock, serve};
+use connection::FaultyListener;
+use serve::{CloudState, SharedState, lock, serve};
 use world::{World, seed};
 
-/// How a stand-in is started.
+/// Startup options for [`FakeOpenStack`].
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
-    /// Where it listens; port 0 is a free one.
+    /// Address to listen on. Port 0 selects a free port.
     pub listen: SocketAddr,
-    /// How long every call takes.
+    /// Delay added to every request.
     pub latency: Duration,
-    /// How long each step takes that happens by itself: a server is BUILD for two.
-    pub moment: Duration,
+    /// Duration of each step of an asynchronous operation. A new server stays in `BUILD` for two
+    /// ticks.
+    pub tick: Duration,
 }
 
 impl Default for Options {
@@ -58,41 +60,44 @@ impl Default for Options {
         Self {
             listen: (Ipv4Addr::LOCALHOST, 0).into(),
             latency: Duration::ZERO,
-            moment: Duration::from_millis(20),
+            tick: Duration::from_millis(20),
         }
     }
 }
 
-/// A cloud that is there until this is dropped.
+/// A fake OpenStack cloud that serves requests until dropped.
 #[derive(Debug)]
-pub struct StandIn {
-    stage: Shared,
+pub struct FakeOpenStack {
+    state: SharedState,
     url: String,
-    /// Its own, so that every connection ends with it; there until the drop.
+    /// Dedicated runtime, so that dropping the cloud closes every connection. `None` only during
+    /// `drop`.
     runtime: Option<Runtime>,
 }
 
-impl StandIn {
-    /// Starts one on a free loopback port.
+impl FakeOpenStack {
+    /// Starts the cloud on a free loopback port.
     ///
     /// # Panics
-    /// When there is no free port or no thread.
+    ///
+    /// Panics if no port is free or the runtime cannot be created.
     pub async fn start() -> Self {
         Self::start_with(Options::default())
             .await
-            .expect("a stand-in starts on a free port")
+            .expect("failed to start the fake OpenStack on a free port")
     }
 
-    /// Starts one with options.
+    /// Starts the cloud with the given options.
     ///
     /// # Errors
-    /// When the address can't be listened on.
+    ///
+    /// Returns an error if the address cannot be bound.
     pub async fn start_with(options: Options) -> io::Result<Self> {
         let listener = std::net::TcpListener::bind(options.listen)?;
         listener.set_nonblocking(true)?;
         let url = format!("http://{}", listener.local_addr()?);
-        let stage = Arc::new(Mutex::new(Stage {
-            world: World::new(url.clone(), options.moment),
+        let state = Arc::new(Mutex::new(CloudState {
+            world: World::new(url.clone(), options.tick),
             regions: BTreeMap::new(),
             faults: Vec::new(),
             journal: Vec::new(),
@@ -103,37 +108,37 @@ impl StandIn {
             .thread_name("openstack")
             .enable_all()
             .build()?;
-        let served = stage.clone();
+        let server_state = state.clone();
         runtime.spawn(async move {
             let listener = tokio::net::TcpListener::from_std(listener)?;
-            serve(Door(listener), served).await
+            serve(FaultyListener(listener), server_state).await
         });
         Ok(Self {
-            stage,
+            state,
             url,
             runtime: Some(runtime),
         })
     }
 
-    /// The URL to log in at.
+    /// Returns the Keystone URL, for use as `OS_AUTH_URL`.
     #[must_use]
     pub fn auth_url(&self) -> String {
         format!("{}/identity/v3", self.url)
     }
 
-    /// The variables of an `openrc` for the user `demo`.
+    /// Returns the `openrc` environment variables for the user `demo`.
     #[must_use]
     pub fn env(&self) -> Vec<(&'static str, String)> {
-        self.env_of("demo")
+        self.env_for("demo")
     }
 
-    /// The same for the user `admin`.
+    /// Returns the `openrc` environment variables for the user `admin`.
     #[must_use]
     pub fn admin_env(&self) -> Vec<(&'static str, String)> {
-        self.env_of("admin")
+        self.env_for("admin")
     }
 
-    fn env_of(&self, user: &str) -> Vec<(&'static str, String)> {
+    fn env_for(&self, user: &str) -> Vec<(&'static str, String)> {
         vec![
             ("OS_AUTH_URL", self.auth_url()),
             ("OS_USERNAME", user.to_owned()),
@@ -145,74 +150,78 @@ impl StandIn {
         ]
     }
 
-    /// From now on, this goes wrong.
+    /// Injects `fault` into subsequent requests.
     pub fn fault(&self, fault: Fault) {
-        lock(&self.stage).faults.push(fault);
+        lock(&self.state).faults.push(fault);
     }
 
-    /// From now on, servers end in ERROR whose name matches a regular expression.
+    /// Causes later builds to end in `ERROR` if the server's name matches the regular expression
+    /// `name`.
     ///
     /// # Panics
-    /// When `name` is no regular expression.
+    ///
+    /// Panics if `name` is not a valid regular expression.
     pub fn fail_servers(&self, name: &str) {
-        let name = regex::Regex::new(name).expect("a regular expression");
-        lock(&self.stage).world.failing.push(name);
+        let name = regex::Regex::new(name).expect("invalid regular expression for server names");
+        lock(&self.state).world.failing_servers.push(name);
     }
 
-    /// From now on, deleted servers are kept for a while with all that they have, as with `reclaim_instance_interval`.
+    /// Enables soft deletion, like Nova's `reclaim_instance_interval`. Deleted servers keep their
+    /// ports and volumes.
     pub fn keep_deleted_servers(&self) {
-        lock(&self.stage).world.compute.keeps_deleted = true;
+        lock(&self.state).world.compute.soft_delete = true;
     }
 
-    /// Every token that was handed out is refused from now on.
+    /// Invalidates all tokens issued so far.
     pub fn expire_tokens(&self) {
-        lock(&self.stage).world.identity.expire_tokens();
+        lock(&self.state).world.identity.expire_tokens();
     }
 
     /// Adds a region with its own objects. The catalog lists the new region first, so clients that
     /// name no region use it from their next login on.
     pub fn add_region(&self, name: &str) {
-        let mut stage = lock(&self.stage);
-        let world = World::new(format!("{}/{name}", self.url), stage.world.moment);
-        stage.regions.insert(name.to_owned(), world);
-        stage.world.identity.regions.insert(0, name.to_owned());
+        let mut state = lock(&self.state);
+        let world = World::new(format!("{}/{name}", self.url), state.world.tick);
+        state.regions.insert(name.to_owned(), world);
+        state.world.identity.regions.insert(0, name.to_owned());
     }
 
     /// Adds a user with the same project, roles and password as the user `demo`.
-    pub fn add_colleague(&self, name: &str) {
-        lock(&self.stage).world.identity.copy_user("demo", name);
+    pub fn add_project_member(&self, name: &str) {
+        lock(&self.state).world.identity.copy_user("demo", name);
     }
 
     /// Changes a user's password. Existing tokens stay valid.
     pub fn set_password(&self, user: &str, password: &str) {
-        let mut stage = lock(&self.stage);
-        let users = stage.world.identity.users.all_mut();
-        for user in users.filter(|it| it["name"] == user) {
+        let mut state = lock(&self.state);
+        let users = state.world.identity.users.all_mut();
+        for user in users.filter(|entry| entry["name"] == user) {
             user["password"] = password.into();
         }
     }
 
-    /// Nothing goes wrong from now on.
-    pub fn forget_faults(&self) {
-        lock(&self.stage).forget_faults();
+    /// Removes all injected faults, including the patterns passed to `fail_servers`.
+    pub fn clear_faults(&self) {
+        lock(&self.state).clear_faults();
     }
 
-    /// Every call so far, in the order of the answers.
+    /// Returns all requests handled so far, in order of completion.
     #[must_use]
-    pub fn journal(&self) -> Vec<Entry> {
-        lock(&self.stage).journal.clone()
+    pub fn journal(&self) -> Vec<JournalEntry> {
+        lock(&self.state).journal.clone()
     }
 
-    /// All objects by kind, as the administrator sees them: `servers`, `networks`, `volumes` and so on.
+    /// Returns the administrator's view of all objects, keyed by kind (`servers`, `networks`,
+    /// `volumes` and so on).
     #[must_use]
     pub fn inventory(&self) -> Value {
-        let mut stage = lock(&self.stage);
-        stage.world.catch_up();
-        stage.world.inventory()
+        let mut state = lock(&self.state);
+        state.world.run_due_transitions();
+        state.world.inventory()
     }
 }
 
-impl Drop for StandIn {
+impl Drop for FakeOpenStack {
     fn drop(&mut self) {
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();

@@ -1,4 +1,4 @@
-//! How much projects may have of a service's objects: what was said, and else what is usual.
+//! Per-project quotas, stored as overrides of a service's defaults.
 
 use std::collections::BTreeMap;
 
@@ -6,27 +6,27 @@ use serde_json::Value;
 
 use crate::table::merge;
 
-/// What was said, by project.
+/// Quota overrides, keyed by project ID.
 #[derive(Debug, Default)]
 pub(crate) struct Quotas(BTreeMap<String, Value>);
 
 impl Quotas {
-    /// A project's quota, where this is usual.
-    pub(crate) fn of(&self, mut usual: Value, project: &str) -> Value {
-        if let Some(said) = self.0.get(project) {
-            merge(&mut usual, said);
+    /// Returns `defaults` with the project's overrides applied.
+    pub(crate) fn effective(&self, mut defaults: Value, project: &str) -> Value {
+        if let Some(overrides) = self.0.get(project) {
+            merge(&mut defaults, overrides);
         }
-        usual
+        defaults
     }
 
-    /// Says more of a project's quota.
-    pub(crate) fn put(&mut self, project: &str, said: &Value) {
+    /// Merges `overrides` into the project's quota.
+    pub(crate) fn put(&mut self, project: &str, overrides: &Value) {
         let quota = self.0.entry(project.to_owned()).or_default();
-        merge(quota, said);
+        merge(quota, overrides);
     }
 
-    /// It is as usual again; false if it was so.
-    pub(crate) fn forget(&mut self, project: &str) -> bool {
+    /// Resets the project's quota to the defaults. Returns `false` if the project had no overrides.
+    pub(crate) fn reset(&mut self, project: &str) -> bool {
         self.0.remove(project).is_some()
     }
 }

@@ -1,4 +1,5 @@
-//! HTTP: a request becomes a call of one service, faults have their say, and the journal gets a line.
+//! HTTP server: routes each request to a service, applies injected faults and records the request
+//! in the journal.
 
 use std::{
     collections::BTreeMap,
@@ -17,55 +18,59 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::{
-    Entry, Fault,
-    call::{Answer, Call, Outcome, decoded, pairs},
-    connection::{Cut, Door},
-    fault::spoil,
+    Fault, JournalEntry,
+    api::{ApiRequest, ApiResponse, ApiResult, parse_query, percent_decode},
+    connection::{DisconnectHandle, FaultyListener},
+    fault::apply_faults,
     world::{World, balancer, compute, identity, image, network, volume},
 };
 
-/// What all calls share.
+/// State shared by all request handlers.
 #[derive(Debug)]
-pub(crate) struct Stage {
+pub(crate) struct CloudState {
     pub(crate) world: World,
     /// Additional regions by name, each served below `/NAME`. They use the Keystone of `world`.
     pub(crate) regions: BTreeMap<String, World>,
     pub(crate) faults: Vec<Fault>,
-    pub(crate) journal: Vec<Entry>,
+    pub(crate) journal: Vec<JournalEntry>,
     pub(crate) latency: Duration,
 }
 
-pub(crate) type Shared = Arc<Mutex<Stage>>;
+pub(crate) type SharedState = Arc<Mutex<CloudState>>;
 
-pub(crate) fn lock(stage: &Shared) -> MutexGuard<'_, Stage> {
-    stage.lock().unwrap_or_else(PoisonError::into_inner)
+pub(crate) fn lock(state: &SharedState) -> MutexGuard<'_, CloudState> {
+    state.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Serves until its runtime ends.
-pub(crate) async fn serve(door: Door, stage: Shared) -> std::io::Result<()> {
-    let router = Router::new().fallback(request).with_state(stage);
-    axum::serve(door, router.into_make_service_with_connect_info::<Cut>()).await
+/// Serves requests until the runtime shuts down.
+pub(crate) async fn serve(listener: FaultyListener, state: SharedState) -> std::io::Result<()> {
+    let router = Router::new().fallback(handle_request).with_state(state);
+    axum::serve(
+        listener,
+        router.into_make_service_with_connect_info::<DisconnectHandle>(),
+    )
+    .await
 }
 
-async fn request(
-    State(stage): State<Shared>,
-    ConnectInfo(cut): ConnectInfo<Cut>,
+async fn handle_request(
+    State(state): State<SharedState>,
+    ConnectInfo(disconnect): ConnectInfo<DisconnectHandle>,
     method: Method,
     uri: Uri,
     headers: HeaderMap,
     body: Bytes,
 ) -> Response<Body> {
-    let whole = uri.path().trim_start_matches('/');
-    let in_region = whole.split_once('/');
-    let in_region = in_region.filter(|(name, _)| lock(&stage).regions.contains_key(*name));
+    let full_path = uri.path().trim_start_matches('/');
+    let in_region = full_path.split_once('/');
+    let in_region = in_region.filter(|(name, _)| lock(&state).regions.contains_key(*name));
     let region = in_region.map(|(name, _)| name.to_owned());
-    let whole = in_region.map_or(whole, |(_, rest)| rest);
-    let (service, path) = whole.split_once('/').unwrap_or((whole, ""));
+    let full_path = in_region.map_or(full_path, |(_, rest)| rest);
+    let (service, path) = full_path.split_once('/').unwrap_or((full_path, ""));
     let service = service.to_owned();
-    if let Some(answer) = control(&stage, &method, &service, &body) {
-        return response(answer, &method);
+    if let Some(reply) = handle_control(&state, &method, &service, &body) {
+        return to_http_response(reply, &method);
     }
-    let entry = Entry {
+    let entry = JournalEntry {
         service: service.clone(),
         method: method.to_string(),
         path: format!("/{path}"),
@@ -74,167 +79,186 @@ async fn request(
         status: 0,
         time: SystemTime::now(),
     };
-    let call = Call {
+    let request = ApiRequest {
         method: entry.method.clone(),
         path: path
             .split('/')
             .filter(|part| !part.is_empty())
-            .map(decoded)
+            .map(percent_decode)
             .collect(),
-        query: pairs(&entry.query),
+        query: parse_query(&entry.query),
         headers,
         body: entry.body.clone(),
-        ..Call::default()
+        ..ApiRequest::default()
     };
-    // In a task of its own: a call whose caller has gone is carried out all the same.
-    let carried = tokio::spawn(carry_out(stage, region, entry, call, cut)).await;
-    let answer = carried.unwrap_or_else(|error| {
-        Answer::new(500, json!({ "stand-in": { "message": error.to_string() } }))
+    // Spawn a task so that the request still executes if the client disconnects.
+    let result = tokio::spawn(execute_with_faults(
+        state, region, entry, request, disconnect,
+    ))
+    .await;
+    let reply = result.unwrap_or_else(|error| {
+        ApiResponse::new(500, json!({ "stand-in": { "message": error.to_string() } }))
     });
-    response(answer, &method)
+    to_http_response(reply, &method)
 }
 
-async fn carry_out(
-    stage: Shared,
+async fn execute_with_faults(
+    state: SharedState,
     region: Option<String>,
-    mut entry: Entry,
-    mut call: Call,
-    cut: Cut,
-) -> Answer {
-    let (spoilt, latency) = {
-        let mut stage = lock(&stage);
-        let spoilt = spoil(
-            &mut stage.faults,
+    mut entry: JournalEntry,
+    mut request: ApiRequest,
+    disconnect: DisconnectHandle,
+) -> ApiResponse {
+    let (effects, latency) = {
+        let mut state = lock(&state);
+        let effects = apply_faults(
+            &mut state.faults,
             &entry.service,
             &entry.method,
             &entry.path,
         );
-        (spoilt, stage.latency)
+        (effects, state.latency)
     };
-    sleep(latency + spoilt.delay).await;
-    if spoilt.ignores_filters {
-        call.query
+    sleep(latency + effects.delay).await;
+    if effects.ignores_filters {
+        request
+            .query
             .retain(|(name, _)| name == "limit" || name == "marker");
     }
-    if let Some(size) = spoilt.page_size {
-        call.query.retain(|(name, _)| name != "limit");
-        call.query.push(("limit".to_owned(), size.to_string()));
+    if let Some(size) = effects.page_size {
+        request.query.retain(|(name, _)| name != "limit");
+        request.query.push(("limit".to_owned(), size.to_string()));
     }
-    let mut stage = lock(&stage);
-    let mut answer = match (spoilt.before, spoilt.body) {
-        (Some(status), Some(body)) => Answer::new(status, body),
-        (Some(status), None) => out_of_order(status),
-        (None, _) => stage.dispatch(region.as_deref(), &entry.service, call),
+    let mut state = lock(&state);
+    let mut response = match (effects.before, effects.body) {
+        (Some(status), Some(body)) => ApiResponse::new(status, body),
+        (Some(status), None) => injected_error(status),
+        (None, _) => state.dispatch(region.as_deref(), &entry.service, request),
     };
-    if let Some(status) = spoilt.after {
-        answer = out_of_order(status);
+    if let Some(status) = effects.after {
+        response = injected_error(status);
     }
-    if let Some(seconds) = spoilt.retry_after {
-        answer = answer.with("retry-after", seconds.to_string());
+    if let Some(seconds) = effects.retry_after {
+        response = response.with_header("retry-after", seconds.to_string());
     }
-    if spoilt.cut {
-        cut.now();
+    if effects.disconnect {
+        disconnect.trigger();
     } else {
-        entry.status = answer.status;
+        entry.status = response.status;
     }
-    stage.journal.push(entry);
-    answer
+    state.journal.push(entry);
+    response
 }
 
-fn out_of_order(status: u16) -> Answer {
-    let text = "This call was told to go wrong.";
-    Answer::new(
+fn injected_error(status: u16) -> ApiResponse {
+    let text = "This request failed because of an injected fault.";
+    ApiResponse::new(
         status,
         json!({ "error": { "code": status, "message": text } }),
     )
 }
 
-fn carried_out(world: &mut World, service: &str, call: Call) -> Answer {
-    world.catch_up();
-    let outcome: Outcome = match service {
-        "identity" => identity::answer(world, call),
-        "compute" => compute::answer(world, call),
-        "network" => network::answer(world, call),
-        "volume" => volume::answer(world, call),
-        "image" => image::answer(world, call),
-        "load-balancer" => balancer::answer(world, call),
-        _ => Ok(Answer::empty(404)),
+fn call_service(world: &mut World, service: &str, request: ApiRequest) -> ApiResponse {
+    world.run_due_transitions();
+    let outcome: ApiResult = match service {
+        "identity" => identity::handle(world, request),
+        "compute" => compute::handle(world, request),
+        "network" => network::handle(world, request),
+        "volume" => volume::handle(world, request),
+        "image" => image::handle(world, request),
+        "load-balancer" => balancer::handle(world, request),
+        _ => Ok(ApiResponse::empty(404)),
     };
-    outcome.unwrap_or_else(|refusal| *refusal)
+    outcome.unwrap_or_else(|error| *error)
 }
 
-/// What tests ask of the stand-in itself over HTTP.
-fn control(stage: &Shared, method: &Method, path: &str, body: &[u8]) -> Option<Answer> {
-    let answer = match (method.as_str(), path) {
+/// Handles the test control endpoints (`/journal`, `/inventory` and `/faults`). Returns `None` for
+/// other requests.
+fn handle_control(
+    state: &SharedState,
+    method: &Method,
+    path: &str,
+    body: &[u8],
+) -> Option<ApiResponse> {
+    let response = match (method.as_str(), path) {
         ("GET", "journal") => {
-            let entries: Vec<Value> = lock(stage).journal.iter().map(Entry::to_json).collect();
-            Answer::new(200, entries.into())
+            let entries: Vec<Value> = lock(state)
+                .journal
+                .iter()
+                .map(JournalEntry::to_json)
+                .collect();
+            ApiResponse::new(200, entries.into())
         }
         ("GET", "inventory") => {
-            let mut stage = lock(stage);
-            stage.world.catch_up();
-            Answer::new(200, stage.world.inventory())
+            let mut state = lock(state);
+            state.world.run_due_transitions();
+            ApiResponse::new(200, state.world.inventory())
         }
         ("DELETE", "faults") => {
-            lock(stage).forget_faults();
-            Answer::empty(204)
+            lock(state).clear_faults();
+            ApiResponse::empty(204)
         }
         ("POST", "faults") => {
-            let said: Value = serde_json::from_slice(body).unwrap_or_default();
-            match lock(stage).take_fault(&said) {
-                Ok(()) => Answer::empty(204),
-                Err(problem) => Answer::new(400, json!({ "message": problem })),
+            let spec: Value = serde_json::from_slice(body).unwrap_or_default();
+            match lock(state).add_fault(&spec) {
+                Ok(()) => ApiResponse::empty(204),
+                Err(message) => ApiResponse::new(400, json!({ "message": message })),
             }
         }
         _ => return None,
     };
-    Some(answer)
+    Some(response)
 }
 
-impl Stage {
-    /// Carries out a call in an additional region, or else in the first region.
-    fn dispatch(&mut self, region: Option<&str>, service: &str, call: Call) -> Answer {
+impl CloudState {
+    /// Executes a request in the named additional region, or in the default region.
+    fn dispatch(
+        &mut self,
+        region: Option<&str>,
+        service: &str,
+        request: ApiRequest,
+    ) -> ApiResponse {
         let Some(world) = region.and_then(|name| self.regions.get_mut(name)) else {
-            return carried_out(&mut self.world, service, call);
+            return call_service(&mut self.world, service, request);
         };
         mem::swap(&mut world.identity, &mut self.world.identity);
-        let answer = carried_out(world, service, call);
+        let response = call_service(world, service, request);
         mem::swap(&mut world.identity, &mut self.world.identity);
-        answer
+        response
     }
 
-    /// From now on, everything goes well again.
-    pub(crate) fn forget_faults(&mut self) {
+    pub(crate) fn clear_faults(&mut self) {
         self.faults.clear();
-        self.world.failing.clear();
+        self.world.failing_servers.clear();
     }
 
-    /// One fault, or `{"servers_fail": REGEX}`, or `{"expire_tokens": true}`.
-    fn take_fault(&mut self, said: &Value) -> Result<(), String> {
-        if said["expire_tokens"] == true {
+    /// Applies the body of `POST /faults`: a `Fault`, `{"servers_fail": REGEX}` or
+    /// `{"expire_tokens": true}`.
+    fn add_fault(&mut self, spec: &Value) -> Result<(), String> {
+        if spec["expire_tokens"] == true {
             self.world.identity.expire_tokens();
-        } else if let Some(name) = said["servers_fail"].as_str() {
+        } else if let Some(name) = spec["servers_fail"].as_str() {
             let name = regex::Regex::new(name).map_err(|error| error.to_string())?;
-            self.world.failing.push(name);
+            self.world.failing_servers.push(name);
         } else {
-            self.faults.push(Fault::from_json(said)?);
+            self.faults.push(Fault::from_json(spec)?);
         }
         Ok(())
     }
 }
 
-fn response(answer: Answer, method: &Method) -> Response<Body> {
+fn to_http_response(reply: ApiResponse, method: &Method) -> Response<Body> {
     let mut response = Response::new(Body::empty());
     *response.status_mut() =
-        StatusCode::from_u16(answer.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    for (name, value) in answer.headers {
+        StatusCode::from_u16(reply.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    for (name, value) in reply.headers {
         if let Ok(value) = value.parse() {
             response.headers_mut().append(name, value);
         }
     }
-    let (kind, body) = match answer.body {
+    let (kind, body) = match reply.body {
         Value::Null => return response,
-        // Keystone refuses unknown paths with a page.
+        // Keystone responds to unknown paths with an HTML page.
         Value::String(page) => ("text/html; charset=UTF-8", page),
         body => ("application/json", body.to_string()),
     };

@@ -1,9 +1,9 @@
-//! Objects of one kind by their id, in the order in which they were made.
+//! An insertion-ordered table of JSON objects, and JSON helpers.
 
 use indexmap::IndexMap;
 use serde_json::Value;
 
-/// Objects with an `id`.
+/// JSON objects, keyed by their `id` field.
 #[derive(Debug, Default)]
 pub(crate) struct Table(IndexMap<String, Value>);
 
@@ -34,8 +34,8 @@ impl Table {
         self.0.values_mut()
     }
 
-    /// Those whose `field` is `value`.
-    pub(crate) fn of<'a>(
+    /// Returns the objects whose `field` equals `value`.
+    pub(crate) fn filter_by<'a>(
         &'a self,
         field: &'a str,
         value: &'a str,
@@ -43,45 +43,45 @@ impl Table {
         self.all().filter(move |object| object[field] == value)
     }
 
-    /// Sets fields of one object, if it is there.
+    /// Merges `changes` into the object with the given ID, if the object exists.
     pub(crate) fn set(&mut self, id: &str, changes: &Value) {
         if let Some(object) = self.0.get_mut(id) {
             merge(object, changes);
         }
     }
 
-    /// Everything, for the inventory.
+    /// Returns all objects as a JSON array.
     pub(crate) fn list(&self) -> Value {
         self.all().cloned().collect()
     }
 }
 
-/// Puts the fields of `changes` into `object`.
+/// Copies the top-level fields of `changes` into `object`.
 pub(crate) fn merge(object: &mut Value, changes: &Value) {
     for (name, value) in changes.as_object().into_iter().flatten() {
         object[name.as_str()] = value.clone();
     }
 }
 
-/// The text that a value is, or nothing.
+/// Returns `value` as a string, or `""` for any other JSON type.
 pub(crate) fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
-/// A value as a query would have it.
-pub(crate) fn written(value: &Value) -> String {
+/// Formats `value` as in a query string, without quotes around strings.
+pub(crate) fn to_query_value(value: &Value) -> String {
     value
         .as_str()
         .map_or_else(|| value.to_string(), str::to_owned)
 }
 
-/// The elements of a list, none if it is something else.
+/// Returns the elements of an array, or an empty slice for any other JSON type.
 pub(crate) fn items(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 
-/// The value as Python writes it: that is how refusals quote what was said.
-pub(crate) fn python(value: &Value) -> String {
+/// Formats `value` like Python's `repr`, which OpenStack uses to quote input in error messages.
+pub(crate) fn python_repr(value: &Value) -> String {
     match value {
         Value::Null => "None".to_owned(),
         Value::Bool(true) => "True".to_owned(),
@@ -89,13 +89,13 @@ pub(crate) fn python(value: &Value) -> String {
         Value::Number(number) => number.to_string(),
         Value::String(text) => format!("'{text}'"),
         Value::Array(values) => {
-            let values: Vec<String> = values.iter().map(python).collect();
+            let values: Vec<String> = values.iter().map(python_repr).collect();
             format!("[{}]", values.join(", "))
         }
         Value::Object(fields) => {
             let fields = fields
                 .iter()
-                .map(|(name, value)| format!("'{name}': {}", python(value)));
+                .map(|(name, value)| format!("'{name}': {}", python_repr(value)));
             format!("{{{}}}", fields.collect::<Vec<_>>().join(", "))
         }
     }

@@ -1,4 +1,4 @@
-//! All that the stand-in knows, and what is due to happen by itself.
+//! State of the fake cloud, and its scheduled state transitions.
 
 pub(crate) mod balancer;
 pub(crate) mod compute;
@@ -22,57 +22,58 @@ use self::{
     volume::Volumes,
 };
 
-/// Something that happens to the world by itself.
-type Change = Box<dyn FnOnce(&mut World) + Send>;
+/// A deferred state transition.
+type Transition = Box<dyn FnOnce(&mut World) + Send>;
 
 /// The state of all services.
 pub(crate) struct World {
-    /// `http://127.0.0.1:PORT`
+    /// Base URL, such as `http://127.0.0.1:PORT`.
     pub(crate) url: String,
-    /// How long each step takes that a real cloud takes its time for.
-    pub(crate) moment: Duration,
-    /// Servers with such names end in ERROR.
-    pub(crate) failing: Vec<Regex>,
+    /// Duration of each step of an asynchronous operation.
+    pub(crate) tick: Duration,
+    /// Name patterns of servers whose build ends in `ERROR`.
+    pub(crate) failing_servers: Vec<Regex>,
     pub(crate) identity: Identity,
     pub(crate) network: Network,
     pub(crate) compute: Compute,
     pub(crate) volumes: Volumes,
     pub(crate) images: Images,
     pub(crate) balancers: Balancers,
-    due: BTreeMap<(Instant, u64), Change>,
-    planned: u64,
+    scheduled: BTreeMap<(Instant, u64), Transition>,
+    sequence: u64,
 }
 
 impl World {
-    pub(crate) fn new(url: String, moment: Duration) -> Self {
+    pub(crate) fn new(url: String, tick: Duration) -> Self {
         let mut world = Self {
             url,
-            moment,
-            failing: Vec::new(),
+            tick,
+            failing_servers: Vec::new(),
             identity: Identity::default(),
             network: Network::default(),
             compute: Compute::default(),
             volumes: Volumes::default(),
             images: Images::default(),
             balancers: Balancers::default(),
-            due: BTreeMap::new(),
-            planned: 0,
+            scheduled: BTreeMap::new(),
+            sequence: 0,
         };
-        seed::fill(&mut world);
+        seed::populate(&mut world);
         world
     }
 
-    /// Has `change` happen after so many moments. It must look whether what it is about is still there.
-    pub(crate) fn later(&mut self, moments: u32, change: impl FnOnce(&mut Self) + Send + 'static) {
-        self.planned += 1;
-        let at = Instant::now() + self.moment * moments;
-        self.due.insert((at, self.planned), Box::new(change));
+    /// Schedules `change` to run after `ticks` ticks. The closure must handle its target having
+    /// been deleted in the meantime.
+    pub(crate) fn schedule(&mut self, ticks: u32, change: impl FnOnce(&mut Self) + Send + 'static) {
+        self.sequence += 1;
+        let at = Instant::now() + self.tick * ticks;
+        self.scheduled.insert((at, self.sequence), Box::new(change));
     }
 
-    /// Everything that should have happened by now happens.
-    pub(crate) fn catch_up(&mut self) {
+    /// Runs all scheduled transitions that are due.
+    pub(crate) fn run_due_transitions(&mut self) {
         let now = Instant::now();
-        while let Some(first) = self.due.first_entry()
+        while let Some(first) = self.scheduled.first_entry()
             && first.key().0 <= now
         {
             let change = first.remove();
@@ -80,7 +81,7 @@ impl World {
         }
     }
 
-    /// All objects that users make, by kind.
+    /// Returns all user-created objects, keyed by kind.
     pub(crate) fn inventory(&self) -> Value {
         let mut all = json!({});
         self.identity.inventory(&mut all);

@@ -1,58 +1,60 @@
-//! What a user of the simulation declares: a small graph of resources, and how it becomes another one. Definitions
-//! are written as bytes that only this module and the engines of the simulation can read. It must not know the
-//! state machine.
+//! Random stack declarations (blueprints): small resource graphs and random edits to them.
+//!
+//! Definitions are encoded in a format that only this module and the simulated engines read. This
+//! module must not depend on the state machine's behaviour.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_statemachine::command::{
-    Blob, Definition, DeletionPolicy, Difference, Drift, Hook, Policy, Reference as StateReference,
-    ReplacementPolicy, SetResource, TypeTraits,
+    Blob, Definition, DeletionPolicy, Difference, DriftPolicy, Hook, Policy,
+    Reference as StateReference, ReplacementPolicy, SetResource, TypeTraits,
 };
 use anneal_statemachine::digest::{blob_digest, definition_digest};
 use bytes::Bytes;
 
-use super::dice::Dice;
-use super::world::{Content, Powers};
+use super::rng::SimRng;
+use super::world::{ObjectProperties, ProviderCapabilities};
 
-/// A reference to an attribute of another resource; `id` stands for its reference id.
-pub type Reference = (String, String);
+/// A reference to another resource, as `(resource, attribute)`. The attribute `id` denotes the
+/// reference id.
+pub type AttributeRef = (String, String);
 
-/// One declared resource.
+/// The declaration of a resource in a blueprint.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Declared {
-    /// Index into the kinds of provider.
+pub struct ResourceSpec {
+    /// Index into the list of provider kinds.
     pub kind: usize,
-    /// A property that can be changed in place.
+    /// A property that can be updated in place.
     pub own: u64,
-    /// A property that can only be chosen at creation.
+    /// A property that is fixed at creation. Changing this property forces a replacement.
     pub shape: u64,
-    /// References that go into the changeable property.
-    pub plain_refs: Vec<Reference>,
-    /// References that go into the other.
-    pub shape_refs: Vec<Reference>,
-    /// Order without a value.
+    /// References that feed into the updatable property.
+    pub plain_refs: Vec<AttributeRef>,
+    /// References that feed into the immutable property, `shape`.
+    pub shape_refs: Vec<AttributeRef>,
+    /// Dependencies that affect only the order of actions and pass no value.
     pub depends_on: BTreeSet<String>,
-    /// The object's name, for types whose ids are names.
+    /// The object's name, for types whose physical id is a name.
     pub name: Option<String>,
-    /// The old instance goes before the new one comes.
+    /// Whether a replacement deletes the old instance before creating the new instance.
     pub delete_first: bool,
-    /// Forget instead of delete.
+    /// Whether the object is left in place when the resource is removed.
     pub retain: bool,
-    /// Its deletion and replacement are refused.
+    /// Whether deletion and replacement are rejected.
     pub protect: bool,
-    /// Its drift is only told: none leaves it to the stack.
+    /// Whether drift is reported instead of repaired. `None` inherits the stack's policy.
     pub drift_report: Option<bool>,
-    /// In the template, but its condition is false. Nothing refers to it.
+    /// Whether the resource's condition is false. No other resource refers to a disabled resource.
     pub disabled: bool,
-    /// The name that it had before.
+    /// The resource's previous name, if it was renamed.
     pub moved_from: Option<String>,
-    /// Where it waits until somebody lets it go on.
+    /// Hooks at which the resource pauses until an operator clears them.
     pub hooks: Vec<Hook>,
 }
 
-impl Declared {
-    /// All that it refers to, each once, in order.
-    pub fn references(&self) -> BTreeSet<Reference> {
+impl ResourceSpec {
+    /// Returns all attribute references, sorted and deduplicated.
+    pub fn references(&self) -> BTreeSet<AttributeRef> {
         self.plain_refs
             .iter()
             .chain(&self.shape_refs)
@@ -60,8 +62,8 @@ impl Declared {
             .collect()
     }
 
-    /// The names of all that must be settled before it.
-    pub fn below(&self) -> BTreeSet<String> {
+    /// Returns the names of the resources that must settle before this resource.
+    pub fn dependencies(&self) -> BTreeSet<String> {
         self.references()
             .into_iter()
             .map(|(name, _)| name)
@@ -69,9 +71,9 @@ impl Declared {
             .collect()
     }
 
-    /// The definition as the state machine keeps it: type and properties, nothing else.
+    /// Encodes the type and properties as the definition body that the state machine stores.
     pub fn body(&self) -> Vec<u8> {
-        let refs = |list: &[Reference]| {
+        let refs = |list: &[AttributeRef]| {
             list.iter()
                 .map(|(name, attribute)| format!("{name}.{attribute}"))
                 .collect::<Vec<_>>()
@@ -90,23 +92,30 @@ impl Declared {
     }
 }
 
-/// Evaluates a definition's bytes; `value` gives the bytes of a referenced attribute.
-/// Returns the kind and the content, or nothing if a value is missing.
+/// Evaluates a definition body, using `value` to resolve attribute references.
+///
+/// Returns the provider kind and the properties, or `None` if a referenced value is missing.
 pub fn evaluate(
     body: &[u8],
     mut value: impl FnMut(&str, &str) -> Option<Vec<u8>>,
-) -> Option<(usize, Content)> {
-    let text = std::str::from_utf8(body).expect("the simulation wrote it");
+) -> Option<(usize, ObjectProperties)> {
+    let text = std::str::from_utf8(body).expect("the definition body should be UTF-8");
     let mut fields = text.split(';');
-    let mut field = || fields.next().expect("six fields");
-    let kind = field().parse().expect("a kind");
-    let own: u64 = field().parse().expect("a number");
-    let mut shape: u64 = field().parse().expect("a number");
+    let mut field = || {
+        fields
+            .next()
+            .expect("the definition body should have six fields")
+    };
+    let kind = field().parse().expect("the kind should be a number");
+    let own: u64 = field().parse().expect("`own` should be a number");
+    let mut shape: u64 = field().parse().expect("`shape` should be a number");
     let name = Some(field()).filter(|n| *n != "-").map(str::to_owned);
     let mut plain = own;
     for (list, sum) in [(field(), &mut plain), (field(), &mut shape)] {
         for reference in list.split(',').filter(|r| !r.is_empty()) {
-            let (resource, attribute) = reference.split_once('.').expect("name and attribute");
+            let (resource, attribute) = reference
+                .split_once('.')
+                .expect("a reference should have the form `resource.attribute`");
             for byte in value(resource, attribute)? {
                 *sum = sum.wrapping_mul(31).wrapping_add(u64::from(byte)) % 1_000_003;
             }
@@ -114,7 +123,7 @@ pub fn evaluate(
     }
     Some((
         kind,
-        Content {
+        ObjectProperties {
             plain,
             own,
             shape,
@@ -123,103 +132,112 @@ pub fn evaluate(
     ))
 }
 
-/// A declared stack: resources by name, none of which stands on itself.
-pub type Blueprint = BTreeMap<String, Declared>;
+/// A stack declaration: an acyclic graph of resources, keyed by name.
+pub type Blueprint = BTreeMap<String, ResourceSpec>;
 
-/// The names of a stack in an order in which each stands only on earlier ones.
-pub fn in_order(blueprint: &Blueprint) -> Vec<String> {
+/// Returns the resource names in topological order, dependencies first.
+pub fn topological_order(blueprint: &Blueprint) -> Vec<String> {
     let mut order: Vec<String> = Vec::new();
     while order.len() < blueprint.len() {
         let before = order.len();
         for (name, declared) in blueprint {
-            if !order.contains(name) && declared.below().iter().all(|b| order.contains(b)) {
+            if !order.contains(name) && declared.dependencies().iter().all(|b| order.contains(b)) {
                 order.push(name.clone());
             }
         }
-        assert!(before < order.len(), "a blueprint has no circle");
+        assert!(
+            before < order.len(),
+            "the blueprint contains a dependency cycle"
+        );
     }
     order
 }
 
-/// Writes blueprints at random.
-pub struct Author<'a> {
-    /// The providers that there are.
-    pub kinds: &'a [Powers],
-    /// At most so many resources in a stack.
-    pub most_resources: u64,
-    /// How many names there are for named objects, over all stacks.
+/// Generator of random blueprints.
+pub struct BlueprintGenerator<'a> {
+    /// The available provider kinds.
+    pub kinds: &'a [ProviderCapabilities],
+    /// Maximum number of resources in a stack.
+    pub max_stack_size: u64,
+    /// Size of the pool of object names, which all stacks share.
     pub object_names: u64,
-    /// Percent of pairs that are connected.
+    /// Percentage of resource pairs that have a dependency edge.
     pub density: u64,
-    /// Percent of resources whose old instance goes first.
+    /// Percentage of resources with the `delete_first` replacement policy.
     pub delete_first: u64,
-    /// Resources get other names.
+    /// Whether revisions may rename resources.
     pub renames: bool,
-    /// Resources have hooks.
+    /// Whether resources may have hooks.
     pub hooks: bool,
 }
 
-impl Author<'_> {
-    /// A new stack.
-    pub fn write(&self, dice: &mut Dice) -> Blueprint {
-        let mut names: Vec<String> = (0..dice.within(1, self.most_resources))
+impl BlueprintGenerator<'_> {
+    /// Generates a blueprint for a new stack.
+    pub fn generate(&self, rng: &mut SimRng) -> Blueprint {
+        let mut names: Vec<String> = (0..rng.between(1, self.max_stack_size))
             .map(|n| format!("r{n}"))
             .collect();
-        dice.shuffle(&mut names);
+        rng.shuffle(&mut names);
         let mut blueprint = Blueprint::new();
         let mut earlier: Vec<String> = Vec::new();
         for name in names {
-            let declared = self.declare(dice, &blueprint, &earlier);
+            let declared = self.generate_resource(rng, &blueprint, &earlier);
             blueprint.insert(name.clone(), declared);
             earlier.push(name);
         }
         blueprint
     }
 
-    fn declare(&self, dice: &mut Dice, so_far: &Blueprint, earlier: &[String]) -> Declared {
-        let kind = dice.below(self.kinds.len() as u64) as usize;
-        let mut declared = Declared {
+    fn generate_resource(
+        &self,
+        rng: &mut SimRng,
+        so_far: &Blueprint,
+        earlier: &[String],
+    ) -> ResourceSpec {
+        let kind = rng.below(self.kinds.len() as u64) as usize;
+        let mut declared = ResourceSpec {
             kind,
-            own: dice.below(6),
-            shape: dice.below(3),
+            own: rng.below(6),
+            shape: rng.below(3),
             plain_refs: Vec::new(),
             shape_refs: Vec::new(),
             depends_on: BTreeSet::new(),
             name: self.kinds[kind]
-                .names
-                .then(|| format!("n{}", dice.below(self.object_names))),
-            delete_first: dice.percent(self.delete_first),
-            retain: dice.percent(5),
-            protect: dice.percent(3),
-            drift_report: dice.percent(15).then(|| dice.percent(50)),
-            disabled: dice.percent(4),
+                .id_is_name
+                .then(|| format!("n{}", rng.below(self.object_names))),
+            delete_first: rng.percent(self.delete_first),
+            retain: rng.percent(5),
+            protect: rng.percent(3),
+            drift_report: rng.percent(15).then(|| rng.percent(50)),
+            disabled: rng.percent(4),
             moved_from: None,
             hooks: Vec::new(),
         };
-        if self.hooks && dice.percent(40) {
-            let chosen = Hook::ALL.into_iter().filter(|_| dice.percent(40));
+        if self.hooks && rng.percent(40) {
+            let chosen = Hook::ALL.into_iter().filter(|_| rng.percent(40));
             declared.hooks = chosen.collect();
         }
         for name in earlier {
-            if !declared.disabled && !so_far[name].disabled && dice.percent(self.density) {
-                connect(dice, &mut declared, name);
+            if !declared.disabled && !so_far[name].disabled && rng.percent(self.density) {
+                add_dependency(rng, &mut declared, name);
             }
         }
         declared
     }
 
-    /// A changed form of a stack: some resources added, removed, changed, turned round.
-    pub fn revise(&self, dice: &mut Dice, old: &Blueprint) -> Blueprint {
-        if dice.percent(8) {
-            return self.write(dice);
+    /// Returns a randomly edited copy of `old`, with resources added, removed or changed, or with
+    /// dependency edges reversed.
+    pub fn revise(&self, rng: &mut SimRng, old: &Blueprint) -> Blueprint {
+        if rng.percent(8) {
+            return self.generate(rng);
         }
         let mut new = old.clone();
-        for _ in 0..dice.within(1, 3) {
-            self.revise_once(dice, &mut new);
+        for _ in 0..rng.between(1, 3) {
+            self.revise_once(rng, &mut new);
         }
-        if self.renames && dice.percent(50) {
-            let name = dice.pick(&in_order(&new)).cloned();
-            let other = format!("r{}", dice.below(2 * self.most_resources));
+        if self.renames && rng.percent(50) {
+            let name = rng.pick(&topological_order(&new)).cloned();
+            let other = format!("r{}", rng.below(2 * self.max_stack_size));
             if let Some(name) = name.filter(|_| !new.contains_key(&other)) {
                 rename(&mut new, &name, &other);
             }
@@ -227,56 +245,56 @@ impl Author<'_> {
         new
     }
 
-    fn revise_once(&self, dice: &mut Dice, new: &mut Blueprint) {
-        let order = in_order(new);
-        let place = dice.below(order.len() as u64) as usize;
-        let chosen = order.get(place).cloned();
-        match (dice.below(12), chosen) {
+    fn revise_once(&self, rng: &mut SimRng, new: &mut Blueprint) {
+        let order = topological_order(new);
+        let position = rng.below(order.len() as u64) as usize;
+        let chosen = order.get(position).cloned();
+        match (rng.below(12), chosen) {
             (0 | 1, _) | (_, None) => {
-                let name = format!("r{}", dice.below(self.most_resources + 1));
-                if !new.contains_key(&name) && (new.len() as u64) < self.most_resources {
-                    let declared = self.declare(dice, new, &order);
+                let name = format!("r{}", rng.below(self.max_stack_size + 1));
+                if !new.contains_key(&name) && (new.len() as u64) < self.max_stack_size {
+                    let declared = self.generate_resource(rng, new, &order);
                     new.insert(name, declared);
                 }
             }
             (2 | 3, Some(name)) => remove(new, &name),
-            (4..=6, Some(name)) => new.get_mut(&name).expect("chosen").own = dice.below(6),
-            (7, Some(name)) => new.get_mut(&name).expect("chosen").shape = dice.below(3),
+            (4..=6, Some(name)) => new.get_mut(&name).expect("chosen").own = rng.below(6),
+            (7, Some(name)) => new.get_mut(&name).expect("chosen").shape = rng.below(3),
             (8, Some(name)) => {
-                let declared = self.declare(dice, new, &order[..place]);
+                let declared = self.generate_resource(rng, new, &order[..position]);
                 disable_references(new, &name, &declared);
                 new.insert(name, declared);
             }
             (9, Some(name)) => {
-                let below = dice
-                    .pick(&order[..place])
-                    .filter(|below| !new[*below].disabled)
+                let upstream = rng
+                    .pick(&order[..position])
+                    .filter(|upstream| !new[*upstream].disabled)
                     .cloned();
                 let declared = new.get_mut(&name).expect("chosen");
-                match below {
-                    Some(other) if !declared.disabled => connect(dice, declared, &other),
+                match upstream {
+                    Some(other) if !declared.disabled => add_dependency(rng, declared, &other),
                     _ => declared.delete_first = !declared.delete_first,
                 }
             }
-            (10, Some(name)) => turn_round(new, &name),
+            (10, Some(name)) => reverse_edge(new, &name),
             (_, Some(name)) => {
                 let declared = new.get_mut(&name).expect("chosen");
                 declared.plain_refs.clear();
                 declared.shape_refs.clear();
                 declared.depends_on.clear();
                 declared.protect = false;
-                declared.retain = dice.percent(10);
+                declared.retain = rng.percent(10);
             }
         }
     }
 }
 
-fn connect(dice: &mut Dice, declared: &mut Declared, name: &str) {
-    let attribute = *dice
+fn add_dependency(rng: &mut SimRng, declared: &mut ResourceSpec, name: &str) {
+    let attribute = *rng
         .pick(&["id", "plain", "half", "shape", "half"])
         .expect("some");
     let reference = (name.to_owned(), attribute.to_owned());
-    match dice.below(5) {
+    match rng.below(5) {
         0 | 1 => declared.plain_refs.push(reference),
         2 => declared.shape_refs.push(reference),
         _ => {
@@ -285,9 +303,11 @@ fn connect(dice: &mut Dice, declared: &mut Declared, name: &str) {
     }
 }
 
-/// Gives a resource another name, there and wherever it is referred to.
+/// Renames a resource and updates all references to it.
 fn rename(blueprint: &mut Blueprint, name: &str, other: &str) {
-    let mut declared = blueprint.remove(name).expect("it is there");
+    let mut declared = blueprint
+        .remove(name)
+        .expect("the resource to rename should exist");
     declared.moved_from = Some(name.to_owned());
     blueprint.insert(other.to_owned(), declared);
     for declared in blueprint.values_mut() {
@@ -304,55 +324,55 @@ fn rename(blueprint: &mut Blueprint, name: &str, other: &str) {
     }
 }
 
-/// Takes a resource out, and every word of it elsewhere.
+/// Removes a resource and all references to it.
 pub fn remove(blueprint: &mut Blueprint, name: &str) {
     blueprint.remove(name);
     for declared in blueprint.values_mut() {
-        cut(declared, name);
+        remove_dependency(declared, name);
     }
 }
 
-fn cut(declared: &mut Declared, name: &str) {
+fn remove_dependency(declared: &mut ResourceSpec, name: &str) {
     declared.plain_refs.retain(|(other, _)| other != name);
     declared.shape_refs.retain(|(other, _)| other != name);
     declared.depends_on.remove(name);
 }
 
-/// Nothing refers to a resource whose condition is false.
-fn disable_references(blueprint: &mut Blueprint, name: &str, declared: &Declared) {
+/// Removes all references to a resource if its condition is false.
+fn disable_references(blueprint: &mut Blueprint, name: &str, declared: &ResourceSpec) {
     if declared.disabled {
         for other in blueprint.values_mut() {
-            cut(other, name);
+            remove_dependency(other, name);
         }
     }
 }
 
-/// Lets a resource stand on one that stood on it.
-fn turn_round(blueprint: &mut Blueprint, name: &str) {
-    let above = blueprint
+/// Reverses the edge between a resource and its first dependent, unless that would create a cycle.
+fn reverse_edge(blueprint: &mut Blueprint, name: &str) {
+    let downstream = blueprint
         .iter()
-        .find(|(_, declared)| declared.below().contains(name))
+        .find(|(_, declared)| declared.dependencies().contains(name))
         .map(|(n, _)| n.clone());
-    let Some(above) = above else { return };
+    let Some(downstream) = downstream else { return };
     let mut trial = blueprint.clone();
-    cut(trial.get_mut(&above).expect("found"), name);
+    remove_dependency(trial.get_mut(&downstream).expect("found"), name);
     trial
         .get_mut(name)
         .expect("chosen")
         .depends_on
-        .insert(above);
-    if has_order(&trial) {
+        .insert(downstream);
+    if is_acyclic(&trial) {
         *blueprint = trial;
     }
 }
 
-fn has_order(blueprint: &Blueprint) -> bool {
+fn is_acyclic(blueprint: &Blueprint) -> bool {
     let mut done: BTreeSet<&String> = BTreeSet::new();
     loop {
         let next: Vec<&String> = blueprint
             .iter()
             .filter(|(name, declared)| {
-                !done.contains(name) && declared.below().iter().all(|b| done.contains(b))
+                !done.contains(name) && declared.dependencies().iter().all(|b| done.contains(b))
             })
             .map(|(name, _)| name)
             .collect();
@@ -363,9 +383,9 @@ fn has_order(blueprint: &Blueprint) -> bool {
     }
 }
 
-/// A blueprint in the state machine's words, as the difference to another one, in dependency order.
-pub fn difference(old: &Blueprint, new: &Blueprint, kinds: &[Powers]) -> Difference {
-    let set = in_order(new)
+/// Returns the `Difference` that turns `old` into `new`, with resources in dependency order.
+pub fn difference(old: &Blueprint, new: &Blueprint, kinds: &[ProviderCapabilities]) -> Difference {
+    let set = topological_order(new)
         .into_iter()
         .filter(|name| old.get(name) != new.get(name))
         .map(|name| set_resource(&name, &new[&name], kinds))
@@ -382,7 +402,7 @@ pub fn difference(old: &Blueprint, new: &Blueprint, kinds: &[Powers]) -> Differe
     }
 }
 
-/// The content-addressed form of some bytes.
+/// Wraps `bytes` in a content-addressed blob.
 pub fn blob(bytes: Vec<u8>) -> Blob {
     Blob {
         digest: blob_digest(&bytes),
@@ -390,7 +410,11 @@ pub fn blob(bytes: Vec<u8>) -> Blob {
     }
 }
 
-fn set_resource(name: &str, declared: &Declared, kinds: &[Powers]) -> SetResource {
+fn set_resource(
+    name: &str,
+    declared: &ResourceSpec,
+    kinds: &[ProviderCapabilities],
+) -> SetResource {
     SetResource {
         name: name.into(),
         definition: (!declared.disabled).then(|| definition(declared, kinds)),
@@ -399,9 +423,9 @@ fn set_resource(name: &str, declared: &Declared, kinds: &[Powers]) -> SetResourc
     }
 }
 
-/// The definition that a declared resource comes to.
-pub fn definition(declared: &Declared, kinds: &[Powers]) -> Definition {
-    let powers = &kinds[declared.kind];
+/// Builds the state machine's `Definition` for a declared resource.
+pub fn definition(declared: &ResourceSpec, kinds: &[ProviderCapabilities]) -> Definition {
+    let capabilities = &kinds[declared.kind];
     let body = declared.body();
     let references = declared
         .references()
@@ -411,8 +435,8 @@ pub fn definition(declared: &Declared, kinds: &[Powers]) -> Definition {
             attribute: (attribute != "id").then(|| attribute.as_str().into()),
         });
     Definition {
-        digest: definition_digest(&powers.name, &body),
-        type_name: powers.name.as_str().into(),
+        digest: definition_digest(&capabilities.name, &body),
+        type_name: capabilities.name.as_str().into(),
         body: Bytes::from(body),
         references: references.collect(),
         depends_on: declared
@@ -433,24 +457,28 @@ pub fn definition(declared: &Declared, kinds: &[Powers]) -> Definition {
             },
             protect: declared.protect,
             moved_from: declared.moved_from.as_deref().map(Into::into),
-            drift: declared
-                .drift_report
-                .map(|report| if report { Drift::Report } else { Drift::Heal }),
+            drift: declared.drift_report.map(|report| {
+                if report {
+                    DriftPolicy::Report
+                } else {
+                    DriftPolicy::Heal
+                }
+            }),
             hooks: declared.hooks.iter().copied().collect(),
             ..Policy::default()
         },
         traits: TypeTraits {
-            host_bound: powers.host_bound,
-            derived_id: powers.derived,
-            honours_keys: powers.keys,
-            fences: powers.fences,
-            can_look: powers.looks,
-            named: powers.names,
+            host_bound: capabilities.host_bound,
+            derived_id: capabilities.derived,
+            honours_keys: capabilities.honours_keys,
+            fences: capabilities.fences,
+            can_probe: capabilities.can_probe,
+            id_is_name: capabilities.id_is_name,
             cancellable: false,
-            lag_ms: powers.lag_ms as u32,
+            lag_ms: capabilities.lag_ms as u32,
             by_id_only: false,
-            made_anew: powers.made_anew,
-            outlives_engine: powers.outlives_engine,
+            replace_only: capabilities.replace_only,
+            outlives_engine: capabilities.outlives_engine,
             realm: 0,
         },
     }

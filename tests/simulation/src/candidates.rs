@@ -3,67 +3,65 @@
 use anneal_statemachine::command::AssignWork;
 use anneal_statemachine::id::Text;
 
-use crate::reference::{Obstacle, Reference};
+use crate::reference::{Obstacle, ReferenceModel};
 
-/// A piece of work, and what is in its way.
+/// A unit of work that could be assigned.
 #[derive(Clone, Debug)]
 pub struct Candidate {
-    /// The work.
     pub work: AssignWork,
-    /// What is in its way; nothing if it may start.
+    /// The reason why the work is blocked, or `None` if the work may start.
     pub obstacle: Option<Obstacle>,
-    /// Its type.
     pub type_name: Text,
-    /// Where it must be done.
+    /// The host on which the work must run, if any.
     pub host: Option<Text>,
 }
 
-/// All work that there is, ready or not.
-pub fn candidates(now: &Reference) -> Vec<Candidate> {
+/// Returns all possible work, whether ready or blocked.
+pub fn candidates(model: &ReferenceModel) -> Vec<Candidate> {
     let mut all = Vec::new();
-    for id in now.resources.keys() {
-        let Some((definition, _)) = now.goal(*id) else {
+    for id in model.resources.keys() {
+        let Some((definition, _)) = model.target_definition(*id) else {
             continue;
         };
-        let obstacle = now
-            .make_obstacle(*id)
-            .or_else(|| now.hosts_differ(*id).then_some(Obstacle::HostsDiffer));
+        let obstacle = model
+            .apply_obstacle(*id)
+            .or_else(|| model.hosts_differ(*id).then_some(Obstacle::HostsDiffer));
         all.push(Candidate {
-            work: AssignWork::Make {
+            work: AssignWork::Apply {
                 resource: *id,
                 definition,
             },
             obstacle,
-            type_name: now
+            type_name: model
                 .definition(definition)
-                .expect("it is desired")
+                .expect("the desired definition should exist")
                 .type_name
                 .clone(),
-            host: now.host_for(*id),
+            host: model.host_for(*id),
         });
     }
-    for (id, row) in &now.instances {
-        let type_name = now
+    for (id, row) in &model.instances {
+        let type_name = model
             .definition(row.definition)
-            .expect("it was made from it")
+            .expect("the instance's definition should exist")
             .type_name
             .clone();
         let host = row.host.clone().filter(|_| row.traits.host_bound);
-        let host = now.told_on(*id).or(host);
+        let host = model.pinned_host(*id).or(host);
         let base = Candidate {
-            work: AssignWork::Look { instance: *id },
+            work: AssignWork::Probe { instance: *id },
             obstacle: None,
             type_name,
             host,
         };
         all.push(Candidate {
-            obstacle: now.look_obstacle(*id),
+            obstacle: model.probe_obstacle(*id),
             ..base.clone()
         });
         let work = AssignWork::Delete { instance: *id };
         all.push(Candidate {
             work,
-            obstacle: now.delete_obstacle(*id),
+            obstacle: model.delete_obstacle(*id),
             ..base
         });
     }

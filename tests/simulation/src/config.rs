@@ -1,177 +1,183 @@
-//! The shape of one history, drawn from its seed: providers, hosts, sizes, and how often things go wrong. It must
-//! not know what happens later.
+//! The parameters of a history, derived from its seed: providers, hosts, stack sizes and fault
+//! rates.
+//!
+//! This module must not depend on how the history is run.
 
 use anneal_statemachine::level::NEWEST;
 
-use super::dice::Dice;
 use super::engines::Faults;
-use super::world::Powers;
+use super::rng::SimRng;
+use super::world::ProviderCapabilities;
 
-/// The shape of one history.
+/// The parameters of a simulated history.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// The kinds of provider.
-    pub kinds: Vec<Powers>,
-    /// The hosts of the members, by member id from 1.
+    /// The available provider kinds.
+    pub kinds: Vec<ProviderCapabilities>,
+    /// The host of each member. Member ids start at 1.
     pub members: Vec<String>,
-    /// Number of stack names.
+    /// Number of distinct stack names.
     pub stacks: u64,
-    /// Most resources in one that people write.
-    pub most_resources: u64,
-    /// Most resources in one that the cluster takes.
+    /// Maximum number of resources in a generated blueprint.
+    pub max_stack_size: u64,
+    /// The cluster's limit on resources per stack.
     pub max_resources: u64,
-    /// Names that named objects share.
+    /// Size of the pool of object names.
     pub object_names: u64,
-    /// Percent of pairs of resources that are connected.
+    /// Percentage of resource pairs that have a dependency edge.
     pub density: u64,
-    /// Percent of resources whose old instance goes first.
+    /// Percentage of resources with the `delete_first` replacement policy.
     pub delete_first: u64,
-    /// Calls that an engine carries out at a time.
+    /// Maximum number of concurrent calls per engine.
     pub capacity: u32,
-    /// How much of a queue one entry takes.
+    /// Maximum number of queued items or notifications that a log entry processes.
     pub per_entry: u32,
-    /// How often calls go wrong.
+    /// Fault injection rates.
     pub faults: Faults,
-    /// The cluster's feature level at the beginning.
+    /// The cluster's initial feature level.
     pub level: u32,
-    /// The step at which it gets the newest.
-    pub raised_at: Option<usize>,
-    /// Percent of steps that disturb engines, the world or the leader.
-    pub storm: u64,
-    /// Much stands on much, and queues last.
+    /// The step at which the cluster is upgraded to the newest feature level.
+    pub upgrade_at_step: Option<usize>,
+    /// Relative frequency of steps that disrupt engines, expire leases or tamper with objects.
+    pub disruption: u64,
+    /// Whether the history has dense dependency graphs and queues that span many entries.
     pub deep: bool,
-    /// Objects that somebody else has made are taken over.
+    /// Whether operators import existing objects.
     pub imports: bool,
-    /// Resources get other names.
+    /// Whether revisions rename resources.
     pub renames: bool,
-    /// Actions of one kind end with signals, and resources have hooks.
+    /// Whether the first provider kind waits for signals, and resources have hooks.
     pub signals: bool,
-    /// Stacks are abandoned and checked, objects marked as not well.
+    /// Whether operators abandon stacks, check stacks and mark objects unhealthy.
     pub operations: bool,
-    /// Number of steps before the faults are off.
+    /// Number of steps to run before fault injection stops.
     pub steps: u64,
 }
 
-/// How long an engine's lease lasts, in ms of state time.
+/// Duration of an engine's lease, in milliseconds of state time.
 pub const LEASE_MS: u64 = 1_000;
-/// What the leader waits beyond it.
+/// Extra time that the leader waits after a lease ends before expiring the engine.
 pub const MARGIN_MS: u64 = 200;
 
 impl Config {
-    /// The shape that belongs to a seed.
-    pub fn draw(seed: u64) -> Self {
-        let mut dice = Dice::new(seed);
-        let hosts = dice.within(1, 3);
-        let kinds = (0..dice.within(1, 4))
-            .map(|n| powers(n, &mut dice))
+    /// Derives a configuration from `seed`.
+    pub fn from_seed(seed: u64) -> Self {
+        let mut rng = SimRng::new(seed);
+        let hosts = rng.between(1, 3);
+        let kinds = (0..rng.between(1, 4))
+            .map(|n| random_capabilities(n, &mut rng))
             .collect();
-        let calm = dice.percent(15);
-        let rate = |dice: &mut Dice, most: u64| if calm { 0 } else { dice.below(most + 1) };
+        let fault_free = rng.percent(15);
+        let rate = |rng: &mut SimRng, max: u64| if fault_free { 0 } else { rng.below(max + 1) };
         let faults = Faults {
-            before: rate(&mut dice, 15),
-            half_way: rate(&mut dice, 12),
-            no_verdict: rate(&mut dice, 15),
-            unhealthy: rate(&mut dice, 6),
-            decline: rate(&mut dice, 6),
-            stale: rate(&mut dice, 25),
-            permanent: rate(&mut dice, 30),
-            overrun: rate(&mut dice, 100),
-            post: rate(&mut dice, 25),
+            fail_before_effect: rate(&mut rng, 15),
+            partial_create: rate(&mut rng, 12),
+            indeterminate: rate(&mut rng, 15),
+            unhealthy: rate(&mut rng, 6),
+            decline: rate(&mut rng, 6),
+            stale: rate(&mut rng, 25),
+            permanent: rate(&mut rng, 30),
+            overrun: rate(&mut rng, 100),
+            duplicate_report: rate(&mut rng, 25),
         };
         Config {
             kinds,
-            members: (0..dice.within(1, 4))
+            members: (0..rng.between(1, 4))
                 .map(|n| format!("h{}", n % hosts))
                 .collect(),
-            stacks: dice.within(1, 2),
-            most_resources: dice.within(1, 7),
+            stacks: rng.between(1, 2),
+            max_stack_size: rng.between(1, 7),
             max_resources: 1_000_000,
-            object_names: dice.within(2, 8),
-            density: dice.within(10, 60),
+            object_names: rng.between(2, 8),
+            density: rng.between(10, 60),
             delete_first: 15,
             capacity: 8,
-            per_entry: if dice.percent(40) {
-                dice.within(1, 4) as u32
+            per_entry: if rng.percent(40) {
+                rng.between(1, 4) as u32
             } else {
                 10_000
             },
             faults,
             level: 0,
-            raised_at: None,
-            storm: rate(&mut dice, 30),
+            upgrade_at_step: None,
+            disruption: rate(&mut rng, 30),
             deep: false,
             imports: false,
             renames: false,
             signals: false,
             operations: false,
-            steps: dice.within(40, 260),
+            steps: rng.between(40, 260),
         }
-        .deepened(seed)
-        .tightened(seed)
-        .levelled(seed)
+        .maybe_deepen(seed)
+        .maybe_lower_resource_limit(seed)
+        .choose_feature_level(seed)
     }
 
-    /// People have objects taken over that somebody else has made. Only the newest level knows that.
+    /// Enables imports of existing objects. Starts at the newest feature level, which imports need.
     pub fn with_imports(mut self) -> Self {
         self.imports = true;
-        (self.level, self.raised_at) = (NEWEST, None);
+        (self.level, self.upgrade_at_step) = (NEWEST, None);
         self
     }
 
-    /// People give resources other names. Only the newest level keeps their objects.
+    /// Enables resource renames. Starts at the newest feature level, because older levels recreate
+    /// the object of a renamed resource.
     pub fn with_renames(mut self) -> Self {
         self.renames = true;
-        (self.level, self.raised_at) = (NEWEST, None);
+        (self.level, self.upgrade_at_step) = (NEWEST, None);
         self
     }
 
-    /// Actions of the first kind of provider end with signals, and resources have hooks. Only the newest level knows that.
+    /// Enables hooks and makes actions of the first provider kind wait for signals. Starts at the
+    /// newest feature level, which both features need.
     pub fn with_signals(mut self) -> Self {
         self.signals = true;
-        (self.level, self.raised_at) = (NEWEST, None);
+        (self.level, self.upgrade_at_step) = (NEWEST, None);
         let first = &mut self.kinds[0];
-        *first = Powers {
+        *first = ProviderCapabilities {
             name: std::mem::take(&mut first.name),
             host_bound: false,
-            keys: false,
+            honours_keys: false,
             fences: false,
-            names: false,
-            looks: false,
+            id_is_name: false,
+            can_probe: false,
             derived: true,
             lag_ms: 0,
             signals: true,
-            made_anew: false,
+            replace_only: false,
             outlives_engine: false,
             scoped_ids: false,
         };
         self
     }
 
-    /// Most kinds of provider can change nothing in place, and much stands on much. Only the newest level knows that order.
-    pub fn with_objects_made_anew(mut self, seed: u64) -> Self {
-        (self.level, self.raised_at) = (NEWEST, None);
-        let mut dice = Dice::new(seed ^ 0xa9e3);
+    /// Makes most provider kinds replace-only and the dependency graphs dense. Starts at the newest
+    /// feature level, which cascading replacement needs.
+    pub fn with_replace_only_providers(mut self, seed: u64) -> Self {
+        (self.level, self.upgrade_at_step) = (NEWEST, None);
+        let mut rng = SimRng::new(seed ^ 0xa9e3);
         for kind in &mut self.kinds {
-            kind.made_anew = dice.percent(70);
+            kind.replace_only = rng.percent(70);
         }
-        self.density = self.density.max(dice.within(30, 80));
+        self.density = self.density.max(rng.between(30, 80));
         self.delete_first = 60;
         self
     }
 
-    /// Calls of most kinds of provider go on without their engine, and only their host tells how they ended. Only the newest level
-    /// knows that.
+    /// Makes calls of most provider kinds continue after their engine is lost, so that only the
+    /// calling host can determine the outcome. Starts at the newest feature level, which such calls
+    /// need.
     pub fn with_calls_that_outlive_engines(mut self, seed: u64) -> Self {
-        (self.level, self.raised_at) = (NEWEST, None);
-        let mut dice = Dice::new(seed ^ 0x0417);
+        (self.level, self.upgrade_at_step) = (NEWEST, None);
+        let mut rng = SimRng::new(seed ^ 0x0417);
         for kind in self.kinds.iter_mut().filter(|kind| !kind.derived) {
-            if dice.percent(80) {
-                *kind = Powers {
+            if rng.percent(80) {
+                *kind = ProviderCapabilities {
                     name: std::mem::take(&mut kind.name),
                     host_bound: false,
-                    keys: false,
+                    honours_keys: false,
                     fences: false,
-                    looks: true,
+                    can_probe: true,
                     lag_ms: 0,
                     outlives_engine: true,
                     ..kind.clone()
@@ -181,63 +187,66 @@ impl Config {
         self
     }
 
-    /// Unrelated objects report equal ids, which only their scopes tell apart.
+    /// Makes unrelated objects report equal ids that differ only in their scope.
     pub fn with_scoped_ids(mut self) -> Self {
-        (self.level, self.raised_at) = (NEWEST, None);
+        (self.level, self.upgrade_at_step) = (NEWEST, None);
         for kind in self.kinds.iter_mut().filter(|kind| !kind.derived) {
-            // An id from an operator has no scope, so no lost call may be left to an operator.
-            (kind.scoped_ids, kind.names, kind.looks) = (true, false, true);
+            // An id supplied by an operator has no scope, so lost calls must be resolvable by a
+            // probe.
+            (kind.scoped_ids, kind.id_is_name, kind.can_probe) = (true, false, true);
         }
         self
     }
 
-    /// People do to stacks what only the newest level knows.
+    /// Enables abandoning stacks, checking stacks and marking objects unhealthy. Starts at the
+    /// newest feature level, which these operations need.
     pub fn with_operations(mut self) -> Self {
         self.operations = true;
-        (self.level, self.raised_at) = (NEWEST, None);
+        (self.level, self.upgrade_at_step) = (NEWEST, None);
         self
     }
 
-    /// Most histories are of the newest level; some begin at that of the first release, and are raised on their way or never.
-    fn levelled(mut self, seed: u64) -> Self {
+    /// Chooses the feature level. Three in five histories use the newest level. The rest start at
+    /// level 0, and half of them are upgraded partway through.
+    fn choose_feature_level(mut self, seed: u64) -> Self {
         match seed % 5 {
             0 => {}
-            1 => self.raised_at = Some((seed / 5 % self.steps) as usize),
+            1 => self.upgrade_at_step = Some((seed / 5 % self.steps) as usize),
             _ => self.level = NEWEST,
         }
         self
     }
 
-    /// The same at the level of the first release.
+    /// Pins the history to the feature level of the first release.
     pub fn at_first_level(mut self) -> Self {
-        (self.level, self.raised_at) = (0, None);
+        (self.level, self.upgrade_at_step) = (0, None);
         self
     }
 
-    /// In every seventh history there is not always room.
-    fn tightened(mut self, seed: u64) -> Self {
+    /// Lowers the resource limit in every seventh history, so that some changes exceed the limit.
+    fn maybe_lower_resource_limit(mut self, seed: u64) -> Self {
         if seed % 7 == 3 {
-            self.max_resources = self.most_resources.div_ceil(2);
+            self.max_resources = self.max_stack_size.div_ceil(2);
         }
         self
     }
 
-    /// Every sixth history has much that stands on much, and queues that last: changes, losses and restarts come upon
-    /// cones that are half-way through.
-    fn deepened(mut self, seed: u64) -> Self {
+    /// Gives every sixth history dense dependency graphs and long queues, so that changes, engine
+    /// failures and restarts occur while dependents are only partly notified.
+    fn maybe_deepen(mut self, seed: u64) -> Self {
         if seed % 6 != 5 {
             return self;
         }
-        let mut dice = Dice::new(seed ^ 0xdee9);
+        let mut rng = SimRng::new(seed ^ 0xdee9);
         self.deep = true;
-        self.most_resources = dice.within(4, 9);
-        self.density = dice.within(40, 95);
-        self.per_entry = dice.within(1, 3) as u32;
-        self.steps = dice.within(150, 350);
+        self.max_stack_size = rng.between(4, 9);
+        self.density = rng.between(40, 95);
+        self.per_entry = rng.between(1, 3) as u32;
+        self.steps = rng.between(150, 350);
         for kind in &mut self.kinds {
-            kind.host_bound |= !kind.derived && dice.percent(40);
+            kind.host_bound |= !kind.derived && rng.percent(40);
         }
-        if dice.percent(50) {
+        if rng.percent(50) {
             let overrun = self.faults.overrun;
             self.faults = Faults {
                 overrun,
@@ -248,23 +257,23 @@ impl Config {
     }
 }
 
-fn powers(n: u64, dice: &mut Dice) -> Powers {
-    let derived = dice.percent(12);
-    Powers {
+fn random_capabilities(n: u64, rng: &mut SimRng) -> ProviderCapabilities {
+    let derived = rng.percent(12);
+    ProviderCapabilities {
         name: format!("T{n}"),
-        host_bound: !derived && dice.percent(30),
-        keys: !derived && dice.percent(50),
-        fences: !derived && dice.percent(35),
-        names: !derived && dice.percent(25),
-        looks: !derived && dice.percent(85),
+        host_bound: !derived && rng.percent(30),
+        honours_keys: !derived && rng.percent(50),
+        fences: !derived && rng.percent(35),
+        id_is_name: !derived && rng.percent(25),
+        can_probe: !derived && rng.percent(85),
         derived,
-        lag_ms: if dice.percent(40) {
-            dice.within(50, 800)
+        lag_ms: if rng.percent(40) {
+            rng.between(50, 800)
         } else {
             0
         },
         signals: false,
-        made_anew: false,
+        replace_only: false,
         outlives_engine: false,
         scoped_ids: false,
     }

@@ -1,50 +1,52 @@
-//! Proof that a run really met what it is meant to meet: counters by name. A fault that never happened has not been
-//! survived.
+//! Named counters that record which situations a run has exercised.
+//!
+//! A passing run proves nothing about a fault that was never injected, so tests assert on these
+//! counters.
 
 use std::collections::BTreeMap;
 
 use anneal_statemachine::outcome::{Outcome, Rejection};
 
-/// How often each thing happened.
+/// Occurrence counts of simulation events.
 #[derive(Clone, Debug, Default)]
 pub struct Coverage {
-    /// By name.
-    pub seen: BTreeMap<&'static str, u64>,
+    /// Counts by event label.
+    pub counts: BTreeMap<&'static str, u64>,
 }
 
 impl Coverage {
-    /// It happened.
-    pub fn note(&mut self, what: &'static str) {
-        *self.seen.entry(what).or_insert(0) += 1;
+    /// Increments the counter for an event.
+    pub fn record(&mut self, label: &'static str) {
+        *self.counts.entry(label).or_insert(0) += 1;
     }
 
-    /// A user's request was answered so.
-    pub fn note_outcome(&mut self, outcome: &Outcome) {
+    /// Counts the rejection reason if a user's request was rejected.
+    pub fn record_outcome(&mut self, outcome: &Outcome) {
         if let Outcome::Rejected(reason) = outcome {
-            self.note(match reason {
+            self.record(match reason {
                 Rejection::AlreadyExists { .. } => "rejected: already exists",
                 Rejection::BaseMoved { .. } => "rejected: base moved",
                 Rejection::StageIncomplete { .. } => "rejected: stage incomplete",
                 Rejection::ResourceProtected { .. } => "rejected: resource protected",
                 Rejection::StackProtected { .. } => "rejected: stack protected",
                 Rejection::TooManyResources { .. } => "rejected: too many resources",
-                _ => "rejected otherwise",
+                _ => "rejected: other reason",
             });
         }
     }
 
-    /// Adds another run's counts.
+    /// Adds the counts of another run to this run's counts.
     pub fn add(&mut self, other: &Coverage) {
-        for (what, count) in &other.seen {
-            *self.seen.entry(what).or_insert(0) += count;
+        for (label, count) in &other.counts {
+            *self.counts.entry(label).or_insert(0) += count;
         }
     }
 
-    /// Those of the demanded that never happened.
-    pub fn missing<'a>(&self, demanded: &[&'a str]) -> Vec<&'a str> {
-        demanded
+    /// Returns the labels in `required` that were never recorded.
+    pub fn missing<'a>(&self, required: &[&'a str]) -> Vec<&'a str> {
+        required
             .iter()
-            .filter(|what| !self.seen.contains_key(*what))
+            .filter(|label| !self.counts.contains_key(*label))
             .copied()
             .collect()
     }

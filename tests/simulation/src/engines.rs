@@ -1,6 +1,8 @@
-//! The engines of the simulation: they read their assignments from the rows, carry them out step by step against
-//! the world, and hand in reports. They do what an honest engine does (docs/architecture.md); chance decides
-//! everything that may go wrong. They must not know the state machine, only its rows.
+//! Simulated engines, which read their assignments from the rows, execute them step by step against
+//! the simulated world, and submit reports.
+//!
+//! The engines follow the protocol in `docs/architecture.md`, with faults injected at random. They
+//! must depend only on the state machine's rows, not on its logic.
 
 pub mod calls;
 
@@ -14,232 +16,255 @@ use anneal_statemachine::row::{Action, InstanceRow, Role, RowKey, RowValue};
 
 use super::blueprint::evaluate;
 use super::coverage::Coverage;
-use super::dice::Dice;
-use super::world::{Answer, Call, Content, Verb, World};
-use crate::engines::calls::{failure, scope_of};
-use crate::reference::{Reference, Rows};
+use super::rng::SimRng;
+use super::world::{Call, CallKind, CallResponse, ObjectProperties, World};
+use crate::engines::calls::{random_failure, scope_of};
+use crate::reference::{ReferenceModel, Rows};
 
-/// How often things go wrong, in percent; all zero when the faults are off.
+/// Fault probabilities, in percent. All are zero when fault injection is off.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Faults {
-    /// A call fails before it had any effect.
-    pub before: u64,
-    /// A create stops half-way.
-    pub half_way: u64,
-    /// A call ends without a verdict.
-    pub no_verdict: u64,
-    /// What was made is not well.
+    /// A call fails before it has any effect.
+    pub fail_before_effect: u64,
+    /// A create fails partway through.
+    pub partial_create: u64,
+    /// A call ends with an indeterminate result.
+    pub indeterminate: u64,
+    /// A created or updated object is unhealthy.
     pub unhealthy: u64,
-    /// An engine declines what it could do.
+    /// An engine declines a valid assignment.
     pub decline: u64,
-    /// An engine acts on an old view of the state.
+    /// An engine acts on a stale replica.
     pub stale: u64,
-    /// A permanent error among the errors.
+    /// An injected error is permanent.
     pub permanent: u64,
-    /// A call that nobody waits for outlives its time.
+    /// An abandoned call takes effect after its deadline.
     pub overrun: u64,
-    /// A report is kept back, doubled or reordered.
-    pub post: u64,
+    /// A delivered report stays in the queue and is delivered again later.
+    pub duplicate_report: u64,
 }
 
-/// How far an engine is with an assignment.
+/// An engine's progress on an assignment.
 #[derive(Clone, Debug)]
-pub enum Stage {
-    /// Seen in the rows.
-    Known,
-    /// The call has begun.
-    Begun,
-    /// The provider has carried it out.
-    Effected(Answer),
-    /// The report is written.
-    Told(Box<ReportItem>),
+pub enum AssignmentStage {
+    /// The engine has read the assignment from its replica.
+    Received,
+    /// The provider call has started.
+    Started,
+    /// The provider has executed the call.
+    Executed(CallResponse),
+    /// The engine has produced its report.
+    Reported(Box<ReportItem>),
 }
 
-/// One assignment, on its engine.
+/// An engine's local state for an assignment.
 #[derive(Clone, Debug)]
-pub struct Running {
-    /// Its token.
+pub struct RunningAssignment {
+    /// The assignment's fencing token.
     pub token: Token,
-    /// Create, update, delete or look.
     pub action: Action,
-    /// Number and place, if it travels in a chunk.
+    /// The chunk number and the position within the chunk, if the assignment is part of a chunk.
     pub chunk: Option<(u32, u32)>,
-    /// End of the call's time.
+    /// The call's deadline, in state time.
     pub not_after_ms: u64,
-    /// How far it is.
-    pub stage: Stage,
-    /// What is called, once known.
+    pub stage: AssignmentStage,
+    /// The provider call, once it has been prepared.
     pub call: Option<Call>,
-    /// Values used.
+    /// Digests of the attribute values used to evaluate the definition.
     pub inputs: Vec<Input>,
-    /// What a look compares with.
-    pub aim: Option<Content>,
+    /// The target properties, with which a probe compares the object.
+    pub target: Option<ObjectProperties>,
 }
 
-/// One engine process on one member.
+/// A simulated engine process.
 #[derive(Clone, Debug)]
 pub struct Engine {
-    /// Its member.
+    /// The id of the member that runs this engine.
     pub member: u64,
-    /// Its machine.
     pub host: String,
-    /// Its registration, while the process runs.
-    pub name: Option<EngineRef>,
-    /// Until when it may act, on its own clock.
+    /// The engine's registration, or `None` while the process is down.
+    pub registration: Option<EngineRef>,
+    /// The end of the lease, according to the engine's own clock.
     pub lease_until_ms: u64,
-    /// It gets no answers to heartbeats, and does nothing.
+    /// Whether the process is paused. A frozen engine takes no steps and does not renew its lease.
     pub frozen: bool,
-    /// Its replica: the state of some entry, not always the last.
+    /// The engine's view of the rows, which may lag behind the log.
     pub replica: Rc<Rows>,
-    /// What it carries out.
-    pub running: BTreeMap<InstanceId, Running>,
+    /// The assignments that the engine is executing.
+    pub running: BTreeMap<InstanceId, RunningAssignment>,
 }
 
-/// What one step of an engine led to.
+/// The output of a single engine step.
 #[derive(Debug, Default)]
 pub struct StepResult {
-    /// A report to be handed in.
+    /// A report to send to the leader.
     pub report: Option<ReportItem>,
-    /// A line for the story.
-    pub said: Option<String>,
+    /// A line to append to the trace.
+    pub trace_line: Option<String>,
 }
 
 impl Engine {
-    /// Compares what it runs with what the rows say that it must run.
-    pub fn fetch(&mut self, rows: &Rows) {
-        let Some(me) = self.name else { return };
-        let mine: BTreeMap<InstanceId, &InstanceRow> = assigned_to(rows, me).collect();
+    /// Synchronizes `running` with the engine's assignments in `rows`.
+    pub fn sync_assignments(&mut self, rows: &Rows) {
+        let Some(me) = self.registration else { return };
+        let assigned: BTreeMap<InstanceId, &InstanceRow> = assigned_to(rows, me).collect();
         self.running.retain(|instance, running| {
-            let stands = mine.get(instance).and_then(|row| row.assignment.as_ref());
-            stands.is_some_and(|assignment| assignment.token == running.token)
+            let current = assigned
+                .get(instance)
+                .and_then(|row| row.assignment.as_ref());
+            current.is_some_and(|assignment| assignment.token == running.token)
         });
-        for (instance, row) in mine {
+        for (instance, row) in assigned {
             let assignment = row.assignment.as_ref().expect("assigned");
-            self.running.entry(instance).or_insert_with(|| Running {
-                token: assignment.token,
-                action: assignment.action,
-                chunk: assignment.chunk,
-                not_after_ms: assignment.not_after_ms,
-                stage: Stage::Known,
-                call: None,
-                inputs: Vec::new(),
-                aim: None,
-            });
+            self.running
+                .entry(instance)
+                .or_insert_with(|| RunningAssignment {
+                    token: assignment.token,
+                    action: assignment.action,
+                    chunk: assignment.chunk,
+                    not_after_ms: assignment.not_after_ms,
+                    stage: AssignmentStage::Received,
+                    call: None,
+                    inputs: Vec::new(),
+                    target: None,
+                });
         }
     }
 
-    /// One step with one of its assignments. `reference` is its replica.
+    /// Advances an assignment by one stage. `reference` is a view of the engine's replica.
     pub fn step(
         &mut self,
         instance: InstanceId,
-        around: &mut Around,
-        reference: &Reference,
-        dice: &mut Dice,
+        env: &mut EngineEnv,
+        reference: &ReferenceModel,
+        rng: &mut SimRng,
     ) -> StepResult {
         let Some(running) = self.running.get(&instance) else {
             return StepResult::default();
         };
         match running.stage.clone() {
-            Stage::Known => self.begin(instance, around, reference, dice),
-            Stage::Begun => self.effect(instance, around, dice),
-            Stage::Effected(answer) => self.tell(instance, &answer, around, dice),
-            Stage::Told(report) => StepResult {
+            AssignmentStage::Received => self.start_call(instance, env, reference, rng),
+            AssignmentStage::Started => self.perform_call(instance, env, rng),
+            AssignmentStage::Executed(response) => {
+                self.report_response(instance, &response, env, rng)
+            }
+            AssignmentStage::Reported(report) => StepResult {
                 report: Some(*report),
-                said: None,
+                trace_line: None,
             },
         }
     }
 
-    pub fn begin(
+    pub fn start_call(
         &mut self,
         instance: InstanceId,
-        around: &mut Around,
-        reference: &Reference,
-        dice: &mut Dice,
+        env: &mut EngineEnv,
+        reference: &ReferenceModel,
+        rng: &mut SimRng,
     ) -> StepResult {
-        let me = self.name.expect("a running engine has registered");
+        let me = self
+            .registration
+            .expect("a running engine should be registered");
         let running = self.running[&instance].clone();
         let Some(row) = reference.instances.get(&instance).copied() else {
             return StepResult::default();
         };
-        if around.now_ms >= self.lease_until_ms {
+        if env.now_ms >= self.lease_until_ms {
             return StepResult::default();
         }
-        if let Some(dependencies) = self.dependencies(instance, &running, row, reference) {
+        if let Some(dependencies) =
+            self.check_chunk_dependencies(instance, &running, row, reference)
+        {
             match dependencies {
-                Dependencies::NotYet => return StepResult::default(),
-                Dependencies::Lost(reason) => return self.decline(instance, reason, around),
+                DependencyStatus::Pending => return StepResult::default(),
+                DependencyStatus::Unsatisfiable(reason) => {
+                    return self.decline(instance, reason, env);
+                }
             }
         }
-        if superseded(instance, &running, row, reference) {
-            around.coverage.note("engine declines what was superseded");
-            return self.decline(instance, "superseded", around);
+        if is_superseded(instance, &running, row, reference) {
+            env.coverage
+                .record("an engine declines a superseded assignment");
+            return self.decline(instance, "superseded", env);
         }
-        if dice.percent(around.faults.decline) {
-            return self.decline(instance, "not today", around);
+        if rng.percent(env.faults.decline) {
+            return self.decline(instance, "injected decline", env);
         }
-        let Some((call, inputs, aim)) = self.prepare(&running, row, reference, around) else {
-            return self.decline(instance, "a value is missing", around);
+        let Some((call, inputs, target)) = self.prepare(&running, row, reference, env) else {
+            return self.decline(instance, "a referenced value is missing", env);
         };
-        let said = Some(format!(
-            "engine {me} begins {} of i{instance} (token {}, key {})",
+        let trace_line = Some(format!(
+            "engine {me} starts {} of i{instance} (token {}, key {})",
             running.action, running.token, call.key
         ));
-        if dice.percent(around.faults.before) {
-            around.coverage.note("provider fails before any effect");
-            let result = ActionResult::Failed(failure(dice, around.faults.permanent, true, None));
-            return self.told(instance, result, said);
+        if rng.percent(env.faults.fail_before_effect) {
+            env.coverage.record("a provider fails before any effect");
+            let result =
+                ActionResult::Failed(random_failure(rng, env.faults.permanent, true, None));
+            return self.finish_with(instance, result, trace_line);
         }
-        let running = self.running.get_mut(&instance).expect("present above");
-        running.stage = Stage::Begun;
+        let running = self
+            .running
+            .get_mut(&instance)
+            .expect("the assignment should still be running");
+        running.stage = AssignmentStage::Started;
         running.call = Some(call);
         running.inputs = inputs;
-        running.aim = aim;
-        StepResult { report: None, said }
+        running.target = target;
+        StepResult {
+            report: None,
+            trace_line,
+        }
     }
 
-    /// What a step in a chunk stands on: earlier steps, and the state outside the chunk.
-    fn dependencies(
+    /// Checks the dependencies of a chunk step, both earlier steps and instances outside the chunk.
+    /// Returns `None` if the step may start.
+    fn check_chunk_dependencies(
         &self,
         instance: InstanceId,
-        running: &Running,
+        running: &RunningAssignment,
         row: &InstanceRow,
-        reference: &Reference,
-    ) -> Option<Dependencies> {
-        let (chunk, place) = running.chunk?;
-        if running.action == Action::Look {
+        reference: &ReferenceModel,
+    ) -> Option<DependencyStatus> {
+        let (chunk, position) = running.chunk?;
+        if running.action == Action::Probe {
             return None;
         }
-        let stands_on: BTreeSet<InstanceId> = match running.action {
+        let prerequisites: BTreeSet<InstanceId> = match running.action {
             Action::Delete => reference
-                .requirers
+                .dependents
                 .get(&instance)
                 .cloned()
                 .unwrap_or_default(),
             _ => row.requires.iter().copied().collect(),
         };
-        for other in stands_on {
+        for other in prerequisites {
             let in_chunk = self.running.get(&other).filter(|r| {
-                r.token == running.token && r.chunk.is_some_and(|(c, p)| c == chunk && p < place)
+                r.token == running.token && r.chunk.is_some_and(|(c, p)| c == chunk && p < position)
             });
             if let Some(earlier) = in_chunk {
                 match &earlier.stage {
-                    Stage::Told(report) if ended_well(&report.result) => {}
-                    Stage::Told(_) => {
-                        return Some(Dependencies::Lost("an earlier step did not end well"));
+                    AssignmentStage::Reported(report) if is_success(&report.result) => {}
+                    AssignmentStage::Reported(_) => {
+                        return Some(DependencyStatus::Unsatisfiable(
+                            "an earlier step of the chunk failed",
+                        ));
                     }
-                    _ => return Some(Dependencies::NotYet),
+                    _ => return Some(DependencyStatus::Pending),
                 }
                 continue;
             }
             if running.action == Action::Delete {
-                return Some(Dependencies::Lost("something outside still requires it"));
+                return Some(DependencyStatus::Unsatisfiable(
+                    "an instance outside the chunk still requires this instance",
+                ));
             }
-            let settled = reference.instances.get(&other).is_some_and(|below| {
-                below.role == Role::Current && reference.settled.get(&below.resource) == Some(&true)
+            let settled = reference.instances.get(&other).is_some_and(|upstream| {
+                upstream.role == Role::Current
+                    && reference.settled.get(&upstream.resource) == Some(&true)
             });
             if !settled {
-                return Some(Dependencies::Lost("a dependency has changed"));
+                return Some(DependencyStatus::Unsatisfiable("a dependency has changed"));
             }
         }
         None
@@ -247,20 +272,20 @@ impl Engine {
 
     pub fn prepare(
         &self,
-        running: &Running,
+        running: &RunningAssignment,
         row: &InstanceRow,
-        reference: &Reference,
-        around: &mut Around,
-    ) -> Option<(Call, Vec<Input>, Option<Content>)> {
+        reference: &ReferenceModel,
+        env: &mut EngineEnv,
+    ) -> Option<(Call, Vec<Input>, Option<ObjectProperties>)> {
         let assignment = row.assignment.as_ref()?;
         let digest = match (running.action, &row.effect) {
-            (Action::Look, Some(effect)) => effect.definition,
+            (Action::Probe, Some(effect)) => effect.definition,
             _ => assignment.definition,
         };
         let definition = reference.definition(digest)?;
         let mut inputs = Vec::new();
         let values_of = |name: &str, attribute: &str| {
-            self.value(reference, around.rows, row.resource, name, attribute)
+            self.resolve_reference(reference, env.rows, row.resource, name, attribute)
         };
         for wanted in &definition.references {
             let attribute = wanted.attribute.as_deref().unwrap_or("id");
@@ -273,23 +298,24 @@ impl Engine {
             });
         }
         let evaluated = evaluate(&definition.body, values_of);
-        let kind = kind_of(around.world, &definition.type_name);
+        let kind = kind_of(env.world, &definition.type_name);
         let verb = match running.action {
-            Action::Create => Verb::Create,
-            Action::Update => Verb::Update,
-            Action::Delete => Verb::Delete,
-            Action::Look => Verb::Look,
+            Action::Create => CallKind::Create,
+            Action::Update => CallKind::Update,
+            Action::Delete => CallKind::Delete,
+            Action::Probe => CallKind::Read,
         };
         let import = reference.resources[&row.resource].import.as_ref();
         let lost = row.effect.as_ref().map(|effect| effect.action);
         let import = import.filter(|_| {
-            let looks = running.action == Action::Look && lost == Some(Action::Create);
-            row.role == Role::Current && (running.action == Action::Create || looks)
+            let probes_create = running.action == Action::Probe && lost == Some(Action::Create);
+            row.role == Role::Current && (running.action == Action::Create || probes_create)
         });
-        let verb = import.map_or(verb, |_| Verb::Import);
+        let verb = import.map_or(verb, |_| CallKind::Import);
         let content = evaluated.map(|(_, content)| content);
-        if content.is_none() && matches!(verb, Verb::Create | Verb::Update) {
-            around.coverage.note("engine lacks a value");
+        if content.is_none() && matches!(verb, CallKind::Create | CallKind::Update) {
+            env.coverage
+                .record("an engine is missing a referenced value");
             return None;
         }
         let known = row.physical_id.as_ref();
@@ -298,48 +324,54 @@ impl Engine {
             .or(known)
             .map(|id| id.to_string())
             .or_else(|| {
-                (around.world.kinds[kind].names && verb != Verb::Create)
+                (env.world.kinds[kind].id_is_name && verb != CallKind::Create)
                     .then(|| content.as_ref().and_then(|c| c.name.clone()))
                     .flatten()
             });
         let key = row.effect.as_ref().map_or(0, |effect| effect.key);
-        // What a lost action aimed at is known only if the values are still those that it was given.
+        // The target of a lost action is known only if its input values have not changed since.
         let used = fingerprint(digest, &definition.references, &inputs);
-        let aim = row.effect.as_ref().and_then(|effect| effect.aim);
-        let knows_aim = running.action != Action::Look || aim == Some(used);
+        let target = row
+            .effect
+            .as_ref()
+            .and_then(|effect| effect.target_fingerprint);
+        let knows_target = running.action != Action::Probe || target == Some(used);
         let call = Call {
             kind,
             verb,
             instance: row.origin.0,
             key: format!("i{}/{:?}/{key}", row.origin, verb),
-            location: around.world.location(kind, row.origin.0),
+            location: env.world.location(kind, row.origin.0),
             token: running.token.0,
             not_after_ms: running.not_after_ms,
             host: self.host.clone(),
             physical,
             content: content.clone(),
-            built_on: assignment.requires_after.iter().map(|id| id.0).collect(),
-            by: self.name.map_or((0, 0), |me| (me.member, me.incarnation)),
+            dependencies: assignment.requires_after.iter().map(|id| id.0).collect(),
+            caller: self
+                .registration
+                .map_or((0, 0), |me| (me.member, me.incarnation)),
             in_time: true,
         };
-        Some((call, inputs, content.filter(|_| knows_aim)))
+        Some((call, inputs, content.filter(|_| knows_target)))
     }
 
-    /// A referenced value: from a step of this engine that has just ended, or from the rows.
-    pub fn value(
+    /// Resolves an attribute reference, preferring a result that this engine has just produced over
+    /// the value in the rows.
+    pub fn resolve_reference(
         &self,
-        reference: &Reference,
+        reference: &ReferenceModel,
         rows: &Rows,
         resource: ResourceId,
         name: &str,
         attribute: &str,
     ) -> Option<Vec<u8>> {
         let stack = reference.resources.get(&resource)?.stack;
-        let below = reference.names.get(&(stack, Text::from(name)))?;
-        let instance = reference.current.get(below)?;
+        let upstream = reference.names.get(&(stack, Text::from(name)))?;
+        let instance = reference.current.get(upstream)?;
         let attribute = (attribute != "id").then(|| Text::from(attribute));
-        if let Some(Running {
-            stage: Stage::Told(report),
+        if let Some(RunningAssignment {
+            stage: AssignmentStage::Reported(report),
             ..
         }) = self.running.get(instance)
             && let ActionResult::Done(done) = &report.result
@@ -360,27 +392,32 @@ impl Engine {
         &mut self,
         instance: InstanceId,
         reason: &str,
-        around: &mut Around,
+        env: &mut EngineEnv,
     ) -> StepResult {
-        around.coverage.note("an assignment is declined");
-        let said = format!("the engine declines i{instance}: {reason}");
-        self.told(
+        env.coverage.record("an assignment is declined");
+        let trace_line = format!("the engine declines i{instance}: {reason}");
+        self.finish_with(
             instance,
             ActionResult::Declined {
                 reason: reason.into(),
             },
-            Some(said),
+            Some(trace_line),
         )
     }
 
-    pub fn told(
+    pub fn finish_with(
         &mut self,
         instance: InstanceId,
         result: ActionResult,
-        said: Option<String>,
+        trace_line: Option<String>,
     ) -> StepResult {
-        let engine = self.name.expect("a running engine has registered");
-        let running = self.running.get_mut(&instance).expect("it runs here");
+        let engine = self
+            .registration
+            .expect("a running engine should be registered");
+        let running = self
+            .running
+            .get_mut(&instance)
+            .expect("the assignment should be running on this engine");
         let report = ReportItem {
             instance,
             token: running.token,
@@ -388,91 +425,97 @@ impl Engine {
             result,
             id_scope: running.call.as_ref().map(scope_of).unwrap_or_default(),
         };
-        running.stage = Stage::Told(Box::new(report.clone()));
+        running.stage = AssignmentStage::Reported(Box::new(report.clone()));
         StepResult {
             report: Some(report),
-            said,
+            trace_line,
         }
     }
 
-    /// The process ends. Calls under way may land later, or never; unsent reports may still be under way.
-    pub fn crash(&mut self, around: &mut Around, dice: &mut Dice) -> Vec<ReportItem> {
-        self.name = None;
-        let mut letters = Vec::new();
+    /// Simulates a process crash and returns the reports that may still reach the leader. Calls in
+    /// progress may take effect later or never.
+    pub fn crash(&mut self, env: &mut EngineEnv, rng: &mut SimRng) -> Vec<ReportItem> {
+        self.registration = None;
+        let mut reports = Vec::new();
         for (_, running) in std::mem::take(&mut self.running) {
             match running.stage {
-                Stage::Begun if dice.percent(50) => {
+                AssignmentStage::Started if rng.percent(50) => {
                     let mut call = running.call.expect("begun");
                     call.in_time = false;
-                    around
-                        .coverage
-                        .note("an engine is lost, its effect lands later");
-                    around.landing.push(call);
+                    env.coverage
+                        .record("an engine is lost and its call takes effect later");
+                    env.late_calls.push(call);
                 }
-                Stage::Begun => around.coverage.note("an engine is lost before the effect"),
-                Stage::Effected(_) => around.coverage.note("an engine is lost after the effect"),
-                Stage::Told(report) if dice.percent(50) => letters.push(*report),
-                Stage::Told(_) | Stage::Known => {}
+                AssignmentStage::Started => {
+                    env.coverage.record("an engine is lost before the effect")
+                }
+                AssignmentStage::Executed(_) => {
+                    env.coverage.record("an engine is lost after the effect")
+                }
+                AssignmentStage::Reported(report) if rng.percent(50) => reports.push(*report),
+                AssignmentStage::Reported(_) | AssignmentStage::Received => {}
             }
         }
-        letters
+        reports
     }
 }
 
-/// What an engine acts upon, besides itself.
-pub struct Around<'a> {
-    /// State time.
+/// The environment in which an engine takes a step.
+pub struct EngineEnv<'a> {
+    /// The current state time.
     pub now_ms: u64,
-    /// The outside.
     pub world: &'a mut World,
-    /// Calls whose engine no longer waits for them.
-    pub landing: &'a mut Vec<Call>,
-    /// The replica's rows.
+    /// Calls that their engine has abandoned but that may still take effect.
+    pub late_calls: &'a mut Vec<Call>,
+    /// The rows of the engine's replica.
     pub rows: &'a Rows,
-    /// How often things go wrong.
     pub faults: Faults,
-    /// What has happened.
     pub coverage: &'a mut Coverage,
 }
 
-impl Around<'_> {
-    /// Where calls outlive engines, whoever comes next waits for the end of what was lost. Only on its host is that known.
-    pub fn end_lost_calls(&mut self, next: &Call) {
+impl EngineEnv<'_> {
+    /// Completes lost calls for the same instance before `next` runs, if the provider's calls
+    /// outlive their engine.
+    ///
+    /// Only the host that made a lost call can wait for that call. Acting on the same effect from
+    /// another host is a violation.
+    pub fn complete_lost_calls(&mut self, next: &Call) {
         if !self.world.kinds[next.kind].outlives_engine {
             return;
         }
-        let (lost, others) = std::mem::take(self.landing)
+        let (lost, others) = std::mem::take(self.late_calls)
             .into_iter()
             .partition(|call| call.kind == next.kind && call.instance == next.instance);
-        *self.landing = others;
+        *self.late_calls = others;
         for mut call in lost {
             if call.host == next.host {
-                self.coverage.note("a lost call is waited for");
+                self.coverage.record("a lost call is waited for");
                 call.not_after_ms = self.now_ms;
                 self.world.perform(&call, self.now_ms);
             } else if effect_of(&call) == effect_of(next) {
-                self.world.accusations.push(format!(
-                    "{:?} of i{} on {} while a lost call on it goes on at {}",
+                self.world.violations.push(format!(
+                    "{:?} of i{} ran on {} while a lost call for the same instance was still \
+                     running on {}",
                     next.verb, next.instance, next.host, call.host
                 ));
             } else {
-                self.landing.push(call);
+                self.late_calls.push(call);
             }
         }
     }
 }
 
-/// The last part of a call's key.
+/// Returns the last segment of the call's idempotency key, which identifies the intended effect.
 fn effect_of(call: &Call) -> Option<&str> {
     call.key.rsplit('/').next()
 }
 
-enum Dependencies {
-    NotYet,
-    Lost(&'static str),
+enum DependencyStatus {
+    Pending,
+    Unsatisfiable(&'static str),
 }
 
-/// The assignments in the rows that an engine must carry out.
+/// Returns the instances that have an active assignment to `engine`.
 pub fn assigned_to(
     rows: &Rows,
     engine: EngineRef,
@@ -487,41 +530,44 @@ pub fn assigned_to(
         })
 }
 
-/// The instances that a resource stands on now, by what it declares.
-pub fn stands_on(reference: &Reference, resource: ResourceId) -> BTreeSet<u64> {
+/// Returns the current instances of the resource's declared dependencies.
+pub fn dependency_instances(reference: &ReferenceModel, resource: ResourceId) -> BTreeSet<u64> {
     let Some(row) = reference.resources.get(&resource) else {
         return BTreeSet::new();
     };
     row.requires
         .iter()
-        .filter_map(|below| reference.current.get(below))
+        .filter_map(|upstream| reference.current.get(upstream))
         .map(|i| i.0)
         .collect()
 }
 
-/// The kind of provider of a type.
+/// Returns the index of the provider kind that implements `type_name`.
 pub fn kind_of(world: &World, type_name: &str) -> usize {
     world
         .kinds
         .iter()
         .position(|k| k.name == type_name)
-        .expect("every type has a provider")
+        .expect("every type should have a provider")
 }
 
-fn superseded(
+fn is_superseded(
     instance: InstanceId,
-    running: &Running,
+    running: &RunningAssignment,
     row: &InstanceRow,
-    reference: &Reference,
+    reference: &ReferenceModel,
 ) -> bool {
-    let assignment = row.assignment.as_ref().expect("it is assigned");
+    let assignment = row
+        .assignment
+        .as_ref()
+        .expect("the instance should have an assignment");
     match running.action {
-        Action::Look => false,
+        Action::Probe => false,
         Action::Create | Action::Update => {
-            let goal = reference.goal(row.resource);
+            let goal = reference.target_definition(row.resource);
             goal.map(|(definition, _)| definition) != Some(assignment.definition)
                 || row.role != Role::Current
-                || stands_on(reference, row.resource)
+                || dependency_instances(reference, row.resource)
                     != assignment
                         .requires_after
                         .iter()
@@ -531,14 +577,14 @@ fn superseded(
         Action::Delete => {
             assignment.first_delete
                 && row.role == Role::Current
-                && !row.condemned
-                && reference.wanted(row.resource)
-                && !reference.yields(instance)
+                && !row.tainted
+                && reference.is_desired(row.resource)
+                && !reference.is_cascade_deleted(instance)
         }
     }
 }
 
-fn ended_well(result: &ActionResult) -> bool {
+fn is_success(result: &ActionResult) -> bool {
     match result {
         ActionResult::Done(done) => !done.unhealthy,
         ActionResult::Gone => true,

@@ -1,4 +1,6 @@
-//! Runs histories, many of them, and makes a failing one small. It must not know what is being simulated.
+//! Runs many histories and shrinks any history that fails.
+//!
+//! This module must not depend on the meaning of the simulated steps.
 
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind, set_hook, take_hook};
@@ -9,25 +11,24 @@ use anneal_statemachine::level::NEWEST;
 
 use super::config::Config;
 use super::coverage::Coverage;
-use super::laws::Broken;
+use super::invariants::Violation;
 use super::sim::Sim;
-use crate::leads::Leads;
+use crate::dispatcher::SimDispatcher;
 use crate::sim::steps::{Step, plan};
 
-/// How one history ended.
-pub struct Ended {
-    /// What happened in it.
+/// The result of running a history.
+pub struct RunResult {
     pub coverage: Coverage,
-    /// The law that was broken.
-    pub broken: Option<Broken>,
-    /// The story, if it was to be told.
-    pub story: Vec<String>,
-    /// Number of entries in its log.
+    /// The invariant violation that ended the run, if any.
+    pub violation: Option<Violation>,
+    /// The trace. Empty unless tracing was enabled.
+    pub trace: Vec<String>,
+    /// Number of log entries applied.
     pub entries: u64,
 }
 
-/// Who assigns in histories of this shape, if not the simulation's own leader.
-pub type Casting = fn(&Config) -> Option<Box<dyn Leads>>;
+/// Creates the dispatcher for a history, or returns `None` to use the simulation's random leader.
+pub type DispatcherFactory = fn(&Config) -> Option<Box<dyn SimDispatcher>>;
 
 /// Catches a panic without printing it: shrinking repeats the same panic hundreds of times. Panics
 /// on other threads, which belong to other tests, are printed as usual.
@@ -48,47 +49,59 @@ fn catch_quietly<T>(work: impl FnOnce() -> T) -> std::thread::Result<T> {
     result
 }
 
-/// Runs these steps under the shape of this seed.
-fn run(seed: u64, config: &Config, lead: Casting, steps: &[Step], tell: bool) -> Ended {
-    let mut sim = Sim::new(config.clone(), lead(config), tell);
+/// Runs `steps` and then the final phase. A panic is reported as a violation.
+fn run(
+    seed: u64,
+    config: &Config,
+    dispatcher: DispatcherFactory,
+    steps: &[Step],
+    record_trace: bool,
+) -> RunResult {
+    let mut sim = Sim::new(config.clone(), dispatcher(config), record_trace);
     let result = catch_quietly(|| {
-        sim.open()?;
+        sim.bootstrap()?;
         for (at, step) in steps.iter().enumerate() {
-            if config.raised_at == Some(at) {
+            if config.upgrade_at_step == Some(at) {
                 sim.propose(CommandKind::FeatureLevel { level: NEWEST })?;
             }
             sim.step(*step)?;
         }
         sim.finish(seed)
     });
-    let broken = match result {
+    let violation = match result {
         Ok(Ok(())) => None,
-        Ok(Err(broken)) => Some(broken),
+        Ok(Err(violation)) => Some(violation),
         Err(panic) => {
             let text = panic
                 .downcast_ref::<String>()
                 .cloned()
                 .or_else(|| panic.downcast_ref::<&str>().map(|s| (*s).to_owned()));
-            Some(Broken {
-                law: "no assertion fails",
-                text: text.unwrap_or_default(),
+            Some(Violation {
+                invariant: "no assertion fails",
+                message: text.unwrap_or_default(),
             })
         }
     };
-    Ended {
+    RunResult {
         entries: sim.index,
         coverage: std::mem::take(&mut sim.coverage),
-        broken,
-        story: sim.story.take().unwrap_or_default(),
+        violation,
+        trace: sim.trace_lines.take().unwrap_or_default(),
     }
 }
 
-/// Leaves out whatever can be left out with the same law still broken.
-fn shrink(seed: u64, config: &Config, lead: Casting, steps: Vec<Step>, law: &str) -> Vec<Step> {
+/// Removes as many steps as possible while the history still violates the same invariant.
+fn shrink(
+    seed: u64,
+    config: &Config,
+    dispatcher: DispatcherFactory,
+    steps: Vec<Step>,
+    invariant: &str,
+) -> Vec<Step> {
     let fails = |steps: &[Step]| {
-        run(seed, config, lead, steps, false)
-            .broken
-            .is_some_and(|b| b.law == law)
+        run(seed, config, dispatcher, steps, false)
+            .violation
+            .is_some_and(|b| b.invariant == invariant)
     };
     let mut steps = steps;
     let mut size = steps.len().div_ceil(2);
@@ -108,87 +121,103 @@ fn shrink(seed: u64, config: &Config, lead: Casting, steps: Vec<Step>, law: &str
     steps
 }
 
-/// One seed's history, shrunk and told, if it breaks a law.
-pub fn examine(seed: u64, config: &Config, lead: Casting) -> Result<(Coverage, u64), String> {
+/// Runs the history for `seed` and returns its coverage and number of log entries. If an invariant
+/// is violated, returns the trace of the shrunk history as the error.
+pub fn check_seed(
+    seed: u64,
+    config: &Config,
+    dispatcher: DispatcherFactory,
+) -> Result<(Coverage, u64), String> {
     let steps = plan(config, seed);
-    let ended = run(seed, config, lead, &steps, false);
-    let Some(broken) = ended.broken else {
-        return Ok((ended.coverage, ended.entries));
+    let outcome = run(seed, config, dispatcher, &steps, false);
+    let Some(violation) = outcome.violation else {
+        return Ok((outcome.coverage, outcome.entries));
     };
-    let short = shrink(seed, config, lead, steps, broken.law);
-    let told = run(seed, config, lead, &short, true);
-    let mut text = format!("seed {seed} breaks the law \"{}\"\n", broken.law);
+    let short = shrink(seed, config, dispatcher, steps, violation.invariant);
+    let traced = run(seed, config, dispatcher, &short, true);
+    let mut text = format!("seed {seed} breaks the law \"{}\"\n", violation.invariant);
     text.push_str(&format!(
         "kinds {:#?}\nmembers {:?}\n",
         config.kinds, config.members
     ));
-    for line in &told.story {
+    for line in &traced.trace {
         text.push_str(line);
         text.push('\n');
     }
-    let last = told.broken.map_or_else(|| broken.text.clone(), |b| b.text);
+    let last = traced
+        .violation
+        .map_or_else(|| violation.message.clone(), |b| b.message);
     text.push_str(&format!(
-        "BROKEN: {} -- {last}\n({} steps of {})\n",
-        broken.law,
+        "VIOLATION: {} -- {last}\n({} of {} steps)\n",
+        violation.invariant,
         short.len(),
         config.steps
     ));
     Err(text)
 }
 
-/// A number in the environment.
-fn number(name: &str) -> Option<u64> {
+/// Reads a number from an environment variable.
+fn env_number(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
 }
 
-/// Examines histories one after the other: `ordinary` of them, or what the environment asks for. Says what happened in
-/// them and how many there were; the first that breaks a law ends it.
-pub fn examine_many(ordinary: u64, shape: fn(u64) -> Config, lead: Casting) -> (Coverage, u64) {
-    let one = number("ANNEAL_SIM_SEED");
-    let first = one.or_else(|| number("ANNEAL_SIM_FIRST")).unwrap_or(0);
-    let count = if one.is_some() {
+/// Runs `default_count` histories in sequence, or the seeds selected by the `ANNEAL_SIM_*`
+/// environment variables. Returns the combined coverage and the number of histories.
+///
+/// Panics at the first violation. If `ANNEAL_SIM_STORIES` is set, writes the trace of each failure
+/// to that directory and panics at the end instead.
+pub fn check_seeds(
+    default_count: u64,
+    make_config: fn(u64) -> Config,
+    dispatcher: DispatcherFactory,
+) -> (Coverage, u64) {
+    let single_seed = env_number("ANNEAL_SIM_SEED");
+    let first = single_seed
+        .or_else(|| env_number("ANNEAL_SIM_FIRST"))
+        .unwrap_or(0);
+    let count = if single_seed.is_some() {
         1
     } else {
-        number("ANNEAL_SIM_SEEDS").unwrap_or(ordinary)
+        env_number("ANNEAL_SIM_SEEDS").unwrap_or(default_count)
     };
-    let stories = std::env::var("ANNEAL_SIM_STORIES").ok();
+    let trace_dir = std::env::var("ANNEAL_SIM_STORIES").ok();
     let mut coverage = Coverage::default();
     let (mut entries, mut failures) = (0, 0);
-    let begun = std::time::Instant::now();
+    let started = std::time::Instant::now();
     for seed in first..first + count {
-        match examine(seed, &shape(seed), lead) {
-            Ok((seen, length)) => {
-                coverage.add(&seen);
+        match check_seed(seed, &make_config(seed), dispatcher) {
+            Ok((run_coverage, length)) => {
+                coverage.add(&run_coverage);
                 entries += length;
             }
-            Err(story) => {
+            Err(trace) => {
                 failures += 1;
-                match &stories {
+                match &trace_dir {
                     Some(dir) => {
-                        std::fs::write(format!("{dir}/{seed}.txt"), &story)
-                            .expect("the directory exists");
+                        std::fs::write(format!("{dir}/{seed}.txt"), &trace)
+                            .expect("the `ANNEAL_SIM_STORIES` directory should be writable");
                         println!(
                             "seed {seed}: {}",
-                            story.lines().rev().nth(1).unwrap_or_default()
+                            trace.lines().rev().nth(1).unwrap_or_default()
                         );
                     }
-                    None => panic!("{story}"),
+                    None => panic!("{trace}"),
                 }
             }
         }
     }
-    let seconds = begun.elapsed().as_secs_f64();
+    let seconds = started.elapsed().as_secs_f64();
     println!(
         "{count} histories, {entries} entries, {failures} failures, {:.0} histories/s",
         count as f64 / seconds
     );
-    for (what, times) in &coverage.seen {
-        println!("{times:>9}  {what}");
+    for (label, times) in &coverage.counts {
+        println!("{times:>9}  {label}");
     }
     assert_eq!(
         failures,
         0,
-        "seeds {first}..{} have failures",
+        "some seeds in {first}..{} failed",
         first + count
     );
     (coverage, count)

@@ -1,5 +1,5 @@
-//! The state machine's own answers, held against the reference's. What the crate keeps by increments must be what the
-//! reference works out anew.
+//! Compares the state machine's incrementally maintained indexes and counters with the reference
+//! model, which recomputes them from the rows.
 
 use std::collections::BTreeSet;
 
@@ -9,109 +9,109 @@ use anneal_statemachine::id::StackId;
 use anneal_statemachine::outcome::{Applied, WaitReason};
 use anneal_statemachine::view::{Phase as StatePhase, Status, Work};
 
-use super::laws::{Broken, broken};
+use super::invariants::{Violation, violated};
 use crate::candidates::candidates;
-use crate::reference::{Obstacle, Phase, Reference, Rows, Standing};
+use crate::reference::{ExpectedStatus, Obstacle, Phase, ReferenceModel, Rows};
 
-/// The state machine under test.
-pub struct Machine(StateMachine);
+pub struct MachineUnderTest(StateMachine);
 
-impl Default for Machine {
+impl Default for MachineUnderTest {
     fn default() -> Self {
-        Machine(StateMachine::new())
+        MachineUnderTest(StateMachine::new())
     }
 }
 
-impl Machine {
-    /// One loaded from rows.
-    pub fn load(rows: &Rows) -> Result<Self, Broken> {
+impl MachineUnderTest {
+    /// Loads a state machine from persisted rows.
+    pub fn load(rows: &Rows) -> Result<Self, Violation> {
         match StateMachine::load(rows.clone()) {
-            Ok(machine) => Ok(Machine(machine)),
-            Err(error) => broken("rows can be loaded", error.to_string()),
+            Ok(machine) => Ok(MachineUnderTest(machine)),
+            Err(error) => violated("rows can be loaded", error.to_string()),
         }
     }
 
-    /// To be read.
     pub fn state(&self) -> &StateMachine {
         &self.0
     }
 
-    /// Applies an entry.
     pub fn apply(&mut self, index: u64, command: &Command) -> Applied {
         self.0.apply(index, command.clone())
     }
 }
 
-const LAW: &str = "what is kept is what follows from the rows";
+const INVARIANT: &str = "in-memory state matches the rows";
 
-/// Compares every incremental answer with the reference.
-pub fn compare(machine: &Machine, now: &Reference) -> Result<(), Broken> {
+/// Checks every incrementally maintained value against the reference model.
+pub fn compare(machine: &MachineUnderTest, model: &ReferenceModel) -> Result<(), Violation> {
     let machine = &machine.0;
     let stacks: BTreeSet<StackId> = machine.stacks().map(|stack| stack.id).collect();
-    if stacks != now.stacks.keys().copied().collect() {
-        return broken(LAW, format!("stacks {stacks:?}"));
+    if stacks != model.stacks.keys().copied().collect() {
+        return violated(INVARIANT, format!("unexpected set of stacks: {stacks:?}"));
     }
-    if machine.wants_advance() != now.wants_advance() {
-        return broken(LAW, format!("something waits: {}", machine.wants_advance()));
+    if machine.wants_advance() != model.wants_advance() {
+        return violated(
+            INVARIANT,
+            format!("`wants_advance` returned {}", machine.wants_advance()),
+        );
     }
-    phases(machine, now)?;
+    compare_phases(machine, model)?;
     for id in stacks {
-        stack(machine, now, id)?;
+        compare_stack(machine, model, id)?;
     }
-    instances(machine, now)?;
-    access(machine, now)?;
-    work(machine, now)
+    compare_instances(machine, model)?;
+    compare_access(machine, model)?;
+    compare_ready_work(machine, model)
 }
 
-fn access(machine: &StateMachine, now: &Reference) -> Result<(), Broken> {
-    let tokens = machine.tokens().eq(now.tokens.values().copied());
+fn compare_access(machine: &StateMachine, model: &ReferenceModel) -> Result<(), Violation> {
+    let tokens = machine.tokens().eq(model.tokens.values().copied());
     let revoked = machine.revoked_certificates();
-    let revoked = revoked.eq(now.revoked.values().copied());
-    match tokens && revoked && machine.access_changed() == now.access_changed {
+    let revoked = revoked.eq(model.revoked.values().copied());
+    match tokens && revoked && machine.access_changed() == model.access_changed {
         true => Ok(()),
-        false => broken(LAW, "who may do what"),
+        false => violated(INVARIANT, "access control state differs"),
     }
 }
 
-fn phases(machine: &StateMachine, now: &Reference) -> Result<(), Broken> {
-    for id in now.resources.keys() {
+fn compare_phases(machine: &StateMachine, model: &ReferenceModel) -> Result<(), Violation> {
+    for id in model.resources.keys() {
         let Some(view) = machine.resource(*id) else {
-            return broken(LAW, format!("r{id} is not known"));
+            return violated(INVARIANT, format!("r{id} is missing"));
         };
-        let expected = now.phase(*id).map(same_phase);
+        let expected = model.phase(*id).map(to_state_phase);
         if view.phase != expected {
-            let text = format!("r{id} is {:?}, and should be {expected:?}", view.phase);
-            return broken("phases are what follows from the rows", text);
+            let text = format!("r{id} is {:?}, expected {expected:?}", view.phase);
+            return violated("phases match the rows", text);
         }
-        let row = now.resources[id];
+        let row = model.resources[id];
         let unsettled = row
             .requires
             .iter()
-            .filter(|below| !now.stands_firm_on(*id, **below))
+            .filter(|upstream| !model.sees_as_settled(*id, **upstream))
             .count();
         if view.unsettled as usize != unsettled {
             let text = format!(
-                "r{id} counts {} unsettled, there are {unsettled}",
+                "r{id} counts {} unsettled dependencies, expected {unsettled}",
                 view.unsettled
             );
-            return broken("counters of the unsettled are right", text);
+            return violated("unsettled dependency counters are correct", text);
         }
-        reason(machine, now, *id)?;
+        compare_wait_reason(machine, model, *id)?;
     }
     Ok(())
 }
 
-/// The reason given to people fits what is in the way.
-fn reason(
+/// Checks that the wait reason shown to users is consistent with the resource's phase.
+fn compare_wait_reason(
     machine: &StateMachine,
-    now: &Reference,
+    model: &ReferenceModel,
     id: anneal_statemachine::id::ResourceId,
-) -> Result<(), Broken> {
+) -> Result<(), Violation> {
     let Some(given) = machine.explain(id) else {
-        return broken(LAW, format!("r{id} is not explained"));
+        return violated(INVARIANT, format!("r{id} has no wait reason"));
     };
-    let settled = now.settled[&id];
-    let misfit = match now.phase(id) {
+    let settled = model.settled[&id];
+    let mismatch = match model.phase(id) {
         Some(Phase::Settled) => !settled,
         Some(Phase::Ready) => !matches!(
             given,
@@ -119,7 +119,7 @@ fn reason(
                 | WaitReason::Parallelism(_)
                 | WaitReason::Stack(_)
                 | WaitReason::HostGone(_)
-                | WaitReason::ToldOnLostHost { .. }
+                | WaitReason::CallHostLost { .. }
                 | WaitReason::TypeNotOfferedOn { .. }
                 | WaitReason::TypeNotOffered(_)
                 | WaitReason::NoWorker(_)
@@ -137,14 +137,17 @@ fn reason(
         Some(Phase::Waiting) => matches!(given, WaitReason::Settled),
         Some(Phase::Unwanted) | None => false,
     };
-    if misfit {
-        let text = format!("r{id} is {:?}, the reason given is: {given}", now.phase(id));
-        return broken("the reason given is a true one", text);
+    if mismatch {
+        let text = format!(
+            "r{id} is {:?}, but its wait reason is: {given}",
+            model.phase(id)
+        );
+        return violated("the wait reason matches the phase", text);
     }
     Ok(())
 }
 
-fn same_phase(phase: Phase) -> StatePhase {
+fn to_state_phase(phase: Phase) -> StatePhase {
     match phase {
         Phase::Waiting => StatePhase::Waiting,
         Phase::Ready => StatePhase::Ready,
@@ -156,14 +159,18 @@ fn same_phase(phase: Phase) -> StatePhase {
     }
 }
 
-fn stack(machine: &StateMachine, now: &Reference, id: StackId) -> Result<(), Broken> {
-    let view = machine.stack(id).expect("it was listed");
-    if view.row != now.stacks[&id] {
-        return broken(LAW, format!("stack {id}: {:?}", view.row));
+fn compare_stack(
+    machine: &StateMachine,
+    model: &ReferenceModel,
+    id: StackId,
+) -> Result<(), Violation> {
+    let view = machine.stack(id).expect("a listed stack should exist");
+    if view.row != model.stacks[&id] {
+        return violated(INVARIANT, format!("stack {id}: {:?}", view.row));
     }
     let count = |phase: Phase| {
-        let all = now.resources.iter().filter(|(_, row)| row.stack == id);
-        all.filter(|(resource, _)| now.phase(**resource) == Some(phase))
+        let all = model.resources.iter().filter(|(_, row)| row.stack == id);
+        all.filter(|(resource, _)| model.phase(**resource) == Some(phase))
             .count() as u64
     };
     let counts = [
@@ -175,87 +182,88 @@ fn stack(machine: &StateMachine, now: &Reference, id: StackId) -> Result<(), Bro
         (view.counts.on_hold, Phase::OnHold),
         (view.counts.unwanted, Phase::Unwanted),
     ];
-    for (kept, phase) in counts {
-        if kept != count(phase) {
+    for (actual, phase) in counts {
+        if actual != count(phase) {
             let text = format!(
-                "stack {id} counts {kept} {phase:?}, there are {}",
+                "stack {id} counts {actual} {phase:?} resources, expected {}",
                 count(phase)
             );
-            return broken("counts per phase are right", text);
+            return violated("phase counts are correct", text);
         }
     }
-    let mine = |instance: &&anneal_statemachine::id::InstanceId| {
-        now.resources[&now.instances[*instance].resource].stack == id
+    let in_stack = |instance: &&anneal_statemachine::id::InstanceId| {
+        model.resources[&model.instances[*instance].resource].stack == id
     };
-    let running = now
+    let running = model
         .instances
         .keys()
-        .filter(mine)
-        .filter(|i| now.in_flight(**i))
+        .filter(in_stack)
+        .filter(|i| model.in_flight(**i))
         .count() as u64;
-    let unwanted = now
+    let unwanted = model
         .instances
         .keys()
-        .filter(mine)
-        .filter(|i| now.unwanted(**i))
+        .filter(in_stack)
+        .filter(|i| model.is_obsolete(**i))
         .count() as u64;
     if (view.running, view.unwanted) != (running, unwanted) {
         let text = format!(
-            "stack {id} counts {} running and {} unwanted, there are {running} and {unwanted}",
+            "stack {id} counts {} running and {} obsolete instances, expected {running} and \
+             {unwanted}",
             view.running, view.unwanted
         );
-        return broken("counts per phase are right", text);
+        return violated("phase counts are correct", text);
     }
-    let expected = match now.standing(id) {
-        Standing::Converged => Status::Converged,
-        Standing::Deleting => Status::Deleting,
-        Standing::Paused => Status::Paused,
-        Standing::Converging => Status::Converging,
-        Standing::Failed => Status::Failed,
+    let expected = match model.status(id) {
+        ExpectedStatus::Converged => Status::Converged,
+        ExpectedStatus::Deleting => Status::Deleting,
+        ExpectedStatus::Paused => Status::Paused,
+        ExpectedStatus::Converging => Status::Converging,
+        ExpectedStatus::Failed => Status::Failed,
     };
-    if view.status != expected || view.can_move != now.can_move(id) {
+    if view.status != expected || view.can_progress != model.can_progress(id) {
         let text = format!(
-            "stack {id} is {:?} (can move: {}), and should be {expected:?} ({})",
+            "stack {id} is {:?} (can progress: {}), expected {expected:?} ({})",
             view.status,
-            view.can_move,
-            now.can_move(id)
+            view.can_progress,
+            model.can_progress(id)
         );
-        return broken("the status is what follows from the rows", text);
+        return violated("the stack status matches the rows", text);
     }
     Ok(())
 }
 
-fn instances(machine: &StateMachine, now: &Reference) -> Result<(), Broken> {
-    for (id, row) in &now.instances {
+fn compare_instances(machine: &StateMachine, model: &ReferenceModel) -> Result<(), Violation> {
+    for (id, row) in &model.instances {
         let Some(view) = machine.instance(*id) else {
-            return broken(LAW, format!("i{id} is not known"));
+            return violated(INVARIANT, format!("i{id} is missing"));
         };
-        if view.row != *row || view.wanted == now.unwanted(*id) {
-            return broken(
-                LAW,
+        if view.row != *row || view.wanted == model.is_obsolete(*id) {
+            return violated(
+                INVARIANT,
                 format!(
-                    "i{id}: {:?}, wanted {}; the row says {row:?}",
+                    "i{id}: {:?}, wanted {}; the stored row is {row:?}",
                     view.row, view.wanted
                 ),
             );
         }
-        if machine.assignment(*id).is_some() != now.in_flight(*id) {
-            return broken(LAW, format!("i{id}: {:?}", machine.assignment(*id)));
+        if machine.assignment(*id).is_some() != model.in_flight(*id) {
+            return violated(INVARIANT, format!("i{id}: {:?}", machine.assignment(*id)));
         }
     }
-    for (member, row) in &now.engines {
+    for (member, row) in &model.engines {
         let Some(view) = machine.engine(*member) else {
-            return broken(LAW, format!("engine {member}"));
+            return violated(INVARIANT, format!("engine {member} is missing"));
         };
         let held: BTreeSet<_> = machine
             .assignments_of(view.engine)
             .map(|held| held.instance)
             .collect();
-        let expected: BTreeSet<_> = now
+        let expected: BTreeSet<_> = model
             .instances
             .iter()
             .filter(|(id, instance)| {
-                now.in_flight(**id)
+                model.in_flight(**id)
                     && instance.assignment.as_ref().is_some_and(|a| {
                         a.engine.member == *member && a.engine.incarnation == row.incarnation
                     })
@@ -263,25 +271,25 @@ fn instances(machine: &StateMachine, now: &Reference) -> Result<(), Broken> {
             .map(|(id, _)| *id)
             .collect();
         if held != expected || view.in_flight != expected.len() {
-            let text = format!("engine {member} must run {held:?}, and should {expected:?}");
-            return broken("engines are told what the rows say", text);
+            let text = format!("engine {member} is assigned {held:?}, expected {expected:?}");
+            return violated("engine assignments match the rows", text);
         }
     }
     Ok(())
 }
 
-/// The dispatcher's lists hold exactly what may start now.
-fn work(machine: &StateMachine, now: &Reference) -> Result<(), Broken> {
-    let listed: BTreeSet<Work> = now
+/// Checks that the dispatcher's ready lists contain exactly the work that may start now.
+fn compare_ready_work(machine: &StateMachine, model: &ReferenceModel) -> Result<(), Violation> {
+    let listed: BTreeSet<Work> = model
         .stacks
         .keys()
-        .flat_map(|id| machine.ready_in(*id, now.now_ms))
+        .flat_map(|id| machine.ready_in(*id, model.now_ms))
         .collect();
     let mut expected = BTreeSet::new();
-    for candidate in candidates(now) {
+    for candidate in candidates(model) {
         let work = match candidate.work {
-            AssignWork::Make { resource, .. } => Work::Make(resource),
-            AssignWork::Look { instance } => Work::Look(instance),
+            AssignWork::Apply { resource, .. } => Work::Apply(resource),
+            AssignWork::Probe { instance } => Work::Probe(instance),
             AssignWork::Delete { instance } => Work::Delete(instance),
         };
         let stopped = matches!(candidate.obstacle, Some(Obstacle::Stack(_)));
@@ -295,47 +303,50 @@ fn work(machine: &StateMachine, now: &Reference) -> Result<(), Broken> {
             Some(
                 Obstacle::BackingOff
                     | Obstacle::LateEffect
-                    | Obstacle::FailedForNow
+                    | Obstacle::FailedUntilRetry
                     | Obstacle::Signal
                     | Obstacle::Hook
             )
         );
         if view.is_some() != (startable || timed) {
-            let text = format!("{work:?}: {view:?} although {:?}", candidate.obstacle);
-            return broken("work is listed when it may start", text);
+            let text = format!(
+                "{work:?} is listed as {view:?}, but its obstacle is {:?}",
+                candidate.obstacle
+            );
+            return violated("work is listed exactly when it may start", text);
         }
     }
     if listed != expected {
-        let text = format!("listed {listed:?}, and should be {expected:?}");
-        return broken("work is listed when it may start", text);
+        let text = format!("listed {listed:?}, expected {expected:?}");
+        return violated("work is listed exactly when it may start", text);
     }
-    let ready: BTreeSet<StackId> = machine.ready_stacks(.., now.now_ms).collect();
-    let should: BTreeSet<StackId> = now
+    let ready: BTreeSet<StackId> = machine.ready_stacks(.., model.now_ms).collect();
+    let expected_stacks: BTreeSet<StackId> = model
         .stacks
         .keys()
         .copied()
-        .filter(|id| machine.ready_in(*id, now.now_ms).next().is_some())
+        .filter(|id| machine.ready_in(*id, model.now_ms).next().is_some())
         .collect();
-    if ready != should {
-        return broken(
-            "work is listed when it may start",
-            format!("stacks {ready:?}, and should be {should:?}"),
+    if ready != expected_stacks {
+        return violated(
+            "work is listed exactly when it may start",
+            format!("ready stacks are {ready:?}, expected {expected_stacks:?}"),
         );
     }
     let by_type = machine.waiting_types().flat_map(|name| {
-        let stacks = machine.ready_stacks_with(name, .., now.now_ms);
+        let stacks = machine.ready_stacks_with(name, .., model.now_ms);
         stacks.map(move |stack| (stack, name))
     });
     let by_type: BTreeSet<_> = by_type.collect();
-    let types = should.iter().flat_map(|stack| {
+    let types = expected_stacks.iter().flat_map(|stack| {
         let types = machine.ready_types(*stack);
         types.map(move |name| (*stack, name))
     });
-    let should: BTreeSet<_> = types.collect();
-    if by_type != should {
-        return broken(
-            "work is listed by its type",
-            format!("listed {by_type:?}, and should be {should:?}"),
+    let expected_stacks: BTreeSet<_> = types.collect();
+    if by_type != expected_stacks {
+        return violated(
+            "ready work is indexed by type",
+            format!("listed {by_type:?}, expected {expected_stacks:?}"),
         );
     }
     Ok(())

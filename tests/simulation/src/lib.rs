@@ -1,24 +1,24 @@
-//! Runs the state machine through seeded random histories and checks its invariants after every
-//! log entry. Start with [`harness::examine_many`].
+//! Runs the state machine through seeded random histories and checks its invariants after every log
+//! entry. The entry point is [`harness::check_seeds`].
 //!
 //! The tests are in `anneal-statemachine`, which uses the simulation's random leader, and in
-//! `anneal-node`, which plugs in the real dispatcher through [`leads::Leads`].
+//! `anneal-node`, which plugs in the real dispatcher through the `SimDispatcher` trait.
 
 #![allow(missing_docs, reason = "this crate is not a public API")]
 
 pub mod blueprint;
 pub mod candidates;
-pub mod changes;
 pub mod config;
 pub mod coverage;
-pub mod dice;
+pub mod dispatcher;
 pub mod engines;
 pub mod harness;
 pub mod incremental;
-pub mod laws;
-pub mod leads;
+pub mod invariants;
 pub mod reference;
+pub mod rng;
 pub mod sim;
-pub mod story;
+pub mod trace;
+pub mod transitions;
 pub mod users;
 pub mod world;

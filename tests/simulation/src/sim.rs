@@ -1,9 +1,12 @@
-//! One history: the state machine, its log and rows, engines, users, a leader that assigns, and the world. Every
-//! entry goes through [`Sim::propose`], where all laws are checked. It must not decide anything that the state
-//! machine decides.
+//! The state of a simulated history: the state machine with its log and rows, the engines, the
+//! users, the leader and the external world.
+//!
+//! Every log entry passes through [`Sim::propose`], which checks all invariants. This module must
+//! not make any decision that belongs to the state machine.
 
 pub mod access;
-pub mod finale;
+pub mod faults;
+pub mod final_phase;
 pub mod imports;
 pub mod leader;
 pub mod leads;
@@ -11,7 +14,6 @@ pub mod operations;
 pub mod requests;
 pub mod signals;
 pub mod steps;
-pub mod troubles;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -22,78 +24,77 @@ use anneal_statemachine::command::{
 use anneal_statemachine::id::{EngineRef, InstanceId, RequestId, StackId, Token};
 use anneal_statemachine::outcome::{Applied, Outcome};
 use anneal_statemachine::row::{
-    InstanceRow, Observed, Role, RowKey, RowValue, StagedRow, Unsettling,
+    InstanceRow, ObservedState, Role, RowKey, RowValue, StagedRow, UnsettleCursor,
 };
 
-use super::blueprint::{Author, definition};
-use super::changes::check_entry;
+use super::blueprint::{BlueprintGenerator, definition};
 use super::config::Config;
 use super::coverage::Coverage;
-use super::dice::Dice;
-use super::engines::{Around, Engine, Faults, stands_on};
-use super::incremental::{Machine, compare};
-use super::laws::{Broken, Memory, broken, check_declared, check_flights, check_state};
-use super::users::{Meant, Users};
-use super::world::{Answer, Call, Verb, World};
-use crate::leads::Leads;
-use crate::reference::{Reference, Rows, write};
-use crate::sim::leads::Lead;
+use super::engines::{Engine, EngineEnv, Faults, dependency_instances};
+use super::incremental::{MachineUnderTest, compare};
+use super::invariants::{
+    InvariantHistory, Violation, check_declared, check_running_actions, check_state, violated,
+};
+use super::rng::SimRng;
+use super::transitions::check_entry;
+use super::users::{ExpectedDeclaration, Users};
+use super::world::{Call, CallKind, CallResponse, World};
+use crate::dispatcher::SimDispatcher;
+use crate::reference::{ReferenceModel, Rows, apply_row_changes};
+use crate::sim::leads::DispatcherState;
 
-/// One history under way.
+/// A running simulation.
 pub struct Sim {
-    /// Its shape.
     pub config: Config,
-    /// The state machine that answers.
-    pub machine: Machine,
-    /// Another one, loaded from rows now and then.
-    twin: Option<Machine>,
-    /// All rows as a store would have them.
+    /// The state machine under test.
+    pub machine: MachineUnderTest,
+    /// A second state machine that is periodically reloaded from the rows and must produce
+    /// identical results.
+    twin: Option<MachineUnderTest>,
+    /// The rows as a store would persist them.
     pub rows: Rc<Rows>,
-    /// Every entry.
+    /// All committed entries with their log indexes.
     pub log: Vec<(u64, Command)>,
     /// The last log index.
     pub index: u64,
-    /// State time.
+    /// The current state time.
     pub now_ms: u64,
-    /// Wall time of state time 0.
+    /// The wall-clock time that corresponds to state time 0.
     wall_base_ms: u64,
-    /// The outside.
     pub world: World,
-    /// One engine a member.
+    /// The engines, one per member.
     pub engines: Vec<Engine>,
-    /// Reports on their way to the leader.
-    pub letters: Vec<ReportItem>,
-    /// Observations on their way.
+    /// Reports in transit to the leader.
+    pub pending_reports: Vec<ReportItem>,
+    /// Drift observations in transit to the leader.
     pub observations: Vec<ObserveItem>,
-    /// Entries that an earlier leader has proposed, and that may be committed late.
+    /// Proposals from a previous leader that may still be committed.
     pub delayed: Vec<CommandKind>,
-    /// Calls that nobody waits for any more.
-    pub landing: Vec<Call>,
-    /// The people.
+    /// Abandoned provider calls that may still take effect.
+    pub late_calls: Vec<Call>,
     pub users: Users,
-    /// How often things go wrong now.
+    /// The current fault injection rates.
     pub faults: Faults,
-    /// What has happened.
     pub coverage: Coverage,
-    /// The story so far, if one is told.
-    pub story: Option<Vec<String>>,
-    /// Instances whose objects were let go on purpose (`retain`).
-    pub left_on_purpose: BTreeSet<u64>,
-    /// This entry leaves all of a stack where it is.
-    pub abandons: bool,
-    /// How many rows the last entry wrote.
-    pub wrote: usize,
-    memory: Memory,
-    /// Who assigns, if it is not the simulation's own leader.
-    pub lead: Option<Lead>,
+    /// The trace so far, if tracing is enabled.
+    pub trace_lines: Option<Vec<String>>,
+    /// Instances whose objects were deliberately left in place (retained or abandoned).
+    pub retained_instances: BTreeSet<u64>,
+    /// Whether the entry being applied abandons a stack, leaving its objects in place.
+    pub is_abandoning: bool,
+    /// Number of rows written by the last entry.
+    pub rows_written: usize,
+    invariant_history: InvariantHistory,
+    /// The external dispatcher, or `None` to use the simulation's random leader.
+    pub leader: Option<DispatcherState>,
 }
 
-/// Wall time at which histories begin: any moment after 1970 will do.
+/// Wall-clock time at the start of every history. The value is arbitrary.
 const WALL_BASE_MS: u64 = 1_700_000_000_000;
 
 impl Sim {
-    /// An empty cluster of this shape.
-    pub fn new(config: Config, lead: Option<Box<dyn Leads>>, tell: bool) -> Self {
+    /// Creates an empty cluster.
+    pub fn new(config: Config, leader: Option<Box<dyn SimDispatcher>>, record_trace: bool) -> Self {
         let engines = config
             .members
             .iter()
@@ -101,7 +102,7 @@ impl Sim {
             .map(|(at, host)| Engine {
                 member: at as u64 + 1,
                 host: host.clone(),
-                name: None,
+                registration: None,
                 lease_until_ms: 0,
                 frozen: false,
                 replica: Rc::default(),
@@ -109,8 +110,8 @@ impl Sim {
             })
             .collect();
         Sim {
-            machine: Machine::default(),
-            twin: Some(Machine::default()),
+            machine: MachineUnderTest::default(),
+            twin: Some(MachineUnderTest::default()),
             rows: Rc::default(),
             log: Vec::new(),
             index: 0,
@@ -118,48 +119,48 @@ impl Sim {
             wall_base_ms: WALL_BASE_MS,
             world: World::new(config.kinds.clone()),
             engines,
-            letters: Vec::new(),
+            pending_reports: Vec::new(),
             observations: Vec::new(),
             delayed: Vec::new(),
-            landing: Vec::new(),
+            late_calls: Vec::new(),
             users: Users::default(),
             faults: config.faults,
             coverage: Coverage::default(),
-            story: tell.then(Vec::new),
-            left_on_purpose: BTreeSet::new(),
-            abandons: false,
-            wrote: 0,
-            memory: Memory::default(),
-            lead: lead.map(|mind| Lead {
-                mind,
+            trace_lines: record_trace.then(Vec::new),
+            retained_instances: BTreeSet::new(),
+            is_abandoning: false,
+            rows_written: 0,
+            invariant_history: InvariantHistory::default(),
+            leader: leader.map(|dispatcher| DispatcherState {
+                dispatcher,
                 pending: VecDeque::new(),
             }),
             config,
         }
     }
 
-    /// Adds a line to the story.
-    pub fn say(&mut self, line: impl FnOnce() -> String) {
-        if let Some(story) = &mut self.story {
-            story.push(line());
+    /// Appends a line to the trace, if tracing is enabled.
+    pub fn trace(&mut self, line: impl FnOnce() -> String) {
+        if let Some(trace) = &mut self.trace_lines {
+            trace.push(line());
         }
     }
 
-    /// Wall time.
+    /// Returns the current wall-clock time.
     pub fn wall_ms(&self) -> u64 {
         self.wall_base_ms + self.now_ms
     }
 
-    /// The state as its rows tell it.
-    pub fn reference(&self) -> Reference<'_> {
-        Reference::new(&self.rows, self.now_ms)
+    /// Builds the reference model from the current rows.
+    pub fn reference(&self) -> ReferenceModel<'_> {
+        ReferenceModel::new(&self.rows, self.now_ms)
     }
 
-    /// The author of this history's blueprints.
-    pub fn author<'a>(&self, config: &'a Config) -> Author<'a> {
-        Author {
+    /// Returns the blueprint generator for this history.
+    pub fn blueprint_generator<'a>(&self, config: &'a Config) -> BlueprintGenerator<'a> {
+        BlueprintGenerator {
             kinds: &config.kinds,
-            most_resources: config.most_resources,
+            max_stack_size: config.max_stack_size,
             object_names: config.object_names,
             density: config.density,
             delete_first: config.delete_first,
@@ -168,31 +169,32 @@ impl Sim {
         }
     }
 
-    /// Commits one entry and checks everything that must hold.
-    pub fn propose(&mut self, kind: CommandKind) -> Result<Outcome, Broken> {
+    /// Commits a log entry and checks all invariants.
+    pub fn propose(&mut self, kind: CommandKind) -> Result<Outcome, Violation> {
         self.index += 1;
         let command = self.command(kind);
         self.log.push((self.index, command.clone()));
         let index = self.index;
-        self.say(|| format!("{index}: {}", super::story::entry(&command.kind)));
+        self.trace(|| format!("{index}: {}", super::trace::format_entry(&command.kind)));
         let applied = self.machine.apply(index, &command);
-        self.say(|| format!("     => {}", super::story::outcome(&applied.outcome)));
-        self.twin_agrees(&command, &applied)?;
+        self.trace(|| format!("     => {}", super::trace::format_outcome(&applied.outcome)));
+        self.check_twin(&command, &applied)?;
         let old = Rc::clone(&self.rows);
         let mut rows = (*old).clone();
-        write(&mut rows, &applied.rows);
+        apply_row_changes(&mut rows, &applied.rows);
         self.rows = Rc::new(rows);
         self.check(&old, &command, &applied)?;
-        self.wrote = applied.rows.len();
-        if let Some(lead) = &mut self.lead {
-            lead.mind
+        self.rows_written = applied.rows.len();
+        if let Some(leader) = &mut self.leader {
+            leader
+                .dispatcher
                 .applied(self.machine.state(), &applied, self.now_ms);
-            lead.mind.check(self.machine.state())?;
+            leader.dispatcher.check(self.machine.state())?;
         }
         Ok(applied.outcome)
     }
 
-    /// A command of this moment.
+    /// Builds a command stamped with the current time.
     pub fn command(&self, kind: CommandKind) -> Command {
         let stamp = Stamp {
             state_ms: self.now_ms,
@@ -201,7 +203,7 @@ impl Sim {
         Command { stamp, kind }
     }
 
-    fn twin_agrees(&mut self, command: &Command, applied: &Applied) -> Result<(), Broken> {
+    fn check_twin(&mut self, command: &Command, applied: &Applied) -> Result<(), Violation> {
         let Some(twin) = &mut self.twin else {
             return Ok(());
         };
@@ -213,14 +215,14 @@ impl Sim {
             "entry {}: running {applied:#?}\n reloaded {same:#?}",
             self.index
         );
-        broken("a reloaded state answers alike", text)
+        violated("a reloaded state machine behaves identically", text)
     }
 
-    fn check(&mut self, old: &Rows, command: &Command, applied: &Applied) -> Result<(), Broken> {
-        let before = Reference::new(old, self.now_ms);
-        let after = Reference::new(&self.rows, self.now_ms);
+    fn check(&mut self, old: &Rows, command: &Command, applied: &Applied) -> Result<(), Violation> {
+        let before = ReferenceModel::new(old, self.now_ms);
+        let after = ReferenceModel::new(&self.rows, self.now_ms);
         check_entry(
-            &mut self.memory,
+            &mut self.invariant_history,
             &before,
             command,
             self.index,
@@ -228,19 +230,24 @@ impl Sim {
             &after,
         )?;
         check_state(&self.rows, &after)?;
-        check_flights(&after)?;
+        check_running_actions(&after)?;
         compare(&self.machine, &after)?;
-        // What is settled stands where the resource should stand: the world is told, for its judgement of order.
-        let footings: Vec<_> = after
+        // Settling can change an instance's dependencies without a call. Copy them to the world,
+        // which uses them to check the order of calls.
+        let dependency_updates: Vec<_> = after
             .settled
             .iter()
             .filter(|(_, settled)| **settled)
             .filter_map(|(resource, _)| {
-                Some((after.current.get(resource)?.0, stands_on(&after, *resource)))
+                Some((
+                    after.current.get(resource)?.0,
+                    dependency_instances(&after, *resource),
+                ))
             })
             .collect();
-        // It may have settled within the entry, before a change that waited was taken in by the same.
-        let meanwhile: Vec<_> = match &command.kind {
+        // An instance may have settled during this entry and been unsettled again by a queued
+        // change in the same entry.
+        let briefly_settled: Vec<_> = match &command.kind {
             CommandKind::Advance => after
                 .instances
                 .iter()
@@ -251,95 +258,116 @@ impl Sim {
                         && was.is_some_and(|was| {
                             was.fingerprint == row.fingerprint && was.assignment.is_none()
                         })
-                        && self.taken_in(old, name).next().is_some()
+                        && self.applied_staged_items(old, name).next().is_some()
                 })
-                .map(|(id, row)| (id.0, row.requires.iter().map(|below| below.0).collect()))
+                .map(|(id, row)| {
+                    (
+                        id.0,
+                        row.requires.iter().map(|upstream| upstream.0).collect(),
+                    )
+                })
                 .collect(),
             _ => Vec::new(),
         };
-        let footings: Vec<_> = footings.into_iter().chain(meanwhile).collect();
+        let dependency_updates: Vec<_> = dependency_updates
+            .into_iter()
+            .chain(briefly_settled)
+            .collect();
         for object in self.world.objects.values_mut() {
-            if let Some((_, built_on)) = footings
+            if let Some((_, dependencies)) = dependency_updates
                 .iter()
                 .find(|(instance, _)| *instance == object.tag)
             {
-                object.built_on = built_on.clone();
+                object.dependencies = dependencies.clone();
             }
         }
-        let spread = after.stacks.iter().filter_map(|(id, row)| {
+        let stack_pairs = after.stacks.iter().filter_map(|(id, row)| {
             let was = before.stacks.get(id)?;
             Some((was, row))
         });
-        for (was, row) in spread {
-            if !row.telling.is_empty() {
-                self.coverage.note("a cone waits to be told");
+        for (was, row) in stack_pairs {
+            if !row.settling.is_empty() {
+                self.coverage.record("settle notifications are pending");
             }
             if !row.unsettling.is_empty() {
-                self.coverage.note("a cone waits to hear");
+                self.coverage.record("unsettle notifications are pending");
             }
-            if row.unsettling.iter().any(|rest| rest.through.0 < u64::MAX) {
-                self.coverage.note("what was half told is settled no more");
-            }
-            let goes_on =
-                |rest: &Unsettling| row.unsettling.iter().any(|r| r.resource == rest.resource);
-            if was.unsettling.iter().any(goes_on) && !matches!(command.kind, CommandKind::Advance) {
+            if row
+                .unsettling
+                .iter()
+                .any(|cursor| cursor.through.0 < u64::MAX)
+            {
                 self.coverage
-                    .note("something happens while a cone waits to hear");
+                    .record("a resource unsettles while settle notifications are pending");
+            }
+            let still_pending = |cursor: &UnsettleCursor| {
+                row.unsettling.iter().any(|r| r.resource == cursor.resource)
+            };
+            if was.unsettling.iter().any(still_pending)
+                && !matches!(command.kind, CommandKind::Advance)
+            {
+                self.coverage
+                    .record("an entry is applied while unsettle notifications are pending");
             }
         }
-        let put_back = |now: &Reference, id| now.put_back(id).is_some();
+        let in_fallback = |model: &ReferenceModel, id| model.fallback(id).is_some();
         let mut resources = after.resources.keys();
-        if resources.any(|id| put_back(&after, *id) && !put_back(&before, *id)) {
-            self.coverage.note("an earlier definition is made again");
+        if resources.any(|id| in_fallback(&after, *id) && !in_fallback(&before, *id)) {
+            self.coverage
+                .record("a resource falls back to its previous definition");
         }
         let renamed = |(id, row): (&InstanceId, &&InstanceRow)| {
             let was = before.instances.get(id);
             was.is_some_and(|was| was.resource != row.resource)
         };
         if after.instances.iter().any(renamed) {
-            self.coverage.note("an object stays under another name");
-        }
-        let doubted = |(id, row): (&InstanceId, &&InstanceRow)| {
-            let was = before.instances.get(id);
-            let was_there = was.is_some_and(|was| matches!(was.observed, Observed::Present { .. }));
-            was_there && row.observed == Observed::Unknown && row.effect.is_none()
-        };
-        if after.instances.iter().any(doubted) {
             self.coverage
-                .note("a successor is looked at after its predecessor's deletion");
+                .record("an instance moves to a renamed resource");
+        }
+        let became_unknown = |(id, row): (&InstanceId, &&InstanceRow)| {
+            let was = before.instances.get(id);
+            let was_present =
+                was.is_some_and(|was| matches!(was.observed, ObservedState::Present { .. }));
+            was_present && row.observed == ObservedState::Unknown && row.effect.is_none()
+        };
+        if after.instances.iter().any(became_unknown) {
+            self.coverage
+                .record("a successor is probed after its predecessor's deletion");
         }
         if !after.forgetting.is_empty() {
-            self.coverage.note("a host is being forgotten");
+            self.coverage.record("a host is being forgotten");
         }
-        if after.forgotten_past().next().is_some() {
-            self.coverage.note("history is being forgotten");
+        if after.expired_undo_records().next().is_some() {
+            self.coverage.record("expired history is being removed");
         }
-        self.note_exceptions(old);
-        if let Some(story) = &mut self.story {
-            super::story::changes(story, old, &self.rows);
+        self.record_exceptions(old);
+        if let Some(trace) = &mut self.trace_lines {
+            super::trace::append_row_changes(trace, old, &self.rows);
         }
-        match self.world.accusations.first() {
+        match self.world.violations.first() {
             None => Ok(()),
-            Some(wrong) => broken("the world accuses", wrong.clone()),
+            Some(violation) => violated("the world detects no violation", violation.clone()),
         }
     }
 
-    /// What the world must know to judge fairly: objects that were let go on purpose, and deletions that may come
-    /// before what stands on them.
-    fn note_exceptions(&mut self, old: &Rows) {
-        let after = Reference::new(&self.rows, self.now_ms);
+    /// Informs the world of legitimate exceptions to its checks: retained objects, and deletions
+    /// that may precede the deletion of their dependents.
+    fn record_exceptions(&mut self, old: &Rows) {
+        let after = ReferenceModel::new(&self.rows, self.now_ms);
         for (id, row) in &after.instances {
             if row.traits.derived_id {
-                self.world.excuse(id.0);
+                self.world.allow_missing_object(id.0);
             }
             if !after.in_flight(*id) {
-                let above = after.requirers.get(id).into_iter().flatten();
-                let above = above.filter(|above| after.goes_before(**above, *id));
-                let above = above.map(|above| after.instances[above].origin.0);
-                self.world.go_before.insert(id.0, above.collect());
-            } else if after.deleting(*id) && after.yields(*id) {
-                self.coverage
-                    .note("an object goes before what it refers to");
+                let downstream = after.dependents.get(id).into_iter().flatten();
+                let downstream =
+                    downstream.filter(|downstream| after.is_deleted_before(**downstream, *id));
+                let downstream = downstream.map(|downstream| after.instances[downstream].origin.0);
+                self.world
+                    .cascade_deletes
+                    .insert(id.0, downstream.collect());
+            } else if after.is_deleting(*id) && after.is_cascade_deleted(*id) {
+                self.coverage.record("a dependent is deleted in a cascade");
             }
             let first = matches!(
                 row.role,
@@ -348,40 +376,47 @@ impl Sim {
                     ..
                 }
             );
-            // What stood on it when its deletion began stands on it no longer, whatever is wanted since.
-            if first || after.makes_way(*id) {
-                self.world.may_go_first.insert(id.0);
+            // Dependents were detached when the deletion began, so the exception remains even if
+            // the desired state has changed since.
+            if first || after.deletes_before_create(*id) {
+                self.world.early_delete_allowed.insert(id.0);
             } else if row.assignment.is_none() && !row.delete_begun {
-                self.world.may_go_first.remove(&id.0);
+                self.world.early_delete_allowed.remove(&id.0);
             }
         }
-        let before = Reference::new(old, self.now_ms);
+        let before = ReferenceModel::new(old, self.now_ms);
         for (id, row) in &before.instances {
             if !self.rows.contains_key(&RowKey::Instance(*id)) {
-                self.world.let_go(row.origin.0, id.0);
-                let after = Reference::new(&self.rows, self.now_ms);
-                if before.retained(row.resource)
-                    || self.abandons
-                    || self.retained_meanwhile(old, &before.resources[&row.resource].name)
-                    || (after.resources.contains_key(&row.resource) && after.retained(row.resource))
+                self.world.release(row.origin.0, id.0);
+                let after = ReferenceModel::new(&self.rows, self.now_ms);
+                if before.is_retained(row.resource)
+                    || self.is_abandoning
+                    || self.retained_by_staged_change(old, &before.resources[&row.resource].name)
+                    || (after.resources.contains_key(&row.resource)
+                        && after.is_retained(row.resource))
                 {
-                    self.left_on_purpose.insert(row.origin.0);
+                    self.retained_instances.insert(row.origin.0);
                 }
             }
         }
     }
 
-    /// A staged change that this entry took in, perhaps with others, said that what is called so is retained.
-    fn retained_meanwhile(&self, old: &Rows, name: &str) -> bool {
-        self.taken_in(old, name).any(|staged| {
+    /// Returns whether any staged change applied by this entry set the deletion policy of `name` to
+    /// `retain`.
+    fn retained_by_staged_change(&self, old: &Rows, name: &str) -> bool {
+        self.applied_staged_items(old, name).any(|staged| {
             let desired = staged.desired.as_ref();
             let policy = desired.and_then(|desired| desired.policy.as_ref());
             policy.is_some_and(|policy| policy.deletion == DeletionPolicy::Retain)
         })
     }
 
-    /// What staged changes said of a name, as far as this entry has taken them in.
-    fn taken_in<'o>(&'o self, old: &'o Rows, name: &'o str) -> impl Iterator<Item = &'o StagedRow> {
+    /// Returns the staged items for `name` that this entry applied.
+    fn applied_staged_items<'o>(
+        &'o self,
+        old: &'o Rows,
+        name: &'o str,
+    ) -> impl Iterator<Item = &'o StagedRow> {
         let done = |rows: &Rows, stage: RequestId| match rows.get(&RowKey::Stage(stage)) {
             Some(RowValue::Stage(row)) => row.done,
             _ => u32::MAX,
@@ -400,34 +435,37 @@ impl Sim {
         items.filter(move |item| *item.name == *name)
     }
 
-    /// Replaces the twin by one that is loaded from the rows.
-    pub fn reload_twin(&mut self) -> Result<(), Broken> {
-        self.coverage.note("a state is loaded from rows");
-        self.say(|| "(a twin is loaded from the rows)".into());
-        let twin = Machine::load(&self.rows)?;
+    /// Reloads the twin state machine from the rows.
+    pub fn reload_twin(&mut self) -> Result<(), Violation> {
+        self.coverage.record("the state is reloaded from rows");
+        self.trace(|| "(twin reloaded from the rows)".into());
+        let twin = MachineUnderTest::load(&self.rows)?;
         compare(&twin, &self.reference())?;
         self.twin = Some(twin);
         Ok(())
     }
 
-    /// Plays the whole log into a fresh state machine: the rows must come out the same.
-    pub fn replay(&self) -> Result<(), Broken> {
-        let mut machine = Machine::default();
+    /// Replays the whole log into a new state machine and checks that the rows are identical.
+    pub fn replay(&self) -> Result<(), Violation> {
+        let mut machine = MachineUnderTest::default();
         let mut rows = Rows::new();
         for (index, command) in &self.log {
-            write(&mut rows, &machine.apply(*index, command).rows);
+            apply_row_changes(&mut rows, &machine.apply(*index, command).rows);
         }
         if rows == *self.rows {
             return Ok(());
         }
-        broken("the whole log gives the same rows", "a replay differs")
+        violated(
+            "replaying the log produces the same rows",
+            "the replayed rows differ",
+        )
     }
 
-    /// Whether each stack that has taken everything in desires what was declared.
-    pub fn check_declared(&self) -> Result<(), Broken> {
-        let now = self.reference();
-        for (id, row) in &now.stacks {
-            if crate::reference::takes_in(row) || !row.named {
+    /// Checks that the desired state of each stack without pending changes matches its declaration.
+    pub fn check_declared(&self) -> Result<(), Violation> {
+        let model = self.reference();
+        for (id, row) in &model.stacks {
+            if crate::reference::has_pending_changes(row) || !row.owns_name {
                 continue;
             }
             let Some(blueprint) = self.users.archive.get(&(*id, row.revision)) else {
@@ -437,27 +475,28 @@ impl Sim {
                 let digest = definition(declared, &self.config.kinds).digest;
                 (name.as_str().into(), (!declared.disabled).then_some(digest))
             });
-            check_declared(&now, *id, &declared.collect())?;
+            check_declared(&model, *id, &declared.collect())?;
         }
         Ok(())
     }
 
-    /// Proposes a user's request and files what came of it.
-    pub fn ask(
+    /// Proposes the entries of a user request and records the outcomes. Returns the stack's id if
+    /// the change was accepted.
+    pub fn submit(
         &mut self,
         entries: Vec<CommandKind>,
-        meant: &Meant,
-    ) -> Result<Option<StackId>, Broken> {
+        declaration: &ExpectedDeclaration,
+    ) -> Result<Option<StackId>, Violation> {
         let mut stack = None;
         for kind in entries {
             let outcome = self.propose(kind.clone())?;
             if let Outcome::Stack(answer) = &outcome {
-                self.users.file(*answer, meant);
+                self.users.record(*answer, declaration);
                 stack = Some(answer.stack);
             }
-            self.coverage.note_outcome(&outcome);
+            self.coverage.record_outcome(&outcome);
             let wall_ms = self.wall_ms();
-            self.users.sent.push(super::users::Sent {
+            self.users.sent.push(super::users::SentRequest {
                 kind,
                 outcome,
                 wall_ms,
@@ -467,74 +506,79 @@ impl Sim {
         Ok(stack)
     }
 
-    /// Everything that an engine acts upon, and the engine. Unless it is `stale`, its replica catches up first.
+    /// Calls `act` with an engine and its environment. The engine's replica catches up first unless
+    /// `stale` is set.
     pub fn with_engine<T>(
         &mut self,
         at: usize,
         stale: bool,
-        act: impl FnOnce(&mut Engine, &mut Around, &Reference) -> T,
+        act: impl FnOnce(&mut Engine, &mut EngineEnv, &ReferenceModel) -> T,
     ) -> T {
         if !stale {
             self.engines[at].replica = Rc::clone(&self.rows);
         }
         let replica = Rc::clone(&self.engines[at].replica);
-        let reference = Reference::new(&replica, self.now_ms);
-        let mut around = Around {
+        let reference = ReferenceModel::new(&replica, self.now_ms);
+        let mut env = EngineEnv {
             now_ms: self.now_ms,
             world: &mut self.world,
-            landing: &mut self.landing,
+            late_calls: &mut self.late_calls,
             rows: &replica,
             faults: self.faults,
             coverage: &mut self.coverage,
         };
-        act(&mut self.engines[at], &mut around, &reference)
+        act(&mut self.engines[at], &mut env, &reference)
     }
 
-    /// Lets time pass.
+    /// Advances the clock.
     pub fn wait(&mut self, ms: u64) {
         self.now_ms += ms;
     }
 
-    /// A late call lands, or does not.
-    pub fn land(&mut self, dice: &mut Dice) {
-        if self.landing.is_empty() {
+    /// Takes a random abandoned call and either executes or drops it.
+    pub fn execute_late_call(&mut self, rng: &mut SimRng) {
+        if self.late_calls.is_empty() {
             return;
         }
         let call = self
-            .landing
-            .remove(dice.below(self.landing.len() as u64) as usize);
+            .late_calls
+            .remove(rng.below(self.late_calls.len() as u64) as usize);
         let mut call = call;
         if self.world.kinds[call.kind].outlives_engine {
             call.not_after_ms = call.not_after_ms.max(self.now_ms);
         }
         if self.now_ms > call.not_after_ms {
-            // Only a create leaves something that a late word can still make known.
-            let powers = &self.world.kinds[call.kind];
-            let possible = call.verb == Verb::Create && !powers.fences && !powers.names;
-            if !possible || !dice.percent(self.faults.overrun) {
+            // Only creates may overrun, because a late report can still identify the object that
+            // they leave.
+            let capabilities = &self.world.kinds[call.kind];
+            let possible =
+                call.verb == CallKind::Create && !capabilities.fences && !capabilities.id_is_name;
+            if !possible || !rng.percent(self.faults.overrun) {
                 return;
             }
-            self.coverage.note("a call outlives its time");
+            self.coverage.record("a call overruns its deadline");
             self.world.overrun(call.instance);
             call.not_after_ms = self.now_ms;
         }
-        let told = call.not_after_ms == self.now_ms || dice.percent(60);
+        let is_reported = call.not_after_ms == self.now_ms || rng.percent(60);
         let answer = self.world.perform(&call, self.now_ms);
-        self.coverage.note("a late effect lands");
-        self.say(|| {
+        self.coverage.record("a late call takes effect");
+        self.trace(|| {
             format!(
                 "  world: late {:?} of i{}: {answer:?}",
                 call.verb, call.instance
             )
         });
-        if let (Answer::Present(id, _), Verb::Create, true) = (&answer, call.verb, told) {
-            self.letters.push(ReportItem {
+        if let (CallResponse::Present(id, _), CallKind::Create, true) =
+            (&answer, call.verb, is_reported)
+        {
+            self.pending_reports.push(ReportItem {
                 id_scope: crate::engines::calls::scope_of(&call),
                 instance: InstanceId(call.instance),
                 token: Token(call.token),
                 engine: EngineRef {
-                    member: call.by.0,
-                    incarnation: call.by.1,
+                    member: call.caller.0,
+                    incarnation: call.caller.1,
                 },
                 result: ActionResult::LatePhysicalId {
                     physical_id: id.as_str().into(),

@@ -1,55 +1,55 @@
-//! The people of the simulation: what they declared in every revision, and what they ask next. They keep their own
-//! archive, against which the state is judged; they must not know how the state machine stores anything.
+//! Simulated users, who build requests and record what they declared in each revision.
+//!
+//! The state machine's desired state is checked against that independent record. This module must
+//! not depend on how the state machine stores data.
 
 use std::collections::BTreeMap;
 
 use anneal_statemachine::command::{
-    Change, ChangeStack, CommandKind, CommitStaged, Difference, Drift, OnFailure, StackOptions,
-    StagePart,
+    Change, ChangeStack, CommandKind, CommitStaged, Difference, DriftPolicy, OnFailure,
+    StackOptions, StagePart,
 };
 use anneal_statemachine::id::{RequestId, Revision, StackId, Text};
-use anneal_statemachine::outcome::{Outcome, StackAnswer};
+use anneal_statemachine::outcome::{Outcome, StackChangeOutcome};
 
-use super::blueprint::{Author, Blueprint, blob, difference};
-use super::dice::Dice;
-use super::world::Powers;
-use crate::reference::Reference;
+use super::blueprint::{Blueprint, BlueprintGenerator, blob, difference};
+use super::rng::SimRng;
+use super::world::ProviderCapabilities;
+use crate::reference::ReferenceModel;
 
-/// Namespace of all stacks here.
+/// The namespace of all simulated stacks.
 pub const NAMESPACE: &str = "sim";
 
-/// What a request will have declared if it is accepted.
+/// The declaration to record if a request is accepted.
 #[derive(Clone, Debug)]
-pub struct Meant {
+pub struct ExpectedDeclaration {
     /// The stack's name.
     pub stack: String,
-    /// The blueprint; nothing: the request changes none.
+    /// The new blueprint, or `None` if the request does not change the declaration.
     pub blueprint: Option<Blueprint>,
 }
 
-/// A request that was sent, for sending it again.
+/// A past request, stored so that it can be resent.
 #[derive(Clone, Debug)]
-pub struct Sent {
-    /// The entry.
+pub struct SentRequest {
     pub kind: CommandKind,
-    /// Its answer.
     pub outcome: Outcome,
-    /// Wall time of the answer.
+    /// Wall-clock time at which the outcome was returned.
     pub wall_ms: u64,
 }
 
-/// All that was ever declared.
+/// The users' record of their declarations and requests.
 #[derive(Clone, Debug, Default)]
 pub struct Users {
     /// Blueprints by stack and revision.
     pub archive: BTreeMap<(StackId, Revision), Blueprint>,
-    /// Requests whose answers were final.
-    pub sent: Vec<Sent>,
+    /// Submitted requests and their outcomes.
+    pub sent: Vec<SentRequest>,
     next_request: u64,
 }
 
 impl Users {
-    /// A fresh request id of this wall time.
+    /// Returns a new request id with the timestamp `wall_ms`.
     pub fn request(&mut self, wall_ms: u64) -> RequestId {
         self.next_request += 1;
         let mut id = [0; 16];
@@ -59,111 +59,117 @@ impl Users {
         RequestId(id)
     }
 
-    /// The newest blueprint of a stack.
-    pub fn newest(&self, stack: StackId, reference: &Reference) -> Blueprint {
+    /// Returns the blueprint of the stack's newest revision.
+    pub fn newest(&self, stack: StackId, reference: &ReferenceModel) -> Blueprint {
         let revision = reference.stacks[&stack].revision;
-        self.at(stack, revision)
+        self.blueprint_at(stack, revision)
     }
 
-    /// The blueprint of a revision; before the first there is the empty one.
-    pub fn at(&self, stack: StackId, revision: Revision) -> Blueprint {
+    /// Returns the blueprint of a revision. Revision 0 has an empty blueprint.
+    pub fn blueprint_at(&self, stack: StackId, revision: Revision) -> Blueprint {
         self.archive
             .get(&(stack, revision))
             .cloned()
             .unwrap_or_default()
     }
 
-    /// Files what an accepted request has declared.
-    pub fn file(&mut self, answer: StackAnswer, meant: &Meant) {
-        if let Some(blueprint) = &meant.blueprint {
+    /// Records the declaration of an accepted request.
+    pub fn record(&mut self, answer: StackChangeOutcome, declaration: &ExpectedDeclaration) {
+        if let Some(blueprint) = &declaration.blueprint {
             self.archive
                 .insert((answer.stack, answer.revision), blueprint.clone());
         }
     }
 
-    /// Builds the automatic rollback of a stack: the difference to its last settled revision.
+    /// Builds a rollback to revision `to`. If `to` is `None`, builds the automatic rollback to the
+    /// last settled revision.
     pub fn roll_back(
         &mut self,
         stack: StackId,
         to: Option<Revision>,
-        reference: &Reference,
-        kinds: &[Powers],
+        reference: &ReferenceModel,
+        kinds: &[ProviderCapabilities],
         wall_ms: u64,
-    ) -> (CommandKind, Meant) {
+    ) -> (CommandKind, ExpectedDeclaration) {
         let row = reference.stacks[&stack];
         let automatic = to.is_none();
         let to = to.unwrap_or(row.settled_revision);
-        let goal = self.at(stack, to);
+        let target = self.blueprint_at(stack, to);
         let change = Change::Rollback {
             base: row.revision,
             to,
-            difference: self.difference(&self.newest(stack, reference), &goal, kinds),
+            difference: self.difference(&self.newest(stack, reference), &target, kinds),
             failed: automatic.then_some(row.revision),
         };
-        let meant = Meant {
+        let declaration = ExpectedDeclaration {
             stack: row.name.to_string(),
-            blueprint: Some(goal),
+            blueprint: Some(target),
         };
-        (self.change(&row.name, change, wall_ms), meant)
+        (self.change(&row.name, change, wall_ms), declaration)
     }
 
-    fn difference(&self, old: &Blueprint, new: &Blueprint, kinds: &[Powers]) -> Difference {
+    fn difference(
+        &self,
+        old: &Blueprint,
+        new: &Blueprint,
+        kinds: &[ProviderCapabilities],
+    ) -> Difference {
         difference(old, new, kinds)
     }
 
-    /// A change of a stack as an entry, under a new request.
+    /// Builds a `ChangeStack` command with a new request id.
     pub fn change(&mut self, name: &str, change: Change, wall_ms: u64) -> CommandKind {
         CommandKind::ChangeStack(ChangeStack {
             request: self.request(wall_ms),
             namespace: Text::from(NAMESPACE),
             name: name.into(),
-            by: None,
+            author: None,
             change,
         })
     }
 
-    /// Creates or updates a stack, at random; a third of the larger ones in parts.
-    /// Returns the entries to propose, in order; the last one decides.
+    /// Builds a random create or update of a stack. A quarter of the changes are staged in parts.
+    ///
+    /// Returns the entries to propose, in order. The last entry determines the outcome.
     pub fn declare(
         &mut self,
         name: &str,
-        author: &Author,
-        reference: &Reference,
-        dice: &mut Dice,
+        generator: &BlueprintGenerator,
+        reference: &ReferenceModel,
+        rng: &mut SimRng,
         wall_ms: u64,
-    ) -> (Vec<CommandKind>, Meant) {
+    ) -> (Vec<CommandKind>, ExpectedDeclaration) {
         let existing = stack_named(reference, name);
         let (old, base) = match existing {
             Some(id) => (self.newest(id, reference), reference.stacks[&id].revision),
             None => (Blueprint::new(), Revision(0)),
         };
         let new = match existing {
-            Some(_) if dice.percent(10) => old.clone(),
-            Some(_) => author.revise(dice, &old),
-            None => author.write(dice),
+            Some(_) if rng.percent(10) => old.clone(),
+            Some(_) => generator.revise(rng, &old),
+            None => generator.generate(rng),
         };
-        let mut difference = self.difference(&old, &new, author.kinds);
-        if existing.is_none() || dice.percent(15) {
-            difference.options = Some(options(dice));
+        let mut difference = self.difference(&old, &new, generator.kinds);
+        if existing.is_none() || rng.percent(15) {
+            difference.options = Some(random_options(rng));
         }
-        if dice.percent(30) {
-            difference.head = Some(blob(format!("head {}", dice.below(4)).into_bytes()));
-            difference.parameters =
-                Some(blob(format!("parameters {}", dice.below(4)).into_bytes()));
+        if rng.percent(30) {
+            difference.head = Some(blob(format!("head {}", rng.below(4)).into_bytes()));
+            difference.parameters = Some(blob(format!("parameters {}", rng.below(4)).into_bytes()));
         }
-        let stale = existing.is_some() && dice.percent(5);
+        let stale = existing.is_some() && rng.percent(5);
         let base = if stale {
             Revision(base.0.wrapping_sub(1).min(1_000))
         } else {
             base
         };
-        let meant = Meant {
+        let declaration = ExpectedDeclaration {
             stack: name.to_owned(),
             blueprint: Some(new),
         };
-        let staged = dice.percent(25);
+        let staged = rng.percent(25);
         let parts = if staged {
-            take_parts(&mut difference, dice)
+            take_parts(&mut difference, rng)
         } else {
             Vec::new()
         };
@@ -172,14 +178,14 @@ impl Users {
             None => Change::Create { difference },
         };
         let CommandKind::ChangeStack(change) = self.change(name, change, wall_ms) else {
-            unreachable!("just built as one")
+            unreachable!("`Users::change` always builds a `ChangeStack` command")
         };
         if !staged {
-            return (vec![CommandKind::ChangeStack(change)], meant);
+            return (vec![CommandKind::ChangeStack(change)], declaration);
         }
         let mut entries = Vec::new();
         let stage = self.request(wall_ms);
-        let stack = existing.filter(|_| dice.percent(80));
+        let stack = existing.filter(|_| rng.percent(80));
         for (part, half) in parts.into_iter().enumerate() {
             let entry = StagePart {
                 stage,
@@ -188,10 +194,10 @@ impl Users {
                 set: half.set,
                 remove: half.remove,
             };
-            if dice.percent(10) {
+            if rng.percent(10) {
                 entries.push(CommandKind::StagePart(entry.clone()));
             }
-            if !dice.percent(4) {
+            if !rng.percent(4) {
                 entries.push(CommandKind::StagePart(entry));
             }
         }
@@ -201,11 +207,11 @@ impl Users {
             parts,
             change,
         }));
-        (entries, meant)
+        (entries, declaration)
     }
 }
 
-/// The number of parts that there should be: one more than the largest number seen, at least two.
+/// Returns the part count for the commit: the highest part number plus one, and at least two.
 fn count_parts(entries: &[CommandKind]) -> u32 {
     let numbers = entries.iter().map(|entry| match entry {
         CommandKind::StagePart(part) => part.part + 1,
@@ -214,12 +220,12 @@ fn count_parts(entries: &[CommandKind]) -> u32 {
     numbers.max().unwrap_or(0).max(2)
 }
 
-/// Cuts the resources and removals of a difference into two parts, in order.
-fn take_parts(difference: &mut Difference, dice: &mut Dice) -> Vec<Difference> {
+/// Moves the resources and removals of `difference` into two parts, preserving their order.
+fn take_parts(difference: &mut Difference, rng: &mut SimRng) -> Vec<Difference> {
     let mut set = std::mem::take(&mut difference.set);
     let mut remove = std::mem::take(&mut difference.remove);
-    let rest = set.split_off(dice.below(set.len() as u64 + 1) as usize);
-    let more = remove.split_off(dice.below(remove.len() as u64 + 1) as usize);
+    let rest = set.split_off(rng.below(set.len() as u64 + 1) as usize);
+    let more = remove.split_off(rng.below(remove.len() as u64 + 1) as usize);
     vec![
         Difference {
             set,
@@ -234,31 +240,31 @@ fn take_parts(difference: &mut Difference, dice: &mut Dice) -> Vec<Difference> {
     ]
 }
 
-/// The stack that holds a name.
-pub fn stack_named(reference: &Reference, name: &str) -> Option<StackId> {
+/// Returns the stack that currently owns `name`.
+pub fn stack_named(reference: &ReferenceModel, name: &str) -> Option<StackId> {
     reference
         .stacks
         .iter()
-        .find(|(_, row)| row.named && *row.name == *name)
+        .find(|(_, row)| row.owns_name && *row.name == *name)
         .map(|(id, _)| *id)
 }
 
-fn options(dice: &mut Dice) -> StackOptions {
+fn random_options(rng: &mut SimRng) -> StackOptions {
     StackOptions {
-        on_failure: match dice.below(4) {
+        on_failure: match rng.below(4) {
             0 => OnFailure::Halt,
             1 => OnFailure::Rollback,
             _ => OnFailure::Continue,
         },
-        timeout_ms: dice.percent(15).then(|| dice.within(500, 20_000)),
-        drift: if dice.percent(25) {
-            Drift::Report
+        timeout_ms: rng.percent(15).then(|| rng.between(500, 20_000)),
+        drift: if rng.percent(25) {
+            DriftPolicy::Report
         } else {
-            Drift::Heal
+            DriftPolicy::Heal
         },
         observe_interval_ms: 1_000,
         parallelism: None,
-        protect: dice.percent(4),
+        protect: rng.percent(4),
         ..StackOptions::default()
     }
 }

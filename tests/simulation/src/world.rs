@@ -1,176 +1,179 @@
-//! The outside world of a simulation: providers of every mixture of powers, and the objects that their calls leave
-//! behind. It is a witness: it knows calls (instance, key, token, not-after) and objects, and must not know the state
-//! machine or what anybody desires.
+//! The simulated external world: fake providers with varying capabilities, and the objects that
+//! their calls create.
+//!
+//! The world is an independent witness. It sees only calls (instance, key, token, deadline) and
+//! objects, and must not depend on the state machine or the desired state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What one kind of provider can do.
+/// The capabilities of a provider kind.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Powers {
-    /// The type name.
+pub struct ProviderCapabilities {
+    /// The resource type name.
     pub name: String,
-    /// Its objects live on one host.
+    /// Whether objects are bound to a host.
     pub host_bound: bool,
-    /// A second create under the same key answers with the first object.
-    pub keys: bool,
-    /// A call with a smaller token than one seen before is refused.
+    /// Whether a repeated create with the same idempotency key returns the first object.
+    pub honours_keys: bool,
+    /// Whether calls with a lower fencing token than an earlier call are rejected.
     pub fences: bool,
-    /// The physical id is a name that the definition gives; it is created exclusively.
-    pub names: bool,
-    /// It can be asked what is there.
-    pub looks: bool,
-    /// It has no outside: ids follow from the instance.
+    /// Whether the physical id is a unique name given by the definition.
+    pub id_is_name: bool,
+    /// Whether the provider can read an object's actual state.
+    pub can_probe: bool,
+    /// Whether the type is inline. An inline type has no external object, and its id is derived
+    /// from the instance.
     pub derived: bool,
-    /// How long a fresh object may be missing from a listing, in ms.
+    /// How long a new object may be missing from listings, in milliseconds.
     pub lag_ms: u64,
-    /// Its creates and updates end with a signal.
+    /// Whether creates and updates wait for a signal.
     pub signals: bool,
-    /// Nothing of its objects can be changed in place.
-    pub made_anew: bool,
-    /// Its calls are carried out to their end, however long that takes and whoever is lost meanwhile, and only their host tells.
+    /// Whether every change requires a replacement.
+    pub replace_only: bool,
+    /// Whether calls run to completion even if their engine is lost. Only the calling host can
+    /// determine the outcome.
     pub outlives_engine: bool,
-    /// Every instance has a service of its own that counts ids from 1, so most ids are equal.
+    /// Whether each instance has its own service that numbers ids from 1, so that most ids collide.
     pub scoped_ids: bool,
 }
 
-/// The properties of an object, evaluated.
+/// The evaluated properties of an object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Content {
-    /// Can be changed in place.
+pub struct ObjectProperties {
+    /// A property that can be updated in place.
     pub plain: u64,
     /// The part of `plain` that does not depend on other resources.
     pub own: u64,
-    /// Can only be chosen at creation.
+    /// A property that is fixed at creation.
     pub shape: u64,
-    /// The physical id, where ids are names.
+    /// The physical id, for types whose ids are names.
     pub name: Option<String>,
 }
 
-/// One thing out there.
+/// An object in the simulated world.
 #[derive(Clone, Debug)]
-pub struct Object {
-    /// Index into the kinds of provider.
+pub struct FakeObject {
+    /// Index into the list of provider kinds.
     pub kind: usize,
-    /// Where it lives, if it is host-bound.
+    /// The object's host, if its type is host-bound.
     pub host: Option<String>,
-    /// What the provider calls it.
+    /// The physical id.
     pub physical: String,
-    /// The instance it carries as a tag.
+    /// The ownership tag: the id of the instance that owns the object.
     pub tag: u64,
-    /// What it is like.
-    pub content: Content,
-    /// When it came to be.
-    pub made_at_ms: u64,
-    /// Instances that the call which last shaped it stood on.
-    pub built_on: BTreeSet<u64>,
-    /// Somebody else made it: it may stay behind.
+    pub content: ObjectProperties,
+    /// State time at which the object was created.
+    pub created_at_ms: u64,
+    /// The instances that the object depends on, as of its last create or update.
+    pub dependencies: BTreeSet<u64>,
+    /// Whether the object was created out of band. Such an object is never counted as an orphan.
     pub foreign: bool,
 }
 
-/// What a call wants.
+/// The operation that a provider call requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Verb {
-    /// Make an object.
+pub enum CallKind {
     Create,
-    /// Change one.
     Update,
-    /// Remove one.
     Delete,
-    /// See what is there.
-    Look,
-    /// Take over what somebody else has made.
+    /// Read the object's actual state.
+    Read,
+    /// Adopt an object that was created out of band.
     Import,
 }
 
-/// One call to a provider.
+/// A call to a fake provider.
 #[derive(Clone, Debug)]
 pub struct Call {
-    /// Index into the kinds of provider.
+    /// Index into the list of provider kinds.
     pub kind: usize,
-    /// Create, update, delete or look.
-    pub verb: Verb,
-    /// The instance that it is about.
+    pub verb: CallKind,
+    /// The instance for which the call is made.
     pub instance: u64,
-    /// The service that issues its ids; see [`World::location`].
+    /// The service that issues the instance's ids. See [`World::location`].
     pub location: u64,
     /// Idempotency key.
     pub key: String,
     /// Fencing token.
     pub token: u64,
-    /// After this the call has no effect any more.
+    /// The deadline after which the call is rejected, in state time.
     pub not_after_ms: u64,
-    /// The host of the engine that calls.
+    /// The host of the calling engine.
     pub host: String,
-    /// The object meant, where it is known.
+    /// The physical id of the target object, if known.
     pub physical: Option<String>,
-    /// What it should be like (create, update).
-    pub content: Option<Content>,
-    /// What the caller says that it stands on.
-    pub built_on: BTreeSet<u64>,
-    /// Who calls: member and incarnation.
-    pub by: (u64, u64),
-    /// The caller still held the assignment when it had its effect; late effects do not move `built_on`.
+    /// The desired properties, for a create or update.
+    pub content: Option<ObjectProperties>,
+    /// The instances that the object depends on, according to the caller.
+    pub dependencies: BTreeSet<u64>,
+    /// The calling engine, as `(member, incarnation)`.
+    pub caller: (u64, u64),
+    /// Whether the caller still held the assignment when the call took effect. Late calls do not
+    /// update an object's `dependencies`.
     pub in_time: bool,
 }
 
-/// What a provider says when nothing goes wrong on its side.
+/// A provider's response when no fault is injected.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
-    /// Made, changed or found: the id and the content.
-    Present(String, Content),
-    /// Removed, or not there.
+pub enum CallResponse {
+    /// The object was created, updated or found. Contains the physical id and the properties.
+    Present(String, ObjectProperties),
+    /// The object was deleted or does not exist.
     Absent,
-    /// Cannot be changed in place; nothing was changed.
+    /// The object cannot be updated in place and is unchanged.
     NeedsReplace,
-    /// The name is another's.
+    /// The name belongs to another instance.
     Conflict,
-    /// A larger token has been seen, or it is too late.
-    Refused,
+    /// The fencing token is stale or the deadline has passed.
+    Rejected,
 }
 
-/// The tag of what no instance has.
-const NOBODY: u64 = 0;
+/// The tag of an object that no instance owns.
+const UNOWNED: u64 = 0;
 
-/// A wrong that the world itself has seen.
-pub type Accusation = String;
+/// A description of a violation that the world detected.
+pub type WorldViolation = String;
 
-/// Objects, fences, and what has happened to them.
+/// The objects and provider-side state of a simulation.
 #[derive(Clone, Debug, Default)]
 pub struct World {
-    /// The kinds of provider.
-    pub kinds: Vec<Powers>,
-    /// What is there, by serial number.
-    pub objects: BTreeMap<u64, Object>,
-    /// Largest token seen per instance, by the providers that fence.
+    /// The available provider kinds.
+    pub kinds: Vec<ProviderCapabilities>,
+    /// The existing objects, by serial number.
+    pub objects: BTreeMap<u64, FakeObject>,
+    /// The highest fencing token seen per instance, for providers that fence.
     fences: BTreeMap<u64, u64>,
     next_serial: u64,
-    /// First answers to creates, by key.
-    answered: BTreeMap<(usize, String), (String, Content)>,
-    /// Instances whose object a person removed or whose host went: a second creation is no wrong.
-    bereaved: BTreeSet<u64>,
-    /// Instances of calls that outlived their time: a second creation is not the state machine's wrong.
+    /// The first response to each create, by provider kind and idempotency key.
+    create_responses: BTreeMap<(usize, String), (String, ObjectProperties)>,
+    /// Instances that may legitimately have no object: the object was deleted out of band, its host
+    /// was lost, or the type is inline.
+    missing_allowed: BTreeSet<u64>,
+    /// Instances with a call that took effect after its deadline. A duplicate object for such an
+    /// instance is not the state machine's fault.
     overrun: BTreeSet<u64>,
-    /// Physical ids that a report has named, each with the location of its scope.
-    told: BTreeSet<(u64, String)>,
-    /// Instances whose deletion out of order is agreed: `delete_first`.
-    pub may_go_first: BTreeSet<u64>,
-    /// Instances that have to be gone before one that may go first.
-    pub go_before: BTreeMap<u64, BTreeSet<u64>>,
-    /// What has been seen to go wrong.
-    pub accusations: Vec<Accusation>,
-    /// Effects per instance that left something: creations alive or not.
+    /// Physical ids that appeared in a report, each with the location of its scope.
+    reported_ids: BTreeSet<(u64, String)>,
+    /// Instances that may be deleted before their dependents, as with `delete_first`.
+    pub early_delete_allowed: BTreeSet<u64>,
+    /// For each instance that may be deleted early, the dependents that must still be deleted
+    /// before that instance.
+    pub cascade_deletes: BTreeMap<u64, BTreeSet<u64>>,
+    /// The violations detected so far.
+    pub violations: Vec<WorldViolation>,
+    /// Number of objects ever created for each instance, including deleted objects.
     creations: BTreeMap<u64, u64>,
-    /// Number of effects, all in all.
+    /// Total number of calls that took effect.
     pub effects: u64,
-    /// Calls refused because of their token.
+    /// Number of calls rejected for a stale fencing token.
     pub fenced_off: u64,
-    /// Repeated creates that found the first one's object by key.
+    /// Number of repeated creates that were deduplicated by idempotency key.
     pub deduplicated: u64,
 }
 
 impl World {
-    /// An empty world with these providers.
-    pub fn new(kinds: Vec<Powers>) -> Self {
+    /// Creates an empty world with the given provider kinds.
+    pub fn new(kinds: Vec<ProviderCapabilities>) -> Self {
         World {
             kinds,
             next_serial: 1,
@@ -178,216 +181,249 @@ impl World {
         }
     }
 
-    /// Carries out one call, now.
-    pub fn perform(&mut self, call: &Call, now_ms: u64) -> Answer {
-        let powers = self.kinds[call.kind].clone();
-        if powers.fences {
+    /// Executes a provider call at state time `now_ms`.
+    pub fn perform(&mut self, call: &Call, now_ms: u64) -> CallResponse {
+        let capabilities = self.kinds[call.kind].clone();
+        if capabilities.fences {
             let fence = self.fences.entry(call.instance).or_insert(0);
             if call.token < *fence {
                 self.fenced_off += 1;
-                return Answer::Refused;
+                return CallResponse::Rejected;
             }
             *fence = call.token;
         }
-        if call.verb != Verb::Look && now_ms > call.not_after_ms {
-            return Answer::Refused;
+        if call.verb != CallKind::Read && now_ms > call.not_after_ms {
+            return CallResponse::Rejected;
         }
         match call.verb {
-            Verb::Create => self.create(&powers, call, now_ms),
-            Verb::Update => self.update(&powers, call),
-            Verb::Delete => self.delete(&powers, call),
-            Verb::Look => self.look(&powers, call, now_ms),
-            Verb::Import => self.import(&powers, call),
+            CallKind::Create => self.create(&capabilities, call, now_ms),
+            CallKind::Update => self.update(&capabilities, call),
+            CallKind::Delete => self.delete(&capabilities, call),
+            CallKind::Read => self.read(&capabilities, call, now_ms),
+            CallKind::Import => self.import(&capabilities, call),
         }
     }
 
-    fn create(&mut self, powers: &Powers, call: &Call, now_ms: u64) -> Answer {
-        let content = call.content.clone().expect("a create says what to make");
-        if powers.derived {
+    fn create(
+        &mut self,
+        capabilities: &ProviderCapabilities,
+        call: &Call,
+        now_ms: u64,
+    ) -> CallResponse {
+        let content = call
+            .content
+            .clone()
+            .expect("a create should have properties");
+        if capabilities.derived {
             self.effects += 1;
-            return Answer::Present(derived_id(call.instance), content);
+            return CallResponse::Present(derived_id(call.instance), content);
         }
-        let host = powers.host_bound.then(|| call.host.clone());
-        // A provider that honours keys remembers its first answer, even if the object has gone since.
-        if powers.keys
-            && let Some((physical, content)) = self.answered.get(&(call.kind, call.key.clone()))
+        let host = capabilities.host_bound.then(|| call.host.clone());
+        // A provider that honours idempotency keys repeats its first response, even if the object
+        // has since been deleted.
+        if capabilities.honours_keys
+            && let Some((physical, content)) =
+                self.create_responses.get(&(call.kind, call.key.clone()))
         {
-            let of_another = powers.names
+            let owned_by_other = capabilities.id_is_name
                 && self
                     .find_physical(call.kind, host.as_deref(), physical)
-                    .is_some_and(|(_, there)| there.tag != call.instance);
-            if of_another {
-                return Answer::Conflict;
+                    .is_some_and(|(_, existing)| existing.tag != call.instance);
+            if owned_by_other {
+                return CallResponse::Conflict;
             }
             self.deduplicated += 1;
-            return Answer::Present(physical.clone(), content.clone());
+            return CallResponse::Present(physical.clone(), content.clone());
         }
-        if powers.names {
-            let name = content.name.clone().expect("a named type has a name");
-            if let Some((_, there)) = self.find_physical(call.kind, host.as_deref(), &name) {
-                return if there.tag == call.instance {
-                    Answer::Present(name, there.content.clone())
+        if capabilities.id_is_name {
+            let name = content
+                .name
+                .clone()
+                .expect("a named type should have a name");
+            if let Some((_, existing)) = self.find_physical(call.kind, host.as_deref(), &name) {
+                return if existing.tag == call.instance {
+                    CallResponse::Present(name, existing.content.clone())
                 } else {
-                    Answer::Conflict
+                    CallResponse::Conflict
                 };
             }
-            return self.make(call, host, name, content, now_ms);
+            return self.insert_object(call, host, name, content, now_ms);
         }
-        let number = match powers.scoped_ids {
+        let number = match capabilities.scoped_ids {
             true => self
                 .creations
                 .get(&call.instance)
-                .map_or(1, |made| made + 1),
+                .map_or(1, |created| created + 1),
             false => self.next_serial,
         };
-        let physical = format!("{}-{number}", powers.name);
-        self.make(call, host, physical, content, now_ms)
+        let physical = format!("{}-{number}", capabilities.name);
+        self.insert_object(call, host, physical, content, now_ms)
     }
 
-    fn make(
+    fn insert_object(
         &mut self,
         call: &Call,
         host: Option<String>,
         physical: String,
-        content: Content,
+        content: ObjectProperties,
         now_ms: u64,
-    ) -> Answer {
+    ) -> CallResponse {
         let twice = self.objects.values().any(|o| o.tag == call.instance);
         if twice && !self.overrun.contains(&call.instance) {
-            self.accuse(format!(
-                "i{} was made twice: {physical} beside its first object",
+            self.record_violation(format!(
+                "i{} was created twice: {physical} duplicates its first object",
                 call.instance
             ));
         }
-        self.note_order(call);
+        self.check_dependencies_exist(call);
         let serial = self.next_serial;
         self.next_serial += 1;
         self.effects += 1;
         *self.creations.entry(call.instance).or_insert(0) += 1;
-        self.answered.insert(
+        self.create_responses.insert(
             (call.kind, call.key.clone()),
             (physical.clone(), content.clone()),
         );
-        let object = Object {
+        let object = FakeObject {
             kind: call.kind,
             host,
             physical: physical.clone(),
             tag: call.instance,
             content: content.clone(),
-            made_at_ms: now_ms,
-            // What a call that outlived its time stood on may have gone in good order.
-            built_on: match self.overrun.contains(&call.instance) {
+            created_at_ms: now_ms,
+            // The dependencies of a call that overran its deadline may have been deleted
+            // legitimately.
+            dependencies: match self.overrun.contains(&call.instance) {
                 true => BTreeSet::new(),
-                false => call.built_on.clone(),
+                false => call.dependencies.clone(),
             },
             foreign: false,
         };
         self.objects.insert(serial, object);
-        Answer::Present(physical, content)
+        CallResponse::Present(physical, content)
     }
 
-    fn update(&mut self, powers: &Powers, call: &Call) -> Answer {
-        let content = call.content.clone().expect("an update says what to reach");
-        if powers.derived {
+    fn update(&mut self, capabilities: &ProviderCapabilities, call: &Call) -> CallResponse {
+        let content = call
+            .content
+            .clone()
+            .expect("an update should have properties");
+        if capabilities.derived {
             self.effects += 1;
-            return Answer::Present(derived_id(call.instance), content);
+            return CallResponse::Present(derived_id(call.instance), content);
         }
-        let Some(serial) = self.find_own(powers, call) else {
-            return Answer::Absent;
+        let Some(serial) = self.find_own(capabilities, call) else {
+            return CallResponse::Absent;
         };
         let object = &self.objects[&serial];
-        let differs = |object: &Object| object.content != content;
+        let differs = |object: &FakeObject| object.content != content;
         if object.content.shape != content.shape
             || object.content.name != content.name
-            || (powers.made_anew && differs(object))
+            || (capabilities.replace_only && differs(object))
         {
-            return Answer::NeedsReplace;
+            return CallResponse::NeedsReplace;
         }
-        self.note_order(call);
-        let object = self.objects.get_mut(&serial).expect("found above");
+        self.check_dependencies_exist(call);
+        let object = self
+            .objects
+            .get_mut(&serial)
+            .expect("the object should still exist");
         object.content = content.clone();
         if call.in_time {
-            object.built_on = call.built_on.clone();
+            object.dependencies = call.dependencies.clone();
         }
         self.effects += 1;
-        Answer::Present(object.physical.clone(), content)
+        CallResponse::Present(object.physical.clone(), content)
     }
 
-    fn delete(&mut self, powers: &Powers, call: &Call) -> Answer {
-        if powers.derived {
+    fn delete(&mut self, capabilities: &ProviderCapabilities, call: &Call) -> CallResponse {
+        if capabilities.derived {
             self.effects += 1;
-            return Answer::Absent;
+            return CallResponse::Absent;
         }
-        let Some(serial) = self.find_own(powers, call) else {
-            return Answer::Absent;
+        let Some(serial) = self.find_own(capabilities, call) else {
+            return CallResponse::Absent;
         };
         let tag = self.objects[&serial].tag;
-        let stands_on = |o: &&Object| o.tag != tag && o.built_on.contains(&tag);
-        let standing_on = self.objects.values().find(stands_on);
-        let before = self.go_before.get(&tag);
-        let should_be_gone = |o: &&Object| before.is_some_and(|before| before.contains(&o.tag));
-        let mut left = self.objects.values().filter(stands_on);
+        let is_dependent = |o: &&FakeObject| o.tag != tag && o.dependencies.contains(&tag);
+        let dependent = self.objects.values().find(is_dependent);
+        let before = self.cascade_deletes.get(&tag);
+        let should_be_gone = |o: &&FakeObject| before.is_some_and(|before| before.contains(&o.tag));
+        let mut left = self.objects.values().filter(is_dependent);
         if let Some(other) = left.find(should_be_gone)
             && call.in_time
-            && !self.another_may_be_stood_on(tag)
+            && !self.may_have_duplicate(tag)
         {
-            let wrong = format!(
-                "i{tag} was deleted before i{}, which is to be undone and made again",
+            let violation = format!(
+                "i{tag} was deleted before its dependent i{}, which must be deleted first \
+                 and recreated",
                 other.tag
             );
-            self.accuse(wrong);
-            return Answer::Absent;
+            self.record_violation(violation);
+            return CallResponse::Absent;
         }
-        if let Some(other) = standing_on
+        if let Some(other) = dependent
             && call.in_time
-            && !self.may_go_first.contains(&tag)
-            && !self.another_may_be_stood_on(tag)
+            && !self.early_delete_allowed.contains(&tag)
+            && !self.may_have_duplicate(tag)
         {
-            let wrong = format!(
-                "i{tag} was deleted while the object of i{} stands on it",
+            let violation = format!(
+                "i{tag} was deleted while the object of i{} still depends on it",
                 other.tag
             );
-            self.accuse(wrong);
+            self.record_violation(violation);
         }
         self.objects.remove(&serial);
         self.effects += 1;
-        Answer::Absent
+        CallResponse::Absent
     }
 
-    /// Of two objects with one tag the other may be the one that is stood on, even if somebody has removed it since.
-    fn another_may_be_stood_on(&self, tag: u64) -> bool {
-        let made_late = self.overrun.contains(&tag) && self.bereaved.contains(&tag);
-        made_late || self.objects.values().filter(|o| o.tag == tag).count() > 1
+    /// Returns whether a duplicate object with this tag exists or may have existed. Dependents may
+    /// be using the duplicate, even if it has since been deleted out of band.
+    fn may_have_duplicate(&self, tag: u64) -> bool {
+        let created_late = self.overrun.contains(&tag) && self.missing_allowed.contains(&tag);
+        created_late || self.objects.values().filter(|o| o.tag == tag).count() > 1
     }
 
-    fn look(&mut self, powers: &Powers, call: &Call, now_ms: u64) -> Answer {
-        if powers.derived {
-            return Answer::Absent;
+    fn read(
+        &mut self,
+        capabilities: &ProviderCapabilities,
+        call: &Call,
+        now_ms: u64,
+    ) -> CallResponse {
+        if capabilities.derived {
+            return CallResponse::Absent;
         }
         let found = match &call.physical {
-            Some(_) => self.find_own(powers, call),
+            Some(_) => self.find_own(capabilities, call),
             None => self
                 .objects
                 .iter()
                 .find(|(_, o)| {
                     o.kind == call.kind
                         && o.tag == call.instance
-                        && (!powers.host_bound || o.host.as_deref() == Some(call.host.as_str()))
-                        && o.made_at_ms + powers.lag_ms <= now_ms
+                        && (!capabilities.host_bound
+                            || o.host.as_deref() == Some(call.host.as_str()))
+                        && o.created_at_ms + capabilities.lag_ms <= now_ms
                 })
                 .map(|(serial, _)| *serial),
         };
         match found {
             Some(serial) => {
                 let object = &self.objects[&serial];
-                Answer::Present(object.physical.clone(), object.content.clone())
+                CallResponse::Present(object.physical.clone(), object.content.clone())
             }
-            None => Answer::Absent,
+            None => CallResponse::Absent,
         }
     }
 
-    /// Somebody else makes an object. None: something has its name already.
-    pub fn place(&mut self, kind: usize, host: Option<String>, content: Content) -> Option<String> {
+    /// Creates an object out of band and returns its physical id, or `None` if the name is in use.
+    pub fn create_out_of_band(
+        &mut self,
+        kind: usize,
+        host: Option<String>,
+        content: ObjectProperties,
+    ) -> Option<String> {
         let serial = self.next_serial;
         let name = content.name.clone();
         let physical = name.unwrap_or_else(|| format!("{}-{serial}", self.kinds[kind].name));
@@ -398,50 +434,59 @@ impl World {
             return None;
         }
         self.next_serial += 1;
-        let object = Object {
+        let object = FakeObject {
             kind,
             host,
             physical: physical.clone(),
-            tag: NOBODY,
+            tag: UNOWNED,
             content,
-            made_at_ms: 0,
-            built_on: BTreeSet::new(),
+            created_at_ms: 0,
+            dependencies: BTreeSet::new(),
             foreign: true,
         };
         self.objects.insert(serial, object);
         Some(physical)
     }
 
-    fn import(&mut self, powers: &Powers, call: &Call) -> Answer {
-        let host = powers.host_bound.then_some(call.host.as_str());
-        let physical = call.physical.as_deref().expect("an import names an object");
+    fn import(&mut self, capabilities: &ProviderCapabilities, call: &Call) -> CallResponse {
+        let host = capabilities.host_bound.then_some(call.host.as_str());
+        let physical = call
+            .physical
+            .as_deref()
+            .expect("an import should have a physical id");
         let Some((serial, object)) = self.find_physical(call.kind, host, physical) else {
-            return Answer::Absent;
+            return CallResponse::Absent;
         };
-        if object.tag != NOBODY && object.tag != call.instance {
-            return Answer::Conflict;
+        if object.tag != UNOWNED && object.tag != call.instance {
+            return CallResponse::Conflict;
         }
-        let object = self.objects.get_mut(&serial).expect("found above");
+        let object = self
+            .objects
+            .get_mut(&serial)
+            .expect("the object should still exist");
         object.tag = call.instance;
         if call.in_time {
-            object.built_on = call.built_on.clone();
+            object.dependencies = call.dependencies.clone();
         }
-        Answer::Present(object.physical.clone(), object.content.clone())
+        CallResponse::Present(object.physical.clone(), object.content.clone())
     }
 
-    /// What an update or create must find: everything that it says it stands on has come to be at some time.
-    fn note_order(&mut self, call: &Call) {
+    /// Records a violation if a create or update runs while a dependency has no object.
+    fn check_dependencies_exist(&mut self, call: &Call) {
         if !call.in_time {
             return;
         }
-        for below in &call.built_on {
-            let there = self.objects.values().any(|o| o.tag == *below);
-            if !there && !self.bereaved.contains(below) && !self.may_go_first.contains(below) {
-                let wrong = format!(
-                    "{:?} of i{} stands on i{below}, which is not there",
+        for upstream in &call.dependencies {
+            let exists = self.objects.values().any(|o| o.tag == *upstream);
+            if !exists
+                && !self.missing_allowed.contains(upstream)
+                && !self.early_delete_allowed.contains(upstream)
+            {
+                let violation = format!(
+                    "{:?} of i{} depends on i{upstream}, which has no object",
                     call.verb, call.instance
                 );
-                self.accuse(wrong);
+                self.record_violation(violation);
             }
         }
     }
@@ -451,40 +496,41 @@ impl World {
         kind: usize,
         host: Option<&str>,
         physical: &str,
-    ) -> Option<(u64, &Object)> {
+    ) -> Option<(u64, &FakeObject)> {
         self.objects
             .iter()
             .find(|(_, o)| o.kind == kind && o.host.as_deref() == host && o.physical == physical)
             .map(|(serial, o)| (*serial, o))
     }
 
-    /// The object that a call names, if this provider lets the call touch it.
-    fn find_own(&self, powers: &Powers, call: &Call) -> Option<u64> {
+    /// Finds the object that the call targets, if the provider allows the call to access that
+    /// object.
+    fn find_own(&self, capabilities: &ProviderCapabilities, call: &Call) -> Option<u64> {
         let physical = call.physical.as_ref()?;
-        if powers.scoped_ids {
+        if capabilities.scoped_ids {
             let mut own = self.objects_of(call.instance);
             return own.find(|(_, o)| o.physical == *physical).map(|it| it.0);
         }
-        let host = powers.host_bound.then_some(call.host.as_str());
+        let host = capabilities.host_bound.then_some(call.host.as_str());
         let (serial, object) = self.find_physical(call.kind, host, physical)?;
-        (!powers.names || object.tag == call.instance).then_some(serial)
+        (!capabilities.id_is_name || object.tag == call.instance).then_some(serial)
     }
 
-    /// Somebody removes an object by hand.
-    pub fn vanish(&mut self, serial: u64) {
+    /// Deletes an object out of band.
+    pub fn delete_out_of_band(&mut self, serial: u64) {
         if let Some(object) = self.objects.remove(&serial) {
-            self.bereaved.insert(object.tag);
+            self.missing_allowed.insert(object.tag);
         }
     }
 
-    /// Somebody changes an object by hand.
+    /// Changes an object out of band.
     pub fn tamper(&mut self, serial: u64, plain: u64) {
         if let Some(object) = self.objects.get_mut(&serial) {
             object.content.plain = plain;
         }
     }
 
-    /// A host is gone for good, with all that lived on it.
+    /// Deletes all objects on a host that is permanently lost.
     pub fn lose_host(&mut self, host: &str) {
         let gone: Vec<u64> = self
             .objects
@@ -493,31 +539,35 @@ impl World {
             .map(|(serial, _)| *serial)
             .collect();
         for serial in gone {
-            self.vanish(serial);
+            self.delete_out_of_band(serial);
         }
     }
 
-    /// An instance that never leaves an object (derived ids): others may stand on it.
-    pub fn excuse(&mut self, instance: u64) {
-        self.bereaved.insert(instance);
+    /// Allows other objects to depend on an instance that has no object, such as an instance of an
+    /// inline type.
+    pub fn allow_missing_object(&mut self, instance: u64) {
+        self.missing_allowed.insert(instance);
     }
 
-    /// Somebody has removed an object of the instance, or its host went.
-    pub fn is_bereaved(&self, instance: u64) -> bool {
-        self.bereaved.contains(&instance)
+    /// Returns whether the instance may legitimately have no object, for example after an
+    /// out-of-band deletion or the loss of its host.
+    pub fn is_missing_allowed(&self, instance: u64) -> bool {
+        self.missing_allowed.contains(&instance)
     }
 
-    /// A call outlives its time, which this provider does not keep: it may make a second object.
+    /// Records that a call for the instance takes effect after its deadline, which may create a
+    /// duplicate object.
     pub fn overrun(&mut self, instance: u64) {
         self.overrun.insert(instance);
     }
 
-    /// A report names an object.
-    pub fn tell(&mut self, location: u64, physical: &str) {
-        self.told.insert((location, physical.to_owned()));
+    /// Records that a report has named this physical id.
+    pub fn record_reported_id(&mut self, location: u64, physical: &str) {
+        self.reported_ids.insert((location, physical.to_owned()));
     }
 
-    /// The service that issues the ids of an instance; 0 if the whole kind shares one.
+    /// Returns the service that issues the instance's ids, or 0 if the whole provider kind shares a
+    /// service.
     pub fn location(&self, kind: usize, instance: u64) -> u64 {
         match self.kinds[kind].scoped_ids {
             true => instance,
@@ -525,48 +575,51 @@ impl World {
         }
     }
 
-    /// Made beside another by a call that outlived its time or was followed by one that did, and its caller never
-    /// heard of it. Without fences an effect is promised at least once, and what nobody can name nobody can remove.
-    pub fn is_surplus(&self, object: &Object) -> bool {
+    /// Returns whether the object is an unreported duplicate caused by a call that overran its
+    /// deadline.
+    ///
+    /// Without fencing, effects are only guaranteed at least once, and the cluster cannot delete an
+    /// object whose id was never reported.
+    pub fn is_unreported_duplicate(&self, object: &FakeObject) -> bool {
         let id = (
             self.location(object.kind, object.tag),
             object.physical.clone(),
         );
-        self.overrun.contains(&object.tag) && !self.told.contains(&id)
+        self.overrun.contains(&object.tag) && !self.reported_ids.contains(&id)
     }
 
-    /// An instance is no longer known: nothing it left behind stands in the way of a deletion.
-    pub fn let_go(&mut self, tag: u64, instance: u64) {
+    /// Clears the dependencies of the objects that a removed instance leaves behind, so that those
+    /// objects do not block deletions.
+    pub fn release(&mut self, tag: u64, instance: u64) {
         for object in self
             .objects
             .values_mut()
             .filter(|o| o.tag == tag || o.tag == instance)
         {
-            object.built_on.clear();
+            object.dependencies.clear();
         }
     }
 
-    /// The objects that carry an instance.
-    pub fn objects_of(&self, instance: u64) -> impl Iterator<Item = (u64, &Object)> {
+    /// Returns the objects tagged with `instance`, with their serial numbers.
+    pub fn objects_of(&self, instance: u64) -> impl Iterator<Item = (u64, &FakeObject)> {
         self.objects
             .iter()
             .filter(move |(_, o)| o.tag == instance)
             .map(|(serial, o)| (*serial, o))
     }
 
-    /// Puts a wrong on record.
-    pub fn accuse(&mut self, wrong: Accusation) {
-        self.accusations.push(wrong);
+    pub fn record_violation(&mut self, violation: WorldViolation) {
+        self.violations.push(violation);
     }
 }
 
-/// The physical id of an instance whose type has no outside.
+/// Returns the physical id of an instance of an inline type.
 pub fn derived_id(instance: u64) -> String {
     format!("d{instance}")
 }
 
-/// The attributes that an object of this content offers, as the provider reports them.
-pub fn attributes(physical: &str, content: &Content) -> Vec<(String, Vec<u8>)> {
+/// Returns the attributes that the provider reports for an object.
+pub fn attributes(physical: &str, content: &ObjectProperties) -> Vec<(String, Vec<u8>)> {
     vec![
         ("id".into(), physical.as_bytes().to_vec()),
         ("plain".into(), content.plain.to_string().into_bytes()),

@@ -1,6 +1,8 @@
-//! Objects of a provider of Terraform, beside Terraform with the same provider and the same cloud: a stand-in for AWS.
+//! Compares Anneal with Terraform, both using the Terraform AWS provider against the same fake AWS
+//! server.
 //!
-//! CPU time is that of all that is started on either side, the provider's too. The stand-in's is nobody's.
+//! CPU time covers every process that either tool starts, including the provider plugin. The fake
+//! server is excluded.
 
 use std::{
     collections::BTreeMap,
@@ -18,43 +20,44 @@ use serde_json::{Map, Value, json};
 use tempfile::TempDir;
 
 use super::{
-    beside::call,
-    ground::{Ground, Members, check_interrupted},
+    beside::run_timed,
     markdown::{head, row},
     operation::STACK,
+    testbed::{ClusterFlags, Testbed, check_interrupted},
 };
 use crate::{Variables, free_port};
 
-/// One clock tick of `/proc/PID/stat` in seconds (USER_HZ is 100 on Linux).
+/// Length of a `/proc/PID/stat` clock tick in seconds (`USER_HZ` is 100 on Linux).
 const TICK_SECONDS: f64 = 0.01;
 
-/// The stand-in answers within this.
-const STARTED_WITHIN: Duration = Duration::from_secs(60);
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// Maximum time to wait for the fake AWS server to accept connections.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 const REGION: &str = "eu-west-1";
 const SOURCE: &str = "hashicorp/aws";
 const VERSIONS: &str = "~> 5.0";
 
-/// Its calls are answered at once, so what is measured is whoever calls.
+/// Resource type under test. The fake server handles this type immediately, so the benchmark
+/// measures the caller's overhead.
 const TYPE: &str = "aws_security_group";
 
 const OPERATIONS: [&str; 4] = ["create", "update of 1", "unchanged update", "delete"];
 
-/// What one operation cost.
+/// Wall time and CPU time of an operation.
 #[derive(Clone, Copy, Debug)]
-struct Cost {
+struct OperationCost {
     seconds: f64,
     cpu_seconds: f64,
 }
 
-/// The stand-in. Dropping it ends it.
-struct Cloud {
+/// A fake AWS server process, killed on drop.
+struct FakeAws {
     child: Child,
     url: String,
 }
 
-impl Cloud {
+impl FakeAws {
     fn start(program: &Path) -> Result<Self, String> {
         let port = free_port();
         let child = Command::new(program)
@@ -69,18 +72,22 @@ impl Cloud {
             child,
             url: format!("http://127.0.0.1:{port}"),
         };
-        let began = Instant::now();
+        let start = Instant::now();
         while TcpStream::connect(("127.0.0.1", port)).is_err() {
             check_interrupted()?;
-            if began.elapsed() > STARTED_WITHIN {
-                return Err(format!("{} does not answer", program.display()));
+            if start.elapsed() > STARTUP_TIMEOUT {
+                return Err(format!(
+                    "timed out waiting for {} to accept connections",
+                    program.display()
+                ));
             }
-            thread::sleep(LOOK_EVERY);
+            thread::sleep(POLL_INTERVAL);
         }
         Ok(cloud)
     }
 
-    /// By which a provider finds it, and nothing else.
+    /// Returns environment variables that point the AWS provider at this server and disable all
+    /// other configuration sources.
     fn variables(&self) -> Variables {
         let all = [
             ("AWS_ENDPOINT_URL", self.url.as_str()),
@@ -96,30 +103,32 @@ impl Cloud {
     }
 }
 
-impl Drop for Cloud {
+impl Drop for FakeAws {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// Prints both, and how many times as much Terraform takes.
+/// Benchmarks both tools and prints their costs and the ratio of Terraform's cost to Anneal's.
 ///
 /// # Errors
-/// What did not come to an end, in words.
+///
+/// Returns an error if a measurement fails or times out.
 pub(super) fn run(
     program: &Path,
     terraform: &str,
     size: usize,
-    members: &Members,
+    members: &ClusterFlags,
 ) -> Result<(), String> {
-    // What outlives its parent becomes a child of this process, and is counted too.
+    // Adopt orphaned descendants so that their CPU time is counted too.
     set_child_subreaper(Some(getpid())).map_err(|error| error.to_string())?;
-    let cloud = Cloud::start(program)?;
-    // The stand-in reads much with its first calls, and whoever comes first would pay for it.
-    theirs(&cloud, terraform, 1, members.patience())?;
-    let ours = ours(&cloud, size, members)?;
-    let theirs = theirs(&cloud, terraform, size, members.patience())?;
+    let cloud = FakeAws::start(program)?;
+    // Warm up the fake server. Its first requests are slow, which would penalize the tool that runs
+    // first.
+    measure_terraform(&cloud, terraform, 1, members.time_limit())?;
+    let anneal = measure_anneal(&cloud, size, members)?;
+    let baseline = measure_terraform(&cloud, terraform, size, members.time_limit())?;
     println!(
         "\n{size} objects of {SOURCE} ({TYPE}), {} members\n\n{}",
         members.count(),
@@ -133,17 +142,17 @@ pub(super) fn run(
             "ratio",
         ])
     );
-    for ((operation, ours), theirs) in OPERATIONS.iter().zip(ours).zip(theirs) {
+    for ((operation, anneal), baseline) in OPERATIONS.iter().zip(anneal).zip(baseline) {
         let figures = [
-            (ours.seconds, theirs.seconds),
-            (ours.cpu_seconds, theirs.cpu_seconds),
+            (anneal.seconds, baseline.seconds),
+            (anneal.cpu_seconds, baseline.cpu_seconds),
         ];
-        let cells = figures.iter().flat_map(|(ours, theirs)| {
-            // A clock tick is the least that can be told.
-            let ratio = theirs / ours.max(TICK_SECONDS);
+        let cells = figures.iter().flat_map(|(anneal, baseline)| {
+            // Avoid dividing by zero: one clock tick is the smallest measurable time.
+            let ratio = baseline / anneal.max(TICK_SECONDS);
             [
-                format!("{ours:.2}"),
-                format!("{theirs:.2}"),
+                format!("{anneal:.2}"),
+                format!("{baseline:.2}"),
                 format!("{ratio:.1}"),
             ]
         });
@@ -153,24 +162,32 @@ pub(super) fn run(
     Ok(())
 }
 
-fn measured(cloud: &Cloud, act: impl FnOnce() -> Result<f64, String>) -> Result<Cost, String> {
+fn measure_cost(
+    cloud: &FakeAws,
+    operation: impl FnOnce() -> Result<f64, String>,
+) -> Result<OperationCost, String> {
     let before = cpu_seconds(cloud.child.id())?;
-    let seconds = act()?;
-    Ok(Cost {
+    let seconds = operation()?;
+    Ok(OperationCost {
         seconds,
         cpu_seconds: cpu_seconds(cloud.child.id())? - before,
     })
 }
 
-fn ours(cloud: &Cloud, size: usize, members: &Members) -> Result<Vec<Cost>, String> {
+fn measure_anneal(
+    cloud: &FakeAws,
+    size: usize,
+    members: &ClusterFlags,
+) -> Result<Vec<OperationCost>, String> {
     let host = TempDir::with_prefix("anneal-bench-").map_err(|error| error.to_string())?;
     let mut variables = cloud.variables();
     let host_dir = host.path().display().to_string();
     variables.push(("ANNEAL_HOST_DIR".to_owned(), host_dir));
-    let ground = Ground::with(variables, members)?;
+    let testbed = Testbed::with_variables(variables, members)?;
     let template = |changed| {
-        let resource =
-            |(name, said): (String, Value)| (name, json!({ "type": TYPE, "properties": said }));
+        let resource = |(name, properties): (String, Value)| {
+            (name, json!({ "type": TYPE, "properties": properties }))
+        };
         let resources: Map<_, _> = objects("anneal", size, changed).map(resource).collect();
         let provider =
             json!({ "source": SOURCE, "version": VERSIONS, "config": { "region": REGION } });
@@ -181,8 +198,8 @@ fn ours(cloud: &Cloud, size: usize, members: &Members) -> Result<Vec<Cost>, Stri
         })
         .to_string()
     };
-    ground.put("bench.json", &template(false))?;
-    ground.put("changed.json", &template(true))?;
+    testbed.write_file("bench.json", &template(false))?;
+    testbed.write_file("changed.json", &template(true))?;
     let mut costs = Vec::new();
     for args in [
         &["stack", "create", STACK, "-f", "bench.json"][..],
@@ -190,18 +207,18 @@ fn ours(cloud: &Cloud, size: usize, members: &Members) -> Result<Vec<Cost>, Stri
         &["stack", "update", STACK, "-f", "changed.json"],
         &["stack", "delete", STACK],
     ] {
-        let timed = || Ok(ground.timed_to_end(args)?.as_secs_f64());
-        costs.push(measured(cloud, timed)?);
+        let timed = || Ok(testbed.timed_with_wait(args)?.as_secs_f64());
+        costs.push(measure_cost(cloud, timed)?);
     }
     Ok(costs)
 }
 
-fn theirs(
-    cloud: &Cloud,
+fn measure_terraform(
+    cloud: &FakeAws,
     program: &str,
     size: usize,
-    patience: Duration,
-) -> Result<Vec<Cost>, String> {
+    timeout: Duration,
+) -> Result<Vec<OperationCost>, String> {
     let dir = TempDir::with_prefix("anneal-beside-").map_err(|error| error.to_string())?;
     let put = |changed| {
         let resources: Map<_, _> = objects(program, size, changed).collect();
@@ -214,42 +231,43 @@ fn theirs(
         fs::write(path, text.to_string()).map_err(|error| error.to_string())
     };
     let variables = cloud.variables();
-    let run = |args: &[&str]| call(program, dir.path(), args, &variables, patience);
+    let run = |args: &[&str]| run_timed(program, dir.path(), args, &variables, timeout);
     put(false)?;
     run(&["init", "-input=false"])?;
     let apply = ["apply", "-auto-approve", "-input=false"];
-    let mut costs = vec![measured(cloud, || run(&apply))?];
+    let mut costs = vec![measure_cost(cloud, || run(&apply))?];
     put(true)?;
     for args in [
         &apply[..],
         &apply,
         &["destroy", "-auto-approve", "-input=false"],
     ] {
-        costs.push(measured(cloud, || run(args))?);
+        costs.push(measure_cost(cloud, || run(args))?);
     }
     Ok(costs)
 }
 
-/// What both are to make, by name.
+/// Returns the name and properties of each object that the tools create.
 fn objects(prefix: &str, size: usize, changed: bool) -> impl Iterator<Item = (String, Value)> {
     (0..size).map(move |number| {
         let round = u8::from(changed && number == size - 1);
-        let said = json!({
+        let properties = json!({
             "name": format!("{prefix}-{number}"),
             "description": "measured",
             "tags": { "round": round.to_string() },
         });
-        (format!("r{number}"), said)
+        (format!("r{number}"), properties)
     })
 }
 
-/// CPU time so far of all that this process has started, and of what that has started, but for one of them.
+/// Returns the total CPU time of this process's descendants, excluding the subtree of process
+/// `except`.
 fn cpu_seconds(except: u32) -> Result<f64, String> {
     struct Process {
         parent: u32,
         own_ticks: u64,
-        /// Of children that have ended.
-        past_ticks: u64,
+        /// CPU time of child processes that have exited.
+        exited_child_ticks: u64,
     }
     let read = |path: PathBuf| {
         let stat = fs::read_to_string(path).ok()?;
@@ -258,7 +276,7 @@ fn cpu_seconds(except: u32) -> Result<f64, String> {
         Some(Process {
             parent: fields.get(1)?.parse().ok()?,
             own_ticks: ticks(11)? + ticks(12)?,
-            past_ticks: ticks(13)? + ticks(14)?,
+            exited_child_ticks: ticks(13)? + ticks(14)?,
         })
     };
     let entries = fs::read_dir("/proc").map_err(|error| error.to_string())?;
@@ -281,8 +299,8 @@ fn cpu_seconds(except: u32) -> Result<f64, String> {
     };
     let ticks = all.iter().filter(|(id, _)| is_ours(**id));
     let ticks = ticks.map(|(id, process)| match *id == own {
-        true => process.past_ticks,
-        false => process.own_ticks + process.past_ticks,
+        true => process.exited_child_ticks,
+        false => process.own_ticks + process.exited_child_ticks,
     });
     Ok(ticks.sum::<u64>() as f64 * TICK_SECONDS)
 }

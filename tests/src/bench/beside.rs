@@ -1,4 +1,5 @@
-//! The same graphs with Terraform or OpenTofu (`terraform_data`), if one of them is installed.
+//! Compares Anneal with Terraform or OpenTofu, if installed, on identical graphs of
+//! `terraform_data` resources.
 
 use std::{
     fmt::Write as _,
@@ -14,23 +15,23 @@ use tempfile::TempDir;
 
 use super::{
     aws,
-    ground::{Ground, Members, at_least_one},
     markdown::{figure, head, row},
     operation::STACK,
     shape::{Change, Shape},
+    testbed::{ClusterFlags, Testbed, at_least_one},
 };
 use crate::Variables;
 
-/// Between two looks at whether the peer has ended.
-const LOOK_EVERY: Duration = Duration::from_millis(10);
+/// Interval between checks for whether the Terraform process has exited.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// What is to be measured.
+/// Options for `bench beside`.
 #[derive(Args, Clone, Debug)]
 pub struct Flags {
-    /// Resources of the stacks
+    /// Stack sizes to measure, in resources
     #[arg(long, value_delimiter = ',', default_value = "1000,5000", value_parser = at_least_one())]
     sizes: Vec<usize>,
-    /// Shapes of the stacks
+    /// Dependency graph shapes to measure
     #[arg(
         long,
         value_enum,
@@ -38,31 +39,34 @@ pub struct Flags {
         default_value = "flat,layers,tree"
     )]
     shapes: Vec<Shape>,
-    /// Members of the cluster
+    /// Number of cluster members
     #[arg(long, default_value_t = 3)]
     members: usize,
-    /// Give up on one measurement after this many seconds
+    /// Timeout for each measurement, in seconds
     #[arg(long, default_value_t = 900)]
-    patience: u64,
-    /// A server that answers as AWS does (`moto_server`): Terraform's provider for AWS is measured too, on both sides
+    time_limit: u64,
+    /// Path to a fake AWS server (`moto_server`). If set, also benchmark both tools with the
+    /// Terraform AWS provider
     #[arg(long, value_name = "PROGRAM")]
     moto: Option<PathBuf>,
-    /// Objects that it makes
+    /// Number of AWS objects to create with `--moto`
     #[arg(long, default_value_t = 200, value_parser = at_least_one())]
     objects: usize,
 }
 
-/// Seconds of each operation, in their order; empty where there is none, with the reason.
-type Side = (Vec<f64>, Option<String>);
+/// Duration in seconds of each completed operation, in order, and the error that prevented the
+/// remaining operations.
+type PeerTimings = (Vec<f64>, Option<String>);
 
 const OPERATIONS: [&str; 4] = ["create", "update of 1", "unchanged update", "delete"];
 
-/// Prints both and their ratio.
+/// Prints the timings of both tools and their ratio.
 ///
 /// # Errors
-/// What did not come to an end on our side, in words.
+///
+/// Returns an error if an Anneal measurement fails or times out.
 pub fn run(flags: &Flags) -> Result<(), String> {
-    let peer = peer();
+    let peer = find_peer();
     println!(
         "{}",
         head(&[
@@ -77,25 +81,32 @@ pub fn run(flags: &Flags) -> Result<(), String> {
     let mut reasons = Vec::new();
     for &shape in &flags.shapes {
         for &size in &flags.sizes {
-            let ours = ours(flags, shape, size)?;
-            let (theirs, reason) = match peer {
-                Some(program) => theirs(program, shape, size, Duration::from_secs(flags.patience)),
+            let anneal_seconds = measure_anneal(flags, shape, size)?;
+            let (peer_seconds, reason) = match peer {
+                Some(program) => {
+                    measure_peer(program, shape, size, Duration::from_secs(flags.time_limit))
+                }
                 None => (
                     Vec::new(),
                     Some("neither `terraform` nor `tofu` is installed".to_owned()),
                 ),
             };
-            for (at, (operation, ours)) in OPERATIONS.iter().zip(&ours).enumerate() {
-                let theirs = theirs.get(at).copied();
+            for (at, (operation, anneal_seconds)) in
+                OPERATIONS.iter().zip(&anneal_seconds).enumerate()
+            {
+                let peer_seconds = peer_seconds.get(at).copied();
                 println!(
                     "{}",
                     row(&[
                         shape.name().to_owned(),
                         size.to_string(),
                         (*operation).to_owned(),
-                        format!("{ours:.2}"),
-                        figure(theirs, 2),
-                        figure(theirs.map(|theirs| theirs / ours), 1),
+                        format!("{anneal_seconds:.2}"),
+                        figure(peer_seconds, 2),
+                        figure(
+                            peer_seconds.map(|peer_seconds| peer_seconds / anneal_seconds),
+                            1
+                        ),
                     ])
                 );
             }
@@ -108,28 +119,28 @@ pub fn run(flags: &Flags) -> Result<(), String> {
     }
     match (&flags.moto, peer) {
         (Some(moto), Some(peer)) => {
-            let members = Members::of(flags.members, flags.patience);
+            let members = ClusterFlags::new(flags.members, flags.time_limit);
             aws::run(moto, peer, flags.objects, &members)
         }
         _ => Ok(()),
     }
 }
 
-fn peer() -> Option<&'static str> {
+fn find_peer() -> Option<&'static str> {
     ["terraform", "tofu"].into_iter().find(|program| {
-        let mut asked = Command::new(program);
-        asked
+        let mut command = Command::new(program);
+        command
             .arg("version")
             .stdout(Stdio::null())
             .stderr(Stdio::null());
-        asked.status().is_ok_and(|status| status.success())
+        command.status().is_ok_and(|status| status.success())
     })
 }
 
-fn ours(flags: &Flags, shape: Shape, size: usize) -> Result<Vec<f64>, String> {
-    let ground = Ground::of(flags.members, flags.patience)?;
-    ground.put("bench.json", &shape.template(size, Change::Nothing))?;
-    ground.put("changed.json", &shape.template(size, Change::One))?;
+fn measure_anneal(flags: &Flags, shape: Shape, size: usize) -> Result<Vec<f64>, String> {
+    let testbed = Testbed::with_size(flags.members, flags.time_limit)?;
+    testbed.write_file("bench.json", &shape.template(size, Change::Nothing))?;
+    testbed.write_file("changed.json", &shape.template(size, Change::One))?;
     let mut seconds = Vec::new();
     for args in [
         &["stack", "create", STACK, "-f", "bench.json"][..],
@@ -137,12 +148,12 @@ fn ours(flags: &Flags, shape: Shape, size: usize) -> Result<Vec<f64>, String> {
         &["stack", "update", STACK, "-f", "changed.json"],
         &["stack", "delete", STACK],
     ] {
-        seconds.push(ground.timed_to_end(args)?.as_secs_f64());
+        seconds.push(testbed.timed_with_wait(args)?.as_secs_f64());
     }
     Ok(seconds)
 }
 
-fn theirs(program: &str, shape: Shape, size: usize, patience: Duration) -> Side {
+fn measure_peer(program: &str, shape: Shape, size: usize, timeout: Duration) -> PeerTimings {
     let mut seconds = Vec::new();
     let mut measure = || -> Result<(), String> {
         let dir = TempDir::with_prefix("anneal-beside-").map_err(|error| error.to_string())?;
@@ -151,7 +162,7 @@ fn theirs(program: &str, shape: Shape, size: usize, patience: Duration) -> Side 
             fs::write(&path, configuration(shape, size, change)).map_err(|error| error.to_string())
         };
         put(Change::Nothing)?;
-        let run = |args: &[&str]| call(program, dir.path(), args, &Variables::new(), patience);
+        let run = |args: &[&str]| run_timed(program, dir.path(), args, &Variables::new(), timeout);
         run(&["init", "-input=false"])?;
         let apply = ["apply", "-auto-approve", "-input=false"];
         seconds.push(run(&apply)?);
@@ -163,20 +174,20 @@ fn theirs(program: &str, shape: Shape, size: usize, patience: Duration) -> Side 
     };
     let reason = measure()
         .err()
-        .map(|why| format!("{} of {size}: {why}", shape.name()));
+        .map(|cause| format!("{} of {size}: {cause}", shape.name()));
     (seconds, reason)
 }
 
-/// Runs it to its end, or kills it when the patience is used up; seconds.
-pub(super) fn call(
+/// Runs `program` to completion and returns the elapsed seconds. Kills the process after `timeout`.
+pub(super) fn run_timed(
     program: &str,
     dir: &Path,
     args: &[&str],
     variables: &Variables,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<f64, String> {
-    let what = format!("{program} {}", args[0]);
-    let began = Instant::now();
+    let description = format!("{program} {}", args[0]);
+    let start = Instant::now();
     let mut child = Command::new(program)
         .args(args)
         .arg("-no-color")
@@ -186,38 +197,41 @@ pub(super) fn call(
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .spawn()
-        .map_err(|error| format!("{what}: {error}"))?;
+        .map_err(|error| format!("{description}: {error}"))?;
     loop {
         match child.try_wait() {
-            Ok(Some(status)) if status.success() => return Ok(began.elapsed().as_secs_f64()),
-            Ok(Some(status)) => return Err(format!("{what}: {status}")),
-            Ok(None) if began.elapsed() <= patience && !super::ground::is_interrupted() => {
-                thread::park_timeout(LOOK_EVERY);
+            Ok(Some(status)) if status.success() => return Ok(start.elapsed().as_secs_f64()),
+            Ok(Some(status)) => return Err(format!("{description}: {status}")),
+            Ok(None) if start.elapsed() <= timeout && !super::testbed::is_interrupted() => {
+                thread::park_timeout(POLL_INTERVAL);
             }
             _ => {
                 let _ = child.kill();
                 let _ = child.wait();
-                return Err(format!("{what}: not within {} s", patience.as_secs()));
+                return Err(format!(
+                    "{description} timed out after {} s",
+                    timeout.as_secs()
+                ));
             }
         }
     }
 }
 
-/// The graph as Terraform's JSON.
+/// Renders the graph as a Terraform JSON configuration.
 fn configuration(shape: Shape, size: usize, change: Change) -> String {
     let mut text = String::from("{\"resource\": {\"terraform_data\": {");
     for (n, edges) in shape.edges(size).enumerate() {
         let comma = if n == 0 { "" } else { ", " };
         let value = u8::from(change.touches(n, size));
-        let above: Vec<_> = edges
+        let dependencies: Vec<_> = edges
             .iter()
             .map(|edge| format!("\"terraform_data.r{edge}\""))
             .collect();
-        // Writing to a string does not fail.
+        // Writing to a `String` cannot fail.
         let _ = write!(
             text,
             "{comma}\"r{n}\": {{\"input\": {value}, \"depends_on\": [{}]}}",
-            above.join(", ")
+            dependencies.join(", ")
         );
     }
     text + "}}}"
@@ -228,7 +242,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_peer_gets_the_same_graph() {
+    fn terraform_configuration_matches_graph() {
         let text = configuration(Shape::Tree, 100, Change::One);
         let read: serde_json::Value = serde_json::from_str(&text).expect("JSON");
         let resources = &read["resource"]["terraform_data"];

@@ -1,4 +1,5 @@
-//! The page of a large stack in a real browser, beside that of a small one: how soon it is there, and how smoothly it moves.
+//! Measures the web UI's load time and frame rate in a real browser, for a large stack and a small
+//! stack.
 
 use std::time::Instant;
 
@@ -7,17 +8,18 @@ use serde_json::{Map, Value, json};
 use tokio::runtime::Handle;
 
 use super::{
-    ground::{Ground, at_least_one, in_words},
     markdown::{figure, head, row},
+    testbed::{Testbed, at_least_one, catch_panic},
 };
 use crate::Browser;
 
-const SMALL: usize = 20;
-/// Each is a layer of the stack, and a box of its folded picture.
+const SMALL_STACK_SIZE: usize = 20;
+/// Resource types of the stack. Each type forms one layer, and one box in the collapsed graph view.
 const TYPES: [&str; 2] = ["OS::Heat::None", "OS::Heat::Value"];
 
-/// Milliseconds since the page was asked for, until its status and its picture were there; then five seconds of its frames.
-const WATCH: &str = r"
+/// Script that measures the milliseconds until the stack's status and graph appear, then samples
+/// frames for five seconds.
+const MEASURE_SCRIPT: &str = r"
     const frame = () => new Promise(requestAnimationFrame).then(() => performance.now());
     const there = async (selector) => {
         while (!document.querySelector(selector)) await frame();
@@ -34,41 +36,42 @@ const WATCH: &str = r"
         return [status, picture, frames / 5, longest, pictures.size];
     });";
 
-/// What is to be measured.
+/// Options for `bench browser`.
 #[derive(Args, Clone, Debug)]
 pub struct Flags {
-    /// Resources of the large stack
+    /// Number of resources in the large stack
     #[arg(long, default_value_t = 100_000, value_parser = at_least_one())]
     resources: usize,
-    /// Give up on one measurement after this many seconds
+    /// Timeout for each measurement, in seconds
     #[arg(long, default_value_t = 1_800)]
-    patience: u64,
+    time_limit: u64,
 }
 
-/// Prints a row for each time that a page was opened.
+/// Prints a table row for each page load.
 ///
 /// # Errors
-/// What did not come to an end, in words.
+///
+/// Returns an error if a measurement fails or times out.
 pub fn run(flags: &Flags) -> Result<(), String> {
-    let ground = Ground::of(1, flags.patience)?;
-    ground.put("small.json", &template(SMALL))?;
-    ground.put("large.json", &template(flags.resources))?;
-    ground.timed_to_end(&["stack", "create", "small", "-f", "small.json"])?;
+    let testbed = Testbed::with_size(1, flags.time_limit)?;
+    testbed.write_file("small.json", &template(SMALL_STACK_SIZE))?;
+    testbed.write_file("large.json", &template(flags.resources))?;
+    testbed.timed_with_wait(&["stack", "create", "small", "-f", "small.json"])?;
     let browser = wait(Browser::open(1280, 900))?;
-    let signed_in = ground.json(&["ui", "--no-browser"])?;
-    wait(browser.go(signed_in["url"].as_str().unwrap_or_default()))?;
-    wait(browser.sees("small"))?;
+    let signed_in = testbed.json(&["ui", "--no-browser"])?;
+    wait(browser.navigate(signed_in["url"].as_str().unwrap_or_default()))?;
+    wait(browser.wait_for_text("small"))?;
     let origin = wait(browser.run("return location.origin"))?;
     let origin = origin.as_str().unwrap_or_default();
 
-    let open = |stack: &str, look: &str| {
-        let shown = ground.json(&["stack", "show", stack])?;
-        wait(browser.go(&format!("{origin}/ui/stacks/default/{stack}")))?;
-        let seen = wait(browser.run(WATCH))?;
-        wait(browser.go(&format!("{origin}/ui/stacks")))?;
+    let open = |stack: &str, label: &str| {
+        let shown = testbed.json(&["stack", "show", stack])?;
+        wait(browser.navigate(&format!("{origin}/ui/stacks/default/{stack}")))?;
+        let timings = wait(browser.run(MEASURE_SCRIPT))?;
+        wait(browser.navigate(&format!("{origin}/ui/stacks")))?;
         let status = shown["status"].as_str().unwrap_or_default();
-        let mut cells = vec![format!("{}, {status}, {look}", shown["counts"]["total"])];
-        let figures = seen.as_array().into_iter().flatten();
+        let mut cells = vec![format!("{}, {status}, {label}", shown["counts"]["total"])];
+        let figures = timings.as_array().into_iter().flatten();
         cells.extend(figures.map(|it| figure(it.as_f64(), 0)));
         println!("{}", row(&cells));
         Ok::<_, String>(())
@@ -76,41 +79,44 @@ pub fn run(flags: &Flags) -> Result<(), String> {
     let columns = [
         "resources",
         "status ms",
-        "picture ms",
-        "frames a second",
+        "graph ms",
+        "frames per second",
         "longest frame ms",
-        "pictures in 5 s",
+        "distinct graphs in 5 s",
     ];
     println!("{}", head(&columns));
-    open("small", "first look")?;
-    let began = Instant::now();
-    ground.timed(&["stack", "create", "large", "-f", "large.json"])?;
-    ground.until("something is made", began, || {
-        let shown = ground.json(&["stack", "show", "large"])?;
-        Ok(shown["counts"]["settled"].as_u64().filter(|made| *made > 0))
+    open("small", "first load")?;
+    let start = Instant::now();
+    testbed.timed(&["stack", "create", "large", "-f", "large.json"])?;
+    testbed.poll_until("the first resource is settled", start, || {
+        let shown = testbed.json(&["stack", "show", "large"])?;
+        Ok(shown["counts"]["settled"]
+            .as_u64()
+            .filter(|settled| *settled > 0))
     })?;
-    open("large", "first look")?;
-    open("large", "second look")?;
-    ground.converged("large", began)?;
-    open("large", "third look")?;
+    open("large", "first load")?;
+    open("large", "second load")?;
+    testbed.wait_converged("large", start)?;
+    open("large", "third load")?;
     let patch =
         json!({ "resources": { "r0": { "type": TYPES[0], "properties": { "value": -1 } } } });
-    ground.put("patch.json", &patch.to_string())?;
-    ground.timed_to_end(&["stack", "patch", "large", "-f", "patch.json"])?;
-    open("large", "first look after a patch")
+    testbed.write_file("patch.json", &patch.to_string())?;
+    testbed.timed_with_wait(&["stack", "patch", "large", "-f", "patch.json"])?;
+    open("large", "first load after a patch")
 }
 
-fn wait<T>(for_browser: impl Future<Output = T>) -> Result<T, String> {
-    in_words(|| Handle::current().block_on(for_browser))
+fn wait<T>(future: impl Future<Output = T>) -> Result<T, String> {
+    catch_panic(|| Handle::current().block_on(future))
 }
 
-/// No two resources are alike, which is the most work for the member; each depends on one of the layer above.
+/// Builds a template in which every resource is distinct, the worst case for the member. Each
+/// resource depends on a resource in the previous layer.
 fn template(size: usize) -> String {
     let width = size.div_ceil(TYPES.len());
     let resource = |n: usize| {
         let mut resource = json!({ "type": TYPES[n / width], "properties": { "value": n } });
-        if let Some(above) = n.checked_sub(width) {
-            resource["depends_on"] = format!("r{above}").into();
+        if let Some(dependency) = n.checked_sub(width) {
+            resource["depends_on"] = format!("r{dependency}").into();
         }
         (format!("r{n}"), resource)
     };

@@ -1,4 +1,4 @@
-//! The curves: what each operation costs, by shape and size.
+//! Measures how the cost of each operation scales with the shape and size of the stack.
 
 use std::{
     collections::BTreeMap,
@@ -10,24 +10,25 @@ use clap::Args;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    figures::exponent,
-    ground::{Ground, Members, at_least_one},
     markdown::{figure, head, row},
-    operation::{Measured, Operation, Standing, Subject},
+    operation::{Measurement, Operation, StackBenchmark, UsageSnapshot},
     plot::{Line, plot},
     shape::Shape,
+    stats::exponent,
+    testbed::{ClusterFlags, Testbed, at_least_one},
 };
 
-/// Larger stacks take minutes each, so not all shapes come in them unless asked for.
-const LARGE: usize = 100_000;
+/// Size above which only the shapes in `--large` are measured, because each such stack takes
+/// minutes.
+const LARGE_STACK_THRESHOLD: usize = 100_000;
 
-/// What is to be measured.
+/// Options for `bench curves`.
 #[derive(Args, Clone, Debug)]
 pub struct Flags {
-    /// Resources of the stacks
+    /// Stack sizes to measure, in resources
     #[arg(long, value_delimiter = ',', default_value = "1000,10000,100000", value_parser = at_least_one())]
     sizes: Vec<usize>,
-    /// Shapes of the stacks
+    /// Dependency graph shapes to measure
     #[arg(
         long,
         value_enum,
@@ -35,7 +36,7 @@ pub struct Flags {
         default_value = "flat,layers,tree,chain,sink,source,dag,group"
     )]
     shapes: Vec<Shape>,
-    /// Those of them that are measured above 100,000 resources, too
+    /// Shapes to also measure at sizes above 100,000 resources
     #[arg(
         long,
         value_enum,
@@ -44,69 +45,75 @@ pub struct Flags {
     )]
     large: Vec<Shape>,
     #[command(flatten)]
-    members: Members,
-    /// Write all figures to this file as JSON
+    members: ClusterFlags,
+    /// Write all measurements to this file as JSON
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
-    /// Plot the time of the create over the size, one line a shape, to this file as SVG
+    /// Write an SVG plot of create time against stack size, with one line per shape, to this file
     #[arg(long, value_name = "FILE")]
     svg: Option<PathBuf>,
-    /// Plot along what earlier runs wrote as JSON, of shapes and sizes that this one does not measure
+    /// JSON reports of earlier runs to include in the plot, for shapes and sizes that this run does
+    /// not measure
     #[arg(long, value_name = "FILE", value_delimiter = ',', requires = "svg")]
     along: Vec<PathBuf>,
 }
 
-/// Of what an earlier run wrote, what is plotted.
+/// The subset of an earlier run's JSON report that is needed for the plot.
 #[derive(Deserialize)]
-struct Earlier {
-    measured: Vec<EarlierOne>,
+struct EarlierReport {
+    measured: Vec<EarlierMeasurement>,
 }
 
 #[derive(Deserialize)]
-struct EarlierOne {
+struct EarlierMeasurement {
     shape: String,
     resources: usize,
     operation: String,
     converged_seconds: f64,
 }
 
-/// The growth of one cost with the size of the stack: `cost ~ N^exponent`.
+/// How a cost grows with the stack size: `cost ~ N^exponent`.
 #[derive(Debug, Serialize)]
 struct Slope {
     shape: Shape,
     operation: &'static str,
-    /// Of the time until it converged. None with fewer than two sizes.
+    /// Exponent of the time to converge. `None` if fewer than two sizes were measured.
     time_exponent: Option<f64>,
-    /// Of the CPU time of all members. None with fewer than two sizes.
+    /// Exponent of the total CPU time of all members. `None` if fewer than two sizes were measured.
     cpu_exponent: Option<f64>,
 }
 
-/// Everything that was seen.
+/// All results of a benchmark run.
 #[derive(Debug, Default, Serialize)]
-struct Report {
-    measured: Vec<Measured>,
+struct CurvesReport {
+    measured: Vec<Measurement>,
     slopes: Vec<Slope>,
-    /// What was left out or did not come to an end, and why.
+    /// Skipped or failed measurements, each with the reason.
     missing: Vec<String>,
 }
 
-/// Prints the table and the slopes, and writes the files that are asked for.
+/// Prints the measurements and growth exponents, and writes the requested output files.
 ///
 /// # Errors
-/// What did not come to an end, or could not be written, in words. What was measured until then is printed and written.
+///
+/// Returns an error if a measurement fails or a file cannot be written. Completed measurements are
+/// still printed and written.
 pub fn run(flags: &Flags) -> Result<(), String> {
-    let mut report = Report::default();
+    let mut report = CurvesReport::default();
     let mut failed = Vec::new();
-    print_head();
+    print_header();
     for &shape in &flags.shapes {
         for &size in &flags.sizes {
-            if let Some(why) = shape.left_out(size) {
-                report.missing.push(why);
-            } else if size > LARGE && !flags.large.contains(&shape) {
-                let why = format!("{} of {size} left out: see --large", shape.name());
-                report.missing.push(why);
-            } else if let Err(why) = measure(flags, shape, size, &mut report.measured) {
-                failed.push(format!("{} of {size}: {why}", shape.name()));
+            if let Some(reason) = shape.skip_reason(size) {
+                report.missing.push(reason);
+            } else if size > LARGE_STACK_THRESHOLD && !flags.large.contains(&shape) {
+                let reason = format!(
+                    "skipped {} of {size}: add the shape to --large to measure it",
+                    shape.name()
+                );
+                report.missing.push(reason);
+            } else if let Err(reason) = measure(flags, shape, size, &mut report.measured) {
+                failed.push(format!("{} of {size}: {reason}", shape.name()));
             }
         }
     }
@@ -128,27 +135,27 @@ fn measure(
     flags: &Flags,
     shape: Shape,
     size: usize,
-    measured: &mut Vec<Measured>,
+    measured: &mut Vec<Measurement>,
 ) -> Result<(), String> {
-    let ground = Ground::start(&flags.members)?;
-    let empty = Standing::of(&ground)?;
-    let subject = Subject {
-        ground: &ground,
+    let testbed = Testbed::start(&flags.members)?;
+    let empty = UsageSnapshot::capture(&testbed)?;
+    let subject = StackBenchmark {
+        testbed: &testbed,
         shape,
         size,
         empty,
     };
     for operation in Operation::ALL {
-        let one = subject
+        let measurement = subject
             .measure(operation)
-            .map_err(|why| format!("{}: {why}", operation.name()))?;
-        println!("{}", row(&cells(&one)));
-        measured.push(one);
+            .map_err(|reason| format!("{}: {reason}", operation.name()))?;
+        println!("{}", row(&cells(&measurement)));
+        measured.push(measurement);
     }
     Ok(())
 }
 
-fn print_head() {
+fn print_header() {
     println!(
         "{}",
         head(&[
@@ -176,7 +183,7 @@ fn print_head() {
     );
 }
 
-fn cells(of: &Measured) -> Vec<String> {
+fn cells(of: &Measurement) -> Vec<String> {
     let peaks: Vec<String> = of
         .peak_kib
         .iter()
@@ -207,24 +214,24 @@ fn cells(of: &Measured) -> Vec<String> {
     ]
 }
 
-fn slopes(measured: &[Measured]) -> Vec<Slope> {
+fn slopes(measured: &[Measurement]) -> Vec<Slope> {
     let mut seen = Vec::new();
     let mut slopes = Vec::new();
-    for one in measured {
-        if seen.contains(&(one.shape, one.operation)) {
+    for measurement in measured {
+        if seen.contains(&(measurement.shape, measurement.operation)) {
             continue;
         }
-        seen.push((one.shape, one.operation));
-        let fit = |cost: fn(&Measured) -> f64| {
-            let same = measured
-                .iter()
-                .filter(|it| (it.shape, it.operation) == (one.shape, one.operation));
+        seen.push((measurement.shape, measurement.operation));
+        let fit = |cost: fn(&Measurement) -> f64| {
+            let same = measured.iter().filter(|it| {
+                (it.shape, it.operation) == (measurement.shape, measurement.operation)
+            });
             let points: Vec<_> = same.map(|it| (it.resources as f64, cost(it))).collect();
             exponent(&points)
         };
         slopes.push(Slope {
-            shape: one.shape,
-            operation: one.operation,
+            shape: measurement.shape,
+            operation: measurement.operation,
             time_exponent: fit(|it| it.converged_seconds),
             cpu_exponent: fit(|it| it.cpu_seconds),
         });
@@ -233,7 +240,7 @@ fn slopes(measured: &[Measured]) -> Vec<Slope> {
 }
 
 fn print_slopes(slopes: &[Slope]) {
-    println!("\nCost ~ N^exponent, from the sizes above (1 is linear, 0 does not depend on N):\n");
+    println!("\nCost ~ N^exponent, fitted to the sizes above (1 is linear, 0 is constant):\n");
     println!(
         "{}",
         head(&["shape", "operation", "exponent of time", "exponent of CPU"])
@@ -251,30 +258,30 @@ fn print_slopes(slopes: &[Slope]) {
     }
 }
 
-fn write(flags: &Flags, report: &Report) -> Result<(), String> {
+fn write(flags: &Flags, report: &CurvesReport) -> Result<(), String> {
     if let Some(path) = &flags.json {
         let text = serde_json::to_string_pretty(report).map_err(|error| error.to_string())?;
-        put(path, &(text + "\n"))?;
+        write_file(path, &(text + "\n"))?;
     }
     if let Some(path) = &flags.svg {
         let title = format!(
             "Create, submitted to converged, {} members",
             flags.members.count()
         );
-        let mut points = creates(report.measured.iter().map(to_plot));
+        let mut points = create_points(report.measured.iter().map(to_plot));
         for path in &flags.along {
-            add_missing(&mut points, read_along(path)?);
+            add_missing(&mut points, read_earlier_points(path)?);
         }
-        let drawn = plot(&title, "resources", "seconds", &lines(points));
-        put(path, &drawn.ok_or("there is nothing to plot")?)?;
+        let svg = plot(&title, "resources", "seconds", &lines(points));
+        write_file(path, &svg.ok_or("no measurements to plot")?)?;
     }
     Ok(())
 }
 
-/// Seconds over resources, by shape.
+/// `(resources, seconds)` data points, keyed by shape.
 type Points = BTreeMap<String, Vec<(f64, f64)>>;
 
-fn to_plot(of: &Measured) -> (&str, &str, usize, f64) {
+fn to_plot(of: &Measurement) -> (&str, &str, usize, f64) {
     (
         of.shape.name(),
         of.operation,
@@ -283,8 +290,9 @@ fn to_plot(of: &Measured) -> (&str, &str, usize, f64) {
     )
 }
 
-/// Of what was measured: shape, operation, resources and seconds.
-fn creates<'a>(measured: impl Iterator<Item = (&'a str, &'a str, usize, f64)>) -> Points {
+/// Collects the data points of create operations from `(shape, operation, resources, seconds)`
+/// tuples.
+fn create_points<'a>(measured: impl Iterator<Item = (&'a str, &'a str, usize, f64)>) -> Points {
     let mut points = Points::new();
     for (shape, operation, resources, seconds) in measured {
         if operation == Operation::Create.name() {
@@ -295,9 +303,9 @@ fn creates<'a>(measured: impl Iterator<Item = (&'a str, &'a str, usize, f64)>) -
     points
 }
 
-/// Adds what was measured elsewhere, of shapes and sizes that are not among the points.
-fn add_missing(points: &mut Points, elsewhere: Points) {
-    for (shape, of_shape) in elsewhere {
+/// Adds data points from another run for the shapes and sizes that `points` lacks.
+fn add_missing(points: &mut Points, earlier_points: Points) {
+    for (shape, of_shape) in earlier_points {
         let present = points.entry(shape).or_default();
         for (size, seconds) in of_shape {
             if present.iter().all(|(at, _)| *at != size) {
@@ -307,11 +315,11 @@ fn add_missing(points: &mut Points, elsewhere: Points) {
     }
 }
 
-fn read_along(path: &Path) -> Result<Points, String> {
+fn read_earlier_points(path: &Path) -> Result<Points, String> {
     let failed = |error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
     let text = fs::read_to_string(path).map_err(|error| failed(&error))?;
-    let earlier: Earlier = serde_json::from_str(&text).map_err(|error| failed(&error))?;
-    Ok(creates(earlier.measured.iter().map(|it| {
+    let earlier: EarlierReport = serde_json::from_str(&text).map_err(|error| failed(&error))?;
+    Ok(create_points(earlier.measured.iter().map(|it| {
         let (shape, operation) = (it.shape.as_str(), it.operation.as_str());
         (shape, operation, it.resources, it.converged_seconds)
     })))
@@ -327,17 +335,17 @@ fn lines(points: Points) -> Vec<Line> {
         .collect()
 }
 
-fn put(path: &Path, text: &str) -> Result<(), String> {
+fn write_file(path: &Path, text: &str) -> Result<(), String> {
     fs::write(path, text).map_err(|error| format!("{}: {error}", path.display()))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bench::pace::Pace;
+    use crate::bench::pace::PeakLatencies;
 
-    fn measured(shape: Shape, resources: usize, seconds: f64) -> Measured {
-        Measured {
+    fn measured(shape: Shape, resources: usize, seconds: f64) -> Measurement {
+        Measurement {
             members: 3,
             shape,
             resources,
@@ -355,12 +363,12 @@ mod tests {
             log_bytes: 1,
             held_bytes_per_resource: 1.0,
             allocations_per_resource: 1.0,
-            pace: Pace::default(),
+            pace: PeakLatencies::default(),
         }
     }
 
     #[test]
-    fn each_shape_has_a_line_and_a_slope() {
+    fn each_shape_has_plot_line_and_slope() {
         let seen = [
             measured(Shape::Flat, 10_000, 2.0),
             measured(Shape::Flat, 1_000, 0.2),
@@ -368,28 +376,35 @@ mod tests {
         ];
         let slopes = slopes(&seen);
         assert_eq!(slopes.len(), 2);
-        assert!((slopes[0].time_exponent.expect("two sizes") - 1.0).abs() < 1e-9);
+        assert!(
+            (slopes[0]
+                .time_exponent
+                .expect("two sizes should yield an exponent")
+                - 1.0)
+                .abs()
+                < 1e-9
+        );
         assert_eq!(slopes[1].time_exponent, None);
-        let lines = lines(creates(seen.iter().map(to_plot)));
+        let lines = lines(create_points(seen.iter().map(to_plot)));
         assert_eq!(lines[1].points, [(1_000.0, 0.2), (10_000.0, 2.0)]);
     }
 
     #[test]
-    fn what_was_measured_elsewhere_fills_gaps_only() {
-        let of = |all: &[Measured]| creates(all.iter().map(to_plot));
+    fn earlier_reports_only_fill_missing_points() {
+        let of = |all: &[Measurement]| create_points(all.iter().map(to_plot));
         let mut points = of(&[measured(Shape::Flat, 1_000, 0.2)]);
-        let elsewhere = [
+        let earlier_points = [
             measured(Shape::Flat, 1_000, 9.0),
             measured(Shape::Flat, 10_000, 2.0),
             measured(Shape::Dag, 1_000, 0.3),
         ];
-        add_missing(&mut points, of(&elsewhere));
+        add_missing(&mut points, of(&earlier_points));
         assert_eq!(points["flat"], [(1_000.0, 0.2), (10_000.0, 2.0)]);
         assert_eq!(points["dag"], [(1_000.0, 0.3)]);
     }
 
     #[test]
-    fn figures_lie_flat_in_the_json() {
+    fn pace_fields_are_flattened_in_json() {
         let json = serde_json::to_value(measured(Shape::Flat, 1, 1.0)).expect("JSON");
         assert_eq!(json["shape"], "flat");
         assert!(json["longest_apply_ms"].is_null());

@@ -1,4 +1,5 @@
-//! Heat's REST API as its clients use it: many small stacks made by several clients, and what they ask most.
+//! Benchmarks the Heat REST API: concurrent creation of many small stacks, and the most common
+//! queries.
 
 use std::time::{Duration, Instant};
 
@@ -9,145 +10,154 @@ use serde_json::{Value, json};
 use tokio::{runtime::Handle, time::sleep};
 
 use super::{
-    figures::median,
-    ground::{Ground, at_least_one, check_interrupted},
     markdown::{figure, head, row},
     shape::{Change, Shape},
+    stats::median,
+    testbed::{Testbed, at_least_one, check_interrupted},
 };
 
-/// Between two looks at a stack that is being made.
-const LOOK_EVERY: Duration = Duration::from_millis(10);
-/// Stacks on a page, for clients that ask for pages.
-const PAGE: usize = 100;
-/// The name of the large stack.
-const LARGE: &str = "large";
+/// Interval between status polls while a stack is being created.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// Page size for paginated requests.
+const PAGE_SIZE: usize = 100;
+const LARGE_STACK_NAME: &str = "large";
 
-/// What is to be measured.
+/// Options for `bench heat`.
 #[derive(Args, Clone, Debug)]
 pub struct Flags {
-    /// Small stacks
+    /// Number of small stacks to create
     #[arg(long, default_value_t = 10_000, value_parser = at_least_one())]
     stacks: usize,
-    /// Clients that make them, each over a connection of its own and one stack after the other
+    /// Number of concurrent clients. Each client uses its own connection and creates its stacks
+    /// sequentially
     #[arg(long, default_value_t = 8, value_parser = at_least_one())]
     clients: usize,
-    /// Resources of the large stack
+    /// Number of resources in the large stack
     #[arg(long, default_value_t = 10_000, value_parser = at_least_one())]
     resources: usize,
-    /// How often each question is asked
+    /// Number of times to repeat each query
     #[arg(long, default_value_t = 11, value_parser = at_least_one())]
     times: usize,
-    /// Numbers of members to measure
+    /// Cluster sizes to measure
     #[arg(long, value_delimiter = ',', default_value = "1,3")]
     members: Vec<usize>,
-    /// Give up on one measurement after this many seconds
+    /// Timeout for each measurement, in seconds
     #[arg(long, default_value_t = 900)]
-    patience: u64,
+    time_limit: u64,
 }
 
-/// Prints how fast stacks are made, and how long each question takes.
+/// Prints the stack creation rate and the latency of each query.
 ///
 /// # Errors
-/// What did not come to an end, in words.
+///
+/// Returns an error if a measurement fails or times out.
 pub fn run(flags: &Flags) -> Result<(), String> {
     println!(
         "{}",
-        head(&["members", "call", "of", "median ms", "a second"])
+        head(&["members", "call", "of", "median ms", "per second"])
     );
     for &members in &flags.members {
-        let ground = Ground::of(members, flags.patience)?;
-        Handle::current().block_on(measure(flags, &ground))?;
+        let testbed = Testbed::with_size(members, flags.time_limit)?;
+        Handle::current().block_on(measure(flags, &testbed))?;
     }
     println!(
-        "\n{} clients make stacks at a time. One is made when `GET` of it says CREATE_COMPLETE, which its client asks every {} ms. \
-         All else is asked by one client, {} times.",
+        "\n{} clients create stacks concurrently. Each client polls its stack every {} ms \
+         until the status is CREATE_COMPLETE. A single client sends each of the other \
+         requests {} times.",
         flags.clients,
-        LOOK_EVERY.as_millis(),
+        POLL_INTERVAL.as_millis(),
         flags.times
     );
     Ok(())
 }
 
-async fn measure(flags: &Flags, ground: &Ground) -> Result<(), String> {
-    let members = ground.cluster.members.len();
+async fn measure(flags: &Flags, testbed: &Testbed) -> Result<(), String> {
+    let members = testbed.cluster.members.len();
     let print = |call: &str, of: usize, ms: Option<f64>, rate: Option<f64>| {
         let cells = [members.to_string(), call.to_owned(), of.to_string()];
         let figures = [figure(ms, 1), figure(rate, 0)];
         println!("{}", row(&[cells.as_slice(), &figures].concat()));
     };
-    let made = make_all(flags, ground).await?;
-    let rate = flags.stacks as f64 / made.seconds;
-    print("POST stacks", flags.stacks, median(&made.answered), None);
+    let created = create_small_stacks(flags, testbed).await?;
+    let rate = flags.stacks as f64 / created.seconds;
     print(
-        "POST stacks, made",
+        "POST stacks",
         flags.stacks,
-        median(&made.complete),
+        median(&created.response_ms),
+        None,
+    );
+    print(
+        "POST stacks, until complete",
+        flags.stacks,
+        median(&created.complete_ms),
         Some(rate),
     );
 
-    let client = Client::of(ground);
+    let client = HeatClient::new(testbed);
     let large = client
-        .make(
-            LARGE,
+        .create_stack(
+            LARGE_STACK_NAME,
             &Shape::Flat.template(flags.resources, Change::Nothing),
         )
         .await?;
-    client.complete(&large, ground.patience).await?;
-    for question in questions(&client, flags, &large).await? {
+    client.wait_complete(&large, testbed.timeout).await?;
+    for query in queries(&client, flags, &large).await? {
         let mut millis = Vec::new();
         for _ in 0..flags.times {
-            let began = Instant::now();
-            let answer = client
-                .answer(Method::GET, &question.url, String::new())
+            let start = Instant::now();
+            let response = client
+                .request_bytes(Method::GET, &query.url, String::new())
                 .await?;
-            millis.push(began.elapsed().as_secs_f64() * 1e3);
-            question.check(&read(&answer)?)?;
+            millis.push(start.elapsed().as_secs_f64() * 1e3);
+            query.check(&parse_json(&response)?)?;
         }
-        print(question.name, question.of, median(&millis), None);
+        print(query.name, query.total, median(&millis), None);
     }
     Ok(())
 }
 
-/// How long it took to make the small stacks.
-struct Made {
-    /// From the first request until the last stack was complete.
+/// Timings for creating the small stacks.
+struct CreateTimings {
+    /// Time from the first request until the last stack completed.
     seconds: f64,
-    /// Of each, milliseconds until the request was answered,
-    answered: Vec<f64>,
-    /// and until it was complete.
-    complete: Vec<f64>,
+    /// Milliseconds until the create request returned, per stack.
+    response_ms: Vec<f64>,
+    /// Milliseconds until creation completed, per stack.
+    complete_ms: Vec<f64>,
 }
 
-async fn make_all(flags: &Flags, ground: &Ground) -> Result<Made, String> {
-    let began = Instant::now();
+async fn create_small_stacks(flags: &Flags, testbed: &Testbed) -> Result<CreateTimings, String> {
+    let start = Instant::now();
     let each = (0..flags.clients).map(|first| async move {
-        let client = Client::of(ground);
+        let client = HeatClient::new(testbed);
         let mut millis = Vec::new();
         for n in (first..flags.stacks).step_by(flags.clients) {
             check_interrupted()?;
-            let began = Instant::now();
-            let stack = client.make(&format!("small-{n}"), &small(n)).await?;
-            let answered = began.elapsed();
-            client.complete(&stack, ground.patience).await?;
+            let start = Instant::now();
+            let stack = client
+                .create_stack(&format!("small-{n}"), &small_template(n))
+                .await?;
+            let response_time = start.elapsed();
+            client.wait_complete(&stack, testbed.timeout).await?;
             millis.push((
-                answered.as_secs_f64() * 1e3,
-                began.elapsed().as_secs_f64() * 1e3,
+                response_time.as_secs_f64() * 1e3,
+                start.elapsed().as_secs_f64() * 1e3,
             ));
         }
         Ok::<_, String>(millis)
     });
     let millis = try_join_all(each).await?;
-    let seconds = began.elapsed().as_secs_f64();
-    let (answered, complete) = millis.into_iter().flatten().unzip();
-    Ok(Made {
+    let seconds = start.elapsed().as_secs_f64();
+    let (response_time, complete) = millis.into_iter().flatten().unzip();
+    Ok(CreateTimings {
         seconds,
-        answered,
-        complete,
+        response_ms: response_time,
+        complete_ms: complete,
     })
 }
 
-/// The template of a small stack, of which there are three kinds.
-fn small(n: usize) -> String {
+/// Returns the template for small stack `n`, cycling through three variants.
+fn small_template(n: usize) -> String {
     let resources = match n % 3 {
         0 => {
             json!({ "test": { "type": "OS::Heat::TestResource", "properties": { "value": n.to_string() } } })
@@ -161,109 +171,118 @@ fn small(n: usize) -> String {
     json!({ "heat_template_version": "2018-08-31", "resources": resources }).to_string()
 }
 
-/// Something that clients ask.
-struct Question {
+/// A `GET` request to benchmark.
+struct HeatQuery {
     name: &'static str,
     url: String,
-    /// Stacks or resources that there are.
-    of: usize,
-    /// The list that is answered, and how many there have to be on it.
-    listed: Option<(&'static str, usize)>,
+    /// Total number of stacks or resources that the query runs against.
+    total: usize,
+    /// JSON key and expected length of the list in the response.
+    expected_list: Option<(&'static str, usize)>,
 }
 
-impl Question {
-    fn check(&self, answer: &Value) -> Result<(), String> {
-        let Some((list, wanted)) = self.listed else {
+impl HeatQuery {
+    fn check(&self, response: &Value) -> Result<(), String> {
+        let Some((list, expected)) = self.expected_list else {
             return Ok(());
         };
-        let found = answer[list].as_array().map_or(0, Vec::len);
-        match found == wanted {
+        let found = response[list].as_array().map_or(0, Vec::len);
+        match found == expected {
             true => Ok(()),
-            false => Err(format!("{}: {found} {list}, and not {wanted}", self.name)),
+            false => Err(format!(
+                "{}: expected {expected} {list}, found {found}",
+                self.name
+            )),
         }
     }
 }
 
-async fn questions(client: &Client, flags: &Flags, large: &str) -> Result<Vec<Question>, String> {
+async fn queries(
+    client: &HeatClient,
+    flags: &Flags,
+    large: &str,
+) -> Result<Vec<HeatQuery>, String> {
     let base = &client.base;
     let (stacks, resources) = (flags.stacks + 1, flags.resources);
-    let first = client.get(&format!("{base}/stacks?limit={PAGE}")).await?;
+    let first = client
+        .get(&format!("{base}/stacks?limit={PAGE_SIZE}"))
+        .await?;
     let page = first["stacks"].as_array().map_or(0, Vec::len);
-    let marker = text(&first["stacks"][page.saturating_sub(1)]["id"])?;
+    let marker = json_string(&first["stacks"][page.saturating_sub(1)]["id"])?;
     let newest = client.get(&format!("{large}/events?limit=1")).await?;
-    let event = text(&newest["events"][0]["id"])?;
-    let second = PAGE.min(stacks - page);
-    // A resource's event has two sides, the stack's own are its begin and its end.
+    let event = json_string(&newest["events"][0]["id"])?;
+    let second = PAGE_SIZE.min(stacks - page);
+    // Each resource has a start event and an end event, and so does the stack itself.
     let events = 2 * resources + 2;
-    let question = |name, url, of, listed| Question {
+    let query = |name, url, of, listed| HeatQuery {
         name,
         url,
-        of,
-        listed,
+        total: of,
+        expected_list: listed,
     };
     Ok(vec![
-        question(
+        query(
             "GET stacks",
             format!("{base}/stacks"),
             stacks,
             Some(("stacks", stacks)),
         ),
-        question(
+        query(
             "GET stacks, first 100",
-            format!("{base}/stacks?limit={PAGE}"),
+            format!("{base}/stacks?limit={PAGE_SIZE}"),
             stacks,
             Some(("stacks", page)),
         ),
-        question(
+        query(
             "GET stacks, next 100",
-            format!("{base}/stacks?limit={PAGE}&marker={marker}"),
+            format!("{base}/stacks?limit={PAGE_SIZE}&marker={marker}"),
             stacks,
             Some(("stacks", second)),
         ),
-        question(
-            "GET stacks with a name",
+        query(
+            "GET stacks, filtered by name",
             format!("{base}/stacks?name=small-0"),
             stacks,
             Some(("stacks", 1)),
         ),
-        question(
-            "GET stack by its name",
+        query(
+            "GET stack by name",
             format!("{base}/stacks/small-0"),
             stacks,
             None,
         ),
-        question("GET S", large.to_owned(), resources, None),
-        question(
+        query("GET S", large.to_owned(), resources, None),
+        query(
             "GET S/resources",
             format!("{large}/resources"),
             resources,
             Some(("resources", resources)),
         ),
-        question(
+        query(
             "GET S/resources/r0",
             format!("{large}/resources/r0"),
             resources,
             None,
         ),
-        question(
+        query(
             "GET S/events",
             format!("{large}/events"),
             resources,
             Some(("events", events)),
         ),
-        question(
+        query(
             "GET S/events, newest 100",
-            format!("{large}/events?limit={PAGE}"),
+            format!("{large}/events?limit={PAGE_SIZE}"),
             resources,
-            Some(("events", PAGE.min(events))),
+            Some(("events", PAGE_SIZE.min(events))),
         ),
-        question(
-            "GET S/events, what is new",
+        query(
+            "GET S/events, after the latest",
             format!("{large}/events?sort_dir=asc&marker={event}"),
             resources,
             Some(("events", 0)),
         ),
-        question(
+        query(
             "GET S/resources/r0/events",
             format!("{large}/resources/r0/events"),
             resources,
@@ -272,76 +291,83 @@ async fn questions(client: &Client, flags: &Flags, large: &str) -> Result<Vec<Qu
     ])
 }
 
-fn text(of: &Value) -> Result<String, String> {
+fn json_string(of: &Value) -> Result<String, String> {
     let text = of.as_str().map(str::to_owned);
-    text.ok_or_else(|| format!("{of} is no text"))
+    text.ok_or_else(|| format!("expected a JSON string, found {of}"))
 }
 
-/// A client with a connection of its own.
-struct Client {
+/// A Heat API client with its own connection.
+struct HeatClient {
     http: reqwest::Client,
-    /// Ends in the project.
+    /// Base URL, up to and including the project ID.
     base: String,
 }
 
-impl Client {
-    fn of(ground: &Ground) -> Self {
+impl HeatClient {
+    fn new(testbed: &Testbed) -> Self {
         Self {
             http: reqwest::Client::new(),
-            base: format!("http://{}/v1/default", ground.cluster.members[0].address()),
+            base: format!("http://{}/v1/default", testbed.cluster.members[0].address()),
         }
     }
 
-    /// Asks for a new stack; its address.
-    async fn make(&self, name: &str, template: &str) -> Result<String, String> {
+    /// Requests a new stack and returns the stack's URL.
+    async fn create_stack(&self, name: &str, template: &str) -> Result<String, String> {
         let body = json!({ "stack_name": name, "template": template, "disable_rollback": true });
         let url = format!("{}/stacks", self.base);
-        let made = self.ask(Method::POST, &url, body.to_string()).await?;
-        text(&made["stack"]["links"][0]["href"])
+        let created = self
+            .request_json(Method::POST, &url, body.to_string())
+            .await?;
+        json_string(&created["stack"]["links"][0]["href"])
     }
 
-    async fn complete(&self, stack: &str, patience: Duration) -> Result<(), String> {
-        let began = Instant::now();
+    async fn wait_complete(&self, stack: &str, timeout: Duration) -> Result<(), String> {
+        let start = Instant::now();
         loop {
             check_interrupted()?;
             let shown = self.get(stack).await?;
             match shown["stack"]["stack_status"].as_str() {
                 Some("CREATE_COMPLETE") => return Ok(()),
-                Some("CREATE_IN_PROGRESS") if began.elapsed() < patience => {}
-                _ => return Err(format!("{stack} was not made: {}", shown["stack"])),
+                Some("CREATE_IN_PROGRESS") if start.elapsed() < timeout => {}
+                _ => return Err(format!("failed to create {stack}: {}", shown["stack"])),
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
     async fn get(&self, url: &str) -> Result<Value, String> {
-        self.ask(Method::GET, url, String::new()).await
+        self.request_json(Method::GET, url, String::new()).await
     }
 
-    async fn ask(&self, method: Method, url: &str, body: String) -> Result<Value, String> {
-        read(&self.answer(method, url, body).await?)
+    async fn request_json(&self, method: Method, url: &str, body: String) -> Result<Value, String> {
+        parse_json(&self.request_bytes(method, url, body).await?)
     }
 
-    /// The text of an answer, once all of it is here.
-    async fn answer(&self, method: Method, url: &str, body: String) -> Result<Vec<u8>, String> {
-        let failed = |why: &dyn std::fmt::Display| format!("{method} {url}: {why}");
+    /// Sends a request and returns the complete response body.
+    async fn request_bytes(
+        &self,
+        method: Method,
+        url: &str,
+        body: String,
+    ) -> Result<Vec<u8>, String> {
+        let failed = |reason: &dyn std::fmt::Display| format!("{method} {url}: {reason}");
         let request = self.http.request(method.clone(), url);
         let request = request
             .header("content-type", "application/json")
             .body(body);
-        let answer = request.send().await.map_err(|error| failed(&error))?;
-        let status = answer.status();
-        let text = answer.bytes().await.map_err(|error| failed(&error))?;
+        let response = request.send().await.map_err(|error| failed(&error))?;
+        let status = response.status();
+        let text = response.bytes().await.map_err(|error| failed(&error))?;
         if !status.is_success() {
-            let said = String::from_utf8_lossy(&text);
-            return Err(failed(&format!("{status} {said}")));
+            let message = String::from_utf8_lossy(&text);
+            return Err(failed(&format!("{status} {message}")));
         }
         Ok(text.into())
     }
 }
 
-fn read(answer: &[u8]) -> Result<Value, String> {
-    serde_json::from_slice(answer).map_err(|error| format!("an answer is no JSON: {error}"))
+fn parse_json(response: &[u8]) -> Result<Value, String> {
+    serde_json::from_slice(response).map_err(|error| format!("response is not valid JSON: {error}"))
 }
 
 #[cfg(test)]
@@ -351,21 +377,21 @@ mod tests {
     #[test]
     fn small_stacks_have_one_or_two_resources() {
         let sizes = [0, 1, 2].map(|n| {
-            let read: Value = serde_json::from_str(&small(n)).expect("JSON");
+            let read: Value = serde_json::from_str(&small_template(n)).expect("JSON");
             read["resources"].as_object().map_or(0, |all| all.len())
         });
         assert_eq!(sizes, [1, 1, 2]);
     }
 
     #[test]
-    fn an_answer_with_less_than_there_is_counts_for_nothing() {
-        let question = Question {
+    fn incomplete_listing_fails_check() {
+        let query = HeatQuery {
             name: "GET stacks",
             url: String::new(),
-            of: 2,
-            listed: Some(("stacks", 2)),
+            total: 2,
+            expected_list: Some(("stacks", 2)),
         };
-        assert!(question.check(&json!({ "stacks": [{}, {}] })).is_ok());
-        assert!(question.check(&json!({ "stacks": [{}] })).is_err());
+        assert!(query.check(&json!({ "stacks": [{}, {}] })).is_ok());
+        assert!(query.check(&json!({ "stacks": [{}] })).is_err());
     }
 }

@@ -1,4 +1,5 @@
-//! What settled resources cost: log entries and CPU while nothing happens, and what a small stack feels of them.
+//! Measures the overhead of settled resources: log entries and CPU time while idle, and the
+//! slowdown of small stacks.
 
 use std::{
     fs, io,
@@ -11,64 +12,66 @@ use clap::Args;
 use serde_json::json;
 
 use super::{
-    figures::median,
-    ground::{Ground, Members, at_least_one},
     markdown::{figure, head, row},
     shape::{Change, Shape},
-    usage::Usage,
+    stats::median,
+    testbed::{ClusterFlags, Testbed, at_least_one},
+    usage::ClusterUsage,
 };
 
-/// Resources of a small stack.
-pub(super) const SMALL: usize = 10;
-/// Small stacks that are timed on each cluster, in turn.
-const TIMES: usize = 41;
-/// What each file has in it.
+/// Number of resources in a small stack.
+pub(super) const SMALL_STACK_SIZE: usize = 10;
+/// Number of small stacks to time on each cluster, alternating between the clusters.
+const SAMPLES: usize = 41;
+/// Declared content of each file.
 const CONTENT: &str = "as declared";
-/// Between two looks at the one that was changed.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+/// Interval between checks for whether the modified file has been repaired.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// What is to be measured.
+/// Options for `bench idle`.
 #[derive(Args, Clone, Debug)]
 pub struct Flags {
-    /// Resources that are settled
+    /// Number of settled resources
     #[arg(long, default_value_t = 100_000, value_parser = at_least_one())]
     resources: usize,
-    /// How long nothing happens
+    /// Duration of the idle period, in seconds
     #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: u64,
-    /// They are files, which are read all the time, and not of a type of which there is nothing to see
+    /// Use file resources, which are continuously checked for drift, instead of resources with no
+    /// external state
     #[arg(long)]
     files: bool,
     #[command(flatten)]
-    members: Members,
+    members: ClusterFlags,
 }
 
-/// Prints both: an empty cluster, and one with the resources. They are there at the same time, and are looked at in the same
-/// minutes: what a machine does otherwise both feel.
+/// Prints measurements for an empty cluster and for a cluster with settled resources. Both clusters
+/// run and are measured at the same time, so background load on the machine affects them equally.
 ///
 /// # Errors
-/// What did not come to an end, in words.
+///
+/// Returns an error if a measurement fails or times out.
 pub fn run(flags: &Flags) -> Result<(), String> {
-    let empty = Ground::start(&flags.members)?;
-    let ground = Ground::start(&flags.members)?;
+    let empty = Testbed::start(&flags.members)?;
+    let testbed = Testbed::start(&flags.members)?;
     let mut create = vec!["stack", "create", "large", "-f", "bench.json"];
-    let directory = ground.cluster.dir().join("files");
+    let directory = testbed.cluster.dir().join("files");
     if flags.files {
         fs::create_dir_all(&directory).map_err(|error| error.to_string())?;
-        ground.put("bench.json", &files(flags.resources, &directory))?;
-        // A walk takes longer than this, so that the next one follows at once.
+        testbed.write_file("bench.json", &files_template(flags.resources, &directory))?;
+        // A full drift check takes longer than this interval, so the checks run back to back.
         create.extend(["--observe-interval", "1s"]);
     } else {
         let template = Shape::Flat.template(flags.resources, Change::Nothing);
-        ground.put("bench.json", &template)?;
+        testbed.write_file("bench.json", &template)?;
     }
-    ground.timed_to_end(&create)?;
-    let both = [&empty, &ground];
-    let quiet = quiet(both, flags.seconds)?;
+    testbed.timed_with_wait(&create)?;
+    let both = [&empty, &testbed];
+    let idle_usage = measure_idle(both, flags.seconds)?;
     let mut small = [Vec::new(), Vec::new()];
-    for _ in 0..TIMES {
-        for (ground, small) in both.into_iter().zip(&mut small) {
-            small.extend(small_stacks(ground, 1)?);
+    for _ in 0..SAMPLES {
+        for (testbed, small) in both.into_iter().zip(&mut small) {
+            small.extend(time_small_stacks(testbed, 1)?);
         }
     }
     println!(
@@ -84,30 +87,30 @@ pub fn run(flags: &Flags) -> Result<(), String> {
     );
     let idle_ms = median(&small[0]);
     let settled = [0, flags.resources];
-    for ((settled, quiet), small) in settled.into_iter().zip(quiet).zip(&small) {
+    for ((settled, idle_usage), small) in settled.into_iter().zip(idle_usage).zip(&small) {
         let median_ms = median(small);
         let ratio = median_ms.zip(idle_ms).map(|(ms, idle_ms)| ms / idle_ms);
         println!(
             "{}",
             row(&[
                 settled.to_string(),
-                format!("{:.1}", quiet.seconds),
-                quiet.entries.to_string(),
-                quiet.cpu_percent.join(" "),
+                format!("{:.1}", idle_usage.seconds),
+                idle_usage.entries.to_string(),
+                idle_usage.cpu_percent.join(" "),
                 figure(median_ms, 1),
                 figure(ratio, 2),
             ])
         );
     }
     if flags.files {
-        let healed = healed_after(&directory.join("f0"), ground.patience)?;
-        println!("\nA file that somebody changed was as declared again after {healed:.1} s.");
+        let repair_seconds = measure_drift_repair(&directory.join("f0"), testbed.timeout)?;
+        println!("\nDrift in a modified file was repaired after {repair_seconds:.1} s.");
     }
     Ok(())
 }
 
-/// A template of so many files in a directory that is there.
-fn files(count: usize, directory: &Path) -> String {
+/// Returns a template that declares `count` files in an existing directory.
+fn files_template(count: usize, directory: &Path) -> String {
     let mut resources = serde_json::Map::new();
     for n in 0..count {
         let path = directory.join(format!("f{n}"));
@@ -119,61 +122,70 @@ fn files(count: usize, directory: &Path) -> String {
     json!({"heat_template_version": "2021-04-16", "resources": resources}).to_string()
 }
 
-/// Changes a file and waits until it is as declared; seconds.
-fn healed_after(path: &Path, patience: Duration) -> Result<f64, String> {
+/// Modifies a file and returns the seconds until the drift is repaired.
+fn measure_drift_repair(path: &Path, timeout: Duration) -> Result<f64, String> {
     let failed = |error: io::Error| format!("{}: {error}", path.display());
     fs::write(path, "drifted").map_err(failed)?;
-    let began = Instant::now();
+    let start = Instant::now();
     while fs::read_to_string(path).map_err(failed)? != CONTENT {
-        if began.elapsed() > patience {
-            return Err(format!("{} was not healed", path.display()));
+        if start.elapsed() > timeout {
+            return Err(format!(
+                "timed out waiting for drift in {} to be repaired",
+                path.display()
+            ));
         }
-        thread::park_timeout(LOOK_EVERY);
+        thread::park_timeout(POLL_INTERVAL);
     }
-    Ok(began.elapsed().as_secs_f64())
+    Ok(start.elapsed().as_secs_f64())
 }
 
-/// What a cluster did while nobody asked for anything.
-struct Quiet {
+/// Resource usage of a cluster during an idle period.
+struct IdleUsage {
     seconds: f64,
-    /// Entries that came to its log.
+    /// Number of log entries appended.
     entries: u64,
-    /// Of a core, for each member.
+    /// CPU usage of each member, as a percentage of one core.
     cpu_percent: Vec<String>,
 }
 
-/// Lets clusters be for so long.
-fn quiet(grounds: [&Ground; 2], seconds: u64) -> Result<Vec<Quiet>, String> {
-    let usage = || -> Result<Vec<Usage>, String> { grounds.into_iter().map(Usage::of).collect() };
-    let (before, began) = (usage()?, Instant::now());
-    // The time that passes is the thing measured.
+/// Leaves the clusters idle for `seconds` and returns their resource usage.
+fn measure_idle(testbeds: [&Testbed; 2], seconds: u64) -> Result<Vec<IdleUsage>, String> {
+    let usage = || -> Result<Vec<ClusterUsage>, String> {
+        testbeds.into_iter().map(ClusterUsage::capture).collect()
+    };
+    let (before, start) = (usage()?, Instant::now());
+    // A fixed sleep is intended: this period is the measurement window.
     thread::sleep(Duration::from_secs(seconds));
-    let (after, passed) = (usage()?, began.elapsed().as_secs_f64());
-    let quiet = |(after, before): (Usage, &Usage)| {
+    let (after, passed) = (usage()?, start.elapsed().as_secs_f64());
+    let idle_usage = |(after, before): (ClusterUsage, &ClusterUsage)| {
         let cpu = after.cpu_seconds.iter().zip(&before.cpu_seconds);
         let percent = |(after, before)| format!("{:.1}", (after - before) / passed * 100.0);
-        Quiet {
+        IdleUsage {
             seconds: passed,
             entries: after.log_index.saturating_sub(before.log_index),
             cpu_percent: cpu.map(percent).collect(),
         }
     };
-    Ok(after.into_iter().zip(&before).map(quiet).collect())
+    Ok(after.into_iter().zip(&before).map(idle_usage).collect())
 }
 
-/// Creates a small stack so many times, one after the other; milliseconds of each.
-pub(super) fn small_stacks(ground: &Ground, times: usize) -> Result<Vec<f64>, String> {
-    ground.put("small.json", &Shape::Flat.template(SMALL, Change::Nothing))?;
+/// Creates a small stack `times` times in sequence and returns each duration in milliseconds.
+pub(super) fn time_small_stacks(testbed: &Testbed, times: usize) -> Result<Vec<f64>, String> {
+    testbed.write_file(
+        "small.json",
+        &Shape::Flat.template(SMALL_STACK_SIZE, Change::Nothing),
+    )?;
     let mut millis = Vec::new();
     for _ in 0..times {
-        millis.push(small_stack(ground)?);
+        millis.push(time_small_stack(testbed)?);
     }
     Ok(millis)
 }
 
-/// Creates one and deletes it again; milliseconds of the create. Its template has been put.
-fn small_stack(ground: &Ground) -> Result<f64, String> {
-    let took = ground.timed_to_end(&["stack", "create", "small", "-f", "small.json"])?;
-    ground.timed_to_end(&["stack", "delete", "small"])?;
-    Ok(took.as_secs_f64() * 1e3)
+/// Creates and deletes a small stack, and returns the create time in milliseconds. `small.json`
+/// must already exist.
+fn time_small_stack(testbed: &Testbed) -> Result<f64, String> {
+    let elapsed = testbed.timed_with_wait(&["stack", "create", "small", "-f", "small.json"])?;
+    testbed.timed_with_wait(&["stack", "delete", "small"])?;
+    Ok(elapsed.as_secs_f64() * 1e3)
 }

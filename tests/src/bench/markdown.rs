@@ -1,6 +1,6 @@
-//! A Markdown table, row by row, so that a long run is seen as it goes.
+//! Formats Markdown tables row by row, so that long benchmarks can print results as they finish.
 
-/// The rows that head a table.
+/// Formats the header row and the separator row.
 pub(super) fn head(columns: &[&str]) -> String {
     format!(
         "| {} |\n|{}",
@@ -9,12 +9,11 @@ pub(super) fn head(columns: &[&str]) -> String {
     )
 }
 
-/// One row.
 pub(super) fn row(cells: &[String]) -> String {
     format!("| {} |", cells.join(" | "))
 }
 
-/// A figure with so many decimals; empty if there is none.
+/// Formats `value` with `decimals` decimal places, or returns an empty string for `None`.
 pub(super) fn figure(value: Option<f64>, decimals: usize) -> String {
     value.map_or_else(String::new, |value| format!("{value:.decimals$}"))
 }
@@ -24,7 +23,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_table_has_as_many_rules_as_columns() {
+    fn formats_header_rows_and_numbers() {
         assert_eq!(head(&["a", "b s"]), "| a | b s |\n|---|---|");
         assert_eq!(row(&["1".into(), figure(None, 2)]), "| 1 |  |");
         assert_eq!(figure(Some(1.256), 2), "1.26");

@@ -1,15 +1,14 @@
-//! The benchmark: what convergence costs, as an operator sees it. Every figure is taken from outside: wall time of the
-//! command line, log indexes and phases as it prints them, and `/proc` of the member processes.
+//! Benchmarks that measure the cost of convergence from an operator's point of view.
 //!
-//! Knows nothing of how a member is made; it could measure another engine with the same command line.
+//! All measurements are external: the CLI's wall time, the log indexes and phases that the CLI
+//! prints, and the `/proc` entries of the member processes. This module does not depend on member
+//! internals, so it could measure any implementation with the same CLI.
 
 mod aws;
 pub mod beside;
 pub mod browser;
 pub mod calls;
 pub mod curves;
-mod figures;
-mod ground;
 pub mod heat;
 pub mod idle;
 mod markdown;
@@ -23,7 +22,9 @@ pub mod reaction;
 pub mod restart;
 pub mod secure;
 mod shape;
+mod stats;
 pub mod table;
+mod testbed;
 mod usage;
 
-pub use ground::interrupt;
+pub use testbed::interrupt;

@@ -1,20 +1,20 @@
-//! One operation on one stack, measured.
+//! Measures a single operation on a stack.
 
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
 
 use super::{
-    ground::Ground,
-    pace::{Account, Pace, accounts, pace},
+    pace::{MemberCounters, PeakLatencies, collect_counters, peak_latencies},
     shape::{Change, Shape},
-    usage::Usage,
+    testbed::Testbed,
+    usage::ClusterUsage,
 };
 
-/// The name of the stack that is measured.
+/// Name of the stack under test.
 pub(super) const STACK: &str = "bench";
 
-/// What is done to the stack.
+/// A stack operation to benchmark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Operation {
     Create,
@@ -26,7 +26,8 @@ pub(super) enum Operation {
 }
 
 impl Operation {
-    /// All of them, in an order in which each changes what the one before left, and little has to be taken back.
+    /// All operations in execution order. Each starts from the stack that the previous operation
+    /// left, and the order minimizes the changes to revert in between.
     pub(super) const ALL: [Self; 6] = [
         Self::Create,
         Self::UpdateOne,
@@ -47,7 +48,8 @@ impl Operation {
         }
     }
 
-    /// Before each update the stack is as its template without a change says.
+    /// Returns the operation's change relative to the base template, to which the stack is reset
+    /// before each update.
     pub(super) fn change(self) -> Change {
         match self {
             Self::UpdateOne => Change::One,
@@ -57,7 +59,7 @@ impl Operation {
         }
     }
 
-    /// Resources that providers are called for.
+    /// Returns the number of resources that need a provider call.
     pub(super) fn touched(self, size: usize) -> usize {
         match self {
             Self::Create | Self::Delete => size,
@@ -66,85 +68,88 @@ impl Operation {
     }
 }
 
-/// What it took.
+/// Timings and resource usage of an operation.
 #[derive(Clone, Debug, Serialize)]
-pub(super) struct Measured {
+pub(super) struct Measurement {
     pub members: usize,
     pub shape: Shape,
     pub resources: usize,
     pub operation: &'static str,
-    /// Resources that providers are called for.
+    /// Number of resources that need a provider call.
     pub touched: usize,
-    /// Of `anneal validate` of the same template: it is read and compiled, and no cluster is asked. Only of a create; seconds.
+    /// Duration of `anneal validate`, which parses and compiles the template without contacting a
+    /// cluster. Only measured for creates.
     pub compiled_seconds: Option<f64>,
-    /// Until the command line returned: read, compiled, compared, committed. Seconds.
+    /// Time until the CLI returned, which covers parsing, compiling, diffing and committing.
     pub committed_seconds: f64,
-    /// Until the stack was seen to be as declared, or gone. Seconds.
+    /// Time until the stack was observed to be converged or deleted.
     pub converged_seconds: f64,
-    /// Of all members, seconds.
+    /// Total CPU time of all members.
     pub cpu_seconds: f64,
-    /// Of all members and for each resource of the stack, microseconds.
+    /// Total CPU time of all members divided by the stack size, in microseconds.
     pub cpu_us_per_resource: f64,
     pub log_entries: u64,
-    /// By all members, as the kernel counts them.
+    /// Bytes written to storage by all members, as reported by the kernel.
     pub bytes_written: u64,
-    /// Peak resident memory (VmHWM) of each member since it started, KiB.
+    /// Peak resident memory (`VmHWM`) of each member since startup, in KiB.
     pub peak_kib: Vec<u64>,
-    /// How much that of the member that grew most is above what it was before the stack was there, by resource, bytes.
+    /// Largest growth in any member's peak resident memory since before the stack existed, in bytes
+    /// per resource.
     pub growth_bytes_per_resource: f64,
-    /// Given to the log of Raft by the member that was given most, bytes.
+    /// Largest number of bytes that any member appended to its Raft log.
     pub log_bytes: u64,
-    /// How much more the member that grew most holds than before the stack was there, by resource, bytes.
+    /// Largest growth in any member's allocated memory since before the stack existed, in bytes per
+    /// resource.
     pub held_bytes_per_resource: f64,
-    /// How often the member that did so most has asked for memory, by resource.
+    /// Largest number of memory allocations by any member, per resource.
     pub allocations_per_resource: f64,
-    /// Since the members started.
+    /// Worst-case latencies since the members started.
     #[serde(flatten)]
-    pub pace: Pace,
+    pub pace: PeakLatencies,
 }
 
-/// What the members have used.
-pub(super) struct Standing {
-    usage: Usage,
-    /// By their own account.
-    accounts: Vec<Account>,
+/// Cumulative resource usage of the members at a point in time.
+pub(super) struct UsageSnapshot {
+    usage: ClusterUsage,
+    /// Counters that each member reports in its log.
+    counters: Vec<MemberCounters>,
 }
 
-impl Standing {
-    pub(super) fn of(ground: &Ground) -> Result<Self, String> {
+impl UsageSnapshot {
+    pub(super) fn capture(testbed: &Testbed) -> Result<Self, String> {
         Ok(Self {
-            accounts: accounts(&ground.cluster),
-            usage: Usage::of(ground)?,
+            counters: collect_counters(&testbed.cluster),
+            usage: ClusterUsage::capture(testbed)?,
         })
     }
 
-    /// The largest difference of a member.
-    fn most_since(&self, earlier: &Self, of: fn(&Account) -> u64) -> u64 {
-        let each = self.accounts.iter().zip(&earlier.accounts);
+    /// Returns the largest increase of a counter on any member since `earlier`.
+    fn max_increase_since(&self, earlier: &Self, of: fn(&MemberCounters) -> u64) -> u64 {
+        let each = self.counters.iter().zip(&earlier.counters);
         let more = each.map(|(now, then)| of(now).saturating_sub(of(then)));
         more.max().unwrap_or(0)
     }
 }
 
-/// The ground, and what a stack of that shape and size is measured against.
-pub(super) struct Subject<'a> {
-    pub(super) ground: &'a Ground,
+/// A stack of a given shape and size, and the testbed on which to measure the stack.
+pub(super) struct StackBenchmark<'a> {
+    pub(super) testbed: &'a Testbed,
     pub(super) shape: Shape,
     pub(super) size: usize,
-    /// Before the stack was there.
-    pub(super) empty: Standing,
+    /// Resource usage before the stack was created.
+    pub(super) empty: UsageSnapshot,
 }
 
-impl Subject<'_> {
-    /// Does it and waits for its end.
-    pub(super) fn measure(&self, operation: Operation) -> Result<Measured, String> {
+impl StackBenchmark<'_> {
+    /// Runs `operation`, waits for convergence, and returns the measurements.
+    pub(super) fn measure(&self, operation: Operation) -> Result<Measurement, String> {
         self.prepare(operation)?;
         let compiled = match operation {
-            Operation::Create => Some(self.ground.timed(&["validate", "-f", "bench.json"])?),
+            Operation::Create => Some(self.testbed.timed(&["validate", "-f", "bench.json"])?),
             _ => None,
         };
-        let before = Standing::of(self.ground)?;
-        let began = Instant::now();
+        let before = UsageSnapshot::capture(self.testbed)?;
+        let start = Instant::now();
         let verb = match operation {
             Operation::Create => "create",
             Operation::Delete => "delete",
@@ -154,28 +159,28 @@ impl Subject<'_> {
         if operation != Operation::Delete {
             args.extend(["-f", "bench.json"]);
         }
-        let committed = self.ground.timed(&args)?;
+        let committed = self.testbed.timed(&args)?;
         let converged = match operation {
-            Operation::Delete => self.ground.gone(STACK, began)?,
-            _ => self.ground.converged(STACK, began)?,
+            Operation::Delete => self.testbed.wait_deleted(STACK, start)?,
+            _ => self.testbed.wait_converged(STACK, start)?,
         };
         let measured = self.result(operation, &before, committed, converged)?;
-        Ok(Measured {
+        Ok(Measurement {
             compiled_seconds: compiled.map(|it| it.as_secs_f64()),
             ..measured
         })
     }
 
-    /// Brings the stack to its template without a change, and writes the one that is to be submitted.
+    /// Resets the stack to the base template, then writes the template that `operation` submits.
     fn prepare(&self, operation: Operation) -> Result<(), String> {
         let put = |change| {
             let text = self.shape.template(self.size, change);
-            self.ground.put("bench.json", &text)
+            self.testbed.write_file("bench.json", &text)
         };
         put(Change::Nothing)?;
         if ![Operation::Create, Operation::Delete].contains(&operation) {
-            self.ground
-                .timed_to_end(&["stack", "update", STACK, "-f", "bench.json"])?;
+            self.testbed
+                .timed_with_wait(&["stack", "update", STACK, "-f", "bench.json"])?;
         }
         put(operation.change())
     }
@@ -183,24 +188,25 @@ impl Subject<'_> {
     fn result(
         &self,
         operation: Operation,
-        before: &Standing,
+        before: &UsageSnapshot,
         committed: Duration,
         converged: Duration,
-    ) -> Result<Measured, String> {
-        // In this order: waiting for the members' next word takes a moment, which is not the operation's.
-        let after = Standing {
-            usage: Usage::of(self.ground)?,
-            accounts: accounts(&self.ground.cluster),
+    ) -> Result<Measurement, String> {
+        // Read `usage` first. Collecting the counters waits for the members' next log line, and
+        // that delay must not count towards the operation.
+        let after = UsageSnapshot {
+            usage: ClusterUsage::capture(self.testbed)?,
+            counters: collect_counters(&self.testbed.cluster),
         };
-        let by_resource = |count: u64| count as f64 / self.size as f64;
+        let per_resource = |count: u64| count as f64 / self.size as f64;
         let (used, used_before) = (&after.usage, &before.usage);
         let cpu_seconds = used.cpu_total_seconds() - used_before.cpu_total_seconds();
         let grown = used.peak_kib.iter().zip(&self.empty.usage.peak_kib);
         let grown_kib = grown
             .map(|(after, empty)| after.saturating_sub(*empty))
             .max();
-        Ok(Measured {
-            members: self.ground.cluster.members.len(),
+        Ok(Measurement {
+            members: self.testbed.cluster.members.len(),
             shape: self.shape,
             resources: self.size,
             operation: operation.name(),
@@ -212,12 +218,16 @@ impl Subject<'_> {
             cpu_us_per_resource: cpu_seconds * 1e6 / self.size as f64,
             log_entries: used.log_index.saturating_sub(used_before.log_index),
             bytes_written: used.bytes_written.saturating_sub(used_before.bytes_written),
-            growth_bytes_per_resource: by_resource(grown_kib.unwrap_or(0) * 1024),
-            log_bytes: after.most_since(before, |it| it.log_bytes),
-            held_bytes_per_resource: by_resource(after.most_since(&self.empty, |it| it.allocated)),
-            allocations_per_resource: by_resource(after.most_since(before, |it| it.allocations)),
+            growth_bytes_per_resource: per_resource(grown_kib.unwrap_or(0) * 1024),
+            log_bytes: after.max_increase_since(before, |it| it.log_bytes),
+            held_bytes_per_resource: per_resource(
+                after.max_increase_since(&self.empty, |it| it.allocated),
+            ),
+            allocations_per_resource: per_resource(
+                after.max_increase_since(before, |it| it.allocations),
+            ),
             peak_kib: after.usage.peak_kib,
-            pace: pace(&self.ground.cluster),
+            pace: peak_latencies(&self.testbed.cluster),
         })
     }
 }
@@ -227,7 +237,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_touched_follows_from_the_operation() {
+    fn touched_count_matches_operation() {
         let touched = Operation::ALL.map(|operation| operation.touched(1_000));
         assert_eq!(touched, [1_000, 1, 10, 0, 1_000, 1_000]);
     }

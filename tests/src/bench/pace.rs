@@ -1,5 +1,5 @@
-//! What the members say of themselves in their logs: the longest that something has taken so far and how many bytes the log of
-//! Raft has been given (target `anneal_node::pace`), and what memory is used (target `anneal::memory`).
+//! Parses statistics from member logs: worst-case latencies and Raft log bytes (target
+//! `anneal_node::peak_latencies`), and memory usage (target `anneal::memory`).
 
 use std::{
     str::FromStr,
@@ -11,85 +11,89 @@ use serde::Serialize;
 
 use crate::{Cluster, MemberProcess};
 
-/// For what a member tells next.
-const PATIENCE: Duration = Duration::from_secs(2);
-/// Between two looks at its log.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// Maximum time to wait for a member's next memory report.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Interval between reads of a member's log.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The longest times that any member told of.
+/// Worst-case latencies logged by any member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
-pub(super) struct Pace {
-    /// One `apply` of a batch, milliseconds.
+pub(super) struct PeakLatencies {
+    /// Longest time to apply a batch of entries, in milliseconds.
     pub longest_apply_ms: Option<f64>,
-    /// Between two messages of the leader, milliseconds.
+    /// Longest gap between two messages from the leader, in milliseconds.
     pub longest_leader_silence_ms: Option<f64>,
 }
 
-/// Of all members since they started.
-pub(super) fn pace(cluster: &Cluster) -> Pace {
+/// Returns the worst-case latencies across all members since startup.
+pub(super) fn peak_latencies(cluster: &Cluster) -> PeakLatencies {
     let logs: Vec<String> = cluster.members.iter().map(|member| member.log()).collect();
-    let longest = |what: &str| {
+    let longest = |message: &str| {
         let lines = logs.iter().flat_map(|log| log.lines());
         lines
-            .filter_map(|line| told(line, PACE, what, "ms"))
+            .filter_map(|line| parse_log_field(line, PACE_TARGET, message, "ms"))
             .max_by(f64::total_cmp)
     };
-    Pace {
+    PeakLatencies {
         longest_apply_ms: longest("longest apply so far"),
         longest_leader_silence_ms: longest("longest silence of the leader so far"),
     }
 }
 
-/// What one member uses, by its own account.
+/// Usage counters that a member reports in its log.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(super) struct Account {
-    /// Given to the log of Raft since the member started, bytes.
+pub(super) struct MemberCounters {
+    /// Bytes appended to the Raft log since startup.
     pub log_bytes: u64,
-    /// Held, bytes.
+    /// Bytes of memory currently allocated.
     pub allocated: u64,
-    /// How often memory was asked for since it started.
+    /// Number of memory allocations since startup.
     pub allocations: u64,
 }
 
-/// Of each member, as it tells next: of its memory twice a second, of its log for every 16 KiB. If it tells nothing more, as
-/// it told last.
-pub(super) fn accounts(cluster: &Cluster) -> Vec<Account> {
+/// Waits for each member's next memory report and returns the counters. Falls back to the last
+/// logged values on timeout.
+///
+/// Members log memory usage twice per second, and Raft log bytes after every 16 KiB.
+pub(super) fn collect_counters(cluster: &Cluster) -> Vec<MemberCounters> {
     let members = cluster.members.iter();
-    members.map(next_account).collect()
+    members.map(next_counters).collect()
 }
 
-fn next_account(member: &MemberProcess) -> Account {
-    let times_told = || {
+fn next_counters(member: &MemberProcess) -> MemberCounters {
+    let report_count = || {
         let log = member.log();
-        log.lines().filter(|line| line.contains(MEMORY)).count()
+        log.lines()
+            .filter(|line| line.contains(MEMORY_TARGET))
+            .count()
     };
-    let (began, before) = (Instant::now(), times_told());
-    while times_told() == before && began.elapsed() < PATIENCE {
-        thread::park_timeout(LOOK_EVERY);
+    let (start, before) = (Instant::now(), report_count());
+    while report_count() == before && start.elapsed() < REPORT_TIMEOUT {
+        thread::park_timeout(POLL_INTERVAL);
     }
-    account(&member.log())
+    parse_counters(&member.log())
 }
 
-fn account(log: &str) -> Account {
-    let last = |target, what, field| {
+fn parse_counters(log: &str) -> MemberCounters {
+    let last = |target, message, field| {
         let mut lines = log.lines().rev();
-        let told = lines.find_map(|line| told(line, target, what, field));
-        told.unwrap_or(0)
+        let parsed = lines.find_map(|line| parse_log_field(line, target, message, field));
+        parsed.unwrap_or(0)
     };
-    Account {
-        log_bytes: last(PACE, "bytes written to the log so far", "bytes"),
-        allocated: last(MEMORY, "memory", "allocated"),
-        allocations: last(MEMORY, "memory", "allocations"),
+    MemberCounters {
+        log_bytes: last(PACE_TARGET, "bytes written to the log so far", "bytes"),
+        allocated: last(MEMORY_TARGET, "memory", "allocated"),
+        allocations: last(MEMORY_TARGET, "memory", "allocations"),
     }
 }
 
-const PACE: &str = "anneal_node::pace:";
-const MEMORY: &str = "anneal::memory:";
+const PACE_TARGET: &str = "anneal_node::pace:";
+const MEMORY_TARGET: &str = "anneal::memory:";
 
-/// A field of what is told of this, if the line tells of it.
-fn told<T: FromStr>(line: &str, target: &str, what: &str, field: &str) -> Option<T> {
-    let (_, told) = line.split_once(target)?;
-    let mut fields = told.trim().strip_prefix(what)?.split_whitespace();
+/// Parses `field` from a log line, if the line has the given target and message.
+fn parse_log_field<T: FromStr>(line: &str, target: &str, message: &str, field: &str) -> Option<T> {
+    let (_, parsed) = line.split_once(target)?;
+    let mut fields = parsed.trim().strip_prefix(message)?.split_whitespace();
     let value = fields.find_map(|it| it.strip_prefix(field)?.strip_prefix('='));
     value?.parse().ok()
 }
@@ -99,9 +103,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_line_that_is_meant_is_read() {
+    fn log_field_requires_matching_target_and_message() {
         let line = "2026-11-26T12:00:00Z DEBUG anneal_node::pace: longest apply so far ms=12.5";
-        let ms = |line, what| told::<f64>(line, PACE, what, "ms");
+        let ms = |line, message| parse_log_field::<f64>(line, PACE_TARGET, message, "ms");
         assert_eq!(ms(line, "longest apply so far"), Some(12.5));
         assert_eq!(ms(line, "longest silence of the leader so far"), None);
         let other = "INFO other: longest apply so far ms=1";
@@ -109,16 +113,16 @@ mod tests {
     }
 
     #[test]
-    fn the_last_account_counts() {
+    fn counters_use_latest_log_lines() {
         let log = "DEBUG anneal::memory: memory allocated=1 resident=2 allocations=3\n\
                    DEBUG anneal_node::pace: bytes written to the log so far bytes=16400\n\
                    DEBUG anneal::memory: memory allocated=10 resident=20 allocations=30\n";
-        let expected = Account {
+        let expected = MemberCounters {
             log_bytes: 16_400,
             allocated: 10,
             allocations: 30,
         };
-        assert_eq!(account(log), expected);
-        assert_eq!(account(""), Account::default());
+        assert_eq!(parse_counters(log), expected);
+        assert_eq!(parse_counters(""), MemberCounters::default());
     }
 }

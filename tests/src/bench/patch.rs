@@ -1,59 +1,56 @@
-//! A patch of one resource: does its time depend on the size of the stack?
+//! Measures whether the time to patch a single resource depends on the stack size.
 
 use clap::Args;
 
 use super::{
-    figures::median,
-    ground::{Ground, Members, at_least_one},
     markdown::{figure, head, row},
     shape::{Change, Shape},
+    stats::median,
+    testbed::{ClusterFlags, Testbed, at_least_one},
 };
 
-/// Resources of the small stack that the large one is compared with.
-const SMALL: usize = 100;
+/// Number of resources in the small baseline stack.
+const SMALL_STACK_SIZE: usize = 100;
 
-/// What is to be measured.
+/// Options for `bench patch`.
 #[derive(Args, Clone, Debug)]
 pub struct Flags {
-    /// Resources of the large stack
+    /// Number of resources in the large stack
     #[arg(long, default_value_t = 100_000, value_parser = at_least_one())]
     resources: usize,
-    /// Patches of each stack
+    /// Number of patches to apply to each stack
     #[arg(long, default_value_t = 21, value_parser = clap::value_parser!(u32).range(1..))]
     times: u32,
     #[command(flatten)]
-    members: Members,
+    members: ClusterFlags,
 }
 
-/// Prints the medians and their ratio.
+/// Prints the median patch time for each stack and the ratio between them.
 ///
 /// # Errors
-/// What did not come to an end, in words.
+///
+/// Returns an error if a measurement fails or times out.
 pub fn run(flags: &Flags) -> Result<(), String> {
-    let ground = Ground::start(&flags.members)?;
-    let stacks = [("small", SMALL), ("large", flags.resources)];
+    let testbed = Testbed::start(&flags.members)?;
+    let stacks = [("small", SMALL_STACK_SIZE), ("large", flags.resources)];
     for (name, size) in stacks {
-        ground.put("bench.json", &Shape::Flat.template(size, Change::Nothing))?;
-        ground.timed_to_end(&["stack", "create", name, "-f", "bench.json"])?;
+        testbed.write_file("bench.json", &Shape::Flat.template(size, Change::Nothing))?;
+        testbed.timed_with_wait(&["stack", "create", name, "-f", "bench.json"])?;
     }
-    // In turn, so that whatever else the machine does befalls both alike.
+    // Alternate between the stacks so that background load affects both equally.
     let mut millis = [Vec::new(), Vec::new()];
-    let mut bare = Vec::new();
+    let mut startup_ms = Vec::new();
     for time in 1..=flags.times {
-        ground.put("patch.json", &document(0, time))?;
-        bare.push(ground.timed(&["version"])?.as_secs_f64() * 1e3);
+        testbed.write_file("patch.json", &patch_document(0, time))?;
+        startup_ms.push(testbed.timed(&["version"])?.as_secs_f64() * 1e3);
         for (at, (name, _)) in stacks.iter().enumerate() {
-            let took = ground.timed_to_end(&["stack", "patch", name, "-f", "patch.json"])?;
-            millis[at].push(took.as_secs_f64() * 1e3);
+            let elapsed = testbed.timed_with_wait(&["stack", "patch", name, "-f", "patch.json"])?;
+            millis[at].push(elapsed.as_secs_f64() * 1e3);
         }
     }
     println!(
         "{}",
-        head(&[
-            "resources of the stack",
-            "median ms of a patch of one",
-            "ratio"
-        ])
+        head(&["stack size", "single-resource patch, median ms", "ratio"])
     );
     let small = median(&millis[0]);
     for (at, (_, size)) in stacks.iter().enumerate() {
@@ -65,16 +62,16 @@ pub fn run(flags: &Flags) -> Result<(), String> {
         );
     }
     println!(
-        "\nFrom the start of the command line to the end of its `--wait`, {} times each; of that, starting the \
-         command line alone takes {} ms.",
+        "\nTimes run from CLI startup until `--wait` returns, with {} samples per stack. CLI \
+         startup alone accounts for {} ms.",
         flags.times,
-        figure(median(&bare), 1)
+        figure(median(&startup_ms), 1)
     );
     Ok(())
 }
 
-/// A patch that gives resource number `n` another property.
-pub(super) fn document(n: usize, value: u32) -> String {
+/// Returns a patch that changes a property of resource number `n`.
+pub(super) fn patch_document(n: usize, value: u32) -> String {
     let value = u64::from(value) + 1;
     format!(
         "{{\"resources\": {{\"r{n}\": {{\"type\": \"OS::Heat::None\", \"properties\": {{\"value\": {value}}}}}}}}}"
@@ -86,8 +83,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_patch_changes_what_a_template_says() {
-        let read: serde_json::Value = serde_json::from_str(&document(7, 1)).expect("JSON");
+    fn patch_document_changes_resource_value() {
+        let read: serde_json::Value = serde_json::from_str(&patch_document(7, 1)).expect("JSON");
         assert_eq!(read["resources"]["r7"]["properties"]["value"], 2);
     }
 }

@@ -1,4 +1,4 @@
-//! A log-log plot as SVG, one line a shape. It reads on light and on dark paper.
+//! Renders a log-log SVG plot with one line per shape, readable on light and dark backgrounds.
 
 use std::fmt::Write as _;
 
@@ -9,7 +9,8 @@ const RIGHT: f64 = 110.0;
 const TOP: f64 = 40.0;
 const BOTTOM: f64 = 60.0;
 
-/// Of one lightness, and told apart by people who see few colours (after Okabe and Ito, "Color universal design", 2008).
+/// Colorblind-safe palette of similar lightness (based on Okabe and Ito, "Color universal design",
+/// 2008).
 const COLOURS: [&str; 7] = [
     "#0072b2", "#d55e00", "#009e73", "#cc79a7", "#b8860b", "#56b4e9", "#808080",
 ];
@@ -18,13 +19,14 @@ const STYLE: &str = "<style>text{font:13px sans-serif;fill:#222}.axis{stroke:#22
 .near{stroke:#888;stroke-dasharray:6 5}\
 @media (prefers-color-scheme:dark){text{fill:#ddd}.axis{stroke:#ddd}.grid{stroke:#444}}</style>";
 
-/// One line of the plot: its name and its points, sorted by x. Both axes are logarithmic, so all are above 0.
+/// A named data series, sorted by x. Coordinates must be positive because both axes are
+/// logarithmic.
 pub(super) struct Line {
     pub(super) name: String,
     pub(super) points: Vec<(f64, f64)>,
 }
 
-/// A range of whole decades and the pixels that it lies on.
+/// A logarithmic axis that maps a range of whole decades to a range of pixels.
 struct Axis {
     low: i32,
     high: i32,
@@ -56,7 +58,8 @@ impl Axis {
     }
 }
 
-/// The plot, with a broken line that is linear in x and begins where the fastest line does. None without a point.
+/// Renders the plot, including a dashed linear-growth reference line that starts at the first point
+/// of the fastest series. Returns `None` if no series has points.
 pub(super) fn plot(title: &str, x_label: &str, y_label: &str, lines: &[Line]) -> Option<String> {
     let points = || lines.iter().flat_map(|line| line.points.iter().copied());
     points().next()?;
@@ -67,16 +70,22 @@ pub(super) fn plot(title: &str, x_label: &str, y_label: &str, lines: &[Line]) ->
          <title>{title}</title>\n<text x=\"{LEFT}\" y=\"22\">{title}</text>\n",
         title = escaped(title),
     );
-    // Writing to a string does not fail.
-    let _ = frame(&mut svg, &x, &y, x_label, y_label);
-    let _ = near_linear(&mut svg, &x, &y, points());
+    // Writing to a `String` cannot fail.
+    let _ = draw_frame(&mut svg, &x, &y, x_label, y_label);
+    let _ = draw_linear_reference(&mut svg, &x, &y, points());
     for (n, line) in lines.iter().enumerate() {
-        let _ = curve(&mut svg, &x, &y, line, COLOURS[n % COLOURS.len()], n);
+        let _ = draw_curve(&mut svg, &x, &y, line, COLOURS[n % COLOURS.len()], n);
     }
     Some(svg + "</svg>\n")
 }
 
-fn frame(svg: &mut String, x: &Axis, y: &Axis, x_label: &str, y_label: &str) -> std::fmt::Result {
+fn draw_frame(
+    svg: &mut String,
+    x: &Axis,
+    y: &Axis,
+    x_label: &str,
+    y_label: &str,
+) -> std::fmt::Result {
     for decade in x.decades() {
         let at = x.at(decade);
         writeln!(
@@ -124,7 +133,7 @@ fn frame(svg: &mut String, x: &Axis, y: &Axis, x_label: &str, y_label: &str) -> 
     )
 }
 
-fn near_linear(
+fn draw_linear_reference(
     svg: &mut String,
     x: &Axis,
     y: &Axis,
@@ -135,7 +144,7 @@ fn near_linear(
         .filter(|(x, _)| *x <= first)
         .map(|(_, y)| y)
         .fold(f64::INFINITY, f64::min);
-    // It ends where it leaves the frame, at the right or at the top.
+    // Clip the reference line at the right or top edge of the frame.
     let reach = (10f64.powi(x.high) / first).min(10f64.powi(y.high) / fastest);
     let (from_x, from_y) = (x.at(first), y.at(fastest));
     let (to_x, to_y) = (x.at(first * reach), y.at(fastest * reach));
@@ -151,7 +160,7 @@ fn near_linear(
     )
 }
 
-fn curve(
+fn draw_curve(
     svg: &mut String,
     x: &Axis,
     y: &Axis,
@@ -159,12 +168,12 @@ fn curve(
     colour: &str,
     n: usize,
 ) -> std::fmt::Result {
-    let places: Vec<(f64, f64)> = line
+    let positions: Vec<(f64, f64)> = line
         .points
         .iter()
         .map(|(px, py)| (x.at(*px), y.at(*py)))
         .collect();
-    let path: Vec<String> = places
+    let path: Vec<String> = positions
         .iter()
         .map(|(px, py)| format!("{px:.1},{py:.1}"))
         .collect();
@@ -173,13 +182,13 @@ fn curve(
         "<polyline fill=\"none\" stroke=\"{colour}\" stroke-width=\"2\" points=\"{}\"/>",
         path.join(" ")
     )?;
-    for (px, py) in &places {
+    for (px, py) in &positions {
         writeln!(
             svg,
             "<circle cx=\"{px:.1}\" cy=\"{py:.1}\" r=\"3.5\" fill=\"{colour}\"/>"
         )?;
     }
-    // The names stand in a list of their own: lines that end together would print over each other.
+    // Use a separate legend, because labels at the ends of nearby lines would overlap.
     let (at_x, at_y) = (WIDTH - RIGHT + 16.0, TOP + 10.0 + 20.0 * n as f64);
     writeln!(
         svg,
@@ -212,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn a_decade_is_as_long_as_every_other() {
+    fn decades_have_equal_width() {
         let axis = Axis::over([200.0, 50_000.0].into_iter(), 0.0, 300.0);
         assert_eq!((axis.low, axis.high), (2, 5));
         assert!((axis.at(1_000.0) - 100.0).abs() < 1e-9);
@@ -220,12 +229,13 @@ mod tests {
     }
 
     #[test]
-    fn every_line_is_drawn_and_named_and_both_axes_are_labelled() {
+    fn plot_contains_lines_legend_and_axis_labels() {
         let lines = [
             line("flat", &[(1e3, 0.1), (1e4, 1.0)]),
             line("a<b", &[(1e3, 0.2), (1e4, 3.0)]),
         ];
-        let svg = plot("cost", "resources", "seconds", &lines).expect("there are points");
+        let svg = plot("cost", "resources", "seconds", &lines)
+            .expect("non-empty series should produce a plot");
         assert_eq!(svg.matches("<polyline").count(), 2);
         assert_eq!(svg.matches("<circle").count(), 4);
         for text in [
@@ -242,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_not_drawn() {
+    fn empty_series_produces_no_plot() {
         assert!(plot("cost", "x", "y", &[line("flat", &[])]).is_none());
     }
 }

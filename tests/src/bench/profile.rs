@@ -1,5 +1,7 @@
-//! Where the CPU time of a create goes, by stage: what `perf` samples of all members, each sample put down to the innermost
-//! function that tells its stage.
+//! Breaks down the CPU time of a stack create by stage.
+//!
+//! `perf` samples all members. Each sample is attributed to the innermost function that belongs to
+//! a known stage.
 
 use std::{
     collections::BTreeMap,
@@ -12,38 +14,38 @@ use clap::Args;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{
-    ground::{Ground, Members, at_least_one},
     markdown::{head, row},
     operation::STACK,
     shape::{Change, Shape},
-    usage::Usage,
+    testbed::{ClusterFlags, Testbed, at_least_one},
+    usage::ClusterUsage,
 };
 
-/// What is to be measured.
+/// Options for `bench profile`.
 #[derive(Args, Clone, Debug)]
 pub struct Flags {
-    /// Resources of the stack
+    /// Number of resources in the stack
     #[arg(long, default_value_t = 100_000, value_parser = at_least_one())]
     resources: usize,
-    /// Its shape
+    /// Shape of the dependency graph
     #[arg(long, value_enum, default_value = "flat")]
     shape: Shape,
-    /// Samples a second of each busy thread
+    /// Sampling frequency per running thread, in Hz
     #[arg(long, default_value_t = 99)]
     frequency: u32,
     #[command(flatten)]
-    members: Members,
+    members: ClusterFlags,
 }
 
-/// Threads that do one thing only.
+/// Name prefixes of single-purpose threads, mapped to their stages.
 const THREADS: [(&str, &str); 4] = [
-    ("log-writer", "sync: the log's thread"),
-    ("row-writer", "rows into the memtable"),
+    ("log-writer", "sync: log writer thread"),
+    ("row-writer", "memtable writes"),
     ("rocksdb:", "flushes and compactions"),
-    ("jemalloc_bg", "memory given back"),
+    ("jemalloc_bg", "releasing memory"),
 ];
 
-/// What a function's name holds, and its stage. The first one counts.
+/// Substrings of function names, mapped to their stages. The first match wins.
 const FUNCTIONS: [(&str, &str); 25] = [
     ("codec::command::decode", "apply: decode"),
     ("codec::row::encode", "apply: encode rows"),
@@ -53,7 +55,7 @@ const FUNCTIONS: [(&str, &str); 25] = [
     ("anneal_statemachine::context", "apply: rules"),
     ("StateMachine>::apply", "apply: rules"),
     ("replica::machine::decode", "apply: decode"),
-    ("replica::machine::Shared::apply", "apply: the rest"),
+    ("replica::machine::Shared::apply", "apply: other"),
     ("anneal_runtime::execute", "execute"),
     ("dispatch::reports", "report"),
     ("anneal_runtime::lease", "report"),
@@ -65,43 +67,45 @@ const FUNCTIONS: [(&str, &str); 25] = [
     ("anneal_yaql::", "compile"),
     ("anneal_definition::", "compile"),
     ("anneal_planner::submit", "compile"),
-    ("anneal_api::service", "client's requests"),
+    ("anneal_api::service", "client requests"),
     ("anneal_store::network", "replicate"),
     ("anneal_store::replica::server", "replicate"),
-    ("openraft::", "Raft's core"),
+    ("openraft::", "Raft core"),
     ("tokio::", "runtime"),
 ];
 
 const OTHER: &str = "other";
 
-/// Prints the table.
+/// Profiles a stack create and prints the CPU time per stage.
 ///
 /// # Errors
-/// What did not come to an end, in words; that `perf` is not there.
+///
+/// Returns an error if `perf` is not installed, or if the measurement fails or times out.
 pub fn run(flags: &Flags) -> Result<(), String> {
-    let ground = Ground::start(&flags.members)?;
-    ground.put(
+    let testbed = Testbed::start(&flags.members)?;
+    testbed.write_file(
         "bench.json",
         &flags.shape.template(flags.resources, Change::Nothing),
     )?;
-    let data = ground.dir().join("perf.data");
-    let mut perf = record(&ground, flags.frequency, &data)?;
-    let before = Usage::of(&ground)?;
-    let took = ground.timed_to_end(&["stack", "create", STACK, "-f", "bench.json"]);
-    let after = Usage::of(&ground)?;
+    let data = testbed.dir().join("perf.data");
+    let mut perf = record(&testbed, flags.frequency, &data)?;
+    let before = ClusterUsage::capture(&testbed)?;
+    let elapsed = testbed.timed_with_wait(&["stack", "create", STACK, "-f", "bench.json"]);
+    let after = ClusterUsage::capture(&testbed)?;
     stop(&mut perf)?;
-    let seconds = took?.as_secs_f64();
+    let seconds = elapsed?.as_secs_f64();
     let stages = samples(&data)?;
     let all: u64 = stages.values().sum();
     let cpu = after.cpu_total_seconds() - before.cpu_total_seconds();
-    let each_us = cpu * 1e6 / flags.resources as f64;
+    let us_per_resource = cpu * 1e6 / flags.resources as f64;
     println!(
-        "{} of {}, {} members: converged after {seconds:.1} s, {each_us:.1} µs of CPU time for each resource, {all} samples\n",
+        "{} of {}, {} members: converged after {seconds:.1} s, {us_per_resource:.1} µs of \
+         CPU time per resource, {all} samples\n",
         flags.shape.name(),
         flags.resources,
         flags.members.count(),
     );
-    println!("{}", head(&["stage", "%", "µs for each resource"]));
+    println!("{}", head(&["stage", "%", "µs per resource"]));
     let mut stages: Vec<_> = stages.into_iter().collect();
     stages.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
     for (stage, count) in stages {
@@ -111,15 +115,15 @@ pub fn run(flags: &Flags) -> Result<(), String> {
             row(&[
                 stage.to_owned(),
                 format!("{:.1}", part * 100.0),
-                format!("{:.2}", part * each_us),
+                format!("{:.2}", part * us_per_resource),
             ])
         );
     }
     Ok(())
 }
 
-fn record(ground: &Ground, frequency: u32, data: &Path) -> Result<Child, String> {
-    let pids: Vec<String> = ground
+fn record(testbed: &Testbed, frequency: u32, data: &Path) -> Result<Child, String> {
+    let pids: Vec<String> = testbed
         .cluster
         .members
         .iter()
@@ -133,23 +137,26 @@ fn record(ground: &Ground, frequency: u32, data: &Path) -> Result<Child, String>
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .spawn()
-        .map_err(|error| format!("perf does not start (package linux-perf on Debian): {error}"))
+        .map_err(|error| format!("failed to start `perf` (on Debian, install linux-perf): {error}"))
 }
 
-/// It writes what it has when it is interrupted.
+/// Stops `perf record` with `SIGINT`, which makes it flush its samples.
 fn stop(perf: &mut Child) -> Result<(), String> {
     let pid = i32::try_from(perf.id()).ok().and_then(Pid::from_raw);
-    let pid = pid.ok_or("perf has no process id")?;
-    kill_process(pid, Signal::INT).map_err(|error| format!("perf has ended before: {error}"))?;
-    let ended = perf.wait().map_err(|error| error.to_string())?;
-    // Interrupted is how it ends if all went well.
-    match ended.code() {
-        Some(code) if code != 0 && code != 130 => Err(format!("perf record ended with {code}")),
+    let pid = pid.ok_or("`perf` has an invalid process ID")?;
+    kill_process(pid, Signal::INT)
+        .map_err(|error| format!("failed to stop `perf`, which may have exited early: {error}"))?;
+    let status = perf.wait().map_err(|error| error.to_string())?;
+    // Exit code 130 means that `perf` was stopped by `SIGINT`, as expected.
+    match status.code() {
+        Some(code) if code != 0 && code != 130 => {
+            Err(format!("`perf record` exited with code {code}"))
+        }
         _ => Ok(()),
     }
 }
 
-/// How many samples each stage has.
+/// Returns the number of samples per stage in a `perf` data file.
 fn samples(data: &Path) -> Result<BTreeMap<&'static str, u64>, String> {
     let mut script = Command::new("perf")
         .args(["script", "--no-inline", "-F", "comm,ip,sym", "-i"])
@@ -157,47 +164,51 @@ fn samples(data: &Path) -> Result<BTreeMap<&'static str, u64>, String> {
         .stdout(Stdio::piped())
         .stderr(Stdio::null())
         .spawn()
-        .map_err(|error| format!("perf does not start: {error}"))?;
-    let output = script.stdout.take().ok_or("perf prints nothing")?;
-    let counted = counted(BufReader::new(output));
-    let ended = script.wait().map_err(|error| error.to_string())?;
-    match ended.success() {
+        .map_err(|error| format!("failed to start `perf`: {error}"))?;
+    let output = script
+        .stdout
+        .take()
+        .ok_or("failed to capture the output of `perf script`")?;
+    let counted = count_samples(BufReader::new(output));
+    let status = script.wait().map_err(|error| error.to_string())?;
+    match status.success() {
         true => counted.map_err(|error| error.to_string()),
-        false => Err(format!("perf script: {ended}")),
+        false => Err(format!("`perf script` failed: {status}")),
     }
 }
 
-/// A sample is the name of its thread, then its functions, innermost first, then an empty line.
-fn counted(output: impl BufRead) -> std::io::Result<BTreeMap<&'static str, u64>> {
+/// Counts samples per stage in `perf script` output. Each sample consists of a thread name, the
+/// call stack (innermost first), and a blank line.
+fn count_samples(output: impl BufRead) -> std::io::Result<BTreeMap<&'static str, u64>> {
     let mut stages = BTreeMap::new();
     let mut stage = None;
-    let mut begun = false;
+    let mut in_sample = false;
     for line in output.lines() {
         let line = line?;
         if line.trim().is_empty() {
-            if std::mem::take(&mut begun) {
+            if std::mem::take(&mut in_sample) {
                 *stages.entry(stage.take().unwrap_or(OTHER)).or_default() += 1;
             }
-        } else if line.starts_with([' ', '\t']) && begun {
-            stage = stage.or_else(|| of_function(&line));
+        } else if line.starts_with([' ', '\t']) && in_sample {
+            stage = stage.or_else(|| stage_of_function(&line));
         } else {
-            begun = true;
-            stage = of_thread(&line);
+            in_sample = true;
+            stage = stage_of_thread(&line);
         }
     }
-    if begun {
+    if in_sample {
         *stages.entry(stage.unwrap_or(OTHER)).or_default() += 1;
     }
     Ok(stages)
 }
 
-fn of_thread(line: &str) -> Option<&'static str> {
+fn stage_of_thread(line: &str) -> Option<&'static str> {
     let found = THREADS.iter().find(|(name, _)| line.starts_with(name));
     found.map(|(_, stage)| *stage)
 }
 
-fn of_function(line: &str) -> Option<&'static str> {
-    let found = FUNCTIONS.iter().find(|(mark, _)| line.contains(mark));
+fn stage_of_function(line: &str) -> Option<&'static str> {
+    let found = FUNCTIONS.iter().find(|(pattern, _)| line.contains(pattern));
     found.map(|(_, stage)| *stage)
 }
 
@@ -206,7 +217,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_innermost_function_that_tells_counts_and_a_thread_of_its_own_before_it() {
+    fn sample_stage_comes_from_thread_then_innermost_function() {
         let output = "tokio-rt-worker \n\
                       \t    7f malloc\n\
                       \t    1a anneal_statemachine::rules::examine::<impl anneal_statemachine::context::ApplyContext>::apply_rules\n\
@@ -217,10 +228,10 @@ mod tests {
                       \n\
                       tokio-rt-worker \n\
                       \t    3a [unknown]\n";
-        let stages = counted(output.as_bytes()).expect("text");
+        let stages = count_samples(output.as_bytes()).expect("text");
         let expected = [
             ("apply: rules", 1),
-            ("sync: the log's thread", 1),
+            ("sync: log writer thread", 1),
             (OTHER, 1),
         ];
         assert_eq!(stages, BTreeMap::from(expected));

@@ -1,43 +1,45 @@
-//! How soon a change is heeded while a large stack converges, and what small stacks feel of it.
+//! Measures responsiveness while a large stack converges: how quickly changes take effect, and how
+//! much small stacks slow down.
 
-mod beside_large;
+mod burst;
 mod changes;
-mod crowd;
+mod contention;
 
 use clap::Args;
 
 use super::{
-    figures::median,
-    ground::{Ground, Members, at_least_one},
     markdown::{figure, head, row},
-    pace::pace,
+    pace::peak_latencies,
+    stats::median,
+    testbed::{ClusterFlags, Testbed, at_least_one},
 };
 
-/// What is to be measured.
+/// Options for `bench reaction`.
 #[derive(Args, Clone, Debug)]
 pub struct Flags {
-    /// Resources of the large stack
+    /// Number of resources in the large stack
     #[arg(long, default_value_t = 100_000, value_parser = at_least_one())]
     resources: usize,
-    /// How often the large stack is made, patched, paused and cancelled
+    /// Number of rounds of creating, patching, pausing and cancelling the large stack
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
-    /// Small stacks that are submitted at once
+    /// Number of small stacks to submit in a burst
     #[arg(long, default_value_t = 1_000)]
     stacks: usize,
-    /// Command lines side by side that submit them
+    /// Number of concurrent CLI processes that submit the small stacks
     #[arg(long, default_value_t = 16)]
     submitters: usize,
     #[command(flatten)]
-    members: Members,
+    members: ClusterFlags,
 }
 
-/// Prints the times, table after table.
+/// Runs each responsiveness benchmark and prints its table.
 ///
 /// # Errors
-/// What did not come to an end, in words.
+///
+/// Returns an error if a measurement fails or times out.
 pub fn run(flags: &Flags) -> Result<(), String> {
-    let ground = Ground::start(&flags.members)?;
+    let testbed = Testbed::start(&flags.members)?;
     println!(
         "{}",
         head(&[
@@ -45,20 +47,23 @@ pub fn run(flags: &Flags) -> Result<(), String> {
             "times",
             "committed ms (median)",
             "effective ms (median)",
-            "made after it (median)",
-            "made outdated first",
+            "created after the change (median)",
+            "created from the old definition",
         ])
     );
-    for (change, samples) in changes::measure(&ground, flags.resources, flags.rounds)? {
-        let of = |what: fn(&changes::Sample) -> f64| {
-            let all: Vec<f64> = samples.iter().map(what).collect();
+    for (change, samples) in changes::measure(&testbed, flags.resources, flags.rounds)? {
+        let of = |metric: fn(&changes::ChangeSample) -> f64| {
+            let all: Vec<f64> = samples.iter().map(metric).collect();
             median(&all)
         };
         let after: Vec<f64> = samples
             .iter()
-            .filter_map(|sample| sample.made_after.map(|made| made as f64))
+            .filter_map(|sample| sample.created_after.map(|count| count as f64))
             .collect();
-        let outdated: Vec<bool> = samples.iter().filter_map(|it| it.made_outdated).collect();
+        let outdated: Vec<bool> = samples
+            .iter()
+            .filter_map(|it| it.created_outdated)
+            .collect();
         let outdated =
             (!outdated.is_empty()).then(|| outdated.iter().filter(|&&it| it).count().to_string());
         println!(
@@ -73,17 +78,18 @@ pub fn run(flags: &Flags) -> Result<(), String> {
             ])
         );
     }
-    say_pace(&ground, "changes");
-    beside_large::print(&ground, flags.resources)?;
-    say_pace(&ground, "a small stack beside");
-    crowd::print(&ground, flags.stacks, flags.submitters)?;
-    say_pace(&ground, "many small stacks");
+    print_peak_latencies(&testbed, "changes");
+    contention::print(&testbed, flags.resources)?;
+    print_peak_latencies(&testbed, "small stacks alongside a large stack");
+    burst::print(&testbed, flags.stacks, flags.submitters)?;
+    print_peak_latencies(&testbed, "many small stacks");
     Ok(())
 }
 
-/// The longest times so far: of what they come is seen where they grow.
-fn say_pace(ground: &Ground, after: &str) {
-    let pace = pace(&ground.cluster);
+/// Prints the worst-case latencies so far. Comparing successive reports shows which phase caused an
+/// increase.
+fn print_peak_latencies(testbed: &Testbed, after: &str) {
+    let pace = peak_latencies(&testbed.cluster);
     println!(
         "\nAfter {after}: longest apply of one entry {} ms; longest silence of the leader {} ms.",
         figure(pace.longest_apply_ms, 1),

@@ -1,48 +1,51 @@
-//! What certificates and encryption cost: the same stacks on a cluster with both and on one with neither, in turn.
+//! Measures the overhead of TLS and encryption by running the same stacks alternately on a secure
+//! and a plain cluster.
 
 use clap::Args;
 
 use super::{
-    figures::median,
-    ground::{Ground, Members, at_least_one},
     markdown::{figure, head, row},
     shape::{Change, Shape},
+    stats::median,
+    testbed::{ClusterFlags, Testbed, at_least_one},
 };
 
-/// What is to be measured.
+/// Options for `bench secure`.
 #[derive(Args, Clone, Debug)]
 pub struct Flags {
-    /// Resources of a stack
+    /// Number of resources per stack
     #[arg(long, default_value_t = 100_000, value_parser = at_least_one())]
     resources: usize,
-    /// Stacks that are made and deleted on each cluster
+    /// Number of stacks to create and delete on each cluster
     #[arg(long, default_value_t = 5, value_parser = at_least_one())]
     times: usize,
     #[command(flatten)]
-    members: Members,
+    members: ClusterFlags,
 }
 
-/// Prints the medians and their ratio. Both clusters are there at the same time and take turns, so that what a machine does
-/// otherwise both feel.
+/// Prints the median times for both clusters and their ratio. The clusters run at the same time and
+/// take turns, so background load affects them equally.
 ///
 /// # Errors
-/// What did not come to an end, in words.
+///
+/// Returns an error if a measurement fails or times out.
 pub fn run(flags: &Flags) -> Result<(), String> {
-    let grounds = [
-        Ground::start(&flags.members)?,
-        Ground::secure(&flags.members)?,
+    let testbeds = [
+        Testbed::start(&flags.members)?,
+        Testbed::secure(&flags.members)?,
     ];
     let template = Shape::Flat.template(flags.resources, Change::Nothing);
-    for ground in &grounds {
-        ground.put("bench.json", &template)?;
+    for testbed in &testbeds {
+        testbed.write_file("bench.json", &template)?;
     }
     let (mut create, mut delete) = ([const { Vec::new() }; 2], [const { Vec::new() }; 2]);
     for _ in 0..flags.times {
-        for (n, ground) in grounds.iter().enumerate() {
-            let made = ground.timed_to_end(&["stack", "create", "large", "-f", "bench.json"])?;
-            let gone = ground.timed_to_end(&["stack", "delete", "large"])?;
-            create[n].push(made.as_secs_f64());
-            delete[n].push(gone.as_secs_f64());
+        for (n, testbed) in testbeds.iter().enumerate() {
+            let create_time =
+                testbed.timed_with_wait(&["stack", "create", "large", "-f", "bench.json"])?;
+            let delete_time = testbed.timed_with_wait(&["stack", "delete", "large"])?;
+            create[n].push(create_time.as_secs_f64());
+            delete[n].push(delete_time.as_secs_f64());
         }
     }
     println!(
@@ -53,8 +56,8 @@ pub fn run(flags: &Flags) -> Result<(), String> {
         let [plain, secure] = [0, 1].map(|n| median(&seconds[n]));
         let ratio = secure.zip(plain).map(|(secure, plain)| secure / plain);
         let cells = [figure(plain, 2), figure(secure, 2), figure(ratio, 3)];
-        let begin = [flags.resources.to_string(), operation.to_owned()];
-        println!("{}", row(&[begin.as_slice(), &cells].concat()));
+        let labels = [flags.resources.to_string(), operation.to_owned()];
+        println!("{}", row(&[labels.as_slice(), &cells].concat()));
     }
     Ok(())
 }

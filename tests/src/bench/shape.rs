@@ -1,45 +1,47 @@
-//! The shapes of the graphs that are measured, and their templates.
+//! Dependency graph shapes for benchmarks, and template generation for each shape.
 
 use std::fmt::Write as _;
 
 use clap::ValueEnum;
 use serde::Serialize;
 
-use crate::Chance;
+use crate::SeededRng;
 
-/// Layers of the layered shape.
+/// Number of layers in `Shape::Layers`.
 const LAYERS: usize = 10;
-/// Edges that each resource of the random graph has, as far as there are resources before it.
+/// Number of dependencies per resource in the random graph, limited by the number of earlier
+/// resources.
 const DAG_EDGES: usize = 3;
-/// The random graph is the same one in every run.
+/// Fixed seed, so that every run uses the same random graph.
 const DAG_SEED: u64 = 0x0061_6e6e_6561_6c21;
-/// A chain and a sink are not measured above this size: one is bound by latency, the other is one very long definition.
-const LARGEST_LOPSIDED: usize = 100_000;
+/// Maximum size for chains and sinks. A chain is bound by latency, and a sink needs one very long
+/// definition.
+const MAX_CHAIN_OR_SINK_SIZE: usize = 100_000;
 
-/// How the resources of a stack depend on each other.
+/// Shape of a stack's dependency graph.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Shape {
-    /// No dependency.
+    /// No dependencies.
     Flat,
-    /// Ten layers; each resource depends on one of the layer above.
+    /// Ten layers; each resource depends on a resource in the previous layer.
     Layers,
     /// A binary tree; each resource depends on its parent.
     Tree,
-    /// Each resource depends on the one before it.
+    /// A chain; each resource depends on its predecessor.
     Chain,
-    /// The last resource depends on all others.
+    /// The last resource depends on all other resources.
     Sink,
-    /// All others depend on the first resource.
+    /// All other resources depend on the first resource.
     Source,
-    /// A random graph without cycles: each resource depends on three earlier ones.
+    /// A random acyclic graph; each resource depends on three earlier resources.
     Dag,
-    /// No dependency, and all are members of one `OS::Heat::ResourceGroup`.
+    /// No dependencies; all resources are members of a single `OS::Heat::ResourceGroup`.
     Group,
 }
 
 impl Shape {
-    /// As it is typed and printed.
+    /// Returns the name used in CLI arguments and output.
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Flat => "flat",
@@ -53,20 +55,22 @@ impl Shape {
         }
     }
 
-    /// Why it is not measured at this size, if it is not.
-    pub(super) fn left_out(self, size: usize) -> Option<String> {
-        let why = match self {
-            Self::Chain => "its time is its length times the latency of one hop",
-            Self::Sink => "one definition would hold all the names of the others",
+    /// Returns the reason to skip this shape at `size`, or `None` if the shape should be measured.
+    pub(super) fn skip_reason(self, size: usize) -> Option<String> {
+        let reason = match self {
+            Self::Chain => "the time is just the chain length multiplied by the latency of one hop",
+            Self::Sink => "a single definition would list every other resource",
             _ => return None,
         };
-        (size > LARGEST_LOPSIDED).then(|| format!("{} of {size} left out: {why}", self.name()))
+        (size > MAX_CHAIN_OR_SINK_SIZE)
+            .then(|| format!("skipped {} of {size}: {reason}", self.name()))
     }
 
-    /// For each of `size` resources in order, the numbers of those that it depends on. All are smaller than its own.
+    /// Yields the dependency indexes of each of `size` resources, in order. A resource only depends
+    /// on lower indexes.
     pub(super) fn edges(self, size: usize) -> impl Iterator<Item = Vec<usize>> {
         let width = size.div_ceil(LAYERS);
-        let mut chance = Chance::of(DAG_SEED);
+        let mut rng = SeededRng::from_seed(DAG_SEED);
         (0..size).map(move |n| match self {
             Self::Flat | Self::Group => Vec::new(),
             Self::Layers => n.checked_sub(width).into_iter().collect(),
@@ -79,21 +83,23 @@ impl Shape {
             Self::Sink if n + 1 == size => (0..n).collect(),
             Self::Sink => Vec::new(),
             Self::Source => (n > 0).then_some(0).into_iter().collect(),
-            Self::Dag => earlier(&mut chance, n),
+            Self::Dag => random_dependencies(&mut rng, n),
         })
     }
 
-    /// The template as JSON on one line, which every reader of YAML reads too. The resources that `change` names have
-    /// another property than in the template without it; of a group, so many members are added, unless all are changed.
+    /// Renders the template as single-line JSON, which is also valid YAML.
+    ///
+    /// Resources selected by `change` get a different property value than in the base template. For
+    /// a group, that many members are added instead, except with `Change::All`.
     pub(super) fn template(self, size: usize, change: Change) -> String {
         if self == Self::Group {
-            return group(size, change);
+            return group_template(size, change);
         }
         let mut text = String::from("{\"heat_template_version\": \"2021-04-16\", \"resources\": {");
         for (n, edges) in self.edges(size).enumerate() {
             let comma = if n == 0 { "" } else { ", " };
             let value = u8::from(change.touches(n, size));
-            // Writing to a string does not fail.
+            // Writing to a `String` cannot fail.
             let _ = write!(
                 text,
                 "{comma}\"r{n}\": {{\"type\": \"OS::Heat::None\", \"properties\": {{\"value\": {value}}}"
@@ -112,7 +118,7 @@ impl Shape {
     }
 }
 
-fn group(size: usize, change: Change) -> String {
+fn group_template(size: usize, change: Change) -> String {
     let (added, value) = match change {
         Change::All => (0, 1),
         change => (change.touched(size), 0),
@@ -125,11 +131,11 @@ fn group(size: usize, change: Change) -> String {
     )
 }
 
-fn earlier(chance: &mut Chance, n: usize) -> Vec<usize> {
-    let wanted = DAG_EDGES.min(n);
-    let mut edges = Vec::with_capacity(wanted);
-    while edges.len() < wanted {
-        let edge = usize::try_from(chance.between(0, n as u64)).unwrap_or(0);
+fn random_dependencies(rng: &mut SeededRng, n: usize) -> Vec<usize> {
+    let count = DAG_EDGES.min(n);
+    let mut edges = Vec::with_capacity(count);
+    while edges.len() < count {
+        let edge = usize::try_from(rng.between(0, n as u64)).unwrap_or(0);
         if !edges.contains(&edge) {
             edges.push(edge);
         }
@@ -137,21 +143,19 @@ fn earlier(chance: &mut Chance, n: usize) -> Vec<usize> {
     edges
 }
 
-/// How much of a template is changed.
+/// The subset of resources that differ from the base template.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Change {
-    /// Nothing.
     Nothing,
-    /// The last resource; in every shape nothing depends on it.
+    /// The last resource, which has no dependents in any shape.
     One,
-    /// Every hundredth resource, counted from the last.
+    /// Every hundredth resource, counting back from the last.
     Percent,
-    /// Every resource.
     All,
 }
 
 impl Change {
-    /// Between two resources that are changed.
+    /// Returns the distance between changed resources, or `None` if no resource changes.
     fn stride(self, size: usize) -> Option<usize> {
         match self {
             Self::Nothing => None,
@@ -161,13 +165,13 @@ impl Change {
         }
     }
 
-    /// Whether resource number `n` out of `size` is changed.
+    /// Returns `true` if resource `n` of `size` is changed.
     pub(super) fn touches(self, n: usize, size: usize) -> bool {
         self.stride(size)
             .is_some_and(|stride| (size - 1 - n).is_multiple_of(stride))
     }
 
-    /// Resources that are changed out of `size`.
+    /// Returns the number of changed resources in a stack of `size`.
     pub(super) fn touched(self, size: usize) -> usize {
         self.stride(size).map_or(0, |stride| size.div_ceil(stride))
     }
@@ -180,7 +184,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_shape_has_a_cycle_and_nothing_depends_on_the_last() {
+    fn shapes_are_acyclic_and_last_resource_has_no_dependents() {
         for &shape in Shape::value_variants() {
             let edges: Vec<_> = shape.edges(100).collect();
             assert_eq!(edges.len(), 100, "{shape:?}");
@@ -192,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn the_shapes_are_what_they_are_called() {
+    fn shapes_have_expected_edge_counts() {
         let count = |shape: Shape| shape.edges(1_000).map(|edges| edges.len()).sum::<usize>();
         assert_eq!(count(Shape::Flat), 0);
         assert_eq!(count(Shape::Layers), 900);
@@ -204,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_grows_by_what_is_changed() {
+    fn group_grows_by_number_of_changed_resources() {
         let read = |change| {
             let text = Shape::Group.template(200, change);
             let read: Value = serde_json::from_str(&text).expect("JSON");
@@ -219,12 +223,12 @@ mod tests {
     }
 
     #[test]
-    fn the_random_graph_is_the_same_one_every_time() {
+    fn random_graph_is_deterministic() {
         assert!(Shape::Dag.edges(500).eq(Shape::Dag.edges(500)));
     }
 
     #[test]
-    fn a_change_touches_as_many_as_it_says() {
+    fn touched_matches_changed_resources_in_template() {
         for change in [Change::Nothing, Change::One, Change::Percent, Change::All] {
             for size in [1, 10, 100, 1_050] {
                 let read: Value =

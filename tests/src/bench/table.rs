@@ -1,36 +1,39 @@
-//! The short table: four shapes, on one and on three members, from submission to the end of `--wait`.
+//! The default benchmark: four shapes on one and three members, timed from submission until
+//! `--wait` returns.
 
 use clap::Args;
 
 use super::{
-    ground::{Ground, at_least_one},
     markdown::{head, row},
     operation::STACK,
     shape::{Change, Shape},
-    usage::Usage,
+    testbed::{Testbed, at_least_one},
+    usage::ClusterUsage,
 };
 
-/// Resources of the chain: a chain is bound by latency, so its rate does not need many.
-const CHAIN: usize = 1_000;
+/// Maximum chain length. A chain is bound by latency, so a short chain is enough to measure its
+/// rate.
+const MAX_CHAIN_LENGTH: usize = 1_000;
 
-/// What is to be measured.
+/// Options for `bench table`.
 #[derive(Args, Clone, Debug)]
 pub struct Flags {
-    /// Resources of all stacks but the chain
+    /// Number of resources in each stack except the chain
     #[arg(long, default_value_t = 100_000, value_parser = at_least_one())]
     resources: usize,
-    /// Numbers of members to measure
+    /// Cluster sizes to measure
     #[arg(long, value_delimiter = ',', default_value = "1,3")]
     members: Vec<usize>,
-    /// Give up on one measurement after this many seconds
+    /// Timeout for each measurement, in seconds
     #[arg(long, default_value_t = 900)]
-    patience: u64,
+    time_limit: u64,
 }
 
-/// Prints the table.
+/// Measures each shape and cluster size, and prints the results as a table.
 ///
 /// # Errors
-/// What did not come to an end, in words.
+///
+/// Returns an error if a measurement fails or times out.
 pub fn run(flags: &Flags) -> Result<(), String> {
     println!(
         "{}",
@@ -50,19 +53,19 @@ pub fn run(flags: &Flags) -> Result<(), String> {
     for &members in &flags.members {
         for shape in [Shape::Flat, Shape::Group, Shape::Layers, Shape::Chain] {
             let size = match shape {
-                Shape::Chain => CHAIN.min(flags.resources),
+                Shape::Chain => MAX_CHAIN_LENGTH.min(flags.resources),
                 _ => flags.resources,
             };
-            measure(members, shape, size, flags.patience)?;
+            measure(members, shape, size, flags.time_limit)?;
         }
     }
     Ok(())
 }
 
-fn measure(members: usize, shape: Shape, size: usize, patience: u64) -> Result<(), String> {
-    let ground = Ground::of(members, patience)?;
-    ground.put("bench.json", &shape.template(size, Change::Nothing))?;
-    ground.put("changed.json", &shape.template(size, Change::One))?;
+fn measure(members: usize, shape: Shape, size: usize, timeout_seconds: u64) -> Result<(), String> {
+    let testbed = Testbed::with_size(members, timeout_seconds)?;
+    testbed.write_file("bench.json", &shape.template(size, Change::Nothing))?;
+    testbed.write_file("changed.json", &shape.template(size, Change::One))?;
     for (operation, args) in [
         (
             "create",
@@ -78,9 +81,9 @@ fn measure(members: usize, shape: Shape, size: usize, patience: u64) -> Result<(
         ),
         ("delete", &["stack", "delete", STACK]),
     ] {
-        let before = Usage::of(&ground)?;
-        let seconds = ground.timed_to_end(args)?.as_secs_f64();
-        let after = Usage::of(&ground)?;
+        let before = ClusterUsage::capture(&testbed)?;
+        let seconds = testbed.timed_with_wait(args)?.as_secs_f64();
+        let after = ClusterUsage::capture(&testbed)?;
         let written = after.bytes_written.saturating_sub(before.bytes_written);
         println!(
             "{}",

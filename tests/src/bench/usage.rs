@@ -1,33 +1,33 @@
-//! What the members have used so far, as the kernel and `cluster status` tell.
+//! Reads the members' cumulative resource usage from the kernel and from `cluster status`.
 
 use crate::{Cluster, MemberProcess};
 
-use super::ground::Ground;
+use super::testbed::Testbed;
 
-/// One clock tick of `/proc/PID/stat` in seconds (USER_HZ is 100 on Linux).
+/// Length of a `/proc/PID/stat` clock tick in seconds (`USER_HZ` is 100 on Linux).
 const TICK_SECONDS: f64 = 0.01;
 
-/// Since the members started.
+/// Resource usage of all members since startup.
 #[derive(Clone, Debug)]
-pub(super) struct Usage {
-    /// User and system time of each member, seconds.
+pub(super) struct ClusterUsage {
+    /// User plus system CPU time of each member.
     pub cpu_seconds: Vec<f64>,
-    /// Peak resident memory of each member (VmHWM), KiB.
+    /// Peak resident memory (`VmHWM`) of each member, in KiB.
     pub peak_kib: Vec<u64>,
-    /// Bytes that all members caused to be written to storage.
+    /// Total bytes written to storage by all members.
     pub bytes_written: u64,
-    /// The last log index.
+    /// Index of the last Raft log entry.
     pub log_index: u64,
 }
 
-impl Usage {
-    pub(super) fn of(ground: &Ground) -> Result<Self, String> {
-        let each = |read: fn(&MemberProcess) -> Option<u64>| each(&ground.cluster, read);
+impl ClusterUsage {
+    pub(super) fn capture(testbed: &Testbed) -> Result<Self, String> {
+        let each = |read: fn(&MemberProcess) -> Option<u64>| per_member(&testbed.cluster, read);
         let ticks = each(|member| member.cpu_ticks());
-        let status = ground.json(&["cluster", "status"])?;
+        let status = testbed.json(&["cluster", "status"])?;
         let log_index = status["last_log_index"]
             .as_u64()
-            .ok_or_else(|| format!("`cluster status` tells no last_log_index: {status}"))?;
+            .ok_or_else(|| format!("`cluster status` output has no `last_log_index`: {status}"))?;
         Ok(Self {
             cpu_seconds: ticks
                 .iter()
@@ -39,18 +39,18 @@ impl Usage {
         })
     }
 
-    /// Of all members, seconds.
+    /// Returns the total CPU time of all members.
     pub(super) fn cpu_total_seconds(&self) -> f64 {
         self.cpu_seconds.iter().sum()
     }
 
-    /// Of the largest member, MiB.
+    /// Returns the highest peak resident memory of any member, in MiB.
     pub(super) fn peak_mib(&self) -> f64 {
         self.peak_kib.iter().max().copied().unwrap_or(0) as f64 / 1024.0
     }
 }
 
-fn each(cluster: &Cluster, read: fn(&MemberProcess) -> Option<u64>) -> Vec<u64> {
+fn per_member(cluster: &Cluster, read: fn(&MemberProcess) -> Option<u64>) -> Vec<u64> {
     let members = cluster.members.iter();
     members.map(|member| read(member).unwrap_or(0)).collect()
 }

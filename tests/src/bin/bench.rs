@@ -1,4 +1,5 @@
-//! The benchmark. Exit code 0: all was measured; 1: something was not, and standard error says why.
+//! Benchmark runner. Exits with 0 if all measurements completed. Otherwise prints the error to
+//! stderr and exits with 1.
 
 use std::process::ExitCode;
 
@@ -13,7 +14,7 @@ use clap::{Parser, Subcommand};
 
 #[derive(Parser)]
 #[command(
-    about = "Measures convergence with real members on this machine and prints Markdown",
+    about = "Benchmark convergence on a local cluster and print the results as Markdown",
     args_conflicts_with_subcommands = true
 )]
 struct Cli {
@@ -25,31 +26,33 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Four shapes on one and on three members (the default)
+    /// Measure four graph shapes on one and three members (the default)
     Table(table::Flags),
-    /// Every operation by shape and size, with slopes and a plot
+    /// Measure every operation by shape and size, with growth exponents and a plot
     Curves(curves::Flags),
-    /// How soon a change is heeded while a large stack converges, and what small stacks feel of it
+    /// Measure change latency and the slowdown of small stacks while a large stack converges
     Reaction(reaction::Flags),
-    /// Patch of one resource in a large and in a small stack
+    /// Compare a single-resource patch in a large and a small stack
     Patch(patch::Flags),
-    /// Members that restart or are killed
+    /// Measure recovery time after members are killed or restarted
     Restart(restart::Flags),
-    /// What certificates and encryption cost
+    /// Measure the overhead of TLS and encryption
     Secure(secure::Flags),
-    /// What settled resources cost
+    /// Measure the overhead of settled resources on an idle cluster
     Idle(idle::Flags),
-    /// Where the CPU time of a create goes, by stage (needs `perf`)
+    /// Break down the CPU time of a create by stage (requires `perf`)
     Profile(profile::Flags),
-    /// Heat's REST API: many small stacks, lists of them, and what is asked of a large one
+    /// Measure the Heat REST API: creating and listing many small stacks, and querying a large
+    /// stack
     Heat(heat::Flags),
-    /// The page of a large stack in a browser, while it converges and afterwards (needs chromium and its driver)
+    /// Measure the web UI for a large stack during and after convergence (requires Chromium and
+    /// chromedriver)
     Browser(browser::Flags),
-    /// Calls of an outside world: how near engines come to as many at a time as they may
+    /// Measure how close engines get to their concurrency limit when calling an external API
     Calls(calls::Flags),
-    /// The same graphs with Terraform or OpenTofu
+    /// Compare with Terraform or OpenTofu on identical graphs
     Beside(beside::Flags),
-    /// Objects of an OpenStack cloud, beside the bare calls
+    /// Compare with direct API calls on an OpenStack cloud
     Openstack(openstack::Flags),
 }
 
@@ -75,21 +78,21 @@ fn run(cli: Cli) -> Result<(), String> {
 async fn main() -> ExitCode {
     let cli = Cli::parse();
     let mut measuring = tokio::task::spawn_blocking(|| run(cli));
-    let ended = tokio::select! {
-        ended = &mut measuring => ended,
+    let result = tokio::select! {
+        result = &mut measuring => result,
         () = interrupted("bench") => {
-            // The members end with it, and their directories with them.
+            // Let the benchmark unwind, which stops the members and removes their directories.
             interrupt();
             measuring.await
         }
     };
-    match ended
+    match result
         .map_err(|error| format!("the harness failed: {error}"))
-        .and_then(|ended| ended)
+        .and_then(|result| result)
     {
         Ok(()) => ExitCode::SUCCESS,
-        Err(why) => {
-            eprintln!("bench: {why}");
+        Err(message) => {
+            eprintln!("bench: {message}");
             ExitCode::FAILURE
         }
     }

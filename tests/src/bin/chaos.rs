@@ -1,6 +1,10 @@
-//! A chaos run from a seed. Exit code 0: passed; 1: the product is guilty; 2: the harness failed, or not all that was planned
-//! happened. Told to end (SIGTERM, Ctrl-C) it takes back the fault at hand, judges, and reports what it has; told again, it
-//! ends at once.
+//! Runs a seeded chaos test.
+//!
+//! Exit codes: 0 if the run passed, 1 if Anneal violated an invariant, 2 if the harness failed or
+//! the planned run was incomplete.
+//!
+//! The first `SIGTERM` or Ctrl-C reverts the active fault, runs the checkers and reports the
+//! partial results. A second signal exits immediately.
 
 use std::{
     fs,
@@ -9,74 +13,80 @@ use std::{
     time::Duration,
 };
 
-use anneal_tests::chaos::{Evidence, Failure, Report, Servers, Settings, Stop, Total, rule, run};
+use anneal_tests::chaos::{
+    Evidence, Failure, Report, ServerSpec, Settings, Stop, Total, check_evidence, run,
+};
 use clap::Parser;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 #[derive(Parser)]
-#[command(about = "Breaks a cluster on purpose and judges by what the outside world saw")]
+#[command(about = "Inject faults into a cluster and check its externally visible effects")]
 struct Flags {
-    /// Everything is drawn from it.
+    /// Seed for all random choices.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// How long faults are injected.
+    /// Duration of fault injection, in minutes.
     #[arg(long, default_value_t = 2.0)]
     minutes: f64,
-    /// Members that vote.
+    /// Number of voting members.
     #[arg(long, default_value_t = 3)]
     members: usize,
-    /// Members that only learn.
+    /// Number of learners (non-voting members).
     #[arg(long, default_value_t = 0)]
     learners: usize,
-    /// Stacks, each with a client.
+    /// Number of stacks, each driven by its own client.
     #[arg(long, default_value_t = 12)]
     stacks: usize,
-    /// The lease of engines.
+    /// Engine lease duration, in milliseconds.
     #[arg(long, default_value_t = 2_000)]
     lease_ms: u64,
-    /// Put every member on a network of its own, and cut them off from each other too. Needs root.
+    /// Run each member in its own network namespace and inject network partitions. Requires root.
     #[arg(long)]
     partitions: bool,
-    /// Have members die between two steps too. Needs an `anneal` that is built with its feature `failpoints`.
+    /// Also crash members at failpoints. Requires an `anneal` binary built with the `failpoints`
+    /// feature.
     #[arg(long)]
     failpoints: bool,
-    /// Have disks be slow, hang, be full, torn and damaged too. Needs root, and --failpoints.
+    /// Also inject disk faults: slow, hanging and full disks, torn writes and corruption. Requires
+    /// root and `--failpoints`.
     #[arg(long, requires = "failpoints")]
     disks: bool,
-    /// Begin with members of this other build, the released one, and replace them by today's, forward and back.
+    /// Start the members from this released binary, then upgrade them to the current build and
+    /// downgrade them again.
     #[arg(long, value_name = "BINARY", conflicts_with_all = ["failpoints", "disks"])]
     released: Option<PathBuf>,
-    /// Have stacks in the OpenStack cloud that the environment names, in place of a stand-in.
+    /// Run stacks against the OpenStack cloud configured in the environment instead of a fake.
     #[arg(long, conflicts_with_all = ["partitions", "released"])]
     openstack: bool,
-    /// Name of an image of that cloud.
+    /// Name of the server image to use with `--openstack`.
     #[arg(long, default_value = "tiny")]
     image: String,
-    /// Name of a flavor.
+    /// Name of the server flavor to use with `--openstack`.
     #[arg(long, default_value = "m1.nano")]
     flavor: String,
-    /// Only these faults, comma-separated, instead of all that are possible.
+    /// Comma-separated list of faults to inject. Defaults to all available faults.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
-    /// The cloud breaks its word about keys and tokens: tests the verdicts, which must find that.
+    /// Make the simulated cloud ignore idempotency keys and fencing tokens, to verify that the
+    /// checkers detect the violations.
     #[arg(long)]
     careless: bool,
-    /// Where the report is written as JSON.
+    /// Write the report to this file as JSON.
     #[arg(long)]
     report: Option<PathBuf>,
-    /// Makes no run, and says what all reports in this directory say together.
+    /// Summarize all reports in this directory instead of starting a run.
     #[arg(long, value_name = "DIR", exclusive = true)]
     sum: Option<PathBuf>,
-    /// Where the cloud's journal, the histories and the members' logs are kept.
+    /// Save the cloud journal, the histories and the member logs in this directory.
     #[arg(long)]
     keep: Option<PathBuf>,
-    /// Judge again what an earlier run has kept there, instead of making one.
+    /// Recheck the files that an earlier run saved in this directory instead of starting a run.
     #[arg(long, value_name = "DIR", exclusive = true)]
     judge: Option<PathBuf>,
 }
 
-fn judge_kept(dir: &Path) -> Result<u8, Failure> {
-    let ruling = rule(&Evidence::read(dir)?);
+fn check_saved_run(dir: &Path) -> Result<u8, Failure> {
+    let ruling = check_evidence(&Evidence::read(dir)?);
     println!("{ruling}");
     for (kind, finding) in &ruling.guilty {
         println!("guilty            {kind}: {finding}");
@@ -84,7 +94,7 @@ fn judge_kept(dir: &Path) -> Result<u8, Failure> {
     Ok(ruling.exit_code())
 }
 
-/// Ctrl-C, and SIGTERM.
+/// Listeners for `SIGINT` (Ctrl-C) and `SIGTERM`.
 struct Interrupts {
     terminate: Signal,
     interrupt: Signal,
@@ -106,26 +116,26 @@ impl Interrupts {
     }
 }
 
-fn told<T>(why: T) -> Failure
+fn harness_failure<T>(error: T) -> Failure
 where
     T: std::fmt::Display,
 {
-    Failure::Harness(why.to_string())
+    Failure::Harness(error.to_string())
 }
 
-/// Makes the run in a task of its own, so that a harness that panics still says with which code, and one that is ended at
-/// once removes what it made.
-async fn carry_out(settings: Settings) -> Result<Report, Failure> {
-    let mut interrupts = Interrupts::listen().map_err(told)?;
+/// Runs the chaos test in a separate task, so that a harness panic still produces the right exit
+/// code and an aborted run still cleans up.
+async fn run_interruptible(settings: Settings) -> Result<Report, Failure> {
+    let mut interrupts = Interrupts::listen().map_err(harness_failure)?;
     let (stopper, stop) = Stop::pair();
     let mut task = tokio::spawn(run(settings, stop));
-    let ended = tokio::select! {
-        ended = &mut task => ended,
+    let result = tokio::select! {
+        result = &mut task => result,
         () = interrupts.next() => {
-            eprintln!("chaos: interrupted; once more to end at once");
+            eprintln!("chaos: interrupted; interrupt again to exit immediately");
             stopper.stop();
             tokio::select! {
-                ended = &mut task => ended,
+                result = &mut task => result,
                 () = interrupts.next() => {
                     task.abort();
                     task.await
@@ -133,24 +143,24 @@ async fn carry_out(settings: Settings) -> Result<Report, Failure> {
             }
         }
     };
-    ended.map_err(told)?
+    result.map_err(harness_failure)?
 }
 
-fn write(report: &Report, path: &Path) -> Result<(), Failure> {
-    let text = serde_json::to_string_pretty(report).map_err(told)?;
-    fs::write(path, text + "\n").map_err(|e| told(format!("{}: {e}", path.display())))
+fn write_report(report: &Report, path: &Path) -> Result<(), Failure> {
+    let text = serde_json::to_string_pretty(report).map_err(harness_failure)?;
+    fs::write(path, text + "\n").map_err(|e| harness_failure(format!("{}: {e}", path.display())))
 }
 
-async fn made(flags: Flags) -> Result<u8, Failure> {
+async fn execute(flags: Flags) -> Result<u8, Failure> {
     if let Some(dir) = &flags.sum {
         let total = Total::read(dir)?;
         println!("{total}");
         return Ok(total.exit_code());
     }
     if let Some(dir) = &flags.judge {
-        return judge_kept(dir);
+        return check_saved_run(dir);
     }
-    let cloud = std::env::current_exe().map_err(told)?;
+    let cloud = std::env::current_exe().map_err(harness_failure)?;
     let settings = Settings {
         seed: flags.seed,
         duration: Duration::from_secs_f64(flags.minutes * 60.0),
@@ -163,7 +173,7 @@ async fn made(flags: Flags) -> Result<u8, Failure> {
         failpoints: flags.failpoints,
         disks: flags.disks,
         released: flags.released,
-        openstack: flags.openstack.then_some(Servers {
+        openstack: flags.openstack.then_some(ServerSpec {
             image: flags.image,
             flavor: flags.flavor,
         }),
@@ -172,27 +182,27 @@ async fn made(flags: Flags) -> Result<u8, Failure> {
         provider: cloud.with_file_name("terraform-provider-rehearsal"),
         cloud: cloud.with_file_name("cloud"),
         keep: flags.keep,
-        loud: true,
+        verbose: true,
     };
-    let report = match carry_out(settings).await {
+    let report = match run_interruptible(settings).await {
         Ok(report) => {
             println!("{report}");
             report
         }
         Err(failure) => {
             eprintln!("chaos: {failure}");
-            Report::of_failure(flags.seed, &failure)
+            Report::from_failure(flags.seed, &failure)
         }
     };
     if let Some(path) = &flags.report {
-        write(&report, path)?;
+        write_report(&report, path)?;
     }
     Ok(report.exit_code())
 }
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    match made(Flags::parse()).await {
+    match execute(Flags::parse()).await {
         Ok(code) => ExitCode::from(code),
         Err(failure) => {
             eprintln!("chaos: {failure}");

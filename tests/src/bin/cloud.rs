@@ -1,16 +1,17 @@
-//! The simulated cloud as a process. Prints its URL, and ends when its standard input does: with whoever started it.
+//! Runs the simulated cloud as a process. Prints the URL at startup and exits when stdin closes, so
+//! the cloud does not outlive its parent.
 
 use std::{io::Read as _, path::PathBuf, process::ExitCode, thread};
 
 use clap::Parser;
 
 #[derive(Parser)]
-#[command(about = "An outside world that writes down every call")]
+#[command(about = "Run a simulated cloud that records every call in a journal")]
 struct Flags {
-    /// The journal, appended to.
+    /// Journal file to append to.
     #[arg(long)]
     journal: PathBuf,
-    /// The address that it listens on, on a port of its choice.
+    /// Address to listen on. The port is chosen automatically.
     #[arg(long, default_value = "127.0.0.1")]
     host: String,
 }

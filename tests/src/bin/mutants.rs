@@ -1,31 +1,33 @@
-//! Breaks the code on purpose and asks whether it is noticed. Exit code 0: every mutant was found, and nothing in the code
-//! as it is; 1: not so; 2: the harness failed.
+//! Mutation test runner.
+//!
+//! Exit codes: 0 if every mutant was caught and the unmodified code passed, 1 otherwise, 2 if the
+//! harness failed.
 
 use std::{fs, io, path::PathBuf, process::ExitCode};
 
-use anneal_tests::mutants::{self, Settings, workspace};
+use anneal_tests::mutants::{self, MutationSettings, workspace};
 use clap::Parser;
 use tokio::signal::unix::{SignalKind, signal};
 
 #[derive(Parser)]
-#[command(about = "Breaks the code on purpose, and asks whether the tests notice")]
+#[command(about = "Inject known bugs into the code and check that the tests catch them")]
 struct Flags {
-    /// Only mutants whose names contain one of these.
+    /// Run only the mutants whose names contain one of these strings.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
-    /// Where the copy of the tree is broken and built; kept for the next run.
+    /// Directory in which to patch and build a copy of the source tree. Reused by later runs.
     #[arg(long)]
     directory: PathBuf,
-    /// Where the report is written as JSON.
+    /// Write the report to this file as JSON.
     #[arg(long)]
     report: Option<PathBuf>,
 }
 
-async fn examine(flags: &Flags) -> io::Result<bool> {
+async fn run_mutants(flags: &Flags) -> io::Result<bool> {
     let mut mutants = mutants::all(&workspace().join("tests/mutants"))?;
-    let asked = |name: &str| flags.only.iter().any(|part| name.contains(part));
-    mutants.retain(|mutant| flags.only.is_empty() || asked(&mutant.name));
-    let settings = Settings {
+    let is_selected = |name: &str| flags.only.iter().any(|part| name.contains(part));
+    mutants.retain(|mutant| flags.only.is_empty() || is_selected(&mutant.name));
+    let settings = MutationSettings {
         from: workspace(),
         directory: flags.directory.clone(),
         mutants,
@@ -41,21 +43,21 @@ async fn interrupted() -> io::Result<()> {
     let mut terminate = signal(SignalKind::terminate())?;
     tokio::select! {
         _ = terminate.recv() => Ok(()),
-        ended = tokio::signal::ctrl_c() => ended,
+        result = tokio::signal::ctrl_c() => result,
     }
 }
 
 #[tokio::main]
 async fn main() -> ExitCode {
     let flags = Flags::parse();
-    // What is dropped here ends what it has started.
-    let ended = tokio::select! {
-        ended = examine(&flags) => ended,
-        ended = interrupted() => {
-            ended.and_then(|()| Err(io::Error::other("interrupted")))
+    // Dropping the unfinished future kills the processes that it started.
+    let result = tokio::select! {
+        result = run_mutants(&flags) => result,
+        result = interrupted() => {
+            result.and_then(|()| Err(io::Error::other("interrupted")))
         }
     };
-    match ended {
+    match result {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {

@@ -1,26 +1,29 @@
-//! A soak. Exit code 0: memory, disk, descriptors and threads were flat; 1: they were not; 2: the harness failed.
+//! Soak test runner.
+//!
+//! Exit codes: 0 if memory, disk, file descriptor and thread usage stayed flat, 1 otherwise, 2 if
+//! the harness failed.
 
 use std::{fs, path::PathBuf, process::ExitCode, time::Duration};
 
 use anneal_tests::{
     interrupted,
-    soak::{Settings, soak},
+    soak::{SoakSettings, soak},
 };
 use clap::Parser;
 
 #[derive(Parser)]
-#[command(about = "Keeps three members busy for long and watches what they use")]
+#[command(about = "Run three members under sustained load and monitor their resource usage")]
 struct Flags {
-    /// How long.
+    /// Duration of the test, in minutes.
     #[arg(long, default_value_t = 30.0)]
     minutes: f64,
-    /// Stacks under change at a time.
+    /// Number of stacks to update concurrently.
     #[arg(long, default_value_t = 8)]
     stacks: usize,
-    /// Resources of each.
+    /// Number of resources per stack.
     #[arg(long, default_value_t = 250)]
     resources: usize,
-    /// Where the report is written as JSON.
+    /// Write the report to this file as JSON.
     #[arg(long)]
     report: Option<PathBuf>,
 }
@@ -28,26 +31,26 @@ struct Flags {
 #[tokio::main]
 async fn main() -> ExitCode {
     let flags = Flags::parse();
-    let settings = Settings {
+    let settings = SoakSettings {
         duration: Duration::from_secs_f64(flags.minutes * 60.0),
         stacks: flags.stacks,
         resources: flags.resources,
-        loud: true,
+        verbose: true,
     };
     let mut soaking = tokio::spawn(soak(settings));
-    let ended = tokio::select! {
-        ended = &mut soaking => ended.map_err(|e| e.to_string()),
+    let result = tokio::select! {
+        result = &mut soaking => result.map_err(|e| e.to_string()),
         () = interrupted("soak") => {
-            // The members end with it.
+            // Aborting the task drops the cluster, which stops the members.
             soaking.abort();
             let _ = soaking.await;
             Err("interrupted".to_owned())
         }
     };
-    let report = match ended.and_then(|report| report) {
+    let report = match result.and_then(|report| report) {
         Ok(report) => report,
-        Err(why) => {
-            eprintln!("soak: the harness failed: {why}");
+        Err(message) => {
+            eprintln!("soak: the harness failed: {message}");
             return ExitCode::from(2);
         }
     };

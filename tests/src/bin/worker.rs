@@ -1,4 +1,5 @@
-//! A worker as a process: it writes invoices into a directory, and every effect into a journal. Ends in order on SIGTERM.
+//! A test worker that writes invoices to a directory and records every side effect in a journal.
+//! Shuts down gracefully on `SIGTERM`.
 
 use std::{
     fs::{self, OpenOptions},
@@ -18,12 +19,12 @@ use serde::{Deserialize, Serialize};
 use tokio::signal::unix::{SignalKind, signal};
 
 #[derive(Parser)]
-#[command(about = "A shop that writes invoices")]
+#[command(about = "Run a test worker that writes invoices")]
 struct Flags {
-    /// HOST:PORT of members, comma-separated.
+    /// Comma-separated member addresses (HOST:PORT).
     #[arg(long)]
     endpoints: String,
-    /// Where the invoices are.
+    /// Directory in which to store the invoices.
     #[arg(long)]
     dir: PathBuf,
 }
@@ -33,7 +34,7 @@ struct Order {
     customer: String,
     #[serde(default)]
     amount: u32,
-    /// The invoice is there, and nobody hears of it before there is a file of this name.
+    /// If set, the step writes the invoice but does not return until a file with this name exists.
     waits_for: Option<String>,
 }
 
@@ -50,7 +51,7 @@ impl Shop {
         self.0.join(ctx.object()).with_extension("invoice")
     }
 
-    fn note(&self, effect: &str, ctx: &Context) -> Result<(), Failed> {
+    fn record(&self, effect: &str, ctx: &Context) -> Result<(), Failed> {
         let mut journal = OpenOptions::new();
         let journal = journal.create(true).append(true);
         let line = format!("{effect} {}\n", ctx.resource());
@@ -65,20 +66,20 @@ impl Shop {
             amount: order.amount,
         };
         if invoice.customer == "nobody" {
-            return Err(Failed::give_up("nobody pays no invoices"));
+            return Err(Failed::give_up("cannot invoice the customer `nobody`"));
         }
         // Tests kill the worker as soon as the journal has the entry, so the entry comes last.
         fs::write(self.path(&ctx), serde_json::to_vec(&invoice)?)?;
-        self.note(effect, &ctx)?;
+        self.record(effect, &ctx)?;
         while let Some(file) = &order.waits_for
             && !self.0.join(file).exists()
         {
             tokio::select! {
                 () = tokio::time::sleep(Duration::from_millis(20)) => {}
                 () = ctx.cancelled() => {
-                    self.note("cancelled", &ctx)?;
-                    ctx.made(&invoice)?;
-                    return Err(Failed::give_up("it was cancelled"));
+                    self.record("cancelled", &ctx)?;
+                    ctx.record_partial(&invoice)?;
+                    return Err(Failed::give_up("the step was cancelled"));
                 }
             }
         }
@@ -86,7 +87,7 @@ impl Shop {
     }
 
     fn void(&self, ctx: &Context) -> Result<(), Failed> {
-        self.note("undone", ctx)?;
+        self.record("undone", ctx)?;
         Ok(fs::remove_file(self.path(ctx))?)
     }
 
@@ -112,31 +113,31 @@ async fn main() -> ExitCode {
 
 async fn serve(flags: Flags) -> Result<(), Box<dyn std::error::Error>> {
     let shop = Arc::new(Shop(flags.dir));
-    let [makes, changes, undoes, reads] = [(); 4].map(|()| Arc::clone(&shop));
+    let [for_create, for_update, for_undo, for_read] = [(); 4].map(|()| Arc::clone(&shop));
     let invoice = Step::new(move |ctx, order: Order| {
-        let shop = Arc::clone(&makes);
+        let shop = Arc::clone(&for_create);
         async move { shop.bill("made", ctx, order).await }
     })
     .change(move |ctx, order, _| {
-        let shop = Arc::clone(&changes);
+        let shop = Arc::clone(&for_update);
         async move { shop.bill("changed", ctx, order).await }
     })
     .undo(move |ctx, _| {
-        let undone = undoes.void(&ctx);
+        let undone = for_undo.void(&ctx);
         async { undone }
     })
     .read(move |ctx, _, _| {
-        let found = reads.find(&ctx);
+        let found = for_read.find(&ctx);
         async { found }
     })
-    .about("What somebody owes");
+    .about("An amount owed by a customer");
     let client = Client::connect(&flags.endpoints)?;
-    let mut ends = signal(SignalKind::terminate())?;
+    let mut terminate = signal(SignalKind::terminate())?;
     let worker = Worker::named("shop").step("shop::Invoice", invoice);
     let mut worker = worker.serve(&client).await?;
     println!("ready");
     tokio::select! {
-        _ = ends.recv() => worker.leave().await,
+        _ = terminate.recv() => worker.leave().await,
         error = worker.refused() => return Err(error.into()),
     }
     Ok(())

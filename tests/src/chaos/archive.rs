@@ -12,12 +12,12 @@ use tonic::transport::Channel;
 
 use super::{
     record::now_ns,
-    run::{CALL_WITHIN, HANG_GUARD, LOOK_EVERY, Run},
+    run::{CALL_TIMEOUT, HANG_GUARD, POLL_INTERVAL, Run},
     watch::listed,
 };
-use crate::judge::{Archive, ArchivedStack, Recording};
+use crate::checker::{Archive, ArchivedStack, Recording};
 
-/// The namespace of the stacks whose histories are judged.
+/// The namespace of the stacks whose histories are checked.
 const NAMESPACE: &str = "default";
 
 type Fallible<T> = Result<T, Box<dyn Error + Send + Sync>>;
@@ -74,9 +74,9 @@ impl Run {
             match self.try_archive_history().await {
                 Ok(()) => return,
                 Err(error) if began.elapsed() > HANG_GUARD => {
-                    return self.guilty(&format!("cannot list the event history: {error}"));
+                    return self.violation(&format!("cannot list the event history: {error}"));
                 }
-                Err(_) => sleep(LOOK_EVERY).await,
+                Err(_) => sleep(POLL_INTERVAL).await,
             }
         }
     }
@@ -110,12 +110,12 @@ impl Run {
             return Ok(());
         }
         // The client library lists events by name only, which does not find deleted stacks.
-        let leader = self.leader().await.map_err(|why| why.to_string())?;
+        let leader = self.leader().await.map_err(|error| error.to_string())?;
         let address = self.cluster.members[leader].address();
-        let entrance = self.cluster.entrance().at(address);
-        let mut client = EventsClient::new(timeout(CALL_WITHIN, entrance.connect()).await??);
+        let entrance = self.cluster.connector().at(address);
+        let mut client = EventsClient::new(timeout(CALL_TIMEOUT, entrance.connect()).await??);
         for stack in stacks {
-            let events = timeout(CALL_WITHIN, events_of(&mut client, stack.id)).await??;
+            let events = timeout(CALL_TIMEOUT, events_of(&mut client, stack.id)).await??;
             let recording = listed("archive", &stack.name, &events);
             let archived = ArchivedStack {
                 id: stack.id,

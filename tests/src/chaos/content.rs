@@ -1,95 +1,101 @@
-//! What a stack is to contain, as the harness knows it: the model of a declaration, its changes, and its text.
+//! The harness's model of a stack's content, with random generators and conversion to templates and
+//! patches.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use crate::{Chance, cloud::Object, judge::is_by_provider};
+use crate::{SeededRng, checker::is_by_provider, cloud::Object};
 
-/// So many of a thousand objects are made by a provider of Terraform, where there is one.
+/// Share of objects that are managed through the Terraform provider, if it is available, in
+/// thousandths.
 const HOSTED_PER_MILLE: u64 = 250;
 
-/// Most objects that a stack has.
-const MOST: u64 = 8;
+/// Maximum number of objects in a stack.
+const MAX_OBJECTS: u64 = 8;
 
-/// A request of a resource is answered within this, or its outcome is unknown. Seconds.
+/// Timeout of a resource's HTTP request, in seconds. After a timeout, the outcome is unknown.
 const REQUEST_SECONDS: u64 = 2;
 
-/// How much the cloud helps against doing things twice.
+/// The guarantees that the cloud API gives against duplicate effects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Dialect {
-    /// Keys and fencing tokens: each effect exactly once and in order.
+pub enum CloudProtocol {
+    /// Idempotency keys and fencing tokens: each effect happens exactly once, in order.
     Fenced,
-    /// Keys only: each effect once.
+    /// Idempotency keys only: each effect happens once.
     Keyed,
-    /// Neither, only a tag to find it by: at least once, with a look in between.
+    /// Only an ownership tag to search by: each effect happens at least once, with a probe between
+    /// attempts.
     Plain,
-    /// A provider of Terraform speaks to it. That knows no token, and sends what is not answered again by a key of its own.
+    /// Managed through a Terraform provider, which has no fencing token and retries unanswered
+    /// requests under its own idempotency key.
     Hosted,
 }
 
-/// What is outside.
+/// The external environment that generated templates refer to.
 #[derive(Clone, Debug)]
-pub struct Outside {
-    /// Where the simulated cloud is.
+pub struct CloudConfig {
+    /// Base URL of the simulated cloud.
     pub url: String,
-    /// Whether members find its provider.
+    /// Whether the cloud's Terraform provider is available to the members.
     pub has_provider: bool,
 }
 
-/// One object.
+/// The declaration of a single cloud object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Item {
-    /// What it holds.
+    /// The object's payload.
     pub value: u64,
-    /// Names of the objects that it refers to.
+    /// Names of the objects that this object references.
     pub needs: BTreeSet<String>,
-    /// Whether it can be changed in place; otherwise a change replaces it.
+    /// Whether the object can be updated in place. If not, a change replaces the object.
     pub mutable: bool,
-    /// How it is spoken to.
-    pub dialect: Dialect,
+    /// The protocol used to manage the object.
+    pub dialect: CloudProtocol,
 }
 
 /// All objects of a stack, by name.
 pub type Content = BTreeMap<String, Item>;
 
-/// A change of named objects.
+/// A change that sets or removes individual objects.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Patch {
-    /// Set.
+    /// Objects to add or overwrite.
     pub set: Content,
-    /// Removed.
+    /// Names of the objects to remove.
     pub remove: BTreeSet<String>,
 }
 
 impl Patch {
-    /// The content with the patch in it; `None` if something would be left that refers to what is gone.
-    pub fn on(&self, content: &Content) -> Option<Content> {
+    /// Applies the patch to `content`. Returns `None` if the patch removes an unknown object or
+    /// leaves a dangling reference.
+    pub fn apply_to(&self, content: &Content) -> Option<Content> {
         let mut content = content.clone();
         for name in &self.remove {
             content.remove(name)?;
         }
         content.extend(self.set.clone());
-        let whole = content
+        let validated = content
             .values()
             .all(|item| item.needs.iter().all(|need| content.contains_key(need)));
-        whole.then_some(content)
+        validated.then_some(content)
     }
 
-    /// A patch that changes an object or two, adds one, or removes one that nothing refers to.
-    pub fn draw(chance: &mut Chance, content: &Content, has_provider: bool) -> Self {
+    /// Generates a random patch that changes one or two objects, and may add an object or remove an
+    /// unreferenced object.
+    pub fn draw(chance: &mut SeededRng, content: &Content, has_provider: bool) -> Self {
         let mut patch = Self::default();
         let names: Vec<_> = content.keys().cloned().collect();
         for _ in 0..=chance.between(0, 2) {
-            if let Some(name) = chance.one(&names) {
+            if let Some(name) = chance.choose(&names) {
                 let mut item = content[name].clone();
                 item.value = chance.between(0, 1_000_000);
                 patch.set.insert(name.clone(), item);
             }
         }
-        if chance.per_mille(400) && (content.len() as u64) < MOST {
+        if chance.per_mille(400) && (content.len() as u64) < MAX_OBJECTS {
             let name = free_name(chance, content);
             let item = draw_item(chance, content, has_provider);
             patch.set.insert(name, item);
@@ -103,22 +109,22 @@ impl Patch {
         };
         let unused: Vec<_> = names.iter().filter(|name| !used(name)).cloned().collect();
         if chance.per_mille(300)
-            && let Some(name) = chance.one(&unused)
+            && let Some(name) = chance.choose(&unused)
         {
             patch.remove.insert(name.clone());
         }
         patch
     }
 
-    /// The patch document.
-    pub fn document(&self, stack: &str, outside: &Outside) -> String {
+    /// Renders the patch as a JSON document.
+    pub fn document(&self, stack: &str, outside: &CloudConfig) -> String {
         let remove: Vec<_> = self.remove.iter().collect();
         json!({ "resources": resources(&self.set, stack, outside), "remove": remove }).to_string()
     }
 }
 
-/// A name that is not taken.
-fn free_name(chance: &mut Chance, content: &Content) -> String {
+/// Picks a random name that is not used in `content`.
+fn free_name(chance: &mut SeededRng, content: &Content) -> String {
     loop {
         let name = format!("r{}", chance.between(0, 100));
         if !content.contains_key(&name) {
@@ -127,19 +133,23 @@ fn free_name(chance: &mut Chance, content: &Content) -> String {
     }
 }
 
-fn draw_item(chance: &mut Chance, content: &Content, has_provider: bool) -> Item {
+fn draw_item(chance: &mut SeededRng, content: &Content, has_provider: bool) -> Item {
     let names: Vec<_> = content.keys().cloned().collect();
     let mut needs = BTreeSet::new();
     for _ in 0..chance.between(0, 3) {
-        needs.extend(chance.one(&names).cloned());
+        needs.extend(chance.choose(&names).cloned());
     }
     let dialect = match chance.between(0, 10) {
-        0..6 => Dialect::Fenced,
-        6..9 => Dialect::Keyed,
-        _ => Dialect::Plain,
+        0..6 => CloudProtocol::Fenced,
+        6..9 => CloudProtocol::Keyed,
+        _ => CloudProtocol::Plain,
     };
     let is_hosted = has_provider && chance.per_mille(HOSTED_PER_MILLE);
-    let dialect = if is_hosted { Dialect::Hosted } else { dialect };
+    let dialect = if is_hosted {
+        CloudProtocol::Hosted
+    } else {
+        dialect
+    };
     Item {
         value: chance.between(0, 1_000_000),
         needs,
@@ -148,23 +158,23 @@ fn draw_item(chance: &mut Chance, content: &Content, has_provider: bool) -> Item
     }
 }
 
-/// A content of three objects or more, each of which refers to some before it.
-pub fn draw_content(chance: &mut Chance, has_provider: bool) -> Content {
+/// Generates at least three objects, each of which may reference earlier objects.
+pub fn draw_content(chance: &mut SeededRng, has_provider: bool) -> Content {
     let mut content = Content::new();
-    for _ in 0..chance.between(3, MOST) {
+    for _ in 0..chance.between(3, MAX_OBJECTS) {
         let item = draw_item(chance, &content, has_provider);
         content.insert(free_name(chance, &content), item);
     }
     content
 }
 
-/// The template of a stack.
-pub fn template(content: &Content, stack: &str, outside: &Outside) -> String {
+/// Renders `content` as a JSON template.
+pub fn template(content: &Content, stack: &str, outside: &CloudConfig) -> String {
     let mut template = json!({
         "heat_template_version": "2021-04-16",
         "resources": resources(content, stack, outside),
     });
-    // A patch may add one that needs it.
+    // Always declare the provider, because a later patch may add a resource that needs it.
     if outside.has_provider {
         let config = json!({ "endpoint": outside.url });
         template["providers"] =
@@ -173,10 +183,10 @@ pub fn template(content: &Content, stack: &str, outside: &Outside) -> String {
     template.to_string()
 }
 
-fn resources(content: &Content, stack: &str, outside: &Outside) -> Map<String, Value> {
+fn resources(content: &Content, stack: &str, outside: &CloudConfig) -> Map<String, Value> {
     let resource = |(name, item): (&String, &Item)| {
         let resource = match item.dialect {
-            Dialect::Hosted => hosted(name, item, stack),
+            CloudProtocol::Hosted => hosted(name, item, stack),
             _ => resource(name, item, stack, &outside.url),
         };
         (name.clone(), resource)
@@ -184,8 +194,8 @@ fn resources(content: &Content, stack: &str, outside: &Outside) -> Map<String, V
     content.iter().map(resource).collect()
 }
 
-/// Values of an attribute of each object that this one refers to.
-fn of_needs(item: &Item, attribute: &str) -> Vec<Value> {
+/// Returns a `get_attr` call for `attribute` on each dependency of `item`.
+fn dependency_attributes(item: &Item, attribute: &str) -> Vec<Value> {
     let needs = item.needs.iter();
     needs
         .map(|need| json!({ "get_attr": [need, attribute] }))
@@ -193,7 +203,7 @@ fn of_needs(item: &Item, attribute: &str) -> Vec<Value> {
 }
 
 fn hosted(name: &str, item: &Item, stack: &str) -> Value {
-    // Who is moved is replaced.
+    // Changing `place` forces a replacement.
     let place = match item.mutable {
         true => "here".to_owned(),
         false => format!("at {}", item.value),
@@ -202,25 +212,27 @@ fn hosted(name: &str, item: &Item, stack: &str) -> Value {
         "stack": stack,
         "name": name,
         "value": item.value,
-        "refs": of_needs(item, "id"),
-        "saw": of_needs(item, "value"),
+        "refs": dependency_attributes(item, "id"),
+        "saw": dependency_attributes(item, "value"),
         "place": place,
     });
     json!({ "type": "rehearsal_thing", "properties": properties })
 }
 
-/// Whether an object is found by its name: only then another cluster can take it over, which does not know the tag.
+/// Returns whether an object is looked up by name. Only such objects can be adopted by a new
+/// cluster, which does not know their ownership tags.
 fn is_found_by_name(name: &str) -> bool {
     name.ends_with(['1', '3', '5', '7', '9'])
 }
 
-/// Whether another cluster can take an object over.
-pub(super) fn is_sought(object: &Object) -> bool {
+/// Returns whether a new cluster can adopt the object.
+pub(super) fn is_adoptable(object: &Object) -> bool {
     !is_by_provider(&object.instance) && is_found_by_name(&object.body.name)
 }
 
 fn resource(name: &str, item: &Item, stack: &str, url: &str) -> Value {
-    // Half of them are found by a tag that nobody but their own instance knows, the other half by what they are called.
+    // Half of the objects are looked up by an ownership tag that only their instance knows, and the
+    // other half by name.
     let action = |path: &str| json!({ "path": path, "headers": { "X-Instance": "{instance}" } });
     let mut find = action("/objects");
     find["items"] = "/items".into();
@@ -228,8 +240,8 @@ fn resource(name: &str, item: &Item, stack: &str, url: &str) -> Value {
         "stack": stack,
         "name": name,
         "value": item.value,
-        "refs": of_needs(item, "id"),
-        "saw": of_needs(item, "value"),
+        "refs": dependency_attributes(item, "id"),
+        "saw": dependency_attributes(item, "value"),
     });
     if is_found_by_name(name) {
         find["headers"] = json!({});
@@ -249,17 +261,18 @@ fn resource(name: &str, item: &Item, stack: &str, url: &str) -> Value {
     if item.mutable {
         properties["update"] = action("/objects/{id}");
     }
-    if item.dialect != Dialect::Plain {
+    if item.dialect != CloudProtocol::Plain {
         properties["idempotency_header"] = "Idempotency-Key".into();
     }
-    if item.dialect == Dialect::Fenced {
+    if item.dialect == CloudProtocol::Fenced {
         properties["fencing_header"] = "Fencing-Token".into();
     }
-    // What is not fenced is certainly absent only when the time of the lost call is over.
+    // Without fencing, an object is known to be absent only after the lost call has timed out.
     json!({
         "type": "Anneal::Http",
         "timeout": 10,
-        // The cloud gives each object an id of its own, and the judges call it out of order to remove what others refer to.
+        // The cloud gives each object a unique id, and the checkers report the deletion of a
+        // referenced object as an ordering violation.
         "replacement_policy": "create_first",
         "properties": properties,
     })
@@ -270,14 +283,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_drawn_refers_to_nothing_that_is_not_there() {
-        let mut chance = Chance::of(3);
+    fn generated_content_has_no_dangling_references() {
+        let mut chance = SeededRng::from_seed(3);
         for _ in 0..500 {
             let content = draw_content(&mut chance, true);
-            let whole = Patch::default().on(&content);
-            assert_eq!(whole.as_ref(), Some(&content));
+            let validated = Patch::default().apply_to(&content);
+            assert_eq!(validated.as_ref(), Some(&content));
             let patch = Patch::draw(&mut chance, &content, true);
-            assert!(patch.on(&content).is_some(), "{patch:?} on {content:?}");
+            assert!(
+                patch.apply_to(&content).is_some(),
+                "{patch:?} on {content:?}"
+            );
         }
     }
 }

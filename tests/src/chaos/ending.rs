@@ -1,4 +1,5 @@
-//! The run and its witnesses: called, gathered, and judged by what they recorded.
+//! Starts and stops the clients of a run, collects their recordings, and passes the recordings to
+//! the checkers.
 
 use std::collections::BTreeMap;
 
@@ -6,43 +7,44 @@ use anneal_client::{Error, Read, RequestId, StackName, v1};
 
 use super::{
     archive::Archiver,
-    faults::{Kind, Need, all},
+    auxiliary::{AuxiliaryClients, ClientTargets},
+    checks::check_evidence,
+    faults::{FaultKind, Requirement, all},
     finish::lock,
-    history::{Asked, Outcome},
-    load::{PATIENT, ask, send},
+    history::{Outcome, StackRequest},
+    load::{LONG_TIMEOUT, await_outcome, send},
     pacer::Pacer,
-    record::{Did, Recorded, now_ns, open, values},
-    ruling::rule,
+    record::{ClientAction, ClientOperation, lock_records, now_ns, values},
     run::Run,
     settle::settle,
     shared::STACKS,
     watch::listing,
-    witnesses::{Place, Witnesses},
 };
 use crate::{
+    checker::Restart,
     cloud::{Object, Record, now_us},
-    judge::Restart,
 };
 
-/// The name by which the run itself is in the records.
-const CALLED: &str = "run";
+/// The client name under which the harness records its own operations.
+const HARNESS_CLIENT: &str = "run";
 
-/// A process that was started again may have ended so long before that was noted. Nanoseconds.
+/// Margin around a restart, in nanoseconds. A process may exit this long before the harness records
+/// the fault.
 const SLACK_NS: u64 = 100_000_000;
 
 impl Run {
-    /// Clients begin to use a cluster that has no stacks.
+    /// Starts the client load on a cluster that has no stacks.
     pub(super) async fn begin_load(&mut self) -> Result<(), String> {
         self.archiver = Archiver::starting_at(self.committed_index().await?);
         let pacer = Pacer::new(self.settings.writes_per_step.is_some());
-        self.past_stories.append(&mut self.stories);
+        self.past_histories.append(&mut self.histories);
         let clients = self.load(&pacer)?;
-        self.call_witnesses(&pacer)?;
+        self.start_auxiliary_clients(&pacer)?;
         self.load = Some((pacer, clients));
         Ok(())
     }
 
-    /// Those that write end, once they know what became of their last operation.
+    /// Stops the writers and waits until each knows the outcome of its last operation.
     pub(super) async fn end_load(&mut self) -> Result<(), String> {
         if let Some((pacer, clients)) = self.load.take() {
             pacer.stop();
@@ -62,35 +64,35 @@ impl Run {
         }
     }
 
-    /// Starts the clients beside the load.
-    fn call_witnesses(&mut self, load: &Pacer) -> Result<(), String> {
+    /// Starts the auxiliary clients: readers, watchers, and the writers of shared stacks.
+    fn start_auxiliary_clients(&mut self, load: &Pacer) -> Result<(), String> {
         let members = self.cluster.members.iter();
-        let place = Place {
+        let targets = ClientTargets {
             members: members.map(|member| member.address().to_owned()).collect(),
-            entrance: self.cluster.entrance(),
+            entrance: self.cluster.connector(),
             outside: &self.outside,
             stacks: self
-                .stories
+                .histories
                 .iter()
-                .map(|story| lock(story).stack.clone())
+                .map(|history| lock(history).stack.clone())
                 .collect(),
         };
-        self.witnesses = Some(Witnesses::begin(&place, &mut self.chance, load)?);
+        self.auxiliary_clients = Some(AuxiliaryClients::start(&targets, &mut self.chance, load)?);
         Ok(())
     }
 
-    /// Waits for those that write; their end was said.
+    /// Waits for the writers of shared stacks, which must already have been asked to stop.
     async fn await_writers(&mut self) -> Result<(), String> {
-        if let Some(witnesses) = &mut self.witnesses {
-            let broken = witnesses.written().await?;
-            self.all_guilty("answer", broken);
+        if let Some(witnesses) = &mut self.auxiliary_clients {
+            let violations = witnesses.join_writers().await?;
+            self.report_violations("answer", violations);
         }
         Ok(())
     }
 
-    /// Ends those that read and watch, and takes in what was recorded.
-    pub(super) async fn gather(&mut self) -> Result<(), String> {
-        let Some(witnesses) = self.witnesses.take() else {
+    /// Stops the readers and watchers, and adds all recordings to the evidence.
+    pub(super) async fn collect_evidence(&mut self) -> Result<(), String> {
+        let Some(witnesses) = self.auxiliary_clients.take() else {
             return Ok(());
         };
         let (records, watches) = witnesses.finish().await?;
@@ -99,64 +101,69 @@ impl Run {
         self.evidence.samples = records.samples;
         self.evidence.watches.extend(watches);
         self.evidence.restarts = self.restarts();
-        for story in &self.stories {
-            let story = lock(story);
-            self.evidence.add_story(&story.stack, &story.done);
+        for history in &self.histories {
+            let history = lock(history);
+            self.evidence
+                .add_stack_history(&history.stack, &history.writes);
         }
         Ok(())
     }
 
-    /// When members were started again, on the clock of the records.
+    /// Returns the intervals in which members may have restarted, on the monotonic clock.
     fn restarts(&self) -> Vec<Restart> {
         let (now_us, now_ns) = (now_us(), now_ns());
         let at = |us: u64| now_ns.saturating_sub(now_us.saturating_sub(us) * 1000);
         let injected = self
             .injected
             .iter()
-            .filter(|one| !keeps_processes(&one.kind));
+            .filter(|fault| !keeps_processes(&fault.kind));
         injected
-            .map(|one| {
+            .map(|fault| {
                 (
-                    at(one.at_us).saturating_sub(SLACK_NS),
-                    at(one.whole_us) + SLACK_NS,
+                    at(fault.at_us).saturating_sub(SLACK_NS),
+                    at(fault.whole_us) + SLACK_NS,
                 )
             })
             .collect()
     }
 
-    /// Resumes a stack as a client whose operations are recorded, if that works.
+    /// Tries to resume a stack, and records the operation in the client history.
     pub(super) async fn resume(&self, name: &StackName) {
         let (request, called_ns) = (RequestId::fresh(), now_ns());
         let sent = send(
             &self.client,
             &self.outside,
             name,
-            &Asked::Resume,
+            &StackRequest::Resume,
             None,
             &request,
         );
-        let mut outcome = ask(PATIENT, sent).await;
+        let mut outcome = await_outcome(LONG_TIMEOUT, sent).await;
         if matches!(outcome, Outcome::Unknown(_)) {
             outcome = settle(&self.client, &request).await.unwrap_or(outcome);
         }
-        if let Some(witnesses) = &self.witnesses {
-            open(&witnesses.records).operations.push(Recorded {
-                client: CALLED.to_owned(),
-                stack: name.name.clone(),
-                called_ns,
-                returned_ns: now_ns(),
-                did: Did::Changed {
-                    asked: Asked::Resume,
-                    base: None,
-                    outcome,
-                },
-            });
+        if let Some(witnesses) = &self.auxiliary_clients {
+            lock_records(&witnesses.records)
+                .operations
+                .push(ClientOperation {
+                    client: HARNESS_CLIENT.to_owned(),
+                    stack: name.name.clone(),
+                    called_ns,
+                    returned_ns: now_ns(),
+                    did: ClientAction::Changed {
+                        asked: StackRequest::Resume,
+                        base: None,
+                        outcome,
+                    },
+                });
         }
     }
 
-    /// What exists of the stacks with several writers is what their templates declare; that these are what the writers
-    /// made them is a question to the history, of which this last read is a part.
-    pub(super) async fn judge_shared(&mut self, inventory: &[Object]) -> Result<(), String> {
+    /// Checks that the objects of each shared stack match its stored template.
+    ///
+    /// The template read is added to the history, so the linearizability check verifies that the
+    /// template is the result of the writers' operations.
+    pub(super) async fn check_shared_stacks(&mut self, inventory: &[Object]) -> Result<(), String> {
         for stack in STACKS {
             let called_ns = now_ns();
             let read = match self
@@ -167,7 +174,7 @@ impl Run {
                 Ok(text) => Some(values(&text)?),
                 Err(Error::NotFound(_)) => None,
                 Err(error) => {
-                    self.guilty(&format!("the template of {stack} can't be read: {error}"));
+                    self.violation(&format!("failed to read the template of {stack}: {error}"));
                     continue;
                 }
             };
@@ -177,22 +184,24 @@ impl Run {
                 .collect();
             let declared = read.clone().unwrap_or_default();
             if exists != declared {
-                let what =
-                    format!("declared: {stack} declares {declared:?}, and {exists:?} exists");
-                self.guilty(&what);
+                let message = format!(
+                    "declared: {stack} declares {declared:?}, but the cloud has {exists:?}"
+                );
+                self.violation(&message);
             }
-            self.evidence.operations.push(Recorded {
-                client: CALLED.to_owned(),
+            self.evidence.operations.push(ClientOperation {
+                client: HARNESS_CLIENT.to_owned(),
                 stack: stack.to_owned(),
                 called_ns,
                 returned_ns: now_ns(),
-                did: Did::Read(read),
+                did: ClientAction::Read(read),
             });
         }
         Ok(())
     }
 
-    /// Adds what each member, and the cluster, lists of the events of every stack.
+    /// Lists the events of every stack, through the cluster and locally on each member, and adds
+    /// the listings to the evidence.
     pub(super) async fn list_events(&mut self, stacks: &[v1::Stack]) {
         let local = Read {
             local: true,
@@ -206,27 +215,29 @@ impl Run {
         }
         for stack in stacks {
             let name = StackName::within(&stack.namespace, &stack.name);
-            for (called, client, read) in &sources {
-                match listing(client, called, &name, *read).await {
+            for (source, client, read) in &sources {
+                match listing(client, source, &name, *read).await {
                     Ok(recording) => self.evidence.watches.push(recording),
-                    Err(error) => self.guilty(&format!("{called}: {name}: {error}")),
+                    Err(error) => self.violation(&format!("{source}: {name}: {error}")),
                 }
             }
         }
     }
 
-    /// The verdicts over everything that was recorded.
-    pub(super) fn rule(&mut self, journal: &[Record]) {
+    /// Runs all checkers on the recorded evidence and reports their findings.
+    pub(super) fn run_checkers(&mut self, journal: &[Record]) {
         self.evidence.journal = journal.to_vec();
-        self.ruling = rule(&self.evidence);
-        for (kind, finding) in self.ruling.guilty.clone() {
-            self.guilty(&format!("{kind}: {finding}"));
+        self.check_results = check_evidence(&self.evidence);
+        for (kind, finding) in self.check_results.guilty.clone() {
+            self.violation(&format!("{kind}: {finding}"));
         }
     }
 }
 
-/// Whether no process ends by a fault.
-fn keeps_processes(word: &str) -> bool {
-    let of_the_network = |kind: &Kind| kind.word() == word && kind.needs().contains(&Need::Network);
-    word.starts_with("freeze") || word == "hand" || all().iter().any(of_the_network)
+/// Returns whether the named fault leaves all processes running.
+fn keeps_processes(fault_name: &str) -> bool {
+    let is_network_fault = |kind: &FaultKind| {
+        kind.name() == fault_name && kind.needs().contains(&Requirement::Network)
+    };
+    fault_name.starts_with("freeze") || fault_name == "hand" || all().iter().any(is_network_fault)
 }

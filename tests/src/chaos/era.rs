@@ -1,46 +1,50 @@
-//! Eras of a run: a cluster that was lost and began anew ends one.
+//! Eras of a run. An era ends when the cluster is lost and re-bootstrapped.
 //!
-//! What the new cluster has not heard of does not bind it, so answers and watches are judged for each era by itself, and what it begins
-//! with is judged between the two: it has to be just what was acknowledged up to the last entry that it says it has. The world outside
-//! goes on, so what was made twice, out of order or left over is judged over all of them.
+//! A new cluster is not bound by entries that it never received, so responses and watches are
+//! checked separately for each era. At each boundary, the recovered state must equal the writes
+//! acknowledged up to the last index that the new cluster reports. The cloud outlives the cluster,
+//! so duplicate, out-of-order and leaked objects are checked across all eras.
 
 use serde::{Deserialize, Serialize};
 
 use super::{
     history::Outcome,
-    record::{Did, Recorded},
+    record::{ClientAction, ClientOperation},
 };
-use crate::judge::{Beginning, Seen};
+use crate::checker::{RecoveryPoint, StackSummary};
 
-/// How a new cluster began.
+/// The starting point of a re-bootstrapped cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Anew {
-    /// Its id.
+pub struct Rebootstrap {
+    /// The id of the new cluster.
     pub cluster_id: String,
-    /// When no process of the one before was left. Microseconds since 1970.
+    /// When the last process of the previous cluster was gone, in microseconds since the Unix
+    /// epoch.
     pub at_us: u64,
-    /// The last entry of the one before that it has.
+    /// The last log index that was recovered from the previous cluster.
     pub index: u64,
-    /// Whatever was acknowledged by then must be in it. Nanoseconds.
+    /// Writes acknowledged up to this time must be in the recovered state. In monotonic
+    /// nanoseconds.
     pub whole_until_ns: u64,
-    /// Whatever was asked for later can't be in it. Nanoseconds.
+    /// Writes sent after this time cannot be in the recovered state. In monotonic nanoseconds.
     pub known_until_ns: u64,
-    /// What it said of each stack before anything was done.
-    pub found: Vec<Recorded>,
+    /// The state of each stack as read from the new cluster, before any change.
+    pub found: Vec<ClientOperation>,
 }
 
-impl Anew {
-    pub(super) fn beginning(&self) -> Beginning {
-        Beginning {
+impl Rebootstrap {
+    pub(super) fn recovery_point(&self) -> RecoveryPoint {
+        RecoveryPoint {
             at_us: self.at_us,
             index: self.index,
         }
     }
 
-    /// Changes that should be in it by its own word, and that it lacks because it took its state too early.
-    pub(super) fn too_old(&self, operations: &[Recorded]) -> Vec<String> {
-        let lacks = |one: &&Recorded| match &one.did {
-            Did::Changed {
+    /// Reports acknowledged writes that the recovered state must contain, but lacks because its
+    /// snapshot is too old.
+    pub(super) fn lost_writes(&self, operations: &[ClientOperation]) -> Vec<String> {
+        let lacks = |operation: &&ClientOperation| match &operation.did {
+            ClientAction::Changed {
                 outcome:
                     Outcome::Ok {
                         index,
@@ -48,53 +52,59 @@ impl Anew {
                         ..
                     },
                 ..
-            } => one.returned_ns <= self.whole_until_ns && *index > self.index,
+            } => operation.returned_ns <= self.whole_until_ns && *index > self.index,
             _ => false,
         };
         let lacking = operations.iter().filter(lacks);
-        let told = lacking.map(|one| {
+        let findings = lacking.map(|operation| {
             format!(
-                "{} of {} was acknowledged before, and the new cluster ends with index {}: {}",
-                one.client, one.stack, self.index, one.did
+                "{} had a write to {} acknowledged before the snapshot, but the new \
+                 cluster's log ends at index {}: {}",
+                operation.client, operation.stack, self.index, operation.did
             )
         });
-        told.collect()
+        findings.collect()
     }
 
-    /// The changes of the era before as the new cluster has to know them, and then what it says. One with a later index may be in it
-    /// only if its request was sent twice, and answered with the index of the second time.
-    pub(super) fn history(&self, operations: &[Recorded]) -> Vec<Recorded> {
-        let known = |one: &Recorded| {
-            let Did::Changed { outcome, .. } = &one.did else {
+    /// Returns the previous era's writes as the new cluster must see them, followed by the reads of
+    /// the recovered state.
+    ///
+    /// A write acknowledged at a later index can be included only if the request was sent twice and
+    /// the response carried the index of the retry.
+    pub(super) fn history(&self, operations: &[ClientOperation]) -> Vec<ClientOperation> {
+        let known = |operation: &ClientOperation| {
+            let ClientAction::Changed { outcome, .. } = &operation.did else {
                 return None;
             };
-            let mut one = one.clone();
+            let mut operation = operation.clone();
             match outcome {
-                _ if one.called_ns > self.known_until_ns => return None,
+                _ if operation.called_ns > self.known_until_ns => return None,
                 Outcome::Refused(_) => return None,
                 Outcome::Ok { index, .. } if *index <= self.index => {}
                 Outcome::Ok { changed: false, .. } => return None,
                 Outcome::Unknown(_) => {}
                 Outcome::Ok { .. } => {
-                    if let Did::Changed { outcome, .. } = &mut one.did {
-                        *outcome = Outcome::Unknown("after the last entry that is known".into());
+                    if let ClientAction::Changed { outcome, .. } = &mut operation.did {
+                        *outcome =
+                            Outcome::Unknown("acknowledged after the last recovered entry".into());
                     }
                 }
             }
-            Some(one)
+            Some(operation)
         };
         let known = operations.iter().filter_map(known);
         known.chain(self.found.iter().cloned()).collect()
     }
 }
 
-/// A stack as it is found in a cluster that is paused as a whole, which hides whether it was paused itself.
-pub(super) fn as_found(seen: Seen) -> Seen {
+/// Normalizes the status of a stack read from a paused cluster, where the cluster-wide pause hides
+/// whether the stack itself is paused.
+pub(super) fn without_pause_status(seen: StackSummary) -> StackSummary {
     let status = match seen.status.as_str() {
         "deleting" => "deleting",
         _ => "converged",
     };
-    Seen {
+    StackSummary {
         status: status.to_owned(),
         ..seen
     }

@@ -1,4 +1,5 @@
-//! All that a run recorded, as it is kept and judged: at its end, or later, without a cluster.
+//! The recordings of a run. They are checked at the end of the run, and can be saved and checked
+//! again later without a cluster.
 
 use std::{
     fs::{self, File},
@@ -9,16 +10,16 @@ use std::{
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::{
-    era::Anew,
-    history::Done,
-    record::{Did, Recorded},
+    era::Rebootstrap,
+    history::WriteRecord,
+    record::{ClientAction, ClientOperation},
 };
 use crate::{
+    checker::{Archive, LocalRead, Recording, Restart, Sample},
     cloud::{Record, read_journal},
-    judge::{Archive, LocalRead, Recording, Restart, Sample},
 };
 
-/// Files of a kept run.
+/// File names in the directory of a saved run.
 const OPERATIONS: &str = "operations.jsonl";
 const LOCAL: &str = "local_reads.jsonl";
 const SAMPLES: &str = "samples.jsonl";
@@ -26,86 +27,91 @@ const WATCHES: &str = "watches.jsonl";
 const RESTARTS: &str = "restarts.jsonl";
 const JOURNAL: &str = "cloud.jsonl";
 const ARCHIVE: &str = "archive.jsonl";
-const ANEW: &str = "anew.jsonl";
+const REBOOTSTRAP: &str = "rebootstrap.jsonl";
 
-/// What a run recorded.
+/// All recordings of a run, which are the input to the checkers.
 #[derive(Clone, Debug, Default)]
 pub struct Evidence {
-    /// What clients did, stack by stack and in the order of calls where they overlap.
-    pub operations: Vec<Recorded>,
+    /// Client operations, grouped by stack. Overlapping operations are in call order.
+    pub operations: Vec<ClientOperation>,
     /// Local reads, in order for each client.
     pub local: Vec<LocalRead>,
-    /// What members said of themselves, in order for each member.
+    /// Status samples, in order for each member.
     pub samples: Vec<Sample>,
-    /// What was heard of events; listings at the end too.
+    /// Events received by watchers, and the event listings taken at the end.
     pub watches: Vec<Recording>,
     /// The log index and stacks for which `watches` has every event.
     /// `None` in runs with the released build.
     pub archive: Option<Archive>,
-    /// When members may have been started again.
+    /// Intervals in which members may have restarted.
     pub restarts: Vec<Restart>,
-    /// The cloud's.
+    /// The journal of the simulated cloud.
     pub journal: Vec<Record>,
-    /// What was recorded of the clusters before, each with how the next one began. The journal goes on over all of them.
-    pub ended: Vec<(Evidence, Anew)>,
+    /// The evidence of each earlier era, paired with the re-bootstrap that ended the era. `journal`
+    /// spans all eras.
+    pub ended: Vec<(Evidence, Rebootstrap)>,
 }
 
 impl Evidence {
-    /// Takes in what the single client of a stack did.
-    pub(super) fn add_story(&mut self, stack: &str, done: &[Done]) {
-        self.operations.extend(done.iter().map(|done| Recorded {
-            client: format!("{stack}-client"),
-            stack: stack.to_owned(),
-            called_ns: done.called_ns,
-            returned_ns: done.returned_ns,
-            did: Did::Changed {
-                asked: done.asked.clone(),
-                base: None,
-                outcome: done.outcome.clone(),
-            },
-        }));
+    /// Adds the operations of a stack that has a single writer.
+    pub(super) fn add_stack_history(&mut self, stack: &str, done: &[WriteRecord]) {
+        self.operations
+            .extend(done.iter().map(|done| ClientOperation {
+                client: format!("{stack}-client"),
+                stack: stack.to_owned(),
+                called_ns: done.called_ns,
+                returned_ns: done.returned_ns,
+                did: ClientAction::Changed {
+                    asked: done.asked.clone(),
+                    base: None,
+                    outcome: done.outcome.clone(),
+                },
+            }));
     }
 
-    /// Writes it to a directory. The cloud's journal is there already.
+    /// Saves the evidence to `dir`, which already contains the cloud's journal.
     ///
     /// # Errors
-    /// When it can't be written.
-    pub(super) fn keep(&self, dir: &Path) -> std::io::Result<()> {
+    ///
+    /// Returns an error if a file cannot be written.
+    pub(super) fn save(&self, dir: &Path) -> std::io::Result<()> {
         write(&dir.join(OPERATIONS), &self.operations)?;
         write(&dir.join(LOCAL), &self.local)?;
         write(&dir.join(SAMPLES), &self.samples)?;
         write(&dir.join(WATCHES), &self.watches)?;
         write(&dir.join(ARCHIVE), self.archive.as_slice())?;
         write(&dir.join(RESTARTS), &self.restarts)?;
-        for (number, (evidence, anew)) in self.ended.iter().enumerate() {
-            let dir = era(dir, number);
+        for (number, (evidence, rebootstrap)) in self.ended.iter().enumerate() {
+            let dir = era_dir(dir, number);
             fs::create_dir_all(&dir)?;
-            evidence.keep(&dir)?;
-            write(&dir.join(ANEW), std::slice::from_ref(anew))?;
+            evidence.save(&dir)?;
+            write(&dir.join(REBOOTSTRAP), std::slice::from_ref(rebootstrap))?;
         }
         Ok(())
     }
 
-    /// Reads what an earlier run has kept.
+    /// Loads the evidence that an earlier run saved.
     ///
     /// # Errors
-    /// When a file is missing, or is none of ours.
+    ///
+    /// Returns an error if a file is missing or malformed.
     pub fn read(dir: &Path) -> Result<Self, String> {
-        let mut own = Self::read_one(dir)?;
-        own.journal = read_journal(&dir.join(JOURNAL))?;
+        let mut evidence = Self::read_era(dir)?;
+        evidence.journal = read_journal(&dir.join(JOURNAL))?;
         for number in 0.. {
-            let dir = era(dir, number);
+            let dir = era_dir(dir, number);
             if !dir.exists() {
                 break;
             }
-            let anew = read(&dir.join(ANEW))?.pop();
-            let anew = anew.ok_or_else(|| format!("{}: nothing began", dir.display()))?;
-            own.ended.push((Self::read_one(&dir)?, anew));
+            let rebootstrap = read(&dir.join(REBOOTSTRAP))?.pop();
+            let rebootstrap = rebootstrap
+                .ok_or_else(|| format!("{}: the re-bootstrap record is missing", dir.display()))?;
+            evidence.ended.push((Self::read_era(&dir)?, rebootstrap));
         }
-        Ok(own)
+        Ok(evidence)
     }
 
-    fn read_one(dir: &Path) -> Result<Self, String> {
+    fn read_era(dir: &Path) -> Result<Self, String> {
         let archive = dir.join(ARCHIVE);
         Ok(Self {
             // Runs that an older harness saved have no archive.
@@ -124,8 +130,8 @@ impl Evidence {
     }
 }
 
-/// Where the records of an ended era are.
-fn era(dir: &Path, number: usize) -> PathBuf {
+/// Returns the directory that holds the records of a finished era.
+fn era_dir(dir: &Path, number: usize) -> PathBuf {
     dir.join(format!("era-{}", number + 1))
 }
 
@@ -157,23 +163,26 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::judge::{End, Event, Heard, Scope, Seen, Start};
+    use crate::checker::{End, Event, Scope, StackSummary, Start, WatchMessage};
 
     #[test]
-    fn what_is_kept_is_read_again() {
+    fn saved_evidence_round_trips() {
         let dir = tempfile::tempdir().unwrap();
-        let operation = Recorded {
+        let operation = ClientOperation {
             client: "c".to_owned(),
             stack: "s".to_owned(),
             called_ns: 1,
             returned_ns: 2,
-            did: Did::Read(Some(BTreeMap::from([("r".to_owned(), 7)]))),
+            did: ClientAction::Read(Some(BTreeMap::from([("r".to_owned(), 7)]))),
         };
         let recording = Recording {
             watcher: "w".to_owned(),
             scope: Scope::Named("s".to_owned()),
             start: Start::After((3, 4)),
-            heard: vec![Heard::Event(Event::default()), Heard::Progress(9)],
+            messages: vec![
+                WatchMessage::Event(Event::default()),
+                WatchMessage::Progress(9),
+            ],
             end: End::Gone,
         };
         let evidence = Evidence {
@@ -184,7 +193,7 @@ mod tests {
                 stack: "s".to_owned(),
                 called_ns: 1,
                 returned_ns: 2,
-                seen: Some(Seen {
+                seen: Some(StackSummary {
                     id: 3,
                     revision: 1,
                     status: "converged".to_owned(),
@@ -195,22 +204,25 @@ mod tests {
             restarts: vec![(5, 6)],
             ended: vec![(
                 Evidence::default(),
-                Anew {
+                Rebootstrap {
                     index: 8,
-                    ..Anew::default()
+                    ..Rebootstrap::default()
                 },
             )],
             ..Evidence::default()
         };
-        assert!(Evidence::read(dir.path()).is_err(), "nothing is kept yet");
-        evidence.keep(dir.path()).unwrap();
+        assert!(
+            Evidence::read(dir.path()).is_err(),
+            "no evidence has been saved yet"
+        );
+        evidence.save(dir.path()).unwrap();
         File::create(dir.path().join(JOURNAL)).unwrap();
-        let again = Evidence::read(dir.path()).unwrap();
-        assert_eq!(again.operations, evidence.operations);
-        assert_eq!(again.local, evidence.local);
-        assert_eq!(again.watches, evidence.watches);
-        assert_eq!(again.archive, evidence.archive);
-        assert_eq!(again.restarts, evidence.restarts);
-        assert_eq!(again.ended[0].1, evidence.ended[0].1);
+        let loaded = Evidence::read(dir.path()).unwrap();
+        assert_eq!(loaded.operations, evidence.operations);
+        assert_eq!(loaded.local, evidence.local);
+        assert_eq!(loaded.watches, evidence.watches);
+        assert_eq!(loaded.archive, evidence.archive);
+        assert_eq!(loaded.restarts, evidence.restarts);
+        assert_eq!(loaded.ended[0].1, evidence.ended[0].1);
     }
 }

@@ -1,43 +1,44 @@
-//! Who failed: the product, which makes a run guilty, or the harness, which makes it no pass.
+//! Distinguishes product failures, which fail a run, from harness failures, which make a run
+//! inconclusive.
 
 use std::fmt;
 
-/// Why something did not come about.
+/// The reason why a step of a run failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Failure {
-    /// The harness, or the machine it runs on, could not do its part.
+    /// The harness or its host machine failed.
     Harness(String),
-    /// The product did not do what it must.
+    /// Anneal violated a guarantee.
     Product(String),
 }
 
 impl Failure {
-    /// The same, with what was being done.
-    pub(super) fn in_the_midst_of(&self, what: &str) -> Self {
+    /// Prefixes the message with the step that was in progress.
+    pub(super) fn with_context(&self, context: &str) -> Self {
         match self {
-            Self::Harness(why) => Self::Harness(format!("{what}: {why}")),
-            Self::Product(why) => Self::Product(format!("{what}: {why}")),
+            Self::Harness(reason) => Self::Harness(format!("{context}: {reason}")),
+            Self::Product(reason) => Self::Product(format!("{context}: {reason}")),
         }
     }
 }
 
 impl From<String> for Failure {
-    fn from(why: String) -> Self {
-        Self::Harness(why)
+    fn from(reason: String) -> Self {
+        Self::Harness(reason)
     }
 }
 
 impl From<&str> for Failure {
-    fn from(why: &str) -> Self {
-        Self::Harness(why.to_owned())
+    fn from(reason: &str) -> Self {
+        Self::Harness(reason.to_owned())
     }
 }
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Harness(why) => write!(f, "the harness failed: {why}"),
-            Self::Product(why) => write!(f, "the product is guilty: {why}"),
+            Self::Harness(reason) => write!(f, "the harness failed: {reason}"),
+            Self::Product(reason) => write!(f, "violation: {reason}"),
         }
     }
 }

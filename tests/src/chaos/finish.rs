@@ -1,4 +1,5 @@
-//! The end of a run: faults off, and everything must converge, serve, and be the same on every member.
+//! The final phase of a run. With faults disabled, all stacks must converge, the cluster must serve
+//! requests, and all replicas must agree.
 
 use std::{
     collections::BTreeMap,
@@ -11,8 +12,8 @@ use tokio::time::sleep;
 
 use super::{
     content::draw_content,
-    faults::Planned,
-    load::{Story, submit_once},
+    faults::PlannedFault,
+    load::{StackHistory, submit_once},
     openstack::NAMESPACE,
     progress::SLOW_POLL_INTERVAL,
     report::Report,
@@ -29,56 +30,58 @@ const CATCH_UP_LIMIT: Duration = Duration::from_secs(30);
 /// Maximum attempts of a drift check whose reads time out.
 const CHECK_ATTEMPTS: u32 = 3;
 
-/// What becomes of resources that wait for a person.
+/// How to treat resources that are on hold for an operator.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Holds {
-    /// No host and no cluster was lost, so the product can find out by itself.
-    AreGuilty,
-    /// After a disaster, nobody may know what a provider's create has come to.
-    AreResolved,
+pub(super) enum HoldPolicy {
+    /// A hold is a violation. No host or cluster was lost, so Anneal can determine the state
+    /// without help.
+    Forbid,
+    /// The harness resolves holds. After a disaster, the outcome of a provider's create may be
+    /// unknowable.
+    Resolve,
 }
 
-pub(super) fn lock(story: &Mutex<Story>) -> MutexGuard<'_, Story> {
-    story.lock().unwrap_or_else(PoisonError::into_inner)
+pub(super) fn lock(history: &Mutex<StackHistory>) -> MutexGuard<'_, StackHistory> {
+    history.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Run {
-    /// Turns the faults off, waits, looks, and judges.
-    pub(super) async fn finish(&mut self, planned: &[Planned]) -> Result<Report, String> {
-        self.say("faults off");
+    /// Waits for convergence after the last fault, runs all checks, and builds the report.
+    pub(super) async fn finish(&mut self, planned: &[PlannedFault]) -> Result<Report, String> {
+        self.log("faults off");
         self.grant_load();
-        self.whole().await;
-        let mut stacks = self.check_all(Holds::AreGuilty).await;
+        self.await_healthy().await;
+        let mut stacks = self.check_all(HoldPolicy::Forbid).await;
         let converged_ms = u64::try_from(self.faults_off.elapsed().as_millis()).unwrap_or(u64::MAX);
-        self.say("converged");
-        self.gather().await?;
-        self.judge_openstack().await?;
+        self.log("converged");
+        self.collect_evidence().await?;
+        self.check_openstack().await?;
         stacks.retain(|stack| stack.namespace != NAMESPACE);
         let inventory = self.cloud.inventory().await?;
-        self.judge_stock(&stacks, &inventory);
-        self.judge_shared(&inventory).await?;
-        self.judge_ids(&stacks, &inventory).await;
-        self.serve_anew().await;
-        self.say("serves");
+        self.check_inventory(&stacks, &inventory);
+        self.check_shared_stacks(&inventory).await?;
+        self.check_physical_ids(&stacks, &inventory).await;
+        self.check_new_stack_lifecycle().await;
+        self.log("serves");
         self.resubmit(&stacks, &inventory).await?;
-        self.say("resubmitted");
-        self.members_agree().await;
+        self.log("resubmitted");
+        self.check_replicas_agree().await;
         let journal: Vec<Record> = self.cloud.journal()?;
-        self.end_watches().await?;
+        self.await_loss_tracking().await?;
         self.list_events(&stacks).await;
         self.archive_history().await;
-        self.rule(&journal);
+        self.run_checkers(&journal);
         Ok(self.report(planned, &journal, converged_ms))
     }
 
-    /// Waits until all is converged, has everything looked at, and waits again: what was changed by hand a moment ago may not have been
-    /// noticed yet.
-    pub(super) async fn check_all(&mut self, holds: Holds) -> Vec<v1::Stack> {
+    /// Waits for convergence, runs a drift check on every stack, and waits again. The check finds
+    /// recent out-of-band changes that background refreshes have not seen yet.
+    pub(super) async fn check_all(&mut self, holds: HoldPolicy) -> Vec<v1::Stack> {
         for stack in self.converge(holds).await {
             let name = StackName::within(&stack.namespace, &stack.name);
             let checked = self.check(&name).await;
             if let Err(error) = checked {
-                self.guilty(&format!("{name} can't be checked: {error}"));
+                self.violation(&format!("drift check of {name} failed: {error}"));
             }
         }
         self.converge(holds).await
@@ -107,37 +110,38 @@ impl Run {
         }
     }
 
-    /// Resumes what is paused, retries what has failed, and waits until all is converged or gone.
-    async fn converge(&mut self, holds: Holds) -> Vec<v1::Stack> {
+    /// Resumes paused stacks, retries failed resources, and waits until every stack is converged or
+    /// deleted.
+    async fn converge(&mut self, holds: HoldPolicy) -> Vec<v1::Stack> {
         let began = Instant::now();
         loop {
             let listed = self.client.list_stacks(None, false).all().await;
             let seen = match listed {
                 Ok(stacks) => {
-                    let open: Vec<_> = stacks
+                    let unconverged: Vec<_> = stacks
                         .iter()
                         .filter(|stack| stack.status != "converged")
                         .collect();
-                    if open.is_empty() {
+                    if unconverged.is_empty() {
                         return stacks;
                     }
-                    for stack in &open {
-                        self.push_on(stack).await;
-                        if holds == Holds::AreResolved {
-                            // If it does not work now, it is tried again with the next look.
+                    for stack in &unconverged {
+                        self.unblock(stack).await;
+                        if holds == HoldPolicy::Resolve {
+                            // A failure is retried on the next poll.
                             let _ = self.resolve_holds(stack).await;
                         }
                     }
                     if began.elapsed() < HANG_GUARD {
                         String::new()
                     } else {
-                        self.why_not(&open).await
+                        self.explain_unconverged(&unconverged).await
                     }
                 }
                 Err(error) => error.to_string(),
             };
             if began.elapsed() > HANG_GUARD {
-                self.guilty(&format!("not converged after {HANG_GUARD:?}: {seen}"));
+                self.violation(&format!("not converged after {HANG_GUARD:?}: {seen}"));
                 let listed = self.client.list_stacks(None, false).all().await;
                 return listed.unwrap_or_default();
             }
@@ -145,11 +149,11 @@ impl Run {
         }
     }
 
-    async fn push_on(&mut self, stack: &v1::Stack) {
+    async fn unblock(&mut self, stack: &v1::Stack) {
         let name = StackName::within(&stack.namespace, &stack.name);
-        // A deletion that is paused is called "deleting", and can't go on.
+        // A paused deletion has the status "deleting", and is reported as stuck.
         if stack.status == "paused" || (stack.status == "deleting" && stack.stuck) {
-            // If it does not work now, it is tried again with the next look.
+            // A failure is retried on the next poll.
             self.resume(&name).await;
         }
         if stack.status == "failed" || (stack.stuck && stack.status != "paused") {
@@ -165,31 +169,34 @@ impl Run {
         }
     }
 
-    async fn why_not(&self, open: &[&v1::Stack]) -> String {
-        let mut told = Vec::new();
-        for stack in open {
+    async fn explain_unconverged(&self, unconverged: &[&v1::Stack]) -> String {
+        let mut details = Vec::new();
+        for stack in unconverged {
             let name = StackName::within(&stack.namespace, &stack.name);
-            let why = self.client.explain(&name, None, Read::default()).await;
-            told.push(format!(
+            let reason = self.client.explain(&name, None, Read::default()).await;
+            details.push(format!(
                 "{} {} {} {:?} {:?}",
                 stack.name,
                 stack.status,
                 stack.reason,
                 stack.counts,
-                why.map(|why| why.reasons)
+                reason.map(|reason| reason.reasons)
             ));
             let all = self.client.list_resources(&name, Read::default(), false);
-            for one in all.all().await.unwrap_or_default() {
-                if one.phase != "settled" {
-                    told.push(format!("{} {} {}", one.name, one.phase, one.reason));
+            for resource in all.all().await.unwrap_or_default() {
+                if resource.phase != "settled" {
+                    details.push(format!(
+                        "{} {} {}",
+                        resource.name, resource.phase, resource.reason
+                    ));
                 }
             }
         }
-        told.join("; ")
+        details.join("; ")
     }
 
-    /// A new stack is created, converges, and is deleted.
-    async fn serve_anew(&mut self) {
+    /// Checks that a new stack can be created, converges, and can be deleted.
+    async fn check_new_stack_lifecycle(&mut self) {
         let content = draw_content(&mut self.chance, self.outside.has_provider);
         let name = StackName::new("after");
         let limit = self.settings.time_limit(NEW_STACK_LIMIT);
@@ -199,32 +206,34 @@ impl Run {
                 revision: reply.revision,
             };
             let mut follow = self.client.follow(&name, goal, reply.index);
-            let made = follow.to_end(Some(limit)).await?;
+            let created = follow.to_end(Some(limit)).await?;
             let request = RequestId::fresh();
             let reply = self.client.delete_stack(&request, &name, None).await?;
             let mut follow = self.client.follow(&name, Goal::Deleted, reply.index);
-            let gone = follow.to_end(Some(limit)).await?;
-            Ok::<_, Error>((made, gone))
+            let deleted = follow.to_end(Some(limit)).await?;
+            Ok::<_, Error>((created, deleted))
         };
         match served.await {
             Ok((Ended::Reached(_), Ended::Reached(_) | Ended::Gone)) => {}
-            other => self.guilty(&format!("a new stack was not served: {other:?}")),
+            other => self.violation(&format!(
+                "failed to create and delete a new stack: {other:?}"
+            )),
         }
     }
 
-    /// Every member's replica, read locally, says the same.
-    pub(super) async fn members_agree(&mut self) {
+    /// Checks that local reads return the same state on every member.
+    pub(super) async fn check_replicas_agree(&mut self) {
         let limit = self.settings.time_limit(CATCH_UP_LIMIT);
         let began = Instant::now();
         loop {
             let seen = self.local_views().await;
-            let why = match seen {
+            let reason = match seen {
                 Ok(views) if views.windows(2).all(|two| two[0] == two[1]) => return,
                 Ok(views) => difference(&views),
-                Err(why) => why,
+                Err(reason) => reason,
             };
             if began.elapsed() > limit {
-                self.guilty(&format!("members do not say the same: {why}"));
+                self.violation(&format!("replicas differ: {reason}"));
                 return;
             }
             sleep(SLOW_POLL_INTERVAL).await;

@@ -1,4 +1,5 @@
-//! What was asked of the cluster and what became of it, and what the stacks may therefore contain.
+//! Tracks the requests sent for a stack and their outcomes, and derives the contents that the stack
+//! may have.
 
 use std::collections::BTreeSet;
 
@@ -6,37 +7,38 @@ use serde::{Deserialize, Serialize};
 
 use super::content::{Content, Patch};
 
-/// Ways in which unknown outcomes may combine; beyond this a run says too little to be judged, and the harness gives up.
-const MOST_POSSIBILITIES: usize = 20_000;
+/// Maximum number of possible contents that unknown outcomes may produce. Beyond this limit, the
+/// history is too ambiguous to check and the harness gives up.
+const MAX_POSSIBILITIES: usize = 20_000;
 
-/// What is asked.
+/// A write request for a stack.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Asked {
-    /// Create, or refuse.
+pub enum StackRequest {
+    /// Create the stack. Rejected if the stack exists.
     Create(Content),
-    /// Create or update.
+    /// Create or update the stack.
     Up(Content),
-    /// Set and remove named objects.
+    /// Set and remove individual objects.
     Patch(Patch),
-    /// Go back to a revision, which had this content.
+    /// Roll back to an earlier revision.
     Rollback {
-        /// The revision.
+        /// The target revision.
         to: u64,
-        /// Its content.
+        /// The content of the target revision.
         content: Content,
     },
-    /// Delete.
+    /// Delete the stack.
     Delete,
-    /// Pause.
+    /// Pause the stack.
     Pause,
-    /// Resume.
+    /// Resume the stack.
     Resume,
 }
 
-impl Asked {
-    /// One word.
-    pub fn word(&self) -> &'static str {
+impl StackRequest {
+    /// Returns the request's name, as used in reports.
+    pub fn name(&self) -> &'static str {
         match self {
             Self::Create(_) => "create",
             Self::Up(_) => "up",
@@ -48,18 +50,19 @@ impl Asked {
         }
     }
 
-    /// Whether it changes what the stack contains.
+    /// Returns whether the request can change the stack's content.
     pub fn revises(&self) -> bool {
         !matches!(self, Self::Pause | Self::Resume)
     }
 
-    /// What a stack of that content (`None`: there is no stack) becomes; `None` where it would have been refused.
-    pub fn on(&self, before: &Option<Content>) -> Option<Option<Content>> {
+    /// Applies the request to a stack with the content `before`, which is `None` if the stack does
+    /// not exist. Returns `None` if the request would be rejected.
+    pub fn apply_to(&self, before: &Option<Content>) -> Option<Option<Content>> {
         match (self, before) {
             (Self::Create(_), Some(_)) => None,
             (Self::Create(content) | Self::Up(content), _) => Some(Some(content.clone())),
-            (Self::Patch(patch), Some(before)) => patch.on(before).map(Some),
-            // A stack that is being deleted is still there, and has revisions to go back to.
+            (Self::Patch(patch), Some(before)) => patch.apply_to(before).map(Some),
+            // A stack that is being deleted still exists, and can still be rolled back.
             (Self::Rollback { content, .. }, _) => Some(Some(content.clone())),
             (Self::Delete, _) => Some(None),
             (Self::Pause | Self::Resume, _) => Some(before.clone()),
@@ -68,53 +71,53 @@ impl Asked {
     }
 }
 
-/// What became of it.
+/// The outcome of a write request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
-    /// Committed.
+    /// The request was committed.
     Ok {
-        /// The stack.
+        /// The id of the stack.
         stack_id: u64,
-        /// The revision that it has by this.
+        /// The stack's revision after the request.
         revision: u64,
-        /// Whether that is a new one.
+        /// Whether the request created a new revision.
         changed: bool,
-        /// The log index of the change; a later one, if it was answered before.
+        /// The log index of the change. A repeated request reports a later index.
         index: u64,
     },
-    /// Not done, for this reason.
+    /// The request was rejected for the given reason.
     Refused(String),
-    /// It may be done, now or later.
+    /// The request may have been applied, or may be applied later.
     Unknown(String),
 }
 
-/// One operation.
+/// A write request with its timing and outcome.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Done {
-    /// When it was asked. Microseconds since 1970.
+pub struct WriteRecord {
+    /// When the request was sent, in microseconds since the Unix epoch.
     pub asked_us: u64,
-    /// When it was answered.
+    /// When the response arrived, on the same clock.
     pub answered_us: u64,
-    /// When it was asked, on the clock that never goes back. Nanoseconds.
+    /// When the request was sent, in nanoseconds on the monotonic clock.
     pub called_ns: u64,
-    /// When it was answered, on that clock.
+    /// When the response arrived, in nanoseconds on the monotonic clock.
     pub returned_ns: u64,
-    /// By this request id.
+    /// The id that makes retries of the request idempotent.
     pub request_id: String,
-    /// What.
-    pub asked: Asked,
-    /// And the outcome.
+    /// The request that was sent.
+    pub asked: StackRequest,
+    /// The outcome of the request.
     pub outcome: Outcome,
     /// Whether the client gave up and learned the outcome later, through the request id. If set,
     /// `answered_us` and `returned_ns` record when the outcome became known.
     pub is_settled_late: bool,
 }
 
-/// Orders a client's operations for [`Known::take`]: in call order, except that a write that was
-/// settled late is placed by its revision, since later calls may have overtaken the write.
-pub(super) fn in_commit_order(operations: &[Done]) -> Vec<&Done> {
-    let position = |done: &Done| match done.outcome {
+/// Orders a client's operations for [`ExpectedContent::record`]: in call order, except that a write
+/// that was settled late is placed by its revision, since later calls may have overtaken the write.
+pub(super) fn in_commit_order(operations: &[WriteRecord]) -> Vec<&WriteRecord> {
+    let position = |done: &WriteRecord| match done.outcome {
         Outcome::Ok {
             stack_id,
             revision,
@@ -123,7 +126,7 @@ pub(super) fn in_commit_order(operations: &[Done]) -> Vec<&Done> {
         } if done.asked.revises() => Some((stack_id, revision, !changed)),
         _ => None,
     };
-    let (mut late, direct): (Vec<&Done>, Vec<&Done>) = operations
+    let (mut late, direct): (Vec<&WriteRecord>, Vec<&WriteRecord>) = operations
         .iter()
         .partition(|done| done.is_settled_late && position(done).is_some());
     late.sort_by_key(|done| position(done));
@@ -139,18 +142,19 @@ pub(super) fn in_commit_order(operations: &[Done]) -> Vec<&Done> {
     ordered
 }
 
-/// What one stack may contain, by what was answered so far.
+/// The contents that a stack may have, given the responses so far.
 #[derive(Clone, Debug)]
-pub struct Known {
-    /// What it may have contained just after the last acknowledged change.
+pub struct ExpectedContent {
+    /// The possible contents immediately after the last acknowledged change.
     possible: Vec<Option<Content>>,
     /// Stack id and revision of the last acknowledged change.
     at: Option<(u64, u64)>,
-    /// Changes whose outcome nobody told. Each may have happened, or happen yet, at any time.
-    unknown: Vec<Asked>,
+    /// Changes with an unknown outcome. Each may have been applied already, or may be applied at
+    /// any later time.
+    unknown: Vec<StackRequest>,
 }
 
-impl Default for Known {
+impl Default for ExpectedContent {
     fn default() -> Self {
         Self {
             possible: vec![None],
@@ -160,8 +164,9 @@ impl Default for Known {
     }
 }
 
-impl Known {
-    /// What it contained just after the last acknowledged change, if there is no doubt about it.
+impl ExpectedContent {
+    /// Returns the content after the last acknowledged change, if only a single content is
+    /// possible.
     pub fn certain(&self) -> Option<&Option<Content>> {
         match self.possible.as_slice() {
             [one] => Some(one),
@@ -169,28 +174,29 @@ impl Known {
         }
     }
 
-    /// What it may well have contained then.
+    /// Returns a possible content after the last acknowledged change.
     pub fn likely(&self) -> Option<&Option<Content>> {
         self.possible.last()
     }
 
-    /// Id and revision of the last acknowledged change.
+    /// Returns the stack id and revision of the last acknowledged change.
     pub fn at(&self) -> Option<(u64, u64)> {
         self.at
     }
 
-    /// Takes an answer in.
+    /// Updates the possible contents with the outcome of a request.
     ///
     /// # Errors
-    /// When it can not be: an acknowledged change that fits nothing that the stack may have contained.
-    pub fn take(&mut self, asked: &Asked, outcome: &Outcome) -> Result<(), String> {
-        if !asked.revises() {
+    ///
+    /// Returns an error if an acknowledged change is inconsistent with every possible content.
+    pub fn record(&mut self, request: &StackRequest, outcome: &Outcome) -> Result<(), String> {
+        if !request.revises() {
             return Ok(());
         }
         match outcome {
             Outcome::Refused(_) => Ok(()),
             Outcome::Unknown(_) => {
-                self.unknown.push(asked.clone());
+                self.unknown.push(request.clone());
                 Ok(())
             }
             Outcome::Ok {
@@ -199,15 +205,20 @@ impl Known {
                 changed,
                 ..
             } => {
-                let bases = self.before(*stack_id, *revision, *changed)?;
+                let bases = self.contents_before(*stack_id, *revision, *changed)?;
                 let possible: Vec<_> = bases
                     .iter()
-                    .filter_map(|base| asked.on(base).filter(|after| *changed || after == base))
+                    .filter_map(|base| {
+                        request
+                            .apply_to(base)
+                            .filter(|after| *changed || after == base)
+                    })
                     .collect();
                 if possible.is_empty() {
                     return Err(format!(
-                        "{} was acknowledged as revision {revision}, but fits nothing that the stack may have been",
-                        asked.word()
+                        "{} was acknowledged as revision {revision}, but is inconsistent \
+                         with every possible state of the stack",
+                        request.name()
                     ));
                 }
                 self.possible = unique(possible);
@@ -217,9 +228,9 @@ impl Known {
         }
     }
 
-    /// What it may have contained just before it came to this revision, or at it, if nothing changed. Revisions that
-    /// nobody was told of must be unknown changes.
-    fn before(
+    /// Returns the possible contents just before `revision`, or at `revision` if `changed` is
+    /// false. Unacknowledged revisions must come from changes with an unknown outcome.
+    fn contents_before(
         &self,
         stack_id: u64,
         revision: u64,
@@ -229,27 +240,27 @@ impl Known {
         match self.at {
             Some((id, known)) if id == stack_id => match revision.checked_sub(known) {
                 Some(steps) => Ok(self.reachable(&self.possible, steps)),
-                None => Err(format!("it is at revision {revision}, and was at {known}")),
+                None => Err(format!("the revision went back from {known} to {revision}")),
             },
             Some((id, _)) if id > stack_id => Err(format!("stack {stack_id} is older than {id}")),
             _ if self.may_be_gone() => Ok(self.reachable(&[None], revision)),
-            _ => Err("it was made anew, though nobody deleted it".to_owned()),
+            _ => Err("the stack was recreated without having been deleted".to_owned()),
         }
     }
 
     fn may_be_gone(&self) -> bool {
-        self.possible.contains(&None) || self.unknown.contains(&Asked::Delete)
+        self.possible.contains(&None) || self.unknown.contains(&StackRequest::Delete)
     }
 
-    /// What it may contain after up to so many of the unknown changes, in any order.
+    /// Returns the contents reachable by applying up to `steps` unknown changes, in any order.
     fn reachable(&self, from: &[Option<Content>], steps: u64) -> Vec<Option<Content>> {
         let mut seen: BTreeSet<Option<Content>> = from.iter().cloned().collect();
-        let mut edge = from.to_vec();
+        let mut frontier = from.to_vec();
         for _ in 0..steps.min(self.unknown.len() as u64) {
             let mut next = Vec::new();
-            for base in &edge {
-                for asked in &self.unknown {
-                    if let Some(after) = asked.on(base)
+            for base in &frontier {
+                for request in &self.unknown {
+                    if let Some(after) = request.apply_to(base)
                         && seen.insert(after.clone())
                     {
                         next.push(after);
@@ -257,31 +268,34 @@ impl Known {
                 }
             }
             assert!(
-                seen.len() <= MOST_POSSIBILITIES,
-                "too many outcomes are unknown to judge by"
+                seen.len() <= MAX_POSSIBILITIES,
+                "too many unknown outcomes to check the history"
             );
-            edge = next;
+            frontier = next;
         }
         seen.into_iter().collect()
     }
 
-    /// What it may contain in the end, when it is found at this id and revision (`None`: not found).
+    /// Returns the possible final contents, given the stack's final id and revision. `at` is `None`
+    /// if the stack does not exist.
     ///
     /// # Errors
-    /// When it can not be there: older than what was acknowledged, or gone though nobody may have deleted it.
-    pub fn finally(&self, at: Option<(u64, u64)>) -> Result<Vec<Option<Content>>, String> {
+    ///
+    /// Returns an error if the stack is older than an acknowledged change, or is missing although
+    /// no delete can have been applied.
+    pub fn final_contents(&self, at: Option<(u64, u64)>) -> Result<Vec<Option<Content>>, String> {
         let Some((stack_id, revision)) = at else {
             return if self.may_be_gone() {
                 Ok(vec![None])
             } else {
                 Err(format!(
-                    "it is gone from {:?}, and nobody deleted it",
+                    "the stack disappeared after {:?} without having been deleted",
                     self.at
                 ))
             };
         };
-        let there = self.before(stack_id, revision, false)?;
-        Ok(there.into_iter().filter(Option::is_some).collect())
+        let contents = self.contents_before(stack_id, revision, false)?;
+        Ok(contents.into_iter().filter(Option::is_some).collect())
     }
 }
 
@@ -294,7 +308,7 @@ fn unique(mut contents: Vec<Option<Content>>) -> Vec<Option<Content>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Chance, chaos::content::draw_content};
+    use crate::{SeededRng, chaos::content::draw_content};
 
     fn ok(stack_id: u64, revision: u64) -> Outcome {
         Outcome::Ok {
@@ -306,68 +320,92 @@ mod tests {
     }
 
     fn contents() -> (Content, Content, Content) {
-        let mut chance = Chance::of(1);
+        let mut chance = SeededRng::from_seed(1);
         let mut one = || draw_content(&mut chance, false);
         (one(), one(), one())
     }
 
     #[test]
-    fn an_acknowledged_change_that_is_lost_is_found_out() {
+    fn lost_acknowledged_change_is_detected() {
         let (a, b, _) = contents();
-        let mut known = Known::default();
-        known.take(&Asked::Create(a.clone()), &ok(5, 1)).unwrap();
-        known.take(&Asked::Up(b.clone()), &ok(5, 2)).unwrap();
-        assert_eq!(known.finally(Some((5, 2))).unwrap(), [Some(b)]);
-        assert!(known.finally(Some((5, 1))).is_err());
-        assert!(known.finally(None).is_err());
+        let mut known = ExpectedContent::default();
+        known
+            .record(&StackRequest::Create(a.clone()), &ok(5, 1))
+            .unwrap();
+        known
+            .record(&StackRequest::Up(b.clone()), &ok(5, 2))
+            .unwrap();
+        assert_eq!(known.final_contents(Some((5, 2))).unwrap(), [Some(b)]);
+        assert!(known.final_contents(Some((5, 1))).is_err());
+        assert!(known.final_contents(None).is_err());
     }
 
     #[test]
-    fn an_unknown_change_may_have_happened_or_not() {
+    fn unknown_change_may_or_may_not_have_been_applied() {
         let (a, b, c) = contents();
-        let mut known = Known::default();
-        known.take(&Asked::Create(a.clone()), &ok(5, 1)).unwrap();
+        let mut known = ExpectedContent::default();
+        known
+            .record(&StackRequest::Create(a.clone()), &ok(5, 1))
+            .unwrap();
         let unknown = Outcome::Unknown("lost".into());
-        known.take(&Asked::Up(b.clone()), &unknown).unwrap();
-        assert_eq!(known.finally(Some((5, 1))).unwrap(), [Some(a.clone())]);
-        assert!(known.finally(Some((5, 2))).unwrap().contains(&Some(b)));
+        known
+            .record(&StackRequest::Up(b.clone()), &unknown)
+            .unwrap();
+        assert_eq!(
+            known.final_contents(Some((5, 1))).unwrap(),
+            [Some(a.clone())]
+        );
+        assert!(
+            known
+                .final_contents(Some((5, 2)))
+                .unwrap()
+                .contains(&Some(b))
+        );
         assert_eq!(known.certain(), Some(&Some(a.clone())));
-        known.take(&Asked::Up(c.clone()), &ok(5, 3)).unwrap();
-        assert_eq!(known.finally(Some((5, 3))).unwrap(), [Some(c)]);
+        known
+            .record(&StackRequest::Up(c.clone()), &ok(5, 3))
+            .unwrap();
+        assert_eq!(known.final_contents(Some((5, 3))).unwrap(), [Some(c)]);
     }
 
     #[test]
-    fn a_patch_on_what_an_unknown_change_may_have_made_may_have_two_outcomes() {
+    fn patch_after_unknown_change_has_two_possible_results() {
         let (a, b, _) = contents();
-        let mut known = Known::default();
-        known.take(&Asked::Create(a.clone()), &ok(5, 1)).unwrap();
+        let mut known = ExpectedContent::default();
+        known
+            .record(&StackRequest::Create(a.clone()), &ok(5, 1))
+            .unwrap();
         let unknown = Outcome::Unknown("lost".into());
-        known.take(&Asked::Up(b.clone()), &unknown).unwrap();
-        let nothing = Asked::Patch(Patch::default());
-        known.take(&nothing, &ok(5, 3)).unwrap();
+        known
+            .record(&StackRequest::Up(b.clone()), &unknown)
+            .unwrap();
+        let empty_patch = StackRequest::Patch(Patch::default());
+        known.record(&empty_patch, &ok(5, 3)).unwrap();
         assert_eq!(known.certain(), None);
-        let mut follows = Known::default();
-        follows.take(&Asked::Create(a.clone()), &ok(5, 1)).unwrap();
-        follows.take(&Asked::Up(b), &unknown).unwrap();
-        follows.take(&nothing, &ok(5, 2)).unwrap();
+        let mut follows = ExpectedContent::default();
+        follows
+            .record(&StackRequest::Create(a.clone()), &ok(5, 1))
+            .unwrap();
+        follows.record(&StackRequest::Up(b), &unknown).unwrap();
+        follows.record(&empty_patch, &ok(5, 2)).unwrap();
         assert_eq!(follows.certain(), Some(&Some(a)));
     }
 
     #[test]
-    fn revisions_never_go_back() {
+    fn revisions_never_decrease() {
         let (a, b, _) = contents();
-        let mut known = Known::default();
-        known.take(&Asked::Create(a), &ok(5, 3)).unwrap();
-        assert!(known.take(&Asked::Up(b), &ok(5, 3)).is_err());
+        let mut known = ExpectedContent::default();
+        known.record(&StackRequest::Create(a), &ok(5, 3)).unwrap();
+        assert!(known.record(&StackRequest::Up(b), &ok(5, 3)).is_err());
     }
 
     #[test]
-    fn a_stack_that_came_back_after_its_deletion_is_found_out() {
+    fn stack_that_reappears_after_deletion_is_detected() {
         let (a, _, _) = contents();
-        let mut known = Known::default();
-        known.take(&Asked::Create(a), &ok(5, 1)).unwrap();
-        known.take(&Asked::Delete, &ok(5, 2)).unwrap();
-        assert_eq!(known.finally(None).unwrap(), [None]);
-        assert_eq!(known.finally(Some((5, 2))).unwrap(), []);
+        let mut known = ExpectedContent::default();
+        known.record(&StackRequest::Create(a), &ok(5, 1)).unwrap();
+        known.record(&StackRequest::Delete, &ok(5, 2)).unwrap();
+        assert_eq!(known.final_contents(None).unwrap(), [None]);
+        assert_eq!(known.final_contents(Some((5, 2))).unwrap(), []);
     }
 }

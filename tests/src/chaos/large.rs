@@ -1,5 +1,5 @@
-//! A stack so large that a change of it is taken in over several entries: where builds may differ in how they do that, it is
-//! being taken in while one takes the place of another.
+//! A stack so large that its changes are staged over several log entries. Builds may stage changes
+//! differently, so upgrade faults switch builds while such a change is in progress.
 
 use std::{
     collections::BTreeSet,
@@ -9,43 +9,43 @@ use std::{
 use anneal_client::{RequestId, StackName};
 
 use super::{
-    content::{Dialect, Item},
+    content::{CloudProtocol, Item},
     finish::lock,
-    history::{Asked, Done},
-    load::{PATIENT, Story, ask, send},
+    history::{StackRequest, WriteRecord},
+    load::{LONG_TIMEOUT, StackHistory, await_outcome, send},
     record::now_ns,
     run::Run,
 };
 use crate::cloud::now_us;
 
-/// Its name.
+/// The name of the large stack.
 pub(super) const LARGE: &str = "large";
 
-/// Objects that it has: more than any build takes in with one entry.
+/// Number of objects in the large stack: more than any build accepts in a single log entry.
 const OBJECTS: u64 = 1_200;
 
 impl Run {
-    /// Asks for it, each object with another value than it had.
+    /// Submits the large stack with a new value for every object.
     pub(super) async fn change_large(&self) {
-        let Some(story) = self.story_of(LARGE) else {
+        let Some(history) = self.history_of(LARGE) else {
             return;
         };
-        let round = lock(&story).done.len() as u64;
+        let round = lock(&history).writes.len() as u64;
         let object = |number| {
             let item = Item {
                 value: round * OBJECTS + number,
                 needs: BTreeSet::new(),
                 mutable: true,
-                dialect: Dialect::Fenced,
+                dialect: CloudProtocol::Fenced,
             };
             (format!("r{number}"), item)
         };
-        let asked = Asked::Up((0..OBJECTS).map(object).collect());
+        let asked = StackRequest::Up((0..OBJECTS).map(object).collect());
         let (request, name) = (RequestId::fresh(), StackName::new(LARGE));
         let (asked_us, called_ns) = (now_us(), now_ns());
         let sent = send(&self.client, &self.outside, &name, &asked, None, &request);
-        let outcome = ask(PATIENT, sent).await;
-        lock(&story).take(Done {
+        let outcome = await_outcome(LONG_TIMEOUT, sent).await;
+        lock(&history).record(WriteRecord {
             asked_us,
             answered_us: now_us(),
             called_ns,
@@ -57,8 +57,10 @@ impl Run {
         });
     }
 
-    fn story_of(&self, stack: &str) -> Option<Arc<Mutex<Story>>> {
-        let mut stories = self.stories.iter();
-        stories.find(|story| lock(story).stack == stack).cloned()
+    fn history_of(&self, stack: &str) -> Option<Arc<Mutex<StackHistory>>> {
+        let mut histories = self.histories.iter();
+        histories
+            .find(|history| lock(history).stack == stack)
+            .cloned()
     }
 }

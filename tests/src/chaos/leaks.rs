@@ -22,7 +22,7 @@ mod tests {
     use std::process::{Command, Stdio};
 
     use super::*;
-    use crate::{PATIENCE, eventually};
+    use crate::{TEST_TIMEOUT, eventually};
 
     #[test]
     fn only_children_of_the_given_directory_are_found() {
@@ -33,7 +33,7 @@ mod tests {
             .stdin(Stdio::piped())
             .spawn()
             .unwrap();
-        eventually("the child is found", PATIENCE, || {
+        eventually("the child is found", TEST_TIMEOUT, || {
             let found = children_using(own.path());
             (found.len() == 1).then_some(()).ok_or(format!("{found:?}"))
         });

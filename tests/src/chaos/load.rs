@@ -1,4 +1,5 @@
-//! The client load: one client a stack, one operation after the other, every outcome written down.
+//! The client load. Each stack has one client, which sends requests sequentially and records every
+//! outcome.
 
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -9,140 +10,142 @@ use anneal_client::{Client, Error, RequestId, StackName, Submission, Text, v1};
 use tokio::time::timeout;
 
 use super::{
-    content::{Content, Outside, Patch, draw_content, template},
+    content::{CloudConfig, Content, Patch, draw_content, template},
     finish::lock,
-    history::{Asked, Done, Known, Outcome, in_commit_order},
+    history::{ExpectedContent, Outcome, StackRequest, WriteRecord, in_commit_order},
     pacer::Quota,
     record::now_ns,
     settle::{MAX_UNSETTLED, Unsettled},
 };
-use crate::{Chance, Entrance, cloud::now_us};
+use crate::{ClusterConnector, SeededRng, cloud::now_us};
 
-/// An operation that is not answered within this has an unknown outcome: longer than any leader is missing.
-pub(super) const PATIENT: Duration = Duration::from_secs(12);
+/// Request timeout, after which the outcome is unknown. Longer than any period without a leader.
+pub(super) const LONG_TIMEOUT: Duration = Duration::from_secs(12);
 
-/// The same for clients in a hurry, who learn less of what became of their operations.
-pub(super) const HASTY: Duration = Duration::from_millis(800);
+/// Request timeout for impatient clients, which therefore see more unknown outcomes.
+pub(super) const SHORT_TIMEOUT: Duration = Duration::from_millis(800);
 
-/// An unknown outcome is asked for again this often, where it is.
-const ASK_AGAIN: u32 = 3;
+/// Maximum number of retries of a request whose outcome is unknown.
+const MAX_RETRIES: u32 = 3;
 
 /// Interval of background drift detection, in milliseconds. Its cost grows with a run's duration, so a
 /// much shorter interval overloads a slow machine further.
 pub(super) const OBSERVE_MS: u64 = 10_000;
 
-/// Between two operations on one stack. Milliseconds.
+/// Range of the pause between two operations on a stack, in milliseconds.
 const PAUSE_MS: (u64, u64) = (200, 1_800);
 
-/// One stack and what happened to it.
+/// The write history of a stack that has a single client.
 #[derive(Debug)]
-pub(super) struct Story {
-    /// Its name.
+pub(super) struct StackHistory {
     pub(super) stack: String,
-    /// In order.
-    pub(super) done: Vec<Done>,
-    /// What it may contain.
-    pub(super) known: Known,
-    /// Answers that can not be: each is a failure of the product.
-    pub(super) broken: Vec<String>,
+    /// Writes in call order.
+    pub(super) writes: Vec<WriteRecord>,
+    /// The contents that the stack may have after these writes.
+    pub(super) expected: ExpectedContent,
+    /// Inconsistent responses. Each is a product failure.
+    pub(super) violations: Vec<String>,
 }
 
-impl Story {
-    /// Of a stack that does not exist yet.
-    pub(super) fn of(stack: &str) -> Self {
+impl StackHistory {
+    /// Creates an empty history for a stack that does not exist yet.
+    pub(super) fn new(stack: &str) -> Self {
         Self {
             stack: stack.to_owned(),
-            done: Vec::new(),
-            known: Known::default(),
-            broken: Vec::new(),
+            writes: Vec::new(),
+            expected: ExpectedContent::default(),
+            violations: Vec::new(),
         }
     }
 
-    /// Takes in what was done to it.
-    pub(super) fn take(&mut self, done: Done) {
-        if let Err(why) = self.known.take(&done.asked, &done.outcome) {
-            self.broken.push(format!("{}: {why}", done.request_id));
+    /// Records a write, and checks its outcome against the expected content.
+    pub(super) fn record(&mut self, done: WriteRecord) {
+        if let Err(reason) = self.expected.record(&done.asked, &done.outcome) {
+            self.violations
+                .push(format!("{}: {reason}", done.request_id));
         }
-        self.done.push(done);
+        self.writes.push(done);
     }
 
     /// Replaces the unknown outcome of the operation at `position`, and recomputes the stack's
     /// possible contents.
     fn settle(&mut self, position: usize, outcome: Outcome) {
-        let done = &mut self.done[position];
+        let done = &mut self.writes[position];
         (done.answered_us, done.returned_ns) = (now_us(), now_ns());
         done.outcome = outcome;
         done.is_settled_late = true;
-        self.known = Known::default();
-        for done in in_commit_order(&self.done) {
-            if let Err(why) = self.known.take(&done.asked, &done.outcome) {
-                let finding = format!("{}: {why}", done.request_id);
-                if !self.broken.contains(&finding) {
-                    self.broken.push(finding);
+        self.expected = ExpectedContent::default();
+        for done in in_commit_order(&self.writes) {
+            if let Err(reason) = self.expected.record(&done.asked, &done.outcome) {
+                let finding = format!("{}: {reason}", done.request_id);
+                if !self.violations.contains(&finding) {
+                    self.violations.push(finding);
                 }
             }
         }
     }
 }
 
-/// The stories, shared between the clients and the run.
-pub(super) type Stories = Vec<Arc<Mutex<Story>>>;
+/// The stack histories, shared between the clients and the run.
+pub(super) type StackHistories = Vec<Arc<Mutex<StackHistory>>>;
 
-/// A client of one stack.
+/// The only writer of a stack.
 #[derive(Debug)]
 pub(super) struct Load {
     client: Client,
-    within: Duration,
-    chance: Chance,
-    outside: Outside,
+    timeout: Duration,
+    chance: SeededRng,
+    outside: CloudConfig,
     name: StackName,
-    story: Arc<Mutex<Story>>,
-    /// Revisions whose content is certain, of the present stack.
+    history: Arc<Mutex<StackHistory>>,
+    /// Revisions of the current stack whose content is certain. Used as rollback targets.
     revisions: Vec<(u64, u64, Content)>,
     paused: bool,
     unsettled: Unsettled,
 }
 
 impl Load {
-    /// A client of a stack of that name, which does not exist yet. Every other is in a hurry.
+    /// Creates the client for a stack that does not exist yet. About half of the clients use
+    /// [`SHORT_TIMEOUT`].
     ///
     /// # Errors
-    /// When the endpoints are none.
+    ///
+    /// Returns an error if the endpoints are invalid.
     pub(super) fn new(
-        entrance: &Entrance,
-        mut chance: Chance,
-        outside: Outside,
+        entrance: &ClusterConnector,
+        mut chance: SeededRng,
+        outside: CloudConfig,
         stack: &str,
     ) -> Result<Self, String> {
         let within = if chance.per_mille(500) {
-            PATIENT
+            LONG_TIMEOUT
         } else {
-            HASTY
+            SHORT_TIMEOUT
         };
         let client = entrance.client(within)?;
         Ok(Self {
             client,
-            within,
+            timeout: within,
             chance,
             outside,
             name: StackName::new(stack),
-            story: Arc::new(Mutex::new(Story::of(stack))),
+            history: Arc::new(Mutex::new(StackHistory::new(stack))),
             revisions: Vec::new(),
             paused: false,
-            unsettled: Unsettled::new(entrance.client(PATIENT)?),
+            unsettled: Unsettled::new(entrance.client(LONG_TIMEOUT)?),
         })
     }
 
-    /// What happened to it, as it happens.
-    pub(super) fn story(&self) -> Arc<Mutex<Story>> {
-        Arc::clone(&self.story)
+    /// Returns a shared handle to the stack's history, which the client keeps updating.
+    pub(super) fn history(&self) -> Arc<Mutex<StackHistory>> {
+        Arc::clone(&self.history)
     }
 
     /// Sends writes until the pacer stops, then settles the remaining unknown outcomes.
     pub(super) async fn run(mut self, mut quota: Quota) {
         while quota.acquire(pause(&mut self.chance, PAUSE_MS)).await {
-            let asked = self.draw();
-            self.carry_out(asked, &quota).await;
+            let stack_request = self.draw();
+            self.execute(stack_request, &quota).await;
             self.settle(MAX_UNSETTLED - 1, &quota).await;
         }
         self.settle(0, &quota).await;
@@ -152,90 +155,94 @@ impl Load {
     async fn settle(&mut self, keep: usize, quota: &Quota) {
         while let Some((position, settled)) = self.unsettled.settle_oldest(keep, quota).await {
             match settled {
-                Ok(outcome) => lock(&self.story).settle(position, outcome),
-                Err(why) => lock(&self.story).broken.push(why),
+                Ok(outcome) => lock(&self.history).settle(position, outcome),
+                Err(reason) => lock(&self.history).violations.push(reason),
             }
         }
     }
 
-    fn draw(&mut self) -> Asked {
+    fn draw(&mut self) -> StackRequest {
         let certain = {
-            let story = self.story.lock().unwrap_or_else(PoisonError::into_inner);
-            story.known.certain().cloned()
+            let history = self.history.lock().unwrap_or_else(PoisonError::into_inner);
+            history.expected.certain().cloned()
         };
         if self.paused && self.chance.per_mille(700) {
-            return Asked::Resume;
+            return StackRequest::Resume;
         }
         let (chance, has_provider) = (&mut self.chance, self.outside.has_provider);
         match certain {
-            // What says everything makes it certain again.
-            None if chance.per_mille(200) => Asked::Delete,
-            None => Asked::Up(draw_content(chance, has_provider)),
+            // A delete or a full template makes the content certain again.
+            None if chance.per_mille(200) => StackRequest::Delete,
+            None => StackRequest::Up(draw_content(chance, has_provider)),
             Some(None) if chance.per_mille(500) => {
-                Asked::Create(draw_content(chance, has_provider))
+                StackRequest::Create(draw_content(chance, has_provider))
             }
-            Some(None) => Asked::Up(draw_content(chance, has_provider)),
+            Some(None) => StackRequest::Up(draw_content(chance, has_provider)),
             Some(Some(content)) => match chance.between(0, 100) {
-                0..45 => Asked::Patch(Patch::draw(chance, &content, has_provider)),
-                45..65 => Asked::Up(draw_content(chance, has_provider)),
-                65..70 => Asked::Up(content),
-                70..80 => match chance.one(&self.revisions) {
-                    Some((_, to, content)) => Asked::Rollback {
+                0..45 => StackRequest::Patch(Patch::draw(chance, &content, has_provider)),
+                45..65 => StackRequest::Up(draw_content(chance, has_provider)),
+                65..70 => StackRequest::Up(content),
+                70..80 => match chance.choose(&self.revisions) {
+                    Some((_, to, content)) => StackRequest::Rollback {
                         to: *to,
                         content: content.clone(),
                     },
-                    None => Asked::Up(content),
+                    None => StackRequest::Up(content),
                 },
-                80..88 => Asked::Pause,
-                88..92 => Asked::Create(draw_content(chance, has_provider)),
-                _ => Asked::Delete,
+                80..88 => StackRequest::Pause,
+                88..92 => StackRequest::Create(draw_content(chance, has_provider)),
+                _ => StackRequest::Delete,
             },
         }
     }
 
-    async fn carry_out(&mut self, asked: Asked, quota: &Quota) {
+    async fn execute(&mut self, stack_request: StackRequest, quota: &Quota) {
         let request = RequestId::fresh();
         let (asked_us, called_ns) = (now_us(), now_ns());
-        let mut outcome = self.ask(&asked, &request, quota).await;
+        let mut outcome = self.send_request(&stack_request, &request, quota).await;
         // Retry half of the requests with an unknown outcome under the same id; settle the rest later.
-        let mut again = if self.chance.per_mille(500) {
-            ASK_AGAIN
+        let mut retries_left = if self.chance.per_mille(500) {
+            MAX_RETRIES
         } else {
             0
         };
-        while matches!(outcome, Outcome::Unknown(_)) && again > 0 {
-            again -= 1;
-            outcome = again_after_unknown(outcome, self.ask(&asked, &request, quota).await, &asked);
+        while matches!(outcome, Outcome::Unknown(_)) && retries_left > 0 {
+            retries_left -= 1;
+            outcome = outcome_after_retry(
+                outcome,
+                self.send_request(&stack_request, &request, quota).await,
+                &stack_request,
+            );
         }
         let (answered_us, returned_ns) = (now_us(), now_ns());
         let second = if matches!(outcome, Outcome::Ok { .. }) && self.chance.per_mille(100) {
-            Some(self.ask(&asked, &request, quota).await)
+            Some(self.send_request(&stack_request, &request, quota).await)
         } else {
             None
         };
-        let mut story = self.story.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut history = self.history.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(second) = second.filter(|second| contradicts(&outcome, second)) {
-            story.broken.push(format!(
-                "{} {request}: first answered {outcome:?}, then {second:?}",
-                asked.word()
+            history.violations.push(format!(
+                "{} {request}: first response was {outcome:?}, but the retry returned {second:?}",
+                stack_request.name()
             ));
         }
         if matches!(outcome, Outcome::Unknown(_)) {
-            self.unsettled.push(story.done.len(), request.clone());
+            self.unsettled.push(history.writes.len(), request.clone());
         }
-        story.take(Done {
+        history.record(WriteRecord {
             asked_us,
             answered_us,
             called_ns,
             returned_ns,
             request_id: request.to_string(),
-            asked: asked.clone(),
+            asked: stack_request.clone(),
             outcome: outcome.clone(),
             is_settled_late: false,
         });
-        match (&asked, &outcome) {
-            (Asked::Pause, Outcome::Ok { .. } | Outcome::Unknown(_)) => self.paused = true,
-            (Asked::Pause, _) => {}
+        match (&stack_request, &outcome) {
+            (StackRequest::Pause, Outcome::Ok { .. } | Outcome::Unknown(_)) => self.paused = true,
+            (StackRequest::Pause, _) => {}
             (_, Outcome::Ok { .. }) => self.paused = false,
             _ => {}
         }
@@ -245,77 +252,87 @@ impl Load {
                 stack_id, revision, ..
             },
             Some(Some(content)),
-        ) = (asked.revises(), &outcome, story.known.certain())
-        {
+        ) = (
+            stack_request.revises(),
+            &outcome,
+            history.expected.certain(),
+        ) {
             self.revisions.retain(|(id, ..)| id == stack_id);
             self.revisions.push((*stack_id, *revision, content.clone()));
-        } else if asked == Asked::Delete {
+        } else if stack_request == StackRequest::Delete {
             self.revisions.clear();
         }
     }
 
-    async fn ask(&self, asked: &Asked, request: &RequestId, quota: &Quota) -> Outcome {
+    async fn send_request(
+        &self,
+        stack_request: &StackRequest,
+        request: &RequestId,
+        quota: &Quota,
+    ) -> Outcome {
         let sent = send(
             &self.client,
             &self.outside,
             &self.name,
-            asked,
+            stack_request,
             None,
             request,
         );
-        send_unless_aborted(quota, self.within, sent).await
+        send_unless_aborted(quota, self.timeout, sent).await
     }
 }
 
 /// Draws a pause from a range of milliseconds.
-pub(super) fn pause(chance: &mut Chance, (shortest, longest): (u64, u64)) -> Duration {
+pub(super) fn pause(chance: &mut SeededRng, (shortest, longest): (u64, u64)) -> Duration {
     Duration::from_millis(chance.between(shortest, longest))
 }
 
-/// Like [`ask`], but gives up as soon as the cluster is gone.
+/// Like [`await_outcome`], but gives up as soon as the cluster is gone.
 pub(super) async fn send_unless_aborted(
     quota: &Quota,
     within: Duration,
     sent: impl Future<Output = Result<Outcome, Error>>,
 ) -> Outcome {
-    let outcome = quota.unless_aborted(ask(within, sent)).await;
+    let outcome = quota.unless_aborted(await_outcome(within, sent)).await;
     outcome.unwrap_or_else(|| Outcome::Unknown("the cluster is gone".to_owned()))
 }
 
-/// What comes of a request within a time.
-pub(super) async fn ask(
+/// Waits up to `within` for a response, and converts errors and timeouts to an [`Outcome`].
+pub(super) async fn await_outcome(
     within: Duration,
     sent: impl Future<Output = Result<Outcome, Error>>,
 ) -> Outcome {
     match timeout(within, sent).await {
         Ok(Ok(outcome)) => outcome,
         Ok(Err(error)) => outcome(&error),
-        Err(_) => Outcome::Unknown("no answer in time".to_owned()),
+        Err(_) => Outcome::Unknown("timed out".to_owned()),
     }
 }
 
-/// Sends a request; with a base, one that is a submission is refused if the stack is not at it.
+/// Sends a request. If `base` is set, a request that changes the content is rejected unless the
+/// stack is at that revision.
 ///
 /// # Errors
-/// As the client says.
+///
+/// Returns the client's error unchanged.
 pub(super) async fn send(
     client: &Client,
-    outside: &Outside,
+    outside: &CloudConfig,
     name: &StackName,
-    asked: &Asked,
+    stack_request: &StackRequest,
     base: Option<u64>,
     request: &RequestId,
 ) -> Result<Outcome, Error> {
-    let (verb, text) = match asked {
-        Asked::Create(content) => (v1::Verb::Create, template(content, &name.name, outside)),
-        Asked::Up(content) => (v1::Verb::Up, template(content, &name.name, outside)),
-        Asked::Patch(patch) => (v1::Verb::Patch, patch.document(&name.name, outside)),
-        Asked::Rollback { to, .. } => {
+    let (verb, text) = match stack_request {
+        StackRequest::Create(content) => (v1::Verb::Create, template(content, &name.name, outside)),
+        StackRequest::Up(content) => (v1::Verb::Up, template(content, &name.name, outside)),
+        StackRequest::Patch(patch) => (v1::Verb::Patch, patch.document(&name.name, outside)),
+        StackRequest::Rollback { to, .. } => {
             return Ok(ok(client.rollback(request, name, Some(*to), base).await?));
         }
-        Asked::Delete => return Ok(ok(client.delete_stack(request, name, base).await?)),
-        Asked::Pause => return Ok(ok(client.pause(request, name).await?)),
-        Asked::Resume => return Ok(ok(client.resume(request, name).await?)),
+        StackRequest::Delete => return Ok(ok(client.delete_stack(request, name, base).await?)),
+        StackRequest::Pause => return Ok(ok(client.pause(request, name).await?)),
+        StackRequest::Resume => return Ok(ok(client.resume(request, name).await?)),
     };
     let mut submission = Submission::new(verb, name.clone(), Text::new("chaos.json", text));
     submission.request_id = request.clone();
@@ -339,25 +356,35 @@ pub(super) fn ok(reply: v1::ChangeReply) -> Outcome {
     }
 }
 
-/// What is known after a request whose outcome was unknown was asked for again. That nobody can be asked now says nothing
-/// of the first time; nor does a rollback that finds nothing to do, for that is answered without the log.
-pub(super) fn again_after_unknown(first: Outcome, second: Outcome, asked: &Asked) -> Outcome {
+/// Combines an unknown outcome with the outcome of a retry.
+///
+/// Two results reveal nothing about the first attempt: an unavailable cluster, and a no-op
+/// rollback, which is answered without a log entry.
+pub(super) fn outcome_after_retry(
+    first: Outcome,
+    second: Outcome,
+    asked: &StackRequest,
+) -> Outcome {
     match &second {
-        Outcome::Refused(why) if why == "unavailable" => first,
-        Outcome::Ok { changed: false, .. } if matches!(asked, Asked::Rollback { .. }) => first,
+        Outcome::Refused(reason) if reason == "unavailable" => first,
+        Outcome::Ok { changed: false, .. } if matches!(asked, StackRequest::Rollback { .. }) => {
+            first
+        }
         _ => second,
     }
 }
 
-/// Submits a content once, as the load would, and says whether it made a revision.
+/// Submits `content` once, with the same options as the load. The reply shows whether a revision
+/// was created.
 ///
 /// # Errors
-/// As the client says.
+///
+/// Returns the client's error unchanged.
 pub(super) async fn submit_once(
     client: &Client,
     stack: &str,
     content: &Content,
-    outside: &Outside,
+    outside: &CloudConfig,
 ) -> Result<v1::SubmitReply, Error> {
     let name = StackName::new(stack);
     let text = template(content, stack, outside);
@@ -369,7 +396,7 @@ pub(super) async fn submit_once(
 fn outcome(error: &Error) -> Outcome {
     match error {
         Error::OutcomeUnknown { .. } => Outcome::Unknown(error.to_string()),
-        // Its words say that it failed inside, not that nothing was done.
+        // An internal error does not guarantee that the request had no effect.
         Error::Internal(_) => Outcome::Unknown(format!("internal: {error}")),
         Error::Unavailable(_) => Outcome::Refused("unavailable".to_owned()),
         other => {
@@ -383,11 +410,12 @@ fn outcome(error: &Error) -> Outcome {
     }
 }
 
-/// The same request id must get the first answer, or none.
+/// Returns whether two responses to the same request id conflict. A retry must return the first
+/// response or no definite response.
 pub(super) fn contradicts(first: &Outcome, second: &Outcome) -> bool {
     match (first, second) {
         (_, Outcome::Unknown(_)) => false,
-        (_, Outcome::Refused(why)) if why == "unavailable" => false,
+        (_, Outcome::Refused(reason)) if reason == "unavailable" => false,
         (
             Outcome::Ok {
                 stack_id,
@@ -422,25 +450,25 @@ mod tests {
 
     /// Three `up` requests with distinct contents. The second outcome is unknown, and the third
     /// request is acknowledged as `last_revision`.
-    fn story(last_revision: u64) -> (Story, Vec<Option<Content>>) {
-        let (mut story, mut chance) = (Story::of("s"), Chance::of(1));
+    fn story(last_revision: u64) -> (StackHistory, Vec<Option<Content>>) {
+        let (mut history, mut chance) = (StackHistory::new("s"), SeededRng::from_seed(1));
         let mut contents = Vec::new();
         let unknown = Outcome::Unknown("timeout".to_owned());
         for outcome in [applied(1), unknown, applied(last_revision)] {
             let content = draw_content(&mut chance, false);
             contents.push(Some(content.clone()));
-            story.take(Done {
+            history.record(WriteRecord {
                 asked_us: 0,
                 answered_us: 0,
                 called_ns: 0,
                 returned_ns: 0,
                 request_id: contents.len().to_string(),
-                asked: Asked::Up(content),
+                asked: StackRequest::Up(content),
                 outcome,
                 is_settled_late: false,
             });
         }
-        (story, contents)
+        (history, contents)
     }
 
     #[test]
@@ -448,17 +476,17 @@ mod tests {
         for (settled, last, winner) in [(2, 3, 2), (3, 2, 1)] {
             let (mut story, contents) = story(last);
             story.settle(1, applied(settled));
-            assert_eq!(story.broken, [""; 0]);
+            assert_eq!(story.violations, [""; 0]);
             let expected = vec![contents[winner].clone()];
-            assert_eq!(story.known.finally(Some((5, 3))), Ok(expected));
+            assert_eq!(story.expected.final_contents(Some((5, 3))), Ok(expected));
         }
     }
 
     #[test]
     fn write_that_was_never_applied_no_longer_explains_the_final_content() {
         let (mut story, contents) = story(2);
-        let explains = |story: &Story| {
-            let possible = story.known.finally(Some((5, 3)));
+        let explains = |story: &StackHistory| {
+            let possible = story.expected.final_contents(Some((5, 3)));
             possible.is_ok_and(|possible| possible.contains(&contents[1]))
         };
         assert!(explains(&story));
@@ -470,6 +498,6 @@ mod tests {
     fn settled_write_that_claims_the_revision_of_another_is_reported() {
         let (mut story, _) = story(2);
         story.settle(1, applied(2));
-        assert_eq!(story.broken.len(), 1);
+        assert_eq!(story.violations.len(), 1);
     }
 }

@@ -1,8 +1,10 @@
-//! Breaking it on purpose: real members, a client load, faults from a seed, and in the end the question whether
-//! anything was lost, made twice, left over, or done out of order. See `docs/testing.md`.
+//! Chaos harness: runs real members under client load and injects faults chosen from a seed. At the
+//! end, checkers verify that no object was lost, duplicated, leaked or changed out of order. See
+//! `docs/testing.md`.
 
-mod anew;
 mod archive;
+mod auxiliary;
+mod checks;
 pub mod content;
 mod ending;
 mod era;
@@ -11,36 +13,35 @@ mod failure;
 mod faults;
 mod finish;
 pub mod history;
+mod inventory_checks;
 mod large;
 mod leaks;
 mod load;
+mod member_lookup;
 mod model;
 mod openstack;
 mod pacer;
 mod progress;
 mod reads;
+mod rebootstrap;
 pub mod record;
 mod recovery;
 mod report;
-mod ruling;
 mod run;
 mod settle;
 mod shared;
 mod stop;
 mod times;
 mod total;
-mod verdict;
 mod watch;
-mod who;
-mod witnesses;
 
-pub use era::Anew;
+pub use checks::{CheckResults, check_evidence};
+pub use era::Rebootstrap;
 pub use evidence::Evidence;
 pub use failure::Failure;
-pub use faults::{Kind, Need, Planned, all, plan, rolling};
-pub use openstack::Servers;
+pub use faults::{FaultKind, PlannedFault, Requirement, all, plan, rolling};
+pub use openstack::ServerSpec;
 pub use report::{Outcomes, Report};
-pub use ruling::{Ruling, rule};
 pub use run::{Settings, run};
 pub use stop::{Stop, Stopper};
 pub use times::{Recovery, Times};

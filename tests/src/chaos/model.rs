@@ -1,4 +1,4 @@
-//! One stack as a sequential object: what the history of its clients must be explained by.
+//! The sequential model of a stack, against which client histories are checked for linearizability.
 
 use std::{
     collections::{BTreeMap, hash_map::DefaultHasher},
@@ -9,45 +9,46 @@ use std::{
 
 use super::{
     content::Content,
-    history::{Asked, Outcome},
-    record::{Did, Recorded},
+    history::{Outcome, StackRequest},
+    record::{ClientAction, ClientOperation},
 };
-use crate::judge::{Seen, linear::Model};
+use crate::checker::{StackSummary, linear::Model};
 
-/// What a stack is between two operations.
+/// The state of a stack between two operations.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Stack {
-    /// There is none.
+    /// The stack does not exist.
     Absent {
-        /// The last that there was had this id, if anybody was told it.
-        after: u64,
+        /// The id of the previous stack with this name, if any client saw that id.
+        previous_id: u64,
     },
-    /// There is one.
-    Present(There),
+    /// The stack exists.
+    Present(LiveStack),
 }
 
-/// A stack that is there.
+/// The state of an existing stack.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct There {
-    /// 0: it was made by a request whose outcome is unknown, and nobody was told.
+pub(super) struct LiveStack {
+    /// The stack id, or 0 if a request with an unknown outcome created the stack and no client has
+    /// seen the id yet.
     id: u64,
-    /// The one before it had this id.
-    after: u64,
+    /// The id of the previous stack with this name.
+    previous_id: u64,
     paused: bool,
-    /// It is to go, and goes at any time.
+    /// Whether deletion has started. The stack can then disappear at any time.
     deleting: bool,
-    past: Past,
+    revisions: RevisionHistory,
 }
 
-/// The content of every revision, the first first. The present one is the last.
+/// The content of every revision, oldest first. The last entry is the current revision.
 #[derive(Clone)]
-struct Past {
-    /// Of all of them in order.
+struct RevisionHistory {
+    /// Hash of all contents in order, used for cheap comparison.
     digest: u64,
     contents: Rc<Vec<Rc<Content>>>,
 }
 
-impl Past {
+impl RevisionHistory {
     fn first(content: &Content) -> Self {
         let none = Self {
             digest: 0,
@@ -72,26 +73,26 @@ impl Past {
     }
 
     fn at(&self, revision: u64) -> Option<&Content> {
-        let place = usize::try_from(revision.checked_sub(1)?).ok()?;
-        self.contents.get(place).map(|content| &**content)
+        let position = usize::try_from(revision.checked_sub(1)?).ok()?;
+        self.contents.get(position).map(|content| &**content)
     }
 }
 
-impl PartialEq for Past {
+impl PartialEq for RevisionHistory {
     fn eq(&self, other: &Self) -> bool {
         (self.digest, self.revision()) == (other.digest, other.revision())
     }
 }
 
-impl Eq for Past {}
+impl Eq for RevisionHistory {}
 
-impl Hash for Past {
+impl Hash for RevisionHistory {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.digest.hash(state);
     }
 }
 
-impl fmt::Debug for Past {
+impl fmt::Debug for RevisionHistory {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let now = self.at(self.revision());
         write!(f, "revision {}: {:?}", self.revision(), now.map(values))
@@ -105,22 +106,25 @@ fn values(content: &Content) -> BTreeMap<String, u64> {
     values.collect()
 }
 
-impl There {
+impl LiveStack {
     fn content(&self) -> &Content {
         static NOTHING: Content = Content::new();
-        self.past.at(self.past.revision()).unwrap_or(&NOTHING)
+        self.revisions
+            .at(self.revisions.revision())
+            .unwrap_or(&NOTHING)
     }
 
     fn revised(&self, content: &Content, deleting: bool) -> Stack {
         Stack::Present(Self {
             paused: false,
             deleting,
-            past: self.past.with(content),
+            revisions: self.revisions.with(content),
             ..self.clone()
         })
     }
 
-    /// The next revision, unless that would be the present one again.
+    /// Creates a new revision unless `content` equals the current content. Returns the new state
+    /// and whether it changed.
     fn declared(&self, content: &Content) -> (Stack, bool) {
         match content == self.content() && !self.deleting {
             true => (Stack::Present(self.clone()), false),
@@ -129,125 +133,132 @@ impl There {
     }
 
     fn with_pause(&self, paused: bool) -> (Stack, bool) {
-        let there = Self {
+        let live = Self {
             paused,
             ..self.clone()
         };
-        (Stack::Present(there), self.paused != paused)
+        (Stack::Present(live), self.paused != paused)
     }
 
-    /// What it becomes, and whether that is a change; `None`: the change is refused.
-    fn change(&self, asked: &Asked, base: Option<u64>) -> Option<(Stack, bool)> {
+    /// Applies a request. Returns the new state and whether it changed, or `None` if the request is
+    /// rejected.
+    fn change(&self, request: &StackRequest, base: Option<u64>) -> Option<(Stack, bool)> {
         if self.has_moved(base) {
             return None;
         }
-        Some(match asked {
-            Asked::Create(_) => return None,
-            Asked::Up(content) => self.declared(content),
-            Asked::Patch(_) if self.deleting => return None,
-            Asked::Patch(patch) => self.declared(&patch.on(self.content())?),
-            // What the client believed it to contain does not matter.
-            Asked::Rollback { to, .. } if *to == self.past.revision() && !self.deleting => {
+        Some(match request {
+            StackRequest::Create(_) => return None,
+            StackRequest::Up(content) => self.declared(content),
+            StackRequest::Patch(_) if self.deleting => return None,
+            StackRequest::Patch(patch) => self.declared(&patch.apply_to(self.content())?),
+            // The content that the client expected for the target revision is irrelevant.
+            StackRequest::Rollback { to, .. }
+                if *to == self.revisions.revision() && !self.deleting =>
+            {
                 (Stack::Present(self.clone()), false)
             }
-            Asked::Rollback { to, .. } => (self.revised(self.past.at(*to)?, false), true),
-            Asked::Delete if self.deleting => (Stack::Present(self.clone()), false),
-            Asked::Delete => (self.revised(&Content::new(), true), true),
-            Asked::Pause => self.with_pause(true),
-            Asked::Resume => self.with_pause(false),
+            StackRequest::Rollback { to, .. } => {
+                (self.revised(self.revisions.at(*to)?, false), true)
+            }
+            StackRequest::Delete if self.deleting => (Stack::Present(self.clone()), false),
+            StackRequest::Delete => (self.revised(&Content::new(), true), true),
+            StackRequest::Pause => self.with_pause(true),
+            StackRequest::Resume => self.with_pause(false),
         })
     }
 
     fn has_moved(&self, base: Option<u64>) -> bool {
-        base.is_some_and(|base| base != self.past.revision())
+        base.is_some_and(|base| base != self.revisions.revision())
     }
 
-    /// Whether a change may be refused for this reason, whatever other reasons there are. `None`: the reason has nothing to
-    /// do with the stack.
-    fn refuses(&self, asked: &Asked, base: Option<u64>, reason: &str) -> Option<bool> {
+    /// Returns whether `reason` is a valid rejection of the request in this state, even if other
+    /// reasons also apply. Returns `None` if the reason is unrelated to the stack's state.
+    fn may_reject(&self, request: &StackRequest, base: Option<u64>, reason: &str) -> Option<bool> {
         Some(match reason {
-            // An `up` that another overtakes is told so in these words too.
-            "stack_exists" => matches!(asked, Asked::Create(_) | Asked::Up(_)),
+            // An `up` that loses a race with another request gets the same reason.
+            "stack_exists" => matches!(request, StackRequest::Create(_) | StackRequest::Up(_)),
             "stack_not_found" => false,
-            "deleting" => self.deleting && matches!(asked, Asked::Patch(_)),
+            "deleting" => self.deleting && matches!(request, StackRequest::Patch(_)),
             "base_moved" => self.has_moved(base),
             "revision_not_found" => {
-                matches!(asked, Asked::Rollback { to, .. } if *to > self.past.revision())
+                matches!(request, StackRequest::Rollback { to, .. } if *to > self.revisions.revision())
             }
             "invalid_template" | "dangling_reference" => {
-                matches!(asked, Asked::Patch(patch) if patch.on(self.content()).is_none())
+                matches!(request, StackRequest::Patch(patch) if patch.apply_to(self.content()).is_none())
             }
             _ => return None,
         })
     }
 
-    /// With the id that was told, if it can be that.
-    fn told(mut self, id: u64) -> Option<Self> {
-        if self.id == 0 && id > self.after {
+    /// Binds the stack to the id from a response. Returns `None` if the id is impossible.
+    fn with_reported_id(mut self, id: u64) -> Option<Self> {
+        if self.id == 0 && id > self.previous_id {
             self.id = id;
         }
         (self.id == id).then_some(self)
     }
 
-    fn shows(&self, seen: &Seen) -> bool {
-        let status = match seen.status.as_str() {
+    fn matches_summary(&self, summary: &StackSummary) -> bool {
+        let status = match summary.status.as_str() {
             "deleting" => self.deleting,
             "paused" => self.paused && !self.deleting,
-            // Nothing is left to do, so that it is paused does not show.
+            // A paused stack with no pending work is reported as converged.
             "converged" => !self.deleting,
             _ => !self.paused && !self.deleting,
         };
-        status && self.past.revision() == seen.revision
+        status && self.revisions.revision() == summary.revision
     }
 }
 
 impl Stack {
-    fn change(&self, asked: &Asked, base: Option<u64>) -> Option<(Self, bool)> {
-        match (self, asked) {
-            (Self::Present(there), _) => there.change(asked, base),
-            (Self::Absent { after }, Asked::Create(content) | Asked::Up(content))
-                if base.is_none() =>
-            {
-                let there = There {
+    fn change(&self, request: &StackRequest, base: Option<u64>) -> Option<(Self, bool)> {
+        match (self, request) {
+            (Self::Present(live), _) => live.change(request, base),
+            (
+                Self::Absent { previous_id: after },
+                StackRequest::Create(content) | StackRequest::Up(content),
+            ) if base.is_none() => {
+                let live = LiveStack {
                     id: 0,
-                    after: *after,
+                    previous_id: *after,
                     paused: false,
                     deleting: false,
-                    past: Past::first(content),
+                    revisions: RevisionHistory::first(content),
                 };
-                Some((Self::Present(there), true))
+                Some((Self::Present(live), true))
             }
             (Self::Absent { .. }, _) => None,
         }
     }
 
-    /// What it may have become by itself: one that is to go may be gone.
-    fn by_now(&self) -> Vec<Self> {
+    /// Returns the states reachable without a request: a stack that is being deleted may have
+    /// disappeared.
+    fn spontaneous_states(&self) -> Vec<Self> {
         let mut by_now = vec![self.clone()];
-        if let Self::Present(there) = self
-            && there.deleting
+        if let Self::Present(live) = self
+            && live.deleting
         {
-            let after = there.id.max(there.after);
-            by_now.push(Self::Absent { after });
+            let after = live.id.max(live.previous_id);
+            by_now.push(Self::Absent { previous_id: after });
         }
         by_now
     }
 
-    fn told(self, id: u64, revision: u64) -> Option<Self> {
+    fn with_reported_revision(self, id: u64, revision: u64) -> Option<Self> {
         match self {
-            Self::Present(there) if there.past.revision() == revision => {
-                there.told(id).map(Self::Present)
+            Self::Present(live) if live.revisions.revision() == revision => {
+                live.with_reported_id(id).map(Self::Present)
             }
             _ => None,
         }
     }
 
-    /// As [`There::refuses`].
-    fn refuses(&self, asked: &Asked, base: Option<u64>, reason: &str) -> Option<bool> {
+    /// See [`LiveStack::may_reject`].
+    fn may_reject(&self, request: &StackRequest, base: Option<u64>, reason: &str) -> Option<bool> {
         match self {
-            Self::Present(there) => there.refuses(asked, base, reason),
+            Self::Present(live) => live.may_reject(request, base, reason),
             Self::Absent { .. } => Some(match reason {
-                "stack_not_found" => !matches!(asked, Asked::Create(_)),
+                "stack_not_found" => !matches!(request, StackRequest::Create(_)),
                 "stack_exists" | "deleting" | "base_moved" | "revision_not_found"
                 | "invalid_template" | "dangling_reference" => false,
                 _ => return None,
@@ -256,21 +267,21 @@ impl Stack {
     }
 }
 
-/// The model of a stack's history.
+/// The [`Model`] of a single stack.
 pub(super) struct StackModel;
 
 impl Model for StackModel {
     type State = Stack;
-    type Operation = Recorded;
+    type Operation = ClientOperation;
 
-    fn begin(&self) -> Stack {
-        Stack::Absent { after: 0 }
+    fn initial_state(&self) -> Stack {
+        Stack::Absent { previous_id: 0 }
     }
 
-    fn step(&self, state: &Stack, operation: &Recorded) -> Vec<Stack> {
+    fn step(&self, state: &Stack, operation: &ClientOperation) -> Vec<Stack> {
         let step = |before: Stack| match &operation.did {
-            Did::Changed {
-                asked,
+            ClientAction::Changed {
+                asked: request,
                 base,
                 outcome:
                     Outcome::Ok {
@@ -280,40 +291,44 @@ impl Model for StackModel {
                         ..
                     },
             } => {
-                let (after, has_changed) = before.change(asked, *base)?;
-                let after = after.told(*stack_id, *revision)?;
+                let (after, has_changed) = before.change(request, *base)?;
+                let after = after.with_reported_revision(*stack_id, *revision)?;
                 (has_changed == *changed).then_some(after)
             }
-            Did::Changed {
-                asked,
+            ClientAction::Changed {
+                asked: request,
                 base,
                 outcome: Outcome::Refused(reason),
-            } => match before.refuses(asked, *base, reason) {
+            } => match before.may_reject(request, *base, reason) {
                 Some(refuses) => refuses.then_some(before),
                 None => Some(state.clone()),
             },
-            Did::Changed {
-                asked,
+            ClientAction::Changed {
+                asked: request,
                 base,
                 outcome: Outcome::Unknown(_),
-            } => before.change(asked, *base).map(|(after, _)| after),
-            Did::Shown(None) | Did::Read(None) => {
+            } => before.change(request, *base).map(|(after, _)| after),
+            ClientAction::Shown(None) | ClientAction::Read(None) => {
                 matches!(before, Stack::Absent { .. }).then_some(before)
             }
-            Did::Shown(Some(seen)) => match before {
-                Stack::Present(there) if there.shows(seen) => {
-                    there.told(seen.id).map(Stack::Present)
+            ClientAction::Shown(Some(summary)) => match before {
+                Stack::Present(live) if live.matches_summary(summary) => {
+                    live.with_reported_id(summary.id).map(Stack::Present)
                 }
                 _ => None,
             },
-            Did::Read(Some(read)) => match before {
-                Stack::Present(there) if values(there.content()) == *read => {
-                    Some(Stack::Present(there))
+            ClientAction::Read(Some(read)) => match before {
+                Stack::Present(live) if values(live.content()) == *read => {
+                    Some(Stack::Present(live))
                 }
                 _ => None,
             },
         };
-        let mut after: Vec<Stack> = state.by_now().into_iter().filter_map(step).collect();
+        let mut after: Vec<Stack> = state
+            .spontaneous_states()
+            .into_iter()
+            .filter_map(step)
+            .collect();
         after.dedup();
         after
     }

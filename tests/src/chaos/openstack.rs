@@ -1,112 +1,116 @@
-//! Stacks in an OpenStack cloud beside those in the simulated one. The cloud is the stand-in of `tests/openstack`, or a real one.
+//! Runs stacks against an OpenStack cloud, in addition to the stacks in the simulated cloud. The
+//! cloud is either the fake from `tests/openstack` or a real deployment.
 //!
-//! They have a namespace of their own, since the other witnesses know only what the simulated cloud has. What such a stack is to
-//! contain is what its template says in the end.
+//! These stacks have their own namespace, because the other checkers know only the simulated cloud.
+//! The expected content of each stack is its final stored template.
 
 use std::{net::IpAddr, process, time::Instant};
 
 use anneal_client::{Client, Error, Read, RequestId, StackName, Submission};
-use anneal_openstack_stand_in::StandIn;
+use anneal_openstack_stand_in::FakeOpenStack;
 use serde_json::{Map, Value, json};
 use tokio::{task::JoinHandle, time::sleep};
 
 use super::{
-    load::{PATIENT, pause},
+    load::{LONG_TIMEOUT, pause},
     pacer::{Pacer, Quota},
     progress::SLOW_POLL_INTERVAL,
     run::{HANG_GUARD, Run},
 };
-use crate::{Chance, openstack::OpenStack};
+use crate::{SeededRng, openstack::OpenStack};
 
-/// Where these stacks are.
+/// The namespace of the OpenStack stacks.
 pub(super) const NAMESPACE: &str = "openstack";
 
-/// Each has one client.
+/// Number of OpenStack stacks. Each stack has one client.
 const STACKS: usize = 2;
 
-/// Networks of a stack, at most.
+/// Maximum number of networks per stack.
 const NETWORKS: u64 = 3;
 
-/// Between two operations on one stack. Milliseconds.
+/// Range of the pause between two operations on a stack, in milliseconds.
 const PAUSE_MS: (u64, u64) = (300, 2_500);
 
 /// Under bounded load, these clients use one grant in this many: a change of an OpenStack stack
 /// costs several times the CPU time of other writes.
 const GRANTS_PER_WRITE: u32 = 3;
 
-/// What servers are made of.
+/// The image and flavor for new servers.
 #[derive(Clone, Debug)]
-pub struct Servers {
-    /// Name of an image.
+pub struct ServerSpec {
+    /// The name of a Glance image.
     pub image: String,
-    /// Name of a flavor.
+    /// The name of a Nova flavor.
     pub flavor: String,
 }
 
-/// The cloud, and what is made there.
-pub(super) struct Beside {
+/// The OpenStack cloud of a run, and the settings for creating objects in that cloud.
+pub(super) struct OpenStackTarget {
     pub(super) cloud: OpenStack,
-    servers: Servers,
-    /// Every name begins with it; others may use the cloud at the same time.
-    begin: String,
+    servers: ServerSpec,
+    /// Prefix of every object name, because the cloud may be shared with other users.
+    prefix: String,
 }
 
-impl Beside {
-    /// The cloud that the environment names, if servers of such a one were asked for; else a stand-in at an address of this machine.
+impl OpenStackTarget {
+    /// Connects to the cloud configured in the environment if `real` is set. Otherwise starts a
+    /// fake cloud on the local address `host`.
     ///
     /// # Errors
-    /// When it does not start, or lets nobody in.
-    pub(super) async fn start(host: &str, real: Option<Servers>) -> Result<Self, String> {
+    ///
+    /// Returns an error if the fake fails to start or authentication fails.
+    pub(super) async fn start(host: &str, real: Option<ServerSpec>) -> Result<Self, String> {
         let (cloud, servers) = match real {
-            Some(servers) => (OpenStack::of_environment().await?, servers),
+            Some(servers) => (OpenStack::from_environment().await?, servers),
             None => {
                 let host: IpAddr = host.parse().map_err(|error| format!("{host}: {error}"))?;
-                let servers = Servers {
+                let servers = ServerSpec {
                     image: "tiny".to_owned(),
                     flavor: "m1.nano".to_owned(),
                 };
-                (OpenStack::stand_in_at(host).await?, servers)
+                (OpenStack::fake_at(host).await?, servers)
             }
         };
         Ok(Self {
             cloud,
             servers,
-            begin: format!("anneal-chaos-{}-", process::id()),
+            prefix: format!("anneal-chaos-{}-", process::id()),
         })
     }
 
-    /// None: the cloud is a real one.
-    pub(super) fn stand_in(&self) -> Option<&StandIn> {
-        self.cloud.stand_in.as_ref()
+    /// Returns the fake cloud, or `None` if the cloud is real.
+    pub(super) fn fake(&self) -> Option<&FakeOpenStack> {
+        self.cloud.fake.as_ref()
     }
 
     fn stacks(&self) -> Vec<String> {
-        (0..STACKS).map(|n| format!("{}{n}", self.begin)).collect()
+        (0..STACKS).map(|n| format!("{}{n}", self.prefix)).collect()
     }
 
-    /// Names of what was made there and exists.
-    async fn made(&self) -> Result<Vec<String>, String> {
-        let found = self.cloud.find(&self.begin).await?;
+    /// Returns the sorted names of this run's existing objects.
+    async fn object_names(&self) -> Result<Vec<String>, String> {
+        let found = self.cloud.find(&self.prefix).await?;
         let mut names: Vec<_> = found.into_iter().map(|object| object.name).collect();
         names.sort();
         Ok(names)
     }
 }
 
-/// A template whose objects have names by which they are told apart: `STACK.port1.2`. The last number changes in place.
-fn draw(stack: &str, servers: &Servers, chance: &mut Chance) -> String {
+/// Generates a random template whose objects have unique names such as `STACK.port1.2`. The last
+/// number varies, which causes in-place updates.
+fn draw(stack: &str, servers: &ServerSpec, chance: &mut SeededRng) -> String {
     let mut resources = Map::new();
     for n in 0..NETWORKS {
         if chance.per_mille(300) {
             continue;
         }
-        let mut add = |what: &str, kind: &str, mut properties: Value| {
-            let name = format!("{stack}.{what}{n}.{}", chance.between(0, 3));
+        let mut add = |prefix: &str, kind: &str, mut properties: Value| {
+            let name = format!("{stack}.{prefix}{n}.{}", chance.between(0, 3));
             properties["name"] = name.into();
             let resource = json!({ "type": format!("OS::{kind}"), "properties": properties });
-            resources.insert(format!("{what}{n}"), resource);
+            resources.insert(format!("{prefix}{n}"), resource);
         };
-        let of = |what: &str| json!({ "get_resource": format!("{what}{n}") });
+        let of = |prefix: &str| json!({ "get_resource": format!("{prefix}{n}") });
         add("net", "Neutron::Net", json!({}));
         let subnet = json!({ "network": of("net"), "cidr": "10.92.0.0/24" });
         add("subnet", "Neutron::Subnet", subnet);
@@ -121,19 +125,19 @@ fn draw(stack: &str, servers: &Servers, chance: &mut Chance) -> String {
     json!({ "heat_template_version": "2021-04-16", "resources": resources }).to_string()
 }
 
-/// The names that a template gives to a stack's objects.
+/// Extracts the names of the stack's objects from a template.
 fn declared(template: &str, stack: &str) -> Vec<String> {
     let words = template.split(|c: char| c.is_whitespace() || "\"',{}".contains(c));
     let own = words.filter(|word| word.starts_with(&format!("{stack}.")));
     own.map(str::to_owned).collect()
 }
 
-/// Declares one thing after the other, and now and then nothing.
+/// Submits random templates until stopped, and occasionally deletes the stack.
 async fn change(
     client: Client,
     stack: String,
-    servers: Servers,
-    mut chance: Chance,
+    servers: ServerSpec,
+    mut chance: SeededRng,
     mut quota: Quota,
 ) {
     let name = StackName::within(NAMESPACE, &stack);
@@ -142,7 +146,7 @@ async fn change(
         if quota.is_bounded() && grants.next().is_none_or(|n| n % GRANTS_PER_WRITE != 0) {
             continue;
         }
-        // Whether it was acknowledged is asked of the other stacks.
+        // Outcomes are ignored: acknowledgements are checked on the simulated cloud's stacks.
         if chance.per_mille(100) {
             let request = RequestId::fresh();
             let _ = quota
@@ -157,11 +161,11 @@ async fn change(
 }
 
 impl Run {
-    /// Starts the clients of these stacks.
+    /// Starts one client per OpenStack stack.
     pub(super) fn load_openstack(&mut self, pacer: &Pacer) -> Result<Vec<JoinHandle<()>>, String> {
         let mut tasks = Vec::new();
         for stack in self.openstack.stacks() {
-            let client = self.cluster.entrance().client(PATIENT)?;
+            let client = self.cluster.connector().client(LONG_TIMEOUT)?;
             let (chance, quota) = (self.chance.split(), pacer.quota());
             let servers = self.openstack.servers.clone();
             tasks.push(tokio::spawn(change(client, stack, servers, chance, quota)));
@@ -169,8 +173,9 @@ impl Run {
         Ok(tasks)
     }
 
-    /// What exists in that cloud is what the stacks declare, each once; and nothing, once they are deleted.
-    pub(super) async fn judge_openstack(&mut self) -> Result<(), String> {
+    /// Checks that each declared object exists exactly once in OpenStack, and that no object
+    /// remains after the stacks are deleted.
+    pub(super) async fn check_openstack(&mut self) -> Result<(), String> {
         let mut wanted = Vec::new();
         for stack in self.openstack.stacks() {
             let name = StackName::within(NAMESPACE, &stack);
@@ -178,33 +183,37 @@ impl Run {
                 Ok(text) => wanted.extend(declared(&text, &stack)),
                 Err(Error::NotFound(_)) => {}
                 Err(error) => {
-                    self.guilty(&format!("the template of {name} can't be read: {error}"))
+                    self.violation(&format!("failed to read the template of {name}: {error}"))
                 }
             }
         }
         wanted.sort();
-        let exists = self.openstack.made().await?;
+        let exists = self.openstack.object_names().await?;
         if exists != wanted {
-            self.guilty(&format!(
-                "OpenStack: {wanted:?} is declared, and {exists:?} exists"
+            self.violation(&format!(
+                "OpenStack: the stacks declare {wanted:?}, but the cloud has {exists:?}"
             ));
         }
-        self.say(&format!("OpenStack has {} objects", exists.len()));
+        self.log(&format!("OpenStack has {} objects", exists.len()));
         self.delete_openstack().await;
-        let left = self.openstack.made().await?;
+        let left = self.openstack.object_names().await?;
         if !left.is_empty() {
-            self.guilty(&format!(
-                "OpenStack: all is deleted, and {left:?} is left over"
+            self.violation(&format!(
+                "OpenStack: {left:?} still exist after all stacks were deleted"
             ));
         }
         Ok(())
     }
 
-    /// After the loss of a cluster these stacks are to go, and all that there is of them is swept away: a network stays as long as
-    /// there are ports in it of which the new cluster does not know.
-    pub(super) async fn forget_openstack(&mut self) -> Result<(), String> {
+    /// Deletes the OpenStack stacks after a disaster, and removes their objects directly. A network
+    /// cannot be deleted while it has ports that the new cluster does not know about.
+    pub(super) async fn purge_openstack(&mut self) -> Result<(), String> {
         self.begin_deletion().await;
-        let Beside { cloud, begin, .. } = &self.openstack;
+        let OpenStackTarget {
+            cloud,
+            prefix: begin,
+            ..
+        } = &self.openstack;
         cloud.sweep(begin, HANG_GUARD).await
     }
 
@@ -217,7 +226,7 @@ impl Run {
                 .await
             {
                 Ok(_) | Err(Error::NotFound(_)) => {}
-                Err(error) => self.guilty(&format!("{name} can't be deleted: {error}")),
+                Err(error) => self.violation(&format!("failed to delete {name}: {error}")),
             }
         }
     }
@@ -232,20 +241,27 @@ impl Run {
                 Err(error) => error.to_string(),
             };
             if began.elapsed() > HANG_GUARD {
-                self.guilty(&format!("not deleted after {HANG_GUARD:?}: {left}"));
+                self.violation(&format!(
+                    "stacks still exist {HANG_GUARD:?} after deletion: {left}"
+                ));
                 return;
             }
             sleep(SLOW_POLL_INTERVAL).await;
         }
     }
 
-    /// Whatever went wrong, a cloud that others use too is as it was.
+    /// Removes this run's objects from a real, possibly shared cloud, regardless of the run's
+    /// outcome.
     pub(super) async fn sweep_openstack(&self) {
-        let Beside { cloud, begin, .. } = &self.openstack;
-        if self.openstack.stand_in().is_none()
-            && let Err(why) = cloud.sweep(begin, HANG_GUARD).await
+        let OpenStackTarget {
+            cloud,
+            prefix: begin,
+            ..
+        } = &self.openstack;
+        if self.openstack.fake().is_none()
+            && let Err(error) = cloud.sweep(begin, HANG_GUARD).await
         {
-            eprintln!("chaos: objects named {begin}… may still be there: {why}");
+            eprintln!("chaos: failed to clean up objects with the prefix {begin}: {error}");
         }
     }
 }
@@ -255,9 +271,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_drawn_is_found_in_the_template() {
-        let mut chance = Chance::of(5);
-        let servers = Servers {
+    fn declared_names_are_extracted_from_generated_template() {
+        let mut chance = SeededRng::from_seed(5);
+        let servers = ServerSpec {
             image: "i".to_owned(),
             flavor: "f".to_owned(),
         };

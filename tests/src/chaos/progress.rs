@@ -7,10 +7,10 @@ use tokio::time::sleep;
 use super::{
     finish::lock,
     history::Outcome,
-    record::open,
-    run::{HANG_GUARD, LOOK_EVERY, Run},
+    record::lock_records,
+    run::{HANG_GUARD, POLL_INTERVAL, Run},
 };
-use crate::cloud::{Fault, Happened};
+use crate::cloud::{Fault, JournalEvent};
 
 /// Reads granted to a reader per write granted to a writer. Readers pause about a fifth as long.
 const READS_PER_WRITE: u32 = 5;
@@ -31,7 +31,7 @@ impl Run {
         if let Some((pacer, _)) = &self.load {
             pacer.grant(writes);
         }
-        if let Some(witnesses) = &self.witnesses {
+        if let Some(witnesses) = &self.auxiliary_clients {
             witnesses.pacer.grant(writes * READS_PER_WRITE);
         }
     }
@@ -42,9 +42,11 @@ impl Run {
         let target = self.acknowledged() + self.settings.stacks;
         let began = Instant::now();
         let mut granted_at = None;
-        while !self.stop.is_told() && (self.acknowledged() < target || !self.has_observations()) {
+        while !self.stop.is_requested()
+            && (self.acknowledged() < target || !self.has_observations())
+        {
             if began.elapsed() > HANG_GUARD {
-                return self.guilty(&format!("the load made no progress in {HANG_GUARD:?}"));
+                return self.violation(&format!("the load made no progress in {HANG_GUARD:?}"));
             }
             if granted_at
                 .is_none_or(|at: Instant| at.elapsed() > began.elapsed() / 4 + FIRST_REGRANT)
@@ -52,7 +54,7 @@ impl Run {
                 self.grant_load();
                 granted_at = Some(Instant::now());
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -60,11 +62,11 @@ impl Run {
     /// any kind that is still missing after [`HANG_GUARD`].
     pub(super) async fn await_call_faults(&self) -> Result<(), String> {
         let began = Instant::now();
-        while !self.stop.is_told() && began.elapsed() < HANG_GUARD {
+        while !self.stop.is_requested() && began.elapsed() < HANG_GUARD {
             let journal = self.cloud.journal()?;
             let occurred = |kind: &Fault| {
                 journal.iter().any(
-                    |record| matches!(record.what, Happened::In { fault, .. } if fault == Some(*kind)),
+                    |record| matches!(record.what, JournalEvent::In { fault, .. } if fault == Some(*kind)),
                 )
             };
             if Fault::ALL.iter().all(occurred) {
@@ -77,9 +79,9 @@ impl Run {
     }
 
     fn acknowledged(&self) -> usize {
-        let per_stack = self.stories.iter().map(|story| {
-            let story = lock(story);
-            let outcomes = story.done.iter().map(|done| &done.outcome);
+        let per_stack = self.histories.iter().map(|history| {
+            let history = lock(history);
+            let outcomes = history.writes.iter().map(|done| &done.outcome);
             outcomes
                 .filter(|it| matches!(it, Outcome::Ok { .. }))
                 .count()
@@ -88,8 +90,8 @@ impl Run {
     }
 
     fn has_observations(&self) -> bool {
-        self.witnesses.as_ref().is_none_or(|witnesses| {
-            let records = open(&witnesses.records);
+        self.auxiliary_clients.as_ref().is_none_or(|witnesses| {
+            let records = lock_records(&witnesses.records);
             !records.local.is_empty() && !records.samples.is_empty()
         })
     }

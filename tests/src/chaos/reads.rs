@@ -1,4 +1,4 @@
-//! Clients that only read, from any member, also what others write.
+//! Read-only clients, which read all stacks through every member.
 
 use std::time::Duration;
 
@@ -8,48 +8,52 @@ use tokio::time::sleep;
 use super::{
     load::pause,
     pacer::Quota,
-    record::{Did, Recorded, Shared, now_ns, open, seen, values},
+    record::{
+        ClientAction, ClientOperation, SharedRecords, lock_records, now_ns, summarize, values,
+    },
 };
 use crate::{
-    Chance, Entrance,
-    judge::{LocalRead, Sample},
+    ClusterConnector, SeededRng,
+    checker::{LocalRead, Sample},
 };
 
-/// Between two reads of a reader. Milliseconds.
+/// Range of the pause between two reads, in milliseconds.
 const PAUSE_MS: (u64, u64) = (50, 400);
 
-/// Between two looks at what all members say of themselves.
-const SAMPLE_EVERY: Duration = Duration::from_millis(400);
+/// Interval between two status samples of all members.
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(400);
 
-/// A read gives up after this; it then says nothing.
-const READ_WITHIN: Duration = Duration::from_secs(2);
+/// Timeout of a read. A read that times out is left out of the history.
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A client of one member.
+/// Creates a client that connects only to the member at `address`.
 ///
 /// # Errors
-/// When the address is none.
-pub(super) fn client_of(entrance: &Entrance, address: &str) -> Result<Client, String> {
-    entrance.at(address).client(READ_WITHIN)
+///
+/// Returns an error if the address is invalid.
+pub(super) fn client_of(entrance: &ClusterConnector, address: &str) -> Result<Client, String> {
+    entrance.at(address).client(READ_TIMEOUT)
 }
 
-/// One that reads from one member.
+/// A client that reads from a single member.
 pub(super) struct Reader {
-    /// As in the records.
-    pub(super) called: String,
-    /// HOST:PORT of the member.
+    /// The client name used in recordings.
+    pub(super) name: String,
+    /// The member's address, as `HOST:PORT`.
     pub(super) member: String,
     pub(super) client: Client,
-    pub(super) chance: Chance,
-    /// All that there may be.
+    pub(super) chance: SeededRng,
+    /// Names of all stacks that may exist.
     pub(super) stacks: Vec<String>,
-    pub(super) records: Shared,
+    pub(super) records: SharedRecords,
 }
 
 impl Reader {
-    /// Goes on until it is told to end.
+    /// Sends random reads until the pacer stops.
     ///
     /// # Errors
-    /// When a stored template is none.
+    ///
+    /// Returns an error if a stored template is malformed.
     pub(super) async fn run(mut self, mut quota: Quota) -> Result<(), String> {
         while quota.acquire(pause(&mut self.chance, PAUSE_MS)).await {
             quota.unless_stopped(self.read()).await.transpose()?;
@@ -58,7 +62,11 @@ impl Reader {
     }
 
     async fn read(&mut self) -> Result<(), String> {
-        let stack = self.chance.one(&self.stacks).cloned().unwrap_or_default();
+        let stack = self
+            .chance
+            .choose(&self.stacks)
+            .cloned()
+            .unwrap_or_default();
         let answered = match self.chance.between(0, 100) {
             0..30 => self.show(&stack).await,
             30..55 => self.template(&stack).await?,
@@ -67,48 +75,54 @@ impl Reader {
             _ => self.list_local().await,
         };
         if answered.is_none() {
-            open(&self.records).unanswered += 1;
+            lock_records(&self.records).unanswered += 1;
         }
         Ok(())
     }
 
-    fn record(&self, called_ns: u64, stack: &str, did: Did) {
-        open(&self.records).operations.push(Recorded {
-            client: self.called.clone(),
-            stack: stack.to_owned(),
-            called_ns,
-            returned_ns: now_ns(),
-            did,
-        });
+    fn record(&self, called_ns: u64, stack: &str, did: ClientAction) {
+        lock_records(&self.records)
+            .operations
+            .push(ClientOperation {
+                client: self.name.clone(),
+                stack: stack.to_owned(),
+                called_ns,
+                returned_ns: now_ns(),
+                did,
+            });
     }
 
     fn record_local(&self, called_ns: u64, stack: &str, found: Option<anneal_client::v1::Stack>) {
-        open(&self.records).local.push(LocalRead {
-            client: self.called.clone(),
+        lock_records(&self.records).local.push(LocalRead {
+            client: self.name.clone(),
             member: self.member.clone(),
             stack: stack.to_owned(),
             called_ns,
             returned_ns: now_ns(),
-            seen: found.as_ref().map(seen),
+            seen: found.as_ref().map(summarize),
         });
     }
 
     async fn show(&self, stack: &str) -> Option<()> {
         let (name, called_ns) = (StackName::new(stack), now_ns());
         let shown = self.client.show_stack(&name, Read::default());
-        let found = found(shown.await)?;
-        self.record(called_ns, stack, Did::Shown(found.as_ref().map(seen)));
+        let found = optional_response(shown.await)?;
+        self.record(
+            called_ns,
+            stack,
+            ClientAction::Shown(found.as_ref().map(summarize)),
+        );
         Some(())
     }
 
     async fn template(&self, stack: &str) -> Result<Option<()>, String> {
         let (name, called_ns) = (StackName::new(stack), now_ns());
         let text = self.client.stack_template(&name, Read::default());
-        let Some(found) = found(text.await) else {
+        let Some(found) = optional_response(text.await) else {
             return Ok(None);
         };
         let read = found.map(|text| values(&text)).transpose()?;
-        self.record(called_ns, stack, Did::Read(read));
+        self.record(called_ns, stack, ClientAction::Read(read));
         Ok(Some(()))
     }
 
@@ -121,8 +135,8 @@ impl Reader {
             .await
             .ok()?;
         for stack in &self.stacks {
-            let found = listed.iter().find(|one| one.name == *stack);
-            self.record(called_ns, stack, Did::Shown(found.map(seen)));
+            let found = listed.iter().find(|item| item.name == *stack);
+            self.record(called_ns, stack, ClientAction::Shown(found.map(summarize)));
         }
         Some(())
     }
@@ -134,7 +148,7 @@ impl Reader {
             ..Read::default()
         };
         let shown = self.client.show_stack(&name, local);
-        let found = found(shown.await)?;
+        let found = optional_response(shown.await)?;
         self.record_local(called_ns, stack, found);
         Some(())
     }
@@ -148,29 +162,29 @@ impl Reader {
             .await
             .ok()?;
         for stack in &self.stacks {
-            let found = listed.iter().find(|one| one.name == *stack);
+            let found = listed.iter().find(|item| item.name == *stack);
             self.record_local(called_ns, stack, found.cloned());
         }
         Some(())
     }
 }
 
-/// `None`: there was no answer.
-fn found<T>(answer: Result<T, Error>) -> Option<Option<T>> {
-    match answer {
-        Ok(one) => Some(Some(one)),
+/// Maps `NotFound` to `Some(None)`, and any other error to `None`.
+fn optional_response<T>(response: Result<T, Error>) -> Option<Option<T>> {
+    match response {
+        Ok(item) => Some(Some(item)),
         Err(Error::NotFound(_)) => Some(None),
         Err(_) => None,
     }
 }
 
-/// Asks every member again and again what it knows of itself.
-pub(super) async fn sample(members: Vec<Client>, records: Shared) {
+/// Polls the local status of every member until cancelled.
+pub(super) async fn sample(members: Vec<Client>, records: SharedRecords) {
     loop {
         for client in &members {
             let called_ns = now_ns();
             if let Ok(status) = client.cluster_status(true).await {
-                open(&records).samples.push(Sample {
+                lock_records(&records).samples.push(Sample {
                     called_ns,
                     returned_ns: now_ns(),
                     member_id: status.answered_by,
@@ -180,6 +194,6 @@ pub(super) async fn sample(members: Vec<Client>, records: Shared) {
                 });
             }
         }
-        sleep(SAMPLE_EVERY).await;
+        sleep(SAMPLE_INTERVAL).await;
     }
 }

@@ -1,5 +1,5 @@
-//! What clients saw, as it is kept: every operation with the moments of its call and its return, every local read, and
-//! what members said of themselves.
+//! Client-side recordings: operations with their call and return times, local reads, and status
+//! samples.
 
 use std::{
     collections::BTreeMap,
@@ -10,80 +10,83 @@ use anneal_client::v1;
 use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 
-use super::history::{Asked, Outcome};
-use crate::judge::{LocalRead, Sample, Seen};
+use super::history::{Outcome, StackRequest};
+use crate::checker::{LocalRead, Sample, StackSummary};
 
-/// Now, on the clock that never goes back. Nanoseconds; the same for all processes of a machine.
+/// Returns the monotonic clock in nanoseconds. The clock is shared by all processes on the machine.
 pub(super) fn now_ns() -> u64 {
     let now = clock_gettime(ClockId::Monotonic);
     now.tv_sec.unsigned_abs() * 1_000_000_000 + now.tv_nsec.unsigned_abs()
 }
 
-/// What a client did, and what came of it.
+/// A client's request, together with the result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Did {
-    /// It asked for a change.
+pub enum ClientAction {
+    /// A write request.
     Changed {
-        /// Which.
-        asked: Asked,
-        /// Only if the stack is at this revision.
+        /// The request that was sent.
+        asked: StackRequest,
+        /// The revision that the stack must be at, if the write is conditional.
         base: Option<u64>,
-        /// What came of it.
+        /// The outcome of the request.
         outcome: Outcome,
     },
-    /// It read the stack's head, linearizably. `None`: there is no such stack.
-    Shown(Option<Seen>),
-    /// It read the stack's template, linearizably: names and values. `None`: there is no such stack.
+    /// A linearizable read of the stack's id, revision and status. `None` if the stack does not
+    /// exist.
+    Shown(Option<StackSummary>),
+    /// A linearizable read of the stack's template, as object names and values. `None` if the stack
+    /// does not exist.
     Read(Option<BTreeMap<String, u64>>),
 }
 
-/// One operation on one stack.
+/// A timed client operation on a stack.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Recorded {
-    /// Who.
+pub struct ClientOperation {
+    /// The name of the client.
     pub client: String,
-    /// On which stack.
+    /// The name of the stack.
     pub stack: String,
-    /// When it was called.
+    /// When the request was sent, in monotonic nanoseconds.
     pub called_ns: u64,
-    /// When it was answered, or given up.
+    /// When the response arrived or the client gave up, in monotonic nanoseconds.
     pub returned_ns: u64,
-    /// What, and how it ended.
-    pub did: Did,
+    /// The request and its result.
+    pub did: ClientAction,
 }
 
-/// Everything that is recorded by several clients at a time.
+/// The recordings to which concurrent clients append.
 #[derive(Debug, Default)]
 pub(super) struct Records {
-    pub(super) operations: Vec<Recorded>,
+    pub(super) operations: Vec<ClientOperation>,
     pub(super) local: Vec<LocalRead>,
     pub(super) samples: Vec<Sample>,
-    /// Reads that got no answer: they say nothing.
+    /// Number of reads that got no response. Such reads are left out of the history.
     pub(super) unanswered: u64,
 }
 
-/// Records that clients share.
-pub(super) type Shared = Arc<Mutex<Records>>;
+pub(super) type SharedRecords = Arc<Mutex<Records>>;
 
-/// The records, to write to.
-pub(super) fn open(records: &Mutex<Records>) -> MutexGuard<'_, Records> {
+/// Locks the records, ignoring poisoning.
+pub(super) fn lock_records(records: &Mutex<Records>) -> MutexGuard<'_, Records> {
     records.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// What a listing says of a stack.
-pub(super) fn seen(stack: &v1::Stack) -> Seen {
-    Seen {
+/// Extracts the id, revision and status of a stack.
+pub(super) fn summarize(stack: &v1::Stack) -> StackSummary {
+    StackSummary {
         id: stack.id,
         revision: stack.revision,
         status: stack.status.clone(),
     }
 }
 
-/// Names and values of the objects that a stored template declares: the `value` of each resource's body.
+/// Parses a stored template into a map from each resource name to the `value` in the resource's
+/// body.
 ///
 /// # Errors
-/// When a resource has none, or more than one.
+///
+/// Returns an error unless every resource has exactly one value.
 pub(super) fn values(template: &str) -> Result<BTreeMap<String, u64>, String> {
     let mut values = BTreeMap::new();
     let mut name: Option<&str> = None;
@@ -120,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_stored_template_gives_names_and_values() {
+    fn stored_template_is_parsed_into_names_and_values() {
         let text = "heat_template_version: '2021-04-16'\nresources:\n  r1:\n    type: Anneal::Http\n    properties:\n      \
                     body:\n        name: r1\n        value: 17\n      attributes:\n        value: /value\n  r20:\n    \
                     properties:\n      body:\n        value: 0\noutputs:\n  o:\n    value: 3\n";

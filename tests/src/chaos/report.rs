@@ -1,81 +1,82 @@
-//! What a run was and how it ended, for people and as JSON.
+//! The report of a run, as text and as JSON.
 
 use std::{collections::BTreeMap, fmt};
 
 use serde::{Deserialize, Serialize};
 
 use super::{
+    checks::CheckResults,
     failure::Failure,
-    faults::Planned,
+    faults::PlannedFault,
     finish::lock,
     history::Outcome,
-    recovery::{Fate, apart_words, recoveries},
-    ruling::Ruling,
+    inventory_checks::effects,
+    recovery::{RecoveryOutcome, recoveries, wait_label},
     run::Run,
     times::{Recovery, Times},
-    verdict::effects,
 };
 use crate::{
-    cloud::{Fault, Happened, Record},
-    judge::{Call, calls},
+    checker::{Call, calls},
+    cloud::{Fault, JournalEvent, Record},
 };
 
-/// How often an operation had which outcome.
+/// Operation counts by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outcomes {
-    /// Committed.
+    /// Operations that were committed.
     pub ok: u64,
-    /// Not done.
+    /// Operations that were rejected.
     pub refused: u64,
-    /// Nobody told.
+    /// Operations whose outcome is unknown.
     pub unknown: u64,
 }
 
-/// A run.
+/// The settings, statistics and findings of a run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Report {
-    /// Everything was drawn from it.
+    /// The seed for all random choices.
     pub seed: u64,
-    /// For so long there were faults.
+    /// Duration of the fault phase.
     pub seconds: u64,
-    /// Members.
+    /// Number of voters.
     pub members: usize,
-    /// Members that only learn.
+    /// Number of learners.
     pub learners: usize,
-    /// Stacks.
+    /// Number of single-writer stacks.
     pub stacks: usize,
-    /// Whether it was told to end early, which is no pass either.
+    /// Whether the run was stopped early. An interrupted run does not pass.
     pub interrupted: bool,
-    /// The machine's load averages at its end.
+    /// The machine's load averages at the end of the run.
     pub load: String,
-    /// Faults that were injected, by kind.
+    /// Number of injected faults, by kind.
     pub faults: BTreeMap<String, u64>,
-    /// Planned faults, and kinds of bad calls, that did not happen, and why: with any of these, a run is no pass.
+    /// Planned faults and kinds of call faults that did not occur, with the reason. A run with any
+    /// such entry does not pass.
     pub missing: Vec<String>,
-    /// What went wrong with calls at the cloud, by kind.
+    /// Number of faults injected into cloud calls, by kind.
     pub call_faults: BTreeMap<String, u64>,
-    /// Calls at the cloud.
+    /// Number of calls that the cloud received.
     pub calls: usize,
-    /// Effects at the cloud, by kind.
+    /// Number of effects in the cloud, by kind.
     pub effects: BTreeMap<String, u64>,
     /// Operations by kind and outcome.
     pub operations: BTreeMap<String, Outcomes>,
     /// Operations whose client gave up and learned the outcome later, through the request id.
     #[serde(default)]
     pub settled_late: usize,
-    /// Reasons of refusals.
+    /// Number of rejections, by reason.
     pub refusals: BTreeMap<String, u64>,
-    /// How long it took to go on, after each way in which members were lost.
+    /// Recovery times for each kind of member loss.
     pub recoveries: BTreeMap<String, Recovery>,
-    /// How long it took to converge after the last fault.
+    /// Time from the last fault to convergence.
     pub converged_ms: u64,
-    /// Failed resources that were retried then, as a person would.
+    /// Number of failed resources that the harness retried, as an operator would.
     pub retried: u64,
-    /// Stacks that were submitted again unchanged.
+    /// Number of stacks that were resubmitted unchanged.
     pub resubmitted: u64,
-    /// What clients, watchers and members said, and what is wrong with it.
-    pub ruling: Ruling,
-    /// Everything that the product did wrong, by that too.
+    /// The results of checking the recorded history.
+    pub ruling: CheckResults,
+    /// All violations, including the findings in `ruling`.
     pub guilty: Vec<String>,
     /// Command lines of processes that outlived the run.
     #[serde(default)]
@@ -83,7 +84,7 @@ pub struct Report {
 }
 
 impl Outcomes {
-    /// With these too.
+    /// Adds the counts of `more`.
     pub fn add(&mut self, more: Self) {
         self.ok += more.ok;
         self.refused += more.refused;
@@ -92,25 +93,27 @@ impl Outcomes {
 }
 
 impl Report {
-    /// Of a run that came to nothing.
-    pub fn of_failure(seed: u64, failure: &Failure) -> Self {
+    /// Creates the report for a run that was aborted by `failure`.
+    pub fn from_failure(seed: u64, failure: &Failure) -> Self {
         let mut report = Self {
             seed,
             ..Self::default()
         };
         match failure {
-            Failure::Product(why) => report.guilty.push(why.clone()),
-            Failure::Harness(why) => report.missing.push(format!("the harness failed: {why}")),
+            Failure::Product(reason) => report.guilty.push(reason.clone()),
+            Failure::Harness(reason) => {
+                report.missing.push(format!("the harness failed: {reason}"))
+            }
         }
         report
     }
 
-    /// Whether nothing is wrong.
+    /// Returns whether the run passed.
     pub fn is_pass(&self) -> bool {
         self.exit_code() == 0
     }
 
-    /// 0: passed. 1: the product is guilty. 2: not all that was planned was done.
+    /// Returns 0 if the run passed, 1 if a violation was found, and 2 if the run was incomplete.
     pub fn exit_code(&self) -> u8 {
         match self.guilty.is_empty() {
             false => 1,
@@ -119,30 +122,30 @@ impl Report {
         }
     }
 
-    /// In words.
-    pub fn verdict(&self) -> &'static str {
+    /// Returns a one-line summary of the result.
+    pub fn summary(&self) -> &'static str {
         match self.exit_code() {
             0 => "passed",
-            1 => "THE PRODUCT IS GUILTY",
-            _ if self.interrupted => "no pass: it was interrupted",
-            _ if self.ruling.says_too_little() => {
-                "no pass: too much of the history is missing or undecided"
+            1 => "FAILED: violations found",
+            _ if self.interrupted => "inconclusive: the run was interrupted",
+            _ if self.ruling.is_inconclusive() => {
+                "inconclusive: too much of the history is missing or undecided"
             }
-            _ => "no pass: not all that was planned happened",
+            _ => "inconclusive: not all planned faults occurred",
         }
     }
 
-    /// All operations together.
+    /// Returns the outcome counts summed over all kinds of operation.
     pub fn all_operations(&self) -> Outcomes {
         let mut sum = Outcomes::default();
-        for one in self.operations.values() {
-            sum.add(*one);
+        for item in self.operations.values() {
+            sum.add(*item);
         }
         sum
     }
 }
 
-fn word<T: Serialize>(of: &T) -> String {
+fn serialized_name<T: Serialize>(of: &T) -> String {
     match serde_json::to_value(of) {
         Ok(serde_json::Value::String(word)) => word,
         other => format!("{other:?}"),
@@ -152,7 +155,7 @@ fn word<T: Serialize>(of: &T) -> String {
 impl Run {
     pub(super) fn report(
         &mut self,
-        planned: &[Planned],
+        planned: &[PlannedFault],
         journal: &[Record],
         converged_ms: u64,
     ) -> Report {
@@ -165,11 +168,11 @@ impl Run {
         }
         let mut call_faults = BTreeMap::new();
         for record in journal {
-            if let Happened::In {
+            if let JournalEvent::In {
                 fault: Some(fault), ..
             } = &record.what
             {
-                *call_faults.entry(word(fault)).or_default() += 1;
+                *call_faults.entry(serialized_name(fault)).or_default() += 1;
             }
         }
         let missing = self.missing(planned, &call_faults);
@@ -181,7 +184,7 @@ impl Run {
             members: self.settings.members,
             learners: self.settings.learners,
             stacks: self.settings.stacks,
-            interrupted: self.stop.is_told(),
+            interrupted: self.stop.is_requested(),
             load: std::fs::read_to_string("/proc/loadavg").map_or(String::new(), |load| {
                 let parts: Vec<_> = load.split_whitespace().take(3).collect();
                 parts.join(" ")
@@ -198,26 +201,30 @@ impl Run {
             converged_ms,
             retried: self.retried,
             resubmitted: self.resubmitted,
-            ruling: self.ruling.clone(),
-            guilty: self.guilty.clone(),
+            ruling: self.check_results.clone(),
+            guilty: self.violation.clone(),
             leaked_processes: Vec::new(),
         }
     }
 
-    /// What was planned and did not happen.
-    fn missing(&self, planned: &[Planned], call_faults: &BTreeMap<String, u64>) -> Vec<String> {
+    /// Lists the planned faults that did not occur.
+    fn missing(
+        &self,
+        planned: &[PlannedFault],
+        call_faults: &BTreeMap<String, u64>,
+    ) -> Vec<String> {
         let failed = self.injected.iter();
-        let failed = failed.filter_map(|one| one.seen.as_ref().err().cloned());
+        let failed = failed.filter_map(|item| item.seen.as_ref().err().cloned());
         let mut missing: Vec<_> = failed.collect();
-        let came_to = self.injected.len();
-        if !self.stop.is_told() {
-            let left = planned.iter().skip(came_to);
-            missing.extend(left.map(|one| format!("{} was not come to", one.kind.word())));
+        let attempted = self.injected.len();
+        if !self.stop.is_requested() {
+            let left = planned.iter().skip(attempted);
+            missing.extend(left.map(|item| format!("{} was not reached", item.kind.name())));
         }
-        // A kind of bad call that never came was not tested either.
-        let calm = Fault::ALL.iter().map(word);
-        let calm = calm.filter(|word| !call_faults.contains_key(word));
-        missing.extend(calm.map(|word| format!("no call had the fault {word}")));
+        // A call fault that never occurred was not tested either.
+        let absent = Fault::ALL.iter().map(serialized_name);
+        let absent = absent.filter(|word| !call_faults.contains_key(word));
+        missing.extend(absent.map(|word| format!("call fault {word} was never injected")));
         missing
     }
 
@@ -228,25 +235,28 @@ impl Run {
         let found = recoveries(&self.losses, calls);
         let leaders = found.leaders.into_iter().map(|(how, times)| {
             let recovery = Recovery {
-                times: Times::of(times),
+                times: Times::from_samples(times),
                 bound_ms: self.settings.leader_bound_ms(),
                 ..Recovery::default()
             };
-            (how.of_leader(), recovery)
+            (how.leader_label(), recovery)
         });
-        let engines = found.held.into_iter().map(|((how, led), fates)| {
+        let engines = found.actions.into_iter().map(|((how, led), outcomes)| {
             let bound_ms = self.settings.engine_bound_ms(led);
-            (how.of_engine(led), weigh(&fates, bound_ms))
+            (
+                how.engine_label(led),
+                summarize_recoveries(&outcomes, bound_ms),
+            )
         });
         leaders.chain(engines).collect()
     }
 
     fn settled_late(&self) -> usize {
-        let stories = self.past_stories.iter().chain(&self.stories);
-        let counts = stories.map(|story| {
-            let story = lock(story);
-            story
-                .done
+        let histories = self.past_histories.iter().chain(&self.histories);
+        let counts = histories.map(|history| {
+            let history = lock(history);
+            history
+                .writes
                 .iter()
                 .filter(|done| done.is_settled_late)
                 .count()
@@ -257,15 +267,15 @@ impl Run {
     fn operations(&self) -> (BTreeMap<String, Outcomes>, BTreeMap<String, u64>) {
         let mut operations: BTreeMap<String, Outcomes> = BTreeMap::new();
         let mut refusals = BTreeMap::new();
-        for story in self.past_stories.iter().chain(&self.stories) {
-            for done in &lock(story).done {
-                let outcomes = operations.entry(done.asked.word().to_owned()).or_default();
+        for history in self.past_histories.iter().chain(&self.histories) {
+            for done in &lock(history).writes {
+                let outcomes = operations.entry(done.asked.name().to_owned()).or_default();
                 match &done.outcome {
                     Outcome::Ok { .. } => outcomes.ok += 1,
                     Outcome::Unknown(_) => outcomes.unknown += 1,
-                    Outcome::Refused(why) => {
+                    Outcome::Refused(reason) => {
                         outcomes.refused += 1;
-                        *refusals.entry(why.clone()).or_default() += 1;
+                        *refusals.entry(reason.clone()).or_default() += 1;
                     }
                 }
             }
@@ -274,25 +284,25 @@ impl Run {
     }
 }
 
-fn weigh(fates: &[Fate], bound_ms: u64) -> Recovery {
+fn summarize_recoveries(outcomes: &[RecoveryOutcome], bound_ms: u64) -> Recovery {
     let mut recovery = Recovery {
         bound_ms,
         ..Recovery::default()
     };
     let mut owed = Vec::new();
-    for fate in fates {
-        match *fate {
-            Fate::After(ms) => owed.push(ms),
-            Fate::Apart(why, ms) => {
-                let apart = recovery.apart.entry(apart_words(why)).or_default();
-                apart.add(&Times::of(vec![ms]));
+    for outcome in outcomes {
+        match *outcome {
+            RecoveryOutcome::Recovered(ms) => owed.push(ms),
+            RecoveryOutcome::Delayed(reason, ms) => {
+                let apart = recovery.apart.entry(wait_label(reason)).or_default();
+                apart.add(&Times::from_samples(vec![ms]));
             }
-            Fate::Reported => recovery.reported += 1,
-            Fate::Never => recovery.never += 1,
-            Fate::Unwatched => recovery.unwatched += 1,
+            RecoveryOutcome::Reported => recovery.reported += 1,
+            RecoveryOutcome::Never => recovery.never += 1,
+            RecoveryOutcome::Unwatched => recovery.unwatched += 1,
         }
     }
-    recovery.times = Times::of(owed);
+    recovery.times = Times::from_samples(owed);
     recovery
 }
 
@@ -305,7 +315,7 @@ impl fmt::Display for Outcomes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "{} ok / {} refused / {} unknown",
+            "{} ok / {} rejected / {} unknown",
             self.ok, self.refused, self.unknown
         )
     }
@@ -319,7 +329,7 @@ impl fmt::Display for Report {
             self.seed, self.seconds, self.members, self.learners, self.stacks, self.load
         )?;
         writeln!(f, "faults            {}", list(&self.faults))?;
-        writeln!(f, "bad calls         {}", list(&self.call_faults))?;
+        writeln!(f, "call faults       {}", list(&self.call_faults))?;
         writeln!(
             f,
             "calls             {}: {}",
@@ -335,22 +345,23 @@ impl fmt::Display for Report {
         for (word, outcomes) in &self.operations {
             writeln!(f, "  {word:<15} {outcomes}")?;
         }
-        writeln!(f, "refused because   {}", list(&self.refusals))?;
-        for (what, recovery) in &self.recoveries {
-            writeln!(f, "{what}: {recovery}")?;
+        writeln!(f, "rejections        {}", list(&self.refusals))?;
+        for (label, recovery) in &self.recoveries {
+            writeln!(f, "{label}: {recovery}")?;
         }
         writeln!(
             f,
-            "converged         {} ms after the last fault; {} failed resources retried, {} stacks submitted again",
+            "converged         {} ms after the last fault; {} failed resources retried, {} \
+             stacks resubmitted",
             self.converged_ms, self.retried, self.resubmitted
         )?;
         writeln!(f, "{}", self.ruling)?;
-        for one in &self.guilty {
-            writeln!(f, "guilty            {one}")?;
+        for item in &self.guilty {
+            writeln!(f, "guilty            {item}")?;
         }
-        for one in &self.missing {
-            writeln!(f, "missing           {one}")?;
+        for item in &self.missing {
+            writeln!(f, "missing           {item}")?;
         }
-        write!(f, "verdict           {}", self.verdict())
+        write!(f, "verdict           {}", self.summary())
     }
 }

@@ -1,4 +1,5 @@
-//! One run: a cluster and a cloud, the load on it, the faults, the end of both, and the verdict.
+//! A single chaos run: starts a cluster and a cloud, applies load and faults, and checks the
+//! result.
 
 use std::{
     any::Any,
@@ -15,74 +16,80 @@ use tokio::{task::JoinHandle, time::sleep};
 
 use super::{
     archive::Archiver,
-    content::Outside,
+    auxiliary::AuxiliaryClients,
+    checks::CheckResults,
+    content::CloudConfig,
     evidence::Evidence,
     failure::Failure,
-    faults::{GROWN, Injected, Kind, Need, Planned, all, compare, grown_first, plan, rolling},
+    faults::{
+        FaultKind, GROWN_VOTERS, InjectedFault, PlannedFault, Requirement, all, check_failpoints,
+        grown_first, plan, rolling,
+    },
     large::LARGE,
     leaks::children_using,
-    load::{Load, Stories, Story},
-    openstack::{Beside, Servers},
+    load::{Load, StackHistories, StackHistory},
+    member_lookup::MemberInfo,
+    openstack::{OpenStackTarget, ServerSpec},
     pacer::Pacer,
-    recovery::{How, Loss, most_advanced, watch},
+    recovery::{Loss, LossKind, most_advanced, watch},
     report::Report,
-    ruling::Ruling,
     stop::Stop,
-    who::Known,
-    witnesses::Witnesses,
 };
 use crate::{
-    Build, Chance, Cluster, Network, Plugins,
+    Build, Cluster, Network, Plugins, SeededRng,
     cloud::{Behaviour, CloudProcess, now_us},
     cluster::ALL_VOTE,
     failpoints,
 };
 
-/// How a run is made.
+/// The configuration of a run.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// Everything is drawn from it.
+    /// The seed for all random choices.
     pub seed: u64,
     /// How long faults are injected.
     pub duration: Duration,
-    /// Members that vote.
+    /// Number of voters.
     pub members: usize,
-    /// Members that only learn.
+    /// Number of learners.
     pub learners: usize,
-    /// Stacks, each with a client.
+    /// Number of stacks, each with its own client.
     pub stacks: usize,
     /// Writes that each client may send per step of a fault (injection, hold, recovery). `None`: the
     /// load is continuous, with a timed calm period before each fault. Faults that wait for the load to
     /// reach a failpoint or a disk need continuous load.
     pub writes_per_step: Option<u32>,
-    /// Engine lease in milliseconds; the times of members hang on it.
+    /// Engine lease in milliseconds. The members' other timeouts are derived from the lease.
     pub lease_ms: u64,
-    /// Whether members are on a network of their own and are cut off from each other. Needs root.
+    /// Whether to run the members on an isolated network and inject partitions. Requires root.
     pub partitions: bool,
-    /// Whether members die at failpoints; their binary has to be built with them.
+    /// Whether to crash members at failpoints. Requires a binary built with failpoints.
     pub failpoints: bool,
-    /// Whether disks are slow, hang, are full, torn and damaged. Needs root, and failpoints.
+    /// Whether to inject disk faults. Requires root and failpoints.
     pub disks: bool,
-    /// The released build, if members begin with it and are replaced by today's.
+    /// Path to the released binary. If set, members start on that build and are upgraded to the
+    /// current build.
     pub released: Option<PathBuf>,
-    /// What servers are made of in the OpenStack cloud that the environment names; none: a stand-in is beside the run.
-    pub openstack: Option<Servers>,
-    /// Only faults of these words; none: of all that are possible.
+    /// The image and flavor to use in the OpenStack cloud configured in the environment. If `None`,
+    /// the run starts a fake cloud.
+    pub openstack: Option<ServerSpec>,
+    /// Names of the faults to inject. If empty, all applicable faults are injected.
     pub only: Vec<String>,
-    /// Whether the cloud breaks its word about keys and tokens: then a run must be found guilty.
+    /// Whether the cloud ignores idempotency keys and fencing tokens. The checkers must then report
+    /// violations.
     pub careless: bool,
-    /// The simulated cloud's binary.
+    /// Path to the binary of the simulated cloud.
     pub cloud: PathBuf,
-    /// That of its provider of Terraform.
+    /// Path to the binary of the simulated cloud's Terraform provider.
     pub provider: PathBuf,
-    /// Where journal, history and the members' logs are kept; none: nowhere.
+    /// Directory in which to save the journal, history and member logs, if any.
     pub keep: Option<PathBuf>,
-    /// Whether to say on standard error what is being done.
-    pub loud: bool,
+    /// Whether to log progress to standard error.
+    pub verbose: bool,
 }
 
 impl Settings {
-    /// Of every member.
+    /// Returns the command-line flags for every member.
     pub(super) fn flags(&self) -> Vec<String> {
         let ms = |part: u64| format!("{}ms", self.lease_ms / part);
         [
@@ -103,30 +110,32 @@ impl Settings {
         .collect()
     }
 
-    /// The kinds of faults of such a run.
+    /// Returns the kinds of fault that this run injects.
     ///
     /// # Errors
-    /// When one is asked for that there is not, or that such a run can't have.
-    pub fn kinds(&self) -> Result<Vec<Kind>, String> {
+    ///
+    /// Returns an error if a requested fault does not exist or its requirements are not met.
+    pub fn kinds(&self) -> Result<Vec<FaultKind>, String> {
         let kinds = all();
         let possible: Vec<_> = kinds
             .iter()
             .filter(|kind| kind.needs().iter().all(|need| self.has(*need)))
             .cloned()
             .collect();
-        for word in &self.only {
-            match kinds.iter().find(|kind| kind.word() == word) {
-                None => return Err(format!("there is no fault {word}")),
+        for name in &self.only {
+            match kinds.iter().find(|kind| kind.name() == name) {
+                None => return Err(format!("unknown fault {name}")),
                 Some(kind) if !possible.contains(kind) => {
-                    return Err(format!("{word} needs {:?}", kind.needs()));
+                    return Err(format!("fault {name} requires {:?}", kind.needs()));
                 }
                 Some(_) => {}
             }
         }
-        // The replacement of builds is what a run with two of them is for.
-        let asked = |kind: &Kind| {
-            kind.needs().contains(&Need::Released)
-                || self.only.iter().any(|word| kind.word() == word)
+        // Upgrade faults are always included, because they are the purpose of a run with two
+        // builds.
+        let asked = |kind: &FaultKind| {
+            kind.needs().contains(&Requirement::Released)
+                || self.only.iter().any(|name| kind.name() == name)
         };
         Ok(possible
             .into_iter()
@@ -134,41 +143,46 @@ impl Settings {
             .collect())
     }
 
-    fn has(&self, need: Need) -> bool {
+    fn has(&self, need: Requirement) -> bool {
         match need {
-            Need::Network => self.partitions,
-            Need::Voters(least) => self.members >= least,
-            Need::Learner => self.learners > 0,
-            Need::Failpoints => self.failpoints,
-            Need::Disks => self.disks,
-            Need::Released => self.released.is_some(),
-            Need::Level => self.released.is_none(),
-            Need::StandIn => self.openstack.is_none(),
+            Requirement::Network => self.partitions,
+            Requirement::Voters(least) => self.members >= least,
+            Requirement::Learner => self.learners > 0,
+            Requirement::Failpoints => self.failpoints,
+            Requirement::Disks => self.disks,
+            Requirement::Released => self.released.is_some(),
+            Requirement::CurrentLevel => self.released.is_none(),
+            Requirement::FakeOpenStack => self.openstack.is_none(),
         }
     }
 
-    /// The released build, and today's as it runs beside it.
+    /// Returns the released build, and the current build with automatic feature level raises
+    /// disabled.
     pub(super) fn builds(&self) -> Result<(Build, Build), Failure> {
         let binary = self.released.clone();
         let released = Build {
-            binary: binary.ok_or("there is no released build")?,
+            binary: binary.ok_or("no released build is configured")?,
             flags: Vec::new(),
         };
-        let mut todays = Build::todays();
-        todays.flags = ["--raise-level-after", "never"].map(str::to_owned).into();
-        Ok((released, todays))
+        let mut current = Build::current();
+        current.flags = ["--raise-level-after", "never"].map(str::to_owned).into();
+        Ok((released, current))
     }
 
-    /// The faults of the run, in order.
-    fn schedule(&self) -> Result<Vec<Planned>, String> {
+    /// Returns the fault schedule.
+    fn schedule(&self) -> Result<Vec<PlannedFault>, String> {
         let kinds = self.kinds()?;
-        if self.members < GROWN && self.learners > 0 {
-            return Err(format!("learners need {GROWN} voters from the beginning"));
+        if self.members < GROWN_VOTERS && self.learners > 0 {
+            return Err(format!(
+                "learners require a cluster that starts with at least {GROWN_VOTERS} voters"
+            ));
         }
         let all = self.members + self.learners;
         Ok(match self.released {
             Some(_) => rolling(self.seed, self.duration, all, &kinds),
-            None if self.members < GROWN => grown_first(plan(self.seed, self.duration, &kinds)),
+            None if self.members < GROWN_VOTERS => {
+                grown_first(plan(self.seed, self.duration, &kinds))
+            }
             None => plan(self.seed, self.duration, &kinds),
         })
     }
@@ -190,28 +204,30 @@ impl Settings {
         self.lease_ms
     }
 
-    /// After the loss of a leader the next assignment is to be committed within this.
+    /// Returns the time limit for committing the next assignment after the loss of a leader.
     pub(super) fn leader_bound_ms(&self) -> u64 {
         self.election_max_ms() + SLACK_MS
     }
 
-    /// After the loss of an engine, which `led` or not, its actions are to be observed and running elsewhere within this.
+    /// Returns the time limit for probing and reassigning the actions of a lost engine. `led` is
+    /// whether the lost member was the leader.
     pub(super) fn engine_bound_ms(&self, led: bool) -> u64 {
         let election_ms = if led { self.election_max_ms() } else { 0 };
         self.lease_ms + self.margin_ms() + SLACK_MS + election_ms
     }
 
-    /// After so long without a word from it the lease of an engine is over, and its work is another's.
-    pub(super) fn lease_is_over(&self) -> Duration {
+    /// Returns the time after which a silent engine's lease has expired and its work has been
+    /// reassigned.
+    pub(super) fn lease_expiry_wait(&self) -> Duration {
         Duration::from_millis(self.lease_ms * 2)
     }
 }
 
-/// A checkpoint is made, and the log purged, every few seconds.
+/// Small enough that members write a checkpoint and purge the log every few seconds.
 const CHECKPOINT_ENTRIES: u64 = 300;
 pub(super) const KEEP_ENTRIES: u64 = 100;
 
-/// Beyond what is waited for on purpose, going on may take so long. Milliseconds.
+/// Allowance for recovery on top of the configured timeouts, in milliseconds.
 const SLACK_MS: u64 = 1_000;
 
 /// Limit for waits on a condition. Only a hang reaches the limit, even on an overloaded machine.
@@ -223,44 +239,44 @@ const RECOVERY_LIMIT: Duration = Duration::from_secs(60);
 /// Time for a member to exit after SIGTERM, including 10 s for its running actions.
 const SHUTDOWN_LIMIT: Duration = Duration::from_secs(20);
 
-/// So far behind the leader a member has caught up, while the load runs.
-const BEHIND_ENTRIES: u64 = 50;
+/// Maximum lag behind the leader at which a member counts as caught up under load.
+const MAX_LAG_ENTRIES: u64 = 50;
 
 /// Deadline for calls that must succeed. Covers several elections on an overloaded machine.
-pub(super) const CALL_WITHIN: Duration = Duration::from_secs(60);
+pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Between two looks at a condition.
-pub(super) const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// Interval between two polls of a condition.
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// A run under way.
+/// The state of a run in progress.
 pub(super) struct Run {
     pub(super) settings: Settings,
     pub(super) stop: Stop,
-    pub(super) chance: Chance,
+    pub(super) chance: SeededRng,
     pub(super) cluster: Cluster,
     pub(super) cloud: CloudProcess,
-    pub(super) outside: Outside,
+    pub(super) outside: CloudConfig,
     /// Dropped after the members.
     pub(super) plugins: Plugins,
-    pub(super) openstack: Beside,
+    pub(super) openstack: OpenStackTarget,
     pub(super) client: Client,
-    pub(super) stories: Stories,
-    /// Of the eras before.
-    pub(super) past_stories: Stories,
-    /// The clients that write, and how they are told to end.
+    pub(super) histories: StackHistories,
+    /// Stack histories from earlier eras.
+    pub(super) past_histories: StackHistories,
+    /// The writers' tasks, and the pacer that stops them.
     pub(super) load: Option<(Pacer, Vec<JoinHandle<()>>)>,
-    pub(super) injected: Vec<Injected>,
-    /// What lost members were doing, as it is watched.
+    pub(super) injected: Vec<InjectedFault>,
+    /// Tasks that track the interrupted actions of lost members.
     watches: Vec<JoinHandle<Loss>>,
-    /// And as it was.
+    /// The results of the finished tracking tasks.
     pub(super) losses: Vec<Loss>,
-    /// Until the cluster has converged.
-    pub(super) witnesses: Option<Witnesses>,
-    /// What they and the load recorded.
+    /// The auxiliary clients, which run until the cluster has converged.
+    pub(super) auxiliary_clients: Option<AuxiliaryClients>,
+    /// The recordings of all clients.
     pub(super) evidence: Evidence,
     pub(super) archiver: Archiver,
-    pub(super) ruling: Ruling,
-    pub(super) guilty: Vec<String>,
+    pub(super) check_results: CheckResults,
+    pub(super) violation: Vec<String>,
     pub(super) retried: u64,
     pub(super) resubmitted: u64,
     /// When faults were turned off.
@@ -268,24 +284,27 @@ pub(super) struct Run {
     pub(super) began: Instant,
 }
 
-/// Makes a run. When it is told to stop, no more faults come, and what was until then is judged.
+/// Executes a chaos run. If `stop` is triggered, no further faults are injected and the history so
+/// far is checked.
 ///
 /// # Errors
-/// When the harness fails, or the cluster does not even start; what else the product does wrong is in the report.
+///
+/// Returns an error if the harness fails or the cluster does not start. Other product failures are
+/// listed in the report.
 pub async fn run(settings: Settings, stop: Stop) -> Result<Report, Failure> {
     let planned = settings.schedule()?;
     if settings.failpoints {
-        compare(&failpoints()?)?;
+        check_failpoints(&failpoints()?)?;
     }
     let mut run = Run::begin(settings, stop).await?;
     run.begin_load().await?;
     let faults = async {
-        run.cloud.behave(&run.bad_days()).await?;
+        run.cloud.set_behaviour(&run.faulty_behaviour()).await?;
         for fault in &planned {
             run.inject(fault).await?;
         }
         run.await_call_faults().await?;
-        run.cloud.behave(&Behaviour::good()).await?;
+        run.cloud.set_behaviour(&Behaviour::reliable()).await?;
         Ok::<(), Failure>(())
     };
     let faults = faults.await;
@@ -296,11 +315,11 @@ pub async fn run(settings: Settings, stop: Stop) -> Result<Report, Failure> {
     run.end_load().await?;
     let report = match faults {
         Ok(()) => run.finish(&planned).await.map_err(Failure::from),
-        Err(why) => Err(why),
+        Err(reason) => Err(reason),
     };
     run.sweep_openstack().await;
-    run.gather().await?;
-    run.keep();
+    run.collect_evidence().await?;
+    run.save_artifacts();
     let dir = run.cluster.dir().to_owned();
     drop(run);
     let mut report = report?;
@@ -314,8 +333,8 @@ impl Run {
         let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
         let (size, learners) = (settings.members, settings.learners);
         let network = match settings.partitions {
-            // As many as may join for a while.
-            true => Some(Network::make(size.max(GROWN) + learners + 2)?),
+            // Reserve addresses for members that join temporarily.
+            true => Some(Network::create(size.max(GROWN_VOTERS) + learners + 2)?),
             false => None,
         };
         let host = match &network {
@@ -324,30 +343,30 @@ impl Run {
         };
         let build = match settings.released {
             Some(_) => settings.builds()?.0,
-            None => Build::todays(),
+            None => Build::current(),
         };
-        // The released build knows neither.
+        // The released build supports neither TLS nor encryption at rest.
         let is_secure = settings.released.is_none();
-        let openstack = Beside::start(&host, settings.openstack.clone()).await?;
+        let openstack = OpenStackTarget::start(&host, settings.openstack.clone()).await?;
         let plugins = Plugins::with(&settings.provider).map_err(|error| error.to_string())?;
-        let known = [openstack.cloud.variables.clone(), plugins.variables()].concat();
+        let variables = [openstack.cloud.variables.clone(), plugins.variables()].concat();
         let cluster = AssertUnwindSafe(|| {
-            let mut cluster = Cluster::start_as(build, network, is_secure, known, size, &flags);
+            let mut cluster = Cluster::start_as(build, network, is_secure, variables, size, &flags);
             for _ in 0..learners {
                 cluster.add(&[flags.as_slice(), &["--learner"]].concat());
             }
             cluster
         });
-        let cluster = catch_unwind(cluster).map_err(|why| not_started(why.as_ref()))?;
+        let cluster = catch_unwind(cluster).map_err(|reason| startup_failure(reason.as_ref()))?;
         let cloud = CloudProcess::start(&settings.cloud, cluster.dir(), &host)?;
-        let outside = Outside {
+        let outside = CloudConfig {
             url: cloud.url().to_owned(),
-            // The released build knows no types of providers.
+            // The released build does not support Terraform providers.
             has_provider: settings.released.is_none(),
         };
-        let client = cluster.entrance().client(CALL_WITHIN)?;
+        let client = cluster.connector().client(CALL_TIMEOUT)?;
         Ok(Self {
-            chance: Chance::of(settings.seed),
+            chance: SeededRng::from_seed(settings.seed),
             settings,
             stop,
             cluster,
@@ -356,17 +375,17 @@ impl Run {
             plugins,
             openstack,
             client,
-            stories: Vec::new(),
-            past_stories: Vec::new(),
+            histories: Vec::new(),
+            past_histories: Vec::new(),
             load: None,
             injected: Vec::new(),
             watches: Vec::new(),
             losses: Vec::new(),
-            witnesses: None,
+            auxiliary_clients: None,
             evidence: Evidence::default(),
             archiver: Archiver::default(),
-            ruling: Ruling::default(),
-            guilty: Vec::new(),
+            check_results: CheckResults::default(),
+            violation: Vec::new(),
             retried: 0,
             resubmitted: 0,
             faults_off: Instant::now(),
@@ -374,11 +393,11 @@ impl Run {
         })
     }
 
-    /// What goes wrong with calls while there are faults.
-    pub(super) fn bad_days(&self) -> Behaviour {
-        let bad = Behaviour::bad(self.settings.seed);
+    /// Returns the cloud's behaviour during the fault phase.
+    pub(super) fn faulty_behaviour(&self) -> Behaviour {
+        let bad = Behaviour::faulty(self.settings.seed);
         match self.settings.careless {
-            true => bad.careless(),
+            true => bad.without_guarantees(),
             false => bad,
         }
     }
@@ -387,35 +406,37 @@ impl Run {
         let mut tasks = Vec::new();
         for n in 0..self.settings.stacks {
             let chance = self.chance.split();
-            let (entrance, outside) = (self.cluster.entrance(), self.outside.clone());
+            let (entrance, outside) = (self.cluster.connector(), self.outside.clone());
             let load = Load::new(&entrance, chance, outside, &format!("s{n}"))?;
-            self.stories.push(load.story());
+            self.histories.push(load.history());
             tasks.push(tokio::spawn(load.run(pacer.quota())));
         }
         match self.settings.released {
-            Some(_) => self.stories.push(Arc::new(Mutex::new(Story::of(LARGE)))),
-            // The released build may not know its types.
+            Some(_) => self
+                .histories
+                .push(Arc::new(Mutex::new(StackHistory::new(LARGE)))),
+            // The released build may not support the OpenStack resource types.
             None => tasks.extend(self.load_openstack(pacer)?),
         }
         Ok(tasks)
     }
 
-    /// A client that knows all members that there are now.
+    /// Creates a client for all current members.
     pub(super) fn client_of_all(&self) -> Result<Client, String> {
-        self.cluster.entrance().client(CALL_WITHIN)
+        self.cluster.connector().client(CALL_TIMEOUT)
     }
 
-    pub(super) fn say(&self, what: &str) {
-        if self.settings.loud {
+    pub(super) fn log(&self, message: &str) {
+        if self.settings.verbose {
             let (seed, seconds) = (self.settings.seed, self.began.elapsed().as_secs_f64());
-            eprintln!("chaos seed {seed} {seconds:6.1}s {what}");
+            eprintln!("chaos seed {seed} {seconds:6.1}s {message}");
         }
     }
 
-    /// Notes what the product did wrong.
-    pub(super) fn guilty(&mut self, what: &str) {
-        self.say(what);
-        self.guilty.push(what.to_owned());
+    /// Logs and records a violation.
+    pub(super) fn violation(&mut self, message: &str) {
+        self.log(message);
+        self.violation.push(message.to_owned());
     }
 
     /// Keeps the current fault in place for `duration`, or until the run is stopped. Grants load for
@@ -426,71 +447,83 @@ impl Run {
         self.grant_load();
     }
 
-    /// Notes that a member was lost at that moment, and watches what becomes of what it was doing. `with_it`: positions
-    /// of those that hear no more of the rest than it does.
-    pub(super) async fn lost(&mut self, how: How, known: Known, since: Instant, with_it: &[usize]) {
+    /// Records the loss of a member at `since`, and starts tracking its interrupted actions.
+    /// `same_side` lists the positions of members that are partitioned together with the lost
+    /// member.
+    pub(super) async fn track_loss(
+        &mut self,
+        how: LossKind,
+        member_info: MemberInfo,
+        since: Instant,
+        same_side: &[usize],
+    ) {
         let at_us =
             now_us().saturating_sub(u64::try_from(since.elapsed().as_micros()).unwrap_or(0));
         let survivors = (0..self.cluster.members.len())
-            .filter(|n| *n != known.position && !with_it.contains(n))
+            .filter(|n| *n != member_info.position && !same_side.contains(n))
             .filter_map(|n| self.client_of(n).ok())
             .collect();
         let noted = async {
             let survivor = most_advanced(survivors).await?;
-            let held = survivor.held_by(known.id).await?;
+            let held = survivor.actions_of(member_info.id).await?;
             Ok::<_, String>((survivor, held))
         };
         match noted.await {
             Ok((survivor, held)) => {
                 let loss = Loss {
                     how,
-                    member: known.id,
+                    member: member_info.id,
                     at_us,
-                    led: known.leads,
+                    led: member_info.is_leader,
                     floor: survivor.log_end,
                     held,
                 };
                 let watched = tokio::spawn(watch(survivor, loss, since));
                 self.watches.push(watched);
             }
-            Err(why) => self.say(&format!("what was lost can't be measured: {why}")),
+            Err(reason) => self.log(&format!("cannot measure recovery: {reason}")),
         }
     }
 
-    /// Waits until everything that was lost has been watched to its end.
-    pub(super) async fn end_watches(&mut self) -> Result<(), String> {
+    /// Waits for all tracking tasks to finish.
+    pub(super) async fn await_loss_tracking(&mut self) -> Result<(), String> {
         for watched in std::mem::take(&mut self.watches) {
-            let loss = watched.await.map_err(|e| format!("a watch failed: {e}"))?;
+            let loss = watched
+                .await
+                .map_err(|e| format!("a tracking task failed: {e}"))?;
             self.losses.push(loss);
         }
         Ok(())
     }
 
-    /// Waits until every member runs, votes and has caught up with the leader; a cluster that does not come back is
-    /// guilty.
-    pub(super) async fn whole(&mut self) {
+    /// Waits until every member is running, has its expected role, and has caught up with the
+    /// leader. Records a violation if the cluster does not recover in time.
+    pub(super) async fn await_healthy(&mut self) {
         let limit = self.settings.time_limit(RECOVERY_LIMIT);
         let began = Instant::now();
         loop {
-            let seen = self.not_whole().await;
-            let Some(seen) = seen else { return };
+            let problem = self.health_problem().await;
+            let Some(problem) = problem else { return };
             if began.elapsed() > limit {
-                self.guilty(&format!("not whole {limit:?} after a fault: {seen}"));
+                self.violation(&format!(
+                    "the cluster is still unhealthy {limit:?} after a fault: {problem}"
+                ));
                 return;
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
-    async fn not_whole(&mut self) -> Option<String> {
+    async fn health_problem(&mut self) -> Option<String> {
         for member in &mut self.cluster.members {
-            if member.has_ended() {
-                // As a supervisor would. That it ended by itself is told in the report.
+            if member.has_exited() {
+                // Restart the member, as a process supervisor would. An unexpected exit is reported
+                // as a violation.
                 let address = member.address().to_owned();
-                let by_us = member.was_ended();
+                let was_stopped = member.termination_requested();
                 member.restart();
-                if !by_us {
-                    self.guilty(&format!("{address} ended by itself"));
+                if !was_stopped {
+                    self.violation(&format!("{address} exited unexpectedly"));
                 }
                 return Some("restarted".to_owned());
             }
@@ -515,17 +548,17 @@ impl Run {
                 Err(error) => Err(error),
             };
             match status {
-                // One that has just started has not heard yet how far behind it is.
-                Ok(status) if status.healthy && status.applied_index + BEHIND_ENTRIES >= end => {}
+                // A member that has just started does not know yet how far behind it is.
+                Ok(status) if status.healthy && status.applied_index + MAX_LAG_ENTRIES >= end => {}
                 other => return Some(format!("member {n}: {other:?}")),
             }
         }
         None
     }
 
-    /// Takes back whatever a fault that ended half-way has left.
-    pub(super) fn take_back(&mut self) -> Result<(), Failure> {
-        self.mend_openstack();
+    /// Reverts any effects left by a fault that failed partway.
+    pub(super) fn revert_faults(&mut self) -> Result<(), Failure> {
+        self.clear_openstack_faults();
         for member in &mut self.cluster.members {
             member.signal(Signal::CONT);
         }
@@ -533,60 +566,64 @@ impl Run {
             disk.free()?;
         }
         match self.cluster.network() {
-            Some(network) => Ok(network.mend_all()?),
+            Some(network) => Ok(network.heal_all()?),
             None => Ok(()),
         }
     }
 
-    /// How a member ended; `None`: not in time.
-    pub(super) async fn ends(&mut self, member: usize) -> Option<ExitStatus> {
+    /// Waits for a member to exit. Returns `None` on timeout.
+    pub(super) async fn await_exit(&mut self, member: usize) -> Option<ExitStatus> {
         let limit = self.settings.time_limit(SHUTDOWN_LIMIT);
         let began = Instant::now();
         while began.elapsed() < limit {
-            if let Some(status) = self.cluster.members[member].ended_with() {
+            if let Some(status) = self.cluster.members[member].exit_status() {
                 return Some(status);
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
         None
     }
 
-    /// Copies journal, history and logs to where they outlive the run.
-    fn keep(&self) {
+    /// Saves the journal, history and logs to the configured directory, if any.
+    fn save_artifacts(&self) {
         let Some(keep) = &self.settings.keep else {
             return;
         };
-        let kept = std::fs::create_dir_all(keep).and_then(|()| {
+        let saved = std::fs::create_dir_all(keep).and_then(|()| {
             for entry in std::fs::read_dir(self.cluster.dir())?.flatten() {
                 if entry.path().is_file() {
                     std::fs::copy(entry.path(), keep.join(entry.file_name()))?;
                 }
             }
-            self.evidence.keep(keep)?;
+            self.evidence.save(keep)?;
             let faults = serde_json::to_string_pretty(&self.injected)?;
             std::fs::write(keep.join("faults.json"), faults)?;
             let losses = serde_json::to_string_pretty(&self.losses)?;
             std::fs::write(keep.join("losses.json"), losses)?;
-            for story in &self.stories {
-                let story = super::finish::lock(story);
-                let text = serde_json::to_string_pretty(&story.done)?;
-                std::fs::write(keep.join(format!("{}.json", story.stack)), text)?;
+            for history in &self.histories {
+                let history = super::finish::lock(history);
+                let text = serde_json::to_string_pretty(&history.writes)?;
+                std::fs::write(keep.join(format!("{}.json", history.stack)), text)?;
             }
             Ok(())
         });
-        if let Err(error) = kept {
-            eprintln!("chaos: {} can't be kept: {error}", keep.display());
+        if let Err(error) = saved {
+            eprintln!(
+                "chaos: failed to save the run to {}: {error}",
+                keep.display()
+            );
         }
     }
 }
 
-/// Members that do not form a cluster in time are the product's failure; all else that can go wrong then is the harness's.
-fn not_started(why: &(dyn Any + Send)) -> Failure {
-    let why = why.downcast_ref::<String>().map_or("", String::as_str);
-    let told = format!("the cluster did not start: {why}");
-    if why.starts_with(ALL_VOTE) {
-        Failure::Product(told)
+/// Classifies a startup panic. Members that fail to form a cluster in time are a product failure,
+/// and any other cause is a harness failure.
+fn startup_failure(reason: &(dyn Any + Send)) -> Failure {
+    let reason = reason.downcast_ref::<String>().map_or("", String::as_str);
+    let message = format!("the cluster did not start: {reason}");
+    if reason.starts_with(ALL_VOTE) {
+        Failure::Product(message)
     } else {
-        Failure::Harness(told)
+        Failure::Harness(message)
     }
 }

@@ -17,14 +17,14 @@ use super::{
     history::Outcome,
     load::ok,
     pacer::Quota,
-    run::{HANG_GUARD, LOOK_EVERY},
+    run::{HANG_GUARD, POLL_INTERVAL},
 };
 
 /// Unknown outcomes that one client may have at a time, including its request in flight. The
 /// linearizability search is exponential in their number, and a disaster leaves them unsettled.
 pub(super) const MAX_UNSETTLED: usize = 2;
 
-/// The refusal that is recorded for a request that was never applied and no longer can be.
+/// The rejection reason recorded for a request that was never applied and no longer can be.
 pub(super) const NEVER_APPLIED: &str = "never_applied";
 
 /// No client creates a stack with this name.
@@ -46,7 +46,7 @@ pub(super) async fn settle(client: &Client, request: &RequestId) -> Result<Outco
                 }
                 Err(error) => last_error = error.to_string(),
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     };
     let settled = timeout(HANG_GUARD, fence).await;
@@ -54,8 +54,8 @@ pub(super) async fn settle(client: &Client, request: &RequestId) -> Result<Outco
         .map_err(|_| format!("request {request} is unsettled after {HANG_GUARD:?}: {last_error}"))
 }
 
-/// Whether `error` is the rejection of the fence, or a rejection of the original request that the
-/// state machine stored.
+/// Returns whether `error` is the rejection of the fence, or a rejection of the original request
+/// that the state machine stored.
 fn is_stored_rejection(error: &Error) -> bool {
     error.refusal().is_some_and(|refusal| {
         matches!(

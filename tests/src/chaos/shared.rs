@@ -1,4 +1,4 @@
-//! Stacks that several clients change at once, none knowing of the others.
+//! Stacks that several uncoordinated clients change concurrently.
 
 use std::{
     collections::BTreeSet,
@@ -12,139 +12,146 @@ use std::{
 use anneal_client::{Client, Error, Read, RequestId, StackName};
 
 use super::{
-    content::{Content, Dialect, Item, Outside, Patch},
-    history::{Asked, Outcome},
-    load::{HASTY, PATIENT, again_after_unknown, contradicts, pause, send, send_unless_aborted},
+    content::{CloudConfig, CloudProtocol, Content, Item, Patch},
+    history::{Outcome, StackRequest},
+    load::{
+        LONG_TIMEOUT, SHORT_TIMEOUT, contradicts, outcome_after_retry, pause, send,
+        send_unless_aborted,
+    },
     pacer::Quota,
-    record::{Did, Recorded, Shared, now_ns, open, seen},
+    record::{ClientAction, ClientOperation, SharedRecords, lock_records, now_ns, summarize},
     settle::{MAX_UNSETTLED, Unsettled},
 };
-use crate::{Chance, Entrance};
+use crate::{ClusterConnector, SeededRng};
 
-/// Stacks that have several writers.
+/// Names of the stacks that have several writers.
 pub(super) const STACKS: [&str; 2] = ["m0", "m1"];
 
-/// Clients that write to each of them.
+/// Number of writers per shared stack.
 pub(super) const WRITERS: usize = 3;
 
-/// Objects have one of so many names, so that patches by one fit what another left.
+/// Number of distinct object names. Kept small so that one writer's patches apply to another
+/// writer's objects.
 const NAMES: u64 = 5;
 
-/// Between two operations of a writer. Milliseconds.
+/// Range of the pause between two operations of a writer, in milliseconds.
 const PAUSE_MS: (u64, u64) = (300, 2_000);
 
-/// Every value is written once, so that what is read tells who wrote it.
+/// Source of unique values, so that a read identifies the write that it observed.
 static NEXT_VALUE: AtomicU64 = AtomicU64::new(1);
 
-/// One of the writers of a stack.
+/// A client that writes to a shared stack.
 pub(super) struct Writer {
-    /// As in the records.
-    pub(super) called: String,
+    /// The client name used in recordings.
+    pub(super) client_name: String,
     pub(super) client: Client,
-    pub(super) within: Duration,
-    pub(super) chance: Chance,
-    pub(super) outside: Outside,
+    pub(super) timeout: Duration,
+    pub(super) chance: SeededRng,
+    pub(super) outside: CloudConfig,
     pub(super) name: StackName,
-    pub(super) records: Shared,
-    /// Revisions that it was told of.
+    pub(super) records: SharedRecords,
+    /// Revisions acknowledged to this writer. Used as rollback targets.
     pub(super) revisions: Vec<u64>,
     unsettled: Unsettled,
 }
 
 impl Writer {
-    /// One of the writers. Every other is in a hurry.
+    /// Creates a writer. Odd-numbered writers use the short request timeout.
     ///
     /// # Errors
-    /// When the endpoints are none.
+    ///
+    /// Returns an error if the endpoints are invalid.
     pub(super) fn new(
-        entrance: &Entrance,
-        chance: Chance,
-        outside: &Outside,
+        entrance: &ClusterConnector,
+        chance: SeededRng,
+        outside: &CloudConfig,
         stack: &str,
         number: usize,
-        records: &Shared,
+        records: &SharedRecords,
     ) -> Result<Self, String> {
         let within = if number.is_multiple_of(2) {
-            PATIENT
+            LONG_TIMEOUT
         } else {
-            HASTY
+            SHORT_TIMEOUT
         };
         let client = entrance.client(within)?;
         Ok(Self {
-            called: format!("{stack}-writer-{number}"),
+            client_name: format!("{stack}-writer-{number}"),
             client,
-            within,
+            timeout: within,
             chance,
             outside: outside.clone(),
             name: StackName::new(stack),
             records: Arc::clone(records),
             revisions: Vec::new(),
-            unsettled: Unsettled::new(entrance.client(PATIENT)?),
+            unsettled: Unsettled::new(entrance.client(LONG_TIMEOUT)?),
         })
     }
 
-    /// Goes on until it is told to end; what answers contradict each other.
+    /// Sends writes until the pacer stops, and returns the violations found in the responses.
     pub(super) async fn run(mut self, mut quota: Quota) -> Vec<String> {
-        let mut broken = Vec::new();
+        let mut violations = Vec::new();
         while quota.acquire(pause(&mut self.chance, PAUSE_MS)).await {
-            let asked = self.draw();
-            let base = match asked {
-                Asked::Patch(_) | Asked::Up(_) | Asked::Delete if self.chance.per_mille(400) => {
-                    quota.unless_stopped(self.look()).await.flatten()
+            let stack_request = self.draw();
+            let base = match stack_request {
+                StackRequest::Patch(_) | StackRequest::Up(_) | StackRequest::Delete
+                    if self.chance.per_mille(400) =>
+                {
+                    quota.unless_stopped(self.read_revision()).await.flatten()
                 }
                 _ => None,
             };
-            broken.extend(self.carry_out(asked, base, &quota).await);
-            broken.extend(self.settle(MAX_UNSETTLED - 1, &quota).await);
+            violations.extend(self.execute(stack_request, base, &quota).await);
+            violations.extend(self.settle(MAX_UNSETTLED - 1, &quota).await);
         }
-        broken.extend(self.settle(0, &quota).await);
-        broken
+        violations.extend(self.settle(0, &quota).await);
+        violations
     }
 
     /// Settles unknown outcomes until at most `keep` remain, and returns the failures.
     async fn settle(&mut self, keep: usize, quota: &Quota) -> Vec<String> {
         let mut failures = Vec::new();
         while let Some((position, settled)) = self.unsettled.settle_oldest(keep, quota).await {
-            let record = &mut open(&self.records).operations[position];
+            let record = &mut lock_records(&self.records).operations[position];
             match (settled, &mut record.did) {
-                (Ok(settled), Did::Changed { outcome, .. }) => {
+                (Ok(settled), ClientAction::Changed { outcome, .. }) => {
                     *outcome = settled;
                     record.returned_ns = now_ns();
                 }
                 (Ok(_), read) => unreachable!("only writes are settled, not {read}"),
-                (Err(why), _) => failures.push(why),
+                (Err(reason), _) => failures.push(reason),
             }
         }
         failures
     }
 
-    fn draw(&mut self) -> Asked {
+    fn draw(&mut self) -> StackRequest {
         match self.chance.between(0, 100) {
-            0..40 => Asked::Patch(self.draw_patch()),
-            40..55 => Asked::Up(self.draw_content()),
-            55..66 => Asked::Create(self.draw_content()),
-            66..76 => match self.chance.one(&self.revisions) {
-                Some(to) => Asked::Rollback {
+            0..40 => StackRequest::Patch(self.draw_patch()),
+            40..55 => StackRequest::Up(self.draw_content()),
+            55..66 => StackRequest::Create(self.draw_content()),
+            66..76 => match self.chance.choose(&self.revisions) {
+                Some(to) => StackRequest::Rollback {
                     to: *to,
                     content: Content::new(),
                 },
-                None => Asked::Up(self.draw_content()),
+                None => StackRequest::Up(self.draw_content()),
             },
-            76..83 => Asked::Pause,
-            83..92 => Asked::Resume,
-            _ => Asked::Delete,
+            76..83 => StackRequest::Pause,
+            83..92 => StackRequest::Resume,
+            _ => StackRequest::Delete,
         }
     }
 
-    /// An object that may refer to those with smaller names.
+    /// Generates an object that may reference a lower-numbered object.
     fn draw_item(&mut self, number: u64, needs: bool) -> (String, Item) {
         let mut needed = BTreeSet::new();
         if needs && number > 0 && self.chance.per_mille(300) {
             needed.insert(format!("r{}", self.chance.between(0, number)));
         }
         let dialect = match self.chance.between(0, 10) {
-            0..7 => Dialect::Fenced,
-            _ => Dialect::Keyed,
+            0..7 => CloudProtocol::Fenced,
+            _ => CloudProtocol::Keyed,
         };
         let item = Item {
             value: NEXT_VALUE.fetch_add(1, Ordering::Relaxed),
@@ -172,35 +179,38 @@ impl Writer {
         patch
     }
 
-    fn record(&self, called_ns: u64, did: Did) {
-        open(&self.records).operations.push(Recorded {
-            client: self.called.clone(),
-            stack: self.name.name.clone(),
-            called_ns,
-            returned_ns: now_ns(),
-            did,
-        });
+    fn record(&self, called_ns: u64, did: ClientAction) {
+        lock_records(&self.records)
+            .operations
+            .push(ClientOperation {
+                client: self.client_name.clone(),
+                stack: self.name.name.clone(),
+                called_ns,
+                returned_ns: now_ns(),
+                did,
+            });
     }
 
-    /// The revision that the stack is at.
-    async fn look(&mut self) -> Option<u64> {
+    /// Reads the stack's current revision, and records the read.
+    async fn read_revision(&mut self) -> Option<u64> {
         let called_ns = now_ns();
         let shown = match self.client.show_stack(&self.name, Read::default()).await {
-            Ok(stack) => Some(seen(&stack)),
+            Ok(stack) => Some(summarize(&stack)),
             Err(Error::NotFound(_)) => None,
             Err(_) => {
-                open(&self.records).unanswered += 1;
+                lock_records(&self.records).unanswered += 1;
                 return None;
             }
         };
-        self.record(called_ns, Did::Shown(shown.clone()));
+        self.record(called_ns, ClientAction::Shown(shown.clone()));
         shown.map(|seen| seen.revision)
     }
 
-    /// Asks, half of the time again if the outcome is unknown, and now and then again though it is known.
-    async fn carry_out(
+    /// Sends a write and records its outcome. Retries half of the unknown outcomes, and
+    /// occasionally repeats an acknowledged request to check idempotency.
+    async fn execute(
         &mut self,
-        asked: Asked,
+        stack_request: StackRequest,
         base: Option<u64>,
         quota: &Quota,
     ) -> Option<String> {
@@ -211,47 +221,51 @@ impl Writer {
                 &self.client,
                 &self.outside,
                 &self.name,
-                &asked,
+                &stack_request,
                 base,
                 &request,
             )
         };
-        let mut outcome = send_unless_aborted(quota, self.within, sent()).await;
+        let mut outcome = send_unless_aborted(quota, self.timeout, sent()).await;
         if matches!(outcome, Outcome::Unknown(_)) && self.chance.per_mille(500) {
-            let second = send_unless_aborted(quota, self.within, sent()).await;
-            outcome = again_after_unknown(outcome, second, &asked);
+            let second = send_unless_aborted(quota, self.timeout, sent()).await;
+            outcome = outcome_after_retry(outcome, second, &stack_request);
         }
-        let returned = Recorded {
-            client: self.called.clone(),
+        let returned = ClientOperation {
+            client: self.client_name.clone(),
             stack: self.name.name.clone(),
             called_ns,
             returned_ns: now_ns(),
-            did: Did::Changed {
-                asked: asked.clone(),
+            did: ClientAction::Changed {
+                asked: stack_request.clone(),
                 base,
                 outcome: outcome.clone(),
             },
         };
-        let mut broken = None;
+        let mut violation = None;
         if matches!(outcome, Outcome::Ok { .. }) && self.chance.per_mille(100) {
-            let second = send_unless_aborted(quota, self.within, sent()).await;
-            // What found nothing to do without the log may find something later.
-            let is_rollback = matches!(asked, Asked::Rollback { .. });
+            let second = send_unless_aborted(quota, self.timeout, sent()).await;
+            // A no-op rollback is answered without a log entry, so a retry may legitimately have an
+            // effect.
+            let is_rollback = matches!(stack_request, StackRequest::Rollback { .. });
             if !is_rollback && contradicts(&outcome, &second) {
-                let word = asked.word();
-                broken = Some(format!(
-                    "{word} {request}: first answered {outcome:?}, then {second:?}"
+                let verb = stack_request.name();
+                violation = Some(format!(
+                    "{verb} {request}: first response was {outcome:?}, but the retry \
+                     returned {second:?}"
                 ));
             }
         }
-        if let (Outcome::Ok { revision, .. }, true) = (&outcome, asked != Asked::Delete) {
+        if let (Outcome::Ok { revision, .. }, true) =
+            (&outcome, stack_request != StackRequest::Delete)
+        {
             self.revisions.push(*revision);
         }
-        let mut records = open(&self.records);
+        let mut records = lock_records(&self.records);
         if matches!(outcome, Outcome::Unknown(_)) {
             self.unsettled.push(records.operations.len(), request);
         }
         records.operations.push(returned);
-        broken
+        violation
     }
 }

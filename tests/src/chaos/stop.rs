@@ -1,56 +1,57 @@
-//! The wish that a run ends early: faults are taken back, the end is judged, and the report says so.
+//! Early termination of a run. Active faults are reverted, the final checks still run, and the
+//! report is marked as interrupted.
 
 use std::time::Duration;
 
 use tokio::{sync::watch, time::timeout};
 
-/// Told to a run when it shall end early.
+/// The receiving side of a request to stop a run early.
 #[derive(Clone, Debug)]
 pub struct Stop {
-    told: watch::Receiver<bool>,
+    receiver: watch::Receiver<bool>,
 }
 
-/// The other end of a [`Stop`].
+/// Triggers the paired [`Stop`].
 #[derive(Debug)]
 pub struct Stopper {
-    tell: watch::Sender<bool>,
+    sender: watch::Sender<bool>,
 }
 
 impl Stop {
-    /// One that is told by its other end.
+    /// Creates a connected [`Stopper`] and [`Stop`].
     pub fn pair() -> (Stopper, Self) {
-        let (tell, told) = watch::channel(false);
-        (Stopper { tell }, Self { told })
+        let (sender, receiver) = watch::channel(false);
+        (Stopper { sender }, Self { receiver })
     }
 
-    /// One that is never told.
+    /// Creates a signal that is never triggered.
     pub fn never() -> Self {
         Self::pair().1
     }
 
-    /// Whether it was told.
-    pub fn is_told(&self) -> bool {
-        *self.told.borrow()
+    /// Returns whether a stop was requested.
+    pub fn is_requested(&self) -> bool {
+        *self.receiver.borrow()
     }
 
-    /// Waits for so long, or until it is told.
+    /// Sleeps for `duration`, or until a stop is requested.
     pub(crate) async fn hold(&self, duration: Duration) {
-        let mut told = self.told.clone();
+        let mut receiver = self.receiver.clone();
         let end = async {
-            if told.wait_for(|told| *told).await.is_err() {
-                // Nobody is left to tell it.
+            if receiver.wait_for(|receiver| *receiver).await.is_err() {
+                // The `Stopper` was dropped, so no stop can be requested any more.
                 std::future::pending().await
             }
         };
-        // Either end is as good.
+        // A timeout and a stop request are handled alike.
         let _ = timeout(duration, end).await;
     }
 }
 
 impl Stopper {
-    /// Tells it.
+    /// Requests a stop.
     pub fn stop(&self) {
-        self.tell.send_replace(true);
+        self.sender.send_replace(true);
     }
 }
 
@@ -59,15 +60,15 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_hold_ends_when_it_is_told_and_not_because_nobody_is_left_to_tell() {
+    async fn hold_ends_on_stop_but_not_on_dropped_stopper() {
         let never = Stop::never();
         never.hold(Duration::from_millis(5)).await;
-        assert!(!never.is_told());
+        assert!(!never.is_requested());
         let (stopper, stop) = Stop::pair();
         let holding = stop.clone();
         let held = tokio::spawn(async move { holding.hold(Duration::from_secs(600)).await });
         stopper.stop();
         held.await.unwrap();
-        assert!(stop.is_told());
+        assert!(stop.is_requested());
     }
 }

@@ -1,25 +1,25 @@
-//! Times as they are reported, and bounds that they are held against.
+//! Latency statistics for reports, and the bounds that they are compared with.
 
 use std::{collections::BTreeMap, fmt};
 
 use serde::{Deserialize, Serialize};
 
-/// Times in milliseconds.
+/// A distribution of durations, in milliseconds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Times {
-    /// Half of them took no longer.
+    /// The median.
     pub p50_ms: Option<u64>,
-    /// 99 of a hundred took no longer.
+    /// The 99th percentile.
     pub p99_ms: Option<u64>,
-    /// None took longer.
+    /// The maximum.
     pub max_ms: Option<u64>,
-    /// Each, the smallest first.
+    /// All samples, in ascending order.
     pub all_ms: Vec<u64>,
 }
 
 impl Times {
-    /// Of these.
-    pub fn of(mut times: Vec<u64>) -> Self {
+    /// Computes the statistics of the given samples.
+    pub fn from_samples(mut times: Vec<u64>) -> Self {
         times.sort_unstable();
         let at = |percent: usize| {
             let rank = (times.len() * percent).div_ceil(100);
@@ -33,32 +33,33 @@ impl Times {
         }
     }
 
-    /// With these too.
+    /// Merges the samples of `more` and recomputes the statistics.
     pub fn add(&mut self, more: &Self) {
-        *self = Self::of([self.all_ms.as_slice(), more.all_ms.as_slice()].concat());
+        *self = Self::from_samples([self.all_ms.as_slice(), more.all_ms.as_slice()].concat());
     }
 }
 
-/// How long it took to go on after losses of one kind.
+/// Recovery times for one kind of member loss.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recovery {
-    /// Of what was owed at once.
+    /// Recovery times of the actions that had no valid reason to wait.
     pub times: Times,
-    /// These should be no longer. Milliseconds.
+    /// The upper bound for `times`, in milliseconds.
     pub bound_ms: u64,
-    /// Owed, and not done while it was watched.
+    /// Number of actions that were due but not reassigned within the tracking period.
     pub never: usize,
-    /// What had good reason to wait, by that.
+    /// Recovery times of the actions that waited for a valid reason, by reason.
     pub apart: BTreeMap<String, Times>,
-    /// Nothing was owed: the lost member's report had come before.
+    /// Number of actions that needed no recovery, because the lost member's result had already
+    /// arrived.
     pub reported: usize,
-    /// Of which nothing can be said.
+    /// Number of actions that could not be classified.
     pub unwatched: usize,
 }
 
 impl Recovery {
-    /// Whether the bound was held; `None`: nothing was owed.
-    pub fn is_held(&self) -> Option<bool> {
+    /// Returns whether all recoveries met the bound, or `None` if no recovery was due.
+    pub fn meets_bound(&self) -> Option<bool> {
         match self.times.max_ms {
             _ if self.never > 0 => Some(false),
             Some(max) => Some(max <= self.bound_ms),
@@ -66,22 +67,22 @@ impl Recovery {
         }
     }
 
-    /// With these too.
+    /// Merges the measurements of `more`.
     pub fn add(&mut self, more: &Self) {
         self.times.add(&more.times);
         self.bound_ms = self.bound_ms.max(more.bound_ms);
         self.never += more.never;
         self.reported += more.reported;
         self.unwatched += more.unwatched;
-        for (why, times) in &more.apart {
-            self.apart.entry(why.clone()).or_default().add(times);
+        for (reason, times) in &more.apart {
+            self.apart.entry(reason.clone()).or_default().add(times);
         }
     }
 }
 
 impl fmt::Display for Times {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let ms = |one: Option<u64>| one.map_or("-".to_owned(), |ms| ms.to_string());
+        let ms = |value: Option<u64>| value.map_or("-".to_owned(), |ms| ms.to_string());
         write!(
             f,
             "p50 {}, p99 {}, max {} ms ({})",
@@ -95,23 +96,23 @@ impl fmt::Display for Times {
 
 impl fmt::Display for Recovery {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let verdict = match self.is_held() {
+        let verdict = match self.meets_bound() {
             Some(true) => "held",
             Some(false) => "NOT HELD",
-            None => "nothing was owed",
+            None => "no recovery was due",
         };
         write!(f, "{}; bound {} ms: {verdict}", self.times, self.bound_ms)?;
         if self.never > 0 {
-            write!(f, "; {} never", self.never)?;
+            write!(f, "; {} never recovered", self.never)?;
         }
         if self.reported > 0 {
-            write!(f, "; {} reported before", self.reported)?;
+            write!(f, "; {} already reported", self.reported)?;
         }
         if self.unwatched > 0 {
-            write!(f, "; {} unwatched", self.unwatched)?;
+            write!(f, "; {} unclassified", self.unwatched)?;
         }
-        for (why, times) in &self.apart {
-            write!(f, "\n    apart, {why}: {times}")?;
+        for (reason, times) in &self.apart {
+            write!(f, "\n    delayed ({reason}): {times}")?;
         }
         Ok(())
     }
@@ -122,24 +123,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bound_is_held_by_the_slowest_and_not_by_what_never_came() {
+    fn bound_is_missed_by_slow_or_absent_recovery() {
         let mut recovery = Recovery {
             bound_ms: 3_000,
             ..Recovery::default()
         };
-        assert_eq!(recovery.is_held(), None);
-        recovery.times = Times::of(vec![2_900, 100, 200]);
+        assert_eq!(recovery.meets_bound(), None);
+        recovery.times = Times::from_samples(vec![2_900, 100, 200]);
         assert_eq!(recovery.times.p50_ms, Some(200));
-        assert_eq!(recovery.is_held(), Some(true));
+        assert_eq!(recovery.meets_bound(), Some(true));
         let mut slow = recovery.clone();
-        slow.times.add(&Times::of(vec![3_001]));
+        slow.times.add(&Times::from_samples(vec![3_001]));
         assert_eq!(slow.times.max_ms, Some(3_001));
-        assert_eq!(slow.is_held(), Some(false));
+        assert_eq!(slow.meets_bound(), Some(false));
         recovery.add(&Recovery {
             never: 1,
             ..Recovery::default()
         });
-        assert_eq!(recovery.is_held(), Some(false));
+        assert_eq!(recovery.meets_bound(), Some(false));
         assert_eq!(recovery.bound_ms, 3_000);
     }
 }

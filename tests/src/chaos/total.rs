@@ -1,4 +1,4 @@
-//! Several runs together.
+//! Aggregates the reports of several runs.
 
 use std::{collections::BTreeMap, fmt, fs, path::Path};
 
@@ -7,7 +7,7 @@ use super::{
     times::{Recovery, Times},
 };
 
-/// Runs, one after the other.
+/// The combined statistics and findings of several runs.
 #[derive(Clone, Debug, Default)]
 pub struct Total {
     runs: Vec<String>,
@@ -18,64 +18,67 @@ pub struct Total {
     operations: Outcomes,
     recoveries: BTreeMap<String, Recovery>,
     converged: Times,
-    wrong: Vec<String>,
+    findings: Vec<String>,
     exit_code: u8,
 }
 
 impl Total {
-    /// Of all reports in a directory: its files that end in `.json`.
+    /// Aggregates all `.json` reports in `dir`.
     ///
     /// # Errors
-    /// When one can't be read.
+    ///
+    /// Returns an error if a report cannot be read or parsed.
     pub fn read(dir: &Path) -> Result<Self, String> {
-        let told = |e: &dyn fmt::Display| format!("{}: {e}", dir.display());
-        let entries = fs::read_dir(dir).map_err(|e| told(&e))?;
+        let describe_error = |e: &dyn fmt::Display| format!("{}: {e}", dir.display());
+        let entries = fs::read_dir(dir).map_err(|e| describe_error(&e))?;
         let mut paths: Vec<_> = entries.flatten().map(|entry| entry.path()).collect();
         paths.retain(|path| path.extension().is_some_and(|end| end == "json"));
         paths.sort();
         let mut total = Self::default();
         for path in paths {
-            let text = fs::read_to_string(&path).map_err(|e| told(&e))?;
+            let text = fs::read_to_string(&path).map_err(|e| describe_error(&e))?;
             let report = serde_json::from_str(&text);
             total.add(&report.map_err(|e| format!("{}: {e}", path.display()))?);
         }
         Ok(total)
     }
 
-    /// With this run too.
+    /// Adds the report of a run.
     pub fn add(&mut self, report: &Report) {
         let Report { seed, members, .. } = report;
-        let verdict = report.verdict();
+        let verdict = report.summary();
         self.runs
             .push(format!("seed {seed}, {members} voters: {verdict}"));
         *self.verdicts.entry(verdict).or_default() += 1;
         self.seconds += report.seconds;
-        for (word, count) in &report.faults {
-            *self.faults.entry(word.clone()).or_default() += count;
+        for (name, count) in &report.faults {
+            *self.faults.entry(name.clone()).or_default() += count;
         }
-        for (word, count) in &report.call_faults {
-            *self.call_faults.entry(word.clone()).or_default() += count;
+        for (name, count) in &report.call_faults {
+            *self.call_faults.entry(name.clone()).or_default() += count;
         }
         self.operations.add(report.all_operations());
-        for (what, recovery) in &report.recoveries {
+        for (label, recovery) in &report.recoveries {
             self.recoveries
-                .entry(what.clone())
+                .entry(label.clone())
                 .or_default()
                 .add(recovery);
         }
-        self.converged.add(&Times::of(vec![report.converged_ms]));
-        let guilty = report.guilty.iter().map(|one| ("guilty", one));
+        self.converged
+            .add(&Times::from_samples(vec![report.converged_ms]));
+        let violations = report.guilty.iter().map(|one| ("guilty", one));
         let missing = report.missing.iter().map(|one| ("missing", one));
-        let wrong = guilty.chain(missing);
-        self.wrong
-            .extend(wrong.map(|(word, one)| format!("{word}, seed {seed}: {one}")));
+        let wrong = violations.chain(missing);
+        self.findings
+            .extend(wrong.map(|(name, one)| format!("{name}, seed {seed}: {one}")));
         self.exit_code = match (self.exit_code, report.exit_code()) {
             (1, _) | (_, 1) => 1,
             (one, other) => one.max(other),
         };
     }
 
-    /// 0: all passed. 1: the product is guilty. 2: in some, or in all since there are none, not all was done.
+    /// Returns 0 if all runs passed, 1 if any run found a violation, and 2 if a run was incomplete
+    /// or no run was added.
     pub fn exit_code(&self) -> u8 {
         if self.runs.is_empty() {
             2
@@ -98,13 +101,13 @@ impl fmt::Display for Total {
             list(&self.verdicts)
         )?;
         writeln!(f, "faults            {}", list(&self.faults))?;
-        writeln!(f, "bad calls         {}", list(&self.call_faults))?;
+        writeln!(f, "call faults       {}", list(&self.call_faults))?;
         writeln!(f, "operations        {}", self.operations)?;
-        for (what, recovery) in &self.recoveries {
-            writeln!(f, "{what}: {recovery}")?;
+        for (label, recovery) in &self.recoveries {
+            writeln!(f, "{label}: {recovery}")?;
         }
         write!(f, "converged         {}", self.converged)?;
-        for wrong in &self.wrong {
+        for wrong in &self.findings {
             write!(f, "\n{wrong}")?;
         }
         Ok(())

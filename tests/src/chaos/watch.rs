@@ -1,5 +1,8 @@
-//! Watchers: of all stacks or of one, of one member or of any, some slow, some broken off again and again. They write down
-//! what the stream itself says, before any client could put it in order; one uses the client library, as people do.
+//! Event watchers. They watch all stacks or a single stack, on a fixed or a random member. Some
+//! read slowly, and some disconnect repeatedly.
+//!
+//! Watchers record the raw gRPC stream, so that the client library cannot hide ordering errors. One
+//! additional watcher goes through the library, as users do.
 
 use anneal_statemachine::{
     event::EventKind,
@@ -16,40 +19,42 @@ use tonic::{Code, transport::Channel};
 
 use super::pacer::Quota;
 use crate::{
-    Chance, Entrance,
-    judge::{End, Event, Heard, Place, Recording, Scope, Start},
+    ClusterConnector, SeededRng,
+    checker::{End, Event, EventPosition, Recording, Scope, Start, WatchMessage},
 };
 
-/// A member says something every two seconds; one that is silent for this long is frozen or cut off.
-const SILENCE: Duration = Duration::from_secs(6);
+/// Idle timeout of a stream. Members send a message every two seconds, so a longer silence means
+/// that the member is frozen or cut off.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// A member that can't be reached within this is tried again, or another one.
-const CONNECTED_WITHIN: Duration = Duration::from_secs(2);
+/// Connection timeout, after which the watcher retries, possibly on another member.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Between two tries.
-const TRY_EVERY: Duration = Duration::from_millis(300);
+/// Delay between two attempts to watch.
+const RETRY_INTERVAL: Duration = Duration::from_millis(300);
 
-/// How a watch can't be served any more: the code of gRPC that says so (`OUT_OF_RANGE`).
+/// The gRPC status code (`OUT_OF_RANGE`) for a watch whose history is no longer retained.
 const HISTORY_GONE: i32 = 11;
 
-/// The number of heard things after which one that breaks off does so, from and up to.
+/// Range of the number of messages after which a watcher disconnects or pauses.
 const BREAKS_AFTER: (u64, u64) = (5, 120);
 
-/// How long a slow one pauses, so that what it does not read fills every buffer on the way. Milliseconds.
+/// Range of a slow watcher's pause, in milliseconds. Long enough for unread messages to fill all
+/// buffers.
 const SLOW_MS: (u64, u64) = (2_000, 8_000);
 
-/// How a watcher goes about it.
+/// A client that records a raw watch stream.
 pub(super) struct Watcher {
-    /// As in the records.
-    pub(super) called: String,
+    /// The watcher name used in recordings.
+    pub(super) name: String,
     pub(super) scope: Scope,
-    /// HOST:PORT of the members that it may ask; another one after each break.
+    /// Addresses of the members to watch. A random member is chosen for each new connection.
     pub(super) members: Vec<String>,
-    pub(super) entrance: Entrance,
-    pub(super) chance: Chance,
-    /// Whether it breaks off and begins again after its cursor.
-    pub(super) breaks: bool,
-    /// Whether it stops listening for a while now and then.
+    pub(super) entrance: ClusterConnector,
+    pub(super) chance: SeededRng,
+    /// Whether the watcher regularly disconnects and resumes from its cursor.
+    pub(super) disconnects: bool,
+    /// Whether the watcher regularly stops reading for a while.
     pub(super) is_slow: bool,
     /// The connection to reuse while the watched stack does not exist, which saves TLS handshakes.
     pub(super) idle_connection: Option<Channel>,
@@ -82,17 +87,17 @@ pub(super) fn event(event: &v1::Event) -> Event {
     }
 }
 
-/// The place after what was heard.
-fn cursor(start: Start, heard: &[Heard]) -> Start {
-    let last = heard.last().map(|heard| match heard {
-        Heard::Event(event) => (event.index, event.sequence),
-        Heard::Progress(index) => (*index, u32::MAX),
+/// Returns the position at which to resume after the received messages.
+fn cursor(start: Start, received: &[WatchMessage]) -> Start {
+    let last = received.last().map(|received| match received {
+        WatchMessage::Event(event) => (event.index, event.sequence),
+        WatchMessage::Progress(index) => (*index, u32::MAX),
     });
     last.map_or(start, Start::After)
 }
 
 impl Watcher {
-    /// Watches until it is told to end.
+    /// Watches until the pacer stops, and returns one recording per stream.
     pub(super) async fn run(mut self, quota: Quota) -> Vec<Recording> {
         let mut recordings = Vec::new();
         let mut start = match self.scope {
@@ -100,38 +105,41 @@ impl Watcher {
             Scope::Named(_) => Start::Oldest,
         };
         loop {
-            let mut heard = Vec::new();
-            let listened = quota.unless_stopped(self.listen(start, &mut heard)).await;
-            let ended = listened.unwrap_or_else(|| (!heard.is_empty()).then_some(End::Broken));
+            let mut received = Vec::new();
+            let listened = quota
+                .unless_stopped(self.listen(start, &mut received))
+                .await;
+            let ended = listened.unwrap_or_else(|| (!received.is_empty()).then_some(End::Broken));
             let next = match ended {
-                // What is kept is more than one that breaks off ever gets through.
-                Some(End::HistoryGone) if self.breaks => Start::Now,
+                // A watcher that keeps disconnecting would never get through the retained history,
+                // so skip to the present.
+                Some(End::HistoryGone) if self.disconnects => Start::Now,
                 Some(End::HistoryGone | End::Gone) => Start::Oldest,
-                Some(End::Broken) | None => cursor(start, &heard),
+                Some(End::Broken) | None => cursor(start, &received),
             };
             if let Some(ended) = ended {
                 recordings.push(Recording {
-                    watcher: self.called.clone(),
+                    watcher: self.name.clone(),
                     scope: self.scope.clone(),
                     start,
-                    heard,
+                    messages: received,
                     end: ended,
                 });
             }
             start = next;
-            if quota.unless_stopped(sleep(TRY_EVERY)).await.is_none() {
+            if quota.unless_stopped(sleep(RETRY_INTERVAL)).await.is_none() {
                 return recordings;
             }
         }
     }
 
-    /// One stream of one member. `None`: it never began.
-    async fn listen(&mut self, start: Start, heard: &mut Vec<Heard>) -> Option<End> {
+    /// Records a single stream from one member. Returns `None` if the stream could not be opened.
+    async fn listen(&mut self, start: Start, received: &mut Vec<WatchMessage>) -> Option<End> {
         let connection = match self.idle_connection.take() {
             Some(connection) => connection,
             None => {
-                let entrance = self.entrance.at(self.chance.one(&self.members)?);
-                let connected = timeout(CONNECTED_WITHIN, entrance.connect()).await;
+                let entrance = self.entrance.at(self.chance.choose(&self.members)?);
+                let connected = timeout(CONNECT_TIMEOUT, entrance.connect()).await;
                 connected.ok()?.ok()?
             }
         };
@@ -141,7 +149,7 @@ impl Watcher {
             Scope::Named(name) => name.clone(),
         };
         let (after_index, after_sequence) = match start {
-            Start::After(place) => place,
+            Start::After(position) => position,
             Start::Now | Start::Oldest => (0, 0),
         };
         let request = v1::WatchRequest {
@@ -152,7 +160,7 @@ impl Watcher {
             with_stack: false,
             from_now: start == Start::Now,
         };
-        let mut stream = match timeout(SILENCE, client.watch(request)).await.ok()? {
+        let mut stream = match timeout(IDLE_TIMEOUT, client.watch(request)).await.ok()? {
             Ok(stream) => stream.into_inner(),
             Err(status) if status.code() as i32 == HISTORY_GONE => return Some(End::HistoryGone),
             Err(status) => {
@@ -162,8 +170,8 @@ impl Watcher {
         };
         let mut until = self.chance.between(BREAKS_AFTER.0, BREAKS_AFTER.1);
         loop {
-            match timeout(SILENCE, stream.message()).await {
-                Ok(Ok(Some(reply))) => heard.extend(taken(&reply)),
+            match timeout(IDLE_TIMEOUT, stream.message()).await {
+                Ok(Ok(Some(reply))) => received.extend(to_message(&reply)),
                 Ok(Ok(None)) => return Some(End::Gone),
                 Ok(Err(status)) if status.code() as i32 == HISTORY_GONE => {
                     return Some(End::HistoryGone);
@@ -173,7 +181,7 @@ impl Watcher {
             until -= 1;
             if until == 0 {
                 until = self.chance.between(BREAKS_AFTER.0, BREAKS_AFTER.1);
-                if self.breaks {
+                if self.disconnects {
                     return Some(End::Broken);
                 }
                 if self.is_slow {
@@ -185,15 +193,15 @@ impl Watcher {
     }
 }
 
-fn taken(reply: &v1::WatchReply) -> Option<Heard> {
+fn to_message(reply: &v1::WatchReply) -> Option<WatchMessage> {
     match reply.reply.as_ref()? {
-        Reply::Event(one) => Some(Heard::Event(event(one))),
-        Reply::Progress(index) => Some(Heard::Progress(*index)),
+        Reply::Event(item) => Some(WatchMessage::Event(event(item))),
+        Reply::Progress(index) => Some(WatchMessage::Progress(*index)),
         Reply::Stack(_) => None,
     }
 }
 
-/// What a client hears that follows all stacks over whatever member answers.
+/// Records all events through the client library, which fails over between members.
 pub(super) async fn follow(client: Client, quota: Quota) -> Vec<Recording> {
     let mut recordings = Vec::new();
     let mut from = From::Now;
@@ -204,19 +212,26 @@ pub(super) async fn follow(client: Client, quota: Quota) -> Vec<Recording> {
             From::Oldest => Start::Oldest,
             From::After(cursor) => Start::After((cursor.index, cursor.sequence)),
         };
-        let mut heard = Vec::new();
+        let mut received = Vec::new();
         let mut ended = End::Broken;
-        while let Some(next) = quota.unless_stopped(timeout(SILENCE, watch.next())).await {
+        while let Some(next) = quota
+            .unless_stopped(timeout(IDLE_TIMEOUT, watch.next()))
+            .await
+        {
             match next {
-                Ok(Ok(Some(WatchItem::Event(one)))) => heard.push(Heard::Event(event(&one))),
-                Ok(Ok(Some(WatchItem::Progress(index)))) => heard.push(Heard::Progress(index)),
+                Ok(Ok(Some(WatchItem::Event(item)))) => {
+                    received.push(WatchMessage::Event(event(&item)))
+                }
+                Ok(Ok(Some(WatchItem::Progress(index)))) => {
+                    received.push(WatchMessage::Progress(index))
+                }
                 Ok(Ok(Some(WatchItem::Stack { .. }))) | Err(_) => {}
                 Ok(Err(Error::HistoryGone(_))) => {
                     ended = End::HistoryGone;
                     break;
                 }
-                // It goes on looking when it is asked again.
-                Ok(Err(_)) => sleep(TRY_EVERY).await,
+                // The library reconnects on the next call.
+                Ok(Err(_)) => sleep(RETRY_INTERVAL).await,
                 Ok(Ok(None)) => break,
             }
         }
@@ -228,40 +243,44 @@ pub(super) async fn follow(client: Client, quota: Quota) -> Vec<Recording> {
             watcher: "library".to_owned(),
             scope: Scope::All,
             start,
-            heard,
+            messages: received,
             end: ended,
         });
     }
     recordings
 }
 
-/// What is kept of a stack's events, as a recording from the oldest up to the index that all of it was read after.
+/// Lists a stack's retained events as a recording that starts at the oldest event.
 ///
 /// # Errors
-/// As the client says.
+///
+/// Returns the client's error unchanged.
 pub(super) async fn listing(
     client: &Client,
-    called: &str,
+    name: &str,
     stack: &StackName,
     read: anneal_client::Read,
 ) -> Result<Recording, Error> {
     let events = client.list_events(stack, None, read).all().await?;
-    Ok(listed(called, &stack.name, &events))
+    Ok(listed(name, &stack.name, &events))
 }
 
 /// Converts a listing of one stack's events to a recording.
-pub(super) fn listed(called: &str, stack: &str, events: &[v1::Event]) -> Recording {
-    let heard: Vec<Heard> = events.iter().map(|one| Heard::Event(event(one))).collect();
-    let first: Option<Place> = events.first().map(|one| (one.index, one.sequence));
+pub(super) fn listed(name: &str, stack: &str, events: &[v1::Event]) -> Recording {
+    let received: Vec<WatchMessage> = events
+        .iter()
+        .map(|item| WatchMessage::Event(event(item)))
+        .collect();
+    let first: Option<EventPosition> = events.first().map(|item| (item.index, item.sequence));
     Recording {
-        watcher: called.to_owned(),
+        watcher: name.to_owned(),
         scope: Scope::Named(stack.to_owned()),
-        // Everything of it: nothing of a stack is from before its id.
+        // The listing is complete, because a stack has no events before the index that is its id.
         start: match first {
             Some((index, 0)) => Start::After((index - 1, u32::MAX)),
             _ => Start::Oldest,
         },
-        heard,
+        messages: received,
         end: End::Broken,
     }
 }

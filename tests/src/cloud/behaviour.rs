@@ -1,29 +1,29 @@
-//! How the cloud is told to behave: what goes wrong, and how often.
+//! Fault injection settings of the simulated cloud.
 
 use serde::{Deserialize, Serialize};
 
-use crate::Chance;
+use crate::SeededRng;
 
-/// What goes wrong with one call.
+/// A fault injected into a single call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Fault {
-    /// The effect and the answer come late, yet in time.
+    /// The effect and the response are delayed, but arrive before the caller's timeout.
     Slow,
-    /// 500, and nothing was done.
+    /// Responds with 500 without applying the call.
     FailBefore,
-    /// 500, though it was done.
+    /// Applies the call, then responds with 500.
     FailAfter,
-    /// 429, and nothing was done.
+    /// Responds with 429 without applying the call.
     Throttle,
-    /// No answer ever, and nothing was done.
+    /// Neither applies the call nor responds in time.
     Hang,
-    /// No answer ever, and it is done some time after the caller has given up.
+    /// Does not respond in time, and applies the call after the caller has given up.
     LandLate,
 }
 
 impl Fault {
-    /// All of them.
+    /// All call faults.
     pub const ALL: [Self; 6] = [
         Self::Slow,
         Self::FailBefore,
@@ -34,38 +34,39 @@ impl Fault {
     ];
 }
 
-/// How often what goes wrong, in thousandths of all calls, and what is honoured.
+/// The rate of each fault, in thousandths of all calls, and the guarantees that the cloud honours.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Behaviour {
-    /// The draws.
+    /// The seed for choosing faults.
     pub seed: u64,
-    /// [`Fault::Slow`].
+    /// Rate of [`Fault::Slow`].
     pub slow: u64,
-    /// [`Fault::FailBefore`].
+    /// Rate of [`Fault::FailBefore`].
     pub fail_before: u64,
-    /// [`Fault::FailAfter`].
+    /// Rate of [`Fault::FailAfter`].
     pub fail_after: u64,
-    /// [`Fault::Throttle`].
+    /// Rate of [`Fault::Throttle`].
     pub throttle: u64,
-    /// [`Fault::Hang`].
+    /// Rate of [`Fault::Hang`].
     pub hang: u64,
-    /// [`Fault::LandLate`]; only calls that carry a fencing token, for nothing else promises anything then.
+    /// Rate of [`Fault::LandLate`]. Applies only to calls with a fencing token, since other calls
+    /// have no guarantee against late effects.
     pub land_late: u64,
-    /// How long a slow call takes at most. Milliseconds.
+    /// Maximum extra delay of a slow call, in milliseconds.
     pub slow_ms: u64,
-    /// How long after its coming a late call lands. Milliseconds.
+    /// Delay before a late call takes effect, in milliseconds.
     pub late_ms: u64,
-    /// Every call takes this long. Milliseconds.
+    /// Base latency of every call, in milliseconds.
     pub pace_ms: u64,
-    /// One effect per idempotency key.
+    /// Whether each idempotency key has at most one effect.
     pub honours_keys: bool,
-    /// Refuses fencing tokens that are smaller than one seen.
+    /// Whether to reject fencing tokens that are smaller than a token already seen.
     pub fences: bool,
 }
 
 impl Behaviour {
-    /// Nothing goes wrong.
-    pub fn good() -> Self {
+    /// Returns settings that inject no faults.
+    pub fn reliable() -> Self {
         Self {
             seed: 0,
             slow: 0,
@@ -82,8 +83,8 @@ impl Behaviour {
         }
     }
 
-    /// Bad days of all kinds.
-    pub fn bad(seed: u64) -> Self {
+    /// Returns settings that inject every kind of fault.
+    pub fn faulty(seed: u64) -> Self {
         Self {
             seed,
             slow: 60,
@@ -93,13 +94,13 @@ impl Behaviour {
             hang: 10,
             land_late: 20,
             pace_ms: 100,
-            ..Self::good()
+            ..Self::reliable()
         }
     }
 
-    /// It heeds neither keys nor tokens, and much lands late.
+    /// Ignores idempotency keys and fencing tokens, and raises the rate of late effects.
     #[must_use]
-    pub fn careless(self) -> Self {
+    pub fn without_guarantees(self) -> Self {
         Self {
             land_late: 120,
             honours_keys: false,
@@ -121,13 +122,13 @@ impl Behaviour {
     }
 
     /// Chooses the fault, if any, to inject into the next call.
-    pub fn draw(&self, chance: &mut Chance) -> Option<Fault> {
+    pub fn draw(&self, chance: &mut SeededRng) -> Option<Fault> {
         let mut drawn = chance.between(0, 1000);
-        for (fault, often) in self.rates() {
-            if drawn < often {
+        for (fault, rate) in self.rates() {
+            if drawn < rate {
                 return Some(fault);
             }
-            drawn -= often;
+            drawn -= rate;
         }
         None
     }

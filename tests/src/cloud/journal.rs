@@ -1,4 +1,4 @@
-//! The journal: one JSON object a line, appended in the order in which things happened, never changed.
+//! The cloud's append-only journal, with one JSON object per line in chronological order.
 
 use std::{
     fs::{File, OpenOptions},
@@ -11,190 +11,194 @@ use serde::{Deserialize, Serialize};
 
 use super::Fault;
 
-/// What a call asks for.
+/// The operation that a call requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Operation {
-    /// Make an object.
+    /// Create an object.
     Create,
-    /// Show the object of an id.
+    /// Read an object by id.
     Read,
     /// Replace the body of an object.
     Update,
-    /// Remove an object.
+    /// Delete an object.
     Delete,
-    /// List the objects with a tag.
+    /// List the objects with a given tag or name.
     Find,
 }
 
 impl Operation {
-    /// Whether it only looks.
-    pub fn is_look(self) -> bool {
+    /// Returns whether the operation is read-only.
+    pub fn is_read_only(self) -> bool {
         matches!(self, Self::Read | Self::Find)
     }
 }
 
-/// The part of an object that its owner says.
+/// The fields of an object that the caller sets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Body {
-    /// Whose it is.
+    /// The stack that owns the object.
     pub stack: String,
-    /// Its name there.
+    /// The resource name within the stack.
     pub name: String,
-    /// Any number.
+    /// An arbitrary payload.
     pub value: u64,
-    /// Ids of the objects that it refers to.
+    /// Ids of the objects that this object references.
     #[serde(default)]
     pub refs: Vec<String>,
-    /// The values that these had when it was made.
+    /// The values of the referenced objects when this body was written.
     #[serde(default)]
     pub saw: Vec<u64>,
-    /// Where it is, if its owner cares.
+    /// An optional location.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub place: Option<String>,
 }
 
-/// What a call did to the objects.
+/// The effect of a call on the cloud's objects.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Did {
-    /// An object was made.
+pub enum CallEffect {
+    /// An object was created.
     Created {
-        /// Its id.
+        /// The id of the new object.
         id: String,
-        /// What it is.
+        /// The body of the new object.
         body: Body,
     },
     /// The body of an object was replaced.
     Updated {
-        /// Its id.
+        /// The id of the updated object.
         id: String,
-        /// What it is now.
+        /// The new body.
         body: Body,
     },
-    /// An object was removed.
+    /// An object was deleted.
     Deleted {
-        /// Its id.
+        /// The id of the deleted object.
         id: String,
     },
-    /// Nothing: the key was known, and the first answer was given again.
+    /// No change: the idempotency key was already used, so the first response was replayed.
     Replayed {
-        /// The id in that answer.
+        /// The object id in the replayed response.
         id: String,
     },
-    /// Nothing: a larger fencing token had been seen.
+    /// No change: the cloud had already seen a larger fencing token.
     Fenced {
-        /// That one.
+        /// The largest token seen.
         seen: u64,
     },
-    /// Nothing: it only looked, and so many objects were there.
+    /// No change: the call was a read.
     Looked {
-        /// How many.
+        /// The number of objects found.
         found: usize,
     },
-    /// Nothing: there is no such object.
+    /// No change: the object does not exist.
     Missing,
-    /// Nothing: the request made no sense.
+    /// No change: the request was malformed.
     Refused,
 }
 
-/// One thing that happened.
+/// An event in the journal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Happened {
-    /// A call came.
+pub enum JournalEvent {
+    /// A call arrived.
     In {
-        /// What it asked for.
+        /// The requested operation.
         operation: Operation,
-        /// The stack that it said it is for.
+        /// The stack name that the caller sent.
         stack: String,
-        /// And the resource.
+        /// The resource name that the caller sent.
         name: String,
-        /// The instance that it is for: the tag.
+        /// The ownership tag, which identifies the instance.
         instance: String,
-        /// The idempotency key, if it carried one.
+        /// The idempotency key, if any.
         key: Option<String>,
-        /// The fencing token; 0 if it had none.
+        /// The fencing token, or 0 if the call had none.
         token: u64,
-        /// Whether the token was meant to fence.
+        /// Whether the caller asked the cloud to enforce the token.
         fencing: bool,
-        /// The object's id, where the call named one.
+        /// The object id in the request path, if any.
         id: Option<String>,
-        /// What the cloud was told to do wrong.
+        /// The fault injected into this call, if any.
         fault: Option<Fault>,
     },
-    /// A call took effect, or did not.
-    Effect(Did),
-    /// A call was answered.
+    /// A call was applied, with the given effect.
+    Effect(CallEffect),
+    /// A response was sent.
     Out {
-        /// With this status.
+        /// The HTTP status code.
         status: u16,
     },
-    /// Somebody removed an object by hand.
+    /// An object was deleted out of band.
     RemovedByHand {
-        /// Its id.
+        /// The id of the deleted object.
         id: String,
     },
-    /// Somebody changed the value of an object by hand.
+    /// The value of an object was changed out of band.
     ChangedByHand {
-        /// Its id.
+        /// The id of the changed object.
         id: String,
-        /// The value it has now.
+        /// The new value.
         value: u64,
     },
 }
 
-/// One line.
+/// A line of the journal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
-    /// Real time, in microseconds since 1970.
+    /// Wall time, in microseconds since the Unix epoch.
     pub at_us: u64,
-    /// Which call; 0: none.
+    /// The sequence number of the call, or 0 for out-of-band changes.
     pub call: u64,
-    /// What happened.
-    pub what: Happened,
+    /// The recorded event.
+    pub what: JournalEvent,
 }
 
-/// The journal, being written.
+/// A journal file that is open for appending.
 #[derive(Debug)]
 pub struct Journal {
     file: File,
 }
 
-/// Now, in microseconds since 1970.
+/// Returns the wall time in microseconds since the Unix epoch.
 pub(crate) fn now_us() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     u64::try_from(since.unwrap_or_default().as_micros()).unwrap_or(u64::MAX)
 }
 
 impl Journal {
-    /// Appends to the file of that path.
+    /// Opens the journal at `path` for appending, creating the file if necessary.
     ///
     /// # Errors
-    /// When it can't be opened.
+    ///
+    /// Returns an error if the file cannot be opened.
     pub fn open(path: &Path) -> std::io::Result<Self> {
         let file = OpenOptions::new().create(true).append(true).open(path)?;
         Ok(Self { file })
     }
 
-    /// Writes a line. A witness that can't write can't go on.
-    pub fn note(&mut self, call: u64, what: Happened) {
+    /// Appends a record. Panics if the write fails, because an incomplete journal cannot be
+    /// checked.
+    pub fn append(&mut self, call: u64, event: JournalEvent) {
         let record = Record {
             at_us: now_us(),
             call,
-            what,
+            what: event,
         };
-        let line = serde_json::to_string(&record).expect("a record is JSON") + "\n";
+        let line =
+            serde_json::to_string(&record).expect("a record should serialize to JSON") + "\n";
         self.file
             .write_all(line.as_bytes())
-            .expect("the journal is written");
+            .expect("failed to write the journal");
     }
 }
 
-/// Every record, in order. A last line that is being written is left out.
+/// Reads all records in order, ignoring a partially written last line.
 ///
 /// # Errors
-/// When the file can't be read, or a line is none of ours.
+///
+/// Returns an error if the file cannot be read or a line is malformed.
 pub fn read_journal(path: &Path) -> Result<Vec<Record>, String> {
     let file = File::open(path).map_err(|e| format!("{}: {e}", path.display()))?;
     let mut records = Vec::new();

@@ -1,8 +1,8 @@
-//! The simulated cloud: an outside world in a process of its own, which writes down every call.
+//! The simulated cloud: a separate process that stores objects and records every call in a journal.
 //!
-//! It knows nothing of Anneal: it has objects that refer to other objects, honours idempotency keys and fencing tokens
-//! if told to, and has its bad days as told over a control path. Its journal, not the product's own state, is what
-//! [`crate::judge`] reads.
+//! The cloud knows nothing about Anneal. Its objects can reference each other, and a control API
+//! configures idempotency keys, fencing tokens and fault injection. [`crate::checker`] reads the
+//! cloud's journal instead of trusting Anneal's own state.
 
 mod behaviour;
 mod journal;
@@ -12,7 +12,7 @@ mod world;
 
 pub use behaviour::{Behaviour, Fault};
 pub(crate) use journal::now_us;
-pub use journal::{Body, Did, Happened, Journal, Operation, Record, read_journal};
+pub use journal::{Body, CallEffect, Journal, JournalEvent, Operation, Record, read_journal};
 pub use process::CloudProcess;
-pub use serve::{serve, serve_beside};
+pub use serve::{serve, serve_in_background};
 pub use world::{Object, World};

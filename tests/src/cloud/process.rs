@@ -1,4 +1,4 @@
-//! The cloud as a process, from the harness's side: started, told how to behave, read, and never left behind.
+//! The harness's handle to the cloud process: starts, configures, queries and stops the cloud.
 
 use std::{
     io::{BufRead as _, BufReader},
@@ -13,10 +13,11 @@ use serde_json::{Value, json};
 
 use super::{Behaviour, Object, Record, read_journal};
 
-/// The control path answers within this, or something is wrong with the harness.
-const CONTROL_WITHIN: Duration = Duration::from_secs(10);
+/// Timeout for control requests. Exceeding the timeout indicates a harness failure.
+const CONTROL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A running cloud. Dropping it ends it; so does the end of the process that started it.
+/// A running cloud process. The process exits when this handle is dropped or the parent process
+/// exits.
 #[derive(Debug)]
 pub struct CloudProcess {
     child: Child,
@@ -26,27 +27,30 @@ pub struct CloudProcess {
 }
 
 impl CloudProcess {
-    /// Starts the binary with its journal in `dir`, on an address of this machine and a port that it chooses.
+    /// Starts `binary` with its journal in `dir`, listening on a free port of the local address
+    /// `host`.
     ///
     /// # Errors
-    /// When it does not start or says no address.
+    ///
+    /// Returns an error if the process fails to start or does not print its URL.
     pub fn start(binary: &Path, dir: &Path, host: &str) -> Result<Self, String> {
         let journal = dir.join("cloud.jsonl");
         let mut child = Command::new(binary)
             .arg("--journal")
             .arg(&journal)
             .args(["--host", host])
-            // A Ctrl-C at the terminal is not for it.
+            // Use a separate process group, so that Ctrl-C in the terminal does not reach the
+            // cloud.
             .process_group(0)
-            // It ends when this pipe does, however we end.
+            // The cloud exits when this pipe closes, even if the harness is killed.
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
             .map_err(|e| format!("{}: {e}", binary.display()))?;
         let mut line = String::new();
-        let told = child.stdout.take().map(BufReader::new);
-        if let Some(mut told) = told {
-            told.read_line(&mut line).map_err(|e| e.to_string())?;
+        let stdout = child.stdout.take().map(BufReader::new);
+        if let Some(mut stdout) = stdout {
+            stdout.read_line(&mut line).map_err(|e| e.to_string())?;
         }
         let cloud = Self {
             child,
@@ -57,68 +61,79 @@ impl CloudProcess {
         if cloud.url.starts_with("http://") {
             Ok(cloud)
         } else {
-            Err(format!("the cloud said {line:?}, not where it is"))
+            Err(format!("expected the cloud to print its URL, got {line:?}"))
         }
     }
 
-    /// Where its objects are.
+    /// Returns the cloud's base URL.
     pub fn url(&self) -> &str {
         &self.url
     }
 
-    async fn tell<T: DeserializeOwned>(&self, what: &str, said: Value) -> Result<T, String> {
+    async fn control<T: DeserializeOwned>(
+        &self,
+        endpoint: &str,
+        payload: Value,
+    ) -> Result<T, String> {
         let request = self
             .client
-            .post(format!("{}/control/{what}", self.url))
-            .timeout(CONTROL_WITHIN)
-            .body(said.to_string());
-        let answer = request.send().await.map_err(|e| e.to_string())?;
-        let status = answer.status();
-        let text = answer.text().await.map_err(|e| e.to_string())?;
+            .post(format!("{}/control/{endpoint}", self.url))
+            .timeout(CONTROL_TIMEOUT)
+            .body(payload.to_string());
+        let response = request.send().await.map_err(|e| e.to_string())?;
+        let status = response.status();
+        let text = response.text().await.map_err(|e| e.to_string())?;
         if !status.is_success() {
-            return Err(format!("the cloud refused {what}: {status} {text}"));
+            return Err(format!(
+                "the cloud rejected control request {endpoint}: {status} {text}"
+            ));
         }
         let text = if text.is_empty() { "null" } else { &text };
         serde_json::from_str(text).map_err(|e| format!("{e} in {text}"))
     }
 
-    /// Changes how it behaves from now on.
+    /// Sets the behaviour for subsequent calls.
     ///
     /// # Errors
-    /// When it can't be told.
-    pub async fn behave(&self, behaviour: &Behaviour) -> Result<(), String> {
-        self.tell("behave", json!(behaviour)).await
+    ///
+    /// Returns an error if the control request fails.
+    pub async fn set_behaviour(&self, behaviour: &Behaviour) -> Result<(), String> {
+        self.control("behave", json!(behaviour)).await
     }
 
-    /// Every object that exists now.
+    /// Returns all existing objects.
     ///
     /// # Errors
-    /// When it can't be asked.
+    ///
+    /// Returns an error if the control request fails.
     pub async fn inventory(&self) -> Result<Vec<Object>, String> {
-        self.tell("inventory", Value::Null).await
+        self.control("inventory", Value::Null).await
     }
 
-    /// Removes an object by hand; whether it was there.
+    /// Deletes an object out of band, and returns whether the object existed.
     ///
     /// # Errors
-    /// When it can't be told.
+    ///
+    /// Returns an error if the control request fails.
     pub async fn remove(&self, id: &str) -> Result<bool, String> {
-        self.tell("remove", json!({ "id": id })).await
+        self.control("remove", json!({ "id": id })).await
     }
 
-    /// Changes an object by hand; whether it was there.
+    /// Changes an object's value out of band, and returns whether the object existed.
     ///
     /// # Errors
-    /// When it can't be told.
+    ///
+    /// Returns an error if the control request fails.
     pub async fn change(&self, id: &str, value: u64) -> Result<bool, String> {
-        self.tell("change", json!({ "id": id, "value": value }))
+        self.control("change", json!({ "id": id, "value": value }))
             .await
     }
 
-    /// Everything that it has written down so far.
+    /// Returns all journal records so far.
     ///
     /// # Errors
-    /// When the journal can't be read.
+    ///
+    /// Returns an error if the journal cannot be read.
     pub fn journal(&self) -> Result<Vec<Record>, String> {
         read_journal(&self.journal)
     }

@@ -1,4 +1,5 @@
-//! The cloud over HTTP: objects below `/objects`, and below `/control` what the harness tells it.
+//! The cloud's HTTP server. Objects are under `/objects`, and the harness's control API is under
+//! `/control`.
 
 use std::{
     collections::BTreeSet,
@@ -20,13 +21,13 @@ use tokio::time::sleep;
 
 use super::{
     Behaviour, Fault, Journal, World,
-    journal::{Body, Did, Happened, Operation},
+    journal::{Body, CallEffect, JournalEvent, Operation},
     world::{Call, Object},
 };
-use crate::Chance;
+use crate::SeededRng;
 
-/// Longer than any caller waits.
-const SILENCE: Duration = Duration::from_secs(60);
+/// How long a hung call stays silent: longer than any caller's timeout.
+const HANG_DURATION: Duration = Duration::from_secs(60);
 
 /// After this many calls, every enabled fault that was not drawn yet is injected at the next
 /// opportunity, so that short runs see the rare faults too.
@@ -36,18 +37,19 @@ struct Cloud {
     world: World,
     journal: Journal,
     behaviour: Behaviour,
-    chance: Chance,
+    chance: SeededRng,
     calls: u64,
     injected: BTreeSet<Fault>,
 }
 
 impl Cloud {
-    /// Effect and record are one step: nothing comes in between.
-    fn act(&mut self, number: u64, call: &Call) -> (Did, Vec<Object>) {
+    /// Applies a call and journals its effect atomically.
+    fn apply(&mut self, number: u64, call: &Call) -> (CallEffect, Vec<Object>) {
         let (keys, fences) = (self.behaviour.honours_keys, self.behaviour.fences);
-        let (did, objects) = self.world.take(call, keys, fences);
-        self.journal.note(number, Happened::Effect(did.clone()));
-        (did, objects)
+        let (effect, objects) = self.world.apply(call, keys, fences);
+        self.journal
+            .append(number, JournalEvent::Effect(effect.clone()));
+        (effect, objects)
     }
 }
 
@@ -57,31 +59,34 @@ fn lock(cloud: &Shared) -> MutexGuard<'_, Cloud> {
     cloud.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Serves until the process ends.
+/// Serves requests until the process exits.
 ///
 /// # Errors
-/// When the journal or the listener fails.
+///
+/// Returns an error if the journal cannot be opened or the listener fails.
 pub async fn serve(listener: tokio::net::TcpListener, journal: &Path) -> std::io::Result<()> {
     let cloud = Arc::new(Mutex::new(Cloud {
         world: World::default(),
         journal: Journal::open(journal)?,
-        behaviour: Behaviour::good(),
-        chance: Chance::of(0),
+        behaviour: Behaviour::reliable(),
+        chance: SeededRng::from_seed(0),
         calls: 0,
         injected: BTreeSet::new(),
     }));
     let router = Router::new()
         .route("/control/{what}", any(control))
-        .fallback(any(answer))
+        .fallback(any(handle_call))
         .with_state(cloud);
     axum::serve(listener, router).await
 }
 
-/// Serves on a thread of this process, for as long as that lives; where its objects are.
+/// Serves requests on a background thread for the lifetime of this process, and returns the base
+/// URL.
 ///
 /// # Errors
-/// When it can't listen.
-pub fn serve_beside(journal: &Path) -> std::io::Result<String> {
+///
+/// Returns an error if the listener cannot be bound.
+pub fn serve_in_background(journal: &Path) -> std::io::Result<String> {
     let listener = std::net::TcpListener::bind("127.0.0.1:0")?;
     listener.set_nonblocking(true)?;
     let url = format!("http://{}", listener.local_addr()?);
@@ -98,13 +103,13 @@ fn header(headers: &HeaderMap, name: &str) -> Option<String> {
     Some(headers.get(name)?.to_str().ok()?.to_owned())
 }
 
-/// The call that a request is, and the record of its coming.
-fn understood(
+/// Parses an HTTP request into a call and the journal event for its arrival.
+fn parse_call(
     method: &Method,
     uri: &Uri,
     headers: &HeaderMap,
     body: &[u8],
-) -> Option<(Call, Happened)> {
+) -> Option<(Call, JournalEvent)> {
     let id = uri.path().strip_prefix("/objects")?.strip_prefix('/');
     let operation = match (method.as_str(), id) {
         ("POST", None) => Operation::Create,
@@ -120,95 +125,97 @@ fn understood(
     let (stack, name) = (stack.unwrap_or_default(), name.unwrap_or_default());
     let call = Call {
         operation,
-        // Who looks for an object by its name may not know whose it is.
+        // A lookup by name may not know which instance owns the object.
         instance: instance.or_else(|| (operation == Operation::Find).then(String::new))?,
-        place: (stack.clone(), name.clone()),
+        resource: (stack.clone(), name.clone()),
         key: header(headers, "idempotency-key"),
         fence,
         id: id.map(str::to_owned),
         body: serde_json::from_slice::<Body>(body).ok(),
     };
-    let told = header(headers, "x-token").and_then(|token| token.parse().ok());
-    let came = Happened::In {
+    let unenforced_token = header(headers, "x-token").and_then(|token| token.parse().ok());
+    let arrival = JournalEvent::In {
         operation,
         stack,
         name,
         instance: call.instance.clone(),
         key: call.key.clone(),
-        token: fence.or(told).unwrap_or(0),
+        token: fence.or(unenforced_token).unwrap_or(0),
         fencing: fence.is_some(),
         id: call.id.clone(),
         fault: None,
     };
-    Some((call, came))
+    Some((call, arrival))
 }
 
-async fn answer(
+async fn handle_call(
     State(cloud): State<Shared>,
     method: Method,
     uri: Uri,
     headers: HeaderMap,
     body: Bytes,
 ) -> Response {
-    let Some((call, came)) = understood(&method, &uri, &headers, &body) else {
+    let Some((call, arrival)) = parse_call(&method, &uri, &headers, &body) else {
         return StatusCode::BAD_REQUEST.into_response();
     };
-    // In a task of its own: a call whose caller has died takes effect all the same.
-    tokio::spawn(carried_out(cloud, call, came))
+    // Run the call in its own task, so that it takes effect even if the caller disconnects.
+    tokio::spawn(execute_call(cloud, call, arrival))
         .await
         .unwrap_or_else(|error| {
             (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response()
         })
 }
 
-async fn carried_out(cloud: Shared, call: Call, came: Happened) -> Response {
-    let (number, fault, wait, late) = come(&cloud, &call, came);
+async fn execute_call(cloud: Shared, call: Call, arrival: JournalEvent) -> Response {
+    let (number, fault, wait, late) = admit_call(&cloud, &call, arrival);
     sleep(wait).await;
     let status = match fault {
         Some(Fault::Hang) => {
-            sleep(SILENCE).await;
+            sleep(HANG_DURATION).await;
             StatusCode::GATEWAY_TIMEOUT
         }
         Some(Fault::LandLate) => {
             sleep(late).await;
-            lock(&cloud).act(number, &call);
-            sleep(SILENCE).await;
+            lock(&cloud).apply(number, &call);
+            sleep(HANG_DURATION).await;
             StatusCode::GATEWAY_TIMEOUT
         }
         Some(Fault::FailBefore) => StatusCode::INTERNAL_SERVER_ERROR,
         Some(Fault::Throttle) => StatusCode::TOO_MANY_REQUESTS,
         Some(Fault::FailAfter) => {
-            lock(&cloud).act(number, &call);
+            lock(&cloud).apply(number, &call);
             StatusCode::INTERNAL_SERVER_ERROR
         }
         Some(Fault::Slow) | None => {
             let mut cloud = lock(&cloud);
-            let (did, objects) = cloud.act(number, &call);
-            let (status, text) = told(&call, &did, &objects);
+            let (effect, objects) = cloud.apply(number, &call);
+            let (status, text) = response_for(&call, &effect, &objects);
             let code = status.as_u16();
-            cloud.journal.note(number, Happened::Out { status: code });
+            cloud
+                .journal
+                .append(number, JournalEvent::Out { status: code });
             return (status, text).into_response();
         }
     };
     let code = status.as_u16();
     lock(&cloud)
         .journal
-        .note(number, Happened::Out { status: code });
-    (status, "as it was told").into_response()
+        .append(number, JournalEvent::Out { status: code });
+    (status, "injected fault").into_response()
 }
 
-/// Writes down that a call came, and draws what goes wrong with it: its number, the fault, how long it takes, and how
-/// long one that lands late takes on top of that.
-fn come(
+/// Journals the arrival of a call and chooses its fault. Returns the call's number, the fault, the
+/// latency, and the extra delay that applies to a late effect.
+fn admit_call(
     cloud: &Shared,
     call: &Call,
-    mut came: Happened,
+    mut arrival: JournalEvent,
 ) -> (u64, Option<Fault>, Duration, Duration) {
     let mut cloud = lock(cloud);
     let cloud = &mut *cloud;
     let behaviour = &cloud.behaviour;
     cloud.calls += 1;
-    let can_land_late = call.fence.is_some() && !call.operation.is_look();
+    let can_land_late = call.fence.is_some() && !call.operation.is_read_only();
     let applies = |fault: &Fault| *fault != Fault::LandLate || can_land_late;
     let mut drawn = behaviour.draw(&mut cloud.chance).filter(applies);
     if drawn.is_none() && cloud.calls > CALLS_BEFORE_FORCING {
@@ -222,40 +229,44 @@ fn come(
     if drawn == Some(Fault::Slow) {
         wait_ms += cloud.chance.between(0, behaviour.slow_ms + 1);
     }
-    if let Happened::In { fault, .. } = &mut came {
+    if let JournalEvent::In { fault, .. } = &mut arrival {
         *fault = drawn;
     }
-    cloud.journal.note(cloud.calls, came);
+    cloud.journal.append(cloud.calls, arrival);
     let late = Duration::from_millis(behaviour.late_ms);
     (cloud.calls, drawn, Duration::from_millis(wait_ms), late)
 }
 
-fn told(call: &Call, did: &Did, objects: &[Object]) -> (StatusCode, String) {
+fn response_for(call: &Call, effect: &CallEffect, objects: &[Object]) -> (StatusCode, String) {
     let object = || objects.first().map_or(json!({}), |object| json!(object));
-    match did {
-        Did::Created { .. } | Did::Replayed { .. } => (StatusCode::CREATED, object().to_string()),
-        Did::Looked { .. } if call.operation == Operation::Find => {
+    match effect {
+        CallEffect::Created { .. } | CallEffect::Replayed { .. } => {
+            (StatusCode::CREATED, object().to_string())
+        }
+        CallEffect::Looked { .. } if call.operation == Operation::Find => {
             (StatusCode::OK, json!({ "items": objects }).to_string())
         }
-        Did::Updated { .. } | Did::Looked { .. } => (StatusCode::OK, object().to_string()),
-        Did::Deleted { .. } => (StatusCode::NO_CONTENT, String::new()),
-        Did::Missing => (StatusCode::NOT_FOUND, "no such object".to_owned()),
-        Did::Fenced { seen } => (
+        CallEffect::Updated { .. } | CallEffect::Looked { .. } => {
+            (StatusCode::OK, object().to_string())
+        }
+        CallEffect::Deleted { .. } => (StatusCode::NO_CONTENT, String::new()),
+        CallEffect::Missing => (StatusCode::NOT_FOUND, "no such object".to_owned()),
+        CallEffect::Fenced { seen } => (
             StatusCode::PRECONDITION_FAILED,
             format!("token {seen} was seen"),
         ),
-        Did::Refused => (StatusCode::BAD_REQUEST, "no body".to_owned()),
+        CallEffect::Refused => (StatusCode::BAD_REQUEST, "no body".to_owned()),
     }
 }
 
 async fn control(State(cloud): State<Shared>, uri: Uri, body: Bytes) -> Response {
     let mut cloud = lock(&cloud);
-    let said: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
-    let id = said["id"].as_str().unwrap_or_default().to_owned();
+    let payload: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
+    let id = payload["id"].as_str().unwrap_or_default().to_owned();
     match uri.path().trim_start_matches("/control/") {
-        "behave" => match serde_json::from_value::<Behaviour>(said) {
+        "behave" => match serde_json::from_value::<Behaviour>(payload) {
             Ok(behaviour) => {
-                cloud.chance = Chance::of(behaviour.seed);
+                cloud.chance = SeededRng::from_seed(behaviour.seed);
                 cloud.behaviour = behaviour;
                 StatusCode::OK.into_response()
             }
@@ -265,15 +276,17 @@ async fn control(State(cloud): State<Shared>, uri: Uri, body: Bytes) -> Response
         "remove" => {
             let done = cloud.world.remove_by_hand(&id);
             if done {
-                cloud.journal.note(0, Happened::RemovedByHand { id });
+                cloud.journal.append(0, JournalEvent::RemovedByHand { id });
             }
             (StatusCode::OK, done.to_string()).into_response()
         }
         "change" => {
-            let value = said["value"].as_u64().unwrap_or_default();
+            let value = payload["value"].as_u64().unwrap_or_default();
             let done = cloud.world.change_by_hand(&id, value);
             if done {
-                cloud.journal.note(0, Happened::ChangedByHand { id, value });
+                cloud
+                    .journal
+                    .append(0, JournalEvent::ChangedByHand { id, value });
             }
             (StatusCode::OK, done.to_string()).into_response()
         }

@@ -1,16 +1,18 @@
-//! Breaks the code on purpose, one mutant after the other, and sees whether the instrument that must find it does.
+//! Mutation testing: injects known bugs one at a time and checks that the designated test catches
+//! each bug.
 //!
-//! A mutant is a patch in `tests/mutants/` with a head that says what it breaks, which test must find that, and within
-//! how much. It is applied to a copy of the tree, never to the tree itself. Nothing here knows what the mutants are about.
+//! A mutant is a patch in `tests/mutants/`. Its header describes the bug, names the test that must
+//! catch it, and sets a budget. Patches are applied to a copy of the source tree, never to the
+//! original. This module does not depend on the content of any mutant.
 
-mod instrument;
+mod detector;
 mod patch;
 mod report;
 mod run;
 mod tree;
 
-pub use instrument::{Instrument, Within};
+pub use detector::{DetectionBudget, Detector};
 pub use patch::{Mutant, all};
-pub use report::{Examined, Report, Verdict};
-pub use run::{Settings, run};
+pub use report::{MutantOutcome, MutantResult, MutationReport};
+pub use run::{MutationSettings, run};
 pub use tree::{applies, workspace};

@@ -1,57 +1,59 @@
-//! A mutant as it stands in its file: some lines of head, and a unified diff.
+//! Parses mutant files, which consist of header lines followed by a unified diff.
 
 use std::{fs, io, path::Path};
 
-use super::instrument::{Instrument, Within};
+use super::detector::{DetectionBudget, Detector};
 
-/// One way in which the code is broken.
+/// A deliberate bug, stored as a patch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mutant {
-    /// The name of its file.
+    /// File name without the extension.
     pub name: String,
-    /// What no longer holds, in a sentence.
+    /// Short description of the bug (the `Breaks:` header).
     pub breaks: String,
-    /// What must find it.
-    pub instrument: Instrument,
-    /// How soon.
-    pub within: Within,
-    /// Head and diff: `git apply` passes over the head.
+    /// Tests that must catch the bug (the `Found by:` header).
+    pub detector: Detector,
+    /// Budget for catching the bug (the `Within:` header).
+    pub budget: DetectionBudget,
+    /// Full file content. `git apply` ignores the header.
     pub text: String,
 }
 
 impl Mutant {
-    /// Reads a mutant's text.
+    /// Parses the content of a mutant file.
     ///
     /// # Errors
-    /// The head lacks a line, or one says what nobody understands.
+    ///
+    /// Returns an error if a header line is missing or invalid, or if the file has no diff.
     pub fn parse(name: &str, text: &str) -> Result<Self, String> {
-        let head: Vec<&str> = text
+        let header: Vec<&str> = text
             .lines()
             .take_while(|line| !line.starts_with("diff "))
             .collect();
         let field = |key: &str| {
-            let mut lines = head.iter().filter_map(|line| line.strip_prefix(key));
+            let mut lines = header.iter().filter_map(|line| line.strip_prefix(key));
             let value = lines.next().map(|line| line.trim().to_owned());
-            value.ok_or_else(|| format!("{name}: its head has no line \"{key} …\""))
+            value.ok_or_else(|| format!("{name}: missing header line \"{key} …\""))
         };
-        if head.len() == text.lines().count() {
-            return Err(format!("{name}: it changes nothing"));
+        if header.len() == text.lines().count() {
+            return Err(format!("{name}: the patch contains no diff"));
         }
-        let wrong = |why: String| format!("{name}: {why}");
+        let with_name = |error: String| format!("{name}: {error}");
         Ok(Self {
             name: name.to_owned(),
             breaks: field("Breaks:")?,
-            instrument: field("Found by:")?.parse().map_err(wrong)?,
-            within: field("Within:")?.parse().map_err(wrong)?,
+            detector: field("Found by:")?.parse().map_err(with_name)?,
+            budget: field("Within:")?.parse().map_err(with_name)?,
             text: text.to_owned(),
         })
     }
 }
 
-/// The mutants in a directory, by name.
+/// Loads all mutants in `directory`, sorted by name.
 ///
 /// # Errors
-/// One that can't be read, or there is none.
+///
+/// Returns an error if a mutant cannot be read or parsed, or if the directory has no mutants.
 pub fn all(directory: &Path) -> io::Result<Vec<Mutant>> {
     let mut mutants = Vec::new();
     for entry in fs::read_dir(directory)? {
@@ -89,21 +91,22 @@ diff --git a/one b/one
 ";
 
     #[test]
-    fn a_head_says_what_is_broken_and_what_must_find_it() {
-        let mutant = Mutant::parse("sums", TEXT).expect("a sound one");
+    fn parses_mutant_header() {
+        let mutant = Mutant::parse("sums", TEXT).expect("the mutant should be valid");
         assert_eq!(mutant.breaks, "one and one is two.");
-        assert_eq!(mutant.within, Within::Seconds(30));
-        assert_eq!(mutant.instrument.to_string(), "anneal-node lib sums");
+        assert_eq!(mutant.budget, DetectionBudget::Seconds(30));
+        assert_eq!(mutant.detector.to_string(), "anneal-node lib sums");
     }
 
     #[test]
-    fn a_head_that_lacks_something_is_refused() {
+    fn incomplete_mutant_is_rejected() {
         for line in TEXT.lines().take(3) {
             let text = TEXT.replace(line, "");
             assert!(Mutant::parse("sums", &text).is_err(), "without {line}");
         }
-        let head: String = TEXT.lines().take(3).collect::<Vec<_>>().join("\n");
-        let error = Mutant::parse("sums", &head).expect_err("no diff");
-        assert!(error.contains("changes nothing"), "{error}");
+        let header: String = TEXT.lines().take(3).collect::<Vec<_>>().join("\n");
+        let error =
+            Mutant::parse("sums", &header).expect_err("a mutant without a diff should be rejected");
+        assert!(error.contains("contains no diff"), "{error}");
     }
 }

@@ -1,89 +1,89 @@
-//! What became of each mutant, as a table and as JSON.
+//! Mutation test results, formatted as a table or as JSON.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// What one examination came to.
+/// Outcome of running a detector on a mutant or on the unmodified code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Verdict {
-    /// The instrument said so of broken code.
+pub enum MutantOutcome {
+    /// The tests caught the mutant.
     Found,
-    /// It said nothing of broken code.
+    /// The tests passed despite the mutant.
     Survived,
-    /// It said nothing of sound code.
+    /// The tests passed on the unmodified code.
     Sound,
-    /// It accused sound code.
+    /// The tests failed on the unmodified code.
     Accused,
-    /// The patch does not fit any more, or what it makes can't be built.
+    /// The patch no longer applies, or the patched code does not build.
     NotExamined,
 }
 
-impl Verdict {
+impl MutantOutcome {
     fn is_good(self) -> bool {
         matches!(self, Self::Found | Self::Sound)
     }
 }
 
-/// One examination.
+/// Result of a single detector run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Examined {
-    /// The mutant; none for the code as it is.
+pub struct MutantResult {
+    /// Name of the mutant, or `None` for the unmodified code.
     pub mutant: Option<String>,
-    /// What no longer holds.
+    /// Description of the injected bug.
     pub breaks: String,
-    /// What was run.
+    /// Package, target and filter of the tests that ran.
     pub instrument: String,
-    /// How much of it.
+    /// Budget of the run, in histories or seconds.
     pub within: String,
-    /// What it came to.
-    pub verdict: Verdict,
-    /// Random histories until it was found.
+    pub verdict: MutantOutcome,
+    /// Number of random histories needed to catch the mutant.
     pub histories: Option<u64>,
-    /// How long the run took, in milliseconds; building is not counted.
+    /// Test duration in milliseconds, excluding the build.
     pub took_ms: u64,
-    /// What the instrument said.
-    pub said: String,
+    /// Failure message from the tests.
+    pub output: String,
 }
 
-/// A run.
+/// Results of a mutation test run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Report {
-    /// In the order in which they were examined.
-    pub examined: Vec<Examined>,
+pub struct MutationReport {
+    /// Results in execution order.
+    pub examined: Vec<MutantResult>,
 }
 
-impl Report {
-    /// Whether every mutant was found, and nothing else.
+impl MutationReport {
+    /// Returns `true` if every mutant was caught and the unmodified code passed. An empty report
+    /// does not pass.
     pub fn is_pass(&self) -> bool {
-        !self.examined.is_empty() && self.examined.iter().all(|one| one.verdict.is_good())
+        !self.examined.is_empty() && self.examined.iter().all(|result| result.verdict.is_good())
     }
 }
 
-/// Columns of a line that is printed, in characters.
-const SAID_WIDTH: usize = 90;
+/// Maximum number of characters of a failure message to print.
+const MESSAGE_WIDTH: usize = 90;
 
-impl fmt::Display for Examined {
+impl fmt::Display for MutantResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let name = self.mutant.as_deref().unwrap_or("(as it is)");
+        let name = self.mutant.as_deref().unwrap_or("(unmodified)");
         let verdict = match self.verdict {
-            Verdict::Found => "found",
-            Verdict::Survived => "SURVIVED",
-            Verdict::Sound => "sound",
-            Verdict::Accused => "ACCUSED",
-            Verdict::NotExamined => "NOT EXAMINED",
+            MutantOutcome::Found => "found",
+            MutantOutcome::Survived => "SURVIVED",
+            MutantOutcome::Sound => "sound",
+            MutantOutcome::Accused => "ACCUSED",
+            MutantOutcome::NotExamined => "NOT TESTED",
         };
         let seconds = self.took_ms as f64 / 1_000.0;
         let after = match self.histories {
             Some(histories) => format!("after {histories} of {}, {seconds:.1} s", self.within),
             None => format!("{seconds:.1} s, within {}", self.within),
         };
-        let said: String = self.said.chars().take(SAID_WIDTH).collect();
+        let message: String = self.output.chars().take(MESSAGE_WIDTH).collect();
         let instrument = &self.instrument;
         write!(
             f,
-            "{name:<48} {verdict:<9} {after:<36} {instrument}\n    {said}"
+            "{name:<48} {verdict:<9} {after:<36} {instrument}\n    {message}"
         )
     }
 }
@@ -92,8 +92,8 @@ impl fmt::Display for Examined {
 mod tests {
     use super::*;
 
-    fn of(verdicts: &[Verdict]) -> Report {
-        let examined = verdicts.iter().map(|verdict| Examined {
+    fn of(verdicts: &[MutantOutcome]) -> MutationReport {
+        let examined = verdicts.iter().map(|verdict| MutantResult {
             mutant: None,
             breaks: String::new(),
             instrument: String::new(),
@@ -101,19 +101,23 @@ mod tests {
             verdict: *verdict,
             histories: None,
             took_ms: 0,
-            said: String::new(),
+            output: String::new(),
         });
-        Report {
+        MutationReport {
             examined: examined.collect(),
         }
     }
 
     #[test]
-    fn only_what_finds_every_mutant_and_accuses_nobody_passes() {
-        assert!(of(&[Verdict::Sound, Verdict::Found]).is_pass());
+    fn passes_only_if_mutants_are_caught_and_baseline_passes() {
+        assert!(of(&[MutantOutcome::Sound, MutantOutcome::Found]).is_pass());
         assert!(!of(&[]).is_pass());
-        for bad in [Verdict::Survived, Verdict::Accused, Verdict::NotExamined] {
-            assert!(!of(&[Verdict::Sound, Verdict::Found, bad]).is_pass());
+        for bad in [
+            MutantOutcome::Survived,
+            MutantOutcome::Accused,
+            MutantOutcome::NotExamined,
+        ] {
+            assert!(!of(&[MutantOutcome::Sound, MutantOutcome::Found, bad]).is_pass());
         }
     }
 }

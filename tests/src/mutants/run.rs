@@ -1,4 +1,5 @@
-//! One mutant after the other: broken, built, examined. First each instrument has to find nothing in the code as it is.
+//! Applies, builds and tests each mutant in turn, after checking that every detector passes on the
+//! unmodified code.
 
 use std::{
     collections::BTreeMap,
@@ -8,54 +9,58 @@ use std::{
 };
 
 use super::{
-    Examined, Instrument, Mutant, Report, Verdict, Within,
-    instrument::Ran,
+    DetectionBudget, Detector, Mutant, MutantOutcome, MutantResult, MutationReport,
+    detector::DetectorOutcome,
     tree::{self, TREE},
 };
 
-/// What to examine, and where.
-pub struct Settings {
-    /// The tree whose copy is broken.
+/// Settings for a mutation test run.
+pub struct MutationSettings {
+    /// Source tree to copy.
     pub from: PathBuf,
-    /// Where the copy and what is built of it are kept from run to run.
+    /// Directory for the copied tree and its build artifacts, reused between runs.
     pub directory: PathBuf,
-    /// The mutants.
     pub mutants: Vec<Mutant>,
 }
 
-/// Examines everything, and prints each as it comes.
+/// Tests the unmodified code and every mutant, printing each result as it becomes available.
 ///
 /// # Errors
-/// The harness failed: no copy of the tree can be made, or the code as it is can't be built.
-pub async fn run(settings: &Settings) -> io::Result<Report> {
+///
+/// Returns an error if the tree cannot be copied or the unmodified code does not build.
+pub async fn run(settings: &MutationSettings) -> io::Result<MutationReport> {
     fs::create_dir_all(settings.directory.join(TREE))?;
-    let mut report = Report::default();
-    let mut add = |examined: Examined| {
+    let mut report = MutationReport::default();
+    let mut add = |examined: MutantResult| {
         println!("{examined}");
         report.examined.push(examined);
     };
     settings.restore()?;
-    for (instrument, within) in instruments(&settings.mutants) {
-        let ran = settings.examine(&instrument, within).await;
-        add(as_it_is(
-            &instrument,
+    for (detector, within) in detector_budgets(&settings.mutants) {
+        let outcome = settings.build_and_run(&detector, within).await;
+        add(baseline_result(
+            &detector,
             within,
-            ran.map_err(io::Error::other)?,
+            outcome.map_err(io::Error::other)?,
         ));
     }
     for mutant in &settings.mutants {
         settings.restore()?;
-        let ran = match tree::apply(&settings.tree(), &mutant.text) {
-            Ok(()) => settings.examine(&mutant.instrument, mutant.within).await,
-            Err(error) => Err(format!("its patch no longer fits: {error}")),
+        let outcome = match tree::apply(&settings.tree(), &mutant.text) {
+            Ok(()) => {
+                settings
+                    .build_and_run(&mutant.detector, mutant.budget)
+                    .await
+            }
+            Err(error) => Err(format!("the patch no longer applies: {error}")),
         };
-        add(broken(mutant, ran));
+        add(mutant_result(mutant, outcome));
     }
     settings.restore()?;
     Ok(report)
 }
 
-impl Settings {
+impl MutationSettings {
     fn tree(&self) -> PathBuf {
         self.directory.join(TREE)
     }
@@ -64,68 +69,76 @@ impl Settings {
         tree::copy(&self.from, &self.tree())
     }
 
-    async fn examine(&self, instrument: &Instrument, within: Within) -> Result<Ran, String> {
-        let built: &Path = &self.directory.join("target");
-        let program = instrument.build(&self.tree(), built).await?;
-        instrument.run(&program, within).await
+    async fn build_and_run(
+        &self,
+        detector: &Detector,
+        within: DetectionBudget,
+    ) -> Result<DetectorOutcome, String> {
+        let target_dir: &Path = &self.directory.join("target");
+        let program = detector.build(&self.tree(), target_dir).await?;
+        detector.run(&program, within).await
     }
 }
 
-/// Each instrument once, with the most that is asked of it.
-fn instruments(mutants: &[Mutant]) -> BTreeMap<Instrument, Within> {
-    let mut most = BTreeMap::new();
+/// Returns each distinct detector with the largest budget that any mutant gives it.
+fn detector_budgets(mutants: &[Mutant]) -> BTreeMap<Detector, DetectionBudget> {
+    let mut budgets = BTreeMap::new();
     for mutant in mutants {
-        let within = most
-            .entry(mutant.instrument.clone())
-            .or_insert(mutant.within);
-        *within = mutant.within.max(*within);
+        let within = budgets
+            .entry(mutant.detector.clone())
+            .or_insert(mutant.budget);
+        *within = mutant.budget.max(*within);
     }
-    most
+    budgets
 }
 
-fn as_it_is(instrument: &Instrument, within: Within, ran: Ran) -> Examined {
-    Examined {
+fn baseline_result(
+    detector: &Detector,
+    within: DetectionBudget,
+    outcome: DetectorOutcome,
+) -> MutantResult {
+    MutantResult {
         mutant: None,
         breaks: String::new(),
-        instrument: instrument.to_string(),
+        instrument: detector.to_string(),
         within: within.to_string(),
-        verdict: match ran.found {
-            Some(_) => Verdict::Accused,
-            None => Verdict::Sound,
+        verdict: match outcome.failure {
+            Some(_) => MutantOutcome::Accused,
+            None => MutantOutcome::Sound,
         },
-        histories: ran.histories,
-        took_ms: whole_ms(ran.took),
-        said: ran.found.unwrap_or_default(),
+        histories: outcome.histories,
+        took_ms: whole_ms(outcome.elapsed),
+        output: outcome.failure.unwrap_or_default(),
     }
 }
 
-fn broken(mutant: &Mutant, ran: Result<Ran, String>) -> Examined {
-    let (verdict, ran) = match ran {
-        Ok(ran) if ran.found.is_some() => (Verdict::Found, ran),
-        Ok(ran) => (Verdict::Survived, ran),
-        Err(why) => {
-            let ran = Ran {
-                found: Some(why),
+fn mutant_result(mutant: &Mutant, outcome: Result<DetectorOutcome, String>) -> MutantResult {
+    let (verdict, outcome) = match outcome {
+        Ok(outcome) if outcome.failure.is_some() => (MutantOutcome::Found, outcome),
+        Ok(outcome) => (MutantOutcome::Survived, outcome),
+        Err(error) => {
+            let outcome = DetectorOutcome {
+                failure: Some(error),
                 histories: None,
-                took: Duration::ZERO,
+                elapsed: Duration::ZERO,
             };
-            (Verdict::NotExamined, ran)
+            (MutantOutcome::NotExamined, outcome)
         }
     };
-    Examined {
+    MutantResult {
         mutant: Some(mutant.name.clone()),
         breaks: mutant.breaks.clone(),
-        instrument: mutant.instrument.to_string(),
-        within: mutant.within.to_string(),
+        instrument: mutant.detector.to_string(),
+        within: mutant.budget.to_string(),
         verdict,
-        histories: ran.histories,
-        took_ms: whole_ms(ran.took),
-        said: ran.found.unwrap_or_default(),
+        histories: outcome.histories,
+        took_ms: whole_ms(outcome.elapsed),
+        output: outcome.failure.unwrap_or_default(),
     }
 }
 
-fn whole_ms(took: Duration) -> u64 {
-    u64::try_from(took.as_millis()).unwrap_or(u64::MAX)
+fn whole_ms(elapsed: Duration) -> u64 {
+    u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]
@@ -133,23 +146,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_instrument_is_tried_once_on_sound_code_with_the_most_that_is_asked_of_it() {
+    fn baseline_runs_each_detector_once_with_largest_budget() {
         let mutant = |within: &str| {
             let text = format!("Breaks: x\nFound by: p lib t\nWithin: {within}\ndiff x\n");
             Mutant::parse("m", &text).expect("sound")
         };
-        let all = instruments(&[mutant("3 histories"), mutant("9 histories")]);
+        let all = detector_budgets(&[mutant("3 histories"), mutant("9 histories")]);
         assert_eq!(
             all.into_values().collect::<Vec<_>>(),
-            [Within::Histories(9)]
+            [DetectionBudget::Histories(9)]
         );
     }
 
     #[test]
-    fn what_can_t_be_examined_was_not_found() {
+    fn unbuildable_mutant_does_not_count_as_caught() {
         let text = "Breaks: x\nFound by: p lib t\nWithin: 1 seconds\ndiff x\n";
         let mutant = Mutant::parse("m", text).expect("sound");
-        let examined = broken(&mutant, Err("it can't be built".into()));
-        assert_eq!(examined.verdict, Verdict::NotExamined);
+        let examined = mutant_result(&mutant, Err("build failed".into()));
+        assert_eq!(examined.verdict, MutantOutcome::NotExamined);
     }
 }

@@ -1,5 +1,5 @@
-//! The copy of the tree that is broken. Files keep their times unless their content changes, so that only what a mutant
-//! touches is built again.
+//! Maintains the copy of the source tree to which mutants are applied. Unchanged files keep their
+//! modification times, so Cargo only rebuilds the crates that a mutant affects.
 
 use std::{
     collections::BTreeSet,
@@ -8,27 +8,28 @@ use std::{
     process::{Command, Output, Stdio},
 };
 
-/// The copy, within the directory of everything about mutants.
+/// Name of the copied tree inside the mutation test directory.
 pub(super) const TREE: &str = "tree";
 
-/// Says where libraries of the system are; `scripts/setup.sh` writes it, and it is not under version control.
+/// Untracked Cargo configuration, written by `scripts/setup.sh`, that locates system libraries.
 const CARGO_CONFIGURATION: &str = ".cargo/config.toml";
 
-/// The root of the tree that this crate belongs to.
+/// Returns the root of the workspace that contains this crate.
 pub fn workspace() -> PathBuf {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
     here.parent().unwrap_or(here).to_owned()
 }
 
-/// Makes a copy what the tree is now: what is under version control, what is new and not ignored, and what tells cargo where
-/// libraries are.
+/// Synchronizes `to` with `from`. Copies tracked files, untracked files that are not ignored, and
+/// the Cargo configuration, and removes all other files.
 pub(super) fn copy(from: &Path, to: &Path) -> io::Result<()> {
     let listed = Command::new("git")
         .args(["ls-files", "-z", "--cached", "--others"])
         .arg("--exclude-standard")
         .current_dir(from)
         .output()?;
-    let listed = String::from_utf8_lossy(&well("git ls-files", listed)?.stdout).into_owned();
+    let listed =
+        String::from_utf8_lossy(&check_success("git ls-files", listed)?.stdout).into_owned();
     let wanted: BTreeSet<PathBuf> = listed
         .split('\0')
         .chain([CARGO_CONFIGURATION])
@@ -37,15 +38,15 @@ pub(super) fn copy(from: &Path, to: &Path) -> io::Result<()> {
         .collect();
     for name in &wanted {
         let content = fs::read(from.join(name))?;
-        let there = to.join(name);
-        if fs::read(&there).is_ok_and(|before| before == content) {
+        let destination = to.join(name);
+        if fs::read(&destination).is_ok_and(|before| before == content) {
             continue;
         }
-        if let Some(above) = there.parent() {
-            fs::create_dir_all(above)?;
+        if let Some(parent) = destination.parent() {
+            fs::create_dir_all(parent)?;
         }
-        fs::write(&there, content)?;
-        fs::set_permissions(&there, fs::metadata(from.join(name))?.permissions())?;
+        fs::write(&destination, content)?;
+        fs::set_permissions(&destination, fs::metadata(from.join(name))?.permissions())?;
     }
     remove_others(to, to, &wanted)
 }
@@ -65,15 +66,15 @@ fn remove_others(root: &Path, at: &Path, wanted: &BTreeSet<PathBuf>) -> io::Resu
     Ok(())
 }
 
-/// Whether a patch fits a tree; nothing is changed.
+/// Checks that a patch applies to `tree`, without modifying any file.
 ///
 /// # Errors
-/// It does not fit, and why.
+///
+/// Returns the error from `git apply` if the patch does not apply.
 pub fn applies(tree: &Path, patch: &str) -> io::Result<()> {
     git_apply(tree, patch, &["--check"])
 }
 
-/// Applies a patch to a tree.
 pub(super) fn apply(tree: &Path, patch: &str) -> io::Result<()> {
     git_apply(tree, patch, &[])
 }
@@ -81,9 +82,10 @@ pub(super) fn apply(tree: &Path, patch: &str) -> io::Result<()> {
 fn git_apply(tree: &Path, patch: &str, more: &[&str]) -> io::Result<()> {
     let mut git = Command::new("git");
     git.arg("apply").args(more).arg("-").current_dir(tree);
-    // Within a repository `git apply` takes paths from its root, and passes over what is not below this directory.
-    if let Some(above) = tree.parent().filter(|_| !tree.join(".git").exists()) {
-        git.env("GIT_CEILING_DIRECTORIES", above);
+    // Inside a repository, `git apply` resolves paths from the repository root and skips files
+    // outside the current directory. Stop Git from discovering an enclosing repository.
+    if let Some(parent) = tree.parent().filter(|_| !tree.join(".git").exists()) {
+        git.env("GIT_CEILING_DIRECTORIES", parent);
     }
     let mut git = git
         .stdin(Stdio::piped())
@@ -93,15 +95,15 @@ fn git_apply(tree: &Path, patch: &str, more: &[&str]) -> io::Result<()> {
     if let Some(mut stdin) = git.stdin.take() {
         io::Write::write_all(&mut stdin, patch.as_bytes())?;
     }
-    well("git apply", git.wait_with_output()?).map(drop)
+    check_success("git apply", git.wait_with_output()?).map(drop)
 }
 
-fn well(what: &str, output: Output) -> io::Result<Output> {
+fn check_success(command: &str, output: Output) -> io::Result<Output> {
     if output.status.success() {
         return Ok(output);
     }
-    let why = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-    Err(io::Error::other(format!("{what}: {why}")))
+    let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+    Err(io::Error::other(format!("{command}: {stderr}")))
 }
 
 #[cfg(test)]
@@ -121,46 +123,51 @@ mod tests {
     fn init(directory: &Path) {
         let mut git = Command::new("git");
         let git = git.args(["init", "--quiet"]).current_dir(directory);
-        assert!(git.status().expect("git is there").success());
+        assert!(git.status().expect("failed to run `git`").success());
     }
 
     #[test]
-    fn a_patch_fits_or_is_refused_wherever_the_tree_is() {
-        // Within a repository, and yet no part of it.
-        let repository = tempfile::tempdir().expect("a directory");
+    fn patch_applies_once_to_tree_inside_another_repository() {
+        // Place the tree inside a repository that does not track it.
+        let repository = tempfile::tempdir().expect("failed to create a temporary directory");
         init(repository.path());
-        let tree = tempfile::tempdir_in(repository.path()).expect("a directory");
+        let tree = tempfile::tempdir_in(repository.path())
+            .expect("failed to create a temporary directory");
         fs::write(tree.path().join("file"), "one\ntwo\nfour\n").expect("written");
-        applies(tree.path(), PATCH).expect("it fits");
-        apply(tree.path(), PATCH).expect("it is applied");
-        let after = fs::read_to_string(tree.path().join("file")).expect("still there");
+        applies(tree.path(), PATCH).expect("the patch should pass the check");
+        apply(tree.path(), PATCH).expect("the patch should apply");
+        let after =
+            fs::read_to_string(tree.path().join("file")).expect("the patched file should exist");
         assert_eq!(after, "one\nthree\nfour\n");
-        let error = applies(tree.path(), PATCH).expect_err("it is broken already");
+        let error = applies(tree.path(), PATCH).expect_err("the patch should not apply twice");
         assert!(error.to_string().contains("does not apply"), "{error}");
     }
 
     #[test]
-    fn a_copy_follows_the_tree_and_keeps_times() {
-        let from = tempfile::tempdir().expect("a directory");
-        let to = tempfile::tempdir().expect("a directory");
+    fn copy_syncs_changes_and_preserves_unchanged_mtimes() {
+        let from = tempfile::tempdir().expect("failed to create a temporary directory");
+        let to = tempfile::tempdir().expect("failed to create a temporary directory");
         init(from.path());
         let written = |name: &str, text: &str| fs::write(from.path().join(name), text);
         written("kept", "1").expect("written");
         written("goes", "2").expect("written");
         copy(from.path(), to.path()).expect("copied");
         let time = |name| fs::metadata(to.path().join(name)).and_then(|about| about.modified());
-        let before = time("kept").expect("it is there");
+        let before = time("kept").expect("the copied file should exist");
         fs::write(to.path().join("kept"), "broken").expect("written");
         copy(from.path(), to.path()).expect("copied");
         assert_eq!(
             fs::read_to_string(to.path().join("kept")).expect("there"),
             "1"
         );
-        let mended = time("kept").expect("it is there");
-        assert!(mended >= before);
+        let restored = time("kept").expect("the copied file should exist");
+        assert!(restored >= before);
         fs::remove_file(from.path().join("goes")).expect("removed");
         copy(from.path(), to.path()).expect("copied");
         assert!(!to.path().join("goes").exists());
-        assert_eq!(time("kept").expect("it is there"), mended);
+        assert_eq!(
+            time("kept").expect("the copied file should exist"),
+            restored
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! What a program has made there, found by how the names begin.
+//! Finds and deletes OpenStack objects by name prefix.
 
 use std::time::{Duration, Instant};
 
@@ -9,101 +9,106 @@ use tokio::time::sleep;
 
 use super::{OpenStack, PAGE};
 
-/// Between two listings while something is waited for.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// Interval between cleanup attempts.
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// A kind of object: its service, its collection, and what leads to one in a body.
+/// An OpenStack object kind: its service, collection path, and JSON key in request and response
+/// bodies.
 #[derive(Debug)]
-pub(crate) struct Kind {
+pub(crate) struct ObjectKind {
     pub(crate) service: ServiceType,
     pub(crate) path: &'static str,
     pub(crate) key: &'static str,
 }
 
-pub(crate) static NETWORK: Kind = Kind {
+pub(crate) static NETWORK: ObjectKind = ObjectKind {
     service: ServiceType::Network,
     path: "networks",
     key: "network",
 };
-pub(crate) static SUBNET: Kind = Kind {
+pub(crate) static SUBNET: ObjectKind = ObjectKind {
     service: ServiceType::Network,
     path: "subnets",
     key: "subnet",
 };
-pub(crate) static PORT: Kind = Kind {
+pub(crate) static PORT: ObjectKind = ObjectKind {
     service: ServiceType::Network,
     path: "ports",
     key: "port",
 };
-pub(crate) static SERVER: Kind = Kind {
+pub(crate) static SERVER: ObjectKind = ObjectKind {
     service: ServiceType::Compute,
     path: "servers",
     key: "server",
 };
-pub(crate) static VOLUME: Kind = Kind {
+pub(crate) static VOLUME: ObjectKind = ObjectKind {
     service: ServiceType::BlockStorage,
     path: "volumes",
     key: "volume",
 };
 
-/// In an order in which they can be deleted.
-static KINDS: [&Kind; 5] = [&SERVER, &VOLUME, &PORT, &SUBNET, &NETWORK];
+/// Object kinds in a valid deletion order.
+static KINDS: [&ObjectKind; 5] = [&SERVER, &VOLUME, &PORT, &SUBNET, &NETWORK];
 
-/// An object that was found.
+/// An object whose name matched the prefix.
 #[derive(Debug)]
-pub(crate) struct Found {
-    kind: &'static Kind,
+pub(crate) struct FoundObject {
+    kind: &'static ObjectKind,
     id: String,
     pub(crate) name: String,
 }
 
 impl OpenStack {
-    /// The objects of these kinds whose names begin so.
+    /// Returns the objects of all [`KINDS`] whose names start with `prefix`.
     ///
     /// # Errors
-    /// As [`ask`](Self::ask).
-    pub(crate) async fn find(&self, begin: &str) -> Result<Vec<Found>, String> {
+    ///
+    /// Returns an error if a list request fails.
+    pub(crate) async fn find(&self, prefix: &str) -> Result<Vec<FoundObject>, String> {
         let mut found = Vec::new();
         for kind in KINDS {
             let path = format!("{}?limit={PAGE}", kind.path);
             for object in self.list(&kind.service, &path, kind.path).await? {
                 let text = |key: &str| object[key].as_str().unwrap_or_default().to_owned();
                 let (id, name) = (text("id"), text("name"));
-                if name.starts_with(begin) {
-                    found.push(Found { kind, id, name });
+                if name.starts_with(prefix) {
+                    found.push(FoundObject { kind, id, name });
                 }
             }
         }
         Ok(found)
     }
 
-    /// Deletes all of them, also what was made by a call that nobody answered.
+    /// Deletes all objects whose names start with `prefix`, including objects whose create response
+    /// was lost.
     ///
     /// # Errors
-    /// When some are still there after that time.
-    pub(crate) async fn sweep(&self, begin: &str, patience: Duration) -> Result<(), String> {
-        let began = Instant::now();
+    ///
+    /// Returns an error if objects remain after `timeout`.
+    pub(crate) async fn sweep(&self, prefix: &str, timeout: Duration) -> Result<(), String> {
+        let start = Instant::now();
         loop {
-            let left = match self.find(begin).await {
+            let remaining = match self.find(prefix).await {
                 Ok(found) if found.is_empty() => return Ok(()),
                 Ok(found) => self.delete_all(&found).await,
-                Err(why) => why,
+                Err(error) => error,
             };
-            if began.elapsed() > patience {
-                return Err(left);
+            if start.elapsed() > timeout {
+                return Err(remaining);
             }
-            sleep(LOOK_EVERY).await;
+            sleep(RETRY_INTERVAL).await;
         }
     }
 
-    /// Asks for the deletion of each. What another one holds goes in the next round.
-    async fn delete_all(&self, found: &[Found]) -> String {
-        let mut left = String::new();
-        for Found { kind, id, name } in found {
+    /// Requests deletion of each object, and returns the last object's error or name. Objects that
+    /// are still in use are deleted in a later round.
+    async fn delete_all(&self, found: &[FoundObject]) -> String {
+        let mut remaining = String::new();
+        for FoundObject { kind, id, name } in found {
             let path = format!("{}/{id}", kind.path);
-            let answer = self.ask(Method::DELETE, &kind.service, &path, Value::Null);
-            left = answer.await.err().unwrap_or_else(|| name.clone());
+            let response = self.request(Method::DELETE, &kind.service, &path, Value::Null);
+            remaining = response.await.err().unwrap_or_else(|| name.clone());
         }
-        left
+        remaining
     }
 }

@@ -1,4 +1,5 @@
-//! The load of a soak: each client changes all of its stack, waits until that has converged, and deletes it now and then.
+//! Soak test workload. Each client repeatedly updates every resource in its stack, waits for
+//! convergence, and periodically deletes the stack.
 
 use std::{
     fmt::Write as _,
@@ -11,20 +12,20 @@ use std::{
 
 use anneal_client::{Client, Ended, Goal, RequestId, StackName, Submission};
 
-/// A change converges within this.
-const CONVERGED_WITHIN: Duration = Duration::from_secs(120);
+/// Maximum time for a change to converge.
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Every so many changes the stack is deleted and made anew.
-const DELETED_EVERY: u64 = 10;
+/// Every n-th round deletes the stack. The following round recreates it.
+const DELETE_EVERY_ROUNDS: u64 = 10;
 
-/// One client and its stack.
-pub(super) struct Stack {
+/// A client that drives a single stack.
+pub(super) struct StackWorkload {
     client: Client,
     name: StackName,
     resources: usize,
 }
 
-impl Stack {
+impl StackWorkload {
     pub(super) fn new(endpoints: &str, n: usize, resources: usize) -> Result<Self, String> {
         Ok(Self {
             client: Client::connect(endpoints).map_err(|e| e.to_string())?,
@@ -33,21 +34,21 @@ impl Stack {
         })
     }
 
-    /// Goes on until it is told to end, and counts.
+    /// Submits changes until `stop` is set, and increments `changes` after each change.
     pub(super) async fn run(
         self,
-        end: Arc<AtomicBool>,
+        stop: Arc<AtomicBool>,
         changes: Arc<AtomicU64>,
     ) -> Result<(), String> {
         let mut round = 0;
-        while !end.load(Ordering::Relaxed) {
+        while !stop.load(Ordering::Relaxed) {
             round += 1;
-            let changed = if round % DELETED_EVERY == 0 {
+            let changed = if round % DELETE_EVERY_ROUNDS == 0 {
                 self.delete().await
             } else {
                 self.change(round).await
             };
-            changed.map_err(|why| format!("{}: round {round}: {why}", self.name))?;
+            changed.map_err(|error| format!("{}: round {round}: {error}", self.name))?;
             changes.fetch_add(1, Ordering::Relaxed);
         }
         Ok(())
@@ -58,26 +59,28 @@ impl Stack {
         let reply = self.client.submit(&submission).await;
         let reply = reply.map_err(|e| e.to_string())?;
         let revision = reply.revision;
-        self.comes(Goal::Converged { revision }, reply.index).await
+        self.wait_for(Goal::Converged { revision }, reply.index)
+            .await
     }
 
     async fn delete(&self) -> Result<(), String> {
         let request = RequestId::fresh();
         let reply = self.client.delete_stack(&request, &self.name, None).await;
         let index = reply.map_err(|e| e.to_string())?.index;
-        self.comes(Goal::Deleted, index).await
+        self.wait_for(Goal::Deleted, index).await
     }
 
-    async fn comes(&self, goal: Goal, index: u64) -> Result<(), String> {
+    async fn wait_for(&self, goal: Goal, index: u64) -> Result<(), String> {
         let mut follow = self.client.follow(&self.name, goal, index);
-        let ended = follow.to_end(Some(CONVERGED_WITHIN)).await;
+        let ended = follow.to_end(Some(CONVERGENCE_TIMEOUT)).await;
         match ended.map_err(|e| e.to_string())? {
             Ended::Reached(_) | Ended::Gone => Ok(()),
             other => Err(format!("{other:?}")),
         }
     }
 
-    /// Values in pairs, of which the second refers to the first; all of them other ones each round.
+    /// Returns a template of value pairs, in which the second value references the first. Every
+    /// value changes in each round.
     fn template(&self, round: u64) -> String {
         let mut text = String::from("{\"heat_template_version\": \"2021-04-16\", \"resources\": {");
         for n in 0..self.resources {
@@ -95,7 +98,7 @@ impl Stack {
     }
 }
 
-/// The last log index of a cluster.
+/// Returns the index of the cluster's last log entry.
 pub(super) async fn log_index(endpoints: &str) -> Result<u64, String> {
     let client = Client::connect(endpoints).map_err(|e| e.to_string())?;
     let status = client.cluster_status(false).await;

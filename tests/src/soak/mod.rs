@@ -1,5 +1,7 @@
-//! A soak: three members under steady load and no faults, for long, and what they use of memory, disk and descriptors
-//! as time goes by. What grows without end is found by comparing late with early, not by a limit.
+//! Soak test: runs three members under steady load without faults and tracks their memory, disk and
+//! file descriptor usage.
+//!
+//! Leaks are detected by comparing late usage with early usage instead of applying a fixed limit.
 
 mod load;
 mod usage;
@@ -16,43 +18,42 @@ use std::{
 use serde::Serialize;
 
 use crate::Cluster;
-use usage::{Usage, read};
+use usage::{UsageSample, sample_usage};
 
-/// Between two looks at what is used.
-const SAMPLE_EVERY: Duration = Duration::from_secs(5);
+/// Interval between resource usage samples.
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A run is compared in so many parts of equal length. The first is for warming up.
-const PARTS: usize = 4;
+/// Number of equal periods into which a run is divided. The first period is the warm-up.
+const PERIODS: usize = 4;
 
-/// What counts as flat: in the middle of its samples, the last part uses at most so much more than the second. What is used
-/// for a moment, as when files are merged, does not count. Percent.
-const FLAT_PERCENT: u64 = 10;
+/// Maximum growth of the median usage from the second period to the last, in percent. The median
+/// ignores brief spikes such as compactions.
+const MAX_GROWTH_PERCENT: u64 = 10;
 
-/// How a soak is made.
+/// Settings for a soak test.
 #[derive(Clone, Debug)]
-pub struct Settings {
-    /// For how long.
+pub struct SoakSettings {
     pub duration: Duration,
-    /// Stacks under change at a time, each by a client of its own.
+    /// Number of stacks that are updated concurrently, each by its own client.
     pub stacks: usize,
-    /// Resources of each.
+    /// Number of resources per stack.
     pub resources: usize,
-    /// Whether to say on standard error what is seen.
-    pub loud: bool,
+    /// Whether to print each sample to stderr.
+    pub verbose: bool,
 }
 
-/// What a member used in one part of the run.
+/// A member's resource usage during one period of the run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Part {
-    /// Figure by figure, the one in the middle.
-    pub median: Usage,
-    /// Figure by figure, the largest.
-    pub most: Usage,
+pub struct PeriodUsage {
+    /// Median of each metric.
+    pub median: UsageSample,
+    /// Maximum of each metric.
+    pub most: UsageSample,
 }
 
-impl Part {
-    fn of(samples: &[Usage]) -> Self {
-        let sorted = |figure: fn(&Usage) -> u64| -> (u64, u64) {
+impl PeriodUsage {
+    fn from_samples(samples: &[UsageSample]) -> Self {
+        let sorted = |figure: fn(&UsageSample) -> u64| -> (u64, u64) {
             let mut figures: Vec<u64> = samples.iter().map(figure).collect();
             figures.sort_unstable();
             let median = figures.get(figures.len() / 2).copied().unwrap_or(0);
@@ -62,7 +63,7 @@ impl Part {
         let disk = sorted(|it| it.disk_kib);
         let descriptors = sorted(|it| it.descriptors);
         let threads = sorted(|it| it.threads);
-        let usage = |of: fn((u64, u64)) -> u64| Usage {
+        let usage = |of: fn((u64, u64)) -> u64| UsageSample {
             memory_kib: of(memory),
             disk_kib: of(disk),
             descriptors: of(descriptors),
@@ -75,53 +76,53 @@ impl Part {
     }
 }
 
-/// What a member used in each part of the run.
+/// A member's resource usage over the whole run.
 #[derive(Clone, Debug, Serialize)]
-pub struct Member {
-    /// Its parts, in order.
-    pub parts: Vec<Part>,
+pub struct MemberUsage {
+    /// Usage per period, in chronological order.
+    pub parts: Vec<PeriodUsage>,
 }
 
-impl Member {
-    /// What of it is not flat.
-    fn grown(&self) -> Vec<String> {
+impl MemberUsage {
+    /// Describes each metric that grew by more than the allowed percentage.
+    fn growing_metrics(&self) -> Vec<String> {
         let (Some(early), Some(late)) = (self.parts.get(1), self.parts.last()) else {
-            return vec!["the run was too short to tell".to_owned()];
+            return vec!["the run was too short to detect growth".to_owned()];
         };
         let (early, late) = (early.median, late.median);
         let mut grown = Vec::new();
-        for (what, early, late) in [
+        for (metric, early, late) in [
             ("memory (KiB)", early.memory_kib, late.memory_kib),
             ("disk (KiB)", early.disk_kib, late.disk_kib),
             ("descriptors", early.descriptors, late.descriptors),
             ("threads", early.threads, late.threads),
         ] {
-            if late > early + early * FLAT_PERCENT / 100 {
-                grown.push(format!("{what}: {early}, later {late}"));
+            if late > early + early * MAX_GROWTH_PERCENT / 100 {
+                grown.push(format!("{metric} grew from {early} to {late}"));
             }
         }
         grown
     }
 }
 
-/// What came of it.
+/// Results of a soak test.
 #[derive(Clone, Debug, Serialize)]
-pub struct Report {
-    /// Seconds that it ran.
+pub struct SoakReport {
+    /// Duration of the run.
     pub seconds: u64,
-    /// Changes that were committed and converged.
+    /// Number of stack changes that were committed and converged.
     pub changes: u64,
-    /// Resources that were made, changed or deleted by them.
+    /// Number of resources that those changes created, updated or deleted.
     pub resources: u64,
-    /// The last log index.
+    /// Index of the last Raft log entry.
     pub log_index: u64,
-    /// What the members used.
-    pub members: Vec<Member>,
-    /// What was not flat, or failed.
+    /// Resource usage of each member.
+    pub members: Vec<MemberUsage>,
+    /// Violations: metrics that grew, and changes that failed.
     pub guilty: Vec<String>,
 }
 
-impl fmt::Display for Report {
+impl fmt::Display for SoakReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
@@ -130,12 +131,13 @@ impl fmt::Display for Report {
         )?;
         writeln!(
             f,
-            "median (most) of each quarter | memory MiB | disk MiB | descriptors | threads"
+            "median (max) per quarter | memory MiB | disk MiB | descriptors | threads"
         )?;
         for (n, member) in self.members.iter().enumerate() {
-            let of = |figure: fn(&Usage) -> u64| {
-                let both =
-                    |part: &Part| format!("{} ({})", figure(&part.median), figure(&part.most));
+            let of = |figure: fn(&UsageSample) -> u64| {
+                let both = |part: &PeriodUsage| {
+                    format!("{} ({})", figure(&part.median), figure(&part.most))
+                };
                 member.parts.iter().map(both).collect::<Vec<_>>().join(" ")
             };
             writeln!(
@@ -150,38 +152,40 @@ impl fmt::Display for Report {
         }
         match self.guilty.as_slice() {
             [] => write!(f, "flat"),
-            guilty => write!(f, "NOT flat: {}", guilty.join("; ")),
+            violations => write!(f, "NOT flat: {}", violations.join("; ")),
         }
     }
 }
 
-/// Makes a soak.
+/// Runs a soak test. Changes that fail to converge are listed in the report.
 ///
 /// # Errors
-/// When the harness fails, or a change does not converge.
-pub async fn soak(settings: Settings) -> Result<Report, String> {
+///
+/// Returns an error if the harness fails.
+pub async fn soak(settings: SoakSettings) -> Result<SoakReport, String> {
     let cluster = tokio::task::spawn_blocking(|| Cluster::start(3, &[]));
     let cluster = cluster.await.map_err(|e| e.to_string())?;
-    let end = Arc::new(AtomicBool::new(false));
+    let stop = Arc::new(AtomicBool::new(false));
     let changes = Arc::new(AtomicU64::new(0));
     let mut clients = Vec::new();
     for n in 0..settings.stacks {
-        let stack = load::Stack::new(&cluster.endpoints(), n, settings.resources)?;
+        let stack = load::StackWorkload::new(&cluster.endpoints(), n, settings.resources)?;
         clients.push(tokio::spawn(
-            stack.run(Arc::clone(&end), Arc::clone(&changes)),
+            stack.run(Arc::clone(&stop), Arc::clone(&changes)),
         ));
     }
-    let began = Instant::now();
-    let mut members = vec![vec![Vec::new(); PARTS]; cluster.members.len()];
-    while began.elapsed() < settings.duration {
-        tokio::time::sleep(SAMPLE_EVERY).await;
-        let elapsed = began.elapsed().min(settings.duration).as_secs_f64();
-        let part = (elapsed / settings.duration.as_secs_f64() * PARTS as f64) as usize;
+    let start = Instant::now();
+    let mut members = vec![vec![Vec::new(); PERIODS]; cluster.members.len()];
+    while start.elapsed() < settings.duration {
+        tokio::time::sleep(SAMPLE_INTERVAL).await;
+        let elapsed = start.elapsed().min(settings.duration).as_secs_f64();
+        let part = (elapsed / settings.duration.as_secs_f64() * PERIODS as f64) as usize;
         for (n, member) in cluster.members.iter().enumerate() {
-            let used = read(member).map_err(|why| format!("member {}: {why}", n + 1))?;
-            members[n][part.min(PARTS - 1)].push(used);
-            if settings.loud {
-                let seconds = began.elapsed().as_secs();
+            let used =
+                sample_usage(member).map_err(|error| format!("member {}: {error}", n + 1))?;
+            members[n][part.min(PERIODS - 1)].push(used);
+            if settings.verbose {
+                let seconds = start.elapsed().as_secs();
                 eprintln!("soak {seconds:5}s member {}: {used}", n + 1);
             }
         }
@@ -189,32 +193,41 @@ pub async fn soak(settings: Settings) -> Result<Report, String> {
             break;
         }
     }
-    end.store(true, Ordering::Relaxed);
-    let mut guilty = Vec::new();
+    stop.store(true, Ordering::Relaxed);
+    let mut violations = Vec::new();
     for client in clients {
-        if let Err(why) = client.await.map_err(|e| e.to_string())? {
-            guilty.push(why);
+        if let Err(error) = client.await.map_err(|e| e.to_string())? {
+            violations.push(error);
         }
     }
-    let parts = |parts: Vec<Vec<Usage>>| parts.iter().map(|part| Part::of(part)).collect();
-    let members: Vec<Member> = members
+    let parts = |parts: Vec<Vec<UsageSample>>| {
+        parts
+            .iter()
+            .map(|part| PeriodUsage::from_samples(part))
+            .collect()
+    };
+    let members: Vec<MemberUsage> = members
         .into_iter()
-        .map(|member| Member {
+        .map(|member| MemberUsage {
             parts: parts(member),
         })
         .collect();
     for (n, member) in members.iter().enumerate() {
-        let grown = member.grown();
-        guilty.extend(grown.iter().map(|what| format!("member {}: {what}", n + 1)));
+        let grown = member.growing_metrics();
+        violations.extend(
+            grown
+                .iter()
+                .map(|metric| format!("member {}: {metric}", n + 1)),
+        );
     }
     let changes = changes.load(Ordering::Relaxed);
-    Ok(Report {
-        seconds: began.elapsed().as_secs(),
+    Ok(SoakReport {
+        seconds: start.elapsed().as_secs(),
         changes,
         resources: changes * settings.resources as u64,
         log_index: load::log_index(&cluster.endpoints()).await?,
         members,
-        guilty,
+        guilty: violations,
     })
 }
 
@@ -222,23 +235,27 @@ pub async fn soak(settings: Settings) -> Result<Report, String> {
 mod tests {
     use super::*;
 
-    fn member(memory_kib: [u64; PARTS]) -> Member {
+    fn member(memory_kib: [u64; PERIODS]) -> MemberUsage {
         let part = |memory_kib| {
-            let usage = |memory_kib| Usage {
+            let usage = |memory_kib| UsageSample {
                 memory_kib,
-                ..Usage::default()
+                ..UsageSample::default()
             };
-            // For a moment it is much more.
-            Part::of(&[usage(memory_kib), usage(10 * memory_kib), usage(memory_kib)])
+            // Include a brief spike, which the median must ignore.
+            PeriodUsage::from_samples(&[
+                usage(memory_kib),
+                usage(10 * memory_kib),
+                usage(memory_kib),
+            ])
         };
-        Member {
+        MemberUsage {
             parts: memory_kib.into_iter().map(part).collect(),
         }
     }
 
     #[test]
-    fn what_grows_after_it_has_warmed_up_is_found() {
-        assert_eq!(member([10, 100, 105, 109]).grown(), [""; 0]);
-        assert_eq!(member([10, 100, 110, 120]).grown().len(), 1);
+    fn detects_growth_after_warm_up() {
+        assert_eq!(member([10, 100, 105, 109]).growing_metrics(), [""; 0]);
+        assert_eq!(member([10, 100, 110, 120]).growing_metrics().len(), 1);
     }
 }

@@ -1,4 +1,4 @@
-//! What a process uses, as the kernel tells.
+//! Reads a member's resource usage from `/proc` and its data directory.
 
 use std::{fmt, fs, io, path::Path};
 
@@ -6,20 +6,19 @@ use serde::Serialize;
 
 use crate::MemberProcess;
 
-/// What one member uses.
+/// A sample of a member's resource usage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Usage {
-    /// Resident, without what the kernel can drop: anonymous memory. KiB.
+pub struct UsageSample {
+    /// Resident anonymous memory in KiB. Excludes file-backed pages, which the kernel can reclaim.
     pub memory_kib: u64,
-    /// Blocks of its data directory. KiB.
+    /// Disk space allocated to the data directory, in KiB.
     pub disk_kib: u64,
-    /// Open descriptors.
+    /// Number of open file descriptors.
     pub descriptors: u64,
-    /// Threads.
     pub threads: u64,
 }
 
-impl fmt::Display for Usage {
+impl fmt::Display for UsageSample {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
@@ -29,8 +28,8 @@ impl fmt::Display for Usage {
     }
 }
 
-/// What a member uses now.
-pub(super) fn read(member: &MemberProcess) -> io::Result<Usage> {
+/// Samples the current resource usage of a member.
+pub(super) fn sample_usage(member: &MemberProcess) -> io::Result<UsageSample> {
     let process = format!("/proc/{}", member.pid());
     let status = fs::read_to_string(format!("{process}/status"))?;
     let figure = |name: &str| -> u64 {
@@ -38,7 +37,7 @@ pub(super) fn read(member: &MemberProcess) -> io::Result<Usage> {
         let word = line.and_then(|line| line.split_whitespace().next());
         word.and_then(|word| word.parse().ok()).unwrap_or(0)
     };
-    Ok(Usage {
+    Ok(UsageSample {
         memory_kib: figure("RssAnon:"),
         disk_kib: blocks(member.data_dir())? / 2,
         descriptors: fs::read_dir(format!("{process}/fd"))?.count() as u64,
@@ -46,14 +45,14 @@ pub(super) fn read(member: &MemberProcess) -> io::Result<Usage> {
     })
 }
 
-/// Blocks of 512 bytes below a directory; each file once, however many names it has. What vanishes meanwhile is not
-/// counted.
+/// Counts the 512-byte blocks allocated under `directory`. Hard-linked files are counted once, and
+/// files deleted during the scan are skipped.
 fn blocks(directory: &Path) -> io::Result<u64> {
     use std::os::unix::fs::MetadataExt;
     let mut seen = std::collections::HashSet::new();
-    let mut open = vec![directory.to_owned()];
+    let mut pending = vec![directory.to_owned()];
     let mut sum = 0;
-    while let Some(directory) = open.pop() {
+    while let Some(directory) = pending.pop() {
         let Ok(entries) = fs::read_dir(&directory) else {
             continue;
         };
@@ -62,7 +61,7 @@ fn blocks(directory: &Path) -> io::Result<u64> {
                 continue;
             };
             if metadata.is_dir() {
-                open.push(entry.path());
+                pending.push(entry.path());
             } else if seen.insert(metadata.ino()) {
                 sum += metadata.blocks();
             }

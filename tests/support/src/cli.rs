@@ -41,14 +41,14 @@ pub fn isolated_command(program: impl AsRef<Path>) -> Command {
 pub struct Anneal {
     dir: PathBuf,
     endpoints: Option<String>,
-    /// Environment variables that hold the credentials.
-    shown: Variables,
+    /// Additional environment variables, such as credentials.
+    variables: Variables,
 }
 
 /// Output and exit code of a command.
 #[derive(Debug)]
-pub struct Answer {
-    /// The exit code; -1 when a signal ended it.
+pub struct CommandOutput {
+    /// The exit code, or -1 if the process was terminated by a signal.
     pub code: i32,
     /// Standard output.
     pub out: String,
@@ -57,39 +57,40 @@ pub struct Answer {
 }
 
 impl Anneal {
-    /// Calls from within `dir`, with no cluster named.
+    /// Creates a runner that uses the local state in `dir` instead of a remote cluster.
     pub fn in_dir(dir: &Path) -> Self {
         Self {
             dir: dir.to_owned(),
             endpoints: None,
-            shown: Variables::new(),
+            variables: Variables::new(),
         }
     }
 
-    /// Calls against `endpoints` (HOST:PORT, comma-separated) from within `dir`.
+    /// Creates a runner that connects to `endpoints` (comma-separated `HOST:PORT`) and runs in
+    /// `dir`.
     pub fn against(endpoints: &str, dir: &Path) -> Self {
         Self {
             dir: dir.to_owned(),
             endpoints: Some(endpoints.to_owned()),
-            shown: Variables::new(),
+            variables: Variables::new(),
         }
     }
 
-    /// Sets the environment variables that hold the credentials.
+    /// Sets additional environment variables, such as credentials.
     #[must_use]
-    pub fn showing(mut self, variables: Variables) -> Self {
-        self.shown = variables;
+    pub fn with_variables(mut self, variables: Variables) -> Self {
+        self.variables = variables;
         self
     }
 
-    /// Returns the command without running it.
+    /// Builds the command without running it.
     pub fn command(&self, args: &[&str]) -> Command {
         let mut command = isolated_command(binary());
         command
             .args(args)
             .current_dir(&self.dir)
             .env("NO_COLOR", "1")
-            .envs(self.shown.iter().cloned());
+            .envs(self.variables.iter().cloned());
         if let Some(endpoints) = &self.endpoints {
             command.env("ANNEAL_ENDPOINTS", endpoints);
         }
@@ -97,13 +98,13 @@ impl Anneal {
     }
 
     /// Runs the command to completion.
-    pub fn run(&self, args: &[&str]) -> Answer {
+    pub fn run(&self, args: &[&str]) -> CommandOutput {
         let Output {
             status,
             stdout,
             stderr,
         } = self.command(args).output().expect("the binary starts");
-        Answer {
+        CommandOutput {
             code: status.code().unwrap_or(-1),
             out: String::from_utf8_lossy(&stdout).into_owned(),
             err: String::from_utf8_lossy(&stderr).into_owned(),
@@ -111,28 +112,28 @@ impl Anneal {
     }
 
     /// Runs the command and asserts that it succeeds.
-    pub fn ok(&self, args: &[&str]) -> Answer {
-        let answer = self.run(args);
+    pub fn ok(&self, args: &[&str]) -> CommandOutput {
+        let output = self.run(args);
         assert_eq!(
-            answer.code,
+            output.code,
             0,
             "anneal {}\n{}{}",
             args.join(" "),
-            answer.out,
-            answer.err
+            output.out,
+            output.err
         );
-        answer
+        output
     }
 
     /// Runs the command with `-o json`. On failure, the error holds the command's output.
     pub fn json(&self, args: &[&str]) -> Result<Value, String> {
-        let answer = self.run(&[args, &["-o", "json"]].concat());
-        if answer.code != 0 {
+        let output = self.run(&[args, &["-o", "json"]].concat());
+        if output.code != 0 {
             return Err(format!(
                 "exit {}: {}{}",
-                answer.code, answer.out, answer.err
+                output.code, output.out, output.err
             ));
         }
-        serde_json::from_str(&answer.out).map_err(|e| format!("{e} in {}", answer.out))
+        serde_json::from_str(&output.out).map_err(|e| format!("{e} in {}", output.out))
     }
 }

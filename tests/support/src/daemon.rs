@@ -10,9 +10,9 @@ use std::{
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::{PATIENCE, eventually};
+use crate::{TEST_TIMEOUT, eventually};
 
-/// A running process. It is killed when this value is dropped or the spawning thread exits.
+/// A running process that is killed when this value is dropped or the spawning thread exits.
 #[derive(Debug)]
 pub struct Daemon {
     child: Child,
@@ -20,7 +20,7 @@ pub struct Daemon {
     /// Length of the log in bytes when the process started.
     log_start: usize,
     /// Whether [`Daemon::signal`] sent a terminating signal.
-    was_ended: bool,
+    termination_requested: bool,
 }
 
 impl Daemon {
@@ -54,14 +54,14 @@ impl Daemon {
             child: wrapper.spawn().expect("setpriv starts"),
             log: log.to_owned(),
             log_start: usize::try_from(log_start).expect("the log fits in memory"),
-            was_ended: false,
+            termination_requested: false,
         }
     }
 
     /// Waits until `anneal serve` reports its address, and returns that address as `HOST:PORT`.
     pub fn wait_until_serving(&mut self) -> String {
-        eventually("the member reports its address", PATIENCE, || {
-            let (exit, log) = (self.ended_with(), self.said());
+        eventually("the member reports its address", TEST_TIMEOUT, || {
+            let (exit, log) = (self.exit_status(), self.current_log());
             assert_eq!(exit, None, "the member exited during startup:\n{log}");
             let rest = log.split_once("anneal serves on ").map(|(_, rest)| rest);
             match rest.and_then(|rest| rest.split_once(',')) {
@@ -78,8 +78,8 @@ impl Daemon {
 
     /// Sends a signal, unless the process has exited.
     pub fn signal(&mut self, signal: Signal) {
-        self.was_ended |= [Signal::KILL, Signal::TERM, Signal::INT].contains(&signal);
-        if !self.has_ended() {
+        self.termination_requested |= [Signal::KILL, Signal::TERM, Signal::INT].contains(&signal);
+        if !self.has_exited() {
             kill_process(Pid::from_child(&self.child), signal).expect("a child accepts signals");
         }
     }
@@ -94,23 +94,23 @@ impl Daemon {
     pub fn terminate(&mut self, timeout: Duration) -> ExitStatus {
         self.signal(Signal::TERM);
         eventually("the process exits after SIGTERM", timeout, || {
-            self.ended_with().ok_or_else(|| "still running".to_owned())
+            self.exit_status().ok_or_else(|| "still running".to_owned())
         })
     }
 
     /// Returns the exit status, if the process has exited.
-    pub fn ended_with(&mut self) -> Option<ExitStatus> {
+    pub fn exit_status(&mut self) -> Option<ExitStatus> {
         self.child.try_wait().ok().flatten()
     }
 
     /// Returns whether the process has exited.
-    pub fn has_ended(&mut self) -> bool {
+    pub fn has_exited(&mut self) -> bool {
         !matches!(self.child.try_wait(), Ok(None))
     }
 
     /// Returns whether the test sent a terminating signal, which distinguishes a shutdown from a crash.
-    pub fn was_ended(&self) -> bool {
-        self.was_ended
+    pub fn termination_requested(&self) -> bool {
+        self.termination_requested
     }
 
     /// Returns whether `SIGSTOP` has taken effect.
@@ -123,8 +123,9 @@ impl Daemon {
         fs::read_to_string(&self.log).expect("the log is readable")
     }
 
-    /// Returns the output of this process only.
-    pub fn said(&self) -> String {
+    /// Returns the part of the log that this process wrote, without the output of earlier
+    /// processes.
+    pub fn current_log(&self) -> String {
         self.log().split_off(self.log_start)
     }
 

@@ -10,8 +10,8 @@ mod process;
 mod wait;
 
 pub use binaries::{binary, failpoints, provider, write_executable};
-pub use cli::{Anneal, Answer, isolated_command};
+pub use cli::{Anneal, CommandOutput, isolated_command};
 pub use daemon::Daemon;
 pub use ports::{free_address, free_port};
 pub use process::{Build, Launch, MemberProcess, Variables, openstack_variables};
-pub use wait::{Observation, PATIENCE, eventually, eventually_async, poll, wait_for_path};
+pub use wait::{Observation, TEST_TIMEOUT, eventually, eventually_async, poll, wait_for_path};

@@ -17,7 +17,8 @@ static RESERVATIONS: Mutex<Vec<UdpSocket>> = Mutex::new(Vec::new());
 
 /// Reserves a free TCP port on loopback.
 ///
-/// The port is outside the kernel's ephemeral range, so it is still free when a member restarts.
+/// The port is outside the kernel's ephemeral range, so the port stays free while a member
+/// restarts.
 pub fn free_port() -> u16 {
     let ports = below_ephemeral_range();
     let offset = RandomState::new().hash_one(()) as usize % ports.len();
@@ -62,7 +63,7 @@ mod tests {
     fn a_port_is_reserved_against_other_processes_but_accepts_a_listener() {
         let address = free_address();
         assert!(UdpSocket::bind(&address).is_err());
-        crate::eventually("the port accepts a listener", crate::PATIENCE, || {
+        crate::eventually("the port accepts a listener", crate::TEST_TIMEOUT, || {
             TcpListener::bind(&address).map_err(|error| error.to_string())
         });
     }

@@ -10,7 +10,7 @@ use crate::{Daemon, binary, free_address};
 
 const LOG_VARIABLE: &str = "ANNEAL_LOG";
 
-/// Log filter unless the caller sets one. The benchmarks parse the two debug targets.
+/// Log filter to use if `ANNEAL_LOG` is not set. The benchmarks parse the two debug targets.
 const DEFAULT_LOG_FILTER: &str =
     "info,openraft=error,h2=warn,tower=warn,anneal_node::pace=debug,anneal::memory=debug";
 
@@ -20,7 +20,7 @@ pub type Variables = Vec<(String, String)>;
 /// Settings for `anneal serve`.
 #[derive(Clone, Debug)]
 pub struct Launch {
-    /// The member's log is written next to this directory, with the extension `.log`.
+    /// Data directory. The member's log file has the same path, with the extension `.log`.
     pub data_dir: PathBuf,
     /// `HOST:PORT` to listen on.
     pub listen: String,
@@ -93,7 +93,7 @@ pub struct Build {
 
 impl Build {
     /// Returns the build of the current source tree.
-    pub fn todays() -> Self {
+    pub fn current() -> Self {
         Self {
             binary: binary().to_owned(),
             flags: Vec::new(),
@@ -112,16 +112,16 @@ pub struct MemberProcess {
 impl MemberProcess {
     /// Starts a member of the current build.
     pub fn start(launch: Launch) -> Self {
-        Self::start_armed(launch, "")
+        Self::start_with_failpoints(launch, "")
     }
 
     /// Starts a member of the current build with failpoints: `NAME=ACTION;…`.
-    pub fn start_armed(launch: Launch, failpoints: &str) -> Self {
-        Self::start_as(Build::todays(), launch, failpoints)
+    pub fn start_with_failpoints(launch: Launch, failpoints: &str) -> Self {
+        Self::start_with_build(Build::current(), launch, failpoints)
     }
 
-    /// Starts a member of any build.
-    pub fn start_as(build: Build, launch: Launch, failpoints: &str) -> Self {
+    /// Starts a member of the given build.
+    pub fn start_with_build(build: Build, launch: Launch, failpoints: &str) -> Self {
         let mut command = launch.command(&build);
         command.env("FAILPOINTS", failpoints);
         Self {
@@ -131,7 +131,7 @@ impl MemberProcess {
         }
     }
 
-    /// Returns `HOST:PORT`.
+    /// Returns the member's listen address as `HOST:PORT`.
     pub fn address(&self) -> &str {
         &self.launch.listen
     }
@@ -146,26 +146,26 @@ impl MemberProcess {
         &self.build
     }
 
-    /// Kills the member if it is running, and starts it again on the same directory.
+    /// Kills the member if necessary, and restarts the member with the same data directory.
     pub fn restart(&mut self) {
-        self.restart_armed("");
+        self.restart_with_failpoints("");
     }
 
     /// Restarts the member with failpoints.
-    pub fn restart_armed(&mut self, failpoints: &str) {
+    pub fn restart_with_failpoints(&mut self, failpoints: &str) {
         self.kill();
-        *self = Self::start_as(self.build.clone(), self.launch.clone(), failpoints);
+        *self = Self::start_with_build(self.build.clone(), self.launch.clone(), failpoints);
     }
 
     /// Restarts the member with another build.
-    pub fn restart_as(&mut self, build: Build) {
+    pub fn restart_with_build(&mut self, build: Build) {
         self.build = build;
         self.restart();
     }
 
     /// Kills the member, removes its directory, and starts a new member at the same address.
-    pub fn start_anew(&mut self, data_dir: PathBuf, join: Vec<String>) {
-        self.lose_directory();
+    pub fn restart_with_data_dir(&mut self, data_dir: PathBuf, join: Vec<String>) {
+        self.kill_and_remove_data_dir();
         self.launch.data_dir = data_dir;
         self.launch.join = join;
         self.restart();
@@ -173,10 +173,10 @@ impl MemberProcess {
 
     /// Kills the member and removes its directory.
     pub fn discard(mut self) {
-        self.lose_directory();
+        self.kill_and_remove_data_dir();
     }
 
-    fn lose_directory(&mut self) {
+    fn kill_and_remove_data_dir(&mut self) {
         self.kill();
         std::fs::remove_dir_all(&self.launch.data_dir).expect("the directory can be removed");
     }

@@ -6,8 +6,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Default timeout. It only guards against hangs, so it must be ample on an overloaded machine.
-pub const PATIENCE: Duration = Duration::from_secs(120);
+/// Default timeout for polling. The value only guards against hangs, so it must be generous enough
+/// for an overloaded machine.
+pub const TEST_TIMEOUT: Duration = Duration::from_secs(120);
 
 const MIN_INTERVAL: Duration = Duration::from_millis(10);
 const MAX_INTERVAL: Duration = Duration::from_millis(250);
@@ -81,7 +82,8 @@ pub fn eventually<T>(
     }
 }
 
-/// Async version of [`eventually`]. The timeout is [`PATIENCE`] and also covers a check that hangs.
+/// Async version of [`eventually`]. The timeout is [`TEST_TIMEOUT`] and also covers a check that
+/// hangs.
 pub async fn eventually_async<O: Observation>(
     condition: &str,
     mut check: impl AsyncFnMut() -> O,
@@ -97,19 +99,20 @@ pub async fn eventually_async<O: Observation>(
             tokio::time::sleep(interval(started)).await;
         }
     };
-    let result = tokio::time::timeout(PATIENCE, polling).await;
-    result.unwrap_or_else(|_| panic!("{}", timeout_message(condition, PATIENCE, &last)))
+    let result = tokio::time::timeout(TEST_TIMEOUT, polling).await;
+    result.unwrap_or_else(|_| panic!("{}", timeout_message(condition, TEST_TIMEOUT, &last)))
 }
 
 /// Waits until `path` exists.
 #[track_caller]
 pub fn wait_for_path(path: &Path) {
-    eventually(&format!("{} exists", path.display()), PATIENCE, || {
+    eventually(&format!("{} exists", path.display()), TEST_TIMEOUT, || {
         path.exists().into_result()
     });
 }
 
-/// The message must start with `condition`: the chaos harness classifies startup failures by it.
+/// Formats the panic message for a timeout. The message must start with `condition`, which the
+/// chaos harness uses to classify startup failures.
 fn timeout_message(condition: &str, timeout: Duration, last: &str) -> String {
     format!("{condition}: timed out after {timeout:?}; last observed: {last}")
 }
@@ -121,7 +124,7 @@ mod tests {
     #[test]
     fn poll_retries_until_the_check_succeeds() {
         let mut results = [None, None, Some(7)].into_iter();
-        assert_eq!(poll(PATIENCE, || results.next().flatten()), Ok(7));
+        assert_eq!(poll(TEST_TIMEOUT, || results.next().flatten()), Ok(7));
     }
 
     #[test]

@@ -1,5 +1,5 @@
-//! The simulated cloud, as this provider's objects see it. What it does not answer clearly it is asked again, a creation under the
-//! same key: so do the libraries of real clouds.
+//! Client for the simulated cloud. Like real cloud SDKs, the client retries requests with an
+//! ambiguous outcome and reuses the idempotency key.
 
 use anneal_terraform::value::Value;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,26 +8,26 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use reqwest::{Client, Method, RequestBuilder, StatusCode};
 use serde_json::{Value as Json, json};
 
-use crate::objects::{number, numbers, set, text, texts, whole};
+use crate::objects::{number, number_value, numbers, set, text, texts};
 
-/// A call is answered within this, or sent again.
-const ANSWERED_WITHIN: Duration = Duration::from_secs(2);
-/// So often it is sent.
-const ATTEMPTS: u32 = 20;
-/// Between two of them.
-const PAUSE: Duration = Duration::from_millis(50);
+/// Timeout for each attempt at a request.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum number of attempts per request.
+const MAX_ATTEMPTS: u32 = 20;
+/// Delay between attempts.
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// Where it is.
+/// HTTP client for the simulated cloud.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Cloud {
+pub(crate) struct CloudClient {
     url: String,
     client: Client,
     /// The contents of the credentials file when the provider was configured.
     key: Option<String>,
 }
 
-impl Cloud {
-    pub(crate) fn at(url: &str) -> Self {
+impl CloudClient {
+    pub(crate) fn new(url: &str) -> Self {
         Self {
             url: url.trim_end_matches('/').to_owned(),
             client: Client::new(),
@@ -35,7 +35,7 @@ impl Cloud {
         }
     }
 
-    /// None if there is no such object.
+    /// Sends a request and returns the response body, or `None` if the object does not exist.
     async fn call(
         &self,
         method: Method,
@@ -60,101 +60,111 @@ impl Cloud {
             request = request.header("x-instance", format!("{stack}/{name}"));
         }
         let request = request.body(body.map(|body| body.to_string()).unwrap_or_default());
-        let (status, told) = answered(request.header("idempotency-key", fresh_key())).await?;
+        let (status, response_body) =
+            send_with_retries(request.header("idempotency-key", new_idempotency_key())).await?;
         match status {
             StatusCode::NOT_FOUND => Ok(None),
-            status if !status.is_success() => Err(format!("the cloud says {status}: {told}")),
-            _ if told.is_empty() => Ok(Some(Json::Null)),
-            _ => serde_json::from_str(&told)
+            status if !status.is_success() => {
+                Err(format!("the cloud returned {status}: {response_body}"))
+            }
+            _ if response_body.is_empty() => Ok(Some(Json::Null)),
+            _ => serde_json::from_str(&response_body)
                 .map(Some)
                 .map_err(|error| error.to_string()),
         }
     }
 
-    /// Makes an object; its id.
+    /// Creates an object and returns its ID.
     pub(crate) async fn create(&self, object: &Value) -> Result<String, String> {
-        let made = self
+        let created = self
             .call(Method::POST, "", object, Some(body(object)))
             .await?;
-        let id = made.as_ref().and_then(|made| made["id"].as_str());
+        let id = created.as_ref().and_then(|created| created["id"].as_str());
         id.map(str::to_owned)
-            .ok_or_else(|| "the cloud gave no id".to_owned())
+            .ok_or_else(|| "the cloud returned no id".to_owned())
     }
 
-    /// Whether it was there.
+    /// Updates an object. Returns `false` if the object does not exist.
     pub(crate) async fn update(&self, id: &str, object: &Value) -> Result<bool, String> {
         let path = format!("/{id}");
-        let done = self
+        let result = self
             .call(Method::PUT, &path, object, Some(body(object)))
             .await?;
-        Ok(done.is_some())
+        Ok(result.is_some())
     }
 
-    /// No matter whether it was there.
+    /// Deletes an object. Succeeds even if the object does not exist.
     pub(crate) async fn delete(&self, id: &str, object: &Value) -> Result<(), String> {
         self.call(Method::DELETE, &format!("/{id}"), object, None)
             .await?;
         Ok(())
     }
 
-    /// The object as it is now; none if it is gone.
+    /// Returns the object's current state, or `None` if the object no longer exists.
     pub(crate) async fn read(&self, id: &str, object: &Value) -> Result<Option<Value>, String> {
-        let there = self
+        let remote = self
             .call(Method::GET, &format!("/{id}"), object, None)
             .await?;
-        Ok(there.map(|there| updated(object, &there)))
+        Ok(remote.map(|remote| merge_remote(object, &remote)))
     }
 
-    /// All objects, each filled into `empty`.
+    /// Lists all objects, each merged into a copy of `empty`.
     pub(crate) async fn list(&self, empty: &Value) -> Result<Vec<Value>, String> {
         let request = self.client.post(format!("{}/control/inventory", self.url));
-        let (_, told) = answered(request).await?;
-        let all: Vec<Json> = serde_json::from_str(&told).map_err(|error| error.to_string())?;
-        Ok(all.iter().map(|there| updated(empty, there)).collect())
+        let (_, response_body) = send_with_retries(request).await?;
+        let all: Vec<Json> =
+            serde_json::from_str(&response_body).map_err(|error| error.to_string())?;
+        Ok(all
+            .iter()
+            .map(|remote| merge_remote(empty, remote))
+            .collect())
     }
 
-    /// The object that has a name.
+    /// Finds the object with the same name as `object`.
     pub(crate) async fn find(&self, object: &Value) -> Result<Option<Value>, String> {
         let found = self.call(Method::GET, "", object, None).await?;
         let name = text(object, "name").unwrap_or_default();
         let items = found.as_ref().and_then(|found| found["items"].as_array());
         let mut items = items.into_iter().flatten();
-        let there = items.find(|item| item["name"] == name);
-        Ok(there.map(|there| updated(object, there)))
+        let remote = items.find(|item| item["name"] == name);
+        Ok(remote.map(|remote| merge_remote(object, remote)))
     }
 }
 
-/// The only key that the cloud accepts now.
+/// Returns the only key that the cloud currently accepts.
 fn current_key() -> Option<String> {
     std::fs::read_to_string(std::env::var_os("REHEARSAL_CREDENTIALS")?).ok()
 }
 
-/// A clear answer, or why there is none after all attempts.
-async fn answered(request: RequestBuilder) -> Result<(StatusCode, String), String> {
+/// Sends `request`, retrying on transport errors, 5xx and 429. Returns the last result if all
+/// attempts fail.
+async fn send_with_retries(request: RequestBuilder) -> Result<(StatusCode, String), String> {
     let mut attempts = 0;
     loop {
-        let again = request.try_clone().ok_or("a call can't be sent again")?;
-        let answer = async {
-            let answer = again.timeout(ANSWERED_WITHIN).send().await?;
-            Ok::<_, reqwest::Error>((answer.status(), answer.text().await?))
+        let attempt = request
+            .try_clone()
+            .ok_or("cannot clone the request for a retry")?;
+        let response = async {
+            let response = attempt.timeout(REQUEST_TIMEOUT).send().await?;
+            Ok::<_, reqwest::Error>((response.status(), response.text().await?))
         };
-        let answer = answer.await;
+        let response = response.await;
         attempts += 1;
-        let is_clear = |status: StatusCode| {
+        let is_final = |status: StatusCode| {
             !status.is_server_error() && status != StatusCode::TOO_MANY_REQUESTS
         };
-        match answer {
-            Ok((status, told)) if is_clear(status) || attempts == ATTEMPTS => {
-                return Ok((status, told));
+        match response {
+            Ok((status, response_body)) if is_final(status) || attempts == MAX_ATTEMPTS => {
+                return Ok((status, response_body));
             }
-            Err(error) if attempts == ATTEMPTS => return Err(error.to_string()),
-            _ => tokio::time::sleep(PAUSE).await,
+            Err(error) if attempts == MAX_ATTEMPTS => return Err(error.to_string()),
+            _ => tokio::time::sleep(RETRY_DELAY).await,
         }
     }
 }
 
-/// One that no other call has, of any process.
-fn fresh_key() -> String {
+/// Returns an idempotency key that is unique across requests and processes.
+fn new_idempotency_key() -> String {
     static NEXT: AtomicU64 = AtomicU64::new(0);
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
     let now = now.unwrap_or_default().as_nanos();
@@ -173,28 +183,32 @@ fn body(object: &Value) -> Json {
     })
 }
 
-/// What is known of an object, with what the cloud says of it.
-fn updated(object: &Value, there: &Json) -> Value {
+/// Returns `object` updated with the attributes reported by the cloud.
+fn merge_remote(object: &Value, remote: &Json) -> Value {
     let mut object = object.clone();
-    let word = |name: &str| Value::String(there[name].as_str().unwrap_or_default().to_owned());
+    let string_field =
+        |name: &str| Value::String(remote[name].as_str().unwrap_or_default().to_owned());
     for name in ["id", "name"] {
-        set(&mut object, name, word(name));
+        set(&mut object, name, string_field(name));
     }
     for name in ["stack", "place"] {
-        if there[name].as_str().is_some_and(|said| !said.is_empty()) {
-            set(&mut object, name, word(name));
+        if remote[name]
+            .as_str()
+            .is_some_and(|string| !string.is_empty())
+        {
+            set(&mut object, name, string_field(name));
         }
     }
-    let value = there["value"].as_u64().unwrap_or_default();
-    // One that was given none has none.
+    let value = remote["value"].as_u64().unwrap_or_default();
+    // The cloud reports an unset value as 0. Keep such a value unset.
     if value != 0 || number(&object, "value").is_some() {
-        set(&mut object, "value", whole(value));
+        set(&mut object, "value", number_value(value));
     }
     for name in ["refs", "saw"] {
-        let has_some = there[name].as_array().is_some_and(|all| !all.is_empty());
-        let is_said = object.get(name).is_some_and(|it| !it.is_null());
-        if (has_some || is_said)
-            && let Ok(all) = Value::from_json(&there[name])
+        let has_some = remote[name].as_array().is_some_and(|all| !all.is_empty());
+        let is_set = object.get(name).is_some_and(|it| !it.is_null());
+        if (has_some || is_set)
+            && let Ok(all) = Value::from_json(&remote[name])
         {
             set(&mut object, name, all);
         }

@@ -1,5 +1,8 @@
-//! What goes wrong with a change, as the resource says in its attribute `fault`: a kind, and perhaps `@create`, `@update` or
-//! `@delete`; without that it is for creations and updates. With `while_file` it goes wrong only as long as that file exists.
+//! Fault injection, controlled by a resource's `fault` attribute.
+//!
+//! The attribute holds a fault kind, optionally followed by `@create`, `@update` or `@delete`.
+//! Without a suffix, the fault applies to creates and updates. If `while_file` is set, the fault is
+//! active only while that file exists.
 
 use std::path::Path;
 use std::time::Duration;
@@ -8,23 +11,23 @@ use anneal_terraform::value::Value;
 
 use crate::objects::text;
 
-/// How often the file is looked for.
-const TICK: Duration = Duration::from_millis(5);
+/// Interval between checks for `while_file`.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The kinds.
+/// A fault injected into `ApplyResourceChange`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
-    /// An error, and nothing was done.
+    /// Returns an error without applying the change.
     FailBefore,
-    /// An error, though it was done; the answer has the state.
+    /// Applies the change, then returns an error together with the new state.
     FailAfter,
-    /// The process ends, and nothing was done.
+    /// Exits the process without applying the change.
     CrashBefore,
-    /// The process ends, though it was done.
+    /// Applies the change, then exits the process.
     CrashAfter,
-    /// No answer as long as the file is there, though it was done.
+    /// Applies the change, then withholds the response while `while_file` exists.
     Hang,
-    /// It answers something else than it has planned.
+    /// Returns a state that differs from the plan.
     Inconsistent,
     /// An error before any effect, yet the planned state is returned, as the legacy SDK does.
     FailWithPlan,
@@ -39,26 +42,27 @@ pub(crate) enum Fault {
     FailWithPartialState,
 }
 
-/// What is about to be done.
+/// The operation being applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Change {
+pub(crate) enum Operation {
     Create,
     Update,
     Delete,
 }
 
-/// What goes wrong with this change of this object. `wait` is no fault: it has waited when this returns.
-pub(crate) async fn fault_of(object: &Value, change: Change) -> Option<Fault> {
-    let told = text(object, "fault")?;
-    let (kind, when) = told.split_once('@').unwrap_or((told, ""));
-    let is_now = match when {
-        "create" => change == Change::Create,
-        "update" => change == Change::Update,
-        "delete" => change == Change::Delete,
-        _ => change != Change::Delete,
+/// Returns the fault to inject into this operation, if any. The `wait` kind only blocks this
+/// function and yields `None`.
+pub(crate) async fn active_fault(object: &Value, operation: Operation) -> Option<Fault> {
+    let setting = text(object, "fault")?;
+    let (kind, when) = setting.split_once('@').unwrap_or((setting, ""));
+    let applies = match when {
+        "create" => operation == Operation::Create,
+        "update" => operation == Operation::Update,
+        "delete" => operation == Operation::Delete,
+        _ => operation != Operation::Delete,
     };
     let file = text(object, "while_file").map(Path::new);
-    if !is_now || file.is_some_and(|file| !file.exists()) {
+    if !applies || file.is_some_and(|file| !file.exists()) {
         return None;
     }
     match kind {
@@ -81,27 +85,29 @@ pub(crate) async fn fault_of(object: &Value, change: Change) -> Option<Fault> {
     }
 }
 
-/// The contents of the file `REHEARSAL_MODE`, for faults that do not depend on an object.
+/// Returns the contents of the file named by `REHEARSAL_MODE`, which selects faults that are
+/// independent of any object.
 pub(crate) fn mode() -> String {
     let file = std::env::var_os("REHEARSAL_MODE").unwrap_or_default();
     std::fs::read_to_string(file).unwrap_or_default()
 }
 
-/// With `fault: replace` nothing can be changed in place as long as the object's file is there.
-pub(crate) fn replaces(planned: &Value) -> bool {
+/// Returns whether `fault: replace` is active, which forces a replacement while `while_file`
+/// exists.
+pub(crate) fn forces_replacement(planned: &Value) -> bool {
     let file = text(planned, "while_file");
     text(planned, "fault") == Some("replace") && file.is_some_and(|file| Path::new(file).exists())
 }
 
-/// Waits as long as the object's file is there; without one for ever.
+/// Waits until `while_file` is removed, or forever if the attribute is unset.
 pub(crate) async fn wait(object: &Value) {
     let file = text(object, "while_file").map(Path::new);
     while file.is_none_or(Path::exists) {
-        tokio::time::sleep(TICK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Ends as a Go program does that has met an error of its own.
+/// Exits the process like a panicking Go program.
 pub(crate) fn crash() -> ! {
     eprintln!("panic: rehearsed in mid-call\n\ngoroutine 7 [running]:\nmain.apply()");
     std::process::exit(2)

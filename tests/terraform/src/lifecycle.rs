@@ -1,4 +1,4 @@
-//! What this provider answers about its objects: planned, made, changed, read, deleted and found.
+//! The test provider's resource lifecycle: plan, apply, read, list and import.
 
 use anneal_terraform::schema::{ProviderSchema, Schema};
 use anneal_terraform::value::{Type, Value};
@@ -14,24 +14,24 @@ use anneal_terraform::wire::{
 use bytes::Bytes;
 use tokio::sync::RwLock;
 
-use crate::cloud::Cloud;
-use crate::fault::{Change, Fault, crash, fault_of, mode, replaces, wait};
-use crate::objects::{number, set, settle, text, whole};
-use crate::schemas::{OLD, THING};
+use crate::cloud::CloudClient;
+use crate::fault::{Fault, Operation, active_fault, crash, forces_replacement, mode, wait};
+use crate::objects::{number, number_value, resolve_unknowns, set, text};
+use crate::schemas::{LEGACY_TYPE, THING};
 
-/// What a host has to keep beside a state, and to show again.
-const PRIVATE: &[u8] = b"of a rehearsal";
-/// What it has to bring from the plan.
-const PLANNED: &[u8] = b"of a plan";
-/// A larger value is refused.
+/// Private data that the host must store with the state and send back in later requests.
+const STATE_PRIVATE: &[u8] = b"of a rehearsal";
+/// Private data that the host must pass from the plan to the apply request.
+const PLAN_PRIVATE: &[u8] = b"of a plan";
+/// Largest `value` that passes validation.
 const VALUE_MAX: u64 = 1_000_000;
 
 pub(crate) struct Provider {
     pub(crate) schemas: ProviderSchema,
-    cloud: RwLock<Cloud>,
+    cloud: RwLock<CloudClient>,
 }
 
-fn problem(summary: impl Into<String>, attribute: Option<&str>) -> Vec<Diagnostic> {
+fn error_diagnostic(summary: impl Into<String>, attribute: Option<&str>) -> Vec<Diagnostic> {
     vec![Diagnostic {
         severity: Severity::Error.into(),
         summary: summary.into(),
@@ -47,17 +47,20 @@ fn path(attribute: &str) -> AttributePath {
     }
 }
 
-/// A value that this provider itself has made by its own schema.
-fn sent(value: &Value, of: &Type) -> Option<DynamicValue> {
-    Some(value.to_wire(of).expect("a value of this type"))
+/// Encodes a value that the provider built from its own schema.
+fn encode(value: &Value, ty: &Type) -> Option<DynamicValue> {
+    Some(value.to_wire(ty).expect("value does not match its type"))
 }
 
-type Read<T> = Result<T, Vec<Diagnostic>>;
+type ProviderResult<T> = Result<T, Vec<Diagnostic>>;
 
-/// Reads a value of a request. Providers of the older SDK crash where there is none; this one says so.
-fn received(wire: Option<&DynamicValue>, of: &Type) -> Read<Value> {
-    let wire = Some(wire.ok_or_else(|| problem("a value is missing: not even null", None))?);
-    Value::from_wire(wire, of).map_err(|error| problem(error.to_string(), None))
+/// Decodes a value from a request. A missing value is an error, whereas legacy SDK providers would
+/// crash.
+fn decode(wire: Option<&DynamicValue>, ty: &Type) -> ProviderResult<Value> {
+    let wire = Some(wire.ok_or_else(|| {
+        error_diagnostic("missing value: expected at least an encoded null", None)
+    })?);
+    Value::from_wire(wire, ty).map_err(|error| error_diagnostic(error.to_string(), None))
 }
 
 impl Provider {
@@ -66,29 +69,30 @@ impl Provider {
         Self { schemas, cloud }
     }
 
-    fn schema(&self, type_name: &str) -> Read<(&Schema, Type)> {
+    fn schema(&self, type_name: &str) -> ProviderResult<(&Schema, Type)> {
         let schema = self.schemas.resources.get(type_name);
-        let schema = schema.ok_or_else(|| problem(format!("no type {type_name}"), None))?;
+        let schema =
+            schema.ok_or_else(|| error_diagnostic(format!("unknown type {type_name}"), None))?;
         Ok((schema, schema.block.implied_type()))
     }
 
-    async fn cloud(&self) -> Cloud {
+    async fn cloud(&self) -> CloudClient {
         self.cloud.read().await.clone()
     }
 
     pub(crate) async fn configure(&self, request: ConfigureRequest) -> DiagnosticsResponse {
-        let of = self.schemas.config.block.implied_type();
-        let diagnostics = match received(request.config.as_ref(), &of) {
+        let ty = self.schemas.config.block.implied_type();
+        let diagnostics = match decode(request.config.as_ref(), &ty) {
             Err(diagnostics) => diagnostics,
             Ok(config) if text(&config, "token") == Some("wrong") => {
-                problem("the token is wrong", Some("token"))
+                error_diagnostic("the token is wrong", Some("token"))
             }
             Ok(config) if text(&config, "region") == Some("nowhere") => {
-                problem("unknown region", Some("region"))
+                error_diagnostic("unknown region", Some("region"))
             }
             Ok(config) => {
                 *self.cloud.write().await =
-                    Cloud::at(text(&config, "endpoint").unwrap_or_default());
+                    CloudClient::new(text(&config, "endpoint").unwrap_or_default());
                 Vec::new()
             }
         };
@@ -97,17 +101,20 @@ impl Provider {
 
     pub(crate) fn validate(&self, request: &ValidateConfigRequest) -> DiagnosticsResponse {
         let check = || {
-            let (_, of) = self.schema(&request.type_name)?;
-            let config = received(request.config.as_ref(), &of)?;
-            let able = request.client_capabilities.as_ref();
+            let (_, ty) = self.schema(&request.type_name)?;
+            let config = decode(request.config.as_ref(), &ty)?;
+            let capabilities = request.client_capabilities.as_ref();
             if text(&config, "password").is_some()
-                && !able.is_some_and(|it| it.write_only_attributes_allowed)
+                && !capabilities.is_some_and(|it| it.write_only_attributes_allowed)
             {
-                return Err(problem("this client would keep it", Some("password")));
+                return Err(error_diagnostic(
+                    "the client does not support write-only attributes",
+                    Some("password"),
+                ));
             }
             Ok(match number(&config, "value") {
                 Some(value) if value > VALUE_MAX => {
-                    problem(format!("{value} is more than {VALUE_MAX}"), Some("value"))
+                    error_diagnostic(format!("{value} is more than {VALUE_MAX}"), Some("value"))
                 }
                 _ => Vec::new(),
             })
@@ -116,24 +123,24 @@ impl Provider {
         DiagnosticsResponse { diagnostics }
     }
 
-    /// Version 0 of a thing had its name as `title`.
+    /// Upgrades a stored state. Schema version 0 stored `name` as `title`.
     pub(crate) fn upgrade(
         &self,
         request: &UpgradeResourceStateRequest,
     ) -> UpgradeResourceStateResponse {
         let upgrade = || {
-            let (_, of) = self.schema(&request.type_name)?;
+            let (_, ty) = self.schema(&request.type_name)?;
             let stored = request.raw_state.clone().unwrap_or_default().json;
-            let wrong = |error: String| problem(error, None);
-            let mut json: serde_json::Value =
-                serde_json::from_slice(&stored).map_err(|error| wrong(error.to_string()))?;
+            let to_diagnostic = |error: String| error_diagnostic(error, None);
+            let mut json: serde_json::Value = serde_json::from_slice(&stored)
+                .map_err(|error| to_diagnostic(error.to_string()))?;
             if let Some(title) = json.as_object_mut().and_then(|state| state.remove("title")) {
                 json["name"] = title;
             }
-            let state = Value::from_state(json.to_string().as_bytes(), &of);
-            let state = state.map_err(|error| wrong(error.to_string()))?;
+            let state = Value::from_state(json.to_string().as_bytes(), &ty);
+            let state = state.map_err(|error| to_diagnostic(error.to_string()))?;
             let is_lost = mode() == "null_upgrade";
-            Ok(sent(if is_lost { &Value::Null } else { &state }, &of))
+            Ok(encode(if is_lost { &Value::Null } else { &state }, &ty))
         };
         match upgrade() {
             Ok(upgraded_state) => UpgradeResourceStateResponse {
@@ -156,19 +163,19 @@ impl Provider {
             };
         }
         let found = async {
-            let (_, of) = self.schema(&request.type_name)?;
-            let state = received(request.current_state.as_ref(), &of)?;
+            let (_, ty) = self.schema(&request.type_name)?;
+            let state = decode(request.current_state.as_ref(), &ty)?;
             if state.is_null() {
-                return Ok(sent(&state, &of));
+                return Ok(encode(&state, &ty));
             }
             let id = text(&state, "id").unwrap_or_default();
-            let there = self.cloud().await.read(id, &state).await;
-            let mut there = there.map_err(|error| problem(error, None))?;
-            if let (Some(there), Some(account)) = (&mut there, mode.strip_prefix("account=")) {
+            let remote = self.cloud().await.read(id, &state).await;
+            let mut remote = remote.map_err(|error| error_diagnostic(error, None))?;
+            if let (Some(remote), Some(account)) = (&mut remote, mode.strip_prefix("account=")) {
                 let arn = format!("arn:aws:rehearsal::{account}:{id}");
-                set(there, "arn", Value::String(arn));
+                set(remote, "arn", Value::String(arn));
             }
-            Ok(sent(&there.unwrap_or(Value::Null), &of))
+            Ok(encode(&remote.unwrap_or(Value::Null), &ty))
         };
         let (new_state, diagnostics) = match found.await {
             Ok(state) => (state, Vec::new()),
@@ -184,29 +191,35 @@ impl Provider {
 
     pub(crate) fn plan(&self, request: &PlanResourceChangeRequest) -> PlanResourceChangeResponse {
         let plan = || {
-            let (_, of) = self.schema(&request.type_name)?;
-            let prior = received(request.prior_state.as_ref(), &of)?;
-            let config = received(request.config.as_ref(), &of)?;
-            let mut planned = received(request.proposed_new_state.as_ref(), &of)?;
-            if !prior.is_null() && request.prior_private != PRIVATE {
-                return Err(problem("what belongs to the state is lost", None));
+            let (_, ty) = self.schema(&request.type_name)?;
+            let prior = decode(request.prior_state.as_ref(), &ty)?;
+            let config = decode(request.config.as_ref(), &ty)?;
+            let mut planned = decode(request.proposed_new_state.as_ref(), &ty)?;
+            if !prior.is_null() && request.prior_private != STATE_PRIVATE {
+                return Err(error_diagnostic(
+                    "the state's private data is missing",
+                    None,
+                ));
             }
             if planned.is_null() || mode() == "null_plan" {
-                return Ok((Value::Null, Vec::new(), of));
+                return Ok((Value::Null, Vec::new(), ty));
             }
             if text(&planned, "fault") == Some("fail_with_partial_state@update")
                 && !prior.is_null()
                 && prior.get("secret") != planned.get("secret")
             {
-                return Ok((planned, vec![path("secret")], of));
+                return Ok((planned, vec![path("secret")], ty));
             }
             if prior.is_null() && text(&planned, "fault") == Some("reject_create") {
-                return Err(problem("rehearsed: cannot plan a new object", None));
+                return Err(error_diagnostic(
+                    "rehearsed: cannot plan a new object",
+                    None,
+                ));
             }
             let moves = prior.get("place") != planned.get("place");
-            let replaces = !prior.is_null() && (moves || replaces(&planned));
-            if request.type_name == OLD {
-                // It has never learnt that there is nothing.
+            let replaces = !prior.is_null() && (moves || forces_replacement(&planned));
+            if request.type_name == LEGACY_TYPE {
+                // Like the legacy SDK, this type cannot distinguish null from an empty string.
                 if planned.get("note").is_some_and(Value::is_null) {
                     set(&mut planned, "note", Value::String(String::new()));
                 }
@@ -216,7 +229,7 @@ impl Provider {
             if request.type_name == THING {
                 set(&mut planned, "password", Value::Null);
             }
-            give_unknown(&mut planned, &config, prior.is_null());
+            plan_computed(&mut planned, &config, prior.is_null());
             Ok((
                 planned,
                 if replaces {
@@ -224,14 +237,14 @@ impl Provider {
                 } else {
                     Vec::new()
                 },
-                of,
+                ty,
             ))
         };
         match plan() {
-            Ok((planned, requires_replace, of)) => PlanResourceChangeResponse {
-                planned_state: sent(&planned, &of),
+            Ok((planned, requires_replace, ty)) => PlanResourceChangeResponse {
+                planned_state: encode(&planned, &ty),
                 requires_replace,
-                planned_private: PLANNED.into(),
+                planned_private: PLAN_PRIVATE.into(),
                 legacy_type_system: is_legacy(&request.type_name),
                 ..PlanResourceChangeResponse::default()
             },
@@ -246,67 +259,78 @@ impl Provider {
         &self,
         request: ApplyResourceChangeRequest,
     ) -> ApplyResourceChangeResponse {
-        let (new_state, diagnostics) = match self.applied(&request).await {
-            Ok(answer) => answer,
-            // Nothing has changed.
+        let (new_state, diagnostics) = match self.try_apply(&request).await {
+            Ok(response) => response,
+            // The change was not applied, so return the prior state.
             Err(diagnostics) => (request.prior_state, diagnostics),
         };
         ApplyResourceChangeResponse {
             new_state,
-            private: PRIVATE.into(),
+            private: STATE_PRIVATE.into(),
             diagnostics,
             legacy_type_system: is_legacy(&request.type_name),
             new_identity: None,
         }
     }
 
-    async fn applied(
+    async fn try_apply(
         &self,
         request: &ApplyResourceChangeRequest,
-    ) -> Read<(Option<DynamicValue>, Vec<Diagnostic>)> {
-        let (_, of) = self.schema(&request.type_name)?;
-        let prior = received(request.prior_state.as_ref(), &of)?;
-        let config = received(request.config.as_ref(), &of)?;
-        let mut state = received(request.planned_state.as_ref(), &of)?;
-        let (change, object) = match (prior.is_null(), state.is_null()) {
-            (true, _) => (Change::Create, &state),
-            (false, false) => (Change::Update, &state),
-            (false, true) => (Change::Delete, &prior),
+    ) -> ProviderResult<(Option<DynamicValue>, Vec<Diagnostic>)> {
+        let (_, ty) = self.schema(&request.type_name)?;
+        let prior = decode(request.prior_state.as_ref(), &ty)?;
+        let config = decode(request.config.as_ref(), &ty)?;
+        let mut state = decode(request.planned_state.as_ref(), &ty)?;
+        let (operation, object) = match (prior.is_null(), state.is_null()) {
+            (true, _) => (Operation::Create, &state),
+            (false, false) => (Operation::Update, &state),
+            (false, true) => (Operation::Delete, &prior),
         };
-        if change != Change::Delete && request.planned_private != PLANNED {
-            return Err(problem("what belongs to the plan is lost", None));
+        if operation != Operation::Delete && request.planned_private != PLAN_PRIVATE {
+            return Err(error_diagnostic("the plan's private data is missing", None));
         }
-        let fault = fault_of(object, change).await;
+        let fault = active_fault(object, operation).await;
         match fault {
-            Some(Fault::FailBefore) => return Err(problem("rehearsed: nothing was done", None)),
+            Some(Fault::FailBefore) => {
+                return Err(error_diagnostic("rehearsed: nothing was done", None));
+            }
             Some(Fault::CrashBefore) => crash(),
             Some(Fault::FailWithPlan) => {
-                return Ok((sent(&state, &of), problem("rehearsed: upload failed", None)));
+                return Ok((
+                    encode(&state, &ty),
+                    error_diagnostic("rehearsed: upload failed", None),
+                ));
             }
             Some(Fault::FailWithPartialState) => {
                 let mut partial = prior.clone();
                 set(&mut partial, "secret", Value::Null);
                 return Ok((
-                    sent(&partial, &of),
-                    problem("rehearsed: upload failed", None),
+                    encode(&partial, &ty),
+                    error_diagnostic("rehearsed: upload failed", None),
                 ));
             }
-            Some(Fault::Ignore) => return Ok((sent(&prior, &of), Vec::new())),
+            Some(Fault::Ignore) => return Ok((encode(&prior, &ty), Vec::new())),
             _ => {}
         }
-        let id = self.carried_out(change, &prior, object).await?;
-        if change != Change::Delete {
+        let id = self.apply_to_cloud(operation, &prior, object).await?;
+        if operation != Operation::Delete {
             set(&mut state, "id", Value::String(id));
             if let Some(Value::String(password)) = config.get("password") {
-                set(&mut state, "password_length", whole(password.len() as u64));
+                set(
+                    &mut state,
+                    "password_length",
+                    number_value(password.len() as u64),
+                );
             }
-            settle(&mut state, &of);
+            resolve_unknowns(&mut state, &ty);
         }
         let mut diagnostics = Vec::new();
         match fault {
             Some(Fault::CrashAfter) => crash(),
             Some(Fault::Hang) => wait(&state).await,
-            Some(Fault::FailAfter) => diagnostics = problem("rehearsed: it was done", None),
+            Some(Fault::FailAfter) => {
+                diagnostics = error_diagnostic("rehearsed: it was done", None)
+            }
             Some(Fault::LeaveUnknown) => set(&mut state, "comment", Value::Unknown),
             Some(Fault::ReturnNull) => state = Value::Null,
             Some(Fault::Inconsistent) => {
@@ -314,41 +338,46 @@ impl Provider {
             }
             _ => {}
         }
-        Ok((sent(&state, &of), diagnostics))
+        Ok((encode(&state, &ty), diagnostics))
     }
 
-    /// Changes the cloud. The object's id.
-    async fn carried_out(&self, change: Change, prior: &Value, object: &Value) -> Read<String> {
+    /// Applies the operation to the cloud and returns the object's ID.
+    async fn apply_to_cloud(
+        &self,
+        operation: Operation,
+        prior: &Value,
+        object: &Value,
+    ) -> ProviderResult<String> {
         let cloud = self.cloud().await;
         let id = text(prior, "id").unwrap_or_default().to_owned();
-        let done = match change {
-            Change::Create => cloud.create(object).await,
-            Change::Update => match cloud.update(&id, object).await {
+        let result = match operation {
+            Operation::Create => cloud.create(object).await,
+            Operation::Update => match cloud.update(&id, object).await {
                 Ok(false) => Err(format!("{id} is gone")),
-                done => done.map(|_| id),
+                result => result.map(|_| id),
             },
-            Change::Delete => cloud.delete(&id, object).await.map(|()| id),
+            Operation::Delete => cloud.delete(&id, object).await.map(|()| id),
         };
-        done.map_err(|error| problem(error, None))
+        result.map_err(|error| error_diagnostic(error, None))
     }
 
-    /// The id of what has a name; of what nobody has if there is none.
-    async fn id_of(&self, identity: &ResourceIdentityData) -> Read<String> {
-        let of = identity_type();
-        let identity = received(identity.identity_data.as_ref(), &of)?;
-        self.id_by(&identity).await
+    /// Resolves an identity to an object ID. Returns a nonexistent ID if no object matches.
+    async fn resolve_identity(&self, identity: &ResourceIdentityData) -> ProviderResult<String> {
+        let ty = identity_type();
+        let identity = decode(identity.identity_data.as_ref(), &ty)?;
+        self.find_id(&identity).await
     }
 
-    async fn id_by(&self, identity: &Value) -> Read<String> {
+    async fn find_id(&self, identity: &Value) -> ProviderResult<String> {
         let found = self.cloud().await.find(identity).await;
-        let found = found.map_err(|error| problem(error, None))?;
+        let found = found.map_err(|error| error_diagnostic(error, None))?;
         let id = found.as_ref().and_then(|found| text(found, "id"));
         Ok(id.unwrap_or("nobody's").to_owned())
     }
 
     pub(crate) async fn list(&self, request: &ListResourceRequest) -> Vec<ListResourceEvent> {
         let listed = async {
-            let (schema, of) = self.schema(&request.type_name)?;
+            let (schema, ty) = self.schema(&request.type_name)?;
             let all = self.cloud().await.list(&schema.block.empty()).await;
             let event = |state: &Value| {
                 let part = |name: &str| {
@@ -360,14 +389,14 @@ impl Provider {
                 let identity = Value::Map(["name", "stack"].map(part).into());
                 ListResourceEvent {
                     identity: Some(ResourceIdentityData {
-                        identity_data: sent(&identity, &identity_type()),
+                        identity_data: encode(&identity, &identity_type()),
                     }),
-                    resource_object: sent(state, &of).filter(|_| request.include_resource_object),
+                    resource_object: encode(state, &ty).filter(|_| request.include_resource_object),
                     diagnostics: Vec::new(),
                 }
             };
             Ok(all
-                .map_err(|error| problem(error, None))?
+                .map_err(|error| error_diagnostic(error, None))?
                 .iter()
                 .map(event)
                 .collect())
@@ -385,11 +414,13 @@ impl Provider {
         request: ImportResourceStateRequest,
     ) -> ImportResourceStateResponse {
         let id = match &request.identity {
-            _ if mode() == "reject_import" => Err(problem("ExpiredToken: log in again", None)),
-            Some(identity) => self.id_of(identity).await,
-            None if std::env::var("REHEARSAL_IDENTITY").is_ok_and(|said| said == "name") => {
+            _ if mode() == "reject_import" => {
+                Err(error_diagnostic("ExpiredToken: log in again", None))
+            }
+            Some(identity) => self.resolve_identity(identity).await,
+            None if std::env::var("REHEARSAL_IDENTITY").is_ok_and(|setting| setting == "name") => {
                 let named = [("name".to_owned(), Value::String(request.id))];
-                self.id_by(&Value::Map(named.into())).await
+                self.find_id(&Value::Map(named.into())).await
             }
             None => Ok(request.id),
         };
@@ -398,13 +429,13 @@ impl Provider {
                 diagnostics,
                 ..ImportResourceStateResponse::default()
             },
-            Ok((id, (schema, of))) => {
+            Ok((id, (schema, ty))) => {
                 let mut state = schema.block.empty();
                 set(&mut state, "id", Value::String(id));
                 let found = ImportedResource {
                     type_name: request.type_name,
-                    state: sent(&state, &of),
-                    private: Bytes::from_static(PRIVATE),
+                    state: encode(&state, &ty),
+                    private: Bytes::from_static(STATE_PRIVATE),
                     identity: None,
                 };
                 ImportResourceStateResponse {
@@ -418,16 +449,21 @@ impl Provider {
     pub(crate) async fn read_data(&self, request: ReadDataSourceRequest) -> ReadDataSourceResponse {
         let found = async {
             let source = self.schemas.data_sources.get(&request.type_name);
-            let source = source.ok_or_else(|| problem("no such data source", None))?;
-            let of = source.block.implied_type();
-            let config = received(request.config.as_ref(), &of)?;
+            let source = source.ok_or_else(|| error_diagnostic("no such data source", None))?;
+            let ty = source.block.implied_type();
+            let config = decode(request.config.as_ref(), &ty)?;
             let found = self.cloud().await.find(&config).await;
-            let found = found.map_err(|error| problem(error, None))?;
-            let found = found.ok_or_else(|| problem("nothing has this name", Some("name")))?;
+            let found = found.map_err(|error| error_diagnostic(error, None))?;
+            let found =
+                found.ok_or_else(|| error_diagnostic("no object has this name", Some("name")))?;
             let value = found.get("value").filter(|value| !value.is_null()).cloned();
             let mut found = found;
-            set(&mut found, "value", value.unwrap_or_else(|| whole(0)));
-            Ok(sent(&found, &of))
+            set(
+                &mut found,
+                "value",
+                value.unwrap_or_else(|| number_value(0)),
+            );
+            Ok(encode(&found, &ty))
         };
         match found.await {
             Ok(state) => ReadDataSourceResponse {
@@ -442,13 +478,18 @@ impl Provider {
     }
 }
 
-/// What the provider gives is not known before it has: the id and the kind of a new disk. A port's protocol is.
-fn give_unknown(planned: &mut Value, config: &Value, is_new: bool) {
+/// Plans the computed attributes. A new object's `id` and an unset disk `kind` are unknown until
+/// apply, whereas a port's `protocol` has a known default.
+fn plan_computed(planned: &mut Value, config: &Value, is_new: bool) {
     if is_new {
         set(planned, "id", Value::Unknown);
     }
-    let is_given = |name: &str| config.get(name).is_some_and(|given| !given.is_null());
-    if is_new && planned.get("comment").is_some() && !is_given("comment") {
+    let is_configured = |name: &str| {
+        config
+            .get(name)
+            .is_some_and(|configured| !configured.is_null())
+    };
+    if is_new && planned.get("comment").is_some() && !is_configured("comment") {
         set(planned, "comment", Value::Unknown);
     }
     let Value::Map(values) = planned else {
@@ -476,7 +517,7 @@ fn give_unknown(planned: &mut Value, config: &Value, is_new: bool) {
 }
 
 fn is_legacy(type_name: &str) -> bool {
-    type_name == OLD || std::env::var_os("REHEARSAL_LEGACY").is_some()
+    type_name == LEGACY_TYPE || std::env::var_os("REHEARSAL_LEGACY").is_some()
 }
 
 fn identity_type() -> Type {

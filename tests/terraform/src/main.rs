@@ -1,19 +1,21 @@
-//! A Terraform provider for tests. Its objects stand in the simulated cloud, which writes down every effect, and it fails as
-//! its resources say ([`fault`]) or as variables do:
+//! A Terraform provider for tests.
+//!
+//! Objects are stored in the simulated cloud, which records every effect. Faults are injected
+//! through resource attributes (see [`fault`]) or environment variables:
 //!
 //! | variable | meaning |
 //! |---|---|
-//! | `REHEARSAL_PROTOCOL` | the version of the protocol that it speaks: `5`, or `6` |
-//! | `REHEARSAL_START` | how it fails at its start: `garbage`, `silent`, `panic`, or `old` for a protocol that nobody speaks any more |
-//! | `REHEARSAL_IDENTITY` | `none`: it can't say by what objects are known for good; `name`: neither, and it imports them by their names; `listed`: neither, and it lists them |
-//! | `REHEARSAL_TYPES` | so many more resource types, for schemas as large as those of the largest clouds |
-//! | `REHEARSAL_CREDENTIALS` | a file that is read at configuration; once its contents change, calls fail to authenticate |
+//! | `REHEARSAL_PROTOCOL` | plugin protocol version: `5` or `6` |
+//! | `REHEARSAL_START` | startup failure: `garbage`, `silent`, `panic`, or `old` for an obsolete protocol version |
+//! | `REHEARSAL_IDENTITY` | disables resource identities: `none` offers no alternative, `name` imports by name, `listed` supports listing |
+//! | `REHEARSAL_TYPES` | number of extra resource types, to simulate the schemas of the largest providers |
+//! | `REHEARSAL_CREDENTIALS` | file read at configuration; once its contents change, calls fail to authenticate |
 //! | `REHEARSAL_LEGACY` | if set, plans and results claim to come from the legacy SDK |
-//! | `REHEARSAL_MODE` | a file that is read at every call: `null_plan`, `defer_read`, `null_upgrade`, `reject_import`, or `account=ID` for the account in ARNs |
-//! | `REHEARSAL_SCHEMA_VERSION` | the schema version of `rehearsal_thing`; 1 by default |
-//! | `REHEARSAL_CALLS` | a file that gets a line for each call: the process, and the method |
+//! | `REHEARSAL_MODE` | file read on every call: `null_plan`, `defer_read`, `null_upgrade`, `reject_import`, or `account=ID` for the account in ARNs |
+//! | `REHEARSAL_SCHEMA_VERSION` | schema version of `rehearsal_thing`; 1 by default |
+//! | `REHEARSAL_CALLS` | file to which each call appends the process ID and method name |
 //!
-//! It knows nothing of Anneal but the crate that reads and writes values.
+//! The provider depends on Anneal only through the crate that encodes and decodes Terraform values.
 
 mod cloud;
 mod fault;
@@ -28,25 +30,26 @@ use std::process::ExitCode;
 
 use tokio::net::UnixListener;
 
-/// How a host shows that it has started this on purpose.
+/// Handshake value with which a host confirms that this binary was launched as a plugin.
 const MAGIC_COOKIE: &str = "d602bf8f470bc67ca7faa0386276bbdd4330efaf76d1a219cb4d6991ca9872b2";
 
 fn main() -> ExitCode {
-    // So tests need no other program for the keeper of this one.
+    // This binary also serves as the plugin supervisor, so tests need no second executable.
     if let Some(code) = anneal_terraform::companion_main() {
         return code;
     }
-    provide()
+    run_provider()
 }
 
 #[tokio::main]
-async fn provide() -> ExitCode {
+async fn run_provider() -> ExitCode {
     let variable = |name: &str| std::env::var(name).unwrap_or_default();
     if variable("TF_PLUGIN_MAGIC_COOKIE") != MAGIC_COOKIE {
         eprintln!("This binary is a plugin. These are not meant to be executed directly.");
         return ExitCode::FAILURE;
     }
-    // The HTTP client wants to have one, although the cloud has no certificate. Fails only if there is one.
+    // The HTTP client requires a crypto provider even without TLS. Installation fails only if a
+    // provider is already installed.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let protocol = match variable("REHEARSAL_START").as_str() {
         "garbage" => {
@@ -73,8 +76,8 @@ async fn provide() -> ExitCode {
         }
     };
     println!("1|{protocol}|unix|{}|grpc|", socket.display());
-    let more_types = variable("REHEARSAL_TYPES").parse().unwrap_or(0);
-    let served = serve::serve(listener, protocol, more_types).await;
+    let extra_types = variable("REHEARSAL_TYPES").parse().unwrap_or(0);
+    let served = serve::serve(listener, protocol, extra_types).await;
     let _ = std::fs::remove_file(&socket);
     match served {
         Ok(()) => ExitCode::SUCCESS,

@@ -1,8 +1,8 @@
-//! Parts of values, and those that only the provider knows.
+//! Helpers that read and write attributes of Terraform values and fill in computed values.
 
 use anneal_terraform::value::{Type, Value};
 
-/// Text that is there and known.
+/// Returns a string attribute, or `None` if the attribute is null or unknown.
 pub(crate) fn text<'a>(object: &'a Value, name: &str) -> Option<&'a str> {
     match object.get(name)? {
         Value::String(text) => Some(text),
@@ -10,7 +10,7 @@ pub(crate) fn text<'a>(object: &'a Value, name: &str) -> Option<&'a str> {
     }
 }
 
-/// A whole number that is there and known.
+/// Returns an integer attribute, or `None` if the attribute is null or unknown.
 pub(crate) fn number(object: &Value, name: &str) -> Option<u64> {
     match object.get(name)? {
         Value::Number(number) => number.parse().ok(),
@@ -18,7 +18,7 @@ pub(crate) fn number(object: &Value, name: &str) -> Option<u64> {
     }
 }
 
-/// Texts that are there and known.
+/// Returns the known strings in a list attribute.
 pub(crate) fn texts(object: &Value, name: &str) -> Vec<String> {
     match object.get(name) {
         Some(Value::List(items)) => items
@@ -32,7 +32,7 @@ pub(crate) fn texts(object: &Value, name: &str) -> Vec<String> {
     }
 }
 
-/// Whole numbers that are there and known.
+/// Returns the known integers in a list attribute.
 pub(crate) fn numbers(object: &Value, name: &str) -> Vec<u64> {
     match object.get(name) {
         Some(Value::List(items)) => items
@@ -46,39 +46,41 @@ pub(crate) fn numbers(object: &Value, name: &str) -> Vec<u64> {
     }
 }
 
-/// Gives an attribute another value.
+/// Sets the attribute `name`, if `object` is a map.
 pub(crate) fn set(object: &mut Value, name: &str, value: Value) {
     if let Value::Map(values) = object {
         values.insert(name.to_owned(), value);
     }
 }
 
-/// A number as providers know it.
-pub(crate) fn whole(number: u64) -> Value {
+/// Converts an integer to a Terraform number.
+pub(crate) fn number_value(number: u64) -> Value {
     Value::Number(number.to_string())
 }
 
-/// Puts something in the place of all that is unknown.
-pub(crate) fn settle(value: &mut Value, of: &Type) {
-    match (value, of) {
-        (value @ Value::Unknown, of) => {
-            *value = match of {
+/// Recursively replaces every unknown value with a placeholder of the matching type.
+pub(crate) fn resolve_unknowns(value: &mut Value, ty: &Type) {
+    match (value, ty) {
+        (value @ Value::Unknown, ty) => {
+            *value = match ty {
                 Type::Bool => Value::Bool(true),
-                Type::Number => whole(1),
+                Type::Number => number_value(1),
                 Type::String => Value::String("given by the provider".to_owned()),
                 _ => Value::Null,
             }
         }
-        (Value::List(items), Type::List(of) | Type::Set(of)) => {
-            items.iter_mut().for_each(|item| settle(item, of));
+        (Value::List(items), Type::List(ty) | Type::Set(ty)) => {
+            items.iter_mut().for_each(|item| resolve_unknowns(item, ty));
         }
-        (Value::Map(values), Type::Map(of)) => {
-            values.values_mut().for_each(|value| settle(value, of));
+        (Value::Map(values), Type::Map(ty)) => {
+            values
+                .values_mut()
+                .for_each(|value| resolve_unknowns(value, ty));
         }
         (Value::Map(values), Type::Object(types)) => {
             for (name, value) in values {
-                if let Some(of) = types.get(name) {
-                    settle(value, of);
+                if let Some(ty) = types.get(name) {
+                    resolve_unknowns(value, ty);
                 }
             }
         }

@@ -1,4 +1,4 @@
-//! The types of this provider.
+//! Schemas of the test provider's resource types and data source.
 
 use std::collections::BTreeMap;
 
@@ -8,45 +8,51 @@ use anneal_terraform::schema::{
 use anneal_terraform::value::Type;
 use anneal_terraform::wire::{IdentityAttribute, IdentitySchema, IdentitySchemasResponse};
 
-/// An object with an attribute of every kind and blocks of every nesting.
+/// Resource type with every kind of attribute and every block nesting mode.
 pub(crate) const THING: &str = "rehearsal_thing";
-/// One from the time when no text and empty text were the same.
-pub(crate) const OLD: &str = "rehearsal_old";
+/// Resource type that imitates the legacy SDK, which treats null and the empty string as equal.
+pub(crate) const LEGACY_TYPE: &str = "rehearsal_old";
 
-/// So many attributes each of the further types has: about as many as one of a large cloud.
-const MANY: usize = 30;
+/// Number of attributes in each generated type, roughly as in a major cloud provider's types.
+const GENERATED_ATTRIBUTES: usize = 30;
 
-/// Who gives an attribute its value.
+/// Source of an attribute's value.
 #[derive(Clone, Copy)]
-enum By {
-    /// The configuration must.
+enum ValueSource {
+    /// Must be set in the configuration.
     Required,
-    /// The configuration may.
+    /// May be set in the configuration.
     Optional,
-    /// The provider does.
-    Provider,
-    /// The provider does if the configuration does not.
-    Either,
+    /// Computed by the provider.
+    Computed,
+    /// Computed by the provider unless set in the configuration.
+    OptionalComputed,
 }
 
-fn of(of: Type, by: By) -> Attribute {
+fn typed_attribute(of: Type, source: ValueSource) -> Attribute {
     Attribute {
         kind: AttributeKind::Value(of),
         description: String::new(),
-        required: matches!(by, By::Required),
-        optional: matches!(by, By::Optional | By::Either),
-        computed: matches!(by, By::Provider | By::Either),
+        required: matches!(source, ValueSource::Required),
+        optional: matches!(
+            source,
+            ValueSource::Optional | ValueSource::OptionalComputed
+        ),
+        computed: matches!(
+            source,
+            ValueSource::Computed | ValueSource::OptionalComputed
+        ),
         sensitive: false,
         write_only: false,
     }
 }
 
-fn text(by: By) -> Attribute {
-    of(Type::String, by)
+fn text(source: ValueSource) -> Attribute {
+    typed_attribute(Type::String, source)
 }
 
-fn number(by: By) -> Attribute {
-    of(Type::Number, by)
+fn number(source: ValueSource) -> Attribute {
+    typed_attribute(Type::Number, source)
 }
 
 fn named<T, const N: usize>(all: [(&str, T); N]) -> BTreeMap<String, T> {
@@ -67,20 +73,29 @@ fn blocks<const N: usize>(nesting: Nesting, attributes: [(&str, Attribute); N]) 
 
 fn thing(protocol: u32) -> Schema {
     let mut attributes = named([
-        ("id", text(By::Provider)),
-        ("stack", text(By::Optional)),
-        ("name", text(By::Required)),
-        ("value", number(By::Optional)),
-        ("refs", of(Type::List(Box::new(Type::String)), By::Optional)),
-        ("saw", of(Type::List(Box::new(Type::Number)), By::Optional)),
-        ("tags", of(Type::Map(Box::new(Type::String)), By::Optional)),
-        ("place", text(By::Optional)),
-        ("comment", text(By::Either)),
+        ("id", text(ValueSource::Computed)),
+        ("stack", text(ValueSource::Optional)),
+        ("name", text(ValueSource::Required)),
+        ("value", number(ValueSource::Optional)),
+        (
+            "refs",
+            typed_attribute(Type::List(Box::new(Type::String)), ValueSource::Optional),
+        ),
+        (
+            "saw",
+            typed_attribute(Type::List(Box::new(Type::Number)), ValueSource::Optional),
+        ),
+        (
+            "tags",
+            typed_attribute(Type::Map(Box::new(Type::String)), ValueSource::Optional),
+        ),
+        ("place", text(ValueSource::Optional)),
+        ("comment", text(ValueSource::OptionalComputed)),
         (
             "secret",
             Attribute {
                 sensitive: true,
-                ..text(By::Optional)
+                ..text(ValueSource::Optional)
             },
         ),
         (
@@ -88,22 +103,25 @@ fn thing(protocol: u32) -> Schema {
             Attribute {
                 write_only: true,
                 sensitive: true,
-                ..text(By::Optional)
+                ..text(ValueSource::Optional)
             },
         ),
-        ("password_length", number(By::Provider)),
-        ("arn", text(By::Provider)),
-        ("fault", text(By::Optional)),
-        ("while_file", text(By::Optional)),
+        ("password_length", number(ValueSource::Computed)),
+        ("arn", text(ValueSource::Computed)),
+        ("fault", text(ValueSource::Optional)),
+        ("while_file", text(ValueSource::Optional)),
     ]);
     if protocol == 6 {
         let address = AttributeKind::Nested {
             nesting: Nesting::Single,
-            attributes: named([("street", text(By::Optional)), ("code", text(By::Either))]),
+            attributes: named([
+                ("street", text(ValueSource::Optional)),
+                ("code", text(ValueSource::OptionalComputed)),
+            ]),
         };
         let address = Attribute {
             kind: address,
-            ..text(By::Optional)
+            ..text(ValueSource::Optional)
         };
         attributes.insert("address".to_owned(), address);
     }
@@ -112,7 +130,10 @@ fn thing(protocol: u32) -> Schema {
             "disk",
             blocks(
                 Nesting::Single,
-                [("size", number(By::Required)), ("kind", text(By::Either))],
+                [
+                    ("size", number(ValueSource::Required)),
+                    ("kind", text(ValueSource::OptionalComputed)),
+                ],
             ),
         ),
         (
@@ -120,8 +141,8 @@ fn thing(protocol: u32) -> Schema {
             blocks(
                 Nesting::List,
                 [
-                    ("number", number(By::Required)),
-                    ("protocol", text(By::Either)),
+                    ("number", number(ValueSource::Required)),
+                    ("protocol", text(ValueSource::OptionalComputed)),
                 ],
             ),
         ),
@@ -129,16 +150,19 @@ fn thing(protocol: u32) -> Schema {
             "rule",
             blocks(
                 Nesting::Set,
-                [("name", text(By::Required)), ("action", text(By::Optional))],
+                [
+                    ("name", text(ValueSource::Required)),
+                    ("action", text(ValueSource::Optional)),
+                ],
             ),
         ),
         (
             "label",
-            blocks(Nesting::Map, [("text", text(By::Required))]),
+            blocks(Nesting::Map, [("text", text(ValueSource::Required))]),
         ),
         (
             "limits",
-            blocks(Nesting::Group, [("cpus", number(By::Optional))]),
+            blocks(Nesting::Group, [("cpus", number(ValueSource::Optional))]),
         ),
     ]);
     let block = Block {
@@ -151,7 +175,7 @@ fn thing(protocol: u32) -> Schema {
     Schema { version, block }
 }
 
-fn plain<const N: usize>(attributes: [(&str, Attribute); N]) -> Schema {
+fn flat_schema<const N: usize>(attributes: [(&str, Attribute); N]) -> Schema {
     let block = Block {
         attributes: named(attributes),
         ..Block::default()
@@ -159,12 +183,12 @@ fn plain<const N: usize>(attributes: [(&str, Attribute); N]) -> Schema {
     Schema { version: 0, block }
 }
 
-fn one_of_many() -> Schema {
-    let attributes = (0..MANY).map(|number| {
+fn generated_schema() -> Schema {
+    let attributes = (0..GENERATED_ATTRIBUTES).map(|number| {
         let attribute = Attribute {
             description: "One of many attributes, described in as many words as others are."
                 .to_owned(),
-            ..text(By::Either)
+            ..text(ValueSource::OptionalComputed)
         };
         (format!("attribute_{number}"), attribute)
     });
@@ -175,43 +199,44 @@ fn one_of_many() -> Schema {
     Schema { version: 0, block }
 }
 
-/// All of them, for one version of the protocol.
-pub(crate) fn schemas(protocol: u32, more_types: usize) -> ProviderSchema {
-    let old = plain([
-        ("id", text(By::Provider)),
-        ("stack", text(By::Optional)),
-        ("name", text(By::Required)),
-        ("note", text(By::Optional)),
+/// Returns the provider's schema for a protocol version, including `extra_types` generated types.
+pub(crate) fn schemas(protocol: u32, extra_types: usize) -> ProviderSchema {
+    let old = flat_schema([
+        ("id", text(ValueSource::Computed)),
+        ("stack", text(ValueSource::Optional)),
+        ("name", text(ValueSource::Required)),
+        ("note", text(ValueSource::Optional)),
     ]);
-    let mut resources = named([(THING, thing(protocol)), (OLD, old)]);
-    resources.extend((0..more_types).map(|number| (format!("rehearsal_{number}"), one_of_many())));
+    let mut resources = named([(THING, thing(protocol)), (LEGACY_TYPE, old)]);
+    resources
+        .extend((0..extra_types).map(|number| (format!("rehearsal_{number}"), generated_schema())));
     ProviderSchema {
-        config: plain([
-            ("endpoint", text(By::Optional)),
-            ("region", text(By::Optional)),
+        config: flat_schema([
+            ("endpoint", text(ValueSource::Optional)),
+            ("region", text(ValueSource::Optional)),
             (
                 "token",
                 Attribute {
                     sensitive: true,
-                    ..text(By::Optional)
+                    ..text(ValueSource::Optional)
                 },
             ),
         ]),
         resources,
         data_sources: named([(
             THING,
-            plain([
-                ("id", text(By::Provider)),
-                ("stack", text(By::Optional)),
-                ("name", text(By::Required)),
-                ("value", number(By::Provider)),
+            flat_schema([
+                ("id", text(ValueSource::Computed)),
+                ("stack", text(ValueSource::Optional)),
+                ("name", text(ValueSource::Required)),
+                ("value", number(ValueSource::Computed)),
             ]),
         )]),
         plans_deletions: false,
     }
 }
 
-/// A thing is known by its name, within its stack if it has one.
+/// Returns the identity schema of `rehearsal_thing`: a required name and an optional stack.
 pub(crate) fn identity_schemas() -> IdentitySchemasResponse {
     let attribute = |name: &str, is_required| IdentityAttribute {
         name: name.to_owned(),
@@ -229,9 +254,9 @@ pub(crate) fn identity_schemas() -> IdentitySchemasResponse {
     }
 }
 
-/// The types whose objects can be listed, each without any filter.
+/// Returns the schemas of the listable types. No listing supports filters.
 pub(crate) fn listings() -> BTreeMap<String, Schema> {
-    let lists = std::env::var("REHEARSAL_IDENTITY").is_ok_and(|said| said == "listed");
+    let lists = std::env::var("REHEARSAL_IDENTITY").is_ok_and(|setting| setting == "listed");
     lists
         .then(|| (THING.to_owned(), Schema::default()))
         .into_iter()

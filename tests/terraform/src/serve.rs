@@ -1,4 +1,4 @@
-//! The gRPC services of a provider, in both versions of the protocol.
+//! The provider's gRPC services, for plugin protocol versions 5 and 6.
 
 use std::fs::OpenOptions;
 use std::io::{self, Write as _};
@@ -27,47 +27,47 @@ use crate::lifecycle::Provider;
 use crate::schemas::{identity_schemas, schemas};
 use crate::to_wire::{in_v5, in_v6};
 
-/// So long the answer to who asks it to end may be on its way.
-const LAST_ANSWER: Duration = Duration::from_millis(10);
+/// Time allowed for the response to `Shutdown` to be sent before the process exits.
+const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_millis(10);
 
-/// Serves until it is asked to end.
+/// Serves requests until the host calls `Shutdown`.
 pub(crate) async fn serve(
     listener: UnixListener,
     protocol: u32,
-    more_types: usize,
+    extra_types: usize,
 ) -> io::Result<()> {
-    let provider = Arc::new(Provider::new(schemas(protocol, more_types)));
-    let asked_to_end = Arc::new(Notify::new());
-    let end = Arc::clone(&asked_to_end);
+    let provider = Arc::new(Provider::new(schemas(protocol, extra_types)));
+    let shutdown = Arc::new(Notify::new());
+    let shutdown_requested = Arc::clone(&shutdown);
     let router = Router::new().fallback(move |request: Request| {
-        let (provider, asked_to_end) = (Arc::clone(&provider), Arc::clone(&asked_to_end));
-        async move { answer(&provider, &asked_to_end, protocol, request).await }
+        let (provider, shutdown) = (Arc::clone(&provider), Arc::clone(&shutdown));
+        async move { handle(&provider, &shutdown, protocol, request).await }
     });
     let served = Server::builder()
         .add_routes(Routes::from(router))
         .serve_with_incoming(UnixListenerStream::new(listener));
     tokio::select! {
         served = served => served.map_err(io::Error::other),
-        // It does not wait for the calls that are open, as other providers don't.
-        () = end.notified() => {
-            tokio::time::sleep(LAST_ANSWER).await;
+        // Like real providers, exit without waiting for calls in progress.
+        () = shutdown_requested.notified() => {
+            tokio::time::sleep(SHUTDOWN_GRACE_PERIOD).await;
             Ok(())
         }
     }
 }
 
-/// Writes down what was called, if somebody wants to know.
-fn note(method: &str) {
+/// Appends the call to the file named by `REHEARSAL_CALLS`, if set.
+fn record_call(method: &str) {
     let Some(path) = std::env::var_os("REHEARSAL_CALLS") else {
         return;
     };
     let line = format!("{} {method}\n", std::process::id());
     let file = OpenOptions::new().create(true).append(true).open(path);
     let written = file.and_then(|mut file| file.write_all(line.as_bytes()));
-    written.expect("a file for the calls");
+    written.expect("failed to write to the `REHEARSAL_CALLS` file");
 }
 
-/// Answers a call with what `does` gives.
+/// Serves a unary gRPC call with the given async handler.
 macro_rules! call {
     ($request:expr, $does:expr) => {{
         let does = tower::service_fn(async |request: tonic::Request<_>| {
@@ -78,28 +78,28 @@ macro_rules! call {
     }};
 }
 
-async fn answer(
+async fn handle(
     provider: &Provider,
-    asked_to_end: &Notify,
+    shutdown: &Notify,
     protocol: u32,
     request: Request,
 ) -> Response {
     let path = request.uri().path().to_owned();
-    let ours = format!("/tfplugin{protocol}.Provider/");
-    let method = path.strip_prefix(&ours).unwrap_or(&path);
-    note(method);
-    let answer = match method {
+    let prefix = format!("/tfplugin{protocol}.Provider/");
+    let method = path.strip_prefix(&prefix).unwrap_or(&path);
+    record_call(method);
+    let response = match method {
         "/plugin.GRPCController/Shutdown" => call!(request, async |Empty {}| {
-            asked_to_end.notify_one();
+            shutdown.notify_one();
             Empty {}
         }),
         "/plugin.GRPCStdio/StreamStdio" => stdio(request).await,
         "GetSchema" => call!(request, async |Empty {}| in_v5::schemas(&provider.schemas)),
         "GetProviderSchema" => call!(request, async |Empty {}| in_v6::schemas(&provider.schemas)),
         "PrepareProviderConfig" => {
-            call!(request, async |asked: ValidateProviderConfigRequest| {
+            call!(request, async |message: ValidateProviderConfigRequest| {
                 PrepareProviderConfigResponse {
-                    prepared_config: asked.config,
+                    prepared_config: message.config,
                     diagnostics: Vec::new(),
                 }
             })
@@ -110,16 +110,16 @@ async fn answer(
             })
         }
         "Configure" | "ConfigureProvider" => {
-            call!(request, async |asked| provider.configure(asked).await)
+            call!(request, async |message| provider.configure(message).await)
         }
         "ValidateResourceTypeConfig" | "ValidateResourceConfig" => {
-            call!(request, async |asked| provider.validate(&asked))
+            call!(request, async |message| provider.validate(&message))
         }
-        "UpgradeResourceState" => call!(request, async |asked| provider.upgrade(&asked)),
-        "ReadResource" => call!(request, async |asked| provider.read(asked).await),
-        "PlanResourceChange" => call!(request, async |asked| provider.plan(&asked)),
-        "ApplyResourceChange" => call!(request, async |asked| provider.apply(asked).await),
-        "ImportResourceState" => call!(request, async |asked| provider.import(asked).await),
+        "UpgradeResourceState" => call!(request, async |message| provider.upgrade(&message)),
+        "ReadResource" => call!(request, async |message| provider.read(message).await),
+        "PlanResourceChange" => call!(request, async |message| provider.plan(&message)),
+        "ApplyResourceChange" => call!(request, async |message| provider.apply(message).await),
+        "ImportResourceState" => call!(request, async |message| provider.import(message).await),
         "GetResourceIdentitySchemas" if has_identities() => {
             call!(request, async |Empty {}| identity_schemas())
         }
@@ -129,35 +129,35 @@ async fn answer(
                 DiagnosticsResponse::default()
             })
         }
-        "ReadDataSource" => call!(request, async |asked| provider.read_data(asked).await),
+        "ReadDataSource" => call!(request, async |message| provider.read_data(message).await),
         "Stop" | "StopProvider" => call!(request, async |Empty {}| StopResponse::default()),
         _ => Status::unimplemented(path).into_http(),
     };
-    answer.map(Body::new)
+    response.map(Body::new)
 }
 
-/// Whether it is young enough to say by what objects are known.
+/// Returns whether the provider supports resource identities, which older providers lack.
 fn has_identities() -> bool {
     std::env::var_os("REHEARSAL_IDENTITY").is_none()
 }
 
-/// What is printed from now on: nothing, for as long as somebody listens.
+/// Serves `StreamStdio` with a stream that stays open and never yields output.
 async fn stdio(request: Request) -> tonic::codegen::http::Response<tonic::body::Body> {
-    let nothing = tower::service_fn(async |_: tonic::Request<Empty>| {
-        let nothing: Pending<Result<StdioData, Status>> = tokio_stream::pending();
-        Ok::<_, Status>(tonic::Response::new(nothing))
+    let silent = tower::service_fn(async |_: tonic::Request<Empty>| {
+        let silent: Pending<Result<StdioData, Status>> = tokio_stream::pending();
+        Ok::<_, Status>(tonic::Response::new(silent))
     });
     let mut grpc = tonic::server::Grpc::new(ProstCodec::default());
-    grpc.server_streaming(nothing, request).await
+    grpc.server_streaming(silent, request).await
 }
 
 async fn list(
     provider: &Provider,
     request: Request,
 ) -> tonic::codegen::http::Response<tonic::body::Body> {
-    let all = tower::service_fn(async |asked: tonic::Request<ListResourceRequest>| {
+    let all = tower::service_fn(async |message: tonic::Request<ListResourceRequest>| {
         let all = provider
-            .list(asked.get_ref())
+            .list(message.get_ref())
             .await
             .into_iter()
             .map(Ok::<_, Status>);

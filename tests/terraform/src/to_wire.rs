@@ -1,4 +1,4 @@
-//! Schemas as providers send them.
+//! Converts schemas to their protobuf representation.
 
 use anneal_terraform::schema::{Attribute, AttributeKind};
 use anneal_terraform::value::Type;
@@ -55,30 +55,32 @@ macro_rules! schemas {
 schemas!(in_v5, v5, super::attribute_in_v5);
 schemas!(in_v6, v6, super::attribute_in_v6);
 
-fn json(of: &Type) -> bytes::Bytes {
-    of.to_json().to_string().into()
+fn json(ty: &Type) -> bytes::Bytes {
+    ty.to_json().to_string().into()
 }
 
-fn attribute_in_v5(name: &str, of: &Attribute) -> v5::Attribute {
+fn attribute_in_v5(name: &str, attribute: &Attribute) -> v5::Attribute {
     v5::Attribute {
         name: name.to_owned(),
-        r#type: match &of.kind {
-            AttributeKind::Value(of) => json(of),
-            AttributeKind::Nested { .. } => unreachable!("version 5 has no such attributes"),
+        r#type: match &attribute.kind {
+            AttributeKind::Value(attribute) => json(attribute),
+            AttributeKind::Nested { .. } => {
+                unreachable!("protocol version 5 does not support nested attributes")
+            }
         },
-        description: of.description.clone(),
-        required: of.required,
-        optional: of.optional,
-        computed: of.computed,
-        sensitive: of.sensitive,
+        description: attribute.description.clone(),
+        required: attribute.required,
+        optional: attribute.optional,
+        computed: attribute.computed,
+        sensitive: attribute.sensitive,
         deprecated: false,
-        write_only: of.write_only,
+        write_only: attribute.write_only,
     }
 }
 
-fn attribute_in_v6(name: &str, of: &Attribute) -> v6::Attribute {
-    let (plain, nested) = match &of.kind {
-        AttributeKind::Value(of) => (json(of), None),
+fn attribute_in_v6(name: &str, attribute: &Attribute) -> v6::Attribute {
+    let (plain, nested) = match &attribute.kind {
+        AttributeKind::Value(attribute) => (json(attribute), None),
         AttributeKind::Nested {
             nesting,
             attributes,
@@ -86,7 +88,7 @@ fn attribute_in_v6(name: &str, of: &Attribute) -> v6::Attribute {
             let attributes = attributes.iter();
             let nested = v6::Object {
                 attributes: attributes
-                    .map(|(name, of)| attribute_in_v6(name, of))
+                    .map(|(name, attribute)| attribute_in_v6(name, attribute))
                     .collect(),
                 nesting: (*nesting).into(),
             };
@@ -96,13 +98,13 @@ fn attribute_in_v6(name: &str, of: &Attribute) -> v6::Attribute {
     v6::Attribute {
         name: name.to_owned(),
         r#type: plain,
-        description: of.description.clone(),
-        required: of.required,
-        optional: of.optional,
-        computed: of.computed,
-        sensitive: of.sensitive,
+        description: attribute.description.clone(),
+        required: attribute.required,
+        optional: attribute.optional,
+        computed: attribute.computed,
+        sensitive: attribute.sensitive,
         deprecated: false,
         nested_type: nested,
-        write_only: of.write_only,
+        write_only: attribute.write_only,
     }
 }

@@ -1,15 +1,16 @@
-//! A cluster is lost, and goes on from a backup or from one survivor: nothing is done before a person has seen what there is.
+//! Tests for recovering a lost cluster from a backup or from a single surviving member. The
+//! recovered cluster stays paused until the operator resumes it.
 
 use std::{fs, path::Path};
 
-use anneal_tests::{Anneal, Cluster, PATIENCE, eventually};
+use anneal_tests::{Anneal, Cluster, TEST_TIMEOUT, eventually};
 use serde_json::Value;
 
-/// A stack of files in a directory of the world.
-fn files(world: &Path, names: &[&str]) -> String {
+/// Returns a template with a file resource in `objects_dir` for each name.
+fn files_template(objects_dir: &Path, names: &[&str]) -> String {
     let mut template = "heat_template_version: 2021-04-16\nresources:\n".to_owned();
     for name in names {
-        let path = world.join(name);
+        let path = objects_dir.join(name);
         template += &format!(
             "  {name}:\n    type: Anneal::File\n    properties: {{path: {path:?}, content: {name}}}\n"
         );
@@ -19,39 +20,40 @@ fn files(world: &Path, names: &[&str]) -> String {
 
 fn up(cluster: &Cluster, stack: &str, names: &[&str], flags: &[&str]) {
     let template = cluster.dir().join(format!("{stack}.yaml"));
-    let world = cluster.dir().join("world");
-    fs::create_dir_all(&world).expect("a place for files");
-    fs::write(&template, files(&world, names)).expect("a template");
-    let template = template.to_str().expect("a readable path");
+    let objects_dir = cluster.dir().join("world");
+    fs::create_dir_all(&objects_dir).expect("the directory can be created");
+    fs::write(&template, files_template(&objects_dir, names)).expect("a template");
+    let template = template.to_str().expect("a UTF-8 path");
     cluster
         .anneal()
         .ok(&[&["up", stack, "-f", template], flags].concat());
 }
 
-/// A stack of one file, whose command waits until it is told to make it.
-fn made_when_told(world: &Path) -> String {
-    let world = world.to_str().expect("a readable path");
+/// Returns a template whose command creates its file only after the test opens a gate file.
+fn gated_template(objects_dir: &Path) -> String {
+    let objects_dir = objects_dir.to_str().expect("a UTF-8 path");
     let create = format!(
-        "touch {world}/begun; until test -e {world}/told; do sleep 0.05; done; touch {world}/late"
+        "touch {objects_dir}/begun; until test -e {objects_dir}/gate; do sleep 0.05; done; touch {objects_dir}/late"
     );
     format!(
         "heat_template_version: 2021-04-16\nresources:\n  late:\n    type: Anneal::Command\n    properties:\n      \
-         create: {create:?}\n      read: test -e {world}/late\n      delete: rm {world}/late\n"
+         create: {create:?}\n      read: test -e {objects_dir}/late\n      delete: rm {objects_dir}/late\n"
     )
 }
 
-/// Resource and action of all that is due.
-fn due(cluster: &Cluster) -> Vec<(String, String)> {
-    let due = cluster.anneal().json(&["cluster", "resume", "--preview"]);
-    let due = due.expect("a preview");
-    let due = due.as_array().expect("an array").iter();
-    let word = |due: &Value, key: &str| due[key].as_str().expect("a word").to_owned();
-    due.map(|due| (word(due, "resource"), word(due, "action")))
+/// Returns the resource name and action of every change that `cluster resume` would start.
+fn pending_actions(cluster: &Cluster) -> Vec<(String, String)> {
+    let pending = cluster.anneal().json(&["cluster", "resume", "--preview"]);
+    let pending = pending.expect("a preview");
+    let pending = pending.as_array().expect("an array").iter();
+    let field = |pending: &Value, key: &str| pending[key].as_str().expect("a string").to_owned();
+    pending
+        .map(|pending| (field(pending, "resource"), field(pending, "action")))
         .collect()
 }
 
 fn is_paused(cluster: &Cluster) -> bool {
-    eventually("there is a leader again", PATIENCE, || {
+    eventually("a leader is elected", TEST_TIMEOUT, || {
         let status = cluster.anneal().json(&["cluster", "status"])?;
         match status["leader"].is_u64() {
             true => Ok(status["paused"] == true),
@@ -60,51 +62,56 @@ fn is_paused(cluster: &Cluster) -> bool {
     })
 }
 
-/// A member from before the new beginning is told that it is over.
-fn is_left_behind(cluster: &mut Cluster, member: usize) {
+/// Restarts a member from before the recovery, and waits until the member detects the recovery and
+/// exits.
+fn assert_stale_member_exits(cluster: &mut Cluster, member: usize) {
     cluster.members[member].restart();
-    eventually("it is told that it was left behind", PATIENCE, || {
-        let member = &mut cluster.members[member];
-        let said = member.log();
-        match member.has_ended() && said.contains("has begun anew") {
-            true => Ok(()),
-            false => Err(said),
-        }
-    });
+    eventually(
+        "the stale member detects the recovery and exits",
+        TEST_TIMEOUT,
+        || {
+            let member = &mut cluster.members[member];
+            let log = member.log();
+            match member.has_exited() && log.contains("was re-bootstrapped") {
+                true => Ok(()),
+                false => Err(log),
+            }
+        },
+    );
 }
 
 #[test]
-fn a_lost_cluster_goes_on_from_a_backup_once_it_is_known_what_there_is() {
+fn restored_cluster_stays_paused_until_resumed() {
     let mut cluster = Cluster::start(3, &[]);
-    let world = cluster.dir().join("world");
-    let content = |name: &str| fs::read_to_string(world.join(name)).unwrap_or_default();
+    let objects_dir = cluster.dir().join("world");
+    let content = |name: &str| fs::read_to_string(objects_dir.join(name)).unwrap_or_default();
     up(&cluster, "shop", &["gone", "other", "same"], &[]);
     let backup = cluster.dir().join("shop.backup");
-    let backup = backup.to_str().expect("a readable path");
+    let backup = backup.to_str().expect("a UTF-8 path");
     cluster.anneal().ok(&["cluster", "backup", backup]);
     up(&cluster, "later", &["unknown"], &[]);
 
     cluster.members.iter_mut().for_each(|member| member.kill());
-    fs::remove_file(world.join("gone")).expect("it was there");
-    fs::write(world.join("other"), "by hand").expect("it can be written");
+    fs::remove_file(objects_dir.join("gone")).expect("the file exists");
+    fs::write(objects_dir.join("other"), "by hand").expect("the file can be written");
 
-    let fresh = cluster.dir().join("anew");
-    let fresh_path = fresh.to_str().expect("a readable path").to_owned();
+    let fresh = cluster.dir().join("restored");
+    let fresh_path = fresh.to_str().expect("a UTF-8 path").to_owned();
     let restore = ["cluster", "restore", backup, "--data-dir", &fresh_path];
-    let begun = cluster
-        .anneal()
-        .json(&restore)
-        .expect("what it begins with");
-    assert_eq!(begun["stacks"], 1);
-    assert_eq!(begun["resources"], 3);
+    let summary = cluster.anneal().json(&restore).expect("a restore summary");
+    assert_eq!(summary["stacks"], 1);
+    assert_eq!(summary["resources"], 3);
     let again = cluster.anneal().run(&restore);
-    assert_eq!(again.code, 1, "a directory in use is left alone");
+    assert_eq!(
+        again.code, 1,
+        "restore must reject a directory that is in use"
+    );
 
-    cluster.members[0].start_anew(fresh, Vec::new());
+    cluster.members[0].restart_with_data_dir(fresh, Vec::new());
     assert!(is_paused(&cluster));
     let expected = [("gone", "create"), ("other", "update")];
     let expected = expected.map(|(name, action)| (name.to_owned(), action.to_owned()));
-    assert_eq!(due(&cluster), expected);
+    assert_eq!(pending_actions(&cluster), expected);
     assert_eq!(
         (content("gone").as_str(), content("other").as_str()),
         ("", "by hand")
@@ -112,30 +119,34 @@ fn a_lost_cluster_goes_on_from_a_backup_once_it_is_known_what_there_is() {
 
     cluster.anneal().ok(&["cluster", "resume"]);
     assert!(!is_paused(&cluster));
-    eventually("all is as declared", PATIENCE, || {
+    eventually("the drift is repaired", TEST_TIMEOUT, || {
         match (content("gone").as_str(), content("other").as_str()) {
             ("gone", "other") => Ok(()),
             found => Err(format!("{found:?}")),
         }
     });
-    // The backup does not know it, and it is there. Whoever does not know that either, is told what to do.
+    // This stack's file exists but is not in the backup. A plain `up` fails and suggests `--adopt`.
     let template = cluster.dir().join("later.yaml");
-    let template = template.to_str().expect("a readable path");
-    let refused = cluster.anneal().run(&["up", "later", "-f", template]);
-    assert_eq!(refused.code, 3, "{}{}", refused.out, refused.err);
-    assert!(refused.out.contains("anneal up --adopt"), "{}", refused.out);
+    let template = template.to_str().expect("a UTF-8 path");
+    let rejected = cluster.anneal().run(&["up", "later", "-f", template]);
+    assert_eq!(rejected.code, 3, "{}{}", rejected.out, rejected.err);
+    assert!(
+        rejected.out.contains("anneal up --adopt"),
+        "{}",
+        rejected.out
+    );
     up(&cluster, "later", &["unknown"], &["--adopt"]);
-    is_left_behind(&mut cluster, 2);
+    assert_stale_member_exits(&mut cluster, 2);
 }
 
 #[test]
-fn what_was_made_after_the_backup_is_taken_over_and_not_made_again() {
+fn objects_created_after_backup_are_adopted_not_recreated() {
     let mut cluster = Cluster::start(1, &[]);
-    let world = cluster.dir().join("world");
-    fs::create_dir_all(&world).expect("a place for files");
+    let objects_dir = cluster.dir().join("world");
+    fs::create_dir_all(&objects_dir).expect("the directory can be created");
     let template = cluster.dir().join("late.yaml");
-    fs::write(&template, files(&world, &["late"])).expect("a template");
-    let template = template.to_str().expect("a readable path");
+    fs::write(&template, files_template(&objects_dir, &["late"])).expect("a template");
+    let template = template.to_str().expect("a UTF-8 path");
     cluster.anneal().ok(&["cluster", "pause"]);
     cluster
         .anneal()
@@ -146,33 +157,33 @@ fn what_was_made_after_the_backup_is_taken_over_and_not_made_again() {
     assert!(
         waited
             .out
-            .contains("nothing runs now: the cluster is paused"),
+            .contains("no actions running: the cluster is paused"),
         "{}{}",
         waited.out,
         waited.err
     );
     let backup = cluster.dir().join("late.backup");
-    let backup = backup.to_str().expect("a readable path");
+    let backup = backup.to_str().expect("a UTF-8 path");
     cluster.anneal().ok(&["cluster", "backup", backup]);
     cluster.anneal().ok(&["cluster", "resume"]);
-    let made = || fs::metadata(world.join("late")).and_then(|file| file.modified());
-    let first = eventually("it is made", PATIENCE, || {
-        made().map_err(|error| error.to_string())
+    let modified = || fs::metadata(objects_dir.join("late")).and_then(|file| file.modified());
+    let first = eventually("the file is created", TEST_TIMEOUT, || {
+        modified().map_err(|error| error.to_string())
     });
 
     up(&cluster, "new", &["newer", "newest"], &[]);
-    fs::remove_file(world.join("newest")).expect("it was there");
+    fs::remove_file(objects_dir.join("newest")).expect("the file exists");
 
     cluster.members[0].kill();
-    let fresh = cluster.dir().join("anew");
-    let fresh_path = fresh.to_str().expect("a readable path").to_owned();
+    let fresh = cluster.dir().join("restored");
+    let fresh_path = fresh.to_str().expect("a UTF-8 path").to_owned();
     let restore = ["cluster", "restore", backup, "--data-dir", &fresh_path];
     cluster.anneal().ok(&restore);
-    cluster.members[0].start_anew(fresh, Vec::new());
+    cluster.members[0].restart_with_data_dir(fresh, Vec::new());
     assert!(is_paused(&cluster));
-    // Whoever asks before the stack is declared again, and who asks after that, hears the same.
+    // The preview must be the same before and after the stack is declared again.
     let new = cluster.dir().join("new.yaml");
-    let new = new.to_str().expect("a readable path");
+    let new = new.to_str().expect("a UTF-8 path");
     let preview = ["up", "new", "-f", new, "--adopt", "--preview"];
     let preview = cluster.anneal().json(&preview).expect("a preview");
     assert_eq!(
@@ -187,31 +198,35 @@ fn what_was_made_after_the_backup_is_taken_over_and_not_made_again() {
         ("newest", "create"),
     ];
     let expected = expected.map(|(name, action)| (name.to_owned(), action.to_owned()));
-    assert_eq!(due(&cluster), expected);
+    assert_eq!(pending_actions(&cluster), expected);
     cluster.anneal().ok(&["cluster", "resume"]);
-    eventually("it is the stack's again", PATIENCE, || {
+    eventually("the stack converges", TEST_TIMEOUT, || {
         let stack = cluster.anneal().json(&["stack", "show", "late"])?;
         match stack["status"] == "converged" {
             true => Ok(()),
             false => Err(stack.to_string()),
         }
     });
-    assert_eq!(made().expect("it is there"), first, "it was written again");
+    assert_eq!(
+        modified().expect("the path exists"),
+        first,
+        "the file was rewritten"
+    );
 }
 
 #[test]
-fn one_survivor_of_three_is_enough_to_go_on() {
+fn cluster_recovers_from_single_survivor() {
     let mut cluster = Cluster::start(3, &[]);
     up(&cluster, "shop", &["a", "b"], &[]);
-    let world = cluster.dir().join("world");
+    let objects_dir = cluster.dir().join("world");
     let slow = cluster.dir().join("slow.yaml");
-    fs::write(&slow, made_when_told(&world)).expect("a template");
-    let slow = slow.to_str().expect("a readable path");
+    fs::write(&slow, gated_template(&objects_dir)).expect("a template");
+    let slow = slow.to_str().expect("a UTF-8 path");
     cluster
         .anneal()
         .ok(&["stack", "create", "slow", "-f", slow]);
-    eventually("it is being made", PATIENCE, || {
-        let found = fs::exists(world.join("begun")).map_err(|error| error.to_string())?;
+    eventually("the create command starts", TEST_TIMEOUT, || {
+        let found = fs::exists(objects_dir.join("begun")).map_err(|error| error.to_string())?;
         found.then_some(()).ok_or_else(String::new)
     });
     cluster.members[0].kill();
@@ -221,46 +236,47 @@ fn one_survivor_of_three_is_enough_to_go_on() {
     let directory = survivor
         .data_dir()
         .to_str()
-        .expect("a readable path")
+        .expect("a UTF-8 path")
         .to_owned();
 
     let recover = ["cluster", "recover", "--data-dir", &directory];
-    let begun = cluster
-        .anneal()
-        .json(&recover)
-        .expect("what it begins with");
-    assert_eq!(begun["stacks"], 2);
-    assert!(Path::new(begun["before"].as_str().expect("a path")).exists());
+    let summary = cluster.anneal().json(&recover).expect("a recovery summary");
+    assert_eq!(summary["stacks"], 2);
+    assert!(Path::new(summary["before"].as_str().expect("a path")).exists());
     cluster.members[2].restart();
     assert!(is_paused(&cluster));
-    // Nobody can say yet what became of it, and it may be asked for all the same.
+    // An update with `--adopt` is accepted even though the outcome of the interrupted create is
+    // still unknown.
     let again = ["stack", "update", "slow", "-f", slow, "--adopt"];
     cluster.anneal().ok(&again);
-    let due = due(&cluster);
-    assert!(due.iter().all(|(name, _)| name == "late"), "{due:?}");
+    let pending = pending_actions(&cluster);
+    assert!(
+        pending.iter().all(|(name, _)| name == "late"),
+        "{pending:?}"
+    );
     cluster.anneal().ok(&["cluster", "resume"]);
     up(&cluster, "shop", &["a", "b", "c"], &[]);
-    fs::write(world.join("told"), "").expect("it can be told");
+    fs::write(objects_dir.join("gate"), "").expect("the gate opens");
     cluster.anneal().ok(&["up", "slow", "-f", slow]);
-    is_left_behind(&mut cluster, 0);
-    // With an empty directory it is a member like any other.
-    cluster.start_anew(0);
+    assert_stale_member_exits(&mut cluster, 0);
+    // With an empty data directory, the old member can join as a new member.
+    cluster.restart_as_new_member(0);
     cluster.wait_for_voters(2);
 }
 
 #[test]
-fn who_gives_another_key_hears_what_was_encrypted_with_the_first() {
+fn wrong_encryption_key_error_names_the_backup() {
     let keys = tempfile::tempdir().expect("a directory");
     let key = |name: &str| {
         let path = keys.path().join(name);
         fs::write(&path, name.repeat(40)).expect("a key");
-        path.to_str().expect("a readable path").to_owned()
+        path.to_str().expect("a UTF-8 path").to_owned()
     };
     let (first, other) = (key("a"), key("b"));
     let cluster = Cluster::start(1, &["--encryption-key-file", &first]);
     up(&cluster, "shop", &["a"], &[]);
     let backup = cluster.dir().join("shop.backup");
-    let backup = backup.to_str().expect("a readable path");
+    let backup = backup.to_str().expect("a UTF-8 path");
     cluster.anneal().ok(&["cluster", "backup", backup]);
     let inspect = |flags: &[&str]| {
         let inspect = ["cluster", "inspect", backup];
@@ -269,7 +285,7 @@ fn who_gives_another_key_hears_what_was_encrypted_with_the_first() {
     let unnamed = inspect(&[]);
     assert!(!unnamed.out.contains("default/shop"), "{}", unnamed.out);
     assert!(
-        unnamed.err.contains("names of its stacks are encrypted"),
+        unnamed.err.contains("the stack names are encrypted"),
         "{}",
         unnamed.err
     );
@@ -280,67 +296,83 @@ fn who_gives_another_key_hears_what_was_encrypted_with_the_first() {
         named.out,
         named.err
     );
-    let refused = inspect(&["--encryption-key-file", &other]);
-    assert_eq!(refused.code, 1);
-    assert!(refused.err.contains(backup), "{}", refused.err);
+    let rejected = inspect(&["--encryption-key-file", &other]);
+    assert_eq!(rejected.code, 1);
+    assert!(rejected.err.contains(backup), "{}", rejected.err);
 
-    let fresh = cluster.dir().join("anew");
+    let fresh = cluster.dir().join("restored");
     let restore = |flags: &[&str]| {
-        let fresh = fresh.to_str().expect("a readable path");
+        let fresh = fresh.to_str().expect("a UTF-8 path");
         let restore = ["cluster", "restore", backup, "--data-dir", fresh];
         cluster.anneal().run(&[&restore, flags].concat())
     };
     for flags in [&["--encryption-key-file", &other][..], &[]] {
-        let refused = restore(flags);
-        assert_eq!(refused.code, 1);
-        assert!(refused.err.contains(backup), "{}", refused.err);
+        let rejected = restore(flags);
+        assert_eq!(rejected.code, 1);
+        assert!(rejected.err.contains(backup), "{}", rejected.err);
         assert!(!fresh.exists());
     }
     assert_eq!(restore(&["--encryption-key-file", &first]).code, 0);
 }
 
 #[test]
-fn a_cluster_that_works_is_given_up_by_nobody() {
+fn recovery_is_rejected_while_original_cluster_is_healthy() {
     let mut cluster = Cluster::start(5, &[]);
     up(&cluster, "shop", &["a"], &[]);
     let backup = cluster.dir().join("shop.backup");
-    let backup = backup.to_str().expect("a readable path");
+    let backup = backup.to_str().expect("a UTF-8 path");
     cluster.anneal().ok(&["cluster", "backup", backup]);
     cluster.members[4].kill();
     let directory = cluster.members[4].data_dir().to_owned();
-    let directory = directory.to_str().expect("a readable path");
+    let directory = directory.to_str().expect("a UTF-8 path");
     let recover = ["cluster", "recover", "--data-dir", directory];
-    let refused = cluster.anneal().run(&recover);
-    assert_eq!(refused.code, 1, "{}", refused.out);
-    assert!(refused.err.contains("the cluster works"), "{}", refused.err);
+    let rejected = cluster.anneal().run(&recover);
+    assert_eq!(rejected.code, 1, "{}", rejected.out);
+    assert!(
+        rejected.err.contains("the cluster is still running"),
+        "{}",
+        rejected.err
+    );
 
-    // A backup, restored and started where the last member was.
-    let fresh = cluster.dir().join("anew");
-    let fresh_path = fresh.to_str().expect("a readable path").to_owned();
+    // Restore a backup and start the restored member at the address of the last member.
+    let fresh = cluster.dir().join("restored");
+    let fresh_path = fresh.to_str().expect("a UTF-8 path").to_owned();
     let restore = ["cluster", "restore", backup, "--data-dir", &fresh_path];
     cluster.anneal().ok(&restore);
-    cluster.members[4].start_anew(fresh, Vec::new());
-    // One that comes back meets all.
+    cluster.members[4].restart_with_data_dir(fresh, Vec::new());
+    // A restarted member contacts every peer, including the restored member.
     cluster.members[1].restart();
     let endpoints = [0, 1, 2, 3].map(|member| cluster.members[member].address().to_owned());
     let others = Anneal::against(&endpoints.join(","), cluster.dir());
-    eventually("both of the others have met it", PATIENCE, || {
-        let logs = [0, 1].map(|member| cluster.members[member].log());
-        match logs.iter().all(|log| log.contains("has begun anew from")) {
-            true => Ok(()),
-            false => Err(logs.concat()),
-        }
-    });
-    // Whoever has it go on all the same hears that both would do the same work.
+    eventually(
+        "both members detect the restored cluster",
+        TEST_TIMEOUT,
+        || {
+            let logs = [0, 1].map(|member| cluster.members[member].log());
+            match logs
+                .iter()
+                .all(|log| log.contains("was re-bootstrapped from"))
+            {
+                true => Ok(()),
+                false => Err(logs.concat()),
+            }
+        },
+    );
+    // Resuming the restored cluster is rejected, because both clusters would manage the same
+    // objects.
     let restored = Anneal::against(cluster.members[4].address(), cluster.dir());
-    eventually("it is not to go on", PATIENCE, || {
-        let refused = restored.run(&["cluster", "resume"]);
-        assert_ne!(refused.code, 0, "{}", refused.out);
-        match refused.err.contains("Both would manage the same") {
-            true => Ok(()),
-            false => Err(refused.err),
-        }
-    });
+    eventually(
+        "resuming the restored cluster is rejected",
+        TEST_TIMEOUT,
+        || {
+            let rejected = restored.run(&["cluster", "resume"]);
+            assert_ne!(rejected.code, 0, "{}", rejected.out);
+            match rejected.err.contains("Both clusters would manage the same") {
+                true => Ok(()),
+                false => Err(rejected.err),
+            }
+        },
+    );
     others.ok(&["stack", "delete", "shop", "--wait"]);
     assert!(!cluster.dir().join("world/a").exists());
 }

@@ -64,7 +64,7 @@ fn each_crate_has_at_most_one_integration_test_binary() {
     );
 }
 
-/// A file that no `mod` item names is never compiled, so its tests would silently not run.
+/// A file without a `mod` declaration is never compiled, so its tests would silently not run.
 #[test]
 fn every_integration_test_file_is_a_module() {
     let members = cargo(&["tree", "--workspace", "--depth=0", "--prefix=none"]);

@@ -1,13 +1,13 @@
-//! New declarations at any moment: patches beside running work, two clients at once, a change in mid-action.
+//! Tests for changes to a busy stack: patches, concurrent updates, pauses and rollbacks.
 
 use std::{fs, thread};
 
-use anneal_tests::{Cluster, Objects, PATIENCE, eventually};
+use anneal_tests::{Cluster, Objects, TEST_TIMEOUT, eventually};
 use serde_json::Value;
 
 fn start() -> (Cluster, Objects) {
     let cluster = Cluster::start(1, &[]);
-    let objects = Objects::below(cluster.dir());
+    let objects = Objects::new_in(cluster.dir());
     (cluster, objects)
 }
 
@@ -16,7 +16,7 @@ fn write(cluster: &Cluster, name: &str, text: &str) {
 }
 
 #[test]
-fn a_patch_leaves_running_work_alone_and_the_stored_template_is_the_patched_whole() {
+fn patch_keeps_running_actions_and_updates_stored_template() {
     let (cluster, objects) = start();
     let anneal = cluster.anneal();
     write(&cluster, "stack.yaml", &objects.template(1, 6, 1.0));
@@ -30,7 +30,7 @@ fn a_patch_leaves_running_work_alone_and_the_stored_template_is_the_patched_whol
     assert_eq!(objects.present(), ["o0_0", "o0_1", "o0_2", "o0_3", "o0_4"]);
     assert!(
         objects
-            .times_made()
+            .create_counts()
             .iter()
             .filter(|(name, _)| *name != "o0_5")
             .all(|(_, &times)| times == 1)
@@ -45,7 +45,7 @@ fn a_patch_leaves_running_work_alone_and_the_stored_template_is_the_patched_whol
     let revision = anneal.json(&["stack", "show", "work"]).expect("a stack")["revision"].clone();
     assert_eq!(
         revision, 2,
-        "what is shown is what is stored: {}",
+        "submitting the shown template must not create a revision: {}",
         again.out
     );
     assert_eq!(
@@ -57,7 +57,7 @@ fn a_patch_leaves_running_work_alone_and_the_stored_template_is_the_patched_whol
 }
 
 #[test]
-fn two_clients_update_at_once_and_both_are_taken_in_order() {
+fn concurrent_updates_are_applied_in_sequence() {
     let (cluster, _) = start();
     let value = |n: usize| {
         format!(
@@ -80,7 +80,7 @@ fn two_clients_update_at_once_and_both_are_taken_in_order() {
         .map(|client| client.join().expect("a client"))
         .collect();
     assert_eq!(codes, [0; 4]);
-    let stack = eventually("the last one is met", PATIENCE, || {
+    let stack = eventually("the last revision converges", TEST_TIMEOUT, || {
         let stack = anneal.json(&["stack", "show", "race"])?;
         if stack["status"] == "converged" {
             Ok(stack)
@@ -90,7 +90,7 @@ fn two_clients_update_at_once_and_both_are_taken_in_order() {
     });
     assert_eq!(stack["revision"], 5);
 
-    let refused = anneal.run(&[
+    let rejected = anneal.run(&[
         "stack",
         "update",
         "race",
@@ -99,16 +99,16 @@ fn two_clients_update_at_once_and_both_are_taken_in_order() {
         "--base-revision",
         "2",
     ]);
-    assert_eq!(refused.code, 1);
+    assert_eq!(rejected.code, 1);
     assert!(
-        refused.err.contains('5'),
-        "it names the revision that won: {}",
-        refused.err
+        rejected.err.contains('5'),
+        "the error must name the current revision: {}",
+        rejected.err
     );
 }
 
 #[test]
-fn a_failed_command_is_told_in_the_providers_words_and_a_new_revision_mends_it() {
+fn failed_command_reports_stderr_and_new_revision_fixes_it() {
     let (cluster, _) = start();
     let anneal = cluster.anneal();
     let command = |command: &str| {
@@ -121,10 +121,10 @@ fn a_failed_command_is_told_in_the_providers_words_and_a_new_revision_mends_it()
         "bad.yaml",
         &command("echo the disk of the moon is full >&2; exit 7"),
     );
-    let failed = anneal.run(&["stack", "create", "told", "-f", "bad.yaml", "--wait=60s"]);
+    let failed = anneal.run(&["stack", "create", "failing", "-f", "bad.yaml", "--wait=60s"]);
     assert_eq!(failed.code, 3, "{}{}", failed.out, failed.err);
     let shown = anneal
-        .json(&["resource", "show", "told", "c"])
+        .json(&["resource", "show", "failing", "c"])
         .expect("a resource");
     let reason = shown["reason"].as_str().unwrap_or_default();
     assert!(
@@ -133,17 +133,24 @@ fn a_failed_command_is_told_in_the_providers_words_and_a_new_revision_mends_it()
     );
     assert_eq!(shown["phase"], "failed");
     write(&cluster, "good.yaml", &command("'true'"));
-    anneal.ok(&["stack", "update", "told", "-f", "good.yaml", "--wait=60s"]);
+    anneal.ok(&[
+        "stack",
+        "update",
+        "failing",
+        "-f",
+        "good.yaml",
+        "--wait=60s",
+    ]);
 }
 
 #[test]
-fn pause_starts_nothing_new_and_resume_goes_on() {
+fn pause_blocks_new_actions_until_resume() {
     let (cluster, objects) = start();
     let anneal = cluster.anneal();
     write(&cluster, "stack.yaml", &objects.template(3, 2, 0.4));
     anneal.ok(&["stack", "create", "work", "-f", "stack.yaml"]);
     anneal.ok(&["stack", "pause", "work"]);
-    eventually("what runs has finished", PATIENCE, || {
+    eventually("the running actions finish", TEST_TIMEOUT, || {
         let stack = anneal.json(&["stack", "show", "work"])?;
         if stack["counts"]["in_flight"] == 0 && stack["status"] == "paused" {
             Ok(())
@@ -151,14 +158,17 @@ fn pause_starts_nothing_new_and_resume_goes_on() {
             Err(stack.to_string())
         }
     });
-    let made = objects.present().len();
-    assert!(made < 6, "a pause came too late to show anything: {made}");
+    let created = objects.present().len();
+    assert!(
+        created < 6,
+        "the pause came too late: {created} objects already exist"
+    );
     anneal.ok(&["stack", "resume", "work", "--wait=60s"]);
     assert_eq!(objects.present().len(), 6);
 }
 
 #[test]
-fn a_rolled_back_stack_is_as_it_was_when_it_last_settled() {
+fn rollback_restores_last_settled_revision() {
     let (cluster, objects) = start();
     let anneal = cluster.anneal();
     write(&cluster, "one.yaml", &objects.template(1, 2, 0.0));
@@ -175,8 +185,8 @@ fn a_rolled_back_stack_is_as_it_was_when_it_last_settled() {
     let bad = objects.template(1, 3, 0.0)
         + "  bad:\n    type: Anneal::Command\n    depends_on: o0_2\n    properties: { create: exit 1, read: exit 1 }\n";
     write(&cluster, "two.yaml", &bad);
-    let ended = anneal.run(&["stack", "update", "work", "-f", "two.yaml", "--wait=90s"]);
-    let stack = eventually("the stack is back", PATIENCE, || {
+    let result = anneal.run(&["stack", "update", "work", "-f", "two.yaml", "--wait=90s"]);
+    let stack = eventually("the rollback converges", TEST_TIMEOUT, || {
         let stack = anneal.json(&["stack", "show", "work"])?;
         if stack["status"] == "converged" {
             Ok(stack)
@@ -187,7 +197,7 @@ fn a_rolled_back_stack_is_as_it_was_when_it_last_settled() {
     assert!(
         stack["revision"].as_u64() >= Some(3),
         "{stack} after exit {}",
-        ended.code
+        result.code
     );
     assert_eq!(objects.present(), ["o0_0", "o0_1"]);
     let names: Vec<_> = match anneal.json(&["stack", "resources", "work"]) {

@@ -1,5 +1,5 @@
-//! Short chaos runs with fixed seeds: faults of every nature, and nothing lost, made twice or left over.
-//! `make chaos` and `make chaos-long` make longer ones.
+//! Short chaos runs with fixed seeds. Each run injects faults and checks that no object is lost,
+//! duplicated or leaked. Use `make chaos` or `make chaos-long` for longer runs.
 
 use std::{path::Path, time::Duration};
 
@@ -10,11 +10,12 @@ use anneal_tests::{
 use rustix::process::geteuid;
 use tokio::sync::Semaphore;
 
-/// An unoptimized cluster under load needs most of a core. With more runs than cores, leases expire
-/// continually and every run takes longer than it would in sequence.
+/// Limits the number of concurrent runs. An unoptimized cluster under load needs most of a core.
+/// With more runs than cores, leases expire continually and the runs take longer than they would in
+/// sequence.
 static CONCURRENT_RUNS: Semaphore = Semaphore::const_new(2);
 
-/// Writes per client and step of a fault.
+/// Number of writes per client in each step of a fault.
 const WRITES_PER_STEP: u32 = 1;
 
 /// Injects each of `faults` once, and each of `as_root` too if the test runs as root.
@@ -34,7 +35,7 @@ async fn short_run(
     let failpoints = faults.iter().any(|word| word.starts_with("die_at_"));
     let settings = Settings {
         seed,
-        // Each comes once, however short it is.
+        // Every fault is injected at least once, regardless of the duration.
         duration: Duration::from_secs(1),
         members,
         learners,
@@ -51,24 +52,24 @@ async fn short_run(
         cloud: Path::new(env!("CARGO_BIN_EXE_cloud")).to_owned(),
         provider: provider().to_owned(),
         keep: None,
-        loud: true,
+        verbose: true,
     };
-    let kinds = settings.kinds().expect("kinds that there are");
+    let kinds = settings.kinds().expect("the fault names are valid");
     let report = run(settings, Stop::never())
         .await
-        .expect("the harness does its part");
+        .expect("the harness runs to completion");
     println!("{report}");
     assert!(report.is_pass(), "{report}");
     assert_eq!(report.ruling.unarchived_eras, 0, "{report}");
     for kind in kinds {
         assert!(
-            report.faults.contains_key(kind.word()),
+            report.faults.contains_key(kind.name()),
             "{kind:?} did not happen\n{report}"
         );
     }
     let all = report.all_operations();
     // Guaranteed on any machine: the run waits at least three times for 8 acknowledged writes.
-    assert!(all.ok > 20, "hardly any load\n{report}");
+    assert!(all.ok > 20, "too few successful operations\n{report}");
     assert!(report.ruling.linear > stacks, "{report}");
     assert_eq!(
         report.leaked_processes, [""; 0],
@@ -80,7 +81,7 @@ async fn short_run(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whatever_is_killed_frozen_or_fails_nothing_is_lost_and_nothing_is_made_twice() {
+async fn kills_freezes_and_rotations_lose_and_duplicate_nothing() {
     let faults = [
         "kill_leader",
         "kill_follower",
@@ -96,7 +97,7 @@ async fn whatever_is_killed_frozen_or_fails_nothing_is_lost_and_nothing_is_made_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn five_members_and_a_learner_change_roles_and_are_split_and_nothing_is_lost() {
+async fn role_changes_and_partitions_lose_nothing() {
     let faults = [
         "kill_all",
         "kill_learner",
@@ -111,19 +112,20 @@ async fn five_members_and_a_learner_change_roles_and_are_split_and_nothing_is_lo
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_member_becomes_three_and_five_and_machines_are_replaced_and_nothing_is_lost() {
+async fn resizing_and_replacing_members_loses_nothing() {
     let faults = ["grow_and_shrink", "replace_member", "drain"];
     short_run(14, (1, 0), &faults, &[]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lost_cluster_goes_on_from_a_survivor_or_a_backup_with_all_that_these_knew() {
+async fn recovery_keeps_all_state_of_survivor_or_backup() {
     short_run(15, (3, 0), &["lose_quorum", "restore"], &[]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "it fills and damages disks, and takes long on a slow one; `make chaos POINTS=yes DISKS=yes` does the same"]
-async fn members_die_between_two_steps_and_disks_fail_and_nothing_is_lost() {
+#[ignore = "fills and corrupts disks, which is slow on some machines; `make chaos POINTS=yes DISKS=yes` \
+ covers the same faults"]
+async fn failpoints_and_disk_faults_lose_nothing() {
     let faults = [
         "die_at_log_before_flush",
         "die_at_vote_saved",

@@ -1,21 +1,25 @@
-//! Three real members, real commands, and `kill -9` in the middle of the work: it ends converged and nothing is made
-//! twice. The witness is a journal that the commands themselves write.
+//! Kills members of a three-member cluster with `SIGKILL` during convergence.
+//!
+//! The stack must still converge without creating any object twice. The resources' commands write a
+//! journal that the tests check.
 
 use std::{fs, process::Stdio};
 
-use anneal_tests::{Cluster, Objects, PATIENCE, eventually};
+use anneal_tests::{Cluster, Objects, TEST_TIMEOUT, eventually};
 use serde_json::{Map, json};
 
-/// Layers and width of the stack: enough that actions are in flight on every member when one is killed.
+/// Depth and width of the stack, large enough that every member has actions in flight when a member
+/// is killed.
 const LAYERS: usize = 4;
 const WIDTH: usize = 12;
 
-/// Timings short enough for a test and long enough for a machine that is shared.
+/// Additional flags for the members. The default timings are fast enough for tests and tolerate a
+/// shared machine.
 const FLAGS: [&str; 0] = [];
 
 fn start() -> (Cluster, Objects) {
     let cluster = Cluster::start(3, &FLAGS);
-    let objects = Objects::below(cluster.dir());
+    let objects = Objects::new_in(cluster.dir());
     fs::write(
         cluster.dir().join("stack.yaml"),
         objects.template(LAYERS, WIDTH, 0.3),
@@ -25,17 +29,19 @@ fn start() -> (Cluster, Objects) {
 }
 
 fn wait_until_in_flight(objects: &Objects) {
-    eventually("the first objects are made", PATIENCE, || {
-        match objects.times_made().len() {
-            made if made >= WIDTH / 2 => Ok(()),
-            made => Err(format!("{made} made")),
-        }
-    });
+    eventually(
+        "the first objects are created",
+        TEST_TIMEOUT,
+        || match objects.create_counts().len() {
+            created if created >= WIDTH / 2 => Ok(()),
+            created => Err(format!("{created} created")),
+        },
+    );
 }
 
-fn assert_converges_with_each_made_once(cluster: &Cluster, objects: &Objects) {
+fn assert_converges_without_duplicates(cluster: &Cluster, objects: &Objects) {
     let anneal = cluster.anneal();
-    let status = eventually("the stack converges", PATIENCE, || {
+    let status = eventually("the stack converges", TEST_TIMEOUT, || {
         let stack = anneal.json(&["stack", "show", "work"])?;
         if stack["status"] == "converged" {
             Ok(stack)
@@ -45,17 +51,17 @@ fn assert_converges_with_each_made_once(cluster: &Cluster, objects: &Objects) {
     });
     assert_eq!(status["counts"]["settled"], LAYERS * WIDTH);
     assert_eq!(objects.present().len(), LAYERS * WIDTH);
-    let made = objects.times_made();
+    let created = objects.create_counts();
     assert!(
-        made.values().all(|&times| times == 1),
-        "made more than once: {made:?}"
+        created.values().all(|&times| times == 1),
+        "created more than once: {created:?}"
     );
     for n in 0..WIDTH {
         let names = (0..LAYERS).map(|layer| format!("o{layer}_{n}"));
-        let made: Vec<_> = names.map(|name| objects.made_at(&name)).collect();
+        let created: Vec<_> = names.map(|name| objects.created_at(&name)).collect();
         assert!(
-            made.is_sorted(),
-            "one before what it refers to: {n} at {made:?}"
+            created.is_sorted(),
+            "an object was created before its dependency: column {n} at {created:?}"
         );
     }
 }
@@ -68,7 +74,7 @@ fn assert_deletion_leaves_nothing(cluster: &Cluster, objects: &Objects) {
 }
 
 #[test]
-fn a_follower_is_killed_with_actions_in_flight() {
+fn converges_after_follower_is_killed() {
     let (mut cluster, objects) = start();
     cluster
         .anneal()
@@ -77,13 +83,13 @@ fn a_follower_is_killed_with_actions_in_flight() {
     let leader = cluster.leader();
     let follower = (0..3).find(|&n| n != leader).expect("two members follow");
     cluster.members[follower].kill();
-    assert_converges_with_each_made_once(&cluster, &objects);
+    assert_converges_without_duplicates(&cluster, &objects);
     cluster.members[follower].restart();
     assert_deletion_leaves_nothing(&cluster, &objects);
 }
 
 #[test]
-fn the_leader_is_killed_in_mid_convergence() {
+fn converges_after_leader_is_killed() {
     let (mut cluster, objects) = start();
     cluster
         .anneal()
@@ -91,13 +97,13 @@ fn the_leader_is_killed_in_mid_convergence() {
     wait_until_in_flight(&objects);
     let leader = cluster.leader();
     cluster.members[leader].kill();
-    assert_converges_with_each_made_once(&cluster, &objects);
+    assert_converges_without_duplicates(&cluster, &objects);
     cluster.members[leader].restart();
     assert_deletion_leaves_nothing(&cluster, &objects);
 }
 
 #[test]
-fn every_member_is_killed_at_once_and_started_again() {
+fn converges_after_all_members_are_killed() {
     let (mut cluster, objects) = start();
     cluster
         .anneal()
@@ -109,62 +115,68 @@ fn every_member_is_killed_at_once_and_started_again() {
     for member in &mut cluster.members {
         member.restart();
     }
-    assert_converges_with_each_made_once(&cluster, &objects);
+    assert_converges_without_duplicates(&cluster, &objects);
     assert_deletion_leaves_nothing(&cluster, &objects);
 }
 
-/// Resources of a change that goes into the log in twenty parts.
-const LARGE: usize = 10_000;
+/// Number of resources in a change that is staged in twenty parts.
+const LARGE_STACK_SIZE: usize = 10_000;
 
-/// The last index of the log of some member.
-fn log_end(cluster: &Cluster) -> Result<u64, String> {
+/// Returns the last log index of whichever member responds.
+fn last_log_index(cluster: &Cluster) -> Result<u64, String> {
     let status = cluster.anneal().json(&["cluster", "status"])?;
     let end = status["last_log_index"].as_u64();
     end.ok_or_else(|| status.to_string())
 }
 
 #[test]
-fn the_leader_is_killed_while_the_parts_of_a_large_change_come_in() {
+fn staged_change_survives_leader_kill() {
     let mut cluster = Cluster::start(3, &FLAGS);
     let value = |n: usize| json!({"type": "OS::Heat::Value", "properties": {"value": n}});
-    let resources: Map<_, _> = (0..LARGE).map(|n| (format!("r{n}"), value(n))).collect();
+    let resources: Map<_, _> = (0..LARGE_STACK_SIZE)
+        .map(|n| (format!("r{n}"), value(n)))
+        .collect();
     let template = json!({"heat_template_version": "2021-04-16", "resources": resources});
     fs::write(cluster.dir().join("large.json"), template.to_string()).expect("a template");
     let anneal = cluster.anneal();
     let leader = cluster.leader();
-    let before = log_end(&cluster).expect("the members answer");
+    let before = last_log_index(&cluster).expect("the members answer");
     let mut create = anneal.command(&["stack", "create", "large", "-f", "large.json"]);
     let mut create = create
         .stdout(Stdio::null())
         .spawn()
         .expect("the binary starts");
-    eventually("some parts are in the log", PATIENCE, || {
-        match log_end(&cluster)? {
+    eventually(
+        "some parts are in the log",
+        TEST_TIMEOUT,
+        || match last_log_index(&cluster)? {
             end if end > before + 2 => Ok(()),
             end => Err(format!("at {end} after {before}")),
-        }
-    });
+        },
+    );
     cluster.members[leader].kill();
-    let ended = create.wait().expect("it ends");
-    assert!(ended.success(), "{ended}");
-    eventually("all of it converges", PATIENCE, || {
+    let status = create.wait().expect("the process exits");
+    assert!(status.success(), "{status}");
+    eventually("the stack converges", TEST_TIMEOUT, || {
         let stack = anneal.json(&["stack", "show", "large"])?;
-        let converged = stack["status"] == "converged" && stack["counts"]["settled"] == LARGE;
+        let converged =
+            stack["status"] == "converged" && stack["counts"]["settled"] == LARGE_STACK_SIZE;
         converged.then_some(()).ok_or_else(|| stack.to_string())
     });
 }
 
-/// Goes on when the handle was signalled, and the hook of what comes after is cleared.
+/// Template that converges only after the handle is signalled and the hook on the dependent
+/// resource is cleared.
 const WAITING: &str = "heat_template_version: 2021-04-16
 resources:
   handle: { type: OS::Heat::WaitConditionHandle }
   wait: { type: OS::Heat::WaitCondition, properties: { handle: { get_resource: handle }, timeout: 3600 } }
   app: { type: OS::Heat::Value, properties: { value: { get_attr: [wait, data] } } }
-outputs: { said: { value: { get_attr: [app, value] } } }
+outputs: { message: { value: { get_attr: [app, value] } } }
 ";
 
 #[test]
-fn what_waits_for_a_signal_or_at_a_hook_goes_on_after_every_member_was_killed() {
+fn pending_signal_and_hook_survive_full_restart() {
     let mut cluster = Cluster::start(3, &FLAGS);
     fs::write(cluster.dir().join("wait.yaml"), WAITING).expect("a template");
     let hooks = "resource_registry: { resources: { app: { hooks: pre-create } } }";
@@ -180,16 +192,16 @@ fn what_waits_for_a_signal_or_at_a_hook_goes_on_after_every_member_was_killed() 
         "hooks.yaml",
     ];
     anneal.ok(&create);
-    let waits = |resource: &str, reason: &str| {
-        eventually(reason, PATIENCE, || {
+    let wait_for_reason = |resource: &str, reason: &str| {
+        eventually(reason, TEST_TIMEOUT, || {
             let shown = anneal.json(&["resource", "show", "web", resource])?;
-            let is_so = shown["reason"]
+            let has_reason = shown["reason"]
                 .as_str()
                 .is_some_and(|it| it.contains(reason));
-            is_so.then_some(()).ok_or_else(|| shown.to_string())
+            has_reason.then_some(()).ok_or_else(|| shown.to_string())
         });
     };
-    waits("wait", "waiting for a signal");
+    wait_for_reason("wait", "waiting for a signal");
     let leader = cluster.leader();
     cluster.members[leader].kill();
     let signal = [
@@ -200,8 +212,10 @@ fn what_waits_for_a_signal_or_at_a_hook_goes_on_after_every_member_was_killed() 
         "--data",
         "{\"data\": 1}",
     ];
-    eventually("it is signalled", PATIENCE, || anneal.json(&signal));
-    waits("app", "hook to be cleared");
+    eventually("the signal is accepted", TEST_TIMEOUT, || {
+        anneal.json(&signal)
+    });
+    wait_for_reason("app", "hook to be cleared");
     cluster.members[leader].restart();
     for member in &mut cluster.members {
         member.kill();
@@ -209,7 +223,7 @@ fn what_waits_for_a_signal_or_at_a_hook_goes_on_after_every_member_was_killed() 
     for member in &mut cluster.members {
         member.restart();
     }
-    waits("app", "hook to be cleared");
+    wait_for_reason("app", "hook to be cleared");
     anneal.ok(&[
         "resource",
         "clear-hook",
@@ -218,9 +232,11 @@ fn what_waits_for_a_signal_or_at_a_hook_goes_on_after_every_member_was_killed() 
         "pre-create",
         "--wait=60s",
     ]);
-    let shown = anneal.json(&["stack", "show", "web"]).expect("it is there");
+    let shown = anneal
+        .json(&["stack", "show", "web"])
+        .expect("the stack exists");
     assert!(
-        shown["outputs"]["said"].to_string().contains(":1"),
+        shown["outputs"]["message"].to_string().contains(":1"),
         "{shown}"
     );
 }

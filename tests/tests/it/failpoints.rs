@@ -1,15 +1,17 @@
-//! A member dies between two steps of its log writer, or its log is damaged behind its back: what it acknowledged is
-//! there when it starts again, or it says that it is not and does not start.
+//! Tests for crashes in the log writer and for log corruption.
+//!
+//! After a restart, the member must either have every acknowledged write or report the loss and
+//! refuse to start.
 
 use std::{os::unix::process::ExitStatusExt, path::Path};
 
 use anneal_tests::{
-    Anneal, Answer, Damage, Launch, MemberProcess, PATIENCE, Wal, eventually, failpoints,
+    Anneal, CommandOutput, Damage, Launch, MemberProcess, TEST_TIMEOUT, Wal, eventually, failpoints,
 };
 use rustix::process::Signal;
 use tempfile::TempDir;
 
-/// Where a member can die on the way of a write through its log.
+/// Failpoints on the write path of the log.
 const LOG_POINTS: [&str; 4] = [
     "log_before_write",
     "log_before_flush",
@@ -17,31 +19,31 @@ const LOG_POINTS: [&str; 4] = [
     "log_before_answer",
 ];
 
-/// So many groups are written before it dies: some changes are acknowledged by then.
+/// Number of write groups before the crash, enough for some changes to be acknowledged.
 const GROUPS: u32 = 40;
 
-/// More changes than go into so many groups.
+/// Number of changes to submit, more than `GROUPS` write groups can hold.
 const CHANGES: usize = 200;
 
-/// A lone member, and what it has acknowledged.
-struct Story {
+/// A single-member cluster and the names of the stacks whose creation was acknowledged.
+struct CrashScenario {
     dir: TempDir,
     member: MemberProcess,
     acknowledged: Vec<String>,
 }
 
-impl Story {
-    fn begin(points: &str) -> Self {
-        Self::begin_with(points, &[])
+impl CrashScenario {
+    fn start(points: &str) -> Self {
+        Self::start_with_flags(points, &[])
     }
 
-    fn begin_with(points: &str, flags: &[&str]) -> Self {
+    fn start_with_flags(points: &str, flags: &[&str]) -> Self {
         let dir = TempDir::with_prefix("anneal-test-").expect("a temporary directory");
         std::fs::write(dir.path().join("empty.yaml"), TEMPLATE).expect("a template");
         let launch = Launch::new(dir.path().join("member")).with_flags(flags);
         Self {
             dir,
-            member: MemberProcess::start_armed(launch, points),
+            member: MemberProcess::start_with_failpoints(launch, points),
             acknowledged: Vec::new(),
         }
     }
@@ -50,7 +52,7 @@ impl Story {
         Anneal::against(self.member.address(), self.dir.path())
     }
 
-    fn create(&self, name: &str) -> Answer {
+    fn create(&self, name: &str) -> CommandOutput {
         let create = [
             "stack",
             "create",
@@ -63,37 +65,43 @@ impl Story {
         self.anneal().run(&create)
     }
 
-    /// Makes stacks with names of their own, one after the other, until the member is gone or there are so many more.
-    fn work(&mut self, prefix: &str, most: usize) {
-        eventually("the member answers", PATIENCE, || {
-            let answer = self.create("first");
-            let there = answer.code == 0 || answer.err.contains("already exists");
-            (there || self.member.has_ended())
+    /// Creates up to `limit` uniquely named stacks in sequence, and stops early if the member
+    /// exits.
+    fn create_stacks(&mut self, prefix: &str, limit: usize) {
+        eventually("the member responds", TEST_TIMEOUT, || {
+            let result = self.create("first");
+            let exists = result.code == 0 || result.err.contains("already exists");
+            (exists || self.member.has_exited())
                 .then_some(())
-                .ok_or(answer.err)
+                .ok_or(result.err)
         });
-        for n in 0..most {
+        for n in 0..limit {
             let name = format!("{prefix}{n}");
             if self.create(&name).code == 0 {
                 self.acknowledged.push(name);
-            } else if self.member.has_ended() {
+            } else if self.member.has_exited() {
                 return;
             }
         }
     }
 
-    fn died_by_the_point(&mut self) {
-        let status = eventually("the member dies", PATIENCE, || {
-            self.member.ended_with().ok_or_else(|| "it runs".to_owned())
+    fn assert_killed_by_failpoint(&mut self) {
+        let status = eventually("the member dies", TEST_TIMEOUT, || {
+            self.member
+                .exit_status()
+                .ok_or_else(|| "still running".to_owned())
         });
         assert_eq!(status.signal(), Some(Signal::KILL.as_raw()), "{status}");
-        assert!(!self.acknowledged.is_empty(), "it died too early");
+        assert!(
+            !self.acknowledged.is_empty(),
+            "the member crashed before acknowledging a write"
+        );
     }
 
-    /// Starts it again, and finds what was acknowledged.
-    fn starts_with_everything(&mut self) {
+    /// Restarts the member and asserts that every acknowledged stack exists.
+    fn assert_restarts_without_loss(&mut self) {
         self.member.restart();
-        let listed = eventually("the member serves again", PATIENCE, || {
+        let listed = eventually("the member serves again", TEST_TIMEOUT, || {
             self.anneal().json(&["stack", "list"])
         });
         let listed = listed.to_string();
@@ -105,11 +113,14 @@ impl Story {
         }
     }
 
-    /// Starts it again, and it says that it can't.
-    fn refuses(&mut self) {
+    /// Restarts the member and asserts that the member exits with instructions to remove it from
+    /// the cluster.
+    fn assert_refuses_to_start(&mut self) {
         self.member.restart();
-        let status = eventually("the member ends", PATIENCE, || {
-            self.member.ended_with().ok_or_else(|| "it runs".to_owned())
+        let status = eventually("the member exits", TEST_TIMEOUT, || {
+            self.member
+                .exit_status()
+                .ok_or_else(|| "still running".to_owned())
         });
         let log = self.member.log();
         assert_eq!(status.code(), Some(1), "{log}");
@@ -121,53 +132,54 @@ impl Story {
     }
 }
 
-/// Of a stack that needs no engine.
+/// An empty template, which converges without an engine.
 const TEMPLATE: &str = "heat_template_version: 2021-04-16\nresources: {}\n";
 
-fn dies_at(point: &str) -> Story {
-    failpoints().expect("an anneal that is built with its feature failpoints, as `make test` does");
-    let mut story = Story::begin(&format!("{point}={GROUPS}*off->return(die)"));
-    story.work("s", CHANGES);
-    story.died_by_the_point();
-    story
+fn crash_at(point: &str) -> CrashScenario {
+    failpoints().expect("anneal is built with the `failpoints` feature, as in `make test`");
+    let mut scenario = CrashScenario::start(&format!("{point}={GROUPS}*off->return(die)"));
+    scenario.create_stacks("s", CHANGES);
+    scenario.assert_killed_by_failpoint();
+    scenario
 }
 
 #[test]
-fn wherever_the_log_writer_dies_nothing_that_was_acknowledged_is_lost() {
+fn crash_in_log_writer_loses_no_acknowledged_write() {
     for point in LOG_POINTS {
-        let mut story = dies_at(point);
-        story.starts_with_everything();
-        let before = story.acknowledged.len();
-        story.work("after", 3);
-        assert_eq!(story.acknowledged.len(), before + 3, "{point}");
+        let mut scenario = crash_at(point);
+        scenario.assert_restarts_without_loss();
+        let before = scenario.acknowledged.len();
+        scenario.create_stacks("after", 3);
+        assert_eq!(scenario.acknowledged.len(), before + 3, "{point}");
     }
 }
 
 #[test]
-fn a_write_that_power_cut_in_half_before_it_was_flushed_is_dropped() {
-    let mut story = dies_at("log_before_flush");
-    let torn = Wal::newest_of(story.data_dir()).and_then(|wal| wal.tear_last());
+fn torn_unflushed_write_is_discarded() {
+    let mut scenario = crash_at("log_before_flush");
+    let torn = Wal::newest_of(scenario.data_dir()).and_then(|wal| wal.tear_last());
     torn.expect("a log to tear");
-    story.starts_with_everything();
+    scenario.assert_restarts_without_loss();
 }
 
 #[test]
-fn a_log_that_is_damaged_where_it_was_flushed_is_refused() {
+fn corruption_in_flushed_log_prevents_startup() {
     for damage in [Damage::Flipped, Damage::Endless, Damage::CutOff] {
-        let mut story = Story::begin("");
-        story.work("s", 5);
-        story.member.kill();
-        let damaged = Wal::newest_of(story.data_dir()).and_then(|mut wal| wal.damage(damage));
+        let mut scenario = CrashScenario::start("");
+        scenario.create_stacks("s", 5);
+        scenario.member.kill();
+        let damaged = Wal::newest_of(scenario.data_dir()).and_then(|mut wal| wal.damage(damage));
         damaged.expect("a log to damage");
-        story.refuses();
+        scenario.assert_refuses_to_start();
     }
 }
 
 #[test]
-fn a_checkpoint_that_is_half_removed_keeps_nobody_from_starting() {
+fn partially_removed_checkpoint_does_not_prevent_startup() {
     let short_log = ["--log-checkpoint-entries=20", "--log-keep-entries=5"];
-    let mut story = Story::begin_with("checkpoint_half_removed=return(die)", &short_log);
-    story.work("s", CHANGES);
-    story.died_by_the_point();
-    story.starts_with_everything();
+    let mut scenario =
+        CrashScenario::start_with_flags("checkpoint_half_removed=return(die)", &short_log);
+    scenario.create_stacks("s", CHANGES);
+    scenario.assert_killed_by_failpoint();
+    scenario.assert_restarts_without_loss();
 }

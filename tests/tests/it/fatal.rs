@@ -1,15 +1,17 @@
-//! What a member cannot go on without fails, by a panic: the process says so and ends by itself, so that its supervisor
-//! starts it again; it never lingers and takes part in nothing. After that it serves, and nothing is lost.
+//! Tests that a panic in a critical task terminates the member.
+//!
+//! The process must log the panic and exit, so that its supervisor can restart it. After the
+//! restart, the member must serve requests again.
 
 use std::{
     thread,
     time::{Duration, Instant},
 };
 
-use anneal_tests::{Anneal, Launch, MemberProcess, PATIENCE, eventually, failpoints};
+use anneal_tests::{Anneal, Launch, MemberProcess, TEST_TIMEOUT, eventually, failpoints};
 use tempfile::TempDir;
 
-/// Where it panics: in Raft's own task, in the log's thread, where entries are applied and where rows are written.
+/// Failpoints in the Raft task, the log writer, the apply loop and the row writer.
 const POINTS: [&str; 6] = [
     "vote_before_save",
     "log_before_flush",
@@ -19,8 +21,9 @@ const POINTS: [&str; 6] = [
     "rows_written",
 ];
 
-/// Passed so often before; a vote is saved once when a lone member starts, and never again.
-fn passes(point: &str) -> u32 {
+/// Returns how many times to pass the failpoint before panicking. A single member saves its vote
+/// only once, at startup.
+fn hits_before_panic(point: &str) -> u32 {
     if point.starts_with("vote") { 0 } else { 6 }
 }
 
@@ -30,50 +33,54 @@ resources:
   two: {type: 'OS::Heat::Value', properties: {value: {get_attr: [one, value]}}}
 ";
 
-/// Asks for one stack after the other until the member has ended; how long it lived on after it had panicked.
-fn ends_by_itself(member: &mut MemberProcess, anneal: &Anneal, point: &str) -> Duration {
+/// Creates stacks until the member exits, and returns the time between the panic and the exit.
+fn drive_until_exit(member: &mut MemberProcess, anneal: &Anneal, point: &str) -> Duration {
     let (mut panicked, mut n) = (None, 0);
-    let mut asked = None;
-    eventually(&format!("the member exits at {point}"), PATIENCE, || {
-        if panicked.is_none() && member.log().contains("panicked at") {
-            panicked = Some(Instant::now());
-        }
-        if member.has_ended() {
-            return Ok(panicked.map_or(Duration::ZERO, |at| at.elapsed()));
-        }
-        // Next door, so that what takes long to be answered does not keep us from looking.
-        if asked.as_ref().is_none_or(thread::JoinHandle::is_finished) {
-            n += 1;
-            let (anneal, name) = (anneal.clone(), format!("s{n}"));
-            asked = Some(thread::spawn(move || {
-                anneal.run(&[
-                    "stack",
-                    "create",
-                    &name,
-                    "-f",
-                    "two.yaml",
-                    "--timeout",
-                    "5s",
-                ])
-            }));
-        }
-        Err(member.log())
-    })
+    let mut request = None;
+    eventually(
+        &format!("the member exits at {point}"),
+        TEST_TIMEOUT,
+        || {
+            if panicked.is_none() && member.log().contains("panicked at") {
+                panicked = Some(Instant::now());
+            }
+            if member.has_exited() {
+                return Ok(panicked.map_or(Duration::ZERO, |at| at.elapsed()));
+            }
+            // Submit from another thread, so that a slow request does not delay the polling.
+            if request.as_ref().is_none_or(thread::JoinHandle::is_finished) {
+                n += 1;
+                let (anneal, name) = (anneal.clone(), format!("s{n}"));
+                request = Some(thread::spawn(move || {
+                    anneal.run(&[
+                        "stack",
+                        "create",
+                        &name,
+                        "-f",
+                        "two.yaml",
+                        "--timeout",
+                        "5s",
+                    ])
+                }));
+            }
+            Err(member.log())
+        },
+    )
 }
 
 #[test]
-fn whatever_it_cannot_go_on_without_ends_the_process() {
-    failpoints().expect("an anneal that is built with its feature failpoints, as `make test` does");
+fn panic_in_critical_task_terminates_process() {
+    failpoints().expect("anneal is built with the `failpoints` feature, as in `make test`");
     let mut longest = Duration::ZERO;
     for point in POINTS {
         let dir = TempDir::with_prefix("anneal-test-").expect("a temporary directory");
         std::fs::write(dir.path().join("two.yaml"), TEMPLATE).expect("a template");
         let launch = Launch::new(dir.path().join("member"));
-        let armed = format!("{point}={}*off->panic", passes(point));
-        let mut member = MemberProcess::start_armed(launch, &armed);
+        let failpoint_spec = format!("{point}={}*off->panic", hits_before_panic(point));
+        let mut member = MemberProcess::start_with_failpoints(launch, &failpoint_spec);
         let anneal = Anneal::against(member.address(), dir.path());
-        let lived_on = ends_by_itself(&mut member, &anneal, point);
-        let status = member.ended_with().expect("it has ended");
+        let exit_delay = drive_until_exit(&mut member, &anneal, point);
+        let status = member.exit_status().expect("the member has exited");
         let log = member.log();
         assert_eq!(status.code(), Some(1), "{point}: {status}\n{log}");
         assert!(
@@ -81,18 +88,18 @@ fn whatever_it_cannot_go_on_without_ends_the_process() {
             "{point}: {log}"
         );
         println!(
-            "{point}: ended {} ms after it had panicked",
-            lived_on.as_millis()
+            "{point}: exited {} ms after the panic",
+            exit_delay.as_millis()
         );
-        longest = longest.max(lived_on);
+        longest = longest.max(exit_delay);
 
         member.restart();
         let mut tries = 0;
-        eventually("it serves again", PATIENCE, || {
+        eventually("the member serves requests again", TEST_TIMEOUT, || {
             tries += 1;
             let name = format!("again{tries}");
-            let answer = anneal.run(&["stack", "create", &name, "-f", "two.yaml", "--wait"]);
-            (answer.code == 0).then_some(()).ok_or(answer.err)
+            let result = anneal.run(&["stack", "create", &name, "-f", "two.yaml", "--wait"]);
+            (result.code == 0).then_some(()).ok_or(result.err)
         });
     }
     println!("at most {} ms", longest.as_millis());

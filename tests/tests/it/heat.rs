@@ -1,4 +1,5 @@
-//! Heat's own clients against a real member. They come from PyPI, into a virtual environment below the target directory, once.
+//! Runs the official Heat clients against a real member. The clients are installed once from PyPI
+//! into a virtual environment in the target directory.
 
 use std::{
     fs,
@@ -8,30 +9,31 @@ use std::{
 
 use anneal_tests::{Cluster, python};
 
-fn own(name: &str) -> PathBuf {
+fn fixture_path(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("heat")
         .join(name)
 }
 
 #[test]
-fn the_openstack_client_works_as_with_heat() {
-    let packages = fs::read_to_string(own("requirements.txt")).expect("a list of packages");
+fn openstack_client_works_as_with_heat() {
+    let packages =
+        fs::read_to_string(fixture_path("requirements.txt")).expect("a list of packages");
     let python = match python("heat-client", &packages) {
         Ok(python) => python,
-        Err(why) => return println!("skipped: Heat's clients can't be installed here: {why}"),
+        Err(error) => return println!("skipped: cannot install the Heat clients: {error}"),
     };
     let cluster = Cluster::start(1, &[]);
     let url = format!("http://{}/v1/default", cluster.members[0].address());
-    let ended = Command::new(python)
-        .arg(own("commands.py"))
+    let output = Command::new(python)
+        .arg(fixture_path("commands.py"))
         .arg(url)
         .output();
-    let ended = ended.expect("it runs");
-    let said = String::from_utf8_lossy(&ended.stdout);
+    let output = output.expect("the process starts");
+    let stdout = String::from_utf8_lossy(&output.stdout);
     assert!(
-        ended.status.success(),
-        "{said}{}",
-        String::from_utf8_lossy(&ended.stderr)
+        output.status.success(),
+        "{stdout}{}",
+        String::from_utf8_lossy(&output.stderr)
     );
 }

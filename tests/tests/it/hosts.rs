@@ -1,9 +1,9 @@
-//! Which machine a member is on: what a cluster has called a machine stays, and clones are told apart.
+//! Tests that host ids stay stable across releases and that cloned machines are detected.
 
 use std::{fs, path::Path, process::Command};
 
 use anneal_tests::{
-    Anneal, Build, Launch, MemberProcess, PATIENCE, binary, eventually, write_executable,
+    Anneal, Build, Launch, MemberProcess, TEST_TIMEOUT, binary, eventually, write_executable,
 };
 use serde_json::Value;
 use tempfile::TempDir;
@@ -13,7 +13,7 @@ resources:
   page: {type: 'Anneal::File', properties: {path: PATH, content: hello}}
 ";
 
-/// Members below one directory.
+/// A temporary directory that holds the data directories of several members.
 struct Machine {
     dir: TempDir,
 }
@@ -26,7 +26,7 @@ impl Machine {
 
     fn path(&self, name: &str) -> String {
         let path = self.dir.path().join(name);
-        path.to_str().expect("its name is plain").to_owned()
+        path.to_str().expect("a UTF-8 path").to_owned()
     }
 
     fn launch(&self, name: &str, join: &[&MemberProcess], flags: &[&str]) -> Launch {
@@ -41,9 +41,9 @@ impl Machine {
     }
 }
 
-/// The hosts of all engines, by member, once there are so many.
+/// Waits until `engines` engines are live, and returns their host ids in member order.
 fn hosts(anneal: &Anneal, engines: usize) -> Vec<String> {
-    eventually("the engines are registered", PATIENCE, || {
+    eventually("the engines are registered", TEST_TIMEOUT, || {
         let listing = anneal.json(&["engine", "list"])?;
         let live = listing.as_array().into_iter().flatten();
         let live = live.filter(|engine| engine["lease"] == "live");
@@ -62,9 +62,9 @@ fn machine_id() -> Option<String> {
 }
 
 #[test]
-fn a_machine_id_is_not_shown_and_a_host_that_was_known_by_it_stays_the_same() {
+fn machine_id_is_hidden_but_legacy_host_id_is_kept() {
     let Some(id) = machine_id() else {
-        eprintln!("this machine has no id");
+        eprintln!("skipped: this machine has no machine id");
         return;
     };
     let machine = Machine::new();
@@ -75,85 +75,89 @@ fn a_machine_id_is_not_shown_and_a_host_that_was_known_by_it_stays_the_same() {
         "{found:?}"
     );
 
-    // The first release called a machine by its bare id.
+    // The first release used the raw machine id as the host id.
     let page = machine.path("page");
     fs::write(machine.path("one.yaml"), TEMPLATE.replace("PATH", &page)).expect("a template");
     let before = machine.launch("early", &[], &["--host-id", &id]);
-    let mut early = MemberProcess::start(before.clone());
-    let anneal = machine.anneal(&early);
+    let mut legacy = MemberProcess::start(before.clone());
+    let anneal = machine.anneal(&legacy);
     assert_eq!(hosts(&anneal, 1), [id.as_str()]);
     anneal.ok(&["stack", "create", "one", "-f", "one.yaml", "--wait"]);
-    early.terminate(PATIENCE);
-    early = MemberProcess::start(Launch {
+    legacy.terminate(TEST_TIMEOUT);
+    legacy = MemberProcess::start(Launch {
         flags: Vec::new(),
         ..before
     });
-    let next = MemberProcess::start(machine.launch("next", &[&early], &[]));
+    let next = MemberProcess::start(machine.launch("next", &[&legacy], &[]));
     assert_eq!(hosts(&anneal, 2), [id.as_str(), id.as_str()]);
     anneal.ok(&["stack", "check", "one", "--wait"]);
     anneal.ok(&["stack", "delete", "one", "--wait"]);
-    assert!(!Path::new(&page).exists(), "it was found where it was made");
-    drop((early, next, fresh));
+    assert!(
+        !Path::new(&page).exists(),
+        "the file must be deleted on its original host"
+    );
+    drop((legacy, next, fresh));
 }
 
-/// The binary as it would run on a clone of this machine: with the same id, and another boot.
-fn on_a_clone(machine: &Machine) -> Result<Build, String> {
-    let (boot, program) = (machine.path("boot_id"), machine.path("anneal-on-a-clone"));
+/// Returns a build that simulates a clone of this machine, with the same machine id but a different
+/// boot id.
+fn cloned_machine_build(machine: &Machine) -> Result<Build, String> {
+    let (boot, wrapper) = (machine.path("boot_id"), machine.path("anneal-on-a-clone"));
     fs::write(&boot, "00000000-0000-4000-8000-000000000000\n").map_err(|it| it.to_string())?;
     let boot_id = "/proc/sys/kernel/random/boot_id";
     let mount = format!("mount --make-rprivate / && mount --bind {boot} {boot_id}");
     let run = format!("{mount} && exec {} \"$@\"", binary().display());
     let script = format!("#!/bin/sh\nexec unshare --mount sh -c '{run}' sh \"$@\"\n");
-    write_executable(&program, script);
-    let tried = Command::new(&program).arg("--version").output();
-    let tried = tried.map_err(|it| it.to_string())?;
-    match tried.status.success() {
+    write_executable(&wrapper, script);
+    let probe = Command::new(&wrapper).arg("--version").output();
+    let probe = probe.map_err(|it| it.to_string())?;
+    match probe.status.success() {
         true => Ok(Build {
-            binary: program.into(),
+            binary: wrapper.into(),
             flags: Vec::new(),
         }),
-        false => Err(String::from_utf8_lossy(&tried.stderr).into_owned()),
+        false => Err(String::from_utf8_lossy(&probe.stderr).into_owned()),
     }
 }
 
 #[test]
-fn a_clone_of_a_machine_is_not_let_in_before_it_has_a_name_of_its_own() {
+fn cloned_machine_cannot_join_without_distinct_host_id() {
     let machine = Machine::new();
-    let clone = match on_a_clone(&machine) {
+    let clone = match cloned_machine_build(&machine) {
         Ok(clone) => clone,
-        Err(why) => return eprintln!("needs root, to mount: {why}"),
+        Err(error) => return eprintln!("skipped: mounting requires root: {error}"),
     };
     let first = MemberProcess::start(machine.launch("first", &[], &[]));
     let anneal = machine.anneal(&first);
     let known = hosts(&anneal, 1);
-    // Another member on the same machine is on the same host.
+    // A second member on the same machine shares the host id.
     let second = MemberProcess::start(machine.launch("second", &[&first], &[]));
     assert_eq!(hosts(&anneal, 2), [known[0].as_str(), &known[0]]);
 
     let launch = machine.launch("clone", &[&first], &[]);
-    let mut refused = MemberProcess::start_as(clone.clone(), launch.clone(), "");
-    let ended = eventually("the clone ends", PATIENCE, || {
-        refused.ended_with().ok_or_else(|| refused.log())
+    let mut rejected = MemberProcess::start_with_build(clone.clone(), launch.clone(), "");
+    let status = eventually("the clone exits", TEST_TIMEOUT, || {
+        rejected.exit_status().ok_or_else(|| rejected.log())
     });
-    let log = refused.log();
-    assert_eq!(ended.code(), Some(1), "{log}");
+    let log = rejected.log();
+    assert_eq!(status.code(), Some(1), "{log}");
     assert!(log.contains("--host-id"), "{log}");
 
     let named = Launch {
         flags: vec!["--host-id".to_owned(), "clone".to_owned()],
         ..launch
     };
-    let named = MemberProcess::start_as(clone.clone(), named, "");
+    let named = MemberProcess::start_with_build(clone.clone(), named, "");
     assert!(hosts(&anneal, 3).contains(&"clone".to_owned()));
     drop(named);
 
-    // One that was in before it was cloned is told of.
+    // A member that joined before its machine was cloned logs the conflict.
     let mut moved = second;
-    moved.terminate(PATIENCE);
-    moved.restart_as(clone);
-    eventually("it says that it is on another machine", PATIENCE, || {
+    moved.terminate(TEST_TIMEOUT);
+    moved.restart_with_build(clone);
+    eventually("the member logs the host id conflict", TEST_TIMEOUT, || {
         let log = moved.log();
-        let is_told = log.contains("two machines that say they are the same host");
-        is_told.then_some(()).ok_or(log)
+        let is_logged = log.contains("different machines with the same host id");
+        is_logged.then_some(()).ok_or(log)
     });
 }

@@ -1,8 +1,9 @@
-//! Equal physical ids: unrelated objects coexist, and no resource takes or deletes another's object.
+//! Tests for equal physical ids: unrelated objects coexist, and no resource adopts or deletes the
+//! object of another resource.
 
 use std::{fs, os::unix::fs::symlink, path::Path};
 
-use anneal_tests::{Anneal, Cluster, PATIENCE, eventually};
+use anneal_tests::{Anneal, Cluster, TEST_TIMEOUT, eventually};
 use serde_json::{Value, json};
 
 use crate::rest_service::{RestService, template, write_template};
@@ -13,11 +14,11 @@ fn up(cluster: &Cluster, stack: &str, resources: Value) {
 }
 
 /// Submits a stack, and waits for an event that contains `reason`.
-fn is_refused(cluster: &Cluster, stack: &str, resources: Value, reason: &str) {
+fn assert_create_rejected(cluster: &Cluster, stack: &str, resources: Value, reason: &str) {
     let file = write_template(cluster, stack, &resources);
     let anneal = cluster.anneal();
     anneal.ok(&["stack", "create", stack, "-f", &file]);
-    eventually("the create is refused", PATIENCE, || {
+    eventually("the create is rejected", TEST_TIMEOUT, || {
         let events = anneal.ok(&["stack", "events", stack]).out;
         events.contains(reason).then_some(()).ok_or(events)
     });
@@ -31,7 +32,8 @@ fn read(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_default()
 }
 
-/// A command that appends to `file`, prints the id 42, and removes `file` on delete.
+/// Returns a command resource that appends to `file`, prints the id 42, and removes `file` on
+/// delete.
 fn command(file: &str, environment: Value) -> Value {
     let create = format!(r#"echo created >> {file}; echo '{{"id": "42"}}'"#);
     let properties =
@@ -45,7 +47,7 @@ fn file(path: &Path, content: &str) -> Value {
 }
 
 #[test]
-fn services_collections_and_tenants_that_count_from_one_do_not_collide() {
+fn equal_ids_across_services_collections_and_tenants_do_not_collide() {
     let (cluster, one, two) = (
         Cluster::start(1, &[]),
         RestService::start(),
@@ -81,7 +83,7 @@ fn the_same_object_at_the_same_url_is_still_a_conflict() {
     let (cluster, service) = (Cluster::start(1, &[]), RestService::start());
     let fixed = service.resource("users", "", json!({"body": {"name": "fixed", "id": 7}}));
     up(&cluster, "owner", json!({"user": fixed}));
-    is_refused(
+    assert_create_rejected(
         &cluster,
         "second",
         json!({"user": fixed}),
@@ -99,7 +101,7 @@ fn adopt_does_not_overwrite_the_url_of_a_live_stack() {
         json!({"page": service.resource("pages/home", name, put)})
     };
     up(&cluster, "owner", page("first"));
-    is_refused(&cluster, "second", page("second"), "of stack owner");
+    assert_create_rejected(&cluster, "second", page("second"), "of stack owner");
     assert_eq!(service.names(), ["first"]);
 }
 
@@ -138,7 +140,7 @@ fn an_object_of_two_identical_commands_is_deleted_with_the_last() {
 }
 
 #[test]
-fn overwrite_takes_a_file_only_after_its_stack_has_given_it_up() {
+fn overwrite_adopts_file_only_after_owner_abandons_it() {
     let cluster = Cluster::start(1, &[]);
     let (real, link) = (cluster.dir().join("real"), cluster.dir().join("link"));
     fs::create_dir(&real).expect("a directory");
@@ -146,7 +148,7 @@ fn overwrite_takes_a_file_only_after_its_stack_has_given_it_up() {
     let path = real.join("config");
     up(&cluster, "owner", file(&path, "first"));
     for (stack, path) in [("direct", &path), ("linked", &link.join("config"))] {
-        is_refused(&cluster, stack, file(path, stack), "of stack owner");
+        assert_create_rejected(&cluster, stack, file(path, stack), "of stack owner");
         delete(&cluster, stack);
         assert_eq!(read(path), "first");
     }
@@ -163,7 +165,7 @@ fn adopt_does_not_take_the_directory_of_a_live_stack() {
     let directory = json!({"data": {"type": "Anneal::Directory", "properties": properties}});
     up(&cluster, "owner", directory.clone());
     let reason = "of stack owner, and was left unchanged. Remove it from that stack first (";
-    is_refused(&cluster, "second", directory, reason);
+    assert_create_rejected(&cluster, "second", directory, reason);
     delete(&cluster, "second");
     assert!(path.exists());
 }
@@ -178,14 +180,14 @@ fn overwrite_spares_the_file_of_another_local_cluster_while_its_state_exists() {
         fs::create_dir_all(&dir).expect("a directory");
         fs::write(dir.join("t.json"), template(&file(&path, project))).expect("a template");
         let host = vec![("ANNEAL_HOST_DIR".to_owned(), host_dir.clone())];
-        let anneal = Anneal::in_dir(&dir).showing(host);
+        let anneal = Anneal::in_dir(&dir).with_variables(host);
         anneal.run(&["up", "site", "-f", "t.json"])
     };
     assert_eq!(up_in("one").code, 0);
-    let refused = up_in("two");
-    assert!(refused.out.contains("one/.anneal"), "{refused:?}");
+    let rejected = up_in("two");
+    assert!(rejected.out.contains("one/.anneal"), "{rejected:?}");
     assert_eq!(read(&path), "one");
-    fs::remove_dir_all(root.path().join("one")).expect("it exists");
+    fs::remove_dir_all(root.path().join("one")).expect("the path exists");
     assert_eq!(up_in("three").code, 0);
     assert_eq!(read(&path), "three");
 }
@@ -209,7 +211,7 @@ fn objects_that_one_rpc_endpoint_deletes_do_not_collide() {
 }
 
 #[test]
-fn external_files_and_directories_are_read_whoever_owns_them() {
+fn external_files_and_directories_are_read_regardless_of_owner() {
     let cluster = Cluster::start(1, &[]);
     let at = |name: &str| cluster.dir().join(name);
     fs::write(at("plain"), "text").expect("a file");
@@ -234,9 +236,9 @@ fn external_files_and_directories_are_read_whoever_owns_them() {
     assert_eq!(attribute("reader", "plain", "digest"), digest);
     assert_eq!(attribute("reader", "directory", "path"), json!(path));
     let check = || anneal.run(&["stack", "check", "reader"]).out;
-    assert!(check().contains("3 resources read, 0 not as desired, 0 could"));
+    assert!(check().contains("3 resources read, 0 drifted, 0 could"));
     up(&cluster, "owner", file(&at("owned"), "changed"));
-    assert!(check().contains("1 not as desired"));
+    assert!(check().contains("1 drifted"));
 
     delete(&cluster, "reader");
     assert_eq!(
@@ -245,5 +247,5 @@ fn external_files_and_directories_are_read_whoever_owns_them() {
     );
     assert!(path.exists());
     let missing = json!({"file": external("Anneal::File", "missing")});
-    is_refused(&cluster, "missing", missing, "which external_id names");
+    assert_create_rejected(&cluster, "missing", missing, "exists with the external_id");
 }

@@ -1,4 +1,4 @@
-//! Tests that a submission cannot take the cluster down or keep other namespaces waiting.
+//! Tests that a submission cannot crash the cluster or block other namespaces.
 
 use std::{fs, os::unix::fs::symlink, time::Duration};
 
@@ -6,7 +6,7 @@ use anneal_client::{
     Client, Error, RequestId, StackName, Submission, Text, chunks,
     v1::{self, stacks_client::StacksClient, text_part::Kind},
 };
-use anneal_tests::{Anneal, Cluster, MemberProcess, PATIENCE, eventually};
+use anneal_tests::{Anneal, Cluster, MemberProcess, TEST_TIMEOUT, eventually};
 use futures_util::{StreamExt as _, stream};
 use rustix::process::Signal;
 use serde_json::{Map, json};
@@ -54,12 +54,12 @@ fn submit(runtime: &Runtime, endpoints: &str, submission: Submission) -> Submitt
 }
 
 fn outcome(runtime: &Runtime, submitting: Submitting) -> Result<v1::SubmitReply, Error> {
-    let ended = runtime.block_on(async { tokio::time::timeout(PATIENCE, submitting).await });
-    ended.expect("a response in time").expect("no panic")
+    let result = runtime.block_on(async { tokio::time::timeout(TEST_TIMEOUT, submitting).await });
+    result.expect("a response in time").expect("no panic")
 }
 
 fn wait_until_idle(member: &MemberProcess) {
-    eventually("the member is idle", PATIENCE, || {
+    eventually("the member is idle", TEST_TIMEOUT, || {
         let before = member.cpu_ticks();
         std::thread::sleep(WINDOW.0);
         let used = member.cpu_ticks().unwrap() - before.unwrap();
@@ -72,7 +72,7 @@ fn wait_until_idle(member: &MemberProcess) {
 /// Waits until the member has used a second of CPU time, which takes an idle member much longer.
 fn wait_until_compiling(member: &MemberProcess) {
     let before = member.cpu_ticks().unwrap();
-    eventually("the member compiles", PATIENCE, || {
+    eventually("the member compiles", TEST_TIMEOUT, || {
         let used = member.cpu_ticks().unwrap() - before;
         (used > 100).then_some(()).ok_or(format!("{used} ticks"))
     });
@@ -87,15 +87,20 @@ fn include_cycle_is_rejected_and_every_member_survives() {
         &["stack", "create", "s", "-f", "cycle.yaml"][..],
         &["validate", "-f", "cycle.yaml"],
     ] {
-        let answer = anneal.run(command);
-        let output = answer.out + &answer.err;
-        assert_ne!(answer.code, 0);
+        let result = anneal.run(command);
+        let output = result.out + &result.err;
+        assert_ne!(result.code, 0);
         assert!(
             output.contains("include cycle cycle.yaml → cycle.yaml"),
             "{output}"
         );
     }
-    assert!(cluster.members.iter_mut().all(|member| !member.has_ended()));
+    assert!(
+        cluster
+            .members
+            .iter_mut()
+            .all(|member| !member.has_exited())
+    );
 }
 
 #[test]
@@ -108,10 +113,10 @@ fn include_cycle_through_symbolic_links_is_named() {
     let two_links = one_link.replacen("x/", "y/", 1);
     for template in [one_link, two_links] {
         fs::write(dir.path().join("cycle.yaml"), template).unwrap();
-        let answer = Anneal::in_dir(dir.path()).run(&["validate", "-f", "cycle.yaml"]);
-        let output = answer.out + &answer.err;
+        let result = Anneal::in_dir(dir.path()).run(&["validate", "-f", "cycle.yaml"]);
+        let output = result.out + &result.err;
         assert!(
-            answer.code != 0 && output.contains("include cycle"),
+            result.code != 0 && output.contains("include cycle"),
             "{output}"
         );
     }
@@ -166,13 +171,13 @@ fn expansion_by_the_leader_fails_the_group_when_it_exceeds_the_step_limit() {
     fs::write(cluster.dir().join("counted.yaml"), COUNTED).unwrap();
     fs::write(cluster.dir().join("member.yaml"), COSTLY_MEMBER).unwrap();
     let anneal = cluster.anneal();
-    let answer = anneal.run(&["stack", "create", "s", "-f", "counted.yaml", "--wait"]);
-    let output = answer.out + &answer.err;
+    let result = anneal.run(&["stack", "create", "s", "-f", "counted.yaml", "--wait"]);
+    let output = result.out + &result.err;
     assert!(
-        answer.code != 0 && output.contains("more than 100000 steps"),
+        result.code != 0 && output.contains("more than 100000 steps"),
         "{output}"
     );
-    // An output that takes too long for an async thread is evaluated on another one.
+    // An output that is too slow for an async worker thread is evaluated on a separate thread.
     let shown = anneal.json(&["stack", "show", "s"]).unwrap().to_string();
     assert!(shown.contains("4999950000"), "{shown}");
 }
@@ -222,7 +227,9 @@ fn stalled_uploads_block_no_other_namespace() {
         })
         .collect();
     for _ in &stalled {
-        started.recv_timeout(PATIENCE).expect("an upload starts");
+        started
+            .recv_timeout(TEST_TIMEOUT)
+            .expect("an upload starts");
     }
     let padded = format!("{SMALL}#{}\n", " ".repeat(20 << 20));
     let other = Submission::up(stack("other", "padded"), "padded.yaml", padded);
@@ -275,7 +282,7 @@ fn submission_is_sent_again_after_a_failure_that_it_cannot_have_caused() {
         let survivors = [1, 2].map(|offset| &cluster.members[(victim + offset) % 3]);
         let ticks = || -> u64 { survivors.iter().filter_map(|it| it.cpu_ticks()).sum() };
         let before = ticks();
-        eventually("a survivor compiles the submission", PATIENCE, || {
+        eventually("a survivor compiles the submission", TEST_TIMEOUT, || {
             assert!(
                 !submitting.is_finished(),
                 "the client gave up after {signal:?}"

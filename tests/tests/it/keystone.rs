@@ -1,15 +1,15 @@
-//! People of a cloud who use a real member as they use Heat: with a token of Keystone. The cloud is the stand-in of
-//! `tests/openstack`.
+//! Tests for OpenStack users who authenticate with a Keystone token, as they do with Heat. The
+//! cloud is the fake from `tests/openstack`.
 
 use std::fs;
 
-use anneal_openstack_stand_in::StandIn;
-use anneal_tests::{Cluster, PATIENCE, eventually};
+use anneal_openstack_stand_in::FakeOpenStack;
+use anneal_tests::{Cluster, TEST_TIMEOUT, eventually};
 use reqwest::{Client, Method, StatusCode};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
-/// The entry of `clouds.yaml` with the user to whom others hand on their rights.
+/// Name of the `clouds.yaml` entry for the service user, which is the trustee of the users' trusts.
 const SERVICE: &str = "service";
 
 const NETWORK: &str = "heat_template_version: 2021-04-16
@@ -17,8 +17,8 @@ resources:
   net: { type: OS::Neutron::Net, properties: { name: NAME } }
 ";
 
-/// Somebody who is logged in.
-struct Person {
+/// An authenticated Keystone user.
+struct KeystoneUser {
     token: String,
     project: String,
     http: Client,
@@ -26,8 +26,8 @@ struct Person {
     runtime: Runtime,
 }
 
-impl Person {
-    fn log_in(cloud: &StandIn, name: &str, member: &str) -> Self {
+impl KeystoneUser {
+    fn log_in(cloud: &FakeOpenStack, name: &str, member: &str) -> Self {
         let runtime = Runtime::new().expect("a runtime");
         let (http, token, project) = runtime.block_on(Self::token(cloud, name));
         Self {
@@ -39,7 +39,7 @@ impl Person {
         }
     }
 
-    async fn token(cloud: &StandIn, name: &str) -> (Client, String, String) {
+    async fn token(cloud: &FakeOpenStack, name: &str) -> (Client, String, String) {
         let http = Client::new();
         let domain = json!({ "id": "default" });
         let user = json!({ "name": name, "domain": domain, "password": "secret" });
@@ -48,17 +48,17 @@ impl Person {
             "scope": { "project": { "name": name, "domain": domain } },
         }});
         let url = format!("{}/auth/tokens", cloud.auth_url());
-        let answer = http.post(url).body(body.to_string()).send().await;
-        let answer = answer.expect("Keystone answers");
-        let token = answer.headers()["x-subject-token"].to_str();
-        let token = token.expect("a text").to_owned();
-        let told = answer.text().await.expect("a body");
-        let told: Value = serde_json::from_str(&told).expect("JSON");
-        let project = told["token"]["project"]["id"].as_str().expect("an id");
+        let response = http.post(url).body(body.to_string()).send().await;
+        let response = response.expect("Keystone answers");
+        let token = response.headers()["x-subject-token"].to_str();
+        let token = token.expect("a string").to_owned();
+        let json = response.text().await.expect("a body");
+        let json: Value = serde_json::from_str(&json).expect("JSON");
+        let project = json["token"]["project"]["id"].as_str().expect("an id");
         (http, token, project.to_owned())
     }
 
-    /// Calls Heat's API of the member, below a project.
+    /// Sends a request to the member's Heat API under `project`.
     fn call_in(
         &self,
         project: &str,
@@ -70,10 +70,10 @@ impl Person {
         let request = self.http.request(method, url);
         let request = request.header("X-Auth-Token", &self.token);
         self.runtime.block_on(async {
-            let answer = request.body(body.to_string()).send().await;
-            let answer = answer.expect("the member answers");
-            let status = answer.status();
-            let body = answer.text().await.expect("a body");
+            let response = request.body(body.to_string()).send().await;
+            let response = response.expect("the member answers");
+            let status = response.status();
+            let body = response.text().await.expect("a body");
             (status, serde_json::from_str(&body).unwrap_or_default())
         })
     }
@@ -87,64 +87,64 @@ impl Person {
         self.call(Method::POST, "/stacks", body)
     }
 
-    /// The state of a stack, and why.
+    /// Returns a stack's status and status reason.
     fn state(&self, name: &str) -> (String, String) {
         let path = format!("/stacks/{name}");
-        let (status, told) = self.call(Method::GET, &path, Value::Null);
-        assert_eq!(status, StatusCode::OK, "{told}");
-        let text = |key: &str| told["stack"][key].as_str().unwrap_or_default().to_owned();
+        let (status, json) = self.call(Method::GET, &path, Value::Null);
+        assert_eq!(status, StatusCode::OK, "{json}");
+        let text = |key: &str| json["stack"][key].as_str().unwrap_or_default().to_owned();
         (text("stack_status"), text("stack_status_reason"))
     }
 
-    fn wait_for(&self, name: &str, end: &str) {
-        eventually(name, PATIENCE, || match self.state(name) {
-            (state, _) if state.ends_with(end) => Ok(()),
-            (state, why) => Err(format!("{state}: {why}")),
+    fn wait_for(&self, name: &str, suffix: &str) {
+        eventually(name, TEST_TIMEOUT, || match self.state(name) {
+            (state, _) if state.ends_with(suffix) => Ok(()),
+            (state, reason) => Err(format!("{state}: {reason}")),
         });
     }
 }
 
-fn cloud() -> StandIn {
+fn start_cloud() -> FakeOpenStack {
     let runtime = Runtime::new().expect("a runtime");
-    runtime.block_on(StandIn::start())
+    runtime.block_on(FakeOpenStack::start())
 }
 
-/// A member that lets the people of a cloud in.
-fn member(cloud: &StandIn) -> Cluster {
-    let of = |name: &str| {
+/// Starts a single-member cluster that authenticates users against the Keystone of `cloud`.
+fn start_cluster(cloud: &FakeOpenStack) -> Cluster {
+    let variable = |name: &str| {
         let variables = cloud.admin_env().into_iter();
         variables
             .clone()
             .find_map(|(known, value)| (known == name).then_some(value))
-            .expect("a variable of it")
+            .expect("the variable is set")
     };
     let clouds = json!({ "clouds": { SERVICE: {
         "auth": {
-            "auth_url": of("OS_AUTH_URL"),
-            "username": of("OS_USERNAME"),
-            "password": of("OS_PASSWORD"),
-            "project_name": of("OS_PROJECT_NAME"),
+            "auth_url": variable("OS_AUTH_URL"),
+            "username": variable("OS_USERNAME"),
+            "password": variable("OS_PASSWORD"),
+            "project_name": variable("OS_PROJECT_NAME"),
             "user_domain_name": "Default",
             "project_domain_name": "Default",
         },
-        "region_name": of("OS_REGION_NAME"),
+        "region_name": variable("OS_REGION_NAME"),
     }}});
     let file = tempfile::Builder::new()
         .prefix("anneal-clouds-")
         .suffix(".yaml")
         .tempfile()
         .expect("a file");
-    fs::write(file.path(), clouds.to_string()).expect("it can be written");
-    let place = file.path().to_string_lossy().into_owned();
-    // Read when the member starts, and at no other time.
-    let variables = vec![("OS_CLIENT_CONFIG_PATH".to_owned(), place)];
+    fs::write(file.path(), clouds.to_string()).expect("the file can be written");
+    let path = file.path().to_string_lossy().into_owned();
+    // The member reads this file only at startup.
+    let variables = vec![("OS_CLIENT_CONFIG_PATH".to_owned(), path)];
     let cluster = Cluster::start_with(variables, 1, &["--keystone", SERVICE]);
     drop(file);
     cluster
 }
 
-/// The networks with a name, each with its id and project.
-fn networks(cloud: &StandIn, name: &str) -> Vec<(String, String)> {
+/// Returns the id and project id of every network named `name`.
+fn networks(cloud: &FakeOpenStack, name: &str) -> Vec<(String, String)> {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let all = cloud.inventory();
     let networks = all["networks"].as_array().expect("a list").iter();
@@ -155,28 +155,32 @@ fn networks(cloud: &StandIn, name: &str) -> Vec<(String, String)> {
 }
 
 #[test]
-fn stacks_are_made_with_the_rights_of_whoever_declares_them_also_when_their_token_has_ended() {
-    let cloud = cloud();
-    let cluster = member(&cloud);
+fn stacks_use_submitter_credentials_even_after_token_expires() {
+    let cloud = start_cloud();
+    let cluster = start_cluster(&cloud);
     let address = cluster.members[0].address();
-    let demo = Person::log_in(&cloud, "demo", address);
-    let (status, told) = demo.create("own", &NETWORK.replace("NAME", "own"));
-    assert_eq!(status, StatusCode::CREATED, "{told}");
+    let demo = KeystoneUser::log_in(&cloud, "demo", address);
+    let (status, json) = demo.create("own", &NETWORK.replace("NAME", "own"));
+    assert_eq!(status, StatusCode::CREATED, "{json}");
     demo.wait_for("own", "COMPLETE");
-    let made = networks(&cloud, "own");
-    assert_eq!(made.len(), 1);
-    assert_eq!(made[0].1, demo.project, "it belongs to whoever asked");
+    let created = networks(&cloud, "own");
+    assert_eq!(created.len(), 1);
+    assert_eq!(
+        created[0].1, demo.project,
+        "the network must belong to the submitter's project"
+    );
 
-    // One trust is enough for all that they declare.
-    let (status, told) = demo.create("more", &NETWORK.replace("NAME", "more"));
-    assert_eq!(status, StatusCode::CREATED, "{told}");
+    // All stacks of the same user share a single trust.
+    let (status, json) = demo.create("more", &NETWORK.replace("NAME", "more"));
+    assert_eq!(status, StatusCode::CREATED, "{json}");
     let trusts = cloud.inventory()["trusts"].clone();
     assert_eq!(trusts.as_array().map(Vec::len), Some(1), "{trusts}");
 
-    // Nobody is logged in any more when somebody deletes it; it is made again where it was.
+    // Delete the network after all tokens have expired. The trust lets the member recreate the
+    // network in the same project.
     cloud.expire_tokens();
-    let admin = Person::log_in(&cloud, "admin", address);
-    let (id, _) = &made[0];
+    let admin = KeystoneUser::log_in(&cloud, "admin", address);
+    let (id, _) = &created[0];
     let url = cloud.auth_url().replace("/identity/v3", "/network");
     let deleted = admin.http.delete(format!("{url}/v2.0/networks/{id}"));
     let deleted = deleted.header("X-Auth-Token", &admin.token).send();
@@ -185,59 +189,67 @@ fn stacks_are_made_with_the_rights_of_whoever_declares_them_also_when_their_toke
     let check = ["stack", "check", "own", "--namespace", &demo.project];
     let checked = cluster.anneal().run(&check);
     println!("{checked:?}");
-    eventually("it is made again", PATIENCE, || {
-        let there = networks(&cloud, "own");
-        let is_healed = |(new, project): &(String, String)| new != id && *project == demo.project;
-        match there.iter().any(is_healed) {
+    eventually("the network is recreated", TEST_TIMEOUT, || {
+        let current = networks(&cloud, "own");
+        let is_recreated =
+            |(new, project): &(String, String)| new != id && *project == demo.project;
+        match current.iter().any(is_recreated) {
             true => Ok(()),
-            false => Err(format!("{there:?}")),
+            false => Err(format!("{current:?}")),
         }
     });
 }
 
 #[test]
-fn people_of_the_cloud_have_what_is_theirs_and_nothing_of_the_members() {
-    let cloud = cloud();
-    let cluster = member(&cloud);
+fn keystone_users_cannot_access_other_projects_or_member_privileges() {
+    let cloud = start_cloud();
+    let cluster = start_cluster(&cloud);
     let address = cluster.members[0].address();
-    let demo = Person::log_in(&cloud, "demo", address);
-    let admin = Person::log_in(&cloud, "admin", address);
-    let list =
-        |who: &Person, project: &str| who.call_in(project, Method::GET, "/stacks", Value::Null).0;
+    let demo = KeystoneUser::log_in(&cloud, "demo", address);
+    let admin = KeystoneUser::log_in(&cloud, "admin", address);
+    let list = |user: &KeystoneUser, project: &str| {
+        user.call_in(project, Method::GET, "/stacks", Value::Null).0
+    };
     assert_eq!(list(&demo, &demo.project), StatusCode::OK);
     assert_eq!(list(&demo, &admin.project), StatusCode::FORBIDDEN);
     assert_eq!(list(&admin, &demo.project), StatusCode::OK);
-    let stranger = Person {
+    let invalid_user = KeystoneUser {
         token: "gAAAAnobody".to_owned(),
-        ..Person::log_in(&cloud, "demo", address)
+        ..KeystoneUser::log_in(&cloud, "demo", address)
     };
-    assert_eq!(list(&stranger, &demo.project), StatusCode::UNAUTHORIZED);
+    assert_eq!(list(&invalid_user, &demo.project), StatusCode::UNAUTHORIZED);
 
-    // What acts with the rights of the members.
+    // Resource types that run with the member's privileges are rejected.
     let command = "heat_template_version: 2021-04-16
 resources:
   it: { type: Anneal::Command, properties: { create: [id] } }
 ";
-    let (status, told) = demo.create("command", command);
-    assert_eq!(status, StatusCode::BAD_REQUEST, "{told}");
-    let message = told["error"]["message"].as_str().unwrap_or_default();
-    assert!(message.contains("rights of the members"), "{message}");
+    let (status, output) = demo.create("command", command);
+    assert_eq!(status, StatusCode::BAD_REQUEST, "{output}");
+    let message = output["error"]["message"].as_str().unwrap_or_default();
+    assert!(
+        message.contains("privileges of the cluster members"),
+        "{message}"
+    );
 
-    // Their credentials, too.
-    let theirs = format!(
+    // The member's own cloud credentials are also off limits.
+    let template = format!(
         "{}providers: {{ it: {{ source: openstack, config: {{ cloud: {SERVICE} }} }} }}\n",
         NETWORK.replace("NAME", "theirs")
     );
-    let (status, told) = demo.create("theirs", &theirs);
-    assert_eq!(status, StatusCode::CREATED, "{told}");
+    let (status, output) = demo.create("theirs", &template);
+    assert_eq!(status, StatusCode::CREATED, "{output}");
     demo.wait_for("theirs", "FAILED");
     assert!(networks(&cloud, "theirs").is_empty());
 
-    // The same token is good for the other interface.
+    // The same token is valid for the gRPC API.
     let anneal = cluster.anneal();
-    let told = anneal
-        .showing(vec![("ANNEAL_TOKEN".to_owned(), demo.token.clone())])
+    let output = anneal
+        .with_variables(vec![("ANNEAL_TOKEN".to_owned(), demo.token.clone())])
         .ok(&["whoami"])
         .out;
-    assert!(told.contains("demo") && told.contains("operator"), "{told}");
+    assert!(
+        output.contains("demo") && output.contains("operator"),
+        "{output}"
+    );
 }

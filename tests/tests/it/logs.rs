@@ -1,4 +1,4 @@
-//! What runs on one host is read from any member, without what the stack hides.
+//! Tests that the logs of a resource can be read through any member, with secrets redacted.
 
 use std::{
     fs,
@@ -7,7 +7,7 @@ use std::{
     process::Stdio,
 };
 
-use anneal_tests::{Anneal, Launch, MemberProcess, PATIENCE, eventually};
+use anneal_tests::{Anneal, Launch, MemberProcess, TEST_TIMEOUT, eventually};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
@@ -31,7 +31,7 @@ outputs:
   token: {value: {get_attr: [token, value]}}
 ";
 
-/// A member on a host of its own: what runs there is on record in another directory.
+/// Starts a member that simulates a separate host, with its own host id and host directory.
 fn start(home: &Path, name: &str, join: &[&MemberProcess]) -> MemberProcess {
     let host_dir = home.join(format!("host-{name}")).display().to_string();
     MemberProcess::start(Launch {
@@ -42,12 +42,12 @@ fn start(home: &Path, name: &str, join: &[&MemberProcess]) -> MemberProcess {
 }
 
 #[test]
-fn output_is_read_from_the_host_that_has_it_and_keeps_the_secrets() {
+fn logs_are_read_from_owning_host_with_secrets_redacted() {
     let home = TempDir::with_prefix("anneal-test-").expect("a temporary directory");
     let near = start(home.path(), "near", &[]);
     let far = start(home.path(), "far", &[&near]);
     let anneal = Anneal::against(near.address(), home.path());
-    eventually("both hosts have an engine", PATIENCE, || {
+    eventually("both hosts have an engine", TEST_TIMEOUT, || {
         let engines = anneal.json(&["engine", "list"])?;
         let live = |it: &&serde_json::Value| it["lease"] == "live";
         let live = engines
@@ -70,42 +70,45 @@ fn output_is_read_from_the_host_that_has_it_and_keeps_the_secrets() {
     let text = logs(&["server"]);
     let lines: Vec<&str> = text.lines().collect();
     assert_eq!(lines[..2], ["with *** and ***", "ready"], "{text}");
-    assert!(lines[2].contains(" runs since "), "{text}");
-    let clear = logs(&["server", "--show-secrets"]);
+    assert!(lines[2].contains(" running since "), "{text}");
+    let unredacted = logs(&["server", "--show-secrets"]);
     let shown = anneal.ok(&["stack", "outputs", "web", "token", "--show-secrets"]);
     let token = shown.out.trim();
     assert!(
-        !token.is_empty() && clear.contains(&format!("with swordfish and {token}")),
-        "{clear}"
+        !token.is_empty() && unredacted.contains(&format!("with swordfish and {token}")),
+        "{unredacted}"
     );
     assert_eq!(logs(&["server", "--tail", "1"]).lines().count(), 1);
     let json = anneal.json(&["resource", "logs", "web", "server"]);
-    let json = json.expect("it is JSON");
+    let json = json.expect("the output is JSON");
     assert_eq!(
         (&json["host"], &json["text"]),
         (&"far".into(), &text.into())
     );
 
-    // Whoever follows it is told at once.
+    // `--follow` prints new lines as soon as they are written.
     let mut follower = anneal.command(&["resource", "logs", "web", "server", "--follow"]);
-    let mut follower = follower.stdout(Stdio::piped()).spawn().expect("it starts");
-    let output = follower.stdout.take().expect("it was asked to be piped");
+    let mut follower = follower
+        .stdout(Stdio::piped())
+        .spawn()
+        .expect("the process starts");
+    let output = follower.stdout.take().expect("stdout is piped");
     let mut lines = BufReader::new(output).lines().map_while(Result::ok);
     assert!(lines.any(|line| line == "ready"));
     fs::write(home.path().join("more"), "").expect("a file");
     assert!(lines.any(|line| line == "more"));
     let pid = Pid::from_raw(follower.id().cast_signed()).expect("a process");
-    kill_process(pid, Signal::INT).expect("it runs");
-    assert!(follower.wait().expect("it ends").success());
+    kill_process(pid, Signal::INT).expect("the process is running");
+    assert!(follower.wait().expect("the process exits").success());
 
-    // A process is started again where it runs, whoever is asked.
+    // A restart runs on the process's host, regardless of which member receives the request.
     let pid = || {
         let shown = anneal.json(&["resource", "show", "web", "server"]);
-        shown.expect("it is there")["attributes"]["pid"].clone()
+        shown.expect("the resource exists")["attributes"]["pid"].clone()
     };
     let before = pid();
     anneal.ok(&["resource", "restart", "web", "server"]);
-    eventually("the new process is known", PATIENCE, || {
+    eventually("the new process is known", TEST_TIMEOUT, || {
         let now = pid();
         (now.is_number() && now != before)
             .then_some(())
@@ -119,18 +122,20 @@ fn output_is_read_from_the_host_that_has_it_and_keeps_the_secrets() {
         no_process.err
     );
 
-    // What a command has left behind is told where a person looks.
+    // A background process left by a command is reported in the progress output, the events and the
+    // resource details.
     assert!(logs(&["job"]).contains("works\n"));
-    let told = "(sleep) was left in the background by `create`, and ended with it";
-    for (place, text) in [
-        ("the way", &created.out),
+    let expected =
+        "(sleep) was started in the background by `create` and killed when the command exited";
+    for (source, text) in [
+        ("progress", &created.out),
         ("events", &anneal.ok(&["stack", "events", "web"]).out),
         (
             "the resource",
             &anneal.ok(&["resource", "show", "web", "job"]).out,
         ),
     ] {
-        assert!(text.contains(told), "{place}: {text}");
+        assert!(text.contains(expected), "{source}: {text}");
     }
 
     let none = anneal.run(&["resource", "logs", "web", "token"]);

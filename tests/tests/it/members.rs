@@ -1,10 +1,10 @@
-//! The life of a cluster's members, through the command line.
+//! Tests for cluster membership changes through the CLI.
 
-use anneal_tests::{Cluster, Launch, MemberProcess, PATIENCE, eventually};
+use anneal_tests::{Cluster, Launch, MemberProcess, TEST_TIMEOUT, eventually};
 use serde_json::Value;
 
 fn roles(cluster: &Cluster) -> Vec<(u64, String)> {
-    let listing = cluster.listing().expect("a listing");
+    let listing = cluster.list_members().expect("a listing");
     listing
         .iter()
         .map(|m| {
@@ -17,7 +17,7 @@ fn roles(cluster: &Cluster) -> Vec<(u64, String)> {
 }
 
 fn id_of(cluster: &Cluster, position: usize) -> String {
-    let listing = cluster.listing().expect("a listing");
+    let listing = cluster.list_members().expect("a listing");
     let found = listing
         .iter()
         .find(|m| m["address"] == cluster.members[position].address());
@@ -28,13 +28,13 @@ fn id_of(cluster: &Cluster, position: usize) -> String {
 }
 
 #[test]
-fn leadership_moves_and_members_come_and_go() {
+fn leadership_transfer_and_membership_changes_are_applied_and_audited() {
     let mut cluster = Cluster::start(3, &[]);
     let anneal = cluster.anneal();
 
     let before = cluster.leader();
     anneal.ok(&["cluster", "transfer-leader"]);
-    eventually("another member leads", PATIENCE, || {
+    eventually("another member leads", TEST_TIMEOUT, || {
         match cluster.leader() {
             now if now != before => Ok(()),
             same => Err(format!("still {same}")),
@@ -42,7 +42,7 @@ fn leadership_moves_and_members_come_and_go() {
     });
 
     cluster.add(&["--learner"]);
-    eventually("the learner is listed", PATIENCE, || {
+    eventually("the learner is listed", TEST_TIMEOUT, || {
         match roles(&cluster) {
             roles if roles.iter().any(|(_, role)| role == "learner") => Ok(()),
             roles => Err(format!("{roles:?}")),
@@ -69,7 +69,7 @@ fn leadership_moves_and_members_come_and_go() {
         .expect("a record");
     let entries = entries.as_array().expect("a list");
     let text = |entry: &Value, key: &str| entry[key].as_str().unwrap_or_default().to_owned();
-    let noted = |action: &str, about: &str| {
+    let audit_author = |action: &str, about: &str| {
         let found = entries.iter().find(|entry| {
             text(entry, "action") == action && text(entry, "about").starts_with(about)
         });
@@ -79,13 +79,16 @@ fn leadership_moves_and_members_come_and_go() {
         )
     };
     let learner = format!("member {learner} at 127.0.0.1:");
-    assert_eq!(noted("join", &learner), learner[..learner.len() - 14]);
+    assert_eq!(
+        audit_author("join", &learner),
+        learner[..learner.len() - 14]
+    );
     for (action, about) in [
         ("promote", &learner),
         ("demote", &learner),
         ("remove", &format!("member {removed} at 127.0.0.1:")),
     ] {
-        let by = noted(action, about);
+        let by = audit_author(action, about);
         assert!(by.ends_with("from 127.0.0.1"), "{action} by {by}");
     }
     let removals = entries.iter().filter(|entry| entry["action"] == "remove");
@@ -96,48 +99,49 @@ fn leadership_moves_and_members_come_and_go() {
 }
 
 #[test]
-fn a_member_that_was_removed_ends_and_says_so_also_when_it_is_started_again() {
+fn removed_member_exits_with_explanation_even_after_restart() {
     let mut cluster = Cluster::start(3, &[]);
     let leader = cluster.leader();
     let follower = (leader + 1) % 3;
-    // One hands leadership over before it goes, and the other hears of nothing.
-    let gone = [follower, leader];
-    for member in gone {
+    // The leader transfers leadership before its removal, while the follower is not notified at
+    // all.
+    let removed = [follower, leader];
+    for member in removed {
         let id = id_of(&cluster, member);
         cluster.anneal().ok(&["cluster", "remove", &id]);
     }
-    for is_again in [false, true] {
-        for member in gone {
-            if is_again {
+    for is_restart in [false, true] {
+        for member in removed {
+            if is_restart {
                 cluster.members[member].restart();
             }
         }
-        for member in gone {
+        for member in removed {
             let member = &mut cluster.members[member];
-            eventually("a removed member ends", PATIENCE, || {
-                match member.has_ended() {
+            eventually("the removed member exits", TEST_TIMEOUT, || {
+                match member.has_exited() {
                     true => Ok(()),
                     false => Err(member.log()),
                 }
             });
             assert_eq!(
-                member.ended_with().and_then(|status| status.code()),
+                member.exit_status().and_then(|status| status.code()),
                 Some(7)
             );
-            let said = member.said();
-            assert!(said.contains("was removed from its cluster"), "{said}");
-            assert!(said.contains("empty data directory and --join"), "{said}");
+            let log = member.current_log();
+            assert!(log.contains("was removed from its cluster"), "{log}");
+            assert!(log.contains("empty data directory and --join"), "{log}");
         }
     }
     cluster.wait_for_voters(1);
 }
 
 #[test]
-fn a_member_that_was_removed_while_it_was_away_gets_no_engine_again() {
+fn member_removed_while_down_does_not_register_engine() {
     let mut cluster = Cluster::start(3, &[]);
-    let gone = (cluster.leader() + 1) % 3;
-    let id = id_of(&cluster, gone);
-    cluster.members[gone].kill();
+    let removed = (cluster.leader() + 1) % 3;
+    let id = id_of(&cluster, removed);
+    cluster.members[removed].kill();
     cluster.anneal().ok(&["cluster", "remove", &id]);
     let has_engine = |cluster: &Cluster| {
         let engines = cluster.anneal().json(&["engine", "list"]);
@@ -145,38 +149,45 @@ fn a_member_that_was_removed_while_it_was_away_gets_no_engine_again() {
         let mut engines = engines.as_array().into_iter().flatten();
         engines.any(|it| it["member_id"].as_u64() == id.parse().ok() && it["lease"] != "expired")
     };
-    eventually("its lease ends", PATIENCE, || match has_engine(&cluster) {
-        true => Err("it has one".to_owned()),
-        false => Ok(()),
-    });
-    cluster.members[gone].restart();
-    eventually("a removed member ends", PATIENCE, || {
+    eventually(
+        "the engine's lease expires",
+        TEST_TIMEOUT,
+        || match has_engine(&cluster) {
+            true => Err("the lease is still live".to_owned()),
+            false => Ok(()),
+        },
+    );
+    cluster.members[removed].restart();
+    eventually("the removed member exits", TEST_TIMEOUT, || {
         assert!(!has_engine(&cluster));
-        let member = &mut cluster.members[gone];
-        member.has_ended().then_some(()).ok_or_else(|| member.log())
+        let member = &mut cluster.members[removed];
+        member
+            .has_exited()
+            .then_some(())
+            .ok_or_else(|| member.log())
     });
 }
 
 #[test]
-fn a_removal_that_would_lose_the_quorum_is_refused() {
+fn removal_that_would_lose_quorum_is_rejected() {
     let mut cluster = Cluster::start(3, &[]);
     let leader = cluster.leader();
-    let (gone, stays) = match leader {
+    let (down, healthy) = match leader {
         0 => (1, 2),
         1 => (0, 2),
         _ => (0, 1),
     };
-    let stays = id_of(&cluster, stays);
-    cluster.members[gone].kill();
-    let refused = cluster.anneal().run(&["cluster", "remove", &stays]);
-    assert_eq!(refused.code, 1, "{}{}", refused.out, refused.err);
-    assert!(refused.err.contains("quorum"), "{}", refused.err);
-    cluster.members[gone].restart();
+    let healthy = id_of(&cluster, healthy);
+    cluster.members[down].kill();
+    let rejected = cluster.anneal().run(&["cluster", "remove", &healthy]);
+    assert_eq!(rejected.code, 1, "{}{}", rejected.out, rejected.err);
+    assert!(rejected.err.contains("quorum"), "{}", rejected.err);
+    cluster.members[down].restart();
     cluster.wait_for_voters(3);
 }
 
 #[test]
-fn without_a_quorum_a_change_is_refused_in_bounded_time_with_what_is_known() {
+fn without_quorum_requests_time_out_but_local_reads_succeed() {
     let mut cluster = Cluster::start(3, &[]);
     std::fs::write(
         cluster.dir().join("empty.yaml"),
@@ -185,17 +196,17 @@ fn without_a_quorum_a_change_is_refused_in_bounded_time_with_what_is_known() {
     .expect("a template");
     cluster.members[0].kill();
     cluster.members[1].kill();
-    let refused = cluster.anneal().run(&["--timeout", "5s", "stack", "list"]);
-    assert_eq!(refused.code, 1, "{}{}", refused.out, refused.err);
+    let rejected = cluster.anneal().run(&["--timeout", "5s", "stack", "list"]);
+    assert_eq!(rejected.code, 1, "{}{}", rejected.out, rejected.err);
     assert!(
-        refused.err.contains("unavailable") || refused.err.contains("leader"),
+        rejected.err.contains("unavailable") || rejected.err.contains("leader"),
         "{}",
-        refused.err
+        rejected.err
     );
     let alarms = cluster.anneal().run(&["cluster", "alarms", "--local"]);
     assert_eq!(alarms.code, 0, "{}{}", alarms.out, alarms.err);
     assert!(!alarms.out.contains("no alarms\n"), "{}", alarms.out);
-    assert!(alarms.err.contains("do not answer"), "{}", alarms.err);
+    assert!(alarms.err.contains("are unreachable"), "{}", alarms.err);
     let local = cluster.anneal().run(&["stack", "list", "--local"]);
     assert_eq!(
         local.code, 0,
@@ -205,7 +216,7 @@ fn without_a_quorum_a_change_is_refused_in_bounded_time_with_what_is_known() {
 }
 
 #[test]
-fn a_data_directory_serves_one_process_and_one_cluster() {
+fn data_directory_belongs_to_one_process_and_cluster() {
     let cluster = Cluster::start(1, &[]);
     let other = Cluster::start(1, &[]);
     let launch = |data_dir: std::path::PathBuf, join: Vec<String>| Launch {
@@ -214,47 +225,52 @@ fn a_data_directory_serves_one_process_and_one_cluster() {
     };
 
     let mut second = MemberProcess::start(launch(cluster.dir().join("member-0"), vec![]));
-    eventually("a second process on the directory ends", PATIENCE, || {
-        if second.has_ended() {
-            Ok(())
-        } else {
-            Err(second.log())
-        }
-    });
+    eventually(
+        "a second process on the same directory exits",
+        TEST_TIMEOUT,
+        || {
+            if second.has_exited() {
+                Ok(())
+            } else {
+                Err(second.log())
+            }
+        },
+    );
     assert!(second.log().contains("in use"), "{}", second.log());
 
     let dir = other.dir().join("wanderer");
-    let mut wanderer = MemberProcess::start(launch(
+    let mut joined = MemberProcess::start(launch(
         dir.clone(),
         vec![cluster.members[0].address().to_owned()],
     ));
     cluster.wait_for_voters(2);
-    assert!(wanderer.terminate(PATIENCE).success());
-    let mut lost = MemberProcess::start(launch(dir, vec![other.members[0].address().to_owned()]));
+    assert!(joined.terminate(TEST_TIMEOUT).success());
+    let mut mismatched =
+        MemberProcess::start(launch(dir, vec![other.members[0].address().to_owned()]));
     eventually(
-        "a member of one cluster can't join another",
-        PATIENCE,
+        "a member of one cluster cannot join another",
+        TEST_TIMEOUT,
         || {
-            if lost.has_ended() {
+            if mismatched.has_exited() {
                 Ok(())
             } else {
-                Err(lost.log())
+                Err(mismatched.log())
             }
         },
     );
-    assert!(lost.log().contains("cluster"), "{}", lost.log());
+    assert!(mismatched.log().contains("cluster"), "{}", mismatched.log());
 }
 
 #[test]
-fn a_terminated_member_hands_over_and_exits_with_zero() {
+fn terminated_leader_transfers_leadership_and_exits_cleanly() {
     let mut cluster = Cluster::start(3, &[]);
     let leader = cluster.leader();
-    assert!(cluster.members[leader].terminate(PATIENCE).success());
+    assert!(cluster.members[leader].terminate(TEST_TIMEOUT).success());
     let now = cluster.leader();
     assert_ne!(now, leader);
     cluster.members[leader].restart();
     cluster.wait_for_voters(3);
-    let engines = eventually("three live engines", PATIENCE, || {
+    let engines = eventually("three live engines", TEST_TIMEOUT, || {
         let engines = cluster.anneal().json(&["engine", "list"])?;
         let live = engines
             .as_array()
@@ -277,7 +293,7 @@ fn a_terminated_member_hands_over_and_exits_with_zero() {
 }
 
 #[test]
-fn an_engine_out_of_service_gets_nothing_new_and_its_member_is_replaced() {
+fn drained_engine_gets_no_work_and_member_can_be_replaced() {
     let mut cluster = Cluster::start(1, &[]);
     let anneal = cluster.anneal();
     let old = id_of(&cluster, 0);
@@ -289,24 +305,28 @@ resources: {{made: {{type: 'Anneal::File', properties: {{path: {file:?}, content
 "
     );
     std::fs::write(&template, body).expect("a template");
-    let template = template.to_str().expect("a readable path");
+    let template = template.to_str().expect("a UTF-8 path");
     anneal.ok(&["cluster", "drain", &old, "--wait"]);
-    // Also after a restart.
+    // The drained state must survive a restart.
     cluster.members[0].restart();
-    eventually("it takes a stack", PATIENCE, || {
-        let answer = anneal.run(&["stack", "create", "shop", "-f", template]);
-        match answer.code {
+    eventually("the member accepts a stack", TEST_TIMEOUT, || {
+        let result = anneal.run(&["stack", "create", "shop", "-f", template]);
+        match result.code {
             0 => Ok(()),
-            _ => Err(answer.err),
+            _ => Err(result.err),
         }
     });
-    eventually("it says why nothing happens", PATIENCE, || {
-        let why = anneal.json(&["stack", "explain", "shop"])?.to_string();
-        match why.contains("every eligible engine is drained") {
-            true => Ok(()),
-            false => Err(why),
-        }
-    });
+    eventually(
+        "the explanation names the drained engine",
+        TEST_TIMEOUT,
+        || {
+            let explanation = anneal.json(&["stack", "explain", "shop"])?.to_string();
+            match explanation.contains("every eligible engine is drained") {
+                true => Ok(()),
+                false => Err(explanation),
+            }
+        },
+    );
     assert!(!file.exists());
     anneal.ok(&["cluster", "undrain", &old]);
     anneal.ok(&["up", "shop", "-f", template]);

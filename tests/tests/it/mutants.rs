@@ -1,9 +1,10 @@
-//! Every mutant still fits the code: one that does not would prove nothing, and go unnoticed until somebody runs them.
+//! Checks that every mutation patch still applies. A stale patch tests nothing and would go
+//! unnoticed until the next mutation run.
 
 use anneal_tests::mutants::{all, applies, workspace};
 
 #[test]
-fn every_mutant_fits_the_tree() {
+fn every_mutant_patch_applies() {
     let root = workspace();
     let mutants = all(&root.join("tests/mutants")).expect("the mutants are read");
     let outdated: Vec<String> = mutants
@@ -13,5 +14,5 @@ fn every_mutant_fits_the_tree() {
             Some(format!("tests/mutants/{}.patch: {error}", mutant.name))
         })
         .collect();
-    assert_eq!(outdated, Vec::<String>::new(), "make these anew");
+    assert_eq!(outdated, Vec::<String>::new(), "regenerate these patches");
 }

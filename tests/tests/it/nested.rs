@@ -1,8 +1,9 @@
-//! Templates that stand for resources, and groups: made, grown, patched and rolled back as one stack.
+//! Tests that nested templates and resource groups are created, scaled, patched and rolled back as
+//! part of a single stack.
 
 use std::{fs, path::Path};
 
-use anneal_tests::{Cluster, PATIENCE, eventually};
+use anneal_tests::{Cluster, TEST_TIMEOUT, eventually};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -55,7 +56,7 @@ fn files(site: &Path) -> Vec<String> {
 }
 
 #[test]
-fn what_a_group_of_templates_stands_for_is_made_grown_patched_and_rolled_back() {
+fn group_of_templates_is_created_scaled_patched_and_rolled_back() {
     let home = TempDir::with_prefix("anneal-test-").expect("a directory");
     let site = home.path().join("site");
     fs::create_dir(home.path().join("lib")).expect("a directory");
@@ -80,10 +81,10 @@ fn what_a_group_of_templates_stands_for_is_made_grown_patched_and_rolled_back() 
         ("This is page1.".into(), "page0 page1".into())
     );
     let shown = anneal.json(&["resource", "show", "site", "pages/0/file"]);
-    assert_eq!(shown.expect("it is there")["type"], "Anneal::File");
+    assert_eq!(shown.expect("the resource exists")["type"], "Anneal::File");
 
-    // One more costs one more: the others keep what they have.
-    let before = fs::metadata(site.join("page0")).and_then(|is| is.modified());
+    // Growing the group creates only the new member and leaves existing members untouched.
+    let before = fs::metadata(site.join("page0")).and_then(|metadata| metadata.modified());
     anneal.ok(&[
         "stack",
         "update",
@@ -96,10 +97,14 @@ fn what_a_group_of_templates_stands_for_is_made_grown_patched_and_rolled_back() 
     ]);
     assert_eq!(files(&site), ["index", "page0", "page1", "page2"]);
     assert_eq!(read("index"), "page0 page1 page2");
-    let after = fs::metadata(site.join("page0")).and_then(|is| is.modified());
+    let after = fs::metadata(site.join("page0")).and_then(|metadata| metadata.modified());
     assert_eq!(before.expect("a time"), after.expect("a time"));
     let again = anneal.ok(&["stack", "update", "site", "-f", &template, "-p", "count=3"]);
-    assert!(again.out.contains("nothing to change"), "{}", again.out);
+    assert!(
+        again.out.contains(": no changes, revision"),
+        "{}",
+        again.out
+    );
 
     let patch = write(
         "patch.yaml",
@@ -130,7 +135,7 @@ resources:
 ";
 
 #[test]
-fn a_count_that_a_resource_gives_is_followed_once_it_is_known_and_whenever_it_changes() {
+fn group_size_follows_count_from_resource_attribute() {
     let home = TempDir::with_prefix("anneal-test-").expect("a directory");
     let site = home.path().join("site");
     fs::create_dir(&site).expect("a directory");
@@ -141,7 +146,7 @@ fn a_count_that_a_resource_gives_is_followed_once_it_is_known_and_whenever_it_ch
     let anneal = cluster.anneal();
 
     anneal.ok(&["stack", "create", "counted", "-f", &template, "--wait=2m"]);
-    eventually("three are made", PATIENCE, || {
+    eventually("three members are created", TEST_TIMEOUT, || {
         let files = files(&site);
         (files == ["0", "1", "2", "all"])
             .then_some(())
@@ -151,13 +156,13 @@ fn a_count_that_a_resource_gives_is_followed_once_it_is_known_and_whenever_it_ch
     assert_eq!(
         all.split(' ').count(),
         3,
-        "{all}: it was not made before they were known"
+        "{all}: must be created only after all members are known"
     );
 
     anneal.ok(&[
         "stack", "update", "counted", "-f", &template, "-p", "wanted=1",
     ]);
-    eventually("one is left", PATIENCE, || {
+    eventually("one member remains", TEST_TIMEOUT, || {
         let files = files(&site);
         (files == ["0", "all"])
             .then_some(())
@@ -182,7 +187,7 @@ resources:
 ";
 
 #[test]
-fn a_signal_to_a_policy_scales_its_group_within_its_bounds() {
+fn scaling_policy_signal_respects_group_limits() {
     let home = TempDir::with_prefix("anneal-test-").expect("a directory");
     let site = home.path().join("site");
     fs::create_dir(&site).expect("a directory");
@@ -191,24 +196,27 @@ fn a_signal_to_a_policy_scales_its_group_within_its_bounds() {
     fs::write(&template, text).expect("a template");
     let cluster = Cluster::start(1, &[]);
     let anneal = cluster.anneal();
-    let has = |count: usize| {
-        eventually("the group has its size", PATIENCE, || {
+    let wait_for_group = |count: usize| {
+        eventually("the group has its size", TEST_TIMEOUT, || {
             let stack = anneal.json(&["stack", "show", "scaled"])?;
             let files = files(&site).len();
-            let is_so = files == count && stack["status"] == "converged";
-            is_so.then_some(()).ok_or(format!("{files} files, {stack}"))
+            let is_ready = files == count && stack["status"] == "converged";
+            is_ready
+                .then_some(())
+                .ok_or(format!("{files} files, {stack}"))
         });
     };
     anneal.ok(&["stack", "create", "scaled", "-f", &template, "--wait=2m"]);
-    has(1);
+    wait_for_group(1);
     for count in [2, 3, 3] {
         anneal.ok(&["resource", "signal", "scaled", "more"]);
-        has(count);
+        wait_for_group(count);
     }
-    // Declared again, it keeps its size; and so soon after a change the other policy does nothing.
+    // Resubmitting the template keeps the group's size. The scale-down policy is still in its
+    // cooldown period and has no effect.
     anneal.ok(&["stack", "update", "scaled", "-f", &template]);
     anneal.ok(&["resource", "signal", "scaled", "less"]);
-    has(3);
+    wait_for_group(3);
     anneal.ok(&["stack", "delete", "scaled", "--wait=2m"]);
     assert_eq!(files(&site), [""; 0]);
 }
@@ -225,7 +233,7 @@ resources:
 ";
 
 #[test]
-fn a_pause_between_batches_outlives_the_member_that_began_it() {
+fn pause_between_batches_survives_member_restart() {
     let home = TempDir::with_prefix("anneal-test-").expect("a directory");
     let site = home.path().join("site");
     fs::create_dir(&site).expect("a directory");
@@ -240,30 +248,39 @@ fn a_pause_between_batches_outlives_the_member_that_began_it() {
 
     anneal.ok(&["stack", "create", "rolled", "-f", &template, "--wait=2m"]);
     anneal.ok(&update);
-    eventually("the pause begins", PATIENCE, || {
+    eventually("the pause begins", TEST_TIMEOUT, || {
         let pause = anneal.json(&["resource", "show", "rolled", "files//pause1"])?;
         let reason = pause["reason"].as_str().unwrap_or_default();
-        let waits = reason.contains("signal");
-        waits.then_some(()).ok_or(format!("{pause}"))
+        let is_waiting = reason.contains("signal");
+        is_waiting.then_some(()).ok_or(format!("{pause}"))
     });
     let read = |name: &str| fs::read_to_string(site.join(name)).expect("a file");
     assert_eq!((read("0"), read("1")), ("new".into(), "old".into()));
     cluster.members[0].kill();
     cluster.members[0].restart();
-    eventually("the second batch follows", PATIENCE, || {
+    eventually("the second batch follows", TEST_TIMEOUT, || {
         let stack = anneal.json(&["stack", "show", "rolled"])?;
-        let is_so = stack["status"] == "converged";
-        is_so.then_some(()).ok_or(format!("{stack}"))
+        let is_ready = stack["status"] == "converged";
+        is_ready.then_some(()).ok_or(format!("{stack}"))
     });
     assert_eq!(read("1"), "new");
     let changed = |name: &str| {
-        let changed = fs::metadata(site.join(name)).and_then(|is| is.modified());
+        let changed = fs::metadata(site.join(name)).and_then(|metadata| metadata.modified());
         changed.expect("a time")
     };
-    let between = changed("1").duration_since(changed("0"));
-    assert!(between.expect("one after the other").as_secs() >= 4);
+    let delay = changed("1").duration_since(changed("0"));
+    assert!(
+        delay
+            .expect("the second batch runs after the first")
+            .as_secs()
+            >= 4
+    );
     let again = anneal.ok(&update);
-    assert!(again.out.contains("nothing to change"), "{}", again.out);
+    assert!(
+        again.out.contains(": no changes, revision"),
+        "{}",
+        again.out
+    );
 }
 
 const POOL: &str = "heat_template_version: 2021-04-16
@@ -295,30 +312,34 @@ fn member_choice_and_cooldown_survive_a_leader_change_and_a_rollback() {
     fs::write(cluster.dir().join("member.yaml"), POOL_MEMBER).expect("a template");
     let anneal = cluster.anneal();
     let run = |command: &str| anneal.ok(&command.split(' ').collect::<Vec<_>>());
-    let has = |expected: &[&str]| {
-        eventually("the group has its members", PATIENCE, || {
+    let wait_for_group = |expected: &[&str]| {
+        eventually("the group has its members", TEST_TIMEOUT, || {
             let outputs = anneal.json(&["stack", "outputs", "pool"])?;
             let members = outputs["members"].as_object();
-            let is_so = members.is_some_and(|members| members.keys().eq(expected));
-            is_so.then_some(()).ok_or(format!("{outputs}"))
+            let is_ready = members.is_some_and(|members| members.keys().eq(expected));
+            is_ready.then_some(()).ok_or(format!("{outputs}"))
         });
     };
     run("stack create pool -f pool.yaml --drift report --wait=2m");
     run("resource mark pool pool/1");
     run("resource signal pool less");
-    has(&["0", "2"]);
+    wait_for_group(&["0", "2"]);
 
     let leader = cluster.leader();
     cluster.members[leader].kill();
     run("resource signal pool less");
     let again = run("stack update pool -f pool.yaml");
-    assert!(again.out.contains("nothing to change"), "{}", again.out);
+    assert!(
+        again.out.contains(": no changes, revision"),
+        "{}",
+        again.out
+    );
     run("stack update pool -f pool.yaml -p size=4 --wait=2m");
-    has(&["0", "2", "3", "4"]);
+    wait_for_group(&["0", "2", "3", "4"]);
     run("stack rollback pool --to=2 --wait=2m");
-    has(&["0", "2"]);
+    wait_for_group(&["0", "2"]);
     run("stack update pool -f pool.yaml -p size=4 --wait=2m");
-    has(&["0", "2", "5", "6"]);
+    wait_for_group(&["0", "2", "5", "6"]);
 }
 
 #[test]

@@ -1,7 +1,8 @@
-//! Stacks of OpenStack types, made by real members in a cloud that tells by itself what it has and what it was asked.
+//! Tests that create OpenStack stacks through real members and verify the result against the
+//! cloud's own inventory and request journal.
 //!
-//! The cloud is the stand-in of `tests/openstack`; what does not need its faults and its journal also runs on a real one, if
-//! `ANNEAL_TEST_CLOUD` names one of `clouds.yaml`.
+//! The cloud is the fake from `tests/openstack`. Tests that need neither fault injection nor the
+//! journal run against a real cloud if `ANNEAL_TEST_CLOUD` names an entry of `clouds.yaml`.
 
 mod existing;
 
@@ -13,32 +14,33 @@ use std::{
 };
 
 use anneal_client::{Client, Read, StackName};
-use anneal_openstack_stand_in::{Fault, StandIn};
+use anneal_openstack_stand_in::{FakeOpenStack, Fault};
 use anneal_tests::{
-    Anneal, Chance, Cluster, PATIENCE, eventually, openstack, openstack::OpenStack,
+    Anneal, Cluster, SeededRng, TEST_TIMEOUT, eventually, openstack, openstack::OpenStack,
 };
 use serde_json::{Map, Value, json};
 
-/// For all that a stack does: a real cloud takes minutes.
+/// Wait flag for every stack operation. A real cloud can take minutes.
 const WAIT: &str = "--wait=15m";
-/// For a cluster that loses members all the time, on a machine that is shared.
-const LONG: Duration = Duration::from_secs(300);
+/// Timeout for a cluster whose members are killed repeatedly on a shared machine.
+const FAULT_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// What it has of this cluster or stack.
-async fn objects_of(cloud: &OpenStack, words: &[&str]) -> Vec<String> {
-    let all = cloud.objects().await.expect("the cloud lists what it has");
-    let is_own = |object: &String| words.iter().any(|word| object.contains(word));
+/// Returns the cloud's objects whose description contains any of `markers`, such as a cluster id or
+/// stack name.
+async fn objects_of(cloud: &OpenStack, markers: &[&str]) -> Vec<String> {
+    let all = cloud.objects().await.expect("the cloud lists its objects");
+    let is_own = |object: &String| markers.iter().any(|word| object.contains(word));
     all.into_iter().filter(is_own).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_example_converges_and_is_left_alone_and_leaves_nothing() {
+async fn examples_converge_are_idempotent_and_delete_cleanly() {
     let cloud = OpenStack::for_tests().await.expect("a cloud");
     let cluster = Cluster::start_with(cloud.variables.clone(), 1, &[]);
     let anneal = cluster.anneal();
     let status = anneal.json(&["cluster", "status"]).expect("a status");
     let cluster_id = status["cluster_id"].as_str().expect("an id").to_owned();
-    let before = cloud.stand_in.as_ref().map(inventory);
+    let before = cloud.fake.as_ref().map(inventory);
     let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/openstack");
     let examples = fs::read_dir(examples).expect("the examples");
     for example in examples.map(|entry| entry.expect("an example").path()) {
@@ -47,47 +49,59 @@ async fn each_example_converges_and_is_left_alone_and_leaves_nothing() {
         let file = example.to_string_lossy();
         let up = ["up", &stack, "-f", &file, "--observe-interval", "0", WAIT];
         anneal.ok(&up);
-        let own = [stack.as_str(), cluster_id.as_str()];
-        assert_ne!(objects_of(&cloud, &own).await, [""; 0], "{name} is there");
+        let markers = [stack.as_str(), cluster_id.as_str()];
+        assert_ne!(
+            objects_of(&cloud, &markers).await,
+            [""; 0],
+            "{name} must have objects in the cloud"
+        );
 
-        // It is only looked at, and not even that where nobody wants to.
+        // Repeating `up` sends only reads, and `--no-look` sends no requests at all.
         let calls = |more: &[&str]| {
-            let asked = cloud.stand_in.as_ref().map(StandIn::journal);
+            let journal = cloud.fake.as_ref().map(FakeOpenStack::journal);
             anneal.ok(&[&up[..], more].concat());
-            let asked_now = cloud.stand_in.as_ref().map(StandIn::journal);
-            let before = asked.map_or(0, |asked| asked.len());
-            asked_now.unwrap_or_default().split_off(before)
+            let journal_after = cloud.fake.as_ref().map(FakeOpenStack::journal);
+            let before = journal.map_or(0, |journal| journal.len());
+            journal_after.unwrap_or_default().split_off(before)
         };
-        let looks = calls(&[]);
-        assert!(looks.iter().all(|it| it.method == "GET"), "{looks:#?}");
+        let reads = calls(&[]);
+        assert!(reads.iter().all(|it| it.method == "GET"), "{reads:#?}");
         let more = calls(&["--no-look"]);
-        assert!(more.is_empty(), "{name} is as declared already: {more:#?}");
+        assert!(
+            more.is_empty(),
+            "{name} is up to date, so no requests are expected: {more:#?}"
+        );
 
         anneal.ok(&["stack", "delete", &stack, WAIT]);
-        assert_eq!(objects_of(&cloud, &own).await, [""; 0], "{name} is gone");
+        assert_eq!(
+            objects_of(&cloud, &markers).await,
+            [""; 0],
+            "{name} must leave no objects behind"
+        );
     }
-    let after = cloud.stand_in.as_ref().map(inventory);
-    assert_eq!(after, before, "the cloud is as it was");
+    let after = cloud.fake.as_ref().map(inventory);
+    assert_eq!(after, before, "the cloud must return to its initial state");
 }
 
-/// The ids of all objects, by kind.
+/// Object ids, grouped by kind.
 type Inventory = BTreeMap<String, BTreeSet<String>>;
 
-/// Without what the cloud makes by itself when a project is first heard of: a security group. Rules belong to their groups.
-fn inventory(cloud: &StandIn) -> Inventory {
+/// Returns the cloud's objects, excluding the default security group that the cloud creates for
+/// each new project. Security group rules count as part of their group.
+fn inventory(cloud: &FakeOpenStack) -> Inventory {
     let all = cloud.inventory();
     let kinds = all.as_object().expect("lists by kind").iter();
     kinds
         .filter(|(kind, _)| *kind != "security_group_rules")
         .map(|(kind, objects)| {
             let objects = objects.as_array().expect("a list").iter();
-            let made = objects.filter(|object| object["name"] != "default");
-            (kind.clone(), made.map(id).collect())
+            let created = objects.filter(|object| object["name"] != "default");
+            (kind.clone(), created.map(id).collect())
         })
         .collect()
 }
 
-/// A key pair's name is its id.
+/// Returns an object's id. Key pairs are identified by name.
 fn id(object: &Value) -> String {
     let object = object.get("keypair").unwrap_or(object);
     let id = object.get("id").filter(|id| id.is_string());
@@ -95,7 +109,7 @@ fn id(object: &Value) -> String {
     id.expect("an object has an id").to_owned()
 }
 
-/// Types whose instances are objects of their own, and where the inventory has them.
+/// Resource types that map to a standalone cloud object, with the inventory key for each type.
 const OBJECTS: [(&str, &str); 13] = [
     ("OS::Neutron::Net", "networks"),
     ("OS::Neutron::ProviderNet", "networks"),
@@ -112,17 +126,17 @@ const OBJECTS: [(&str, &str); 13] = [
     ("OS::Cinder::VolumeType", "volume_types"),
 ];
 
-/// Groups of a network and what is on it.
+/// Number of networks in the test stack. Each network has a subnet, a port, a server and a volume.
 const GROUPS: usize = 6;
 
-/// Some fifty resources of every type that is made in a cloud.
+/// Returns about fifty resources that cover every type that creates a cloud object.
 fn one_of_everything() -> Map<String, Value> {
     let mut all = Map::new();
     let mut add = |name: &str, kind: &str, properties: Value| {
         let resource = json!({ "type": format!("OS::{kind}"), "properties": properties });
         all.insert(name.to_owned(), resource);
     };
-    let of = |name: &str| json!({ "get_resource": name });
+    let reference = |name: &str| json!({ "get_resource": name });
     add(
         "flavor",
         "Nova::Flavor",
@@ -143,50 +157,52 @@ fn one_of_everything() -> Map<String, Value> {
     let rules = json!([{ "protocol": "tcp", "port_range_min": 80, "port_range_max": 80 }]);
     add("web", "Neutron::SecurityGroup", json!({ "rules": rules }));
     add("ssh", "Neutron::SecurityGroup", json!({}));
-    let rule = json!({ "security_group": of("ssh"), "protocol": "tcp", "port_range_min": 22, "port_range_max": 22 });
+    let rule = json!({ "security_group": reference("ssh"), "protocol": "tcp", "port_range_min": 22, "port_range_max": 22 });
     add("ssh_in", "Neutron::SecurityGroupRule", rule);
     let out = json!({ "external_gateway_info": { "network": "public" } });
     add("router", "Neutron::Router", out);
     add("spare", "Neutron::Router", json!({}));
-    let gateway = json!({ "router_id": of("spare"), "network": "public" });
+    let gateway = json!({ "router_id": reference("spare"), "network": "public" });
     add("way_out", "Neutron::RouterGateway", gateway);
     for n in 0..GROUPS {
-        let name = |what: &str| format!("{what}{n}");
-        let one = |what: &str| of(&name(what));
+        let name = |prefix: &str| format!("{prefix}{n}");
+        let indexed_reference = |prefix: &str| reference(&name(prefix));
         add(&name("net"), "Neutron::Net", json!({}));
-        let subnet = json!({ "network": one("net"), "cidr": format!("192.168.{n}.0/24") });
+        let subnet =
+            json!({ "network": indexed_reference("net"), "cidr": format!("192.168.{n}.0/24") });
         add(&name("subnet"), "Neutron::Subnet", subnet);
         let port = json!({
-            "network": one("net"), "fixed_ips": [{ "subnet": one("subnet") }],
-            "security_groups": [of("web"), of("ssh")],
+            "network": indexed_reference("net"), "fixed_ips": [{ "subnet": indexed_reference("subnet") }],
+            "security_groups": [reference("web"), reference("ssh")],
         });
         add(&name("port"), "Neutron::Port", port);
         let server = json!({
-            "image": "tiny", "flavor": of("flavor"), "key_name": of("key"),
-            "networks": [{ "port": one("port") }], "scheduler_hints": { "group": of("near") },
+            "image": "tiny", "flavor": reference("flavor"), "key_name": reference("key"),
+            "networks": [{ "port": indexed_reference("port") }], "scheduler_hints": { "group": reference("near") },
         });
         add(&name("server"), "Nova::Server", server);
-        let volume = json!({ "size": 1, "volume_type": of("fast") });
+        let volume = json!({ "size": 1, "volume_type": reference("fast") });
         add(&name("volume"), "Cinder::Volume", volume);
-        let disk = json!({ "instance_uuid": one("server"), "volume_id": one("volume") });
+        let disk = json!({ "instance_uuid": indexed_reference("server"), "volume_id": indexed_reference("volume") });
         add(&name("disk"), "Cinder::VolumeAttachment", disk);
     }
-    let interface = json!({ "router": of("router"), "subnet": of("subnet0") });
+    let interface = json!({ "router": reference("router"), "subnet": reference("subnet0") });
     add("interface", "Neutron::RouterInterface", interface);
     add(
         "address",
         "Neutron::FloatingIP",
         json!({ "floating_network": "public" }),
     );
-    let at_port = json!({ "floatingip_id": of("address"), "port_id": of("port0") });
+    let at_port = json!({ "floatingip_id": reference("address"), "port_id": reference("port0") });
     add("at_port", "Neutron::FloatingIPAssociation", at_port);
-    // An address leads nowhere before there is a way to the port.
+    // A floating IP can only be associated once the router is connected to the port's subnet.
     all["at_port"]["depends_on"] = json!(["interface"]);
     all
 }
 
-/// Calls that make something, or end it: a service, a method, and what the path matches.
-const MAKING: [(&str, &str, &str); 15] = [
+/// Requests sent during stack creation, as service, HTTP method and path pattern. `DELETE_REQUESTS`
+/// is the equivalent for deletion.
+const CREATE_REQUESTS: [(&str, &str, &str); 15] = [
     ("network", "POST", "/networks$"),
     ("network", "POST", "/subnets$"),
     ("network", "POST", "/ports$"),
@@ -203,28 +219,29 @@ const MAKING: [(&str, &str, &str); 15] = [
     ("volume", "POST", "/volumes$"),
     ("volume", "POST", "/types$"),
 ];
-const ENDING: [(&str, &str, &str); 4] = [
+const DELETE_REQUESTS: [(&str, &str, &str); 4] = [
     ("network", "DELETE", "."),
     ("network", "PUT", "."),
     ("compute", "DELETE", "."),
     ("volume", "DELETE", "."),
 ];
 
-/// Members that are killed while something is done, one after the other.
+/// Number of members to kill in sequence during each stack operation.
 const KILLS: usize = 3;
-/// What is done takes more calls than this that change something.
-const CALLS: u64 = 40;
+/// Lower bound on the number of mutating requests in a stack operation.
+const MIN_MUTATIONS: u64 = 40;
 
-/// A cluster whose members die, and a cloud that lies about what it has done.
-struct Trouble {
+/// Injects faults by killing members and making the cloud report errors for requests that
+/// succeeded.
+struct FaultInjector {
     cluster: Cluster,
-    cloud: StandIn,
-    chance: Chance,
+    cloud: FakeOpenStack,
+    chance: SeededRng,
 }
 
-impl Trouble {
-    /// Calls that changed something.
-    fn changes(&self) -> usize {
+impl FaultInjector {
+    /// Returns the number of mutating requests that the cloud has received.
+    fn mutation_count(&self) -> usize {
         let all = self.cloud.journal();
         let changes = |service: &str, method: &str| service != "identity" && method != "GET";
         let changed = all
@@ -233,58 +250,65 @@ impl Trouble {
         changed.count()
     }
 
-    /// Some of these calls are carried out, and answered as if a gateway had lost them.
-    fn lose_answers(&mut self, of: &[(&str, &str, &str)]) {
-        for (service, method, path) in of {
+    /// Makes a random subset of `requests` take effect but return 504 Gateway Timeout.
+    fn drop_responses(&mut self, requests: &[(&str, &str, &str)]) {
+        for (service, method, path) in requests {
             if self.chance.per_mille(500) {
-                let times = u32::try_from(self.chance.between(1, 3)).expect("a few");
-                let fault = Fault::on(service, method, path).denied(504).times(times);
+                let times = u32::try_from(self.chance.between(1, 3)).expect("a small number");
+                let fault = Fault::on(service, method, path)
+                    .fail_after(504)
+                    .times(times);
                 self.cloud.fault(fault);
             }
         }
     }
 
-    /// Kills the leader, one that does not lead, and one of both, each in the midst of calls.
-    fn kill_some(&mut self, calls: &[(&str, &str, &str)]) {
-        let before = self.changes();
-        let mut after: Vec<_> = (0..KILLS).map(|_| self.chance.between(1, CALLS)).collect();
+    /// Kills the leader, a follower and a randomly chosen role, in random order, while requests are
+    /// in flight.
+    fn kill_members(&mut self, calls: &[(&str, &str, &str)]) {
+        let before = self.mutation_count();
+        let mut after: Vec<_> = (0..KILLS)
+            .map(|_| self.chance.between(1, MIN_MUTATIONS))
+            .collect();
         after.sort_unstable();
-        let mut leads = vec![true, false, self.chance.per_mille(500)];
-        self.chance.shuffle(&mut leads);
-        for (after, leads) in after.into_iter().zip(leads) {
-            self.lose_answers(calls);
-            let wanted = before + usize::try_from(after).expect("a few");
-            eventually("the cloud is asked for more", LONG, || {
-                match self.changes() {
-                    now if now >= wanted => Ok(()),
-                    now => Err(format!("{now} of {wanted} calls")),
-                }
-            });
+        let mut kills_leader = vec![true, false, self.chance.per_mille(500)];
+        self.chance.shuffle(&mut kills_leader);
+        for (after, kills_leader) in after.into_iter().zip(kills_leader) {
+            self.drop_responses(calls);
+            let expected = before + usize::try_from(after).expect("a small number");
+            eventually(
+                "the cloud receives more requests",
+                FAULT_TIMEOUT,
+                || match self.mutation_count() {
+                    now if now >= expected => Ok(()),
+                    now => Err(format!("{now} of {expected} calls")),
+                },
+            );
             let leader = self.cluster.leader();
-            let others = usize::from(!leads);
+            let others = usize::from(!kills_leader);
             let victim = (leader + others) % self.cluster.members.len();
             println!("after {after} calls: member {victim} is killed, {leader} leads");
             self.cluster.members[victim].restart();
         }
     }
 
-    /// What a stack does not have yet.
-    fn unsettled(anneal: &Anneal) -> Result<String, String> {
+    /// Returns the stack's status and explanation, for use in a timeout message.
+    fn describe_stack(anneal: &Anneal) -> Result<String, String> {
         let stack = anneal.json(&["stack", "show", "work"])?;
-        let why = anneal.run(&["stack", "explain", "work"]);
-        Ok(format!("{stack}\n{}{}", why.out, why.err))
+        let explanation = anneal.run(&["stack", "explain", "work"]);
+        Ok(format!("{stack}\n{}{}", explanation.out, explanation.err))
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_dies_and_whatever_is_not_answered_each_object_is_made_once_and_none_is_left() {
-    let given = std::env::var("SEED")
+async fn crashes_and_lost_responses_cause_no_duplicates_or_leaks() {
+    let configured = std::env::var("SEED")
         .ok()
         .and_then(|seed| seed.parse().ok());
-    let seed: u64 = given.unwrap_or(1);
+    let seed: u64 = configured.unwrap_or(1);
     println!("SEED={seed}");
-    let cloud = StandIn::start().await;
-    // Flavors and types of volumes are made by administrators.
+    let cloud = FakeOpenStack::start().await;
+    // Creating flavors and volume types requires admin credentials.
     let variables = openstack::variables(cloud.admin_env());
     let flags = [
         "--engine-heartbeat=300ms",
@@ -298,10 +322,10 @@ async fn whoever_dies_and_whatever_is_not_answered_each_object_is_made_once_and_
     let template = json!({ "heat_template_version": "2021-04-16", "resources": resources });
     fs::write(cluster.dir().join("work.json"), template.to_string()).expect("a template");
     let empty = inventory(&cloud);
-    let mut trouble = Trouble {
+    let mut injector = FaultInjector {
         cluster,
         cloud,
-        chance: Chance::of(seed),
+        chance: SeededRng::from_seed(seed),
     };
 
     anneal.ok(&[
@@ -312,38 +336,42 @@ async fn whoever_dies_and_whatever_is_not_answered_each_object_is_made_once_and_
         "work.json",
         "--observe-interval=0",
     ]);
-    trouble.kill_some(&MAKING);
-    eventually("the stack converges", LONG, || {
+    injector.kill_members(&CREATE_REQUESTS);
+    eventually("the stack converges", FAULT_TIMEOUT, || {
         let stack = anneal.json(&["stack", "show", "work"])?;
         let converged = stack["status"] == "converged" && stack["counts"]["settled"] == count;
         if converged {
             Ok(())
         } else {
-            Err(Trouble::unsettled(&anneal)?)
+            Err(FaultInjector::describe_stack(&anneal)?)
         }
     });
-    assert_each_once(&trouble, &empty).await;
+    assert_no_duplicates(&injector, &empty).await;
 
     anneal.ok(&["stack", "delete", "work"]);
-    trouble.kill_some(&ENDING);
-    eventually("the stack is deleted", LONG, || {
+    injector.kill_members(&DELETE_REQUESTS);
+    eventually("the stack is deleted", FAULT_TIMEOUT, || {
         match anneal.json(&["stack", "list"])? {
             Value::Array(stacks) if stacks.is_empty() => Ok(()),
-            _ => Err(Trouble::unsettled(&anneal)?),
+            _ => Err(FaultInjector::describe_stack(&anneal)?),
         }
     });
-    eventually("the cloud is as it was", PATIENCE, || {
-        let now = inventory(&trouble.cloud);
-        if now == empty {
-            Ok(())
-        } else {
-            Err(format!("{:#?}", since(&now, &empty)))
-        }
-    });
+    eventually(
+        "the cloud returns to its initial state",
+        TEST_TIMEOUT,
+        || {
+            let now = inventory(&injector.cloud);
+            if now == empty {
+                Ok(())
+            } else {
+                Err(format!("{:#?}", created_since(&now, &empty)))
+            }
+        },
+    );
 }
 
-/// What is there now and was not before, by kind.
-fn since(now: &Inventory, before: &Inventory) -> Inventory {
+/// Returns the objects in `now` that are not in `before`, grouped by kind.
+fn created_since(now: &Inventory, before: &Inventory) -> Inventory {
     let new = now.iter().map(|(kind, ids)| {
         let old = before.get(kind).cloned().unwrap_or_default();
         (kind.clone(), ids - &old)
@@ -351,38 +379,39 @@ fn since(now: &Inventory, before: &Inventory) -> Inventory {
     new.filter(|(_, ids)| !ids.is_empty()).collect()
 }
 
-/// What exists is what the stack knows, and what the services make of it.
-async fn assert_each_once(trouble: &Trouble, empty: &Inventory) {
-    let client = Client::connect(&trouble.cluster.endpoints()).expect("endpoints");
+/// Asserts that the cloud contains exactly the stack's objects, plus the ports that Neutron creates
+/// for them.
+async fn assert_no_duplicates(injector: &FaultInjector, empty: &Inventory) {
+    let client = Client::connect(&injector.cluster.endpoints()).expect("endpoints");
     let listed = client.list_resources(&StackName::new("work"), Read::default(), false);
-    let known = listed.all().await.expect("the cluster lists them");
-    let mut wanted = Inventory::new();
+    let known = listed.all().await.expect("the cluster lists the resources");
+    let mut expected = Inventory::new();
     for resource in &known {
         let kind = OBJECTS.iter().find(|(name, _)| *name == resource.r#type);
         if let Some((_, kind)) = kind {
-            let ids = wanted.entry((*kind).to_owned()).or_default();
+            let ids = expected.entry((*kind).to_owned()).or_default();
             ids.insert(resource.physical_id.clone());
         }
     }
-    let mut exists = since(&inventory(&trouble.cloud), empty);
-    // Ports of routers and addresses belong to those.
-    let all = trouble.cloud.inventory();
+    let mut exists = created_since(&inventory(&injector.cloud), empty);
+    // Neutron creates these ports for routers and floating IPs, so the stack does not track them.
+    let all = injector.cloud.inventory();
     let ports = all["ports"].as_array().expect("ports").iter();
-    let of_others = ports.filter(|port| {
+    let service_ports = ports.filter(|port| {
         let owner = port["device_owner"].as_str().unwrap_or_default();
         owner.starts_with("network:")
     });
-    for port in of_others {
+    for port in service_ports {
         let device = port["device_id"].as_str().unwrap_or_default();
-        let there = exists.values().any(|ids| ids.contains(device));
-        assert!(there, "a port of something that is gone: {port}");
+        let has_device = exists.values().any(|ids| ids.contains(device));
+        assert!(has_device, "orphaned port: {port}");
         if let Some(ports) = exists.get_mut("ports") {
             ports.remove(&id(port));
         }
     }
     exists.retain(|kind, _| OBJECTS.iter().any(|(_, known)| known == kind));
-    assert_eq!(exists, wanted, "each object exists once");
+    assert_eq!(exists, expected, "each object exists once");
     let disks = all["volumes"].as_array().expect("volumes").iter();
     let attached = disks.filter(|volume| volume["status"] == "in-use").count();
-    assert_eq!(attached, GROUPS, "each volume is at its server");
+    assert_eq!(attached, GROUPS, "every volume must be attached");
 }

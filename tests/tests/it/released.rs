@@ -1,6 +1,7 @@
-//! Directories that earlier releases wrote open with today's binary: it says of every stack what was said then, and ends
-//! what was under way, with nothing lost and nothing made twice. `tests/released/README.md` says how a release leaves its
-//! own.
+//! Tests that the current binary can open data directories written by earlier releases.
+//!
+//! Every stack must be reported as it was at the time, and interrupted work must finish without
+//! losing or duplicating objects. `tests/released/README.md` explains how to record a new release.
 
 use std::{
     fs::{self, File},
@@ -9,54 +10,56 @@ use std::{
     process::Command,
 };
 
-use anneal_tests::{Anneal, Launch, MemberProcess, PATIENCE, eventually, free_address};
+use anneal_tests::{Anneal, Launch, MemberProcess, TEST_TIMEOUT, eventually, free_address};
 use rustix::fs::{FlockOperation, flock};
 use serde_json::{Map, Value};
 use tempfile::TempDir;
 
-/// Where the stacks of all recordings have their objects. One test at a time has it, in however many processes they run.
-const WORLD: &str = "/tmp/anneal-released";
+/// Fixed directory in which the recorded stacks keep their objects. A file lock gives a single test
+/// exclusive access, even across processes.
+const OBJECTS_ROOT: &str = "/tmp/anneal-released";
 
-struct World {
-    _held: File,
+struct ObjectDirectory {
+    _lock: File,
 }
 
-impl World {
-    fn take() -> Self {
+impl ObjectDirectory {
+    fn lock() -> Self {
         loop {
-            fs::create_dir_all(WORLD).expect("a directory below /tmp");
-            let held = File::open(WORLD).expect("the directory that was just made");
-            flock(&held, FlockOperation::LockExclusive).expect("a lock on a directory");
-            // Whoever had it before has removed it.
-            let is_there = fs::metadata(WORLD).is_ok_and(|now| {
-                let held = held.metadata().expect("an open directory");
-                (now.dev(), now.ino()) == (held.dev(), held.ino())
+            fs::create_dir_all(OBJECTS_ROOT).expect("a directory below /tmp");
+            let lock = File::open(OBJECTS_ROOT).expect("the directory was just created");
+            flock(&lock, FlockOperation::LockExclusive).expect("a lock on a directory");
+            // The previous lock holder may have removed the directory, so check that the lock is on
+            // the current inode.
+            let is_current = fs::metadata(OBJECTS_ROOT).is_ok_and(|now| {
+                let lock = lock.metadata().expect("an open directory");
+                (now.dev(), now.ino()) == (lock.dev(), lock.ino())
             });
-            if is_there {
-                return Self { _held: held };
+            if is_current {
+                return Self { _lock: lock };
             }
         }
     }
 
-    /// Removes what is left, also by a run that was killed.
-    fn empty(&self) {
+    /// Removes all leftover objects, including those of a killed test run.
+    fn clear(&self) {
         let _ = fs::remove_dir_all(self.path());
-        fs::create_dir(self.path()).expect("an empty world");
+        fs::create_dir(self.path()).expect("the object directory can be created");
     }
 
     fn path(&self) -> PathBuf {
-        Path::new(WORLD).join("world")
+        Path::new(OBJECTS_ROOT).join("world")
     }
 
-    /// What the commands of `BUSY` have made.
-    fn made(&self) -> Vec<String> {
+    /// Returns the names of the files that the commands of `BUSY` created.
+    fn created_files(&self) -> Vec<String> {
         let mut names = self.names();
         names.retain(|name| name.starts_with('c'));
         names
     }
 
     fn names(&self) -> Vec<String> {
-        let entries = fs::read_dir(self.path()).expect("the world");
+        let entries = fs::read_dir(self.path()).expect("the object directory is readable");
         let names = entries.map(|entry| entry.expect("an entry").file_name());
         let mut names: Vec<String> = names.map(|name| name.to_string_lossy().into()).collect();
         names.sort();
@@ -64,26 +67,28 @@ impl World {
     }
 }
 
-impl Drop for World {
+impl Drop for ObjectDirectory {
     fn drop(&mut self) {
-        let _ = fs::remove_dir_all(WORLD);
+        let _ = fs::remove_dir_all(OBJECTS_ROOT);
     }
 }
 
-/// A directory that a release left, and today's member on it.
-struct Found {
+/// A recorded data directory of an earlier release, and the current member that runs on it.
+struct Recording {
     member: Option<MemberProcess>,
     listen: String,
-    /// With `data/`, and `said.json`: what the release said of each stack just before its end. Some have `world/` and `host/`
-    /// too: what its stacks had made by then, and what its providers had on record of that.
+    /// Contains `data/` and `said.json`, the release's output for each stack just before shutdown.
+    /// Some recordings also have `world/` (the objects that existed at that time) and `host/` (the
+    /// providers' records of those objects).
     home: PathBuf,
-    said: Map<String, Value>,
+    recorded_output: Map<String, Value>,
 }
 
-/// Every directory of every release, each with an empty world: those in which `BUSY` was being made, or the others.
-fn each(with_busy: bool, test: impl Fn(&mut Found, &World)) {
-    let world = World::take();
-    let mut found = 0;
+/// Runs `test` on the recordings of every release, each with an empty object directory. `with_busy`
+/// selects either the recordings that contain `BUSY` or the remaining recordings.
+fn for_each_recording(with_busy: bool, test: impl Fn(&mut Recording, &ObjectDirectory)) {
+    let objects = ObjectDirectory::lock();
+    let mut count = 0;
     for release in directories(&Path::new(env!("CARGO_MANIFEST_DIR")).join("released")) {
         let unpacked = TempDir::with_prefix("anneal-test-").expect("a temporary directory");
         let tar = Command::new("tar")
@@ -92,41 +97,37 @@ fn each(with_busy: bool, test: impl Fn(&mut Found, &World)) {
             .arg("-C")
             .arg(unpacked.path())
             .status();
-        assert!(
-            tar.expect("tar is there").success(),
-            "{}",
-            release.display()
-        );
+        assert!(tar.expect("tar runs").success(), "{}", release.display());
         for home in directories(unpacked.path()) {
-            let text = fs::read(home.join("said.json")).expect("what was said");
-            let said: Map<String, Value> = serde_json::from_slice(&text).expect("JSON");
-            if said.contains_key(BUSY) != with_busy {
+            let text = fs::read(home.join("said.json")).expect("the recorded output is readable");
+            let recorded: Map<String, Value> = serde_json::from_slice(&text).expect("JSON");
+            if recorded.contains_key(BUSY) != with_busy {
                 continue;
             }
             println!("{}: {}", release.display(), home.display());
-            world.empty();
-            found += 1;
-            let mut directory = Found {
+            objects.clear();
+            count += 1;
+            let mut directory = Recording {
                 member: None,
                 listen: free_address(),
                 home,
-                said,
+                recorded_output: recorded,
             };
-            test(&mut directory, &world);
+            test(&mut directory, &objects);
         }
     }
-    assert!(found > 0, "nothing was recorded");
+    assert!(count > 0, "no matching recording found");
 }
 
 fn directories(root: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(root).expect("a directory");
     let paths = entries.map(|entry| entry.expect("an entry").path());
-    let mut found: Vec<PathBuf> = paths.filter(|path| path.is_dir()).collect();
-    found.sort();
-    found
+    let mut subdirectories: Vec<PathBuf> = paths.filter(|path| path.is_dir()).collect();
+    subdirectories.sort();
+    subdirectories
 }
 
-impl Found {
+impl Recording {
     fn start(&mut self, flags: &[&str]) -> Anneal {
         let host_dir = self.home.join("host").display().to_string();
         let launch = Launch {
@@ -139,47 +140,52 @@ impl Found {
             .member
             .insert(MemberProcess::start(launch.with_flags(flags)));
         let anneal = Anneal::against(&self.listen, &self.home);
-        eventually("the member opens the directory", PATIENCE, || {
-            assert!(!member.has_ended(), "the member exited: {}", member.said());
+        eventually("the member opens the directory", TEST_TIMEOUT, || {
+            assert!(
+                !member.has_exited(),
+                "the member exited: {}",
+                member.current_log()
+            );
             anneal
                 .json(&["stack", "list"])
-                .map_err(|why| format!("{why}; log: {}", member.said()))
+                .map_err(|error| format!("{error}; log: {}", member.current_log()))
         });
         anneal
     }
 
     fn stop(&mut self) {
         let mut member = self.member.take().expect("the member was started");
-        let status = member.terminate(PATIENCE);
+        let status = member.terminate(TEST_TIMEOUT);
         assert!(status.success(), "{status}");
     }
 }
 
-/// What `then` has and `now` lacks or says otherwise. More may be there; sentences may be put better.
-fn differences(at: &str, then: &Value, now: &Value, found: &mut Vec<String>) {
-    match (then, now) {
-        (Value::Object(then), Value::Object(now)) => {
-            for (name, then) in then {
-                let now = now.get(name).unwrap_or(&Value::Null);
-                if name == "reason" && then.is_string() && now.is_string() {
+/// Collects the values in `old` that are missing or different in `new`. Additional fields and
+/// reworded reasons are allowed.
+fn collect_differences(path: &str, old: &Value, new: &Value, mismatches: &mut Vec<String>) {
+    match (old, new) {
+        (Value::Object(old), Value::Object(new)) => {
+            for (name, old) in old {
+                let new = new.get(name).unwrap_or(&Value::Null);
+                if name == "reason" && old.is_string() && new.is_string() {
                     continue;
                 }
-                differences(&format!("{at}.{name}"), then, now, found);
+                collect_differences(&format!("{path}.{name}"), old, new, mismatches);
             }
         }
-        (Value::Array(then), Value::Array(now)) if then.len() == now.len() => {
-            for (place, (then, now)) in then.iter().zip(now).enumerate() {
-                differences(&format!("{at}[{place}]"), then, now, found);
+        (Value::Array(old), Value::Array(new)) if old.len() == new.len() => {
+            for (index, (old, new)) in old.iter().zip(new).enumerate() {
+                collect_differences(&format!("{path}[{index}]"), old, new, mismatches);
             }
         }
-        _ if then == now => {}
-        _ => found.push(format!("{at} was {then}, and is {now}")),
+        _ if old == new => {}
+        _ => mismatches.push(format!("{path} was {old}, and is {new}")),
     }
 }
 
-fn says(anneal: &Anneal, stack: &str) -> Value {
+fn stack_snapshot(anneal: &Anneal, stack: &str) -> Value {
     let (namespace, name) = stack.split_once('/').expect("namespace/name");
-    let ask = |verb: &str| {
+    let query = |verb: &str| {
         let arguments = ["--namespace", namespace, "stack", verb, name];
         anneal.json(&arguments).expect(verb)
     };
@@ -191,58 +197,61 @@ fn says(anneal: &Anneal, stack: &str) -> Value {
         name,
         "--template",
     ];
-    let events = ask("events").as_array().map_or(0, Vec::len);
+    let events = query("events").as_array().map_or(0, Vec::len);
     serde_json::json!({
-        "stack": ask("show"),
+        "stack": query("show"),
         "template": anneal.ok(&template).out,
-        "resources": ask("resources"),
-        "outputs": ask("outputs"),
+        "resources": query("resources"),
+        "outputs": query("outputs"),
         "events": events,
     })
 }
 
-/// Compares everything that was said of the stacks with what a member says that carries out nothing.
-fn says_the_same(found: &mut Found) {
-    let anneal = found.start(&["--capacity", "0"]);
-    let mut differ = Vec::new();
-    for (stack, then) in &found.said {
-        // It went on after that.
-        if then["stack"]["status"] != "converging" {
-            differences(stack, then, &says(&anneal, stack), &mut differ);
+/// Starts a member that runs no actions, and asserts that its output matches the recording for
+/// every stack.
+fn assert_output_unchanged(recording: &mut Recording) {
+    let anneal = recording.start(&["--capacity", "0"]);
+    let mut mismatches = Vec::new();
+    for (stack, old) in &recording.recorded_output {
+        // A converging stack continued to change after its output was recorded.
+        if old["stack"]["status"] != "converging" {
+            collect_differences(stack, old, &stack_snapshot(&anneal, stack), &mut mismatches);
         }
     }
-    assert!(differ.is_empty(), "{}", differ.join("\n"));
-    found.stop();
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
+    recording.stop();
 }
 
 #[test]
-fn what_was_stopped_in_order_says_the_same_and_goes_on() {
-    each(false, |found, world| {
-        says_the_same(found);
-        let anneal = found.start(&[]);
+fn cleanly_stopped_directory_is_unchanged_and_still_works() {
+    for_each_recording(false, |recording, objects| {
+        assert_output_unchanged(recording);
+        let anneal = recording.start(&[]);
 
-        // Its own template is no change: it still compiles to the same definitions.
+        // Resubmitting the stored template must be a no-op, which shows that the template still
+        // compiles to the same definitions.
         for stack in ["tree", "files"] {
             let template = anneal.ok(&["stack", "show", stack, "--template"]).out;
-            fs::write(found.home.join("same.yaml"), template).expect("a template");
+            fs::write(recording.home.join("same.yaml"), template).expect("a template");
             let updated = anneal.json(&["stack", "update", stack, "-f", "same.yaml"]);
-            let then = &found.said[&format!("default/{stack}")]["stack"]["revision"];
-            assert_eq!(&updated.expect("an update")["revision"], then, "{stack}");
+            let old = &recording.recorded_output[&format!("default/{stack}")]["stack"]["revision"];
+            assert_eq!(&updated.expect("an update")["revision"], old, "{stack}");
         }
 
-        // Groups keep the members that a removal policy and a scaling signal left them with.
-        if let Some(then) = found.said.get("default/pools") {
+        // Groups must keep the membership that resulted from a removal policy and a scaling signal.
+        if let Some(old) = recording.recorded_output.get("default/pools") {
             let updated = anneal.json(&["stack", "update", "pools", "--keep"]);
             let revision = &updated.expect("an update")["revision"];
-            assert_eq!(revision, &then["stack"]["revision"]);
+            assert_eq!(revision, &old["stack"]["revision"]);
         }
 
-        // What its files stack had made is gone: that is drift, which is healed.
+        // The objects of the `files` stack no longer exist, so drift repair must recreate them.
         for n in 0..5 {
-            let file = world.path().join(format!("d/f{n}"));
-            eventually("a file that is gone is made again", PATIENCE, || {
+            let file = objects.path().join(format!("d/f{n}"));
+            eventually("the missing file is recreated", TEST_TIMEOUT, || {
                 if !file.exists() {
-                    // An engine that is still on its way into the cluster can't be asked yet.
+                    // The check can fail while the engine is still registering, so the result is
+                    // ignored.
                     anneal.run(&["stack", "check", "files"]);
                 }
                 let text = fs::read_to_string(&file).map_err(|error| error.to_string())?;
@@ -262,73 +271,75 @@ fn what_was_stopped_in_order_says_the_same_and_goes_on() {
         ];
         anneal.ok(&unprotected);
         anneal.ok(&["stack", "delete", "files", "--wait=90s"]);
-        assert_eq!(world.names(), Vec::<String>::new());
-        found.stop();
+        assert_eq!(objects.names(), Vec::<String>::new());
+        recording.stop();
     });
 }
 
-/// The stack whose forty commands were being run when a member was killed. Each of them makes a file with a name of its
-/// own: `c7.` and four letters.
+/// The stack whose forty commands were running when the member was killed. Each command creates a
+/// uniquely named file, such as `c7.` followed by four random letters.
 const BUSY: &str = "default/busy";
 
 #[test]
-fn what_was_killed_in_mid_work_ends_it_with_nothing_lost_or_made_twice() {
-    each(true, |found, world| {
-        says_the_same(found);
-        if found.home.join("world").exists() {
-            let laid_out = Command::new("cp")
+fn killed_directory_finishes_work_without_loss_or_duplicates() {
+    for_each_recording(true, |recording, objects| {
+        assert_output_unchanged(recording);
+        if recording.home.join("world").exists() {
+            let copied = Command::new("cp")
                 .arg("-rT")
-                .args([found.home.join("world"), world.path()])
+                .args([recording.home.join("world"), objects.path()])
                 .status();
-            assert!(laid_out.expect("cp is there").success());
+            assert!(copied.expect("cp runs").success());
         } else {
-            lay_out(found, world);
+            reconstruct_objects(recording, objects);
         }
-        let anneal = found.start(&[]);
-        eventually("what was under way comes to its end", PATIENCE, || {
+        let anneal = recording.start(&[]);
+        eventually("the interrupted work finishes", TEST_TIMEOUT, || {
             let stack = anneal.json(&["stack", "show", "busy"])?;
             (stack["status"] == "converged")
                 .then_some(())
                 .ok_or(stack.to_string())
         });
-        let made = world.made();
-        let mut once: Vec<&str> = made
+        let created = objects.created_files();
+        let mut unique: Vec<&str> = created
             .iter()
             .filter_map(|name| name.split('.').next())
             .collect();
-        once.dedup();
-        assert_eq!((once.len(), made.len()), (40, 40), "{made:?}");
+        unique.dedup();
+        assert_eq!((unique.len(), created.len()), (40, 40), "{created:?}");
         anneal.ok(&["stack", "delete", "busy", "--wait=90s"]);
-        assert_eq!(world.made(), Vec::<String>::new());
-        found.stop();
+        assert_eq!(objects.created_files(), Vec::<String>::new());
+        recording.stop();
     });
 }
 
-/// A world as it may have been when the member was killed: what is known to be there, and nothing yet of what was begun.
-fn lay_out(found: &mut Found, world: &World) {
+/// Reconstructs a possible state of the objects at the time of the kill. Objects recorded as
+/// present exist, and creates that were in flight have had no effect.
+fn reconstruct_objects(recording: &mut Recording, objects: &ObjectDirectory) {
     let short = ["--engine-heartbeat", "300ms", "--engine-lease", "1s"];
-    let anneal = found.start(&[&["--capacity", "0"], &short[..]].concat());
-    let resources = eventually("the lease of then is over", PATIENCE, || {
+    let anneal = recording.start(&[&["--capacity", "0"], &short[..]].concat());
+    let resources = eventually("the recorded engine's lease expires", TEST_TIMEOUT, || {
         let resources = anneal.json(&["stack", "resources", "busy"])?;
         let mut listed = resources.as_array().into_iter().flatten();
-        let runs = listed.any(|resource| resource["phase"] == "in_flight");
-        (!runs)
+        let has_in_flight = listed.any(|resource| resource["phase"] == "in_flight");
+        (!has_in_flight)
             .then_some(resources)
             .ok_or_else(|| "actions are in flight".to_owned())
     });
-    found.stop();
-    let observed = |what: &str| -> Vec<&str> {
+    recording.stop();
+    let observed = |state: &str| -> Vec<&str> {
         let resources = resources.as_array().into_iter().flatten();
-        let observed = resources.filter(|resource| resource["observed"] == what);
+        let observed = resources.filter(|resource| resource["observed"] == state);
         observed
             .filter_map(|resource| resource["name"].as_str())
             .collect()
     };
     assert!(
         !observed("unknown").is_empty(),
-        "nothing was under way: {resources}"
+        "no action was in flight in the recording: {resources}"
     );
     for name in observed("present") {
-        fs::write(world.path().join(format!("{name}.then")), "").expect("an object of then");
+        fs::write(objects.path().join(format!("{name}.then")), "")
+            .expect("the object can be written");
     }
 }

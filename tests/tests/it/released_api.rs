@@ -1,5 +1,5 @@
-//! The Python package and Heat's REST API still offer everything that earlier releases offered.
-//! Each script in `tests/released/` prints one fact per line, and no recorded fact may disappear.
+//! Backward compatibility tests for the Python package and the Heat REST API. Each script in
+//! `tests/released/` prints an API fact per line, and every recorded fact must still be printed.
 
 use std::{
     collections::HashSet,

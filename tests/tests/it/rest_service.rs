@@ -19,7 +19,8 @@ use tokio::{net::TcpListener, runtime::Runtime};
 /// Objects by tenant (the `X-Tenant` header) and path.
 type Objects = Arc<Mutex<BTreeMap<(String, String), Value>>>;
 
-/// Counts ids from 1 in each collection of each tenant. A POST with an `id` writes that object.
+/// Fake service that assigns ids starting at 1, separately for each collection and tenant. A POST
+/// with an explicit `id` overwrites that object.
 pub(crate) struct RestService {
     pub(crate) url: String,
     objects: Objects,
@@ -43,17 +44,18 @@ impl RestService {
         }
     }
 
-    /// The `name` fields of all objects, sorted.
+    /// Returns the sorted `name` fields of all objects.
     pub(crate) fn names(&self) -> Vec<String> {
-        let objects = self.objects.lock().expect("no holder panics");
+        let objects = self.objects.lock().expect("not poisoned");
         let name = |object: &Value| object["name"].as_str().unwrap_or_default().to_owned();
         let mut names: Vec<String> = objects.values().map(name).collect();
         names.sort();
         names
     }
 
-    /// An `Anneal::Http` in a collection. `more` overrides properties; null removes one.
-    pub(crate) fn resource(&self, collection: &str, name: &str, more: Value) -> Value {
+    /// Returns an `Anneal::Http` resource in `collection`. `overrides` replaces properties, and a
+    /// null value removes a property.
+    pub(crate) fn resource(&self, collection: &str, name: &str, overrides: Value) -> Value {
         let mut properties = json!({
             "url": format!("{}/{collection}", self.url),
             "body": {"name": name},
@@ -62,7 +64,7 @@ impl RestService {
             "delete": {"path": "/{id}"},
         });
         let all = properties.as_object_mut().expect("a map");
-        all.extend(more.as_object().expect("a map").clone());
+        all.extend(overrides.as_object().expect("a map").clone());
         all.retain(|_, value| !value.is_null());
         json!({"type": "Anneal::Http", "properties": properties})
     }
@@ -75,7 +77,7 @@ async fn respond(
     headers: HeaderMap,
     body: String,
 ) -> (StatusCode, String) {
-    let mut objects = objects.lock().expect("no holder panics");
+    let mut objects = objects.lock().expect("not poisoned");
     let tenant = headers.get("x-tenant").and_then(|it| it.to_str().ok());
     let (tenant, path) = (tenant.unwrap_or_default().to_owned(), uri.path().to_owned());
     let mut body: Value = serde_json::from_str(&body).unwrap_or_default();
@@ -111,7 +113,7 @@ async fn respond(
     }
 }
 
-/// The text of a template with these resources.
+/// Serializes a template with the given resources.
 pub(crate) fn template(resources: &Value) -> String {
     json!({"heat_template_version": "2021-04-16", "resources": resources}).to_string()
 }

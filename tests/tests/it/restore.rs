@@ -1,9 +1,9 @@
-//! Tests how a restore handles changes made after the backup: revocations, creates and
-//! key rotations.
+//! Tests how a restore handles revocations, creates and key rotations that happened after the
+//! backup.
 
 use std::fs;
 
-use anneal_tests::{Anneal, Cluster, PATIENCE, eventually};
+use anneal_tests::{Anneal, Cluster, TEST_TIMEOUT, eventually};
 use serde_json::{Value, json};
 
 use crate::rest_service::{RestService, write_template};
@@ -13,23 +13,24 @@ fn restore(cluster: &mut Cluster, data_dir: &str, flags: &[&str]) -> String {
     let restore = ["cluster", "restore", "backup", "--data-dir", data_dir];
     let output = cluster.anneal().ok(&[&restore, flags].concat()).out;
     let data_dir = cluster.dir().join(data_dir);
-    cluster.members[0].start_anew(data_dir, Vec::new());
+    cluster.members[0].restart_with_data_dir(data_dir, Vec::new());
     output
 }
 
-/// Waits until `whoami` succeeds, or fails with `refusal` if that is not empty.
-fn whoami(anneal: &Anneal, refusal: &str) {
-    eventually("the member answers as expected", PATIENCE, || {
-        let answer = anneal.run(&["whoami"]);
-        match (answer.code == 0) == refusal.is_empty() && answer.err.contains(refusal) {
+/// Waits until `whoami` fails with `expected_error`, or succeeds if `expected_error` is empty.
+fn wait_for_whoami(anneal: &Anneal, expected_error: &str) {
+    eventually("the member answers as expected", TEST_TIMEOUT, || {
+        let result = anneal.run(&["whoami"]);
+        match (result.code == 0) == expected_error.is_empty() && result.err.contains(expected_error)
+        {
             true => Ok(()),
-            false => Err(format!("{answer:?}")),
+            false => Err(format!("{result:?}")),
         }
     });
 }
 
 fn wait_until_converged(anneal: &Anneal, stack: &str) {
-    eventually("the stack converges", PATIENCE, || {
+    eventually("the stack converges", TEST_TIMEOUT, || {
         let stack = anneal.json(&["stack", "show", stack])?;
         let converged = stack["status"] == "converged";
         converged.then_some(()).ok_or(stack.to_string())
@@ -44,27 +45,27 @@ fn restore_revokes_tokens_unless_the_operator_keeps_them() {
         let token = admin.ok(&["token", "create", name, "--role", "viewer"]).out;
         let id = token.split('_').nth(1).expect("an id").to_owned();
         let variable = ("ANNEAL_TOKEN".to_owned(), token.trim().to_owned());
-        (id, admin.clone().showing(vec![variable]))
+        (id, admin.clone().with_variables(vec![variable]))
     });
     admin.ok(&["cluster", "backup", "backup"]);
     admin.ok(&["token", "revoke", &leaked_id]);
 
     let output = restore(&mut cluster, "none", &[]);
     assert!(output.contains(&format!("{ci_id}  ci")), "{output}");
-    whoami(&leaked, "there is no token");
-    whoami(&ci, "there is no token");
+    wait_for_whoami(&leaked, "is unknown or has been revoked");
+    wait_for_whoami(&ci, "is unknown or has been revoked");
 
     restore(&mut cluster, "one", &["--keep-token", &ci_id]);
-    whoami(&ci, "");
-    whoami(&leaked, "there is no token");
+    wait_for_whoami(&ci, "");
+    wait_for_whoami(&leaked, "is unknown or has been revoked");
 
     let output = restore(&mut cluster, "all", &["--keep-tokens"]);
     assert!(output.contains("Revoke again"), "{output}");
-    whoami(&leaked, "");
+    wait_for_whoami(&leaked, "");
 
     let typo = ["cluster", "restore", "backup", "--data-dir", "typo"];
-    let refused = admin.run(&[&typo[..], &["--keep-token", "nosuchid"]].concat());
-    assert!(refused.err.contains("nosuchid"), "{refused:?}");
+    let rejected = admin.run(&[&typo[..], &["--keep-token", "nosuchid"]].concat());
+    assert!(rejected.err.contains("nosuchid"), "{rejected:?}");
     assert!(!cluster.dir().join("typo").exists());
 }
 
@@ -78,18 +79,19 @@ fn restore_warns_about_certificates_and_revokes_them_on_request() {
 
     let output = restore(&mut cluster, "kept", &key);
     assert!(output.contains("anneal cluster revoke"), "{output}");
-    whoami(&admin, "");
+    wait_for_whoami(&admin, "");
 
     let revoking = [&key[..], &["--revoke-certificates"]].concat();
     restore(&mut cluster, "revoked", &revoking);
-    whoami(&admin, "issued before the cluster was restored");
-    // Certificates count in seconds, so one from the very second of the restore is refused too.
-    let shown = cluster.credentials().expect("certificates").variables();
-    let (_, certificate) = &shown[1];
+    wait_for_whoami(&admin, "issued before the cluster was restored");
+    // Certificate timestamps have a resolution of one second, so a certificate issued in the same
+    // second as the restore is also rejected.
+    let variables = cluster.credentials().expect("certificates").variables();
+    let (_, certificate) = &variables[1];
     let name = std::path::Path::new(certificate).file_stem();
     let name = name.and_then(|name| name.to_str()).expect("a name");
     let renew = ["tls", "client", name, "--role", "admin", "--renew"];
-    eventually("a new certificate is accepted", PATIENCE, || {
+    eventually("a new certificate is accepted", TEST_TIMEOUT, || {
         admin.ok(&[&renew[..], &["--dir", "credentials"]].concat());
         admin.json(&["cluster", "resume"])
     });
@@ -105,8 +107,8 @@ fn objects_created_after_the_backup_are_adopted_or_announced() {
     let anneal = cluster.anneal();
     let tagged = |name: &str| {
         let body = json!({"name": name, "tag": "{instance}"});
-        let more = json!({"body": body, "find": {"path": "?tag={instance}"}});
-        service.resource("tagged", name, more)
+        let overrides = json!({"body": body, "find": {"path": "?tag={instance}"}});
+        service.resource("tagged", name, overrides)
     };
     // `twin` has the body of an object that a live resource owns, and must not adopt that object.
     let file = write_template(&cluster, "old", &json!({"first": tagged("twin")}));
@@ -127,9 +129,9 @@ fn objects_created_after_the_backup_are_adopted_or_announced() {
     wait_until_converged(&anneal, "shop");
 
     restore(&mut cluster, "restored", &[]);
-    whoami(&anneal, "");
+    wait_for_whoami(&anneal, "");
     let preview = anneal.ok(&["cluster", "resume", "--preview", "-o", "json"]);
-    let due: Vec<Value> = serde_json::from_str(&preview.out).expect("a list");
+    let pending: Vec<Value> = serde_json::from_str(&preview.out).expect("a list");
     let row = |it: &Value| json!([it["resource"], it["action"], it["may_duplicate"]]);
     let expected = json!([
         ["blind", "create", true],
@@ -138,7 +140,7 @@ fn objects_created_after_the_backup_are_adopted_or_announced() {
         ["unread", "take_back", false],
         ["value", "create", false],
     ]);
-    assert_eq!(due.iter().map(row).collect::<Value>(), expected);
+    assert_eq!(pending.iter().map(row).collect::<Value>(), expected);
     for warning in ["2 resources may be created a second time", "--adopt"] {
         assert!(preview.err.contains(warning), "{preview:?}");
     }
@@ -174,10 +176,10 @@ fn an_object_replaced_after_the_backup_is_announced_and_can_be_adopted() {
 
     restore(&mut cluster, "restored", &[]);
     let preview = || {
-        let due = eventually("a preview", PATIENCE, || {
+        let pending = eventually("a preview", TEST_TIMEOUT, || {
             anneal.json(&["cluster", "resume", "--preview"])
         });
-        json!([due[0]["action"], due[0]["may_duplicate"]])
+        json!([pending[0]["action"], pending[0]["may_duplicate"]])
     };
     assert_eq!(preview(), json!(["create", true]));
     anneal.ok(&["stack", "update", "shop", "-f", &file, "--adopt"]);
@@ -207,9 +209,9 @@ fn restore_names_the_key_that_a_backup_needs() {
     };
     let rotated = key_file("rotated", &["b"]);
     for flags in [&["--encryption-key-file", &rotated][..], &[]] {
-        let refused = restore(flags);
+        let rejected = restore(flags);
         let needed = format!("needs the encryption key with id {key_id}");
-        assert!(refused.err.contains(&needed), "{refused:?}");
+        assert!(rejected.err.contains(&needed), "{rejected:?}");
     }
     let both = key_file("both", &["b", "a"]);
     assert_eq!(restore(&["--encryption-key-file", &both]).code, 0);

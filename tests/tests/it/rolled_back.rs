@@ -1,8 +1,9 @@
-//! The leader dies, and old files of it are put back: what it had acknowledged is not lost.
+//! Tests that no acknowledged write is lost when a killed leader restarts from an outdated copy of
+//! its data directory.
 
 use std::{fs, path::Path, process::Command};
 
-use anneal_tests::{Cluster, PATIENCE, eventually};
+use anneal_tests::{Cluster, TEST_TIMEOUT, eventually};
 
 fn copy(from: &Path, to: &Path) {
     let copied = Command::new("cp").arg("-a").args([from, to]).status();
@@ -10,7 +11,7 @@ fn copy(from: &Path, to: &Path) {
 }
 
 #[test]
-fn a_leader_that_is_killed_and_rolled_back_loses_nothing() {
+fn leader_restarted_from_stale_directory_loses_no_writes() {
     let mut cluster = Cluster::start(3, &[]);
     let template = cluster.dir().join("empty.yaml");
     fs::write(
@@ -18,7 +19,7 @@ fn a_leader_that_is_killed_and_rolled_back_loses_nothing() {
         "heat_template_version: 2021-04-16\nresources: {}\n",
     )
     .expect("a template");
-    let template = template.to_str().expect("a readable path").to_owned();
+    let template = template.to_str().expect("a UTF-8 path").to_owned();
     let create = |cluster: &Cluster, name: &str| {
         let created = ["stack", "create", name, "-f", &template];
         cluster.anneal().ok(&created);
@@ -26,39 +27,42 @@ fn a_leader_that_is_killed_and_rolled_back_loses_nothing() {
 
     create(&cluster, "before");
     let leader = cluster.leader();
-    let away = (leader + 1) % 3;
-    // Copied while it leads, and idle: the copy knows of this leadership.
+    let lagging = (leader + 1) % 3;
+    // Copy the directory while the member is an idle leader, so that the copy includes the current
+    // term.
     let old = cluster.dir().join("old");
     copy(cluster.members[leader].data_dir(), &old);
-    cluster.members[away].kill();
+    cluster.members[lagging].kill();
     create(&cluster, "acknowledged");
     cluster.members[leader].kill();
 
     let directory = cluster.members[leader].data_dir().to_owned();
-    fs::remove_dir_all(&directory).expect("a directory that can be lost");
-    fs::rename(&old, &directory).expect("the copy takes its place");
+    fs::remove_dir_all(&directory).expect("the data directory can be removed");
+    fs::rename(&old, &directory).expect("the copy replaces the data directory");
     cluster.members[leader].restart();
-    // What it had told the others just before it died says that it was rolled back. Before that it can't be told from a
-    // leader that died while it wrote, and takes back what the others have.
-    let took_part = eventually("it refuses, or takes part", PATIENCE, || {
+    // The member detects the rollback only if its last messages before the kill reached its peers.
+    // Otherwise the member is indistinguishable from a leader that crashed during a write, and
+    // recovers the missing entries from its peers.
+    let rejoined = eventually("the member exits or rejoins", TEST_TIMEOUT, || {
         let member = &mut cluster.members[leader];
-        match member.ended_with() {
-            Some(ended) => {
-                let said = member.log();
-                assert_eq!(ended.code(), Some(1), "{said}");
-                assert!(said.contains("anneal cluster remove"), "{said}");
+        match member.exit_status() {
+            Some(status) => {
+                let log = member.log();
+                assert_eq!(status.code(), Some(1), "{log}");
+                assert!(log.contains("anneal cluster remove"), "{log}");
                 Ok(false)
             }
-            None if member.log().contains("entries are taken back") => Ok(true),
+            None if member.log().contains("recovered log entries from a peer") => Ok(true),
             None => Err(member.log()),
         }
     });
-    if took_part {
-        // Without the one that has everything: the two that are left must not have lost it.
-        cluster.members[3 - leader - away].kill();
+    if rejoined {
+        // Kill the only member that always had every entry. The remaining two members must not lose
+        // the acknowledged write.
+        cluster.members[3 - leader - lagging].kill();
     }
 
-    cluster.members[away].restart();
+    cluster.members[lagging].restart();
     create(&cluster, "after");
     let stacks = cluster
         .anneal()

@@ -1,32 +1,35 @@
-//! A secret is planted in a template, and no byte of what the cluster writes has it; nor can others on the machine see it.
+//! Plants a secret in a template and checks that the secret appears neither in the cluster's files
+//! nor in any process's command line.
 
 use std::{
     fs,
     path::{Path, PathBuf},
 };
 
-use anneal_tests::{Cluster, PATIENCE, cloud::CloudProcess, eventually};
+use anneal_tests::{Cluster, TEST_TIMEOUT, cloud::CloudProcess, eventually};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-/// In no text by chance.
+/// Random strings that cannot occur by accident.
 const PLANTED: [&str; 2] = ["Vq7ZkW3xTn9LpR5sYd2G", "Bm4JhF8cXe6QuN1vKa0T"];
 
-/// The forms in which bytes may hold a text: as it is, in hexadecimal, and in base64 at each of three places.
-fn forms(text: &str) -> Vec<Vec<u8>> {
+/// Returns the encodings of `text` to search for: plain, hexadecimal, and base64 at each of the
+/// three alignments.
+fn encodings(text: &str) -> Vec<Vec<u8>> {
     let hexadecimal: String = text.bytes().map(|byte| format!("{byte:02x}")).collect();
-    let mut forms = vec![
+    let mut variants = vec![
         text.into(),
         hexadecimal.to_uppercase().into(),
         hexadecimal.into(),
     ];
     for skipped in 0..3 {
-        // What stands beside it changes the first and the last letters.
+        // Keep only complete 3-byte groups, because the base64 characters at both ends depend on
+        // the adjacent bytes.
         let whole = &text.as_bytes()[skipped..];
         let whole = &whole[..whole.len() / 3 * 3];
-        forms.push(base64(whole));
+        variants.push(base64(whole));
     }
-    forms
+    variants
 }
 
 fn base64(bytes: &[u8]) -> Vec<u8> {
@@ -40,19 +43,23 @@ fn base64(bytes: &[u8]) -> Vec<u8> {
     groups.collect()
 }
 
-/// Files that have any of these secrets, in any form.
-fn found_in(directory: &Path, secrets: &[&str]) -> Vec<PathBuf> {
-    let wanted: Vec<_> = secrets.iter().flat_map(|secret| forms(secret)).collect();
+/// Returns the files under `directory` that contain any of `secrets` in any encoding.
+fn files_containing(directory: &Path, secrets: &[&str]) -> Vec<PathBuf> {
+    let needles: Vec<_> = secrets
+        .iter()
+        .flat_map(|secret| encodings(secret))
+        .collect();
     let mut found = Vec::new();
-    let mut open = vec![directory.to_owned()];
-    while let Some(path) = open.pop() {
+    let mut pending = vec![directory.to_owned()];
+    while let Some(path) = pending.pop() {
         if path.is_dir() {
             let entries = fs::read_dir(&path).expect("a directory");
-            open.extend(entries.map(|entry| entry.expect("an entry").path()));
+            pending.extend(entries.map(|entry| entry.expect("an entry").path()));
         } else if path.is_file() {
             let bytes = fs::read(&path).expect("a readable file");
-            let has = |form: &Vec<u8>| bytes.windows(form.len()).any(|part| part == form);
-            if wanted.iter().any(has) {
+            let contains =
+                |needle: &Vec<u8>| bytes.windows(needle.len()).any(|part| part == needle);
+            if needles.iter().any(contains) {
                 found.push(path);
             }
         }
@@ -60,9 +67,9 @@ fn found_in(directory: &Path, secrets: &[&str]) -> Vec<PathBuf> {
     found
 }
 
-/// What every user of this machine can see of processes.
-fn arguments_of_all() -> String {
-    let processes = fs::read_dir("/proc").expect("the kernel tells of processes");
+/// Returns the command lines of all processes, which every local user can read.
+fn all_command_lines() -> String {
+    let processes = fs::read_dir("/proc").expect("/proc is readable");
     let arguments = processes
         .flatten()
         .map(|entry| fs::read(entry.path().join("cmdline")));
@@ -72,7 +79,7 @@ fn arguments_of_all() -> String {
     texts.collect::<Vec<_>>().join("\n")
 }
 
-fn template(url: &str, own: &Path) -> Value {
+fn template(url: &str, user_dir: &Path) -> Value {
     let secret = json!({ "get_param": "secret" });
     let with_secret =
         |text: &str| json!({ "str_replace": { "template": text, "params": { "SECRET": secret } } });
@@ -80,7 +87,7 @@ fn template(url: &str, own: &Path) -> Value {
         "heat_template_version": "2021-04-16",
         "parameters": { "secret": { "type": "string", "hidden": true } },
         "resources": {
-            "file": { "type": "Anneal::File", "properties": { "path": own.join("file"), "content": secret } },
+            "file": { "type": "Anneal::File", "properties": { "path": user_dir.join("file"), "content": secret } },
             "script": { "type": "Anneal::Command", "properties": {
                 "create": with_secret("test -n SECRET && sleep 1"),
                 "update": with_secret("test -n SECRET"),
@@ -103,7 +110,8 @@ fn template(url: &str, own: &Path) -> Value {
             } },
             "talkative": { "type": "Anneal::Command", "properties": {
                 "create": with_secret("echo SECRET is wrong >&2; exit 1"),
-                // A restart may come while it is tried again: then this says that there is nothing.
+                // A member may restart during a retry. The subsequent probe then reports that the
+                // object does not exist.
                 "read": "exit 1",
             } },
         },
@@ -112,26 +120,26 @@ fn template(url: &str, own: &Path) -> Value {
 }
 
 #[test]
-fn a_planted_secret_is_in_no_byte_that_the_cluster_writes_and_in_no_list_of_processes() {
-    // What is the user's own: the template's file, and the objects.
-    let own = TempDir::new().expect("a directory");
+fn secret_appears_in_no_cluster_file_or_process_list() {
+    // The user's own files (the template and the created objects) may contain the secret.
+    let user_dir = TempDir::new().expect("a directory");
     let hosts = TempDir::new().expect("a directory");
     let cloud = Path::new(env!("CARGO_BIN_EXE_cloud"));
-    let cloud = CloudProcess::start(cloud, own.path(), "127.0.0.1").expect("a cloud");
+    let cloud = CloudProcess::start(cloud, user_dir.path(), "127.0.0.1").expect("a cloud");
     let variables = vec![(
         "ANNEAL_HOST_DIR".to_owned(),
         hosts.path().to_string_lossy().into_owned(),
     )];
-    // Checkpoints are made, and the log is purged.
+    // Use small limits to trigger checkpoints and log purges.
     let flags = ["--log-checkpoint-entries=20", "--log-keep-entries=5"];
     let mut cluster = Cluster::start_secure(variables, 2, &flags);
     let anneal = cluster.anneal();
-    let file = own.path().join("stack.json");
-    fs::write(&file, template(cloud.url(), own.path()).to_string()).expect("a template");
+    let file = user_dir.path().join("stack.json");
+    fs::write(&file, template(cloud.url(), user_dir.path()).to_string()).expect("a template");
     let file = file.to_string_lossy().into_owned();
 
     for (verb, secret) in ["create", "update"].into_iter().zip(PLANTED) {
-        let environment = own.path().join("secret.yaml");
+        let environment = user_dir.path().join("secret.yaml");
         fs::write(
             &environment,
             format!("parameters: {{ secret: {secret} }}\n"),
@@ -140,25 +148,32 @@ fn a_planted_secret_is_in_no_byte_that_the_cluster_writes_and_in_no_list_of_proc
         let environment = environment.to_string_lossy().into_owned();
 
         anneal.ok(&["stack", verb, "secrets", "-f", &file, "-e", &environment]);
-        eventually("all but one are there", PATIENCE, || {
-            let seen = arguments_of_all();
-            assert!(!seen.contains(secret), "{seen}");
-            let stack = anneal.json(&["stack", "show", "secrets"])?;
-            let why =
-                anneal.json(&["resource", "show", "secrets", "talkative"])?["reason"].to_string();
-            assert!(!why.contains(secret), "{why}");
-            match stack["counts"]["settled"] == 4 && why.contains("is wrong") {
-                true => Ok(()),
-                false => Err(format!("{stack} {why}")),
-            }
-        });
+        eventually(
+            "all resources except the failing command settle",
+            TEST_TIMEOUT,
+            || {
+                let command_lines = all_command_lines();
+                assert!(!command_lines.contains(secret), "{command_lines}");
+                let stack = anneal.json(&["stack", "show", "secrets"])?;
+                let reason = anneal.json(&["resource", "show", "secrets", "talkative"])?["reason"]
+                    .to_string();
+                assert!(!reason.contains(secret), "{reason}");
+                match stack["counts"]["settled"] == 4 && reason.contains("is wrong") {
+                    true => Ok(()),
+                    false => Err(format!("{stack} {reason}")),
+                }
+            },
+        );
         let logs = ["resource", "logs", "secrets", "service", "--show-secrets"];
         let printed = anneal.ok(&logs).out;
         assert!(printed.contains(secret), "{printed}");
-        let told = anneal
+        let outputs = anneal
             .ok(&["stack", "outputs", "secrets", "--show-secrets"])
             .out;
-        assert!(told.contains(secret), "whoever may see it does: {told}");
+        assert!(
+            outputs.contains(secret),
+            "an authorized user must see the secret: {outputs}"
+        );
         cluster.credentials().expect("keys").new_key();
         for member in &mut cluster.members {
             member.restart();
@@ -166,46 +181,55 @@ fn a_planted_secret_is_in_no_byte_that_the_cluster_writes_and_in_no_list_of_proc
         cluster.wait_for_voters(2);
     }
     let all = [cluster.dir(), hosts.path()];
-    let found = || all.map(|directory| found_in(directory, &PLANTED)).concat();
-    assert_eq!(found(), Vec::<PathBuf>::new(), "while the stack is there");
-    // The search finds what is there.
-    assert!(!found_in(own.path(), &PLANTED[1..]).is_empty());
+    let found = || {
+        all.map(|directory| files_containing(directory, &PLANTED))
+            .concat()
+    };
+    assert_eq!(found(), Vec::<PathBuf>::new(), "while the stack exists");
+    // Sanity check: the search must find the secret in the user's own files.
+    assert!(!files_containing(user_dir.path(), &PLANTED[1..]).is_empty());
 
     anneal.ok(&["stack", "delete", "secrets", "--wait=2m"]);
-    assert_eq!(found(), Vec::<PathBuf>::new(), "once it is gone");
+    assert_eq!(found(), Vec::<PathBuf>::new(), "after the stack is deleted");
 }
 
 #[test]
-fn a_member_that_encrypts_otherwise_than_the_others_says_so_and_what_to_do() {
+fn encryption_key_mismatch_is_logged_and_raises_alarm() {
     let keys = TempDir::new().expect("a directory");
     let file = |name: &str| keys.path().join(name).to_string_lossy().into_owned();
-    let (clusters, other) = ("c".repeat(40), "o".repeat(40));
-    fs::write(file("clusters"), &clusters).expect("a key");
+    let (cluster_key, other) = ("c".repeat(40), "o".repeat(40));
+    fs::write(file("clusters"), &cluster_key).expect("a key");
     fs::write(file("other"), &other).expect("a key");
     let mut cluster = Cluster::start(1, &["--encryption-key-file", &file("clusters")]);
-    // Learners: the first member goes on leading.
+    // Add learners, so that the first member remains the leader.
     cluster.add(&["--learner", "--encryption-key-file", &file("other")]);
     cluster.add(&["--learner"]);
-    let said = |member: usize, what: &str| {
-        eventually("it says so in its log", PATIENCE, || {
-            match cluster.members[member].log() {
-                log if log.contains(what) => Ok(()),
+    let wait_for_log = |member: usize, expected: &str| {
+        eventually(
+            "the member logs the mismatch",
+            TEST_TIMEOUT,
+            || match cluster.members[member].log() {
+                log if log.contains(expected) => Ok(()),
                 log => Err(log),
-            }
-        });
+            },
+        );
     };
-    said(1, "and 1 encrypt what they write with different keys");
-    said(2, "writes secrets to its disk in the open");
-    let raised = || {
+    wait_for_log(1, "and 1 use different encryption keys");
+    wait_for_log(2, "stores secrets unencrypted");
+    let alarm_count = || {
         let alarms = cluster.anneal().json(&["cluster", "alarms"])?;
         let alarms = alarms.as_array().into_iter().flatten();
-        let of_keys = alarms.filter(|alarm| alarm["name"] == "encryption_differs");
-        Ok::<_, String>(of_keys.count())
+        let key_alarms = alarms.filter(|alarm| alarm["name"] == "encryption_differs");
+        Ok::<_, String>(key_alarms.count())
     };
-    assert_eq!(raised(), Ok(2));
-    fs::write(file("other"), format!("{clusters}\n{other}\n")).expect("both keys");
-    eventually("it has the cluster's key", PATIENCE, || match raised()? {
-        1 => Ok(()),
-        count => Err(count.to_string()),
-    });
+    assert_eq!(alarm_count(), Ok(2));
+    fs::write(file("other"), format!("{cluster_key}\n{other}\n")).expect("both keys");
+    eventually(
+        "the member loads the cluster's key",
+        TEST_TIMEOUT,
+        || match alarm_count()? {
+            1 => Ok(()),
+            count => Err(count.to_string()),
+        },
+    );
 }

@@ -1,8 +1,8 @@
-//! A member as a service: what the unit file says, and that a member started by it does what the file is made for.
+//! Tests for the systemd unit file, and for a member started with the unit's settings.
 
 use std::{collections::BTreeMap, fs, path::Path, process::Command};
 
-use anneal_tests::{Anneal, Daemon, PATIENCE, binary, eventually, free_address};
+use anneal_tests::{Anneal, Daemon, TEST_TIMEOUT, binary, eventually, free_address};
 use tempfile::TempDir;
 
 const UNIT: &str = include_str!("../../../packaging/anneal.service");
@@ -10,13 +10,13 @@ const UNIT: &str = include_str!("../../../packaging/anneal.service");
 const TEMPLATE: &str = "heat_template_version: 2021-04-16
 resources:
   daemon: {type: 'Anneal::Process', properties: {command: [sleep, '1000']}}
-  told: {type: 'Anneal::Command', properties: {create: 'echo \"{\\\"files\\\": \\\"$(ulimit -n)\\\"}\"'}}
+  probe: {type: 'Anneal::Command', properties: {create: 'echo \"{\\\"files\\\": \\\"$(ulimit -n)\\\"}\"'}}
 outputs:
   pid: {value: {get_attr: [daemon, pid]}}
-  files: {value: {get_attr: [told, files]}}
+  files: {value: {get_attr: [probe, files]}}
 ";
 
-/// The settings of the unit. One that is given twice keeps both values, one a line.
+/// Parses the unit's settings. The values of a repeated setting are joined with newlines.
 fn settings() -> BTreeMap<&'static str, String> {
     let mut settings = BTreeMap::<_, String>::new();
     let lines = UNIT.lines().filter(|line| !line.starts_with(['#', '[']));
@@ -31,10 +31,11 @@ fn settings() -> BTreeMap<&'static str, String> {
 }
 
 #[test]
-fn the_unit_leaves_alone_what_outlives_a_member() {
+fn unit_does_not_kill_managed_processes() {
     let settings = settings();
     for (name, value) in [
-        // By default, systemd ends all that a service has started, whoever started it.
+        // By default, systemd kills every process of a service, including managed processes that
+        // must outlive the member.
         ("KillMode", "process"),
         ("OOMPolicy", "continue"),
         ("Restart", "always"),
@@ -49,18 +50,25 @@ fn the_unit_leaves_alone_what_outlives_a_member() {
         );
     }
     let files = settings["LimitNOFILE"].split_once(':').expect("two limits");
-    assert_eq!(files.0, "1024", "what commands expect");
+    assert_eq!(
+        files.0, "1024",
+        "commands expect the conventional soft limit"
+    );
     assert!(files.1.parse::<u64>().expect("a number") > 100_000);
     let stop: u64 = settings["TimeoutStopSec"].parse().expect("a number");
-    assert!(stop > 15, "actions have 10 s, and leadership moves before");
+    assert!(
+        stop > 15,
+        "shutdown needs time for a leadership transfer plus 10 s for running actions"
+    );
 }
 
-/// What systemd makes of the unit, in a directory of its own, and with few files.
+/// Starts the unit's `ExecStart` command as systemd would, but in `home` and with a low open-file
+/// limit.
 fn start(home: &Path, listen: &str) -> Daemon {
-    let own = home.to_str().expect("its name is plain");
+    let home_path = home.to_str().expect("a UTF-8 path");
     let config = home.join("anneal.toml");
-    fs::write(&config, format!("data-dir = '{own}/member'\n")).expect("a configuration");
-    let line = settings()["ExecStart"].replace("/etc/anneal", own);
+    fs::write(&config, format!("data-dir = '{home_path}/member'\n")).expect("a configuration");
+    let line = settings()["ExecStart"].replace("/etc/anneal", home_path);
     let line = line.replace("$ANNEAL_FLAGS", &format!("--listen {listen}"));
     let (program, flags) = line.split_once(' ').expect("a program and its flags");
     assert!(program.ends_with("/anneal"), "{program}");
@@ -73,55 +81,61 @@ fn start(home: &Path, listen: &str) -> Daemon {
     Daemon::spawn(&command, &home.join("log"))
 }
 
-/// As `KillMode=process` has it: the member alone is told to end.
+/// Sends `SIGTERM` to the member only, as systemd does with `KillMode=process`.
 fn stop(member: &mut Daemon) {
-    assert!(member.terminate(PATIENCE).success());
+    assert!(member.terminate(TEST_TIMEOUT).success());
 }
 
-/// The soft limit of open files.
-fn open_files(pid: &str) -> String {
-    let limits = fs::read_to_string(format!("/proc/{pid}/limits")).expect("it runs");
+/// Returns the soft limit on open files of process `pid`.
+fn open_file_limit(pid: &str) -> String {
+    let limits = fs::read_to_string(format!("/proc/{pid}/limits")).expect("the process is running");
     let line = limits
         .lines()
         .find(|line| line.starts_with("Max open files"));
     let mut words = line.expect("a limit").split_whitespace().skip(3);
-    words.next().expect("the soft one").to_owned()
+    words.next().expect("a soft limit").to_owned()
 }
 
 #[test]
-fn a_process_outlives_the_restart_of_its_member_and_has_the_usual_limit_of_files() {
+fn process_survives_member_restart_and_keeps_original_file_limit() {
     let home = TempDir::with_prefix("anneal-test-").expect("a temporary directory");
     fs::write(home.path().join("one.yaml"), TEMPLATE).expect("a template");
     let listen = free_address();
     let anneal = Anneal::against(&listen, home.path());
     let mut member = start(home.path(), &listen);
-    eventually("it leads", PATIENCE, || {
+    eventually("the member becomes leader", TEST_TIMEOUT, || {
         anneal.json(&["cluster", "members"])
     });
     anneal.ok(&["stack", "create", "one", "-f", "one.yaml", "--wait"]);
     let outputs = || {
         let shown = anneal.json(&["stack", "show", "one"]).expect("a stack");
-        let told = |name: &str| {
+        let output = |name: &str| {
             let value = &shown["outputs"][name];
             let value = value.get("value").unwrap_or(value);
             value
                 .as_str()
                 .map_or_else(|| value.to_string(), str::to_owned)
         };
-        (told("pid"), told("files"))
+        (output("pid"), output("files"))
     };
     let (pid, files) = outputs();
     assert_eq!(
-        open_files(&member.pid().to_string()),
+        open_file_limit(&member.pid().to_string()),
         "1024",
-        "all there are"
+        "the member raises its soft limit to the hard limit"
     );
-    assert_eq!((files.as_str(), open_files(&pid).as_str()), ("700", "700"));
+    assert_eq!(
+        (files.as_str(), open_file_limit(&pid).as_str()),
+        ("700", "700")
+    );
 
     stop(&mut member);
-    assert!(Path::new(&format!("/proc/{pid}")).exists(), "it runs on");
+    assert!(
+        Path::new(&format!("/proc/{pid}")).exists(),
+        "the process must keep running"
+    );
     member = start(home.path(), &listen);
-    eventually("it leads again", PATIENCE, || {
+    eventually("the member becomes leader again", TEST_TIMEOUT, || {
         anneal.json(&["cluster", "members"])
     });
     anneal.ok(&["stack", "check", "one", "--wait"]);

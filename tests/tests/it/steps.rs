@@ -1,29 +1,31 @@
-//! The Python package: its own tests, on members that it starts as its users do, and what its source is held to.
+//! Runs the Python package's linters and test suite. The test suite starts embedded members in the
+//! same way as user code.
 
 use std::{
     path::{Path, PathBuf},
     process::Command,
 };
 
-use anneal_tests::{PATIENCE, binary, eventually, python};
+use anneal_tests::{TEST_TIMEOUT, binary, eventually, python};
 use tempfile::TempDir;
 
 const PACKAGES: &str = "grpcio\nprotobuf\nruff\nmypy\ngrpc-stubs\ntypes-protobuf\n";
 
-fn runs(command: &mut Command) {
-    let ended = command.output().expect("it starts");
+fn assert_succeeds(command: &mut Command) {
+    let output = command.output().expect("the process starts");
     assert!(
-        ended.status.success(),
+        output.status.success(),
         "{command:?}\n{}{}",
-        String::from_utf8_lossy(&ended.stdout),
-        String::from_utf8_lossy(&ended.stderr)
+        String::from_utf8_lossy(&output.stdout),
+        String::from_utf8_lossy(&output.stderr)
     );
 }
 
-/// Returns the interpreter and the package's directory, or `None` if pip cannot install here.
+/// Returns the interpreter and the package's directory, or `None` if pip cannot install the
+/// dependencies.
 pub(crate) fn environment() -> Option<(PathBuf, PathBuf)> {
     let python = python("python", PACKAGES)
-        .inspect_err(|why| println!("skipped: cannot install the Python packages: {why}"))
+        .inspect_err(|error| println!("skipped: cannot install the Python packages: {error}"))
         .ok()?;
     Some((
         python,
@@ -41,33 +43,39 @@ fn python_package_passes_ruff_and_mypy() {
         command.current_dir(&package).arg("-m").arg(name);
         command
     };
-    runs(module("ruff").args(["check", "--no-cache", ".", "../tests/released"]));
-    runs(module("ruff").args(["format", "--no-cache", "--check", ".", "../examples/python"]));
-    runs(module("mypy").args(["--cache-dir", "/dev/null"]));
+    assert_succeeds(module("ruff").args(["check", "--no-cache", ".", "../tests/released"]));
+    assert_succeeds(module("ruff").args([
+        "format",
+        "--no-cache",
+        "--check",
+        ".",
+        "../examples/python",
+    ]));
+    assert_succeeds(module("mypy").args(["--cache-dir", "/dev/null"]));
 }
 
 #[test]
-fn flows_in_python_do_what_their_page_says() {
+fn python_flow_tests_pass_and_leave_no_members() {
     let Some((python, package)) = environment() else {
         return;
     };
-    let place = TempDir::with_prefix("anneal-test-").expect("a directory");
-    runs(
+    let temp_dir = TempDir::with_prefix("anneal-test-").expect("a directory");
+    assert_succeeds(
         Command::new(&python)
             .arg(package.join("tests/test_flows.py"))
-            .env("TMPDIR", place.path())
+            .env("TMPDIR", temp_dir.path())
             .env("PYTHONPATH", package.join("src"))
             .env("PYTHONDONTWRITEBYTECODE", "1")
             .env("ANNEAL_BINARY", binary()),
     );
-    // Members end by themselves when nobody uses them any more.
-    let place = place.path().to_str().expect("a readable path");
-    eventually("no member is left", PATIENCE, || {
-        let left = Command::new("pgrep").args(["-fa", place]).output();
-        let left = left.expect("pgrep runs").stdout;
-        match left.is_empty() {
+    // Embedded members exit automatically once they have no clients.
+    let temp_dir = temp_dir.path().to_str().expect("a UTF-8 path");
+    eventually("no member is left", TEST_TIMEOUT, || {
+        let remaining = Command::new("pgrep").args(["-fa", temp_dir]).output();
+        let remaining = remaining.expect("pgrep runs").stdout;
+        match remaining.is_empty() {
             true => Ok(()),
-            false => Err(String::from_utf8_lossy(&left).into_owned()),
+            false => Err(String::from_utf8_lossy(&remaining).into_owned()),
         }
     });
 }

@@ -1,4 +1,4 @@
-//! What a client asks for can be followed to the calls of providers, by whoever collects traces.
+//! Tests that traces link a client request to the resulting provider calls.
 
 use std::{
     collections::BTreeMap,
@@ -7,7 +7,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use anneal_tests::{Cluster, PATIENCE, Variables, eventually};
+use anneal_tests::{Cluster, TEST_TIMEOUT, Variables, eventually};
 use axum::{Router, body::Bytes, routing::post};
 use opentelemetry_proto::tonic::{
     collector::trace::v1::{
@@ -25,7 +25,7 @@ use tonic::{
     transport::{Server, server::TcpIncoming},
 };
 
-/// A collector, by both forms of the protocol. It ends with its runtime.
+/// A fake OTLP collector that accepts gRPC and HTTP. The server stops when its runtime is dropped.
 #[derive(Clone, Default)]
 struct Collector(Arc<Mutex<Vec<Span>>>);
 
@@ -34,7 +34,7 @@ impl Collector {
         let collector = Self::default();
         let (by_grpc, by_http) = (collector.clone(), collector.clone());
         let take = async move |body: Bytes| {
-            by_http.take(ExportTraceServiceRequest::decode(body).expect("spans"));
+            by_http.record(ExportTraceServiceRequest::decode(body).expect("spans"));
         };
         let routes = Routes::from(Router::new().route("/v1/traces", post(take)))
             .add_service(TraceServiceServer::new(by_grpc));
@@ -46,16 +46,17 @@ impl Collector {
         (collector, address)
     }
 
-    fn take(&self, request: ExportTraceServiceRequest) {
+    fn record(&self, request: ExportTraceServiceRequest) {
         let resources = request.resource_spans.into_iter();
         let scopes = resources.flat_map(|resource| resource.scope_spans);
         let spans = scopes.flat_map(|scope| scope.spans);
         self.0.lock().expect("no panic").extend(spans);
     }
 
-    /// Waits for a span, and gives the names of those that it follows from, itself first, up to the one that is given.
-    fn way_to(&self, name: &str, trace: &str, root: &str) -> (Span, Vec<String>) {
-        eventually(&format!("a span `{name}` in {trace}"), PATIENCE, || {
+    /// Waits for the span `name` in `trace`. Returns the span and the span names from that span up
+    /// to, but excluding, the span with id `root`.
+    fn wait_for_ancestry(&self, name: &str, trace: &str, root: &str) -> (Span, Vec<String>) {
+        eventually(&format!("a span `{name}` in {trace}"), TEST_TIMEOUT, || {
             let spans = self.0.lock().expect("no panic");
             let of_trace = spans.iter().filter(|span| hex(&span.trace_id) == trace);
             let known: BTreeMap<String, &Span> =
@@ -63,15 +64,16 @@ impl Collector {
             let names = || known.values().map(|span| &span.name).collect::<Vec<_>>();
             let span = known.values().find(|span| span.name == name);
             let span = *span.ok_or_else(|| format!("{:?}", names()))?;
-            let mut way = vec![span.name.clone()];
-            let mut above = hex(&span.parent_span_id);
-            while above != root {
-                let span = known.get(&above);
-                let span = span.ok_or_else(|| format!("{way:?} ends at {above}: {:?}", names()))?;
-                way.push(span.name.clone());
-                above = hex(&span.parent_span_id);
+            let mut ancestry = vec![span.name.clone()];
+            let mut parent = hex(&span.parent_span_id);
+            while parent != root {
+                let span = known.get(&parent);
+                let span =
+                    span.ok_or_else(|| format!("{ancestry:?} ends at {parent}: {:?}", names()))?;
+                ancestry.push(span.name.clone());
+                parent = hex(&span.parent_span_id);
             }
-            Ok((span.clone(), way))
+            Ok((span.clone(), ancestry))
         })
     }
 }
@@ -82,7 +84,7 @@ impl TraceService for Collector {
         &self,
         request: Request<ExportTraceServiceRequest>,
     ) -> Result<Response<ExportTraceServiceResponse>, Status> {
-        self.take(request.into_inner());
+        self.record(request.into_inner());
         Ok(Response::new(ExportTraceServiceResponse::default()))
     }
 }
@@ -103,7 +105,7 @@ fn variables(address: SocketAddr, protocol: &str) -> Variables {
         .collect()
 }
 
-fn text(span: &Span, key: &str) -> Option<String> {
+fn string_attribute(span: &Span, key: &str) -> Option<String> {
     let attribute = span.attributes.iter().find(|it| it.key == key)?;
     match attribute.value.as_ref()?.value.as_ref()? {
         Value::StringValue(text) => Some(text.clone()),
@@ -112,7 +114,7 @@ fn text(span: &Span, key: &str) -> Option<String> {
 }
 
 #[test]
-fn a_change_is_followed_from_a_pipeline_to_each_action() {
+fn trace_links_cli_request_to_each_action() {
     let runtime = Runtime::new().expect("a runtime");
     let (collector, address) = Collector::start(&runtime);
     let cluster = Cluster::start_with(variables(address, "grpc"), 3, &[]);
@@ -128,30 +130,43 @@ resources:
     fs::write(&template, body).expect("a template");
     let (trace, root) = ("4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7");
     let pipeline = ("TRACEPARENT".to_owned(), format!("00-{trace}-{root}-01"));
-    let anneal = cluster.anneal().showing(vec![pipeline]);
-    let template = template.to_str().expect("a readable path");
+    let anneal = cluster.anneal().with_variables(vec![pipeline]);
+    let template = template.to_str().expect("a UTF-8 path");
     anneal.run(&["up", "shop", "-f", template]);
 
-    let (span, way) = collector.way_to("create Anneal::File", trace, root);
+    let (span, ancestry) = collector.wait_for_ancestry("create Anneal::File", trace, root);
     assert!(
-        way[1..].iter().all(|it| it == "anneal.v1.Stacks/Submit") && way.len() > 1,
-        "{way:?}"
+        ancestry[1..]
+            .iter()
+            .all(|it| it == "anneal.v1.Stacks/Submit")
+            && ancestry.len() > 1,
+        "{ancestry:?}"
     );
-    assert_eq!(text(&span, "anneal.stack").as_deref(), Some("shop"));
-    assert_eq!(text(&span, "anneal.resource").as_deref(), Some("made"));
-    assert_eq!(text(&span, "anneal.result").as_deref(), Some("done"));
-    let (span, _) = collector.way_to("create Anneal::Command", trace, root);
-    let status = span.status.expect("it has failed");
+    assert_eq!(
+        string_attribute(&span, "anneal.stack").as_deref(),
+        Some("shop")
+    );
+    assert_eq!(
+        string_attribute(&span, "anneal.resource").as_deref(),
+        Some("made")
+    );
+    assert_eq!(
+        string_attribute(&span, "anneal.result").as_deref(),
+        Some("done")
+    );
+    let (span, _) = collector.wait_for_ancestry("create Anneal::Command", trace, root);
+    let status = span.status.expect("the failed span has a status");
     assert_eq!(status.code(), StatusCode::Error);
     assert!(status.message.contains("no luck"), "{}", status.message);
 
-    // A request that nobody else follows has a trace of its own, and what was followed goes on in it.
+    // A request without a `TRACEPARENT` starts a new trace, and its actions belong to the new
+    // trace.
     cluster.anneal().ok(&["stack", "delete", "shop", "--wait"]);
-    let ends_elsewhere =
+    let is_delete_in_new_trace =
         |span: &Span| span.name == "delete Anneal::File" && hex(&span.trace_id) != trace;
-    eventually("its end has a trace too", PATIENCE, || {
+    eventually("the deletion has its own trace", TEST_TIMEOUT, || {
         let spans = collector.0.lock().expect("no panic");
-        match spans.iter().any(ends_elsewhere) {
+        match spans.iter().any(is_delete_in_new_trace) {
             true => Ok(()),
             false => Err(format!("{} spans", spans.len())),
         }
@@ -159,7 +174,7 @@ resources:
 }
 
 #[test]
-fn what_a_client_of_heat_asks_for_is_followed_too() {
+fn trace_links_heat_api_request_to_action() {
     let runtime = Runtime::new().expect("a runtime");
     let (collector, address) = Collector::start(&runtime);
     let cluster = Cluster::start_with(variables(address, "http/protobuf"), 1, &[]);
@@ -171,16 +186,16 @@ fn what_a_client_of_heat_asks_for_is_followed_too() {
     });
     let body = serde_json::json!({"stack_name": "shop", "template": template}).to_string();
     let url = format!("http://{}/v1/default/stacks", cluster.members[0].address());
-    let asked = reqwest::Client::new()
+    let request = reqwest::Client::new()
         .post(url)
         .header("content-type", "application/json")
         .header("traceparent", format!("00-{trace}-{root}-01"))
         .body(body);
-    let answer = runtime.block_on(asked.send()).expect("an answer");
-    assert_eq!(answer.status(), 201);
-    let (_, way) = collector.way_to("create Anneal::File", trace, root);
+    let response = runtime.block_on(request.send()).expect("a response");
+    assert_eq!(response.status(), 201);
+    let (_, ancestry) = collector.wait_for_ancestry("create Anneal::File", trace, root);
     assert_eq!(
-        way,
+        ancestry,
         ["create Anneal::File", "anneal.v1.Stacks/Submit", "POST"]
     );
 }

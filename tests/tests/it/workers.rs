@@ -1,4 +1,5 @@
-//! Programs that have a resource type of their own, beside real members: their effects are there once, and undone once, whoever is lost.
+//! Tests for workers, which provide custom resource types. Each effect must be applied once and
+//! undone once, even if a worker or member is killed.
 
 use std::{
     fs,
@@ -7,20 +8,20 @@ use std::{
     process::{Child, Command, Stdio},
 };
 
-use anneal_tests::{Anneal, Cluster, PATIENCE, eventually};
+use anneal_tests::{Anneal, Cluster, TEST_TIMEOUT, eventually};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 
-/// A shop, whose workers write invoices below the cluster's directory.
+/// A cluster whose workers write invoices to a subdirectory of the cluster's directory.
 struct Shop {
     cluster: Cluster,
 }
 
-/// A running worker. Dropping it kills it.
+/// A worker process that is killed on drop.
 struct Worker(Child);
 
 impl Shop {
-    fn open(members: usize) -> Self {
+    fn start(members: usize) -> Self {
         let cluster = Cluster::start(members, &[]);
         fs::create_dir(cluster.dir().join("shop")).expect("a directory");
         Self { cluster }
@@ -30,41 +31,41 @@ impl Shop {
         self.cluster.dir().join("shop").join(name)
     }
 
-    /// Starts a worker, and waits until the cluster knows it.
-    fn hire(&self) -> Worker {
+    /// Starts a worker and waits until the worker has registered with the cluster.
+    fn start_worker(&self) -> Worker {
         let mut worker = Command::new(env!("CARGO_BIN_EXE_worker"));
         let worker = worker
             .args(["--endpoints", &self.cluster.endpoints(), "--dir"])
             .arg(self.path(""))
             .stdout(Stdio::piped());
         let mut worker = Worker(worker.spawn().expect("a worker"));
-        let said = worker.0.stdout.take().expect("it is piped");
+        let stdout = worker.0.stdout.take().expect("stdout is piped");
         let mut first = String::new();
-        let read = BufReader::new(said).read_line(&mut first);
+        let read = BufReader::new(stdout).read_line(&mut first);
         assert_eq!((read.is_ok(), first.trim()), (true, "ready"));
         worker
     }
 
-    /// What was done to invoices so far.
+    /// Returns the operations that workers have performed on invoices so far.
     fn journal(&self) -> Vec<String> {
         let journal = fs::read_to_string(self.path("journal")).unwrap_or_default();
         journal.lines().map(str::to_owned).collect()
     }
 
-    /// Declares the stack `work`, with one invoice of these properties.
-    fn declare(&self, verb: &str, properties: &serde_json::Value, more: &[&str]) {
+    /// Creates or updates the stack `work`, which has a single invoice with the given properties.
+    fn declare(&self, verb: &str, properties: &serde_json::Value, extra_flags: &[&str]) {
         self.write(properties);
         let arguments = ["stack", verb, "work", "-f", "work.json"];
         self.cluster
             .anneal()
-            .ok(&[arguments.as_slice(), more].concat());
+            .ok(&[arguments.as_slice(), extra_flags].concat());
     }
 
-    /// Has an invoice made, in a call that ends when there is a file of this name.
-    fn begin_a_call(&self, waits_for: &str) {
+    /// Starts creating an invoice. The call blocks until the file `waits_for` exists.
+    fn start_blocking_create(&self, waits_for: &str) {
         let properties = json!({"customer": "ada", "waits_for": waits_for});
         self.declare("create", &properties, &[]);
-        self.wait_for(&["made bill"]);
+        self.wait_for_journal(&["made bill"]);
     }
 
     fn write(&self, properties: &serde_json::Value) {
@@ -76,19 +77,19 @@ impl Shop {
         fs::write(self.cluster.dir().join("work.json"), template.to_string()).expect("a template");
     }
 
-    fn wait_for(&self, journal: &[&str]) {
-        eventually("the shop has done it", PATIENCE, || {
-            let done = self.journal();
-            match done == journal {
+    fn wait_for_journal(&self, journal: &[&str]) {
+        eventually("the journal has the expected entries", TEST_TIMEOUT, || {
+            let actual = self.journal();
+            match actual == journal {
                 true => Ok(()),
-                false => Err(format!("{done:?}")),
+                false => Err(format!("{actual:?}")),
             }
         });
     }
 
     fn wait_until_converged(&self) {
         let anneal = self.cluster.anneal();
-        eventually("the stack converges", PATIENCE, || {
+        eventually("the stack converges", TEST_TIMEOUT, || {
             let stack = anneal.json(&["stack", "show", "work"])?;
             match stack["status"] == "converged" {
                 true => Ok(()),
@@ -106,18 +107,18 @@ impl Shop {
 impl Worker {
     fn signal(&self, signal: Signal) {
         let pid = Pid::from_raw(self.0.id().cast_signed()).expect("a process has an id");
-        kill_process(pid, signal).expect("a child of ours takes signals");
+        kill_process(pid, signal).expect("the child accepts signals");
     }
 
     fn kill(mut self) {
-        self.0.kill().expect("it can be killed");
+        self.0.kill().expect("the worker can be killed");
         self.0.wait().expect("a killed child ends");
     }
 
-    /// Has it leave in order.
-    fn leave(mut self) {
+    /// Shuts the worker down gracefully with `SIGTERM`.
+    fn shut_down(mut self) {
         self.signal(Signal::TERM);
-        assert!(self.0.wait().expect("it ends").success());
+        assert!(self.0.wait().expect("the process exits").success());
     }
 }
 
@@ -129,10 +130,10 @@ impl Drop for Worker {
 }
 
 #[test]
-fn what_a_worker_has_is_made_changed_and_deleted() {
-    let shop = Shop::open(1);
-    let worker = shop.hire();
-    // Numbers are often text in templates.
+fn worker_resource_is_created_updated_and_deleted() {
+    let shop = Shop::start(1);
+    let worker = shop.start_worker();
+    // Templates often pass numbers as strings.
     shop.declare(
         "create",
         &json!({"customer": "ada", "amount": "5"}),
@@ -146,7 +147,7 @@ fn what_a_worker_has_is_made_changed_and_deleted() {
         &json!({"customer": "ada", "amount": 5}),
         &["--wait=60s"],
     );
-    assert_eq!(shop.journal(), ["made bill"], "it is the same number");
+    assert_eq!(shop.journal(), ["made bill"], "the amount is unchanged");
     shop.declare(
         "update",
         &json!({"customer": "ada", "amount": 7}),
@@ -155,87 +156,97 @@ fn what_a_worker_has_is_made_changed_and_deleted() {
     assert_eq!(owed().trim(), "7");
     shop.delete();
     assert_eq!(shop.journal(), ["made bill", "changed bill", "undone bill"]);
-    worker.leave();
+    worker.shut_down();
 }
 
 #[test]
-fn every_member_knows_the_types_of_workers_and_a_resource_waits_for_one() {
-    let shop = Shop::open(3);
-    shop.hire().leave();
+fn worker_types_are_validated_everywhere_and_resources_wait_for_worker() {
+    let shop = Shop::start(3);
+    shop.start_worker().shut_down();
     shop.write(&json!({"custommer": "ada"}));
     for member in &shop.cluster.members {
         let anneal = Anneal::against(member.address(), shop.cluster.dir());
-        let refused = anneal.run(&["stack", "create", "work", "-f", "work.json"]);
-        assert_ne!(refused.code, 0);
-        let why = refused.err;
+        let rejected = anneal.run(&["stack", "create", "work", "-f", "work.json"]);
+        assert_ne!(rejected.code, 0);
+        let message = rejected.err;
         assert!(
-            why.contains("custommer") && why.contains("did you mean") && why.contains("customer"),
-            "{why}"
+            message.contains("custommer")
+                && message.contains("did you mean")
+                && message.contains("customer"),
+            "{message}"
         );
     }
     shop.declare("create", &json!({"customer": "ada"}), &[]);
     let anneal = shop.cluster.anneal();
-    eventually("it says what it waits for", PATIENCE, || {
-        let why = anneal.ok(&["stack", "explain", "work"]).out;
-        match why.contains("shop::Invoice") && why.contains("worker") {
-            true => Ok(()),
-            false => Err(why),
-        }
-    });
-    let worker = shop.hire();
+    eventually(
+        "the explanation names the missing worker",
+        TEST_TIMEOUT,
+        || {
+            let message = anneal.ok(&["stack", "explain", "work"]).out;
+            match message.contains("shop::Invoice") && message.contains("worker") {
+                true => Ok(()),
+                false => Err(message),
+            }
+        },
+    );
+    let worker = shop.start_worker();
     shop.wait_until_converged();
     shop.delete();
     assert_eq!(shop.journal(), ["made bill", "undone bill"]);
-    worker.leave();
+    worker.shut_down();
 }
 
 #[test]
-fn another_worker_follows_one_that_is_killed_in_the_middle_of_a_call() {
-    let shop = Shop::open(1);
-    let first = shop.hire();
-    shop.begin_a_call("go");
+fn second_worker_resumes_call_of_killed_worker() {
+    let shop = Shop::start(1);
+    let first = shop.start_worker();
+    shop.start_blocking_create("go");
     first.kill();
-    let second = shop.hire();
+    let second = shop.start_worker();
     shop.wait_until_converged();
     shop.delete();
     assert_eq!(shop.journal(), ["made bill", "undone bill"]);
-    second.leave();
+    second.shut_down();
 }
 
 #[test]
-fn a_worker_goes_on_with_another_member_when_its_own_is_killed() {
-    let mut shop = Shop::open(3);
-    let worker = shop.hire();
-    shop.begin_a_call("go");
-    // It asks the first of its list first.
+fn worker_fails_over_when_its_member_is_killed() {
+    let mut shop = Shop::start(3);
+    let worker = shop.start_worker();
+    shop.start_blocking_create("go");
+    // The worker connects to the first endpoint in its list.
     shop.cluster.members[0].kill();
     let anneal = shop.cluster.anneal();
-    eventually("the worker has another member", PATIENCE, || {
-        let engines = anneal.json(&["engine", "list"])?;
-        let live = engines.as_array().into_iter().flatten();
-        let mut live = live.filter(|engine| engine["lease"] == "live");
-        let found = live.any(|it| it["host_id"] == "worker shop" && it["in_flight"] != 0);
-        match found {
-            true => Ok(()),
-            false => Err(engines.to_string()),
-        }
-    });
+    eventually(
+        "the worker reconnects to another member",
+        TEST_TIMEOUT,
+        || {
+            let engines = anneal.json(&["engine", "list"])?;
+            let live = engines.as_array().into_iter().flatten();
+            let mut live = live.filter(|engine| engine["lease"] == "live");
+            let found = live.any(|it| it["host_id"] == "worker shop" && it["in_flight"] != 0);
+            match found {
+                true => Ok(()),
+                false => Err(engines.to_string()),
+            }
+        },
+    );
     fs::write(shop.path("go"), "").expect("a file");
     shop.wait_until_converged();
     shop.cluster.members[0].restart();
     shop.delete();
     assert_eq!(shop.journal(), ["made bill", "undone bill"]);
-    worker.leave();
+    worker.shut_down();
 }
 
 #[test]
-fn a_worker_that_leaves_finishes_what_it_has() {
-    let shop = Shop::open(1);
-    let worker = shop.hire();
-    shop.begin_a_call("go");
+fn worker_finishes_running_calls_before_shutdown() {
+    let shop = Shop::start(1);
+    let worker = shop.start_worker();
+    shop.start_blocking_create("go");
     worker.signal(Signal::TERM);
     let anneal = shop.cluster.anneal();
-    eventually("the cluster knows that it leaves", PATIENCE, || {
+    eventually("the worker's engine is draining", TEST_TIMEOUT, || {
         let engines = anneal.json(&["engine", "list"])?;
         match engines.to_string().contains("\"draining\"") {
             true => Ok(()),
@@ -243,22 +254,23 @@ fn a_worker_that_leaves_finishes_what_it_has() {
         }
     });
     fs::write(shop.path("go"), "").expect("a file");
-    worker.leave();
-    // Nobody else could look at it.
+    worker.shut_down();
+    // No other worker exists to probe the invoice, so convergence shows that the call's result was
+    // reported.
     shop.wait_until_converged();
     assert_eq!(shop.journal(), ["made bill"]);
 }
 
 #[test]
-fn a_cancelled_call_is_told_and_what_it_left_is_undone() {
-    let shop = Shop::open(1);
-    let worker = shop.hire();
-    shop.begin_a_call("nothing");
+fn cancelled_call_is_notified_and_undone() {
+    let shop = Shop::start(1);
+    let worker = shop.start_worker();
+    shop.start_blocking_create("nothing");
     let anneal = shop.cluster.anneal();
     anneal.ok(&["stack", "cancel", "work", "--wait=60s"]);
     assert_eq!(shop.journal()[..2], ["made bill", "cancelled bill"]);
     shop.delete();
     let journal = ["made bill", "cancelled bill", "undone bill"];
     assert_eq!(shop.journal(), journal);
-    worker.leave();
+    worker.shut_down();
 }

@@ -1,4 +1,4 @@
-//! A member as a client sees it: real gRPC on a real port, with answers that a test chooses.
+//! A fake member: a real gRPC server on a local port, with responses scripted by the test.
 
 use std::time::Duration;
 use std::{
@@ -17,51 +17,51 @@ use tokio::{
 use tokio_stream::{StreamExt as _, wrappers::TcpListenerStream};
 use tonic::{Code, Request, Response, Status, Streaming};
 
-type Answer<T> = Result<Response<T>, Status>;
-type Replies<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
+type RpcResult<T> = Result<Response<T>, Status>;
+type ReplyStream<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
-/// One reply of a watch, or how it ends.
+/// A scripted step of a watch stream.
 #[derive(Debug, Clone)]
-pub(crate) enum Say {
+pub(crate) enum WatchStep {
     Reply(Box<v1::WatchReply>),
-    Break(Status),
-    /// Nothing more, and no end.
-    FallSilent,
+    Fail(Status),
+    /// Keep the stream open without sending further messages.
+    Hang,
 }
 
-/// What a member says and what it was asked.
+/// The scripted responses of a fake member, and the requests that it has received.
 #[derive(Debug, Default)]
 pub(crate) struct Script {
-    /// To whether it is there; `None` is yes.
+    /// Error for the health check. `None` means healthy.
     pub(crate) status: Option<Status>,
-    /// To a `show`; `None` is a stack.
+    /// Error for `show`. `None` returns a stack.
     pub(crate) show: Option<Status>,
-    /// To a `pause`, the first first; then a reply.
+    /// Errors for the next `pause` calls, in order. Later calls succeed.
     pub(crate) pause: Vec<Status>,
-    /// Errors for the next submissions, in order; later ones succeed.
+    /// Errors for the next submissions, in order. Later submissions succeed.
     pub(crate) submit: std::collections::VecDeque<Status>,
-    /// To each watch in turn.
-    pub(crate) watches: Vec<Vec<Say>>,
+    /// The steps of each successive watch stream.
+    pub(crate) watches: Vec<Vec<WatchStep>>,
     pub(crate) seen_pauses: Vec<v1::StackVerbRequest>,
     pub(crate) seen_watches: Vec<v1::WatchRequest>,
     pub(crate) seen_texts: Vec<(String, usize)>,
-    /// The next submission is lost after so long.
-    pub(crate) loses_submission: Option<Duration>,
+    /// If set, the next submission fails with `leadership_lost` after this delay.
+    pub(crate) fail_submission_after: Option<Duration>,
 }
 
-/// A member. It ends with the value.
-pub(crate) struct Member {
+/// A running fake member, which stops when dropped.
+pub(crate) struct FakeMember {
     pub(crate) address: String,
     pub(crate) script: Arc<Mutex<Script>>,
     serving: JoinHandle<()>,
 }
 
-impl Member {
+impl FakeMember {
     pub(crate) async fn start(script: Script) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address: SocketAddr = listener.local_addr().unwrap();
         let script = Arc::new(Mutex::new(script));
-        let fake = Fake(Arc::clone(&script));
+        let fake = FakeService(Arc::clone(&script));
         let router = tonic::transport::Server::builder()
             .add_service(cluster_server::ClusterServer::new(fake.clone()))
             .add_service(events_server::EventsServer::new(fake.clone()))
@@ -78,14 +78,15 @@ impl Member {
     }
 }
 
-impl Drop for Member {
+impl Drop for FakeMember {
     fn drop(&mut self) {
         self.serving.abort();
     }
 }
 
-/// A port that nobody listens on, nor will: it is taken for as long as this process lives.
-pub(crate) fn dead() -> String {
+/// Returns an address that refuses connections. The port stays bound until the process exits, so no
+/// other test can listen on it.
+pub(crate) fn dead_address() -> String {
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
     let address = socket.local_addr().unwrap().to_string();
@@ -93,13 +94,13 @@ pub(crate) fn dead() -> String {
     address
 }
 
-/// A port that accepts and never says a word.
-pub(crate) struct Frozen {
+/// An endpoint that accepts connections but never responds.
+pub(crate) struct FrozenEndpoint {
     pub(crate) address: String,
     _listener: TcpListener,
 }
 
-impl Frozen {
+impl FrozenEndpoint {
     pub(crate) async fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         Self {
@@ -109,7 +110,7 @@ impl Frozen {
     }
 }
 
-/// A member's own "not now".
+/// Builds the `UNAVAILABLE` status that a member returns, including its error detail.
 pub(crate) fn unavailable(reason: &str, leader: &str, outcome_unknown: bool) -> Status {
     let detail = v1::ErrorDetail {
         reason: reason.to_owned(),
@@ -121,101 +122,101 @@ pub(crate) fn unavailable(reason: &str, leader: &str, outcome_unknown: bool) -> 
 }
 
 #[derive(Clone)]
-struct Fake(Arc<Mutex<Script>>);
+struct FakeService(Arc<Mutex<Script>>);
 
-fn not_played<T>() -> Answer<T> {
-    Err(Status::unimplemented("not part of this play"))
+fn not_implemented<T>() -> RpcResult<T> {
+    Err(Status::unimplemented("not implemented by the fake member"))
 }
 
 #[tonic::async_trait]
-impl cluster_server::Cluster for Fake {
-    type BackupStream = Replies<v1::BackupChunk>;
+impl cluster_server::Cluster for FakeService {
+    type BackupStream = ReplyStream<v1::BackupChunk>;
 
-    async fn status(&self, _: Request<v1::MembersRequest>) -> Answer<v1::ClusterStatus> {
+    async fn status(&self, _: Request<v1::MembersRequest>) -> RpcResult<v1::ClusterStatus> {
         match self.0.lock().unwrap().status.clone() {
             Some(status) => Err(status),
             None => Ok(Response::new(v1::ClusterStatus::default())),
         }
     }
 
-    async fn members(&self, _: Request<v1::MembersRequest>) -> Answer<v1::MembersReply> {
-        not_played()
+    async fn members(&self, _: Request<v1::MembersRequest>) -> RpcResult<v1::MembersReply> {
+        not_implemented()
     }
-    async fn promote(&self, _: Request<v1::MemberVerbRequest>) -> Answer<v1::MemberVerbReply> {
-        not_played()
+    async fn promote(&self, _: Request<v1::MemberVerbRequest>) -> RpcResult<v1::MemberVerbReply> {
+        not_implemented()
     }
-    async fn demote(&self, _: Request<v1::MemberVerbRequest>) -> Answer<v1::MemberVerbReply> {
-        not_played()
+    async fn demote(&self, _: Request<v1::MemberVerbRequest>) -> RpcResult<v1::MemberVerbReply> {
+        not_implemented()
     }
-    async fn remove(&self, _: Request<v1::MemberVerbRequest>) -> Answer<v1::MemberVerbReply> {
-        not_played()
+    async fn remove(&self, _: Request<v1::MemberVerbRequest>) -> RpcResult<v1::MemberVerbReply> {
+        not_implemented()
     }
     async fn transfer_leader(
         &self,
         _: Request<v1::MemberVerbRequest>,
-    ) -> Answer<v1::MemberVerbReply> {
-        not_played()
+    ) -> RpcResult<v1::MemberVerbReply> {
+        not_implemented()
     }
-    async fn upgrade(&self, _: Request<v1::UpgradeRequest>) -> Answer<v1::UpgradeReply> {
-        not_played()
+    async fn upgrade(&self, _: Request<v1::UpgradeRequest>) -> RpcResult<v1::UpgradeReply> {
+        not_implemented()
     }
-    async fn backup(&self, _: Request<v1::MembersRequest>) -> Answer<Self::BackupStream> {
-        not_played()
+    async fn backup(&self, _: Request<v1::MembersRequest>) -> RpcResult<Self::BackupStream> {
+        not_implemented()
     }
-    async fn clear_alarm(&self, _: Request<v1::ClearAlarmRequest>) -> Answer<v1::ChangeReply> {
-        not_played()
+    async fn clear_alarm(&self, _: Request<v1::ClearAlarmRequest>) -> RpcResult<v1::ChangeReply> {
+        not_implemented()
     }
-    async fn audit(&self, _: Request<v1::AuditRequest>) -> Answer<v1::AuditReply> {
-        not_played()
+    async fn audit(&self, _: Request<v1::AuditRequest>) -> RpcResult<v1::AuditReply> {
+        not_implemented()
     }
-    async fn drain(&self, _: Request<v1::MemberVerbRequest>) -> Answer<v1::MemberVerbReply> {
-        not_played()
+    async fn drain(&self, _: Request<v1::MemberVerbRequest>) -> RpcResult<v1::MemberVerbReply> {
+        not_implemented()
     }
-    async fn undrain(&self, _: Request<v1::MemberVerbRequest>) -> Answer<v1::MemberVerbReply> {
-        not_played()
+    async fn undrain(&self, _: Request<v1::MemberVerbRequest>) -> RpcResult<v1::MemberVerbReply> {
+        not_implemented()
     }
-    async fn pause(&self, _: Request<v1::ClusterVerbRequest>) -> Answer<v1::ChangeReply> {
-        not_played()
+    async fn pause(&self, _: Request<v1::ClusterVerbRequest>) -> RpcResult<v1::ChangeReply> {
+        not_implemented()
     }
-    async fn resume(&self, _: Request<v1::ClusterVerbRequest>) -> Answer<v1::ChangeReply> {
-        not_played()
+    async fn resume(&self, _: Request<v1::ClusterVerbRequest>) -> RpcResult<v1::ChangeReply> {
+        not_implemented()
     }
-    async fn activity(&self, _: Request<v1::MembersRequest>) -> Answer<v1::ActivityReply> {
-        not_played()
+    async fn activity(&self, _: Request<v1::MembersRequest>) -> RpcResult<v1::ActivityReply> {
+        not_implemented()
     }
-    async fn engines(&self, _: Request<v1::MembersRequest>) -> Answer<v1::EnginesReply> {
-        not_played()
+    async fn engines(&self, _: Request<v1::MembersRequest>) -> RpcResult<v1::EnginesReply> {
+        not_implemented()
     }
-    async fn forget_host(&self, _: Request<v1::ForgetHostRequest>) -> Answer<v1::ChangeReply> {
-        not_played()
+    async fn forget_host(&self, _: Request<v1::ForgetHostRequest>) -> RpcResult<v1::ChangeReply> {
+        not_implemented()
     }
-    async fn providers(&self, _: Request<v1::ProvidersRequest>) -> Answer<v1::ProvidersReply> {
-        not_played()
+    async fn providers(&self, _: Request<v1::ProvidersRequest>) -> RpcResult<v1::ProvidersReply> {
+        not_implemented()
     }
 }
 
 #[tonic::async_trait]
-impl events_server::Events for Fake {
-    type WatchStream = Replies<v1::WatchReply>;
+impl events_server::Events for FakeService {
+    type WatchStream = ReplyStream<v1::WatchReply>;
 
-    async fn list(&self, _: Request<v1::ListEventsRequest>) -> Answer<v1::ListEventsReply> {
-        not_played()
+    async fn list(&self, _: Request<v1::ListEventsRequest>) -> RpcResult<v1::ListEventsReply> {
+        not_implemented()
     }
 
-    async fn watch(&self, request: Request<v1::WatchRequest>) -> Answer<Self::WatchStream> {
+    async fn watch(&self, request: Request<v1::WatchRequest>) -> RpcResult<Self::WatchStream> {
         let mut script = self.0.lock().unwrap();
         script.seen_watches.push(request.into_inner());
         if script.watches.is_empty() {
             return Err(unavailable("no_leader", "", false));
         }
-        let said = script.watches.remove(0);
-        let (sender, receiver) = tokio::sync::mpsc::channel(said.len().max(1));
+        let steps = script.watches.remove(0);
+        let (sender, receiver) = tokio::sync::mpsc::channel(steps.len().max(1));
         tokio::spawn(async move {
-            for say in said {
-                let reply = match say {
-                    Say::Reply(reply) => Ok(*reply),
-                    Say::Break(status) => Err(status),
-                    Say::FallSilent => return sender.closed().await,
+            for step in steps {
+                let reply = match step {
+                    WatchStep::Reply(reply) => Ok(*reply),
+                    WatchStep::Fail(status) => Err(status),
+                    WatchStep::Hang => return sender.closed().await,
                 };
                 let _ = sender.send(reply).await;
             }
@@ -226,14 +227,14 @@ impl events_server::Events for Fake {
 }
 
 #[tonic::async_trait]
-impl stacks_server::Stacks for Fake {
-    type PreviewStream = Replies<v1::PreviewItem>;
-    type TemplateStream = Replies<v1::TextChunk>;
-    type GraphStream = Replies<v1::GraphChunk>;
-    type OverviewStream = Replies<v1::Overview>;
-    type ExportStream = Replies<v1::TextChunk>;
+impl stacks_server::Stacks for FakeService {
+    type PreviewStream = ReplyStream<v1::PreviewItem>;
+    type TemplateStream = ReplyStream<v1::TextChunk>;
+    type GraphStream = ReplyStream<v1::GraphChunk>;
+    type OverviewStream = ReplyStream<v1::Overview>;
+    type ExportStream = ReplyStream<v1::TextChunk>;
 
-    async fn show(&self, request: Request<v1::StackRef>) -> Answer<v1::Stack> {
+    async fn show(&self, request: Request<v1::StackRef>) -> RpcResult<v1::Stack> {
         match self.0.lock().unwrap().show.clone() {
             Some(status) => Err(status),
             None => Ok(Response::new(v1::Stack {
@@ -243,7 +244,7 @@ impl stacks_server::Stacks for Fake {
         }
     }
 
-    async fn pause(&self, request: Request<v1::StackVerbRequest>) -> Answer<v1::ChangeReply> {
+    async fn pause(&self, request: Request<v1::StackVerbRequest>) -> RpcResult<v1::ChangeReply> {
         let mut script = self.0.lock().unwrap();
         script.seen_pauses.push(request.into_inner());
         if script.pause.is_empty() {
@@ -255,7 +256,7 @@ impl stacks_server::Stacks for Fake {
     async fn submit(
         &self,
         request: Request<Streaming<v1::SubmitChunk>>,
-    ) -> Answer<v1::SubmitReply> {
+    ) -> RpcResult<v1::SubmitReply> {
         let mut chunks = request.into_inner();
         while let Some(chunk) = chunks.next().await {
             if let Some(Chunk::Text(part)) = chunk?.chunk {
@@ -266,9 +267,9 @@ impl stacks_server::Stacks for Fake {
         if let Some(status) = self.0.lock().unwrap().submit.pop_front() {
             return Err(status);
         }
-        let held = self.0.lock().unwrap().loses_submission.take();
-        if let Some(held) = held {
-            tokio::time::sleep(held).await;
+        let delay = self.0.lock().unwrap().fail_submission_after.take();
+        if let Some(delay) = delay {
+            tokio::time::sleep(delay).await;
             return Err(unavailable("leadership_lost", "", true));
         }
         Ok(Response::new(v1::SubmitReply {
@@ -277,70 +278,79 @@ impl stacks_server::Stacks for Fake {
         }))
     }
 
-    async fn preview(&self, _: Request<Streaming<v1::SubmitChunk>>) -> Answer<Self::PreviewStream> {
-        not_played()
+    async fn preview(
+        &self,
+        _: Request<Streaming<v1::SubmitChunk>>,
+    ) -> RpcResult<Self::PreviewStream> {
+        not_implemented()
     }
-    async fn validate(&self, _: Request<Streaming<v1::SubmitChunk>>) -> Answer<v1::ValidateReply> {
-        not_played()
+    async fn validate(
+        &self,
+        _: Request<Streaming<v1::SubmitChunk>>,
+    ) -> RpcResult<v1::ValidateReply> {
+        not_implemented()
     }
-    async fn delete(&self, _: Request<v1::DeleteRequest>) -> Answer<v1::ChangeReply> {
-        not_played()
+    async fn delete(&self, _: Request<v1::DeleteRequest>) -> RpcResult<v1::ChangeReply> {
+        not_implemented()
     }
-    async fn resume(&self, _: Request<v1::StackVerbRequest>) -> Answer<v1::ChangeReply> {
-        not_played()
+    async fn resume(&self, _: Request<v1::StackVerbRequest>) -> RpcResult<v1::ChangeReply> {
+        not_implemented()
     }
-    async fn cancel(&self, _: Request<v1::CancelRequest>) -> Answer<v1::ChangeReply> {
-        not_played()
+    async fn cancel(&self, _: Request<v1::CancelRequest>) -> RpcResult<v1::ChangeReply> {
+        not_implemented()
     }
-    async fn rollback(&self, _: Request<v1::RollbackRequest>) -> Answer<v1::ChangeReply> {
-        not_played()
+    async fn rollback(&self, _: Request<v1::RollbackRequest>) -> RpcResult<v1::ChangeReply> {
+        not_implemented()
     }
-    async fn check(&self, _: Request<v1::StackVerbRequest>) -> Answer<v1::CheckReply> {
-        not_played()
+    async fn check(&self, _: Request<v1::StackVerbRequest>) -> RpcResult<v1::CheckReply> {
+        not_implemented()
     }
-    async fn list(&self, _: Request<v1::ListStacksRequest>) -> Answer<v1::ListStacksReply> {
-        not_played()
+    async fn list(&self, _: Request<v1::ListStacksRequest>) -> RpcResult<v1::ListStacksReply> {
+        not_implemented()
     }
-    async fn template(&self, _: Request<v1::StackRef>) -> Answer<Self::TemplateStream> {
-        not_played()
+    async fn template(&self, _: Request<v1::StackRef>) -> RpcResult<Self::TemplateStream> {
+        not_implemented()
     }
-    async fn outputs(&self, _: Request<v1::OutputsRequest>) -> Answer<v1::OutputsReply> {
-        not_played()
+    async fn outputs(&self, _: Request<v1::OutputsRequest>) -> RpcResult<v1::OutputsReply> {
+        not_implemented()
     }
-    async fn graph(&self, _: Request<v1::StackRef>) -> Answer<Self::GraphStream> {
-        not_played()
+    async fn graph(&self, _: Request<v1::StackRef>) -> RpcResult<Self::GraphStream> {
+        not_implemented()
     }
-    async fn overview(&self, _: Request<v1::StackRef>) -> Answer<Self::OverviewStream> {
-        not_played()
+    async fn overview(&self, _: Request<v1::StackRef>) -> RpcResult<Self::OverviewStream> {
+        not_implemented()
     }
-    async fn explain(&self, _: Request<v1::ExplainRequest>) -> Answer<v1::ExplainReply> {
-        not_played()
+    async fn explain(&self, _: Request<v1::ExplainRequest>) -> RpcResult<v1::ExplainReply> {
+        not_implemented()
     }
-    async fn history(&self, _: Request<v1::HistoryRequest>) -> Answer<v1::HistoryReply> {
-        not_played()
+    async fn history(&self, _: Request<v1::HistoryRequest>) -> RpcResult<v1::HistoryReply> {
+        not_implemented()
     }
-    async fn suspend(&self, _: Request<v1::StackVerbRequest>) -> Answer<v1::ChangeReply> {
-        not_played()
+    async fn suspend(&self, _: Request<v1::StackVerbRequest>) -> RpcResult<v1::ChangeReply> {
+        not_implemented()
     }
-    async fn begin_check(&self, _: Request<v1::StackVerbRequest>) -> Answer<v1::ChangeReply> {
-        not_played()
+    async fn begin_check(&self, _: Request<v1::StackVerbRequest>) -> RpcResult<v1::ChangeReply> {
+        not_implemented()
     }
-    async fn abandon(&self, _: Request<v1::DeleteRequest>) -> Answer<v1::ChangeReply> {
-        not_played()
+    async fn abandon(&self, _: Request<v1::DeleteRequest>) -> RpcResult<v1::ChangeReply> {
+        not_implemented()
     }
-    async fn export(&self, _: Request<v1::StackRef>) -> Answer<Self::ExportStream> {
-        not_played()
+    async fn export(&self, _: Request<v1::StackRef>) -> RpcResult<Self::ExportStream> {
+        not_implemented()
     }
-    async fn take_snapshot(&self, _: Request<v1::SnapshotRequest>) -> Answer<v1::ChangeReply> {
-        not_played()
+    async fn take_snapshot(&self, _: Request<v1::SnapshotRequest>) -> RpcResult<v1::ChangeReply> {
+        not_implemented()
     }
-    async fn snapshots(&self, _: Request<v1::StackRef>) -> Answer<v1::SnapshotsReply> {
-        not_played()
+    async fn snapshots(&self, _: Request<v1::StackRef>) -> RpcResult<v1::SnapshotsReply> {
+        not_implemented()
     }
-    async fn restore_snapshot(&self, _: Request<v1::SnapshotRequest>) -> Answer<v1::ChangeReply> {
-        not_played()
+    async fn restore_snapshot(
+        &self,
+        _: Request<v1::SnapshotRequest>,
+    ) -> RpcResult<v1::ChangeReply> {
+        not_implemented()
     }
-    async fn delete_snapshot(&self, _: Request<v1::SnapshotRequest>) -> Answer<v1::ChangeReply> {
-        not_played()
+    async fn delete_snapshot(&self, _: Request<v1::SnapshotRequest>) -> RpcResult<v1::ChangeReply> {
+        not_implemented()
     }
 }

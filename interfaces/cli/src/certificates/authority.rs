@@ -1,4 +1,5 @@
-//! The authority of a cluster: its own certificate, and what it signs.
+//! The cluster's certificate authority (CA): creates the CA certificate and signs other
+//! certificates.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,101 +14,112 @@ use rustls::crypto::ring::default_provider;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 
-use super::holder::Holder;
-use super::pair::Pair;
-use super::{now, pem, words};
+use super::pair::CertificateFiles;
+use super::subject::CertificateSubject;
+use super::{describe, now, pem};
 use crate::exit::{Failure, Outcome};
 
-/// A certificate is valid from a little before it was made on: clocks differ.
-const BEFORE: i64 = 5 * 60;
+/// Seconds by which the start of the validity period is backdated, to tolerate clock skew.
+const BACKDATE_SECONDS: i64 = 5 * 60;
 const DAY: i64 = 86_400;
 
-/// A certificate and its key that were just made.
-pub(crate) struct Made {
-    /// As PEM.
+/// A newly issued certificate and its private key.
+pub(crate) struct IssuedCertificate {
+    /// PEM-encoded certificate.
     pub(crate) certificate: String,
-    /// As PEM (PKCS #8).
+    /// PEM-encoded private key (PKCS #8).
     pub(crate) key: String,
-    /// The names, identities and dates in the certificate.
+    /// Names, identity URIs and validity period parsed from the certificate.
     pub(crate) identity: Identity,
 }
 
-/// Makes a new authority.
-pub(crate) fn found(name: &str, days: u32) -> Outcome<Made> {
+/// Creates a self-signed CA certificate that is valid for `days` days.
+pub(crate) fn create_ca(name: &str, days: u32) -> Outcome<IssuedCertificate> {
     let key = new_key()?;
     let mut parameters = parameters(name, now() + i64::from(days) * DAY);
-    // This authority signs members and clients, and no further authorities.
+    // Path length 0: the CA may sign member and client certificates, but no intermediate CAs.
     parameters.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     parameters.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    let certificate = parameters.self_signed(&key).map_err(cannot_make)?;
-    made(&certificate, &key)
+    let certificate = parameters.self_signed(&key).map_err(creation_error)?;
+    to_issued(&certificate, &key)
 }
 
-/// An authority that exists already, with its key.
+/// An existing CA, loaded together with its private key.
 pub(crate) struct Authority {
     certificate: CertificateDer<'static>,
     issuer: Issuer<'static, KeyPair>,
-    /// Until when it is valid, in seconds since 1970.
-    pub(crate) ends: i64,
+    /// Expiry of the CA certificate, in seconds since the Unix epoch.
+    pub(crate) not_after: i64,
 }
 
 impl Authority {
-    /// Reads it, and checks that it can sign.
-    pub(crate) fn read(files: &Pair) -> Outcome<Self> {
+    /// Loads the CA from `files` and verifies that the CA can sign certificates.
+    pub(crate) fn read(files: &CertificateFiles) -> Outcome<Self> {
         let (path, key_path) = (files.certificate.display(), files.key.display());
         let key = std::fs::read_to_string(&files.key)
-            .map_err(|error| Failure::refused(format!("cannot read {key_path}: {error}")))?;
+            .map_err(|error| Failure::new(format!("cannot read {key_path}: {error}")))?;
         let key = KeyPair::from_pem(&key).map_err(|_| {
-            Failure::refused_with(
-                format!("{key_path} holds no key that can be used here"),
-                "it has to begin with BEGIN PRIVATE KEY (PKCS #8), without a password",
+            Failure::with_hint(
+                format!("{key_path} does not contain a supported private key"),
+                "the key must be unencrypted PKCS #8, starting with BEGIN PRIVATE KEY",
             )
         })?;
         let public = key.subject_public_key_info();
-        // While one authority takes over from another, the file holds both.
-        let certificate = pem::certificates(&files.certificate)?
+        // During a CA rotation the file holds both CA certificates, so select the certificate that
+        // matches the key.
+        let certificate = pem::read_certificates(&files.certificate)?
             .into_iter()
             .find(|certificate| certificate.identity.public_key == public)
-            .ok_or_else(|| Failure::refused(format!("{key_path} is not the key of {path}")))?;
+            .ok_or_else(|| {
+                Failure::new(format!(
+                    "the key {key_path} does not match the certificate {path}"
+                ))
+            })?;
         let identity = &certificate.identity;
         if !identity.is_authority {
-            return Err(Failure::refused(format!(
-                "{path} is not the certificate of an authority: it can't sign others"
+            return Err(Failure::new(format!(
+                "{path} is not a CA certificate and cannot sign other certificates"
             )));
         }
         if identity.not_after <= now() {
-            return Err(Failure::refused_with(
-                format!("{path} {}", words::end(identity, now())),
-                "what it signed is no longer accepted either: make a new authority with `anneal tls ca --dir DIR`, and new \
-                 certificates for all",
+            return Err(Failure::with_hint(
+                format!("{path} {}", describe::validity(identity, now())),
+                "certificates signed by this CA are no longer accepted either; create a new \
+                 CA with `anneal tls ca --dir DIR` and reissue all certificates",
             ));
         }
         Ok(Self {
-            ends: identity.not_after,
-            issuer: Issuer::from_ca_cert_der(&certificate.der, key).map_err(cannot_make)?,
+            not_after: identity.not_after,
+            issuer: Issuer::from_ca_cert_der(&certificate.der, key).map_err(creation_error)?,
             certificate: certificate.der,
         })
     }
 
-    /// Makes a certificate for so many days, or until the authority's own ends.
-    pub(crate) fn sign(&self, holder: &Holder, days: u32) -> Outcome<Made> {
+    /// Issues a certificate that is valid for `days` days, or until the CA expires if that is
+    /// sooner.
+    pub(crate) fn sign(
+        &self,
+        holder: &CertificateSubject,
+        days: u32,
+    ) -> Outcome<IssuedCertificate> {
         let key = new_key()?;
-        let ends = self.ends.min(now() + i64::from(days) * DAY);
-        let mut parameters = parameters(&holder.name, ends);
-        parameters.subject_alt_names = holder.names().map_err(cannot_make)?;
+        let not_after = self.not_after.min(now() + i64::from(days) * DAY);
+        let mut parameters = parameters(&holder.name, not_after);
+        parameters.subject_alt_names = holder.alt_names().map_err(creation_error)?;
         parameters.is_ca = IsCa::ExplicitNoCa;
         parameters.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         parameters.extended_key_usages = holder.usages();
         parameters.use_authority_key_identifier_extension = true;
         let certificate = parameters
             .signed_by(&key, &self.issuer)
-            .map_err(cannot_make)?;
-        self.check(certificate.der())?;
-        made(&certificate, &key)
+            .map_err(creation_error)?;
+        self.verify(certificate.der())?;
+        to_issued(&certificate, &key)
     }
 
-    /// Authorities of other makers may have names or limits that what was signed here doesn't keep to.
-    fn check(&self, certificate: &CertificateDer<'_>) -> Outcome {
+    /// Verifies a newly signed certificate against the CA. A third-party CA may have names or
+    /// constraints that the certificate violates.
+    fn verify(&self, certificate: &CertificateDer<'_>) -> Outcome {
         let mut roots = RootCertStore::empty();
         let checked = roots.add(self.certificate.clone()).and_then(|()| {
             let provider = Arc::new(default_provider());
@@ -118,16 +130,17 @@ impl Authority {
             verifier.verify_client_cert(certificate, &[], UnixTime::now())
         });
         checked.map(drop).map_err(|error| {
-            Failure::refused_with(
-                format!("members would not accept what this authority signs here: {error}"),
-                "`anneal tls ca` makes one that they do accept",
+            Failure::with_hint(
+                format!("members would reject the certificate signed by this CA: {error}"),
+                "create a compatible CA with `anneal tls ca`",
             )
         })
     }
 }
 
-/// Every certificate made here has these: a common name, a serial number, and the time in which it is valid.
-fn parameters(name: &str, ends: i64) -> CertificateParams {
+/// Returns the parameters common to all issued certificates: common name, serial number and
+/// validity period.
+fn parameters(name: &str, not_after: i64) -> CertificateParams {
     let time = |seconds: i64| {
         date_time_ymd(1970, 1, 1) + Duration::from_secs(u64::try_from(seconds).unwrap_or(0))
     };
@@ -135,12 +148,12 @@ fn parameters(name: &str, ends: i64) -> CertificateParams {
     parameters.distinguished_name = DistinguishedName::new();
     parameters.distinguished_name.push(DnType::CommonName, name);
     parameters.serial_number = Some(serial_number());
-    parameters.not_before = time(now() - BEFORE);
-    parameters.not_after = time(ends);
+    parameters.not_before = time(now() - BACKDATE_SECONDS);
+    parameters.not_after = time(not_after);
     parameters
 }
 
-/// Random, positive and of one length.
+/// Generates a random, positive serial number of fixed length.
 fn serial_number() -> SerialNumber {
     let mut bytes: [u8; 16] = rand::random();
     bytes[0] = (bytes[0] & 0x7f) | 0x40;
@@ -148,19 +161,19 @@ fn serial_number() -> SerialNumber {
 }
 
 fn new_key() -> Outcome<KeyPair> {
-    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(cannot_make)
+    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(creation_error)
 }
 
-fn made(certificate: &rcgen::Certificate, key: &KeyPair) -> Outcome<Made> {
+fn to_issued(certificate: &rcgen::Certificate, key: &KeyPair) -> Outcome<IssuedCertificate> {
     let identity = Identity::from_der(certificate.der())
-        .map_err(|error| Failure::refused(format!("cannot make a certificate: {error}")))?;
-    Ok(Made {
+        .map_err(|error| Failure::new(format!("cannot create a certificate: {error}")))?;
+    Ok(IssuedCertificate {
         certificate: certificate.pem(),
         key: key.serialize_pem(),
         identity,
     })
 }
 
-fn cannot_make(error: rcgen::Error) -> Failure {
-    Failure::refused(format!("cannot make a certificate: {error}"))
+fn creation_error(error: rcgen::Error) -> Failure {
+    Failure::new(format!("cannot create a certificate: {error}"))
 }

@@ -1,4 +1,4 @@
-//! The names and addresses under which a member is reached.
+//! Host names and IP addresses for member certificates.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -8,19 +8,18 @@ use rustls::pki_types::DnsName;
 /// A host name or an IP address, without a port.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Host {
-    /// As DNS or /etc/hosts has it.
+    /// A name that resolves through DNS or `/etc/hosts`.
     Name(String),
-    /// An address; IPv6 without brackets.
     Address(IpAddr),
 }
 
 impl Host {
-    /// Reads one as people write it, with brackets around an IPv6 address or without.
+    /// Parses a host name or IP address. Brackets around an IPv6 address are optional.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let text = text.trim();
         if let Some(host) = without_port(text) {
             return Err(format!(
-                "a certificate holds for every port: leave the port out, as in {host}"
+                "a certificate is valid for all ports; omit the port and use {host}"
             ));
         }
         let bare = text
@@ -32,11 +31,16 @@ impl Host {
         };
         if let Some(address) = address {
             return match address.is_unspecified() {
-                true => Err("nobody is reached there: name the address that others use".into()),
+                true => Err(
+                    "a wildcard address is not reachable; use the address that clients and other \
+                 members connect to"
+                        .into(),
+                ),
                 false => Ok(Self::Address(address)),
             };
         }
-        // A name that ends with a dot means the same without it, and only that matches in a certificate.
+        // Strip a trailing dot: the name is equivalent, but certificates match only the form
+        // without the dot.
         let name = text.strip_suffix('.').unwrap_or(text);
         match DnsName::try_from(name) {
             Ok(_) => Ok(Self::Name(name.to_owned())),
@@ -46,8 +50,8 @@ impl Host {
         }
     }
 
-    /// What every member is also called, on its own machine.
-    pub(crate) fn own() -> [Self; 3] {
+    /// Returns the loopback name and addresses, which every member certificate includes.
+    pub(crate) fn loopback() -> [Self; 3] {
         [
             Self::Name("localhost".into()),
             Self::Address(Ipv4Addr::LOCALHOST.into()),
@@ -55,7 +59,7 @@ impl Host {
         ]
     }
 
-    /// With a port behind it.
+    /// Formats the host as `HOST:PORT`.
     pub(crate) fn with_port(&self, port: u16) -> String {
         match self {
             Self::Name(name) => format!("{name}:{port}"),
@@ -73,11 +77,11 @@ impl fmt::Display for Host {
     }
 }
 
-/// What is left of HOST:PORT; none if there is no port.
+/// Returns the host part of `HOST:PORT`, or `None` if `text` has no port.
 fn without_port(text: &str) -> Option<&str> {
     let (host, port) = text.rsplit_once(':')?;
     let is_port = !port.is_empty() && port.bytes().all(|byte| byte.is_ascii_digit());
-    // The colons of an IPv6 address belong to it, unless it is in brackets.
+    // In an IPv6 address without brackets, the last colon is part of the address.
     let is_host = !host.contains(':') || host.ends_with(']');
     (is_port && is_host && !host.is_empty()).then_some(host)
 }
@@ -87,8 +91,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hosts_are_names_and_addresses() {
-        for (text, shown, listens) in [
+    fn parses_host_names_and_addresses() {
+        for (text, displayed, endpoint) in [
             (
                 "db-1.example.com",
                 "db-1.example.com",
@@ -100,13 +104,13 @@ mod tests {
             ("[fd00::5]", "fd00::5", "[fd00::5]:7400"),
         ] {
             let host = Host::parse(text).expect(text);
-            assert_eq!(host.to_string(), shown);
-            assert_eq!(host.with_port(7400), listens);
+            assert_eq!(host.to_string(), displayed);
+            assert_eq!(host.with_port(7400), endpoint);
         }
     }
 
     #[test]
-    fn a_port_is_to_be_left_out() {
+    fn host_with_port_is_rejected() {
         for (text, host) in [
             ("db:7400", "db"),
             ("10.0.0.5:7400", "10.0.0.5"),
@@ -114,14 +118,14 @@ mod tests {
         ] {
             let error = Host::parse(text).expect_err(text);
             assert!(
-                error.ends_with(&format!("leave the port out, as in {host}")),
+                error.ends_with(&format!("omit the port and use {host}")),
                 "{error}"
             );
         }
     }
 
     #[test]
-    fn what_is_no_host_is_refused() {
+    fn invalid_hosts_are_rejected() {
         for text in [
             "",
             ".",

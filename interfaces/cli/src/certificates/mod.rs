@@ -1,18 +1,20 @@
-//! The certificates of a cluster: an authority, and what it signs for members and for those who call them.
+//! Issues and inspects a cluster's TLS certificates: the certificate authority (CA), member
+//! certificates and client certificates.
 //!
-//! Knows X.509 and files, and nothing of flags and answers.
+//! This module handles X.509 and files. Flags and output formats belong to the commands.
 
 pub(crate) mod authority;
-pub(crate) mod holder;
+pub(crate) mod describe;
 pub(crate) mod host;
 pub(crate) mod pair;
 pub(crate) mod pem;
-pub(crate) mod words;
+pub(crate) mod subject;
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Now, in seconds since 1970, as certificates count.
+/// Returns the current time in seconds since the Unix epoch, the unit of certificate validity
+/// periods.
 pub(crate) fn now() -> i64 {
-    let passed = SystemTime::now().duration_since(UNIX_EPOCH);
-    passed.map_or(0, |passed| passed.as_secs().cast_signed())
+    let elapsed = SystemTime::now().duration_since(UNIX_EPOCH);
+    elapsed.map_or(0, |elapsed| elapsed.as_secs().cast_signed())
 }

@@ -1,4 +1,5 @@
-//! A certificate and its key as two files beside each other: written whole or not at all, and never by accident over others.
+//! Writes a certificate and its private key as a pair of files. A failed write is rolled back, and
+//! existing files are overwritten only on request.
 
 use std::fs::{self, DirBuilder, File, Permissions};
 use std::io::{self, Write as _};
@@ -7,103 +8,107 @@ use std::path::{Path, PathBuf};
 
 use tempfile::NamedTempFile;
 
-use super::authority::Made;
+use super::authority::IssuedCertificate;
 use crate::exit::{Failure, Outcome};
 
-/// Whoever can read a key can be its holder.
+/// Owner-only permissions, because read access to a private key is enough to impersonate its
+/// subject.
 const KEY_MODE: u32 = 0o600;
 const CERTIFICATE_MODE: u32 = 0o644;
 const DIRECTORY_MODE: u32 = 0o700;
 
-/// Where the two files are, or will be.
+/// Paths of a certificate and its private key. The files may not exist yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Pair {
-    /// `NAME.crt`.
+pub(crate) struct CertificateFiles {
     pub(crate) certificate: PathBuf,
-    /// `NAME.key`.
     pub(crate) key: PathBuf,
 }
 
-impl Pair {
-    /// The files of this name in a directory.
-    pub(crate) fn within(directory: &Path, name: &str) -> Self {
+impl CertificateFiles {
+    /// Returns the paths `NAME.crt` and `NAME.key` in `directory`.
+    pub(crate) fn in_directory(directory: &Path, name: &str) -> Self {
         Self {
             certificate: directory.join(format!("{name}.crt")),
             key: directory.join(format!("{name}.key")),
         }
     }
 
-    /// Those of the two that are there, whatever they are.
-    pub(crate) fn found(&self) -> Vec<&Path> {
+    /// Returns the paths of the pair that already exist, regardless of file type.
+    pub(crate) fn existing(&self) -> Vec<&Path> {
         let paths = [self.certificate.as_path(), self.key.as_path()];
-        let there = |path: &&Path| path.symlink_metadata().is_ok();
-        paths.into_iter().filter(there).collect()
+        let exists = |path: &&Path| path.symlink_metadata().is_ok();
+        paths.into_iter().filter(exists).collect()
     }
 
-    /// Writes both where nothing is yet. If that can't be, neither is left.
-    pub(crate) fn create(&self, made: &Made) -> Outcome {
-        let (key, certificate) = self.prepare(made)?;
+    /// Writes both files without overwriting. If either file cannot be created, neither is left
+    /// behind.
+    pub(crate) fn create(&self, issued: &IssuedCertificate) -> Outcome {
+        let (key, certificate) = self.prepare(issued)?;
         key.persist_noclobber(&self.key)
-            .map_err(|error| cannot_write(&self.key, &error.error))?;
+            .map_err(|error| write_error(&self.key, &error.error))?;
         if let Err(error) = certificate.persist_noclobber(&self.certificate) {
             let _ = fs::remove_file(&self.key);
-            return Err(cannot_write(&self.certificate, &error.error));
+            return Err(write_error(&self.certificate, &error.error));
         }
         self.sync()
     }
 
-    /// Puts both in place of what is there: the key first and the certificate last. Whoever reads them anew when the certificate
-    /// has changed finds the key that fits; whoever comes between the two finds an old certificate with a new key, and has to
-    /// look again.
-    pub(crate) fn replace(&self, made: &Made) -> Outcome {
-        let (key, certificate) = self.prepare(made)?;
-        let before = fs::read(&self.key).ok();
+    /// Replaces both files, the key first and the certificate last.
+    ///
+    /// A reader that reloads when the certificate changes therefore finds the matching key. A
+    /// reader that runs between the two renames sees the old certificate with the new key and must
+    /// retry.
+    pub(crate) fn replace(&self, issued: &IssuedCertificate) -> Outcome {
+        let (key, certificate) = self.prepare(issued)?;
+        let previous_key = fs::read(&self.key).ok();
         key.persist(&self.key)
-            .map_err(|error| cannot_write(&self.key, &error.error))?;
+            .map_err(|error| write_error(&self.key, &error.error))?;
         if let Err(error) = certificate.persist(&self.certificate) {
-            self.restore_key(before.as_deref());
-            return Err(cannot_write(&self.certificate, &error.error));
+            self.restore_key(previous_key.as_deref());
+            return Err(write_error(&self.certificate, &error.error));
         }
         self.sync()
     }
 
-    /// The old certificate stays, so its key has to; if there was none, there is none again.
-    fn restore_key(&self, before: Option<&[u8]>) {
-        let Some(before) = before else {
+    /// Restores the previous key after the certificate could not be replaced. If no previous key
+    /// existed, removes the new key.
+    fn restore_key(&self, previous_key: Option<&[u8]>) {
+        let Some(previous_key) = previous_key else {
             let _ = fs::remove_file(&self.key);
             return;
         };
-        if let Ok(file) = write_beside(&self.key, before, KEY_MODE) {
+        if let Ok(file) = write_temp_file(&self.key, previous_key, KEY_MODE) {
             let _ = file.persist(&self.key);
         }
     }
 
-    /// Both files under other names, on disk: what is left to do hardly fails.
-    fn prepare(&self, made: &Made) -> Outcome<(NamedTempFile, NamedTempFile)> {
+    /// Writes and syncs both files under temporary names, so that only the renames remain to be
+    /// done.
+    fn prepare(&self, issued: &IssuedCertificate) -> Outcome<(NamedTempFile, NamedTempFile)> {
         let directory = self.directory();
         if directory.exists() && !directory.is_dir() {
-            let shown = directory.display();
-            return Err(Failure::refused(format!("{shown} is no directory")));
+            let display_path = directory.display();
+            return Err(Failure::new(format!("{display_path} is not a directory")));
         }
         let mut builder = DirBuilder::new();
         builder.recursive(true).mode(DIRECTORY_MODE);
         builder
             .create(directory)
-            .map_err(|error| cannot_write(directory, &error))?;
+            .map_err(|error| write_error(directory, &error))?;
         let write = |path: &Path, text: &str, mode| {
-            let written = write_beside(path, text.as_bytes(), mode);
-            written.map_err(|error| cannot_write(path, &error))
+            let written = write_temp_file(path, text.as_bytes(), mode);
+            written.map_err(|error| write_error(path, &error))
         };
         Ok((
-            write(&self.key, &made.key, KEY_MODE)?,
-            write(&self.certificate, &made.certificate, CERTIFICATE_MODE)?,
+            write(&self.key, &issued.key, KEY_MODE)?,
+            write(&self.certificate, &issued.certificate, CERTIFICATE_MODE)?,
         ))
     }
 
     fn sync(&self) -> Outcome {
         let directory = self.directory();
         let synced = File::open(directory).and_then(|directory| directory.sync_all());
-        synced.map_err(|error| cannot_write(directory, &error))
+        synced.map_err(|error| write_error(directory, &error))
     }
 
     fn directory(&self) -> &Path {
@@ -111,8 +116,8 @@ impl Pair {
     }
 }
 
-/// A file beside `path`, to be put there.
-fn write_beside(path: &Path, bytes: &[u8], mode: u32) -> io::Result<NamedTempFile> {
+/// Writes and syncs a temporary file in the directory of `path`, ready to be renamed to `path`.
+fn write_temp_file(path: &Path, bytes: &[u8], mode: u32) -> io::Result<NamedTempFile> {
     let directory = path.parent().unwrap_or(Path::new("."));
     let mut file = NamedTempFile::new_in(directory)?;
     file.write_all(bytes)?;
@@ -122,29 +127,29 @@ fn write_beside(path: &Path, bytes: &[u8], mode: u32) -> io::Result<NamedTempFil
     Ok(file)
 }
 
-fn cannot_write(path: &Path, error: &io::Error) -> Failure {
-    Failure::refused(format!("cannot write {}: {error}", path.display()))
+fn write_error(path: &Path, error: &io::Error) -> Failure {
+    Failure::new(format!("cannot write {}: {error}", path.display()))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::certificates::authority::found;
+    use crate::certificates::authority::create_ca;
 
     #[test]
-    fn a_certificate_that_cannot_be_written_takes_no_key_with_it() {
+    fn failed_certificate_write_rolls_back_the_key() {
         let directory = tempfile::tempdir().expect("a directory");
-        let pair = Pair::within(directory.path(), "db");
-        let made = found("test", 1).expect("a certificate");
-        // No file takes the place of a directory.
+        let pair = CertificateFiles::in_directory(directory.path(), "db");
+        let issued = create_ca("test", 1).expect("a certificate");
+        // A directory at the certificate's path makes the rename fail.
         fs::create_dir(&pair.certificate).expect("a directory");
-        assert!(pair.create(&made).is_err());
-        assert!(pair.replace(&made).is_err());
-        assert_eq!(pair.found(), [pair.certificate.as_path()]);
+        assert!(pair.create(&issued).is_err());
+        assert!(pair.replace(&issued).is_err());
+        assert_eq!(pair.existing(), [pair.certificate.as_path()]);
         fs::write(&pair.key, "old").expect("written");
-        assert!(pair.replace(&made).is_err());
+        assert!(pair.replace(&issued).is_err());
         assert_eq!(fs::read_to_string(&pair.key).expect("a key"), "old");
-        let left = fs::read_dir(directory.path()).expect("a directory").count();
-        assert_eq!(left, 2, "nothing else is left");
+        let remaining = fs::read_dir(directory.path()).expect("a directory").count();
+        assert_eq!(remaining, 2, "no temporary files should remain");
     }
 }

@@ -1,4 +1,4 @@
-//! Certificates and keys, read from files of any maker.
+//! Reads certificates and private keys from files, including files created by other tools.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -10,62 +10,60 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use crate::exit::{Failure, Outcome};
 
-/// A certificate, and what it says.
+/// A certificate and its parsed identity.
 pub(crate) struct Certificate {
-    /// Its bytes.
     pub(crate) der: CertificateDer<'static>,
-    /// What it says.
     pub(crate) identity: Identity,
 }
 
-/// What a private key is to a certificate.
+/// Result of loading the private key that accompanies a certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Key {
-    /// There is no such file.
+pub(crate) enum KeyStatus {
+    /// The key file does not exist.
     Missing,
-    /// There is one, but no key that can be read: why.
+    /// The file exists but contains no usable key. Holds the reason.
     Unreadable(String),
-    /// It is a key, with this public one.
+    /// The key is valid. Holds the corresponding public key.
     Public(Vec<u8>),
 }
 
-/// The certificates of a file: at least one.
-pub(crate) fn certificates(path: &Path) -> Outcome<Vec<Certificate>> {
-    let shown = path.display();
+/// Reads all certificates from a PEM or DER file. The result is never empty.
+pub(crate) fn read_certificates(path: &Path) -> Outcome<Vec<Certificate>> {
+    let display_path = path.display();
     let bytes = std::fs::read(path)
-        .map_err(|error| Failure::refused(format!("cannot read {shown}: {error}")))?;
+        .map_err(|error| Failure::new(format!("cannot read {display_path}: {error}")))?;
     let sections = CertificateDer::pem_slice_iter(&bytes).collect::<Result<Vec<_>, _>>();
-    let mut found =
-        sections.map_err(|error| Failure::refused(format!("{shown} is damaged: {error}")))?;
+    let mut found = sections
+        .map_err(|error| Failure::new(format!("{display_path} is not valid PEM: {error}")))?;
     if found.is_empty() && PrivateKeyDer::from_pem_slice(&bytes).is_ok() {
-        return Err(Failure::refused(format!(
-            "{shown} is a private key, and has no certificate in it"
+        return Err(Failure::new(format!(
+            "{display_path} contains a private key but no certificate"
         )));
     }
     if found.is_empty() {
-        // Some tools write the bytes as they are.
+        // No PEM sections were found, so try the contents as raw DER.
         found.push(CertificateDer::from(bytes));
     }
     let read = |der: CertificateDer<'static>| match Identity::from_der(&der) {
         Ok(identity) => Ok(Certificate { der, identity }),
-        Err(error) => Err(Failure::refused(format!("{shown}: {error}"))),
+        Err(error) => Err(Failure::new(format!("{display_path}: {error}"))),
     };
     found.into_iter().map(read).collect()
 }
 
-/// The key in a file, as TLS would take it.
-pub(crate) fn key(path: &Path) -> Key {
+/// Loads a private key in the same way as the TLS library does.
+pub(crate) fn read_key(path: &Path) -> KeyStatus {
     let bytes = match std::fs::read(path) {
         Ok(bytes) => bytes,
-        Err(error) if error.kind() == ErrorKind::NotFound => return Key::Missing,
-        Err(error) => return Key::Unreadable(error.to_string()),
+        Err(error) if error.kind() == ErrorKind::NotFound => return KeyStatus::Missing,
+        Err(error) => return KeyStatus::Unreadable(error.to_string()),
     };
     let Ok(der) = PrivateKeyDer::from_pem_slice(&bytes) else {
-        return Key::Unreadable("it holds no key in PEM, or one with a password".into());
+        return KeyStatus::Unreadable("the file contains no unencrypted PEM key".into());
     };
     let key = any_supported_type(&der).ok();
     match key.as_ref().and_then(|key| key.public_key()) {
-        Some(public) => Key::Public(public.as_ref().to_vec()),
-        None => Key::Unreadable("it is of a kind that can't be used here".into()),
+        Some(public) => KeyStatus::Public(public.as_ref().to_vec()),
+        None => KeyStatus::Unreadable("unsupported key type".into()),
     }
 }

@@ -1,20 +1,21 @@
-//! What the commands that submit a template have in common: their arguments.
+//! Arguments shared by the commands that submit a template.
 //!
-//! Knows nothing of how a submission goes over the wire.
+//! This module does not depend on how a submission is transmitted.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anneal_client::{More, v1};
+use anneal_client::{SubmitOptions, v1};
 use clap::{Args, ValueEnum};
 
-use crate::cli::Inputs;
+use crate::cli::TemplateInputs;
 use crate::duration;
 
-/// Where the template and what goes with it are.
+/// A template file and its inputs.
 #[derive(Debug, Clone, Args)]
-pub(crate) struct Document {
-    /// The template, `-` for standard input. Files that it includes are looked for relative to it
+pub(crate) struct TemplateArgs {
+    /// Template file, or `-` for standard input. Included files are resolved relative to the
+    /// template
     #[arg(
         short,
         long,
@@ -25,55 +26,58 @@ pub(crate) struct Document {
     pub(crate) file: PathBuf,
 
     #[command(flatten)]
-    pub(crate) inputs: Inputs,
+    pub(crate) inputs: TemplateInputs,
 }
 
-/// What to do when a resource fails.
+/// Policy for handling a failed resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum OnFailure {
-    /// Independent parts go on.
+    /// Continue with the resources that do not depend on the failed resource.
     Continue,
-    /// Nothing new starts.
+    /// Start no new actions.
     Halt,
-    /// Back to the last settled revision.
+    /// Roll back to the last settled revision.
     Rollback,
 }
 
-/// What to do when the world has changed by itself.
+/// Policy for handling changes that occur outside Anneal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Drift {
-    /// Make it match again.
+    /// Repair the drift.
     Heal,
-    /// Only say so.
+    /// Report the drift without repairing it.
     Report,
 }
 
-/// Options of a stack, kept until changed.
+/// Stack options, which persist until a later submission changes them.
 #[derive(Debug, Clone, Default, Args)]
-#[command(next_help_heading = "Options of the stack (kept until changed)")]
+#[command(next_help_heading = "Stack options (persist until changed)")]
 pub(crate) struct StackOptions {
-    /// When a resource fails: continue (other parts go on), halt or rollback [default: continue]
+    /// Policy when a resource fails: continue (with independent resources), halt or rollback
+    /// [default: continue]
     #[arg(long, value_name = "POLICY", value_enum, hide_possible_values = true)]
     pub(crate) on_failure: Option<OnFailure>,
 
-    /// Time that the stack has to converge, 0 for no limit [default: no limit]. (The limit of one call is
-    /// --timeout before the command's name: `anneal --timeout 5s …`)
+    /// Time limit for the stack to converge, or 0 for no limit [default: no limit]. To set the
+    /// request timeout, put --timeout before the command name: `anneal --timeout 5s …`
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) timeout: Option<Duration>,
 
-    /// When the world has changed by itself: heal it or only report it [default: heal]
+    /// Policy when drift is detected: heal (repair the drift) or report [default: heal]
     #[arg(long, value_name = "POLICY", value_enum, hide_possible_values = true)]
     pub(crate) drift: Option<Drift>,
 
-    /// Time between two looks at the world, 0 for never [default: 5m]
+    /// Interval between background drift checks, or 0 to disable them [default: 5m]
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) observe_interval: Option<Duration>,
 
-    /// Most actions at a time, 0 for as many as the engines take [default: 0]
+    /// Maximum number of concurrent actions, or 0 to be limited only by engine capacity [default:
+    /// 0]
     #[arg(long, value_name = "N")]
     pub(crate) parallelism: Option<u32>,
 
-    /// Refuse to delete the stack or replace parts of it; --protect=false takes it back
+    /// Protect the stack from deletion and its resources from replacement. Use --protect=false to
+    /// remove the protection
     #[arg(
         long,
         value_name = "BOOL",
@@ -84,40 +88,40 @@ pub(crate) struct StackOptions {
     )]
     pub(crate) protect: Option<bool>,
 
-    /// Words to find the stack by, in place of those that it has (may be repeated); '' for none
+    /// Tag for the stack, replacing any existing tags. May be repeated; pass '' to remove all tags
     #[arg(long = "tag", value_name = "TAG", value_delimiter = ',')]
     pub(crate) tags: Vec<String>,
 }
 
 impl StackOptions {
-    /// The tags that are given; `None`: those that the stack has stay.
+    /// Returns the new tags, or `None` if the stack should keep its existing tags.
     pub(crate) fn tags(&self) -> Option<Vec<String>> {
         let tags = self.tags.iter().filter(|tag| !tag.is_empty()).cloned();
         (!self.tags.is_empty()).then(|| tags.collect())
     }
 }
 
-/// Guards against deciding on what is not there any more.
+/// Optimistic concurrency check against the stack's current revision.
 #[derive(Debug, Clone, Args)]
-pub(crate) struct Base {
-    /// Refuse if this is not the stack's current revision
+pub(crate) struct BaseRevision {
+    /// Fail unless the stack's current revision is N
     #[arg(long, value_name = "N")]
     pub(crate) base_revision: Option<u64>,
 }
 
-/// Objects that are there already.
+/// Options for importing existing objects.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct Imports {
-    /// Have a resource take over the object with this id instead of making one (may be repeated)
-    #[arg(long = "import", value_name = "RESOURCE=ID", value_parser = import)]
+    /// Import the existing object ID as RESOURCE instead of creating a new object. May be repeated
+    #[arg(long = "import", value_name = "RESOURCE=ID", value_parser = parse_import)]
     imports: Vec<(String, String)>,
 
-    /// After a cluster was lost: take over what it has left of these resources, and make the rest
+    /// Adopt the objects that a lost cluster created for these resources, and create the rest
     #[arg(long)]
     adopt: bool,
 }
 
-impl From<Imports> for More {
+impl From<Imports> for SubmitOptions {
     fn from(given: Imports) -> Self {
         Self {
             imports: given.imports,
@@ -127,8 +131,8 @@ impl From<Imports> for More {
     }
 }
 
-/// RESOURCE=ID.
-fn import(text: &str) -> Result<(String, String), String> {
+/// Parses `RESOURCE=ID`.
+fn parse_import(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((resource, id)) if !resource.is_empty() && !id.is_empty() => {
             Ok((resource.to_owned(), id.to_owned()))
@@ -137,10 +141,10 @@ fn import(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// Applies exactly what a preview showed.
+/// Pins a submission to a previewed plan.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct Plan {
-    /// Apply exactly what the preview with this plan id showed, or refuse
+    /// Apply exactly the previewed plan with this ID, or fail if the plan is out of date
     #[arg(long, value_name = "ID")]
     pub(crate) plan: Option<String>,
 }

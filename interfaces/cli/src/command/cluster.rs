@@ -1,4 +1,4 @@
-//! `anneal cluster …`: the members of the cluster.
+//! `anneal cluster`: membership and cluster-wide administration.
 
 mod backup;
 mod pause;
@@ -13,166 +13,172 @@ use clap::{Args, Subcommand};
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
-use crate::call::Call;
-use crate::cli::{CallLimit, Form, Patience, Wait};
+use crate::cli::{OutputFormat, RequestTimeout, WaitArgs, WaitMode};
+use crate::client_error::failure;
+use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
 use crate::output::listing::Listing;
-use crate::output::{self, Out, json, seen, table};
-use crate::refusal::failure;
+use crate::output::{self, Out, json, monitoring, table};
 
-/// Time between two looks at the members while a change of them is waited for.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// Polling interval while waiting for a membership change.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// What to do with the cluster.
+/// Subcommands of `anneal cluster`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Cluster {
-    /// List the members: role, address, how far each has come
-    Members(Look),
-    /// Show the cluster as one member sees it
-    Status(Look),
-    /// Make a learner a voter, as soon as it has caught up
-    Promote(Act),
-    /// Make a voter a learner
-    Demote(Act),
-    /// Remove a member for good; refused if that loses the quorum
+    /// List the members with their role, address and log position
+    Members(QueryArgs),
+    /// Show the cluster's status as seen by one member
+    Status(QueryArgs),
+    /// Promote a learner to a voter once it has caught up
+    Promote(MemberArgs),
+    /// Demote a voter to a learner
+    Demote(MemberArgs),
+    /// Remove a member permanently, unless the cluster would lose quorum
     Remove(remove::Remove),
-    /// Hand leadership over, to a given voter or to any that is fit
+    /// Transfer leadership to the given voter, or to any eligible voter
     TransferLeader(Transfer),
-    /// Make a certificate good for nothing, from now on
+    /// Revoke a TLS certificate
     Revoke(revoke::Revoke),
-    /// List certificates that were revoked
-    Revoked(Look),
-    /// Raise the feature level to what all members know; there is no way back
+    /// List revoked certificates
+    Revoked(QueryArgs),
+    /// Raise the feature level to the highest that all members support (irreversible)
     Upgrade(Upgrade),
-    /// Write all that the cluster knows to one file, while it works
+    /// Back up the running cluster's state to a file
     Backup(backup::Backup),
-    /// Check a backup, and show what is in it
+    /// Verify a backup and show its contents
     Inspect(backup::Inspect),
-    /// Begin a new cluster with what is in a backup; it acts only when you say so
+    /// Create a new cluster from a backup; the cluster starts paused
     Restore(backup::Restore),
-    /// Begin a new cluster with the files of one member, when the quorum is lost for good
+    /// Create a new cluster from one member's data after a permanent loss of quorum
     Recover(backup::Recover),
-    /// Put a new member in the place of an old one
+    /// Replace a member with a new member
     Replace(replace::Replace),
-    /// Give a member's engine nothing new, also after a restart: before its machine is worked on
-    Drain(Act),
-    /// Put a drained engine back into service
-    Undrain(Act),
-    /// List what somebody should see to, or clear what was seen to
+    /// Stop assigning work to a member before maintenance; persists across restarts
+    Drain(MemberArgs),
+    /// Return a drained member to service
+    Undrain(MemberArgs),
+    /// List or clear alarms
     Alarms(Alarms),
-    /// Tell who asked for what, from where; deletions included
+    /// Show the audit log of requests and their authors, including deletions
     Audit(Audit),
-    /// Have nothing made, changed or deleted any more, in no stack
+    /// Pause all creates, updates and deletes in every stack
     Pause(pause::Pause),
-    /// Look at everything, and go on
+    /// Refresh all stacks and resume a paused cluster
     Resume(pause::Resume),
 }
 
-/// Raises the level.
+/// Arguments of `anneal cluster upgrade`.
 #[derive(Debug, Args)]
 pub(crate) struct Upgrade {
     #[command(flatten)]
-    limit: CallLimit,
+    limit: RequestTimeout,
 }
 
-/// Looks.
+/// Arguments of the read-only cluster commands.
 #[derive(Debug, Args)]
-pub(crate) struct Look {
-    /// Read the asked member's copy as it is; it may be behind
+pub(crate) struct QueryArgs {
+    /// Read from the contacted member's local replica, which may be stale
     #[arg(long)]
     local: bool,
 
     #[command(flatten)]
-    limit: CallLimit,
+    limit: RequestTimeout,
 }
 
-/// Changes one member.
+/// Arguments of the commands that change a single member.
 #[derive(Debug, Args)]
-pub(crate) struct Act {
-    /// Id or HOST:PORT of the member
+pub(crate) struct MemberArgs {
+    /// ID or HOST:PORT of the member
     member: String,
 
     #[command(flatten)]
-    wait: Wait,
+    wait: WaitArgs,
 
     #[command(flatten)]
-    limit: CallLimit,
+    limit: RequestTimeout,
 }
 
-/// Lists alarms.
+/// Arguments of `anneal cluster alarms`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "An alarm goes by itself when its cause does. `clock_jumped` stays until it is cleared."
+    after_help = "Alarms clear automatically when their cause is resolved, except for `clock_jumped`, \
+     which must be cleared with --clear."
 )]
 pub(crate) struct Alarms {
-    /// Clear this one on all members
+    /// Clear this alarm on all members
     #[arg(long, value_name = "ALARM", conflicts_with = "local")]
     clear: Option<String>,
 
-    /// Show what one member knows by itself, also where there is no leader
+    /// Query only the contacted member's local state, which works without a leader
     #[arg(long)]
     local: bool,
 
     #[command(flatten)]
-    limit: CallLimit,
+    limit: RequestTimeout,
 }
 
-/// Lists what people asked for.
+/// Arguments of `anneal cluster audit`.
 #[derive(Debug, Args)]
-#[command(after_help = "The newest 100,000 requests are kept, with the state of the cluster.")]
+#[command(
+    after_help = "The most recent 100,000 requests are stored as part of the cluster's state."
+)]
 pub(crate) struct Audit {
-    /// Only what was asked for this stack of the namespace
+    /// Show only requests for this stack in the selected namespace
     stack: Option<String>,
 
-    /// The newest so many, oldest first
+    /// Number of most recent entries to show, oldest first
     #[arg(long, value_name = "N", default_value_t = 100)]
     tail: usize,
 
     #[command(flatten)]
-    limit: CallLimit,
+    limit: RequestTimeout,
 }
 
-/// Hands leadership over.
+/// Arguments of `anneal cluster transfer-leader`.
 #[derive(Debug, Args)]
 pub(crate) struct Transfer {
-    /// Id or HOST:PORT of the next leader
+    /// ID or HOST:PORT of the new leader
     member: Option<String>,
 
     #[command(flatten)]
-    wait: Wait,
+    wait: WaitArgs,
 
     #[command(flatten)]
-    limit: CallLimit,
+    limit: RequestTimeout,
 }
 
 #[derive(Serialize)]
-struct Changed {
+struct MemberChangeJson {
     leader: u64,
     changed: bool,
 }
 
 #[derive(Serialize)]
-struct Cleared<'a> {
+struct AlarmClearedJson<'a> {
     name: &'a str,
     changed: bool,
 }
 
 #[derive(Serialize)]
-struct Upgraded {
+struct UpgradeJson {
     feature_level: u32,
     changed: bool,
 }
 
 impl Cluster {
-    /// The limit of one call, if given.
+    /// Returns the request timeout, if `--timeout` was given.
     pub(crate) fn call_timeout(&self) -> Option<Duration> {
         match self {
-            Self::Members(look) | Self::Status(look) | Self::Revoked(look) => look.limit.timeout,
-            Self::Revoke(revoke) => revoke.limit.timeout,
-            Self::Promote(act) | Self::Demote(act) | Self::Drain(act) | Self::Undrain(act) => {
-                act.limit.timeout
+            Self::Members(query) | Self::Status(query) | Self::Revoked(query) => {
+                query.limit.timeout
             }
+            Self::Revoke(revoke) => revoke.limit.timeout,
+            Self::Promote(target)
+            | Self::Demote(target)
+            | Self::Drain(target)
+            | Self::Undrain(target) => target.limit.timeout,
             Self::Remove(remove) => remove.limit.timeout,
             Self::Replace(replace) => replace.limit.timeout,
             Self::Alarms(alarms) => alarms.limit.timeout,
@@ -186,175 +192,184 @@ impl Cluster {
         }
     }
 
-    /// Does it.
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         match self {
-            Self::Inspect(inspect) => return inspect.run(call).await,
-            Self::Restore(restore) => return restore.run(call).await,
-            Self::Recover(recover) => return recover.run(call).await,
-            Self::Resume(resume) => return resume.run(call).await,
+            Self::Inspect(inspect) => return inspect.run(ctx).await,
+            Self::Restore(restore) => return restore.run(ctx).await,
+            Self::Recover(recover) => return recover.run(ctx).await,
+            Self::Resume(resume) => return resume.run(ctx).await,
             _ => {}
         }
-        call.with(Purpose::Look, async |client| match self {
-            Self::Members(look) => members(call, client, &look).await,
-            Self::Status(look) => status(call, client, &look).await,
-            Self::Promote(act) => {
-                let asked = request(&act.member)?;
-                let reply = client.promote(asked.clone()).await.map_err(failure)?;
-                reached(client, &act.wait, "a voter", |members| {
-                    find(members, &asked).is_some_and(|member| member.role != "learner")
+        ctx.with_session(Purpose::RequestOnly, async |client| match self {
+            Self::Members(query) => members(ctx, client, &query).await,
+            Self::Status(query) => status(ctx, client, &query).await,
+            Self::Promote(target) => {
+                let params = member_request(&target.member)?;
+                let reply = client.promote(params.clone()).await.map_err(failure)?;
+                wait_for_members(client, &target.wait, "a voter", |members| {
+                    find_member(members, &params).is_some_and(|member| member.role != "learner")
                 })
                 .await?;
-                tell(call, &act.member, "a voter", reply)
+                print_member_change(ctx, &target.member, "a voter", reply)
             }
-            Self::Demote(act) => {
-                let asked = request(&act.member)?;
-                let reply = client.demote(asked.clone()).await.map_err(failure)?;
-                reached(client, &act.wait, "a learner", |members| {
-                    find(members, &asked).is_some_and(|member| member.role == "learner")
+            Self::Demote(target) => {
+                let params = member_request(&target.member)?;
+                let reply = client.demote(params.clone()).await.map_err(failure)?;
+                wait_for_members(client, &target.wait, "a learner", |members| {
+                    find_member(members, &params).is_some_and(|member| member.role == "learner")
                 })
                 .await?;
-                tell(call, &act.member, "a learner", reply)
+                print_member_change(ctx, &target.member, "a learner", reply)
             }
-            Self::Remove(remove) => remove.run(call, client).await,
-            Self::Drain(act) => {
-                let asked = request(&act.member)?;
-                let reply = client.drain_member(asked.clone()).await.map_err(failure)?;
-                replace::at_rest(client, &act.wait, &asked).await?;
-                tell(call, &act.member, "out of service", reply)
+            Self::Remove(remove) => remove.run(ctx, client).await,
+            Self::Drain(target) => {
+                let params = member_request(&target.member)?;
+                let reply = client.drain_member(params.clone()).await.map_err(failure)?;
+                replace::wait_for_drain_if_requested(client, &target.wait, &params).await?;
+                print_member_change(ctx, &target.member, "drained", reply)
             }
-            Self::Undrain(act) => {
-                let reply = client.undrain_member(request(&act.member)?).await;
-                tell(call, &act.member, "in service", reply.map_err(failure)?)
+            Self::Undrain(target) => {
+                let reply = client.undrain_member(member_request(&target.member)?).await;
+                print_member_change(ctx, &target.member, "in service", reply.map_err(failure)?)
             }
-            Self::Replace(replace) => replace.run(call, client).await,
-            Self::Alarms(all) => alarms(call, client, &all).await,
-            Self::Audit(asked) => audit(call, client, &asked).await,
-            Self::TransferLeader(transfer) => transfer_leader(call, client, &transfer).await,
-            Self::Revoke(revoke) => revoke.run(call, client).await,
-            Self::Revoked(look) => revoke::list(call, client, look.local).await,
-            Self::Upgrade(_) => upgrade(call, client).await,
-            Self::Backup(backup) => backup.run(call, client).await,
-            Self::Pause(_) => pause::pause(call, client).await,
+            Self::Replace(replace) => replace.run(ctx, client).await,
+            Self::Alarms(args) => alarms(ctx, client, &args).await,
+            Self::Audit(params) => audit(ctx, client, &params).await,
+            Self::TransferLeader(transfer) => transfer_leader(ctx, client, &transfer).await,
+            Self::Revoke(revoke) => revoke.run(ctx, client).await,
+            Self::Revoked(query) => revoke::list(ctx, client, query.local).await,
+            Self::Upgrade(_) => upgrade(ctx, client).await,
+            Self::Backup(backup) => backup.run(ctx, client).await,
+            Self::Pause(_) => pause::pause(ctx, client).await,
             Self::Inspect(_) | Self::Restore(_) | Self::Recover(_) | Self::Resume(_) => {
-                unreachable!("these ask nobody, or in their own way")
+                unreachable!("these commands returned before the session was opened")
             }
         })
         .await
     }
 }
 
-async fn members(call: &Call, client: &Client, look: &Look) -> Outcome {
-    let reply = client.members(look.local).await.map_err(failure)?;
-    let mut listing = Listing::open(call.form(), table::MEMBERS);
+async fn members(ctx: &CliContext, client: &Client, query: &QueryArgs) -> Outcome {
+    let reply = client.members(query.local).await.map_err(failure)?;
+    let mut listing = Listing::open(ctx.format(), table::MEMBER_COLUMNS);
     listing.page(reply.members, table::member_row, json::Member::from)?;
     listing.close("no members")
 }
 
-async fn status(call: &Call, client: &Client, look: &Look) -> Outcome {
-    let status = client.cluster_status(look.local).await.map_err(failure)?;
+async fn status(ctx: &CliContext, client: &Client, query: &QueryArgs) -> Outcome {
+    let status = client.cluster_status(query.local).await.map_err(failure)?;
     let mut out = Out::new();
-    match call.form() {
-        Form::Table => out.text(&table::cluster(&status))?,
-        Form::Json => out.json(&json::ClusterStatus::from(status))?,
+    match ctx.format() {
+        OutputFormat::Table => out.text(&table::cluster(&status))?,
+        OutputFormat::Json => out.json(&json::ClusterStatus::from(status))?,
     }
-    out.done()
+    out.finish()
 }
 
-async fn alarms(call: &Call, client: &Client, asked: &Alarms) -> Outcome {
-    if let Some(name) = asked.clear.as_deref() {
+async fn alarms(ctx: &CliContext, client: &Client, args: &Alarms) -> Outcome {
+    if let Some(name) = args.clear.as_deref() {
         let changed = client.clear_alarm(name, 0).await.map_err(failure)?;
         let mut out = Out::new();
-        match (call.form(), changed) {
-            (Form::Json, _) => out.json(&Cleared { name, changed })?,
-            (Form::Table, true) => out.line(&format!("{name}: cleared"))?,
-            (Form::Table, false) => out.line(&format!("{name}: there is no such alarm"))?,
+        match (ctx.format(), changed) {
+            (OutputFormat::Json, _) => out.json(&AlarmClearedJson { name, changed })?,
+            (OutputFormat::Table, true) => out.line(&format!("{name}: cleared"))?,
+            (OutputFormat::Table, false) => out.line(&format!("{name}: no such alarm"))?,
         }
-        return out.done();
+        return out.finish();
     }
-    let status = client.cluster_status(asked.local).await;
+    let status = client.cluster_status(args.local).await;
     let status = status.map_err(failure)?;
-    let silent = seen::silent(&status);
-    if matches!(call.form(), Form::Table) && !status.alarms.is_empty() {
-        // No table: what to do stands at the end of what is said, and no cell would hold it.
+    let unreachable_members = monitoring::describe_unreachable(&status);
+    if matches!(ctx.format(), OutputFormat::Table) && !status.alarms.is_empty() {
+        // Do not use a table: cells are truncated, and an alarm's text ends with the recommended
+        // action.
         let mut out = Out::new();
         for alarm in &status.alarms {
-            out.text(&seen::alarm(alarm))?;
+            out.text(&monitoring::alarm(alarm))?;
         }
-        out.done()?;
+        out.finish()?;
     } else {
-        let mut listing = Listing::open(call.form(), &[]);
-        listing.page(status.alarms, |_| Vec::new(), seen::Alarm::from)?;
-        listing.close(match silent {
+        let mut listing = Listing::open(ctx.format(), &[]);
+        listing.page(status.alarms, |_| Vec::new(), monitoring::Alarm::from)?;
+        listing.close(match unreachable_members {
             None => "no alarms",
-            Some(_) => "no alarms from the members that answer",
+            Some(_) => "no alarms from the reachable members",
         })?;
     }
-    if let Some(silent) = silent {
+    if let Some(unreachable_members) = unreachable_members {
         output::note(&format!(
-            "{silent}: alarms that were raised there are not shown. Who is there: anneal cluster members --local"
+            "{unreachable_members}; alarms on unreachable members are not shown. To check \
+             the members, run `anneal cluster members --local`"
         ));
     }
     Ok(())
 }
 
-async fn audit(call: &Call, client: &Client, asked: &Audit) -> Outcome {
-    let (namespace, stack) = match &asked.stack {
-        Some(stack) => (Some(call.namespace()), stack.as_str()),
+async fn audit(ctx: &CliContext, client: &Client, args: &Audit) -> Outcome {
+    let (namespace, stack) = match &args.stack {
+        Some(stack) => (Some(ctx.namespace()), stack.as_str()),
         None => (None, ""),
     };
     let mut pages = client.audit(namespace, stack);
     let mut entries = Vec::new();
-    while entries.len() < asked.tail
+    while entries.len() < args.tail
         && let Some(page) = pages.next().await.map_err(failure)?
     {
         entries.extend(page);
     }
-    entries.truncate(asked.tail);
+    entries.truncate(args.tail);
     entries.reverse();
-    let mut listing = Listing::open(call.form(), seen::ASKED);
-    listing.page(entries, seen::asked_row, seen::Asked::from)?;
-    listing.close("nobody has asked for anything")
+    let mut listing = Listing::open(ctx.format(), monitoring::AUDIT_COLUMNS);
+    listing.page(
+        entries,
+        monitoring::audit_row,
+        monitoring::AuditRecord::from,
+    )?;
+    listing.close("no audit entries")
 }
 
-async fn upgrade(call: &Call, client: &Client) -> Outcome {
+async fn upgrade(ctx: &CliContext, client: &Client) -> Outcome {
     let reply = client.upgrade().await.map_err(failure)?;
     let (feature_level, changed) = (reply.feature_level, reply.changed);
     let mut out = Out::new();
-    match call.form() {
-        Form::Json => out.json(&Upgraded {
+    match ctx.format() {
+        OutputFormat::Json => out.json(&UpgradeJson {
             feature_level,
             changed,
         })?,
-        Form::Table if changed => out.line(&format!("feature level {feature_level}"))?,
-        Form::Table => out.line(&format!("feature level {feature_level} already"))?,
+        OutputFormat::Table if changed => {
+            out.line(&format!("raised the feature level to {feature_level}"))?
+        }
+        OutputFormat::Table => {
+            out.line(&format!("the feature level is already {feature_level}"))?
+        }
     }
-    out.done()
+    out.finish()
 }
 
-async fn transfer_leader(call: &Call, client: &Client, transfer: &Transfer) -> Outcome {
-    let asked = match &transfer.member {
-        Some(member) => request(member)?,
+async fn transfer_leader(ctx: &CliContext, client: &Client, transfer: &Transfer) -> Outcome {
+    let target = match &transfer.member {
+        Some(member) => member_request(member)?,
         None => v1::MemberVerbRequest::default(),
     };
     let reply = client
-        .transfer_leader(asked.clone())
+        .transfer_leader(target.clone())
         .await
         .map_err(failure)?;
     let leader = reply.leader;
-    reached(client, &transfer.wait, "the leader", |members| {
+    wait_for_members(client, &transfer.wait, "the leader", |members| {
         let next = match transfer.member {
-            Some(_) => find(members, &asked),
+            Some(_) => find_member(members, &target),
             None => members.iter().find(|member| member.id == leader),
         };
         next.is_some_and(|member| member.role == "leader")
     })
     .await?;
-    tell(call, &format!("member {leader}"), "the leader", reply)
+    print_member_change(ctx, &format!("member {leader}"), "the leader", reply)
 }
 
-/// A member by id, or by address if it does not look like one.
-fn request(member: &str) -> Outcome<v1::MemberVerbRequest> {
+/// Builds a request that selects a member by numeric ID or by `HOST:PORT`.
+fn member_request(member: &str) -> Outcome<v1::MemberVerbRequest> {
     if let Ok(member) = member.parse() {
         return Ok(v1::MemberVerbRequest {
             member,
@@ -368,57 +383,68 @@ fn request(member: &str) -> Outcome<v1::MemberVerbRequest> {
         });
     }
     Err(Failure::Usage(format!(
-        "{member:?} is neither a member id nor HOST:PORT; the members: anneal cluster members"
+        "{member:?} is not a member ID or HOST:PORT; to list the members, run `anneal \
+         cluster members`"
     )))
 }
 
-fn find<'a>(members: &'a [v1::Member], asked: &v1::MemberVerbRequest) -> Option<&'a v1::Member> {
+fn find_member<'a>(
+    members: &'a [v1::Member],
+    target: &v1::MemberVerbRequest,
+) -> Option<&'a v1::Member> {
     members.iter().find(|member| {
-        if asked.address.is_empty() {
-            member.id == asked.member
+        if target.address.is_empty() {
+            member.id == target.member
         } else {
-            member.address == asked.address
+            member.address == target.address
         }
     })
 }
 
-/// With `--wait`: looks at the members until it is so.
-async fn reached(
+/// Polls the member list until `condition` holds. Returns immediately without `--wait`.
+async fn wait_for_members(
     client: &Client,
-    wait: &Wait,
-    what: &str,
-    is_so: impl Fn(&[v1::Member]) -> bool,
+    wait: &WaitArgs,
+    state: &str,
+    condition: impl Fn(&[v1::Member]) -> bool,
 ) -> Outcome {
-    let deadline = match wait.patience() {
-        Patience::Committed => return Ok(()),
-        Patience::Endless => None,
-        Patience::Limited(limit) => Some(Instant::now() + limit),
+    let deadline = match wait.mode() {
+        WaitMode::UntilCommitted => return Ok(()),
+        WaitMode::Unlimited => None,
+        WaitMode::Limited(limit) => Some(Instant::now() + limit),
     };
     loop {
         match client.members(false).await {
-            Ok(reply) if is_so(&reply.members) => return Ok(()),
-            // Between two leaders there is nobody to ask.
+            Ok(reply) if condition(&reply.members) => return Ok(()),
+            // The cluster is briefly unavailable during a leader change.
             Ok(_) | Err(Error::Unavailable(_)) => {}
             Err(error) => return Err(failure(error)),
         }
         if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
-            return Err(Failure::GaveUp(format!("gave up waiting: not {what} yet")));
+            return Err(Failure::GaveUp(format!(
+                "timed out waiting: the member is not {state} yet"
+            )));
         }
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
-fn tell(call: &Call, member: &str, what: &str, reply: v1::MemberVerbReply) -> Outcome {
+fn print_member_change(
+    ctx: &CliContext,
+    member: &str,
+    state: &str,
+    reply: v1::MemberVerbReply,
+) -> Outcome {
     let mut out = Out::new();
-    match call.form() {
-        Form::Json => out.json(&Changed {
+    match ctx.format() {
+        OutputFormat::Json => out.json(&MemberChangeJson {
             leader: reply.leader,
             changed: reply.changed,
         })?,
-        Form::Table if reply.changed => out.line(&format!("{member}: {what}"))?,
-        Form::Table => out.line(&format!("{member}: {what} already"))?,
+        OutputFormat::Table if reply.changed => out.line(&format!("{member} is now {state}"))?,
+        OutputFormat::Table => out.line(&format!("{member} is already {state}"))?,
     }
-    out.done()
+    out.finish()
 }
 
 #[cfg(test)]
@@ -426,12 +452,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_is_named_by_id_or_address() {
-        assert_eq!(request("7").expect("an id").member, 7);
+    fn member_is_selected_by_id_or_address() {
+        assert_eq!(member_request("7").expect("an id").member, 7);
         assert_eq!(
-            request("[::1]:7400").expect("an address").address,
+            member_request("[::1]:7400").expect("an address").address,
             "[::1]:7400"
         );
-        assert_eq!(request("seven").expect_err("neither").code(), 2);
+        assert_eq!(member_request("seven").expect_err("neither").code(), 2);
     }
 }

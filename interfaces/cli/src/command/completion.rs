@@ -1,5 +1,5 @@
-//! `anneal completion`: scripts that complete commands and flags in a shell, and the names of stacks and resources, for which
-//! they ask this program again.
+//! `anneal completion`: generates shell completion scripts. The scripts call back into this binary
+//! to complete stack and resource names.
 
 use std::time::Duration;
 
@@ -7,17 +7,17 @@ use anneal_client::{Client, Read};
 use clap::{Arg, Args, Command, CommandFactory, ValueEnum};
 use clap_complete::Shell;
 
-use crate::call::Call;
+use crate::client_error::failure;
 use crate::command::Cli;
+use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::Outcome;
 use crate::output::Out;
-use crate::refusal::failure;
 
-/// Somebody has pressed a key, and waits.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(1);
+/// Request timeout for name lookups. Short, because the user is waiting at the prompt.
+pub(crate) const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Asks for names where they come next, in Bash.
+/// Bash wrapper that adds stack and resource names to the generated completions.
 const BASH: &str = r#"
 _anneal_or_names() {
     _anneal "$@"
@@ -31,7 +31,7 @@ _anneal_or_names() {
 complete -F _anneal_or_names -o bashdefault -o default anneal
 "#;
 
-/// The same in Zsh, where [`ZSH_PLACE`] calls it.
+/// Zsh function that completes stack and resource names. [`ZSH_SUBSTITUTION`] inserts the calls.
 const ZSH: &str = r#"
 _anneal_names() {
     local -a typed names
@@ -41,26 +41,27 @@ _anneal_names() {
     compadd -a names
 }
 "#;
-/// What the generated script does for a name, and the mark that it is a stack's or resource's.
-const ZSH_PLACE: (&str, &str) = (":_default'", ":_anneal_names'");
+/// The default completer in the generated Zsh script, and its replacement for stack and resource
+/// arguments.
+const ZSH_SUBSTITUTION: (&str, &str) = (":_default'", ":_anneal_names'");
 
-/// The same in Fish.
+/// Fish rule that completes stack and resource names.
 const FISH: &str = "
 complete -c anneal -a '(set -l typed (commandline -opc); $typed[1] completion names -- $typed[2..-1] 2>/dev/null)'
 ";
 
-/// Prints a completion script.
+/// Arguments of `anneal completion`.
 #[derive(Debug, Args)]
 #[command(
     after_help = "For this session:     source <(anneal completion bash)\n\
 For every session:    anneal completion bash > ~/.local/share/bash-completion/completions/anneal"
 )]
 pub(crate) struct Completion {
-    /// The shell: bash, zsh or fish
+    /// Shell to generate the script for: bash, zsh or fish
     #[arg(value_enum, hide_possible_values = true)]
     shell: KnownShell,
 
-    /// With `names`: what was typed before, without the program
+    /// With `names`: the words typed so far, excluding the program name
     #[arg(hide = true, trailing_var_arg = true, allow_hyphen_values = true)]
     words: Vec<String>,
 }
@@ -70,39 +71,39 @@ enum KnownShell {
     Bash,
     Zsh,
     Fish,
-    /// The names that can come next on a command line, one a line; for the scripts.
+    /// Print the candidate names for the next argument, one per line. Used by the scripts.
     #[value(hide = true)]
     Names,
 }
 
 impl Completion {
-    /// Prints the script.
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         let script = match self.shell {
-            KnownShell::Bash => generated(Shell::Bash) + BASH,
-            KnownShell::Zsh => with_names(&generated(Shell::Zsh)),
-            KnownShell::Fish => generated(Shell::Fish) + FISH,
+            KnownShell::Bash => generate_script(Shell::Bash) + BASH,
+            KnownShell::Zsh => add_zsh_name_completion(&generate_script(Shell::Zsh)),
+            KnownShell::Fish => generate_script(Shell::Fish) + FISH,
             KnownShell::Names => {
-                // Whoever completes a word wants no error messages.
-                let _ = print_names(call, &self.words).await;
+                // Error messages would garble the prompt, so ignore failures.
+                let _ = print_names(ctx, &self.words).await;
                 return Ok(());
             }
         };
         let mut out = Out::new();
         out.bytes(script.as_bytes())?;
-        out.done()
+        out.finish()
     }
 }
 
-fn generated(shell: Shell) -> String {
-    // The generator takes a writer and panics when it fails, so it gets one that cannot.
+fn generate_script(shell: Shell) -> String {
+    // The generator panics on write errors, so write to an in-memory buffer.
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Cli::command(), "anneal", &mut script);
     String::from_utf8_lossy(&script).into_owned()
 }
 
-/// The script for Zsh with names where a stack or resource is to be named. Its first line must stay the first.
-fn with_names(script: &str) -> String {
+/// Adds stack and resource name completion to the generated Zsh script. The `#compdef` line must
+/// remain the first line.
+fn add_zsh_name_completion(script: &str) -> String {
     let (first, rest) = script.split_once('\n').unwrap_or((script, ""));
     let mut text = format!("{first}\n{ZSH}");
     for line in rest.lines() {
@@ -112,7 +113,7 @@ fn with_names(script: &str) -> String {
                 .iter()
                 .any(|name| spec.starts_with(name));
         match is_name {
-            true => text.push_str(&line.replace(ZSH_PLACE.0, ZSH_PLACE.1)),
+            true => text.push_str(&line.replace(ZSH_SUBSTITUTION.0, ZSH_SUBSTITUTION.1)),
             false => text.push_str(line),
         }
         text.push('\n');
@@ -120,38 +121,38 @@ fn with_names(script: &str) -> String {
     text
 }
 
-/// What comes next on a command line.
+/// The kind of name expected as the next argument.
 #[derive(Debug, PartialEq, Eq)]
-enum Next {
+enum ExpectedName {
     Stack,
     ResourceOf(String),
 }
 
-async fn print_names(call: &Call, words: &[String]) -> Outcome {
+async fn print_names(ctx: &CliContext, words: &[String]) -> Outcome {
     let Some(next) = next(words) else {
         return Ok(());
     };
-    call.with(Purpose::Look, async |client| {
-        let names = names(call, client, next).await?;
+    ctx.with_session(Purpose::RequestOnly, async |client| {
+        let names = names(ctx, client, next).await?;
         let mut out = Out::new();
         for name in names.iter().filter(|name| is_plain(name)) {
             out.line(name)?;
         }
-        out.done()
+        out.finish()
     })
     .await
 }
 
-/// The first page of them: more than anybody looks through.
-async fn names(call: &Call, client: &Client, next: Next) -> Outcome<Vec<String>> {
+/// Fetches the first page of names, which is enough for interactive completion.
+async fn names(ctx: &CliContext, client: &Client, next: ExpectedName) -> Outcome<Vec<String>> {
     let names = match next {
-        Next::Stack => {
-            let mut stacks = client.list_stacks(Some(call.namespace()), false);
+        ExpectedName::Stack => {
+            let mut stacks = client.list_stacks(Some(ctx.namespace()), false);
             let page = stacks.next().await.map_err(failure)?.unwrap_or_default();
             page.into_iter().map(|stack| stack.name).collect()
         }
-        Next::ResourceOf(stack) => {
-            let stack = call.stack(&stack);
+        ExpectedName::ResourceOf(stack) => {
+            let stack = ctx.stack(&stack);
             let mut resources = client.list_resources(&stack, Read::default(), true);
             let page = resources.next().await.map_err(failure)?.unwrap_or_default();
             page.into_iter().map(|resource| resource.name).collect()
@@ -160,58 +161,60 @@ async fn names(call: &Call, client: &Client, next: Next) -> Outcome<Vec<String>>
     Ok(names)
 }
 
-/// Whether a shell takes a name as it is.
+/// Returns `true` if the name needs no shell quoting.
 fn is_plain(name: &str) -> bool {
     let plain = |c: char| c.is_alphanumeric() || matches!(c, '_' | '-' | '.' | '/');
     name.chars().all(plain)
 }
 
-/// What can come after these words, if it is a name of something that the cluster has.
-fn next(words: &[String]) -> Option<Next> {
+/// Determines whether the argument after `words` is a stack name or a resource name.
+fn next(words: &[String]) -> Option<ExpectedName> {
     let mut tree = Cli::command();
-    // So that every command knows the flags that all of them take.
+    // Building the command propagates global flags to all subcommands.
     tree.build();
     let mut command = &tree;
-    let mut given: Vec<&String> = Vec::new();
+    let mut positionals: Vec<&String> = Vec::new();
     let mut words = words.iter();
     while let Some(word) = words.next() {
         if let Some(flag) = flag(command, word) {
-            // Another cluster or namespace has other names.
+            // These flags select a different cluster or namespace, to which the fetched names would
+            // not apply.
             if matches!(flag.get_id().as_str(), "endpoints" | "namespace") {
                 return None;
             }
-            let is_apart = flag.get_action().takes_values() && !flag.is_require_equals_set();
-            if is_apart && !word.contains('=') {
-                // Its value may be what is being typed.
+            let takes_separate_value =
+                flag.get_action().takes_values() && !flag.is_require_equals_set();
+            if takes_separate_value && !word.contains('=') {
+                // If no value follows, the user is completing the flag's value.
                 words.next()?;
             }
         } else if word == "=" {
-            // Bash takes `--wait=30s` for three words.
+            // Bash splits `--wait=30s` into three words.
             words.next()?;
         } else if let Some(inner) = command.find_subcommand(word) {
             command = inner;
         } else if !word.starts_with('-') {
-            given.push(word);
+            positionals.push(word);
         }
     }
-    let next = command.get_positionals().nth(given.len())?;
+    let next = command.get_positionals().nth(positionals.len())?;
     match next.get_id().as_str() {
-        "stack" | "name" => Some(Next::Stack),
-        "resource" => given
+        "stack" | "name" => Some(ExpectedName::Stack),
+        "resource" => positionals
             .first()
-            .map(|stack| Next::ResourceOf((*stack).clone())),
+            .map(|stack| ExpectedName::ResourceOf((*stack).clone())),
         _ => None,
     }
 }
 
-/// The flag that a word is, with or without a value in it.
+/// Finds the flag that `word` refers to, ignoring any `=VALUE` suffix.
 fn flag<'a>(command: &'a Command, word: &str) -> Option<&'a Arg> {
     let name = word.split('=').next().unwrap_or_default();
-    let is_it = |arg: &&Arg| match name.strip_prefix("--") {
+    let matches_name = |arg: &&Arg| match name.strip_prefix("--") {
         Some(long) => !long.is_empty() && arg.get_long() == Some(long),
         None => name.len() == 2 && name.starts_with('-') && arg.get_short() == name.chars().nth(1),
     };
-    command.get_arguments().find(is_it)
+    command.get_arguments().find(matches_name)
 }
 
 #[cfg(test)]
@@ -219,9 +222,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_offered_where_one_comes_next() {
-        let stack = Some(Next::Stack);
-        let resource = Some(Next::ResourceOf("web".into()));
+    fn names_are_completed_only_at_name_positions() {
+        let stack = Some(ExpectedName::Stack);
+        let resource = Some(ExpectedName::ResourceOf("web".into()));
         for (words, expected) in [
             ("stack show", &stack),
             ("stack show -o json", &stack),

@@ -1,4 +1,5 @@
-//! `anneal config …`: the configuration file of a member, checked and explained. Asks no cluster.
+//! `anneal config`: validates and documents a member's configuration file without contacting a
+//! cluster.
 
 use std::path::{Path, PathBuf};
 
@@ -6,47 +7,47 @@ use clap::{Args, Parser, Subcommand};
 use serde::Serialize;
 
 use super::Command;
-use crate::call::Call;
-use crate::cli::Form;
+use crate::cli::OutputFormat;
 use crate::command::Cli;
 use crate::command::settings::{Origin, Setting, Settings, example};
+use crate::context::CliContext;
 use crate::encryption_key;
 use crate::exit::{Failure, Outcome};
 use crate::limits::TemplateLimits;
 use crate::output::{self, Out, columns};
 
-/// Where packages have it.
-const USUAL: &str = "/etc/anneal/anneal.toml";
-/// Stands for what nobody should read.
+/// Path at which the distribution packages install the configuration file.
+const DEFAULT_CONFIG_PATH: &str = "/etc/anneal/anneal.toml";
+/// Placeholder printed instead of secret values.
 const MASK: &str = "***";
 
-/// What to do with the configuration.
+/// Subcommands of `anneal config`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Config {
-    /// Say whether a member could start with it, and show what counts and where each value comes from
+    /// Validate the configuration and show each effective value with its source
     Check(Check),
-    /// Print a configuration file with every key, its meaning and its default
+    /// Print an example configuration file with all keys and their defaults
     Example(Example),
 }
 
-/// Checks a configuration.
+/// Arguments of `anneal config check`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Certificates and the encryption key are read as a member would do. Variables of this shell count too, as they would \
-for `anneal serve`. Exit code 1 when something is wrong."
+    after_help = "Certificates and the encryption key are loaded, and environment variables are applied, \
+     as they would be by `anneal serve`. Exits with code 1 if the configuration is invalid."
 )]
 pub(crate) struct Check {
-    /// The file [default: that of ANNEAL_CONFIG, else /etc/anneal/anneal.toml if it is there]
+    /// Configuration file [default: ANNEAL_CONFIG, or /etc/anneal/anneal.toml if it exists]
     #[arg(value_name = "FILE")]
     file: Option<PathBuf>,
 }
 
-/// Arguments: none.
+/// Arguments of `anneal config example`.
 #[derive(Debug, Args)]
 pub(crate) struct Example {}
 
 #[derive(Serialize)]
-struct Json {
+struct SettingJson {
     key: String,
     value: serde_json::Value,
     source: &'static str,
@@ -54,97 +55,107 @@ struct Json {
 }
 
 impl Config {
-    /// Does it.
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         match self {
-            Self::Check(check) => check.run(call).await,
+            Self::Check(check) => check.run(ctx).await,
             Self::Example(_) => {
                 let mut out = Out::new();
                 out.text(&example())?;
-                out.done()
+                out.finish()
             }
         }
     }
 }
 
 impl Check {
-    async fn run(self, call: &Call) -> Outcome {
-        let named = std::env::var_os("ANNEAL_CONFIG").filter(|name| !name.is_empty());
-        let usual = || Some(PathBuf::from(USUAL)).filter(|usual| usual.exists());
-        let file = self.file.or(named.map(PathBuf::from)).or_else(usual);
-        let settings = Settings::of(file.as_deref());
-        let settings = settings.map_err(|problems| Failure::refused(problems.to_string()))?;
+    async fn run(self, ctx: &CliContext) -> Outcome {
+        let from_env = std::env::var_os("ANNEAL_CONFIG").filter(|name| !name.is_empty());
+        let default_path = || {
+            Some(PathBuf::from(DEFAULT_CONFIG_PATH)).filter(|default_path| default_path.exists())
+        };
+        let file = self
+            .file
+            .or(from_env.map(PathBuf::from))
+            .or_else(default_path);
+        let settings = Settings::load(file.as_deref());
+        let settings = settings.map_err(|problems| Failure::new(problems.to_string()))?;
         let mut out = Out::new();
-        show(&mut out, call.form(), &settings, file.as_deref())?;
-        out.done()?;
-        could_start(&settings).await?;
-        if matches!(call.form(), Form::Table) {
-            output::note("a member can start with this");
+        show(&mut out, ctx.format(), &settings, file.as_deref())?;
+        out.finish()?;
+        check_startup(&settings).await?;
+        if matches!(ctx.format(), OutputFormat::Table) {
+            output::note("the configuration is valid");
         }
         Ok(())
     }
 }
 
-/// Goes the way of a member until it would open its directory.
-async fn could_start(settings: &Settings) -> Outcome {
+/// Runs a member's startup checks, stopping before the data directory is opened.
+async fn check_startup(settings: &Settings) -> Outcome {
     let command = ["anneal", "serve"].into_iter().map(Into::into);
-    let cli = Cli::try_parse_from(command.chain(settings.words()));
-    let cli = cli.map_err(|error| Failure::refused(in_short(&error.to_string())))?;
+    let cli = Cli::try_parse_from(command.chain(settings.to_flags()));
+    let cli = cli.map_err(|error| Failure::new(clap_error_summary(&error.to_string())))?;
     let Command::Serve(serve) = cli.command else {
-        return Err(Failure::refused("this is no configuration of a member"));
+        return Err(Failure::new("not a valid member configuration"));
     };
-    let call = Call::new(cli.common, crate::duration::FAR, TemplateLimits::default());
-    let checked = serve.check(&call).await;
+    let ctx = CliContext::new(
+        cli.common,
+        crate::duration::FOREVER,
+        TemplateLimits::default(),
+    );
+    let checked = serve.check(&ctx).await;
     checked.map_err(|failure| match failure {
-        // No flag of this command is wrong.
-        Failure::Usage(why) => Failure::refused(why),
+        // An invalid configuration is not a usage error of `config check` itself.
+        Failure::Usage(reason) => Failure::new(reason),
         other => other,
     })
 }
 
-/// What is wrong, without the usage of another command.
-fn in_short(error: &str) -> String {
+/// Extracts the message from a clap error, dropping the usage text of `anneal serve`.
+fn clap_error_summary(error: &str) -> String {
     let first = error.split("\n\n").next().unwrap_or_default();
     let words: Vec<&str> = first.split_whitespace().collect();
     words.join(" ").trim_start_matches("error: ").to_owned()
 }
 
-fn show(out: &mut Out, form: Form, settings: &Settings, file: Option<&Path>) -> Outcome {
-    let shown = settings.0.iter();
-    let shown = shown.filter(|setting| !setting.is_hidden || setting.origin != Origin::Default);
+fn show(out: &mut Out, format: OutputFormat, settings: &Settings, file: Option<&Path>) -> Outcome {
+    let visible = settings.0.iter();
+    let visible = visible.filter(|setting| !setting.is_hidden || setting.origin != Origin::Default);
     let file = file
         .map(|file| file.display().to_string())
         .unwrap_or_default();
-    let mut listed: Vec<Json> = shown.map(|setting| listed(setting, &file)).collect();
-    if encryption_key::given().is_some() {
-        listed.push(Json {
+    let mut listed: Vec<SettingJson> = visible
+        .map(|setting| setting_json(setting, &file))
+        .collect();
+    if encryption_key::from_env().is_some() {
+        listed.push(SettingJson {
             key: "(encryption key)".into(),
             value: MASK.into(),
             source: "environment",
             place: Some("ANNEAL_ENCRYPTION_KEY".into()),
         });
     }
-    match form {
-        Form::Json => out.json(&listed),
-        Form::Table => {
+    match format {
+        OutputFormat::Json => out.json(&listed),
+        OutputFormat::Table => {
             let is_set = |value: &serde_json::Value| {
                 !value.is_null() && value.as_array().is_none_or(|list| !list.is_empty())
             };
-            let set = listed.iter().filter(|one| is_set(&one.value));
-            let rows = set.map(|one| {
-                let from = one.place.clone().unwrap_or_else(|| one.source.into());
-                vec![one.key.clone(), in_words(&one.value), from]
+            let set = listed.iter().filter(|entry| is_set(&entry.value));
+            let rows = set.map(|entry| {
+                let from = entry.place.clone().unwrap_or_else(|| entry.source.into());
+                vec![entry.key.clone(), format_value(&entry.value), from]
             });
             out.text(&columns::listing(
-                &["key", "value", "from"],
+                &["key", "value", "source"],
                 rows.collect(),
-                "nothing",
+                "no settings",
             ))
         }
     }
 }
 
-fn listed(setting: &Setting, file: &str) -> Json {
+fn setting_json(setting: &Setting, file: &str) -> SettingJson {
     let (source, place) = match &setting.origin {
         Origin::Default => ("default", None),
         Origin::File(line) => ("file", Some(format!("{file}:{line}"))),
@@ -159,7 +170,7 @@ fn listed(setting: &Setting, file: &str) -> Json {
         Some(value) if setting.is_switch => (value == "true").into(),
         Some(value) => value.clone().into(),
     };
-    Json {
+    SettingJson {
         key: setting.name.clone(),
         value,
         source,
@@ -167,11 +178,11 @@ fn listed(setting: &Setting, file: &str) -> Json {
     }
 }
 
-fn in_words(value: &serde_json::Value) -> String {
+fn format_value(value: &serde_json::Value) -> String {
     match value {
         serde_json::Value::String(text) => text.clone(),
         serde_json::Value::Array(list) => {
-            let list: Vec<String> = list.iter().map(in_words).collect();
+            let list: Vec<String> = list.iter().map(format_value).collect();
             list.join(", ")
         }
         other => other.to_string(),

@@ -1,32 +1,33 @@
-//! `anneal down`: delete a stack and follow it until it is gone.
+//! `anneal down`: deletes a stack and waits for the deletion to complete.
 
 use std::path::{Path, PathBuf};
 
 use anneal_client::{Client, Goal, Read, RequestId, v1};
 use clap::Args;
 
-use super::change::Base;
-use super::up::{DEFAULT_TEMPLATE, is_template, name_of};
-use crate::call::Call;
-use crate::cli::{CallLimit, WaitAtMost};
+use super::change::BaseRevision;
+use super::up::{DEFAULT_TEMPLATE, default_stack_name, is_template};
+use crate::cli::{RequestTimeout, WaitLimitArgs};
+use crate::client_error::failure;
+use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
-use crate::follow::{Change, conclude, watch_it_go};
-use crate::refusal::failure;
+use crate::follow::{CommittedChange, finish_with_goal, watch_before_delete};
 
-/// Deletes a stack, and follows it.
+/// Arguments of `anneal down`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Undoes `anneal up`: without a name, the stack that -f FILE makes; else, in a named cluster, the one that \
-./anneal.yaml makes if that is there; else the only one that there is. It follows the deletion to its end; --wait=DURATION \
-sets how long at most."
+    after_help = "The inverse of `anneal up`. Without STACK, the stack name is derived from -f FILE, or \
+     from ./anneal.yaml if that file exists and --endpoints is set. Otherwise, the only \
+     stack in the namespace is deleted. The command waits for the deletion to complete; use \
+     --wait=DURATION to limit the wait."
 )]
 pub(crate) struct Down {
     /// Name of the stack
     #[arg(value_name = "STACK", conflicts_with = "file")]
     pub(crate) name: Option<String>,
 
-    /// The stack that `up -f FILE` makes
+    /// Delete the stack that `anneal up -f FILE` creates
     #[arg(
         short,
         long,
@@ -37,73 +38,77 @@ pub(crate) struct Down {
     file: Option<PathBuf>,
 
     #[command(flatten)]
-    pub(crate) wait: WaitAtMost,
+    pub(crate) wait: WaitLimitArgs,
 
     #[command(flatten)]
-    base: Base,
+    base: BaseRevision,
 
     #[command(flatten)]
-    pub(crate) limit: CallLimit,
+    pub(crate) limit: RequestTimeout,
 }
 
 impl Down {
-    /// Does it.
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
-        let session = call.open(Purpose::Change).await?;
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        let session = ctx.open(Purpose::ChangeThenExecute).await?;
         let outcome = async {
-            let name = self.stack_name(call, &session.client).await?;
-            let stack = call.stack(&name);
-            let patience = self.wait.patience();
-            let since = watch_it_go(&session.client, &stack, patience).await?;
+            let name = self.stack_name(ctx, &session.client).await?;
+            let stack = ctx.stack(&name);
+            let wait_mode = self.wait.mode();
+            let watch = watch_before_delete(&session.client, &stack, wait_mode).await?;
             let reply = session
                 .client
                 .delete_stack(&RequestId::fresh(), &stack, self.base.base_revision)
                 .await
                 .map_err(failure)?;
-            let change = Change::of(&stack, reply, "being deleted").with(since);
-            conclude(call, &session, change, Goal::Deleted, patience).await
+            let change =
+                CommittedChange::from_reply(&stack, reply, "being deleted").with_watch(watch);
+            finish_with_goal(ctx, &session, change, Goal::Deleted, wait_mode).await
         }
         .await;
         session.close().await;
         outcome
     }
 
-    async fn stack_name(&self, call: &Call, client: &Client) -> Outcome<String> {
+    async fn stack_name(&self, ctx: &CliContext, client: &Client) -> Outcome<String> {
         match (&self.name, &self.file) {
-            // After `anneal up stack.yaml`.
-            (Some(name), _) if is_template(name) && !is_there(call, client, name).await => {
-                name_of(Path::new(name))
+            // Accept `anneal down stack.yaml` as the counterpart of `anneal up stack.yaml`.
+            (Some(name), _) if is_template(name) && !stack_exists(ctx, client, name).await => {
+                default_stack_name(Path::new(name))
             }
             (Some(name), _) => Ok(name.clone()),
-            (None, Some(file)) => name_of(Path::new(file)),
-            // An embedded cluster belongs to this folder, and so does the only stack in it. Another one has those of others.
-            (None, None) if call.names_cluster() && Path::new(DEFAULT_TEMPLATE).exists() => {
-                name_of(Path::new(DEFAULT_TEMPLATE))
+            (None, Some(file)) => default_stack_name(Path::new(file)),
+            // The only stack in an embedded cluster belongs to this directory. A remote cluster may
+            // hold other users' stacks, so derive the name from the template.
+            (None, None) if ctx.has_endpoints() && Path::new(DEFAULT_TEMPLATE).exists() => {
+                default_stack_name(Path::new(DEFAULT_TEMPLATE))
             }
-            (None, None) => the_only(call, client).await,
+            (None, None) => only_stack_name(ctx, client).await,
         }
     }
 }
 
-async fn is_there(call: &Call, client: &Client, name: &str) -> bool {
-    let stack = call.stack(name);
+async fn stack_exists(ctx: &CliContext, client: &Client, name: &str) -> bool {
+    let stack = ctx.stack(name);
     client.show_stack(&stack, Read::default()).await.is_ok()
 }
 
-async fn the_only(call: &Call, client: &Client) -> Outcome<String> {
+async fn only_stack_name(ctx: &CliContext, client: &Client) -> Outcome<String> {
     let stacks = client
-        .list_stacks(Some(call.namespace()), false)
+        .list_stacks(Some(ctx.namespace()), false)
         .all()
         .await
         .map_err(failure)?;
     match stacks.as_slice() {
         [v1::Stack { name, .. }] => Ok(name.clone()),
-        [] => Err(Failure::refused("there is no stack to delete")),
+        [] => Err(Failure::new("no stack to delete")),
         several => {
             let names: Vec<_> = several.iter().map(|stack| stack.name.as_str()).collect();
-            Err(Failure::refused_with(
-                format!("there are {} stacks: say which", several.len()),
-                format!("one of: {}", names.join(", ")),
+            Err(Failure::with_hint(
+                format!(
+                    "found {} stacks; specify which stack to delete",
+                    several.len()
+                ),
+                format!("available stacks: {}", names.join(", ")),
             ))
         }
     }

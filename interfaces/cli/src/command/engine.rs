@@ -1,4 +1,4 @@
-//! `anneal engine …`: the engines that carry out actions, and the hosts they live on.
+//! `anneal engine`: lists the engines that execute actions, and forgets lost hosts.
 
 use std::time::Duration;
 
@@ -6,59 +6,59 @@ use anneal_client::RequestId;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
-use crate::call::Call;
-use crate::cli::{CallLimit, Form, Wait};
+use crate::cli::{OutputFormat, RequestTimeout, WaitArgs};
+use crate::client_error::failure;
+use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::Outcome;
 use crate::output::listing::Listing;
 use crate::output::{Out, json, table};
-use crate::refusal::failure;
 
-/// What to do with engines.
+/// Subcommands of `anneal engine`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Engine {
-    /// List engines: lease, actions in flight, host, labels
+    /// List the engines with their lease, running actions, host and labels
     List(List),
-    /// Say that a host is gone for good: what lived on it is made again elsewhere
+    /// Declare a host permanently lost, so that its resources are recreated elsewhere
     Forget(Forget),
 }
 
-/// Lists engines.
+/// Arguments of `anneal engine list`.
 #[derive(Debug, Args)]
 pub(crate) struct List {
-    /// Read the asked member's copy as it is; it may be behind
+    /// Read from the contacted member's local replica, which may be stale
     #[arg(long)]
     local: bool,
 
     #[command(flatten)]
-    limit: CallLimit,
+    limit: RequestTimeout,
 }
 
-/// Forgets a host.
+/// Arguments of `anneal engine forget`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Be sure: instances on a host that comes back later are no longer Anneal's. Refused while an \
-engine of the host is alive."
+    after_help = "Use with care: if the host comes back later, Anneal no longer manages the instances on \
+     it. The request is rejected while an engine on the host is still alive."
 )]
 pub(crate) struct Forget {
-    /// The host, as `engine list` shows it
+    /// Host ID, as shown by `anneal engine list`
     host: String,
 
     #[command(flatten)]
-    wait: Wait,
+    wait: WaitArgs,
 
     #[command(flatten)]
-    limit: CallLimit,
+    limit: RequestTimeout,
 }
 
 #[derive(Serialize)]
-struct Forgotten {
+struct ForgetHostJson {
     host_id: String,
     changed: bool,
 }
 
 impl Engine {
-    /// The limit of one call, if given.
+    /// Returns the request timeout, if `--timeout` was given.
     pub(crate) fn call_timeout(&self) -> Option<Duration> {
         match self {
             Self::List(list) => list.limit.timeout,
@@ -66,20 +66,19 @@ impl Engine {
         }
     }
 
-    /// Does it.
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         match self {
-            Self::List(list) => list.run(call).await,
-            Self::Forget(forget) => forget.run(call).await,
+            Self::List(list) => list.run(ctx).await,
+            Self::Forget(forget) => forget.run(ctx).await,
         }
     }
 }
 
 impl List {
-    async fn run(self, call: &Call) -> Outcome {
-        call.with(Purpose::Look, async |client| {
+    async fn run(self, ctx: &CliContext) -> Outcome {
+        ctx.with_session(Purpose::RequestOnly, async |client| {
             let engines = client.engines(self.local).await.map_err(failure)?;
-            let mut listing = Listing::open(call.form(), table::ENGINES);
+            let mut listing = Listing::open(ctx.format(), table::ENGINE_COLUMNS);
             listing.page(engines, table::engine_row, json::Engine::from)?;
             listing.close("no engines")
         })
@@ -88,24 +87,27 @@ impl List {
 }
 
 impl Forget {
-    async fn run(self, call: &Call) -> Outcome {
-        // Forgetting a host is done when it is committed; what follows belongs to the stacks.
+    async fn run(self, ctx: &CliContext) -> Outcome {
+        // `--wait` has no effect: the operation is complete once committed, and each stack
+        // recreates its own resources.
         let _ = self.wait;
-        call.with(Purpose::Look, async |client| {
+        ctx.with_session(Purpose::RequestOnly, async |client| {
             let reply = client
                 .forget_host(&RequestId::fresh(), &self.host)
                 .await
                 .map_err(failure)?;
             let mut out = Out::new();
-            match call.form() {
-                Form::Table if reply.changed => out.line(&format!("{}: forgotten", self.host))?,
-                Form::Table => out.line(&format!("{}: nothing to forget", self.host))?,
-                Form::Json => out.json(&Forgotten {
+            match ctx.format() {
+                OutputFormat::Table if reply.changed => {
+                    out.line(&format!("{}: forgotten", self.host))?
+                }
+                OutputFormat::Table => out.line(&format!("{}: nothing to forget", self.host))?,
+                OutputFormat::Json => out.json(&ForgetHostJson {
                     host_id: self.host.clone(),
                     changed: reply.changed,
                 })?,
             }
-            out.done()
+            out.finish()
         })
         .await
     }

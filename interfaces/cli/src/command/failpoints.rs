@@ -1,4 +1,4 @@
-//! `anneal failpoints`: only in a build with the feature of that name, for the tests that use them.
+//! `anneal failpoints`: lists failpoints for tests. Requires the `failpoints` feature.
 
 use anneal_node::failpoint::Failpoint;
 use clap::Args;
@@ -6,17 +6,17 @@ use clap::Args;
 use crate::exit::Outcome;
 use crate::output::Out;
 
-/// Arguments: none.
+/// Arguments of `anneal failpoints`.
 #[derive(Debug, Args)]
 pub(crate) struct Failpoints {}
 
 impl Failpoints {
-    /// Prints the name of every point, one a line.
+    /// Prints the name of each failpoint on its own line.
     pub(crate) fn run(self) -> Outcome {
         let mut out = Out::new();
         for point in Failpoint::ALL {
             out.line(point.name())?;
         }
-        out.done()
+        out.finish()
     }
 }

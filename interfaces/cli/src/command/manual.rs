@@ -1,4 +1,4 @@
-//! `anneal manual`: the man pages, one for each command. For packages.
+//! `anneal manual`: generates a man page for each command, for use in packaging.
 
 use std::path::PathBuf;
 
@@ -7,22 +7,21 @@ use clap::{Args, CommandFactory};
 use crate::command::Cli;
 use crate::exit::{Failure, Outcome};
 
-/// Writes man pages.
+/// Arguments of `anneal manual`.
 #[derive(Debug, Args)]
 pub(crate) struct Manual {
-    /// Where to; made if it is not there
+    /// Output directory, created if it does not exist
     #[arg(value_name = "DIR")]
     directory: PathBuf,
 }
 
 impl Manual {
-    /// Does it.
     pub(crate) fn run(self) -> Outcome {
         let directory = &self.directory;
         let written = std::fs::create_dir_all(directory)
             .and_then(|()| clap_mangen::generate_to(Cli::command(), directory));
         written.map_err(|error| {
-            Failure::refused(format!("cannot write to {}: {error}", directory.display()))
+            Failure::new(format!("cannot write to {}: {error}", directory.display()))
         })
     }
 }

@@ -1,4 +1,4 @@
-//! The commands, one file per family: what each takes, and what it calls.
+//! The subcommands. Each module defines the arguments and implementation of one command family.
 
 pub(crate) mod change;
 pub(crate) mod cluster;
@@ -27,74 +27,74 @@ use std::time::Duration;
 
 use clap::Subcommand;
 
-use crate::call::Call;
+use crate::context::CliContext;
 use crate::exit::Outcome;
 use crate::limits::TemplateLimits;
 
 pub(crate) use root::Cli;
 
-/// What to do.
+/// Top-level subcommands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Create or update a stack, and follow it until the world matches the template
+    /// Create or update a stack and wait for it to converge
     Up(up::Up),
-    /// Delete a stack, and follow it until it is gone
+    /// Delete a stack and wait for the deletion to complete
     Down(down::Down),
-    /// Run a member of a cluster
+    /// Run a cluster member
     Serve(Box<serve::Serve>),
-    /// The configuration file of a member
+    /// Validate or generate a member configuration file
     #[command(subcommand)]
     Config(config::Config),
-    /// Check a template without a cluster: all problems at once, with line and column
+    /// Validate a template offline and report all problems with their line and column
     Validate(validate::Validate),
-    /// Work with stacks
+    /// Manage stacks
     #[command(subcommand)]
     Stack(stack::Stack),
-    /// Work with single resources of a stack
+    /// Manage individual resources in a stack
     #[command(subcommand)]
     Resource(resource::Resource),
-    /// Look at and change the members of the cluster
+    /// Manage the cluster and its members
     #[command(subcommand)]
     Cluster(cluster::Cluster),
-    /// Look at stacks and the cluster in a browser
+    /// Open the web UI in a browser
     Ui(ui::Ui),
-    /// Look at the engines that carry out actions
+    /// Manage the engines that execute actions
     #[command(subcommand)]
     Engine(engine::Engine),
-    /// Resource types and their properties
+    /// Inspect resource types and install providers
     #[command(subcommand)]
     Provider(provider::Provider),
-    /// Access tokens: who else may use the cluster, and for what
+    /// Manage access tokens
     #[command(subcommand)]
     Token(token::Token),
-    /// Say as whom the cluster takes you, and what you may do
+    /// Show your identity and roles in the cluster
     #[command(name = "whoami")]
     WhoAmI(token::WhoAmI),
-    /// Make and explain the certificates with which members and clients know each other
-    #[command(subcommand, args = tls::of_calls())]
+    /// Create and inspect TLS certificates for members and clients
+    #[command(subcommand, args = tls::hidden_connection_args())]
     Tls(tls::Tls),
-    /// Print a completion script for a shell
+    /// Generate a shell completion script
     Completion(completion::Completion),
-    /// Write the man pages into a directory
+    /// Write man pages to a directory
     #[command(hide = true)]
     Manual(manual::Manual),
     /// Print the version
     Version(version::Version),
-    /// Print the names of the points at which a member can be made to die or to wait
+    /// List the failpoints at which a member can be crashed or paused
     #[cfg(feature = "failpoints")]
     #[command(hide = true)]
     Failpoints(failpoints::Failpoints),
 }
 
 impl Command {
-    /// The limit of one call, if given after the command's name.
+    /// Returns the request timeout, if `--timeout` was given after the command name.
     pub(crate) fn call_timeout(&self) -> Option<Duration> {
         match self {
             Self::Up(_) | Self::Serve(_) | Self::Validate(_) | Self::Tls(_) => None,
             Self::Config(_) | Self::Manual(_) | Self::Version(_) => None,
             #[cfg(feature = "failpoints")]
             Self::Failpoints(_) => None,
-            Self::Completion(_) => Some(completion::PATIENCE),
+            Self::Completion(_) => Some(completion::LOOKUP_TIMEOUT),
             Self::Down(down) => down.limit.timeout,
             Self::Stack(stack) => stack.call_timeout(),
             Self::Resource(resource) => resource.call_timeout(),
@@ -107,7 +107,7 @@ impl Command {
         }
     }
 
-    /// The bounds of the template that it submits, if it does.
+    /// Returns the template limits, if the command submits a template.
     pub(crate) fn template_limits(&self) -> Option<TemplateLimits> {
         match self {
             Self::Up(up) => Some(up.inputs.limits),
@@ -116,26 +116,25 @@ impl Command {
         }
     }
 
-    /// Does it.
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         match self {
-            Self::Up(up) => up.run(call).await,
-            Self::Down(down) => down.run(call).await,
-            Self::Serve(serve) => serve.run(call).await,
-            Self::Config(config) => config.run(call).await,
-            Self::Validate(validate) => validate.run(call),
-            Self::Stack(stack) => stack.run(call).await,
-            Self::Resource(resource) => resource.run(call).await,
-            Self::Cluster(cluster) => cluster.run(call).await,
-            Self::Engine(engine) => engine.run(call).await,
-            Self::Provider(provider) => provider.run(call).await,
-            Self::Tls(tls) => tls.run(call),
-            Self::Token(token) => token.run(call).await,
-            Self::WhoAmI(whoami) => whoami.run(call).await,
-            Self::Ui(ui) => ui.run(call).await,
-            Self::Completion(completion) => completion.run(call).await,
+            Self::Up(up) => up.run(ctx).await,
+            Self::Down(down) => down.run(ctx).await,
+            Self::Serve(serve) => serve.run(ctx).await,
+            Self::Config(config) => config.run(ctx).await,
+            Self::Validate(validate) => validate.run(ctx),
+            Self::Stack(stack) => stack.run(ctx).await,
+            Self::Resource(resource) => resource.run(ctx).await,
+            Self::Cluster(cluster) => cluster.run(ctx).await,
+            Self::Engine(engine) => engine.run(ctx).await,
+            Self::Provider(provider) => provider.run(ctx).await,
+            Self::Tls(tls) => tls.run(ctx),
+            Self::Token(token) => token.run(ctx).await,
+            Self::WhoAmI(whoami) => whoami.run(ctx).await,
+            Self::Ui(ui) => ui.run(ctx).await,
+            Self::Completion(completion) => completion.run(ctx).await,
             Self::Manual(manual) => manual.run(),
-            Self::Version(version) => version.run(call),
+            Self::Version(version) => version.run(ctx),
             #[cfg(feature = "failpoints")]
             Self::Failpoints(failpoints) => failpoints.run(),
         }

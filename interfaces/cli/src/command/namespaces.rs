@@ -1,13 +1,15 @@
-//! `--namespace` where roles are given. Elsewhere it names one namespace and has a default; here it may be given several
-//! times, and without it there is no bound.
+//! The `--namespace` flag of commands that grant roles.
+//!
+//! Other commands accept a single namespace with a default. Here the flag may be repeated, and
+//! omitting the flag grants the role in all namespaces.
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, Error, FromArgMatches};
 
-/// The one that every command has: what is defined under the same name takes its place.
+/// ID of the global `--namespace` argument. Reusing the ID overrides the global definition.
 const NAME: &str = "namespace";
 
-/// The namespaces that were typed, as they are.
+/// The namespaces given on the command line, not yet validated.
 #[derive(Debug)]
 pub(crate) struct Namespaces(pub(crate) Vec<String>);
 
@@ -18,7 +20,7 @@ impl Args for Namespaces {
                 .long(NAME)
                 .value_name("NAME")
                 .action(ArgAction::Append)
-                .help("The role holds only in this namespace; may be given several times"),
+                .help("Restrict the role to this namespace. May be repeated"),
         )
     }
 
@@ -29,7 +31,8 @@ impl Args for Namespaces {
 
 impl FromArgMatches for Namespaces {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
-        // The default of other commands, and ANNEAL_NAMESPACE, say where stacks are looked for, and not who may see them.
+        // Ignore the global default and `ANNEAL_NAMESPACE`: they select where stacks are looked up
+        // and must not affect a grant.
         let typed = matches.value_source(NAME) == Some(ValueSource::CommandLine);
         let given = matches.get_many::<String>(NAME).filter(|_| typed);
         Ok(Self(given.into_iter().flatten().cloned().collect()))

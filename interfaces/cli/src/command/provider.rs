@@ -1,7 +1,7 @@
-//! `anneal provider …`: resource types, their properties and attributes.
+//! `anneal provider`: shows resource types with their properties and attributes.
 //!
-//! With no cluster named, those that are built into this binary; a cluster may offer others. And the providers of Terraform
-//! that are on this machine, with their types.
+//! Without endpoints, the commands show the types built into this binary. A cluster may offer
+//! additional types. The commands also cover Terraform providers installed on this machine.
 
 mod hosted;
 mod install;
@@ -13,60 +13,61 @@ use anneal_provider::{is_hosted, nearest};
 use clap::{Args, Subcommand};
 use serde_json::Value;
 
-use crate::call::Call;
-use crate::cli::{CallLimit, Form};
+use crate::cli::{OutputFormat, RequestTimeout};
+use crate::client_error::failure;
+use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
 use crate::output::listing::Listing;
 use crate::output::{Out, json, schema};
 use crate::providers;
-use crate::refusal::failure;
-use hosted::Hosted;
-use install::Wanted;
+use hosted::LocalProvider;
+use install::ProviderRequirement;
 
-/// What to do with providers.
+/// Subcommands of `anneal provider`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Provider {
     /// List resource types
     List(List),
     /// Show the properties and attributes of resource types
     Schema(Schema),
-    /// Install a provider of Terraform on this machine
+    /// Install a Terraform provider on this machine
     Install(install::Install),
 }
 
-/// Lists resource types.
+/// Arguments of `anneal provider list`.
 #[derive(Debug, Args)]
 pub(crate) struct List {
-    /// List the providers of Terraform that are installed on this machine instead
+    /// List the Terraform providers installed on this machine instead
     #[arg(long, conflicts_with = "provider")]
     installed: bool,
 
-    /// List the types of this provider of Terraform instead, such as hashicorp/aws
+    /// List the resource types of this Terraform provider instead, such as hashicorp/aws
     #[arg(long, value_name = "SOURCE[@VERSION]")]
-    provider: Option<Wanted>,
+    provider: Option<ProviderRequirement>,
 
     #[command(flatten)]
-    limit: CallLimit,
+    limit: RequestTimeout,
 }
 
-/// Shows schemas.
+/// Arguments of `anneal provider schema`.
 #[derive(Debug, Args)]
 pub(crate) struct Schema {
-    /// The resource type; all of them without it. Providers of Terraform on this machine are asked for theirs
+    /// Resource type to show; omit to show all types. Terraform types are looked up in the
+    /// providers installed on this machine
     #[arg(value_name = "TYPE")]
     kind: Option<String>,
 
-    /// The provider of Terraform that has it, such as hashicorp/aws. It is got if it is not on this machine
+    /// Terraform provider that defines the type, such as hashicorp/aws. Downloaded if not installed
     #[arg(long, value_name = "SOURCE[@VERSION]")]
-    provider: Option<Wanted>,
+    provider: Option<ProviderRequirement>,
 
     #[command(flatten)]
-    limit: CallLimit,
+    limit: RequestTimeout,
 }
 
 impl Provider {
-    /// The limit of one call, if given.
+    /// Returns the request timeout, if `--timeout` was given.
     pub(crate) fn call_timeout(&self) -> Option<Duration> {
         match self {
             Self::List(list) => list.limit.timeout,
@@ -75,28 +76,30 @@ impl Provider {
         }
     }
 
-    /// Does it.
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         match self {
             Self::List(List {
                 installed: true, ..
-            }) => install::list(call).await,
+            }) => install::list(ctx).await,
             Self::List(List {
-                provider: Some(wanted),
+                provider: Some(requirement),
                 ..
-            }) => list(call, Hosted::wanted(&wanted).await?.types().await?),
-            Self::List(_) => list(call, types(call).await?),
+            }) => list(
+                ctx,
+                LocalProvider::resolve(&requirement).await?.types().await?,
+            ),
+            Self::List(_) => list(ctx, types(ctx).await?),
             Self::Schema(schema) => {
-                let types = schema.types(call).await?;
-                schema.show(call, types)
+                let types = schema.types(ctx).await?;
+                schema.show(ctx, types)
             }
-            Self::Install(install) => install.run(call).await,
+            Self::Install(install) => install.run(ctx).await,
         }
     }
 }
 
-fn list(call: &Call, types: Vec<v1::ProviderType>) -> Outcome {
-    let mut listing = Listing::open(call.form(), &["type", "description"]);
+fn list(ctx: &CliContext, types: Vec<v1::ProviderType>) -> Outcome {
+    let mut listing = Listing::open(ctx.format(), &["type", "description"]);
     let row = |found: &v1::ProviderType| {
         let summary = first_sentence(&found.description);
         vec![found.r#type.clone(), summary.to_owned()]
@@ -105,37 +108,48 @@ fn list(call: &Call, types: Vec<v1::ProviderType>) -> Outcome {
     listing.close("no resource types")
 }
 
-/// What fits a line; the schema has the rest.
+/// Returns the first sentence of a description, for use in a listing.
 fn first_sentence(text: &str) -> &str {
     let end = text.find(". ").map_or(text.len(), |at| at + 1);
     &text[..end]
 }
 
 impl Schema {
-    /// All types among which the wanted one is, if there is such a type.
-    async fn types(&self, call: &Call) -> Outcome<Vec<v1::ProviderType>> {
+    /// Returns a list of types that includes the requested type, if that type exists.
+    async fn types(&self, ctx: &CliContext) -> Outcome<Vec<v1::ProviderType>> {
         match (&self.provider, &self.kind) {
-            (Some(wanted), None) => Hosted::wanted(wanted).await?.types().await,
-            (Some(wanted), Some(kind)) => Hosted::wanted(wanted).await?.only(kind).await,
-            (None, None) => types(call).await,
+            (Some(requirement), None) => LocalProvider::resolve(requirement).await?.types().await,
+            (Some(requirement), Some(kind)) => {
+                LocalProvider::resolve(requirement)
+                    .await?
+                    .single_type(kind)
+                    .await
+            }
+            (None, None) => types(ctx).await,
             (None, Some(kind)) => {
-                let types = types(call).await?;
+                let types = types(ctx).await?;
                 if !is_hosted(kind) || types.iter().any(|found| found.r#type == *kind) {
                     return Ok(types);
                 }
-                Hosted::with_type(kind).await?.only(kind).await
+                LocalProvider::with_type(kind)
+                    .await?
+                    .single_type(kind)
+                    .await
             }
         }
     }
 
-    fn show(self, call: &Call, types: Vec<v1::ProviderType>) -> Outcome {
+    fn show(self, ctx: &CliContext, types: Vec<v1::ProviderType>) -> Outcome {
         let mut out = Out::new();
         match &self.kind {
             None => {
-                let all = types.iter().map(parse).collect::<Outcome<Vec<_>>>()?;
-                match call.form() {
-                    Form::Json => out.json(&all)?,
-                    Form::Table => {
+                let all = types
+                    .iter()
+                    .map(parse_schema)
+                    .collect::<Outcome<Vec<_>>>()?;
+                match ctx.format() {
+                    OutputFormat::Json => out.json(&all)?,
+                    OutputFormat::Table => {
                         for (number, schema) in all.iter().enumerate() {
                             out.text(if number > 0 { "\n" } else { "" })?;
                             out.text(&schema::show(schema))?;
@@ -145,41 +159,41 @@ impl Schema {
             }
             Some(kind) => {
                 let found = types.iter().find(|found| found.r#type == *kind);
-                let found = found.ok_or_else(|| unknown(kind, &types))?;
-                let schema = parse(found)?;
-                match call.form() {
-                    Form::Json => out.json(&schema)?,
-                    Form::Table => out.text(&schema::show(&schema))?,
+                let found = found.ok_or_else(|| unknown_type_error(kind, &types))?;
+                let schema = parse_schema(found)?;
+                match ctx.format() {
+                    OutputFormat::Json => out.json(&schema)?,
+                    OutputFormat::Table => out.text(&schema::show(&schema))?,
                 }
             }
         }
-        out.done()
+        out.finish()
     }
 }
 
-fn unknown(kind: &str, types: &[v1::ProviderType]) -> Failure {
+fn unknown_type_error(kind: &str, types: &[v1::ProviderType]) -> Failure {
     let known = types.iter().map(|found| found.r#type.as_str());
     let hint = match nearest(kind, known) {
         Some(near) => format!("did you mean {near}?"),
-        None => "the types that there are: anneal provider list".into(),
+        None => "to list the available types, run `anneal provider list`".into(),
     };
-    Failure::refused_with(format!("no provider has the type {kind}"), hint)
+    Failure::with_hint(format!("unknown resource type {kind}"), hint)
 }
 
-fn parse(found: &v1::ProviderType) -> Outcome<Value> {
+fn parse_schema(found: &v1::ProviderType) -> Outcome<Value> {
     serde_json::from_str(&found.schema_json).map_err(|error| {
-        Failure::refused(format!(
-            "the schema of {} cannot be read: {error}",
+        Failure::new(format!(
+            "cannot parse the schema of {}: {error}",
             found.r#type
         ))
     })
 }
 
-async fn types(call: &Call) -> Outcome<Vec<v1::ProviderType>> {
-    if !call.names_cluster() {
+async fn types(ctx: &CliContext) -> Outcome<Vec<v1::ProviderType>> {
+    if !ctx.has_endpoints() {
         return Ok(providers::types());
     }
-    let session = call.open(Purpose::Look).await?;
+    let session = ctx.open(Purpose::RequestOnly).await?;
     let types = session.client.provider_types(None).await.map_err(failure);
     session.close().await;
     types

@@ -1,4 +1,4 @@
-//! `anneal resource …`: single resources of a stack.
+//! `anneal resource`: operations on individual resources of a stack.
 
 mod logs;
 mod signal;
@@ -9,44 +9,44 @@ use anneal_client::v1::resolve_request::Verdict;
 use anneal_client::{Client, Error, Read, RequestId, ResourceName, v1};
 use clap::{Args, Subcommand};
 
-use super::stack::{Reading, show};
-use crate::call::Call;
-use crate::cli::{CallLimit, Form, Wait};
+use super::stack::{ReadArgs, show};
+use crate::cli::{OutputFormat, RequestTimeout, WaitArgs};
+use crate::client_error::failure;
+use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::Outcome;
-use crate::follow::{Change, follow_along, going};
-use crate::output::progress::waiting_for;
+use crate::follow::{CommittedChange, deletion_state, finish_resource_change};
+use crate::output::progress::with_wait_notice;
 use crate::output::{Out, json, table};
-use crate::refusal::failure;
 
-/// What to do with a resource.
+/// Subcommands of `anneal resource`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Resource {
-    /// Show a resource: phase, reason, attributes, what it requires
+    /// Show a resource's phase, attributes and dependencies
     Show(Show),
-    /// Say why a resource is not further than it is
+    /// Explain what is blocking a resource
     Explain(Explain),
-    /// Show what the commands or the process of a resource have printed
+    /// Show the output of a resource's commands or process
     Logs(logs::Logs),
-    /// Forget the failure of a resource, and try again now
+    /// Clear a resource's failure and retry immediately
     Retry(Retry),
-    /// Stop the process of a resource and start it again, as it is
+    /// Restart a resource's process without changing its definition
     Restart(Restart),
-    /// Decide what became of a resource whose provider cannot look
+    /// Resolve a resource that is on hold because its provider cannot read its state
     Resolve(Resolve),
-    /// Tell a resource that something outside is done: what waits for that goes on
+    /// Send a signal to a resource, such as a wait condition
     Signal(signal::Signal),
-    /// Show what a resource was signalled
+    /// Show the signals that a resource has received
     Metadata(signal::Metadata),
-    /// Let a resource go on that waits at a hook
+    /// Continue a resource that is paused at a hook
     ClearHook(signal::ClearHook),
-    /// Say that the object of a resource is not well, so that it is replaced
+    /// Mark a resource as unhealthy so that it is replaced
     Mark(Mark),
 }
 
-/// The resource meant.
+/// Positional arguments that select a resource.
 #[derive(Debug, Clone, Args)]
-pub(crate) struct Named {
+pub(crate) struct ResourceArgs {
     /// Name of the stack
     stack: String,
 
@@ -54,117 +54,119 @@ pub(crate) struct Named {
     resource: String,
 }
 
-impl Named {
-    fn name(&self, call: &Call) -> ResourceName {
-        ResourceName::new(call.stack(&self.stack), &self.resource)
+impl ResourceArgs {
+    fn name(&self, ctx: &CliContext) -> ResourceName {
+        ResourceName::new(ctx.stack(&self.stack), &self.resource)
     }
 }
 
-/// Shows a resource.
+/// Arguments of `anneal resource show`.
 #[derive(Debug, Args)]
 pub(crate) struct Show {
     #[command(flatten)]
-    named: Named,
+    target: ResourceArgs,
 
     #[command(flatten)]
-    reading: Reading,
+    read: ReadArgs,
 }
 
-/// Explains a resource.
+/// Arguments of `anneal resource explain`.
 #[derive(Debug, Args)]
 pub(crate) struct Explain {
     #[command(flatten)]
-    named: Named,
+    target: ResourceArgs,
 
     #[command(flatten)]
-    reading: Reading,
+    read: ReadArgs,
 }
 
-/// Tries again.
+/// Arguments of `anneal resource retry`.
 #[derive(Debug, Args)]
 pub(crate) struct Retry {
     #[command(flatten)]
-    named: Named,
+    target: ResourceArgs,
 
     #[command(flatten)]
-    wait: Wait,
+    wait: WaitArgs,
 
     #[command(flatten)]
-    limit: CallLimit,
+    limit: RequestTimeout,
 }
 
-/// Starts a process again.
+/// Arguments of `anneal resource restart`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Returns once the process is healthy again. What refers to it goes on as it is. Only Anneal::Process has anything \
-that runs; other objects are made again by `anneal resource retry` after a failure."
+    after_help = "Returns once the process is healthy again. Dependent resources are not affected. Only \
+     Anneal::Process resources can be restarted; to retry another resource after a failure, \
+     use `anneal resource retry`."
 )]
 pub(crate) struct Restart {
     #[command(flatten)]
-    named: Named,
+    target: ResourceArgs,
 
     #[command(flatten)]
-    limit: CallLimit,
+    limit: RequestTimeout,
 }
 
-/// Decides.
+/// Arguments of `anneal resource resolve`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "A resource is on hold when its engine was lost in mid-action and its provider cannot find out \
-what is there. Look yourself, then say what you found."
+    after_help = "A resource is on hold when its engine was lost during an action and its provider cannot \
+     determine the result. Check whether the object exists, then pass --present or --absent."
 )]
 pub(crate) struct Resolve {
     #[command(flatten)]
-    named: Named,
+    target: ResourceArgs,
 
     #[command(flatten)]
-    verdict: Found,
+    resolution: Resolution,
 
-    /// The instance meant, when it is not the current one (`resource show` lists them)
+    /// Instance to resolve instead of the current instance, as listed by `anneal resource show`
     #[arg(long, value_name = "ID")]
     instance: Option<u64>,
 
     #[command(flatten)]
-    wait: Wait,
+    wait: WaitArgs,
 
     #[command(flatten)]
-    limit: CallLimit,
+    limit: RequestTimeout,
 }
 
-/// Marks.
+/// Arguments of `anneal resource mark`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Where the stack heals drift, the object is replaced at once, else with the stack's next change. The old one goes \
-first, unless the template says `replacement_policy: create_first`."
+    after_help = "If the stack's drift policy is heal, the object is replaced immediately. Otherwise it \
+     is replaced by the stack's next change. The old object is deleted first, unless the \
+     template sets `replacement_policy: create_first`."
 )]
 pub(crate) struct Mark {
     #[command(flatten)]
-    named: Named,
+    target: ResourceArgs,
 
-    /// It is well after all, and stays if it has not been replaced yet
+    /// Mark the resource as healthy again, cancelling a replacement that has not happened yet
     #[arg(long)]
     healthy: bool,
 
-    /// Why, for whoever reads the events
+    /// Reason to record in the stack's events
     #[arg(long, value_name = "TEXT", default_value = "")]
     reason: String,
 
     #[command(flatten)]
-    wait: Wait,
+    wait: WaitArgs,
 
     #[command(flatten)]
-    limit: CallLimit,
+    limit: RequestTimeout,
 }
 
-/// What was found.
+/// The actual state of the object, as determined by the operator.
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
-pub(crate) struct Found {
-    /// Nothing is there; or what can't be deleted is to stay where it is
+pub(crate) struct Resolution {
+    /// The object does not exist. Also use this to abandon an object that cannot be deleted
     #[arg(long)]
     absent: bool,
 
-    /// It is there, under this physical id (or the one that is known)
+    /// The object exists, with this physical ID or the ID already on record
     #[arg(
         long,
         value_name = "PHYSICAL_ID",
@@ -176,85 +178,84 @@ pub(crate) struct Found {
 }
 
 impl Resource {
-    /// The limit of one call, if given.
+    /// Returns the request timeout, if `--timeout` was given.
     pub(crate) fn call_timeout(&self) -> Option<Duration> {
         match self {
-            Self::Show(show) => show.reading.limit.timeout,
-            Self::Explain(explain) => explain.reading.limit.timeout,
-            Self::Logs(logs) => logs.reading.limit.timeout,
+            Self::Show(show) => show.read.limit.timeout,
+            Self::Explain(explain) => explain.read.limit.timeout,
+            Self::Logs(logs) => logs.read.limit.timeout,
             Self::Retry(retry) => retry.limit.timeout,
             Self::Restart(restart) => restart.limit.timeout,
             Self::Resolve(resolve) => resolve.limit.timeout,
             Self::Signal(signal) => signal.limit.timeout,
-            Self::Metadata(metadata) => metadata.reading.limit.timeout,
+            Self::Metadata(metadata) => metadata.read.limit.timeout,
             Self::ClearHook(clear) => clear.limit.timeout,
             Self::Mark(mark) => mark.limit.timeout,
         }
     }
 
-    /// Does it.
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         match self {
-            Self::Show(show) => show.run(call).await,
-            Self::Explain(explain) => explain.run(call).await,
-            Self::Logs(logs) => logs.run(call).await,
-            Self::Retry(retry) => retry.run(call).await,
-            Self::Restart(restart) => restart.run(call).await,
-            Self::Resolve(resolve) => resolve.run(call).await,
-            Self::Signal(signal) => signal.run(call).await,
-            Self::Metadata(metadata) => metadata.run(call).await,
-            Self::ClearHook(clear) => clear.run(call).await,
-            Self::Mark(mark) => mark.run(call).await,
+            Self::Show(show) => show.run(ctx).await,
+            Self::Explain(explain) => explain.run(ctx).await,
+            Self::Logs(logs) => logs.run(ctx).await,
+            Self::Retry(retry) => retry.run(ctx).await,
+            Self::Restart(restart) => restart.run(ctx).await,
+            Self::Resolve(resolve) => resolve.run(ctx).await,
+            Self::Signal(signal) => signal.run(ctx).await,
+            Self::Metadata(metadata) => metadata.run(ctx).await,
+            Self::ClearHook(clear) => clear.run(ctx).await,
+            Self::Mark(mark) => mark.run(ctx).await,
         }
     }
 }
 
 impl Show {
-    async fn run(self, call: &Call) -> Outcome {
-        call.with(Purpose::Look, async |client| {
+    async fn run(self, ctx: &CliContext) -> Outcome {
+        ctx.with_session(Purpose::RequestOnly, async |client| {
             let resource = client
-                .show_resource(&self.named.name(call), self.reading.read())
+                .show_resource(&self.target.name(ctx), self.read.options())
                 .await
                 .map_err(failure)?;
-            let secrets = self.reading.show_secrets;
+            let secrets = self.read.show_secrets;
             let mut out = Out::new();
-            match call.form() {
-                Form::Table => out.text(&table::resource(&resource, secrets))?,
-                Form::Json => out.json(&json::ResourceDetail::new(resource, secrets))?,
+            match ctx.format() {
+                OutputFormat::Table => out.text(&table::resource(&resource, secrets))?,
+                OutputFormat::Json => out.json(&json::ResourceDetail::new(resource, secrets))?,
             }
-            out.done()
+            out.finish()
         })
         .await
     }
 }
 
 impl Explain {
-    async fn run(self, call: &Call) -> Outcome {
-        call.with(Purpose::Look, async |client| {
-            let stack = call.stack(&self.named.stack);
-            let resource = Some(self.named.resource.as_str());
-            show::explain(call, client, &stack, resource, &self.reading).await
+    async fn run(self, ctx: &CliContext) -> Outcome {
+        ctx.with_session(Purpose::RequestOnly, async |client| {
+            let stack = ctx.stack(&self.target.stack);
+            let resource = Some(self.target.resource.as_str());
+            show::explain(ctx, client, &stack, resource, &self.read).await
         })
         .await
     }
 }
 
-/// Asks for a change about a resource, and follows its stack if that is wanted.
-async fn ask(
-    call: &Call,
-    named: &Named,
-    wait: &Wait,
-    done: &'static str,
+/// Sends a request that changes a resource, and waits for the stack if `--wait` is given.
+async fn change_resource(
+    ctx: &CliContext,
+    target: &ResourceArgs,
+    wait: &WaitArgs,
+    verb: &'static str,
     ask: impl AsyncFnOnce(&Client, &RequestId, &ResourceName) -> Result<v1::ChangeReply, Error>,
 ) -> Outcome {
-    let resource = named.name(call);
-    let session = call.open_to_change(wait).await?;
+    let resource = target.name(ctx);
+    let session = ctx.open_to_change(wait).await?;
     let outcome = async {
-        let patience = wait.patience();
-        let going = going(&session.client, &resource.stack, patience).await?;
+        let wait_mode = wait.mode();
+        let going = deletion_state(&session.client, &resource.stack, wait_mode).await?;
         let reply = ask(&session.client, &RequestId::fresh(), &resource).await;
-        let change = Change::of(&resource.stack, reply.map_err(failure)?, done);
-        follow_along(call, &session, change, going, patience).await
+        let change = CommittedChange::from_reply(&resource.stack, reply.map_err(failure)?, verb);
+        finish_resource_change(ctx, &session, change, going, wait_mode).await
     }
     .await;
     session.close().await;
@@ -262,13 +263,13 @@ async fn ask(
 }
 
 impl Retry {
-    async fn run(self, call: &Call) -> Outcome {
-        let (named, wait) = (&self.named, &self.wait);
-        ask(
-            call,
-            named,
+    async fn run(self, ctx: &CliContext) -> Outcome {
+        let (target, wait) = (&self.target, &self.wait);
+        change_resource(
+            ctx,
+            target,
             wait,
-            "tried again",
+            "retry requested",
             async |client, request, resource| client.retry_resource(request, resource).await,
         )
         .await
@@ -276,34 +277,35 @@ impl Retry {
 }
 
 impl Restart {
-    async fn run(self, call: &Call) -> Outcome {
-        let resource = self.named.name(call);
-        call.with(Purpose::Look, async |client| {
+    async fn run(self, ctx: &CliContext) -> Outcome {
+        let resource = self.target.name(ctx);
+        ctx.with_session(Purpose::RequestOnly, async |client| {
             let restarted = client.restart_resource(&resource);
-            let what = format!("{} is being started again", self.named.resource);
-            let restarted = waiting_for(&what, call.progress_interval(), restarted).await;
+            let description = format!("restarting {}", self.target.resource);
+            let restarted =
+                with_wait_notice(&description, ctx.progress_interval(), restarted).await;
             restarted.map_err(failure)?;
             let mut out = Out::new();
-            match call.form() {
-                Form::Table => out.line(&format!("{} was started again", self.named.resource))?,
-                // As after a retry.
-                Form::Json => {
+            match ctx.format() {
+                OutputFormat::Table => out.line(&format!("restarted {}", self.target.resource))?,
+                // Print the stack, for consistency with `resource retry`.
+                OutputFormat::Json => {
                     let stack = client.show_stack(&resource.stack, Read::default()).await;
                     out.stack(stack.map_err(failure)?, false)?;
                 }
             }
-            out.done()
+            out.finish()
         })
         .await
     }
 }
 
 impl Mark {
-    async fn run(self, call: &Call) -> Outcome {
-        let (named, wait) = (&self.named, &self.wait);
-        ask(
-            call,
-            named,
+    async fn run(self, ctx: &CliContext) -> Outcome {
+        let (target, wait) = (&self.target, &self.wait);
+        change_resource(
+            ctx,
+            target,
             wait,
             "marked",
             async |client, request, resource| {
@@ -316,20 +318,20 @@ impl Mark {
 }
 
 impl Resolve {
-    async fn run(self, call: &Call) -> Outcome {
-        let (named, wait) = (&self.named, &self.wait);
-        let verdict = match self.verdict.present {
+    async fn run(self, ctx: &CliContext) -> Outcome {
+        let (target, wait) = (&self.target, &self.wait);
+        let resolution = match self.resolution.present {
             Some(physical_id) => Verdict::Present(physical_id),
             None => Verdict::Absent(true),
         };
         let instance = self.instance.unwrap_or(0);
-        ask(
-            call,
-            named,
+        change_resource(
+            ctx,
+            target,
             wait,
             "resolved",
             async |client, request, resource| {
-                let resolved = client.resolve_resource(request, resource, instance, verdict);
+                let resolved = client.resolve_resource(request, resource, instance, resolution);
                 resolved.await
             },
         )

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use clap::Parser;
 
-use crate::cli::Common;
+use crate::cli::GlobalArgs;
 use crate::command::Command;
 use crate::duration;
 
-/// Anneal makes the world match a template, and keeps it matching.
+/// Deploy infrastructure from a template and keep it in the declared state.
 ///
-/// With no cluster named, commands use the embedded one-member cluster in ./.anneal, which `anneal up` makes;
-/// where there is none, they ask the member at 127.0.0.1:7400.
+/// Without --endpoints, commands use the embedded single-member cluster in ./.anneal, which `anneal
+/// up` creates. If ./.anneal does not exist, commands connect to the member at 127.0.0.1:7400.
 #[derive(Debug, Parser)]
 #[command(
     name = "anneal",
@@ -25,10 +25,10 @@ use crate::duration;
 )]
 pub(crate) struct Cli {
     #[command(flatten)]
-    pub(crate) common: Common,
+    pub(crate) common: GlobalArgs,
 
-    /// Longest time for one call, such as 10s. Put after `up`, `stack create` or `stack update`, --timeout is the
-    /// stack's own limit instead
+    /// Timeout for each request, such as 10s. After `up`, `stack create` or `stack update`,
+    /// --timeout sets the stack's convergence timeout instead
     #[arg(long = "timeout", value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) call_timeout: Option<Duration>,
 
@@ -36,23 +36,24 @@ pub(crate) struct Cli {
     pub(crate) command: Command,
 }
 
-const EXIT_CODES: &str = "Exit codes: 0 done; 1 refused, not found, invalid template, unavailable; 2 wrong flags; \
-3 the stack ended failed; 4 gave up waiting; 5 another revision overtook this one; 6 something differed, where \
---detailed-exitcode asked for that; 7 the cluster goes on without this member.";
+const EXIT_CODES: &str = "Exit codes:\n  0  Success\n  1  Request rejected, not found, invalid template, or cluster \
+ unavailable\n  2  Invalid arguments\n  3  The stack failed\n  4  The wait timed out or was \
+ interrupted\n  5  The change was superseded by another revision\n  6  Drift was detected \
+ (only with --detailed-exitcode)\n  7  This member is no longer part of the cluster";
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::Patience;
+    use crate::cli::WaitMode;
     use clap::CommandFactory;
 
     #[test]
-    fn the_tree_of_commands_is_consistent() {
+    fn clap_definitions_are_consistent() {
         Cli::command().debug_assert();
     }
 
     #[test]
-    fn both_places_of_timeout_keep_their_meaning() {
+    fn timeout_meaning_depends_on_its_position() {
         let cli = Cli::try_parse_from([
             "anneal",
             "--timeout",
@@ -63,7 +64,7 @@ mod tests {
             "--timeout",
             "1h",
         ])
-        .expect("both are legal");
+        .expect("both flags should parse");
         assert_eq!(cli.call_timeout, Some(Duration::from_secs(5)));
         assert_eq!(cli.command.call_timeout(), None);
         let Command::Up(up) = &cli.command else {
@@ -78,24 +79,24 @@ mod tests {
 
     #[test]
     fn wait_takes_its_duration_only_after_an_equals_sign() {
-        let patience = |arguments: &[&str]| {
+        let wait_mode = |arguments: &[&str]| {
             let cli = Cli::try_parse_from(arguments).expect("legal");
             let Command::Down(down) = cli.command else {
                 panic!("expected down")
             };
-            (down.wait.patience(), down.name)
+            (down.wait.mode(), down.name)
         };
         assert_eq!(
-            patience(&["anneal", "down", "--wait", "web"]),
-            (Patience::Endless, Some("web".into()))
+            wait_mode(&["anneal", "down", "--wait", "web"]),
+            (WaitMode::Unlimited, Some("web".into()))
         );
         assert_eq!(
-            patience(&["anneal", "down", "--wait=30s", "web"]),
+            wait_mode(&["anneal", "down", "--wait=30s", "web"]),
             (
-                Patience::Limited(Duration::from_secs(30)),
+                WaitMode::Limited(Duration::from_secs(30)),
                 Some("web".into())
             )
         );
-        assert_eq!(patience(&["anneal", "down"]), (Patience::Endless, None));
+        assert_eq!(wait_mode(&["anneal", "down"]), (WaitMode::Unlimited, None));
     }
 }

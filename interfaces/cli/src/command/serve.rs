@@ -1,6 +1,6 @@
-//! `anneal serve`: a member of a cluster, until it is told to end.
+//! `anneal serve`: runs a cluster member until a signal stops the process.
 //!
-//! Knows flags and signals; what a member is, the node knows.
+//! This module handles flags and signals. The member itself is implemented in `anneal_node`.
 
 use std::io::Write;
 use std::net::SocketAddr;
@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anneal_node::backup::Backups;
+use anneal_node::backup::BackupSchedule;
 use anneal_node::lease::table::LeaseSettings;
 use anneal_node::member::{Config, KeySource, Member, TlsFiles};
 use anneal_node::replica::{LogLimits, ReplicaConfig};
@@ -19,111 +19,118 @@ use anneal_openstack::Keystone;
 use anneal_provider::Registry;
 use clap::{Args, ValueHint};
 
-use crate::call::Call;
+use crate::context::CliContext;
 use crate::duration;
-use crate::exit::{Failure, Outcome, REFUSED};
+use crate::exit::{FAILURE, Failure, Outcome};
 use crate::interrupt::{HangUps, Interrupts};
 use crate::limits::{MemberLimits, TemplateLimits};
 use crate::member_error::failure;
 #[cfg(feature = "openstack")]
-use crate::tenants::Tenants;
+use crate::tenants::KeystoneIdentities;
 use crate::{encryption_key, log, memory, output, providers, traces};
 
-/// Runs a member.
+/// Arguments of `anneal serve`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "A fresh directory without --join becomes a working one-member cluster. A directory that belongs to a \
-cluster restarts as that member, whatever the flags. SIGTERM ends in order, and a second one at once; SIGHUP has certificates read again. \
-ANNEAL_LOG sets what is logged on standard error, such as debug or info,anneal_node=debug."
+    after_help = "With an empty data directory and no --join, the member bootstraps a single-member \
+     cluster. A data directory that already belongs to a cluster restarts as that member, \
+     regardless of the flags.\n\nSIGTERM starts a graceful shutdown, and a second SIGTERM \
+     exits immediately. SIGHUP reloads the TLS certificates. ANNEAL_LOG sets the filter for \
+     the log on standard error, such as debug or info,anneal_node=debug."
 )]
 pub(crate) struct Serve {
     #[command(flatten)]
-    _file: crate::command::settings::File,
+    _file: crate::command::settings::ConfigFileArg,
 
-    /// Where this member keeps the log and the state; made if it is not there
+    /// Directory for this member's Raft log and state, created if it does not exist
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
 
-    /// The one port for clients, engines and peers
+    /// Address to listen on. Clients, engines and peers all use this port
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:7400", value_parser = listen_address)]
     listen: String,
 
-    /// Where other members and clients reach this one, if it is not where it listens: needed with --listen 0.0.0.0:PORT,
-    /// and behind a translated address [default: as --listen]
+    /// Address at which other members and clients reach this member. Required with --listen
+    /// 0.0.0.0:PORT or behind NAT [default: same as --listen]
     #[arg(long, value_name = "HOST:PORT", value_parser = advertised_address)]
     advertise: Option<String>,
 
-    /// Where servers and others outside reach this cluster to signal resources, such as a load balancer before all members
-    /// [default: this member, as others reach it]
+    /// URL at which servers and other external systems send signals to resources, such as a load
+    /// balancer in front of all members [default: this member's advertised address]
     #[arg(long, value_name = "URL", value_parser = signal_url)]
     signal_url: Option<String>,
 
-    /// A member of the cluster to join; may be given several times
+    /// Join the cluster through this existing member. May be repeated
     #[arg(long, value_name = "HOST:PORT", value_parser = crate::cli::parse_endpoint)]
     join: Vec<String>,
 
-    /// Where a member is now that has moved, if nobody who knows it can be reached; may be given several times
+    /// New address of a member that has moved, for when no reachable member knows the address. May
+    /// be repeated
     #[arg(long = "peer", value_name = "ID=HOST:PORT", value_parser = peer)]
     peers: Vec<(u64, String)>,
 
-    /// Name of this machine, by which host-bound resources are found again [default: /etc/machine-id, else the host
-    /// name]
+    /// Stable ID of this machine, used to locate host-bound resources [default: /etc/machine-id, or
+    /// the host name]
     #[arg(long, value_name = "ID")]
     host_id: Option<String>,
 
-    /// Stay a learner: an engine that does not vote
+    /// Remain a learner, which executes actions but does not vote
     #[arg(long)]
     learner: bool,
 
-    /// A file with the key that encrypts what this member writes: a text of at least 32 characters, such as `openssl rand -hex
-    /// 32` makes. Others below it, one a line, open what was encrypted with them. Else ANNEAL_ENCRYPTION_KEY counts
+    /// File containing the key that encrypts this member's data: at least 32 characters, such as
+    /// the output of `openssl rand -hex 32`. Further lines hold older keys, which are used only for
+    /// decryption. Takes precedence over ANNEAL_ENCRYPTION_KEY
     #[arg(long, value_name = "FILE", conflicts_with = "encryption_key_command")]
     encryption_key_file: Option<PathBuf>,
 
-    /// A shell command that prints this key, such as one that asks a vault
+    /// Shell command that prints the encryption key, for example by querying a secrets manager
     #[arg(long, value_name = "COMMAND", value_hint = ValueHint::CommandString)]
     encryption_key_command: Option<String>,
 
-    /// Listen on an address other than loopback without TLS. Whoever can reach the port can run commands here
+    /// Allow listening on a non-loopback address without TLS. Anyone who can reach the port can
+    /// then run commands on this machine
     #[arg(long)]
     insecure: bool,
 
-    /// Let every user of this machine do everything, and not only root and the member's own user
+    /// Grant full access to all local users, not only to root and the user running the member
     #[arg(long)]
     open_loopback: bool,
 
-    /// Let the people of this cloud in, an entry of clouds.yaml, by the tokens of its Keystone: each in their project, which is the
-    /// namespace. Their stacks are made with their own rights, which they hand on to the user of that entry
+    /// Accept Keystone tokens from this cloud, named as in clouds.yaml. Each user's project is
+    /// their namespace, and their stacks are deployed with their own permissions, delegated to the
+    /// user of the clouds.yaml entry
     #[cfg(feature = "openstack")]
     #[arg(long, value_name = "CLOUD")]
     keystone: Option<String>,
 
-    /// Take every certificate that the authority has signed for that of a member and an administrator, if it says nothing
-    /// else: for certificates of before, until all have new ones
+    /// Treat CA-signed certificates without an Anneal identity as both member and admin. Intended
+    /// for use while older certificates are being replaced
     #[arg(long)]
     any_certificate: bool,
 
-    /// Most actions at a time on this member; 0: it carries out none
+    /// Maximum number of concurrent actions on this member, or 0 to execute none
     #[arg(long, value_name = "N", default_value_t = 64)]
     capacity: u32,
 
-    /// A label for `placement`; may be given several times
-    #[arg(long = "label", value_name = "KEY=VALUE", value_parser = crate::cli::parameter)]
+    /// Label to match against `placement` in templates. May be repeated
+    #[arg(long = "label", value_name = "KEY=VALUE", value_parser = crate::cli::parse_key_value)]
     labels: Vec<(String, String)>,
 
-    /// The cluster gets a newer feature level once every member has known it for this long, and no older release can be a
-    /// member from then on; never: only by `anneal cluster upgrade`
+    /// Raise the cluster's feature level once all members have supported a newer level for this
+    /// long. Older releases can no longer join afterwards. Use `never` to upgrade only with `anneal
+    /// cluster upgrade`
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration_or_never)]
-    raise_level_after: Patience,
+    raise_level_after: DurationOrNever,
 
     #[command(flatten)]
-    backup: Backup,
+    backup: BackupArgs,
 
     #[command(flatten)]
-    times: Times,
+    times: TimingArgs,
 
     #[command(flatten)]
-    log: Log,
+    log: LogRetentionArgs,
 
     #[command(flatten)]
     own_limits: MemberLimits,
@@ -132,78 +139,77 @@ pub(crate) struct Serve {
     limits: TemplateLimits,
 }
 
-/// Backups that the member makes by itself.
+/// Options for scheduled backups.
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Backups")]
-struct Backup {
-    /// Make a backup of the cluster now and then, in this directory; members may share it
+struct BackupArgs {
+    /// Write periodic cluster backups to this directory, which members may share
     #[arg(long, value_name = "DIR")]
     backup_dir: Option<PathBuf>,
 
-    /// The time from one backup to the next
+    /// Interval between backups
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = positive, requires = "backup_dir")]
     backup_every: Duration,
 
-    /// Backups of this member that are kept: the newest
+    /// Number of this member's most recent backups to retain
     #[arg(long, value_name = "N", default_value_t = 24, value_parser = clap::value_parser!(u32).range(1..), requires = "backup_dir")]
     backup_keep: u32,
 }
 
-/// How much log is kept; for tests, which have little of it.
+/// Raft log retention. Hidden flags for tests, whose logs are short.
 #[derive(Debug, Args)]
-struct Log {
-    /// Entries after the last checkpoint at which another is made
+struct LogRetentionArgs {
+    /// Number of log entries after which a new checkpoint is written
     #[arg(long, value_name = "N", hide = true, default_value_t = LogLimits::default().checkpoint_entries)]
     log_checkpoint_entries: u64,
 
-    /// Entries kept although a checkpoint contains them
+    /// Number of log entries to retain after a checkpoint covers them
     #[arg(long, value_name = "N", hide = true, default_value_t = LogLimits::default().keep_entries)]
     log_keep_entries: u64,
 }
 
-/// How often members speak to each other, and how long they wait.
+/// Heartbeat intervals and timeouts.
 #[derive(Debug, Args)]
-#[command(next_help_heading = "Times (the same on every member)")]
-struct Times {
-    /// Between two heartbeats of an engine
+#[command(next_help_heading = "Timing (must be the same on every member)")]
+struct TimingArgs {
+    /// Interval between engine heartbeats
     #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = positive)]
     engine_heartbeat: Duration,
 
-    /// How long an engine may act after a heartbeat
+    /// Time for which an engine may execute actions after each heartbeat
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = positive)]
     engine_lease: Duration,
 
-    /// How much longer the leader waits before it gives an engine's work to another
+    /// Extra time that the leader waits after a lease expires before reassigning the engine's work
     #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = duration::parse)]
     engine_margin: Duration,
 
-    /// Between two heartbeats of the leader
+    /// Interval between the leader's Raft heartbeats
     #[arg(long, value_name = "DURATION", default_value = "300ms", value_parser = positive)]
     raft_heartbeat: Duration,
 
-    /// A leader that is silent for this long, or up to the maximum, is replaced
+    /// Minimum time without a leader heartbeat before an election starts
     #[arg(long, value_name = "DURATION", default_value = "1500ms", value_parser = positive)]
     raft_election_min: Duration,
 
-    /// See --raft-election-min
+    /// Maximum time without a leader heartbeat before an election starts
     #[arg(long, value_name = "DURATION", default_value = "3s", value_parser = positive)]
     raft_election_max: Duration,
 }
 
 impl Serve {
-    /// Does it.
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
-        log::start_serving();
-        memory::give_back_aside();
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        log::init_for_serve();
+        memory::enable_background_purging();
         #[cfg(feature = "failpoints")]
         let _armed = anneal_node::failpoint::arm();
         #[cfg(feature = "openstack")]
         let keystone = self.keystone.clone();
         #[cfg_attr(not(feature = "openstack"), expect(unused_mut))]
-        let mut config = self.config(call)?;
+        let mut config = self.config(ctx)?;
         #[cfg(feature = "openstack")]
         let registry = match keystone {
-            Some(cloud) => let_tenants_in(&cloud, &mut config)?,
+            Some(cloud) => enable_keystone(&cloud, &mut config)?,
             None => providers::registry(),
         };
         #[cfg(not(feature = "openstack"))]
@@ -215,51 +221,53 @@ impl Serve {
         let mut hang_ups = HangUps::listen()?;
         let member = tokio::select! {
             started = Member::start(config, registry) => started.map_err(failure)?,
-            // It may wait long until somebody lets it in.
+            // Joining a cluster can block for a long time, so startup must be interruptible.
             () = interrupts.next() => return Ok(()),
         };
-        let serves = format!("anneal serves on {}, data in {data_dir}", member.address());
-        match log::is_for_programs() {
-            true => output::note(&serves),
-            // Whoever started us may not be reading; that is no reason not to serve.
-            false => drop(writeln!(std::io::stdout(), "{serves}")),
+        let banner = format!("anneal serves on {}, data in {data_dir}", member.address());
+        match log::is_json_only() {
+            true => output::note(&banner),
+            // Keep serving even if the parent process has closed stdout.
+            false => drop(writeln!(std::io::stdout(), "{banner}")),
         }
         tokio::select! {
             () = interrupts.next() => {}
-            never = memory::tell() => match never {},
-            never = hang_ups.each(|| member.reload()) => match never {},
-            why = member.failed() => return Err(match member.is_left_out() {
-                true => Failure::LeftOut(why),
-                false => Failure::refused(format!("this member cannot go on: {why}")),
+            never = memory::log_usage() => match never {},
+            never = hang_ups.on_each(|| member.reload()) => match never {},
+            reason = member.failed() => return Err(match member.is_left_out() {
+                true => Failure::Excluded(reason),
+                false => Failure::new(format!("the member stopped after a fatal error: {reason}")),
             }),
         }
-        output::note("ending: what runs is finished first; a second signal ends at once");
-        let ended = async {
-            let ended = member.shutdown().await;
+        output::note(
+            "shutting down after running actions finish; send a second signal to exit immediately",
+        );
+        let shutdown = async {
+            let shutdown = member.shutdown().await;
             if let Some(traces) = traces {
-                traces.end().await;
+                traces.shutdown().await;
             }
-            ended.map_err(|error| Failure::refused(format!("ended badly: {error}")))
+            shutdown.map_err(|error| Failure::new(format!("shutdown failed: {error}")))
         };
         tokio::select! {
-            ended = ended => ended,
-            () = interrupts.next() => Err(Failure::Silent(REFUSED)),
+            shutdown = shutdown => shutdown,
+            () = interrupts.next() => Err(Failure::Silent(FAILURE)),
         }
     }
 
-    /// Whether a member could start with this, as far as that is known before it does.
-    pub(crate) async fn check(self, call: &Call) -> Outcome {
-        let config = self.config(call)?;
-        may_be_directory("data-dir", &config.data_dir)?;
+    /// Validates the configuration as far as possible without starting the member.
+    pub(crate) async fn check(self, ctx: &CliContext) -> Outcome {
+        let config = self.config(ctx)?;
+        check_directory_path("data-dir", &config.data_dir)?;
         if let Some(backups) = &config.backups {
-            may_be_directory("backup-dir", &backups.directory)?;
+            check_directory_path("backup-dir", &backups.directory)?;
         }
         anneal_node::member::check(&config).await.map_err(failure)
     }
 
-    fn config(self, call: &Call) -> Outcome<Config> {
+    fn config(self, ctx: &CliContext) -> Outcome<Config> {
         let times = self.times;
-        check(&times)?;
+        check_timing(&times)?;
         let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         let mut config = Config::new(self.data_dir);
         config.listen = Some(self.listen);
@@ -275,16 +283,16 @@ impl Serve {
         config.insecure = self.insecure;
         config.open_loopback = self.open_loopback;
         config.any_certificate = self.any_certificate;
-        config.tls = tls_files(call)?;
+        config.tls = tls_files(ctx)?;
         let file = self.encryption_key_file.map(KeySource::File);
         let command = self.encryption_key_command.map(KeySource::Command);
-        config.encryption = file.or(command).or_else(encryption_key::given);
+        config.encryption = file.or(command).or_else(encryption_key::from_env);
         config.limits = self.limits.limits();
         config.memory_bytes = self.own_limits.memory_bytes();
         let (every, keep) = (self.backup.backup_every, self.backup.backup_keep);
-        config.backups = self.backup.backup_dir.map(|directory| Backups {
+        config.backups = self.backup.backup_dir.map(|directory| BackupSchedule {
             directory,
-            every,
+            interval: every,
             keep: keep as usize,
         });
         config.leases = LeaseSettings {
@@ -307,18 +315,19 @@ impl Serve {
     }
 }
 
-/// The providers of a member that lets the people of a cloud in.
+/// Enables Keystone authentication in `config`, and returns providers that act with each user's
+/// delegated permissions.
 #[cfg(feature = "openstack")]
-fn let_tenants_in(cloud: &str, config: &mut Config) -> Outcome<Registry> {
-    let keystone = Keystone::of_cloud(cloud);
-    let keystone = keystone.map_err(|why| Failure::Usage(format!("--keystone: {why}")))?;
+fn enable_keystone(cloud: &str, config: &mut Config) -> Outcome<Registry> {
+    let keystone = Keystone::from_cloud(cloud);
+    let keystone = keystone.map_err(|reason| Failure::Usage(format!("--keystone: {reason}")))?;
     let registry = providers::for_tenants_of(&keystone);
-    config.identities = Some(Arc::new(Tenants(Arc::new(keystone))));
+    config.identities = Some(Arc::new(KeystoneIdentities(Arc::new(keystone))));
     Ok(registry)
 }
 
-pub(super) fn tls_files(call: &Call) -> Outcome<Option<TlsFiles>> {
-    let tls = call.tls();
+pub(super) fn tls_files(ctx: &CliContext) -> Outcome<Option<TlsFiles>> {
+    let tls = ctx.tls();
     match (&tls.tls_ca, &tls.tls_cert, &tls.tls_key) {
         (None, None, None) => Ok(None),
         (Some(ca), Some(certificate), Some(key)) => Ok(Some(TlsFiles {
@@ -332,10 +341,10 @@ pub(super) fn tls_files(call: &Call) -> Outcome<Option<TlsFiles>> {
     }
 }
 
-/// Refuses a path at which no directory is or can be made, since a file is in its way.
-fn may_be_directory(key: &str, path: &Path) -> Outcome {
+/// Rejects a path that cannot be a directory because the path or one of its ancestors is a file.
+fn check_directory_path(key: &str, path: &Path) -> Outcome {
     match path.ancestors().find(|part| part.exists()) {
-        Some(file) if !file.is_dir() => Err(Failure::refused(format!(
+        Some(file) if !file.is_dir() => Err(Failure::new(format!(
             "--{key} {}: {} is not a directory",
             path.display(),
             file.display()
@@ -344,8 +353,8 @@ fn may_be_directory(key: &str, path: &Path) -> Outcome {
     }
 }
 
-/// Times that cannot work together are refused before anything starts.
-fn check(times: &Times) -> Outcome {
+/// Rejects inconsistent heartbeat and timeout settings before startup.
+fn check_timing(times: &TimingArgs) -> Outcome {
     let usage = |text: &str| Err(Failure::Usage(text.into()));
     if times.engine_lease <= times.engine_heartbeat {
         return usage("--engine-lease must be longer than --engine-heartbeat");
@@ -362,7 +371,8 @@ fn check(times: &Times) -> Outcome {
     Ok(())
 }
 
-/// Where to listen: as an endpoint, but the port may be 0 for any that is free.
+/// Validates a listen address. Unlike an endpoint, a listen address may use port 0 to select any
+/// free port.
 fn listen_address(text: &str) -> Result<String, String> {
     match text.strip_suffix(":0") {
         Some(host) => crate::cli::parse_endpoint(&format!("{host}:1")).map(|_| text.to_string()),
@@ -370,18 +380,19 @@ fn listen_address(text: &str) -> Result<String, String> {
     }
 }
 
-/// Where others reach a member: not an address that means any, or their own machine.
+/// Validates an advertised address, rejecting wildcard addresses such as `0.0.0.0`.
 fn advertised_address(text: &str) -> Result<String, String> {
     let address = crate::cli::parse_endpoint(text)?;
     match address.parse::<SocketAddr>() {
-        Ok(any) if any.ip().is_unspecified() => {
-            Err("nobody can be reached there: name this machine".into())
-        }
+        Ok(any) if any.ip().is_unspecified() => Err(
+            "cannot advertise a wildcard address; use this machine's host name or IP address"
+                .into(),
+        ),
         _ => Ok(address),
     }
 }
 
-/// What paths are put after.
+/// Validates the base URL for signals, and strips trailing slashes so that paths can be appended.
 fn signal_url(text: &str) -> Result<String, String> {
     let expected = "expected a URL such as https://anneal.example.org:7400";
     let rest = text
@@ -395,24 +406,24 @@ fn signal_url(text: &str) -> Result<String, String> {
     }
 }
 
-/// A member and where it is.
+/// Parses `ID=HOST:PORT`.
 fn peer(text: &str) -> Result<(u64, String), String> {
     let (id, address) = text
         .split_once('=')
-        .ok_or("expected ID=HOST:PORT, with the id that `anneal cluster members` shows")?;
+        .ok_or("expected ID=HOST:PORT, with an ID from `anneal cluster members`")?;
     let id = id.trim().parse();
-    let id = id.map_err(|_| "the id of a member is a number".to_string())?;
+    let id = id.map_err(|_| "the member ID must be a number".to_string())?;
     Ok((id, crate::cli::parse_endpoint(address)?))
 }
 
-/// A time, or none at all.
+/// A duration, or `None` for `never`.
 #[derive(Clone, Copy, Debug)]
-struct Patience(Option<Duration>);
+struct DurationOrNever(Option<Duration>);
 
-fn duration_or_never(text: &str) -> Result<Patience, String> {
+fn duration_or_never(text: &str) -> Result<DurationOrNever, String> {
     match text {
-        "never" => Ok(Patience(None)),
-        _ => duration::parse(text).map(|time| Patience(Some(time))),
+        "never" => Ok(DurationOrNever(None)),
+        _ => duration::parse(text).map(|time| DurationOrNever(Some(time))),
     }
 }
 

@@ -1,4 +1,5 @@
-//! `anneal tls …`: makes and explains the certificates of a cluster. Works on files of this machine, and asks no cluster.
+//! `anneal tls`: creates and inspects a cluster's certificates. These commands use only local files
+//! and never contact a cluster.
 
 mod show;
 
@@ -9,65 +10,69 @@ use clap::builder::PossibleValuesParser;
 use clap::{Arg, Args, Subcommand, value_parser};
 use serde::Serialize;
 
-use crate::call::Call;
-use crate::certificates::authority::{self, Authority, Made};
-use crate::certificates::holder::{self, AUTHORITY, Holder, ROLES};
+use crate::certificates::authority::{self, Authority, IssuedCertificate};
 use crate::certificates::host::Host;
-use crate::certificates::pair::Pair;
-use crate::certificates::{now, pem, words};
-use crate::cli::{Common, Form};
+use crate::certificates::pair::CertificateFiles;
+use crate::certificates::subject::{self, CA_FILE_STEM, CertificateSubject, ROLES};
+use crate::certificates::{describe, now, pem};
+use crate::cli::{GlobalArgs, OutputFormat};
 use crate::command::namespaces::Namespaces;
+use crate::context::CliContext;
 use crate::exit::{Failure, Outcome};
 use crate::output::Out;
 
-/// Where certificates are, unless it is said.
-const DIRECTORY: &str = "tls";
-/// The port on which members listen by default.
-const PORT: u16 = 7400;
-/// Longest time for which a certificate is made: a hundred years.
-const MOST_DAYS: i64 = 36_525;
+/// Default directory for certificates and keys.
+const DEFAULT_DIRECTORY: &str = "tls";
+/// Default listen port of a member.
+const DEFAULT_PORT: u16 = 7400;
+/// Maximum validity of a certificate, in days (100 years).
+const MAX_VALIDITY_DAYS: i64 = 36_525;
 
-/// What to do with certificates.
+/// Subcommands of `anneal tls`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Tls {
-    /// Make the authority of a cluster, which signs all other certificates: once, before them
+    /// Create the cluster's certificate authority (CA); run this once, before issuing certificates
     Ca(Ca),
-    /// Make the certificate of a member
+    /// Issue a certificate for a member
     Member(Member),
-    /// Make the certificate of somebody who calls the cluster: a person or a program
+    /// Issue a certificate for a client, such as a user or a CI job
     Client(Client),
-    /// Explain certificates: whose they are, for what, until when, and whether the key beside them fits
+    /// Show each certificate's identity, purpose and validity, and whether its key matches
     Show(show::Show),
 }
 
-/// Makes an authority.
+/// Arguments of `anneal tls ca`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Writes DIR/ca.crt, which every member and client needs, and DIR/ca.key, which signs. Whoever has the key can let \
-anybody in: keep it on the one machine where certificates are made, or offline. Never overwrites an authority."
+    after_help = "Writes the CA certificate to DIR/ca.crt, which every member and client needs, and the \
+     signing key to DIR/ca.key. Anyone with the key can grant access to the cluster, so keep \
+     it offline or only on the machine that issues certificates. An existing CA is never \
+     overwritten."
 )]
 pub(crate) struct Ca {
-    /// What it is called; nothing depends on it
-    #[arg(long, default_value = "Anneal CA", value_parser = holder::authority_name)]
+    /// Common name of the CA (informational only)
+    #[arg(long, default_value = "Anneal CA", value_parser = subject::parse_ca_name)]
     name: String,
 
-    /// Days until it ends, and everything with it that it has signed
-    #[arg(long, value_name = "N", default_value_t = 3650, value_parser = value_parser!(u32).range(1..=MOST_DAYS))]
+    /// Validity in days. Certificates signed by the CA expire with the CA at the latest
+    #[arg(long, value_name = "N", default_value_t = 3650, value_parser = value_parser!(u32).range(1..=MAX_VALIDITY_DAYS))]
     days: u32,
 
     #[command(flatten)]
     directory: Directory,
 }
 
-/// Makes the certificate of a member.
+/// Arguments of `anneal tls member`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Writes DIR/HOST.crt and DIR/HOST.key, named after the first HOST. Make one for each member, and bring it there with \
-ca.crt; ca.key stays here.\n\n\
-A member is also reached as localhost, 127.0.0.1 and ::1 on its own machine, so these are always in the certificate."
+    after_help = "Writes DIR/HOST.crt and DIR/HOST.key, named after the first HOST. Issue a certificate \
+     for each member, and copy both files and ca.crt to that member. Do not copy \
+     ca.key.\n\nThe certificate always includes localhost, 127.0.0.1 and ::1 for local \
+     connections."
 )]
 pub(crate) struct Member {
-    /// Every name and address by which clients and other members call it, without a port
+    /// Host names and IP addresses at which clients and other members reach the member, without
+    /// ports
     #[arg(required = true, value_name = "HOST", value_parser = Host::parse)]
     hosts: Vec<Host>,
 
@@ -75,19 +80,21 @@ pub(crate) struct Member {
     signing: Signing,
 }
 
-/// Makes the certificate of a client.
+/// Arguments of `anneal tls client`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Writes DIR/NAME.crt and DIR/NAME.key. Commands take them from --tls-ca, --tls-cert and --tls-key, or from \
-ANNEAL_TLS_CA, ANNEAL_TLS_CERT and ANNEAL_TLS_KEY.\n\n\
-Without --namespace the role holds in all namespaces and for the cluster itself."
+    after_help = "Writes DIR/NAME.crt and DIR/NAME.key. Pass the files to other commands with --tls-ca, \
+     --tls-cert and --tls-key, or with ANNEAL_TLS_CA, ANNEAL_TLS_CERT and \
+     ANNEAL_TLS_KEY.\n\nWithout --namespace, the role applies to all namespaces and to the \
+     cluster itself."
 )]
 pub(crate) struct Client {
-    /// Whose it is, such as alice or ci
-    #[arg(value_parser = holder::client_name)]
+    /// Name of the client, such as alice or ci
+    #[arg(value_parser = subject::parse_client_name)]
     name: String,
 
-    /// What they may do: a viewer looks, an operator also changes stacks, an admin does everything
+    /// Role to grant: a viewer can read, an operator can also change stacks, and an admin has full
+    /// access
     #[arg(long, value_name = "ROLE", value_parser = PossibleValuesParser::new(ROLES))]
     role: String,
 
@@ -98,40 +105,40 @@ pub(crate) struct Client {
     signing: Signing,
 }
 
-/// Where the files are.
+/// The `--dir` flag.
 #[derive(Debug, Args)]
 struct Directory {
-    /// Where the certificates and keys are; made if it is not there
-    #[arg(long = "dir", value_name = "DIR", default_value = DIRECTORY)]
+    /// Directory for certificates and keys, created if it does not exist
+    #[arg(long = "dir", value_name = "DIR", default_value = DEFAULT_DIRECTORY)]
     path: PathBuf,
 }
 
-/// How a certificate is signed and written.
+/// Options for signing and writing a certificate.
 #[derive(Debug, Args)]
 struct Signing {
-    /// Days until it ends, at most until the authority does
-    #[arg(long, value_name = "N", default_value_t = 365, value_parser = value_parser!(u32).range(1..=MOST_DAYS))]
+    /// Validity in days, limited by the CA's expiry
+    #[arg(long, value_name = "N", default_value_t = 365, value_parser = value_parser!(u32).range(1..=MAX_VALIDITY_DAYS))]
     days: u32,
 
-    /// Replace the certificate and key of the same name by new ones: first the key, then the certificate, each at once. Whoever
-    /// reads both again when the certificate has changed gets two that fit
+    /// Replace the existing certificate and key of the same name. Each file is replaced atomically,
+    /// the key first, so reloading after the certificate changes yields a matching pair
     #[arg(long)]
     renew: bool,
 
     #[command(flatten)]
     directory: Directory,
 
-    /// The certificate of the authority that signs [default: DIR/ca.crt]
+    /// Certificate of the signing CA [default: DIR/ca.crt]
     #[arg(long, value_name = "FILE")]
     ca_cert: Option<PathBuf>,
 
-    /// The key of that authority [default: the one beside its certificate]
+    /// Private key of the signing CA [default: the .key file next to the CA certificate]
     #[arg(long, value_name = "FILE")]
     ca_key: Option<PathBuf>,
 }
 
 #[derive(Serialize)]
-struct Json<'a> {
+struct IssuedJson<'a> {
     certificate: String,
     key: String,
     ca: String,
@@ -140,186 +147,198 @@ struct Json<'a> {
 }
 
 impl Tls {
-    /// Does it.
-    pub(crate) fn run(self, call: &Call) -> Outcome {
+    pub(crate) fn run(self, ctx: &CliContext) -> Outcome {
         match self {
-            Self::Ca(ca) => ca.run(call),
-            Self::Member(member) => member.run(call),
-            Self::Client(client) => client.run(call),
-            Self::Show(show) => show.run(call),
+            Self::Ca(ca) => ca.run(ctx),
+            Self::Member(member) => member.run(ctx),
+            Self::Client(client) => client.run(ctx),
+            Self::Show(show) => show.run(ctx),
         }
     }
 }
 
-/// What concerns calls to a cluster is taken here as everywhere, but has no place in the help of commands that call nobody.
-pub(crate) fn of_calls() -> Vec<Arg> {
-    let common = Common::augment_args(clap::Command::new(""));
-    let calls = common
+/// Returns hidden copies of the global connection flags. The `tls` commands never connect to a
+/// cluster, so their help omits these flags.
+pub(crate) fn hidden_connection_args() -> Vec<Arg> {
+    let common = GlobalArgs::augment_args(clap::Command::new(""));
+    let connection_args = common
         .get_arguments()
         .filter(|arg| arg.get_id() != "output");
-    let taken = |arg: Arg| match arg.get_id().as_str().starts_with("tls_") {
-        true => arg
-            .env(None::<&'static str>)
-            .value_parser(refuse_connection),
+    let reject_if_tls = |arg: Arg| match arg.get_id().as_str().starts_with("tls_") {
+        true => arg.env(None::<&'static str>).value_parser(reject_tls_flag),
         false => arg,
     };
-    calls.cloned().map(|arg| taken(arg.hide(true))).collect()
+    connection_args
+        .cloned()
+        .map(|arg| reject_if_tls(arg.hide(true)))
+        .collect()
 }
 
-/// Whoever gives `--tls-ca` here means the authority that signs, and must not get the certificate of another.
-fn refuse_connection(_: &str) -> Result<PathBuf, String> {
-    Err("that is for calls, and this calls nobody; --ca-cert and --ca-key name the authority that signs".into())
+/// Rejects the `--tls-*` flags. A user who passes `--tls-ca` here means the signing CA, and
+/// ignoring the flag would issue a certificate from a different CA.
+fn reject_tls_flag(_: &str) -> Result<PathBuf, String> {
+    Err(
+        "this flag applies only to cluster connections; use --ca-cert and --ca-key to select the \
+     signing CA"
+            .into(),
+    )
 }
 
 impl Ca {
-    fn run(self, call: &Call) -> Outcome {
-        let files = Pair::within(&self.directory.path, AUTHORITY);
-        refuse_to_replace(
+    fn run(self, ctx: &CliContext) -> Outcome {
+        let files = CertificateFiles::in_directory(&self.directory.path, CA_FILE_STEM);
+        ensure_absent(
             &files,
-            "another authority belongs in another directory: --dir DIR",
+            "to create another CA, choose a different directory with --dir DIR",
         )?;
-        let made = authority::found(&self.name, self.days)?;
-        files.create(&made)?;
+        let issued = authority::create_ca(&self.name, self.days)?;
+        files.create(&issued)?;
         let (certificate, key) = (files.certificate.display(), files.key.display());
         let next = format!("anneal tls member HOST{}", self.directory.flag());
-        answer(
-            call,
+        print_issued(
+            ctx,
             &files,
             &files.certificate,
-            &made,
+            &issued,
             &[
                 format!(
-                    "{certificate}: {}, {}; every member and client needs it",
+                    "{certificate}: {}, {}; copy this file to every member and client",
                     self.name,
-                    until(&made)
+                    valid_until(&issued)
                 ),
-                format!("{key}: its key; keep it secret, for whoever has it can let anybody in"),
-                format!("next, for each member: {next}"),
+                format!(
+                    "{key}: CA private key; keep it secret, because it can grant access to the \
+                 cluster"
+                ),
+                format!("next, issue a certificate for each member: {next}"),
             ],
         )
     }
 }
 
 impl Member {
-    fn run(self, call: &Call) -> Outcome {
-        let listen = self.hosts.first().map(|host| host.with_port(PORT));
-        let holder = Holder::member(self.hosts)?;
-        let signed = self.signing.sign(&holder)?;
+    fn run(self, ctx: &CliContext) -> Outcome {
+        let listen = self.hosts.first().map(|host| host.with_port(DEFAULT_PORT));
+        let subject = CertificateSubject::member(self.hosts)?;
+        let signed = self.signing.sign(&subject)?;
         let next = format!(
             "anneal serve --data-dir data --listen {} {}",
             listen.unwrap_or_default(),
             signed.flags()
         );
-        let hosts = words::hosts(&signed.made.identity);
-        signed.answer(
-            call,
-            &format!("a member that is reached as {hosts}"),
-            &format!("next, there: {next}"),
+        let hosts = describe::hosts(&signed.issued.identity);
+        signed.print(
+            ctx,
+            &format!("member certificate for {hosts}"),
+            &format!("next, run on the member: {next}"),
         )
     }
 }
 
 impl Client {
-    fn run(self, call: &Call) -> Outcome {
+    fn run(self, ctx: &CliContext) -> Outcome {
         let namespaces = self.namespaces.0;
         for namespace in &namespaces {
-            submit::namespace(namespace).map_err(|refused| Failure::Usage(refused.to_string()))?;
+            submit::namespace(namespace).map_err(|error| Failure::Usage(error.to_string()))?;
         }
-        let holder = Holder::client(self.name, &self.role, &namespaces);
-        let signed = self.signing.sign(&holder)?;
+        let subject = CertificateSubject::client(self.name, &self.role, &namespaces);
+        let signed = self.signing.sign(&subject)?;
         let mut next = format!(
-            "anneal stack list --endpoints HOST:{PORT} {}",
+            "anneal stack list --endpoints HOST:{DEFAULT_PORT} {}",
             signed.flags()
         );
         let sees_default = namespaces.is_empty() || namespaces.iter().any(|name| name == "default");
         if let Some(first) = namespaces.first().filter(|_| !sees_default) {
             next.push_str(&format!(" --namespace {first}"));
         }
-        let role = words::role(&signed.made.identity);
-        signed.answer(
-            call,
-            &format!("{}, {role}", holder.name),
+        let role = describe::role(&signed.issued.identity);
+        signed.print(
+            ctx,
+            &format!("{}, {role}", subject.name),
             &format!("next: {next}"),
         )
     }
 }
 
-/// A certificate that was made and written.
-struct Signed {
-    files: Pair,
+/// A certificate that has been issued and written to disk.
+struct SignedCertificate {
+    files: CertificateFiles,
     ca: PathBuf,
-    made: Made,
-    /// Whether it ends earlier than was asked for, with its authority.
-    is_cut: bool,
+    issued: IssuedCertificate,
+    /// Whether the validity was shortened to match the CA's expiry.
+    is_capped: bool,
 }
 
 impl Signing {
-    fn sign(self, holder: &Holder) -> Outcome<Signed> {
-        let files = Pair::within(&self.directory.path, &holder.name);
+    fn sign(self, subject: &CertificateSubject) -> Outcome<SignedCertificate> {
+        let files = CertificateFiles::in_directory(&self.directory.path, &subject.name);
         if self.renew {
-            refuse_other_kind(&files, holder)?;
+            ensure_same_kind(&files, subject)?;
         } else {
-            refuse_to_replace(&files, "to put a new certificate in its place: --renew")?;
+            ensure_absent(&files, "to replace the certificate, pass --renew")?;
         }
         let ca = self.authority();
         if !ca.certificate.exists() {
-            let make = format!(
-                "make the authority first: anneal tls ca{}",
+            let hint = format!(
+                "create the CA first with `anneal tls ca{}`",
                 self.directory.flag()
             );
-            let missing = format!("there is no {}", ca.certificate.display());
-            return Err(Failure::refused_with(missing, make));
+            let missing = format!("CA certificate {} does not exist", ca.certificate.display());
+            return Err(Failure::with_hint(missing, hint));
         }
         let authority = Authority::read(&ca)?;
-        let made = authority.sign(holder, self.days)?;
+        let issued = authority.sign(subject, self.days)?;
         match self.renew {
-            true => files.replace(&made)?,
-            false => files.create(&made)?,
+            true => files.replace(&issued)?,
+            false => files.create(&issued)?,
         }
-        Ok(Signed {
+        Ok(SignedCertificate {
             files,
             ca: ca.certificate,
-            is_cut: made.identity.not_after == authority.ends,
-            made,
+            is_capped: issued.identity.not_after == authority.not_after,
+            issued,
         })
     }
 
-    fn authority(&self) -> Pair {
-        let own = Pair::within(&self.directory.path, AUTHORITY);
+    fn authority(&self) -> CertificateFiles {
+        let own = CertificateFiles::in_directory(&self.directory.path, CA_FILE_STEM);
         let beside = self.ca_cert.as_ref().map(|path| path.with_extension("key"));
-        Pair {
+        CertificateFiles {
             certificate: self.ca_cert.clone().unwrap_or(own.certificate),
             key: self.ca_key.clone().or(beside).unwrap_or(own.key),
         }
     }
 }
 
-impl Signed {
-    /// The flags with which a command uses it.
+impl SignedCertificate {
+    /// Returns the `--tls-*` flags that select this certificate.
     fn flags(&self) -> String {
-        let word = |path: &Path| shell_word(&path.display().to_string());
+        let quote = |path: &Path| shell_quote(&path.display().to_string());
         format!(
             "--tls-ca {} --tls-cert {} --tls-key {}",
-            word(&self.ca),
-            word(&self.files.certificate),
-            word(&self.files.key)
+            quote(&self.ca),
+            quote(&self.files.certificate),
+            quote(&self.files.key)
         )
     }
 
-    fn answer(&self, call: &Call, whose: &str, next: &str) -> Outcome {
-        let cut = if self.is_cut {
-            ", when its authority ends"
+    fn print(&self, ctx: &CliContext, description: &str, next: &str) -> Outcome {
+        let cap_note = if self.is_capped {
+            " (limited by the CA's expiry)"
         } else {
             ""
         };
         let (certificate, key) = (self.files.certificate.display(), self.files.key.display());
-        answer(
-            call,
+        print_issued(
+            ctx,
             &self.files,
             &self.ca,
-            &self.made,
+            &self.issued,
             &[
-                format!("{certificate}, {key}: {whose}; {}{cut}", until(&self.made)),
+                format!(
+                    "{certificate}, {key}: {description}; {}{cap_note}",
+                    valid_until(&self.issued)
+                ),
                 next.into(),
             ],
         )
@@ -327,82 +346,90 @@ impl Signed {
 }
 
 impl Directory {
-    /// The flag with which another command finds the same directory.
+    /// Returns the `--dir` flag for a suggested command, or an empty string for the default
+    /// directory.
     fn flag(&self) -> String {
-        match self.path.as_path() == Path::new(DIRECTORY) {
+        match self.path.as_path() == Path::new(DEFAULT_DIRECTORY) {
             true => String::new(),
-            false => format!(" --dir {}", shell_word(&self.path.display().to_string())),
+            false => format!(" --dir {}", shell_quote(&self.path.display().to_string())),
         }
     }
 }
 
-fn answer(call: &Call, files: &Pair, ca: &Path, made: &Made, lines: &[String]) -> Outcome {
+fn print_issued(
+    ctx: &CliContext,
+    files: &CertificateFiles,
+    ca: &Path,
+    issued: &IssuedCertificate,
+    lines: &[String],
+) -> Outcome {
     let mut out = Out::new();
-    match call.form() {
-        Form::Table => lines.iter().try_for_each(|line| out.line(line))?,
-        Form::Json => out.json(&Json {
+    match ctx.format() {
+        OutputFormat::Table => lines.iter().try_for_each(|line| out.line(line))?,
+        OutputFormat::Json => out.json(&IssuedJson {
             certificate: files.certificate.display().to_string(),
             key: files.key.display().to_string(),
             ca: ca.display().to_string(),
-            ends: words::time(made.identity.not_after),
-            fingerprint: &made.identity.fingerprint,
+            ends: describe::time(issued.identity.not_after),
+            fingerprint: &issued.identity.fingerprint,
         })?,
     }
-    out.done()
+    out.finish()
 }
 
-fn until(made: &Made) -> String {
-    format!("until {}", words::time(made.identity.not_after))
+fn valid_until(issued: &IssuedCertificate) -> String {
+    format!("valid until {}", describe::time(issued.identity.not_after))
 }
 
-/// Says what there is already.
-fn refuse_to_replace(files: &Pair, hint: &str) -> Outcome {
-    let found = files.found();
+/// Fails with a description of the existing file if the certificate or key already exists.
+fn ensure_absent(files: &CertificateFiles, hint: &str) -> Outcome {
+    let found = files.existing();
     let Some(first) = found.first() else {
         return Ok(());
     };
-    let what = match pem::certificates(first).as_deref() {
+    let details = match pem::read_certificates(first).as_deref() {
         Ok([certificate, ..]) => {
             let identity = &certificate.identity;
-            let name = identity.common_name.as_deref().unwrap_or("without a name");
-            format!(" ({name}, {})", words::end(identity, now()))
+            let name = identity.common_name.as_deref().unwrap_or("unnamed");
+            format!(" ({name}, {})", describe::validity(identity, now()))
         }
         _ => String::new(),
     };
     let path = first.display();
-    Err(Failure::refused_with(
-        format!("{path} is there already{what}"),
+    Err(Failure::with_hint(
+        format!("{path} already exists{details}"),
         hint,
     ))
 }
 
-/// A certificate is renewed by one of its kind: a member would not start with a client's.
-fn refuse_other_kind(files: &Pair, holder: &Holder) -> Outcome {
+/// Prevents `--renew` from changing the kind of a certificate. A member cannot start with a client
+/// certificate.
+fn ensure_same_kind(files: &CertificateFiles, subject: &CertificateSubject) -> Outcome {
     if !files.certificate.exists() {
         return Ok(());
     }
-    let found = pem::certificates(&files.certificate)?;
+    let found = pem::read_certificates(&files.certificate)?;
     let is_same = |identity: &anneal_node::access::certificate::Identity| {
-        !identity.is_authority && identity.for_servers == holder.is_member()
+        !identity.is_authority && identity.for_servers == subject.is_member()
     };
     match found
         .iter()
         .find(|certificate| !is_same(&certificate.identity))
     {
         None => Ok(()),
-        Some(other) => Err(Failure::refused_with(
+        Some(other) => Err(Failure::with_hint(
             format!(
                 "{} is {}",
                 files.certificate.display(),
-                words::purpose(&other.identity)
+                describe::purpose(&other.identity)
             ),
-            "only a certificate of the same kind takes its place: choose another name or --dir",
+            "--renew replaces only a certificate of the same kind; choose another name or --dir",
         )),
     }
 }
 
-/// A text as a shell takes it for one word.
-fn shell_word(text: &str) -> String {
+/// Quotes `text` as a single shell word, if necessary.
+fn shell_quote(text: &str) -> String {
     let is_plain = |c: char| c.is_alphanumeric() || "/._-+,:@%=".contains(c);
     match !text.is_empty() && text.chars().all(is_plain) {
         true => text.to_owned(),

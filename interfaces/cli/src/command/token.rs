@@ -1,4 +1,4 @@
-//! `anneal token …`: who else may use the cluster, and for what. `anneal whoami`: as whom this command is taken.
+//! `anneal token` manages access tokens, and `anneal whoami` shows the caller's identity.
 
 use std::time::{Duration, SystemTime};
 
@@ -7,80 +7,82 @@ use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
 
 use super::namespaces::Namespaces;
-use crate::call::Call;
-use crate::certificates::holder::ROLES;
-use crate::cli::{CallLimit, Form};
+use crate::certificates::subject::ROLES;
+use crate::cli::{OutputFormat, RequestTimeout};
+use crate::client_error::failure;
+use crate::context::CliContext;
 use crate::duration;
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
 use crate::output::listing::Listing;
 use crate::output::{self, Out, access};
-use crate::refusal::failure;
 
-/// What to do with tokens.
+/// Subcommands of `anneal token`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Token {
-    /// Make one, and print it: it is shown this once
+    /// Create a token and print it; the token cannot be shown again
     Create(Create),
-    /// List tokens: what each is good for, until when, and who made it
+    /// List tokens with their roles, expiry and creator
     List(List),
-    /// Make one good for nothing, from now on
+    /// Revoke a token
     Revoke(Revoke),
 }
 
-/// Makes a token.
+/// Arguments of `anneal token create`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Whoever gets the token sets ANNEAL_TOKEN, or names a file that has it with --token-file:\n  \
-anneal token create deploy --role operator --namespace web > web.token\n\n\
-An operator can run commands on the members' machines, as any template can. Without --namespace the role holds in all \
-namespaces and for the cluster itself."
+    after_help = "To use the token, set ANNEAL_TOKEN, or save the token to a file and pass \
+     --token-file:\n  anneal token create deploy --role operator --namespace web > \
+     web.token\n\nAn operator can run commands on the members' machines, because templates \
+     can run commands. Without --namespace, the role applies to all namespaces and to the \
+     cluster itself."
 )]
 pub(crate) struct Create {
-    /// What it is for [default: its role]
+    /// Name that describes the token's purpose [default: the role]
     name: Option<String>,
 
-    /// What its bearer may do: a viewer looks, an operator also changes stacks, an admin does everything
+    /// Role to grant: a viewer can read, an operator can also change stacks, and an admin has full
+    /// access
     #[arg(long, value_name = "ROLE", value_parser = PossibleValuesParser::new(ROLES))]
     role: String,
 
     #[command(flatten)]
     namespaces: Namespaces,
 
-    /// How long it is good, or never to have it end only when it is revoked
+    /// Lifetime of the token, or `never` to keep the token valid until it is revoked
     #[arg(long, value_name = "DURATION", default_value = "90d", value_parser = lifetime)]
     expires: Lifetime,
 
     #[command(flatten)]
-    limit: CallLimit,
+    limit: RequestTimeout,
 }
 
-/// Lists tokens.
+/// Arguments of `anneal token list`.
 #[derive(Debug, Args)]
 pub(crate) struct List {
-    /// Read the asked member's copy as it is; it may be behind
+    /// Read from the contacted member's local replica, which may be stale
     #[arg(long)]
     local: bool,
 
     #[command(flatten)]
-    limit: CallLimit,
+    limit: RequestTimeout,
 }
 
-/// Revokes a token.
+/// Arguments of `anneal token revoke`.
 #[derive(Debug, Args)]
 pub(crate) struct Revoke {
-    /// Its id, as `token list` shows it; the token itself will do too
+    /// Token ID, as shown by `anneal token list`, or the token itself
     id: String,
 
     #[command(flatten)]
-    limit: CallLimit,
+    limit: RequestTimeout,
 }
 
-/// As whom.
+/// Arguments of `anneal whoami`.
 #[derive(Debug, Args)]
 pub(crate) struct WhoAmI {
     #[command(flatten)]
-    pub(crate) limit: CallLimit,
+    pub(crate) limit: RequestTimeout,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -90,14 +92,14 @@ fn lifetime(text: &str) -> Result<Lifetime, String> {
     match text {
         "never" => Ok(Lifetime(None)),
         _ => match duration::parse(text)? {
-            Duration::ZERO => Err("a token that ends at once is good for nothing".into()),
+            Duration::ZERO => Err("the lifetime must be greater than zero".into()),
             time => Ok(Lifetime(Some(time))),
         },
     }
 }
 
 impl Token {
-    /// The limit of one call, if given.
+    /// Returns the request timeout, if `--timeout` was given.
     pub(crate) fn call_timeout(&self) -> Option<Duration> {
         match self {
             Self::Create(create) => create.limit.timeout,
@@ -106,45 +108,48 @@ impl Token {
         }
     }
 
-    /// Does it.
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         match self {
-            Self::Create(create) => create.run(call).await,
-            Self::List(list) => list.run(call).await,
-            Self::Revoke(revoke) => revoke.run(call).await,
+            Self::Create(create) => create.run(ctx).await,
+            Self::List(list) => list.run(ctx).await,
+            Self::Revoke(revoke) => revoke.run(ctx).await,
         }
     }
 }
 
 impl Create {
-    async fn run(self, call: &Call) -> Outcome {
+    async fn run(self, ctx: &CliContext) -> Outcome {
         let grants = self.grants();
         let name = self.name.clone().unwrap_or_else(|| access::grants(&grants));
-        let token = NewToken::draw();
-        call.with(Purpose::Look, async |client| {
+        let token = NewToken::generate();
+        ctx.with_session(Purpose::RequestOnly, async |client| {
             let request = RequestId::fresh();
-            let made = client.create_token(&request, &token, &name, grants.clone(), self.expires.0);
-            made.await.map_err(failure)?;
+            let created =
+                client.create_token(&request, &token, &name, grants.clone(), self.expires.0);
+            created.await.map_err(failure)?;
             let mut out = Out::new();
-            match call.form() {
-                Form::Table => {
+            match ctx.format() {
+                OutputFormat::Table => {
                     out.line(token.text())?;
-                    let end = self
+                    let expiry = self
                         .expires
                         .0
                         .and_then(|time| SystemTime::now().checked_add(time));
-                    let until = end.map_or("it is revoked".to_owned(), |end| {
-                        humantime::format_rfc3339_seconds(end).to_string()
+                    let until = expiry.map_or("revoked".to_owned(), |expiry| {
+                        humantime::format_rfc3339_seconds(expiry).to_string()
                     });
                     let text = format!(
-                        "token {} is made, for {name}, until {until}. It is shown this once",
+                        "created token {} for {name}, valid until {until}. Save the token \
+                         now: it cannot be shown again",
                         token.id
                     );
                     output::note(&text);
                 }
-                Form::Json => out.json(&access::Made::of(&token, &name, grants))?,
+                OutputFormat::Json => {
+                    out.json(&access::CreatedToken::new(&token, &name, grants))?
+                }
             }
-            out.done()
+            out.finish()
         })
         .await
     }
@@ -165,11 +170,11 @@ impl Create {
 }
 
 impl List {
-    async fn run(self, call: &Call) -> Outcome {
-        call.with(Purpose::Look, async |client| {
-            let known = client.access(self.local).await.map_err(failure)?;
-            let mut listing = Listing::open(call.form(), access::TOKENS);
-            listing.page(known.tokens, access::token_row, access::Token::from)?;
+    async fn run(self, ctx: &CliContext) -> Outcome {
+        ctx.with_session(Purpose::RequestOnly, async |client| {
+            let reply = client.access(self.local).await.map_err(failure)?;
+            let mut listing = Listing::open(ctx.format(), access::TOKEN_COLUMNS);
+            listing.page(reply.tokens, access::token_row, access::Token::from)?;
             listing.close("no tokens")
         })
         .await
@@ -177,39 +182,38 @@ impl List {
 }
 
 impl Revoke {
-    async fn run(self, call: &Call) -> Outcome {
+    async fn run(self, ctx: &CliContext) -> Outcome {
         let id = match self.id.strip_prefix("anneal_") {
             Some(rest) => rest.split('_').next().unwrap_or_default(),
             None => &self.id,
         };
         if id.is_empty() {
-            return Err(Failure::Usage("the id of a token is missing".into()));
+            return Err(Failure::Usage("the token ID is empty".into()));
         }
-        call.with(Purpose::Look, async |client| {
+        ctx.with_session(Purpose::RequestOnly, async |client| {
             let revoked = client.revoke_token(&RequestId::fresh(), id).await;
             revoked.map_err(failure)?;
             let mut out = Out::new();
-            match call.form() {
-                Form::Table => out.line(&format!("{id}: revoked"))?,
-                Form::Json => out.json(&access::Gone::of(id))?,
+            match ctx.format() {
+                OutputFormat::Table => out.line(&format!("{id}: revoked"))?,
+                OutputFormat::Json => out.json(&access::Revocation::new(id))?,
             }
-            out.done()
+            out.finish()
         })
         .await
     }
 }
 
 impl WhoAmI {
-    /// Does it.
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
-        call.with(Purpose::Look, async |client| {
-            let known = client.who_am_i().await.map_err(failure)?;
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        ctx.with_session(Purpose::RequestOnly, async |client| {
+            let reply = client.who_am_i().await.map_err(failure)?;
             let mut out = Out::new();
-            match call.form() {
-                Form::Table => out.text(&access::whoami(&known))?,
-                Form::Json => out.json(&access::WhoAmI::from(known))?,
+            match ctx.format() {
+                OutputFormat::Table => out.text(&access::whoami(&reply))?,
+                OutputFormat::Json => out.json(&access::WhoAmI::from(reply))?,
             }
-            out.done()
+            out.finish()
         })
         .await
     }

@@ -1,4 +1,4 @@
-//! `anneal ui`: the pages of the cluster, in a browser that is signed in as whoever runs this.
+//! `anneal ui`: opens the web UI in a browser, signed in as the current user.
 
 use std::io::{self, Write as _};
 use std::process::Stdio;
@@ -9,48 +9,48 @@ use serde::Serialize;
 use tokio::process::Command;
 use tokio::time::sleep;
 
-use crate::call::Call;
-use crate::cli::{CallLimit, Form};
+use crate::cli::{OutputFormat, RequestTimeout};
+use crate::client_error::failure;
+use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::Outcome;
 use crate::interrupt::Interrupts;
 use crate::output::{self, Out};
-use crate::refusal::failure;
 
-/// What opens an address in the browser that somebody uses.
+/// Program that opens a file or URL in the user's default browser.
 const OPENER: &str = "xdg-open";
-/// A browser that has to be started has read its first page by then.
-const READ_WITHIN: Duration = Duration::from_secs(5);
+/// Time allowed for a starting browser to read the redirect file before the file is deleted.
+const BROWSER_STARTUP_TIME: Duration = Duration::from_secs(5);
 
-/// Opens the pages.
+/// Arguments of `anneal ui`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "The address that it prints signs one browser in, once, within five minutes, as whom you are here: `anneal whoami`. The pages \
-themselves are at /ui/ of every member. Without a cluster, those of ./.anneal are there until Ctrl-C."
+    after_help = "The printed URL signs one browser in with your identity (see `anneal whoami`). The URL \
+     can be used once and expires after five minutes. Every member serves the web UI at \
+     /ui/. With local state in ./.anneal, the UI is available until you press Ctrl-C."
 )]
 pub(crate) struct Ui {
-    /// Print the address, and open no browser
+    /// Print the URL without opening a browser
     #[arg(long)]
     no_browser: bool,
 
     #[command(flatten)]
-    pub(crate) limit: CallLimit,
+    pub(crate) limit: RequestTimeout,
 }
 
 #[derive(Serialize)]
-struct Address {
+struct SignInJson {
     url: String,
 }
 
 impl Ui {
-    /// Does it.
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
-        // Where another command has the embedded member, that one is asked.
-        let session = match call.open(Purpose::Act).await {
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        // If another process is running the embedded member, connect to that member instead.
+        let session = match ctx.open(Purpose::Execute).await {
             Ok(session) => session,
-            Err(_) => call.open(Purpose::Look).await?,
+            Err(_) => ctx.open(Purpose::RequestOnly).await?,
         };
-        let shown = async {
+        let outcome = async {
             let signed_in = session.client.sign_in().await.map_err(failure)?;
             let scheme = if signed_in.secure { "https" } else { "http" };
             let url = format!(
@@ -58,41 +58,42 @@ impl Ui {
                 signed_in.address, signed_in.code
             );
             let mut out = Out::new();
-            match call.form() {
-                Form::Json => out.json(&Address { url: url.clone() })?,
-                Form::Table => out.line(&url)?,
+            match ctx.format() {
+                OutputFormat::Json => out.json(&SignInJson { url: url.clone() })?,
+                OutputFormat::Table => out.line(&url)?,
             }
-            out.done()?;
+            out.finish()?;
             if !self.no_browser && has_display() {
                 open(&url).await;
             }
             if session.is_embedded() {
-                output::note("these pages are there until Ctrl-C");
+                output::note("serving the web UI; press Ctrl-C to stop");
                 Interrupts::listen()?.next().await;
             }
             Ok(())
         };
-        let shown = shown.await;
+        let outcome = outcome.await;
         session.close().await;
-        shown
+        outcome
     }
 }
 
-/// Over SSH, a browser would be opened where nobody sees it.
+/// Returns `true` in a local graphical session. Over SSH, the browser would open on a display that
+/// the user cannot see.
 fn has_display() -> bool {
     let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
     (is_set("DISPLAY") || is_set("WAYLAND_DISPLAY")) && !is_set("SSH_CONNECTION")
 }
 
-/// The address was printed in any case.
+/// Opens `url` in a browser. A failure is not fatal, because the URL has already been printed.
 async fn open(url: &str) {
     if let Err(error) = try_open(url).await {
-        output::note(&format!("no browser was opened: {error}"));
+        output::note(&format!("cannot open a browser: {error}"));
     }
 }
 
-/// Every user of this machine can read the arguments of a program, and the address signs in whoever opens it first: so the browser is
-/// given a file that leads there.
+/// Opens the browser on a temporary file that redirects to `url`. Passing the sign-in URL as an
+/// argument would let any local user read it from the process list and sign in first.
 async fn try_open(url: &str) -> io::Result<()> {
     let mut page = tempfile::Builder::new()
         .prefix("anneal-")
@@ -110,7 +111,7 @@ async fn try_open(url: &str) -> io::Result<()> {
         .stdout(Stdio::null())
         .stderr(Stdio::null());
     opener.status().await?;
-    // The opener has handed it on, and the browser may only be starting.
-    sleep(READ_WITHIN).await;
+    // The opener has returned, but the browser may still be starting.
+    sleep(BROWSER_STARTUP_TIME).await;
     Ok(())
 }

@@ -1,45 +1,50 @@
-//! `anneal up`: create or update, whichever fits, and follow it to the end.
+//! `anneal up`: creates or updates a stack and waits for the stack to converge.
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use anneal_client::{Client, Error, Goal, More, Read, StackName, v1};
+use anneal_client::{Client, Error, Goal, Read, StackName, SubmitOptions, v1};
 use anneal_node::submit::check_name;
 use clap::Args;
 
-use super::change::{Base, Imports, Plan, StackOptions};
+use super::change::{BaseRevision, Imports, Plan, StackOptions};
 use super::stack::preview::preview;
 use super::stack::submit::warn;
-use crate::call::{Call, Session};
-use crate::cli::Inputs;
-use crate::cli::{Patience, WaitAtMost};
+use crate::cli::TemplateInputs;
+use crate::cli::{WaitLimitArgs, WaitMode};
+use crate::client_error::{failure, with_sources};
+use crate::context::{CliContext, Session};
 use crate::embedded::{Embedded, Purpose};
 use crate::exit::{Failure, Outcome};
-use crate::follow::{Change, Done, Looked, conclude, interrupted, look, reached};
+use crate::follow::{
+    ChangeSummary, CommittedChange, Headline, RefreshResult, finish_with_goal, refresh_stack,
+    report_interrupted, report_reached,
+};
 use crate::interrupt::Interrupts;
-use crate::refusal::{failure, with_sources};
-use crate::submission::Gathered;
+use crate::submission::TemplateBundle;
 
-/// The template that is taken when none is named.
+/// Template file used when no file is specified.
 pub(crate) const DEFAULT_TEMPLATE: &str = "anneal.yaml";
 
-/// Creates or updates a stack, and follows it.
+/// Arguments of `anneal up`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "With no cluster named, this runs an embedded one-member cluster in ./.anneal and ends when the \
-world matches the template. Ctrl-C once detaches: what runs is finished, and the next `up` goes on; twice ends at \
-once. The same template again looks at what was made, and mends what is not as declared any more. Where progress goes \
-to no terminal, a line each 10 s says what runs; --progress-interval (or ANNEAL_PROGRESS_INTERVAL) sets another time, \
-and has it said with -o json too, on standard error."
+    after_help = "Without --endpoints, this command runs an embedded single-member cluster in ./.anneal \
+     and exits when the stack has converged. Submitting the same template again refreshes \
+     the existing resources and repairs any drift.\n\nPress Ctrl-C once to stop after the \
+     running actions finish; the next `anneal up` continues from there. Press Ctrl-C twice \
+     to exit immediately.\n\nWhen output is not a terminal, a progress line is printed every \
+     10 s. Setting --progress-interval (or ANNEAL_PROGRESS_INTERVAL) changes the interval \
+     and also enables progress with -o json, on standard error."
 )]
 pub(crate) struct Up {
-    /// Name of the stack [default: the template's file name without its ending; for anneal.yaml, the name of its
-    /// directory]
+    /// Name of the stack [default: the template's file name without its extension, or the directory
+    /// name for anneal.yaml]
     #[arg(value_name = "STACK")]
     name: Option<String>,
 
-    /// The template, `-` for standard input [default: anneal.yaml]. Files that it includes are looked for relative
-    /// to it
+    /// Template file, or `-` for standard input [default: anneal.yaml]. Included files are resolved
+    /// relative to the template
     #[arg(
         short,
         long,
@@ -50,21 +55,21 @@ pub(crate) struct Up {
     file: Option<PathBuf>,
 
     #[command(flatten)]
-    pub(crate) inputs: Inputs,
+    pub(crate) inputs: TemplateInputs,
 
-    /// Show what would happen, and change nothing
+    /// Show the planned changes without applying them
     #[arg(long, alias = "dry-run", conflicts_with_all = ["wait", "plan"])]
     preview: bool,
 
-    /// Don't look whether what was made before is still as declared
-    #[arg(long)]
-    no_look: bool,
+    /// Skip checking existing resources for drift
+    #[arg(long, alias = "no-look")]
+    no_refresh: bool,
 
     #[command(flatten)]
-    wait: WaitAtMost,
+    wait: WaitLimitArgs,
 
     #[command(flatten)]
-    base: Base,
+    base: BaseRevision,
 
     #[command(flatten)]
     plan: Plan,
@@ -77,27 +82,27 @@ pub(crate) struct Up {
 }
 
 impl Up {
-    /// Does it.
-    pub(crate) async fn run(mut self, call: &Call) -> Outcome {
-        // `anneal up stack.yaml` is what people type first.
+    pub(crate) async fn run(mut self, ctx: &CliContext) -> Outcome {
+        // Accept a template path in place of the stack name, because new users tend to type `anneal
+        // up stack.yaml`.
         if self.file.is_none()
             && let Some(name) = self.name.take_if(|name| is_template(name))
         {
-            match is_stack(call, &name).await? {
+            match is_legacy_stack_name(ctx, &name).await? {
                 true => self.name = Some(name),
                 false => self.file = Some(name.into()),
             }
         }
-        let file = template(self.file.as_deref())?;
+        let file = template_path(self.file.as_deref())?;
         let name = match &self.name {
             Some(name) => name.clone(),
-            None => name_of(&file)?,
+            None => default_stack_name(&file)?,
         };
-        let stack = call.stack(&name);
-        let gathered = Gathered::read(&file, &self.inputs)?;
-        let sources = gathered.sources();
-        let mut submission = gathered.submission(v1::Verb::Up, stack.clone());
-        let more = More {
+        let stack = ctx.stack(&name);
+        let bundle = TemplateBundle::read(&file, &self.inputs)?;
+        let sources = bundle.sources();
+        let mut submission = bundle.submission(v1::Verb::Up, stack.clone());
+        let more = SubmitOptions {
             tags: self.options.tags(),
             ..self.imports.into()
         };
@@ -105,20 +110,28 @@ impl Up {
         submission.base_revision = self.base.base_revision;
         submission.plan_id = self.plan.plan;
         let purpose = match self.preview {
-            true => Purpose::Look,
-            false => Purpose::Change,
+            true => Purpose::RequestOnly,
+            false => Purpose::ChangeThenExecute,
         };
-        let session = call.open_or_make(purpose).await?;
+        let session = ctx.open_or_create(purpose).await?;
         let outcome = async {
             if self.preview {
-                return preview(call, &session.client, &submission, &more, &sources).await;
+                return preview(ctx, &session.client, &submission, &more, &sources).await;
             }
             let submitted = session.client.submit_with(&submission, &more);
             let reply = session.unless_interrupted(submitted).await?;
             let reply = reply.map_err(|error| with_sources(error, &sources))?;
             warn(&reply.warnings, &sources);
-            let looks = !self.no_look;
-            follow(call, &session, &stack, reply, looks, self.wait.patience()).await
+            let refresh_enabled = !self.no_refresh;
+            refresh_and_wait(
+                ctx,
+                &session,
+                &stack,
+                reply,
+                refresh_enabled,
+                self.wait.mode(),
+            )
+            .await
         }
         .await;
         session.close().await;
@@ -126,45 +139,54 @@ impl Up {
     }
 }
 
-/// Follows what was declared to its end; what was made before is looked at first.
-async fn follow(
-    call: &Call,
+/// Refreshes the existing resources if `refresh_enabled` is set, then waits for the submitted
+/// revision to converge.
+async fn refresh_and_wait(
+    ctx: &CliContext,
     session: &Session,
     stack: &StackName,
     reply: v1::SubmitReply,
-    looks: bool,
-    patience: Patience,
+    refresh_enabled: bool,
+    wait_mode: WaitMode,
 ) -> Outcome {
-    // A look needs the engine too.
-    session.begin_work();
-    let began = Instant::now();
+    // The refresh needs the engine too.
+    session.start_executing();
+    let started = Instant::now();
     let goal = Goal::Converged {
         revision: reply.revision,
     };
-    let mut change = Change {
-        looks,
-        ..Change::submitted(stack, &reply)
+    let mut change = CommittedChange {
+        refresh_external: refresh_enabled,
+        ..CommittedChange::submitted(stack, &reply)
     };
-    let mut looked = Looked::default();
-    if looks && !reply.created {
+    let mut refreshed = RefreshResult::default();
+    if refresh_enabled && !reply.created {
         let mut interrupts = Interrupts::listen()?;
-        looked = tokio::select! {
-            looked = look(&session.client, stack, patience) => looked,
-            () = interrupts.next() => return interrupted(call, session, &change, goal).await,
+        refreshed = tokio::select! {
+            refreshed = refresh_stack(&session.client, stack, wait_mode) => refreshed,
+            () = interrupts.next() => return report_interrupted(ctx, session, &change, goal).await,
         };
-        change.changed |= looked.differs;
+        change.changed |= refreshed.has_drift;
     }
     if !change.changed
         && let Some(converged) = converged_already(&session.client, stack, reply.revision).await?
     {
-        let prefix = match looked.unread {
-            true => "nothing to do, as far as was looked at: ",
-            false => "nothing to do: ",
+        let headline = match refreshed.is_incomplete {
+            true => Headline::NoChangesUnverified,
+            false => Headline::NoChanges,
         };
-        return reached(call, session, &change, converged, prefix, &Done::default()).await;
+        return report_reached(
+            ctx,
+            session,
+            &change,
+            converged,
+            headline,
+            &ChangeSummary::default(),
+        )
+        .await;
     }
-    let patience = patience.less(began.elapsed());
-    conclude(call, session, change, goal, patience).await
+    let wait_mode = wait_mode.remaining_after(started.elapsed());
+    finish_with_goal(ctx, session, change, goal, wait_mode).await
 }
 
 async fn converged_already(
@@ -176,50 +198,53 @@ async fn converged_already(
         .show_stack(stack, Read::default())
         .await
         .map_err(failure)?;
-    let is_so = stack.status == "converged" && stack.revision == revision;
-    Ok(is_so.then_some(stack))
+    let is_converged = stack.status == "converged" && stack.revision == revision;
+    Ok(is_converged.then_some(stack))
 }
 
-fn template(given: Option<&Path>) -> Outcome<PathBuf> {
+fn template_path(given: Option<&Path>) -> Outcome<PathBuf> {
     match given {
         Some(file) => Ok(file.to_path_buf()),
         None if Path::new(DEFAULT_TEMPLATE).exists() => Ok(DEFAULT_TEMPLATE.into()),
         None => Err(Failure::Usage(format!(
-            "no template: name one with -f FILE (there is no {DEFAULT_TEMPLATE} in this directory)"
+            "no template specified and no {DEFAULT_TEMPLATE} in this directory; pass a \
+             template with -f FILE"
         ))),
     }
 }
 
-/// Whether the name of a stack is rather that of a template which is there.
+/// Returns `true` if the stack name argument is actually the path of an existing template file.
 pub(crate) fn is_template(name: &str) -> bool {
     let path = Path::new(name);
-    let ending = path.extension().and_then(|ending| ending.to_str());
-    matches!(ending, Some("yaml" | "yml" | "json")) && path.is_file()
+    let extension = path.extension().and_then(|extension| extension.to_str());
+    matches!(extension, Some("yaml" | "yml" | "json")) && path.is_file()
 }
 
-/// Whether a stack is called like a template: it was made by a release that took the word for its name where there is an
-/// `anneal.yaml`, of which it was made.
-async fn is_stack(call: &Call, name: &str) -> Outcome<bool> {
-    let has_cluster = call.names_cluster() || Embedded::exists();
+/// Returns `true` if a stack called `name` exists although `name` resembles a template path.
+/// Earlier releases treated such an argument as the stack name and deployed `anneal.yaml`.
+async fn is_legacy_stack_name(ctx: &CliContext, name: &str) -> Outcome<bool> {
+    let has_cluster = ctx.has_endpoints() || Embedded::exists();
     if !has_cluster || !Path::new(DEFAULT_TEMPLATE).exists() {
         return Ok(false);
     }
-    let session = call.open(Purpose::Look).await?;
-    let stack = call.stack(name);
-    let shown = session.client.show_stack(&stack, Read::default()).await;
+    let session = ctx.open(Purpose::RequestOnly).await?;
+    let stack = ctx.stack(name);
+    let result = session.client.show_stack(&stack, Read::default()).await;
     session.close().await;
-    match shown {
+    match result {
         Ok(_) => Ok(true),
         Err(Error::NotFound(_)) => Ok(false),
         Err(error) => Err(failure(error)),
     }
 }
 
-/// The name of the stack that a template makes when none is given.
-pub(crate) fn name_of(file: &Path) -> Outcome<String> {
+/// Derives the default stack name from a template's path.
+pub(crate) fn default_stack_name(file: &Path) -> Outcome<String> {
     if file == Path::new("-") {
         return Err(Failure::Usage(
-            "a template from standard input has no file name: name the stack, `anneal up -f - NAME`".into(),
+            "a stack name is required when the template is read from standard input: `anneal \
+             up -f - NAME`"
+                .into(),
         ));
     }
     let stem = if file
@@ -236,11 +261,11 @@ pub(crate) fn name_of(file: &Path) -> Outcome<String> {
         .filter(|stem| !stem.is_empty())
         .ok_or_else(|| {
             Failure::Usage(format!(
-                "no stack name can be made from {file}: name the stack, `-f '{file}' NAME`"
+                "cannot derive a stack name from {file}; specify a name with `-f '{file}' NAME`"
             ))
         })?;
-    check_name("stack name", &name).map_err(|refused| {
-        Failure::Usage(format!("{refused}; name the stack, `-f '{file}' NAME`"))
+    check_name("stack name", &name).map_err(|error| {
+        Failure::Usage(format!("{error}; specify a name with `-f '{file}' NAME`"))
     })?;
     Ok(name)
 }
@@ -254,12 +279,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_stack_is_called_like_its_template() {
-        assert_eq!(name_of(Path::new("a/web.yaml")).expect("a name"), "web");
-        assert_eq!(name_of(Path::new("web")).expect("a name"), "web");
-        assert_eq!(name_of(Path::new("-")).expect_err("no name").code(), 2);
-        assert_eq!(name_of(Path::new("/")).expect_err("no name").code(), 2);
-        let error = name_of(Path::new("my shop.yaml")).expect_err("no name with a space");
+    fn stack_name_defaults_to_template_file_stem() {
+        assert_eq!(
+            default_stack_name(Path::new("a/web.yaml")).expect("a name"),
+            "web"
+        );
+        assert_eq!(default_stack_name(Path::new("web")).expect("a name"), "web");
+        assert_eq!(
+            default_stack_name(Path::new("-"))
+                .expect_err("no name")
+                .code(),
+            2
+        );
+        assert_eq!(
+            default_stack_name(Path::new("/"))
+                .expect_err("no name")
+                .code(),
+            2
+        );
+        let error =
+            default_stack_name(Path::new("my shop.yaml")).expect_err("no name with a space");
         assert_eq!(error.code(), 2);
         assert!(
             format!("{error:?}").contains("-f 'my shop.yaml' NAME"),
@@ -268,12 +307,12 @@ mod tests {
     }
 
     #[test]
-    fn a_default_template_is_called_like_its_directory() {
+    fn default_template_uses_directory_name() {
         let directory = tempfile::tempdir().expect("a directory");
         let site = directory.path().join("site");
         std::fs::create_dir(&site).expect("a directory");
         let file = site.join(DEFAULT_TEMPLATE);
         std::fs::write(&file, "").expect("a file");
-        assert_eq!(name_of(&file).expect("a name"), "site");
+        assert_eq!(default_stack_name(&file).expect("a name"), "site");
     }
 }

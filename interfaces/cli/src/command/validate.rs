@@ -1,31 +1,34 @@
-//! `anneal validate`: compiles a template against the built-in resource types, and asks their providers. Needs no cluster,
-//! changes nothing.
+//! `anneal validate`: compiles a template against the built-in resource types and runs provider
+//! validation. Needs no cluster and changes no resources.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use anneal_client::v1;
-use anneal_node::machine::Machine;
-use anneal_node::submit::{Compiler, Pool, Received, Refused, Text};
+use anneal_node::machine::MemoryMonitor;
+use anneal_node::submit::{Compiler, Pool, ReceivedSubmission, SubmitError, SubmittedFile};
 use anneal_template::{Hot, Limits};
 use clap::Args;
 use tokio::runtime::Handle;
 
-use super::up::name_of;
-use crate::call::Call;
-use crate::cli::Form;
-use crate::cli::Inputs;
-use crate::exit::{Failure, Outcome, REFUSED};
-use crate::output::problems::{show, sum_by_text, unlisted};
+use super::up::default_stack_name;
+use crate::cli::OutputFormat;
+use crate::cli::TemplateInputs;
+use crate::context::CliContext;
+use crate::exit::{FAILURE, Failure, Outcome};
+use crate::output::problems::{show, summarize_with_source, unlisted};
 use crate::output::{Out, json, text};
 use crate::providers;
-use crate::submission::Gathered;
+use crate::submission::TemplateBundle;
 
-/// Checks a template.
+/// Arguments of `anneal validate`.
 #[derive(Debug, Args)]
-#[command(after_help = "Exit code 1 when there is an error; warnings alone are no error.")]
+#[command(
+    after_help = "Exits with code 1 if the template has errors. Warnings do not affect the exit code."
+)]
 pub(crate) struct Validate {
-    /// The template, `-` for standard input. Files that it includes are looked for relative to it
+    /// Template file, or `-` for standard input. Included files are resolved relative to the
+    /// template
     #[arg(
         short,
         long,
@@ -35,7 +38,7 @@ pub(crate) struct Validate {
     )]
     file: Option<PathBuf>,
 
-    /// The same without -f
+    /// Template file, as an alternative to -f
     #[arg(
         value_name = "FILE",
         conflicts_with = "file",
@@ -44,123 +47,123 @@ pub(crate) struct Validate {
     path: Option<PathBuf>,
 
     #[command(flatten)]
-    inputs: Inputs,
+    inputs: TemplateInputs,
 }
 
 impl Validate {
-    /// Does it.
-    pub(crate) fn run(self, call: &Call) -> Outcome {
-        let file = self
-            .file
-            .or(self.path)
-            .ok_or_else(|| Failure::Usage("no template: name one with -f FILE".into()))?;
-        let found = Gathered::look(&file, &self.inputs)?;
-        let gathered = &found.gathered;
+    pub(crate) fn run(self, ctx: &CliContext) -> Outcome {
+        let file = self.file.or(self.path).ok_or_else(|| {
+            Failure::Usage("no template specified; pass a template with -f FILE".into())
+        })?;
+        let found = TemplateBundle::load(&file, &self.inputs)?;
+        let bundle = &found.bundle;
         let mut problems = found.problems;
-        let stack = name_of(&file).unwrap_or_else(|_| "stack".into());
+        let stack = default_stack_name(&file).unwrap_or_else(|_| "stack".into());
         let limits = self.inputs.limits.limits();
-        let checked = match found.is_no_text {
-            true => Checked::default(),
-            false => check(gathered, &stack, call.namespace(), &limits, &mut problems),
+        let checked = match found.has_invalid_encoding {
+            true => ValidationResult::default(),
+            false => check(bundle, &stack, ctx.namespace(), &limits, &mut problems),
         };
         let failed = problems.iter().any(|problem| problem.severity != "warning");
         let mut out = Out::new();
-        match call.form() {
-            Form::Json => {
+        match ctx.format() {
+            OutputFormat::Json => {
                 let problems = problems.into_iter().chain(unlisted(checked.unlisted));
                 let problems: Vec<_> = problems.map(json::Problem::from).collect();
                 out.json(&problems)?;
             }
-            Form::Table => {
-                out.text(&show(&problems, &gathered.sources()))?;
-                let name = &gathered.document.name;
+            OutputFormat::Table => {
+                out.text(&show(&problems, &bundle.sources()))?;
+                let name = &bundle.document.name;
                 match checked {
-                    Checked {
+                    ValidationResult {
                         resources: Some(resources),
                         ..
                     } if !failed => {
-                        let count = text::number(resources as u64, "resource");
+                        let count = text::pluralize(resources as u64, "resource");
                         out.line(&format!("{name}: valid, {count}"))?;
                     }
-                    Checked { unlisted, .. } => out.line(&sum_by_text(&problems, unlisted))?,
+                    ValidationResult { unlisted, .. } => {
+                        out.line(&summarize_with_source(&problems, unlisted))?
+                    }
                 }
             }
         }
-        out.done()?;
+        out.finish()?;
         if failed {
-            return Err(Failure::Silent(REFUSED));
+            return Err(Failure::Silent(FAILURE));
         }
         Ok(())
     }
 }
 
-/// What came of compiling.
+/// Result of compiling a template.
 #[derive(Default)]
-struct Checked {
-    /// How many resources there are, if nothing is wrong.
+struct ValidationResult {
+    /// Number of resources, or `None` if compilation failed.
     resources: Option<usize>,
-    /// Problems that there are beside those that are told.
+    /// Number of problems beyond the reporting limit.
     unlisted: usize,
 }
 
-/// Compiles, and asks the providers.
+/// Compiles the template and runs provider validation, adding all findings to `problems`.
 fn check(
-    gathered: &Gathered,
+    bundle: &TemplateBundle,
     stack: &str,
     namespace: &str,
     limits: &Limits,
     problems: &mut Vec<v1::Problem>,
-) -> Checked {
+) -> ValidationResult {
     let mut compiler = Compiler::new(Arc::new(Hot), Arc::new(providers::registry()));
     compiler.limits = Arc::new(limits.clone());
-    let received = received(gathered, stack, namespace);
-    // Providers are asked as on a member, where this is not done on an async thread either.
+    let received = received(bundle, stack, namespace);
+    // Provider validation blocks, so run outside the async executor, as a member does.
     let validated = tokio::task::block_in_place(|| {
         let mut validated = compiler.validate(&received)?;
-        let questions = std::mem::take(&mut validated.questions);
-        let answers = Handle::current().block_on(questions.answers());
-        let told = answers.told(&Hot, &received.document.data, limits)?;
-        validated.warnings.extend(told);
+        let provider_checks = std::mem::take(&mut validated.constraint_checks);
+        let results = Handle::current().block_on(provider_checks.run());
+        let provider_warnings = results.into_warnings(&Hot, &received.document.data, limits)?;
+        validated.warnings.extend(provider_warnings);
         Ok(validated)
     });
     match validated {
         Ok(validated) => {
-            add(problems, validated.warnings);
-            Checked {
+            merge_problems(problems, validated.warnings);
+            ValidationResult {
                 resources: Some(validated.resources),
                 unlisted: 0,
             }
         }
-        Err(Refused::Invalid(invalid)) => {
+        Err(SubmitError::Invalid(invalid)) => {
             let unlisted = invalid.total.saturating_sub(invalid.problems.len());
-            add(problems, invalid.problems);
-            Checked {
+            merge_problems(problems, invalid.problems);
+            ValidationResult {
                 resources: None,
                 unlisted,
             }
         }
-        Err(refused) => {
+        Err(rejection) => {
             let problem = v1::Problem {
                 severity: "error".into(),
-                source: gathered.document.name.clone(),
-                message: refused.to_string(),
+                source: bundle.document.name.clone(),
+                message: rejection.to_string(),
                 code: anneal_template::ProblemCode::InvalidDocument.to_string(),
                 ..v1::Problem::default()
             };
-            add(problems, vec![problem]);
-            Checked::default()
+            merge_problems(problems, vec![problem]);
+            ValidationResult::default()
         }
     }
 }
 
-/// The submission that this would be.
-fn received(gathered: &Gathered, stack: &str, namespace: &str) -> Received {
-    let text = |text: &anneal_client::Text| Text {
+/// Builds the submission that a member would receive for these inputs.
+fn received(bundle: &TemplateBundle, stack: &str, namespace: &str) -> ReceivedSubmission {
+    let text = |text: &anneal_client::Text| SubmittedFile {
         name: text.name.clone(),
         data: text.data.clone(),
     };
-    let parameters = gathered.parameters.iter();
-    Received {
+    let parameters = bundle.parameters.iter();
+    ReceivedSubmission {
         header: v1::SubmitHeader {
             namespace: namespace.into(),
             name: stack.into(),
@@ -172,21 +175,22 @@ fn received(gathered: &Gathered, stack: &str, namespace: &str) -> Received {
                 .collect(),
             ..v1::SubmitHeader::default()
         },
-        document: text(&gathered.document),
-        environments: gathered.environments.iter().map(text).collect(),
-        files: gathered
+        document: text(&bundle.document),
+        environments: bundle.environments.iter().map(text).collect(),
+        files: bundle
             .files
             .iter()
             .map(|file| (file.name.clone(), file.data.as_ref().into()))
             .collect(),
-        memory: Pool::of(Machine::here(None)).claim(),
+        memory: Pool::of(MemoryMonitor::local(None)).claim(),
         is_export: false,
-        left: Default::default(),
+        exported: Default::default(),
     }
 }
 
-/// Each problem once, in the order of the text: syntax is looked at twice, once for the files that it includes.
-fn add(problems: &mut Vec<v1::Problem>, found: Vec<v1::Problem>) {
+/// Merges `found` into `problems`, sorted by position. Duplicates arise because the template is
+/// parsed twice, the first time to find its included files.
+fn merge_problems(problems: &mut Vec<v1::Problem>, found: Vec<v1::Problem>) {
     for problem in found {
         if !problems.contains(&problem) {
             problems.push(problem);

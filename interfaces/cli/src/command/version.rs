@@ -3,29 +3,29 @@
 use clap::Args;
 use serde::Serialize;
 
-use crate::call::Call;
-use crate::cli::Form;
+use crate::cli::OutputFormat;
+use crate::context::CliContext;
 use crate::exit::Outcome;
 use crate::output::Out;
 
-/// Arguments: none.
+/// Arguments of `anneal version`.
 #[derive(Debug, Args)]
 pub(crate) struct Version {}
 
 #[derive(Serialize)]
-struct Json {
+struct VersionJson {
     version: &'static str,
 }
 
 impl Version {
     /// Prints the version of this binary.
-    pub(crate) fn run(self, call: &Call) -> Outcome {
+    pub(crate) fn run(self, ctx: &CliContext) -> Outcome {
         let version = env!("CARGO_PKG_VERSION");
         let mut out = Out::new();
-        match call.form() {
-            Form::Table => out.line(&format!("anneal {version}"))?,
-            Form::Json => out.json(&Json { version })?,
+        match ctx.format() {
+            OutputFormat::Table => out.line(&format!("anneal {version}"))?,
+            OutputFormat::Json => out.json(&VersionJson { version })?,
         }
-        out.done()
+        out.finish()
     }
 }

@@ -1,7 +1,8 @@
-//! What holds a stack up, told once for each cause: those that failed for the same reason share a line, and who only waits for them
-//! is counted.
+//! Lists the resources that block a failed stack, grouped so that resources with the same error
+//! share a line.
 //!
-//! Knows resources as listings have them; nothing of how the end of a stack is told besides.
+//! This module works on resource listings, and does not depend on how the rest of the result is
+//! reported.
 
 use std::collections::HashMap;
 
@@ -9,46 +10,47 @@ use anneal_client::{Client, Read, StackName, v1};
 
 use crate::output::{classify, text};
 
-/// Causes that are told; the rest is a listing of its own.
-const TOLD: usize = 20;
-/// Resources named for each cause.
-const NAMED: usize = 5;
+/// Maximum number of causes shown. For the rest, the output refers to `anneal stack resources`.
+const MAX_LISTED_CAUSES: usize = 20;
+/// Maximum number of resources listed for each cause.
+const MAX_LISTED_NAMES: usize = 5;
 
-/// Causes, in the order in which they were found.
+/// Failed resources grouped by cause, in order of first appearance.
 #[derive(Debug, Default)]
-pub(super) struct Failures {
-    causes: Vec<Cause>,
-    places: HashMap<(String, String), usize>,
+pub(super) struct FailureReport {
+    causes: Vec<FailureCause>,
+    cause_indexes: HashMap<(String, String), usize>,
     on_hold: Option<String>,
     undeleted: Option<String>,
 }
 
 #[derive(Debug)]
-struct Cause {
+struct FailureCause {
     kind: String,
-    why: String,
+    reason: String,
     resources: Vec<String>,
 }
 
-impl Failures {
-    /// Those of a stack that nothing moves any more.
+impl FailureReport {
+    /// Collects the blocking resources of a stack that cannot make progress.
     pub(super) async fn of_stack(client: &Client, stack: &StackName) -> Self {
         let mut failures = Self::default();
         let mut pages = client.list_resources(stack, Read::default(), true);
-        // What can't be listed now is in `stack events`; the failure itself has been told.
+        // Ignore listing errors: the stack's failure is reported anyway, and `stack events` has the
+        // details.
         while let Ok(Some(page)) = pages.next().await {
             for resource in page.into_iter().filter(is_stuck) {
-                failures.resource(resource);
+                failures.add_resource(resource);
             }
         }
         failures
     }
 
-    /// Those that events told of, with the words of providers.
+    /// Builds the list from the resource names and provider messages of failure events.
     pub(super) fn of_events(failures: &[(String, String)]) -> Self {
         let mut all = Self::default();
-        for (resource, words) in failures {
-            all.add(resource.clone(), String::new(), words.clone());
+        for (resource, message) in failures {
+            all.add(resource.clone(), String::new(), message.clone());
         }
         all
     }
@@ -57,9 +59,9 @@ impl Failures {
         self.causes.is_empty()
     }
 
-    fn resource(&mut self, resource: v1::Resource) {
+    fn add_resource(&mut self, resource: v1::Resource) {
         let phase = resource.phase.replace('_', " ");
-        let why = match classify::reason_states_failure(&resource) {
+        let reason = match classify::reason_states_failure(&resource) {
             true => resource.reason,
             false => format!("{phase}: {}", resource.reason),
         };
@@ -71,52 +73,58 @@ impl Failures {
         if let Some(first) = first {
             first.get_or_insert_with(|| resource.name.clone());
         }
-        self.add(resource.name, resource.r#type, why);
+        self.add(resource.name, resource.r#type, reason);
     }
 
-    fn add(&mut self, resource: String, kind: String, why: String) {
+    fn add(&mut self, resource: String, kind: String, reason: String) {
         let next = self.causes.len();
-        let key = (kind.clone(), why.clone());
-        let place = *self.places.entry(key).or_insert(next);
-        match self.causes.get_mut(place) {
+        let key = (kind.clone(), reason.clone());
+        let index = *self.cause_indexes.entry(key).or_insert(next);
+        match self.causes.get_mut(index) {
             Some(cause) => cause.resources.push(resource),
-            None => self.causes.push(Cause {
+            None => self.causes.push(FailureCause {
                 kind,
-                why,
+                reason,
                 resources: vec![resource],
             }),
         }
     }
 
-    /// A block of lines, each begun with a line end; empty if there is none.
+    /// Formats the failures with a newline before each line. Returns an empty string if the list is
+    /// empty.
     pub(super) fn text(&self, stack: &StackName) -> String {
         let mut text = String::new();
-        for cause in self.causes.iter().take(TOLD) {
-            let named = &cause.resources[..cause.resources.len().min(NAMED)];
-            let mut who = named.join(", ");
-            if let Some(more @ 1..) = cause.resources.len().checked_sub(NAMED) {
-                who.push_str(&format!(" and {more} more"));
+        for cause in self.causes.iter().take(MAX_LISTED_CAUSES) {
+            let listed = &cause.resources[..cause.resources.len().min(MAX_LISTED_NAMES)];
+            let mut names = listed.join(", ");
+            if let Some(more @ 1..) = cause.resources.len().checked_sub(MAX_LISTED_NAMES) {
+                names.push_str(&format!(" and {more} more"));
             }
             if !cause.kind.is_empty() {
-                who.push_str(&format!(" ({})", cause.kind));
+                names.push_str(&format!(" ({})", cause.kind));
             }
-            text.push_str(&format!("\n  {who}: {}", text::indented(&cause.why, 4)));
+            text.push_str(&format!(
+                "\n  {names}: {}",
+                text::indented(&cause.reason, 4)
+            ));
         }
         if let Some(resource) = &self.on_hold {
             text.push_str(&format!(
-                "\n  look yourself at what is on hold, then: anneal resource resolve {} {resource} --absent or --present[=ID]",
+                "\n  check whether the object on hold exists, then run: anneal resource \
+                 resolve {} {resource} --absent or --present[=ID]",
                 stack.name
             ));
         }
         if let Some(resource) = &self.undeleted {
             text.push_str(&format!(
-                "\n  to leave what can't be deleted where it is: anneal resource resolve {} {resource} --absent",
+                "\n  to abandon an object that cannot be deleted, run: anneal resource \
+                 resolve {} {resource} --absent",
                 stack.name
             ));
         }
-        if let Some(more @ 1..) = self.causes.len().checked_sub(TOLD) {
+        if let Some(more @ 1..) = self.causes.len().checked_sub(MAX_LISTED_CAUSES) {
             text.push_str(&format!(
-                "\n  and {more} more: anneal stack resources {} --phase failed",
+                "\n  and {more} more; see `anneal stack resources {} --phase failed`",
                 stack.name
             ));
         }
@@ -147,23 +155,23 @@ mod tests {
     }
 
     #[test]
-    fn one_cause_is_one_line() {
-        let mut failures = Failures::default();
+    fn resources_with_the_same_cause_share_a_line() {
+        let mut failures = FailureReport::default();
         for name in ["a", "b", "c", "d", "e", "f", "g"] {
-            failures.resource(resource(
+            failures.add_resource(resource(
                 name,
                 "failed",
                 "failed after 1 attempt: no such file",
             ));
         }
-        failures.resource(resource("other", "failed", "exit code 7\nfull"));
-        failures.resource(resource("blind", "on_hold", "nobody can look"));
+        failures.add_resource(resource("other", "failed", "exit code 7\nfull"));
+        failures.add_resource(resource("blind", "on_hold", "nobody can look"));
         assert_eq!(
             failures.text(&StackName::new("web")),
-            "\n  a, b, c, d, e and 2 more (T): failed after 1 attempt: no such file\
-             \n  other (T): failed: exit code 7\n    full\
-             \n  blind (T): on hold: nobody can look\
-             \n  look yourself at what is on hold, then: anneal resource resolve web blind --absent or --present[=ID]"
+            "\n  a, b, c, d, e and 2 more (T): failed after 1 attempt: no such file\n  other \
+             (T): failed: exit code 7\n    full\n  blind (T): on hold: nobody can look\n  \
+             check whether the object on hold exists, then run: anneal resource resolve web \
+             blind --absent or --present[=ID]"
         );
     }
 }

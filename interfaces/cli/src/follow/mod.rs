@@ -1,12 +1,13 @@
-//! After a change is committed: say so, or follow it to its end and say how it ended.
+//! Waits for a committed change to complete, showing progress along the way.
 //!
-//! Knows when a way has ended; nothing of how the change was asked for, or of how endings are told.
+//! This module decides when the wait is over. The commands submit the change, and a submodule
+//! reports the result.
 
-mod done;
-mod ending;
 mod failures;
-mod look;
-mod way;
+mod refresh;
+mod report;
+mod summary;
+mod tracker;
 
 use std::time::Duration;
 
@@ -15,50 +16,53 @@ use anneal_client::{
 };
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until, timeout};
 
-use crate::call::{Call, Session};
-use crate::cli::{Form, Patience};
+use crate::cli::{OutputFormat, WaitMode};
+use crate::client_error::failure;
+use crate::context::{CliContext, Session};
 use crate::exit::Outcome;
 use crate::interrupt::Interrupts;
 use crate::output::progress::Progress;
-use crate::refusal::failure;
 
-pub(crate) use done::Done;
-pub(crate) use ending::reached;
-use look::look_anew;
-pub(crate) use look::{Looked, look};
-use way::{Turn, Way};
+use refresh::refresh_and_fetch;
+pub(crate) use refresh::{RefreshResult, refresh_stack};
+pub(crate) use report::{Headline, report_reached};
+pub(crate) use summary::ChangeSummary;
+use tracker::{ChangeTracker, RevisionEffect};
 
-/// Between two looks at what runs now, for the bar.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// And it may take so long: meanwhile, nothing else is followed.
-const LOOK_TIME: Duration = Duration::from_secs(1);
+/// Interval at which the running actions are polled for the progress display.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Timeout for polling the running actions. No events are processed during a poll.
+const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Events that were missed on the way are told if they come within this.
-const MISSED_WITHIN: Duration = Duration::from_secs(10);
+/// Timeout for fetching the events that were missed during the wait.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A change that was committed.
-pub(crate) struct Change<'a> {
-    /// Of this stack.
+/// A committed change to a stack.
+pub(crate) struct CommittedChange<'a> {
     pub(crate) stack: &'a StackName,
-    /// Whose id is this.
+    /// ID of the stack, or 0 if unknown.
     pub(crate) id: u64,
-    /// Made this revision, or left it.
+    /// The stack's revision after the change.
     pub(crate) revision: u64,
-    /// The log index: everything after it follows from the change.
+    /// Log index of the change. Its effects have later indexes.
     pub(crate) index: u64,
-    /// False: there was nothing to do.
+    /// `false` if the request was a no-op.
     pub(crate) changed: bool,
-    /// What became of the stack, for people: `created`, `paused`, …
+    /// Describes the change in the output, such as `created` or `paused`.
     pub(crate) verb: &'static str,
-    /// Whether it is looked at objects of others that the change finds, before they are said to be as declared.
-    pub(crate) looks: bool,
-    /// Of a stack that goes: what has happened to it since before the change.
-    pub(crate) since: Option<Watch>,
+    /// Whether to refresh the external objects that the change found before reporting convergence.
+    pub(crate) refresh_external: bool,
+    /// For a deletion, a watch that was opened before the change was submitted.
+    pub(crate) deletion_watch: Option<Watch>,
 }
 
-impl<'a> Change<'a> {
-    /// From the reply of a verb.
-    pub(crate) fn of(stack: &'a StackName, reply: v1::ChangeReply, verb: &'static str) -> Self {
+impl<'a> CommittedChange<'a> {
+    /// Creates a change from the reply to a stack or resource operation.
+    pub(crate) fn from_reply(
+        stack: &'a StackName,
+        reply: v1::ChangeReply,
+        verb: &'static str,
+    ) -> Self {
         Self {
             stack,
             id: reply.stack_id,
@@ -66,12 +70,12 @@ impl<'a> Change<'a> {
             index: reply.index,
             changed: reply.changed,
             verb,
-            looks: true,
-            since: None,
+            refresh_external: true,
+            deletion_watch: None,
         }
     }
 
-    /// From the reply to a submission.
+    /// Creates a change from the reply to a template submission.
     pub(crate) fn submitted(stack: &'a StackName, reply: &v1::SubmitReply) -> Self {
         Self {
             stack,
@@ -80,192 +84,240 @@ impl<'a> Change<'a> {
             index: reply.index,
             changed: reply.changed,
             verb: if reply.created { "created" } else { "updated" },
-            looks: true,
-            since: None,
+            refresh_external: true,
+            deletion_watch: None,
         }
     }
 
-    /// The same with what was begun by [`watch_it_go`].
-    pub(crate) fn with(self, since: Option<Watch>) -> Self {
-        Self { since, ..self }
+    /// Attaches the watch opened by [`watch_before_delete`].
+    pub(crate) fn with_watch(self, deletion_watch: Option<Watch>) -> Self {
+        Self {
+            deletion_watch,
+            ..self
+        }
     }
 
-    /// Whether this id is that of another stack, which somebody has given the same name since.
-    fn is_of_another(&self, id: u64) -> bool {
+    /// Returns `true` if `id` belongs to a different stack that has since been created with the
+    /// same name.
+    fn is_other_stack(&self, id: u64) -> bool {
         self.id > 0 && id > 0 && id != self.id
     }
 }
 
-/// Begins to hear of a stack before it is told to go: it may be gone, and its history with it, before it could be followed.
-pub(crate) async fn watch_it_go(
+/// Opens a watch before a stack is deleted. The stack and its events may otherwise be gone before
+/// the wait begins.
+pub(crate) async fn watch_before_delete(
     client: &Client,
     stack: &StackName,
-    patience: Patience,
+    wait_mode: WaitMode,
 ) -> Outcome<Option<Watch>> {
-    if patience == Patience::Committed {
+    if wait_mode == WaitMode::UntilCommitted {
         return Ok(None);
     }
     let mut watch = client.watch(stack, From::Now, false);
     match watch.begin().await {
         Ok(()) => Ok(Some(watch)),
         Err(error @ Error::Unavailable(_)) => Err(failure(error)),
-        // The change itself is told why not.
+        // The delete request will report the same error.
         Err(_) => Ok(None),
     }
 }
 
-/// How the way ended, seen from here.
-enum End {
-    /// The goal was reached, with the stack as it was last seen.
+/// The result of waiting for a change.
+enum WaitResult {
+    /// The goal was reached. Holds the last observed state of the stack.
     Reached(Box<v1::Stack>),
-    /// The change failed, and the stack went back to what it was.
-    WentBack(Box<v1::Stack>),
-    /// It was reached, and something else was declared since.
-    Passed,
-    /// Something else was declared before it was reached; in words: what.
-    Overtaken(String),
-    /// Nothing can move any more.
+    /// The change failed and the stack was rolled back.
+    RolledBack(Box<v1::Stack>),
+    /// The goal was reached, and a newer revision has been submitted since.
+    ReachedThenRevised,
+    /// Another change was submitted before the goal was reached. Holds a description of that
+    /// change.
+    Superseded(String),
+    /// The stack failed and cannot make further progress.
     Failed(Box<v1::Stack>),
-    /// The stack is gone.
+    /// The stack no longer exists.
     Gone,
-    /// The patience is used up.
-    TimeUp,
-    /// The person at the keyboard has seen enough.
+    /// The wait timed out.
+    TimedOut,
+    /// The user pressed Ctrl-C, or the process received SIGTERM.
     Interrupted,
 }
 
-/// Says that the change is committed; with `--wait`, follows it until the stack has converged.
-pub(crate) async fn follow_if_asked(
-    call: &Call,
+/// Reports the committed change or, with `--wait`, waits for the stack to converge.
+pub(crate) async fn finish_change(
+    ctx: &CliContext,
     session: &Session,
-    change: Change<'_>,
-    patience: Patience,
+    change: CommittedChange<'_>,
+    wait_mode: WaitMode,
 ) -> Outcome {
     let goal = Goal::Converged {
         revision: change.revision,
     };
-    conclude(call, session, change, goal, patience).await
+    finish_with_goal(ctx, session, change, goal, wait_mode).await
 }
 
-/// Whether a stack is on its way out, before something is done to help it along: its end is then that it is gone.
-pub(crate) struct Going(bool, Option<Watch>);
+/// Whether a stack was being deleted before a resource operation, together with the watch on that
+/// deletion. If so, the goal of the wait is deletion instead of convergence.
+pub(crate) struct DeletionState(bool, Option<Watch>);
 
-/// Looks for that, and begins to hear of the stack if so.
-pub(crate) async fn going(
+/// Checks whether the stack is being deleted, and opens a watch if so.
+pub(crate) async fn deletion_state(
     client: &Client,
     stack: &StackName,
-    patience: Patience,
-) -> Outcome<Going> {
-    let shown = client.show_stack(stack, Read::default()).await;
-    Ok(match shown.is_ok_and(|stack| stack.status == "deleting") {
-        true => Going(true, watch_it_go(client, stack, patience).await?),
-        false => Going(false, None),
+    wait_mode: WaitMode,
+) -> Outcome<DeletionState> {
+    let result = client.show_stack(stack, Read::default()).await;
+    Ok(match result.is_ok_and(|stack| stack.status == "deleting") {
+        true => DeletionState(true, watch_before_delete(client, stack, wait_mode).await?),
+        false => DeletionState(false, None),
     })
 }
 
-/// After `retry`, `resolve`: returns, or follows the stack to where it was going.
-pub(crate) async fn follow_along(
-    call: &Call,
+/// Reports a resource operation such as `retry` or, with `--wait`, waits for the stack to converge
+/// or be deleted.
+pub(crate) async fn finish_resource_change(
+    ctx: &CliContext,
     session: &Session,
-    change: Change<'_>,
-    Going(goes, since): Going,
-    patience: Patience,
+    change: CommittedChange<'_>,
+    DeletionState(is_deleting, deletion_watch): DeletionState,
+    wait_mode: WaitMode,
 ) -> Outcome {
-    match goes {
-        true => conclude(call, session, change.with(since), Goal::Deleted, patience).await,
-        false => follow_if_asked(call, session, change, patience).await,
+    match is_deleting {
+        true => {
+            finish_with_goal(
+                ctx,
+                session,
+                change.with_watch(deletion_watch),
+                Goal::Deleted,
+                wait_mode,
+            )
+            .await
+        }
+        false => finish_change(ctx, session, change, wait_mode).await,
     }
 }
 
-/// Says that the change is committed, or follows it to `goal` and tells the end.
-pub(crate) async fn conclude(
-    call: &Call,
+/// Reports the committed change or, depending on `wait_mode`, waits for `goal` and reports the
+/// result.
+pub(crate) async fn finish_with_goal(
+    ctx: &CliContext,
     session: &Session,
-    mut change: Change<'_>,
+    mut change: CommittedChange<'_>,
     goal: Goal,
-    patience: Patience,
+    wait_mode: WaitMode,
 ) -> Outcome {
-    if patience == Patience::Committed {
-        return ending::committed(call, session, &change, goal).await;
+    if wait_mode == WaitMode::UntilCommitted {
+        return report::report_committed(ctx, session, &change, goal).await;
     }
-    session.begin_work();
-    let progress = || match call.form() {
-        Form::Table => Progress::for_people(call.progress_interval()),
-        Form::Json => Progress::aside(call.interval_for_programs()),
+    session.start_executing();
+    let progress = || match ctx.format() {
+        OutputFormat::Table => Progress::on_stdout(ctx.progress_interval()),
+        OutputFormat::Json => Progress::on_stderr(ctx.json_progress_interval()),
     };
-    let began = Instant::now();
+    let started = Instant::now();
     let client = &session.client;
-    let mut way = Way::after(change.index, change.revision, goal);
-    let mut end = to_end(client, &mut change, goal, patience, progress(), &mut way).await?;
-    // Objects of others are as these want them: whether that is as declared, nobody has looked yet.
-    if let End::Reached(seen) = &mut end
-        && way.done.found
-        && change.looks
-        && let Some(now) = look_anew(client, change.stack, patience.less(began.elapsed())).await?
+    let mut tracker = ChangeTracker::after(change.index, change.revision, goal);
+    let mut end = wait_for_goal(
+        client,
+        &mut change,
+        goal,
+        wait_mode,
+        progress(),
+        &mut tracker,
+    )
+    .await?;
+    // External objects were found but not yet compared with the template, so refresh before
+    // reporting convergence.
+    if let WaitResult::Reached(observed) = &mut end
+        && tracker.summary.found_external
+        && change.refresh_external
+        && let Some(now) = refresh_and_fetch(
+            client,
+            change.stack,
+            wait_mode.remaining_after(started.elapsed()),
+        )
+        .await?
     {
-        if now.status == seen.status {
-            **seen = now;
+        if now.status == observed.status {
+            **observed = now;
         } else {
-            // A difference was found, and is being mended.
-            let left = patience.less(began.elapsed());
-            end = to_end(client, &mut change, goal, left, progress(), &mut way).await?;
+            // The refresh found drift, so wait for the repair.
+            let remaining = wait_mode.remaining_after(started.elapsed());
+            end = wait_for_goal(
+                client,
+                &mut change,
+                goal,
+                remaining,
+                progress(),
+                &mut tracker,
+            )
+            .await?;
         }
     }
-    ending::tell(call, session, &change, goal, end, &way).await
+    report::report_result(ctx, session, &change, goal, end, &tracker).await
 }
 
-/// After a change that nobody follows, since the command was interrupted before.
-pub(crate) async fn interrupted(
-    call: &Call,
+/// Reports a change whose command was interrupted before the wait began.
+pub(crate) async fn report_interrupted(
+    ctx: &CliContext,
     session: &Session,
-    change: &Change<'_>,
+    change: &CommittedChange<'_>,
     goal: Goal,
 ) -> Outcome {
-    let way = Way::default();
-    ending::tell(call, session, change, goal, End::Interrupted, &way).await
+    let tracker = ChangeTracker::default();
+    report::report_result(
+        ctx,
+        session,
+        change,
+        goal,
+        WaitResult::Interrupted,
+        &tracker,
+    )
+    .await
 }
 
-/// Follows without showing the way or the stack at its end; only the exit code and failures tell.
-pub(crate) async fn quietly(
-    call: &Call,
+/// Waits for `goal` without printing events or the final stack. Only failures are reported.
+pub(crate) async fn wait_quietly(
+    ctx: &CliContext,
     session: &Session,
-    mut change: Change<'_>,
+    mut change: CommittedChange<'_>,
     goal: Goal,
-    patience: Patience,
+    wait_mode: WaitMode,
 ) -> Outcome {
-    let progress = Progress::aside(call.interval_for_programs());
-    let mut way = Way::after(change.index, change.revision, goal);
+    let progress = Progress::on_stderr(ctx.json_progress_interval());
+    let mut tracker = ChangeTracker::after(change.index, change.revision, goal);
     let client = &session.client;
-    let end = to_end(client, &mut change, goal, patience, progress, &mut way).await?;
+    let end = wait_for_goal(client, &mut change, goal, wait_mode, progress, &mut tracker).await?;
     match end {
-        End::Reached(_) => Ok(()),
-        other => ending::tell(call, session, &change, goal, other, &way).await,
+        WaitResult::Reached(_) => Ok(()),
+        other => report::report_result(ctx, session, &change, goal, other, &tracker).await,
     }
 }
 
-/// Follows from where the way has been seen.
-async fn to_end(
+/// Processes events from the tracker's current position until the wait is over.
+async fn wait_for_goal(
     client: &Client,
-    change: &mut Change<'_>,
+    change: &mut CommittedChange<'_>,
     goal: Goal,
-    patience: Patience,
+    wait_mode: WaitMode,
     mut progress: Progress,
-    way: &mut Way,
-) -> Outcome<End> {
-    let deadline = Instant::now() + patience.limit();
+    tracker: &mut ChangeTracker,
+) -> Outcome<WaitResult> {
+    let deadline = Instant::now() + wait_mode.limit();
     let mut interrupts = Interrupts::listen()?;
-    let begins = way.seen().index.max(change.index);
-    let mut follow = client.follow(change.stack, goal, begins);
+    let start_index = tracker.cursor().index.max(change.index);
+    let mut follow = client.follow(change.stack, goal, start_index);
     let mut was_paused = false;
-    let mut looks = interval(LOOK_EVERY);
-    looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut polls = interval(POLL_INTERVAL);
+    polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let end = loop {
         let step = tokio::select! {
             step = follow.next() => step,
-            () = sleep_until(deadline) => break End::TimeUp,
-            () = interrupts.next() => break End::Interrupted,
-            _ = looks.tick(), if progress.wants_looks() => {
-                let running = match progress.names_running() {
+            () = sleep_until(deadline) => break WaitResult::TimedOut,
+            () = interrupts.next() => break WaitResult::Interrupted,
+            _ = polls.tick(), if progress.needs_polling() => {
+                let running = match progress.can_list_running() {
                     true => running(client, change.stack).await,
                     false => None,
                 };
@@ -273,31 +325,33 @@ async fn to_end(
                 continue;
             }
         };
-        let is_of_another = match &step {
-            Ok(Step::Event(event)) => change.is_of_another(event.stack_id),
-            Ok(Step::Stack(stack)) => change.is_of_another(stack.id),
+        let is_other_stack = match &step {
+            Ok(Step::Event(event)) => change.is_other_stack(event.stack_id),
+            Ok(Step::Stack(stack)) => change.is_other_stack(stack.id),
             _ => false,
         };
-        if is_of_another && goal == Goal::Deleted {
-            hear_it_out(change, way, &mut progress).await?;
-            break End::Gone;
+        if is_other_stack && goal == Goal::Deleted {
+            drain_deletion_events(change, tracker, &mut progress).await?;
+            break WaitResult::Gone;
         }
         match step {
             Ok(Step::Event(event)) => {
-                if way.event(&event) {
+                if tracker.record(&event) {
                     progress.event(&event)?;
                 }
-                match way.turned() {
-                    Some(Turn::Later) => break End::Passed,
-                    Some(Turn::Overtaken(by)) => break End::Overtaken(by.clone()),
-                    // It is followed back to where it goes.
-                    Some(Turn::WentBack) | None => {}
+                match tracker.newer_revision() {
+                    Some(RevisionEffect::AlreadyConverged) => break WaitResult::ReachedThenRevised,
+                    Some(RevisionEffect::Superseded(by)) => {
+                        break WaitResult::Superseded(by.clone());
+                    }
+                    // After a rollback, keep waiting until the earlier revision converges.
+                    Some(RevisionEffect::RolledBack) | None => {}
                 }
             }
             Ok(Step::Stack(stack)) => {
                 let paused = stack.status == "paused" && goal != Goal::Quiet;
                 if paused && !std::mem::replace(&mut was_paused, paused) {
-                    progress.remark("it is paused, and goes on with: anneal stack resume");
+                    progress.notice("the stack is paused; to continue, run `anneal stack resume`");
                 }
                 progress.stack(&stack)?;
             }
@@ -309,38 +363,40 @@ async fn to_end(
                 if !is_gone {
                     let newest = follow.stack().map_or(0, |stack| stack.revision);
                     let newest = newest.max(change.revision);
-                    let missed = client.watch(change.stack, From::After(way.seen()), false);
-                    let told = catch_up(missed, newest, way, &mut progress);
-                    timeout(MISSED_WITHIN, told).await.unwrap_or(Ok(()))?;
+                    let missed = client.watch(change.stack, From::After(tracker.cursor()), false);
+                    let replay = catch_up(missed, newest, tracker, &mut progress);
+                    timeout(CATCH_UP_TIMEOUT, replay).await.unwrap_or(Ok(()))?;
                 } else {
-                    hear_it_out(change, way, &mut progress).await?;
+                    drain_deletion_events(change, tracker, &mut progress).await?;
                 }
-                break end_of(ended, change, way);
+                break classify_result(ended, change, tracker);
             }
-            Err(Error::Unavailable(_)) => progress.remark("no member answers; trying again"),
-            // So much has happened that the beginning is forgotten: go on from what is.
-            Err(Error::HistoryGone(_)) => follow = from_now(client, change, goal).await?,
+            Err(Error::Unavailable(_)) => progress.notice("no member is reachable; retrying"),
+            // The earlier events are no longer retained, so continue from the current state.
+            Err(Error::HistoryGone(_)) => follow = follow_from_now(client, change, goal).await?,
             Err(error) => return Err(failure(error)),
         }
     };
-    progress.done();
+    progress.finish();
     Ok(end)
 }
 
-/// The stack as it was seen may be ahead of the events that led to it. They are told all the same, and decide how its end is to be
-/// understood. What came after the `newest` revision that was seen is not looked at, and what can't be had any more is not waited
-/// for.
+/// Processes the events that led to the last observed state of the stack.
+///
+/// The observed state can be ahead of the event stream, and the missing events determine how the
+/// result is classified. Events after revision `newest` are ignored, and events that are no longer
+/// available are skipped.
 async fn catch_up(
     mut missed: Watch,
     newest: u64,
-    way: &mut Way,
+    tracker: &mut ChangeTracker,
     progress: &mut Progress,
 ) -> Outcome {
     while let Ok(Some(item)) = missed.next().await {
         match item {
             WatchItem::Event(event) if event.kind == "revised" && event.revision > newest => break,
-            WatchItem::Event(event) if way.event(&event) => progress.event(&event)?,
-            // Once it is told how far they go, all that were there have been seen.
+            WatchItem::Event(event) if tracker.record(&event) => progress.event(&event)?,
+            // A progress marker means that all existing events have been delivered.
             WatchItem::Progress(_) => break,
             WatchItem::Event(_) | WatchItem::Stack { .. } => {}
         }
@@ -348,61 +404,80 @@ async fn catch_up(
     Ok(())
 }
 
-/// Tells the last events of a stack that is gone, as far as they were not told yet.
-async fn hear_it_out(change: &mut Change<'_>, way: &mut Way, progress: &mut Progress) -> Outcome {
-    let Some(mut since) = change.since.take() else {
+/// Prints the remaining events of a deleted stack, using the watch that was opened before the
+/// deletion.
+async fn drain_deletion_events(
+    change: &mut CommittedChange<'_>,
+    tracker: &mut ChangeTracker,
+    progress: &mut Progress,
+) -> Outcome {
+    let Some(mut deletion_watch) = change.deletion_watch.take() else {
         return Ok(());
     };
-    let told = async {
-        while let Ok(Some(item)) = since.next().await {
+    let replay = async {
+        while let Ok(Some(item)) = deletion_watch.next().await {
             match item {
-                WatchItem::Event(event) if change.is_of_another(event.stack_id) => break,
-                WatchItem::Event(event) if way.event(&event) => progress.event(&event)?,
+                WatchItem::Event(event) if change.is_other_stack(event.stack_id) => break,
+                WatchItem::Event(event) if tracker.record(&event) => progress.event(&event)?,
                 _ => {}
             }
         }
         Ok(())
     };
-    timeout(MISSED_WITHIN, told).await.unwrap_or(Ok(()))
+    timeout(CATCH_UP_TIMEOUT, replay).await.unwrap_or(Ok(()))
 }
 
-fn end_of(ended: Ended, change: &Change<'_>, way: &Way) -> End {
-    match (ended, way.turned()) {
-        (Ended::Reached(stack), Some(Turn::WentBack)) if stack.revision > change.revision => {
-            End::WentBack(stack)
-        }
-        (Ended::Reached(_) | Ended::Failed(_), Some(Turn::Later)) => End::Passed,
-        (Ended::Reached(_) | Ended::Failed(_), Some(Turn::Overtaken(by))) => {
-            End::Overtaken(by.clone())
-        }
-        // What came in between is not known any more.
-        (Ended::Reached(stack) | Ended::Failed(stack), None)
-            if change.revision > 0 && stack.revision > change.revision.max(way.went_on_to) =>
+fn classify_result(
+    ended: Ended,
+    change: &CommittedChange<'_>,
+    tracker: &ChangeTracker,
+) -> WaitResult {
+    match (ended, tracker.newer_revision()) {
+        (Ended::Reached(stack), Some(RevisionEffect::RolledBack))
+            if stack.revision > change.revision =>
         {
-            End::Overtaken(format!("revision {}", stack.revision))
+            WaitResult::RolledBack(stack)
         }
-        (ended, _) => plain_end(ended),
+        (Ended::Reached(_) | Ended::Failed(_), Some(RevisionEffect::AlreadyConverged)) => {
+            WaitResult::ReachedThenRevised
+        }
+        (Ended::Reached(_) | Ended::Failed(_), Some(RevisionEffect::Superseded(by))) => {
+            WaitResult::Superseded(by.clone())
+        }
+        // The intervening events are no longer available.
+        (Ended::Reached(stack) | Ended::Failed(stack), None)
+            if change.revision > 0
+                && stack.revision > change.revision.max(tracker.continued_revision) =>
+        {
+            WaitResult::Superseded(format!("revision {}", stack.revision))
+        }
+        (ended, _) => to_wait_result(ended),
     }
 }
 
-fn plain_end(ended: Ended) -> End {
+fn to_wait_result(ended: Ended) -> WaitResult {
     match ended {
-        Ended::Reached(stack) => End::Reached(stack),
-        Ended::Failed(stack) => End::Failed(stack),
-        Ended::Gone => End::Gone,
-        Ended::DeadlinePassed(_) => End::TimeUp,
+        Ended::Reached(stack) => WaitResult::Reached(stack),
+        Ended::Failed(stack) => WaitResult::Failed(stack),
+        Ended::Gone => WaitResult::Gone,
+        Ended::DeadlinePassed(_) => WaitResult::TimedOut,
     }
 }
 
-async fn from_now(client: &Client, change: &Change<'_>, goal: Goal) -> Outcome<Follow> {
+async fn follow_from_now(
+    client: &Client,
+    change: &CommittedChange<'_>,
+    goal: Goal,
+) -> Outcome<Follow> {
     let status = client.cluster_status(false).await.map_err(failure)?;
     Ok(client.follow(change.stack, goal, status.applied_index))
 }
 
-/// The resources that are acted on now, or soon again. Nobody waits for a better answer than the next look's.
+/// Returns the resources that have a running action or a scheduled retry. Returns `None` on error
+/// or timeout, since the next poll tries again.
 async fn running(client: &Client, stack: &StackName) -> Option<Vec<v1::Resource>> {
     let mut pages: Pages<v1::Resource> = client.list_resources(stack, Read::default(), true);
-    let page = timeout(LOOK_TIME, pages.next()).await.ok()?;
+    let page = timeout(POLL_TIMEOUT, pages.next()).await.ok()?;
     let mut page = page.ok()?.unwrap_or_default();
     page.retain(|resource| !resource.action.is_empty() || resource.retry_at_ms > 0);
     Some(page)

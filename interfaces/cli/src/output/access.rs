@@ -1,4 +1,4 @@
-//! Who may do what, as people and programs read it.
+//! Table and JSON output for tokens, revoked certificates and `whoami`.
 
 use anneal_client::{NewToken, v1};
 use serde::Serialize;
@@ -6,27 +6,28 @@ use serde::Serialize;
 use super::table::block;
 use super::text;
 
-/// The columns of a listing of tokens.
-pub(crate) const TOKENS: &[&str] = &["id", "for", "roles", "ends", "made by"];
+/// Column headers of the token table.
+pub(crate) const TOKEN_COLUMNS: &[&str] = &["id", "name", "roles", "expires", "created by"];
 
-/// One row of it.
+/// Formats a token as a table row.
 pub(crate) fn token_row(token: &v1::Token) -> Vec<String> {
     vec![
         token.id.clone(),
         token.name.clone(),
         grants(&token.grants),
-        end(token.expires_ms),
+        format_expiry(token.expires_ms),
         token.by.clone(),
     ]
 }
 
-/// The columns of a listing of certificates that were revoked.
-pub(crate) const REVOKED: &[&str] = &["for", "revoked", "ends by itself", "by", "fingerprint"];
+/// Column headers of the revoked certificate table.
+pub(crate) const REVOKED_COLUMNS: &[&str] =
+    &["name", "revoked", "expires", "revoked by", "fingerprint"];
 
-/// One row of it.
+/// Formats a revoked certificate as a table row.
 pub(crate) fn revoked_row(certificate: &v1::RevokedCertificate) -> Vec<String> {
     let end = match certificate.not_after_ms {
-        0 => "not known".to_owned(),
+        0 => "unknown".to_owned(),
         end => text::time(end),
     };
     vec![
@@ -38,45 +39,46 @@ pub(crate) fn revoked_row(certificate: &v1::RevokedCertificate) -> Vec<String> {
     ]
 }
 
-/// `operator/web, viewer`: the second in all namespaces.
+/// Formats grants as a list such as `operator/web, viewer`. A role without a namespace applies to
+/// all namespaces.
 pub(crate) fn grants(grants: &[v1::Grant]) -> String {
-    let one = |grant: &v1::Grant| match &grant.namespace {
+    let format_grant = |grant: &v1::Grant| match &grant.namespace {
         Some(namespace) => format!("{}/{namespace}", grant.role),
         None => grant.role.clone(),
     };
-    let all: Vec<String> = grants.iter().map(one).collect();
+    let all: Vec<String> = grants.iter().map(format_grant).collect();
     all.join(", ")
 }
 
-fn end(expires_ms: u64) -> String {
+fn format_expiry(expires_ms: u64) -> String {
     match expires_ms {
         0 => "never".to_owned(),
         end => text::time(end),
     }
 }
 
-/// As whom somebody is taken.
-pub(crate) fn whoami(known: &v1::WhoAmIReply) -> String {
-    let who = match known.known_by.as_str() {
-        "user" => format!("the user with id {} of the member's machine", known.name),
-        "nothing" => "anybody: this member does not ask who calls".to_owned(),
-        by => format!("{by} {}", known.name),
+/// Formats the caller's identity and roles.
+pub(crate) fn whoami(reply: &v1::WhoAmIReply) -> String {
+    let identity = match reply.known_by.as_str() {
+        "user" => format!("local user {} on the member's machine", reply.name),
+        "nothing" => "anonymous (this member does not authenticate callers)".to_owned(),
+        by => format!("{by} {}", reply.name),
     };
-    let mut lines = vec![("known as", who), ("roles", grants(&known.grants))];
-    if !known.id.is_empty() {
-        lines.push(("id", known.id.clone()));
+    let mut lines = vec![("identity", identity), ("roles", grants(&reply.grants))];
+    if !reply.id.is_empty() {
+        lines.push(("id", reply.id.clone()));
     }
-    if known.expires_ms > 0 {
-        lines.push(("ends", end(known.expires_ms)));
+    if reply.expires_ms > 0 {
+        lines.push(("expires", format_expiry(reply.expires_ms)));
     }
     block(&lines)
 }
 
-/// A role.
+/// JSON representation of a role grant.
 #[derive(Debug, Serialize)]
 pub(crate) struct Grant {
     role: String,
-    /// Null: in all of them, and in the cluster itself.
+    /// Null if the role applies to all namespaces and to the cluster itself.
     namespace: Option<String>,
 }
 
@@ -89,7 +91,7 @@ impl From<v1::Grant> for Grant {
     }
 }
 
-fn all(grants: Vec<v1::Grant>) -> Vec<Grant> {
+fn convert_grants(grants: Vec<v1::Grant>) -> Vec<Grant> {
     grants.into_iter().map(Grant::from).collect()
 }
 
@@ -97,7 +99,7 @@ fn time(time_ms: u64) -> Option<String> {
     (time_ms > 0).then(|| text::time(time_ms))
 }
 
-/// A token in a listing.
+/// JSON representation of a token, without its secret.
 #[derive(Debug, Serialize)]
 pub(crate) struct Token {
     id: String,
@@ -113,7 +115,7 @@ impl From<v1::Token> for Token {
         Self {
             id: token.id,
             name: token.name,
-            grants: all(token.grants),
+            grants: convert_grants(token.grants),
             created: time(token.created_ms),
             expires: time(token.expires_ms),
             by: token.by,
@@ -121,37 +123,35 @@ impl From<v1::Token> for Token {
     }
 }
 
-/// A token that was made, with its secret.
+/// JSON output for a newly created token, including its secret.
 #[derive(Debug, Serialize)]
-pub(crate) struct Made {
+pub(crate) struct CreatedToken {
     id: String,
     token: String,
     name: String,
     grants: Vec<Grant>,
 }
 
-impl Made {
-    /// Of what was asked for.
-    pub(crate) fn of(token: &NewToken, name: &str, grants: Vec<v1::Grant>) -> Self {
+impl CreatedToken {
+    pub(crate) fn new(token: &NewToken, name: &str, grants: Vec<v1::Grant>) -> Self {
         Self {
             id: token.id.clone(),
             token: token.text().to_owned(),
             name: name.to_owned(),
-            grants: all(grants),
+            grants: convert_grants(grants),
         }
     }
 }
 
-/// One that is good for nothing any more.
+/// JSON output that confirms the revocation of a token or certificate.
 #[derive(Debug, Serialize)]
-pub(crate) struct Gone {
+pub(crate) struct Revocation {
     id: String,
     revoked: bool,
 }
 
-impl Gone {
-    /// With this id.
-    pub(crate) fn of(id: &str) -> Self {
+impl Revocation {
+    pub(crate) fn new(id: &str) -> Self {
         Self {
             id: id.to_owned(),
             revoked: true,
@@ -159,7 +159,7 @@ impl Gone {
     }
 }
 
-/// As whom somebody is taken.
+/// JSON representation of the caller's identity and roles.
 #[derive(Debug, Serialize)]
 pub(crate) struct WhoAmI {
     known_by: String,
@@ -171,19 +171,19 @@ pub(crate) struct WhoAmI {
 }
 
 impl From<v1::WhoAmIReply> for WhoAmI {
-    fn from(known: v1::WhoAmIReply) -> Self {
+    fn from(reply: v1::WhoAmIReply) -> Self {
         Self {
-            known_by: known.known_by,
-            name: known.name,
-            id: known.id,
-            grants: all(known.grants),
-            member: known.member,
-            expires: time(known.expires_ms),
+            known_by: reply.known_by,
+            name: reply.name,
+            id: reply.id,
+            grants: convert_grants(reply.grants),
+            member: reply.member,
+            expires: time(reply.expires_ms),
         }
     }
 }
 
-/// A certificate that was revoked.
+/// JSON representation of a revoked certificate.
 #[derive(Debug, Serialize)]
 pub(crate) struct Revoked {
     fingerprint: String,

@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_failed_is_not_named_twice() {
+    fn failed_resources_are_not_listed_twice() {
         let besides = |reason: &str| {
             reason_without_resources(&v1::Stack {
                 reason: reason.into(),

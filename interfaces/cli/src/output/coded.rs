@@ -25,7 +25,7 @@ impl Coded {
     }
 }
 
-/// One entry of an explanation.
+/// An entry of an explanation.
 #[derive(Debug, Serialize)]
 pub(super) struct Reason {
     is_about_stack: bool,

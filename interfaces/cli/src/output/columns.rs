@@ -1,58 +1,64 @@
-//! Tables laid out: columns that are lined up, and lines that fit the terminal without breaking a word.
+//! Table layout: aligns columns and wraps text to the terminal width without breaking words.
 //!
-//! Knows nothing of what is in them.
+//! This module does not depend on the contents of a table.
 
 use comfy_table::{ColumnConstraint, ContentArrangement, Table, Width, presets};
 use rustix::termios::tcgetwinsize;
 
 use super::text::cell;
 
-/// Blanks between two columns.
+/// Number of spaces between columns.
 const GAP: u16 = 2;
-/// With less room than this beside the others, the last column goes below them.
-const LEAST: usize = 24;
-/// Blanks before what stands below its row.
+/// Minimum width for the last column. With less room, the column moves below its row.
+const MIN_LAST_COLUMN_WIDTH: usize = 24;
+/// Indentation of a last column that has moved below its row.
 const MARGIN: usize = 4;
 
-/// Widths of columns in characters, carried from page to page so that the columns of a long listing stay lined up.
+/// Column widths in characters, carried across pages so that a long listing stays aligned.
 #[derive(Debug, Default)]
-pub(crate) struct Widths(Vec<u16>);
+pub(crate) struct ColumnWidths(Vec<u16>);
 
-/// One page of a listing, with the header if it is the first, as wide as it becomes; on a terminal its lines fit.
-pub(crate) fn page(header: Option<&[&str]>, rows: Vec<Vec<String>>, widths: &mut Widths) -> String {
-    page_within(header, rows, widths, terminal_columns())
+/// Renders a page of a listing. Pass `header` for the first page only. Lines are wrapped only on a
+/// terminal.
+pub(crate) fn page(
+    header: Option<&[&str]>,
+    rows: Vec<Vec<String>>,
+    widths: &mut ColumnWidths,
+) -> String {
+    page_with_width(header, rows, widths, terminal_columns())
 }
 
-/// A listing: a header and one line for each row; `none` when there is no row.
+/// Renders a complete table, or the message `none` if `rows` is empty.
 pub(crate) fn listing(header: &[&str], rows: Vec<Vec<String>>, none: &str) -> String {
     if rows.is_empty() {
         return format!("{none}\n");
     }
-    page(Some(header), rows, &mut Widths::default())
+    page(Some(header), rows, &mut ColumnWidths::default())
 }
 
-/// A text behind a margin, in lines that fit the terminal.
+/// Indents `text` by `margin` spaces and wraps the lines to the terminal width.
 pub(crate) fn paragraph(text: &str, margin: usize) -> String {
-    let room = terminal_columns().map_or(usize::MAX, |columns| columns.saturating_sub(margin));
-    let blanks = " ".repeat(margin);
-    let lines = wrapped(text, room).into_iter();
-    lines.map(|line| format!("{blanks}{line}\n")).collect()
+    let width = terminal_columns().map_or(usize::MAX, |columns| columns.saturating_sub(margin));
+    let indent = " ".repeat(margin);
+    let lines = wrap_words(text, width).into_iter();
+    lines.map(|line| format!("{indent}{line}\n")).collect()
 }
 
-/// The width of the terminal that shows the answer. Programs get lines of any length.
+/// Returns the terminal width, or `None` if standard output is not a terminal and lines must not be
+/// wrapped.
 fn terminal_columns() -> Option<usize> {
-    if !super::on_terminal() {
+    if !super::is_interactive() {
         return None;
     }
     let size = tcgetwinsize(std::io::stdout()).ok()?;
     Some(usize::from(size.ws_col)).filter(|columns| *columns > 0)
 }
 
-fn page_within(
+fn page_with_width(
     header: Option<&[&str]>,
     rows: Vec<Vec<String>>,
-    widths: &mut Widths,
-    room: Option<usize>,
+    widths: &mut ColumnWidths,
+    max_width: Option<usize>,
 ) -> String {
     let upper = |words: &[&str]| -> Vec<String> {
         let words = words.iter().map(|word| word.to_uppercase());
@@ -62,34 +68,35 @@ fn page_within(
     let header = header.map(upper).into_iter();
     let mut rows: Vec<Vec<String>> = header.chain(rows.into_iter().map(cells)).collect();
     let full = lines(&rows, widths);
-    let fits = |room: usize| full.iter().all(|line| line.chars().count() <= room);
-    let Some(room) = room.filter(|room| !fits(*room)) else {
+    let fits = |max_width: usize| full.iter().all(|line| line.chars().count() <= max_width);
+    let Some(max_width) = max_width.filter(|max_width| !fits(*max_width)) else {
         return full.iter().map(|line| format!("{line}\n")).collect();
     };
-    // The last column is the one with the long texts: it is wrapped, and the others stay as they are.
+    // Wrap only the last column, which holds the long text.
     let last = rows.iter_mut().map(|row| row.pop().unwrap_or_default());
     let last: Vec<String> = last.collect();
     let before = widths.0.len().saturating_sub(1);
     let start = widths.0.iter().take(before);
     let start: usize = start.map(|width| usize::from(width + GAP)).sum();
-    let mut others = Widths(widths.0.iter().copied().take(before).collect());
+    let mut others = ColumnWidths(widths.0.iter().copied().take(before).collect());
     let others = lines(&rows, &mut others);
     let mut text = String::new();
     for (line, last) in others.iter().zip(&last) {
-        text.push_str(&beside_or_below(line, last, start, room));
+        text.push_str(&append_last_cell(line, last, start, max_width));
     }
     text
 }
 
-/// A line with the last cell of its row, wrapped between words.
-fn beside_or_below(line: &str, last: &str, start: usize, room: usize) -> String {
-    let is_beside = start + LEAST.min(last.chars().count()) <= room;
+/// Appends the word-wrapped last cell to its row, or places the cell below the row if space is
+/// short.
+fn append_last_cell(line: &str, last: &str, start: usize, width: usize) -> String {
+    let is_beside = start + MIN_LAST_COLUMN_WIDTH.min(last.chars().count()) <= width;
     let margin = match is_beside {
         true => start,
         false => line.chars().take_while(|c| *c == ' ').count() + MARGIN,
     };
-    let blanks = " ".repeat(margin);
-    let mut parts = wrapped(last, room.saturating_sub(margin)).into_iter();
+    let indent = " ".repeat(margin);
+    let mut parts = wrap_words(last, width.saturating_sub(margin)).into_iter();
     let mut text = line.to_owned();
     if is_beside && let Some(first) = parts.next() {
         let missing = start.saturating_sub(line.chars().count());
@@ -98,17 +105,17 @@ fn beside_or_below(line: &str, last: &str, start: usize, room: usize) -> String 
     }
     text.push('\n');
     for part in parts {
-        text.push_str(&format!("{blanks}{part}\n"));
+        text.push_str(&format!("{indent}{part}\n"));
     }
     text
 }
 
-/// A text in lines of so many characters, broken between words. A word that is longer has a line of its own.
-fn wrapped(text: &str, room: usize) -> Vec<String> {
+/// Wraps `text` at word boundaries to `width` characters. A longer word gets its own line.
+fn wrap_words(text: &str, width: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for word in text.split_whitespace() {
         match lines.last_mut() {
-            Some(line) if line.chars().count() + 1 + word.chars().count() <= room => {
+            Some(line) if line.chars().count() + 1 + word.chars().count() <= width => {
                 line.push(' ');
                 line.push_str(word);
             }
@@ -118,8 +125,8 @@ fn wrapped(text: &str, room: usize) -> Vec<String> {
     lines
 }
 
-/// Rows as lines, their columns lined up, without blanks at the end.
-fn lines(rows: &[Vec<String>], widths: &mut Widths) -> Vec<String> {
+/// Renders rows as aligned lines without trailing whitespace.
+fn lines(rows: &[Vec<String>], widths: &mut ColumnWidths) -> Vec<String> {
     let mut table = Table::new();
     table
         .load_style(presets::NOTHING)
@@ -132,7 +139,7 @@ fn lines(rows: &[Vec<String>], widths: &mut Widths) -> Vec<String> {
         column.set_padding((0, GAP));
         let before = widths.0.get(index).copied().unwrap_or(0);
         let width = before.max(now.get(index).copied().unwrap_or(0));
-        // The boundary counts the padding too.
+        // The lower boundary includes the padding.
         column.set_constraint(ColumnConstraint::LowerBoundary(Width::Fixed(width + GAP)));
         match widths.0.get_mut(index) {
             Some(known) => *known = width,
@@ -149,17 +156,17 @@ fn lines(rows: &[Vec<String>], widths: &mut Widths) -> Vec<String> {
 mod tests {
     use super::*;
 
-    fn shown(rows: &[[&str; 3]], room: Option<usize>) -> String {
+    fn render(rows: &[[&str; 3]], width: Option<usize>) -> String {
         let rows = rows
             .iter()
             .map(|row| row.map(String::from).to_vec())
             .collect();
         let header = ["type", "host", "description"];
-        page_within(Some(&header), rows, &mut Widths::default(), room)
+        page_with_width(Some(&header), rows, &mut ColumnWidths::default(), width)
     }
 
     #[test]
-    fn listings_have_no_trailing_blanks() {
+    fn listings_have_no_trailing_whitespace() {
         let text = listing(
             &["name", "reason"],
             vec![
@@ -179,24 +186,24 @@ mod tests {
             "here",
             "a file with the content that is declared",
         ]];
-        let text = shown(&rows, Some(40));
+        let text = render(&rows, Some(40));
         assert_eq!(
             text,
             "TYPE     HOST  DESCRIPTION\n\
              A::File  here  a file with the content\n               that is declared\n"
         );
-        assert_eq!(shown(&rows, None).lines().count(), 2);
+        assert_eq!(render(&rows, None).lines().count(), 2);
     }
 
     #[test]
-    fn without_room_beside_the_others_it_goes_below() {
+    fn last_column_moves_below_row_when_space_is_short() {
         let host = "0123456789abcdef0123456789abcdef";
         let rows = [
             ["A", host, "zone=a disk=ssd rack=12 room=north"],
             ["B", host, ""],
         ];
         assert_eq!(
-            shown(&rows, Some(50)),
+            render(&rows, Some(50)),
             format!(
                 "TYPE  HOST\n    DESCRIPTION\nA     {host}\n    zone=a disk=ssd rack=12 room=north\nB     {host}\n"
             )
@@ -204,9 +211,9 @@ mod tests {
     }
 
     #[test]
-    fn a_terminal_without_room_for_anything_loses_nothing() {
-        for room in [1, 2, 5] {
-            let text = shown(&[["A", "b", "c d"]], Some(room));
+    fn very_narrow_terminal_loses_no_text() {
+        for width in [1, 2, 5] {
+            let text = render(&[["A", "b", "c d"]], Some(width));
             for word in ["A", "b", "c", "d"] {
                 assert!(text.contains(word), "{text}");
             }

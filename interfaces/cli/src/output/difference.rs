@@ -1,6 +1,6 @@
-//! Old and new values, as people compare them: what differs, and little around it.
+//! Renders compact diffs of old and new property values.
 //!
-//! Knows values as JSON text, masked already; nothing of where they come from.
+//! Values arrive as JSON text with secrets already masked.
 
 use anneal_client::v1;
 use serde_json::{Map, Value};
@@ -8,18 +8,19 @@ use serde_json::{Map, Value};
 use super::json::MASK;
 use super::text::{cell, printable};
 
-/// Longest value that is shown on a line whole, in characters; of a longer one, the part that differs.
-const SHOWN: usize = 60;
-/// Characters before the first one that differs.
-const BEFORE: usize = 20;
-/// Lines of a text that are shown as gone, and as new.
-const LINES: usize = 8;
-/// Lines of two texts that are compared each with each; of longer ones, the first and last that differ are looked for.
-const COMPARED: usize = 400;
-/// Maps within maps are gone into this far.
-const DEPTH: usize = 8;
+/// Maximum number of characters shown for a value. Longer values are cut to the part that differs.
+const MAX_VALUE_CHARS: usize = 60;
+/// Characters of context shown before the first difference.
+const CONTEXT_CHARS: usize = 20;
+/// Maximum number of removed lines, and of added lines, shown for a multi-line string.
+const MAX_DIFF_LINES: usize = 8;
+/// Maximum number of lines for a full line diff. For longer strings, only the common prefix and
+/// suffix are removed.
+const MAX_COMPARED_LINES: usize = 400;
+/// Maximum depth to which nested maps are compared by key.
+const MAX_DEPTH: usize = 8;
 
-/// What differs in a property that a submission changes, a line each.
+/// Formats a planned property change, with a line for each difference.
 pub(super) fn of_change(change: &v1::PropertyChange) -> Vec<String> {
     let name = &change.property;
     if change.hidden && change.before == change.after {
@@ -27,34 +28,37 @@ pub(super) fn of_change(change: &v1::PropertyChange) -> Vec<String> {
     }
     if change.unknown && change.after.is_empty() {
         let before = side(&change.before);
-        return vec![format!("{name}: {} → not known yet", before.shown())];
+        return vec![format!(
+            "{name}: {} → (known after apply)",
+            before.abbreviated()
+        )];
     }
-    let mut lines = between(name, &change.before, &change.after);
+    let mut lines = diff_values(name, &change.before, &change.after);
     if change.unknown {
-        // A part that is not known travels as null.
+        // Unknown parts of a value are transmitted as null.
         for line in &mut lines {
             if let Some(before) = line.strip_suffix(" → null") {
-                *line = format!("{before} → not known yet");
+                *line = format!("{before} → (known after apply)");
             }
         }
-        lines.push(format!("{name}: not all of it is known yet"));
+        lines.push(format!("{name}: (partly known only after apply)"));
     }
     lines
 }
 
-/// The lines that say how one value differs from another, both as JSON text, empty for none.
-pub(super) fn between(name: &str, before: &str, after: &str) -> Vec<String> {
+/// Formats the differences between two JSON values. An empty string represents an unset value.
+pub(super) fn diff_values(name: &str, before: &str, after: &str) -> Vec<String> {
     let mut lines = Vec::new();
-    compare(&mut lines, name, &side(before), &side(after), DEPTH);
+    compare(&mut lines, name, &side(before), &side(after), MAX_DEPTH);
     lines
 }
 
-/// One side: a value, or that there is none.
+/// The old or new value in a comparison.
 enum Side {
     None,
     Value(Value),
-    /// It was cut on its way, and is no JSON any more.
-    Cut(String),
+    /// A value that was truncated in transit and is no longer valid JSON.
+    Truncated(String),
 }
 
 fn side(json: &str) -> Side {
@@ -63,7 +67,7 @@ fn side(json: &str) -> Side {
     }
     match serde_json::from_str(json) {
         Ok(value) => Side::Value(value),
-        Err(_) => Side::Cut(json.into()),
+        Err(_) => Side::Truncated(json.into()),
     }
 }
 
@@ -82,17 +86,17 @@ impl Side {
         }
     }
 
-    /// On one line. Strings are bare, unless one could be taken for something else.
+    /// Formats the value on a single line. Strings are unquoted unless that would be ambiguous.
     fn line(&self) -> String {
         match self {
             Self::None => "not set".into(),
             Self::Value(Value::String(text)) if is_plain(text) => text.clone(),
             Self::Value(value) => value.to_string(),
-            Self::Cut(text) => text.clone(),
+            Self::Truncated(text) => text.clone(),
         }
     }
 
-    fn shown(&self) -> String {
+    fn abbreviated(&self) -> String {
         shorten(&self.line(), 0)
     }
 }
@@ -118,7 +122,7 @@ fn compare(lines: &mut Vec<String>, name: &str, before: &Side, after: &Side, dep
     match (before.text(), after.text()) {
         (Some(old), Some(new)) if old.contains('\n') || new.contains('\n') => {
             lines.push(format!("{name}:"));
-            lines.extend(texts(old, new));
+            lines.extend(format_line_diff(old, new));
         }
         _ => {
             let (old, new) = (before.line(), after.line());
@@ -130,44 +134,44 @@ fn compare(lines: &mut Vec<String>, name: &str, before: &Side, after: &Side, dep
     }
 }
 
-/// A long value from a little before the place where it begins to differ.
+/// Truncates a long value to a window that starts shortly before the first difference.
 fn shorten(line: &str, same: usize) -> String {
     let characters = line.chars().count();
-    if characters <= SHOWN {
+    if characters <= MAX_VALUE_CHARS {
         return cell(line);
     }
-    let skipped = same.min(characters).saturating_sub(BEFORE);
-    let mut shown: String = line.chars().skip(skipped).take(SHOWN).collect();
+    let skipped = same.min(characters).saturating_sub(CONTEXT_CHARS);
+    let mut shown: String = line.chars().skip(skipped).take(MAX_VALUE_CHARS).collect();
     if skipped > 0 {
         shown.insert(0, '…');
     }
-    if characters > skipped + SHOWN {
+    if characters > skipped + MAX_VALUE_CHARS {
         shown.push('…');
     }
     cell(&shown)
 }
 
-/// The lines of a text that are gone, and those that are new.
-fn texts(before: &str, after: &str) -> Vec<String> {
+/// Formats the removed and added lines of a multi-line string.
+fn format_line_diff(before: &str, after: &str) -> Vec<String> {
     let (old, new): (Vec<&str>, Vec<&str>) = (before.lines().collect(), after.lines().collect());
-    let (gone, come) = differing(&old, &new);
-    if gone.is_empty() && come.is_empty() {
-        return vec!["  only ends of lines differ".into()];
+    let (removed, added) = diff_lines(&old, &new);
+    if removed.is_empty() && added.is_empty() {
+        return vec!["  only line endings differ".into()];
     }
     let mut lines = Vec::new();
-    for (sign, some) in [('-', gone), ('+', come)] {
-        let shown = some.iter().take(LINES);
+    for (sign, changed) in [('-', removed), ('+', added)] {
+        let shown = changed.iter().take(MAX_DIFF_LINES);
         lines.extend(shown.map(|line| format!("  {sign} {}", cell(line)).trim_end().to_owned()));
-        if some.len() > LINES {
-            let more = some.len() - LINES;
+        if changed.len() > MAX_DIFF_LINES {
+            let more = changed.len() - MAX_DIFF_LINES;
             lines.push(format!("  {sign} … and {more} more lines"));
         }
     }
     lines
 }
 
-/// Lines of one text that the other has not, in order, both ways.
-fn differing<'t>(mut old: &[&'t str], mut new: &[&'t str]) -> (Vec<&'t str>, Vec<&'t str>) {
+/// Returns the removed lines and the added lines, each in their original order.
+fn diff_lines<'t>(mut old: &[&'t str], mut new: &[&'t str]) -> (Vec<&'t str>, Vec<&'t str>) {
     while let ([first, old_rest @ ..], [same, new_rest @ ..]) = (old, new)
         && first == same
     {
@@ -178,10 +182,10 @@ fn differing<'t>(mut old: &[&'t str], mut new: &[&'t str]) -> (Vec<&'t str>, Vec
     {
         (old, new) = (old_rest, new_rest);
     }
-    if old.len() > COMPARED || new.len() > COMPARED {
+    if old.len() > MAX_COMPARED_LINES || new.len() > MAX_COMPARED_LINES {
         return (old.to_vec(), new.to_vec());
     }
-    // How many lines the rest of both has in common, from each pair of places on.
+    // `common[i][j]` is the length of the longest common subsequence of `old[i..]` and `new[j..]`.
     let mut common = vec![vec![0_u16; new.len() + 1]; old.len() + 1];
     for (i, line) in old.iter().enumerate().rev() {
         for (j, other) in new.iter().enumerate().rev() {
@@ -191,22 +195,22 @@ fn differing<'t>(mut old: &[&'t str], mut new: &[&'t str]) -> (Vec<&'t str>, Vec
             };
         }
     }
-    let (mut gone, mut come, mut i, mut j) = (Vec::new(), Vec::new(), 0, 0);
+    let (mut removed, mut added, mut i, mut j) = (Vec::new(), Vec::new(), 0, 0);
     while i < old.len() || j < new.len() {
         if i < old.len() && j < new.len() && old[i] == new[j] {
             (i, j) = (i + 1, j + 1);
         } else if j == new.len() || (i < old.len() && common[i + 1][j] >= common[i][j + 1]) {
-            gone.push(old[i]);
+            removed.push(old[i]);
             i += 1;
         } else {
-            come.push(new[j]);
+            added.push(new[j]);
             j += 1;
         }
     }
-    (gone, come)
+    (removed, added)
 }
 
-/// How what is there differs from what is declared, a line each.
+/// Formats the difference between a property's actual and declared value.
 pub(super) fn of_drift(difference: &v1::PropertyDifference) -> Vec<String> {
     let name = difference.path.trim_start_matches('/').replace('/', ".");
     let name = printable(&name);
@@ -215,19 +219,17 @@ pub(super) fn of_drift(difference: &v1::PropertyDifference) -> Vec<String> {
     if !found.is_empty() && is_hidden(found) && is_hidden(desired) {
         return vec![format!("{name}: a hidden value differs")];
     }
-    let (is, should_be) = (side(found), side(desired));
-    match (is.text(), should_be.text()) {
+    let (actual, expected) = (side(found), side(desired));
+    match (actual.text(), expected.text()) {
         (Some(old), Some(new)) if old.contains('\n') || new.contains('\n') => {
-            let mut lines = vec![format!(
-                "{name}: has the lines with -, and should have those with +"
-            )];
-            lines.extend(texts(old, new));
+            let mut lines = vec![format!("{name}: (- actual, + expected)")];
+            lines.extend(format_line_diff(old, new));
             lines
         }
         _ => vec![format!(
-            "{name}: is {}, should be {}",
-            is.shown(),
-            should_be.shown()
+            "{name}: is {}, expected {}",
+            actual.abbreviated(),
+            expected.abbreviated()
         )],
     }
 }
@@ -250,16 +252,16 @@ mod tests {
     }
 
     #[test]
-    fn a_value_is_shown_from_what_to_what() {
+    fn change_shows_old_and_new_value() {
         assert_eq!(shown("80", "8080"), "p: 80 → 8080");
         assert_eq!(shown("\"port = 80\"", "\"b\""), "p: port = 80 → b");
-        assert_eq!(shown("80", "\"80\""), "p: 80 → \"80\"", "a kind differs");
+        assert_eq!(shown("80", "\"80\""), "p: 80 → \"80\"", "the types differ");
         assert_eq!(shown("", "\"\""), "p: not set → \"\"");
         assert_eq!(shown("true", ""), "p: true → not set");
     }
 
     #[test]
-    fn of_a_map_only_the_entries_that_differ_are_shown() {
+    fn map_diff_shows_only_changed_entries() {
         let before = r#"{"A": 1, "B": {"x": 1, "y": 2}, "gone": "g"}"#;
         let after = r#"{"A": 1, "B": {"x": 1, "y": 3}, "new": [1]}"#;
         assert_eq!(
@@ -269,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_hidden_or_not_known_yet_is_said() {
+    fn hidden_and_unknown_values_are_labelled() {
         let hidden = v1::PropertyChange {
             hidden: true,
             ..change("\"******\"", "\"******\"")
@@ -279,16 +281,16 @@ mod tests {
             unknown: true,
             ..change("\"a\"", "")
         };
-        assert_eq!(of_change(&later), ["p: a → not known yet"]);
+        assert_eq!(of_change(&later), ["p: a → (known after apply)"]);
         let partly = v1::PropertyChange {
             unknown: true,
             ..change(r#"{"id":"a"}"#, r#"{"id":null}"#)
         };
-        assert_eq!(of_change(&partly)[0], "p.id: a → not known yet");
+        assert_eq!(of_change(&partly)[0], "p.id: a → (known after apply)");
     }
 
     #[test]
-    fn a_long_value_is_shown_where_it_differs() {
+    fn long_value_is_cut_around_the_difference() {
         let long = |end: &str| format!("\"{}{end}\"", "x".repeat(500));
         let shown = shown(&long("80"), &long("8080"));
         assert!(shown.contains("x80 → …"), "{shown}");
@@ -297,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_text_only_the_lines_that_differ_are_shown() {
+    fn multi_line_diff_shows_only_changed_lines() {
         let text = |port: u32, user: &str| {
             let many: String = (0..200).map(|n| format!("line {n}\n")).collect();
             Value::from(format!("port = {port}\n{many}user = {user}\n")).to_string()
@@ -307,12 +309,15 @@ mod tests {
             "p:\n  - port = 80\n  - user = a\n  + port = 81\n  + user = b"
         );
         let all = |word: &str| Value::from(format!("{word}\n").repeat(1000)).to_string();
-        assert_eq!(shown(&all("a"), &all("b")).lines().count(), 2 * LINES + 3);
-        assert!(shown("\"a\\nb\\n\"", "\"a\\nb\"").contains("ends of lines"));
+        assert_eq!(
+            shown(&all("a"), &all("b")).lines().count(),
+            2 * MAX_DIFF_LINES + 3
+        );
+        assert!(shown("\"a\\nb\\n\"", "\"a\\nb\"").contains("line endings"));
     }
 
     #[test]
-    fn drift_is_told_without_what_is_hidden() {
+    fn drift_output_omits_hidden_values() {
         let drift = |found: &str, desired: &str| {
             let difference = v1::PropertyDifference {
                 path: "/content".into(),
@@ -321,7 +326,7 @@ mod tests {
             };
             of_drift(&difference).join("\n")
         };
-        assert_eq!(drift("\"a\"", "\"b\""), "content: is a, should be b");
+        assert_eq!(drift("\"a\"", "\"b\""), "content: is a, expected b");
         assert_eq!(
             drift("\"***\"", "\"***\""),
             "content: a hidden value differs"

@@ -1,6 +1,6 @@
-//! The graph of a stack in the DOT language, coloured by phase.
+//! Renders a stack's dependency graph in the DOT language, coloured by phase.
 //!
-//! Written line by line: a graph of a million nodes takes no more memory than its listing.
+//! The graph is written line by line, so rendering needs no memory beyond the node list.
 
 use std::fmt::Write as _;
 
@@ -9,7 +9,7 @@ use anneal_client::v1;
 use super::Out;
 use crate::exit::Outcome;
 
-/// Writes the graph. An arrow points at what is required.
+/// Writes the graph. Edges point from a resource to its dependencies.
 pub(crate) fn write(out: &mut Out, stack: &str, nodes: &[v1::GraphNode]) -> Outcome {
     out.line(&format!("digraph {} {{", quoted(stack)))?;
     out.line("  rankdir=LR;")?;

@@ -1,20 +1,20 @@
-//! Revisions as they are listed, for people and for programs.
+//! Table and JSON output for stack revisions.
 
 use anneal_client::v1;
 use serde::Serialize;
 
 use super::text;
 
-/// The columns of a listing of revisions.
-pub(crate) const REVISIONS: &[&str] = &["revision", "time", "by", "change", "stands"];
+/// Column headers of the revision table.
+pub(crate) const REVISION_COLUMNS: &[&str] = &["revision", "time", "author", "change", "status"];
 
-/// One row of it.
+/// Formats a revision as a table row.
 pub(crate) fn row(revision: &v1::Revision) -> Vec<String> {
     let change = match revision.change.as_str() {
-        "rollback" => format!("back to revision {}", revision.rollback_to),
-        word => word.to_owned(),
+        "rollback" => format!("rollback to revision {}", revision.rollback_to),
+        other => other.to_owned(),
     };
-    let stands = match (revision.current, revision.settled) {
+    let status = match (revision.current, revision.settled) {
         (true, true) => "current, settled",
         (true, false) => "current",
         (false, true) => "last settled",
@@ -25,11 +25,11 @@ pub(crate) fn row(revision: &v1::Revision) -> Vec<String> {
         text::time(revision.time_ms),
         revision.by.clone(),
         change,
-        stands.to_owned(),
+        status.to_owned(),
     ]
 }
 
-/// A revision as JSON.
+/// JSON representation of a revision.
 #[derive(Debug, Serialize)]
 pub(crate) struct Revision {
     revision: u64,

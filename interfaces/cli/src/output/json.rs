@@ -1,6 +1,7 @@
-//! The JSON shapes that scripts rely on. Every field is always there; the golden test holds them.
+//! The JSON output schema that scripts rely on. Every field is always present, and a golden test
+//! pins the format.
 //!
-//! Conversion from the client API's messages happens here and nowhere else.
+//! All conversions from the client API's messages to these types are in this module.
 
 use std::collections::BTreeMap;
 
@@ -9,12 +10,12 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 
 use super::coded::{Coded, Reason};
-use super::{seen, text};
+use super::{monitoring, text};
 
-/// What stands for a masked value.
+/// Placeholder for a masked value.
 pub(crate) const MASK: &str = "******";
 
-/// Numbers of resources by phase.
+/// Number of resources in each phase.
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct Counts {
     waiting: u64,
@@ -42,7 +43,7 @@ impl From<v1::Counts> for Counts {
     }
 }
 
-/// A stack.
+/// JSON representation of a stack.
 #[derive(Debug, Serialize)]
 pub(crate) struct Stack {
     name: String,
@@ -63,7 +64,7 @@ pub(crate) struct Stack {
 }
 
 impl Stack {
-    /// A stack, with hidden outputs masked unless they are to be shown.
+    /// Converts a stack, masking hidden outputs unless `show_secrets` is set.
     pub(crate) fn new(stack: v1::Stack, show_secrets: bool) -> Self {
         Self {
             name: stack.name,
@@ -71,20 +72,20 @@ impl Stack {
             id: stack.id,
             revision: stack.revision,
             status: stack.status,
-            reason: some(stack.reason),
+            reason: non_empty(stack.reason),
             reason_details: Coded::list(stack.reason_details),
             counts: stack.counts.unwrap_or_default().into(),
             output_errors: output_errors(&stack.outputs),
             outputs: outputs(stack.outputs, show_secrets),
-            action: some(stack.action),
-            action_status: some(stack.action_status),
+            action: non_empty(stack.action),
+            action_status: non_empty(stack.action_status),
             suspended: stack.suspended,
             tags: stack.tags,
         }
     }
 }
 
-/// Why outputs have no value, by name; those that have one are left out.
+/// Maps the name of each output without a value to the reason.
 fn output_errors(outputs: &[v1::Output]) -> BTreeMap<String, String> {
     let missing = outputs.iter().filter(|output| !output.error.is_empty());
     missing
@@ -92,7 +93,7 @@ fn output_errors(outputs: &[v1::Output]) -> BTreeMap<String, String> {
         .collect()
 }
 
-/// Outputs by name; one that has no value is null.
+/// Maps output names to values. An output without a value is null.
 pub(crate) fn outputs(outputs: Vec<v1::Output>, show_secrets: bool) -> Map<String, Value> {
     outputs
         .into_iter()
@@ -103,7 +104,7 @@ pub(crate) fn outputs(outputs: Vec<v1::Output>, show_secrets: bool) -> Map<Strin
         .collect()
 }
 
-/// A resource, as listings have it.
+/// JSON representation of a resource in a listing.
 #[derive(Debug, Serialize)]
 pub(crate) struct Resource {
     name: String,
@@ -122,16 +123,16 @@ pub(crate) struct Resource {
 }
 
 impl Resource {
-    /// A resource, with hidden attributes masked unless they are to be shown.
+    /// Converts a resource, masking hidden attributes unless `show_secrets` is set.
     pub(crate) fn new(resource: v1::Resource, show_secrets: bool) -> Self {
         Self {
             name: resource.name,
             kind: resource.r#type,
             phase: resource.phase,
-            physical_id: some(resource.physical_id),
+            physical_id: non_empty(resource.physical_id),
             desired_revision: resource.desired_revision,
             observed: resource.observed,
-            reason: some(resource.reason),
+            reason: non_empty(resource.reason),
             reason_details: Coded::list(resource.reason_details),
             requires: resource.requires,
             required_by: resource.required_by,
@@ -147,7 +148,7 @@ impl Resource {
     }
 }
 
-/// A resource, as `resource show` has it: with the instances that wait to be deleted.
+/// JSON output of `resource show`: a resource with its deposed instances.
 #[derive(Debug, Serialize)]
 pub(crate) struct ResourceDetail {
     #[serde(flatten)]
@@ -155,7 +156,7 @@ pub(crate) struct ResourceDetail {
     deposed: Vec<Deposed>,
 }
 
-/// An instance that waits to be deleted.
+/// A replaced instance that is waiting to be deleted.
 #[derive(Debug, Serialize)]
 pub(crate) struct Deposed {
     instance: u64,
@@ -167,7 +168,7 @@ pub(crate) struct Deposed {
 }
 
 impl ResourceDetail {
-    /// The same, with what only a single resource's answer has.
+    /// Converts a resource, including its deposed instances.
     pub(crate) fn new(mut resource: v1::Resource, show_secrets: bool) -> Self {
         let deposed = std::mem::take(&mut resource.deposed);
         Self {
@@ -176,9 +177,9 @@ impl ResourceDetail {
                 .into_iter()
                 .map(|deposed| Deposed {
                     instance: deposed.instance,
-                    physical_id: some(deposed.physical_id),
+                    physical_id: non_empty(deposed.physical_id),
                     observed: deposed.observed,
-                    reason: some(deposed.reason),
+                    reason: non_empty(deposed.reason),
                     reason_details: Coded::list(deposed.reason_details),
                 })
                 .collect(),
@@ -186,7 +187,7 @@ impl ResourceDetail {
     }
 }
 
-/// Something that happened.
+/// JSON representation of a stack event.
 #[derive(Debug, Serialize)]
 pub(crate) struct Event {
     index: u64,
@@ -207,7 +208,7 @@ impl From<v1::Event> for Event {
             index: event.index,
             time: text::time(event.time_ms),
             stack: event.stack,
-            resource: some(event.resource),
+            resource: non_empty(event.resource),
             kind: event.kind,
             text: event.text,
             coded: Coded::new(event.code, event.arguments),
@@ -217,7 +218,7 @@ impl From<v1::Event> for Event {
     }
 }
 
-/// An engine.
+/// JSON representation of an engine.
 #[derive(Debug, Serialize)]
 pub(crate) struct Engine {
     member_id: u64,
@@ -245,7 +246,7 @@ impl From<v1::Engine> for Engine {
     }
 }
 
-/// A member of the cluster.
+/// JSON representation of a cluster member.
 #[derive(Debug, Serialize)]
 pub(crate) struct Member {
     id: u64,
@@ -267,7 +268,7 @@ impl From<v1::Member> for Member {
     }
 }
 
-/// The cluster as one member sees it.
+/// The cluster's status as seen by the responding member.
 #[derive(Debug, Serialize)]
 pub(crate) struct ClusterStatus {
     cluster_id: String,
@@ -287,10 +288,10 @@ pub(crate) struct ClusterStatus {
     version: String,
     releases: Vec<MemberRelease>,
     paused: bool,
-    alarms: Vec<seen::Alarm>,
+    alarms: Vec<monitoring::Alarm>,
 }
 
-/// What a member runs, and how it stands to the others.
+/// A member's version, feature level and consistency with the other members.
 #[derive(Debug, Serialize)]
 struct MemberRelease {
     id: u64,
@@ -341,7 +342,7 @@ impl From<v1::ClusterStatus> for ClusterStatus {
     }
 }
 
-/// What a preview found.
+/// JSON output of a preview.
 #[derive(Debug, Serialize)]
 pub(crate) struct Preview {
     plan_id: String,
@@ -356,7 +357,7 @@ pub(crate) struct Preview {
     resources: Vec<PreviewResource>,
 }
 
-/// What would happen to one resource.
+/// The planned action for a resource.
 #[derive(Debug, Serialize)]
 pub(crate) struct PreviewResource {
     name: String,
@@ -369,7 +370,7 @@ pub(crate) struct PreviewResource {
     changes: Vec<PropertyChange>,
 }
 
-/// A property as it is and as it would be; null where it is not set, or not known yet.
+/// The old and new value of a property. A value is null if unset or not yet known.
 #[derive(Debug, Serialize)]
 struct PropertyChange {
     property: String,
@@ -392,7 +393,7 @@ impl From<v1::PropertyChange> for PropertyChange {
 }
 
 impl Preview {
-    /// The whole of it.
+    /// Combines a preview's summary and resources.
     pub(crate) fn new(summary: v1::PreviewSummary, resources: Vec<v1::PreviewResource>) -> Self {
         Self {
             plan_id: summary.plan_id,
@@ -411,7 +412,7 @@ impl Preview {
                     kind: resource.r#type,
                     action: resource.action,
                     properties: resource.properties,
-                    because: some(resource.because),
+                    because: non_empty(resource.because),
                     depends_on_unknown: resource.depends_on_unknown,
                     changes: resource.changes.into_iter().map(Into::into).collect(),
                 })
@@ -420,7 +421,7 @@ impl Preview {
     }
 }
 
-/// Something wrong with a document.
+/// An error or warning in a submitted document.
 #[derive(Debug, Serialize)]
 pub(crate) struct Problem {
     severity: String,
@@ -443,13 +444,13 @@ impl From<v1::Problem> for Problem {
             column: problem.column,
             field: problem.field,
             message: problem.message,
-            suggestion: some(problem.suggestion),
+            suggestion: non_empty(problem.suggestion),
             coded: Coded::new(problem.code, problem.arguments),
         }
     }
 }
 
-/// What a check found.
+/// JSON output of a drift check.
 #[derive(Debug, Serialize)]
 pub(crate) struct Check {
     read: u64,
@@ -458,7 +459,7 @@ pub(crate) struct Check {
     failures: Vec<CheckFailure>,
 }
 
-/// One resource that is not as desired.
+/// A resource that differs from its declaration.
 #[derive(Debug, Serialize)]
 pub(crate) struct Drift {
     resource: String,
@@ -466,7 +467,7 @@ pub(crate) struct Drift {
     differences: Vec<Difference>,
 }
 
-/// One property that is not as desired.
+/// A property that differs from its declared value.
 #[derive(Debug, Serialize)]
 pub(crate) struct Difference {
     path: String,
@@ -474,7 +475,7 @@ pub(crate) struct Difference {
     found: Value,
 }
 
-/// One resource that could not be read.
+/// A resource that could not be read during a drift check.
 #[derive(Debug, Serialize)]
 pub(crate) struct CheckFailure {
     resource: String,
@@ -520,7 +521,7 @@ impl From<v1::Drift> for Drift {
     }
 }
 
-/// A node of the graph, with its edges.
+/// A node of the dependency graph, with its outgoing edges.
 #[derive(Debug, Serialize)]
 pub(crate) struct GraphNode {
     name: String,
@@ -541,7 +542,7 @@ impl From<v1::GraphNode> for GraphNode {
     }
 }
 
-/// Why something is not further than it is.
+/// The reasons why a stack or resource is blocked.
 #[derive(Debug, Serialize)]
 pub(crate) struct Explanation {
     status: String,
@@ -562,7 +563,7 @@ impl From<v1::ExplainReply> for Explanation {
     }
 }
 
-/// A resource type.
+/// JSON representation of a resource type.
 #[derive(Debug, Serialize)]
 pub(crate) struct ProviderType {
     #[serde(rename = "type")]
@@ -581,12 +582,12 @@ impl From<v1::ProviderType> for ProviderType {
     }
 }
 
-/// Nothing is null, never the empty string.
-fn some(text: String) -> Option<String> {
+/// Converts an empty string to `None`, because absent values are always null in the output.
+fn non_empty(text: String) -> Option<String> {
     (!text.is_empty()).then_some(text)
 }
 
-/// A value that came as JSON text. Text that is no JSON is shown as it is rather than lost.
+/// Parses a value from JSON text. Invalid JSON is returned as a string rather than dropped.
 fn value(json: &str, masked: bool) -> Value {
     if masked {
         Value::String(MASK.into())

@@ -1,44 +1,44 @@
-//! Listings of any length, written page by page: one JSON array, or one table.
+//! Writes a listing of any length page by page, as a single JSON array or table.
 //!
-//! Knows nothing of what is listed.
+//! This module does not depend on the type of the listed items.
 
 use serde::Serialize;
 
 use super::{JsonArray, Out, columns};
-use crate::cli::Form;
+use crate::cli::OutputFormat;
 use crate::exit::Outcome;
 
-/// A listing as it is written.
+/// A listing that is being written.
 pub(crate) struct Listing {
     out: Out,
-    kind: Kind,
+    kind: ListingState,
 }
 
-enum Kind {
+enum ListingState {
     Json(JsonArray),
     Table {
         header: &'static [&'static str],
-        widths: columns::Widths,
+        widths: columns::ColumnWidths,
         empty: bool,
     },
 }
 
 impl Listing {
-    /// Begins one.
-    pub(crate) fn open(form: Form, header: &'static [&'static str]) -> Self {
+    /// Starts a listing in the given format. `header` is used only for tables.
+    pub(crate) fn open(format: OutputFormat, header: &'static [&'static str]) -> Self {
         let out = Out::new();
-        let kind = match form {
-            Form::Json => Kind::Json(JsonArray::new()),
-            Form::Table => Kind::Table {
+        let kind = match format {
+            OutputFormat::Json => ListingState::Json(JsonArray::new()),
+            OutputFormat::Table => ListingState::Table {
                 header,
-                widths: columns::Widths::default(),
+                widths: columns::ColumnWidths::default(),
                 empty: true,
             },
         };
         Self { out, kind }
     }
 
-    /// One page more.
+    /// Writes a page of items, converting each item with `row` or `json`.
     pub(crate) fn page<T, J: Serialize>(
         &mut self,
         page: Vec<T>,
@@ -46,13 +46,13 @@ impl Listing {
         json: impl Fn(T) -> J,
     ) -> Outcome {
         match &mut self.kind {
-            Kind::Json(array) => {
+            ListingState::Json(array) => {
                 for item in page {
                     array.push(&mut self.out, &json(item))?;
                 }
             }
-            Kind::Table { .. } if page.is_empty() => {}
-            Kind::Table {
+            ListingState::Table { .. } if page.is_empty() => {}
+            ListingState::Table {
                 header,
                 widths,
                 empty,
@@ -66,13 +66,13 @@ impl Listing {
         Ok(())
     }
 
-    /// Ends it; `none` is said when nothing was listed.
+    /// Finishes the listing. For an empty table, prints the message `none` instead.
     pub(crate) fn close(mut self, none: &str) -> Outcome {
         match self.kind {
-            Kind::Json(array) => array.close(&mut self.out)?,
-            Kind::Table { empty: true, .. } => self.out.line(none)?,
-            Kind::Table { .. } => {}
+            ListingState::Json(array) => array.close(&mut self.out)?,
+            ListingState::Table { empty: true, .. } => self.out.line(none)?,
+            ListingState::Table { .. } => {}
         }
-        self.out.done()
+        self.out.finish()
     }
 }

@@ -1,43 +1,43 @@
-//! Problems of a document as people read them: place, message, the line itself with a caret, the word that was
-//! probably meant.
+//! Formats document errors and warnings with their location, a source excerpt with a caret, and any
+//! suggested spelling.
 //!
-//! Knows the texts that were sent; nothing of templates.
+//! This module uses the submitted source text, but does not parse templates.
 
 use std::collections::BTreeMap;
 
 use anneal_client::v1;
 
-/// Longest part of a source line that is shown, in characters; of longer ones, the part around the caret.
+/// Maximum number of characters shown from a source line. Longer lines are cut around the caret.
 const EXCERPT_CHARACTERS: usize = 100;
 /// Characters shown before the caret when a line is cut.
 const BEFORE_CARET: usize = 60;
 
-/// The texts that were compiled, by the name under which problems refer to them.
+/// The source text of the submitted documents, keyed by the name that problems use.
 #[derive(Debug, Default)]
 pub(crate) struct Sources(BTreeMap<String, String>);
 
 impl Sources {
-    /// One text more.
+    /// Registers the source text of a document.
     pub(crate) fn add(&mut self, name: &str, text: &[u8]) {
         self.0
             .insert(name.to_string(), String::from_utf8_lossy(text).into_owned());
     }
 }
 
-/// All problems, each with its excerpt.
+/// Formats all problems with their source excerpts.
 pub(crate) fn show(problems: &[v1::Problem], sources: &Sources) -> String {
     let mut text = String::new();
     for problem in problems {
-        text.push_str(&one(problem, sources));
+        text.push_str(&format_problem(problem, sources));
     }
     text
 }
 
-/// `2 errors, 1 warning`; with more errors than are listed, `150 errors, the first 100 listed`.
-pub(crate) fn sum(problems: &[v1::Problem], unlisted: usize) -> String {
+/// Counts the problems, as in `2 errors, 1 warning` or `150 errors, the first 100 listed`.
+pub(crate) fn summarize(problems: &[v1::Problem], unlisted: usize) -> String {
     let warnings = problems.iter().filter(|it| is_warning(it)).count() as u64;
     let listed = problems.len() as u64 - warnings;
-    let count = super::text::number;
+    let count = super::text::pluralize;
     let mut errors = count(listed + unlisted as u64, "error");
     if unlisted > 0 {
         errors.push_str(&format!(", the first {listed} listed"));
@@ -49,24 +49,24 @@ pub(crate) fn sum(problems: &[v1::Problem], unlisted: usize) -> String {
     }
 }
 
-/// The same after the name of the text that they are in, if it is one.
-pub(crate) fn sum_by_text(problems: &[v1::Problem], unlisted: usize) -> String {
-    let sum = sum(problems, unlisted);
+/// Counts the problems, prefixed with the document's name if all problems are in the same document.
+pub(crate) fn summarize_with_source(problems: &[v1::Problem], unlisted: usize) -> String {
+    let sum = summarize(problems, unlisted);
     let source = problems.first().map_or("", |first| &first.source);
-    let is_one = problems.iter().all(|problem| problem.source == source);
-    match is_one && !source.is_empty() {
+    let is_single_source = problems.iter().all(|problem| problem.source == source);
+    match is_single_source && !source.is_empty() {
         true => format!("{source}: {sum}"),
         false => sum,
     }
 }
 
-/// The last item of a list for programs, if not all errors are in it.
+/// Returns a final entry for JSON output that counts the omitted errors, if any.
 pub(crate) fn unlisted(more: usize) -> Option<v1::Problem> {
     (more > 0).then(|| v1::Problem {
         severity: "error".into(),
         message: format!(
             "{} not listed",
-            super::text::number(more as u64, "more error")
+            super::text::pluralize(more as u64, "more error")
         ),
         code: anneal_template::ProblemCode::ProblemsOmitted.to_string(),
         arguments: [("count".to_owned(), more.to_string())].into(),
@@ -78,8 +78,8 @@ fn is_warning(problem: &v1::Problem) -> bool {
     problem.severity == "warning"
 }
 
-fn one(problem: &v1::Problem, sources: &Sources) -> String {
-    let place = if problem.line > 0 {
+fn format_problem(problem: &v1::Problem, sources: &Sources) -> String {
+    let location = if problem.line > 0 {
         format!("{}:{}:{}", problem.source, problem.line, problem.column)
     } else {
         problem.source.clone()
@@ -89,10 +89,10 @@ fn one(problem: &v1::Problem, sources: &Sources) -> String {
     } else {
         &problem.severity
     };
-    let mut text = if place.is_empty() {
+    let mut text = if location.is_empty() {
         format!("{severity}: ")
     } else {
-        format!("{place}: {severity}: ")
+        format!("{location}: {severity}: ")
     };
     if !problem.field.is_empty() {
         text.push_str(&format!("{}: ", problem.field));
@@ -118,18 +118,18 @@ fn excerpt(problem: &v1::Problem, sources: &Sources) -> Option<String> {
     } else {
         0
     };
-    let shown: String = line
+    let visible: String = line
         .chars()
         .skip(skipped)
         .take(EXCERPT_CHARACTERS)
         .map(|c| if c.is_control() { ' ' } else { c })
         .collect();
     let margin = " ".repeat(problem.line.to_string().len());
-    let under = " ".repeat(caret.min(characters) - skipped.min(caret.min(characters)));
+    let padding = " ".repeat(caret.min(characters) - skipped.min(caret.min(characters)));
     Some(format!(
-        "{margin} |\n{} | {}\n{margin} | {under}^\n",
+        "{margin} |\n{} | {}\n{margin} | {padding}^\n",
         problem.line,
-        shown.trim_end()
+        visible.trim_end()
     ))
 }
 
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn the_caret_stands_under_the_place() {
+    fn caret_points_at_the_error_column() {
         let text = show(
             &[problem(2, 9)],
             &sources("resources:\n  type: Anneal::Fiel\n"),
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_template_on_one_very_long_line_is_shown_around_the_place() {
+    fn long_line_is_cut_around_the_error() {
         let text = show(&[problem(1, 5_000)], &sources(&"x".repeat(10_000)));
         assert!(
             text.lines().all(|line| line.chars().count() < 200),
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_outside_the_text_is_named_without_an_excerpt() {
+    fn out_of_range_position_is_reported_without_excerpt() {
         for (line, column) in [(0, 0), (9, 9), (1, u32::MAX), (u32::MAX, 1)] {
             let text = show(&[problem(line, column)], &sources("a: 1"));
             assert!(text.contains("unknown resource type"), "{text}");
@@ -194,20 +194,26 @@ mod tests {
             ..problem(1, 1)
         };
         let both = [problem(1, 1), warning.clone()];
-        assert_eq!(sum(&both, 0), "1 error, 1 warning");
-        assert_eq!(sum(&both, 50), "51 errors, the first 1 listed, 1 warning");
-        assert_eq!(sum(&[warning.clone(), warning], 0), "2 warnings");
-        assert_eq!(sum(&[], 0), "0 errors");
+        assert_eq!(summarize(&both, 0), "1 error, 1 warning");
+        assert_eq!(
+            summarize(&both, 50),
+            "51 errors, the first 1 listed, 1 warning"
+        );
+        assert_eq!(summarize(&[warning.clone(), warning], 0), "2 warnings");
+        assert_eq!(summarize(&[], 0), "0 errors");
     }
 
     #[test]
-    fn problems_are_counted_to_the_text_that_has_them() {
+    fn summary_names_the_document_with_the_problems() {
         let elsewhere = v1::Problem {
             source: "test.env.yaml".into(),
             ..problem(1, 1)
         };
-        let told = sum_by_text(std::slice::from_ref(&elsewhere), 0);
-        assert_eq!(told, "test.env.yaml: 1 error");
-        assert_eq!(sum_by_text(&[elsewhere, problem(1, 1)], 0), "2 errors");
+        let summary = summarize_with_source(std::slice::from_ref(&elsewhere), 0);
+        assert_eq!(summary, "test.env.yaml: 1 error");
+        assert_eq!(
+            summarize_with_source(&[elsewhere, problem(1, 1)], 0),
+            "2 errors"
+        );
     }
 }

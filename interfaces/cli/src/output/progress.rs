@@ -1,7 +1,7 @@
-//! The way of a stack to its end, as it is shown: a bar with counts and the actions now running on a terminal, plain
-//! lines in a pipe, also while nothing happens, nothing when a program reads.
+//! Displays the progress of a change.
 //!
-//! Knows events and snapshots; decides nothing.
+//! A terminal gets a progress bar with counts and running actions. A pipe gets plain lines,
+//! including periodic status lines while no events arrive. JSON output has no progress by default.
 
 use std::collections::HashMap;
 use std::pin::pin;
@@ -11,53 +11,56 @@ use anneal_client::v1;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use tokio::time::timeout;
 
-use super::running::Running;
-use super::{note, on_terminal, table, text};
-use crate::duration::FAR;
+use super::running::RunningActions;
+use super::{is_interactive, note, table, text};
+use crate::duration::FOREVER;
 use crate::exit::Outcome;
 
-/// Redraws of the bar while nothing happens, so that its clock goes on.
+/// Redraw interval that keeps the bar's elapsed time current when no events arrive.
 const TICK: Duration = Duration::from_millis(200);
-/// In a pipe, stacks with more resources than this get counts instead of a line for each event.
-const LINES_FOR_RESOURCES: u64 = 1_000;
-/// Resources whose last failure is remembered.
-const REASONS_REMEMBERED: usize = 1_000;
-/// What runs now is looked up in stacks of no more resources than one page of a listing has.
-const RUNNING_FOR_RESOURCES: u64 = 1_000;
+/// Maximum stack size for which piped output has a line per event. Larger stacks print counts
+/// instead.
+const MAX_RESOURCES_FOR_EVENTS: u64 = 1_000;
+/// Maximum number of resources whose last error is cached.
+const MAX_CACHED_ERRORS: usize = 1_000;
+/// Maximum stack size for which running actions are polled, equal to one page of a resource
+/// listing.
+const MAX_RESOURCES_FOR_POLLING: u64 = 1_000;
 
-/// Where progress goes.
+/// The progress display in use.
 pub(crate) enum Progress {
-    /// A terminal.
-    Bar(Box<Bar>),
-    /// A pipe.
-    Lines(Box<Lines>),
-    /// Nowhere.
+    /// A progress bar on a terminal.
+    Bar(Box<BarDisplay>),
+    /// Plain lines, for output that is not a terminal.
+    Lines(Box<LineDisplay>),
+    /// No progress output.
     Silent,
 }
 
 impl Progress {
-    /// For people, on standard output. Where that is no terminal, what runs is said every `interval`: a job that is silent for long
-    /// is taken for dead.
-    pub(crate) fn for_people(interval: Option<Duration>) -> Self {
-        if on_terminal() {
-            Self::Bar(Box::new(Bar::new()))
+    /// Creates a display on standard output. Without a terminal, a status line is printed every
+    /// `interval`, because CI systems may kill silent jobs.
+    pub(crate) fn on_stdout(interval: Option<Duration>) -> Self {
+        if is_interactive() {
+            Self::Bar(Box::new(BarDisplay::new()))
         } else {
-            Self::Lines(Box::new(Lines::new(interval)))
+            Self::Lines(Box::new(LineDisplay::new(interval)))
         }
     }
 
-    /// For programs: standard output is the answer's alone, so what runs is said every `interval` on standard error.
-    pub(crate) fn aside(interval: Option<Duration>) -> Self {
+    /// Creates a display that prints a status line to standard error every `interval`, leaving
+    /// standard output to the command's result.
+    pub(crate) fn on_stderr(interval: Option<Duration>) -> Self {
         match interval {
-            Some(interval) => Self::Lines(Box::new(Lines {
-                aside: true,
-                ..Lines::new(Some(interval))
+            Some(interval) => Self::Lines(Box::new(LineDisplay {
+                status_only: true,
+                ..LineDisplay::new(Some(interval))
             })),
             None => Self::Silent,
         }
     }
 
-    /// Something happened.
+    /// Displays an event.
     pub(crate) fn event(&mut self, event: &v1::Event) -> Outcome {
         match self {
             Self::Bar(bar) => {
@@ -65,25 +68,26 @@ impl Progress {
                 Ok(())
             }
             Self::Lines(lines) => {
-                let told = lines.event(event);
-                self.unless_nobody_reads(told)
+                let result = lines.event(event);
+                self.silence_on_broken_pipe(result)
             }
             Self::Silent => Ok(()),
         }
     }
 
-    /// Whoever read the progress has gone (`anneal up | head -1`): the stack is followed all the same.
-    fn unless_nobody_reads(&mut self, told: Outcome) -> Outcome {
-        match told {
+    /// Disables progress output if the pipe was closed, as in `anneal up | head -1`. The wait
+    /// continues.
+    fn silence_on_broken_pipe(&mut self, result: Outcome) -> Outcome {
+        match result {
             Err(failure) if failure.is_silent() => {
                 *self = Self::Silent;
                 Ok(())
             }
-            told => told,
+            result => result,
         }
     }
 
-    /// The stack as it is now.
+    /// Updates the display with the stack's current state.
     pub(crate) fn stack(&mut self, stack: &v1::Stack) -> Outcome {
         match self {
             Self::Bar(bar) => {
@@ -91,15 +95,15 @@ impl Progress {
                 Ok(())
             }
             Self::Lines(lines) => {
-                let told = lines.stack(stack);
-                self.unless_nobody_reads(told)
+                let result = lines.stack(stack);
+                self.silence_on_broken_pipe(result)
             }
             Self::Silent => Ok(()),
         }
     }
 
-    /// Whether it is to be told from time to time what runs.
-    pub(crate) fn wants_looks(&self) -> bool {
+    /// Returns `true` if the display needs periodic updates of the running actions.
+    pub(crate) fn needs_polling(&self) -> bool {
         match self {
             Self::Bar(bar) => bar.counts.in_flight > 0,
             Self::Lines(lines) => lines.interval.is_some(),
@@ -107,59 +111,60 @@ impl Progress {
         }
     }
 
-    /// Whether the stack is small enough to look at its resources for that.
-    pub(crate) fn names_running(&self) -> bool {
+    /// Returns `true` if the stack is small enough to poll its resources for running actions.
+    pub(crate) fn can_list_running(&self) -> bool {
         let total = match self {
             Self::Bar(bar) => bar.counts.total,
             Self::Lines(lines) => lines.total,
             Self::Silent => return false,
         };
-        total <= RUNNING_FOR_RESOURCES
+        total <= MAX_RESOURCES_FOR_POLLING
     }
 
-    /// The resources that are acted on now, or soon again; none if that is not known at the moment.
+    /// Updates the running and retrying resources. `None` means that the current list is
+    /// unavailable.
     pub(crate) fn running(&mut self, resources: Option<Vec<v1::Resource>>) -> Outcome {
         match self {
             Self::Bar(bar) => {
                 if let Some(resources) = resources {
-                    bar.running.look(resources, Instant::now());
+                    bar.running.update(resources, Instant::now());
                 }
                 bar.draw();
                 Ok(())
             }
             Self::Lines(lines) => {
-                let told = lines.running(resources, Instant::now());
-                self.unless_nobody_reads(told)
+                let result = lines.running(resources, Instant::now());
+                self.silence_on_broken_pipe(result)
             }
             Self::Silent => Ok(()),
         }
     }
 
-    /// Something about the way itself.
-    pub(crate) fn remark(&self, text: &str) {
+    /// Prints a notice to standard error without disturbing the progress bar.
+    pub(crate) fn notice(&self, text: &str) {
         match self {
             Self::Bar(bar) => bar.bar.suspend(|| note(text)),
             _ => note(text),
         }
     }
 
-    /// Makes room for the answer.
-    pub(crate) fn done(self) {
+    /// Clears the progress bar before the result is printed.
+    pub(crate) fn finish(self) {
         if let Self::Bar(bar) = self {
             bar.bar.finish_and_clear();
         }
     }
 }
 
-/// The bar on a terminal.
-pub(crate) struct Bar {
+/// Progress display for a terminal.
+pub(crate) struct BarDisplay {
     bar: ProgressBar,
-    running: Running,
-    reasons: Reasons,
+    running: RunningActions,
+    reasons: LastErrors,
     counts: v1::Counts,
 }
 
-impl Bar {
+impl BarDisplay {
     fn new() -> Self {
         let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::stdout());
         bar.set_style(style());
@@ -167,14 +172,14 @@ impl Bar {
         bar.enable_steady_tick(TICK);
         Self {
             bar,
-            running: Running::default(),
-            reasons: Reasons::default(),
+            running: RunningActions::default(),
+            reasons: LastErrors::default(),
             counts: v1::Counts::default(),
         }
     }
 
     fn event(&mut self, event: &v1::Event) {
-        if is_worth_a_line(event) {
+        if is_notable(event) {
             let line = self.reasons.line(event);
             self.bar.suspend(|| println_quietly(&line));
         }
@@ -190,7 +195,7 @@ impl Bar {
     }
 
     fn draw(&self) {
-        // A bar without a length is drawn full, and nothing is done yet.
+        // A bar of length 0 would be drawn as complete.
         self.bar.set_length(self.counts.total.max(1));
         self.bar.set_position(self.counts.settled);
         self.bar.set_message(format!(
@@ -201,7 +206,7 @@ impl Bar {
     }
 }
 
-/// The message has further lines: what runs now.
+/// Progress bar template. The message includes extra lines for the running actions.
 const STYLE: &str = "{elapsed_precise} [{bar:30}] {msg}";
 
 fn style() -> ProgressStyle {
@@ -212,62 +217,63 @@ fn style() -> ProgressStyle {
 
 fn println_quietly(line: &str) {
     use std::io::Write;
-    // Progress that nobody can read any more is no reason to stop following.
+    // Ignore write errors: a closed output must not abort the wait.
     let _ = writeln!(std::io::stdout(), "{}", text::printable(line));
 }
 
-/// Lines in a pipe.
-pub(crate) struct Lines {
-    /// On standard error, and nothing but what runs.
-    aside: bool,
+/// Progress display for output that is not a terminal.
+pub(crate) struct LineDisplay {
+    /// Whether to print only status lines, on standard error.
+    status_only: bool,
     last: Option<v1::Counts>,
     total: u64,
-    /// Why it does not go on, as far as that is known.
+    /// The stack's reported reason for not progressing, if any.
     reason: String,
     interval: Option<Duration>,
-    /// When it was last said what runs.
-    said: Instant,
-    running: Running,
-    reasons: Reasons,
+    /// Time of the last status line.
+    last_status_at: Instant,
+    running: RunningActions,
+    reasons: LastErrors,
 }
 
-impl Lines {
+impl LineDisplay {
     fn new(interval: Option<Duration>) -> Self {
         Self {
-            aside: false,
+            status_only: false,
             last: None,
             total: 0,
             reason: String::new(),
             interval,
-            said: Instant::now(),
-            running: Running::default(),
-            reasons: Reasons::default(),
+            last_status_at: Instant::now(),
+            running: RunningActions::default(),
+            reasons: LastErrors::default(),
         }
     }
 
-    /// `12 of 40 settled; running: db (create, 35 s)`, when it is time for that.
+    /// Prints a status line such as `12 of 40 settled; running: db (create, 35 s)` if the interval
+    /// has elapsed.
     fn running(&mut self, resources: Option<Vec<v1::Resource>>, now: Instant) -> Outcome {
         if let Some(resources) = resources {
-            self.running.look(resources, now);
+            self.running.update(resources, now);
         }
         let (Some(interval), Some(counts)) = (self.interval, self.last) else {
             return Ok(());
         };
-        if now.duration_since(self.said) < interval {
+        if now.duration_since(self.last_status_at) < interval {
             return Ok(());
         }
-        self.said = now;
+        self.last_status_at = now;
         let mut line = format!("{} of {} settled", counts.settled, counts.total);
-        match self.running.sentence(now) {
+        match self.running.status_line(now) {
             running if !running.is_empty() => line.push_str(&format!("; {running}")),
             _ if counts.in_flight > 0 => line.push_str(&format!("; {} running", counts.in_flight)),
-            _ if self.reason.is_empty() => line.push_str("; nothing runs now"),
+            _ if self.reason.is_empty() => line.push_str("; no actions running"),
             _ => line.push_str(&format!(
-                "; nothing runs now: {}",
+                "; no actions running: {}",
                 text::printable(&self.reason)
             )),
         }
-        if self.aside {
+        if self.status_only {
             note(&line);
             return Ok(());
         }
@@ -275,9 +281,10 @@ impl Lines {
     }
 
     fn event(&mut self, event: &v1::Event) -> Outcome {
-        // The first snapshot tells the size; what comes before it is the change itself.
-        let wanted = self.total <= LINES_FOR_RESOURCES || is_worth_a_line(event);
-        if wanted && !self.aside {
+        // The stack's size is unknown until the first snapshot. Earlier events describe the change
+        // itself and are always printed.
+        let should_print = self.total <= MAX_RESOURCES_FOR_EVENTS || is_notable(event);
+        if should_print && !self.status_only {
             print(&self.reasons.line(event))?;
         }
         Ok(())
@@ -287,8 +294,8 @@ impl Lines {
         let counts = stack.counts.unwrap_or_default();
         self.total = counts.total;
         self.reason.clone_from(&stack.reason);
-        let wanted = self.total > LINES_FOR_RESOURCES && !self.aside;
-        if wanted && self.last.as_ref() != Some(&counts) {
+        let should_print = self.total > MAX_RESOURCES_FOR_EVENTS && !self.status_only;
+        if should_print && self.last.as_ref() != Some(&counts) {
             print(&format!("{}: {}", stack.name, text::counts(&counts)))?;
         }
         self.last = Some(counts);
@@ -296,18 +303,22 @@ impl Lines {
     }
 }
 
-/// Waits for an answer that may take long. Every `interval` it is said on standard error what is waited for.
-pub(crate) async fn waiting_for<T>(
-    what: &str,
+/// Awaits a slow response, printing `description` and the elapsed time to standard error every
+/// `interval`.
+pub(crate) async fn with_wait_notice<T>(
+    description: &str,
     interval: Option<Duration>,
-    answer: impl Future<Output = T>,
+    response: impl Future<Output = T>,
 ) -> T {
-    let began = Instant::now();
-    let mut answer = pin!(answer);
+    let started = Instant::now();
+    let mut response = pin!(response);
     loop {
-        match timeout(interval.unwrap_or(FAR), &mut answer).await {
-            Ok(answer) => return answer,
-            Err(_) => note(&format!("{what}, for {}", text::span(began.elapsed()))),
+        match timeout(interval.unwrap_or(FOREVER), &mut response).await {
+            Ok(response) => return response,
+            Err(_) => note(&format!(
+                "{description} ({} elapsed)",
+                text::span(started.elapsed())
+            )),
         }
     }
 }
@@ -315,35 +326,35 @@ pub(crate) async fn waiting_for<T>(
 fn print(line: &str) -> Outcome {
     let mut out = super::Out::new();
     out.line(line)?;
-    out.done()
+    out.finish()
 }
 
-/// What a person wants to have seen even when the bar has moved on.
-fn is_worth_a_line(event: &v1::Event) -> bool {
+/// Returns `true` for events that are printed even when routine events are suppressed.
+fn is_notable(event: &v1::Event) -> bool {
     match event.kind.as_str() {
         "failed" | "on_hold" | "halted" | "drifted" | "unknown" | "retrying" => true,
-        // A provider remarks something.
+        // The provider attached a remark to its result.
         "created" | "updated" => super::classify::has_remark(event),
         _ => false,
     }
 }
 
-/// What was last said to be wrong with resources: five attempts that fail for one reason need it said once.
+/// The last error printed for each resource, used to avoid repeating the same error on every retry.
 #[derive(Default)]
-struct Reasons(HashMap<String, String>);
+struct LastErrors(HashMap<String, String>);
 
-impl Reasons {
+impl LastErrors {
     fn line(&mut self, event: &v1::Event) -> String {
         if !matches!(event.kind.as_str(), "failed" | "retrying") || event.text.is_empty() {
             return table::event_without_stack(event);
         }
         if self.0.get(&event.resource) == Some(&event.text) {
             return table::event_without_stack(&v1::Event {
-                text: "for the same reason".into(),
+                text: "same error as before".into(),
                 ..event.clone()
             });
         }
-        if self.0.len() < REASONS_REMEMBERED {
+        if self.0.len() < MAX_CACHED_ERRORS {
             self.0.insert(event.resource.clone(), event.text.clone());
         }
         table::event_without_stack(event)
@@ -355,13 +366,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_style_of_the_bar_is_readable() {
+    fn progress_bar_template_is_valid() {
         assert!(ProgressStyle::with_template(STYLE).is_ok());
     }
 
     #[test]
-    fn a_reason_is_said_again_only_when_it_is_another() {
-        let mut reasons = Reasons::default();
+    fn repeated_error_is_printed_only_once() {
+        let mut reasons = LastErrors::default();
         let mut line = |kind: &str, text: &str| {
             reasons.line(&v1::Event {
                 resource: "db".into(),
@@ -371,7 +382,7 @@ mod tests {
             })
         };
         assert!(line("retrying", "exit code 7").ends_with("db  retrying  exit code 7"));
-        assert!(line("failed", "exit code 7").ends_with("db  failed  for the same reason"));
+        assert!(line("failed", "exit code 7").ends_with("db  failed  same error as before"));
         assert!(line("retrying", "exit code 8").ends_with("exit code 8"));
         assert!(line("created", "exit code 8").ends_with("exit code 8"));
     }

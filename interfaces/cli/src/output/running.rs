@@ -1,6 +1,7 @@
-//! The actions that run now, and for how long: as lines below a bar, or as one line by itself.
+//! Tracks running actions and their elapsed time for the progress display.
 //!
-//! An action is as old as the first look that saw it: members say what runs, not since when.
+//! Members do not report when an action started, so elapsed time is measured from the first poll
+//! that returned the action.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -9,29 +10,29 @@ use anneal_client::v1;
 
 use super::text;
 
-/// Actions named at most; a terminal has few lines.
-const ACTIONS_SHOWN: usize = 6;
+/// Maximum number of actions listed, to fit on a terminal.
+const MAX_LISTED_ACTIONS: usize = 6;
 
-/// What was last seen.
+/// The running actions as of the last poll.
 #[derive(Debug, Default)]
-pub(super) struct Running {
-    /// The longest first.
-    actions: Vec<Action>,
-    /// Names of those that failed, and are tried again after a while.
+pub(super) struct RunningActions {
+    /// Sorted with the longest-running action first.
+    actions: Vec<RunningAction>,
+    /// Names of the failed resources that are waiting for a retry.
     retried: Vec<String>,
 }
 
 #[derive(Debug, Clone)]
-struct Action {
+struct RunningAction {
     resource: String,
     kind: String,
     action: String,
     since: Instant,
 }
 
-impl Running {
-    /// A look at the resources of a stack.
-    pub(super) fn look(&mut self, resources: Vec<v1::Resource>, now: Instant) {
+impl RunningActions {
+    /// Replaces the tracked actions with a new poll result, preserving known start times.
+    pub(super) fn update(&mut self, resources: Vec<v1::Resource>, now: Instant) {
         let before = std::mem::take(&mut self.actions);
         let since: HashMap<(&str, &str), Instant> = before
             .iter()
@@ -46,7 +47,7 @@ impl Running {
                 continue;
             }
             let known = since.get(&(&*resource.name, &*resource.action));
-            self.actions.push(Action {
+            self.actions.push(RunningAction {
                 since: known.copied().unwrap_or(now),
                 resource: resource.name,
                 kind: resource.r#type,
@@ -56,15 +57,14 @@ impl Running {
         self.actions.sort_by_key(|action| action.since);
     }
 
-    /// Nothing runs.
     pub(super) fn clear(&mut self) {
         *self = Self::default();
     }
 
-    /// For the lines below a bar.
+    /// Formats the actions as lines to show below the progress bar.
     pub(super) fn lines(&self, now: Instant) -> String {
         let mut lines = String::new();
-        for action in self.actions.iter().take(ACTIONS_SHOWN) {
+        for action in self.actions.iter().take(MAX_LISTED_ACTIONS) {
             let age = match now.duration_since(action.since) {
                 age if age < Duration::from_secs(1) => String::new(),
                 age => format!(", {}", text::span(age)),
@@ -76,18 +76,19 @@ impl Running {
                 action.kind
             ));
         }
-        if self.actions.len() > ACTIONS_SHOWN {
+        if self.actions.len() > MAX_LISTED_ACTIONS {
             lines.push_str(&format!(
                 "\n    and {} more",
-                self.actions.len() - ACTIONS_SHOWN
+                self.actions.len() - MAX_LISTED_ACTIONS
             ));
         }
         lines
     }
 
-    /// `running: db (create, 35 s), web (update, 4 s)`.
-    pub(super) fn sentence(&self, now: Instant) -> String {
-        let action = |it: &Action| {
+    /// Formats the actions on a single line, such as `running: db (create, 35 s), web (update, 4
+    /// s)`.
+    pub(super) fn status_line(&self, now: Instant) -> String {
+        let action = |it: &RunningAction| {
             let age = text::span(now.duration_since(it.since));
             format!(
                 "{} ({}, {age})",
@@ -99,18 +100,18 @@ impl Running {
         let retried: Vec<String> = self.retried.iter().map(|name| text::cell(name)).collect();
         let mut parts = Vec::new();
         if !actions.is_empty() {
-            parts.push(format!("running: {}", few(&actions)));
+            parts.push(format!("running: {}", join_truncated(&actions)));
         }
         if !retried.is_empty() {
-            parts.push(format!("to be tried again: {}", few(&retried)));
+            parts.push(format!("waiting to retry: {}", join_truncated(&retried)));
         }
         parts.join("; ")
     }
 }
 
-fn few(all: &[String]) -> String {
-    let shown = all[..all.len().min(ACTIONS_SHOWN)].join(", ");
-    match all.len().saturating_sub(ACTIONS_SHOWN) {
+fn join_truncated(all: &[String]) -> String {
+    let shown = all[..all.len().min(MAX_LISTED_ACTIONS)].join(", ");
+    match all.len().saturating_sub(MAX_LISTED_ACTIONS) {
         0 => shown,
         more => format!("{shown} and {more} more"),
     }
@@ -131,37 +132,37 @@ mod tests {
     }
 
     #[test]
-    fn a_terminal_has_few_lines() {
+    fn long_action_list_is_truncated() {
         let now = Instant::now();
         let lines = |count| {
-            let mut running = Running::default();
-            running.look(resources(count), now);
+            let mut running = RunningActions::default();
+            running.update(resources(count), now);
             running.lines(now)
         };
         assert_eq!(lines(0), "");
         assert_eq!(lines(1), "\n    create r0  (OS::Heat::Delay)");
-        assert_eq!(lines(100).lines().count(), ACTIONS_SHOWN + 2);
+        assert_eq!(lines(100).lines().count(), MAX_LISTED_ACTIONS + 2);
         assert!(lines(100).ends_with("and 94 more"));
     }
 
     #[test]
-    fn an_action_is_as_old_as_the_first_look_that_saw_it() {
+    fn elapsed_time_starts_at_first_poll() {
         let begin = Instant::now();
         let at = |seconds| begin + Duration::from_secs(seconds);
-        let mut running = Running::default();
-        running.look(resources(1), begin);
+        let mut running = RunningActions::default();
+        running.update(resources(1), begin);
         let mut both = resources(2);
         both.push(v1::Resource {
             name: "shy".into(),
             retry_at_ms: 1,
             ..Default::default()
         });
-        running.look(both, at(30));
+        running.update(both, at(30));
         assert_eq!(
-            running.sentence(at(35)),
-            "running: r0 (create, 35 s), r1 (create, 5 s); to be tried again: shy"
+            running.status_line(at(35)),
+            "running: r0 (create, 35 s), r1 (create, 5 s); waiting to retry: shy"
         );
-        running.look(Vec::new(), at(40));
-        assert_eq!(running.sentence(at(40)), "");
+        running.update(Vec::new(), at(40));
+        assert_eq!(running.status_line(at(40)), "");
     }
 }

@@ -1,6 +1,6 @@
-//! The schema of a resource type as people read it.
+//! Renders the schema of a resource type as human-readable text.
 //!
-//! Knows the JSON form that providers print, and leaves out what it does not know.
+//! The input is the JSON schema that providers produce. Unknown fields are ignored.
 
 mod example;
 
@@ -10,40 +10,47 @@ use serde_json::Value;
 
 use super::columns;
 
-/// The type, its properties and attributes.
+/// Renders a type's description, properties and attributes.
 pub(crate) fn show(schema: &Value) -> String {
-    let mut text = format!("{}\n", word(schema, "name"));
-    text.push_str(&columns::paragraph(word(schema, "description"), 2));
-    // A provider of Terraform has it, which says more of its attributes than of its properties.
+    let mut text = format!("{}\n", string_field(schema, "name"));
+    text.push_str(&columns::paragraph(string_field(schema, "description"), 2));
+    // Only Terraform types have a version. Their schemas repeat each property as an attribute and
+    // do not state which changes force a replacement.
     let version = schema["version"].as_str();
     if let Some(version) = version {
-        let about = format!(
-            "Of {} {version}. Which changes replace an object is for that provider to say: `anneal up --preview` asks it.",
-            word(schema, "source")
+        let provenance = format!(
+            "Provided by {} {version}. The provider decides which changes force a \
+             replacement; run `anneal up --preview` to see its plan.",
+            string_field(schema, "source")
         );
-        text.push_str(&columns::paragraph(&about, 2));
+        text.push_str(&columns::paragraph(&provenance, 2));
     }
     text.push_str("\n  Properties:\n");
     let mut rows = Vec::new();
-    let tells_changes = version.is_none();
-    properties(&mut rows, list(schema, "properties"), 4, tells_changes);
+    let show_update_policy = version.is_none();
+    properties(
+        &mut rows,
+        array_field(schema, "properties"),
+        4,
+        show_update_policy,
+    );
     if schema["any_property"] == true {
-        rows.push(row("    (any other)", "", "", "is accepted too"));
+        rows.push(row("    (any other)", "", "", "also accepted"));
     }
     text.push_str(&listing(rows));
     text.push_str("\n  Attributes:\n");
     let is_property = |attribute: &&Value| {
-        let properties = list(schema, "properties").iter();
+        let properties = array_field(schema, "properties").iter();
         version.is_some()
             && properties
                 .map(|property| &property["name"])
                 .any(|name| *name == attribute["name"])
     };
-    let mut rows: Vec<_> = list(schema, "attributes")
+    let mut rows: Vec<_> = array_field(schema, "attributes")
         .iter()
         .filter(|attribute| !is_property(attribute))
         .map(|attribute| {
-            let name = format!("    {}", word(attribute, "name"));
+            let name = format!("    {}", string_field(attribute, "name"));
             let secret = if attribute["secret"] == true {
                 "secret"
             } else {
@@ -51,21 +58,21 @@ pub(crate) fn show(schema: &Value) -> String {
             };
             row(
                 &name,
-                word(attribute, "kind"),
+                string_field(attribute, "kind"),
                 secret,
-                word(attribute, "description"),
+                string_field(attribute, "description"),
             )
         })
         .collect();
     if schema["any_attribute"] == true {
-        rows.push(row("    (any other)", "", "", "may be asked for too"));
+        rows.push(row("    (any other)", "", "", "also available"));
     }
     if version.is_some() {
-        rows.push(row("    (each property)", "", "", "may be asked for too"));
+        rows.push(row("    (each property)", "", "", "also available"));
     }
     text.push_str(&listing(rows));
     if version.is_some() {
-        text.push_str("\n  To start from:\n");
+        text.push_str("\n  Example:\n");
         for line in example::template(schema).lines() {
             text.push_str(&format!("    {line}\n"));
         }
@@ -77,39 +84,44 @@ fn listing(rows: Vec<Vec<String>>) -> String {
     if rows.is_empty() {
         return "    none\n".into();
     }
-    columns::page(None, rows, &mut columns::Widths::default())
+    columns::page(None, rows, &mut columns::ColumnWidths::default())
 }
 
-fn properties(rows: &mut Vec<Vec<String>>, found: &[Value], margin: usize, tells_changes: bool) {
+fn properties(
+    rows: &mut Vec<Vec<String>>,
+    found: &[Value],
+    margin: usize,
+    show_update_policy: bool,
+) {
     for property in found {
-        let name = format!("{:margin$}{}", "", word(property, "name"));
+        let name = format!("{:margin$}{}", "", string_field(property, "name"));
         rows.push(row(
             &name,
             &kinds(property),
-            &notes(property, tells_changes),
-            word(property, "description"),
+            &notes(property, show_update_policy),
+            string_field(property, "description"),
         ));
         for key in ["keys", "list_of_keys"] {
             if let Some(nested) = property["nested"][key].as_array() {
-                properties(rows, nested, margin + 2, tells_changes);
+                properties(rows, nested, margin + 2, show_update_policy);
             }
         }
     }
 }
 
 fn kinds(property: &Value) -> String {
-    let kinds: Vec<_> = list(property, "kinds")
+    let kinds: Vec<_> = array_field(property, "kinds")
         .iter()
         .filter_map(Value::as_str)
         .collect();
     match kinds[..] {
-        // Text may be written without quotes.
+        // String properties also accept unquoted numbers and booleans.
         ["string", "number", "boolean"] => "string".into(),
         _ => kinds.join(" or "),
     }
 }
 
-fn notes(property: &Value, tells_changes: bool) -> String {
+fn notes(property: &Value, show_update_policy: bool) -> String {
     let mut notes = Vec::new();
     if property["required"] == true {
         notes.push("required".to_string());
@@ -117,12 +129,12 @@ fn notes(property: &Value, tells_changes: bool) -> String {
     if !property["default"].is_null() {
         notes.push(format!("default {}", property["default"]));
     }
-    for constraint in list(property, "constraints") {
-        notes.extend(limits(constraint));
+    for constraint in array_field(property, "constraints") {
+        notes.extend(describe_constraint(constraint));
     }
-    match property["update"].as_str().filter(|_| tells_changes) {
-        Some("replace") => notes.push("a change replaces".into()),
-        Some("depends") => notes.push("a change may replace".into()),
+    match property["update"].as_str().filter(|_| show_update_policy) {
+        Some("replace") => notes.push("forces replacement".into()),
+        Some("depends") => notes.push("may force replacement".into()),
         _ => {}
     }
     if property["secret"] == true {
@@ -134,7 +146,7 @@ fn notes(property: &Value, tells_changes: bool) -> String {
     notes.join(", ")
 }
 
-fn limits(constraint: &Value) -> Option<String> {
+fn describe_constraint(constraint: &Value) -> Option<String> {
     if let Some(values) = constraint["allowed_values"].as_array() {
         let values: Vec<_> = values.iter().map(Value::to_string).collect();
         return Some(format!("one of {}", values.join(" ")));
@@ -157,11 +169,11 @@ fn row(name: &str, kind: &str, notes: &str, description: &str) -> Vec<String> {
     [name, kind, notes, description].map(String::from).to_vec()
 }
 
-fn word<'a>(value: &'a Value, key: &str) -> &'a str {
+fn string_field<'a>(value: &'a Value, key: &str) -> &'a str {
     value[key].as_str().unwrap_or_default()
 }
 
-fn list<'a>(value: &'a Value, key: &str) -> &'a [Value] {
+fn array_field<'a>(value: &'a Value, key: &str) -> &'a [Value] {
     value[key].as_array().map_or(&[], Vec::as_slice)
 }
 
@@ -171,7 +183,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_schema_is_readable_without_knowing_its_json() {
+    fn schema_is_rendered_as_text() {
         let text = show(&json!({
             "name": "Anneal::File",
             "description": "A file.",
@@ -182,15 +194,15 @@ mod tests {
             "attributes": [{"name": "digest", "kind": "string", "description": "Of its content."}],
         }));
         assert!(text.starts_with("Anneal::File\n  A file.\n"), "{text}");
-        assert!(text.contains("required, a change replaces"), "{text}");
+        assert!(text.contains("required, forces replacement"), "{text}");
         assert!(text.contains("default \"0644\""), "{text}");
         assert!(text.contains("digest"), "{text}");
     }
 
     #[test]
     fn a_schema_from_a_newer_member_does_not_panic() {
-        for strange in [json!({}), json!([1]), json!({"properties": {"a": 1}})] {
-            assert!(show(&strange).contains("Properties"));
+        for unexpected in [json!({}), json!([1]), json!({"properties": {"a": 1}})] {
+            assert!(show(&unexpected).contains("Properties"));
         }
     }
 }

@@ -1,15 +1,14 @@
-//! Tables and blocks for people.
-//!
-//! Knows the client API's messages; masks what must not be seen over a shoulder.
+//! Formats the client API's messages as human-readable tables and key-value blocks, with secrets
+//! masked.
 
 use anneal_client::v1;
 
 use super::columns::listing;
 use super::difference;
-use super::seen;
+use super::monitoring;
 use super::text::{self, value};
 
-/// A block of `name: value` lines, values lined up; empty values are left out.
+/// Formats `name: value` lines with aligned values, omitting empty values.
 pub(crate) fn block(pairs: &[(&str, String)]) -> String {
     let shown: Vec<_> = pairs
         .iter()
@@ -28,10 +27,11 @@ pub(crate) fn block(pairs: &[(&str, String)]) -> String {
         })
 }
 
-/// The columns of a listing of stacks.
-pub(crate) const STACKS: &[&str] = &["name", "status", "revision", "settled", "total", "reason"];
+/// Column headers of the stack table.
+pub(crate) const STACK_COLUMNS: &[&str] =
+    &["name", "status", "revision", "settled", "total", "reason"];
 
-/// One row of it.
+/// Formats a stack as a table row.
 pub(crate) fn stack_row(stack: &v1::Stack) -> Vec<String> {
     let counts = stack.counts.unwrap_or_default();
     vec![
@@ -44,14 +44,14 @@ pub(crate) fn stack_row(stack: &v1::Stack) -> Vec<String> {
     ]
 }
 
-/// The same where stacks of several namespaces are listed.
-pub(crate) fn stack_row_anywhere(stack: &v1::Stack) -> Vec<String> {
+/// Formats a stack as a table row, with its name qualified by the namespace.
+pub(crate) fn qualified_stack_row(stack: &v1::Stack) -> Vec<String> {
     let mut row = stack_row(stack);
     row[0] = format!("{}/{}", stack.namespace, stack.name);
     row
 }
 
-/// One stack.
+/// Formats the details of a stack.
 pub(crate) fn stack(stack: &v1::Stack, show_secrets: bool) -> String {
     let mut block = block(&[
         ("name", stack.name.clone()),
@@ -64,9 +64,9 @@ pub(crate) fn stack(stack: &v1::Stack, show_secrets: bool) -> String {
         ("revision", revision(stack)),
         ("resources", text::counts(&stack.counts.unwrap_or_default())),
         ("options", options(stack.options.as_ref())),
-        ("created", moment(stack.created_ms)),
-        ("updated", moment(stack.updated_ms)),
-        ("deleted", moment(stack.deleted_ms)),
+        ("created", optional_time(stack.created_ms)),
+        ("updated", optional_time(stack.updated_ms)),
+        ("deleted", optional_time(stack.deleted_ms)),
     ]);
     if !stack.outputs.is_empty() {
         block.push_str("\nOutputs:\n");
@@ -80,8 +80,8 @@ fn last_action(stack: &v1::Stack) -> String {
     match stack.action.is_empty() {
         true => String::new(),
         false => {
-            let stands = stack.action_status.replace('_', " ");
-            format!("{}, {stands}{suspended}", stack.action)
+            let status = stack.action_status.replace('_', " ");
+            format!("{}, {status}{suspended}", stack.action)
         }
     }
 }
@@ -89,7 +89,7 @@ fn last_action(stack: &v1::Stack) -> String {
 fn revision(stack: &v1::Stack) -> String {
     match stack.settled_revision {
         settled if settled == stack.revision => stack.revision.to_string(),
-        0 => format!("{} (none has settled yet)", stack.revision),
+        0 => format!("{} (no settled revision yet)", stack.revision),
         settled => format!("{} (last settled: {settled})", stack.revision),
     }
 }
@@ -102,42 +102,42 @@ fn options(options: Option<&v1::StackOptions>) -> String {
         None | Some(0) => "none".to_string(),
         Some(ms) => crate::duration::show(std::time::Duration::from_millis(ms)),
     };
-    let mut words = vec![
+    let mut settings = vec![
         format!("on-failure={}", on_failure(options.on_failure())),
         format!("timeout={}", limit(options.timeout_ms)),
         format!("drift={}", drift(options.drift())),
     ];
     if let Some(ms) = options.observe_interval_ms {
-        words.push(match ms {
+        settings.push(match ms {
             0 => "observe-interval=never".into(),
             ms => format!("observe-interval={}", limit(Some(ms))),
         });
     }
     if let Some(parallelism) = options.parallelism.filter(|number| *number > 0) {
-        words.push(format!("parallelism={parallelism}"));
+        settings.push(format!("parallelism={parallelism}"));
     }
     if options.protect == Some(true) {
-        words.push("protect".into());
+        settings.push("protect".into());
     }
-    words.join(" ")
+    settings.join(" ")
 }
 
-fn on_failure(word: v1::OnFailure) -> &'static str {
-    match word {
+fn on_failure(policy: v1::OnFailure) -> &'static str {
+    match policy {
         v1::OnFailure::Unspecified | v1::OnFailure::Continue => "continue",
         v1::OnFailure::Halt => "halt",
         v1::OnFailure::Rollback => "rollback",
     }
 }
 
-fn drift(word: v1::DriftPolicy) -> &'static str {
-    match word {
+fn drift(policy: v1::DriftPolicy) -> &'static str {
+    match policy {
         v1::DriftPolicy::Unspecified | v1::DriftPolicy::Heal => "heal",
         v1::DriftPolicy::Report => "report",
     }
 }
 
-/// The outputs of a stack, secrets masked.
+/// Formats a stack's outputs as a table, masking secrets unless `show_secrets` is set.
 pub(crate) fn outputs(outputs: &[v1::Output], show_secrets: bool) -> String {
     let rows = outputs
         .iter()
@@ -152,7 +152,7 @@ pub(crate) fn outputs(outputs: &[v1::Output], show_secrets: bool) -> String {
     listing(&["  name", "value", "description"], rows, "  none")
 }
 
-/// One output's value for people.
+/// Formats an output's value, or the reason why the output has no value.
 pub(crate) fn output_value(output: &v1::Output, show_secrets: bool) -> String {
     if output.error.is_empty() {
         value(
@@ -164,10 +164,10 @@ pub(crate) fn output_value(output: &v1::Output, show_secrets: bool) -> String {
     }
 }
 
-/// The columns of a listing of resources.
-pub(crate) const RESOURCES: &[&str] = &["name", "type", "phase", "physical id", "reason"];
+/// Column headers of the resource table.
+pub(crate) const RESOURCE_COLUMNS: &[&str] = &["name", "type", "phase", "physical id", "reason"];
 
-/// One row of it.
+/// Formats a resource as a table row.
 pub(crate) fn resource_row(resource: &v1::Resource) -> Vec<String> {
     vec![
         resource.name.clone(),
@@ -186,7 +186,7 @@ fn phase(resource: &v1::Resource) -> String {
     }
 }
 
-/// One resource.
+/// Formats the details of a resource.
 pub(crate) fn resource(resource: &v1::Resource, show_secrets: bool) -> String {
     let number = |number: u64| {
         if number == 0 {
@@ -207,7 +207,7 @@ pub(crate) fn resource(resource: &v1::Resource, show_secrets: bool) -> String {
         ("engine", number(resource.engine)),
         ("host", resource.host.clone()),
         ("attempts", number(resource.attempts.into())),
-        ("next attempt", moment(resource.retry_at_ms)),
+        ("next attempt", optional_time(resource.retry_at_ms)),
         ("requires", resource.requires.join(", ")),
         ("required by", resource.required_by.join(", ")),
     ]);
@@ -251,13 +251,13 @@ pub(crate) fn resource(resource: &v1::Resource, show_secrets: bool) -> String {
 
 fn desired(revision: u64) -> String {
     if revision == 0 {
-        "nothing is desired any more".into()
+        "no longer declared".into()
     } else {
         format!("revision {revision}")
     }
 }
 
-/// An event on one line.
+/// Formats an event as a log line.
 pub(crate) fn event(event: &v1::Event) -> String {
     let subject = if event.resource.is_empty() {
         event.stack.clone()
@@ -267,7 +267,7 @@ pub(crate) fn event(event: &v1::Event) -> String {
     event_about(event, &subject)
 }
 
-/// The same where only one stack is spoken of.
+/// Formats an event without the stack prefix, for output that concerns a single stack.
 pub(crate) fn event_without_stack(event: &v1::Event) -> String {
     let subject = if event.resource.is_empty() {
         &event.stack
@@ -281,18 +281,20 @@ fn event_about(event: &v1::Event, subject: &str) -> String {
     let line = format!(
         "{}  {subject}  {}  {}",
         text::time(event.time_ms),
-        event.kind.replace('_', " "),
+        text::display_name(&event.kind),
         text::indented(&event.text, 4)
     );
     line.trim_end().to_string()
 }
 
-/// The columns of a listing of members.
-pub(crate) const MEMBERS: &[&str] = &["id", "address", "role", "last log", "applied", "reachable"];
+/// Column headers of the member table.
+pub(crate) const MEMBER_COLUMNS: &[&str] =
+    &["id", "address", "role", "last log", "applied", "reachable"];
 
-/// One row of it.
+/// Formats a member as a table row.
 pub(crate) fn member_row(member: &v1::Member) -> Vec<String> {
-    // Before a recovery people compare these: one that could not be asked must not seem to have nothing.
+    // Operators compare these indexes before a recovery, so an unreachable member must not appear
+    // to have an empty log.
     let index = |index: u64| match (index, member.reachable) {
         (0, false) => "-".to_owned(),
         _ => index.to_string(),
@@ -307,10 +309,11 @@ pub(crate) fn member_row(member: &v1::Member) -> Vec<String> {
     ]
 }
 
-/// The columns of a listing of engines.
-pub(crate) const ENGINES: &[&str] = &["member", "address", "lease", "busy", "host", "labels"];
+/// Column headers of the engine table.
+pub(crate) const ENGINE_COLUMNS: &[&str] =
+    &["member", "address", "lease", "busy", "host", "labels"];
 
-/// One row of it.
+/// Formats an engine as a table row.
 pub(crate) fn engine_row(engine: &v1::Engine) -> Vec<String> {
     vec![
         engine.member_id.to_string(),
@@ -322,14 +325,14 @@ pub(crate) fn engine_row(engine: &v1::Engine) -> Vec<String> {
     ]
 }
 
-/// The cluster as one member sees it.
+/// Formats the cluster's status as seen by the responding member.
 pub(crate) fn cluster(status: &v1::ClusterStatus) -> String {
     block(&[
         ("cluster", status.cluster_id.clone()),
         (
             "health",
             if status.healthy {
-                "a leader is known and this member has caught up".into()
+                "healthy: a leader is known and this member has caught up".into()
             } else {
                 "not healthy: no leader is known, or this member is behind".to_string()
             },
@@ -337,23 +340,30 @@ pub(crate) fn cluster(status: &v1::ClusterStatus) -> String {
         (
             "work",
             if status.paused {
-                "paused: nothing is made, changed or deleted until `anneal cluster resume`".into()
+                "paused: no resources are created, updated or deleted until you run `anneal \
+                 cluster resume`"
+                    .into()
             } else {
-                text::number(status.in_flight, "action") + " in flight"
+                text::pluralize(status.in_flight, "action") + " in flight"
             },
         ),
         (
             "alarms",
-            match (status.alarms.len() as u64, seen::silent(status)) {
+            match (
+                status.alarms.len() as u64,
+                monitoring::describe_unreachable(status),
+            ) {
                 (0, None) => "none".into(),
-                (0, Some(silent)) => format!("none that is known: {silent}"),
+                (0, Some(unreachable_members)) => format!(
+                    "DEGRADED: {unreachable_members} (no alarms from the reachable members)"
+                ),
                 (count, _) => format!("{count}: see `anneal cluster alarms`"),
             },
         ),
         (
             "leader",
             match status.leader {
-                0 => "none known".into(),
+                0 => "unknown".into(),
                 leader => format!("member {leader}, term {}", status.term),
             },
         ),
@@ -362,8 +372,8 @@ pub(crate) fn cluster(status: &v1::ClusterStatus) -> String {
             "members",
             format!(
                 "{}, {}",
-                text::number(status.voters.into(), "voter"),
-                text::number(status.learners.into(), "learner")
+                text::pluralize(status.voters.into(), "voter"),
+                text::pluralize(status.learners.into(), "learner")
             ),
         ),
         (
@@ -374,12 +384,12 @@ pub(crate) fn cluster(status: &v1::ClusterStatus) -> String {
             ),
         ),
         (
-            "holds",
+            "contents",
             format!(
                 "{}, {}, {}",
-                text::number(status.stacks, "stack"),
-                text::number(status.resources, "resource"),
-                text::number(status.in_flight, "action") + " in flight"
+                text::pluralize(status.stacks, "stack"),
+                text::pluralize(status.resources, "resource"),
+                text::pluralize(status.in_flight, "action") + " in flight"
             ),
         ),
         (
@@ -390,22 +400,25 @@ pub(crate) fn cluster(status: &v1::ClusterStatus) -> String {
     ])
 }
 
-/// A line for each member: what it runs, and what is wrong with that.
+/// Formats a line for each member with its version, feature level and any problems.
 fn releases(members: &[v1::MemberRelease]) -> String {
     let lines = members.iter().map(|member| {
-        let runs = match (member.reachable, member.version.as_str()) {
-            (false, _) => "no answer".to_owned(),
-            (true, "") => format!("an early release, knows level {}", member.newest_level),
-            (true, version) => format!("{version}, knows level {}", member.newest_level),
+        let release = match (member.reachable, member.version.as_str()) {
+            (false, _) => "unreachable".to_owned(),
+            (true, "") => format!(
+                "an early release, supports feature level {}",
+                member.newest_level
+            ),
+            (true, version) => format!("{version}, supports feature level {}", member.newest_level),
         };
-        let mut line = format!("member {}: {runs}", member.id);
+        let mut line = format!("member {}: {release}", member.id);
         if member.holds_back {
-            line.push_str("; holds the cluster's level back");
+            line.push_str("; blocks raising the cluster's feature level");
         }
         if member.differs_at > 0 {
             let at = member.differs_at;
             line.push_str(&format!(
-                "; its state differs from the others' at entry {at}: replace it by a new member"
+                "; state diverged from the other members at log entry {at}: replace this member"
             ));
         }
         line
@@ -413,7 +426,7 @@ fn releases(members: &[v1::MemberRelease]) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
-/// What would happen to one resource: on one line, and old and new values below it.
+/// Formats the planned action for a resource, followed by the old and new property values.
 pub(crate) fn preview(resource: &v1::PreviewResource) -> String {
     let changes = resource.changes.iter().flat_map(difference::of_change);
     changes.fold(preview_line(resource), |mut text, line| {
@@ -435,7 +448,7 @@ fn preview_line(resource: &v1::PreviewResource) -> String {
     };
     let mut line = format!(
         "  {sign} {:<9}  {}  ({})",
-        resource.action.replace('_', " "),
+        text::display_name(&resource.action),
         resource.name,
         resource.r#type
     );
@@ -443,24 +456,25 @@ fn preview_line(resource: &v1::PreviewResource) -> String {
         line.push_str(&format!("  {}", resource.properties.join(", ")));
     }
     if !resource.because.is_empty() {
-        // Uncut: a provider says last what matters most.
+        // Do not truncate: providers often put the most important detail last.
         line.push_str(&format!("  because {}", text::one_line(&resource.because)));
     } else if resource.depends_on_unknown {
-        line.push_str("  depends on a value not known yet");
+        line.push_str("  depends on a value known only after apply");
     }
     line
 }
 
-/// The sum of a preview.
-pub(crate) fn preview_sum(summary: &v1::PreviewSummary) -> String {
-    // Only a state that is handed over has these.
-    let taken = match (summary.import, summary.refuse) {
+/// Formats the summary line of a preview.
+pub(crate) fn preview_summary(summary: &v1::PreviewSummary) -> String {
+    // These counts are non-zero only when importing a Terraform state.
+    let imports = match (summary.import, summary.refuse) {
         (0, 0) => String::new(),
-        (import, 0) => format!("{import} to take over, "),
-        (import, refuse) => format!("{import} to take over, {refuse} that can't be, "),
+        (import, 0) => format!("{import} to import, "),
+        (import, refuse) => format!("{import} to import, {refuse} not importable, "),
     };
     format!(
-        "{taken}{} to create, {} to update, {} to replace, {} to delete, {} to take back, {} unchanged",
+        "{imports}{} to create, {} to update, {} to replace, {} to delete, {} to reuse, {} \
+         unchanged",
         summary.create,
         summary.update,
         summary.replace,
@@ -470,12 +484,12 @@ pub(crate) fn preview_sum(summary: &v1::PreviewSummary) -> String {
     )
 }
 
-/// What a check found.
+/// Formats the result of a drift check.
 pub(crate) fn check(reply: &v1::CheckReply) -> String {
     let mut text = String::new();
     for drift in &reply.drifts {
         if drift.vanished {
-            text.push_str(&format!("{}: it is gone\n", drift.resource));
+            text.push_str(&format!("{}: no longer exists\n", drift.resource));
             continue;
         }
         text.push_str(&format!("{}:\n", drift.resource));
@@ -491,33 +505,33 @@ pub(crate) fn check(reply: &v1::CheckReply) -> String {
         ));
     }
     text.push_str(&format!(
-        "{} read, {} not as desired, {} could not be read\n",
-        text::number(reply.read, "resource"),
+        "{} read, {} drifted, {} could not be read\n",
+        text::pluralize(reply.read, "resource"),
         reply.drifts.len(),
         reply.failures.len()
     ));
     text
 }
 
-/// How what is there differs from what is declared, line by line.
+/// Formats the differences between a resource's actual and declared properties.
 pub(crate) fn differences(drift: &v1::Drift) -> Vec<String> {
     let lines = drift.differences.iter().flat_map(difference::of_drift);
     lines.collect()
 }
 
-/// Why something is not further than it is.
+/// Formats the reasons why a stack or resource is blocked.
 pub(crate) fn explanation(subject: &str, reply: &v1::ExplainReply) -> String {
     let mut text = format!("{subject}: {}\n", reply.status);
     for reason in &reply.reasons {
         text.push_str(&format!("  {}\n", text::indented(reason, 4)));
     }
     if !reply.blockers.is_empty() {
-        text.push_str(&format!("waits for: {}\n", reply.blockers.join(", ")));
+        text.push_str(&format!("blocked by: {}\n", reply.blockers.join(", ")));
     }
     text
 }
 
-fn moment(time_ms: u64) -> String {
+fn optional_time(time_ms: u64) -> String {
     if time_ms == 0 {
         String::new()
     } else {
@@ -539,7 +553,7 @@ mod tests {
     }
 
     #[test]
-    fn a_random_string_is_masked_in_tables_and_not_in_json() {
+    fn random_string_is_masked_in_tables_but_not_json() {
         let stack_message = v1::Stack {
             name: "web".into(),
             outputs: vec![secret()],
@@ -553,14 +567,14 @@ mod tests {
     }
 
     #[test]
-    fn a_look_is_called_so_though_the_wire_says_observe() {
-        let looked_at = v1::Resource {
+    fn observe_action_is_displayed_as_probe() {
+        let probed = v1::Resource {
             phase: "in_flight".into(),
             action: "observe".into(),
             ..Default::default()
         };
-        assert_eq!(phase(&looked_at), "in_flight (look)");
-        assert!(resource(&looked_at, false).contains("in_flight (look)"));
+        assert_eq!(phase(&probed), "in_flight (probe)");
+        assert!(resource(&probed, false).contains("in_flight (probe)"));
     }
 
     #[test]

@@ -1,6 +1,4 @@
-//! Small pieces of text for people: times, values, counts.
-//!
-//! Knows nothing of tables or terminals.
+//! Formatting helpers for times, values and counts, and sanitization of untrusted text.
 
 use std::borrow::Cow;
 use std::time::{Duration, UNIX_EPOCH};
@@ -9,12 +7,13 @@ use anneal_client::v1;
 
 use super::json::MASK;
 
-/// Longest value shown in a table cell, in characters; the whole is in the JSON.
+/// Maximum number of characters in a table cell. JSON output has the full value.
 const CELL_CHARACTERS: usize = 120;
 
-/// A time as RFC 3339 in UTC, with milliseconds.
+/// Formats a timestamp as RFC 3339 in UTC, with milliseconds.
 pub(crate) fn time(time_ms: u64) -> String {
-    // The formatter knows years up to 9999; a stamp beyond is damage, and shown as its number.
+    // The formatter supports years up to 9999. A later timestamp is corrupt, so print the raw
+    // number.
     const YEAR_10000_MS: u64 = 253_402_300_800_000;
     if time_ms >= YEAR_10000_MS {
         return time_ms.to_string();
@@ -22,7 +21,7 @@ pub(crate) fn time(time_ms: u64) -> String {
     humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(time_ms)).to_string()
 }
 
-/// A span of time in the two largest units: `35 s`, `2 min 5 s`, `1 h 20 min`.
+/// Formats a duration in its two largest units, such as `35 s`, `2 min 5 s` or `1 h 20 min`.
 pub(crate) fn span(duration: Duration) -> String {
     let seconds = duration.as_secs();
     match (seconds / 3600, seconds / 60 % 60, seconds % 60) {
@@ -32,7 +31,8 @@ pub(crate) fn span(duration: Duration) -> String {
     }
 }
 
-/// A value for people: strings bare, the rest as JSON, secrets masked.
+/// Formats a JSON value for display: strings without quotes, other values as JSON, and secrets
+/// masked.
 pub(crate) fn value(json: &str, masked: bool) -> String {
     if masked {
         return MASK.into();
@@ -43,20 +43,30 @@ pub(crate) fn value(json: &str, masked: bool) -> String {
     }
 }
 
-/// The name of an action for people, who read look where the wire says observe.
+/// Returns the display name of an action. The API's `observe` action is shown as `probe`.
 pub(crate) fn action(word: &str) -> &str {
     match word {
-        "observe" => "look",
+        "observe" => "probe",
         other => other,
     }
 }
 
-/// Text on one line, without what would confuse a terminal.
+/// Returns the display name of an event kind or a preview action. JSON keeps the released names.
+pub(crate) fn display_name(name: &str) -> String {
+    match name {
+        "take_back" => "reuse".to_owned(),
+        "taken_back" => "reused".to_owned(),
+        "looked" => "refreshed".to_owned(),
+        other => other.replace('_', " "),
+    }
+}
+
+/// Sanitizes `text` and joins its lines into a single line.
 pub(crate) fn one_line(text: &str) -> String {
     printable(text.trim_end()).replace(char::is_control, " ")
 }
 
-/// The same, cut to what a table cell holds.
+/// Sanitizes `text`, joins its lines and truncates the result to fit a table cell.
 pub(crate) fn cell(text: &str) -> String {
     let line = one_line(text);
     if line.chars().count() <= CELL_CHARACTERS {
@@ -67,9 +77,9 @@ pub(crate) fn cell(text: &str) -> String {
     cut
 }
 
-/// Whether a terminal would do something about a character instead of showing it: control characters other than line ends and
-/// tabs, and those that turn the direction of text, or take no place.
-pub(crate) fn misleads(c: char) -> bool {
+/// Returns `true` for characters that a terminal interprets or hides: control characters other than
+/// newline and tab, bidirectional controls and zero-width characters.
+pub(crate) fn is_unsafe_char(c: char) -> bool {
     match c {
         '\n' | '\t' => false,
         '\u{ad}' | '\u{61c}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{feff}' => true,
@@ -78,22 +88,23 @@ pub(crate) fn misleads(c: char) -> bool {
     }
 }
 
-/// What joins letters of some scripts, and the parts of an emoji. Beside other letters it would only not be seen.
+/// Returns `true` for the zero-width joiner and non-joiner. Some scripts and emoji need these
+/// characters, but after an ASCII character they are merely invisible.
 fn is_joiner(c: char) -> bool {
     matches!(c, '\u{200c}' | '\u{200d}')
 }
 
-/// The text of another process or person, safe to print: what a terminal would not show is shown as a question mark.
+/// Makes untrusted text safe to print by replacing control and invisible characters with U+FFFD.
 pub(crate) fn printable(text: &str) -> Cow<'_, str> {
-    if !text.contains(|c| misleads(c) || is_joiner(c)) {
+    if !text.contains(|c| is_unsafe_char(c) || is_joiner(c)) {
         return text.into();
     }
     let mut before = ' ';
     text.chars()
         .map(|c| {
-            let joins_nothing = is_joiner(c) && before.is_ascii();
+            let is_stray_joiner = is_joiner(c) && before.is_ascii();
             before = c;
-            match joins_nothing || misleads(c) {
+            match is_stray_joiner || is_unsafe_char(c) {
                 true => char::REPLACEMENT_CHARACTER,
                 false => c,
             }
@@ -101,7 +112,7 @@ pub(crate) fn printable(text: &str) -> Cow<'_, str> {
         .collect()
 }
 
-/// Lines after the first moved to the right, so that a quoted message stays in one block.
+/// Indents every line after the first, so that a multi-line message stays aligned.
 pub(crate) fn indented(text: &str, by: usize) -> String {
     let margin = " ".repeat(by);
     let mut result = String::with_capacity(text.len());
@@ -117,7 +128,7 @@ pub(crate) fn indented(text: &str, by: usize) -> String {
     result
 }
 
-/// `3 settled, 1 in flight of 4`: only what is not zero.
+/// Formats the non-zero phase counts, such as `3 settled, 1 in flight of 4`.
 pub(crate) fn counts(counts: &v1::Counts) -> String {
     let parts: Vec<String> = [
         (counts.settled, "settled"),
@@ -139,8 +150,8 @@ pub(crate) fn counts(counts: &v1::Counts) -> String {
     }
 }
 
-/// `1 resource`, `2 resources`.
-pub(crate) fn number(count: u64, word: &str) -> String {
+/// Formats a count with a singular or plural noun, such as `1 resource` or `2 resources`.
+pub(crate) fn pluralize(count: u64, word: &str) -> String {
     if count == 1 {
         format!("1 {word}")
     } else {
@@ -167,13 +178,13 @@ mod tests {
     }
 
     #[test]
-    fn a_terminal_gets_no_escape_sequences_from_a_provider() {
+    fn escape_sequences_are_replaced() {
         assert_eq!(printable("a\u{1b}[2Jb\tc\n"), "a\u{fffd}[2Jb\tc\n");
         assert_eq!(cell("a\nb\u{1b}c"), "a b\u{fffd}c");
     }
 
     #[test]
-    fn what_takes_no_place_or_turns_text_around_is_seen() {
+    fn invisible_and_bidi_characters_are_replaced() {
         let shown = printable("ad\u{200d}min \u{202e}txt.exe\u{feff}");
         assert_eq!(shown, "ad\u{fffd}min \u{fffd}txt.exe\u{fffd}");
         for whole in ["Köln — 東京", "👩\u{200d}🔧", "می\u{200c}خواهم", "a\n\tb"] {
@@ -182,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn long_values_are_cut_with_a_sign() {
+    fn long_values_are_truncated_with_ellipsis() {
         let cut = cell(&"ü".repeat(500));
         assert_eq!(cut.chars().count(), CELL_CHARACTERS);
         assert!(cut.ends_with('…'));

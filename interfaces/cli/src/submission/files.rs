@@ -9,10 +9,12 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use anneal_client::{Text, v1};
-use anneal_template::{FileReference, Limits, files_used, folder_of, path_from};
+use anneal_template::{FileReference, Limits, files_used, folder_of, resolve_path};
 use bytes::Bytes;
 
-use super::{base_of, is_remote, path_of, problem_at, problems_of, read_bounded, text_of};
+use super::{
+    base_directory, decode_utf8, is_remote, path_of, problem_at, problems_of, read_bounded,
+};
 
 /// Maximum number of files in one submission. Members enforce the same limit.
 const MAX_FILES: usize = 10_000;
@@ -23,28 +25,28 @@ const TOTAL_SIZE_FACTOR: usize = 2;
 const MAX_DEPTH: usize = 32;
 
 /// The files that have been read so far.
-pub(super) struct Files<'l> {
+pub(super) struct IncludedFiles<'l> {
     limits: &'l Limits,
-    /// Contents by the name under which the compiler looks them up. A missing file is empty.
+    /// File contents, keyed by the name that the compiler looks up. A missing file is empty.
     read: BTreeMap<String, Bytes>,
     bytes: usize,
-    /// Whether a limit was exceeded, after which nothing more is read.
+    /// Whether a limit was exceeded, after which no more files are read.
     is_full: bool,
     problems: Vec<v1::Problem>,
 }
 
 /// A document whose includes have not been read yet.
-struct Pending {
+struct PendingDocument {
     text: Text,
-    /// The directory that its paths are relative to.
+    /// The directory against which the document's paths are resolved.
     base: PathBuf,
-    /// The name of that directory among the files.
+    /// That directory as a prefix of the submitted file names.
     folder: String,
-    /// The real paths of the templates through which it is included, ending with its own.
+    /// Canonical paths of the templates in the include chain, ending with this document.
     chain: Vec<PathBuf>,
 }
 
-impl<'l> Files<'l> {
+impl<'l> IncludedFiles<'l> {
     pub(super) fn new(limits: &'l Limits) -> Self {
         Self {
             limits,
@@ -55,17 +57,17 @@ impl<'l> Files<'l> {
         }
     }
 
-    /// Reads everything that `text` includes. Its paths are relative to `base`.
+    /// Reads all files that `text` includes, resolving paths against `base`.
     pub(super) fn read_all(&mut self, text: &Text, base: &Path) {
         // Breadth-first, so that each file is found at its smallest depth.
-        let mut queue = VecDeque::from([Pending {
+        let mut queue = VecDeque::from([PendingDocument {
             text: text.clone(),
             base: base.to_owned(),
             folder: String::new(),
             chain: Vec::new(),
         }]);
         while let Some(document) = queue.pop_front().filter(|_| !self.is_full) {
-            let used = text_of(&document.text).map_err(|problem| vec![*problem]);
+            let used = decode_utf8(&document.text).map_err(|problem| vec![*problem]);
             let used = used.and_then(|text| {
                 files_used(text, self.limits).map_err(|problems| problems_of(problems.list))
             });
@@ -79,16 +81,20 @@ impl<'l> Files<'l> {
         }
     }
 
-    /// Reads one file, and returns it if it is a template whose includes must be read too.
-    fn read_one(&mut self, document: &Pending, file: &FileReference) -> Option<Pending> {
-        let name = path_from(&document.folder, &file.path);
+    /// Reads a file. Returns the file if it is a template whose own includes must be read.
+    fn read_one(
+        &mut self,
+        document: &PendingDocument,
+        file: &FileReference,
+    ) -> Option<PendingDocument> {
+        let name = resolve_path(&document.folder, &file.path);
         if self.is_full || self.read.contains_key(&name) {
             return None;
         }
         let path = document.base.join(path_of(&file.path));
         let limit = self.limits.scalar_bytes;
         let message = match File::open(&path).and_then(|open| read_bounded(open, limit)) {
-            Ok(Some(content)) => match self.make_room(content.len()) {
+            Ok(Some(content)) => match self.reserve(content.len()) {
                 Ok(()) => {
                     self.read.insert(name.clone(), content.clone());
                     let is_followed = file.is_template && document.chain.len() < MAX_DEPTH;
@@ -103,7 +109,8 @@ impl<'l> Files<'l> {
             Err(_) if file.is_template => return None,
             Ok(None) => format!("the file {} is larger than {limit} bytes", path.display()),
             Err(_) if is_remote(&file.path) => format!(
-                "{} is not fetched: download it, and name the file here",
+                "{} is a remote URL, which is not fetched; download the file and refer to \
+                 its local path",
                 file.path
             ),
             Err(error) => format!("cannot read the file {}: {error}", path.display()),
@@ -114,7 +121,7 @@ impl<'l> Files<'l> {
         None
     }
 
-    fn make_room(&mut self, bytes: usize) -> Result<(), String> {
+    fn reserve(&mut self, bytes: usize) -> Result<(), String> {
         let max_bytes = self.limits.text_bytes.saturating_mul(TOTAL_SIZE_FACTOR);
         self.bytes += bytes;
         self.is_full = self.read.len() >= MAX_FILES || self.bytes > max_bytes;
@@ -126,21 +133,21 @@ impl<'l> Files<'l> {
         }
     }
 
-    /// Returns the files, and the problems of those that could not be read.
-    pub(super) fn end(self) -> (Vec<Text>, Vec<v1::Problem>) {
+    /// Returns the files, and the problems for files that could not be read.
+    pub(super) fn finish(self) -> (Vec<Text>, Vec<v1::Problem>) {
         let files = self.read.into_iter();
         let files = files.map(|(name, content)| Text::new(name, content));
         (files.collect(), self.problems)
     }
 }
 
-impl Pending {
+impl PendingDocument {
     fn include(&self, name: &str, path: &Path, content: Bytes) -> Self {
         let mut chain = self.chain.clone();
         chain.push(path.canonicalize().unwrap_or_else(|_| path.to_owned()));
         Self {
             text: Text::new(path.display().to_string(), content),
-            base: base_of(path),
+            base: base_directory(path),
             folder: folder_of(name).to_owned(),
             chain,
         }

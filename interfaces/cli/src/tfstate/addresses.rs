@@ -1,16 +1,18 @@
-//! Assigns Terraform addresses to exported objects, and rejects those that one state cannot hold.
+//! Assigns Terraform addresses to exported objects, and rejects addresses that conflict within a
+//! state.
 
 use std::collections::BTreeMap;
 use std::mem::discriminant;
 
-use anneal_terraform::state_file::{Parts, Provider, address};
+use anneal_terraform::state_file::{AddressParts, Provider, address};
 
-use super::ADDRESS;
+use super::ADDRESS_KEY;
 use crate::exit::{Failure, Outcome};
 
-/// The address in the resource's metadata if that fits its type, else one derived from its name.
-pub(super) fn address_of(name: &str, type_name: &str, declared: Option<&str>) -> Parts {
-    let declared = declared.and_then(Parts::of);
+/// Returns the address from the resource's metadata if the type matches, and otherwise derives an
+/// address from the resource's name.
+pub(super) fn address_of(name: &str, type_name: &str, declared: Option<&str>) -> AddressParts {
+    let declared = declared.and_then(AddressParts::parse);
     declared
         .filter(|it| it.kind == type_name)
         .unwrap_or_else(|| {
@@ -26,7 +28,7 @@ pub(super) fn address_of(name: &str, type_name: &str, declared: Option<&str>) ->
             if !name.starts_with(|c: char| c.is_alphabetic() || c == '_') {
                 name.insert(0, '_');
             }
-            Parts {
+            AddressParts {
                 module: None,
                 kind: type_name.to_owned(),
                 name,
@@ -35,17 +37,20 @@ pub(super) fn address_of(name: &str, type_name: &str, declared: Option<&str>) ->
         })
 }
 
-/// The address of the `resource` block that an instance belongs to.
-pub(super) fn block_of(parts: &Parts) -> String {
+/// Returns the address of the `resource` block that an instance belongs to.
+pub(super) fn block_of(parts: &AddressParts) -> String {
     address(parts.module.as_deref(), &parts.kind, &parts.name, None)
 }
 
-/// Checks resource names with their addresses and providers. Terraform keeps only one object for each
-/// address, and one provider and one kind of instance key for each block.
+/// Checks the resources' addresses and providers for conflicts. Terraform allows only one object
+/// per address, and one provider and one kind of instance key per block.
 ///
 /// # Errors
-/// Names every pair of resources that conflict.
-pub(super) fn check<'a>(all: impl Iterator<Item = (&'a str, &'a Parts, &'a Provider)>) -> Outcome {
+///
+/// Returns an error that lists every pair of conflicting resources.
+pub(super) fn check<'a>(
+    all: impl Iterator<Item = (&'a str, &'a AddressParts, &'a Provider)>,
+) -> Outcome {
     let (mut instances, mut blocks) = (BTreeMap::new(), BTreeMap::new());
     let mut conflicts = Vec::new();
     for (name, parts, provider) in all {
@@ -71,13 +76,13 @@ pub(super) fn check<'a>(all: impl Iterator<Item = (&'a str, &'a Parts, &'a Provi
     if conflicts.is_empty() {
         return Ok(());
     }
-    Err(Failure::refused_with(
+    Err(Failure::with_hint(
         format!(
             "cannot export the stack as a Terraform state: {}",
             conflicts.join("; ")
         ),
         format!(
-            "give each resource its own address with `metadata: {{ {ADDRESS}: TYPE.NAME }}`, and update the stack"
+            "give each resource its own address with `metadata: {{ {ADDRESS_KEY}: TYPE.NAME }}`, and update the stack"
         ),
     ))
 }

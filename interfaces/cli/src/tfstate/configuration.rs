@@ -1,5 +1,7 @@
-//! What the configuration files beside a state say, as far as a template needs it: which arguments each resource has, since a state has all
-//! attributes and not which of them somebody asked for; how providers are configured; and their versions.
+//! Reads the parts of a Terraform configuration that are needed to generate a template.
+//!
+//! A state file holds all attributes but does not record which were configured. The configuration
+//! supplies each resource's arguments, and the providers' settings and versions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -10,89 +12,90 @@ use serde_json::{Map, Value as Json};
 
 use super::origins::Sources;
 use super::overrides;
-use super::variables::{Values, known};
+use super::variables::{Values, resolve_values};
 use crate::submission::as_utf8;
 
-/// The versions that Terraform has chosen.
-const LOCK: &str = ".terraform.lock.hcl";
-/// Where Terraform notes the directories of modules.
-const MODULES: &str = ".terraform/modules/modules.json";
-/// Modules within modules go no deeper.
+/// Lock file that records the selected provider versions.
+const LOCK_FILE: &str = ".terraform.lock.hcl";
+/// Manifest in which Terraform records the directory of each module.
+const MODULE_MANIFEST: &str = ".terraform/modules/modules.json";
+/// Maximum nesting depth of modules.
 const DEPTH_MAX: usize = 16;
 
-/// What was read. Nothing of it has to be there.
+/// A parsed Terraform configuration. Any part may be missing.
 #[derive(Debug, Default)]
 pub(crate) struct Configuration {
-    /// By address, without keys.
-    resources: BTreeMap<String, Configured>,
-    /// By name and alias (`aws.west`).
+    /// Resource blocks, keyed by address without instance keys.
+    resources: BTreeMap<String, ResourceBlock>,
+    /// Provider blocks, keyed by name and alias (`aws.west`).
     providers: BTreeMap<String, ProviderBlock>,
-    /// By source.
+    /// Locked provider versions, keyed by source address.
     versions: BTreeMap<String, String>,
-    /// Outputs, with their expressions.
+    /// Output expressions, keyed by output name.
     pub(super) outputs: BTreeMap<String, String>,
     /// The expressions that references are traced through.
     pub(super) sources: Sources,
-    /// An environment may say how providers are configured.
-    pub(crate) is_said_elsewhere: bool,
-    /// Files that were read.
+    /// Whether an environment file may configure the providers.
+    pub(crate) has_provider_environment: bool,
+    /// Number of files that were parsed.
     pub(crate) files: usize,
-    /// Those that could not be.
+    /// Notes about the files that were skipped.
     pub(crate) notes: Vec<String>,
 }
 
-/// What stands in the block of a resource.
+/// The relevant contents of a `resource` block.
 #[derive(Debug, Default)]
-pub(super) struct Configured {
-    /// Arguments and blocks.
+pub(super) struct ResourceBlock {
+    /// Names of the arguments and nested blocks.
     pub(super) arguments: BTreeSet<String>,
-    /// `prevent_destroy`.
+    /// Value of `prevent_destroy`.
     pub(super) protect: bool,
-    /// `ignore_changes`: names of arguments, or `all`.
+    /// Argument names listed in `ignore_changes`, or `all`.
     pub(super) ignored: BTreeSet<String>,
 }
 
-/// How a provider is configured.
+/// The contents of a `provider` block.
 #[derive(Debug, Default, Clone)]
 pub(super) struct ProviderBlock {
-    /// What is written out.
+    /// Arguments whose values are known.
     pub(super) config: Map<String, Json>,
-    /// Arguments that are computed, with their expressions. Those of blocks have the block before them: `assume_role.role_arn`.
+    /// Computed arguments with their expressions. Arguments of nested blocks use dotted paths, such
+    /// as `assume_role.role_arn`.
     pub(super) computed: BTreeMap<String, String>,
-    /// Arguments whose values nobody should see, in the same way.
+    /// Dotted paths of the arguments that hold secrets.
     pub(super) secret: BTreeSet<String>,
-    /// Arguments that have the default of a variable, which `terraform` may have been told otherwise.
-    pub(super) by_default: BTreeMap<String, String>,
+    /// Arguments that use a variable's default, which may have been overridden when Terraform ran.
+    pub(super) defaulted: BTreeMap<String, String>,
 }
 
 impl Configuration {
-    /// Reads the files of a directory, and of the modules that it uses.
+    /// Reads the configuration in `dir`, including the modules that the configuration calls.
     pub(crate) fn read(dir: &Path) -> Self {
         let mut read = Self::default();
-        if let Ok(lock) = fs::read_to_string(dir.join(LOCK)) {
-            read.lock(&lock);
+        if let Ok(lock) = fs::read_to_string(dir.join(LOCK_FILE)) {
+            read.read_lock_file(&lock);
         }
         let modules = modules(dir);
-        read.module(dir, dir, "", &modules, 0);
+        read.read_module(dir, dir, "", &modules, 0);
         read
     }
 
-    /// What a resource is configured with.
-    pub(super) fn resource(&self, address: &str) -> Option<&Configured> {
+    /// Returns the `resource` block with the given address.
+    pub(super) fn resource(&self, address: &str) -> Option<&ResourceBlock> {
         self.resources.get(address)
     }
 
-    /// The version that Terraform uses of a provider.
+    /// Returns the locked version of a provider.
     pub(super) fn version(&self, source: &str) -> Option<&str> {
         self.versions.get(source).map(String::as_str)
     }
 
-    /// A provider, by the name and alias that its block has.
+    /// Returns the `provider` block with the given name and alias.
     pub(super) fn provider(&self, name: &str) -> Option<&ProviderBlock> {
         self.providers.get(name)
     }
 
-    fn lock(&mut self, text: &str) {
+    fn read_lock_file(&mut self, text: &str) {
         let body = language::read(text).unwrap_or_default();
         for block in body.blocks {
             let version = block.body.arguments.get("version");
@@ -103,7 +106,7 @@ impl Configuration {
         }
     }
 
-    fn module(
+    fn read_module(
         &mut self,
         root: &Path,
         dir: &Path,
@@ -113,7 +116,7 @@ impl Configuration {
     ) {
         let bodies = self.files(dir);
         let values = match path.is_empty() {
-            true => known(dir, &bodies, &mut self.notes),
+            true => resolve_values(dir, &bodies, &mut self.notes),
             false => Values::new(),
         };
         self.sources.add(path, &bodies, &values);
@@ -124,7 +127,7 @@ impl Configuration {
                         true => format!("{kind}.{name}"),
                         false => format!("module.{}.{kind}.{name}", path.replace('.', ".module.")),
                     };
-                    self.resources.insert(address, configured(&block.body));
+                    self.resources.insert(address, resource_block(&block.body));
                 }
                 ("provider", [name]) if path.is_empty() => {
                     let alias = block.body.arguments.get("alias").and_then(|it| literal(it));
@@ -150,12 +153,12 @@ impl Configuration {
                         .get("source")
                         .and_then(|it| literal(it));
                     let source = source.as_ref().and_then(Json::as_str);
-                    let beside = source
+                    let relative = source
                         .filter(|it| it.starts_with('.'))
                         .map(|it| dir.join(it));
-                    let noted = modules.get(&path).map(|it| root.join(it));
-                    if let Some(within) = noted.or(beside) {
-                        self.module(root, &within, &path, modules, depth + 1);
+                    let recorded = modules.get(&path).map(|it| root.join(it));
+                    if let Some(within) = recorded.or(relative) {
+                        self.read_module(root, &within, &path, modules, depth + 1);
                     }
                 }
                 _ => {}
@@ -172,7 +175,7 @@ impl Configuration {
             let name = path.file_name().and_then(|name| name.to_str());
             let name = name.unwrap_or_default();
             if name.ends_with(".tf.json") {
-                let note = format!("{} is not read: only .tf files are", path.display());
+                let note = format!("skipped {}: only .tf files are supported", path.display());
                 self.notes.push(note);
             }
             if !(name.ends_with(".tf") || name.ends_with(".tofu")) {
@@ -186,37 +189,41 @@ impl Configuration {
                         false => bodies.push(body),
                     }
                 }
-                Err(why) => self.notes.push(left_aside(&path, &why)),
+                Err(reason) => self.notes.push(skipped_file_note(&path, &reason)),
             }
         }
         bodies
     }
 }
 
-/// The text of a file, also as Windows saves it.
+/// Reads a text file, accepting the UTF-16 encoding and byte order marks that are common on
+/// Windows.
 pub(super) fn read_text(path: &Path) -> Result<String, String> {
     let bytes = as_utf8(fs::read(path).map_err(|error| error.to_string())?.into());
     let text = str::from_utf8(&bytes).map_err(|error| error.to_string())?;
     Ok(text.trim_start_matches('\u{feff}').to_owned())
 }
 
-pub(super) fn left_aside(path: &Path, why: &str) -> String {
-    format!("{} can't be read, and is left aside: {why}", path.display())
+pub(super) fn skipped_file_note(path: &Path, reason: &str) -> String {
+    format!(
+        "skipped {} because it cannot be read: {reason}",
+        path.display()
+    )
 }
 
-/// Where Terraform has put modules, by path.
+/// Returns the directory of each installed module, keyed by module path.
 fn modules(dir: &Path) -> BTreeMap<String, PathBuf> {
-    let text = fs::read_to_string(dir.join(MODULES)).unwrap_or_default();
-    let noted: Json = serde_json::from_str(&text).unwrap_or_default();
-    let noted = noted.get("Modules").and_then(Json::as_array);
-    let noted = noted.into_iter().flatten().filter_map(|module| {
+    let text = fs::read_to_string(dir.join(MODULE_MANIFEST)).unwrap_or_default();
+    let recorded: Json = serde_json::from_str(&text).unwrap_or_default();
+    let recorded = recorded.get("Modules").and_then(Json::as_array);
+    let recorded = recorded.into_iter().flatten().filter_map(|module| {
         let text = |key: &str| module.get(key).and_then(Json::as_str);
         Some((text("Key")?.to_owned(), text("Dir")?.into()))
     });
-    noted.collect()
+    recorded.collect()
 }
 
-fn configured(body: &Body) -> Configured {
+fn resource_block(body: &Body) -> ResourceBlock {
     let blocks = body
         .blocks
         .iter()
@@ -227,7 +234,8 @@ fn configured(body: &Body) -> Configured {
     let lifecycle = body.blocks.iter().find(|block| block.kind == "lifecycle");
     let protects = lifecycle.and_then(|it| it.body.arguments.get("prevent_destroy"));
     let ignored = lifecycle.and_then(|it| it.body.arguments.get("ignore_changes"));
-    // `[tags["owner"], size]`: what is within an argument counts as all of it.
+    // Ignoring part of an argument, as in `[tags["owner"], size]`, is treated as ignoring the whole
+    // argument.
     let ignored = ignored.map(|it| it.trim_matches(['[', ']']).split([',', '\n']));
     let first_word = |path: &str| {
         let path = path.trim().trim_matches('"');
@@ -236,15 +244,16 @@ fn configured(body: &Body) -> Configured {
         path.get(..end).unwrap_or_default().to_owned()
     };
     let ignored = ignored.into_iter().flatten().map(first_word);
-    Configured {
+    ResourceBlock {
         arguments: body.arguments.keys().cloned().chain(blocks).collect(),
         protect: protects.is_some_and(|it| it == "true"),
         ignored: ignored.filter(|name| !name.is_empty()).collect(),
     }
 }
 
-/// Arguments that say where a provider leads. They are to be seen, wherever their values come from.
-const LEADING: [&str; 10] = [
+/// Arguments that select a provider's account or location. Their values stay visible even when they
+/// come from a variable.
+const LOCATION_ARGUMENTS: [&str; 10] = [
     "account_id",
     "endpoint",
     "host",
@@ -267,24 +276,24 @@ fn provider(body: &Body, values: &Values) -> ProviderBlock {
             found.config.insert(name.clone(), value);
             continue;
         }
-        let Some(valued) = values.get(expression) else {
+        let Some(variable) = values.get(expression) else {
             found.computed.insert(name.clone(), expression.clone());
             continue;
         };
-        let leads = LEADING.contains(&name.as_str());
-        let is_given = !valued.is_default && expression.starts_with("var.");
-        if valued.is_secret || (is_given && !leads) {
+        let is_location = LOCATION_ARGUMENTS.contains(&name.as_str());
+        let is_given = !variable.is_default && expression.starts_with("var.");
+        if variable.is_secret || (is_given && !is_location) {
             found.secret.insert(name.clone());
         }
-        if valued.is_default {
-            found.by_default.insert(name.clone(), expression.clone());
+        if variable.is_default {
+            found.defaulted.insert(name.clone(), expression.clone());
         }
-        found.config.insert(name.clone(), valued.value.clone());
+        found.config.insert(name.clone(), variable.value.clone());
     }
     for Block { kind, labels, body } in &body.blocks {
         if let ("dynamic", [name]) = (kind.as_str(), labels.as_slice()) {
-            let made = "a dynamic block".to_owned();
-            found.computed.insert(format!("{name}.*"), made);
+            let description = "a dynamic block".to_owned();
+            found.computed.insert(format!("{name}.*"), description);
             continue;
         }
         let within = provider(body, values);
@@ -294,16 +303,16 @@ fn provider(body: &Body, values: &Values) -> ProviderBlock {
             .computed
             .extend(computed.map(|(name, it)| (below(name), it)));
         found.secret.extend(within.secret.into_iter().map(below));
-        let by_default = within.by_default.into_iter();
+        let by_default = within.defaulted.into_iter();
         found
-            .by_default
+            .defaulted
             .extend(by_default.map(|(name, it)| (below(name), it)));
-        // Several of one name are a list.
-        let one = Json::Object(within.config);
+        // Repeated blocks of the same type form a list.
+        let nested = Json::Object(within.config);
         match found.config.get_mut(kind) {
-            None => drop(found.config.insert(kind.clone(), one)),
-            Some(Json::Array(all)) => all.push(one),
-            Some(first) => *first = Json::Array(vec![first.take(), one]),
+            None => drop(found.config.insert(kind.clone(), nested)),
+            Some(Json::Array(all)) => all.push(nested),
+            Some(first) => *first = Json::Array(vec![first.take(), nested]),
         }
     }
     found
@@ -316,7 +325,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_beside_a_state_is_found() {
+    fn reads_resources_providers_modules_and_overrides() {
         let dir = tempfile::tempdir().expect("a directory");
         let write = |name: &str, text: &str| {
             let path = dir.path().join(name);
@@ -324,7 +333,7 @@ mod tests {
             fs::write(path, text).expect("a file");
         };
         write(
-            LOCK,
+            LOCK_FILE,
             "provider \"registry.terraform.io/hashicorp/aws\" {\n  version = \"5.1.0\"\n}\n",
         );
         write(
@@ -384,7 +393,7 @@ output "ip" { value = aws_vpc.main.id }
     }
 
     #[test]
-    fn variables_have_the_values_that_terraform_gave_them() {
+    fn variables_resolve_as_in_terraform() {
         let dir = tempfile::tempdir().expect("a directory");
         let write = |name: &str, text: &str| {
             fs::write(dir.path().join(name), text).expect("a file");
@@ -421,7 +430,7 @@ resource "aws_service" "a" {
         let read = Configuration::read(dir.path());
         let aws = read.provider("aws").expect("a provider");
         assert_eq!(aws.config["region"], "c");
-        assert_eq!(aws.by_default["zone"], "var.zone");
+        assert_eq!(aws.defaulted["zone"], "var.zone");
         assert_eq!(aws.computed["assume_role.role_arn"], "data.x.y.arn");
         let secret: Vec<&str> = aws.secret.iter().map(String::as_str).collect();
         assert_eq!(secret, ["assume_role.external_id", "assume_role.session"]);

@@ -1,6 +1,7 @@
-//! Moving in from Terraform, and out again: what a state file says as a template, and what a stack has as a state file.
+//! Migration from and to Terraform: converts a state file into a template, and a stack into a state
+//! file.
 //!
-//! Pure, but for the schemas that providers are asked for. Knows nothing of clusters.
+//! This module queries local providers for schemas, but never contacts a cluster.
 
 mod addresses;
 pub(crate) mod configuration;
@@ -16,9 +17,9 @@ mod references;
 mod template;
 mod variables;
 
-pub(crate) use object::{Object, objects};
-pub(crate) use providers::Programs;
-pub(crate) use template::{Written, template};
+pub(crate) use object::{ImportedObject, objects};
+pub(crate) use providers::ProviderPlugins;
+pub(crate) use template::{GeneratedTemplate, template};
 
-/// The key of a resource's metadata that has the address by which Terraform knew its object.
-pub(crate) const ADDRESS: &str = "terraform";
+/// Resource metadata key that holds the object's Terraform address.
+pub(crate) const ADDRESS_KEY: &str = "terraform";

@@ -1,22 +1,24 @@
-//! The names that objects of Terraform have in a template: that of the configuration where it is the only one, else with the type.
+//! Derives template resource names from Terraform addresses. The Terraform name is used if unique,
+//! and is otherwise prefixed with the type.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value as Json;
 
-/// A template takes 255 characters; who reads them has less patience.
-const CHARACTERS_MAX: usize = 120;
+/// Maximum length of a generated name. Templates allow 255 characters, but such names are hard to
+/// read.
+const MAX_NAME_CHARS: usize = 120;
 
-/// By what Terraform knows an object.
+/// The components of an object's Terraform address.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Known<'a> {
+pub(super) struct ObjectAddress<'a> {
     pub(super) module: Option<&'a str>,
     pub(super) kind: &'a str,
     pub(super) name: &'a str,
     pub(super) key: Option<&'a Json>,
 }
 
-impl Known<'_> {
+impl ObjectAddress<'_> {
     fn name(&self, with_type: bool) -> String {
         let module = self.module.unwrap_or_default();
         let module = module.split('.').filter(|part| *part != "module");
@@ -31,21 +33,21 @@ impl Known<'_> {
         };
         let kind = Some(kind).filter(|_| with_type);
         let parts = module.chain(kind).chain([self.name, &key]);
-        let parts = parts.map(legal).filter(|part| !part.is_empty());
+        let parts = parts.map(sanitize).filter(|part| !part.is_empty());
         let name = parts.collect::<Vec<_>>().join("_");
         match name.is_empty() {
             true => "resource".to_owned(),
-            false => name.chars().take(CHARACTERS_MAX).collect(),
+            false => name.chars().take(MAX_NAME_CHARS).collect(),
         }
     }
 }
 
-/// Letters, digits, dashes and underscores; whatever else there is becomes one underscore.
-fn legal(part: &str) -> String {
+/// Keeps letters, digits and dashes, and replaces each run of other characters with an underscore.
+fn sanitize(part: &str) -> String {
     let mut name = String::new();
-    for found in part.chars() {
-        match found {
-            _ if found.is_alphanumeric() || found == '-' => name.push(found),
+    for character in part.chars() {
+        match character {
+            _ if character.is_alphanumeric() || character == '-' => name.push(character),
             _ if name.ends_with('_') => {}
             _ => name.push('_'),
         }
@@ -53,17 +55,18 @@ fn legal(part: &str) -> String {
     name.trim_matches('_').to_owned()
 }
 
-/// A name for each, in their order. It depends on nothing but what is called the same.
-pub(super) fn names(all: &[Known<'_>]) -> Vec<String> {
-    let short: Vec<String> = all.iter().map(|known| known.name(false)).collect();
+/// Returns a unique name for each object, in input order. A name depends on other objects only if
+/// their names collide.
+pub(super) fn names(all: &[ObjectAddress<'_>]) -> Vec<String> {
+    let short: Vec<String> = all.iter().map(|address| address.name(false)).collect();
     let mut count: BTreeMap<&str, usize> = BTreeMap::new();
     for name in &short {
         *count.entry(name).or_default() += 1;
     }
     let chosen = all.iter().zip(&short);
-    let chosen = chosen.map(|(known, short)| match count.get(short.as_str()) {
+    let chosen = chosen.map(|(address, short)| match count.get(short.as_str()) {
         Some(1) => short.clone(),
-        _ => known.name(true),
+        _ => address.name(true),
     });
     let chosen: Vec<String> = chosen.collect();
     let mut taken: BTreeSet<String> = BTreeSet::new();
@@ -87,8 +90,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_legal_unique_and_as_short_as_can_be() {
-        let known = |module, kind, name, key| Known {
+    fn names_are_valid_unique_and_short() {
+        let address = |module, kind, name, key| ObjectAddress {
             module,
             kind,
             name,
@@ -97,19 +100,19 @@ mod tests {
         let (zero, key) = (json!(0), json!("eu/west 1"));
         let (space, dot) = (json!("a b"), json!("a.b"));
         let all = [
-            known(None, "aws_vpc", "main", None),
-            known(None, "aws_subnet", "main", None),
-            known(None, "aws_instance", "web", Some(&zero)),
-            known(None, "aws_instance", "web", Some(&key)),
-            known(
+            address(None, "aws_vpc", "main", None),
+            address(None, "aws_subnet", "main", None),
+            address(None, "aws_instance", "web", Some(&zero)),
+            address(None, "aws_instance", "web", Some(&key)),
+            address(
                 Some("module.net[\"a\"].module.in"),
                 "aws_subnet",
                 "one",
                 None,
             ),
-            known(None, "aws_subnet", "same", Some(&space)),
-            known(None, "aws_subnet", "same", Some(&dot)),
-            known(None, "aws_eip", "ü", None),
+            address(None, "aws_subnet", "same", Some(&space)),
+            address(None, "aws_subnet", "same", Some(&dot)),
+            address(None, "aws_eip", "ü", None),
         ];
         assert_eq!(
             names(&all),

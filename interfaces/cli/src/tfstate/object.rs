@@ -1,89 +1,90 @@
-//! The objects of a state file, each with its schema and its state in the form of that.
+//! Loads the objects of a state file with their schemas, and selects the properties to write to the
+//! template.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use anneal_terraform::Known;
+use anneal_terraform::PortableState;
 use anneal_terraform::schema::Schema;
 use anneal_terraform::state_file::{Instance, Provider, Resource, StateFile};
 use serde_json::{Map, Value as Json, json};
 
 use super::configuration::Configuration;
 use super::names::{self, names};
-use super::properties::{Extent, says_nothing};
-use super::providers::Programs;
+use super::properties::{Extent, is_zero_value};
+use super::providers::ProviderPlugins;
 use crate::exit::{Failure, Outcome};
 
-/// One that a resource takes over.
+/// An object to import as a resource.
 #[derive(Debug)]
-pub(crate) struct Object {
+pub(crate) struct ImportedObject {
     /// The resource's name in the template.
     pub(crate) name: String,
-    /// By which Terraform knows it.
+    /// The object's Terraform address.
     pub(crate) address: String,
-    /// The same without what tells objects of one block apart.
+    /// Address of the object's `resource` block, without instance keys.
     pub(super) resource: String,
     /// The module instance that contains the object; `None` for the root module.
     pub(super) module: Option<String>,
     /// The `count` index or `for_each` key.
     pub(super) key: Option<Json>,
-    /// Its type.
     pub(crate) type_name: String,
-    /// Who provides it.
     pub(super) provider: Provider,
     pub(super) schema: Arc<Schema>,
-    /// That of its provider's configuration.
+    /// Schema of the provider's configuration.
     pub(super) config_schema: Arc<Schema>,
-    /// What is known of it, by the present schema.
+    /// Attribute values, upgraded to the current schema version.
     pub(super) values: Map<String, Json>,
-    /// What its provider is handed.
-    pub(super) known: Known,
+    /// The stored state that is passed to the provider.
+    pub(super) stored_state: PortableState,
     pub(super) dependencies: Vec<String>,
     pub(super) create_first: bool,
-    /// Its configuration forbids to delete it.
+    /// Whether the configuration sets `prevent_destroy`.
     pub(super) protect: bool,
-    /// Arguments that Terraform leaves as they are found; `all` for all of them.
+    /// Argument names listed in `ignore_changes`, or `all`.
     pub(super) ignored: BTreeSet<String>,
-    /// Attributes that nobody should see, beside those of the schema.
+    /// Attributes marked as sensitive in the state, in addition to the schema's sensitive
+    /// attributes.
     pub(super) sensitive: BTreeSet<String>,
-    /// The properties that the template says.
-    pub(super) said: BTreeMap<String, Extent>,
-    /// Those of them that may be the provider's own doing.
-    pub(super) doubtful: BTreeSet<String>,
-    /// Arguments of its configuration that no state ever has.
+    /// The properties to write to the template.
+    pub(super) included: BTreeMap<String, Extent>,
+    /// The included properties whose values may be provider defaults.
+    pub(super) possible_defaults: BTreeSet<String>,
+    /// Configured write-only arguments, which are never stored in a state.
     pub(super) write_only: Vec<String>,
 }
 
-/// What a state file has.
+/// The importable contents of a state file.
 #[derive(Debug, Default)]
-pub(crate) struct Found {
-    /// Those that are taken over.
-    pub(crate) objects: Vec<Object>,
-    /// What is left out, and what is to be known.
+pub(crate) struct StateContents {
+    pub(crate) objects: Vec<ImportedObject>,
+    /// Notes for the user about skipped objects and other caveats.
     pub(crate) notes: Vec<String>,
 }
 
-/// All objects of a state.
+/// Loads all importable objects of a state.
 ///
 /// # Errors
-/// If a provider is not to be had, or can't read what it is handed.
+///
+/// Returns an error if a provider is unavailable or cannot read an object's state.
 pub(crate) async fn objects(
     state: &StateFile,
     configuration: &Configuration,
-    programs: &mut Programs,
-) -> Outcome<Found> {
-    let mut found = Found::default();
+    plugins: &mut ProviderPlugins,
+) -> Outcome<StateContents> {
+    let mut found = StateContents::default();
     let managed = state.resources.iter().filter(|it| !it.is_data_source());
-    let mut within = managed
+    let mut in_module = managed
         .clone()
         .filter(|it| it.provider.starts_with("module."));
-    if let Some(resource) = within.next() {
-        return Err(Failure::refused_with(
+    if let Some(resource) = in_module.next() {
+        return Err(Failure::with_hint(
             format!(
-                "{}: its provider is configured within a module",
+                "{}: providers configured inside a module are not supported",
                 resource.address()
             ),
-            "hand the module its provider (`providers = { … }`) from the configuration that uses it, and `terraform apply` that",
+            "pass the provider to the module from the calling configuration (`providers = { … }`), \
+             then run `terraform apply`",
         ));
     }
     let mut all: Vec<(&Resource, &Instance)> = Vec::new();
@@ -92,20 +93,20 @@ pub(crate) async fn objects(
             let address = resource.address_of(instance);
             if instance.deposed.is_some() {
                 found.notes.push(format!(
-                    "{address} has an earlier object that Terraform is still to delete: `terraform apply` does that; it is left out"
+                    "skipped a deposed object of {address}; run `terraform apply` to delete it"
                 ));
             } else if resource.kind == "terraform_data" {
-                found.notes.push(format!(
-                    "{address} is a part of Terraform itself, and is left out"
-                ));
+                found
+                    .notes
+                    .push(format!("skipped {address}, which is built into Terraform"));
             } else {
                 all.push((resource, instance));
             }
         }
     }
-    let known: Vec<names::Known<'_>> = all
+    let known: Vec<names::ObjectAddress<'_>> = all
         .iter()
-        .map(|(resource, instance)| names::Known {
+        .map(|(resource, instance)| names::ObjectAddress {
             module: resource.module.as_deref(),
             kind: &resource.kind,
             name: &resource.name,
@@ -113,10 +114,10 @@ pub(crate) async fn objects(
         })
         .collect();
     for ((resource, instance), name) in all.iter().zip(names(&known)) {
-        let object = object(name, resource, instance, configuration, programs).await?;
+        let object = object(name, resource, instance, configuration, plugins).await?;
         if instance.status.as_deref() == Some("tainted") {
             found.notes.push(format!(
-                "{} is marked as tainted: Terraform would replace it. It is taken over as it is",
+                "{} is tainted, so Terraform would replace it; it is imported unchanged",
                 object.address
             ));
         }
@@ -126,7 +127,8 @@ pub(crate) async fn objects(
     let data = data.map(Resource::address).collect::<Vec<_>>();
     if !data.is_empty() {
         found.notes.push(format!(
-            "of data sources the template has the values that they gave, and not the question: {}",
+            "the template contains the current values of these data sources instead of their \
+             queries: {}",
             data.join(", ")
         ));
     }
@@ -138,38 +140,44 @@ async fn object(
     resource: &Resource,
     instance: &Instance,
     configuration: &Configuration,
-    programs: &mut Programs,
-) -> Outcome<Object> {
+    plugins: &mut ProviderPlugins,
+) -> Outcome<ImportedObject> {
     let address = resource.address_of(instance);
-    let refused = |why: String| Failure::refused(format!("{address}: {why}"));
-    let provider = Provider::read(&resource.provider)
-        .ok_or_else(|| refused(format!("`{}` names no provider", resource.provider)))?;
+    let object_error = |reason: String| Failure::new(format!("{address}: {reason}"));
+    let provider = Provider::read(&resource.provider).ok_or_else(|| {
+        object_error(format!(
+            "`{}` is not a valid provider address",
+            resource.provider
+        ))
+    })?;
     let attributes = instance.attributes.as_ref();
     let attributes = attributes.ok_or_else(|| {
-        refused(
-            "its state is in the form of a release before 0.12; `terraform apply -refresh-only` writes it anew"
+        object_error(
+            "the state uses a format from before Terraform 0.12; run `terraform apply \
+             -refresh-only` to upgrade it"
                 .to_owned(),
         )
     })?;
-    let known = Known {
+    let known = PortableState {
         schema_version: instance.schema_version,
         attributes: attributes.get().to_owned(),
         private: instance.private.clone().unwrap_or_default(),
         half_made: false,
     };
     let version = configuration.version(&provider.source);
-    let program = programs.program(&provider.source, version).await?;
-    let (schema, values) = programs
-        .read(&program, &resource.kind, &known)
+    let plugin = plugins.plugin(&provider.source, version).await?;
+    let (schema, values) = plugins
+        .read(&plugin, &resource.kind, &known)
         .await
-        .map_err(refused)?;
-    let config_schema = programs.config_schema(&program).await.map_err(refused)?;
+        .map_err(object_error)?;
+    let config_schema = plugins.config_schema(&plugin).await.map_err(object_error)?;
     let address_of_block = resource.address();
     let configured = configuration.resource(&address_of_block);
-    let (mut said, doubtful) = said_first(&schema, &values, configured.map(|it| &it.arguments));
+    let (mut included, possible_defaults) =
+        initial_properties(&schema, &values, configured.map(|it| &it.arguments));
     let ignored = configured.map(|it| it.ignored.clone()).unwrap_or_default();
-    // Who says nothing of it leaves it to the provider.
-    said.retain(|name, _| {
+    // Omit ignored, computed attributes, so that the provider keeps control of their values.
+    included.retain(|name, _| {
         let attribute = schema.block.attributes.get(name);
         !(ignored.contains(name) && attribute.is_some_and(|it| it.computed && !it.required))
     });
@@ -182,7 +190,7 @@ async fn object(
     };
     let arguments = configured.iter().flat_map(|it| &it.arguments);
     let write_only = arguments.filter(is_write_only).cloned().collect();
-    Ok(Object {
+    Ok(ImportedObject {
         name,
         address,
         resource: address_of_block,
@@ -193,7 +201,7 @@ async fn object(
         schema,
         config_schema,
         values,
-        known,
+        stored_state: known,
         dependencies: instance.dependencies.clone(),
         create_first: instance.create_before_destroy,
         protect: configured.is_some_and(|it| it.protect),
@@ -203,58 +211,66 @@ async fn object(
             .into_iter()
             .map(str::to_owned)
             .collect(),
-        said,
-        doubtful,
+        included,
+        possible_defaults,
         write_only,
     })
 }
 
-/// What a template has to say, before any provider was asked: with the configuration just what stands there; without it whatever must be
-/// said, and what the provider would else choose by itself.
-fn said_first(
+/// Selects the initial properties, before any preview.
+///
+/// With a configuration, these are the configured arguments. Without a configuration, they are the
+/// required attributes and the computed attributes that the provider would otherwise choose. The
+/// latter are also returned as possible provider defaults.
+fn initial_properties(
     schema: &Schema,
     values: &Map<String, Json>,
     configured: Option<&BTreeSet<String>>,
 ) -> (BTreeMap<String, Extent>, BTreeSet<String>) {
-    let (mut said, mut doubtful) = (BTreeMap::new(), BTreeSet::new());
-    let is_there = |name: &String| values.get(name).is_some_and(|value| !value.is_null());
+    let (mut included, mut possible_defaults) = (BTreeMap::new(), BTreeSet::new());
+    let has_value = |name: &String| values.get(name).is_some_and(|value| !value.is_null());
     for (name, attribute) in &schema.block.attributes {
-        if attribute.is_read_only() || !is_there(name) {
+        if attribute.is_read_only() || !has_value(name) {
             continue;
         }
         let is_configured = configured.map(|arguments| arguments.contains(name));
-        let is_empty = values.get(name).is_none_or(says_nothing);
+        let is_empty = values.get(name).is_none_or(is_zero_value);
         let extent = match is_empty {
-            true => Extent::Whole,
-            false => Extent::Short,
+            true => Extent::Full,
+            false => Extent::NonEmpty,
         };
         match is_configured {
-            _ if attribute.required => said.insert(name.clone(), Extent::Whole),
-            Some(true) => said.insert(name.clone(), extent),
-            None if attribute.computed && !is_empty && name != "id" && !sums_up(schema, name) => {
-                doubtful.insert(name.clone());
-                said.insert(name.clone(), extent)
+            _ if attribute.required => included.insert(name.clone(), Extent::Full),
+            Some(true) => included.insert(name.clone(), extent),
+            None if attribute.computed
+                && !is_empty
+                && name != "id"
+                && !is_aggregate(schema, name) =>
+            {
+                possible_defaults.insert(name.clone());
+                included.insert(name.clone(), extent)
             }
             _ => None,
         };
     }
     for (name, nested) in &schema.block.blocks {
         let is_configured = configured.is_some_and(|arguments| arguments.contains(name));
-        if (is_configured || nested.min_items > 0) && is_there(name) {
-            said.insert(name.clone(), Extent::Short);
+        if (is_configured || nested.min_items > 0) && has_value(name) {
+            included.insert(name.clone(), Extent::NonEmpty);
         }
     }
-    (said, doubtful)
+    (included, possible_defaults)
 }
 
-/// `tags_all` is `tags` with what holds for the whole provider.
-fn sums_up(schema: &Schema, name: &str) -> bool {
+/// Returns `true` for aggregate attributes such as `tags_all`, which merges `tags` with the
+/// provider's defaults.
+fn is_aggregate(schema: &Schema, name: &str) -> bool {
     let part = name.strip_suffix("_all");
     part.is_some_and(|part| schema.block.attributes.contains_key(part))
 }
 
-impl Object {
-    /// As an exported stack has it.
+impl ImportedObject {
+    /// Returns the resource's name and its entry in the stack export format.
     pub(crate) fn exported(&self) -> (String, Json) {
         let id = self.values.get("id").and_then(Json::as_str);
         let id = id.filter(|id| !id.is_empty()).unwrap_or(&self.address);
@@ -264,55 +280,59 @@ impl Object {
             "action": "CREATE",
             "status": "COMPLETE",
             "resource_id": id,
-            "resource_data": self.known,
+            "resource_data": self.stored_state,
         });
         (self.name.clone(), exported)
     }
 
-    /// What the template says though Terraform would leave it as it is found.
-    pub(super) fn said_and_ignored(&self) -> Vec<&str> {
+    /// Returns the included properties that are also listed in `ignore_changes`.
+    pub(super) fn included_but_ignored(&self) -> Vec<&str> {
         let is_ignored =
             |name: &&String| self.ignored.contains(*name) || self.ignored.contains("all");
-        let said = self.said.keys().filter(is_ignored);
-        said.map(String::as_str).collect()
+        let included = self.included.keys().filter(is_ignored);
+        included.map(String::as_str).collect()
     }
 
-    /// Says more of it: the provider would change these. Whether that was possible.
-    pub(crate) fn say(&mut self, properties: &[String]) -> bool {
-        let mut more = false;
+    /// Includes `properties`, which the provider would otherwise change. Returns `true` if the
+    /// template gains any values.
+    pub(crate) fn include(&mut self, properties: &[String]) -> bool {
+        let mut changed = false;
         for name in properties {
             let block = &self.schema.block;
             let attribute = block.attributes.get(name);
             let is_settable = attribute.is_some_and(|it| !it.is_read_only());
-            let is_there = self.values.get(name).is_some_and(|value| !value.is_null());
-            let is_settable = is_settable && !sums_up(&self.schema, name);
-            if !is_there || !(is_settable || block.blocks.contains_key(name)) {
+            let has_value = self.values.get(name).is_some_and(|value| !value.is_null());
+            let is_settable = is_settable && !is_aggregate(&self.schema, name);
+            if !has_value || !(is_settable || block.blocks.contains_key(name)) {
                 continue;
             }
-            let wanted = match self.said.get(name) {
-                Some(Extent::Whole) => continue,
-                Some(Extent::Short) => Extent::Whole,
-                None if attribute.is_some() => Extent::Whole,
-                None => Extent::Short,
+            let wanted = match self.included.get(name) {
+                Some(Extent::Full) => continue,
+                Some(Extent::NonEmpty) => Extent::Full,
+                None if attribute.is_some() => Extent::Full,
+                None => Extent::NonEmpty,
             };
-            self.said.insert(name.clone(), wanted);
-            more = true;
+            self.included.insert(name.clone(), wanted);
+            changed = true;
         }
-        more
+        changed
     }
 
-    /// Says all of it: its provider refuses less. Whether there was more.
-    pub(crate) fn say_all(&mut self) -> bool {
+    /// Includes all non-empty properties after the provider has rejected a subset. Returns `true`
+    /// if any property was added.
+    pub(crate) fn include_all(&mut self) -> bool {
         let block = &self.schema.block;
         let names = block.attributes.keys().chain(block.blocks.keys());
-        let names = names.filter(|name| *name != "id" && !self.said.contains_key(*name));
-        let names = names.filter(|name| self.values.get(*name).is_some_and(|it| !says_nothing(it)));
+        let names = names.filter(|name| *name != "id" && !self.included.contains_key(*name));
+        let names =
+            names.filter(|name| self.values.get(*name).is_some_and(|it| !is_zero_value(it)));
         let names: Vec<String> = names.cloned().collect();
-        self.say(&names)
+        self.include(&names)
     }
 
-    /// Leaves a property out that may be the provider's own doing: it contradicts another. Whether it was one.
-    pub(crate) fn leave_out(&mut self, property: &str) -> bool {
-        self.doubtful.remove(property) && self.said.remove(property).is_some()
+    /// Omits a conflicting property if its value may be a provider default. Returns `true` if the
+    /// property was omitted.
+    pub(crate) fn omit(&mut self, property: &str) -> bool {
+        self.possible_defaults.remove(property) && self.included.remove(property).is_some()
     }
 }

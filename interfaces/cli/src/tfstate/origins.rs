@@ -11,14 +11,15 @@ use serde_json::Value as Json;
 
 use super::variables::Values;
 
-/// Nesting depth at which a trace gives up. Ends cycles among locals without exhausting the stack.
+/// Maximum nesting depth of a trace. Stops cycles among locals without exhausting the stack.
 const DEPTH_MAX: usize = 128;
-/// Expressions visited for one value. Locals that use each other twice grow exponentially.
+/// Maximum number of expressions visited for a value. Locals that use each other twice grow
+/// exponentially.
 const VISITS_MAX: usize = 100_000;
 /// Levels of nested lists that `flatten` is assumed to remove at most.
 const FLATTEN_LEVELS: usize = 3;
 
-/// A step from a value to a part of it.
+/// A step in the path from a value to a nested value.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Step {
     /// An attribute of an object.
@@ -32,7 +33,7 @@ pub(super) enum Step {
 pub(super) struct Target {
     /// The block's address, without instance keys.
     pub(super) resource: String,
-    /// The instance, if the source selects a known one.
+    /// The instance key, if the source selects a known instance.
     pub(super) key: Option<Json>,
     pub(super) attribute: String,
     /// The string may also come from an expression whose value is not known.
@@ -43,15 +44,15 @@ pub(super) struct Target {
 #[derive(Debug, Default)]
 pub(super) struct Sources(BTreeMap<String, Module>);
 
-/// A block's body is stored as an object expression.
+/// The expressions of a module. Each block's body is stored as an object expression.
 #[derive(Debug, Default)]
 struct Module {
-    /// By `type.name`.
+    /// Resource blocks, keyed by `type.name`.
     resources: BTreeMap<String, Expression>,
     calls: BTreeMap<String, Expression>,
     locals: BTreeMap<String, Expression>,
     outputs: BTreeMap<String, Expression>,
-    /// The values of root variables, and the defaults of the others.
+    /// The values of root variables, and the defaults of module variables.
     variables: BTreeMap<String, Expression>,
 }
 
@@ -90,8 +91,8 @@ impl Sources {
         }
     }
 
-    /// The attributes that the string `text` at `path` of a resource instance may refer to.
-    /// `resource` is the address of its block, and `key` its `count` index or `for_each` key.
+    /// Returns the attributes that the string `text` at `path` of a resource instance may refer to.
+    /// `resource` is the block's address, and `key` is the `count` index or `for_each` key.
     pub(super) fn of_argument(
         &self,
         resource: &str,
@@ -118,7 +119,7 @@ impl Sources {
         self.trace(block, scope, path, text)
     }
 
-    /// The attributes that the string `text` at `path` of a root output may refer to.
+    /// Returns the attributes that the string `text` at `path` of a root output may refer to.
     pub(super) fn of_output(&self, name: &str, path: &[Step], text: &str) -> Vec<Target> {
         let output = self.0.get("").and_then(|root| root.outputs.get(name));
         self.trace(output, Scope::of(""), path, text)
@@ -153,7 +154,8 @@ impl Sources {
     }
 }
 
-/// A body as an object, in which the nested blocks of one type form a list.
+/// Converts a block body to an object expression in which nested blocks of the same type form a
+/// list.
 fn as_object(body: &Body) -> Expression {
     let mut lists: BTreeMap<&str, Vec<Expression>> = BTreeMap::new();
     for block in &body.blocks {
@@ -179,7 +181,7 @@ fn as_object(body: &Body) -> Expression {
     Expression::Object(arguments.chain(blocks).collect())
 }
 
-/// A `dynamic` block as `[for ITERATOR in [for x in FOR_EACH : { value = x }] : CONTENT]`.
+/// Rewrites a `dynamic` block as `[for ITERATOR in [for x in FOR_EACH : { value = x }] : CONTENT]`.
 fn dynamic_blocks(kind: &str, body: &Body) -> Expression {
     let content = body.blocks.iter().find(|block| block.kind == "content");
     let (Some(for_each), Some(content)) = (body.arguments.get("for_each"), content) else {
@@ -201,7 +203,7 @@ fn dynamic_blocks(kind: &str, body: &Body) -> Expression {
     for_loop(iterator, entries, as_object(&content.body))
 }
 
-/// The meaning of names in an expression.
+/// The context in which the names in an expression are resolved.
 #[derive(Clone, Copy)]
 struct Scope<'a> {
     module: &'a str,
@@ -230,7 +232,7 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// The step for `[index]`.
+    /// Returns the path step for the access `[index]`.
     fn element(&self, index: &Expression) -> Step {
         let is_own_key = |base: &Expression, accesses: &[Access]| match (base, accesses) {
             (Expression::Name(name), [Access::Attribute(attribute)]) => {
@@ -248,7 +250,7 @@ impl<'a> Scope<'a> {
     }
 }
 
-/// The search for the origins of one string.
+/// State of the search for a string's origins.
 struct Trace<'a> {
     sources: &'a Sources,
     text: &'a str,
@@ -271,7 +273,9 @@ impl Trace<'_> {
         }
         self.depth += 1;
         match (expression, path) {
-            (Expression::Literal(value), _) => self.is_ambiguous |= holds(value, path, self.text),
+            (Expression::Literal(value), _) => {
+                self.is_ambiguous |= literal_contains(value, path, self.text)
+            }
             (Expression::Name(name), _) => self.name(name, scope, path),
             (Expression::Call(name, arguments), _) => self.call(name, arguments, scope, path),
             (Expression::Either(both), _) => {
@@ -475,18 +479,20 @@ fn argument<'a>(block: &'a Expression, name: &str) -> Option<&'a Expression> {
     entry.map(|(_, value)| value)
 }
 
-/// Whether a literal can have `text` at `path`.
-fn holds(value: &Json, path: &[Step], text: &str) -> bool {
+/// Returns `true` if a literal can contain `text` at `path`.
+fn literal_contains(value: &Json, path: &[Step], text: &str) -> bool {
     match (value, path) {
         (Json::String(literal), []) => literal == text,
         (Json::Number(number), []) => number.to_string() == text,
         (Json::Array(items), [step, rest @ ..]) => {
             let mut items = items.iter().enumerate();
-            items.any(|(index, item)| step.selects_index(index) && holds(item, rest, text))
+            items.any(|(index, item)| {
+                step.selects_index(index) && literal_contains(item, rest, text)
+            })
         }
         (Json::Object(entries), [step, rest @ ..]) => {
             let mut entries = entries.iter();
-            entries.any(|(key, item)| step.selects_key(key) && holds(item, rest, text))
+            entries.any(|(key, item)| step.selects_key(key) && literal_contains(item, rest, text))
         }
         _ => false,
     }

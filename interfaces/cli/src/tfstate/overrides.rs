@@ -1,4 +1,4 @@
-//! Terraform's override files, whose blocks change those of the other files instead of standing beside them.
+//! Merges Terraform override files, whose blocks modify the matching blocks in other files.
 
 use std::path::Path;
 
@@ -13,9 +13,9 @@ pub(super) fn merge(bodies: &mut Vec<Body>, overriding: Body) {
     let mut rest = Body::default();
     for block in overriding.blocks {
         let mut all = bodies.iter_mut().flat_map(|body| &mut body.blocks);
-        // Locals may stand in several blocks, of which the last counts.
-        match all.rfind(|known| is_same(known, &block)) {
-            Some(known) => merge_body(&mut known.body, block.body),
+        // Locals may be defined in several blocks, and the last block takes precedence.
+        match all.rfind(|base| is_same(base, &block)) {
+            Some(base) => merge_body(&mut base.body, block.body),
             None => rest.blocks.push(block),
         }
     }
@@ -29,17 +29,18 @@ fn is_same(one: &Block, other: &Block) -> bool {
         && (one.kind != "provider" || alias == others)
 }
 
-/// Nested blocks take the place of all of their kind; `lifecycle` alone is merged in turn.
-fn merge_body(known: &mut Body, overriding: Body) {
+/// Merges an override into a block body. Nested blocks replace all blocks of the same type, except
+/// that `lifecycle` is merged recursively.
+fn merge_body(base: &mut Body, overriding: Body) {
     let is_merged = |block: &Block| block.kind == "lifecycle";
-    let is_replaced = |known: &Block| overriding.blocks.iter().any(|it| is_same(it, known));
-    known.blocks.retain(|it| is_merged(it) || !is_replaced(it));
-    known.arguments.extend(overriding.arguments);
+    let is_replaced = |base: &Block| overriding.blocks.iter().any(|it| is_same(it, base));
+    base.blocks.retain(|it| is_merged(it) || !is_replaced(it));
+    base.arguments.extend(overriding.arguments);
     for block in overriding.blocks {
-        let mut all = known.blocks.iter_mut();
+        let mut all = base.blocks.iter_mut();
         match all.find(|it| is_merged(it) && is_merged(&block)) {
-            Some(known) => merge_body(&mut known.body, block.body),
-            None => known.blocks.push(block),
+            Some(base) => merge_body(&mut base.body, block.body),
+            None => base.blocks.push(block),
         }
     }
 }

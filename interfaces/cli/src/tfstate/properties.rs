@@ -1,4 +1,5 @@
-//! What an object's state says as the properties of a template: nothing that only the provider can set, and secrets as parameters.
+//! Converts an object's state into template properties. Read-only attributes are omitted, and
+//! secrets become parameters.
 
 use anneal_terraform::schema::{Attribute, AttributeKind, Block, NestedBlock, Nesting};
 use anneal_terraform::value::Type;
@@ -6,41 +7,40 @@ use serde_json::{Map, Value as Json, json};
 
 use super::origins::Step;
 
-/// How much of a property is said.
+/// How much of a property's value is written to the template.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Extent {
-    /// Without what may as well be left out: empty texts, zeros.
-    Short,
-    /// Whatever can be set.
-    Whole,
+    /// Omit empty values such as empty strings and zeros.
+    NonEmpty,
+    /// Include every settable value.
+    Full,
 }
 
-/// A value that stands in no template.
+/// A secret value, which is passed as a hidden parameter instead of appearing in the template.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Secret {
-    /// The parameter's name.
+pub(crate) struct SecretParameter {
+    /// Name of the parameter.
     pub(crate) parameter: String,
-    /// Its value.
     pub(crate) value: Json,
 }
 
-/// Says what is within one of many objects, by its path.
-type Within<'f, S> = dyn Fn(&mut S, &str, &Map<String, Json>) -> Map<String, Json> + 'f;
+/// Callback that converts the attributes of a nested object, given the object's path.
+type ConvertNested<'f, S> = dyn Fn(&mut S, &str, &Map<String, Json>) -> Map<String, Json> + 'f;
 
-/// Writes the properties of one object.
-pub(super) struct Saying<'a> {
-    /// What the names of its parameters begin with.
+/// Converts the state of an object into template properties.
+pub(super) struct PropertyWriter<'a> {
+    /// The resource's name, used as the prefix of parameter names.
     pub(super) name: &'a str,
     /// Returns the reference that the source has for the string at a path, if any.
-    pub(super) refers: &'a dyn Fn(&[Step], &str) -> Option<Json>,
+    pub(super) find_reference: &'a dyn Fn(&[Step], &str) -> Option<Json>,
     /// The path from the resource to the value being written.
     pub(super) steps: Vec<Step>,
-    /// Those of all objects so far: no two have the same parameter.
-    pub(super) secrets: Vec<Secret>,
+    /// Secrets of all objects converted so far, shared so that parameter names are unique.
+    pub(super) secrets: Vec<SecretParameter>,
 }
 
-impl Saying<'_> {
-    /// A property; none: there is nothing to say of it.
+impl PropertyWriter<'_> {
+    /// Converts a top-level property. Returns `None` if the property should be omitted.
     pub(super) fn property(
         &mut self,
         block: &Block,
@@ -86,10 +86,10 @@ impl Saying<'_> {
             return None;
         }
         let extent = match attribute.required {
-            true => Extent::Whole,
+            true => Extent::Full,
             false => extent,
         };
-        if extent == Extent::Short && says_nothing(value) {
+        if extent == Extent::NonEmpty && is_zero_value(value) {
             return None;
         }
         if attribute.sensitive || is_secret {
@@ -101,18 +101,18 @@ impl Saying<'_> {
                 nesting,
                 attributes,
             } => {
-                let within = |saying: &mut Self, at: &str, values: &Map<String, Json>| {
-                    let said = attributes.iter().filter_map(|(name, attribute)| {
+                let convert = |writer: &mut Self, at: &str, values: &Map<String, Json>| {
+                    let converted = attributes.iter().filter_map(|(name, attribute)| {
                         let value = values.get(name)?;
                         let path = format!("{at}_{name}");
-                        let value = saying.named(name, |it| {
+                        let value = writer.named(name, |it| {
                             it.attribute(&path, attribute, value, (extent, false))
                         })?;
                         Some((name.clone(), value))
                     });
-                    said.collect()
+                    converted.collect()
                 };
-                Some(self.items(path, *nesting, value, &within))
+                Some(self.items(path, *nesting, value, &convert))
             }
         }
     }
@@ -124,89 +124,92 @@ impl Saying<'_> {
         value: &Json,
         extent: Extent,
     ) -> Option<Json> {
-        if says_nothing(value) {
+        if is_zero_value(value) {
             return None;
         }
-        let within = |saying: &mut Self, at: &str, values: &Map<String, Json>| {
+        let convert = |writer: &mut Self, at: &str, values: &Map<String, Json>| {
             let block = &nested.block;
             let names = block.attributes.keys().chain(block.blocks.keys());
-            let said = names.filter_map(|name| {
+            let converted = names.filter_map(|name| {
                 let value = values.get(name)?;
                 let path = format!("{at}_{name}");
-                let value = saying.named(name, |saying| {
+                let value = writer.named(name, |writer| {
                     match (block.attributes.get(name), block.blocks.get(name)) {
                         (Some(attribute), _) => {
-                            saying.attribute(&path, attribute, value, (extent, false))
+                            writer.attribute(&path, attribute, value, (extent, false))
                         }
-                        (_, Some(nested)) => saying.blocks(&path, nested, value, extent),
+                        (_, Some(nested)) => writer.blocks(&path, nested, value, extent),
                         _ => None,
                     }
                 });
                 Some((name.clone(), value?))
             });
-            said.collect()
+            converted.collect()
         };
-        let write = |it: &mut Self| it.items(path, nested.nesting, value, &within);
-        let said = match nested.nesting {
+        let write = |it: &mut Self| it.items(path, nested.nesting, value, &convert);
+        let converted = match nested.nesting {
             // The source has a list of blocks even where the state has a single object.
             Nesting::Single | Nesting::Group => self.at(Step::Element(None), write),
             _ => write(self),
         };
-        // Where there can be but one, it need not be a list.
-        Some(match said {
+        // A block with `max_items = 1` can be written without the enclosing list.
+        Some(match converted {
             Json::Array(mut items) if nested.max_items == 1 && items.len() == 1 => {
                 items.pop().unwrap_or_default()
             }
-            // A block in which only the provider has said something is none of the configuration.
-            Json::Object(said) if said.is_empty() && nested.nesting != Nesting::Map => return None,
-            said => said,
+            // Omit a block that contains only provider-computed values.
+            Json::Object(converted) if converted.is_empty() && nested.nesting != Nesting::Map => {
+                return None;
+            }
+            converted => converted,
         })
     }
 
-    /// One object or many.
+    /// Converts a single nested object, or each object in a list or map.
     fn items(
         &mut self,
         path: &str,
         nesting: Nesting,
         value: &Json,
-        within: &Within<'_, Self>,
+        convert: &ConvertNested<'_, Self>,
     ) -> Json {
         match (nesting, value) {
             (Nesting::Map, Json::Object(items)) => {
-                let said = items.iter().map(|(key, item)| {
+                let converted = items.iter().map(|(key, item)| {
                     let item = item.as_object().cloned().unwrap_or_default();
                     let path = format!("{path}_{key}");
                     let step = Step::Element(Some(key.as_str().into()));
                     (
                         key.clone(),
-                        Json::Object(self.at(step, |it| within(it, &path, &item))),
+                        Json::Object(self.at(step, |it| convert(it, &path, &item))),
                     )
                 });
-                Json::Object(said.collect())
+                Json::Object(converted.collect())
             }
             (_, Json::Array(items)) => {
                 let many = items.len() > 1;
-                let said = items.iter().enumerate().map(|(at, item)| {
+                let converted = items.iter().enumerate().map(|(at, item)| {
                     let item = item.as_object().cloned().unwrap_or_default();
                     let path = match many {
                         true => format!("{path}_{at}"),
                         false => path.to_owned(),
                     };
                     let step = Step::Element((nesting == Nesting::List).then(|| at.into()));
-                    Json::Object(self.at(step, |it| within(it, &path, &item)))
+                    Json::Object(self.at(step, |it| convert(it, &path, &item)))
                 });
-                Json::Array(said.collect())
+                Json::Array(converted.collect())
             }
-            (_, Json::Object(item)) => Json::Object(within(self, path, item)),
+            (_, Json::Object(item)) => Json::Object(convert(self, path, item)),
             (_, other) => other.clone(),
         }
     }
 
-    /// A value with the references that are in it. Maps of texts are labels, in which the same text is no reference.
+    /// Converts a value, replacing strings with references. Maps of strings are treated as labels
+    /// and never contain references.
     fn value(&mut self, of: &Type, value: &Json, extent: Extent) -> Json {
         match (of, value) {
             (Type::String | Type::Dynamic, Json::String(text)) => {
-                (self.refers)(&self.steps, text).unwrap_or_else(|| value.clone())
+                (self.find_reference)(&self.steps, text).unwrap_or_else(|| value.clone())
             }
             (Type::List(each) | Type::Set(each), Json::Array(items)) => {
                 let items = items.iter().enumerate().map(|(at, item)| {
@@ -216,51 +219,62 @@ impl Saying<'_> {
                 items.collect()
             }
             (Type::Object(attributes), Json::Object(values)) => {
-                // A port 0 means something.
-                let is_said = |value: &Json| match extent {
-                    Extent::Whole => !value.is_null(),
-                    Extent::Short => value.is_number() || !says_nothing(value),
+                // Keep zeros inside objects, where values such as port 0 are meaningful.
+                let is_included = |value: &Json| match extent {
+                    Extent::Full => !value.is_null(),
+                    Extent::NonEmpty => value.is_number() || !is_zero_value(value),
                 };
-                let said = values.iter().filter(|(_, value)| is_said(value));
-                let said = said.map(|(name, value)| {
+                let converted = values.iter().filter(|(_, value)| is_included(value));
+                let converted = converted.map(|(name, value)| {
                     let value = match attributes.get(name) {
                         Some(of) => self.named(name, |it| it.value(of, value, extent)),
                         None => value.clone(),
                     };
                     (name.clone(), value)
                 });
-                Json::Object(said.collect())
+                Json::Object(converted.collect())
             }
             _ => value.clone(),
         }
     }
 
     fn secret(&mut self, path: &str, value: Json) -> Json {
-        put_aside(&mut self.secrets, parameter(self.name, path), value)
+        extract_secret(&mut self.secrets, parameter(self.name, path), value)
     }
 }
 
-/// The parameter that has a part of what is called `name`.
+/// Returns the parameter name for the value at `path` of the resource or provider `name`.
 pub(super) fn parameter(name: &str, path: &str) -> String {
-    let legal = |found: char| if found.is_alphanumeric() { found } else { '_' };
-    format!("{name}_{path}").chars().map(legal).collect()
+    let sanitize = |character: char| {
+        if character.is_alphanumeric() {
+            character
+        } else {
+            '_'
+        }
+    };
+    format!("{name}_{path}").chars().map(sanitize).collect()
 }
 
-/// Adds a secret, under this name or the next that is free. Returns what stands in the template instead.
-pub(super) fn put_aside(secrets: &mut Vec<Secret>, name: String, value: Json) -> Json {
+/// Records a secret under `name`, adding a numeric suffix if the name is taken. Returns the
+/// `get_param` call that replaces the value.
+pub(super) fn extract_secret(
+    secrets: &mut Vec<SecretParameter>,
+    name: String,
+    value: Json,
+) -> Json {
     let mut parameter = name.clone();
     let mut number = 1;
     while secrets.iter().any(|known| known.parameter == parameter) {
         number += 1;
         parameter = format!("{name}_{number}");
     }
-    let said = json!({ "get_param": parameter });
-    secrets.push(Secret { parameter, value });
-    said
+    let converted = json!({ "get_param": parameter });
+    secrets.push(SecretParameter { parameter, value });
+    converted
 }
 
-/// Whether a provider can't be told from one that was not asked for it.
-pub(super) fn says_nothing(value: &Json) -> bool {
+/// Returns `true` for zero values, which a provider cannot distinguish from an unset argument.
+pub(super) fn is_zero_value(value: &Json) -> bool {
     match value {
         Json::Null | Json::Bool(false) => true,
         Json::Bool(true) => false,

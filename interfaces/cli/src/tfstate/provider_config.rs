@@ -1,16 +1,17 @@
-//! How providers are configured, as the template says it: without secrets, and complete.
+//! Generates the template's provider configuration, replacing secrets and computed values with
+//! parameters.
 
 use anneal_terraform::schema::Block;
 use anneal_terraform::state_file::Provider;
 use serde_json::{Map, Value as Json, json};
 
 use super::configuration::{Configuration, ProviderBlock};
-use super::properties::{Secret, parameter, put_aside};
-use super::template::Written;
+use super::properties::{SecretParameter, extract_secret, parameter};
+use super::template::GeneratedTemplate;
 use crate::exit::{Failure, Outcome};
 
-const USUAL_REGISTRY: &str = "registry.terraform.io/";
-/// Parts of the names under which providers take secrets.
+const DEFAULT_REGISTRY: &str = "registry.terraform.io/";
+/// Substrings that identify a provider argument as secret.
 const SECRET_WORDS: [&str; 8] = [
     "access_key",
     "api_key",
@@ -22,7 +23,7 @@ const SECRET_WORDS: [&str; 8] = [
     "token",
 ];
 
-/// What a state file calls a provider, as configurations do.
+/// Returns a provider's name as written in a Terraform configuration, such as `aws.west`.
 pub(super) fn terraform_name(provider: &Provider) -> String {
     let kind = provider.source.rsplit('/').next().unwrap_or_default();
     match &provider.alias {
@@ -31,63 +32,70 @@ pub(super) fn terraform_name(provider: &Provider) -> String {
     }
 }
 
-/// What the template says of a provider.
+/// Returns the template's entry for a provider.
 ///
 /// # Errors
-/// If it may lead elsewhere than it does for Terraform.
-pub(super) fn said_of(
+///
+/// Returns an error if a nested argument is computed, because the provider might then target a
+/// different account than in Terraform.
+pub(super) fn provider_entry(
     provider: &Provider,
     name: &str,
     schema: Option<&Block>,
     configuration: &Configuration,
-    written: &mut Written,
+    generated: &mut GeneratedTemplate,
     parameters: &mut Map<String, Json>,
 ) -> Outcome<Json> {
     let source = &provider.source;
-    let source = source.strip_prefix(USUAL_REGISTRY).unwrap_or(source);
-    let mut said = Map::new();
-    said.insert("source".to_owned(), source.into());
+    let source = source.strip_prefix(DEFAULT_REGISTRY).unwrap_or(source);
+    let mut entry = Map::new();
+    entry.insert("source".to_owned(), source.into());
     if let Some(version) = configuration.version(&provider.source) {
-        said.insert("version".to_owned(), version.into());
+        entry.insert("version".to_owned(), version.into());
     }
-    let Some(known) = configuration.provider(&terraform_name(provider)) else {
-        if configuration.is_said_elsewhere {
-            return Ok(Json::Object(said));
+    let Some(provider_block) = configuration.provider(&terraform_name(provider)) else {
+        if configuration.has_provider_environment {
+            return Ok(Json::Object(entry));
         }
-        written.notes.push(format!(
-            "how {name} is configured (a region, an account) is in no state file: it goes by its surroundings, unless an \
-             environment (-e) has it below `providers: {name}`"
+        generated.notes.push(format!(
+            "the state file does not record the configuration of provider {name}, such as \
+             its region or account; the provider uses its ambient defaults unless an \
+             environment file (-e) sets `providers: {name}`"
         ));
-        return Ok(Json::Object(said));
+        return Ok(Json::Object(entry));
     };
-    let mut config = known.config.clone();
-    let mut hiding = Hiding {
+    let mut config = provider_block.config.clone();
+    let mut extractor = SecretExtractor {
         name,
-        known,
-        secrets: &mut written.secrets,
+        block: provider_block,
+        secrets: &mut generated.secrets,
     };
-    hiding.hide("", &mut config, schema);
-    for (key, expression) in &known.by_default {
-        written.notes.push(format!(
-            "{key} of the provider {name} is the default of {expression}: if `terraform` is told another (-var, -var-file), put that \
-             into terraform.tfvars first"
+    extractor.extract("", &mut config, schema);
+    for (key, expression) in &provider_block.defaulted {
+        generated.notes.push(format!(
+            "{key} of provider {name} uses the default of {expression}; if you override it \
+             with -var or -var-file, add that value to terraform.tfvars first"
         ));
     }
-    for (key, expression) in &known.computed {
+    for (key, expression) in &provider_block.computed {
         if key.contains('.') {
-            if configuration.is_said_elsewhere {
+            if configuration.has_provider_environment {
                 continue;
             }
-            return Err(Failure::refused_with(
+            return Err(Failure::with_hint(
                 format!(
-                    "{key} of the provider {name} is computed (`{expression}`): without it the provider may lead to another account"
+                    "{key} of provider {name} is computed (`{expression}`); without this \
+                     value the provider may use a different account"
                 ),
-                format!("write it out in an environment (-e), below `providers: {name}: config:`"),
+                format!(
+                    "set the value in an environment file (-e) under `providers: {name}: config:`"
+                ),
             ));
         }
         let parameter = parameter(name, key);
-        written.notes.push(format!(
-            "{key} of the provider {name} is computed (`{expression}`): its value is wanted as -p {parameter}=…"
+        generated.notes.push(format!(
+            "{key} of provider {name} is computed (`{expression}`); pass its value with -p \
+             {parameter}=…"
         ));
         parameters.insert(
             parameter.clone(),
@@ -96,43 +104,43 @@ pub(super) fn said_of(
         config.insert(key.clone(), json!({ "get_param": parameter }));
     }
     if !config.is_empty() {
-        said.insert("config".to_owned(), Json::Object(config));
+        entry.insert("config".to_owned(), Json::Object(config));
     }
-    Ok(Json::Object(said))
+    Ok(Json::Object(entry))
 }
 
-/// Puts parameters in the place of what nobody should see of a provider's configuration.
-struct Hiding<'a> {
+/// Replaces the secrets in a provider's configuration with parameters.
+struct SecretExtractor<'a> {
     name: &'a str,
-    known: &'a ProviderBlock,
-    secrets: &'a mut Vec<Secret>,
+    block: &'a ProviderBlock,
+    secrets: &'a mut Vec<SecretParameter>,
 }
 
-impl Hiding<'_> {
-    fn hide(&mut self, within: &str, values: &mut Map<String, Json>, schema: Option<&Block>) {
+impl SecretExtractor<'_> {
+    fn extract(&mut self, prefix: &str, values: &mut Map<String, Json>, schema: Option<&Block>) {
         for (key, value) in values {
-            let path = match within {
+            let path = match prefix {
                 "" => key.clone(),
-                within => format!("{within}.{key}"),
+                prefix => format!("{prefix}.{key}"),
             };
             let attribute = schema.and_then(|it| it.attributes.get(key));
             let is_file = ["_file", "_files", "_path"]
                 .iter()
                 .any(|end| key.ends_with(end));
             let is_secret = attribute.is_some_and(|it| it.sensitive)
-                || self.known.secret.contains(&path)
+                || self.block.secret.contains(&path)
                 || (!is_file && SECRET_WORDS.iter().any(|word| key.contains(word)));
             let block = schema.and_then(|it| it.blocks.get(key)).map(|it| &it.block);
             match value {
                 Json::Null => {}
                 value if is_secret => {
                     let name = parameter(self.name, &path);
-                    *value = put_aside(self.secrets, name, value.take());
+                    *value = extract_secret(self.secrets, name, value.take());
                 }
-                Json::Object(values) => self.hide(&path, values, block),
+                Json::Object(values) => self.extract(&path, values, block),
                 Json::Array(items) => {
                     for item in items.iter_mut().filter_map(Json::as_object_mut) {
-                        self.hide(&path, item, block);
+                        self.extract(&path, item, block);
                     }
                 }
                 _ => {}

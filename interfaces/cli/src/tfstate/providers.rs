@@ -1,62 +1,66 @@
-//! The providers that a state names, asked on this machine for what only they know: schemas, and old states in today's form.
+//! Runs a state file's providers on this machine to obtain their schemas and upgrade old object
+//! states.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anneal_provider::{Companion, Hosts as _};
 use anneal_terraform::schema::Schema;
-use anneal_terraform::{Known, TerraformProviders};
+use anneal_terraform::{PortableState, TerraformProviders};
 use serde_json::{Map, Value as Json};
 
 use crate::exit::{Failure, Outcome};
 
-/// Those that were asked for, by source.
-pub(crate) struct Programs {
+/// Cache of the resolved provider plugins, keyed by source address.
+pub(crate) struct ProviderPlugins {
     providers: TerraformProviders,
-    chosen: BTreeMap<String, Json>,
+    resolved: BTreeMap<String, Json>,
 }
 
-impl Programs {
+impl ProviderPlugins {
     pub(crate) fn new() -> Self {
         Self {
             providers: TerraformProviders::new(&Companion::this_program(), crate::providers::warn),
-            chosen: BTreeMap::new(),
+            resolved: BTreeMap::new(),
         }
     }
 
-    /// The program of a provider; fetched, if it has to be.
-    pub(super) async fn program(&mut self, source: &str, version: Option<&str>) -> Outcome<Json> {
-        if let Some(program) = self.chosen.get(source) {
-            return Ok(program.clone());
+    /// Resolves a provider's plugin, downloading the plugin if necessary.
+    pub(super) async fn plugin(&mut self, source: &str, version: Option<&str>) -> Outcome<Json> {
+        if let Some(plugin) = self.resolved.get(source) {
+            return Ok(plugin.clone());
         }
-        let program = self
+        let plugin = self
             .providers
             .choose(source, version.unwrap_or_default(), None);
-        let program = program.await.map_err(|why| {
-            Failure::refused_with(
-                format!("the provider {source} is not to be had here: {why}"),
-                format!("put it on this machine: anneal provider install {source}"),
+        let plugin = plugin.await.map_err(|reason| {
+            Failure::with_hint(
+                format!("provider {source} is not available on this machine: {reason}"),
+                format!("install the provider with `anneal provider install {source}`"),
             )
         })?;
-        self.chosen.insert(source.to_owned(), program.clone());
-        Ok(program)
+        self.resolved.insert(source.to_owned(), plugin.clone());
+        Ok(plugin)
     }
 
-    /// The schema of a provider's own configuration.
-    pub(super) async fn config_schema(&self, program: &Json) -> Result<Arc<Schema>, String> {
-        self.providers.config_schema(program).await
+    /// Returns the schema of a provider's configuration.
+    pub(super) async fn config_schema(&self, plugin: &Json) -> Result<Arc<Schema>, String> {
+        self.providers.config_schema(plugin).await
     }
 
-    /// The schema of a type, and a state in its form.
+    /// Returns a type's schema, and the object's state upgraded to that schema.
     pub(super) async fn read(
         &self,
-        program: &Json,
+        plugin: &Json,
         type_name: &str,
-        known: &Known,
+        stored_state: &PortableState,
     ) -> Result<(Arc<Schema>, Map<String, Json>), String> {
-        let schema = self.providers.schema(program, type_name).await?;
-        let schema = schema.ok_or(format!("its provider has no type {type_name}"))?;
-        let values = self.providers.upgraded(program, type_name, known).await?;
+        let schema = self.providers.schema(plugin, type_name).await?;
+        let schema = schema.ok_or(format!("the provider has no type {type_name}"))?;
+        let values = self
+            .providers
+            .upgraded(plugin, type_name, stored_state)
+            .await?;
         Ok((schema, values))
     }
 }

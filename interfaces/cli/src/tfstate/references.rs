@@ -6,19 +6,19 @@ use std::collections::{BTreeSet, HashMap};
 
 use serde_json::{Value as Json, json};
 
-use super::object::Object;
+use super::object::ImportedObject;
 use super::origins::{Sources, Step, Target};
 
 /// The imported objects, indexed for resolving references.
 pub(super) struct References<'a> {
-    objects: &'a [Object],
-    /// The objects of each block of the configuration.
+    objects: &'a [ImportedObject],
+    /// Indexes into `objects`, keyed by the address of the `resource` block.
     by_resource: HashMap<&'a str, Vec<usize>>,
     sources: &'a Sources,
 }
 
 impl<'a> References<'a> {
-    pub(super) fn of(objects: &'a [Object], sources: &'a Sources) -> Self {
+    pub(super) fn of(objects: &'a [ImportedObject], sources: &'a Sources) -> Self {
         let mut by_resource: HashMap<&str, Vec<usize>> = HashMap::new();
         for (at, object) in objects.iter().enumerate() {
             by_resource.entry(&object.resource).or_default().push(at);
@@ -30,7 +30,7 @@ impl<'a> References<'a> {
         }
     }
 
-    /// The objects that one depends on, directly or by way of others.
+    /// Returns the indexes of the objects that object `at` depends on, directly or transitively.
     fn required(&self, at: usize) -> Vec<usize> {
         let dependencies = self.objects.get(at).into_iter();
         let dependencies = dependencies.flat_map(|object| &object.dependencies);
@@ -38,8 +38,8 @@ impl<'a> References<'a> {
         required.flatten().copied().filter(|it| *it != at).collect()
     }
 
-    /// The object that the string `text` at `path` of object `at` refers to, with the reference in
-    /// template syntax.
+    /// Returns the object that the string `text` at `path` of object `at` refers to, with the
+    /// reference in template syntax.
     pub(super) fn of_argument(
         &self,
         at: usize,
@@ -62,14 +62,14 @@ impl<'a> References<'a> {
         self.resolve(&targets, object.module.as_deref(), text)
     }
 
-    /// The reference, in template syntax, for the string `text` at `path` of an output.
+    /// Returns the reference, in template syntax, for the string `text` at `path` of an output.
     pub(super) fn of_output(&self, name: &str, path: &[Step], text: &str) -> Option<Json> {
         let targets = self.sources.of_output(name, path, text);
         Some(self.resolve(&targets, None, text)?.1)
     }
 
-    /// The only object among `targets` that has the value `text`. Instances of one module have the same
-    /// source, so the objects in the referrer's own instance `module` take precedence.
+    /// Returns the only object among `targets` that has the value `text`. Instances of a module
+    /// share their source, so objects in the referrer's own instance `module` take precedence.
     fn resolve(
         &self,
         targets: &[Target],
@@ -103,38 +103,41 @@ impl<'a> References<'a> {
             .then_some((at, reference))
     }
 
-    /// Whom each object has to name as what it depends on, since no value of it says so. `referred`: whom it refers to.
-    pub(super) fn unsaid(&self, referred: &[BTreeSet<usize>]) -> Vec<Vec<&'a str>> {
-        let mut said = referred.to_vec();
-        let mut unsaid = Vec::new();
-        // An object comes after all that it requires.
+    /// Returns the minimal `depends_on` list for each object: the dependencies that its references
+    /// do not already imply. `referred` holds the objects that each object refers to.
+    pub(super) fn explicit_dependencies(&self, referred: &[BTreeSet<usize>]) -> Vec<Vec<&'a str>> {
+        let mut direct = referred.to_vec();
+        let mut depends_on = Vec::new();
+        // Dependency lists are transitive, so sorting by length yields a topological order.
         let mut order: Vec<(usize, Vec<usize>)> = (0..self.objects.len())
             .map(|at| (at, self.required(at)))
             .collect();
         order.sort_by_key(|(at, required)| (required.len(), *at));
         let mut reached: Vec<BTreeSet<usize>> = vec![BTreeSet::new(); self.objects.len()];
-        let mut named: Vec<Vec<usize>> = vec![Vec::new(); self.objects.len()];
+        let mut explicit: Vec<Vec<usize>> = vec![Vec::new(); self.objects.len()];
         for (at, mut required) in order {
             let reach = |from: &BTreeSet<usize>, reached: &[BTreeSet<usize>]| {
                 let further = from.iter().filter_map(|it| reached.get(*it)).flatten();
                 from.iter().chain(further).copied().collect::<BTreeSet<_>>()
             };
-            let Some(own) = said.get_mut(at) else {
+            let Some(edges) = direct.get_mut(at) else {
                 continue;
             };
-            let mut all = reach(own, &reached);
-            // Of several objects of one block those count that it refers to.
+            let mut all = reach(edges, &reached);
+            // If the object already reaches an instance of a block, ignore the block's other
+            // instances.
             let block = |it: &usize| self.objects.get(*it).map(|object| object.resource.as_str());
             let blocks: BTreeSet<_> = all.iter().map(block).collect();
             required.retain(|it| !blocks.contains(&block(it)));
-            // Those that require most come first: they bring the others with them.
+            // Add the dependencies with the most transitive dependencies first, because they may
+            // imply the rest.
             required.sort_by_key(|it| std::cmp::Reverse(reached.get(*it).map_or(0, BTreeSet::len)));
-            for one in required {
-                if !all.contains(&one) {
-                    own.insert(one);
-                    all = reach(own, &reached);
-                    if let Some(named) = named.get_mut(at) {
-                        named.push(one);
+            for dependency in required {
+                if !all.contains(&dependency) {
+                    edges.insert(dependency);
+                    all = reach(edges, &reached);
+                    if let Some(explicit) = explicit.get_mut(at) {
+                        explicit.push(dependency);
                     }
                 }
             }
@@ -142,18 +145,19 @@ impl<'a> References<'a> {
                 *reached = all;
             }
         }
-        for named in named {
-            let names = named.into_iter().filter_map(|it| self.objects.get(it));
+        for explicit in explicit {
+            let names = explicit.into_iter().filter_map(|it| self.objects.get(it));
             let mut names: Vec<&str> = names.map(|object| object.name.as_str()).collect();
             names.sort_unstable();
-            unsaid.push(names);
+            depends_on.push(names);
         }
-        unsaid
+        depends_on
     }
 }
 
-/// Whether `object` is the instance that `target` selects, and has the non-sensitive value `text` there.
-fn provides(object: &Object, target: &Target, text: &str) -> bool {
+/// Returns `true` if `object` is the instance that `target` selects, and the target attribute is
+/// not sensitive and equals `text`.
+fn provides(object: &ImportedObject, target: &Target, text: &str) -> bool {
     let name = &target.attribute;
     let attribute = object.schema.block.attributes.get(name);
     object.values.get(name).and_then(Json::as_str) == Some(text)
@@ -163,9 +167,9 @@ fn provides(object: &Object, target: &Target, text: &str) -> bool {
         && !(target.has_unknown_alternative && is_configured(object, text))
 }
 
-/// Whether `text` is the value of an argument of `object`. Unlike a generated id, such a value can
-/// equal an unrelated string by coincidence.
-fn is_configured(object: &Object, text: &str) -> bool {
+/// Returns `true` if `text` is the value of an argument of `object`. Unlike a generated ID, such a
+/// value can equal an unrelated string by coincidence.
+fn is_configured(object: &ImportedObject, text: &str) -> bool {
     let attributes = object.schema.block.attributes.iter();
     // The legacy SDK declares `id` as optional, although it cannot be configured.
     let mut arguments =

@@ -1,4 +1,4 @@
-//! The template that says what a state file has: a person goes on with it.
+//! Generates a template from a Terraform state file, for the user to maintain after the import.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,33 +7,33 @@ use anneal_template::render_template;
 use anneal_terraform::state_file::{Provider, StateFile};
 use serde_json::{Map, Value as Json, json};
 
-use super::ADDRESS;
+use super::ADDRESS_KEY;
 use super::configuration::Configuration;
-use super::object::Object;
+use super::object::ImportedObject;
 use super::origins::Step;
-use super::properties::{Saying, Secret};
-use super::provider_config::{said_of, terraform_name};
+use super::properties::{PropertyWriter, SecretParameter};
+use super::provider_config::{provider_entry, terraform_name};
 use super::references::References;
 use crate::exit::{Failure, Outcome};
 
-/// Stands for a remark until the template is text.
-const DOUBT: &str = "anneal:doubt";
-const REMARK: &str =
-    "# What the provider may have chosen by itself: without it nothing changes now.";
+/// Marker key that is replaced with a YAML comment after the template has been rendered.
+const DEFAULTS_MARKER: &str = "anneal:doubt";
+const DEFAULTS_COMMENT: &str =
+    "# The values below may be provider defaults. Removing them changes nothing at present.";
 
-/// A template, and what goes with it.
+/// A generated template with its secrets and notes.
 #[derive(Debug, Default)]
-pub(crate) struct Written {
-    /// The template.
+pub(crate) struct GeneratedTemplate {
+    /// The template as YAML.
     pub(crate) text: String,
-    /// The values of its hidden parameters, by name.
-    pub(crate) secrets: Vec<Secret>,
-    /// What is left out, or still to be said.
+    /// Values of the template's hidden parameters.
+    pub(crate) secrets: Vec<SecretParameter>,
+    /// Notes for the user about omitted items and values that must be supplied.
     pub(crate) notes: Vec<String>,
 }
 
-impl Written {
-    /// The secrets as an environment.
+impl GeneratedTemplate {
+    /// Returns an environment that sets the hidden parameters.
     pub(crate) fn environment(&self) -> Json {
         let secrets = self.secrets.iter();
         let secrets = secrets.map(|it| (it.parameter.clone(), it.value.clone()));
@@ -41,72 +41,74 @@ impl Written {
     }
 }
 
-/// Writes the template of these objects.
+/// Generates the template for `objects`.
 ///
 /// # Errors
-/// If it can't be written as text.
+///
+/// Returns an error if a provider's configuration is incomplete or the template cannot be rendered.
 pub(crate) fn template(
-    objects: &[Object],
+    objects: &[ImportedObject],
     state: &StateFile,
     configuration: &Configuration,
-) -> Outcome<Written> {
-    let mut written = Written::default();
+) -> Outcome<GeneratedTemplate> {
+    let mut generated = GeneratedTemplate::default();
     let mut parameters = Map::new();
     let names = provider_names(objects);
     let mut providers = Map::new();
     for (provider, name) in &names {
         let user = objects.iter().find(|object| object.provider == **provider);
-        let said = said_of(
+        let entries = provider_entry(
             provider,
             name,
             user.map(|object| &object.config_schema.block),
             configuration,
-            &mut written,
+            &mut generated,
             &mut parameters,
         )?;
-        providers.insert(name.clone(), said);
+        providers.insert(name.clone(), entries);
     }
     for object in objects {
-        let ignored = object.said_and_ignored();
+        let ignored = object.included_but_ignored();
         if !ignored.is_empty() {
-            written.notes.push(format!(
-                "{} ignores changes of {}: that they differ is only reported (`drift: report`), until the next change of {} sets them",
+            generated.notes.push(format!(
+                "{} ignores changes to {}; drift is only reported (`drift: report`), but the \
+                 next update of {} sets these properties",
                 object.address,
                 ignored.join(", "),
                 object.name,
             ));
         }
     }
-    written
+    generated
         .notes
         .extend(note_on_missing_source(objects, configuration));
     let references = References::of(objects, &configuration.sources);
     let mut referred = Vec::with_capacity(objects.len());
     let mut properties = Vec::with_capacity(objects.len());
     for (at, object) in objects.iter().enumerate() {
-        let whom = RefCell::new(BTreeSet::new());
-        let refers = |path: &[Step], text: &str| {
+        let targets = RefCell::new(BTreeSet::new());
+        let find_reference = |path: &[Step], text: &str| {
             let (target, reference) = references.of_argument(at, path, text)?;
-            whom.borrow_mut().insert(target);
+            targets.borrow_mut().insert(target);
             Some(reference)
         };
-        let mut saying = Saying {
+        let mut writer = PropertyWriter {
             name: &object.name,
-            refers: &refers,
+            find_reference: &find_reference,
             steps: Vec::new(),
-            secrets: std::mem::take(&mut written.secrets),
+            secrets: std::mem::take(&mut generated.secrets),
         };
-        let mut said = ask_for_write_only(object, &mut parameters);
-        said.append(&mut said_properties(object, &mut saying));
-        properties.push(said);
-        written.secrets = saying.secrets;
-        referred.push(whom.take());
+        let mut entries = write_only_properties(object, &mut parameters);
+        entries.append(&mut included_properties(object, &mut writer));
+        properties.push(entries);
+        generated.secrets = writer.secrets;
+        referred.push(targets.take());
     }
-    let unsaid = references.unsaid(&referred);
-    let parts = objects.iter().zip(properties).zip(unsaid);
+    let depends_on = references.explicit_dependencies(&referred);
+    let parts = objects.iter().zip(properties).zip(depends_on);
     let fragments: Vec<(&str, String)> = parts
-        .map(|((object, properties), unsaid)| {
-            let resource = resource(object, properties, &unsaid, &names);
+        .map(|((object, properties), depends_on)| {
+            let resource = resource(object, properties, &depends_on, &names);
             (object.name.as_str(), resource.to_string())
         })
         .collect();
@@ -115,9 +117,9 @@ pub(crate) fn template(
         objects,
         configuration,
         &references,
-        &mut written.notes,
+        &mut generated.notes,
     );
-    for secret in &written.secrets {
+    for secret in &generated.secrets {
         parameters.insert(secret.parameter.clone(), declared(&secret.value));
     }
     let mut head = Map::new();
@@ -133,95 +135,106 @@ pub(crate) fn template(
     head.extend(sections.map(|(name, section)| (name.to_owned(), Json::Object(section))));
     let text = render_template(&Json::Object(head).to_string(), fragments);
     let text =
-        text.map_err(|error| Failure::refused(format!("the template can't be written: {error}")))?;
+        text.map_err(|error| Failure::new(format!("cannot render the template: {error}")))?;
     let lines = text
         .split_inclusive('\n')
-        .map(|line| match line.contains(DOUBT) {
+        .map(|line| match line.contains(DEFAULTS_MARKER) {
             true => {
                 let indent = line.len() - line.trim_start().len();
-                format!("{}{REMARK}\n", " ".repeat(indent))
+                format!("{}{DEFAULTS_COMMENT}\n", " ".repeat(indent))
             }
             false => line.to_owned(),
         });
-    written.text = lines.collect();
-    Ok(written)
+    generated.text = lines.collect();
+    Ok(generated)
 }
 
-/// Properties whose values only a person has, each from a parameter that is declared here.
-fn ask_for_write_only(object: &Object, parameters: &mut Map<String, Json>) -> Map<String, Json> {
-    let ask = |name: &String| {
+/// Declares a hidden parameter for each write-only argument, and returns the properties that refer
+/// to those parameters.
+fn write_only_properties(
+    object: &ImportedObject,
+    parameters: &mut Map<String, Json>,
+) -> Map<String, Json> {
+    let declare = |name: &String| {
         let parameter = format!("{}_{name}", object.name);
         let mut declared = declared(&Json::Null);
-        declared["description"] =
-            format!("{name} of {}, which no state has", object.address).into();
+        declared["description"] = format!(
+            "Write-only argument {name} of {}, which is not stored in the Terraform state",
+            object.address
+        )
+        .into();
         parameters.insert(parameter.clone(), declared);
         (name.clone(), json!({ "get_param": parameter }))
     };
-    object.write_only.iter().map(ask).collect()
+    object.write_only.iter().map(declare).collect()
 }
 
-/// The properties of one, those last that nobody may have asked for.
-fn said_properties(object: &Object, saying: &mut Saying<'_>) -> Map<String, Json> {
-    let (mut sure, mut doubtful) = (Map::new(), Map::new());
-    for (name, extent) in &object.said {
+/// Converts an object's included properties, placing possible provider defaults last.
+fn included_properties(
+    object: &ImportedObject,
+    writer: &mut PropertyWriter<'_>,
+) -> Map<String, Json> {
+    let (mut certain, mut possible_defaults) = (Map::new(), Map::new());
+    for (name, extent) in &object.included {
         let Some(value) = object.values.get(name) else {
             continue;
         };
         let is_secret = object.sensitive.contains(name);
         let block = &object.schema.block;
-        if let Some(value) = saying.property(block, name, value, (*extent, is_secret)) {
-            let into = match object.doubtful.contains(name) {
-                true => &mut doubtful,
-                false => &mut sure,
+        if let Some(value) = writer.property(block, name, value, (*extent, is_secret)) {
+            let into = match object.possible_defaults.contains(name) {
+                true => &mut possible_defaults,
+                false => &mut certain,
             };
             into.insert(name.clone(), value);
         }
     }
-    if !doubtful.is_empty() {
-        sure.insert(DOUBT.to_owned(), Json::Null);
-        sure.append(&mut doubtful);
+    if !possible_defaults.is_empty() {
+        certain.insert(DEFAULTS_MARKER.to_owned(), Json::Null);
+        certain.append(&mut possible_defaults);
     }
-    sure
+    certain
 }
 
 fn resource(
-    object: &Object,
+    object: &ImportedObject,
     properties: Map<String, Json>,
     requires: &[&str],
     names: &BTreeMap<&Provider, String>,
 ) -> Json {
     let mut resource = Map::new();
-    let mut say = |key: &str, value: Json| drop(resource.insert(key.to_owned(), value));
-    say("type", object.type_name.as_str().into());
-    let usual = object.type_name.split('_').next();
+    let mut set = |key: &str, value: Json| drop(resource.insert(key.to_owned(), value));
+    set("type", object.type_name.as_str().into());
+    let default_provider = object.type_name.split('_').next();
     if let Some(name) = names.get(&object.provider)
-        && usual != Some(name.as_str())
+        && default_provider != Some(name.as_str())
     {
-        say("provider", name.as_str().into());
+        set("provider", name.as_str().into());
     }
     if object.address != format!("{}.{}", object.type_name, object.name) {
-        say("metadata", json!({ ADDRESS: object.address }));
+        set("metadata", json!({ ADDRESS_KEY: object.address }));
     }
     if !requires.is_empty() {
-        say("depends_on", json!(requires));
+        set("depends_on", json!(requires));
     }
     if object.create_first {
-        say("replacement_policy", "create_first".into());
+        set("replacement_policy", "create_first".into());
     }
     if object.protect {
-        say("protect", true.into());
+        set("protect", true.into());
     }
-    if !object.said_and_ignored().is_empty() {
-        say("drift", "report".into());
+    if !object.included_but_ignored().is_empty() {
+        set("drift", "report".into());
     }
     if !properties.is_empty() {
-        say("properties", Json::Object(properties));
+        set("properties", Json::Object(properties));
     }
     Json::Object(resource)
 }
 
-/// The names of providers in the template: as in the configuration, unless two sources have the same.
-fn provider_names(objects: &[Object]) -> BTreeMap<&Provider, String> {
+/// Assigns each provider its name from the configuration, prefixed with the registry namespace if
+/// two sources share a name.
+fn provider_names(objects: &[ImportedObject]) -> BTreeMap<&Provider, String> {
     let all: BTreeSet<&Provider> = objects.iter().map(|object| &object.provider).collect();
     let names = all.iter().map(|provider| {
         let name = terraform_name(provider);
@@ -239,7 +252,7 @@ fn provider_names(objects: &[Object]) -> BTreeMap<&Provider, String> {
     names.collect()
 }
 
-/// How a hidden parameter of this value is declared.
+/// Returns the declaration of a hidden parameter whose type matches `value`.
 fn declared(value: &Json) -> Json {
     let kind = match value {
         Json::Number(_) => "number",
@@ -250,46 +263,47 @@ fn declared(value: &Json) -> Json {
     json!({ "type": kind, "hidden": true })
 }
 
-/// The outputs whose values come from a resource without doubt.
+/// Converts the outputs whose values can be traced unambiguously to resources.
 fn outputs(
     state: &StateFile,
-    objects: &[Object],
+    objects: &[ImportedObject],
     configuration: &Configuration,
     references: &References<'_>,
     notes: &mut Vec<String>,
 ) -> Map<String, Json> {
     let mut outputs = Map::new();
-    let mut left_out = Vec::new();
+    let mut untraced = Vec::new();
     let mut hidden = Vec::new();
     for (name, output) in &state.outputs {
         let expression = configuration.outputs.get(name);
-        let written = expression.and_then(|it| by_expression(it, objects));
-        match written.or_else(|| replaced(&output.value, name, &[], references)) {
-            // Outputs are as secret as what they come from.
+        let reference = expression.and_then(|it| expression_to_reference(it, objects));
+        match reference.or_else(|| replace_with_references(&output.value, name, &[], references)) {
+            // A template output is secret only if its source attribute is, so omit outputs that
+            // would expose a sensitive value.
             Some(value) if output.sensitive && !is_secret(&value, objects) => {
                 hidden.push(name.as_str());
             }
             Some(value) => drop(outputs.insert(name.clone(), json!({ "value": value }))),
-            None => left_out.push(name.as_str()),
+            None => untraced.push(name.as_str()),
         }
     }
     if !hidden.is_empty() {
         notes.push(format!(
-            "outputs that are sensitive, and whose values are not secret in their resources, are left out: {}",
+            "skipped sensitive outputs whose source attributes are not secret: {}",
             hidden.join(", ")
         ));
     }
-    if !left_out.is_empty() {
+    if !untraced.is_empty() {
         notes.push(format!(
-            "outputs whose values can't be traced to a resource are left out: {}",
-            left_out.join(", ")
+            "skipped outputs that cannot be traced to a resource: {}",
+            untraced.join(", ")
         ));
     }
     outputs
 }
 
-/// Whether a value comes from an attribute that nobody should see.
-fn is_secret(value: &Json, objects: &[Object]) -> bool {
+/// Returns `true` if `value` is a `get_attr` reference to a sensitive attribute.
+fn is_secret(value: &Json, objects: &[ImportedObject]) -> bool {
     let (name, attribute) = (&value["get_attr"][0], &value["get_attr"][1]);
     let (Some(name), Some(attribute)) = (name.as_str(), attribute.as_str()) else {
         return false;
@@ -299,21 +313,27 @@ fn is_secret(value: &Json, objects: &[Object]) -> bool {
     schema.is_some_and(|it| it.sensitive)
 }
 
-/// `aws_vpc.main.id`.
-fn by_expression(expression: &str, objects: &[Object]) -> Option<Json> {
+/// Converts a direct attribute expression such as `aws_vpc.main.id` into a template reference.
+fn expression_to_reference(expression: &str, objects: &[ImportedObject]) -> Option<Json> {
     let (address, attribute) = expression.rsplit_once('.')?;
     let object = objects.iter().find(|object| object.address == address)?;
-    let is_there = object.values.contains_key(attribute);
-    is_there.then(|| match attribute {
+    let has_attribute = object.values.contains_key(attribute);
+    has_attribute.then(|| match attribute {
         "id" => json!({ "get_resource": object.name }),
         _ => json!({ "get_attr": [object.name, attribute] }),
     })
 }
 
-/// The part at `path` of the output `name` with each string replaced by its reference. `None` if a
-/// part of it is not a reference.
-fn replaced(value: &Json, name: &str, path: &[Step], references: &References<'_>) -> Option<Json> {
-    let part = |step, value| replaced(value, name, &[path, &[step]].concat(), references);
+/// Replaces each string in the value at `path` of the output `name` with its reference. Returns
+/// `None` if any part is not a reference.
+fn replace_with_references(
+    value: &Json,
+    name: &str,
+    path: &[Step],
+    references: &References<'_>,
+) -> Option<Json> {
+    let part =
+        |step, value| replace_with_references(value, name, &[path, &[step]].concat(), references);
     match value {
         Json::String(text) => references.of_output(name, path, text),
         Json::Array(items) if !items.is_empty() => items
@@ -333,8 +353,11 @@ fn replaced(value: &Json, name: &str, path: &[Step], references: &References<'_>
     }
 }
 
-/// A note about the resource blocks that have dependencies, but whose source was not found.
-fn note_on_missing_source(objects: &[Object], configuration: &Configuration) -> Option<String> {
+/// Returns a note about resource blocks that have dependencies but whose source was not found.
+fn note_on_missing_source(
+    objects: &[ImportedObject],
+    configuration: &Configuration,
+) -> Option<String> {
     let dependents = objects.iter().filter(|it| !it.dependencies.is_empty());
     let blocks = dependents.map(|it| it.resource.as_str());
     let missing: BTreeSet<&str> = blocks

@@ -1,4 +1,5 @@
-//! The values that variables and locals of a configuration have, as far as they are written out where Terraform looks by itself.
+//! Resolves the variables and locals that have literal values in the sources that Terraform loads
+//! automatically.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -7,54 +8,55 @@ use std::path::Path;
 use anneal_terraform::language::{self, Body, literal};
 use serde_json::{Map, Value as Json};
 
-use super::configuration::{left_aside, read_text};
+use super::configuration::{read_text, skipped_file_note};
 
-/// What stands for an expression, by that.
-pub(super) type Values = BTreeMap<String, Valued>;
+/// Known values, keyed by expression, such as `var.region` or `local.name`.
+pub(super) type Values = BTreeMap<String, VariableValue>;
 
 /// The value of a variable or a local.
 #[derive(Debug, Clone)]
-pub(super) struct Valued {
+pub(super) struct VariableValue {
     pub(super) value: Json,
-    /// A variable that is marked as sensitive.
+    /// Whether the variable is declared `sensitive`.
     pub(super) is_secret: bool,
-    /// It is the variable's default, and nobody has given another.
+    /// Whether the value is the variable's default, with no override.
     pub(super) is_default: bool,
 }
 
-/// The values of variables and locals that are written out.
-pub(super) fn known(dir: &Path, bodies: &[Body], notes: &mut Vec<String>) -> Values {
+/// Collects the literal values of variables and locals.
+pub(super) fn resolve_values(dir: &Path, bodies: &[Body], notes: &mut Vec<String>) -> Values {
     let mut values = Values::new();
     let given = given(dir, notes);
     for block in bodies.iter().flat_map(|body| &body.blocks) {
         let arguments = &block.body.arguments;
         match (block.kind.as_str(), block.labels.as_slice()) {
             ("variable", [name]) => {
-                let is_text = arguments.get("type").is_none_or(|it| it == "string");
-                let named = std::env::var(format!("TF_VAR_{name}")).ok();
-                let named = named.map(|text| match literal(&text) {
-                    Some(value) if !is_text => value,
+                let is_string = arguments.get("type").is_none_or(|it| it == "string");
+                let from_env = std::env::var(format!("TF_VAR_{name}")).ok();
+                let from_env = from_env.map(|text| match literal(&text) {
+                    Some(value) if !is_string => value,
                     _ => Json::String(text),
                 });
-                let given = given.get(name).cloned().or(named);
+                let given = given.get(name).cloned().or(from_env);
                 let is_default = given.is_none();
                 let default = arguments.get("default").and_then(|it| literal(it));
-                let valued = given.or(default).map(|value| Valued {
+                let variable = given.or(default).map(|value| VariableValue {
                     value,
                     is_secret: arguments.get("sensitive").is_some_and(|it| it == "true"),
                     is_default,
                 });
-                values.extend(valued.map(|valued| (format!("var.{name}"), valued)));
+                values.extend(variable.map(|variable| (format!("var.{name}"), variable)));
             }
             ("locals", []) => {
-                let valued = |value| Valued {
+                let variable = |value| VariableValue {
                     value,
                     is_secret: false,
                     is_default: false,
                 };
                 let locals = arguments.iter();
-                let locals = locals
-                    .filter_map(|(name, it)| Some((format!("local.{name}"), valued(literal(it)?))));
+                let locals = locals.filter_map(|(name, it)| {
+                    Some((format!("local.{name}"), variable(literal(it)?)))
+                });
                 values.extend(locals);
             }
             _ => {}
@@ -63,7 +65,7 @@ pub(super) fn known(dir: &Path, bodies: &[Body], notes: &mut Vec<String>) -> Val
     values
 }
 
-/// What files give variables without being named, the later ones counting more.
+/// Reads the variable files that Terraform loads automatically. Later files take precedence.
 fn given(dir: &Path, notes: &mut Vec<String>) -> BTreeMap<String, Json> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
@@ -71,19 +73,19 @@ fn given(dir: &Path, notes: &mut Vec<String>) -> BTreeMap<String, Json> {
         .filter(|name| name.ends_with(".auto.tfvars") || name.ends_with(".auto.tfvars.json"))
         .collect();
     names.sort();
-    let usual = ["terraform.tfvars", "terraform.tfvars.json"].map(str::to_owned);
+    let standard = ["terraform.tfvars", "terraform.tfvars.json"].map(str::to_owned);
     let mut given = BTreeMap::new();
-    let paths = usual.into_iter().chain(names).map(|name| dir.join(name));
+    let paths = standard.into_iter().chain(names).map(|name| dir.join(name));
     for path in paths.filter(|path| path.exists()) {
-        match values_in(&path) {
+        match read_tfvars(&path) {
             Ok(values) => given.extend(values),
-            Err(why) => notes.push(left_aside(&path, &why)),
+            Err(reason) => notes.push(skipped_file_note(&path, &reason)),
         }
     }
     given
 }
 
-fn values_in(path: &Path) -> Result<Map<String, Json>, String> {
+fn read_tfvars(path: &Path) -> Result<Map<String, Json>, String> {
     let text = read_text(path)?;
     if path.extension().is_some_and(|it| it == "json") {
         return serde_json::from_str(&text).map_err(|error| error.to_string());

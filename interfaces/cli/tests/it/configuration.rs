@@ -1,4 +1,5 @@
-//! A member's settings: a flag before a variable, a variable before the file, and what is wrong told with its line.
+//! Tests for member configuration: flags override environment variables, which override the file.
+//! Errors in the file include line numbers.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -14,8 +15,8 @@ fn directory_with(config: &str) -> TempDir {
     directory
 }
 
-/// What `config check` says of a key: its value, and where that comes from.
-fn shown(
+/// Runs `config check` and returns a function that maps a key to its effective value and source.
+fn effective_settings(
     directory: &Path,
     variables: &[(&str, &str)],
 ) -> impl Fn(&str) -> (String, String) + use<> {
@@ -29,13 +30,16 @@ fn shown(
     move |key| {
         let found = listed.iter().find(|setting| setting["key"] == key);
         let setting = found.unwrap_or_else(|| panic!("{key} is not listed"));
-        let from = setting["place"].as_str().or(setting["source"].as_str());
-        (setting["value"].to_string(), from.expect("text").to_owned())
+        let source = setting["place"].as_str().or(setting["source"].as_str());
+        (
+            setting["value"].to_string(),
+            source.expect("text").to_owned(),
+        )
     }
 }
 
 #[test]
-fn flags_count_before_variables_and_these_before_the_file() {
+fn flags_override_variables_and_variables_override_file() {
     let directory = directory_with(
         "data-dir = 'of-the-file'\nlisten = '192.0.2.1:1'\nhost-id = 'of-the-file'\nlabel = { zone = 'north' }\n",
     );
@@ -43,22 +47,23 @@ fn flags_count_before_variables_and_these_before_the_file() {
     serve.args(["serve", "--config", "anneal.toml"]);
     serve.env("ANNEAL_DATA_DIR", "of-the-variable");
     serve.env("ANNEAL_LISTEN", "192.0.2.2:1");
-    // It listens where its flag says, or it would not start.
-    let member = Member::run(serve.current_dir(directory.path()));
+    // The addresses from the file and the environment cannot be bound, so startup shows that the
+    // flag takes precedence.
+    let member = Member::spawn(serve.current_dir(directory.path()));
     assert!(member.address.starts_with("127.0.0.1:"));
     assert!(directory.path().join("of-the-variable").is_dir());
     assert!(!directory.path().join("of-the-file").exists());
-    let engines = member.ask(&["engine", "list", "-o", "json"]).stdout;
+    let engines = member.run_client(&["engine", "list", "-o", "json"]).stdout;
     assert!(engines.contains("\"of-the-file\""), "{engines}");
 }
 
 #[test]
-fn the_check_says_what_counts_and_where_it_comes_from() {
+fn config_check_reports_effective_values_and_sources() {
     let directory = directory_with(
         "data-dir = 'd'\njoin = ['a:1', 'b:1']\ncapacity = 3\nencryption-key-file = 'gone'\nlearner = true\n",
     );
     let key = "k".repeat(32);
-    let of = shown(
+    let setting = effective_settings(
         directory.path(),
         &[
             ("ANNEAL_CAPACITY", "9"),
@@ -68,39 +73,40 @@ fn the_check_says_what_counts_and_where_it_comes_from() {
             ("ANNEAL_ENCRYPTION_KEY_COMMAND", &format!("echo {key}")),
         ],
     );
-    let is = |key: &str, value: &str, from: &str| {
-        assert_eq!(of(key), (value.to_owned(), from.to_owned()), "{key}");
+    let assert_setting = |key: &str, value: &str, source: &str| {
+        assert_eq!(setting(key), (value.to_owned(), source.to_owned()), "{key}");
     };
-    is("data-dir", "\"d\"", "anneal.toml:1");
-    is("join", "[\"a:1\",\"b:1\"]", "anneal.toml:2");
-    is("capacity", "\"9\"", "ANNEAL_CAPACITY");
-    is("learner", "false", "ANNEAL_LEARNER");
-    is("max-nesting", "\"70\"", "ANNEAL_MAX_NESTING");
-    is("listen", "\"127.0.0.1:7400\"", "default");
-    // Only one of both can be given, so that of the file gives way.
-    is(
+    assert_setting("data-dir", "\"d\"", "anneal.toml:1");
+    assert_setting("join", "[\"a:1\",\"b:1\"]", "anneal.toml:2");
+    assert_setting("capacity", "\"9\"", "ANNEAL_CAPACITY");
+    assert_setting("learner", "false", "ANNEAL_LEARNER");
+    assert_setting("max-nesting", "\"70\"", "ANNEAL_MAX_NESTING");
+    assert_setting("listen", "\"127.0.0.1:7400\"", "default");
+    // The two options are mutually exclusive, so the environment variable overrides the file's
+    // option.
+    assert_setting(
         "encryption-key-command",
         "\"***\"",
         "ANNEAL_ENCRYPTION_KEY_COMMAND",
     );
-    is("encryption-key-file", "null", "default");
+    assert_setting("encryption-key-file", "null", "default");
 }
 
 #[test]
-fn a_member_does_not_start_with_a_file_that_is_wrong() {
+fn member_does_not_start_with_invalid_config_file() {
     let directory = directory_with("data-dir = 'd'\nlisen = '127.0.0.1:0'\ncapacity = 'many'\n");
-    let told = "error: anneal.toml:2: there is no key lisen; the nearest is listen\n\
+    let expected = "error: anneal.toml:2: unknown key lisen; did you mean listen?\n\
                 error: anneal.toml:3: capacity: \"many\": invalid digit found in string\n";
     let check = anneal_in(directory.path(), &["config", "check", "anneal.toml"]);
-    assert_eq!((check.code, check.stderr.as_str()), (1, told));
+    assert_eq!((check.code, check.stderr.as_str()), (1, expected));
     let serve = anneal_in(directory.path(), &["serve", "--config", "anneal.toml"]);
-    assert_eq!((serve.code, serve.stderr.as_str()), (2, told));
+    assert_eq!((serve.code, serve.stderr.as_str()), (2, expected));
     assert!(!directory.path().join("d").exists());
 }
 
 #[test]
-fn certificates_and_the_key_are_read_by_the_check() {
-    for (config, told) in [
+fn config_check_validates_files_and_required_options() {
+    for (config, expected) in [
         (
             "",
             "error: the following required arguments were not provided: --data-dir <DIR>\n",
@@ -132,33 +138,37 @@ fn certificates_and_the_key_are_read_by_the_check() {
     ] {
         let directory = directory_with(config);
         let check = anneal_in(directory.path(), &["config", "check", "anneal.toml"]);
-        assert_eq!((check.code, check.stderr.as_str()), (1, told), "{config}");
+        assert_eq!(
+            (check.code, check.stderr.as_str()),
+            (1, expected),
+            "{config}"
+        );
         assert!(!directory.path().join("d").exists());
     }
 }
 
 #[test]
-fn the_example_changes_nothing_until_something_is_uncommented() {
+fn example_config_keeps_defaults_until_uncommented() {
     let directory = directory_with("");
     let example = anneal_in(directory.path(), &["config", "example"]).stdout;
-    let own = example.replace("#data-dir = \"DIR\"", "data-dir = 'd'");
-    assert_ne!(own, example);
-    fs::write(directory.path().join("anneal.toml"), own).expect("a file");
-    let of = shown(directory.path(), &[]);
-    assert_eq!(of("capacity"), ("\"64\"".into(), "default".into()));
-    assert_eq!(of("data-dir").0, "\"d\"");
+    let edited = example.replace("#data-dir = \"DIR\"", "data-dir = 'd'");
+    assert_ne!(edited, example);
+    fs::write(directory.path().join("anneal.toml"), edited).expect("a file");
+    let setting = effective_settings(directory.path(), &[]);
+    assert_eq!(setting("capacity"), ("\"64\"".into(), "default".into()));
+    assert_eq!(setting("data-dir").0, "\"d\"");
 }
 
 #[test]
-fn backups_are_scheduled_by_the_file_and_by_variables() {
+fn backup_schedule_is_read_from_file_and_variables() {
     let directory = directory_with("data-dir = 'd'\nbackup-dir = 'b'\nbackup-every = '2h'\n");
-    let of = shown(directory.path(), &[("ANNEAL_BACKUP_KEEP", "3")]);
-    assert_eq!(of("backup-every").0, "\"2h\"");
-    assert_eq!(of("backup-keep").0, "\"3\"");
+    let setting = effective_settings(directory.path(), &[("ANNEAL_BACKUP_KEEP", "3")]);
+    assert_eq!(setting("backup-every").0, "\"2h\"");
+    assert_eq!(setting("backup-keep").0, "\"3\"");
 }
 
 #[test]
-fn a_log_for_programs_has_nothing_but_json_whatever_is_filtered() {
+fn json_log_format_emits_only_json() {
     let directory = directory_with("");
     let serve = |data_dir: &str| {
         let mut serve = command();
@@ -169,30 +179,33 @@ fn a_log_for_programs_has_nothing_but_json_whatever_is_filtered() {
         let mut member = started.expect("the binary starts");
         let mut first = String::new();
         let read = BufReader::new(member.stderr.take().expect("a pipe")).read_line(&mut first);
-        // A member that was refused has ended by itself.
+        // A member with an invalid configuration has already exited.
         let _ = member.kill();
-        assert_eq!(member.wait_with_output().expect("it ends").stdout, b"");
+        assert_eq!(
+            member.wait_with_output().expect("the process exits").stdout,
+            b""
+        );
         read.expect("a line");
         serde_json::from_str::<serde_json::Value>(&first).expect(&first)
     };
-    let serves = serve("d");
-    assert!(serves["message"].to_string().contains("anneal serves on"));
-    let refused = serve("anneal.toml");
-    assert_eq!(refused["level"], "ERROR");
-    assert!(refused["message"].to_string().contains("anneal.toml"));
+    let startup = serve("d");
+    assert!(startup["message"].to_string().contains("anneal serves on"));
+    let failure = serve("anneal.toml");
+    assert_eq!(failure["level"], "ERROR");
+    assert!(failure["message"].to_string().contains("anneal.toml"));
 }
 
 #[test]
 fn every_command_has_a_man_page() {
     let directory = directory_with("");
-    let made = anneal_in(directory.path(), &["manual", "man"]);
-    assert_eq!(made.code, 0, "{}", made.stderr);
-    for (page, has) in [
-        ("anneal.1", "makes the world match"),
+    let generated = anneal_in(directory.path(), &["manual", "man"]);
+    assert_eq!(generated.code, 0, "{}", generated.stderr);
+    for (page, expected) in [
+        ("anneal.1", "keep it in the declared state"),
         ("anneal-serve.1", "data\\-dir"),
         ("anneal-stack-create.1", "on\\-failure"),
     ] {
         let text = fs::read_to_string(directory.path().join("man").join(page)).expect(page);
-        assert!(text.contains(has), "{page}");
+        assert!(text.contains(expected), "{page}");
     }
 }

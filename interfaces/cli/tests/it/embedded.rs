@@ -1,10 +1,10 @@
-//! `anneal up` and `down` as people use them: with no cluster named, in a directory of their own.
+//! Tests for `anneal up` and `anneal down` with local state instead of a remote cluster.
 
 use std::fs;
 use std::path::Path;
 use std::process::{Child, Stdio};
 
-use crate::program::{Ended, anneal_in, command};
+use crate::program::{CliOutput, anneal_in, command};
 use anneal_test_support::wait_for_path;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -38,7 +38,7 @@ outputs:
   secret: { value: { get_attr: [secret, value] } }
 ";
 
-/// One command that takes its time, and writes down that it was done.
+/// Template with a slow command that records each create in a journal file.
 const SLOW: &str = "heat_template_version: 2021-04-16
 resources:
   slow:
@@ -61,9 +61,9 @@ fn during_slow_create(directory: &TempDir, action: impl FnOnce(&Child)) -> Child
 }
 
 fn json(directory: &Path, arguments: &[&str]) -> Value {
-    let ended = anneal_in(directory, &[arguments, &["-o", "json"]].concat());
-    assert_eq!(ended.code, 0, "{arguments:?}: {}", ended.stderr);
-    serde_json::from_str(&ended.stdout).expect("an answer in JSON")
+    let result = anneal_in(directory, &[arguments, &["-o", "json"]].concat());
+    assert_eq!(result.code, 0, "{arguments:?}: {}", result.stderr);
+    serde_json::from_str(&result.stdout).expect("stdout is JSON")
 }
 
 fn start(directory: &TempDir, arguments: &[&str]) -> Child {
@@ -78,24 +78,24 @@ fn start(directory: &TempDir, arguments: &[&str]) -> Child {
 
 fn signal(child: &Child, signal: Signal) {
     let pid = Pid::from_raw(child.id().cast_signed()).expect("a process");
-    kill_process(pid, signal).expect("our child takes signals");
+    kill_process(pid, signal).expect("the child accepts signals");
 }
 
-fn ended(child: Child) -> Ended {
-    child.wait_with_output().expect("it ends").into()
+fn wait_for_output(child: Child) -> CliOutput {
+    child.wait_with_output().expect("the process exits").into()
 }
 
 #[test]
-fn a_stack_comes_up_changes_and_goes_down() {
+fn up_creates_and_updates_stack_and_down_deletes_it() {
     let directory = directory();
-    let here = directory.path();
+    let dir = directory.path();
     write(&directory, "site.yaml", SITE);
     write(&directory, "page.txt", "GREETING SECRET");
 
-    let up = anneal_in(here, &["up", "-f", "site.yaml"]);
+    let up = anneal_in(dir, &["up", "-f", "site.yaml"]);
     assert_eq!(up.code, 0, "{}{}", up.stdout, up.stderr);
-    let page = here.join("site/index.html");
-    let stack = json(here, &["stack", "show", "site"]);
+    let page = dir.join("site/index.html");
+    let stack = json(dir, &["stack", "show", "site"]);
     let secret = stack["outputs"]["secret"].as_str().expect("a secret");
     assert_eq!(
         fs::read_to_string(&page).expect("a page"),
@@ -103,53 +103,52 @@ fn a_stack_comes_up_changes_and_goes_down() {
     );
     assert!(!up.stdout.contains(secret), "{}", up.stdout);
 
-    let again = anneal_in(here, &["up", "-f", "site.yaml"]);
+    let again = anneal_in(dir, &["up", "-f", "site.yaml"]);
     assert_eq!(again.code, 0, "{}", again.stderr);
-    assert!(
-        again.stdout.starts_with("nothing to do"),
-        "{}",
-        again.stdout
-    );
+    assert!(again.stdout.starts_with("No changes. "), "{}", again.stdout);
 
-    let changed = anneal_in(here, &["up", "-f", "site.yaml", "-p", "greeting=bye"]);
+    let changed = anneal_in(dir, &["up", "-f", "site.yaml", "-p", "greeting=bye"]);
     assert_eq!(changed.code, 0, "{}", changed.stderr);
     assert_eq!(
         fs::read_to_string(&page).expect("a page"),
         format!("bye {secret}")
     );
 
-    let down = anneal_in(here, &["down"]);
+    let down = anneal_in(dir, &["down"]);
     assert_eq!(down.code, 0, "{}{}", down.stdout, down.stderr);
-    assert!(!here.join("site").exists());
-    assert_eq!(json(here, &["stack", "list"]), Value::Array(Vec::new()));
-    assert_eq!(anneal_in(here, &["stack", "show", "site"]).code, 1);
+    assert!(!dir.join("site").exists());
+    assert_eq!(json(dir, &["stack", "list"]), Value::Array(Vec::new()));
+    assert_eq!(anneal_in(dir, &["stack", "show", "site"]).code, 1);
 }
 
 #[test]
-fn a_reader_that_goes_away_does_not_stop_the_stack() {
+fn closed_stdout_does_not_interrupt_up() {
     let directory = directory();
     write(&directory, "slow.yaml", SLOW);
     let mut child = start(&directory, &["up", "-f", "slow.yaml"]);
     drop(child.stdout.take());
-    let up = ended(child);
+    let up = wait_for_output(child);
     assert_eq!((up.code, up.stderr.as_str()), (0, ""));
     let journal = directory.path().join("journal");
-    assert_eq!(fs::read_to_string(journal).expect("it was made"), "made\n");
+    assert_eq!(
+        fs::read_to_string(journal).expect("the path exists"),
+        "made\n"
+    );
 }
 
 #[test]
-fn a_preview_changes_nothing_and_its_plan_is_applied_as_shown() {
+fn preview_changes_nothing_and_plan_applies_as_shown() {
     let directory = directory();
-    let here = directory.path();
+    let dir = directory.path();
     write(&directory, "site.yaml", SITE);
     write(&directory, "page.txt", "GREETING SECRET");
-    let preview = json(here, &["up", "-f", "site.yaml", "--preview"]);
+    let preview = json(dir, &["up", "-f", "site.yaml", "--preview"]);
     assert_eq!(preview["create"], 3, "{preview}");
-    assert!(!here.join("site").exists());
-    assert_eq!(anneal_in(here, &["stack", "show", "site"]).code, 1);
+    assert!(!dir.join("site").exists());
+    assert_eq!(anneal_in(dir, &["stack", "show", "site"]).code, 1);
     let plan = preview["plan_id"].as_str().expect("a plan");
     let stale = anneal_in(
-        here,
+        dir,
         &[
             "up",
             "-f",
@@ -161,14 +160,14 @@ fn a_preview_changes_nothing_and_its_plan_is_applied_as_shown() {
         ],
     );
     assert_eq!(stale.code, 1, "{}", stale.stdout);
-    let up = anneal_in(here, &["up", "-f", "site.yaml", "--plan", plan]);
+    let up = anneal_in(dir, &["up", "-f", "site.yaml", "--plan", plan]);
     assert_eq!(up.code, 0, "{}{}", up.stdout, up.stderr);
 }
 
 #[test]
-fn who_only_asks_begins_nothing_of_what_is_left_to_do() {
+fn previews_do_not_start_pending_work() {
     let directory = directory();
-    let here = directory.path();
+    let dir = directory.path();
     let stack = |file: &str, content: &str| {
         format!(
             "heat_template_version: 2021-04-16
@@ -179,27 +178,27 @@ resources:
     };
     write(&directory, "shop.yaml", &stack("note", "old"));
     write(&directory, "other.yaml", &stack("other", "new"));
-    json_or_text(here, &["up", "-f", "shop.yaml"]);
+    run_ok(dir, &["up", "-f", "shop.yaml"]);
     write(&directory, "shop.yaml", &stack("note", "new"));
-    json_or_text(here, &["stack", "update", "shop", "-f", "shop.yaml"]);
-    for question in [
+    run_ok(dir, &["stack", "update", "shop", "-f", "shop.yaml"]);
+    for arguments in [
         ["up", "-f", "shop.yaml", "--preview"].as_slice(),
         &["stack", "preview", "shop", "-f", "shop.yaml"],
         &["stack", "create", "other", "-f", "other.yaml"],
         &["up", "-f", "shop.yaml", "--preview"],
     ] {
-        json_or_text(here, question);
-        let note = fs::read_to_string(here.join("note")).expect("it was made");
-        assert_eq!(note, "old", "{question:?}");
-        assert!(!here.join("other").exists(), "{question:?}");
+        run_ok(dir, arguments);
+        let note = fs::read_to_string(dir.join("note")).expect("the path exists");
+        assert_eq!(note, "old", "{arguments:?}");
+        assert!(!dir.join("other").exists(), "{arguments:?}");
     }
-    json_or_text(here, &["up", "-f", "shop.yaml"]);
-    let note = fs::read_to_string(here.join("note")).expect("it was made");
+    run_ok(dir, &["up", "-f", "shop.yaml"]);
+    let note = fs::read_to_string(dir.join("note")).expect("the path exists");
     assert_eq!(note, "new");
 }
 
 #[test]
-fn a_failure_is_told_in_the_providers_words() {
+fn failure_includes_provider_message() {
     let directory = directory();
     write(
         &directory,
@@ -213,13 +212,13 @@ resources:
     );
     let up = anneal_in(directory.path(), &["up", "-f", "bad.yaml"]);
     assert_eq!(up.code, 3, "{}{}", up.stdout, up.stderr);
-    for words in ["the disk of the moon is full", "exit code 7"] {
-        assert!(up.stderr.contains(words), "{}", up.stderr);
+    for expected in ["the disk of the moon is full", "exit code 7"] {
+        assert!(up.stderr.contains(expected), "{}", up.stderr);
     }
 }
 
 #[test]
-fn a_failure_that_repeats_a_hidden_parameter_is_told_without_it() {
+fn failure_message_redacts_hidden_parameter() {
     let directory = directory();
     let template = "heat_template_version: 2021-04-16
 parameters:
@@ -240,46 +239,49 @@ resources:
 ";
     write(&directory, "stack.yaml", template);
     let up = ["up", "-f", "stack.yaml", "-p", "password=swordfish"];
-    let ended = anneal_in(directory.path(), &up);
-    let told = ended.stdout + &ended.stderr;
-    assert!(told.contains("no such user with ***"), "{told}");
+    let result = anneal_in(directory.path(), &up);
+    let output = result.stdout + &result.stderr;
+    assert!(output.contains("no such user with ***"), "{output}");
     let name = json(directory.path(), &["stack", "list"])[0]["name"].clone();
     let name = name.as_str().expect("a name");
-    for question in [
+    for arguments in [
         vec!["stack", "events", name],
         vec!["resource", "show", name, "login"],
         vec!["resource", "show", name, "leak"],
         vec!["resource", "show", name, "leak", "-o", "json"],
         vec!["stack", "show", name, "--template"],
     ] {
-        let answer = json_or_text(directory.path(), &question);
-        assert!(!answer.contains("swordfish"), "{question:?}: {answer}");
+        let stdout = run_ok(directory.path(), &arguments);
+        assert!(!stdout.contains("swordfish"), "{arguments:?}: {stdout}");
     }
 }
 
-fn json_or_text(directory: &Path, arguments: &[&str]) -> String {
-    let ended = anneal_in(directory, arguments);
-    assert_eq!(ended.code, 0, "{arguments:?}: {}", ended.stderr);
-    ended.stdout
+fn run_ok(directory: &Path, arguments: &[&str]) -> String {
+    let result = anneal_in(directory, arguments);
+    assert_eq!(result.code, 0, "{arguments:?}: {}", result.stderr);
+    result.stdout
 }
 
 #[test]
-fn an_interrupted_up_finishes_what_runs_and_the_next_one_goes_on() {
+fn interrupted_up_finishes_running_actions_and_can_be_resumed() {
     let directory = directory();
-    // Longer than a member that others take over from waits when it is told to stop.
+    // Sleep longer than the shutdown grace period of a member in a multi-member cluster.
     write(
         &directory,
         "slow.yaml",
         &SLOW.replace("sleep 2", "sleep 12"),
     );
     let child = during_slow_create(&directory, |child| signal(child, Signal::INT));
-    let detached = ended(child);
+    let detached = wait_for_output(child);
     assert_eq!(detached.code, 4, "{}{}", detached.stdout, detached.stderr);
-    let told = detached.stderr.matches("finishing what runs").count();
-    assert_eq!(told, 1, "{}", detached.stderr);
+    let notices = detached
+        .stderr
+        .matches("waiting for running actions to finish")
+        .count();
+    assert_eq!(notices, 1, "{}", detached.stderr);
     let journal = directory.path().join("journal");
     assert_eq!(
-        fs::read_to_string(&journal).expect("it was finished"),
+        fs::read_to_string(&journal).expect("the create has finished"),
         "made\n"
     );
     let up = anneal_in(directory.path(), &["up", "-f", "slow.yaml"]);
@@ -288,41 +290,41 @@ fn an_interrupted_up_finishes_what_runs_and_the_next_one_goes_on() {
 }
 
 #[test]
-fn a_killed_up_is_resumed_by_the_next_one_and_nothing_is_made_twice() {
+fn killed_up_resumes_without_duplicate_create() {
     let directory = directory();
     write(&directory, "slow.yaml", SLOW);
     let child = during_slow_create(&directory, |child| signal(child, Signal::KILL));
-    ended_by_signal(child);
+    assert_killed_by_signal(child);
     let up = anneal_in(directory.path(), &["up", "-f", "slow.yaml"]);
     assert_eq!(up.code, 0, "{}{}", up.stdout, up.stderr);
     let journal = fs::read_to_string(directory.path().join("journal")).expect("a journal");
     assert_eq!(journal, "made\n", "{}", up.stdout);
 }
 
-fn ended_by_signal(child: Child) {
-    let status = child.wait_with_output().expect("it ends").status;
+fn assert_killed_by_signal(child: Child) {
+    let status = child.wait_with_output().expect("the process exits").status;
     assert_eq!(status.code(), None, "{status}");
 }
 
 #[test]
-fn a_directory_in_use_can_be_asked_and_refuses_a_second_up() {
+fn locked_directory_allows_queries_but_rejects_second_up() {
     let directory = directory();
-    let here = directory.path();
+    let dir = directory.path();
     write(&directory, "slow.yaml", SLOW);
-    let first = ended(during_slow_create(&directory, |_| {
-        let second = anneal_in(here, &["up", "-f", "slow.yaml"]);
+    let first = wait_for_output(during_slow_create(&directory, |_| {
+        let second = anneal_in(dir, &["up", "-f", "slow.yaml"]);
         assert_eq!(second.code, 1, "{}", second.stdout);
         assert!(second.stderr.contains("in use"), "{}", second.stderr);
-        let shown = anneal_in(here, &["stack", "show", "slow"]);
+        let shown = anneal_in(dir, &["stack", "show", "slow"]);
         assert_eq!(shown.code, 0, "{}", shown.stderr);
     }));
     assert_eq!(first.code, 0, "{}{}", first.stdout, first.stderr);
 }
 
 #[test]
-fn an_invalid_template_is_told_all_at_once_and_makes_nothing() {
+fn invalid_template_reports_all_errors_at_once() {
     let directory = directory();
-    let here = directory.path();
+    let dir = directory.path();
     write(
         &directory,
         "wrong.yaml",
@@ -334,7 +336,7 @@ resources:
     properties: { path: /tmp/b, contents: { get_file: missing.txt } }
 ",
     );
-    let problems = anneal_in(here, &["validate", "-f", "wrong.yaml", "-o", "json"]);
+    let problems = anneal_in(dir, &["validate", "-f", "wrong.yaml", "-o", "json"]);
     assert_eq!(problems.code, 1, "{}", problems.stderr);
     let problems: Value = serde_json::from_str(&problems.stdout).expect("an array");
     let lines: Vec<_> = problems
@@ -347,39 +349,39 @@ resources:
         lines.contains(&Some(3)) && lines.contains(&Some(6)),
         "{problems}"
     );
-    assert_eq!(anneal_in(here, &["up", "-f", "wrong.yaml"]).code, 1);
+    assert_eq!(anneal_in(dir, &["up", "-f", "wrong.yaml"]).code, 1);
     write(
         &directory,
         "wrong.yaml",
         "heat_template_version: 2021-04-16\nresources: {}\n",
     );
-    assert_eq!(anneal_in(here, &["validate", "wrong.yaml"]).code, 0);
+    assert_eq!(anneal_in(dir, &["validate", "wrong.yaml"]).code, 0);
 }
 
 #[test]
-fn more_errors_than_are_listed_are_counted_everywhere() {
+fn truncated_error_list_reports_total_count() {
     let directory = directory();
-    let here = directory.path();
+    let dir = directory.path();
     let mut template = "heat_template_version: 2021-04-16\nresources:\n".to_owned();
     for number in 0..150 {
         template.push_str(&format!("  r{number}: {{ type: OS::Heat::Nome }}\n"));
     }
     write(&directory, "wrong.yaml", &template);
     let count = "150 errors, the first 100 listed";
-    let validated = anneal_in(here, &["validate", "wrong.yaml"]);
+    let validated = anneal_in(dir, &["validate", "wrong.yaml"]);
     assert!(validated.stdout.contains(count), "{}", validated.stdout);
-    let up = anneal_in(here, &["up", "-f", "wrong.yaml"]);
+    let up = anneal_in(dir, &["up", "-f", "wrong.yaml"]);
     assert!(up.stderr.contains(count), "{}", up.stderr);
-    let listed = anneal_in(here, &["validate", "wrong.yaml", "-o", "json"]);
+    let listed = anneal_in(dir, &["validate", "wrong.yaml", "-o", "json"]);
     let listed: Vec<Value> = serde_json::from_str(&listed.stdout).expect("an array");
     assert_eq!(listed.len(), 101);
     assert_eq!(listed[100]["message"], "50 more errors not listed");
 }
 
 #[test]
-fn what_is_wrong_with_an_environment_is_counted_to_it_and_an_empty_one_is_named() {
+fn environment_errors_and_warnings_name_the_environment_file() {
     let directory = directory();
-    let here = directory.path();
+    let dir = directory.path();
     let template = "heat_template_version: 2021-04-16
 parameters: { city: { type: string } }
 resources: {}
@@ -391,37 +393,48 @@ resources: {}
         "e.yaml",
         "parameters: { city: Bern }\nparamters: {}\n",
     );
-    let wrong = anneal_in(here, &validate);
-    let last = wrong.stdout.lines().last();
-    assert_eq!(last, Some("e.yaml: 1 error"), "{}", wrong.stdout);
+    let invalid = anneal_in(dir, &validate);
+    let last = invalid.stdout.lines().last();
+    assert_eq!(last, Some("e.yaml: 1 error"), "{}", invalid.stdout);
     for empty in ["", "\n", "# parameters: { city: Bern }\n"] {
         write(&directory, "e.yaml", empty);
-        let told = anneal_in(here, &validate).stdout;
+        let output = anneal_in(dir, &validate).stdout;
         assert!(
-            told.contains("e.yaml: warning: the text is empty"),
-            "{told}"
+            output.contains("e.yaml: warning: the environment is empty"),
+            "{output}"
         );
-        assert!(told.contains("parameters.city: it has no value"), "{told}");
-        assert_eq!(told.lines().last(), Some("1 error, 1 warning"));
+        assert!(
+            output.contains("parameters.city: missing parameter value"),
+            "{output}"
+        );
+        assert_eq!(output.lines().last(), Some("1 error, 1 warning"));
     }
 }
 
 #[test]
-fn what_no_option_allows_is_said_to_be_so() {
+fn nesting_beyond_hard_limit_is_reported_as_not_configurable() {
     let directory = directory();
-    let here = directory.path();
+    let dir = directory.path();
     let value = format!("{}1{}", "[".repeat(300), "]".repeat(300));
     let resources =
         format!(r#"{{"v": {{"type": "OS::Heat::Value", "properties": {{"value": {value}}}}}}}"#);
     let json = format!(r#"{{"heat_template_version": "2021-04-16", "resources": {resources}}}"#);
     let yaml = format!("heat_template_version: 2021-04-16\nresources: {resources}\n");
-    for (file, text, told) in [
-        ("deep.json", json, "no option allows more"),
-        ("deep.yaml", yaml, "properties and outputs 126 at most"),
+    for (file, text, expected) in [
+        (
+            "deep.json",
+            json,
+            "this limit on properties and outputs cannot be raised",
+        ),
+        (
+            "deep.yaml",
+            yaml,
+            "properties and outputs are always limited to 126 levels",
+        ),
     ] {
         write(&directory, file, &text);
-        let ended = anneal_in(here, &["validate", file, "--max-nesting", "1024"]);
-        assert_eq!(ended.code, 1);
-        assert!(ended.stdout.contains(told), "{}", ended.stdout);
+        let result = anneal_in(dir, &["validate", file, "--max-nesting", "1024"]);
+        assert_eq!(result.code, 1);
+        assert!(result.stdout.contains(expected), "{}", result.stdout);
     }
 }

@@ -1,28 +1,29 @@
-//! A key that is given in the environment encrypts what the embedded member writes, and no command that it runs sees it.
+//! Tests that an encryption key from the environment encrypts local state and is not passed to
+//! child processes.
 
 use std::fs;
 
-use crate::program::{Ended, command};
+use crate::program::{CliOutput, command};
 
 const KEY: &str = "0123456789abcdef0123456789abcdef";
 
 #[test]
-fn a_key_from_the_environment_is_needed_again_and_inherited_by_nobody() {
+fn environment_key_is_required_again_and_not_inherited() {
     let directory = tempfile::tempdir().expect("a directory");
-    let here = directory.path();
+    let dir = directory.path();
     let template = "heat_template_version: 2021-04-16
 resources:
   orders:
     type: Anneal::Command
     properties: { create: 'env > HOME/seen', delete: 'rm HOME/seen' }
 ";
-    let template = template.replace("HOME", &here.display().to_string());
-    fs::write(here.join("shop.yaml"), template).expect("a template");
-    let run = |key: Option<&str>, arguments: &[&str]| -> Ended {
+    let template = template.replace("HOME", &dir.display().to_string());
+    fs::write(dir.join("shop.yaml"), template).expect("a template");
+    let run = |key: Option<&str>, arguments: &[&str]| -> CliOutput {
         let mut anneal = command();
         anneal
-            .current_dir(here)
-            .env("ANNEAL_HOST_DIR", here.join("host"))
+            .current_dir(dir)
+            .env("ANNEAL_HOST_DIR", dir.join("host"))
             .env_remove("ANNEAL_ENCRYPTION_KEY")
             .args(arguments);
         if let Some(key) = key {
@@ -32,15 +33,16 @@ resources:
     };
     let up = run(Some(KEY), &["up", "-f", "shop.yaml"]);
     assert_eq!(up.code, 0, "{}{}", up.stdout, up.stderr);
-    let seen = fs::read_to_string(here.join("seen")).expect("the command ran");
-    assert!(seen.contains("ANNEAL_HOST_DIR") && !seen.contains(KEY));
+    let child_environment = fs::read_to_string(dir.join("seen")).expect("the command ran");
+    assert!(child_environment.contains("ANNEAL_HOST_DIR") && !child_environment.contains(KEY));
 
-    let refused = run(None, &["stack", "list"]);
-    assert_ne!(refused.code, 0);
+    let rejected = run(None, &["stack", "list"]);
+    assert_ne!(rejected.code, 0);
     assert!(
-        refused.stderr.contains("is encrypted") && refused.stderr.contains("ANNEAL_ENCRYPTION_KEY"),
+        rejected.stderr.contains("is encrypted")
+            && rejected.stderr.contains("ANNEAL_ENCRYPTION_KEY"),
         "{}",
-        refused.stderr
+        rejected.stderr
     );
     let listed = run(Some(KEY), &["stack", "list"]);
     assert!(listed.stdout.contains("shop"), "{}", listed.stderr);

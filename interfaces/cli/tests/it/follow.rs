@@ -1,15 +1,17 @@
-//! What a person sees while a change runs, and how it is told that it did not come to its end.
+//! Tests for progress output while a change runs, and for reporting of changes that do not
+//! complete.
 
 use std::fs;
 use std::path::Path;
 use std::process::{Child, Stdio};
 
-use crate::program::{Ended, anneal_in, command};
+use crate::program::{CliOutput, anneal_in, command};
 use anneal_test_support::wait_for_path;
 use serde_json::Value;
 use tempfile::TempDir;
 
-/// A command that ends when the file `go` is there, and what a parameter says.
+/// Template with a command that blocks until the file `go` exists, and a file that holds the
+/// parameter `who`.
 const GATED: &str = "heat_template_version: 2021-04-16
 parameters:
   who: { type: string }
@@ -28,14 +30,14 @@ fn directory(template: &str) -> TempDir {
     directory
 }
 
-fn write(here: &Path, template: &str) {
-    let text = template.replace("HOME", &here.display().to_string());
-    fs::write(here.join("shop.yaml"), text).expect("a template");
+fn write(dir: &Path, template: &str) {
+    let text = template.replace("HOME", &dir.display().to_string());
+    fs::write(dir.join("shop.yaml"), text).expect("a template");
 }
 
-fn start(here: &Path, arguments: &[&str]) -> Child {
+fn start(dir: &Path, arguments: &[&str]) -> Child {
     let child = command()
-        .current_dir(here)
+        .current_dir(dir)
         .args(arguments)
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -43,37 +45,43 @@ fn start(here: &Path, arguments: &[&str]) -> Child {
     child.expect("the binary starts")
 }
 
-fn ended(child: Child) -> Ended {
-    child.wait_with_output().expect("it ends").into()
+fn wait_for_output(child: Child) -> CliOutput {
+    child.wait_with_output().expect("the process exits").into()
 }
 
-/// Somebody else, who asks the member that the `up` in this directory runs.
-fn colleague(here: &Path, arguments: &[&str]) -> Ended {
-    let address = fs::read_to_string(here.join(".anneal/address")).expect("it says where it is");
-    let asked = anneal_in(
-        here,
-        &[&["--endpoints", address.trim()], arguments].concat(),
-    );
-    assert_eq!(asked.code, 0, "{arguments:?}: {}", asked.stderr);
-    asked
+/// Runs a command as a second user, against the embedded member of the `up` that is running in
+/// `dir`.
+fn run_as_second_user(dir: &Path, arguments: &[&str]) -> CliOutput {
+    let address = fs::read_to_string(dir.join(".anneal/address")).expect("the address file exists");
+    let result = anneal_in(dir, &[&["--endpoints", address.trim()], arguments].concat());
+    assert_eq!(result.code, 0, "{arguments:?}: {}", result.stderr);
+    result
 }
 
-fn json(here: &Path, arguments: &[&str]) -> Value {
-    let ended = anneal_in(here, &[arguments, &["-o", "json"]].concat());
-    assert_eq!(ended.code, 0, "{arguments:?}: {}", ended.stderr);
-    serde_json::from_str(&ended.stdout).expect("an answer in JSON")
+fn json(dir: &Path, arguments: &[&str]) -> Value {
+    let result = anneal_in(dir, &[arguments, &["-o", "json"]].concat());
+    assert_eq!(result.code, 0, "{arguments:?}: {}", result.stderr);
+    serde_json::from_str(&result.stdout).expect("stdout is JSON")
 }
 
 #[test]
-fn who_is_overtaken_by_another_revision_is_told_so() {
-    for form in ["table", "json"] {
+fn up_reports_being_superseded_by_newer_revision() {
+    for output_format in ["table", "json"] {
         let directory = directory(GATED);
-        let here = directory.path();
-        let up = ["up", "-f", "shop.yaml", "-p", "who=anna", "-o", form];
-        let anna = start(here, &up);
-        wait_for_path(&here.join("begun"));
-        colleague(
-            here,
+        let dir = directory.path();
+        let up = [
+            "up",
+            "-f",
+            "shop.yaml",
+            "-p",
+            "who=anna",
+            "-o",
+            output_format,
+        ];
+        let anna = start(dir, &up);
+        wait_for_path(&dir.join("begun"));
+        run_as_second_user(
+            dir,
             &[
                 "stack",
                 "update",
@@ -84,25 +92,25 @@ fn who_is_overtaken_by_another_revision_is_told_so() {
                 "who=ben",
             ],
         );
-        fs::write(here.join("go"), "").expect("the gate opens");
-        let anna = ended(anna);
+        fs::write(dir.join("go"), "").expect("the gate opens");
+        let anna = wait_for_output(anna);
         assert_eq!(anna.code, 5, "{}{}", anna.stdout, anna.stderr);
         assert!(anna.stderr.contains("revision 2"), "{}", anna.stderr);
-        if form == "json" {
-            let stack: Value = serde_json::from_str(&anna.stdout).expect("the stack as it is");
+        if output_format == "json" {
+            let stack: Value = serde_json::from_str(&anna.stdout).expect("the stack as JSON");
             assert_eq!(stack["revision"], 2, "{stack}");
         }
     }
 }
 
 #[test]
-fn the_same_declaration_by_somebody_else_overtakes_nobody() {
+fn identical_update_by_another_user_does_not_supersede() {
     let directory = directory(GATED);
-    let here = directory.path();
-    let anna = start(here, &["up", "-f", "shop.yaml", "-p", "who=anna"]);
-    wait_for_path(&here.join("begun"));
-    colleague(
-        here,
+    let dir = directory.path();
+    let anna = start(dir, &["up", "-f", "shop.yaml", "-p", "who=anna"]);
+    wait_for_path(&dir.join("begun"));
+    run_as_second_user(
+        dir,
         &[
             "stack",
             "update",
@@ -113,8 +121,8 @@ fn the_same_declaration_by_somebody_else_overtakes_nobody() {
             "who=anna",
         ],
     );
-    fs::write(here.join("go"), "").expect("the gate opens");
-    let anna = ended(anna);
+    fs::write(dir.join("go"), "").expect("the gate opens");
+    let anna = wait_for_output(anna);
     assert_eq!(anna.code, 0, "{}{}", anna.stdout, anna.stderr);
     assert!(
         anna.stdout.contains("2 created: gate, live"),
@@ -124,20 +132,20 @@ fn the_same_declaration_by_somebody_else_overtakes_nobody() {
 }
 
 #[test]
-fn who_follows_a_stack_that_somebody_deletes_is_told_so() {
+fn up_reports_concurrent_deletion() {
     let directory = directory(GATED);
-    let here = directory.path();
-    let anna = start(here, &["up", "-f", "shop.yaml", "-p", "who=anna"]);
-    wait_for_path(&here.join("begun"));
-    colleague(here, &["stack", "delete", "shop"]);
-    fs::write(here.join("go"), "").expect("the gate opens");
-    let anna = ended(anna);
+    let dir = directory.path();
+    let anna = start(dir, &["up", "-f", "shop.yaml", "-p", "who=anna"]);
+    wait_for_path(&dir.join("begun"));
+    run_as_second_user(dir, &["stack", "delete", "shop"]);
+    fs::write(dir.join("go"), "").expect("the gate opens");
+    let anna = wait_for_output(anna);
     assert_eq!(anna.code, 5, "{}{}", anna.stdout, anna.stderr);
     assert!(anna.stderr.contains("delete"), "{}", anna.stderr);
 }
 
 #[test]
-fn a_stack_that_goes_back_by_itself_has_failed_and_its_events_say_where_it_goes() {
+fn automatic_rollback_fails_command_and_records_target_revision() {
     let template = |command: &str| {
         format!(
             "heat_template_version: 2021-04-16
@@ -147,31 +155,35 @@ resources:
         )
     };
     let directory = directory(&template("true"));
-    let here = directory.path();
+    let dir = directory.path();
     let up = ["up", "-f", "shop.yaml", "--on-failure", "rollback"];
-    let first = anneal_in(here, &up);
+    let first = anneal_in(dir, &up);
     assert_eq!(first.code, 0, "{}{}", first.stdout, first.stderr);
-    write(here, &template("echo the moon is full >&2; exit 7"));
-    let second = anneal_in(here, &up);
+    write(dir, &template("echo the moon is full >&2; exit 7"));
+    let second = anneal_in(dir, &up);
     assert_eq!(second.code, 3, "{}{}", second.stdout, second.stderr);
-    assert!(second.stderr.contains("went back"), "{}", second.stderr);
-    let events = json(here, &["stack", "events", "shop"]);
+    assert!(
+        second.stderr.contains("was rolled back"),
+        "{}",
+        second.stderr
+    );
+    let events = json(dir, &["stack", "events", "shop"]);
     let events = events.as_array().expect("a list");
     let revised = events.iter().filter(|event| event["kind"] == "revised");
-    let said: Vec<_> = revised
+    let revisions: Vec<_> = revised
         .map(|event| (event["revision"].as_u64(), event["back_to"].as_u64()))
         .collect();
-    let wanted = [(Some(1), None), (Some(2), None), (Some(3), Some(1))];
-    assert_eq!(said, wanted);
+    let expected = [(Some(1), None), (Some(2), None), (Some(3), Some(1))];
+    assert_eq!(revisions, expected);
 }
 
 #[test]
-fn where_nobody_watches_it_is_said_from_time_to_time_what_runs() {
+fn non_interactive_progress_periodically_lists_running_actions() {
     let directory = directory(GATED);
-    let here = directory.path();
+    let dir = directory.path();
     let up = ["up", "-f", "shop.yaml", "-p", "who=anna"];
-    let often = ["--progress-interval", "600ms"];
-    let mut child = start(here, &[&up[..], &often].concat());
+    let interval_flags = ["--progress-interval", "600ms"];
+    let mut child = start(dir, &[&up[..], &interval_flags].concat());
     let mut lines = std::io::BufRead::lines(std::io::BufReader::new(
         child.stdout.take().expect("a pipe"),
     ));
@@ -179,15 +191,15 @@ fn where_nobody_watches_it_is_said_from_time_to_time_what_runs() {
         let line = line.expect("text");
         line.contains("running: gate (create, ").then_some(line)
     });
-    let line = line.expect("it says so before it ends");
+    let line = line.expect("progress is printed before the command exits");
     assert!(line.starts_with("1 of 2 settled; "), "{line}");
-    fs::write(here.join("go"), "").expect("the gate opens");
+    fs::write(dir.join("go"), "").expect("the gate opens");
     lines.for_each(drop);
-    assert_eq!(ended(child).code, 0);
+    assert_eq!(wait_for_output(child).code, 0);
 }
 
 #[test]
-fn a_program_reads_nothing_but_the_stack() {
+fn json_output_contains_only_the_stack() {
     let template = GATED.replace("until [ -e HOME/go ]; do sleep 0.05; done", "sleep 1.5");
     let directory = directory(&template);
     let up = ["up", "-f", "shop.yaml", "-p", "who=anna", "-o", "json"];
@@ -197,33 +209,33 @@ fn a_program_reads_nothing_but_the_stack() {
     assert_eq!(stack["status"], "converged");
 }
 
-/// Runs a command that waits for the gate, which opens once these words were said on standard error.
-fn told_aside(here: &Path, arguments: &[&str], words: &str) -> Ended {
-    let mut child = start(here, arguments);
+/// Runs a command that blocks on the gate, and opens the gate once `expected` appears on stderr.
+fn run_until_stderr_contains(dir: &Path, arguments: &[&str], expected: &str) -> CliOutput {
+    let mut child = start(dir, arguments);
     let stderr = child.stderr.take().expect("a pipe");
     let mut lines = std::io::BufRead::lines(std::io::BufReader::new(stderr));
-    let told = lines.any(|line| line.expect("text").contains(words));
-    assert!(told, "nobody said {words:?}");
-    fs::write(here.join("go"), "").expect("the gate opens");
+    let found = lines.any(|line| line.expect("text").contains(expected));
+    assert!(found, "stderr does not contain {expected:?}");
+    fs::write(dir.join("go"), "").expect("the gate opens");
     lines.for_each(drop);
-    let ended = ended(child);
-    assert_eq!(ended.code, 0, "{}", ended.stdout);
-    ended
+    let result = wait_for_output(child);
+    assert_eq!(result.code, 0, "{}", result.stdout);
+    result
 }
 
 #[test]
-fn a_job_that_reads_json_is_told_beside_it_what_runs_if_it_says_how_often() {
+fn json_output_prints_progress_to_stderr_if_interval_is_set() {
     let directory = directory(GATED);
-    let often = ["--progress-interval", "600ms", "-o", "json"];
+    let interval_flags = ["--progress-interval", "600ms", "-o", "json"];
     let up = ["up", "-f", "shop.yaml", "-p", "who=anna"];
-    let up = [&up[..], &often].concat();
-    let up = told_aside(directory.path(), &up, "running: gate (create, ");
+    let up = [&up[..], &interval_flags].concat();
+    let up = run_until_stderr_contains(directory.path(), &up, "running: gate (create, ");
     let stack: Value = serde_json::from_str(&up.stdout).expect("one object");
     assert_eq!(stack["status"], "converged");
 }
 
 #[test]
-fn it_is_said_that_a_restart_waits_for_a_process_to_be_healthy() {
+fn restart_reports_waiting_for_health_check() {
     let directory = directory(
         "heat_template_version: 2021-04-16
 resources:
@@ -234,21 +246,21 @@ resources:
       health: { command: 'test -e HOME/go' }
 ",
     );
-    let here = directory.path();
-    let up = start(here, &["up", "-f", "shop.yaml"]);
-    wait_for_path(&here.join("begun"));
-    fs::write(here.join("go"), "").expect("it is healthy");
-    assert_eq!(ended(up).code, 0);
-    fs::remove_file(here.join("go")).expect("it is there");
+    let dir = directory.path();
+    let up = start(dir, &["up", "-f", "shop.yaml"]);
+    wait_for_path(&dir.join("begun"));
+    fs::write(dir.join("go"), "").expect("the health check file can be written");
+    assert_eq!(wait_for_output(up).code, 0);
+    fs::remove_file(dir.join("go")).expect("the path exists");
     let restart = ["resource", "restart", "shop", "daemon"];
-    let often = ["--progress-interval", "200ms"];
-    let restart = [&restart[..], &often].concat();
-    told_aside(here, &restart, "daemon is being started again, for ");
-    assert_eq!(anneal_in(here, &["down", "shop"]).code, 0);
+    let interval_flags = ["--progress-interval", "200ms"];
+    let restart = [&restart[..], &interval_flags].concat();
+    run_until_stderr_contains(dir, &restart, "restarting daemon (");
+    assert_eq!(anneal_in(dir, &["down", "shop"]).code, 0);
 }
 
 #[test]
-fn the_reason_of_a_failure_is_told_once_with_how_many_wait_for_it() {
+fn failure_reason_is_printed_once_with_blocked_count() {
     let mut template = "heat_template_version: 2021-04-16
 resources:
   base:
@@ -266,26 +278,30 @@ resources:
     assert_eq!(up.code, 3, "{}{}", up.stdout, up.stderr);
     let reason = "the disk of the moon is full";
     assert_eq!(up.stderr.matches(reason).count(), 1, "{}", up.stderr);
-    assert!(up.stderr.contains("10 resources wait"), "{}", up.stderr);
+    assert!(
+        up.stderr.contains("10 resources are blocked by"),
+        "{}",
+        up.stderr
+    );
     assert_eq!(up.stderr.matches("failed").count(), 2, "{}", up.stderr);
     assert_eq!(up.stdout.matches(reason).count(), 1, "{}", up.stdout);
 }
 
 #[test]
-fn hints_never_undo_what_was_asked_for() {
+fn hints_never_undo_the_requested_operation() {
     let directory = directory(GATED);
-    let here = directory.path();
-    fs::write(here.join("go"), "").expect("the gate is open");
-    let up = anneal_in(here, &["up", "-f", "shop.yaml", "-p", "who=anna"]);
+    let dir = directory.path();
+    fs::write(dir.join("go"), "").expect("the gate is open");
+    let up = anneal_in(dir, &["up", "-f", "shop.yaml", "-p", "who=anna"]);
     assert_eq!(up.code, 0, "{}{}", up.stdout, up.stderr);
-    let hinted = |arguments: &[&str], hint: &str| {
-        let ended = anneal_in(here, arguments);
-        assert_eq!(ended.code, 0, "{}", ended.stderr);
-        assert!(ended.stderr.contains(hint), "{hint}: {}", ended.stderr);
-        assert!(!ended.stderr.contains("anneal up"), "{}", ended.stderr);
+    let assert_hint = |arguments: &[&str], hint: &str| {
+        let result = anneal_in(dir, arguments);
+        assert_eq!(result.code, 0, "{}", result.stderr);
+        assert!(result.stderr.contains(hint), "{hint}: {}", result.stderr);
+        assert!(!result.stderr.contains("anneal up"), "{}", result.stderr);
     };
     let resume = "anneal stack resume shop --wait";
-    hinted(&["stack", "pause", "shop"], resume);
+    assert_hint(&["stack", "pause", "shop"], resume);
     let update = [
         "stack",
         "update",
@@ -295,71 +311,71 @@ fn hints_never_undo_what_was_asked_for() {
         "-p",
         "who=ben",
     ];
-    hinted(&update, resume);
-    let resumed = anneal_in(here, &["stack", "resume", "shop", "--wait"]);
+    assert_hint(&update, resume);
+    let resumed = anneal_in(dir, &["stack", "resume", "shop", "--wait"]);
     assert_eq!(resumed.code, 0, "{}", resumed.stderr);
-    let live = fs::read_to_string(here.join("live"));
-    assert_eq!(live.expect("it was made"), "ben");
+    let live = fs::read_to_string(dir.join("live"));
+    assert_eq!(live.expect("the path exists"), "ben");
 
-    hinted(&["stack", "delete", "shop"], "anneal down shop");
-    let down = anneal_in(here, &["down", "shop"]);
+    assert_hint(&["stack", "delete", "shop"], "anneal down shop");
+    let down = anneal_in(dir, &["down", "shop"]);
     assert_eq!(down.code, 0, "{}{}", down.stdout, down.stderr);
     assert!(down.stdout.contains("deleted: gate"), "{}", down.stdout);
-    assert!(!here.join("live").exists());
+    assert!(!dir.join("live").exists());
 }
 
 #[test]
-fn what_was_left_to_do_does_not_run_ahead_of_the_next_change() {
+fn pending_work_does_not_run_before_next_change() {
     let directory = directory(GATED);
-    let here = directory.path();
-    fs::write(here.join("go"), "").expect("the gate is open");
+    let dir = directory.path();
+    fs::write(dir.join("go"), "").expect("the gate is open");
     let up = ["up", "-f", "shop.yaml", "-p", "who=anna"];
-    assert_eq!(anneal_in(here, &up).code, 0);
-    fs::remove_file(here.join("begun")).expect("it was begun");
-    assert_eq!(anneal_in(here, &["stack", "delete", "shop"]).code, 0);
+    assert_eq!(anneal_in(dir, &up).code, 0);
+    fs::remove_file(dir.join("begun")).expect("the marker file exists");
+    assert_eq!(anneal_in(dir, &["stack", "delete", "shop"]).code, 0);
 
-    assert_eq!(anneal_in(here, &["down", "another"]).code, 1);
-    assert!(here.join("live").exists());
-    let again = anneal_in(here, &up);
+    assert_eq!(anneal_in(dir, &["down", "another"]).code, 1);
+    assert!(dir.join("live").exists());
+    let again = anneal_in(dir, &up);
     assert_eq!(again.code, 0, "{}{}", again.stdout, again.stderr);
-    assert!(!here.join("begun").exists(), "{}", again.stdout);
+    assert!(!dir.join("begun").exists(), "{}", again.stdout);
 }
 
 #[test]
-fn a_watch_begins_with_the_newest_revision() {
+fn watch_starts_at_latest_revision() {
     let directory = directory(GATED);
-    let here = directory.path();
-    fs::write(here.join("go"), "").expect("the gate is open");
+    let dir = directory.path();
+    fs::write(dir.join("go"), "").expect("the gate is open");
     for who in ["who=anna", "who=ben"] {
-        let up = anneal_in(here, &["up", "-f", "shop.yaml", "-p", who]);
+        let up = anneal_in(dir, &["up", "-f", "shop.yaml", "-p", who]);
         assert_eq!(up.code, 0, "{}{}", up.stdout, up.stderr);
     }
-    fs::remove_file(here.join("go")).expect("it was there");
-    fs::remove_file(here.join("begun")).expect("it was begun");
+    fs::remove_file(dir.join("go")).expect("the file exists");
+    fs::remove_file(dir.join("begun")).expect("the marker file exists");
     write(
-        here,
+        dir,
         &GATED.replace("touch HOME/begun;", "touch HOME/begun; true;"),
     );
-    let up = start(here, &["up", "-f", "shop.yaml", "-p", "who=carl"]);
-    wait_for_path(&here.join("begun"));
-    let address = fs::read_to_string(here.join(".anneal/address")).expect("it says where it is");
+    let up = start(dir, &["up", "-f", "shop.yaml", "-p", "who=carl"]);
+    wait_for_path(&dir.join("begun"));
+    let address = fs::read_to_string(dir.join(".anneal/address")).expect("the address file exists");
     let watch = ["--endpoints", address.trim(), "stack", "watch", "shop"];
-    let mut watch = start(here, &watch);
+    let mut watch = start(dir, &watch);
     let stdout = watch.stdout.take().expect("a pipe");
     let mut lines = std::io::BufRead::lines(std::io::BufReader::new(stdout));
     let mut next = || lines.next().expect("a line").expect("text");
-    assert!(next().contains("earlier events: anneal stack events shop"));
+    assert!(next().contains("earlier events not shown; see `anneal stack events shop`"));
     let first = next();
     assert!(first.contains("revision 3"), "{first}");
-    watch.kill().expect("it runs");
-    watch.wait().expect("it ends");
-    fs::write(here.join("go"), "").expect("the gate opens");
-    let up = ended(up);
+    watch.kill().expect("the process is running");
+    watch.wait().expect("the process exits");
+    fs::write(dir.join("go"), "").expect("the gate opens");
+    let up = wait_for_output(up);
     assert_eq!(up.code, 0, "{}{}", up.stdout, up.stderr);
 }
 
-/// Whom and what a line of progress tells of.
-fn event(line: &str) -> Option<String> {
+/// Extracts the subject and the event kind from a progress line.
+fn parse_event(line: &str) -> Option<String> {
     let mut columns = line.split("  ");
     let is_event = columns.next()?.ends_with('Z');
     is_event.then_some(())?;
@@ -367,7 +383,7 @@ fn event(line: &str) -> Option<String> {
 }
 
 #[test]
-fn what_was_done_is_told_each_time_however_quick_it_was() {
+fn fast_operations_report_every_event() {
     let directory = directory(
         "heat_template_version: 2021-04-16
 resources:
@@ -375,8 +391,8 @@ resources:
   v: { type: OS::Heat::Value, properties: { value: 1 } }
 ",
     );
-    let here = directory.path();
-    // What there is to say of a change in `v` may all be in the entry of the log that the change itself is.
+    let dir = directory.path();
+    // All events for `v` may be produced by the same log entry that contains the change.
     let up = ["f created", "shop converged", "shop revised", "v created"];
     let down = [
         "f instance deleted",
@@ -385,9 +401,10 @@ resources:
         "shop revised",
         "v instance deleted",
     ];
-    // Every second deletion was over before it could be followed.
+    // Repeat to catch a race: in about half of the runs, the deletion used to finish before the
+    // watch started.
     for round in 0..8 {
-        for (arguments, events, sum) in [
+        for (arguments, events, summary) in [
             (
                 ["up", "-f", "shop.yaml"].as_slice(),
                 up.as_slice(),
@@ -395,30 +412,30 @@ resources:
             ),
             (&["down", "shop"], &down, "2 deleted: f, v"),
         ] {
-            let ended = anneal_in(here, arguments);
-            assert_eq!(ended.code, 0, "{}{}", ended.stdout, ended.stderr);
-            let mut told: Vec<String> = ended.stdout.lines().filter_map(event).collect();
-            told.sort();
-            assert_eq!(told, events, "{arguments:?} {round}: {}", ended.stdout);
-            assert!(ended.stdout.contains(sum), "{}", ended.stdout);
+            let result = anneal_in(dir, arguments);
+            assert_eq!(result.code, 0, "{}{}", result.stdout, result.stderr);
+            let mut printed: Vec<String> = result.stdout.lines().filter_map(parse_event).collect();
+            printed.sort();
+            assert_eq!(printed, events, "{arguments:?} {round}: {}", result.stdout);
+            assert!(result.stdout.contains(summary), "{}", result.stdout);
         }
     }
-    json(here, &["up", "-f", "shop.yaml"]);
-    let gone = json(here, &["down", "shop"]);
+    json(dir, &["up", "-f", "shop.yaml"]);
+    let deleted = json(dir, &["down", "shop"]);
     assert_eq!(
-        (&gone["status"], &gone["revision"]),
+        (&deleted["status"], &deleted["revision"]),
         (&"deleted".into(), &2.into())
     );
-    assert!(gone["id"].as_u64() > Some(0), "{gone}");
+    assert!(deleted["id"].as_u64() > Some(0), "{deleted}");
 }
 
 #[test]
-fn an_output_that_waits_for_its_resource_is_no_trouble_to_tell_programs_of() {
-    let waits = format!("{GATED}outputs:\n  o: {{ value: {{ get_attr: [live, path] }} }}\n");
-    let directory = directory(&waits);
-    let here = directory.path();
-    let anna = start(here, &["up", "-f", "shop.yaml", "-p", "who=anna"]);
-    wait_for_path(&here.join("begun"));
+fn pending_output_prints_no_warning_in_json_mode() {
+    let template = format!("{GATED}outputs:\n  o: {{ value: {{ get_attr: [live, path] }} }}\n");
+    let directory = directory(&template);
+    let dir = directory.path();
+    let anna = start(dir, &["up", "-f", "shop.yaml", "-p", "who=anna"]);
+    wait_for_path(&dir.join("begun"));
     let update = [
         "stack",
         "update",
@@ -428,23 +445,23 @@ fn an_output_that_waits_for_its_resource_is_no_trouble_to_tell_programs_of() {
         "-p",
         "who=ben",
     ];
-    let gate = fs::read_to_string(here.join("shop.yaml")).expect("a template");
+    let gate = fs::read_to_string(dir.join("shop.yaml")).expect("a template");
     let gate = gate.replace("get_attr: [live, path]", "get_attr: [gate, output]");
-    fs::write(here.join("shop.yaml"), gate).expect("a template");
-    let update = colleague(here, &[&update[..], &["-o", "json"]].concat());
+    fs::write(dir.join("shop.yaml"), gate).expect("a template");
+    let update = run_as_second_user(dir, &[&update[..], &["-o", "json"]].concat());
     let stack: Value = serde_json::from_str(&update.stdout).expect("one object");
     assert_eq!(stack["outputs"]["o"], Value::Null, "{stack}");
     assert!(stack["output_errors"]["o"].is_string(), "{stack}");
     assert_eq!(update.stderr, "");
-    fs::write(here.join("go"), "").expect("the gate opens");
-    ended(anna);
+    fs::write(dir.join("go"), "").expect("the gate opens");
+    wait_for_output(anna);
 }
 
-/// An output's name, which is anybody's text.
-const ODD: &str = "odd\nerror: disk on fire";
+/// A user-controlled output name that imitates an error line.
+const MISLEADING_NAME: &str = "odd\nerror: disk on fire";
 
 #[test]
-fn an_output_without_a_value_says_why_to_programs_too() {
+fn failed_output_reports_reason_in_json_mode() {
     let directory = directory(
         "heat_template_version: 2021-04-16
 resources:
@@ -455,36 +472,36 @@ outputs:
   \"odd\\nerror: disk on fire\": { value: { str_replace: { template: x, params: { get_attr: [v, value] } } } }
 ",
     );
-    let here = directory.path();
+    let dir = directory.path();
     for arguments in [
         ["up", "-f", "shop.yaml"].as_slice(),
         &["stack", "show", "shop"],
         &["stack", "outputs", "shop"],
     ] {
-        let ended = anneal_in(here, &[arguments, &["-o", "json"]].concat());
-        assert_eq!(ended.code, 0, "{}", ended.stderr);
+        let result = anneal_in(dir, &[arguments, &["-o", "json"]].concat());
+        assert_eq!(result.code, 0, "{}", result.stderr);
         assert!(
-            ended.stderr.contains("output url is null: "),
+            result.stderr.contains("output url is null: "),
             "{}",
-            ended.stderr
+            result.stderr
         );
-        let pretends = ended.stderr.lines().any(|line| line.starts_with("error"));
-        assert!(!pretends, "{}", ended.stderr);
-        let answer: Value = serde_json::from_str(&ended.stdout).expect("one object");
-        let Some(outputs) = answer.get("outputs") else {
-            let wanted = serde_json::json!({ "good": ["a"], "url": null, ODD: null });
-            assert_eq!(answer, wanted);
+        let has_fake_error_line = result.stderr.lines().any(|line| line.starts_with("error"));
+        assert!(!has_fake_error_line, "{}", result.stderr);
+        let response: Value = serde_json::from_str(&result.stdout).expect("one object");
+        let Some(outputs) = response.get("outputs") else {
+            let expected = serde_json::json!({ "good": ["a"], "url": null, MISLEADING_NAME: null });
+            assert_eq!(response, expected);
             continue;
         };
         assert_eq!(outputs["url"], Value::Null);
-        let errors = answer["output_errors"].as_object().expect("an object");
-        assert_eq!(errors.keys().collect::<Vec<_>>(), [ODD, "url"]);
+        let errors = response["output_errors"].as_object().expect("an object");
+        assert_eq!(errors.keys().collect::<Vec<_>>(), [MISLEADING_NAME, "url"]);
     }
-    let one = anneal_in(here, &["stack", "outputs", "shop", "url"]);
-    assert_eq!(one.code, 1, "{}", one.stdout);
+    let single = anneal_in(dir, &["stack", "outputs", "shop", "url"]);
+    assert_eq!(single.code, 1, "{}", single.stdout);
     assert!(
-        one.stderr.contains("output url has no value: "),
+        single.stderr.contains("output url has no value: "),
         "{}",
-        one.stderr
+        single.stderr
     );
 }

@@ -1,7 +1,7 @@
-//! Labels of engines: listed, and named where a resource waits for want of one.
+//! Tests that engine labels are listed, and that a blocked resource reports the missing label.
 
 use crate::program::Member;
-use anneal_test_support::{PATIENCE, eventually};
+use anneal_test_support::{TEST_TIMEOUT, eventually};
 use serde_json::Value;
 
 const STACK: &str = "heat_template_version: 2021-04-16
@@ -13,31 +13,36 @@ resources:
 ";
 
 #[test]
-fn a_resource_says_which_label_it_waits_for() {
+fn blocked_resource_reports_missing_label() {
     let directory = tempfile::tempdir().expect("a directory");
     std::fs::write(directory.path().join("s.yaml"), STACK).expect("a template");
     let template = directory.path().join("s.yaml").display().to_string();
     let member = Member::start(directory.path(), &["zone=a", "disk=ssd"]);
 
-    let engines = member.ask(&["engine", "list", "-o", "json"]);
+    let engines = member.run_client(&["engine", "list", "-o", "json"]);
     let engines: Value = serde_json::from_str(&engines.stdout).expect("an array");
     assert_eq!(
         engines[0]["labels"],
         serde_json::json!(["zone=a", "disk=ssd"])
     );
 
-    let created = member.ask(&["stack", "create", "s", "-f", &template]);
+    let created = member.run_client(&["stack", "create", "s", "-f", &template]);
     assert_eq!(created.code, 0, "{}", created.stderr);
-    for question in [
+    for arguments in [
         ["resource", "explain", "s", "disk"].as_slice(),
         &["resource", "show", "s", "disk"],
         &["stack", "show", "s"],
     ] {
-        eventually(&format!("{question:?} names the label"), PATIENCE, || {
-            let told = member.ask(question).stdout;
-            told.contains("has the label zone=b")
-                .then_some(())
-                .ok_or(told)
-        });
+        eventually(
+            &format!("{arguments:?} names the label"),
+            TEST_TIMEOUT,
+            || {
+                let output = member.run_client(arguments).stdout;
+                output
+                    .contains("has the label zone=b")
+                    .then_some(())
+                    .ok_or(output)
+            },
+        );
     }
 }

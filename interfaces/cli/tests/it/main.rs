@@ -1,24 +1,24 @@
 //! Integration tests of the `anneal` command.
 
-mod as_saved;
+mod authorship;
 mod canned;
 mod configuration;
 mod embedded;
 mod encrypted;
+mod existing_objects;
+mod first_run;
 mod follow;
+mod input_files;
 mod labels;
-mod look;
-mod manners;
-mod newcomers;
 mod preview_values;
 mod program;
 mod providers;
+mod refresh;
 mod released;
 mod renamed;
 mod replacement;
 mod superseded;
 mod surface_answers;
 mod surface_help;
+mod terminal;
 mod tls;
-mod what_is_there;
-mod who;

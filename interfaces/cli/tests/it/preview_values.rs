@@ -1,9 +1,9 @@
-//! Previews and checks show old and new values, without what is hidden.
+//! Tests that previews and drift checks show old and new values, but never hidden values.
 
 use std::fs;
 use std::path::Path;
 
-use crate::program::{Ended, anneal_in};
+use crate::program::{CliOutput, anneal_in};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -39,62 +39,62 @@ outputs:
 
 fn directory() -> TempDir {
     let directory = tempfile::tempdir().expect("a directory");
-    let here = directory.path();
-    let text = STACK.replace("HOME", &here.display().to_string());
-    fs::write(here.join("shop.yaml"), text).expect("a template");
-    run(here, &["up", "-f", "shop.yaml"]);
+    let dir = directory.path();
+    let text = STACK.replace("HOME", &dir.display().to_string());
+    fs::write(dir.join("shop.yaml"), text).expect("a template");
+    run(dir, &["up", "-f", "shop.yaml"]);
     directory
 }
 
-fn run(here: &Path, arguments: &[&str]) -> Ended {
-    let ended = anneal_in(here, arguments);
-    let told = format!("{}{}", ended.stdout, ended.stderr);
-    assert_eq!(ended.code, 0, "{arguments:?}: {told}");
-    assert!(!told.contains("swordfish"), "{arguments:?}: {told}");
-    ended
+fn run(dir: &Path, arguments: &[&str]) -> CliOutput {
+    let result = anneal_in(dir, arguments);
+    let output = format!("{}{}", result.stdout, result.stderr);
+    assert_eq!(result.code, 0, "{arguments:?}: {output}");
+    assert!(!output.contains("swordfish"), "{arguments:?}: {output}");
+    result
 }
 
 #[test]
-fn a_preview_shows_from_what_to_what() {
+fn preview_shows_old_and_new_values() {
     let directory = directory();
-    let here = directory.path();
+    let dir = directory.path();
     let preview = ["up", "-f", "shop.yaml", "--preview", "-p", "port=8080"];
-    let shown = run(here, &preview).stdout;
+    let output = run(dir, &preview).stdout;
     for line in ["- port = 80\n", "+ port = 8080\n", "environment.PORT: "] {
-        assert!(shown.contains(line), "{line}: {shown}");
+        assert!(output.contains(line), "{line}: {output}");
     }
     assert!(
-        !shown.contains("first") && !shown.contains("last"),
-        "{shown}"
+        !output.contains("first") && !output.contains("last"),
+        "{output}"
     );
-    assert!(shown.contains("--plan "), "{shown}");
+    assert!(output.contains("--plan "), "{output}");
 
-    let shown = run(here, &[&preview[..], &["-o", "json"]].concat()).stdout;
-    let shown: Value = serde_json::from_str(&shown).expect("JSON");
-    let resources = shown["resources"].as_array().expect("a list");
-    let conf = resources.iter().find(|it| it["name"] == "conf");
-    let change = &conf.expect("it changes")["changes"][0];
+    let output = run(dir, &[&preview[..], &["-o", "json"]].concat()).stdout;
+    let output: Value = serde_json::from_str(&output).expect("JSON");
+    let resources = output["resources"].as_array().expect("a list");
+    let conf = resources.iter().find(|resource| resource["name"] == "conf");
+    let change = &conf.expect("the resource is in the preview")["changes"][0];
     assert_eq!(change["property"], "content");
     assert_eq!(change["before"], "first\nport = 80\nlast\n");
     assert_eq!(change["after"], "first\nport = 8080\nlast\n");
 }
 
 #[test]
-fn a_hidden_value_is_only_said_to_differ() {
+fn hidden_value_change_is_reported_without_values() {
     let directory = directory();
-    let here = directory.path();
+    let dir = directory.path();
     let with = |password| ["up", "-f", "shop.yaml", "--preview", "-p", password];
-    let table = run(here, &with("password=halibut")).stdout;
+    let table = run(dir, &with("password=halibut")).stdout;
     assert!(table.contains("content: a hidden value differs"), "{table}");
-    let whole = [&with("password=halibut")[..], &["-o", "json"]].concat();
-    let json = run(here, &whole).stdout;
-    for shown in [table, json] {
-        assert!(!shown.contains("halibut"), "{shown}");
+    let arguments = [&with("password=halibut")[..], &["-o", "json"]].concat();
+    let json = run(dir, &arguments).stdout;
+    for output in [table, json] {
+        assert!(!output.contains("halibut"), "{output}");
     }
 
-    fs::write(here.join("login"), "somebody's").expect("it is there");
-    fs::write(here.join("conf"), "first\nport = 81\nlast\n").expect("it is there");
-    let check = run(here, &["stack", "check", "shop"]).stdout;
+    fs::write(dir.join("login"), "manual edit").expect("the file can be written");
+    fs::write(dir.join("conf"), "first\nport = 81\nlast\n").expect("the file can be written");
+    let check = run(dir, &["stack", "check", "shop"]).stdout;
     assert!(check.contains("content: a hidden value differs"), "{check}");
     for line in ["- port = 81\n", "+ port = 80\n"] {
         assert!(check.contains(line), "{check}");
@@ -102,10 +102,10 @@ fn a_hidden_value_is_only_said_to_differ() {
 }
 
 #[test]
-fn what_is_hidden_is_in_no_answer() {
+fn hidden_values_appear_in_no_output() {
     let directory = directory();
-    let here = directory.path();
-    for question in [
+    let dir = directory.path();
+    for arguments in [
         &["stack", "show", "shop"][..],
         &["stack", "outputs", "shop"],
         &["stack", "resources", "shop"],
@@ -117,23 +117,23 @@ fn what_is_hidden_is_in_no_answer() {
         &["resource", "show", "shop", "vault"],
         &["up", "-f", "shop.yaml"],
     ] {
-        run(here, question);
-        run(here, &[question, &["-o", "json"]].concat());
+        run(dir, arguments);
+        run(dir, &[arguments, &["-o", "json"]].concat());
     }
-    let asked = ["stack", "outputs", "shop", "password", "--show-secrets"];
-    assert!(anneal_in(here, &asked).stdout.contains("swordfish"));
+    let show_secrets = ["stack", "outputs", "shop", "password", "--show-secrets"];
+    assert!(anneal_in(dir, &show_secrets).stdout.contains("swordfish"));
 }
 
 #[test]
-fn a_difference_that_is_only_reported_is_shown_with_its_resource() {
+fn resource_show_includes_report_only_drift() {
     let directory = directory();
-    let here = directory.path();
-    run(here, &["up", "-f", "shop.yaml", "--drift", "report"]);
-    fs::write(here.join("conf"), "first\nport = 81\nlast\n").expect("it is there");
-    run(here, &["stack", "check", "shop"]);
-    let shown = run(here, &["resource", "show", "shop", "conf"]).stdout;
+    let dir = directory.path();
+    run(dir, &["up", "-f", "shop.yaml", "--drift", "report"]);
+    fs::write(dir.join("conf"), "first\nport = 81\nlast\n").expect("the file can be written");
+    run(dir, &["stack", "check", "shop"]);
+    let output = run(dir, &["resource", "show", "shop", "conf"]).stdout;
     assert!(
-        shown.contains("port = 81") && shown.contains("port = 80"),
-        "{shown}"
+        output.contains("port = 81") && output.contains("port = 80"),
+        "{output}"
     );
 }

@@ -1,18 +1,20 @@
-//! Terraform's providers are installed and listed on this machine, without a member and without any server.
+//! Tests for installing and listing Terraform providers locally, without a member or a registry.
 
 use std::fs;
 use std::path::Path;
 
-use crate::program::{Ended, command};
+use crate::program::{CliOutput, command};
 use tempfile::TempDir;
 
-/// A home in which nothing is said, and a folder of providers in it.
+/// A temporary home directory with an empty Terraform CLI configuration and a local provider
+/// mirror.
 struct Home(TempDir);
 
 impl Home {
     fn new() -> Self {
         let home = Self(tempfile::tempdir().unwrap());
-        // Nothing but this: the usual settings end with the registry.
+        // An empty block disables the default installation methods, which fall back to the public
+        // registry.
         fs::write(
             home.path().join("settings.tfrc"),
             "provider_installation {}",
@@ -25,14 +27,14 @@ impl Home {
         self.0.path()
     }
 
-    fn put(&self, version: &str, platform: &str) {
-        let top = "folder/registry.terraform.io/acme/box";
-        let dir = self.path().join(top).join(version).join(platform);
+    fn add_to_mirror(&self, version: &str, platform: &str) {
+        let provider_dir = "folder/registry.terraform.io/acme/box";
+        let dir = self.path().join(provider_dir).join(version).join(platform);
         fs::create_dir_all(&dir).unwrap();
         fs::write(dir.join("terraform-provider-box"), version).unwrap();
     }
 
-    fn anneal(&self, arguments: &[&str]) -> Ended {
+    fn anneal(&self, arguments: &[&str]) -> CliOutput {
         let output = command()
             .current_dir(self.path())
             .env("HOME", self.path())
@@ -46,12 +48,12 @@ impl Home {
     }
 }
 
-fn here() -> String {
-    anneal_terraform::install::Platform::this().to_string()
+fn current_platform() -> String {
+    anneal_terraform::install::Platform::current().to_string()
 }
 
 #[test]
-fn what_is_installed_is_listed() {
+fn installed_providers_are_listed() {
     let home = Home::new();
     let none = home.anneal(&["list", "--installed"]);
     assert_eq!(none.code, 0, "{none:?}");
@@ -66,8 +68,8 @@ fn what_is_installed_is_listed() {
         "[]"
     );
 
-    home.put("1.0.0", &here());
-    home.put("2.0.0", &here());
+    home.add_to_mirror("1.0.0", &current_platform());
+    home.add_to_mirror("2.0.0", &current_platform());
     let installed = home.anneal(&["install", "acme/box@~> 1.0", "--from", "folder"]);
     assert_eq!(installed.code, 0, "{installed:?}");
     assert!(
@@ -78,8 +80,8 @@ fn what_is_installed_is_listed() {
     let installed = home.anneal(&["install", "acme/box", "--from", "folder", "-o", "json"]);
     let installed: serde_json::Value = serde_json::from_str(&installed.stdout).unwrap();
     assert_eq!(installed["version"], "2.0.0");
-    let program = Path::new(installed["program"].as_str().unwrap());
-    assert_eq!(fs::read_to_string(program).unwrap(), "2.0.0");
+    let binary = Path::new(installed["program"].as_str().unwrap());
+    assert_eq!(fs::read_to_string(binary).unwrap(), "2.0.0");
 
     let listed = home.anneal(&["list", "--installed", "-o", "json"]);
     let listed: Vec<serde_json::Value> = serde_json::from_str(&listed.stdout).unwrap();
@@ -93,14 +95,14 @@ fn what_is_installed_is_listed() {
 }
 
 #[test]
-fn what_cannot_be_installed_is_told_with_what_to_do() {
+fn failed_install_reports_cause_and_remedy() {
     let home = Home::new();
-    home.put("5.1.0", "plan9_mips");
-    for (arguments, code, part) in [
+    home.add_to_mirror("5.1.0", "plan9_mips");
+    for (arguments, code, expected) in [
         (
             &["acme/box", "--from", "folder"][..],
             1,
-            "there is 5.1.0 for plan9_mips only",
+            "5.1.0 is available only for plan9_mips",
         ),
         (
             &["acme/bux", "--from", "folder"],
@@ -116,8 +118,8 @@ fn what_cannot_be_installed_is_told_with_what_to_do() {
         (&["a/b/c/d"], 2, "more than three parts"),
         (&["aws@v5"], 2, "write 5"),
     ] {
-        let ended = home.anneal(&[&["install"], arguments].concat());
-        assert_eq!(ended.code, code, "{ended:?}");
-        assert!(ended.stderr.contains(part), "{ended:?}");
+        let result = home.anneal(&[&["install"], arguments].concat());
+        assert_eq!(result.code, code, "{result:?}");
+        assert!(result.stderr.contains(expected), "{result:?}");
     }
 }

@@ -1,4 +1,5 @@
-//! Resources that get another name in their template keep what was made for them, and the preview says so.
+//! Tests that a resource renamed in the template keeps its object, and that the preview shows the
+//! rename.
 
 use std::fs;
 
@@ -27,21 +28,25 @@ resources:
 ";
 
 #[test]
-fn a_directory_and_a_file_in_it_keep_their_objects_under_new_names() {
+fn renamed_directory_and_file_keep_their_objects() {
     let directory = tempfile::tempdir().expect("a directory");
-    let here = directory.path();
+    let dir = directory.path();
     let write = |text: &str| {
-        let text = text.replace("HOME", &here.display().to_string());
-        fs::write(here.join("shop.yaml"), text).expect("a template");
+        let text = text.replace("HOME", &dir.display().to_string());
+        fs::write(dir.join("shop.yaml"), text).expect("a template");
     };
     let run = |args: &[&str]| {
-        let ended = anneal_in(here, args);
-        assert_eq!(ended.code, 0, "{args:?}: {}{}", ended.stdout, ended.stderr);
-        ended.stdout
+        let result = anneal_in(dir, args);
+        assert_eq!(
+            result.code, 0,
+            "{args:?}: {}{}",
+            result.stdout, result.stderr
+        );
+        result.stdout
     };
     write(BEFORE);
     run(&["up", "-f", "shop.yaml"]);
-    fs::write(here.join("orders/rows"), "three years").expect("it was made");
+    fs::write(dir.join("orders/rows"), "three years").expect("the file can be written");
 
     write(AFTER);
     let preview = run(&["up", "-f", "shop.yaml", "--preview", "-o", "json"]);
@@ -51,26 +56,27 @@ fn a_directory_and_a_file_in_it_keep_their_objects_under_new_names() {
         .expect("a list")
         .iter()
         .map(|resource| {
-            let text = |key: &str| resource[key].as_str().expect("a text").to_owned();
+            let text = |key: &str| resource[key].as_str().expect("a string").to_owned();
             (text("name"), text("action"), text("because"))
         })
         .collect();
-    let wanted = [
+    let expected = [
         (
             "orders",
             "take_back",
-            "it was called dir, and keeps what was made",
+            "renamed from dir; the existing object is kept",
         ),
-        ("settings", "update", "it was called conf"),
+        ("settings", "update", "renamed from conf"),
     ];
-    let wanted = wanted.map(|(name, action, because)| (name.into(), action.into(), because.into()));
-    assert_eq!(planned, wanted);
+    let expected =
+        expected.map(|(name, action, because)| (name.into(), action.into(), because.into()));
+    assert_eq!(planned, expected);
 
     run(&["up", "-f", "shop.yaml"]);
-    let rows = fs::read_to_string(here.join("orders/rows"));
-    assert_eq!(rows.expect("it is still there"), "three years");
-    let conf = fs::read_to_string(here.join("orders/conf"));
-    assert_eq!(conf.expect("it is still there"), "another text");
-    fs::remove_file(here.join("orders/rows")).expect("what is not ours keeps its directory");
+    let rows = fs::read_to_string(dir.join("orders/rows"));
+    assert_eq!(rows.expect("the file still exists"), "three years");
+    let conf = fs::read_to_string(dir.join("orders/conf"));
+    assert_eq!(conf.expect("the file still exists"), "another text");
+    fs::remove_file(dir.join("orders/rows")).expect("the unmanaged file can be removed");
     run(&["down", "shop"]);
 }

@@ -1,12 +1,14 @@
-//! Something else is wanted while commands run: they are left to finish, unless they say that they may be cut short.
+//! Tests that running commands finish when a new revision supersedes them, unless they are marked
+//! as interruptible.
 
 use std::fs;
 use std::path::Path;
 
 use crate::program::Member;
-use anneal_test_support::{Observation as _, PATIENCE, eventually};
+use anneal_test_support::{Observation as _, TEST_TIMEOUT, eventually};
 
-/// Both commands say for whom they run, and write it down once the gate is open.
+/// Template with two commands that record their PID, wait for the gate, and then append the
+/// parameter `who` to a file.
 const STACK: &str = "heat_template_version: 2021-04-16
 parameters:
   who: { type: string }
@@ -28,37 +30,41 @@ resources:
 ";
 
 #[test]
-fn a_command_that_nobody_needs_any_more_is_finished_unless_it_is_interruptible() {
+fn superseded_command_finishes_unless_interruptible() {
     let directory = tempfile::tempdir().expect("a directory");
-    let here = directory.path();
-    let text = STACK.replace("HOME", &here.display().to_string());
-    let template = here.join("shop.yaml").display().to_string();
+    let dir = directory.path();
+    let text = STACK.replace("HOME", &dir.display().to_string());
+    let template = dir.join("shop.yaml").display().to_string();
     fs::write(&template, text).expect("a template");
-    let member = Member::start(here, &[]);
+    let member = Member::start(dir, &[]);
     let declare = |verb: &str, who: &str| {
-        let ended = member.ask(&["stack", verb, "shop", "-f", &template, "-p", who]);
-        assert_eq!(ended.code, 0, "{}", ended.stderr);
+        let result = member.run_client(&["stack", verb, "shop", "-f", &template, "-p", who]);
+        assert_eq!(result.code, 0, "{}", result.stderr);
     };
-    let text = |name: &str| fs::read_to_string(here.join(name)).unwrap_or_default();
-    let process = |name: &str| {
-        eventually(name, PATIENCE, || match text(name).strip_suffix('\n') {
+    let text = |name: &str| fs::read_to_string(dir.join(name)).unwrap_or_default();
+    let wait_for_pid = |name: &str| {
+        eventually(name, TEST_TIMEOUT, || match text(name).strip_suffix('\n') {
             Some(pid) => Ok(pid.to_owned()),
             None => Err("no pid yet".to_owned()),
         })
     };
-    let runs = |pid: &str| Path::new("/proc").join(pid).exists();
+    let is_running = |pid: &str| Path::new("/proc").join(pid).exists();
 
     declare("create", "who=anna");
-    let (patient, brief) = (process("patient-anna"), process("brief-anna"));
+    let (uninterruptible, interruptible) =
+        (wait_for_pid("patient-anna"), wait_for_pid("brief-anna"));
     declare("update", "who=ben");
-    eventually("the superseded command is cancelled", PATIENCE, || {
-        (!runs(&brief)).into_result()
+    eventually("the superseded command is cancelled", TEST_TIMEOUT, || {
+        (!is_running(&interruptible)).into_result()
     });
-    assert!(runs(&patient), "it was cut short too");
+    assert!(
+        is_running(&uninterruptible),
+        "the uninterruptible command was cancelled"
+    );
 
-    fs::write(here.join("go"), "").expect("the gate opens");
-    let finished = ("anna\nben\n".to_owned(), "ben\n".to_owned());
-    eventually("the new revision is applied", PATIENCE, || {
-        ((text("patient"), text("brief")) == finished).into_result()
+    fs::write(dir.join("go"), "").expect("the gate opens");
+    let expected = ("anna\nben\n".to_owned(), "ben\n".to_owned());
+    eventually("the new revision is applied", TEST_TIMEOUT, || {
+        ((text("patient"), text("brief")) == expected).into_result()
     });
 }

@@ -1,19 +1,20 @@
-//! What the binary makes of a cluster's answers, in both forms, with exit codes: held against the committed copy.
+//! Golden tests for the table output, JSON output and exit code of every command, run against the
+//! fake cluster.
 //!
-//! `BLESS=1 make test CRATE=anneal ONLY=surface_answers::` writes the copy anew.
+//! Run `BLESS=1 make test CRATE=anneal ONLY=surface_answers::` to update the golden file.
 
 use std::path::Path;
 use std::process::Stdio;
 
 use crate::canned::CannedCluster;
-use crate::program::{Ended, anneal_in, command, compare_with_golden};
+use crate::program::{CliOutput, anneal_in, command, compare_with_golden};
 use serde_json::Value;
 
 const TEMPLATE: &str =
     "heat_template_version: 2021-04-16\nresources:\n  a: { type: OS::Heat::Nome }\n";
 
-/// Every question, in both forms: at least one for each verb.
-const QUESTIONS: &[&str] = &[
+/// Command lines to run in both output formats. Every subcommand must appear at least once.
+const COMMAND_LINES: &[&str] = &[
     "stack list",
     "stack list --namespace empty",
     "stack show web",
@@ -118,13 +119,13 @@ const QUESTIONS: &[&str] = &[
     "up web -f missing.yaml",
     "down gone",
     "down",
-    // One that is made is another each time; `access.rs` looks at it.
+    // A created token is random, so `access.rs` covers the success case.
     "token create --role boss",
     "token list",
     "token revoke a1b2c3d4",
     "token revoke nothing1",
     "whoami",
-    // What they make is another each time; `tls.rs` looks at it.
+    // Generated certificates are random, so the `tls` tests cover the success cases.
     "tls ca --dir stack.yaml",
     "tls member db.example",
     "tls client alice --role viewer",
@@ -134,8 +135,9 @@ const QUESTIONS: &[&str] = &[
     "version",
 ];
 
-/// Verbs that ask no cluster, or one that changes while they ask: those are tried with real members.
-const ASK_NOTHING: [&str; 10] = [
+/// Subcommands that need no cluster, or that need a cluster whose state changes. Other tests cover
+/// these with real members.
+const TESTED_ELSEWHERE: [&str; 10] = [
     "serve",
     "ui",
     "completion",
@@ -149,52 +151,59 @@ const ASK_NOTHING: [&str; 10] = [
 ];
 
 #[test]
-fn answers_are_as_committed() {
+fn output_matches_golden_file() {
     let cluster = CannedCluster::start();
     let directory = directory();
     let mut text = String::new();
-    for question in QUESTIONS {
-        for form in ["table", "json"] {
-            let ended = ask(&cluster, directory.path(), question, form);
-            if form == "json" {
-                assert_is_json(question, &ended);
+    for command_line in COMMAND_LINES {
+        for output_format in ["table", "json"] {
+            let result = run_command(&cluster, directory.path(), command_line, output_format);
+            if output_format == "json" {
+                assert_is_json(command_line, &result);
             }
-            text.push_str(&transcript(&cluster, question, form, &ended));
+            text.push_str(&transcript(&cluster, command_line, output_format, &result));
         }
     }
     compare_with_golden("answers.txt", &text);
 }
 
 #[test]
-fn every_verb_of_the_help_is_asked() {
+fn every_subcommand_has_a_golden_test() {
     let help = include_str!("../golden/help.txt");
     let commands: Vec<&str> = help
         .lines()
         .filter_map(|line| line.strip_prefix("$ anneal ")?.strip_suffix(" --help"))
         .collect();
     assert!(commands.len() > 30, "{commands:?}");
-    let begins = |line: &str, command: &str| {
+    let has_prefix = |line: &str, command: &str| {
         let rest = line.strip_prefix(command);
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(' '))
     };
-    let is_family = |command: &str| {
+    let is_group = |command: &str| {
         let mut others = commands.iter().filter(|other| **other != command);
-        others.any(|other| begins(other, command))
+        others.any(|other| has_prefix(other, command))
     };
-    let is_asked = |command: &str| QUESTIONS.iter().any(|question| begins(question, command));
+    let is_covered = |command: &str| {
+        COMMAND_LINES
+            .iter()
+            .any(|command_line| has_prefix(command_line, command))
+    };
     let missing: Vec<&&str> = commands
         .iter()
-        .filter(|command| !is_family(command) && !is_asked(command))
-        .filter(|command| !ASK_NOTHING.contains(command))
+        .filter(|command| !is_group(command) && !is_covered(command))
+        .filter(|command| !TESTED_ELSEWHERE.contains(command))
         .collect();
-    assert!(missing.is_empty(), "no question in QUESTIONS: {missing:?}");
+    assert!(
+        missing.is_empty(),
+        "missing from COMMAND_LINES: {missing:?}"
+    );
 }
 
 #[test]
-fn exit_codes_are_as_promised() {
+fn exit_codes_match_documentation() {
     let cluster = CannedCluster::start();
     let directory = directory();
-    for (question, code) in [
+    for (command_line, code) in [
         ("stack show web", 0),
         ("stack show nothing", 1),
         ("stack create web -f stack.yaml", 1),
@@ -216,28 +225,28 @@ fn exit_codes_are_as_promised() {
         ("up slow -f stack.yaml --wait=100ms", 4),
         ("stack pause slow --wait=100ms", 4),
     ] {
-        let ended = ask(&cluster, directory.path(), question, "table");
+        let result = run_command(&cluster, directory.path(), command_line, "table");
         assert_eq!(
-            ended.code, code,
-            "{question}: {}{}",
-            ended.stdout, ended.stderr
+            result.code, code,
+            "{command_line}: {}{}",
+            result.stdout, result.stderr
         );
         assert_eq!(
-            ended.stderr.is_empty(),
+            result.stderr.is_empty(),
             code == 0,
-            "{question}: {}",
-            ended.stderr
+            "{command_line}: {}",
+            result.stderr
         );
     }
 }
 
 #[test]
-fn secrets_show_only_where_they_may() {
+fn secrets_are_shown_only_when_permitted() {
     let cluster = CannedCluster::start();
     let directory = directory();
     let random = "random-string-value";
     let hidden = "hidden-parameter-value";
-    for (question, form, random_shown, hidden_shown) in [
+    for (command_line, output_format, random_shown, hidden_shown) in [
         ("stack show web", "table", false, false),
         ("stack show web", "json", true, false),
         ("stack outputs web", "table", false, false),
@@ -247,22 +256,22 @@ fn secrets_show_only_where_they_may() {
         ("stack show web --show-secrets", "table", true, true),
         ("stack show web --show-secrets", "json", true, true),
     ] {
-        let ended = ask(&cluster, directory.path(), question, form);
+        let result = run_command(&cluster, directory.path(), command_line, output_format);
         assert_eq!(
-            ended.stdout.contains(random),
+            result.stdout.contains(random),
             random_shown,
-            "{question} {form}"
+            "{command_line} {output_format}"
         );
         assert_eq!(
-            ended.stdout.contains(hidden),
+            result.stdout.contains(hidden),
             hidden_shown,
-            "{question} {form}"
+            "{command_line} {output_format}"
         );
     }
 }
 
 #[test]
-fn a_reader_that_goes_away_is_no_failure() {
+fn closed_stdout_is_not_an_error() {
     let cluster = CannedCluster::start();
     let mut child = command()
         .args([
@@ -278,8 +287,8 @@ fn a_reader_that_goes_away_is_no_failure() {
         .spawn()
         .expect("the binary starts");
     drop(child.stdout.take());
-    let ended: Ended = child.wait_with_output().expect("it ends").into();
-    assert_eq!((ended.code, ended.stderr.as_str()), (0, ""));
+    let result: CliOutput = child.wait_with_output().expect("the process exits").into();
+    assert_eq!((result.code, result.stderr.as_str()), (0, ""));
 }
 
 fn directory() -> tempfile::TempDir {
@@ -288,37 +297,50 @@ fn directory() -> tempfile::TempDir {
     directory
 }
 
-fn ask(cluster: &CannedCluster, directory: &Path, question: &str, form: &str) -> Ended {
+fn run_command(
+    cluster: &CannedCluster,
+    directory: &Path,
+    command_line: &str,
+    output_format: &str,
+) -> CliOutput {
     let endpoint = cluster.endpoint();
-    let mut arguments: Vec<&str> = question.split_whitespace().collect();
+    let mut arguments: Vec<&str> = command_line.split_whitespace().collect();
     arguments.extend(["--endpoints", &endpoint]);
-    if !question.contains(" -o ") {
-        arguments.extend(["-o", form]);
+    if !command_line.contains(" -o ") {
+        arguments.extend(["-o", output_format]);
     }
     anneal_in(directory, &arguments)
 }
 
-/// Everything on standard output is JSON: one value, or one value a line.
-fn assert_is_json(question: &str, ended: &Ended) {
-    let text = ended.stdout.trim();
-    let is_text = question.contains("--template");
+/// Asserts that stdout is a single JSON document or one document per line.
+fn assert_is_json(command_line: &str, result: &CliOutput) {
+    let text = result.stdout.trim();
+    let is_text = command_line.contains("--template");
     if text.is_empty() || is_text {
         return;
     }
-    let whole = serde_json::from_str::<Value>(text).is_ok();
+    let is_document = serde_json::from_str::<Value>(text).is_ok();
     let lines = text
         .lines()
         .all(|line| serde_json::from_str::<Value>(line).is_ok());
-    assert!(whole || lines, "{question}: {text}");
+    assert!(is_document || lines, "{command_line}: {text}");
 }
 
-fn transcript(cluster: &CannedCluster, question: &str, form: &str, ended: &Ended) -> String {
-    let mut text = format!("{}\n$ anneal {question} -o {form}\n", "=".repeat(100));
-    for (name, stream) in [("", &ended.stdout), ("! ", &ended.stderr)] {
+fn transcript(
+    cluster: &CannedCluster,
+    command_line: &str,
+    output_format: &str,
+    result: &CliOutput,
+) -> String {
+    let mut text = format!(
+        "{}\n$ anneal {command_line} -o {output_format}\n",
+        "=".repeat(100)
+    );
+    for (name, stream) in [("", &result.stdout), ("! ", &result.stderr)] {
         for line in stream.lines() {
             text.push_str(&format!("{name}{line}\n"));
         }
     }
-    text.push_str(&format!("exit {}\n", ended.code));
+    text.push_str(&format!("exit {}\n", result.code));
     text.replace(&cluster.endpoint(), "ENDPOINT")
 }

@@ -1,16 +1,16 @@
-//! The help of every command, held against the committed copy: flags and their words are what scripts and people rely
-//! on, so a change of them must be seen in a review.
+//! Golden test for the help of every command. Scripts and users depend on the flags, so any change
+//! must be visible in code review.
 //!
-//! `BLESS=1 make test CRATE=anneal ONLY=surface_help::` writes the copy anew.
+//! Run `BLESS=1 make test CRATE=anneal ONLY=surface_help::` to update the golden file.
 
 use crate::program::{anneal, compare_with_golden};
 
 #[test]
-fn help_is_as_committed() {
+fn help_matches_golden_file() {
     let mut text = String::new();
-    let mut waiting = vec![Vec::new()];
-    while let Some(command) = waiting.pop() {
-        let shown = help(&command);
+    let mut pending = vec![Vec::new()];
+    while let Some(command) = pending.pop() {
+        let help_text = help(&command);
         text.push_str(&format!(
             "{}\n$ anneal {}--help\n\n{}\n",
             "=".repeat(100),
@@ -18,22 +18,22 @@ fn help_is_as_committed() {
                 .iter()
                 .map(|word| format!("{word} "))
                 .collect::<String>(),
-            shown
+            help_text
         ));
-        for name in commands_in(&shown).into_iter().rev() {
+        for name in commands_in(&help_text).into_iter().rev() {
             let mut inner = command.clone();
             inner.push(name);
-            waiting.push(inner);
+            pending.push(inner);
         }
     }
     compare_with_golden("help.txt", &text);
 }
 
-/// By hand, so that no verb is lost when the copy is written anew: what earlier releases had is held by `released.rs`, but not
-/// what has come since.
+/// The list is maintained by hand, so that updating the golden file cannot silently drop a
+/// subcommand. The `released` tests only cover subcommands of earlier releases.
 #[test]
-fn the_promised_commands_are_all_there() {
-    for (family, verbs) in [
+fn all_expected_subcommands_exist() {
+    for (group, subcommands) in [
         (
             None,
             "up down serve config validate stack resource cluster ui engine provider token whoami tls completion version",
@@ -58,21 +58,21 @@ fn the_promised_commands_are_all_there() {
         (Some("token"), "create list revoke"),
         (Some("tls"), "ca member client show"),
     ] {
-        let command: Vec<String> = family.into_iter().map(String::from).collect();
-        let promised: Vec<&str> = verbs.split_whitespace().collect();
-        assert_eq!(commands_in(&help(&command)), promised, "{command:?}");
+        let command: Vec<String> = group.into_iter().map(String::from).collect();
+        let expected: Vec<&str> = subcommands.split_whitespace().collect();
+        assert_eq!(commands_in(&help(&command)), expected, "{command:?}");
     }
 }
 
 fn help(command: &[String]) -> String {
     let mut arguments: Vec<&str> = command.iter().map(String::as_str).collect();
     arguments.push("--help");
-    let ended = anneal(&arguments);
-    assert_eq!(ended.code, 0, "{arguments:?}: {}", ended.stderr);
-    ended.stdout
+    let result = anneal(&arguments);
+    assert_eq!(result.code, 0, "{arguments:?}: {}", result.stderr);
+    result.stdout
 }
 
-/// The names in the `Commands:` part of a help text.
+/// Returns the subcommand names in the `Commands:` section of `help`.
 fn commands_in(help: &str) -> Vec<String> {
     help.lines()
         .skip_while(|line| *line != "Commands:")

@@ -1,289 +1,313 @@
-//! What nested stacks tell of themselves. To the cluster they are parts of one graph, so it follows from the events of what is in them:
-//! one begins an action with the first of its resources, and ends it after the last.
+//! Synthesizes the events of nested stacks.
+//!
+//! The cluster flattens nested stacks into a single graph, so they have no events of their own. An
+//! action on a nested stack is taken to start with the first event of its resources and to end
+//! after the last.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_proto::{codes, v1};
 
-use super::{OWN, Of, SLOTS, Told, beside};
+use super::{BASE_SLOT, EventScope, HeatEvent, SLOTS_PER_EVENT, with_slot};
 use crate::{
     call::Call,
-    failure::Failure,
-    nested::Stack,
-    words::{State, because, cancelled, stack_reason},
+    failure::ApiError,
+    formatting::{HeatState, cancelled_reason, failure_reason, stack_reason},
+    nested::HeatStack,
 };
 
-/// Those of a whole stack's events, oldest first, that are asked for, with what nested stacks tell. `depth`: so many levels of nested stacks are told with those of the stack.
-pub(super) async fn told(
+/// Adds synthesized nested-stack events to the root stack's `events`, and returns the events in
+/// `scope`, oldest first. `depth` is the number of nesting levels to include.
+pub(super) async fn add_nested_events(
     call: &Call,
-    stack: &Stack,
-    of: &Of,
+    stack: &HeatStack,
+    scope: &EventScope,
     depth: usize,
-    mut events: Vec<Told>,
-) -> Result<Vec<Told>, Failure> {
-    if let Of::Resource(name) = of {
+    mut events: Vec<HeatEvent>,
+) -> Result<Vec<HeatEvent>, ApiError> {
+    if let EventScope::Resource(name) = scope {
         events.retain(|event| event.event.resource == *name);
         return Ok(events);
     }
-    // Inside there is one that only the cluster knows.
+    // Paths that contain `//` belong to internal resources, which Heat clients never see.
     events.retain(|event| !event.event.resource.contains("//"));
-    let mut telling = Telling::default();
+    let mut builder = NestedEventBuilder::default();
     for event in events {
-        telling.take(event);
+        builder.push(event);
     }
-    let going_on = telling.open.keys();
-    let going_on = going_on.filter(|path| is_shown(stack, of, path, depth));
-    let ended = ended(call, stack, going_on.cloned().collect()).await?;
-    telling.open.retain(|path, _| ended.contains(path));
-    telling.end();
-    let mut events = telling.events;
-    events.retain(|event| match of {
-        Of::Nest(name) => event.event.resource == *name,
+    let unfinished = builder.in_progress.keys();
+    let unfinished = unfinished.filter(|path| is_in_scope(stack, scope, path, depth));
+    let idle = idle_nested_stacks(call, stack, unfinished.cloned().collect()).await?;
+    builder.in_progress.retain(|path, _| idle.contains(path));
+    builder.finish_actions();
+    let mut events = builder.events;
+    events.retain(|event| match scope {
+        EventScope::NestedStack(name) => event.event.resource == *name,
         _ => is_within(stack, &event.event.resource, depth),
     });
-    events.sort_by_key(|event| event.place);
+    events.sort_by_key(|event| event.position);
     Ok(events)
 }
 
-/// Whether a resource is in a stack, or in one that is so many levels further in. The stack's own events have no resource.
-fn is_within(stack: &Stack, resource: &str, depth: usize) -> bool {
+/// Returns whether `resource` is in `stack` or at most `depth` levels below. An empty name denotes
+/// the root stack itself.
+fn is_within(stack: &HeatStack, resource: &str, depth: usize) -> bool {
     match resource.strip_prefix(&stack.path) {
         _ if resource.is_empty() => !stack.is_nested(),
-        Some(own) => own.matches('/').count() <= depth,
+        Some(relative_name) => relative_name.matches('/').count() <= depth,
         None => false,
     }
 }
 
-/// Whether the nested stack at this path says something that is asked for, itself or as the resource that it is.
-fn is_shown(stack: &Stack, of: &Of, path: &str, depth: usize) -> bool {
+/// Returns whether the request covers events of the nested stack at `path`, or of the corresponding
+/// resource in its parent.
+fn is_in_scope(stack: &HeatStack, scope: &EventScope, path: &str, depth: usize) -> bool {
     let resource = path.trim_end_matches('/');
-    match of {
-        Of::Nest(name) => resource == name,
+    match scope {
+        EventScope::NestedStack(name) => resource == name,
         _ => is_within(stack, resource, depth) || is_within(stack, path, depth),
     }
 }
 
-/// Those of these nested stacks in which nothing goes on any more.
-async fn ended(
+/// Returns the nested stacks on the same levels as `paths` that have no action in progress.
+async fn idle_nested_stacks(
     call: &Call,
-    stack: &Stack,
+    stack: &HeatStack,
     paths: Vec<String>,
-) -> Result<BTreeSet<String>, Failure> {
-    let around = |path: &str| {
+) -> Result<BTreeSet<String>, ApiError> {
+    let parent_path = |path: &str| {
         let resource = path.trim_end_matches('/');
         let end = resource.rfind('/').map_or(0, |at| at + 1);
         resource[..end].to_owned()
     };
-    let levels: BTreeSet<String> = paths.iter().map(|path| around(path)).collect();
-    let mut ended = BTreeSet::new();
+    let levels: BTreeSet<String> = paths.iter().map(|path| parent_path(path)).collect();
+    let mut idle = BTreeSet::new();
     for level in levels {
-        let Some(resources) = call.level_if_there(stack, &level).await? else {
+        let Some(resources) = call.try_list_children(stack, &level).await? else {
             return Ok(paths.into_iter().collect());
         };
-        let resting = resources
+        let idle_resources = resources
             .iter()
-            .filter(|it| matches!(&*it.phase, "settled" | "failed" | "on_hold"));
-        ended.extend(resting.map(|it| format!("{}/", it.name)));
+            .filter(|item| matches!(&*item.phase, "settled" | "failed" | "on_hold"));
+        idle.extend(idle_resources.map(|item| format!("{}/", item.name)));
     }
-    Ok(ended)
+    Ok(idle)
 }
 
-/// An action of a nested stack that has begun.
-struct Open {
+/// An unfinished action of a nested stack.
+struct NestedAction {
     action: String,
-    /// The last event in it.
-    last: Told,
-    /// Resources that have failed since, and why.
-    failed: BTreeMap<String, v1::CodedMessage>,
+    /// The latest event within the nested stack.
+    last_event: HeatEvent,
+    /// Failure messages of the resources that failed during the action, by relative name.
+    failures: BTreeMap<String, v1::CodedMessage>,
 }
 
-/// Goes through events, oldest first.
+/// Synthesizes nested-stack events from a sequence of events, oldest first.
 #[derive(Default)]
-struct Telling {
-    events: Vec<Told>,
-    /// What the whole stack does.
+struct NestedEventBuilder {
+    events: Vec<HeatEvent>,
+    /// The root stack's current action.
     action: String,
-    /// What failed first in that.
-    failed: Option<String>,
-    /// By path, such as `group/`.
-    open: BTreeMap<String, Open>,
-    /// Paths of all nested stacks so far. What is told of their resources themselves follows from what is in them.
-    known: BTreeSet<String>,
-    /// Resources that something was told of.
+    /// The first failure during the root stack's current action.
+    first_failure: Option<String>,
+    /// Unfinished actions, by nested stack path such as `group/`.
+    in_progress: BTreeMap<String, NestedAction>,
+    /// Paths of the nested stacks seen so far. The events of their parent resources are synthesized
+    /// instead of copied.
+    nested_paths: BTreeSet<String>,
+    /// Resources that have had at least one event.
     resources: BTreeSet<String>,
 }
 
-impl Telling {
-    fn take(&mut self, told: Told) {
-        if told.event.resource.is_empty() {
-            return self.take_own(told);
+impl NestedEventBuilder {
+    fn push(&mut self, heat_event: HeatEvent) {
+        if heat_event.event.resource.is_empty() {
+            return self.push_root_event(heat_event);
         }
-        let resource = &told.event.resource;
-        if told.state.has_failed() && self.failed.is_none() {
-            self.failed = Some(because(resource, &told.event.message()));
+        let resource = &heat_event.event.resource;
+        if heat_event.state.has_failed() && self.first_failure.is_none() {
+            self.first_failure = Some(failure_reason(resource, &heat_event.event.message()));
         }
-        if self.known.contains(&format!("{resource}/")) {
+        if self.nested_paths.contains(&format!("{resource}/")) {
             return;
         }
         let ends = resource.match_indices('/').map(|(at, _)| at + 1);
         for (level, end) in ends.enumerate() {
-            self.add(&resource[..end], level as u64, &told);
+            self.record_nested(&resource[..end], level as u64, &heat_event);
         }
-        self.resources.insert(told.event.resource.clone());
-        self.events.push(told);
+        self.resources.insert(heat_event.event.resource.clone());
+        self.events.push(heat_event);
     }
 
-    /// Takes an event of the whole stack.
-    fn take_own(&mut self, mut told: Told) {
-        // A deletion begins with two events, of which those of an earlier release say nothing in the first.
-        let own = self
+    /// Processes an event of the root stack.
+    fn push_root_event(&mut self, mut heat_event: HeatEvent) {
+        // A deletion starts with two events, so skip the duplicate. In earlier releases the first
+        // event carried no action.
+        let previous = self
             .events
             .iter()
             .rev()
-            .find(|it| it.event.resource.is_empty());
-        if own.is_some_and(|it| it.event.index == told.event.index && it.state == told.state) {
+            .find(|item| item.event.resource.is_empty());
+        if previous.is_some_and(|item| {
+            item.event.index == heat_event.event.index && item.state == heat_event.state
+        }) {
             return;
         }
-        if !told.state.is_in_progress() {
-            if told.state.has_failed() {
-                told.reason = match &self.failed {
-                    _ if told.event.kind == "cancelled" => cancelled(&told.state),
-                    Some(failed) if told.event.code != codes::STACK_TIMED_OUT => {
-                        stack_reason(&told.state, failed)
+        if !heat_event.state.is_in_progress() {
+            if heat_event.state.has_failed() {
+                heat_event.reason = match &self.first_failure {
+                    _ if heat_event.event.kind == "cancelled" => {
+                        cancelled_reason(&heat_event.state)
                     }
-                    _ => told.reason,
+                    Some(failed) if heat_event.event.code != codes::STACK_TIMED_OUT => {
+                        stack_reason(&heat_event.state, failed)
+                    }
+                    _ => heat_event.reason,
                 };
             }
-            self.end();
-            self.events.push(told);
+            self.finish_actions();
+            self.events.push(heat_event);
             return;
         }
-        self.failed = None;
-        self.action.clone_from(&told.state.action);
-        self.events.push(told);
+        self.first_failure = None;
+        self.action.clone_from(&heat_event.state.action);
+        self.events.push(heat_event);
     }
 
-    /// Notes an event in the nested stack at this path, so many levels in.
-    fn add(&mut self, path: &str, level: u64, told: &Told) {
+    /// Records an event inside the nested stack at `path`, which is `level` levels deep.
+    fn record_nested(&mut self, path: &str, level: u64, heat_event: &HeatEvent) {
         let resource = path.trim_end_matches('/');
-        if self.known.insert(path.to_owned()) && self.resources.contains(resource) {
+        if self.nested_paths.insert(path.to_owned()) && self.resources.contains(resource) {
             self.events.retain(|event| event.event.resource != resource);
         }
-        if !self.open.contains_key(path) {
+        if !self.in_progress.contains_key(path) {
             let action = match &*self.action {
-                "" => told.state.action.clone(),
+                "" => heat_event.state.action.clone(),
                 action => action.to_owned(),
             };
-            let state = State::new(&action, "in_progress");
-            self.tell(path, told, 2 * level, &state, None);
-            let open = Open {
+            let state = HeatState::new(&action, "in_progress");
+            self.emit_pair(path, heat_event, 2 * level, &state, None);
+            let nested_action = NestedAction {
                 action,
-                last: told.clone(),
-                failed: BTreeMap::new(),
+                last_event: heat_event.clone(),
+                failures: BTreeMap::new(),
             };
-            self.open.insert(path.to_owned(), open);
+            self.in_progress.insert(path.to_owned(), nested_action);
         }
-        let open = self.open.get_mut(path).expect("it was put there");
-        open.last = told.clone();
-        let own = told.event.resource[path.len()..].to_owned();
-        match told.state.has_failed() {
-            true => open.failed.insert(own, told.event.message()),
-            false => open.failed.remove(&own),
+        let nested_action = self
+            .in_progress
+            .get_mut(path)
+            .expect("the entry was inserted above");
+        nested_action.last_event = heat_event.clone();
+        let relative_name = heat_event.event.resource[path.len()..].to_owned();
+        match heat_event.state.has_failed() {
+            true => nested_action
+                .failures
+                .insert(relative_name, heat_event.event.message()),
+            false => nested_action.failures.remove(&relative_name),
         };
     }
 
-    /// Nothing goes on any more in those that are open.
-    fn end(&mut self) {
-        for (path, open) in std::mem::take(&mut self.open) {
+    /// Emits the final events of all unfinished nested-stack actions.
+    fn finish_actions(&mut self) {
+        for (path, nested_action) in std::mem::take(&mut self.in_progress) {
             let level = path.matches('/').count() as u64;
-            let status = match open.failed.is_empty() {
+            let status = match nested_action.failures.is_empty() {
                 true => "complete",
                 false => "failed",
             };
-            let state = State::new(&open.action, status);
-            let why = open.failed.iter().next();
-            let why = why.map(|(name, why)| (name.as_str(), why));
-            // What is further in ends before.
-            self.tell(&path, &open.last, SLOTS - 2 * level, &state, why);
+            let state = HeatState::new(&nested_action.action, status);
+            let failure = nested_action.failures.iter().next();
+            let failure = failure.map(|(name, failure)| (name.as_str(), failure));
+            // Deeper stacks finish before their parents.
+            self.emit_pair(
+                &path,
+                &nested_action.last_event,
+                SLOTS_PER_EVENT - 2 * level,
+                &state,
+                failure,
+            );
         }
     }
 
-    /// Says the same of a nested stack and of the resource that it is in the stack around it.
-    /// `why`: what has failed in it, and why.
-    fn tell(
+    /// Emits an event for the nested stack at `path` and a matching event for its resource in the
+    /// parent stack. `failure` is the name and message of a failed resource.
+    fn emit_pair(
         &mut self,
         path: &str,
-        at: &Told,
-        own: u64,
-        state: &State,
-        why: Option<(&str, &v1::CodedMessage)>,
+        anchor: &HeatEvent,
+        first_slot: u64,
+        state: &HeatState,
+        failure: Option<(&str, &v1::CodedMessage)>,
     ) {
         let resource = path.trim_end_matches('/');
         let name = resource.rsplit('/').next().unwrap_or_default();
-        let outer_why = why.map(|(inner, why)| because(&format!("{name}/{inner}"), why));
-        let inner_why = why.map(|(inner, why)| because(inner, why));
-        let told = |resource: &str, slot: u64, reason: String| Told {
-            place: beside(at.place, slot),
+        let outer_reason =
+            failure.map(|(inner, failure)| failure_reason(&format!("{name}/{inner}"), failure));
+        let inner_reason = failure.map(|(inner, failure)| failure_reason(inner, failure));
+        let make_event = |resource: &str, slot: u64, reason: String| HeatEvent {
+            position: with_slot(anchor.position, slot),
             event: v1::Event {
                 resource: resource.to_owned(),
                 kind: String::new(),
                 text: String::new(),
                 code: String::new(),
-                ..at.event.clone()
+                ..anchor.event.clone()
             },
             state: state.clone(),
             reason,
         };
-        // The resource begins before its stack does, and ends after it.
+        // The parent's resource starts before the nested stack and finishes after it.
         let (outer, inner) = match state.is_in_progress() {
-            true => (own, own + 1),
-            false => (own + 1, own),
+            true => (first_slot, first_slot + 1),
+            false => (first_slot + 1, first_slot),
         };
-        let reason = outer_why.unwrap_or_else(|| "state changed".to_owned());
-        self.events.push(told(resource, outer, reason));
-        let reason = stack_reason(state, &inner_why.unwrap_or_default());
-        self.events.push(told(path, inner, reason));
+        let reason = outer_reason.unwrap_or_else(|| "state changed".to_owned());
+        self.events.push(make_event(resource, outer, reason));
+        let reason = stack_reason(state, &inner_reason.unwrap_or_default());
+        self.events.push(make_event(path, inner, reason));
     }
 }
 
-const _: () = assert!(OWN as usize > 2 * crate::resource::DEEPEST);
+const _: () = assert!(BASE_SLOT as usize > 2 * crate::resource::MAX_NESTED_DEPTH);
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn event(index: u64, resource: &str, action: &str, status: &str) -> Told {
-        Told {
-            place: (index, OWN),
+    fn event(index: u64, resource: &str, action: &str, status: &str) -> HeatEvent {
+        HeatEvent {
+            position: (index, BASE_SLOT),
             event: v1::Event {
                 index,
                 resource: resource.to_owned(),
                 text: "no room".to_owned(),
                 ..Default::default()
             },
-            state: State::new(action, status),
+            state: HeatState::new(action, status),
             reason: String::new(),
         }
     }
 
-    fn told(telling: &mut Telling) -> Vec<String> {
-        telling.events.sort_by_key(|event| event.place);
-        let shown = telling
+    fn add_nested_events(builder: &mut NestedEventBuilder) -> Vec<String> {
+        builder.events.sort_by_key(|event| event.position);
+        let shown = builder
             .events
             .iter()
-            .map(|it| format!("{} {}", it.event.resource, it.state.text()));
+            .map(|item| format!("{} {}", item.event.resource, item.state.label()));
         shown.collect()
     }
 
     #[test]
-    fn a_nested_stack_begins_with_the_first_of_its_resources_and_ends_after_the_last() {
-        let mut telling = Telling::default();
-        telling.take(event(1, "", "create", "in_progress"));
-        telling.take(event(2, "g/0/a", "create", "complete"));
-        telling.take(event(3, "g/1/a", "create", "complete"));
-        // Somebody refers to it, so the cluster has a resource of that name.
-        telling.take(event(4, "g", "create", "complete"));
-        telling.take(event(5, "", "create", "complete"));
+    fn nested_stack_events_enclose_the_events_of_their_resources() {
+        let mut builder = NestedEventBuilder::default();
+        builder.push(event(1, "", "create", "in_progress"));
+        builder.push(event(2, "g/0/a", "create", "complete"));
+        builder.push(event(3, "g/1/a", "create", "complete"));
+        // The cluster has a resource named `g` because another resource references the group.
+        builder.push(event(4, "g", "create", "complete"));
+        builder.push(event(5, "", "create", "complete"));
         let expected = [
             " CREATE_IN_PROGRESS",
             "g CREATE_IN_PROGRESS",
@@ -302,26 +326,26 @@ mod tests {
             "g CREATE_COMPLETE",
             " CREATE_COMPLETE",
         ];
-        assert_eq!(told(&mut telling), expected);
+        assert_eq!(add_nested_events(&mut builder), expected);
     }
 
     #[test]
-    fn what_fails_is_told_before_the_stack_goes_back() {
-        let mut telling = Telling::default();
-        telling.take(event(1, "", "create", "in_progress"));
-        telling.take(event(2, "a", "create", "failed"));
-        telling.take(event(3, "", "create", "failed"));
-        telling.take(event(4, "", "rollback", "in_progress"));
-        // A person goes back without a failure.
-        telling.take(event(5, "", "update", "in_progress"));
-        telling.take(event(6, "", "rollback", "in_progress"));
-        let own = telling
+    fn failure_is_reported_before_rollback() {
+        let mut builder = NestedEventBuilder::default();
+        builder.push(event(1, "", "create", "in_progress"));
+        builder.push(event(2, "a", "create", "failed"));
+        builder.push(event(3, "", "create", "failed"));
+        builder.push(event(4, "", "rollback", "in_progress"));
+        // A manual rollback, without a preceding failure.
+        builder.push(event(5, "", "update", "in_progress"));
+        builder.push(event(6, "", "rollback", "in_progress"));
+        let root_events = builder
             .events
             .iter()
-            .filter(|it| it.event.resource.is_empty());
-        let own: Vec<String> = own.map(|it| it.state.text()).collect();
+            .filter(|item| item.event.resource.is_empty());
+        let root_events: Vec<String> = root_events.map(|item| item.state.label()).collect();
         assert_eq!(
-            own,
+            root_events,
             [
                 "CREATE_IN_PROGRESS",
                 "CREATE_FAILED",
@@ -330,24 +354,24 @@ mod tests {
                 "ROLLBACK_IN_PROGRESS"
             ]
         );
-        let failed = telling.events.iter().find(|it| it.event.index == 3);
+        let failed = builder.events.iter().find(|item| item.event.index == 3);
         assert_eq!(
-            failed.expect("it is told").reason,
+            failed.expect("the failure event is emitted").reason,
             "Resource CREATE failed: ValueError: resources.a: no room"
         );
     }
 
     #[test]
-    fn a_nested_stack_has_failed_if_one_of_its_resources_has() {
-        let mut telling = Telling::default();
-        telling.take(event(1, "", "update", "in_progress"));
-        telling.take(event(2, "g/0", "update", "failed"));
-        telling.take(event(3, "", "update", "failed"));
-        let told = telling
+    fn nested_stack_fails_when_a_resource_fails() {
+        let mut builder = NestedEventBuilder::default();
+        builder.push(event(1, "", "update", "in_progress"));
+        builder.push(event(2, "g/0", "update", "failed"));
+        builder.push(event(3, "", "update", "failed"));
+        let heat_event = builder
             .events
             .iter()
-            .find(|it| it.event.resource == "g/" && it.state.has_failed());
-        let reason = &told.expect("it is told").reason;
+            .find(|item| item.event.resource == "g/" && item.state.has_failed());
+        let reason = &heat_event.expect("the failure event is emitted").reason;
         assert_eq!(
             reason,
             "Resource UPDATE failed: ValueError: resources.0: no room"

@@ -1,22 +1,23 @@
-//! Which events of the cluster are read to tell what is asked for.
+//! Fetches the cluster events needed to serve an event listing.
 
 use anneal_proto::v1;
 
 use super::{
-    each,
-    told::{Place, Told},
+    fan_out,
+    translate::{EventPosition, HeatEvent},
 };
-use crate::{call::Call, failure::Failure, nested::Stack};
+use crate::{call::Call, failure::ApiError, nested::HeatStack};
 
-/// Events of one page where a few may do.
-const FEW: u32 = 200;
+/// Size of the first page when only recent events are needed.
+const FIRST_PAGE_SIZE: u32 = 200;
 
-/// All that happened to a whole stack, oldest first, and what is under way. `resource`: only to that one, and to the stack itself.
-pub(super) async fn all(
+/// Fetches all events of the root stack, oldest first, followed by the actions in progress. A
+/// non-empty `resource` limits the result to that resource and the stack itself.
+pub(super) async fn fetch_all(
     call: &Call,
-    stack: &Stack,
+    stack: &HeatStack,
     resource: &str,
-) -> Result<Vec<v1::Event>, Failure> {
+) -> Result<Vec<v1::Event>, ApiError> {
     let mut request = v1::ListEventsRequest {
         stack: Some(stack.reference()),
         resource: resource.to_owned(),
@@ -24,88 +25,99 @@ pub(super) async fn all(
         under_way: true,
         ..Default::default()
     };
-    let (mut all, mut under_way) = (Vec::new(), None);
+    let (mut all, mut in_progress) = (Vec::new(), None);
     loop {
         let page = call.member.events().list(request.clone()).await;
-        let page = page.map_err(Failure::of_stack(&stack.name))?.into_inner();
-        // What ends while the pages are read is told twice, but not left out.
-        under_way.get_or_insert(page.under_way);
+        let page = page.map_err(ApiError::for_stack(&stack.name))?.into_inner();
+        // Keep the first page's list: an action that ends during pagination is then duplicated
+        // rather than lost.
+        in_progress.get_or_insert(page.under_way);
         all.extend(page.events);
         if page.next_page_token.is_empty() {
-            all.extend(under_way.unwrap_or_default());
+            all.extend(in_progress.unwrap_or_default());
             return Ok(all);
         }
         request.page_token = page.next_page_token;
     }
 }
 
-/// How far back a list goes.
-pub(super) enum Back<'a> {
-    /// To this place.
-    To(Place),
-    /// Until so many of those that are wanted are found, none of which is after a place.
-    Count(usize, Option<Place>, &'a (dyn Fn(&Told) -> bool + Sync)),
+/// Specifies how far back in the history a listing must reach.
+pub(super) enum Lookback<'a> {
+    /// Back to this position.
+    To(EventPosition),
+    /// Until this many events match the predicate, starting before the optional position.
+    Count(
+        usize,
+        Option<EventPosition>,
+        &'a (dyn Fn(&HeatEvent) -> bool + Sync),
+    ),
 }
 
-/// What the newest events of a whole stack tell, in order. `None`: what they mean depends on earlier ones.
-pub(super) async fn newest(
+/// Fetches and translates only the most recent events of the root stack, oldest first. Returns
+/// `None` if translating them requires the earlier history.
+pub(super) async fn fetch_recent(
     call: &Call,
-    stack: &Stack,
-    back: Back<'_>,
-) -> Result<Option<Vec<Told>>, Failure> {
+    stack: &HeatStack,
+    lookback: Lookback<'_>,
+) -> Result<Option<Vec<HeatEvent>>, ApiError> {
     let mut request = v1::ListEventsRequest {
         stack: Some(stack.reference()),
         newest_first: true,
         under_way: true,
-        page_size: FEW,
+        page_size: FIRST_PAGE_SIZE,
         ..Default::default()
     };
     let mut events = Vec::new();
     loop {
         let page = call.member.events().list(request.clone()).await;
-        let page = page.map_err(Failure::of_stack(&stack.name))?.into_inner();
+        let page = page.map_err(ApiError::for_stack(&stack.name))?.into_inner();
         if request.page_token.is_empty() {
             events.extend(page.under_way);
         }
         events.extend(page.events);
-        if !events.iter().all(stands_alone) {
+        if !events.iter().all(is_self_contained) {
             return Ok(None);
         }
-        let is_all = page.next_page_token.is_empty();
-        // Of the entry with the last event there may be more.
+        let is_last_page = page.next_page_token.is_empty();
+        // The last log entry may have more events on the next page.
         let since = match events.last() {
-            Some(last) if !is_all => last.index + 1,
+            Some(last) if !is_last_page => last.index + 1,
             _ => 0,
         };
-        let is_enough = match back {
-            Back::To(place) => since <= place.0,
-            // Each tells two at most.
-            Back::Count(count, ..) if events.len() * 2 < count => false,
-            Back::Count(_, Some(before), _) if since > before.0 => false,
-            Back::Count(count, _, is_wanted) => {
-                let told = told(&events, since);
-                told.iter().filter(|it| is_wanted(it)).count() >= count
+        let is_enough = match lookback {
+            Lookback::To(position) => since <= position.0,
+            // Each cluster event yields at most two Heat events.
+            Lookback::Count(count, ..) if events.len() * 2 < count => false,
+            Lookback::Count(_, Some(before), _) if since > before.0 => false,
+            Lookback::Count(count, _, is_wanted) => {
+                let translated = translate_since(&events, since);
+                translated
+                    .iter()
+                    .filter(|heat_event| is_wanted(heat_event))
+                    .count()
+                    >= count
             }
         };
-        if is_all || is_enough {
-            return Ok(Some(told(&events, since)));
+        if is_last_page || is_enough {
+            return Ok(Some(translate_since(&events, since)));
         }
         request.page_token = page.next_page_token;
         request.page_size = 0;
     }
 }
 
-/// What events tell that come newest first, as far as nothing is missing.
-fn told(events: &[v1::Event], since: u64) -> Vec<Told> {
-    let mut told = each::told(events.iter().rev().cloned().collect());
-    told.retain(|it| it.place.0 >= since);
-    told
+/// Translates `events`, which are newest first, and drops the results before log index `since` as
+/// possibly incomplete.
+fn translate_since(events: &[v1::Event], since: u64) -> Vec<HeatEvent> {
+    let mut translated = fan_out::expand_events(events.iter().rev().cloned().collect());
+    translated.retain(|heat_event| heat_event.position.0 >= since);
+    translated
 }
 
-/// Whether an event tells the same whatever was before it. What a failure of the stack or of a nested one is told with came earlier, and
-/// so did the resources that were there when something was done to all.
-fn stands_alone(event: &v1::Event) -> bool {
+/// Returns whether `event` can be translated without earlier events. Nested stacks, stack failures
+/// and stack-wide actions all depend on the earlier history.
+fn is_self_contained(event: &v1::Event) -> bool {
     let is_nested = event.nests || event.resource.contains('/');
     let has_failed = event.resource.is_empty() && event.action_status == "failed";
-    !is_nested && !has_failed && !each::is_of_each(event)
+    !is_nested && !has_failed && !fan_out::is_fan_out_event(event)
 }

@@ -1,15 +1,18 @@
-//! What is wrong, in the words that programs written for Heat look for. What has none of these stays as it was said.
+//! Rewrites compiler messages into the wording that Heat clients match on. Other messages pass
+//! through unchanged.
 
 use anneal_proto::v1::Problem;
 use anneal_template::ProblemCode;
 
-/// The message, without its place.
-pub(super) fn in_words(problem: &Problem) -> String {
-    let said = heat_text(problem).unwrap_or_else(|| problem.message.clone());
+/// Returns the problem's message in Heat's wording, without the location.
+pub(super) fn heat_message(problem: &Problem) -> String {
+    let translated = heat_text(problem).unwrap_or_else(|| problem.message.clone());
     match problem.suggestion.as_str() {
-        "" => said,
-        word if said.ends_with('.') => format!("{said} Did you mean {word}?"),
-        word => format!("{said}; did you mean {word}?"),
+        "" => translated,
+        suggestion if translated.ends_with('.') => {
+            format!("{translated} Did you mean {suggestion}?")
+        }
+        suggestion => format!("{translated}; did you mean {suggestion}?"),
     }
 }
 
@@ -36,7 +39,7 @@ fn heat_text(problem: &Problem) -> Option<String> {
         }
         ProblemCode::UnknownProperty => format!("Unknown Property {}", name?),
         ProblemCode::MissingProperty => format!("Property {} not assigned", name?),
-        ProblemCode::ConstraintViolated => misfit(problem)?,
+        ProblemCode::ConstraintViolated => constraint_message(problem)?,
         _ => return None,
     })
 }
@@ -52,9 +55,9 @@ fn reference_place(field: &str) -> String {
     place.replacen(".properties", ".Properties", 1)
 }
 
-/// A value that breaks a constraint.
-fn misfit(problem: &Problem) -> Option<String> {
-    // What the template says of a constraint stands in place of it.
+/// Translates a constraint violation.
+fn constraint_message(problem: &Problem) -> Option<String> {
+    // As in Heat, the constraint's description replaces the default message.
     if let Some(description) = problem.argument("description") {
         return Some(description.to_owned());
     }
@@ -81,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn programs_find_the_words_that_they_look_for() {
+    fn compiler_messages_are_translated_to_heats_wording() {
         let coded = |code: ProblemCode| code.message("");
         let named = |code, name| coded(code).with("name", name);
         let violated = |value, constraint| {
@@ -135,7 +138,7 @@ mod tests {
                 "something \"else\" is wrong",
             ),
         ];
-        for (message, said) in cases {
+        for (message, translated) in cases {
             let problem = Problem {
                 message: message.text,
                 code: message
@@ -146,7 +149,7 @@ mod tests {
                 field: "resources.a.properties.value.get_resource".to_owned(),
                 ..Default::default()
             };
-            assert_eq!(in_words(&problem), said);
+            assert_eq!(heat_message(&problem), translated);
         }
     }
 }

@@ -1,144 +1,157 @@
-//! Configs: texts for servers, with their inputs and outputs.
+//! Handlers for software configs: scripts or documents for servers, with declared inputs and
+//! outputs.
 
 use anneal_client::RequestId;
 use serde_json::{Value, json};
 
-use super::{CONFIGS, DEPLOYMENTS, Software, given, part, submit};
+use super::{CONFIG_TYPES, DEPLOYMENT_TYPES, Software, field_or, spec_field, submit_standalone};
 use crate::{
-    call::{Answer, Call, Object, found},
-    failure::Failure,
-    stack::{show::object, submission::Extent},
-    words::time,
+    call::{ApiResult, Call, JsonObject, wrapped_response},
+    failure::ApiError,
+    formatting::format_time,
+    stack::{show::into_object, submission::SubmitMode},
 };
 
-const WHAT: &str = "Software Config";
-/// What every input and output says, also where nobody has said it.
-const ALWAYS: [(&str, &str, Value); 2] = [
+const ENTITY_NAME: &str = "Software Config";
+/// Fields that every input or output reports, as (list, field, default value).
+const IO_DEFAULTS: [(&str, &str, Value); 2] = [
     ("inputs", "default", Value::Null),
     ("outputs", "error_output", Value::Bool(false)),
 ];
-/// What makes up a config, beside its name.
-const PARTS: [&str; 5] = ["group", "config", "inputs", "outputs", "options"];
+/// The fields of a config other than its name.
+const CONFIG_FIELDS: [&str; 5] = ["group", "config", "inputs", "outputs", "options"];
 
-/// `POST /software_configs`.
-pub(crate) async fn create(call: Call) -> Answer {
+/// Handles `POST /software_configs`.
+pub(crate) async fn create(call: Call) -> ApiResult {
     let body = call.body()?;
-    let asked = object(json!({
-        "name": given(&body, "name", "".into()),
-        "group": given(&body, "group", "Heat::Ungrouped".into()),
-        "config": given(&body, "config", "".into()),
-        "inputs": given(&body, "inputs", json!([])),
-        "outputs": given(&body, "outputs", json!([])),
-        "options": given(&body, "options", json!({})),
+    let spec = into_object(json!({
+        "name": field_or(&body, "name", "".into()),
+        "group": field_or(&body, "group", "Heat::Ungrouped".into()),
+        "config": field_or(&body, "config", "".into()),
+        "inputs": field_or(&body, "inputs", json!([])),
+        "outputs": field_or(&body, "outputs", json!([])),
+        "options": field_or(&body, "options", json!({})),
     }));
     let name = format!("software-config-{}", RequestId::fresh().as_str());
-    let properties = PARTS.map(|name| (name.to_owned(), part(name)));
+    let properties = CONFIG_FIELDS.map(|name| (name.to_owned(), spec_field(name)));
     let properties = Value::Object(properties.into_iter().collect());
-    let stack = submit(
+    let stack = submit_standalone(
         &call,
-        (&name, Extent::Create),
-        (CONFIGS[0], properties),
-        asked,
+        (&name, SubmitMode::Create),
+        (CONFIG_TYPES[0], properties),
+        spec,
     );
-    let id = super::alone(call.uids, stack.await?);
-    found("software_config", with_id(&call, &id).await?.as_config())
+    let id = super::standalone_id(call.uids, stack.await?);
+    wrapped_response(
+        "software_config",
+        find_config(&call, &id).await?.as_config(),
+    )
 }
 
-/// The config with an id. That of a deployment is what its server was told.
-pub(super) async fn with_id(call: &Call, id: &str) -> Result<Software, Failure> {
-    let types: Vec<&str> = CONFIGS.iter().chain(&DEPLOYMENTS).copied().collect();
-    call.software_with(id, &types, WHAT).await
+/// Looks up a config by id. A deployment's id resolves to the derived config that was sent to its
+/// server.
+pub(super) async fn find_config(call: &Call, id: &str) -> Result<Software, ApiError> {
+    let types: Vec<&str> = CONFIG_TYPES
+        .iter()
+        .chain(&DEPLOYMENT_TYPES)
+        .copied()
+        .collect();
+    call.find_software(id, &types, ENTITY_NAME).await
 }
 
-/// `GET /software_configs`.
-pub(crate) async fn list(call: Call) -> Answer {
-    let mut configs = call.software(&CONFIGS).await?;
+/// Handles `GET /software_configs`.
+pub(crate) async fn list(call: Call) -> ApiResult {
+    let mut configs = call.list_software(&CONFIG_TYPES).await?;
     if let Some(marker) = call.query("marker") {
-        let place = configs.iter().position(|config| config.id == marker);
-        configs.drain(..place.map_or(configs.len(), |place| place + 1));
+        let index = configs.iter().position(|config| config.id == marker);
+        configs.drain(..index.map_or(configs.len(), |index| index + 1));
     }
-    let limit = call.number("limit")?.filter(|limit| *limit > 0);
+    let limit = call.usize_param("limit")?.filter(|limit| *limit > 0);
     let page = configs.iter().take(limit.unwrap_or(usize::MAX));
-    let shown = page.map(|config| {
-        let mut shown = config.as_config();
-        shown.retain(|name, _| name == "group" || !PARTS.contains(&name.as_str()));
-        Value::from(shown)
+    let rendered = page.map(|config| {
+        let mut rendered = config.as_config();
+        rendered.retain(|name, _| name == "group" || !CONFIG_FIELDS.contains(&name.as_str()));
+        Value::from(rendered)
     });
-    found("software_configs", shown.collect::<Vec<Value>>())
+    wrapped_response("software_configs", rendered.collect::<Vec<Value>>())
 }
 
-/// `GET /software_configs/{id}`.
-pub(crate) async fn show(call: Call) -> Answer {
-    let config = with_id(&call, call.name("id")).await?;
-    found("software_config", config.as_config())
+/// Handles `GET /software_configs/{id}`.
+pub(crate) async fn show(call: Call) -> ApiResult {
+    let config = find_config(&call, call.path_param("id")).await?;
+    wrapped_response("software_config", config.as_config())
 }
 
-/// `DELETE /software_configs/{id}`.
-pub(crate) async fn delete(call: Call) -> Answer {
-    let config = call.software_with(call.name("id"), &CONFIGS, WHAT).await?;
-    let deployments = call.software(&DEPLOYMENTS).await?;
-    let uses = |it: &&Software| {
-        it.asked
+/// Handles `DELETE /software_configs/{id}`.
+pub(crate) async fn delete(call: Call) -> ApiResult {
+    let config = call
+        .find_software(call.path_param("id"), &CONFIG_TYPES, ENTITY_NAME)
+        .await?;
+    let deployments = call.list_software(&DEPLOYMENT_TYPES).await?;
+    let uses = |item: &&Software| {
+        item.spec
             .as_ref()
-            .is_some_and(|it| it["config_id"] == config.id)
+            .is_some_and(|item| item["config_id"] == config.id)
     };
     if let Some(deployment) = deployments.iter().find(uses) {
-        let (id, by) = (&config.id, &deployment.id);
-        let text = format!("The {WHAT} ({id}) is in use: delete the deployment {by} first.");
-        return Err(Failure::bad_request(text));
+        let (id, deployment_id) = (&config.id, &deployment.id);
+        let text = format!(
+            "The {ENTITY_NAME} ({id}) is in use: delete the deployment {deployment_id} first."
+        );
+        return Err(ApiError::bad_request(text));
     }
     config.delete(&call).await
 }
 
 impl Software {
-    /// Its name, and what it is made up of.
-    pub(super) fn definition(&self) -> Object {
-        let is_config = CONFIGS.contains(&self.resource.r#type.as_str());
-        let definition = match (&self.asked, is_config) {
-            (Some(asked), true) => asked.clone(),
-            (None, true) => object(self.attribute("definition")),
-            (_, false) => self.to_do().unwrap_or_default(),
+    /// Returns the config's name and its [`CONFIG_FIELDS`].
+    pub(super) fn definition(&self) -> JsonObject {
+        let is_config = CONFIG_TYPES.contains(&self.resource.r#type.as_str());
+        let definition = match (&self.spec, is_config) {
+            (Some(spec), true) => spec.clone(),
+            (None, true) => into_object(self.attribute("definition")),
+            (_, false) => self.derived_config().unwrap_or_default(),
         };
-        let mut made_up = Object::new();
-        let name = given(
+        let mut fields = JsonObject::new();
+        let name = field_or(
             &definition,
             "name",
             self.resource.physical_id.clone().into(),
         );
-        made_up.insert("name".to_owned(), name);
-        for name in PARTS {
-            made_up.insert(name.to_owned(), given(&definition, name, Value::Null));
+        fields.insert("name".to_owned(), name);
+        for name in CONFIG_FIELDS {
+            fields.insert(name.to_owned(), field_or(&definition, name, Value::Null));
         }
-        made_up
+        fields
     }
 
-    fn as_config(&self) -> Object {
-        let mut shown = self.definition();
-        for (list, name, absent) in ALWAYS {
-            let variables = shown.get_mut(list).and_then(Value::as_array_mut);
+    fn as_config(&self) -> JsonObject {
+        let mut rendered = self.definition();
+        for (list, name, default) in IO_DEFAULTS {
+            let variables = rendered.get_mut(list).and_then(Value::as_array_mut);
             for variable in variables.into_iter().flatten() {
-                complete(variable, (name, &absent));
+                fill_defaults(variable, (name, &default));
             }
         }
-        shown.insert("id".to_owned(), self.id.as_str().into());
-        shown.insert("creation_time".to_owned(), time(self.created_ms()));
-        shown
+        rendered.insert("id".to_owned(), self.id.as_str().into());
+        rendered.insert("creation_time".to_owned(), format_time(self.created_ms()));
+        rendered
     }
 }
 
-/// Adds what is left out of an input or output.
-fn complete(variable: &mut Value, (name, absent): (&str, &Value)) {
+/// Fills in the default fields of an input or output.
+fn fill_defaults(variable: &mut Value, (name, default): (&str, &Value)) {
     let Some(variable) = variable.as_object_mut() else {
         return;
     };
-    for (name, absent) in [
+    for (name, default) in [
         ("type", &"String".into()),
         ("description", &Value::Null),
-        (name, absent),
+        (name, default),
     ] {
-        let said = variable.entry(name).or_insert(Value::Null);
-        if said.is_null() {
-            said.clone_from(absent);
+        let value = variable.entry(name).or_insert(Value::Null);
+        if value.is_null() {
+            value.clone_from(default);
         }
     }
 }

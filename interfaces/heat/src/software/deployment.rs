@@ -1,4 +1,5 @@
-//! Deployments: a config is given to the agent on a server. Whoever tells how that went, the agent or a client, signals the resource.
+//! Handlers for software deployments, which deliver a config to the agent on a server. The agent or
+//! a client reports the result by signalling the resource.
 
 use std::time::Duration;
 
@@ -8,228 +9,251 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::{
-    DEPLOYMENTS, GROUPS, SECRET_CONFIG, Software, config, deployments_on, given, has_secret_config,
-    part, submit,
+    DEPLOYMENT_GROUP_TYPES, DEPLOYMENT_TYPES, SECRET_CONFIG, Software, config,
+    deployment_stack_prefix, field_or, has_secret_config, spec_field, submit_standalone,
 };
 use crate::{
-    call::{Answer, Call, Object, found},
-    failure::Failure,
-    signal::told,
-    stack::{show::object, submission::Extent},
-    words::time,
+    call::{ApiResult, Call, JsonObject, wrapped_response},
+    failure::ApiError,
+    formatting::format_time,
+    signal::fetch_metadata,
+    stack::{show::into_object, submission::SubmitMode},
 };
 
-const WHAT: &str = "Software Deployment";
-/// What a client may change of one that it has made.
-const CHANGEABLE: [&str; 3] = ["config_id", "input_values", "action"];
-/// What begins the inputs that every deployment has.
-const OWN_INPUTS: &str = "deploy_";
+const ENTITY_NAME: &str = "Software Deployment";
+/// The fields of a standalone deployment that a client can update.
+const UPDATABLE_FIELDS: [&str; 3] = ["config_id", "input_values", "action"];
+/// Prefix of the built-in inputs that every deployment has.
+const BUILTIN_INPUT_PREFIX: &str = "deploy_";
 const ACTION: &str = "deploy_action";
 const STATUS_CODE: &str = "deploy_status_code";
-/// What a client says of the end of a deployment, beside its outputs.
+/// Field in which a client explains a deployment's status.
 const REASON: &str = "status_reason";
-/// A deployment has begun, and a signal is heard, long before.
-const LONGEST: Duration = Duration::from_secs(10);
-const BETWEEN_LOOKS: Duration = Duration::from_millis(20);
+/// Maximum time to wait for a deployment to start or to process a signal. Both normally take far
+/// less.
+const POLL_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// `POST /software_deployments`.
-pub(crate) async fn create(call: Call) -> Answer {
+/// Handles `POST /software_deployments`.
+pub(crate) async fn create(call: Call) -> ApiResult {
     let body = call.body()?;
     let Some(server) = body.get("server_id").and_then(Value::as_str) else {
-        return Err(Failure::bad_request(
+        return Err(ApiError::bad_request(
             "server_id: expected the id of a server",
         ));
     };
-    let mut asked = Object::new();
-    asked.insert("server_id".to_owned(), server.into());
-    take_over(&call, &body, &mut asked).await?;
-    let name = deployments_on(server) + RequestId::fresh().as_str();
-    let stack = submit_deployment(&call, (&name, Extent::Create), asked).await?;
-    let id = super::alone(call.uids, stack);
-    let deployment = end(&call, &body, with_id(&call, &id).await?).await?;
-    found(
+    let mut spec = JsonObject::new();
+    spec.insert("server_id".to_owned(), server.into());
+    merge_into_spec(&call, &body, &mut spec).await?;
+    let name = deployment_stack_prefix(server) + RequestId::fresh().as_str();
+    let stack = submit_deployment(&call, (&name, SubmitMode::Create), spec).await?;
+    let id = super::standalone_id(call.uids, stack);
+    let deployment = apply_status(&call, &body, find_deployment(&call, &id).await?).await?;
+    wrapped_response(
         "software_deployment",
         deployment.as_deployment(&call).await?,
     )
 }
 
-/// `PUT /software_deployments/{id}`.
-pub(crate) async fn update(call: Call) -> Answer {
+/// Handles `PUT /software_deployments/{id}`.
+pub(crate) async fn update(call: Call) -> ApiResult {
     let body = call.body()?;
-    let mut deployment = with_id(&call, call.name("id")).await?;
-    let now = deployment.as_deployment(&call).await?;
-    let is_new = |name: &&str| {
+    let mut deployment = find_deployment(&call, call.path_param("id")).await?;
+    let current = deployment.as_deployment(&call).await?;
+    let is_changed = |name: &&str| {
         body.get(*name)
-            .is_some_and(|it| !it.is_null() && *it != now[*name])
+            .is_some_and(|item| !item.is_null() && *item != current[*name])
     };
-    if CHANGEABLE.iter().any(is_new) || (!tells_end(&body) && is_new(&REASON)) {
-        let Some(mut asked) = deployment.asked.clone() else {
-            return Err(deployment.part_of_stack());
+    if UPDATABLE_FIELDS.iter().any(is_changed) || (!has_final_status(&body) && is_changed(&REASON))
+    {
+        let Some(mut spec) = deployment.spec.clone() else {
+            return Err(deployment.managed_by_stack_error());
         };
-        take_over(&call, &body, &mut asked).await?;
-        let stack = (&*deployment.stack.name, Extent::Replace);
-        submit_deployment(&call, stack, asked).await?;
-        deployment = with_id(&call, &deployment.id).await?;
+        merge_into_spec(&call, &body, &mut spec).await?;
+        let stack = (&*deployment.stack.name, SubmitMode::Replace);
+        submit_deployment(&call, stack, spec).await?;
+        deployment = find_deployment(&call, &deployment.id).await?;
     }
-    let deployment = end(&call, &body, deployment).await?;
-    found(
+    let deployment = apply_status(&call, &body, deployment).await?;
+    wrapped_response(
         "software_deployment",
         deployment.as_deployment(&call).await?,
     )
 }
 
-/// Whether a client tells how a deployment has ended.
-fn tells_end(body: &Object) -> bool {
+/// Returns whether the request reports a final status.
+fn has_final_status(body: &JsonObject) -> bool {
     let status = body.get("status").and_then(Value::as_str);
     status.is_some_and(|status| status != "IN_PROGRESS")
 }
 
-/// Takes over what a client says of a deployment that is its own.
-async fn take_over(call: &Call, body: &Object, asked: &mut Object) -> Result<(), Failure> {
+/// Merges the fields of a request into the spec of a standalone deployment.
+async fn merge_into_spec(
+    call: &Call,
+    body: &JsonObject,
+    spec: &mut JsonObject,
+) -> Result<(), ApiError> {
     if let Some(id) = body.get("config_id").and_then(Value::as_str) {
-        let config = config::with_id(call, id).await?;
+        let config = config::find_config(call, id).await?;
         let mut definition = config.definition();
         definition.insert("id".to_owned(), id.into());
-        if config.resource.attributes.iter().any(|it| it.sensitive) {
-            let public = object(json!({ "name": definition["name"], SECRET_CONFIG: true }));
+        if config.resource.attributes.iter().any(|item| item.sensitive) {
+            let public = into_object(json!({ "name": definition["name"], SECRET_CONFIG: true }));
             let secret = std::mem::replace(&mut definition, public);
-            asked.insert(SECRET_CONFIG.to_owned(), secret.into());
+            spec.insert(SECRET_CONFIG.to_owned(), secret.into());
         }
-        asked.insert("definition".to_owned(), definition.into());
+        spec.insert("definition".to_owned(), definition.into());
     }
-    for (name, absent) in [
+    for (name, default) in [
         ("config_id", Value::Null),
         ("input_values", json!({})),
         ("action", "CREATE".into()),
         ("definition", json!({ "name": null })),
     ] {
-        let before = given(asked, name, absent);
-        asked.insert(name.to_owned(), given(body, name, before));
+        let previous = field_or(spec, name, default);
+        spec.insert(name.to_owned(), field_or(body, name, previous));
     }
-    // That of an end is signalled with it.
-    let reason = body.get(REASON).filter(|_| !tells_end(body)).cloned();
-    asked.insert(REASON.to_owned(), reason.unwrap_or_default());
+    // The reason for a final status is sent with the signal instead.
+    let reason = body
+        .get(REASON)
+        .filter(|_| !has_final_status(body))
+        .cloned();
+    spec.insert(REASON.to_owned(), reason.unwrap_or_default());
     Ok(())
 }
 
 async fn submit_deployment(
     call: &Call,
-    stack: (&str, Extent),
-    asked: Object,
-) -> Result<u64, Failure> {
-    let config = match has_secret_config(&asked) {
+    stack: (&str, SubmitMode),
+    spec: JsonObject,
+) -> Result<u64, ApiError> {
+    let config = match has_secret_config(&spec) {
         true => json!({ "get_param": SECRET_CONFIG }),
-        false => part("definition"),
+        false => spec_field("definition"),
     };
     let properties = json!({
-        "server": part("server_id"),
+        "server": spec_field("server_id"),
         "config": config,
-        "input_values": { "map_merge": [{ ACTION: part("action") }, part("input_values")] },
-        "name": { "get_param": [super::ASKED, "definition", "name"] },
+        "input_values": { "map_merge": [{ ACTION: spec_field("action") }, spec_field("input_values")] },
+        "name": { "get_param": [super::SPEC_PARAMETER, "definition", "name"] },
     });
-    submit(call, stack, (DEPLOYMENTS[0], properties), asked).await
+    submit_standalone(call, stack, (DEPLOYMENT_TYPES[0], properties), spec).await
 }
 
-async fn with_id(call: &Call, id: &str) -> Result<Software, Failure> {
-    call.software_with(id, &DEPLOYMENTS, WHAT).await
+async fn find_deployment(call: &Call, id: &str) -> Result<Software, ApiError> {
+    call.find_software(id, &DEPLOYMENT_TYPES, ENTITY_NAME).await
 }
 
-/// Tells a deployment what a client says of its end, if it does, and waits until it has heard.
-async fn end(call: &Call, body: &Object, deployment: Software) -> Result<Software, Failure> {
+/// Signals the deployment if the request reports a final status, and waits until the signal is
+/// processed. Otherwise waits until the deployment has started.
+async fn apply_status(
+    call: &Call,
+    body: &JsonObject,
+    deployment: Software,
+) -> Result<Software, ApiError> {
     let failed = match body.get("status").and_then(Value::as_str) {
         Some("COMPLETE") => false,
         Some("FAILED") => true,
-        // Its server's agent finds it at once.
-        None | Some("IN_PROGRESS") => return begun(call, deployment).await,
+        // Wait until the server's agent can see the deployment.
+        None | Some("IN_PROGRESS") => return wait_until_started(call, deployment).await,
         Some(other) => {
             let text = format!("status: expected COMPLETE, IN_PROGRESS or FAILED, not {other:?}");
-            return Err(Failure::bad_request(text));
+            return Err(ApiError::bad_request(text));
         }
     };
-    let mut said = object(given(body, "output_values", json!({})));
-    let code = given(&said, STATUS_CODE, "0".into());
+    let mut payload = into_object(field_or(body, "output_values", json!({})));
+    let code = field_or(&payload, STATUS_CODE, "0".into());
     if failed && [json!("0"), json!(0)].contains(&code) {
-        said.insert(STATUS_CODE.to_owned(), "1".into());
+        payload.insert(STATUS_CODE.to_owned(), "1".into());
     }
     if let Some(reason) = body.get(REASON).filter(|reason| !reason.is_null()) {
-        said.insert(REASON.to_owned(), reason.clone());
+        payload.insert(REASON.to_owned(), reason.clone());
     }
-    let deployment = begun(call, deployment).await?;
+    let deployment = wait_until_started(call, deployment).await?;
     let request = v1::SignalRequest {
         request_id: RequestId::fresh().as_str().to_owned(),
         namespace: deployment.stack.namespace.clone(),
-        stack: deployment.stack.whole_name.clone(),
+        stack: deployment.stack.root_name.clone(),
         name: deployment.resource.name.clone(),
-        json: Value::from(said).to_string(),
+        json: Value::from(payload).to_string(),
         ..Default::default()
     };
     call.member.signals().send(request).await?;
-    // Also one that had ended has something to look at now.
-    let told = with_id(call, &deployment.id).await?;
-    until(call, told, Software::has_ended).await
+    // Reload first, because the signal reopens a deployment that had already ended.
+    let reloaded = find_deployment(call, &deployment.id).await?;
+    poll_until(call, reloaded, Software::has_ended).await
 }
 
-/// The same once there is something to do, or that takes too long.
-async fn begun(call: &Call, deployment: Software) -> Result<Software, Failure> {
-    let has_begun = |it: &Software| it.resource.awaits_signal || it.has_ended();
-    until(call, deployment, has_begun).await
+/// Waits until the deployment awaits a signal or has ended, for at most [`POLL_TIMEOUT`].
+async fn wait_until_started(call: &Call, deployment: Software) -> Result<Software, ApiError> {
+    let has_begun = |item: &Software| item.resource.awaits_signal || item.has_ended();
+    poll_until(call, deployment, has_begun).await
 }
 
-/// Looks at a deployment until it is so, or that takes too long.
-async fn until(
+/// Polls a deployment until `condition` holds or [`POLL_TIMEOUT`] passes, and returns its latest
+/// state.
+async fn poll_until(
     call: &Call,
     mut deployment: Software,
-    is_so: impl Fn(&Software) -> bool,
-) -> Result<Software, Failure> {
-    let latest = Instant::now() + LONGEST;
-    while !is_so(&deployment) && Instant::now() < latest {
-        sleep(BETWEEN_LOOKS).await;
-        deployment = with_id(call, &deployment.id).await?;
+    condition: impl Fn(&Software) -> bool,
+) -> Result<Software, ApiError> {
+    let deadline = Instant::now() + POLL_TIMEOUT;
+    while !condition(&deployment) && Instant::now() < deadline {
+        sleep(POLL_INTERVAL).await;
+        deployment = find_deployment(call, &deployment.id).await?;
     }
     Ok(deployment)
 }
 
-/// `GET /software_deployments`.
-pub(crate) async fn list(call: Call) -> Answer {
+/// Handles `GET /software_deployments`.
+pub(crate) async fn list(call: Call) -> ApiResult {
     let server = call.query("server_id");
-    let mut shown = Vec::new();
-    for deployment in call.software(&DEPLOYMENTS).await? {
+    let mut rendered = Vec::new();
+    for deployment in call.list_software(&DEPLOYMENT_TYPES).await? {
         if server.is_none_or(|server| deployment.server() == server) {
-            shown.push(Value::from(deployment.as_deployment(&call).await?));
+            rendered.push(Value::from(deployment.as_deployment(&call).await?));
         }
     }
-    found("software_deployments", shown)
+    wrapped_response("software_deployments", rendered)
 }
 
-/// `GET /software_deployments/{id}`.
-pub(crate) async fn show(call: Call) -> Answer {
-    let deployment = with_id(&call, call.name("id")).await?;
-    found(
+/// Handles `GET /software_deployments/{id}`.
+pub(crate) async fn show(call: Call) -> ApiResult {
+    let deployment = find_deployment(&call, call.path_param("id")).await?;
+    wrapped_response(
         "software_deployment",
         deployment.as_deployment(&call).await?,
     )
 }
 
-/// `DELETE /software_deployments/{id}`.
-pub(crate) async fn delete(call: Call) -> Answer {
-    with_id(&call, call.name("id")).await?.delete(&call).await
+/// Handles `DELETE /software_deployments/{id}`.
+pub(crate) async fn delete(call: Call) -> ApiResult {
+    find_deployment(&call, call.path_param("id"))
+        .await?
+        .delete(&call)
+        .await
 }
 
-/// `GET /software_deployments/metadata/{server}`: what the agent there is told.
-pub(crate) async fn metadata(call: Call) -> Answer {
-    let types: Vec<&str> = DEPLOYMENTS.iter().chain(&GROUPS).copied().collect();
-    let deployments = call.software(&types).await?;
-    let to_do = deployments.iter().filter_map(|deployment| {
+/// Handles `GET /software_deployments/metadata/{server}`, which lists the configs for the server's
+/// agent.
+pub(crate) async fn metadata(call: Call) -> ApiResult {
+    let types: Vec<&str> = DEPLOYMENT_TYPES
+        .iter()
+        .chain(&DEPLOYMENT_GROUP_TYPES)
+        .copied()
+        .collect();
+    let deployments = call.list_software(&types).await?;
+    let configs = deployments.iter().filter_map(|deployment| {
         let mut config = deployment
             .attribute("deployments")
-            .get_mut(call.name("server"))?
+            .get_mut(call.path_param("server"))?
             .take();
-        config["creation_time"] = time(deployment.created_ms());
+        config["creation_time"] = format_time(deployment.created_ms());
         Some(config)
     });
-    let mut to_do: Vec<Value> = to_do.collect();
-    to_do.sort_by_key(|config| config["name"].as_str().unwrap_or_default().to_owned());
-    found("metadata", to_do)
+    let mut configs: Vec<Value> = configs.collect();
+    configs.sort_by_key(|config| config["name"].as_str().unwrap_or_default().to_owned());
+    wrapped_response("metadata", configs)
 }
 
 impl Software {
@@ -245,81 +269,84 @@ impl Software {
         }
     }
 
-    /// What its server was told, as far as it is that far.
-    pub(super) fn to_do(&self) -> Option<Object> {
+    /// Returns the config sent to the server, or `None` if the deployment has not started.
+    pub(super) fn derived_config(&self) -> Option<JsonObject> {
         let Value::Object(by_server) = self.attribute("deployments") else {
             return None;
         };
         by_server
             .into_iter()
             .next()
-            .map(|(_, config)| object(config))
+            .map(|(_, config)| into_object(config))
     }
 
     fn server(&self) -> String {
-        if let Some(asked) = &self.asked {
-            return asked["server_id"].as_str().unwrap_or_default().to_owned();
+        if let Some(spec) = &self.spec {
+            return spec["server_id"].as_str().unwrap_or_default().to_owned();
         }
-        let by_server = object(self.attribute("deployments"));
+        let by_server = into_object(self.attribute("deployments"));
         by_server.keys().next().cloned().unwrap_or_default()
     }
 
-    async fn as_deployment(&self, call: &Call) -> Result<Object, Failure> {
-        let asked = self.asked.clone().unwrap_or_else(|| self.as_if_asked());
+    async fn as_deployment(&self, call: &Call) -> Result<JsonObject, ApiError> {
+        let spec = self.spec.clone().unwrap_or_else(|| self.equivalent_spec());
         let mut outputs = match self.has_ended() {
             true => self.outputs(call).await?,
-            false => Object::new(),
+            false => JsonObject::new(),
         };
         let reason = outputs.remove(REASON);
         let reason = reason.unwrap_or_else(|| match self.status() {
             "COMPLETE" => "Outputs received".into(),
             "FAILED" => self.resource.reason.as_str().into(),
-            _ => given(&asked, REASON, "Deploy data available".into()),
+            _ => field_or(&spec, REASON, "Deploy data available".into()),
         });
-        Ok(object(json!({
+        Ok(into_object(json!({
             "id": self.id,
             "server_id": self.server(),
-            "config_id": asked["config_id"],
-            "input_values": asked["input_values"],
+            "config_id": spec["config_id"],
+            "input_values": spec["input_values"],
             "output_values": outputs,
-            "action": asked["action"],
+            "action": spec["action"],
             "status": self.status(),
             "status_reason": reason,
-            "creation_time": time(self.created_ms()),
-            "updated_time": time(self.resource.updated_ms),
+            "creation_time": format_time(self.created_ms()),
+            "updated_time": format_time(self.resource.updated_ms),
         })))
     }
 
-    /// What a client would have asked for the same.
-    fn as_if_asked(&self) -> Object {
+    /// Reconstructs the equivalent request for a deployment that belongs to a regular stack.
+    fn equivalent_spec(&self) -> JsonObject {
         let mut action = Value::from("CREATE");
-        let mut values = Object::new();
-        let mut to_do = self.to_do().unwrap_or_default();
-        let inputs = to_do.get_mut("inputs").and_then(Value::as_array_mut);
+        let mut values = JsonObject::new();
+        let mut config = self.derived_config().unwrap_or_default();
+        let inputs = config.get_mut("inputs").and_then(Value::as_array_mut);
         for input in inputs.into_iter().flatten() {
             let name = input["name"].as_str().unwrap_or_default().to_owned();
             let value = input["value"].take();
-            match name.strip_prefix(OWN_INPUTS) {
+            match name.strip_prefix(BUILTIN_INPUT_PREFIX) {
                 Some("action") => action = value,
                 Some(_) => {}
                 None => _ = values.insert(name, value),
             }
         }
-        object(json!({ "config_id": self.id, "input_values": values, "action": action }))
+        into_object(json!({ "config_id": self.id, "input_values": values, "action": action }))
     }
 
-    /// What was signalled last. Who may not see that sees none.
-    async fn outputs(&self, call: &Call) -> Result<Object, Failure> {
-        let told = match told(call, &self.stack, &self.resource.name).await {
-            Ok(told) => object(told),
-            Err(status) if status.code() == tonic::Code::PermissionDenied => Object::new(),
+    /// Returns the payload of the latest signal, or an empty object if the caller may not read
+    /// signals.
+    async fn outputs(&self, call: &Call) -> Result<JsonObject, ApiError> {
+        let signals = match fetch_metadata(call, &self.stack, &self.resource.name).await {
+            Ok(signals) => into_object(signals),
+            Err(status) if status.code() == tonic::Code::PermissionDenied => JsonObject::new(),
             Err(status) => return Err(status.into()),
         };
-        // Signals are numbered unless they have a name.
-        let numbered = told
+        // Signals without an explicit id are numbered sequentially.
+        let numbered = signals
             .into_iter()
-            .filter_map(|(id, said)| Some((id.parse::<u64>().ok()?, said)));
+            .filter_map(|(id, payload)| Some((id.parse::<u64>().ok()?, payload)));
         let last = numbered.max_by_key(|(number, _)| *number);
-        Ok(last.map(|(_, said)| object(said)).unwrap_or_default())
+        Ok(last
+            .map(|(_, payload)| into_object(payload))
+            .unwrap_or_default())
     }
 }

@@ -1,5 +1,9 @@
-//! Software configs and deployments. One that a client makes on its own is a stack with that one resource, which lists of stacks leave
-//! out; those of other stacks are told of by the same calls. What was asked is the stack's one parameter, so it is known at once.
+//! Software configs and deployments.
+//!
+//! A config or deployment created directly through this API is *standalone*: it is stored as a
+//! hidden stack with a single resource. The client's request is saved as that stack's parameter, so
+//! it can be read back before the stack converges. The same endpoints also report the configs and
+//! deployments of regular stacks.
 
 pub(crate) mod config;
 pub(crate) mod deployment;
@@ -10,79 +14,81 @@ use axum::http::StatusCode;
 use serde_json::{Value, json};
 
 use crate::{
-    call::{Answer, Call, Object, done},
-    failure::Failure,
-    nested::{Stack, digest, mark},
+    call::{ApiResult, Call, JsonObject, empty_response},
+    failure::ApiError,
+    nested::{HeatStack, fnv1a, path_id},
     stack::{
-        list::{HIDDEN, all},
-        submission::{Extent, Submission},
+        list::{HIDDEN_TAG, fetch_all_stacks},
+        submission::{Submission, SubmitMode},
     },
-    uid::Uids,
+    uid::UuidCodec,
 };
 
-/// Resources that are configs.
-const CONFIGS: [&str; 5] = [
+/// Resource types that are software configs.
+const CONFIG_TYPES: [&str; 5] = [
     "OS::Heat::SoftwareConfig",
     "OS::Heat::StructuredConfig",
     "OS::Heat::CloudConfig",
     "OS::Heat::MultipartMime",
     "OS::Heat::SoftwareComponent",
 ];
-/// Resources that are deployments on one server.
-const DEPLOYMENTS: [&str; 2] = [
+/// Resource types that deploy a config to a single server.
+const DEPLOYMENT_TYPES: [&str; 2] = [
     "OS::Heat::SoftwareDeployment",
     "OS::Heat::StructuredDeployment",
 ];
-/// Resources that are deployments on several.
-const GROUPS: [&str; 2] = [
+/// Resource types that deploy a config to multiple servers.
+const DEPLOYMENT_GROUP_TYPES: [&str; 2] = [
     "OS::Heat::SoftwareDeploymentGroup",
     "OS::Heat::StructuredDeploymentGroup",
 ];
-/// The tag of stacks that were made for one config or deployment.
-const ALONE: &str = "software";
-/// The parameter of these that has what was asked.
-const ASKED: &str = "asked";
-/// The hidden parameter for a deployment's config if that contains secrets. Viewers can read
-/// [`ASKED`], which then only names the config.
+/// Tag of a stack that holds a standalone config or deployment, and the name of that stack's only
+/// resource.
+const STANDALONE: &str = "software";
+/// The parameter of a standalone stack that stores the client's request.
+const SPEC_PARAMETER: &str = "asked";
+/// The hidden parameter that stores a deployment's config if the config contains secrets. Viewers
+/// can read [`SPEC_PARAMETER`], which then contains only the config's name.
 const SECRET_CONFIG: &str = "secret_config";
 
-/// Whether the config of a deployment is kept in [`SECRET_CONFIG`].
-fn has_secret_config(asked: &Object) -> bool {
-    let definition = asked.get("definition");
+/// Returns whether the deployment's config is stored in [`SECRET_CONFIG`].
+fn has_secret_config(spec: &JsonObject) -> bool {
+    let definition = spec.get("definition");
     definition.is_some_and(|definition| definition[SECRET_CONFIG] == true)
 }
 
-/// What the names of stacks begin with that only deploy something on this server.
-pub fn deployments_on(server: &str) -> String {
-    format!("software-deployment-{:016x}-", digest(server))
+/// Returns the name prefix of the stacks that hold standalone deployments for `server`.
+pub fn deployment_stack_prefix(server: &str) -> String {
+    format!("software-deployment-{:016x}-", fnv1a(server))
 }
 
-/// The id of a config or deployment.
-fn id(uids: Uids, stack: &Stack, resource: &v1::Resource) -> String {
-    uids.write(stack.id, mark(&resource.name))
+/// Returns the API id of a config or deployment.
+fn software_id(uids: UuidCodec, stack: &HeatStack, resource: &v1::Resource) -> String {
+    uids.encode(stack.id, path_id(&resource.name))
 }
 
-/// That of one which is alone in its stack.
-fn alone(uids: Uids, stack: u64) -> String {
-    uids.write(stack, mark(ALONE))
+/// Returns the API id of the standalone config or deployment in the given stack.
+fn standalone_id(uids: UuidCodec, stack: u64) -> String {
+    uids.encode(stack, path_id(STANDALONE))
 }
 
-/// What Heat's clients know a resource's object by: with a config or deployment they ask for it under that id.
-pub(crate) fn physical_id(uids: Uids, stack: &Stack, resource: &v1::Resource) -> String {
-    let mut software = CONFIGS.iter().chain(&DEPLOYMENTS);
+/// Returns the physical id reported to Heat clients. For configs and deployments this is the API
+/// id, because clients use it to fetch them.
+pub(crate) fn physical_id(uids: UuidCodec, stack: &HeatStack, resource: &v1::Resource) -> String {
+    let mut software = CONFIG_TYPES.iter().chain(&DEPLOYMENT_TYPES);
     match !resource.physical_id.is_empty() && software.any(|name| *name == resource.r#type) {
-        true => id(uids, stack, resource),
+        true => software_id(uids, stack, resource),
         false => resource.physical_id.clone(),
     }
 }
 
-/// A config or deployment.
+/// A software config or deployment.
 struct Software {
     id: String,
-    stack: Stack,
+    stack: HeatStack,
     resource: v1::Resource,
-    /// What a client has asked; none: it is one of a stack's resources.
-    asked: Option<Object>,
+    /// The client's request for a standalone object. `None` for a resource of a regular stack.
+    spec: Option<JsonObject>,
 }
 
 impl Software {
@@ -100,19 +106,19 @@ impl Software {
         }
     }
 
-    /// Whoever wants to change it has to change the stack.
-    fn part_of_stack(&self) -> Failure {
+    /// Builds the error for an attempt to modify a config or deployment that belongs to a regular
+    /// stack.
+    fn managed_by_stack_error(&self) -> ApiError {
         let (name, stack) = (&self.resource.name, &self.stack.name);
-        let text = format!(
-            "it is the resource {name} of the stack {stack}: this can only be done with that stack"
-        );
-        Failure::new(StatusCode::BAD_REQUEST, "NotSupported", text)
+        let text =
+            format!("resource {name} is managed by stack {stack}; update that stack instead");
+        ApiError::new(StatusCode::BAD_REQUEST, "NotSupported", text)
     }
 
-    /// Deletes one that a client has made.
-    async fn delete(self, call: &Call) -> Answer {
-        if self.asked.is_none() {
-            return Err(self.part_of_stack());
+    /// Deletes a standalone config or deployment.
+    async fn delete(self, call: &Call) -> ApiResult {
+        if self.spec.is_none() {
+            return Err(self.managed_by_stack_error());
         }
         let request = v1::DeleteRequest {
             request_id: RequestId::fresh().as_str().to_owned(),
@@ -121,83 +127,91 @@ impl Software {
             ..Default::default()
         };
         call.member.stacks().delete(request).await?;
-        done(StatusCode::NO_CONTENT)
+        empty_response(StatusCode::NO_CONTENT)
     }
 }
 
-fn asked(stack: &Stack) -> Option<Object> {
-    if !stack.tags.iter().any(|tag| tag == ALONE) {
+fn stored_spec(stack: &HeatStack) -> Option<JsonObject> {
+    if !stack.tags.iter().any(|tag| tag == STANDALONE) {
         return None;
     }
-    let asked = stack.parameters.iter().find(|it| it.name == ASKED)?;
-    serde_json::from_str(&asked.json).ok()
+    let spec = stack
+        .parameters
+        .iter()
+        .find(|item| item.name == SPEC_PARAMETER)?;
+    serde_json::from_str(&spec.json).ok()
 }
 
-/// A value that was asked for; null and what is absent are the same.
-fn given(body: &Object, name: &str, absent: Value) -> Value {
+/// Returns the field `name` of `body`, or `default` if the field is missing or null.
+fn field_or(body: &JsonObject, name: &str, default: Value) -> Value {
     let value = body.get(name).filter(|value| !value.is_null());
-    value.cloned().unwrap_or(absent)
+    value.cloned().unwrap_or(default)
 }
 
-/// The stack of a config or deployment alone. `properties`: how those of its resource follow from what was asked.
-async fn submit(
+/// Creates or updates the stack of a standalone config or deployment, and returns the stack's id.
+/// `properties` derives the resource's properties from `spec`.
+async fn submit_standalone(
     call: &Call,
-    (name, mut extent): (&str, Extent),
+    (name, mut mode): (&str, SubmitMode),
     (type_name, properties): (&str, Value),
-    mut asked: Object,
-) -> Result<u64, Failure> {
-    let secret_config = asked.remove(SECRET_CONFIG);
-    let has_secret_config = has_secret_config(&asked);
+    mut spec: JsonObject,
+) -> Result<u64, ApiError> {
+    let secret_config = spec.remove(SECRET_CONFIG);
+    let has_secret_config = has_secret_config(&spec);
     let mut body = json!({
         "template": {
             "heat_template_version": "2021-04-16",
-            "parameters": { ASKED: { "type": "json" } },
-            "resources": { ALONE: { "type": type_name, "properties": properties } },
+            "parameters": { SPEC_PARAMETER: { "type": "json" } },
+            "resources": { STANDALONE: { "type": type_name, "properties": properties } },
         },
-        "parameters": { ASKED: asked },
-        "tags": [HIDDEN, ALONE],
+        "parameters": { SPEC_PARAMETER: spec },
+        "tags": [HIDDEN_TAG, STANDALONE],
     });
     if has_secret_config {
         body["template"]["parameters"][SECRET_CONFIG] = json!({ "type": "json", "hidden": true });
         match secret_config {
             Some(config) => body["parameters"][SECRET_CONFIG] = config,
-            // An update that names no config keeps the stored value.
-            None => extent = Extent::Alter,
+            // An update without a new config keeps the stored value.
+            None => mode = SubmitMode::Patch,
         }
     }
-    let body = crate::stack::show::object(body);
-    let mut submission = Submission::read(call, body, name, extent)?;
-    // Whoever has told of a failure may tell of a success after it.
+    let body = crate::stack::show::into_object(body);
+    let mut submission = Submission::from_body(call, body, name, mode)?;
+    // Do not halt on failure: a client may report success after it has reported a failure.
     let options = submission.header.options.get_or_insert_default();
     options.set_on_failure(v1::OnFailure::Continue);
     let reply = call.member.stacks().submit(submission.chunks()).await?;
     Ok(reply.into_inner().stack_id)
 }
 
-/// A property with a part of what was asked.
-fn part(name: &str) -> Value {
-    json!({ "get_param": [ASKED, name] })
+/// Returns a `get_param` expression for a field of the stored request.
+fn spec_field(name: &str) -> Value {
+    json!({ "get_param": [SPEC_PARAMETER, name] })
 }
 
 impl Call {
-    /// All of these types in the project, newest first.
-    async fn software(&self, types: &[&str]) -> Result<Vec<Software>, Failure> {
+    /// Lists the project's configs or deployments of the given types, newest first.
+    async fn list_software(&self, types: &[&str]) -> Result<Vec<Software>, ApiError> {
         let mut found = Vec::new();
-        // Those of their own are in no list that people see.
+        // Apply no tag filter, because standalone stacks are tagged as hidden.
         let request = v1::ListStacksRequest {
             namespace: self.project.clone(),
             ..Default::default()
         };
-        for stack in all(self, request).await? {
-            found.extend(self.software_of(stack, types).await?);
+        for stack in fetch_all_stacks(self, request).await? {
+            found.extend(self.software_in_stack(stack, types).await?);
         }
-        found.sort_by_key(|it| std::cmp::Reverse((it.created_ms(), it.stack.id)));
+        found.sort_by_key(|item| std::cmp::Reverse((item.created_ms(), item.stack.id)));
         Ok(found)
     }
 
-    async fn software_of(&self, stack: Stack, types: &[&str]) -> Result<Vec<Software>, Failure> {
-        let is_alone = stack.tags.iter().any(|tag| tag == ALONE);
-        if is_alone && stack.status == "deleting" {
+    async fn software_in_stack(
+        &self,
+        stack: HeatStack,
+        types: &[&str],
+    ) -> Result<Vec<Software>, ApiError> {
+        let is_standalone = stack.tags.iter().any(|tag| tag == STANDALONE);
+        if is_standalone && stack.status == "deleting" {
             return Ok(Vec::new());
         }
         let request = v1::ListResourcesRequest {
@@ -205,39 +219,40 @@ impl Call {
             types: types.iter().map(|name| (*name).to_owned()).collect(),
             ..Default::default()
         };
-        let resources = self.resources(&stack, request).await?;
-        let stack = match is_alone && stack.parameters.is_empty() && !resources.is_empty() {
-            true => self.by_id(&stack.name, (stack.id, 0)).await?,
+        let resources = self.list_resources(&stack, request).await?;
+        let stack = match is_standalone && stack.parameters.is_empty() && !resources.is_empty() {
+            true => self.stack_by_id(&stack.name, (stack.id, 0)).await?,
             false => stack,
         };
         let software = resources.into_iter().map(|resource| Software {
-            id: id(self.uids, &stack, &resource),
-            asked: asked(&stack),
+            id: software_id(self.uids, &stack, &resource),
+            spec: stored_spec(&stack),
             stack: stack.clone(),
             resource,
         });
         Ok(software.collect())
     }
 
-    /// The one with this id. `what`: as Heat calls it.
-    async fn software_with(
+    /// Looks up a config or deployment by API id. `entity` is Heat's name for the object in error
+    /// messages.
+    async fn find_software(
         &self,
         id: &str,
         types: &[&str],
-        what: &str,
-    ) -> Result<Software, Failure> {
-        let none = || {
-            let text = format!("The {what} ({id}) could not be found.");
-            Failure::new(StatusCode::NOT_FOUND, "EntityNotFound", text)
+        entity: &str,
+    ) -> Result<Software, ApiError> {
+        let not_found = || {
+            let text = format!("The {entity} ({id}) could not be found.");
+            ApiError::new(StatusCode::NOT_FOUND, "EntityNotFound", text)
         };
-        let (stack, marked) = self.uids.read(id).ok_or_else(none)?;
-        let stack = match self.by_id(id, (stack, 0)).await {
+        let (stack, resource_id) = self.uids.decode(id).ok_or_else(not_found)?;
+        let stack = match self.stack_by_id(id, (stack, 0)).await {
             Ok(stack) if stack.deleted_ms == 0 => stack,
             Err(failure) if failure.status != StatusCode::NOT_FOUND => return Err(failure),
-            _ => return Err(none()),
+            _ => return Err(not_found()),
         };
-        let found = self.software_of(stack, types).await?.into_iter();
-        let mut found = found.filter(|it| mark(&it.resource.name) == marked);
-        found.next().ok_or_else(none)
+        let found = self.software_in_stack(stack, types).await?.into_iter();
+        let mut found = found.filter(|item| path_id(&item.resource.name) == resource_id);
+        found.next().ok_or_else(not_found)
     }
 }

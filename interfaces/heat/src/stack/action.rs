@@ -1,17 +1,17 @@
-//! What is asked of a stack as it is.
+//! Stack actions: suspend, resume, check and cancel.
 
 use anneal_client::RequestId;
 use anneal_proto::v1;
 use axum::http::StatusCode;
 
 use crate::{
-    call::{Answer, Call, done},
-    failure::Failure,
-    nested::Stack,
+    call::{ApiResult, Call, empty_response},
+    failure::ApiError,
+    nested::HeatStack,
 };
 
-/// `POST S/actions`.
-pub(crate) async fn act(call: Call) -> Answer {
+/// Handles `POST /stacks/{stack}/{id}/actions`.
+pub(crate) async fn run_action(call: Call) -> ApiResult {
     let body = call.body()?;
     let mut names = body.keys();
     let (Some(action), None) = (names.next(), names.next()) else {
@@ -19,9 +19,9 @@ pub(crate) async fn act(call: Call) -> Answer {
             true => "No action specified",
             false => "Multiple actions specified",
         };
-        return Err(Failure::bad_request(text));
+        return Err(ApiError::bad_request(text));
     };
-    let stack = call.whole_stack().await?;
+    let stack = call.root_stack().await?;
     let (namespace, name) = (stack.namespace.clone(), stack.name.clone());
     let request_id = RequestId::fresh().as_str().to_owned();
     let verb = v1::StackVerbRequest {
@@ -39,38 +39,39 @@ pub(crate) async fn act(call: Call) -> Answer {
         ..Default::default()
     };
     let mut stacks = call.member.stacks();
-    let answer = match action.as_str() {
+    let result = match action.as_str() {
         "suspend" => stacks.suspend(verb).await,
         "resume" => stacks.resume(verb).await,
         "check" => stacks.begin_check(verb).await,
         "cancel_update" | "cancel_without_rollback" => {
             let rolls_back = action == "cancel_update";
-            may_cancel(&stack, rolls_back)?;
+            ensure_cancellable(&stack, rolls_back)?;
             stacks.cancel(cancel(rolls_back)).await
         }
         other => {
             let text = format!("Invalid action {other} specified");
-            return Err(Failure::bad_request(text));
+            return Err(ApiError::bad_request(text));
         }
     };
-    answer.map_err(Failure::of_stack(&stack.name))?;
-    done(StatusCode::OK)
+    result.map_err(ApiError::for_stack(&stack.name))?;
+    empty_response(StatusCode::OK)
 }
 
-/// Only what is going on can be cancelled. A new stack has nothing to go back to.
-fn may_cancel(stack: &Stack, rolls_back: bool) -> Result<(), Failure> {
+/// Checks that the stack has an action in progress that can be cancelled. Only an update can be
+/// cancelled with a rollback.
+fn ensure_cancellable(stack: &HeatStack, rolls_back: bool) -> Result<(), ApiError> {
     let state = &stack.state;
-    let may = match &*state.action {
+    let is_cancellable = match &*state.action {
         "UPDATE" => true,
         "CREATE" | "ROLLBACK" => !rolls_back,
         _ => false,
     };
-    if state.is_in_progress() && may {
+    if state.is_in_progress() && is_cancellable {
         return Ok(());
     }
     let text = format!(
         "Cancelling update when stack is ('{}', '{}') is not supported.",
         state.action, state.status
     );
-    Err(Failure::new(StatusCode::BAD_REQUEST, "NotSupported", text))
+    Err(ApiError::new(StatusCode::BAD_REQUEST, "NotSupported", text))
 }

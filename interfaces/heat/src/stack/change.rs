@@ -1,80 +1,81 @@
-//! Stacks are created, changed and deleted. Clients are answered at once, and look how it goes on.
+//! Handlers that create, update and delete stacks. Each responds once the change is committed;
+//! clients poll for progress.
 
 use anneal_client::RequestId;
 use anneal_proto::v1;
 use axum::http::{HeaderValue, StatusCode, header};
 use serde_json::json;
 
-use super::submission::{Extent, Submission};
+use super::submission::{Submission, SubmitMode};
 use crate::{
-    address::{address, link},
-    call::{Answer, Call, answer, done},
-    failure::Failure,
-    nested::Stack,
+    address::{link, stack_url},
+    call::{ApiResult, Call, empty_response, json_response},
+    failure::ApiError,
+    nested::HeatStack,
 };
 
-/// `POST /stacks`.
-pub(crate) async fn create(call: Call) -> Answer {
+/// Handles `POST /stacks`.
+pub(crate) async fn create(call: Call) -> ApiResult {
     let body = call.body()?;
     let name = stack_name(&body)?;
-    let submission = Submission::read(&call, body, &name, Extent::Create)?;
+    let submission = Submission::from_body(&call, body, &name, SubmitMode::Create)?;
     let created = call.member.stacks().submit(submission.chunks()).await;
-    let created = created.map_err(Failure::of_stack(&name))?.into_inner();
-    let id = call.uids.stack(created.stack_id);
-    let address = address(&call.base, &name, &id);
+    let created = created.map_err(ApiError::for_stack(&name))?.into_inner();
+    let id = call.uids.stack_id(created.stack_id);
+    let address = stack_url(&call.base, &name, &id);
     let body = json!({ "stack": { "id": id, "links": [link("self", &address)] } });
-    let mut answer = answer(StatusCode::CREATED, &body);
+    let mut response = json_response(StatusCode::CREATED, &body);
     if let Ok(address) = HeaderValue::from_str(&address) {
-        answer.headers_mut().insert(header::LOCATION, address);
+        response.headers_mut().insert(header::LOCATION, address);
     }
-    Ok(answer)
+    Ok(response)
 }
 
-/// The name that a body gives a new stack.
+/// Returns the `stack_name` field of a request body.
 ///
 /// # Errors
-/// It gives none.
-pub(crate) fn stack_name(body: &crate::call::Object) -> Result<String, Failure> {
+/// Fails if the field is missing or empty.
+pub(crate) fn stack_name(body: &crate::call::JsonObject) -> Result<String, ApiError> {
     let name = body.get("stack_name").and_then(|name| name.as_str());
     let name = name.filter(|name| !name.is_empty());
     name.map(str::to_owned)
-        .ok_or_else(|| Failure::bad_request("No stack name specified"))
+        .ok_or_else(|| ApiError::bad_request("No stack name specified"))
 }
 
-/// `PUT S`.
-pub(crate) async fn replace(call: Call) -> Answer {
-    update(call, Extent::Replace).await
+/// Handles `PUT /stacks/{stack}/{id}`.
+pub(crate) async fn replace(call: Call) -> ApiResult {
+    update(call, SubmitMode::Replace).await
 }
 
-/// `PATCH S`.
-pub(crate) async fn alter(call: Call) -> Answer {
-    update(call, Extent::Alter).await
+/// Handles `PATCH /stacks/{stack}/{id}`.
+pub(crate) async fn patch(call: Call) -> ApiResult {
+    update(call, SubmitMode::Patch).await
 }
 
-async fn update(call: Call, extent: Extent) -> Answer {
-    let stack = call.whole_stack().await?;
-    may_change(&stack)?;
+async fn update(call: Call, mode: SubmitMode) -> ApiResult {
+    let stack = call.root_stack().await?;
+    ensure_updatable(&stack)?;
     let body = call.body()?;
-    let submission = Submission::read(&call, body, &stack.name, extent)?;
+    let submission = Submission::from_body(&call, body, &stack.name, mode)?;
     let updated = call.member.stacks().submit(submission.chunks()).await;
-    updated.map_err(Failure::of_stack(&stack.name))?;
-    done(StatusCode::ACCEPTED)
+    updated.map_err(ApiError::for_stack(&stack.name))?;
+    empty_response(StatusCode::ACCEPTED)
 }
 
-/// One that is to go does not come back, and one that sleeps is woken first.
-fn may_change(stack: &Stack) -> Result<(), Failure> {
-    let how = match (&*stack.state.action, stack.suspended) {
+/// Rejects updates to a stack that is being deleted or is suspended.
+fn ensure_updatable(stack: &HeatStack) -> Result<(), ApiError> {
+    let status = match (&*stack.state.action, stack.suspended) {
         ("DELETE", _) => "deleting",
         (_, true) => "suspended",
         _ => return Ok(()),
     };
-    let text = format!("Updating a stack when it is {how} is not supported.");
-    Err(Failure::new(StatusCode::BAD_REQUEST, "NotSupported", text))
+    let text = format!("Updating a stack when it is {status} is not supported.");
+    Err(ApiError::new(StatusCode::BAD_REQUEST, "NotSupported", text))
 }
 
-/// `DELETE S`.
-pub(crate) async fn delete(call: Call) -> Answer {
-    let stack = call.whole_stack().await?;
+/// Handles `DELETE /stacks/{stack}/{id}`.
+pub(crate) async fn delete(call: Call) -> ApiResult {
+    let stack = call.root_stack().await?;
     let request = v1::DeleteRequest {
         request_id: RequestId::fresh().as_str().to_owned(),
         namespace: stack.namespace.clone(),
@@ -82,6 +83,6 @@ pub(crate) async fn delete(call: Call) -> Answer {
         ..Default::default()
     };
     let deleted = call.member.stacks().delete(request).await;
-    deleted.map_err(Failure::of_stack(&stack.name))?;
-    done(StatusCode::NO_CONTENT)
+    deleted.map_err(ApiError::for_stack(&stack.name))?;
+    empty_response(StatusCode::NO_CONTENT)
 }

@@ -1,24 +1,26 @@
-//! An exported stack as Heat writes it: each nested stack is an export of its own.
+//! Converts a flat stack export into Heat's format, in which each nested stack is an export of its
+//! own.
 
 use serde_json::{Value, json};
 
-use crate::{call::Object, nested::Stack, uid::Uids};
+use crate::{call::JsonObject, nested::HeatStack, uid::UuidCodec};
 
-/// Puts what is in nested stacks into them. `resources`: all of the whole stack, by their paths.
-pub(super) fn nest(uids: Uids, stack: &Stack, resources: Object) -> Object {
-    let mut nested = Object::new();
+/// Groups the root stack's `resources`, which are keyed by full path, into a tree of nested stacks.
+pub(super) fn nest(uids: UuidCodec, stack: &HeatStack, resources: JsonObject) -> JsonObject {
+    let mut nested = JsonObject::new();
     for (path, resource) in resources {
-        // Inside there is one that only the cluster knows.
+        // Paths that contain `//` belong to internal resources, which Heat clients never see.
         if !path.contains("//") {
-            put(&mut nested, &path, resource);
+            insert_resource(&mut nested, &path, resource);
         }
     }
-    describe(uids, stack, &mut nested);
+    annotate_nested_stacks(uids, stack, &mut nested);
     nested
 }
 
-/// What stands for others comes before them, and has nothing of its own that anybody could take over.
-fn put(level: &mut Object, path: &str, mut resource: Value) {
+/// Inserts a resource into the tree. A nested stack's own entry sorts before its children, and
+/// keeps only its type because it has no object to adopt.
+fn insert_resource(level: &mut JsonObject, path: &str, mut resource: Value) {
     let Some((first, rest)) = path.split_once('/') else {
         if !level.contains_key(path) {
             resource["name"] = path.into();
@@ -26,41 +28,41 @@ fn put(level: &mut Object, path: &str, mut resource: Value) {
         }
         return;
     };
-    let around = level.entry(first).or_insert_with(|| json!({}));
-    if !around["resources"].is_object() {
-        *around = json!({ "type": around["type"], "resources": {} });
+    let parent = level.entry(first).or_insert_with(|| json!({}));
+    if !parent["resources"].is_object() {
+        *parent = json!({ "type": parent["type"], "resources": {} });
     }
-    if let Some(inner) = around["resources"].as_object_mut() {
-        put(inner, rest, resource);
+    if let Some(inner) = parent["resources"].as_object_mut() {
+        insert_resource(inner, rest, resource);
     }
 }
 
-/// Says of each nested stack what it is called, and how it is.
-fn describe(uids: Uids, around: &Stack, resources: &mut Object) {
+/// Adds the name, id and status to each nested stack in the tree.
+fn annotate_nested_stacks(uids: UuidCodec, parent: &HeatStack, resources: &mut JsonObject) {
     for (name, resource) in resources {
         let inner = resource.get_mut("resources");
         let Some(inner) = inner.and_then(Value::as_object_mut) else {
             continue;
         };
-        let own = around.inside(uids, name);
-        describe(uids, &own, inner);
+        let child = parent.child_named(uids, name);
+        annotate_nested_stacks(uids, &child, inner);
         let has_failed = inner
             .values()
             .any(|resource| resource["status"] == "FAILED");
-        let about = json!({
-            "name": own.name,
-            "id": own.uid,
+        let fields = json!({
+            "name": child.name,
+            "id": child.uid,
             "action": "CREATE",
             "status": if has_failed { "FAILED" } else { "COMPLETE" },
             "template": {},
             "files": {},
             "environment": {},
-            "project_id": around.namespace,
-            "stack_user_project_id": around.namespace,
+            "project_id": parent.namespace,
+            "stack_user_project_id": parent.namespace,
             "tags": [],
         });
-        if let (Value::Object(about), Some(resource)) = (about, resource.as_object_mut()) {
-            resource.extend(about);
+        if let (Value::Object(fields), Some(resource)) = (fields, resource.as_object_mut()) {
+            resource.extend(fields);
         }
     }
 }
@@ -72,27 +74,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_nested_stack_is_an_export_of_its_own() {
-        let uids = Uids::of("");
-        let whole = v1::Stack {
+    fn nested_stacks_are_exported_as_a_tree() {
+        let uids = UuidCodec::for_cluster("");
+        let root = v1::Stack {
             name: "shop".to_owned(),
             id: 7,
             ..Default::default()
         };
-        let stack = Stack::new(uids, whole);
+        let stack = HeatStack::new(uids, root);
         let Value::Object(flat) = json!({
             "all": { "name": "all", "type": "Anneal::Nested", "resource_id": "x" },
             "all//known": {},
             "all/0/disk": { "name": "all/0/disk", "status": "FAILED", "resource_id": "d" },
             "plain": { "name": "plain", "status": "COMPLETE", "resource_id": "p" },
         }) else {
-            unreachable!("it is an object");
+            unreachable!("the literal is an object");
         };
         let nested = nest(uids, &stack, flat);
         assert_eq!(nested["plain"]["resource_id"], "p");
         assert_eq!(nested["plain"].get("resources"), None);
         let group = &nested["all"];
-        assert_eq!(group["id"], stack.inside(uids, "all").uid);
+        assert_eq!(group["id"], stack.child_named(uids, "all").uid);
         assert_eq!(group["status"], "FAILED");
         assert_eq!(group.get("resource_id"), None);
         let disk = &group["resources"]["0"]["resources"]["disk"];

@@ -1,4 +1,4 @@
-//! Lists of stacks, with filters and pages.
+//! Stack listings, with filtering, sorting and pagination.
 
 use std::cmp::Ordering;
 
@@ -6,78 +6,82 @@ use anneal_proto::v1;
 use axum::http::StatusCode;
 use serde_json::{Value, json};
 
-use super::show::summary;
+use super::show::render_summary;
 use crate::{
-    call::{Answer, Call, answer, found},
-    failure::Failure,
-    nested::Stack,
+    call::{ApiResult, Call, json_response, wrapped_response},
+    failure::ApiError,
+    nested::HeatStack,
 };
 
-/// Stacks with this tag are in no list that does not ask for them.
-pub(crate) const HIDDEN: &str = "hidden";
-/// What a list can be narrowed down by.
+/// Stacks with this tag are listed only if the request sets `show_hidden`.
+pub(crate) const HIDDEN_TAG: &str = "hidden";
+/// Query parameters that filter a stack list.
 const FILTERS: [&str; 4] = ["id", "name", "status", "action"];
 
-/// `GET /stacks`.
-pub(crate) async fn list(call: Call) -> Answer {
-    let all_projects = call.flag("global_tenant")?;
+/// Handles `GET /stacks`.
+pub(crate) async fn list(call: Call) -> ApiResult {
+    let all_projects = call.bool_param("global_tenant")?;
     if all_projects {
-        let refusal = "You are not authorized to use global_index.";
-        call.administers_all(refusal).await?;
+        let message = "You are not authorized to use global_index.";
+        call.require_cluster_admin(message).await?;
     }
-    let asked = asked(&call, all_projects)?;
-    let wanted = Wanted::read(&call);
-    let (deleted, nested) = (call.flag("show_deleted")?, call.flag("show_nested")?);
-    let with_count = call.flag("with_count")?;
-    let limit = call.number("limit")?.filter(|limit| *limit > 0);
-    let is_by_age = call.all("sort_keys").next().is_none() && !call.ascends()?;
+    let request = list_request(&call, all_projects)?;
+    let filter = StackFilter::from_query(&call);
+    let (deleted, nested) = (
+        call.bool_param("show_deleted")?,
+        call.bool_param("show_nested")?,
+    );
+    let with_count = call.bool_param("with_count")?;
+    let limit = call.usize_param("limit")?.filter(|limit| *limit > 0);
+    let is_newest_first =
+        call.query_values("sort_keys").next().is_none() && !call.is_ascending()?;
     if let Some(limit) = limit
-        && is_by_age
+        && is_newest_first
         && !(deleted || nested || with_count)
-        && wanted.has_names_only()
+        && filter.has_names_only()
     {
-        let page = newest(&call, asked, limit).await?;
-        return found("stacks", shown(&call, &page, all_projects));
+        let page = fetch_newest(&call, request, limit).await?;
+        return wrapped_response("stacks", render_stacks(&call, &page, all_projects));
     }
-    let mut stacks = all(&call, asked.clone()).await?;
+    let mut stacks = fetch_all_stacks(&call, request.clone()).await?;
     if deleted {
-        let deleted = v1::ListStacksRequest { deleted, ..asked };
-        stacks.extend(all(&call, deleted).await?);
+        let deleted = v1::ListStacksRequest { deleted, ..request };
+        stacks.extend(fetch_all_stacks(&call, deleted).await?);
     }
     if nested {
         stacks = with_nested(&call, stacks).await?;
     }
-    stacks.retain(|stack| wanted.has(stack));
+    stacks.retain(|stack| filter.matches(stack));
     let count = stacks.len();
-    let page = page(&call, stacks, limit)?;
-    let shown = shown(&call, &page, all_projects);
+    let page = sort_and_paginate(&call, stacks, limit)?;
+    let rendered = render_stacks(&call, &page, all_projects);
     if with_count {
-        let body = json!({ "stacks": shown, "count": count });
-        return Ok(answer(StatusCode::OK, &body));
+        let body = json!({ "stacks": rendered, "count": count });
+        return Ok(json_response(StatusCode::OK, &body));
     }
-    found("stacks", shown)
+    wrapped_response("stacks", rendered)
 }
 
-fn shown(call: &Call, stacks: &[Stack], with_project: bool) -> Vec<Value> {
-    let shown = stacks.iter().map(|stack| {
-        let mut shown = summary(call, stack);
+fn render_stacks(call: &Call, stacks: &[HeatStack], with_project: bool) -> Vec<Value> {
+    let rendered = stacks.iter().map(|stack| {
+        let mut rendered = render_summary(call, stack);
         if with_project {
-            shown.insert("project".to_owned(), stack.namespace.as_str().into());
+            rendered.insert("project".to_owned(), stack.namespace.as_str().into());
         }
-        shown.into()
+        rendered.into()
     });
-    shown.collect()
+    rendered.collect()
 }
 
-/// Those with the tags that the query asks for.
-fn asked(call: &Call, all_namespaces: bool) -> Result<v1::ListStacksRequest, Failure> {
+/// Builds the gRPC list request from the query's tag filters.
+fn list_request(call: &Call, all_namespaces: bool) -> Result<v1::ListStacksRequest, ApiError> {
     let tags = |name: &str| -> Vec<String> {
-        let given = call.all(name).flat_map(|tags| tags.split(','));
+        let given = call.query_values(name).flat_map(|tags| tags.split(','));
         given.map(str::to_owned).collect()
     };
     let mut not_tags_any = tags("not_tags_any");
-    if !call.flag("show_hidden")? {
-        not_tags_any.push(HIDDEN.to_owned());
+    if !call.bool_param("show_hidden")? {
+        not_tags_any.push(HIDDEN_TAG.to_owned());
     }
     Ok(v1::ListStacksRequest {
         namespace: call.project.clone(),
@@ -91,47 +95,47 @@ fn asked(call: &Call, all_namespaces: bool) -> Result<v1::ListStacksRequest, Fai
     })
 }
 
-/// Every stack that a request asks for.
-pub(crate) async fn all(
+/// Fetches all stacks that match `request`.
+pub(crate) async fn fetch_all_stacks(
     call: &Call,
     request: v1::ListStacksRequest,
-) -> Result<Vec<Stack>, Failure> {
-    some(call, request, usize::MAX).await
+) -> Result<Vec<HeatStack>, ApiError> {
+    fetch_stacks(call, request, usize::MAX).await
 }
 
-/// The newest ones after the query's marker.
-async fn newest(
+/// Fetches up to `limit` stacks after the query's marker, newest first.
+async fn fetch_newest(
     call: &Call,
     request: v1::ListStacksRequest,
     limit: usize,
-) -> Result<Vec<Stack>, Failure> {
-    let after_id = match call.query("marker").map(|marker| call.uids.read(marker)) {
+) -> Result<Vec<HeatStack>, ApiError> {
+    let after_id = match call.query("marker").map(|marker| call.uids.decode(marker)) {
         None => 0,
         Some(Some((id, 0))) => id,
-        // None of those in the list.
+        // The marker is not the id of a root stack in this cluster.
         Some(_) => return Ok(Vec::new()),
     };
     let request = v1::ListStacksRequest {
-        names: call.all("name").map(str::to_owned).collect(),
+        names: call.query_values("name").map(str::to_owned).collect(),
         newest_first: true,
         after_id,
         ..request
     };
-    some(call, request, limit).await
+    fetch_stacks(call, request, limit).await
 }
 
-async fn some(
+async fn fetch_stacks(
     call: &Call,
     mut request: v1::ListStacksRequest,
     limit: usize,
-) -> Result<Vec<Stack>, Failure> {
+) -> Result<Vec<HeatStack>, ApiError> {
     let mut stacks = Vec::new();
     loop {
         request.page_size = u32::try_from(limit - stacks.len()).unwrap_or(0);
         let page = call.member.stacks().list(request.clone()).await?;
         let page = page.into_inner();
         let found = page.stacks.into_iter();
-        stacks.extend(found.map(|stack| Stack::new(call.uids, stack)));
+        stacks.extend(found.map(|stack| HeatStack::new(call.uids, stack)));
         if page.next_page_token.is_empty() || stacks.len() >= limit {
             return Ok(stacks);
         }
@@ -139,33 +143,33 @@ async fn some(
     }
 }
 
-/// The same, each followed by those nested in it.
-async fn with_nested(call: &Call, stacks: Vec<Stack>) -> Result<Vec<Stack>, Failure> {
+/// Inserts each stack's nested stacks after it, recursively.
+async fn with_nested(call: &Call, stacks: Vec<HeatStack>) -> Result<Vec<HeatStack>, ApiError> {
     let mut all = Vec::new();
-    let mut open: Vec<Stack> = stacks.into_iter().rev().collect();
-    while let Some(stack) = open.pop() {
-        if let Some(resources) = call.level_if_there(&stack, &stack.path).await? {
+    let mut pending: Vec<HeatStack> = stacks.into_iter().rev().collect();
+    while let Some(stack) = pending.pop() {
+        if let Some(resources) = call.try_list_children(&stack, &stack.path).await? {
             let nesting = resources.iter().filter(|resource| resource.nests);
-            open.extend(nesting.map(|resource| stack.below(call.uids, resource)));
+            pending.extend(nesting.map(|resource| stack.child(call.uids, resource)));
         }
         all.push(stack);
     }
     Ok(all)
 }
 
-/// What the query's filters let through.
-struct Wanted {
+/// The query's filters on id, name, status and action.
+struct StackFilter {
     filters: Vec<(&'static str, Vec<String>)>,
 }
 
-impl Wanted {
-    fn read(call: &Call) -> Self {
-        let asked = |name: &'static str| {
-            let values: Vec<String> = call.all(name).map(str::to_owned).collect();
+impl StackFilter {
+    fn from_query(call: &Call) -> Self {
+        let filter_values = |name: &'static str| {
+            let values: Vec<String> = call.query_values(name).map(str::to_owned).collect();
             (!values.is_empty()).then_some((name, values))
         };
         Self {
-            filters: FILTERS.into_iter().filter_map(asked).collect(),
+            filters: FILTERS.into_iter().filter_map(filter_values).collect(),
         }
     }
 
@@ -173,26 +177,30 @@ impl Wanted {
         self.filters.iter().all(|(filter, _)| *filter == "name")
     }
 
-    fn has(&self, stack: &Stack) -> bool {
+    fn matches(&self, stack: &HeatStack) -> bool {
         let state = &stack.state;
         self.filters.iter().all(|(name, values)| {
             values.iter().any(|value| match *name {
                 "id" => *value == stack.uid,
                 "name" => *value == stack.name,
                 "action" => *value == state.action,
-                // Both forms are in use.
-                _ => *value == state.status || *value == state.text(),
+                // Clients send both forms, such as `COMPLETE` and `CREATE_COMPLETE`.
+                _ => *value == state.status || *value == state.label(),
             })
         })
     }
 }
 
-/// Puts them in order, and cuts out what was asked for.
-fn page(call: &Call, mut stacks: Vec<Stack>, limit: Option<usize>) -> Result<Vec<Stack>, Failure> {
-    let keys: Vec<&str> = call.all("sort_keys").collect();
-    let ascending = call.ascends()?;
+/// Sorts the stacks and returns the requested page.
+fn sort_and_paginate(
+    call: &Call,
+    mut stacks: Vec<HeatStack>,
+    limit: Option<usize>,
+) -> Result<Vec<HeatStack>, ApiError> {
+    let keys: Vec<&str> = call.query_values("sort_keys").collect();
+    let ascending = call.is_ascending()?;
     stacks.sort_by(|a, b| {
-        let by_keys = keys.iter().map(|key| by(key, a, b));
+        let by_keys = keys.iter().map(|key| compare_by(key, a, b));
         let order = by_keys.fold(Ordering::Equal, Ordering::then);
         let order = order
             .then(a.created_ms.cmp(&b.created_ms))
@@ -202,19 +210,19 @@ fn page(call: &Call, mut stacks: Vec<Stack>, limit: Option<usize>) -> Result<Vec
     let begin = match call.query("marker") {
         None => 0,
         Some(marker) => {
-            let place = stacks.iter().position(|stack| stack.uid == marker);
-            // It may have gone since.
-            place.map_or(stacks.len(), |place| place + 1)
+            let index = stacks.iter().position(|stack| stack.uid == marker);
+            // If the marker's stack has been deleted, return an empty page.
+            index.map_or(stacks.len(), |index| index + 1)
         }
     };
     let page = stacks.into_iter().skip(begin);
     Ok(page.take(limit.unwrap_or(usize::MAX)).collect())
 }
 
-fn by(key: &str, a: &Stack, b: &Stack) -> Ordering {
+fn compare_by(key: &str, a: &HeatStack, b: &HeatStack) -> Ordering {
     match key {
         "name" | "stack_name" => a.name.cmp(&b.name),
-        "status" | "stack_status" => a.state.text().cmp(&b.state.text()),
+        "status" | "stack_status" => a.state.label().cmp(&b.state.label()),
         "updated_at" | "updated_time" => a.updated_ms.cmp(&b.updated_ms),
         _ => Ordering::Equal,
     }

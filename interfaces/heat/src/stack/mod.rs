@@ -1,10 +1,10 @@
-//! Stacks: what there is, and changes of them.
+//! Handlers for reading and changing stacks.
 
 pub(crate) mod action;
 pub(crate) mod change;
 mod export;
-mod inner;
 pub(crate) mod list;
+mod nested_template;
 pub(crate) mod output;
 pub(crate) mod preview;
 pub(crate) mod show;

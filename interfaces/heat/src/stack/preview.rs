@@ -1,4 +1,4 @@
-//! What a change would do, without doing it.
+//! Handlers that preview a create or update without applying it.
 
 use anneal_proto::v1::{self, preview_item::Item};
 use axum::http::StatusCode;
@@ -6,29 +6,29 @@ use serde_json::{Value, json};
 
 use super::{
     change::stack_name,
-    show::{object, whole},
-    submission::{Extent, Submission},
+    show::{into_object, render_details},
+    submission::{Submission, SubmitMode},
 };
 use crate::{
-    call::{Answer, Call, Object, answer, found},
-    failure::Failure,
-    nested::Stack,
-    words::or,
+    call::{ApiResult, Call, JsonObject, json_response, wrapped_response},
+    failure::ApiError,
+    formatting::non_empty_or,
+    nested::HeatStack,
 };
 
-/// What clients expect for the id of what is not there.
+/// The id that Heat reports for a stack that does not exist yet.
 const NO_ID: &str = "None";
-/// The lists of a preview of an update.
-const CHANGES: [&str; 5] = ["unchanged", "updated", "replaced", "added", "deleted"];
+/// The categories in the response to an update preview.
+const CHANGE_CATEGORIES: [&str; 5] = ["unchanged", "updated", "replaced", "added", "deleted"];
 
-/// `POST /stacks/preview`.
-pub(crate) async fn create(call: Call) -> Answer {
+/// Handles `POST /stacks/preview`.
+pub(crate) async fn create(call: Call) -> ApiResult {
     let body = call.body()?;
     let name = stack_name(&body)?;
-    let submission = Submission::read(&call, body, &name, Extent::Create)?;
+    let submission = Submission::from_body(&call, body, &name, SubmitMode::Create)?;
     let options = submission.header.options;
     let tags = submission.header.tags.clone().unwrap_or_default().tags;
-    let (summary, resources) = preview(&call, submission).await?;
+    let (summary, resources) = fetch_preview(&call, submission).await?;
     let stack = v1::Stack {
         description: summary.description,
         parameters: summary.parameters,
@@ -40,50 +40,55 @@ pub(crate) async fn create(call: Call) -> Answer {
         action_status: "complete".to_owned(),
         ..Default::default()
     };
-    let mut stack = Stack::new(call.uids, stack);
+    let mut stack = HeatStack::new(call.uids, stack);
     NO_ID.clone_into(&mut stack.uid);
-    let mut shown = whole(&call, &stack, "");
-    let resources = nested(&call, &stack, "", &resources);
-    shown.insert("resources".to_owned(), resources.into());
-    found("stack", shown)
+    let mut rendered = render_details(&call, &stack, "");
+    let resources = render_level(&call, &stack, "", &resources);
+    rendered.insert("resources".to_owned(), resources.into());
+    wrapped_response("stack", rendered)
 }
 
-/// The resources directly below a path; a nested stack is a list in the list.
-fn nested(call: &Call, whole: &Stack, path: &str, all: &[v1::PreviewResource]) -> Vec<Value> {
-    let own = all.iter().filter(|resource| {
-        let own = resource.name.strip_prefix(path);
-        own.is_some_and(|own| !own.contains('/'))
+/// Renders the resources directly below `path`. Each nested stack becomes a nested array.
+fn render_level(
+    call: &Call,
+    root: &HeatStack,
+    path: &str,
+    all: &[v1::PreviewResource],
+) -> Vec<Value> {
+    let direct = all.iter().filter(|resource| {
+        let direct = resource.name.strip_prefix(path);
+        direct.is_some_and(|direct| !direct.contains('/'))
     });
-    let shown = own.map(|resource| match resource.nests {
-        true => nested(call, whole, &format!("{}/", resource.name), all).into(),
-        false => previewed(call, whole, resource, all).into(),
+    let rendered = direct.map(|resource| match resource.nests {
+        true => render_level(call, root, &format!("{}/", resource.name), all).into(),
+        false => render_resource(call, root, resource, all).into(),
     });
-    shown.collect()
+    rendered.collect()
 }
 
-/// `PUT S/preview`.
-pub(crate) async fn replace(call: Call) -> Answer {
-    update(call, Extent::Replace).await
+/// Handles `PUT /stacks/{stack}/{id}/preview`.
+pub(crate) async fn replace(call: Call) -> ApiResult {
+    update(call, SubmitMode::Replace).await
 }
 
-/// `PATCH S/preview`.
-pub(crate) async fn alter(call: Call) -> Answer {
-    update(call, Extent::Alter).await
+/// Handles `PATCH /stacks/{stack}/{id}/preview`.
+pub(crate) async fn patch(call: Call) -> ApiResult {
+    update(call, SubmitMode::Patch).await
 }
 
-async fn update(call: Call, extent: Extent) -> Answer {
-    let stack = call.whole_stack().await?;
-    let submission = Submission::read(&call, call.body()?, &stack.name, extent)?;
-    let with_nested = call.flag("show_nested")?;
-    let mut changes: Object = CHANGES
+async fn update(call: Call, mode: SubmitMode) -> ApiResult {
+    let stack = call.root_stack().await?;
+    let submission = Submission::from_body(&call, call.body()?, &stack.name, mode)?;
+    let with_nested = call.bool_param("show_nested")?;
+    let mut changes: JsonObject = CHANGE_CATEGORIES
         .iter()
         .map(|list| ((*list).to_owned(), json!([])))
         .collect();
-    let (_, resources) = preview(&call, submission).await?;
-    let shown = resources
+    let (_, resources) = fetch_preview(&call, submission).await?;
+    let visible = resources
         .iter()
         .filter(|resource| with_nested || !resource.name.contains('/'));
-    for resource in shown {
+    for resource in visible {
         let list = match &*resource.action {
             "create" => "added",
             "update" | "take_back" => "updated",
@@ -92,22 +97,22 @@ async fn update(call: Call, extent: Extent) -> Answer {
             _ => "unchanged",
         };
         if let Some(Value::Array(list)) = changes.get_mut(list) {
-            list.push(previewed(&call, &stack, resource, &resources).into());
+            list.push(render_resource(&call, &stack, resource, &resources).into());
         }
     }
-    Ok(answer(
+    Ok(json_response(
         StatusCode::OK,
         &json!({ "resource_changes": changes }),
     ))
 }
 
-async fn preview(
+async fn fetch_preview(
     call: &Call,
     mut submission: Submission,
-) -> Result<(v1::PreviewSummary, Vec<v1::PreviewResource>), Failure> {
+) -> Result<(v1::PreviewSummary, Vec<v1::PreviewResource>), ApiError> {
     submission.header.in_full = true;
     let name = submission.header.name.clone();
-    let failure = Failure::of_stack(&name);
+    let failure = ApiError::for_stack(&name);
     let items = call.member.stacks().preview(submission.chunks()).await;
     let mut items = items.map_err(&failure)?.into_inner();
     let (mut summary, mut resources) = (v1::PreviewSummary::default(), Vec::new());
@@ -121,38 +126,41 @@ async fn preview(
     Ok((summary, resources))
 }
 
-/// `all`: the resources of the whole stack.
-fn previewed(
+/// Renders a previewed resource. `all` holds every resource of the root stack, and is used to
+/// compute `required_by`.
+fn render_resource(
     call: &Call,
-    whole: &Stack,
+    root: &HeatStack,
     resource: &v1::PreviewResource,
     all: &[v1::PreviewResource],
-) -> Object {
-    let mut stack = whole.around(call.uids, &resource.name);
-    if whole.uid == NO_ID {
+) -> JsonObject {
+    let mut stack = root.containing_stack(call.uids, &resource.name);
+    if root.uid == NO_ID {
         NO_ID.clone_into(&mut stack.uid);
     }
-    let name = stack.own_name(&resource.name).unwrap_or(&resource.name);
+    let name = stack
+        .relative_name(&resource.name)
+        .unwrap_or(&resource.name);
     let requires = |other: &&v1::PreviewResource| other.requires.contains(&resource.name);
     let required_by = all.iter().filter(requires);
     let required_by: Vec<&str> = required_by
-        .filter_map(|other| stack.own_name(&other.name))
+        .filter_map(|other| stack.relative_name(&other.name))
         .collect();
     let properties = serde_json::from_str(&resource.values_json);
     let properties = properties.unwrap_or_else(|_| json!({}));
-    let of_stack = json!({
+    let stack_identity = json!({
         "tenant": stack.namespace,
         "stack_name": stack.name,
         "stack_id": stack.uid,
         "path": "",
     });
-    let mut own = of_stack.clone();
-    own["path"] = format!("/resources/{name}").into();
-    object(json!({
+    let mut resource_identity = stack_identity.clone();
+    resource_identity["path"] = format!("/resources/{name}").into();
+    into_object(json!({
         "resource_name": name,
         "logical_resource_id": name,
         "physical_resource_id": "",
-        "resource_type": or(&resource.declared_type, &resource.r#type),
+        "resource_type": non_empty_or(&resource.declared_type, &resource.r#type),
         "resource_action": "INIT",
         "resource_status": "COMPLETE",
         "resource_status_reason": "",
@@ -164,7 +172,7 @@ fn previewed(
         "attributes": {},
         "metadata": {},
         "stack_name": stack.name,
-        "stack_identity": of_stack,
-        "resource_identity": own,
+        "stack_identity": stack_identity,
+        "resource_identity": resource_identity,
     }))
 }

@@ -1,4 +1,4 @@
-//! A stack as Heat shows it.
+//! Renders stacks in Heat's format.
 
 use anneal_proto::{codes, v1};
 use serde_json::{Value, json};
@@ -6,32 +6,35 @@ use serde_json::{Value, json};
 use super::output;
 use crate::{
     address::link,
-    call::{Answer, Call, Object, found},
-    failure::Failure,
-    nested::Stack,
-    words::{self, State, of_resource, or, resource_reason, stack_reason, time},
+    call::{ApiResult, Call, JsonObject, wrapped_response},
+    failure::ApiError,
+    formatting::{
+        self, HeatState, format_time, non_empty_or, resource_reason, resource_state, stack_reason,
+    },
+    nested::HeatStack,
 };
 
-/// What Heat says for `AWS::Region`.
+/// The fixed value that Heat reports for `AWS::Region`.
 const REGION: &str = "ap-southeast-1";
 
-/// `GET S`.
-pub(crate) async fn show(call: Call) -> Answer {
-    let stack = call.with_inside(call.stack().await?).await?;
-    let reason = reason(&call, &stack).await?;
+/// Handles `GET /stacks/{stack}/{id}`.
+pub(crate) async fn show(call: Call) -> ApiResult {
+    let stack = call.load_details(call.stack().await?).await?;
+    let reason = status_reason(&call, &stack).await?;
     let resolve_outputs = match call.query("resolve_outputs") {
-        Some(_) => call.flag("resolve_outputs")?,
+        Some(_) => call.bool_param("resolve_outputs")?,
         None => true,
     };
-    let mut shown = whole(&call, &stack, &reason);
+    let mut rendered = render_details(&call, &stack, &reason);
     if !resolve_outputs {
-        shown.remove("outputs");
+        rendered.remove("outputs");
     }
-    found("stack", shown)
+    wrapped_response("stack", rendered)
 }
 
-/// What its state says, and of a failure what failed first.
-async fn reason(call: &Call, stack: &Stack) -> Result<String, Failure> {
+/// Returns the `stack_status_reason`. For a failed stack, the reason describes the first failed
+/// resource.
+async fn status_reason(call: &Call, stack: &HeatStack) -> Result<String, ApiError> {
     let state = &stack.state;
     if !state.has_failed() {
         return Ok(stack_reason(state, &stack.reason));
@@ -41,14 +44,14 @@ async fn reason(call: &Call, stack: &Stack) -> Result<String, Failure> {
         .first()
         .is_some_and(|first| first.code == codes::STACK_TIMED_OUT)
     {
-        return Ok(words::TIMED_OUT.to_owned());
+        return Ok(formatting::TIMED_OUT.to_owned());
     }
     if stack.status == "paused" {
-        return Ok(words::cancelled(state));
+        return Ok(formatting::cancelled_reason(state));
     }
     let failed = match stack.is_nested() {
-        true => failed_in(call, stack).await?,
-        false => first_failed(call, stack).await?,
+        true => first_nested_failure(call, stack).await?,
+        false => first_root_failure(call, stack).await?,
     };
     Ok(match failed {
         Some(failed) => stack_reason(&failed.0, &failed.1),
@@ -57,101 +60,107 @@ async fn reason(call: &Call, stack: &Stack) -> Result<String, Failure> {
 }
 
 /// Returns the reason that follows from the stack alone, without reading its resources.
-fn own_reason(stack: &Stack) -> String {
-    let code = words::last_code(&stack.reason_details);
-    words::coded_stack_reason(&stack.state, code, &stack.reason)
+fn own_reason(stack: &HeatStack) -> String {
+    let code = formatting::last_code(&stack.reason_details);
+    formatting::coded_stack_reason(&stack.state, code, &stack.reason)
 }
 
-/// The same of a nested stack.
-async fn failed_in(call: &Call, stack: &Stack) -> Result<Option<(State, String)>, Failure> {
-    let level = call.level(stack, true).await?;
+/// Returns the state and reason of the first failed resource in a nested stack.
+async fn first_nested_failure(
+    call: &Call,
+    stack: &HeatStack,
+) -> Result<Option<(HeatState, String)>, ApiError> {
+    let children = call.list_children(stack, true).await?;
     let is_failed = |resource: &&v1::Resource| matches!(&*resource.phase, "failed" | "on_hold");
-    let found = level.iter().find(is_failed);
+    let found = children.iter().find(is_failed);
     Ok(found.map(|resource| failure_of(stack, resource)))
 }
 
-/// What was tried with a resource that has failed, and why it failed.
-fn failure_of(stack: &Stack, resource: &v1::Resource) -> (State, String) {
-    let state = of_resource(resource);
-    // Of what must not be changed nothing was tried.
+/// Returns the failed action of a resource and the reason for the failure.
+fn failure_of(stack: &HeatStack, resource: &v1::Resource) -> (HeatState, String) {
+    let state = resource_state(resource);
+    // A restricted resource keeps its previous state, so use the stack's action instead.
     let state = match state.has_failed() {
         true => state,
-        false => State::new(&stack.state.action, "failed"),
+        false => HeatState::new(&stack.state.action, "failed"),
     };
     (state, resource_reason(&stack.path, resource))
 }
 
-/// What was tried with the first resource that has failed, and why it failed.
-async fn first_failed(call: &Call, stack: &Stack) -> Result<Option<(State, String)>, Failure> {
+/// Returns the state and reason of the first failed resource in a root stack.
+async fn first_root_failure(
+    call: &Call,
+    stack: &HeatStack,
+) -> Result<Option<(HeatState, String)>, ApiError> {
     if stack.counts.is_none_or(|counts| counts.failed == 0) {
         return Ok(None);
     }
-    // The reason names the first ones.
+    // The stack's reason lists the first few failed resources.
     let mut details = stack.reason_details.iter();
     let failed = details.find(|detail| detail.code == codes::RESOURCES_FAILED);
     let Some(name) = failed.and_then(|failed| failed.argument("first")) else {
         return Ok(None);
     };
-    let asked = v1::ResourceRef {
+    let request = v1::ResourceRef {
         stack: Some(stack.reference()),
         name: name.to_owned(),
         ..Default::default()
     };
-    match call.member.resources().show(asked).await {
+    match call.member.resources().show(request).await {
         Ok(resource) => Ok(Some(failure_of(stack, &resource.into_inner()))),
         Err(status) if status.code() == tonic::Code::NotFound => Ok(None),
         Err(status) => Err(status.into()),
     }
 }
 
-/// A stack as lists have it.
-pub(crate) fn summary(call: &Call, stack: &Stack) -> Object {
-    summary_because(call, stack, &own_reason(stack))
+/// Renders a stack in the format of Heat's stack list.
+pub(crate) fn render_summary(call: &Call, stack: &HeatStack) -> JsonObject {
+    render_summary_with_reason(call, stack, &own_reason(stack))
 }
 
-fn summary_because(call: &Call, stack: &Stack, reason: &str) -> Object {
-    let description = or(&stack.description, "No description");
-    let shown = json!({
+fn render_summary_with_reason(call: &Call, stack: &HeatStack, reason: &str) -> JsonObject {
+    let description = non_empty_or(&stack.description, "No description");
+    let rendered = json!({
         "id": stack.uid,
-        "links": [link("self", &call.address(stack))],
+        "links": [link("self", &call.stack_url(stack))],
         "stack_name": stack.name,
         "description": description,
         "template_description": description,
-        "creation_time": time(stack.created_ms),
-        "updated_time": updated(stack),
-        "deletion_time": time(stack.deleted_ms),
-        "stack_status": stack.state.text(),
+        "creation_time": format_time(stack.created_ms),
+        "updated_time": updated_time(stack),
+        "deletion_time": format_time(stack.deleted_ms),
+        "stack_status": stack.state.label(),
         "stack_status_reason": reason,
         "stack_owner": null,
         "parent": stack.parent,
         "stack_user_project_id": stack.namespace,
         "tags": stack.tags,
     });
-    object(shown)
+    into_object(rendered)
 }
 
-/// None before anything was done to it but to make it, and to delete it.
-fn updated(stack: &Stack) -> Value {
+/// Returns the `updated_time`, which is null if the stack has only been created or deleted.
+fn updated_time(stack: &HeatStack) -> Value {
     let acted_ms = match &*stack.action {
         "create" | "adopt" | "delete" => 0,
         _ => stack.action_ms,
     };
     match stack.revision {
-        0 | 1 => time(acted_ms),
-        _ => time(stack.updated_ms.max(acted_ms)),
+        0 | 1 => format_time(acted_ms),
+        _ => format_time(stack.updated_ms.max(acted_ms)),
     }
 }
 
-/// The whole of it.
-pub(crate) fn whole(call: &Call, stack: &Stack, reason: &str) -> Object {
-    let mut shown = summary_because(call, stack, reason);
+/// Renders a stack with all details, including parameters and outputs.
+pub(crate) fn render_details(call: &Call, stack: &HeatStack, reason: &str) -> JsonObject {
+    let mut rendered = render_summary_with_reason(call, stack, reason);
     let options = stack.options.unwrap_or_default();
     let minutes = options
         .timeout_ms
         .filter(|ms| *ms > 0)
         .map(|ms| ms.div_ceil(60_000));
-    let outputs: Vec<Value> = stack.outputs.iter().map(output::shown).collect();
-    let more = json!({
+    let outputs: Vec<Value> = stack.outputs.iter().map(output::render_output).collect();
+    let details = json!({
         "disable_rollback": options.on_failure() != v1::OnFailure::Rollback,
         "timeout_mins": minutes,
         "capabilities": [],
@@ -159,20 +168,20 @@ pub(crate) fn whole(call: &Call, stack: &Stack, reason: &str) -> Object {
         "parameters": parameters(call, stack),
         "outputs": outputs,
     });
-    shown.extend(object(more));
-    shown
+    rendered.extend(into_object(details));
+    rendered
 }
 
-/// All as text, and what every template may refer to.
-fn parameters(call: &Call, stack: &Stack) -> Object {
-    let own = stack.parameters.iter().map(|parameter| {
+/// Returns the stack's parameters as strings, together with the pseudo parameters.
+fn parameters(call: &Call, stack: &HeatStack) -> JsonObject {
+    let declared = stack.parameters.iter().map(|parameter| {
         let value = match parameter.hidden {
             true => "******".to_owned(),
-            false => words::parameter(&parameter.json),
+            false => formatting::format_parameter(&parameter.json),
         };
         (parameter.name.clone(), value.into())
     });
-    let always = match stack.cloudformation {
+    let pseudo = match stack.cloudformation {
         true => [
             ("AWS::StackId", call.arn(stack)),
             ("AWS::StackName", stack.name.clone()),
@@ -184,14 +193,14 @@ fn parameters(call: &Call, stack: &Stack) -> Object {
             ("OS::project_id", stack.namespace.clone()),
         ],
     };
-    let always = always.map(|(name, value)| (name.to_owned(), value.into()));
-    always.into_iter().chain(own).collect()
+    let pseudo = pseudo.map(|(name, value)| (name.to_owned(), value.into()));
+    pseudo.into_iter().chain(declared).collect()
 }
 
-/// The object that was written as one.
-pub(crate) fn object(value: Value) -> Object {
+/// Converts a JSON value into an object. Other values yield an empty object.
+pub(crate) fn into_object(value: Value) -> JsonObject {
     match value {
         Value::Object(object) => object,
-        _ => Object::new(),
+        _ => JsonObject::new(),
     }
 }

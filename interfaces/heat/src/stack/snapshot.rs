@@ -1,86 +1,94 @@
-//! Snapshots of a stack: what it declared at a time, to go back to.
+//! Handlers for stack snapshots. A snapshot saves a revision that the stack can later be restored
+//! to.
 
 use anneal_client::RequestId;
 use anneal_proto::v1;
 use axum::http::StatusCode;
 use serde_json::{Value, json};
 
-use super::source::exported_at;
+use super::source::export_revision;
 use crate::{
-    call::{Answer, Call, answer, done, found},
-    failure::Failure,
-    nested::Stack,
-    words::time,
+    call::{ApiResult, Call, empty_response, json_response, wrapped_response},
+    failure::ApiError,
+    formatting::format_time,
+    nested::HeatStack,
 };
 
-/// `GET S/snapshots`.
-pub(crate) async fn list(call: Call) -> Answer {
-    let stack = call.whole_stack().await?;
+/// Handles `GET /stacks/{stack}/{id}/snapshots`.
+pub(crate) async fn list(call: Call) -> ApiResult {
+    let stack = call.root_stack().await?;
     let mut snapshots = Vec::new();
-    for snapshot in all(&call).await? {
-        snapshots.push(with_data(&call, &stack, &snapshot).await?);
+    for snapshot in fetch_snapshots(&call).await? {
+        snapshots.push(render_with_data(&call, &stack, &snapshot).await?);
     }
-    found("snapshots", snapshots)
+    wrapped_response("snapshots", snapshots)
 }
 
-/// A snapshot with what it keeps.
-async fn with_data(call: &Call, stack: &Stack, snapshot: &v1::Snapshot) -> Result<Value, Failure> {
-    let mut shown = shown(snapshot);
-    shown["data"] = exported_at(call, stack, snapshot.revision).await?;
-    shown["data"]["action"] = "SNAPSHOT".into();
-    shown["data"]["status"] = "COMPLETE".into();
-    Ok(shown)
+/// Renders a snapshot together with the export of its revision.
+async fn render_with_data(
+    call: &Call,
+    stack: &HeatStack,
+    snapshot: &v1::Snapshot,
+) -> Result<Value, ApiError> {
+    let mut rendered = render_snapshot(snapshot);
+    rendered["data"] = export_revision(call, stack, snapshot.revision).await?;
+    rendered["data"]["action"] = "SNAPSHOT".into();
+    rendered["data"]["status"] = "COMPLETE".into();
+    Ok(rendered)
 }
 
-/// `POST S/snapshots`.
-pub(crate) async fn take(call: Call) -> Answer {
+/// Handles `POST /stacks/{stack}/{id}/snapshots`.
+pub(crate) async fn take(call: Call) -> ApiResult {
     let body = call.body()?;
     let name = body.get("name").and_then(Value::as_str).unwrap_or_default();
-    let request = request(&call, name).await?;
+    let request = snapshot_request(&call, name).await?;
     let id = request.request_id.clone();
     call.member.stacks().take_snapshot(request).await?;
-    let taken = all(&call).await?;
+    let taken = fetch_snapshots(&call).await?;
     let taken = taken.iter().find(|snapshot| snapshot.id == id);
-    let taken = taken.ok_or_else(|| missing(&id))?;
-    let mut shown = shown(taken);
-    // Clients look how it goes on.
-    shown["data"] = Value::Null;
-    shown["status"] = "IN_PROGRESS".into();
-    shown["status_reason"] = "Stack SNAPSHOT started".into();
-    Ok(answer(StatusCode::OK, &shown))
+    let taken = taken.ok_or_else(|| snapshot_not_found(&id))?;
+    let mut rendered = render_snapshot(taken);
+    // Report the snapshot as in progress, because clients expect to poll for completion.
+    rendered["data"] = Value::Null;
+    rendered["status"] = "IN_PROGRESS".into();
+    rendered["status_reason"] = "Stack SNAPSHOT started".into();
+    Ok(json_response(StatusCode::OK, &rendered))
 }
 
-/// `GET S/snapshots/{id}`.
-pub(crate) async fn show(call: Call) -> Answer {
-    let stack = call.whole_stack().await?;
-    let snapshot = named(&call).await?;
-    found("snapshot", with_data(&call, &stack, &snapshot).await?)
+/// Handles `GET /stacks/{stack}/{id}/snapshots/{snapshot}`.
+pub(crate) async fn show(call: Call) -> ApiResult {
+    let stack = call.root_stack().await?;
+    let snapshot = requested_snapshot(&call).await?;
+    wrapped_response(
+        "snapshot",
+        render_with_data(&call, &stack, &snapshot).await?,
+    )
 }
 
-/// The snapshot of the path.
-async fn named(call: &Call) -> Result<v1::Snapshot, Failure> {
-    let id = call.name("snapshot");
-    let all = all(call).await?.into_iter();
+/// Fetches the snapshot named in the request path.
+async fn requested_snapshot(call: &Call) -> Result<v1::Snapshot, ApiError> {
+    let id = call.path_param("snapshot");
+    let all = fetch_snapshots(call).await?.into_iter();
     let found = all.into_iter().find(|snapshot| snapshot.id == id);
-    found.ok_or_else(|| missing(id))
+    found.ok_or_else(|| snapshot_not_found(id))
 }
 
-/// `DELETE S/snapshots/{id}`.
-pub(crate) async fn delete(call: Call) -> Answer {
-    let request = request(&call, &named(&call).await?.id).await?;
+/// Handles `DELETE /stacks/{stack}/{id}/snapshots/{snapshot}`.
+pub(crate) async fn delete(call: Call) -> ApiResult {
+    let request = snapshot_request(&call, &requested_snapshot(&call).await?.id).await?;
     call.member.stacks().delete_snapshot(request).await?;
-    done(StatusCode::NO_CONTENT)
+    empty_response(StatusCode::NO_CONTENT)
 }
 
-/// `POST S/snapshots/{id}/restore`.
-pub(crate) async fn restore(call: Call) -> Answer {
-    let request = request(&call, &named(&call).await?.id).await?;
+/// Handles `POST /stacks/{stack}/{id}/snapshots/{snapshot}/restore`.
+pub(crate) async fn restore(call: Call) -> ApiResult {
+    let request = snapshot_request(&call, &requested_snapshot(&call).await?.id).await?;
     call.member.stacks().restore_snapshot(request).await?;
-    done(StatusCode::ACCEPTED)
+    empty_response(StatusCode::ACCEPTED)
 }
 
-async fn request(call: &Call, snapshot: &str) -> Result<v1::SnapshotRequest, Failure> {
-    let stack = call.whole_stack().await?;
+async fn snapshot_request(call: &Call, snapshot: &str) -> Result<v1::SnapshotRequest, ApiError> {
+    let stack = call.root_stack().await?;
     Ok(v1::SnapshotRequest {
         request_id: RequestId::fresh().as_str().to_owned(),
         namespace: stack.namespace.clone(),
@@ -90,24 +98,24 @@ async fn request(call: &Call, snapshot: &str) -> Result<v1::SnapshotRequest, Fai
     })
 }
 
-async fn all(call: &Call) -> Result<Vec<v1::Snapshot>, Failure> {
-    let stack = call.whole_stack().await?;
+async fn fetch_snapshots(call: &Call) -> Result<Vec<v1::Snapshot>, ApiError> {
+    let stack = call.root_stack().await?;
     let all = call.member.stacks().snapshots(stack.reference()).await;
-    let all = all.map_err(Failure::of_stack(&stack.name))?;
+    let all = all.map_err(ApiError::for_stack(&stack.name))?;
     Ok(all.into_inner().snapshots)
 }
 
-fn missing(id: &str) -> Failure {
+fn snapshot_not_found(id: &str) -> ApiError {
     let text = format!("The Snapshot ({id}) could not be found.");
-    Failure::new(StatusCode::NOT_FOUND, "EntityNotFound", text)
+    ApiError::new(StatusCode::NOT_FOUND, "EntityNotFound", text)
 }
 
-fn shown(snapshot: &v1::Snapshot) -> Value {
+fn render_snapshot(snapshot: &v1::Snapshot) -> Value {
     json!({
         "id": snapshot.id,
         "name": snapshot.name,
         "status": "COMPLETE",
         "status_reason": "Stack SNAPSHOT completed successfully",
-        "creation_time": time(snapshot.created_ms),
+        "creation_time": format_time(snapshot.created_ms),
     })
 }

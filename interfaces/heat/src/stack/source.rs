@@ -1,4 +1,4 @@
-//! What a stack was made from.
+//! Handlers that return a stack's template, environment, files and export.
 
 use anneal_client::RequestId;
 use anneal_proto::v1;
@@ -7,51 +7,59 @@ use axum::http::StatusCode;
 use serde_json::{Value, json};
 use tonic::{Code, Response, Status, Streaming};
 
-use super::{export, inner};
+use super::{export, nested_template};
 use crate::{
-    call::{Answer, Call, Object, answer},
-    failure::Failure,
-    nested::Stack,
+    call::{ApiResult, Call, JsonObject, json_response},
+    failure::ApiError,
+    nested::HeatStack,
 };
 
-/// At reading a text of a stack that keeps changing.
-const ATTEMPTS: u32 = 5;
+/// Maximum number of attempts to read a document from a stack that keeps changing.
+const MAX_READ_ATTEMPTS: u32 = 5;
 
-/// `GET S/template`.
-pub(crate) async fn template(call: Call) -> Answer {
-    let stack = call.living_stack().await?;
+/// Handles `GET /stacks/{stack}/{id}/template`.
+pub(crate) async fn template(call: Call) -> ApiResult {
+    let stack = call.live_stack().await?;
     if stack.is_nested() {
-        let export = exported_at(&call, &stack, 0).await?;
-        let template = inner::template(&export, &stack.path);
+        let export = export_revision(&call, &stack, 0).await?;
+        let template = nested_template::find_template(&export, &stack.path);
         return match template {
-            Some(template) => Ok(answer(StatusCode::OK, &template)),
+            Some(template) => Ok(json_response(StatusCode::OK, &template)),
             None => {
-                let group = call.with_inside(stack).await?;
-                Ok(answer(StatusCode::OK, &inner::of_members(&group.members)))
+                let group = call.load_details(stack).await?;
+                Ok(json_response(
+                    StatusCode::OK,
+                    &nested_template::group_template(&group.members),
+                ))
             }
         };
     }
-    let text = whole(|| async { call.member.stacks().template(stack.reference()).await });
-    let text = text.await.map_err(Failure::of_stack(&stack.name))?;
+    let text =
+        read_with_retries(|| async { call.member.stacks().template(stack.reference()).await });
+    let text = text.await.map_err(ApiError::for_stack(&stack.name))?;
     let template = document(&String::from_utf8_lossy(&text), &Limits::default());
-    Ok(answer(StatusCode::OK, &template.map_err(unreadable)?))
+    Ok(json_response(
+        StatusCode::OK,
+        &template.map_err(parse_error)?,
+    ))
 }
 
-/// A text that comes in chunks. The member gives up if the stack is changed meanwhile, and Heat's clients do not ask again.
-async fn whole<Chunks>(ask: impl Fn() -> Chunks) -> Result<Vec<u8>, Status>
+/// Reads a chunked document, with retries. The member aborts the stream if the stack changes during
+/// the read, and Heat clients do not retry.
+async fn read_with_retries<Chunks>(open_stream: impl Fn() -> Chunks) -> Result<Vec<u8>, Status>
 where
     Chunks: Future<Output = Result<Response<Streaming<v1::TextChunk>>, Status>>,
 {
-    for _ in 1..ATTEMPTS {
-        match joined(ask().await?.into_inner()).await {
+    for _ in 1..MAX_READ_ATTEMPTS {
+        match collect_chunks(open_stream().await?.into_inner()).await {
             Err(status) if status.code() == Code::Unavailable => {}
             text => return text,
         }
     }
-    joined(ask().await?.into_inner()).await
+    collect_chunks(open_stream().await?.into_inner()).await
 }
 
-async fn joined(mut chunks: Streaming<v1::TextChunk>) -> Result<Vec<u8>, Status> {
+async fn collect_chunks(mut chunks: Streaming<v1::TextChunk>) -> Result<Vec<u8>, Status> {
     let mut text = Vec::new();
     while let Some(chunk) = chunks.message().await? {
         text.extend_from_slice(&chunk.data);
@@ -59,52 +67,68 @@ async fn joined(mut chunks: Streaming<v1::TextChunk>) -> Result<Vec<u8>, Status>
     Ok(text)
 }
 
-fn unreadable(why: impl std::fmt::Display) -> Failure {
-    Failure::internal(format!("what is stored of the stack can't be read: {why}"))
+fn parse_error(error: impl std::fmt::Display) -> ApiError {
+    ApiError::internal(format!("failed to parse the stored stack data: {error}"))
 }
 
-/// `GET S/files`.
-pub(crate) async fn files(call: Call) -> Answer {
-    // A nested stack has those of the whole.
-    let stack = call.living_stack().await?;
-    let files = exported_at(&call, &stack, 0).await?["files"].take();
+/// Handles `GET /stacks/{stack}/{id}/files`.
+pub(crate) async fn files(call: Call) -> ApiResult {
+    // A nested stack shares the files of its root stack.
+    let stack = call.live_stack().await?;
+    let files = export_revision(&call, &stack, 0).await?["files"].take();
     let files = if files.is_null() { json!({}) } else { files };
-    Ok(answer(StatusCode::OK, &files))
+    Ok(json_response(StatusCode::OK, &files))
 }
 
-/// `GET S/environment`: all of its parts, also those with nothing in them.
-pub(crate) async fn environment(call: Call) -> Answer {
-    let stack = call.living_stack().await?;
+/// Handles `GET /stacks/{stack}/{id}/environment`. The response contains every section, including
+/// empty sections.
+pub(crate) async fn environment(call: Call) -> ApiResult {
+    let stack = call.live_stack().await?;
     if stack.is_nested() {
-        let stack = call.with_inside(stack).await?;
-        let given = json!({ "parameters": given(&stack, |_| true) });
-        return Ok(answer(StatusCode::OK, &with_all_sections(given)));
+        let stack = call.load_details(stack).await?;
+        let sections = json!({ "parameters": parameter_values(&stack, |_| true) });
+        return Ok(json_response(StatusCode::OK, &with_all_sections(sections)));
     }
-    let mut export = exported_at(&call, &stack, 0).await?;
+    let mut export = export_revision(&call, &stack, 0).await?;
     let mut environment = export["environment"].take();
     if let Some(Value::Object(parameters)) = environment.get_mut("parameters") {
-        // An export has none that are hidden.
-        parameters.extend(given(&stack, |it| it.hidden && it.given));
+        // The export omits hidden parameters, so add their masked values.
+        parameters.extend(parameter_values(&stack, |parameter| {
+            parameter.hidden && parameter.given
+        }));
     }
-    Ok(answer(StatusCode::OK, &with_all_sections(environment)))
+    Ok(json_response(
+        StatusCode::OK,
+        &with_all_sections(environment),
+    ))
 }
 
-/// The values of some parameters, masked if they are hidden.
-fn given(stack: &v1::Stack, is_wanted: impl Fn(&v1::ParameterValue) -> bool) -> Object {
-    let wanted = stack.parameters.iter().filter(|it| is_wanted(it));
-    let value = |it: &v1::ParameterValue| serde_json::from_str(&it.json).unwrap_or(Value::Null);
-    wanted.map(|it| (it.name.clone(), value(it))).collect()
+/// Returns the values of the parameters that match `predicate`. Hidden values are already masked.
+fn parameter_values(
+    stack: &v1::Stack,
+    predicate: impl Fn(&v1::ParameterValue) -> bool,
+) -> JsonObject {
+    let selected = stack
+        .parameters
+        .iter()
+        .filter(|parameter| predicate(parameter));
+    let value = |parameter: &v1::ParameterValue| {
+        serde_json::from_str(&parameter.json).unwrap_or(Value::Null)
+    };
+    selected
+        .map(|parameter| (parameter.name.clone(), value(parameter)))
+        .collect()
 }
 
-fn with_all_sections(mut given: Value) -> Value {
+fn with_all_sections(mut sections: Value) -> Value {
     let mut environment = json!({
         "parameters": {},
         "parameter_defaults": {},
         "resource_registry": { "resources": {} },
         "event_sinks": [],
     });
-    if let Value::Object(given) = given.take() {
-        for (name, value) in given.into_iter().filter(|(_, value)| !value.is_null()) {
+    if let Value::Object(sections) = sections.take() {
+        for (name, value) in sections.into_iter().filter(|(_, value)| !value.is_null()) {
             environment[name] = value;
         }
     }
@@ -114,64 +138,72 @@ fn with_all_sections(mut given: Value) -> Value {
     environment
 }
 
-/// `GET S/export`.
-pub(crate) async fn export(call: Call) -> Answer {
-    Ok(answer(StatusCode::OK, &exported(&call).await?))
+/// Handles `GET /stacks/{stack}/{id}/export`.
+pub(crate) async fn export(call: Call) -> ApiResult {
+    Ok(json_response(
+        StatusCode::OK,
+        &export_with_secrets(&call).await?,
+    ))
 }
 
-/// `DELETE S/abandon`: the same once more, and then the stack is forgotten.
-pub(crate) async fn abandon(call: Call) -> Answer {
-    let stack = call.whole_stack().await?;
-    let export = exported(&call).await?;
+/// Handles `DELETE /stacks/{stack}/{id}/abandon`, which returns the export and then abandons the
+/// stack.
+pub(crate) async fn abandon(call: Call) -> ApiResult {
+    let stack = call.root_stack().await?;
+    let export = export_with_secrets(&call).await?;
     let request = v1::DeleteRequest {
         request_id: RequestId::fresh().as_str().to_owned(),
         namespace: stack.namespace.clone(),
         name: stack.name.clone(),
-        // What was exported is what is forgotten.
+        // Fail if the stack has changed since the export.
         base_revision: Some(stack.revision),
         ..Default::default()
     };
     let abandoned = call.member.stacks().abandon(request).await;
-    abandoned.map_err(Failure::of_stack(&stack.name))?;
-    Ok(answer(StatusCode::OK, &export))
+    abandoned.map_err(ApiError::for_stack(&stack.name))?;
+    Ok(json_response(StatusCode::OK, &export))
 }
 
-/// The whole export, with what is secret: without that it would not become the same stack elsewhere. Who may not see secrets gets the
-/// rest.
-async fn exported(call: &Call) -> Result<Value, Failure> {
-    let stack = call.whole_stack().await?;
+/// Exports the stack including secrets, which are needed to adopt the stack elsewhere. Callers who
+/// may not read secrets get the export without them.
+async fn export_with_secrets(call: &Call) -> Result<Value, ApiError> {
+    let stack = call.root_stack().await?;
     let with_secrets = v1::StackRef {
         show_secrets: true,
         ..stack.reference()
     };
-    match exported_as(call, &stack, with_secrets).await {
+    match fetch_export(call, &stack, with_secrets).await {
         Err(refused) if refused.status == StatusCode::FORBIDDEN => {
-            exported_at(call, &stack, 0).await
+            export_revision(call, &stack, 0).await
         }
         exported => exported,
     }
 }
 
-/// The same of what a stack declared at a revision; 0: now.
+/// Exports the stack at `revision`, without secrets. Revision 0 means the current revision.
 ///
 /// # Errors
-/// That is not kept any more, or may not be seen.
-pub(super) async fn exported_at(
+/// Fails if the revision is no longer retained or the caller may not read the stack.
+pub(super) async fn export_revision(
     call: &Call,
-    stack: &Stack,
+    stack: &HeatStack,
     revision: u64,
-) -> Result<Value, Failure> {
-    let asked = v1::StackRef {
+) -> Result<Value, ApiError> {
+    let request = v1::StackRef {
         revision,
         ..stack.reference()
     };
-    exported_as(call, stack, asked).await
+    fetch_export(call, stack, request).await
 }
 
-async fn exported_as(call: &Call, stack: &Stack, asked: v1::StackRef) -> Result<Value, Failure> {
-    let text = whole(|| async { call.member.stacks().export(asked.clone()).await });
-    let text = text.await.map_err(Failure::of_stack(&stack.name))?;
-    let mut export: Value = serde_json::from_slice(&text).map_err(unreadable)?;
+async fn fetch_export(
+    call: &Call,
+    stack: &HeatStack,
+    request: v1::StackRef,
+) -> Result<Value, ApiError> {
+    let text = read_with_retries(|| async { call.member.stacks().export(request.clone()).await });
+    let text = text.await.map_err(ApiError::for_stack(&stack.name))?;
+    let mut export: Value = serde_json::from_slice(&text).map_err(parse_error)?;
     export["id"] = stack.uid.as_str().into();
     if let Value::Object(resources) = export["resources"].take() {
         export["resources"] = export::nest(call.uids, stack, resources).into();

@@ -1,4 +1,4 @@
-//! What clients send to create or change a stack, as a submission.
+//! Converts the body of a create or update request into a submission.
 
 use std::collections::HashMap;
 
@@ -9,25 +9,25 @@ use futures_util::Stream;
 use serde_json::{Value, json};
 
 use crate::{
-    call::{Call, Object, truth},
-    failure::Failure,
+    call::{Call, JsonObject, parse_bool},
+    failure::ApiError,
 };
 
-/// Names under which messages know what came in the body.
+/// Body key of the template, also used as its file name in error messages.
 pub(crate) const TEMPLATE: &str = "template";
 const ENVIRONMENT: &str = "environment";
-/// The timeout that a stack has with Heat if nobody says one.
-const TIMEOUT_MS: u64 = 3_600_000;
+/// Heat's default stack timeout, in milliseconds.
+const DEFAULT_TIMEOUT_MS: u64 = 3_600_000;
 
-/// How much of a stack a request says.
+/// Determines how a request treats the inputs that it omits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Extent {
-    /// A new stack.
+pub(crate) enum SubmitMode {
+    /// Create a new stack.
     Create,
-    /// All of it: what is absent is gone.
+    /// Full update (`PUT`): omitted inputs are removed.
     Replace,
-    /// What is absent stays.
-    Alter,
+    /// Partial update (`PATCH`): omitted inputs keep their values.
+    Patch,
 }
 
 /// A request to create or change a stack.
@@ -38,23 +38,24 @@ pub(crate) struct Submission {
 }
 
 impl Submission {
-    /// Of the stack with this name.
+    /// Parses a request body into a submission for the stack `name`.
     ///
     /// # Errors
-    /// The body is none of Heat's.
-    pub(crate) fn read(
+    /// Fails if the body is not a valid Heat request.
+    pub(crate) fn from_body(
         call: &Call,
-        mut body: Object,
+        mut body: JsonObject,
         name: &str,
-        extent: Extent,
-    ) -> Result<Self, Failure> {
+        mode: SubmitMode,
+    ) -> Result<Self, ApiError> {
         if body.contains_key("files_container") && !body["files_container"].is_null() {
-            let text = "files_container: files come with the request here, and not from Swift";
-            return Err(Failure::bad_request(text));
+            let text = "files_container is not supported: include the files in the request instead of \
+             storing them in Swift";
+            return Err(ApiError::bad_request(text));
         }
-        let mut texts: Vec<(Kind, Text)> = document(&mut body, extent)?.into_iter().collect();
-        let files = files(&mut body)?;
-        let environments = environments(&mut body, &files)?;
+        let mut texts: Vec<(Kind, Text)> = take_document(&mut body, mode)?.into_iter().collect();
+        let files = take_files(&mut body)?;
+        let environments = take_environments(&mut body, &files)?;
         texts.extend(
             environments
                 .into_iter()
@@ -65,47 +66,50 @@ impl Submission {
             request_id: RequestId::fresh().as_str().to_owned(),
             namespace: call.project.clone(),
             name: name.to_owned(),
-            verb: match extent {
-                Extent::Create => v1::Verb::Create,
-                Extent::Replace | Extent::Alter => v1::Verb::Update,
+            verb: match mode {
+                SubmitMode::Create => v1::Verb::Create,
+                SubmitMode::Replace | SubmitMode::Patch => v1::Verb::Update,
             }
             .into(),
-            options: Some(options(&body, extent)?),
-            tags: tags(&body, extent)?,
-            keep_absent: extent == Extent::Alter,
-            clear_parameters: names(&body, "clear_parameters")?,
-            usual_timeout_ms: TIMEOUT_MS,
+            options: Some(parse_options(&body, mode)?),
+            tags: parse_tags(&body, mode)?,
+            keep_absent: mode == SubmitMode::Patch,
+            clear_parameters: string_list(&body, "clear_parameters")?,
+            usual_timeout_ms: DEFAULT_TIMEOUT_MS,
             ..Default::default()
         };
         Ok(Self { header, texts })
     }
 
-    /// As it goes to the services.
+    /// Encodes the submission as a gRPC request stream.
     pub(crate) fn chunks(self) -> impl Stream<Item = v1::SubmitChunk> + Send + 'static {
         chunks(self.header, self.texts)
     }
 }
 
-/// The template, or the exported stack that is to be adopted.
-fn document(body: &mut Object, extent: Extent) -> Result<Option<(Kind, Text)>, Failure> {
-    let adopted = body.remove("adopt_stack_data").and_then(text);
-    if let Some(export) = adopted.filter(|_| extent == Extent::Create) {
+/// Extracts the template, or the exported stack to adopt, from the body.
+fn take_document(
+    body: &mut JsonObject,
+    mode: SubmitMode,
+) -> Result<Option<(Kind, Text)>, ApiError> {
+    let adopted = body.remove("adopt_stack_data").and_then(into_source);
+    if let Some(export) = adopted.filter(|_| mode == SubmitMode::Create) {
         return Ok(Some((Kind::Export, Text::new("adopt_stack_data", export))));
     }
-    match body.remove(TEMPLATE).and_then(text) {
+    match body.remove(TEMPLATE).and_then(into_source) {
         Some(template) => Ok(Some((Kind::Template, Text::new(TEMPLATE, template)))),
-        None if extent == Extent::Alter => Ok(None),
+        None if mode == SubmitMode::Patch => Ok(None),
         None if body.get("template_url").is_some_and(|url| !url.is_null()) => {
-            Err(Failure::bad_request(
-                "template_url: send the template itself; nothing is fetched from elsewhere",
+            Err(ApiError::bad_request(
+                "template_url is not supported: include the template in the request",
             ))
         }
-        None => Err(Failure::bad_request("No template specified")),
+        None => Err(ApiError::bad_request("No template specified")),
     }
 }
 
-/// What may come as text or as an object; `None`: it does not come.
-pub(crate) fn text(value: Value) -> Option<String> {
+/// Converts a field that may be a string or inline JSON into a string. Returns `None` for null.
+pub(crate) fn into_source(value: Value) -> Option<String> {
     match value {
         Value::Null => None,
         Value::String(text) => Some(text),
@@ -113,38 +117,41 @@ pub(crate) fn text(value: Value) -> Option<String> {
     }
 }
 
-/// All files by name.
-pub(crate) fn files(body: &mut Object) -> Result<Vec<Text>, Failure> {
+/// Extracts the `files` map from the body.
+pub(crate) fn take_files(body: &mut JsonObject) -> Result<Vec<Text>, ApiError> {
     let files = match body.remove("files") {
         None | Some(Value::Null) => return Ok(Vec::new()),
         Some(Value::Object(files)) => files,
         Some(_) => {
-            return Err(Failure::bad_request(
-                "files: expected a map of names to texts",
+            return Err(ApiError::bad_request(
+                "files: expected a map of file names to contents",
             ));
         }
     };
     let texts = files.into_iter().map(|(name, content)| {
-        let content = text(content).unwrap_or_default();
+        let content = into_source(content).unwrap_or_default();
         Text::new(name, content)
     });
     Ok(texts.collect())
 }
 
-/// The environments, later ones winning.
-pub(crate) fn environments(body: &mut Object, files: &[Text]) -> Result<Vec<Text>, Failure> {
+/// Extracts the environments from the body. Later environments override earlier environments.
+pub(crate) fn take_environments(
+    body: &mut JsonObject,
+    files: &[Text],
+) -> Result<Vec<Text>, ApiError> {
     let parameters = match body.remove("parameters") {
         None | Some(Value::Null) => None,
-        Some(Value::Object(given)) if given.is_empty() => None,
-        Some(given @ Value::Object(_)) => {
-            let given = json!({ "parameters": given }).to_string();
-            Some(Text::new("parameters", given))
+        Some(Value::Object(values)) if values.is_empty() => None,
+        Some(values @ Value::Object(_)) => {
+            let values = json!({ "parameters": values }).to_string();
+            Some(Text::new("parameters", values))
         }
-        Some(_) => return Err(Failure::bad_request("parameters: expected a map")),
+        Some(_) => return Err(ApiError::bad_request("parameters: expected a map")),
     };
-    let named = names(body, "environment_files")?;
+    let named = string_list(body, "environment_files")?;
     if named.is_empty() {
-        let environment = body.remove(ENVIRONMENT).and_then(text);
+        let environment = body.remove(ENVIRONMENT).and_then(into_source);
         let environment = environment.filter(|text| !text.trim().is_empty());
         let environment = environment.map(|text| Text::new(ENVIRONMENT, text));
         return Ok(environment.into_iter().chain(parameters).collect());
@@ -153,70 +160,70 @@ pub(crate) fn environments(body: &mut Object, files: &[Text]) -> Result<Vec<Text
     let find = |name: &String| {
         let file = by_name.get(name).copied().cloned();
         file.ok_or_else(|| {
-            let text = format!("environment_files: {name} is not among the files");
-            Failure::bad_request(text)
+            let text = format!("environment_files: {name} was not found in files");
+            ApiError::bad_request(text)
         })
     };
     let named = named.iter().map(find);
     parameters.into_iter().map(Ok).chain(named).collect()
 }
 
-/// A list of names, which may be absent.
-fn names(body: &Object, key: &str) -> Result<Vec<String>, Failure> {
-    let wrong = || Failure::bad_request(format!("{key}: expected a list of names"));
+/// Reads an optional list of strings from the body.
+fn string_list(body: &JsonObject, key: &str) -> Result<Vec<String>, ApiError> {
+    let invalid = || ApiError::bad_request(format!("{key}: expected a list of names"));
     match body.get(key) {
         None | Some(Value::Null) => Ok(Vec::new()),
         Some(Value::Array(names)) => {
-            let name = |name: &Value| name.as_str().map(str::to_owned).ok_or_else(wrong);
+            let name = |name: &Value| name.as_str().map(str::to_owned).ok_or_else(invalid);
             names.iter().map(name).collect()
         }
-        Some(_) => Err(wrong()),
+        Some(_) => Err(invalid()),
     }
 }
 
-/// In place of those that the stack has; `None`: they stay.
-fn tags(body: &Object, extent: Extent) -> Result<Option<v1::Tags>, Failure> {
+/// Returns the stack's new tags, or `None` to keep the current tags.
+fn parse_tags(body: &JsonObject, mode: SubmitMode) -> Result<Option<v1::Tags>, ApiError> {
     let tags = match body.get("tags") {
-        None | Some(Value::Null) if extent == Extent::Alter => return Ok(None),
+        None | Some(Value::Null) if mode == SubmitMode::Patch => return Ok(None),
         None | Some(Value::Null) => Vec::new(),
         Some(Value::String(text)) if text.is_empty() => Vec::new(),
         Some(Value::String(text)) => text.split(',').map(str::to_owned).collect(),
-        Some(_) => names(body, "tags")?,
+        Some(_) => string_list(body, "tags")?,
     };
-    if extent == Extent::Create && tags.is_empty() {
+    if mode == SubmitMode::Create && tags.is_empty() {
         return Ok(None);
     }
     Ok(Some(v1::Tags { tags }))
 }
 
-fn options(body: &Object, extent: Extent) -> Result<v1::StackOptions, Failure> {
-    let given = |key: &str| body.get(key).filter(|value| !value.is_null());
-    let on_failure = match given("disable_rollback") {
-        None if extent == Extent::Create => v1::OnFailure::Halt,
+fn parse_options(body: &JsonObject, mode: SubmitMode) -> Result<v1::StackOptions, ApiError> {
+    let field = |key: &str| body.get(key).filter(|value| !value.is_null());
+    let on_failure = match field("disable_rollback") {
+        None if mode == SubmitMode::Create => v1::OnFailure::Halt,
         None => v1::OnFailure::Unspecified,
         Some(value) => {
-            let flag = value.as_bool().or_else(|| truth(value.as_str()?));
+            let flag = value.as_bool().or_else(|| parse_bool(value.as_str()?));
             match flag {
-                // As in Heat, what runs is finished and nothing new starts.
+                // As in Heat, running actions finish and no new actions start.
                 Some(true) => v1::OnFailure::Halt,
                 Some(false) => v1::OnFailure::Rollback,
                 None => {
                     let text = format!(
                         "Unrecognized value \"{value}\" for \"disable_rollback\", acceptable values are: true, false"
                     );
-                    return Err(Failure::bad_request(text));
+                    return Err(ApiError::bad_request(text));
                 }
             }
         }
     };
-    let timeout_ms = match given("timeout_mins") {
+    let timeout_ms = match field("timeout_mins") {
         None => None,
         Some(value) => {
             let minutes = value.as_u64().or_else(|| value.as_str()?.parse().ok());
             let minutes = minutes.filter(|minutes| *minutes <= u64::from(u32::MAX));
             let minutes = minutes.ok_or_else(|| {
                 let text = format!("Only integer is allowed by timeout_mins: {value}");
-                Failure::new(StatusCode::BAD_REQUEST, "HTTPBadRequest", text)
+                ApiError::new(StatusCode::BAD_REQUEST, "HTTPBadRequest", text)
             })?;
             Some(minutes * 60_000)
         }

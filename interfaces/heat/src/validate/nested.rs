@@ -1,4 +1,5 @@
-//! The parameters of templates within a template. Knows JSON alone: what is wrong with it is told by whoever compiles it.
+//! Describes the parameters of nested templates for `show_nested`. This module works on plain JSON
+//! and leaves error reporting to the compiler.
 
 use std::{
     cell::{Cell, RefCell},
@@ -7,49 +8,49 @@ use std::{
 };
 
 use anneal_client::Text;
-use anneal_template::{Limits, folder_of, path_from, today};
+use anneal_template::{Limits, folder_of, resolve_path, to_hot_json};
 use serde_json::{Value, json};
 
-use super::declaration;
-use crate::call::Object;
+use super::render_parameter;
+use crate::call::JsonObject;
 
-/// Templates in templates, as many as are looked at.
-const LEVELS: usize = 32;
-/// Approximate memory of the whole description, in bytes. A few templates that include each other
-/// repeatedly have billions of instances.
+/// Maximum nesting depth to describe.
+const MAX_DEPTH: usize = 32;
+/// Approximate memory limit for the whole description, in bytes. A few templates that include each
+/// other repeatedly can expand to billions of instances.
 const DESCRIPTION_BYTES: usize = 128 << 20;
-/// Memory of one described resource or parameter beside its strings, in bytes.
+/// Memory charged for each described resource or parameter in addition to its strings, in bytes.
 const ENTRY_BYTES: usize = 1 << 10;
 /// Bytes charged for visiting a resource, even if the resource turns out not to be nested.
 const VISIT_BYTES: usize = 64;
-/// Groups, and what describes their members.
+/// Group types, each with the property that holds its member definition.
 const GROUPS: [(&str, &str); 2] = [
     ("OS::Heat::ResourceGroup", "resource_def"),
     ("OS::Heat::AutoScalingGroup", "resource"),
 ];
 const CHAIN: &str = "OS::Heat::ResourceChain";
 
-/// What templates may name.
-pub(super) struct Nested {
+/// Resolves and describes the templates that a template includes.
+pub(super) struct NestedDescriber {
     files: BTreeMap<String, String>,
-    /// Types that stand for others, by name.
-    registry: Object,
+    /// The merged `resource_registry` of all environments.
+    registry: JsonObject,
     /// Parsed templates by path; `None` if a template is invalid.
     parsed: RefCell<BTreeMap<String, Option<Rc<Value>>>>,
     /// Paths of the templates that enclose the current resource.
     enclosing: RefCell<Vec<String>>,
-    /// The rest of [`DESCRIPTION_BYTES`]; `None` once it is exceeded.
+    /// Remaining share of [`DESCRIPTION_BYTES`], or `None` once the limit is exceeded.
     bytes_left: Cell<Option<usize>>,
 }
 
-impl Nested {
-    /// `environments`: later ones win.
+impl NestedDescriber {
+    /// Creates a describer. Later `environments` override earlier environments.
     pub(super) fn new(files: &[Text], environments: &[Value]) -> Self {
         let file = |file: &Text| {
             let text = String::from_utf8_lossy(&file.data).into_owned();
             (file.name.clone(), text)
         };
-        let registries = environments.iter().map(|it| &it["resource_registry"]);
+        let registries = environments.iter().map(|item| &item["resource_registry"]);
         let entries = registries.filter_map(Value::as_object).flatten();
         Self {
             files: files.iter().map(file).collect(),
@@ -62,10 +63,10 @@ impl Nested {
         }
     }
 
-    /// By resource: type, description and parameters of what it stands for, and the same of what is in that. `folder`: from where the
-    /// template names files.
-    pub(super) fn of(&self, template: &Value, folder: &str) -> Result<Object, String> {
-        let found = self.within(template, folder, LEVELS);
+    /// Returns the type, description and parameters of each nested resource in `template`,
+    /// recursively. File names are resolved relative to `folder`.
+    pub(super) fn describe(&self, template: &Value, folder: &str) -> Result<JsonObject, String> {
+        let found = self.describe_resources(template, folder, MAX_DEPTH);
         self.charge(0).map(|()| found).ok_or_else(|| {
             "there are too many nested templates to describe; validate without show_nested"
                 .to_owned()
@@ -77,22 +78,29 @@ impl Nested {
         self.bytes_left.get().map(drop)
     }
 
-    fn template(&self, path: &str, text: &str) -> Option<Rc<Value>> {
+    fn parse_cached(&self, path: &str, text: &str) -> Option<Rc<Value>> {
         let mut parsed = self.parsed.borrow_mut();
-        let parse = || today(text, &Limits::default()).ok().map(Rc::new);
+        let parse = || to_hot_json(text, &Limits::default()).ok().map(Rc::new);
         parsed.entry(path.to_owned()).or_insert_with(parse).clone()
     }
 
-    fn within(&self, template: &Value, folder: &str, levels: usize) -> Object {
+    fn describe_resources(&self, template: &Value, folder: &str, levels: usize) -> JsonObject {
         let resources = template["resources"].as_object().into_iter().flatten();
         let found = resources.filter_map(|(name, resource)| {
-            let shown = self.resource(name, resource, folder, levels.checked_sub(1)?)?;
-            Some((name.clone(), shown))
+            let rendered =
+                self.describe_resource(name, resource, folder, levels.checked_sub(1)?)?;
+            Some((name.clone(), rendered))
         });
         found.collect()
     }
 
-    fn resource(&self, name: &str, resource: &Value, folder: &str, levels: usize) -> Option<Value> {
+    fn describe_resource(
+        &self,
+        name: &str,
+        resource: &Value,
+        folder: &str,
+        levels: usize,
+    ) -> Option<Value> {
         let type_name = resource["type"].as_str();
         self.charge(VISIT_BYTES + name.len() + type_name.map_or(0, str::len))?;
         let type_name = type_name?;
@@ -109,58 +117,64 @@ impl Nested {
             None => None,
         };
         if group.is_some() || type_name == CHAIN {
-            // Its members are alike; the first is called so.
-            let inner =
-                member.and_then(|it| self.resource("0", &it, folder, levels.checked_sub(1)?));
-            let inner = inner.map(|shown| ("0".to_owned(), shown));
-            return Some(shown(
+            // All members share a definition, so describe only member `0`.
+            let inner = member.and_then(|item| {
+                self.describe_resource("0", &item, folder, levels.checked_sub(1)?)
+            });
+            let inner = inner.map(|rendered| ("0".to_owned(), rendered));
+            return Some(render_entry(
                 type_name,
                 "",
-                Object::new(),
+                JsonObject::new(),
                 inner.into_iter().collect(),
             ));
         }
-        let (path, text) = self.file(name, type_name, folder)?;
-        let template = self.template(&path, text)?;
+        let (path, text) = self.resolve_file(name, type_name, folder)?;
+        let template = self.parse_cached(&path, text)?;
         let description = template["description"].as_str().unwrap_or_default();
         self.charge(ENTRY_BYTES + description.len())?;
-        let mut parameters = Object::new();
+        let mut parameters = JsonObject::new();
         for (name, declared) in template["parameters"].as_object().into_iter().flatten() {
             let given = properties.get(name).filter(|value| !value.is_object());
-            let parameter = declaration(name, declared, given);
+            let parameter = render_parameter(name, declared, given);
             self.charge(ENTRY_BYTES + json_bytes(&parameter))?;
             parameters.insert(name.clone(), parameter);
         }
         // A condition may end the recursion, so only the compiler reports include cycles.
-        let mut inner = Object::new();
+        let mut inner = JsonObject::new();
         if !self.enclosing.borrow().contains(&path) {
             self.enclosing.borrow_mut().push(path.clone());
-            inner = self.within(&template, folder_of(&path), levels);
+            inner = self.describe_resources(&template, folder_of(&path), levels);
             self.enclosing.borrow_mut().pop();
         }
-        Some(shown(type_name, description, parameters, inner))
+        Some(render_entry(type_name, description, parameters, inner))
     }
 
-    /// The file that a type stands for.
-    fn file(&self, resource: &str, type_name: &str, folder: &str) -> Option<(String, &str)> {
-        let own = self.registry.get("resources").map(|all| &all[resource]);
+    /// Resolves a resource type to the path and contents of its template file.
+    fn resolve_file(
+        &self,
+        resource: &str,
+        type_name: &str,
+        folder: &str,
+    ) -> Option<(String, &str)> {
+        let overrides = self.registry.get("resources").map(|all| &all[resource]);
         let mut name = type_name;
-        // An alias may lead to another one.
-        for _ in 0..LEVELS {
-            let next = own.and_then(|own| own[name].as_str());
+        // Aliases can be chained.
+        for _ in 0..MAX_DEPTH {
+            let next = overrides.and_then(|overrides| overrides[name].as_str());
             match next.or_else(|| self.registry.get(name)?.as_str()) {
                 Some(next) if next != name => name = next,
                 _ => break,
             }
         }
-        let paths = [path_from(folder, name), name.to_owned()];
+        let paths = [resolve_path(folder, name), name.to_owned()];
         paths
             .into_iter()
             .find_map(|path| Some((path.clone(), self.files.get(&path)?.as_str())))
     }
 }
 
-/// Estimates the memory of a value, in bytes.
+/// Estimates the memory usage of a JSON value, in bytes.
 fn json_bytes(value: &Value) -> usize {
     let within = match value {
         Value::String(text) => text.len(),
@@ -174,16 +188,21 @@ fn json_bytes(value: &Value) -> usize {
     size_of::<Value>() + within
 }
 
-fn shown(type_name: &str, description: &str, parameters: Object, inner: Object) -> Value {
-    let mut shown = json!({
+fn render_entry(
+    type_name: &str,
+    description: &str,
+    parameters: JsonObject,
+    inner: JsonObject,
+) -> Value {
+    let mut rendered = json!({
         "Type": type_name,
         "Description": description,
         "Parameters": parameters,
     });
     if !inner.is_empty() {
-        shown["NestedParameters"] = inner.into();
+        rendered["NestedParameters"] = inner.into();
     }
-    shown
+    rendered
 }
 
 #[cfg(test)]
@@ -195,13 +214,13 @@ mod tests {
         let page = "heat_template_version: 2021-04-16\ndescription: a page\nparameters: {size: {type: number}}\n";
         let files = [Text::new("lib/page.yaml", page)];
         let registry = json!({ "resource_registry": { "My::Page": "lib/page.yaml" } });
-        let nested = Nested::new(&files, &[registry]);
+        let nested = NestedDescriber::new(&files, &[registry]);
         let template = json!({ "resources": {
             "one": { "type": "My::Page", "properties": { "size": 3 } },
             "all": { "type": "OS::Heat::ResourceGroup", "properties": { "resource_def": { "type": "My::Page" } } },
             "plain": { "type": "OS::Heat::Value" },
         }});
-        let found = nested.of(&template, "").unwrap();
+        let found = nested.describe(&template, "").unwrap();
         assert_eq!(found.keys().collect::<Vec<_>>(), ["one", "all"]);
         assert_eq!(found["one"]["Type"], "My::Page");
         assert_eq!(found["one"]["Description"], "a page");

@@ -49,7 +49,9 @@ fn mutated(seeds: &[Vec<u8>], random: &mut Random) -> Vec<u8> {
     let donor = tokens(random.pick(seeds).as_slice());
     for _ in 0..=random.below(2) {
         let at = random.below(input.len());
-        let number = input[at..].iter().position(|it| it[0].is_ascii_digit());
+        let number = input[at..]
+            .iter()
+            .position(|token| token[0].is_ascii_digit());
         match (random.below(4), number) {
             (0, Some(offset)) => input[at + offset] = random.pick(&NUMBERS).as_bytes(),
             (1, _) if input.len() > 1 => drop(input.remove(at)),
@@ -68,11 +70,16 @@ fn run_capped() {
     let current = thread::current();
     let child = Command::new("prlimit")
         .arg(format!("--data={MEMORY_CAP_BYTES}"))
-        .arg(env::current_exe().expect("the test binary"))
-        .args(["--exact", current.name().expect("the test's name")])
+        .arg(env::current_exe().expect("failed to locate the test binary"))
+        .args([
+            "--exact",
+            current
+                .name()
+                .expect("test threads are named after their test"),
+        ])
         .env(CAPPED, "1")
         .output()
-        .expect("prlimit starts");
+        .expect("failed to start prlimit");
     let output = String::from_utf8_lossy(&child.stdout) + String::from_utf8_lossy(&child.stderr);
     assert!(output.contains(" 1 passed"), "{}\n{output}", child.status);
 }
@@ -82,9 +89,12 @@ fn fuzz(target: &str, harness: fn(&[u8]) -> bool) {
         return run_capped();
     }
     let seeds = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fuzz/seeds");
-    let seeds = fs::read_dir(seeds.join(target)).expect("the seeds");
+    let seeds = fs::read_dir(seeds.join(target)).expect("failed to list the seed directory");
     let mut seeds: Vec<Vec<u8>> = seeds
-        .map(|entry| fs::read(entry.expect("a seed").path()).expect("a seed"))
+        .map(|entry| {
+            fs::read(entry.expect("failed to read a directory entry").path())
+                .expect("failed to read a seed")
+        })
         .collect();
     seeds.sort();
     let mut random = Random(0x9e37_79b9_7f4a_7c15);

@@ -89,5 +89,8 @@ async fn stalled_uploads_do_not_block_another_project() {
     let large = json!({ "template": {}, "files": { "x": "x".repeat(2 << 20) } });
     let other = validate(api, "other", large.to_string().into());
     let answered = tokio::time::timeout(Duration::from_secs(60), other).await;
-    assert_eq!(answered.expect("a response").0, StatusCode::OK);
+    assert_eq!(
+        answered.expect("the request should not be blocked").0,
+        StatusCode::OK
+    );
 }

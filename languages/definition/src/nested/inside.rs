@@ -9,19 +9,20 @@ use crate::definition::CompiledOutput;
 /// one output per group: its `refs_map`, named by the group's path.
 pub const ALL_GROUPS: &str = "//";
 
-/// A nested template.
+/// The parameters, outputs and members of a nested template or group.
 #[derive(Clone, Debug, Default)]
-pub struct Inside {
-    /// What it says of itself.
+pub struct NestedView {
+    /// The template's `description`.
     pub description: String,
-    /// What it is given, to be evaluated like its outputs, and whether that is hidden.
+    /// The template's parameter values, which are evaluated like outputs, each with its `hidden`
+    /// flag.
     pub parameters: Vec<(CompiledOutput, bool)>,
-    /// Its outputs; of a group its attributes.
+    /// The outputs of a template, or the attributes of a group.
     pub outputs: Vec<CompiledOutput>,
-    /// What the members of a group are declared to be.
+    /// The definitions of a group's members.
     pub members: Vec<CompiledOutput>,
     /// The entries of each group's `removal_policies`, by path. Only set for [`ALL_GROUPS`].
     pub removal_entries: BTreeMap<String, BTreeSet<String>>,
-    /// The bodies of resources that stand for others, by name.
-    pub stems: BTreeMap<String, Vec<u8>>,
+    /// The bodies of the stack's composite resources, by name.
+    pub composites: BTreeMap<String, Vec<u8>>,
 }

@@ -4,59 +4,71 @@
 //! (`web/server`). State that must outlive a compilation is stored among the stack's hidden
 //! parameters, under the reserved names defined here. The planner and the front end both use it.
 
+mod bookkeeping;
 mod deployed;
 mod inside;
-mod known;
 mod scale;
 
 use crate::definition::ParameterValues;
 
-pub use deployed::{DeployedGroups, MemberHealth, MemberReferences, reference_text};
-pub use inside::{ALL_GROUPS, Inside};
-pub use known::{
-    forget_refused, is_sensitive, mark_known, put_known, refuse_known, refuse_used, with_marks,
+pub use bookkeeping::{
+    clear_rejections, is_sensitive, mark_sensitive_properties, reject_on_rollback, reject_resolved,
+    store_resolved, with_marks,
 };
+pub use deployed::{DeployedGroups, MemberHealth, MemberReferences, reference_text};
+pub use inside::{ALL_GROUPS, NestedView};
 pub use scale::{GROUP_COOLDOWN, LAST_SCALING, LastScaling, SCALED_MS, SCALED_TO, Scale};
 
-/// The name among the hidden parameters that says that something stands for others in a stack.
+/// Name of the hidden parameter that marks a stack as containing nested templates or groups.
 pub const NESTED: &str = "$nested";
 
-/// What the names begin with under which groups keep something among the hidden parameters.
-pub const KEPT: &str = "$group.";
+/// Prefix of the hidden parameters that store the state of groups.
+pub const GROUP_STATE_PREFIX: &str = "$group.";
 
-/// What the names begin with under which values of resources are kept that say which others there are. Resources that have such
-/// values are users of it as of a parameter.
-pub const KNOWN: &str = "$known.";
+/// Prefix of the hidden parameters that store resolved deferred properties, which are attribute
+/// values that determine the contents of a composite. The helper resources that resolve these
+/// properties are registered as users of a parameter with this name.
+pub const RESOLVED_PREFIX: &str = "$known.";
 
-/// What the names of these end with. Nobody else can name one so.
-pub const KNOWN_AT: &str = "//known";
+/// Suffix of the helper resources that resolve deferred properties. User-defined names cannot
+/// contain `/`, so they cannot collide.
+pub const RESOLVER_SUFFIX: &str = "//known";
 
-/// The type of resources whose signals scale groups. They are users of [`KNOWN`] too.
+/// The resource type whose signals scale groups. Its resources are also registered as users of
+/// [`RESOLVED_PREFIX`].
 pub const SCALING_POLICY: &str = "OS::Heat::ScalingPolicy";
 
-/// What the names begin with under which it is kept which signals of a policy were heard: the log index of the last.
-pub const SCALED: &str = "$scaled.";
+/// Prefix of the hidden parameters that store the log index of the last processed signal of each
+/// scaling policy.
+pub const LAST_SIGNAL_PREFIX: &str = "$scaled.";
 
-/// What the names begin with under which it stands why such values can't be used.
-pub const REFUSED: &str = "$refused.";
+/// Prefix of the hidden parameters that store rejected deferred properties and the reason for the
+/// rejection.
+pub const REJECTED_PREFIX: &str = "$refused.";
 
-/// The attribute that is it.
-pub const KNOWN_ATTRIBUTE: &str = "known";
+/// The attribute in which a helper resource reports the resolved properties.
+pub const RESOLVED_ATTRIBUTE: &str = "known";
 
-/// Whether a resource is one that others stand for: its name is a path, and the template does not have it.
+/// Returns whether `name` is the path of a resource inside a nested template or group.
 pub fn is_nested(name: &str) -> bool {
     name.contains('/')
 }
 
-/// Whether this stands among the hidden parameters only because the stack keeps it for itself there. It is no secret.
-pub fn is_kept(name: &str) -> bool {
+/// Returns whether a hidden parameter holds the stack's internal bookkeeping, as opposed to a
+/// secret.
+pub fn is_internal_parameter(name: &str) -> bool {
     name == NESTED
-        || [KEPT, KNOWN, SCALED, REFUSED]
-            .iter()
-            .any(|begin| name.starts_with(begin))
+        || [
+            GROUP_STATE_PREFIX,
+            RESOLVED_PREFIX,
+            LAST_SIGNAL_PREFIX,
+            REJECTED_PREFIX,
+        ]
+        .iter()
+        .any(|begin| name.starts_with(begin))
 }
 
-/// Whether a resource of a stack is a group of members alike.
+/// Returns whether `resource` is a `ResourceGroup` or an `AutoScalingGroup`.
 pub fn is_group(values: &ParameterValues, resource: &str) -> bool {
-    values.contains_key(&format!("{KEPT}{resource}"))
+    values.contains_key(&format!("{GROUP_STATE_PREFIX}{resource}"))
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value as Json, json};
 
-use super::KEPT;
+use super::GROUP_STATE_PREFIX;
 use crate::definition::ParameterValues;
 
 /// The key of the size that a policy requests. The next compilation consumes it.
@@ -32,8 +32,8 @@ pub struct Scale {
 impl Scale {
     /// Reads the scale of `group`. Returns `None` if that is not an `AutoScalingGroup`.
     pub fn of(values: &ParameterValues, group: &str) -> Option<Self> {
-        let kept = &values.get(&format!("{KEPT}{group}"))?.value;
-        let number = |name: &str| kept.get(name).and_then(Json::as_u64);
+        let state = &values.get(&format!("{GROUP_STATE_PREFIX}{group}"))?.value;
+        let number = |name: &str| state.get(name).and_then(Json::as_u64);
         Some(Self {
             size: number(SCALED_TO).or(number("size"))?,
             min: number("min")?,
@@ -44,9 +44,9 @@ impl Scale {
 
     /// Requests this size from the next compilation.
     pub fn put(self, values: &mut ParameterValues, group: &str) {
-        if let Some(kept) = state_mut(values, group) {
-            kept.insert(SCALED_TO.to_owned(), self.size.into());
-            kept.insert(SCALED_MS.to_owned(), self.scaled_ms.into());
+        if let Some(state) = state_mut(values, group) {
+            state.insert(SCALED_TO.to_owned(), self.size.into());
+            state.insert(SCALED_MS.to_owned(), self.scaled_ms.into());
         }
     }
 }
@@ -70,8 +70,8 @@ pub struct LastScaling {
 impl LastScaling {
     /// Reads the record of `group`. Returns `None` if no resize is recorded.
     pub fn of(values: &ParameterValues, group: &str) -> Option<Self> {
-        let kept = &values.get(&format!("{KEPT}{group}"))?.value;
-        let last = kept.get(LAST_SCALING)?;
+        let state = &values.get(&format!("{GROUP_STATE_PREFIX}{group}"))?.value;
+        let last = state.get(LAST_SCALING)?;
         let cooldowns = last["policy_cooldowns"].as_object()?.iter();
         Some(Self {
             policy: last["policy"].as_str()?.to_owned(),
@@ -90,8 +90,8 @@ impl LastScaling {
             "policy": self.policy, "index": self.index, "revision": self.revision,
             "policy_cooldowns": self.policy_cooldowns, GROUP_COOLDOWN: self.group_cooldown,
         });
-        if let Some(kept) = state_mut(values, group) {
-            kept.insert(LAST_SCALING.to_owned(), last);
+        if let Some(state) = state_mut(values, group) {
+            state.insert(LAST_SCALING.to_owned(), last);
         }
     }
 
@@ -110,6 +110,6 @@ fn state_mut<'v>(
     values: &'v mut ParameterValues,
     group: &str,
 ) -> Option<&'v mut Map<String, Json>> {
-    let kept = values.get_mut(&format!("{KEPT}{group}"))?;
-    kept.value.as_object_mut()
+    let state = values.get_mut(&format!("{GROUP_STATE_PREFIX}{group}"))?;
+    state.value.as_object_mut()
 }

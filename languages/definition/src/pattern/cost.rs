@@ -9,10 +9,10 @@ use std::sync::Arc;
 use regex::{Regex, RegexBuilder};
 
 use super::Pattern;
-use crate::budget::{self, Charged, Exhausted};
+use crate::budget::{self, ChargeResult, Exhausted};
 
 /// Size limits that are tried in turn, in bytes, because the `regex` crate does not report the size
-/// of a compiled pattern. The last one is that crate's default.
+/// of a compiled pattern. The last limit is that crate's default.
 const SIZE_CLASSES: [usize; 4] = [8 << 10, 128 << 10, 1 << 20, 10 << 20];
 /// Bytes of a compiled pattern that are built in one step.
 pub(super) const COMPILED_BYTES_PER_STEP: usize = 16;
@@ -22,7 +22,7 @@ const STATE_BYTES: usize = 32;
 const SYNTAX_BYTES: usize = 256;
 /// Parser memory for a character class, in bytes: `\w` has about 800 Unicode ranges.
 const CLASS_BYTES: usize = 8 << 10;
-/// States that a search advances by one byte in one step.
+/// Number of state transitions that a search performs per budget step.
 const TRANSITIONS_PER_STEP: usize = 64;
 /// Total size of the cached patterns at which the cache is emptied, in bytes.
 const CACHE_BYTES: usize = 64 << 20;
@@ -37,7 +37,7 @@ pub(super) struct PatternCache {
 }
 
 impl PatternCache {
-    /// Makes room for a pattern of this size.
+    /// Accounts for a new pattern of this size, first clearing the cache if it is full.
     pub(super) fn make_room(&mut self, bytes: usize) {
         if self.bytes > CACHE_BYTES {
             *self = Self::default();
@@ -89,7 +89,7 @@ impl Linear {
     }
 
     /// Charges one search through `text`.
-    pub fn charge_search(&self, text: &str) -> Charged {
+    pub fn charge_search(&self, text: &str) -> ChargeResult {
         let reachable = text.len().saturating_mul(self.as_str().len());
         let transitions = text.len().saturating_mul(self.width.min(reachable));
         budget::spend(1 + transitions / TRANSITIONS_PER_STEP)

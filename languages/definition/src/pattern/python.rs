@@ -1,13 +1,15 @@
-//! From the syntax of Python's `re` to that of Rust's crates, where the two have other meanings.
+//! Translates Python `re` syntax to the syntax of Rust's regex crates, where the two differ.
 
-/// The pattern in the syntax of Rust's crates, where Python's has another meaning: there `[`, `&`, `~` and a minus sign that joins
-/// nothing are just these characters in a class, and so are `\<` and `\>` everywhere; `\Z` is the end of the text.
-pub(super) fn translated(pattern: &str) -> String {
+/// Translates a Python pattern to Rust syntax.
+///
+/// In Python, `[`, `&`, `~` and a `-` that does not form a range are literals inside a character
+/// class. `\<` and `\>` are always literals, and `\Z` matches the end of the input.
+pub(super) fn translate_python(pattern: &str) -> String {
     let mut translated = String::with_capacity(pattern.len());
     let mut rest = pattern.chars().peekable();
     let mut class = None;
     while let Some(c) = rest.next() {
-        let joins = c == '-' && class == Some(Before::Character) && rest.peek() != Some(&']');
+        let joins = c == '-' && class == Some(ClassToken::Character) && rest.peek() != Some(&']');
         match c {
             '\\' => match rest.next() {
                 Some(sign @ ('<' | '>')) => translated.push(sign),
@@ -18,16 +20,17 @@ pub(super) fn translated(pattern: &str) -> String {
             '[' if class.is_none() => {
                 translated.push('[');
                 translated.extend(rest.next_if_eq(&'^'));
-                // As the first one it is a character of the class.
+                // A `]` at the start of a class is a literal.
                 let first = rest.next_if_eq(&']');
                 if first.is_some() {
                     translated.push_str("\\]");
                 }
-                class = Some(first.map_or(Before::Nothing, |_| Before::Character));
+                class = Some(first.map_or(ClassToken::Start, |_| ClassToken::Character));
                 continue;
             }
-            // `[[:alpha:]]` is a class to Rust, and hardly meant as anything else.
-            '[' if names_class(rest.clone()) => {
+            // Leave POSIX classes such as `[[:alpha:]]` unchanged. The user almost certainly
+            // intends Rust's meaning.
+            '[' if is_posix_class(rest.clone()) => {
                 translated.push('[');
                 translated.extend(rest.by_ref().take_while(|c| *c != ']'));
                 translated.push(']');
@@ -41,26 +44,26 @@ pub(super) fn translated(pattern: &str) -> String {
             _ => translated.push(c),
         }
         class = class.map(|before| match before {
-            _ if joins => Before::Join,
-            // A range is complete, and begins no other.
-            Before::Join => Before::Nothing,
-            Before::Nothing | Before::Character => Before::Character,
+            _ if joins => ClassToken::RangeDash,
+            // The end of a range cannot start another range.
+            ClassToken::RangeDash => ClassToken::Start,
+            ClassToken::Start | ClassToken::Character => ClassToken::Character,
         });
     }
     translated
 }
 
-/// What stands before a character of a class.
+/// The previous token inside a character class.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Before {
-    Nothing,
+enum ClassToken {
+    Start,
     Character,
-    /// The minus sign of a range.
-    Join,
+    /// The `-` of a range.
+    RangeDash,
 }
 
-/// Whether this goes on as `[:alpha:]` does after its first bracket.
-fn names_class(mut rest: impl Iterator<Item = char>) -> bool {
+/// Returns whether the input after a `[` continues as a POSIX class, such as `[:alpha:]`.
+fn is_posix_class(mut rest: impl Iterator<Item = char>) -> bool {
     let begins = rest.next() == Some(':');
     let after_name = rest.find(|c| !c.is_ascii_lowercase() && *c != '^');
     begins && after_name == Some(':') && rest.next() == Some(']')

@@ -1,17 +1,17 @@
-//! Conditions: true or false, from parameters alone. Knows no resources.
+//! Evaluates conditions. A condition depends only on parameters, never on resources.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_definition::problem::Reported;
 use anneal_definition::value::Value;
 
-use crate::coercion::same;
+use crate::coercion::python_eq;
 use crate::compile::fold::{Folder, Uses};
-use crate::place::{Place, Step};
+use crate::field_path::{FieldPath, Step};
 use crate::tree::{Entry, NodeKind, NodeRef};
 
-/// How deep conditions may name each other: deciding recurses so deep.
-const NAMED_DEPTH: usize = 64;
+/// Maximum length of a chain of references between named conditions. Bounds the recursion depth.
+const MAX_REFERENCE_DEPTH: usize = 64;
 pub(crate) const FUNCTIONS: &[&str] = &[
     "equals",
     "not",
@@ -21,24 +21,24 @@ pub(crate) const FUNCTIONS: &[&str] = &[
     "contains",
     "yaql",
 ];
-/// Those of them that are functions only where something is decided.
-const DECIDING: &[&str] = &["equals", "not", "and", "or"];
+/// The subset of [`FUNCTIONS`] that are treated as functions only inside a condition.
+const OPERATORS: &[&str] = &["equals", "not", "and", "or"];
 
-/// All conditions of a template, decided.
+/// The evaluated conditions of a template, by name.
 #[derive(Debug, Default)]
-pub(crate) struct Conditions(BTreeMap<String, Decision>);
+pub(crate) struct Conditions(BTreeMap<String, ConditionResult>);
 
 #[derive(Debug)]
-struct Decision {
-    /// None if its problem has been told.
+struct ConditionResult {
+    /// The result, or `None` if an error was reported for the condition.
     holds: Option<bool>,
-    /// All parameters it depends on.
+    /// All parameters that the condition depends on.
     parameters: BTreeSet<String>,
 }
 
-/// Gives conditions by name.
-pub(crate) trait Named<'t> {
-    fn named(
+/// Resolves references to named conditions.
+pub(crate) trait ConditionResolver<'t> {
+    fn resolve_condition(
         &mut self,
         name: &str,
         at: NodeRef<'t>,
@@ -46,11 +46,11 @@ pub(crate) trait Named<'t> {
     ) -> Result<bool, Reported>;
 }
 
-/// Conditions that are decided already.
-pub(crate) struct Decided<'d>(pub(crate) &'d Conditions);
+/// Resolves names against conditions that are already evaluated.
+pub(crate) struct EvaluatedConditions<'d>(pub(crate) &'d Conditions);
 
-impl<'t> Named<'t> for Decided<'_> {
-    fn named(
+impl<'t> ConditionResolver<'t> for EvaluatedConditions<'_> {
+    fn resolve_condition(
         &mut self,
         name: &str,
         at: NodeRef<'t>,
@@ -84,7 +84,7 @@ fn unknown<'w>(
     folder.reporter.unknown(at, path, "condition", name, known)
 }
 
-/// Decides all conditions of the section. The folder is one without conditions.
+/// Evaluates all conditions in `section`. `folder.conditions` must be `None`.
 pub(crate) fn decide<'t>(section: NodeRef<'t>, folder: &mut Folder<'_, 't, '_>) -> Conditions {
     if section.kind() == NodeKind::Null {
         return Conditions::default();
@@ -93,91 +93,96 @@ pub(crate) fn decide<'t>(section: NodeRef<'t>, folder: &mut Folder<'_, 't, '_>) 
         folder.reporter.error(
             section,
             "conditions",
-            format!("must be a map, not {}", section.in_words()),
+            format!("must be a map, not {}", section.describe_type()),
         );
         return Conditions::default();
     };
     let entries: Vec<Entry<'t>> = entries.collect();
     let by_name = entries.iter().map(|entry| (entry.name(), *entry)).collect();
-    let mut deciding = Deciding {
+    let mut evaluator = ConditionEvaluator {
         entries: by_name,
         decided: Conditions::default(),
-        open: Vec::new(),
+        in_progress: Vec::new(),
     };
     for entry in entries {
-        if !deciding.decided.0.contains_key(entry.name()) {
-            deciding.decide(entry, folder);
+        if !evaluator.decided.0.contains_key(entry.name()) {
+            evaluator.decide(entry, folder);
         }
     }
-    deciding.decided
+    evaluator.decided
 }
 
-struct Deciding<'t> {
+struct ConditionEvaluator<'t> {
     entries: BTreeMap<&'t str, Entry<'t>>,
     decided: Conditions,
-    /// Conditions that wait for one another.
-    open: Vec<&'t str>,
+    /// Stack of the conditions being evaluated, used to detect cycles.
+    in_progress: Vec<&'t str>,
 }
 
-impl<'t> Deciding<'t> {
+impl<'t> ConditionEvaluator<'t> {
     fn decide(&mut self, entry: Entry<'t>, folder: &mut Folder<'_, 't, '_>) -> Option<bool> {
         let outer_uses = std::mem::take(&mut folder.uses);
-        let outer_place =
-            std::mem::replace(&mut folder.place, Place::at(&["conditions", entry.name()]));
-        self.open.push(entry.name());
+        let outer_place = std::mem::replace(
+            &mut folder.place,
+            FieldPath::at(&["conditions", entry.name()]),
+        );
+        self.in_progress.push(entry.name());
         let holds = holds(entry.value, folder, self).ok();
-        self.open.pop();
+        self.in_progress.pop();
         folder.place = outer_place;
         let Uses { parameters, .. } = std::mem::replace(&mut folder.uses, outer_uses);
         folder.uses.parameters.extend(parameters.iter().cloned());
-        self.decided
-            .0
-            .insert(entry.name().to_owned(), Decision { holds, parameters });
+        self.decided.0.insert(
+            entry.name().to_owned(),
+            ConditionResult { holds, parameters },
+        );
         holds
     }
 }
 
-impl<'t> Named<'t> for Deciding<'t> {
-    fn named(
+impl<'t> ConditionResolver<'t> for ConditionEvaluator<'t> {
+    fn resolve_condition(
         &mut self,
         name: &str,
         at: NodeRef<'t>,
         folder: &mut Folder<'_, 't, '_>,
     ) -> Result<bool, Reported> {
         if self.decided.0.contains_key(name) {
-            return Decided(&self.decided).named(name, at, folder);
+            return EvaluatedConditions(&self.decided).resolve_condition(name, at, folder);
         }
         let Some(entry) = self.entries.get(name).copied() else {
             return Err(unknown(name, at, self.entries.keys().copied(), folder));
         };
-        if let Some(start) = self.open.iter().position(|open| *open == name) {
-            let circle = self.open[start..].join(" → ");
-            return Err(folder.error(at, format!("conditions go in a circle: {circle} → {name}")));
+        if let Some(start) = self.in_progress.iter().position(|open| *open == name) {
+            let cycle = self.in_progress[start..].join(" → ");
+            return Err(folder.error(at, format!("conditions form a cycle: {cycle} → {name}")));
         }
-        if self.open.len() >= NAMED_DEPTH {
+        if self.in_progress.len() >= MAX_REFERENCE_DEPTH {
             return Err(folder.error(
                 at,
-                format!("conditions name each other more than {NAMED_DEPTH} deep"),
+                format!(
+                    "conditions reference each other more than {MAX_REFERENCE_DEPTH} levels deep"
+                ),
             ));
         }
         self.decide(entry, folder).ok_or(Reported)
     }
 }
 
-/// Whether a condition holds: a boolean, the name of one, or a function of conditions.
+/// Evaluates a condition, which is a boolean, a condition name or a condition function.
 pub(crate) fn holds<'t>(
     node: NodeRef<'t>,
     folder: &mut Folder<'_, 't, '_>,
-    names: &mut dyn Named<'t>,
+    names: &mut dyn ConditionResolver<'t>,
 ) -> Result<bool, Reported> {
     match node.kind() {
         NodeKind::Bool(flag) => return Ok(flag),
-        NodeKind::Text => return names.named(node.written(), node, folder),
+        NodeKind::Text => return names.resolve_condition(node.raw_text(), node, folder),
         NodeKind::Map if node.len() == 1 => {}
         _ => {
             let message = format!(
-                "a condition is a boolean, a name or a function, not {}",
-                node.in_words()
+                "a condition must be a boolean, a condition name or a function, not {}",
+                node.describe_type()
             );
             return Err(folder.error(node, message));
         }
@@ -187,9 +192,9 @@ pub(crate) fn holds<'t>(
         .into_iter()
         .flatten()
         .next()
-        .expect("a map of one has an entry");
-    let _level =
-        anneal_definition::budget::enter_condition().map_err(|why| folder.error(node, why))?;
+        .expect("the map has exactly one entry");
+    let _level = anneal_definition::budget::enter_condition()
+        .map_err(|reason| folder.error(node, reason))?;
     folder.place.enter(Step::Key(entry.name()));
     let outer = folder.constant.replace("a condition");
     let result = function_holds(node, entry, folder, names);
@@ -202,28 +207,31 @@ fn function_holds<'t>(
     node: NodeRef<'t>,
     entry: Entry<'t>,
     folder: &mut Folder<'_, 't, '_>,
-    names: &mut dyn Named<'t>,
+    names: &mut dyn ConditionResolver<'t>,
 ) -> Result<bool, Reported> {
     match entry.name() {
         "not" => holds(entry.value, folder, names).map(|holds| !holds),
-        "and" => all_of(entry, folder, names).map(|all| all.iter().all(|holds| *holds)),
-        "or" => all_of(entry, folder, names).map(|all| all.iter().any(|holds| *holds)),
+        "and" => evaluate_operands(entry, folder, names).map(|all| all.iter().all(|holds| *holds)),
+        "or" => evaluate_operands(entry, folder, names).map(|all| all.iter().any(|holds| *holds)),
         "equals" => {
             let pair: Vec<NodeRef<'t>> = entry.value.items().into_iter().flatten().collect();
             let [a, b] = pair.as_slice() else {
                 return Err(folder.error(entry.value, "equals takes [value, value]"));
             };
-            let a = compared(*a, folder, names);
-            let b = compared(*b, folder, names);
-            Ok(same(&a?, &b?))
+            let a = equals_operand(*a, folder, names);
+            let b = equals_operand(*b, folder, names);
+            Ok(python_eq(&a?, &b?))
         }
         "get_param" | "contains" | "yaql" | "Fn::FindInMap" => {
             match condition_value(node, entry, folder)? {
                 Value::Bool(flag) => Ok(flag),
-                Value::Text(name) => names.named(&name, entry.value, folder),
+                Value::Text(name) => names.resolve_condition(&name, entry.value, folder),
                 other => Err(folder.error(
                     entry.value,
-                    format!("a condition is true or false, not {}", other.in_words()),
+                    format!(
+                        "a condition must evaluate to true or false, not {}",
+                        other.describe_type()
+                    ),
                 )),
             }
         }
@@ -240,7 +248,8 @@ fn function_holds<'t>(
     }
 }
 
-/// The value of a function that stands for a condition. Hidden text would be shown as the name it is taken for.
+/// Evaluates a function that is used as a condition. A hidden string is rejected, because it would
+/// be treated as a condition name and could appear in messages.
 fn condition_value<'t>(
     node: NodeRef<'t>,
     entry: Entry<'t>,
@@ -250,20 +259,20 @@ fn condition_value<'t>(
     if value.strip() && !matches!(value, Value::Bool(_)) {
         return Err(folder.error(
             entry.value,
-            "a condition is true or false, or the name of one",
+            "a condition that comes from a hidden parameter must evaluate to true or false",
         ));
     }
     Ok(value)
 }
 
-/// One side of `equals`: a value, or what a function of conditions comes to.
-fn compared<'t>(
+/// Evaluates an operand of `equals`, which is a value or a condition function.
+fn equals_operand<'t>(
     node: NodeRef<'t>,
     folder: &mut Folder<'_, 't, '_>,
-    names: &mut dyn Named<'t>,
+    names: &mut dyn ConditionResolver<'t>,
 ) -> Result<Value, Reported> {
     let first = node.entries().into_iter().flatten().next();
-    if node.len() == 1 && first.is_some_and(|entry| DECIDING.contains(&entry.name())) {
+    if node.len() == 1 && first.is_some_and(|entry| OPERATORS.contains(&entry.name())) {
         return holds(node, folder, names).map(Value::Bool);
     }
     let mut value = folder.fold_present(node)?;
@@ -271,10 +280,10 @@ fn compared<'t>(
     Ok(value)
 }
 
-fn all_of<'t>(
+fn evaluate_operands<'t>(
     entry: Entry<'t>,
     folder: &mut Folder<'_, 't, '_>,
-    names: &mut dyn Named<'t>,
+    names: &mut dyn ConditionResolver<'t>,
 ) -> Result<Vec<bool>, Reported> {
     let conditions: Vec<NodeRef<'t>> = entry.value.items().into_iter().flatten().collect();
     if conditions.len() < 2 {

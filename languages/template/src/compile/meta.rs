@@ -1,4 +1,4 @@
-//! What a resource says beside its type and properties, read into types. Knows folding, no providers.
+//! Parses a resource's settings other than its type and properties, such as policies and timeouts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,32 +7,38 @@ use anneal_definition::{DeletionPolicy, DriftPolicy, Meta, Placement, Replacemen
 use serde_json::Value as Json;
 
 use crate::compile::fold::Folder;
-use crate::place::Step;
+use crate::field_path::Step;
 use crate::tree::Entry;
 
-/// Reads one key into the meta data. Problems are told.
+/// Parses a setting into `meta`, and reports any problems.
 pub(crate) fn read<'t>(entry: Entry<'t>, meta: &mut Meta, folder: &mut Folder<'_, 't, '_>) {
     folder.place.enter(Step::Key(entry.name()));
-    let outer = folder.constant.replace("what stands beside the properties");
+    let outer = folder
+        .constant
+        .replace("a resource setting outside `properties`");
     let folded = folder.fold(entry.value, None);
     folder.constant = outer;
     if let Ok(Some(mut value)) = folded {
         if value.strip() {
             folder.error(
                 entry.value,
-                "it would show the value of a hidden parameter: use that in properties only",
+                "this setting would reveal the value of a hidden parameter; use hidden \
+                 parameters only in properties",
             );
-        } else if let Err(message) = put(entry.name(), value, meta) {
+        } else if let Err(message) = set_field(entry.name(), value, meta) {
             folder.error(entry.value, message);
         }
     }
     folder.place.leave();
 }
 
-/// Reads what a resource that stands for others says of their updates; null if nothing.
+/// Parses the `update_policy` of a nested template or group. Returns null if the policy is empty or
+/// invalid.
 pub(crate) fn read_update_policy<'t>(entry: Entry<'t>, folder: &mut Folder<'_, 't, '_>) -> Json {
     folder.place.enter(Step::Key(entry.name()));
-    let outer = folder.constant.replace("what stands beside the properties");
+    let outer = folder
+        .constant
+        .replace("a resource setting outside `properties`");
     let folded = folder.fold(entry.value, None);
     folder.constant = outer;
     folder.place.leave();
@@ -42,7 +48,8 @@ pub(crate) fn read_update_policy<'t>(entry: Entry<'t>, folder: &mut Folder<'_, '
         .map_or(Json::Null, |value| value.to_json())
 }
 
-/// Reads the metadata, which may wait for resources. What they refer to comes first, so that they are known once the resource is there.
+/// Parses `metadata`, which may reference other resources. The referenced resources are added to
+/// `depends_on`, so that the metadata is known by the time this resource exists.
 pub(crate) fn read_metadata<'t>(
     entry: Entry<'t>,
     own: &str,
@@ -56,29 +63,29 @@ pub(crate) fn read_metadata<'t>(
     match metadata.unmarked().0 {
         Value::Map(_) | Value::Null | Value::Call(_) => {}
         other => {
-            let message = format!("must be a map, not {}", other.in_words());
+            let message = format!("must be a map, not {}", other.describe_type());
             folder.error(entry.value, message);
         }
     }
     let referred = std::mem::replace(&mut folder.uses.references, references);
     let referred = referred.into_iter().map(|reference| reference.resource);
     depends_on.extend(referred);
-    if depends_on.contains(&folder.scope.level.name_of(own)) {
-        folder.error(entry.value, "it cannot refer to its own resource");
+    if depends_on.contains(&folder.scope.level.qualified_name(own)) {
+        folder.error(entry.value, "metadata cannot reference its own resource");
     }
     folder.place.leave();
     metadata
 }
 
-fn put(key: &str, value: Value, meta: &mut Meta) -> Result<(), String> {
-    // As if it were not there.
+fn set_field(key: &str, value: Value, meta: &mut Meta) -> Result<(), String> {
+    // A null value counts as unset.
     if value == Value::Null {
         return Ok(());
     }
     match key {
         "description" => meta.description = Some(text(value)?),
         "external_id" => match text(value)? {
-            id if id.is_empty() => return Err("must be the id of an object, not empty".to_owned()),
+            id if id.is_empty() => return Err("must be a non-empty object id".to_owned()),
             id => meta.external_id = Some(id),
         },
         "deletion_policy" => meta.deletion_policy = deletion_policy(&text(value)?)?,
@@ -99,13 +106,18 @@ fn put(key: &str, value: Value, meta: &mut Meta) -> Result<(), String> {
         }
         "protect" => match value {
             Value::Bool(flag) => meta.protect = flag,
-            other => return Err(format!("must be true or false, not {}", other.in_words())),
+            other => {
+                return Err(format!(
+                    "must be true or false, not {}",
+                    other.describe_type()
+                ));
+            }
         },
         "timeout" => meta.timeout_ms = Some(timeout_ms(&value)?),
         "placement" => meta.placement = placement(value)?,
         "update_policy" => match value {
             Value::Map(entries) if entries.is_empty() => {}
-            _ => return Err("no type here has an update policy".to_owned()),
+            _ => return Err("this resource type does not support an update policy".to_owned()),
         },
         _ => {}
     }
@@ -115,7 +127,7 @@ fn put(key: &str, value: Value, meta: &mut Meta) -> Result<(), String> {
 fn text(value: Value) -> Result<String, String> {
     match value {
         Value::Text(text) => Ok(text),
-        other => Err(format!("must be a string, not {}", other.in_words())),
+        other => Err(format!("must be a string, not {}", other.describe_type())),
     }
 }
 
@@ -132,7 +144,7 @@ fn one_of<T: Copy>(word: &str, known: &[(&str, T)]) -> Result<T, String> {
 fn deletion_policy(word: &str) -> Result<DeletionPolicy, String> {
     if word.eq_ignore_ascii_case("snapshot") {
         return Err(
-            "the deletion policy snapshot is not supported; there are delete and retain".to_owned(),
+            "the deletion policy snapshot is not supported; use delete or retain".to_owned(),
         );
     }
     one_of(
@@ -148,7 +160,7 @@ fn placement(value: Value) -> Result<Placement, String> {
     let Value::Map(entries) = value else {
         return Err(format!(
             "must be a map of host and labels, not {}",
-            value.in_words()
+            value.describe_type()
         ));
     };
     let mut placement = Placement::default();
@@ -160,7 +172,10 @@ fn placement(value: Value) -> Result<Placement, String> {
             }
             ("labels", Value::Map(labels)) => placement.labels = label_texts(labels)?,
             ("labels", other) => {
-                return Err(format!("labels must be a map, not {}", other.in_words()));
+                return Err(format!(
+                    "labels must be a map, not {}",
+                    other.describe_type()
+                ));
             }
             (other, _) => return Err(format!("{other:?} is not one of host, labels")),
         }
@@ -177,13 +192,13 @@ fn label_texts(
         Value::Bool(flag) => Ok((name, flag.to_string())),
         other => Err(format!(
             "the label {name:?} must be a string, not {}",
-            other.in_words()
+            other.describe_type()
         )),
     });
     pairs.collect()
 }
 
-/// Units of a duration, longest first, in milliseconds.
+/// Duration units in milliseconds. `ms` must precede `m`, because units are matched by prefix.
 const UNITS_MS: &[(&str, f64)] = &[
     ("ms", 1.0),
     ("d", 86_400_000.0),
@@ -191,10 +206,10 @@ const UNITS_MS: &[(&str, f64)] = &[
     ("m", 60_000.0),
     ("s", 1_000.0),
 ];
-/// No call waits longer than a year.
-const LONGEST_MS: f64 = 366.0 * 86_400_000.0;
+/// Maximum timeout: one year.
+const MAX_TIMEOUT_MS: f64 = 366.0 * 86_400_000.0;
 
-/// Seconds as a number, or text like `90s`, `1h30m`.
+/// Parses a timeout, which is a number of seconds or a string such as `90s` or `1h30m`.
 fn timeout_ms(value: &Value) -> Result<u64, String> {
     let ms = match value {
         Value::Number(number) => number.as_f64().map(|seconds| seconds * 1000.0),
@@ -202,8 +217,10 @@ fn timeout_ms(value: &Value) -> Result<u64, String> {
         _ => None,
     };
     match ms {
-        Some(ms) if ms > 0.0 && ms <= LONGEST_MS => Ok((ms.ceil()) as u64),
-        _ => Err("must be a duration: seconds as a number, or text like 90s or 1h30m".to_owned()),
+        Some(ms) if ms > 0.0 && ms <= MAX_TIMEOUT_MS => Ok((ms.ceil()) as u64),
+        _ => Err(
+            "must be a duration: a number of seconds, or a string such as 90s or 1h30m".to_owned(),
+        ),
     }
 }
 
@@ -229,7 +246,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_timeout_is_seconds_or_a_duration_in_words() {
+    fn timeout_accepts_seconds_and_duration_strings() {
         let of = |text: &str| timeout_ms(&Value::Text(text.to_owned()));
         assert_eq!(timeout_ms(&Value::Number(90.into())), Ok(90_000));
         assert_eq!(of("1h30m"), Ok(5_400_000));

@@ -1,19 +1,20 @@
-//! Compiles outputs. Knows folding, no types.
+//! Compiles the `outputs` section.
 
 use anneal_definition::problem::{Collector, SourceId};
 use anneal_definition::value::Value;
 use anneal_definition::{CompiledOutput, body, budget};
 
-use crate::compile::condition::{Conditions, Decided, holds};
+use crate::compile::condition::{Conditions, EvaluatedConditions, holds};
 use crate::compile::fold::{Folder, Scope, Uses};
 use crate::compile::nested::references_bytes;
+use crate::field_path::{FieldPath, Step};
 use crate::literal::Reporter;
-use crate::place::{Place, Step};
 use crate::tree::{Entry, NodeKind};
 
 const KEYS: &[&str] = &["description", "value", "condition"];
 
-/// Compiles one output; what it uses is added. None if something is wrong with it, which has been told.
+/// Compiles an output and adds the parameters and files that it uses to `uses`. Returns `None`
+/// after reporting an error.
 pub(crate) fn compile<'a>(
     entry: Entry<'_>,
     scope: Scope<'a>,
@@ -26,7 +27,7 @@ pub(crate) fn compile<'a>(
         scope,
         conditions: Some(conditions),
         reporter: Reporter { collector, source },
-        place: Place::at(&["outputs", entry.name()]),
+        place: FieldPath::at(&["outputs", entry.name()]),
         uses: Uses::default(),
         constant: None,
     };
@@ -37,7 +38,7 @@ pub(crate) fn compile<'a>(
     let Some(keys) = entry.value.entries() else {
         folder.error(
             entry.value,
-            format!("must be a map, not {}", entry.value.in_words()),
+            format!("must be a map, not {}", entry.value.describe_type()),
         );
         return None;
     };
@@ -51,7 +52,9 @@ pub(crate) fn compile<'a>(
             }
             "value" => value = Some(key.value),
             "condition" if key.value.kind() == NodeKind::Null => {}
-            "condition" => enabled = holds(key.value, &mut folder, &mut Decided(conditions)),
+            "condition" => {
+                enabled = holds(key.value, &mut folder, &mut EvaluatedConditions(conditions))
+            }
             other => {
                 let path = folder.place.text();
                 folder
@@ -71,21 +74,21 @@ pub(crate) fn compile<'a>(
             .fold(value, None)
             .map(|value| value.unwrap_or(Value::Null)),
         Ok(false) => {
-            folder.leave_out(value, None);
+            folder.scan_disabled(value, None);
             Ok(Value::Null)
         }
         Err(reported) => Err(reported),
     };
     let folded = match folded {
-        Ok(value) if body::levels_of_output(&value) > body::LEVELS => {
-            Err(folder.error(entry.key, body::too_deep()))
+        Ok(value) if body::output_depth(&value) > body::MAX_DEPTH => {
+            Err(folder.error(entry.key, body::too_deep_message()))
         }
         folded => folded,
     };
     let found = folder.uses;
     uses.parameters.extend(found.parameters);
     uses.files.extend(found.files);
-    uses.written.extend(found.written);
+    uses.verbatim_nodes.extend(found.verbatim_nodes);
     let references: Vec<_> = found.references.into_iter().collect();
     let body = body::encode_output(&folded.ok()?);
     if let Err(exhausted) = budget::retain(body.len() + references_bytes(&references)) {

@@ -1,17 +1,19 @@
-//! `providers`: what a template and its environments say of where, and as whom, resources are made, and which of them a
-//! resource uses. Knows no provider.
+//! Compiles the `providers` sections of a template and its environments, and selects the provider
+//! of each resource. This module does not depend on any specific provider.
 //!
-//! What is open to see stands in the body of every resource that uses it: another cloud is another resource. What is secret
-//! stands apart, among the hidden parameters, under a name that follows from what is open: another password changes nothing.
+//! The public part of a configuration is embedded in the body of every resource that uses the
+//! provider, so switching clouds changes the resource. The secret part is stored in a hidden
+//! parameter whose name is derived from the public part, so rotating a password changes no
+//! definition.
 //!
-//! Whoever declares a stack may have handed on rights of theirs ([`Delegated`]). They are such a secret too, of every provider of
-//! their source, declared or not.
+//! [`Delegated`] credentials are added to the secrets of every provider with a matching source,
+//! even if no such provider is declared.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anneal_definition::problem::Reported;
-use anneal_definition::provider::{HOSTED, PREFIX, short_address};
+use anneal_definition::provider::{PLUGIN_KEY, PREFIX, short_address};
 use anneal_definition::value::{Entries, Value};
 use anneal_definition::{
     Catalog, Delegated, ParameterValue, ParameterValues, TypeSchema, body, delegated,
@@ -22,25 +24,25 @@ use sha2::{Digest, Sha256};
 use crate::compile::condition::Conditions;
 use crate::compile::fold::{Folder, Scope, Uses};
 use crate::environment::Environment;
+use crate::field_path::{FieldPath, Step};
 use crate::literal::Reporter;
-use crate::place::{Place, Step};
 use crate::source::read;
 use crate::tree::{Entry, NodeKind, NodeRef};
 
-mod hosted;
-mod kept;
+mod plugin;
+mod secrets;
 
-pub(crate) use hosted::provider_of;
-use hosted::{Versions, is_address, versions};
-pub use kept::bring_provider_secrets;
+pub(crate) use plugin::provider_of;
+use plugin::{Versions, is_address, versions};
+pub use secrets::carry_provider_secrets;
 
 const KEYS: &[&str] = &["source", "version", "config"];
-/// Characters of the digest in such a name.
+/// Number of hex digits of the digest in the name of such a parameter.
 const DIGEST_CHARACTERS: usize = 32;
-/// The source that has regions, and what its configuration calls them.
+/// The provider source that supports regions. `REGION` is its configuration key for the region.
 const CLOUD: &str = "openstack";
 const REGION: &str = "region_name";
-/// Parts of the names under which secrets stand, whatever provider it is.
+/// Substrings that mark a configuration key as secret, for every provider.
 const SECRET_WORDS: &[&str] = &[
     "password",
     "passwd",
@@ -53,7 +55,7 @@ const SECRET_WORDS: &[&str] = &[
     "private_key",
 ];
 
-/// Whether what stands under a name is a secret by nature.
+/// Returns whether a configuration key holds a secret, judging by its name.
 pub(crate) fn is_secret_name(name: &str) -> bool {
     let name = name.to_lowercase().replace('-', "_");
     SECRET_WORDS.iter().any(|word| name.contains(word))
@@ -62,29 +64,29 @@ pub(crate) fn is_secret_name(name: &str) -> bool {
 /// All providers that a template and its environments declare.
 #[derive(Default)]
 pub(crate) struct Providers {
-    /// None for one whose problem has been told.
-    by_name: BTreeMap<String, Option<Configured>>,
+    /// An entry is `None` if the declaration is invalid and the error was reported.
+    by_name: BTreeMap<String, Option<ConfiguredProvider>>,
     delegated: Option<Delegated>,
-    /// The files that they include.
+    /// The files included by the configurations.
     files: BTreeMap<String, Arc<[u8]>>,
 }
 
-/// One of them.
+/// A compiled provider declaration.
 #[derive(Clone)]
-pub(crate) struct Configured {
-    /// What provides it.
+pub(crate) struct ConfiguredProvider {
+    /// The built-in source name or the plugin address.
     source: String,
-    /// What may be seen of it.
-    open: Value,
-    /// What stands in the body of a resource that uses it.
+    /// The non-secret part of the configuration.
+    public: Value,
+    /// The encoded configuration, which is embedded in resource bodies.
     pub(crate) body: String,
-    /// The name of what is secret, and that.
+    /// The name of the hidden parameter that stores the secrets, and the secrets.
     secrets: Option<(String, Json)>,
-    /// Parameters that it is computed from.
+    /// The parameters that the configuration uses.
     pub(crate) parameters: BTreeSet<String>,
 }
 
-/// Reads the providers of a template's section, and those of the environment, which win.
+/// Compiles the providers of the template and the environment. The environment takes precedence.
 pub(crate) fn providers(
     section: Option<NodeRef<'_>>,
     environment: &Environment,
@@ -102,7 +104,7 @@ pub(crate) fn providers(
     let types = catalog
         .type_names()
         .filter_map(|name| catalog.resource_type(name));
-    let reader = Reader {
+    let reader = ProviderReader {
         scope,
         conditions,
         catalog,
@@ -112,12 +114,12 @@ pub(crate) fn providers(
         delegated: delegated.as_ref(),
     };
     if let Some(section) = section {
-        let overruled = |name: &str| environment.providers.contains_key(name);
-        reader.section(section, overruled, &mut providers, &mut reporter);
+        let is_overridden = |name: &str| environment.providers.contains_key(name);
+        reader.section(section, is_overridden, &mut providers, &mut reporter);
     }
     if !environment.providers.is_empty() {
         let text = environment.providers_text();
-        let source = reporter.collector.unplaced_source("the environment");
+        let source = reporter.collector.generated_source("the environment");
         if let Some(tree) = read(&text, source, scope.limits, reporter.collector) {
             let collector = reporter.collector;
             let mut reporter = Reporter { collector, source };
@@ -129,46 +131,47 @@ pub(crate) fn providers(
     providers
 }
 
-struct Reader<'a> {
+struct ProviderReader<'a> {
     scope: Scope<'a>,
     conditions: &'a Conditions,
     catalog: &'a dyn Catalog,
-    /// Every source that some type has.
+    /// The provider sources of all types in the catalog.
     sources: BTreeSet<&'a str>,
     delegated: Option<&'a Delegated>,
 }
 
-impl Reader<'_> {
-    /// Where rights were handed on for a source of which nothing is declared, its resources need a configuration all the same.
+impl ProviderReader<'_> {
+    /// Adds an empty configuration for the source of the delegated credentials, if no provider with
+    /// that source is declared.
     fn add_undeclared(&self, providers: &mut Providers) {
         let Some(Delegated { source, .. }) = self.delegated else {
             return;
         };
-        // One whose problem has been told may be the one.
+        // An invalid declaration may have been meant for this source.
         let mut declared = providers.by_name.values();
         if !declared.any(|found| found.as_ref().is_none_or(|found| found.source == *source)) {
-            let nothing = (Value::Map(Entries::new()), Map::new());
-            let configured = self.configured(source, source.clone(), nothing);
+            let empty = (Value::Map(Entries::new()), Map::new());
+            let configured = self.configured(source, source.clone(), empty);
             providers.by_name.insert(source.clone(), Some(configured));
         }
     }
 
-    /// `config`: what may be seen of it, and what is secret in it.
+    /// Builds a provider from the public and secret parts of its configuration.
     fn configured(
         &self,
         name: &str,
         source: String,
         (open, mut secret): (Value, Map<String, Json>),
-    ) -> Configured {
+    ) -> ConfiguredProvider {
         if let Some(delegated) = self.delegated.filter(|given| given.source == source) {
             secret.insert(delegated::KEY.to_owned(), delegated.config.clone());
         }
-        let secrets =
-            (!secret.is_empty()).then(|| (name_of_secrets(name, &open), Json::Object(secret)));
-        Configured {
+        let secrets = (!secret.is_empty())
+            .then(|| (secrets_parameter_name(name, &open), Json::Object(secret)));
+        ConfiguredProvider {
             source,
             body: body::encode_provider(&open, secrets.as_ref().map(|(name, _)| name.as_str())),
-            open,
+            public: open,
             secrets,
             parameters: BTreeSet::new(),
         }
@@ -177,7 +180,7 @@ impl Reader<'_> {
     fn section(
         &self,
         section: NodeRef<'_>,
-        overruled: impl Fn(&str) -> bool,
+        is_overridden: impl Fn(&str) -> bool,
         providers: &mut Providers,
         reporter: &mut Reporter<'_>,
     ) {
@@ -185,11 +188,13 @@ impl Reader<'_> {
             return;
         }
         let Some(entries) = section.entries() else {
-            let message = format!("must be a map, not {}", section.in_words());
+            let message = format!("must be a map, not {}", section.describe_type());
             reporter.error(section, "providers", message);
             return;
         };
-        let entries: Vec<Entry<'_>> = entries.filter(|entry| !overruled(entry.name())).collect();
+        let entries: Vec<Entry<'_>> = entries
+            .filter(|entry| !is_overridden(entry.name()))
+            .collect();
         let versions = versions(&entries);
         for entry in entries {
             let mut folder = Folder {
@@ -199,11 +204,11 @@ impl Reader<'_> {
                     collector: reporter.collector,
                     source: reporter.source,
                 },
-                place: Place::at(&["providers", entry.name()]),
+                place: FieldPath::at(&["providers", entry.name()]),
                 uses: Uses::default(),
-                constant: Some("the configuration of a provider"),
+                constant: Some("a provider configuration"),
             };
-            let configured = self.one(entry, &versions, &mut folder).ok();
+            let configured = self.read_provider(entry, &versions, &mut folder).ok();
             providers.files.append(&mut folder.uses.files);
             providers
                 .by_name
@@ -211,16 +216,16 @@ impl Reader<'_> {
         }
     }
 
-    fn one<'t>(
+    fn read_provider<'t>(
         &self,
         entry: Entry<'t>,
         versions: &Versions,
         folder: &mut Folder<'_, 't, '_>,
-    ) -> Result<Configured, Reported> {
+    ) -> Result<ConfiguredProvider, Reported> {
         let Some(keys) = entry.value.entries() else {
             let message = format!(
-                "must be a map of source and config, not {}",
-                entry.value.in_words()
+                "must be a map with `source` and `config`, not {}",
+                entry.value.describe_type()
             );
             return Err(folder.error(entry.value, message));
         };
@@ -242,35 +247,38 @@ impl Reader<'_> {
             folder.place.leave();
         }
         let Some(source) = source else {
-            let message = format!("the source is missing; there are {}", self.known());
+            let message = format!(
+                "`source` is required; valid sources are {}",
+                self.describe_sources()
+            );
             return Err(folder.error(entry.key, message));
         };
         let (source, at) = (source.0?, source.1);
-        let program = match (is_address(&source), version) {
+        let plugin = match (is_address(&source), version) {
             (false, Some(version)) => {
-                let message = format!("{source} is built in, and has no versions of its own");
+                let message = format!("{source} is built in and does not accept a version");
                 return Err(folder.error(version.key, message));
             }
             (false, None) => None,
             (true, Some(version)) if version.value.text().is_none() => {
-                let message = "must be text, such as \"~> 5.0\"";
+                let message = "must be a string, such as \"~> 5.0\"";
                 return Err(folder.error(version.value, message));
             }
             (true, version) => {
-                let wanted = versions.get(&source).map_or("", String::as_str);
-                let chosen = self.catalog.host(&source, wanted);
+                let requirement = versions.get(&source).map_or("", String::as_str);
+                let chosen = self.catalog.load_plugin(&source, requirement);
                 let at = version.map_or(at, |version| version.value);
-                Some(chosen.map_err(|why| folder.error(at, why))?)
+                Some(chosen.map_err(|reason| folder.error(at, reason))?)
             }
         };
-        let mut parts = parted(config?);
-        if let Some(program) = program {
-            parts.1.insert(HOSTED.to_owned(), program);
+        let mut parts = split_secrets(config?);
+        if let Some(plugin) = plugin {
+            parts.1.insert(PLUGIN_KEY.to_owned(), plugin);
         }
-        if body::levels_of_provider(&parts.0) > body::LEVELS {
-            return Err(folder.error(entry.key, "its configuration is nested too deep"));
+        if body::provider_depth(&parts.0) > body::MAX_DEPTH {
+            return Err(folder.error(entry.key, "the provider configuration is nested too deeply"));
         }
-        Ok(Configured {
+        Ok(ConfiguredProvider {
             parameters: std::mem::take(&mut folder.uses.parameters),
             ..self.configured(entry.name(), source, parts)
         })
@@ -289,21 +297,25 @@ impl Reader<'_> {
                 let known = self.sources.iter().copied();
                 Err(folder
                     .reporter
-                    .unknown(node, path, "source of resource types", source, known))
+                    .unknown(node, path, "provider source", source, known))
             }
             None => {
-                let message = format!("must be one of {}, not {}", self.known(), node.in_words());
+                let message = format!(
+                    "must be one of {}, not {}",
+                    self.describe_sources(),
+                    node.describe_type()
+                );
                 Err(folder.error(node, message))
             }
         }
     }
 
-    fn known(&self) -> String {
+    fn describe_sources(&self) -> String {
         let known: Vec<&str> = self.sources.iter().copied().collect();
         match known.is_empty() {
-            true => "addresses of Terraform's providers, such as hashicorp/aws".to_owned(),
+            true => "Terraform provider addresses, such as hashicorp/aws".to_owned(),
             false => format!(
-                "{}, and addresses of Terraform's providers, such as hashicorp/aws",
+                "{}, and Terraform provider addresses, such as hashicorp/aws",
                 known.join(", ")
             ),
         }
@@ -316,16 +328,16 @@ fn read_config<'t>(node: NodeRef<'t>, folder: &mut Folder<'_, 't, '_>) -> Result
         Value::Null => Ok(Value::Map(Entries::new())),
         Value::Map(_) => Ok(value),
         other => {
-            let message = format!("must be a map, not {}", other.in_words());
+            let message = format!("must be a map, not {}", other.describe_type());
             Err(folder.error(node, message))
         }
     }
 }
 
-/// What may be seen of a configuration, and what is secret in it.
-fn parted(config: Value) -> (Value, Map<String, Json>) {
+/// Splits a configuration into its public and secret parts.
+fn split_secrets(config: Value) -> (Value, Map<String, Json>) {
     let Value::Map(entries) = config else {
-        // All of it comes from a hidden parameter.
+        // The whole configuration comes from a hidden parameter.
         let secret = match config.to_json() {
             Json::Object(secret) => secret,
             _ => Map::new(),
@@ -340,7 +352,7 @@ fn parted(config: Value) -> (Value, Map<String, Json>) {
                 open.insert(key, value);
             }
             Value::Map(_) if !is_secret_name(&key) => {
-                let (inner, hidden) = parted(value);
+                let (inner, hidden) = split_secrets(value);
                 if !hidden.is_empty() {
                     secret.insert(key.clone(), Json::Object(hidden));
                 }
@@ -357,7 +369,8 @@ fn parted(config: Value) -> (Value, Map<String, Json>) {
     (Value::Map(open), secret)
 }
 
-/// A list is secret as a whole if anything in it is.
+/// Returns whether `value` contains a secret. A list that contains a secret is treated as secret in
+/// its entirety.
 fn has_secret(value: &Value) -> bool {
     match value {
         Value::Sensitive(_) => true,
@@ -369,7 +382,7 @@ fn has_secret(value: &Value) -> bool {
     }
 }
 
-fn name_of_secrets(provider: &str, open: &Value) -> String {
+fn secrets_parameter_name(provider: &str, open: &Value) -> String {
     let digest = Sha256::digest(body::encode_provider(open, None));
     let mut name = format!("{PREFIX}{provider}.");
     let length = name.len() + DIGEST_CHARACTERS;
@@ -379,26 +392,27 @@ fn name_of_secrets(provider: &str, open: &Value) -> String {
 }
 
 impl Providers {
-    /// Whether something is wrong with one of them, which has been told.
+    /// Returns whether an error was reported for any provider.
     pub(crate) fn has_problem(&self) -> bool {
         self.by_name.values().any(Option::is_none)
     }
 
-    /// The provider that a resource uses: the one that it names, else the only one that has its type.
+    /// Returns the provider named by the resource, or else the default provider for the resource's
+    /// type.
     pub(crate) fn of<'t>(
         &self,
         type_name: &str,
         schema: &TypeSchema,
         resource: Entry<'t>,
         folder: &mut Folder<'_, 't, '_>,
-    ) -> Result<Option<&Configured>, Reported> {
+    ) -> Result<Option<&ConfiguredProvider>, Reported> {
         let named = resource
             .value
             .get("provider")
             .filter(|node| node.kind() != NodeKind::Null);
         let Some(node) = named else {
             return match &schema.source {
-                Some(source) => self.usual(source, type_name, resource, folder),
+                Some(source) => self.default_provider(source, type_name, resource, folder),
                 None => Ok(None),
             };
         };
@@ -408,14 +422,15 @@ impl Providers {
         found.map(Some)
     }
 
-    /// The only one of a source; of several the one that is called as the types begin: `aws` for `aws_instance`.
-    fn usual(
+    /// Returns the default provider of `source`: the provider named after the type's prefix (`aws`
+    /// for `aws_instance`), or else the only provider with that source.
+    fn default_provider(
         &self,
         source: &str,
         type_name: &str,
         resource: Entry<'_>,
         folder: &mut Folder<'_, '_, '_>,
-    ) -> Result<Option<&Configured>, Reported> {
+    ) -> Result<Option<&ConfiguredProvider>, Reported> {
         if self.has_problem() {
             return Err(Reported);
         }
@@ -435,7 +450,8 @@ impl Providers {
         match first {
             Some((name, _)) if !more.is_empty() => {
                 let message = format!(
-                    "say `provider: NAME`: there are several with the source {source}: {name}, {}",
+                    "several providers have the source {source} ({name}, {}); select one \
+                     with `provider: NAME`",
                     more.join(", ")
                 );
                 Err(folder.error(resource.key, message))
@@ -450,16 +466,18 @@ impl Providers {
         schema: &TypeSchema,
         node: NodeRef<'t>,
         folder: &mut Folder<'_, 't, '_>,
-    ) -> Result<&Configured, Reported> {
+    ) -> Result<&ConfiguredProvider, Reported> {
         let Some(source) = &schema.source else {
-            let message = format!("{type_name} is built in and uses no provider of `providers`");
+            let message = format!("{type_name} is built in and does not accept `provider`");
             return Err(folder.error(node, message));
         };
-        let outer = folder.constant.replace("what stands beside the properties");
+        let outer = folder
+            .constant
+            .replace("a resource setting outside `properties`");
         let name = folder.fold_present(node);
         folder.constant = outer;
         let Value::Text(name) = name? else {
-            let message = "must be the name of a provider, and not from a hidden parameter";
+            let message = "must be a provider name, and must not come from a hidden parameter";
             return Err(folder.error(node, message));
         };
         match self.by_name.get(&name) {
@@ -482,14 +500,15 @@ impl Providers {
         }
     }
 
-    /// The same in another region of their clouds. If no cloud is declared, that of the engine is.
+    /// Returns a copy in which all OpenStack providers use `region`. If none is declared, the
+    /// engine's default cloud is used with that region.
     pub(crate) fn in_region(&self, region: &str) -> Self {
         let mut by_name = self.by_name.clone();
-        let clouds = |it: &&mut Configured| it.source == CLOUD;
+        let clouds = |it: &&mut ConfiguredProvider| it.source == CLOUD;
         if !by_name.values_mut().flatten().any(|it| clouds(&it)) {
-            let own = Configured {
+            let own = ConfiguredProvider {
                 source: CLOUD.to_owned(),
-                open: Value::Map(Entries::new()),
+                public: Value::Map(Entries::new()),
                 body: String::new(),
                 secrets: None,
                 parameters: BTreeSet::new(),
@@ -497,12 +516,12 @@ impl Providers {
             by_name.insert(String::new(), Some(own));
         }
         for cloud in by_name.values_mut().flatten().filter(clouds) {
-            if let Value::Map(open) = &mut cloud.open {
+            if let Value::Map(open) = &mut cloud.public {
                 open.insert(REGION.to_owned(), Value::Text(region.to_owned()));
             }
-            // What is secret is the same, and is kept once.
+            // The secrets do not depend on the region, so reuse their parameter.
             let secrets = cloud.secrets.as_ref().map(|(name, _)| name.as_str());
-            cloud.body = body::encode_provider(&cloud.open, secrets);
+            cloud.body = body::encode_provider(&cloud.public, secrets);
         }
         Self {
             by_name,
@@ -511,7 +530,7 @@ impl Providers {
         }
     }
 
-    /// Puts what is secret among the parameter values.
+    /// Stores the secrets and delegated credentials as hidden parameters.
     pub(crate) fn put_secrets(&self, values: &mut ParameterValues) {
         let secrets = self.by_name.values().flatten();
         let delegated = self.delegated.as_ref().map(|delegated| {

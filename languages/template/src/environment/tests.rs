@@ -25,7 +25,7 @@ fn merged(texts: &[&str]) -> Result<Environment, String> {
 }
 
 #[test]
-fn a_resource_s_own_alias_goes_before_the_exact_one_and_that_before_the_longest_pattern() {
+fn resource_alias_beats_exact_alias_beats_longest_wildcard() {
     let environment = merged(&["
 resource_registry:
   \"A::*\": \"B::*\"
@@ -48,7 +48,7 @@ resource_registry:
 }
 
 #[test]
-fn hooks_and_restricted_actions_hold_for_every_name_that_fits() {
+fn hooks_and_restricted_actions_apply_to_all_matching_names() {
     let environment = merged(&[
         "resource_registry: {resources: {\"*\": {hooks: pre-create}, web: {restricted_actions: [update, replace]}}}",
         "resource_registry: {resources: {web: {hooks: [pre-update, post-delete]}}}",
@@ -57,24 +57,24 @@ fn hooks_and_restricted_actions_hold_for_every_name_that_fits() {
     let again = merged(&[&environment.normal_form()]).unwrap();
     assert_eq!(again.normal_form(), environment.normal_form());
     let mut web = anneal_definition::Meta::default();
-    again.registry.guards.fill("web", &mut web);
+    again.registry.guards.apply_to("web", &mut web);
     let hooks: Vec<&str> = web.hooks.iter().map(String::as_str).collect();
     assert_eq!(hooks, ["post-delete", "pre-create", "pre-update"]);
     assert_eq!(web.restricted_actions.len(), 2);
     let mut db = anneal_definition::Meta::default();
-    again.registry.guards.fill("db", &mut db);
+    again.registry.guards.apply_to("db", &mut db);
     assert_eq!((db.hooks.len(), db.restricted_actions.len()), (1, 0));
 }
 
 #[test]
-fn aliases_that_go_in_a_circle_are_found() {
+fn alias_cycle_is_rejected() {
     let environment = merged(&["resource_registry: {A: B, B: A}"]).unwrap();
     assert!(
         environment
             .registry
             .resolve("r", "A")
             .unwrap_err()
-            .contains("circle")
+            .contains("cycle")
     );
 }
 
@@ -91,7 +91,7 @@ fn the_later_environment_wins() {
 }
 
 #[test]
-fn what_a_later_environment_leaves_blank_keeps_its_value() {
+fn null_in_later_environment_keeps_earlier_value() {
     let environment = merged(&[
         "parameters: {a: 1, b: }\nparameter_defaults: {c: 3}",
         "parameters: {a: , b: 2}\nparameter_defaults: {c: ~}",
@@ -103,7 +103,7 @@ fn what_a_later_environment_leaves_blank_keeps_its_value() {
 }
 
 #[test]
-fn values_are_merged_as_the_first_environment_that_gives_them_says() {
+fn first_environment_determines_merge_strategy() {
     const STRATEGIES: &str =
         "parameter_merge_strategies: {default: merge, deep: deep_merge, last: overwrite}\n";
     let values = |values: &str| format!("{STRATEGIES}parameter_defaults: {{{values}}}");
@@ -132,7 +132,7 @@ fn values_are_merged_as_the_first_environment_that_gives_them_says() {
         .iter()
         .map(|(name, given)| (name.as_str(), given.value.to_string()))
         .collect();
-    let wanted = BTreeMap::from([
+    let expected = BTreeMap::from([
         ("comma", r#"["a","b","c"]"#.to_owned()),
         ("deep", r#"{"a":{"b":"xy","c":[1,2]}}"#.to_owned()),
         ("last", r#""b""#.to_owned()),
@@ -141,25 +141,25 @@ fn values_are_merged_as_the_first_environment_that_gives_them_says() {
         ("number", "3".to_owned()),
         ("text", r#""abc""#.to_owned()),
     ]);
-    assert_eq!(merged, wanted);
+    assert_eq!(merged, expected);
 }
 
 #[test]
-fn environments_that_disagree_how_to_merge_are_told() {
+fn conflicting_merge_strategies_are_reported() {
     let error = merged(&[
         "parameter_defaults: {a: 1}",
         "parameter_merge_strategies: {a: merge, b: mrege}\nparameter_defaults: {a: 2}",
     ])
     .unwrap_err();
-    let wanted = "\
+    let expected = "\
 env.yaml:1:43: parameter_merge_strategies.b: unknown merge strategy \"mrege\"; did you mean merge?
-env.yaml:2:25: parameter_defaults.a: another environment before this one has another merge strategy for it
+env.yaml:2:25: parameter_defaults.a: the merge strategy for this parameter conflicts with an earlier environment
 ";
-    assert_eq!(error, wanted);
+    assert_eq!(error, expected);
 }
 
 #[test]
-fn what_has_no_meaning_here_is_named_and_misspelt_sections_are_answered() {
+fn unsupported_and_misspelt_sections_are_reported() {
     let error = merged(&["
 parameter: {}
 event_sinks: [{type: zaqar}]
@@ -170,10 +170,10 @@ resource_registry:
     db: {hooks: pre-crate}
 "])
     .unwrap_err();
-    let wanted = "\
+    let expected = "\
 env.yaml:2:1: parameter: unknown section \"parameter\"; did you mean parameters?
-env.yaml:3:1: event_sinks: event sinks need OpenStack's message queues; `anneal stack watch` streams events
+env.yaml:3:1: event_sinks: event sinks require OpenStack's message queues and are not supported; use `anneal stack watch` to stream events
 env.yaml:8:17: resource_registry.resources.db.hooks: \"pre-crate\" is not one of pre-create, pre-update, pre-delete, post-create, post-update, post-delete
 ";
-    assert_eq!(error, wanted);
+    assert_eq!(error, expected);
 }

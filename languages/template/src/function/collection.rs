@@ -1,4 +1,4 @@
-//! Functions over lists and maps: `map_merge`, `map_replace`, `list_concat`, `filter`, `contains`.
+//! List and map functions: `map_merge`, `map_replace`, `list_concat`, `filter` and `contains`.
 
 use std::collections::BTreeSet;
 
@@ -6,19 +6,19 @@ use anneal_definition::Limits;
 use anneal_definition::value::{Entries, Value, json_text, number_text};
 
 use super::ResultSize;
-use crate::coercion::same;
+use crate::coercion::python_eq;
 
 pub(super) fn check_list(arguments: &Value) -> Result<(), String> {
     match arguments {
         Value::List(_) => Ok(()),
-        other => Err(format!("takes a list, not {}", other.in_words())),
+        other => Err(format!("expected a list, found {}", other.describe_type())),
     }
 }
 
-pub(super) fn check_two(arguments: &Value) -> Result<(), String> {
+pub(super) fn check_pair(arguments: &Value) -> Result<(), String> {
     match arguments {
         Value::List(items) if items.len() == 2 => Ok(()),
-        _ => Err("takes a list of two".to_owned()),
+        _ => Err("expected a list of two items".to_owned()),
     }
 }
 
@@ -26,11 +26,11 @@ fn items(arguments: Value) -> Result<(Vec<Value>, bool), String> {
     match arguments {
         Value::List(items) => Ok((items, false)),
         Value::Sensitive(inner) => items(*inner).map(|(items, _)| (items, true)),
-        other => Err(format!("takes a list, not {}", other.in_words())),
+        other => Err(format!("expected a list, found {}", other.describe_type())),
     }
 }
 
-/// Later maps win; what is secret stays so key by key.
+/// Merges maps, with later maps taking precedence. Sensitivity is preserved per key.
 pub(super) fn map_merge(arguments: Value) -> Result<Value, String> {
     let (maps, all_secret) = items(arguments)?;
     let mut merged = Entries::new();
@@ -48,7 +48,12 @@ pub(super) fn map_merge(arguments: Value) -> Result<Value, String> {
                     );
                 }
                 Value::Null => {}
-                other => return Err(format!("merges maps, not {}", other.in_words())),
+                other => {
+                    return Err(format!(
+                        "expected a map to merge, found {}",
+                        other.describe_type()
+                    ));
+                }
             },
         }
     }
@@ -61,15 +66,21 @@ pub(super) fn list_concat(
     limits: &Limits,
 ) -> Result<Value, String> {
     let (lists, all_secret) = items(arguments)?;
-    // The first releases stored it without the null before its lists, and kept the last.
-    let last_stays = lists.first() != Some(&Value::Null);
+    // A leading null means "keep the first duplicate". Early releases stored the arguments without
+    // it and kept the last duplicate.
+    let keep_last = lists.first() != Some(&Value::Null);
     let mut joined: Vec<Value> = Vec::new();
     for list in lists {
         let secret = matches!(list, Value::Sensitive(_));
         let parts = match list.unmarked().0 {
             Value::List(parts) => parts,
             Value::Null => continue,
-            other => return Err(format!("joins lists, not {}", other.in_words())),
+            other => {
+                return Err(format!(
+                    "expected a list to concatenate, found {}",
+                    other.describe_type()
+                ));
+            }
         };
         joined.extend(parts.iter().map(|part| part.clone().marked(secret)));
         if joined.len() > limits.list_items {
@@ -81,21 +92,21 @@ pub(super) fn list_concat(
     }
     if unique {
         let mut seen = BTreeSet::new();
-        if last_stays {
+        if keep_last {
             joined.reverse();
         }
         joined.retain(|item| seen.insert(equality_key(item)));
-        if last_stays {
+        if keep_last {
             joined.reverse();
         }
     }
     Ok(Value::List(joined).marked(all_secret))
 }
 
-fn two(arguments: &Value) -> Result<(&Value, &Value), String> {
+fn as_pair(arguments: &Value) -> Result<(&Value, &Value), String> {
     match arguments {
         Value::List(items) if items.len() == 2 => Ok((&items[0], &items[1])),
-        _ => Err("takes a list of two".to_owned()),
+        _ => Err("expected a list of two items".to_owned()),
     }
 }
 
@@ -103,19 +114,19 @@ fn map_or_empty(value: Option<&Value>) -> Result<Entries, String> {
     match value {
         None | Some(Value::Null) => Ok(Entries::new()),
         Some(Value::Map(entries)) => Ok(entries.clone()),
-        Some(other) => Err(format!("takes maps, not {}", other.in_words())),
+        Some(other) => Err(format!("expected a map, found {}", other.describe_type())),
     }
 }
 
 pub(super) fn map_replace(arguments: &Value, limits: &Limits) -> Result<Value, String> {
-    let (input, replacements) = two(arguments)?;
+    let (input, replacements) = as_pair(arguments)?;
     let input = map_or_empty(Some(input))?;
     let replacements = map_or_empty(Some(replacements))?;
     if let Some(key) = replacements
         .keys()
         .find(|key| !matches!(key.as_str(), "keys" | "values"))
     {
-        return Err(format!("takes keys and values, not {key:?}"));
+        return Err(format!("unknown key {key:?}; expected keys or values"));
     }
     let keys = map_or_empty(replacements.get("keys"))?;
     let values = map_or_empty(replacements.get("values"))?;
@@ -128,7 +139,9 @@ pub(super) fn map_replace(arguments: &Value, limits: &Limits) -> Result<Value, S
                 .ok_or_else(|| format!("the new key for {key:?} must be a string"))?,
         };
         if name != *key && (input.contains_key(&name) || replaced.contains_key(&name)) {
-            return Err(format!("the new key {name:?} exists already"));
+            return Err(format!(
+                "the replacement key {name:?} already exists in the map"
+            ));
         }
         let value = scalar_key(value)
             .and_then(|text| values.get(&text))
@@ -139,7 +152,7 @@ pub(super) fn map_replace(arguments: &Value, limits: &Limits) -> Result<Value, S
     Ok(Value::Map(replaced))
 }
 
-/// A scalar as it would stand as a key.
+/// Converts a scalar to its map key form. Returns `None` for other values.
 pub(super) fn scalar_key(value: &Value) -> Option<String> {
     match value {
         Value::Text(text) => Some(text.clone()),
@@ -151,33 +164,39 @@ pub(super) fn scalar_key(value: &Value) -> Option<String> {
 }
 
 pub(super) fn filter(arguments: &Value) -> Result<Value, String> {
-    let (values, list) = two(arguments)?;
+    let (values, list) = as_pair(arguments)?;
     let items = match list {
         Value::List(items) => items,
         Value::Null => return Ok(Value::Null),
-        // What `get_param` gives for a path that leads nowhere.
+        // `get_param` returns an empty string for a path that does not exist.
         Value::Text(text) if text.is_empty() => return Ok(list.clone()),
-        other => return Err(format!("filters a list, not {}", other.in_words())),
+        other => {
+            return Err(format!(
+                "expected a list to filter, found {}",
+                other.describe_type()
+            ));
+        }
     };
-    let unwanted: &[Value] = match values {
-        Value::List(unwanted) => unwanted,
+    let excluded: &[Value] = match values {
+        Value::List(excluded) => excluded,
         Value::Null => &[],
         Value::Text(text) if text.is_empty() => &[],
         other => {
             return Err(format!(
-                "filters a list of values out, not {}",
-                other.in_words()
+                "expected a list of values to remove, found {}",
+                other.describe_type()
             ));
         }
     };
-    let unwanted: BTreeSet<String> = unwanted.iter().map(equality_key).collect();
-    let kept = items
+    let excluded: BTreeSet<String> = excluded.iter().map(equality_key).collect();
+    let remaining = items
         .iter()
-        .filter(|item| !unwanted.contains(&equality_key(item)));
-    Ok(Value::List(kept.cloned().collect()))
+        .filter(|item| !excluded.contains(&equality_key(item)));
+    Ok(Value::List(remaining.cloned().collect()))
 }
 
-/// A text that equal values share: lists of up to 10^6 items are not compared each with each.
+/// Returns a canonical string that is identical for equal values. Avoids quadratic comparison in
+/// lists of up to 10^6 items.
 fn equality_key(value: &Value) -> String {
     match value {
         Value::Bool(flag) => equality_key(&Value::Number(u8::from(*flag).into())),
@@ -202,16 +221,16 @@ fn equality_key(value: &Value) -> String {
 }
 
 pub(super) fn contains(arguments: &Value) -> Result<Value, String> {
-    let (value, sequence) = two(arguments)?;
+    let (value, sequence) = as_pair(arguments)?;
     let found = match (sequence, value) {
-        (Value::List(items), _) => items.iter().any(|item| same(item, value)),
+        (Value::List(items), _) => items.iter().any(|item| python_eq(item, value)),
         (Value::Map(entries), Value::Text(key)) => entries.contains_key(key),
         (Value::Map(_), _) => false,
         (Value::Text(text), Value::Text(part)) => text.contains(part.as_str()),
         (other, _) => {
             return Err(format!(
-                "looks into a list or a string, not {}",
-                other.in_words()
+                "expected a list or a string to search, found {}",
+                other.describe_type()
             ));
         }
     };

@@ -1,4 +1,4 @@
-//! `digest`.
+//! The `digest` function, which returns the hex-encoded hash of a string.
 
 use anneal_definition::value::Value;
 use sha2::Digest;
@@ -7,31 +7,31 @@ const ALGORITHMS: &[&str] = &["md5", "sha1", "sha224", "sha256", "sha384", "sha5
 
 pub(super) fn check(arguments: &Value) -> Result<(), String> {
     let Value::List(items) = arguments else {
-        return Err(form());
+        return Err(usage_error());
     };
     if items.len() != 2 {
-        return Err(form());
+        return Err(usage_error());
     }
     match items[0].unmarked().0 {
         Value::Text(name) if !ALGORITHMS.contains(&name.to_lowercase().as_str()) => Err(format!(
-            "{name:?} is no digest algorithm; there are {}",
+            "unknown digest algorithm {name:?}; expected one of: {}",
             ALGORITHMS.join(", ")
         )),
         Value::Text(_) | Value::Call(_) | Value::Unknown => Ok(()),
-        _ => Err(form()),
+        _ => Err(usage_error()),
     }
 }
 
-fn form() -> String {
-    "digest takes [algorithm, text]".to_owned()
+fn usage_error() -> String {
+    "expected the arguments [algorithm, string]".to_owned()
 }
 
 pub(super) fn digest(arguments: &Value) -> Result<Value, String> {
     let Value::List(items) = arguments else {
-        return Err(form());
+        return Err(usage_error());
     };
     let [Value::Text(algorithm), Value::Text(text)] = items.as_slice() else {
-        return Err(form());
+        return Err(usage_error());
     };
     let bytes = text.as_bytes();
     let digest = match algorithm.to_lowercase().as_str() {

@@ -1,61 +1,63 @@
-//! The functions of the template language: their names, the form of their arguments, and what they compute. Knows values,
-//! not where they are written.
+//! Intrinsic functions of the template language: names, argument validation and evaluation.
+//! Operates on values and has no knowledge of source positions.
 //!
-//! [`apply`] computes a function whose arguments are all known; both the compiler and the engine use it,
-//! so a value is the same whenever it is computed. Five functions are only named here, because they look
-//! beyond their arguments: `get_param`, `get_file` and `if` are the compiler's, `get_attr` and `get_resource`
-//! the evaluation's.
+//! [`apply`] evaluates a function whose arguments are all known. The compiler and the engine both
+//! call it, so a result does not depend on when it is computed. Five functions need context beyond
+//! their arguments and are implemented elsewhere: the compiler resolves `get_param`, `get_file` and
+//! `if`, and the evaluator resolves `get_attr` and `get_resource`.
 
 mod collection;
 mod digest;
+mod legacy;
 mod make_url;
-mod older;
 mod path;
 mod query;
 mod repeat;
 mod text;
 
-use anneal_definition::budget::{self, Charged};
+use anneal_definition::budget::{self, ChargeResult};
 use anneal_definition::value::{Callee, Value};
 use anneal_definition::{Limits, body};
 
-pub(crate) use path::{of_kind, select, select_parameter};
+pub(crate) use path::{defer_coercion, select, select_parameter};
 use text::Strictness;
 
-/// Makes [`Function`] and [`TABLE`] of a row for each function: what it is called here and in templates, what checks the
-/// form of its arguments, and what computes it once they are known.
+/// Generates [`Function`] and [`TABLE`] from one row per function: the variant, the name used in
+/// templates, the argument validator and the implementation.
 macro_rules! functions {
     ($($function:ident = $name:literal, check: $check:expr, compute: $compute:expr;)*) => {
-        /// Every function there is a word for.
+        /// An intrinsic function of the template language.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub(crate) enum Function {
             $($function,)*
-            /// The id of the stack, which does not exist before the stack does.
+            /// Placeholder for the stack ID, which is unknown until the stack is created.
             StackId,
         }
 
-        const TABLE: &[Row] = &[
-            $(Row { function: Function::$function, name: $name, check: $check, compute: $compute },)*
+        const TABLE: &[FunctionSpec] = &[
+            $(FunctionSpec { function: Function::$function, name: $name, check: $check, compute: $compute },)*
         ];
     };
 }
 
-struct Row {
+struct FunctionSpec {
     function: Function,
     name: &'static str,
     check: fn(&Value) -> Result<(), String>,
-    /// None if that takes more than its arguments, or if it is refused.
+    /// The implementation. `None` if the function needs context beyond its arguments or is
+    /// unsupported.
     compute: Option<Compute>,
 }
 
 type Compute = fn(Value, &Limits) -> Result<Value, String>;
 
-/// The check of functions whose arguments are not checked here.
+/// Validator for functions whose arguments are validated elsewhere.
 const ANY: fn(&Value) -> Result<(), String> = |_| Ok(());
 
 functions! {
-    // What is left to an engine is the way into a value that a resource gives: `[value, key or index, …]`.
-    GetParam = "get_param", check: ANY, compute: Some(|given, _| path::into(&given));
+    // The compiler resolves `get_param` itself. The engine only handles parameter values that come
+    // from a resource, e.g. the path lookup `[value, key or index, …]`.
+    GetParam = "get_param", check: ANY, compute: Some(|given, _| path::get_deferred_param(&given));
     GetFile = "get_file", check: ANY, compute: None;
     If = "if", check: ANY, compute: None;
     GetResource = "get_resource", check: ANY, compute: None;
@@ -70,74 +72,79 @@ functions! {
     StrSplit = "str_split", check: text::check_split, compute: Some(|given, limits| text::split(&given, limits));
     MakeUrl = "make_url", check: make_url::check, compute: Some(|given, _| make_url::make_url(&given));
     MapMerge = "map_merge", check: collection::check_list, compute: Some(|given, _| collection::map_merge(given));
-    MapReplace = "map_replace", check: collection::check_two, compute: Some(|given, limits| collection::map_replace(&given, limits));
+    MapReplace = "map_replace", check: collection::check_pair, compute: Some(|given, limits| collection::map_replace(&given, limits));
     ListConcat = "list_concat", check: collection::check_list,
         compute: Some(|given, limits| collection::list_concat(given, false, limits));
     ListConcatUnique = "list_concat_unique", check: collection::check_list,
         compute: Some(|given, limits| collection::list_concat(given, true, limits));
-    Filter = "filter", check: collection::check_two, compute: Some(|given, _| collection::filter(&given));
-    Contains = "contains", check: collection::check_two, compute: Some(|given, _| collection::contains(&given));
+    Filter = "filter", check: collection::check_pair, compute: Some(|given, _| collection::filter(&given));
+    Contains = "contains", check: collection::check_pair, compute: Some(|given, _| collection::contains(&given));
     Repeat = "repeat", check: repeat::check, compute: Some(|given, limits| repeat::repeat(&given, limits));
     Digest = "digest", check: digest::check, compute: Some(|given, _| digest::digest(&given));
-    Select = "Fn::Select", check: older::check_select, compute: Some(|given, limits| older::select(&given, limits));
-    FindInMap = "Fn::FindInMap", check: older::check_find, compute: Some(|given, _| older::find_in_map(&given));
-    MemberListToMap = "Fn::MemberListToMap", check: older::check_members,
-        compute: Some(|given, _| older::member_list_to_map(&given));
+    Select = "Fn::Select", check: legacy::check_select, compute: Some(|given, limits| legacy::select(&given, limits));
+    FindInMap = "Fn::FindInMap", check: legacy::check_find, compute: Some(|given, _| legacy::find_in_map(&given));
+    MemberListToMap = "Fn::MemberListToMap", check: legacy::check_members,
+        compute: Some(|given, _| legacy::member_list_to_map(&given));
     Yaql = "yaql", check: query::check, compute: Some(|given, limits| query::evaluate(&given, limits));
     ResourceFacade = "resource_facade", check: ANY, compute: None;
 }
 
-/// How the id of the stack is called inside a body. Not a word of the language.
+/// Internal name of [`Function::StackId`] in a compiled body. Templates cannot call it.
 const STACK_ID: &str = "stack_id";
 
-/// CloudFormation's functions, which the first version of the language had, and what there is instead.
-const REPLACED: &[(&str, &str)] = &[
-    ("Ref", "HOT has get_resource or get_param"),
-    ("Fn::GetAtt", "HOT has get_attr"),
-    ("Fn::Join", "HOT has list_join"),
-    ("Fn::Split", "HOT has str_split"),
+/// CloudFormation functions that only the first HOT version supported, each with a hint about its
+/// replacement.
+const CFN_REPLACEMENTS: &[(&str, &str)] = &[
+    ("Ref", "use get_resource or get_param instead"),
+    ("Fn::GetAtt", "use get_attr instead"),
+    ("Fn::Join", "use list_join instead"),
+    ("Fn::Split", "use str_split instead"),
     (
         "Fn::Replace",
-        "it takes [params, text], and HOT has str_replace",
+        "its arguments are [params, string]; in HOT, use str_replace instead",
     ),
-    ("Fn::If", "HOT has if"),
-    ("Fn::Base64", "HOT takes the text as it is"),
-    ("Fn::ResourceFacade", "HOT has resource_facade"),
+    ("Fn::If", "use the if function instead"),
+    (
+        "Fn::Base64",
+        "HOT needs no encoding, so pass the string directly",
+    ),
+    ("Fn::ResourceFacade", "use resource_facade instead"),
     (
         "Fn::GetAZs",
-        "the zones of a cloud are not known here: name the one that is meant",
+        "availability zones cannot be listed, so specify the zone by name",
     ),
 ];
 
 impl Function {
-    /// The function that a template calls by this name.
-    pub(crate) fn named(name: &str) -> Option<Self> {
+    /// Looks up a function by the name used in templates.
+    pub(crate) fn from_name(name: &str) -> Option<Self> {
         TABLE
             .iter()
             .find(|row| row.name == name)
             .map(|row| row.function)
     }
 
-    /// The function that a body calls by this name.
-    pub(crate) fn in_body(name: &str) -> Option<Self> {
+    /// Looks up a function by the name used in compiled bodies, which includes [`STACK_ID`].
+    pub(crate) fn from_body_name(name: &str) -> Option<Self> {
         if name == STACK_ID {
             Some(Self::StackId)
         } else {
-            Self::named(name)
+            Self::from_name(name)
         }
     }
 
-    /// None for the id of the stack.
-    fn row(self) -> Option<&'static Row> {
+    /// Returns the function's table row, or `None` for [`Function::StackId`].
+    fn spec(self) -> Option<&'static FunctionSpec> {
         TABLE.iter().find(|row| row.function == self)
     }
 
     pub(crate) fn name(self) -> &'static str {
-        self.row().map_or(STACK_ID, |row| row.name)
+        self.spec().map_or(STACK_ID, |row| row.name)
     }
 
-    /// The keys of the map that it takes; none if it takes something else, or any.
-    pub(crate) fn keys(self) -> &'static [&'static str] {
+    /// Returns the keys allowed in the function's argument map. Empty if the argument is not a map
+    /// or its keys are not filtered.
+    pub(crate) fn argument_keys(self) -> &'static [&'static str] {
         match self {
             Self::StrReplace | Self::StrReplaceStrict | Self::StrReplaceVstrict => {
                 &["template", "params"]
@@ -147,8 +154,8 @@ impl Function {
         }
     }
 
-    /// Whether its params are put into a text.
-    pub(crate) fn makes_text_of_params(self) -> bool {
+    /// Returns `true` if the function substitutes its `params` into a string.
+    pub(crate) fn interpolates_params(self) -> bool {
         matches!(
             self,
             Self::StrReplace | Self::StrReplaceStrict | Self::StrReplaceVstrict
@@ -164,7 +171,7 @@ impl Function {
         }
     }
 
-    /// All names, for suggestions.
+    /// Returns all function names, for "did you mean" suggestions.
     pub(crate) fn names() -> impl Iterator<Item = &'static str> {
         TABLE.iter().map(|row| row.name)
     }
@@ -181,38 +188,41 @@ impl From<Function> for Callee {
 
 /// Resolves the function names in a body that was compiled from HOT.
 pub(crate) fn resolve(name: &str) -> Option<Callee> {
-    Function::in_body(name).map(Callee::from)
+    Function::from_body_name(name).map(Callee::from)
 }
 
-/// What there is instead of one of CloudFormation's functions.
-pub(crate) fn replaced_by(name: &str) -> Option<&'static str> {
-    match REPLACED.iter().find(|(old, _)| *old == name) {
+/// Returns a hint about the HOT replacement for the CloudFormation function `name`.
+pub(crate) fn replacement_hint(name: &str) -> Option<&'static str> {
+    match CFN_REPLACEMENTS.iter().find(|(old, _)| *old == name) {
         Some((_, new)) => Some(new),
         None => name
             .starts_with("Fn::")
-            .then_some("neither Heat nor HOT has it"),
+            .then_some("neither Heat nor HOT supports it"),
     }
 }
 
-/// The nearest function, if `name` can hardly be meant as anything else: map keys are the user's to choose.
-pub(crate) fn misspelt(name: &str) -> Option<&'static str> {
-    /// A short word is near to too many.
-    const LETTERS: usize = 7;
-    /// From this length on two slips are one mistake, if the first word is right: `cert_file` is not meant as `get_file`.
-    const LETTERS_FOR_TWO: usize = 9;
-    /// No function has a name that is nearly this long.
-    const MAX_LETTERS: usize = 32;
-    if !(LETTERS..=MAX_LETTERS).contains(&name.len()) || !name.contains('_') {
+/// Returns the function name that `name` is almost certainly a typo of. The match is conservative
+/// because users may choose arbitrary map keys.
+pub(crate) fn suggest_for_typo(name: &str) -> Option<&'static str> {
+    /// Minimum name length. Shorter names produce too many false matches.
+    const MIN_NAME_LEN: usize = 7;
+    /// Minimum function name length for accepting two edits. The first word must also match, so
+    /// that `cert_file` is not treated as a typo of `get_file`.
+    const MIN_LEN_FOR_TWO_EDITS: usize = 9;
+    /// Maximum name length. All function names are much shorter.
+    const MAX_NAME_LEN: usize = 32;
+    if !(MIN_NAME_LEN..=MAX_NAME_LEN).contains(&name.len()) || !name.contains('_') {
         return None;
     }
     Function::names()
         .filter(|known| known.contains('_'))
         .map(|known| (strsim::osa_distance(name, known), known))
-        // Letters that are wrong, missing, too many or swapped.
-        .filter(|(slips, known)| match slips {
+        // An edit is a substitution, deletion, insertion or transposition.
+        .filter(|(edits, known)| match edits {
             1 => true,
             2 => {
-                known.len() >= LETTERS_FOR_TWO && known.split('_').next() == name.split('_').next()
+                known.len() >= MIN_LEN_FOR_TWO_EDITS
+                    && known.split('_').next() == name.split('_').next()
             }
             _ => false,
         })
@@ -220,50 +230,52 @@ pub(crate) fn misspelt(name: &str) -> Option<&'static str> {
         .map(|(_, known)| known)
 }
 
-/// Whether the arguments have the form the function takes, as far as they are known.
-pub(crate) fn check_form(function: Function, arguments: &Value) -> Result<(), String> {
+/// Validates the structure of a function's arguments. Parts that are not known yet are accepted.
+pub(crate) fn validate_arguments(function: Function, arguments: &Value) -> Result<(), String> {
     let hidden = arguments.is_marked();
     let arguments = arguments.unmarked().0;
     if matches!(arguments, Value::Call(_) | Value::Unknown) {
         return Ok(());
     }
-    let checked = function.row().map_or(Ok(()), |row| (row.check)(arguments));
+    let checked = function.spec().map_or(Ok(()), |row| (row.check)(arguments));
     checked.map_err(|message| {
         if hidden {
-            without_quoted(&message)
+            redact_quoted(&message)
         } else {
             message
         }
     })
 }
 
-/// Computes a function whose arguments are all known. What is secret in them makes the result secret, as
-/// narrowly as the function allows.
+/// Evaluates a function whose arguments are all known.
+///
+/// Sensitive arguments make the result sensitive. `map_merge` and `list_concat` mark only the
+/// affected elements; other functions mark the whole result.
 pub(crate) fn apply(
     function: Function,
     mut arguments: Value,
     limits: &Limits,
 ) -> Result<Value, String> {
     budget::spend_bytes(arguments.weight())?;
-    check_form(function, &arguments)?;
+    validate_arguments(function, &arguments)?;
     let keeps_marks = matches!(function, Function::MapMerge | Function::ListConcat);
     let sensitive = !keeps_marks && arguments.strip();
-    let result = match function.row().and_then(|row| row.compute) {
+    let result = match function.spec().and_then(|row| row.compute) {
         Some(compute) => compute(arguments, limits),
         None => Err(format!(
-            "{} cannot be computed from its arguments alone",
+            "{} cannot be evaluated from its arguments alone",
             function.name()
         )),
     };
     match result {
         Ok(value) => Ok(value.marked(sensitive)),
-        Err(message) if sensitive => Err(without_quoted(&message)),
+        Err(message) if sensitive => Err(redact_quoted(&message)),
         Err(message) => Err(message),
     }
 }
 
 /// Charges a function result of `bytes`. `gathered` is the size of all results in the definition.
-pub(crate) fn charge_result(bytes: usize, gathered: usize) -> Charged {
+pub(crate) fn charge_result(bytes: usize, gathered: usize) -> ChargeResult {
     /// Each result is also copied into the enclosing function's result and the encoded definition.
     const COPIES: usize = 3;
     budget::spend_bytes(bytes)?;
@@ -276,7 +288,7 @@ pub(crate) fn check_depth(result: &Value, limits: &Limits) -> Result<(), String>
     /// Twice the depth of a definition, because an outer function may select a part of the result.
     const MAX_LEVELS: usize = 256;
     let limit = limits.nesting.max(MAX_LEVELS);
-    match body::levels(result) > limit {
+    match body::encoded_depth(result) > limit {
         true => Err(format!("the result is nested deeper than {limit} levels")),
         false => Ok(()),
     }
@@ -306,9 +318,10 @@ impl ResultSize {
     }
 }
 
-/// A message without what it quotes: of hidden values nothing is shown.
-fn without_quoted(message: &str) -> String {
-    let mut shown = String::with_capacity(message.len());
+/// Replaces every double-quoted string in `message` with an ellipsis, so that errors do not leak
+/// sensitive values.
+fn redact_quoted(message: &str) -> String {
+    let mut redacted = String::with_capacity(message.len());
     let (mut quoted, mut escaped) = (false, false);
     for c in message.chars() {
         match c {
@@ -316,13 +329,13 @@ fn without_quoted(message: &str) -> String {
             '\\' if quoted => escaped = true,
             '"' => {
                 quoted = !quoted;
-                shown.push_str(if quoted { "\"…" } else { "\"" });
+                redacted.push_str(if quoted { "\"…" } else { "\"" });
             }
             _ if quoted => {}
-            _ => shown.push(c),
+            _ => redacted.push(c),
         }
     }
-    shown
+    redacted
 }
 
 #[cfg(test)]

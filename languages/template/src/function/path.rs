@@ -1,40 +1,44 @@
-//! Walking into lists and maps by the path components of `get_attr` and `get_param`.
+//! Path lookup in nested lists and maps, for `get_attr` and `get_param`.
 
 use anneal_definition::value::{Entries, Value};
 
 use super::Function;
 use crate::parameter::{self, KINDS, ParameterKind};
 
-/// What is at the end of the path; null if there is nothing, as `get_attr` has it.
+/// Returns the value at `path`, or null if the path does not exist (`get_attr` semantics).
 pub(crate) fn select(value: &Value, path: &[Value]) -> Value {
     walk(value, path).unwrap_or(Value::Null)
 }
 
-/// What is at the end of the path; the empty text if there is nothing, as `get_param` has it.
+/// Returns the value at `path`, or an empty string if the path does not exist (`get_param`
+/// semantics).
 pub(crate) fn select_parameter(value: &Value, path: &[Value]) -> Value {
     walk(value, path).unwrap_or_else(|| Value::Text(String::new()))
 }
 
-/// A parameter whose value comes from a resource: the value and a path into it as one list, or the value and the type of the parameter.
-pub(crate) fn into(parts: &Value) -> Result<Value, String> {
+/// Evaluates `get_param` for a parameter whose value comes from a resource.
+///
+/// `parts` is either a list of the value followed by a path, or a map of the value and the
+/// parameter type to coerce it to.
+pub(crate) fn get_deferred_param(parts: &Value) -> Result<Value, String> {
     match parts.unmarked().0 {
         Value::Map(parts) => match (parts.get("value"), parts.get("type")) {
-            (Some(value), Some(Value::Text(kind))) => parameter::read_as(value, kind),
-            _ => Err("takes a value and its type".to_owned()),
+            (Some(value), Some(Value::Text(kind))) => parameter::coerce_to_type(value, kind),
+            _ => Err("expected a value and its type".to_owned()),
         },
         Value::List(parts) if !parts.is_empty() => Ok(select_parameter(&parts[0], &parts[1..])),
-        _ => Err("takes a value and a path".to_owned()),
+        _ => Err("expected a value and a path".to_owned()),
     }
 }
 
 fn walk(value: &Value, path: &[Value]) -> Option<Value> {
-    let mut at = value;
+    let mut current = value;
     let mut sensitive = false;
     for (depth, component) in path.iter().enumerate() {
-        let (inner, marked) = at.unmarked();
+        let (inner, marked) = current.unmarked();
         let (component, secret_component) = component.unmarked();
         sensitive |= marked | secret_component;
-        at = match inner {
+        current = match inner {
             Value::Map(entries) => match component {
                 Value::Text(key) => entries.get(key)?,
                 Value::Number(number) => entries.get(&number.to_string())?,
@@ -42,7 +46,7 @@ fn walk(value: &Value, path: &[Value]) -> Option<Value> {
             },
             Value::List(items) => items.get(index(component, items.len())?)?,
             Value::Text(text) => {
-                // As in Python, a string is the list of its characters.
+                // Strings are indexed by character, as in Python.
                 let letters: Vec<char> = text.chars().collect();
                 let letter =
                     Value::Text(letters.get(index(component, letters.len())?)?.to_string());
@@ -51,10 +55,10 @@ fn walk(value: &Value, path: &[Value]) -> Option<Value> {
             _ => return None,
         };
     }
-    Some(at.clone().marked(sensitive))
+    Some(current.clone().marked(sensitive))
 }
 
-/// A place in a list; negative ones count from its end.
+/// Converts a path component to a list index. Negative indices count from the end.
 fn index(component: &Value, length: usize) -> Option<usize> {
     let number = match component {
         Value::Number(number) => number.as_i64()?,
@@ -68,16 +72,19 @@ fn index(component: &Value, length: usize) -> Option<usize> {
     }
 }
 
-/// A value that waits for a resource, read as a parameter of this kind once it is there.
-pub(crate) fn of_kind(value: Value, kind: ParameterKind) -> Value {
-    // Text is what properties make of it.
-    let Some((word, _)) = KINDS
+/// Wraps an unresolved value in a call that coerces it to `kind` once the value is known.
+pub(crate) fn defer_coercion(value: Value, kind: ParameterKind) -> Value {
+    // Strings need no wrapper, because property handling performs that conversion.
+    let Some((type_name, _)) = KINDS
         .iter()
         .find(|(_, known)| *known == kind && kind != ParameterKind::String)
     else {
         return value;
     };
-    let parts = [("type", Value::Text((*word).to_owned())), ("value", value)];
+    let parts = [
+        ("type", Value::Text((*type_name).to_owned())),
+        ("value", value),
+    ];
     let parts = parts.map(|(name, part)| (name.to_owned(), part));
     Value::call(Function::GetParam, Value::Map(Entries::from_iter(parts)))
 }

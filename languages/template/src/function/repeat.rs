@@ -1,4 +1,4 @@
-//! `repeat`.
+//! The `repeat` function, which expands a template once per combination of `for_each` items.
 
 use anneal_definition::Limits;
 use anneal_definition::budget::{self, KEYS_PER_STEP};
@@ -7,12 +7,12 @@ use anneal_definition::value::{Entries, Value, json_text, number_text};
 use super::ResultSize;
 
 pub(super) fn check(arguments: &Value) -> Result<(), String> {
-    let form = || "takes a map of template and for_each".to_owned();
+    let usage_error = || "expected a map with the keys template and for_each".to_owned();
     let Value::Map(entries) = arguments else {
-        return Err(form());
+        return Err(usage_error());
     };
     let (Some(_), Some(for_each)) = (entries.get("template"), entries.get("for_each")) else {
-        return Err(form());
+        return Err(usage_error());
     };
     let permutations = match entries.get("permutations").map(|value| value.unmarked().0) {
         None | Some(Value::Call(_) | Value::Unknown) => true,
@@ -20,14 +20,19 @@ pub(super) fn check(arguments: &Value) -> Result<(), String> {
         Some(other) => {
             return Err(format!(
                 "permutations must be a boolean, not {}",
-                other.in_words()
+                other.describe_type()
             ));
         }
     };
     let lists = match for_each.unmarked().0 {
         Value::Map(lists) => lists,
         Value::Call(_) | Value::Unknown => return Ok(()),
-        other => return Err(format!("for_each must be a map, not {}", other.in_words())),
+        other => {
+            return Err(format!(
+                "for_each must be a map, not {}",
+                other.describe_type()
+            ));
+        }
     };
     if lists.is_empty() {
         return Err("for_each must not be empty".to_owned());
@@ -38,8 +43,8 @@ pub(super) fn check(arguments: &Value) -> Result<(), String> {
             Value::Map(_) if permutations => {}
             other => {
                 return Err(format!(
-                    "for_each must have a list for {key:?}, not {}",
-                    other.in_words()
+                    "the for_each entry {key:?} must be a list, not {}",
+                    other.describe_type()
                 ));
             }
         }
@@ -50,32 +55,32 @@ pub(super) fn check(arguments: &Value) -> Result<(), String> {
 pub(super) fn repeat(arguments: &Value, limits: &Limits) -> Result<Value, String> {
     check(arguments)?;
     let Value::Map(entries) = arguments else {
-        return Err("takes a map".to_owned());
+        return Err("expected a map".to_owned());
     };
     let (template, Value::Map(for_each)) = (&entries["template"], &entries["for_each"]) else {
-        return Err("takes a map of template and for_each".to_owned());
+        return Err("expected a map with the keys template and for_each".to_owned());
     };
     let names: Vec<&str> = for_each.keys().map(String::as_str).collect();
     let lists: Vec<Vec<Value>> = for_each.values().map(items_of).collect();
     let permutations = entries.get("permutations") != Some(&Value::Bool(false));
-    let mut copies = Copies {
-        names,
+    let mut expander = RepeatExpander {
+        placeholders: names,
         template,
         limits,
         bytes: 0,
         size: ResultSize::new(limits),
         template_weight: template.weight(),
-        made: Vec::new(),
+        results: Vec::new(),
     };
     if permutations {
-        copies.product(&lists)?;
+        expander.product(&lists)?;
     } else {
-        copies.zip(&lists, for_each)?;
+        expander.zip(&lists, for_each)?;
     }
-    Ok(Value::List(copies.made))
+    Ok(Value::List(expander.results))
 }
 
-/// Items of a list, keys of a map.
+/// Returns the items of a list or the keys of a map.
 fn items_of(value: &Value) -> Vec<Value> {
     match value {
         Value::List(items) => items.clone(),
@@ -84,42 +89,45 @@ fn items_of(value: &Value) -> Vec<Value> {
     }
 }
 
-struct Copies<'a> {
-    names: Vec<&'a str>,
+struct RepeatExpander<'a> {
+    placeholders: Vec<&'a str>,
     template: &'a Value,
     limits: &'a Limits,
-    /// Bytes of text made so far.
+    /// Total size of the strings generated so far, in bytes.
     bytes: usize,
     size: ResultSize,
     template_weight: usize,
-    made: Vec<Value>,
+    results: Vec<Value>,
 }
 
-impl Copies<'_> {
-    /// Every item of each list with every item of the others; the last list turns fastest.
+impl RepeatExpander<'_> {
+    /// Expands the template for the Cartesian product of `lists`. The last list varies fastest.
     fn product(&mut self, lists: &[Vec<Value>]) -> Result<(), String> {
         let count = lists
             .iter()
             .try_fold(1usize, |product, list| product.checked_mul(list.len()));
         let count = count.unwrap_or(usize::MAX);
         if count > self.limits.list_items {
-            return Err(format!("makes more than {} items", self.limits.list_items));
+            return Err(format!(
+                "the result has more than {} items",
+                self.limits.list_items
+            ));
         }
         for number in 0..count {
             let mut rest = number;
-            let mut chosen: Vec<&Value> = Vec::with_capacity(lists.len());
+            let mut combination: Vec<&Value> = Vec::with_capacity(lists.len());
             for list in lists.iter().rev() {
-                chosen.push(&list[rest % list.len()]);
+                combination.push(&list[rest % list.len()]);
                 rest /= list.len();
             }
-            chosen.reverse();
-            self.push(&chosen)?;
+            combination.reverse();
+            self.push(&combination)?;
         }
         Ok(())
     }
 
     fn zip(&mut self, lists: &[Vec<Value>], for_each: &Entries) -> Result<(), String> {
-        // An absent list is no list of another length: it makes the result empty.
+        // Null lists are exempt from the length check, and make the result empty.
         let mut lengths = for_each
             .values()
             .filter(|value| **value != Value::Null)
@@ -127,47 +135,55 @@ impl Copies<'_> {
         let first = lengths.next().unwrap_or_default();
         if lengths.any(|length| length != first) {
             return Err(
-                "without permutations the lists of for_each must be equally long".to_owned(),
+                "all for_each lists must have the same length when permutations is false"
+                    .to_owned(),
             );
         }
         let shortest = lists.iter().map(Vec::len).min().unwrap_or_default();
         for number in 0..shortest {
-            let chosen: Vec<&Value> = lists.iter().map(|list| &list[number]).collect();
-            self.push(&chosen)?;
+            let combination: Vec<&Value> = lists.iter().map(|list| &list[number]).collect();
+            self.push(&combination)?;
         }
         Ok(())
     }
 
-    fn push(&mut self, chosen: &[&Value]) -> Result<(), String> {
-        budget::spend(chosen.len() / KEYS_PER_STEP)?;
+    fn push(&mut self, combination: &[&Value]) -> Result<(), String> {
+        budget::spend(combination.len() / KEYS_PER_STEP)?;
         self.size.add(self.template_weight)?;
-        let copy = self.copy(self.template, chosen)?;
-        self.made.push(copy);
+        let copy = self.expand(self.template, combination)?;
+        self.results.push(copy);
         Ok(())
     }
 
-    fn copy(&mut self, template: &Value, chosen: &[&Value]) -> Result<Value, String> {
+    fn expand(&mut self, template: &Value, combination: &[&Value]) -> Result<Value, String> {
         match template {
             Value::Text(text) => {
-                // Alone, a placeholder stands for the item itself, whatever it is.
-                if let Some(at) = self.names.iter().position(|name| name == text)
-                    && !matches!(chosen[at], Value::Text(_))
+                // A string that consists of only a placeholder is replaced by the item itself,
+                // preserving its type.
+                if let Some(at) = self.placeholders.iter().position(|name| name == text)
+                    && !matches!(combination[at], Value::Text(_))
                 {
                     budget::spend(at / KEYS_PER_STEP)?;
-                    self.size.add(chosen[at].weight() - size_of::<Value>())?;
-                    return Ok(chosen[at].clone());
+                    self.size
+                        .add(combination[at].weight() - size_of::<Value>())?;
+                    return Ok(combination[at].clone());
                 }
-                self.replaced(text, chosen).map(Value::Text)
+                self.substitute(text, combination).map(Value::Text)
             }
             Value::List(items) => {
-                let items: Result<_, _> =
-                    items.iter().map(|item| self.copy(item, chosen)).collect();
+                let items: Result<_, _> = items
+                    .iter()
+                    .map(|item| self.expand(item, combination))
+                    .collect();
                 items.map(Value::List)
             }
             Value::Map(entries) => {
                 let mut copied = Entries::with_capacity(entries.len());
                 for (key, value) in entries {
-                    copied.insert(self.replaced(key, chosen)?, self.copy(value, chosen)?);
+                    copied.insert(
+                        self.substitute(key, combination)?,
+                        self.expand(value, combination)?,
+                    );
                 }
                 Ok(Value::Map(copied))
             }
@@ -175,9 +191,9 @@ impl Copies<'_> {
         }
     }
 
-    fn replaced(&mut self, text: &str, chosen: &[&Value]) -> Result<String, String> {
+    fn substitute(&mut self, text: &str, combination: &[&Value]) -> Result<String, String> {
         let mut replaced = text.to_owned();
-        for (name, value) in self.names.iter().zip(chosen) {
+        for (name, value) in self.placeholders.iter().zip(combination) {
             if name.is_empty() {
                 return Err("a placeholder must not be empty".to_owned());
             }
@@ -188,10 +204,12 @@ impl Copies<'_> {
                 _ => item_text(value),
             };
             // Checked first, because the result can be as long as the product of both lengths.
-            let kept = replaced.len() - count * name.len();
-            if kept.saturating_add(count.saturating_mul(item.len())) > self.limits.scalar_bytes {
+            let unchanged_len = replaced.len() - count * name.len();
+            if unchanged_len.saturating_add(count.saturating_mul(item.len()))
+                > self.limits.scalar_bytes
+            {
                 return Err(format!(
-                    "makes text longer than {} bytes",
+                    "the result contains a string longer than {} bytes",
                     self.limits.scalar_bytes
                 ));
             }
@@ -203,7 +221,7 @@ impl Copies<'_> {
         self.bytes += replaced.len();
         if self.bytes > self.limits.definition_bytes {
             return Err(format!(
-                "makes more than {} bytes",
+                "the result is larger than {} bytes",
                 self.limits.definition_bytes
             ));
         }

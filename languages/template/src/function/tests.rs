@@ -1,118 +1,115 @@
-//! Each function as Heat computes it.
+//! Checks that each intrinsic function returns the same results as in Heat.
 
 use anneal_definition::Limits;
 use anneal_definition::value::Value;
 use serde_json::{Value as Json, json};
 
-use super::{Function, apply, misspelt};
+use super::{Function, apply, suggest_for_typo};
 
-fn computed(name: &str, arguments: Json) -> Result<Json, String> {
-    let function = Function::named(name).expect("a function");
+fn eval(name: &str, arguments: Json) -> Result<Json, String> {
+    let function = Function::from_name(name).expect("function should exist");
     apply(function, Value::from_json(&arguments), &Limits::default()).map(|value| value.to_json())
 }
 
 #[test]
-fn the_longest_placeholder_wins_and_what_was_put_in_is_not_looked_at_again() {
+fn str_replace_prefers_longest_placeholder_and_does_not_rescan() {
     let arguments = json!({"template": "$ab $a $n $m", "params": {"$a": "$ab", "$ab": "X", "$n": 1.0, "$m": {"b": [true], "a": 1}}});
     assert_eq!(
-        computed("str_replace", arguments).unwrap(),
+        eval("str_replace", arguments).unwrap(),
         json!(r#"X $ab 1.0 {"a": 1, "b": [true]}"#)
     );
     assert_eq!(
-        computed(
+        eval(
             "str_replace",
             json!({"template": "[x]", "params": {"x": null}})
         )
         .unwrap(),
         json!("[]")
     );
-    assert!(computed("str_replace", json!({"template": "x", "param": {}})).is_err());
+    assert!(eval("str_replace", json!({"template": "x", "param": {}})).is_err());
 }
 
 #[test]
-fn strict_replacement_refuses_unused_keys_and_very_strict_empty_values() {
+fn strict_rejects_unused_keys_and_vstrict_rejects_empty_values() {
     let unused = json!({"template": "a", "params": {"a": "1", "b": "2"}});
     assert_eq!(
-        computed("str_replace_strict", unused).unwrap_err(),
-        "not found in the template: \"b\""
+        eval("str_replace_strict", unused).unwrap_err(),
+        "placeholders not found in the template: \"b\""
     );
     let empty = json!({"template": "a", "params": {"a": ""}});
     assert_eq!(
-        computed("str_replace_strict", empty.clone()).unwrap(),
+        eval("str_replace_strict", empty.clone()).unwrap(),
         json!("")
     );
     assert_eq!(
-        computed("str_replace_vstrict", empty).unwrap_err(),
+        eval("str_replace_vstrict", empty).unwrap_err(),
         "the value of \"a\" is empty"
     );
 }
 
 #[test]
-fn a_replacement_cannot_be_made_to_explode() {
+fn str_replace_limits_result_size() {
     let big = "x".repeat(1 << 13);
     let arguments = json!({"template": big, "params": {"x": big}});
-    let error = computed("str_replace", arguments).unwrap_err();
+    let error = eval("str_replace", arguments).unwrap_err();
     assert_eq!(
         error,
-        "the result is 67108864 bytes long; at most 16777216 are taken"
+        "the result is 67108864 bytes long, which exceeds the limit of 16777216"
     );
 }
 
 #[test]
-fn joining_takes_several_lists_nothing_and_json_but_no_bare_numbers() {
+fn list_join_accepts_null_and_json_but_rejects_numbers() {
     let arguments = json!(["-", ["a", null, {"k": 1}], null, ["b"]]);
     assert_eq!(
-        computed("list_join", arguments).unwrap(),
+        eval("list_join", arguments).unwrap(),
         json!(r#"a--{"k": 1}-b"#)
     );
     assert!(
-        computed("list_join", json!([",", [1]]))
+        eval("list_join", json!([",", [1]]))
             .unwrap_err()
             .contains("quote it")
     );
     assert_eq!(
-        computed("list_join", json!([",", "", ["a"]])).unwrap(),
+        eval("list_join", json!([",", "", ["a"]])).unwrap(),
         json!("a")
     );
-    assert!(computed("list_join", json!([",", "a"])).is_err());
-    assert!(computed("list_join", json!([","])).is_err());
+    assert!(eval("list_join", json!([",", "a"])).is_err());
+    assert!(eval("list_join", json!([","])).is_err());
 }
 
 #[test]
-fn splitting_gives_the_list_or_one_item() {
+fn str_split_returns_list_or_indexed_item() {
     assert_eq!(
-        computed("str_split", json!([",", "a,b"])).unwrap(),
+        eval("str_split", json!([",", "a,b"])).unwrap(),
         json!(["a", "b"])
     );
     assert_eq!(
-        computed("str_split", json!([",", "a,b", 1])).unwrap(),
+        eval("str_split", json!([",", "a,b", 1])).unwrap(),
         json!("b")
     );
     assert_eq!(
-        computed("str_split", json!([",", "a,b", "-2"])).unwrap(),
+        eval("str_split", json!([",", "a,b", "-2"])).unwrap(),
         json!("a")
     );
+    assert_eq!(eval("str_split", json!([",", null])).unwrap(), Json::Null);
     assert_eq!(
-        computed("str_split", json!([",", null])).unwrap(),
-        Json::Null
-    );
-    assert_eq!(
-        computed("str_split", json!([",", "a,b", 2])).unwrap_err(),
+        eval("str_split", json!([",", "a,b", 2])).unwrap_err(),
         "the index must be between 0 and 1"
     );
 }
 
 #[test]
-fn maps_merge_with_the_later_winning() {
+fn map_merge_prefers_later_maps() {
     assert_eq!(
-        computed("map_merge", json!([{"a": 1, "b": 1}, null, {"b": 2}])).unwrap(),
+        eval("map_merge", json!([{"a": 1, "b": 1}, null, {"b": 2}])).unwrap(),
         json!({"a": 1, "b": 2})
     );
-    assert!(computed("map_merge", json!([1])).is_err());
+    assert!(eval("map_merge", json!([1])).is_err());
 }
 
 #[test]
-fn what_was_secret_in_one_merged_map_stays_so_and_nothing_else_does() {
+fn map_merge_preserves_sensitivity_per_key() {
     let secret = Value::from_json(&json!({"p": "x"})).marked(true);
     let merged = apply(
         Function::MapMerge,
@@ -120,7 +117,7 @@ fn what_was_secret_in_one_merged_map_stays_so_and_nothing_else_does() {
         &Limits::default(),
     );
     let Ok(Value::Map(entries)) = merged else {
-        panic!("a map")
+        panic!("expected a map")
     };
     assert_eq!(
         entries["p"].unmarked(),
@@ -130,14 +127,14 @@ fn what_was_secret_in_one_merged_map_stays_so_and_nothing_else_does() {
 }
 
 #[test]
-fn map_replace_refuses_a_collision() {
+fn map_replace_rejects_key_collision() {
     let arguments = json!([{"a": "x", "b": "y"}, {"keys": {"a": "c"}, "values": {"y": "z"}}]);
     assert_eq!(
-        computed("map_replace", arguments).unwrap(),
+        eval("map_replace", arguments).unwrap(),
         json!({"c": "x", "b": "z"})
     );
     assert!(
-        computed(
+        eval(
             "map_replace",
             json!([{"a": 1, "b": 2}, {"keys": {"a": "b"}}])
         )
@@ -146,54 +143,48 @@ fn map_replace_refuses_a_collision() {
 }
 
 #[test]
-fn lists_concatenate_filter_and_contain_as_in_python() {
+fn list_functions_use_python_equality() {
     assert_eq!(
-        computed("list_concat", json!([[1], null, [1, 2]])).unwrap(),
+        eval("list_concat", json!([[1], null, [1, 2]])).unwrap(),
         json!([1, 1, 2])
     );
     assert_eq!(
-        computed("list_concat_unique", json!([null, [1, 2], [1]])).unwrap(),
+        eval("list_concat_unique", json!([null, [1, 2], [1]])).unwrap(),
         json!([1, 2])
     );
-    // As the first releases stored it.
+    // Early releases stored the arguments without the leading null, and kept the last duplicate.
     assert_eq!(
-        computed("list_concat_unique", json!([[1, 2], [1]])).unwrap(),
+        eval("list_concat_unique", json!([[1, 2], [1]])).unwrap(),
         json!([2, 1])
     );
-    assert_eq!(computed("filter", json!([["a"], ""])).unwrap(), json!(""));
+    assert_eq!(eval("filter", json!([["a"], ""])).unwrap(), json!(""));
+    assert_eq!(eval("filter", json!(["", ["a"]])).unwrap(), json!(["a"]));
     assert_eq!(
-        computed("filter", json!(["", ["a"]])).unwrap(),
-        json!(["a"])
-    );
-    assert_eq!(
-        computed("filter", json!([["a", 1], ["a", "b", 1.0, true]])).unwrap(),
+        eval("filter", json!([["a", 1], ["a", "b", 1.0, true]])).unwrap(),
         json!(["b"])
     );
+    assert_eq!(eval("contains", json!([1.0, [1]])).unwrap(), json!(true));
     assert_eq!(
-        computed("contains", json!([1.0, [1]])).unwrap(),
-        json!(true)
-    );
-    assert_eq!(
-        computed("contains", json!(["bc", "abcd"])).unwrap(),
+        eval("contains", json!(["bc", "abcd"])).unwrap(),
         json!(true)
     );
 }
 
 #[test]
-fn repeat_multiplies_lists_takes_keys_of_maps_and_zips_without_permutations() {
+fn repeat_expands_product_or_zips_without_permutations() {
     let product = json!({"template": {"%a%": "%b%-x"}, "for_each": {"%a%": ["1", "2"], "%b%": {"k": 0, "l": 0}}});
-    let made = computed("repeat", product).unwrap();
+    let expanded = eval("repeat", product).unwrap();
     assert_eq!(
-        made,
+        expanded,
         json!([{"1": "k-x"}, {"1": "l-x"}, {"2": "k-x"}, {"2": "l-x"}])
     );
     let zip = json!({"template": "%a%%b%", "for_each": {"%a%": ["1", "2"], "%b%": ["x", "y"]}, "permutations": false});
-    assert_eq!(computed("repeat", zip).unwrap(), json!(["1x", "2y"]));
+    assert_eq!(eval("repeat", zip).unwrap(), json!(["1x", "2y"]));
     let uneven =
         json!({"template": "%a%", "for_each": {"%a%": ["1"], "%b%": []}, "permutations": false});
-    assert!(computed("repeat", uneven).is_err());
+    assert!(eval("repeat", uneven).is_err());
     assert_eq!(
-        computed(
+        eval(
             "repeat",
             json!({"template": "%a%", "for_each": {"%a%": null}})
         )
@@ -201,7 +192,7 @@ fn repeat_multiplies_lists_takes_keys_of_maps_and_zips_without_permutations() {
         json!([])
     );
     assert_eq!(
-        computed(
+        eval(
             "repeat",
             json!({"template": "%a%", "for_each": {"%a%": [80]}})
         )
@@ -211,11 +202,11 @@ fn repeat_multiplies_lists_takes_keys_of_maps_and_zips_without_permutations() {
 }
 
 #[test]
-fn repeat_cannot_be_made_to_explode() {
+fn repeat_limits_item_count() {
     let many: Vec<u32> = (0..1001).collect();
     let lists = json!({"a": many, "b": many});
     assert!(
-        computed("repeat", json!({"template": "x", "for_each": lists}))
+        eval("repeat", json!({"template": "x", "for_each": lists}))
             .unwrap_err()
             .contains("more than 1000000")
     );
@@ -223,17 +214,17 @@ fn repeat_cannot_be_made_to_explode() {
 
 #[test]
 fn digests_are_hexadecimal() {
-    let md5 = computed("digest", json!(["MD5", "foo"])).unwrap();
+    let md5 = eval("digest", json!(["MD5", "foo"])).unwrap();
     assert_eq!(md5, json!("acbd18db4cc2f85cedef654fccc4a4d8"));
     assert_eq!(
-        computed("digest", json!(["sha512", ""]))
+        eval("digest", json!(["sha512", ""]))
             .unwrap()
             .as_str()
             .unwrap()
             .len(),
         128
     );
-    assert!(computed("digest", json!(["crc", "foo"])).is_err());
+    assert!(eval("digest", json!(["crc", "foo"])).is_err());
 }
 
 #[test]
@@ -243,20 +234,20 @@ fn urls_are_escaped_and_ipv6_hosts_bracketed() {
         "path": "a b", "query": {"k y": "a/b"}, "fragment": "f"
     });
     assert_eq!(
-        computed("make_url", arguments).unwrap(),
+        eval("make_url", arguments).unwrap(),
         json!("http://u%20ser:p%3Aw@[::1]:80/a%20b?k+y=a/b#f")
     );
-    assert!(computed("make_url", json!({"port": 70000})).is_err());
+    assert!(eval("make_url", json!({"port": 70000})).is_err());
 }
 
 #[test]
-fn only_a_near_miss_with_an_underscore_is_taken_for_a_misspelt_function() {
-    assert_eq!(misspelt("get_parm"), Some("get_param"));
-    assert_eq!(misspelt("get_parma"), Some("get_param"));
-    assert_eq!(misspelt("params"), None);
-    assert_eq!(misspelt("get_parms"), Some("get_param"));
-    assert_eq!(misspelt("get_param"), None);
-    for own in [
+fn typo_suggestion_requires_close_match_with_underscore() {
+    assert_eq!(suggest_for_typo("get_parm"), Some("get_param"));
+    assert_eq!(suggest_for_typo("get_parma"), Some("get_param"));
+    assert_eq!(suggest_for_typo("params"), None);
+    assert_eq!(suggest_for_typo("get_parms"), Some("get_param"));
+    assert_eq!(suggest_for_typo("get_param"), None);
+    for user_key in [
         "cert_file",
         "key_file",
         "put_file",
@@ -264,6 +255,6 @@ fn only_a_near_miss_with_an_underscore_is_taken_for_a_misspelt_function() {
         "get_role",
         "host_join",
     ] {
-        assert_eq!(misspelt(own), None, "{own}");
+        assert_eq!(suggest_for_typo(user_key), None, "{user_key}");
     }
 }

@@ -1,42 +1,45 @@
-//! Functions that make text: `str_replace` and its strict kin, `list_join`, `str_split`.
+//! String functions: `str_replace` and its strict variants, `list_join` and `str_split`.
 
 use anneal_definition::value::{Entries, Value, json_text, number_text};
 use anneal_definition::{Exhausted, Limits, budget};
 
-/// Bytes that a replacement may look through: length of the template times number of placeholders. Some
-/// seconds of work.
-const REPLACE_WORK_BYTES: usize = 1 << 33;
+/// Maximum number of bytes that `str_replace` may scan (template length times placeholder count).
+/// Corresponds to a few seconds of CPU time.
+const MAX_SCANNED_BYTES: usize = 1 << 33;
 
-/// What a replacement insists on.
+/// The checks that a `str_replace` variant applies to its placeholders.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Strictness {
     Lenient,
-    /// Every placeholder occurs.
+    /// Every placeholder must occur in the template.
     EveryKey,
-    /// Every placeholder occurs, and none is replaced by nothing.
+    /// Every placeholder must occur in the template and have a non-empty value.
     EveryKeyAndValue,
 }
 
 pub(super) fn check_replace(arguments: &Value) -> Result<(), String> {
-    let form = || "takes a map of template and params".to_owned();
+    let usage_error = || "expected a map with the keys template and params".to_owned();
     let Value::Map(entries) = arguments else {
-        return Err(form());
+        return Err(usage_error());
     };
     let (Some(template), Some(params)) = (entries.get("template"), entries.get("params")) else {
-        return Err(form());
+        return Err(usage_error());
     };
     match template.unmarked().0 {
         Value::Text(_) | Value::Call(_) | Value::Unknown => {}
         other => {
             return Err(format!(
                 "the template must be a string, not {}",
-                other.in_words()
+                other.describe_type()
             ));
         }
     }
     match params.unmarked().0 {
         Value::Map(_) | Value::Call(_) | Value::Unknown => Ok(()),
-        other => Err(format!("params must be a map, not {}", other.in_words())),
+        other => Err(format!(
+            "params must be a map, not {}",
+            other.describe_type()
+        )),
     }
 }
 
@@ -47,21 +50,21 @@ pub(super) fn replace(
 ) -> Result<Value, String> {
     check_replace(arguments)?;
     let Value::Map(entries) = arguments else {
-        return Err("takes a map".to_owned());
+        return Err("expected a map".to_owned());
     };
     let (Value::Text(template), Value::Map(params)) = (&entries["template"], &entries["params"])
     else {
-        return Err("takes a map of template and params".to_owned());
+        return Err("expected a map with the keys template and params".to_owned());
     };
-    if template.len().saturating_mul(params.len()) > REPLACE_WORK_BYTES {
+    if template.len().saturating_mul(params.len()) > MAX_SCANNED_BYTES {
         return Err(format!(
-            "{} placeholders are too many for a template of {} bytes",
+            "too many placeholders ({}) for a template of {} bytes",
             params.len(),
             template.len()
         ));
     }
     let (keys, values) = replacements(params, strictness)?;
-    let (pieces, found) = cut(template, &keys)?;
+    let (pieces, found) = split_at_placeholders(template, &keys)?;
     if strictness != Strictness::Lenient {
         let missing: Vec<String> = keys
             .iter()
@@ -70,13 +73,16 @@ pub(super) fn replace(
             .map(|(key, _)| format!("{key:?}"))
             .collect();
         if !missing.is_empty() {
-            return Err(format!("not found in the template: {}", missing.join(", ")));
+            return Err(format!(
+                "placeholders not found in the template: {}",
+                missing.join(", ")
+            ));
         }
     }
     let length: usize = pieces.iter().map(|piece| piece.text(&values).len()).sum();
     if length > limits.scalar_bytes {
         return Err(format!(
-            "the result is {length} bytes long; at most {} are taken",
+            "the result is {length} bytes long, which exceeds the limit of {}",
             limits.scalar_bytes
         ));
     }
@@ -85,7 +91,8 @@ pub(super) fn replace(
     ))
 }
 
-/// Placeholders, longest first and then by alphabet, and the texts to put there.
+/// Returns the placeholders and their replacement strings, sorted by descending length and then
+/// alphabetically.
 fn replacements(
     params: &Entries,
     strictness: Strictness,
@@ -127,23 +134,27 @@ fn replacement_text(value: &Value) -> String {
 }
 
 enum Piece<'a> {
-    /// Text of the template in which later placeholders may still be found.
+    /// Template text that may still contain other placeholders.
     Raw(&'a str),
-    /// The text of the placeholder with this number; never looked through again.
-    Put(usize),
+    /// The replacement for the placeholder with this index. Replacements are never rescanned.
+    Replacement(usize),
 }
 
 impl<'a> Piece<'a> {
     fn text(&self, values: &'a [String]) -> &'a str {
         match self {
             Self::Raw(text) => text,
-            Self::Put(key) => &values[*key],
+            Self::Replacement(key) => &values[*key],
         }
     }
 }
 
-/// Cuts the template at the placeholders; says which of them were found.
-fn cut<'a>(template: &'a str, keys: &[&str]) -> Result<(Vec<Piece<'a>>, Vec<bool>), Exhausted> {
+/// Splits the template at each placeholder. Returns the pieces and, for each placeholder, whether
+/// it was found.
+fn split_at_placeholders<'a>(
+    template: &'a str,
+    keys: &[&str],
+) -> Result<(Vec<Piece<'a>>, Vec<bool>), Exhausted> {
     let mut pieces = vec![Piece::Raw(template)];
     let mut found = vec![false; keys.len()];
     for (number, key) in keys.iter().enumerate() {
@@ -165,7 +176,7 @@ fn cut<'a>(template: &'a str, keys: &[&str]) -> Result<(Vec<Piece<'a>>, Vec<bool
             for (count, part) in text.split(key).enumerate() {
                 if count > 0 {
                     found[number] = true;
-                    next.push(Piece::Put(number));
+                    next.push(Piece::Replacement(number));
                 }
                 if !part.is_empty() {
                     next.push(Piece::Raw(part));
@@ -178,31 +189,36 @@ fn cut<'a>(template: &'a str, keys: &[&str]) -> Result<(Vec<Piece<'a>>, Vec<bool
 }
 
 pub(super) fn check_join(arguments: &Value) -> Result<(), String> {
-    let form = || "takes [delimiter, list, …]".to_owned();
+    let usage_error = || "expected the arguments [delimiter, list, …]".to_owned();
     let Value::List(items) = arguments else {
-        return Err(form());
+        return Err(usage_error());
     };
     let [delimiter, lists @ ..] = items.as_slice() else {
-        return Err(form());
+        return Err(usage_error());
     };
     if lists.is_empty() {
-        return Err(form());
+        return Err(usage_error());
     }
     match delimiter.unmarked().0 {
         Value::Text(_) | Value::Call(_) | Value::Unknown => {}
         other => {
             return Err(format!(
                 "the delimiter must be a string, not {}",
-                other.in_words()
+                other.describe_type()
             ));
         }
     }
     for list in lists {
         match list.unmarked().0 {
             Value::List(_) | Value::Null | Value::Call(_) | Value::Unknown => {}
-            // What `get_param` gives for a path that leads nowhere.
+            // `get_param` returns an empty string for a path that does not exist.
             Value::Text(text) if text.is_empty() => {}
-            other => return Err(format!("joins lists, not {}", other.in_words())),
+            other => {
+                return Err(format!(
+                    "expected a list to join, found {}",
+                    other.describe_type()
+                ));
+            }
         }
     }
     Ok(())
@@ -211,7 +227,7 @@ pub(super) fn check_join(arguments: &Value) -> Result<(), String> {
 pub(super) fn join(arguments: &Value, limits: &Limits) -> Result<Value, String> {
     check_join(arguments)?;
     let Value::List(items) = arguments else {
-        return Err("takes a list".to_owned());
+        return Err("expected a list".to_owned());
     };
     let Value::Text(delimiter) = &items[0] else {
         return Err("the delimiter must be a string".to_owned());
@@ -231,8 +247,9 @@ pub(super) fn join(arguments: &Value, limits: &Limits) -> Result<Value, String> 
                 Value::List(_) | Value::Map(_) => joined.push_str(&json_text(part)),
                 other => {
                     return Err(format!(
-                        "joins strings, maps and lists, not {}; quote it, or put it into a text with str_replace",
-                        other.in_words()
+                        "list items must be strings, maps or lists, not {}; quote it or \
+                         convert it to a string with str_replace",
+                        other.describe_type()
                     ));
                 }
             }
@@ -248,30 +265,31 @@ pub(super) fn join(arguments: &Value, limits: &Limits) -> Result<Value, String> 
 }
 
 pub(super) fn check_split(arguments: &Value) -> Result<(), String> {
-    let form = || "takes [delimiter, text, index?]".to_owned();
+    let usage_error =
+        || "expected the arguments [delimiter, string] or [delimiter, string, index]".to_owned();
     let Value::List(items) = arguments else {
-        return Err(form());
+        return Err(usage_error());
     };
     if !(2..=3).contains(&items.len()) {
-        return Err(form());
+        return Err(usage_error());
     }
     match items[0].unmarked().0 {
         Value::Text(delimiter) if delimiter.is_empty() => {
             return Err("the delimiter must not be empty".to_owned());
         }
         Value::Text(_) | Value::Call(_) | Value::Unknown => {}
-        _ => return Err(form()),
+        _ => return Err(usage_error()),
     }
     match items[1].unmarked().0 {
         Value::Text(_) | Value::Null | Value::Call(_) | Value::Unknown => Ok(()),
-        _ => Err(form()),
+        _ => Err(usage_error()),
     }
 }
 
 pub(super) fn split(arguments: &Value, limits: &Limits) -> Result<Value, String> {
     check_split(arguments)?;
     let Value::List(items) = arguments else {
-        return Err("takes a list".to_owned());
+        return Err("expected a list".to_owned());
     };
     let (Value::Text(delimiter), Value::Text(text)) = (&items[0], &items[1]) else {
         return Ok(Value::Null);
@@ -300,15 +318,15 @@ pub(super) fn split(arguments: &Value, limits: &Limits) -> Result<Value, String>
         Value::Text(text) => text.trim().parse().ok(),
         _ => None,
     }
-    .ok_or_else(|| "the index must be a whole number".to_owned())?;
-    let place = if number < 0 {
+    .ok_or_else(|| "the index must be an integer".to_owned())?;
+    let offset = if number < 0 {
         parts.len() as i64 + number
     } else {
         number
     };
-    match usize::try_from(place)
+    match usize::try_from(offset)
         .ok()
-        .and_then(|place| parts.get(place))
+        .and_then(|offset| parts.get(offset))
     {
         Some(part) => Ok(Value::Text((*part).to_owned())),
         None => Err(format!(

@@ -1,4 +1,4 @@
-//! Reads the `parameters` and `parameter_groups` sections of a template.
+//! Parses the `parameters` and `parameter_groups` sections of a template.
 
 use anneal_definition::pattern::Pattern;
 use anneal_definition::{Constraint, budget};
@@ -28,7 +28,7 @@ const CONSTRAINTS: &[&str] = &[
     "custom_constraint",
 ];
 
-/// All parameters that a template declares, in its order.
+/// Parses all parameter declarations, in template order.
 pub(crate) fn declarations(section: NodeRef<'_>, reporter: &mut Reporter<'_>) -> Vec<Declaration> {
     if section.kind() == NodeKind::Null {
         return Vec::new();
@@ -37,7 +37,7 @@ pub(crate) fn declarations(section: NodeRef<'_>, reporter: &mut Reporter<'_>) ->
         reporter.error(
             section,
             "parameters",
-            format!("must be a map, not {}", section.in_words()),
+            format!("must be a map, not {}", section.describe_type()),
         );
         return Vec::new();
     };
@@ -48,9 +48,9 @@ pub(crate) fn declarations(section: NodeRef<'_>, reporter: &mut Reporter<'_>) ->
     entries
         .map(|entry| {
             let declared = declaration(entry, reporter);
-            // Where it is used, nothing is wrong.
+            // Keep invalid declarations so that references to them do not cause further errors.
             declared.unwrap_or_else(|| Declaration {
-                is_broken: true,
+                is_invalid: true,
                 ..Declaration::new(entry)
             })
         })
@@ -63,7 +63,7 @@ fn declaration(entry: Entry<'_>, reporter: &mut Reporter<'_>) -> Option<Declarat
         reporter.error(
             entry.value,
             path,
-            format!("must be a map, not {}", entry.value.in_words()),
+            format!("must be a map, not {}", entry.value.describe_type()),
         );
         return None;
     };
@@ -74,7 +74,7 @@ fn declaration(entry: Entry<'_>, reporter: &mut Reporter<'_>) -> Option<Declarat
         match attribute.name() {
             "type" => {
                 typed = true;
-                declared.kind = kind(value, &path, reporter)?;
+                declared.kind = parse_kind(value, &path, reporter)?;
             }
             "label" | "description" => {
                 reporter.text(value, path);
@@ -85,7 +85,7 @@ fn declaration(entry: Entry<'_>, reporter: &mut Reporter<'_>) -> Option<Declarat
                     Some((reporter.literal_json(value, &path).ok()?, value.position()));
                 declared.misread = Misread::all_in(value);
             }
-            // Left blank it is as if it were not there.
+            // A null attribute is treated as absent.
             "hidden" | "immutable" | "tags" | "constraints" if value.kind() == NodeKind::Null => {}
             "hidden" => declared.hidden = reporter.flag(value, path)?,
             "immutable" => declared.immutable = reporter.flag(value, path)?,
@@ -97,23 +97,24 @@ fn declaration(entry: Entry<'_>, reporter: &mut Reporter<'_>) -> Option<Declarat
         }
     }
     if !typed {
-        reporter.error(entry.key, path, "the type is missing");
+        reporter.error(entry.key, path, "missing required key \"type\"");
         return None;
     }
     check_applicable(&declared, entry, &path, reporter);
-    warn_of_misread(&declared, entry, &path, reporter);
+    warn_about_misread_scalars(&declared, entry, &path, reporter);
     Some(declared)
 }
 
-/// `0644` unquoted is the number 420 to YAML, and as a string "420": seldom what is meant.
-fn warn_of_misread(
+/// Warns about unquoted scalars that YAML probably misinterprets. For example, `0644` is parsed as
+/// the number 420, which a string parameter turns into "420".
+fn warn_about_misread_scalars(
     declared: &Declaration,
     entry: Entry<'_>,
     path: &str,
     reporter: &mut Reporter<'_>,
 ) {
-    let mut tell = |misread: &[Misread], path: String| {
-        for found in declared.kind.surprising(misread) {
+    let mut warn = |misread: &[Misread], path: String| {
+        for found in declared.kind.unintended_scalars(misread) {
             let message = match declared.hidden {
                 true => Misread::HIDDEN_MESSAGE.to_owned(),
                 false => found.message(),
@@ -124,28 +125,32 @@ fn warn_of_misread(
                 .warning(source, at, path.clone(), message);
         }
     };
-    tell(&declared.misread, format!("{path}.default"));
+    warn(&declared.misread, format!("{path}.default"));
     let constraints = entry.value.get("constraints").and_then(NodeRef::items);
     for (index, constraint) in constraints.into_iter().flatten().enumerate() {
         if let Some(allowed) = constraint.get("allowed_values") {
             let path = format!("{path}.constraints[{index}].allowed_values");
-            tell(&Misread::all_in(allowed), path);
+            warn(&Misread::all_in(allowed), path);
         }
     }
 }
 
-fn kind(value: NodeRef<'_>, path: &str, reporter: &mut Reporter<'_>) -> Option<ParameterKind> {
-    let word = reporter.text(value, path)?;
+fn parse_kind(
+    value: NodeRef<'_>,
+    path: &str,
+    reporter: &mut Reporter<'_>,
+) -> Option<ParameterKind> {
+    let keyword = reporter.text(value, path)?;
     let found = KINDS
         .iter()
-        .find(|(known, _)| *known == word)
+        .find(|(known, _)| *known == keyword)
         .map(|(_, kind)| *kind);
     if found.is_none() {
         reporter.unknown(
             value,
             path,
             "parameter type",
-            word,
+            keyword,
             KINDS.iter().map(|(known, _)| *known),
         );
     }
@@ -153,10 +158,10 @@ fn kind(value: NodeRef<'_>, path: &str, reporter: &mut Reporter<'_>) -> Option<P
 }
 
 fn check_tags(value: NodeRef<'_>, path: String, reporter: &mut Reporter<'_>) {
-    let fits = value
+    let is_valid = value
         .items()
         .is_some_and(|mut tags| tags.all(|tag| tag.text().is_some()));
-    if !fits {
+    if !is_valid {
         reporter.error(value, path, "must be a list of strings");
     }
 }
@@ -170,7 +175,7 @@ fn constraints(
         reporter.error(
             section,
             path,
-            format!("must be a list, not {}", section.in_words()),
+            format!("must be a list, not {}", section.describe_type()),
         );
         return Vec::new();
     };
@@ -189,7 +194,7 @@ fn constraint(
         reporter.error(
             item,
             path,
-            format!("must be a map, not {}", item.in_words()),
+            format!("must be a map, not {}", item.describe_type()),
         );
         return None;
     };
@@ -204,12 +209,13 @@ fn constraint(
                 reporter.error(
                     entry.key,
                     path.as_str(),
-                    "more than one constraint; give each its own list item",
+                    "a list item may contain only one constraint; put each constraint in its \
+                     own item",
                 );
                 return None;
             }
             name => {
-                found = Some(one_constraint(
+                found = Some(parse_named_constraint(
                     name,
                     entry,
                     &format!("{path}.{name}"),
@@ -222,7 +228,10 @@ fn constraint(
         reporter.error(
             item,
             path,
-            format!("no constraint; there are {}", CONSTRAINTS.join(", ")),
+            format!(
+                "missing constraint; expected one of: {}",
+                CONSTRAINTS.join(", ")
+            ),
         );
     }
     found.map(|constraint| ParameterConstraint {
@@ -232,7 +241,7 @@ fn constraint(
     })
 }
 
-fn one_constraint(
+fn parse_named_constraint(
     name: &str,
     entry: Entry<'_>,
     path: &str,
@@ -241,26 +250,26 @@ fn one_constraint(
     let value = entry.value;
     match name {
         "length" => {
-            let [min, max] = numbers(value, ["min", "max"], path, reporter)?;
-            let whole = |bound: Option<f64>| bound.map(|number| number as u64);
+            let [min, max] = parse_number_pair(value, ["min", "max"], path, reporter)?;
+            let to_integer = |bound: Option<f64>| bound.map(|number| number as u64);
             Some(Constraint::Length {
-                min: whole(min),
-                max: whole(max),
+                min: to_integer(min),
+                max: to_integer(max),
             })
         }
         "range" => {
-            let [min, max] = numbers(value, ["min", "max"], path, reporter)?;
+            let [min, max] = parse_number_pair(value, ["min", "max"], path, reporter)?;
             Some(Constraint::Range { min, max })
         }
         "modulo" => {
-            let [step, offset] = numbers(value, ["step", "offset"], path, reporter)?;
+            let [step, offset] = parse_number_pair(value, ["step", "offset"], path, reporter)?;
             match (step, offset) {
                 (Some(step), Some(offset)) if step != 0.0 => Some(Constraint::Modulo {
                     step: step as i64,
                     offset: offset as i64,
                 }),
                 _ => {
-                    reporter.error(value, path, "needs a step that is not 0, and an offset");
+                    reporter.error(value, path, "modulo requires a non-zero step and an offset");
                     None
                 }
             }
@@ -270,7 +279,7 @@ fn one_constraint(
                 reporter.error(
                     value,
                     path,
-                    format!("must be a list, not {}", value.in_words()),
+                    format!("must be a list, not {}", value.describe_type()),
                 );
                 return None;
             };
@@ -304,8 +313,8 @@ fn one_constraint(
     }
 }
 
-/// Two numbers by name, of which at least one is there.
-fn numbers(
+/// Parses the two numeric keys `names` from `map`. At least one of them must be present.
+fn parse_number_pair(
     map: NodeRef<'_>,
     names: [&str; 2],
     path: &str,
@@ -313,16 +322,20 @@ fn numbers(
 ) -> Option<[Option<f64>; 2]> {
     let mut found = [None; 2];
     let Some(entries) = map.entries() else {
-        reporter.error(map, path, format!("must be a map, not {}", map.in_words()));
+        reporter.error(
+            map,
+            path,
+            format!("must be a map, not {}", map.describe_type()),
+        );
         return None;
     };
     for entry in entries {
-        let Some(which) = names.iter().position(|name| *name == entry.name()) else {
+        let Some(slot) = names.iter().position(|name| *name == entry.name()) else {
             reporter.unknown(entry.key, path, "key", entry.name(), names.into_iter());
             return None;
         };
         let number = match entry.value.kind() {
-            NodeKind::Text => crate::coercion::number_of(entry.value.written()),
+            NodeKind::Text => crate::coercion::parse_number(entry.value.raw_text()),
             _ => entry.value.number(),
         };
         let Some(number) = number.and_then(|number| number.as_f64()) else {
@@ -333,16 +346,20 @@ fn numbers(
             );
             return None;
         };
-        found[which] = Some(number);
+        found[slot] = Some(number);
     }
     if found == [None, None] {
-        reporter.error(map, path, format!("needs {} or {}", names[0], names[1]));
+        reporter.error(
+            map,
+            path,
+            format!("at least one of {} and {} is required", names[0], names[1]),
+        );
         return None;
     }
     Some(found)
 }
 
-/// Constraints that say nothing about the parameter's kind of value.
+/// Reports constraints that do not apply to the parameter's type.
 fn check_applicable(
     declared: &Declaration,
     entry: Entry<'_>,
@@ -351,7 +368,7 @@ fn check_applicable(
 ) {
     use ParameterKind as P;
     for constraint in &declared.constraints {
-        let (word, kinds): (_, &[P]) = match constraint.constraint {
+        let (keyword, kinds): (_, &[P]) = match constraint.constraint {
             Constraint::Length { .. } => ("length", &[P::String, P::CommaDelimitedList, P::Json]),
             Constraint::Range { .. } => ("range", &[P::Number]),
             Constraint::Modulo { .. } => ("modulo", &[P::Number]),
@@ -362,17 +379,18 @@ fn check_applicable(
             let kind = KINDS
                 .iter()
                 .find(|(_, kind)| *kind == declared.kind)
-                .map_or("", |(word, _)| word);
+                .map_or("", |(keyword, _)| keyword);
             reporter.error(
                 entry.key,
                 path,
-                format!("the constraint {word} does not apply to the type {kind}"),
+                format!("the {keyword} constraint does not apply to parameters of type {kind}"),
             );
         }
     }
 }
 
-/// Checks `parameter_groups`: known parameters, each in one group at most.
+/// Validates `parameter_groups`. Each listed parameter must be declared and may belong to at most
+/// one group.
 pub(crate) fn check_groups(
     section: NodeRef<'_>,
     declared: &[Declaration],
@@ -385,7 +403,7 @@ pub(crate) fn check_groups(
         reporter.error(
             section,
             "parameter_groups",
-            format!("must be a list, not {}", section.in_words()),
+            format!("must be a list, not {}", section.describe_type()),
         );
         return;
     };
@@ -396,7 +414,7 @@ pub(crate) fn check_groups(
             reporter.error(
                 group,
                 path,
-                format!("must be a map, not {}", group.in_words()),
+                format!("must be a map, not {}", group.describe_type()),
             );
             continue;
         };
@@ -418,7 +436,7 @@ pub(crate) fn check_groups(
                     reporter.error(
                         entry.value,
                         path,
-                        format!("must be a list, not {}", entry.value.in_words()),
+                        format!("must be a list, not {}", entry.value.describe_type()),
                     );
                 }
                 (other, _) => {
@@ -433,7 +451,7 @@ pub(crate) fn check_groups(
             }
         }
         if !listed {
-            reporter.error(group, path, "the list of parameters is missing");
+            reporter.error(group, path, "missing required key \"parameters\"");
         }
     }
 }
@@ -445,23 +463,23 @@ fn check_member<'t>(
     seen: &mut std::collections::BTreeSet<&'t str>,
     reporter: &mut Reporter<'_>,
 ) {
-    let Some(word) = reporter.text(name, path) else {
+    let Some(keyword) = reporter.text(name, path) else {
         return;
     };
-    if !declared.iter().any(|parameter| parameter.name == word) {
+    if !declared.iter().any(|parameter| parameter.name == keyword) {
         reporter.unknown_as(
             ProblemCode::UnknownParameter,
             name,
             path,
             "parameter",
-            word,
+            keyword,
             declared.iter().map(|parameter| parameter.name.as_str()),
         );
-    } else if !seen.insert(word) {
+    } else if !seen.insert(keyword) {
         reporter.error(
             name,
             path,
-            format!("the parameter {word:?} is in a group already"),
+            format!("parameter {keyword:?} already belongs to a group"),
         );
     }
 }

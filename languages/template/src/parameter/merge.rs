@@ -1,87 +1,94 @@
-//! Makes one value of those that several environments give for a parameter (`parameter_merge_strategies`).
+//! Merges the values that several environments specify for one parameter
+//! (`parameter_merge_strategies`).
 
-use super::resolve::coerced;
+use super::resolve::coerce;
 use super::{Declaration, ParameterKind};
 use anneal_definition::value::{Entries, Value, number_text};
 use serde_json::{Number, Value as Json};
 
-/// What becomes of a parameter's value when a later environment gives another one.
+/// Strategy for combining a parameter's value with the value from a later environment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Strategy {
-    /// The later one counts.
+pub(crate) enum MergeStrategy {
+    /// The later value replaces the earlier value.
     #[default]
     Overwrite,
-    /// Texts and lists go one after the other, numbers are added, and of maps the later keys count.
+    /// Strings and lists are concatenated and numbers are added. Maps are merged at the top level,
+    /// where later keys take precedence.
     Merge,
-    /// The same in maps that are in maps.
+    /// Like `Merge`, but also merges the values inside maps recursively.
     DeepMerge,
 }
 
-impl Strategy {
-    pub(crate) const WORDS: &[(&str, Self)] = &[
+impl MergeStrategy {
+    pub(crate) const NAMES: &[(&str, Self)] = &[
         ("overwrite", Self::Overwrite),
         ("merge", Self::Merge),
         ("deep_merge", Self::DeepMerge),
     ];
 }
 
-/// The value that a later one makes of an earlier one; else why there is none.
-pub(crate) fn merged(
+/// Merges `later` into `earlier`. Returns an error message if the values cannot be merged.
+pub(crate) fn merge_parameter(
     declared: &Declaration,
     earlier: &Json,
     later: &Json,
-    strategy: Strategy,
+    strategy: MergeStrategy,
 ) -> Result<Json, String> {
-    let read = |value| coerced(value, declared.kind).map_err(|wanted| format!("not {wanted}"));
+    let read = |value| {
+        coerce(value, declared.kind).map_err(|expected| format!("the value is not {expected}"))
+    };
     let merged = match (declared.kind, read(earlier)?, read(later)?) {
         (ParameterKind::Boolean, ..) => {
-            return Err("a boolean can't be merged: its strategy can only be overwrite".to_owned());
+            return Err(
+                "boolean parameters cannot be merged; use the overwrite strategy".to_owned(),
+            );
         }
         (_, Value::Number(a), Value::Number(b)) => Value::Number(sum(&a, &b)?),
-        // What is empty may be of another kind.
+        // The two values may have different types, e.g. if one is an empty string.
         (ParameterKind::Json, earlier, later) => match (earlier, later) {
             (Value::Map(earlier), Value::Map(later)) => {
-                Value::Map(merged_maps(earlier, later, strategy))
+                Value::Map(merge_maps(earlier, later, strategy))
             }
-            (Value::List(earlier), Value::List(later)) => joined(earlier, later),
+            (Value::List(earlier), Value::List(later)) => concat_lists(earlier, later),
             (_, later) => later,
         },
-        (_, earlier, later) => merged_values(earlier, later),
+        (_, earlier, later) => merge_values(earlier, later),
     };
     Ok(merged.to_json())
 }
 
 fn sum(a: &Number, b: &Number) -> Result<Number, String> {
-    let whole = a
+    let integer = a
         .as_i128()
         .zip(b.as_i128())
         .and_then(|(a, b)| Number::from_i128(a + b));
     let float = || Number::from_f64(a.as_f64()? + b.as_f64()?);
     let too_large = || {
         format!(
-            "{} and {} are too large to add",
+            "the sum of {} and {} is too large",
             number_text(a),
             number_text(b)
         )
     };
-    whole.or_else(float).ok_or_else(too_large)
+    integer.or_else(float).ok_or_else(too_large)
 }
 
-fn joined(mut earlier: Vec<Value>, later: Vec<Value>) -> Value {
+fn concat_lists(mut earlier: Vec<Value>, later: Vec<Value>) -> Value {
     earlier.extend(later);
     Value::List(earlier)
 }
 
-fn merged_values(earlier: Value, later: Value) -> Value {
+fn merge_values(earlier: Value, later: Value) -> Value {
     match (earlier, later) {
         (Value::Text(earlier), Value::Text(later)) => Value::Text(earlier + &later),
-        (Value::List(earlier), Value::List(later)) => joined(earlier, later),
+        (Value::List(earlier), Value::List(later)) => concat_lists(earlier, later),
         (_, later) => later,
     }
 }
 
-/// A key that is left blank keeps its earlier value.
-fn merged_maps(mut earlier: Entries, later: Entries, strategy: Strategy) -> Entries {
+/// Merges the entries of `later` into `earlier`. A null in `later` leaves the earlier value
+/// unchanged.
+fn merge_maps(mut earlier: Entries, later: Entries, strategy: MergeStrategy) -> Entries {
     for (key, value) in later {
         if value == Value::Null {
             continue;
@@ -90,11 +97,13 @@ fn merged_maps(mut earlier: Entries, later: Entries, strategy: Strategy) -> Entr
             .get_mut(&key)
             .map(|before| std::mem::replace(before, Value::Null));
         let value = match (before, value) {
-            (Some(Value::Map(before)), Value::Map(value)) if strategy == Strategy::DeepMerge => {
-                Value::Map(merged_maps(before, value, strategy))
+            (Some(Value::Map(before)), Value::Map(value))
+                if strategy == MergeStrategy::DeepMerge =>
+            {
+                Value::Map(merge_maps(before, value, strategy))
             }
-            (Some(before), value) if strategy == Strategy::DeepMerge => {
-                merged_values(before, value)
+            (Some(before), value) if strategy == MergeStrategy::DeepMerge => {
+                merge_values(before, value)
             }
             (_, value) => value,
         };

@@ -1,4 +1,4 @@
-//! Parameters: what a template declares, and the values they get. Knows no resources.
+//! Template parameters: declarations and value resolution. Does not depend on resources.
 
 mod declare;
 mod merge;
@@ -7,20 +7,20 @@ mod resolve;
 use anneal_definition::{Constraint, Position};
 use serde_json::Value as Json;
 
-use crate::misread::{Misread, Wanted};
+use crate::misread::{ExpectedType, Misread};
 use crate::tree::Entry;
 
 pub(crate) use declare::{check_groups, declarations};
-pub(crate) use merge::{Strategy, merged};
-pub(crate) use resolve::{Given, Parameters, read_as, resolve_into};
+pub(crate) use merge::{MergeStrategy, merge_parameter};
+pub(crate) use resolve::{Parameters, SuppliedValue, coerce_to_type, resolve_into};
 
-/// Names that a template may use without declaring them.
+/// Pseudo parameter for the stack name. Templates may use pseudo parameters without declaring them.
 pub(crate) const STACK_NAME: &str = "OS::stack_name";
 pub(crate) const STACK_ID: &str = "OS::stack_id";
 pub(crate) const PROJECT_ID: &str = "OS::project_id";
-pub(crate) const PSEUDO: &[&str] = &[STACK_NAME, STACK_ID, PROJECT_ID];
+pub(crate) const PSEUDO_PARAMETERS: &[&str] = &[STACK_NAME, STACK_ID, PROJECT_ID];
 
-/// What kind of value a parameter has.
+/// The declared type of a parameter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ParameterKind {
     String,
@@ -31,26 +31,28 @@ pub(crate) enum ParameterKind {
 }
 
 impl ParameterKind {
-    /// What its values are meant as; none if every way to write them is right.
-    fn wanted(self) -> Option<Wanted> {
+    /// Returns the kind of YAML scalar that this type expects, or `None` if every spelling is
+    /// acceptable.
+    fn expected_scalar(self) -> Option<ExpectedType> {
         match self {
-            Self::String | Self::CommaDelimitedList => Some(Wanted::Text),
-            Self::Json => Some(Wanted::Anything),
-            Self::Number => Some(Wanted::Number),
+            Self::String | Self::CommaDelimitedList => Some(ExpectedType::Text),
+            Self::Json => Some(ExpectedType::Anything),
+            Self::Number => Some(ExpectedType::Number),
             Self::Boolean => None,
         }
     }
 
-    /// Those of these scalars that are hardly meant as what they are read as.
-    fn surprising(self, misread: &[Misread]) -> impl Iterator<Item = &Misread> {
-        let wanted = self.wanted();
+    /// Filters `misread` to the scalars whose YAML interpretation is probably unintended for this
+    /// type.
+    fn unintended_scalars(self, misread: &[Misread]) -> impl Iterator<Item = &Misread> {
+        let expected = self.expected_scalar();
         let surprises =
-            move |found: &&Misread| wanted.is_some_and(|wanted| found.surprises(wanted));
+            move |found: &&Misread| expected.is_some_and(|expected| found.surprises(expected));
         misread.iter().filter(surprises)
     }
 }
 
-/// The words for the kinds.
+/// Parameter type names as written in templates.
 pub(crate) const KINDS: &[(&str, ParameterKind)] = &[
     ("string", ParameterKind::String),
     ("number", ParameterKind::Number),
@@ -59,24 +61,25 @@ pub(crate) const KINDS: &[(&str, ParameterKind)] = &[
     ("boolean", ParameterKind::Boolean),
 ];
 
-/// What a template says of a parameter.
+/// A parameter declaration from the template's `parameters` section.
 #[derive(Clone, Debug)]
 pub(crate) struct Declaration {
     pub(crate) name: String,
     pub(crate) kind: ParameterKind,
     pub(crate) default: Option<(Json, Position)>,
-    /// What in the default is not read as it is written.
+    /// Scalars in the default value that YAML interprets differently from how they are written.
     pub(crate) misread: Vec<Misread>,
     pub(crate) hidden: bool,
     pub(crate) immutable: bool,
     pub(crate) constraints: Vec<ParameterConstraint>,
     pub(crate) position: Position,
-    /// Something is wrong with it, which has been told: it has no value.
-    is_broken: bool,
+    /// Whether the declaration is invalid. If so, the error was already reported and the parameter
+    /// gets no value.
+    is_invalid: bool,
 }
 
 impl Declaration {
-    /// One of which nothing is known yet.
+    /// Creates a declaration with the name and position of `entry` and default attributes.
     fn new(entry: Entry<'_>) -> Self {
         Self {
             name: entry.name().to_owned(),
@@ -87,17 +90,17 @@ impl Declaration {
             immutable: false,
             constraints: Vec::new(),
             position: entry.key.position(),
-            is_broken: false,
+            is_invalid: false,
         }
     }
 }
 
-/// A constraint and what its author says of it.
+/// A parameter constraint and its optional description.
 #[derive(Clone, Debug)]
 pub(crate) struct ParameterConstraint {
     pub(crate) constraint: Constraint,
     pub(crate) description: Option<String>,
-    /// Where it stands.
+    /// Source position of the constraint.
     pub(crate) position: Position,
 }
 

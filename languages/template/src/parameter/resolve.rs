@@ -1,4 +1,5 @@
-//! Gives parameters their values: what is given, else the environment's defaults, else the template's.
+//! Resolves parameter values. An explicit value takes precedence over the environment's default,
+//! which takes precedence over the template's default.
 
 use std::collections::BTreeMap;
 
@@ -11,26 +12,28 @@ use anneal_definition::{
 use serde_json::Value as Json;
 
 use super::{Declaration, KINDS, ParameterKind};
-use crate::coercion::{flag_of, number_of};
+use crate::coercion::{parse_bool, parse_number};
 use crate::constraint;
 use crate::misread::Misread;
 use crate::scalar::{self, Scalar};
 use anneal_definition::{ProblemCode, ProblemMessage};
 
-/// A value that someone gave, and where.
+/// A user-supplied parameter value and its origin.
 #[derive(Clone, Debug)]
-pub(crate) struct Given {
+pub(crate) struct SuppliedValue {
     pub(crate) value: Json,
     pub(crate) source: SourceId,
-    /// None if it was given outside of any text.
+    /// Source position, or `None` if the value did not come from a document (e.g. it was passed
+    /// with `-p`).
     pub(crate) position: Option<Position>,
-    /// What in it is not read as it is written.
+    /// Scalars in the value that YAML interprets differently from how they are written.
     pub(crate) misread: Vec<Misread>,
 }
 
-impl Given {
-    /// Whether it was given outside of any text as Heat's client takes several at once: `a=1;b=2`.
-    fn holds_another(&self, is_missing: impl Fn(&str) -> bool) -> bool {
+impl SuppliedValue {
+    /// Returns `true` if the value did not come from a document and appears to assign further
+    /// parameters in the Heat client's `a=1;b=2` syntax.
+    fn embeds_other_parameter(&self, is_missing: impl Fn(&str) -> bool) -> bool {
         let text = self.value.as_str().filter(|_| self.position.is_none());
         let parts = text.unwrap_or_default().split(';').skip(1);
         let mut names = parts
@@ -40,30 +43,34 @@ impl Given {
     }
 }
 
-/// Values of all declared parameters; none for one whose problem has been told.
+/// The resolved values of all declared parameters. A value is `None` if its error was already
+/// reported.
 #[derive(Debug, Default)]
 pub(crate) struct Parameters {
     values: BTreeMap<String, Option<ParameterValue>>,
-    /// What is left to check of them.
+    /// Custom constraints that the caller still has to check.
     custom_checks: Vec<CustomCheck>,
-    /// By name, what in their values is not read as it is written.
+    /// Scalars that YAML interprets differently from how they are written, by parameter name.
     misread: BTreeMap<String, Vec<Misread>>,
-    /// Values that wait for resources: only a template that stands for a resource is given any.
+    /// Values that depend on unresolved resources. Only nested templates receive such values.
     expressions: BTreeMap<String, Value>,
-    /// Something is wrong with what gives the values, which has been told: one that is missing may be there.
-    may_be_given: bool,
+    /// Whether a source of parameter values was invalid. Missing values are then not reported,
+    /// because that source may have contained them.
+    inputs_incomplete: bool,
 }
 
 impl Parameters {
-    /// None yet. `may_be_given`: something is wrong with what gives the values, so that a missing one is nobody's fault.
-    pub(crate) fn new(may_be_given: bool) -> Self {
+    /// Creates an empty set. Pass `true` if a source of values was invalid, to suppress errors
+    /// about missing values.
+    pub(crate) fn new(inputs_incomplete: bool) -> Self {
         Self {
-            may_be_given,
+            inputs_incomplete,
             ..Self::default()
         }
     }
 
-    /// What in a parameter's value is not read as it is written.
+    /// Returns the scalars in parameter `name` that YAML interprets differently from how they are
+    /// written.
     pub(crate) fn misread(&self, name: &str) -> &[Misread] {
         self.misread.get(name).map_or(&[], Vec::as_slice)
     }
@@ -72,12 +79,12 @@ impl Parameters {
         self.values.get(name).map(Option::as_ref)
     }
 
-    /// The value of one that waits for resources.
+    /// Returns the expression for parameter `name` if its value depends on unresolved resources.
     pub(crate) fn expression(&self, name: &str) -> Option<&Value> {
         self.expressions.get(name)
     }
 
-    /// Gives one a value that waits for resources.
+    /// Sets parameter `name` to an expression that depends on unresolved resources.
     pub(crate) fn set_expression(&mut self, name: String, value: Value) {
         let known = ParameterValue {
             value: Json::Null,
@@ -105,12 +112,12 @@ impl Parameters {
             .sum()
     }
 
-    /// What only the caller can check, once.
+    /// Removes and returns the custom constraint checks, which only the caller can perform.
     pub(crate) fn take_custom_checks(&mut self) -> Vec<CustomCheck> {
         std::mem::take(&mut self.custom_checks)
     }
 
-    /// All values, when nothing is wrong.
+    /// Returns the resolved values, omitting parameters that failed to resolve.
     pub(crate) fn into_values(self) -> ParameterValues {
         self.values
             .into_iter()
@@ -119,33 +126,35 @@ impl Parameters {
     }
 }
 
-/// Reads a value as a parameter of the kind with this word.
-pub(crate) fn read_as(value: &Value, word: &str) -> Result<Value, String> {
-    let kind = KINDS.iter().find(|(known, _)| *known == word);
-    let (_, kind) = kind.ok_or_else(|| format!("there is no kind of parameter {word:?}"))?;
-    coerced(&value.to_json(), *kind).map_err(|wanted| format!("what it is given is not {wanted}"))
+/// Coerces `value` to the parameter type named `type_name`.
+pub(crate) fn coerce_to_type(value: &Value, type_name: &str) -> Result<Value, String> {
+    let kind = KINDS.iter().find(|(known, _)| *known == type_name);
+    let (_, kind) = kind.ok_or_else(|| format!("unknown parameter type {type_name:?}"))?;
+    coerce(&value.to_json(), *kind)
+        .map_err(|expected| format!("the parameter value is not {expected}"))
 }
 
-/// Values for these parameters, added to those there are.
+/// Resolves and validates the `declared` parameters and adds their values to `parameters`.
 pub(crate) fn resolve_into(
     parameters: &mut Parameters,
     declared: &[Declaration],
-    given: &BTreeMap<String, Given>,
-    defaults: &BTreeMap<String, Given>,
+    given: &BTreeMap<String, SuppliedValue>,
+    defaults: &BTreeMap<String, SuppliedValue>,
     previous: Option<&ParameterValues>,
     template: SourceId,
     collector: &mut Collector,
 ) {
     for declaration in declared {
         let name = &declaration.name;
-        if declaration.is_broken {
+        if declaration.is_invalid {
             parameters.set(name.clone(), None);
             continue;
         }
-        let Some(chosen) = Chosen::of(declaration, given, defaults, template) else {
-            if !parameters.may_be_given {
+        let Some(selected) = SelectedValue::select(declaration, given, defaults, template) else {
+            if !parameters.inputs_incomplete {
                 let message = format!(
-                    "it has no value: give it one with -p {name}=VALUE or in an environment, or declare a default"
+                    "missing parameter value; pass -p {name}=VALUE, set it in an \
+                     environment, or declare a default"
                 );
                 let path = format!("parameters.{name}");
                 let message = ProblemCode::MissingParameter
@@ -156,7 +165,7 @@ pub(crate) fn resolve_into(
             parameters.set(name.clone(), None);
             continue;
         };
-        chosen.warn(declaration, collector);
+        selected.warn(declaration, collector);
         let is_missing = |other: &str| {
             let is_declared = || {
                 budget::spend(declared.len() / KEYS_PER_STEP).is_ok()
@@ -164,18 +173,19 @@ pub(crate) fn resolve_into(
             };
             !given.contains_key(other) && (parameters.get(other).is_some() || is_declared())
         };
-        let own = given.get(name);
-        if own.is_some_and(|own| own.holds_another(is_missing)) {
-            let message = "its value goes on after the \";\", where another parameter seems to begin: give each one its own -p";
+        let explicit = given.get(name);
+        if explicit.is_some_and(|explicit| explicit.embeds_other_parameter(is_missing)) {
+            let message = "the value includes the text after \";\", which looks like another parameter; \
+             pass each parameter with its own -p";
             let path = format!("parameters.{name}");
-            collector.warning(chosen.source, chosen.position, path, message);
+            collector.warning(selected.source, selected.position, path, message);
         }
-        if !chosen.misread.is_empty() {
-            let misread = chosen.misread.to_vec();
+        if !selected.misread.is_empty() {
+            let misread = selected.misread.to_vec();
             parameters.misread.insert(name.clone(), misread);
         }
         let checks = &mut parameters.custom_checks;
-        let value = resolve_one(declaration, &chosen, template, collector, checks);
+        let value = resolve_one(declaration, &selected, template, collector, checks);
         if let (Some(value), Some(before)) = (
             &value,
             previous.and_then(|values| values.get(&declaration.name)),
@@ -205,26 +215,26 @@ pub(crate) fn resolve_into(
     }
 }
 
-/// The value that counts, and where it comes from.
-struct Chosen<'g> {
+/// The highest-precedence value of a parameter, and its origin.
+struct SelectedValue<'g> {
     json: &'g Json,
     source: SourceId,
     position: Position,
     misread: &'g [Misread],
-    /// Somebody gave it for just this parameter.
+    /// Whether the value was set explicitly rather than taken from a default.
     is_explicit: bool,
-    is_own_default: bool,
+    is_template_default: bool,
 }
 
-impl<'g> Chosen<'g> {
-    fn of(
+impl<'g> SelectedValue<'g> {
+    fn select(
         declaration: &'g Declaration,
-        given: &'g BTreeMap<String, Given>,
-        defaults: &'g BTreeMap<String, Given>,
+        given: &'g BTreeMap<String, SuppliedValue>,
+        defaults: &'g BTreeMap<String, SuppliedValue>,
         template: SourceId,
     ) -> Option<Self> {
-        // Left blank it is as if it were not there.
-        let in_map = |map: &'g BTreeMap<String, Given>| {
+        // A null value is treated as absent.
+        let in_map = |map: &'g BTreeMap<String, SuppliedValue>| {
             map.get(&declaration.name)
                 .filter(|given| !given.value.is_null())
         };
@@ -240,7 +250,7 @@ impl<'g> Chosen<'g> {
                 position,
                 misread: &found.misread,
                 is_explicit: explicit.is_some(),
-                is_own_default: false,
+                is_template_default: false,
             });
         }
         let (json, position) = declaration.default.as_ref()?;
@@ -250,18 +260,19 @@ impl<'g> Chosen<'g> {
             position: *position,
             misread: &declaration.misread,
             is_explicit: false,
-            is_own_default: true,
+            is_template_default: true,
         })
     }
 
-    /// Of what is hardly meant as it is read. Of its own default that was told where it is declared.
+    /// Warns about parts of the value that are probably parsed differently than intended. Scalars
+    /// in the template's own default are skipped, because they were reported with the declaration.
     fn warn(&self, declaration: &Declaration, collector: &mut Collector) {
-        let told: &[Misread] = if self.is_own_default {
+        let unreported: &[Misread] = if self.is_template_default {
             &[]
         } else {
             self.misread
         };
-        for found in declaration.kind.surprising(told) {
+        for found in declaration.kind.unintended_scalars(unreported) {
             let message = match declaration.hidden {
                 true => Misread::HIDDEN_MESSAGE.to_owned(),
                 false => found.message(),
@@ -272,7 +283,8 @@ impl<'g> Chosen<'g> {
         let is_list = declaration.kind == ParameterKind::CommaDelimitedList;
         let text = self.json.as_str().filter(|_| is_list).unwrap_or_default();
         if text.split(',').any(|item| item != item.trim()) {
-            let message = "the spaces around its commas belong to the items; leave them out if they are not meant so";
+            let message = "spaces around commas become part of the list items; remove them if this is \
+             unintended";
             let path = format!("parameters.{}", declaration.name);
             collector.warning(self.source, self.position, path, message);
         }
@@ -281,31 +293,31 @@ impl<'g> Chosen<'g> {
 
 fn resolve_one(
     declaration: &Declaration,
-    chosen: &Chosen<'_>,
+    selected: &SelectedValue<'_>,
     template: SourceId,
     collector: &mut Collector,
     custom_checks: &mut Vec<CustomCheck>,
 ) -> Option<ParameterValue> {
     let name = &declaration.name;
-    let Chosen {
+    let SelectedValue {
         json,
         source,
         position,
         ..
-    } = *chosen;
+    } = *selected;
     let mut problem = |message: ProblemMessage| {
         collector.error(source, position, format!("parameters.{name}"), message);
     };
-    let value = match coerced(json, declaration.kind) {
+    let value = match coerce(json, declaration.kind) {
         Ok(value) => value,
-        Err(wanted) => {
-            let shown = if declaration.hidden {
+        Err(expected) => {
+            let displayed = if declaration.hidden {
                 "the value".to_owned()
             } else {
-                shortened(json)
+                truncate_for_display(json)
             };
-            let message = ProblemCode::WrongType.message(format!("{shown} is not {wanted}"));
-            problem(message.with("value", shown));
+            let message = ProblemCode::WrongType.message(format!("{displayed} is not {expected}"));
+            problem(message.with("value", displayed));
             return None;
         }
     };
@@ -314,17 +326,18 @@ fn resolve_one(
         problem(exhausted.into());
         return None;
     }
-    let mut fits = true;
+    let mut is_valid = true;
     for item in &declaration.constraints {
-        let shown = || match declaration.hidden {
+        let displayed = || match declaration.hidden {
             true => "the value".to_owned(),
-            false => shortened(&value.to_json()),
+            false => truncate_for_display(&value.to_json()),
         };
-        let Some(misfit) = constraint::misfit(&value, &item.constraint, shown) else {
+        let Some(misfit) = constraint::describe_violation(&value, &item.constraint, displayed)
+        else {
             continue;
         };
         budget::spend(0).ok()?;
-        fits = false;
+        is_valid = false;
         problem(misfit.described(item.description.as_deref()));
     }
     for item in &declaration.constraints {
@@ -342,14 +355,14 @@ fn resolve_one(
             description: item.description.clone(),
             value: value.to_json(),
             hidden: declaration.hidden,
-            declared: collector.place(template, item.position, format!("{path}.constraints")),
-            given: collector.place(source, position, path),
+            declared: collector.problem_at(template, item.position, format!("{path}.constraints")),
+            given: collector.problem_at(source, position, path),
         });
     }
-    fits.then(|| ParameterValue {
+    is_valid.then(|| ParameterValue {
         value: value.to_json(),
         hidden: declaration.hidden,
-        given: chosen.is_explicit,
+        given: selected.is_explicit,
     })
 }
 
@@ -357,42 +370,43 @@ fn check_immutable(
     declaration: &Declaration,
     value: &ParameterValue,
     before: &ParameterValue,
-    given: &BTreeMap<String, Given>,
+    given: &BTreeMap<String, SuppliedValue>,
     template: SourceId,
     collector: &mut Collector,
 ) {
     if !declaration.immutable || value.value == before.value {
         return;
     }
-    let place = given
+    let location = given
         .get(&declaration.name)
         .and_then(|given| given.position.map(|position| (given.source, position)));
-    let (source, position) = place.unwrap_or((template, declaration.position));
+    let (source, position) = location.unwrap_or((template, declaration.position));
     let path = format!("parameters.{}", declaration.name);
     collector.error(
         source,
         position,
         path,
         ProblemCode::ImmutableParameter
-            .message("it is immutable: its value cannot change in an update")
+            .message("cannot change the value of an immutable parameter in an update")
             .with("name", &declaration.name),
     );
 }
 
-/// How many characters of a value a message repeats.
-const SHOWN_CHARACTERS: usize = 40;
+/// Maximum number of characters of a value to include in an error message.
+const MAX_DISPLAYED_CHARS: usize = 40;
 
-fn shortened(value: &Json) -> String {
+fn truncate_for_display(value: &Json) -> String {
     let text = value.to_string();
-    if text.chars().count() <= SHOWN_CHARACTERS {
+    if text.chars().count() <= MAX_DISPLAYED_CHARS {
         return text;
     }
-    let start: String = text.chars().take(SHOWN_CHARACTERS).collect();
+    let start: String = text.chars().take(MAX_DISPLAYED_CHARS).collect();
     format!("{start}…")
 }
 
-/// The value as the parameter's kind has it; else what it should have been.
-pub(super) fn coerced(json: &Json, kind: ParameterKind) -> Result<Value, &'static str> {
+/// Coerces `json` to the parameter type `kind`. On failure, returns a description of the expected
+/// value.
+pub(super) fn coerce(json: &Json, kind: ParameterKind) -> Result<Value, &'static str> {
     if let (ParameterKind::CommaDelimitedList | ParameterKind::Json, Some(text)) =
         (kind, json.as_str())
     {
@@ -425,45 +439,49 @@ pub(super) fn coerced(json: &Json, kind: ParameterKind) -> Result<Value, &'stati
             )),
             _ => None,
         }
-        .ok_or("a list, or text with commas"),
+        .ok_or("a list or a comma-separated string"),
         ParameterKind::Json => match json {
             Json::Array(_) | Json::Object(_) => Ok(Value::from_json(json)),
-            // As in Heat, and as `get_param` gives it for a path that leads nowhere.
+            // Heat accepts an empty string, which `get_param` returns for a path that does not
+            // exist.
             Json::String(text) if text.is_empty() => Ok(Value::Text(String::new())),
             Json::String(text) => match serde_json::from_str::<Json>(text) {
-                Ok(_) if loses_digits(text) => Err(
-                    "JSON whose whole numbers 64 bits can hold; quote them if their digits matter",
+                Ok(_) if has_oversized_integer(text) => Err(
+                    "JSON whose integers fit in 64 bits; quote larger integers to preserve \
+                     their digits",
                 ),
                 Ok(parsed @ (Json::Array(_) | Json::Object(_))) => Ok(Value::from_json(&parsed)),
-                _ => Err("JSON of a map or a list"),
+                _ => Err("a JSON map or list"),
             },
-            _ => Err("JSON of a map or a list"),
+            _ => Err("a JSON map or list"),
         },
     }
 }
 
-/// An id of many digits must not lose the last ones.
+/// Parses a number, rejecting integers that would lose precision as a float, such as long numeric
+/// IDs.
 fn exact_number(text: &str) -> Result<Value, &'static str> {
     let digits = text.trim().trim_start_matches(['-', '+']);
-    let is_whole = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
-    match (text.trim().parse::<u64>(), number_of(text)) {
-        (Ok(whole), _) => Ok(Value::Number(whole.into())),
-        (_, Some(number)) if is_whole && number.is_f64() => {
-            Err("a number that 64 bits can hold; make the parameter a string if its digits matter")
+    let is_integer = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
+    match (text.trim().parse::<u64>(), parse_number(text)) {
+        (Ok(integer), _) => Ok(Value::Number(integer.into())),
+        (_, Some(number)) if is_integer && number.is_f64() => {
+            Err("a number that fits in 64 bits; use a string parameter to preserve all digits")
         }
         (_, Some(number)) => Ok(Value::Number(number)),
         (_, None) => Err("a number"),
     }
 }
 
-/// Whether JSON has a whole number that 64 bits can't hold.
-fn loses_digits(json: &str) -> bool {
-    // Without escaped quotes, every second part is within quotes.
+/// Returns `true` if `json` contains an integer that does not fit in 64 bits.
+fn has_oversized_integer(json: &str) -> bool {
+    // Once escaped quotes are removed, splitting on `"` alternates between unquoted and quoted
+    // parts.
     let plain = json.replace("\\\\", "").replace("\\\"", "");
     let is_between = |c: char| !c.is_ascii_alphanumeric() && !matches!(c, '+' | '-' | '.');
     let unquoted = plain.split('"').step_by(2);
     let mut words = unquoted.flat_map(|part| part.split(is_between));
-    words.any(|word| scalar::resolve(word) == Scalar::Int && scalar::int_of(word).is_none())
+    words.any(|word| scalar::resolve(word) == Scalar::Int && scalar::parse_int(word).is_none())
 }
 
 fn list_item(json: &Json) -> Option<Value> {
@@ -478,8 +496,8 @@ fn list_item(json: &Json) -> Option<Value> {
 fn boolean(json: &Json) -> Option<bool> {
     match json {
         Json::Bool(flag) => Some(*flag),
-        Json::String(text) => flag_of(text),
-        Json::Number(number) => flag_of(&number.to_string()),
+        Json::String(text) => parse_bool(text),
+        Json::Number(number) => parse_bool(&number.to_string()),
         _ => None,
     }
 }

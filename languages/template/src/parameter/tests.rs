@@ -1,4 +1,4 @@
-//! Values that parameters take from where, and how they are read.
+//! Tests for parameter resolution, type coercion and constraints.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use anneal_definition::problem::Collector;
 use anneal_definition::{Limits, ParameterValue, ParameterValues, Problem};
 use serde_json::{Value as Json, json};
 
-use super::{Given, Parameters, declarations, resolve_into};
+use super::{Parameters, SuppliedValue, declarations, resolve_into};
 use crate::literal::Reporter;
 use crate::tree::Tree;
 
@@ -33,14 +33,14 @@ fn resolved_with_warnings(
             source,
         },
     );
-    let given: BTreeMap<String, Given> = given
+    let given: BTreeMap<String, SuppliedValue> = given
         .as_object()
         .unwrap()
         .iter()
         .map(|(name, value)| {
             (
                 name.clone(),
-                Given {
+                SuppliedValue {
                     value: value.clone(),
                     source,
                     position: None,
@@ -71,7 +71,7 @@ fn value(kind: &str, given: Json) -> Result<Json, String> {
 }
 
 #[test]
-fn text_is_read_as_the_type_wants_it() {
+fn values_are_coerced_to_declared_type() {
     assert_eq!(value("string", json!(5)).unwrap(), json!("5"));
     assert_eq!(value("number", json!("5")).unwrap(), json!(5));
     assert_eq!(value("number", json!("1.5")).unwrap(), json!(1.5));
@@ -88,27 +88,30 @@ fn text_is_read_as_the_type_wants_it() {
         json!(["1", "b"])
     );
     assert_eq!(value("json", json!("[1, {}]")).unwrap(), json!([1, {}]));
-    for (kind, wrong) in [
+    for (kind, invalid) in [
         ("number", json!("x")),
         ("boolean", json!("x")),
         ("json", json!("5")),
         ("string", json!([])),
     ] {
-        assert!(value(kind, wrong).is_err(), "{kind}");
+        assert!(value(kind, invalid).is_err(), "{kind}");
     }
 }
 
 #[test]
-fn no_digit_of_a_number_in_json_is_lost() {
-    let told = value("json", json!(r#"{"a": [123456789012345678901]}"#)).unwrap_err();
-    assert!(told.contains("quote them if their digits matter"), "{told}");
+fn json_parameter_rejects_integers_that_lose_precision() {
+    let error = value("json", json!(r#"{"a": [123456789012345678901]}"#)).unwrap_err();
+    assert!(
+        error.contains("quote larger integers to preserve their digits"),
+        "{error}"
+    );
     let exact = r#"{"a\\\"b 99999999999999999999": "123456789012345678901", "c": [1e30, 18446744073709551615]}"#;
     let read = value("json", json!(exact)).unwrap();
     assert_eq!(read["c"], json!([1e30, u64::MAX]));
 }
 
 #[test]
-fn a_second_parameter_in_the_value_of_the_first_is_told() {
+fn warns_when_value_embeds_another_parameter() {
     let section = "{a: {type: string}, b: {type: string, default: x}}";
     let warnings = |given: Json| {
         let (values, warnings) = resolved_with_warnings(section, given.clone(), None).unwrap();
@@ -121,12 +124,12 @@ fn a_second_parameter_in_the_value_of_the_first_is_told() {
 }
 
 #[test]
-fn every_constraint_is_checked_and_named() {
-    let refused = |constraint: &str, kind: &str, given: Json| {
+fn constraint_violations_name_the_constraint() {
+    let rejection = |constraint: &str, kind: &str, given: Json| {
         let section = format!("p: {{type: {kind}, constraints: [{constraint}]}}");
         resolved(&section, json!({"p": given}), None).err()
     };
-    for (constraint, kind, fits, fits_not) in [
+    for (constraint, kind, valid, invalid) in [
         (
             "{length: {min: 2, max: 3}}",
             "string",
@@ -159,8 +162,8 @@ fn every_constraint_is_checked_and_named() {
             json!("abc1"),
         ),
     ] {
-        assert_eq!(refused(constraint, kind, fits), None, "{constraint}");
-        let error = refused(constraint, kind, fits_not).expect(constraint);
+        assert_eq!(rejection(constraint, kind, valid), None, "{constraint}");
+        let error = rejection(constraint, kind, invalid).expect(constraint);
         let word = constraint
             .trim_start_matches('{')
             .split(':')
@@ -174,7 +177,7 @@ fn every_constraint_is_checked_and_named() {
 }
 
 #[test]
-fn allowed_values_are_read_as_the_type_wants_them() {
+fn allowed_values_are_coerced_to_declared_type() {
     let allowed = |kind: &str, values: &str, given: Json| {
         let section = format!("p: {{type: {kind}, constraints: [{{allowed_values: {values}}}]}}");
         resolved(&section, json!({"p": given}), None).is_ok()
@@ -189,7 +192,7 @@ fn allowed_values_are_read_as_the_type_wants_them() {
 }
 
 #[test]
-fn the_value_of_a_hidden_parameter_is_not_in_the_message() {
+fn errors_omit_hidden_parameter_values() {
     let section = "p: {type: string, hidden: true, constraints: [{length: {min: 20}}]}";
     let error = resolved(section, json!({"p": "hunter2"}), None).unwrap_err();
     assert_eq!(
@@ -199,7 +202,7 @@ fn the_value_of_a_hidden_parameter_is_not_in_the_message() {
 }
 
 #[test]
-fn an_immutable_parameter_keeps_its_value() {
+fn immutable_parameter_rejects_changed_value() {
     let before = ParameterValue {
         value: json!("a"),
         hidden: false,

@@ -1,4 +1,4 @@
-//! The patch document itself. Knows no stack.
+//! Parses patch documents.
 
 use std::collections::BTreeMap;
 
@@ -11,27 +11,27 @@ use super::write_json;
 use crate::environment::{self, Environment};
 use crate::literal::Reporter;
 use crate::moved::moved;
-use crate::parameter::{self, Given, Parameters};
+use crate::parameter::{self, Parameters, SuppliedValue};
 use crate::tree::{Entry, NodeKind, NodeRef};
 use anneal_definition::ProblemCode;
 
 const SECTIONS: &[&str] = &["resources", "remove", "moved", "parameters", "outputs"];
 
-/// What a patch document says.
+/// A parsed patch document.
 #[derive(Default)]
-pub(super) struct Document<'t> {
+pub(super) struct PatchDocument<'t> {
     /// Resources to set.
     pub(super) resources: Vec<Entry<'t>>,
-    /// Resources that go, and where the document says so.
+    /// Resources to remove, each with the node that requests the removal.
     pub(super) removed: BTreeMap<&'t str, NodeRef<'t>>,
-    /// Outputs to set; null takes one away.
+    /// Outputs to set. A null value removes the output.
     pub(super) outputs: BTreeMap<&'t str, Entry<'t>>,
-    /// Resources of it that have what was made under other names, which go.
+    /// Resource renames. The old names are also added to `removed`.
     pub(super) moved: Moved,
-    parameters: BTreeMap<String, Given>,
+    parameters: BTreeMap<String, SuppliedValue>,
 }
 
-impl<'t> Document<'t> {
+impl<'t> PatchDocument<'t> {
     pub(super) fn read(root: NodeRef<'t>, reporter: &mut Reporter<'_>) -> Option<Self> {
         let mut document = Self::default();
         let Some(sections) = root.entries() else {
@@ -39,9 +39,9 @@ impl<'t> Document<'t> {
                 root,
                 "",
                 format!(
-                    "a patch is a map of {}, not {}",
+                    "a patch must be a map with the sections {}, not {}",
                     SECTIONS.join(", "),
-                    root.in_words()
+                    root.describe_type()
                 ),
             );
             return None;
@@ -58,7 +58,7 @@ impl<'t> Document<'t> {
                     reporter.unknown(
                         section.key,
                         other,
-                        "section of a patch",
+                        "patch section",
                         other,
                         SECTIONS.iter().copied(),
                     );
@@ -77,7 +77,7 @@ impl<'t> Document<'t> {
                 reporter.error(
                     entry.key,
                     format!("resources.{}", entry.name()),
-                    "it is both set and removed",
+                    "the patch both sets and removes this resource",
                 );
             }
         }
@@ -94,7 +94,7 @@ impl<'t> Document<'t> {
                 reporter.error(
                     node,
                     section.name(),
-                    format!("must be a map, not {}", node.in_words()),
+                    format!("must be a map, not {}", node.describe_type()),
                 );
             }
         }
@@ -104,7 +104,7 @@ impl<'t> Document<'t> {
         match section.kind() {
             NodeKind::Null => {}
             NodeKind::Text => {
-                self.removed.insert(section.written(), section);
+                self.removed.insert(section.raw_text(), section);
             }
             NodeKind::List => {
                 for (index, item) in section.items().into_iter().flatten().enumerate() {
@@ -113,8 +113,10 @@ impl<'t> Document<'t> {
                             self.removed.insert(name, item);
                         }
                         None => {
-                            let message =
-                                format!("must be the name of a resource, not {}", item.in_words());
+                            let message = format!(
+                                "must be the name of a resource, not {}",
+                                item.describe_type()
+                            );
                             reporter.error(item, format!("remove[{index}]"), message);
                         }
                     }
@@ -124,23 +126,23 @@ impl<'t> Document<'t> {
                 reporter.error(
                     section,
                     "remove",
-                    format!("must be a list of names, not {}", section.in_words()),
+                    format!("must be a list of names, not {}", section.describe_type()),
                 );
             }
         }
     }
 
-    /// The parameter values that it gives.
+    /// Returns the parameter values that the patch sets.
     pub(super) fn given(&self) -> impl Iterator<Item = (&String, &Json)> {
         let given = self.parameters.iter();
         given.map(|(name, given)| (name, &given.value))
     }
 
-    pub(super) fn add_parameters(&mut self, beside: &BTreeMap<String, Json>, source: SourceId) {
-        for (name, value) in beside {
+    pub(super) fn add_parameters(&mut self, overrides: &BTreeMap<String, Json>, source: SourceId) {
+        for (name, value) in overrides {
             self.parameters.insert(
                 name.clone(),
-                Given {
+                SuppliedValue {
                     value: value.clone(),
                     source,
                     position: None,
@@ -150,7 +152,8 @@ impl<'t> Document<'t> {
         }
     }
 
-    /// Values of all declared parameters: what the document gives, else what is stored.
+    /// Resolves all declared parameters, using the patch's value if set and the stored value
+    /// otherwise.
     pub(super) fn parameters(
         &self,
         section: Option<NodeRef<'_>>,
@@ -161,11 +164,11 @@ impl<'t> Document<'t> {
         let declared = section
             .map(|section| parameter::declarations(section, reporter))
             .unwrap_or_default();
-        let (changed, kept): (Vec<_>, Vec<_>) = declared
+        let (changed, unchanged): (Vec<_>, Vec<_>) = declared
             .into_iter()
             .partition(|d| self.parameters.contains_key(&d.name) || !stored.contains_key(&d.name));
         let mut parameters = Parameters::default();
-        for declaration in kept {
+        for declaration in unchanged {
             let value = stored.get(&declaration.name).cloned();
             parameters.set(declaration.name, value);
         }
@@ -183,7 +186,7 @@ impl<'t> Document<'t> {
         parameters
     }
 
-    /// What goes must be there.
+    /// Reports removals of resources that do not exist.
     pub(super) fn check_removed(
         &self,
         view: &dyn StackView,
@@ -209,8 +212,8 @@ impl<'t> Document<'t> {
         }
     }
 
-    /// The outputs section with the document's on it, as JSON; none if the document has none. `written`: see
-    /// [`write_json`], of the document.
+    /// Merges the patch's outputs into the stored `outputs` section and returns the JSON, or `None`
+    /// if the patch has no outputs. `written` applies to the patch's nodes; see [`write_json`].
     pub(super) fn merged_outputs(
         &self,
         old: Option<NodeRef<'_>>,

@@ -1,16 +1,16 @@
-//! Compiles a patch document against a stored stack, at the cost of what it touches. Knows the stack only
-//! through single look-ups.
+//! Compiles a patch document against a stored stack. The stack is accessed only through point
+//! lookups, so the cost is proportional to the affected resources.
 
-mod circle;
+mod cycle;
 mod document;
+mod implicit;
 mod overlay;
 mod touched;
-mod unwritten;
 mod whole;
 
 use std::collections::BTreeSet;
 
-use anneal_definition::order::in_order;
+use anneal_definition::order::sort_topologically;
 use anneal_definition::problem::{Collector, SourceId};
 use anneal_definition::provider::keep_provider_secrets;
 use anneal_definition::{
@@ -20,28 +20,28 @@ use anneal_definition::{
 
 use crate::compile::condition::Conditions;
 use crate::compile::fold::{Scope, Uses};
-use crate::compile::nested::Level;
+use crate::compile::nested::NestingLevel;
 use crate::compile::provider::{Providers, providers};
-use crate::compile::resource::{Outline, ResourceCompiler, Surroundings};
-use crate::compile::{Nobody, decide, output};
+use crate::compile::resource::{Outline, ResourceCompiler, StackContext};
+use crate::compile::{NoNeighbours, evaluate_conditions, output};
 use crate::environment::Environment;
 use crate::head;
+use crate::implicit::ImplicitRules;
 use crate::literal::{Reporter, write_json};
 use crate::parameter::Parameters;
 use crate::source::{finish, read};
 use crate::tree::{Entry, NodeKind, Tree};
-use crate::unwritten::Rules;
 
-pub use whole::{needs_whole, patched};
+pub use whole::{merge_patch, needs_full_compile};
 
-use document::Document;
+use document::PatchDocument;
 use overlay::Overlay;
-use touched::Touched;
+use touched::AffectedResources;
 
-/// Compiles a patch document, or tells all that is wrong.
+/// Compiles a patch document, or returns all problems found.
 pub fn compile_patch(input: &PatchInput<'_>) -> Result<CompiledPatch, Problems> {
     budget::metered(input.limits, || {
-        // A text has fewer nodes than bytes, so this pays for parsing it.
+        // A document has fewer nodes than bytes, so this credit covers the cost of parsing.
         budget::credit(input.patch.text.len() as u64);
         let mut collector = Collector::new(input.limits.problems);
         let compiled = compile_into(input, &mut collector);
@@ -51,21 +51,21 @@ pub fn compile_patch(input: &PatchInput<'_>) -> Result<CompiledPatch, Problems> 
     })
 }
 
-/// How problems in what is stored call it: it has no lines.
+/// Source name for problems in the stored template. Such problems have no line numbers.
 const STORED: &str = "the stored template";
 
 fn compile_into(input: &PatchInput<'_>, collector: &mut Collector) -> Option<CompiledPatch> {
     let source = collector.source(input.patch.name);
-    let stored = collector.unplaced_source(STORED);
-    let beside = collector.unplaced_source("parameters");
+    let stored = collector.generated_source(STORED);
+    let overrides = collector.generated_source("parameters");
     let text = if input.patch.text.trim().is_empty() {
         "{}"
     } else {
         input.patch.text
     };
     let tree = read(text, source, input.limits, collector)?;
-    let mut document = Document::read(tree.root(), &mut Reporter { collector, source })?;
-    document.add_parameters(input.parameters, beside);
+    let mut document = PatchDocument::read(tree.root(), &mut Reporter { collector, source })?;
+    document.add_parameters(input.parameters, overrides);
 
     let old_head = input.view.head();
     let head_tree = read(&old_head.text, stored, input.limits, collector)?;
@@ -96,10 +96,10 @@ fn compile_into(input: &PatchInput<'_>, collector: &mut Collector) -> Option<Com
         parameters: &parameters,
         files: &no_files,
         limits: input.limits,
-        neighbours: &Nobody,
-        level: Level::default(),
+        neighbours: &NoNeighbours,
+        level: NestingLevel::default(),
     };
-    let conditions = decide(
+    let conditions = evaluate_conditions(
         sections.conditions,
         scope,
         Reporter {
@@ -124,14 +124,14 @@ fn compile_into(input: &PatchInput<'_>, collector: &mut Collector) -> Option<Com
         input
             .delegated
             .cloned()
-            .or_else(|| Delegated::kept(&old_values)),
+            .or_else(|| Delegated::from_parameters(&old_values)),
         Reporter {
             collector,
             source: stored,
         },
     );
-    let stack = Stack {
-        rules: Rules::of_all(input.catalog),
+    let stack = PatchedStack {
+        rules: ImplicitRules::of_all(input.catalog),
         input,
         scope,
         conditions: &conditions,
@@ -149,12 +149,12 @@ fn compile_into(input: &PatchInput<'_>, collector: &mut Collector) -> Option<Com
         collector,
     )?;
     providers.add_files(&mut uses);
-    uses.written.sort_unstable();
-    let outputs_text = document.merged_outputs(sections.outputs, &uses.written);
+    uses.verbatim_nodes.sort_unstable();
+    let outputs_text = document.merged_outputs(sections.outputs, &uses.verbatim_nodes);
     let head = Head {
         text: head::normal_form(head_tree.root(), &[], outputs_text.as_deref()),
         files: uses.file_contents(),
-        // It would not say what the patch says.
+        // Drop the original CloudFormation source, which would not reflect the patch.
         written: String::new(),
     };
     if collector.errors() > 0 {
@@ -199,7 +199,7 @@ fn environment(
     Some(environment)
 }
 
-/// A stored fragment that is compiled anew: its text as a map of one.
+/// A stored resource that must be recompiled, parsed as a map with a single entry.
 struct StoredFragment {
     tree: Tree,
     files: Files,
@@ -213,47 +213,47 @@ impl StoredFragment {
             .into_iter()
             .flatten()
             .next()
-            .expect("a stored fragment is a map of one")
+            .expect("a stored fragment has exactly one entry")
     }
 }
 
-/// The stack with the patch on it, when parameters and conditions are known.
-struct Stack<'a> {
+/// The patched stack, with its parameters and conditions resolved.
+struct PatchedStack<'a> {
     input: &'a PatchInput<'a>,
     scope: Scope<'a>,
     conditions: &'a Conditions,
     providers: &'a Providers,
-    /// What the head includes.
+    /// The files included by the stored head.
     head_files: &'a Files,
     environment: &'a Environment,
     source: SourceId,
     stored: SourceId,
-    /// What comes first unwritten, of all types that there are.
-    rules: Rules,
+    /// The implicit dependency rules of all types in the catalog.
+    rules: ImplicitRules,
 }
 
 type Parts = (Vec<CompiledResource>, Vec<CompiledOutput>, Uses);
 
-impl<'a> Stack<'a> {
+impl<'a> PatchedStack<'a> {
     fn compiler<'c>(
         &self,
         collector: &'c mut Collector,
         source: SourceId,
     ) -> ResourceCompiler<'a, 'c> {
-        let around = Surroundings {
+        let context = StackContext {
             environment: self.environment,
             catalog: self.input.catalog,
             providers: self.providers,
             previous: None,
-            wanted: None,
+            inspection: None,
             deployed: Default::default(),
         };
-        ResourceCompiler::new(collector, source, around, self.conditions)
+        ResourceCompiler::new(collector, source, context, self.conditions)
     }
 
     fn compile(
         &self,
-        document: &Document<'_>,
+        document: &PatchDocument<'_>,
         parameters: &Parameters,
         old_values: &ParameterValues,
         old_outputs: Option<crate::tree::NodeRef<'_>>,
@@ -261,7 +261,8 @@ impl<'a> Stack<'a> {
     ) -> Option<Parts> {
         let view = self.input.view;
         document.check_removed(view, self.source, collector);
-        let touched = Touched::by(self, document, parameters, old_values, collector)?;
+        let touched =
+            AffectedResources::collect(self, document, parameters, old_values, collector)?;
         let mut compiler = self.compiler(collector, self.source);
         let mut outlines: Vec<Outline<'_, 'a>> = document
             .resources
@@ -304,16 +305,16 @@ impl<'a> Stack<'a> {
         if collector.errors() > 0 {
             return None;
         }
-        unwritten::add(self, &mut resources, &document.removed)
-            .map_err(|much| {
-                let path = format!("resources.{}", resources[much.resource].name);
-                let position = positions[much.resource];
-                collector.error(self.source, position, path, much.message);
+        implicit::add(self, &mut resources, &document.removed)
+            .map_err(|exceeded| {
+                let path = format!("resources.{}", resources[exceeded.resource].name);
+                let position = positions[exceeded.resource];
+                collector.error(self.source, position, path, exceeded.message);
             })
             .ok()?;
-        in_order(&mut resources, &positions, self.source, collector).ok()?;
+        sort_topologically(&mut resources, &positions, self.source, collector).ok()?;
         let position = |name: &str| overlay.position(name).unwrap_or_default();
-        circle::find(
+        cycle::find(
             &resources,
             &document.removed,
             view,
@@ -326,15 +327,15 @@ impl<'a> Stack<'a> {
 
     fn outputs(
         &self,
-        document: &Document<'_>,
+        document: &PatchDocument<'_>,
         old: Option<crate::tree::NodeRef<'_>>,
         overlay: &Overlay<'_, '_, '_>,
         collector: &mut Collector,
     ) -> (Vec<CompiledOutput>, Uses) {
         let mut uses = Uses::default();
         let mut outputs = Vec::new();
-        let kept = old.into_iter().filter_map(|node| node.entries()).flatten();
-        for entry in kept.filter(|entry| !document.outputs.contains_key(entry.name())) {
+        let stored_outputs = old.into_iter().filter_map(|node| node.entries()).flatten();
+        for entry in stored_outputs.filter(|entry| !document.outputs.contains_key(entry.name())) {
             let scope = Scope {
                 files: self.head_files,
                 neighbours: overlay,
@@ -372,15 +373,16 @@ impl<'a> Stack<'a> {
         (outputs, uses)
     }
 
-    /// What goes must not be needed by what stays as it is. What is compiled anew tells that itself.
+    /// Reports removed resources that unchanged resources still depend on. Recompiled resources
+    /// report their own dangling references.
     fn check_still_needed(
         &self,
-        document: &Document<'_>,
-        touched: &Touched,
+        document: &PatchDocument<'_>,
+        touched: &AffectedResources,
         collector: &mut Collector,
     ) {
-        /// How many of those that need it are named.
-        const NAMED: usize = 5;
+        /// Maximum number of dependents listed in the error.
+        const MAX_LISTED: usize = 5;
         let set: BTreeSet<&str> = document
             .resources
             .iter()
@@ -398,7 +400,7 @@ impl<'a> Stack<'a> {
                 continue;
             }
             users.sort();
-            let more = users.len().saturating_sub(NAMED);
+            let more = users.len().saturating_sub(MAX_LISTED);
             let mut named = users[..users.len() - more].join(", ");
             if more > 0 {
                 named.push_str(&format!(" and {more} more"));
@@ -409,8 +411,8 @@ impl<'a> Stack<'a> {
     }
 }
 
-/// JSON of a stored fragment as a map of one.
-fn as_map_of_one(name: &str, text: &str) -> String {
+/// Wraps the JSON of a stored fragment in a map with the single key `name`.
+fn wrap_in_map(name: &str, text: &str) -> String {
     let mut map = String::from("{");
     anneal_definition::body::write_text(name, &mut map);
     map.push(':');

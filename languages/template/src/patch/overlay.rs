@@ -1,4 +1,4 @@
-//! Resources by name: what the patch sets and takes away, and below it the stored stack.
+//! Resolves resource names against the patch first, and then against the stored stack.
 
 use std::collections::BTreeMap;
 
@@ -38,7 +38,7 @@ impl<'x, 't, 'a> Overlay<'x, 't, 'a> {
         }
     }
 
-    /// Where the text sets a resource.
+    /// Returns the source position of a resource that is being compiled.
     pub(super) fn position(&self, name: &str) -> Option<Position> {
         self.index.get(name).map(|at| self.outlines[*at].position())
     }
@@ -57,12 +57,13 @@ impl Neighbours for Overlay<'_, '_, '_> {
                 .catalog
                 .resource_type(&type_name)
                 .map_or(Neighbour::Untyped, Neighbour::Typed),
-            None if self.view.fragment(name).is_some() => Neighbour::LeftOut,
+            None if self.view.fragment(name).is_some() => Neighbour::Disabled,
             None => Neighbour::Missing,
         }
     }
 
-    /// Only what the patch names: the stack is not walked for a suggestion.
+    /// Returns only the resources being compiled. Scanning the whole stack for a suggestion would
+    /// be too slow.
     fn names(&self) -> Box<dyn Iterator<Item = &str> + '_> {
         Box::new(self.outlines.iter().map(|outline| outline.name))
     }

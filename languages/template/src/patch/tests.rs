@@ -1,13 +1,13 @@
-//! Patches as incidents: what is touched, what is refused, and that a patched stack is the same as a stack
-//! made from the patched whole.
+//! Tests which resources a patch recompiles, which patches are rejected, and that patching gives
+//! the same result as compiling the whole patched template.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anneal_definition::{
-    AttributeSchema, ComesAfter, Compiled, Files, Fragment, Head, Input, Known, Limits, Lookup,
-    MapCatalog, ParameterValues, SourceText, StackView, TypeSchema,
+    AttributeSchema, ComesAfter, Compiled, Files, Fragment, Head, Input, KnownValue, Limits,
+    Lookup, MapCatalog, ParameterValues, SourceText, StackView, TypeSchema,
 };
 use serde_json::{Value as Json, json};
 
@@ -81,8 +81,8 @@ fn compiled(template: &str, parameters: &BTreeMap<String, Json>) -> Result<Compi
 }
 
 #[test]
-fn metadata_wait_for_what_they_refer_to() {
-    let stored = Stored::of(
+fn metadata_references_become_dependencies() {
+    let stored = FakeStack::of(
         "heat_template_version: 2021-04-16
 parameters: {p: {type: string, default: x, hidden: true}}
 resources:
@@ -99,51 +99,51 @@ outputs: {o: {value: {get_attr: [b, value]}}}
         found.next().unwrap().fragment.metadata.clone()
     };
     assert!(metadata("c").is_empty());
-    struct Made;
-    impl Lookup for Made {
+    struct FakeLookup;
+    impl Lookup for FakeLookup {
         fn stack_id(&self) -> Option<String> {
             None
         }
-        fn reference_id(&self, resource: &str) -> Option<Known> {
+        fn reference_id(&self, resource: &str) -> Option<KnownValue> {
             self.attribute(resource, "id")
         }
-        fn attribute(&self, resource: &str, attribute: &str) -> Option<Known> {
+        fn attribute(&self, resource: &str, attribute: &str) -> Option<KnownValue> {
             let value = json!(format!("{attribute} of {resource}"));
-            Some(Known {
+            Some(KnownValue {
                 value,
                 sensitive: false,
             })
         }
     }
-    let value = evaluate_output(&metadata("b"), &Made).unwrap();
-    let wanted = json!({"id": "id of a", "value": "value of a", "p": "x", "file": "text"});
-    assert_eq!(value.value, wanted);
+    let value = evaluate_output(&metadata("b"), &FakeLookup).unwrap();
+    let expected = json!({"id": "id of a", "value": "value of a", "p": "x", "file": "text"});
+    assert_eq!(value.value, expected);
     assert_eq!(value.sensitive, ["/p"]);
 }
 
 #[test]
-fn metadata_can_t_refer_to_their_own_resource() {
+fn metadata_cannot_reference_its_own_resource() {
     let template = "heat_template_version: 2021-04-16
 resources: {a: {type: Any, metadata: {id: {get_resource: a}}}}
 ";
-    let told = compiled(template, &BTreeMap::new()).unwrap_err();
+    let error = compiled(template, &BTreeMap::new()).unwrap_err();
     assert_eq!(
-        told,
-        "t.yaml:2:38: resources.a.metadata: it cannot refer to its own resource\n"
+        error,
+        "t.yaml:2:38: resources.a.metadata: metadata cannot reference its own resource\n"
     );
 }
 
-/// A stored stack in memory, which notes what it was asked.
-struct Stored {
+/// An in-memory stored stack that records which resources are looked up.
+struct FakeStack {
     compiled: Compiled,
-    asked: RefCell<BTreeSet<String>>,
+    looked_up: RefCell<BTreeSet<String>>,
 }
 
-impl Stored {
+impl FakeStack {
     fn of(template: &str) -> Self {
         Self {
             compiled: compiled(template, &BTreeMap::new()).unwrap(),
-            asked: RefCell::default(),
+            looked_up: RefCell::default(),
         }
     }
 
@@ -178,7 +178,7 @@ impl Stored {
         .map_err(|problems| problems.to_string())
     }
 
-    /// The stack with the patch on it.
+    /// Returns the stack with `patch` applied.
     fn patched(&self, patch: CompiledPatch) -> Compiled {
         let mut whole = self.compiled.clone();
         whole.resources.retain(|r| {
@@ -189,12 +189,13 @@ impl Stored {
         whole.head = patch.head.unwrap_or(whole.head);
         whole.parameters = patch.parameters.unwrap_or(whole.parameters);
         whole.outputs = patch.outputs;
-        // They are about the text as a person wrote it, which is not what is stored.
+        // Warnings refer to the original source, which is not stored.
         whole.warnings.clear();
         whole
     }
 
-    /// Patches, and checks that the patched whole compiles to the same.
+    /// Compiles a patch, and checks that compiling the whole patched template gives the same
+    /// result.
     fn patch_and_check(&self, text: &str) -> CompiledPatch {
         let patch = self.patch(text).unwrap();
         let incremental = self.patched(patch.clone());
@@ -217,7 +218,7 @@ impl Stored {
     }
 }
 
-impl StackView for Stored {
+impl StackView for FakeStack {
     fn head(&self) -> Head {
         self.compiled.head.clone()
     }
@@ -231,7 +232,7 @@ impl StackView for Stored {
     }
 
     fn type_of(&self, resource: &str) -> Option<String> {
-        self.asked.borrow_mut().insert(resource.to_owned());
+        self.looked_up.borrow_mut().insert(resource.to_owned());
         let resource = self
             .compiled
             .resources
@@ -244,14 +245,14 @@ impl StackView for Stored {
     }
 
     fn body_of(&self, resource: &str) -> Option<Vec<u8>> {
-        self.asked.borrow_mut().insert(resource.to_owned());
+        self.looked_up.borrow_mut().insert(resource.to_owned());
         let mut resources = self.compiled.resources.iter();
         let found = resources.find(|r| r.name == resource)?;
         Some(found.definition.as_ref()?.body.clone())
     }
 
     fn fragment(&self, resource: &str) -> Option<Fragment> {
-        self.asked.borrow_mut().insert(resource.to_owned());
+        self.looked_up.borrow_mut().insert(resource.to_owned());
         self.compiled
             .resources
             .iter()
@@ -270,14 +271,14 @@ impl StackView for Stored {
     }
 
     fn dependents_of(&self, resource: &str) -> Vec<String> {
-        self.asked.borrow_mut().insert(resource.to_owned());
+        self.looked_up.borrow_mut().insert(resource.to_owned());
         let all = self.compiled.resources.iter().map(|r| r.name.clone());
         all.filter(|name| self.needs(name).iter().any(|needed| needed == resource))
             .collect()
     }
 
     fn dependencies_of(&self, resource: &str) -> Vec<String> {
-        self.asked.borrow_mut().insert(resource.to_owned());
+        self.looked_up.borrow_mut().insert(resource.to_owned());
         self.needs(resource)
     }
 }
@@ -305,16 +306,16 @@ fn names(patch: &CompiledPatch) -> Vec<&str> {
 }
 
 #[test]
-fn a_resource_that_is_set_is_compiled_alone() {
-    let stored = Stored::of(SHOP);
+fn setting_a_resource_compiles_only_that_resource() {
+    let stored = FakeStack::of(SHOP);
     let patch = stored.patch_and_check("resources: {other: {type: Alias, properties: {x: 1}}}");
     assert_eq!(names(&patch), ["other"]);
     assert!(patch.head.is_none() && patch.parameters.is_none());
 }
 
 #[test]
-fn a_resource_that_gets_another_name_is_removed_under_its_old_one() {
-    let stored = Stored::of(SHOP);
+fn renamed_resource_is_removed_under_its_old_name() {
+    let stored = FakeStack::of(SHOP);
     let text = "resources: {home: {type: Any}}\nmoved: {front: home, never_there: home_too}";
     let patch = stored.patch_and_check(text);
     assert_eq!(patch.removed, ["front"]);
@@ -323,8 +324,8 @@ fn a_resource_that_gets_another_name_is_removed_under_its_old_one() {
 }
 
 #[test]
-fn new_resources_come_in_order_and_may_refer_to_stored_ones() {
-    let stored = Stored::of(SHOP);
+fn new_resources_are_sorted_and_can_reference_stored_resources() {
+    let stored = FakeStack::of(SHOP);
     let patch = stored.patch_and_check(
         "resources:\n  b: {type: Any, properties: {x: {get_resource: z}}}\n  z: {type: Any, depends_on: front}\n",
     );
@@ -332,12 +333,12 @@ fn new_resources_come_in_order_and_may_refer_to_stored_ones() {
 }
 
 #[test]
-fn a_changed_parameter_compiles_its_users_and_nothing_else() {
-    let stored = Stored::of(SHOP);
+fn parameter_change_recompiles_only_its_users() {
+    let stored = FakeStack::of(SHOP);
     let patch = stored.patch_and_check("parameters: {size: large}");
     assert_eq!(names(&patch), ["web"]);
     assert_eq!(patch.parameters.unwrap()["size"].value, json!("large"));
-    assert!(!stored.asked.borrow().contains("other"));
+    assert!(!stored.looked_up.borrow().contains("other"));
     assert!(
         stored
             .patch("parameters: {size: small}")
@@ -348,30 +349,30 @@ fn a_changed_parameter_compiles_its_users_and_nothing_else() {
 }
 
 #[test]
-fn a_parameter_can_go_back_to_its_default() {
-    let mut stored = Stored::of(SHOP);
+fn null_resets_a_parameter_to_its_default() {
+    let mut stored = FakeStack::of(SHOP);
     stored.compiled = stored.patched(stored.patch("parameters: {size: large}").unwrap());
     let patch = stored.patch_and_check("parameters: {size: null}");
     assert_eq!(patch.parameters.unwrap()["size"].value, json!("small"));
 }
 
 #[test]
-fn wrong_parameters_are_refused_where_they_stand() {
-    let stored = Stored::of(SHOP);
+fn invalid_parameters_are_reported_with_positions() {
+    let stored = FakeStack::of(SHOP);
     let error = stored
         .patch("parameters:\n  size: tiny\n  zone: b\n  sise: large\n")
         .unwrap_err();
-    let wanted = "\
+    let expected = "\
 p.yaml:2:9: parameters.size: \"tiny\" does not satisfy allowed_values: \"small\", \"large\"
-p.yaml:3:9: parameters.zone: it is immutable: its value cannot change in an update
+p.yaml:3:9: parameters.zone: cannot change the value of an immutable parameter in an update
 p.yaml:4:9: parameters.sise: unknown parameter \"sise\"; did you mean size?
 ";
-    assert_eq!(error, wanted);
+    assert_eq!(error, expected);
 }
 
 #[test]
-fn a_condition_that_turns_makes_and_unmakes_resources() {
-    let stored = Stored::of(SHOP);
+fn condition_change_enables_and_disables_resources() {
+    let stored = FakeStack::of(SHOP);
     let patch = stored.patch("parameters: {big: true}").unwrap();
     assert_eq!(names(&patch), ["extra"]);
     assert!(patch.resources[0].definition.is_some());
@@ -384,13 +385,14 @@ fn a_condition_that_turns_makes_and_unmakes_resources() {
     let error = stored.patch("parameters: {big: false}").unwrap_err();
     assert_eq!(
         error,
-        "the stored template: resources.user.properties.x.get_resource: the resource \"extra\" is left out: its condition is false\n"
+        "the stored template: resources.user.properties.x.get_resource: the resource \
+         \"extra\" is disabled because its condition is false\n"
     );
 }
 
 #[test]
-fn what_is_still_needed_is_not_removed() {
-    let stored = Stored::of(SHOP);
+fn resource_with_dependents_cannot_be_removed() {
+    let stored = FakeStack::of(SHOP);
     let error = stored
         .patch("remove:\n  - base\n  - nothing\n")
         .unwrap_err();
@@ -410,14 +412,14 @@ fn what_is_still_needed_is_not_removed() {
 }
 
 #[test]
-fn a_type_that_lost_an_attribute_is_told_by_who_used_it() {
-    let stored = Stored::of(
+fn type_change_revalidates_attribute_references() {
+    let stored = FakeStack::of(
         SHOP.replace("base: {type: Strict}", "base: {type: Any}")
             .as_str(),
     );
     let stored_fine = stored.patch("resources: {base: {type: Strict}}").unwrap();
     assert_eq!(names(&stored_fine), ["base", "web"]);
-    let stored = Stored::of(
+    let stored = FakeStack::of(
         &SHOP
             .replace("base: {type: Strict}", "base: {type: Any}")
             .replace("[base, value]", "[base, v]"),
@@ -434,14 +436,14 @@ fn a_type_that_lost_an_attribute_is_told_by_who_used_it() {
 }
 
 #[test]
-fn a_circle_through_stored_resources_is_told_as_its_path() {
-    let stored = Stored::of(SHOP);
+fn cycle_through_stored_resources_is_reported_with_its_path() {
+    let stored = FakeStack::of(SHOP);
     let error = stored
         .patch("resources:\n  base: {type: Strict, properties: {x: {get_resource: front}}}\n")
         .unwrap_err();
     assert_eq!(
         error,
-        "p.yaml:2:3: resources.base: resources need each other in a circle: base → front → web → base\n"
+        "p.yaml:2:3: resources.base: dependency cycle: base → front → web → base\n"
     );
     let error = stored
         .patch(
@@ -453,8 +455,8 @@ fn a_circle_through_stored_resources_is_told_as_its_path() {
 }
 
 #[test]
-fn outputs_are_set_and_taken_away_and_the_rest_stays() {
-    let stored = Stored::of(SHOP);
+fn patch_sets_and_removes_outputs() {
+    let stored = FakeStack::of(SHOP);
     let patch = stored.patch_and_check("outputs: {new: {value: {get_file: file}}, size: null}");
     assert_eq!(
         patch
@@ -469,24 +471,24 @@ fn outputs_are_set_and_taken_away_and_the_rest_stays() {
 }
 
 #[test]
-fn everything_wrong_in_a_patch_is_told_at_once() {
-    let stored = Stored::of(SHOP);
+fn all_patch_errors_are_reported_together() {
+    let stored = FakeStack::of(SHOP);
     let error = stored
         .patch("resource: {}\nremove: [web]\nresources:\n  web: {type: Any}\n  new: {type: Anyy, properties: {x: {get_attr: [bas, v]}}}\n")
         .unwrap_err();
-    let wanted = "\
-p.yaml:1:1: resource: unknown section of a patch \"resource\"; did you mean resources?
+    let expected = "\
+p.yaml:1:1: resource: unknown patch section \"resource\"; did you mean resources?
 p.yaml:2:10: remove: the resource \"web\" is still needed by front
-p.yaml:4:3: resources.web: it is both set and removed
+p.yaml:4:3: resources.web: the patch both sets and removes this resource
 p.yaml:5:15: resources.new.type: unknown resource type \"Anyy\"; did you mean Any?
 p.yaml:5:48: resources.new.properties.x.get_attr: unknown resource \"bas\"
 ";
-    assert_eq!(error, wanted);
+    assert_eq!(error, expected);
 }
 
 #[test]
 fn an_empty_patch_changes_nothing() {
-    let stored = Stored::of(SHOP);
+    let stored = FakeStack::of(SHOP);
     for text in ["", "{}", "resources:\n"] {
         let patch = stored.patch_and_check(text);
         assert!(
@@ -508,7 +510,7 @@ resources:
   port: {type: Port, properties: {network: {get_resource: net}, name: {get_param: name}}}
 ";
 
-/// What a patched resource waits for beyond what it refers to.
+/// Returns the `depends_on` list of a patched resource.
 fn waits_for<'p>(patch: &'p CompiledPatch, name: &str) -> Vec<&'p str> {
     let resource = patch.resources.iter().find(|r| r.name == name).unwrap();
     let definition = resource.definition.as_ref().unwrap();
@@ -516,8 +518,8 @@ fn waits_for<'p>(patch: &'p CompiledPatch, name: &str) -> Vec<&'p str> {
 }
 
 #[test]
-fn what_is_compiled_waits_for_what_comes_first_unwritten() {
-    let stored = Stored::of(NETWORK);
+fn recompiled_resources_get_implicit_dependencies() {
+    let stored = FakeStack::of(NETWORK);
     let patch = stored.patch_and_check("parameters: {name: b}");
     assert_eq!(names(&patch), ["port"]);
     assert_eq!(waits_for(&patch, "port"), ["subnet"]);
@@ -532,16 +534,16 @@ fn what_is_compiled_waits_for_what_comes_first_unwritten() {
 }
 
 #[test]
-fn what_is_waited_for_unwritten_can_go() {
-    let stored = Stored::of(NETWORK);
+fn implicit_dependency_can_be_removed() {
+    let stored = FakeStack::of(NETWORK);
     let patch = stored.patch_and_check("remove: [subnet, link]");
     assert_eq!(names(&patch), ["port"]);
     assert!(waits_for(&patch, "port").is_empty());
 }
 
 #[test]
-fn what_a_patch_writes_goes_before_what_is_unwritten() {
-    let stored = Stored::of(NETWORK);
+fn explicit_dependency_overrides_conflicting_implicit_dependency() {
+    let stored = FakeStack::of(NETWORK);
     let patch = stored.patch_and_check(
         "resources:
   subnet: {type: Subnet, depends_on: port, properties: {network: {get_resource: net}}}

@@ -1,26 +1,27 @@
-//! Which stored resources must be compiled anew: users of changed parameters, what refers to a resource whose type
-//! changes or that a condition now leaves out, and what may wait for one that goes without referring to it.
+//! Finds the stored resources that a patch forces to be recompiled: users of changed parameters,
+//! dependents of a resource that changes type or becomes disabled, and possible implicit dependents
+//! of a removed resource.
 
 use std::collections::BTreeSet;
 
 use anneal_definition::problem::Collector;
 use anneal_definition::{Files, ParameterValues};
 
-use super::document::Document;
-use super::{Stack, StoredFragment, as_map_of_one, read};
-use crate::compile::resource::State;
+use super::document::PatchDocument;
+use super::{PatchedStack, StoredFragment, read, wrap_in_map};
+use crate::compile::resource::ResourceKind;
 use crate::parameter::Parameters;
 
 #[derive(Default)]
-pub(super) struct Touched {
+pub(super) struct AffectedResources {
     pub(super) names: BTreeSet<String>,
     pub(super) fragments: Vec<StoredFragment>,
 }
 
-impl Touched {
-    pub(super) fn by(
-        stack: &Stack<'_>,
-        document: &Document<'_>,
+impl AffectedResources {
+    pub(super) fn collect(
+        stack: &PatchedStack<'_>,
+        document: &PatchDocument<'_>,
         parameters: &Parameters,
         old_values: &ParameterValues,
         collector: &mut Collector,
@@ -52,16 +53,17 @@ impl Touched {
                 );
             }
         }
-        // What waits for it unwritten must no longer do so.
-        let of_rules = |name: &&&str| {
+        // Recompile the dependents of a removed resource to drop their implicit dependencies on it.
+        let is_implicit_target = |name: &&&str| {
             let removed = stack.input.view.type_of(name);
-            removed.is_some_and(|type_name| stack.rules.has_first(&type_name))
+            removed.is_some_and(|type_name| stack.rules.can_be_dependency(&type_name))
         };
-        for name in document.removed.keys().filter(of_rules) {
+        for name in document.removed.keys().filter(is_implicit_target) {
             let dependents = stack.input.view.dependents_of(name);
             open.extend(dependents.into_iter().filter(stays));
         }
-        // Problems in what is set are told when it is compiled; here only what becomes of it counts.
+        // Only the resulting state matters here. Problems in these resources are reported when they
+        // are compiled.
         let mut silent = Collector::new(0);
         let source = silent.source("");
         let mut compiler = stack.compiler(&mut silent, source);
@@ -85,7 +87,7 @@ impl Touched {
             let Some(fragment) = stack.input.view.fragment(&name) else {
                 continue;
             };
-            let text = as_map_of_one(&name, &fragment.text);
+            let text = wrap_in_map(&name, &fragment.text);
             let tree = read(&text, stack.stored, stack.scope.limits, collector)?;
             let files: Files = fragment
                 .files
@@ -114,14 +116,14 @@ impl Touched {
     }
 }
 
-/// Whether what refers to the resource may no longer be right.
-fn changes_dependents(stack: &Stack<'_>, name: &str, state: &State<'_>) -> bool {
+/// Returns whether the resource's new state can invalidate references to the resource.
+fn changes_dependents(stack: &PatchedStack<'_>, name: &str, state: &ResourceKind<'_>) -> bool {
     let Some(before) = stack.input.view.type_of(name) else {
         return false;
     };
     match state {
-        State::Broken => false,
-        State::LeftOut | State::Nesting(_) => true,
-        State::Defined { type_name, .. } => **type_name != *before,
+        ResourceKind::Invalid => false,
+        ResourceKind::Disabled | ResourceKind::Composite(_) => true,
+        ResourceKind::Defined { type_name, .. } => **type_name != *before,
     }
 }

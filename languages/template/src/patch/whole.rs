@@ -1,15 +1,17 @@
-//! A patch put into the text of its stack, to be compiled as a whole: where templates and groups stand for others, a small change may
-//! reach far.
+//! Merges a patch into the stored template for a full recompilation. This is required for stacks
+//! with nested templates or groups, where a small change can affect many resources.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_definition::nested::NESTED;
 use anneal_definition::problem::Collector;
-use anneal_definition::{Limits, ParameterValues, Problems, SourceText, StoredText, WholeText};
+use anneal_definition::{
+    Limits, ParameterValues, PatchedTemplate, Problems, SourceText, StoredText,
+};
 use serde_json::Value as Json;
 
-use super::document::Document;
-use crate::compile::nested::nests;
+use super::document::PatchDocument;
+use crate::compile::nested::is_composite_type;
 use crate::environment::Environment;
 use crate::literal::Reporter;
 use crate::render::{indent, stored_tree, write_entry};
@@ -17,8 +19,8 @@ use crate::source::{finish, read};
 use crate::tree::{Entry, NodeKind, NodeRef, Tree};
 use anneal_definition::ProblemCode;
 
-/// Whether a patch has to be compiled with the whole of its stack.
-pub fn needs_whole(
+/// Returns whether a patch requires recompiling the whole stack.
+pub fn needs_full_compile(
     patch: SourceText<'_>,
     environment: &str,
     parameters: &ParameterValues,
@@ -27,13 +29,13 @@ pub fn needs_whole(
     if parameters.contains_key(NESTED) {
         return true;
     }
-    // What can't be read is told when it is compiled.
-    let mut told = Collector::new(0);
-    let source = told.source("");
+    // Ignore parse errors here. The compilation reports them.
+    let mut discarded = Collector::new(0);
+    let source = discarded.source("");
     let mut merged = Environment::default();
     if let Ok(tree) = Tree::read(environment, limits) {
         let mut reporter = Reporter {
-            collector: &mut told,
+            collector: &mut discarded,
             source,
         };
         merged.merge(tree.root(), &mut reporter);
@@ -46,35 +48,36 @@ pub fn needs_whole(
         let resolved = merged
             .registry
             .resolve(resource.name(), type_name.unwrap_or_default());
-        resolved.is_ok_and(|type_name| nests(&type_name))
+        resolved.is_ok_and(|type_name| is_composite_type(&type_name))
     })
 }
 
-/// The stack with the patch in it.
+/// Applies a patch to the stored template.
 ///
 /// # Errors
-/// If the patch is none.
-pub fn patched(
+///
+/// Fails if the patch document is invalid.
+pub fn merge_patch(
     stored: StoredText<'_>,
     patch: SourceText<'_>,
-    beside: &BTreeMap<String, Json>,
+    overrides: &BTreeMap<String, Json>,
     limits: &Limits,
-) -> Result<WholeText, Problems> {
+) -> Result<PatchedTemplate, Problems> {
     let mut collector = Collector::new(limits.problems);
-    let whole = patched_into(stored, patch, beside, limits, &mut collector);
+    let whole = merge_patch_into(stored, patch, overrides, limits, &mut collector);
     finish(collector, whole, |_, _| {})
 }
 
-fn patched_into(
+fn merge_patch_into(
     stored: StoredText<'_>,
     patch: SourceText<'_>,
-    beside: &BTreeMap<String, Json>,
+    overrides: &BTreeMap<String, Json>,
     limits: &Limits,
     collector: &mut Collector,
-) -> Option<WholeText> {
+) -> Option<PatchedTemplate> {
     let source = collector.source(patch.name);
     let tree = read(patch.text, source, limits, collector)?;
-    let mut document = Document::read(tree.root(), &mut Reporter { collector, source })?;
+    let mut document = PatchDocument::read(tree.root(), &mut Reporter { collector, source })?;
     for (name, node) in &document.removed {
         if !stored.fragments.contains_key(*name) {
             let known = stored.fragments.keys().map(String::as_str);
@@ -91,7 +94,7 @@ fn patched_into(
     let mut parameters: BTreeMap<String, Json> = given
         .map(|(name, value)| (name.clone(), value.value.clone()))
         .collect();
-    document.add_parameters(beside, source);
+    document.add_parameters(overrides, source);
     for (name, value) in document.given() {
         match value {
             Json::Null => parameters.remove(name),
@@ -100,7 +103,7 @@ fn patched_into(
     }
     let template = text(&document, stored);
     match template {
-        Ok(template) => Some(WholeText {
+        Ok(template) => Some(PatchedTemplate {
             template,
             parameters,
         }),
@@ -111,7 +114,10 @@ fn patched_into(
     }
 }
 
-fn text(document: &Document<'_>, stored: StoredText<'_>) -> Result<String, crate::RenderError> {
+fn text(
+    document: &PatchDocument<'_>,
+    stored: StoredText<'_>,
+) -> Result<String, crate::RenderError> {
     let mut out = String::new();
     let head = stored_tree("the head", stored.head)?;
     let section = |name: &str| head.root().get(name).and_then(NodeRef::entries);
@@ -187,7 +193,7 @@ mod tests {
     use anneal_definition::ParameterValue;
 
     #[test]
-    fn a_patch_stands_in_the_text_as_it_was_written() {
+    fn patch_is_merged_into_the_template_verbatim() {
         let fragments = [
             ("a", r#"{"type":"A"}"#),
             ("b", r#"{"type":"B"}"#),
@@ -215,9 +221,9 @@ mod tests {
             text: "resources: { d: { type: D, properties: { mode: 0644 } } }\nremove: [a]\nmoved: { b: d }\n\
                    outputs: { o: , q: { value: no } }\nparameters: { x: }\n",
         };
-        let beside = BTreeMap::from([("z".to_owned(), json!("5"))]);
-        let whole = patched(stored, patch, &beside, &Limits::default()).unwrap();
-        let wanted = "heat_template_version: 2021-04-16
+        let overrides = BTreeMap::from([("z".to_owned(), json!("5"))]);
+        let whole = merge_patch(stored, patch, &overrides, &Limits::default()).unwrap();
+        let expected = "heat_template_version: 2021-04-16
 moved:
   \"b\": \"d\"
 resources:
@@ -233,7 +239,7 @@ outputs:
   q:
     value: no
 ";
-        assert_eq!(whole.template, wanted);
+        assert_eq!(whole.template, expected);
         assert_eq!(
             whole.parameters,
             BTreeMap::from([("y".to_owned(), json!(1)), ("z".to_owned(), json!("5"))])

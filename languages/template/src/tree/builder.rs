@@ -1,38 +1,39 @@
-//! Puts nodes together as a reader comes upon them, and holds the limits. Knows no syntax.
+//! Builds a tree from parser events and enforces the size limits. Shared by the YAML and JSON
+//! parsers.
 
 use std::ops::Range;
 
-use anneal_definition::budget::{self, Charged};
+use anneal_definition::budget::{self, ChargeResult};
 use anneal_definition::lookup::LookupTable;
 use anneal_definition::{Limits, Position};
 
 use super::{Node, NodeKind, NodeRef, SyntaxError, Tree};
 use crate::scalar::{self, Scalar};
 
-/// Below this many keys, comparing each with each is cheaper than hashing.
-const FEW_KEYS: usize = 8;
+/// Largest map for which a pairwise duplicate key check is cheaper than hashing.
+const MAX_KEYS_FOR_LINEAR_SCAN: usize = 8;
 
-/// Nodes that there is room for at first.
-const FIRST_NODES: usize = 64;
+/// Initial capacity of a node array.
+const INITIAL_NODE_CAPACITY: usize = 64;
 
 /// Nodes that are parsed between two charges to the budget, which also notice cancellation.
 const NODES_PER_CHARGE: usize = 256;
 
-fn charged(result: Charged, position: Position) -> Result<(), SyntaxError> {
+fn check_budget(result: ChargeResult, position: Position) -> Result<(), SyntaxError> {
     result.map_err(|exhausted| SyntaxError::new(position, exhausted))
 }
 
-fn ask_for(bytes: usize, limits: &Limits, position: Position) -> Result<(), SyntaxError> {
+fn check_memory(bytes: usize, limits: &Limits, position: Position) -> Result<(), SyntaxError> {
     match limits.memory.grants(bytes) {
         true => Ok(()),
         false => Err(SyntaxError::new(
             position,
-            "there is not enough memory to read it",
+            "not enough memory to parse the document",
         )),
     }
 }
 
-/// Makes room for more nodes, if there is memory for them.
+/// Reserves capacity for `more` additional nodes. Fails if the memory limit does not allow it.
 fn reserve(
     nodes: &mut Vec<Node>,
     more: usize,
@@ -40,62 +41,63 @@ fn reserve(
     position: Position,
 ) -> Result<(), SyntaxError> {
     if nodes.capacity() - nodes.len() < more {
-        let grown = more.max(nodes.len()).max(FIRST_NODES);
-        ask_for(grown * size_of::<Node>(), limits, position)?;
+        let grown = more.max(nodes.len()).max(INITIAL_NODE_CAPACITY);
+        check_memory(grown * size_of::<Node>(), limits, position)?;
         nodes.reserve_exact(grown);
     }
     Ok(())
 }
 
-/// A list or map that is being read.
-struct Open {
+/// A list or map whose end has not been parsed yet.
+struct OpenCollection {
     index: usize,
     children: u32,
     anchor: usize,
-    /// Anchors from this one on are inside.
+    /// Index of the first anchor that can be defined inside this collection.
     first_anchor: usize,
-    /// The map has a `<<` key, to be replaced by what it names.
-    merges: bool,
+    /// Whether the map has a `<<` merge key, which is expanded when the map ends.
+    has_merge_key: bool,
 }
 
-/// What an anchor marks.
+/// The range of nodes that a YAML anchor refers to.
 #[derive(Clone, Copy)]
-struct Marked {
+struct AnchorRange {
     start: usize,
     end: usize,
-    /// Levels inside it.
+    /// Nesting depth of the anchored value; 0 for a scalar.
     height: usize,
     text_bytes: usize,
-    /// It is among the kept nodes, not in the tree.
-    is_kept: bool,
+    /// Whether the range indexes `TreeBuilder::detached` instead of the tree.
+    is_detached: bool,
 }
 
-pub(super) struct Builder<'l> {
+pub(super) struct TreeBuilder<'l> {
     limits: &'l Limits,
     tree: Tree,
-    open: Vec<Open>,
-    anchors: Vec<Option<Marked>>,
-    /// What anchors mark that is not in the tree any more where it was read.
-    kept: Vec<Node>,
+    open: Vec<OpenCollection>,
+    anchors: Vec<Option<AnchorRange>>,
+    /// Copies of anchored nodes that were moved or removed from their original position in the
+    /// tree.
+    detached: Vec<Node>,
     alias_nodes: usize,
     alias_bytes: usize,
     done: bool,
 }
 
-impl<'l> Builder<'l> {
-    /// For a text of so many bytes.
+impl<'l> TreeBuilder<'l> {
+    /// Creates a builder for a document of `text_bytes` bytes.
     pub(super) fn new(limits: &'l Limits, text_bytes: usize) -> Result<Self, SyntaxError> {
-        // What its scalars need, but for aliases, is never more than the text itself.
+        // Apart from aliases, the scalars never need more space than the document itself.
         let mut tree = Tree::default();
-        charged(budget::spend_bytes(text_bytes), Position::default())?;
-        ask_for(text_bytes, limits, Position::default())?;
+        check_budget(budget::spend_bytes(text_bytes), Position::default())?;
+        check_memory(text_bytes, limits, Position::default())?;
         tree.text.reserve_exact(text_bytes);
         Ok(Self {
             limits,
             tree,
             open: Vec::new(),
             anchors: Vec::new(),
-            kept: Vec::new(),
+            detached: Vec::new(),
             alias_nodes: 0,
             alias_bytes: 0,
             done: false,
@@ -109,29 +111,33 @@ impl<'l> Builder<'l> {
         first: usize,
         second: usize,
     ) -> Result<(), SyntaxError> {
-        let fit = |n: usize| {
-            u32::try_from(n).map_err(|_| SyntaxError::new(position, "the text is too large"))
+        let to_u32 = |n: usize| {
+            u32::try_from(n).map_err(|_| SyntaxError::new(position, "the document is too large"))
         };
         let node = Node {
             kind,
             position,
-            first: fit(first)?,
-            second: fit(second)?,
+            first: to_u32(first)?,
+            second: to_u32(second)?,
         };
-        fit(self.tree.nodes.len())?;
+        to_u32(self.tree.nodes.len())?;
         if self.tree.nodes.len() % NODES_PER_CHARGE == NODES_PER_CHARGE - 1 {
-            charged(budget::spend(NODES_PER_CHARGE), position)?;
+            check_budget(budget::spend(NODES_PER_CHARGE), position)?;
         }
         reserve(&mut self.tree.nodes, 1, self.limits, position)?;
         self.tree.nodes.push(node);
         Ok(())
     }
 
-    /// Counts a child of what is open; refuses lists and maps as keys.
+    /// Registers a new child of the innermost open collection and returns whether the child is a
+    /// map key. Rejects lists and maps as keys.
     fn enter(&mut self, scalar: bool, position: Position) -> Result<bool, SyntaxError> {
         let Some(open) = self.open.last_mut() else {
             if self.done {
-                return Err(SyntaxError::new(position, "more than one document"));
+                return Err(SyntaxError::new(
+                    position,
+                    "found more than one document; only one is allowed",
+                ));
             }
             return Ok(false);
         };
@@ -140,13 +146,14 @@ impl<'l> Builder<'l> {
         if is_key && !scalar {
             return Err(SyntaxError::new(
                 position,
-                "a list or map cannot be a key; quote {{ … }} and the like",
+                "a list or map cannot be a key; quote values such as {{ … }}",
             ));
         }
         Ok(is_key)
     }
 
-    /// A scalar. Plain ones are resolved; keys become text, as JSON would have them.
+    /// Adds a scalar. The type of a plain (unquoted) scalar is inferred, and keys are converted to
+    /// strings as in JSON.
     pub(super) fn scalar(
         &mut self,
         text: &str,
@@ -156,7 +163,7 @@ impl<'l> Builder<'l> {
     ) -> Result<(), SyntaxError> {
         if text.len() > self.limits.scalar_bytes {
             let message = format!(
-                "the value is {} bytes long; at most {} are taken",
+                "the value is {} bytes long, which exceeds the limit of {}",
                 text.len(),
                 self.limits.scalar_bytes
             );
@@ -171,10 +178,14 @@ impl<'l> Builder<'l> {
         let start = self.tree.text.len();
         if is_key {
             if plain && text == "<<" {
-                let open = self.open.last_mut().expect("a key is in a map");
-                if std::mem::replace(&mut open.merges, true) {
-                    let message = "the key \"<<\" occurs twice; write <<: [*one, *other], of which the first that has a key wins";
-                    self.fault(position, message.to_owned());
+                let open = self
+                    .open
+                    .last_mut()
+                    .expect("a key should have an enclosing map");
+                if std::mem::replace(&mut open.has_merge_key, true) {
+                    let message = "duplicate key \"<<\"; to merge several maps, write <<: [*first, \
+                     *second], where earlier maps take precedence";
+                    self.add_error(position, message.to_owned());
                 }
             }
             self.push_key_text(text, resolved, position)?;
@@ -205,7 +216,7 @@ impl<'l> Builder<'l> {
         let out_of_range = || {
             SyntaxError::new(
                 position,
-                "the number is out of range; quote it if it is meant as text",
+                "the number is out of range; quote it to use it as a string",
             )
         };
         match resolved {
@@ -213,14 +224,16 @@ impl<'l> Builder<'l> {
             Scalar::Null => self.tree.text.push_str("null"),
             Scalar::Bool(true) => self.tree.text.push_str("true"),
             Scalar::Bool(false) => self.tree.text.push_str("false"),
-            Scalar::Int => self
-                .tree
-                .text
-                .push_str(&scalar::int_of(text).ok_or_else(out_of_range)?.to_string()),
-            Scalar::Float => self
-                .tree
-                .text
-                .push_str(&scalar::float_of(text).ok_or_else(out_of_range)?.to_string()),
+            Scalar::Int => self.tree.text.push_str(
+                &scalar::parse_int(text)
+                    .ok_or_else(out_of_range)?
+                    .to_string(),
+            ),
+            Scalar::Float => self.tree.text.push_str(
+                &scalar::parse_float(text)
+                    .ok_or_else(out_of_range)?
+                    .to_string(),
+            ),
         }
         Ok(())
     }
@@ -233,24 +246,30 @@ impl<'l> Builder<'l> {
     ) -> Result<(), SyntaxError> {
         self.enter(false, position)?;
         if self.open.len() >= self.limits.nesting {
-            let message = format!("nested deeper than {} levels", self.limits.nesting);
+            let message = format!(
+                "the document is nested deeper than {} levels",
+                self.limits.nesting
+            );
             return Err(SyntaxError::new(position, message));
         }
         let index = self.tree.nodes.len();
         self.push(kind, position, 0, 0)?;
-        self.open.push(Open {
+        self.open.push(OpenCollection {
             index,
             children: 0,
             anchor,
             first_anchor: self.anchors.len(),
-            merges: false,
+            has_merge_key: false,
         });
         Ok(())
     }
 
     pub(super) fn end(&mut self) -> Result<(), SyntaxError> {
-        let open = self.open.pop().expect("a reader ends only what it started");
-        if open.merges {
+        let open = self
+            .open
+            .pop()
+            .expect("the parser should only end collections that it started");
+        if open.has_merge_key {
             self.merge(&open)?;
         } else {
             let is_map = self.tree.nodes[open.index].kind == NodeKind::Map;
@@ -286,12 +305,12 @@ impl<'l> Builder<'l> {
                 self.anchors.resize(anchor + 1, None);
             }
             let end = self.tree.nodes.len();
-            self.anchors[anchor] = Some(Marked {
+            self.anchors[anchor] = Some(AnchorRange {
                 start: index,
                 end,
                 height,
                 text_bytes,
-                is_kept: false,
+                is_detached: false,
             });
         }
         if self.open.is_empty() {
@@ -299,7 +318,8 @@ impl<'l> Builder<'l> {
         }
     }
 
-    /// Levels inside a finished list or map, and bytes of its scalars.
+    /// Returns the nesting depth of a completed list or map and the total size of its scalars in
+    /// bytes.
     fn measure(&self, index: usize) -> (usize, usize) {
         let mut ends: Vec<usize> = Vec::new();
         let (mut height, mut bytes) = (0, 0);
@@ -318,8 +338,8 @@ impl<'l> Builder<'l> {
         (height, bytes)
     }
 
-    /// Finds keys of the last map read that occur twice.
-    fn check_keys(&mut self, open: &Open) -> Result<(), SyntaxError> {
+    /// Checks the map that just ended for duplicate keys.
+    fn check_keys(&mut self, open: &OpenCollection) -> Result<(), SyntaxError> {
         let map = NodeRef {
             tree: &self.tree,
             index: open.index as u32,
@@ -327,13 +347,13 @@ impl<'l> Builder<'l> {
         let Some(entries) = map.entries() else {
             return Ok(());
         };
-        let mut twice = Vec::new();
-        if map.len() <= FEW_KEYS {
-            let mut seen = [("", 0); FEW_KEYS];
+        let mut duplicates = Vec::new();
+        if map.len() <= MAX_KEYS_FOR_LINEAR_SCAN {
+            let mut seen = [("", 0); MAX_KEYS_FOR_LINEAR_SCAN];
             for (count, entry) in entries.enumerate() {
                 let (name, key) = (entry.name(), entry.key.index());
                 let first = seen[..count].iter().find(|(seen, _)| *seen == name);
-                twice.extend(first.map(|(_, first)| (*first, key)));
+                duplicates.extend(first.map(|(_, first)| (*first, key)));
                 seen[count] = (name, key);
             }
         } else {
@@ -341,53 +361,63 @@ impl<'l> Builder<'l> {
             for entry in entries {
                 let (name, key) = (entry.name(), entry.key.index());
                 if !seen.insert_new(name, key) {
-                    twice.extend(seen.get(name).map(|first| (*first, key)));
+                    duplicates.extend(seen.get(name).map(|first| (*first, key)));
                 }
             }
         }
-        self.tell_twice(open, &twice)
+        self.report_duplicate_keys(open, &duplicates)
     }
 
-    /// Tells of keys that occur twice, each given by the first and a later one. Where both say the same nothing can be lost, and
-    /// the later one goes. Else the tree stays whole, so that other problems can be found too.
-    fn tell_twice(&mut self, open: &Open, twice: &[(u32, u32)]) -> Result<(), SyntaxError> {
-        let mut needless = Vec::new();
-        for (first, later) in twice {
+    /// Reports duplicate keys, given as the node indices of the first and a later occurrence.
+    ///
+    /// A duplicate with an identical value is removed with a warning. A conflicting duplicate is an
+    /// error, but stays in the tree so that other problems can still be found.
+    fn report_duplicate_keys(
+        &mut self,
+        open: &OpenCollection,
+        duplicates: &[(u32, u32)],
+    ) -> Result<(), SyntaxError> {
+        let mut redundant = Vec::new();
+        for (first, later) in duplicates {
             let node = |index: u32| NodeRef {
                 tree: &self.tree,
                 index,
             };
             let (first, key) = (node(*first), node(*later));
             let (line, position) = (first.position().line, key.position());
-            let mut message = format!("the key {:?} occurs twice", key.written());
+            let mut message = format!("duplicate key {:?}", key.raw_text());
             let value = node(later + 1);
-            if value.says_the_same(node(first.index() + 1)) {
+            if value.content_eq(node(first.index() + 1)) {
                 let end = value.index() + value.span();
-                needless.push(*later as usize..end as usize);
-                message.push_str(" with the same value; delete one of them");
-                self.doubt(position, message);
+                redundant.push(*later as usize..end as usize);
+                message.push_str(" with the same value; remove one of the entries");
+                self.add_warning(position, message);
             } else {
                 if line != position.line {
-                    message.push_str(&format!("; the other one is in line {line}"));
+                    message.push_str(&format!("; first defined on line {line}"));
                 }
-                self.fault(position, message);
+                self.add_error(position, message);
             }
         }
-        self.take_out(open, &needless)
+        self.remove_entries(open, &redundant)
     }
 
-    /// Takes entries out of the last map read, given in its order.
-    fn take_out(&mut self, open: &Open, entries: &[Range<usize>]) -> Result<(), SyntaxError> {
+    /// Removes entries from the map that just ended. The node ranges must be in ascending order.
+    fn remove_entries(
+        &mut self,
+        open: &OpenCollection,
+        entries: &[Range<usize>],
+    ) -> Result<(), SyntaxError> {
         let Some(start) = entries.first().map(|first| first.start) else {
             return Ok(());
         };
-        self.keep_marked(open)?;
+        self.detach_anchors(open)?;
         let rest = self.tree.nodes.split_off(start);
         let mut from = 0;
-        for gone in entries {
-            let staying = &rest[from..gone.start - start];
-            self.tree.nodes.extend_from_slice(staying);
-            from = gone.end - start;
+        for removed in entries {
+            let retained = &rest[from..removed.start - start];
+            self.tree.nodes.extend_from_slice(retained);
+            from = removed.end - start;
         }
         self.tree.nodes.extend_from_slice(&rest[from..]);
         let children = self.tree.nodes[open.index].first;
@@ -395,55 +425,58 @@ impl<'l> Builder<'l> {
         Ok(())
     }
 
-    /// Notes what is wrong although the tree is whole.
-    pub(super) fn fault(&mut self, position: Position, message: String) {
-        if self.tree.faults.len() < self.limits.problems {
-            self.tree.faults.push(SyntaxError { position, message });
+    /// Records an error that does not stop parsing.
+    pub(super) fn add_error(&mut self, position: Position, message: String) {
+        if self.tree.errors.len() < self.limits.problems {
+            self.tree.errors.push(SyntaxError { position, message });
         }
     }
 
-    /// Notes a fault that hides what is a key and what is a value.
-    pub(super) fn misshape(&mut self, position: Position, message: String) {
-        self.tree.is_misshapen = true;
-        self.fault(position, message);
+    /// Records an error that obscures which scalars are keys and which are values.
+    pub(super) fn add_structural_error(&mut self, position: Position, message: String) {
+        self.tree.is_malformed = true;
+        self.add_error(position, message);
     }
 
-    /// Notes what may be right, but is hardly meant.
-    pub(super) fn doubt(&mut self, position: Position, message: String) {
-        if self.tree.doubts.len() < self.limits.problems {
-            self.tree.doubts.push(SyntaxError { position, message });
+    /// Records a warning about valid but probably unintended syntax.
+    pub(super) fn add_warning(&mut self, position: Position, message: String) {
+        if self.tree.warnings.len() < self.limits.problems {
+            self.tree.warnings.push(SyntaxError { position, message });
         }
     }
 
-    /// An alias: a copy of what its anchor marks, within the budget.
+    /// Expands an alias by copying the anchored nodes, subject to the alias limits and the budget.
     pub(super) fn alias(&mut self, anchor: usize, position: Position) -> Result<(), SyntaxError> {
-        let Some(marked) = self.anchors.get(anchor).copied().flatten() else {
+        let Some(anchored) = self.anchors.get(anchor).copied().flatten() else {
             return Err(SyntaxError::new(
                 position,
-                "an alias inside of what it stands for",
+                "an alias cannot be used inside the value that it refers to",
             ));
         };
-        let is_key = self.enter(marked.height == 0, position)?;
-        if self.open.len() + marked.height > self.limits.nesting {
-            let message = format!("nested deeper than {} levels", self.limits.nesting);
+        let is_key = self.enter(anchored.height == 0, position)?;
+        if self.open.len() + anchored.height > self.limits.nesting {
+            let message = format!(
+                "the document is nested deeper than {} levels",
+                self.limits.nesting
+            );
             return Err(SyntaxError::new(position, message));
         }
-        let nodes = marked.end - marked.start;
+        let nodes = anchored.end - anchored.start;
         self.alias_nodes += nodes;
-        self.alias_bytes += marked.text_bytes;
+        self.alias_bytes += anchored.text_bytes;
         if self.alias_nodes > self.limits.alias_nodes || self.alias_bytes > self.limits.alias_bytes
         {
             let message = format!(
-                "aliases stand for more than {} nodes or {} bytes",
+                "aliases expand to more than {} nodes or {} bytes",
                 self.limits.alias_nodes, self.limits.alias_bytes
             );
             return Err(SyntaxError::new(position, message));
         }
-        charged(budget::spend(nodes), position)?;
+        check_budget(budget::spend(nodes), position)?;
         if is_key {
-            let key = match marked.is_kept {
-                true => self.kept[marked.start],
-                false => self.tree.nodes[marked.start],
+            let key = match anchored.is_detached {
+                true => self.detached[anchored.start],
+                false => self.tree.nodes[anchored.start],
             };
             self.push(
                 NodeKind::Text,
@@ -455,35 +488,42 @@ impl<'l> Builder<'l> {
         }
         let tree = &mut self.tree.nodes;
         reserve(tree, nodes, self.limits, position)?;
-        let range = marked.start..marked.end;
-        match marked.is_kept {
-            true => tree.extend_from_slice(&self.kept[range]),
+        let range = anchored.start..anchored.end;
+        match anchored.is_detached {
+            true => tree.extend_from_slice(&self.detached[range]),
             false => tree.extend_from_within(range),
         }
         Ok(())
     }
 
-    /// Keeps what is marked inside of the last map read, before its entries get other places or none.
-    fn keep_marked(&mut self, open: &Open) -> Result<(), SyntaxError> {
+    /// Copies the anchored nodes inside the map that just ended to `detached`, so that aliases stay
+    /// valid when the map's entries are moved or removed.
+    fn detach_anchors(&mut self, open: &OpenCollection) -> Result<(), SyntaxError> {
         let inside = self.anchors.iter_mut().skip(open.first_anchor).flatten();
-        for marked in inside.filter(|marked| !marked.is_kept) {
-            let nodes = &self.tree.nodes[marked.start..marked.end];
-            let start = self.kept.len();
-            reserve(&mut self.kept, nodes.len(), self.limits, nodes[0].position)?;
-            self.kept.extend_from_slice(nodes);
-            *marked = Marked {
+        for anchored in inside.filter(|anchored| !anchored.is_detached) {
+            let nodes = &self.tree.nodes[anchored.start..anchored.end];
+            let start = self.detached.len();
+            reserve(
+                &mut self.detached,
+                nodes.len(),
+                self.limits,
+                nodes[0].position,
+            )?;
+            self.detached.extend_from_slice(nodes);
+            *anchored = AnchorRange {
                 start,
-                end: self.kept.len(),
-                is_kept: true,
-                ..*marked
+                end: self.detached.len(),
+                is_detached: true,
+                ..*anchored
             };
         }
         Ok(())
     }
 
-    /// Replaces the `<<` keys of the last map read by the entries of the maps they name.
-    fn merge(&mut self, open: &Open) -> Result<(), SyntaxError> {
-        self.keep_marked(open)?;
+    /// Replaces the `<<` keys of the map that just ended with the entries of the maps they refer
+    /// to.
+    fn merge(&mut self, open: &OpenCollection) -> Result<(), SyntaxError> {
+        self.detach_anchors(open)?;
         let index = open.index;
         let content = self.tree.nodes.split_off(index + 1);
         let mut own: Vec<(usize, usize)> = Vec::new();
@@ -528,13 +568,17 @@ impl<'l> Builder<'l> {
 
     pub(super) fn finish(self) -> Result<Tree, SyntaxError> {
         if self.tree.nodes.is_empty() {
-            return Err(SyntaxError::new(Position::default(), "the text is empty"));
+            return Err(SyntaxError::new(
+                Position::default(),
+                "the document is empty",
+            ));
         }
         Ok(self.tree)
     }
 }
 
-/// Adds the entries of the map, or list of maps, at `value`; the first to have a key wins.
+/// Appends the entry ranges of the map, or list of maps, at index `value` to `merged`. Earlier
+/// entries take precedence for duplicate keys.
 fn merge_sources(
     content: &[Node],
     value: usize,
@@ -572,5 +616,8 @@ fn merge_sources(
 }
 
 fn not_mergeable(node: &Node) -> SyntaxError {
-    SyntaxError::new(node.position, "<< takes a map or a list of maps")
+    SyntaxError::new(
+        node.position,
+        "the merge key << requires a map or a list of maps",
+    )
 }

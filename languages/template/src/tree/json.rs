@@ -1,105 +1,109 @@
-//! Reads JSON, in one pass and with positions, without recursion. Knows nothing of YAML but that it takes a comma after the last
-//! item.
+//! A single-pass, non-recursive JSON parser that records source positions. Like YAML, it accepts
+//! trailing commas.
 
 use anneal_definition::{Limits, Position};
 
-use super::builder::Builder;
-use super::odd::odd_space;
+use super::builder::TreeBuilder;
+use super::lookalike::lookalike_space_name;
 use super::{NodeKind, SyntaxError, Tree};
 use crate::scalar::{self, Scalar};
 
-/// A text that starts like JSON but is not may be YAML's flow style, up to this many bytes.
-pub(super) const FLOW_STYLE_BYTES: usize = 1 << 20;
+/// Maximum size in bytes of a document that is retried as flow-style YAML after it fails to parse
+/// as JSON.
+pub(super) const MAX_FLOW_STYLE_BYTES: usize = 1 << 20;
 
-/// Why a text is no JSON.
+/// An error from the JSON parser.
 #[derive(Debug)]
-pub(super) enum Stopped {
-    /// By what YAML would take for text, though it is hardly meant so.
-    Surely(SyntaxError),
+pub(super) enum JsonError {
+    /// An error that must not be retried as YAML, which would accept the input as a string against
+    /// the author's likely intent.
+    Fatal(SyntaxError),
     Other(SyntaxError),
 }
 
-impl From<SyntaxError> for Stopped {
+impl From<SyntaxError> for JsonError {
     fn from(error: SyntaxError) -> Self {
         Self::Other(error)
     }
 }
 
-pub(super) fn read(text: &str, limits: &Limits) -> Result<Tree, Stopped> {
+pub(super) fn read(text: &str, limits: &Limits) -> Result<Tree, JsonError> {
     let text = text.trim_start_matches('\u{feff}');
-    let mut reader = Reader {
+    let mut reader = JsonParser {
         text,
-        at: 0,
+        offset: 0,
         line: 1,
-        counted: 0,
+        column_offset: 0,
         column: 1,
-        builder: Builder::new(limits, text.len())?,
+        builder: TreeBuilder::new(limits, text.len())?,
         open: Vec::new(),
     };
     if let Err(error) = reader.document() {
         if reader.is_at_comment() {
-            let message =
-                "JSON has no comments: delete it, or write the file in YAML, where # begins one";
-            return Err(Stopped::Surely(SyntaxError::new(
+            let message = "JSON does not support comments; remove the comment, or write the file in \
+                 YAML and use #";
+            return Err(JsonError::Fatal(SyntaxError::new(
                 reader.position(),
                 message,
             )));
         }
-        return Err(match reader.odd_space() {
-            Some(_) => Stopped::Surely(error),
-            None => Stopped::Other(error),
+        return Err(match reader.peek_lookalike_space() {
+            Some(_) => JsonError::Fatal(error),
+            None => JsonError::Other(error),
         });
     }
     Ok(reader.builder.finish()?)
 }
 
-struct Reader<'a, 'l> {
+struct JsonParser<'a, 'l> {
     text: &'a str,
-    at: usize,
+    offset: usize,
     line: u32,
-    /// Up to where `column` is counted: a text on one line must not be counted from its start each time.
-    counted: usize,
+    /// Byte offset up to which `column` has been computed. Avoids rescanning a long line for every
+    /// position.
+    column_offset: usize,
     column: u32,
-    builder: Builder<'l>,
-    /// Closing brackets that are owed.
+    builder: TreeBuilder<'l>,
+    /// Stack of the closing brackets that are still expected.
     open: Vec<u8>,
 }
 
-impl Reader<'_, '_> {
+impl JsonParser<'_, '_> {
     fn position(&mut self) -> Position {
-        let passed = self.text[self.counted..self.at].chars().count();
+        let passed = self.text[self.column_offset..self.offset].chars().count();
         self.column = self
             .column
             .saturating_add(u32::try_from(passed).unwrap_or(u32::MAX));
-        self.counted = self.at;
+        self.column_offset = self.offset;
         Position {
             line: self.line,
             column: self.column,
         }
     }
 
-    fn error<T>(&mut self, what: &str) -> Result<T, SyntaxError> {
-        let found = match self.odd_space() {
-            Some(name) => format!("{what}, and found {name}"),
-            None => what.to_owned(),
+    fn error<T>(&mut self, message: &str) -> Result<T, SyntaxError> {
+        let found = match self.peek_lookalike_space() {
+            Some(name) => format!("{message}, found {name}"),
+            None => message.to_owned(),
         };
         Err(SyntaxError::new(
             self.position(),
-            format!("not valid JSON: {found}"),
+            format!("invalid JSON: {found}"),
         ))
     }
 
-    /// What is next, if it only looks like a space.
-    fn odd_space(&self) -> Option<&'static str> {
-        odd_space(self.text.get(self.at..)?.chars().next()?)
+    /// Returns the name of the next character if it is a Unicode lookalike of a space.
+    fn peek_lookalike_space(&self) -> Option<&'static str> {
+        lookalike_space_name(self.text.get(self.offset..)?.chars().next()?)
     }
 
-    /// Whether it stopped before a comment. Where a value is expected, YAML may have a path: `{"a": //host/share}`.
+    /// Returns `true` if the parser stopped at a comment. In value position, `//` may instead start
+    /// a path in YAML: `{"a": //host/share}`.
     fn is_at_comment(&self) -> bool {
-        let Some(rest) = self.text.as_bytes().get(self.at..) else {
+        let Some(rest) = self.text.as_bytes().get(self.offset..) else {
             return false;
         };
-        let before = self.text.as_bytes()[..self.at].trim_ascii_end();
+        let before = self.text.as_bytes()[..self.offset].trim_ascii_end();
         let expects_value = before.ends_with(b":") || before.ends_with(b"[");
         let is_path =
             expects_value && !matches!(rest.get(2), None | Some(b' ' | b'\t' | b'\r' | b'\n'));
@@ -107,15 +111,15 @@ impl Reader<'_, '_> {
     }
 
     fn peek(&self) -> Option<u8> {
-        self.text.as_bytes().get(self.at).copied()
+        self.text.as_bytes().get(self.offset).copied()
     }
 
     fn skip_space(&mut self) {
         while let Some(byte @ (b' ' | b'\t' | b'\r' | b'\n')) = self.peek() {
-            self.at += 1;
+            self.offset += 1;
             if byte == b'\n' {
                 self.line += 1;
-                self.counted = self.at;
+                self.column_offset = self.offset;
                 self.column = 1;
             }
         }
@@ -124,7 +128,7 @@ impl Reader<'_, '_> {
     fn expect(&mut self, byte: u8) -> Result<(), SyntaxError> {
         self.skip_space();
         if self.peek() == Some(byte) {
-            self.at += 1;
+            self.offset += 1;
             return Ok(());
         }
         self.error(&format!("expected {:?}", char::from(byte)))
@@ -135,13 +139,13 @@ impl Reader<'_, '_> {
         while let Some(closing) = self.open.last().copied() {
             self.skip_space();
             if self.peek() == Some(b',') {
-                self.at += 1;
+                self.offset += 1;
                 self.skip_space();
                 if self.peek() != Some(closing) {
                     self.member(closing)?;
                 }
             } else if self.peek() == Some(closing) {
-                self.at += 1;
+                self.offset += 1;
                 self.open.pop();
                 self.builder.end()?;
             } else {
@@ -149,13 +153,13 @@ impl Reader<'_, '_> {
             }
         }
         self.skip_space();
-        if self.at < self.text.len() {
-            return self.error("something follows the end");
+        if self.offset < self.text.len() {
+            return self.error("unexpected content after the end of the document");
         }
         Ok(())
     }
 
-    /// One item of a list, or one key with its value.
+    /// Parses the next list item or key-value pair.
     fn member(&mut self, closing: u8) -> Result<(), SyntaxError> {
         if closing == b'}' {
             self.skip_space();
@@ -168,7 +172,8 @@ impl Reader<'_, '_> {
         self.value()
     }
 
-    /// A value; of a list or map, the opening and what comes first in it, as often as that opens another.
+    /// Parses a scalar or the start of a list or map. Descends through first elements until it
+    /// reaches a scalar or an empty collection; `document` parses the remaining elements.
     fn value(&mut self) -> Result<(), SyntaxError> {
         loop {
             self.skip_space();
@@ -176,15 +181,15 @@ impl Reader<'_, '_> {
                 Some(b'{') => (NodeKind::Map, b'}'),
                 Some(b'[') => (NodeKind::List, b']'),
                 Some(b'"') => return self.string(),
-                Some(_) => return self.bare(),
-                None => return self.error("it ends too early"),
+                Some(_) => return self.literal(),
+                None => return self.error("unexpected end of input"),
             };
             let position = self.position();
             self.builder.start(kind, 0, position)?;
-            self.at += 1;
+            self.offset += 1;
             self.skip_space();
             if self.peek() == Some(closing) {
-                self.at += 1;
+                self.offset += 1;
                 return self.builder.end();
             }
             self.open.push(closing);
@@ -198,10 +203,10 @@ impl Reader<'_, '_> {
         }
     }
 
-    /// A number, true, false or null.
-    fn bare(&mut self) -> Result<(), SyntaxError> {
+    /// Parses a number, `true`, `false` or `null`.
+    fn literal(&mut self) -> Result<(), SyntaxError> {
         let position = self.position();
-        let rest = &self.text[self.at..];
+        let rest = &self.text[self.offset..];
         let length = rest
             .bytes()
             .take_while(|b| b.is_ascii_alphanumeric() || matches!(b, b'+' | b'-' | b'.'))
@@ -213,12 +218,14 @@ impl Reader<'_, '_> {
         } else {
             serde_json::from_str::<serde_json::Number>(word).ok()
         };
-        // A whole number that 64 bits can't hold is one all the same: as a float it would lose its last digits.
+        // Keep an integer that exceeds 64 bits as an integer, because a float would lose its last
+        // digits.
         let is_yaml = || matches!(scalar::resolve(word), Scalar::Int | Scalar::Float);
         if known || number.is_some() && is_yaml() {
             self.builder.scalar(word, true, 0, position)?;
         } else if let Some(number) = number {
-            // YAML would not know `1e5` for a number: written out in a form that it does.
+            // YAML does not recognize forms like `1e5` as numbers, so rewrite them in a form that
+            // it does.
             self.builder.scalar(
                 &anneal_definition::value::float_text(number.as_f64().unwrap_or_default()),
                 true,
@@ -228,13 +235,13 @@ impl Reader<'_, '_> {
         } else {
             return self.error("expected a value");
         }
-        self.at += length;
+        self.offset += length;
         Ok(())
     }
 
     fn string(&mut self) -> Result<(), SyntaxError> {
         let position = self.position();
-        let start = self.at;
+        let start = self.offset;
         let bytes = self.text.as_bytes();
         let mut at = start + 1;
         let mut escaped = false;
@@ -246,15 +253,15 @@ impl Reader<'_, '_> {
                     at += 2;
                 }
                 Some(byte) if *byte < 0x20 => {
-                    self.at = at;
-                    return self.error("a control character in a string");
+                    self.offset = at;
+                    return self.error("unescaped control character in string");
                 }
                 Some(_) => at += 1,
-                None => return self.error("a string without end"),
+                None => return self.error("unterminated string"),
             }
         }
-        self.at = at + 1;
-        let raw = &self.text[start..self.at];
+        self.offset = at + 1;
+        let raw = &self.text[start..self.offset];
         if !escaped {
             return self
                 .builder
@@ -264,7 +271,7 @@ impl Reader<'_, '_> {
             Ok(text) => self.builder.scalar(&text, false, 0, position),
             Err(_) => Err(SyntaxError::new(
                 position,
-                "not valid JSON: an escape that does not exist",
+                "invalid JSON: invalid escape sequence",
             )),
         }
     }

@@ -1,71 +1,75 @@
-//! PyYAML lets lists and maps in brackets, and quoted text, go on at any column, and takes a lone `-` in brackets for text. The
-//! parser wants such lines indented and such a `-` quoted. Here the spaces and quotes are put in that mean nothing to
-//! PyYAML. Looks at brackets, quotes and columns, and knows nothing of what is between them.
+//! Rewrites YAML that PyYAML accepts but our parser rejects.
+//!
+//! PyYAML allows flow collections and quoted scalars to continue at any column, and treats a lone
+//! `-` in a flow collection as a string. Our parser requires such lines to be indented and such a
+//! `-` to be quoted. This module inserts the missing spaces and quotes, which do not change the
+//! meaning for PyYAML. It tracks only brackets, quotes and columns.
 
 use anneal_definition::{Limits, Position};
 
-/// Characters that were put in.
+/// A run of characters inserted into the source.
 #[derive(Clone, Copy, Debug)]
-struct PutIn {
-    /// Where they begin now.
+struct Insertion {
+    /// Line of the insertion in the adjusted source.
     line: u32,
     column: u32,
-    /// How many there are in this line, up to and with these.
-    so_far: u32,
+    /// Total number of characters inserted in this line, including this insertion.
+    total_in_line: u32,
 }
 
-/// A text that says the same in a layout that the parser takes.
+/// An equivalent document in a layout that the parser accepts.
 #[derive(Debug)]
-pub(super) struct Adjusted {
+pub(super) struct AdjustedSource {
     pub(super) text: String,
-    put_in: Vec<PutIn>,
+    insertions: Vec<Insertion>,
 }
 
-impl Adjusted {
-    /// Of a text that the parser refused for its layout; none if nothing can be put in.
-    pub(super) fn of(text: &str, limits: &Limits) -> Option<Self> {
-        let reader = Reader::at_end_of(text, limits);
-        let length = text.len().saturating_add(reader.bytes_missing);
-        if reader.gave_up || reader.missing.is_empty() || !limits.memory.grants(length) {
+impl AdjustedSource {
+    /// Adjusts a document that the parser rejected for its layout. Returns `None` if no insertion
+    /// is needed or the result would exceed the limits.
+    pub(super) fn new(text: &str, limits: &Limits) -> Option<Self> {
+        let scanner = LayoutScanner::scan(text, limits);
+        let length = text.len().saturating_add(scanner.bytes_missing);
+        if scanner.limit_exceeded || scanner.missing.is_empty() || !limits.memory.grants(length) {
             return None;
         }
-        let mut missing = reader.missing;
+        let mut missing = scanner.missing;
         missing.sort_by_key(|missing| missing.at);
-        Some(Self::with(text, &missing, length))
+        Some(Self::apply_padding(text, &missing, length))
     }
 
-    fn with(text: &str, missing: &[Missing], length: usize) -> Self {
+    fn apply_padding(text: &str, missing: &[MissingPadding], length: usize) -> Self {
         let mut adjusted = Self {
             text: String::with_capacity(length),
-            put_in: Vec::with_capacity(missing.len()),
+            insertions: Vec::with_capacity(missing.len()),
         };
-        let (mut copied, mut line, mut column, mut so_far) = (0, 1, 1, 0);
+        let (mut copied, mut line, mut column, mut total_in_line) = (0, 1, 1, 0);
         for missing in missing {
             let between = &text[copied..missing.at];
             if let Some(last) = between.rfind('\n') {
                 line += between.bytes().filter(|byte| *byte == b'\n').count() as u32;
-                (column, so_far) = (1, 0);
+                (column, total_in_line) = (1, 0);
                 column += between[last + 1..].chars().count() as u32;
             } else {
                 column += between.chars().count() as u32;
             }
             adjusted.text.push_str(between);
             copied = missing.at;
-            let count = match missing.what {
-                What::Spaces(count) => {
+            let count = match missing.padding {
+                Padding::Spaces(count) => {
                     adjusted.text.extend(std::iter::repeat_n(' ', count));
                     count as u32
                 }
-                What::Quote => {
+                Padding::Quote => {
                     adjusted.text.push('\'');
                     1
                 }
             };
-            so_far += count;
-            adjusted.put_in.push(PutIn {
+            total_in_line += count;
+            adjusted.insertions.push(Insertion {
                 line,
                 column,
-                so_far,
+                total_in_line,
             });
             column += count;
         }
@@ -73,34 +77,38 @@ impl Adjusted {
         adjusted
     }
 
-    /// Where something stood in the text as it was.
-    pub(super) fn original(&self, position: Position) -> Position {
-        let before = self
-            .put_in
-            .partition_point(|put| (put.line, put.column) < (position.line, position.column));
-        let last = before.checked_sub(1).map(|last| self.put_in[last]);
-        match last.filter(|put| put.line == position.line) {
-            Some(put) => Position {
+    /// Maps a position in the adjusted source back to the original source.
+    pub(super) fn original_position(&self, position: Position) -> Position {
+        let before = self.insertions.partition_point(|insertion| {
+            (insertion.line, insertion.column) < (position.line, position.column)
+        });
+        let last = before.checked_sub(1).map(|last| self.insertions[last]);
+        match last.filter(|insertion| insertion.line == position.line) {
+            Some(insertion) => Position {
                 line: position.line,
-                column: position.column.saturating_sub(put.so_far).max(1),
+                column: position
+                    .column
+                    .saturating_sub(insertion.total_in_line)
+                    .max(1),
             },
             None => position,
         }
     }
 }
 
-/// A bracket before a place in a text that is not closed, or by one of the other kind; and where it is.
-pub(super) fn unclosed_before(
+/// Finds an opening bracket before `end` that is unclosed or closed by the wrong kind of bracket.
+/// Returns its position and the bracket.
+pub(super) fn find_unclosed_bracket(
     text: &str,
     end: Position,
     limits: &Limits,
 ) -> Option<(Position, char)> {
-    let reader = Reader::at_end_of(text, limits);
-    if reader.gave_up {
+    let scanner = LayoutScanner::scan(text, limits);
+    if scanner.limit_exceeded {
         return None;
     }
-    let innermost_first = reader.open.iter().rev();
-    let mut unclosed = reader.closed_by_other.iter().chain(innermost_first);
+    let innermost_first = scanner.open.iter().rev();
+    let mut unclosed = scanner.first_mismatched.iter().chain(innermost_first);
     unclosed.find_map(|at| {
         let before = &text[..*at];
         let line_start = before.rfind('\n').map_or(0, |end| end + 1);
@@ -114,54 +122,55 @@ pub(super) fn unclosed_before(
     })
 }
 
-/// What has to be put in before a byte.
-struct Missing {
+/// Padding that must be inserted at a byte offset.
+struct MissingPadding {
     at: usize,
-    what: What,
+    padding: Padding,
 }
 
-enum What {
+enum Padding {
     Spaces(usize),
     Quote,
 }
 
-/// Finds where something is missing, line by line.
-struct Reader<'a> {
+/// Scans a document line by line for missing indentation and quotes.
+struct LayoutScanner<'a> {
     bytes: &'a [u8],
     at: usize,
-    /// Column of the innermost key or `-` around, from 0; -1 if there is none.
+    /// Zero-based column of the innermost enclosing key or `-`, or -1 at the top level.
     parent: isize,
-    /// The last line ended within unquoted text: lines further right than this column go on with it.
-    goes_on_beyond: Option<isize>,
-    /// Where the brackets are that are open, the innermost last.
+    /// Set if the previous line ended inside a plain scalar. Lines indented beyond this column
+    /// continue the scalar.
+    continuation_column: Option<isize>,
+    /// Byte offsets of the open brackets, innermost last.
     open: Vec<usize>,
-    /// Where the first bracket is that one of the other kind closed.
-    closed_by_other: Option<usize>,
-    missing: Vec<Missing>,
+    /// Byte offset of the first bracket that was closed by the wrong kind of bracket.
+    first_mismatched: Option<usize>,
+    missing: Vec<MissingPadding>,
     bytes_missing: usize,
     limits: &'a Limits,
-    gave_up: bool,
+    limit_exceeded: bool,
 }
 
-impl<'a> Reader<'a> {
-    /// After all of a text, unless what is missing there is too much.
-    fn at_end_of(text: &'a str, limits: &'a Limits) -> Self {
-        let mut reader = Self {
+impl<'a> LayoutScanner<'a> {
+    /// Scans all of `text`, stopping early if the required insertions exceed the limits.
+    fn scan(text: &'a str, limits: &'a Limits) -> Self {
+        let mut scanner = Self {
             bytes: text.as_bytes(),
             at: 0,
             parent: -1,
-            goes_on_beyond: None,
+            continuation_column: None,
             open: Vec::new(),
-            closed_by_other: None,
+            first_mismatched: None,
             missing: Vec::new(),
             bytes_missing: 0,
             limits,
-            gave_up: false,
+            limit_exceeded: false,
         };
-        while reader.at < reader.bytes.len() && !reader.gave_up {
-            reader.line();
+        while scanner.at < scanner.bytes.len() && !scanner.limit_exceeded {
+            scanner.line();
         }
-        reader
+        scanner
     }
 
     fn peek(&self) -> Option<u8> {
@@ -172,7 +181,7 @@ impl<'a> Reader<'a> {
         self.bytes.get(self.at + ahead).copied()
     }
 
-    /// Whether a space, the end of the line or that of the text follows.
+    /// Returns `true` if the byte at offset `ahead` is whitespace or past the end of the input.
     fn is_blank_at(&self, ahead: usize) -> bool {
         matches!(
             self.peek_at(ahead),
@@ -189,7 +198,7 @@ impl<'a> Reader<'a> {
         (rest.starts_with(b"---") || rest.starts_with(b"...")) && self.is_blank_at(3)
     }
 
-    /// Spaces from here on.
+    /// Counts the consecutive spaces at the cursor.
     fn spaces(&self) -> usize {
         let rest = &self.bytes[self.at..];
         rest.iter().take_while(|byte| **byte == b' ').count()
@@ -207,7 +216,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// To the first byte of the next line.
+    /// Advances to the start of the next line.
     fn end_line(&mut self) {
         while let Some(byte) = self.peek() {
             self.at += 1;
@@ -217,24 +226,24 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn put_in(&mut self, at: usize, what: What) {
-        let bytes = match what {
-            What::Spaces(count) => count,
-            What::Quote => 1,
+    fn record_padding(&mut self, at: usize, padding: Padding) {
+        let bytes = match padding {
+            Padding::Spaces(count) => count,
+            Padding::Quote => 1,
         };
         self.bytes_missing = self.bytes_missing.saturating_add(bytes);
         let too_large =
             self.bytes.len().saturating_add(self.bytes_missing) > self.limits.text_bytes;
         let room = self.missing.capacity() - self.missing.len();
-        let grown = self.missing.len().max(64) * size_of::<Missing>();
+        let grown = self.missing.len().max(64) * size_of::<MissingPadding>();
         if too_large || (room == 0 && !self.limits.memory.grants(grown)) {
-            self.gave_up = true;
+            self.limit_exceeded = true;
             return;
         }
-        self.missing.push(Missing { at, what });
+        self.missing.push(MissingPadding { at, padding });
     }
 
-    /// One line outside of brackets and quotes, and all that what begins in it goes on for.
+    /// Scans a line in block context, including the continuation lines of its value.
     fn line(&mut self) {
         let start = self.at;
         self.at += self.spaces();
@@ -242,10 +251,13 @@ impl<'a> Reader<'a> {
         if matches!(self.peek(), None | Some(b'\n' | b'\r')) {
             return self.end_line();
         }
-        if self.goes_on_beyond.is_some_and(|beyond| column > beyond) {
+        if self
+            .continuation_column
+            .is_some_and(|beyond| column > beyond)
+        {
             return self.end_line();
         }
-        self.goes_on_beyond = None;
+        self.continuation_column = None;
         if column == 0 && self.peek() == Some(b'%') {
             return self.end_line();
         }
@@ -256,7 +268,8 @@ impl<'a> Reader<'a> {
         self.content(start);
     }
 
-    /// Keys, `-` and values from here on, to the end of the line in which the last value ends.
+    /// Scans keys, `-` indicators and values up to the end of the line on which the last value
+    /// ends.
     fn content(&mut self, start: usize) {
         loop {
             self.skip_blanks();
@@ -268,7 +281,7 @@ impl<'a> Reader<'a> {
                     self.at += 1;
                 }
                 Some(b'&' | b'!') => self.skip_word(),
-                Some(b'|' | b'>') => return self.block_text(),
+                Some(b'|' | b'>') => return self.block_scalar(),
                 Some(quote @ (b'"' | b'\'')) => {
                     self.quoted(quote);
                     if !self.is_key(column) {
@@ -276,7 +289,7 @@ impl<'a> Reader<'a> {
                     }
                 }
                 Some(b'[' | b'{') => {
-                    self.in_brackets();
+                    self.flow_collection();
                     if !self.is_key(column) {
                         return self.end_line();
                     }
@@ -290,7 +303,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Whether what has just ended was a key, which began at this column.
+    /// Consumes a following `:` and returns `true` if the token that started at `column` is a key.
     fn is_key(&mut self, column: isize) -> bool {
         self.skip_blanks();
         let is_key = self.peek() == Some(b':') && self.is_blank_at(1);
@@ -301,7 +314,8 @@ impl<'a> Reader<'a> {
         is_key
     }
 
-    /// Unquoted text within this line. Whether it is a key, which began at this column; else the line is read to its end.
+    /// Scans a plain scalar that starts at `column`. Returns `true` if the scalar is a key;
+    /// otherwise consumes the rest of the line.
     fn plain(&mut self, column: isize) -> bool {
         let mut after_blank = false;
         while let Some(byte) = self.peek() {
@@ -316,13 +330,13 @@ impl<'a> Reader<'a> {
             }
             self.at += 1;
         }
-        self.goes_on_beyond = Some(self.parent);
+        self.continuation_column = Some(self.parent);
         self.end_line();
         false
     }
 
-    /// Text after `|` or `>`: all lines that are further right than what it belongs to.
-    fn block_text(&mut self) {
+    /// Skips a `|` or `>` block scalar, which spans all lines indented beyond its parent.
+    fn block_scalar(&mut self) {
         self.end_line();
         while self.at < self.bytes.len() {
             let spaces = self.spaces();
@@ -334,13 +348,13 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Indents the line that begins here, which goes on with what is in brackets or quotes.
+    /// Adds any missing indentation to the continuation line of a flow collection or quoted scalar.
     fn indent(&mut self) {
         let spaces = self.spaces();
         let is_empty = matches!(self.peek_at(spaces), None | Some(b'\n' | b'\r'));
-        let wanted = usize::try_from(self.parent + 1).unwrap_or_default();
-        if !is_empty && spaces < wanted && !self.is_document_marker() {
-            self.put_in(self.at, What::Spaces(wanted - spaces));
+        let expected = usize::try_from(self.parent + 1).unwrap_or_default();
+        if !is_empty && spaces < expected && !self.is_document_marker() {
+            self.record_padding(self.at, Padding::Spaces(expected - spaces));
         }
     }
 
@@ -360,8 +374,8 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// From an opening bracket to the one that closes it.
-    fn in_brackets(&mut self) {
+    /// Scans a flow collection up to its matching closing bracket.
+    fn flow_collection(&mut self) {
         while let Some(byte) = self.peek() {
             match byte {
                 b'[' | b'{' => {
@@ -371,8 +385,8 @@ impl<'a> Reader<'a> {
                 b']' | b'}' => {
                     self.at += 1;
                     let opened = self.open.pop();
-                    let is_other = |at: &usize| (self.bytes[*at] == b'[') != (byte == b']');
-                    self.closed_by_other = self.closed_by_other.or(opened.filter(is_other));
+                    let is_mismatched = |at: &usize| (self.bytes[*at] == b'[') != (byte == b']');
+                    self.first_mismatched = self.first_mismatched.or(opened.filter(is_mismatched));
                     if self.open.is_empty() {
                         return;
                     }
@@ -388,13 +402,14 @@ impl<'a> Reader<'a> {
                     }
                 }
                 b'"' | b'\'' => self.quoted(byte),
-                _ => self.plain_in_brackets(),
+                _ => self.flow_plain_scalar(),
             }
         }
     }
 
-    /// Unquoted text, which is quoted if it has a lone `-` before a bracket or comma.
-    fn plain_in_brackets(&mut self) {
+    /// Scans a plain scalar in a flow collection. Adds quotes if the scalar has a lone `-` before a
+    /// bracket or comma.
+    fn flow_plain_scalar(&mut self) {
         let start = self.at;
         let (mut end, mut after_blank, mut has_dash) = (start, true, false);
         while let Some(byte) = self.peek() {
@@ -423,13 +438,13 @@ impl<'a> Reader<'a> {
         if !has_dash {
             return;
         }
-        self.put_in(start, What::Quote);
+        self.record_padding(start, Padding::Quote);
         for at in start..end {
             if self.bytes[at] == b'\'' {
-                self.put_in(at, What::Quote);
+                self.record_padding(at, Padding::Quote);
             }
         }
-        self.put_in(end, What::Quote);
+        self.record_padding(end, Padding::Quote);
     }
 }
 
@@ -438,20 +453,20 @@ mod tests {
     use super::*;
 
     fn adjusted(text: &str) -> Option<String> {
-        Adjusted::of(text, &Limits::default()).map(|adjusted| adjusted.text)
+        AdjustedSource::new(text, &Limits::default()).map(|adjusted| adjusted.text)
     }
 
     #[test]
-    fn only_lines_in_brackets_and_quotes_are_indented() {
+    fn indents_only_flow_and_quoted_continuation_lines() {
         let text =
             "a:\n  b: [\n  x,\n]\n  c: \"one\ntwo\"\n  d: |\n    [\n    x\n  e: it's [\n   text\n";
-        let wanted = "a:\n  b: [\n   x,\n   ]\n  c: \"one\n   two\"\n  d: |\n    [\n    x\n  e: it's [\n   text\n";
-        assert_eq!(adjusted(text).as_deref(), Some(wanted));
+        let expected = "a:\n  b: [\n   x,\n   ]\n  c: \"one\n   two\"\n  d: |\n    [\n    x\n  e: it's [\n   text\n";
+        assert_eq!(adjusted(text).as_deref(), Some(expected));
         assert_eq!(adjusted("a: [x,\n  y]\nb: 'z'\n"), None);
     }
 
     #[test]
-    fn a_lone_dash_before_a_comma_or_bracket_is_quoted() {
+    fn quotes_lone_dash_before_comma_or_bracket() {
         assert_eq!(
             adjusted("a: [-, b -, c's -, -1, x-]").as_deref(),
             Some("a: ['-', 'b -', 'c''s -', -1, x-]")
@@ -459,11 +474,11 @@ mod tests {
     }
 
     #[test]
-    fn places_are_those_of_the_text_as_it_was() {
-        let adjusted = Adjusted::of("k:\n  ü: [-, b,\n c]", &Limits::default()).unwrap();
+    fn positions_map_back_to_original_source() {
+        let adjusted = AdjustedSource::new("k:\n  ü: [-, b,\n c]", &Limits::default()).unwrap();
         assert_eq!(adjusted.text, "k:\n  ü: ['-', b,\n   c]");
         let original = |line, column| {
-            let position = adjusted.original(Position { line, column });
+            let position = adjusted.original_position(Position { line, column });
             (position.line, position.column)
         };
         assert_eq!(original(2, 7), (2, 7));

@@ -1,13 +1,13 @@
-//! A text as a tree with positions: all nodes in one array in reading order, all scalars in one string.
-//! Knows YAML and JSON, nothing of templates.
+//! Parses YAML and JSON into a compact tree with source positions. Has no knowledge of templates.
 //!
-//! A node is 20 bytes and a list or map is followed by its content, so the tree of a template of 10^6
-//! resources costs about as much memory as its text.
+//! Nodes are stored in one array in document order, and all scalar text in one string. A node takes
+//! 20 bytes and each list or map is directly followed by its descendants, so the tree of a template
+//! with 10^6 resources needs about as much memory as its source.
 
 mod builder;
 mod json;
 mod layout;
-mod odd;
+mod lookalike;
 mod rewrite;
 mod yaml;
 
@@ -18,7 +18,7 @@ use crate::scalar;
 
 pub(crate) use rewrite::Rewriter;
 
-/// Why a text has no tree.
+/// A problem found while parsing a document, with its source position.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SyntaxError {
     pub(crate) position: Position,
@@ -34,14 +34,14 @@ impl SyntaxError {
     }
 }
 
-/// What a node is.
+/// The type of a tree node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NodeKind {
     Null,
     Bool(bool),
-    /// An unquoted whole number; its text is as written.
+    /// An unquoted integer. The node stores its source spelling.
     Int,
-    /// An unquoted number with a fraction; its text is as written.
+    /// An unquoted floating-point number. The node stores its source spelling.
     Float,
     Text,
     List,
@@ -52,67 +52,75 @@ pub(crate) enum NodeKind {
 struct Node {
     kind: NodeKind,
     position: Position,
-    /// Scalar: where its text starts. List, map: how many items or entries.
+    /// For a scalar, the byte offset in `Tree::text`. For a list or map, the number of items or
+    /// entries.
     first: u32,
-    /// Scalar: length of its text. List, map: how many nodes its content takes.
+    /// For a scalar, the length in bytes. For a list or map, the number of descendant nodes.
     second: u32,
 }
 
-/// A text's tree. Never empty: the root is node 0.
+/// A parsed YAML or JSON document. The root is node 0, which always exists.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tree {
     nodes: Vec<Node>,
     text: String,
-    faults: Vec<SyntaxError>,
-    doubts: Vec<SyntaxError>,
-    is_misshapen: bool,
+    errors: Vec<SyntaxError>,
+    warnings: Vec<SyntaxError>,
+    is_malformed: bool,
 }
 
 impl Tree {
-    /// Reads YAML or JSON, within the limits.
+    /// Parses a YAML or JSON document, enforcing `limits`.
     pub(crate) fn read(text: &str, limits: &Limits) -> Result<Self, SyntaxError> {
         if text.len() > limits.text_bytes {
             let message = format!(
-                "the text is {} bytes long; at most {} are taken",
+                "the document is {} bytes long, which exceeds the limit of {}",
                 text.len(),
                 limits.text_bytes
             );
             return Err(SyntaxError::new(Position::default(), message));
         }
         let begin = text.trim_start_matches('\u{feff}').trim_start();
-        if !["{", "//", "/*"].iter().any(|sign| begin.starts_with(sign)) {
+        if !["{", "//", "/*"]
+            .iter()
+            .any(|prefix| begin.starts_with(prefix))
+        {
             return yaml::read(text, limits);
         }
-        // The YAML scanner holds every token of a flow collection before it gives the first, and knows no
-        // surrogate pairs; JSON is read by its own small reader. A small text may still be YAML's flow style.
+        // JSON has its own parser because the YAML scanner buffers all tokens of a flow collection
+        // and does not support surrogate pairs. A small document that is not valid JSON is retried
+        // as flow-style YAML.
         match json::read(text, limits) {
-            Err(json::Stopped::Other(error)) if text.len() <= json::FLOW_STYLE_BYTES => {
+            Err(json::JsonError::Other(error)) if text.len() <= json::MAX_FLOW_STYLE_BYTES => {
                 yaml::read(text, limits).map_err(|_| error)
             }
-            Err(json::Stopped::Other(mut error)) => {
+            Err(json::JsonError::Other(mut error)) => {
                 error.message.push_str(
-                    "; a text of this size that begins with { has to be JSON to the last character",
+                    "; a document of this size that starts with { must be valid JSON throughout",
                 );
                 Err(error)
             }
-            Err(json::Stopped::Surely(error)) => Err(error),
+            Err(json::JsonError::Fatal(error)) => Err(error),
             Ok(tree) => Ok(tree),
         }
     }
 
-    /// What is wrong with the text although it has a tree, such as keys that occur twice. The first ones only.
-    pub(crate) fn faults(&self) -> &[SyntaxError] {
-        &self.faults
+    /// Returns the errors that did not stop parsing, such as duplicate keys. At most
+    /// `Limits::problems` are recorded.
+    pub(crate) fn errors(&self) -> &[SyntaxError] {
+        &self.errors
     }
 
-    /// Whether one of its faults hides what is a key and what is a value, so that nothing else can be said of it.
-    pub(crate) fn is_misshapen(&self) -> bool {
-        self.is_misshapen
+    /// Returns `true` if an error obscured which scalars are keys and which are values, so that
+    /// further validation would be misleading.
+    pub(crate) fn is_malformed(&self) -> bool {
+        self.is_malformed
     }
 
-    /// What is hardly meant as it is written. The first ones only.
-    pub(crate) fn doubts(&self) -> &[SyntaxError] {
-        &self.doubts
+    /// Returns warnings about valid but probably unintended syntax. At most `Limits::problems` are
+    /// recorded.
+    pub(crate) fn warnings(&self) -> &[SyntaxError] {
+        &self.warnings
     }
 
     pub(crate) fn root(&self) -> NodeRef<'_> {
@@ -123,7 +131,7 @@ impl Tree {
     }
 }
 
-/// A node, to be walked from.
+/// A reference to a node, used to traverse the tree.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct NodeRef<'t> {
     tree: &'t Tree,
@@ -148,7 +156,7 @@ impl<'t> NodeRef<'t> {
         self.index
     }
 
-    /// How many nodes this one and what is in it are.
+    /// Returns the number of nodes in this subtree, including the node itself.
     pub(crate) fn span(self) -> u32 {
         let node = self.node();
         match node.kind {
@@ -159,7 +167,7 @@ impl<'t> NodeRef<'t> {
 
     /// Estimates the memory that this node takes as a value, with aliases expanded, in bytes.
     pub(crate) fn footprint(self) -> usize {
-        /// Memory of a value beside its characters, in bytes.
+        /// Memory overhead of a value in bytes, excluding its string data.
         const VALUE_BYTES: usize = 80;
         let start = self.index as usize;
         let nodes = self.tree.nodes[start..start + self.span() as usize].iter();
@@ -170,8 +178,8 @@ impl<'t> NodeRef<'t> {
         bytes.sum()
     }
 
-    /// Whether both say the same, wherever they stand.
-    fn says_the_same(self, other: Self) -> bool {
+    /// Returns `true` if both subtrees have the same content, ignoring source positions.
+    fn content_eq(self, other: Self) -> bool {
         let nodes = |node: Self| {
             let start = node.index as usize;
             node.tree.nodes[start..start + node.span() as usize].iter()
@@ -190,8 +198,9 @@ impl<'t> NodeRef<'t> {
             })
     }
 
-    /// The text of a scalar as written (without quotes and escapes); empty for lists and maps.
-    pub(crate) fn written(self) -> &'t str {
+    /// Returns a scalar's source text with quotes removed and escapes resolved. Empty for lists and
+    /// maps.
+    pub(crate) fn raw_text(self) -> &'t str {
         let node = self.node();
         match node.kind {
             NodeKind::List | NodeKind::Map => "",
@@ -199,21 +208,21 @@ impl<'t> NodeRef<'t> {
         }
     }
 
-    /// The text, if the node is text.
+    /// Returns the node's text if the node is a string.
     pub(crate) fn text(self) -> Option<&'t str> {
-        (self.kind() == NodeKind::Text).then(|| self.written())
+        (self.kind() == NodeKind::Text).then(|| self.raw_text())
     }
 
-    /// The number, if the node is one that fits.
+    /// Returns the node's numeric value, or `None` if the node is not a number or is out of range.
     pub(crate) fn number(self) -> Option<Number> {
         match self.kind() {
-            NodeKind::Int => scalar::int_of(self.written()),
-            NodeKind::Float => scalar::float_of(self.written()),
+            NodeKind::Int => scalar::parse_int(self.raw_text()),
+            NodeKind::Float => scalar::parse_float(self.raw_text()),
             _ => None,
         }
     }
 
-    /// Items of a list or entries of a map.
+    /// Returns the number of list items or map entries, or 0 for a scalar.
     pub(crate) fn len(self) -> usize {
         match self.kind() {
             NodeKind::List | NodeKind::Map => self.node().first as usize,
@@ -221,41 +230,43 @@ impl<'t> NodeRef<'t> {
         }
     }
 
-    fn content(self) -> Content<'t> {
+    fn children(self) -> Children<'t> {
         let end = self.index + self.span();
-        Content {
+        Children {
             tree: self.tree,
             next: self.index + 1,
             end,
         }
     }
 
-    /// The items, if the node is a list.
+    /// Iterates over the items of a list. Returns `None` for other nodes.
     pub(crate) fn items(self) -> Option<impl Iterator<Item = NodeRef<'t>>> {
-        (self.kind() == NodeKind::List).then(|| self.content())
+        (self.kind() == NodeKind::List).then(|| self.children())
     }
 
-    /// The entries, if the node is a map. Keys are text and differ.
+    /// Iterates over the entries of a map, whose keys are distinct strings. Returns `None` for
+    /// other nodes.
     pub(crate) fn entries(self) -> Option<impl Iterator<Item = Entry<'t>>> {
         (self.kind() == NodeKind::Map).then(|| {
-            let mut content = self.content();
+            let mut content = self.children();
             std::iter::from_fn(move || {
                 let key = content.next()?;
-                let value = content.next().expect("a map has a value to every key");
+                let value = content.next().expect("every map key should have a value");
                 Some(Entry { key, value })
             })
         })
     }
 
-    /// The value of a key, if the node is a map that has it. Looks at every key: for small maps.
+    /// Returns the value for key `name`, or `None` if the key is missing or the node is not a map.
+    /// The lookup is a linear scan, intended for small maps.
     pub(crate) fn get(self, name: &str) -> Option<NodeRef<'t>> {
         self.entries()?
             .find(|entry| entry.name() == name)
             .map(|entry| entry.value)
     }
 
-    /// What the node is, in words, for messages.
-    pub(crate) fn in_words(self) -> &'static str {
+    /// Describes the node's type for error messages, e.g. "a list".
+    pub(crate) fn describe_type(self) -> &'static str {
         match self.kind() {
             NodeKind::Null => "nothing",
             NodeKind::Bool(_) => "a boolean",
@@ -267,7 +278,7 @@ impl<'t> NodeRef<'t> {
     }
 }
 
-/// One entry of a map.
+/// A key-value pair of a map.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Entry<'t> {
     pub(crate) key: NodeRef<'t>,
@@ -276,17 +287,17 @@ pub(crate) struct Entry<'t> {
 
 impl<'t> Entry<'t> {
     pub(crate) fn name(self) -> &'t str {
-        self.key.written()
+        self.key.raw_text()
     }
 }
 
-struct Content<'t> {
+struct Children<'t> {
     tree: &'t Tree,
     next: u32,
     end: u32,
 }
 
-impl<'t> Iterator for Content<'t> {
+impl<'t> Iterator for Children<'t> {
     type Item = NodeRef<'t>;
 
     fn next(&mut self) -> Option<NodeRef<'t>> {

@@ -1,21 +1,21 @@
-//! A tree made of another one, part by part: some are taken as they are, others are said anew at the same place in the text.
-//! Knows nodes, not what they mean.
+//! Builds a new tree from an existing tree by copying or replacing nodes while preserving source
+//! positions. Does not interpret the nodes.
 
 use anneal_definition::Position;
 
 use super::{Node, NodeKind, NodeRef, Tree};
 
-/// A tree that is being made.
+/// Builder for a tree that is derived from another tree.
 pub(crate) struct Rewriter<'t> {
     from: &'t Tree,
     nodes: Vec<Node>,
-    /// That of the other tree, and after it the words that are new.
+    /// The source tree's scalar text, followed by the newly added strings.
     text: String,
 }
 
-/// A list or map that is not complete yet.
+/// Handle to a list or map that must still be closed.
 #[must_use]
-pub(crate) struct Open(usize);
+pub(crate) struct OpenNode(usize);
 
 impl<'t> Rewriter<'t> {
     pub(crate) fn new(from: &'t Tree) -> Self {
@@ -26,48 +26,49 @@ impl<'t> Rewriter<'t> {
         }
     }
 
-    /// Adds a part as it is.
+    /// Copies a subtree of the source tree unchanged.
     pub(crate) fn copy(&mut self, node: NodeRef<'t>) {
         let (start, span) = (node.index as usize, node.span() as usize);
         self.nodes
             .extend_from_slice(&self.from.nodes[start..start + span]);
     }
 
-    /// Adds a text that stands for what was at the position.
-    pub(crate) fn word(&mut self, word: &str, position: Position) {
+    /// Adds a string node that is attributed to `position` in the source.
+    pub(crate) fn push_string(&mut self, string: &str, position: Position) {
         let first = self.text.len() as u32;
-        self.text.push_str(word);
+        self.text.push_str(string);
         self.nodes.push(Node {
             kind: NodeKind::Text,
             position,
             first,
-            second: word.len() as u32,
+            second: string.len() as u32,
         });
     }
 
-    pub(crate) fn open(&mut self, kind: NodeKind, position: Position) -> Open {
+    pub(crate) fn open(&mut self, kind: NodeKind, position: Position) -> OpenNode {
         self.nodes.push(Node {
             kind,
             position,
             first: 0,
             second: 0,
         });
-        Open(self.nodes.len() - 1)
+        OpenNode(self.nodes.len() - 1)
     }
 
-    /// Ends a list of so many items, or a map of so many entries.
-    pub(crate) fn close(&mut self, open: Open, count: usize) {
+    /// Closes a list with `count` items or a map with `count` entries.
+    pub(crate) fn close(&mut self, open: OpenNode, count: usize) {
         let content = self.nodes.len() - open.0 - 1;
         let node = &mut self.nodes[open.0];
         (node.first, node.second) = (count as u32, content as u32);
     }
 
-    /// How many nodes more it has than the other one, once that is all in it.
-    pub(crate) fn added(&self) -> usize {
+    /// Returns the number of nodes by which the new tree exceeds the source tree.
+    pub(crate) fn added_nodes(&self) -> usize {
         self.nodes.len().saturating_sub(self.from.nodes.len())
     }
 
-    /// The tree; what was odd in the other one has been told.
+    /// Returns the new tree. The source tree's errors and warnings were already reported and are
+    /// not carried over.
     pub(crate) fn finish(self) -> Tree {
         Tree {
             nodes: self.nodes,

@@ -1,14 +1,14 @@
-//! Reads YAML, event by event. The only place that knows the YAML parser.
+//! Builds a tree from YAML parser events. No other module depends on the YAML parser.
 
 use anneal_definition::{Limits, Position};
 use saphyr_parser::{Event, Marker, Parser, ScalarStyle, ScanError, Span, Tag};
 
-use super::builder::Builder;
-use super::layout::{Adjusted, unclosed_before};
-use super::odd::{odd_before, odd_in};
+use super::builder::TreeBuilder;
+use super::layout::{AdjustedSource, find_unclosed_bracket};
+use super::lookalike::{find_lookalike, find_lookalike_before};
 use super::{NodeKind, SyntaxError, Tree};
 
-/// What the parser says of lines that PyYAML takes as they stand.
+/// Parser errors for layouts that PyYAML accepts.
 const LAYOUT_ERRORS: [&str; 7] = [
     "invalid indentation",
     "invalid indentation in quoted scalar",
@@ -19,7 +19,7 @@ const LAYOUT_ERRORS: [&str; 7] = [
     "while scanning a plain scalar, found a tab",
 ];
 
-/// What the parser says of lines that go on with what is in brackets, where the closing one is missing.
+/// Parser errors that a missing closing bracket can cause on the following lines.
 const BRACKET_ERRORS: [&str; 8] = [
     "mapping values are not allowed in this context",
     "illegal placement of ':' indicator",
@@ -31,19 +31,20 @@ const BRACKET_ERRORS: [&str; 8] = [
     "while parsing a flow sequence, expected ',' or ']'",
 ];
 
-/// What the parser says, and what it comes from. Where only the layout was in its way, that was mended before.
-const EXPLAINED: [(&[&str], &str); 9] = [
+/// Maps parser errors to messages that explain their likely cause. Errors caused only by layout
+/// have already been fixed by a retry.
+const ERROR_EXPLANATIONS: [(&[&str], &str); 9] = [
     (
         &[
             "mapping values are not allowed in this context",
             "illegal placement of ':' indicator",
         ],
-        "a colon and a space within text, or a line that is indented otherwise than those around it; quote the text if it is \
-         one",
+        "unexpected colon followed by a space; check the indentation of this line, or quote \
+         the value if it is a string",
     ),
     (
         &["simple key expect ':'", "simple key expected"],
-        "a line that is neither a key with a colon and a space, nor an item with \"- \"",
+        "expected a key followed by a colon and a space, or a list item starting with \"- \"",
     ),
     (
         &[
@@ -51,33 +52,35 @@ const EXPLAINED: [(&[&str], &str); 9] = [
             "while parsing a block collection, did not find expected '-' indicator",
             "wrongly indented line in block scalar",
         ],
-        "this line is indented otherwise than those around it",
+        "the indentation of this line does not match the surrounding lines",
     ),
     (
         &[
             "invalid indentation in quoted scalar",
             "while scanning a quoted scalar, found unexpected end of stream",
         ],
-        "a quote that begins text, which does not end where it should",
+        "unterminated quoted string; check for a missing closing quote",
     ),
     (
         &[
             "invalid indentation in flow construct",
             "invalid indentation",
         ],
-        "an opening bracket before this has no closing one",
+        "an earlier opening bracket is not closed",
     ),
     (
         &["invalid trailing content after double-quoted scalar"],
-        "something follows text in quotes: quote the whole, and write quotes in it as '' between single and \\\" between double ones",
+        "unexpected content after a quoted string; quote the whole value, and escape inner \
+         quotes as '' in single quotes or \\\" in double quotes",
     ),
     (
         &["while parsing a quoted scalar, found unknown escape character"],
-        "a \\ in double quotes begins a special character, and this is none: write \\\\, or use single quotes",
+        "invalid escape sequence in a double-quoted string; write \\\\ for a backslash, or \
+         use single quotes",
     ),
     (
         &["while parsing node, found unknown anchor"],
-        "* stands for a value that was marked with & before, and none was; quote it if it is meant as text",
+        "the alias (*) refers to an undefined anchor (&); quote it to use it as a string",
     ),
     (
         &[
@@ -85,44 +88,46 @@ const EXPLAINED: [(&[&str], &str); 9] = [
             "tabs disallowed in this context",
             "tab cannot be used as indentation",
         ],
-        "a tab indents this line; YAML takes spaces only",
+        "this line is indented with a tab; YAML allows only spaces",
     ),
 ];
 
-/// What the parser says of more than [`BRACKETS_MOST`], before it gives anything of them.
+/// The parser's error for more than [`MAX_BRACKET_DEPTH`] nested brackets. The parser fails before
+/// it emits any of their events.
 const TOO_MANY_BRACKETS: &str = "recursion limit exceeded";
-/// Levels of brackets that the parser follows.
-const BRACKETS_MOST: usize = 255;
+/// Maximum nesting depth of flow collections that the parser supports.
+const MAX_BRACKET_DEPTH: usize = 255;
 
 pub(super) fn read(text: &str, limits: &Limits) -> Result<Tree, SyntaxError> {
     let text = text.trim_start_matches('\u{feff}');
-    let stopped = match Reading::new(text, None, limits)?.tree() {
+    let failure = match YamlReader::new(text, None, limits)?.parse() {
         Ok(tree) => return Ok(tree),
-        Err(stopped) => stopped,
+        Err(failure) => failure,
     };
-    if stopped.by_layout
-        && let Some(adjusted) = Adjusted::of(text, limits)
+    if failure.maybe_layout
+        && let Some(adjusted) = AdjustedSource::new(text, limits)
     {
-        return match Reading::new(&adjusted.text, Some(&adjusted), limits)?.tree() {
+        return match YamlReader::new(&adjusted.text, Some(&adjusted), limits)?.parse() {
             Ok(tree) => Ok(tree),
-            Err(later) if later.error.position > stopped.error.position => {
-                Err(explained(text, later, limits))
+            Err(later) if later.error.position > failure.error.position => {
+                Err(diagnose(text, later, limits))
             }
-            Err(_) => Err(explained(text, stopped, limits)),
+            Err(_) => Err(diagnose(text, failure, limits)),
         };
     }
-    Err(explained(text, stopped, limits))
+    Err(diagnose(text, failure, limits))
 }
 
-/// A syntax error often comes lines after its cause.
-fn explained(text: &str, stopped: Stopped, limits: &Limits) -> SyntaxError {
-    let error = stopped.error;
-    if let Some((position, message)) = odd_before(text, error.position.line) {
+/// Replaces a parser error with its root cause, if one is found. The parser often fails several
+/// lines after the actual mistake.
+fn diagnose(text: &str, failure: YamlError, limits: &Limits) -> SyntaxError {
+    let error = failure.error;
+    if let Some((position, message)) = find_lookalike_before(text, error.position.line) {
         return SyntaxError::new(position, message);
     }
-    let unclosed = stopped
-        .by_bracket
-        .then(|| unclosed_before(text, error.position, limits));
+    let unclosed = failure
+        .maybe_unclosed_bracket
+        .then(|| find_unclosed_bracket(text, error.position, limits));
     match unclosed.flatten() {
         Some((position, bracket)) => {
             let missing = if bracket == '[' { ']' } else { '}' };
@@ -133,99 +138,103 @@ fn explained(text: &str, stopped: Stopped, limits: &Limits) -> SyntaxError {
     }
 }
 
-/// Why a text could not be read to its end.
-struct Stopped {
+/// A parse error, with hints about its likely cause.
+struct YamlError {
     error: SyntaxError,
-    /// Another layout may help.
-    by_layout: bool,
-    /// A bracket before it may lack its closing one.
-    by_bracket: bool,
+    /// Whether adjusting the layout may fix the error.
+    maybe_layout: bool,
+    /// Whether an earlier unclosed bracket may have caused the error.
+    maybe_unclosed_bracket: bool,
 }
 
-impl From<SyntaxError> for Stopped {
+impl From<SyntaxError> for YamlError {
     fn from(error: SyntaxError) -> Self {
         Self {
             error,
-            by_layout: false,
-            by_bracket: false,
+            maybe_layout: false,
+            maybe_unclosed_bracket: false,
         }
     }
 }
 
-/// One text while it is read.
-struct Reading<'a> {
+/// State for parsing one YAML document.
+struct YamlReader<'a> {
     text: &'a str,
-    adjusted: Option<&'a Adjusted>,
-    builder: Builder<'a>,
-    /// Where texts are that were marked, by the number of the mark, as long as nothing stands for them.
-    marked: Vec<Option<Position>>,
-    /// Line of the last scalar.
+    adjusted: Option<&'a AdjustedSource>,
+    builder: TreeBuilder<'a>,
+    /// Positions of anchored plain scalars that no alias has referenced yet, indexed by anchor ID.
+    unused_anchors: Vec<Option<Position>>,
+    /// Line number of the most recent scalar.
     last_line: u32,
-    /// How many characters the text has, if it ends within a line.
-    open_end: Option<usize>,
-    /// Levels that may be read.
-    nesting: usize,
+    /// Length of the document in characters, if the document has no trailing newline.
+    unterminated_len: Option<usize>,
+    /// Maximum nesting depth.
+    max_depth: usize,
 }
 
-impl<'a> Reading<'a> {
+impl<'a> YamlReader<'a> {
     fn new(
         text: &'a str,
-        adjusted: Option<&'a Adjusted>,
+        adjusted: Option<&'a AdjustedSource>,
         limits: &'a Limits,
     ) -> Result<Self, SyntaxError> {
-        let ends_open = !text.ends_with(['\n', '\r']);
+        let lacks_newline = !text.ends_with(['\n', '\r']);
         Ok(Self {
             text,
             adjusted,
-            builder: Builder::new(limits, text.len())?,
-            marked: Vec::new(),
+            builder: TreeBuilder::new(limits, text.len())?,
+            unused_anchors: Vec::new(),
             last_line: 0,
-            open_end: ends_open.then(|| text.chars().count()),
-            nesting: limits.nesting,
+            unterminated_len: lacks_newline.then(|| text.chars().count()),
+            max_depth: limits.nesting,
         })
     }
 
-    fn tree(mut self) -> Result<Tree, Stopped> {
+    fn parse(mut self) -> Result<Tree, YamlError> {
         let mut parser = Parser::new_from_str(self.text);
         while let Some(next) = parser.next_event() {
-            let (event, span) = next.map_err(|error| self.stopped(&error))?;
+            let (event, span) = next.map_err(|error| self.convert_error(&error))?;
             let position = self.position_of(&span.start);
             match event {
                 Event::Scalar(text, style, anchor, tag) => {
-                    let text = self.without_added_line(&text, style, &span);
-                    let plain = plainness(style, tag.as_deref(), position)?;
+                    let text = self.strip_added_newline(&text, style, &span);
+                    let plain = should_infer_type(style, tag.as_deref(), position)?;
                     if style == ScalarStyle::Plain {
-                        self.look_at(text, anchor, tag.is_some(), position);
+                        self.lint_plain_scalar(text, anchor, tag.is_some(), position);
                     }
                     self.builder.scalar(text, plain, anchor, position)?;
                     self.last_line = position.line;
                 }
                 Event::SequenceStart(anchor, tag) => {
-                    refuse_tag(tag.as_deref(), "seq", position)?;
+                    reject_unsupported_tag(tag.as_deref(), "seq", position)?;
                     self.builder.start(NodeKind::List, anchor, position)?;
                 }
                 Event::MappingStart(anchor, tag) => {
-                    refuse_tag(tag.as_deref(), "map", position)?;
+                    reject_unsupported_tag(tag.as_deref(), "map", position)?;
                     self.builder.start(NodeKind::Map, anchor, position)?;
                 }
                 Event::SequenceEnd | Event::MappingEnd => self.builder.end()?,
                 Event::Alias(anchor) => {
-                    if let Some(marked) = self.marked.get_mut(anchor) {
-                        *marked = None;
+                    if let Some(unused) = self.unused_anchors.get_mut(anchor) {
+                        *unused = None;
                     }
                     self.builder.alias(anchor, position)?;
                 }
                 Event::DocumentStart(_) if self.builder.is_done() => {
-                    return Err(SyntaxError::new(position, "more than one document").into());
+                    return Err(SyntaxError::new(
+                        position,
+                        "found more than one document; only one is allowed",
+                    )
+                    .into());
                 }
                 Event::StreamEnd => break,
                 _ => {}
             }
         }
-        for position in self.marked.iter().flatten() {
-            let message = "the word with & marks this value for others to repeat, and none does; quote the whole if it is \
-                           meant as text";
-            self.builder.doubt(*position, message.to_owned());
+        for position in self.unused_anchors.iter().flatten() {
+            let message = "the & starts a YAML anchor that is never used; if it is part of the string, \
+             quote the whole value";
+            self.builder.add_warning(*position, message.to_owned());
         }
         Ok(self.builder.finish()?)
     }
@@ -237,51 +246,57 @@ impl<'a> Reading<'a> {
             column: bounded(marker.col() + 1),
         };
         self.adjusted
-            .map_or(position, |adjusted| adjusted.original(position))
+            .map_or(position, |adjusted| adjusted.original_position(position))
     }
 
-    fn stopped(&self, error: &ScanError) -> Stopped {
+    fn convert_error(&self, error: &ScanError) -> YamlError {
         let info = error.info();
-        let explained = EXPLAINED.iter().find(|(said, _)| said.contains(&info));
+        let explained = ERROR_EXPLANATIONS
+            .iter()
+            .find(|(parser_messages, _)| parser_messages.contains(&info));
         let message = match explained {
-            Some((_, meant)) => (*meant).to_owned(),
-            None if info == TOO_MANY_BRACKETS && self.nesting > BRACKETS_MOST => format!(
-                "more than {BRACKETS_MOST} levels of brackets, which are too many for YAML; in JSON, parameters and metadata may \
-                 have more, but properties and outputs {} at most, whatever is allowed",
-                anneal_definition::body::LEVELS
+            Some((_, explanation)) => (*explanation).to_owned(),
+            None if info == TOO_MANY_BRACKETS && self.max_depth > MAX_BRACKET_DEPTH => format!(
+                "YAML supports at most {MAX_BRACKET_DEPTH} levels of brackets; JSON allows \
+                 more in parameters and metadata, but properties and outputs are always \
+                 limited to {} levels",
+                anneal_definition::body::MAX_DEPTH
             ),
             None if info == TOO_MANY_BRACKETS => {
-                format!("nested deeper than {} levels", self.nesting)
+                format!(
+                    "the document is nested deeper than {} levels",
+                    self.max_depth
+                )
             }
             None if info.starts_with("unexpected character")
                 && self.is_fence(error.marker().line()) =>
             {
-                "a fence from a page in Markdown: delete this line, and the one at the end"
-                    .to_owned()
+                "found a Markdown code fence; remove this line and the closing fence".to_owned()
             }
             None if info.starts_with("unexpected character") => {
-                format!("not valid YAML: {info}; quote it if it is meant as text")
+                format!("invalid YAML: {info}; quote it to use it as a string")
             }
-            None => format!("not valid YAML: {info}"),
+            None => format!("invalid YAML: {info}"),
         };
-        Stopped {
+        YamlError {
             error: SyntaxError::new(self.position_of(error.marker()), message),
-            by_layout: LAYOUT_ERRORS.contains(&info),
-            by_bracket: BRACKET_ERRORS.contains(&info),
+            maybe_layout: LAYOUT_ERRORS.contains(&info),
+            maybe_unclosed_bracket: BRACKET_ERRORS.contains(&info),
         }
     }
 
-    /// Whether a line, counted from 1, marks the beginning or end of code in Markdown.
+    /// Returns `true` if the one-based `line` is a Markdown code fence.
     fn is_fence(&self, line: usize) -> bool {
         let line = line.checked_sub(1).and_then(|at| self.text.lines().nth(at));
         line.is_some_and(|line| line.trim_start().starts_with("```"))
     }
 
-    /// The parser ends the last line of `|` and `>` at the end of a text that does not.
-    fn without_added_line<'t>(&self, text: &'t str, style: ScalarStyle, span: &Span) -> &'t str {
+    /// Removes the newline that the parser appends to a `|` or `>` block scalar when the document
+    /// has no trailing newline.
+    fn strip_added_newline<'t>(&self, text: &'t str, style: ScalarStyle, span: &Span) -> &'t str {
         let is_block = matches!(style, ScalarStyle::Literal | ScalarStyle::Folded);
-        let is_last = self.open_end == Some(span.end.index());
-        // Only a line that reaches the text's indentation is one of it.
+        let is_last = self.unterminated_len == Some(span.end.index());
+        // The last line belongs to the scalar only if it reaches the scalar's indentation.
         if is_block && is_last && span.end.col() >= span.start.col().max(1) {
             text.strip_suffix('\n').unwrap_or(text)
         } else {
@@ -289,35 +304,43 @@ impl<'a> Reading<'a> {
         }
     }
 
-    /// Tells of unquoted text that is hardly what was meant.
-    fn look_at(&mut self, text: &str, anchor: usize, is_tagged: bool, position: Position) {
+    /// Reports likely mistakes in an unquoted scalar: accidental anchors and lookalike characters.
+    fn lint_plain_scalar(
+        &mut self,
+        text: &str,
+        anchor: usize,
+        is_tagged: bool,
+        position: Position,
+    ) {
         if anchor > 0 && text.is_empty() && !is_tagged {
-            let message = "what begins with & only marks the value that follows it, and none does: it is empty; quote it if it \
-                           is meant as text";
-            self.builder.fault(position, message.to_owned());
+            let message = "the & starts a YAML anchor with no value after it, so the value is empty; quote \
+             it to use it as a string";
+            self.builder.add_error(position, message.to_owned());
         } else if anchor > 0 {
-            if self.marked.len() <= anchor {
-                self.marked.resize(anchor + 1, None);
+            if self.unused_anchors.len() <= anchor {
+                self.unused_anchors.resize(anchor + 1, None);
             }
-            self.marked[anchor] = Some(position);
+            self.unused_anchors[anchor] = Some(position);
         }
-        if let Some(odd) = odd_in(text) {
+        if let Some(lookalike) = find_lookalike(text) {
             let at = Position {
                 line: position.line,
-                column: position.column + u32::try_from(odd.at).unwrap_or_default(),
+                column: position.column + u32::try_from(lookalike.offset).unwrap_or_default(),
             };
-            // After its key in the same line it may be meant so: `note: a:\u{a0}b`.
-            if odd.breaks_layout && position.line > self.last_line {
-                self.builder.misshape(at, odd.message);
+            // Only warn if the scalar follows its key on the same line, where it may be
+            // intentional: `note: a:\u{a0}b`.
+            if lookalike.breaks_layout && position.line > self.last_line {
+                self.builder.add_structural_error(at, lookalike.message);
             } else {
-                self.builder.doubt(at, odd.message);
+                self.builder.add_warning(at, lookalike.message);
             }
         }
     }
 }
 
-/// Whether a scalar is to be resolved, given its style and tag.
-fn plainness(
+/// Returns whether a scalar's type should be inferred from its text, based on its style and tag.
+/// Rejects unsupported tags.
+fn should_infer_type(
     style: ScalarStyle,
     tag: Option<&Tag>,
     position: Position,
@@ -326,16 +349,20 @@ fn plainness(
         return Ok(style == ScalarStyle::Plain);
     };
     if !tag.is_yaml_core_schema() {
-        return refuse_tag(Some(tag), "", position).map(|()| false);
+        return reject_unsupported_tag(Some(tag), "", position).map(|()| false);
     }
     match tag.suffix.as_str() {
         "str" | "timestamp" => Ok(false),
         "int" | "float" | "bool" | "null" => Ok(true),
-        _ => refuse_tag(Some(tag), "", position).map(|()| false),
+        _ => reject_unsupported_tag(Some(tag), "", position).map(|()| false),
     }
 }
 
-fn refuse_tag(tag: Option<&Tag>, allowed: &str, position: Position) -> Result<(), SyntaxError> {
+fn reject_unsupported_tag(
+    tag: Option<&Tag>,
+    allowed: &str,
+    position: Position,
+) -> Result<(), SyntaxError> {
     match tag {
         Some(tag) if !(tag.is_yaml_core_schema() && tag.suffix == allowed) => {
             let handle = if tag.is_yaml_core_schema() {
@@ -346,7 +373,7 @@ fn refuse_tag(tag: Option<&Tag>, allowed: &str, position: Position) -> Result<()
             Err(SyntaxError::new(
                 position,
                 format!(
-                    "the tag {handle}{} is not taken; quote it if it is meant as text",
+                    "unsupported YAML tag {handle}{}; quote it to use it as a string",
                     tag.suffix
                 ),
             ))

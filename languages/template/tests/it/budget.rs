@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use anneal_template::{
-    Allowance, Budget, Compiled, Exhausted, Input, Known, Limits, Lookup, SourceText, compile,
+    Allowance, Budget, Compiled, Exhausted, Input, KnownValue, Limits, Lookup, SourceText, compile,
     evaluate,
 };
 use serde_json::{Map, Value, json};
@@ -190,10 +190,10 @@ fn fan_out(leaf: Value) -> Vec<(String, Value)> {
 
 #[test]
 fn certain_fan_out_is_rejected_without_being_expanded() {
-    let asked = Arc::new(AtomicUsize::new(0));
-    let total = Arc::clone(&asked);
+    let requested = Arc::new(AtomicUsize::new(0));
+    let total = Arc::clone(&requested);
     let limits = Limits {
-        memory: Allowance::asked_of(move |bytes| {
+        memory: Allowance::from_fn(move |bytes| {
             total.fetch_add(bytes, Ordering::Relaxed) < 8 << 20
         }),
         ..Limits::default()
@@ -205,7 +205,7 @@ fn certain_fan_out_is_rejected_without_being_expanded() {
         &limits,
         EXPANSION,
     );
-    assert!(asked.load(Ordering::Relaxed) < 8 << 20);
+    assert!(requested.load(Ordering::Relaxed) < 8 << 20);
 }
 
 #[test]
@@ -426,21 +426,21 @@ fn nesting_that_multiplies_does_not_overflow_the_stack() {
     compiled(&[("a.yaml", root)], &limits).unwrap();
 }
 
-struct One;
+struct ConstantLookup;
 
-impl Lookup for One {
+impl Lookup for ConstantLookup {
     fn stack_id(&self) -> Option<String> {
         None
     }
 
-    fn reference_id(&self, _: &str) -> Option<Known> {
-        Some(Known {
+    fn reference_id(&self, _: &str) -> Option<KnownValue> {
+        Some(KnownValue {
             value: 1.into(),
             sensitive: false,
         })
     }
 
-    fn attribute(&self, resource: &str, _: &str) -> Option<Known> {
+    fn attribute(&self, resource: &str, _: &str) -> Option<KnownValue> {
         self.reference_id(resource)
     }
 }
@@ -453,7 +453,11 @@ fn evaluation_at_run_time_is_charged_to_one_budget() {
     let compiled = compiled(&[("a.yaml", root)], &small()).unwrap();
     let body = &compiled.resources[1].definition.as_ref().unwrap().body;
     let budget = Budget::new(&small());
-    let succeeded = budget.run(|| (0..10).filter(|_| evaluate(body, &One).is_ok()).count());
+    let succeeded = budget.run(|| {
+        (0..10)
+            .filter(|_| evaluate(body, &ConstantLookup).is_ok())
+            .count()
+    });
     assert_eq!(succeeded, 2);
     assert_eq!(budget.exhausted(), Some(Exhausted::Steps(small().steps)));
 }
@@ -462,7 +466,7 @@ fn evaluation_at_run_time_is_charged_to_one_budget() {
 fn cancellation_interrupts_a_running_expression() {
     let budget = Arc::new(std::sync::OnceLock::<Budget>::new());
     let running = Arc::clone(&budget);
-    // Only the expression asks for a megabyte.
+    // Only the expression requests more than a megabyte.
     let cancel = move |bytes| {
         if bytes > 1 << 20 {
             running.get().unwrap().cancel();
@@ -470,7 +474,7 @@ fn cancellation_interrupts_a_running_expression() {
         true
     };
     let limits = Limits {
-        memory: Allowance::asked_of(cancel),
+        memory: Allowance::from_fn(cancel),
         ..Limits::default()
     };
     let slow = holding(yaql("range(100000).select(range(100000).sum()).sum()"));

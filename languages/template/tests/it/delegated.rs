@@ -1,4 +1,5 @@
-//! Rights that whoever declares a stack has handed on reach every provider of their source, and change no definition.
+//! Tests that delegated credentials reach every provider of their source without changing any
+//! definition.
 
 use std::collections::BTreeMap;
 
@@ -39,7 +40,7 @@ fn compiled(
     compiled.unwrap_or_else(|problems| panic!("{problems:?}"))
 }
 
-fn rights(trust: &str) -> Delegated {
+fn credentials(trust: &str) -> Delegated {
     Delegated {
         source: "cloud".to_owned(),
         config: json!({ "trust": trust }),
@@ -50,21 +51,23 @@ fn body<'a>(compiled: &'a Compiled, name: &str) -> &'a [u8] {
     let mut resources = compiled.resources.iter();
     let found = resources.find(|resource| resource.name == name);
     let definition = found.and_then(|resource| resource.definition.as_ref());
-    &definition.expect("it is compiled").body
+    &definition.expect("the resource has a definition").body
 }
 
-/// What the resource's provider is told.
+/// Returns the complete configuration of the resource's provider.
 fn config(compiled: &Compiled, name: &str) -> Json {
-    let said = ProviderConfig::of(body(compiled, name)).expect("a body");
-    let said = said.expect("a provider");
-    let secrets = said.secrets(&compiled.parameters).expect("they are kept");
+    let provider = ProviderConfig::of(body(compiled, name)).expect("the body is valid");
+    let provider = provider.expect("the resource has a provider");
+    let secrets = provider
+        .secrets(&compiled.parameters)
+        .expect("the secrets are stored");
     let secrets = secrets.clone();
-    said.with(&secrets)
+    provider.with_secrets(&secrets)
 }
 
 #[test]
-fn every_provider_of_the_source_has_them() {
-    let given = rights("t1");
+fn credentials_reach_every_provider_of_their_source() {
+    let given = credentials("t1");
     let undeclared = compiled(UNDECLARED, Some(&given), None);
     assert_eq!(
         config(&undeclared, "it"),
@@ -77,15 +80,15 @@ fn every_provider_of_the_source_has_them() {
 }
 
 #[test]
-fn they_stay_until_somebody_hands_on_others_and_change_no_definition() {
+fn credentials_persist_until_replaced_without_changing_definitions() {
     for text in [UNDECLARED, DECLARED] {
-        let first = compiled(text, Some(&rights("t1")), None);
-        let kept = compiled(text, None, Some(&first.parameters));
-        assert_eq!(config(&kept, "it"), config(&first, "it"));
-        let others = rights("t2");
-        let other = compiled(text, Some(&others), Some(&kept.parameters));
+        let first = compiled(text, Some(&credentials("t1")), None);
+        let unchanged = compiled(text, None, Some(&first.parameters));
+        assert_eq!(config(&unchanged, "it"), config(&first, "it"));
+        let others = credentials("t2");
+        let other = compiled(text, Some(&others), Some(&unchanged.parameters));
         assert_eq!(config(&other, "it")["delegated"], json!({ "trust": "t2" }));
-        assert_eq!(Delegated::kept(&other.parameters), Some(others));
+        assert_eq!(Delegated::from_parameters(&other.parameters), Some(others));
         assert_eq!(body(&other, "it"), body(&first, "it"));
     }
 }

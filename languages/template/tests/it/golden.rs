@@ -1,5 +1,5 @@
-//! Templates and what comes of them, as text to be reviewed: `golden/NAME.yaml` (with `golden/NAME.env.yaml`) gives
-//! `golden/NAME.out`. With BLESS=1 the outcomes are written instead of compared.
+//! Golden tests. Compiles each `golden/NAME.yaml`, with the optional `golden/NAME.env.yaml`, and
+//! compares the result with `golden/NAME.out`. Set `BLESS=1` to update the expected files.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -77,11 +77,11 @@ fn described(compiled: &Compiled) -> String {
         let fragment = &resource.fragment;
         match &resource.definition {
             None => {
-                let what = match fragment.nests {
+                let label = match fragment.nests {
                     true => "stands for others",
                     false => "left out",
                 };
-                writeln!(out, "{}: {what}", resource.name).unwrap();
+                writeln!(out, "{}: {label}", resource.name).unwrap();
             }
             Some(definition) => {
                 writeln!(
@@ -159,7 +159,7 @@ fn described(compiled: &Compiled) -> String {
     out
 }
 
-/// What is stored must compile to the same again.
+/// Checks that rendering and recompiling the stored template gives the same result.
 fn check_round_trip(name: &str, first: &Compiled) {
     let mut fragments: Vec<(&str, &str)> = first
         .resources
@@ -192,18 +192,19 @@ fn check_round_trip(name: &str, first: &Compiled) {
         catalog: &catalog,
         limits: &limits,
     });
-    let mut second = second
-        .unwrap_or_else(|problems| panic!("{name} rendered does not compile: {problems}\n{text}"));
+    let mut second = second.unwrap_or_else(|problems| {
+        panic!("failed to compile the rendered {name}: {problems}\n{text}")
+    });
     let mut first = first.clone();
     first.warnings.clear();
     second.warnings.clear();
-    // Only what came in an older form is kept as it came.
+    // The original source is stored only for legacy formats, and the rendered template is HOT.
     first.head.written.clear();
     assert_eq!(first, second, "{name}:\n{text}");
 }
 
 #[test]
-fn outcomes_are_as_written_down() {
+fn output_matches_golden_files() {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden");
     let bless = std::env::var_os("BLESS").is_some();
     let mut names: Vec<String> = std::fs::read_dir(&directory)
@@ -237,14 +238,14 @@ fn outcomes_are_as_written_down() {
     }
     assert!(
         different.is_empty(),
-        "these came out differently:\n{}",
+        "output differs from the golden files:\n{}",
         different.join("\n")
     );
     assert!(names.len() > 5);
 }
 
 #[test]
-fn files_are_found_before_anything_is_compiled() {
+fn files_used_does_not_require_a_valid_template() {
     let text = "resources:\n  a: {properties: {x: {get_file: page.html}}}\n";
     let used = files_used(SourceText { name: "t", text }, &Limits::default()).unwrap();
     assert_eq!(used[0].path, "page.html");

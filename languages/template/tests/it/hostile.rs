@@ -1,4 +1,5 @@
-//! Inputs made to hurt: a clear error or a right answer, in bounded memory, on a thread with a small stack.
+//! Tests that adversarial input produces a clear error or a correct result, in bounded memory and
+//! on a small thread stack.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -6,19 +7,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anneal_template::{
-    Compiled, Files, Input, Known, Limits, Lookup, Problems, SourceText, compile, evaluate,
+    Compiled, Files, Input, KnownValue, Limits, Lookup, Problems, SourceText, compile, evaluate,
     evaluate_output, render_template,
 };
 
-/// What a caller's thread may have: engines run on tokio's blocking threads.
+/// The smallest stack that callers are expected to have. Engines run on Tokio's blocking threads.
 const STACK_BYTES: usize = 1 << 20;
 
-/// What a thread has if nothing else is said.
-const USUAL_STACK_BYTES: usize = 2 << 20;
+/// The default stack size of a spawned thread.
+const DEFAULT_STACK_BYTES: usize = 2 << 20;
 
 fn compiled_with(template: &str, files: Files, limits: Limits) -> Result<Compiled, Problems> {
     let stack_bytes = match limits.nesting > Limits::default().nesting {
-        true => USUAL_STACK_BYTES,
+        true => DEFAULT_STACK_BYTES,
         false => STACK_BYTES,
     };
     let template = template.to_owned();
@@ -55,20 +56,20 @@ fn compiled(template: &str) -> Result<Compiled, String> {
 
 const HEAD: &str = "heat_template_version: 2021-04-16\n";
 
-struct Nothing;
+struct ConstantLookup;
 
-impl Lookup for Nothing {
+impl Lookup for ConstantLookup {
     fn stack_id(&self) -> Option<String> {
         None
     }
-    fn reference_id(&self, _: &str) -> Option<Known> {
-        Some(Known {
+    fn reference_id(&self, _: &str) -> Option<KnownValue> {
+        Some(KnownValue {
             value: serde_json::json!("id"),
             sensitive: false,
         })
     }
-    fn attribute(&self, _: &str, _: &str) -> Option<Known> {
-        Some(Known {
+    fn attribute(&self, _: &str, _: &str) -> Option<KnownValue> {
+        Some(KnownValue {
             value: serde_json::json!(["a"]),
             sensitive: false,
         })
@@ -76,8 +77,8 @@ impl Lookup for Nothing {
 }
 
 #[test]
-fn the_deepest_legal_nesting_is_compiled_and_evaluated_and_one_more_is_told() {
-    // Root, outputs, o are three levels.
+fn maximum_nesting_is_accepted_and_deeper_nesting_is_rejected() {
+    // The root, `outputs` and `o` account for three levels.
     let nested = |levels: usize| {
         format!(
             "{HEAD}outputs: {{o: {{value: {}1{}}}}}\n",
@@ -86,7 +87,7 @@ fn the_deepest_legal_nesting_is_compiled_and_evaluated_and_one_more_is_told() {
         )
     };
     let deepest = compiled(&nested(125)).unwrap();
-    evaluate_output(&deepest.outputs[0].body, &Nothing).unwrap();
+    evaluate_output(&deepest.outputs[0].body, &ConstantLookup).unwrap();
     assert!(
         compiled(&nested(126))
             .unwrap_err()
@@ -95,9 +96,9 @@ fn the_deepest_legal_nesting_is_compiled_and_evaluated_and_one_more_is_told() {
 }
 
 #[test]
-fn what_is_nested_as_deep_as_can_be_allowed_is_stored_and_given_back() {
-    // Root, resources, a, metadata are four levels.
-    let levels = Limits::NESTING_MOST - 4;
+fn deepest_configurable_nesting_is_stored_and_rendered() {
+    // The root, `resources`, `a` and `metadata` account for four levels.
+    let levels = Limits::MAX_NESTING - 4;
     let nested = |levels: usize| format!("{}1{}", "[".repeat(levels), "]".repeat(levels));
     let template = |properties: &str, metadata: &str| {
         format!(
@@ -106,14 +107,14 @@ fn what_is_nested_as_deep_as_can_be_allowed_is_stored_and_given_back() {
         )
     };
     let limits = Limits {
-        nesting: Limits::NESTING_MOST,
+        nesting: Limits::MAX_NESTING,
         ..Limits::default()
     };
     let compiled = |text: &str| compiled_with(text, Files::new(), limits.clone());
     let taken = compiled(&template("1", &nested(levels))).unwrap();
     let fragment = &taken.resources[0].fragment.text;
-    let given_back = render_template(&taken.head.text, [("a", fragment.as_str())]).unwrap();
-    assert_eq!(given_back.matches("- - ").count(), levels / 2);
+    let rendered = render_template(&taken.head.text, [("a", fragment.as_str())]).unwrap();
+    assert_eq!(rendered.matches("- - ").count(), levels / 2);
     let refused = compiled(&template(&nested(levels), "1")).unwrap_err();
     assert!(
         refused
@@ -124,21 +125,24 @@ fn what_is_nested_as_deep_as_can_be_allowed_is_stored_and_given_back() {
         "{HEAD}resources: {{}}\noutputs: {{o: {{value: {}}}}}\n",
         nested(300)
     );
-    let told = compiled(&brackets).unwrap_err().to_string();
-    assert!(told.contains("more than 255 levels of brackets"), "{told}");
+    let message = compiled(&brackets).unwrap_err().to_string();
+    assert!(
+        message.contains("more than 255 levels of brackets"),
+        "{message}"
+    );
 }
 
 #[test]
-fn a_resource_that_no_entry_of_the_log_could_hold_is_told_where_it_stands() {
+fn resource_too_large_for_a_log_entry_is_rejected() {
     let text = "x".repeat(13 << 20);
     let two = format!(
         "{HEAD}resources:\n  a: {{type: OS::Heat::None, properties: {{a: {text}, b: {text}}}}}\n"
     );
-    let told = compiled(&two).unwrap_err();
+    let message = compiled(&two).unwrap_err();
     assert!(
-        told.starts_with("t:3:3: resources.a: its text and its definition have")
-            && told.contains("get_file"),
-        "{told}"
+        message.starts_with("t:3:3: resources.a: the resource's source and definition total")
+            && message.contains("get_file"),
+        "{message}"
     );
     let content: Arc<[u8]> = Arc::from(text.into_bytes());
     let files = Files::from([("x".to_owned(), content)]);
@@ -149,7 +153,7 @@ fn a_resource_that_no_entry_of_the_log_could_hold_is_told_where_it_stands() {
 }
 
 #[test]
-fn functions_within_functions_end_in_a_clear_error_not_in_the_engine() {
+fn deeply_nested_functions_fail_at_compile_time() {
     let inside = |levels: usize| {
         let (open, close) = ("{list_join: [\"\", [".repeat(levels), "]]}".repeat(levels));
         let value = format!("{open}{{get_attr: [v, value, 0]}}{close}");
@@ -168,7 +172,9 @@ fn functions_within_functions_end_in_a_clear_error_not_in_the_engine() {
         .as_ref()
         .unwrap();
     assert_eq!(
-        evaluate(&definition.body, &Nothing).unwrap().properties["value"],
+        evaluate(&definition.body, &ConstantLookup)
+            .unwrap()
+            .properties["value"],
         serde_json::json!("a")
     );
     for levels in 26..50 {
@@ -182,7 +188,7 @@ fn functions_within_functions_end_in_a_clear_error_not_in_the_engine() {
                     .definition
                     .as_ref()
                     .unwrap();
-                evaluate(&definition.body, &Nothing).unwrap();
+                evaluate(&definition.body, &ConstantLookup).unwrap();
             }
             Err(problems) => assert!(problems.contains("nested deeper"), "{problems}"),
         }
@@ -190,7 +196,7 @@ fn functions_within_functions_end_in_a_clear_error_not_in_the_engine() {
 }
 
 #[test]
-fn an_output_too_deep_for_the_engine_is_told() {
+fn output_too_deep_to_evaluate_is_rejected() {
     let value = format!(
         "{}{{get_attr: [v, value]}}{}",
         "{list_join: [\"\", [".repeat(41),
@@ -211,12 +217,12 @@ fn a_chain_of_conditions_is_bounded() {
     assert!(
         compiled(&text)
             .unwrap_err()
-            .contains("name each other more than 64 deep")
+            .contains("reference each other more than 64 levels deep")
     );
 }
 
 #[test]
-fn many_problems_are_counted_and_the_first_ones_listed() {
+fn excess_problems_are_counted_but_not_listed() {
     let mut text = format!("{HEAD}resources:\n");
     for n in 0..5_000 {
         writeln!(
@@ -231,7 +237,7 @@ fn many_problems_are_counted_and_the_first_ones_listed() {
 }
 
 #[test]
-fn a_file_used_by_everybody_cannot_fill_the_memory() {
+fn file_included_by_many_resources_hits_size_limits() {
     let mut text = format!("{HEAD}resources:\n");
     for n in 0..100 {
         writeln!(
@@ -246,7 +252,11 @@ fn a_file_used_by_everybody_cannot_fill_the_memory() {
         ..Limits::default()
     };
     let problems = compiled_with(&text, files.clone(), limits).unwrap_err();
-    assert!(problems.to_string().contains("all definitions together"));
+    assert!(
+        problems
+            .to_string()
+            .contains("total size of all definitions")
+    );
     let limits = Limits {
         scalar_bytes: 1 << 19,
         ..Limits::default()
@@ -260,7 +270,7 @@ fn a_file_used_by_everybody_cannot_fill_the_memory() {
 }
 
 #[test]
-fn too_many_resources_are_told_by_number() {
+fn resource_limit_error_reports_the_count() {
     let mut text = format!("{HEAD}resources:\n");
     for n in 0..11 {
         writeln!(text, "  r{n}: {{type: \"OS::Heat::None\"}}").unwrap();
@@ -272,19 +282,19 @@ fn too_many_resources_are_told_by_number() {
     let problems = compiled_with(&text, Files::new(), limits).unwrap_err();
     assert_eq!(
         problems.to_string(),
-        "t:3:3: resources: there are 11 resources; at most 10 are taken\n"
+        "t:3:3: resources: the template has 11 resources, but the limit is 10\n"
     );
 }
 
-/// How long this thread has had a processor for itself: what else the machine does is not counted.
-fn worked() -> Duration {
-    let told = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap();
-    let nanoseconds = told.split_whitespace().next().unwrap();
+/// Returns the CPU time of the current thread, which is unaffected by other load on the machine.
+fn thread_cpu_time() -> Duration {
+    let schedstat = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap();
+    let nanoseconds = schedstat.split_whitespace().next().unwrap();
     Duration::from_nanos(nanoseconds.parse().unwrap())
 }
 
 #[test]
-fn twice_the_resources_take_about_twice_the_time() {
+fn compile_time_scales_linearly_with_resource_count() {
     let seconds = |count: usize| {
         let mut text = format!("{HEAD}resources:\n");
         for n in 0..count {
@@ -292,13 +302,13 @@ fn twice_the_resources_take_about_twice_the_time() {
             writeln!(text, "  r{n}:\n    type: OS::Heat::Value\n    properties:\n      value: {{get_resource: r{before}x}}").unwrap();
             writeln!(text, "  r{n}x:\n    type: OS::Heat::None").unwrap();
         }
-        let start = worked();
+        let start = thread_cpu_time();
         compiled(&text).unwrap();
-        worked() - start
+        thread_cpu_time() - start
     };
     seconds(100);
     let (small, large) = (seconds(2_000), seconds(16_000));
-    // 8 times as many; quadratic work would take 64 times as long.
+    // The input is 8 times larger, so quadratic work would take 64 times as long.
     assert!(
         large < small * 40 + Duration::from_millis(200),
         "{small:?} became {large:?}"

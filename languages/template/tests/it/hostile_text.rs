@@ -1,11 +1,11 @@
-//! Texts and bytes that nobody would write: problems or a right answer, never a panic. More of them:
-//! `PROPTEST_CASES=100000`.
+//! Property tests that random and corrupted input never causes a panic. Set `PROPTEST_CASES=100000`
+//! for a longer run.
 
 use std::collections::BTreeMap;
 
 use anneal_template::{
-    Compiled, Files, Fragment, Head, Input, Known, Limits, Lookup, ParameterValues, PatchInput,
-    Problems, SourceText, StackView, compile, compile_patch, evaluate, evaluate_output,
+    Compiled, Files, Fragment, Head, Input, KnownValue, Limits, Lookup, ParameterValues,
+    PatchInput, Problems, SourceText, StackView, compile, compile_patch, evaluate, evaluate_output,
     evaluate_partial, files_used,
 };
 use proptest::prelude::*;
@@ -32,7 +32,7 @@ remove: [c]
 outputs: {o: {value: {get_attr: [b, value]}}}
 ";
 
-/// Words that mean something to one reader or another.
+/// Tokens with a special meaning to YAML, the template language or the body format.
 const WORDS: [&str; 24] = [
     "{get_param: x}",
     "{get_attr: [a, value]}",
@@ -61,7 +61,7 @@ const WORDS: [&str; 24] = [
 ];
 
 #[derive(Clone, Debug)]
-enum Harm {
+enum Mutation {
     Cut(usize),
     Drop(usize, usize),
     Insert(usize, &'static str),
@@ -69,36 +69,36 @@ enum Harm {
     Splice(usize, usize),
 }
 
-fn harm() -> impl Strategy<Value = Harm> {
+fn any_mutation() -> impl Strategy<Value = Mutation> {
     prop_oneof![
-        any::<usize>().prop_map(Harm::Cut),
-        (any::<usize>(), 1_usize..40).prop_map(|(at, count)| Harm::Drop(at, count)),
+        any::<usize>().prop_map(Mutation::Cut),
+        (any::<usize>(), 1_usize..40).prop_map(|(at, count)| Mutation::Drop(at, count)),
         (any::<usize>(), prop::sample::select(WORDS.to_vec()))
-            .prop_map(|(at, word)| Harm::Insert(at, word)),
-        (any::<usize>(), any::<u8>()).prop_map(|(at, byte)| Harm::Byte(at, byte)),
-        (any::<usize>(), any::<usize>()).prop_map(|(which, from)| Harm::Splice(which, from)),
+            .prop_map(|(at, word)| Mutation::Insert(at, word)),
+        (any::<usize>(), any::<u8>()).prop_map(|(at, byte)| Mutation::Byte(at, byte)),
+        (any::<usize>(), any::<usize>()).prop_map(|(which, from)| Mutation::Splice(which, from)),
     ]
 }
 
-fn spoil(mut bytes: Vec<u8>, harm: &Harm, others: &[Vec<u8>]) -> Vec<u8> {
+fn mutate(mut bytes: Vec<u8>, mutation: &Mutation, others: &[Vec<u8>]) -> Vec<u8> {
     let at = |at: usize| at % (bytes.len() + 1);
-    match harm {
-        Harm::Cut(place) => bytes.truncate(at(*place)),
-        Harm::Drop(place, count) => {
-            let from = at(*place);
+    match mutation {
+        Mutation::Cut(offset) => bytes.truncate(at(*offset)),
+        Mutation::Drop(offset, count) => {
+            let from = at(*offset);
             bytes.drain(from..(from + count).min(bytes.len()));
         }
-        Harm::Insert(place, word) => {
-            let from = at(*place);
+        Mutation::Insert(offset, word) => {
+            let from = at(*offset);
             bytes.splice(from..from, word.bytes());
         }
-        Harm::Byte(place, byte) => {
-            let from = at(*place);
+        Mutation::Byte(offset, byte) => {
+            let from = at(*offset);
             if let Some(old) = bytes.get_mut(from) {
                 *old = *byte;
             }
         }
-        Harm::Splice(which, from) => {
+        Mutation::Splice(which, from) => {
             let other = &others[which % others.len()];
             bytes.extend(&other[from % (other.len() + 1)..]);
         }
@@ -106,16 +106,16 @@ fn spoil(mut bytes: Vec<u8>, harm: &Harm, others: &[Vec<u8>]) -> Vec<u8> {
     bytes
 }
 
-fn spoilt(samples: Vec<Vec<u8>>) -> impl Strategy<Value = Vec<u8>> {
+fn mutated(samples: Vec<Vec<u8>>) -> impl Strategy<Value = Vec<u8>> {
     let picked = (
         any::<prop::sample::Index>(),
-        prop::collection::vec(harm(), 0..5),
+        prop::collection::vec(any_mutation(), 0..5),
     );
-    picked.prop_map(move |(index, harms)| {
+    picked.prop_map(move |(index, mutations)| {
         let bytes = index.get(&samples).clone();
-        harms
+        mutations
             .iter()
-            .fold(bytes, |bytes, harm| spoil(bytes, harm, &samples))
+            .fold(bytes, |bytes, mutation| mutate(bytes, mutation, &samples))
     })
 }
 
@@ -123,7 +123,7 @@ fn hostile_text() -> impl Strategy<Value = String> {
     let samples = TEMPLATES.map(|text| text.as_bytes().to_vec()).to_vec();
     prop_oneof![
         1 => any::<String>(),
-        6 => spoilt(samples).prop_map(|bytes| String::from_utf8_lossy(&bytes).into_owned()),
+        6 => mutated(samples).prop_map(|bytes| String::from_utf8_lossy(&bytes).into_owned()),
     ]
 }
 
@@ -149,14 +149,14 @@ fn compiled(template: &str, environment: &str) -> Result<Compiled, Problems> {
     })
 }
 
-/// A stored stack of two resources, or of whatever bytes a damaged one has.
-struct Stored {
+/// A stored stack with two resources, whose stored sources can be corrupt.
+struct FakeStack {
     head: String,
     environment: String,
     fragment: String,
 }
 
-impl StackView for Stored {
+impl StackView for FakeStack {
     fn head(&self) -> Head {
         Head {
             text: self.head.clone(),
@@ -210,7 +210,7 @@ const HEAD: &str =
     r#"{"heat_template_version":"2021-04-16","parameters":{"size":{"type":"number","default":1}}}"#;
 const FRAGMENT: &str = r#"{"properties":{"value":{"get_param":"size"}},"type":"OS::Heat::Value"}"#;
 
-fn patched(stored: &Stored, patch: &str) -> bool {
+fn patched(stored: &FakeStack, patch: &str) -> bool {
     compile_patch(&PatchInput {
         stack_name: "shop",
         namespace: "default",
@@ -228,8 +228,8 @@ fn patched(stored: &Stored, patch: &str) -> bool {
     .is_ok()
 }
 
-fn sound() -> Stored {
-    Stored {
+fn valid_stack() -> FakeStack {
+    FakeStack {
         head: HEAD.to_owned(),
         environment: String::new(),
         fragment: FRAGMENT.to_owned(),
@@ -237,32 +237,32 @@ fn sound() -> Stored {
 }
 
 #[test]
-fn the_sound_patch_compiles() {
+fn uncorrupted_patch_compiles() {
     assert!(patched(
-        &sound(),
+        &valid_stack(),
         "resources: {a: {properties: {value: 2}, type: OS::Heat::Value}}"
     ));
 }
 
-/// Answers everything with one value, of whatever kind.
-struct Answers(serde_json::Value);
+/// A lookup that returns the same value for every id and attribute.
+struct ConstantLookup(serde_json::Value);
 
-impl Lookup for Answers {
+impl Lookup for ConstantLookup {
     fn stack_id(&self) -> Option<String> {
         Some("1".to_owned())
     }
-    fn reference_id(&self, _: &str) -> Option<Known> {
+    fn reference_id(&self, _: &str) -> Option<KnownValue> {
         self.attribute("", "")
     }
-    fn attribute(&self, _: &str, _: &str) -> Option<Known> {
-        Some(Known {
+    fn attribute(&self, _: &str, _: &str) -> Option<KnownValue> {
+        Some(KnownValue {
             value: self.0.clone(),
             sensitive: true,
         })
     }
 }
 
-/// Bodies as the compiler writes them.
+/// Returns valid bodies to use as seeds for mutation.
 fn bodies() -> Vec<Vec<u8>> {
     let mut found = vec![
         br#"{"v":1,"value":{"$call":["get_attr",["web","address",0]]}}"#.to_vec(),
@@ -286,7 +286,7 @@ proptest! {
         let _ = compiled(&template, "");
         let _ = compiled(TEMPLATES[1], &environment);
         if let Ok(found) = compiled(&template, &environment) {
-            let answers = Answers(json!(["a", {"b": 1}]));
+            let answers = ConstantLookup(json!(["a", {"b": 1}]));
             for output in &found.outputs {
                 let _ = evaluate_output(&output.body, &answers);
             }
@@ -298,18 +298,18 @@ proptest! {
 
     #[test]
     fn patch_documents(patch in hostile_text(), stored in hostile_text()) {
-        patched(&sound(), &patch);
-        // What is stored was ours once; if it is damaged, that is a problem and no panic.
-        patched(&Stored { head: stored.clone(), ..sound() }, PATCH);
-        patched(&Stored { fragment: stored.clone(), ..sound() }, PATCH);
-        patched(&Stored { environment: stored, ..sound() }, PATCH);
+        patched(&valid_stack(), &patch);
+        // Corrupt stored data must produce an error, not a panic.
+        patched(&FakeStack { head: stored.clone(), ..valid_stack() }, PATCH);
+        patched(&FakeStack { fragment: stored.clone(), ..valid_stack() }, PATCH);
+        patched(&FakeStack { environment: stored, ..valid_stack() }, PATCH);
     }
 
     #[test]
-    fn bodies_of_definitions(body in spoilt(bodies()), value in prop::sample::select(vec![
+    fn bodies_of_definitions(body in mutated(bodies()), value in prop::sample::select(vec![
         json!(null), json!(1.5e300), json!("text"), json!([[], {}]), json!({"a": {"b": [1]}}), json!(-1),
     ])) {
-        let answers = Answers(value);
+        let answers = ConstantLookup(value);
         let _ = evaluate(&body, &answers);
         let _ = evaluate_partial(&body, &answers);
         let _ = evaluate_output(&body, &answers);

@@ -1,10 +1,10 @@
-//! What holds for every template: what is stored compiles to the same again, the order of keys means nothing, and no
-//! text makes the compiler fall over.
+//! Property tests for all templates: stored templates recompile to the same result, key order is
+//! insignificant, and no input causes a panic.
 
 use std::collections::BTreeMap;
 
 use anneal_template::{
-    Compiled, Files, Input, Known, Limits, Lookup, Problems, SourceText, compile, evaluate,
+    Compiled, Files, Input, KnownValue, Limits, Lookup, Problems, SourceText, compile, evaluate,
     files_used, render_template,
 };
 use proptest::prelude::*;
@@ -29,7 +29,7 @@ fn compiled(text: &str, environment: &str) -> Result<Compiled, Problems> {
     })
 }
 
-/// Texts that YAML could misread, among others.
+/// Generates strings, including some that YAML could misinterpret.
 fn text() -> impl Strategy<Value = String> {
     prop_oneof![
         "[a-z ]{0,6}",
@@ -61,7 +61,7 @@ fn scalar() -> impl Strategy<Value = Json> {
     ]
 }
 
-/// A value of the property language; `before`: resources that may be referred to.
+/// Generates a property value that may reference the first `before` resources.
 fn value(before: usize) -> impl Strategy<Value = Json> {
     let leaf = prop_oneof![
         4 => scalar(),
@@ -122,22 +122,22 @@ fn template() -> impl Strategy<Value = Json> {
         })
 }
 
-/// The same with the keys of every map turned round, but where their order has a meaning.
-fn turned(json: &Json) -> Json {
+/// Reverses the keys of every map, except where key order is significant.
+fn reverse_keys(json: &Json) -> Json {
     match json {
         Json::Object(map) if map.contains_key("for_each") => json.clone(),
         Json::Object(map) => Json::Object(
             map.iter()
                 .rev()
-                .map(|(k, v)| (k.clone(), turned(v)))
+                .map(|(k, v)| (k.clone(), reverse_keys(v)))
                 .collect(),
         ),
-        Json::Array(items) => Json::Array(items.iter().map(turned).collect()),
+        Json::Array(items) => Json::Array(items.iter().map(reverse_keys).collect()),
         scalar => scalar.clone(),
     }
 }
 
-/// What functions are given, as far as they may take it.
+/// Generates plausible function arguments.
 fn argument() -> impl Strategy<Value = Json> {
     let word =
         || prop::sample::select(vec!["", "a", "b", "ab", "a-b", "ü", "1"]).prop_map(Json::from);
@@ -153,7 +153,7 @@ fn argument() -> impl Strategy<Value = Json> {
     ]
 }
 
-/// For `yaql`: they look at all that there is in the data, and at its order.
+/// `yaql` expressions that depend on all of the data, including its order.
 const EXPRESSIONS: &[&str] = &[
     "$.data",
     "$.data.a.len()",
@@ -165,7 +165,8 @@ const EXPRESSIONS: &[&str] = &[
     "coalesce($.data.a, $.data.b).distinct()",
 ];
 
-/// A call of a function, mostly of the form that it takes. A new function needs its name in `listed`, or a line of its own.
+/// Generates a function call, usually well-formed. A new function must be added to `listed` or
+/// given its own strategy.
 fn call() -> impl Strategy<Value = Json> {
     let word = || "[ab]{1,2}";
     let listed = prop::sample::select(vec![
@@ -208,8 +209,9 @@ fn call() -> impl Strategy<Value = Json> {
     ]
 }
 
-/// The same with some of its arguments given by a resource, which has their values in a list.
-fn given_later(
+/// Replaces some arguments of `call` with references to a resource attribute, and appends the
+/// replaced values to `values`.
+fn defer_arguments(
     call: &Json,
     chosen: &mut impl Iterator<Item = bool>,
     levels: usize,
@@ -225,14 +227,17 @@ fn given_later(
     match call {
         Json::Array(items) => items
             .iter()
-            .map(|item| given_later(item, chosen, levels - 1, values))
+            .map(|item| defer_arguments(item, chosen, levels - 1, values))
             .collect(),
         Json::Object(map) => map
             .iter()
-            // The form is known at once.
+            // Booleans such as `permutations` must be known at compile time.
             .map(|(key, value)| match value.is_boolean() {
                 true => (key.clone(), value.clone()),
-                false => (key.clone(), given_later(value, chosen, levels - 1, values)),
+                false => (
+                    key.clone(),
+                    defer_arguments(value, chosen, levels - 1, values),
+                ),
             })
             .collect::<Map<_, _>>()
             .into(),
@@ -240,24 +245,24 @@ fn given_later(
     }
 }
 
-struct Later(Vec<Json>);
+struct DeferredLookup(Vec<Json>);
 
-impl Lookup for Later {
+impl Lookup for DeferredLookup {
     fn stack_id(&self) -> Option<String> {
         None
     }
 
-    fn reference_id(&self, _: &str) -> Option<Known> {
+    fn reference_id(&self, _: &str) -> Option<KnownValue> {
         None
     }
 
-    fn attribute(&self, _: &str, _: &str) -> Option<Known> {
+    fn attribute(&self, _: &str, _: &str) -> Option<KnownValue> {
         let (value, sensitive) = (Json::Array(self.0.clone()), false);
-        Some(Known { value, sensitive })
+        Some(KnownValue { value, sensitive })
     }
 }
 
-/// What a value comes to, or none if it is refused.
+/// Compiles and evaluates `value`. Returns `None` if either step fails.
 fn value_of(value: &Json, later: Vec<Json>) -> Option<Json> {
     let template = json!({
         "heat_template_version": "2021-04-16",
@@ -271,7 +276,7 @@ fn value_of(value: &Json, later: Vec<Json>) -> Option<Json> {
         .resources
         .into_iter()
         .find(|resource| resource.name == "now")?;
-    let properties = evaluate(&now.definition?.body, &Later(later))
+    let properties = evaluate(&now.definition?.body, &DeferredLookup(later))
         .ok()?
         .properties;
     Some(properties.get("value").cloned().unwrap_or_default())
@@ -281,11 +286,11 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 2_000, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_function_gives_the_same_whenever_it_is_given_its_arguments(
+    fn deferred_evaluation_matches_immediate_evaluation(
         call in call(), chosen in prop::collection::vec(any::<bool>(), 12)
     ) {
         let mut values = Vec::new();
-        let later = given_later(&call, &mut chosen.into_iter(), 3, &mut values);
+        let later = defer_arguments(&call, &mut chosen.into_iter(), 3, &mut values);
         prop_assert_eq!(value_of(&call, Vec::new()), value_of(&later, values), "{}", later);
     }
 }
@@ -294,7 +299,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn what_is_stored_compiles_to_the_very_same(template in template()) {
+    fn stored_template_recompiles_identically(template in template()) {
         let text = template.to_string();
         let first = compiled(&text, "");
         prop_assume!(first.is_ok());
@@ -310,10 +315,10 @@ proptest! {
     }
 
     #[test]
-    fn the_order_of_keys_means_nothing(template in template()) {
+    fn key_order_does_not_affect_definitions(template in template()) {
         let first = compiled(&template.to_string(), "");
         prop_assume!(first.is_ok());
-        let second = compiled(&turned(&template).to_string(), "");
+        let second = compiled(&reverse_keys(&template).to_string(), "");
         let bodies = |compiled: Result<Compiled, Problems>| -> Vec<_> {
             let compiled = compiled.unwrap();
             compiled.resources.into_iter().map(|r| (r.name, r.definition)).collect()
@@ -322,13 +327,13 @@ proptest! {
     }
 
     #[test]
-    fn no_text_makes_it_fall_over(text in "[-a-c:#{}\\[\\],&*!|>'\"%?~<\n\t 0.]{0,60}") {
+    fn arbitrary_input_does_not_panic(text in "[-a-c:#{}\\[\\],&*!|>'\"%?~<\n\t 0.]{0,60}") {
         let _ = compiled(&text, &text);
         let _ = files_used(SourceText { name: "t", text: &text }, &Limits::default());
     }
 
     #[test]
-    fn no_damage_to_a_template_makes_it_fall_over(
+    fn corrupted_template_does_not_panic(
         template in template(), cut in any::<prop::sample::Index>(), length in 0..6usize, put in "[-:{}\\[\\]*&a\" \n]{0,3}"
     ) {
         let rendered = compiled(&template.to_string(), "").ok().and_then(|compiled| {

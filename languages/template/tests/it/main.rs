@@ -1,6 +1,6 @@
 //! Integration tests of the template compiler.
 
-mod as_people_write;
+mod authoring;
 mod budget;
 mod catalog;
 mod delegated;

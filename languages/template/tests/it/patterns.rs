@@ -1,12 +1,12 @@
-//! `allowed_pattern` takes what Heat's takes, and no pattern can take long.
+//! Tests that `allowed_pattern` accepts the same values as Heat, and that matching time is bounded.
 
 use std::collections::BTreeMap;
 
 use anneal_template::{Files, Input, Limits, SourceText, compile};
 use serde_json::json;
 
-/// What is wrong with a value for a parameter of this pattern; empty if nothing is.
-fn told(pattern: &str, value: &str) -> String {
+/// Returns the errors for a parameter with this pattern and value, or an empty string.
+fn pattern_errors(pattern: &str, value: &str) -> String {
     let template = json!({
         "heat_template_version": "2021-04-16",
         "parameters": {
@@ -33,7 +33,7 @@ fn told(pattern: &str, value: &str) -> String {
 }
 
 #[test]
-fn patterns_of_public_templates_accept_and_refuse_what_heat_does() {
+fn real_world_patterns_match_as_in_heat() {
     let cases: [(&str, &[&str], &[&str]); 17] = [
         (
             "(?=.*[A-Z])(?=.*[0-9])[a-zA-Z0-9]*",
@@ -53,7 +53,7 @@ fn patterns_of_public_templates_accept_and_refuse_what_heat_does() {
         (r#"(['"])[a-z]+\1"#, &["'a'", "\"a\""], &["'a\"", "a"]),
         (r"(?P<part>\w+)-(?P=part)", &["ab-ab"], &["ab-ac"]),
         (r"[a-z.]+(?<!\.)", &["a.b"], &["a."]),
-        // Brackets and signs in a class are just characters, and so is `\<`.
+        // Brackets and operators inside a class are literals, and so is `\<`.
         (r"[^[\]]+", &["a"], &["[", "a]"]),
         ("[]a]+", &["]a"], &["b"]),
         ("[a&&b~~c[]+", &["a&b~c["], &["d"]),
@@ -61,38 +61,39 @@ fn patterns_of_public_templates_accept_and_refuse_what_heat_does() {
         (r"\<\w+\>\Z", &["<a>"], &["a"]),
         ("[[:alpha:]_]+", &["a_"], &["1", ":"]),
         ("[a[:;]+", &["a[:;"], &["b"]),
-        // Two minus signs are an end of a range, and no difference of classes.
+        // `--` is a range that ends with `-`, not a set difference.
         ("[*--]+", &["*+,-"], &["."]),
         ("[a-z--b]+", &["b", "A", "-"], &["{", ","]),
         (r"[\w-]+|[-a]|[^-a]", &["a-", "."], &["a."]),
         ("[a-c-e]+", &["b-e"], &["d"]),
     ];
-    for (pattern, fit, misfit) in cases {
-        for value in fit {
-            assert_eq!(told(pattern, value), "", "{pattern} {value:?}");
+    for (pattern, accepted, rejected) in cases {
+        for value in accepted {
+            assert_eq!(pattern_errors(pattern, value), "", "{pattern} {value:?}");
         }
-        for value in misfit {
-            let wanted = format!("does not satisfy allowed_pattern: {pattern}");
-            let told = told(pattern, value);
-            assert!(told.contains(&wanted), "{pattern} {value:?}: {told}");
+        for value in rejected {
+            let expected = format!("does not satisfy allowed_pattern: {pattern}");
+            let errors = pattern_errors(pattern, value);
+            assert!(errors.contains(&expected), "{pattern} {value:?}: {errors}");
         }
     }
 }
 
-/// Heat refuses it: there the first way to match counts, and that ends before the text does.
+/// Heat rejects this input, because Heat uses only the first match, which ends before the end of
+/// the input.
 #[test]
-fn any_way_to_match_the_whole_text_is_enough() {
+fn any_full_match_is_accepted() {
     for pattern in ["a|ab", "(?=a)(a|ab)"] {
-        assert_eq!(told(pattern, "ab"), "", "{pattern}");
-        assert_ne!(told(pattern, "abc"), "", "{pattern}");
+        assert_eq!(pattern_errors(pattern, "ab"), "", "{pattern}");
+        assert_ne!(pattern_errors(pattern, "abc"), "", "{pattern}");
     }
 }
 
 #[test]
-fn look_around_and_back_references_mean_what_they_do_in_python() {
+fn look_around_and_back_references_behave_as_in_python() {
     let cases: [(&str, &[&str], &[&str]); 14] = [
         ("(?=(a))\\1\\1?b", &["ab", "aab"], &["b", "aaab"]),
-        // Of what must not match, no group is kept.
+        // Groups inside a negative look-ahead capture nothing.
         ("(?!(a)b)a?\\1", &[], &["a", "aa", ""]),
         ("(?=a)(?:a*?)*b", &["aab"], &["aa"]),
         ("(?:a|b(?=c)|)+c", &["abc", "c"], &["bac"]),
@@ -107,74 +108,77 @@ fn look_around_and_back_references_mean_what_they_do_in_python() {
         ("(?s)(?=a).*", &["a\n"], &["\n"]),
         (r"(?=a)\w+\b.\B-", &["ab--"], &["ab-c"]),
     ];
-    for (pattern, fit, misfit) in cases {
-        for value in fit {
-            assert_eq!(told(pattern, value), "", "{pattern} {value:?}");
+    for (pattern, accepted, rejected) in cases {
+        for value in accepted {
+            assert_eq!(pattern_errors(pattern, value), "", "{pattern} {value:?}");
         }
-        for value in misfit {
-            let told = told(pattern, value);
+        for value in rejected {
+            let errors = pattern_errors(pattern, value);
             assert!(
-                told.contains("does not satisfy"),
-                "{pattern} {value:?}: {told}"
+                errors.contains("does not satisfy"),
+                "{pattern} {value:?}: {errors}"
             );
         }
     }
 }
 
 #[test]
-fn what_is_no_pattern_is_told_where_it_is_declared() {
+fn invalid_pattern_is_reported_at_its_declaration() {
     for pattern in [
         "(a", "a)|(?:b", r"(a)\2", "[a", "a\\", "(?<=a+)b", "*a", "[b-a]",
     ] {
-        let told = told(pattern, "a");
+        let errors = pattern_errors(pattern, "a");
         assert!(
-            told.contains("allowed_pattern: the pattern cannot be used: "),
-            "{pattern}: {told}"
+            errors.contains("allowed_pattern: invalid pattern: "),
+            "{pattern}: {errors}"
         );
     }
 }
 
 #[test]
-fn a_slip_is_told_however_long_the_pattern_is() {
-    let told = told(&format!("(a{}", "b".repeat(2000)), "a");
-    assert!(told.contains("unclosed group"), "{told}");
+fn syntax_error_is_reported_for_a_long_pattern() {
+    let errors = pattern_errors(&format!("(a{}", "b".repeat(2000)), "a");
+    assert!(errors.contains("unclosed group"), "{errors}");
 }
 
 #[test]
-fn a_pattern_that_tries_too_much_is_an_error_that_names_it() {
+fn excessive_backtracking_error_names_the_pattern() {
     let value = format!("{}!", "a".repeat(1000));
     for pattern in [
         r"(a|aa)+(?!a)\1$",
         "(?:(?=.*!)a|(?=.*!)a)+(?!b)c",
         r"((a{1,20}){1,20}){1,20}\1(?!b)c",
     ] {
-        let told = told(pattern, &value);
+        let errors = pattern_errors(pattern, &value);
         let named = format!(
             "cannot be checked against allowed_pattern: {pattern}: matching takes more than"
         );
         assert!(
-            told.contains("parameters.password: ") && told.contains(&named),
-            "{told}"
+            errors.contains("parameters.password: ") && errors.contains(&named),
+            "{errors}"
         );
     }
-    // Each step may look through all of the text.
-    let long = told("(?=a)[a!]+", &value.repeat(2));
+    // The input size is limited, because each step may scan the whole input.
+    let long = pattern_errors("(?=a)[a!]+", &value.repeat(2));
     assert!(long.contains("at most 1024 bytes"), "{long}");
-    assert_eq!(told("a+!", &value), "");
-    assert_eq!(told("[a-z]+", &"a".repeat(1_000_000)), "");
-    // Many parts are no trouble by themselves.
+    assert_eq!(pattern_errors("a+!", &value), "");
+    assert_eq!(pattern_errors("[a-z]+", &"a".repeat(1_000_000)), "");
+    // A large alternation without backtracking is accepted.
     let zones: Vec<String> = (0..1000).map(|number| format!("Zone/{number}")).collect();
-    assert_eq!(told(&format!("^({})$", zones.join("|")), "Zone/999"), "");
+    assert_eq!(
+        pattern_errors(&format!("^({})$", zones.join("|")), "Zone/999"),
+        ""
+    );
 }
 
 #[test]
-fn a_pattern_that_takes_too_much_to_prepare_is_refused() {
+fn pattern_too_expensive_to_compile_is_rejected() {
     for pattern in [
         "(?=a)".repeat(10_000),
         r"(?=a)((\w{1000}){1000}){1000}".to_owned(),
         r"((\w{1000}){1000}){1000}".to_owned(),
     ] {
-        let told = told(&pattern, "a");
-        assert!(told.contains("the pattern cannot be used: "), "{told}");
+        let errors = pattern_errors(&pattern, "a");
+        assert!(errors.contains("invalid pattern: "), "{errors}");
     }
 }

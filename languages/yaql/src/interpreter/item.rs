@@ -1,4 +1,5 @@
-//! Values while an expression is computed: JSON's, and sets, sequences and patterns. Copies share what is in them.
+//! Runtime values of the YAQL evaluator: the JSON types plus sets, sequences and regular
+//! expressions. Clones share their contents.
 
 use std::cmp::Ordering;
 use std::fmt::Write;
@@ -11,7 +12,7 @@ use anneal_definition::value::{Value, number_text};
 use indexmap::IndexMap;
 use serde_json::Number;
 
-use super::Outcome;
+use super::YaqlResult;
 use super::evaluator::Evaluator;
 
 #[derive(Clone, Debug)]
@@ -21,61 +22,64 @@ pub(super) enum Item {
     Int(i128),
     Float(f64),
     Text(Rc<str>),
-    Many(Rc<Many>),
+    Collection(Rc<Collection>),
     Map(Rc<Map>),
     Pattern(Arc<Linear>),
 }
 
-/// Several values in order.
+/// An ordered collection of values: a list, a sequence or a set.
 #[derive(Debug)]
-pub(super) struct Many {
+pub(super) struct Collection {
     pub(super) shape: Shape,
     pub(super) items: Vec<Item>,
     pub(super) extent: Extent,
-    /// By what `orderBy` has sorted them.
-    pub(super) order: Order,
+    /// The keys that `orderBy` sorted the items by, retained for `thenBy`.
+    pub(super) order: SortKeys,
 }
 
-/// The keys of each item, and whether they rise.
+/// The sort keys of each item, and the sort direction of each key.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Order {
+pub(super) struct SortKeys {
     pub(super) keys: Vec<Vec<Item>>,
-    pub(super) rising: Vec<bool>,
+    pub(super) ascending: Vec<bool>,
 }
 
-/// What the language takes several values for.
+/// The YAQL type of a collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Shape {
     List,
-    /// What `where` and the like give: `list()` takes the values out of it.
+    /// The result of a query such as `where`. `list()` expands a sequence into its elements.
     Sequence,
-    /// Each value is there once.
+    /// A collection without duplicates.
     Set,
 }
 
-/// Values by key, in the order in which they were put in.
+/// A map that preserves insertion order.
 #[derive(Debug)]
 pub(super) struct Map {
-    /// By what equal keys have in common.
+    /// Key-value pairs, indexed by the canonical form of the key.
     pub(super) entries: IndexMap<String, (Item, Item)>,
     pub(super) extent: Extent,
 }
 
-/// How much there is in a value. What it shares with itself counts each time: it will be written out.
+/// The depth and size of a value. Shared parts are counted once per reference, because converting
+/// the value expands them.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Extent {
-    /// Lists and maps in each other.
-    pub(super) levels: usize,
-    /// Values, and pieces of text of [`BYTES_IN_A_PIECE`].
+    /// Nesting depth of lists and maps.
+    pub(super) depth: usize,
+    /// Number of values, plus one for every [`BYTES_PER_SIZE_UNIT`] bytes of string data.
     pub(super) size: usize,
 }
 
-/// Bytes of text that count as much as a value.
-pub(super) const BYTES_IN_A_PIECE: usize = 64;
+/// Number of string bytes that count as one value in an [`Extent`].
+pub(super) const BYTES_PER_SIZE_UNIT: usize = 64;
 
 impl Map {
     pub(super) fn get(&self, key: &Item) -> Option<&Item> {
-        self.entries.get(&key.identity()).map(|(_, value)| value)
+        self.entries
+            .get(&key.canonical_key())
+            .map(|(_, value)| value)
     }
 
     pub(super) fn pairs(&self) -> impl Iterator<Item = (Item, Item)> + '_ {
@@ -90,104 +94,115 @@ impl Item {
 
     pub(super) fn extent(&self) -> Extent {
         let bytes = match self {
-            Self::Many(many) => return many.extent,
+            Self::Collection(collection) => return collection.extent,
             Self::Map(map) => return map.extent,
             Self::Text(text) => text.len(),
             Self::Pattern(pattern) => pattern.as_str().len(),
             _ => 0,
         };
         Extent {
-            levels: 0,
-            size: 1 + bytes / BYTES_IN_A_PIECE,
+            depth: 0,
+            size: 1 + bytes / BYTES_PER_SIZE_UNIT,
         }
     }
 
-    /// Keys of maps come in their alphabetical order: what is stored keeps no other.
-    pub(super) fn read(value: &Value, evaluator: &mut Evaluator<'_>) -> Outcome<Self> {
+    /// Converts a template value to a YAQL value. Map keys are sorted, because stored values do not
+    /// preserve any other order.
+    pub(super) fn from_value(value: &Value, evaluator: &mut Evaluator<'_>) -> YaqlResult<Self> {
         Ok(match value {
             Value::Null | Value::Call(_) | Value::Unknown => Self::Null,
             Value::Bool(flag) => Self::Bool(*flag),
             Value::Number(number) => match number.as_i128() {
-                Some(whole) => Self::Int(whole),
+                Some(integer) => Self::Int(integer),
                 None => Self::Float(number.as_f64().unwrap_or_default()),
             },
             Value::Text(text) => Self::text(text),
-            Value::Sensitive(inner) => Self::read(inner, evaluator)?,
+            Value::Sensitive(inner) => Self::from_value(inner, evaluator)?,
             Value::List(items) => {
-                let items = items.iter().map(|item| Self::read(item, evaluator));
-                let items = items.collect::<Outcome<Vec<_>>>()?;
-                evaluator.many(Shape::List, items)?
+                let items = items.iter().map(|item| Self::from_value(item, evaluator));
+                let items = items.collect::<YaqlResult<Vec<_>>>()?;
+                evaluator.collection(Shape::List, items)?
             }
             Value::Map(entries) => {
                 let mut sorted: Vec<_> = entries.iter().collect();
                 sorted.sort_by_key(|(key, _)| *key);
                 let pairs = sorted
                     .into_iter()
-                    .map(|(key, value)| Ok((Self::text(key), Self::read(value, evaluator)?)));
-                let pairs = pairs.collect::<Outcome<Vec<_>>>()?;
+                    .map(|(key, value)| Ok((Self::text(key), Self::from_value(value, evaluator)?)));
+                let pairs = pairs.collect::<YaqlResult<Vec<_>>>()?;
                 evaluator.map(pairs)?
             }
         })
     }
 
-    /// What the template gets of it.
-    pub(super) fn write(&self) -> Outcome<Value> {
+    /// Converts the item to a template value.
+    pub(super) fn to_value(&self) -> YaqlResult<Value> {
         Ok(match self {
             Self::Null => Value::Null,
             Self::Bool(flag) => Value::Bool(*flag),
             Self::Int(number) => match Number::from_i128(*number) {
                 Some(number) => Value::Number(number),
-                None => return Err("the result is a number of more than 64 bits".into()),
+                None => return Err("the result is an integer that does not fit in 64 bits".into()),
             },
             Self::Float(number) => match Number::from_f64(*number) {
                 Some(number) => Value::Number(number),
-                None => return Err("the result is no number that can be held".into()),
+                None => return Err("the result is not a finite number".into()),
             },
             Self::Text(text) => Value::Text(text.to_string()),
-            Self::Many(many) => {
-                let items = many.items.iter().map(Self::write);
-                Value::List(items.collect::<Outcome<_>>()?)
+            Self::Collection(collection) => {
+                let items = collection.items.iter().map(Self::to_value);
+                Value::List(items.collect::<YaqlResult<_>>()?)
             }
             Self::Map(map) => {
                 let pairs = map.entries.values();
-                let pairs = pairs.map(|(key, value)| Ok((key.printed(), value.write()?)));
-                Value::Map(pairs.collect::<Outcome<_>>()?)
+                let pairs =
+                    pairs.map(|(key, value)| Ok((key.to_display_string(), value.to_value()?)));
+                Value::Map(pairs.collect::<YaqlResult<_>>()?)
             }
-            Self::Pattern(_) => return Err("the result is a pattern, which is no value".into()),
+            Self::Pattern(_) => {
+                return Err(
+                    "the result is a regular expression, which cannot be used as a template value"
+                        .into(),
+                );
+            }
         })
     }
 
-    /// What counts as false: nothing, zero, and whatever is empty.
-    pub(super) fn holds(&self) -> bool {
+    /// Returns the item's truth value. Null, `false`, zero and empty values are false, except that
+    /// a sequence is always true.
+    pub(super) fn is_truthy(&self) -> bool {
         match self {
             Self::Null => false,
             Self::Bool(flag) => *flag,
             Self::Int(number) => *number != 0,
             Self::Float(number) => *number != 0.0,
             Self::Text(text) => !text.is_empty(),
-            Self::Many(many) => many.shape == Shape::Sequence || !many.items.is_empty(),
+            Self::Collection(collection) => {
+                collection.shape == Shape::Sequence || !collection.items.is_empty()
+            }
             Self::Map(map) => !map.entries.is_empty(),
             Self::Pattern(_) => true,
         }
     }
 
-    /// A text that equal values have in common, and no others: `1`, `1.0` and true are equal.
-    pub(super) fn identity(&self) -> String {
+    /// Returns a string that is identical for two items exactly if they are equal. `1`, `1.0` and
+    /// `true` are equal.
+    pub(super) fn canonical_key(&self) -> String {
         let mut out = String::new();
-        if self.may_write_out() {
-            self.identify(&mut out);
+        if self.try_charge_formatting() {
+            self.write_canonical_key(&mut out);
         }
         out
     }
 
     /// Charges the budget for converting a list or map to a string. If that fails, the string is
     /// left empty, and the expression fails at its next charge.
-    fn may_write_out(&self) -> bool {
+    fn try_charge_formatting(&self) -> bool {
         let size = self.extent().size;
         size == 1 || budget::spend(size).is_ok()
     }
 
-    fn identify(&self, out: &mut String) {
+    fn write_canonical_key(&self, out: &mut String) {
         let _ = match self {
             Self::Null => write!(out, "null"),
             Self::Bool(flag) => write!(out, "{}", i128::from(*flag)),
@@ -198,22 +213,29 @@ impl Item {
             Self::Float(number) => write!(out, "{number:e}"),
             Self::Text(text) => write!(out, "{text:?}"),
             Self::Pattern(pattern) => write!(out, "/{:?}/", pattern.as_str()),
-            Self::Many(many) => {
-                let mut items: Vec<String> = many.items.iter().map(Self::identity).collect();
-                if many.shape == Shape::Set {
+            Self::Collection(collection) => {
+                let mut items: Vec<String> =
+                    collection.items.iter().map(Self::canonical_key).collect();
+                if collection.shape == Shape::Set {
                     items.sort();
                 }
-                let signs = match many.shape {
+                let brackets = match collection.shape {
                     Shape::List => "[]",
                     Shape::Sequence => "()",
                     Shape::Set => "<>",
                 };
-                write!(out, "{}{}{}", &signs[..1], items.join(","), &signs[1..])
+                write!(
+                    out,
+                    "{}{}{}",
+                    &brackets[..1],
+                    items.join(","),
+                    &brackets[1..]
+                )
             }
             Self::Map(map) => {
                 let entries = map.entries.iter();
                 let mut entries: Vec<String> = entries
-                    .map(|(key, (_, value))| format!("{key}:{}", value.identity()))
+                    .map(|(key, (_, value))| format!("{key}:{}", value.canonical_key()))
                     .collect();
                 entries.sort();
                 write!(out, "{{{}}}", entries.join(","))
@@ -227,12 +249,13 @@ impl Item {
             (Self::Int(a), Self::Int(b)) => a == b,
             (Self::Null, Self::Null) => true,
             (Self::Null | Self::Text(_), _) | (_, Self::Null | Self::Text(_)) => false,
-            _ => self.identity() == other.identity(),
+            _ => self.canonical_key() == other.canonical_key(),
         }
     }
 
-    /// Which of two comes first; none if they can't be compared.
-    pub(super) fn order(&self, other: &Self) -> Option<Ordering> {
+    /// Compares two items, with null sorting first. Returns `None` if their types are not
+    /// comparable.
+    pub(super) fn compare(&self, other: &Self) -> Option<Ordering> {
         match (self, other) {
             (Self::Null, Self::Null) => Some(Ordering::Equal),
             (Self::Null, _) => Some(Ordering::Less),
@@ -243,7 +266,7 @@ impl Item {
         }
     }
 
-    /// A number as one with a fraction.
+    /// Returns a number as `f64`, or `None` for other types.
     pub(super) fn as_float(&self) -> Option<f64> {
         match self {
             Self::Int(number) => Some(*number as f64),
@@ -252,8 +275,8 @@ impl Item {
         }
     }
 
-    /// As `str` and `join` print it.
-    pub(super) fn printed(&self) -> String {
+    /// Formats the item as YAQL's `str` and `join` functions do.
+    pub(super) fn to_display_string(&self) -> String {
         match self {
             Self::Null => "null".to_owned(),
             Self::Bool(flag) => flag.to_string(),
@@ -262,14 +285,14 @@ impl Item {
                 Some(number) => number_text(&number),
                 None => number.to_string(),
             },
-            _ if !self.may_write_out() => String::new(),
+            _ if !self.try_charge_formatting() => String::new(),
             Self::Text(text) => text.to_string(),
-            _ => self.quoted(),
+            _ => self.python_repr(),
         }
     }
 
-    /// As Python prints it within a list.
-    fn quoted(&self) -> String {
+    /// Formats the item like Python's `repr`, as used for items nested in a collection.
+    fn python_repr(&self) -> String {
         let listed = |items: &mut dyn Iterator<Item = String>| items.collect::<Vec<_>>().join(", ");
         match self {
             Self::Null => "None".to_owned(),
@@ -295,30 +318,30 @@ impl Item {
                 out.push(quote);
                 out
             }
-            Self::Many(many) => {
-                let comma = if many.items.len() == 1 { "," } else { "" };
-                let items = listed(&mut many.items.iter().map(Self::quoted));
+            Self::Collection(collection) => {
+                let comma = if collection.items.len() == 1 { "," } else { "" };
+                let items = listed(&mut collection.items.iter().map(Self::python_repr));
                 format!("({items}{comma})")
             }
             Self::Map(map) => {
                 let pairs = map.entries.values();
-                let mut pairs =
-                    pairs.map(|(key, value)| format!("{}: {}", key.quoted(), value.quoted()));
+                let mut pairs = pairs
+                    .map(|(key, value)| format!("{}: {}", key.python_repr(), value.python_repr()));
                 format!("{{{}}}", listed(&mut pairs))
             }
             Self::Pattern(pattern) => pattern.as_str().to_owned(),
-            number => number.printed(),
+            number => number.to_display_string(),
         }
     }
 
-    /// What it is, in words with article.
-    pub(super) fn in_words(&self) -> &'static str {
+    /// Describes the item's type for error messages, e.g. "a list".
+    pub(super) fn describe_type(&self) -> &'static str {
         match self {
             Self::Null => "null",
             Self::Bool(_) => "a boolean",
             Self::Int(_) | Self::Float(_) => "a number",
             Self::Text(_) => "a string",
-            Self::Many(many) => match many.shape {
+            Self::Collection(collection) => match collection.shape {
                 Shape::Set => "a set",
                 _ => "a list",
             },

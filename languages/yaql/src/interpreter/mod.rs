@@ -11,35 +11,35 @@ mod parser;
 use anneal_definition::value::Value;
 use anneal_definition::{Limits, budget};
 
-use crate::failure::{Failure, Outcome};
+use crate::failure::{YaqlError, YaqlResult};
 use evaluator::Evaluator;
-use item::{BYTES_IN_A_PIECE, Item};
+use item::{BYTES_PER_SIZE_UNIT, Item};
 
-/// Whether the expression can be read, and names only functions that there are.
+/// Checks that `expression` is syntactically valid and calls only known functions.
 pub fn check(expression: &str) -> Result<(), String> {
     budget::spend(expression.len())?;
     let parsed = parser::parse(expression);
     parsed
         .map(|_| ())
-        .map_err(|failure| failure.in_words(expression))
+        .map_err(|failure| failure.to_message(expression))
 }
 
-/// The value of an expression, to which the data are `$.data`.
+/// Evaluates `expression` with `data` bound to `$.data`.
 pub fn evaluate(expression: &str, data: &Value, limits: &Limits) -> Result<Value, String> {
     let evaluated = parser::parse(expression).and_then(|node| {
         let mut evaluator = Evaluator::new(limits);
-        let data = Item::read(data, &mut evaluator)?;
-        let whole = evaluator.map([(Item::text("data"), data)])?;
-        let result = evaluator.whole(&node, whole);
+        let data = Item::from_value(data, &mut evaluator)?;
+        let root = evaluator.map([(Item::text("data"), data)])?;
+        let result = evaluator.evaluate_root(&node, root);
         // Steps are charged whether the expression succeeds or not.
-        evaluator.settle()?;
+        evaluator.flush_charges()?;
         let result = result?;
-        evaluator.allocate(result.extent().size * (size_of::<Value>() + BYTES_IN_A_PIECE))?;
-        let value = result.write()?;
-        evaluator.settle()?;
+        evaluator.allocate(result.extent().size * (size_of::<Value>() + BYTES_PER_SIZE_UNIT))?;
+        let value = result.to_value()?;
+        evaluator.flush_charges()?;
         Ok(value)
     });
-    evaluated.map_err(|failure| failure.in_words(expression))
+    evaluated.map_err(|failure| failure.to_message(expression))
 }
 
 #[cfg(test)]

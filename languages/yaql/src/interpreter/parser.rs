@@ -1,37 +1,37 @@
-//! The words of an expression as a tree of nodes. Knows which functions there are, not what they do.
+//! Parses YAQL tokens into a syntax tree, and checks function names and argument counts.
 
 use anneal_definition::problem::nearest;
 
 use super::functions::{self, CallKind};
 use super::item::Item;
-use super::{Failure, Outcome};
-use crate::lexer::{Token, tokens};
+use super::{YaqlError, YaqlResult};
+use crate::lexer::{Token, tokenize};
 
-/// How deep nodes may be in each other: evaluating them recurses so deep.
-const LEVELS: usize = 150;
-/// Bytes of an expression.
-const BYTES_MOST: usize = 64 << 10;
+/// Maximum depth of the syntax tree, which bounds the evaluator's recursion.
+const MAX_EXPRESSION_DEPTH: usize = 150;
+/// Maximum length of an expression, in bytes.
+const MAX_EXPRESSION_BYTES: usize = 64 << 10;
 
-/// A part of an expression.
+/// A node of the syntax tree.
 #[derive(Debug)]
 pub(super) struct Node {
-    /// The number of its first character, or of its operator.
-    pub(super) at: usize,
+    /// Character offset of the node's first token or of its operator.
+    pub(super) offset: usize,
     pub(super) kind: NodeKind,
-    levels: usize,
+    depth: usize,
 }
 
 #[derive(Debug)]
 pub(super) enum NodeKind {
     Constant(Item),
-    /// A name without quotes: text, and the name of an argument before `=>`.
+    /// A bare identifier. Evaluates to a string, or names an argument when followed by `=>`.
     Word(Item, String),
     Variable(String),
-    /// A function, or with a receiver a method.
+    /// A function call, or a method call if `receiver` is set.
     Call {
         name: String,
         receiver: Option<Box<Node>>,
-        /// After `?.`: null if the receiver is.
+        /// Whether the call uses `?.`, which returns null for a null receiver.
         is_optional: bool,
         arguments: Vec<Node>,
     },
@@ -45,7 +45,7 @@ pub(super) enum NodeKind {
     Map(Vec<Node>),
     Unary(&'static str, Box<Node>),
     Binary(&'static str, Box<Node>, Box<Node>),
-    /// `a => b`, an argument.
+    /// An argument of the form `a => b`.
     Pair(Box<Node>, Box<Node>),
 }
 
@@ -67,7 +67,7 @@ impl NodeKind {
     }
 }
 
-/// Binary operators, and how tightly they bind.
+/// Binary operators and their precedence. Higher values bind more tightly.
 const BINARY: &[(&str, u8)] = &[
     ("->", 1),
     ("or", 2),
@@ -87,23 +87,23 @@ const BINARY: &[(&str, u8)] = &[
     ("=~", 8),
     ("!~", 8),
 ];
-const NOT: u8 = 4;
-const SIGN: u8 = 9;
+const NOT_PRECEDENCE: u8 = 4;
+const SIGN_PRECEDENCE: u8 = 9;
 
-pub(super) fn parse(text: &str) -> Outcome<Node> {
-    if text.len() > BYTES_MOST {
-        return Err(format!("the expression has more than {BYTES_MOST} bytes").into());
+pub(super) fn parse(text: &str) -> YaqlResult<Node> {
+    if text.len() > MAX_EXPRESSION_BYTES {
+        return Err(format!("the expression is longer than {MAX_EXPRESSION_BYTES} bytes").into());
     }
     let mut parser = Parser {
-        tokens: tokens(text)?,
+        tokens: tokenize(text)?,
         next: 0,
         end: text.trim_end().chars().count(),
-        open: 0,
+        depth: 0,
     };
     let node = parser.expression(0)?;
     match parser.peek() {
         None => Ok(node),
-        Some(_) => Err(parser.unexpected("the end, or an operator")),
+        Some(_) => Err(parser.unexpected("an operator or the end of the expression")),
     }
 }
 
@@ -111,8 +111,8 @@ struct Parser {
     tokens: Vec<(usize, Token)>,
     next: usize,
     end: usize,
-    /// Expressions that are being read inside each other.
-    open: usize,
+    /// Current recursion depth of the parser.
+    depth: usize,
 }
 
 impl Parser {
@@ -120,108 +120,116 @@ impl Parser {
         self.tokens.get(self.next).map(|(_, token)| token)
     }
 
-    fn at(&self) -> usize {
-        self.tokens.get(self.next).map_or(self.end, |(at, _)| *at)
+    fn offset(&self) -> usize {
+        self.tokens
+            .get(self.next)
+            .map_or(self.end, |(offset, _)| *offset)
     }
 
     fn take(&mut self, sign: &'static str) -> bool {
-        let is_next = self.peek() == Some(&Token::Sign(sign));
+        let is_next = self.peek() == Some(&Token::Symbol(sign));
         self.next += usize::from(is_next);
         is_next
     }
 
-    fn unexpected(&self, wanted: &str) -> Failure {
+    fn unexpected(&self, expected: &str) -> YaqlError {
         let found = match self.peek() {
-            None => "it ends".to_owned(),
-            Some(Token::Sign(sign)) => format!("there is {sign}"),
-            Some(Token::Word(word) | Token::Call(word)) => format!("there is {word}"),
-            Some(_) => "there is another value".to_owned(),
+            None => "the end of the expression".to_owned(),
+            Some(Token::Symbol(sign)) => format!("{sign}"),
+            Some(Token::Word(word) | Token::Call(word)) => format!("{word}"),
+            Some(_) => "another value".to_owned(),
         };
-        Failure::new(self.at(), format!("{found} where {wanted} is expected"))
+        YaqlError::new(self.offset(), format!("expected {expected}, found {found}"))
     }
 
-    fn node(&self, at: usize, kind: NodeKind) -> Outcome<Node> {
-        let inner = kind.children().iter().map(|child| child.levels).max();
+    fn node(&self, offset: usize, kind: NodeKind) -> YaqlResult<Node> {
+        let inner = kind.children().iter().map(|child| child.depth).max();
         let levels = inner.unwrap_or_default() + 1;
-        if levels > LEVELS {
-            return Err(Failure::new(
-                at,
-                format!("the expression is more than {LEVELS} levels deep"),
+        if levels > MAX_EXPRESSION_DEPTH {
+            return Err(YaqlError::new(
+                offset,
+                format!("the expression is more than {MAX_EXPRESSION_DEPTH} levels deep"),
             ));
         }
-        Ok(Node { at, kind, levels })
+        Ok(Node {
+            offset,
+            kind,
+            depth: levels,
+        })
     }
 
-    /// The operator that comes next, if it binds at least as tightly.
-    fn operator(&self, tightness: u8) -> Option<(&'static str, u8)> {
+    /// Returns the next binary operator and its precedence, if that is at least `min_precedence`.
+    fn operator(&self, min_precedence: u8) -> Option<(&'static str, u8)> {
         let word = match self.peek()? {
-            Token::Sign(sign) => *sign,
+            Token::Symbol(sign) => *sign,
             Token::Word(word) => word.as_str(),
             _ => return None,
         };
         let found = BINARY.iter().find(|(operator, _)| *operator == word);
-        found.copied().filter(|(_, own)| *own >= tightness)
+        found
+            .copied()
+            .filter(|(_, precedence)| *precedence >= min_precedence)
     }
 
-    fn expression(&mut self, tightness: u8) -> Outcome<Node> {
-        self.open += 1;
-        if self.open > LEVELS {
-            let message = format!("the expression is more than {LEVELS} levels deep");
-            return Err(Failure::new(self.at(), message));
+    fn expression(&mut self, min_precedence: u8) -> YaqlResult<Node> {
+        self.depth += 1;
+        if self.depth > MAX_EXPRESSION_DEPTH {
+            let message = format!("the expression is more than {MAX_EXPRESSION_DEPTH} levels deep");
+            return Err(YaqlError::new(self.offset(), message));
         }
         let mut left = self.operand()?;
-        while let Some((operator, own)) = self.operator(tightness) {
-            let at = self.at();
+        while let Some((operator, precedence)) = self.operator(min_precedence) {
+            let offset = self.offset();
             self.next += 1;
-            // Only the arrow takes all of its right side.
-            let right = self.expression(own + u8::from(operator != "->"))?;
+            // Only `->` is right-associative.
+            let right = self.expression(precedence + u8::from(operator != "->"))?;
             left = self.node(
-                at,
+                offset,
                 NodeKind::Binary(operator, Box::new(left), Box::new(right)),
             )?;
         }
-        self.open -= 1;
+        self.depth -= 1;
         Ok(left)
     }
 
-    /// A value with what stands before and after it.
-    fn operand(&mut self) -> Outcome<Node> {
-        let at = self.at();
+    /// Parses a value with its prefix operators, member accesses and index operations.
+    fn operand(&mut self) -> YaqlResult<Node> {
+        let offset = self.offset();
         let prefix = match self.peek() {
-            Some(Token::Word(word)) if word == "not" => Some(("not", NOT)),
-            Some(Token::Sign(sign @ ("-" | "+"))) => Some((*sign, SIGN)),
+            Some(Token::Word(word)) if word == "not" => Some(("not", NOT_PRECEDENCE)),
+            Some(Token::Symbol(sign @ ("-" | "+"))) => Some((*sign, SIGN_PRECEDENCE)),
             _ => None,
         };
-        if let Some((operator, tightness)) = prefix {
+        if let Some((operator, min_precedence)) = prefix {
             self.next += 1;
-            let of = self.expression(tightness)?;
-            return self.node(at, NodeKind::Unary(operator, Box::new(of)));
+            let of = self.expression(min_precedence)?;
+            return self.node(offset, NodeKind::Unary(operator, Box::new(of)));
         }
         let mut value = self.value()?;
         loop {
-            let at = self.at();
-            let is_optional = self.peek() == Some(&Token::Sign("?."));
-            if is_optional || self.peek() == Some(&Token::Sign(".")) {
+            let offset = self.offset();
+            let is_optional = self.peek() == Some(&Token::Symbol("?."));
+            if is_optional || self.peek() == Some(&Token::Symbol(".")) {
                 self.next += 1;
                 value = self.member(value, is_optional)?;
             } else if self.take("[") {
                 let arguments = self.arguments("]")?;
-                value = self.node(at, NodeKind::Index(Box::new(value), arguments))?;
+                value = self.node(offset, NodeKind::Index(Box::new(value), arguments))?;
             } else {
                 return Ok(value);
             }
         }
     }
 
-    /// What stands after a point.
-    fn member(&mut self, of: Node, is_optional: bool) -> Outcome<Node> {
-        let at = self.at();
+    /// Parses the attribute or method call after `.` or `?.`.
+    fn member(&mut self, of: Node, is_optional: bool) -> YaqlResult<Node> {
+        let offset = self.offset();
         match self.peek().cloned() {
             Some(Token::Word(name)) => {
                 self.next += 1;
                 let of = Box::new(of);
                 self.node(
-                    at,
+                    offset,
                     NodeKind::Attribute {
                         of,
                         is_optional,
@@ -231,7 +239,7 @@ impl Parser {
             }
             Some(Token::Call(name)) => {
                 self.next += 1;
-                self.call(at, name, Some(Box::new(of)), is_optional)
+                self.call(offset, name, Some(Box::new(of)), is_optional)
             }
             _ => Err(self.unexpected("a name")),
         }
@@ -239,17 +247,17 @@ impl Parser {
 
     fn call(
         &mut self,
-        at: usize,
+        offset: usize,
         name: String,
         receiver: Option<Box<Node>>,
         is_optional: bool,
-    ) -> Outcome<Node> {
+    ) -> YaqlResult<Node> {
         let arguments = self.arguments(")")?;
         let kind = match receiver {
             Some(_) => CallKind::Method,
-            None => CallKind::Function,
+            None => CallKind::Builtin,
         };
-        let given = arguments.len() + usize::from(receiver.is_some());
+        let argument_count = arguments.len() + usize::from(receiver.is_some());
         let Some(function) = functions::find(&name, kind) else {
             let mut message = format!("unknown {} {name:?}", kind.name());
             match nearest(&name, functions::names(kind)) {
@@ -259,17 +267,20 @@ impl Parser {
                 }
                 None => {}
             }
-            return Err(Failure::new(at, message));
+            return Err(YaqlError::new(offset, message));
         };
-        if let Some(why) = function.refusal() {
-            return Err(Failure::new(at, format!("{name} is not supported: {why}")));
+        if let Some(reason) = function.unsupported_reason() {
+            return Err(YaqlError::new(
+                offset,
+                format!("{name} is not supported: {reason}"),
+            ));
         }
-        if !function.takes(given) {
-            let message = format!("{name} does not take so many arguments");
-            return Err(Failure::new(at, message));
+        if !function.accepts_arity(argument_count) {
+            let message = format!("wrong number of arguments for {name}");
+            return Err(YaqlError::new(offset, message));
         }
         self.node(
-            at,
+            offset,
             NodeKind::Call {
                 name,
                 receiver,
@@ -279,18 +290,19 @@ impl Parser {
         )
     }
 
-    /// Up to the closing bracket, which is taken too.
-    fn arguments(&mut self, close: &'static str) -> Outcome<Vec<Node>> {
+    /// Parses a comma-separated argument list and consumes the closing bracket.
+    fn arguments(&mut self, close: &'static str) -> YaqlResult<Vec<Node>> {
         let mut arguments = Vec::new();
         if self.take(close) {
             return Ok(arguments);
         }
         loop {
             let mut argument = self.expression(0)?;
-            let at = self.at();
+            let offset = self.offset();
             if self.take("=>") {
                 let value = self.expression(0)?;
-                argument = self.node(at, NodeKind::Pair(Box::new(argument), Box::new(value)))?;
+                argument =
+                    self.node(offset, NodeKind::Pair(Box::new(argument), Box::new(value)))?;
             }
             arguments.push(argument);
             if self.take(close) {
@@ -302,8 +314,8 @@ impl Parser {
         }
     }
 
-    fn value(&mut self) -> Outcome<Node> {
-        let at = self.at();
+    fn value(&mut self) -> YaqlResult<Node> {
+        let offset = self.offset();
         let Some(token) = self.peek().cloned() else {
             return Err(self.unexpected("a value"));
         };
@@ -322,20 +334,23 @@ impl Parser {
             Token::Word(word) if !matches!(word.as_str(), "and" | "or" | "in" | "mod") => {
                 NodeKind::Word(Item::text(&word), word)
             }
-            Token::Call(name) => return self.call(at, name, None, false),
-            Token::Sign("(") => {
+            Token::Call(name) => return self.call(offset, name, None, false),
+            Token::Symbol("(") => {
                 let inner = self.expression(0)?;
                 if !self.take(")") {
                     return Err(self.unexpected("an operator or )"));
                 }
                 return Ok(inner);
             }
-            Token::Sign("[") => NodeKind::List(self.arguments("]")?),
-            Token::Sign("{") => {
+            Token::Symbol("[") => NodeKind::List(self.arguments("]")?),
+            Token::Symbol("{") => {
                 let pairs = self.arguments("}")?;
                 let is_pair = |node: &&Node| matches!(node.kind, NodeKind::Pair(..));
                 if let Some(other) = pairs.iter().find(|node| !is_pair(node)) {
-                    return Err(Failure::new(other.at, "a map is written {key => value, …}"));
+                    return Err(YaqlError::new(
+                        other.offset,
+                        "map entries must be written as {key => value, …}",
+                    ));
                 }
                 NodeKind::Map(pairs)
             }
@@ -344,6 +359,6 @@ impl Parser {
                 return Err(self.unexpected("a value"));
             }
         };
-        self.node(at, kind)
+        self.node(offset, kind)
     }
 }

@@ -2,34 +2,36 @@ use serde_json::{Value as Json, json};
 
 use super::*;
 
-/// Expressions over the data of the first line, and what OpenStack's own evaluator gives for them.
+/// Test cases with the results of OpenStack's YAQL evaluator. The first line holds the input data.
 const EXPRESSIONS: &str = include_str!("expressions.txt");
 
-fn value(expression: &str, data: &Json) -> Result<Json, String> {
+fn eval(expression: &str, data: &Json) -> Result<Json, String> {
     let value = evaluate(expression, &Value::from_json(data), &Limits::default());
     value.map(|value| value.to_json())
 }
 
 #[test]
-fn expressions_give_what_they_give_in_heat() {
+fn expression_results_match_heat() {
     let mut lines = EXPRESSIONS.lines();
     let data: Json = serde_json::from_str(lines.next().unwrap()).unwrap();
-    let mut different = Vec::new();
+    let mut mismatches = Vec::new();
     for line in lines.filter(|line| !line.is_empty()) {
-        let (expression, wanted) = line.split_once('\t').unwrap();
-        let given = value(expression, &data);
-        let wanted: Option<Json> = (wanted != "refused").then(|| wanted.parse().unwrap());
-        if given.as_ref().ok() != wanted.as_ref() {
-            different.push(format!("{expression}: {given:?}, not {wanted:?}"));
+        let (expression, expected) = line.split_once('\t').unwrap();
+        let actual = eval(expression, &data);
+        let expected: Option<Json> = (expected != "refused").then(|| expected.parse().unwrap());
+        if actual.as_ref().ok() != expected.as_ref() {
+            mismatches.push(format!(
+                "{expression}: got {actual:?}, expected {expected:?}"
+            ));
         }
     }
-    assert!(different.is_empty(), "{}", different.join("\n"));
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 }
 
 #[test]
-fn what_heat_refuses_for_no_reason_is_taken() {
+fn accepts_unambiguous_expressions_that_heat_rejects() {
     let data = json!({"m": {"a": 1, "b": 2}, "t": "abc"});
-    for (expression, wanted) in [
+    for (expression, expected) in [
         ("not(true)", json!(false)),
         ("list($.data.m.keys())", json!(["a", "b"])),
         ("$.data.m.values().len()", json!(2)),
@@ -37,17 +39,18 @@ fn what_heat_refuses_for_no_reason_is_taken() {
         ("'a' in $.data.m", json!(true)),
         ("$.data.t.contains(b)", json!(true)),
     ] {
-        assert_eq!(value(expression, &data), Ok(wanted), "{expression}");
+        assert_eq!(eval(expression, &data), Ok(expected), "{expression}");
     }
 }
 
 #[test]
-fn a_mistake_is_told_with_its_place() {
+fn errors_include_position_in_expression() {
     let data = json!({"m": {"a": 1}, "l": [1, "x"]});
-    for (expression, wanted) in [
+    for (expression, expected) in [
         (
             "$.data.m.b",
-            "character 10 of the expression: there is no key \"b\"; get(b) gives null then",
+            "character 10 of the expression: key \"b\" not found; use get(b) to return null \
+             for a missing key",
         ),
         (
             "$.data.l.wher($ > 1)",
@@ -59,43 +62,44 @@ fn a_mistake_is_told_with_its_place() {
         ),
         (
             "$.data.l\n  .select($ + 1)",
-            "line 2, character 13 of the expression: + has no meaning between a string and a number",
+            "line 2, character 13 of the expression: cannot apply + to a string and a number",
         ),
         (
             "$.data.l[",
-            "character 10 of the expression: it ends where a value is expected",
+            "character 10 of the expression: expected a value, found the end of the expression",
         ),
         (
             "1 + ) 2",
-            "character 5 of the expression: there is ) where a value is expected",
+            "character 5 of the expression: expected a value, found )",
         ),
         (
             "$.data ; 1",
-            "character 8 of the expression: the character ';' has no meaning here",
+            "character 8 of the expression: unexpected character ';'",
         ),
         (
             "'abc",
-            "character 1 of the expression: the closing ' is missing",
+            "character 1 of the expression: unterminated string: missing closing '",
         ),
         (
             "random()",
-            "character 1 of the expression: random is not supported: it would give another value each time",
+            "character 1 of the expression: random is not supported: its result is not \
+             deterministic",
         ),
         (
             "[1, 2].select()",
-            "character 8 of the expression: select does not take so many arguments",
+            "character 8 of the expression: wrong number of arguments for select",
         ),
     ] {
-        assert_eq!(value(expression, &data), Err(wanted.to_owned()));
+        assert_eq!(eval(expression, &data), Err(expected.to_owned()));
     }
 }
 
 #[test]
-fn no_expression_takes_or_makes_too_much() {
+fn expensive_expressions_hit_resource_limits() {
     let data = json!({});
     let deep = format!("{}1{}", "[".repeat(5_000), "]".repeat(5_000));
     let long = format!("1{}", " + 1".repeat(5_000));
-    for (expression, wanted) in [
+    for (expression, expected) in [
         (deep.as_str(), "levels deep"),
         (long.as_str(), "levels deep"),
         ("range(100000).select(range(100000).len())", "steps"),
@@ -111,7 +115,7 @@ fn no_expression_takes_or_makes_too_much() {
         ("pow(-2, 126) * 2 / -1", "too large"),
         ("9223372036854775808 * 4", "64 bits"),
     ] {
-        let refused = value(expression, &data).unwrap_err();
-        assert!(refused.contains(wanted), "{refused}");
+        let error = eval(expression, &data).unwrap_err();
+        assert!(error.contains(expected), "{error}");
     }
 }

@@ -1,4 +1,4 @@
-//! Who a caller is, by what the connection and the request show, and what that gives.
+//! Authenticates a caller from the connection and request headers, and resolves the caller's roles.
 
 use std::{
     collections::HashSet,
@@ -13,166 +13,186 @@ use anneal_statemachine::{
     digest::Digest,
 };
 use anneal_store::{
-    network::{Shown, Tls, roles::Roles},
+    network::{PeerCertificate, Tls, roles::CertificateRoles},
     replica::Replica,
 };
-use anneal_telemetry::clock::{now_ms, since_1970};
+use anneal_telemetry::clock::{now_ms, unix_millis};
 use rustix::process::geteuid;
 use tonic::{
     Status,
     codegen::http::{HeaderMap, HeaderName, HeaderValue},
 };
 
-use super::{line::Line, permit::unknown, token, visitor::Visitor};
+use super::{
+    connection_info::ConnectionInfo, external_user::ExternalUser, permit::unauthenticated, token,
+};
 
 const ROOT: u32 = 0;
-/// How a token comes with a request.
+/// Header that carries a bearer token.
 pub const AUTHORIZATION: &str = "authorization";
 pub const BEARER: &str = "Bearer ";
-/// By what a member has let somebody in whose call it passes on: `token ID`, `certificate DIGEST` or `visitor UNTIL`.
-pub const PASSED_ON_FOR: &str = "anneal-for";
+/// Header in which a forwarding member names the credential that authenticated the original caller:
+/// `token ID`, `certificate DIGEST` or `visitor UNTIL`.
+pub const FORWARDED_CREDENTIAL: &str = "anneal-for";
 const TOKEN: &str = "token";
 const CERTIFICATE: &str = "certificate";
-const VISITOR: &str = "visitor";
+const EXTERNAL_USER: &str = "visitor";
 
-/// Somebody who calls.
+/// An authenticated caller and the roles granted to that caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Caller {
-    pub(crate) by: KnownBy,
+    pub(crate) auth_method: AuthMethod,
     pub(crate) grants: Arc<[Grant]>,
-    /// Whether it may do what only members do.
+    /// Whether the caller may use the RPCs that are reserved for cluster members.
     pub is_member: bool,
-    /// When what it shows ends, since 1970.
+    /// Expiry time of the caller's credential, in milliseconds since the Unix epoch.
     pub(crate) expires_ms: Option<u64>,
 }
 
-/// What tells who a caller is.
+/// The method by which a caller was authenticated.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum KnownBy {
-    /// The kernel: a process of this user on this machine.
-    User(u32),
-    /// A certificate, by its common name.
+pub(crate) enum AuthMethod {
+    /// A local process, with the user id that the kernel reports for its socket.
+    LocalUser(u32),
+    /// A client certificate, identified by its common name.
     Certificate {
         name: String,
         fingerprint: String,
-        /// See `Identity::signed`.
-        signed: String,
+        /// Digest of the signed part of the certificate. See `Identity::tbs_digest`.
+        tbs_digest: String,
     },
-    /// A token, by its name and id.
+    /// An access token issued by this cluster.
     Token { name: String, id: String },
-    /// A token of another service.
-    Visitor(Arc<Visitor>),
-    /// Nothing: the member was started so that anybody may do anything.
-    Nothing,
+    /// A token issued by an external identity service such as Keystone.
+    ExternalUser(Arc<ExternalUser>),
+    /// No credentials. The caller has full access with `--insecure`, and no roles otherwise.
+    Anonymous,
 }
 
-/// How a member was started, as far as that lets callers in who show nothing.
+/// Start-up options that relax authentication.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Open {
-    /// Every user of this machine may do anything.
-    pub to_loopback: bool,
-    /// Whoever reaches the port may.
-    pub to_all: bool,
-    /// Every certificate of the authority is one of an administrator, and of a member.
-    pub to_any_certificate: bool,
+pub struct AuthPolicy {
+    /// Grants full access to every local user.
+    pub trust_local_users: bool,
+    /// Grants full access to every client that can reach the port.
+    pub trust_everyone: bool,
+    /// Treats a CA-signed certificate without roles as that of an administrator and cluster member.
+    pub trust_any_certificate: bool,
 }
 
-/// What shows who makes a call, for as long as that is open.
+/// The credentials presented with a call, retained so that they can be revalidated while the call
+/// is open.
 #[derive(Debug, Default)]
-pub struct Proof {
-    line: Option<Line>,
+pub struct CallCredentials {
+    connection: Option<ConnectionInfo>,
     headers: HeaderMap,
 }
 
-impl Proof {
-    /// It was shown on a connection that is encrypted.
+impl CallCredentials {
+    /// Whether the credentials were presented over TLS.
     pub(crate) fn is_secure(&self) -> bool {
-        self.line.as_ref().is_some_and(|line| line.is_secure)
+        self.connection
+            .as_ref()
+            .is_some_and(|connection| connection.is_secure)
     }
 }
 
-/// Finds out who calls; clones share it.
+/// Authenticates callers. Clones share the same replica and TLS state.
 #[derive(Clone)]
-pub struct Callers {
+pub struct Authenticator {
     replica: Replica,
     tls: Option<Tls>,
-    open: Open,
+    policy: AuthPolicy,
     own_user: u32,
 }
 
-impl Callers {
-    pub fn new(replica: Replica, tls: Option<Tls>, open: Open) -> Self {
+impl Authenticator {
+    pub fn new(replica: Replica, tls: Option<Tls>, policy: AuthPolicy) -> Self {
         Self {
             replica,
             tls,
-            open,
+            policy,
             own_user: geteuid().as_raw(),
         }
     }
 
-    /// What is shown on purpose counts before what the kernel tells, so that root can try out what a token is good for.
+    /// Authenticates the caller of a request.
+    ///
+    /// Explicit credentials take precedence over the local user id, so that root can test the
+    /// permissions of a token.
     ///
     /// # Errors
-    /// Nothing tells who it is, or what does is not valid; says what to do.
-    pub fn find(&self, line: &Line, headers: &HeaderMap) -> Result<Caller, Status> {
+    ///
+    /// Returns `Unauthenticated`, with a hint for the user, if credentials are missing or invalid.
+    pub fn authenticate(
+        &self,
+        connection: &ConnectionInfo,
+        headers: &HeaderMap,
+    ) -> Result<Caller, Status> {
         if let Some(given) = headers.get(AUTHORIZATION) {
-            return self.by_token(given.to_str().unwrap_or_default());
+            return self.authenticate_token(given.to_str().unwrap_or_default());
         }
-        if let Some(visitor) = &line.visitor {
-            return by_visitor(visitor);
+        if let Some(external_user) = &connection.external_user {
+            return authenticate_external_user(external_user);
         }
-        if let Some(shown) = line.certificate.as_deref() {
-            let caller = self.by_certificate(shown).map_err(|why| unknown(&why))?;
+        if let Some(presented) = connection.certificate.as_deref() {
+            let caller = self
+                .authenticate_certificate(presented)
+                .map_err(|reason| unauthenticated(&reason))?;
             if caller.is_member {
-                self.check_passed_on(headers)?;
+                self.check_forwarded_credential(headers)?;
             }
             return Ok(caller);
         }
-        if self.open.to_all {
-            return Ok(Caller::of_all(KnownBy::Nothing));
+        if self.policy.trust_everyone {
+            return Ok(Caller::with_full_access(AuthMethod::Anonymous));
         }
-        match line.user {
-            Some(user) if user == ROOT || user == self.own_user || self.open.to_loopback => {
-                self.check_passed_on(headers)?;
-                Ok(Caller::of_all(KnownBy::User(user)))
+        match connection.local_user {
+            Some(user)
+                if user == ROOT || user == self.own_user || self.policy.trust_local_users =>
+            {
+                self.check_forwarded_credential(headers)?;
+                Ok(Caller::with_full_access(AuthMethod::LocalUser(user)))
             }
-            user => Err(unknown(&needs(user))),
+            user => Err(unauthenticated(&missing_credentials_message(user))),
         }
     }
 
-    /// What shows who makes a call.
-    pub fn proof(line: Line, headers: &HeaderMap) -> Proof {
-        let shown = [AUTHORIZATION, PASSED_ON_FOR].into_iter();
-        let shown = shown
+    /// Captures the credentials of a call for later revalidation.
+    pub fn capture_credentials(connection: ConnectionInfo, headers: &HeaderMap) -> CallCredentials {
+        let presented = [AUTHORIZATION, FORWARDED_CREDENTIAL].into_iter();
+        let presented = presented
             .filter_map(|name| Some((HeaderName::from_static(name), headers.get(name)?.clone())));
-        Proof {
-            line: Some(line),
-            headers: shown.collect(),
+        CallCredentials {
+            connection: Some(connection),
+            headers: presented.collect(),
         }
     }
 
-    /// Whether whoever has shown this would still be let in.
-    pub fn may_go_on(&self, proof: &Proof) -> bool {
-        let shown = self.shown(proof);
-        shown.is_none_or(|(line, headers)| self.find(&line, &headers).is_ok())
+    /// Whether the credentials would still be accepted now.
+    pub fn is_still_valid(&self, credentials: &CallCredentials) -> bool {
+        let presented = self.reverify(credentials);
+        presented
+            .is_none_or(|(connection, headers)| self.authenticate(&connection, &headers).is_ok())
     }
 
-    /// What was shown, as of now.
-    pub fn shown(&self, proof: &Proof) -> Option<(Line, HeaderMap)> {
-        let mut line = proof.line.clone()?;
+    /// Returns the connection and headers of stored credentials, after verifying the certificate
+    /// chain again.
+    pub fn reverify(&self, credentials: &CallCredentials) -> Option<(ConnectionInfo, HeaderMap)> {
+        let mut connection = credentials.connection.clone()?;
         if let Some(tls) = &self.tls {
-            line.judge(tls);
+            connection.verify_certificate(tls);
         }
-        Some((line, proof.headers.clone()))
+        Some((connection, credentials.headers.clone()))
     }
 
-    /// The log index at which tokens or revocations changed last.
-    pub fn changed(&self) -> u64 {
+    /// Returns the log index of the last change to tokens or revocations.
+    pub fn last_access_change(&self) -> u64 {
         self.replica.read(StateMachine::access_changed)
     }
 
-    /// Certificates that were revoked, by the digest of what was signed.
-    pub fn revoked(&self) -> HashSet<String> {
+    /// Returns the `TBSCertificate` digests of all revoked certificates.
+    pub fn revoked_digests(&self) -> HashSet<String> {
         let revoked = |state: &StateMachine| {
             let all = state.revoked_certificates();
             all.map(|certificate| certificate.fingerprint.to_string())
@@ -181,9 +201,10 @@ impl Callers {
         self.replica.read(revoked)
     }
 
-    /// Another member has let somebody in, and passes on what that was by. This one may know better.
-    fn check_passed_on(&self, headers: &HeaderMap) -> Result<(), Status> {
-        let Some(by) = headers.get(PASSED_ON_FOR) else {
+    /// Revalidates the credential of a caller whose request another member has forwarded. This
+    /// member may know of a revocation that the forwarding member has not applied yet.
+    fn check_forwarded_credential(&self, headers: &HeaderMap) -> Result<(), Status> {
+        let Some(by) = headers.get(FORWARDED_CREDENTIAL) else {
             return Ok(());
         };
         let (kind, id) = by
@@ -191,42 +212,51 @@ impl Callers {
             .unwrap_or_default()
             .split_once(' ')
             .unwrap_or_default();
-        let holds = self.replica.read(|state| match kind {
+        let is_valid = self.replica.read(|state| match kind {
             TOKEN => state
                 .token(id)
                 .is_some_and(|token| token.expires_ms.is_none_or(|end| end > now_ms())),
-            VISITOR => id.parse().is_ok_and(|end: u64| end > now_ms()),
-            _ => read_digest(id).is_none_or(|signed| state.revoked(&signed).is_none()),
+            EXTERNAL_USER => id.parse().is_ok_and(|end: u64| end > now_ms()),
+            _ => parse_digest(id).is_none_or(|signed| state.revoked(&signed).is_none()),
         });
-        match holds {
+        match is_valid {
             true => Ok(()),
-            false => Err(unknown(&format!("the {kind} was revoked, or has ended"))),
+            false => Err(unauthenticated(&format!(
+                "the caller's credential ({kind}) has been revoked or has expired"
+            ))),
         }
     }
 
-    fn by_token(&self, header: &str) -> Result<Caller, Status> {
-        let shown = header.strip_prefix(BEARER).and_then(token::Shown::read);
-        let shown =
-            shown.ok_or_else(|| unknown("this is no token: one looks like anneal_ID_SECRET"))?;
-        let found = self.replica.read(|state| state.token(&shown.id).cloned());
-        let token = found.filter(|token| token.secret == shown.digest);
+    fn authenticate_token(&self, header: &str) -> Result<Caller, Status> {
+        let presented = header
+            .strip_prefix(BEARER)
+            .and_then(token::PresentedToken::parse);
+        let presented = presented.ok_or_else(|| {
+            unauthenticated("malformed access token: expected the format anneal_ID_SECRET")
+        })?;
+        let found = self
+            .replica
+            .read(|state| state.token(&presented.id).cloned());
+        let token = found.filter(|token| token.secret == presented.digest);
         let token = token.ok_or_else(|| {
-            let id = &shown.id;
-            unknown(&format!(
-                "there is no token {id}, or not any more: ask for a new one"
+            let id = &presented.id;
+            unauthenticated(&format!(
+                "access token {id} is unknown or has been revoked: ask an administrator for \
+                 a new token"
             ))
         })?;
-        if let Some(ended) = token.expires_ms.filter(|end| *end <= now_ms()) {
-            let at = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(ended));
-            return Err(unknown(&format!(
-                "the token {} ended at {at}: ask for a new one",
+        if let Some(expired_ms) = token.expires_ms.filter(|end| *end <= now_ms()) {
+            let at =
+                humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(expired_ms));
+            return Err(unauthenticated(&format!(
+                "access token {} expired at {at}: ask an administrator for a new token",
                 token.name
             )));
         }
         Ok(Caller {
-            by: KnownBy::Token {
+            auth_method: AuthMethod::Token {
                 name: token.name.to_string(),
-                id: shown.id,
+                id: presented.id,
             },
             grants: token.grants.into(),
             is_member: false,
@@ -234,18 +264,18 @@ impl Callers {
         })
     }
 
-    fn by_certificate(&self, shown: &Shown) -> Result<Caller, String> {
-        let certificate = match shown {
-            Shown::Good(certificate) => certificate,
-            Shown::Bad(why) => return Err(why.clone()),
+    fn authenticate_certificate(&self, presented: &PeerCertificate) -> Result<Caller, String> {
+        let certificate = match presented {
+            PeerCertificate::Valid(certificate) => certificate,
+            PeerCertificate::Invalid(reason) => return Err(reason.clone()),
         };
         let name = certificate.name();
-        let signed = read_digest(&certificate.signed);
+        let signed = parse_digest(&certificate.tbs_digest);
         let revoked = |state: &StateMachine| state.revoked(&signed?).map(drop);
         if self.replica.read(revoked).is_some() {
             return Err(format!("the certificate of {name} was revoked"));
         }
-        let begins_ms = since_1970(certificate.begins());
+        let begins_ms = unix_millis(certificate.valid_from());
         if self
             .replica
             .read(|state| state.revoked_by_cutoff(begins_ms).is_some())
@@ -256,149 +286,161 @@ impl Callers {
                  or `anneal tls member --renew`"
             ));
         }
-        let by = KnownBy::Certificate {
+        let by = AuthMethod::Certificate {
             name: name.to_owned(),
             fingerprint: certificate.fingerprint.clone(),
-            signed: certificate.signed.clone(),
+            tbs_digest: certificate.tbs_digest.clone(),
         };
-        let Roles { grants, is_member } = Roles::of(certificate)?;
-        if is_member || (grants.is_empty() && self.open.to_any_certificate) {
-            return Ok(Caller::of_all(by));
+        let CertificateRoles { grants, is_member } = CertificateRoles::parse(certificate)?;
+        if is_member || (grants.is_empty() && self.policy.trust_any_certificate) {
+            return Ok(Caller::with_full_access(by));
         }
         match grants.is_empty() {
             true => Err(format!(
-                "the certificate of {name} has no role here: make one with `anneal tls client`, or start members with \
-                 --any-certificate as long as there are such"
+                "the certificate of {name} grants no role in this cluster: issue a \
+                 certificate with `anneal tls client`, or start the members with \
+                 --any-certificate to accept certificates without roles"
             )),
             false => Ok(Caller {
-                by,
+                auth_method: by,
                 grants: grants.into(),
                 is_member,
-                expires_ms: Some(since_1970(certificate.ends())),
+                expires_ms: Some(unix_millis(certificate.valid_until())),
             }),
         }
     }
 }
 
 impl Caller {
-    /// One who may do everything.
-    fn of_all(by: KnownBy) -> Self {
+    /// Creates a caller with full access, including the RPCs reserved for members.
+    fn with_full_access(by: AuthMethod) -> Self {
         let all = Grant {
             role: Role::Admin,
             namespace: None,
         };
         Self {
-            by,
+            auth_method: by,
             grants: [all].into(),
             is_member: true,
             expires_ms: None,
         }
     }
 
-    /// One who may do nothing by what is known of them.
-    pub fn stranger() -> Self {
+    /// Creates an unauthenticated caller without any role.
+    pub fn anonymous() -> Self {
         Self {
-            by: KnownBy::Nothing,
+            auth_method: AuthMethod::Anonymous,
             grants: [].into(),
             is_member: false,
             expires_ms: None,
         }
     }
 
-    /// Whether it has the role in this namespace; `None`: in all.
-    pub(crate) fn has(&self, role: Role, namespace: Option<&str>) -> bool {
+    /// Whether the caller has at least `role` in `namespace`, or in all namespaces if `namespace`
+    /// is `None`.
+    pub(crate) fn has_role(&self, role: Role, namespace: Option<&str>) -> bool {
         self.grants.iter().any(|grant| {
             let covers = match (&grant.namespace, namespace) {
                 (None, _) => true,
-                (Some(own), Some(asked)) => **own == *asked,
+                (Some(own), Some(requested)) => **own == *requested,
                 (Some(_), None) => false,
             };
             grant.role >= role && covers
         })
     }
 
-    /// Whether it has the role anywhere.
-    pub(crate) fn has_somewhere(&self, role: Role) -> bool {
+    /// Whether the caller has at least `role` in any namespace.
+    pub(crate) fn has_role_in_any_namespace(&self, role: Role) -> bool {
         self.grants.iter().any(|grant| grant.role >= role)
     }
 
-    /// For messages.
+    /// Returns a human-readable description of the caller.
     pub fn name(&self) -> String {
-        match &self.by {
-            KnownBy::User(user) => format!("the user with id {user}"),
-            KnownBy::Certificate { name, .. } => format!("the certificate {name}"),
-            KnownBy::Token { name, .. } => format!("the token {name}"),
-            KnownBy::Visitor(visitor) => visitor.known.name.clone(),
-            KnownBy::Nothing => "anybody".to_owned(),
+        match &self.auth_method {
+            AuthMethod::LocalUser(user) => format!("the user with id {user}"),
+            AuthMethod::Certificate { name, .. } => format!("the certificate {name}"),
+            AuthMethod::Token { name, .. } => format!("the token {name}"),
+            AuthMethod::ExternalUser(external_user) => external_user.identity.name.clone(),
+            AuthMethod::Anonymous => "anybody".to_owned(),
         }
     }
 
-    /// What is passed on with a call that another member answers. Members say it of others, and nothing of themselves.
-    pub fn passed_on(&self) -> Option<HeaderValue> {
-        let text = match &self.by {
+    /// Returns the header value that identifies the caller's credential in a forwarded request.
+    /// Returns `None` for members and for callers without a revocable or expiring credential.
+    pub fn forwarded_credential(&self) -> Option<HeaderValue> {
+        let text = match &self.auth_method {
             _ if self.is_member => return None,
-            KnownBy::Token { id, .. } => format!("{TOKEN} {id}"),
-            KnownBy::Certificate { signed, .. } => format!("{CERTIFICATE} {signed}"),
-            KnownBy::Visitor(visitor) => format!("{VISITOR} {}", visitor.known.expires_ms),
-            KnownBy::User(_) | KnownBy::Nothing => return None,
+            AuthMethod::Token { id, .. } => format!("{TOKEN} {id}"),
+            AuthMethod::Certificate {
+                tbs_digest: signed, ..
+            } => format!("{CERTIFICATE} {signed}"),
+            AuthMethod::ExternalUser(external_user) => {
+                format!("{EXTERNAL_USER} {}", external_user.identity.expires_ms)
+            }
+            AuthMethod::LocalUser(_) | AuthMethod::Anonymous => return None,
         };
         text.parse().ok()
     }
 
-    /// What stands with the changes that it makes: what it says of itself, and what is known.
-    pub(crate) fn signed(&self, said: &str) -> String {
+    /// Returns the author to record with a change: the name that the client supplied, followed by
+    /// the authenticated identity.
+    pub(crate) fn annotate_author(&self, claimed: &str) -> String {
         if self.is_member {
-            // It passes on what somebody else has signed.
-            return said.to_owned();
+            // A member forwards an author name that has already been annotated.
+            return claimed.to_owned();
         }
-        let known = match &self.by {
-            KnownBy::Certificate { name, .. } => format!("certificate {name}"),
-            KnownBy::Token { name, .. } => format!("token {name}"),
-            KnownBy::Visitor(visitor) => visitor.known.name.clone(),
-            KnownBy::User(_) | KnownBy::Nothing => return said.to_owned(),
+        let identity = match &self.auth_method {
+            AuthMethod::Certificate { name, .. } => format!("certificate {name}"),
+            AuthMethod::Token { name, .. } => format!("token {name}"),
+            AuthMethod::ExternalUser(external_user) => external_user.identity.name.clone(),
+            AuthMethod::LocalUser(_) | AuthMethod::Anonymous => return claimed.to_owned(),
         };
-        match said {
-            "" => known,
-            said => {
-                let room = AUTHOR_LIMIT.saturating_sub(known.chars().count() + 3);
-                match said.char_indices().nth(room) {
-                    // As long as that it is refused anyway.
-                    Some(_) if said.chars().count() > AUTHOR_LIMIT => said.to_owned(),
-                    Some((end, _)) => format!("{} ({known})", &said[..end]),
-                    None => format!("{said} ({known})"),
+        match claimed {
+            "" => identity,
+            claimed => {
+                let room = AUTHOR_LIMIT.saturating_sub(identity.chars().count() + 3);
+                match claimed.char_indices().nth(room) {
+                    // Do not truncate a name that exceeds the limit by itself, so that validation
+                    // still rejects the name.
+                    Some(_) if claimed.chars().count() > AUTHOR_LIMIT => claimed.to_owned(),
+                    Some((end, _)) => format!("{} ({identity})", &claimed[..end]),
+                    None => format!("{claimed} ({identity})"),
                 }
             }
         }
     }
 }
 
-fn by_visitor(visitor: &Arc<Visitor>) -> Result<Caller, Status> {
-    let known = &visitor.known;
-    if known.expires_ms <= now_ms() {
-        return Err(unknown("the token has ended: ask for a new one"));
+fn authenticate_external_user(external_user: &Arc<ExternalUser>) -> Result<Caller, Status> {
+    let identity = &external_user.identity;
+    if identity.expires_ms <= now_ms() {
+        return Err(unauthenticated(
+            "the token has expired: request a new token",
+        ));
     }
     Ok(Caller {
-        by: KnownBy::Visitor(Arc::clone(visitor)),
-        grants: known.grants.as_slice().into(),
+        auth_method: AuthMethod::ExternalUser(Arc::clone(external_user)),
+        grants: identity.grants.as_slice().into(),
         is_member: false,
-        expires_ms: Some(known.expires_ms),
+        expires_ms: Some(identity.expires_ms),
     })
 }
 
-fn needs(user: Option<u32>) -> String {
+fn missing_credentials_message(user: Option<u32>) -> String {
     match user {
         Some(user) => format!(
-            "the user with id {user} has no access to this member: set ANNEAL_TOKEN to a token, which root or the member's own \
-             user makes by `anneal token create`"
+            "the user with id {user} has no access to this member: set ANNEAL_TOKEN to an \
+             access token, which root or the user running the member can create with `anneal \
+             token create`"
         ),
-        None => {
-            "show a client certificate (--tls-cert, --tls-key) or a token (ANNEAL_TOKEN)".to_owned()
-        }
+        None => "authentication required: provide a client certificate (--tls-cert, --tls-key) \
+             or an access token (ANNEAL_TOKEN)"
+            .to_owned(),
     }
 }
 
-/// From hexadecimal.
-fn read_digest(text: &str) -> Option<Digest> {
+/// Parses a hexadecimal SHA-256 digest.
+fn parse_digest(text: &str) -> Option<Digest> {
     let byte = |at: usize| u8::from_str_radix(text.get(2 * at..2 * at + 2)?, 16).ok();
     let bytes: Option<Vec<u8>> = (0..32).map(byte).collect();
     Some(Digest(bytes?.try_into().ok()?))

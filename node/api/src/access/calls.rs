@@ -1,45 +1,48 @@
-//! Every call that a member answers, and what it needs. A call that is not here is refused.
+//! The permission that each RPC requires. An RPC that is not listed here is rejected.
 
 use std::{collections::HashMap, sync::LazyLock};
 
 use anneal_statemachine::access::Role::{self, Admin, Operator, Viewer};
 
-/// What a caller must be allowed to do.
+/// The permission required to call an RPC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Needs {
-    /// Nothing: whoever reaches the port may ask.
-    Nothing,
-    /// This role, in whichever namespace. It is about the cluster as everybody who uses it may see it; or what is asked for is
-    /// checked where that is known.
-    Somewhere(Role),
-    /// This role, in the namespace that the request names.
+pub enum RequiredAccess {
+    /// No authentication is required.
+    Public,
+    /// The role in any namespace. Used for cluster information that every user may read, and for
+    /// RPCs whose handler performs a finer check.
+    InAnyNamespace(Role),
+    /// The role in the namespace that the request names.
     InNamespace(Role),
-    /// The same, or a token of the one resource that it is about. Whoever answers checks that.
-    OfResource(Role),
-    /// This role in all namespaces.
-    Everywhere(Role),
-    /// To be a member of the cluster, or on its way to become one.
+    /// The role in the request's namespace, or the signal token of the target resource. The handler
+    /// performs the check.
+    RoleOrResourceToken(Role),
+    /// The role in all namespaces.
+    InAllNamespaces(Role),
+    /// The caller must be a cluster member, or a member that is joining.
     Member,
 }
 
-use Needs::{Everywhere, InNamespace, Member, Nothing, OfResource, Somewhere};
+use RequiredAccess::{
+    InAllNamespaces, InAnyNamespace, InNamespace, Member, Public, RoleOrResourceToken,
+};
 
-/// By service and method.
-pub const CALLS: &[(&str, &[(&str, Needs)])] = &[
+/// Required permissions, grouped by service and method.
+pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
     (
         "anneal.v1.Stacks",
         &[
             ("Submit", InNamespace(Operator)),
-            // It looks at objects, and shows what secrets would become.
+            // A preview reads real objects and can reveal values derived from secrets.
             ("Preview", InNamespace(Operator)),
-            // It asks clouds what there is.
+            // Validation queries cloud APIs.
             ("Validate", InNamespace(Operator)),
             ("Delete", InNamespace(Operator)),
             ("Pause", InNamespace(Operator)),
             ("Resume", InNamespace(Operator)),
             ("Cancel", InNamespace(Operator)),
             ("Rollback", InNamespace(Operator)),
-            // What has drifted is repaired.
+            // A check can trigger the repair of drift.
             ("Check", InNamespace(Operator)),
             ("Show", InNamespace(Viewer)),
             ("List", InNamespace(Viewer)),
@@ -76,9 +79,9 @@ pub const CALLS: &[(&str, &[(&str, Needs)])] = &[
     (
         "anneal.v1.Signals",
         &[
-            ("Send", OfResource(Operator)),
-            // What agents are told has secrets among its inputs.
-            ("Metadata", OfResource(Operator)),
+            ("Send", RoleOrResourceToken(Operator)),
+            // Agent metadata contains deployment inputs, which may be secret.
+            ("Metadata", RoleOrResourceToken(Operator)),
             ("ClearHook", InNamespace(Operator)),
         ],
     ),
@@ -92,43 +95,46 @@ pub const CALLS: &[(&str, &[(&str, Needs)])] = &[
     (
         "anneal.v1.Cluster",
         &[
-            ("Members", Somewhere(Viewer)),
-            ("Status", Somewhere(Viewer)),
-            ("Activity", Somewhere(Viewer)),
-            ("Engines", Somewhere(Viewer)),
-            ("Providers", Somewhere(Viewer)),
-            ("Promote", Everywhere(Admin)),
-            ("Demote", Everywhere(Admin)),
-            ("Remove", Everywhere(Admin)),
-            ("TransferLeader", Everywhere(Admin)),
-            ("ForgetHost", Everywhere(Admin)),
-            ("Upgrade", Everywhere(Admin)),
-            ("Backup", Everywhere(Admin)),
-            ("ClearAlarm", Everywhere(Admin)),
-            ("Drain", Everywhere(Admin)),
-            ("Undrain", Everywhere(Admin)),
-            // Of all namespaces that is told which the caller may see.
+            ("Members", InAnyNamespace(Viewer)),
+            ("Status", InAnyNamespace(Viewer)),
+            ("Activity", InAnyNamespace(Viewer)),
+            ("Engines", InAnyNamespace(Viewer)),
+            ("Providers", InAnyNamespace(Viewer)),
+            ("Promote", InAllNamespaces(Admin)),
+            ("Demote", InAllNamespaces(Admin)),
+            ("Remove", InAllNamespaces(Admin)),
+            ("TransferLeader", InAllNamespaces(Admin)),
+            ("ForgetHost", InAllNamespaces(Admin)),
+            ("Upgrade", InAllNamespaces(Admin)),
+            ("Backup", InAllNamespaces(Admin)),
+            ("ClearAlarm", InAllNamespaces(Admin)),
+            ("Drain", InAllNamespaces(Admin)),
+            ("Undrain", InAllNamespaces(Admin)),
+            // With `all_namespaces`, entries are filtered to the namespaces that the caller may
+            // read.
             ("Audit", InNamespace(Viewer)),
-            ("Pause", Everywhere(Admin)),
-            ("Resume", Everywhere(Admin)),
+            ("Pause", InAllNamespaces(Admin)),
+            ("Resume", InAllNamespaces(Admin)),
         ],
     ),
     (
         "anneal.v1.Access",
         &[
-            ("WhoAmI", Somewhere(Viewer)),
-            ("SignIn", Somewhere(Viewer)),
-            // An administrator of a namespace gives away no more than he has.
-            ("CreateToken", Somewhere(Admin)),
-            ("RevokeToken", Somewhere(Admin)),
-            ("List", Somewhere(Admin)),
-            ("RevokeCertificate", Everywhere(Admin)),
+            ("WhoAmI", InAnyNamespace(Viewer)),
+            ("SignIn", InAnyNamespace(Viewer)),
+            // The handler prevents a namespace administrator from granting access to other
+            // namespaces.
+            ("CreateToken", InAnyNamespace(Admin)),
+            ("RevokeToken", InAnyNamespace(Admin)),
+            ("List", InAnyNamespace(Admin)),
+            ("RevokeCertificate", InAllNamespaces(Admin)),
         ],
     ),
     (
         "anneal.worker.v1.Workers",
-        // Stacks of all namespaces may have its types, and it is told their secrets.
-        &[("Serve", Everywhere(Operator))],
+        // A worker's types can be used in any namespace, so the worker receives secrets from all
+        // namespaces.
+        &[("Serve", InAllNamespaces(Operator))],
     ),
     (
         "anneal.peer.v1.Peer",
@@ -163,29 +169,31 @@ pub const CALLS: &[(&str, &[(&str, Needs)])] = &[
     ),
     (
         "grpc.health.v1.Health",
-        &[("Check", Nothing), ("Watch", Nothing), ("List", Nothing)],
+        &[("Check", Public), ("Watch", Public), ("List", Public)],
     ),
-    // The form of messages is public.
+    // The protocol schema is public.
     (
         "grpc.reflection.v1.ServerReflection",
-        &[("ServerReflectionInfo", Nothing)],
+        &[("ServerReflectionInfo", Public)],
     ),
     (
         "grpc.reflection.v1alpha.ServerReflection",
-        &[("ServerReflectionInfo", Nothing)],
+        &[("ServerReflectionInfo", Public)],
     ),
 ];
 
-static BY_PATH: LazyLock<HashMap<String, Needs>> = LazyLock::new(|| {
+static BY_PATH: LazyLock<HashMap<String, RequiredAccess>> = LazyLock::new(|| {
     let paths = CALLS.iter().flat_map(|(service, methods)| {
-        let path = move |(method, needs): &(&str, Needs)| (format!("/{service}/{method}"), *needs);
+        let path = move |(method, needs): &(&str, RequiredAccess)| {
+            (format!("/{service}/{method}"), *needs)
+        };
         methods.iter().map(path)
     });
     paths.collect()
 });
 
-/// What the call of this path needs; `None`: there is no such call.
-pub fn needs(path: &str) -> Option<Needs> {
+/// Returns the permission required for a gRPC path, or `None` if the RPC is unknown.
+pub fn required_access(path: &str) -> Option<RequiredAccess> {
     BY_PATH.get(path).copied()
 }
 
@@ -197,17 +205,18 @@ mod tests {
 
     use super::*;
 
-    /// Health and reflection come from a library, and are called by the test of the whole table.
+    /// The health and reflection services come from a library. The integration test of the whole
+    /// table covers them.
     #[test]
-    fn every_call_of_the_protocol_has_its_line_and_no_other() {
+    fn permission_table_matches_protocol_descriptors() {
         let all = DescriptorPool::decode(anneal_proto::DESCRIPTORS).expect("descriptors");
         let services = all.services();
-        let there = services.flat_map(|service| {
+        let declared = services.flat_map(|service| {
             let path = |method: &str| format!("/{}/{method}", service.full_name());
             let paths: Vec<String> = service.methods().map(|it| path(it.name())).collect();
             paths
         });
         let own = BY_PATH.keys().filter(|path| !path.starts_with("/grpc."));
-        assert_eq!(own.cloned().collect::<BTreeSet<_>>(), there.collect());
+        assert_eq!(own.cloned().collect::<BTreeSet<_>>(), declared.collect());
     }
 }

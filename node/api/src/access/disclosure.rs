@@ -8,18 +8,18 @@ use anneal_statemachine::access::Role;
 use tonic::{Request, Status};
 
 use super::{
-    asks::Asks,
-    permit::{Permit, permitted},
+    permit::{Permit, authorize},
+    request_scope::RequestScope,
 };
-use crate::status::refused;
+use crate::status::to_status;
 
 /// The secrets that a response may contain. Each level includes the previous one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Disclosure {
     /// No secrets. Applies to every caller below the operator role, regardless of flags.
     Redacted,
-    /// Secrets that a resource type generates, such as random strings and signal tokens. They are
-    /// flagged as sensitive, so that clients can keep them off the screen.
+    /// Secrets that a resource type generates, such as random strings and signal tokens. These
+    /// values are flagged as sensitive so that clients can avoid displaying them.
     Generated,
     /// Also values computed from hidden parameters, as in Heat (`hide_values_only`).
     Derived,
@@ -43,11 +43,13 @@ impl Disclosure {
 ///
 /// # Errors
 /// The caller's role does not allow the request.
-pub(crate) fn authorize_read<M: Asks>(request: Request<M>) -> Result<(M, Disclosure), Status> {
-    let caller = Permit::of(&request)?.caller;
-    let message = permitted(request)?;
-    let within = message.namespace().map(namespace).transpose();
-    let disclosure = if !caller.has(Role::Operator, within.map_err(refused)?) {
+pub(crate) fn authorize_read<M: RequestScope>(
+    request: Request<M>,
+) -> Result<(M, Disclosure), Status> {
+    let caller = Permit::from_request(&request)?.caller;
+    let message = authorize(request)?;
+    let requested_namespace = message.namespace().map(namespace).transpose();
+    let disclosure = if !caller.has_role(Role::Operator, requested_namespace.map_err(to_status)?) {
         Disclosure::Redacted
     } else if message.shows_secrets() {
         Disclosure::Full

@@ -1,4 +1,5 @@
-//! Whose process is at the other end of a connection within this machine. The kernel knows, and can't be lied to.
+//! Finds the user id of the peer of a local TCP connection. The id comes from the kernel, so the
+//! peer cannot forge it.
 
 use std::{
     fs, io,
@@ -14,57 +15,63 @@ use netlink_packet_sock_diag::{
 };
 use netlink_sys::{Socket, SocketAddr as KernelAddr, protocols::NETLINK_SOCK_DIAG};
 
-/// In both tables of the kernel.
+/// `TCP_ESTABLISHED`, which has the same value in `sock_diag` and in `/proc/net/tcp`.
 const ESTABLISHED: u8 = 1;
-/// Asks for the socket of these addresses, whichever of those that had them.
+/// Wildcard cookie that matches any socket with the requested addresses.
 const ANY_COOKIE: [u8; 8] = [0xff; 8];
 
-/// The user id of whoever has the socket at `theirs` that is connected to `ours`. `None`: nobody on this machine, or nobody any
-/// more. A socket that its process has left belongs to root as far as the kernel tells, and would make anybody root who hangs up
-/// quickly: so only one counts that is open, and in somebody's hands.
-pub(super) fn user_of(theirs: SocketAddr, ours: SocketAddr) -> Option<u32> {
-    let found = match *KERNEL_ANSWERS {
-        true => ask_kernel(theirs, ours),
-        false => read_tables(theirs, ours),
+/// Returns the user id that owns the socket at `remote` connected to `local`, or `None` if this
+/// machine has no such socket.
+///
+/// Only an established socket that a process still holds is considered. The kernel reports orphaned
+/// sockets as owned by root, so a client could otherwise become root by disconnecting quickly.
+pub(super) fn peer_user_id(remote: SocketAddr, local: SocketAddr) -> Option<u32> {
+    let found = match *HAS_SOCK_DIAG {
+        true => query_sock_diag(remote, local),
+        false => search_proc_tables(remote, local),
     };
     match found {
         Ok(user) => user,
         Err(error) => {
-            anneal_telemetry::warn!(%error, "the kernel does not tell whose connections are: callers need a token or a certificate");
+            anneal_telemetry::warn!(%error, "cannot determine the user of a local connection; callers must present a token \
+             or a certificate");
             None
         }
     }
 }
 
-/// Some sandboxes, and kernels without one module, have the old way only; the latter say of every socket that it is not there. So
-/// it is asked about one that is.
-static KERNEL_ANSWERS: LazyLock<bool> = LazyLock::new(|| {
-    let asked = || {
+/// Whether the kernel supports `sock_diag` queries.
+///
+/// Some sandboxes, and kernels without the diagnostics module, only provide `/proc/net/tcp`. Such
+/// kernels report every socket as missing, so the probe queries a socket that is known to exist.
+static HAS_SOCK_DIAG: LazyLock<bool> = LazyLock::new(|| {
+    let probe = || {
         let listener = TcpListener::bind("127.0.0.1:0")?;
         let caller = TcpStream::connect(listener.local_addr()?)?;
-        let (_taken, theirs) = listener.accept()?;
-        Ok::<_, io::Error>(ask_kernel(theirs, caller.peer_addr()?)?.is_some())
+        let (_accepted, remote) = listener.accept()?;
+        Ok::<_, io::Error>(query_sock_diag(remote, caller.peer_addr()?)?.is_some())
     };
-    let answers = asked().unwrap_or(false);
-    if !answers {
+    let is_supported = probe().unwrap_or(false);
+    if !is_supported {
         anneal_telemetry::info!(
-            "the kernel does not answer about single sockets: its tables are read, which takes longer"
+            "the kernel does not support sock_diag queries; falling back to /proc/net/tcp, \
+             which is slower"
         );
     }
-    answers
+    is_supported
 });
 
-fn ask_kernel(theirs: SocketAddr, ours: SocketAddr) -> io::Result<Option<u32>> {
+fn query_sock_diag(remote: SocketAddr, local: SocketAddr) -> io::Result<Option<u32>> {
     let request = InetRequest {
-        family: if theirs.is_ipv4() { AF_INET } else { AF_INET6 },
+        family: if remote.is_ipv4() { AF_INET } else { AF_INET6 },
         protocol: IPPROTO_TCP,
         extensions: ExtensionFlags::empty(),
         states: StateFlags::all(),
         socket_id: SocketId {
-            source_port: theirs.port(),
-            destination_port: ours.port(),
-            source_address: theirs.ip(),
-            destination_address: ours.ip(),
+            source_port: remote.port(),
+            destination_port: local.port(),
+            source_address: remote.ip(),
+            destination_address: local.ip(),
             interface_id: 0,
             cookie: ANY_COOKIE,
         },
@@ -81,9 +88,9 @@ fn ask_kernel(theirs: SocketAddr, ours: SocketAddr) -> io::Result<Option<u32>> {
     socket.bind_auto()?;
     socket.connect(&KernelAddr::new(0, 0))?;
     socket.send(&bytes, 0)?;
-    let (answer, _) = socket.recv_from_full()?;
-    let answer = NetlinkMessage::<SockDiagMessage>::deserialize(&answer);
-    match answer.map_err(io::Error::other)?.payload {
+    let (response, _) = socket.recv_from_full()?;
+    let response = NetlinkMessage::<SockDiagMessage>::deserialize(&response);
+    match response.map_err(io::Error::other)?.payload {
         NetlinkPayload::InnerMessage(SockDiagMessage::InetResponse(found)) => {
             let found = found.header;
             let held = found.state == ESTABLISHED && found.inode != 0;
@@ -94,54 +101,65 @@ fn ask_kernel(theirs: SocketAddr, ours: SocketAddr) -> io::Result<Option<u32>> {
             error => Err(error),
         },
         other => Err(io::Error::other(format!(
-            "an answer of another kind: {other:?}"
+            "unexpected netlink response: {other:?}"
         ))),
     }
 }
 
-/// The same from text: it takes the longer, the more connections there are.
-fn read_tables(theirs: SocketAddr, ours: SocketAddr) -> io::Result<Option<u32>> {
+/// Looks up the socket's owner in `/proc/net/tcp` and `/proc/net/tcp6`. The cost grows with the
+/// number of connections on the machine.
+fn search_proc_tables(remote: SocketAddr, local: SocketAddr) -> io::Result<Option<u32>> {
     let mut tables = fs::read_to_string("/proc/net/tcp")?;
-    // Not there without IPv6.
+    // The file does not exist if IPv6 is disabled.
     tables.push_str(&fs::read_to_string("/proc/net/tcp6").unwrap_or_default());
-    Ok(find_in(&tables, theirs, ours))
+    Ok(find_socket_owner(&tables, remote, local))
 }
 
-/// Columns: number, own address, other address, state, queues, timer, retransmits, user, timeout, inode.
-fn find_in(tables: &str, theirs: SocketAddr, ours: SocketAddr) -> Option<u32> {
-    let [theirs, ours] =
-        [theirs, ours].map(|address| [in_table(address), mapped_in_table(address)]);
+/// Searches the text of the socket tables. The columns are: slot, local address, remote address,
+/// state, queues, timer, retransmits, user id, timeout, inode.
+fn find_socket_owner(tables: &str, remote: SocketAddr, local: SocketAddr) -> Option<u32> {
+    let [remote, local] = [remote, local].map(|address| {
+        [
+            format_proc_address(address),
+            format_mapped_proc_address(address),
+        ]
+    });
     tables.lines().find_map(|line| {
         let columns: Vec<&str> = line.split_ascii_whitespace().collect();
         let [_, own, other, state, _, _, _, user, _, inode, ..] = columns[..] else {
             return None;
         };
-        let is_it = theirs.iter().any(|it| it == own) && ours.iter().any(|it| it == other);
+        let matches_addresses =
+            remote.iter().any(|it| it == own) && local.iter().any(|it| it == other);
         let held = u8::from_str_radix(state, 16) == Ok(ESTABLISHED) && inode != "0";
-        (is_it && held).then(|| user.parse().ok())?
+        (matches_addresses && held).then(|| user.parse().ok())?
     })
 }
 
-/// Each four bytes of an address are a number of this machine, in hexadecimal.
-fn in_table(address: SocketAddr) -> String {
+/// Formats an address as `/proc/net/tcp` does: each group of four bytes is a native-endian integer
+/// in hexadecimal.
+fn format_proc_address(address: SocketAddr) -> String {
     let octets = match address.ip() {
         IpAddr::V4(ip) => ip.octets().to_vec(),
         IpAddr::V6(ip) => ip.octets().to_vec(),
     };
     let words = octets.chunks(4).map(|four| {
-        let four = four.try_into().expect("addresses have whole words");
+        let four = four
+            .try_into()
+            .expect("address length is a multiple of four bytes");
         format!("{:08X}", u32::from_ne_bytes(four))
     });
     format!("{}:{:04X}", words.collect::<String>(), address.port())
 }
 
-/// The other side of a socket for both families may be listed in either.
-fn mapped_in_table(address: SocketAddr) -> String {
+/// Formats the address in the other IP family, because the peer of a dual-stack socket can appear
+/// in either table.
+fn format_mapped_proc_address(address: SocketAddr) -> String {
     let ip = match address.ip() {
         IpAddr::V4(ip) => IpAddr::V6(ip.to_ipv6_mapped()),
         IpAddr::V6(ip) => ip.to_ipv4_mapped().map_or(IpAddr::V6(ip), IpAddr::V4),
     };
-    in_table(SocketAddr::new(ip, address.port()))
+    format_proc_address(SocketAddr::new(ip, address.port()))
 }
 
 #[cfg(test)]
@@ -151,39 +169,43 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whoever_calls_is_known_and_whoever_has_hung_up_is_nobody() {
+    fn peer_user_is_reported_only_while_connected() {
         let own = geteuid().as_raw();
         for address in ["127.0.0.1:0", "[::1]:0", "[::]:0"] {
             let Ok(listener) = TcpListener::bind(address) else {
-                continue; // Without IPv6.
+                continue; // IPv6 is not available.
             };
-            let port = listener.local_addr().expect("an address").port();
+            let port = listener
+                .local_addr()
+                .expect("listener has a local address")
+                .port();
             let host = if address.starts_with("[::1]") {
                 "::1"
             } else {
                 "127.0.0.1"
             };
-            let caller = TcpStream::connect((host, port)).expect("it listens");
-            let (taken, theirs) = listener.accept().expect("somebody has called");
-            let ours = taken.local_addr().expect("an address");
+            let caller =
+                TcpStream::connect((host, port)).expect("failed to connect to the listener");
+            let (accepted, remote) = listener.accept().expect("failed to accept the connection");
+            let local = accepted.local_addr().expect("socket has a local address");
             assert_eq!(
-                ask_kernel(theirs, ours).expect("it answers"),
+                query_sock_diag(remote, local).expect("sock_diag query failed"),
                 Some(own),
                 "{address}"
             );
             assert_eq!(
-                read_tables(theirs, ours).expect("tables"),
+                search_proc_tables(remote, local).expect("tables"),
                 Some(own),
                 "{address}"
             );
             drop(caller);
             assert_eq!(
-                ask_kernel(theirs, ours).expect("it answers"),
+                query_sock_diag(remote, local).expect("sock_diag query failed"),
                 None,
                 "{address}"
             );
             assert_eq!(
-                read_tables(theirs, ours).expect("tables"),
+                search_proc_tables(remote, local).expect("tables"),
                 None,
                 "{address}"
             );

@@ -1,19 +1,22 @@
-//! Who calls, and who may do what.
+//! Authentication and authorization.
 //!
-//! `calls` has every call of the port with what it needs. The listener finds out who is at the other end of a connection
-//! (`line`, `certificate`, `visitor`), looks up what that caller may do (`caller`), and lets a call in or refuses it (`member/door.rs`). What
-//! hangs on the namespace that a request names is decided where the request is read (`permit`). Web pages of others are kept out
-//! (`page`), and those of the member stand for whoever has signed their browser in (`sessions`). `disclosure` decides which secrets
-//! a response may contain.
+//! `calls` lists every RPC with the permission that it requires. The listener identifies the peer
+//! of a connection (`connection_info`, `certificate`, `external_user`), resolves the peer's roles
+//! (`caller`), and admits or rejects the call (`member/auth_layer.rs`). Checks that depend on the
+//! request's namespace run after the request is decoded (`permit`).
+//!
+//! `cross_origin` blocks requests from other websites, and `sessions` maps a web UI session to the
+//! credentials that were used to sign in. `disclosure` decides which secrets a response may
+//! contain.
 
-pub(crate) mod asks;
 pub mod caller;
 pub mod calls;
+pub mod connection_info;
+pub mod cross_origin;
 pub(crate) mod disclosure;
-pub mod line;
+pub mod external_user;
 mod local_user;
-pub mod page;
 pub mod permit;
+pub(crate) mod request_scope;
 pub mod sessions;
 pub mod token;
-pub mod visitor;

@@ -1,152 +1,186 @@
-//! What a call may do, once it is known who makes it and what it asks for.
+//! Authorizes a call, given the authenticated caller and the contents of the request.
 
 use anneal_planner::submit::namespace;
 use anneal_statemachine::access::Role;
-use anneal_store::asked;
+use anneal_store::attribution;
 use tonic::{Code, Request, Status};
 
-use super::{asks::Asks, caller::Caller, calls::Needs};
+use super::{caller::Caller, calls::RequiredAccess, request_scope::RequestScope};
 use crate::status::status;
 
-/// The same namespace for whoever names none.
-fn named(text: &str) -> Result<&str, Status> {
-    namespace(text).map_err(crate::status::refused)
+/// Validates a namespace name. An empty name resolves to the default namespace.
+fn resolve_namespace(text: &str) -> Result<&str, Status> {
+    namespace(text).map_err(crate::status::to_status)
 }
 
-/// Comes with every request that was let in, among its extensions.
+/// The caller of an admitted request and the permission that the RPC requires. Stored in the
+/// request's extensions.
 #[derive(Clone, Debug)]
 pub struct Permit {
     pub(crate) caller: Caller,
-    needs: Needs,
+    required: RequiredAccess,
 }
 
 impl Permit {
-    /// Lets a call in, or refuses what is certain to be refused.
+    /// Admits a call, unless the caller would be rejected regardless of the request's contents.
     ///
     /// # Errors
-    /// The caller has no such role.
-    pub fn give(caller: Caller, needs: Needs) -> Result<Self, Status> {
-        let may = match needs {
-            Needs::Nothing | Needs::OfResource(_) => true,
-            Needs::Somewhere(role) | Needs::InNamespace(role) => caller.has_somewhere(role),
-            Needs::Everywhere(role) => caller.has(role, None),
-            Needs::Member => caller.is_member,
+    ///
+    /// Returns `PermissionDenied` if the caller lacks the required role.
+    pub fn issue(caller: Caller, required: RequiredAccess) -> Result<Self, Status> {
+        let is_allowed = match required {
+            RequiredAccess::Public | RequiredAccess::RoleOrResourceToken(_) => true,
+            RequiredAccess::InAnyNamespace(role) | RequiredAccess::InNamespace(role) => {
+                caller.has_role_in_any_namespace(role)
+            }
+            RequiredAccess::InAllNamespaces(role) => caller.has_role(role, None),
+            RequiredAccess::Member => caller.is_member,
         };
-        match may {
-            true => Ok(Self { caller, needs }),
-            false => Err(refuse(&caller, needs, None)),
+        match is_allowed {
+            true => Ok(Self { caller, required }),
+            false => Err(missing_permission(&caller, required, None)),
         }
     }
 
-    /// That of a request.
+    /// Returns the permit that the authentication layer attached to a request.
     ///
     /// # Errors
-    /// It did not come through the gate.
-    pub(crate) fn of<M>(request: &Request<M>) -> Result<Self, Status> {
+    ///
+    /// Returns `Unauthenticated` if the request did not pass through that layer.
+    pub(crate) fn from_request<M>(request: &Request<M>) -> Result<Self, Status> {
         let permit = request.extensions().get::<Self>().cloned();
-        permit.ok_or_else(|| unknown("nobody has looked at who calls"))
+        permit.ok_or_else(|| unauthenticated("the request did not pass through authentication"))
     }
 
-    /// Whether the call may go on in this namespace.
+    /// Whether the caller is authorized for this call in `namespace`.
     pub(crate) fn covers(&self, namespace: &str) -> bool {
-        match self.needs {
-            Needs::InNamespace(role) => self.caller.has(role, Some(namespace)),
+        match self.required {
+            RequiredAccess::InNamespace(role) => self.caller.has_role(role, Some(namespace)),
             _ => true,
         }
     }
 
-    /// Makes sure that the caller may do in a namespace what others may with the token of a resource.
+    /// Checks the caller's role in `namespace`, for a call that also accepts a resource token but
+    /// was made without such a token.
     ///
     /// # Errors
-    /// The caller may not, or nobody knows who that is.
+    ///
+    /// Fails if the caller is unauthenticated or lacks the role.
     pub(crate) fn check_role(&self, namespace: &str) -> Result<(), Status> {
-        let namespace = named(namespace)?;
-        match self.needs {
-            Needs::OfResource(role) if !self.caller.has(role, Some(namespace)) => {
+        let namespace = resolve_namespace(namespace)?;
+        match self.required {
+            RequiredAccess::RoleOrResourceToken(role)
+                if !self.caller.has_role(role, Some(namespace)) =>
+            {
                 Err(match self.caller.grants.is_empty() {
-                    true => unknown("show the resource's token, or who you are"),
-                    false => refuse(&self.caller, self.needs, Some(namespace)),
+                    true => unauthenticated(
+                        "authentication required: provide the resource's token or your own \
+                     credentials",
+                    ),
+                    false => missing_permission(&self.caller, self.required, Some(namespace)),
                 })
             }
             _ => Ok(()),
         }
     }
 
-    /// Makes sure that a message asks for what the caller may, and says in it who that is.
+    /// Checks that the caller may access the namespace and secrets that `message` requests, and
+    /// adds the authenticated identity to the message's author field.
     ///
     /// # Errors
-    /// It asks for more.
-    pub(crate) fn check<M: Asks>(&self, message: &mut M) -> Result<(), Status> {
-        let asked = message.namespace().map(named).transpose()?;
+    ///
+    /// Fails if the namespace is invalid or the caller lacks the required role.
+    pub(crate) fn check<M: RequestScope>(&self, message: &mut M) -> Result<(), Status> {
+        let asked = message.namespace().map(resolve_namespace).transpose()?;
         if let Some(namespace) = asked.filter(|namespace| !self.covers(namespace)) {
-            return Err(refuse(&self.caller, self.needs, Some(namespace)));
+            return Err(missing_permission(
+                &self.caller,
+                self.required,
+                Some(namespace),
+            ));
         }
-        let sees_secrets = || self.caller.has(Role::Operator, asked);
-        if message.shows_secrets() && !sees_secrets() {
+        let may_read_secrets = || self.caller.has_role(Role::Operator, asked);
+        if message.shows_secrets() && !may_read_secrets() {
             let name = self.caller.name();
-            return Err(refused(&format!(
-                "{name} may not see secrets: that needs the role operator"
+            return Err(permission_denied(&format!(
+                "{name} is not allowed to read secrets: the operator role is required"
             )));
         }
-        if let Some(by) = message.by() {
-            *by = self.caller.signed(by);
-            asked::say(by);
+        if let Some(by) = message.author_mut() {
+            *by = self.caller.annotate_author(by);
+            attribution::set_claimed_author(by);
         }
         Ok(())
     }
 }
 
-/// Makes sure that a request asks for what its caller may.
+/// Authorizes a request with the permit that is attached to it.
 ///
 /// # Errors
-/// It asks for more.
-pub(crate) fn check<M: Asks>(request: &mut Request<M>) -> Result<(), Status> {
-    let permit = Permit::of(request)?;
+///
+/// Fails if the caller lacks the required role.
+pub(crate) fn check<M: RequestScope>(request: &mut Request<M>) -> Result<(), Status> {
+    let permit = Permit::from_request(request)?;
     permit.check(request.get_mut())
 }
 
-/// The message of a request that may be answered.
+/// Authorizes a request and returns its message.
 ///
 /// # Errors
-/// The caller may not ask for that.
-pub(crate) fn permitted<M: Asks>(mut request: Request<M>) -> Result<M, Status> {
+///
+/// Fails if the caller lacks the required role.
+pub(crate) fn authorize<M: RequestScope>(mut request: Request<M>) -> Result<M, Status> {
     check(&mut request)?;
     Ok(request.into_inner())
 }
 
-/// Nobody knows who calls.
-pub(crate) fn unknown(why: &str) -> Status {
-    status(Code::Unauthenticated, "not_authenticated", why)
+/// Creates an `Unauthenticated` status.
+pub(crate) fn unauthenticated(reason: &str) -> Status {
+    status(Code::Unauthenticated, "not_authenticated", reason)
 }
 
-/// It is known who calls, and may not do that.
-pub(crate) fn refused(why: &str) -> Status {
-    status(Code::PermissionDenied, "not_allowed", why)
+/// Creates a `PermissionDenied` status.
+pub(crate) fn permission_denied(reason: &str) -> Status {
+    status(Code::PermissionDenied, "not_allowed", reason)
 }
 
-fn refuse(caller: &Caller, needs: Needs, namespace: Option<&str>) -> Status {
+fn missing_permission(
+    caller: &Caller,
+    required: RequiredAccess,
+    namespace: Option<&str>,
+) -> Status {
     let name = caller.name();
-    let needed = match (needs, namespace) {
-        (Needs::Nothing, _) => "nothing".to_owned(),
+    let needed = match (required, namespace) {
+        (RequiredAccess::Public, _) => "nothing".to_owned(),
         (
-            Needs::Somewhere(role) | Needs::InNamespace(role) | Needs::OfResource(role),
+            RequiredAccess::InAnyNamespace(role)
+            | RequiredAccess::InNamespace(role)
+            | RequiredAccess::RoleOrResourceToken(role),
             Some(namespace),
         ) => {
-            format!("the role {} in namespace {namespace}", role.word())
+            format!("the role {} in namespace {namespace}", role.as_str())
         }
-        (Needs::Somewhere(role) | Needs::InNamespace(role) | Needs::OfResource(role), None) => {
-            format!("the role {}", role.word())
+        (
+            RequiredAccess::InAnyNamespace(role)
+            | RequiredAccess::InNamespace(role)
+            | RequiredAccess::RoleOrResourceToken(role),
+            None,
+        ) => {
+            format!("the role {}", role.as_str())
         }
-        (Needs::Everywhere(role), _) => format!("the role {} in all namespaces", role.word()),
-        (Needs::Member, _) => {
-            return refused(&format!(
-                "{name} is none of a member: only members may call this. `anneal tls member HOST` makes a member's certificate"
+        (RequiredAccess::InAllNamespaces(role), _) => {
+            format!("the role {} in all namespaces", role.as_str())
+        }
+        (RequiredAccess::Member, _) => {
+            return permission_denied(&format!(
+                "{name} is not a cluster member, and only members may call this method; \
+                 issue a member certificate with `anneal tls member HOST`"
             ));
         }
     };
-    let has: Vec<String> = caller.grants.iter().map(ToString::to_string).collect();
-    refused(&format!(
-        "{name} may not do this: it needs {needed}, and has {}",
-        has.join(", ")
+    let granted: Vec<String> = caller.grants.iter().map(ToString::to_string).collect();
+    permission_denied(&format!(
+        "permission denied for {name}: the request requires {needed}, but the caller has {}",
+        granted.join(", ")
     ))
 }

@@ -1,6 +1,8 @@
-//! Browsers that somebody has signed in: a cookie stands for what that person had shown, and for no more.
+//! Web UI sessions. A session grants exactly the access of the credentials that were used to sign
+//! in.
 //!
-//! A member knows its own sessions only, and forgets them when it ends. What was shown is judged anew at each call.
+//! Sessions are held in the memory of a single member and are lost when that member stops. The
+//! underlying credentials are revalidated on every call.
 
 use std::{
     collections::HashMap,
@@ -11,62 +13,69 @@ use std::{
 use anneal_statemachine::digest::Digest;
 use sha2::{Digest as _, Sha256};
 
-use super::caller::Proof;
+use super::caller::CallCredentials;
 
-/// Whoever asked for a code is about to use it.
-const CODE_HOLDS: Duration = Duration::from_secs(5 * 60);
-/// A working day.
-pub const SESSION_HOLDS: Duration = Duration::from_secs(12 * 60 * 60);
-/// Of each kind. The oldest goes for a new one,
-const KEPT: usize = 10_000;
-/// and of one person's, so that nobody drives out others.
-const KEPT_OF_ONE: usize = 20;
-/// As many as nobody guesses, also who knows a half.
+/// Lifetime of a sign-in code. Codes are normally redeemed immediately.
+const CODE_LIFETIME: Duration = Duration::from_secs(5 * 60);
+/// Lifetime of a session, long enough for a working day.
+pub const SESSION_LIFETIME: Duration = Duration::from_secs(12 * 60 * 60);
+/// Maximum number of codes, and of sessions. At the limit, the oldest entry is evicted.
+const MAX_ENTRIES: usize = 10_000;
+/// Maximum number of codes or sessions per user, so that a single user cannot evict other users'
+/// entries.
+const MAX_ENTRIES_PER_USER: usize = 20;
+/// Length of a secret. Each half alone is long enough to be unguessable.
 const SECRET_BYTES: usize = 48;
 
-/// Clones share them.
+/// The member's sign-in codes and sessions. Clones share the same store.
 #[derive(Clone, Debug, Default)]
 pub struct Sessions(Arc<Mutex<Inner>>);
 
-/// By the digests of their secrets.
+/// Codes and sessions, keyed by the digest of their secret.
 #[derive(Debug, Default)]
 struct Inner {
-    codes: Kept,
-    sessions: Kept,
+    codes: SessionTable,
+    sessions: SessionTable,
 }
 
-type Kept = HashMap<Digest, Entry>;
+type SessionTable = HashMap<Digest, SessionEntry>;
 
 #[derive(Debug)]
-struct Entry {
-    proof: Arc<Proof>,
-    /// For whom it stands, in words.
-    who: String,
-    since: Instant,
+struct SessionEntry {
+    credentials: Arc<CallCredentials>,
+    /// Display name of the user who owns the entry.
+    user: String,
+    created_at: Instant,
 }
 
 impl Sessions {
-    /// A code with which one browser is signed in as whoever has shown this.
-    pub(crate) fn invite(&self, who: String, proof: Arc<Proof>) -> String {
-        keep(&mut self.inner().codes, who, proof, CODE_HOLDS)
+    /// Issues a single-use code that signs a browser in with the given credentials.
+    pub(crate) fn issue_code(&self, user: String, credentials: Arc<CallCredentials>) -> String {
+        insert_with_new_secret(&mut self.inner().codes, user, credentials, CODE_LIFETIME)
     }
 
-    /// What somebody had shown who was given this code, and who that is. It is good for once.
-    pub fn take(&self, code: &str) -> Option<(String, Arc<Proof>)> {
+    /// Consumes a sign-in code and returns its user and credentials, or `None` if the code is
+    /// unknown or expired.
+    pub fn redeem_code(&self, code: &str) -> Option<(String, Arc<CallCredentials>)> {
         let entry = self.inner().codes.remove(&digest(code))?;
-        (entry.since.elapsed() < CODE_HOLDS).then_some((entry.who, entry.proof))
+        (entry.created_at.elapsed() < CODE_LIFETIME).then_some((entry.user, entry.credentials))
     }
 
-    /// The secret of a new session.
-    pub fn begin(&self, who: String, proof: Arc<Proof>) -> String {
-        keep(&mut self.inner().sessions, who, proof, SESSION_HOLDS)
+    /// Starts a session and returns its secret.
+    pub fn begin(&self, user: String, credentials: Arc<CallCredentials>) -> String {
+        insert_with_new_secret(
+            &mut self.inner().sessions,
+            user,
+            credentials,
+            SESSION_LIFETIME,
+        )
     }
 
-    /// What whoever has this secret has shown.
-    pub fn find(&self, secret: &str) -> Option<Arc<Proof>> {
+    /// Returns the credentials of the session with this secret, unless the session has expired.
+    pub fn find(&self, secret: &str) -> Option<Arc<CallCredentials>> {
         let inner = self.inner();
         let entry = inner.sessions.get(&digest(secret))?;
-        (entry.since.elapsed() < SESSION_HOLDS).then(|| Arc::clone(&entry.proof))
+        (entry.created_at.elapsed() < SESSION_LIFETIME).then(|| Arc::clone(&entry.credentials))
     }
 
     pub fn end(&self, secret: &str) {
@@ -78,24 +87,33 @@ impl Sessions {
     }
 }
 
-fn keep(kept: &mut Kept, who: String, proof: Arc<Proof>, holds: Duration) -> String {
-    kept.retain(|_, entry| entry.since.elapsed() < holds);
-    let own = kept.values().filter(|entry| entry.who == who).count();
-    let goes = |entry: &Entry| own < KEPT_OF_ONE || entry.who == who;
-    if own >= KEPT_OF_ONE || kept.len() >= KEPT {
-        let oldest = kept.iter().filter(|(_, entry)| goes(entry));
-        let oldest = oldest.min_by_key(|(_, entry)| entry.since);
+fn insert_with_new_secret(
+    table: &mut SessionTable,
+    user: String,
+    credentials: Arc<CallCredentials>,
+    lifetime: Duration,
+) -> String {
+    table.retain(|_, entry| entry.created_at.elapsed() < lifetime);
+    let user_count = table.values().filter(|entry| entry.user == user).count();
+    let is_evictable =
+        |entry: &SessionEntry| user_count < MAX_ENTRIES_PER_USER || entry.user == user;
+    if user_count >= MAX_ENTRIES_PER_USER || table.len() >= MAX_ENTRIES {
+        let oldest = table.iter().filter(|(_, entry)| is_evictable(entry));
+        let oldest = oldest.min_by_key(|(_, entry)| entry.created_at);
         let oldest = oldest.map(|(digest, _)| *digest);
-        oldest.map(|oldest| kept.remove(&oldest));
+        oldest.map(|oldest| table.remove(&oldest));
     }
-    let drawn: [u8; SECRET_BYTES] = rand::random();
-    let secret: String = drawn.iter().map(|byte| format!("{byte:02x}")).collect();
-    let entry = Entry {
-        proof,
-        who,
-        since: Instant::now(),
+    let random_bytes: [u8; SECRET_BYTES] = rand::random();
+    let secret: String = random_bytes
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect();
+    let entry = SessionEntry {
+        credentials,
+        user,
+        created_at: Instant::now(),
     };
-    kept.insert(digest(&secret), entry);
+    table.insert(digest(&secret), entry);
     secret
 }
 
@@ -112,28 +130,33 @@ mod tests {
     }
 
     #[test]
-    fn a_code_is_good_for_once_and_a_session_until_it_is_ended() {
+    fn code_is_single_use_and_session_lasts_until_ended() {
         let sessions = Sessions::default();
-        let code = sessions.invite(ann(), Arc::default());
-        assert!(sessions.find(&code).is_none(), "a code is no session");
-        let (who, proof) = sessions.take(&code).expect("it was given");
-        assert!(sessions.take(&code).is_none());
-        let secret = sessions.begin(who, proof);
+        let code = sessions.issue_code(ann(), Arc::default());
+        assert!(
+            sessions.find(&code).is_none(),
+            "a sign-in code must not work as a session secret"
+        );
+        let (user, credentials) = sessions
+            .redeem_code(&code)
+            .expect("the code was just issued");
+        assert!(sessions.redeem_code(&code).is_none());
+        let secret = sessions.begin(user, credentials);
         assert!(sessions.find(&secret).is_some());
         sessions.end(&secret);
         assert!(sessions.find(&secret).is_none());
     }
 
     #[test]
-    fn who_signs_in_often_drives_out_nobody_else() {
+    fn repeated_sign_ins_do_not_evict_other_users() {
         let sessions = Sessions::default();
-        let own = sessions.begin("bob".to_owned(), Arc::default());
+        let user_count = sessions.begin("bob".to_owned(), Arc::default());
         let first = sessions.begin(ann(), Arc::default());
-        for _ in 0..KEPT_OF_ONE {
+        for _ in 0..MAX_ENTRIES_PER_USER {
             sessions.begin(ann(), Arc::default());
         }
         assert!(sessions.find(&first).is_none());
-        assert!(sessions.find(&own).is_some());
-        assert_eq!(sessions.inner().sessions.len(), KEPT_OF_ONE + 1);
+        assert!(sessions.find(&user_count).is_some());
+        assert_eq!(sessions.inner().sessions.len(), MAX_ENTRIES_PER_USER + 1);
     }
 }

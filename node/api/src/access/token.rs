@@ -1,29 +1,31 @@
-//! Access tokens, as text: `anneal_ID_SECRET`. Clients draw them; the cluster knows their digests. The first word is for those who
-//! look for secrets where none should be.
+//! The text format of access tokens: `anneal_ID_SECRET`.
+//!
+//! Clients generate tokens, and the cluster stores only their digests. The fixed prefix lets secret
+//! scanners recognize leaked tokens.
 
 use anneal_statemachine::digest::Digest;
 use sha2::{Digest as _, Sha256};
 
-const WORD: &str = "anneal";
+const TOKEN_PREFIX: &str = "anneal";
 const ID_CHARACTERS: usize = 8;
-/// Of 62 letters each: more than 256 bits.
+/// Length of the secret. With 62 possible characters, this gives more than 256 bits of entropy.
 const SECRET_CHARACTERS: usize = 44;
 
-/// A token that somebody has shown.
-pub(crate) struct Shown {
+/// A well-formed access token that a client presented.
+pub(crate) struct PresentedToken {
     pub(crate) id: String,
-    /// What the cluster keeps of it.
+    /// SHA-256 of the whole token, for comparison with the stored digest.
     pub(crate) digest: Digest,
 }
 
-impl Shown {
-    /// `None`: that is no token.
-    pub(crate) fn read(text: &str) -> Option<Self> {
-        let (word, rest) = text.split_once('_')?;
+impl PresentedToken {
+    /// Parses a token, or returns `None` if `text` is malformed.
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let (prefix, rest) = text.split_once('_')?;
         let (id, secret) = rest.split_once('_')?;
         let is_secret = secret.len() == SECRET_CHARACTERS
             && secret.bytes().all(|byte| byte.is_ascii_alphanumeric());
-        if word != WORD || check_id(id).is_err() || !is_secret {
+        if prefix != TOKEN_PREFIX || check_id(id).is_err() || !is_secret {
             return None;
         }
         Some(Self {
@@ -33,37 +35,38 @@ impl Shown {
     }
 }
 
-/// How Heat's clients show a token.
+/// Header in which Heat clients send their token.
 pub const HEAT_HEADER: &str = "x-auth-token";
 
-/// Whether this is the token of a single resource, which stands in a URL or in that header.
-pub fn is_of_resource(text: &str) -> bool {
+/// Whether `text` is a resource's signal token, which is sent in a URL or in [`HEAT_HEADER`].
+pub fn is_signal_token(text: &str) -> bool {
     text.starts_with("signal_")
 }
 
-/// Whether this is meant to be a token of ours, good or not.
-pub fn is_ours(text: &str) -> bool {
-    text.strip_prefix(WORD)
+/// Whether `text` has the prefix of an Anneal access token. The token may still be invalid.
+pub fn is_access_token(text: &str) -> bool {
+    text.strip_prefix(TOKEN_PREFIX)
         .is_some_and(|rest| rest.starts_with('_'))
 }
 
-/// Checks the id of a token.
+/// Validates a token id.
 ///
 /// # Errors
-/// What is wrong.
+///
+/// Returns a message that describes the expected format.
 pub(crate) fn check_id(id: &str) -> Result<(), String> {
-    let may_be_in_it = |byte: u8| byte.is_ascii_digit() || byte.is_ascii_lowercase();
-    match id.len() == ID_CHARACTERS && id.bytes().all(may_be_in_it) {
+    let is_id_byte = |byte: u8| byte.is_ascii_digit() || byte.is_ascii_lowercase();
+    match id.len() == ID_CHARACTERS && id.bytes().all(is_id_byte) {
         true => Ok(()),
         false => Err(format!(
-            "the id of a token has {ID_CHARACTERS} digits and lower-case letters"
+            "a token id must consist of {ID_CHARACTERS} digits or lower-case letters"
         )),
     }
 }
 
-/// The path of a URL by which a resource is signalled has a token in it.
-pub fn without_tokens(path: &str) -> String {
-    let parts = path.split('/').map(|part| match is_of_resource(part) {
+/// Redacts the secret token in the path of a signal URL.
+pub fn redact_tokens(path: &str) -> String {
+    let parts = path.split('/').map(|part| match is_signal_token(part) {
         true => "*",
         false => part,
     });
@@ -75,26 +78,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_is_told_from_everything_else() {
+    fn only_well_formed_tokens_are_parsed() {
         let secret = "Ab1".repeat(15);
         let text = format!("anneal_a1b2c3d4_{}", &secret[..SECRET_CHARACTERS]);
-        assert_eq!(Shown::read(&text).expect("a token").id, "a1b2c3d4");
-        let cut = &text[..text.len() - 1];
-        for none in [
+        assert_eq!(
+            PresentedToken::parse(&text).expect("well-formed token").id,
+            "a1b2c3d4"
+        );
+        let truncated = &text[..text.len() - 1];
+        for malformed in [
             "",
             "anneal__",
-            cut,
+            truncated,
             &text.replace('_', "-"),
             &text.to_uppercase(),
         ] {
-            assert!(Shown::read(none).is_none(), "{none}");
+            assert!(PresentedToken::parse(malformed).is_none(), "{malformed}");
         }
     }
 
     #[test]
-    fn a_path_is_told_without_the_token_in_it() {
+    fn signal_token_is_redacted_from_path() {
         let path = "/v1/default/stacks/shop/1/resources/web/signal/signal_abc";
-        let told = "/v1/default/stacks/shop/1/resources/web/signal/*";
-        assert_eq!(without_tokens(path), told);
+        let redacted = "/v1/default/stacks/shop/1/resources/web/signal/*";
+        assert_eq!(redact_tokens(path), redacted);
     }
 }

@@ -1,4 +1,5 @@
-//! What is one node: each resource as long as they fit a screen, else all of one type in one place of the template. Pure.
+//! Groups resources into graph nodes. In a small stack, each resource is a node. In a large stack,
+//! resources with the same type and template path share a node. Performs no I/O.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -7,128 +8,132 @@ use std::{
 
 use anneal_statemachine::id::{ResourceId, Text};
 
-/// So many nodes a person can take in.
-const NODES: usize = 120;
+/// Maximum number of nodes that is still readable on one screen.
+const MAX_NODES: usize = 120;
 
-/// Takes in the resources of a stack: first their names, then their types.
-pub(super) struct Folds {
-    /// Each resource is a node.
-    is_plain: bool,
+/// Builds the graph of a stack. Callers intern the resource names first, then the types.
+pub(super) struct GraphBuilder {
+    /// Whether each resource gets its own node.
+    is_unfolded: bool,
     graph: Graph,
-    /// Places in the template; of a plain graph, the names of resources.
-    places: Numbered,
-    types: Numbered,
-    /// By the numbers of place and type.
-    known: BTreeMap<(u32, u32), u32>,
-    /// Of the resource at hand: one buffer for all of them.
-    place: String,
+    /// Template paths, or resource names if the graph is not folded.
+    paths: Interner,
+    types: Interner,
+    /// Node index for each pair of path id and type id.
+    node_index: BTreeMap<(u32, u32), u32>,
+    /// Scratch buffer for the current resource's path, reused to avoid allocations.
+    path: String,
 }
 
-/// Few texts that come again and again, each with a number.
+/// Assigns a numeric id to each distinct string.
 #[derive(Default)]
-struct Numbered {
-    texts: Vec<Text>,
-    numbers: BTreeMap<Text, u32>,
+struct Interner {
+    strings: Vec<Text>,
+    ids: BTreeMap<Text, u32>,
 }
 
-impl Numbered {
-    fn of(&mut self, text: &str) -> u32 {
-        if let Some(number) = self.numbers.get(text) {
+impl Interner {
+    fn intern(&mut self, text: &str) -> u32 {
+        if let Some(number) = self.ids.get(text) {
             return *number;
         }
-        let number = u32::try_from(self.texts.len()).unwrap_or(u32::MAX);
+        let number = u32::try_from(self.strings.len()).unwrap_or(u32::MAX);
         let text = Text::from(text);
-        self.texts.push(text.clone());
-        self.numbers.insert(text, number);
+        self.strings.push(text.clone());
+        self.ids.insert(text, number);
         number
     }
 }
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Node {
-    /// Of the resource; of a folded node the place in the template, which is empty for the template itself.
+    /// Resource name. For a folded node, the template path, which is empty for the root template.
     pub(super) name: String,
-    /// Empty: of several.
+    /// Resource type, or empty if the node contains several types.
     pub(super) type_name: Text,
     pub(super) folded: bool,
     resources: u64,
 }
 
-/// Nodes, and which requires which, by their places in the list.
+/// Nodes and their dependency edges. Edges refer to nodes by index.
 #[derive(Default)]
 pub(super) struct Graph {
     pub(super) nodes: Vec<Node>,
     pub(super) edges: BTreeSet<(u32, u32)>,
-    /// Each resource with its node, in the order of ids.
+    /// Node index of each resource, sorted by resource id.
     pub(super) members: Vec<(ResourceId, u32)>,
 }
 
-impl Folds {
+impl GraphBuilder {
     pub(super) fn new(total: usize) -> Self {
         Self {
-            is_plain: total <= NODES,
+            is_unfolded: total <= MAX_NODES,
             graph: Graph {
                 members: Vec::with_capacity(total),
                 ..Graph::default()
             },
-            places: Numbered::default(),
-            types: Numbered::default(),
-            known: BTreeMap::new(),
-            // Some processors are slow to compare the empty text of a buffer that has no memory.
-            place: String::with_capacity(64),
+            paths: Interner::default(),
+            types: Interner::default(),
+            node_index: BTreeMap::new(),
+            // Preallocate: on some CPUs, comparing an unallocated empty string is slow.
+            path: String::with_capacity(64),
         }
     }
 
-    /// Whether each resource is a node, in the order in which they are taken.
-    pub(super) fn is_plain(&self) -> bool {
-        self.is_plain
+    /// Returns whether each resource gets its own node, in insertion order.
+    pub(super) fn is_unfolded(&self) -> bool {
+        self.is_unfolded
     }
 
-    /// The number of the place where a resource stands.
-    pub(super) fn place(&mut self, name: &str) -> u32 {
-        if self.is_plain {
-            return self.places.of(name);
+    /// Returns the id of the template path of the resource `name`.
+    pub(super) fn path(&mut self, name: &str) -> u32 {
+        if self.is_unfolded {
+            return self.paths.intern(name);
         }
-        self.place.clear();
-        for part in place_of(name) {
-            if !self.place.is_empty() {
-                self.place.push('/');
+        self.path.clear();
+        for part in template_path(name) {
+            if !self.path.is_empty() {
+                self.path.push('/');
             }
-            self.place.push_str(part);
+            self.path.push_str(part);
         }
-        self.places.of(&self.place)
+        self.paths.intern(&self.path)
     }
 
-    /// The number of a type.
-    pub(super) fn of_type(&mut self, name: &str) -> u32 {
-        self.types.of(name)
+    /// Returns the id of the type `name`.
+    pub(super) fn intern_type(&mut self, name: &str) -> u32 {
+        self.types.intern(name)
     }
 
-    /// Takes a resource in, by those two numbers.
-    pub(super) fn take(&mut self, id: ResourceId, place: u32, of_type: u32) {
-        let at = *self.known.entry((place, of_type)).or_insert_with(|| {
-            let name = &self.places.texts[place as usize];
-            let type_name = &self.types.texts[of_type as usize];
-            self.graph.add(name, type_name, !self.is_plain)
-        });
-        self.graph.members.push((id, at));
-        if let Some(node) = self.graph.nodes.get_mut(at as usize) {
+    /// Adds a resource to the node for the given path id and type id.
+    pub(super) fn add_resource(&mut self, id: ResourceId, path_id: u32, type_id: u32) {
+        let index = *self
+            .node_index
+            .entry((path_id, type_id))
+            .or_insert_with(|| {
+                let name = &self.paths.strings[path_id as usize];
+                let type_name = &self.types.strings[type_id as usize];
+                self.graph.add(name, type_name, !self.is_unfolded)
+            });
+        self.graph.members.push((id, index));
+        if let Some(node) = self.graph.nodes.get_mut(index as usize) {
             node.resources += 1;
         }
     }
 
-    /// The nodes. If there are still too many, those of one type are one, and at last all that are left.
-    pub(super) fn fold(self) -> Graph {
+    /// Finishes the graph. If there are too many nodes, merges the nodes of each type, and then the
+    /// smallest remaining nodes.
+    pub(super) fn finish(self) -> Graph {
         let mut graph = self.graph;
         graph.members.sort_unstable_by_key(|(id, _)| *id);
-        if graph.nodes.len() > NODES {
+        if graph.nodes.len() > MAX_NODES {
             graph.merge(|node| node.type_name.to_string());
         }
-        if graph.nodes.len() > NODES {
+        if graph.nodes.len() > MAX_NODES {
             let mut sizes: Vec<u64> = graph.nodes.iter().map(|it| it.resources).collect();
             sizes.sort_unstable_by(|one, other| other.cmp(one));
-            let least = sizes.get(NODES - 1).copied().unwrap_or_default();
-            graph.merge(|node| match node.resources > least {
+            let threshold = sizes.get(MAX_NODES - 1).copied().unwrap_or_default();
+            graph.merge(|node| match node.resources > threshold {
                 true => node.type_name.to_string(),
                 false => String::new(),
             });
@@ -137,8 +142,9 @@ impl Folds {
     }
 }
 
-/// The parts of the path where a resource is declared in the template: the members of a group are all in one place, `*`.
-pub(crate) fn place_of(name: &str) -> impl Iterator<Item = &str> {
+/// Returns the segments of a resource's template path. Group member indexes become `*`, so all
+/// members share a path.
+pub(crate) fn template_path(name: &str) -> impl Iterator<Item = &str> {
     let is_number = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
     let mut parts = name.split('/');
     parts.next_back();
@@ -156,25 +162,29 @@ impl Graph {
         u32::try_from(self.nodes.len() - 1).unwrap_or(u32::MAX)
     }
 
-    /// Makes one node of all that are alike.
-    fn merge(&mut self, alike: impl Fn(&Node) -> String) {
-        let mut known: HashMap<String, u32> = HashMap::new();
-        let mut moved = Vec::with_capacity(self.nodes.len());
+    /// Merges the nodes that have the same key.
+    fn merge(&mut self, merge_key: impl Fn(&Node) -> String) {
+        let mut by_key: HashMap<String, u32> = HashMap::new();
+        let mut new_indexes = Vec::with_capacity(self.nodes.len());
         for node in std::mem::take(&mut self.nodes) {
-            let at = *known
-                .entry(alike(&node))
+            let index = *by_key
+                .entry(merge_key(&node))
                 .or_insert_with_key(|key| self.add("", &key.as_str().into(), true));
-            moved.push(at);
-            if let Some(into) = self.nodes.get_mut(at as usize) {
+            new_indexes.push(index);
+            if let Some(into) = self.nodes.get_mut(index as usize) {
                 into.resources += node.resources;
             }
         }
-        for (_, at) in &mut self.members {
-            *at = moved.get(*at as usize).copied().unwrap_or_default();
+        for (_, index) in &mut self.members {
+            *index = new_indexes
+                .get(*index as usize)
+                .copied()
+                .unwrap_or_default();
         }
     }
 
-    /// Adds the edges of these members, as far as there are so many.
+    /// Adds the dependency edges of the resources in the range `members`, which may extend past the
+    /// end.
     pub(super) fn connect<'s>(
         &mut self,
         members: Range<usize>,
@@ -182,48 +192,48 @@ impl Graph {
     ) {
         for (id, from) in self.members.iter().take(members.end).skip(members.start) {
             let required = requires(*id).iter();
-            let others = required.filter_map(|id| node_among(&self.members, *id));
+            let others = required.filter_map(|id| find_node(&self.members, *id));
             self.edges
                 .extend(others.filter(|to| to != from).map(|to| (*from, to)));
         }
     }
 }
 
-fn node_among(members: &[(ResourceId, u32)], id: ResourceId) -> Option<u32> {
-    // Ids that one change gave out follow each other, which mostly spares the search.
+fn find_node(members: &[(ResourceId, u32)], id: ResourceId) -> Option<u32> {
+    // A change allocates consecutive ids, so the offset usually avoids the binary search.
     let guess = usize::try_from(id.0.checked_sub(members.first()?.0.0)?).ok()?;
-    let at = match members.get(guess) {
-        Some((there, _)) if *there == id => guess,
+    let index = match members.get(guess) {
+        Some((candidate, _)) if *candidate == id => guess,
         _ => members.binary_search_by_key(&id, |(id, _)| *id).ok()?,
     };
-    members.get(at).map(|(_, node)| *node)
+    members.get(index).map(|(_, node)| *node)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn take(folds: &mut Folds, id: u64, name: &str, type_name: &str) {
-        let (place, of_type) = (folds.place(name), folds.of_type(type_name));
-        folds.take(ResourceId(id), place, of_type);
+    fn add_named(builder: &mut GraphBuilder, id: u64, name: &str, type_name: &str) {
+        let (path_id, type_id) = (builder.path(name), builder.intern_type(type_name));
+        builder.add_resource(ResourceId(id), path_id, type_id);
     }
 
-    /// Resources by name and type, with ids from 1 on.
-    fn folded(resources: &[(String, String)]) -> Graph {
-        let mut folds = Folds::new(resources.len());
+    /// Builds a graph from `(name, type)` pairs, with resource ids starting at 1.
+    fn build_graph(resources: &[(String, String)]) -> Graph {
+        let mut builder = GraphBuilder::new(resources.len());
         for (id, (name, type_name)) in (1..).zip(resources) {
-            take(&mut folds, id, name, type_name);
+            add_named(&mut builder, id, name, type_name);
         }
-        folds.fold()
+        builder.finish()
     }
 
     #[test]
-    fn a_small_stack_is_shown_as_it_is_whatever_its_ids() {
-        let mut folds = Folds::new(3);
+    fn small_stack_is_not_folded() {
+        let mut builder = GraphBuilder::new(3);
         for (id, name) in [(90, "dns"), (7, "net"), (9, "web")] {
-            take(&mut folds, id, name, "Type");
+            add_named(&mut builder, id, name, "Type");
         }
-        let mut graph = folds.fold();
+        let mut graph = builder.finish();
         graph.connect(0..10, |id| match id.0 {
             90 => &[ResourceId(9), ResourceId(8), ResourceId(1)],
             9 => &[ResourceId(7), ResourceId(7)],
@@ -235,9 +245,9 @@ mod tests {
     }
 
     #[test]
-    fn the_members_of_a_group_are_one_node() {
+    fn group_members_share_a_node() {
         let member = |it| ["Port", "Server"].map(|of| (format!("web/{it}/{of}"), of.to_owned()));
-        let mut graph = folded(&(0..500).flat_map(member).collect::<Vec<_>>());
+        let mut graph = build_graph(&(0..500).flat_map(member).collect::<Vec<_>>());
         graph.connect(0..1000, |_| &[ResourceId(1)]);
         let nodes = graph.nodes.iter();
         let nodes: Vec<(&str, &str, u64)> = nodes
@@ -248,10 +258,10 @@ mod tests {
     }
 
     #[test]
-    fn however_many_types_and_places_there_are_they_fit() {
+    fn node_count_is_limited_for_many_types_and_paths() {
         let resources = (0..1000).map(|it| (format!("part{it}/a"), format!("Type{}", it % 400)));
-        let graph = folded(&resources.collect::<Vec<_>>());
-        assert!(graph.nodes.len() <= NODES, "{}", graph.nodes.len());
+        let graph = build_graph(&resources.collect::<Vec<_>>());
+        assert!(graph.nodes.len() <= MAX_NODES, "{}", graph.nodes.len());
         let total: u64 = graph.nodes.iter().map(|node| node.resources).sum();
         assert_eq!(total, 1000);
     }

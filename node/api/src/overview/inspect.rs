@@ -4,40 +4,40 @@
 use anneal_statemachine::id::StackId;
 use anneal_store::replica::Replica;
 
-use super::{KEPT, Overviews, Shape};
+use super::{CACHE_CAPACITY, OverviewCache, StackLayout};
 
 /// The number of overviews at which the cache evicts those that are not in use.
-pub const CAPACITY: usize = KEPT;
+pub const CAPACITY: usize = CACHE_CAPACITY;
 
 /// Returns an empty cache that treats stacks with at least `large` resources as large.
-pub fn with_large_threshold(large: u64) -> Overviews {
-    Overviews {
-        large,
-        ..Overviews::default()
+pub fn with_large_threshold(large: u64) -> OverviewCache {
+    OverviewCache {
+        large_threshold: large,
+        ..OverviewCache::default()
     }
 }
 
 /// Creates the cache entry of a stack, and keeps it from being evicted while the result lives.
-pub fn pin(overviews: &Overviews, stack: StackId) -> impl Sized + use<> {
-    overviews.place(stack)
+pub fn pin(overviews: &OverviewCache, stack: StackId) -> impl Sized + use<> {
+    overviews.entry(stack)
 }
 
 /// Returns the revision of a stack's cached shape, without computing a shape.
 pub async fn cached_revision(
-    overviews: &Overviews,
+    overviews: &OverviewCache,
     replica: &Replica,
     stack: StackId,
 ) -> Option<u64> {
-    let place = overviews.place(stack);
+    let place = overviews.entry(stack);
     let kept = place.lock().await;
-    let shape = kept.shape.as_ref()?;
-    Some(shape.coloured(replica).revision)
+    let shape = kept.layout.as_ref()?;
+    Some(shape.render(replica).revision)
 }
 
 /// Discards a stack's cached overview. Returns whether its shape is old enough to be recomputed.
-pub async fn expire(overviews: &Overviews, stack: StackId) -> bool {
-    let place = overviews.place(stack);
+pub async fn expire(overviews: &OverviewCache, stack: StackId) -> bool {
+    let place = overviews.entry(stack);
     let mut kept = place.lock().await;
-    kept.drawn = None;
-    !kept.shape.as_ref().is_some_and(Shape::is_recent)
+    kept.rendered = None;
+    !kept.layout.as_ref().is_some_and(StackLayout::is_recent)
 }

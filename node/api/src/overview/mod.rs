@@ -1,16 +1,18 @@
-//! A picture of a stack that fits a screen, however large the stack is: resources that belong together are one node. Told again
-//! whenever it changes, as often as is cheap.
+//! Renders a graph of a stack that fits on one screen, whatever the size of the stack. Related
+//! resources are folded into a single node. Overviews are cached, and re-rendered at a limited rate
+//! when the stack changes.
 //!
-//! `fold.rs` decides what is one node, `place.rs` where it stands; `shape.rs` keeps both, and `phases.rs` colours it.
-//! `ahead.rs` finds the shapes of large stacks before anybody asks. Knows nothing of gRPC.
+//! `fold.rs` groups resources into nodes, and `position.rs` assigns coordinates. `layout.rs` holds
+//! the result of both, and `phases.rs` adds the resource phases. `prefetch.rs` computes the layouts
+//! of large stacks in the background. This module does not depend on gRPC.
 
-mod ahead;
 mod fold;
 #[doc(hidden)]
 pub mod inspect;
+mod layout;
 mod phases;
-mod place;
-mod shape;
+mod position;
+mod prefetch;
 
 use std::{
     collections::HashMap,
@@ -19,154 +21,179 @@ use std::{
 };
 
 use anneal_proto::v1;
-use anneal_statemachine::{id::StackId, view::Counts};
+use anneal_statemachine::{id::StackId, view::PhaseCounts};
 use anneal_store::replica::Replica;
 use tokio::task::{JoinError, spawn_blocking};
 
-pub(crate) use self::fold::place_of;
-use self::shape::Shape;
+pub(crate) use self::fold::template_path;
+use self::layout::StackLayout;
 
-/// Between two pictures of one stack, however many look at it.
-const PAUSE: Duration = Duration::from_millis(250);
-/// A picture may take this part of a processor's time.
-const SHARE: u32 = 5;
-/// Pictures that are kept for the next one who asks.
-const KEPT: usize = 16;
-/// From so many resources on, finding a shape takes a part of a second that a person notices.
-const LARGE: u64 = 250_000;
+/// Minimum time between two renderings of the same stack, regardless of the number of viewers.
+const MIN_RENDER_INTERVAL: Duration = Duration::from_millis(250);
+/// Ratio of idle time to rendering time. Limits the CPU share that one stack's overview can use.
+const IDLE_RATIO: u32 = 5;
+/// Cache size at which unused entries are evicted.
+const CACHE_CAPACITY: usize = 16;
+/// Number of resources at which computing a layout causes a noticeable delay.
+const LARGE_STACK_RESOURCES: u64 = 250_000;
 
-/// The newest pictures; clones share them.
+/// Cache of the latest overview of each stack. Clones share the cache.
 #[derive(Clone)]
-pub struct Overviews {
-    places: Arc<Mutex<HashMap<StackId, Place>>>,
-    /// Resources of a stack for whose shape nobody should have to wait.
-    large: u64,
+pub struct OverviewCache {
+    entries: Arc<Mutex<HashMap<StackId, SharedCacheEntry>>>,
+    /// Minimum number of resources for which layouts are prefetched and may be served stale.
+    large_threshold: u64,
 }
 
-impl Default for Overviews {
+impl Default for OverviewCache {
     fn default() -> Self {
         Self {
-            places: Arc::default(),
-            large: LARGE,
+            entries: Arc::default(),
+            large_threshold: LARGE_STACK_RESOURCES,
         }
     }
 }
 
-/// Where the picture of one stack is kept. Whoever draws holds it, and the others wait for what comes of that.
-type Place = Arc<tokio::sync::Mutex<Kept>>;
+/// A stack's cache entry. The lock is held while rendering, so concurrent requests share the
+/// result.
+type SharedCacheEntry = Arc<tokio::sync::Mutex<CachedOverview>>;
 
 #[derive(Default)]
-struct Kept {
-    shape: Option<Shape>,
-    /// The shape was shown although it was outdated, so the next one who asks gets a new one.
-    has_stood_in: bool,
-    drawn: Option<Drawn>,
+struct CachedOverview {
+    layout: Option<StackLayout>,
+    /// Whether the outdated layout has been served once. If so, the next request recomputes the
+    /// layout.
+    served_stale: bool,
+    rendered: Option<RenderedOverview>,
 }
 
-/// A picture.
+/// A rendered overview, with the timing that determines when it expires.
 #[derive(Clone)]
-pub struct Drawn {
-    at: Instant,
-    took: Duration,
-    /// Entries after this one may be missing in it.
+pub struct RenderedOverview {
+    rendered_at: Instant,
+    render_time: Duration,
+    /// Log index that the overview reflects. Later entries may be missing.
     pub(crate) index: u64,
     pub overview: Arc<v1::Overview>,
 }
 
-impl Drawn {
-    /// How long it is good enough.
-    pub(crate) fn holds(&self) -> Duration {
-        PAUSE.max(SHARE * self.took)
+impl RenderedOverview {
+    /// Returns how long the overview may be served from the cache.
+    pub(crate) fn ttl(&self) -> Duration {
+        MIN_RENDER_INTERVAL.max(IDLE_RATIO * self.render_time)
     }
 
-    /// How many are in it.
-    pub fn resources(&self) -> u64 {
+    /// Returns the number of resources in the overview.
+    pub fn resource_count(&self) -> u64 {
         let counts = self.overview.nodes.iter().filter_map(|node| node.counts);
         counts.map(|counts| counts.total).sum()
     }
 }
 
-impl Overviews {
-    /// The picture of a stack. `None`: the stack is gone.
+impl OverviewCache {
+    /// Returns the overview of `stack`, or `None` if the stack no longer exists.
     ///
     /// # Errors
-    /// It can't be drawn.
-    pub async fn of(&self, replica: &Replica, stack: StackId) -> Result<Option<Drawn>, JoinError> {
-        let mut place = self.place(stack).lock_owned().await;
+    /// Returns an error if the rendering task panics or is cancelled.
+    pub async fn get_or_render(
+        &self,
+        replica: &Replica,
+        stack: StackId,
+    ) -> Result<Option<RenderedOverview>, JoinError> {
+        let mut entry = self.entry(stack).lock_owned().await;
         let index = replica.read_at(|state, index| state.stack(stack).map(|_| index));
         let Some(index) = index else {
             return Ok(None);
         };
-        if let Some(drawn) = &place.drawn
-            && (drawn.at.elapsed() < drawn.holds() || drawn.index == index)
+        if let Some(rendered) = &entry.rendered
+            && (rendered.rendered_at.elapsed() < rendered.ttl() || rendered.index == index)
         {
-            return Ok(Some(drawn.clone()));
+            return Ok(Some(rendered.clone()));
         }
-        let (replica, large) = (replica.clone(), self.large);
-        // Others wait for this thread. Whoever asked may give up, and the next one finds what was drawn.
-        spawn_blocking(move || place.draw(&replica, stack, index, large)).await
+        let (replica, large) = (replica.clone(), self.large_threshold);
+        // The blocking task owns the lock, so the result is cached even if this request is
+        // cancelled.
+        spawn_blocking(move || entry.render(&replica, stack, index, large)).await
     }
 
-    fn places(&self) -> MutexGuard<'_, HashMap<StackId, Place>> {
-        self.places.lock().unwrap_or_else(PoisonError::into_inner)
+    fn entries(&self) -> MutexGuard<'_, HashMap<StackId, SharedCacheEntry>> {
+        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn place(&self, stack: StackId) -> Place {
-        let mut places = self.places();
-        if places.len() >= KEPT {
-            // Those that somebody looks at are held, and those of large stacks.
-            places.retain(|_, place| Arc::strong_count(place) > 1);
+    fn entry(&self, stack: StackId) -> SharedCacheEntry {
+        let mut entries = self.entries();
+        if entries.len() >= CACHE_CAPACITY {
+            // Keep the entries that are in use by a request or pinned by the prefetcher.
+            entries.retain(|_, entry| Arc::strong_count(entry) > 1);
         }
-        Arc::clone(places.entry(stack).or_default())
+        Arc::clone(entries.entry(stack).or_default())
     }
 }
 
-impl Kept {
-    /// `None`: the stack is gone.
-    fn draw(&mut self, replica: &Replica, stack: StackId, index: u64, large: u64) -> Option<Drawn> {
+impl CachedOverview {
+    /// Renders the overview and caches the result. Returns `None` if the stack no longer exists.
+    fn render(
+        &mut self,
+        replica: &Replica,
+        stack: StackId,
+        index: u64,
+        large: u64,
+    ) -> Option<RenderedOverview> {
         let total = replica.read(|state| Some(state.stack(stack)?.counts.total()))?;
-        let drawn = match &self.shape {
-            Some(shape) if !shape.is_outdated(replica) => Some(colour(shape, replica, index)),
-            // Under its own index, so that it is drawn again even if nothing else happens.
-            Some(shape) if shape.is_recent() => Some(colour(shape, replica, shape.index)),
-            // Nearly all of a large stack at once is better than all of it after a wait.
-            Some(shape) if total >= large && !self.has_stood_in => {
-                self.has_stood_in = true;
-                Some(colour(shape, replica, shape.index))
-                    .filter(|it| is_near(it.resources(), total))
+        let rendered = match &self.layout {
+            Some(layout) if !layout.is_outdated(replica) => {
+                Some(render_layout(layout, replica, index))
+            }
+            // Use the layout's log index, so that the overview is rendered again even if the log
+            // does not advance.
+            Some(layout) if layout.is_recent() => {
+                Some(render_layout(layout, replica, layout.index))
+            }
+            // For a large stack, serve a nearly complete overview now instead of waiting for a new
+            // layout.
+            Some(layout) if total >= large && !self.served_stale => {
+                self.served_stale = true;
+                Some(render_layout(layout, replica, layout.index))
+                    .filter(|it| is_nearly_complete(it.resource_count(), total))
             }
             _ => None,
         };
-        self.drawn = drawn.or_else(|| Some(colour(self.fold(replica, stack)?, replica, index)));
-        self.drawn.clone()
+        self.rendered = rendered.or_else(|| {
+            Some(render_layout(
+                self.recompute_layout(replica, stack)?,
+                replica,
+                index,
+            ))
+        });
+        self.rendered.clone()
     }
 
-    /// Finds the shape anew. `None`: the stack is gone.
-    fn fold(&mut self, replica: &Replica, stack: StackId) -> Option<&Shape> {
+    /// Recomputes the layout. Returns `None` if the stack no longer exists.
+    fn recompute_layout(&mut self, replica: &Replica, stack: StackId) -> Option<&StackLayout> {
         *self = Self::default();
-        self.shape = Shape::of(replica, stack);
-        self.shape.as_ref()
+        self.layout = StackLayout::compute(replica, stack);
+        self.layout.as_ref()
     }
 }
 
-fn colour(shape: &Shape, replica: &Replica, index: u64) -> Drawn {
-    let began = Instant::now();
-    let overview = Arc::new(shape.coloured(replica));
-    Drawn {
-        at: Instant::now(),
-        took: began.elapsed(),
+fn render_layout(layout: &StackLayout, replica: &Replica, index: u64) -> RenderedOverview {
+    let started = Instant::now();
+    let overview = Arc::new(layout.render(replica));
+    RenderedOverview {
+        rendered_at: Instant::now(),
+        render_time: started.elapsed(),
         index,
         overview,
     }
 }
 
-/// Whether so many resources can stand for all of a stack: nine in ten.
-fn is_near(some: u64, all: u64) -> bool {
-    some >= all - all / 10
+/// Returns whether `count` is at least 90% of `total`.
+fn is_nearly_complete(count: u64, total: u64) -> bool {
+    count >= total - total / 10
 }
 
-/// The counts as the wire has them.
-pub(crate) fn counts(counts: &Counts) -> v1::Counts {
+/// Converts phase counts to their protobuf representation.
+pub(crate) fn counts_to_proto(counts: &PhaseCounts) -> v1::Counts {
     v1::Counts {
         waiting: counts.waiting,
         ready: counts.ready,

@@ -1,54 +1,57 @@
-//! How many resources of each node are in each phase, and which of them are named. Pure.
+//! Counts the resources of each node by phase, and selects the unsettled resources to list by name.
+//! Performs no I/O.
 
 use anneal_proto::v1;
 use anneal_statemachine::{
     id::Text,
-    view::{Counts, Phase},
+    view::{Phase, PhaseCounts},
 };
 
-/// Resources that are named of each phase, so that no phase hides another. The counts of the nodes tell of the rest.
-const NAMED: u64 = 120;
+/// Maximum number of resources listed by name. The limit is per phase, so that one phase cannot
+/// crowd out another.
+const MAX_LISTED_PER_PHASE: u64 = 120;
 
-pub(super) struct Phases {
-    pub(super) of_nodes: Vec<Counts>,
-    all: Counts,
-    named: Vec<(Phase, Text, u32)>,
+pub(super) struct PhaseCounter {
+    pub(super) per_node: Vec<PhaseCounts>,
+    totals: PhaseCounts,
+    listed: Vec<(Phase, Text, u32)>,
 }
 
-impl Phases {
+impl PhaseCounter {
     pub(super) fn new(nodes: usize) -> Self {
         Self {
-            of_nodes: vec![Counts::default(); nodes],
-            all: Counts::default(),
-            named: Vec::new(),
+            per_node: vec![PhaseCounts::default(); nodes],
+            totals: PhaseCounts::default(),
+            listed: Vec::new(),
         }
     }
 
     pub(super) fn count(&mut self, node: u32, name: &Text, phase: Phase) {
-        if let Some(counts) = self.of_nodes.get_mut(node as usize) {
-            *counts.of_mut(phase) += 1;
+        if let Some(counts) = self.per_node.get_mut(node as usize) {
+            *counts.count_mut(phase) += 1;
         }
-        let so_far = self.all.of_mut(phase);
+        let so_far = self.totals.count_mut(phase);
         *so_far += 1;
-        if phase != Phase::Settled && *so_far <= NAMED {
-            self.named.push((phase, name.clone(), node));
+        if phase != Phase::Settled && *so_far <= MAX_LISTED_PER_PHASE {
+            self.listed.push((phase, name.clone(), node));
         }
     }
 
-    /// The most urgent first.
+    /// Returns the listed resources, most urgent first.
     pub(super) fn notable(mut self) -> Vec<v1::Notable> {
-        self.named
+        self.listed
             .sort_by_key(|(phase, name, _)| (urgency(*phase), name.clone()));
         let notable = |(phase, name, node): (Phase, Text, u32)| v1::Notable {
             name: name.to_string(),
-            phase: phase.word().to_owned(),
+            phase: phase.as_str().to_owned(),
             node,
         };
-        self.named.into_iter().map(notable).collect()
+        self.listed.into_iter().map(notable).collect()
     }
 }
 
-/// What somebody has to see to comes first, then what moves, then what waits.
+/// Returns the sort key of a phase: phases that need an operator, then active phases, then waiting
+/// ones.
 fn urgency(phase: Phase) -> u8 {
     match phase {
         Phase::Failed => 0,
@@ -66,18 +69,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failure_is_named_first_however_much_else_is_not_settled() {
-        let mut phases = Phases::new(2);
+    fn failed_resource_is_listed_before_other_unsettled_resources() {
+        let mut phases = PhaseCounter::new(2);
         for phase in [Phase::Settled, Phase::Unwanted, Phase::Waiting] {
             for number in 0..5_000 {
                 phases.count(0, &format!("a{number}").into(), phase);
             }
         }
         phases.count(1, &"z".into(), Phase::Failed);
-        assert_eq!(phases.of_nodes[0].unwanted, 5_000);
-        assert_eq!(phases.of_nodes[1].total(), 1);
+        assert_eq!(phases.per_node[0].unwanted, 5_000);
+        assert_eq!(phases.per_node[1].total(), 1);
         let notable = phases.notable();
         assert_eq!((&*notable[0].name, notable[0].node), ("z", 1));
-        assert_eq!(notable.len() as u64, 1 + 2 * NAMED);
+        assert_eq!(notable.len() as u64, 1 + 2 * MAX_LISTED_PER_PHASE);
     }
 }

@@ -1,11 +1,11 @@
-//! The `Access` service.
+//! The `Access` service: tokens, certificate revocation and web UI sign-in.
 
 use std::sync::Arc;
 
-use anneal_planner::submit::{Refused, author, namespace, request_id};
+use anneal_planner::submit::{SubmitError, author, namespace, request_id};
 use anneal_proto::v1::{self, access_client::AccessClient, access_server::Access};
 use anneal_statemachine::{
-    access::{Grant, Revoked, Role, Token},
+    access::{Grant, Revocation, Role, Token},
     command::CommandKind,
     digest::Digest,
 };
@@ -14,26 +14,27 @@ use tonic::{Request, Response, Status};
 
 use super::{
     Api,
-    forward::{Place, place},
-    reads::begin,
+    forward::{CallRoute, route_call},
+    reads::begin_read,
     stacks::on_leader,
 };
 use crate::{
     access::{
-        caller::{Caller, KnownBy, Proof},
-        permit::{Permit, permitted, refused as not_allowed},
+        caller::{AuthMethod, CallCredentials, Caller},
+        permit::{Permit, authorize, permission_denied as not_allowed},
         token::check_id,
     },
-    status::refused,
+    status::to_status,
 };
 
-/// A token is made for a purpose, and not for a story.
+/// Maximum length of a token or certificate name, in characters.
 const NAME_LIMIT: usize = 100;
-/// When a certificate ends that nobody has seen: never, as far as it is remembered.
-const NOT_KNOWN: u64 = u64::MAX;
+/// Expiry time stored for a revoked certificate whose real expiry is unknown, so that the
+/// revocation is kept forever.
+const UNKNOWN_EXPIRY: u64 = u64::MAX;
 
-fn wrong(text: String) -> Status {
-    refused(Refused::Argument(text))
+fn invalid_argument(text: String) -> Status {
+    to_status(SubmitError::Argument(text))
 }
 
 #[tonic::async_trait]
@@ -42,21 +43,25 @@ impl Access for Api {
         &self,
         request: Request<v1::WhoAmIRequest>,
     ) -> Result<Response<v1::WhoAmIReply>, Status> {
-        let caller = Permit::of(&request)?.caller;
-        let (known_by, name, id) = match &caller.by {
-            KnownBy::User(user) => ("user", user.to_string(), String::new()),
-            KnownBy::Certificate {
+        let caller = Permit::from_request(&request)?.caller;
+        let (known_by, name, id) = match &caller.auth_method {
+            AuthMethod::LocalUser(user) => ("user", user.to_string(), String::new()),
+            AuthMethod::Certificate {
                 name, fingerprint, ..
             } => ("certificate", name.clone(), fingerprint.clone()),
-            KnownBy::Token { name, id } => ("token", name.clone(), id.clone()),
-            KnownBy::Visitor(visitor) => ("visitor", visitor.known.name.clone(), String::new()),
-            KnownBy::Nothing => ("nothing", String::new(), String::new()),
+            AuthMethod::Token { name, id } => ("token", name.clone(), id.clone()),
+            AuthMethod::ExternalUser(external_user) => (
+                "visitor",
+                external_user.identity.name.clone(),
+                String::new(),
+            ),
+            AuthMethod::Anonymous => ("nothing", String::new(), String::new()),
         };
         Ok(Response::new(v1::WhoAmIReply {
             known_by: known_by.to_owned(),
             name,
             id,
-            grants: caller.grants.iter().map(shown).collect(),
+            grants: caller.grants.iter().map(grant_to_proto).collect(),
             member: caller.is_member,
             expires_ms: caller.expires_ms.unwrap_or_default(),
         }))
@@ -66,14 +71,14 @@ impl Access for Api {
         &self,
         request: Request<v1::SignInRequest>,
     ) -> Result<Response<v1::SignInReply>, Status> {
-        let proof = request.extensions().get::<Arc<Proof>>().cloned();
-        let proof = proof.ok_or_else(|| {
-            not_allowed("a browser that is signed in can't sign in others: `anneal ui` does")
+        let credentials = request.extensions().get::<Arc<CallCredentials>>().cloned();
+        let credentials = credentials.ok_or_else(|| {
+            not_allowed("a web UI session cannot sign in other browsers: run `anneal ui` instead")
         })?;
-        let who = Permit::of(&request)?.caller.name();
+        let user = Permit::from_request(&request)?.caller.name();
         Ok(Response::new(v1::SignInReply {
-            secure: proof.is_secure(),
-            code: self.sessions.invite(who, proof),
+            secure: credentials.is_secure(),
+            code: self.sessions.issue_code(user, credentials),
             address: self.address.to_string(),
         }))
     }
@@ -82,32 +87,32 @@ impl Access for Api {
         &self,
         request: Request<v1::CreateTokenRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
-        let caller = Permit::of(&request)?.caller;
-        let grants = request.get_ref().grants.iter().map(read_grant);
+        let caller = Permit::from_request(&request)?.caller;
+        let grants = request.get_ref().grants.iter().map(parse_grant);
         let grants = grants.collect::<Result<Vec<_>, _>>()?;
         if grants.is_empty() {
-            return Err(wrong(
-                "a token without a role is good for nothing".to_owned(),
+            return Err(invalid_argument(
+                "a token must grant at least one role".to_owned(),
             ));
         }
-        check_may_give(&caller, &grants)?;
+        check_may_grant(&caller, &grants)?;
         let message = on_leader!(self, request, AccessClient, create_token);
         let created_ms = now_ms();
         let expires_ms = match message.lifetime_ms {
             0 => None,
             lifetime => Some(created_ms.saturating_add(lifetime)),
         };
-        check_id(&message.id).map_err(wrong)?;
+        check_id(&message.id).map_err(invalid_argument)?;
         let token = Token {
             id: message.id.into(),
-            secret: digest(&message.digest)?,
-            name: purpose(&message.name)?.into(),
+            secret: parse_digest(&message.digest)?,
+            name: validate_name(&message.name)?.into(),
             grants: grants.into(),
             created_ms,
             expires_ms,
-            by: author(&message.by).map_err(refused)?,
+            created_by: author(&message.by).map_err(to_status)?,
         };
-        let request = request_id(&message.request_id).map_err(refused)?;
+        let request = request_id(&message.request_id).map_err(to_status)?;
         self.commit(CommandKind::CreateToken { request, token })
             .await
     }
@@ -116,16 +121,16 @@ impl Access for Api {
         &self,
         request: Request<v1::RevokeTokenRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
-        let caller = Permit::of(&request)?.caller;
-        begin(&self.replica, false).await?;
+        let caller = Permit::from_request(&request)?.caller;
+        begin_read(&self.replica, false).await?;
         let id = request.get_ref().id.clone();
-        // One that is not there is refused by whoever carries this out.
+        // An unknown token is rejected later, by the state machine.
         let grants = self
             .replica
             .read(|state| Some(state.token(&id)?.grants.clone()));
-        check_may_give(&caller, &grants.unwrap_or_default())?;
+        check_may_grant(&caller, &grants.unwrap_or_default())?;
         let message = on_leader!(self, request, AccessClient, revoke_token);
-        let request = request_id(&message.request_id).map_err(refused)?;
+        let request = request_id(&message.request_id).map_err(to_status)?;
         let id = message.id.into();
         self.commit(CommandKind::RevokeToken { request, id }).await
     }
@@ -135,17 +140,17 @@ impl Access for Api {
         request: Request<v1::RevokeCertificateRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
         let message = on_leader!(self, request, AccessClient, revoke_certificate);
-        let certificate = Revoked {
-            fingerprint: digest(&message.fingerprint)?,
-            name: purpose(&message.name)?.into(),
+        let certificate = Revocation {
+            fingerprint: parse_digest(&message.fingerprint)?,
+            name: validate_name(&message.name)?.into(),
             not_after_ms: match message.not_after_ms {
-                0 => NOT_KNOWN,
+                0 => UNKNOWN_EXPIRY,
                 end => end,
             },
             revoked_ms: now_ms(),
-            by: author(&message.by).map_err(refused)?,
+            revoked_by: author(&message.by).map_err(to_status)?,
         };
-        let request = request_id(&message.request_id).map_err(refused)?;
+        let request = request_id(&message.request_id).map_err(to_status)?;
         let revoke = CommandKind::RevokeCertificate {
             request,
             certificate,
@@ -157,18 +162,18 @@ impl Access for Api {
         &self,
         request: Request<v1::ListAccessRequest>,
     ) -> Result<Response<v1::ListAccessReply>, Status> {
-        let caller = Permit::of(&request)?.caller;
-        begin(&self.replica, permitted(request)?.local).await?;
+        let caller = Permit::from_request(&request)?.caller;
+        begin_read(&self.replica, authorize(request)?.local).await?;
         let reply = self.replica.read(|state| {
             let tokens = state
                 .tokens()
-                .filter(|token| may_give(&caller, &token.grants));
+                .filter(|token| may_grant(&caller, &token.grants));
             let revoked = state
                 .revoked_certificates()
-                .filter(|_| caller.has(Role::Admin, None));
+                .filter(|_| caller.has_role(Role::Admin, None));
             v1::ListAccessReply {
-                tokens: tokens.map(shown_token).collect(),
-                revoked: revoked.map(shown_revoked).collect(),
+                tokens: tokens.map(token_to_proto).collect(),
+                revoked: revoked.map(revocation_to_proto).collect(),
             }
         });
         Ok(Response::new(reply))
@@ -178,7 +183,7 @@ impl Access for Api {
 impl Api {
     async fn commit(&self, kind: CommandKind) -> Result<Response<v1::ChangeReply>, Status> {
         let committed = self.submitter.commit_accepted(kind).await;
-        let committed = committed.map_err(refused)?;
+        let committed = committed.map_err(to_status)?;
         Ok(Response::new(v1::ChangeReply {
             changed: true,
             index: committed.index,
@@ -187,89 +192,92 @@ impl Api {
     }
 }
 
-/// Nobody gives away, or takes, more than an administrator of the same namespaces may.
-fn may_give(caller: &Caller, grants: &[Grant]) -> bool {
+/// Whether the caller is an administrator of every namespace in `grants`, as required to create or
+/// revoke such a token.
+fn may_grant(caller: &Caller, grants: &[Grant]) -> bool {
     let mut grants = grants.iter();
-    grants.all(|grant| caller.has(Role::Admin, grant.namespace.as_deref()))
+    grants.all(|grant| caller.has_role(Role::Admin, grant.namespace.as_deref()))
 }
 
-fn check_may_give(caller: &Caller, grants: &[Grant]) -> Result<(), Status> {
-    if may_give(caller, grants) {
+fn check_may_grant(caller: &Caller, grants: &[Grant]) -> Result<(), Status> {
+    if may_grant(caller, grants) {
         return Ok(());
     }
     let name = caller.name();
     Err(not_allowed(&format!(
-        "{name} may not do this: tokens are made and revoked by administrators, of the same namespaces or of all"
+        "permission denied for {name}: creating or revoking a token requires the admin role \
+         in every namespace that the token covers"
     )))
 }
 
-fn purpose(name: &str) -> Result<&str, Status> {
+fn validate_name(name: &str) -> Result<&str, Status> {
     let name = name.trim();
     let fits = (1..=NAME_LIMIT).contains(&name.chars().count());
     match fits && !name.contains(char::is_control) {
         true => Ok(name),
-        false => Err(wrong(format!(
-            "a name is one line of 1 to {NAME_LIMIT} characters, without control characters"
+        false => Err(invalid_argument(format!(
+            "the name must be a single line of 1 to {NAME_LIMIT} characters without control \
+             characters"
         ))),
     }
 }
 
-fn digest(given: &[u8]) -> Result<Digest, Status> {
+fn parse_digest(given: &[u8]) -> Result<Digest, Status> {
     let given = given.try_into();
     given
         .map(Digest)
-        .map_err(|_| wrong("a digest (SHA-256) has 32 bytes".to_owned()))
+        .map_err(|_| invalid_argument("a SHA-256 digest must be 32 bytes long".to_owned()))
 }
 
-fn read_grant(grant: &v1::Grant) -> Result<Grant, Status> {
-    let role = Role::of(&grant.role);
+fn parse_grant(grant: &v1::Grant) -> Result<Grant, Status> {
+    let role = Role::from_name(&grant.role);
     let role = role.ok_or_else(|| {
-        wrong(format!(
-            "there is no role {}: expected viewer, operator or admin",
+        invalid_argument(format!(
+            "unknown role {}: expected viewer, operator or admin",
             grant.role
         ))
     })?;
     let named = grant.namespace.as_deref().map(namespace);
-    let named = named.transpose().map_err(refused)?;
+    let named = named.transpose().map_err(to_status)?;
     Ok(Grant {
         role,
         namespace: named.map(Into::into),
     })
 }
 
-fn shown(grant: &Grant) -> v1::Grant {
+fn grant_to_proto(grant: &Grant) -> v1::Grant {
     v1::Grant {
-        role: grant.role.word().to_owned(),
+        role: grant.role.as_str().to_owned(),
         namespace: grant.namespace.as_ref().map(ToString::to_string),
     }
 }
 
-fn shown_token(token: &Token) -> v1::Token {
+fn token_to_proto(token: &Token) -> v1::Token {
     v1::Token {
         id: token.id.to_string(),
         name: token.name.to_string(),
-        grants: token.grants.iter().map(shown).collect(),
+        grants: token.grants.iter().map(grant_to_proto).collect(),
         created_ms: token.created_ms,
         expires_ms: token.expires_ms.unwrap_or_default(),
         by: token
-            .by
+            .created_by
             .as_ref()
             .map(ToString::to_string)
             .unwrap_or_default(),
     }
 }
 
-fn shown_revoked(certificate: &Revoked) -> v1::RevokedCertificate {
+fn revocation_to_proto(certificate: &Revocation) -> v1::RevokedCertificate {
     v1::RevokedCertificate {
         fingerprint: certificate.fingerprint.to_string(),
         name: certificate.name.to_string(),
         revoked_ms: certificate.revoked_ms,
         not_after_ms: match certificate.not_after_ms {
-            NOT_KNOWN => 0,
+            UNKNOWN_EXPIRY => 0,
             end => end,
         },
         by: certificate
-            .by
+            .revoked_by
             .as_ref()
             .map(ToString::to_string)
             .unwrap_or_default(),

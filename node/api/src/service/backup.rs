@@ -1,4 +1,4 @@
-//! A backup as it is sent: written while it is taken.
+//! Streams a backup to the client while the backup is being written.
 
 use std::io::{self, Write};
 
@@ -10,35 +10,37 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use super::Api;
-use crate::status::storage;
+use crate::status::storage_error_status;
 
-/// Chunks that wait to be taken.
-const AHEAD: usize = 8;
+/// Number of chunks buffered for the client.
+const BUFFERED_CHUNKS: usize = 8;
 
-/// The file of a backup of what this member knows now.
+/// Returns a backup of this member's current state as a stream of chunks.
 pub(super) fn chunks(api: &Api) -> ReceiverStream<Result<v1::BackupChunk, Status>> {
-    let (sender, chunks) = mpsc::channel(AHEAD);
+    let (sender, chunks) = mpsc::channel(BUFFERED_CHUNKS);
     let (replica, data_dir) = (api.replica.clone(), api.data_dir.clone());
     spawn_blocking(move || {
-        let mut out = Sending(sender);
+        let mut out = ChunkWriter(sender);
         if let Err(error) = backup::write(&replica, &data_dir, &mut out) {
-            anneal_telemetry::warn!(%error, "a backup ended early");
-            // Whoever asked may be gone.
-            let _ = out.0.blocking_send(Err(storage(error.to_string())));
+            anneal_telemetry::warn!(%error, "failed to stream a backup");
+            // The client may have disconnected.
+            let _ = out
+                .0
+                .blocking_send(Err(storage_error_status(error.to_string())));
         }
     });
     ReceiverStream::new(chunks)
 }
 
-struct Sending(mpsc::Sender<Result<v1::BackupChunk, Status>>);
+struct ChunkWriter(mpsc::Sender<Result<v1::BackupChunk, Status>>);
 
-impl Write for Sending {
+impl Write for ChunkWriter {
     fn write(&mut self, data: &[u8]) -> io::Result<usize> {
         let chunk = v1::BackupChunk {
             data: Bytes::copy_from_slice(data),
         };
-        let gone = |_| io::Error::new(io::ErrorKind::BrokenPipe, "nobody takes it any more");
-        self.0.blocking_send(Ok(chunk)).map_err(gone)?;
+        let disconnected = |_| io::Error::new(io::ErrorKind::BrokenPipe, "the client disconnected");
+        self.0.blocking_send(Ok(chunk)).map_err(disconnected)?;
         Ok(data.len())
     }
 

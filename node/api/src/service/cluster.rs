@@ -1,6 +1,6 @@
-//! The `Cluster` service.
+//! The `Cluster` service: membership, status and cluster-wide operations.
 
-use anneal_planner::submit::{Refused, request_id};
+use anneal_planner::submit::{SubmitError, request_id};
 use anneal_proto::v1::{self, cluster_client::ClusterClient, cluster_server::Cluster};
 use anneal_runtime::queue;
 use anneal_statemachine::{
@@ -11,9 +11,9 @@ use anneal_statemachine::{
 };
 use anneal_store::{
     cluster_id,
-    network::identify::where_it_works,
+    network::identify::find_member_with_leader,
     replica::{
-        MemberView, MembershipError, ProposeError, RaiseError, ReadError, Role, holding_back,
+        MemberView, MembershipError, ProposeError, RaiseError, ReadError, Role, blocking_members,
     },
 };
 use anneal_telemetry::{clock::now_ms, totals::Totals};
@@ -22,17 +22,18 @@ use tonic::{Code, Request, Response, Status};
 
 use super::{
     Api,
-    forward::{Place, place},
-    reads::{begin, outage},
+    forward::{CallRoute, route_call},
+    reads::{begin_read, outage_status},
     stacks::on_leader,
 };
 use crate::{
-    access::permit::{Permit, permitted},
-    status::{membership, refused, status, storage, unreadable},
+    access::permit::{Permit, authorize},
+    status::{membership_error_status, read_error_status, status, storage_error_status, to_status},
 };
 
-/// A member may be this far behind and still count as caught up: what a moment of load brings.
-const BEHIND_ENTRIES: u64 = 1000;
+/// Number of unapplied log entries up to which a member still counts as healthy. Allows for short
+/// bursts of load.
+const MAX_HEALTHY_LAG: u64 = 1000;
 
 #[tonic::async_trait]
 impl Cluster for Api {
@@ -42,7 +43,7 @@ impl Cluster for Api {
         &self,
         request: Request<v1::MembersRequest>,
     ) -> Result<Response<v1::MembersReply>, Status> {
-        begin(&self.replica, permitted(request)?.local).await?;
+        begin_read(&self.replica, authorize(request)?.local).await?;
         let members = self
             .replica
             .members()
@@ -51,7 +52,7 @@ impl Cluster for Api {
             .map(|member| v1::Member {
                 id: member.id,
                 address: member.address,
-                role: member.role.word().to_owned(),
+                role: member.role.as_str().to_owned(),
                 last_log_index: member.last_log_index,
                 applied_index: member.applied_index,
                 reachable: member.reachable,
@@ -69,7 +70,7 @@ impl Cluster for Api {
         &self,
         request: Request<v1::MembersRequest>,
     ) -> Result<Response<v1::ClusterStatus>, Status> {
-        begin(&self.replica, permitted(request)?.local).await?;
+        begin_read(&self.replica, authorize(request)?.local).await?;
         let cluster = self.replica.cluster();
         let (totals, feature_level, paused) = self
             .replica
@@ -91,7 +92,7 @@ impl Cluster for Api {
             in_flight: totals.running,
             feature_level,
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            healthy: self.replica.is_led() && behind <= BEHIND_ENTRIES,
+            healthy: self.replica.has_active_leader() && behind <= MAX_HEALTHY_LAG,
             releases,
             paused,
             alarms,
@@ -102,12 +103,20 @@ impl Cluster for Api {
         &self,
         request: Request<v1::UpgradeRequest>,
     ) -> Result<Response<v1::UpgradeReply>, Status> {
-        // A leader that is too old does not know this call: whoever is asked can tell that, and who else is.
-        begin(&self.replica, false).await?;
-        self.replica.next_level().await.map_err(not_raised)?;
+        // Check before forwarding: an outdated leader does not implement this RPC, whereas this
+        // member can report which members are outdated.
+        begin_read(&self.replica, false).await?;
+        self.replica
+            .next_level()
+            .await
+            .map_err(upgrade_error_status)?;
         let v1::UpgradeRequest {} = on_leader!(self, request, ClusterClient, upgrade);
         let before = self.replica.level().get();
-        let feature_level = self.replica.raise_level().await.map_err(not_raised)?;
+        let feature_level = self
+            .replica
+            .raise_level()
+            .await
+            .map_err(upgrade_error_status)?;
         Ok(Response::new(v1::UpgradeReply {
             feature_level,
             changed: feature_level != before,
@@ -118,10 +127,19 @@ impl Cluster for Api {
         &self,
         request: Request<v1::MemberVerbRequest>,
     ) -> Result<Response<v1::MemberVerbReply>, Status> {
-        let message = on_leader!(self, request, ClusterClient, promote, ask_patiently);
-        let member = self.member(&message).await?;
+        let message = on_leader!(
+            self,
+            request,
+            ClusterClient,
+            promote,
+            forward_without_timeout
+        );
+        let member = self.find_member(&message).await?;
         let changed = member.role == Role::Learner;
-        self.replica.promote(member.id).await.map_err(membership)?;
+        self.replica
+            .promote(member.id)
+            .await
+            .map_err(membership_error_status)?;
         Ok(self.verb_reply(changed))
     }
 
@@ -129,10 +147,19 @@ impl Cluster for Api {
         &self,
         request: Request<v1::MemberVerbRequest>,
     ) -> Result<Response<v1::MemberVerbReply>, Status> {
-        let message = on_leader!(self, request, ClusterClient, demote, ask_patiently);
-        let member = self.member(&message).await?;
+        let message = on_leader!(
+            self,
+            request,
+            ClusterClient,
+            demote,
+            forward_without_timeout
+        );
+        let member = self.find_member(&message).await?;
         let changed = member.role != Role::Learner;
-        self.replica.demote(member.id).await.map_err(membership)?;
+        self.replica
+            .demote(member.id)
+            .await
+            .map_err(membership_error_status)?;
         Ok(self.verb_reply(changed))
     }
 
@@ -140,23 +167,30 @@ impl Cluster for Api {
         &self,
         request: Request<v1::MemberVerbRequest>,
     ) -> Result<Response<v1::MemberVerbReply>, Status> {
-        let message = on_leader!(self, request, ClusterClient, remove, ask_patiently);
-        let id = self.member(&message).await?.id;
-        // Its engine lives on for a while, and would be given work that nobody hears of again.
+        let message = on_leader!(
+            self,
+            request,
+            ClusterClient,
+            remove,
+            forward_without_timeout
+        );
+        let id = self.find_member(&message).await?.id;
+        // Drain the member first. Its lease outlives the removal, so the engine could be assigned
+        // work whose results would never arrive.
         let was_drained = self.replica.read(|state| state.drained().contains(&id));
         if !was_drained && let Err(error) = self.drain_member(&message, true).await {
-            // A cluster of an older level knows no such thing.
-            anneal_telemetry::debug!(%error, "a member is removed that is in service");
+            // Draining is not supported at older feature levels.
+            anneal_telemetry::debug!(%error, "failed to drain the member before removal");
         }
         match self.replica.remove(id).await {
             Ok(()) => Ok(self.verb_reply(true)),
-            // It is asked for again where leadership has moved to.
-            Err(error @ MembershipError::NotLeader(_)) => Err(membership(error)),
+            // The client retries on the new leader, so the member stays drained.
+            Err(error @ MembershipError::NotLeader(_)) => Err(membership_error_status(error)),
             Err(error) => {
                 if !was_drained {
                     self.drain_member(&message, false).await?;
                 }
-                Err(membership(error))
+                Err(membership_error_status(error))
             }
         }
     }
@@ -165,13 +199,23 @@ impl Cluster for Api {
         &self,
         request: Request<v1::MemberVerbRequest>,
     ) -> Result<Response<v1::MemberVerbReply>, Status> {
-        let message = on_leader!(self, request, ClusterClient, transfer_leader, ask_patiently);
+        let message = on_leader!(
+            self,
+            request,
+            ClusterClient,
+            transfer_leader,
+            forward_without_timeout
+        );
         let to = match message.member == 0 && message.address.is_empty() {
             true => None,
-            false => Some(self.member(&message).await?.id),
+            false => Some(self.find_member(&message).await?.id),
         };
         let before = self.replica.member_id();
-        let leader = self.replica.transfer_leader(to).await.map_err(membership)?;
+        let leader = self
+            .replica
+            .transfer_leader(to)
+            .await
+            .map_err(membership_error_status)?;
         Ok(Response::new(v1::MemberVerbReply {
             leader: leader.member_id,
             changed: leader.member_id != before,
@@ -182,10 +226,10 @@ impl Cluster for Api {
         &self,
         request: Request<v1::MembersRequest>,
     ) -> Result<Response<v1::ActivityReply>, Status> {
-        permitted(request)?;
-        let waited = queue::age(&self.replica);
+        authorize(request)?;
+        let queue_age = queue::age(&self.replica);
         Ok(Response::new(v1::ActivityReply {
-            queue_age_ms: u64::try_from(waited.as_millis()).unwrap_or(u64::MAX),
+            queue_age_ms: u64::try_from(queue_age.as_millis()).unwrap_or(u64::MAX),
             ..self.replica.activity().last_hour(now_ms())
         }))
     }
@@ -194,24 +238,25 @@ impl Cluster for Api {
         &self,
         request: Request<v1::MembersRequest>,
     ) -> Result<Response<v1::EnginesReply>, Status> {
-        begin(&self.replica, permitted(request)?.local).await?;
+        begin_read(&self.replica, authorize(request)?.local).await?;
         let membership = self.replica.membership();
         let engines = self.replica.read(|state| {
-            // Of a member that was removed there is nothing to see, unless its machine is still to be forgotten.
-            let is_of_use = |view: &EngineView<'_>| {
+            // Hide the expired engine of a removed member, unless its host still has resources and
+            // must be forgotten explicitly.
+            let is_relevant = |view: &EngineView<'_>| {
                 view.row.lease != LeaseState::Expired
                     || membership.get_node(&view.engine.member).is_some()
-                    || state.is_missed(&view.row.host)
+                    || state.is_host_lost(&view.row.host)
             };
             state
                 .engines()
-                .filter(is_of_use)
+                .filter(is_relevant)
                 .map(|view| v1::Engine {
                     member_id: view.engine.member,
                     incarnation: view.engine.incarnation,
                     address: view.row.address.to_string(),
                     host_id: view.row.host.to_string(),
-                    lease: view.row.lease.word().to_owned(),
+                    lease: view.row.lease.as_str().to_owned(),
                     capacity: match view.row.lease {
                         LeaseState::Expired => 0,
                         LeaseState::Live | LeaseState::Draining => view.row.capacity,
@@ -229,14 +274,14 @@ impl Cluster for Api {
         request: Request<v1::ForgetHostRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
         let message = on_leader!(self, request, ClusterClient, forget_host);
-        let request = request_id(&message.request_id).map_err(refused)?;
+        let request = request_id(&message.request_id).map_err(to_status)?;
         let host = message.host_id.into();
         let kind = CommandKind::ForgetHost { request, host };
         let committed = self
             .submitter
             .commit_accepted(kind)
             .await
-            .map_err(refused)?;
+            .map_err(to_status)?;
         Ok(Response::new(v1::ChangeReply {
             changed: true,
             index: committed.index,
@@ -248,7 +293,7 @@ impl Cluster for Api {
         &self,
         request: Request<v1::MembersRequest>,
     ) -> Result<Response<Self::BackupStream>, Status> {
-        begin(&self.replica, permitted(request)?.local).await?;
+        begin_read(&self.replica, authorize(request)?.local).await?;
         Ok(Response::new(super::backup::chunks(self)))
     }
 
@@ -256,7 +301,7 @@ impl Cluster for Api {
         &self,
         request: Request<v1::ClearAlarmRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
-        let message = permitted(request)?;
+        let message = authorize(request)?;
         let mut changed = false;
         for member in self.replica.members().await {
             if message.member == 0 || message.member == member.id {
@@ -264,7 +309,7 @@ impl Cluster for Api {
                 let cleared = self.replica.clear_alarm(member.id, &member.address, name);
                 match cleared.await {
                     Ok(was) => changed |= was,
-                    // It was asked for by name.
+                    // An unreachable member is an error only if the request named that member.
                     Err(error) if message.member != 0 => return Err(error),
                     Err(_) => {}
                 }
@@ -280,9 +325,9 @@ impl Cluster for Api {
         &self,
         request: Request<v1::AuditRequest>,
     ) -> Result<Response<v1::AuditReply>, Status> {
-        let permit = Permit::of(&request)?;
-        let message = permitted(request)?;
-        begin(&self.replica, false).await?;
+        let permit = Permit::from_request(&request)?;
+        let message = authorize(request)?;
+        begin_read(&self.replica, false).await?;
         super::audit::page(&self.replica, &permit, &message).map(Response::new)
     }
 
@@ -307,7 +352,7 @@ impl Cluster for Api {
         request: Request<v1::ClusterVerbRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
         let message = on_leader!(self, request, ClusterClient, pause);
-        self.pause_all(&message, true).await
+        self.set_cluster_paused(&message, true).await
     }
 
     async fn resume(
@@ -315,19 +360,19 @@ impl Cluster for Api {
         request: Request<v1::ClusterVerbRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
         let message = on_leader!(self, request, ClusterClient, resume);
-        self.check_alone().await?;
-        self.pause_all(&message, false).await
+        self.check_previous_cluster_stopped().await?;
+        self.set_cluster_paused(&message, false).await
     }
 
     async fn providers(
         &self,
         request: Request<v1::ProvidersRequest>,
     ) -> Result<Response<v1::ProvidersReply>, Status> {
-        let only = permitted(request)?.r#type;
+        let type_filter = authorize(request)?.r#type;
         let registry = self.submitter.compiler().registry;
         let types: Vec<v1::ProviderType> = registry
             .listed()
-            .filter(|schema| only.is_empty() || schema.name == only)
+            .filter(|schema| type_filter.is_empty() || schema.name == type_filter)
             .map(|schema| v1::ProviderType {
                 provider: provider_of(&schema.name).to_owned(),
                 r#type: schema.name.clone(),
@@ -335,9 +380,9 @@ impl Cluster for Api {
                 schema_json: schema.json().to_string(),
             })
             .collect();
-        if types.is_empty() && !only.is_empty() {
-            let mut text = format!("there is no resource type {only}");
-            if let Some(near) = registry.nearest(&only) {
+        if types.is_empty() && !type_filter.is_empty() {
+            let mut text = format!("there is no resource type {type_filter}");
+            if let Some(near) = registry.nearest(&type_filter) {
                 text.push_str(&format!("; did you mean {near}?"));
             }
             return Err(status(Code::NotFound, "type_not_found", &text));
@@ -351,40 +396,43 @@ fn labels(labels: &[(Text, Text)]) -> Vec<String> {
     labels.iter().map(one).collect()
 }
 
-/// The provider's name: the type's, without its last word.
+/// Returns the provider name of a resource type, which is the type name without its last segment.
 fn provider_of(type_name: &str) -> &str {
     type_name
         .rsplit_once("::")
         .map_or(type_name, |(provider, _)| provider)
 }
 
-fn not_raised(error: RaiseError) -> Status {
+fn upgrade_error_status(error: RaiseError) -> Status {
     let message = error.to_string();
     match error {
         RaiseError::HeldBack { .. } => {
             status(Code::FailedPrecondition, "level_held_back", &message)
         }
         RaiseError::Propose(ProposeError::NotLeader(hint)) => {
-            unreadable(ReadError::NotLeader(hint))
+            read_error_status(ReadError::NotLeader(hint))
         }
         RaiseError::Propose(_) => status(Code::Unavailable, "no_quorum", &message),
-        RaiseError::Storage(_) => storage(message),
+        RaiseError::Storage(_) => storage_error_status(message),
     }
 }
 
 impl Api {
-    /// The cluster from whose state this one began must not work any more: both would manage the same things.
-    async fn check_alone(&self) -> Result<(), Status> {
+    /// Fails if the cluster from which this cluster was restored is still running, because both
+    /// would manage the same resources.
+    async fn check_previous_cluster_stopped(&self) -> Result<(), Status> {
         let own = &self.replica.addressee().cluster_id;
-        let Some(before) = cluster_id::before(own) else {
+        let Some(before) = cluster_id::predecessor_id(own) else {
             return Ok(());
         };
-        let listened = self.before.iter().cloned();
-        match where_it_works(self.replica.channels(), before, listened).await {
+        let addresses = self.previous_addresses.iter().cloned();
+        match find_member_with_leader(self.replica.channels(), before, addresses).await {
             Some(address) => {
                 let text = format!(
-                    "the cluster from whose state this one began works: {address} answers, and knows its leader. Both would manage the same \
-                     things. End all of its members first, or leave this one paused"
+                    "the cluster from which this cluster was restored is still running: \
+                     {address} is reachable and has a leader. Both clusters would manage the \
+                     same resources. Stop all members of the old cluster first, or leave \
+                     this cluster paused"
                 );
                 Err(status(
                     Code::FailedPrecondition,
@@ -396,17 +444,17 @@ impl Api {
         }
     }
 
-    /// Pauses the whole cluster, or has it go on.
-    async fn pause_all(
+    /// Pauses or resumes the whole cluster.
+    async fn set_cluster_paused(
         &self,
         message: &v1::ClusterVerbRequest,
         paused: bool,
     ) -> Result<Response<v1::ChangeReply>, Status> {
-        let request = request_id(&message.request_id).map_err(refused)?;
+        let request = request_id(&message.request_id).map_err(to_status)?;
         let was = self.replica.read(|state| state.is_paused());
         let kind = CommandKind::PauseCluster { request, paused };
         let committed = self.submitter.commit_accepted(kind).await;
-        let committed = committed.map_err(refused)?;
+        let committed = committed.map_err(to_status)?;
         Ok(Response::new(v1::ChangeReply {
             changed: was != paused,
             index: committed.index,
@@ -414,7 +462,7 @@ impl Api {
         }))
     }
 
-    /// What every member runs, and how it stands to the others.
+    /// Collects each member's version, feature level support and alarms.
     async fn releases(&self, feature_level: u32) -> (Vec<v1::MemberRelease>, Vec<v1::Alarm>) {
         let mut members = self.replica.releases().await;
         let mut alarms = Vec::new();
@@ -426,10 +474,10 @@ impl Api {
                 text: alarm.text,
             }));
         }
-        let differing = self.replica.differing();
-        let holding_back = holding_back(&members, feature_level);
+        let differing = self.replica.diverged_members();
+        let holding_back = blocking_members(&members, feature_level);
         let holding_back: Vec<u64> = holding_back.iter().map(|member| member.id).collect();
-        let told = members.into_iter().map(|member| {
+        let releases = members.into_iter().map(|member| {
             let reachable = member.release.is_some();
             let (version, newest_level) = member.release.map_or_else(Default::default, |release| {
                 (release.version, release.newest_level)
@@ -444,16 +492,16 @@ impl Api {
                 differs_at: differing.get(&member.id).copied().unwrap_or_default(),
             }
         });
-        (told.collect(), alarms)
+        (releases.collect(), alarms)
     }
 
-    /// Takes a member's engine out of service, or puts it back.
+    /// Drains a member's engine, or returns the engine to service.
     async fn drain_member(
         &self,
         message: &v1::MemberVerbRequest,
         drained: bool,
     ) -> Result<Response<v1::MemberVerbReply>, Status> {
-        let member = self.member(message).await?.id;
+        let member = self.find_member(message).await?.id;
         let was = self.replica.read(|state| state.drained().contains(&member));
         let request = RequestId(uuid::Uuid::now_v7().into_bytes());
         let kind = CommandKind::DrainMember {
@@ -462,19 +510,23 @@ impl Api {
             drained,
         };
         let committed = self.submitter.commit_accepted(kind).await;
-        committed.map_err(refused)?;
+        committed.map_err(to_status)?;
         Ok(self.verb_reply(was != drained))
     }
 
-    /// The member that a verb is about, by id or by address.
-    async fn member(&self, message: &v1::MemberVerbRequest) -> Result<MemberView, Status> {
+    /// Finds the member that a request identifies by id or address.
+    async fn find_member(&self, message: &v1::MemberVerbRequest) -> Result<MemberView, Status> {
         if message.member == 0 && message.address.is_empty() {
-            let text = "say which member: by id or by address".to_owned();
-            return Err(refused(Refused::Argument(text)));
+            let text = "specify a member by id or by address".to_owned();
+            return Err(to_status(SubmitError::Argument(text)));
         }
         let members = self.replica.members().await;
         if members.is_empty() {
-            return Err(outage(&self.replica, "this member knows no other yet").await);
+            return Err(outage_status(
+                &self.replica,
+                "this member has not received the cluster membership yet",
+            )
+            .await);
         }
         let found = members.into_iter().find(|member| match message.member {
             0 => member.address == message.address,

@@ -25,19 +25,19 @@ pub(super) fn coded(message: &Message) -> v1::CodedMessage {
     }
 }
 
-fn join(messages: &[v1::CodedMessage], separator: &str) -> String {
+fn append_message(messages: &[v1::CodedMessage], separator: &str) -> String {
     let texts: Vec<&str> = messages.iter().map(|it| it.text.as_str()).collect();
     texts.join(separator)
 }
 
 /// Renders the `reason` of a resource or an instance from its `reason_details`.
 pub(super) fn resource_reason(details: &[v1::CodedMessage]) -> String {
-    join(details, CAUSE_SEPARATOR)
+    append_message(details, CAUSE_SEPARATOR)
 }
 
 /// Renders the `reason` of a stack from its `reason_details`.
 pub(super) fn stack_reason(details: &[v1::CodedMessage]) -> String {
-    join(details, LIST_SEPARATOR)
+    append_message(details, LIST_SEPARATOR)
 }
 
 /// Renders one entry of an explanation.

@@ -1,4 +1,4 @@
-//! The `Events` service, and events as the wire has them.
+//! The `Events` service, and the conversion of events to protocol messages.
 
 use std::collections::HashMap;
 
@@ -16,24 +16,29 @@ use anneal_store::replica::Rows;
 use tonic::{Code, Request, Response, Status};
 
 use super::{
-    Api, coded::coded, found, mask::MASK, operations, redact::redact_watch, resource::is_secret_id,
-    stack::end_word, stacks::Replies, token, under_way::under_way, watch,
+    Api, coded::coded, external_reference, in_progress::in_progress_events, mask::MASK, operations,
+    page_token, redact::redact_watch, resource::is_secret_id, stack::action_status_str,
+    stacks::Replies, watch,
 };
 use crate::{
     access::disclosure::authorize_read,
-    status::{status, storage},
+    status::{status, storage_error_status},
 };
 
-/// Events looked at for one page of a resource's own, so that a page ends in bounded time.
-const LOOKED_AT: usize = 20_000;
+/// Maximum number of events scanned per page, which bounds the latency of a listing filtered by
+/// resource.
+const MAX_EVENTS_SCANNED: usize = 20_000;
 
-/// The names of stacks, also of those that have gone since.
+/// The namespace and name of each stack, retained after the stack is deleted.
 #[derive(Default)]
-pub(crate) struct Names(HashMap<StackId, (Text, Text)>);
+pub(crate) struct StackNames(HashMap<StackId, (Text, Text)>);
 
-impl Names {
-    /// Those of these stacks, as they are now.
-    pub(crate) fn now(state: &StateMachine, ids: impl IntoIterator<Item = StackId>) -> Self {
+impl StackNames {
+    /// Reads the current names of the given stacks.
+    pub(crate) fn read_current(
+        state: &StateMachine,
+        ids: impl IntoIterator<Item = StackId>,
+    ) -> Self {
         let names = |id| {
             let row = state.stack(id)?.row;
             Some((id, (row.namespace.clone(), row.name.clone())))
@@ -41,38 +46,43 @@ impl Names {
         Self(ids.into_iter().filter_map(names).collect())
     }
 
-    /// Namespace and name of a stack, if they are known.
+    /// Returns the namespace and name of a stack, if known.
     pub(crate) fn get(&self, id: StackId) -> Option<&(Text, Text)> {
         self.0.get(&id)
     }
 
-    /// Takes in what is known of a stack.
-    pub(crate) fn learn(&mut self, id: StackId, names: &(Text, Text)) {
+    /// Records a stack's names, unless they are already known.
+    pub(crate) fn record(&mut self, id: StackId, names: &(Text, Text)) {
         self.0.entry(id).or_insert_with(|| names.clone());
     }
 
-    /// Takes in what is known of others.
-    pub(crate) fn learn_all(&mut self, others: Self) {
+    /// Adds all entries of another map.
+    pub(crate) fn merge(&mut self, others: Self) {
         self.0.extend(others.0);
     }
 }
 
-/// An event as the wire has it. What is said of a revision is read from the revision's own row.
+/// Converts an event to its protocol message. Revision details are read from the revision's row.
 ///
 /// # Errors
-/// If that can't be read.
-pub(crate) fn shown(
+///
+/// Fails if a row cannot be read.
+pub(crate) fn event_to_proto(
     event: &Event,
     (namespace, stack): &(Text, Text),
     rows: &Rows<'_>,
 ) -> std::io::Result<v1::Event> {
     let resource = event.resource.as_ref();
-    let made = revision(event, rows)?;
-    let by = made.as_ref().and_then(|made| made.by.as_deref());
-    let back_to = made.as_ref().and_then(|made| made.rollback_to);
+    let revision_info = revision_row(event, rows)?;
+    let by = revision_info
+        .as_ref()
+        .and_then(|revision_info| revision_info.author.as_deref());
+    let back_to = revision_info
+        .as_ref()
+        .and_then(|revision_info| revision_info.rollback_to);
     let action = event.action;
-    let (kind, message) = match found::is_found(event, rows)? {
-        true => (found::KIND, Message::ExternalObjectFound),
+    let (kind, message) = match external_reference::is_reference_creation(event, rows)? {
+        true => (external_reference::KIND, Message::ExternalObjectFound),
         false => (event.kind.word(), event.message()),
     };
     let v1::CodedMessage {
@@ -97,18 +107,22 @@ pub(crate) fn shown(
         revision: event.revision.0,
         back_to: back_to.map_or(0, |revision| revision.0),
         goes_on: back_to.is_none() && by.is_some_and(is_by_cluster),
-        action: action.map_or("", |(action, _)| action.word()).to_owned(),
-        action_status: action.map_or("", |(_, end)| end_word(end)).to_owned(),
+        action: action.map_or("", |(action, _)| action.as_str()).to_owned(),
+        action_status: action
+            .map_or("", |(_, end)| action_status_str(end))
+            .to_owned(),
         physical_id: String::new(),
         instance: event.instance.map_or(0, |id| id.0),
-        begun_index: event.begun.map_or(0, |begun| begun.index),
-        begun_ms: event.begun.map_or(0, |begun| begun.wall_ms),
+        begun_index: event.action_start.map_or(0, |begun| begun.index),
+        begun_ms: event.action_start.map_or(0, |begun| begun.wall_ms),
         nests: false,
     })
 }
 
-/// What the object of an event was called then, or is by now. Where a stack hides something, that may be an id as well: of what is
-/// gone nobody knows.
+/// Returns the physical id recorded in the event, or else the instance's current physical id.
+///
+/// With `is_hiding`, the id is masked if it is secret, or if the instance was deleted and its
+/// sensitivity is therefore unknown.
 fn physical_id(event: &Event, rows: &Rows<'_>, is_hiding: bool) -> std::io::Result<String> {
     let Some(instance) = event.instance else {
         return Ok(String::new());
@@ -117,11 +131,11 @@ fn physical_id(event: &Event, rows: &Rows<'_>, is_hiding: bool) -> std::io::Resu
         true => rows.get(&RowKey::Instance(instance))?,
         false => None,
     };
-    let by_now = match &row {
+    let current_id = match &row {
         Some(RowValue::Instance(row)) => row.physical_id.as_ref(),
         _ => None,
     };
-    let Some(id) = event.physical_id.as_ref().or(by_now) else {
+    let Some(id) = event.physical_id.as_ref().or(current_id) else {
         return Ok(String::new());
     };
     Ok(
@@ -132,8 +146,8 @@ fn physical_id(event: &Event, rows: &Rows<'_>, is_hiding: bool) -> std::io::Resu
     )
 }
 
-/// What is kept of a new revision.
-fn revision(event: &Event, rows: &Rows<'_>) -> std::io::Result<Option<Box<RevisionRow>>> {
+/// Returns the revision row for an event that announces a new revision.
+fn revision_row(event: &Event, rows: &Rows<'_>) -> std::io::Result<Option<Box<RevisionRow>>> {
     let (Some(stack), EventKind::Revised) = (event.stack, event.kind) else {
         return Ok(None);
     };
@@ -152,30 +166,30 @@ impl Events for Api {
         request: Request<v1::ListEventsRequest>,
     ) -> Result<Response<v1::ListEventsReply>, Status> {
         let (message, disclosure) = authorize_read(request)?;
-        let stack = self.find_kept(message.stack.as_ref()).await?;
-        let limit = token::page_items(message.page_size);
-        let mut last = place(&message)?;
+        let stack = self.find_including_deleted(message.stack.as_ref()).await?;
+        let limit = page_token::page_items(message.page_size);
+        let mut last = start_position(&message)?;
         let now_ms = self.replica.state_ms_now();
         let resource = message.resource.as_str();
-        let (names, is_gone, under_way) = self.replica.read(|state| {
-            let gone = state.gone_stack(stack);
+        let (names, is_gone, in_progress) = self.replica.read(|state| {
+            let gone = state.deleted_stack(stack);
             let gone = gone.map(|row| (row.namespace.clone(), row.name.clone()));
-            let under_way = match message.under_way {
-                true => under_way(state, stack, resource, now_ms),
+            let in_progress = match message.under_way {
+                true => in_progress_events(state, stack, resource, now_ms),
                 false => Vec::new(),
             };
-            let names = Names::now(state, [stack]).get(stack).cloned();
+            let names = StackNames::read_current(state, [stack]).get(stack).cloned();
             let is_gone = names.is_none();
-            (names.or(gone), is_gone, under_way)
+            (names.or(gone), is_gone, in_progress)
         });
         let Some(names) = &names else {
             return Ok(Response::new(v1::ListEventsReply::default()));
         };
-        // Whether a stack that is gone had anything to hide, nobody knows.
+        // A deleted stack may have had hidden parameters, so assume that it did.
         let is_hiding =
             !disclosure.shows_derived() && (is_gone || has_hidden_parameters(&self.replica, stack));
         let mut events = Vec::new();
-        let mut looked_at = 0;
+        let mut scanned = 0;
         loop {
             let reader = self.replica.rows();
             let rows = reader.newest();
@@ -183,18 +197,18 @@ impl Events for Api {
                 true => rows.events_before(stack, last, limit),
                 false => rows.events(Some(stack), last, limit),
             };
-            let page = page.map_err(storage)?;
+            let page = page.map_err(storage_error_status)?;
             let ended = page.len() < limit;
-            looked_at += page.len();
+            scanned += page.len();
             for event in page {
                 last = (event.index, event.ordinal);
-                let of = event.resource.as_ref().map(|(_, name)| &**name);
-                let is_of_stack = of.is_none() && message.with_stack;
-                if resource.is_empty() || of == Some(resource) || is_of_stack {
-                    let id = physical_id(&event, &rows, is_hiding).map_err(storage)?;
+                let event_resource = event.resource.as_ref().map(|(_, name)| &**name);
+                let is_stack_event = event_resource.is_none() && message.with_stack;
+                if resource.is_empty() || event_resource == Some(resource) || is_stack_event {
+                    let id = physical_id(&event, &rows, is_hiding).map_err(storage_error_status)?;
                     events.push(v1::Event {
                         physical_id: id,
-                        ..shown(&event, names, &rows).map_err(storage)?
+                        ..event_to_proto(&event, names, &rows).map_err(storage_error_status)?
                     });
                 }
                 if events.len() == limit {
@@ -202,19 +216,19 @@ impl Events for Api {
                 }
             }
             let full = events.len() == limit;
-            if full || ended || looked_at >= LOOKED_AT {
+            if full || ended || scanned >= MAX_EVENTS_SCANNED {
                 let next_page_token = match ended && !full {
                     true => String::new(),
-                    false => token::write(&[&last.0.to_string(), &last.1.to_string()]),
+                    false => page_token::encode(&[&last.0.to_string(), &last.1.to_string()]),
                 };
-                self.note_nesting(stack, &mut events);
+                self.mark_nested(stack, &mut events);
                 if let Some(redactor) = self.redactor(stack, disclosure) {
                     events.iter_mut().for_each(|event| redactor.event(event));
                 }
                 return Ok(Response::new(v1::ListEventsReply {
                     events,
                     next_page_token,
-                    under_way,
+                    under_way: in_progress,
                 }));
             }
         }
@@ -232,35 +246,38 @@ impl Events for Api {
 }
 
 impl Api {
-    /// The stack that a reference means, also if only its events are left.
-    async fn find_kept(&self, reference: Option<&v1::StackRef>) -> Result<StackId, Status> {
-        let missing = match self.find(reference).await {
+    /// Resolves a stack reference, including deleted stacks whose events are still retained.
+    async fn find_including_deleted(
+        &self,
+        reference: Option<&v1::StackRef>,
+    ) -> Result<StackId, Status> {
+        let missing = match self.find_stack(reference).await {
             Err(missing) if missing.code() == Code::NotFound => missing,
             found => return found,
         };
-        let gone = reference.and_then(|reference| operations::gone_stack(self, reference));
+        let gone = reference.and_then(|reference| operations::find_deleted_stack(self, reference));
         gone.map(|stack| StackId(stack.id)).ok_or(missing)
     }
 
-    /// Notes of which resources there are others below.
-    fn note_nesting(&self, stack: StackId, events: &mut [v1::Event]) {
+    /// Sets `nests` on the events of resources that contain nested resources.
+    fn mark_nested(&self, stack: StackId, events: &mut [v1::Event]) {
         self.replica.read(|state| {
-            let is_below = |name: &str| {
+            let has_children = |name: &str| {
                 let path = Text::from(format!("{name}/"));
                 let next = state.resources_after(stack, Some(&path)).next();
                 let next = next.and_then(|id| state.resource(id));
                 next.is_some_and(|next| next.name.starts_with(&*path))
             };
             for event in events.iter_mut().filter(|it| !it.resource.is_empty()) {
-                event.nests = is_below(&event.resource);
+                event.nests = has_children(&event.resource);
             }
         });
     }
 }
 
-/// The event that stands before the first of a page, in the direction of the list.
-fn place(message: &v1::ListEventsRequest) -> Result<(u64, u32), Status> {
-    let Some([index, ordinal]) = token::read::<2>(&message.page_token)? else {
+/// Returns the exclusive position from which the requested page starts, in listing order.
+fn start_position(message: &v1::ListEventsRequest) -> Result<(u64, u32), Status> {
+    let Some([index, ordinal]) = page_token::decode::<2>(&message.page_token)? else {
         return Ok(match (message.newest_first, message.from_index) {
             (true, 0) => (u64::MAX, u32::MAX),
             (true, index) => (index, u32::MAX),
@@ -272,7 +289,7 @@ fn place(message: &v1::ListEventsRequest) -> Result<(u64, u32), Status> {
         _ => Err(status(
             Code::InvalidArgument,
             "page_token",
-            "this page token is none of ours",
+            "invalid page token",
         )),
     }
 }

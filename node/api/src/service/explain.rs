@@ -1,4 +1,4 @@
-//! Why a stack or a resource is not further than it is, and what it waits for.
+//! Explains why a stack or resource has not converged, and lists its blockers.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -18,21 +18,21 @@ use tonic::Status;
 
 use super::{
     coded::{coded, explained_reason},
-    resource::{declared_only, words_about},
-    stack::{reason, worth_a_look},
-    stacks::no_stack,
-    wait::told,
+    resource::{last_error_message, pending_resource},
+    stack::{sample_resources, status_reason},
+    stacks::stack_not_found,
+    wait::format_resource_wait,
 };
-use crate::status::{refused, storage};
+use crate::status::{storage_error_status, to_status};
 
-/// Resources that an explanation names.
-const NAMED: usize = 10;
-/// How deep what is waited for is followed.
-const DEPTH: usize = 64;
-/// Requirements that are looked at in search of a failure, under one lock.
-const SEARCHED: usize = 5000;
+/// Maximum number of resources listed in an explanation.
+const MAX_BLOCKERS: usize = 10;
+/// Maximum length of the dependency chain that is followed.
+const MAX_CHAIN_DEPTH: usize = 64;
+/// Maximum number of dependency edges searched for a failure. The search holds the state lock.
+const MAX_EDGES_SEARCHED: usize = 5000;
 
-/// Explains a resource, or the stack if the name is empty.
+/// Explains a resource, or the whole stack if `resource` is empty.
 pub(crate) fn explain(
     replica: &Replica,
     stack: StackId,
@@ -47,29 +47,29 @@ pub(crate) fn explain(
                 None => explain_declared(state, stack, name),
             },
         },
-        |explained, rows| Some(explained?.with_words(rows)),
+        |explained, rows| Some(explained?.with_error_messages(rows)),
     );
     match (explained, resource) {
-        (Some(explained), _) => explained.map_err(storage),
-        (None, "") => Err(no_stack("")),
-        (None, name) => Err(no_resource(name)),
+        (Some(explained), _) => explained.map_err(storage_error_status),
+        (None, "") => Err(stack_not_found("")),
+        (None, name) => Err(resource_not_found(name)),
     }
 }
 
-/// An explanation, with the resources whose failures its reasons are about.
-struct Explained {
+/// An explanation that still lacks the provider error messages.
+struct PartialExplanation {
     reply: v1::ExplainReply,
-    /// By place among the reasons.
+    /// The failed resources, each with the index of its reason in `reply.reasons`.
     failed: Vec<(usize, ResourceId, Option<InstanceId>)>,
 }
 
-impl Explained {
-    /// The provider's words come after what follows from them.
-    fn with_words(mut self, rows: &Rows<'_>) -> std::io::Result<v1::ExplainReply> {
-        for (place, resource, current) in self.failed {
-            let words = words_about(rows, resource, current)?;
-            let reason = &mut self.reply.reason_details[place];
-            reason.messages.extend(words.as_ref().map(coded));
+impl PartialExplanation {
+    /// Appends each provider error message to the corresponding reason.
+    fn with_error_messages(mut self, rows: &Rows<'_>) -> std::io::Result<v1::ExplainReply> {
+        for (position, resource, current) in self.failed {
+            let message = last_error_message(rows, resource, current)?;
+            let reason = &mut self.reply.reason_details[position];
+            reason.messages.extend(message.as_ref().map(coded));
         }
         self.reply.reasons = self
             .reply
@@ -90,48 +90,52 @@ fn about(resource: &str, messages: Vec<v1::CodedMessage>) -> v1::Reason {
     }
 }
 
-fn current(state: &StateMachine, id: ResourceId) -> Option<InstanceId> {
+fn current_instance(state: &StateMachine, id: ResourceId) -> Option<InstanceId> {
     Some(state.resource(id)?.current?.id)
 }
 
-pub(crate) fn no_resource(name: &str) -> Status {
+pub(crate) fn resource_not_found(name: &str) -> Status {
     let name = name.into();
-    refused(Rejection::ResourceNotFound { name }.into())
+    to_status(Rejection::ResourceNotFound { name }.into())
 }
 
-fn explain_stack(state: &StateMachine, stack: StackId, now_ms: u64) -> Option<Explained> {
+fn explain_stack(state: &StateMachine, stack: StackId, now_ms: u64) -> Option<PartialExplanation> {
     let view = state.stack(stack)?;
     let mut reasons = Vec::new();
-    let whole = reason(state, &view, now_ms);
-    if !whole.is_empty() {
+    let stack_reason = status_reason(state, &view, now_ms);
+    if !stack_reason.is_empty() {
         reasons.push(v1::Reason {
             is_about_stack: true,
-            ..about("", whole)
+            ..about("", stack_reason)
         });
     }
-    let mut found: Vec<(u8, v1::Reason, String, ResourceId)> = worth_a_look(state, stack)
+    let mut found: Vec<(u8, v1::Reason, String, ResourceId)> = sample_resources(state, stack)
         .filter_map(|id| {
             let resource = state.resource(id)?;
             let phase = resource.phase.filter(|phase| *phase != Phase::Settled)?;
-            let why = state.explain(id)?;
+            let wait_reason = state.explain(id)?;
             let name = resource.name.to_string();
-            let why = on_hold(&why, &view.row.name, &name)
-                .unwrap_or_else(|| told(&why, resource.put_back, now_ms));
-            Some((weight(phase), about(&name, why), name, id))
+            let wait_reason = on_hold_instructions(&wait_reason, &view.row.name, &name)
+                .unwrap_or_else(|| {
+                    format_resource_wait(&wait_reason, resource.fallback_reason, now_ms)
+                });
+            Some((blocker_priority(phase), about(&name, wait_reason), name, id))
         })
         .collect();
-    found.sort_by_cached_key(|(weighs, why, ..)| (*weighs, explained_reason(why)));
-    found.truncate(NAMED);
+    found.sort_by_cached_key(|(priority, wait_reason, ..)| {
+        (*priority, explained_reason(wait_reason))
+    });
+    found.truncate(MAX_BLOCKERS);
     let blockers = found.iter().map(|(_, _, name, _)| name.clone()).collect();
     let failed = (reasons.len()..).zip(&found);
     let failed = failed
-        .filter(|(_, (weighs, ..))| *weighs == weight(Phase::Failed))
-        .map(|(place, (.., id))| (place, *id, current(state, *id)))
+        .filter(|(_, (priority, ..))| *priority == blocker_priority(Phase::Failed))
+        .map(|(position, (.., id))| (position, *id, current_instance(state, *id)))
         .collect();
-    reasons.extend(found.into_iter().map(|(_, why, ..)| why));
-    Some(Explained {
+    reasons.extend(found.into_iter().map(|(_, wait_reason, ..)| wait_reason));
+    Some(PartialExplanation {
         reply: v1::ExplainReply {
-            status: view.status.word().to_owned(),
+            status: view.status.as_str().to_owned(),
             reason_details: reasons,
             blockers,
             ..Default::default()
@@ -140,9 +144,13 @@ fn explain_stack(state: &StateMachine, stack: StackId, now_ms: u64) -> Option<Ex
     })
 }
 
-/// What a person has to type for what nobody else can decide.
-fn on_hold(why: &WaitReason, stack: &str, resource: &str) -> Option<Vec<v1::CodedMessage>> {
-    let WaitReason::OnHold(instance) = why else {
+/// Returns instructions for the operator if the resource is on hold.
+fn on_hold_instructions(
+    wait_reason: &WaitReason,
+    stack: &str,
+    resource: &str,
+) -> Option<Vec<v1::CodedMessage>> {
+    let WaitReason::OnHold(instance) = wait_reason else {
         return None;
     };
     Some(vec![coded(&Message::ResolveRequired {
@@ -152,8 +160,9 @@ fn on_hold(why: &WaitReason, stack: &str, resource: &str) -> Option<Vec<v1::Code
     })])
 }
 
-/// What a person has to act on comes first, what merely follows from something else last.
-fn weight(phase: Phase) -> u8 {
+/// Sort key for blockers: phases that need operator action come first, and phases that only result
+/// from other resources come last.
+fn blocker_priority(phase: Phase) -> u8 {
     match phase {
         Phase::OnHold => 0,
         Phase::Failed => 1,
@@ -165,10 +174,15 @@ fn weight(phase: Phase) -> u8 {
     }
 }
 
-/// A change that declares it has been accepted, and not been taken in that far.
-fn explain_declared(state: &StateMachine, stack: StackId, name: &str) -> Option<Explained> {
-    let resource = declared_only(state, stack, name)?;
-    Some(Explained {
+/// Explains a resource that an accepted change declares but that the state machine has not
+/// processed yet.
+fn explain_declared(
+    state: &StateMachine,
+    stack: StackId,
+    name: &str,
+) -> Option<PartialExplanation> {
+    let resource = pending_resource(state, stack, name)?;
+    Some(PartialExplanation {
         reply: v1::ExplainReply {
             status: resource.phase,
             reason_details: vec![about("", resource.reason_details)],
@@ -178,50 +192,62 @@ fn explain_declared(state: &StateMachine, stack: StackId, name: &str) -> Option<
     })
 }
 
-fn explain_resource(state: &StateMachine, id: ResourceId, now_ms: u64) -> Option<Explained> {
+fn explain_resource(
+    state: &StateMachine,
+    id: ResourceId,
+    now_ms: u64,
+) -> Option<PartialExplanation> {
     let view = state.resource(id)?;
-    let why = state.explain(id)?;
+    let wait_reason = state.explain(id)?;
     let mut failed = Vec::new();
     if matches!(
-        why,
+        wait_reason,
         WaitReason::Failed { .. } | WaitReason::BackingOff { .. }
     ) {
-        failed.push((0, id, current(state, id)));
+        failed.push((0, id, current_instance(state, id)));
     }
     let stack = &state.stack(view.stack)?.row.name;
-    let own = on_hold(&why, stack, view.name).unwrap_or_else(|| told(&why, view.put_back, now_ms));
+    let own = on_hold_instructions(&wait_reason, stack, view.name)
+        .unwrap_or_else(|| format_resource_wait(&wait_reason, view.fallback_reason, now_ms));
     let mut reasons = vec![about("", own)];
-    let way = way_to_failure(state, id);
-    let blockers = blockers(state, id, way.first().copied());
-    // Down to what does not wait for anything else in the stack.
+    let path = path_to_failure(state, id);
+    let blockers = blockers(state, id, path.first().copied());
+    // Follow the dependency chain to a resource that is not waiting for another resource.
     let mut at = id;
-    let steps = if way.is_empty() { DEPTH } else { way.len() };
+    let steps = if path.is_empty() {
+        MAX_CHAIN_DEPTH
+    } else {
+        path.len()
+    };
     for step in 0..steps {
-        let next = way.get(step).copied();
-        let Some(next) = next.or_else(|| unsettled_below(state, at)) else {
+        let next = path.get(step).copied();
+        let Some(next) = next.or_else(|| first_blocker(state, at)) else {
             break;
         };
-        let (Some(below), Some(why)) = (state.resource(next), state.explain(next)) else {
+        let (Some(below), Some(wait_reason)) = (state.resource(next), state.explain(next)) else {
             break;
         };
-        if !matches!(why, WaitReason::Requires { .. }) || reasons.len() < 2 {
-            if matches!(why, WaitReason::Failed { .. }) {
-                failed.push((reasons.len(), next, current(state, next)));
+        if !matches!(wait_reason, WaitReason::Requires { .. }) || reasons.len() < 2 {
+            if matches!(wait_reason, WaitReason::Failed { .. }) {
+                failed.push((reasons.len(), next, current_instance(state, next)));
             }
-            reasons.push(about(below.name, told(&why, None, now_ms)));
+            reasons.push(about(
+                below.name,
+                format_resource_wait(&wait_reason, None, now_ms),
+            ));
         }
         at = next;
     }
     for deposed in state.deposed(id) {
-        let why = state.explain_instance(deposed.id);
-        reasons.extend(why.map(|why| v1::Reason {
+        let wait_reason = state.explain_instance(deposed.id);
+        reasons.extend(wait_reason.map(|wait_reason| v1::Reason {
             replaced_instance: deposed.id.0,
-            ..about("", told(&why, None, now_ms))
+            ..about("", format_resource_wait(&wait_reason, None, now_ms))
         }));
     }
-    Some(Explained {
+    Some(PartialExplanation {
         reply: v1::ExplainReply {
-            status: view.phase?.word().to_owned(),
+            status: view.phase?.as_str().to_owned(),
             reason_details: reasons,
             blockers,
             ..Default::default()
@@ -230,53 +256,56 @@ fn explain_resource(state: &StateMachine, id: ResourceId, now_ms: u64) -> Option
     })
 }
 
-/// The shortest way, through resources that wait, to one that has failed or is on hold: beside that, whatever else a resource waits
-/// for does not matter. Empty: there is none nearby.
-fn way_to_failure(state: &StateMachine, id: ResourceId) -> Vec<ResourceId> {
+/// Returns the shortest path through waiting resources to a resource that has failed or is on hold,
+/// because such a blocker matters more than any other. Returns an empty path if the search limit is
+/// reached or no such resource exists.
+fn path_to_failure(state: &StateMachine, id: ResourceId) -> Vec<ResourceId> {
     let mut reached_from = HashMap::new();
     let mut open = VecDeque::from([id]);
-    let mut budget = SEARCHED;
+    let mut budget = MAX_EDGES_SEARCHED;
     while let Some(at) = open.pop_front() {
         let Some(left) = budget.checked_sub(state.requires(at).len()) else {
             continue;
         };
         budget = left;
-        let mut required: Vec<_> = unsettled(state, at).collect();
+        let mut required: Vec<_> = unsettled_dependencies(state, at).collect();
         required.retain(|(.., id)| !reached_from.contains_key(id));
         reached_from.extend(required.iter().map(|(.., id)| (*id, at)));
         let worst = required.iter().min();
-        if let Some((.., failed)) = worst.filter(|(weighs, ..)| *weighs <= weight(Phase::Failed)) {
+        if let Some((.., failed)) =
+            worst.filter(|(priority, ..)| *priority <= blocker_priority(Phase::Failed))
+        {
             let up = successors(Some(*failed), |id| reached_from.get(id).copied());
-            let mut way: Vec<ResourceId> = up.take_while(|step| *step != id).collect();
-            way.reverse();
-            return way;
+            let mut path: Vec<ResourceId> = up.take_while(|step| *step != id).collect();
+            path.reverse();
+            return path;
         }
-        required.retain(|(weighs, ..)| *weighs == weight(Phase::Waiting));
+        required.retain(|(priority, ..)| *priority == blocker_priority(Phase::Waiting));
         open.extend(required.into_iter().map(|(.., id)| id));
     }
     Vec::new()
 }
 
 fn blockers(state: &StateMachine, id: ResourceId, first: Option<ResourceId>) -> Vec<String> {
-    let mut all: Vec<_> = unsettled(state, id).collect();
-    all.sort_unstable_by_key(|(weighs, name, id)| (Some(*id) != first, *weighs, *name));
-    let named = all.into_iter().take(NAMED);
+    let mut all: Vec<_> = unsettled_dependencies(state, id).collect();
+    all.sort_unstable_by_key(|(priority, name, id)| (Some(*id) != first, *priority, *name));
+    let named = all.into_iter().take(MAX_BLOCKERS);
     named.map(|(_, name, _)| name.to_string()).collect()
 }
 
-/// The first of its blockers, where none leads to a failure.
-fn unsettled_below(state: &StateMachine, id: ResourceId) -> Option<ResourceId> {
-    unsettled(state, id).min().map(|(.., id)| id)
+/// Returns the most important unsettled dependency. Used when no dependency leads to a failure.
+fn first_blocker(state: &StateMachine, id: ResourceId) -> Option<ResourceId> {
+    unsettled_dependencies(state, id).min().map(|(.., id)| id)
 }
 
-/// The requirements of a resource that are not settled, each after its weight and name.
-fn unsettled(
+/// Returns the unsettled dependencies of a resource as `(priority, name, id)`.
+fn unsettled_dependencies(
     state: &StateMachine,
     id: ResourceId,
 ) -> impl Iterator<Item = (u8, &Text, ResourceId)> {
     state.requires(id).iter().filter_map(|id| {
-        let resource = state.glance(*id)?;
+        let resource = state.resource_brief(*id)?;
         let phase = resource.phase.filter(|phase| *phase != Phase::Settled)?;
-        Some((weight(phase), resource.name, *id))
+        Some((blocker_priority(phase), resource.name, *id))
     })
 }

@@ -1,10 +1,11 @@
-//! A stack in the form in which Heat exports it, as JSON, written while it is sent: it may be larger than what this member has
-//! memory for.
+//! Exports a stack as JSON in Heat's export format. The document is streamed because it may not fit
+//! in memory.
 
 use std::{collections::BTreeSet, sync::Arc};
 
 use anneal_planner::submit::{
-    Refused, Stored as _, Then, each_desired, read_fragment, read_parameters, stored_head, then,
+    PastDeclaration, StackReader as _, SubmitError, declaration_at, each_desired, read_fragment,
+    read_parameters, stored_head,
 };
 use anneal_proto::v1;
 use anneal_provider::{Registry, is_hosted, shown_id};
@@ -21,28 +22,29 @@ use tokio::{sync::mpsc, task::spawn_blocking};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use super::{Api, export_terraform::TerraformFacts, redact::Redactor, stack::end_word};
-use crate::{access::disclosure::Disclosure, status::refused};
+use super::{Api, export_terraform::TerraformFacts, redact::Redactor, stack::action_status_str};
+use crate::{access::disclosure::Disclosure, status::to_status};
 
 const RANDOM_STRING: &str = "OS::Heat::RandomString";
-/// Bytes of one chunk, or a little more.
-const CHUNK: usize = 256 * 1024;
-/// Chunks that wait to be taken.
-const AHEAD: usize = 2;
-/// Resources that share one batch of the redactor: as many as a page of a listing has.
-const BATCH: usize = 1000;
+/// Size in bytes at which the buffered output is sent as a chunk.
+const CHUNK_BYTES: usize = 256 * 1024;
+/// Number of chunks buffered for the client.
+const BUFFERED_CHUNKS: usize = 2;
+/// Number of resources per redactor batch. Equal to the page size of a listing.
+const REDACTOR_BATCH_SIZE: usize = 1000;
 
-/// The export of a stack, in chunks: as it is declared, or was at a revision.
+/// Streams the export of a stack at its current revision, or at the revision that the request
+/// specifies.
 pub(super) fn chunks(
     api: &Api,
     stack: StackId,
-    asked: &v1::StackRef,
+    reference: &v1::StackRef,
     disclosure: Disclosure,
 ) -> impl Stream<Item = Result<v1::TextChunk, Status>> + Send + use<> {
-    let (sender, receiver) = mpsc::channel(AHEAD);
-    let (api, at) = (api.clone(), asked.revision);
+    let (sender, receiver) = mpsc::channel(BUFFERED_CHUNKS);
+    let (api, at) = (api.clone(), reference.revision);
     spawn_blocking(move || {
-        let mut writing = Writing {
+        let mut writer = ExportWriter {
             replica: api.replica.clone(),
             registry: Arc::clone(&api.registry),
             stack,
@@ -50,157 +52,164 @@ pub(super) fn chunks(
             show_defaults: disclosure.shows_derived(),
             redactor: api.redactor(stack, disclosure),
             revision: Revision::default(),
-            then: None,
-            at: Some(Revision(at)).filter(|at| at.0 > 0),
-            text: String::new(),
+            earlier: None,
+            requested_revision: Some(Revision(at)).filter(|at| at.0 > 0),
+            buffer: String::new(),
             sender,
         };
-        if let Err(refusal) = writing.write() {
-            // Whoever asked may be gone.
-            let _ = writing.sender.blocking_send(Err(refused(refusal)));
+        if let Err(error) = writer.write() {
+            // The client may have disconnected.
+            let _ = writer.sender.blocking_send(Err(to_status(error)));
         }
     });
     ReceiverStream::new(receiver)
 }
 
-struct Writing {
+struct ExportWriter {
     replica: Replica,
     registry: Arc<Registry>,
     stack: StackId,
     show_secrets: bool,
-    /// The defaults of hidden parameters stay in the template.
+    /// Whether to keep the defaults of hidden parameters in the template.
     show_defaults: bool,
     redactor: Option<Redactor>,
-    /// All of it is of this one.
+    /// The stack's revision when the export began. The export fails if the revision changes.
     revision: Revision,
-    /// But for this, if an earlier one is wanted.
-    then: Option<Then>,
-    at: Option<Revision>,
-    /// Not sent yet.
-    text: String,
+    /// The differences from the current revision, if an earlier revision was requested.
+    earlier: Option<PastDeclaration>,
+    requested_revision: Option<Revision>,
+    /// Output that has not been sent yet.
+    buffer: String,
     sender: mpsc::Sender<Result<v1::TextChunk, Status>>,
 }
 
-impl Writing {
-    fn write(&mut self) -> Result<(), Refused> {
+impl ExportWriter {
+    fn write(&mut self) -> Result<(), SubmitError> {
         let row = self
             .replica
             .read(|state| Some(state.stack(self.stack)?.row.clone()));
-        let mut row = row.ok_or_else(Refused::stack_changed)?;
+        let mut row = row.ok_or_else(SubmitError::stack_changed)?;
         self.revision = row.revision;
-        if let Some(at) = self.at {
+        if let Some(at) = self.requested_revision {
             let now = self.replica.stack(&row.namespace, &row.name);
             let now = now.filter(|now| now.revision == self.revision);
-            let then = then(&self.replica, &now.ok_or_else(Refused::stack_changed)?, at)?;
+            let then = declaration_at(
+                &self.replica,
+                &now.ok_or_else(SubmitError::stack_changed)?,
+                at,
+            )?;
             (row.head, row.parameters) = (then.head, then.parameters);
-            self.then = Some(then);
+            self.earlier = Some(then);
         }
         let head = row.head.map(|digest| stored_head(&self.replica, digest));
         let mut head = head.transpose()?.unwrap_or_default();
         if let Some(redactor) = &self.redactor {
-            let earlier = self.then.iter().flat_map(|then| then.resources.values());
+            let earlier = self.earlier.iter().flat_map(|then| then.resources.values());
             redactor.load_parameters(row.parameters);
             redactor.scan_stack(&head, &earlier.flatten().collect::<Vec<_>>())?;
             redactor.document(&mut head.template)?;
         }
         let last = row.last_action;
-        let about = json!({
+        let header = json!({
             "name": &*row.name,
             "id": self.stack.to_string(),
-            "action": last.map_or("create", |last| last.action.word()).to_uppercase(),
-            "status": last.map_or("complete", |last| end_word(last.end)).to_uppercase(),
+            "action": last.map_or("create", |last| last.action.as_str()).to_uppercase(),
+            "status": last.map_or("complete", |last| action_status_str(last.result)).to_uppercase(),
             "project_id": &*row.namespace,
             "stack_user_project_id": &*row.namespace,
             "tags": row.options.tags.iter().map(|tag| &**tag).collect::<Vec<_>>(),
             "environment": self.environment(&head.environment, row.parameters)?,
         });
-        // Without its closing brace.
-        let about = about.to_string();
-        self.text.push_str(&about[..about.len() - 1]);
-        self.text.push_str(",\"files\":{");
+        // Omit the closing brace, because more fields follow.
+        let header = header.to_string();
+        self.buffer.push_str(&header[..header.len() - 1]);
+        self.buffer.push_str(",\"files\":{");
         let mut files = BTreeSet::new();
         for file in &head.files {
-            self.file(&file.path, &file.content, &mut files);
+            self.write_file(&file.path, &file.content, &mut files);
         }
-        self.each_fragment(|writing, _, fragment| {
+        self.each_fragment(|writer, _, fragment| {
             for file in &fragment.files {
-                writing.file(&file.path, &file.content, &mut files);
+                writer.write_file(&file.path, &file.content, &mut files);
             }
             Ok(())
         })?;
         let template = match self.show_defaults {
             true => head.template,
-            false => as_json(&hide_defaults(&head.template).map_err(Refused::storage)?)?,
+            false => as_json(&hide_defaults(&head.template).map_err(SubmitError::storage)?)?,
         };
-        // Without its own closing brace: the resources are still to come.
+        // Omit the template's closing brace, because its resources follow.
         let template = template.trim_end();
         let template = template.strip_suffix('}').unwrap_or(template);
-        self.text.push_str("},\"template\":");
-        self.text
+        self.buffer.push_str("},\"template\":");
+        self.buffer
             .push_str(if template.is_empty() { "{" } else { template });
         if template.len() > 1 {
-            self.text.push(',');
+            self.buffer.push(',');
         }
-        self.text.push_str("\"resources\":{");
+        self.buffer.push_str("\"resources\":{");
         let mut comma = "";
-        self.each_fragment(|writing, name, fragment| {
-            // What others stand for is in their templates.
+        self.each_fragment(|writer, name, fragment| {
+            // Nested resources are defined in their own templates.
             if is_nested(name) {
                 return Ok(());
             }
             let (name, mut source) = (Value::from(name), fragment.text.clone());
-            if let Some(redactor) = &writing.redactor {
+            if let Some(redactor) = &writer.redactor {
                 redactor.document(&mut source)?;
             }
-            writing.text.push_str(&format!("{comma}{name}:{source}"));
+            writer.buffer.push_str(&format!("{comma}{name}:{source}"));
             comma = ",";
             Ok(())
         })?;
-        self.text.push_str("}},\"resources\":{");
+        self.buffer.push_str("}},\"resources\":{");
         let terraform = TerraformFacts::read(&self.replica, self.stack, row.parameters)?;
-        let terraform = terraform.filter(|_| self.show_secrets && self.at.is_none());
+        let terraform =
+            terraform.filter(|_| self.show_secrets && self.requested_revision.is_none());
         let (mut comma, mut count) = ("", 0_usize);
-        self.each_fragment(|writing, name, fragment| {
+        self.each_fragment(|writer, name, fragment| {
             count += 1;
-            if let Some(redactor) = writing
+            if let Some(redactor) = writer
                 .redactor
                 .as_ref()
-                .filter(|_| count.is_multiple_of(BATCH))
+                .filter(|_| count.is_multiple_of(REDACTOR_BATCH_SIZE))
             {
                 redactor.start_batch();
             }
-            let mut resource = writing.resource(name)?;
+            let mut resource = writer.resource(name)?;
             if let Some(terraform) = &terraform {
-                resource["terraform"] = terraform.of(name, &fragment.metadata)?;
+                resource["terraform"] = terraform.describe(name, &fragment.metadata)?;
             }
             let name = Value::from(name);
-            writing.text.push_str(&format!("{comma}{name}:{resource}"));
+            writer.buffer.push_str(&format!("{comma}{name}:{resource}"));
             comma = ",";
             Ok(())
         })?;
-        self.text.push_str("}}\n");
+        self.buffer.push_str("}}\n");
         self.send()
     }
 
-    /// What was given, but for what is hidden.
+    /// Builds the exported environment from the supplied parameter values. Hidden values are
+    /// omitted unless secrets were requested.
     fn environment(
         &self,
         stored: &str,
         parameters: Option<anneal_statemachine::digest::Digest>,
-    ) -> Result<Value, Refused> {
+    ) -> Result<Value, SubmitError> {
         let mut environment: Map<String, Value> = match stored {
             "" => Map::new(),
-            text => serde_json::from_str(text).map_err(Refused::storage)?,
+            text => serde_json::from_str(text).map_err(SubmitError::storage)?,
         };
         let values = match parameters {
             Some(digest) => read_parameters(&self.replica.blob(digest)?)?,
             None => Default::default(),
         };
-        let shown = values
+        let visible = values
             .into_iter()
             .filter(|(_, value)| value.given && (self.show_secrets || !value.hidden));
-        let shown: Map<String, Value> = shown.map(|(name, value)| (name, value.value)).collect();
-        environment.insert("parameters".to_owned(), Value::Object(shown));
+        let visible: Map<String, Value> =
+            visible.map(|(name, value)| (name, value.value)).collect();
+        environment.insert("parameters".to_owned(), Value::Object(visible));
         let mut environment = Value::Object(environment);
         if let Some(redactor) = &self.redactor {
             redactor.environment(&mut environment);
@@ -208,7 +217,7 @@ impl Writing {
         Ok(environment)
     }
 
-    fn file(&mut self, path: &str, content: &[u8], written: &mut BTreeSet<String>) {
+    fn write_file(&mut self, path: &str, content: &[u8], written: &mut BTreeSet<String>) {
         if written.contains(path) {
             return;
         }
@@ -219,11 +228,11 @@ impl Writing {
             redactor.file(path, &mut content);
         }
         let (path, content) = (Value::from(path), Value::from(content));
-        self.text.push_str(&format!("{comma}{path}:{content}"));
+        self.buffer.push_str(&format!("{comma}{path}:{content}"));
     }
 
-    /// A resource as it is there.
-    fn resource(&self, name: &str) -> Result<Value, Refused> {
+    /// Returns the export entry that describes a resource's current state.
+    fn resource(&self, name: &str) -> Result<Value, SubmitError> {
         let (mut resource, instance) = self.replica.read(|state| {
             let id = state.resource_named(self.stack, name);
             let view = id.and_then(|id| state.resource(id));
@@ -248,13 +257,14 @@ impl Writing {
             redactor.load_resource(name);
             redactor.physical_id(instance, id);
         }
-        // Made anew, it would be another one than what was made with it knows.
+        // Export the value, because a regenerated string would differ from the string that
+        // dependents were created with.
         if let Some(instance) = instance.filter(|_| self.show_secrets)
             && resource["type"] == RANDOM_STRING
         {
             let rows = self.replica.rows();
             let value = rows.newest().attribute(instance, Some(&"value".into()));
-            let value = value.map_err(Refused::storage)?;
+            let value = value.map_err(SubmitError::storage)?;
             let value = value.and_then(|row| serde_json::from_slice::<Value>(&row.bytes).ok());
             resource["resource_data"] = json!({ "value": value });
         }
@@ -263,7 +273,10 @@ impl Writing {
             && let Some(provider) = self.registry.provider(type_name)
         {
             let rows = self.replica.rows();
-            let private = rows.newest().private(instance).map_err(Refused::storage)?;
+            let private = rows
+                .newest()
+                .private(instance)
+                .map_err(SubmitError::storage)?;
             if let Some(known) = provider.handed_on(&private.unwrap_or_default()) {
                 resource["resource_data"] = known;
             }
@@ -273,13 +286,13 @@ impl Writing {
 
     fn each_fragment(
         &mut self,
-        mut write: impl FnMut(&mut Self, &str, &anneal_template::Fragment) -> Result<(), Refused>,
-    ) -> Result<(), Refused> {
+        mut write: impl FnMut(&mut Self, &str, &anneal_template::Fragment) -> Result<(), SubmitError>,
+    ) -> Result<(), SubmitError> {
         let mut names = Vec::new();
         each_desired(&self.replica, self.stack, |name, desired| {
             names.push((name, desired.fragment));
         });
-        if let Some(then) = &self.then {
+        if let Some(then) = &self.earlier {
             names.retain(|(name, _)| !then.resources.contains_key(name));
             let other = then.resources.iter();
             let other =
@@ -294,32 +307,32 @@ impl Writing {
                 .and_then(|it| read_fragment(&it));
             self.check_revision()?;
             write(self, &name, &fragment?)?;
-            if self.text.len() >= CHUNK {
+            if self.buffer.len() >= CHUNK_BYTES {
                 self.send()?;
             }
         }
         self.check_revision()
     }
 
-    /// Nobody wants half of one revision and half of another.
-    fn check_revision(&self) -> Result<(), Refused> {
+    /// Fails if the stack has changed, so that an export never mixes two revisions.
+    fn check_revision(&self) -> Result<(), SubmitError> {
         let now = self
             .replica
             .read(|state| Some(state.stack(self.stack)?.row.revision));
         match now == Some(self.revision) {
             true => Ok(()),
-            false => Err(Refused::stack_changed()),
+            false => Err(SubmitError::stack_changed()),
         }
     }
 
-    fn send(&mut self) -> Result<(), Refused> {
-        let data = Bytes::from(std::mem::take(&mut self.text));
+    fn send(&mut self) -> Result<(), SubmitError> {
+        let data = Bytes::from(std::mem::take(&mut self.buffer));
         let sent = self.sender.blocking_send(Ok(v1::TextChunk { data }));
-        sent.map_err(|_| Refused::Internal("nobody listens any more".to_owned()))
+        sent.map_err(|_| SubmitError::Internal("the client disconnected".to_owned()))
     }
 }
 
-/// The normal form of a head that was written as YAML.
-fn as_json(yaml: &str) -> Result<String, Refused> {
-    anneal_template::as_json(yaml).map_err(Refused::storage)
+/// Converts a YAML template head to normalized JSON.
+fn as_json(yaml: &str) -> Result<String, SubmitError> {
+    anneal_template::as_json(yaml).map_err(SubmitError::storage)
 }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use anneal_planner::submit::{Refused, Stored as _, read_parameters};
+use anneal_planner::submit::{StackReader as _, SubmitError, read_parameters};
 use anneal_statemachine::{
     command::ReplacementPolicy,
     digest::Digest,
@@ -13,8 +13,8 @@ use anneal_statemachine::{
 };
 use anneal_store::replica::Replica;
 use anneal_template::{
-    HOSTED, Known, Lookup, ParameterValues, ProviderConfig, evaluate_output, evaluate_partial,
-    external_id,
+    KnownValue, Lookup, PLUGIN_KEY, ParameterValues, ProviderConfig, evaluate_output,
+    evaluate_partial, external_id,
 };
 use serde_json::{Value, json};
 
@@ -31,12 +31,14 @@ impl TerraformFacts {
         replica: &Replica,
         stack: StackId,
         parameters: Option<Digest>,
-    ) -> Result<Option<Self>, Refused> {
+    ) -> Result<Option<Self>, SubmitError> {
         let Some(digest) = parameters else {
             return Ok(None);
         };
         let parameters = read_parameters(&replica.blob(digest)?)?;
-        let is_used = parameters.values().any(|it| it.value.get(HOSTED).is_some());
+        let is_used = parameters
+            .values()
+            .any(|it| it.value.get(PLUGIN_KEY).is_some());
         Ok(is_used.then(|| Self {
             replica: replica.clone(),
             stack,
@@ -46,7 +48,7 @@ impl TerraformFacts {
 
     /// The facts about one resource, whose compiled metadata is `metadata`. Null if the resource has
     /// no definition.
-    pub(super) fn of(&self, name: &str, metadata: &[u8]) -> Result<Value, Refused> {
+    pub(super) fn describe(&self, name: &str, metadata: &[u8]) -> Result<Value, SubmitError> {
         let Some(desired) = self.replica.desired(self.stack, name) else {
             return Ok(Value::Null);
         };
@@ -60,7 +62,7 @@ impl TerraformFacts {
         // Until an update succeeds, the object still belongs to the provider of its old definition.
         let actual = self.replica.definition(created_from.unwrap_or(wanted))?;
         let wanted = self.replica.definition(wanted)?;
-        let config = ProviderConfig::of(&actual.body).map_err(Refused::storage)?;
+        let config = ProviderConfig::of(&actual.body).map_err(SubmitError::storage)?;
         let secrets = config.as_ref().and_then(|it| it.secrets(&self.parameters));
         let referenced = wanted.references.iter().map(|it| &it.resource);
         let requires: BTreeSet<&Text> = referenced.chain(&desired.depends_on).collect();
@@ -71,7 +73,7 @@ impl TerraformFacts {
             "external": external_id(&actual.body).or(external_id(&wanted.body)).is_some(),
             "address": metadata.as_ref().and_then(|it| it.value["terraform"].as_str()),
             "provider": config.as_ref().and_then(ProviderConfig::name),
-            "source": secrets.and_then(|it| it[HOSTED]["source"].as_str()),
+            "source": secrets.and_then(|it| it[PLUGIN_KEY]["source"].as_str()),
             "requires": requires.into_iter().map(|it| &**it).collect::<Vec<&str>>(),
             "create_first": policy == Some(ReplacementPolicy::CreateFirst),
             "sensitive": properties.map(|it| it.sensitive).unwrap_or_default(),
@@ -87,11 +89,11 @@ impl Lookup for NoValues {
         None
     }
 
-    fn reference_id(&self, _: &str) -> Option<Known> {
+    fn reference_id(&self, _: &str) -> Option<KnownValue> {
         None
     }
 
-    fn attribute(&self, _: &str, _: &str) -> Option<Known> {
+    fn attribute(&self, _: &str, _: &str) -> Option<KnownValue> {
         None
     }
 }

@@ -1,30 +1,33 @@
-//! Which resources a listing asks for.
+//! Filters for resource listings.
 
 use anneal_proto::v1;
-use anneal_statemachine::view::{Counts, Glance, Phase};
+use anneal_statemachine::view::{Phase, PhaseCounts, ResourceBrief};
 use tonic::Status;
 
-use crate::overview::place_of;
+use crate::overview::template_path;
 
-pub(super) struct Filter<'r> {
+pub(super) struct ResourceFilter<'r> {
     types: &'r [String],
     phases: Vec<Phase>,
-    /// In lower case.
+    /// Lower-cased substring that the resource name must contain.
     name_contains: String,
     place: &'r str,
     drifted: bool,
 }
 
-impl<'r> Filter<'r> {
+impl<'r> ResourceFilter<'r> {
+    /// Builds the filter for a list request.
+    ///
     /// # Errors
-    /// A phase is named that does not exist.
-    pub(super) fn of(request: &'r v1::ListResourcesRequest) -> Result<Self, Status> {
-        let all = Counts::default().by_phase().map(|(phase, _)| phase);
-        let phase = |word: &String| {
-            let found = all.into_iter().find(|phase| phase.word() == word);
+    ///
+    /// Fails if the request names an unknown phase.
+    pub(super) fn from_request(request: &'r v1::ListResourcesRequest) -> Result<Self, Status> {
+        let all = PhaseCounts::default().by_phase().map(|(phase, _)| phase);
+        let phase = |name: &String| {
+            let found = all.into_iter().find(|phase| phase.as_str() == name);
             found.ok_or_else(|| {
-                let all = all.map(Phase::word).join(", ");
-                Status::invalid_argument(format!("{word:?} is no phase; these are: {all}"))
+                let all = all.map(Phase::as_str).join(", ");
+                Status::invalid_argument(format!("unknown phase {name:?}: expected one of {all}"))
             })
         };
         Ok(Self {
@@ -36,14 +39,14 @@ impl<'r> Filter<'r> {
         })
     }
 
-    /// The cheapest questions come first.
-    pub(super) fn admits(&self, resource: &Glance<'_>) -> bool {
+    /// Whether the resource passes the filter. The cheapest conditions are tested first.
+    pub(super) fn matches(&self, resource: &ResourceBrief<'_>) -> bool {
         let (name, part) = (resource.name, &self.name_contains);
         let is_wanted = |type_name: &str| self.types.iter().any(|it| it == type_name);
         (self.phases.is_empty() || resource.phase.is_some_and(|it| self.phases.contains(&it)))
             && (!self.drifted || resource.has_drifted())
             && (part.is_empty() || name.to_lowercase().contains(part))
-            && (self.place.is_empty() || place_of(name).eq(self.place.split('/')))
+            && (self.place.is_empty() || template_path(name).eq(self.place.split('/')))
             && (self.types.is_empty() || resource.type_name().is_some_and(|it| is_wanted(it)))
     }
 }

@@ -1,11 +1,13 @@
-//! Calls that only the leader may answer: here, or one hop on. A call that was forwarded once is never forwarded again,
-//! and names the member that it is meant for: whoever listens at that address by now may be another.
+//! Forwards leader-only calls to the leader.
+//!
+//! A call is forwarded at most once. A forwarded call names its intended recipient, because a
+//! different member may have taken over the address.
 
 use std::{future::Future, time::Duration};
 
 use anneal_planner::submit::Unavailable;
 use anneal_store::{
-    asked,
+    attribution,
     network::{Addressee, Purpose},
     replica::{LeaderHint, LeadershipView, Replica},
 };
@@ -17,50 +19,58 @@ use tonic::{
     transport::Channel,
 };
 
-use super::reads::outage;
-use crate::{access::caller::PASSED_ON_FOR, status::unavailable};
+use super::reads::outage_status;
+use crate::{access::caller::FORWARDED_CREDENTIAL, status::unavailable};
 
-/// Marks a call that came from another member.
+/// Header that marks a call forwarded by another member.
 const FORWARDED: &str = "anneal-forwarded";
-/// Marks an error: the leader's connection closed during the call, as when its process dies. Clients
-/// do not send such a submission again, because it may have been the cause.
+/// Header on an error which indicates that the connection to the leader closed during the call, for
+/// example because the leader crashed. Clients do not retry such a submission, because the
+/// submission may have caused the crash.
 pub(super) const LEADER_LOST: &str = "anneal-leader-lost";
-/// A member that has just lost its leader waits this long for the next before it says that there is none.
-const ELECTION_PATIENCE: Duration = Duration::from_millis(1500);
-/// A leader that does not answer a brisk call within this is taken to be frozen or cut off.
-const ANSWER_WITHIN: Duration = Duration::from_secs(5);
+/// How long a member without a leader waits for an election before failing a call.
+const ELECTION_WAIT: Duration = Duration::from_millis(1500);
+/// Timeout for a forwarded call that should be fast. A leader that exceeds the timeout is assumed
+/// to be hung or partitioned.
+const FORWARD_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Where a call is to be answered.
-pub(crate) enum Place {
-    /// This member leads.
-    Here,
-    /// That one does.
-    There(There),
+/// The member that must handle a leader-only call.
+pub(crate) enum CallRoute {
+    /// This member is the leader.
+    Local,
+    /// Another member is the leader.
+    Forward(RemoteLeader),
 }
 
-/// Another member that leads.
-pub(crate) struct There {
+/// The connection to a leader on another member.
+pub(crate) struct RemoteLeader {
     leader: LeaderHint,
     addressee: Addressee,
     channel: Channel,
-    /// By what the caller was let in here.
-    caller: Option<MetadataValue<Ascii>>,
+    /// The credential that authenticated the caller on this member.
+    credential: Option<MetadataValue<Ascii>>,
 }
 
-/// Finds out where a call that only the leader may answer is to be answered.
+/// Determines whether to handle a leader-only call locally or to forward the call.
 ///
 /// # Errors
-/// Unavailable: no leader, or this one was thought to be it and is not.
-pub(crate) async fn place(replica: &Replica, metadata: &MetadataMap) -> Result<Place, Status> {
-    let was_forwarded = came_from_member(replica, metadata)?;
+///
+/// Returns `Unavailable` if no leader is known, or if the call was forwarded here but this member
+/// is no longer the leader.
+pub(crate) async fn route_call(
+    replica: &Replica,
+    metadata: &MetadataMap,
+) -> Result<CallRoute, Status> {
+    let was_forwarded = is_forwarded(replica, metadata)?;
     match leadership(replica).await? {
-        // Once it was elected it is the one to ask, though not yet ready: what it answers from, it makes sure of first.
-        LeadershipView::Leading(_) | LeadershipView::Elected => Ok(Place::Here),
-        LeadershipView::None => Err(outage(replica, "no leader is known").await),
+        // A newly elected leader handles the call even before it is ready, because handlers confirm
+        // their state before responding.
+        LeadershipView::Leading(_) | LeadershipView::Elected => Ok(CallRoute::Local),
+        LeadershipView::None => Err(outage_status(replica, "no leader is known").await),
         LeadershipView::Follower(leader) if was_forwarded => Err(unavailable(Unavailable {
             reason: "not_leader",
             message: format!(
-                "member {} at {} leads by now",
+                "leadership has moved to member {} at {}",
                 leader.member_id, leader.address
             ),
             leader: leader.member_id,
@@ -74,57 +84,68 @@ pub(crate) async fn place(replica: &Replica, metadata: &MetadataMap) -> Result<P
                 member_id: leader.member_id,
             };
             match channel {
-                Ok(channel) => Ok(Place::There(There {
+                Ok(channel) => Ok(CallRoute::Forward(RemoteLeader {
                     leader,
                     addressee,
                     channel,
-                    caller: metadata.get(PASSED_ON_FOR).cloned(),
+                    credential: metadata.get(FORWARDED_CREDENTIAL).cloned(),
                 })),
-                Err(error) => Err(unreachable(&leader, &error.to_string(), false)),
+                Err(error) => Err(leader_unreachable(&leader, &error.to_string(), false)),
             }
         }
     }
 }
 
-/// Whether another member has sent a call on. It asks nobody else then.
+/// Returns whether another member forwarded the call, in which case the call must not be forwarded
+/// again.
 ///
 /// # Errors
-/// If it was meant for another member.
-pub(crate) fn came_from_member(replica: &Replica, metadata: &MetadataMap) -> Result<bool, Status> {
+///
+/// Fails if the call was addressed to a different member.
+pub(crate) fn is_forwarded(replica: &Replica, metadata: &MetadataMap) -> Result<bool, Status> {
     let was_forwarded = metadata.contains_key(FORWARDED);
     if was_forwarded {
-        replica.addressee().check(metadata).map_err(strayed)?;
+        replica.addressee().check(metadata).map_err(wrong_member)?;
     }
     Ok(was_forwarded)
 }
 
-/// Asks a certain member, whoever leads; brisk.
+/// Calls a specific member, with a timeout of [`FORWARD_TIMEOUT`].
 ///
 /// # Errors
-/// Its own, or that it can't be reached.
-pub(crate) async fn ask_member<M, T, Answer>(
+///
+/// Returns the member's error, or `Unavailable` if the member cannot be reached.
+pub(crate) async fn call_member<M, T, Answer>(
     replica: &Replica,
     member: (u64, &str),
     message: M,
-    ask: impl FnOnce(Channel, Request<M>) -> Answer,
+    send: impl FnOnce(Channel, Request<M>) -> Answer,
 ) -> Result<Response<T>, Status>
 where
     Answer: Future<Output = Result<Response<T>, Status>>,
 {
-    let answer = ask_member_patiently(replica, member, message, ask);
-    let late = |_| Status::unavailable(format!("no answer within {} s", ANSWER_WITHIN.as_secs()));
-    timeout(ANSWER_WITHIN, answer).await.map_err(late)?
+    let response = call_member_without_timeout(replica, member, message, send);
+    let timed_out = |_| {
+        Status::unavailable(format!(
+            "no response within {} s",
+            FORWARD_TIMEOUT.as_secs()
+        ))
+    };
+    timeout(FORWARD_TIMEOUT, response)
+        .await
+        .map_err(timed_out)?
 }
 
-/// The same, for as long as the connection shows signs of life.
+/// Calls a specific member and waits for as long as the connection stays alive.
 ///
 /// # Errors
-/// Its own, or that it can't be reached.
-pub(crate) async fn ask_member_patiently<M, T, Answer>(
+///
+/// Returns the member's error, or `Unavailable` if the member cannot be reached.
+pub(crate) async fn call_member_without_timeout<M, T, Answer>(
     replica: &Replica,
     (member_id, address): (u64, &str),
     message: M,
-    ask: impl FnOnce(Channel, Request<M>) -> Answer,
+    send: impl FnOnce(Channel, Request<M>) -> Answer,
 ) -> Result<Response<T>, Status>
 where
     Answer: Future<Output = Result<Response<T>, Status>>,
@@ -135,77 +156,79 @@ where
         cluster_id: replica.addressee().cluster_id.clone(),
         member_id,
     };
-    ask(channel, forwarded(&addressee, message)).await
+    send(channel, forwarded_request(&addressee, message)).await
 }
 
-fn forwarded<M>(addressee: &Addressee, message: M) -> Request<M> {
+fn forwarded_request<M>(addressee: &Addressee, message: M) -> Request<M> {
     let mut request = addressee.address(message);
     let mark = MetadataValue::from_static("1");
     request.metadata_mut().insert(FORWARDED, mark);
     request
 }
 
-/// Who leads; waits for a moment if nobody does.
+/// Returns the current leadership, waiting briefly for an election if no leader is known.
 async fn leadership(replica: &Replica) -> Result<LeadershipView, Status> {
     let mut leadership = replica.leadership();
     let known = leadership.wait_for(|view| *view != LeadershipView::None);
-    let view = match timeout(ELECTION_PATIENCE, known).await {
+    let view = match timeout(ELECTION_WAIT, known).await {
         Ok(Ok(view)) => Some(view.clone()),
         Ok(Err(_)) | Err(_) => None,
     };
     match view {
         Some(view) => Ok(view),
-        None => Err(outage(replica, "no leader is known").await),
+        None => Err(outage_status(replica, "no leader is known").await),
     }
 }
 
-impl There {
-    /// Asks the leader; brisk.
+impl RemoteLeader {
+    /// Forwards a call to the leader, with a timeout of [`FORWARD_TIMEOUT`].
     ///
     /// # Errors
-    /// Its own, or that it can't be reached.
-    pub(crate) async fn ask<M, T, Answer>(
+    ///
+    /// Returns the leader's error, or `Unavailable` if the leader cannot be reached.
+    pub(crate) async fn forward<M, T, Answer>(
         self,
         message: M,
-        ask: impl FnOnce(Channel, Request<M>) -> Answer,
+        send: impl FnOnce(Channel, Request<M>) -> Answer,
     ) -> Result<Response<T>, Status>
     where
         Answer: Future<Output = Result<Response<T>, Status>>,
     {
         let leader = self.leader.clone();
-        match timeout(ANSWER_WITHIN, self.ask_patiently(message, ask)).await {
-            Ok(answer) => answer,
+        match timeout(FORWARD_TIMEOUT, self.forward_without_timeout(message, send)).await {
+            Ok(response) => response,
             Err(_) => {
-                let why = format!("no answer within {} s", ANSWER_WITHIN.as_secs());
-                Err(unreachable(&leader, &why, true))
+                let reason = format!("no response within {} s", FORWARD_TIMEOUT.as_secs());
+                Err(leader_unreachable(&leader, &reason, true))
             }
         }
     }
 
-    /// Asks the leader, for as long as the connection shows signs of life.
+    /// Forwards a call to the leader and waits for as long as the connection stays alive.
     ///
     /// # Errors
-    /// Its own, or that it can't be reached.
-    pub(crate) async fn ask_patiently<M, T, Answer>(
+    ///
+    /// Returns the leader's error, or `Unavailable` if the leader cannot be reached.
+    pub(crate) async fn forward_without_timeout<M, T, Answer>(
         self,
         message: M,
-        ask: impl FnOnce(Channel, Request<M>) -> Answer,
+        send: impl FnOnce(Channel, Request<M>) -> Answer,
     ) -> Result<Response<T>, Status>
     where
         Answer: Future<Output = Result<Response<T>, Status>>,
     {
-        let mut request = forwarded(&self.addressee, message);
-        if let Some(caller) = self.caller {
-            request.metadata_mut().insert(PASSED_ON_FOR, caller);
+        let mut request = forwarded_request(&self.addressee, message);
+        if let Some(caller) = self.credential {
+            request.metadata_mut().insert(FORWARDED_CREDENTIAL, caller);
         }
-        asked::pass_on(request.metadata_mut());
-        traces::pass_on(request.metadata_mut());
-        let answer = ask(self.channel, request).await;
-        answer.map_err(|status| {
+        attribution::propagate(request.metadata_mut());
+        traces::propagate(request.metadata_mut());
+        let response = send(self.channel, request).await;
+        response.map_err(|status| {
             if !status.details().is_empty() {
                 return status;
             }
-            let mut error = unreachable(&self.leader, status.message(), was_sent(&status));
+            let mut error = leader_unreachable(&self.leader, status.message(), was_sent(&status));
             // The transport reports failed connects and keep-alive timeouts as `Unavailable`.
             if status.code() != Code::Unavailable {
                 let mark = MetadataValue::from_static("1");
@@ -216,8 +239,9 @@ impl There {
     }
 }
 
-/// A call for another member. Nothing was done, and who sent it will have found out who leads when it tries again.
-fn strayed(status: Status) -> Status {
+/// Returns the retryable status for a call that was addressed to another member. The call had no
+/// effect, and the sender will know the current leader by the time of the retry.
+fn wrong_member(status: Status) -> Status {
     unavailable(Unavailable {
         reason: "wrong_member",
         message: status.message().to_owned(),
@@ -225,7 +249,7 @@ fn strayed(status: Status) -> Status {
     })
 }
 
-/// The connection was there, so the call may have arrived.
+/// Whether a connection was established, in which case the leader may have received the call.
 fn was_sent(status: &Status) -> bool {
     let mut source = std::error::Error::source(status);
     while let Some(error) = source {
@@ -237,11 +261,15 @@ fn was_sent(status: &Status) -> bool {
     true
 }
 
-/// Without its address: a client that followed the hint would only find the same.
-fn unreachable(leader: &LeaderHint, why: &str, outcome_unknown: bool) -> Status {
+/// Returns the status for an unreachable leader. The leader hint omits the address, because the
+/// client would fail to reach that address too.
+fn leader_unreachable(leader: &LeaderHint, reason: &str, outcome_unknown: bool) -> Status {
     unavailable(Unavailable {
         reason: "leader_unreachable",
-        message: format!("leader {} at {}: {why}", leader.member_id, leader.address),
+        message: format!(
+            "leader {} at {}: {reason}",
+            leader.member_id, leader.address
+        ),
         leader: leader.member_id,
         leader_address: String::new(),
         outcome_unknown,

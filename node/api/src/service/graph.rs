@@ -1,4 +1,5 @@
-//! The graph of a stack, node by node in the order of names. Drawing it is the client's.
+//! Streams the dependency graph of a stack, with nodes ordered by name. Rendering is left to the
+//! client.
 
 use anneal_planner::submit::PAGE;
 use anneal_proto::v1;
@@ -10,7 +11,8 @@ use anneal_store::replica::Replica;
 use futures_util::Stream;
 use tonic::Status;
 
-/// The nodes in pages; each is read when the one before was taken.
+/// Returns the nodes in pages. Each page is read only after the client has consumed the previous
+/// page.
 pub(crate) fn chunks(
     replica: Replica,
     stack: StackId,
@@ -27,10 +29,12 @@ pub(crate) fn chunks(
     })
 }
 
-/// Edges in one page: the node that reaches this is its last. A hub may have 10^5 of them, and many may be like it.
-const EDGES_AT_ONCE: usize = 10_000;
+/// A page ends once it contains this many edges. A single node can have 10^5 edges, and a stack can
+/// have many such nodes.
+const MAX_EDGES_PER_PAGE: usize = 10_000;
 
-/// Nodes, and the last name that was looked at unless there are no more.
+/// Returns a page of nodes and the name after which the next page starts, or `None` on the last
+/// page.
 fn page(
     replica: &Replica,
     stack: StackId,
@@ -43,7 +47,7 @@ fn page(
             let node = node(state, id);
             edges += node.as_ref().map_or(0, |node| node.requires.len());
             nodes.extend(node);
-            if count == PAGE || edges >= EDGES_AT_ONCE {
+            if count == PAGE || edges >= MAX_EDGES_PER_PAGE {
                 return (nodes, last);
             }
         }
@@ -61,7 +65,7 @@ fn node(state: &StateMachine, id: ResourceId) -> Option<v1::GraphNode> {
     Some(v1::GraphNode {
         name: view.name.to_string(),
         r#type: view.type_name.map(Text::to_string).unwrap_or_default(),
-        phase: view.phase?.word().to_owned(),
+        phase: view.phase?.as_str().to_owned(),
         requires,
     })
 }

@@ -1,4 +1,4 @@
-//! The revisions of a stack that are kept: when, by whom, and what became of each.
+//! Lists the retained revisions of a stack with their time, author and status.
 
 use anneal_proto::v1;
 use anneal_statemachine::{
@@ -9,20 +9,20 @@ use anneal_statemachine::{
 };
 use tonic::{Code, Status};
 
-use super::token;
+use super::page_token;
 use crate::status::status;
 
-/// A page of revisions, oldest first, and where the next one begins.
+/// Returns a page of revisions, oldest first, and the token for the next page.
 pub(crate) fn page(
     state: &StateMachine,
     stack: StackId,
     message: &v1::HistoryRequest,
 ) -> Result<v1::HistoryReply, Status> {
-    let limit = token::page_items(message.page_size);
-    let after = match token::read::<1>(&message.page_token)? {
+    let limit = page_token::page_items(message.page_size);
+    let after = match page_token::decode::<1>(&message.page_token)? {
         None => 0,
         Some([after]) => after.parse().map_err(|_| {
-            let text = "this page token is none of ours";
+            let text = "invalid page token";
             status(Code::InvalidArgument, "page_token", text)
         })?,
     };
@@ -32,19 +32,19 @@ pub(crate) fn page(
     let row = view.row;
     let mut revisions: Vec<v1::Revision> = state
         .revisions(stack)
-        .filter(|made| made.revision.0 > after)
+        .filter(|revision_view| revision_view.revision.0 > after)
         .take(limit + 1)
-        .map(|made| shown(row, &made))
+        .map(|revision_view| revision_to_proto(row, &revision_view))
         .collect();
-    let is_more = revisions.len() > limit;
+    let has_more = revisions.len() > limit;
     revisions.truncate(limit);
     let last = revisions.last().map_or(after, |last| last.revision);
-    // What it replaced may be forgotten; that it is the current one is not.
-    if !is_more && last < row.revision.0 {
-        revisions.push(current(row));
+    // Always list the current revision, even if its history row was pruned.
+    if !has_more && last < row.revision.0 {
+        revisions.push(current_revision(row));
     }
-    let next_page_token = match is_more {
-        true => token::write(&[&last.to_string()]),
+    let next_page_token = match has_more {
+        true => page_token::encode(&[&last.to_string()]),
         false => String::new(),
     };
     Ok(v1::HistoryReply {
@@ -53,26 +53,31 @@ pub(crate) fn page(
     })
 }
 
-fn shown(row: &StackRow, made: &RevisionView<'_>) -> v1::Revision {
-    let rollback_to = made.row.rollback_to;
+fn revision_to_proto(row: &StackRow, revision_view: &RevisionView<'_>) -> v1::Revision {
+    let rollback_to = revision_view.row.rollback_to;
     v1::Revision {
-        time_ms: made.row.wall_ms,
-        by: made.row.by.as_deref().unwrap_or_default().to_owned(),
-        change: change(row, made.revision, rollback_to).to_owned(),
+        time_ms: revision_view.row.wall_ms,
+        by: revision_view
+            .row
+            .author
+            .as_deref()
+            .unwrap_or_default()
+            .to_owned(),
+        change: change_kind(row, revision_view.revision, rollback_to).to_owned(),
         rollback_to: rollback_to.map_or(0, |to| to.0),
-        ..standing(row, made.revision)
+        ..revision_status(row, revision_view.revision)
     }
 }
 
-fn current(row: &StackRow) -> v1::Revision {
+fn current_revision(row: &StackRow) -> v1::Revision {
     v1::Revision {
         time_ms: row.revised_wall_ms,
-        change: change(row, row.revision, None).to_owned(),
-        ..standing(row, row.revision)
+        change: change_kind(row, row.revision, None).to_owned(),
+        ..revision_status(row, row.revision)
     }
 }
 
-fn standing(row: &StackRow, revision: Revision) -> v1::Revision {
+fn revision_status(row: &StackRow, revision: Revision) -> v1::Revision {
     v1::Revision {
         revision: revision.0,
         current: revision == row.revision,
@@ -81,7 +86,7 @@ fn standing(row: &StackRow, revision: Revision) -> v1::Revision {
     }
 }
 
-fn change(row: &StackRow, revision: Revision, rollback_to: Option<Revision>) -> &'static str {
+fn change_kind(row: &StackRow, revision: Revision, rollback_to: Option<Revision>) -> &'static str {
     match rollback_to {
         Some(_) => "rollback",
         None if revision == row.revision && row.deleting => "delete",
@@ -101,7 +106,7 @@ mod tests {
     use crate::service::fixtures::resource;
 
     #[test]
-    fn revisions_come_in_pages_with_the_current_one_last() {
+    fn revisions_are_paginated_with_the_current_revision_last() {
         let mut state = StateMachine::new();
         for (number, body) in (1..).zip(["one", "two", "three"]) {
             let difference = Difference {
@@ -119,24 +124,26 @@ mod tests {
                 request: RequestId([number as u8; 16]),
                 namespace: "default".into(),
                 name: "s".into(),
-                by: Some(format!("user {number}").into()),
+                author: Some(format!("user {number}").into()),
                 change,
             };
             let kind = CommandKind::ChangeStack(change);
             let stamp = Stamp::default();
             state.apply(number, Command { stamp, kind });
         }
-        let stack = state.stack_named("default", "s").expect("it was made");
+        let stack = state
+            .stack_named("default", "s")
+            .expect("the stack was created");
         let mut message = v1::HistoryRequest {
             page_size: 2,
             ..Default::default()
         };
-        let first = page(&state, stack, &message).expect("a page");
+        let first = page(&state, stack, &message).expect("first page");
         message.page_token = first.next_page_token;
-        let second = page(&state, stack, &message).expect("a page");
+        let second = page(&state, stack, &message).expect("second page");
         assert_eq!(second.next_page_token, "");
         let all = first.revisions.iter().chain(&second.revisions);
-        let told: Vec<_> = all
+        let actual: Vec<_> = all
             .map(|it| (it.revision, it.by.as_str(), it.change.as_str(), it.current))
             .collect();
         let expected = [
@@ -144,7 +151,7 @@ mod tests {
             (2, "user 2", "update", false),
             (3, "user 3", "update", true),
         ];
-        assert_eq!(told, expected);
+        assert_eq!(actual, expected);
 
         message.page_token = "none of ours".into();
         assert!(page(&state, stack, &message).is_err());

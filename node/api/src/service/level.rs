@@ -1,7 +1,9 @@
-//! The resources of one level: a stack's own, or those of a nested template or group. What stands for others is among them, also where
-//! it is nothing by itself.
+//! Lists the resources at a single nesting level: the top level of a stack, a nested template, or a
+//! group.
+//!
+//! Nested templates and groups appear as entries even if they have no resource row of their own.
 
-use anneal_planner::submit::{Refused, Stored as _, read_fragment};
+use anneal_planner::submit::{StackReader as _, SubmitError, read_fragment};
 use anneal_proto::v1;
 use anneal_statemachine::{
     StateMachine,
@@ -17,73 +19,76 @@ use tonic::Status;
 use super::{
     Api,
     coded::{coded, resource_reason, set_failure},
-    resource::{Detail, Seen, see, words_about},
-    token::{self, ResourcePage},
-    whole::of_others,
+    page_token::{self, ResourcePage},
+    resource::{ResourceDetail, ResourceSnapshot, last_error_message, snapshot_resource},
+    stack_action::container_action,
 };
-use crate::status::{refused, storage};
+use crate::status::{storage_error_status, to_status};
 
-/// Resources read under one lock.
-const AT_ONCE: usize = 50;
-/// Resources below one that are looked at to say how it is.
-const LOOKED_AT: usize = 1000;
-/// After every name that begins with what stands before it.
-const LAST: char = '\u{10ffff}';
+/// Maximum number of entries read per acquisition of the state lock.
+const ENTRIES_PER_LOCK: usize = 50;
+/// Maximum number of nested resources examined to summarize their parent's state.
+const MAX_NESTED_SCANNED: usize = 1000;
+/// Appended to a prefix to obtain a key that sorts after all names with that prefix.
+const MAX_CHAR: char = '\u{10ffff}';
 
-/// What there is under one name of a level.
-struct Found {
+/// An entry of a level: a resource, a nested template or a group.
+struct LevelEntry {
     name: Text,
-    /// After this come the next ones.
-    last: Text,
-    /// Its own row, if it has one that is listed.
-    seen: Option<Seen>,
-    /// What the template says of it.
+    /// The name after which the listing continues.
+    resume_after: Text,
+    /// The entry's own resource, if that resource exists and is listed.
+    snapshot: Option<ResourceSnapshot>,
+    /// Digest of the entry's template fragment.
     fragment: Option<Digest>,
-    /// Those below it; `None`: there are none.
-    below: Option<Below>,
-    /// It came with the newest revision, as did all below it.
+    /// Summary of the nested resources, or `None` if the entry has none.
+    nested: Option<NestedSummary>,
+    /// Whether the entry and all its nested resources were added by the latest revision.
     is_new: bool,
-    /// What was last done to the stack.
+    /// The stack's last action.
     action: Option<LastAction>,
 }
 
-/// The resources below one, as far as a look at the first ones tells.
-struct Below {
-    /// How they are together.
+/// Summary of an entry's nested resources, based on the first `MAX_NESTED_SCANNED` of them.
+struct NestedSummary {
+    /// The most significant phase among the nested resources.
     phase: Phase,
-    /// The first that has failed, with its current instance.
+    /// The first failed resource and its current instance.
     failed: Option<(Text, ResourceId, Option<InstanceId>)>,
     are_new: bool,
     /// Every managed object is marked unhealthy, as after a mark on the enclosing resource.
     are_marked: bool,
     /// At least one object is marked unhealthy.
     has_mark: bool,
-    /// When the first of their objects was made, and the last one changed. Seconds; 0: there are none.
-    made_s: u32,
+    /// Creation time of the oldest object, in seconds since the Unix epoch, or 0 if no object
+    /// exists. `updated_s` is the time of the latest change.
+    created_s: u32,
     updated_s: u32,
 }
 
 impl Api {
-    /// A page of what is directly below `path`, which is empty or ends with `/`.
-    pub(super) fn level(
+    /// Returns a page of the entries directly below `path`, which must be empty or end with `/`.
+    pub(super) fn list_level(
         &self,
         stack: StackId,
         path: &str,
         message: &v1::ListResourcesRequest,
-        detail: Detail,
+        detail: ResourceDetail,
     ) -> Result<v1::ListResourcesReply, Status> {
-        let mut after = token::read::<1>(&message.page_token)?.map(|[after]| Text::from(after));
+        let mut after =
+            page_token::decode::<1>(&message.page_token)?.map(|[after]| Text::from(after));
         let mut page = ResourcePage::new(message.page_size);
         loop {
-            // Only the rows of the same moment tell which ids are secret.
+            // Read the state and the rows from the same snapshot, because the rows determine which
+            // ids are secret.
             after = self.replica.read_then(
-                |state| some(state, stack, path, after.as_ref(), detail),
+                |state| next_entries(state, stack, path, after.as_ref(), detail),
                 |found, rows| {
                     let mut last = None;
                     for found in found {
-                        let last = last.insert(found.last.clone());
-                        if let Some(resource) = self.shown(found, rows, detail)?
-                            && !page.has_room_after(resource, last)
+                        let last = last.insert(found.resume_after.clone());
+                        if let Some(resource) = self.level_entry_to_proto(found, rows, detail)?
+                            && !page.push_and_check_room(resource, last)
                         {
                             return Ok(None);
                         }
@@ -97,43 +102,44 @@ impl Api {
         }
     }
 
-    /// `None`: it is not there, since its condition is false.
-    fn shown(
+    /// Converts an entry to its protocol message. Returns `None` if the resource is excluded by its
+    /// condition.
+    fn level_entry_to_proto(
         &self,
-        found: Found,
+        found: LevelEntry,
         rows: &Rows<'_>,
-        detail: Detail,
+        detail: ResourceDetail,
     ) -> Result<Option<v1::Resource>, Status> {
-        let is_of_others = |resource: &v1::Resource| resource.r#type == NESTED;
-        let phase = found.below.as_ref().map_or(Phase::Settled, |it| it.phase);
-        let mut resource = match found.seen {
-            Some(seen) => {
-                let complete = seen.complete(&self.replica, rows, &self.registry, detail);
-                complete.map_err(storage)?
+        let is_container = |resource: &v1::Resource| resource.r#type == NESTED_TYPE;
+        let phase = found.nested.as_ref().map_or(Phase::Settled, |it| it.phase);
+        let mut resource = match found.snapshot {
+            Some(snapshot) => {
+                let complete = snapshot.complete(&self.replica, rows, &self.registry, detail);
+                complete.map_err(storage_error_status)?
             }
             None => v1::Resource {
                 name: found.name.to_string(),
-                phase: phase.word().to_owned(),
+                phase: phase.as_str().to_owned(),
                 ..Default::default()
             },
         };
         if let (Some(fragment), true) = (found.fragment, detail.edges) {
-            self.describe(fragment, &mut resource).map_err(refused)?;
+            self.describe(fragment, &mut resource).map_err(to_status)?;
         }
-        if !resource.r#type.is_empty() && !is_of_others(&resource) {
+        if !resource.r#type.is_empty() && !is_container(&resource) {
             return Ok(Some(resource));
         }
         if let Some(fragment) = found.fragment {
-            let fragment = self.replica.blob(fragment).map_err(refused)?;
-            let fragment = read_fragment(&fragment).map_err(refused)?;
-            resource.r#type = said(&fragment.text, "type");
+            let fragment = self.replica.blob(fragment).map_err(to_status)?;
+            let fragment = read_fragment(&fragment).map_err(to_status)?;
+            resource.r#type = fragment_field(&fragment.text, "type");
             resource.nests = fragment.nests;
         }
-        resource.nests |= found.below.is_some();
-        let (action, status) = of_others(found.action, phase, found.is_new);
+        resource.nests |= found.nested.is_some();
+        let (action, status) = container_action(found.action, phase, found.is_new);
         (resource.last_action, resource.last_action_status) = (action.into(), status.into());
-        if let Some(below) = &found.below {
-            resource.created_ms = u64::from(below.made_s) * 1000;
+        if let Some(below) = &found.nested {
+            resource.created_ms = u64::from(below.created_s) * 1000;
             resource.updated_ms = u64::from(below.updated_s) * 1000;
             if below.has_mark && below.are_marked {
                 (resource.last_action, resource.last_action_status) =
@@ -142,56 +148,56 @@ impl Api {
                 resource.reason = resource_reason(&resource.reason_details);
             }
         }
-        if let Some((name, id, current)) = found.below.and_then(|below| below.failed) {
-            let words = words_about(rows, id, current).map_err(storage)?;
+        if let Some((name, id, current)) = found.nested.and_then(|below| below.failed) {
+            let message = last_error_message(rows, id, current).map_err(storage_error_status)?;
             resource.failed = name.to_string();
-            set_failure(&mut resource, words.as_ref());
+            set_failure(&mut resource, message.as_ref());
         }
         Ok(Some(resource).filter(|resource| resource.nests))
     }
 
-    /// Adds what the template says of a resource.
+    /// Adds the description and declared type from the resource's template fragment.
     pub(super) fn describe(
         &self,
         fragment: Digest,
         resource: &mut v1::Resource,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), SubmitError> {
         let fragment = read_fragment(&self.replica.blob(fragment)?)?;
-        resource.description = said(&fragment.text, "description");
-        resource.declared_type = said(&fragment.text, "type");
+        resource.description = fragment_field(&fragment.text, "description");
+        resource.declared_type = fragment_field(&fragment.text, "type");
         Ok(())
     }
 }
 
-/// What the template says of a resource under a key.
-fn said(text: &str, key: &str) -> String {
+/// Returns the string value of `key` in a resource's JSON fragment, or an empty string.
+fn fragment_field(text: &str, key: &str) -> String {
     let text: serde_json::Value = serde_json::from_str(text).unwrap_or_default();
     text[key].as_str().unwrap_or_default().to_owned()
 }
 
-/// The type of what stands for others that something refers to.
-const NESTED: &str = "Anneal::Nested";
+/// The internal type that represents a nested template or group referenced by another resource.
+const NESTED_TYPE: &str = "Anneal::Nested";
 
-/// The next ones after a name of the level, in the order of names.
-fn some(
+/// Returns the next entries of the level after the name `after`, ordered by name.
+fn next_entries(
     state: &StateMachine,
     stack: StackId,
     path: &str,
     after: Option<&Text>,
-    detail: Detail,
-) -> Vec<Found> {
-    let mut found: Vec<Found> = Vec::new();
+    detail: ResourceDetail,
+) -> Vec<LevelEntry> {
+    let mut found: Vec<LevelEntry> = Vec::new();
     let mut after = after
         .cloned()
         .or_else(|| (!path.is_empty()).then(|| path.into()));
-    while found.len() < AT_ONCE {
-        let there = state.resources_after(stack, after.as_ref()).next();
-        let there = there.and_then(|id| Some(state.resource(id)?.name.clone()));
+    while found.len() < ENTRIES_PER_LOCK {
+        let existing = state.resources_after(stack, after.as_ref()).next();
+        let existing = existing.and_then(|id| Some(state.resource(id)?.name.clone()));
         let declared = state
             .declared_after(stack, after.as_ref())
             .find(|(_, desired)| desired.is_some())
             .map(|(name, _)| name.clone());
-        let Some(name) = there.into_iter().chain(declared).min() else {
+        let Some(name) = existing.into_iter().chain(declared).min() else {
             break;
         };
         let Some(rest) = name.strip_prefix(path) else {
@@ -200,17 +206,17 @@ fn some(
         let (name, last) = match rest.split_once('/') {
             None => (name.clone(), name.clone()),
             Some(("", _)) => {
-                // Inside there is one that only the cluster knows.
-                after = Some(Text::from(format!("{path}/{LAST}")));
+                // Skip the cluster's internal resource, whose name has an empty path segment.
+                after = Some(Text::from(format!("{path}/{MAX_CHAR}")));
                 continue;
             }
             Some((own, _)) => {
                 let own = Text::from(format!("{path}{own}"));
-                let last = Text::from(format!("{own}/{LAST}"));
+                let last = Text::from(format!("{own}/{MAX_CHAR}"));
                 let is_known = state.resource_named(stack, &own).is_some()
                     || state.declared(stack, &own).is_some();
                 if is_known {
-                    // It came before.
+                    // The entry was already listed under its own name.
                     after = Some(last);
                     continue;
                 }
@@ -218,42 +224,44 @@ fn some(
             }
         };
         let id = state.resource_named(stack, &name);
-        let below = below(state, stack, &name);
-        found.push(Found {
+        let below = summarize_nested(state, stack, &name);
+        found.push(LevelEntry {
             is_new: match &below {
                 Some(below) => below.are_new,
                 None => state.is_new(stack, &name),
             },
             action: state.last_action(stack),
-            seen: id.and_then(|id| see(state, id, detail)),
+            snapshot: id.and_then(|id| snapshot_resource(state, id, detail)),
             fragment: state.declared(stack, &name).map(|desired| desired.fragment),
-            below,
+            nested: below,
             name,
-            last: last.clone(),
+            resume_after: last.clone(),
         });
         after = Some(last);
     }
     found
 }
 
-fn below(state: &StateMachine, stack: StackId, name: &str) -> Option<Below> {
+fn summarize_nested(state: &StateMachine, stack: StackId, name: &str) -> Option<NestedSummary> {
     let path = Text::from(format!("{name}/"));
-    let resources = state.resources_after(stack, Some(&path)).take(LOOKED_AT);
+    let resources = state
+        .resources_after(stack, Some(&path))
+        .take(MAX_NESTED_SCANNED);
     let resources = resources
         .filter_map(|id| state.resource(id))
         .take_while(|resource| resource.name.starts_with(&*path));
-    let mut found: Option<Below> = None;
+    let mut found: Option<NestedSummary> = None;
     for resource in resources {
         let Some(phase) = resource.phase else {
             continue;
         };
-        let below = found.get_or_insert(Below {
+        let below = found.get_or_insert(NestedSummary {
             phase,
             failed: None,
             are_new: true,
             are_marked: true,
             has_mark: false,
-            made_s: 0,
+            created_s: 0,
             updated_s: 0,
         });
         if rank(phase) > rank(below.phase) {
@@ -269,15 +277,15 @@ fn below(state: &StateMachine, stack: StackId, name: &str) -> Option<Below> {
             row.drift == Some(ReportedDrift::Marked) || row.traits.is_reference()
         });
         below.has_mark |= row.is_some_and(|row| row.drift == Some(ReportedDrift::Marked));
-        if let Some(row) = row.filter(|row| row.made_s > 0) {
-            below.made_s = match below.made_s {
-                0 => row.made_s,
-                made_s => made_s.min(row.made_s),
+        if let Some(row) = row.filter(|row| row.created_s > 0) {
+            below.created_s = match below.created_s {
+                0 => row.created_s,
+                created_s => created_s.min(row.created_s),
             };
-            below.updated_s = below.updated_s.max(row.made_s).max(row.updated_s);
+            below.updated_s = below.updated_s.max(row.created_s).max(row.updated_s);
         }
     }
-    // What outlives the time that its stack has is given up.
+    // Report actions that are still running after the stack's timeout as failed.
     if let Some(below) = found.as_mut().filter(|it| it.phase == Phase::InFlight)
         && state.is_timed_out(stack)
     {
@@ -286,7 +294,7 @@ fn below(state: &StateMachine, stack: StackId, name: &str) -> Option<Below> {
     found
 }
 
-/// What says most of a whole.
+/// Ranks phases by significance. The highest rank determines the phase of a group.
 fn rank(phase: Phase) -> u8 {
     match phase {
         Phase::Settled => 0,

@@ -1,4 +1,5 @@
-//! Lists of stacks, by name or newest first. Only those on the page that is asked for are worked out.
+//! Lists stacks by name or by creation time. Details are computed only for the stacks on the
+//! requested page.
 
 use anneal_planner::submit::{namespace, stored_head};
 use anneal_proto::v1;
@@ -6,19 +7,18 @@ use anneal_statemachine::{StateMachine, id::StackId, view::StackView};
 use tonic::{Code, Status};
 
 use super::{
-    Api, operations,
-    stack::{Seen, see},
-    token,
+    Api, operations, page_token,
+    stack::{StackSnapshot, snapshot_stack},
 };
 use crate::{
     access::permit::Permit,
-    status::{refused, status},
+    status::{status, to_status},
 };
 
-/// The stacks of a page, and the token of the next one; empty: there is none.
-type Page = (Vec<StackId>, String);
-/// Where a stack stands among all by age: when it was made, and its id.
-type Age = (u64, StackId);
+/// The stacks on a page, and the token for the next page. The token is empty on the last page.
+type StackPage = (Vec<StackId>, String);
+/// Sort key for listing by age: creation time, then stack id.
+type AgeKey = (u64, StackId);
 
 impl Api {
     pub(super) fn list_page(
@@ -26,38 +26,45 @@ impl Api {
         message: &v1::ListStacksRequest,
         permit: &Permit,
     ) -> Result<v1::ListStacksReply, Status> {
-        let only = match message.all_namespaces {
+        let namespace_filter = match message.all_namespaces {
             true => None,
-            false => Some(namespace(&message.namespace).map_err(refused)?),
+            false => Some(namespace(&message.namespace).map_err(to_status)?),
         };
         if message.deleted {
-            return Ok(operations::gone_stacks(self, message, permit, only));
+            return Ok(operations::list_deleted_stacks(
+                self,
+                message,
+                permit,
+                namespace_filter,
+            ));
         }
-        let listing = Listing {
+        let query = StackQuery {
             message,
             permit,
-            only,
-            limit: token::page_items(message.page_size),
+            namespace: namespace_filter,
+            limit: page_token::page_items(message.page_size),
         };
         let (ids, next_page_token) = match message.newest_first {
             true => {
-                let after = listing.begin_by_age()?;
-                self.replica.read(|state| listing.by_age(state, after))
+                let after = query.parse_age_token()?;
+                self.replica.read(|state| query.by_age(state, after))
             }
             false => {
-                let start = token::read::<2>(&message.page_token)?;
+                let start = page_token::decode::<2>(&message.page_token)?;
                 self.replica
-                    .read(|state| listing.by_name(state, start.as_ref()))
+                    .read(|state| query.by_name(state, start.as_ref()))
             }
         };
         let now_ms = self.replica.state_ms_now();
-        // One at a time: a reason may take a look at many resources.
-        let seen = ids
-            .iter()
-            .filter_map(|id| self.replica.read(|state| see(state, *id, now_ms)));
+        // Lock the state separately for each stack, because computing a status reason may scan many
+        // resources.
+        let snapshot = ids.iter().filter_map(|id| {
+            self.replica
+                .read(|state| snapshot_stack(state, *id, now_ms))
+        });
         Ok(v1::ListStacksReply {
-            stacks: seen
-                .map(|seen| self.described(seen, message.describe))
+            stacks: snapshot
+                .map(|snapshot| self.list_entry(snapshot, message.describe))
                 .collect(),
             next_page_token,
         })
@@ -65,58 +72,62 @@ impl Api {
 }
 
 impl Api {
-    /// A stack of a list, with what its template says that it is if that is asked for.
-    fn described(&self, seen: Seen, describe: bool) -> v1::Stack {
-        let head = seen.head.filter(|_| describe);
+    /// Returns the list entry for a stack, including the template's description if `describe` is
+    /// set.
+    fn list_entry(&self, snapshot: StackSnapshot, describe: bool) -> v1::Stack {
+        let head = snapshot.head.filter(|_| describe);
         let head = head.and_then(|digest| stored_head(&self.replica, digest).ok());
         v1::Stack {
             description: head.unwrap_or_default().description,
-            ..seen.stack
+            ..snapshot.stack
         }
     }
 }
 
-/// What is asked for.
-struct Listing<'a> {
+/// The filters and page size of a list request.
+struct StackQuery<'a> {
     message: &'a v1::ListStacksRequest,
     permit: &'a Permit,
-    only: Option<&'a str>,
-    /// Stacks on a page.
+    namespace: Option<&'a str>,
+    /// Maximum number of stacks per page.
     limit: usize,
 }
 
-impl Listing<'_> {
+impl StackQuery<'_> {
     fn covers(&self, namespace: &str) -> bool {
-        self.only.is_none_or(|only| *only == *namespace) && self.permit.covers(namespace)
+        self.namespace
+            .is_none_or(|namespace_filter| *namespace_filter == *namespace)
+            && self.permit.covers(namespace)
     }
 
-    fn has(&self, stack: &StackView<'_>) -> bool {
+    fn matches(&self, stack: &StackView<'_>) -> bool {
         let row = stack.row;
-        operations::is_asked_for(self.message, &row.name, &row.options.tags)
+        operations::matches_filters(self.message, &row.name, &row.options.tags)
     }
 
-    /// `start`: the namespace and name of the last one before.
-    fn by_name(&self, state: &StateMachine, start: Option<&[String; 2]>) -> Page {
+    /// Returns a page ordered by namespace and name. `start` is the last stack of the previous
+    /// page.
+    fn by_name(&self, state: &StateMachine, start: Option<&[String; 2]>) -> StackPage {
         let mut found = Vec::new();
-        let seen = state.namespaces().filter(|name| self.covers(name));
-        let namespaces = seen.filter(|name| start.is_none_or(|[from, _]| ***name >= **from));
+        let visible = state.namespaces().filter(|name| self.covers(name));
+        let namespaces = visible.filter(|name| start.is_none_or(|[from, _]| ***name >= **from));
         for namespace in namespaces {
             let after = match start {
                 Some([from, after]) if **from == **namespace => after.as_str(),
                 _ => "",
             };
             let stacks = state.stacks_after(namespace, after);
-            let fitting = stacks
+            let matching = stacks
                 .filter_map(|id| state.stack(id))
-                .filter(|it| self.has(it));
-            found.extend(fitting.take(self.limit + 1 - found.len()));
+                .filter(|it| self.matches(it));
+            found.extend(matching.take(self.limit + 1 - found.len()));
             if found.len() > self.limit {
                 break;
             }
         }
         let next = match found.get(self.limit.saturating_sub(1)) {
             Some(last) if found.len() > self.limit => {
-                token::write(&[&last.row.namespace, &last.row.name])
+                page_token::encode(&[&last.row.namespace, &last.row.name])
             }
             _ => String::new(),
         };
@@ -124,43 +135,43 @@ impl Listing<'_> {
         (ids.collect(), next)
     }
 
-    /// Where a list that is not asked for by an id goes on.
-    fn begin_by_age(&self) -> Result<Option<Age>, Status> {
-        let Some([made_ms, id]) = token::read::<2>(&self.message.page_token)? else {
+    /// Parses the page token of a listing ordered by age.
+    fn parse_age_token(&self) -> Result<Option<AgeKey>, Status> {
+        let Some([created_ms, id]) = page_token::decode::<2>(&self.message.page_token)? else {
             return Ok(None);
         };
-        match (made_ms.parse(), id.parse()) {
-            (Ok(made_ms), Ok(id)) => Ok(Some((made_ms, StackId(id)))),
+        match (created_ms.parse(), id.parse()) {
+            (Ok(created_ms), Ok(id)) => Ok(Some((created_ms, StackId(id)))),
             _ => Err(status(
                 Code::InvalidArgument,
                 "page_token",
-                "this page token is none of ours",
+                "invalid page token",
             )),
         }
     }
 
-    fn by_age(&self, state: &StateMachine, after: Option<Age>) -> Page {
+    fn by_age(&self, state: &StateMachine, after: Option<AgeKey>) -> StackPage {
         let namespaces = state.namespaces().filter(|name| self.covers(name));
         let stacks = namespaces
             .flat_map(|name| state.stacks_after(name, ""))
             .filter_map(|id| state.stack(id))
-            .filter(|stack| self.has(stack));
-        let mut found: Vec<Age> = stacks
+            .filter(|stack| self.matches(stack));
+        let mut found: Vec<AgeKey> = stacks
             .map(|stack| (stack.row.created_wall_ms, stack.id))
             .collect();
         let after = match (after, self.message.after_id) {
             (None, 0) => None,
             (None, id) => match found.iter().find(|(_, found)| found.0 == id) {
                 Some(age) => Some(*age),
-                None => return Page::default(),
+                None => return StackPage::default(),
             },
             (after, _) => after,
         };
         found.retain(|age| after.is_none_or(|after| *age < after));
         found.sort_unstable_by(|a, b| b.cmp(a));
         let next = match found.get(self.limit.saturating_sub(1)) {
-            Some((made_ms, id)) if found.len() > self.limit => {
-                token::write(&[&made_ms.to_string(), &id.0.to_string()])
+            Some((created_ms, id)) if found.len() > self.limit => {
+                page_token::encode(&[&created_ms.to_string(), &id.0.to_string()])
             }
             _ => String::new(),
         };

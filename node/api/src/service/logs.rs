@@ -1,6 +1,8 @@
-//! What a resource has printed. It is kept on the host where that ran, so a member there is asked for it.
+//! Returns the output of command and process resources.
 //!
-//! Secrets are masked by whoever reads it, as in events: by their texts.
+//! Output is stored on the host where the resource ran, so the request is forwarded to a member on
+//! that host. The member that reads the output masks secrets by searching for their values, as for
+//! events.
 
 use std::{
     collections::BTreeSet,
@@ -10,7 +12,7 @@ use std::{
 
 use anneal_planner::submit::{
     Unavailable, read_parameters,
-    values::{Secret, StackValues},
+    values::{SecretScope, StackValues},
 };
 use anneal_proto::v1::{self, resources_client::ResourcesClient};
 use anneal_provider::{Logs, LogsRequest, Values as Properties};
@@ -25,55 +27,60 @@ use tonic::{Code, Request, Response, Status};
 
 use super::{
     Api,
-    explain::no_resource,
-    forward::{ask_member, came_from_member},
-    object::{Object, Other},
+    explain::resource_not_found,
+    forward::{call_member, is_forwarded},
+    object::{HostMember, ResourceObject},
 };
 use crate::{
     access::disclosure::{Disclosure, authorize_read},
-    status::{status, storage, unavailable},
+    status::{status, storage_error_status, unavailable},
 };
 
-/// The most that one answer has.
+/// Maximum size of the output in a single response.
 const MAX_BYTES: usize = 256 * 1024;
-/// Reading a file takes no longer.
-const READ_TIME: Duration = Duration::from_secs(10);
-/// Whatever a resource is made from, directly or not, may have told it a secret; so many are asked for theirs.
-const SOURCES: usize = 1_000;
+/// Timeout for reading a log file.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum number of transitive dependencies whose secrets are masked. Any dependency may have
+/// passed a secret to the resource.
+const MAX_DEPENDENCIES: usize = 1_000;
 
-/// A shorter line of a secret is found in everything by chance.
-const TELLING_LINE_CHARACTERS: usize = 6;
+/// Minimum length for masking a single line of a multi-line secret. Shorter lines would match by
+/// chance.
+const MIN_SECRET_LINE_CHARS: usize = 6;
 
-/// A resource that may have printed something.
-struct Printer {
-    object: Object,
+/// A resource whose output is requested, with the inputs needed to mask its secrets.
+struct LogSource {
+    object: ResourceObject,
     parameters: Option<Digest>,
-    /// What it stands on.
-    sources: Vec<InstanceId>,
+    /// The current instances of the resource and its transitive dependencies.
+    dependencies: Vec<InstanceId>,
 }
 
-/// Answers from this host's files, or asks the members of others.
+/// Handles a `Logs` request from this host's files, or by querying members on other hosts.
 pub(super) async fn logs(
     api: &Api,
     request: Request<v1::LogsRequest>,
 ) -> Result<Response<v1::LogsReply>, Status> {
-    let was_forwarded = came_from_member(&api.replica, request.metadata())?;
+    let was_forwarded = is_forwarded(&api.replica, request.metadata())?;
     let (mut message, disclosure) = authorize_read(request)?;
-    let stack = api.find(message.stack.as_ref()).await?;
+    let stack = api.find_stack(message.stack.as_ref()).await?;
     let found = api
         .replica
-        .read(|state| printer(state, stack, &message.name));
-    let printer = found.ok_or_else(|| no_resource(&message.name))?;
-    let Some(printer) = printer else {
-        return Err(nothing(&message.name, "nothing has run for it yet"));
+        .read(|state| find_log_source(state, stack, &message.name));
+    let log_source = found.ok_or_else(|| resource_not_found(&message.name))?;
+    let Some(log_source) = log_source else {
+        return Err(no_logs(
+            &message.name,
+            "no output, because the resource has not run yet",
+        ));
     };
-    let instance = printer.object.instance;
+    let instance = log_source.object.instance;
     let redactor = api.redactor(stack, disclosure);
     if let Some(redactor) = &redactor {
         redactor.logs_request(instance, &mut message)?;
     }
     // Another member sees this one as the caller, so its response is redacted here.
-    let mut reply = newest(api, &printer, &message, disclosure, was_forwarded).await?;
+    let mut reply = newest_logs(api, &log_source, &message, disclosure, was_forwarded).await?;
     if let Some(redactor) = &redactor {
         redactor.logs_reply(instance, &mut reply);
     }
@@ -81,26 +88,26 @@ pub(super) async fn logs(
 }
 
 /// Returns the most recent output that any host has for the resource.
-async fn newest(
+async fn newest_logs(
     api: &Api,
-    printer: &Printer,
+    log_source: &LogSource,
     message: &v1::LogsRequest,
     disclosure: Disclosure,
     was_forwarded: bool,
 ) -> Result<v1::LogsReply, Status> {
-    let here = here(api, printer, message, disclosure).await?;
-    // What lives on one host is nowhere else.
-    if was_forwarded || (here.is_some() && printer.object.host.is_some()) {
-        let nothing = || nothing(&message.name, "nothing that it has printed is kept here");
-        return here.ok_or_else(nothing);
+    let local = read_local_logs(api, log_source, message, disclosure).await?;
+    // A host-bound resource has no output on other hosts.
+    if was_forwarded || (local.is_some() && log_source.object.host.is_some()) {
+        let not_found = || no_logs(&message.name, "no output is stored on this host");
+        return local.ok_or_else(not_found);
     }
-    let mut newest = here;
-    let mut silent = Vec::new();
+    let mut newest = local;
+    let mut errors = Vec::new();
     for other in api
         .replica
-        .read(|state| printer.object.other_members(api, state))
+        .read(|state| log_source.object.other_members(api, state))
     {
-        match there(&api.replica, &other, message).await {
+        match fetch_remote_logs(&api.replica, &other, message).await {
             Ok(reply) => {
                 let newer = newest
                     .as_ref()
@@ -110,7 +117,7 @@ async fn newest(
                 }
             }
             Err(status) if status.code() == Code::NotFound => {}
-            Err(status) => silent.push(format!(
+            Err(status) => errors.push(format!(
                 "member {} on host {}: {}",
                 other.member,
                 other.host,
@@ -121,45 +128,46 @@ async fn newest(
     if let Some(reply) = newest {
         return Ok(reply);
     }
-    if !silent.is_empty() {
+    if !errors.is_empty() {
         return Err(unavailable(Unavailable {
             reason: "host_unreachable",
             message: format!(
-                "what {} has printed can't be asked for now: {}",
+                "cannot fetch the output of {}: {}",
                 message.name,
-                silent.join("; ")
+                errors.join("; ")
             ),
             ..Unavailable::default()
         }));
     }
-    let why = "nothing that it has printed is kept; only commands and processes have output";
-    Err(nothing(&message.name, why))
+    let reason = "no output is stored; only commands and processes produce output";
+    Err(no_logs(&message.name, reason))
 }
 
-fn nothing(resource: &str, why: &str) -> Status {
-    let text = format!("resource {resource}: {why}");
+fn no_logs(resource: &str, reason: &str) -> Status {
+    let text = format!("resource {resource}: {reason}");
     status(Code::NotFound, "no_logs", &text)
 }
 
-/// The outer `None`: there is no such resource.
-fn printer(state: &StateMachine, stack: StackId, name: &str) -> Option<Option<Printer>> {
-    let Some(object) = Object::find(state, stack, name)? else {
+/// Looks up a resource for reading its output. The outer `None` means that the resource does not
+/// exist, and the inner `None` that it has no instance.
+fn find_log_source(state: &StateMachine, stack: StackId, name: &str) -> Option<Option<LogSource>> {
+    let Some(object) = ResourceObject::find(state, stack, name)? else {
         return Some(None);
     };
-    Some(Some(Printer {
+    Some(Some(LogSource {
         object,
         parameters: state.stack(stack)?.row.parameters,
-        sources: sources(state, state.resource_named(stack, name)?),
+        dependencies: dependency_instances(state, state.resource_named(stack, name)?),
     }))
 }
 
-/// The instances that a resource stands on, directly or not.
-fn sources(state: &StateMachine, id: ResourceId) -> Vec<InstanceId> {
+/// Returns the current instances of a resource and its transitive dependencies.
+fn dependency_instances(state: &StateMachine, id: ResourceId) -> Vec<InstanceId> {
     let mut known = BTreeSet::from([id]);
     let mut next = vec![id];
     while let Some(id) = next.pop() {
         for required in state.requires(id) {
-            if known.len() < SOURCES && known.insert(*required) {
+            if known.len() < MAX_DEPENDENCIES && known.insert(*required) {
                 next.push(*required);
             }
         }
@@ -168,30 +176,30 @@ fn sources(state: &StateMachine, id: ResourceId) -> Vec<InstanceId> {
     known.into_iter().filter_map(current).collect()
 }
 
-async fn there(
+async fn fetch_remote_logs(
     replica: &Replica,
-    other: &Other,
+    other: &HostMember,
     message: &v1::LogsRequest,
 ) -> Result<v1::LogsReply, Status> {
-    let ask = |channel, request| async move { ResourcesClient::new(channel).logs(request).await };
-    let reply = ask_member(
+    let send = |channel, request| async move { ResourcesClient::new(channel).logs(request).await };
+    let reply = call_member(
         replica,
         (other.member, &other.address),
         message.clone(),
-        ask,
+        send,
     )
     .await?;
     Ok(reply.into_inner())
 }
 
-/// From this host's files.
-async fn here(
+/// Reads the resource's output from this host's files.
+async fn read_local_logs(
     api: &Api,
-    printer: &Printer,
+    log_source: &LogSource,
     message: &v1::LogsRequest,
     disclosure: Disclosure,
 ) -> Result<Option<v1::LogsReply>, Status> {
-    let Some(provider) = api.registry.provider(&printer.object.type_name) else {
+    let Some(provider) = api.registry.provider(&log_source.object.type_name) else {
         return Ok(None);
     };
     let max_bytes = usize::try_from(message.max_bytes).unwrap_or(MAX_BYTES);
@@ -203,15 +211,15 @@ async fn here(
         },
         whole_lines: message.whole_lines,
     };
-    let ctx = printer.object.context(api, "logs", READ_TIME);
+    let ctx = log_source.object.call_context(api, "logs", READ_TIMEOUT);
     let logs = provider.logs(&ctx, request).await;
-    let Some(logs) = logs.map_err(|failure| storage(failure.message))? else {
+    let Some(logs) = logs.map_err(|failure| storage_error_status(failure.message))? else {
         return Ok(None);
     };
     let Logs { text, end, changed } = logs;
     let text = match disclosure.shows_all() {
         true => Some(text),
-        false => masked_if_there(api, printer, text).map_err(storage)?,
+        false => mask_if_instance_exists(api, log_source, text).map_err(storage_error_status)?,
     };
     let Some(text) = text else {
         return Ok(None);
@@ -228,37 +236,45 @@ async fn here(
     }))
 }
 
-/// What is said of an object's process, with what it may have printed.
-pub(super) fn without_secrets(api: &Api, object: &Object, text: String) -> io::Result<String> {
+/// Masks secrets in a message about an object's process, which may quote the process's output.
+pub(super) fn mask_message(api: &Api, object: &ResourceObject, text: String) -> io::Result<String> {
     let found = api
         .replica
-        .read(|state| printer(state, object.stack, &object.resource));
-    let shown = found.flatten().map(|it| masked_if_there(api, &it, text));
-    let shown = shown.transpose()?.flatten();
-    Ok(shown.unwrap_or_else(|| "it is gone".to_owned()))
+        .read(|state| find_log_source(state, object.stack, &object.resource));
+    let masked_text = found
+        .flatten()
+        .map(|it| mask_if_instance_exists(api, &it, text));
+    let masked_text = masked_text.transpose()?.flatten();
+    Ok(masked_text.unwrap_or_else(|| "the resource has been deleted".to_owned()))
 }
 
-/// `None`: the object has gone meanwhile, and with it the rows that say what is secret in the text.
-fn masked_if_there(api: &Api, printer: &Printer, text: String) -> io::Result<Option<String>> {
+/// Masks secrets in `text`. Returns `None` if the instance was deleted in the meantime, because its
+/// secrets are then unknown.
+fn mask_if_instance_exists(
+    api: &Api,
+    log_source: &LogSource,
+    text: String,
+) -> io::Result<Option<String>> {
     api.replica.read_then(
-        |state| state.instance(printer.object.instance).is_some(),
-        |is_there, rows| match is_there {
-            true => Ok(Some(masked(text, &secrets(api, rows, printer)?))),
+        |state| state.instance(log_source.object.instance).is_some(),
+        |exists, rows| match exists {
+            true => Ok(Some(masked(text, &secrets(api, rows, log_source)?))),
             false => Ok(None),
         },
     )
 }
 
-/// The texts that the stack hides from what its resource prints, longest first: one may be in another.
-fn secrets(api: &Api, rows: &Rows<'_>, printer: &Printer) -> io::Result<Vec<String>> {
+/// Returns the strings to mask in the resource's output, longest first because a secret may contain
+/// another secret.
+fn secrets(api: &Api, rows: &Rows<'_>, log_source: &LogSource) -> io::Result<Vec<String>> {
     let values = StackValues {
         replica: &api.replica,
         registry: &api.registry,
-        stack: printer.object.stack,
-        secret: Secret::Any,
+        stack: log_source.object.stack,
+        secret: SecretScope::Any,
     };
-    let mut secrets = hidden_parameters(rows, printer)?;
-    for source in &printer.sources {
+    let mut secrets = hidden_parameters(rows, log_source)?;
+    for source in &log_source.dependencies {
         let attributes = rows.attributes(*source)?.into_iter().map(|(_, row)| row);
         let reference = rows.attribute(*source, None)?;
         for row in attributes.chain(reference).filter(|row| row.sensitive) {
@@ -267,22 +283,22 @@ fn secrets(api: &Api, rows: &Rows<'_>, printer: &Printer) -> io::Result<Vec<Stri
             ));
         }
     }
-    // Those of several lines, as keys are, may be printed line by line.
+    // Multi-line secrets such as private keys may be printed line by line.
     let lines = secrets
         .iter()
         .flat_map(|secret| secret.lines().map(str::trim));
-    let lines = lines.filter(|line| line.chars().count() >= TELLING_LINE_CHARACTERS);
+    let lines = lines.filter(|line| line.chars().count() >= MIN_SECRET_LINE_CHARS);
     let lines: BTreeSet<String> = lines.map(str::to_owned).collect();
     secrets.extend(lines);
     let properties = rows
-        .properties(printer.object.instance)?
+        .properties(log_source.object.instance)?
         .unwrap_or_default();
     let properties = serde_json::from_slice::<Properties>(&properties).unwrap_or_default();
-    let definition = rows.definition(printer.object.definition)?;
+    let definition = rows.definition(log_source.object.definition)?;
     let evaluated = definition.and_then(|it| api.frontend.evaluate_partial(&it.body, &values).ok());
     if let Some(evaluated) = evaluated {
-        for made_from in [evaluated.properties, properties] {
-            secrets.extend(texts_at(&made_from.into(), &evaluated.sensitive));
+        for inputs in [evaluated.properties, properties] {
+            secrets.extend(texts_at(&inputs.into(), &evaluated.sensitive));
         }
     }
     secrets.retain(|secret| !secret.is_empty());
@@ -291,15 +307,16 @@ fn secrets(api: &Api, rows: &Rows<'_>, printer: &Printer) -> io::Result<Vec<Stri
     Ok(secrets)
 }
 
-/// Those of now, and of the revisions that are remembered: it may have been printed long ago.
-fn hidden_parameters(rows: &Rows<'_>, printer: &Printer) -> io::Result<Vec<String>> {
-    let earlier = rows.revisions(printer.object.stack)?;
+/// Returns the hidden parameter values of the current and all retained revisions, because the
+/// output may predate the current revision.
+fn hidden_parameters(rows: &Rows<'_>, log_source: &LogSource) -> io::Result<Vec<String>> {
+    let earlier = rows.revisions(log_source.object.stack)?;
     let earlier = earlier.into_iter().filter_map(|(_, row)| row.parameters);
-    let all: BTreeSet<Digest> = earlier.chain(printer.parameters).collect();
+    let all: BTreeSet<Digest> = earlier.chain(log_source.parameters).collect();
     let mut secrets = Vec::new();
     for digest in all {
         let stored = rows.blob(digest)?.unwrap_or_default();
-        // Unreadable ones were never put into a definition.
+        // Parameters that cannot be decoded were never used in a definition.
         let parameters = read_parameters(&stored).unwrap_or_default();
         let hidden = parameters.values().filter(|parameter| parameter.hidden);
         secrets.extend(hidden.flat_map(|parameter| texts_of(&parameter.value)));

@@ -1,11 +1,12 @@
-//! Hides what must not be shown. Pure; knows JSON and pointers into it.
+//! Masks parts of JSON values that are selected by JSON pointers. Performs no I/O.
 
 use serde_json::Value;
 
-/// What stands where something is hidden.
+/// The placeholder for a hidden value.
 pub(crate) const MASK: &str = "******";
 
-/// Puts the mask in the place of what the pointers point to; the empty pointer is all of it.
+/// Replaces the value at each JSON pointer with [`MASK`]. The empty pointer selects the whole
+/// value.
 pub(crate) fn mask(value: &mut Value, pointers: &[String]) {
     for pointer in pointers {
         if let Some(hidden) = value.pointer_mut(pointer) {
@@ -21,7 +22,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_pointed_to_is_hidden() {
+    fn masks_only_the_selected_values() {
         let mut value = json!({"a": ["x", "y"], "b/c": 1});
         mask(
             &mut value,

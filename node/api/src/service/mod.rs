@@ -1,7 +1,8 @@
-//! The client API: what a member answers on its port.
+//! The gRPC client API.
 //!
-//! Converts between the wire and the state, forwards to the leader what only the leader may answer, and holds the
-//! state no longer than a page takes. Knows nothing of Raft, of storage, or of how changes are worked out.
+//! Converts between protocol messages and the state machine, and forwards leader-only calls to the
+//! leader. The state lock is held for at most one page of results. This module does not depend on
+//! Raft, on storage internals, or on how changes are computed.
 
 mod access;
 mod audit;
@@ -12,23 +13,25 @@ mod events;
 mod explain;
 mod export;
 mod export_terraform;
+mod external_reference;
 mod filter;
 #[cfg(test)]
 mod fixtures;
 mod forward;
-mod found;
 mod graph;
 mod history;
-mod inside;
+mod in_progress;
 mod level;
 mod list;
 mod logs;
 mod mask;
 mod nested_mark;
+mod nested_template;
 mod object;
 mod operations;
 mod outputs;
 mod overview;
+mod page_token;
 mod reads;
 mod redact;
 mod resource;
@@ -37,14 +40,12 @@ mod restart;
 mod show;
 mod signals;
 mod stack;
+mod stack_action;
 mod stacks;
 mod submissions;
 mod template;
-mod token;
-mod under_way;
 mod wait;
 mod watch;
-mod whole;
 
 use std::{path::PathBuf, sync::Arc};
 
@@ -61,33 +62,34 @@ use tokio::sync::watch as tokio_watch;
 use tokio_util::sync::CancellationToken;
 use tonic::service::RoutesBuilder;
 
-use crate::{access::sessions::Sessions, overview::Overviews};
+use crate::{access::sessions::Sessions, overview::OverviewCache};
 
-/// The largest message that is taken, in bytes: a part of a text has 1 MiB, and there is nothing larger.
+/// Maximum size of an incoming message, in bytes. The largest legitimate message is a 1 MiB
+/// submission chunk.
 const MESSAGE_LIMIT: usize = 4 * 1024 * 1024;
 
-/// What every service of a member works with; clones share it.
+/// State shared by the client API services of a member. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Api {
     pub(crate) replica: Replica,
     pub(crate) registry: Arc<Registry>,
     pub(crate) frontend: Arc<dyn Frontend>,
     pub(crate) submitter: Submitter,
-    /// Observation, while this member leads.
+    /// The drift observer. Present only while this member is the leader.
     pub(crate) observer: tokio_watch::Receiver<Option<Observer>>,
-    /// Pictures of stacks, for all who look.
-    pub(crate) overviews: Overviews,
-    /// Where this member keeps what it knows.
+    /// Cached stack overviews, shared by all clients.
+    pub(crate) overviews: OverviewCache,
+    /// The member's data directory.
     pub(crate) data_dir: PathBuf,
-    /// Which machine this is.
+    /// The identity of the machine that the member runs on.
     pub(crate) host: Host,
-    /// Where members of the cluster before listened.
-    pub(crate) before: Arc<[String]>,
-    /// HOST:PORT where others reach this member.
+    /// Member addresses of the previous cluster, if this cluster was restored or recovered.
+    pub(crate) previous_addresses: Arc<[String]>,
+    /// The member's advertised `HOST:PORT`.
     pub(crate) address: Arc<str>,
-    /// Browsers that were signed in here.
+    /// Web UI sessions on this member.
     pub(crate) sessions: Sessions,
-    /// The end of this member: streams without an end end then.
+    /// Cancelled when the member shuts down, which ends long-lived streams.
     pub(crate) stop: CancellationToken,
 }
 
@@ -113,7 +115,7 @@ pub struct Context {
     pub stop: CancellationToken,
 }
 
-/// Adds the client API to a member's port.
+/// Adds the client API services to a member's routes.
 pub fn mount(
     context: Context,
     routes: &mut RoutesBuilder,
@@ -126,16 +128,16 @@ pub fn mount(
         frontend: Arc::clone(&context.frontend),
         submitter,
         observer,
-        overviews: Overviews::default(),
+        overviews: OverviewCache::default(),
         data_dir: context.data_dir,
         host: context.host,
-        before: context.before,
+        previous_addresses: context.before,
         address: context.address.into(),
         sessions: context.sessions,
         stop: context.stop.clone(),
     };
-    let ahead = api.overviews.clone().fold_ahead(api.replica.clone());
-    tokio::spawn(context.stop.run_until_cancelled_owned(ahead));
+    let precompute = api.overviews.clone().prefetch_layouts(api.replica.clone());
+    tokio::spawn(context.stop.run_until_cancelled_owned(precompute));
     routes
         .add_service(StacksServer::new(api.clone()).max_decoding_message_size(MESSAGE_LIMIT))
         .add_service(ResourcesServer::new(api.clone()).max_decoding_message_size(MESSAGE_LIMIT))

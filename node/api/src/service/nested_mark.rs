@@ -1,6 +1,6 @@
 //! Checks a health mark on a nested template or a group, which applies to all objects inside it.
 
-use anneal_planner::{submit::Refused, submitter::Asked};
+use anneal_planner::{submit::SubmitError, submitter::ChangeContext};
 use anneal_statemachine::{StateMachine, id::Text, level::Feature};
 
 /// The most resources that one mark covers. A single log entry marks them all, and no entry may
@@ -11,8 +11,12 @@ const MAX_MARKED_RESOURCES: usize = 1000;
 ///
 /// # Errors
 /// If it contains too many resources, or the cluster's feature level is too low.
-pub(super) fn check(state: &StateMachine, asked: &Asked, name: &str) -> Result<bool, Refused> {
-    let Some(stack) = state.stack_named(&asked.namespace, &asked.name) else {
+pub(super) fn check(
+    state: &StateMachine,
+    target: &ChangeContext,
+    name: &str,
+) -> Result<bool, SubmitError> {
+    let Some(stack) = state.stack_named(&target.namespace, &target.name) else {
         return Ok(false);
     };
     let prefix = Text::from(format!("{name}/"));
@@ -26,13 +30,13 @@ pub(super) fn check(state: &StateMachine, asked: &Asked, name: &str) -> Result<b
         return Ok(false);
     }
     if state.feature_level() < Feature::NestedResourcesAreMarked.since() {
-        return Err(Refused::Argument(format!(
+        return Err(SubmitError::Argument(format!(
             "cannot mark {name}: marking a nested template or a group needs a higher feature \
              level; run `anneal cluster upgrade`, then try again"
         )));
     }
     if inside.len() > MAX_MARKED_RESOURCES {
-        return Err(Refused::Argument(format!(
+        return Err(SubmitError::Argument(format!(
             "cannot mark {name}: it contains more than {MAX_MARKED_RESOURCES} resources; mark \
              the resources inside it ({name}/NAME) instead"
         )));

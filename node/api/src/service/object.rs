@@ -1,4 +1,4 @@
-//! The object of a resource, and the members on whose hosts it can be: what only its host can answer is asked of them.
+//! Locates a resource's object, for requests that only a member on the object's host can serve.
 
 use std::{collections::BTreeSet, path::Path, sync::Arc, time::Duration};
 
@@ -9,14 +9,14 @@ use anneal_statemachine::{
     id::{InstanceId, StackId, Text},
     row::LeaseState,
 };
-use anneal_store::cluster_id::when_made;
+use anneal_store::cluster_id::id_at_creation;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::Api;
 
-/// The present object of a resource.
-pub(super) struct Object {
+/// The current instance of a resource, with the details needed to call its provider.
+pub(super) struct ResourceObject {
     pub(super) stack: StackId,
     pub(super) stack_name: Text,
     pub(super) resource: Text,
@@ -24,20 +24,21 @@ pub(super) struct Object {
     origin: InstanceId,
     pub(super) type_name: Text,
     pub(super) definition: Digest,
-    /// The only host where it can be.
+    /// The object's host, if the object is host-bound.
     pub(super) host: Option<Text>,
     host_bound: bool,
 }
 
-/// A member on another host.
-pub(super) struct Other {
+/// A member that may be able to reach an object.
+pub(super) struct HostMember {
     pub(super) member: u64,
     pub(super) address: String,
     pub(super) host: Text,
 }
 
-impl Object {
-    /// The outer `None`: there is no such resource; the inner one: nothing was made for it yet.
+impl ResourceObject {
+    /// Looks up a resource's current object. The outer `None` means that the resource does not
+    /// exist, and the inner `None` that it has no instance yet.
     pub(super) fn find(state: &StateMachine, stack: StackId, name: &str) -> Option<Option<Self>> {
         let id = state.resource_named(stack, name)?;
         let resource = state.resource(id)?;
@@ -58,23 +59,23 @@ impl Object {
         }))
     }
 
-    /// Everybody else who may have it: one member for each host.
-    pub(super) fn other_members(&self, api: &Api, state: &StateMachine) -> Vec<Other> {
+    /// Returns one other member for each host on which the object may be located.
+    pub(super) fn other_members(&self, api: &Api, state: &StateMachine) -> Vec<HostMember> {
         let me = api.replica.member_id();
-        let may_have = |host: &Text| self.host.as_ref().is_none_or(|only| only == host);
+        let may_host_object = |host: &Text| self.host.as_ref().is_none_or(|only| only == host);
         let mut engines: Vec<_> = state
             .engines()
             .filter(|engine| engine.engine.member != me && !engine.row.address.is_empty())
-            .filter(|engine| may_have(&engine.row.host))
+            .filter(|engine| may_host_object(&engine.row.host))
             .collect();
-        // One that lives answers.
+        // Prefer engines with a live lease, which are likely to respond.
         engines.sort_by_key(|engine| engine.row.lease != LeaseState::Live);
         let mut hosts = BTreeSet::new();
         let first = engines
             .into_iter()
             .filter(|engine| hosts.insert(&engine.row.host));
         first
-            .map(|engine| Other {
+            .map(|engine| HostMember {
                 member: engine.engine.member,
                 address: engine.row.address.to_string(),
                 host: engine.row.host.clone(),
@@ -82,10 +83,10 @@ impl Object {
             .collect()
     }
 
-    /// For a call to its provider that changes nothing in the log.
-    pub(super) fn context(&self, api: &Api, purpose: &str, time: Duration) -> CallContext {
+    /// Builds the context for a provider call that is not recorded in the log.
+    pub(super) fn call_context(&self, api: &Api, purpose: &str, time: Duration) -> CallContext {
         let (_lease, lease) = watch::channel(BootTime::NEVER);
-        let cluster = |instance| when_made(&api.replica.addressee().cluster_id, instance);
+        let cluster = |instance| id_at_creation(&api.replica.addressee().cluster_id, instance);
         CallContext {
             instance_id: format!("{}-{}", cluster(self.origin), self.origin),
             idempotency_key: format!("{}-{}-{purpose}", cluster(self.instance), self.instance),

@@ -1,12 +1,12 @@
-//! What Heat's users can do to stacks and resources beyond changing them: snapshots, marks, checks that are kept, tags, stacks
-//! that are gone.
+//! Heat-compatible operations other than stack updates: snapshots, health marks, recorded checks,
+//! tag filters and deleted stacks.
 
 use anneal_planner::{
-    submit::{Refused, Stored as _, namespace, request_id},
-    submitter::{Asked, NO_SNAPSHOT},
+    submit::{StackReader as _, SubmitError, namespace, request_id},
+    submitter::{ChangeContext, NO_SNAPSHOT},
 };
 use anneal_proto::v1;
-use anneal_runtime::observe::Checked;
+use anneal_runtime::observe::DriftReport;
 use anneal_statemachine::{
     command::{Change, CommandKind},
     id::{StackId, Text},
@@ -18,71 +18,71 @@ use uuid::Uuid;
 
 use super::{
     Api,
-    explain::no_resource,
+    explain::resource_not_found,
     nested_mark,
-    stack::remembered,
-    stacks::{asked, asked_by},
-    submissions::changed,
+    stack::deleted_stack_to_proto,
+    stacks::{parse_target, with_author},
+    submissions::change_reply,
 };
-use crate::{access::permit::Permit, status::refused};
+use crate::{access::permit::Permit, status::to_status};
 
-/// Snapshots of one stack, at most, as in Heat.
-const SNAPSHOTS: usize = 32;
-/// Characters of what people call a snapshot, or say of a resource.
-const WORDS_LIMIT: usize = 255;
+/// Maximum number of snapshots per stack, as in Heat.
+const MAX_SNAPSHOTS: usize = 32;
+/// Maximum length of a snapshot name or a health mark's reason, in characters.
+const MAX_LABEL_CHARS: usize = 255;
 
-type Answer = Result<Response<v1::ChangeReply>, Status>;
+type ChangeResult = Result<Response<v1::ChangeReply>, Status>;
 
-fn argument(message: impl Into<String>) -> Status {
-    refused(Refused::Argument(message.into()))
+fn invalid_argument(message: impl Into<String>) -> Status {
+    to_status(SubmitError::Argument(message.into()))
 }
 
-fn words(what: &str, given: &str) -> Result<Text, Status> {
+fn validate_label(field: &str, given: &str) -> Result<Text, Status> {
     let given = given.trim();
-    if given.chars().count() > WORDS_LIMIT || given.contains(char::is_control) {
-        return Err(argument(format!(
-            "{what} is one line of at most {WORDS_LIMIT} characters"
+    if given.chars().count() > MAX_LABEL_CHARS || given.contains(char::is_control) {
+        return Err(invalid_argument(format!(
+            "{field} must be a single line of at most {MAX_LABEL_CHARS} characters"
         )));
     }
     Ok(given.into())
 }
 
-pub(super) async fn mark_health(api: &Api, message: v1::MarkHealthRequest) -> Answer {
-    let asked = asked(
+pub(super) async fn mark_health(api: &Api, message: v1::MarkHealthRequest) -> ChangeResult {
+    let target = parse_target(
         &message.request_id,
         &message.namespace,
         &message.stack,
         None,
     )?;
-    let reason = words("a reason", &message.reason)?;
-    api.submitter.make_sure().await.map_err(refused)?;
+    let reason = validate_label("the reason", &message.reason)?;
+    api.submitter.linearize().await.map_err(to_status)?;
     let nested = api
         .replica
-        .read(|state| nested_mark::check(state, &asked, &message.name));
-    let contains_objects = nested.map_err(refused)?;
+        .read(|state| nested_mark::check(state, &target, &message.name));
+    let contains_objects = nested.map_err(to_status)?;
     let is_without_object = api.replica.read(|state| {
-        let stack = state.stack_named(&asked.namespace, &asked.name)?;
+        let stack = state.stack_named(&target.namespace, &target.name)?;
         let resource = state.resource(state.resource_named(stack, &message.name)?)?;
-        let is_made = resource.current.is_some() || resource.phase == Some(Phase::InFlight);
-        Some(!is_made && !contains_objects && resource.phase != Some(Phase::Unwanted))
+        let has_instance = resource.current.is_some() || resource.phase == Some(Phase::InFlight);
+        Some(!has_instance && !contains_objects && resource.phase != Some(Phase::Unwanted))
     });
     match is_without_object {
         Some(true) => {
             let name = &message.name;
-            return Err(argument(format!(
-                "resource {name} has no object yet of which something could be said"
+            return Err(invalid_argument(format!(
+                "cannot mark resource {name}: it has not been created yet"
             )));
         }
-        None if api.replica.stack(&asked.namespace, &asked.name).is_some() => {
-            return Err(no_resource(&message.name));
+        None if api.replica.stack(&target.namespace, &target.name).is_some() => {
+            return Err(resource_not_found(&message.name));
         }
         _ => {}
     }
     let (resource, unhealthy) = (Text::from(message.name), message.unhealthy);
     let with_next_change = message.with_next_change;
-    let answer = api
+    let outcome = api
         .submitter
-        .about(&asked, |request, stack| CommandKind::MarkHealth {
+        .commit_stack_command(&target, |request, stack| CommandKind::MarkHealth {
             request,
             stack,
             resource,
@@ -91,35 +91,36 @@ pub(super) async fn mark_health(api: &Api, message: v1::MarkHealthRequest) -> An
             with_next_change,
         })
         .await;
-    answer.map(changed).map_err(refused)
+    outcome.map(change_reply).map_err(to_status)
 }
 
-fn snapshot_asked(message: &v1::SnapshotRequest) -> Result<Asked, Status> {
-    let asked = asked(&message.request_id, &message.namespace, &message.name, None)?;
-    asked_by(&message.by, asked)
+fn snapshot_target(message: &v1::SnapshotRequest) -> Result<ChangeContext, Status> {
+    let target = parse_target(&message.request_id, &message.namespace, &message.name, None)?;
+    with_author(&message.by, target)
 }
 
-pub(super) async fn take_snapshot(api: &Api, message: &v1::SnapshotRequest) -> Answer {
-    let asked = snapshot_asked(message)?;
-    let name = words("the name of a snapshot", &message.snapshot)?;
-    api.submitter.make_sure().await.map_err(refused)?;
+pub(super) async fn take_snapshot(api: &Api, message: &v1::SnapshotRequest) -> ChangeResult {
+    let target = snapshot_target(message)?;
+    let name = validate_label("the snapshot name", &message.snapshot)?;
+    api.submitter.linearize().await.map_err(to_status)?;
     let count = api.replica.read(|state| {
-        let stack = state.stack_named(&asked.namespace, &asked.name)?;
+        let stack = state.stack_named(&target.namespace, &target.name)?;
         let snapshots = &state.stack(stack)?.row.snapshots;
-        // Asked for again: it is answered as the first time.
-        let is_new = snapshots.iter().all(|known| known.id != asked.request);
+        // A retried request is exempt from the limit, so that it gets the original response.
+        let is_new = snapshots.iter().all(|known| known.id != target.request);
         is_new.then_some(snapshots.len())
     });
-    if count.is_some_and(|count| count >= SNAPSHOTS) {
-        return Err(argument(format!(
-            "the stack has {SNAPSHOTS} snapshots, and can't have more: delete one"
+    if count.is_some_and(|count| count >= MAX_SNAPSHOTS) {
+        return Err(invalid_argument(format!(
+            "the stack already has the maximum of {MAX_SNAPSHOTS} snapshots: delete a \
+             snapshot first"
         )));
     }
-    let answer = api
+    let outcome = api
         .submitter
-        .change(&asked, Change::TakeSnapshot { name })
+        .change(&target, Change::TakeSnapshot { name })
         .await;
-    answer.map(changed).map_err(refused)
+    outcome.map(change_reply).map_err(to_status)
 }
 
 pub(super) fn snapshots(api: &Api, stack: StackId) -> v1::SnapshotsReply {
@@ -138,66 +139,69 @@ pub(super) fn snapshots(api: &Api, stack: StackId) -> v1::SnapshotsReply {
     }
 }
 
-pub(super) async fn restore_snapshot(api: &Api, message: &v1::SnapshotRequest) -> Answer {
-    let asked = snapshot_asked(message)?;
-    let id = request_id(&message.snapshot).map_err(|_| argument(NO_SNAPSHOT))?;
-    let answer = api.submitter.restore(&asked, id).await;
-    answer.map(changed).map_err(refused)
+pub(super) async fn restore_snapshot(api: &Api, message: &v1::SnapshotRequest) -> ChangeResult {
+    let target = snapshot_target(message)?;
+    let id = request_id(&message.snapshot).map_err(|_| invalid_argument(NO_SNAPSHOT))?;
+    let outcome = api.submitter.restore(&target, id).await;
+    outcome.map(change_reply).map_err(to_status)
 }
 
-pub(super) async fn delete_snapshot(api: &Api, message: &v1::SnapshotRequest) -> Answer {
-    let asked = snapshot_asked(message)?;
-    let id = request_id(&message.snapshot).map_err(|_| argument(NO_SNAPSHOT))?;
+pub(super) async fn delete_snapshot(api: &Api, message: &v1::SnapshotRequest) -> ChangeResult {
+    let target = snapshot_target(message)?;
+    let id = request_id(&message.snapshot).map_err(|_| invalid_argument(NO_SNAPSHOT))?;
     let change = Change::DeleteSnapshot { id };
-    let answer = api.submitter.change(&asked, change).await;
-    let answer = answer.map_err(refused)?;
-    match answer.changed {
-        true => Ok(changed(answer)),
-        false => Err(argument(NO_SNAPSHOT)),
+    let outcome = api.submitter.change(&target, change).await;
+    let outcome = outcome.map_err(to_status)?;
+    match outcome.changed {
+        true => Ok(change_reply(outcome)),
+        false => Err(invalid_argument(NO_SNAPSHOT)),
     }
 }
 
-/// Notes in the stack what a check has found. Whoever asked for it has the answer, whatever becomes of the note.
-pub(super) async fn keep_check(api: &Api, message: &v1::StackVerbRequest, checked: &Checked) {
+/// Records the result of a check on the stack. Failures are only logged, because the caller
+/// receives the result either way.
+pub(super) async fn record_check(api: &Api, message: &v1::StackVerbRequest, checked: &DriftReport) {
     let level = api.replica.read(|state| state.feature_level());
-    let asked = asked(&message.request_id, &message.namespace, &message.name, None);
-    let (Ok(asked), true) = (asked, level >= Feature::StacksAreOperated.since()) else {
+    let target = parse_target(&message.request_id, &message.namespace, &message.name, None);
+    let (Ok(target), true) = (target, level >= Feature::StackOperations.since()) else {
         return;
     };
     let change = Change::EndCheck {
-        begun: 0,
-        found: checked.in_words().map(Into::into),
+        start_index: 0,
+        findings: checked.summary().map(Into::into),
     };
-    if let Err(error) = api.submitter.change(&asked, change).await {
-        anneal_telemetry::debug!(%error, stack = asked.name, "what a check has found is not kept");
+    if let Err(error) = api.submitter.change(&target, change).await {
+        anneal_telemetry::debug!(%error, stack = target.name, "failed to record the result of a check");
     }
 }
 
-/// A stack that is gone, if its id is asked for.
-pub(super) fn gone_stack(api: &Api, reference: &v1::StackRef) -> Option<v1::Stack> {
+/// Returns the deleted stack that `reference` identifies by id, if the stack is still retained.
+pub(super) fn find_deleted_stack(api: &Api, reference: &v1::StackRef) -> Option<v1::Stack> {
     let within = namespace(&reference.namespace).ok()?;
     let id = StackId(reference.id);
     api.replica.read(|state| {
-        let row = state.gone_stack(id)?;
-        (*row.namespace == *within).then(|| remembered(id, row))
+        let row = state.deleted_stack(id)?;
+        (*row.namespace == *within).then(|| deleted_stack_to_proto(id, row))
     })
 }
 
-/// All that are remembered: there are few. Newest first.
-pub(super) fn gone_stacks(
+/// Lists the retained deleted stacks, newest first. The list is short, so it is not paginated.
+pub(super) fn list_deleted_stacks(
     api: &Api,
     message: &v1::ListStacksRequest,
     permit: &Permit,
-    only: Option<&str>,
+    namespace_filter: Option<&str>,
 ) -> v1::ListStacksReply {
     let stacks = api.replica.read(|state| {
-        let gone = state.gone_stacks().rev();
-        let fitting = gone.filter(|(_, row)| {
-            only.is_none_or(|only| *only == *row.namespace)
+        let gone = state.deleted_stacks().rev();
+        let matching = gone.filter(|(_, row)| {
+            namespace_filter.is_none_or(|namespace_filter| *namespace_filter == *row.namespace)
                 && permit.covers(&row.namespace)
-                && is_asked_for(message, &row.name, &row.tags)
+                && matches_filters(message, &row.name, &row.tags)
         });
-        fitting.map(|(id, row)| remembered(id, row)).collect()
+        matching
+            .map(|(id, row)| deleted_stack_to_proto(id, row))
+            .collect()
     });
     v1::ListStacksReply {
         stacks,
@@ -205,8 +209,8 @@ pub(super) fn gone_stacks(
     }
 }
 
-/// Whether a listing that asks for names and tags has a stack with these.
-pub(super) fn is_asked_for(message: &v1::ListStacksRequest, name: &str, tags: &[Text]) -> bool {
+/// Whether a stack's name and tags match the filters of a list request.
+pub(super) fn matches_filters(message: &v1::ListStacksRequest, name: &str, tags: &[Text]) -> bool {
     let names = &message.names;
     (names.is_empty() || names.iter().any(|wanted| wanted == name)) && has_tags(message, tags)
 }
@@ -225,10 +229,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tags_are_asked_for_as_in_heat() {
+    fn tag_filters_match_heat_semantics() {
         let tags: [Text; 2] = ["blue".into(), "shop".into()];
         let list = |words: &[&str]| words.iter().map(ToString::to_string).collect::<Vec<_>>();
-        let ask = |all: &[&str], any: &[&str], not: &[&str], not_any: &[&str]| {
+        let matches = |all: &[&str], any: &[&str], not: &[&str], not_any: &[&str]| {
             let message = v1::ListStacksRequest {
                 tags: list(all),
                 tags_any: list(any),
@@ -238,16 +242,16 @@ mod tests {
             };
             has_tags(&message, &tags)
         };
-        assert!(ask(&[], &[], &[], &[]));
-        assert!(ask(
+        assert!(matches(&[], &[], &[], &[]));
+        assert!(matches(
             &["blue", "shop"],
             &["red", "blue"],
             &["blue", "red"],
             &["red"]
         ));
-        assert!(!ask(&["blue", "red"], &[], &[], &[]));
-        assert!(!ask(&[], &["red"], &[], &[]));
-        assert!(!ask(&[], &[], &["blue", "shop"], &[]));
-        assert!(!ask(&[], &[], &[], &["red", "shop"]));
+        assert!(!matches(&["blue", "red"], &[], &[], &[]));
+        assert!(!matches(&[], &["red"], &[], &[]));
+        assert!(!matches(&[], &[], &["blue", "shop"], &[]));
+        assert!(!matches(&[], &[], &[], &["red", "shop"]));
     }
 }

@@ -1,9 +1,9 @@
-//! Outputs, evaluated when they are asked for, from what the resources report at that moment.
+//! Evaluates stack outputs on demand from the resources' current attributes.
 
-use anneal_definition::{EvaluatedOutput, Evaluator, nested::Inside};
+use anneal_definition::{EvaluatedOutput, Evaluator, nested::NestedView};
 use anneal_planner::submit::{
     evaluate_for_read,
-    values::{Secret, StackValues, present},
+    values::{SecretScope, StackValues, present_instance},
 };
 use anneal_proto::{stored::v1 as stored, v1};
 use anneal_provider::Registry;
@@ -16,8 +16,8 @@ use super::{
 };
 use crate::access::disclosure::Disclosure;
 
-/// Whose outputs, and how they are to be shown.
-pub(crate) struct Showing<'a> {
+/// Evaluates the outputs of a stack or nested template at a given disclosure level.
+pub(crate) struct OutputRenderer<'a> {
     pub(crate) replica: &'a Replica,
     pub(crate) registry: &'a Registry,
     pub(crate) evaluator: &'a dyn Evaluator,
@@ -25,21 +25,23 @@ pub(crate) struct Showing<'a> {
     pub(crate) disclosure: Disclosure,
     /// Present if the caller may see no secrets.
     pub(crate) redactor: Option<Redactor>,
-    /// The nested template whose outputs they are; none: they are the stack's own.
-    pub(crate) inside: Option<&'a Inside>,
+    /// The nested template whose outputs are evaluated, or `None` for the stack's own outputs.
+    pub(crate) nested: Option<&'a NestedView>,
 }
 
-/// Values of outputs in one answer, in bytes: what any client takes, with room for all else. A few lines can make a thousand
-/// outputs of one large value.
-const VALUES_BYTES: usize = 48 << 20;
-/// What the name of an attribute begins with that asks for one member of a group.
-const OF_MEMBER: &str = "resource.";
-const NO_ROOM: &str = "there is no room for it beside the others: ask for it by name";
-const TOO_LARGE: &str = "its value is larger than an answer can be";
+/// Maximum total size of output values in a response, in bytes. Stays below the message limit of
+/// all clients, with room for the other fields. A short template can repeat a large value in a
+/// thousand outputs.
+const MAX_VALUES_BYTES: usize = 48 << 20;
+/// Prefix of an attribute name that selects a single member of a group.
+const GROUP_MEMBER_PREFIX: &str = "resource.";
+const RESPONSE_FULL: &str =
+    "omitted because the response is too large: request this output by name";
+const TOO_LARGE: &str = "the value exceeds the maximum response size";
 
-impl Showing<'_> {
-    /// Outputs, each with its value or why it has none. What comes after more values than an answer holds has to be asked for by
-    /// name.
+impl OutputRenderer<'_> {
+    /// Evaluates outputs, giving each a value or an error. Outputs beyond the size limit must be
+    /// requested by name.
     pub(crate) fn outputs<'a>(
         &self,
         outputs: impl IntoIterator<Item = &'a stored::Output>,
@@ -49,57 +51,57 @@ impl Showing<'_> {
     }
 
     fn evaluate_all(&self, outputs: &[&stored::Output]) -> Vec<v1::Output> {
-        let (mut left, mut is_full) = (VALUES_BYTES, false);
-        let mut shown = Vec::new();
+        let (mut remaining, mut is_full) = (MAX_VALUES_BYTES, false);
+        let mut rendered = Vec::new();
         for output in outputs {
-            let mut error = NO_ROOM;
+            let mut error = RESPONSE_FULL;
             if !is_full {
                 let evaluated = self.output(output);
                 let bytes = evaluated.json.len();
-                if bytes <= left {
-                    left -= bytes;
-                    shown.push(evaluated);
+                if bytes <= remaining {
+                    remaining -= bytes;
+                    rendered.push(evaluated);
                     continue;
                 }
-                match bytes > VALUES_BYTES {
+                match bytes > MAX_VALUES_BYTES {
                     true => error = TOO_LARGE,
                     false => is_full = true,
                 }
             }
-            shown.push(v1::Output {
+            rendered.push(v1::Output {
                 name: output.name.clone(),
                 description: output.description.clone(),
                 error: error.to_owned(),
                 ..Default::default()
             });
         }
-        shown
+        rendered
     }
 
-    /// One output.
+    /// Evaluates and masks a single output.
     fn output(&self, output: &stored::Output) -> v1::Output {
-        let shown = v1::Output {
+        let rendered = v1::Output {
             name: output.name.clone(),
             description: output.description.clone(),
             ..Default::default()
         };
-        let evaluated = match self.evaluate(output, Secret::Any) {
+        let evaluated = match self.evaluate(output, SecretScope::Any) {
             Ok(evaluated) => evaluated,
             Err(mut error) => {
                 if let Some(redactor) = &self.redactor {
                     redactor.text(&mut error);
                 }
-                return v1::Output { error, ..shown };
+                return v1::Output { error, ..rendered };
             }
         };
-        if let Some(error) = self.missing(output, &evaluated) {
-            return v1::Output { error, ..shown };
+        if let Some(error) = self.unknown_value_error(output, &evaluated) {
+            return v1::Output { error, ..rendered };
         }
         if let Some(error) = self
-            .without_member(output)
+            .missing_member_error(output)
             .filter(|_| evaluated.value.is_null())
         {
-            return v1::Output { error, ..shown };
+            return v1::Output { error, ..rendered };
         }
         let sensitive = !evaluated.sensitive.is_empty();
         if let Some(redactor) = &self.redactor {
@@ -110,13 +112,14 @@ impl Showing<'_> {
                 json: value.to_string(),
                 sensitive: is_masked,
                 hidden: is_masked,
-                ..shown
+                ..rendered
             };
         }
-        let hidden = match sensitive.then(|| self.evaluate(output, Secret::Hidden)) {
+        let hidden = match sensitive.then(|| self.evaluate(output, SecretScope::Hidden)) {
             None => Vec::new(),
             Some(Ok(again)) if again.value == evaluated.value => again.sensitive,
-            // Something has changed or gone in between, so nobody can tell which of its secrets are hidden.
+            // The value changed between the two evaluations, so the hidden parts are unknown. Mask
+            // the whole value.
             Some(_) => vec![String::new()],
         };
         let mut value = evaluated.value;
@@ -127,11 +130,15 @@ impl Showing<'_> {
             json: value.to_string(),
             sensitive,
             hidden: !hidden.is_empty(),
-            ..shown
+            ..rendered
         }
     }
 
-    fn evaluate(&self, output: &stored::Output, secret: Secret) -> Result<EvaluatedOutput, String> {
+    fn evaluate(
+        &self,
+        output: &stored::Output,
+        secret: SecretScope,
+    ) -> Result<EvaluatedOutput, String> {
         let values = StackValues {
             replica: self.replica,
             registry: self.registry,
@@ -142,7 +149,7 @@ impl Showing<'_> {
             redactor: self.redactor.as_ref(),
             values: &values,
         };
-        let evaluated = match self.inside {
+        let evaluated = match self.nested {
             None => self.evaluator.evaluate_output(&output.body, &values),
             Some(inside) => self
                 .evaluator
@@ -151,11 +158,14 @@ impl Showing<'_> {
         evaluated.map_err(|error| error.to_string())
     }
 
-    /// Which member of a group it asks for that the group does not have, in Heat's words.
-    fn without_member(&self, output: &stored::Output) -> Option<String> {
+    /// Returns Heat's error message if the output references a group member that does not exist.
+    fn missing_member_error(&self, output: &stored::Output) -> Option<String> {
         output.references.iter().find_map(|reference| {
-            let asked = reference.attribute.as_deref()?;
-            let member = asked.strip_prefix(OF_MEMBER)?.split('.').next()?;
+            let attribute = reference.attribute.as_deref()?;
+            let member = attribute
+                .strip_prefix(GROUP_MEMBER_PREFIX)?
+                .split('.')
+                .next()?;
             let group = &reference.resource;
             let name = format!("{group}/{member}");
             let is_declared = self.replica.read(|state| {
@@ -167,8 +177,12 @@ impl Showing<'_> {
         })
     }
 
-    /// Why the value is not known yet, if it is not.
-    fn missing(&self, output: &stored::Output, evaluated: &EvaluatedOutput) -> Option<String> {
+    /// Returns the reason why the output's value is not fully known yet, if that is the case.
+    fn unknown_value_error(
+        &self,
+        output: &stored::Output,
+        evaluated: &EvaluatedOutput,
+    ) -> Option<String> {
         if evaluated.unknown.is_empty() {
             return None;
         }
@@ -177,12 +191,12 @@ impl Showing<'_> {
                 .references
                 .iter()
                 .map(|reference| reference.resource.as_str())
-                .find(|name| present(state, self.stack, name).is_none())
+                .find(|name| present_instance(state, self.stack, name).is_none())
                 .map(str::to_owned)
         });
         Some(match missing {
-            Some(resource) => format!("resource {resource} is not there yet"),
-            None => "not all of it is known yet".to_owned(),
+            Some(resource) => format!("resource {resource} has not been created yet"),
+            None => "the value is not fully known yet".to_owned(),
         })
     }
 }

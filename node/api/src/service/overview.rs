@@ -1,4 +1,4 @@
-//! The picture of a stack, for as long as somebody looks at it.
+//! Streams the overview of a stack to the web UI.
 
 use anneal_proto::v1;
 use anneal_statemachine::id::StackId;
@@ -6,36 +6,38 @@ use futures_util::Stream;
 use tokio::time::sleep;
 use tonic::Status;
 
-use super::{Api, stacks::no_stack};
+use super::{Api, stacks::stack_not_found};
 
-/// Told at once, and again whenever it has changed.
-pub(super) fn pictures(
+/// Returns a stream that yields the current overview immediately, and a new overview after each
+/// change.
+pub(super) fn overview_stream(
     api: Api,
     stack: StackId,
     name: String,
 ) -> impl Stream<Item = Result<v1::Overview, Status>> + Send {
     let start = Some((api, name, None));
     futures_util::stream::unfold(start, move |state| async move {
-        let (api, name, told) = state?;
+        let (api, name, last_sent) = state?;
         let mut applied = api.replica.applied();
         loop {
-            let drawn = match api.overviews.of(&api.replica, stack).await {
-                Ok(Some(drawn)) => drawn,
-                Ok(None) => return Some((Err(no_stack(&name)), None)),
+            let computed = match api.overviews.get_or_render(&api.replica, stack).await {
+                Ok(Some(computed)) => computed,
+                Ok(None) => return Some((Err(stack_not_found(&name)), None)),
                 Err(error) => return Some((Err(Status::internal(error.to_string())), None)),
             };
-            if told.as_ref() != Some(&drawn.overview) {
-                let answer = v1::Overview::clone(&drawn.overview);
-                return Some((Ok(answer), Some((api, name, Some(drawn.overview)))));
+            if last_sent.as_ref() != Some(&computed.overview) {
+                let overview = v1::Overview::clone(&computed.overview);
+                return Some((Ok(overview), Some((api, name, Some(computed.overview)))));
             }
             tokio::select! {
                 () = api.stop.cancelled() => return None,
-                () = sleep(drawn.holds()) => {}
+                () = sleep(computed.ttl()) => {}
             }
-            // What was applied while it was drawn is not in it.
+            // Entries applied while the overview was being computed are not included, so they also
+            // trigger an update.
             tokio::select! {
                 () = api.stop.cancelled() => return None,
-                news = applied.wait_for(|index| *index > drawn.index) => drop(news.ok()?),
+                advanced = applied.wait_for(|index| *index > computed.index) => drop(advanced.ok()?),
             }
         }
     })

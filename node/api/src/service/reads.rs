@@ -1,5 +1,7 @@
-//! How a read begins: with everything that was decided before it, or with what this member has. In bounded time, with
-//! what is known if it can't.
+//! Read consistency for the client API.
+//!
+//! A read is linearizable by default, or served from local state on request. If linearizability
+//! cannot be confirmed in time, the error describes the state of the cluster.
 
 use std::time::Duration;
 
@@ -8,47 +10,55 @@ use anneal_store::replica::{LeadershipView, ReadError, Replica};
 use tokio::time::timeout;
 use tonic::Status;
 
-use crate::status::{is_stack_changed, unavailable, unreadable};
+use crate::status::{is_stack_changed, read_error_status, unavailable};
 
-/// A member that can't be sure of its state within this says so. Below the time after which clients go elsewhere.
-const SURE_WITHIN: Duration = Duration::from_millis(1500);
-/// Asking around who is there, for the message, takes no longer.
-const ASKED_WITHIN: Duration = Duration::from_millis(400);
-/// Of a read whose stack keeps changing under it.
-const ATTEMPTS: u32 = 5;
+/// Timeout for confirming a linearizable read. Shorter than the time after which clients try
+/// another member.
+const LINEARIZE_TIMEOUT: Duration = Duration::from_millis(1500);
+/// Timeout for checking which members are reachable when building an error message.
+const REACHABILITY_TIMEOUT: Duration = Duration::from_millis(400);
+/// Maximum number of attempts for a read whose stack changes concurrently.
+const MAX_READ_ATTEMPTS: u32 = 5;
 
-/// Makes sure that this member has everything that was decided before the call, unless told that it does not matter.
+/// Waits until this member has applied all entries committed before the call. Returns immediately
+/// if `local` is set.
 ///
 /// # Errors
-/// Unavailable, with what is known.
-pub(crate) async fn begin(replica: &Replica, local: bool) -> Result<(), Status> {
+///
+/// Returns `Unavailable` with diagnostic details if the read cannot be confirmed.
+pub(crate) async fn begin_read(replica: &Replica, local: bool) -> Result<(), Status> {
     if local {
         return Ok(());
     }
-    match timeout(SURE_WITHIN, replica.linearize()).await {
+    match timeout(LINEARIZE_TIMEOUT, replica.linearize()).await {
         Ok(Ok(_)) => Ok(()),
-        Ok(Err(error @ ReadError::NotLeader(_))) if !leaderless(replica) => Err(unreadable(error)),
-        Ok(Err(error)) => Err(outage(replica, &error.to_string()).await),
+        Ok(Err(error @ ReadError::NotLeader(_))) if !leaderless(replica) => {
+            Err(read_error_status(error))
+        }
+        Ok(Err(error)) => Err(outage_status(replica, &error.to_string()).await),
         Err(_) => {
             let (last, applied) = replica.progress();
-            let why = format!(
-                "this member could not make sure of its state in {} ms (its log ends at {last}, it has applied {applied})",
-                SURE_WITHIN.as_millis()
+            let cause = format!(
+                "this member could not confirm within {} ms that its state is current (last \
+                 log index {last}, applied index {applied})",
+                LINEARIZE_TIMEOUT.as_millis()
             );
-            Err(outage(replica, &why).await)
+            Err(outage_status(replica, &cause).await)
         }
     }
 }
 
-/// The answer of a read that takes several steps. It begins again if its stack is changed or deleted between them: not every
-/// client would ask again, and Heat's take any error for the end of what they wait for.
-pub(super) async fn again_if_changed<T, Read: Future<Output = Result<T, Status>>>(
+/// Runs a multi-step read, and retries if the stack is changed or deleted between the steps.
+///
+/// The retry happens on the server because not all clients retry. Heat clients stop polling at the
+/// first error.
+pub(super) async fn retry_if_stack_changed<T, Read: Future<Output = Result<T, Status>>>(
     read: impl Fn() -> Read,
 ) -> Result<T, Status> {
-    for _ in 1..ATTEMPTS {
+    for _ in 1..MAX_READ_ATTEMPTS {
         match read().await {
             Err(status) if is_stack_changed(&status) => {}
-            answer => return answer,
+            result => return result,
         }
     }
     read().await
@@ -58,8 +68,8 @@ fn leaderless(replica: &Replica) -> bool {
     matches!(&*replica.leadership().borrow(), LeadershipView::None)
 }
 
-/// Unavailable, with who can be reached from here.
-pub(crate) async fn outage(replica: &Replica, why: &str) -> Status {
+/// Builds an `Unavailable` status that lists the reachable and unreachable members.
+pub(crate) async fn outage_status(replica: &Replica, cause: &str) -> Status {
     let reason = match leaderless(replica) {
         true => "no_leader",
         false => "no_quorum",
@@ -68,8 +78,8 @@ pub(crate) async fn outage(replica: &Replica, why: &str) -> Status {
         LeadershipView::Follower(hint) => (hint.member_id, hint.address.clone()),
         _ => Default::default(),
     };
-    let around = match timeout(ASKED_WITHIN, replica.members()).await {
-        Err(_) => "other members do not answer".to_owned(),
+    let reachability = match timeout(REACHABILITY_TIMEOUT, replica.members()).await {
+        Err(_) => "other members are not responding".to_owned(),
         Ok(members) => {
             let names = |reachable: bool| {
                 let found: Vec<String> = members
@@ -83,7 +93,7 @@ pub(crate) async fn outage(replica: &Replica, why: &str) -> Status {
                 }
             };
             format!(
-                "members that answer: {}; that do not: {}",
+                "reachable members: {}; unreachable members: {}",
                 names(true),
                 names(false)
             )
@@ -91,7 +101,7 @@ pub(crate) async fn outage(replica: &Replica, why: &str) -> Status {
     };
     unavailable(Unavailable {
         reason,
-        message: format!("{why}; {around}"),
+        message: format!("{cause}; {reachability}"),
         leader,
         leader_address,
         outcome_unknown: false,

@@ -1,4 +1,5 @@
-//! A resource as the wire has it. What is read under the state's lock is copied there; its rows are read outside.
+//! Converts resources to protocol messages. In-memory state is copied under the state lock, and
+//! stored rows are read after the lock is released.
 
 use std::collections::BTreeSet;
 
@@ -10,10 +11,10 @@ use anneal_statemachine::{
     StateMachine,
     digest::Digest,
     event::EventKind,
-    id::{InstanceId, ResourceId, StackId, Subject, Text},
+    id::{InstanceId, ResourceId, RetrySubject, StackId, Text},
     message::{Message, stored::decode_failure},
     outcome::WaitReason,
-    row::{Action, AttributeRow, InstanceRow, Observed, ReportedDrift, RowKey, RowValue},
+    row::{Action, AttributeRow, InstanceRow, ObservedState, ReportedDrift, RowKey, RowValue},
     view::{InstanceView, Phase},
 };
 use anneal_store::replica::{Replica, Rows};
@@ -21,77 +22,89 @@ use anneal_store::replica::{Replica, Rows};
 use super::{
     coded::{add_cause, coded, differences, resource_reason, set_failure},
     mask::MASK,
-    wait::told,
-    whole::with_stack,
+    stack_action::inherited_action,
+    wait::format_resource_wait,
 };
 
-/// Dependencies or dependents of one resource that are named under one lock; a hub may have 10^5, and all are shown.
-const NAMED_AT_ONCE: usize = 1000;
-/// Events searched for the one that tells in what a resource differs.
-const EVENTS_SEARCHED: usize = 5000;
+/// Maximum number of dependency or dependent names copied per acquisition of the state lock. A
+/// resource can have 10^5 neighbours, and all are returned.
+const NAMES_PER_LOCK: usize = 1000;
+/// Maximum number of events searched for the details of a resource's drift.
+const MAX_EVENTS_SEARCHED: usize = 5000;
 
-/// A resource without what stands in rows.
-pub(crate) struct Seen {
+/// A resource's in-memory state, without the data stored in rows.
+pub(crate) struct ResourceSnapshot {
     pub(crate) resource: v1::Resource,
     id: ResourceId,
     stack: StackId,
-    /// Whether the stack has hidden parameters, once that was asked.
-    hiding: Option<bool>,
+    /// Whether the stack has hidden parameters. Computed on first use.
+    has_hidden_parameters: Option<bool>,
     requires: Neighbours,
     required_by: Neighbours,
     current: Option<InstanceId>,
     type_name: Option<Text>,
-    /// What the current instance was made from, if it only stands for an object of somebody else's.
-    stands_by: Option<Digest>,
-    troubled: bool,
-    /// It was seen to differ, which is only told, after this log index.
-    differs_since: Option<u64>,
+    /// The definition of the current instance, if the instance only references an external object.
+    reference_definition: Option<Digest>,
+    has_failures: bool,
+    /// The log index after which to search for a drift event, if the resource has reported drift or
+    /// was marked healthy.
+    drift_since: Option<u64>,
     deposed: Vec<InstanceId>,
 }
 
-/// How much is to be shown.
+/// The level of detail of a resource message.
 #[derive(Clone, Copy)]
-pub(crate) struct Detail {
-    /// What it requires, and what requires it.
+pub(crate) struct ResourceDetail {
+    /// Include dependencies and dependents.
     pub(crate) edges: bool,
     pub(crate) attributes: bool,
-    /// Everything in clear.
+    /// Return hidden values in clear text.
     pub(crate) show_secrets: bool,
-    /// State time now. Milliseconds.
+    /// Current state time in milliseconds.
     pub(crate) now_ms: u64,
 }
 
-/// Copies what is to be shown of a resource; under the lock. `None`: it is not listed.
-pub(crate) fn see(state: &StateMachine, id: ResourceId, detail: Detail) -> Option<Seen> {
+/// Copies a resource's in-memory state while the state lock is held. Returns `None` if the resource
+/// is not listed.
+pub(crate) fn snapshot_resource(
+    state: &StateMachine,
+    id: ResourceId,
+    detail: ResourceDetail,
+) -> Option<ResourceSnapshot> {
     let view = state.resource(id)?;
     let phase = view.phase?;
     let current = view.current.as_ref();
     let wait = state.explain(id);
-    let flight = current.and_then(|current| current.row.assignment.as_deref());
-    let flight = flight.filter(|assignment| !assignment.lost);
+    let assignment_in_flight = current.and_then(|current| current.row.assignment.as_deref());
+    let assignment_in_flight = assignment_in_flight.filter(|assignment| !assignment.lost);
     let settled = phase == Phase::Settled;
     let deposed: Vec<InstanceView<'_>> = state.deposed(id).collect();
     let last = last_action(phase, current.map(|current| current.row), wait.as_ref());
-    // What outlives the time that its stack has is given up, as people are told, though it may still come to a good end.
-    let is_late = phase == Phase::InFlight && state.is_timed_out(view.stack);
-    let last = if is_late { (last.0, "failed") } else { last };
-    let is_well = settled && current.is_some_and(|current| current.row.drift.is_none());
-    let with_stack = with_stack(state.last_action(view.stack)).filter(|_| is_well);
+    // Report an action that is still running after the stack's timeout as failed, although the
+    // action may yet succeed.
+    let is_timed_out = phase == Phase::InFlight && state.is_timed_out(view.stack);
+    let last = if is_timed_out {
+        (last.0, "failed")
+    } else {
+        last
+    };
+    let is_healthy = settled && current.is_some_and(|current| current.row.drift.is_none());
+    let with_stack = inherited_action(state.last_action(view.stack)).filter(|_| is_healthy);
     let last = with_stack.unwrap_or(last);
-    let failure = match is_late {
+    let failure = match is_timed_out {
         true => Some(Message::ActionAborted {
             action: last.0.into(),
         }),
-        false => view.put_back.map(|failure| decode_failure(failure)),
+        false => view.fallback_reason.map(|failure| decode_failure(failure)),
     };
     let reason_details = match (&wait, settled) {
-        (_, true) | (None, _) => drift_told(current).iter().map(coded).collect(),
-        (Some(wait), false) => told(wait, view.put_back, detail.now_ms),
+        (_, true) | (None, _) => drift_reason(current).iter().map(coded).collect(),
+        (Some(wait), false) => format_resource_wait(wait, view.fallback_reason, detail.now_ms),
     };
     let resource = v1::Resource {
         name: view.name.to_string(),
         r#type: view.type_name.map(Text::to_string).unwrap_or_default(),
-        phase: phase.word().to_owned(),
+        phase: phase.as_str().to_owned(),
         physical_id: current.map_or_else(String::new, |current| physical_id(current.row)),
         desired_revision: view.desired.map_or(0, |desired| desired.revision.0),
         observed: observed(current.map(|current| current.row)).to_owned(),
@@ -103,31 +116,39 @@ pub(crate) fn see(state: &StateMachine, id: ResourceId, detail: Detail) -> Optio
         attributes: Vec::new(),
         deposed: deposed
             .iter()
-            .map(|it| deposed_shown(state, it, detail.now_ms))
+            .map(|it| deposed_to_proto(state, it, detail.now_ms))
             .collect(),
         instance: current.map_or(0, |current| current.id.0),
         host: current
             .and_then(|current| current.row.host.as_deref())
             .unwrap_or_default()
             .to_owned(),
-        engine: flight.map_or(0, |flight| flight.engine.member),
-        action: flight.map_or("", |flight| action(flight.action)).to_owned(),
+        engine: assignment_in_flight
+            .map_or(0, |assignment_in_flight| assignment_in_flight.engine.member),
+        action: assignment_in_flight
+            .map_or("", |assignment_in_flight| {
+                action_name(assignment_in_flight.action)
+            })
+            .to_owned(),
         attempts: view.attempts,
         retry_at_ms: match wait {
             Some(WaitReason::BackingOff { not_before_ms, .. }) => not_before_ms,
-            Some(WaitReason::Failed { again_ms, .. }) => again_ms.unwrap_or_default(),
+            Some(WaitReason::Failed {
+                retry_at_ms: again_ms,
+                ..
+            }) => again_ms.unwrap_or_default(),
             _ => 0,
         },
         hook: view
             .at_hook
-            .map_or_else(String::new, |hook| hook.word().to_owned()),
-        awaits_signal: current.is_some_and(|current| current.row.awaits.is_some()),
-        created_ms: current.map_or(0, |current| u64::from(current.row.made_s) * 1000),
+            .map_or_else(String::new, |hook| hook.as_str().to_owned()),
+        awaits_signal: current.is_some_and(|current| current.row.signal_wait.is_some()),
+        created_ms: current.map_or(0, |current| u64::from(current.row.created_s) * 1000),
         updated_ms: current.map_or(0, |current| u64::from(current.row.updated_s) * 1000),
         last_action: last.0.to_owned(),
         last_action_status: last.1.to_owned(),
         failed: view
-            .put_back
+            .fallback_reason
             .map_or_else(String::new, |_| view.name.to_string()),
         failure: failure.as_ref().map(Message::to_string).unwrap_or_default(),
         failure_detail: failure.as_ref().map(coded),
@@ -144,44 +165,45 @@ pub(crate) fn see(state: &StateMachine, id: ResourceId, detail: Detail) -> Optio
             Neighbours::of(state, state.required_by(id)),
         ),
     };
-    Some(Seen {
+    Some(ResourceSnapshot {
         resource,
         id,
         stack: view.stack,
-        hiding: None,
+        has_hidden_parameters: None,
         requires,
         required_by,
         current: view.current.as_ref().map(|current| current.id),
         type_name: view.type_name.cloned(),
-        stands_by: current
+        reference_definition: current
             .filter(|current| current.row.traits.is_reference())
             .map(|current| current.row.definition),
-        troubled: view.attempts > 0 || phase == Phase::Failed || phase == Phase::Unwanted,
-        differs_since: current
-            .filter(|current| current.row.said_well || tells_why(current.row.drift))
+        has_failures: view.attempts > 0 || phase == Phase::Failed || phase == Phase::Unwanted,
+        drift_since: current
+            .filter(|current| current.row.marked_healthy || has_drift_event(current.row.drift))
             .map(|current| current.row.last_change),
         deposed: deposed.iter().map(|it| it.id).collect(),
     })
 }
 
-/// What was last done to a resource, as Heat has it, and how it stands: it follows from what there is.
+/// Derives Heat's action and status for a resource from the resource's current state.
 fn last_action(
     phase: Phase,
     current: Option<&InstanceRow>,
     wait: Option<&WaitReason>,
 ) -> (&'static str, &'static str) {
     let (complete, failed, in_progress) = ("complete", "failed", "in_progress");
-    let there = current.filter(|row| matches!(row.observed, Observed::Present { .. }));
-    let made = match there {
-        // Nothing was done to what somebody else has made, but a look.
-        Some(row) if row.said_well || row.traits.is_reference() => "check",
+    let present = current.filter(|row| matches!(row.observed, ObservedState::Present { .. }));
+    let completed_action = match present {
+        // An external reference is only read, and a health mark changes no object, so both count as
+        // a check.
+        Some(row) if row.marked_healthy || row.traits.is_reference() => "check",
         Some(row) if row.updated_s > 0 => "update",
         Some(_) => "create",
         None => "init",
     };
-    // What waits for signals is there, and not done.
-    let awaits = there.and_then(|row| row.awaits.as_deref());
-    let doing = match (awaits, there) {
+    // A resource that awaits signals exists, but its action is still in progress.
+    let awaits = present.and_then(|row| row.signal_wait.as_deref());
+    let current_action = match (awaits, present) {
         (Some(awaits), _) if awaits.action == Action::Create => "create",
         (_, Some(_)) => "update",
         (_, None) => "create",
@@ -191,22 +213,23 @@ fn last_action(
             Some(WaitReason::Failed { .. }) => ("delete", failed),
             _ => ("delete", in_progress),
         },
-        Phase::InFlight => (doing, in_progress),
-        Phase::Failed | Phase::OnHold => (doing, failed),
-        _ if awaits.is_some() => (doing, in_progress),
-        _ if there.is_some_and(|row| row.drift.is_some()) => ("check", failed),
-        Phase::Settled | Phase::Waiting | Phase::Ready => (made, complete),
+        Phase::InFlight => (current_action, in_progress),
+        Phase::Failed | Phase::OnHold => (current_action, failed),
+        _ if awaits.is_some() => (current_action, in_progress),
+        _ if present.is_some_and(|row| row.drift.is_some()) => ("check", failed),
+        Phase::Settled | Phase::Waiting | Phase::Ready => (completed_action, complete),
     }
 }
 
-/// An event tells more of such drift.
-fn tells_why(drift: Option<ReportedDrift>) -> bool {
+/// Whether an event with further details exists for this kind of drift.
+fn has_drift_event(drift: Option<ReportedDrift>) -> bool {
     use ReportedDrift::{Changed, Marked, Replaced};
     matches!(drift, Some(Changed | Marked | Replaced))
 }
 
-/// What is declared, in a change that has been accepted and not taken in that far.
-pub(crate) fn declared_only(
+/// Describes a resource that an accepted change declares but that the state machine has not
+/// processed yet.
+pub(crate) fn pending_resource(
     state: &StateMachine,
     stack: StackId,
     name: &str,
@@ -219,7 +242,7 @@ pub(crate) fn declared_only(
     Some(v1::Resource {
         name: name.to_owned(),
         r#type: type_name.to_string(),
-        phase: Phase::Waiting.word().to_owned(),
+        phase: Phase::Waiting.as_str().to_owned(),
         desired_revision: revision.0,
         observed: observed(None).to_owned(),
         reason: Message::ChangePending.to_string(),
@@ -229,26 +252,33 @@ pub(crate) fn declared_only(
     })
 }
 
-/// The dependencies or dependents of a resource. All are known at once; their names, copied, take longer.
+/// The dependencies or dependents of a resource. All ids are collected at once, but names are
+/// copied in batches because that is slower.
 #[derive(Default)]
 struct Neighbours {
     names: Vec<String>,
-    unnamed: Vec<ResourceId>,
+    unresolved: Vec<ResourceId>,
 }
 
 impl Neighbours {
     fn of(state: &StateMachine, mut ids: impl Iterator<Item = ResourceId>) -> Self {
-        let first = ids.by_ref().take(NAMED_AT_ONCE);
-        let names = first.filter_map(|id| name(state, id)).collect();
+        let first = ids.by_ref().take(NAMES_PER_LOCK);
+        let names = first.filter_map(|id| resource_name(state, id)).collect();
         let unnamed = ids.collect();
-        Self { names, unnamed }
+        Self {
+            names,
+            unresolved: unnamed,
+        }
     }
 
-    /// All names, in order. One that has gone in between is left out.
-    fn whole(mut self, replica: &Replica) -> Vec<String> {
-        for some in self.unnamed.chunks(NAMED_AT_ONCE) {
+    /// Returns all names in sorted order, omitting resources that were deleted in the meantime.
+    fn into_sorted_names(mut self, replica: &Replica) -> Vec<String> {
+        for batch in self.unresolved.chunks(NAMES_PER_LOCK) {
             let named = |state: &StateMachine| -> Vec<String> {
-                some.iter().filter_map(|id| name(state, *id)).collect()
+                batch
+                    .iter()
+                    .filter_map(|id| resource_name(state, *id))
+                    .collect()
             };
             self.names.extend(replica.read(named));
         }
@@ -257,11 +287,11 @@ impl Neighbours {
     }
 
     fn count(&self) -> usize {
-        self.names.len() + self.unnamed.len()
+        self.names.len() + self.unresolved.len()
     }
 }
 
-fn name(state: &StateMachine, id: ResourceId) -> Option<String> {
+fn resource_name(state: &StateMachine, id: ResourceId) -> Option<String> {
     Some(state.resource(id)?.name.to_string())
 }
 
@@ -269,28 +299,29 @@ fn physical_id(row: &InstanceRow) -> String {
     shown_id(row.physical_id.as_deref().unwrap_or_default()).to_owned()
 }
 
-/// As a provider last saw it, also where what it saw was only reported.
+/// Returns the state that the provider last observed, including drift that was reported but not
+/// repaired.
 fn observed(row: Option<&InstanceRow>) -> &'static str {
     if row.is_some_and(|row| row.drift == Some(ReportedDrift::Vanished)) {
         return "absent";
     }
     match row.map(|row| row.observed) {
-        None | Some(Observed::Absent) => "absent",
-        Some(Observed::Unknown) => "unknown",
-        Some(Observed::Present { .. }) => "present",
+        None | Some(ObservedState::Absent) => "absent",
+        Some(ObservedState::Unknown) => "unknown",
+        Some(ObservedState::Present { .. }) => "present",
     }
 }
 
-pub(super) fn action(action: Action) -> &'static str {
+pub(super) fn action_name(action: Action) -> &'static str {
     match action {
         Action::Create => "create",
         Action::Update => "update",
         Action::Delete => "delete",
-        Action::Look => "observe",
+        Action::Probe => "observe",
     }
 }
 
-fn drift_told(current: Option<&InstanceView<'_>>) -> Option<Message> {
+fn drift_reason(current: Option<&InstanceView<'_>>) -> Option<Message> {
     Some(match current?.row.drift? {
         ReportedDrift::Vanished => Message::DriftVanished,
         ReportedDrift::Changed => Message::DriftChanged,
@@ -300,9 +331,11 @@ fn drift_told(current: Option<&InstanceView<'_>>) -> Option<Message> {
     })
 }
 
-fn deposed_shown(state: &StateMachine, deposed: &InstanceView<'_>, now_ms: u64) -> v1::Deposed {
+fn deposed_to_proto(state: &StateMachine, deposed: &InstanceView<'_>, now_ms: u64) -> v1::Deposed {
     let reason = state.explain_instance(deposed.id);
-    let reason_details = reason.map_or_else(Vec::new, |reason| told(&reason, None, now_ms));
+    let reason_details = reason.map_or_else(Vec::new, |reason| {
+        format_resource_wait(&reason, None, now_ms)
+    });
     v1::Deposed {
         instance: deposed.id.0,
         physical_id: physical_id(deposed.row),
@@ -312,33 +345,35 @@ fn deposed_shown(state: &StateMachine, deposed: &InstanceView<'_>, now_ms: u64) 
     }
 }
 
-impl Seen {
-    /// How many others it is shown with.
-    pub(crate) fn neighbours(&self) -> usize {
+impl ResourceSnapshot {
+    /// Returns the total number of dependencies and dependents.
+    pub(crate) fn neighbour_count(&self) -> usize {
         self.requires.count() + self.required_by.count()
     }
 
-    /// Adds the names of its neighbours, and what stands in rows: the provider's words about failures, and attributes.
-    /// State time becomes wall time.
+    /// Completes the message with neighbour names, provider error messages and attributes, and
+    /// converts state time to wall time.
     ///
     /// # Errors
-    /// If rows can't be read.
+    ///
+    /// Fails if a row cannot be read.
     pub(crate) fn complete(
         mut self,
         replica: &Replica,
         rows: &Rows<'_>,
         registry: &Registry,
-        detail: Detail,
+        detail: ResourceDetail,
     ) -> std::io::Result<v1::Resource> {
-        if self.troubled {
-            self.add_words(rows)?;
+        if self.has_failures {
+            self.add_error_messages(rows)?;
         }
-        self.resource.requires = std::mem::take(&mut self.requires).whole(replica);
-        self.resource.required_by = std::mem::take(&mut self.required_by).whole(replica);
+        self.resource.requires = std::mem::take(&mut self.requires).into_sorted_names(replica);
+        self.resource.required_by =
+            std::mem::take(&mut self.required_by).into_sorted_names(replica);
         if self.resource.retry_at_ms > 0 {
             self.resource.retry_at_ms = wall_ms(detail.now_ms, self.resource.retry_at_ms);
         }
-        if let Some(digest) = self.stands_by {
+        if let Some(digest) = self.reference_definition {
             let definition = rows.definition(digest)?;
             let id = definition.and_then(|definition| external_id(&definition.body));
             self.resource.physical_id = id.unwrap_or_default();
@@ -353,7 +388,7 @@ impl Seen {
             let type_name = self.type_name.clone().unwrap_or_default();
             for (name, row) in rows.attributes(current)? {
                 let by_type = is_secret_by_type(registry, &type_name, Some(&name));
-                let hidden = row.sensitive && !by_type && self.is_hiding(replica);
+                let hidden = row.sensitive && !by_type && self.stack_hides_values(replica);
                 let json = match hidden && !detail.show_secrets {
                     true => serde_json::Value::from(MASK).to_string(),
                     false => String::from_utf8_lossy(&row.bytes).into_owned(),
@@ -369,22 +404,23 @@ impl Seen {
         Ok(self.resource)
     }
 
-    /// Adds in what it differs, if that is only told: as the event about it says, unless so much has happened since that it is
-    /// not worth the search.
+    /// Adds the details of unrepaired drift from the corresponding event, provided that the event
+    /// is within the search limit.
     ///
     /// # Errors
-    /// If events can't be read.
-    pub(crate) fn add_difference(&mut self, rows: &Rows<'_>) -> std::io::Result<()> {
-        let Some(since) = self.differs_since else {
+    ///
+    /// Fails if the events cannot be read.
+    pub(crate) fn add_drift_details(&mut self, rows: &Rows<'_>) -> std::io::Result<()> {
+        let Some(since) = self.drift_since else {
             return Ok(());
         };
-        let events = rows.events(Some(self.stack), (since, 0), EVENTS_SEARCHED)?;
-        let told = events.into_iter().rev().find(|event| {
+        let events = rows.events(Some(self.stack), (since, 0), MAX_EVENTS_SEARCHED)?;
+        let drift_event = events.into_iter().rev().find(|event| {
             event.kind == EventKind::Drifted
                 && event.instance.is_some()
                 && event.instance == self.current
         });
-        let Some(message) = told.map(|event| event.message()) else {
+        let Some(message) = drift_event.map(|event| event.message()) else {
             return Ok(());
         };
         let shown = &mut self.resource;
@@ -404,15 +440,15 @@ impl Seen {
         Ok(())
     }
 
-    /// Whether the stack has anything to hide.
-    fn is_hiding(&mut self, replica: &Replica) -> bool {
+    /// Whether the stack has hidden parameters.
+    fn stack_hides_values(&mut self, replica: &Replica) -> bool {
         let stack = self.stack;
         *self
-            .hiding
+            .has_hidden_parameters
             .get_or_insert_with(|| has_hidden_parameters(replica, stack))
     }
 
-    /// A physical id with a secret in it is masked as the attribute that it is.
+    /// Masks a physical id that contains a secret, by the same rule as for attributes.
     fn mask_id(
         &mut self,
         replica: &Replica,
@@ -424,47 +460,51 @@ impl Seen {
         if self.resource.physical_id.is_empty() || is_secret_by_type(registry, type_name, None) {
             return Ok(());
         }
-        if is_secret_id(rows, current, &self.resource.physical_id)? && self.is_hiding(replica) {
+        if is_secret_id(rows, current, &self.resource.physical_id)?
+            && self.stack_hides_values(replica)
+        {
             self.resource.physical_id = MASK.to_owned();
         }
         Ok(())
     }
 
-    /// The same of instances that wait to be deleted.
+    /// Masks the secret physical ids of deposed instances.
     fn mask_deposed(&mut self, replica: &Replica, rows: &Rows<'_>) -> std::io::Result<()> {
-        for (place, instance) in self.deposed.clone().into_iter().enumerate() {
-            let is_secret = match self.resource.deposed.get(place) {
+        for (position, instance) in self.deposed.clone().into_iter().enumerate() {
+            let is_secret = match self.resource.deposed.get(position) {
                 Some(shown) => is_secret_id(rows, instance, &shown.physical_id)?,
                 None => false,
             };
-            if is_secret && self.is_hiding(replica) {
-                self.resource.deposed[place].physical_id = MASK.to_owned();
+            if is_secret && self.stack_hides_values(replica) {
+                self.resource.deposed[position].physical_id = MASK.to_owned();
             }
         }
         Ok(())
     }
 
-    /// The provider's words come after what follows from them.
-    fn add_words(&mut self, rows: &Rows<'_>) -> std::io::Result<()> {
-        let found = words_about(rows, self.id, self.current)?;
-        if let Some(words) = &found {
+    /// Appends the provider's error messages to the reasons of the resource and its deposed
+    /// instances.
+    fn add_error_messages(&mut self, rows: &Rows<'_>) -> std::io::Result<()> {
+        let found = last_error_message(rows, self.id, self.current)?;
+        if let Some(message) = &found {
             let shown = &mut self.resource;
             shown.failed = shown.name.clone();
-            set_failure(shown, Some(words));
-            add_cause(&mut shown.reason, &mut shown.reason_details, words);
-            if matches!(words, Message::ActionRestricted { .. }) {
-                // Nothing was done to it.
-                let made = if shown.updated_ms > 0 {
+            set_failure(shown, Some(message));
+            add_cause(&mut shown.reason, &mut shown.reason_details, message);
+            if matches!(message, Message::ActionRestricted { .. }) {
+                // The restricted action never ran, so report the previous action.
+                let completed_action = if shown.updated_ms > 0 {
                     "update"
                 } else {
                     "create"
                 };
-                (shown.last_action, shown.last_action_status) = (made.into(), "complete".into());
+                (shown.last_action, shown.last_action_status) =
+                    (completed_action.into(), "complete".into());
             }
         }
 
         for (deposed, shown) in self.deposed.iter().zip(&mut self.resource.deposed) {
-            if let Some(cause) = words(rows, Subject::Instance(*deposed))? {
+            if let Some(cause) = error_message(rows, RetrySubject::Instance(*deposed))? {
                 add_cause(&mut shown.reason, &mut shown.reason_details, &cause);
             }
         }
@@ -472,7 +512,7 @@ impl Seen {
     }
 }
 
-/// Whether an instance's id is what it reports as a secret.
+/// Whether the provider marked the instance's physical id as sensitive.
 pub(crate) fn is_secret_id(
     rows: &Rows<'_>,
     instance: InstanceId,
@@ -486,29 +526,27 @@ pub(crate) fn is_secret_id(
     Ok(rows.attribute(instance, None)?.is_some_and(is_secret))
 }
 
-/// The provider's words about the last failure of a resource, or of its instance.
-pub(crate) fn words_about(
+/// Returns the provider's message for the last failure of a resource or of its current instance.
+pub(crate) fn last_error_message(
     rows: &Rows<'_>,
     resource: ResourceId,
     current: Option<InstanceId>,
 ) -> std::io::Result<Option<Message>> {
-    let found = words(rows, Subject::Resource(resource))?;
+    let found = error_message(rows, RetrySubject::Resource(resource))?;
     match (&found, current) {
-        (None, Some(current)) => words(rows, Subject::Instance(current)),
+        (None, Some(current)) => error_message(rows, RetrySubject::Instance(current)),
         _ => Ok(found),
     }
 }
 
-fn words(rows: &Rows<'_>, subject: Subject) -> std::io::Result<Option<Message>> {
-    Ok(match rows.get(&RowKey::Trouble(subject))? {
-        Some(RowValue::Trouble(row)) if !row.message.is_empty() => {
-            Some(decode_failure(&row.message))
-        }
+fn error_message(rows: &Rows<'_>, subject: RetrySubject) -> std::io::Result<Option<Message>> {
+    Ok(match rows.get(&RowKey::Retry(subject))? {
+        Some(RowValue::Retry(row)) if !row.message.is_empty() => Some(decode_failure(&row.message)),
         _ => None,
     })
 }
 
-/// State time as wall time, by how far it is from now.
+/// Converts a state time to wall time, using its offset from the current state time.
 pub(crate) fn wall_ms(state_now_ms: u64, state_ms: u64) -> u64 {
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     let now_ms = now.map_or(0, |now| u64::try_from(now.as_millis()).unwrap_or(u64::MAX));
@@ -537,7 +575,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_taken_in_yet_is_shown_as_declared() {
+    fn unprocessed_resource_is_described_from_its_declaration() {
         let mut state = StateMachine::new();
         let [first, second] = [RequestId([1; 16]), RequestId([2; 16])];
         let difference = Difference::default();
@@ -563,7 +601,7 @@ mod tests {
                     request: second,
                     namespace: "default".into(),
                     name: "s".into(),
-                    by: None,
+                    author: None,
                     change: Change::Create { difference },
                 },
             }),
@@ -572,15 +610,17 @@ mod tests {
             let stamp = Stamp::default();
             state.apply(index, Command { stamp, kind });
         }
-        let stack = state.stack_named("default", "s").expect("it was made");
+        let stack = state
+            .stack_named("default", "s")
+            .expect("the stack was created");
         assert_eq!(state.resource_named(stack, "b"), None);
-        let shown = declared_only(&state, stack, "b").expect("it is declared");
+        let shown = pending_resource(&state, stack, "b").expect("the resource is declared");
         assert_eq!((&*shown.r#type, &*shown.phase), ("T", "waiting"));
         assert_eq!(shown.requires, ["a"]);
         assert_eq!(
             shown.reason,
             "a change to the stack is still being processed"
         );
-        assert_eq!(declared_only(&state, stack, "c"), None);
+        assert_eq!(pending_resource(&state, stack, "c"), None);
     }
 }

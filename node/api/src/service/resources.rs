@@ -2,7 +2,7 @@
 
 use anneal_planner::{
     preview::preview_import,
-    submit::{Refused, imports},
+    submit::{SubmitError, imports_from_proto},
 };
 use anneal_proto::v1::{
     self, resolve_request::Verdict, resources_client::ResourcesClient, resources_server::Resources,
@@ -16,54 +16,55 @@ use tonic::{Request, Response, Status};
 
 use super::{
     Api,
-    filter::Filter,
-    forward::{Place, place},
+    filter::ResourceFilter,
+    forward::{CallRoute, route_call},
     logs, operations,
-    reads::again_if_changed,
-    resource::{Detail, Seen, see},
+    page_token::{self, ResourcePage},
+    reads::retry_if_stack_changed,
+    resource::{ResourceDetail, ResourceSnapshot, snapshot_resource},
     restart,
-    stacks::{asked, on_leader},
-    submissions::changed,
-    token::{self, ResourcePage},
+    stacks::{on_leader, parse_target},
+    submissions::change_reply,
 };
 use crate::{
     access::{
         disclosure::{Disclosure, authorize_read},
-        permit::permitted,
+        permit::authorize,
     },
-    status::{refused, storage},
+    status::{storage_error_status, to_status},
 };
 
-/// The type of commands.
-const COMMAND: &str = "Anneal::Command";
-/// Resources read under one lock,
-const AT_ONCE: usize = 50;
-/// others that are passed over because they are not asked for,
-const PASSED_AT_ONCE: usize = 10_000;
-/// and neighbours of them: whoever reaches this is the last.
-const NEIGHBOURS_AT_ONCE: usize = 10_000;
+/// The type name of command resources.
+const COMMAND_TYPE: &str = "Anneal::Command";
+/// Maximum number of matching resources read per acquisition of the state lock.
+const RESOURCES_PER_LOCK: usize = 50;
+/// Maximum number of resources scanned per acquisition of the state lock, including those that the
+/// filter rejects.
+const SCANNED_PER_LOCK: usize = 10_000;
+/// A batch ends once its resources have this many dependencies and dependents in total.
+const NEIGHBOURS_PER_LOCK: usize = 10_000;
 
-/// The next resources that are asked for, as many as are read under one lock; and the last name that was looked at.
-fn next_ones(
+/// Returns the next batch of matching resources, and the last name that was scanned.
+fn next_batch(
     state: &StateMachine,
     (stack, after): (StackId, Option<&Text>),
-    filter: &Filter<'_>,
-    detail: Detail,
-) -> (Vec<Seen>, Option<Text>) {
-    let mut found: Vec<Seen> = Vec::new();
+    filter: &ResourceFilter<'_>,
+    detail: ResourceDetail,
+) -> (Vec<ResourceSnapshot>, Option<Text>) {
+    let mut found: Vec<ResourceSnapshot> = Vec::new();
     let (mut last, mut neighbours) = (None, 0);
-    for id in state.resources_after(stack, after).take(PASSED_AT_ONCE) {
-        let resource = state.glance(id);
+    for id in state.resources_after(stack, after).take(SCANNED_PER_LOCK) {
+        let resource = state.resource_brief(id);
         last = resource.map(|resource| resource.name).or(last);
-        if !resource.is_some_and(|resource| filter.admits(&resource)) {
+        if !resource.is_some_and(|resource| filter.matches(&resource)) {
             continue;
         }
-        let Some(seen) = see(state, id, detail) else {
+        let Some(snapshot) = snapshot_resource(state, id, detail) else {
             continue;
         };
-        neighbours += seen.neighbours();
-        found.push(seen);
-        if neighbours >= NEIGHBOURS_AT_ONCE || found.len() >= AT_ONCE {
+        neighbours += snapshot.neighbour_count();
+        found.push(snapshot);
+        if neighbours >= NEIGHBOURS_PER_LOCK || found.len() >= RESOURCES_PER_LOCK {
             break;
         }
     }
@@ -77,7 +78,7 @@ impl Resources for Api {
         request: Request<v1::ListResourcesRequest>,
     ) -> Result<Response<v1::ListResourcesReply>, Status> {
         let (message, disclosure) = authorize_read(request)?;
-        let stack = self.find(message.stack.as_ref()).await?;
+        let stack = self.find_stack(message.stack.as_ref()).await?;
         let mut page = self.resource_page(stack, &message, disclosure).await?;
         if let Some(redactor) = self.redactor(stack, disclosure) {
             page.resources
@@ -92,8 +93,8 @@ impl Resources for Api {
         request: Request<v1::ResourceRef>,
     ) -> Result<Response<v1::Resource>, Status> {
         let (message, disclosure) = authorize_read(request)?;
-        let shown = again_if_changed(|| self.show_resource(&message, disclosure));
-        shown.await.map(Response::new)
+        let response = retry_if_stack_changed(|| self.show_resource(&message, disclosure));
+        response.await.map(Response::new)
     }
 
     async fn retry(
@@ -101,22 +102,22 @@ impl Resources for Api {
         request: Request<v1::ResourceVerbRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
         let message = on_leader!(self, request, ResourcesClient, retry);
-        let asked = asked(
+        let target = parse_target(
             &message.request_id,
             &message.namespace,
             &message.stack,
             None,
         )?;
         let resource = Text::from(message.name);
-        let answer = self
+        let outcome = self
             .submitter
-            .about(&asked, |request, stack| CommandKind::Retry {
+            .commit_stack_command(&target, |request, stack| CommandKind::Retry {
                 request,
                 stack,
                 resource,
             })
             .await;
-        answer.map(changed).map_err(refused)
+        outcome.map(change_reply).map_err(to_status)
     }
 
     async fn resolve(
@@ -124,7 +125,7 @@ impl Resources for Api {
         request: Request<v1::ResolveRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
         let message = on_leader!(self, request, ResourcesClient, resolve);
-        let asked = asked(
+        let target = parse_target(
             &message.request_id,
             &message.namespace,
             &message.stack,
@@ -133,20 +134,21 @@ impl Resources for Api {
         let physical_id = match message.verdict.clone() {
             Some(Verdict::Absent(true)) => None,
             Some(Verdict::Present(id)) => {
-                // What is known here must be what was decided.
-                self.submitter.make_sure().await.map_err(refused)?;
-                Some(self.physical_id(&asked.namespace, &message, id)?)
+                // The lookup must see all committed entries.
+                self.submitter.linearize().await.map_err(to_status)?;
+                Some(self.resolve_physical_id(&target.namespace, &message, id)?)
             }
             Some(Verdict::Absent(false)) | None => {
-                let text = "a verdict is either absent, or present under a physical id";
-                return Err(refused(Refused::Argument(text.to_owned())));
+                let text = "specify either that the object is absent, or that it is present with a \
+                 physical id";
+                return Err(to_status(SubmitError::Argument(text.to_owned())));
             }
         };
         let resource = Text::from(message.name);
         let instance = Some(message.instance).filter(|id| *id != 0).map(InstanceId);
-        let answer = self
+        let outcome = self
             .submitter
-            .about(&asked, |request, stack| CommandKind::Resolve {
+            .commit_stack_command(&target, |request, stack| CommandKind::Resolve {
                 request,
                 stack,
                 resource,
@@ -154,7 +156,7 @@ impl Resources for Api {
                 physical_id,
             })
             .await;
-        answer.map(changed).map_err(refused)
+        outcome.map(change_reply).map_err(to_status)
     }
 
     async fn import(
@@ -162,40 +164,40 @@ impl Resources for Api {
         request: Request<v1::ImportRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
         let message = on_leader!(self, request, ResourcesClient, import);
-        let asked = asked(
+        let target = parse_target(
             &message.request_id,
             &message.namespace,
             &message.stack,
             None,
         )?;
-        let imports = imports(&[v1::Import {
+        let imports = imports_from_proto(&[v1::Import {
             resource: message.name,
             physical_id: message.physical_id,
         }]);
-        let imports = imports.map_err(refused)?;
-        self.submitter.check_imports(&imports).map_err(refused)?;
-        let answer = self
+        let imports = imports.map_err(to_status)?;
+        self.submitter.check_imports(&imports).map_err(to_status)?;
+        let outcome = self
             .submitter
-            .about(&asked, |request, stack| CommandKind::Import {
+            .commit_stack_command(&target, |request, stack| CommandKind::Import {
                 request,
                 stack,
                 items: imports,
             })
             .await;
-        answer.map(changed).map_err(refused)
+        outcome.map(change_reply).map_err(to_status)
     }
 
     async fn preview_import(
         &self,
         request: Request<v1::ImportRequest>,
     ) -> Result<Response<v1::CheckReply>, Status> {
-        let message = permitted(request)?;
+        let message = authorize(request)?;
         let reference = v1::StackRef {
             namespace: message.namespace,
             name: message.stack.clone(),
             ..Default::default()
         };
-        let stack = (self.find(Some(&reference)).await?, &*message.stack);
+        let stack = (self.find_stack(Some(&reference)).await?, &*message.stack);
         let (resource, id) = (&message.name, &message.physical_id);
         let reply = preview_import(
             &*self.frontend,
@@ -206,7 +208,7 @@ impl Resources for Api {
             id,
         )
         .await;
-        reply.map(Response::new).map_err(refused)
+        reply.map(Response::new).map_err(to_status)
     }
 
     async fn mark_health(
@@ -239,37 +241,39 @@ impl Api {
         message: &v1::ListResourcesRequest,
         disclosure: Disclosure,
     ) -> Result<v1::ListResourcesReply, Status> {
-        let detail = Detail {
+        let detail = ResourceDetail {
             edges: !message.brief,
             attributes: !message.brief && !message.no_attributes,
             show_secrets: disclosure.shows_derived(),
             now_ms: self.replica.state_ms_now(),
         };
         if let Some(path) = &message.path {
-            let page = again_if_changed(|| async { self.level(stack, path, message, detail) });
+            let page =
+                retry_if_stack_changed(|| async { self.list_level(stack, path, message, detail) });
             return page.await;
         }
-        let filter = Filter::of(message)?;
-        let start = token::read::<1>(&message.page_token)?;
+        let filter = ResourceFilter::from_request(message)?;
+        let start = page_token::decode::<1>(&message.page_token)?;
         let mut after = start.map(|[after]| Text::from(after));
         let mut page = ResourcePage::new(message.page_size);
         loop {
-            // Only the rows of the same moment tell which ids are secret.
+            // Read the state and the rows from the same snapshot, because the rows determine which
+            // ids are secret.
             let last = self.replica.read_then(
-                |state| next_ones(state, (stack, after.as_ref()), &filter, detail),
+                |state| next_batch(state, (stack, after.as_ref()), &filter, detail),
                 |(found, last), rows| {
-                    for seen in found {
+                    for snapshot in found {
                         let resource =
-                            seen.complete(&self.replica, rows, &self.registry, detail)?;
+                            snapshot.complete(&self.replica, rows, &self.registry, detail)?;
                         let name = resource.name.clone();
-                        if !page.has_room_after(resource, &name) {
+                        if !page.push_and_check_room(resource, &name) {
                             return Ok(None);
                         }
                     }
                     Ok::<_, std::io::Error>(last)
                 },
             );
-            after = last.map_err(storage)?;
+            after = last.map_err(storage_error_status)?;
             if after.is_none() {
                 return Ok(page.reply);
             }
@@ -278,8 +282,9 @@ impl Api {
         }
     }
 
-    /// The physical id that a verdict means: the given one, or the one that is known already.
-    fn physical_id(
+    /// Returns the physical id for resolving a resource as present: the supplied id, or else the id
+    /// already recorded.
+    fn resolve_physical_id(
         &self,
         namespace: &str,
         message: &v1::ResolveRequest,
@@ -300,12 +305,12 @@ impl Api {
         });
         match found {
             Some((Some(known), _)) => Ok(known),
-            // What a command has done has no id.
-            Some((None, type_name)) if &*type_name == COMMAND => Ok("done".into()),
+            // A command has no physical id, so use a placeholder.
+            Some((None, type_name)) if &*type_name == COMMAND_TYPE => Ok("done".into()),
             _ => {
                 let text =
-                    "no physical id is known: say under which one it is there (`--present=ID`)";
-                Err(refused(Refused::Argument(text.to_owned())))
+                    "the resource has no known physical id: specify the id with `--present=ID`";
+                Err(to_status(SubmitError::Argument(text.to_owned())))
             }
         }
     }

@@ -1,5 +1,7 @@
-//! Starts again what runs for a resource, on the host where it runs. The log has no part in it: desired is what was desired before,
-//! and its watch tells of the new process as of any that was started again by its supervisor.
+//! Restarts a resource's process on the host where the process runs.
+//!
+//! A restart is not recorded in the log, because the desired state does not change. The provider's
+//! watch reports the new process as it would after a restart by the supervisor.
 
 use std::time::Duration;
 
@@ -10,61 +12,77 @@ use tonic::{Code, Request, Response, Status};
 
 use super::{
     Api,
-    explain::no_resource,
-    forward::{ask_member_patiently, came_from_member},
-    logs::without_secrets,
-    object::Object,
+    explain::resource_not_found,
+    forward::{call_member_without_timeout, is_forwarded},
+    logs::mask_message,
+    object::ResourceObject,
 };
 use crate::{
-    access::permit::permitted,
-    status::{status, storage, unavailable},
+    access::permit::authorize,
+    status::{status, storage_error_status, unavailable},
 };
 
-/// Whoever waits for a process to be healthy has given up by then.
-const RESTART_TIME: Duration = Duration::from_secs(3600);
+/// Upper bound on the duration of a restart. Longer than any wait for the process to become
+/// healthy.
+const RESTART_TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// Answers once it runs again, and is healthy.
+/// Handles a `Restart` request. Responds once the process is running and healthy again.
 pub(super) async fn restart(
     api: &Api,
     request: Request<v1::ResourceRef>,
 ) -> Result<Response<v1::RestartReply>, Status> {
-    let was_forwarded = came_from_member(&api.replica, request.metadata())?;
-    let message = permitted(request)?;
-    let stack = api.find(message.stack.as_ref()).await?;
+    let was_forwarded = is_forwarded(&api.replica, request.metadata())?;
+    let message = authorize(request)?;
+    let stack = api.find_stack(message.stack.as_ref()).await?;
     let found = api
         .replica
-        .read(|state| Object::find(state, stack, &message.name));
-    let object = found.ok_or_else(|| no_resource(&message.name))?;
-    let object = object.ok_or_else(|| refused(&message.name, "nothing runs for it yet"))?;
-    let is_here = match &object.host {
-        Some(host) => **host == *api.host.in_cluster(&api.replica).await?,
+        .read(|state| ResourceObject::find(state, stack, &message.name));
+    let object = found.ok_or_else(|| resource_not_found(&message.name))?;
+    let object = object.ok_or_else(|| {
+        not_restarted(
+            &message.name,
+            "cannot restart, because the resource has not been created yet",
+        )
+    })?;
+    let is_local = match &object.host {
+        Some(host) => **host == *api.host.cluster_host_id(&api.replica).await?,
         None => true,
     };
-    if is_here {
-        return here(api, &object).await;
+    if is_local {
+        return restart_locally(api, &object).await;
     }
     let host = object.host.as_deref().unwrap_or_default();
     let others = api.replica.read(|state| object.other_members(api, state));
     let Some(other) = others.first().filter(|_| !was_forwarded) else {
-        return Err(unreachable(&message.name, host, "no member runs there"));
+        return Err(host_unreachable(
+            &message.name,
+            host,
+            "no member runs on that host",
+        ));
     };
-    let ask =
+    let send =
         |channel, request| async move { ResourcesClient::new(channel).restart(request).await };
-    let there = (other.member, other.address.as_str());
-    let answer = ask_member_patiently(&api.replica, there, message.clone(), ask).await;
-    answer.map_err(|status| match status.details().is_empty() {
+    let target = (other.member, other.address.as_str());
+    let response = call_member_without_timeout(&api.replica, target, message.clone(), send).await;
+    response.map_err(|status| match status.details().is_empty() {
         false => status,
-        true => unreachable(&message.name, host, status.message()),
+        true => host_unreachable(&message.name, host, status.message()),
     })
 }
 
-async fn here(api: &Api, object: &Object) -> Result<Response<v1::RestartReply>, Status> {
+async fn restart_locally(
+    api: &Api,
+    object: &ResourceObject,
+) -> Result<Response<v1::RestartReply>, Status> {
     let Some(provider) = api.registry.provider(&object.type_name) else {
-        return Err(refused(&object.resource, "this member lacks its type"));
+        return Err(not_restarted(
+            &object.resource,
+            "this member has no provider for the resource's type",
+        ));
     };
-    let ctx = object.context(api, "restart", RESTART_TIME);
+    let ctx = object.call_context(api, "restart", RESTART_TIMEOUT);
     let private = api.replica.rows().newest().private(object.instance);
-    let private = private.map_err(storage)?.unwrap_or_default();
+    let private = private.map_err(storage_error_status)?.unwrap_or_default();
     let prior = Prior {
         properties: None,
         attributes: None,
@@ -74,25 +92,29 @@ async fn here(api: &Api, object: &Object) -> Result<Response<v1::RestartReply>, 
     match provider.restart(&ctx, prior).await {
         Ok(true) => Ok(Response::new(v1::RestartReply {})),
         Ok(false) => {
-            let why = format!("nothing of type {} runs", object.type_name);
-            Err(refused(&object.resource, &why))
+            let reason = format!(
+                "resources of type {} have no process to restart",
+                object.type_name
+            );
+            Err(not_restarted(&object.resource, &reason))
         }
         Err(failure) => {
-            let why = without_secrets(api, object, failure.message).map_err(storage)?;
-            Err(refused(&object.resource, &why))
+            let reason =
+                mask_message(api, object, failure.message).map_err(storage_error_status)?;
+            Err(not_restarted(&object.resource, &reason))
         }
     }
 }
 
-fn refused(resource: &str, why: &str) -> Status {
-    let text = format!("resource {resource}: {why}");
+fn not_restarted(resource: &str, reason: &str) -> Status {
+    let text = format!("resource {resource}: {reason}");
     status(Code::FailedPrecondition, "not_restarted", &text)
 }
 
-fn unreachable(resource: &str, host: &str, why: &str) -> Status {
+fn host_unreachable(resource: &str, host: &str, reason: &str) -> Status {
     unavailable(Unavailable {
         reason: "host_unreachable",
-        message: format!("{resource} runs on host {host}, which can't be asked now: {why}"),
+        message: format!("{resource} runs on host {host}, which is unreachable: {reason}"),
         ..Unavailable::default()
     })
 }

@@ -1,10 +1,11 @@
-//! One stack, its outputs, or one of its resources: from memory first, then from the rows that memory names.
+//! Reads a single stack, its outputs, or a single resource. In-memory state is read first, followed
+//! by the rows that the state references.
 
 use anneal_planner::{
     preview::given_properties,
     submit::{
-        Refused, Stored as _, stored_head,
-        values::{Secret, StackValues},
+        StackReader as _, SubmitError, stored_head,
+        values::{SecretScope, StackValues},
     },
 };
 use anneal_proto::v1;
@@ -13,16 +14,16 @@ use tonic::Status;
 
 use super::{
     Api,
-    explain::no_resource,
-    object::Object,
+    explain::resource_not_found,
+    object::ResourceObject,
     operations,
-    resource::{self, Detail, Seen, declared_only},
+    resource::{self, ResourceDetail, ResourceSnapshot, pending_resource},
     stack::{self, complete, parameters},
-    stacks::no_stack,
+    stacks::stack_not_found,
 };
 use crate::{
     access::disclosure::Disclosure,
-    status::{refused, status, storage},
+    status::{status, storage_error_status, to_status},
 };
 
 impl Api {
@@ -31,27 +32,28 @@ impl Api {
         message: &v1::StackRef,
         disclosure: Disclosure,
     ) -> Result<v1::Stack, Status> {
-        let gone = |missing: Status| operations::gone_stack(self, message).ok_or(missing);
-        let id = match self.find(Some(message)).await {
+        let find_deleted =
+            |missing: Status| operations::find_deleted_stack(self, message).ok_or(missing);
+        let id = match self.find_stack(Some(message)).await {
             Ok(id) => id,
-            Err(missing) => return gone(missing),
+            Err(missing) => return find_deleted(missing),
         };
         let now_ms = self.replica.state_ms_now();
-        let seen = self.replica.read(|state| {
+        let snapshot = self.replica.read(|state| {
             let values = state.stack(id)?.row.parameters;
-            Some((stack::see(state, id, now_ms)?, values))
+            Some((stack::snapshot_stack(state, id, now_ms)?, values))
         });
-        let Some((seen, values)) = seen else {
-            return gone(no_stack(&message.name));
+        let Some((snapshot, values)) = snapshot else {
+            return find_deleted(stack_not_found(&message.name));
         };
         if !message.path.is_empty() {
-            return self.show_inside(seen.stack, message, disclosure).await;
+            return self.show_nested(snapshot.stack, message, disclosure).await;
         }
-        let showing = self.showing(id, disclosure);
-        let parameters = parameters(&showing, (seen.head, values));
+        let renderer = self.output_renderer(id, disclosure);
+        let parameters = parameters(&renderer, (snapshot.head, values));
         Ok(v1::Stack {
-            parameters: parameters.map_err(refused)?,
-            ..complete(seen, &showing).map_err(refused)?
+            parameters: parameters.map_err(to_status)?,
+            ..complete(snapshot, &renderer).map_err(to_status)?
         })
     }
 
@@ -60,11 +62,17 @@ impl Api {
         message: &v1::OutputsRequest,
         disclosure: Disclosure,
     ) -> Result<v1::OutputsReply, Status> {
-        let id = self.find(message.stack.as_ref()).await?;
+        let id = self.find_stack(message.stack.as_ref()).await?;
         let head = self.replica.read(|state| Some(state.stack(id)?.row.head));
-        let head = head.ok_or_else(Refused::stack_changed).map_err(refused)?;
+        let head = head
+            .ok_or_else(SubmitError::stack_changed)
+            .map_err(to_status)?;
         let outputs = match head {
-            Some(digest) => stored_head(&self.replica, digest).map_err(refused)?.outputs,
+            Some(digest) => {
+                stored_head(&self.replica, digest)
+                    .map_err(to_status)?
+                    .outputs
+            }
             None => Vec::new(),
         };
         let unknown = message
@@ -75,9 +83,9 @@ impl Api {
             let text = format!("there is no output {name}");
             return Err(status(tonic::Code::NotFound, "output_not_found", &text));
         }
-        let showing = self.showing(id, disclosure);
+        let renderer = self.output_renderer(id, disclosure);
         let wanted = |name: &String| message.names.is_empty() || message.names.contains(name);
-        let outputs = showing.outputs(outputs.iter().filter(|output| wanted(&output.name)));
+        let outputs = renderer.outputs(outputs.iter().filter(|output| wanted(&output.name)));
         Ok(v1::OutputsReply { outputs })
     }
 
@@ -86,38 +94,45 @@ impl Api {
         message: &v1::ResourceRef,
         disclosure: Disclosure,
     ) -> Result<v1::Resource, Status> {
-        let stack = self.find(message.stack.as_ref()).await?;
-        let detail = Detail {
+        let stack = self.find_stack(message.stack.as_ref()).await?;
+        let detail = ResourceDetail {
             edges: true,
             attributes: true,
             show_secrets: disclosure.shows_derived(),
             now_ms: self.replica.state_ms_now(),
         };
         let resource = self.replica.read_then(
-            |state| resource::see(state, state.resource_named(stack, &message.name)?, detail),
-            |seen, rows| {
-                let complete = |mut seen: Seen| {
-                    seen.add_difference(rows)?;
-                    seen.complete(&self.replica, rows, &self.registry, detail)
+            |state| {
+                resource::snapshot_resource(
+                    state,
+                    state.resource_named(stack, &message.name)?,
+                    detail,
+                )
+            },
+            |snapshot, rows| {
+                let complete = |mut snapshot: ResourceSnapshot| {
+                    snapshot.add_drift_details(rows)?;
+                    snapshot.complete(&self.replica, rows, &self.registry, detail)
                 };
-                seen.map(complete).transpose()
+                snapshot.map(complete).transpose()
             },
         );
         let declared = || {
             let name = &message.name;
-            self.replica.read(|state| declared_only(state, stack, name))
+            self.replica
+                .read(|state| pending_resource(state, stack, name))
         };
-        let resource = resource.map_err(storage)?.or_else(declared);
-        let mut resource = resource.ok_or_else(|| no_resource(&message.name))?;
+        let resource = resource.map_err(storage_error_status)?.or_else(declared);
+        let mut resource = resource.ok_or_else(|| resource_not_found(&message.name))?;
         let fragment = self.replica.read(|state| {
             let desired = state.declared(stack, &message.name)?;
             Some(desired.fragment)
         });
         if let Some(fragment) = fragment {
-            self.describe(fragment, &mut resource).map_err(refused)?;
+            self.describe(fragment, &mut resource).map_err(to_status)?;
         }
         if message.properties {
-            let properties = self.properties_of(stack, message).map_err(refused)?;
+            let properties = self.properties_json(stack, message).map_err(to_status)?;
             resource.properties_json = properties.unwrap_or_default();
         }
         if let Some(redactor) = self.redactor(stack, disclosure) {
@@ -126,15 +141,16 @@ impl Api {
         Ok(resource)
     }
 
-    /// The properties that a resource is made from, or is to be, with secrets masked. `None`: nothing was made of it, or nothing is to be.
-    fn properties_of(
+    /// Returns a resource's current or desired properties as JSON, with secrets masked. Returns
+    /// `None` if the resource has no instance or no desired definition, respectively.
+    fn properties_json(
         &self,
         stack: StackId,
-        asked: &v1::ResourceRef,
-    ) -> Result<Option<String>, Refused> {
-        let digest = self.replica.read(|state| match asked.desired {
-            true => state.declared(stack, &asked.name)?.definition,
-            false => Some(Object::find(state, stack, &asked.name)??.definition),
+        reference: &v1::ResourceRef,
+    ) -> Result<Option<String>, SubmitError> {
+        let digest = self.replica.read(|state| match reference.desired {
+            true => state.declared(stack, &reference.name)?.definition,
+            false => Some(ResourceObject::find(state, stack, &reference.name)??.definition),
         });
         let Some(digest) = digest else {
             return Ok(None);
@@ -143,7 +159,7 @@ impl Api {
             replica: &self.replica,
             registry: &self.registry,
             stack,
-            secret: Secret::Any,
+            secret: SecretScope::Any,
         };
         let definition = self.replica.definition(digest)?;
         let schema = self.registry.schema(&definition.type_name);

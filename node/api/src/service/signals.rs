@@ -1,8 +1,9 @@
-//! The `Signals` service: the outside tells resources something, and agents read what was told.
+//! The `Signals` service: external systems send signals to resources, and agents read resource
+//! metadata.
 
 use anneal_definition::nested::SCALING_POLICY;
-use anneal_heat::deployments_on;
-use anneal_planner::submit::{Refused, metadata, namespace, request_id};
+use anneal_heat::deployment_stack_prefix;
+use anneal_planner::submit::{SubmitError, metadata, namespace, request_id};
 use anneal_proto::v1::{self, signals_client::SignalsClient, signals_server::Signals};
 use anneal_provider::{signalled_instance, token_digest};
 use anneal_resource::values::canonical;
@@ -13,39 +14,40 @@ use anneal_statemachine::{
     id::{InstanceId, RequestId, Revision, StackId, Text},
     row::Role,
 };
-use anneal_store::asked::{self, Asking};
+use anneal_store::attribution::{self, Attribution};
 use bytes::Bytes;
 use serde_json::{Map, Value};
 use tonic::{Code, Request, Response, Status};
 
 use super::{
     Api,
-    explain::no_resource,
-    forward::{Place, place},
-    reads::{again_if_changed, begin},
-    stacks::{asked, on_leader},
-    submissions::changed,
+    explain::resource_not_found,
+    forward::{CallRoute, route_call},
+    reads::{begin_read, retry_if_stack_changed},
+    stacks::{on_leader, parse_target},
+    submissions::change_reply,
 };
 use crate::{
     access::{
+        connection_info::ConnectionInfo,
         disclosure::{Disclosure, authorize_read},
-        line::Line,
-        permit::{Permit, refused as not_allowed},
+        permit::{Permit, permission_denied as not_allowed},
     },
-    status::{refused, status, storage},
+    status::{status, storage_error_status, to_status},
 };
 
-/// What one signal says, at most.
+/// Maximum size of a signal body, in bytes.
 const BODY_LIMIT: usize = 1024 * 1024;
-/// Its name, at most.
+/// Maximum length of a signal id, in characters.
 const ID_CHARACTERS: usize = 255;
-/// Where what is told says how the signal is called: as `cfn-signal` does, and as Heat's users do.
+/// Body fields that can contain the signal id: `id` as in Heat, and `UniqueId` as sent by
+/// `cfn-signal`.
 const ID_KEYS: [&str; 2] = ["id", "UniqueId"];
-/// The attribute of deployments that says what there is to do, by the ids of servers.
+/// The deployment attribute that maps server ids to the configurations to apply.
 const DEPLOYMENTS: &str = "deployments";
 
-/// Who is signalled.
-struct Signalled {
+/// The resource instance that receives a signal.
+struct SignalTarget {
     stack: StackId,
     revision: Revision,
     resource: Text,
@@ -53,8 +55,8 @@ struct Signalled {
     type_name: Text,
 }
 
-impl Signalled {
-    fn of(state: &StateMachine, instance: InstanceId) -> Option<Self> {
+impl SignalTarget {
+    fn for_instance(state: &StateMachine, instance: InstanceId) -> Option<Self> {
         let row = state.instance(instance)?.row;
         let resource = state.resource(row.resource)?;
         Some(Self {
@@ -66,74 +68,84 @@ impl Signalled {
         })
     }
 
-    /// Whose token this is: that instance offers it as a value, or a digest of it.
+    /// Finds the instance that owns a signal token. The instance must expose the token, or the
+    /// token's digest, as an attribute.
     fn by_token(state: &StateMachine, token: &str) -> Option<Self> {
         let instance = InstanceId(signalled_instance(token)?);
-        let known_by = [token.to_owned(), token_digest(token)];
-        let digests = known_by.map(|value| value_digest(&canonical(&value.into())));
+        let token_forms = [token.to_owned(), token_digest(token)];
+        let digests = token_forms.map(|value| value_digest(&canonical(&value.into())));
         let offers = &state.instance(instance)?.row.outputs;
         offers
             .iter()
             .any(|output| digests.contains(&output.digest))
-            .then(|| Self::of(state, instance))?
+            .then(|| Self::for_instance(state, instance))?
     }
 }
 
-fn wrong(text: impl Into<String>) -> Status {
-    refused(Refused::Argument(text.into()))
+fn invalid_argument(text: impl Into<String>) -> Status {
+    to_status(SubmitError::Argument(text.into()))
 }
 
 fn bad_token() -> Status {
-    not_allowed("this token is of no resource, or of one that is no more")
+    not_allowed("the signal token is invalid, or its resource no longer exists")
 }
 
-/// A number below 4,096, of a request's random part.
-fn drawn(request: &RequestId) -> u16 {
+/// Derives a number below 4,096 from the random part of a request id.
+fn random_signal_id(request: &RequestId) -> u16 {
     u16::from_be_bytes([request.0[14], request.0[15]]) % 4096
 }
 
-/// What is told, and under which name.
-fn read(message: &v1::SignalRequest) -> Result<(Option<Text>, Bytes), Status> {
+/// Validates a signal and returns its id and canonical JSON body.
+fn parse_signal(message: &v1::SignalRequest) -> Result<(Option<Text>, Bytes), Status> {
     if message.json.len() > BODY_LIMIT {
-        return Err(wrong(format!("a signal has at most {BODY_LIMIT} bytes")));
+        return Err(invalid_argument(format!(
+            "the signal body must be at most {BODY_LIMIT} bytes"
+        )));
     }
-    let said = match message.json.trim() {
+    let body = match message.json.trim() {
         "" => Value::Object(Map::new()),
-        json => serde_json::from_str(json)
-            .map_err(|error| wrong(format!("what a signal says is JSON: {error}")))?,
+        json => serde_json::from_str(json).map_err(|error| {
+            invalid_argument(format!("the signal body is not valid JSON: {error}"))
+        })?,
     };
-    let said = match said {
+    let body = match body {
         Value::Null => Map::new(),
-        Value::Object(said) => said,
-        _ => return Err(wrong("what a signal says is a JSON object, such as {}")),
+        Value::Object(body) => body,
+        _ => {
+            return Err(invalid_argument(
+                "the signal body must be a JSON object, such as {}",
+            ));
+        }
     };
-    let within = ID_KEYS.iter().find_map(|key| match said.get(*key)? {
+    let id_in_body = ID_KEYS.iter().find_map(|key| match body.get(*key)? {
         Value::String(id) => Some(id.clone()),
         Value::Number(id) => Some(id.to_string()),
         _ => None,
     });
     let id = Some(message.id.clone()).filter(|id| !id.is_empty());
-    let id = id.or(within).filter(|id| !id.is_empty());
+    let id = id.or(id_in_body).filter(|id| !id.is_empty());
     if id
         .as_ref()
         .is_some_and(|id| id.chars().count() > ID_CHARACTERS || id.contains(char::is_control))
     {
-        return Err(wrong(format!(
-            "the id of a signal is one line of at most {ID_CHARACTERS} characters"
+        return Err(invalid_argument(format!(
+            "the signal id must be a single line of at most {ID_CHARACTERS} characters"
         )));
     }
-    Ok((id.map(Into::into), canonical(&Value::Object(said))))
+    Ok((id.map(Into::into), canonical(&Value::Object(body))))
 }
 
-/// What Heat's clients deploy on a server without a stack around both.
-fn deployed_alone(state: &StateMachine, server: InstanceId, id: &str) -> Vec<InstanceId> {
-    let begin = deployments_on(id);
-    let found = Signalled::of(state, server).and_then(|server| state.stack(server.stack));
+/// Returns the standalone software deployments for a server, which Heat clients create outside the
+/// server's stack.
+fn standalone_deployments(state: &StateMachine, server: InstanceId, id: &str) -> Vec<InstanceId> {
+    let prefix = deployment_stack_prefix(id);
+    let found =
+        SignalTarget::for_instance(state, server).and_then(|server| state.stack(server.stack));
     let namespace = found.map(|stack| &stack.row.namespace).into_iter();
-    let stacks = namespace.flat_map(|namespace| state.stacks_after(namespace, &begin));
+    let stacks = namespace.flat_map(|namespace| state.stacks_after(namespace, &prefix));
     let own = stacks.take_while(|id| {
         let stack = state.stack(*id);
-        stack.is_some_and(|stack| stack.row.name.starts_with(&begin))
+        stack.is_some_and(|stack| stack.row.name.starts_with(&prefix))
     });
     let resources = own.flat_map(|stack| state.resources_after(stack, None));
     let current = |id| Some(state.resource(id)?.current?.id);
@@ -146,13 +158,13 @@ impl Signals for Api {
         &self,
         request: Request<v1::SignalRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
-        if asked::by().is_some() {
+        if attribution::current_caller().is_some() {
             return self.signal(request).await;
         }
         // The caller has no identity for the audit log other than the token that it presents.
-        let line = request.extensions().get::<Line>();
-        let holder = Asking::signal_token(line.and_then(|line| line.ends.remote_addr()));
-        asked::answer(holder, self.signal(request)).await
+        let line = request.extensions().get::<ConnectionInfo>();
+        let holder = Attribution::signal_token(line.and_then(|line| line.addresses.remote_addr()));
+        attribution::with_attribution(holder, self.signal(request)).await
     }
 
     async fn metadata(
@@ -161,18 +173,20 @@ impl Signals for Api {
     ) -> Result<Response<v1::MetadataReply>, Status> {
         let stack = request.get_ref().stack.clone().unwrap_or_default();
         if request.get_ref().token.is_empty() {
-            Permit::of(&request)?.check_role(&stack.namespace)?;
+            Permit::from_request(&request)?.check_role(&stack.namespace)?;
         }
         let (message, disclosure) = authorize_read(request)?;
-        begin(&self.replica, stack.local).await?;
+        begin_read(&self.replica, stack.local).await?;
         let (stack, resource, instance) = match &*message.token {
             "" => {
-                let stack = self.find(Some(&stack)).await?;
-                let instance = self.current(stack, &message.name)?;
+                let stack = self.find_stack(Some(&stack)).await?;
+                let instance = self.current_instance(stack, &message.name)?;
                 (stack, message.name.as_str().into(), instance)
             }
             token => {
-                let found = self.replica.read(|state| Signalled::by_token(state, token));
+                let found = self
+                    .replica
+                    .read(|state| SignalTarget::by_token(state, token));
                 let found = found.ok_or_else(bad_token)?;
                 (found.stack, found.resource, Some(found.instance))
             }
@@ -182,29 +196,34 @@ impl Signals for Api {
             true => disclosure,
             false => Disclosure::Derived,
         };
-        let declared = again_if_changed(|| async { self.declared(stack, &resource, disclosure) });
-        let mut told = declared.await?;
+        let declared = retry_if_stack_changed(|| async {
+            self.declared_metadata(stack, &resource, disclosure)
+        });
+        let mut fields = declared.await?;
         let Some(instance) = instance else {
             return Ok(Response::new(v1::MetadataReply {
-                json: Value::Object(told).to_string(),
+                json: Value::Object(fields).to_string(),
                 changed_ms: 0,
             }));
         };
         let reader = self.replica.rows();
-        let signals = reader.newest().signals(instance).map_err(storage)?;
+        let signals = reader
+            .newest()
+            .signals(instance)
+            .map_err(storage_error_status)?;
         let changed_ms = signals.iter().map(|(_, signal)| signal.wall_ms).max();
-        let said = signals.into_iter().map(|(id, signal)| {
-            // Whoever took it has seen that it is JSON.
-            let said = serde_json::from_slice(&signal.body).unwrap_or_default();
-            (id.to_string(), said)
+        let body = signals.into_iter().map(|(id, signal)| {
+            // The body was validated as JSON when the signal was accepted.
+            let body = serde_json::from_slice(&signal.body).unwrap_or_default();
+            (id.to_string(), body)
         });
-        told.extend(said);
-        let deployments = self.deployments(instance).map_err(storage)?;
+        fields.extend(body);
+        let deployments = self.deployments(instance).map_err(storage_error_status)?;
         if !deployments.is_empty() {
-            told.insert(DEPLOYMENTS.to_owned(), deployments.into());
+            fields.insert(DEPLOYMENTS.to_owned(), deployments.into());
         }
         Ok(Response::new(v1::MetadataReply {
-            json: Value::Object(told).to_string(),
+            json: Value::Object(fields).to_string(),
             changed_ms: changed_ms.unwrap_or_default(),
         }))
     }
@@ -215,11 +234,11 @@ impl Signals for Api {
     ) -> Result<Response<v1::ChangeReply>, Status> {
         let message = on_leader!(self, request, SignalsClient, clear_hook);
         let (request, namespace) = (&message.request_id, &message.namespace);
-        let asked = asked(request, namespace, &message.stack, None)?;
-        let hook = Hook::of(&message.hook).ok_or_else(|| {
-            let known = Hook::ALL.map(Hook::word).join(", ");
+        let target = parse_target(request, namespace, &message.stack, None)?;
+        let hook = Hook::from_name(&message.hook).ok_or_else(|| {
+            let known = Hook::ALL.map(Hook::as_str).join(", ");
             let given = &message.hook;
-            wrong(format!("there is no hook {given:?}: expected {known}"))
+            invalid_argument(format!("unknown hook {given:?}: expected {known}"))
         })?;
         let resource = Text::from(message.name);
         let clear = |request, stack| CommandKind::ClearHook {
@@ -228,8 +247,8 @@ impl Signals for Api {
             resource,
             hook,
         };
-        let answer = self.submitter.about(&asked, clear).await;
-        answer.map(changed).map_err(refused)
+        let outcome = self.submitter.commit_stack_command(&target, clear).await;
+        outcome.map(change_reply).map_err(to_status)
     }
 }
 
@@ -240,20 +259,20 @@ impl Api {
         request: Request<v1::SignalRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
         if request.get_ref().token.is_empty() {
-            Permit::of(&request)?.check_role(&request.get_ref().namespace)?;
+            Permit::from_request(&request)?.check_role(&request.get_ref().namespace)?;
         }
         let mut message = on_leader!(self, request, SignalsClient, send);
-        // Where several servers have one token, what follows it says which one signals.
+        // When several servers share a token, the suffix after the dot identifies the sender.
         if let Some((token, id)) = message.token.split_once('.') {
             (message.token, message.id) = (token.to_owned(), id.to_owned());
         }
-        let (id, body) = read(&message)?;
+        let (id, body) = parse_signal(&message)?;
         let request = match &*message.request_id {
             "" => RequestId(*uuid::Uuid::now_v7().as_bytes()),
-            given => request_id(given).map_err(refused)?,
+            given => request_id(given).map_err(to_status)?,
         };
-        self.submitter.make_sure().await.map_err(refused)?;
-        let found = self.signalled(
+        self.submitter.linearize().await.map_err(to_status)?;
+        let found = self.find_signal_target(
             &message.token,
             &message.namespace,
             &message.stack,
@@ -265,12 +284,12 @@ impl Api {
             return Err(status(
                 Code::FailedPrecondition,
                 "takes_no_signals",
-                &format!("resource {name} is of type {type_name}, which takes no signals"),
+                &format!("resource {name} has type {type_name}, which does not accept signals"),
             ));
         }
         // Each signal to a scaling policy counts separately, so each gets a unique id.
         let id = match *found.type_name == *SCALING_POLICY {
-            true => Some(Text::from(drawn(&request).to_string())),
+            true => Some(Text::from(random_signal_id(&request).to_string())),
             false => id,
         };
         let signal = CommandKind::Signal {
@@ -284,12 +303,13 @@ impl Api {
             stack_id: found.stack.0,
             revision: found.revision.0,
             changed: true,
-            index: committed.map_err(refused)?.index,
+            index: committed.map_err(to_status)?.index,
         }))
     }
 
-    /// The instance of a resource, if there is one yet.
-    fn current(&self, stack: StackId, name: &str) -> Result<Option<InstanceId>, Status> {
+    /// Returns the current instance of a resource, or `None` if the resource has not been created
+    /// yet.
+    fn current_instance(&self, stack: StackId, name: &str) -> Result<Option<InstanceId>, Status> {
         let found = self.replica.read(|state| {
             let resource = state.resource_named(stack, name);
             match resource.and_then(|id| state.resource(id)) {
@@ -297,33 +317,35 @@ impl Api {
                 None => state.declared(stack, name).map(|_| None),
             }
         });
-        found.ok_or_else(|| no_resource(name))
+        found.ok_or_else(|| resource_not_found(name))
     }
 
-    /// What the template says as the metadata of a resource. Only whoever has the token sees what is secret.
-    fn declared(
+    /// Evaluates the metadata that the template declares for a resource. Secrets are masked
+    /// according to `disclosure`.
+    fn declared_metadata(
         &self,
         stack: StackId,
         resource: &Text,
         disclosure: Disclosure,
     ) -> Result<Map<String, Value>, Status> {
         let declared = metadata(&self.replica, stack, resource);
-        let Some(output) = declared.map_err(refused)? else {
+        let Some(output) = declared.map_err(to_status)? else {
             return Ok(Map::new());
         };
-        let shown = self.showing(stack, disclosure).outputs([&output]);
+        let shown = self.output_renderer(stack, disclosure).outputs([&output]);
         let shown = shown.first().map(|shown| serde_json::from_str(&shown.json));
         Ok(shown.and_then(Result::ok).unwrap_or_default())
     }
 
-    /// What the agent on a server has to do there: whatever is built on the server says so, by the server's id.
+    /// Returns the configurations that a server's agent must apply, sorted by name. Each deployment
+    /// lists its configurations by server id.
     fn deployments(&self, server: InstanceId) -> std::io::Result<Vec<Value>> {
         let attribute = Text::from(DEPLOYMENTS);
         let (id, deployments) = self
             .replica
             .read(|state| {
                 let id = state.instance(server)?.row.physical_id.clone()?;
-                let says = |other: &InstanceId| {
+                let is_deployment = |other: &InstanceId| {
                     let row = state.instance(*other).map(|other| other.row);
                     row.is_some_and(|row| {
                         let mut offers = row.outputs.iter();
@@ -331,39 +353,45 @@ impl Api {
                             && offers.any(|offer| offer.name.as_ref() == Some(&attribute))
                     })
                 };
-                let others = deployed_alone(state, server, &id).into_iter();
-                let deployments = state.built_upon(server).chain(others).filter(says);
+                let others = standalone_deployments(state, server, &id).into_iter();
+                let deployments = state
+                    .dependent_instances(server)
+                    .chain(others)
+                    .filter(is_deployment);
                 Some((id, deployments.collect::<Vec<InstanceId>>()))
             })
             .unwrap_or_default();
         let reader = self.replica.rows();
         let rows = reader.newest();
-        let mut to_do = Vec::new();
+        let mut configs = Vec::new();
         for deployment in deployments {
             let Some(row) = rows.attribute(deployment, Some(&attribute))? else {
                 continue;
             };
             let by_server: Map<String, Value> =
                 serde_json::from_slice(&row.bytes).unwrap_or_default();
-            to_do.extend(by_server.get(&*id).cloned());
+            configs.extend(by_server.get(&*id).cloned());
         }
-        to_do.sort_by_key(|config| config["name"].as_str().unwrap_or_default().to_owned());
-        Ok(to_do)
+        configs.sort_by_key(|config| config["name"].as_str().unwrap_or_default().to_owned());
+        Ok(configs)
     }
 
-    /// Whom a token is of, or whom somebody names.
-    fn signalled(
+    /// Resolves the target of a signal from the token or, without a token, from the stack and
+    /// resource names.
+    fn find_signal_target(
         &self,
         token: &str,
         given_namespace: &str,
         stack: &str,
         name: &str,
-    ) -> Result<Signalled, Status> {
+    ) -> Result<SignalTarget, Status> {
         if !token.is_empty() {
-            let found = self.replica.read(|state| Signalled::by_token(state, token));
+            let found = self
+                .replica
+                .read(|state| SignalTarget::by_token(state, token));
             return found.ok_or_else(bad_token);
         }
-        let namespace = namespace(given_namespace).map_err(refused)?;
+        let namespace = namespace(given_namespace).map_err(to_status)?;
         let found = self.replica.read(|state| {
             let stack = state.stack_named(namespace, stack)?;
             let resource = state
@@ -371,13 +399,13 @@ impl Api {
                 .and_then(|id| state.resource(id));
             Some(resource.map(|resource| {
                 let current = resource.current?;
-                Signalled::of(state, current.id)
+                SignalTarget::for_instance(state, current.id)
             }))
         });
-        let found = found.ok_or_else(|| super::stacks::no_stack(stack))?;
-        let found = found.ok_or_else(|| no_resource(name))?;
+        let found = found.ok_or_else(|| super::stacks::stack_not_found(stack))?;
+        let found = found.ok_or_else(|| resource_not_found(name))?;
         found.ok_or_else(|| {
-            let text = format!("resource {name} is not there yet: nothing can be told to it");
+            let text = format!("cannot signal resource {name}: it has not been created yet");
             status(Code::FailedPrecondition, "not_there_yet", &text)
         })
     }

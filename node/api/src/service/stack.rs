@@ -1,59 +1,65 @@
-//! A stack as the wire has it. What is read under the state's lock is copied there and completed outside.
+//! Converts stacks to protocol messages. In-memory state is copied under the state lock, and the
+//! message is completed after the lock is released.
 
 use std::collections::HashSet;
 
-use anneal_planner::submit::{Refused, Stored as _, read_parameters, stored_head};
+use anneal_planner::submit::{StackReader as _, SubmitError, read_parameters, stored_head};
 use anneal_proto::v1;
 use anneal_statemachine::{
     StateMachine,
-    command::{Drift, OnFailure, StackAction, StackOptions},
+    command::{DriftPolicy, OnFailure, StackAction, StackOptions},
     digest::Digest,
     id::{ResourceId, StackId, Text},
     message::Message,
     outcome::WaitReason,
-    row::{End, GoneRow, StackRow, Stop},
+    row::{DeletedStackRow, StackActionResult, StackRow, StopReason},
     view::{Phase, StackView, Status},
 };
 
 use super::{
     coded::{coded, stack_reason},
     mask::MASK,
-    outputs::Showing,
+    outputs::OutputRenderer,
 };
-use crate::overview::counts;
+use crate::overview::counts_to_proto;
 
-/// Failed resources that a stack's reason names.
-const NAMED: usize = 3;
-/// Resources looked at to find them: the reason is read with every listing, and must stay cheap.
-const LOOKED_AT: usize = 1000;
+/// Maximum number of failed resources named in a stack's status reason.
+const MAX_NAMED_RESOURCES: usize = 3;
+/// Maximum number of resources scanned for a status reason. Every listing computes the reason, so
+/// the scan must be cheap.
+const MAX_RESOURCES_SCANNED: usize = 1000;
 
-/// A stack without its outputs, and where these are.
-pub(crate) struct Seen {
+/// A stack message without outputs, and the digest of the template head that defines the outputs.
+pub(crate) struct StackSnapshot {
     pub(crate) stack: v1::Stack,
     pub(crate) head: Option<Digest>,
 }
 
-/// Copies what is to be shown of a stack; under the lock. `now_ms` is state time.
-pub(crate) fn see(state: &StateMachine, id: StackId, now_ms: u64) -> Option<Seen> {
-    let view = state.stack(id).filter(|view| view.row.named)?;
+/// Copies a stack's in-memory state while the state lock is held. `now_ms` is state time.
+pub(crate) fn snapshot_stack(
+    state: &StateMachine,
+    id: StackId,
+    now_ms: u64,
+) -> Option<StackSnapshot> {
+    let view = state.stack(id).filter(|view| view.row.owns_name)?;
     let (action, action_status) = last_action(view.row);
-    let reason_details = reason(state, &view, now_ms);
+    let reason_details = status_reason(state, &view, now_ms);
     let stack = v1::Stack {
         name: view.row.name.to_string(),
         namespace: view.row.namespace.to_string(),
         id: id.0,
         revision: view.row.revision.0,
-        status: view.status.word().to_owned(),
+        status: view.status.as_str().to_owned(),
         reason: stack_reason(&reason_details),
         reason_details,
-        counts: Some(counts(&view.counts)),
+        counts: Some(counts_to_proto(&view.counts)),
         outputs: Vec::new(),
-        options: Some(options(&view.row.options)),
+        options: Some(options_to_proto(&view.row.options)),
         settled_revision: view.row.settled_revision.0,
         description: String::new(),
         created_ms: view.row.created_wall_ms,
         updated_ms: view.row.revised_wall_ms,
-        stuck: view.status != Status::Converged && !view.can_move,
+        stuck: view.status != Status::Converged && !view.can_progress,
         action: action.to_owned(),
         action_status: action_status.to_owned(),
         deleted_ms: 0,
@@ -66,107 +72,114 @@ pub(crate) fn see(state: &StateMachine, id: StackId, now_ms: u64) -> Option<Seen
         paused: view.row.paused,
         drifted: view.drifted as u64,
     };
-    Some(Seen {
+    Some(StackSnapshot {
         stack,
         head: view.row.head,
     })
 }
 
-/// Adds what stands in the head: description and outputs.
-pub(crate) fn complete(seen: Seen, showing: &Showing<'_>) -> Result<v1::Stack, Refused> {
-    let mut stack = seen.stack;
-    let Some(digest) = seen.head else {
+/// Adds the description and outputs from the template head.
+pub(crate) fn complete(
+    snapshot: StackSnapshot,
+    renderer: &OutputRenderer<'_>,
+) -> Result<v1::Stack, SubmitError> {
+    let mut stack = snapshot.stack;
+    let Some(digest) = snapshot.head else {
         return Ok(stack);
     };
-    let head = stored_head(showing.replica, digest)?;
-    stack.outputs = showing.outputs(&head.outputs);
+    let head = stored_head(renderer.replica, digest)?;
+    stack.outputs = renderer.outputs(&head.outputs);
     stack.cloudformation = !head.written.is_empty();
     stack.description = head.description;
     Ok(stack)
 }
 
-/// What was last done to a stack, and how that stands. What is about to go back by itself has begun with that: whoever waits for
-/// its end must not take the failure for it.
+/// Returns the stack's last action and its status.
+///
+/// A pending automatic rollback is reported as in progress, so that a polling client does not treat
+/// the preceding failure as final.
 fn last_action(row: &StackRow) -> (&'static str, &'static str) {
     match row.last_action {
         None => ("", ""),
-        Some(_) if row.stop == Some(Stop::RollbackDue) && !row.paused => {
-            (StackAction::Rollback.word(), end_word(None))
+        Some(_) if row.stop == Some(StopReason::RollbackDue) && !row.paused => {
+            (StackAction::Rollback.as_str(), action_status_str(None))
         }
-        Some(last) => (last.action.word(), end_word(last.end)),
+        Some(last) => (last.action.as_str(), action_status_str(last.result)),
     }
 }
 
-/// How an action stands.
-pub(crate) fn end_word(end: Option<End>) -> &'static str {
+/// Returns the API status string for an action's result.
+pub(crate) fn action_status_str(end: Option<StackActionResult>) -> &'static str {
     match end {
         None => "in_progress",
-        Some(End::Complete) => "complete",
-        Some(End::Failed) => "failed",
+        Some(StackActionResult::Complete) => "complete",
+        Some(StackActionResult::Failed) => "failed",
     }
 }
 
-/// The parameters that the template declares, with their values; hidden ones are masked unless asked for.
+/// Returns the declared parameters and their values. Hidden values are masked unless secrets were
+/// requested.
 pub(crate) fn parameters(
-    showing: &Showing<'_>,
+    renderer: &OutputRenderer<'_>,
     (head, values): (Option<Digest>, Option<Digest>),
-) -> Result<Vec<v1::ParameterValue>, Refused> {
+) -> Result<Vec<v1::ParameterValue>, SubmitError> {
     let (Some(head), Some(values)) = (head, values) else {
         return Ok(Vec::new());
     };
-    let head = stored_head(showing.replica, head)?;
-    let head: serde_json::Value = serde_json::from_str(&head.template).map_err(Refused::storage)?;
-    let values = read_parameters(&showing.replica.blob(values)?)?;
+    let head = stored_head(renderer.replica, head)?;
+    let head: serde_json::Value =
+        serde_json::from_str(&head.template).map_err(SubmitError::storage)?;
+    let values = read_parameters(&renderer.replica.blob(values)?)?;
     let declared = values
         .into_iter()
         .filter(|(name, _)| head["parameters"].get(name).is_some());
-    let shown = declared.map(|(name, value)| v1::ParameterValue {
+    let values_out = declared.map(|(name, value)| v1::ParameterValue {
         name,
-        json: match value.hidden && !showing.disclosure.shows_all() {
+        json: match value.hidden && !renderer.disclosure.shows_all() {
             true => serde_json::Value::from(MASK).to_string(),
             false => value.value.to_string(),
         },
         hidden: value.hidden,
         given: value.given,
     });
-    Ok(shown.collect())
+    Ok(values_out.collect())
 }
 
-/// A stack that is gone, as it is remembered.
-pub(crate) fn remembered(id: StackId, row: &GoneRow) -> v1::Stack {
+/// Converts the retained record of a deleted stack to a protocol message.
+pub(crate) fn deleted_stack_to_proto(id: StackId, row: &DeletedStackRow) -> v1::Stack {
     v1::Stack {
         revision: row.revision.0,
-        action: StackAction::Delete.word().to_owned(),
-        action_status: end_word(Some(End::Complete)).to_owned(),
+        action: StackAction::Delete.as_str().to_owned(),
+        action_status: action_status_str(Some(StackActionResult::Complete)).to_owned(),
         created_ms: row.created_wall_ms,
         deleted_ms: row.deleted_wall_ms,
         tags: row.tags.iter().map(Text::to_string).collect(),
-        ..gone(&row.namespace, &row.name, id.0)
+        ..deleted_stack_stub(&row.namespace, &row.name, id.0)
     }
 }
 
-/// A stack that is gone, as the last that is said about it.
-pub(crate) fn gone(namespace: &str, name: &str, id: u64) -> v1::Stack {
+/// Returns the minimal message for a deleted stack.
+pub(crate) fn deleted_stack_stub(namespace: &str, name: &str, id: u64) -> v1::Stack {
     v1::Stack {
         name: name.to_owned(),
         namespace: namespace.to_owned(),
         id,
-        status: Status::Deleted.word().to_owned(),
+        status: Status::Deleted.as_str().to_owned(),
         counts: Some(v1::Counts::default()),
         ..Default::default()
     }
 }
 
-/// The options as the wire has them; everything is said.
-pub(crate) fn options(options: &StackOptions) -> v1::StackOptions {
+/// Converts stack options to their protocol message, with every field set.
+pub(crate) fn options_to_proto(options: &StackOptions) -> v1::StackOptions {
     let on_failure = match options.on_failure {
         OnFailure::Continue => v1::OnFailure::Continue,
         OnFailure::Halt => v1::OnFailure::Halt,
         OnFailure::Rollback => v1::OnFailure::Rollback,
     };
     let drift = match options.drift {
-        Drift::Heal => v1::DriftPolicy::Heal,
-        Drift::Report => v1::DriftPolicy::Report,
+        DriftPolicy::Heal => v1::DriftPolicy::Heal,
+        DriftPolicy::Report => v1::DriftPolicy::Report,
     };
     v1::StackOptions {
         on_failure: on_failure.into(),
@@ -178,14 +191,14 @@ pub(crate) fn options(options: &StackOptions) -> v1::StackOptions {
     }
 }
 
-/// Why it is not converged, most important first.
-pub(crate) fn reason(
+/// Returns the reasons why the stack has not converged, most important first.
+pub(crate) fn status_reason(
     state: &StateMachine,
     view: &StackView<'_>,
     now_ms: u64,
 ) -> Vec<v1::CodedMessage> {
     let mut reasons = Vec::new();
-    if let Some(stops) = view.stops {
+    if let Some(stops) = view.blocker {
         reasons.push(stops.message());
     }
     for (phase, count) in [
@@ -193,14 +206,14 @@ pub(crate) fn reason(
         (Phase::OnHold, view.counts.on_hold),
     ] {
         if count > 0 {
-            reasons.push(named(state, view.id, phase, count));
+            reasons.push(summarize_phase(state, view.id, phase, count));
         }
     }
     if let Some(host) = view.lost_host {
         reasons.push(Message::HostUnavailable { host: host.clone() });
     }
-    if reasons.is_empty() && !view.can_move && view.status != Status::Converged {
-        reasons.extend(first_reason(state, view.id, view.row, now_ms));
+    if reasons.is_empty() && !view.can_progress && view.status != Status::Converged {
+        reasons.extend(first_wait_reason(state, view.id, view.row, now_ms));
     }
     if reasons.is_empty() && view.status == Status::Converging && view.running == 0 {
         reasons.extend(missing_label(state, view.id));
@@ -213,22 +226,29 @@ pub(crate) fn reason(
     reasons.iter().map(coded).collect()
 }
 
-/// A bounded part of a stack that tells why it is not further: the first resources by name, and those in trouble wherever they stand.
-pub(super) fn worth_a_look(
+/// Returns a bounded sample of resources for explaining a stack's status: the first resources by
+/// name, plus resources with failed attempts.
+pub(super) fn sample_resources(
     state: &StateMachine,
     stack: StackId,
 ) -> impl Iterator<Item = ResourceId> {
-    let first = state.resources_after(stack, None).take(LOOKED_AT);
-    let mut seen = HashSet::new();
-    let all = first.chain(state.troubled(stack).take(LOOKED_AT));
-    all.filter(move |id| seen.insert(*id))
+    let first = state
+        .resources_after(stack, None)
+        .take(MAX_RESOURCES_SCANNED);
+    let mut visited = HashSet::new();
+    let all = first.chain(
+        state
+            .resources_with_failures(stack)
+            .take(MAX_RESOURCES_SCANNED),
+    );
+    all.filter(move |id| visited.insert(*id))
 }
 
-fn named(state: &StateMachine, stack: StackId, phase: Phase, count: u64) -> Message {
-    let names: Vec<String> = worth_a_look(state, stack)
-        .filter_map(|id| state.glance(id))
+fn summarize_phase(state: &StateMachine, stack: StackId, phase: Phase, count: u64) -> Message {
+    let names: Vec<String> = sample_resources(state, stack)
+        .filter_map(|id| state.resource_brief(id))
         .filter(|resource| resource.phase == Some(phase))
-        .take(NAMED)
+        .take(MAX_NAMED_RESOURCES)
         .map(|resource| resource.name.to_string())
         .collect();
     let more = count.saturating_sub(names.len() as u64);
@@ -240,9 +260,10 @@ fn named(state: &StateMachine, stack: StackId, phase: Phase, count: u64) -> Mess
     }
 }
 
-/// Nothing runs, though it could if an engine had the right label: which one.
+/// Returns the reason of the first ready resource that is blocked because no engine has a required
+/// label.
 fn missing_label(state: &StateMachine, stack: StackId) -> Option<Message> {
-    let of = |id| {
+    let label_reason = |id| {
         let resource = state.resource(id)?;
         let reason = state
             .explain(id)
@@ -250,18 +271,21 @@ fn missing_label(state: &StateMachine, stack: StackId) -> Option<Message> {
         let is_missing = matches!(reason, WaitReason::LabelMissing { .. });
         is_missing.then(|| blocked(resource.name, &reason.message(0), false))
     };
-    let mut ids = state.resources_after(stack, None).take(LOOKED_AT);
-    ids.find_map(of)
+    let mut ids = state
+        .resources_after(stack, None)
+        .take(MAX_RESOURCES_SCANNED);
+    ids.find_map(label_reason)
 }
 
-/// Nothing can move, nothing failed: what the first that waits says.
-fn first_reason(
+/// Returns the wait reason of the first unsettled resource. Used when the stack is stuck although
+/// no resource has failed.
+fn first_wait_reason(
     state: &StateMachine,
     stack: StackId,
     row: &StackRow,
     now_ms: u64,
 ) -> Option<Message> {
-    let waits = |id| {
+    let wait_reason = |id| {
         let resource = state.resource(id)?;
         let unwanted = resource.phase == Some(Phase::Unwanted);
         if resource.phase == Some(Phase::Settled) {
@@ -272,8 +296,8 @@ fn first_reason(
     };
     state
         .resources_after(stack, None)
-        .take(LOOKED_AT)
-        .find_map(waits)
+        .take(MAX_RESOURCES_SCANNED)
+        .find_map(wait_reason)
 }
 
 /// Names the resource that holds up a stack, with the resource's wait reason.

@@ -3,11 +3,11 @@
 use std::{pin::Pin, sync::Arc};
 
 use anneal_planner::{
-    submit::{Refused, Stored as _, author, namespace, request_id},
-    submitter::{Asked, left_for},
+    submit::{StackReader as _, SubmitError, author, namespace, request_id},
+    submitter::{ChangeContext, find_leftovers},
 };
 use anneal_proto::v1::{self, stacks_client::StacksClient, stacks_server::Stacks};
-use anneal_runtime::observe::{Checked, NotChecked};
+use anneal_runtime::observe::{CheckError, DriftReport};
 use anneal_statemachine::{
     StateMachine,
     command::Change,
@@ -19,117 +19,140 @@ use tonic::{Request, Response, Status, Streaming};
 use super::{
     Api,
     coded::check_failure,
-    forward::{Place, place},
+    forward::{CallRoute, route_call},
     history, operations,
-    outputs::Showing,
-    reads::{again_if_changed, begin, outage},
-    submissions::changed,
+    outputs::OutputRenderer,
+    reads::{begin_read, outage_status, retry_if_stack_changed},
+    submissions::change_reply,
 };
 use crate::{
     access::{
         disclosure::{Disclosure, authorize_read},
-        permit::{Permit, permitted},
+        permit::{Permit, authorize},
     },
-    status::{refused, status},
+    status::{status, to_status},
 };
 
 pub(crate) type Replies<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
-/// Who asks for what of which stack.
-pub(crate) fn asked(
+/// Parses the request id, target stack and base revision of a change request.
+pub(crate) fn parse_target(
     request: &str,
     given_namespace: &str,
     name: &str,
     base: Option<u64>,
-) -> Result<Asked, Status> {
-    Ok(Asked {
-        request: request_id(request).map_err(refused)?,
-        namespace: namespace(given_namespace).map_err(refused)?.to_owned(),
+) -> Result<ChangeContext, Status> {
+    Ok(ChangeContext {
+        request: request_id(request).map_err(to_status)?,
+        namespace: namespace(given_namespace).map_err(to_status)?.to_owned(),
         name: name.to_owned(),
         base: base.map(Revision),
         by: None,
     })
 }
 
-/// The same of a verb.
-fn asked_for(message: &v1::StackVerbRequest) -> Result<Asked, Status> {
-    let asked = asked(&message.request_id, &message.namespace, &message.name, None)?;
-    asked_by(&message.by, asked)
+/// Parses the request id, target stack and author of a `StackVerbRequest`.
+fn parse_verb_target(message: &v1::StackVerbRequest) -> Result<ChangeContext, Status> {
+    let target = parse_target(&message.request_id, &message.namespace, &message.name, None)?;
+    with_author(&message.by, target)
 }
 
-/// The same for what may make a revision, which keeps who asked for it.
-pub(crate) fn asked_by(by: &str, asked: Asked) -> Result<Asked, Status> {
-    let by = author(by).map_err(refused)?;
-    Ok(Asked { by, ..asked })
+/// Adds the author to a change request. The author is recorded in any resulting revision.
+pub(crate) fn with_author(by: &str, target: ChangeContext) -> Result<ChangeContext, Status> {
+    let by = author(by).map_err(to_status)?;
+    Ok(ChangeContext { by, ..target })
 }
 
 impl Api {
-    /// The stack that a reference means, after the read has begun as it asks.
-    pub(crate) async fn find(&self, reference: Option<&v1::StackRef>) -> Result<StackId, Status> {
-        let missing = || refused(Refused::Argument("a request without a stack".to_owned()));
+    /// Resolves a stack reference, after establishing the read consistency that the reference
+    /// requests.
+    pub(crate) async fn find_stack(
+        &self,
+        reference: Option<&v1::StackRef>,
+    ) -> Result<StackId, Status> {
+        let missing = || {
+            to_status(SubmitError::Argument(
+                "the request does not specify a stack".to_owned(),
+            ))
+        };
         let reference = reference.ok_or_else(missing)?;
-        begin(&self.replica, reference.local).await?;
-        let namespace = namespace(&reference.namespace).map_err(refused)?;
+        begin_read(&self.replica, reference.local).await?;
+        let namespace = namespace(&reference.namespace).map_err(to_status)?;
         let found = self.replica.read(|state| match reference.id {
             0 => state.stack_named(namespace, &reference.name),
             id => {
                 let stack = state.stack(StackId(id))?;
-                (stack.row.named && *stack.row.namespace == *namespace).then_some(stack.id)
+                (stack.row.owns_name && *stack.row.namespace == *namespace).then_some(stack.id)
             }
         });
         found.ok_or_else(|| match reference.id {
-            0 => no_stack(&reference.name),
-            id => no_stack(&id.to_string()),
+            0 => stack_not_found(&reference.name),
+            id => stack_not_found(&id.to_string()),
         })
     }
 
-    pub(crate) fn showing(&self, stack: StackId, disclosure: Disclosure) -> Showing<'_> {
-        Showing {
+    pub(crate) fn output_renderer(
+        &self,
+        stack: StackId,
+        disclosure: Disclosure,
+    ) -> OutputRenderer<'_> {
+        OutputRenderer {
             replica: &self.replica,
             registry: &self.registry,
             evaluator: &*self.frontend,
             stack,
             disclosure,
             redactor: self.redactor(stack, disclosure),
-            inside: None,
+            nested: None,
         }
     }
 
-    async fn verb(
+    async fn submit_verb(
         &self,
         message: &v1::StackVerbRequest,
         change: Change,
     ) -> Result<Response<v1::ChangeReply>, Status> {
-        let answer = self.submitter.change(&asked_for(message)?, change).await;
-        answer.map(changed).map_err(refused)
+        let outcome = self
+            .submitter
+            .change(&parse_verb_target(message)?, change)
+            .await;
+        outcome.map(change_reply).map_err(to_status)
     }
 
-    async fn check_here(&self, message: &v1::StackVerbRequest) -> Result<v1::CheckReply, Status> {
+    async fn check_on_leader(
+        &self,
+        message: &v1::StackVerbRequest,
+    ) -> Result<v1::CheckReply, Status> {
         let reference = v1::StackRef {
             namespace: message.namespace.clone(),
             name: message.name.clone(),
             ..Default::default()
         };
-        let stack = self.find(Some(&reference)).await?;
+        let stack = self.find_stack(Some(&reference)).await?;
         let observer = self.observer.borrow().clone();
         let Some(observer) = observer else {
-            return Err(outage(&self.replica, "this member has only just begun to lead").await);
+            return Err(outage_status(
+                &self.replica,
+                "this member has just become the leader and is not ready yet",
+            )
+            .await);
         };
         match observer.check(stack).await {
             Ok(checked) => {
-                operations::keep_check(self, message, &checked).await;
+                operations::record_check(self, message, &checked).await;
                 let mut reply = check_reply(checked);
-                // Otherwise it is taken over by now, or about to be.
+                // Only a paused cluster needs this search. Otherwise leftover objects have been
+                // adopted, or soon will be.
                 if self.replica.read(StateMachine::is_paused) {
-                    let found = left_for(&self.submitter, stack, &message.name).await;
-                    let found = found.map_err(refused)?;
-                    let left = found.left.into_iter();
+                    let found = find_leftovers(&self.submitter, stack, &message.name).await;
+                    let found = found.map_err(to_status)?;
+                    let left = found.physical_ids.into_iter();
                     let left = left.map(|(resource, physical_id)| v1::Left {
                         resource,
                         physical_id,
                     });
                     reply.left.extend(left);
-                    let unsure = found.unsure.into_iter();
+                    let unsure = found.inconclusive.into_iter();
                     let unsure = unsure.map(|(resource, message)| check_failure(resource, message));
                     reply.failures.extend(unsure);
                     let risks = found.may_duplicate.into_iter();
@@ -143,10 +166,10 @@ impl Api {
                 }
                 Ok(reply)
             }
-            Err(error @ NotChecked::LeadershipOver) => {
-                Err(outage(&self.replica, &error.to_string()).await)
+            Err(error @ CheckError::LeadershipLost) => {
+                Err(outage_status(&self.replica, &error.to_string()).await)
             }
-            Err(error @ NotChecked::Busy) => Err(status(
+            Err(error @ CheckError::Busy) => Err(status(
                 tonic::Code::ResourceExhausted,
                 "busy",
                 &error.to_string(),
@@ -155,12 +178,12 @@ impl Api {
     }
 }
 
-pub(crate) fn no_stack(name: &str) -> Status {
+pub(crate) fn stack_not_found(name: &str) -> Status {
     let name = name.into();
-    refused(anneal_statemachine::outcome::Rejection::StackNotFound { name }.into())
+    to_status(anneal_statemachine::outcome::Rejection::StackNotFound { name }.into())
 }
 
-fn check_reply(checked: Checked) -> v1::CheckReply {
+fn check_reply(checked: DriftReport) -> v1::CheckReply {
     let drifts = checked.drifts.into_iter().map(|drift| v1::Drift {
         resource: drift.resource.to_string(),
         vanished: drift.vanished,
@@ -189,17 +212,18 @@ fn check_reply(checked: Checked) -> v1::CheckReply {
     }
 }
 
-/// Answers here, or passes the call on to the leader.
+/// Authorizes a request and evaluates to its message if this member is the leader. Otherwise
+/// forwards the call and returns the leader's response from the enclosing function.
 macro_rules! on_leader {
     ($api:expr, $request:expr, $client:ident, $call:ident) => {
-        on_leader!($api, $request, $client, $call, ask)
+        on_leader!($api, $request, $client, $call, forward)
     };
     ($api:expr, $request:expr, $client:ident, $call:ident, $how:ident) => {{
         let mut request = $request;
         crate::access::permit::check(&mut request)?;
-        match place(&$api.replica, request.metadata()).await? {
-            Place::Here => request.into_inner(),
-            Place::There(leader) => {
+        match route_call(&$api.replica, request.metadata()).await? {
+            CallRoute::Local => request.into_inner(),
+            CallRoute::Forward(leader) => {
                 return leader
                     .$how(request.into_inner(), |channel, request| async move {
                         $client::new(channel).$call(request).await
@@ -223,7 +247,7 @@ impl Stacks for Api {
         &self,
         request: Request<Streaming<v1::SubmitChunk>>,
     ) -> Result<Response<v1::SubmitReply>, Status> {
-        self.take_submission(request).await
+        self.handle_submission(request).await
     }
 
     async fn preview(
@@ -231,11 +255,11 @@ impl Stacks for Api {
         request: Request<Streaming<v1::SubmitChunk>>,
     ) -> Result<Response<Self::PreviewStream>, Status> {
         let received = self.receive(request).await?;
-        begin(&self.replica, false).await?;
+        begin_read(&self.replica, false).await?;
         let memory = received.memory.clone();
         let preview = anneal_planner::submitter::preview(&self.submitter, Arc::new(received)).await;
-        let items = preview.map_err(refused)?.into_iter().map(move |item| {
-            // Held until the last one is sent.
+        let items = preview.map_err(to_status)?.into_iter().map(move |item| {
+            // Keep the memory reservation until the last item is sent.
             let _ = &memory;
             Ok(item)
         });
@@ -250,8 +274,8 @@ impl Stacks for Api {
         let received = self.receive(request).await?;
         let problems = match self.submitter.validate(received).await {
             Ok(warnings) => warnings,
-            Err(Refused::Invalid(invalid)) => invalid.problems,
-            Err(other) => return Err(refused(other)),
+            Err(SubmitError::Invalid(invalid)) => invalid.problems,
+            Err(other) => return Err(to_status(other)),
         };
         Ok(Response::new(v1::ValidateReply { problems }))
     }
@@ -262,11 +286,11 @@ impl Stacks for Api {
     ) -> Result<Response<v1::ChangeReply>, Status> {
         let message = on_leader!(self, request, StacksClient, delete);
         let (request, name) = (&message.request_id, &message.name);
-        let asked = asked(request, &message.namespace, name, message.base_revision)?;
-        let asked = asked_by(&message.by, asked)?;
-        let change = Change::Delete { base: asked.base };
-        let answer = self.submitter.change(&asked, change).await;
-        answer.map(changed).map_err(refused)
+        let target = parse_target(request, &message.namespace, name, message.base_revision)?;
+        let target = with_author(&message.by, target)?;
+        let change = Change::Delete { base: target.base };
+        let outcome = self.submitter.change(&target, change).await;
+        outcome.map(change_reply).map_err(to_status)
     }
 
     async fn pause(
@@ -274,75 +298,83 @@ impl Stacks for Api {
         request: Request<v1::StackVerbRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
         let message = on_leader!(self, request, StacksClient, pause);
-        self.verb(&message, Change::Pause).await
+        self.submit_verb(&message, Change::Pause).await
     }
 
     async fn resume(
         &self,
         request: Request<v1::StackVerbRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
-        let message = on_leader!(self, request, StacksClient, resume, ask_patiently);
-        let asked = asked_for(&message)?;
-        let now = self.replica.stack(&asked.namespace, &asked.name);
+        let message = on_leader!(self, request, StacksClient, resume, forward_without_timeout);
+        let target = parse_verb_target(&message)?;
+        let now = self.replica.stack(&target.namespace, &target.name);
         if now.is_some_and(|now| now.options.suspended) {
-            let answer = self.submitter.suspend(&asked, false).await;
-            return answer.map(changed).map_err(refused);
+            let outcome = self.submitter.suspend(&target, false).await;
+            return outcome.map(change_reply).map_err(to_status);
         }
-        self.verb(&message, Change::Resume).await
+        self.submit_verb(&message, Change::Resume).await
     }
 
     async fn cancel(
         &self,
         request: Request<v1::CancelRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
-        let message = on_leader!(self, request, StacksClient, cancel, ask_patiently);
-        let asked = asked(&message.request_id, &message.namespace, &message.name, None)?;
-        let asked = asked_by(&message.by, asked)?;
-        let answer = match message.rollback {
-            true => self.submitter.rollback(&asked, None).await,
+        let message = on_leader!(self, request, StacksClient, cancel, forward_without_timeout);
+        let target = parse_target(&message.request_id, &message.namespace, &message.name, None)?;
+        let target = with_author(&message.by, target)?;
+        let outcome = match message.rollback {
+            true => self.submitter.rollback(&target, None).await,
             false => {
                 let lets_finish = message.lets_finish;
-                let change = Change::Cancel { lets_finish };
-                self.submitter.change(&asked, change).await
+                let change = Change::Cancel {
+                    allow_finish: lets_finish,
+                };
+                self.submitter.change(&target, change).await
             }
         };
-        answer.map(changed).map_err(refused)
+        outcome.map(change_reply).map_err(to_status)
     }
 
     async fn rollback(
         &self,
         request: Request<v1::RollbackRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
-        let message = on_leader!(self, request, StacksClient, rollback, ask_patiently);
+        let message = on_leader!(
+            self,
+            request,
+            StacksClient,
+            rollback,
+            forward_without_timeout
+        );
         let (request, name) = (&message.request_id, &message.name);
-        let asked = asked(request, &message.namespace, name, message.base_revision)?;
-        let asked = asked_by(&message.by, asked)?;
+        let target = parse_target(request, &message.namespace, name, message.base_revision)?;
+        let target = with_author(&message.by, target)?;
         let to = message.to_revision.map(Revision);
-        let answer = self.submitter.rollback(&asked, to).await;
-        answer.map(changed).map_err(refused)
+        let outcome = self.submitter.rollback(&target, to).await;
+        outcome.map(change_reply).map_err(to_status)
     }
 
     async fn check(
         &self,
         request: Request<v1::StackVerbRequest>,
     ) -> Result<Response<v1::CheckReply>, Status> {
-        let message = on_leader!(self, request, StacksClient, check, ask_patiently);
-        self.check_here(&message).await.map(Response::new)
+        let message = on_leader!(self, request, StacksClient, check, forward_without_timeout);
+        self.check_on_leader(&message).await.map(Response::new)
     }
 
     async fn show(&self, request: Request<v1::StackRef>) -> Result<Response<v1::Stack>, Status> {
         let (message, disclosure) = authorize_read(request)?;
-        let shown = again_if_changed(|| self.show_stack(&message, disclosure));
-        shown.await.map(Response::new)
+        let response = retry_if_stack_changed(|| self.show_stack(&message, disclosure));
+        response.await.map(Response::new)
     }
 
     async fn list(
         &self,
         request: Request<v1::ListStacksRequest>,
     ) -> Result<Response<v1::ListStacksReply>, Status> {
-        let permit = Permit::of(&request)?;
-        let message = permitted(request)?;
-        begin(&self.replica, message.local).await?;
+        let permit = Permit::from_request(&request)?;
+        let message = authorize(request)?;
+        begin_read(&self.replica, message.local).await?;
         self.list_page(&message, &permit).map(Response::new)
     }
 
@@ -351,7 +383,7 @@ impl Stacks for Api {
         request: Request<v1::StackRef>,
     ) -> Result<Response<Self::TemplateStream>, Status> {
         let (message, disclosure) = authorize_read(request)?;
-        let id = self.find(Some(&message)).await?;
+        let id = self.find_stack(Some(&message)).await?;
         let chunks = super::template::chunks(self, id, &message, disclosure);
         Ok(Response::new(Box::pin(chunks)))
     }
@@ -361,16 +393,16 @@ impl Stacks for Api {
         request: Request<v1::OutputsRequest>,
     ) -> Result<Response<v1::OutputsReply>, Status> {
         let (message, disclosure) = authorize_read(request)?;
-        let shown = again_if_changed(|| self.show_outputs(&message, disclosure));
-        shown.await.map(Response::new)
+        let response = retry_if_stack_changed(|| self.show_outputs(&message, disclosure));
+        response.await.map(Response::new)
     }
 
     async fn graph(
         &self,
         request: Request<v1::StackRef>,
     ) -> Result<Response<Self::GraphStream>, Status> {
-        let message = permitted(request)?;
-        let id = self.find(Some(&message)).await?;
+        let message = authorize(request)?;
+        let id = self.find_stack(Some(&message)).await?;
         let chunks = super::graph::chunks(self.replica.clone(), id);
         Ok(Response::new(Box::pin(chunks)))
     }
@@ -379,10 +411,10 @@ impl Stacks for Api {
         &self,
         request: Request<v1::StackRef>,
     ) -> Result<Response<Self::OverviewStream>, Status> {
-        let message = permitted(request)?;
-        let id = self.find(Some(&message)).await?;
-        let pictures = super::overview::pictures(self.clone(), id, message.name);
-        Ok(Response::new(Box::pin(pictures)))
+        let message = authorize(request)?;
+        let id = self.find_stack(Some(&message)).await?;
+        let overviews = super::overview::overview_stream(self.clone(), id, message.name);
+        Ok(Response::new(Box::pin(overviews)))
     }
 
     async fn explain(
@@ -390,7 +422,7 @@ impl Stacks for Api {
         request: Request<v1::ExplainRequest>,
     ) -> Result<Response<v1::ExplainReply>, Status> {
         let (message, disclosure) = authorize_read(request)?;
-        let id = self.find(message.stack.as_ref()).await?;
+        let id = self.find_stack(message.stack.as_ref()).await?;
         let mut reply = super::explain::explain(&self.replica, id, &message.resource)?;
         if let Some(redactor) = self.redactor(id, disclosure) {
             redactor.explanation(&message.resource, &mut reply);
@@ -403,12 +435,12 @@ impl Stacks for Api {
         request: Request<v1::HistoryRequest>,
     ) -> Result<Response<v1::HistoryReply>, Status> {
         let (message, disclosure) = authorize_read(request)?;
-        let id = self.find(message.stack.as_ref()).await?;
+        let id = self.find_stack(message.stack.as_ref()).await?;
         let mut page = self
             .replica
             .read(|state| history::page(state, id, &message))?;
         if let Some(redactor) = self.redactor(id, disclosure) {
-            // A revision that the cluster made gives its reason in place of an author.
+            // A revision created by the cluster stores its reason in the author field.
             page.revisions
                 .iter_mut()
                 .for_each(|it| redactor.text(&mut it.by));
@@ -420,9 +452,18 @@ impl Stacks for Api {
         &self,
         request: Request<v1::StackVerbRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
-        let message = on_leader!(self, request, StacksClient, suspend, ask_patiently);
-        let answer = self.submitter.suspend(&asked_for(&message)?, true).await;
-        answer.map(changed).map_err(refused)
+        let message = on_leader!(
+            self,
+            request,
+            StacksClient,
+            suspend,
+            forward_without_timeout
+        );
+        let outcome = self
+            .submitter
+            .suspend(&parse_verb_target(&message)?, true)
+            .await;
+        outcome.map(change_reply).map_err(to_status)
     }
 
     async fn begin_check(
@@ -430,7 +471,7 @@ impl Stacks for Api {
         request: Request<v1::StackVerbRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
         let message = on_leader!(self, request, StacksClient, begin_check);
-        self.verb(&message, Change::BeginCheck).await
+        self.submit_verb(&message, Change::BeginCheck).await
     }
 
     async fn abandon(
@@ -439,11 +480,11 @@ impl Stacks for Api {
     ) -> Result<Response<v1::ChangeReply>, Status> {
         let message = on_leader!(self, request, StacksClient, abandon);
         let (request, name) = (&message.request_id, &message.name);
-        let asked = asked(request, &message.namespace, name, message.base_revision)?;
-        let asked = asked_by(&message.by, asked)?;
-        let change = Change::Abandon { base: asked.base };
-        let answer = self.submitter.change(&asked, change).await;
-        answer.map(changed).map_err(refused)
+        let target = parse_target(request, &message.namespace, name, message.base_revision)?;
+        let target = with_author(&message.by, target)?;
+        let change = Change::Abandon { base: target.base };
+        let outcome = self.submitter.change(&target, change).await;
+        outcome.map(change_reply).map_err(to_status)
     }
 
     async fn export(
@@ -451,7 +492,7 @@ impl Stacks for Api {
         request: Request<v1::StackRef>,
     ) -> Result<Response<Self::ExportStream>, Status> {
         let (message, disclosure) = authorize_read(request)?;
-        let id = self.find(Some(&message)).await?;
+        let id = self.find_stack(Some(&message)).await?;
         let chunks = super::export::chunks(self, id, &message, disclosure);
         Ok(Response::new(Box::pin(chunks)))
     }
@@ -468,8 +509,8 @@ impl Stacks for Api {
         &self,
         request: Request<v1::StackRef>,
     ) -> Result<Response<v1::SnapshotsReply>, Status> {
-        let message = permitted(request)?;
-        let id = self.find(Some(&message)).await?;
+        let message = authorize(request)?;
+        let id = self.find_stack(Some(&message)).await?;
         Ok(Response::new(operations::snapshots(self, id)))
     }
 
@@ -477,7 +518,13 @@ impl Stacks for Api {
         &self,
         request: Request<v1::SnapshotRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
-        let message = on_leader!(self, request, StacksClient, restore_snapshot, ask_patiently);
+        let message = on_leader!(
+            self,
+            request,
+            StacksClient,
+            restore_snapshot,
+            forward_without_timeout
+        );
         operations::restore_snapshot(self, &message).await
     }
 

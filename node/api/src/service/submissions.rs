@@ -1,4 +1,4 @@
-//! Submissions: taken in here or passed on to the leader as they come.
+//! Receives template submissions on the leader, or streams them to the leader.
 
 use std::{
     collections::VecDeque,
@@ -10,8 +10,8 @@ use std::{
 };
 
 use anneal_planner::{
-    submit::{Received, Receiver, Refused, Unavailable},
-    submitter::Answer,
+    submit::{ReceivedSubmission, SubmissionReceiver, SubmitError, Unavailable},
+    submitter::SubmitOutcome,
 };
 use anneal_proto::v1::{self, stacks_client::StacksClient, submit_chunk::Chunk};
 use anneal_statemachine::{StateMachine, id::Revision, level::Feature};
@@ -21,52 +21,53 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::{
     Api,
-    forward::{LEADER_LOST, Place, There, place},
+    forward::{CallRoute, LEADER_LOST, RemoteLeader, route_call},
 };
 use crate::{
     access::{
-        caller::{Caller, KnownBy},
-        permit::{Permit, refused as not_allowed},
+        caller::{AuthMethod, Caller},
+        permit::{Permit, permission_denied as not_allowed},
     },
-    status::refused,
+    status::to_status,
 };
 
-/// An upload that sends nothing for this long is dropped, which frees its memory.
-const CHUNK_PATIENCE: Duration = Duration::from_secs(30);
+/// An upload that sends no data for this long is aborted, which frees its memory.
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Api {
-    /// Takes a submission in, or passes it on.
-    pub(crate) async fn take_submission(
+    /// Processes a submission locally if this member is the leader, and forwards the submission
+    /// otherwise.
+    pub(crate) async fn handle_submission(
         &self,
         request: Request<Streaming<v1::SubmitChunk>>,
     ) -> Result<Response<v1::SubmitReply>, Status> {
-        if let Place::There(leader) = place(&self.replica, request.metadata()).await? {
+        if let CallRoute::Forward(leader) = route_call(&self.replica, request.metadata()).await? {
             return self.forward_submission(leader, request).await;
         }
         let received = self.receive(request).await?;
-        // Without this response, the client could not tell a shutdown from a crash.
-        let answer = tokio::select! {
+        // Without this response, the client could not distinguish a shutdown from a crash.
+        let outcome = tokio::select! {
             biased;
-            answer = self.submitter.submit(received) => answer,
+            outcome = self.submitter.submit(received) => outcome,
             () = self.stop.cancelled() => Err(stopping()),
         };
-        Ok(Response::new(submitted(answer.map_err(refused)?)))
+        Ok(Response::new(submit_reply(outcome.map_err(to_status)?)))
     }
 
     /// Streams a submission to the leader. Dropping the future resets that stream, which cancels
     /// the compilation there.
     async fn forward_submission(
         &self,
-        leader: There,
+        leader: RemoteLeader,
         request: Request<Streaming<v1::SubmitChunk>>,
     ) -> Result<Response<v1::SubmitReply>, Status> {
-        let permit = Permit::of(&request)?;
-        let mut chunks = Chunks::of(request);
+        let permit = Permit::from_request(&request)?;
+        let mut chunks = SubmissionStream::of(request);
         // The first chunk must be an authorized header; a second header is rejected.
-        let first = self.next(&permit, &mut chunks).await?;
+        let first = self.next_chunk(&permit, &mut chunks).await?;
         // An interrupted upload reaches the leader without its end marker, and is rejected.
         let rest = chunks.unpacked.into_iter().map(Ok);
-        let rest = tokio_stream::iter(rest).chain(chunks.arriving);
+        let rest = tokio_stream::iter(rest).chain(chunks.incoming);
         let rest = rest.map_while(Result::ok);
         let uploaded = Arc::new(AtomicBool::new(false));
         let rest = rest.take_while(is_text_or_end).map({
@@ -80,10 +81,10 @@ impl Api {
             }
         });
         let chunks = tokio_stream::iter(first).chain(rest);
-        let answer = leader.ask_patiently(chunks, |channel, chunks| async move {
+        let outcome = leader.forward_without_timeout(chunks, |channel, chunks| async move {
             StacksClient::new(channel).submit(chunks).await
         });
-        answer.await.map_err(|mut status| {
+        outcome.await.map_err(|mut status| {
             if !uploaded.load(Ordering::Relaxed) {
                 // The leader had not begun to compile, so this submission did not crash it.
                 status.metadata_mut().remove(LEADER_LOST);
@@ -92,39 +93,40 @@ impl Api {
         })
     }
 
-    /// The whole submission, with the memory that it may use.
+    /// Receives a complete submission and reserves memory for it.
     pub(crate) async fn receive(
         &self,
         request: Request<Streaming<v1::SubmitChunk>>,
-    ) -> Result<Received, Status> {
-        let permit = Permit::of(&request)?;
-        let mut chunks = Chunks::of(request);
+    ) -> Result<ReceivedSubmission, Status> {
+        let permit = Permit::from_request(&request)?;
+        let mut chunks = SubmissionStream::of(request);
         let limits = self.submitter.limits();
-        let mut receiver = Receiver::new(limits, self.submitter.memory.claim());
-        while let Some(chunk) = self.next(&permit, &mut chunks).await? {
-            receiver.take(chunk).map_err(refused)?;
-            receiver.make_room().await.map_err(refused)?;
+        let mut receiver = SubmissionReceiver::new(limits, self.submitter.memory.claim());
+        while let Some(chunk) = self.next_chunk(&permit, &mut chunks).await? {
+            receiver.push(chunk).map_err(to_status)?;
+            receiver.account_memory().await.map_err(to_status)?;
         }
-        put_together(receiver).await.map_err(refused)
+        assemble(receiver).await.map_err(to_status)
     }
 
-    /// The next chunk. What it asks for may be asked for.
-    async fn next(
+    /// Receives the next chunk. A header chunk is authorized before it is returned.
+    async fn next_chunk(
         &self,
         permit: &Permit,
-        chunks: &mut Chunks,
+        chunks: &mut SubmissionStream,
     ) -> Result<Option<v1::SubmitChunk>, Status> {
-        let chunk = timeout(CHUNK_PATIENCE, chunks.next()).await;
-        let mut chunk = chunk.map_err(|_| refused(stalled()))??;
+        let chunk = timeout(CHUNK_TIMEOUT, chunks.next()).await;
+        let mut chunk = chunk.map_err(|_| to_status(stalled()))??;
         if let Some(Chunk::Header(header)) = chunk.as_mut().and_then(|chunk| chunk.chunk.as_mut()) {
             permit.check(header)?;
-            self.take_rights(&permit.caller, header).await?;
+            self.attach_delegation(&permit.caller, header).await?;
         }
         Ok(chunk)
     }
 
-    /// Notes what whoever asks hands on. Only members may say it of others.
-    async fn take_rights(
+    /// Stores an external user's delegated credentials in the header. Only members may supply this
+    /// field themselves, so the field is cleared for other callers.
+    async fn attach_delegation(
         &self,
         caller: &Caller,
         header: &mut v1::SubmitHeader,
@@ -133,37 +135,41 @@ impl Api {
             return Ok(());
         }
         header.delegated.clear();
-        let KnownBy::Visitor(visitor) = &caller.by else {
+        let AuthMethod::ExternalUser(external_user) = &caller.auth_method else {
             return Ok(());
         };
         let level = self.replica.read(StateMachine::feature_level);
-        if level < Feature::AccessIsKept.since() {
-            // A leader of that release would make the stack with the rights of the cluster itself.
-            return Err(refused(Refused::Argument(
-                "some members are of an earlier release, which knows no rights but the cluster's own: first raise the cluster's \
-                 feature level, `anneal cluster upgrade`"
+        if level < Feature::AccessControl.since() {
+            // A leader on an older release would create the stack with the cluster's own
+            // credentials.
+            return Err(to_status(SubmitError::Argument(
+                "the cluster's feature level does not support delegated credentials: upgrade \
+                 all members, then run `anneal cluster upgrade`"
                     .to_owned(),
             )));
         }
-        let rights = visitor.hand_on().await;
-        let rights =
-            rights.map_err(|why| not_allowed(&format!("your rights can't be handed on: {why}")))?;
-        header.delegated =
-            serde_json::to_string(&rights).map_err(|error| Status::internal(error.to_string()))?;
+        let delegation = external_user.delegate().await;
+        let delegation = delegation.map_err(|reason| {
+            not_allowed(&format!(
+                "failed to delegate your credentials to the cluster: {reason}"
+            ))
+        })?;
+        header.delegated = serde_json::to_string(&delegation)
+            .map_err(|error| Status::internal(error.to_string()))?;
         Ok(())
     }
 }
 
-/// A submission as it comes, in pieces or in one.
-struct Chunks {
-    arriving: Streaming<v1::SubmitChunk>,
+/// The chunks of a submission, which the client may send individually or as a single message.
+struct SubmissionStream {
+    incoming: Streaming<v1::SubmitChunk>,
     unpacked: VecDeque<v1::SubmitChunk>,
 }
 
-impl Chunks {
+impl SubmissionStream {
     fn of(request: Request<Streaming<v1::SubmitChunk>>) -> Self {
         Self {
-            arriving: request.into_inner(),
+            incoming: request.into_inner(),
             unpacked: VecDeque::new(),
         }
     }
@@ -172,11 +178,11 @@ impl Chunks {
         if let Some(next) = self.unpacked.pop_front() {
             return Ok(Some(next));
         }
-        match self.arriving.message().await? {
+        match self.incoming.message().await? {
             Some(v1::SubmitChunk {
                 chunk: Some(Chunk::Whole(whole)),
             }) => {
-                self.unpacked = in_pieces(whole).collect();
+                self.unpacked = split_into_chunks(whole).collect();
                 Ok(self.unpacked.pop_front())
             }
             other => Ok(other),
@@ -184,8 +190,8 @@ impl Chunks {
     }
 }
 
-/// The same, as members of all releases know it.
-fn in_pieces(whole: v1::SubmitWhole) -> impl Iterator<Item = v1::SubmitChunk> {
+/// Splits a single-message submission into the chunks that members of all releases understand.
+fn split_into_chunks(whole: v1::SubmitWhole) -> impl Iterator<Item = v1::SubmitChunk> {
     let bytes = whole.texts.iter().map(|text| text.data.len() as u64).sum();
     let header = Chunk::Header(whole.header.unwrap_or_default());
     let texts = whole.texts.into_iter().map(Chunk::Text);
@@ -198,16 +204,16 @@ fn is_text_or_end(chunk: &v1::SubmitChunk) -> bool {
     matches!(chunk.chunk, Some(Chunk::Text(_) | Chunk::End(_)))
 }
 
-async fn put_together(receiver: Receiver) -> Result<Received, Refused> {
+async fn assemble(receiver: SubmissionReceiver) -> Result<ReceivedSubmission, SubmitError> {
     if !receiver.is_large() {
-        return receiver.end();
+        return receiver.finish();
     }
-    let received = spawn_blocking(move || receiver.end()).await;
-    received.map_err(|error| Refused::Internal(error.to_string()))?
+    let received = spawn_blocking(move || receiver.finish()).await;
+    received.map_err(|error| SubmitError::Internal(error.to_string()))?
 }
 
-fn stopping() -> Refused {
-    Refused::Unavailable(Unavailable {
+fn stopping() -> SubmitError {
+    SubmitError::Unavailable(Unavailable {
         reason: "stopped",
         message: "this member is shutting down".to_owned(),
         outcome_unknown: true,
@@ -215,30 +221,30 @@ fn stopping() -> Refused {
     })
 }
 
-fn stalled() -> Refused {
-    let seconds = CHUNK_PATIENCE.as_secs();
-    Refused::Argument(format!(
-        "a submission of which nothing came for {seconds} s"
+fn stalled() -> SubmitError {
+    let seconds = CHUNK_TIMEOUT.as_secs();
+    SubmitError::Argument(format!(
+        "the submission timed out: no data was received for {seconds} s"
     ))
 }
 
-fn submitted(answer: Answer) -> v1::SubmitReply {
+fn submit_reply(outcome: SubmitOutcome) -> v1::SubmitReply {
     v1::SubmitReply {
-        stack_id: answer.stack.0,
-        revision: answer.revision.0,
-        changed: answer.changed,
-        created: answer.changed && answer.revision == Revision(1),
-        index: answer.index,
-        warnings: answer.warnings,
+        stack_id: outcome.stack.0,
+        revision: outcome.revision.0,
+        changed: outcome.changed,
+        created: outcome.changed && outcome.revision == Revision(1),
+        index: outcome.index,
+        warnings: outcome.warnings,
     }
 }
 
-/// The answer to a change that is no submission.
-pub(crate) fn changed(answer: Answer) -> Response<v1::ChangeReply> {
+/// Builds the response to a change other than a submission.
+pub(crate) fn change_reply(outcome: SubmitOutcome) -> Response<v1::ChangeReply> {
     Response::new(v1::ChangeReply {
-        stack_id: answer.stack.0,
-        revision: answer.revision.0,
-        changed: answer.changed,
-        index: answer.index,
+        stack_id: outcome.stack.0,
+        revision: outcome.revision.0,
+        changed: outcome.changed,
+        index: outcome.index,
     })
 }

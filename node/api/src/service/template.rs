@@ -1,16 +1,18 @@
-//! The stored template as one text, put together from its head and fragments while it is sent: it may be larger than what
-//! this member has memory for. Knows no template language.
+//! Streams a stack's stored template as a single document.
+//!
+//! The document is assembled from its head and fragments during sending, because it may not fit in
+//! memory. This module does not depend on the template language.
 
 use std::collections::VecDeque;
 
-use anneal_planner::submit::{Refused, Stored as _, read_fragment, stored_head};
+use anneal_planner::submit::{StackReader as _, SubmitError, read_fragment, stored_head};
 use anneal_proto::v1;
 use anneal_statemachine::{
     id::{Revision, StackId, Text},
     row::DesiredRow,
 };
 use anneal_store::replica::Replica;
-use anneal_template::{Rendering, hide_defaults};
+use anneal_template::{TemplateRenderer, hide_defaults};
 use bytes::Bytes;
 use futures_util::{Stream, stream::try_unfold};
 use tokio::task::spawn_blocking;
@@ -19,99 +21,103 @@ use tonic::Status;
 use super::{Api, redact::Redactor};
 use crate::{
     access::disclosure::Disclosure,
-    status::{refused, storage},
+    status::{storage_error_status, to_status},
 };
 
-/// Bytes of one chunk, but for the last.
-const CHUNK: usize = 256 * 1024;
+/// Maximum size of a chunk, in bytes.
+const CHUNK_BYTES: usize = 256 * 1024;
 
-/// The template of a stack, in chunks; the next ones are put together when those before were taken.
+/// Returns a stack's template as a stream of chunks, which are rendered as the client consumes
+/// them.
 pub(crate) fn chunks(
     api: &Api,
     stack: StackId,
-    asked: &v1::StackRef,
+    reference: &v1::StackRef,
     disclosure: Disclosure,
 ) -> impl Stream<Item = Result<v1::TextChunk, Status>> + Send + use<> {
-    let start = Reading {
+    let start = TemplateStream {
         replica: api.replica.clone(),
         stack,
         show_secrets: disclosure.shows_derived(),
         redactor: api.redactor(stack, disclosure),
-        as_written: asked.hide_values_only,
+        as_written: reference.hide_values_only,
         revision: Revision::default(),
-        rendering: Step::Begin,
+        rendering: RenderStage::Head,
         names: VecDeque::new(),
         after: None,
-        text: Bytes::new(),
+        buffer: Bytes::new(),
     };
-    try_unfold(start, |mut reading| async move {
-        // Off the async threads: each piece is read from the rows, parsed and written.
-        while reading.text.is_empty() && !matches!(reading.rendering, Step::Over) {
-            let read = spawn_blocking(move || reading.read_on().map(|()| reading));
-            reading = read.await.map_err(storage)?.map_err(refused)?;
+    try_unfold(start, |mut stream| async move {
+        // Reading, parsing and rendering fragments blocks, so use a blocking thread.
+        while stream.buffer.is_empty() && !matches!(stream.rendering, RenderStage::Done) {
+            let read = spawn_blocking(move || stream.fill_buffer().map(|()| stream));
+            stream = read
+                .await
+                .map_err(storage_error_status)?
+                .map_err(to_status)?;
         }
-        let length = reading.text.len().min(CHUNK);
-        let data = reading.text.split_to(length);
-        Ok((length > 0).then_some((v1::TextChunk { data }, reading)))
+        let length = stream.buffer.len().min(CHUNK_BYTES);
+        let data = stream.buffer.split_to(length);
+        Ok((length > 0).then_some((v1::TextChunk { data }, stream)))
     })
 }
 
-struct Reading {
+struct TemplateStream {
     replica: Replica,
     stack: StackId,
     show_secrets: bool,
     redactor: Option<Redactor>,
-    /// One of CloudFormation's is wanted in its own words.
+    /// Return a CloudFormation template in its original form.
     as_written: bool,
-    /// All of the text is of this one.
+    /// The revision being rendered. The stream fails if the stack's revision changes.
     revision: Revision,
-    rendering: Step,
-    /// The next resources.
+    rendering: RenderStage,
+    /// The resources to render next.
     names: VecDeque<(Text, DesiredRow)>,
-    /// The last name that was looked at, while there may be more.
+    /// The name after which the next page of resources starts, or `None` after the last page.
     after: Option<Text>,
-    /// Put together, and not sent yet.
-    text: Bytes,
+    /// Rendered output that has not been sent yet.
+    buffer: Bytes,
 }
 
-enum Step {
-    Begin,
-    Resources(Rendering),
-    Over,
+enum RenderStage {
+    Head,
+    Resources(TemplateRenderer),
+    Done,
 }
 
-impl Reading {
-    /// Puts the next piece of text together.
-    fn read_on(&mut self) -> Result<(), Refused> {
+impl TemplateStream {
+    /// Renders the next part of the template into the buffer.
+    fn fill_buffer(&mut self) -> Result<(), SubmitError> {
         let mut text = String::new();
-        let written = self.write_some(&mut text);
+        let written = self.render_next(&mut text);
         let revision = self
             .replica
             .read(|state| Some(state.stack(self.stack)?.row.revision));
         if revision != Some(self.revision) {
-            // Nobody wants half of one revision and half of another.
-            return Err(Refused::stack_changed());
+            // Never mix two revisions in the same document.
+            return Err(SubmitError::stack_changed());
         }
-        self.text = text.into();
+        self.buffer = text.into();
         written
     }
 
-    fn write_some(&mut self, text: &mut String) -> Result<(), Refused> {
-        match std::mem::replace(&mut self.rendering, Step::Over) {
-            Step::Begin => {
-                if let Some(rendering) = self.begin(text)? {
-                    self.rendering = Step::Resources(rendering);
-                    self.look_further();
+    fn render_next(&mut self, text: &mut String) -> Result<(), SubmitError> {
+        match std::mem::replace(&mut self.rendering, RenderStage::Done) {
+            RenderStage::Head => {
+                if let Some(rendering) = self.render_head(text)? {
+                    self.rendering = RenderStage::Resources(rendering);
+                    self.load_next_page();
                 }
             }
-            Step::Resources(mut rendering) => {
-                while text.len() < CHUNK {
+            RenderStage::Resources(mut rendering) => {
+                while text.len() < CHUNK_BYTES {
                     let Some((name, desired)) = self.names.pop_front() else {
                         if self.after.is_none() {
                             rendering.end(text);
                             return Ok(());
                         }
-                        self.look_further();
+                        self.load_next_page();
                         continue;
                     };
                     let mut fragment = read_fragment(&self.replica.blob(desired.fragment)?)?;
@@ -119,22 +125,22 @@ impl Reading {
                         redactor.document(&mut fragment.text)?;
                     }
                     let written = rendering.resource(&name, &fragment.text, text);
-                    written.map_err(Refused::storage)?;
+                    written.map_err(SubmitError::storage)?;
                 }
-                self.rendering = Step::Resources(rendering);
+                self.rendering = RenderStage::Resources(rendering);
             }
-            Step::Over => {}
+            RenderStage::Done => {}
         }
         Ok(())
     }
 
-    /// `None`: that was all.
-    fn begin(&mut self, text: &mut String) -> Result<Option<Rendering>, Refused> {
+    /// Renders the template head. Returns `None` if the document is already complete.
+    fn render_head(&mut self, text: &mut String) -> Result<Option<TemplateRenderer>, SubmitError> {
         let now = self.replica.read(|state| {
             let row = state.stack(self.stack)?.row;
             Some((row.revision, row.head))
         });
-        let (revision, head) = now.ok_or_else(Refused::stack_changed)?;
+        let (revision, head) = now.ok_or_else(SubmitError::stack_changed)?;
         self.revision = revision;
         let head = head.map(|digest| stored_head(&self.replica, digest));
         let mut head = head.transpose()?.unwrap_or_default();
@@ -150,13 +156,13 @@ impl Reading {
         let head = match &*head.template {
             "" => "{}".to_owned(),
             template if self.show_secrets => template.to_owned(),
-            template => hide_defaults(template).map_err(Refused::storage)?,
+            template => hide_defaults(template).map_err(SubmitError::storage)?,
         };
-        let rendering = Rendering::begin(&head, text);
-        rendering.map(Some).map_err(Refused::storage)
+        let rendering = TemplateRenderer::begin(&head, text);
+        rendering.map(Some).map_err(SubmitError::storage)
     }
 
-    fn look_further(&mut self) {
+    fn load_next_page(&mut self) {
         let page = self.replica.desired_after(self.stack, self.after.as_ref());
         self.names.extend(page.desired);
         self.after = page.last;

@@ -1,4 +1,5 @@
-//! Why something waits, in words for people: state time means nothing to them, so moments are told by how far off they are.
+//! Formats wait reasons for users. State time is meaningless to users, so deadlines are shown as
+//! remaining durations.
 
 use anneal_proto::v1;
 use anneal_statemachine::{
@@ -9,8 +10,9 @@ use anneal_statemachine::{
 
 use super::coded::coded;
 
-/// Why a resource waits; and why it could not be made as declared, if what was there before is to be made again.
-pub(crate) fn told(
+/// Formats a resource's wait reason. `put_back` is the error of a failed replacement whose previous
+/// definition is being recreated.
+pub(crate) fn format_resource_wait(
     wait: &WaitReason,
     put_back: Option<&Text>,
     now_ms: u64,
@@ -27,28 +29,32 @@ mod tests {
     use super::*;
     use crate::service::coded::resource_reason;
 
-    fn in_words(wait: &WaitReason, now_ms: u64) -> String {
-        resource_reason(&told(wait, None, now_ms))
+    fn format_wait_reason(wait: &WaitReason, now_ms: u64) -> String {
+        resource_reason(&format_resource_wait(wait, None, now_ms))
     }
 
     #[test]
-    fn a_wait_says_how_much_longer_it_takes() {
+    fn wait_reason_includes_the_remaining_time() {
         let backing_off = WaitReason::BackingOff {
             attempts: 2,
             not_before_ms: 4_501,
         };
-        let said = |now_ms| in_words(&backing_off, now_ms);
-        assert_eq!(said(1_000), "retrying in 4 s, after attempt 2");
-        assert_eq!(said(9_000), "retrying in 1 s, after attempt 2");
+        let format_at = |now_ms| format_wait_reason(&backing_off, now_ms);
+        assert_eq!(format_at(1_000), "retrying in 4 s, after attempt 2");
+        assert_eq!(format_at(9_000), "retrying in 1 s, after attempt 2");
         let late_effect = WaitReason::LateEffect { until_ms: 600_000 };
         assert_eq!(
-            in_words(&late_effect, 0),
+            format_wait_reason(&late_effect, 0),
             "an interrupted call may still take effect for 10 min"
         );
         assert_eq!(
-            resource_reason(&told(&backing_off, Some(&"no room".into()), 1_000)),
+            resource_reason(&format_resource_wait(
+                &backing_off,
+                Some(&"no room".into()),
+                1_000
+            )),
             "retrying in 4 s, after attempt 2: restoring the previous definition: no room"
         );
-        assert_eq!(in_words(&WaitReason::Settled, 0), "settled");
+        assert_eq!(format_wait_reason(&WaitReason::Settled, 0), "settled");
     }
 }

@@ -1,5 +1,7 @@
-//! A watch: what happened, from the rows as far as they reach, then as it is applied. In order, without a gap and
-//! without a repetition; a listener that falls behind is served from the rows again.
+//! Streams the events of a stack or namespace.
+//!
+//! A watch first replays stored events and then follows newly applied entries. Events are delivered
+//! in order, without gaps or duplicates. A client that falls behind is served from storage again.
 
 use std::{sync::Arc, time::Duration};
 
@@ -10,7 +12,7 @@ use anneal_statemachine::{
     event::{Event, EventKind},
     id::{StackId, Text},
 };
-use anneal_store::replica::{Changes, Rows};
+use anneal_store::replica::{AppliedChanges, Rows};
 use prost::Message as _;
 use tokio::{
     sync::{broadcast, mpsc},
@@ -21,255 +23,263 @@ use tonic::{Code, Status};
 
 use super::{
     Api,
-    events::{Names, shown},
-    reads::{begin, outage},
-    stack::{complete, gone, see},
-    stacks::no_stack,
+    events::{StackNames, event_to_proto},
+    reads::{begin_read, outage_status},
+    stack::{complete, deleted_stack_stub, snapshot_stack},
+    stacks::stack_not_found,
 };
 use crate::{
     access::disclosure::Disclosure,
-    status::{refused, status, storage},
+    status::{status, storage_error_status, to_status},
 };
 
-/// A silent watch says how far it is this often, so that a client knows a quiet stack from a frozen member.
-const SIGN_OF_LIFE: Duration = Duration::from_secs(2);
-/// Every so many signs of life, the member makes sure that it is not cut off from the others.
-const SIGNS_A_PROOF: u32 = 4;
-/// And gives itself this long for it.
-const PROOF_WITHIN: Duration = Duration::from_millis(1500);
-/// Between two snapshots of the stack at least: ten a second are as many as anybody reads.
-const SNAPSHOT_PAUSE: Duration = Duration::from_millis(100);
-/// Replies on their way to the client.
-const OUTBOUND: usize = 256;
-/// A reply that is larger waits until the client has taken all others: whoever does not read holds one of these, and not as
-/// many as there is room for.
-const LARGE_BYTES: usize = 64 * 1024;
-/// Events read from the rows in one go.
-const EVENTS_AT_ONCE: usize = 500;
+/// Interval between progress messages, which let a client distinguish an idle stack from a hung
+/// member.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
+/// Number of heartbeats between checks that this member is not partitioned from the cluster.
+const HEARTBEATS_PER_QUORUM_CHECK: u32 = 4;
+/// Timeout for the partition check.
+const QUORUM_CHECK_TIMEOUT: Duration = Duration::from_millis(1500);
+/// Minimum interval between stack snapshots. Ten updates per second are enough for display.
+const MIN_SNAPSHOT_INTERVAL: Duration = Duration::from_millis(100);
+/// Number of replies buffered for the client.
+const REPLY_BUFFER: usize = 256;
+/// A reply larger than this is queued only when the buffer is empty, so that a stalled client holds
+/// at most one large reply in memory.
+const LARGE_REPLY_BYTES: usize = 64 * 1024;
+/// Number of stored events read per batch.
+const EVENT_BATCH_SIZE: usize = 500;
 
-/// After the last event of an entry.
+/// An ordinal that sorts after every event of a log entry.
 const END_OF_ENTRY: u32 = u32::MAX;
 
-type Place = (u64, u32);
+type EventPosition = (u64, u32);
 
-enum Scope {
+enum WatchScope {
     Stack(StackId),
     Namespace(String),
 }
 
-impl Scope {
+impl WatchScope {
     fn ids(&self, state: &StateMachine) -> Vec<StackId> {
         match self {
             Self::Stack(id) => vec![*id],
             Self::Namespace(namespace) => {
                 let named = state.stacks_after(namespace, "");
-                named.chain(state.nameless(namespace)).collect()
+                named.chain(state.nameless_stacks(namespace)).collect()
             }
         }
     }
 
-    /// It is of one stack, and that went; maybe it came back for what is heard late of its past.
-    fn is_gone(&self, state: &StateMachine) -> bool {
+    /// Whether the watched stack was deleted. A deleted stack may reappear without a name to handle
+    /// a late report.
+    fn is_deleted(&self, state: &StateMachine) -> bool {
         match self {
-            Self::Stack(id) => state.stack(*id).is_none_or(|stack| !stack.row.named),
+            Self::Stack(id) => state.stack(*id).is_none_or(|stack| !stack.row.owns_name),
             Self::Namespace(_) => false,
         }
     }
 
-    fn names(&self, state: &StateMachine) -> Names {
-        Names::now(state, self.ids(state))
+    fn names(&self, state: &StateMachine) -> StackNames {
+        StackNames::read_current(state, self.ids(state))
     }
 }
 
-/// Stored events after a cursor, as of one moment.
-struct Page {
+/// A batch of stored events after the cursor, read from a consistent snapshot.
+struct EventBatch {
     events: Vec<Event>,
-    /// Of every stack in scope, at that moment.
-    names: Names,
-    /// These are all events up to this entry, which was the last one applied then.
-    whole: Option<u64>,
+    /// The names of all stacks in scope in that snapshot.
+    names: StackNames,
+    /// The snapshot's applied index, if the batch contains all events up to that index.
+    complete_through: Option<u64>,
 }
 
-/// Why a watch is over.
-enum Over {
-    /// The stack is gone, and that was said.
-    Gone,
-    /// Nobody listens any more, or this member stops.
-    Quiet,
-    /// The client is told.
-    With(Box<Status>),
+/// The reason why a watch ended.
+enum WatchEnd {
+    /// The stack was deleted, and the client has been notified.
+    StackDeleted,
+    /// The client disconnected or the member is stopping.
+    Disconnected,
+    /// An error that must be sent to the client.
+    Failed(Box<Status>),
 }
 
-impl From<Status> for Over {
+impl From<Status> for WatchEnd {
     fn from(status: Status) -> Self {
-        Self::With(Box::new(status))
+        Self::Failed(Box::new(status))
     }
 }
 
-/// Begins a watch.
+/// Starts a watch.
 ///
 /// # Errors
-/// No such stack; or the history no longer reaches back to where the watch is to begin.
+///
+/// Fails if the stack does not exist, or if the history at the requested position has been pruned.
 pub(crate) async fn start(
     api: &Api,
     request: v1::WatchRequest,
     disclosure: Disclosure,
 ) -> Result<ReceiverStream<Result<v1::WatchReply, Status>>, Status> {
-    begin(&api.replica, false).await?;
-    let within = namespace(&request.namespace).map_err(refused)?;
+    begin_read(&api.replica, false).await?;
+    let within = namespace(&request.namespace).map_err(to_status)?;
     let scope = match request.stack.as_str() {
-        "" => Scope::Namespace(within.to_owned()),
+        "" => WatchScope::Namespace(within.to_owned()),
         name => {
             let id = api.replica.read(|state| state.stack_named(within, name));
-            Scope::Stack(id.ok_or_else(|| no_stack(name))?)
+            WatchScope::Stack(id.ok_or_else(|| stack_not_found(name))?)
         }
     };
-    // Before anything is read, so that nothing is missed in between.
+    // Subscribe before reading the state, so that no change is missed.
     let changes = api.replica.changes();
     let (names, now) = api.replica.read_at(|state, now| (scope.names(state), now));
     let cursor = match request.from_now {
         true => (now, END_OF_ENTRY),
         false => (request.after_index, request.after_sequence),
     };
-    let (replies, stream) = mpsc::channel(OUTBOUND);
-    let mut watching = Watching {
+    let (replies, stream) = mpsc::channel(REPLY_BUFFER);
+    let mut task = WatchTask {
         api: api.clone(),
         disclosure,
         scope,
         cursor,
         names,
-        any_gone: false,
-        missing: Missing::default(),
+        has_deleted_stacks: false,
+        pruned: PrunedHistory::default(),
         replies,
         snapshots: request.with_stack,
         snapshot: None,
-        snapshot_at: Instant::now() - SNAPSHOT_PAUSE,
+        snapshot_at: Instant::now() - MIN_SNAPSHOT_INTERVAL,
         is_stale: true,
         is_urgent: false,
     };
-    // Told at once if it can't be served.
+    // Validate the start position now, so that the call itself fails if the history was pruned.
     let is_behind = !request.from_now;
     if is_behind {
-        let begins = |state: &StateMachine| begins(state, &watching.scope.ids(state));
-        let missing = api
+        let begins = |state: &StateMachine| history_start(state, &task.scope.ids(state));
+        let pruned = api
             .replica
-            .read_then(begins, |begins, rows| watching.missing(begins, rows))?;
-        match watching.cursor.0 {
-            // From the oldest on is from what is kept.
-            0 => watching.missing = missing,
-            _ => watching.check_history(missing)?,
+            .read_then(begins, |begins, rows| task.pruned(begins, rows))?;
+        match task.cursor.0 {
+            // Index 0 means the oldest retained event, so history that is already pruned is not an
+            // error.
+            0 => task.pruned = pruned,
+            _ => task.check_history(pruned)?,
         }
     }
-    tokio::spawn(watching.run(changes, is_behind));
+    tokio::spawn(task.run(changes, is_behind));
     Ok(ReceiverStream::new(stream))
 }
 
-/// What is not kept any more of the history of a scope, by log index.
+/// The log indexes up to which the history of a scope has been pruned.
 #[derive(Clone, Copy, Default)]
-struct Missing {
-    /// A stack's history begins here, though the stack is older.
-    before: u64,
-    /// A stack went here, and its history with it.
-    removed: u64,
+struct PrunedHistory {
+    /// The latest index at which the retained history of a pruned stack starts.
+    starts_at: u64,
+    /// The latest index at which a stack was removed together with its history.
+    removed_at: u64,
 }
 
-struct Watching {
+struct WatchTask {
     api: Api,
     disclosure: Disclosure,
-    scope: Scope,
-    /// Everything up to and including this was sent.
-    cursor: Place,
-    /// Of every stack in scope that was there at the cursor, or came since.
-    names: Names,
-    /// Some of these are gone.
-    any_gone: bool,
-    /// What was not kept any more when it began from the oldest on.
-    missing: Missing,
+    scope: WatchScope,
+    /// Position of the last event that was sent.
+    cursor: EventPosition,
+    /// The names of all stacks in scope that existed at the cursor or were created since.
+    names: StackNames,
+    /// Whether `names` contains deleted stacks.
+    has_deleted_stacks: bool,
+    /// The history that was already pruned when a watch from the oldest event started.
+    pruned: PrunedHistory,
     replies: mpsc::Sender<Result<v1::WatchReply, Status>>,
     snapshots: bool,
     snapshot: Option<v1::Stack>,
     snapshot_at: Instant,
-    /// Something was applied since the last look at the stack.
+    /// Whether entries were applied since the last stack snapshot.
     is_stale: bool,
-    /// It came to an end of some kind: whoever waits for that is told at once.
+    /// Whether the stack converged, got stuck or halted. The next snapshot is then sent
+    /// immediately.
     is_urgent: bool,
 }
 
-impl Watching {
-    async fn run(mut self, mut changes: broadcast::Receiver<Arc<Changes>>, is_behind: bool) {
+impl WatchTask {
+    async fn run(mut self, mut changes: broadcast::Receiver<Arc<AppliedChanges>>, is_behind: bool) {
         let stop = self.api.stop.clone();
-        let over = tokio::select! {
-            over = self.follow(&mut changes, is_behind) => over,
+        let outcome = tokio::select! {
+            outcome = self.follow(&mut changes, is_behind) => outcome,
             () = stop.cancelled() => Err(stopping().into()),
         };
-        if let Err(Over::With(status)) = over {
+        if let Err(WatchEnd::Failed(status)) = outcome {
             let _ = self.replies.send(Err(*status)).await;
         }
     }
 
     async fn follow(
         &mut self,
-        changes: &mut broadcast::Receiver<Arc<Changes>>,
+        changes: &mut broadcast::Receiver<Arc<AppliedChanges>>,
         is_behind: bool,
-    ) -> Result<(), Over> {
+    ) -> Result<(), WatchEnd> {
         if is_behind {
             self.catch_up().await?;
         }
-        self.say_progress().await?;
-        let mut signs = tokio::time::interval(SIGN_OF_LIFE);
+        self.send_progress().await?;
+        let mut heartbeats = tokio::time::interval(HEARTBEAT_INTERVAL);
         let mut count = 0;
         loop {
-            self.look_at_stack().await?;
-            let next_look = match self.snapshots && self.is_stale {
-                true => self.snapshot_at + SNAPSHOT_PAUSE,
-                false => Instant::now() + SIGN_OF_LIFE,
+            self.send_snapshot_if_changed().await?;
+            let next_snapshot = match self.snapshots && self.is_stale {
+                true => self.snapshot_at + MIN_SNAPSHOT_INTERVAL,
+                false => Instant::now() + HEARTBEAT_INTERVAL,
             };
             tokio::select! {
                 biased;
                 received = changes.recv() => match received {
-                    Ok(changes) if !changes.all => self.take(&changes).await?,
+                    Ok(changes) if !changes.all => self.send_changes(&changes).await?,
                     Ok(_) | Err(broadcast::error::RecvError::Lagged(_)) => self.catch_up().await?,
                     Err(broadcast::error::RecvError::Closed) => return Err(stopping().into()),
                 },
-                () = tokio::time::sleep_until(next_look) => {}
-                _ = signs.tick() => {
+                () = tokio::time::sleep_until(next_snapshot) => {}
+                _ = heartbeats.tick() => {
                     count += 1;
-                    if count % SIGNS_A_PROOF == 0 {
-                        self.prove().await?;
+                    if count % HEARTBEATS_PER_QUORUM_CHECK == 0 {
+                        self.check_quorum().await?;
                     }
                     self.forget_names();
-                    self.say_progress().await?;
+                    self.send_progress().await?;
                 }
             }
         }
     }
 
-    /// What was applied just now.
-    async fn take(&mut self, changes: &Changes) -> Result<(), Over> {
+    /// Sends the events of newly applied entries.
+    async fn send_changes(&mut self, changes: &AppliedChanges) -> Result<(), WatchEnd> {
         self.is_stale = true;
         for (id, names) in &changes.names {
             if self.contains(*id, names) {
-                self.names.learn(*id, names);
+                self.names.record(*id, names);
             }
         }
         for event in &changes.events {
             if (event.index, event.ordinal) > self.cursor {
-                self.say_event(event).await?;
+                self.send_event(event).await?;
             }
         }
         self.cursor = self.cursor.max((changes.index, END_OF_ENTRY));
-        let has_lost = |event: &Event| event.kind == EventKind::Deleted;
-        if changes.events.iter().any(has_lost) {
-            // Whoever takes it up from here has all of what is not kept any more.
-            self.say_progress().await?;
+        let is_deletion = |event: &Event| event.kind == EventKind::Deleted;
+        if changes.events.iter().any(is_deletion) {
+            // Send progress now, so that a client which reconnects resumes after the history that
+            // was just removed.
+            self.send_progress().await?;
         }
         Ok(())
     }
 
-    /// The names of stacks that are gone are needed no more once all that was applied has been told. Not with the event that
-    /// says so: one that is gone comes back, without a name, when a late effect of its past is heard of.
+    /// Drops the names of deleted stacks once all applied events have been sent.
+    ///
+    /// The names cannot be dropped at the deletion event, because a late report can briefly bring a
+    /// deleted stack back without a name.
     fn forget_names(&mut self) {
-        if !self.any_gone {
+        if !self.has_deleted_stacks {
             return;
         }
         let (now, index) = self
@@ -278,29 +288,30 @@ impl Watching {
             .read_at(|state, index| (self.scope.names(state), index));
         if (index, END_OF_ENTRY) <= self.cursor {
             self.names = now;
-            self.any_gone = false;
+            self.has_deleted_stacks = false;
         }
     }
 
     fn contains(&self, id: StackId, (namespace, _): &(Text, Text)) -> bool {
         match &self.scope {
-            Scope::Stack(own) => *own == id,
-            Scope::Namespace(own) => **own == **namespace,
+            WatchScope::Stack(own) => *own == id,
+            WatchScope::Namespace(own) => **own == **namespace,
         }
     }
 
-    /// Everything that the rows have after the cursor.
-    async fn catch_up(&mut self) -> Result<(), Over> {
+    /// Sends all stored events after the cursor.
+    async fn catch_up(&mut self) -> Result<(), WatchEnd> {
         self.is_stale = true;
         loop {
-            let page = self.stored()?;
-            // A stack that is gone by then has told its name before, if it is the one that is watched.
-            self.names.learn_all(page.names);
+            let page = self.read_batch()?;
+            // If the watched stack has been deleted since, its name was already recorded at the
+            // start of the watch.
+            self.names.merge(page.names);
             for event in page.events {
-                self.say_event(&event).await?;
+                self.send_event(&event).await?;
                 self.cursor = (event.index, event.ordinal);
             }
-            if let Some(index) = page.whole {
+            if let Some(index) = page.complete_through {
                 self.cursor = self.cursor.max((index, END_OF_ENTRY));
                 break;
             }
@@ -308,31 +319,37 @@ impl Watching {
         Ok(())
     }
 
-    /// The next events of the watched stack, which is gone. `None`: not all of them are kept.
-    fn left(&self, rows: &Rows<'_>) -> Result<Option<Vec<Event>>, Status> {
-        let Scope::Stack(id) = self.scope else {
+    /// Returns the next events of the watched stack after its deletion, or `None` if the retained
+    /// events are incomplete.
+    fn deleted_stack_events(&self, rows: &Rows<'_>) -> Result<Option<Vec<Event>>, Status> {
+        let WatchScope::Stack(id) = self.scope else {
             return Ok(None);
         };
-        // What is kept reaches back to the cursor if there is something before it, or if it begins with the stack.
+        // The history is complete if an event at or before the cursor is retained, or if the
+        // history starts with the stack's creation.
         let before = (self.cursor.0, u32::MAX);
-        let earlier = rows.events_before(id, before, 1).map_err(storage)?;
-        let events = rows.events(Some(id), self.cursor, EVENTS_AT_ONCE);
-        let events = events.map_err(storage)?;
+        let earlier = rows
+            .events_before(id, before, 1)
+            .map_err(storage_error_status)?;
+        let events = rows.events(Some(id), self.cursor, EVENT_BATCH_SIZE);
+        let events = events.map_err(storage_error_status)?;
         let first = earlier.first().or(events.first());
-        let is_whole = first.is_some_and(|it| it.index == id.0 || it.index <= self.cursor.0);
-        Ok(Some(events).filter(|events| is_whole && !events.is_empty()))
+        let is_complete = first.is_some_and(|it| it.index == id.0 || it.index <= self.cursor.0);
+        Ok(Some(events).filter(|events| is_complete && !events.is_empty()))
     }
 
-    /// The next stored events, in order. Of several stacks, as far as all of them were read.
+    /// Reads the next batch of stored events in order. With several stacks, the batch ends at the
+    /// position up to which all stacks were read.
     ///
     /// # Errors
-    /// The history no longer reaches back to the cursor.
-    fn stored(&self) -> Result<Page, Status> {
+    ///
+    /// Fails if the history at the cursor has been pruned.
+    fn read_batch(&self) -> Result<EventBatch, Status> {
         let found = |state: &StateMachine, index| {
             let ids = self.scope.ids(state);
-            let begins = begins(state, &ids);
+            let begins = history_start(state, &ids);
             (
-                self.scope.is_gone(state),
+                self.scope.is_deleted(state),
                 begins,
                 ids,
                 self.scope.names(state),
@@ -341,32 +358,33 @@ impl Watching {
         };
         let replica = &self.api.replica;
         replica.read_then_at(found, |(is_gone, begins, ids, names, index), rows| {
-            self.check_history(self.missing(begins, rows)?)?;
+            self.check_history(self.pruned(begins, rows)?)?;
             if is_gone {
-                if let Some(events) = self.left(rows)? {
-                    let whole = None;
-                    return Ok(Page {
+                if let Some(events) = self.deleted_stack_events(rows)? {
+                    let complete_through = None;
+                    return Ok(EventBatch {
                         events,
                         names,
-                        whole,
+                        complete_through,
                     });
                 }
-                // The last word about it is kept, and nothing of what came before that.
+                // Only the final event of the stack is retained.
                 let text =
-                    "the stack is gone, and its history with it; not all of that was seen before";
+                    "the stack and its history were deleted before the watch received all events";
                 return Err(status(Code::OutOfRange, "history_gone", text));
             }
             let mut events = Vec::new();
             let mut horizon = None;
             for id in ids {
                 let page = rows
-                    .events(Some(id), self.cursor, EVENTS_AT_ONCE)
-                    .map_err(storage)?;
-                if page.len() == EVENTS_AT_ONCE
+                    .events(Some(id), self.cursor, EVENT_BATCH_SIZE)
+                    .map_err(storage_error_status)?;
+                if page.len() == EVENT_BATCH_SIZE
                     && let Some(last) = page.last()
                 {
                     let reached = (last.index, last.ordinal);
-                    horizon = Some(horizon.map_or(reached, |before: Place| before.min(reached)));
+                    horizon =
+                        Some(horizon.map_or(reached, |before: EventPosition| before.min(reached)));
                 }
                 events.extend(page);
             }
@@ -374,153 +392,175 @@ impl Watching {
                 events.retain(|event| (event.index, event.ordinal) <= horizon);
             }
             events.sort_by_key(|event| (event.index, event.ordinal));
-            let whole = Some(index).filter(|_| horizon.is_none());
-            Ok(Page {
+            let complete_through = Some(index).filter(|_| horizon.is_none());
+            Ok(EventBatch {
                 events,
                 names,
-                whole,
+                complete_through,
             })
         })
     }
 
-    fn missing(&self, begins: u64, rows: &Rows<'_>) -> Result<Missing, Status> {
+    fn pruned(&self, begins: u64, rows: &Rows<'_>) -> Result<PrunedHistory, Status> {
         let removed = match &self.scope {
-            Scope::Stack(_) => 0,
-            Scope::Namespace(namespace) => rows.removed_in(namespace).map_err(storage)?,
+            WatchScope::Stack(_) => 0,
+            WatchScope::Namespace(namespace) => {
+                rows.last_removal(namespace).map_err(storage_error_status)?
+            }
         };
-        Ok(Missing {
-            before: begins,
-            removed,
+        Ok(PrunedHistory {
+            starts_at: begins,
+            removed_at: removed,
         })
     }
 
-    /// The history reaches back to the cursor: that of every stack in scope, and of those that were there since. A watch
-    /// from the oldest on takes what was kept when it began.
-    fn check_history(&self, missing: Missing) -> Result<(), Status> {
-        let Missing { before, removed } = missing;
+    /// Checks that no history after the cursor was pruned, for stacks in scope and for stacks
+    /// removed since. A watch from the oldest event ignores history that was pruned before the
+    /// watch started.
+    fn check_history(&self, pruned: PrunedHistory) -> Result<(), Status> {
+        let PrunedHistory {
+            starts_at: before,
+            removed_at: removed,
+        } = pruned;
         let after = self.cursor.0;
         let gone = |text: String| Err(status(Code::OutOfRange, "history_gone", &text));
-        if after > 0 && after + 1 < before && before > self.missing.before {
+        if after > 0 && after + 1 < before && before > self.pruned.starts_at {
             return gone(format!(
-                "the history begins at index {before}, after {after}"
+                "the retained history starts at index {before}, which is after the requested \
+                 index {after}"
             ));
         }
-        // Which of that entry's events went with it is not known any more.
-        if (removed, END_OF_ENTRY) > self.cursor && removed > self.missing.removed {
+        // The events of that entry that were removed with the stack are unknown, so the cursor must
+        // be past the whole entry.
+        if (removed, END_OF_ENTRY) > self.cursor && removed > self.pruned.removed_at {
             return gone(format!(
-                "a stack was removed at index {removed}, and its history with it; not all of that entry was seen before"
+                "a stack and its history were removed at index {removed}, before the watch \
+                 received all events of that entry"
             ));
         }
         Ok(())
     }
 
-    /// The stack, if it is watched, was touched, and is not as it was last said to be.
-    async fn look_at_stack(&mut self) -> Result<(), Over> {
-        let Scope::Stack(id) = self.scope else {
+    /// Sends a snapshot of the watched stack if snapshots were requested and the stack has changed
+    /// since the last snapshot.
+    async fn send_snapshot_if_changed(&mut self) -> Result<(), WatchEnd> {
+        let WatchScope::Stack(id) = self.scope else {
             return Ok(());
         };
-        let rested = self.is_urgent || self.snapshot_at.elapsed() >= SNAPSHOT_PAUSE;
-        if !self.snapshots || !self.is_stale || !rested {
+        let is_due = self.is_urgent || self.snapshot_at.elapsed() >= MIN_SNAPSHOT_INTERVAL;
+        if !self.snapshots || !self.is_stale || !is_due {
             return Ok(());
         }
         (self.is_stale, self.is_urgent) = (false, false);
         self.snapshot_at = Instant::now();
         let index = *self.api.replica.applied().borrow();
         let now_ms = self.api.replica.state_ms_now();
-        let Some(seen) = self.api.replica.read(|state| see(state, id, now_ms)) else {
+        let Some(snapshot) = self
+            .api
+            .replica
+            .read(|state| snapshot_stack(state, id, now_ms))
+        else {
             return Ok(());
         };
-        let ended = matches!(seen.stack.status.as_str(), "converged" | "failed");
+        let ended = matches!(snapshot.stack.status.as_str(), "converged" | "failed");
         let stack = match ended {
-            true => match complete(seen, &self.api.showing(id, self.disclosure)) {
-                // The change that has come between is told next.
-                Err(refusal) if refusal.is_overtaken() => return Ok(()),
-                stack => stack.map_err(refused)?,
+            true => match complete(snapshot, &self.api.output_renderer(id, self.disclosure)) {
+                // A concurrent change interfered. That change triggers the next snapshot.
+                Err(error) if error.is_conflict() => return Ok(()),
+                stack => stack.map_err(to_status)?,
             },
-            // Outputs are evaluated when there is something to see, not ten times a second.
-            false => seen.stack,
+            // Evaluate outputs only when the stack has converged or failed, not for every
+            // intermediate snapshot.
+            false => snapshot.stack,
         };
         if self.snapshot.as_ref() == Some(&stack) {
             return Ok(());
         }
         self.snapshot = Some(stack.clone());
-        self.say(Reply::Stack(stack), index).await
+        self.send(Reply::Stack(stack), index).await
     }
 
-    async fn say_event(&mut self, event: &Event) -> Result<(), Over> {
+    async fn send_event(&mut self, event: &Event) -> Result<(), WatchEnd> {
         let Some(id) = event.stack else { return Ok(()) };
-        // Those of all stacks in scope are known.
+        // `names` covers all stacks in scope, so an unknown stack is out of scope.
         let Some(names) = self.names.get(id) else {
             return Ok(());
         };
-        let shown = {
+        let message = {
             let reader = self.api.replica.rows();
-            shown(event, names, &reader.newest()).map_err(storage)?
+            event_to_proto(event, names, &reader.newest()).map_err(storage_error_status)?
         };
         self.is_urgent |= matches!(
             event.kind,
             EventKind::Converged | EventKind::Stuck | EventKind::Halted
         );
-        self.say(Reply::Event(shown), event.index).await?;
+        self.send(Reply::Event(message), event.index).await?;
         match &self.scope {
-            Scope::Stack(own) if *own == id && event.kind == EventKind::Deleted => {
-                self.say_gone(id).await
+            WatchScope::Stack(own) if *own == id && event.kind == EventKind::Deleted => {
+                self.send_stack_deleted(id).await
             }
-            Scope::Namespace(_) if event.kind == EventKind::Deleted => {
-                self.any_gone = true;
+            WatchScope::Namespace(_) if event.kind == EventKind::Deleted => {
+                self.has_deleted_stacks = true;
                 Ok(())
             }
             _ => Ok(()),
         }
     }
 
-    async fn say_gone(&mut self, id: StackId) -> Result<(), Over> {
+    async fn send_stack_deleted(&mut self, id: StackId) -> Result<(), WatchEnd> {
         if self.snapshots
             && let Some((namespace, name)) = self.names.get(id)
         {
             let index = *self.api.replica.applied().borrow();
-            let stack = gone(namespace, name, id.0);
-            self.say(Reply::Stack(stack), index).await?;
+            let stack = deleted_stack_stub(namespace, name, id.0);
+            self.send(Reply::Stack(stack), index).await?;
         }
-        Err(Over::Gone)
+        Err(WatchEnd::StackDeleted)
     }
 
-    async fn say_progress(&mut self) -> Result<(), Over> {
-        self.say(Reply::Progress(self.cursor.0), self.cursor.0)
+    async fn send_progress(&mut self) -> Result<(), WatchEnd> {
+        self.send(Reply::Progress(self.cursor.0), self.cursor.0)
             .await
     }
 
-    async fn say(&self, reply: Reply, index: u64) -> Result<(), Over> {
+    async fn send(&self, reply: Reply, index: u64) -> Result<(), WatchEnd> {
         let reply = v1::WatchReply {
             reply: Some(reply),
             progress_index: index,
         };
-        if reply.encoded_len() > LARGE_BYTES {
-            let all = self.replies.reserve_many(OUTBOUND).await;
-            all.map(drop).map_err(|_| Over::Quiet)?;
+        if reply.encoded_len() > LARGE_REPLY_BYTES {
+            let all = self.replies.reserve_many(REPLY_BUFFER).await;
+            all.map(drop).map_err(|_| WatchEnd::Disconnected)?;
         }
-        self.replies.send(Ok(reply)).await.map_err(|_| Over::Quiet)
+        self.replies
+            .send(Ok(reply))
+            .await
+            .map_err(|_| WatchEnd::Disconnected)
     }
 
-    /// A member that is cut off must not go on saying that nothing happens.
-    async fn prove(&self) -> Result<(), Over> {
-        match timeout(PROOF_WITHIN, self.api.replica.linearize()).await {
+    /// Checks contact with a quorum, so that a partitioned member does not keep reporting an idle
+    /// stack.
+    async fn check_quorum(&self) -> Result<(), WatchEnd> {
+        match timeout(QUORUM_CHECK_TIMEOUT, self.api.replica.linearize()).await {
             Ok(Ok(_)) => Ok(()),
-            Ok(Err(error)) => Err(outage(&self.api.replica, &error.to_string()).await.into()),
+            Ok(Err(error)) => Err(outage_status(&self.api.replica, &error.to_string())
+                .await
+                .into()),
             Err(_) => {
-                let why = "this member has lost touch with the others";
-                Err(outage(&self.api.replica, why).await.into())
+                let reason = "this member has lost contact with the rest of the cluster";
+                Err(outage_status(&self.api.replica, reason).await.into())
             }
         }
     }
 }
 
-/// Where the histories of stacks begin: the latest of them. One that has not forgotten anything begins with itself.
-fn begins(state: &StateMachine, ids: &[StackId]) -> u64 {
+/// Returns the latest index at which the retained history of any of these stacks starts, or 0 if no
+/// history was pruned.
+fn history_start(state: &StateMachine, ids: &[StackId]) -> u64 {
     let begins = |id: &StackId| {
         let row = state.stack(*id)?.row;
-        // One without a name began anew, after it was gone: that it was is known otherwise.
-        Some(row.events_from).filter(|from| row.named && *from > id.0)
+        // Ignore a nameless stack: it reappeared after its deletion, which is detected separately.
+        Some(row.events_from).filter(|from| row.owns_name && *from > id.0)
     };
     ids.iter().filter_map(begins).max().unwrap_or_default()
 }
@@ -528,7 +568,7 @@ fn begins(state: &StateMachine, ids: &[StackId]) -> u64 {
 fn stopping() -> Status {
     crate::status::unavailable(anneal_planner::submit::Unavailable {
         reason: "stopping",
-        message: "this member is stopping".to_owned(),
+        message: "this member is shutting down".to_owned(),
         ..Default::default()
     })
 }

@@ -1,4 +1,5 @@
-//! Bounds that control groups (cgroups) set on memory, of both versions. A group's bound holds for all groups below it too.
+//! Reads memory limits from cgroups v1 and v2. A cgroup's limit also applies to all of its
+//! descendants.
 
 use std::{
     fs,
@@ -7,33 +8,33 @@ use std::{
 
 use super::{Memory, number_after, read_number};
 
-/// The files of one version.
-struct Files {
-    /// Either may bound it; one that says no number does not.
+/// Names of the memory controller's files in one cgroup version.
+struct ControllerFiles {
+    /// Files that may each hold a limit. A non-numeric value such as `max` means unlimited.
     limits: &'static [&'static str],
     used: &'static str,
-    /// Words in `memory.stat` before what of that is only a copy of files, and makes way for anything else.
-    copies: [&'static str; 2],
+    /// Keys in `memory.stat` that count page cache, which the kernel can reclaim.
+    page_cache_keys: [&'static str; 2],
 }
 
-const FIRST: Files = Files {
+const V1: ControllerFiles = ControllerFiles {
     limits: &["memory.limit_in_bytes"],
     used: "memory.usage_in_bytes",
-    copies: ["total_inactive_file ", "total_active_file "],
+    page_cache_keys: ["total_inactive_file ", "total_active_file "],
 };
 
-const SECOND: Files = Files {
-    // Beyond `high` a process is slowed down until it hardly moves.
+const V2: ControllerFiles = ControllerFiles {
+    // Above `memory.high` the kernel throttles the process so heavily that it barely progresses.
     limits: &["memory.max", "memory.high"],
     used: "memory.current",
-    copies: ["inactive_file ", "active_file "],
+    page_cache_keys: ["inactive_file ", "active_file "],
 };
 
-/// A limit as large as this is none: version 1 has no word for it.
+/// Limits at or above this value mean unlimited, since cgroup v1 has no `max` keyword.
 const NO_LIMIT: u64 = 1 << 60;
 
-/// The bound of each group that this process is in, for as far as they can be seen from here.
-pub(super) fn bounds(root: &Path) -> Vec<Memory> {
+/// Returns the memory limits of this process's cgroup and all of its visible ancestors.
+pub(super) fn memory_limits(root: &Path) -> Vec<Memory> {
     let read = |path: &str| fs::read_to_string(root.join(path)).unwrap_or_default();
     let (groups, mounts) = (read("proc/self/cgroup"), read("proc/self/mountinfo"));
     let mut found = Vec::new();
@@ -43,17 +44,20 @@ pub(super) fn bounds(root: &Path) -> Vec<Memory> {
             continue;
         };
         let files = match controllers {
-            "" => &SECOND,
-            _ if controllers.split(',').any(|name| name == "memory") => &FIRST,
+            "" => &V2,
+            _ if controllers.split(',').any(|name| name == "memory") => &V1,
             _ => continue,
         };
-        let Some(mount) = mounts.lines().find_map(|line| mounted(line, controllers)) else {
+        let Some(mount) = mounts
+            .lines()
+            .find_map(|line| parse_mount(line, controllers))
+        else {
             continue;
         };
         let top = root.join(mount.point.trim_start_matches('/'));
-        let mut group = top.join(below(group, mount.group));
+        let mut group = top.join(relative_path(group, mount.group));
         loop {
-            found.extend(bound(&group, files));
+            found.extend(memory_limit(&group, files));
             if group == top || !group.pop() {
                 break;
             }
@@ -62,40 +66,45 @@ pub(super) fn bounds(root: &Path) -> Vec<Memory> {
     found
 }
 
-/// Where groups can be seen, and which one is the topmost there.
+/// A cgroup mount: the cgroup at the root of the mount, and the mount point.
 struct Mount<'a> {
     group: &'a str,
     point: &'a str,
 }
 
-/// Reads a line of `mountinfo`: id, parent, device, what of the file system, where, options, …, `-`, type, source, options.
-fn mounted<'a>(line: &'a str, controllers: &str) -> Option<Mount<'a>> {
+/// Parses a `mountinfo` line and returns the mount if it matches `controllers`.
+///
+/// The fields are: ID, parent ID, device, root, mount point, options, …, `-`, file system type,
+/// source, super options.
+fn parse_mount<'a>(line: &'a str, controllers: &str) -> Option<Mount<'a>> {
     let (before, after) = line.split_once(" - ")?;
     let (kind, options) = (after.split(' ').next()?, after.rsplit(' ').next()?);
-    let is_it = match controllers {
+    let is_match = match controllers {
         "" => kind == "cgroup2",
         _ => kind == "cgroup" && options.split(',').any(|option| option == "memory"),
     };
     let mut fields = before.split(' ').skip(3);
-    is_it.then_some(Mount {
+    is_match.then_some(Mount {
         group: fields.next()?,
         point: fields.next()?,
     })
 }
 
-/// The way to a group from the topmost that can be seen. In a container it may be told from further up than can be seen; then
-/// the topmost one is its own.
-fn below(group: &str, topmost: &str) -> PathBuf {
-    let way = Path::new(group)
+/// Returns the path of `group` relative to the topmost visible cgroup.
+///
+/// Inside a container, `group` may lie outside the visible hierarchy. The topmost visible cgroup is
+/// then the process's own.
+fn relative_path(group: &str, topmost: &str) -> PathBuf {
+    let relative = Path::new(group)
         .strip_prefix(topmost)
         .unwrap_or(Path::new(""));
-    match way.components().any(|step| step.as_os_str() == "..") {
+    match relative.components().any(|step| step.as_os_str() == "..") {
         true => PathBuf::new(),
-        false => way.to_owned(),
+        false => relative.to_owned(),
     }
 }
 
-fn bound(group: &Path, files: &Files) -> Option<Memory> {
+fn memory_limit(group: &Path, files: &ControllerFiles) -> Option<Memory> {
     let limits = files.limits.iter();
     let limit = limits
         .filter_map(|name| read_number(&group.join(name)))
@@ -103,7 +112,7 @@ fn bound(group: &Path, files: &Files) -> Option<Memory> {
         .filter(|limit| *limit < NO_LIMIT)?;
     let used = read_number(&group.join(files.used))?;
     let parts = fs::read_to_string(group.join("memory.stat")).unwrap_or_default();
-    let copies = files.copies.iter();
-    let copies: u64 = copies.filter_map(|word| number_after(&parts, word)).sum();
-    Some(Memory::of(limit, used.saturating_sub(copies)))
+    let page_cache = files.page_cache_keys.iter();
+    let page_cache: u64 = page_cache.filter_map(|key| number_after(&parts, key)).sum();
+    Some(Memory::from_usage(limit, used.saturating_sub(page_cache)))
 }

@@ -1,7 +1,8 @@
-//! What the machine gives this process: how much memory, and how much of that can still be had.
+//! Determines the memory limit of this process and how much memory is still available.
 //!
-//! Several bounds hold at once: the machine's memory, each control group on the way to the one that the process is in, the
-//! limits of the process itself. The narrowest counts. Knows nothing of what the memory is for.
+//! Several limits apply at once: physical memory, the process's cgroup and each of its ancestors,
+//! and the process's own resource limits. The tightest limit wins. This module does not depend on
+//! how the memory is used.
 
 mod control_group;
 
@@ -12,17 +13,17 @@ use std::{
 
 use rustix::process::{Resource, getrlimit};
 
-/// Memory of which there is a limited amount, in bytes.
+/// A memory limit and the headroom below it, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Memory {
-    /// What there is at all.
+    /// Total bytes allowed.
     pub limit: u64,
-    /// What can still be had.
+    /// Bytes that can still be allocated.
     pub free: u64,
 }
 
 impl Memory {
-    fn of(limit: u64, used: u64) -> Self {
+    fn from_usage(limit: u64, used: u64) -> Self {
         Self {
             limit,
             free: limit.saturating_sub(used),
@@ -30,27 +31,28 @@ impl Memory {
     }
 }
 
-/// Where to look.
+/// Reads memory limits and usage from the host's `/proc` and cgroup files.
 #[derive(Clone, Debug)]
-pub struct Machine {
-    /// `/`, except in tests.
+pub struct MemoryMonitor {
+    /// File system root: `/`, except in tests.
     root: PathBuf,
-    /// What the member may have by its configuration.
+    /// Memory limit from the member's configuration, in bytes.
     allowance: Option<u64>,
 }
 
-impl Machine {
-    /// This machine. The process may have no more than the allowance, if there is one.
-    pub fn here(allowance: Option<u64>) -> Self {
+impl MemoryMonitor {
+    /// Creates a monitor for the local host. `allowance` is an optional extra limit on the
+    /// process's resident memory.
+    pub fn local(allowance: Option<u64>) -> Self {
         Self {
             root: PathBuf::from("/"),
             allowance,
         }
     }
 
-    /// The narrowest bound: the one that leaves least. `None`: nothing can be found out.
+    /// Returns the limit with the least free memory, or `None` if no limit can be determined.
     pub fn memory(&self) -> Option<Memory> {
-        let process = self.process();
+        let process = self.process_usage();
         let allowed = self
             .allowance
             .map(|allowance| (allowance, process.resident));
@@ -63,26 +65,26 @@ impl Machine {
             .filter_map(|(resource, used)| Some((getrlimit(resource).current?, used)));
         let of_process = allowed.into_iter().chain(limited);
         of_process
-            .map(|(limit, used)| Memory::of(limit, used))
-            .chain(self.whole())
-            .chain(control_group::bounds(&self.root))
+            .map(|(limit, used)| Memory::from_usage(limit, used))
+            .chain(self.physical_memory())
+            .chain(control_group::memory_limits(&self.root))
             .min_by_key(|memory| memory.free)
     }
 
-    /// The machine's own.
-    fn whole(&self) -> Option<Memory> {
-        let told = fs::read_to_string(self.root.join("proc/meminfo")).ok()?;
-        let kib = |name: &str| number_after(&told, name);
+    /// Returns the host's total and available physical memory.
+    fn physical_memory(&self) -> Option<Memory> {
+        let contents = fs::read_to_string(self.root.join("proc/meminfo")).ok()?;
+        let kib = |name: &str| number_after(&contents, name);
         Some(Memory {
             limit: kib("MemTotal:")? * 1024,
             free: kib("MemAvailable:")? * 1024,
         })
     }
 
-    fn process(&self) -> Used {
-        let told = fs::read_to_string(self.root.join("proc/self/status")).unwrap_or_default();
-        let bytes = |name: &str| number_after(&told, name).unwrap_or_default() * 1024;
-        Used {
+    fn process_usage(&self) -> ProcessUsage {
+        let contents = fs::read_to_string(self.root.join("proc/self/status")).unwrap_or_default();
+        let bytes = |name: &str| number_after(&contents, name).unwrap_or_default() * 1024;
+        ProcessUsage {
             mapped: bytes("VmSize:"),
             resident: bytes("VmRSS:"),
             data: bytes("VmData:"),
@@ -90,16 +92,16 @@ impl Machine {
     }
 }
 
-/// What this process uses, in bytes, by ways to count.
-struct Used {
+/// Memory usage of this process in bytes, from `/proc/self/status`.
+struct ProcessUsage {
     mapped: u64,
     resident: u64,
     data: u64,
 }
 
-/// The number behind a word at the beginning of a line.
-fn number_after(text: &str, word: &str) -> Option<u64> {
-    let line = text.lines().find_map(|line| line.strip_prefix(word))?;
+/// Parses the number on the first line that starts with `prefix`.
+fn number_after(text: &str, prefix: &str) -> Option<u64> {
+    let line = text.lines().find_map(|line| line.strip_prefix(prefix))?;
     line.split_whitespace().next()?.parse().ok()
 }
 
@@ -115,8 +117,8 @@ mod tests {
 
     const MIB: u64 = 1 << 20;
 
-    /// A machine with 8 GiB, of which 6 can be had, and these files.
-    fn machine(files: &[(&str, &str)]) -> (TempDir, Machine) {
+    /// Creates a fake host with 8 GiB of memory, 6 GiB available, and the given extra files.
+    fn machine(files: &[(&str, &str)]) -> (TempDir, MemoryMonitor) {
         let root = TempDir::new().unwrap();
         let memory = "MemTotal:        8388608 kB\nMemFree: 1 kB\nMemAvailable:    6291456 kB\n";
         for (path, text) in [("proc/meminfo", memory)].iter().chain(files) {
@@ -124,7 +126,7 @@ mod tests {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
         }
-        let machine = Machine {
+        let machine = MemoryMonitor {
             root: root.path().to_owned(),
             allowance: None,
         };
@@ -139,19 +141,19 @@ mod tests {
     }
 
     #[test]
-    fn without_groups_the_machine_is_the_bound() {
+    fn physical_memory_is_the_limit_without_cgroups() {
         let (_root, machine) = machine(&[]);
         assert_eq!(machine.memory(), of_mib(8192, 6144));
-        let (_root, nothing) = (TempDir::new().unwrap(), PathBuf::from("/nowhere"));
-        let nothing = Machine {
-            root: nothing,
+        let (_root, missing) = (TempDir::new().unwrap(), PathBuf::from("/nowhere"));
+        let missing = MemoryMonitor {
+            root: missing,
             allowance: None,
         };
-        assert_eq!(nothing.memory(), None);
+        assert_eq!(missing.memory(), None);
     }
 
     #[test]
-    fn any_group_on_the_way_may_be_the_narrowest_and_copies_of_files_make_way() {
+    fn ancestor_cgroup_limit_applies_and_page_cache_counts_as_free() {
         let mount =
             "42 32 0:39 / /sys/fs/cgroup rw,relatime shared:4 - cgroup2 cgroup2 rw,nsdelegate\n";
         let (_root, machine) = machine(&[
@@ -177,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_version_is_understood_also_from_within_a_container() {
+    fn cgroup_v1_limit_is_read_inside_container() {
         let mount =
             "36 32 0:33 /docker/4f /sys/fs/cgroup/memory ro,relatime - cgroup cgroup rw,memory\n";
         let (_root, machine) = machine(&[
@@ -201,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn an_allowance_is_a_bound_for_what_this_process_holds() {
+    fn allowance_limits_resident_memory() {
         let status = "Name:\tanneal\nVmSize:\t  999999 kB\nVmRSS:\t  102400 kB\n";
         let (_root, mut machine) = machine(&[("proc/self/status", status)]);
         machine.allowance = Some(1400 * MIB);
@@ -209,8 +211,10 @@ mod tests {
     }
 
     #[test]
-    fn this_machine_has_memory() {
-        let memory = Machine::here(None).memory().expect("Linux tells");
+    fn local_host_reports_memory() {
+        let memory = MemoryMonitor::local(None)
+            .memory()
+            .expect("Linux provides /proc/meminfo");
         assert!(memory.free > 0 && memory.free <= memory.limit);
     }
 }

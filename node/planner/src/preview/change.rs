@@ -1,35 +1,38 @@
-//! Old and new values of a resource's properties, ready to be shown: with what is secret masked. Pure.
+//! Formats the old and new values of a resource's properties for display, with secrets masked.
+//! Performs no I/O.
 
 use std::{cell::Cell, collections::BTreeSet};
 
 use anneal_definition::PartlyEvaluated;
 use anneal_proto::v1;
 use anneal_provider::{TypeSchema, Values};
-use anneal_resource::secrets::{Secrets, carries};
+use anneal_resource::secrets::{Secrets, contains_secret};
 use serde_json::Value as Json;
 
-/// Stands where a secret would.
+/// Placeholder shown instead of a secret.
 const MASK: &str = "******";
-/// Bytes of values in one preview. What has no room is named without its values: a stack may hold more than any answer.
-pub(super) const VALUES_BYTES: usize = 24 << 20;
+/// Maximum total size of the values in one preview, in bytes. A stack can be larger than a
+/// response, so further properties are listed without values.
+pub(super) const MAX_VALUES_BYTES: usize = 24 << 20;
 
-/// What is secret among the properties of a resource, as they are and as they would be: JSON pointers into them. What is so on one
-/// side is masked on both, since a parameter may have been hidden only now.
-pub(super) struct Masked<'a> {
-    pub(super) at: BTreeSet<String>,
+/// Locations of the secrets in a resource's properties, as JSON pointers. A secret on either side
+/// of the change is masked on both sides, because the parameter may have only just been marked
+/// hidden.
+pub(super) struct SecretMask<'a> {
+    pub(super) pointers: BTreeSet<String>,
     pub(super) schema: Option<&'a TypeSchema>,
 }
 
-impl Masked<'_> {
-    /// A property without its secrets, and whether it has any.
-    fn value(&self, property: &str, value: &Json) -> (Json, bool) {
+impl SecretMask<'_> {
+    /// Returns the value with its secrets masked, and whether the value contains a secret.
+    fn apply(&self, property: &str, value: &Json) -> (Json, bool) {
         let by_type = self.schema.and_then(|schema| schema.property(property));
         if by_type.is_some_and(|property| property.secret) {
             return (MASK.into(), true);
         }
         let (mut value, mut hidden) = (value.clone(), false);
-        for pointer in &self.at {
-            let Some(within) = within(pointer, property) else {
+        for pointer in &self.pointers {
+            let Some(within) = relative_pointer(pointer, property) else {
                 continue;
             };
             hidden = true;
@@ -41,8 +44,8 @@ impl Masked<'_> {
     }
 }
 
-/// The rest of a JSON pointer into properties, from one of them on.
-fn within<'p>(pointer: &'p str, property: &str) -> Option<&'p str> {
+/// Returns `pointer` relative to `property`, or `None` if the pointer refers to another property.
+fn relative_pointer<'p>(pointer: &'p str, property: &str) -> Option<&'p str> {
     if pointer.is_empty() {
         return Some(pointer);
     }
@@ -51,18 +54,22 @@ fn within<'p>(pointer: &'p str, property: &str) -> Option<&'p str> {
     (rest.is_empty() || rest.starts_with('/')).then_some(rest)
 }
 
-/// The values of those properties that differ, or are not known yet, as far as there is room.
-pub(super) fn values(
+/// Returns the old and new values of the changed or unknown properties. Skips values that exceed
+/// the remaining byte budget.
+pub(super) fn property_changes(
     changed: &BTreeSet<String>,
     before: &Values,
     after: &PartlyEvaluated,
-    masked: &Masked<'_>,
-    room: &Cell<usize>,
+    mask: &SecretMask<'_>,
+    budget: &Cell<usize>,
 ) -> Vec<v1::PropertyChange> {
     let mut changes = Vec::new();
     for property in changed {
         let (old, new) = (before.get(property), after.properties.get(property));
-        let mut unknown = after.unknown.iter().filter_map(|it| within(it, property));
+        let mut unknown = after
+            .unknown
+            .iter()
+            .filter_map(|it| relative_pointer(it, property));
         let (is_unknown, none_known) = match unknown.next() {
             Some(first) => (true, first.is_empty()),
             None => (false, false),
@@ -72,17 +79,17 @@ pub(super) fn values(
         }
         let text = |value: Option<&Json>| match value {
             Some(value) => {
-                let (value, hidden) = masked.value(property, value);
+                let (value, hidden) = mask.apply(property, value);
                 (value.to_string(), hidden)
             }
             None => (String::new(), false),
         };
         let (before, hidden_before) = text(old);
         let (after, hidden_after) = text(new.filter(|_| !none_known));
-        let Some(left) = room.get().checked_sub(before.len() + after.len()) else {
+        let Some(remaining) = budget.get().checked_sub(before.len() + after.len()) else {
             continue;
         };
-        room.set(left);
+        budget.set(remaining);
         changes.push(v1::PropertyChange {
             property: property.clone(),
             before,
@@ -94,7 +101,7 @@ pub(super) fn values(
     changes
 }
 
-/// The attributes that carry a secret, among those that a resource will have.
+/// Returns the names of the planned attributes that contain a secret.
 pub(super) fn secret_attributes(
     schema: Option<&TypeSchema>,
     after: &PartlyEvaluated,
@@ -105,9 +112,9 @@ pub(super) fn secret_attributes(
         let declared = schema.and_then(|schema| schema.attribute(name));
         let computed_from = declared.and_then(|it| it.computed_from.as_deref());
         declared.is_some_and(|it| it.secret)
-            || computed_from.is_some_and(|property| secrets.are_in(property))
-            || secrets.are_in(name)
-            || carries(value, &secrets.texts)
+            || computed_from.is_some_and(|property| secrets.covers_property(property))
+            || secrets.covers_property(name)
+            || contains_secret(value, &secrets.texts)
     };
     let secret = attributes.iter().filter(|(name, it)| is_secret(name, it));
     secret.map(|(name, _)| name.clone()).collect()
@@ -134,51 +141,51 @@ mod tests {
         }
     }
 
-    fn shown(before: Json, after: &PartlyEvaluated, room: usize) -> Vec<v1::PropertyChange> {
+    fn diff(before: Json, after: &PartlyEvaluated, budget: usize) -> Vec<v1::PropertyChange> {
         let mut schema = TypeSchema::new("T", "A type.");
         schema.properties = vec![PropertySchema::new("token", &[], "A secret.").secret()];
-        let masked = Masked {
-            at: after.sensitive.iter().cloned().collect(),
+        let mask = SecretMask {
+            pointers: after.sensitive.iter().cloned().collect(),
             schema: Some(&schema),
         };
         let before = map(before);
         let changed = before.keys().chain(after.properties.keys());
         let changed = changed.cloned().collect();
-        values(&changed, &before, after, &masked, &Cell::new(room))
+        property_changes(&changed, &before, after, &mask, &Cell::new(budget))
     }
 
     #[test]
-    fn what_differs_is_shown_from_what_to_what() {
+    fn changed_properties_show_old_and_new_values() {
         let after = after(
             json!({"port": 8080, "same": 1, "new": "x", "url": null, "env": {"a": 1, "b": null}}),
             &["/url", "/env/b"],
             &[],
         );
         let before = json!({"port": 80, "same": 1, "gone": true, "url": "u", "env": {"a": 1}});
-        let shown = shown(before, &after, 1000);
-        let said: Vec<_> = shown
+        let shown = diff(before, &after, 1000);
+        let actual: Vec<_> = shown
             .iter()
             .map(|it| (&*it.property, &*it.before, &*it.after, it.unknown))
             .collect();
-        let wanted = [
+        let expected = [
             ("env", r#"{"a":1}"#, r#"{"a":1,"b":null}"#, true),
             ("gone", "true", "", false),
             ("new", "", "\"x\"", false),
             ("port", "80", "8080", false),
             ("url", "\"u\"", "", true),
         ];
-        assert_eq!(said, wanted);
+        assert_eq!(actual, expected);
     }
 
     #[test]
-    fn what_is_secret_now_is_masked_in_the_old_value_too() {
+    fn new_secret_is_also_masked_in_old_value() {
         let after = after(
             json!({"env": {"PASSWORD": "swordfish", "USER": "anna"}, "token": "t2"}),
             &[],
             &["/env/PASSWORD"],
         );
         let before = json!({"env": {"PASSWORD": "hunter2", "USER": "ben"}, "token": "t1"});
-        let shown = shown(before, &after, 1000);
+        let shown = diff(before, &after, 1000);
         assert!(shown.iter().all(|it| it.hidden), "{shown:?}");
         assert_eq!(shown[0].before, r#"{"PASSWORD":"******","USER":"ben"}"#);
         assert_eq!(shown[0].after, r#"{"PASSWORD":"******","USER":"anna"}"#);
@@ -186,15 +193,15 @@ mod tests {
     }
 
     #[test]
-    fn values_without_room_are_left_out_and_others_stay() {
+    fn values_exceeding_the_budget_are_skipped() {
         let after = after(json!({"a": "x".repeat(100), "b": 2}), &[], &[]);
-        let shown = shown(json!({"a": "", "b": 1}), &after, 50);
+        let shown = diff(json!({"a": "", "b": 1}), &after, 50);
         let names: Vec<_> = shown.iter().map(|it| &*it.property).collect();
         assert_eq!(names, ["b"]);
     }
 
     #[test]
-    fn an_attribute_that_repeats_a_secret_property_is_one() {
+    fn attribute_containing_a_secret_property_is_secret() {
         let after = after(
             json!({"path": "/srv", "content": "swordfish"}),
             &[],

@@ -1,4 +1,5 @@
-//! What Heat's clients are told of a preview beyond the changes: what stands for others, all properties, and who requires whom.
+//! Adds the details that Heat clients expect in a preview: nested stacks, all property values, and
+//! dependencies.
 
 use std::collections::BTreeMap;
 
@@ -15,40 +16,43 @@ use bytes::Bytes;
 use serde_json::Value as Json;
 
 use crate::submit::{
-    Compiler, Prepared, Refused, Stored as _, each_desired, read_fragment, read_head,
-    read_parameters,
-    values::{Secret, StackValues},
+    Compiler, PreparedChange, StackReader as _, SubmitError, each_desired, read_fragment,
+    read_head, read_parameters,
+    values::{SecretScope, StackValues},
 };
 
-/// Stands where a secret would.
+/// Placeholder shown instead of a secret.
 const MASK: &str = "******";
-/// The type of what stands for others, where something refers to it.
-const NESTED: &str = "Anneal::Nested";
+/// Resource type of a nested stack or group that another resource refers to.
+const NESTED_TYPE: &str = "Anneal::Nested";
 
-/// Adds what the template says of itself, and the values of its parameters.
+/// Adds the template's description and parameter values to `summary`.
 ///
 /// # Errors
-/// If rows can't be read.
+/// Returns an error if storage cannot be read.
 pub(super) fn describe(
     summary: &mut v1::PreviewSummary,
-    prepared: &Prepared,
+    prepared: &PreparedChange,
     replica: &Replica,
-) -> Result<(), Refused> {
+) -> Result<(), SubmitError> {
     let blob = |new: Option<&Blob>, old: Option<Digest>| match (new, old) {
         (Some(new), _) => Ok(new.bytes.clone()),
         (None, Some(old)) => replica.blob(old),
         (None, None) => Ok(Bytes::new()),
     };
-    let (difference, now) = (&prepared.difference, prepared.base.as_ref());
-    let head = blob(difference.head.as_ref(), now.and_then(|now| now.head))?;
+    let (difference, current) = (&prepared.difference, prepared.base.as_ref());
+    let head = blob(
+        difference.head.as_ref(),
+        current.and_then(|current| current.head),
+    )?;
     summary.description = read_head(&head)?.description;
     let values = blob(
         difference.parameters.as_ref(),
-        now.and_then(|now| now.parameters),
+        current.and_then(|current| current.parameters),
     )?;
-    let own = read_parameters(&values)?.into_iter();
-    let own = own.filter(|(name, _)| !name.starts_with('$'));
-    summary.parameters = own
+    let entry = read_parameters(&values)?.into_iter();
+    let entry = entry.filter(|(name, _)| !name.starts_with('$'));
+    summary.parameters = entry
         .map(|(name, value)| v1::ParameterValue {
             name,
             json: match value.hidden {
@@ -62,156 +66,166 @@ pub(super) fn describe(
     Ok(())
 }
 
-/// What a submission declares, and what there is.
-pub(super) struct Declared {
+/// The resources that a submission sets and removes, and the stack that it applies to.
+pub(super) struct PreviewDetails {
     stack: Option<StackId>,
     set: Vec<SetResource>,
     remove: Vec<Text>,
 }
 
-/// One resource of it.
+/// The declaration of a resource, taken from the submission or from the stored stack.
 #[derive(Default)]
-struct Said {
-    /// What the template has of it.
-    text: Json,
+struct ResourceDeclaration {
+    /// The resource's source in the template.
+    source: Json,
     type_name: String,
-    /// None: it is nothing by itself.
+    /// Compiled definition, or `None` if the resource has no definition of its own.
     body: Option<Bytes>,
     requires: Vec<String>,
-    /// What would be done to it, if that is not weighed.
+    /// Action to report for a nested stack, which the planner does not cover.
     action: &'static str,
 }
 
-impl Declared {
-    pub(super) fn of(prepared: &Prepared) -> Self {
+impl PreviewDetails {
+    pub(super) fn of(prepared: &PreparedChange) -> Self {
         Self {
-            stack: prepared.base.as_ref().map(|now| now.id),
+            stack: prepared.base.as_ref().map(|current| current.id),
             set: prepared.difference.set.clone(),
             remove: prepared.difference.remove.clone(),
         }
     }
 
-    /// Completes what was weighed, in the order of names.
+    /// Adds the details to the planned resources, and returns them sorted by name.
     ///
     /// # Errors
-    /// If rows can't be read.
+    /// Returns an error if storage cannot be read.
     pub(super) fn complete(
         self,
         compiler: &Compiler,
         replica: &Replica,
-        weighed: Vec<v1::PreviewResource>,
-    ) -> Result<Vec<v1::PreviewResource>, Refused> {
+        planned: Vec<v1::PreviewResource>,
+    ) -> Result<Vec<v1::PreviewResource>, SubmitError> {
         let stack = self.stack;
-        let said = self.all(replica)?;
-        let mut found: BTreeMap<String, v1::PreviewResource> = weighed
+        let declaration = self.declarations(replica)?;
+        let mut found: BTreeMap<String, v1::PreviewResource> = planned
             .into_iter()
             .map(|resource| (resource.name.clone(), resource))
             .collect();
-        // Inside there is one that only the cluster knows.
+        // Hide internal resources, whose names contain `//`.
         found.retain(|name, _| !name.contains("//"));
-        let names: Vec<&String> = said.keys().collect();
-        for (place, (name, said)) in said.iter().enumerate() {
-            let below = format!("{name}/");
-            let has_others = names.get(place + 1..).into_iter().flatten();
-            let has_others = has_others
+        let names: Vec<&String> = declaration.keys().collect();
+        for (position, (name, declaration)) in declaration.iter().enumerate() {
+            let prefix = format!("{name}/");
+            let has_children = names.get(position + 1..).into_iter().flatten();
+            let has_children = has_children
                 .take_while(|other| other.starts_with(name.as_str()))
-                .any(|other| other.starts_with(&below));
-            let written = said.text["type"].as_str().unwrap_or_default();
-            let is_nothing = said.body.is_none() || said.type_name == NESTED;
-            let stands_for_others = is_nothing && (has_others || compiler.frontend.nests(written));
-            if stands_for_others {
-                let own = v1::PreviewResource {
+                .any(|other| other.starts_with(&prefix));
+            let declared_type = declaration.source["type"].as_str().unwrap_or_default();
+            let is_placeholder = declaration.body.is_none() || declaration.type_name == NESTED_TYPE;
+            let is_nested_stack =
+                is_placeholder && (has_children || compiler.frontend.nests(declared_type));
+            if is_nested_stack {
+                let entry = v1::PreviewResource {
                     name: name.clone(),
-                    action: said.action.to_owned(),
+                    action: declaration.action.to_owned(),
                     nests: true,
                     ..Default::default()
                 };
-                found.insert(name.clone(), own);
+                found.insert(name.clone(), entry);
             }
             let Some(resource) = found.get_mut(name) else {
                 continue;
             };
-            resource.declared_type = written.to_owned();
-            resource.description = said.text["description"].as_str().unwrap_or_default().into();
-            resource.requires.clone_from(&said.requires);
-            if let (Some(body), false) = (&said.body, stands_for_others) {
-                let schema = compiler.registry.schema(&said.type_name);
+            resource.declared_type = declared_type.to_owned();
+            resource.description = declaration.source["description"]
+                .as_str()
+                .unwrap_or_default()
+                .into();
+            resource.requires.clone_from(&declaration.requires);
+            if let (Some(body), false) = (&declaration.body, is_nested_stack) {
+                let schema = compiler.registry.schema(&declaration.type_name);
                 let values = StackValues {
                     replica,
                     registry: &compiler.registry,
                     stack: stack.unwrap_or_default(),
-                    secret: Secret::Any,
+                    secret: SecretScope::Any,
                 };
-                let properties = properties(&*compiler.frontend, body, schema, &values)?;
+                let properties = all_properties(&*compiler.frontend, body, schema, &values)?;
                 resource.values_json = Json::Object(properties).to_string();
             }
         }
         Ok(found.into_values().collect())
     }
 
-    fn all(self, replica: &Replica) -> Result<BTreeMap<String, Said>, Refused> {
-        let mut said = BTreeMap::new();
-        let mut there = Vec::new();
+    fn declarations(
+        self,
+        replica: &Replica,
+    ) -> Result<BTreeMap<String, ResourceDeclaration>, SubmitError> {
+        let mut declarations = BTreeMap::new();
+        let mut existing = Vec::new();
         if let Some(stack) = self.stack {
-            each_desired(replica, stack, |name, desired| there.push((name, desired)));
+            each_desired(replica, stack, |name, desired| {
+                existing.push((name, desired))
+            });
         }
-        for (name, desired) in there {
-            let kept = desired.definition.map(|digest| replica.definition(digest));
-            let kept = kept.transpose()?;
-            let references = kept.iter().flat_map(|kept| &kept.references);
+        for (name, desired) in existing {
+            let stored = desired.definition.map(|digest| replica.definition(digest));
+            let stored = stored.transpose()?;
+            let references = stored.iter().flat_map(|stored| &stored.references);
             let references = references.map(|reference| reference.resource.to_string());
             let depends_on = desired.depends_on.iter().map(Text::to_string);
-            let own = Said {
-                text: text(&replica.blob(desired.fragment)?)?,
+            let entry = ResourceDeclaration {
+                source: parse_fragment(&replica.blob(desired.fragment)?)?,
                 requires: depends_on.chain(references).collect(),
-                type_name: kept
+                type_name: stored
                     .as_ref()
-                    .map(|kept| kept.type_name.to_string())
+                    .map(|stored| stored.type_name.to_string())
                     .unwrap_or_default(),
-                body: kept.map(|kept| kept.body),
+                body: stored.map(|stored| stored.body),
                 action: match self.remove.contains(&name) {
                     true => "delete",
-                    // Whatever is in it decides by itself.
+                    // The resources inside a nested stack report their own actions.
                     false => "update",
                 },
             };
-            said.insert(name.to_string(), own);
+            declarations.insert(name.to_string(), entry);
         }
         for set in self.set {
             let definition = set.definition.as_ref();
             let references = definition.into_iter().flat_map(|it| it.references.iter());
             let references = references.map(|reference| reference.resource.to_string());
             let depends_on = definition.into_iter().flat_map(|it| it.depends_on.iter());
-            let own = Said {
-                text: text(&set.fragment.bytes)?,
+            let entry = ResourceDeclaration {
+                source: parse_fragment(&set.fragment.bytes)?,
                 requires: depends_on.map(Text::to_string).chain(references).collect(),
                 type_name: definition
                     .map(|it| it.type_name.to_string())
                     .unwrap_or_default(),
                 body: definition.map(|it| it.body.clone()),
-                action: match said.contains_key(&*set.name) {
+                action: match declarations.contains_key(&*set.name) {
                     true => "update",
                     false => "create",
                 },
             };
-            said.insert(set.name.to_string(), own);
+            declarations.insert(set.name.to_string(), entry);
         }
-        Ok(said)
+        Ok(declarations)
     }
 }
 
-fn text(fragment: &[u8]) -> Result<Json, Refused> {
+fn parse_fragment(fragment: &[u8]) -> Result<Json, SubmitError> {
     let fragment = read_fragment(fragment)?;
     Ok(serde_json::from_str(&fragment.text).unwrap_or_default())
 }
 
-/// All that the type knows: as it is given, else its default. What is not known yet is null, what is secret is masked.
-fn properties(
+/// Returns every property of the type, with defaults for omitted ones. Unknown values are null, and
+/// secrets are masked.
+fn all_properties(
     evaluator: &dyn Evaluator,
     body: &[u8],
     schema: Option<&TypeSchema>,
     values: &StackValues<'_>,
-) -> Result<Values, Refused> {
+) -> Result<Values, SubmitError> {
     let mut all = Values::new();
     for property in schema.into_iter().flat_map(|schema| &schema.properties) {
         if property.refused.is_none() {
@@ -230,16 +244,17 @@ fn mask(property: &PropertySchema, value: &mut Json) {
     }
 }
 
-/// Those that are given, likewise.
+/// Returns the properties that the definition sets. Unknown values are null, and secrets are
+/// masked.
 pub fn given_properties(
     evaluator: &dyn Evaluator,
     body: &[u8],
     schema: Option<&TypeSchema>,
     values: &StackValues<'_>,
-) -> Result<Values, Refused> {
-    let found = evaluator
-        .evaluate_partial(body, values)
-        .map_err(|error| Refused::Internal(format!("a definition can't be evaluated: {error}")))?;
+) -> Result<Values, SubmitError> {
+    let found = evaluator.evaluate_partial(body, values).map_err(|error| {
+        SubmitError::Internal(format!("failed to evaluate a resource definition: {error}"))
+    })?;
     let mut properties = Json::Object(found.properties);
     for pointer in &found.sensitive {
         if let Some(secret) = properties.pointer_mut(pointer) {

@@ -1,4 +1,5 @@
-//! What a resource would change of an object that it took over: read now, by its id, from this member. Changes nothing.
+//! Previews an import: reads the object by id from this member and compares it with the resource's
+//! definition. Has no side effects.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -8,25 +9,25 @@ use anneal_provider::{
     BootTime, CallContext, Observed, PlanRequest, PlannedAction, Prior, PropertyPath, Registry,
     shown_id,
 };
-use anneal_resource::{config::Configured, mask::masked, refer, secrets};
+use anneal_resource::{config::ResolvedConfig, mask::masked, refer, secrets};
 use anneal_statemachine::{command::Difference, id::StackId, outcome::Rejection};
 use anneal_store::replica::Replica;
 use tokio::sync::watch;
 
-use super::looking::looking;
+use super::read_call::read_only_context;
 use crate::submit::{
-    Refused, Stored as _,
-    values::{Secret, StackValues},
+    StackReader as _, SubmitError,
+    values::{SecretScope, StackValues},
 };
 
-/// How long the object may take to answer.
-const READ_TIME: Duration = Duration::from_secs(30);
+/// Timeout for reading the object.
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The ids that a change imports, by resource name.
-pub(super) fn named(difference: &Difference) -> HashMap<String, String> {
+pub(super) fn imported_ids(difference: &Difference) -> HashMap<String, String> {
     let imports = difference.imports.iter();
     imports
-        .filter(|import| !import.object.is_whatever_is_left() && import.object.private.is_empty())
+        .filter(|import| !import.object.is_leftover() && import.object.private.is_empty())
         .map(|it| {
             (
                 it.resource.to_string(),
@@ -37,7 +38,10 @@ pub(super) fn named(difference: &Difference) -> HashMap<String, String> {
 }
 
 /// Shows the resources that import an object by id as imports instead of creates.
-pub(super) fn label(imported: &HashMap<String, String>, resources: &mut [v1::PreviewResource]) {
+pub(super) fn label_imports(
+    imported: &HashMap<String, String>,
+    resources: &mut [v1::PreviewResource],
+) {
     for resource in resources.iter_mut().filter(|it| it.action == "create") {
         if let Some(id) = imported.get(&resource.name) {
             resource.action = "import".to_owned();
@@ -46,10 +50,10 @@ pub(super) fn label(imported: &HashMap<String, String>, resources: &mut [v1::Pre
     }
 }
 
-/// Reads the object with this id as if it were the resource's.
+/// Reads the object `id` and reports how it differs from the definition of `resource`.
 ///
 /// # Errors
-/// If the resource is not declared, or nothing can be read here.
+/// Returns an error if the resource is not declared, or this member has no provider for its type.
 pub async fn preview_import(
     evaluator: &dyn Evaluator,
     replica: &Replica,
@@ -57,7 +61,7 @@ pub async fn preview_import(
     (stack, stack_name): (StackId, &str),
     resource: &str,
     id: &str,
-) -> Result<v1::CheckReply, Refused> {
+) -> Result<v1::CheckReply, SubmitError> {
     let definition = replica
         .desired(stack, resource)
         .and_then(|it| it.definition);
@@ -68,33 +72,35 @@ pub async fn preview_import(
     let type_name = &*definition.type_name;
     let (Some(schema), Some(provider)) = (registry.schema(type_name), registry.provider(type_name))
     else {
-        let message = format!("this member has no provider of {type_name}");
-        return Err(Refused::Argument(message));
+        let message = format!("this member has no provider for type {type_name}");
+        return Err(SubmitError::Argument(message));
     };
     let values = StackValues {
         replica,
         registry,
         stack,
-        secret: Secret::Any,
+        secret: SecretScope::Any,
     };
-    let wanted = evaluator
+    let desired = evaluator
         .evaluate_partial(&definition.body, &values)
-        .map_err(Refused::storage)?;
+        .map_err(SubmitError::storage)?;
     let parameters = replica.read(|state| state.stack(stack)?.row.parameters);
     let configured = {
         let reader = replica.rows();
-        Configured::read(&reader.newest(), Some(schema), &definition.body, parameters)
+        ResolvedConfig::read(&reader.newest(), Some(schema), &definition.body, parameters)
     };
-    let configured = configured.map_err(Refused::storage)?.unwrap_or_default();
+    let configured = configured
+        .map_err(SubmitError::storage)?
+        .unwrap_or_default();
     let (_lease, lease) = watch::channel(BootTime::NEVER);
     let ctx = CallContext {
-        host_bound: schema.is_host_bound(&wanted.properties),
+        host_bound: schema.is_host_bound(&desired.properties),
         stack: stack_name.into(),
-        ..looking(replica, resource, &configured, READ_TIME, lease)
+        ..read_only_context(replica, resource, &configured, READ_TIMEOUT, lease)
     };
-    let question = refer::question(type_name, id, &wanted.properties, Prior::default());
-    let read = tokio::time::timeout(READ_TIME, provider.read(&ctx, question)).await;
-    let mut hidden = secrets::Secrets::at(&wanted.properties, &wanted.sensitive);
+    let request = refer::read_request(type_name, id, &desired.properties, Prior::default());
+    let read = tokio::time::timeout(READ_TIMEOUT, provider.read(&ctx, request)).await;
+    let mut hidden = secrets::Secrets::at(&desired.properties, &desired.sensitive);
     hidden.texts.extend(configured.secrets.iter().cloned());
     let failed = |message: String| v1::CheckReply {
         failures: vec![v1::CheckFailure {
@@ -109,17 +115,15 @@ pub async fn preview_import(
     let found = match read {
         Err(_) => {
             return Ok(failed(format!(
-                "no answer within {} s",
-                READ_TIME.as_secs()
+                "the provider did not respond within {} s",
+                READ_TIMEOUT.as_secs()
             )));
         }
         Ok(Err(failure)) => return Ok(failed(failure.message)),
         Ok(Ok(Observed::Absent { because })) => {
             let because = because.map(|because| format!(": {because}"));
             let because = because.unwrap_or_default();
-            return Ok(failed(format!(
-                "nothing is there under the id {id}{because}"
-            )));
+            return Ok(failed(format!("no object with id {id} was found{because}")));
         }
         Ok(Ok(Observed::Present(found))) => found,
     };
@@ -131,23 +135,24 @@ pub async fn preview_import(
             private: &found.made.private,
             ..Prior::default()
         }),
-        properties: &wanted.properties,
+        properties: &desired.properties,
         unknown: &[],
         config: &configured.config,
     });
     if let Ok(PlannedAction::Replace { because }) = planned.await.map(|plan| plan.action) {
         let paths: Vec<String> = because.iter().map(PropertyPath::to_string).collect();
         let message = format!(
-            "it would be refused: {} can't be changed in place",
+            "the import would be rejected: {} cannot be changed in place",
             paths.join(", ")
         );
         return Ok(failed(message));
     }
-    // What is not said of it stays, and what marks it as somebody's is no property.
+    // Report only declared properties: undeclared ones are left unchanged, and ownership tags are
+    // not properties.
     let mut differences = found.differences;
     differences.retain(|it| {
         let name = it.path.top();
-        name.is_some_and(|name| wanted.properties.contains_key(name))
+        name.is_some_and(|name| desired.properties.contains_key(name))
     });
     let shown = masked(&differences, Some(&hidden), Some(schema));
     let differences = shown.into_iter().map(|it| v1::PropertyDifference {

@@ -16,7 +16,7 @@ use crate::submit::PAGE;
 const DEFERRED_SUFFIX: &str = "//known";
 
 /// Returns the resources whose objects are marked unhealthy. Any update replaces them.
-pub(super) fn marked(replica: &Replica, stack: StackId) -> BTreeSet<Text> {
+pub(super) fn marked_unhealthy(replica: &Replica, stack: StackId) -> BTreeSet<Text> {
     let mut marked = BTreeSet::new();
     if replica.read(|state| state.stack(stack).is_none_or(|view| view.drifted == 0)) {
         return marked;

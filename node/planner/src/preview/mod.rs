@@ -1,20 +1,20 @@
-//! What a submission would do, resource by resource, without doing it: worked out as for a proposal, with the
-//! providers' plans, and with what follows for those that depend on what changes.
+//! Previews the effect of a submission on each resource. A preview compiles the submission as
+//! usual, requests a plan from each provider, and propagates the planned changes to dependents.
 //!
-//! Knows nothing of proposals and of gRPC. Changes nothing.
+//! Previews have no side effects. This module does not depend on proposals or gRPC.
 
-mod ahead;
-mod along;
+mod cascade;
 mod change;
 mod full;
 mod import;
+mod imported;
 mod indirect;
-mod left;
-mod looking;
+mod leftover;
+mod planned_values;
+mod planner;
+mod read_call;
 mod refresh;
-mod taken;
-mod walk;
-mod weigh;
+mod resource;
 
 use std::collections::BTreeSet;
 
@@ -27,46 +27,51 @@ use anneal_statemachine::{
 };
 use anneal_store::replica::Replica;
 
-pub use self::along::replaced_along;
+pub use self::cascade::plan_cascade;
 pub use self::full::given_properties;
 pub use self::import::preview_import;
-pub(crate) use self::left::{Found, Left};
+pub(crate) use self::leftover::{LeftoverResults, LeftoverSearch};
 use self::{
-    full::Declared,
-    walk::{Foreseen, Walk},
+    full::PreviewDetails,
+    planner::{Planner, StackPlan},
 };
 use crate::submit::{
-    Compiler, NothingKnown, PAGE, Prepared, Questions, Received, Refused, plan_id,
-    values::{Secret, StackValues},
+    Compiler, ConstraintChecks, PAGE, PreparedChange, ReceivedSubmission, SubmitError,
+    UnknownValues, plan_id,
+    values::{SecretScope, StackValues},
     with_effects,
 };
 use anneal_definition::Lookup;
 
-/// Memory that a resource takes in a preview, changed or not, in bytes.
+/// Estimated memory per resource in a preview, changed or not, in bytes.
 const RESOURCE_BYTES: usize = 600;
 
-/// Resources that a stack has.
-fn count(replica: &Replica, stack: StackId) -> usize {
+/// Returns the number of resources in `stack`, or 0 if the stack does not exist.
+fn resource_count(replica: &Replica, stack: StackId) -> usize {
     let total = replica.read(|state| Some(state.stack(stack)?.counts.total()));
     total
         .and_then(|total| usize::try_from(total).ok())
         .unwrap_or_default()
 }
 
-/// Takes the memory that a preview of this submission needs.
-fn take_memory(received: &Received, replica: &Replica, prepared: &Prepared) -> Result<(), Refused> {
+/// Reserves the memory needed to preview the submission.
+fn reserve_memory(
+    received: &ReceivedSubmission,
+    replica: &Replica,
+    prepared: &PreparedChange,
+) -> Result<(), SubmitError> {
     let base = prepared.base.as_ref();
-    let present = base.map_or(0, |now| count(replica, now.id));
+    let present = base.map_or(0, |current| resource_count(replica, current.id));
     let resources = present + prepared.difference.set.len();
-    received.memory.take(resources * RESOURCE_BYTES)
+    received.memory.allocate(resources * RESOURCE_BYTES)
 }
 
-/// A difference to the same base that is weighed, and not submitted.
-fn only(prepared: &Prepared, difference: Difference) -> Prepared {
-    Prepared {
+/// Returns a change with the same base as `prepared` and the given difference, for planning only.
+fn with_difference(prepared: &PreparedChange, difference: Difference) -> PreparedChange {
+    PreparedChange {
         base: prepared.base.clone(),
         difference,
-        questions: Questions::default(),
+        constraint_checks: ConstraintChecks::default(),
         warnings: Vec::new(),
     }
 }
@@ -77,47 +82,44 @@ pub(crate) struct Draft {
     pub(crate) summary: v1::PreviewSummary,
     pub(crate) resources: Vec<v1::PreviewResource>,
     /// Property checks that providers still have to perform.
-    pub(crate) questions: Questions,
+    pub(crate) questions: ConstraintChecks,
     /// Objects of a lost cluster that still have to be looked up.
-    pub(crate) left: Left,
+    pub(crate) left: LeftoverSearch,
 }
 
 /// Compiles a submission and plans the change to each resource. Blocks.
 pub(crate) fn draft(
     compiler: &Compiler,
     replica: &Replica,
-    received: &Received,
-) -> Result<Draft, Refused> {
+    received: &ReceivedSubmission,
+) -> Result<Draft, SubmitError> {
     let mut prepared = compiler.prepare(received, replica)?;
-    let questions = std::mem::take(&mut prepared.questions);
+    let questions = std::mem::take(&mut prepared.constraint_checks);
     let left = {
         let registry = &compiler.registry;
         let values = prepared.base.as_ref().map(|now| StackValues {
             replica,
             registry,
             stack: now.id,
-            secret: Secret::Any,
+            secret: SecretScope::Any,
         });
         let values = values.as_ref().map(|values| values as &dyn Lookup);
-        let left = Left::of(
+        let left = LeftoverSearch::for_change(
             &*compiler.frontend,
             registry,
             replica,
             &prepared.difference,
-            values.unwrap_or(&NothingKnown),
+            values.unwrap_or(&UnknownValues),
         )?;
         match &prepared.base {
-            // What was submitted while the cluster is paused has taken nothing over yet.
-            Some(now) if replica.read(StateMachine::is_paused) => left.and(Left::waiting(
-                &*compiler.frontend,
-                registry,
-                replica,
-                now.id,
-            )?),
+            // While the cluster is paused, earlier submissions have not adopted their objects yet.
+            Some(now) if replica.read(StateMachine::is_paused) => left.merge(
+                LeftoverSearch::for_stack(&*compiler.frontend, registry, replica, now.id)?,
+            ),
             _ => left,
         }
     };
-    take_memory(received, replica, &prepared)?;
+    reserve_memory(received, replica, &prepared)?;
     let header = &received.header;
     let mut summary = v1::PreviewSummary {
         plan_id: plan_id(&header.namespace, &header.name, &prepared),
@@ -128,20 +130,20 @@ pub(crate) fn draft(
     if header.in_full {
         full::describe(&mut summary, &prepared, replica)?;
     }
-    let declared = header.in_full.then(|| Declared::of(&prepared));
-    let imported = import::named(&prepared.difference);
-    let Foreseen {
+    let declared = header.in_full.then(|| PreviewDetails::of(&prepared));
+    let imported = import::imported_ids(&prepared.difference);
+    let StackPlan {
         mut resources,
-        found,
+        value_digests: found,
         ..
-    } = Walk::new(compiler, replica, prepared)?.resources()?;
+    } = Planner::new(compiler, replica, prepared)?.plan_all()?;
     let deferred = indirect::deferred_warnings(&resources);
     summary.warnings.extend(deferred);
     summary.plan_id = with_effects(summary.plan_id, &resources, &found);
     if let Some(declared) = declared {
         resources = declared.complete(compiler, replica, resources)?;
     }
-    import::label(&imported, &mut resources);
+    import::label_imports(&imported, &mut resources);
     Ok(Draft {
         summary,
         resources,
@@ -150,41 +152,43 @@ pub(crate) fn draft(
     })
 }
 
-/// The id of the plan that a preview of this submission would show now.
+/// Computes the plan id that a preview of the submission would return now.
 ///
 /// # Errors
-/// If rows can't be read, too much is asked for at once, or a provider can't say what it would do.
-pub(crate) fn plan_now(
+/// Returns an error if storage cannot be read, memory is exhausted, or a provider fails to produce
+/// a plan.
+pub(crate) fn current_plan_id(
     compiler: &Compiler,
     replica: &Replica,
-    received: &Received,
-    prepared: &Prepared,
-) -> Result<String, Refused> {
-    take_memory(received, replica, prepared)?;
+    received: &ReceivedSubmission,
+    prepared: &PreparedChange,
+) -> Result<String, SubmitError> {
+    reserve_memory(received, replica, prepared)?;
     let header = &received.header;
     let plan_id = plan_id(&header.namespace, &header.name, prepared);
-    let whole = only(prepared, prepared.difference.clone());
-    let foreseen = Walk::new(compiler, replica, whole)?.resources()?;
-    match foreseen.unplanned {
-        Some(refused) => Err(refused),
-        None => Ok(with_effects(plan_id, &foreseen.resources, &foreseen.found)),
+    let owned = with_difference(prepared, prepared.difference.clone());
+    let plan = Planner::new(compiler, replica, owned)?.plan_all()?;
+    match plan.plan_error {
+        Some(error) => Err(error),
+        None => Ok(with_effects(plan_id, &plan.resources, &plan.value_digests)),
     }
 }
 
-/// The resources that a submission sets anew and must not replace: those that are protected now, or whose stack is.
-pub(crate) fn protected_in(replica: &Replica, prepared: &Prepared) -> BTreeSet<Text> {
-    let Some(now) = &prepared.base else {
+/// Returns the resources that the change sets and that are currently protected, individually or
+/// through their stack.
+pub(crate) fn protected_resources(replica: &Replica, prepared: &PreparedChange) -> BTreeSet<Text> {
+    let Some(current) = &prepared.base else {
         return BTreeSet::new();
     };
     let set = prepared.difference.set.iter().map(|set| &set.name);
-    match now.options.protect {
+    match current.options.protect {
         true => set.cloned().collect(),
-        false => protected_among(replica, now.id, set),
+        false => filter_protected(replica, current.id, set),
     }
 }
 
-/// Those of these resources of a stack that are protected now.
-fn protected_among<'a>(
+/// Returns the subset of `names` that is currently protected.
+fn filter_protected<'a>(
     replica: &Replica,
     stack: StackId,
     mut names: impl Iterator<Item = &'a Text>,
@@ -201,26 +205,27 @@ fn protected_among<'a>(
         replica.read(|state| {
             let declared = |name: &Text| state.declared(stack, name);
             let page = page.into_iter();
-            let page = page.filter(|name| declared(name).is_some_and(DesiredRow::protects));
+            let page = page.filter(|name| declared(name).is_some_and(DesiredRow::is_protected));
             protected.extend(page.cloned());
         });
     }
 }
 
-/// Refuses a submission that would replace something protected, as far as that can be told ahead.
+/// Rejects a change that would replace a protected resource, as far as planning can predict
+/// replacements.
 ///
 /// # Errors
-/// [`Refused::Protected`] names the first such resource.
-pub(crate) fn spare_protected(
+/// Returns [`SubmitError::Protected`] for the first such resource.
+pub(crate) fn check_protected(
     compiler: &Compiler,
     replica: &Replica,
-    prepared: &Prepared,
-) -> Result<(), Refused> {
-    let protected = protected_in(replica, prepared);
+    prepared: &PreparedChange,
+) -> Result<(), SubmitError> {
+    let protected = protected_resources(replica, prepared);
     let set = prepared.difference.set.iter();
     let set = set.filter(|set| protected.contains(&set.name));
-    let is_whole = prepared.base.as_ref().is_some_and(|it| it.options.protect);
-    let is_lifted = match is_whole {
+    let is_stack_protected = prepared.base.as_ref().is_some_and(|it| it.options.protect);
+    let removes_protection = match is_stack_protected {
         true => prepared
             .difference
             .options
@@ -230,23 +235,29 @@ pub(crate) fn spare_protected(
             .clone()
             .any(|set| set.definition.as_ref().is_some_and(|it| !it.policy.protect)),
     };
-    let first = if is_lifted {
-        // Nothing will refuse it later, so all that follows from the change has to be known now.
-        let walk = Walk::new(
+    let first = if removes_protection {
+        // The change also removes the protection, so no later check applies. Plan all indirect
+        // effects now.
+        let planner = Planner::new(
             compiler,
             replica,
-            only(prepared, prepared.difference.clone()),
+            with_difference(prepared, prepared.difference.clone()),
         )?;
-        walk.first_replaced_among(|name| is_whole || protected.contains(name))?
+        planner.first_replaced_among(|name| is_stack_protected || protected.contains(name))?
     } else {
-        let these = Difference {
+        let protected_changes = Difference {
             set: set.cloned().collect(),
             ..Difference::default()
         };
-        Walk::new(compiler, replica, only(prepared, these))?.first_replaced()?
+        Planner::new(
+            compiler,
+            replica,
+            with_difference(prepared, protected_changes),
+        )?
+        .first_replaced()?
     };
     match first {
-        Some((name, because)) => Err(Refused::Protected { name, because }),
+        Some((name, because)) => Err(SubmitError::Protected { name, because }),
         None => Ok(()),
     }
 }

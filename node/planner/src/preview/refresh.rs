@@ -1,11 +1,12 @@
-//! Reads the objects of Terraform's providers that a change touches. Such a provider plans from the state that it is given, and an engine
-//! reads before it acts: a plan from the stored state would miss drift that nobody has seen yet, and with it a replacement.
+//! Refreshes the Terraform objects that a change affects. A Terraform provider plans from the state
+//! passed in, and engines refresh before they act. Planning from the stored state would miss
+//! undetected drift, and any replacement that the drift causes.
 
 use std::{cell::RefCell, collections::HashMap};
 
 use anneal_definition::Lookup as _;
-use anneal_provider::{Made, Observed, Prior, ReadRequest, Values, is_hosted};
-use anneal_resource::secrets::carries;
+use anneal_provider::{ObjectState, Observed, Prior, ReadRequest, Values, is_hosted};
+use anneal_resource::secrets::contains_secret;
 use anneal_statemachine::{
     command::Definition,
     id::{InstanceId, Text},
@@ -16,54 +17,60 @@ use futures_util::{StreamExt as _, stream};
 use serde_json::Value as Json;
 use tokio::runtime::Handle;
 
-use super::{looking::AT_A_TIME, walk::Walk};
-use crate::submit::Refused;
+use super::{planner::Planner, read_call::MAX_CONCURRENT_READS};
+use crate::submit::SubmitError;
 
-/// An object as it is now, or why it can't be read. `None`: it has vanished. Of one that is not read, only the provider's own bytes
-/// are known.
-type Read = Result<Option<Made>, String>;
+/// An object's current state, `None` if the object no longer exists, or the read error. For an
+/// object that is not refreshed, only the provider's private data is set.
+type RefreshResult = Result<Option<ObjectState>, String>;
 
-/// Each object is read once, however often its resource is weighed.
-pub(super) type Refreshed = RefCell<HashMap<InstanceId, Read>>;
+/// Caches refresh results, so that each object is read once even if its resource is planned
+/// repeatedly.
+pub(super) type RefreshCache = RefCell<HashMap<InstanceId, RefreshResult>>;
 
-/// An attribute that somebody has changed outside: its declared values would not tell what a change does to it.
-pub(super) struct Drifted {
+/// An attribute that was changed outside Anneal. Comparing the declared values would not show how
+/// the change affects this attribute.
+pub(super) struct DriftedAttribute {
     pub(super) name: String,
-    pub(super) found: Json,
+    pub(super) actual: Json,
     pub(super) planned: Json,
 }
 
-impl Walk<'_> {
-    /// Reads ahead, many at a time, the objects of those resources whose definitions change. Blocks.
+impl Planner<'_> {
+    /// Concurrently refreshes the objects of the resources whose definitions change. Blocks.
     pub(super) fn refresh_all(&self, names: &[Text]) {
         let Some(refreshed) = &self.refreshed else {
             return;
         };
         let reads = names.iter().filter_map(|name| {
-            let definition = self.declared(name).filter(|it| is_read(it))?;
-            let (id, row, type_name) = self.there(name).current?;
+            let definition = self.declared(name).filter(|it| needs_refresh(it))?;
+            let (id, row, type_name) = self.instances(name).current?;
             let changes = row.definition != definition.digest && type_name == definition.type_name;
-            // Whoever weighs it is told why rows can't be read.
+            // Ignore storage errors here. They are reported when the resource is planned.
             let private = self.private(id).ok().filter(|_| changes)?;
             Some(async move { (id, self.read(name, definition, &row, private).await) })
         });
-        let reads = stream::iter(reads).buffer_unordered(AT_A_TIME);
+        let reads = stream::iter(reads).buffer_unordered(MAX_CONCURRENT_READS);
         let read = Handle::current().block_on(reads.collect());
         refreshed.replace(read);
     }
 
-    /// The object that the provider of an instance is to plan from. Blocks.
+    /// Returns the object state from which the provider should plan. Blocks.
     ///
     /// # Errors
-    /// If rows can't be read.
+    /// Returns an error if storage cannot be read.
     pub(super) fn refresh(
         &self,
         name: &Text,
         definition: &Definition,
         (id, row): (InstanceId, &InstanceRow),
-    ) -> Result<Read, Refused> {
-        let Some(refreshed) = self.refreshed.as_ref().filter(|_| is_read(definition)) else {
-            return Ok(unread(self.private(id)?));
+    ) -> Result<RefreshResult, SubmitError> {
+        let Some(refreshed) = self
+            .refreshed
+            .as_ref()
+            .filter(|_| needs_refresh(definition))
+        else {
+            return Ok(unrefreshed(self.private(id)?));
         };
         if let Some(read) = refreshed.borrow().get(&id) {
             return Ok(read.clone());
@@ -74,34 +81,38 @@ impl Walk<'_> {
         Ok(read)
     }
 
-    /// The attributes that were found otherwise than they were last reported, as far as their planned values are known and neither
-    /// has a secret of the provider's configuration: of that in the body that the object was made from, or of that in the definition.
+    /// Returns the attributes whose refreshed value differs from the last reported value. Omits
+    /// attributes whose planned value is unknown, and those that contain a secret from the old or
+    /// new provider configuration.
     ///
     /// # Errors
-    /// If rows can't be read.
-    pub(super) fn drifted(
+    /// Returns an error if storage cannot be read.
+    pub(super) fn drifted_attributes(
         &self,
         resource: &str,
-        (made_from, definition): (&[u8], &Definition),
+        (applied_body, definition): (&[u8], &Definition),
         found: &Values,
         planned: &Values,
-    ) -> Result<Vec<Drifted>, Refused> {
+    ) -> Result<Vec<DriftedAttribute>, SubmitError> {
         if found.is_empty() {
             return Ok(Vec::new());
         }
-        let Some(before) = self.configured_before(&definition.type_name, made_from)? else {
+        let Some(before) = self.previous_provider_config(&definition.type_name, applied_body)?
+        else {
             return Ok(Vec::new());
         };
-        let secrets = [before.secrets, self.configured(definition).secrets].concat();
+        let secrets = [before.secrets, self.provider_config(definition).secrets].concat();
         let values = self.values();
         let drifted = found.iter().filter_map(|(name, found)| {
             let planned = planned.get(name).filter(|it| *it != found)?;
             let reported = values.attribute(resource, name)?;
-            let is_secret =
-                reported.sensitive || [found, planned].iter().any(|it| carries(it, &secrets));
-            (reported.value != *found && !is_secret).then(|| Drifted {
+            let is_secret = reported.sensitive
+                || [found, planned]
+                    .iter()
+                    .any(|it| contains_secret(it, &secrets));
+            (reported.value != *found && !is_secret).then(|| DriftedAttribute {
                 name: name.clone(),
-                found: found.clone(),
+                actual: found.clone(),
                 planned: planned.clone(),
             })
         });
@@ -114,10 +125,11 @@ impl Walk<'_> {
         definition: &Definition,
         row: &InstanceRow,
         private: Bytes,
-    ) -> Read {
-        // Nothing is known of it by which it could be found, and the plan says so.
+    ) -> RefreshResult {
+        // The object cannot be located without private data. The provider's plan reports that
+        // error.
         if private.is_empty() {
-            return unread(private);
+            return unrefreshed(private);
         }
         let request = ReadRequest {
             type_name: &definition.type_name,
@@ -129,7 +141,7 @@ impl Walk<'_> {
             },
             aim: None,
         };
-        let read = self.ask(name, definition, async |it, ctx| {
+        let read = self.call_provider(name, definition, async |it, ctx| {
             it.read(ctx, request).await
         });
         Ok(match read.await? {
@@ -139,15 +151,16 @@ impl Walk<'_> {
     }
 }
 
-fn unread(private: Bytes) -> Read {
-    Ok(Some(Made {
+fn unrefreshed(private: Bytes) -> RefreshResult {
+    Ok(Some(ObjectState {
         private,
-        ..Made::default()
+        ..ObjectState::default()
     }))
 }
 
-/// A data source has no object, and that of somebody else is never changed.
-fn is_read(definition: &Definition) -> bool {
+/// Returns whether objects of `definition` are refreshed. Data sources have no object, and
+/// referenced external objects are never changed.
+fn needs_refresh(definition: &Definition) -> bool {
     let traits = definition.traits;
     is_hosted(&definition.type_name) && !traits.derived_id && !traits.is_reference()
 }

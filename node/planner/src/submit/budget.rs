@@ -10,9 +10,9 @@ use tokio::{
 };
 
 use super::{
+    error::{InvalidTemplate, SubmitError},
     memory::Claim,
     prepare::Compiler,
-    refusal::{Invalid, Refused},
 };
 
 /// Steps of an evaluation that may run on an async worker thread: a few milliseconds.
@@ -20,7 +20,7 @@ const INLINE_STEPS: u64 = 50_000;
 
 impl Compiler {
     /// Returns a compiler that takes its memory from `claim`.
-    pub(crate) fn within(&self, claim: &Claim) -> Self {
+    pub(crate) fn with_claim(&self, claim: &Claim) -> Self {
         let limits = Limits {
             memory: claim.allowance(),
             ..Limits::clone(&self.limits)
@@ -35,16 +35,16 @@ impl Compiler {
     /// exhausts it.
     pub(crate) fn on_separate_budget<T>(
         &self,
-        part: impl FnOnce() -> Result<T, Refused>,
-    ) -> Result<T, Refused> {
+        part: impl FnOnce() -> Result<T, SubmitError>,
+    ) -> Result<T, SubmitError> {
         within_budget(&Budget::child(&self.limits), part)
     }
 }
 
-/// Runs the evaluations of one read request on one budget, from async code.
+/// Runs the evaluations of a read request on a single budget, from async code.
 ///
-/// Nearly all of them are short. A long one is started again after the runtime has moved its other
-/// tasks to another thread, so that it cannot delay heartbeats.
+/// Most evaluations are short and run inline. A long evaluation is restarted under
+/// `block_in_place`, so that it cannot delay heartbeats.
 pub fn evaluate_for_read<T>(job: impl Fn() -> T) -> T {
     let inline = Budget::new(&Limits {
         steps: INLINE_STEPS,
@@ -65,8 +65,8 @@ pub fn evaluate_for_read<T>(job: impl Fn() -> T) -> T {
 /// as an unknown value, and would return an incomplete result.
 pub(crate) fn within_budget<T>(
     budget: &Budget,
-    job: impl FnOnce() -> Result<T, Refused>,
-) -> Result<T, Refused> {
+    job: impl FnOnce() -> Result<T, SubmitError>,
+) -> Result<T, SubmitError> {
     let result = budget.run(job);
     let Some(exhausted) = budget.exhausted() else {
         return result;
@@ -74,8 +74,8 @@ pub(crate) fn within_budget<T>(
     let message = exhausted.to_string();
     match result {
         // The compiler's own report includes the position.
-        Err(Refused::Invalid(invalid)) => Err(invalid.into()),
-        _ => Err(Refused::Invalid(Invalid {
+        Err(SubmitError::Invalid(invalid)) => Err(invalid.into()),
+        _ => Err(SubmitError::Invalid(InvalidTemplate {
             problems: vec![v1::Problem {
                 severity: "error".to_owned(),
                 code: anneal_definition::ProblemCode::BudgetExhausted.to_string(),

@@ -1,10 +1,10 @@
-//! What the compiler is told of the resource types: the providers' schemas in the template language's terms. Knows
-//! nothing of any one type.
+//! Converts provider schemas into the type catalog that the template compiler uses. Contains no
+//! type-specific logic.
 
 use anneal_definition as template;
 use anneal_provider as provider;
 
-/// The types of a registry, for the compiler.
+/// Builds the compiler's catalog from the types in `registry`.
 pub fn catalog(registry: &provider::Registry) -> template::MapCatalog {
     let types = registry
         .schemas()
@@ -64,8 +64,8 @@ fn property_schema(property: &provider::PropertySchema) -> template::PropertySch
         nested: nested(property),
         secret: property.secret,
         as_written: property.kinds.contains(&provider::Kind::Mode),
-        whole: property.whole.clone(),
-        refused: property.refused.clone(),
+        reference_attribute: property.whole.clone(),
+        unsupported: property.refused.clone(),
     }
 }
 
@@ -81,7 +81,8 @@ fn kind(kind: provider::Kind) -> template::Kind {
     }
 }
 
-/// One that the language checks by itself.
+/// Converts a constraint. Returns `None` for a custom constraint that the compiler cannot check
+/// itself.
 fn constraint(constraint: &provider::Constraint) -> Option<template::Constraint> {
     let length = |bound: Option<usize>| bound.map(|bound| bound as u64);
     Some(match constraint {
@@ -134,7 +135,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mode_is_taken_as_it_is_written() {
+    fn mode_property_is_passed_as_written() {
         let property = PropertySchema::new("mode", &[Kind::Mode], "permissions");
         let converted = property_schema(&property);
         assert!(converted.as_written);
@@ -142,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_null_says_what_its_type_says() {
+    fn null_replacement_comes_from_the_schema() {
         let mut property = PropertySchema::new("gateway_ip", &[Kind::String], "an address");
         assert_eq!(property_schema(&property).null, None);
         property.null = Some("".into());
@@ -150,12 +151,12 @@ mod tests {
     }
 
     #[test]
-    fn what_is_inside_a_list_of_maps_are_their_keys() {
+    fn list_of_maps_converts_to_nested_keys() {
         let key = PropertySchema::new("key", &[Kind::String], "");
         let list =
             PropertySchema::new("l", &[Kind::List], "").nested(Nested::ListOfKeys(vec![key]));
         let Some(template::Nested::Each(item)) = nested(&list) else {
-            panic!("every item is alike");
+            panic!("expected one schema for all list items");
         };
         assert!(
             matches!(item.nested, Some(template::Nested::Keys(keys)) if keys.contains_key("key"))
@@ -163,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reference_id_that_is_a_secret_attribute_is_secret() {
+    fn secret_reference_attribute_makes_reference_id_secret() {
         let mut schema = TypeSchema::new("T", "");
         schema.attributes =
             vec![provider::AttributeSchema::new("value", Kind::String, "").secret()];

@@ -1,9 +1,9 @@
-//! From what the compiler gives to what the state machine takes: digests, policies, and what the type's provider
-//! promises. Asks the providers whether they accept the properties. Knows nothing of the stored stack.
+//! Converts compiled resources into state machine definitions, with digests, policies and provider
+//! capabilities. Providers validate the properties along the way. Does not read the stored stack.
 
 use std::collections::HashMap;
 
-use anneal_definition::{self as template, CompiledResource, Frontend, Known, Limits, Lookup};
+use anneal_definition::{self as template, CompiledResource, Frontend, KnownValue, Limits, Lookup};
 use anneal_provider::{PropertyPath, Registry, TypeSchema, Values, When, is_hosted};
 use anneal_resource::{
     secrets::{Secrets, masked},
@@ -11,8 +11,8 @@ use anneal_resource::{
 };
 use anneal_statemachine::{
     command::{
-        Definition, DeletionPolicy, Drift, Hook, Placement, Policy, Reference, ReplacementPolicy,
-        Restricted, SetResource, TypeTraits,
+        Definition, DeletionPolicy, DriftPolicy, Hook, Placement, Policy, Reference,
+        ReplacementPolicy, RestrictedActions, SetResource, TypeTraits,
     },
     digest::{Digest, definition_digest, value_digest},
 };
@@ -21,32 +21,33 @@ use serde_json::Value;
 use tokio::runtime::Handle;
 
 use super::{
-    refusal::{Invalid, Refused},
-    stored,
+    blobs,
+    error::{InvalidTemplate, SubmitError},
 };
 
-/// Provider problems that are listed; the rest are only counted.
-pub(super) const PROBLEMS_LISTED: usize = 100;
+/// Maximum number of validation problems to list. Further problems are only counted.
+pub(super) const MAX_LISTED_PROBLEMS: usize = 100;
 
-/// Turns compiled resources into what the state machine takes. Blocks; to be run off the async threads, on a thread that
-/// knows their runtime.
-pub(crate) struct Definer<'a> {
+/// Converts compiled resources into state machine definitions. Blocks, so it must run on a blocking
+/// thread with access to the Tokio runtime.
+pub(crate) struct DefinitionBuilder<'a> {
     frontend: &'a dyn Frontend,
     registry: &'a Registry,
-    /// The document's name, for problems.
+    /// Name of the submitted document, used in diagnostics.
     source: &'a str,
-    /// Whoever declares this is known to another service, and may use nothing that belongs to the members.
-    pub(super) is_for_a_visitor: bool,
-    /// What a definition, once seen, promises: many resources of a large stack are alike.
-    promises: HashMap<Digest, TypeTraits>,
-    invalid: Invalid,
-    /// What each listed problem is about: a resource, and what of it.
+    /// Whether the submitter is a Keystone user, who may not use types that act with the members'
+    /// privileges.
+    pub(super) is_delegated: bool,
+    /// Cached traits of validated definitions. Large stacks contain many identical definitions.
+    traits_cache: HashMap<Digest, TypeTraits>,
+    invalid: InvalidTemplate,
+    /// Resource name and property path of each listed problem.
     paths: Vec<(String, PropertyPath)>,
 }
 
-impl<'a> Definer<'a> {
+impl<'a> DefinitionBuilder<'a> {
     pub(crate) fn new(frontend: &'a dyn Frontend, registry: &'a Registry, source: &'a str) -> Self {
-        let invalid = Invalid {
+        let invalid = InvalidTemplate {
             problems: Vec::new(),
             total: 0,
         };
@@ -54,16 +55,20 @@ impl<'a> Definer<'a> {
             frontend,
             registry,
             source,
-            is_for_a_visitor: false,
-            promises: HashMap::new(),
+            is_delegated: false,
+            traits_cache: HashMap::new(),
             invalid,
             paths: Vec::new(),
         }
     }
 
-    /// A resource. What its provider has against it is gathered for [`Definer::end`].
-    pub(crate) fn define(&mut self, resource: CompiledResource) -> Result<SetResource, Refused> {
-        let fragment = stored::fragment(&resource.fragment);
+    /// Converts one resource. Validation problems are collected and returned by
+    /// [`DefinitionBuilder::finish`].
+    pub(crate) fn define(
+        &mut self,
+        resource: CompiledResource,
+    ) -> Result<SetResource, SubmitError> {
+        let fragment = blobs::encode_fragment(&resource.fragment);
         let definition = match resource.definition {
             Some(definition) => Some(self.definition(&resource.name, definition)?),
             None => None,
@@ -72,20 +77,22 @@ impl<'a> Definer<'a> {
             name: resource.name.into(),
             definition,
             fragment,
-            parameters_used: texts(resource.fragment.parameters),
+            parameters_used: into_shared(resource.fragment.parameters),
         })
     }
 
+    /// Finishes the conversion.
+    ///
     /// # Errors
-    /// Everything that providers have against what was defined, with its place in the document.
-    pub(crate) fn end(mut self, document: &str, limits: &Limits) -> Result<(), Refused> {
+    /// Returns the collected validation problems, with their positions in `document`.
+    pub(crate) fn finish(mut self, document: &str, limits: &Limits) -> Result<(), SubmitError> {
         if self.invalid.total == 0 {
             return Ok(());
         }
-        let places = self.frontend.locator(document, limits);
+        let positions = self.frontend.locator(document, limits);
         for (problem, path) in self.invalid.problems.iter_mut().zip(&self.paths) {
-            if let Some(place) = places.find(&steps(path), RESOURCE_STEPS) {
-                (problem.line, problem.column) = (place.line, place.column);
+            if let Some(position) = positions.find(&document_path(path), RESOURCE_PATH_DEPTH) {
+                (problem.line, problem.column) = (position.line, position.column);
             }
         }
         Err(self.invalid.into())
@@ -95,11 +102,11 @@ impl<'a> Definer<'a> {
         &mut self,
         resource: &str,
         definition: template::Definition,
-    ) -> Result<Definition, Refused> {
+    ) -> Result<Definition, SubmitError> {
         let digest = definition_digest(&definition.type_name, &definition.body);
-        let traits = match self.promises.get(&digest) {
+        let traits = match self.traits_cache.get(&digest) {
             Some(traits) => *traits,
-            None => self.ask_provider(resource, digest, &definition)?,
+            None => self.validate(resource, digest, &definition)?,
         };
         let references = definition
             .references
@@ -115,85 +122,92 @@ impl<'a> Definer<'a> {
             type_name: definition.type_name,
             body: Bytes::from(definition.body),
             references: references.collect(),
-            depends_on: texts(definition.depends_on),
+            depends_on: into_shared(definition.depends_on),
             policy,
             traits,
         })
     }
 
-    fn ask_provider(
+    fn validate(
         &mut self,
         resource: &str,
         digest: Digest,
         definition: &template::Definition,
-    ) -> Result<TypeTraits, Refused> {
+    ) -> Result<TypeTraits, SubmitError> {
         let type_name = &*definition.type_name;
         let (Some(schema), Some(provider)) = (
             self.registry.schema(type_name),
             self.registry.provider(type_name),
         ) else {
-            return Err(Refused::Internal(format!(
-                "{type_name} was compiled and has no provider"
+            return Err(SubmitError::Internal(format!(
+                "type {type_name} was compiled but has no provider"
             )));
         };
-        let is_here = is_hosted(type_name) || schema.source.is_none();
-        if self.is_for_a_visitor && is_here && !schema.has_no_outside {
+        let runs_on_members = is_hosted(type_name) || schema.source.is_none();
+        if self.is_delegated && runs_on_members && !schema.has_no_outside {
             let message = format!(
-                "{type_name} acts with the rights of the members, which only a token of this cluster gives"
+                "{type_name} acts with the privileges of the cluster members, so it requires \
+                 a token issued by this cluster"
             );
-            self.object(resource, PropertyPath::property("type"), message);
+            self.add_problem(resource, PropertyPath::property("type"), message);
         }
         if definition.meta.external_id.is_some() {
-            return Ok(self.reference(resource, digest, schema));
+            return Ok(self.external_traits(resource, digest, schema));
         }
-        let partly = self
+        let evaluated = self
             .frontend
-            .evaluate_partial(&definition.body, &NothingKnown)
-            .map_err(|error| Refused::Internal(error.to_string()))?;
-        let unknown: Vec<PropertyPath> = partly
+            .evaluate_partial(&definition.body, &UnknownValues)
+            .map_err(|error| SubmitError::Internal(error.to_string()))?;
+        let unknown: Vec<PropertyPath> = evaluated
             .unknown
             .iter()
-            .map(|pointer| property_path(&partly.properties, pointer))
+            .map(|pointer| property_path(&evaluated.properties, pointer))
             .collect();
-        let validation = provider.validate(type_name, &partly.properties, &unknown);
+        let validation = provider.validate(type_name, &evaluated.properties, &unknown);
         let diagnostics = Handle::current().block_on(validation);
         let accepted = diagnostics.is_empty();
         for diagnostic in diagnostics {
             let mut path = PropertyPath::property("properties");
             path.0.extend(diagnostic.path.0);
-            // Providers repeat the value that they don't like.
-            let secrets = Secrets::at(&partly.properties, &partly.sensitive);
-            self.object(resource, path, masked(diagnostic.message, &secrets.texts));
+            // Providers may quote the rejected value, so mask secrets.
+            let secrets = Secrets::at(&evaluated.properties, &evaluated.sensitive);
+            self.add_problem(resource, path, masked(diagnostic.message, &secrets.texts));
         }
         let traits = TypeTraits {
             realm: realm(type_name, &definition.body),
-            ..traits(schema, partly.properties, &unknown)
+            ..type_traits(schema, evaluated.properties, &unknown)
         };
-        // One that is not accepted is asked about again, for each resource that has it.
+        // Do not cache invalid definitions, so that every affected resource reports its problems.
         if accepted {
-            self.promises.insert(digest, traits);
+            self.traits_cache.insert(digest, traits);
         }
         Ok(traits)
     }
 
-    /// What stands for an object that exists already: its properties make nothing, so the provider has no say in them.
-    fn reference(&mut self, resource: &str, digest: Digest, schema: &TypeSchema) -> TypeTraits {
-        let traits = traits(schema, Values::new(), &[]).of_reference();
+    /// Returns the traits of a resource with an `external_id`. Its properties are never applied, so
+    /// the provider does not validate them.
+    fn external_traits(
+        &mut self,
+        resource: &str,
+        digest: Digest,
+        schema: &TypeSchema,
+    ) -> TypeTraits {
+        let traits = type_traits(schema, Values::new(), &[]).for_reference();
         let is_readable =
             !schema.capabilities.derived_id && schema.capabilities.looks != When::Never;
         if !is_readable && !schema.stands_for_any {
-            let message = format!("a {} can't be read by an id", schema.name);
+            let message = format!("objects of type {} cannot be read by id", schema.name);
             let path = PropertyPath::property("external_id");
-            self.object(resource, path, message);
+            self.add_problem(resource, path, message);
         } else {
-            self.promises.insert(digest, traits);
+            self.traits_cache.insert(digest, traits);
         }
         traits
     }
 
-    fn object(&mut self, resource: &str, path: PropertyPath, message: String) {
+    fn add_problem(&mut self, resource: &str, path: PropertyPath, message: String) {
         self.invalid.total += 1;
-        if self.invalid.problems.len() >= PROBLEMS_LISTED {
+        if self.invalid.problems.len() >= MAX_LISTED_PROBLEMS {
             return;
         }
         self.invalid.problems.push(anneal_proto::v1::Problem {
@@ -208,10 +222,11 @@ impl<'a> Definer<'a> {
     }
 }
 
-/// Steps to a resource; what is not written there is not of this document.
-pub(super) const RESOURCE_STEPS: usize = 2;
+/// Path depth of a resource in a template. If these steps do not match, the resource is declared in
+/// another document.
+pub(super) const RESOURCE_PATH_DEPTH: usize = 2;
 
-pub(super) fn steps((resource, path): &(String, PropertyPath)) -> Vec<template::Step<'_>> {
+pub(super) fn document_path((resource, path): &(String, PropertyPath)) -> Vec<template::Step<'_>> {
     use anneal_provider::Step;
     let within = path.0.iter().map(|step| match step {
         Step::Name(name) => template::Step::Key(name),
@@ -226,7 +241,7 @@ pub(super) fn steps((resource, path): &(String, PropertyPath)) -> Vec<template::
     .collect()
 }
 
-fn texts(texts: Vec<String>) -> Vec<std::sync::Arc<str>> {
+fn into_shared(texts: Vec<String>) -> Vec<std::sync::Arc<str>> {
     texts.into_iter().map(Into::into).collect()
 }
 
@@ -234,7 +249,7 @@ fn policy(meta: &template::Meta, schema: Option<&TypeSchema>) -> Policy {
     let is_reference = meta.external_id.is_some();
     Policy {
         deletion: match meta.deletion_policy {
-            // It is somebody else's.
+            // Never delete an external object that is only referenced.
             _ if is_reference => DeletionPolicy::Retain,
             template::DeletionPolicy::Delete => DeletionPolicy::Delete,
             template::DeletionPolicy::Retain => DeletionPolicy::Retain,
@@ -246,7 +261,7 @@ fn policy(meta: &template::Meta, schema: Option<&TypeSchema>) -> Policy {
         },
         protect: meta.protect,
         drift: match is_reference {
-            true => Some(Drift::Report),
+            true => Some(DriftPolicy::Report),
             false => meta.drift.map(drift),
         },
         placement: Placement {
@@ -259,69 +274,81 @@ fn policy(meta: &template::Meta, schema: Option<&TypeSchema>) -> Policy {
                 .collect(),
         },
         timeout_ms: meta.timeout_ms,
-        // What was called otherwise before is found by comparison with what is declared now.
+        // Renames are detected later, by comparison with the stored stack.
         moved_from: None,
         hooks: meta
             .hooks
             .iter()
-            .filter_map(|word| Hook::of(word))
+            .filter_map(|word| Hook::from_name(word))
             .collect(),
-        restricted: Restricted {
+        restricted: RestrictedActions {
             update: meta.restricted_actions.contains("update"),
             replace: meta.restricted_actions.contains("replace"),
         },
-        renewed: schema.is_some_and(|schema| schema.renewed),
+        always_update: schema.is_some_and(|schema| schema.renewed),
     }
 }
 
-fn drift(drift: template::DriftPolicy) -> Drift {
+fn drift(drift: template::DriftPolicy) -> DriftPolicy {
     match drift {
-        template::DriftPolicy::Heal => Drift::Heal,
-        template::DriftPolicy::Report => Drift::Report,
+        template::DriftPolicy::Heal => DriftPolicy::Heal,
+        template::DriftPolicy::Report => DriftPolicy::Report,
     }
 }
 
-/// What the provider promises for these properties. One that is given and not known yet counts as given.
-fn traits(schema: &TypeSchema, mut properties: Values, unknown: &[PropertyPath]) -> TypeTraits {
+/// Returns the provider's capabilities for these properties. A property whose value is not known
+/// yet counts as set.
+fn type_traits(
+    schema: &TypeSchema,
+    mut properties: Values,
+    unknown: &[PropertyPath],
+) -> TypeTraits {
     for name in unknown.iter().filter_map(PropertyPath::top) {
         if properties.get(name).is_some_and(Value::is_null) {
             properties.insert(name.to_owned(), Value::String(String::new()));
         }
     }
-    let able = &schema.capabilities;
-    let can_look = able.looks.holds(&properties);
+    let capabilities = &schema.capabilities;
+    let can_look = capabilities.looks.holds(&properties);
     TypeTraits {
         host_bound: schema.is_host_bound(&properties),
-        derived_id: able.derived_id,
-        honours_keys: able.honours_keys.holds(&properties),
-        fences: able.fences.holds(&properties),
-        can_look,
-        named: able.named,
-        cancellable: able.cancellable,
-        lag_ms: u32::try_from(able.lag.as_millis()).unwrap_or(u32::MAX),
-        by_id_only: can_look && !able.finds.holds(&properties),
-        made_anew: schema.is_made_anew(),
-        outlives_engine: able.outlives_engine,
+        derived_id: capabilities.derived_id,
+        honours_keys: capabilities.honours_keys.holds(&properties),
+        fences: capabilities.fences.holds(&properties),
+        can_probe: can_look,
+        id_is_name: capabilities.named,
+        cancellable: capabilities.cancellable,
+        lag_ms: u32::try_from(capabilities.lag.as_millis()).unwrap_or(u32::MAX),
+        by_id_only: can_look && !capabilities.finds.holds(&properties),
+        replace_only: schema.is_recreated_with_dependencies(),
+        outlives_engine: capabilities.outlives_engine,
         realm: 0,
     }
 }
 
-/// How keys of a configuration begin that lead nowhere else: they say how calls are made, and what objects are marked with.
-const OF_NO_REALM: [&str; 5] = ["default_", "ignore_", "max_", "retry_", "skip_"];
+/// Prefixes of provider configuration keys that do not affect the realm. Such keys only control
+/// call behaviour or default tags.
+const NON_REALM_KEY_PREFIXES: [&str; 5] = ["default_", "ignore_", "max_", "retry_", "skip_"];
 
-/// Tells apart where configurations lead, as far as may be seen of them.
+/// Hashes the non-secret provider configuration into a realm, which distinguishes targets such as
+/// regions. Returns 0 if no realm applies.
 fn realm(type_name: &str, body: &[u8]) -> u32 {
     let config = template::provider::ProviderConfig::of(body).ok().flatten();
-    let Some(Value::Object(mut open)) = config.filter(|_| is_hosted(type_name)).map(|it| it.open)
+    let Some(Value::Object(mut open)) = config.filter(|_| is_hosted(type_name)).map(|it| it.public)
     else {
         return 0;
     };
-    open.retain(|key, _| !OF_NO_REALM.iter().any(|begins| key.starts_with(begins)));
+    open.retain(|key, _| {
+        !NON_REALM_KEY_PREFIXES
+            .iter()
+            .any(|prefix| key.starts_with(prefix))
+    });
     let [one, two, three, four, ..] = value_digest(&canonical(&Value::Object(open))).0;
     u32::from_be_bytes([one, two, three, four])
 }
 
-/// A JSON pointer as a path; whether a step is a position or a key, the values say.
+/// Converts a JSON pointer to a property path. `properties` determines whether a segment is an
+/// index or a key.
 pub(crate) fn property_path(properties: &Values, pointer: &str) -> PropertyPath {
     let mut path = PropertyPath::default();
     let mut within: Option<&Value> = None;
@@ -342,19 +369,19 @@ pub(crate) fn property_path(properties: &Values, pointer: &str) -> PropertyPath 
     path
 }
 
-/// Before anything is made, no attribute is known.
-pub struct NothingKnown;
+/// A [`Lookup`] in which every value is unknown, as is the case before any resource is created.
+pub struct UnknownValues;
 
-impl Lookup for NothingKnown {
+impl Lookup for UnknownValues {
     fn stack_id(&self) -> Option<String> {
         None
     }
 
-    fn reference_id(&self, _resource: &str) -> Option<Known> {
+    fn reference_id(&self, _resource: &str) -> Option<KnownValue> {
         None
     }
 
-    fn attribute(&self, _resource: &str, _attribute: &str) -> Option<Known> {
+    fn attribute(&self, _resource: &str, _attribute: &str) -> Option<KnownValue> {
         None
     }
 }
@@ -368,13 +395,13 @@ mod tests {
 
     fn values(json: Value) -> Values {
         let Value::Object(map) = json else {
-            panic!("a map");
+            panic!("expected a JSON object");
         };
         map
     }
 
     #[test]
-    fn a_pointer_is_read_by_what_it_points_into() {
+    fn pointer_segments_are_resolved_against_the_value() {
         let properties = values(json!({"a/b": [{"0": null}], "m": {"1": [null]}}));
         assert_eq!(
             property_path(&properties, "/a~1b/0/0").to_string(),
@@ -384,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn a_promise_that_hangs_on_a_property_holds_also_while_its_value_is_not_known() {
+    fn conditional_capability_applies_while_property_is_unknown() {
         let mut schema = TypeSchema::new("T", "");
         schema.capabilities.looks = When::WithProperty("read".to_owned());
         schema.scope = Scope::HostBoundUnless {
@@ -392,13 +419,13 @@ mod tests {
             value: "cluster".to_owned(),
         };
         let unknown = [PropertyPath::property("read")];
-        let promised = traits(
+        let actual = type_traits(
             &schema,
             values(json!({"read": null, "scope": "cluster"})),
             &unknown,
         );
-        assert!(promised.can_look && !promised.host_bound);
-        let promised = traits(&schema, values(json!({"read": null})), &[]);
-        assert!(!promised.can_look && promised.host_bound);
+        assert!(actual.can_probe && !actual.host_bound);
+        let actual = type_traits(&schema, values(json!({"read": null})), &[]);
+        assert!(!actual.can_probe && actual.host_bound);
     }
 }

@@ -10,35 +10,35 @@ use anneal_proto::v1;
 use anneal_statemachine::level::Feature;
 
 use super::{
-    inside::Shown,
+    error::SubmitError,
+    nested::NestedTemplateView,
     prepare::Compiler,
-    reading::{StackNow, Stored},
-    refusal::Refused,
+    reader::{CurrentStack, StackReader},
 };
 
 /// The stack that a submission updates.
 pub(super) struct DeployedStack<'a> {
     compiler: &'a Compiler,
-    stored: &'a dyn Stored,
+    stored: &'a dyn StackReader,
     header: &'a v1::SubmitHeader,
-    now: &'a StackNow,
+    now: &'a CurrentStack,
     /// The groups of the deployed revision, compiled on first use. An `OS::stack_id` output is not
     /// stored unless another resource refers to it and its whole template was created.
-    groups: OnceCell<Result<Option<Shown>, Refused>>,
+    groups: OnceCell<Result<Option<NestedTemplateView>, SubmitError>>,
 }
 
 impl<'a> DeployedStack<'a> {
     pub(super) fn new(
         compiler: &'a Compiler,
-        stored: &'a dyn Stored,
+        stored: &'a dyn StackReader,
         header: &'a v1::SubmitHeader,
-        now: &'a StackNow,
+        current: &'a CurrentStack,
     ) -> Self {
         Self {
             compiler,
             stored,
             header,
-            now,
+            now: current,
             groups: OnceCell::new(),
         }
     }
@@ -47,17 +47,17 @@ impl<'a> DeployedStack<'a> {
     ///
     /// # Errors
     /// If the stack could not be read. The compilation may then have chosen the wrong members.
-    pub(super) fn finish(self) -> Result<(), Refused> {
+    pub(super) fn finish(self) -> Result<(), SubmitError> {
         self.groups.into_inner().transpose().map(drop)
     }
 
-    fn groups(&self) -> Option<&Shown> {
+    fn groups(&self) -> Option<&NestedTemplateView> {
         let groups = self.groups.get_or_init(|| {
             let names = (&*self.header.namespace, &*self.header.name);
             let compiler = self.compiler;
-            match compiler.inside(self.stored, names, self.now, ALL_GROUPS) {
+            match compiler.nested_template(self.stored, names, self.now, ALL_GROUPS) {
                 // A revision that no longer compiles must not block the update that fixes it.
-                Err(Refused::Invalid(_)) => Ok(None),
+                Err(SubmitError::Invalid(_)) => Ok(None),
                 other => other,
             }
         });

@@ -1,47 +1,50 @@
-//! The difference between what was declared and what the stack is, by digest. Pure; knows nothing of texts.
+//! Computes the difference between a compiled declaration and the stored stack by comparing
+//! digests. Has no side effects and does not parse templates.
 
 use std::collections::HashMap;
 
 use anneal_proto::v1;
 use anneal_statemachine::{
     command::{
-        Blob, Difference, Drift, OnFailure, Policy, ReplacementPolicy, SetResource, StackOptions,
+        Blob, Difference, DriftPolicy, OnFailure, Policy, ReplacementPolicy, SetResource,
+        StackOptions,
     },
     id::{StackId, Text},
     row::DesiredRow,
 };
 
 use super::{
-    reading::{StackNow, Stored, each_desired},
-    refusal::Refused,
+    error::SubmitError,
+    reader::{CurrentStack, StackReader, each_desired},
 };
 
-/// Characters of a tag, as in Heat.
-const TAG_LIMIT: usize = 80;
+/// Maximum length of a tag in characters, as in Heat.
+const MAX_TAG_CHARS: usize = 80;
 
-/// A whole declaration, compiled.
+/// The compiled declaration of a whole stack.
 #[derive(Debug, Clone)]
-pub(crate) struct Declared {
-    /// What every resource should be, in dependency order.
+pub(crate) struct StackDeclaration {
+    /// Desired resources, in dependency order.
     pub(crate) resources: Vec<SetResource>,
     pub(crate) head: Blob,
     pub(crate) parameters: Blob,
     pub(crate) options: StackOptions,
-    /// Resources that stand for others which are not known yet.
-    pub(crate) awaiting: Vec<String>,
+    /// Groups and nested templates whose contents are not known yet.
+    pub(crate) deferred: Vec<String>,
 }
 
-/// Whether a resource that is not declared stays all the same, until it is known whether it is.
-fn may_be_declared(name: &str, awaiting: &[String]) -> bool {
+/// Returns whether `name` lies inside a deferred group or template. Such a resource is kept until
+/// the contents are known.
+fn is_inside_deferred(name: &str, deferred: &[String]) -> bool {
     let is_within = |outer: &String| {
         let rest = name.strip_prefix(outer.as_str());
         rest.is_some_and(|rest| rest.starts_with('/'))
     };
-    awaiting.iter().any(is_within)
+    deferred.iter().any(is_within)
 }
 
-/// What leads from nothing to what was declared.
-pub(crate) fn from_nothing(declared: Declared) -> Difference {
+/// Returns the difference that creates a new stack.
+pub(crate) fn for_new_stack(declared: StackDeclaration) -> Difference {
     Difference {
         set: declared.resources,
         remove: Vec::new(),
@@ -52,35 +55,39 @@ pub(crate) fn from_nothing(declared: Declared) -> Difference {
     }
 }
 
-/// What leads from what the stack is to what was declared.
-pub(crate) fn from_now(stored: &dyn Stored, now: &StackNow, declared: Declared) -> Difference {
-    let (set, mut remove) = resources(stored, now.id, declared.resources);
-    remove.retain(|name| !may_be_declared(name, &declared.awaiting));
+/// Returns the difference between the stored stack and `declared`.
+pub(crate) fn for_existing_stack(
+    stored: &dyn StackReader,
+    current: &CurrentStack,
+    declared: StackDeclaration,
+) -> Difference {
+    let (set, mut remove) = diff_resources(stored, current.id, declared.resources);
+    remove.retain(|name| !is_inside_deferred(name, &declared.deferred));
     Difference {
         set,
         remove,
-        head: Some(declared.head).filter(|head| now.head != Some(head.digest)),
+        head: Some(declared.head).filter(|head| current.head != Some(head.digest)),
         parameters: Some(declared.parameters)
-            .filter(|parameters| now.parameters != Some(parameters.digest)),
-        options: Some(declared.options).filter(|options| now.options != *options),
+            .filter(|parameters| current.parameters != Some(parameters.digest)),
+        options: Some(declared.options).filter(|options| current.options != *options),
         ..Difference::default()
     }
 }
 
-fn resources(
-    stored: &dyn Stored,
+fn diff_resources(
+    stored: &dyn StackReader,
     stack: StackId,
     declared: Vec<SetResource>,
 ) -> (Vec<SetResource>, Vec<Text>) {
-    let places: HashMap<Text, usize> = declared
+    let positions: HashMap<Text, usize> = declared
         .iter()
         .enumerate()
-        .map(|(place, set)| (set.name.clone(), place))
+        .map(|(position, set)| (set.name.clone(), position))
         .collect();
     let mut unchanged = vec![false; declared.len()];
     let mut remove = Vec::new();
-    each_desired(stored, stack, |name, desired| match places.get(&name) {
-        Some(&place) => unchanged[place] = is_same(&desired, &declared[place]),
+    each_desired(stored, stack, |name, desired| match positions.get(&name) {
+        Some(&position) => unchanged[position] = is_unchanged(&desired, &declared[position]),
         None => remove.push(name),
     });
     let mut unchanged = unchanged.into_iter();
@@ -91,11 +98,11 @@ fn resources(
     (set, remove)
 }
 
-/// Whether setting it would change nothing at all.
-pub(crate) fn is_same(desired: &DesiredRow, set: &SetResource) -> bool {
-    let beside =
+/// Returns whether applying `set` would leave the desired state unchanged.
+pub(crate) fn is_unchanged(desired: &DesiredRow, set: &SetResource) -> bool {
+    let same_source =
         desired.fragment == set.fragment.digest && *desired.parameters_used == *set.parameters_used;
-    let within = match &set.definition {
+    let same_definition = match &set.definition {
         None => desired.definition.is_none(),
         Some(definition) => {
             desired.definition == Some(definition.digest)
@@ -104,24 +111,25 @@ pub(crate) fn is_same(desired: &DesiredRow, set: &SetResource) -> bool {
                 && desired.traits == definition.traits
         }
     };
-    beside && within
+    same_source && same_definition
 }
 
-/// Of one text of a resource. What says `create_first` was stored as if it said nothing before the cluster's level knew the
-/// difference (see `statemachine/src/level.rs`): that alone is no change.
+/// Compares two policies compiled from the same source. Older feature levels stored `create_first`
+/// as the default policy (see `statemachine/src/level.rs`), so that difference alone is not a
+/// change.
 fn is_same_policy(stored: Option<&Policy>, declared: &Policy) -> bool {
     let mut stored = stored.cloned().unwrap_or_default();
-    let (was, is) = (stored.replacement, declared.replacement);
-    if (was, is) == (ReplacementPolicy::ByType, ReplacementPolicy::CreateFirst) {
-        stored.replacement = is;
+    let (old, new) = (stored.replacement, declared.replacement);
+    if (old, new) == (ReplacementPolicy::ByType, ReplacementPolicy::CreateFirst) {
+        stored.replacement = new;
     }
-    // To have been called otherwise once is no change.
+    // A past rename is not a change.
     stored.moved_from.clone_from(&declared.moved_from);
     stored == *declared
 }
 
-/// The options as they are to be: what is not given stays.
-pub(crate) fn options(given: Option<v1::StackOptions>, before: StackOptions) -> StackOptions {
+/// Applies the given options to the previous ones. Omitted options keep their values.
+pub(crate) fn merge_options(given: Option<v1::StackOptions>, before: StackOptions) -> StackOptions {
     let given = given.unwrap_or_default();
     let on_failure = match given.on_failure() {
         v1::OnFailure::Unspecified => before.on_failure,
@@ -131,8 +139,8 @@ pub(crate) fn options(given: Option<v1::StackOptions>, before: StackOptions) -> 
     };
     let drift = match given.drift() {
         v1::DriftPolicy::Unspecified => before.drift,
-        v1::DriftPolicy::Heal => Drift::Heal,
-        v1::DriftPolicy::Report => Drift::Report,
+        v1::DriftPolicy::Heal => DriftPolicy::Heal,
+        v1::DriftPolicy::Report => DriftPolicy::Report,
     };
     let some_unless_zero = |given: u64| Some(given).filter(|given| *given > 0);
     StackOptions {
@@ -153,29 +161,34 @@ pub(crate) fn options(given: Option<v1::StackOptions>, before: StackOptions) -> 
     }
 }
 
-/// The tags as they are to be, by Heat's rules: what is not given stays.
+/// Validates and deduplicates the given tags by Heat's rules. If `given` is `None`, keeps the
+/// previous tags.
 ///
 /// # Errors
-/// All that can be none.
-pub(crate) fn tags(given: Option<&v1::Tags>, before: Box<[Text]>) -> Result<Box<[Text]>, Refused> {
+/// Returns an error that lists every invalid tag.
+pub(crate) fn merge_tags(
+    given: Option<&v1::Tags>,
+    before: Box<[Text]>,
+) -> Result<Box<[Text]>, SubmitError> {
     let Some(given) = given else {
         return Ok(before);
     };
     let mut tags: Vec<Text> = Vec::new();
-    let mut wrong = Vec::new();
+    let mut invalid = Vec::new();
     for tag in given.tags.iter().map(|tag| tag.trim()) {
-        let fits = (1..=TAG_LIMIT).contains(&tag.chars().count());
+        let fits = (1..=MAX_TAG_CHARS).contains(&tag.chars().count());
         if !fits || tag.contains(',') || tag.contains(char::is_control) {
-            wrong.push(format!("`{tag}`"));
+            invalid.push(format!("`{tag}`"));
         } else if !tags.iter().any(|known| **known == *tag) {
             tags.push(tag.into());
         }
     }
-    match wrong.is_empty() {
+    match invalid.is_empty() {
         true => Ok(tags.into()),
-        false => Err(Refused::Argument(format!(
-            "a tag has 1 to {TAG_LIMIT} characters, and no commas: {}",
-            wrong.join(", ")
+        false => Err(SubmitError::Argument(format!(
+            "invalid tags (a tag must have 1 to {MAX_TAG_CHARS} characters and no commas or \
+             control characters): {}",
+            invalid.join(", ")
         ))),
     }
 }
@@ -190,7 +203,7 @@ pub(crate) mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::submit::{fake::Shelf, stored::blob};
+    use crate::submit::{blobs::blob, fake::FakeStore};
 
     pub(crate) fn resource(name: &str, body: &'static str) -> SetResource {
         SetResource {
@@ -209,33 +222,36 @@ pub(crate) mod tests {
         }
     }
 
-    pub(crate) fn declared(resources: Vec<SetResource>) -> Declared {
-        Declared {
+    pub(crate) fn declared(resources: Vec<SetResource>) -> StackDeclaration {
+        StackDeclaration {
             resources,
             head: blob(b"head".to_vec()),
             parameters: blob(b"parameters".to_vec()),
             options: StackOptions::default(),
-            awaiting: Vec::new(),
+            deferred: Vec::new(),
         }
     }
 
     #[test]
-    fn tags_are_kept_replaced_or_taken_away_and_all_wrong_ones_are_told() {
+    fn tags_are_kept_replaced_cleared_and_validated() {
         let before: Box<[Text]> = ["old".into()].into();
         let given = |tags: &[&str]| v1::Tags {
             tags: tags.iter().map(ToString::to_string).collect(),
         };
-        assert_eq!(tags(None, before.clone()), Ok(before.clone()));
-        assert_eq!(tags(Some(&given(&[])), before.clone()), Ok(Box::default()));
+        assert_eq!(merge_tags(None, before.clone()), Ok(before.clone()));
+        assert_eq!(
+            merge_tags(Some(&given(&[])), before.clone()),
+            Ok(Box::default())
+        );
         let two: Box<[Text]> = ["b".into(), "a".into()].into();
         let twice = given(&["b", " a ", "b"]);
-        assert_eq!(tags(Some(&twice), before.clone()), Ok(two));
+        assert_eq!(merge_tags(Some(&twice), before.clone()), Ok(two));
         let long = "x".repeat(81);
-        let refused = tags(Some(&given(&["a,b", "ok", "", &long])), before);
-        let said = refused.unwrap_err().to_string();
+        let refused = merge_tags(Some(&given(&["a,b", "ok", "", &long])), before);
+        let message = refused.unwrap_err().to_string();
         assert!(
-            said.contains("`a,b`, ``, `xxx") && !said.contains("ok"),
-            "{said}"
+            message.contains("`a,b`, ``, `xxx") && !message.contains("ok"),
+            "{message}"
         );
     }
 
@@ -244,88 +260,91 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn the_same_declaration_again_is_no_difference() {
+    fn identical_declaration_yields_empty_difference() {
         let resources = || {
             (0..1200)
                 .map(|n| resource(&format!("r{n}"), "body"))
                 .collect()
         };
-        let shelf = Shelf::with(from_nothing(declared(resources())));
-        let now = shelf.stack("default", "web").unwrap();
-        let difference = from_now(&shelf, &now, declared(resources()));
+        let store = FakeStore::with(for_new_stack(declared(resources())));
+        let current = store.stack("default", "web").unwrap();
+        let difference = for_existing_stack(&store, &current, declared(resources()));
         assert_eq!(difference, Difference::default());
     }
 
     #[test]
-    fn only_what_is_new_gone_or_different_is_in_the_difference() {
-        let shelf = Shelf::with(from_nothing(declared(vec![
+    fn difference_contains_only_added_changed_and_removed_resources() {
+        let store = FakeStore::with(for_new_stack(declared(vec![
             resource("a", "1"),
             resource("b", "1"),
             resource("c", "1"),
         ])));
-        let now = shelf.stack("default", "web").unwrap();
+        let current = store.stack("default", "web").unwrap();
         let declaration = declared(vec![
             resource("d", "1"),
             resource("b", "2"),
             resource("c", "1"),
         ]);
-        let difference = from_now(&shelf, &now, declaration);
+        let difference = for_existing_stack(&store, &current, declaration);
         assert_eq!(
             names(&difference.set),
             ["d", "b"],
-            "in the order of the declaration"
+            "resources should be in declaration order"
         );
         assert_eq!(difference.remove, ["a".into()]);
         assert_eq!((difference.head, difference.options), (None, None));
     }
 
     #[test]
-    fn a_policy_alone_is_a_difference_and_the_default_one_is_none() {
-        let shelf = Shelf::with(from_nothing(declared(vec![resource("a", "1")])));
-        let before = shelf.desired(StackId(1), "a").unwrap();
+    fn policy_change_is_a_difference_but_default_policy_is_not() {
+        let store = FakeStore::with(for_new_stack(declared(vec![resource("a", "1")])));
+        let before = store.desired(StackId(1), "a").unwrap();
         let mut after = resource("a", "1");
-        assert!(is_same(&before, &after));
+        assert!(is_unchanged(&before, &after));
         after.definition.as_mut().unwrap().policy.protect = true;
-        assert!(!is_same(&before, &after));
+        assert!(!is_unchanged(&before, &after));
         after.definition = None;
-        assert!(!is_same(&before, &after));
-        let left_out = DesiredRow {
+        assert!(!is_unchanged(&before, &after));
+        let excluded = DesiredRow {
             definition: None,
             revision: Revision(9),
             ..before
         };
-        assert!(is_same(&left_out, &after));
+        assert!(is_unchanged(&excluded, &after));
     }
 
     #[test]
-    fn an_order_that_the_log_could_not_say_yet_is_no_difference() {
-        let shelf = Shelf::with(from_nothing(declared(vec![resource("a", "1")])));
-        let before = shelf.desired(StackId(1), "a").unwrap();
+    fn create_first_stored_as_default_is_not_a_difference() {
+        let store = FakeStore::with(for_new_stack(declared(vec![resource("a", "1")])));
+        let before = store.desired(StackId(1), "a").unwrap();
         let with = |replacement| {
             let mut after = resource("a", "1");
             after.definition.as_mut().unwrap().policy.replacement = replacement;
             after
         };
-        assert!(is_same(&before, &with(ReplacementPolicy::CreateFirst)));
-        assert!(!is_same(&before, &with(ReplacementPolicy::DeleteFirst)));
+        assert!(is_unchanged(&before, &with(ReplacementPolicy::CreateFirst)));
+        assert!(!is_unchanged(
+            &before,
+            &with(ReplacementPolicy::DeleteFirst)
+        ));
     }
 
     #[test]
-    fn options_that_are_not_given_stay_and_zero_means_none() {
+    fn omitted_options_are_kept_and_zero_clears_them() {
         let before = StackOptions {
             timeout_ms: Some(5),
             parallelism: Some(3),
             protect: true,
             ..StackOptions::default()
         };
-        assert_eq!(options(None, before.clone()), before);
+        assert_eq!(merge_options(None, before.clone()), before);
         let given = v1::StackOptions {
             timeout_ms: Some(0),
             parallelism: Some(0),
             on_failure: v1::OnFailure::Halt.into(),
             ..Default::default()
         };
-        let after = options(Some(given), before);
+        let after = merge_options(Some(given), before);
         assert_eq!((after.timeout_ms, after.parallelism), (None, None));
         assert_eq!(after.on_failure, OnFailure::Halt);
         assert!(after.protect);

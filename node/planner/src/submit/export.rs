@@ -1,26 +1,25 @@
-//! A stack as Heat exports it: taken apart into a template with what goes with it, and the ids of the objects that its resources
-//! take over. Knows nothing of how it was come by.
+//! Parses a stack in Heat's export format into a template, its environment and files, and the ids
+//! of the objects to adopt.
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use anneal_definition::ParameterValues;
 use anneal_proto::v1;
-use anneal_template::{as_json, note_group};
+use anneal_template::{adopt_group, as_json};
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use super::{receive::Text, refusal::Refused};
+use super::{error::SubmitError, receive::SubmittedFile};
 
-/// An exported stack. What is not here is for people.
+/// An exported stack. The other fields of the format are informational and ignored.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Export {
-    /// The template.
     template: Value,
-    /// The environment, with the parameters.
+    /// The environment, including the parameters.
     #[serde(default)]
     environment: Option<Map<String, Value>>,
-    /// Names and contents.
+    /// File contents by name.
     #[serde(default)]
     files: Option<BTreeMap<String, Value>>,
     #[serde(default)]
@@ -30,40 +29,42 @@ pub(crate) struct Export {
 }
 
 impl Export {
-    /// Reads one.
+    /// Parses an exported stack.
     ///
     /// # Errors
-    /// If it is no such thing.
-    pub(crate) fn read(text: &Text) -> Result<Self, Refused> {
+    /// Returns an error if `text` is not JSON in the export format.
+    pub(crate) fn parse(text: &SubmittedFile) -> Result<Self, SubmitError> {
         let read: Result<Self, _> = serde_json::from_slice(&text.data);
         read.map_err(|error| {
-            Refused::Argument(format!(
-                "{} is no exported stack, as `openstack stack export` or `anneal stack export` writes it: {error}",
+            SubmitError::Argument(format!(
+                "{} is not a stack export as written by `openstack stack export` or `anneal \
+                 stack export`: {error}",
                 text.name
             ))
         })
     }
 
-    /// The template as a document of this name.
-    pub(crate) fn document(&self, name: &str) -> Text {
+    /// Returns the template as a document called `name`.
+    pub(crate) fn document(&self, name: &str) -> SubmittedFile {
         let data = match &self.template {
             Value::String(text) => text.clone(),
             other => other.to_string(),
         };
-        Text {
+        SubmittedFile {
             name: name.to_owned(),
             data: data.into(),
         }
     }
 
-    /// The environment, without what says nothing: Heat writes all of its sections.
-    pub(crate) fn environment(&self, name: &str) -> Option<Text> {
+    /// Returns the environment without empty sections. Heat exports every section, even unused
+    /// ones.
+    pub(crate) fn environment(&self, name: &str) -> Option<SubmittedFile> {
         let mut environment = self.environment.clone()?;
-        environment.retain(|_, section| !says_nothing(section));
+        environment.retain(|_, section| !is_empty_value(section));
         if let Some(Value::Object(registry)) = environment.get_mut("resource_registry") {
-            registry.retain(|_, entry| !says_nothing(entry));
+            registry.retain(|_, entry| !is_empty_value(entry));
         }
-        Some(Text {
+        Some(SubmittedFile {
             name: name.to_owned(),
             data: Value::Object(environment).to_string().into(),
         })
@@ -84,36 +85,36 @@ impl Export {
         Some(v1::Tags { tags })
     }
 
-    /// What its resources have, also in nested stacks.
-    pub(crate) fn left(&self) -> Left {
+    /// Collects the objects and resource data of the export, including nested stacks.
+    pub(crate) fn state(&self) -> ExportedState {
         let template = match &self.template {
             Value::String(text) => as_json(text).ok(),
             other => Some(other.to_string()),
         };
         let template = template.and_then(|text| serde_json::from_str(&text).ok());
-        let mut left = Left::default();
+        let mut state = ExportedState::default();
         let template: Value = template.unwrap_or_default();
-        for (name, resource) in within_each_other(self.resources.iter().flatten()) {
+        for (name, resource) in nest_by_path(self.resources.iter().flatten()) {
             let type_name = template["resources"][&name]["type"].as_str();
-            left.gather(name, type_name.unwrap_or_default(), &resource);
+            state.collect_resource(name, type_name.unwrap_or_default(), &resource);
         }
-        left
+        state
     }
 }
 
-/// What an exported stack has left of its resources, by their names here.
+/// The state of an exported stack's resources, keyed by their Anneal names.
 #[derive(Debug, Clone, Default)]
-pub struct Left {
-    /// Their objects.
+pub struct ExportedState {
+    /// Physical ids of the objects to import.
     pub(crate) imports: Vec<v1::Import>,
-    /// What else was known of those that were complete: a JSON object.
-    pub(crate) known: BTreeMap<String, Bytes>,
-    /// What groups had, as the parameter values of a stack before.
+    /// The `resource_data` of each completed resource, as a JSON object.
+    pub(crate) resource_data: BTreeMap<String, Bytes>,
+    /// Group membership, encoded as the parameter values of a previous revision.
     pub(crate) groups: ParameterValues,
 }
 
-impl Left {
-    fn gather(&mut self, path: String, type_name: &str, resource: &Value) {
+impl ExportedState {
+    fn collect_resource(&mut self, path: String, type_name: &str, resource: &Value) {
         let Some(inner) = resource["resources"].as_object() else {
             if let Some(id) = resource["resource_id"].as_str().filter(|id| !id.is_empty()) {
                 self.imports.push(v1::Import {
@@ -124,43 +125,43 @@ impl Left {
             if resource["status"] == "COMPLETE" && resource["action"] != "INIT" {
                 let data = resource["resource_data"].as_object().cloned();
                 let data = Value::from(data.unwrap_or_default());
-                self.known.insert(path, data.to_string().into());
+                self.resource_data.insert(path, data.to_string().into());
             }
             return;
         };
-        // One resource here.
+        // A deployment group is a nested stack in Heat, but a single resource in Anneal.
         if type_name.ends_with("DeploymentGroup") {
             if inner.values().all(|it| it["status"] == "COMPLETE") {
-                self.known.insert(path, Bytes::from_static(b"{}"));
+                self.resource_data.insert(path, Bytes::from_static(b"{}"));
             }
             return;
         }
         let names: Vec<String> = inner.keys().cloned().collect();
-        let here = note_group(&mut self.groups, &path, type_name, &names);
+        let local_name = adopt_group(&mut self.groups, &path, type_name, &names);
         let declared = &resource["template"]["resources"];
-        for ((name, resource), here) in inner.iter().zip(here) {
+        for ((name, resource), local_name) in inner.iter().zip(local_name) {
             let type_name = declared[name]["type"].as_str().unwrap_or_default();
-            self.gather(format!("{path}/{here}"), type_name, resource);
+            self.collect_resource(format!("{path}/{local_name}"), type_name, resource);
         }
     }
 }
 
-/// Resources that are side by side and have paths, as this cluster exports them, each in the one that it belongs to, as Heat does.
-fn within_each_other<'a>(
+/// Converts Anneal's flat, path-keyed resources to Heat's nested structure.
+fn nest_by_path<'a>(
     resources: impl Iterator<Item = (&'a String, &'a Value)>,
 ) -> Map<String, Value> {
     let mut all = Value::Null;
-    // Whatever others are within comes before them.
-    // A path with `//` is a group's internal resource, such as a pause, and not a member.
+    // Parents sort before their children. A path with `//` is a group's internal resource, such as
+    // a pause, and not a member.
     for (path, resource) in resources.filter(|(path, _)| !path.contains("//")) {
-        let mut place = &mut all;
+        let mut slot = &mut all;
         for (depth, name) in path.split('/').enumerate() {
             if depth > 0 {
-                place = &mut place["resources"];
+                slot = &mut slot["resources"];
             }
-            place = &mut place[name];
+            slot = &mut slot[name];
         }
-        place.clone_from(resource);
+        slot.clone_from(resource);
     }
     match all {
         Value::Object(all) => all,
@@ -168,7 +169,7 @@ fn within_each_other<'a>(
     }
 }
 
-fn says_nothing(value: &Value) -> bool {
+fn is_empty_value(value: &Value) -> bool {
     match value {
         Value::Null => true,
         Value::Array(items) => items.is_empty(),
@@ -187,18 +188,18 @@ mod tests {
             "template": {"resources": {"g": {"type": "OS::Heat::AutoScalingGroup"}}},
             "resources": {"g": {}, "g//pause1": {"resource_id": "p"}, "g/3": {"resource_id": "s"}}
         }"#;
-        let text = Text {
+        let text = SubmittedFile {
             name: "web.json".to_owned(),
             data: data.into(),
         };
-        let imports = Export::read(&text).unwrap().left().imports;
+        let imports = Export::parse(&text).unwrap().state().imports;
         let names: Vec<&str> = imports.iter().map(|import| &*import.resource).collect();
         assert_eq!(names, ["g/3"]);
     }
 
     #[test]
-    fn what_heat_exports_is_taken_apart() {
-        let text = Text {
+    fn heat_export_is_parsed() {
+        let text = SubmittedFile {
             name: "web.json".to_owned(),
             data: r#"{
                 "name": "web", "id": "1-2", "action": "CREATE", "status": "COMPLETE", "project_id": "p",
@@ -224,12 +225,12 @@ mod tests {
             }"#
             .into(),
         };
-        let export = Export::read(&text).unwrap();
+        let export = Export::parse(&text).unwrap();
         let import = |resource: &str, physical_id: &str| v1::Import {
             resource: resource.to_owned(),
             physical_id: physical_id.to_owned(),
         };
-        let left = export.left();
+        let state = export.state();
         let imports = [
             import("group/0", "s-2"),
             import("group/1", "s-3"),
@@ -237,21 +238,25 @@ mod tests {
             import("secret", "r"),
             import("server", "s-1"),
         ];
-        assert_eq!(left.imports, imports);
-        let known: Vec<(&str, &[u8])> = left.known.iter().map(|(k, v)| (&**k, &**v)).collect();
+        assert_eq!(state.imports, imports);
+        let known: Vec<(&str, &[u8])> = state
+            .resource_data
+            .iter()
+            .map(|(k, v)| (&**k, &**v))
+            .collect();
         let secret: &[u8] = b"{\"value\":\"x\"}";
         assert_eq!(known, [("deployed", &b"{}"[..]), ("secret", secret)]);
-        assert!(left.groups.keys().eq(["$group.group", "$group.scaled"]));
+        assert!(state.groups.keys().eq(["$group.group", "$group.scaled"]));
         let environment = export.environment("e").unwrap();
         let environment: Value = serde_json::from_slice(&environment.data).unwrap();
-        let said = serde_json::json!({"parameters": {"size": 2}, "resource_registry": {}});
-        assert_eq!(environment, said);
+        let expected = serde_json::json!({"parameters": {"size": 2}, "resource_registry": {}});
+        assert_eq!(environment, expected);
         assert_eq!(export.files().count(), 1);
         assert_eq!(export.tags().unwrap().tags, ["blue"]);
-        let other = Text {
+        let other = SubmittedFile {
             data: "heat_template_version: 2021-04-16".into(),
             ..text
         };
-        assert!(Export::read(&other).is_err());
+        assert!(Export::parse(&other).is_err());
     }
 }

@@ -1,4 +1,4 @@
-//! A stored stack on a shelf, for tests of what reads one.
+//! An in-memory `StackReader` implementation for tests.
 
 use std::collections::BTreeMap;
 
@@ -13,13 +13,13 @@ use anneal_statemachine::{
 use bytes::Bytes;
 
 use super::{
-    reading::{PAGE, Page, StackNow, Stored},
-    refusal::Refused,
+    error::SubmitError,
+    reader::{CurrentStack, DesiredPage, PAGE, StackReader},
 };
 
-/// The one stack `default/web`, with its past.
+/// Stores the single stack `default/web` and its revision history.
 #[derive(Default)]
-pub(crate) struct Shelf {
+pub(crate) struct FakeStore {
     revision: u64,
     settled: u64,
     options: StackOptions,
@@ -32,17 +32,17 @@ pub(crate) struct Shelf {
     past: BTreeMap<(u64, Text), Option<DesiredRow>>,
 }
 
-impl Shelf {
-    /// After one change, which settled.
+impl FakeStore {
+    /// Creates a stack whose first revision is `difference` and has settled.
     pub(crate) fn with(difference: Difference) -> Self {
-        let mut shelf = Self::default();
-        shelf.take(difference);
-        shelf.settled = 1;
-        shelf
+        let mut store = Self::default();
+        store.apply(difference);
+        store.settled = 1;
+        store
     }
 
-    /// Takes a change, as the state machine does.
-    pub(crate) fn take(&mut self, difference: Difference) {
+    /// Applies a change as the state machine would.
+    pub(crate) fn apply(&mut self, difference: Difference) {
         self.revision += 1;
         let before = RevisionRow {
             head: self.head,
@@ -50,7 +50,7 @@ impl Shelf {
             options: self.options.clone(),
             wall_ms: 0,
             rollback_to: None,
-            by: None,
+            author: None,
             trace: None,
         };
         self.revisions.insert(self.revision, before);
@@ -69,19 +69,19 @@ impl Shelf {
             };
             self.blobs.insert(set.fragment.digest, set.fragment.bytes);
             if let Some(definition) = set.definition {
-                let kept = DefinitionRow {
+                let definition_row = DefinitionRow {
                     type_name: definition.type_name,
                     references: definition.references.into(),
                     body: definition.body,
                 };
-                self.definitions.insert(definition.digest, kept);
+                self.definitions.insert(definition.digest, definition_row);
             }
             let before = self.desired.insert(set.name.clone(), row);
-            self.keep(set.name, before);
+            self.record_history(set.name, before);
         }
         for name in difference.remove {
             let before = self.desired.remove(&name);
-            self.keep(name, before);
+            self.record_history(name, before);
         }
         for blob in difference.head.iter().chain(&difference.parameters) {
             self.blobs.insert(blob.digest, blob.bytes.clone());
@@ -94,14 +94,14 @@ impl Shelf {
         self.options = difference.options.unwrap_or(self.options.clone());
     }
 
-    /// Before the first revision nothing was, so it replaced nothing.
-    fn keep(&mut self, name: Text, before: Option<DesiredRow>) {
+    /// Records a resource's previous state. The first revision has no history.
+    fn record_history(&mut self, name: Text, before: Option<DesiredRow>) {
         if self.revision > 1 {
             self.past.insert((self.revision, name), before);
         }
     }
 
-    /// What is desired now, without the revision that said so.
+    /// Returns the desired resources without their revision numbers.
     pub(crate) fn content(&self) -> Vec<(Text, Option<Digest>, Digest)> {
         self.desired
             .iter()
@@ -109,15 +109,15 @@ impl Shelf {
             .collect()
     }
 
-    /// Forgets what a change replaced.
+    /// Discards the history of `revision`.
     pub(crate) fn forget(&mut self, revision: u64) {
         self.revisions.remove(&revision);
     }
 }
 
-impl Stored for Shelf {
-    fn stack(&self, namespace: &str, name: &str) -> Option<StackNow> {
-        let now = StackNow {
+impl StackReader for FakeStore {
+    fn stack(&self, namespace: &str, name: &str) -> Option<CurrentStack> {
+        let now = CurrentStack {
             id: StackId(1),
             revision: Revision(self.revision),
             settled_revision: Revision(self.settled),
@@ -127,7 +127,7 @@ impl Stored for Shelf {
             deleting: false,
             paused: false,
             stop: None,
-            in_motion: false,
+            has_pending_changes: false,
         };
         (self.revision > 0 && namespace == "default" && name == "web").then_some(now)
     }
@@ -140,7 +140,7 @@ impl Stored for Shelf {
         self.desired.get(resource).cloned()
     }
 
-    fn desired_after(&self, _: StackId, after: Option<&Text>) -> Page {
+    fn desired_after(&self, _: StackId, after: Option<&Text>) -> DesiredPage {
         let desired: Vec<_> = self
             .desired
             .iter()
@@ -149,7 +149,7 @@ impl Stored for Shelf {
             .map(|(name, row)| (name.clone(), row.clone()))
             .collect();
         let last = desired.last().map(|(name, _)| name.clone());
-        Page { desired, last }
+        DesiredPage { desired, last }
     }
 
     fn dependents(&self, _: StackId, resource: &str) -> Vec<Text> {
@@ -183,7 +183,7 @@ impl Stored for Shelf {
     }
 
     fn lookup<'a>(&'a self, _: &'a Registry, _: StackId) -> Box<dyn Lookup + 'a> {
-        Box::new(super::NothingKnown)
+        Box::new(super::UnknownValues)
     }
 
     fn member_health(&self, _: StackId, _: &str) -> BTreeMap<String, MemberHealth> {
@@ -194,33 +194,33 @@ impl Stored for Shelf {
         anneal_statemachine::level::NEWEST
     }
 
-    fn is_held(&self, _type_name: &str, _physical_id: &str) -> bool {
+    fn is_id_in_use(&self, _type_name: &str, _physical_id: &str) -> bool {
         false
     }
 
-    fn held(&self, _: &str, _: u32, _: &str) -> Result<Vec<Bytes>, Refused> {
+    fn owner_states(&self, _: &str, _: u32, _: &str) -> Result<Vec<Bytes>, SubmitError> {
         Ok(Vec::new())
     }
 
-    fn blob(&self, digest: Digest) -> Result<Bytes, Refused> {
+    fn blob(&self, digest: Digest) -> Result<Bytes, SubmitError> {
         let blob = self.blobs.get(&digest).cloned();
-        blob.ok_or_else(|| Refused::storage("no such blob"))
+        blob.ok_or_else(|| SubmitError::storage("no such blob"))
     }
 
-    fn definition(&self, digest: Digest) -> Result<DefinitionRow, Refused> {
+    fn definition(&self, digest: Digest) -> Result<DefinitionRow, SubmitError> {
         let definition = self.definitions.get(&digest).cloned();
-        definition.ok_or_else(|| Refused::storage("no such definition"))
+        definition.ok_or_else(|| SubmitError::storage("no such definition"))
     }
 
-    fn revision(&self, _: StackId, revision: Revision) -> Result<Option<RevisionRow>, Refused> {
+    fn revision(&self, _: StackId, revision: Revision) -> Result<Option<RevisionRow>, SubmitError> {
         Ok(self.revisions.get(&revision.0).cloned())
     }
 
-    fn past(
+    fn resource_history(
         &self,
         _: StackId,
         revision: Revision,
-    ) -> Result<Vec<(Text, Option<DesiredRow>)>, Refused> {
+    ) -> Result<Vec<(Text, Option<DesiredRow>)>, SubmitError> {
         let of = self.past.iter().filter(|((of, _), _)| *of == revision.0);
         Ok(of
             .map(|((_, name), row)| (name.clone(), row.clone()))

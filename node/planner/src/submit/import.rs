@@ -1,38 +1,39 @@
-//! Objects that resources take over instead of making their own.
+//! Builds the imports of a change, which let resources adopt existing objects instead of creating
+//! new ones.
 
 use std::collections::{HashMap, HashSet};
 
 use anneal_proto::v1;
 use anneal_provider::{Registry, hosted_id, is_hosted};
 use anneal_statemachine::{
-    command::{Definition, Difference, Existing, Import, OnFailure, StackOptions},
+    command::{Definition, Difference, ExistingObject, Import, OnFailure, StackOptions},
     id::Text,
 };
 use bytes::Bytes;
 
 use super::{
-    difference::Declared,
-    export::Left,
-    reading::{StackNow, Stored, each_desired},
-    refusal::Refused,
+    difference::StackDeclaration,
+    error::SubmitError,
+    export::ExportedState,
+    reader::{CurrentStack, StackReader, each_desired},
 };
 
-/// What an exported stack says of an object of which only the id is known.
-const NOTHING_KNOWN: &[u8] = b"{}";
+/// The `resource_data` of an exported object for which only the id is known.
+const EMPTY_RESOURCE_DATA: &[u8] = b"{}";
 
-/// What resources are to take over.
+/// Converts the imports of a request.
 ///
 /// # Errors
-/// If it says so without a name or an id.
-pub fn imports(given: &[v1::Import]) -> Result<Vec<Import>, Refused> {
+/// Returns an error if a resource name or physical id is empty.
+pub fn imports_from_proto(given: &[v1::Import]) -> Result<Vec<Import>, SubmitError> {
     let import = |given: &v1::Import| {
         if given.resource.is_empty() || given.physical_id.is_empty() {
-            let message = "an import needs the name of a resource, and the id of an object";
-            return Err(Refused::Argument(message.to_owned()));
+            let message = "an import requires a resource name and an object id";
+            return Err(SubmitError::Argument(message.to_owned()));
         }
         Ok(Import {
             resource: given.resource.as_str().into(),
-            object: Existing {
+            object: ExistingObject {
                 physical_id: given.physical_id.as_str().into(),
                 private: Bytes::new(),
             },
@@ -45,7 +46,7 @@ pub fn imports(given: &[v1::Import]) -> Result<Vec<Import>, Refused> {
 /// would delete them. Returns the warning for the user.
 ///
 /// A new stack from an export keeps the option: its rollback abandons the stack and deletes nothing.
-pub(super) fn no_rollback(
+pub(super) fn disable_rollback(
     header: &v1::SubmitHeader,
     is_new_export: bool,
     options: &mut StackOptions,
@@ -66,97 +67,112 @@ pub(super) fn no_rollback(
     })
 }
 
-/// Resources that are declared and have no object take over what a lost cluster has left of them. Those that may have one are left
-/// out: the cluster finds out what became of it, or a person decides.
-pub(super) fn adopt(stored: &dyn Stored, now: Option<&StackNow>, difference: &mut Difference) {
-    let is_known = |name: &str| now.is_some_and(|now| stored.may_exist(now.id, name));
+/// Makes declared resources without an object adopt any object that a lost cluster left behind.
+/// Skips resources that may already have an object, which a probe or an operator will resolve.
+pub(super) fn adopt_leftovers(
+    stored: &dyn StackReader,
+    current: Option<&CurrentStack>,
+    difference: &mut Difference,
+) {
+    let has_instance =
+        |name: &str| current.is_some_and(|current| stored.may_exist(current.id, name));
     let changed = difference.set.iter().filter(|set| {
         let definition = set.definition.as_ref();
         definition.is_some_and(|it| !it.traits.derived_id && it.policy.moved_from.is_none())
     });
-    let mut left: Vec<Text> = changed.map(|set| set.name.clone()).collect();
-    if let Some(now) = now.filter(|now| !stored.is_converged(now.id)) {
+    let mut candidates: Vec<Text> = changed.map(|set| set.name.clone()).collect();
+    if let Some(current) = current.filter(|current| !stored.is_converged(current.id)) {
         let set = difference.set.iter().map(|set| &set.name);
         let changed: HashSet<&Text> = set.chain(&difference.remove).collect();
-        each_desired(stored, now.id, |name, desired| {
+        each_desired(stored, current.id, |name, desired| {
             let is_object = desired.definition.is_some() && !desired.traits.derived_id;
             if is_object && !changed.contains(&name) {
-                left.push(name);
+                candidates.push(name);
             }
         });
     }
     let named = difference.imports.iter();
     let named: HashSet<Text> = named.map(|import| import.resource.clone()).collect();
-    left.retain(|name| !named.contains(name) && !is_known(name));
+    candidates.retain(|name| !named.contains(name) && !has_instance(name));
     difference
         .imports
-        .extend(left.into_iter().map(|resource| Import {
+        .extend(candidates.into_iter().map(|resource| Import {
             resource,
-            object: Existing::default(),
+            object: ExistingObject::default(),
         }));
 }
 
-/// Whether what is declared under the import's name has an object of its own, or nothing is.
-pub(super) fn has_object(import: &Import, declared: &Declared) -> bool {
+/// Returns `false` if the imported resource is declared with a type that has no external object.
+pub(super) fn has_object(import: &Import, declared: &StackDeclaration) -> bool {
     let mut resources = declared.resources.iter();
     let set = resources.find(|set| set.name == import.resource);
     let definition = set.and_then(|set| set.definition.as_ref());
     definition.is_none_or(|definition| !definition.traits.derived_id)
 }
 
-/// Leaves out what an exported stack had, and its template no longer declares: it stays where it is. Warnings say so.
-pub(super) fn leave_undeclared(imports: &mut Vec<Import>, declared: &Declared) -> Vec<v1::Problem> {
+/// Drops the imports of exported resources that the template no longer declares, and returns a
+/// warning for each. The objects are left untouched.
+pub(super) fn drop_undeclared(
+    imports: &mut Vec<Import>,
+    declared: &StackDeclaration,
+) -> Vec<v1::Problem> {
     let undeclared = |import: &mut Import| !is_declared(import, declared);
-    let left = imports.extract_if(.., undeclared);
-    let told = left.map(|import| v1::Problem {
+    let dropped = imports.extract_if(.., undeclared);
+    let warnings = dropped.map(|import| v1::Problem {
         severity: "warning".to_owned(),
         field: format!("resources.{}", import.resource),
         code: anneal_template::ProblemCode::ImportSkipped.to_string(),
         message: format!(
-            "{} is left where it is: the template has no such resource",
+            "{} is not imported and is left unchanged: the template has no such resource",
             import.object.physical_id
         ),
         ..Default::default()
     });
-    told.collect()
+    warnings.collect()
 }
 
-/// Adds what was known elsewhere of objects whose programs need more than an id to know them again.
-pub(super) fn add_known(imports: &mut [Import], exported: &Left, declared: &Declared) {
+/// Attaches the exported provider state to imports of plugin types, which need more than an id to
+/// identify an object.
+pub(super) fn attach_provider_state(
+    imports: &mut [Import],
+    exported: &ExportedState,
+    declared: &StackDeclaration,
+) {
     let definitions = declared.resources.iter();
     let definitions = definitions.filter_map(|set| Some((&set.name, set.definition.as_ref()?)));
-    let hosted: HashSet<&Text> = definitions
+    let plugin_resources: HashSet<&Text> = definitions
         .filter(|(_, definition)| is_hosted(&definition.type_name))
         .map(|(name, _)| name)
         .collect();
     for import in imports {
-        let known = exported.known.get(&*import.resource);
-        if let Some(known) = known.filter(|known| ***known != *NOTHING_KNOWN)
-            && hosted.contains(&import.resource)
+        let known = exported.resource_data.get(&*import.resource);
+        if let Some(known) = known.filter(|known| ***known != *EMPTY_RESOURCE_DATA)
+            && plugin_resources.contains(&import.resource)
         {
             import.object.private = known.clone();
         }
     }
 }
 
-/// Tells objects apart that have the same id and are not the same, by what was known of them elsewhere. Whose object a resource has
-/// already keeps the bare id, by which the cluster refuses it.
+/// Adds a suffix to the ids of distinct objects that share an id, using their exported provider
+/// state. An object that another resource already owns keeps its plain id, so that the state
+/// machine rejects the import.
 ///
 /// # Errors
-/// If two resources are to take over one object.
-pub(super) fn tell_apart(
+/// Returns an error if two resources would import the same object.
+pub(super) fn disambiguate_ids(
     registry: &Registry,
-    stored: &dyn Stored,
+    stored: &dyn StackReader,
     imports: &mut [Import],
-    declared: &Declared,
-) -> Result<(), Refused> {
+    declared: &StackDeclaration,
+) -> Result<(), SubmitError> {
     let definitions = declared.resources.iter();
     let definitions = definitions.filter_map(|set| Some((&set.name, set.definition.as_ref()?)));
     let definitions: HashMap<&Text, &Definition> = definitions.collect();
-    // By type, realm and id: what was known, and whose it is.
+    // Maps type, realm and id to the provider state and resource name of each import.
     let mut all: HashMap<(&Text, u32, Text), HashMap<Bytes, Text>> = HashMap::new();
     let mut known = Vec::new();
-    for (at, Import { resource, object }) in imports.iter().enumerate() {
+    for (index, Import { resource, object }) in imports.iter().enumerate() {
         let definition = definitions.get(resource).copied();
         let Some(definition) = definition.filter(|_| !object.private.is_empty()) else {
             continue;
@@ -168,24 +184,25 @@ pub(super) fn tell_apart(
         let key = (type_name, realm, object.physical_id.clone());
         let same = all.entry(key.clone()).or_default();
         if let Some(other) = same.insert(object.private.clone(), resource.clone()) {
-            return Err(Refused::Argument(format!(
-                "{other} and {resource} are to take over the same object, {}: leave one of them out",
+            return Err(SubmitError::Argument(format!(
+                "{other} and {resource} would import the same object, {}: remove one of them",
                 object.physical_id
             )));
         }
-        known.push((at, key, object.private.clone(), provider));
+        known.push((index, key, object.private.clone(), provider));
     }
-    for (at, key, known, provider) in known {
-        let held = stored.held(key.0, key.1, &key.2)?;
-        let is_alone = held.is_empty() && all.get(&key).is_none_or(|same| same.len() == 1);
-        let is_it = |kept: &Bytes| {
-            let kept = provider.handed_on(kept);
-            let kept = kept.map(|kept| provider.identity(kept.to_string().as_bytes()));
-            kept.is_none_or(|kept| kept == provider.identity(&known))
+    for (index, key, known, provider) in known {
+        let owners = stored.owner_states(key.0, key.1, &key.2)?;
+        let is_alone = owners.is_empty() && all.get(&key).is_none_or(|same| same.len() == 1);
+        let is_same_object = |owner_state: &Bytes| {
+            let owner_state = provider.handed_on(owner_state);
+            let owner_state = owner_state
+                .map(|owner_state| provider.identity(owner_state.to_string().as_bytes()));
+            owner_state.is_none_or(|owner_state| owner_state == provider.identity(&known))
         };
         if !is_alone
-            && !held.iter().any(is_it)
-            && let Some(import) = imports.get_mut(at)
+            && !owners.iter().any(is_same_object)
+            && let Some(import) = imports.get_mut(index)
         {
             import.object.physical_id = hosted_id(&key.2, "").into();
         }
@@ -193,51 +210,54 @@ pub(super) fn tell_apart(
     Ok(())
 }
 
-/// What resources without an object of their own take over of an exported stack. `imports`: the ids that they had; each keeps its own if
-/// nobody else has it.
-pub(super) fn known_elsewhere(
+/// Returns the imports that restore the exported data of resources without an external object. Each
+/// resource keeps its id from `imports` unless another resource uses that id.
+pub(super) fn data_only_imports(
     registry: &Registry,
-    stored: &dyn Stored,
-    (exported, imports): (&Left, &[v1::Import]),
-    declared: &Declared,
+    stored: &dyn StackReader,
+    (exported, imports): (&ExportedState, &[v1::Import]),
+    declared: &StackDeclaration,
 ) -> Vec<Import> {
     let ids = imports.iter();
     let ids: HashMap<&str, &str> = ids
         .map(|import| (&*import.resource, &*import.physical_id))
         .collect();
-    let mut taken = HashSet::new();
-    let takes = declared.resources.iter().filter_map(|set| {
+    let mut used_ids = HashSet::new();
+    let restored = declared.resources.iter().filter_map(|set| {
         let definition = set.definition.as_ref()?;
         let schema = registry.schema(&definition.type_name)?;
-        let known = exported.known.get(&*set.name)?;
+        let known = exported.resource_data.get(&*set.name)?;
         if !schema.known_elsewhere || definition.traits.is_reference() {
             return None;
         }
         let id = ids.get(&*set.name).copied();
-        let id = id.filter(|id| !stored.is_held(&schema.name, id));
-        let id = id.filter(|id| taken.insert((schema.name.clone(), *id)));
+        let id = id.filter(|id| !stored.is_id_in_use(&schema.name, id));
+        let id = id.filter(|id| used_ids.insert((schema.name.clone(), *id)));
         Some(Import {
             resource: set.name.clone(),
-            object: Existing {
-                // Its own name says that it has none.
+            object: ExistingObject {
+                // Using the resource name as the id means that the resource has no id to restore.
                 physical_id: id.map_or_else(|| set.name.clone(), Into::into),
                 private: known.clone(),
             },
         })
     });
-    takes.collect()
+    restored.collect()
 }
 
-fn is_declared(import: &Import, declared: &Declared) -> bool {
+fn is_declared(import: &Import, declared: &StackDeclaration) -> bool {
     let mut resources = declared.resources.iter();
     resources.any(|set| set.definition.is_some() && set.name == import.resource)
 }
 
-pub(super) fn check_declared(imports: &[Import], declared: &Declared) -> Result<(), Refused> {
+pub(super) fn check_declared(
+    imports: &[Import],
+    declared: &StackDeclaration,
+) -> Result<(), SubmitError> {
     for import in imports {
         if !is_declared(import, declared) {
-            return Err(Refused::Argument(format!(
-                "{} can't be imported: the template has no resource {}",
+            return Err(SubmitError::Argument(format!(
+                "cannot import {}: the template has no resource {}",
                 import.object.physical_id, import.resource
             )));
         }

@@ -8,15 +8,15 @@ use anneal_statemachine::{
     StateMachine,
     event::EventKind,
     id::{Revision, StackId, Text},
-    row::{Action, Observed, ReportedDrift},
+    row::{Action, ObservedState, ReportedDrift},
     view::Phase,
 };
 use anneal_store::replica::Replica;
 
 use super::{
-    reading::{PAGE, Stored as _},
+    error::SubmitError,
+    reader::{PAGE, StackReader as _},
     receive::is_by_cluster,
-    refusal::Refused,
     scaling::{Activity, MemberChange},
 };
 
@@ -83,12 +83,12 @@ fn resource_health(state: &StateMachine, stack: StackId, name: &str) -> MemberHe
         resource.attempts > 0 || matches!(resource.phase, Some(Phase::Failed | Phase::OnHold));
     let current = resource.current.filter(|current| current.wanted);
     let object = current.map(|current| current.row).filter(|row| {
-        let awaits = row.awaits.as_deref();
+        let awaits = row.signal_wait.as_deref();
         let is_starting = awaits.is_some_and(|awaits| awaits.action == Action::Create);
         let exists = match row.observed {
-            Observed::Present { .. } => true,
-            Observed::Unknown => row.physical_id.is_some(),
-            Observed::Absent => false,
+            ObservedState::Present { .. } => true,
+            ObservedState::Unknown => row.physical_id.is_some(),
+            ObservedState::Absent => false,
         };
         exists && !is_starting
     });
@@ -98,7 +98,7 @@ fn resource_health(state: &StateMachine, stack: StackId, name: &str) -> MemberHe
             false => MemberHealth::Incomplete,
         };
     };
-    let is_faulty = has_failed || row.observed == Observed::Present { healthy: false };
+    let is_faulty = has_failed || row.observed == ObservedState::Present { healthy: false };
     match row.drift {
         Some(ReportedDrift::Marked | ReportedDrift::Replaced | ReportedDrift::Vanished) => {
             MemberHealth::Broken
@@ -123,32 +123,32 @@ impl Activity for StackActivity<'_> {
         let mut has_work = false;
         each_inside(self.replica, self.stack, group, |state, name| {
             let id = state.resource_named(self.stack, name);
-            let phase = id.and_then(|id| state.glance(id)?.phase);
+            let phase = id.and_then(|id| state.resource_brief(id)?.phase);
             has_work |= matches!(
                 phase,
                 Some(Phase::Waiting | Phase::Ready | Phase::InFlight | Phase::Unwanted)
             );
         });
-        let can_move = |state: &StateMachine| Some(state.stack(self.stack)?.can_move);
+        let can_move = |state: &StateMachine| Some(state.stack(self.stack)?.can_progress);
         has_work && self.replica.read(can_move) == Some(true)
     }
 
     /// An ignored signal is evaluated again after each later event, and must be ignored again. The
     /// reason can disappear when an update renames the group or the policy, or when old events
     /// expire, so signals from before either point are outdated.
-    fn outdated_before_ms(&self) -> Result<u64, Refused> {
+    fn outdated_before_ms(&self) -> Result<u64, SubmitError> {
         let oldest = self
             .replica
             .rows()
             .newest()
             .events(Some(self.stack), (0, 0), 1);
-        let oldest = oldest.map_err(Refused::storage)?;
+        let oldest = oldest.map_err(SubmitError::storage)?;
         let history_from_ms = oldest.first().map_or(0, |event| event.wall_ms);
         for revision in (1..=self.revision.0).rev().map(Revision) {
             let Some(row) = self.replica.revision(self.stack, revision)? else {
                 break;
             };
-            if !row.by.as_deref().is_some_and(is_by_cluster) {
+            if !row.author.as_deref().is_some_and(is_by_cluster) {
                 return Ok(row.wall_ms.max(history_from_ms));
             }
         }
@@ -160,13 +160,13 @@ impl Activity for StackActivity<'_> {
         group: &str,
         index: u64,
         revision: u64,
-    ) -> Result<Option<MemberChange>, Refused> {
+    ) -> Result<Option<MemberChange>, SubmitError> {
         let rows = self.replica.rows();
         let mut after = (index, u32::MAX);
         let mut last: Option<MemberChange> = None;
         for _ in 0..MAX_SCANNED_EVENTS / PAGE {
             let page = rows.newest().events(Some(self.stack), after, PAGE);
-            let page = page.map_err(Refused::storage)?;
+            let page = page.map_err(SubmitError::storage)?;
             for event in page.iter().filter(|event| event.revision.0 >= revision) {
                 let resource = event.resource.as_ref();
                 let is_member = resource.is_some_and(|(_, name)| member_of(group, name).is_some());

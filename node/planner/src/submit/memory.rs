@@ -1,4 +1,5 @@
-//! Memory for what is submitted: as much as the machine gives beside what this member needs for all else.
+//! Limits the memory that submissions use to the machine's free memory, minus headroom for the
+//! member's other work.
 //!
 //! An upload holds only the bytes that have arrived. An upload reserves nothing and never waits, so
 //! stalling cannot delay other requests. A submission reserves its working memory just before
@@ -19,29 +20,30 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use super::refusal::{Bytes, Refused, Unavailable};
-use crate::machine::{Machine, Memory};
+use super::error::{ByteSize, SubmitError, Unavailable};
+use crate::machine::{Memory, MemoryMonitor};
 
-/// Who finds no room for this long is told to come again. Most submissions take less than a second.
-const PATIENCE: Duration = Duration::from_secs(30);
-/// Memory that others gave back is free again within this.
-const GIVEN_BACK_WITHIN: Duration = Duration::from_secs(2);
-/// Others than submissions give memory back too, and do not say so.
-const LOOK_AGAIN: Duration = Duration::from_millis(200);
-/// A part of all memory is kept for what goes on beside submissions: so much of it,
-const KEPT_PART: u64 = 8;
-/// and no more than this.
-const KEPT_BYTES: u64 = 256 << 20;
+/// Maximum wait for memory before the client is asked to retry. Most submissions finish within a
+/// second.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time until memory released by a submission is reported as free.
+const RELEASE_DELAY: Duration = Duration::from_secs(2);
+/// Interval for polling free memory. Other components release memory without notifying the pool.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// The headroom for work other than submissions is the memory limit divided by this number.
+const HEADROOM_DIVISOR: u64 = 8;
+/// Maximum headroom, in bytes.
+const MAX_HEADROOM_BYTES: u64 = 256 << 20;
 /// Maximum size of a small submission, in bytes. Small submissions use the headroom
-/// ([`KEPT_BYTES`]), so they never wait for the memory of a large one.
+/// ([`MAX_HEADROOM_BYTES`]), so they never wait for the memory of a large one.
 const SMALL_BYTES: u64 = 2 << 20;
 /// Total bytes of headroom that the small submissions of one namespace may use.
-const SMALL_TOGETHER_BYTES: u64 = 32 << 20;
+const SMALL_TOTAL_BYTES: u64 = 32 << 20;
 /// Memory that a text needs until it is in the log, as a multiple of its size: the text, its syntax
 /// tree, and the compiled definitions.
 const WORKING_FACTOR: u64 = 4;
 
-/// The memory for submissions of a member; clones share it.
+/// A member's memory pool for submissions. Clones share the pool.
 #[derive(Clone)]
 pub struct Pool {
     shared: Arc<Shared>,
@@ -49,65 +51,65 @@ pub struct Pool {
 
 struct Shared {
     machine: Box<dyn Fn() -> Option<Memory> + Send + Sync>,
-    patience: Duration,
-    held: Mutex<Held>,
-    given_back: Notify,
+    wait_timeout: Duration,
+    table: Mutex<ClaimTable>,
+    released: Notify,
 }
 
 /// All claims, oldest first.
 #[derive(Debug, Default)]
-struct Held {
-    next: u64,
-    claims: BTreeMap<u64, Share>,
+struct ClaimTable {
+    next_id: u64,
+    claims: BTreeMap<u64, Reservation>,
     /// The namespace of each claim that has one.
     namespaces: BTreeMap<u64, String>,
-    given_back_at: Option<Instant>,
+    released_at: Option<Instant>,
 }
 
-/// What one submission has, in bytes.
+/// Memory accounting of one submission, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Share {
-    /// So much it uses, as far as that is known.
+struct Reservation {
+    /// Bytes known to be in use.
     used: u64,
-    /// So much it will use, that included.
+    /// Expected peak usage, including `used`.
     expected: u64,
     /// Whether compilation has begun. Until then, `expected` equals `used`.
     is_working: bool,
 }
 
-impl Share {
-    fn ahead(self) -> u64 {
+impl Reservation {
+    fn unused(self) -> u64 {
         self.expected.saturating_sub(self.used)
     }
 }
 
-/// Whether more can be had.
+/// The outcome of a request for memory.
 #[derive(Debug, PartialEq, Eq)]
-enum Verdict {
+enum Admission {
     Granted,
-    /// When others have ended.
+    /// The request can be granted once other submissions finish.
     Later,
-    /// Not even alone: so much more would be needed, and so much could be had.
+    /// The request would not fit even without other submissions.
     Never {
         needed: u64,
-        there: u64,
+        available: u64,
     },
 }
 
-impl Held {
+impl ClaimTable {
     /// Whether the memory released by finished submissions has had time to show up as free.
     fn is_settled(&self) -> bool {
-        let given_back = self.given_back_at;
-        given_back.is_none_or(|at| at.elapsed() > GIVEN_BACK_WITHIN)
+        let released = self.released_at;
+        released.is_none_or(|at| at.elapsed() > RELEASE_DELAY)
     }
 
-    fn others(&self, id: u64) -> impl Iterator<Item = (u64, Share)> {
+    fn others(&self, id: u64) -> impl Iterator<Item = (u64, Reservation)> {
         let claims = self.claims.iter().map(|(other, share)| (*other, *share));
         claims.filter(move |(other, _)| *other != id)
     }
 
     /// Returns the other claims of the same namespace.
-    fn neighbours(&self, id: u64) -> impl Iterator<Item = (u64, Share)> {
+    fn same_namespace(&self, id: u64) -> impl Iterator<Item = (u64, Reservation)> {
         let namespace = self.namespaces.get(&id);
         let others = self.others(id);
         others.filter(move |(other, _)| self.namespaces.get(other) == namespace)
@@ -115,161 +117,168 @@ impl Held {
 
     /// Whether a submission of `bytes` may use the memory that is kept for small ones.
     fn fits_as_small(&self, id: u64, bytes: u64) -> bool {
-        let small = |(_, share): (u64, Share)| Some(share.expected).filter(|it| *it <= SMALL_BYTES);
+        let small =
+            |(_, share): (u64, Reservation)| Some(share.expected).filter(|it| *it <= SMALL_BYTES);
         bytes <= SMALL_BYTES
-            && bytes + self.neighbours(id).filter_map(small).sum::<u64>() <= SMALL_TOGETHER_BYTES
-            && bytes + self.others(id).filter_map(small).sum::<u64>() <= KEPT_BYTES
+            && bytes + self.same_namespace(id).filter_map(small).sum::<u64>() <= SMALL_TOTAL_BYTES
+            && bytes + self.others(id).filter_map(small).sum::<u64>() <= MAX_HEADROOM_BYTES
     }
 
-    /// Returns `Never` if `needed` more bytes would not be free even after all others have ended.
-    fn never(&self, id: u64, needed: u64, free: u64) -> Option<Verdict> {
-        let there = free + self.others(id).map(|(_, share)| share.used).sum::<u64>();
-        (needed > there).then_some(Verdict::Never { needed, there })
+    /// Returns `Never` if `needed` more bytes would not be free even after all other submissions
+    /// finish.
+    fn check_never_fits(&self, id: u64, needed: u64, free: u64) -> Option<Admission> {
+        let available = free + self.others(id).map(|(_, share)| share.used).sum::<u64>();
+        (needed > available).then_some(Admission::Never { needed, available })
     }
 
-    /// Decides whether a submission may have this share for its compilation.
-    fn judge(&self, id: u64, wanted: Share, memory: impl FnOnce() -> Option<Memory>) -> Verdict {
+    /// Decides whether submission `id` may reserve `wanted` for its compilation.
+    fn admit(
+        &self,
+        id: u64,
+        wanted: Reservation,
+        memory: impl FnOnce() -> Option<Memory>,
+    ) -> Admission {
         if self.fits_as_small(id, wanted.expected) {
-            return Verdict::Granted;
+            return Admission::Granted;
         }
         let Some(memory) = memory() else {
-            return Verdict::Granted;
+            return Admission::Granted;
         };
-        let free = memory.free.saturating_sub(kept(memory.limit));
-        let reserved: u64 = self.others(id).map(|(_, share)| share.ahead()).sum();
-        match wanted.ahead().saturating_add(reserved) <= free {
-            true => Verdict::Granted,
+        let free = memory.free.saturating_sub(headroom(memory.limit));
+        let reserved: u64 = self.others(id).map(|(_, share)| share.unused()).sum();
+        match wanted.unused().saturating_add(reserved) <= free {
+            true => Admission::Granted,
             false => self
-                .never(id, wanted.ahead(), free)
-                .unwrap_or(Verdict::Later),
+                .check_never_fits(id, wanted.unused(), free)
+                .unwrap_or(Admission::Later),
         }
     }
 
     /// Decides whether an upload may continue after `received` of its `announced` bytes.
-    fn judge_upload(
+    fn admit_upload(
         &self,
         id: u64,
         (received, announced): (u64, u64),
         memory: impl FnOnce() -> Option<Memory>,
-    ) -> Verdict {
+    ) -> Admission {
         let working = announced.saturating_mul(WORKING_FACTOR);
         if self.fits_as_small(id, working) {
-            return Verdict::Granted;
+            return Admission::Granted;
         }
         let Some(memory) = memory() else {
-            return Verdict::Granted;
+            return Admission::Granted;
         };
-        let free = memory.free.saturating_sub(kept(memory.limit));
-        if let Some(never) = self.never(id, working.saturating_sub(received), free) {
+        let free = memory.free.saturating_sub(headroom(memory.limit));
+        if let Some(never) = self.check_never_fits(id, working.saturating_sub(received), free) {
             return never;
         }
         // A namespace's uploads and queued submissions may hold only as many bytes as could be
         // compiled at once, which leaves most memory to other namespaces. The oldest goes first.
-        let older = self.neighbours(id);
+        let older = self.same_namespace(id);
         let older = older.filter(|(other, share)| *other < id && !share.is_working);
         let older: u64 = older.map(|(_, share)| share.used).sum();
-        let held = older + received;
+        let held_bytes = older + received;
         let fits = match older {
             0 => announced.saturating_sub(received) < free,
-            _ => held * WORKING_FACTOR <= free + held,
+            _ => held_bytes * WORKING_FACTOR <= free + held_bytes,
         };
         if fits {
-            Verdict::Granted
+            Admission::Granted
         } else {
-            Verdict::Later
+            Admission::Later
         }
     }
 }
 
-fn busy(message: String) -> Refused {
-    Refused::Unavailable(Unavailable {
+fn busy(message: String) -> SubmitError {
+    SubmitError::Unavailable(Unavailable {
         reason: "busy",
         message,
         ..Unavailable::default()
     })
 }
 
-fn no_memory(needed: u64, there: u64) -> Refused {
-    Refused::NoMemory {
-        needed: Bytes(needed),
-        there: Bytes(there),
+fn no_memory(needed: u64, available: u64) -> SubmitError {
+    SubmitError::NoMemory {
+        needed: ByteSize(needed),
+        there: ByteSize(available),
     }
 }
 
-fn kept(limit: u64) -> u64 {
-    (limit / KEPT_PART).min(KEPT_BYTES)
+fn headroom(limit: u64) -> u64 {
+    (limit / HEADROOM_DIVISOR).min(MAX_HEADROOM_BYTES)
 }
 
 impl Pool {
-    /// What this machine gives.
-    pub fn of(machine: Machine) -> Self {
-        Self::asking(move || machine.memory(), PATIENCE)
+    /// Creates a pool backed by the memory of `machine`.
+    pub fn of(machine: MemoryMonitor) -> Self {
+        Self::with_memory_source(move || machine.memory(), WAIT_TIMEOUT)
     }
 
-    fn asking(
+    fn with_memory_source(
         machine: impl Fn() -> Option<Memory> + Send + Sync + 'static,
-        patience: Duration,
+        wait_timeout: Duration,
     ) -> Self {
         let shared = Shared {
             machine: Box::new(machine),
-            patience,
-            held: Mutex::default(),
-            given_back: Notify::new(),
+            wait_timeout,
+            table: Mutex::default(),
+            released: Notify::new(),
         };
         Self {
             shared: Arc::new(shared),
         }
     }
 
-    /// The claim of a new submission: nothing yet.
+    /// Creates an empty claim for a new submission.
     pub fn claim(&self) -> Claim {
-        let mut held = self.shared.held();
-        let id = held.next;
-        held.next += 1;
-        held.claims.insert(id, Share::default());
-        Claim(Some(Arc::new(Place {
+        let mut table = self.shared.table();
+        let id = table.next_id;
+        table.next_id += 1;
+        table.claims.insert(id, Reservation::default());
+        Claim(Some(Arc::new(ClaimState {
             shared: self.shared.clone(),
             id,
-            refused: Mutex::default(),
+            denial: Mutex::default(),
             budget: OnceLock::new(),
         })))
     }
 }
 
 impl Shared {
-    fn held(&self) -> MutexGuard<'_, Held> {
-        self.held.lock().unwrap_or_else(PoisonError::into_inner)
+    fn table(&self) -> MutexGuard<'_, ClaimTable> {
+        self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// The memory that a submission may use, until the last clone is dropped.
+/// A submission's memory reservation, released when the last clone is dropped.
 #[derive(Clone, Default)]
-pub struct Claim(Option<Arc<Place>>);
+pub struct Claim(Option<Arc<ClaimState>>);
 
-struct Place {
+struct ClaimState {
     shared: Arc<Shared>,
     id: u64,
-    /// Why there was no more.
-    refused: Mutex<Option<Refused>>,
+    /// The error from the last denied request, if any.
+    denial: Mutex<Option<SubmitError>>,
     /// The budget that all jobs of the submission share.
     budget: OnceLock<Budget>,
 }
 
-impl Drop for Place {
+impl Drop for ClaimState {
     fn drop(&mut self) {
-        let mut held = self.shared.held();
-        let share = held.claims.remove(&self.id).unwrap_or_default();
-        held.namespaces.remove(&self.id);
+        let mut table = self.shared.table();
+        let share = table.claims.remove(&self.id).unwrap_or_default();
+        table.namespaces.remove(&self.id);
         if share.used > SMALL_BYTES {
-            held.given_back_at = Some(Instant::now());
+            table.released_at = Some(Instant::now());
             anneal_telemetry::debug!(
                 share.used,
                 share.expected,
-                "a submission gives its memory back"
+                "released the memory of a submission"
             );
         }
-        drop(held);
-        self.shared.given_back.notify_waiters();
+        drop(table);
+        self.shared.released.notify_waiters();
     }
 }
 
@@ -277,29 +286,29 @@ impl fmt::Debug for Claim {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.0 {
             None => f.write_str("unbounded"),
-            Some(place) => write!(f, "{:?}", place.share()),
+            Some(state) => write!(f, "{:?}", state.reservation()),
         }
     }
 }
 
 impl Claim {
-    /// For whoever has the process to himself.
+    /// Returns a claim without a limit, for callers that have the process to themselves.
     pub fn unbounded() -> Self {
         Self(None)
     }
 
     /// Records the namespace of the submission.
-    pub(crate) fn belongs_to(&self, namespace: &str) {
-        if let Some(place) = &self.0 {
-            let namespaces = &mut place.shared.held().namespaces;
-            namespaces.insert(place.id, namespace.to_owned());
+    pub(crate) fn set_namespace(&self, namespace: &str) {
+        if let Some(state) = &self.0 {
+            let namespaces = &mut state.shared.table().namespaces;
+            namespaces.insert(state.id, namespace.to_owned());
         }
     }
 
     /// Returns the submission's budget, which is created from `limits` on first use.
     pub(crate) fn budget(&self, limits: &Limits) -> Budget {
         match &self.0 {
-            Some(place) => place.budget.get_or_init(|| Budget::new(limits)).clone(),
+            Some(state) => state.budget.get_or_init(|| Budget::new(limits)).clone(),
             None => Budget::new(limits),
         }
     }
@@ -310,23 +319,30 @@ impl Claim {
     /// connection, such as those that another member forwards.
     ///
     /// # Errors
-    /// Unavailable: there is no room now. Too large: there never will be.
-    pub(crate) async fn upload(&self, received: usize, announced: usize) -> Result<(), Refused> {
-        let Some(place) = &self.0 else { return Ok(()) };
+    /// Returns `Unavailable` if memory is short at the moment, and `NoMemory` if the upload can
+    /// never fit.
+    pub(crate) async fn upload(
+        &self,
+        received: usize,
+        announced: usize,
+    ) -> Result<(), SubmitError> {
+        let Some(state) = &self.0 else { return Ok(()) };
         let sizes = (received as u64, announced as u64);
-        place.put(|share| (share.used, share.expected) = (sizes.0, sizes.0));
-        let judge = || {
-            let held = place.shared.held();
-            let verdict = held.judge_upload(place.id, sizes, &place.shared.machine);
-            (verdict, held.is_settled())
+        state.update(|share| (share.used, share.expected) = (sizes.0, sizes.0));
+        let admit = || {
+            let table = state.shared.table();
+            let admission = table.admit_upload(state.id, sizes, &state.shared.machine);
+            (admission, table.is_settled())
         };
-        let given_up = Instant::now() + GIVEN_BACK_WITHIN;
+        let deadline = Instant::now() + RELEASE_DELAY;
         loop {
-            match judge() {
-                (Verdict::Granted, _) => return Ok(()),
-                (Verdict::Never { needed, there }, true) => return Err(no_memory(needed, there)),
-                (Verdict::Never { .. }, false) if Instant::now() < given_up => {
-                    sleep(LOOK_AGAIN).await
+            match admit() {
+                (Admission::Granted, _) => return Ok(()),
+                (Admission::Never { needed, available }, true) => {
+                    return Err(no_memory(needed, available));
+                }
+                (Admission::Never { .. }, false) if Instant::now() < deadline => {
+                    sleep(POLL_INTERVAL).await
                 }
                 _ => {
                     let message = "this member has no memory for another upload in this namespace; \
@@ -340,167 +356,177 @@ impl Claim {
     /// Reserves the working memory for the uploaded texts, before they are first compiled.
     ///
     /// # Errors
-    /// As [`Self::expect`].
-    pub(crate) async fn reserve(&self) -> Result<(), Refused> {
-        let Some(place) = &self.0 else { return Ok(()) };
-        let now = place.share();
-        if now.is_working {
+    /// As [`Self::reserve_total`].
+    pub(crate) async fn reserve(&self) -> Result<(), SubmitError> {
+        let Some(state) = &self.0 else { return Ok(()) };
+        let current = state.reservation();
+        if current.is_working {
             return Ok(());
         }
-        let wanted = Share {
-            expected: now.used.saturating_mul(WORKING_FACTOR),
+        let wanted = Reservation {
+            expected: current.used.saturating_mul(WORKING_FACTOR),
             is_working: true,
-            ..now
+            ..current
         };
-        place.grow(wanted).await
+        state.grow(wanted).await
     }
 
-    /// The submission uses so much by now, and will use so much in all: waits until there is as much.
+    /// Records that the submission uses `used` bytes, and waits until `expected` bytes are reserved
+    /// in total.
     ///
     /// # Errors
-    /// Unavailable: there was no room for too long. Too large: there never will be.
-    pub(crate) async fn expect(&self, used: usize, expected: usize) -> Result<(), Refused> {
-        let Some(place) = &self.0 else { return Ok(()) };
-        let now = place.share();
-        let wanted = Share {
-            used: now.used.max(used as u64),
-            expected: now.expected.max(expected as u64),
-            ..now
+    /// Returns `Unavailable` if the wait times out, and `NoMemory` if the request can never fit.
+    pub(crate) async fn reserve_total(
+        &self,
+        used: usize,
+        expected: usize,
+    ) -> Result<(), SubmitError> {
+        let Some(state) = &self.0 else { return Ok(()) };
+        let current = state.reservation();
+        let wanted = Reservation {
+            used: current.used.max(used as u64),
+            expected: current.expected.max(expected as u64),
+            ..current
         };
-        if wanted.expected == now.expected {
-            place.put(|share| *share = wanted);
+        if wanted.expected == current.expected {
+            state.update(|share| *share = wanted);
             return Ok(());
         }
-        place.grow(wanted).await
+        state.grow(wanted).await
     }
 
-    /// It will use so much more than it does by now: waits until there is as much.
+    /// Waits until `bytes` are reserved in addition to the current usage.
     ///
     /// # Errors
-    /// As [`Self::expect`].
-    pub(crate) async fn expect_more(&self, bytes: usize) -> Result<(), Refused> {
-        let used = self.0.as_ref().map_or(0, |place| place.share().used);
+    /// See [`Self::reserve_total`].
+    pub(crate) async fn reserve_additional(&self, bytes: usize) -> Result<(), SubmitError> {
+        let used = self.0.as_ref().map_or(0, |state| state.reservation().used);
         let used = usize::try_from(used).unwrap_or(usize::MAX);
-        self.expect(used, used.saturating_add(bytes)).await
+        self.reserve_total(used, used.saturating_add(bytes)).await
     }
 
-    /// It uses so much more; blocks until it can be had.
+    /// Adds `bytes` to the current usage, blocking until the memory is available.
     ///
     /// # Errors
-    /// As [`Self::expect`].
-    pub(crate) fn take(&self, bytes: usize) -> Result<(), Refused> {
+    /// See [`Self::reserve_total`].
+    pub(crate) fn allocate(&self, bytes: usize) -> Result<(), SubmitError> {
         match &self.0 {
-            Some(place) if !place.takes(bytes as u64, &Handle::current()) => self.check(),
+            Some(state) if !state.try_allocate(bytes as u64, &Handle::current()) => self.check(),
             _ => Ok(()),
         }
     }
 
-    /// Who is to be asked when more turns out to be needed; blocks until it can be had.
+    /// Returns an allowance through which the compiler requests more memory. Requests block until
+    /// the memory is available.
     pub(crate) fn allowance(&self) -> Allowance {
         // Weak, because the claim owns the budget that owns this allowance.
-        let Some(place) = self.0.as_ref().map(Arc::downgrade) else {
+        let Some(state) = self.0.as_ref().map(Arc::downgrade) else {
             return Allowance::default();
         };
         let runtime = Handle::current();
-        Allowance::asked_of(move |bytes| {
-            let place = place.upgrade();
-            place.is_some_and(|place| place.takes(bytes as u64, &runtime))
+        Allowance::from_fn(move |bytes| {
+            let state = state.upgrade();
+            state.is_some_and(|state| state.try_allocate(bytes as u64, &runtime))
         })
     }
 
-    /// What an allowance said no to, if it did.
+    /// Checks whether a request through the allowance was denied.
     ///
     /// # Errors
-    /// That.
-    pub(crate) fn check(&self) -> Result<(), Refused> {
-        let Some(place) = &self.0 else { return Ok(()) };
-        match &*place.refused() {
-            Some(refused) => Err(refused.clone()),
+    /// Returns the error of the denied request.
+    pub(crate) fn check(&self) -> Result<(), SubmitError> {
+        let Some(state) = &self.0 else { return Ok(()) };
+        match &*state.denial() {
+            Some(error) => Err(error.clone()),
             None => Ok(()),
         }
     }
 }
 
-impl Place {
-    fn refused(&self) -> MutexGuard<'_, Option<Refused>> {
-        self.refused.lock().unwrap_or_else(PoisonError::into_inner)
+impl ClaimState {
+    fn denial(&self) -> MutexGuard<'_, Option<SubmitError>> {
+        self.denial.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn share(&self) -> Share {
-        let held = self.shared.held();
-        held.claims.get(&self.id).copied().unwrap_or_default()
+    fn reservation(&self) -> Reservation {
+        let table = self.shared.table();
+        table.claims.get(&self.id).copied().unwrap_or_default()
     }
 
-    fn put(&self, change: impl FnOnce(&mut Share)) {
-        if let Some(share) = self.shared.held().claims.get_mut(&self.id) {
+    fn update(&self, change: impl FnOnce(&mut Reservation)) {
+        if let Some(share) = self.shared.table().claims.get_mut(&self.id) {
             change(share);
         }
     }
 
-    /// Uses so much more. Whether there was as much.
-    fn takes(&self, bytes: u64, runtime: &Handle) -> bool {
-        let now = self.share();
-        let used = now.used.saturating_add(bytes);
+    /// Adds `bytes` to the current usage. Returns `false` and records the error if the memory is
+    /// unavailable.
+    fn try_allocate(&self, bytes: u64, runtime: &Handle) -> bool {
+        let current = self.reservation();
+        let used = current.used.saturating_add(bytes);
         // Reserve in large increments, so that not every small allocation queries free memory.
-        let wanted = Share {
+        let wanted = Reservation {
             expected: used.saturating_add(used / 8),
-            ..now
+            ..current
         };
-        let granted = match used <= now.expected {
+        let granted = match used <= current.expected {
             true => Ok(()),
             false => runtime.block_on(self.grow(wanted)),
         };
         match granted {
             Ok(()) => {
-                self.put(|share| share.used = used);
+                self.update(|share| share.used = used);
                 true
             }
-            Err(refused) => {
-                *self.refused() = Some(refused);
+            Err(error) => {
+                *self.denial() = Some(error);
                 false
             }
         }
     }
 
-    async fn grow(&self, wanted: Share) -> Result<(), Refused> {
+    async fn grow(&self, wanted: Reservation) -> Result<(), SubmitError> {
         let granted = async {
             loop {
-                let given_back = self.shared.given_back.notified();
-                let (verdict, is_settled) = self.ask(wanted);
-                match verdict {
-                    Verdict::Granted => return Ok(()),
-                    Verdict::Never { needed, there } if is_settled => {
-                        return Err(no_memory(needed, there));
+                let released = self.shared.released.notified();
+                let (admission, is_settled) = self.try_grant(wanted);
+                match admission {
+                    Admission::Granted => return Ok(()),
+                    Admission::Never { needed, available } if is_settled => {
+                        return Err(no_memory(needed, available));
                     }
-                    Verdict::Never { .. } | Verdict::Later => {
-                        // Whoever gives back says so before that can be seen.
+                    Admission::Never { .. } | Admission::Later => {
+                        // Also poll, because the notification arrives before the memory is reported
+                        // as free.
                         tokio::select! {
-                            () = given_back => {}
-                            () = sleep(LOOK_AGAIN) => {}
+                            () = released => {}
+                            () = sleep(POLL_INTERVAL) => {}
                         }
                     }
                 }
             }
         };
-        let patience = self.shared.patience;
-        timeout(patience, granted).await.unwrap_or_else(|_| {
+        let wait_timeout = self.shared.wait_timeout;
+        timeout(wait_timeout, granted).await.unwrap_or_else(|_| {
             Err(busy(format!(
-                "this member is taking in as much as it can hold, and had no room for {} s",
-                patience.as_secs()
+                "this member is busy with other submissions, and no memory became available \
+                 within {} s",
+                wait_timeout.as_secs()
             )))
         })
     }
 
-    /// Grants it if it can be; and whether what is free now is all that will be.
-    fn ask(&self, wanted: Share) -> (Verdict, bool) {
-        let mut held = self.shared.held();
-        let verdict = held.judge(self.id, wanted, &self.shared.machine);
-        if verdict == Verdict::Granted
-            && let Some(share) = held.claims.get_mut(&self.id)
+    /// Grants `wanted` if possible. Also returns whether recently released memory is already
+    /// reported as free.
+    fn try_grant(&self, wanted: Reservation) -> (Admission, bool) {
+        let mut table = self.shared.table();
+        let admission = table.admit(self.id, wanted, &self.shared.machine);
+        if admission == Admission::Granted
+            && let Some(share) = table.claims.get_mut(&self.id)
         {
             *share = wanted;
         }
-        (verdict, held.is_settled())
+        (admission, table.is_settled())
     }
 }
 

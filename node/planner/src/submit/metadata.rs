@@ -1,19 +1,20 @@
-//! What a resource says as its `metadata`. Knows nothing of signals.
+//! Reads the `metadata` that a resource declares. Does not include metadata set by signals.
 
 use anneal_proto::stored::v1 as proto;
 use anneal_statemachine::id::StackId;
 
-use super::{reading::Stored, refusal::Refused, stored::read_fragment};
+use super::{blobs::read_fragment, error::SubmitError, reader::StackReader};
 
-/// To be evaluated like an output of its stack; `None`: it says nothing. What it refers to came before the resource.
+/// Returns the resource's `metadata` as an expression to evaluate like a stack output, or `None` if
+/// the resource declares none. The expression refers only to resources that precede this one.
 ///
 /// # Errors
-/// If rows can't be read.
+/// Returns an error if storage cannot be read.
 pub fn metadata(
-    stored: &dyn Stored,
+    stored: &dyn StackReader,
     stack: StackId,
     resource: &str,
-) -> Result<Option<proto::Output>, Refused> {
+) -> Result<Option<proto::Output>, SubmitError> {
     let Some(desired) = stored.desired(stack, resource) else {
         return Ok(None);
     };

@@ -1,55 +1,59 @@
-//! From a submitted text to a change of a stack: receive, compile, compare with what the stack is.
+//! Turns a submitted template into a stack change: receives the upload, compiles the template and
+//! compares the result with the current stack.
 //!
-//! Knows nothing of gRPC services, Raft or storage: it reads through [`Stored`] and what it decides is a value.
+//! This module does not depend on gRPC services, Raft or storage. State is read through
+//! [`StackReader`], and decisions are returned as values.
 
-mod absent;
+pub(crate) mod blobs;
 pub(crate) mod budget;
 mod catalog;
+pub(crate) mod constraints;
 mod define;
 mod deployed;
 mod difference;
+pub(crate) mod error;
 mod export;
 #[cfg(test)]
 mod fake;
 mod import;
-mod inside;
+mod keep_absent;
 pub(crate) mod members;
 pub(crate) mod memory;
 mod metadata;
+mod nested;
 mod patch;
 mod plan;
+mod plugin_catalog;
 pub(crate) mod prepare;
-mod programs;
-pub(crate) mod questions;
-pub(crate) mod reading;
+pub(crate) mod reader;
 pub(crate) mod receive;
-pub(crate) mod refusal;
 pub(crate) mod renamed;
 mod replica;
 pub(crate) mod rollback;
 pub(crate) mod scaling;
 pub(crate) mod stage;
-pub(crate) mod stored;
 pub(crate) mod suspend;
 pub mod values;
 pub(crate) mod workers;
 
+pub use blobs::{read_fragment, read_head, read_parameters, stored_head};
 pub use budget::evaluate_for_read;
 pub use catalog::catalog;
-pub use define::NothingKnown;
+pub use constraints::{ConstraintCheckers, ConstraintChecks, ConstraintResults};
+pub use define::UnknownValues;
 pub(crate) use define::property_path;
-pub use import::imports;
+pub use error::{
+    InvalidTemplate, STACK_CHANGED, SubmitError, TooLarge, Unavailable, from_read_error,
+};
+pub use import::imports_from_proto;
 pub use memory::{Claim, Pool};
 pub use metadata::metadata;
 pub use plan::{plan_id, with_effects};
-pub use prepare::{Compiler, Prepared, Validated};
-pub use questions::{Answers, Checkers, Questions};
-pub use reading::{PAGE, Page, StackNow, Stored, each_desired};
+pub use prepare::{Compiler, PreparedChange, ValidatedTemplate};
+pub use reader::{CurrentStack, DesiredPage, PAGE, StackReader, each_desired};
 pub use receive::{
-    AUTHOR_LIMIT, Received, Receiver, Text, author, check_name, is_by_cluster, namespace,
-    request_id,
+    AUTHOR_LIMIT, ReceivedSubmission, SubmissionReceiver, SubmittedFile, author, check_name,
+    is_by_cluster, namespace, request_id,
 };
-pub use refusal::{Invalid, Refused, STACK_CHANGED, TooLarge, Unavailable, unsure};
-pub use rollback::{Then, rollback_difference, then};
-pub use stage::KNOWN_BYTES;
-pub use stored::{read_fragment, read_head, read_parameters, stored_head};
+pub use rollback::{PastDeclaration, declaration_at, rollback_difference};
+pub use stage::MAX_IMPORT_STATE_BYTES;

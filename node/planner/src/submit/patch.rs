@@ -1,5 +1,5 @@
-//! A patch worked out against the stored stack, by single look-ups: its cost does not depend on the stack's size.
-//! Knows nothing of the patch language.
+//! Compiles a patch against the stored stack using point lookups, so that the cost is independent
+//! of the stack's size. Does not interpret the patch language.
 
 use std::{
     cell::RefCell,
@@ -15,53 +15,56 @@ use bytes::Bytes;
 use serde_json::Value;
 
 use super::{
-    define::Definer,
-    difference::is_same,
-    prepare::{Compiler, Texts, delegated, values},
-    programs::{Programs, check_hosted},
-    reading::{StackNow, Stored},
-    refusal::{self, Refused},
-    stored, suspend,
+    blobs,
+    define::DefinitionBuilder,
+    difference::is_unchanged,
+    error::{self, SubmitError},
+    plugin_catalog::{PluginCatalog, check_plugin_support},
+    prepare::{Compiler, SourceTexts, parse_delegated, stored_parameters},
+    reader::{CurrentStack, StackReader},
+    suspend,
 };
 
-/// What the working out of a patch looks at.
+/// Inputs for compiling a patch.
 pub(crate) struct Input<'a> {
     pub(crate) compiler: &'a Compiler,
-    pub(crate) stored: &'a dyn Stored,
-    pub(crate) now: &'a StackNow,
+    pub(crate) stored: &'a dyn StackReader,
+    pub(crate) current: &'a CurrentStack,
     pub(crate) header: &'a v1::SubmitHeader,
-    pub(crate) texts: &'a Texts<'a>,
+    pub(crate) texts: &'a SourceTexts<'a>,
     pub(crate) parameters: &'a BTreeMap<String, Value>,
     pub(crate) files: &'a Files,
 }
 
-/// A patch, worked out.
-pub(crate) struct Patched {
+/// The result of compiling a patch.
+pub(crate) struct PreparedPatch {
     pub(crate) difference: Difference,
-    /// What is left to check of parameters.
+    /// Custom parameter constraints that providers still have to check.
     pub(crate) custom_checks: Vec<CustomCheck>,
     pub(crate) moved: Moved,
     pub(crate) warnings: Vec<v1::Problem>,
 }
 
+/// Rejects a patch that is submitted with an environment.
+///
 /// # Errors
-/// If an environment came with a patch.
-pub(super) fn refuse_environment(texts: &Texts<'_>) -> Result<(), Refused> {
+/// Returns an error that names the first environment.
+pub(super) fn reject_environment(texts: &SourceTexts<'_>) -> Result<(), SubmitError> {
     match texts.environments.first() {
         None => Ok(()),
-        Some(environment) => Err(Refused::Argument(format!(
-            "a patch keeps the stack's environment: `{}` can only come with a whole template",
+        Some(environment) => Err(SubmitError::Argument(format!(
+            "a patch cannot change the stack's environment: submit `{}` with a full template",
             environment.name
         ))),
     }
 }
 
-/// Works out a patch.
-pub(crate) fn compile(input: &Input<'_>) -> Result<Patched, Refused> {
-    refuse_environment(input.texts)?;
+/// Compiles a patch into a difference.
+pub(crate) fn compile(input: &Input<'_>) -> Result<PreparedPatch, SubmitError> {
+    reject_environment(input.texts)?;
     let frontend = &*input.compiler.frontend;
-    let view = View::new(input.stored, input.now)?;
-    let programs = Programs::of(
+    let view = StoredStackView::new(input.stored, input.current)?;
+    let plugins = PluginCatalog::new(
         input.compiler,
         Some(&view.parameters),
         !input.header.delegated.is_empty(),
@@ -73,88 +76,95 @@ pub(crate) fn compile(input: &Input<'_>) -> Result<Patched, Refused> {
         patch: input.texts.document,
         parameters: input.parameters,
         files: input.files,
-        delegated: delegated(input.header)?.as_ref(),
-        catalog: &programs,
+        delegated: parse_delegated(input.header)?.as_ref(),
+        catalog: &plugins,
         limits: &input.compiler.limits,
     });
-    // What could not be read makes problems that are none.
+    // Report a storage error first, because a failed read causes spurious compile errors.
     view.failure.take().map_or(Ok(()), Err)?;
     let compiled = compiled?;
 
-    let registry = &programs.registry(&input.compiler.registry);
-    let mut definer = Definer::new(frontend, registry, input.texts.document.name);
-    definer.is_for_a_visitor = !input.header.delegated.is_empty();
+    let registry = &plugins.registry(&input.compiler.registry);
+    let mut builder = DefinitionBuilder::new(frontend, registry, input.texts.document.name);
+    builder.is_delegated = !input.header.delegated.is_empty();
     let mut set = Vec::new();
     for resource in compiled.resources {
-        let mut resource = definer.define(resource)?;
-        if let (true, Some(definition)) = (input.now.options.suspended, &mut resource.definition) {
-            suspend::put(registry, definition, true);
+        let mut resource = builder.define(resource)?;
+        if let (true, Some(definition)) =
+            (input.current.options.suspended, &mut resource.definition)
+        {
+            suspend::set_suspended(registry, definition, true);
         }
-        let desired = input.stored.desired(input.now.id, &resource.name);
-        if !desired.is_some_and(|desired| is_same(&desired, &resource)) {
+        let desired = input.stored.desired(input.current.id, &resource.name);
+        if !desired.is_some_and(|desired| is_unchanged(&desired, &resource)) {
             set.push(resource);
         }
     }
-    definer.end(input.texts.document.text, &input.compiler.limits)?;
-    check_hosted(input.stored.feature_level(), &set)?;
+    builder.finish(input.texts.document.text, &input.compiler.limits)?;
+    check_plugin_support(input.stored.feature_level(), &set)?;
     let head = compiled.head.as_ref().unwrap_or(&view.head);
-    let head = stored::head(head, &view.environment, &compiled.outputs);
-    let parameters = compiled.parameters.as_ref().map(stored::parameters);
+    let head = blobs::encode_head(head, &view.environment, &compiled.outputs);
+    let parameters = compiled.parameters.as_ref().map(blobs::encode_parameters);
     let difference = Difference {
         set,
         remove: compiled.removed.into_iter().map(Text::from).collect(),
-        head: Some(head).filter(|head| input.now.head != Some(head.digest)),
-        parameters: parameters.filter(|it| input.now.parameters != Some(it.digest)),
+        head: Some(head).filter(|head| input.current.head != Some(head.digest)),
+        parameters: parameters.filter(|it| input.current.parameters != Some(it.digest)),
         options: None,
         ..Difference::default()
     };
-    Ok(Patched {
+    Ok(PreparedPatch {
         difference,
         custom_checks: compiled.custom_checks,
         moved: compiled.moved,
-        warnings: compiled.warnings.iter().map(refusal::problem).collect(),
+        warnings: compiled
+            .warnings
+            .iter()
+            .map(error::problem_to_proto)
+            .collect(),
     })
 }
 
-/// The stored stack as the compiler looks at it. The first failure to read is kept: the compiler knows none.
-struct View<'a> {
-    stored: &'a dyn Stored,
-    now: &'a StackNow,
+/// The compiler's view of the stored stack. `StackView` is infallible, so the first storage error
+/// is saved for the caller.
+struct StoredStackView<'a> {
+    stored: &'a dyn StackReader,
+    current: &'a CurrentStack,
     head: Head,
     environment: String,
     parameters: ParameterValues,
-    failure: RefCell<Option<Refused>>,
+    failure: RefCell<Option<SubmitError>>,
 }
 
-impl<'a> View<'a> {
-    fn new(stored: &'a dyn Stored, now: &'a StackNow) -> Result<Self, Refused> {
-        let bytes = match now.head {
+impl<'a> StoredStackView<'a> {
+    fn new(stored: &'a dyn StackReader, current: &'a CurrentStack) -> Result<Self, SubmitError> {
+        let bytes = match current.head {
             Some(digest) => stored.blob(digest)?,
             None => Bytes::new(),
         };
-        let head = stored::read_head(&bytes)?;
+        let head = blobs::read_head(&bytes)?;
         Ok(Self {
             stored,
-            now,
-            head: stored::template_head(&head),
+            current,
+            head: blobs::template_head(&head),
             environment: head.environment,
-            parameters: values(stored, now)?,
+            parameters: stored_parameters(stored, current)?,
             failure: RefCell::new(None),
         })
     }
 
     fn desired(&self, resource: &str) -> Option<DesiredRow> {
-        self.stored.desired(self.now.id, resource)
+        self.stored.desired(self.current.id, resource)
     }
 
-    fn keep<T>(&self, result: Result<T, Refused>) -> Option<T> {
+    fn save_error<T>(&self, result: Result<T, SubmitError>) -> Option<T> {
         result
-            .map_err(|refused| self.failure.borrow_mut().get_or_insert(refused).clone())
+            .map_err(|error| self.failure.borrow_mut().get_or_insert(error).clone())
             .ok()
     }
 }
 
-impl StackView for View<'_> {
+impl StackView for StoredStackView<'_> {
     fn head(&self) -> Head {
         self.head.clone()
     }
@@ -169,29 +179,29 @@ impl StackView for View<'_> {
 
     fn type_of(&self, resource: &str) -> Option<String> {
         let definition = self.desired(resource)?.definition?;
-        let definition = self.keep(self.stored.definition(definition))?;
+        let definition = self.save_error(self.stored.definition(definition))?;
         Some(definition.type_name.to_string())
     }
 
     fn body_of(&self, resource: &str) -> Option<Vec<u8>> {
         let definition = self.desired(resource)?.definition?;
-        let definition = self.keep(self.stored.definition(definition))?;
+        let definition = self.save_error(self.stored.definition(definition))?;
         Some(definition.body.into())
     }
 
     fn fragment(&self, resource: &str) -> Option<Fragment> {
         let digest = self.desired(resource)?.fragment;
-        let bytes = self.keep(self.stored.blob(digest))?;
-        self.keep(stored::read_fragment(&bytes))
+        let bytes = self.save_error(self.stored.blob(digest))?;
+        self.save_error(blobs::read_fragment(&bytes))
     }
 
     fn users_of_parameter(&self, parameter: &str) -> Vec<String> {
-        let users = self.stored.users_of_parameter(self.now.id, parameter);
+        let users = self.stored.users_of_parameter(self.current.id, parameter);
         users.iter().map(|name| name.to_string()).collect()
     }
 
     fn dependents_of(&self, resource: &str) -> Vec<String> {
-        let dependents = self.stored.dependents(self.now.id, resource);
+        let dependents = self.stored.dependents(self.current.id, resource);
         dependents.iter().map(|name| name.to_string()).collect()
     }
 
@@ -200,7 +210,7 @@ impl StackView for View<'_> {
             return Vec::new();
         };
         let definition = desired.definition;
-        let definition = definition.and_then(|it| self.keep(self.stored.definition(it)));
+        let definition = definition.and_then(|it| self.save_error(self.stored.definition(it)));
         let referred = definition.iter().flat_map(|it| it.references.iter());
         let names: BTreeSet<&str> = referred
             .map(|reference| &*reference.resource)

@@ -1,5 +1,5 @@
-//! The name of a plan: the digest of a base, the difference to it, and what providers would do. Whoever computes the same,
-//! computes the same name. Pure.
+//! Computes plan ids. A plan id is a deterministic digest of the base revision, the difference, and
+//! the providers' planned effects. Performs no I/O.
 
 use anneal_proto::v1;
 use anneal_provider::is_hosted;
@@ -11,29 +11,29 @@ use anneal_statemachine::{
 use anneal_store::codec;
 use prost::Message as _;
 
-use super::prepare::Prepared;
+use super::prepare::PreparedChange;
 
-/// Told apart from every other use of the hash.
+/// Domain separator for the hash.
 const DOMAIN: &str = "anneal plan 1";
-/// Characters of a plan's name: 128 bits, which nobody meets twice by chance.
-const CHARACTERS: usize = 32;
+/// Length of a plan id in hex characters. 128 bits make accidental collisions negligible.
+const PLAN_ID_CHARS: usize = 32;
 
-/// The id of what a submission comes to.
-pub fn plan_id(namespace: &str, name: &str, prepared: &Prepared) -> String {
-    // What is imported is said with the change, not planned.
+/// Returns the plan id for the base and difference of `prepared`.
+pub fn plan_id(namespace: &str, name: &str, prepared: &PreparedChange) -> String {
+    // Imports are specified when the change is submitted, and are not part of the plan.
     let difference = Difference {
         imports: Vec::new(),
         ..prepared.difference.clone()
     };
     let (base, stack) = match &prepared.base {
         None => (Revision(0), 0),
-        Some(now) => (now.revision, now.id.0),
+        Some(current) => (current.revision, current.id.0),
     };
     let change = ChangeStack {
         request: RequestId::default(),
         namespace: namespace.into(),
         name: name.into(),
-        by: None,
+        author: None,
         change: Change::Update { base, difference },
     };
     let command = Command {
@@ -42,23 +42,24 @@ pub fn plan_id(namespace: &str, name: &str, prepared: &Prepared) -> String {
     };
     let mut hasher = blake3::Hasher::new();
     hasher.update(DOMAIN.as_bytes());
-    // Another stack of the same name is another base.
+    // Include the stack id, because a recreated stack with the same name is a different base.
     hasher.update(&stack.to_le_bytes());
     hasher.update(&codec::encode_command(&command));
-    shortened(&hasher)
+    truncated_hex(&hasher)
 }
 
-/// The id of a plan with what providers have said of it, which may change though the declaration and the stack do not: which objects
-/// are replaced, and all that is done to those of Terraform's providers, which plan from what is `found`.
+/// Extends a plan id with the providers' planned effects, which can change even if the declaration
+/// and stack do not. The effects are all replacements and every change to a Terraform object.
+/// `found` holds digests of the refreshed values that the Terraform plans are based on.
 pub fn with_effects(
     plan_id: String,
     resources: &[v1::PreviewResource],
     found: &[Digest],
 ) -> String {
-    let counts = |it: &&v1::PreviewResource| {
+    let is_effect = |it: &&v1::PreviewResource| {
         it.action == "replace" || (it.action != "unchanged" && is_hosted(&it.r#type))
     };
-    let mut effects = resources.iter().filter(counts).peekable();
+    let mut effects = resources.iter().filter(is_effect).peekable();
     if effects.peek().is_none() {
         return plan_id;
     }
@@ -74,49 +75,49 @@ pub fn with_effects(
     for Digest(found) in found {
         hasher.update(found);
     }
-    shortened(&hasher)
+    truncated_hex(&hasher)
 }
 
-fn shortened(hasher: &blake3::Hasher) -> String {
-    hasher.finalize().to_hex().as_str()[..CHARACTERS].to_owned()
+fn truncated_hex(hasher: &blake3::Hasher) -> String {
+    hasher.finalize().to_hex().as_str()[..PLAN_ID_CHARS].to_owned()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::submit::{
-        Stored as _,
+        StackReader as _,
+        constraints::ConstraintChecks,
         difference::{
-            from_nothing,
+            for_new_stack,
             tests::{declared, resource},
         },
-        fake::Shelf,
-        questions::Questions,
+        fake::FakeStore,
     };
 
     #[test]
-    fn a_plan_is_named_by_its_base_and_what_it_does() {
-        let prepared = |body| Prepared {
+    fn plan_id_depends_on_base_and_difference() {
+        let prepared = |body| PreparedChange {
             base: None,
-            difference: from_nothing(declared(vec![resource("a", body)])),
-            questions: Questions::default(),
+            difference: for_new_stack(declared(vec![resource("a", body)])),
+            constraint_checks: ConstraintChecks::default(),
             warnings: Vec::new(),
         };
         let plan = plan_id("default", "web", &prepared("1"));
-        assert_eq!(plan.len(), CHARACTERS);
+        assert_eq!(plan.len(), PLAN_ID_CHARS);
         assert_eq!(plan, plan_id("default", "web", &prepared("1")));
         assert_ne!(plan, plan_id("default", "web", &prepared("2")));
         assert_ne!(plan, plan_id("default", "other", &prepared("1")));
-        let shelf = Shelf::with(prepared("1").difference);
-        let later = Prepared {
-            base: shelf.stack("default", "web"),
+        let store = FakeStore::with(prepared("1").difference);
+        let later = PreparedChange {
+            base: store.stack("default", "web"),
             ..prepared("1")
         };
         assert_ne!(plan, plan_id("default", "web", &later));
     }
 
     #[test]
-    fn what_is_replaced_belongs_to_the_plan() {
+    fn plan_id_depends_on_replacements() {
         let plan = |replaced: &[&str]| {
             let replaced = replaced.iter().map(|name| v1::PreviewResource {
                 name: (*name).to_owned(),

@@ -1,5 +1,6 @@
-//! A submission worked out against the stored stack: compiled, defined, compared. Everything that costs time and
-//! nothing that has an effect; it blocks, and is run off the async threads. Knows nothing of proposals.
+//! Prepares a submission: compiles it, builds the definitions, and compares them with the stored
+//! stack. Preparation is slow and blocking but has no side effects, so it runs on blocking threads.
+//! Does not depend on proposals.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -17,258 +18,279 @@ use anneal_statemachine::{
 use serde_json::Value;
 
 use super::{
-    absent,
-    define::Definer,
+    blobs,
+    constraints::{ConstraintCheckers, ConstraintChecks},
+    define::DefinitionBuilder,
     deployed::DeployedStack,
-    difference::{self, Declared},
-    export::Left as Exported,
+    difference::{self, StackDeclaration},
+    error::{self, InvalidTemplate, SubmitError},
+    export::ExportedState as Exported,
     import::{
-        add_known, adopt, check_declared, has_object, imports, known_elsewhere, leave_undeclared,
-        no_rollback, tell_apart,
+        adopt_leftovers, attach_provider_state, check_declared, data_only_imports,
+        disable_rollback, disambiguate_ids, drop_undeclared, has_object, imports_from_proto,
     },
-    patch,
-    programs::{Programs, check_hosted},
-    questions::{Checkers, Questions},
-    reading::{StackNow, Stored},
-    receive::{Received, Text},
-    refusal::{self, Invalid, Refused},
-    renamed::{check_deferred, note_renamed},
-    stage, stored, suspend,
+    keep_absent, patch,
+    plugin_catalog::{PluginCatalog, check_plugin_support},
+    reader::{CurrentStack, StackReader},
+    receive::{ReceivedSubmission, SubmittedFile},
+    renamed::{check_deferred, detect_renames},
+    stage, suspend,
 };
 
-/// Compiles submissions and compares them with the stored stack. Works on threads that may block and know a runtime: those of
-/// `spawn_blocking` and `block_in_place`.
+/// Compiles submissions and compares them with the stored stack. Must be used from `spawn_blocking`
+/// or `block_in_place`, because it blocks on the Tokio runtime.
 #[derive(Clone)]
 pub struct Compiler {
     /// The language in which submissions are written.
     pub frontend: Arc<dyn Frontend>,
-    /// The providers.
+    /// The available providers.
     pub registry: Arc<Registry>,
-    /// Their types, as templates are checked against them.
+    /// Schemas of the providers' types, against which templates are checked.
     pub catalog: Arc<MapCatalog>,
-    /// Who checks custom constraints.
-    pub checkers: Checkers,
-    /// The bounds of templates.
+    /// The provider that checks each custom constraint.
+    pub checkers: ConstraintCheckers,
+    /// Size and complexity limits for templates.
     pub limits: Arc<Limits>,
 }
 
-/// What a submission comes to.
+/// A compiled submission, ready to be previewed or proposed.
 #[derive(Debug, Clone)]
-pub struct Prepared {
-    /// The stack that it changes; `None`: a new one.
-    pub base: Option<StackNow>,
-    /// The change.
+pub struct PreparedChange {
+    /// The stack to change, or `None` for a new stack.
+    pub base: Option<CurrentStack>,
+    /// The difference from `base`.
     pub difference: Difference,
-    /// What providers are still to be asked about it.
-    pub questions: Questions,
-    /// What is odd but not wrong.
+    /// Custom constraints that providers still have to check.
+    pub constraint_checks: ConstraintChecks,
+    /// Non-fatal problems found during compilation.
     pub warnings: Vec<v1::Problem>,
 }
 
-/// A submission that nothing is wrong with.
+/// The result of successfully validating a submission.
 #[derive(Debug, Clone)]
-pub struct Validated {
-    /// How many resources it declares.
+pub struct ValidatedTemplate {
+    /// Number of declared resources.
     pub resources: usize,
-    /// What providers are still to be asked about it.
-    pub questions: Questions,
-    /// What is odd but not wrong.
+    /// Custom constraints that providers still have to check.
+    pub constraint_checks: ConstraintChecks,
+    /// Non-fatal problems found during compilation.
     pub warnings: Vec<v1::Problem>,
 }
 
 impl Compiler {
-    /// A compiler with these providers and the default bounds.
+    /// Creates a compiler with the given providers and the default limits.
     pub fn new(frontend: Arc<dyn Frontend>, registry: Arc<Registry>) -> Self {
         Self {
             frontend,
             catalog: Arc::new(super::catalog(&registry)),
-            checkers: Checkers::of(&registry),
+            checkers: ConstraintCheckers::of(&registry),
             registry,
             limits: Arc::default(),
         }
     }
 
-    /// Works out a submission against the stack as it is now.
+    /// Compiles a submission and compares it with the current stack.
     ///
     /// # Errors
-    /// Whatever the user must mend; and if the verb does not fit what is there.
-    pub fn prepare(&self, received: &Received, stored: &dyn Stored) -> Result<Prepared, Refused> {
-        let prepared = self.within(&received.memory).work_out(received, stored);
-        // Of what ends for want of memory the compiler only says where.
+    /// Returns an error if the submission is invalid, or its verb conflicts with the stack's state,
+    /// such as creating a stack that exists.
+    pub fn prepare(
+        &self,
+        received: &ReceivedSubmission,
+        stored: &dyn StackReader,
+    ) -> Result<PreparedChange, SubmitError> {
+        let prepared = self
+            .with_claim(&received.memory)
+            .prepare_unchecked(received, stored);
+        // Prefer the claim's error, because the compiler only reports where memory ran out.
         received.memory.check()?;
         let prepared = prepared?;
-        // A preview says so too.
+        // Check the size here, so that previews report oversized changes too.
         stage::check(&prepared.difference)?;
         Ok(prepared)
     }
 
-    fn work_out(&self, received: &Received, stored: &dyn Stored) -> Result<Prepared, Refused> {
+    fn prepare_unchecked(
+        &self,
+        received: &ReceivedSubmission,
+        stored: &dyn StackReader,
+    ) -> Result<PreparedChange, SubmitError> {
         let header = &received.header;
-        let now = stored.stack(&header.namespace, &header.name);
-        let base = fit(header, now)?;
-        let completed = absent::complete(&*self.frontend, received, stored, base.as_ref())?;
+        let current_stack = stored.stack(&header.namespace, &header.name);
+        let base = resolve_base(header, current_stack)?;
+        let completed = keep_absent::complete(&*self.frontend, received, stored, base.as_ref())?;
         let received = completed.as_ref().unwrap_or(received);
         let header = &received.header;
         if header.verb() == v1::Verb::Patch {
-            let now = base.ok_or_else(|| not_found(&header.name))?;
-            return self.prepare_patch(received, stored, now);
+            let current_stack = base.ok_or_else(|| not_found(&header.name))?;
+            return self.prepare_patch(received, stored, current_stack);
         }
-        let mut before = Before::default();
-        if let Some(now) = &base {
-            before.parameters = values(stored, now)?;
-            template::nested::forget_refused(&mut before.parameters);
-            before.deleting = now.deleting;
-            before.converged = stored.is_converged(now.id);
+        let mut before = PreviousRevision::default();
+        if let Some(current_stack) = &base {
+            before.parameters = stored_parameters(stored, current_stack)?;
+            template::nested::clear_rejections(&mut before.parameters);
+            before.deleting = current_stack.deleting;
+            before.converged = stored.is_converged(current_stack.id);
         } else {
-            before.parameters = received.left.groups.clone();
+            before.parameters = received.exported.groups.clone();
         }
         let options = base
             .as_ref()
-            .map_or_else(StackOptions::default, |now| now.options.clone());
-        let mut options = difference::options(header.options, options);
-        options.tags = difference::tags(header.tags.as_ref(), options.tags)?;
-        // One that begins anew is awake.
+            .map_or_else(StackOptions::default, |current_stack| {
+                current_stack.options.clone()
+            });
+        let mut options = difference::merge_options(header.options, options);
+        options.tags = difference::merge_tags(header.tags.as_ref(), options.tags)?;
+        // Recreating a stack during its deletion clears the suspension.
         options.suspended &= !before.deleting;
-        let texts = Texts::read(received)?;
-        let given = Given {
+        let texts = SourceTexts::read(received)?;
+        let given = TemplateSource {
             header,
             template: texts.document,
             environments: &texts.environments,
-            parameters: &parameters(header),
+            parameters: &request_parameters(header),
             files: &received.files,
-            left: received.is_export.then_some(&received.left),
+            exported: received.is_export.then_some(&received.exported),
         };
-        self.compare(stored, &given, &before, base, options)
+        self.compile_and_diff(stored, &given, &before, base, options)
     }
 
-    /// Compiles a whole template and compares it with the stored stack.
-    fn compare(
+    /// Compiles a full template and compares the result with the stored stack.
+    fn compile_and_diff(
         &self,
-        stored: &dyn Stored,
-        given: &Given<'_>,
-        before: &Before,
-        base: Option<StackNow>,
+        stored: &dyn StackReader,
+        given: &TemplateSource<'_>,
+        before: &PreviousRevision,
+        base: Option<CurrentStack>,
         options: StackOptions,
-    ) -> Result<Prepared, Refused> {
+    ) -> Result<PreparedChange, SubmitError> {
         let header = given.header;
         let level = stored.feature_level();
         let deployed = base.as_ref();
-        let deployed = deployed.map(|now| DeployedStack::new(self, stored, header, now));
+        let deployed =
+            deployed.map(|current_stack| DeployedStack::new(self, stored, header, current_stack));
         let groups = deployed.as_ref().map(|it| it as &dyn DeployedGroups);
         let declared = self.declare(level, given, before, options, groups);
         deployed.map_or(Ok(()), DeployedStack::finish)?;
-        let (mut declared, left) = declared?;
-        check_hosted(level, &declared.resources)?;
-        let mut imports = imports(&header.imports)?;
-        let mut warnings = left.warnings;
-        let is_new_export = given.left.is_some() && base.is_none();
-        warnings.extend(no_rollback(header, is_new_export, &mut declared.options));
-        if let Some(exported) = given.left {
-            // Values and the like have no object to be taken over.
+        let (mut declared, extras) = declared?;
+        check_plugin_support(level, &declared.resources)?;
+        let mut imports = imports_from_proto(&header.imports)?;
+        let mut warnings = extras.warnings;
+        let is_new_export = given.exported.is_some() && base.is_none();
+        warnings.extend(disable_rollback(
+            header,
+            is_new_export,
+            &mut declared.options,
+        ));
+        if let Some(exported) = given.exported {
+            // Types such as `OS::Heat::Value` have no object to import.
             imports.retain(|import| has_object(import, &declared));
-            warnings.extend(leave_undeclared(&mut imports, &declared));
-            add_known(&mut imports, exported, &declared);
-            tell_apart(&self.registry, stored, &mut imports, &declared)?;
-            let left = (exported, &*header.imports);
-            let known = known_elsewhere(&self.registry, stored, left, &declared);
+            warnings.extend(drop_undeclared(&mut imports, &declared));
+            attach_provider_state(&mut imports, exported, &declared);
+            disambiguate_ids(&self.registry, stored, &mut imports, &declared)?;
+            let extras = (exported, &*header.imports);
+            let known = data_only_imports(&self.registry, stored, extras, &declared);
             imports.extend(known);
         }
         check_declared(&imports, &declared)?;
         let mut difference = match &base {
-            None => difference::from_nothing(declared),
-            Some(now) => {
-                check_deferred(stored, now, &left.moved, &declared.awaiting)?;
-                difference::from_now(stored, now, declared)
+            None => difference::for_new_stack(declared),
+            Some(current_stack) => {
+                check_deferred(stored, current_stack, &extras.moved, &declared.deferred)?;
+                difference::for_existing_stack(stored, current_stack, declared)
             }
         };
         difference.imports = imports;
-        if let Some(now) = &base {
-            note_renamed(
+        if let Some(current_stack) = &base {
+            detect_renames(
                 &*self.frontend,
                 &self.registry,
                 stored,
-                now,
-                &left.moved,
+                current_stack,
+                &extras.moved,
                 &mut difference,
             )?;
         }
-        if given.left.is_some() {
+        if given.exported.is_some() {
             difference.action = Some(StackAction::Adopt);
         }
         if header.adopt {
-            adopt(stored, base.as_ref(), &mut difference);
+            adopt_leftovers(stored, base.as_ref(), &mut difference);
         }
-        Ok(Prepared {
+        Ok(PreparedChange {
             base,
-            questions: self.questions(
+            constraint_checks: self.constraint_checks(
                 given.template.name,
                 &difference,
-                left.custom_checks,
-                &left.parameters,
+                extras.custom_checks,
+                &extras.parameters,
             )?,
             difference,
             warnings,
         })
     }
 
-    /// Compiles a whole template on its own.
+    /// Validates a full template without reference to a stored stack.
     ///
     /// # Errors
-    /// Every problem.
-    pub fn validate(&self, received: &Received) -> Result<Validated, Refused> {
-        let nothing = Before::default();
+    /// Returns all problems found in the template.
+    pub fn validate(
+        &self,
+        received: &ReceivedSubmission,
+    ) -> Result<ValidatedTemplate, SubmitError> {
+        let no_previous = PreviousRevision::default();
         let options = StackOptions::default();
-        let texts = Texts::read(received)?;
-        let given = Given {
+        let texts = SourceTexts::read(received)?;
+        let given = TemplateSource {
             header: &received.header,
             template: texts.document,
             environments: &texts.environments,
-            parameters: &parameters(&received.header),
+            parameters: &request_parameters(&received.header),
             files: &received.files,
-            left: received.is_export.then_some(&received.left),
+            exported: received.is_export.then_some(&received.exported),
         };
-        let declared = self
-            .within(&received.memory)
-            .declare(0, &given, &nothing, options, None);
+        let declared =
+            self.with_claim(&received.memory)
+                .declare(0, &given, &no_previous, options, None);
         received.memory.check()?;
-        let (declared, left) = declared?;
-        // What no entry of the log could hold is refused when it is submitted.
-        let difference = difference::from_nothing(declared);
+        let (declared, extras) = declared?;
+        // Apply the log entry size limit that a real submission would hit.
+        let difference = difference::for_new_stack(declared);
         stage::check(&difference)?;
-        Ok(Validated {
+        Ok(ValidatedTemplate {
             resources: difference.set.len(),
-            questions: self.questions(
+            constraint_checks: self.constraint_checks(
                 &received.document.name,
                 &difference,
-                left.custom_checks,
-                &left.parameters,
+                extras.custom_checks,
+                &extras.parameters,
             )?,
-            warnings: left.warnings,
+            warnings: extras.warnings,
         })
     }
 
-    fn questions(
+    fn constraint_checks(
         &self,
         document: &str,
         difference: &Difference,
         parameters: Vec<CustomCheck>,
         values: &ParameterValues,
-    ) -> Result<Questions, Refused> {
-        Questions::about(self, document, difference, parameters, values)
+    ) -> Result<ConstraintChecks, SubmitError> {
+        ConstraintChecks::for_change(self, document, difference, parameters, values)
     }
 
     fn declare(
         &self,
         level: u32,
-        given: &Given<'_>,
-        before: &Before,
+        given: &TemplateSource<'_>,
+        before: &PreviousRevision,
         options: StackOptions,
         deployed: Option<&dyn DeployedGroups>,
-    ) -> Result<(Declared, Left), Refused> {
+    ) -> Result<(StackDeclaration, CompileExtras), SubmitError> {
         let header = given.header;
         let previous = Some(&before.parameters);
-        let programs = Programs::of(self, previous, !header.delegated.is_empty());
-        let delegated = delegated(header)?;
+        let plugins = PluginCatalog::new(self, previous, !header.delegated.is_empty());
+        let delegated = parse_delegated(header)?;
         let input = template::Input {
             stack_name: &header.name,
             namespace: &header.namespace,
@@ -278,102 +300,113 @@ impl Compiler {
             files: given.files,
             previous: previous.filter(|values| !values.is_empty() && !before.deleting),
             delegated: delegated.as_ref(),
-            catalog: &programs,
+            catalog: &plugins,
             limits: &self.limits,
         };
         let mut compiled = self.frontend.compile(&input, deployed)?;
         let pause_ms = self
             .frontend
             .longest_pause_ms(&compiled.parameters, &before.parameters);
-        let most_ms = options.timeout_ms.unwrap_or(header.usual_timeout_ms);
-        if most_ms > 0 && pause_ms >= most_ms {
-            return Err(refusal::takes_too_long(given.template.name));
+        let timeout_ms = options.timeout_ms.unwrap_or(header.usual_timeout_ms);
+        if timeout_ms > 0 && pause_ms >= timeout_ms {
+            return Err(error::update_timeout_error(given.template.name));
         }
-        if level < Feature::StacksAreOperated.since() {
-            // Members of the first release read no head that has it.
+        if level < Feature::StackOperations.since() {
+            // Members running the first release cannot decode a head with this field.
             compiled.head.written.clear();
         }
         let values = &mut compiled.parameters;
         template::provider::keep_provider_secrets(values, &before.parameters, before.converged);
-        let registry = programs.registry(&self.registry);
-        let mut definer = Definer::new(&*self.frontend, &registry, given.template.name);
-        definer.is_for_a_visitor = !header.delegated.is_empty();
+        let registry = plugins.registry(&self.registry);
+        let mut builder = DefinitionBuilder::new(&*self.frontend, &registry, given.template.name);
+        builder.is_delegated = !header.delegated.is_empty();
         let mut resources = Vec::with_capacity(compiled.resources.len());
         for resource in compiled.resources {
-            let mut resource = definer.define(resource)?;
+            let mut resource = builder.define(resource)?;
             if let (true, Some(definition)) = (options.suspended, &mut resource.definition) {
-                suspend::put(&registry, definition, true);
+                suspend::set_suspended(&registry, definition, true);
             }
             resources.push(resource);
         }
-        definer.end(given.template.text, &self.limits)?;
-        let declared = Declared {
+        builder.finish(given.template.text, &self.limits)?;
+        let declared = StackDeclaration {
             resources,
-            head: stored::head(&compiled.head, &compiled.environment, &compiled.outputs),
-            parameters: stored::parameters(&compiled.parameters),
+            head: blobs::encode_head(&compiled.head, &compiled.environment, &compiled.outputs),
+            parameters: blobs::encode_parameters(&compiled.parameters),
             options,
-            awaiting: compiled.awaiting,
+            deferred: compiled.awaiting,
         };
-        let left = Left {
+        let extras = CompileExtras {
             custom_checks: compiled.custom_checks,
             parameters: compiled.parameters,
             moved: compiled.moved,
-            warnings: compiled.warnings.iter().map(refusal::problem).collect(),
+            warnings: compiled
+                .warnings
+                .iter()
+                .map(error::problem_to_proto)
+                .collect(),
         };
-        Ok((declared, left))
+        Ok((declared, extras))
     }
 
     fn prepare_patch(
         &self,
-        received: &Received,
-        stored: &dyn Stored,
-        now: StackNow,
-    ) -> Result<Prepared, Refused> {
-        let texts = Texts::read(received)?;
+        received: &ReceivedSubmission,
+        stored: &dyn StackReader,
+        current_stack: CurrentStack,
+    ) -> Result<PreparedChange, SubmitError> {
+        let texts = SourceTexts::read(received)?;
         let header = &received.header;
         if !header.imports.is_empty() {
-            let message = "a patch imports nothing: `anneal stack import` does, also before it";
-            return Err(Refused::Argument(message.to_owned()));
+            let message = "a patch cannot import objects: use `anneal stack import`, which can also run \
+             before the patch";
+            return Err(SubmitError::Argument(message.to_owned()));
         }
-        let environment = stored::environment(stored, &now)?;
-        let mut before = values(stored, &now)?;
-        template::nested::forget_refused(&mut before);
+        let environment = blobs::environment(stored, &current_stack)?;
+        let mut before = stored_parameters(stored, &current_stack)?;
+        template::nested::clear_rejections(&mut before);
         if self
             .frontend
             .needs_whole(texts.document, &environment, &before, &self.limits)
         {
-            return self.prepare_patched_whole(received, stored, now, before, &environment);
+            return self.prepare_patch_by_recompiling(
+                received,
+                stored,
+                current_stack,
+                before,
+                &environment,
+            );
         }
         let patched = patch::compile(&patch::Input {
             compiler: self,
             stored,
-            now: &now,
+            current: &current_stack,
             header,
             texts: &texts,
-            parameters: &parameters(header),
+            parameters: &request_parameters(header),
             files: &received.files,
         })?;
-        let mut options = difference::options(header.options, now.options.clone());
-        options.tags = difference::tags(header.tags.as_ref(), options.tags)?;
+        let mut options = difference::merge_options(header.options, current_stack.options.clone());
+        options.tags = difference::merge_tags(header.tags.as_ref(), options.tags)?;
         let mut difference = Difference {
-            options: Some(options).filter(|options| *options != now.options),
+            options: Some(options).filter(|options| *options != current_stack.options),
             ..patched.difference
         };
-        note_renamed(
+        detect_renames(
             &*self.frontend,
             &self.registry,
             stored,
-            &now,
+            &current_stack,
             &patched.moved,
             &mut difference,
         )?;
         let parameters = match &difference.parameters {
-            Some(changed) => stored::read_parameters(&changed.bytes)?,
-            None => values(stored, &now)?,
+            Some(changed) => blobs::read_parameters(&changed.bytes)?,
+            None => stored_parameters(stored, &current_stack)?,
         };
-        Ok(Prepared {
-            base: Some(now),
-            questions: self.questions(
+        Ok(PreparedChange {
+            base: Some(current_stack),
+            constraint_checks: self.constraint_checks(
                 &received.document.name,
                 &difference,
                 patched.custom_checks,
@@ -384,51 +417,53 @@ impl Compiler {
         })
     }
 
-    /// Works out a patch of a stack in which something stands for others: its text is compiled as a whole.
-    fn prepare_patched_whole(
+    /// Prepares a patch by recompiling the whole stack, as required for stacks with groups or
+    /// nested templates.
+    fn prepare_patch_by_recompiling(
         &self,
-        received: &Received,
-        stored: &dyn Stored,
-        now: StackNow,
+        received: &ReceivedSubmission,
+        stored: &dyn StackReader,
+        current_stack: CurrentStack,
         before: ParameterValues,
         environment: &str,
-    ) -> Result<Prepared, Refused> {
-        let texts = Texts::read(received)?;
-        patch::refuse_environment(&texts)?;
-        let patch = Patch {
+    ) -> Result<PreparedChange, SubmitError> {
+        let texts = SourceTexts::read(received)?;
+        patch::reject_environment(&texts)?;
+        let patch = PatchSource {
             header: &received.header,
             document: texts.document,
             files: &received.files,
         };
-        self.prepare_again(stored, now, before, environment, &patch)
+        self.recompile_with_patch(stored, current_stack, before, environment, &patch)
     }
 
-    /// The same declaration with a patch in it, compiled with these values of the revision before.
-    pub(crate) fn prepare_again(
+    /// Applies `patch` to the stored source and recompiles it, using `before` as the previous
+    /// revision's parameter values.
+    pub(crate) fn recompile_with_patch(
         &self,
-        stored: &dyn Stored,
-        now: StackNow,
+        stored: &dyn StackReader,
+        current_stack: CurrentStack,
         before: ParameterValues,
         environment: &str,
-        patch: &Patch<'_>,
-    ) -> Result<Prepared, Refused> {
+        patch: &PatchSource<'_>,
+    ) -> Result<PreparedChange, SubmitError> {
         let header = patch.header;
-        let kept = stored::whole(stored, &now)?;
+        let stored_source = blobs::read_source(stored, &current_stack)?;
         let patched = self.frontend.patched(
             template::StoredText {
-                head: &kept.head,
+                head: &stored_source.head,
                 environment,
-                fragments: &kept.fragments,
+                fragments: &stored_source.fragments,
                 parameters: &before,
             },
             patch.document,
-            &parameters(header),
+            &request_parameters(header),
             &self.limits,
         )?;
-        let mut files = kept.files;
+        let mut files = stored_source.files;
         let given = patch.files.iter();
         files.extend(given.map(|(path, file)| (path.clone(), file.clone())));
-        let given = Given {
+        let given = TemplateSource {
             header,
             template: SourceText {
                 name: "the patched template",
@@ -440,95 +475,105 @@ impl Compiler {
             }],
             parameters: &patched.parameters,
             files: &files,
-            left: None,
+            exported: None,
         };
-        let before = Before {
+        let before = PreviousRevision {
             parameters: before,
-            deleting: now.deleting,
-            converged: stored.is_converged(now.id),
+            deleting: current_stack.deleting,
+            converged: stored.is_converged(current_stack.id),
         };
-        let options = difference::options(header.options, now.options.clone());
-        self.compare(stored, &given, &before, Some(now), options)
+        let options = difference::merge_options(header.options, current_stack.options.clone());
+        self.compile_and_diff(stored, &given, &before, Some(current_stack), options)
     }
 }
 
-/// A patch, and what is given with it.
-pub(crate) struct Patch<'a> {
+/// A patch document with its request header and files.
+pub(crate) struct PatchSource<'a> {
     pub(crate) header: &'a v1::SubmitHeader,
     pub(crate) document: SourceText<'a>,
     pub(crate) files: &'a Files,
 }
 
-/// A whole template, and what is given with it.
-struct Given<'a> {
+/// A full template with its environments, parameters and files.
+struct TemplateSource<'a> {
     header: &'a v1::SubmitHeader,
     template: SourceText<'a>,
     environments: &'a [SourceText<'a>],
     parameters: &'a BTreeMap<String, Value>,
     files: &'a Files,
-    /// What an exported stack has left: its objects are there.
-    left: Option<&'a Exported>,
+    /// State of the exported stack, if the submission adopts one.
+    exported: Option<&'a Exported>,
 }
 
-/// What a compilation leaves to others.
-struct Left {
+/// Compiler results that are needed after the declaration is built.
+struct CompileExtras {
     custom_checks: Vec<CustomCheck>,
     parameters: ParameterValues,
     moved: Moved,
     warnings: Vec<v1::Problem>,
 }
 
-/// What matters to a declaration of the one before; nothing if there was none.
+/// The parts of the previous revision that affect compilation. The default value represents a new
+/// stack.
 #[derive(Default)]
-struct Before {
+struct PreviousRevision {
     parameters: ParameterValues,
-    /// The stack is to go, and begins anew.
+    /// Whether the stack is being deleted, in which case the submission recreates it.
     deleting: bool,
-    /// Nothing is there but what was declared.
+    /// Whether the stack has converged, so that no obsolete objects remain.
     converged: bool,
 }
 
-/// The stack that a verb is about: none for a create, one for an update, either for an up.
-fn fit(header: &v1::SubmitHeader, now: Option<StackNow>) -> Result<Option<StackNow>, Refused> {
+/// Checks the request's verb and base revision, and returns the base stack. `create` requires that
+/// no stack exists, `update` and `patch` require a stack, and `up` accepts both.
+fn resolve_base(
+    header: &v1::SubmitHeader,
+    current_stack: Option<CurrentStack>,
+) -> Result<Option<CurrentStack>, SubmitError> {
     let name = || header.name.as_str().into();
-    match (header.verb(), &now) {
+    match (header.verb(), &current_stack) {
         (v1::Verb::Unspecified, _) => {
-            let message = "a submission without a verb".to_owned();
-            return Err(Refused::Argument(message));
+            let message = "the submission does not specify a verb".to_owned();
+            return Err(SubmitError::Argument(message));
         }
         (v1::Verb::Create, Some(_)) => {
             return Err(Rejection::AlreadyExists { name: name() }.into());
         }
         (v1::Verb::Update | v1::Verb::Patch, None) => return Err(not_found(&header.name)),
-        (v1::Verb::Patch, Some(now)) if now.deleting => {
-            return Err(Refused::Deleting(header.name.clone()));
+        (v1::Verb::Patch, Some(current_stack)) if current_stack.deleting => {
+            return Err(SubmitError::Deleting(header.name.clone()));
         }
         _ => {}
     }
-    let revision = now.as_ref().map_or(0, |now| now.revision.0);
+    let revision = current_stack
+        .as_ref()
+        .map_or(0, |current_stack| current_stack.revision.0);
     match header.base_revision {
-        Some(base) if base != revision && now.is_none() => Err(not_found(&header.name)),
+        Some(base) if base != revision && current_stack.is_none() => Err(not_found(&header.name)),
         Some(base) if base != revision => {
             let current = anneal_statemachine::id::Revision(revision);
             Err(Rejection::BaseMoved { current }.into())
         }
-        _ => Ok(now),
+        _ => Ok(current_stack),
     }
 }
 
-fn not_found(name: &str) -> Refused {
+fn not_found(name: &str) -> SubmitError {
     Rejection::StackNotFound { name: name.into() }.into()
 }
 
-/// The stored parameter values.
-pub(crate) fn values(stored: &dyn Stored, now: &StackNow) -> Result<ParameterValues, Refused> {
-    match now.parameters {
-        Some(digest) => stored::read_parameters(&stored.blob(digest)?),
+/// Reads the stack's stored parameter values.
+pub(crate) fn stored_parameters(
+    stored: &dyn StackReader,
+    current_stack: &CurrentStack,
+) -> Result<ParameterValues, SubmitError> {
+    match current_stack.parameters {
+        Some(digest) => blobs::read_parameters(&stored.blob(digest)?),
         None => Ok(ParameterValues::new()),
     }
 }
 
-fn parameters(header: &v1::SubmitHeader) -> BTreeMap<String, Value> {
+fn request_parameters(header: &v1::SubmitHeader) -> BTreeMap<String, Value> {
     header
         .parameters
         .iter()
@@ -536,33 +581,34 @@ fn parameters(header: &v1::SubmitHeader) -> BTreeMap<String, Value> {
         .collect()
 }
 
-/// What whoever submits this has handed on.
-pub(super) fn delegated(header: &v1::SubmitHeader) -> Result<Option<Delegated>, Refused> {
+/// Parses the credentials that the submitter delegated, if any.
+pub(super) fn parse_delegated(header: &v1::SubmitHeader) -> Result<Option<Delegated>, SubmitError> {
     if header.delegated.is_empty() {
         return Ok(None);
     }
     let rights = serde_json::from_str(&header.delegated);
-    let rights = rights.map_err(|error| Refused::Argument(format!("delegated: {error}")))?;
+    let rights = rights
+        .map_err(|error| SubmitError::Argument(format!("invalid `delegated` field: {error}")))?;
     Ok(Some(rights))
 }
 
-/// The texts of a submission, as text.
-pub(crate) struct Texts<'a> {
+/// The documents of a submission, validated as UTF-8.
+pub(crate) struct SourceTexts<'a> {
     pub(crate) document: SourceText<'a>,
     pub(crate) environments: Vec<SourceText<'a>>,
 }
 
-impl<'a> Texts<'a> {
-    fn read(received: &'a Received) -> Result<Self, Refused> {
-        let environments: Result<_, _> = received.environments.iter().map(source).collect();
+impl<'a> SourceTexts<'a> {
+    fn read(received: &'a ReceivedSubmission) -> Result<Self, SubmitError> {
+        let environments: Result<_, _> = received.environments.iter().map(decode_utf8).collect();
         Ok(Self {
-            document: source(&received.document)?,
+            document: decode_utf8(&received.document)?,
             environments: environments?,
         })
     }
 }
 
-fn source(text: &Text) -> Result<SourceText<'_>, Refused> {
+fn decode_utf8(text: &SubmittedFile) -> Result<SourceText<'_>, SubmitError> {
     let name = &text.name;
     match str::from_utf8(&text.data) {
         Ok(text) => Ok(SourceText { name, text }),
@@ -573,11 +619,11 @@ fn source(text: &Text) -> Result<SourceText<'_>, Refused> {
                 severity: "error".to_owned(),
                 source: name.clone(),
                 line: u32::try_from(line).unwrap_or(u32::MAX),
-                message: "not UTF-8 text".to_owned(),
+                message: "the file is not valid UTF-8".to_owned(),
                 code: anneal_template::ProblemCode::InvalidDocument.to_string(),
                 ..Default::default()
             };
-            Err(Refused::Invalid(Invalid {
+            Err(SubmitError::Invalid(InvalidTemplate {
                 problems: vec![problem],
                 total: 1,
             }))

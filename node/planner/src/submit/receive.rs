@@ -1,5 +1,5 @@
-//! A submission as it arrives: a header, then texts in parts, put together within bounds. Knows nothing of what the
-//! texts say.
+//! Assembles a streamed submission, a header followed by chunked documents, and enforces its size
+//! limits. Does not interpret templates.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -9,196 +9,203 @@ use bytes::Bytes;
 use uuid::Uuid;
 
 use super::{
-    export::{Export, Left},
+    error::{SubmitError, TooLarge},
+    export::{Export, ExportedState},
     memory::Claim,
-    refusal::{Refused, TooLarge},
 };
 
-/// Environments and files of one submission.
-const TEXTS_LIMIT: usize = 10_000;
-/// All texts of one submission together are at most so many times as large as a template may be: there is room for as much in
-/// files.
-const TEXTS_TOGETHER: usize = 2;
-/// Bytes of template that take as much memory as one value of an export, which is parsed as a whole.
+/// Maximum number of documents and files in one submission.
+const MAX_FILES: usize = 10_000;
+/// Maximum total size of a submission, as a multiple of the template size limit. This leaves as
+/// much space for files as for the template.
+const TOTAL_SIZE_FACTOR: usize = 2;
+/// Memory estimate per JSON value of an export, in equivalent template bytes. An export is parsed
+/// entirely in memory.
 const EXPORT_VALUE_BYTES: usize = 25;
-/// What moves the bound of templates.
+/// The flag that sets the template size limit.
 const TEMPLATE_FLAG: &str = "--max-template-bytes";
-/// A text is kept in pieces of up to so many bytes until it is whole: one that grew in one piece would be copied again and again.
+/// Size of the buffers that hold an incomplete upload, in bytes. A single growing buffer would be
+/// copied repeatedly.
 const PIECE_BYTES: usize = 1024 * 1024;
-/// Characters of a stack's name, as in Heat.
+/// Maximum length of a stack name in characters, as in Heat.
 const NAME_LIMIT: usize = 255;
-/// Characters of who asks.
+/// Maximum length of the author (`by`) in characters.
 pub const AUTHOR_LIMIT: usize = 255;
-/// The namespace of a request that names none.
+/// Namespace used when a request specifies none.
 const DEFAULT_NAMESPACE: &str = "default";
 
-/// A text that was submitted.
+/// A submitted template, environment or file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Text {
-    /// A path, for messages and for `get_file`.
+pub struct SubmittedFile {
+    /// Path used in diagnostics and to resolve `get_file`.
     pub name: String,
-    /// Its content.
+    /// The file's contents.
     pub data: Bytes,
 }
 
-/// A submission, whole.
+/// A completely received submission.
 #[derive(Debug, Clone)]
-pub struct Received {
-    /// Who, what and how.
+pub struct ReceivedSubmission {
+    /// The request's verb, target stack and options.
     pub header: v1::SubmitHeader,
     /// The template, or the patch document.
-    pub document: Text,
-    /// In order; a later one wins.
-    pub environments: Vec<Text>,
-    /// What `get_file` may refer to, by path.
+    pub document: SubmittedFile,
+    /// Environments in order of increasing precedence.
+    pub environments: Vec<SubmittedFile>,
+    /// Files available to `get_file`, by path.
     pub files: BTreeMap<String, Arc<[u8]>>,
-    /// What it may use while it is worked on.
+    /// The submission's memory reservation.
     pub memory: Claim,
-    /// The document was in an exported stack, whose objects are taken over.
+    /// Whether the document came from an exported stack, whose objects are adopted.
     pub is_export: bool,
-    /// What that one has left.
-    pub left: Left,
+    /// State of the exported stack. Empty unless `is_export` is set.
+    pub exported: ExportedState,
 }
 
-impl Received {
-    /// The request's id.
+impl ReceivedSubmission {
+    /// Parses the request id in the header.
     ///
     /// # Errors
-    /// If it is not a version 7 UUID.
-    pub fn request_id(&self) -> Result<anneal_statemachine::id::RequestId, Refused> {
+    /// Returns an error if the id is not a UUIDv7.
+    pub fn request_id(&self) -> Result<anneal_statemachine::id::RequestId, SubmitError> {
         request_id(&self.header.request_id)
     }
 }
 
-/// Reads a request id.
+/// Parses a request id.
 ///
 /// # Errors
-/// If it is not a version 7 UUID: requests are forgotten by the time in their id.
-pub fn request_id(text: &str) -> Result<anneal_statemachine::id::RequestId, Refused> {
+/// Returns an error if `text` is not a UUIDv7. Stored responses expire based on the timestamp in
+/// the id.
+pub fn request_id(text: &str) -> Result<anneal_statemachine::id::RequestId, SubmitError> {
     let id = Uuid::parse_str(text)
         .ok()
         .filter(|id| id.get_version_num() == 7)
         .ok_or_else(|| {
-            Refused::Argument(format!("`{text}` is no request id: expected a UUIDv7"))
+            SubmitError::Argument(format!("invalid request id `{text}`: expected a UUIDv7"))
         })?;
     Ok(anneal_statemachine::id::RequestId(*id.as_bytes()))
 }
 
-/// The namespace that a request means.
+/// Validates a request's namespace. The empty string selects the default namespace.
 ///
 /// # Errors
-/// If it can be no name.
-pub fn namespace(given: &str) -> Result<&str, Refused> {
+/// Returns an error if `given` is not a valid name.
+pub fn namespace(given: &str) -> Result<&str, SubmitError> {
     if given.is_empty() {
         return Ok(DEFAULT_NAMESPACE);
     }
-    // It may be the id of a project, and those begin with a digit as often as not.
+    // Allow a leading digit, because a namespace can be an OpenStack project id.
     check("namespace", given, |first| first.is_ascii_alphanumeric())?;
     Ok(given)
 }
 
-/// What the names begin with under which the cluster itself makes revisions.
+/// Author prefix of the revisions that the cluster creates automatically.
 const BY_CLUSTER: &str = "anneal (";
 
-/// Who asks where nobody does: why the cluster does so itself.
-pub(crate) fn by_cluster(why: &str) -> anneal_statemachine::id::Text {
-    format!("{BY_CLUSTER}{why})").into()
+/// Returns the author for an automatic revision, which includes the reason.
+pub(crate) fn cluster_author(reason: &str) -> anneal_statemachine::id::Text {
+    format!("{BY_CLUSTER}{reason})").into()
 }
 
-/// Whether nobody asked for a revision.
+/// Returns whether the author `by` denotes an automatic revision.
 pub fn is_by_cluster(by: &str) -> bool {
     by.starts_with(BY_CLUSTER)
 }
 
-/// Who asks, as the client says it; `None`: it does not say.
+/// Validates the author that a client supplied. Returns `None` if the author is blank.
 ///
 /// # Errors
-/// If it is too long, more than one line of text, or what only the cluster says.
-pub fn author(given: &str) -> Result<Option<anneal_statemachine::id::Text>, Refused> {
+/// Returns an error if the author is too long, contains control characters, or uses the prefix
+/// reserved for the cluster.
+pub fn author(given: &str) -> Result<Option<anneal_statemachine::id::Text>, SubmitError> {
     let given = given.trim();
     if given.chars().count() > AUTHOR_LIMIT || given.contains(char::is_control) {
-        return Err(Refused::Argument(format!(
-            "who asks (`by`) is one line of at most {AUTHOR_LIMIT} characters, without control characters"
+        return Err(SubmitError::Argument(format!(
+            "the author (`by`) must be one line of at most {AUTHOR_LIMIT} characters, \
+             without control characters"
         )));
     }
     if is_by_cluster(given) {
         let message = format!(
-            "who asks (`by`) does not begin with {BY_CLUSTER:?}: so the cluster calls itself"
+            "the author (`by`) must not start with {BY_CLUSTER:?}, which is reserved for the \
+             cluster"
         );
-        return Err(Refused::Argument(message));
+        return Err(SubmitError::Argument(message));
     }
     Ok(Some(given)
         .filter(|given| !given.is_empty())
         .map(Into::into))
 }
 
-/// Checks a name by Heat's rule for stacks.
+/// Validates a name by Heat's rules for stack names.
 ///
 /// # Errors
-/// If it does not begin with a letter, is too long, or has other characters than letters, digits, `_`, `.`, `-`.
-pub fn check_name(what: &str, name: &str) -> Result<(), Refused> {
-    check(what, name, |first| first.is_ascii_alphabetic())
+/// Returns an error if the name does not start with a letter, is too long, or contains characters
+/// other than letters, digits, `_`, `.` and `-`.
+pub fn check_name(subject: &str, name: &str) -> Result<(), SubmitError> {
+    check(subject, name, |first| first.is_ascii_alphabetic())
 }
 
-fn check(what: &str, name: &str, may_begin: fn(char) -> bool) -> Result<(), Refused> {
-    let begins = name.chars().next().is_some_and(may_begin);
-    let goes_on = name
+fn check(subject: &str, name: &str, is_valid_first: fn(char) -> bool) -> Result<(), SubmitError> {
+    let starts_valid = name.chars().next().is_some_and(is_valid_first);
+    let chars_valid = name
         .chars()
         .all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '.' | '-'));
-    if begins && goes_on && name.len() <= NAME_LIMIT {
+    if starts_valid && chars_valid && name.len() <= NAME_LIMIT {
         return Ok(());
     }
     let shown: String = name.chars().take(NAME_LIMIT).collect();
-    let first = if may_begin('0') {
+    let first = if is_valid_first('0') {
         "a letter or digit"
     } else {
         "a letter"
     };
-    Err(Refused::Argument(format!(
-        "`{shown}` can be no {what}: it begins with {first}, goes on with letters, digits, `_`, `.` or `-`, and has \
-         at most {NAME_LIMIT} characters"
+    Err(SubmitError::Argument(format!(
+        "invalid {subject} `{shown}`: it must start with {first}, contain only letters, \
+         digits, `_`, `.` or `-`, and have at most {NAME_LIMIT} characters"
     )))
 }
 
-/// Puts a submission together, chunk by chunk. What is too large is refused with the first byte too many, and before that if
-/// it says how large it is.
+/// Assembles a submission from chunks. An oversized upload is rejected as soon as its announced or
+/// received size exceeds a limit.
 #[derive(Debug)]
-pub struct Receiver {
+pub struct SubmissionReceiver {
     limits: Arc<Limits>,
     memory: Claim,
     header: Option<v1::SubmitHeader>,
-    texts: Vec<Arriving>,
+    files: Vec<PartialFile>,
     bytes: usize,
     /// Upper bound of the number of JSON values in the export so far.
     export_values: usize,
-    whole: bool,
+    is_complete: bool,
 }
 
-/// A text of which more may come.
+/// A document or file that is still being received.
 #[derive(Debug)]
-struct Arriving {
+struct PartialFile {
     kind: Kind,
     name: String,
     /// The chunks received so far, in order. Nothing is allocated for the announced size, because
     /// the upload may stall.
     pieces: Vec<Vec<u8>>,
     bytes: usize,
-    /// As it said itself; 0: it did not.
-    told_bytes: usize,
+    /// Size announced by the client, or 0 if unknown.
+    announced_bytes: usize,
 }
 
-impl Arriving {
+impl PartialFile {
     fn new(part: &v1::TextPart) -> Self {
         Self {
             kind: part.kind(),
             name: part.name.clone(),
             pieces: Vec::new(),
             bytes: 0,
-            told_bytes: usize::try_from(part.size).unwrap_or(usize::MAX),
+            announced_bytes: usize::try_from(part.size).unwrap_or(usize::MAX),
         }
     }
 
-    fn take(&mut self, part: &[u8]) {
+    fn append(&mut self, part: &[u8]) {
         self.bytes += part.len();
         match self.pieces.last_mut() {
             Some(last) if last.len() + part.len() <= last.capacity().max(PIECE_BYTES) => {
@@ -208,13 +215,13 @@ impl Arriving {
         }
     }
 
-    /// What is sure to come of it.
+    /// Returns the larger of the received and announced sizes.
     fn size(&self) -> usize {
-        self.bytes.max(self.told_bytes)
+        self.bytes.max(self.announced_bytes)
     }
 
     fn check(&self, limits: &Limits) -> Result<(), TooLarge> {
-        let (what, limit, flag) = match self.kind {
+        let (subject, limit, flag) = match self.kind {
             Kind::File => ("file", limits.scalar_bytes, "--max-scalar-bytes"),
             Kind::Environment => ("environment", limits.text_bytes, TEMPLATE_FLAG),
             Kind::Template | Kind::Export | Kind::Unspecified => {
@@ -225,15 +232,15 @@ impl Arriving {
             return Ok(());
         }
         Err(TooLarge::Bytes {
-            what: format!("{what} `{}`", self.name),
-            size: Some(self.told_bytes).filter(|told| *told > limit),
+            what: format!("{subject} `{}`", self.name),
+            size: Some(self.announced_bytes).filter(|announced| *announced > limit),
             limit,
             flag: Some(flag),
         })
     }
 
-    /// In one piece. A large one that was in several takes some tens of milliseconds.
-    fn joined(mut self) -> Text {
+    /// Concatenates the received buffers. For a large upload, this takes tens of milliseconds.
+    fn into_file(mut self) -> SubmittedFile {
         let data = match self.pieces.len() {
             0 | 1 => self.pieces.pop().unwrap_or_default(),
             _ => {
@@ -244,77 +251,81 @@ impl Arriving {
                 data
             }
         };
-        Text {
+        SubmittedFile {
             name: self.name,
             data: data.into(),
         }
     }
 }
 
-impl Receiver {
-    /// Nothing has come yet.
+impl SubmissionReceiver {
+    /// Creates a receiver for a new submission.
     pub fn new(limits: Arc<Limits>, memory: Claim) -> Self {
         Self {
             limits,
             memory,
             header: None,
-            texts: Vec::new(),
+            files: Vec::new(),
             bytes: 0,
             export_values: 0,
-            whole: false,
+            is_complete: false,
         }
     }
 
-    /// Takes the next chunk.
+    /// Adds the next chunk.
     ///
     /// # Errors
-    /// If it is out of order, or a bound is passed.
-    pub fn take(&mut self, chunk: v1::SubmitChunk) -> Result<(), Refused> {
+    /// Returns an error if the chunk is out of order or exceeds a limit.
+    pub fn push(&mut self, chunk: v1::SubmitChunk) -> Result<(), SubmitError> {
         match chunk.chunk {
             Some(Chunk::Header(mut header)) if self.header.is_none() => {
                 header.namespace = namespace(&header.namespace)?.to_owned();
                 check_name("stack name", &header.name)?;
                 author(&header.by)?;
-                self.memory.belongs_to(&header.namespace);
+                self.memory.set_namespace(&header.namespace);
                 self.header = Some(header);
                 Ok(())
             }
-            Some(Chunk::Text(part)) if self.header.is_some() && !self.whole => self.take_part(part),
+            Some(Chunk::Text(part)) if self.header.is_some() && !self.is_complete => {
+                self.push_part(part)
+            }
             Some(Chunk::End(end)) if end.bytes == self.bytes as u64 => {
-                self.whole = true;
+                self.is_complete = true;
                 Ok(())
             }
-            _ => Err(Refused::Argument(
-                "a submission is one header, then texts, then its end".to_owned(),
+            _ => Err(SubmitError::Argument(
+                "unexpected chunk: a submission must consist of one header, the documents, \
+                 and an end marker"
+                    .to_owned(),
             )),
         }
     }
 
-    fn take_part(&mut self, part: v1::TextPart) -> Result<(), Refused> {
+    fn push_part(&mut self, part: v1::TextPart) -> Result<(), SubmitError> {
         if part.offset == 0 {
-            self.begin(&part)?;
+            self.start_file(&part)?;
         }
         let kind = part.kind();
-        let text = self.texts.last_mut().filter(|last| {
+        let text = self.files.last_mut().filter(|last| {
             last.kind == kind && last.name == part.name && last.bytes as u64 == part.offset
         });
         let Some(text) = text else {
-            return Err(Refused::Argument(format!(
-                "part of `{}` at {} does not follow what came before",
+            return Err(SubmitError::Argument(format!(
+                "the chunk of `{}` at offset {} does not continue the previous chunk",
                 part.name, part.offset
             )));
         };
-        text.take(&part.data);
+        text.append(&part.data);
         text.check(&self.limits)?;
         self.bytes += part.data.len();
         if kind == Kind::Export {
             let separators = part.data.iter().filter(|byte| b",[{".contains(byte));
             self.export_values += separators.count();
         }
-        let limit = self.limits.text_bytes.saturating_mul(TEXTS_TOGETHER);
+        let limit = self.limits.text_bytes.saturating_mul(TOTAL_SIZE_FACTOR);
         match self.expected_bytes() > limit {
             true => Err(TooLarge::Bytes {
-                what: "all that is submitted together".to_owned(),
+                what: "the template together with its environments and files".to_owned(),
                 size: None,
                 limit,
                 flag: Some(TEMPLATE_FLAG),
@@ -324,23 +335,25 @@ impl Receiver {
         }
     }
 
-    /// Another text.
-    fn begin(&mut self, part: &v1::TextPart) -> Result<(), Refused> {
-        if self.texts.len() >= TEXTS_LIMIT {
-            return Err(TooLarge::new("texts in a submission", TEXTS_LIMIT).into());
+    /// Starts receiving a new document or file.
+    fn start_file(&mut self, part: &v1::TextPart) -> Result<(), SubmitError> {
+        if self.files.len() >= MAX_FILES {
+            return Err(TooLarge::new("files in a submission", MAX_FILES).into());
         }
         let (kind, name) = (part.kind(), part.name.clone());
         let is_document = |kind| matches!(kind, Kind::Template | Kind::Export);
-        let is_second = is_document(kind) && self.texts.iter().any(|text| is_document(text.kind));
+        let is_second = is_document(kind) && self.files.iter().any(|text| is_document(text.kind));
         if is_second || kind == Kind::Unspecified {
-            let message =
-                format!("`{name}` is neither the one document, nor an environment or file");
-            return Err(Refused::Argument(message));
+            let message = format!(
+                "unexpected `{name}`: a submission takes one template, plus environments and \
+                 files"
+            );
+            return Err(SubmitError::Argument(message));
         }
-        let text = Arriving::new(part);
-        // Before there is room made for it.
+        let text = PartialFile::new(part);
+        // Check the announced size before accepting any data.
         text.check(&self.limits)?;
-        self.texts.push(text);
+        self.files.push(text);
         Ok(())
     }
 
@@ -348,50 +361,51 @@ impl Receiver {
     ///
     /// # Errors
     /// The submission can never fit into memory, or does not fit beside the namespace's other uploads.
-    pub async fn make_room(&self) -> Result<(), Refused> {
+    pub async fn account_memory(&self) -> Result<(), SubmitError> {
         let announced = self.expected_bytes() + self.export_values * EXPORT_VALUE_BYTES;
         self.memory.upload(self.bytes, announced).await
     }
 
-    /// Bytes of all texts that have come, and of what is sure to come of the last.
+    /// Returns the bytes received so far, plus the announced remainder of the current file.
     fn expected_bytes(&self) -> usize {
-        let ahead = self.texts.last().map_or(0, |last| last.size() - last.bytes);
-        self.bytes.saturating_add(ahead)
+        let remaining = self.files.last().map_or(0, |last| last.size() - last.bytes);
+        self.bytes.saturating_add(remaining)
     }
 
-    /// Whether [`Self::end`] takes longer than an async thread may be held.
+    /// Returns whether [`Self::finish`] is too slow to run on an async worker thread.
     pub fn is_large(&self) -> bool {
         self.bytes > PIECE_BYTES
     }
 
-    /// The submission, once every chunk was taken.
+    /// Returns the submission after the last chunk has been added.
     ///
     /// # Errors
-    /// If the header, the document or the end is missing, or a name can be none.
-    pub fn end(self) -> Result<Received, Refused> {
-        if !self.whole {
-            // What is left of a template would be carried out as if the rest had been taken out of it.
-            return Err(Refused::Argument(
-                "a submission that was cut off".to_owned(),
+    /// Returns an error if the header, document or end marker is missing, or an export is invalid.
+    pub fn finish(self) -> Result<ReceivedSubmission, SubmitError> {
+        if !self.is_complete {
+            // Applying a truncated template would delete the resources in the missing part.
+            return Err(SubmitError::Argument(
+                "the submission is incomplete: the upload ended early".to_owned(),
             ));
         }
         let mut header = self
             .header
-            .ok_or_else(|| Refused::Argument("a submission without a header".to_owned()))?;
+            .ok_or_else(|| SubmitError::Argument("the submission has no header".to_owned()))?;
         let mut document = None;
         let mut environments = Vec::new();
         let mut files = BTreeMap::new();
         let mut is_export = false;
-        let mut left = Left::default();
-        for text in self.texts {
+        let mut exported = ExportedState::default();
+        for text in self.files {
             match text.kind {
-                Kind::Template | Kind::Unspecified => document = Some(text.joined()),
+                Kind::Template | Kind::Unspecified => document = Some(text.into_file()),
                 Kind::Export => {
-                    let text = text.joined();
-                    let export = Export::read(&text)?;
+                    let text = text.into_file();
+                    let export = Export::parse(&text)?;
                     is_export = true;
                     document = Some(export.document(&text.name));
-                    // What is given beside it wins.
+                    // Explicitly submitted environments, files, tags and imports override those of
+                    // the export.
                     environments.splice(0..0, export.environment(&text.name));
                     for (name, content) in export.files() {
                         files.entry(name).or_insert(content);
@@ -401,37 +415,39 @@ impl Receiver {
                         let mut given = header.imports.iter();
                         given.any(|given| given.resource == import.resource)
                     };
-                    left = export.left();
-                    let imports = std::mem::take(&mut left.imports).into_iter();
+                    exported = export.state();
+                    let imports = std::mem::take(&mut exported.imports).into_iter();
                     let imports: Vec<_> = imports.filter(|import| !named(import)).collect();
                     header.imports.extend(imports);
                 }
-                Kind::Environment => environments.push(text.joined()),
+                Kind::Environment => environments.push(text.into_file()),
                 Kind::File => {
-                    let Text { name, data } = text.joined();
+                    let SubmittedFile { name, data } = text.into_file();
                     files.insert(name, Arc::from(&*data));
                 }
             }
         }
         if is_export && header.verb() != v1::Verb::Create {
-            let message = "an exported stack becomes a new one: only a create takes it";
-            return Err(Refused::Argument(message.to_owned()));
+            let message = "an exported stack can only be used to create a new stack";
+            return Err(SubmitError::Argument(message.to_owned()));
         }
-        let nothing = || Text {
+        let empty_document = || SubmittedFile {
             name: String::new(),
             data: Bytes::new(),
         };
         let document = document
-            .or_else(|| header.keep_absent.then(nothing))
-            .ok_or_else(|| Refused::Argument("a submission without a document".to_owned()))?;
-        Ok(Received {
+            .or_else(|| header.keep_absent.then(empty_document))
+            .ok_or_else(|| {
+                SubmitError::Argument("the submission has no template or patch document".to_owned())
+            })?;
+        Ok(ReceivedSubmission {
             header,
             document,
             environments,
             files,
             memory: self.memory,
             is_export,
-            left,
+            exported,
         })
     }
 }

@@ -1,6 +1,8 @@
-//! Resources that only got another name: what was made under the old one stays theirs. Found by what identifies an object
-//! outside: for types whose ids are names the properties that no update can change, such as a path; for others whose objects
-//! may be in each other's way, everything that is declared. Objects that have nothing to do with names are made anew.
+//! Detects renamed resources, so that they keep their existing objects.
+//!
+//! For types whose ids are names, a resource is matched by its immutable properties, such as a
+//! path. For other types whose objects can conflict, all properties must match. Resources of any
+//! other type are recreated unless `moved` lists them.
 
 use std::collections::{HashMap, HashSet};
 
@@ -10,52 +12,57 @@ use anneal_statemachine::{command::Difference, id::Text};
 use serde_json::Value;
 
 use super::{
-    define::NothingKnown,
-    reading::{StackNow, Stored, each_desired},
-    refusal::Refused,
+    define::UnknownValues,
+    error::SubmitError,
+    reader::{CurrentStack, StackReader, each_desired},
 };
 
-/// Notes in a difference which of the new resources are removed ones under another name: what a text says itself (`moved`) before
-/// what is found by comparison.
+/// Sets `moved_from` on each new resource in `difference` that is a removed resource under a new
+/// name. Explicit `moved` entries take precedence over matching by properties.
 ///
 /// # Errors
-/// If what is said can't be, or rows can't be read.
-pub(crate) fn note_renamed(
+/// Returns an error if a `moved` entry is invalid, or storage cannot be read.
+pub(crate) fn detect_renames(
     evaluator: &dyn Evaluator,
     registry: &Registry,
-    stored: &dyn Stored,
-    now: &StackNow,
+    stored: &dyn StackReader,
+    current: &CurrentStack,
     moved: &Moved,
     difference: &mut Difference,
-) -> Result<(), Refused> {
+) -> Result<(), SubmitError> {
     if difference.remove.is_empty() {
         return Ok(());
     }
-    let types = new_types(stored, now, difference);
-    let mut said = said(stored, now, moved, difference, &types)?;
-    let told: HashSet<Text> = said.values().cloned().collect();
-    let mut alike: HashMap<Identity, Vec<Text>> = HashMap::new();
+    let types = new_types(stored, current, difference);
+    let mut moves = explicit_moves(stored, current, moved, difference, &types)?;
+    let moved_names: HashSet<Text> = moves.values().cloned().collect();
+    let mut by_identity: HashMap<ObjectIdentity, Vec<Text>> = HashMap::new();
     for name in difference
         .remove
         .iter()
-        .filter(|name| !told.contains(*name))
+        .filter(|name| !moved_names.contains(*name))
     {
-        let Some(desired) = stored.desired(now.id, name) else {
+        let Some(desired) = stored.desired(current.id, name) else {
             continue;
         };
         let Some(digest) = desired.definition else {
             continue;
         };
-        let kept = stored.definition(digest)?;
-        // Whoever goes back calls it by its old name again.
+        let definition_row = stored.definition(digest)?;
+        // Reverting a rename moves the object back to its previous name.
         let before = desired.policy.and_then(|policy| policy.moved_from);
         let before = before.filter(|before| {
-            types.get(before) == Some(&kept.type_name) && !said.contains_key(before)
+            types.get(before) == Some(&definition_row.type_name) && !moves.contains_key(before)
         });
         if let Some(before) = before {
-            said.insert(before, name.clone());
-        } else if let Some(identity) = identity(evaluator, registry, &kept.type_name, &kept.body) {
-            alike.entry(identity).or_default().push(name.clone());
+            moves.insert(before, name.clone());
+        } else if let Some(identity) = identity(
+            evaluator,
+            registry,
+            &definition_row.type_name,
+            &definition_row.body,
+        ) {
+            by_identity.entry(identity).or_default().push(name.clone());
         }
     }
     for set in &mut difference.set {
@@ -65,11 +72,11 @@ pub(crate) fn note_renamed(
         if !types.contains_key(&set.name) {
             continue;
         }
-        definition.policy.moved_from = said.remove(&set.name);
+        definition.policy.moved_from = moves.remove(&set.name);
         if definition.policy.moved_from.is_none()
             && let Some(identity) =
                 identity(evaluator, registry, &definition.type_name, &definition.body)
-            && let Some(names) = alike.get_mut(&identity)
+            && let Some(names) = by_identity.get_mut(&identity)
         {
             definition.policy.moved_from = names.pop();
         }
@@ -80,21 +87,21 @@ pub(crate) fn note_renamed(
 /// Refuses to rename a group or template while its contents are unknown. They would have no new
 /// names to move to, and would be deleted.
 pub(super) fn check_deferred(
-    stored: &dyn Stored,
-    now: &StackNow,
+    stored: &dyn StackReader,
+    current: &CurrentStack,
     moved: &Moved,
     deferred: &[String],
-) -> Result<(), Refused> {
+) -> Result<(), SubmitError> {
     for (old, new) in moved.iter().filter(|(_, new)| deferred.contains(new)) {
         let mut has_members = false;
-        each_desired(stored, now.id, |name, _| {
+        each_desired(stored, current.id, |name, _| {
             let inside = name
                 .strip_prefix(old.as_str())
                 .and_then(|it| it.strip_prefix('/'));
             has_members |= inside.is_some_and(|inside| !inside.starts_with('/'));
         });
         if has_members {
-            return Err(Refused::Argument(format!(
+            return Err(SubmitError::Argument(format!(
                 "cannot rename {old} to {new}: its contents depend on a value that is not known \
                  yet; rename it and change its properties in separate updates"
             )));
@@ -103,10 +110,14 @@ pub(super) fn check_deferred(
     Ok(())
 }
 
-/// The types of what is declared for the first time, by name.
-fn new_types(stored: &dyn Stored, now: &StackNow, difference: &Difference) -> HashMap<Text, Text> {
+/// Returns the type of each newly declared resource, by name.
+fn new_types(
+    stored: &dyn StackReader,
+    current: &CurrentStack,
+    difference: &Difference,
+) -> HashMap<Text, Text> {
     let is_new = |name: &Text| {
-        let before = stored.desired(now.id, name);
+        let before = stored.desired(current.id, name);
         before.is_none_or(|desired| desired.definition.is_none())
     };
     let declared = difference.set.iter().filter_map(|set| {
@@ -116,63 +127,67 @@ fn new_types(stored: &dyn Stored, now: &StackNow, difference: &Difference) -> Ha
     declared.collect()
 }
 
-/// What a text says of resources that are there under their old names, as (name now, name before). Of others it has been true
-/// before, and stays in the text for stacks that are still to follow.
-fn said(
-    stored: &dyn Stored,
-    now: &StackNow,
+/// Returns the applicable `moved` entries as a map from new name to old name. Entries whose old
+/// name no longer exists are ignored, because templates keep them for stacks that have not been
+/// updated yet.
+fn explicit_moves(
+    stored: &dyn StackReader,
+    current: &CurrentStack,
     moved: &Moved,
     difference: &Difference,
     types: &HashMap<Text, Text>,
-) -> Result<HashMap<Text, Text>, Refused> {
-    let mut said = HashMap::new();
+) -> Result<HashMap<Text, Text>, SubmitError> {
+    let mut moves = HashMap::new();
     if moved.is_empty() {
-        return Ok(said);
+        return Ok(moves);
     }
     let removed: HashSet<&str> = difference.remove.iter().map(|name| &**name).collect();
     for (old, new) in moved {
-        let was = stored.desired(now.id, old).and_then(|it| it.definition);
-        let Some(was) = was.filter(|_| removed.contains(old.as_str())) else {
+        let old_type = stored.desired(current.id, old).and_then(|it| it.definition);
+        let Some(old_type) = old_type.filter(|_| removed.contains(old.as_str())) else {
             continue;
         };
-        let was = stored.definition(was)?.type_name;
-        let because = match types.get(new.as_str()) {
-            Some(is) if *is == was => {
-                said.insert(new.as_str().into(), old.as_str().into());
+        let old_type = stored.definition(old_type)?.type_name;
+        let reason = match types.get(new.as_str()) {
+            Some(new_type) if *new_type == old_type => {
+                moves.insert(new.as_str().into(), old.as_str().into());
                 continue;
             }
-            Some(is) => format!("it is {was}, and {new} is {is}"),
+            Some(new_type) => {
+                format!("the type would change from {old_type} to {new_type} in {new}")
+            }
             None => {
-                let there = stored.desired(now.id, new).and_then(|it| it.definition);
-                // Left out by a condition: both go.
-                let Some(_) = there else { continue };
-                format!("{new} is there already, with an object of its own")
+                let existing = stored.desired(current.id, new).and_then(|it| it.definition);
+                // A condition excludes the new resource, so the old one is simply deleted.
+                let Some(_) = existing else { continue };
+                format!("{new} already exists and has its own object")
             }
         };
-        return Err(Refused::Argument(format!(
-            "moved.{old}: what was made for it can't become {new}'s: {because}"
+        return Err(SubmitError::Argument(format!(
+            "moved.{old}: cannot move the object to {new}: {reason}"
         )));
     }
-    Ok(said)
+    Ok(moves)
 }
 
-/// The type, and what tells its objects apart.
-type Identity = (Text, String);
+/// A type name and the serialized properties that identify an object of that type.
+type ObjectIdentity = (Text, String);
 
-/// None: nothing that is declared tells which object it is.
+/// Returns the identity of the declared object, or `None` if the known properties do not identify
+/// an object.
 fn identity(
     evaluator: &dyn Evaluator,
     registry: &Registry,
     type_name: &Text,
     body: &[u8],
-) -> Option<Identity> {
+) -> Option<ObjectIdentity> {
     let schema = registry.schema(type_name)?;
     let named = schema.capabilities.named;
     if !named && !schema.may_share_name {
         return None;
     }
-    let partly = evaluator.evaluate_partial(body, &NothingKnown).ok()?;
-    let mut properties = partly.properties;
+    let evaluated = evaluator.evaluate_partial(body, &UnknownValues).ok()?;
+    let mut properties = evaluated.properties;
     if named {
         let identifies = |name: &str| {
             let property = schema.property(name);
@@ -184,7 +199,7 @@ fn identity(
         let top = pointer.split('/').nth(1).unwrap_or_default();
         properties.contains_key(top)
     };
-    let is_known = !properties.is_empty() && !partly.unknown.iter().any(within);
+    let is_known = !properties.is_empty() && !evaluated.unknown.iter().any(within);
     is_known.then(|| (type_name.clone(), Value::Object(properties).to_string()))
 }
 
@@ -197,15 +212,18 @@ mod tests {
     use super::*;
     use crate::submit::{
         difference::{
-            from_nothing, from_now,
+            for_existing_stack, for_new_stack,
             tests::{declared, resource},
         },
-        fake::Shelf,
+        fake::FakeStore,
     };
 
     fn of_type(name: &str, type_name: &str, properties: &Value) -> SetResource {
         let mut set = resource(name, "");
-        let definition = set.definition.as_mut().expect("it has one");
+        let definition = set
+            .definition
+            .as_mut()
+            .expect("resource should have a definition");
         let body = serde_json::json!({ "properties": properties, "type": type_name, "v": 1 });
         let body = body.to_string().into_bytes();
         definition.digest = anneal_statemachine::digest::definition_digest(type_name, &body);
@@ -215,32 +233,36 @@ mod tests {
     }
 
     fn moved(before: Vec<SetResource>, after: Vec<SetResource>) -> Vec<(String, Option<String>)> {
-        let found = noted(before, after, &[]).expect("nothing is said that can't be");
-        let told = |set: &SetResource| {
-            let policy = &set.definition.as_ref().expect("it has one").policy;
+        let found = diff_with_renames(before, after, &[]).expect("rename detection should succeed");
+        let to_pair = |set: &SetResource| {
+            let policy = &set
+                .definition
+                .as_ref()
+                .expect("resource should have a definition")
+                .policy;
             let from = policy.moved_from.as_ref().map(|name| name.to_string());
             (set.name.to_string(), from)
         };
-        found.set.iter().map(told).collect()
+        found.set.iter().map(to_pair).collect()
     }
 
-    fn noted(
+    fn diff_with_renames(
         before: Vec<SetResource>,
         after: Vec<SetResource>,
         moved: &[(&str, &str)],
-    ) -> Result<Difference, Refused> {
+    ) -> Result<Difference, SubmitError> {
         let registry = Registry::built_in(&Companion::this_program());
-        let shelf = Shelf::with(from_nothing(declared(before)));
-        let now = shelf.stack("default", "web").expect("it is there");
-        let mut difference = from_now(&shelf, &now, declared(after));
+        let store = FakeStore::with(for_new_stack(declared(before)));
+        let current = store.stack("default", "web").expect("stack should exist");
+        let mut difference = for_existing_stack(&store, &current, declared(after));
         let moved = moved
             .iter()
             .map(|(old, new)| ((*old).into(), (*new).into()));
-        note_renamed(
+        detect_renames(
             &Hot,
             &registry,
-            &shelf,
-            &now,
+            &store,
+            &current,
             &moved.collect(),
             &mut difference,
         )?;
@@ -248,42 +270,49 @@ mod tests {
     }
 
     #[test]
-    fn what_a_text_says_comes_first_and_what_can_not_be_is_refused() {
+    fn moved_entries_take_precedence_and_are_validated() {
         let random = |name: &str| of_type(name, "OS::Heat::RandomString", &serde_json::json!({}));
         let nothing = |name: &str| of_type(name, "OS::Heat::None", &serde_json::json!({}));
         let from = |found: &Difference| {
-            let definition = found.set[0].definition.as_ref().expect("it has one");
+            let definition = found.set[0]
+                .definition
+                .as_ref()
+                .expect("resource should have a definition");
             definition.policy.moved_from.as_deref().map(str::to_owned)
         };
         let before = || vec![random("a"), random("b")];
 
-        let found = noted(before(), vec![random("c")], &[("a", "c"), ("earlier", "c")]);
-        assert_eq!(from(&found.expect("it can be")), Some("a".to_owned()));
-        let found = noted(before(), vec![random("c")], &[]);
+        let found = diff_with_renames(before(), vec![random("c")], &[("a", "c"), ("earlier", "c")]);
         assert_eq!(
-            from(&found.expect("it can be")),
+            from(&found.expect("the move should be valid")),
+            Some("a".to_owned())
+        );
+        let found = diff_with_renames(before(), vec![random("c")], &[]);
+        assert_eq!(
+            from(&found.expect("rename detection should succeed")),
             None,
-            "nothing tells them apart"
+            "random strings have no identifying properties"
         );
 
-        let other_type = noted(before(), vec![nothing("c")], &[("a", "c")]);
-        let is_there = noted(before(), vec![random("b")], &[("a", "b")]);
-        let message = |refused: Result<Difference, Refused>| match refused {
+        let other_type = diff_with_renames(before(), vec![nothing("c")], &[("a", "c")]);
+        let target_exists = diff_with_renames(before(), vec![random("b")], &[("a", "b")]);
+        let message = |refused: Result<Difference, SubmitError>| match refused {
             Err(refused) => refused.to_string(),
             Ok(_) => "taken".to_owned(),
         };
         assert_eq!(
             message(other_type),
-            "moved.a: what was made for it can't become c's: it is OS::Heat::RandomString, and c is OS::Heat::None"
+            "moved.a: cannot move the object to c: the type would change from \
+             OS::Heat::RandomString to OS::Heat::None in c"
         );
         assert_eq!(
-            message(is_there),
-            "moved.a: what was made for it can't become b's: b is there already, with an object of its own"
+            message(target_exists),
+            "moved.a: cannot move the object to b: b already exists and has its own object"
         );
     }
 
     #[test]
-    fn the_same_path_or_the_same_process_is_the_same_object_and_two_networks_are_two() {
+    fn renames_are_detected_by_identifying_properties() {
         let file = |name: &str, path: &str, content: &str| {
             let properties = serde_json::json!({ "path": path, "content": content });
             of_type(name, "Anneal::File", &properties)
@@ -307,8 +336,8 @@ mod tests {
                 nothing("m"),
             ],
         );
-        let wanted = [("c", Some("a")), ("d", None), ("q", Some("p")), ("m", None)];
-        let wanted = wanted.map(|(name, from)| (name.to_owned(), from.map(str::to_owned)));
-        assert_eq!(found, wanted);
+        let expected = [("c", Some("a")), ("d", None), ("q", Some("p")), ("m", None)];
+        let expected = expected.map(|(name, from)| (name.to_owned(), from.map(str::to_owned)));
+        assert_eq!(found, expected);
     }
 }

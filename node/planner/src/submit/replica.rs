@@ -1,5 +1,5 @@
-//! The replica as the stored stacks that a submission reads. Each look-up holds the state for as long as it takes, and
-//! a page for some tenths of a millisecond.
+//! Implements `StackReader` for the replica. The state lock is held for one lookup or one page at a
+//! time, which takes a fraction of a millisecond.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,23 +12,23 @@ use anneal_statemachine::{
     StateMachine,
     digest::Digest,
     id::{Revision, StackId, Text},
-    row::{DefinitionRow, DesiredRow, Pending, RevisionRow, RowKey, RowValue, StackRow},
+    row::{DefinitionRow, DesiredRow, PendingStep, RevisionRow, RowKey, RowValue, StackRow},
     view::Status,
 };
 use anneal_store::replica::{Replica, Rows};
 use bytes::Bytes;
 
 use super::{
-    reading::{PAGE, Page, StackNow, Stored},
-    refusal::Refused,
-    values::{Secret, StackValues},
+    error::SubmitError,
+    reader::{CurrentStack, DesiredPage, PAGE, StackReader},
+    values::{SecretScope, StackValues},
 };
 
-impl Stored for Replica {
-    fn stack(&self, namespace: &str, name: &str) -> Option<StackNow> {
+impl StackReader for Replica {
+    fn stack(&self, namespace: &str, name: &str) -> Option<CurrentStack> {
         self.read(|state| {
             let id = state.stack_named(namespace, name)?;
-            Some(now(id, state.stack(id)?.row))
+            Some(current_stack(id, state.stack(id)?.row))
         })
     }
 
@@ -43,9 +43,9 @@ impl Stored for Replica {
         })
     }
 
-    fn desired_after(&self, stack: StackId, after: Option<&Text>) -> Page {
+    fn desired_after(&self, stack: StackId, after: Option<&Text>) -> DesiredPage {
         self.read(|state| {
-            let mut page = Page::default();
+            let mut page = DesiredPage::default();
             for (name, desired) in state.declared_after(stack, after).take(PAGE) {
                 page.last = Some(name.clone());
                 page.desired
@@ -56,15 +56,15 @@ impl Stored for Replica {
     }
 
     fn dependents(&self, stack: StackId, resource: &str) -> Vec<Text> {
-        let names_it =
-            |state: &StateMachine, desired: &DesiredRow| state.names_another(desired, resource);
-        let mut found = waiting(self, stack, names_it);
+        let depends_on_resource =
+            |state: &StateMachine, desired: &DesiredRow| state.depends_on_name(desired, resource);
+        let mut found = waiting(self, stack, depends_on_resource);
         self.read(|state| {
             if let Some(id) = state.resource_named(stack, resource) {
                 let present = state.required_by(id);
                 found.extend(present.filter_map(|id| Some(state.resource(id)?.name.clone())));
             }
-            declared_so(state, stack, found, names_it)
+            filter_declared(state, stack, found, depends_on_resource)
         })
     }
 
@@ -76,7 +76,7 @@ impl Stored for Replica {
         self.read(|state| {
             let present = state.users_of_parameter(stack, &parameter);
             found.extend(present.filter_map(|id| Some(state.resource(id)?.name.clone())));
-            declared_so(state, stack, found, uses)
+            filter_declared(state, stack, found, uses)
         })
     }
 
@@ -113,7 +113,7 @@ impl Stored for Replica {
             replica: self,
             registry,
             stack,
-            secret: Secret::Any,
+            secret: SecretScope::Any,
         })
     }
 
@@ -125,74 +125,91 @@ impl Stored for Replica {
         self.read(StateMachine::feature_level)
     }
 
-    fn is_held(&self, type_name: &str, physical_id: &str) -> bool {
+    fn is_id_in_use(&self, type_name: &str, physical_id: &str) -> bool {
         self.read(|state| state.is_held(type_name, physical_id))
     }
 
-    fn held(&self, type_name: &str, realm: u32, physical_id: &str) -> Result<Vec<Bytes>, Refused> {
+    fn owner_states(
+        &self,
+        type_name: &str,
+        realm: u32,
+        physical_id: &str,
+    ) -> Result<Vec<Bytes>, SubmitError> {
         let holders = self.read(|state| state.holders(type_name, realm, physical_id));
         let rows = self.rows();
-        let kept = holders.into_iter().map(|holder| {
-            let private = rows.newest().private(holder).map_err(Refused::storage)?;
+        let states = holders.into_iter().map(|holder| {
+            let private = rows
+                .newest()
+                .private(holder)
+                .map_err(SubmitError::storage)?;
             Ok(private.unwrap_or_default())
         });
-        kept.collect()
+        states.collect()
     }
 
-    fn blob(&self, digest: Digest) -> Result<Bytes, Refused> {
+    fn blob(&self, digest: Digest) -> Result<Bytes, SubmitError> {
         let blob = content(
             self,
             |state| state.has_blob(digest),
             |rows| rows.blob(digest),
         )?;
-        blob.ok_or_else(|| Refused::storage(format!("there is no blob {digest}")))
+        blob.ok_or_else(|| SubmitError::storage(format!("blob {digest} is missing")))
     }
 
-    fn definition(&self, digest: Digest) -> Result<DefinitionRow, Refused> {
-        let is_kept = |state: &StateMachine| state.definition(digest).is_some();
-        let row = content(self, is_kept, |rows| rows.definition(digest))?;
-        row.ok_or_else(|| Refused::storage(format!("there is no definition {digest}")))
+    fn definition(&self, digest: Digest) -> Result<DefinitionRow, SubmitError> {
+        let is_referenced = |state: &StateMachine| state.definition(digest).is_some();
+        let row = content(self, is_referenced, |rows| rows.definition(digest))?;
+        row.ok_or_else(|| SubmitError::storage(format!("definition {digest} is missing")))
     }
 
-    fn revision(&self, stack: StackId, revision: Revision) -> Result<Option<RevisionRow>, Refused> {
+    fn revision(
+        &self,
+        stack: StackId,
+        revision: Revision,
+    ) -> Result<Option<RevisionRow>, SubmitError> {
         let key = RowKey::Revision(stack, revision);
-        let row = self.rows().newest().get(&key).map_err(Refused::storage)?;
+        let row = self
+            .rows()
+            .newest()
+            .get(&key)
+            .map_err(SubmitError::storage)?;
         Ok(match row {
             Some(RowValue::Revision(row)) => Some(*row),
             _ => None,
         })
     }
 
-    fn past(
+    fn resource_history(
         &self,
         stack: StackId,
         revision: Revision,
-    ) -> Result<Vec<(Text, Option<DesiredRow>)>, Refused> {
+    ) -> Result<Vec<(Text, Option<DesiredRow>)>, SubmitError> {
         let rows = self.rows();
         rows.newest()
             .past(stack, revision)
-            .map_err(Refused::storage)
+            .map_err(SubmitError::storage)
     }
 }
 
-/// The blob or definition of a digest that was read from memory some time ago. Its row lives only as long as something refers
-/// to it, so its absence is a fault (`None`) only if memory still has it at the same moment.
+/// Reads the blob or definition for a digest obtained earlier. Rows are deleted once unreferenced,
+/// so a missing row is a storage fault (`None`) only if the in-memory state still references it.
+/// Otherwise the stack has changed.
 fn content<T>(
     replica: &Replica,
     is_kept: impl FnOnce(&StateMachine) -> bool,
     read: impl Fn(&Rows<'_>) -> io::Result<Option<T>>,
-) -> Result<Option<T>, Refused> {
-    match read(&replica.rows().newest()).map_err(Refused::storage)? {
+) -> Result<Option<T>, SubmitError> {
+    match read(&replica.rows().newest()).map_err(SubmitError::storage)? {
         None => replica.read_then(is_kept, |is_kept, rows| match is_kept {
-            true => read(rows).map_err(Refused::storage),
-            false => Err(Refused::stack_changed()),
+            true => read(rows).map_err(SubmitError::storage),
+            false => Err(SubmitError::stack_changed()),
         }),
         found => Ok(found),
     }
 }
 
-/// Names that changes that wait to be taken in declare so. What is taken in meanwhile may be left out: it is among the
-/// resources then, so those are to be looked at afterwards.
+/// Returns the names in pending changes whose desired state matches `matches`. Items applied during
+/// the scan may be missed, so the caller must scan the stack's resources afterwards.
 fn waiting(
     replica: &Replica,
     stack: StackId,
@@ -221,20 +238,29 @@ fn waiting(
     found
 }
 
-/// Those of the names that are still declared so by the newest revision.
-fn declared_so(
+/// Returns the names whose desired state in the newest revision still matches `matches`.
+fn filter_declared(
     state: &StateMachine,
     stack: StackId,
     names: BTreeSet<Text>,
-    so: impl Fn(&StateMachine, &DesiredRow) -> bool,
+    matches: impl Fn(&StateMachine, &DesiredRow) -> bool,
 ) -> Vec<Text> {
-    let is_so = |name: &Text| state.declared(stack, name).is_some_and(|it| so(state, it));
-    names.into_iter().filter(is_so).collect()
+    let still_matches = |name: &Text| {
+        state
+            .declared(stack, name)
+            .is_some_and(|it| matches(state, it))
+    };
+    names.into_iter().filter(still_matches).collect()
 }
 
-fn now(id: StackId, row: &StackRow) -> StackNow {
-    let moves = |step: &Pending| matches!(step, Pending::Switch { .. } | Pending::Clear { .. });
-    StackNow {
+fn current_stack(id: StackId, row: &StackRow) -> CurrentStack {
+    let is_pending_change = |step: &PendingStep| {
+        matches!(
+            step,
+            PendingStep::ApplyStage { .. } | PendingStep::RemoveAll { .. }
+        )
+    };
+    CurrentStack {
         id,
         revision: row.revision,
         settled_revision: row.settled_revision,
@@ -244,6 +270,6 @@ fn now(id: StackId, row: &StackRow) -> StackNow {
         deleting: row.deleting,
         paused: row.paused,
         stop: row.stop,
-        in_motion: row.queue.iter().any(moves),
+        has_pending_changes: row.queue.iter().any(is_pending_change),
     }
 }

@@ -1,9 +1,9 @@
-//! The rollback to an earlier revision: what the changes since then replaced, put together. The newest change is
-//! undone first, so what an older one replaced wins. Pure, over stored rows.
+//! Computes a rollback from the history of the revisions since the target. Revisions are undone
+//! newest first, so the oldest replaced value wins. Only reads stored rows.
 
 use std::collections::BTreeMap;
 
-use anneal_definition::{Frontend, Needs, nested::refuse_used};
+use anneal_definition::{DependencyGraph, Frontend, nested::reject_on_rollback};
 use anneal_statemachine::{
     command::{Blob, Definition, Difference, Policy, SetResource},
     digest::{Digest, definition_digest},
@@ -12,89 +12,101 @@ use anneal_statemachine::{
 };
 
 use super::{
-    prepare::values as values_now,
-    reading::{StackNow, Stored, each_desired},
-    refusal::Refused,
-    stored::{parameters, read_parameters, stored_head},
+    blobs::{encode_parameters, read_parameters, stored_head},
+    error::SubmitError,
+    prepare::stored_parameters as values_now,
+    reader::{CurrentStack, StackReader, each_desired},
 };
 
-/// The difference that leads from the newest revision back to `to`.
+/// Returns the difference that takes the stack from its newest revision back to `to`.
 ///
 /// # Errors
-/// If a change since then is not kept any more, or rows can't be read.
+/// Returns an error if the history since `to` is no longer retained, or storage cannot be read.
 pub fn rollback_difference(
     frontend: &dyn Frontend,
-    stored: &dyn Stored,
-    now: &StackNow,
+    stored: &dyn StackReader,
+    current: &CurrentStack,
     to: Revision,
-) -> Result<Difference, Refused> {
+) -> Result<Difference, SubmitError> {
     if to == Revision(0) {
-        return Ok(to_nothing(stored, now));
+        return Ok(remove_all(stored, current));
     }
-    Back::to(stored, now, to)?.difference(frontend, stored, now)
+    RollbackTarget::load(stored, current, to)?.difference(frontend, stored, current)
 }
 
-/// What a stack declared at an earlier revision.
-pub struct Then {
+/// A stack's declaration at an earlier revision.
+pub struct PastDeclaration {
     pub head: Option<Digest>,
     pub parameters: Option<Digest>,
-    /// Those that have changed since; `None`: there was none of this name.
+    /// Earlier state of the resources that have changed since. `None` marks a resource that did not
+    /// exist.
     pub resources: BTreeMap<Text, Option<DesiredRow>>,
 }
 
+/// Reconstructs the stack's declaration at revision `at`.
+///
 /// # Errors
-/// If a change since then is not kept any more, or rows can't be read.
-pub fn then(stored: &dyn Stored, now: &StackNow, at: Revision) -> Result<Then, Refused> {
-    let back = Back::to(stored, now, at)?;
-    Ok(Then {
-        head: back.head,
-        parameters: back.parameters,
-        resources: back.resources,
+/// Returns an error if the history since `at` is no longer retained, or storage cannot be read.
+pub fn declaration_at(
+    stored: &dyn StackReader,
+    current: &CurrentStack,
+    at: Revision,
+) -> Result<PastDeclaration, SubmitError> {
+    let target = RollbackTarget::load(stored, current, at)?;
+    Ok(PastDeclaration {
+        head: target.head,
+        parameters: target.parameters,
+        resources: target.resources,
     })
 }
 
-/// Before the first revision nothing was.
-fn to_nothing(stored: &dyn Stored, now: &StackNow) -> Difference {
+/// Returns the rollback to revision 0, which removes every resource.
+fn remove_all(stored: &dyn StackReader, current: &CurrentStack) -> Difference {
     let mut remove = Vec::new();
-    each_desired(stored, now.id, |name, _| remove.push(name));
+    each_desired(stored, current.id, |name, _| remove.push(name));
     Difference {
         remove,
         ..Difference::default()
     }
 }
 
-/// What the stack declared, as far as that was touched since. How the stack is run, its options, is no part of it: who asked for
-/// rollbacks wants them the next time too.
-struct Back {
+/// The earlier values of everything that changed since the target revision. Stack options are not
+/// rolled back, so that `on_failure: rollback` still applies to the next change.
+struct RollbackTarget {
     head: Option<Digest>,
     parameters: Option<Digest>,
     resources: BTreeMap<Text, Option<DesiredRow>>,
 }
 
-impl Back {
-    fn to(stored: &dyn Stored, now: &StackNow, to: Revision) -> Result<Self, Refused> {
-        let mut back = Self {
-            head: now.head,
-            parameters: now.parameters,
+impl RollbackTarget {
+    fn load(
+        stored: &dyn StackReader,
+        current: &CurrentStack,
+        to: Revision,
+    ) -> Result<Self, SubmitError> {
+        let mut target = Self {
+            head: current.head,
+            parameters: current.parameters,
             resources: BTreeMap::new(),
         };
-        for undone in (to.0 + 1..=now.revision.0).rev().map(Revision) {
-            back.undo(stored, now.id, undone)?;
+        for undone in (to.0 + 1..=current.revision.0).rev().map(Revision) {
+            target.undo(stored, current.id, undone)?;
         }
-        Ok(back)
+        Ok(target)
     }
 
     fn undo(
         &mut self,
-        stored: &dyn Stored,
+        stored: &dyn StackReader,
         stack: StackId,
         undone: Revision,
-    ) -> Result<(), Refused> {
-        // A revision is forgotten before what it replaced: if it is still there afterwards, this was all of it.
-        let past = stored.past(stack, undone)?;
+    ) -> Result<(), SubmitError> {
+        // Pruning deletes the revision row before its resource history. Reading the row last
+        // therefore proves that the history was complete.
+        let past = stored.resource_history(stack, undone)?;
         let replaced = stored
             .revision(stack, undone)?
-            .ok_or(Refused::RevisionGone(undone.0.saturating_sub(1)))?;
+            .ok_or(SubmitError::RevisionGone(undone.0.saturating_sub(1)))?;
         self.head = replaced.head;
         self.parameters = replaced.parameters;
         self.resources.extend(past);
@@ -104,88 +116,94 @@ impl Back {
     fn difference(
         self,
         frontend: &dyn Frontend,
-        stored: &dyn Stored,
-        now: &StackNow,
-    ) -> Result<Difference, Refused> {
-        let parameters = self.parameters_again(frontend, stored, now)?;
+        stored: &dyn StackReader,
+        current: &CurrentStack,
+    ) -> Result<Difference, SubmitError> {
+        let parameters = self.restore_parameters(frontend, stored, current)?;
         let mut set = Vec::new();
         let mut remove = Vec::new();
-        for (name, was) in self.resources {
-            let is = stored.desired(now.id, &name);
-            match (was, is) {
+        for (name, earlier) in self.resources {
+            let latest = stored.desired(current.id, &name);
+            match (earlier, latest) {
                 (None, None) => {}
                 (None, Some(_)) => remove.push(name),
-                (Some(was), is) if is.as_ref().is_some_and(|is| is_as_it_was(is, &was)) => {}
-                (Some(was), _) => set.push(set_again(stored, name, was)?),
+                (Some(earlier), latest)
+                    if latest
+                        .as_ref()
+                        .is_some_and(|latest| is_same_desired_state(latest, &earlier)) => {}
+                (Some(earlier), _) => set.push(restore_resource(stored, name, earlier)?),
             }
         }
         Ok(Difference {
-            set: in_order(set),
+            set: sort_by_dependencies(set),
             remove,
-            head: blob_again(stored, now.head, self.head)?,
+            head: restore_blob(stored, current.head, self.head)?,
             parameters,
             ..Difference::default()
         })
     }
 
-    /// The parameter values of then, with the secrets that providers are given now, and what was heard of signals since.
-    fn parameters_again(
+    /// Returns the target revision's parameter values, but with the current provider secrets and
+    /// the current record of processed signals.
+    fn restore_parameters(
         &self,
         frontend: &dyn Frontend,
-        stored: &dyn Stored,
-        now: &StackNow,
-    ) -> Result<Option<Blob>, Refused> {
-        let again = blob_again(stored, now.parameters, self.parameters)?;
-        let (Some(again), Some(head)) = (&again, self.head) else {
-            return Ok(again);
+        stored: &dyn StackReader,
+        current: &CurrentStack,
+    ) -> Result<Option<Blob>, SubmitError> {
+        let restored = restore_blob(stored, current.parameters, self.parameters)?;
+        let (Some(restored), Some(head)) = (&restored, self.head) else {
+            return Ok(restored);
         };
-        let before = read_parameters(&again.bytes)?;
+        let before = read_parameters(&restored.bytes)?;
         let head = stored_head(stored, head)?;
         let mut values = before.clone();
         let texts = [&*head.template, &*head.environment];
-        let present = values_now(stored, now)?;
+        let present = values_now(stored, current)?;
         frontend.keep_across_rollback(&mut values, &present, texts, &|policy| {
-            self.has(stored, now, policy)
+            self.had_resource(stored, current, policy)
         });
-        let brought = (values != before).then(|| parameters(&values));
-        Ok(Some(brought.unwrap_or_else(|| again.clone()))
-            .filter(|blob| now.parameters != Some(blob.digest)))
+        let merged = (values != before).then(|| encode_parameters(&values));
+        Ok(Some(merged.unwrap_or_else(|| restored.clone()))
+            .filter(|blob| current.parameters != Some(blob.digest)))
     }
 
-    /// Whether there was a resource of this name.
-    fn has(&self, stored: &dyn Stored, now: &StackNow, name: &str) -> bool {
+    /// Returns whether the resource `name` existed at the target revision.
+    fn had_resource(&self, stored: &dyn StackReader, current: &CurrentStack, name: &str) -> bool {
         match self.resources.get(name) {
-            Some(was) => was.is_some(),
-            None => stored.desired(now.id, name).is_some(),
+            Some(earlier) => earlier.is_some(),
+            None => stored.desired(current.id, name).is_some(),
         }
     }
 }
 
-/// The revision that said so does not matter.
-fn is_as_it_was(is: &DesiredRow, was: &DesiredRow) -> bool {
+/// Compares two desired states, ignoring their revision numbers.
+fn is_same_desired_state(latest: &DesiredRow, earlier: &DesiredRow) -> bool {
     DesiredRow {
-        revision: was.revision,
-        ..is.clone()
-    } == *was
+        revision: earlier.revision,
+        ..latest.clone()
+    } == *earlier
 }
 
-pub(super) fn set_again(
-    stored: &dyn Stored,
+pub(super) fn restore_resource(
+    stored: &dyn StackReader,
     name: Text,
-    was: DesiredRow,
-) -> Result<SetResource, Refused> {
-    let definition = match was.definition {
+    earlier: DesiredRow,
+) -> Result<SetResource, SubmitError> {
+    let definition = match earlier.definition {
         None => None,
         Some(digest) => {
-            let kept = stored.definition(digest)?;
+            let row = stored.definition(digest)?;
             Some(Definition {
                 digest,
-                type_name: kept.type_name,
-                body: kept.body,
-                references: kept.references.into(),
-                depends_on: was.depends_on.into(),
-                policy: was.policy.map_or_else(Policy::default, |policy| *policy),
-                traits: was.traits,
+                type_name: row.type_name,
+                body: row.body,
+                references: row.references.into(),
+                depends_on: earlier.depends_on.into(),
+                policy: earlier
+                    .policy
+                    .map_or_else(Policy::default, |policy| *policy),
+                traits: earlier.traits,
             })
         }
     };
@@ -193,21 +211,22 @@ pub(super) fn set_again(
         name,
         definition,
         fragment: Blob {
-            digest: was.fragment,
-            bytes: stored.blob(was.fragment)?,
+            digest: earlier.fragment,
+            bytes: stored.blob(earlier.fragment)?,
         },
-        parameters_used: was.parameters_used.into(),
+        parameters_used: earlier.parameters_used.into(),
     })
 }
 
-/// A stack that had no head, before its first revision, keeps the one it has: nothing can be less than nothing.
-fn blob_again(
-    stored: &dyn Stored,
-    is: Option<Digest>,
-    was: Option<Digest>,
-) -> Result<Option<Blob>, Refused> {
-    match was {
-        Some(digest) if is != Some(digest) => {
+/// Returns the earlier blob if it differs from the current blob. If no earlier blob exists, the
+/// stack keeps its current blob.
+fn restore_blob(
+    stored: &dyn StackReader,
+    latest: Option<Digest>,
+    earlier: Option<Digest>,
+) -> Result<Option<Blob>, SubmitError> {
+    match earlier {
+        Some(digest) if latest != Some(digest) => {
             let bytes = stored.blob(digest)?;
             Ok(Some(Blob { digest, bytes }))
         }
@@ -215,34 +234,35 @@ fn blob_again(
     }
 }
 
-/// Makes a way back from what has failed one that is not left again at once: what the stack knows that says which resources there are may
-/// still be what has just failed. What hangs on it says so, until it is something else.
-pub(crate) fn refuse_what_failed(
+/// Prevents an automatic rollback from being undone by the next expansion. The resolved values that
+/// determine a group's contents may still be the ones that caused the failure. Those values are
+/// marked as rejected, and dependent resources report an error until the values change.
+pub(crate) fn reject_failed_values(
     frontend: &dyn Frontend,
-    stored: &dyn Stored,
-    now: &StackNow,
+    stored: &dyn StackReader,
+    current: &CurrentStack,
     difference: &mut Difference,
-) -> Result<(), Refused> {
+) -> Result<(), SubmitError> {
     let Some(blob) = &mut difference.parameters else {
         return Ok(());
     };
-    let why = format!(
+    let reason = format!(
         "what it is known to be now has failed in revision {}",
-        now.revision
+        current.revision
     );
     let mut values = read_parameters(&blob.bytes)?;
-    let refused = refuse_used(&mut values, &values_now(stored, now)?, &why);
+    let refused = reject_on_rollback(&mut values, &values_now(stored, current)?, &reason);
     if refused.is_empty() {
         return Ok(());
     }
-    *blob = parameters(&values);
-    if now.parameters == Some(blob.digest) {
+    *blob = encode_parameters(&values);
+    if current.parameters == Some(blob.digest) {
         difference.parameters = None;
     }
     for set in &mut difference.set {
         if let Some(definition) = &mut set.definition
             && refused.iter().any(|name| **name == *set.name)
-            && let Some(body) = frontend.refusing(&definition.body, &why)
+            && let Some(body) = frontend.refusing(&definition.body, &reason)
         {
             definition.digest = definition_digest(&definition.type_name, &body);
             definition.body = body.into();
@@ -251,11 +271,11 @@ pub(crate) fn refuse_what_failed(
     Ok(())
 }
 
-/// What one requires comes before it; what is not set here exists.
-pub(super) fn in_order(set: Vec<SetResource>) -> Vec<SetResource> {
-    let mut needs = Needs::among(set.len());
-    let places: BTreeMap<&str, usize> = set.iter().map(|set| &*set.name).zip(0..).collect();
-    for (place, set) in set.iter().enumerate() {
+/// Sorts resources so that dependencies come first. Dependencies outside `set` already exist.
+pub(super) fn sort_by_dependencies(set: Vec<SetResource>) -> Vec<SetResource> {
+    let mut needs = DependencyGraph::with_nodes(set.len());
+    let positions: BTreeMap<&str, usize> = set.iter().map(|set| &*set.name).zip(0..).collect();
+    for (position, set) in set.iter().enumerate() {
         let Some(definition) = &set.definition else {
             continue;
         };
@@ -264,19 +284,20 @@ pub(super) fn in_order(set: Vec<SetResource>) -> Vec<SetResource> {
             .iter()
             .map(|reference| &reference.resource);
         for name in referred.chain(&definition.depends_on) {
-            if let Some(required) = places.get(&**name) {
-                needs.add(place, *required);
+            if let Some(required) = positions.get(&**name) {
+                needs.add(position, *required);
             }
         }
     }
     let Ok(order) = needs.order() else {
-        // An earlier revision was accepted without a circle; the check at the proposal says so if not.
+        // Accepted revisions contain no cycles. Should a cycle occur anyway, the check at proposal
+        // time reports the error.
         return set;
     };
     let mut set: Vec<Option<SetResource>> = set.into_iter().map(Some).collect();
     order
         .into_iter()
-        .filter_map(|place| set[place].take())
+        .filter_map(|position| set[position].take())
         .collect()
 }
 
@@ -289,71 +310,72 @@ mod tests {
 
     use super::*;
     use crate::submit::{
+        blobs::blob,
         difference::{
-            Declared, from_nothing, from_now,
+            StackDeclaration, for_existing_stack, for_new_stack,
             tests::{declared, resource},
         },
-        fake::Shelf,
-        stored::blob,
+        fake::FakeStore,
     };
 
-    fn change(shelf: &mut Shelf, resources: Vec<SetResource>) {
-        let now = shelf.stack("default", "web").unwrap();
-        let difference = from_now(shelf, &now, declared(resources));
-        shelf.take(difference);
+    fn change(store: &mut FakeStore, resources: Vec<SetResource>) {
+        let current = store.stack("default", "web").unwrap();
+        let difference = for_existing_stack(store, &current, declared(resources));
+        store.apply(difference);
     }
 
     #[test]
-    fn three_changes_are_undone_at_once_and_what_came_and_went_is_not_there() {
+    fn rollback_undoes_several_revisions_at_once() {
         let mut first = vec![resource("a", "1"), resource("b", "1")];
-        let mut shelf = Shelf::with(from_nothing(declared(first.clone())));
-        let before = shelf.content();
+        let mut store = FakeStore::with(for_new_stack(declared(first.clone())));
+        let before = store.content();
         change(
-            &mut shelf,
+            &mut store,
             vec![resource("a", "2"), resource("passing", "1")],
         );
-        change(&mut shelf, vec![resource("a", "3"), resource("new", "1")]);
-        change(&mut shelf, vec![resource("a", "1"), resource("new", "1")]);
+        change(&mut store, vec![resource("a", "3"), resource("new", "1")]);
+        change(&mut store, vec![resource("a", "1"), resource("new", "1")]);
 
-        let now = shelf.stack("default", "web").unwrap();
-        let difference = rollback_difference(&Hot, &shelf, &now, Revision(1)).unwrap();
+        let current = store.stack("default", "web").unwrap();
+        let difference = rollback_difference(&Hot, &store, &current, Revision(1)).unwrap();
         assert_eq!(
             difference.set,
             [first.remove(1)],
-            "`a` is already as it was"
+            "`a` already matches revision 1"
         );
         assert_eq!(difference.remove, ["new".into()]);
-        shelf.take(difference);
-        assert_eq!(shelf.content(), before);
+        store.apply(difference);
+        assert_eq!(store.content(), before);
     }
 
     #[test]
-    fn what_was_declared_then_is_known() {
-        let mut shelf = Shelf::with(from_nothing(declared(vec![resource("a", "1")])));
-        change(&mut shelf, vec![resource("a", "2"), resource("new", "1")]);
-        let now = shelf.stack("default", "web").unwrap();
-        let then = then(&shelf, &now, Revision(1)).unwrap();
-        let was = then.resources[&Text::from("a")].as_ref().unwrap();
-        assert_eq!(was.fragment, blob(b"1".to_vec()).digest);
+    fn earlier_declaration_is_reconstructed() {
+        let mut store = FakeStore::with(for_new_stack(declared(vec![resource("a", "1")])));
+        change(&mut store, vec![resource("a", "2"), resource("new", "1")]);
+        let current = store.stack("default", "web").unwrap();
+        let then = declaration_at(&store, &current, Revision(1)).unwrap();
+        let earlier = then.resources[&Text::from("a")].as_ref().unwrap();
+        assert_eq!(earlier.fragment, blob(b"1".to_vec()).digest);
         assert_eq!(then.resources[&Text::from("new")], None);
     }
 
     #[test]
-    fn options_belong_to_the_stack_and_stay() {
-        let mut shelf = Shelf::with(from_nothing(declared(vec![resource("a", "1")])));
-        let now = shelf.stack("default", "web").unwrap();
+    fn rollback_keeps_stack_options() {
+        let mut store = FakeStore::with(for_new_stack(declared(vec![resource("a", "1")])));
+        let current = store.stack("default", "web").unwrap();
         let mut second = declared(vec![resource("a", "2")]);
         second.options.on_failure = OnFailure::Rollback;
-        let difference = from_now(&shelf, &now, second);
+        let difference = for_existing_stack(&store, &current, second);
         assert!(difference.options.is_some());
-        shelf.take(difference);
-        let now = shelf.stack("default", "web").unwrap();
-        let difference = rollback_difference(&Hot, &shelf, &now, Revision(1)).unwrap();
+        store.apply(difference);
+        let current = store.stack("default", "web").unwrap();
+        let difference = rollback_difference(&Hot, &store, &current, Revision(1)).unwrap();
         assert_eq!((difference.set.len(), difference.options), (1, None));
     }
 
-    /// The parameter values of a stack with a policy and a group, and one whose count is known to be this.
-    fn scaled(heard: Option<u64>, scaled_ms: Option<u64>, known: u64) -> ParameterValues {
+    /// Returns the parameter values of a stack with a scaling policy, a scaling group, and a
+    /// deferred group whose count resolved to `known`.
+    fn scaled(processed: Option<u64>, scaled_ms: Option<u64>, known: u64) -> ParameterValues {
         let value = |value| ParameterValue {
             value,
             hidden: true,
@@ -366,69 +388,70 @@ mod tests {
             ),
             ("$known.counted".to_owned(), value(json!({"count": known}))),
         ]);
-        let heard = heard.map(|heard| ("$scaled.policy".to_owned(), value(json!(heard))));
-        values.extend(heard);
+        let processed =
+            processed.map(|processed| ("$scaled.policy".to_owned(), value(json!(processed))));
+        values.extend(processed);
         values
     }
 
-    fn stack(values: &ParameterValues, resources: Vec<SetResource>) -> Declared {
-        Declared {
+    fn stack(values: &ParameterValues, resources: Vec<SetResource>) -> StackDeclaration {
+        StackDeclaration {
             head: blob(Vec::new()),
-            parameters: parameters(values),
+            parameters: encode_parameters(values),
             ..declared(resources)
         }
     }
 
     #[test]
-    fn what_was_heard_of_signals_stays_heard_and_what_failed_is_not_used_again() {
+    fn rollback_keeps_processed_signals_and_rejects_failed_values() {
         let policy = || resource("policy", "1");
         let before = stack(&scaled(None, None, 1), vec![policy()]);
-        let mut shelf = Shelf::with(from_nothing(before));
-        let now = shelf.stack("default", "web").unwrap();
+        let mut store = FakeStore::with(for_new_stack(before));
+        let current = store.stack("default", "web").unwrap();
         let after = stack(
             &scaled(Some(7), Some(9), 2),
             vec![policy(), resource("more", "1")],
         );
-        let difference = from_now(&shelf, &now, after);
-        shelf.take(difference);
+        let difference = for_existing_stack(&store, &current, after);
+        store.apply(difference);
 
-        let now = shelf.stack("default", "web").unwrap();
-        let mut difference = rollback_difference(&Hot, &shelf, &now, Revision(1)).unwrap();
+        let current = store.stack("default", "web").unwrap();
+        let mut difference = rollback_difference(&Hot, &store, &current, Revision(1)).unwrap();
         assert_eq!(difference.remove, ["more".into()]);
         let read = |difference: &Difference| {
             read_parameters(&difference.parameters.as_ref().unwrap().bytes).unwrap()
         };
         assert_eq!(read(&difference), scaled(Some(7), Some(9), 1));
-        refuse_what_failed(&Hot, &shelf, &now, &mut difference).unwrap();
+        reject_failed_values(&Hot, &store, &current, &mut difference).unwrap();
         let refused = &read(&difference)["$refused.counted"].value;
         assert_eq!(refused["known"], json!({"count": 2}));
     }
 
     #[test]
-    fn back_to_nothing_removes_everything() {
-        let shelf = Shelf::with(from_nothing(declared(vec![resource("a", "1")])));
-        let now = shelf.stack("default", "web").unwrap();
-        let difference = rollback_difference(&Hot, &shelf, &now, Revision(0)).unwrap();
+    fn rollback_to_revision_zero_removes_all_resources() {
+        let store = FakeStore::with(for_new_stack(declared(vec![resource("a", "1")])));
+        let current = store.stack("default", "web").unwrap();
+        let difference = rollback_difference(&Hot, &store, &current, Revision(0)).unwrap();
         assert_eq!(difference.remove, ["a".into()]);
         assert!(difference.set.is_empty() && difference.head.is_none());
     }
 
     #[test]
-    fn a_revision_that_is_not_kept_is_said_to_be_gone() {
-        let mut shelf = Shelf::with(from_nothing(declared(vec![resource("a", "1")])));
-        change(&mut shelf, vec![resource("a", "2")]);
-        change(&mut shelf, vec![resource("a", "3")]);
-        shelf.forget(2);
-        let now = shelf.stack("default", "web").unwrap();
+    fn rollback_to_pruned_revision_fails() {
+        let mut store = FakeStore::with(for_new_stack(declared(vec![resource("a", "1")])));
+        change(&mut store, vec![resource("a", "2")]);
+        change(&mut store, vec![resource("a", "3")]);
+        store.forget(2);
+        let current = store.stack("default", "web").unwrap();
         assert_eq!(
-            rollback_difference(&Hot, &shelf, &now, Revision(1)),
-            Err(Refused::RevisionGone(1))
+            rollback_difference(&Hot, &store, &current, Revision(1)),
+            Err(SubmitError::RevisionGone(1))
         );
-        assert!(rollback_difference(&Hot, &shelf, &now, Revision(2)).is_ok());
+        assert!(rollback_difference(&Hot, &store, &current, Revision(2)).is_ok());
     }
 
     #[test]
-    fn what_comes_back_comes_after_what_it_requires() {
+    fn restored_resources_are_in_dependency_order() {
         let mut dependent = resource("a", "1");
         let definition = dependent.definition.as_mut().unwrap();
         definition.references.push(Reference {
@@ -436,10 +459,11 @@ mod tests {
             attribute: None,
         });
         definition.digest = anneal_statemachine::digest::definition_digest("T", b"a");
-        let mut shelf = Shelf::with(from_nothing(declared(vec![resource("z", "1"), dependent])));
-        change(&mut shelf, Vec::new());
-        let now = shelf.stack("default", "web").unwrap();
-        let set = rollback_difference(&Hot, &shelf, &now, Revision(1))
+        let mut store =
+            FakeStore::with(for_new_stack(declared(vec![resource("z", "1"), dependent])));
+        change(&mut store, Vec::new());
+        let current = store.stack("default", "web").unwrap();
+        let set = rollback_difference(&Hot, &store, &current, Revision(1))
             .unwrap()
             .set;
         let names: Vec<&str> = set.iter().map(|set| &*set.name).collect();

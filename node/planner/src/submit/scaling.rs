@@ -8,15 +8,15 @@ use std::collections::BTreeMap;
 
 use anneal_definition::{
     Evaluator, Lookup, ParameterValue, ParameterValues,
-    nested::{LastScaling, SCALED, SCALING_POLICY, Scale},
+    nested::{LAST_SIGNAL_PREFIX, LastScaling, SCALING_POLICY, Scale},
 };
 use anneal_statemachine::{id::Text, row::SignalRow, view::Phase};
 use anneal_store::replica::Replica;
 use serde_json::{Map, Value, json};
 
 use super::{
-    reading::{StackNow, Stored as _},
-    refusal::Refused,
+    error::SubmitError,
+    reader::{CurrentStack, StackReader as _},
 };
 
 /// A scaling policy and the signals that it has received.
@@ -31,17 +31,17 @@ pub(crate) struct Policy {
 pub(crate) fn policy(
     evaluator: &dyn Evaluator,
     replica: &Replica,
-    now: &StackNow,
+    current_stack: &CurrentStack,
     name: &Text,
     lookup: &dyn Lookup,
     values: &ParameterValues,
-) -> Result<Option<Policy>, Refused> {
+) -> Result<Option<Policy>, SubmitError> {
     let found = replica.read(|state| {
-        let resource = state.resource(state.resource_named(now.id, name)?)?;
+        let resource = state.resource(state.resource_named(current_stack.id, name)?)?;
         let current = resource.current?;
         let is_policy = **state.definition(current.row.definition)?.0 == *SCALING_POLICY;
         // A policy waits for its group. A failed member must not stop it from shrinking the group.
-        let is_blocked = resource.unsettled > 0 && !state.stack(now.id)?.can_move;
+        let is_blocked = resource.unsettled > 0 && !state.stack(current_stack.id)?.can_progress;
         let can_act = resource.phase == Some(Phase::Settled) || is_blocked;
         (is_policy && can_act).then_some((current.id, current.row.definition))
     });
@@ -56,7 +56,7 @@ pub(crate) fn policy(
         return Ok(None);
     };
     let signals = replica.rows().newest().signals(instance);
-    let signals = signals.map_err(Refused::storage)?.into_iter();
+    let signals = signals.map_err(SubmitError::storage)?.into_iter();
     Ok(Some(Policy {
         name: name.clone(),
         group: group.clone(),
@@ -82,7 +82,7 @@ pub(crate) trait Activity {
     fn is_changing(&self, group: &str) -> bool;
 
     /// Returns the time before which all signals are outdated, in milliseconds since 1970.
-    fn outdated_before_ms(&self) -> Result<u64, Refused>;
+    fn outdated_before_ms(&self) -> Result<u64, SubmitError>;
 
     /// Returns the last change to a member between log index `index` and the stack's next
     /// convergence. Events before `revision` do not count.
@@ -91,7 +91,7 @@ pub(crate) trait Activity {
         group: &str,
         index: u64,
         revision: u64,
-    ) -> Result<Option<MemberChange>, Refused>;
+    ) -> Result<Option<MemberChange>, SubmitError>;
 }
 
 /// The effect of the signals that were accepted.
@@ -113,7 +113,7 @@ pub(crate) fn accept(
     values: &ParameterValues,
     activity: &dyn Activity,
     revision: u64,
-) -> Result<Option<Accepted>, Refused> {
+) -> Result<Option<Accepted>, SubmitError> {
     let mut processed = values.clone();
     let mut by_group: BTreeMap<&str, Vec<Signal<'_>>> = BTreeMap::new();
     for policy in policies {
@@ -138,7 +138,7 @@ pub(crate) fn accept(
                 continue;
             }
             accepted.push(policy.name.clone());
-            let size = adjusted(scale.size, &policy.properties);
+            let size = adjusted_size(scale.size, &policy.properties);
             let size = size.max(scale.min).min(scale.max);
             if size != scale.size {
                 let scaled_ms = Some(row.wall_ms);
@@ -165,7 +165,7 @@ pub(crate) fn accept(
 
 /// Returns the signals that `values` does not record as processed, and records them.
 fn take_unprocessed<'p>(policy: &'p Policy, values: &mut ParameterValues) -> Vec<Signal<'p>> {
-    let key = format!("{SCALED}{}", policy.name);
+    let key = format!("{LAST_SIGNAL_PREFIX}{}", policy.name);
     let through = values.get(&key).and_then(|last| last.value.as_u64());
     let new = policy.signals.iter();
     let new = new.filter(|row| row.index > through.unwrap_or(0));
@@ -212,7 +212,7 @@ impl<'a> Gate<'a> {
         scale: Scale,
         values: &ParameterValues,
         activity: &'a dyn Activity,
-    ) -> Result<Self, Refused> {
+    ) -> Result<Self, SubmitError> {
         let last = LastScaling::of(values, group);
         let end = match &last {
             Some(last) => activity.last_change(group, last.index, last.revision)?,
@@ -230,7 +230,7 @@ impl<'a> Gate<'a> {
         })
     }
 
-    fn admits(&mut self, policy: &Policy, signal: &SignalRow) -> Result<bool, Refused> {
+    fn admits(&mut self, policy: &Policy, signal: &SignalRow) -> Result<bool, SubmitError> {
         let seconds = match &self.last {
             Some(last) => last.cooldown_of(&policy.name),
             None => number(&policy.properties, "cooldown").unwrap_or(0.0),
@@ -248,31 +248,31 @@ impl<'a> Gate<'a> {
     }
 }
 
-fn number(said: &Map<String, Value>, name: &str) -> Option<f64> {
-    said.get(name)?.as_f64()
+fn number(properties: &Map<String, Value>, name: &str) -> Option<f64> {
+    properties.get(name)?.as_f64()
 }
 
-/// The size that a policy makes of this one, whatever the group's bounds.
-fn adjusted(size: u64, said: &Map<String, Value>) -> u64 {
-    let adjustment = number(said, "scaling_adjustment").unwrap_or(0.0);
-    let whole = |number: f64| number as i64;
+/// Applies a policy's adjustment to `size`, ignoring the group's minimum and maximum.
+fn adjusted_size(size: u64, properties: &Map<String, Value>) -> u64 {
+    let adjustment = number(properties, "scaling_adjustment").unwrap_or(0.0);
+    let to_integer = |number: f64| number as i64;
     let size = i64::try_from(size).unwrap_or(i64::MAX);
-    let new = match said.get("adjustment_type").and_then(Value::as_str) {
-        Some("exact_capacity" | "ExactCapacity") => whole(adjustment),
+    let new = match properties.get("adjustment_type").and_then(Value::as_str) {
+        Some("exact_capacity" | "ExactCapacity") => to_integer(adjustment),
         Some("percent_change_in_capacity" | "PercentChangeInCapacity") => {
             let delta = size as f64 * adjustment / 100.0;
-            // Less than one is one; of more, what is whole.
+            // As in Heat, round a delta below 1 away from zero, and truncate larger deltas.
             let delta = match delta.abs() < 1.0 {
-                true => whole(delta.signum() * delta.abs().ceil()),
-                false => whole(delta.trunc()),
+                true => to_integer(delta.signum() * delta.abs().ceil()),
+                false => to_integer(delta.trunc()),
             };
-            let least = number(said, "min_adjustment_step").map_or(0, whole);
-            size + match delta.abs() < least {
-                true => delta.signum() * least,
+            let min_step = number(properties, "min_adjustment_step").map_or(0, to_integer);
+            size + match delta.abs() < min_step {
+                true => delta.signum() * min_step,
                 false => delta,
             }
         }
-        _ => size.saturating_add(whole(adjustment)),
+        _ => size.saturating_add(to_integer(adjustment)),
     };
     u64::try_from(new).unwrap_or(0)
 }

@@ -1,58 +1,62 @@
-//! A difference that is too large for one log entry, in parts. Pure.
+//! Splits a difference that is too large for one log entry into staged parts. Performs no I/O.
 
 use std::{iter::Peekable, vec};
 
-use anneal_statemachine::command::{Blob, Difference, SetResource, items_with};
+use anneal_statemachine::command::{Blob, Difference, SetResource, item_cost};
 use anneal_statemachine::id::Text;
 use anneal_store::replica::COMMAND_BYTES;
 
-use super::refusal::TooLarge;
+use super::error::TooLarge;
 
-/// The most that one entry carries, in bytes. One resource that is larger goes alone.
-const ENTRY_LIMIT: usize = 1024 * 1024;
-/// Items of one part, and in items without edges what needs no parts, since an entry takes in as much: applying it must not
-/// hold up a heartbeat, however small they are. The edges of what is removed are not known here.
-const ITEMS_LIMIT: usize = 500;
-/// What an item costs beside its texts, at most, in bytes: digests, lengths, policy.
+/// Target size limit of one entry, in bytes. A larger resource gets an entry of its own.
+const MAX_ENTRY_BYTES: usize = 1024 * 1024;
+/// Maximum number of items per part, so that applying an entry cannot delay a heartbeat. Also the
+/// threshold for splitting, where dependency edges count as extra items. The edges of removed
+/// resources are unknown here and do not count.
+const MAX_ITEMS: usize = 500;
+/// Upper bound of an item's fixed overhead (digests, lengths and policy), in bytes.
 const ITEM_OVERHEAD: usize = 160;
-/// What can't be divided may have this many bytes. Sizes here are estimates from below, which the rest of what an entry
-/// may have makes up for.
-const WHOLE_LIMIT: usize = COMMAND_BYTES - (4 << 20);
-/// So much may be known, in bytes, of all objects together that a change takes over.
-pub const KNOWN_BYTES: usize = WHOLE_LIMIT;
+/// Maximum size of content that cannot be split, in bytes. Sizes here are underestimates, so the
+/// limit leaves a margin below the maximum command size.
+const MAX_UNSPLITTABLE_BYTES: usize = COMMAND_BYTES - (4 << 20);
+/// Maximum total size of the provider state of all objects that one change imports, in bytes.
+pub const MAX_IMPORT_STATE_BYTES: usize = MAX_UNSPLITTABLE_BYTES;
 
-/// One part of a staged difference.
+/// A chunk of a large difference, staged in its own log entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Part {
     pub(crate) set: Vec<SetResource>,
     pub(crate) remove: Vec<Text>,
 }
 
-/// A difference as it is to be proposed.
+/// A difference split into log entries.
 #[derive(Debug)]
-pub(crate) struct Proposal {
-    /// To be staged first; none if all of it fits into one entry.
+pub(crate) struct SplitDifference {
+    /// Parts to stage first. Empty if the difference fits in one entry.
     pub(crate) parts: Parts,
-    /// What goes with the last entry.
+    /// The remainder, which goes in the final entry.
     pub(crate) rest: Difference,
 }
 
-/// Whether what goes into one entry whole fits into one.
+/// Checks that every piece of `difference` that cannot be split fits in one log entry.
 ///
 /// # Errors
-/// What is too large, by name.
+/// Returns an error that names the oversized piece.
 pub(crate) fn check(difference: &Difference) -> Result<(), TooLarge> {
-    let too_large = |what: String| Err(TooLarge::new(what, WHOLE_LIMIT));
-    let (head, parameters) = (blob(&difference.head), blob(&difference.parameters));
-    if head > WHOLE_LIMIT {
+    let too_large = |subject: String| Err(TooLarge::new(subject, MAX_UNSPLITTABLE_BYTES));
+    let (head, parameters) = (
+        blob_size(&difference.head),
+        blob_size(&difference.parameters),
+    );
+    if head > MAX_UNSPLITTABLE_BYTES {
         return too_large(
             "bytes in the template outside its resources (outputs, parameters, conditions)".into(),
         );
     }
-    if parameters > WHOLE_LIMIT {
+    if parameters > MAX_UNSPLITTABLE_BYTES {
         return too_large("bytes in the parameters".into());
     }
-    if head + parameters > WHOLE_LIMIT {
+    if head + parameters > MAX_UNSPLITTABLE_BYTES {
         return too_large(
             "bytes in the template outside its resources and the parameters together".into(),
         );
@@ -61,58 +65,60 @@ pub(crate) fn check(difference: &Difference) -> Result<(), TooLarge> {
     let imports: usize = imports
         .map(|it| it.object.private.len() + ITEM_OVERHEAD)
         .sum();
-    if head + parameters + imports > WHOLE_LIMIT {
-        return too_large("bytes in what is known of the objects that are taken over".into());
+    if head + parameters + imports > MAX_UNSPLITTABLE_BYTES {
+        return too_large("bytes in the state of the imported objects".into());
     }
     match difference
         .set
         .iter()
-        .find(|set| set_size(set) > WHOLE_LIMIT)
+        .find(|set| set_size(set) > MAX_UNSPLITTABLE_BYTES)
     {
         Some(set) => too_large(format!("bytes in resource {}", set.name)),
         None => Ok(()),
     }
 }
 
-/// Whether there is so much to divide that nobody should wait for it.
+/// Returns whether the difference has too many items for one entry. Splitting such a difference is
+/// too slow for an async thread.
 pub(crate) fn is_large(difference: &Difference) -> bool {
     let names = difference.set.len() + difference.remove.len();
-    // Each counts for one at least: of very many, what edges add need not be known.
-    names > ITEMS_LIMIT || {
-        let set: usize = difference.set.iter().map(share).sum();
-        set + difference.remove.len() > ITEMS_LIMIT
+    // Each resource counts as at least one item, so edges need to be counted only for small
+    // differences.
+    names > MAX_ITEMS || {
+        let set: usize = difference.set.iter().map(item_count).sum();
+        set + difference.remove.len() > MAX_ITEMS
     }
 }
 
-fn share(set: &SetResource) -> usize {
+fn item_count(set: &SetResource) -> usize {
     let edges = set.definition.as_ref().map_or(0, |definition| {
         definition.references.len() + definition.depends_on.len()
     });
-    items_with(edges)
+    item_cost(edges)
 }
 
-/// Splits a difference, if it must be.
+/// Splits a difference into parts if necessary.
 ///
 /// # Errors
-/// As [`check`].
-pub(crate) fn split(mut difference: Difference) -> Result<Proposal, TooLarge> {
+/// See [`check`].
+pub(crate) fn split(mut difference: Difference) -> Result<SplitDifference, TooLarge> {
     check(&difference)?;
-    if size(&difference) <= ENTRY_LIMIT && !is_large(&difference) {
-        return Ok(Proposal {
-            parts: Parts::of(Vec::new(), Vec::new()),
+    if size(&difference) <= MAX_ENTRY_BYTES && !is_large(&difference) {
+        return Ok(SplitDifference {
+            parts: Parts::new(Vec::new(), Vec::new()),
             rest: difference,
         });
     }
     let set = std::mem::take(&mut difference.set);
     let remove = std::mem::take(&mut difference.remove);
-    Ok(Proposal {
-        parts: Parts::of(set, remove),
+    Ok(SplitDifference {
+        parts: Parts::new(set, remove),
         rest: difference,
     })
 }
 
-/// The parts of a large difference, in order. Each is put together when its turn comes: all at once they would be a second copy
-/// of everything.
+/// Iterator over the parts of a large difference. Parts are built lazily, to avoid holding a second
+/// copy of the difference.
 #[derive(Debug)]
 pub(crate) struct Parts {
     set: Peekable<vec::IntoIter<SetResource>>,
@@ -120,7 +126,7 @@ pub(crate) struct Parts {
 }
 
 impl Parts {
-    fn of(set: Vec<SetResource>, remove: Vec<Text>) -> Self {
+    fn new(set: Vec<SetResource>, remove: Vec<Text>) -> Self {
         Self {
             set: set.into_iter().peekable(),
             remove: remove.into_iter().peekable(),
@@ -132,31 +138,35 @@ impl Iterator for Parts {
     type Item = Part;
 
     fn next(&mut self) -> Option<Part> {
-        let mut room = Room::default();
+        let mut usage = PartUsage::default();
         let mut part = Part::default();
-        while let Some(item) = self.set.next_if(|item| room.takes(set_size(item))) {
+        while let Some(item) = self.set.next_if(|item| usage.try_add(set_size(item))) {
             part.set.push(item);
         }
         if self.set.peek().is_none() {
-            while let Some(name) = self.remove.next_if(|name| room.takes(removal_size(name))) {
+            while let Some(name) = self
+                .remove
+                .next_if(|name| usage.try_add(removal_size(name)))
+            {
                 part.remove.push(name);
             }
         }
-        (room.items > 0).then_some(part)
+        (usage.items > 0).then_some(part)
     }
 }
 
-/// What a part has taken.
+/// The bytes and items added to a part so far.
 #[derive(Default)]
-struct Room {
+struct PartUsage {
     bytes: usize,
     items: usize,
 }
 
-impl Room {
-    /// Whether there is room for an item of this size, which is taken then. The first one always fits.
-    fn takes(&mut self, size: usize) -> bool {
-        let fits = self.bytes + size <= ENTRY_LIMIT && self.items < ITEMS_LIMIT;
+impl PartUsage {
+    /// Adds an item of `size` bytes. Returns `false` if the item does not fit. The first item
+    /// always fits.
+    fn try_add(&mut self, size: usize) -> bool {
+        let fits = self.bytes + size <= MAX_ENTRY_BYTES && self.items < MAX_ITEMS;
         if fits || self.items == 0 {
             self.bytes += size;
             self.items += 1;
@@ -169,10 +179,10 @@ impl Room {
 fn size(difference: &Difference) -> usize {
     let set: usize = difference.set.iter().map(set_size).sum();
     let remove: usize = difference.remove.iter().map(removal_size).sum();
-    set + remove + blob(&difference.head) + blob(&difference.parameters)
+    set + remove + blob_size(&difference.head) + blob_size(&difference.parameters)
 }
 
-fn blob(blob: &Option<Blob>) -> usize {
+fn blob_size(blob: &Option<Blob>) -> usize {
     blob.as_ref().map_or(0, |blob| blob.bytes.len())
 }
 
@@ -192,8 +202,8 @@ fn set_size(set: &SetResource) -> usize {
             .sum();
         definition.body.len() + references + texts(&definition.depends_on)
     });
-    let beside = set.name.len() + set.fragment.bytes.len() + texts(&set.parameters_used);
-    definition + beside + ITEM_OVERHEAD
+    let source_bytes = set.name.len() + set.fragment.bytes.len() + texts(&set.parameters_used);
+    definition + source_bytes + ITEM_OVERHEAD
 }
 
 #[cfg(test)]
@@ -212,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_small_difference_is_one_entry() {
+    fn small_difference_fits_in_one_entry() {
         let small = difference(10, "b");
         let proposal = split(small.clone()).unwrap();
         assert_eq!(proposal.rest, small);
@@ -220,26 +230,26 @@ mod tests {
     }
 
     #[test]
-    fn a_large_one_is_staged_in_order_and_every_part_is_bounded() {
+    fn large_difference_is_split_into_ordered_bounded_parts() {
         let body: &'static str = Box::leak("x".repeat(1000).into_boxed_str());
         let large = difference(12_000, body);
         let proposal = split(large.clone()).unwrap();
         assert!(proposal.rest.set.is_empty() && proposal.rest.remove.is_empty());
         let parts: Vec<Part> = proposal.parts.collect();
         assert!(parts.len() > 12);
-        let mut again = Vec::new();
+        let mut rejoined = Vec::new();
         for part in &parts {
             let bytes: usize = part.set.iter().map(set_size).sum();
-            assert!(bytes <= ENTRY_LIMIT && part.set.len() <= ITEMS_LIMIT);
-            again.extend(part.set.clone());
+            assert!(bytes <= MAX_ENTRY_BYTES && part.set.len() <= MAX_ITEMS);
+            rejoined.extend(part.set.clone());
         }
-        assert_eq!(again, large.set);
+        assert_eq!(rejoined, large.set);
         assert_eq!(parts.last().unwrap().remove, large.remove);
     }
 
     #[test]
-    fn a_resource_that_is_too_large_for_an_entry_goes_alone() {
-        let body: &'static str = Box::leak("x".repeat(ENTRY_LIMIT).into_boxed_str());
+    fn oversized_resource_gets_its_own_part() {
+        let body: &'static str = Box::leak("x".repeat(MAX_ENTRY_BYTES).into_boxed_str());
         let mut large = difference(2, "b");
         large.set.insert(1, resource("huge", body));
         let parts = split(large).unwrap().parts;
@@ -250,19 +260,19 @@ mod tests {
     }
 
     #[test]
-    fn what_no_entry_could_hold_is_refused_by_name() {
-        let bytes = "x".repeat(WHOLE_LIMIT / 2 + 1).into_bytes();
-        let half = crate::submit::stored::blob(bytes);
-        let said = |difference: &Difference| check(difference).unwrap_err().to_string();
+    fn unsplittable_content_is_rejected_by_name() {
+        let bytes = "x".repeat(MAX_UNSPLITTABLE_BYTES / 2 + 1).into_bytes();
+        let half = crate::submit::blobs::blob(bytes);
+        let message = |difference: &Difference| check(difference).unwrap_err().to_string();
         let mut large = difference(1, "b");
         large.head = Some(half.clone());
         assert_eq!(check(&large), Ok(()));
         large.parameters = Some(half);
-        assert!(said(&large).ends_with("and the parameters together"));
-        let body: &'static str = Box::leak("x".repeat(WHOLE_LIMIT + 1).into_boxed_str());
+        assert!(message(&large).ends_with("and the parameters together"));
+        let body: &'static str = Box::leak("x".repeat(MAX_UNSPLITTABLE_BYTES + 1).into_boxed_str());
         let mut large = difference(1, "b");
         large.set.push(resource("huge", body));
-        assert!(said(&large).ends_with("bytes in resource huge"));
+        assert!(message(&large).ends_with("bytes in resource huge"));
         assert!(split(large).is_err());
     }
 }

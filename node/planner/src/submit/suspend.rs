@@ -1,9 +1,9 @@
-//! Suspended stacks: the definitions of what can sleep say that it does. That is all: engines make it so as they make every
-//! definition so.
+//! Suspends and resumes stacks by setting a flag in the definition of each resource that supports
+//! suspension. Engines then converge on those definitions as usual.
 
 use std::collections::HashMap;
 
-use anneal_definition::body::with_sleep;
+use anneal_definition::body::with_suspended;
 use anneal_provider::Registry;
 use anneal_statemachine::{
     command::{Definition, Difference, StackAction, StackOptions},
@@ -12,58 +12,59 @@ use anneal_statemachine::{
 use anneal_store::replica::Replica;
 
 use super::{
-    reading::{StackNow, each_desired},
-    refusal::Refused,
-    rollback::{in_order, set_again},
+    error::SubmitError,
+    reader::{CurrentStack, each_desired},
+    rollback::{restore_resource, sort_by_dependencies},
 };
 
-/// Has a definition say whether its object sleeps, if that can.
-pub(crate) fn put(registry: &Registry, definition: &mut Definition, sleeps: bool) {
+/// Sets the suspension flag in `definition`, if its type supports suspension and the object is not
+/// external.
+pub(crate) fn set_suspended(registry: &Registry, definition: &mut Definition, suspended: bool) {
     let schema = registry.schema(&definition.type_name);
     if schema.is_some_and(|schema| schema.suspends) && !definition.traits.is_reference() {
-        definition.body = with_sleep(&definition.body, sleeps).into();
+        definition.body = with_suspended(&definition.body, suspended).into();
         definition.digest = definition_digest(&definition.type_name, &definition.body);
     }
 }
 
-pub(crate) fn difference(
+pub(crate) fn suspension_difference(
     registry: &Registry,
     replica: &Replica,
-    now: &StackNow,
-    sleeps: bool,
-) -> Result<Difference, Refused> {
+    current: &CurrentStack,
+    suspended: bool,
+) -> Result<Difference, SubmitError> {
     let mut suspends: HashMap<Digest, bool> = HashMap::new();
-    let mut concerned = Vec::new();
-    each_desired(replica, now.id, |name, desired| {
+    let mut affected = Vec::new();
+    each_desired(replica, current.id, |name, desired| {
         let Some(digest) = desired.definition else {
             return;
         };
-        let can_sleep = *suspends.entry(digest).or_insert_with(|| {
+        let can_suspend = *suspends.entry(digest).or_insert_with(|| {
             replica.read(|state| {
                 let known = state.definition(digest);
                 let schema = known.and_then(|(type_name, _)| registry.schema(type_name));
                 schema.is_some_and(|schema| schema.suspends)
             })
         });
-        if can_sleep {
-            concerned.push((name, desired));
+        if can_suspend {
+            affected.push((name, desired));
         }
     });
-    let mut set = Vec::with_capacity(concerned.len());
-    for (name, desired) in concerned {
-        let mut resource = set_again(replica, name, desired)?;
+    let mut set = Vec::with_capacity(affected.len());
+    for (name, desired) in affected {
+        let mut resource = restore_resource(replica, name, desired)?;
         if let Some(definition) = &mut resource.definition {
-            put(registry, definition, sleeps);
+            set_suspended(registry, definition, suspended);
         }
         set.push(resource);
     }
     Ok(Difference {
-        set: in_order(set),
+        set: sort_by_dependencies(set),
         options: Some(StackOptions {
-            suspended: sleeps,
-            ..now.options.clone()
+            suspended: suspended,
+            ..current.options.clone()
         }),
-        action: Some(match sleeps {
+        action: Some(match suspended {
             true => StackAction::Suspend,
             false => StackAction::Resume,
         }),

@@ -1,43 +1,49 @@
-//! Values that a stack's resources offer, as expressions look them up, and whether they may be shown. Reads one moment.
+//! Resolves references to the current attributes of a stack's resources, and determines which
+//! values are sensitive. Each lookup reads a consistent snapshot.
 
-use anneal_definition::{Known, Lookup, nested::is_kept};
+use anneal_definition::{KnownValue, Lookup, nested::is_internal_parameter};
 use anneal_provider::{Reference, Registry};
 use anneal_statemachine::{
     StateMachine,
     id::{InstanceId, StackId, Text},
-    row::{AttributeRow, Observed},
+    row::{AttributeRow, ObservedState},
 };
 use anneal_store::replica::Replica;
 
 use crate::submit::read_parameters;
 
-/// What is secret.
+/// Selects which values are treated as sensitive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Secret {
-    /// Whatever may not be shown to everybody, for whatever reason.
+pub enum SecretScope {
+    /// Every value that is marked sensitive, whatever its origin.
     Any,
-    /// Only what comes from a hidden parameter: a type's own secrets do not count.
+    /// Only values derived from a hidden parameter. Attributes that their type declares secret are
+    /// excluded.
     Hidden,
 }
 
-/// Looks values up in a replica.
+/// A [`Lookup`] that reads a stack's current values from the replica.
 pub struct StackValues<'a> {
     pub replica: &'a Replica,
     pub registry: &'a Registry,
     pub stack: StackId,
-    pub secret: Secret,
+    pub secret: SecretScope,
 }
 
-/// The current instance of a resource, if it is there, and its type.
-pub fn present(state: &StateMachine, stack: StackId, resource: &str) -> Option<(InstanceId, Text)> {
+/// Returns the current instance of `resource` and its type, if the object is present.
+pub fn present_instance(
+    state: &StateMachine,
+    stack: StackId,
+    resource: &str,
+) -> Option<(InstanceId, Text)> {
     let resource = state.resource(state.resource_named(stack, resource)?)?;
     let current = resource.current?;
-    let is_present = matches!(current.row.observed, Observed::Present { .. });
+    let is_present = matches!(current.row.observed, ObservedState::Present { .. });
     let (type_name, _) = state.definition(current.row.definition)?;
     is_present.then(|| (current.id, type_name.clone()))
 }
 
-/// Whether a sensitive attribute (`None`: the reference id) is so because its type says so.
+/// Returns whether the type's schema declares `attribute` secret. `None` selects the reference id.
 pub fn is_secret_by_type(registry: &Registry, type_name: &str, attribute: Option<&str>) -> bool {
     let Some(schema) = registry.schema(type_name) else {
         return false;
@@ -53,10 +59,10 @@ pub fn is_secret_by_type(registry: &Registry, type_name: &str, attribute: Option
 }
 
 impl StackValues<'_> {
-    fn find(&self, resource: &str, attribute: Option<&str>) -> Option<Known> {
+    fn find(&self, resource: &str, attribute: Option<&str>) -> Option<KnownValue> {
         let name = attribute.map(Text::from);
         let (type_name, row) = self.replica.read_then(
-            |state| present(state, self.stack, resource),
+            |state| present_instance(state, self.stack, resource),
             |present, rows| {
                 let (instance, type_name) = present?;
                 let row = rows.attribute(instance, name.as_ref()).ok()?;
@@ -64,8 +70,8 @@ impl StackValues<'_> {
             },
         )?;
         let Some(row) = row else {
-            // It is there, and does not report this.
-            return Some(Known {
+            // The object exists but does not report this attribute.
+            return Some(KnownValue {
                 value: serde_json::Value::Null,
                 sensitive: false,
             });
@@ -74,15 +80,15 @@ impl StackValues<'_> {
             !is_secret_by_type(self.registry, &type_name, attribute)
                 && has_hidden_parameters(self.replica, self.stack)
         };
-        Some(Known {
+        Some(KnownValue {
             value: read_value(&row)?,
-            sensitive: row.sensitive && (self.secret == Secret::Any || is_hidden()),
+            sensitive: row.sensitive && (self.secret == SecretScope::Any || is_hidden()),
         })
     }
 }
 
-/// Whether a stack has hidden parameters at all. Without any, what is secret in it comes from a type that makes secrets, by
-/// whatever way it came.
+/// Returns whether the stack has any hidden parameter. If not, every sensitive value in the stack
+/// originates from a type that generates secrets.
 pub fn has_hidden_parameters(replica: &Replica, stack: StackId) -> bool {
     let parameters = replica.read_then(
         |state| Some(state.stack(stack)?.row.parameters),
@@ -91,17 +97,17 @@ pub fn has_hidden_parameters(replica: &Replica, stack: StackId) -> bool {
             None => Some(Default::default()),
         },
     );
-    // Parameters that have gone with their stack, or can't be read, count as hidden.
+    // Assume hidden parameters if the stack was deleted or its parameters cannot be read.
     let Some(parameters) = parameters else {
         return true;
     };
     !read_parameters(&parameters).is_ok_and(|values| {
         let mut values = values.iter();
-        !values.any(|(name, parameter)| parameter.hidden && !is_kept(name))
+        !values.any(|(name, parameter)| parameter.hidden && !is_internal_parameter(name))
     })
 }
 
-/// The value of a row; `None` if it is not JSON, which an engine never reports.
+/// Decodes an attribute value. Returns `None` for invalid JSON, which engines never report.
 pub(crate) fn read_value(row: &AttributeRow) -> Option<serde_json::Value> {
     serde_json::from_slice(&row.bytes).ok()
 }
@@ -111,11 +117,11 @@ impl Lookup for StackValues<'_> {
         Some(self.stack.to_string())
     }
 
-    fn reference_id(&self, resource: &str) -> Option<Known> {
+    fn reference_id(&self, resource: &str) -> Option<KnownValue> {
         self.find(resource, None)
     }
 
-    fn attribute(&self, resource: &str, attribute: &str) -> Option<Known> {
+    fn attribute(&self, resource: &str, attribute: &str) -> Option<KnownValue> {
         self.find(resource, Some(attribute))
     }
 }

@@ -1,4 +1,5 @@
-//! The compiler for all types that the cluster knows now: the built-in ones, and those of workers, as these describe them.
+//! Provides a compiler for all types currently known to the cluster: the built-in types and the
+//! types that workers declare.
 
 use std::{
     collections::BTreeMap,
@@ -8,23 +9,23 @@ use std::{
 use anneal_provider::Registry;
 use anneal_statemachine::id::Text;
 use anneal_store::replica::Replica;
-use anneal_worker::{provider::WorkerTypes, types::declared_schemas};
+use anneal_worker::{provider::WorkerProvider, types::declared_schemas};
 use bytes::Bytes;
 
 use super::prepare::Compiler;
 
-type Types = Arc<BTreeMap<Text, Bytes>>;
+type WorkerSchemas = Arc<BTreeMap<Text, Bytes>>;
 
-/// Clones share what was worked out.
+/// Caches the compiler for the current worker types. Clones share the cache.
 #[derive(Clone)]
-pub(crate) struct Compilers {
-    /// With the built-in types alone.
+pub(crate) struct CompilerCache {
+    /// Compiler for the built-in types only.
     pub(crate) built_in: Compiler,
-    /// With those of workers too, as long as they are the same.
-    with_workers: Arc<Mutex<Option<(Types, Compiler)>>>,
+    /// Compiler that includes the worker types, valid until those types change.
+    with_workers: Arc<Mutex<Option<(WorkerSchemas, Compiler)>>>,
 }
 
-impl Compilers {
+impl CompilerCache {
     pub(crate) fn new(built_in: Compiler) -> Self {
         Self {
             built_in,
@@ -32,31 +33,31 @@ impl Compilers {
         }
     }
 
-    /// The one for what this replica knows.
-    pub(crate) fn now(&self, replica: &Replica) -> Compiler {
+    /// Returns a compiler for the types known to `replica`.
+    pub(crate) fn current(&self, replica: &Replica) -> Compiler {
         let types = replica.read(|state| Arc::clone(state.declared_types()));
         if types.is_empty() {
             return self.built_in.clone();
         }
-        let known = self.with_workers.lock();
-        let mut known = known.unwrap_or_else(PoisonError::into_inner);
-        match &*known {
+        let cached = self.with_workers.lock();
+        let mut cached = cached.unwrap_or_else(PoisonError::into_inner);
+        match &*cached {
             Some((before, compiler)) if Arc::ptr_eq(before, &types) => compiler.clone(),
             _ => {
                 let compiler = with_workers(&self.built_in, &types);
-                *known = Some((types, compiler.clone()));
+                *cached = Some((types, compiler.clone()));
                 compiler
             }
         }
     }
 }
 
-fn with_workers(built_in: &Compiler, types: &Types) -> Compiler {
+fn with_workers(built_in: &Compiler, types: &WorkerSchemas) -> Compiler {
     let mut registry = Registry::clone(&built_in.registry);
     for schema in declared_schemas(types) {
-        if let Err(double) = registry.add(Arc::new(WorkerTypes::known(schema))) {
-            // A later release has a type of its own of that name.
-            anneal_telemetry::error!(%double, "templates can't have this type of a worker");
+        if let Err(error) = registry.add(Arc::new(WorkerProvider::schema_only(schema))) {
+            // A newer release may have added a built-in type with the same name.
+            anneal_telemetry::error!(%error, "ignoring a worker type whose name is already registered");
         }
     }
     Compiler {

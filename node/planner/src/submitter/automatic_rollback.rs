@@ -1,5 +1,6 @@
-//! The automatic answer to a failure under `on_failure: rollback`: the rollback to the last settled revision, proposed
-//! as a change that names the failed one. The state machine takes it once, and only if it is still due.
+//! Implements `on_failure: rollback` by proposing a rollback to the last settled revision. The
+//! proposal names the failed revision, so the state machine accepts it only once, and only while
+//! the rollback is still due.
 
 use anneal_statemachine::{
     command::{Change, StackAction},
@@ -7,8 +8,8 @@ use anneal_statemachine::{
     outcome::Rejection,
 };
 
-use super::{Asked, Submitter, propose::Changing};
-use crate::submit::{reading::Stored as _, receive::by_cluster, refusal::Refused};
+use super::{ChangeContext, Submitter, propose::ChangeKind};
+use crate::submit::{error::SubmitError, reader::StackReader as _, receive::cluster_author};
 
 impl Submitter {
     /// Proposes the rollback of a failed stack, if the rollback is still due.
@@ -27,36 +28,38 @@ impl Submitter {
         let Some(now) = self.replica.stack(&namespace, &name) else {
             return Ok(());
         };
-        // A newer change of somebody else's; what it replaced is known only once it is taken in. The stack stays due until then.
-        if now.in_motion {
+        // A newer change is still being applied, so its history cannot be read yet. The rollback
+        // stays due until then.
+        if now.has_pending_changes {
             return Ok(());
         }
         let (failed, to) = (now.revision, now.settled_revision);
-        let asked = Asked {
+        let asked = ChangeContext {
             request: RequestId(*uuid::Uuid::now_v7().as_bytes()),
             namespace,
             name,
             base: None,
-            by: Some(by_cluster("--on-failure rollback")),
+            by: Some(cluster_author("--on-failure rollback")),
         };
-        let changing = Changing::Rollback {
+        let changing = ChangeKind::Rollback {
             base: failed,
             to,
             failed: Some(failed),
         };
         let gone_back = match to == Revision(0) && last == Some(StackAction::Adopt) {
-            // Before it there was no stack, but all that it has taken over: as in Heat, that is left where it is.
+            // The failed change created the stack by adopting existing objects. As in Heat, abandon
+            // the stack and keep the objects.
             true => {
                 let base = Some(failed);
                 self.change(&asked, Change::Abandon { base }).await
             }
-            false => self.go_back(&asked, now, to, changing, None).await,
+            false => self.propose_rollback(&asked, now, to, changing, None).await,
         };
         match gone_back {
-            // Somebody changed the stack first, and that is the answer now.
-            Err(Refused::Rejected(Rejection::BaseMoved { .. } | Rejection::RollbackNotDue(_))) => {
-                Ok(())
-            }
+            // Another change was committed first and supersedes the rollback.
+            Err(SubmitError::Rejected(
+                Rejection::BaseMoved { .. } | Rejection::RollbackNotDue(_),
+            )) => Ok(()),
             Err(refused) => Err(refused.to_string()),
             Ok(_) => Ok(()),
         }

@@ -1,49 +1,58 @@
-//! A revision of the same declaration, once values are known that say which resources there are, or a group is to be scaled.
+//! Creates a new revision from an unchanged declaration, either when the values that determine a
+//! group's or template's contents become known, or when a scaling signal is accepted.
 
 use anneal_definition::{
     Evaluator, Files, Lookup as _, ParameterValues, SourceText,
-    nested::{KNOWN, KNOWN_ATTRIBUTE, mark_known, put_known, refuse_known},
+    nested::{
+        RESOLVED_ATTRIBUTE, RESOLVED_PREFIX, mark_sensitive_properties, reject_resolved,
+        store_resolved,
+    },
 };
 use anneal_proto::v1;
 use anneal_statemachine::{
     command::{Difference, StackAction},
     id::{RequestId, StackId, Text},
     outcome::Rejection,
-    row::Stop,
+    row::StopReason,
     view::Phase,
 };
 use anneal_store::replica::Replica;
 use serde_json::Value;
 
-use super::{Asked, Submitter, propose::Changing};
+use super::{ChangeContext, Submitter, propose::ChangeKind};
 use crate::submit::{
+    blobs,
+    error::SubmitError,
     members::StackActivity,
-    prepare::{Compiler, Patch, Prepared, values},
-    reading::{StackNow, Stored as _},
-    receive::by_cluster,
-    refusal::Refused,
-    scaling, stored,
-    values::{Secret, StackValues},
+    prepare::{Compiler, PatchSource, PreparedChange, stored_parameters},
+    reader::{CurrentStack, StackReader as _},
+    receive::cluster_author,
+    scaling,
+    values::{SecretScope, StackValues},
 };
 
 impl Submitter {
-    /// Proposes it, if there is anything new. Whether that is decided.
-    pub async fn expand_known(&self, stack: StackId) -> Result<bool, Refused> {
+    /// Proposes an expansion if there are newly known values or accepted signals. Returns `false`
+    /// if the caller must try again later.
+    pub async fn propose_expansion(&self, stack: StackId) -> Result<bool, SubmitError> {
         let names = self.replica.read(|state| {
             let row = state.stack(stack)?.row;
             Some((row.namespace.to_string(), row.name.to_string()))
         });
-        let now = names
+        let current = names
             .as_ref()
             .and_then(|(namespace, name)| self.replica.stack(namespace, name));
-        let (Some((namespace, name)), Some(now)) = (names, now) else {
+        let (Some((namespace, name)), Some(current)) = (names, current) else {
             return Ok(true);
         };
-        if now.deleting {
+        if current.deleting {
             return Ok(true);
         }
-        // Another revision would end the pause, or come before the rollback that is due.
-        if now.in_motion || now.paused || now.stop == Some(Stop::RollbackDue) {
+        // A new revision would end the pause or pre-empt the pending rollback.
+        if current.has_pending_changes
+            || current.paused
+            || current.stop == Some(StopReason::RollbackDue)
+        {
             return Ok(false);
         }
         let header = v1::SubmitHeader {
@@ -51,44 +60,44 @@ impl Submitter {
             name: name.clone(),
             ..Default::default()
         };
-        let (revision, is_stopped) = (now.revision, now.stop.is_some());
+        let (revision, is_stopped) = (current.revision, current.stop.is_some());
         let news = self
-            .work(move |compiler, replica| news(compiler, replica, &now, &header))
+            .run_job(move |compiler, replica| next_expansion(compiler, replica, &current, &header))
             .await?;
-        let Some((difference, why)) = news else {
+        let Some((difference, cause)) = news else {
             return Ok(!is_stopped);
         };
-        let asked = Asked {
+        let request = ChangeContext {
             request: RequestId(*uuid::Uuid::now_v7().as_bytes()),
             namespace,
             name,
             base: None,
-            by: Some(by_cluster(&why)),
+            by: Some(cluster_author(&cause)),
         };
         let difference = Difference {
-            goes_on: true,
+            automatic: true,
             action: Some(StackAction::Expand),
             ..difference
         };
-        let proposed = self.propose(&asked, Changing::Update(revision), difference);
+        let proposed = self.propose(&request, ChangeKind::Update(revision), difference);
         match proposed.await {
-            Err(Refused::Rejected(Rejection::BaseMoved { .. })) => Ok(false),
+            Err(SubmitError::Rejected(Rejection::BaseMoved { .. })) => Ok(false),
             proposed => proposed.map(|_| true),
         }
     }
 }
 
-/// What is known by now, and was not when the stack was last worked out: what that makes of it, and why. What else there is comes with the
-/// next revision.
-fn news(
+/// Returns the difference caused by newly known values or, failing that, by scaling signals, along
+/// with the reason for the revision. Anything else is left for the next revision.
+fn next_expansion(
     compiler: &Compiler,
     replica: &Replica,
-    now: &StackNow,
+    current: &CurrentStack,
     header: &v1::SubmitHeader,
-) -> Result<Option<(Difference, String)>, Refused> {
-    let concerned = replica.read(|state| {
-        let name = KNOWN.into();
-        let users = state.users_of_parameter(now.id, &name);
+) -> Result<Option<(Difference, String)>, SubmitError> {
+    let affected = replica.read(|state| {
+        let name = RESOLVED_PREFIX.into();
+        let users = state.users_of_parameter(current.id, &name);
         let users = users.filter_map(|id| state.resource(id));
         users
             .map(|resource| {
@@ -102,66 +111,67 @@ fn news(
     let lookup = StackValues {
         replica,
         registry: &compiler.registry,
-        stack: now.id,
-        secret: Secret::Any,
+        stack: current.id,
+        secret: SecretScope::Any,
     };
     let evaluator = &*compiler.frontend;
-    let before = values(replica, now)?;
+    let before = stored_parameters(replica, current)?;
     let mut with_known = before.clone();
     let mut known = Vec::new();
     let mut policies = Vec::new();
-    for (name, is_settled) in concerned {
-        if let Some(policy) = scaling::policy(evaluator, replica, now, &name, &lookup, &before)? {
+    for (name, is_settled) in affected {
+        if let Some(policy) = scaling::policy(evaluator, replica, current, &name, &lookup, &before)?
+        {
             policies.push(policy);
         } else if is_settled
-            && let Some(found) = resolved(evaluator, &lookup, &name)?
-            && put_known(&mut with_known, &name, found.clone())
+            && let Some(found) = resolved_properties(evaluator, &lookup, &name)?
+            && store_resolved(&mut with_known, &name, found.clone())
         {
             known.push((name, found));
         }
     }
-    // A stack that has stopped after a failure is set going by whoever asks for something, as a signal does, and by nothing else.
-    if !known.is_empty() && now.stop.is_none() {
-        let prepared = with_values(compiler, replica, now, with_known, &known, header)?;
-        let why = "a value that says which resources there are".to_owned();
-        return Ok(Some((prepared.difference, why)));
+    // Only an explicit request, such as a signal, may restart a stack that stopped after a failure.
+    if !known.is_empty() && current.stop.is_none() {
+        let prepared = compile_with_known(compiler, replica, current, with_known, &known, header)?;
+        let cause = "a value that says which resources there are".to_owned();
+        return Ok(Some((prepared.difference, cause)));
     }
     // Suspended servers are idle, so a monitor would scale them away. Heat refuses these signals.
-    if now.options.suspended {
+    if current.options.suspended {
         return Ok(None);
     }
     let activity = StackActivity {
         replica,
-        stack: now.id,
-        revision: now.revision,
+        stack: current.id,
+        revision: current.revision,
     };
-    let revision = now.revision.0 + 1;
+    let revision = current.revision.0 + 1;
     let Some(accepted) = scaling::accept(&policies, &before, &activity, revision)? else {
         return Ok(None);
     };
-    let why = format!("scaling policy {}", accepted.policies.join(", "));
-    let prepared = compile_again(compiler, replica, now.clone(), accepted.scaled, header);
-    match prepared.and_then(|prepared| check_unprotected(replica, now, prepared)) {
-        // The signals are heard all the same: the same again would be refused again.
-        Err(refused @ (Refused::Invalid(_) | Refused::Argument(_))) => {
+    let cause = format!("scaling policy {}", accepted.policies.join(", "));
+    let prepared = recompile(compiler, replica, current.clone(), accepted.scaled, header);
+    match prepared.and_then(|prepared| check_unprotected(replica, current, prepared)) {
+        // Still record the signals as processed, because a retry would be rejected in the same way.
+        Err(error @ (SubmitError::Invalid(_) | SubmitError::Argument(_))) => {
             let difference = Difference {
-                parameters: Some(stored::parameters(&accepted.processed)),
+                parameters: Some(blobs::encode_parameters(&accepted.processed)),
                 ..Difference::default()
             };
-            let why = format!("{why}, which changes nothing: {}", reason(&refused));
-            Ok(Some((difference, why)))
+            let cause = format!("{cause}, which changes nothing: {}", first_problem(&error));
+            Ok(Some((difference, cause)))
         }
-        prepared => Ok(Some((prepared?.difference, why))),
+        prepared => Ok(Some((prepared?.difference, cause))),
     }
 }
 
 /// Returns the properties that the resource `name` has resolved, with the sensitive ones marked.
-fn resolved(
+fn resolved_properties(
     evaluator: &dyn Evaluator,
     lookup: &StackValues<'_>,
     name: &str,
-) -> Result<Option<Value>, Refused> {
-    let Some(found) = lookup.attribute(name, KNOWN_ATTRIBUTE) else {
+) -> Result<Option<Value>, SubmitError> {
+    let Some(found) = lookup.attribute(name, RESOLVED_ATTRIBUTE) else {
         return Ok(None);
     };
     let desired = lookup.replica.desired(lookup.stack, name);
@@ -174,65 +184,68 @@ fn resolved(
         // An input has just changed, so only the mark on the whole attribute is available.
         _ => Vec::from_iter(found.sensitive.then(String::new)),
     };
-    Ok(Some(mark_known(found.value, &sensitive)))
+    Ok(Some(mark_sensitive_properties(found.value, &sensitive)))
 }
 
 /// Refuses a resize that removes a protected resource. The state machine would reject the proposal,
 /// and the signal would then be retried forever and block all later ones.
 fn check_unprotected(
     replica: &Replica,
-    now: &StackNow,
-    prepared: Prepared,
-) -> Result<Prepared, Refused> {
+    current: &CurrentStack,
+    prepared: PreparedChange,
+) -> Result<PreparedChange, SubmitError> {
     let is_protected = |name: &&Text| {
-        let desired = replica.desired(now.id, name);
-        desired.is_some_and(|desired| desired.protects())
+        let desired = replica.desired(current.id, name);
+        desired.is_some_and(|desired| desired.is_protected())
     };
     if let Some(name) = prepared.difference.remove.iter().find(is_protected) {
-        return Err(Refused::Argument(format!("resource {name} is protected")));
+        return Err(SubmitError::Argument(format!(
+            "resource {name} is protected"
+        )));
     }
     Ok(prepared)
 }
 
-/// The first thing that is wrong.
-fn reason(refused: &Refused) -> String {
-    let first = match refused {
-        Refused::Invalid(invalid) => invalid.problems.first(),
+/// Returns the message of the first problem in `error`.
+fn first_problem(error: &SubmitError) -> String {
+    let first = match error {
+        SubmitError::Invalid(invalid) => invalid.problems.first(),
         _ => None,
     };
-    first.map_or_else(|| refused.to_string(), |problem| problem.message.clone())
+    first.map_or_else(|| error.to_string(), |problem| problem.message.clone())
 }
 
-/// Works the declaration out with what is known. If that can't be used, the resources that hang on it say why.
-fn with_values(
+/// Recompiles the stack with the newly known values. If the values are invalid, records the error
+/// on the resources that depend on them instead.
+fn compile_with_known(
     compiler: &Compiler,
     replica: &Replica,
-    now: &StackNow,
+    current: &CurrentStack,
     with_known: ParameterValues,
     known: &[(Text, Value)],
     header: &v1::SubmitHeader,
-) -> Result<Prepared, Refused> {
-    let refused = match compile_again(compiler, replica, now.clone(), with_known, header) {
-        Err(refused @ (Refused::Invalid(_) | Refused::Argument(_))) => refused,
+) -> Result<PreparedChange, SubmitError> {
+    let error = match recompile(compiler, replica, current.clone(), with_known, header) {
+        Err(error @ (SubmitError::Invalid(_) | SubmitError::Argument(_))) => error,
         prepared => return prepared,
     };
-    let mut before = values(replica, now)?;
+    let mut before = stored_parameters(replica, current)?;
     for (name, known) in known {
-        refuse_known(&mut before, name, known.clone(), &reason(&refused));
+        reject_resolved(&mut before, name, known.clone(), &first_problem(&error));
     }
-    compile_again(compiler, replica, now.clone(), before, header)
+    recompile(compiler, replica, current.clone(), before, header)
 }
 
-/// The declaration as it is, with these values in place of those of the revision before.
-pub(super) fn compile_again(
+/// Recompiles the current declaration, using `before` as the previous revision's parameter values.
+pub(super) fn recompile(
     compiler: &Compiler,
     replica: &Replica,
-    now: StackNow,
+    current: CurrentStack,
     before: ParameterValues,
     header: &v1::SubmitHeader,
-) -> Result<Prepared, Refused> {
-    let environment = stored::environment(replica, &now)?;
-    let patch = Patch {
+) -> Result<PreparedChange, SubmitError> {
+    let environment = blobs::environment(replica, &current)?;
+    let patch = PatchSource {
         header,
         document: SourceText {
             name: "nothing",
@@ -240,6 +253,7 @@ pub(super) fn compile_again(
         },
         files: &Files::new(),
     };
-    compiler
-        .on_separate_budget(|| compiler.prepare_again(replica, now, before, &environment, &patch))
+    compiler.on_separate_budget(|| {
+        compiler.recompile_with_patch(replica, current, before, &environment, &patch)
+    })
 }

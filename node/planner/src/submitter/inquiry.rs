@@ -11,8 +11,8 @@ use anneal_statemachine::{
     outcome::Rejection,
 };
 
-use super::{Answer, Submitter};
-use crate::submit::refusal::Refused;
+use super::{SubmitOutcome, Submitter};
+use crate::submit::error::SubmitError;
 
 /// The base revision that marks a submission as an inquiry.
 pub(super) const INQUIRY_BASE: Revision = Revision(u64::MAX);
@@ -34,13 +34,13 @@ fn tag(request: RequestId) -> [u8; TAG_BYTES] {
 
 impl Submitter {
     /// Responds to an inquiry. Returns `None` if the log has no trace of the request.
-    pub(super) fn inquire(&self, request: RequestId) -> Option<Result<Answer, Refused>> {
+    pub(super) fn inquire(&self, request: RequestId) -> Option<Result<SubmitOutcome, SubmitError>> {
         let tag = tag(request);
         let staged = self.replica.read(|state| {
             let stage = state.stage_ids().find(|stage| stage.0.ends_with(&tag))?;
             Some((stage, state.staged_parts(stage)?))
         });
-        self.answered(request).or_else(|| {
+        self.replayed_result(request).or_else(|| {
             let (stage, present) = staged?;
             let incomplete = Rejection::StageIncomplete {
                 stage,

@@ -7,7 +7,7 @@ use std::{
 
 use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 
-/// Jobs of one lane that run at the same time. More would only share the same cores.
+/// Maximum number of concurrent jobs per lane. More jobs would only compete for the same cores.
 const JOBS_PER_LANE: usize = 2;
 /// Maximum number of concurrent jobs across all namespaces, each on its own thread. A namespace
 /// waits for other namespaces only if at least 32 of them are busy.

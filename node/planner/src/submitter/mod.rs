@@ -1,5 +1,5 @@
-//! Takes changes of stacks on the leader: works each out off the async threads, proposes it, and works it out again if
-//! the stack moved meanwhile. Knows nothing of gRPC.
+//! Handles stack changes on the leader. Each change is prepared on a blocking thread and proposed,
+//! and prepared again if the stack changed in the meantime. Does not depend on gRPC.
 
 mod automatic_rollback;
 mod expansion;
@@ -24,90 +24,91 @@ use anneal_statemachine::{
 use anneal_store::replica::{Committed, Replica};
 use tokio::time::timeout;
 
-pub use self::previews::{left_for, preview};
-use self::{inquiry::INQUIRY_BASE, lanes::Lanes, propose::Changing};
+pub use self::previews::{find_leftovers, preview};
+use self::{inquiry::INQUIRY_BASE, lanes::Lanes, propose::ChangeKind};
 use crate::{
-    machine::Machine,
+    machine::MemoryMonitor,
     submit::{
+        constraints::ConstraintChecks,
+        error::{SubmitError, Unavailable, from_propose_error, from_read_error},
         memory::Pool,
         prepare::Compiler,
-        questions::Questions,
-        reading::{StackNow, Stored},
-        receive::{Received, author, is_by_cluster},
-        refusal::{Refused, Unavailable, unavailable, unsure},
-        renamed::note_renamed,
-        rollback::{refuse_what_failed, rollback_difference},
-        workers::Compilers,
+        reader::{CurrentStack, StackReader},
+        receive::{ReceivedSubmission, author, is_by_cluster},
+        renamed::detect_renames,
+        rollback::{reject_failed_values, rollback_difference},
+        workers::CompilerCache,
     },
 };
 
-/// A change that others overtake this often is given up: it would never get through.
-const ATTEMPTS: u32 = 10;
-/// A large change that is being taken in gets this long before the next one is told to come again.
-const MOTION_PATIENCE: Duration = Duration::from_secs(60);
+/// Maximum number of attempts for a change that keeps conflicting with concurrent changes.
+const MAX_ATTEMPTS: u32 = 10;
+/// Maximum wait for a large pending change to be applied, before the next request is asked to
+/// retry.
+const PENDING_CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What every member keeps in memory of a resource for as long as it is there, in bytes. The others have about as much memory
-/// as this one, and can't refuse what was decided.
-const STATE_BYTES: usize = 1024;
+/// Estimated memory that each member needs per resource, in bytes. The leader checks this up front,
+/// because followers have similar memory and cannot reject a committed entry.
+const STATE_BYTES_PER_RESOURCE: usize = 1024;
 
-/// A leader that a quorum has acknowledged within this most probably still is one.
-const LIKELY_WITHIN: Duration = Duration::from_millis(500);
+/// A leader acknowledged by a quorum within this period is very likely still the leader.
+const RECENT_QUORUM_WINDOW: Duration = Duration::from_millis(500);
 
-/// A leader makes sure within this that it still is one, and has everything decided before, or says that it can't.
-/// Below the time after which clients go elsewhere.
-const SURE_WITHIN: Duration = Duration::from_millis(1500);
+/// Timeout for confirming leadership and catching up with the log. Shorter than the time after
+/// which clients try another member.
+const LINEARIZE_TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// There is no snapshot of the id that was asked for.
+/// Error message for an unknown snapshot id.
 pub const NO_SNAPSHOT: &str =
-    "the stack has no such snapshot: `anneal stack snapshot list` shows them";
+    "the stack has no such snapshot: run `anneal stack snapshot list` to list its snapshots";
 
-/// What became of a change.
+/// The result of an accepted change.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Answer {
-    /// The stack.
+pub struct SubmitOutcome {
+    /// Id of the changed stack.
     pub stack: StackId,
-    /// Its newest revision.
+    /// The stack's newest revision.
     pub revision: Revision,
-    /// A revision was made, or a flag changed.
+    /// Whether a revision was created or a flag changed.
     pub changed: bool,
-    /// The log index of the change; of now, if it was answered before.
+    /// Log index of the change, or the current applied index if the response is replayed.
     pub index: u64,
-    /// What is odd but not wrong.
+    /// Non-fatal problems found in the submission.
     pub warnings: Vec<v1::Problem>,
 }
 
-/// A change that was asked for: who, and of what.
+/// Identifies a change request, its target stack and its author.
 #[derive(Debug, Clone)]
-pub struct Asked {
-    /// The client's request.
+pub struct ChangeContext {
+    /// The client's request id, used for deduplication.
     pub request: RequestId,
     /// The stack's namespace.
     pub namespace: String,
     /// The stack's name.
     pub name: String,
-    /// Refuse if the stack is not at this revision.
+    /// If set, the change is rejected unless the stack is at this revision.
     pub base: Option<Revision>,
-    /// Who asks, in the client's words.
+    /// The author, as reported by the client.
     pub by: Option<Text>,
 }
 
-/// Takes changes. Clones share its bounds.
+/// Prepares and proposes stack changes. Clones share the same memory and concurrency limits.
 #[derive(Clone)]
 pub struct Submitter {
     pub(crate) replica: Replica,
-    compilers: Compilers,
+    compilers: CompilerCache,
     /// Memory for uploads and compilations.
     pub memory: Pool,
     lanes: Arc<Lanes>,
 }
 
 impl Submitter {
-    /// One for a member.
+    /// Creates the submitter of a member.
     pub fn new(replica: Replica, compiler: Compiler) -> Self {
         Self {
             replica,
-            compilers: Compilers::new(compiler),
-            memory: Pool::of(Machine::here(None)),
+            compilers: CompilerCache::new(compiler),
+            memory: Pool::of(MemoryMonitor::local(None)),
             lanes: Arc::new(Lanes::new()),
         }
     }
@@ -118,95 +119,108 @@ impl Submitter {
         Self { memory, ..self }
     }
 
-    /// With all types that the cluster knows now.
+    /// Returns a compiler for all types currently known to the cluster.
     pub fn compiler(&self) -> Compiler {
-        self.compilers.now(&self.replica)
+        self.compilers.current(&self.replica)
     }
 
-    /// Takes a submission, as leader.
+    /// Prepares and commits a submission. Must be called on the leader.
     ///
     /// # Errors
-    /// As [`Refused`] says.
-    pub async fn submit(&self, received: Received) -> Result<Answer, Refused> {
+    /// See [`SubmitError`].
+    pub async fn submit(&self, received: ReceivedSubmission) -> Result<SubmitOutcome, SubmitError> {
         let header = &received.header;
-        let asked = Asked {
+        let context = ChangeContext {
             request: received.request_id()?,
             namespace: header.namespace.clone(),
             name: header.name.clone(),
             base: header.base_revision.map(Revision),
             by: author(&header.by)?,
         };
-        // What is accepted is decided by the log, whatever this member knew when it was worked out. What is refused must
-        // follow from everything decided before.
-        let mut sure = false;
-        let is_inquiry = asked.base == Some(INQUIRY_BASE);
-        if is_inquiry || !self.replica.heard_quorum_within(LIKELY_WITHIN) {
-            self.make_sure().await?;
-            sure = true;
+        // The log validates accepted changes, so they may be prepared from stale state. A rejection
+        // never reaches the log, so it must be based on a linearizable read.
+        let mut is_linearized = false;
+        let is_inquiry = context.base == Some(INQUIRY_BASE);
+        if is_inquiry
+            || !self
+                .replica
+                .quorum_acknowledged_within(RECENT_QUORUM_WINDOW)
+        {
+            self.linearize().await?;
+            is_linearized = true;
         }
-        if is_inquiry && let Some(answer) = self.inquire(asked.request) {
+        if is_inquiry && let Some(answer) = self.inquire(context.request) {
             return answer;
         }
-        if let Some(answer) = self.answered(asked.request) {
+        if let Some(answer) = self.replayed_result(context.request) {
             return answer;
         }
-        let exactly = asked.base.is_some() || header.plan_id.is_some();
+        let is_pinned = context.base.is_some() || header.plan_id.is_some();
         let received = Arc::new(received);
-        for _ in 0..ATTEMPTS {
-            let before = self.replica.stack(&asked.namespace, &asked.name);
-            match self.attempt(&asked, &received).await {
-                Err(refused) if !exactly && refused.is_overtaken() => {}
-                Err(refused) if sure || matches!(refused, Refused::Unavailable(_)) => {
-                    return Err(refused);
+        for _ in 0..MAX_ATTEMPTS {
+            let before = self.replica.stack(&context.namespace, &context.name);
+            match self.attempt(&context, &received).await {
+                Err(error) if !is_pinned && error.is_conflict() => {}
+                Err(error) if is_linearized || matches!(error, SubmitError::Unavailable(_)) => {
+                    return Err(error);
                 }
-                Err(refused) => {
-                    self.make_sure().await?;
-                    sure = true;
-                    if let Some(answer) = self.answered(asked.request) {
+                Err(error) => {
+                    self.linearize().await?;
+                    is_linearized = true;
+                    if let Some(answer) = self.replayed_result(context.request) {
                         return answer;
                     }
-                    if self.replica.stack(&asked.namespace, &asked.name) == before {
-                        return Err(refused);
+                    if self.replica.stack(&context.namespace, &context.name) == before {
+                        return Err(error);
                     }
                 }
                 answer => return answer,
             }
         }
-        Err(Refused::TooBusy(ATTEMPTS))
+        Err(SubmitError::TooBusy(MAX_ATTEMPTS))
     }
 
-    /// Works a submission out, and proposes it.
-    async fn attempt(&self, asked: &Asked, received: &Arc<Received>) -> Result<Answer, Refused> {
-        let mut prepared = self.prepare(asked.clone(), Arc::clone(received)).await?;
+    /// Prepares and proposes a submission once.
+    async fn attempt(
+        &self,
+        context: &ChangeContext,
+        received: &Arc<ReceivedSubmission>,
+    ) -> Result<SubmitOutcome, SubmitError> {
+        let mut prepared = self.prepare(context.clone(), Arc::clone(received)).await?;
         let change = match &prepared.base {
-            None => Changing::Create,
-            Some(now) => Changing::Update(now.revision),
+            None => ChangeKind::Create,
+            Some(current) => ChangeKind::Update(current.revision),
         };
         self.check_level(&prepared.difference)?;
         self.check_imports(&prepared.difference.imports)?;
-        if let Some(now) = &prepared.base {
-            self.leave_out_imported(now.id, &mut prepared.difference.imports);
+        if let Some(current) = &prepared.base {
+            self.drop_completed_imports(current.id, &mut prepared.difference.imports);
         }
         let mut warnings = prepared.warnings;
-        warnings.extend(self.ask(prepared.questions, received).await?);
-        let grown = prepared.difference.set.len() * STATE_BYTES;
-        received.memory.expect_more(grown).await?;
-        let answer = self.propose(asked, change, prepared.difference).await?;
-        Ok(Answer { warnings, ..answer })
+        warnings.extend(
+            self.check_constraints(prepared.constraint_checks, received)
+                .await?,
+        );
+        let state_growth = prepared.difference.set.len() * STATE_BYTES_PER_RESOURCE;
+        received.memory.reserve_additional(state_growth).await?;
+        let answer = self.propose(context, change, prepared.difference).await?;
+        Ok(SubmitOutcome { warnings, ..answer })
     }
 
-    /// Not every engine of an older cluster knows that some objects are somebody else's.
-    fn check_level(&self, difference: &Difference) -> Result<(), Refused> {
+    /// Rejects `external_id` if the feature level allows older engines, which would delete the
+    /// referenced object.
+    fn check_level(&self, difference: &Difference) -> Result<(), SubmitError> {
         let level = self.replica.read(|state| state.feature_level());
         let mut definitions = difference.set.iter().filter(|set| {
             let definition = set.definition.as_ref();
             definition.is_some_and(|definition| definition.traits.is_reference())
         });
         match definitions.next() {
-            Some(set) if level < Feature::ObjectsAreReferredTo.since() => {
-                Err(Refused::Argument(format!(
-                    "resources.{}.external_id: an earlier release would delete what it names; first raise the cluster's \
-                     feature level: `anneal cluster upgrade`",
+            Some(set) if level < Feature::ExternalReferences.since() => {
+                Err(SubmitError::Argument(format!(
+                    "resources.{}.external_id requires a higher cluster feature level, \
+                     because an older release would delete the referenced object: run \
+                     `anneal cluster upgrade` first",
                     set.name
                 )))
             }
@@ -214,15 +228,15 @@ impl Submitter {
         }
     }
 
-    /// Not every member of an older cluster can read that something is imported.
-    pub fn check_imports(&self, imports: &[Import]) -> Result<(), Refused> {
+    /// Rejects imports if the feature level allows older members, which cannot decode them.
+    pub fn check_imports(&self, imports: &[Import]) -> Result<(), SubmitError> {
         let level = self.replica.read(|state| state.feature_level());
-        if imports.is_empty() || level >= Feature::ObjectsAreImported.since() {
+        if imports.is_empty() || level >= Feature::Imports.since() {
             return Ok(());
         }
-        let message = "an earlier release can't import objects: first raise the cluster's feature level, `anneal cluster \
-                       upgrade`";
-        Err(Refused::Argument(message.to_owned()))
+        let message = "importing objects requires a higher cluster feature level: run `anneal cluster \
+         upgrade` first";
+        Err(SubmitError::Argument(message.to_owned()))
     }
 
     /// Returns the limits that apply to every submission.
@@ -230,16 +244,17 @@ impl Submitter {
         Arc::clone(&self.compilers.built_in.limits)
     }
 
-    /// The same import again is none.
-    fn leave_out_imported(&self, stack: StackId, imports: &mut Vec<Import>) {
+    /// Drops the imports of objects that their resources already own, which makes imports
+    /// idempotent.
+    fn drop_completed_imports(&self, stack: StackId, imports: &mut Vec<Import>) {
         imports.retain(|import| {
-            let has = self.replica.read(|state| {
+            let owned = self.replica.read(|state| {
                 let resource = state.resource(state.resource_named(stack, &import.resource)?)?;
                 let row = resource.current?.row;
                 let (type_name, _) = state.definition(row.definition)?;
                 Some((type_name.clone(), row.physical_id.clone()?))
             });
-            let Some((type_name, id)) = has else {
+            let Some((type_name, id)) = owned else {
                 return true;
             };
             let given = &import.object.physical_id;
@@ -248,119 +263,142 @@ impl Submitter {
         });
     }
 
-    /// Compiles a submission on its own.
+    /// Validates a submission without reference to a stored stack, and returns its warnings.
     ///
     /// # Errors
-    /// As [`Refused`] says; problems of the texts among them.
-    pub async fn validate(&self, received: Received) -> Result<Vec<v1::Problem>, Refused> {
+    /// See [`SubmitError`]. Compile errors are returned as [`SubmitError::Invalid`].
+    pub async fn validate(
+        &self,
+        received: ReceivedSubmission,
+    ) -> Result<Vec<v1::Problem>, SubmitError> {
         let received = Arc::new(received);
-        let whole = Arc::clone(&received);
+        let submission = Arc::clone(&received);
         let validated = self
-            .work_on(&received, move |compiler, _| compiler.validate(&whole))
+            .run_submission_job(&received, move |compiler, _| compiler.validate(&submission))
             .await?;
         let mut warnings = validated.warnings;
-        warnings.extend(self.ask(validated.questions, &received).await?);
+        warnings.extend(
+            self.check_constraints(validated.constraint_checks, &received)
+                .await?,
+        );
         Ok(warnings)
     }
 
-    /// Asks providers what only they can tell of the values in a submission; warns of what they can't tell. Others are worked out
-    /// meanwhile.
+    /// Runs the custom constraint checks, and returns warnings for inconclusive ones. Holds no
+    /// compilation slot while waiting for providers.
     ///
     /// # Errors
-    /// [`Refused::Invalid`]: what they refuse.
-    pub(crate) async fn ask(
+    /// Returns [`SubmitError::Invalid`] if a value violates a constraint.
+    pub(crate) async fn check_constraints(
         &self,
-        questions: Questions,
-        received: &Arc<Received>,
-    ) -> Result<Vec<v1::Problem>, Refused> {
-        let answers = questions.answers().await;
-        if answers.is_empty() {
+        checks: ConstraintChecks,
+        received: &Arc<ReceivedSubmission>,
+    ) -> Result<Vec<v1::Problem>, SubmitError> {
+        let results = checks.run().await;
+        if results.is_empty() {
             return Ok(Vec::new());
         }
         let document = received.document.data.clone();
-        self.work_on(received, move |compiler, _| {
-            answers.told(&*compiler.frontend, &document, &compiler.limits)
+        self.run_submission_job(received, move |compiler, _| {
+            results.into_warnings(&*compiler.frontend, &document, &compiler.limits)
         })
         .await
     }
 
-    /// Goes back to a revision, or to the last settled one, as leader.
+    /// Rolls back to revision `to`, or by default to the last settled revision. Must be called on
+    /// the leader.
     ///
     /// # Errors
-    /// As [`Refused`] says.
-    pub async fn rollback(&self, asked: &Asked, to: Option<Revision>) -> Result<Answer, Refused> {
-        self.rollback_as(asked, to, None).await
+    /// See [`SubmitError`].
+    pub async fn rollback(
+        &self,
+        context: &ChangeContext,
+        to: Option<Revision>,
+    ) -> Result<SubmitOutcome, SubmitError> {
+        self.rollback_as(context, to, None).await
     }
 
-    /// Goes back to what a snapshot keeps, as leader.
+    /// Restores the revision that `snapshot` refers to. Must be called on the leader.
     ///
     /// # Errors
-    /// As [`Refused`] says; and if there is no such snapshot.
-    pub async fn restore(&self, asked: &Asked, snapshot: RequestId) -> Result<Answer, Refused> {
-        self.make_sure().await?;
-        let now = self.stack(asked)?;
+    /// Returns an error if the snapshot does not exist. See also [`SubmitError`].
+    pub async fn restore(
+        &self,
+        context: &ChangeContext,
+        snapshot: RequestId,
+    ) -> Result<SubmitOutcome, SubmitError> {
+        self.linearize().await?;
+        let current = self.stack(context)?;
         let revision = self.replica.read(|state| {
-            let mut snapshots = state.stack(now.id)?.row.snapshots.iter();
+            let mut snapshots = state.stack(current.id)?.row.snapshots.iter();
             let known = snapshots.find(|known| known.id == snapshot)?;
             Some(known.revision)
         });
-        let revision = revision.ok_or_else(|| Refused::Argument(NO_SNAPSHOT.to_owned()))?;
-        self.rollback_as(asked, Some(revision), Some(StackAction::Restore))
+        let revision = revision.ok_or_else(|| SubmitError::Argument(NO_SNAPSHOT.to_owned()))?;
+        self.rollback_as(context, Some(revision), Some(StackAction::Restore))
             .await
     }
 
     async fn rollback_as(
         &self,
-        asked: &Asked,
+        context: &ChangeContext,
         to: Option<Revision>,
         action: Option<StackAction>,
-    ) -> Result<Answer, Refused> {
-        self.make_sure().await?;
-        if let Some(answer) = self.answered(asked.request) {
+    ) -> Result<SubmitOutcome, SubmitError> {
+        self.linearize().await?;
+        if let Some(answer) = self.replayed_result(context.request) {
             return answer;
         }
-        for _ in 0..ATTEMPTS {
-            self.wait_until_taken_in(&asked.namespace, &asked.name)
+        for _ in 0..MAX_ATTEMPTS {
+            self.wait_for_pending_change(&context.namespace, &context.name)
                 .await?;
-            let now = self.stack(asked)?;
-            if now.in_motion {
+            let current = self.stack(context)?;
+            if current.has_pending_changes {
                 continue;
             }
-            let to = to.unwrap_or(now.settled_revision);
-            if to > now.revision {
+            let to = to.unwrap_or(current.settled_revision);
+            if to > current.revision {
                 return Err(Rejection::RevisionNotFound(to).into());
             }
-            let to = self.gone_on_to(&now, to)?;
-            let base = now.revision;
+            let to = self.last_expansion_of(&current, to)?;
+            let base = current.revision;
             let failed = None;
-            let changing = Changing::Rollback { base, to, failed };
-            let went_back = match to == now.revision && !now.deleting {
+            let change_kind = ChangeKind::Rollback { base, to, failed };
+            let result = match to == current.revision && !current.deleting {
                 true => {
                     let difference = Difference {
                         action,
                         ..Difference::default()
                     };
-                    self.propose(asked, changing, difference).await
+                    self.propose(context, change_kind, difference).await
                 }
-                false => self.go_back(asked, now, to, changing, action).await,
+                false => {
+                    self.propose_rollback(context, current, to, change_kind, action)
+                        .await
+                }
             };
-            match went_back {
-                Err(refused) if asked.base.is_none() && refused.is_overtaken() => {}
+            match result {
+                Err(error) if context.base.is_none() && error.is_conflict() => {}
                 other => return other,
             }
         }
-        Err(Refused::TooBusy(ATTEMPTS))
+        Err(SubmitError::TooBusy(MAX_ATTEMPTS))
     }
 
-    /// The last revision by which the cluster itself went on with this one.
-    fn gone_on_to(&self, now: &StackNow, mut to: Revision) -> Result<Revision, Refused> {
-        while to > Revision(0) && to < now.revision {
+    /// Returns the last of the automatic expansions that directly follow revision `to`, or `to` if
+    /// there are none.
+    fn last_expansion_of(
+        &self,
+        current: &CurrentStack,
+        mut to: Revision,
+    ) -> Result<Revision, SubmitError> {
+        while to > Revision(0) && to < current.revision {
             let next = Revision(to.0 + 1);
-            let made = self.replica.revision(now.id, next)?;
-            let goes_on = made.is_some_and(|made| {
-                made.rollback_to.is_none() && made.by.as_deref().is_some_and(is_by_cluster)
+            let row = self.replica.revision(current.id, next)?;
+            let is_automatic = row.is_some_and(|row| {
+                row.rollback_to.is_none() && row.author.as_deref().is_some_and(is_by_cluster)
             });
-            if !goes_on {
+            if !is_automatic {
                 break;
             }
             to = next;
@@ -368,192 +406,208 @@ impl Submitter {
         Ok(to)
     }
 
-    /// Computes the rollback, and proposes it.
-    async fn go_back(
+    /// Computes and proposes the rollback to revision `to`.
+    async fn propose_rollback(
         &self,
-        asked: &Asked,
-        now: StackNow,
+        context: &ChangeContext,
+        current: CurrentStack,
         to: Revision,
-        changing: Changing,
+        change_kind: ChangeKind,
         action: Option<StackAction>,
-    ) -> Result<Answer, Refused> {
+    ) -> Result<SubmitOutcome, SubmitError> {
         let has_failed = matches!(
-            changing,
-            Changing::Rollback {
+            change_kind,
+            ChangeKind::Rollback {
                 failed: Some(_),
                 ..
             }
         );
-        let goes_on = has_failed && self.gone_on_to(&now, to)? == now.revision;
+        let is_automatic = has_failed && self.last_expansion_of(&current, to)? == current.revision;
         let job = move |compiler: &Compiler, replica: &Replica| {
             let frontend = &*compiler.frontend;
-            let mut difference = rollback_difference(frontend, replica, &now, to)?;
+            let mut difference = rollback_difference(frontend, replica, &current, to)?;
             difference.action = action;
             // True if the cluster itself created every revision since the target.
-            difference.goes_on = goes_on;
+            difference.automatic = is_automatic;
             if has_failed {
-                refuse_what_failed(frontend, replica, &now, &mut difference)?;
+                reject_failed_values(frontend, replica, &current, &mut difference)?;
             }
             let set = difference.set.iter_mut();
             for definition in set.filter_map(|set| set.definition.as_mut()) {
-                crate::submit::suspend::put(&compiler.registry, definition, now.options.suspended);
+                crate::submit::suspend::set_suspended(
+                    &compiler.registry,
+                    definition,
+                    current.options.suspended,
+                );
             }
-            note_renamed(
+            detect_renames(
                 frontend,
                 &compiler.registry,
                 replica,
-                &now,
+                &current,
                 &Moved::new(),
                 &mut difference,
             )?;
             Ok(difference)
         };
         let difference = match has_failed {
-            true => self.work(job).await?,
-            false => self.work_in(&asked.namespace, job).await?,
+            true => self.run_job(job).await?,
+            false => self.run_job_in_namespace(&context.namespace, job).await?,
         };
-        self.propose(asked, changing, difference).await
+        self.propose(context, change_kind, difference).await
     }
 
-    /// Proposes a change that needs no working out, as leader.
+    /// Proposes a change that needs no compilation. Must be called on the leader.
     ///
     /// # Errors
-    /// As [`Refused`] says.
-    pub async fn change(&self, asked: &Asked, change: Change) -> Result<Answer, Refused> {
-        self.make_sure().await?;
-        if let Some(answer) = self.answered(asked.request) {
+    /// See [`SubmitError`].
+    pub async fn change(
+        &self,
+        context: &ChangeContext,
+        change: Change,
+    ) -> Result<SubmitOutcome, SubmitError> {
+        self.linearize().await?;
+        if let Some(answer) = self.replayed_result(context.request) {
             return answer;
         }
-        if asked.base.is_some() {
-            self.stack(asked)?;
+        if context.base.is_some() {
+            self.stack(context)?;
         }
-        let kind = CommandKind::ChangeStack(asked.with(change));
-        self.commit_accepted(kind).await.and_then(answer)
+        let kind = CommandKind::ChangeStack(context.to_command(change));
+        self.commit_accepted(kind).await.and_then(to_submit_outcome)
     }
 
-    /// Proposes a command about a stack that leaves its revision as it is, as leader.
+    /// Proposes a stack command that does not create a revision. Must be called on the leader.
     ///
     /// # Errors
-    /// As [`Refused`] says.
-    pub async fn about(
+    /// See [`SubmitError`].
+    pub async fn commit_stack_command(
         &self,
-        asked: &Asked,
+        context: &ChangeContext,
         kind: impl FnOnce(RequestId, StackId) -> CommandKind,
-    ) -> Result<Answer, Refused> {
-        self.make_sure().await?;
-        let now = self.stack(asked)?;
-        let committed = self.commit_accepted(kind(asked.request, now.id)).await?;
+    ) -> Result<SubmitOutcome, SubmitError> {
+        self.linearize().await?;
+        let current = self.stack(context)?;
+        let committed = self
+            .commit_accepted(kind(context.request, current.id))
+            .await?;
         match committed.outcome {
             Outcome::Rejected(rejection) => Err(rejection.into()),
-            _ => Ok(Answer {
+            _ => Ok(SubmitOutcome {
                 changed: true,
                 index: committed.index,
-                ..self.as_it_is(&now)
+                ..self.unchanged_result(&current)
             }),
         }
     }
 
-    /// Proposes a command, as leader; a rejection is an error.
+    /// Commits a command, and converts a rejection into an error. Must be called on the leader.
     ///
     /// # Errors
-    /// As [`Refused`] says.
-    pub async fn commit_accepted(&self, kind: CommandKind) -> Result<Committed, Refused> {
-        let committed = self.replica.commit(kind).await.map_err(unavailable)?;
+    /// See [`SubmitError`].
+    pub async fn commit_accepted(&self, kind: CommandKind) -> Result<Committed, SubmitError> {
+        let committed = self
+            .replica
+            .commit(kind)
+            .await
+            .map_err(from_propose_error)?;
         match committed.outcome {
             Outcome::Rejected(rejection) => Err(rejection.into()),
             _ => Ok(committed),
         }
     }
 
-    /// Makes sure that what is answered from here on follows from everything decided before. A leader that was deposed
-    /// without knowing it would find no stack, and one just elected not know what it answered before.
+    /// Confirms leadership and waits until all committed entries are applied. Otherwise, a deposed
+    /// leader could miss a stack, and a new leader could miss an earlier response.
     ///
     /// # Errors
-    /// Unavailable: this member can't be sure.
-    pub async fn make_sure(&self) -> Result<(), Refused> {
-        let sure = self.replica.linearize_within(SURE_WITHIN).await;
-        sure.map(drop).map_err(unsure)
+    /// Returns `Unavailable` if leadership cannot be confirmed in time.
+    pub async fn linearize(&self) -> Result<(), SubmitError> {
+        let result = self.replica.linearize_within(LINEARIZE_TIMEOUT).await;
+        result.map(drop).map_err(from_read_error)
     }
 
-    /// The stack that is asked about, at the base that is asked for.
-    fn stack(&self, asked: &Asked) -> Result<StackNow, Refused> {
-        let now = self
+    /// Returns the requested stack, after checking that it is at the requested base revision.
+    fn stack(&self, context: &ChangeContext) -> Result<CurrentStack, SubmitError> {
+        let current = self
             .replica
-            .stack(&asked.namespace, &asked.name)
+            .stack(&context.namespace, &context.name)
             .ok_or_else(|| Rejection::StackNotFound {
-                name: asked.name.as_str().into(),
+                name: context.name.as_str().into(),
             })?;
-        match asked.base {
-            Some(base) if base != now.revision => Err(Rejection::BaseMoved {
-                current: now.revision,
+        match context.base {
+            Some(base) if base != current.revision => Err(Rejection::BaseMoved {
+                current: current.revision,
             }
             .into()),
-            _ => Ok(now),
+            _ => Ok(current),
         }
     }
 
-    fn as_it_is(&self, now: &StackNow) -> Answer {
-        Answer {
-            stack: now.id,
-            revision: now.revision,
+    fn unchanged_result(&self, current: &CurrentStack) -> SubmitOutcome {
+        SubmitOutcome {
+            stack: current.id,
+            revision: current.revision,
             changed: false,
             index: *self.replica.applied().borrow(),
             warnings: Vec::new(),
         }
     }
 
-    /// What a request was answered, if it was: working it out again would be judged by what it did itself.
-    fn answered(&self, request: RequestId) -> Option<Result<Answer, Refused>> {
+    /// Returns the stored response if `request` was already committed. Preparing the request again
+    /// would compare it with its own result.
+    fn replayed_result(&self, request: RequestId) -> Option<Result<SubmitOutcome, SubmitError>> {
         let outcome = self
             .replica
-            .read(|state| state.answered(request).cloned())?;
+            .read(|state| state.request_outcome(request).cloned())?;
         let index = *self.replica.applied().borrow();
-        Some(answer(Committed { index, outcome }))
+        Some(to_submit_outcome(Committed { index, outcome }))
     }
 
-    /// Waits until no large change of the stack is being taken in, for what looks at the resources as they are.
-    pub(crate) async fn wait_until_taken_in(
+    /// Waits until the stack's pending change is fully applied. Required before reading the
+    /// resources' current state.
+    pub(crate) async fn wait_for_pending_change(
         &self,
         namespace: &str,
         name: &str,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), SubmitError> {
         let mut applied = self.replica.applied();
-        let rest = async {
+        let drained = async {
             while self
                 .replica
                 .stack(namespace, name)
-                .is_some_and(|now| now.in_motion)
+                .is_some_and(|current| current.has_pending_changes)
             {
                 if applied.changed().await.is_err() {
                     break;
                 }
             }
         };
-        timeout(MOTION_PATIENCE, rest).await.map_err(|_| {
-            Refused::Unavailable(Unavailable {
+        timeout(PENDING_CHANGE_TIMEOUT, drained).await.map_err(|_| {
+            SubmitError::Unavailable(Unavailable {
                 reason: "in_motion",
-                message: format!("an earlier change of stack {name} is still being taken in"),
+                message: format!("an earlier change to stack {name} is still being applied"),
                 ..Unavailable::default()
             })
         })
     }
 }
 
-impl Asked {
-    fn with(&self, change: Change) -> ChangeStack {
+impl ChangeContext {
+    fn to_command(&self, change: Change) -> ChangeStack {
         ChangeStack {
             request: self.request,
             namespace: Text::from(self.namespace.as_str()),
             name: Text::from(self.name.as_str()),
-            by: self.by.clone(),
+            author: self.by.clone(),
             change,
         }
     }
 }
 
-fn answer(committed: Committed) -> Result<Answer, Refused> {
+fn to_submit_outcome(committed: Committed) -> Result<SubmitOutcome, SubmitError> {
     match committed.outcome {
-        Outcome::Stack(stack) => Ok(Answer {
+        Outcome::Stack(stack) => Ok(SubmitOutcome {
             stack: stack.stack,
             revision: stack.revision,
             changed: !stack.unchanged,
@@ -561,8 +615,8 @@ fn answer(committed: Committed) -> Result<Answer, Refused> {
             warnings: Vec::new(),
         }),
         Outcome::Rejected(rejection) => Err(rejection.into()),
-        other => Err(Refused::Internal(format!(
-            "a change of a stack was answered {other:?}"
+        other => Err(SubmitError::Internal(format!(
+            "unexpected outcome for a stack change: {other:?}"
         ))),
     }
 }

@@ -2,56 +2,57 @@
 
 use std::sync::Arc;
 
-use super::{Asked, Submitter};
+use super::{ChangeContext, Submitter};
 use crate::{
     preview,
-    submit::{Prepared, Received, Refused},
+    submit::{PreparedChange, ReceivedSubmission, SubmitError},
 };
 
 impl Submitter {
-    /// Works a submission out: it is what was planned, and replaces nothing protected, as far as that can be told ahead.
-    /// What only a provider can tell fails when it acts.
+    /// Prepares a submission, verifies its plan id, and checks that no protected resource would be
+    /// replaced. A replacement that cannot be predicted fails later, when the provider acts.
     pub(super) async fn prepare(
         &self,
-        asked: Asked,
-        received: Arc<Received>,
-    ) -> Result<Prepared, Refused> {
-        let (namespace, name) = (asked.namespace, asked.name);
+        context: ChangeContext,
+        received: Arc<ReceivedSubmission>,
+    ) -> Result<PreparedChange, SubmitError> {
+        let (namespace, name) = (context.namespace, context.name);
         if received.header.plan_id.is_some() {
-            // As a preview does: what it has shown can only be shown again then.
-            self.wait_until_taken_in(&namespace, &name).await?;
+            // Wait as a preview does. Otherwise the plan id could not be reproduced.
+            self.wait_for_pending_change(&namespace, &name).await?;
         }
-        let whole = Arc::clone(&received);
-        let (prepared, spares) = self
-            .work_on(&received, move |compiler, replica| {
-                let received = whole;
+        let submission = Arc::clone(&received);
+        let (prepared, has_no_protected) = self
+            .run_submission_job(&received, move |compiler, replica| {
+                let received = submission;
                 let prepared = compiler.prepare(&received, replica)?;
-                if let Some(shown) = &received.header.plan_id {
-                    let now = preview::plan_now(compiler, replica, &received, &prepared)?;
-                    check_plan(shown, now)?;
+                if let Some(expected) = &received.header.plan_id {
+                    let current =
+                        preview::current_plan_id(compiler, replica, &received, &prepared)?;
+                    check_plan(expected, current)?;
                 }
-                let spares = preview::protected_in(replica, &prepared).is_empty();
-                Ok((prepared, spares))
+                let has_no_protected = preview::protected_resources(replica, &prepared).is_empty();
+                Ok((prepared, has_no_protected))
             })
             .await?;
-        if spares {
+        if has_no_protected {
             return Ok(prepared);
         }
-        self.wait_until_taken_in(&namespace, &name).await?;
-        self.work_on(&received, move |compiler, replica| {
-            preview::spare_protected(compiler, replica, &prepared)?;
+        self.wait_for_pending_change(&namespace, &name).await?;
+        self.run_submission_job(&received, move |compiler, replica| {
+            preview::check_protected(compiler, replica, &prepared)?;
             Ok(prepared)
         })
         .await
     }
 }
 
-fn check_plan(shown: &str, now: String) -> Result<(), Refused> {
-    match now == shown {
+fn check_plan(expected: &str, current: String) -> Result<(), SubmitError> {
+    match current == expected {
         true => Ok(()),
-        false => Err(Refused::PlanStale {
-            plan_id: shown.to_owned(),
-            now,
+        false => Err(SubmitError::PlanStale {
+            plan_id: expected.to_owned(),
+            now: current,
         }),
     }
 }

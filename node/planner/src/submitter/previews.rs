@@ -7,34 +7,35 @@ use anneal_statemachine::id::StackId;
 
 use super::Submitter;
 use crate::{
-    preview::{Draft, Found, Left, draft},
-    submit::{Received, Refused},
+    preview::{Draft, LeftoverResults, LeftoverSearch, draft},
+    submit::{ReceivedSubmission, SubmitError},
 };
 
-/// Previews a submission: a summary, then every resource in the order of names.
+/// Previews a submission. Returns a summary followed by every resource, sorted by name.
 ///
 /// # Errors
-/// As those of the submission itself.
+/// Returns the same errors as submitting the change.
 pub async fn preview(
     submitter: &Submitter,
-    received: Arc<Received>,
-) -> Result<Vec<v1::PreviewItem>, Refused> {
+    received: Arc<ReceivedSubmission>,
+) -> Result<Vec<v1::PreviewItem>, SubmitError> {
     let header = &received.header;
     submitter
-        .wait_until_taken_in(&header.namespace, &header.name)
+        .wait_for_pending_change(&header.namespace, &header.name)
         .await?;
-    let whole = Arc::clone(&received);
+    let owned = Arc::clone(&received);
     let Draft {
         mut summary,
         mut resources,
-        questions,
-        left,
+        questions: checks,
+        left: leftovers,
     } = submitter
-        .work_on(&received, move |compiler, replica| {
-            draft(compiler, replica, &whole)
+        .run_submission_job(&received, move |compiler, replica| {
+            draft(compiler, replica, &owned)
         })
         .await?;
-    left.note(&submitter.replica, &header.name, &mut resources)
+    leftovers
+        .annotate(&submitter.replica, &header.name, &mut resources)
         .await;
     let count = |action: &str| resources.iter().filter(|it| it.action == action).count() as u64;
     summary.create = count("create");
@@ -45,7 +46,7 @@ pub async fn preview(
     summary.unchanged = count("unchanged");
     summary.import = count("import");
     summary.refuse = count("refuse");
-    let warnings = submitter.ask(questions, &received).await?;
+    let warnings = submitter.check_constraints(checks, &received).await?;
     summary.warnings.extend(warnings);
     let resources = resources.into_iter().map(Item::Resource);
     let items = std::iter::once(Item::Summary(summary)).chain(resources);
@@ -53,12 +54,17 @@ pub async fn preview(
     Ok(items.map(item).collect())
 }
 
-/// What a lost cluster has left of what a stack declares already, by the resource's name: it is taken over once the cluster goes on.
-pub async fn left_for(submitter: &Submitter, stack: StackId, name: &str) -> Result<Found, Refused> {
-    let left = submitter
-        .work(move |compiler, replica| {
-            Left::waiting(&*compiler.frontend, &compiler.registry, replica, stack)
+/// Searches for leftover objects of the resources that `stack` already declares. The objects are
+/// adopted when the cluster resumes.
+pub async fn find_leftovers(
+    submitter: &Submitter,
+    stack: StackId,
+    name: &str,
+) -> Result<LeftoverResults, SubmitError> {
+    let search = submitter
+        .run_job(move |compiler, replica| {
+            LeftoverSearch::for_stack(&*compiler.frontend, &compiler.registry, replica, stack)
         })
         .await?;
-    Ok(left.find(&submitter.replica, name).await)
+    Ok(search.run(&submitter.replica, name).await)
 }

@@ -1,5 +1,5 @@
-//! Proposes a worked-out difference: in one entry, or in parts and one entry that switches. Knows nothing of how it was
-//! worked out.
+//! Proposes a prepared difference, either as one log entry or as staged parts followed by a commit
+//! entry. Does not depend on how the difference was computed.
 
 use std::{collections::VecDeque, iter::zip};
 
@@ -8,35 +8,36 @@ use anneal_statemachine::{
     id::Revision,
     outcome::{Outcome, Rejection},
 };
-use anneal_store::replica::{Pending, ProposeError};
+use anneal_store::replica::{PendingProposal, ProposeError};
 
-use super::{Answer, Asked, Submitter, answer, inquiry::stage_id};
+use super::{ChangeContext, SubmitOutcome, Submitter, inquiry::stage_id, to_submit_outcome};
 use crate::submit::{
-    reading::Stored,
-    refusal::{Refused, Unavailable},
-    stage::{self, Proposal},
+    error::{SubmitError, Unavailable},
+    reader::StackReader,
+    stage::{self, SplitDifference},
 };
 
-/// Parts on their way through the log at once: while one is applied, the next are written and replicated.
-const PARTS_AT_A_TIME: usize = 4;
+/// Maximum number of staged parts in flight. Pipelining lets later parts be written and replicated
+/// while an earlier part is applied.
+const MAX_PARTS_IN_FLIGHT: usize = 4;
 
-/// A [`Change`] that has not been given its difference yet: that may have to be divided first.
-pub(super) enum Changing {
-    /// A new stack.
+/// A [`Change`] without its difference, which may have to be split first.
+pub(super) enum ChangeKind {
+    /// Creates a new stack.
     Create,
-    /// The next revision of one that was at this.
+    /// Updates a stack that is at the given revision.
     Update(Revision),
-    /// Back from one to another.
+    /// Rolls back from revision `base` to revision `to`.
     Rollback {
         base: Revision,
         to: Revision,
-        /// It is the automatic answer to this one's failure.
+        /// The failed revision, if this is an automatic rollback.
         failed: Option<Revision>,
     },
 }
 
-impl Changing {
-    fn with(self, difference: Difference) -> Change {
+impl ChangeKind {
+    fn into_change(self, difference: Difference) -> Change {
         match self {
             Self::Create => Change::Create { difference },
             Self::Update(base) => Change::Update { base, difference },
@@ -50,25 +51,26 @@ impl Changing {
     }
 }
 
-/// A part that was handed to Raft, or could not be.
-struct UnderWay {
+/// A staged part with its pending proposal, or the error from submitting the part to Raft.
+struct InFlightPart {
     part: StagePart,
-    pending: Result<Pending, ProposeError>,
+    pending: Result<PendingProposal, ProposeError>,
 }
 
 impl Submitter {
     pub(super) async fn propose(
         &self,
-        asked: &Asked,
-        changing: Changing,
+        request: &ChangeContext,
+        change_kind: ChangeKind,
         difference: Difference,
-    ) -> Result<Answer, Refused> {
-        let Proposal { parts, rest } = divided(difference).await?;
-        let change = asked.with(changing.with(rest));
-        // A new name for each attempt: the parts of one that was overtaken must not mix with those of the next.
-        let stage = stage_id(asked.request);
-        let stack = self.replica.stack(&asked.namespace, &asked.name);
-        let stack = stack.map(|now| now.id);
+    ) -> Result<SubmitOutcome, SubmitError> {
+        let SplitDifference { parts, rest } = split_difference(difference).await?;
+        let change = request.to_command(change_kind.into_change(rest));
+        // Use a new stage id for each attempt, so that the parts of a superseded attempt cannot mix
+        // with the next.
+        let stage = stage_id(request.request);
+        let stack = self.replica.stack(&request.namespace, &request.name);
+        let stack = stack.map(|current| current.id);
         let parts = zip(0.., parts).map(|(part, content)| StagePart {
             stage,
             part,
@@ -76,7 +78,7 @@ impl Submitter {
             set: content.set,
             remove: content.remove,
         });
-        let kind = match self.stage(parts).await? {
+        let kind = match self.stage_parts(parts).await? {
             0 => CommandKind::ChangeStack(change),
             parts => CommandKind::CommitStaged(CommitStaged {
                 stage,
@@ -84,41 +86,47 @@ impl Submitter {
                 change,
             }),
         };
-        self.commit_accepted(kind).await.and_then(answer)
+        self.commit_accepted(kind).await.and_then(to_submit_outcome)
     }
 
-    /// How many parts there were.
-    async fn stage(&self, parts: impl Iterator<Item = StagePart>) -> Result<u32, Refused> {
+    /// Stages `parts` in a pipeline, and returns their number.
+    async fn stage_parts(
+        &self,
+        parts: impl Iterator<Item = StagePart>,
+    ) -> Result<u32, SubmitError> {
         let mut count = 0;
-        let mut under_way = VecDeque::with_capacity(PARTS_AT_A_TIME);
+        let mut in_flight = VecDeque::with_capacity(MAX_PARTS_IN_FLIGHT);
         for part in parts {
-            if under_way.len() == PARTS_AT_A_TIME
-                && let Some(first) = under_way.pop_front()
+            if in_flight.len() == MAX_PARTS_IN_FLIGHT
+                && let Some(first) = in_flight.pop_front()
             {
-                self.staged(first).await?;
+                self.wait_for_part(first).await?;
             }
             let kind = CommandKind::StagePart(part.clone());
             let pending = self.replica.submit_as_leader(kind).await;
-            under_way.push_back(UnderWay { part, pending });
+            in_flight.push_back(InFlightPart { part, pending });
             count += 1;
         }
-        for part in under_way {
-            self.staged(part).await?;
+        for part in in_flight {
+            self.wait_for_part(part).await?;
         }
         Ok(count)
     }
 
-    /// Waits for a part. One that did not get into the log, or came there without the one before it, is proposed again on its
-    /// own; taken twice it counts once.
-    async fn staged(&self, UnderWay { part, pending }: UnderWay) -> Result<(), Refused> {
+    /// Waits for a part to commit. Proposes the part again if it was lost or arrived before its
+    /// predecessor. Staging a part twice is harmless.
+    async fn wait_for_part(
+        &self,
+        InFlightPart { part, pending }: InFlightPart,
+    ) -> Result<(), SubmitError> {
         let committed = match pending {
             Ok(pending) => self.replica.committed(pending).await,
             Err(error) => Err(error),
         };
         match committed.map(|committed| committed.outcome) {
             Ok(Outcome::Rejected(Rejection::StageIncomplete { .. })) | Err(_) => {
-                let again = self.commit_accepted(CommandKind::StagePart(part)).await;
-                again.map(drop).map_err(certain)
+                let retried = self.commit_accepted(CommandKind::StagePart(part)).await;
+                retried.map(drop).map_err(with_known_outcome)
             }
             Ok(Outcome::Rejected(rejection)) => Err(rejection.into()),
             Ok(_) => Ok(()),
@@ -126,20 +134,22 @@ impl Submitter {
     }
 }
 
-/// Sees what must be divided: a large difference is measured beside all that must go on meanwhile.
-async fn divided(difference: Difference) -> Result<Proposal, Refused> {
+/// Splits a difference if necessary. A large difference is measured on a blocking thread, so that
+/// other tasks are not delayed.
+async fn split_difference(difference: Difference) -> Result<SplitDifference, SubmitError> {
     if !stage::is_large(&difference) {
         return Ok(stage::split(difference)?);
     }
     let divided = tokio::task::spawn_blocking(move || stage::split(difference)).await;
-    let divided = divided.map_err(|error| Refused::Internal(error.to_string()))?;
+    let divided = divided.map_err(|error| SubmitError::Internal(error.to_string()))?;
     Ok(divided?)
 }
 
-/// A part that may or may not have been staged changes nothing either way.
-fn certain(refused: Refused) -> Refused {
-    match refused {
-        Refused::Unavailable(unavailable) => Refused::Unavailable(Unavailable {
+/// Clears `outcome_unknown`: a staged part has no effect on the stack, whether or not it was
+/// committed.
+fn with_known_outcome(error: SubmitError) -> SubmitError {
+    match error {
+        SubmitError::Unavailable(unavailable) => SubmitError::Unavailable(Unavailable {
             outcome_unknown: false,
             ..unavailable
         }),

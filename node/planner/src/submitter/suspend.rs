@@ -2,44 +2,48 @@
 
 use anneal_statemachine::level::Feature;
 
-use super::{ATTEMPTS, Answer, Asked, Submitter, propose::Changing};
-use crate::submit::{Refused, suspend::difference};
+use super::{ChangeContext, MAX_ATTEMPTS, SubmitOutcome, Submitter, propose::ChangeKind};
+use crate::submit::{SubmitError, suspend::suspension_difference};
 
 impl Submitter {
-    /// Has the servers of a stack sleep, or wake, as leader.
+    /// Suspends or resumes a stack. Must be called on the leader.
     ///
     /// # Errors
-    /// As [`Refused`] says.
-    pub async fn suspend(&self, asked: &Asked, sleeps: bool) -> Result<Answer, Refused> {
-        self.make_sure().await?;
-        if let Some(answer) = self.answered(asked.request) {
+    /// See [`SubmitError`].
+    pub async fn suspend(
+        &self,
+        context: &ChangeContext,
+        suspended: bool,
+    ) -> Result<SubmitOutcome, SubmitError> {
+        self.linearize().await?;
+        if let Some(answer) = self.replayed_result(context.request) {
             return answer;
         }
-        if self.replica.read(|state| state.feature_level()) < Feature::StacksAreOperated.since() {
-            let message = "an earlier release can't suspend stacks: first raise the cluster's feature level, `anneal \
-                           cluster upgrade`";
-            return Err(Refused::Argument(message.to_owned()));
+        if self.replica.read(|state| state.feature_level()) < Feature::StackOperations.since() {
+            let message = "suspending stacks requires a higher cluster feature level: run `anneal cluster \
+             upgrade` first";
+            return Err(SubmitError::Argument(message.to_owned()));
         }
-        for _ in 0..ATTEMPTS {
-            let now = self.stack(asked)?;
-            if now.deleting {
-                return Err(Refused::Deleting(asked.name.clone()));
+        for _ in 0..MAX_ATTEMPTS {
+            let current = self.stack(context)?;
+            if current.deleting {
+                return Err(SubmitError::Deleting(context.name.clone()));
             }
-            if now.options.suspended == sleeps {
-                return Ok(self.as_it_is(&now));
+            if current.options.suspended == suspended {
+                return Ok(self.unchanged_result(&current));
             }
-            let base = now.revision;
+            let base = current.revision;
             let difference = self
-                .work_in(&asked.namespace, move |compiler, replica| {
-                    difference(&compiler.registry, replica, &now, sleeps)
+                .run_job_in_namespace(&context.namespace, move |compiler, replica| {
+                    suspension_difference(&compiler.registry, replica, &current, suspended)
                 })
                 .await?;
-            let proposed = self.propose(asked, Changing::Update(base), difference);
+            let proposed = self.propose(context, ChangeKind::Update(base), difference);
             match proposed.await {
-                Err(refused) if asked.base.is_none() && refused.is_overtaken() => {}
+                Err(error) if context.base.is_none() && error.is_conflict() => {}
                 other => return other,
             }
         }
-        Err(Refused::TooBusy(ATTEMPTS))
+        Err(SubmitError::TooBusy(MAX_ATTEMPTS))
     }
 }

@@ -6,36 +6,37 @@ use anneal_store::replica::Replica;
 
 use super::{Submitter, lanes::Lane};
 use crate::submit::{
-    budget::within_budget, memory::Claim, prepare::Compiler, receive::Received, refusal::Refused,
+    budget::within_budget, error::SubmitError, memory::Claim, prepare::Compiler,
+    receive::ReceivedSubmission,
 };
 
 impl Submitter {
     /// Runs a job that the cluster starts by itself, on a budget of its own.
-    pub(crate) async fn work<T: Send + 'static>(
+    pub(crate) async fn run_job<T: Send + 'static>(
         &self,
-        job: impl FnOnce(&Compiler, &Replica) -> Result<T, Refused> + Send + 'static,
-    ) -> Result<T, Refused> {
+        job: impl FnOnce(&Compiler, &Replica) -> Result<T, SubmitError> + Send + 'static,
+    ) -> Result<T, SubmitError> {
         self.run(Lane::Cluster, self.memory.claim(), job).await
     }
 
     /// Runs a job for a request in `namespace`, on a budget of its own.
-    pub async fn work_in<T: Send + 'static>(
+    pub async fn run_job_in_namespace<T: Send + 'static>(
         &self,
         namespace: &str,
-        job: impl FnOnce(&Compiler, &Replica) -> Result<T, Refused> + Send + 'static,
-    ) -> Result<T, Refused> {
+        job: impl FnOnce(&Compiler, &Replica) -> Result<T, SubmitError> + Send + 'static,
+    ) -> Result<T, SubmitError> {
         let claim = self.memory.claim();
-        claim.belongs_to(namespace);
+        claim.set_namespace(namespace);
         let lane = Lane::Namespace(namespace.to_owned());
         self.run(lane, claim, job).await
     }
 
     /// Runs a job for a submission. All jobs of one submission share its budget and its memory.
-    pub(crate) async fn work_on<T: Send + 'static>(
+    pub(crate) async fn run_submission_job<T: Send + 'static>(
         &self,
-        received: &Received,
-        job: impl FnOnce(&Compiler, &Replica) -> Result<T, Refused> + Send + 'static,
-    ) -> Result<T, Refused> {
+        received: &ReceivedSubmission,
+        job: impl FnOnce(&Compiler, &Replica) -> Result<T, SubmitError> + Send + 'static,
+    ) -> Result<T, SubmitError> {
         let lane = Lane::Namespace(received.header.namespace.clone());
         self.run(lane, received.memory.clone(), job).await
     }
@@ -44,25 +45,25 @@ impl Submitter {
         &self,
         lane: Lane,
         claim: Claim,
-        job: impl FnOnce(&Compiler, &Replica) -> Result<T, Refused> + Send + 'static,
-    ) -> Result<T, Refused> {
+        job: impl FnOnce(&Compiler, &Replica) -> Result<T, SubmitError> + Send + 'static,
+    ) -> Result<T, SubmitError> {
         let turn = self.lanes.turn(lane).await;
-        let turn = turn.map_err(|_| Refused::Internal("this member is stopping".to_owned()))?;
+        let turn = turn.map_err(|_| SubmitError::Internal("this member is stopping".to_owned()))?;
         claim.reserve().await?;
-        let (compiler, replica) = (self.compiler().within(&claim), self.replica.clone());
+        let (compiler, replica) = (self.compiler().with_claim(&claim), self.replica.clone());
         let budget = claim.budget(&compiler.limits);
         let mut cancel = CancelOnDrop(Some(budget.clone()));
-        let worked = tokio::task::spawn_blocking(move || {
+        let task = tokio::task::spawn_blocking(move || {
             // A cancelled job keeps its turn and its memory until it has really ended.
             let _turn = turn;
             let result = within_budget(&budget, || job(&compiler, &replica));
             // The compiler only reports where memory ran out. The claim knows whether to retry.
             claim.check().and(result)
         });
-        let worked = worked.await;
+        let task = task.await;
         cancel.0 = None;
-        worked.map_err(|error| {
-            Refused::Internal(format!(
+        task.map_err(|error| {
+            SubmitError::Internal(format!(
                 "internal error while compiling the submission: {error}"
             ))
         })?

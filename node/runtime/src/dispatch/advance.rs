@@ -1,26 +1,33 @@
-//! Carries on what waits in the state: changes too large for one entry, and deadlines that have come.
+//! Proposes the log entries that continue large changes, fire deadlines and expire old requests.
 //!
-//! Decides nothing: there is something to carry on, or there is not.
+//! These tasks contain no policy. They only propose an entry when there is pending work.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use anneal_statemachine::command::CommandKind;
 use anneal_statemachine::outcome::Outcome;
-use anneal_store::replica::{Changes, Leadership, ProposeError, Replica};
+use anneal_store::replica::{AppliedChanges, Leadership, ProposeError, Replica};
 use tokio::sync::broadcast;
 
-/// How often old requests are looked through: far more often than their window ends, far less than it costs.
-const REQUESTS_EXPIRE: Duration = Duration::from_secs(600);
-/// Deadlines are not looked at more often than this: one entry takes all that are due.
-const DEADLINE_GRAIN: Duration = Duration::from_millis(20);
+/// Interval between `ExpireRequests` proposals. Much shorter than the retention period of requests,
+/// but long enough that the cost is negligible.
+const EXPIRE_REQUESTS_INTERVAL: Duration = Duration::from_secs(600);
+/// Minimum interval between deadline checks. A single log entry fires all deadlines that are due.
+const DEADLINE_RESOLUTION: Duration = Duration::from_millis(20);
 
-/// Proposes `Advance` for as long as the leadership lasts and there is anything left. Once one did not get to the end, they go
-/// two at a time: while one is applied, the next is on its way through the log.
-pub(super) async fn queues(replica: Replica, leadership: Leadership) -> Result<(), ProposeError> {
+/// Proposes `Advance` while the state machine has queued work, until the leadership ends. If the
+/// first entry does not finish the work, entries are proposed in pairs, so that the second is
+/// replicated while the first is applied.
+pub(super) async fn advance_queues(
+    replica: Replica,
+    leadership: Leadership,
+) -> Result<(), ProposeError> {
     let mut changes = replica.changes();
     let advance = async || {
-        let advanced = replica.insist(&leadership, CommandKind::Advance).await?;
+        let advanced = replica
+            .propose_until_applied(&leadership, CommandKind::Advance)
+            .await?;
         Ok::<_, ProposeError>(advanced.outcome == Outcome::Advanced { more: true })
     };
     loop {
@@ -31,12 +38,12 @@ pub(super) async fn queues(replica: Replica, leadership: Leadership) -> Result<(
                 more = first && second;
             }
         }
-        changed(&mut changes).await;
+        wait_for_change(&mut changes).await;
     }
 }
 
-/// Proposes `FireDeadlines` when one has come.
-pub(super) async fn deadlines(
+/// Proposes `FireDeadlines` whenever a deadline is due.
+pub(super) async fn fire_deadlines(
     replica: Replica,
     leadership: Leadership,
 ) -> Result<(), ProposeError> {
@@ -46,29 +53,32 @@ pub(super) async fn deadlines(
         let wait_ms = next_ms.map(|next_ms| next_ms.saturating_sub(leadership.state_ms()));
         if wait_ms == Some(0) {
             let fire = CommandKind::FireDeadlines;
-            replica.insist(&leadership, fire).await?;
+            replica.propose_until_applied(&leadership, fire).await?;
         }
-        tokio::time::sleep(DEADLINE_GRAIN).await;
+        tokio::time::sleep(DEADLINE_RESOLUTION).await;
         let wait = wait_ms.map_or(Duration::MAX, Duration::from_millis);
         tokio::select! {
             () = tokio::time::sleep(wait) => {}
-            () = changed(&mut changes) => {}
+            () = wait_for_change(&mut changes) => {}
         }
     }
 }
 
-/// Proposes that old requests are forgotten.
-pub(super) async fn requests(replica: Replica, leadership: Leadership) -> Result<(), ProposeError> {
+/// Periodically proposes `ExpireRequests`.
+pub(super) async fn expire_requests(
+    replica: Replica,
+    leadership: Leadership,
+) -> Result<(), ProposeError> {
     loop {
-        tokio::time::sleep(REQUESTS_EXPIRE).await;
+        tokio::time::sleep(EXPIRE_REQUESTS_INTERVAL).await;
         replica
-            .insist(&leadership, CommandKind::ExpireRequests)
+            .propose_until_applied(&leadership, CommandKind::ExpireRequests)
             .await?;
     }
 }
 
-/// Returns when something was applied.
-pub(super) async fn changed(changes: &mut broadcast::Receiver<Arc<Changes>>) {
+/// Waits until the replica has applied more entries.
+pub(super) async fn wait_for_change(changes: &mut broadcast::Receiver<Arc<AppliedChanges>>) {
     match changes.recv().await {
         Ok(_) | Err(broadcast::error::RecvError::Lagged(_)) => {}
         Err(broadcast::error::RecvError::Closed) => std::future::pending().await,

@@ -1,6 +1,7 @@
-//! Proposes what the chooser decides, batch after batch, and tells it what became of it.
+//! Proposes the batches that the `Scheduler` selects, and feeds the outcomes back to it.
 //!
-//! Wakes when something was applied, an engine's standing changed, or a back-off ended; never by itself.
+//! The loop does not poll. It wakes when an entry is applied, an engine's status changes or a
+//! backoff expires.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::CommandKind;
 use anneal_statemachine::id::{EngineRef, Text};
 use anneal_statemachine::outcome::Outcome;
-use anneal_store::replica::{Changes, Committed, Leadership, ProposeError, Replica};
+use anneal_store::replica::{AppliedChanges, Committed, Leadership, ProposeError, Replica};
 use anneal_worker::types::declared_schemas;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -20,53 +21,56 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use tokio::sync::broadcast;
 
-use super::candidate::{Candidate, admitted};
-use super::choose::Chooser;
-use super::select::Picked;
-use crate::lease::hub::Hub;
+use super::candidate::{Candidate, eligible_engines};
+use super::scheduler::Scheduler;
+use super::select::SelectedWork;
+use crate::lease::hub::EngineHub;
 
-/// Batches proposed and not yet decided, at most: one to be carried through the log and one to follow. Each more is one more
-/// that a change of another stack waits for.
+/// Maximum number of proposed but uncommitted batches. Two keep the log busy, and each additional
+/// batch would add latency to changes in other stacks.
 const MAX_PENDING_BATCHES: usize = 2;
-/// After a batch that was not decided: a quorum that was lost, or a leadership that moves, is not back at once.
-const UNDECIDED_REST: Duration = Duration::from_millis(50);
+/// Backoff after a batch fails to commit. A lost quorum or a leadership transfer takes time to
+/// resolve.
+const COMMIT_FAILURE_BACKOFF: Duration = Duration::from_millis(50);
 
-/// What is due and was not taken waits for something else than time, and hides what is due after it.
-const DUE_AND_NOT_TAKEN: Duration = Duration::from_secs(1);
+/// Retry interval for work that is due but was not assigned. Such work is blocked for another
+/// reason, and masks the due times of later work.
+const BLOCKED_WORK_RETRY: Duration = Duration::from_secs(1);
 
-/// Between decisions while one after the other finds only such work as nobody can take, with more behind it.
-const UNSEEN: Duration = Duration::from_millis(50);
+/// Delay before the next selection after a selection stopped early, having found only work that no
+/// engine can take.
+const TRUNCATED_SELECTION_DELAY: Duration = Duration::from_millis(50);
 
-type Decided = (Vec<Picked>, Result<Committed, ProposeError>);
+type BatchOutcome = (Vec<SelectedWork>, Result<Committed, ProposeError>);
 
-/// Assigns for one leadership.
+/// Assigns work for the duration of one leadership.
 pub(super) struct Assigner {
     replica: Replica,
     leadership: Leadership,
-    hub: Arc<Hub>,
-    chooser: Chooser,
-    /// The types of workers that the chooser knows.
-    declared: Arc<BTreeMap<Text, Bytes>>,
-    /// Who takes work, in the order of their names.
+    hub: Arc<EngineHub>,
+    scheduler: Scheduler,
+    /// The worker type declarations last passed to the scheduler.
+    worker_types: Arc<BTreeMap<Text, Bytes>>,
+    /// Engines that accept work, sorted by `EngineRef`.
     candidates: Vec<Candidate>,
-    /// Nothing is proposed before this.
+    /// End of the current backoff. No batch is proposed before this time.
     not_before: Option<Instant>,
-    pending: FuturesUnordered<BoxFuture<'static, Decided>>,
+    pending: FuturesUnordered<BoxFuture<'static, BatchOutcome>>,
 }
 
 impl Assigner {
     pub(super) fn new(
         replica: Replica,
         leadership: Leadership,
-        hub: Arc<Hub>,
+        hub: Arc<EngineHub>,
         registry: Arc<Registry>,
     ) -> Self {
         Self {
             replica,
             leadership,
             hub,
-            chooser: Chooser::new(&registry),
-            declared: Arc::default(),
+            scheduler: Scheduler::new(&registry),
+            worker_types: Arc::default(),
             candidates: Vec::new(),
             not_before: None,
             pending: FuturesUnordered::new(),
@@ -75,44 +79,45 @@ impl Assigner {
 
     pub(super) async fn run(mut self) -> Result<(), ProposeError> {
         let mut changes = self.replica.changes();
-        let mut stirred = self.hub.stirred();
-        self.count_all();
+        let mut availability = self.hub.availability();
+        self.recount();
         loop {
             while self.pending.len() < MAX_PENDING_BATCHES && self.propose().await? {}
-            let wait = self.wait();
+            let wait = self.next_wakeup();
             tokio::select! {
                 Some((picked, result)) = self.pending.next(), if !self.pending.is_empty() => {
-                    self.decided(picked, result);
+                    self.on_batch_outcome(picked, result);
                 }
-                seen = changes.recv() => match seen {
-                    Ok(changes) => self.applied(&changes),
-                    Err(broadcast::error::RecvError::Lagged(_)) => self.count_all(),
+                received = changes.recv() => match received {
+                    Ok(changes) => self.on_applied(&changes),
+                    Err(broadcast::error::RecvError::Lagged(_)) => self.recount(),
                     Err(broadcast::error::RecvError::Closed) => return Ok(()),
                 },
-                _ = stirred.changed() => {}
+                _ = availability.changed() => {}
                 () = tokio::time::sleep(wait) => {}
             }
-            self.wake_rested();
-            // Whatever else has come meanwhile is one more reason for the same decision.
+            self.expire_backoffs();
+            // Drain queued changes so that the next selection covers all of them.
             while let Ok(changes) = changes.try_recv() {
-                self.applied(&changes);
+                self.on_applied(&changes);
             }
         }
     }
 
-    /// Proposes one batch; false if there is nothing to propose.
+    /// Proposes the next batch. Returns `false` if no work can be proposed.
     async fn propose(&mut self) -> Result<bool, ProposeError> {
         if self.not_before.is_some() {
             return Ok(false);
         }
-        self.look_around();
+        self.refresh_candidates();
         if self.candidates.is_empty() {
             return Ok(false);
         }
         let now_ms = self.leadership.state_ms();
-        let (chooser, candidates) = (&mut self.chooser, &self.candidates);
-        let decide =
-            |machine: &StateMachine| chooser.decide(machine, now_ms, Instant::now(), candidates);
+        let (scheduler, candidates) = (&mut self.scheduler, &self.candidates);
+        let decide = |machine: &StateMachine| {
+            scheduler.select_batch(machine, now_ms, Instant::now(), candidates)
+        };
         let picked = self.replica.read(decide);
         if picked.is_empty() {
             return Ok(false);
@@ -129,96 +134,110 @@ impl Assigner {
         Ok(true)
     }
 
-    /// Looks who takes work. What an engine is and offers stays so for as long as it has its name.
-    fn look_around(&mut self) {
+    /// Refreshes worker types, waiting-call counts and the list of engines that accept work. An
+    /// engine's row does not change within an incarnation, so rows are reloaded only when the set
+    /// of engines changes.
+    fn refresh_candidates(&mut self) {
         let declared = |machine: &StateMachine| Arc::clone(machine.declared_types());
         let declared = self.replica.read(declared);
-        if !Arc::ptr_eq(&declared, &self.declared) {
+        if !Arc::ptr_eq(&declared, &self.worker_types) {
             let schemas = declared_schemas(&declared);
-            schemas.for_each(|schema| self.chooser.declare(&schema));
-            self.declared = declared;
+            schemas.for_each(|schema| self.scheduler.declare(&schema));
+            self.worker_types = declared;
         }
         for (engine, waiting) in self.hub.take_waiting() {
-            self.chooser.waits(engine, waiting);
+            self.scheduler.set_waiting_calls(engine, waiting);
         }
-        let names = |machine: &StateMachine| admitted(machine).map(|found| found.engine).collect();
-        let mut takers: Vec<EngineRef> = self.replica.read(names);
-        self.hub.retain_takers(&mut takers);
+        let names = |machine: &StateMachine| {
+            eligible_engines(machine)
+                .map(|found| found.engine)
+                .collect()
+        };
+        let mut available: Vec<EngineRef> = self.replica.read(names);
+        self.hub.retain_available(&mut available);
         let known = self.candidates.iter().map(|known| known.engine);
-        if known.eq(takers.iter().copied()) {
+        if known.eq(available.iter().copied()) {
             return;
         }
         let mut candidates: Vec<Candidate> = self
             .replica
             .read(|machine| Candidate::all(machine).collect());
-        candidates.retain(|found| takers.binary_search(&found.engine).is_ok());
+        candidates.retain(|found| available.binary_search(&found.engine).is_ok());
         self.candidates = candidates;
     }
 
-    fn decided(&mut self, picked: Vec<Picked>, result: Result<Committed, ProposeError>) {
-        let answers = match result {
+    fn on_batch_outcome(
+        &mut self,
+        picked: Vec<SelectedWork>,
+        result: Result<Committed, ProposeError>,
+    ) {
+        let outcomes = match result {
             Ok(Committed {
-                outcome: Outcome::Assigned(answers),
+                outcome: Outcome::Assigned(outcomes),
                 ..
-            }) => answers,
+            }) => outcomes,
             Ok(Committed { outcome, .. }) => {
-                anneal_telemetry::error!(?outcome, "an assignment got an answer that does not fit");
+                anneal_telemetry::error!(?outcome, "unexpected outcome for an assignment proposal");
                 Vec::new()
             }
             Err(error) => {
-                anneal_telemetry::debug!(%error, "a batch of assignments was not decided");
-                self.not_before = Some(Instant::now() + UNDECIDED_REST);
+                anneal_telemetry::debug!(%error, "failed to commit assignment batch");
+                self.not_before = Some(Instant::now() + COMMIT_FAILURE_BACKOFF);
                 Vec::new()
             }
         };
-        let chooser = &mut self.chooser;
+        let scheduler = &mut self.scheduler;
         self.replica
-            .read(|machine| chooser.decided(machine, picked, answers, Instant::now()));
+            .read(|machine| scheduler.on_batch_outcome(machine, picked, outcomes, Instant::now()));
     }
 
-    fn applied(&mut self, changes: &Changes) {
+    fn on_applied(&mut self, changes: &AppliedChanges) {
         if changes.all {
-            self.count_all();
+            self.recount();
             return;
         }
-        let chooser = &mut self.chooser;
+        let scheduler = &mut self.scheduler;
         let (instances, events) = (&changes.instances, &changes.events);
         self.replica
-            .read(|machine| chooser.applied(machine, instances, events, Instant::now()));
+            .read(|machine| scheduler.on_applied(machine, instances, events, Instant::now()));
     }
 
-    fn count_all(&mut self) {
-        self.look_around();
-        let (chooser, candidates) = (&mut self.chooser, &self.candidates);
+    fn recount(&mut self) {
+        self.refresh_candidates();
+        let (scheduler, candidates) = (&mut self.scheduler, &self.candidates);
         self.replica
-            .read(|machine| chooser.count_all(machine, candidates));
+            .read(|machine| scheduler.recount(machine, candidates));
     }
 
-    /// How long until something may start that could not before.
-    fn wait(&self) -> Duration {
+    /// Returns the time until more work may become assignable.
+    fn next_wakeup(&self) -> Duration {
         let work_ms = self.replica.read(StateMachine::work_due_ms);
         let now_ms = self.leadership.state_ms();
         let work = work_ms.map(|work_ms| match work_ms.saturating_sub(now_ms) {
-            0 => DUE_AND_NOT_TAKEN,
+            0 => BLOCKED_WORK_RETRY,
             wait_ms => Duration::from_millis(wait_ms),
         });
         let work = work.unwrap_or(Duration::MAX);
-        let rested = self.chooser.rested().into_iter().chain(self.not_before);
-        let rested = rested.min().map_or(Duration::MAX, |until| {
+        let cooldown = self
+            .scheduler
+            .next_cooldown_expiry()
+            .into_iter()
+            .chain(self.not_before);
+        let cooldown = cooldown.min().map_or(Duration::MAX, |until| {
             until.saturating_duration_since(Instant::now())
         });
-        let unseen = if self.chooser.was_cut_short() {
-            UNSEEN
+        let truncated = if self.scheduler.was_truncated() {
+            TRUNCATED_SELECTION_DELAY
         } else {
             Duration::MAX
         };
-        let rate = self.chooser.rate_wait().unwrap_or(Duration::MAX);
-        work.min(rested).min(unseen).min(rate)
+        let rate = self.scheduler.rate_wait().unwrap_or(Duration::MAX);
+        work.min(cooldown).min(truncated).min(rate)
     }
 
-    fn wake_rested(&mut self) {
+    fn expire_backoffs(&mut self) {
         let now = Instant::now();
-        self.chooser.wake(now);
+        self.scheduler.expire_cooldowns(now);
         self.not_before = self.not_before.filter(|until| *until > now);
     }
 }

@@ -1,4 +1,4 @@
-//! Who takes work, and which of them may take this.
+//! Determines which engines accept work, and which of them match a given work item.
 
 use std::cell::OnceCell;
 use std::collections::HashMap;
@@ -8,19 +8,19 @@ use anneal_statemachine::id::EngineRef;
 use anneal_statemachine::row::{EngineRow, LeaseState};
 use anneal_statemachine::view::{EngineView, WorkView};
 
-/// An engine that takes work.
+/// An engine that is eligible for assignments.
 #[derive(Clone, Debug)]
 pub struct Candidate {
-    /// Which.
     pub engine: EngineRef,
-    /// What it is and offers.
+    /// The engine's registration: host, capacity, labels and supported types.
     pub row: EngineRow,
 }
 
 impl Candidate {
-    /// The engines that the state admits, in the order of their names. Which of them can be reached is for others to say.
+    /// Returns the engines that are eligible according to the state machine, sorted by `EngineRef`.
+    /// The caller must check whether they are reachable.
     pub fn all(machine: &StateMachine) -> impl Iterator<Item = Self> {
-        admitted(machine).map(|found| Self {
+        eligible_engines(machine).map(|found| Self {
             engine: found.engine,
             row: found.row.clone(),
         })
@@ -41,16 +41,17 @@ impl Candidate {
     }
 }
 
-/// The engines that the state admits, in the order of their names.
-pub(super) fn admitted(machine: &StateMachine) -> impl Iterator<Item = EngineView<'_>> {
+/// Returns the engines that have a live lease and whose host is not being forgotten, sorted by
+/// `EngineRef`.
+pub(super) fn eligible_engines(machine: &StateMachine) -> impl Iterator<Item = EngineView<'_>> {
     machine.engines().filter(|found| {
         found.row.lease == LeaseState::Live && !machine.is_forgetting(&found.row.host)
     })
 }
 
-/// All of them, to look one up in.
+/// An index of candidates by engine and by host.
 pub(super) struct Candidates<'a> {
-    /// In the order of their names.
+    /// Sorted by `EngineRef`, for binary search.
     all: &'a [Candidate],
     by_host: OnceCell<HashMap<&'a str, Vec<&'a Candidate>>>,
 }
@@ -88,9 +89,9 @@ impl<'a> Candidates<'a> {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn engines_offer_what_programs_bring_by_the_word_that_the_state_machine_knows() {
+    fn provider_and_state_machine_agree_on_plugin_constants() {
         assert_eq!(anneal_provider::HOSTS, anneal_statemachine::row::HOSTED);
-        let apart = anneal_statemachine::row::APART;
+        let apart = anneal_statemachine::row::ID_SUFFIX_SEPARATOR;
         assert_eq!(anneal_provider::hosted_id("a", "b"), format!("a{apart}b"));
     }
 }

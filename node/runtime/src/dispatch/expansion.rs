@@ -1,12 +1,13 @@
-//! Stacks in which a value of a resource says which others there are are compiled again when that is known.
+//! Recompiles stacks whose set of resources depends on a resource's attribute, once that value is
+//! known.
 //!
-//! Only finds the stacks and keeps at it.
+//! This module only finds such stacks and retries. The compilation is done by `AutoReviser`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anneal_definition::nested::KNOWN;
+use anneal_definition::nested::RESOLVED_PREFIX;
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::event::EventKind;
 use anneal_statemachine::id::{ResourceId, StackId};
@@ -15,52 +16,54 @@ use anneal_store::replica::{Leadership, Replica};
 use tokio::sync::broadcast;
 use tokio::time::Instant;
 
-use super::Revise;
+use super::AutoReviser;
 
-/// After a failed attempt: a person may have to mend something.
-const AGAIN: Duration = Duration::from_secs(5);
+/// Delay after a failed attempt. The failure may need operator action, so a quick retry is
+/// pointless.
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 
-/// Has such stacks compiled for as long as the leadership lasts.
+/// Recompiles stacks with deferred values until the leadership ends.
 pub(super) async fn run(
     replica: Replica,
     leadership: Leadership,
-    revisions: Arc<dyn Revise>,
+    revisions: Arc<dyn AutoReviser>,
 ) -> Result<(), String> {
     let mut changes = replica.changes();
-    let mut due = all(&replica);
+    let mut due = stacks_with_deferred_values(&replica);
     let mut unsettled: BTreeMap<StackId, Vec<ResourceId>> = BTreeMap::new();
-    let mut resting: BTreeMap<StackId, Instant> = BTreeMap::new();
+    let mut backoffs: BTreeMap<StackId, Instant> = BTreeMap::new();
     loop {
         let now = Instant::now();
-        resting.retain(|_, until| *until > now);
+        backoffs.retain(|_, until| *until > now);
         for stack in due.clone() {
-            if resting.contains_key(&stack) {
+            if backoffs.contains_key(&stack) {
                 continue;
             }
-            // Seen before: what settles meanwhile is found with the next entry.
+            // Read before expanding, so that a resource that settles in the meantime is detected
+            // with the next entry.
             let waiting = replica.read(|machine| unsettled_in(machine, stack));
             match revisions.expand(&leadership, stack).await {
-                // With the next entry.
+                // Retry after the next entry is applied.
                 Ok(false) => {}
                 Ok(true) => {
                     due.remove(&stack);
                     unsettled.insert(stack, waiting);
                 }
                 Err(error) => {
-                    anneal_telemetry::warn!(%stack, error, "what the stack declares could not be worked out again; trying later");
-                    resting.insert(stack, Instant::now() + AGAIN);
+                    anneal_telemetry::warn!(%stack, error, "failed to recompile stack with deferred values; will retry");
+                    backoffs.insert(stack, Instant::now() + RETRY_DELAY);
                 }
             }
         }
-        let rested = resting.values().min().copied();
+        let next_retry = backoffs.values().min().copied();
         tokio::select! {
-            () = tokio::time::sleep_until(rested.unwrap_or(now)), if rested.is_some() => {}
-            seen = changes.recv() => match seen {
+            () = tokio::time::sleep_until(next_retry.unwrap_or(now)), if next_retry.is_some() => {}
+            received = changes.recv() => match received {
                 Ok(changes) if !changes.all => {
-                    let told = changes.events.iter().filter(|event| tells(event.kind));
-                    let stacks: BTreeSet<StackId> = told.filter_map(|event| event.stack).collect();
+                    let relevant = changes.events.iter().filter(|event| may_trigger_expansion(event.kind));
+                    let stacks: BTreeSet<StackId> = relevant.filter_map(|event| event.stack).collect();
                     replica.read(|machine| {
-                        due.extend(stacks.into_iter().filter(|stack| awaits(machine, *stack)));
+                        due.extend(stacks.into_iter().filter(|stack| has_deferred_values(machine, *stack)));
                         unsettled.retain(|stack, waiting| {
                             let settled = waiting.iter().any(|id| is_settled(machine, *id));
                             due.extend(settled.then_some(*stack));
@@ -68,23 +71,25 @@ pub(super) async fn run(
                         });
                     });
                 }
-                Ok(_) | Err(broadcast::error::RecvError::Lagged(_)) => due = all(&replica),
+                Ok(_) | Err(broadcast::error::RecvError::Lagged(_)) => due = stacks_with_deferred_values(&replica),
                 Err(broadcast::error::RecvError::Closed) => return Ok(()),
             }
         }
     }
 }
 
-fn all(replica: &Replica) -> BTreeSet<StackId> {
+fn stacks_with_deferred_values(replica: &Replica) -> BTreeSet<StackId> {
     replica.read(|machine| {
         let stacks = machine.stacks().map(|stack| stack.id);
-        stacks.filter(|stack| awaits(machine, *stack)).collect()
+        stacks
+            .filter(|stack| has_deferred_values(machine, *stack))
+            .collect()
     })
 }
 
-/// Whether an event may make a deferred value known, or let a scaling signal take effect. Failures
-/// count because scaling policies also act in a stack that is blocked by a failure.
-fn tells(kind: EventKind) -> bool {
+/// Returns whether an event may resolve a deferred value or let a scaling signal take effect.
+/// Failures count because scaling policies also act in a stack that is blocked by a failure.
+fn may_trigger_expansion(kind: EventKind) -> bool {
     matches!(
         kind,
         EventKind::Created
@@ -99,22 +104,23 @@ fn tells(kind: EventKind) -> bool {
     )
 }
 
-/// Those whose values or signals say which others there are, and don't count yet.
+/// Returns the unsettled resources whose values or signals determine which other resources the
+/// stack contains.
 fn unsettled_in(machine: &StateMachine, stack: StackId) -> Vec<ResourceId> {
-    let users = machine.users_of_parameter(stack, &KNOWN.into());
+    let users = machine.users_of_parameter(stack, &RESOLVED_PREFIX.into());
     users.filter(|id| !is_settled(machine, *id)).collect()
 }
 
-/// What is gone doesn't wait either.
+/// Returns whether the resource is settled. A removed resource counts as settled.
 fn is_settled(machine: &StateMachine, id: ResourceId) -> bool {
     let resource = machine.resource(id);
     resource.is_none_or(|resource| resource.phase == Some(Phase::Settled))
 }
 
-/// Whether a value of a resource says which others there are.
-fn awaits(machine: &StateMachine, stack: StackId) -> bool {
+/// Returns whether the stack's set of resources depends on a resource's value.
+fn has_deferred_values(machine: &StateMachine, stack: StackId) -> bool {
     machine
-        .users_of_parameter(stack, &KNOWN.into())
+        .users_of_parameter(stack, &RESOLVED_PREFIX.into())
         .next()
         .is_some()
 }

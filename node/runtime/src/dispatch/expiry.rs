@@ -1,6 +1,7 @@
-//! Proposes the expiry of engines whose leases are over, and the draining of those that say so.
+//! Proposes `ExpireEngine` for engines whose lease has run out, and `DrainEngine` for engines that
+//! report draining.
 //!
-//! The table decides; this only waits for its moments and carries its decisions to the log.
+//! The `LeaseTable` makes the decisions. This task waits for their deadlines and proposes them.
 
 use std::io;
 use std::sync::Arc;
@@ -12,53 +13,59 @@ use anneal_statemachine::row::LeaseState;
 use anneal_store::replica::{Leadership, Replica};
 use tokio::sync::broadcast;
 
-use crate::lease::clock::{BootTime, BootTimer, Moment};
-use crate::lease::hub::Hub;
-use crate::lease::table::LeaseView;
+use crate::lease::clock::{BootTime, BootTimeExt, BootTimer};
+use crate::lease::hub::EngineHub;
+use crate::lease::table::LeaseStatus;
 
-/// Without any engine there is nothing to expire; a look now and then does no harm.
-const NOTHING_DUE_MS: u64 = 60_000;
-/// After an expiry whose proposal failed: long enough for a quorum to come back, short against a lease.
-const AGAIN: Duration = Duration::from_millis(200);
+/// Wake-up interval when no lease is pending expiry.
+const IDLE_INTERVAL_MS: u64 = 60_000;
+/// Delay after a failed expiry proposal. Long enough for a quorum to recover, but short compared to
+/// a lease.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// Expires engines for as long as the leadership lasts.
+/// Expires engines until the leadership ends.
 ///
 /// # Errors
-/// If the kernel's timer fails.
-pub(super) async fn run(replica: Replica, leadership: Leadership, hub: Arc<Hub>) -> io::Result<()> {
+///
+/// Returns an error if the kernel timer fails.
+pub(super) async fn run(
+    replica: Replica,
+    leadership: Leadership,
+    hub: Arc<EngineHub>,
+) -> io::Result<()> {
     let timer = BootTimer::new()?;
     let mut changes = replica.changes();
-    let mut stirred = hub.stirred();
+    let mut availability = hub.availability();
     loop {
-        hub.take_in_registered();
+        hub.sync_registrations();
         let now = BootTime::now();
         let due = hub.with_table(|table| table.expire_due(now));
         for engine in due {
             expire(&replica, &leadership, &hub, engine).await;
         }
-        drain_those_that_say_so(&replica, &leadership, &hub).await;
+        propose_drains(&replica, &leadership, &hub).await;
         let next = hub
             .with_table(|table| table.next_due())
-            .unwrap_or_else(|| now.plus_ms(NOTHING_DUE_MS));
+            .unwrap_or_else(|| now.plus_ms(IDLE_INTERVAL_MS));
         tokio::select! {
             waited = timer.until(next) => waited?,
-            _ = stirred.changed() => {}
+            _ = availability.changed() => {}
             () = engines_changed(&mut changes) => {}
         }
     }
 }
 
-async fn expire(replica: &Replica, leadership: &Leadership, hub: &Hub, engine: EngineRef) {
-    anneal_telemetry::warn!(%engine, "its lease is over: expiring it");
+async fn expire(replica: &Replica, leadership: &Leadership, hub: &EngineHub, engine: EngineRef) {
+    anneal_telemetry::warn!(%engine, "lease has run out; expiring engine");
     let proposed = replica.propose_as(leadership, CommandKind::ExpireEngine(engine));
     if let Err(error) = proposed.await {
-        anneal_telemetry::warn!(%engine, %error, "the expiry was not decided; trying again");
-        hub.with_table(|table| table.expire_again(engine));
-        tokio::time::sleep(AGAIN).await;
+        anneal_telemetry::warn!(%engine, %error, "failed to commit engine expiry; retrying");
+        hub.with_table(|table| table.retry_expiry(engine));
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 
-async fn drain_those_that_say_so(replica: &Replica, leadership: &Leadership, hub: &Hub) {
+async fn propose_drains(replica: &Replica, leadership: &Leadership, hub: &EngineHub) {
     let live: Vec<EngineRef> = replica.read(|machine| {
         machine
             .engines()
@@ -67,20 +74,22 @@ async fn drain_those_that_say_so(replica: &Replica, leadership: &Leadership, hub
             .collect()
     });
     for engine in live {
-        if hub.view(engine) == LeaseView::Draining {
+        if hub.lease_status(engine) == LeaseStatus::Draining {
             let proposed = replica.propose_as(leadership, CommandKind::DrainEngine(engine));
             if let Err(error) = proposed.await {
-                anneal_telemetry::debug!(%engine, %error, "the draining was not decided");
+                anneal_telemetry::debug!(%engine, %error, "failed to commit engine drain");
             }
         }
     }
 }
 
-/// Returns when the engines in the state may have changed.
-async fn engines_changed(changes: &mut broadcast::Receiver<Arc<anneal_store::replica::Changes>>) {
+/// Waits until the set of registered engines may have changed.
+async fn engines_changed(
+    changes: &mut broadcast::Receiver<Arc<anneal_store::replica::AppliedChanges>>,
+) {
     loop {
         match changes.recv().await {
-            Ok(seen) if seen.engines || seen.all => return,
+            Ok(applied) if applied.engines || applied.all => return,
             Ok(_) => {}
             Err(broadcast::error::RecvError::Lagged(_)) => return,
             Err(broadcast::error::RecvError::Closed) => std::future::pending().await,

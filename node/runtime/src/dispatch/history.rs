@@ -1,7 +1,7 @@
-//! Keeps the history of each stack within its bounds: proposes that old events and revisions are forgotten.
+//! Enforces history retention limits by proposing the expiry of old events and revisions.
 //!
-//! Looks at a stack only when enough was added to it. What is still needed is kept by the state machine, whatever
-//! is proposed here.
+//! A stack is examined only after its history has grown enough. The state machine keeps history
+//! that is still needed, regardless of the proposal.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -11,17 +11,19 @@ use std::time::Duration;
 use anneal_statemachine::command::CommandKind;
 use anneal_statemachine::event::EventKind;
 use anneal_statemachine::id::{Revision, StackId};
-use anneal_store::replica::{Changes, Leadership, Replica};
+use anneal_store::replica::{AppliedChanges, Leadership, Replica};
 use tokio::sync::broadcast;
 
-use super::gone::Gone;
+use super::deleted_history::DeletedHistory;
 
-/// How much history a stack keeps.
+/// Retention limits for the history of each stack.
 #[derive(Clone, Copy, Debug)]
 pub struct HistoryLimits {
-    /// Bytes of its newest events. A watch from before them is refused.
+    /// Total size of the most recent events to keep, in bytes. A watch that starts before the
+    /// oldest retained event is rejected.
     pub event_bytes: u64,
-    /// Its newest revisions, besides the last settled one and what came after it.
+    /// Number of recent revisions to keep. The last settled revision and all later revisions are
+    /// always kept.
     pub revisions: u64,
 }
 
@@ -34,24 +36,26 @@ impl Default for HistoryLimits {
     }
 }
 
-/// A stack's history is looked at when a bound is passed by one part in this many, so that each look cuts enough.
+/// History is trimmed only once it exceeds a limit by `limit / SLACK`, so that each trim removes a
+/// worthwhile amount.
 const SLACK: u64 = 4;
-/// What an event takes besides its text, in bytes, as a guess that only says when to look.
+/// Estimated size of an event excluding its text, in bytes. Used only to decide when to examine a
+/// stack.
 const EVENT_OVERHEAD: u64 = 64;
-/// Between two rounds, so that many small additions share a look.
-const ROUND: Duration = Duration::from_secs(1);
+/// Minimum interval between passes, so that many small additions are handled together.
+const PASS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What was added to stacks since they were looked at.
+/// History added to each stack since the stack was last examined.
 #[derive(Default)]
-struct Added {
+struct HistoryGrowth {
     events: BTreeMap<StackId, u64>,
     revised: BTreeSet<StackId>,
-    /// A stack went.
-    any_gone: bool,
+    /// Whether a stack has been deleted.
+    any_deleted: bool,
 }
 
-impl Added {
-    fn take_in(&mut self, changes: &Changes) {
+impl HistoryGrowth {
+    fn record(&mut self, changes: &AppliedChanges) {
         for event in &changes.events {
             let Some(stack) = event.stack else { continue };
             let bytes = event.text.len() as u64 + EVENT_OVERHEAD;
@@ -59,37 +63,37 @@ impl Added {
             if event.kind == EventKind::Revised {
                 self.revised.insert(stack);
             }
-            self.any_gone |= event.kind == EventKind::Deleted;
+            self.any_deleted |= event.kind == EventKind::Deleted;
         }
     }
 
-    /// Takes in what was heard; false if there is nothing more to hear.
-    fn hear(
+    /// Records a change notification. Returns `false` if the channel is closed.
+    fn on_notification(
         &mut self,
-        heard: Result<Arc<Changes>, broadcast::error::RecvError>,
+        received: Result<Arc<AppliedChanges>, broadcast::error::RecvError>,
         replica: &Replica,
         limits: &HistoryLimits,
     ) -> bool {
-        match heard {
-            Ok(changes) if !changes.all => self.take_in(&changes),
+        match received {
+            Ok(changes) if !changes.all => self.record(&changes),
             Ok(_) | Err(broadcast::error::RecvError::Lagged(_)) => {
-                self.everything(all(replica), limits);
+                self.mark_all_due(all_stacks(replica), limits);
             }
             Err(broadcast::error::RecvError::Closed) => return false,
         }
         true
     }
 
-    /// Everything may have been added.
-    fn everything(&mut self, stacks: Vec<StackId>, limits: &HistoryLimits) {
+    /// Marks all stacks as due. Used at startup and after missed notifications.
+    fn mark_all_due(&mut self, stacks: Vec<StackId>, limits: &HistoryLimits) {
         self.revised.extend(&stacks);
-        self.any_gone = true;
+        self.any_deleted = true;
         let enough = stacks.into_iter().map(|stack| (stack, limits.event_bytes));
         self.events.extend(enough);
     }
 
-    /// The stacks to look at now.
-    fn due(&mut self, limits: &HistoryLimits) -> BTreeSet<StackId> {
+    /// Returns the stacks that are due for trimming, and resets their counters.
+    fn take_due(&mut self, limits: &HistoryLimits) -> BTreeSet<StackId> {
         let enough = limits.event_bytes / SLACK;
         let grown: Vec<StackId> = self
             .events
@@ -106,53 +110,54 @@ impl Added {
     }
 }
 
-/// Keeps histories short for as long as the leadership lasts.
+/// Trims stack histories until the leadership ends.
 ///
 /// # Errors
-/// If rows can't be read, or the replica has stopped.
+///
+/// Returns an error if storage cannot be read or the replica has stopped.
 pub(super) async fn run(
     replica: Replica,
     leadership: Leadership,
     limits: HistoryLimits,
 ) -> Result<(), String> {
     let mut changes = replica.changes();
-    let mut added = Added::default();
-    added.everything(all(&replica), &limits);
-    let mut gone = Gone::default();
+    let mut growth = HistoryGrowth::default();
+    growth.mark_all_due(all_stacks(&replica), &limits);
+    let mut deleted = DeletedHistory::default();
     loop {
-        if std::mem::take(&mut added.any_gone) {
+        if std::mem::take(&mut growth.any_deleted) {
             let reader = replica.clone();
-            let looked = tokio::task::spawn_blocking(move || {
-                let outlived = gone.outlived(&reader);
-                (gone, outlived)
+            let scan = tokio::task::spawn_blocking(move || {
+                let outlived = deleted.expiry_commands(&reader);
+                (deleted, outlived)
             });
-            let (known, outlived) = looked.await.map_err(|error| error.to_string())?;
-            gone = known;
+            let (known, outlived) = scan.await.map_err(|error| error.to_string())?;
+            deleted = known;
             for expire in outlived.map_err(|error| error.to_string())? {
-                let forgotten = replica.insist(&leadership, expire).await;
-                forgotten.map_err(|error| error.to_string())?;
+                let proposed = replica.propose_until_applied(&leadership, expire).await;
+                proposed.map_err(|error| error.to_string())?;
             }
         }
-        for stack in added.due(&limits) {
+        for stack in growth.take_due(&limits) {
             let reader = replica.clone();
-            let looked = tokio::task::spawn_blocking(move || outlived(&reader, stack, &limits));
-            let looked = looked.await.map_err(|error| error.to_string())?;
-            let Some(expire) = looked.map_err(|error| error.to_string())? else {
+            let scan = tokio::task::spawn_blocking(move || trim_command(&reader, stack, &limits));
+            let scan = scan.await.map_err(|error| error.to_string())?;
+            let Some(expire) = scan.map_err(|error| error.to_string())? else {
                 continue;
             };
-            anneal_telemetry::debug!(%stack, ?expire, "forgetting old history");
-            let forgotten = replica.insist(&leadership, expire).await;
-            forgotten.map_err(|error| error.to_string())?;
+            anneal_telemetry::debug!(%stack, ?expire, "expiring old history");
+            let proposed = replica.propose_until_applied(&leadership, expire).await;
+            proposed.map_err(|error| error.to_string())?;
         }
-        if !added.hear(changes.recv().await, &replica, &limits) {
+        if !growth.on_notification(changes.recv().await, &replica, &limits) {
             return Ok(());
         }
-        let round = tokio::time::sleep(ROUND);
+        let round = tokio::time::sleep(PASS_INTERVAL);
         tokio::pin!(round);
         loop {
             tokio::select! {
                 () = &mut round => break,
-                heard = changes.recv() => if !added.hear(heard, &replica, &limits) {
+                received = changes.recv() => if !growth.on_notification(received, &replica, &limits) {
                     return Ok(());
                 },
             }
@@ -160,12 +165,13 @@ pub(super) async fn run(
     }
 }
 
-fn all(replica: &Replica) -> Vec<StackId> {
+fn all_stacks(replica: &Replica) -> Vec<StackId> {
     replica.read(|machine| machine.stacks().map(|stack| stack.id).collect())
 }
 
-/// What a stack has outlived, if it is enough to be worth an entry.
-fn outlived(
+/// Returns the command that trims a stack's history, or `None` if the excess does not justify a log
+/// entry.
+fn trim_command(
     replica: &Replica,
     stack: StackId,
     limits: &HistoryLimits,
@@ -177,7 +183,7 @@ fn outlived(
         (through > oldest + limits.revisions / SLACK).then_some(Revision(through))
     });
     let sizes = replica.rows().newest().event_sizes(stack)?;
-    let events = first_kept(&sizes, limits.event_bytes);
+    let events = first_retained_index(&sizes, limits.event_bytes);
     if revisions.is_none() && events.is_none() {
         return Ok(None);
     }
@@ -188,8 +194,9 @@ fn outlived(
     }))
 }
 
-/// The log index of the first entry whose events are kept; `None` if all are.
-fn first_kept(sizes: &[(u64, u64)], keep: u64) -> Option<u64> {
+/// Returns the log index of the oldest entry whose events are retained, or `None` if no events need
+/// to be removed.
+fn first_retained_index(sizes: &[(u64, u64)], keep: u64) -> Option<u64> {
     let total: u64 = sizes.iter().map(|(_, bytes)| bytes).sum();
     if total <= keep + keep / SLACK {
         return None;
@@ -200,7 +207,7 @@ fn first_kept(sizes: &[(u64, u64)], keep: u64) -> Option<u64> {
         kept += bytes;
         kept <= keep
     });
-    // The newest entry's events are kept, however large.
+    // Always keep the events of the newest entry, even if they exceed the limit.
     fits.last().or(sizes.last()).map(|(index, _)| *index)
 }
 
@@ -209,12 +216,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_that_fit_are_kept_and_a_little_more_is_no_reason() {
+    fn keeps_newest_events_and_tolerates_small_excess() {
         let sizes: Vec<(u64, u64)> = (1..=10).map(|index| (index, 100)).collect();
-        assert_eq!(first_kept(&sizes, 1_000), None);
-        assert_eq!(first_kept(&sizes, 900), None, "within the slack");
-        assert_eq!(first_kept(&sizes, 300), Some(8));
-        assert_eq!(first_kept(&sizes, 10), Some(10), "the newest stays");
-        assert_eq!(first_kept(&[], 0), None);
+        assert_eq!(first_retained_index(&sizes, 1_000), None);
+        assert_eq!(first_retained_index(&sizes, 900), None, "within the slack");
+        assert_eq!(first_retained_index(&sizes, 300), Some(8));
+        assert_eq!(
+            first_retained_index(&sizes, 10),
+            Some(10),
+            "the newest entry is always kept"
+        );
+        assert_eq!(first_retained_index(&[], 0), None);
     }
 }

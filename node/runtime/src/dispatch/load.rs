@@ -1,83 +1,88 @@
-//! How much each engine has, and where the next action goes.
+//! Tracks the load of each engine and picks the engine for the next action.
 //!
-//! Pure: time is an argument. Knows nothing of stacks or leases: it is told which engines take work. Two kinds of load are
-//! counted apart: calls, which wait for an outside world, and inline actions of types that have none, which
-//! cost an engine some microseconds each and travel in large batches. Engines with room are kept in the order of their
-//! load, so that a choice costs what it passes over.
+//! This module does no I/O and knows nothing about stacks or leases; the caller supplies the time
+//! and the available engines. Two kinds of load are counted separately: provider calls, which wait
+//! for an external system, and inline actions, which take microseconds and are assigned in large
+//! batches. Engines with free capacity are ordered by load, so the cost of a lookup is proportional
+//! to the number of engines skipped.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use super::window::Window;
 
-/// What an action costs its engine.
+/// The kind of load that an action puts on its engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Weight {
-    /// A provider call of its own.
+pub enum LoadKind {
+    /// A provider call that occupies one of the engine's call slots.
     Call,
-    /// A type with no outside.
+    /// An action on a type that has no external object.
     Inline,
 }
 
-impl Weight {
+impl LoadKind {
     const ALL: [Self; 2] = [Self::Call, Self::Inline];
 }
 
-/// What part of what an engine can take it has, in this many parts: what is compared is a whole number.
-const FULL: u64 = 1 << 20;
+/// Fixed-point scale for utilization, so that engines can be compared by integer value.
+const UTILIZATION_SCALE: u64 = 1 << 20;
 
-/// Calls of one engine that only wait and take no room, at most: each has its task, its lease and its row.
-const MOST_WAITING: u32 = 4_096;
+/// Maximum number of waiting calls per engine that are exempt from its capacity. Each waiting call
+/// still needs a task, a lease and a row.
+const MAX_WAITING_CALLS: u32 = 4_096;
 
-/// What is known of one engine.
+/// Capacity and current load of one engine.
 #[derive(Clone, Debug, Default)]
-struct Room {
-    /// Provider calls at a time.
+struct EngineLoad {
+    /// Maximum number of concurrent provider calls.
     capacity: u32,
-    /// Calls that it has been given.
+    /// Number of assigned provider calls.
     calls: u32,
-    /// How many of them only wait, as it last said.
+    /// Number of calls that are only waiting, as last reported by the engine.
     waiting: u32,
-    /// Calls that it has been given since it said so.
-    given: u32,
-    /// Inline actions that it has been given.
+    /// Number of calls assigned since the engine last reported `waiting`.
+    calls_since_report: u32,
+    /// Number of assigned inline actions.
     inline: u32,
     window: Window,
 }
 
-impl Room {
-    /// What it has and what it may have, of this weight.
-    fn of(&self, weight: Weight) -> (u32, u32) {
-        match weight {
-            Weight::Call => (self.busy(), self.capacity),
-            Weight::Inline => (self.inline, self.window.size()),
+impl EngineLoad {
+    /// Returns the current usage and the limit for this kind of load.
+    fn usage(&self, kind: LoadKind) -> (u32, u32) {
+        match kind {
+            LoadKind::Call => (self.busy(), self.capacity),
+            LoadKind::Inline => (self.inline, self.window.size()),
         }
     }
 
-    /// Calls that need a place. Those that waited may have ended since, all at once: so there is never room for more new ones
-    /// than for an idle engine's.
+    /// Returns the number of calls that occupy a slot. All waiting calls may have finished since
+    /// the last report, so the number of new calls is capped at the capacity of an idle engine.
     fn busy(&self) -> u32 {
         match self.waiting {
             0 => self.calls,
-            waiting => self.calls.saturating_sub(waiting).max(self.given),
+            waiting => self
+                .calls
+                .saturating_sub(waiting)
+                .max(self.calls_since_report),
         }
     }
 
-    fn free(&self, weight: Weight) -> u32 {
-        let (has, most) = self.of(weight);
-        most.saturating_sub(has)
+    fn free(&self, kind: LoadKind) -> u32 {
+        let (used, limit) = self.usage(kind);
+        limit.saturating_sub(used)
     }
 
-    /// Its place among those with room, if it has some.
-    fn place(&self, weight: Weight) -> Option<u64> {
-        let (has, most) = self.of(weight);
-        (has < most).then(|| u64::from(has) * FULL / u64::from(most))
+    /// Returns the engine's utilization as a sort key, or `None` if the engine is full.
+    fn utilization(&self, kind: LoadKind) -> Option<u64> {
+        let (used, limit) = self.usage(kind);
+        (used < limit).then(|| u64::from(used) * UTILIZATION_SCALE / u64::from(limit))
     }
 
-    fn count(&mut self, weight: Weight) -> &mut u32 {
-        match weight {
-            Weight::Call => &mut self.calls,
-            Weight::Inline => &mut self.inline,
+    fn counter_mut(&mut self, kind: LoadKind) -> &mut u32 {
+        match kind {
+            LoadKind::Call => &mut self.calls,
+            LoadKind::Inline => &mut self.inline,
         }
     }
 
@@ -86,146 +91,154 @@ impl Room {
     }
 }
 
-/// The engines that take work, with what they have.
+/// The load of all engines that accept work.
 #[derive(Debug)]
-pub struct Loads<E> {
-    rooms: BTreeMap<E, Room>,
-    /// What those have that take no work now: an engine that is out of reach for a moment goes on with what it was given.
-    away: BTreeMap<E, Room>,
-    /// Those with room, the least loaded first.
+pub struct EngineLoads<E> {
+    available: BTreeMap<E, EngineLoad>,
+    /// Load of engines that currently accept no work. An engine that is briefly unreachable keeps
+    /// running its assignments.
+    unavailable: BTreeMap<E, EngineLoad>,
+    /// Engines with free capacity, least loaded first.
     calls: BTreeSet<(u64, E)>,
     inline: BTreeSet<(u64, E)>,
 }
 
-impl<E> Default for Loads<E> {
+impl<E> Default for EngineLoads<E> {
     fn default() -> Self {
         Self {
-            rooms: BTreeMap::new(),
-            away: BTreeMap::new(),
+            available: BTreeMap::new(),
+            unavailable: BTreeMap::new(),
             calls: BTreeSet::new(),
             inline: BTreeSet::new(),
         }
     }
 }
 
-impl<E: Ord + Copy> Loads<E> {
-    /// Takes in which engines take work, in their order. Counts are kept, also of those that do not.
-    pub fn engines(&mut self, engines: impl Iterator<Item = (E, u32)> + Clone) {
+impl<E: Ord + Copy> EngineLoads<E> {
+    /// Sets the available engines and their capacities, sorted by engine. Load counts are
+    /// preserved, including for engines that become unavailable.
+    pub fn set_engines(&mut self, engines: impl Iterator<Item = (E, u32)> + Clone) {
         let known = self
-            .rooms
+            .available
             .iter()
-            .map(|(engine, room)| (*engine, room.capacity));
+            .map(|(engine, load)| (*engine, load.capacity));
         if engines.clone().eq(known) {
             return;
         }
-        self.away.append(&mut self.rooms);
+        self.unavailable.append(&mut self.available);
         self.calls.clear();
         self.inline.clear();
         for (engine, capacity) in engines {
-            let room = Room {
+            let load = EngineLoad {
                 capacity,
-                ..self.away.remove(&engine).unwrap_or_default()
+                ..self.unavailable.remove(&engine).unwrap_or_default()
             };
-            for weight in Weight::ALL {
-                let place = room.place(weight);
-                self.order(weight)
-                    .extend(place.map(|place| (place, engine)));
+            for kind in LoadKind::ALL {
+                let utilization = load.utilization(kind);
+                self.by_utilization(kind)
+                    .extend(utilization.map(|utilization| (utilization, engine)));
             }
-            self.rooms.insert(engine, room);
+            self.available.insert(engine, load);
         }
-        self.away.retain(|_, room| !room.is_idle());
+        self.unavailable.retain(|_, load| !load.is_idle());
     }
 
-    /// The least loaded engine with room, among those that `fits` admits.
-    pub fn lightest(&self, weight: Weight, mut fits: impl FnMut(&E) -> bool) -> Option<E> {
-        let order = match weight {
-            Weight::Call => &self.calls,
-            Weight::Inline => &self.inline,
+    /// Returns the least loaded engine that has free capacity and satisfies `fits`.
+    pub fn least_loaded(&self, kind: LoadKind, mut fits: impl FnMut(&E) -> bool) -> Option<E> {
+        let order = match kind {
+            LoadKind::Call => &self.calls,
+            LoadKind::Inline => &self.inline,
         };
         let mut engines = order.iter().map(|(_, engine)| *engine);
         engines.find(|engine| fits(engine))
     }
 
-    /// The least loaded of these with room.
-    pub fn lightest_of(&self, weight: Weight, engines: impl Iterator<Item = E>) -> Option<E> {
-        let place = |engine: E| Some((self.rooms.get(&engine)?.place(weight)?, engine));
-        engines.filter_map(place).min().map(|(_, engine)| engine)
+    /// Returns the least loaded of `engines` that has free capacity.
+    pub fn least_loaded_of(&self, kind: LoadKind, engines: impl Iterator<Item = E>) -> Option<E> {
+        let utilization =
+            |engine: E| Some((self.available.get(&engine)?.utilization(kind)?, engine));
+        engines
+            .filter_map(utilization)
+            .min()
+            .map(|(_, engine)| engine)
     }
 
-    /// What an engine has room for.
-    pub fn free(&self, engine: &E, weight: Weight) -> u32 {
-        self.rooms.get(engine).map_or(0, |room| room.free(weight))
+    /// Returns how many more actions of this kind the engine can take.
+    pub fn free(&self, engine: &E, kind: LoadKind) -> u32 {
+        self.available.get(engine).map_or(0, |load| load.free(kind))
     }
 
-    /// An engine is given an action.
-    pub fn add(&mut self, engine: E, weight: Weight) {
-        self.change(engine, weight, |room| {
-            *room.count(weight) += 1;
-            room.given += u32::from(weight == Weight::Call);
-            if room.free(Weight::Inline) == 0 {
-                room.window.filled();
+    /// Records that an action was assigned to `engine`.
+    pub fn add(&mut self, engine: E, kind: LoadKind) {
+        self.change(engine, kind, |load| {
+            *load.counter_mut(kind) += 1;
+            load.calls_since_report += u32::from(kind == LoadKind::Call);
+            if load.free(LoadKind::Inline) == 0 {
+                load.window.mark_full();
             }
         });
     }
 
-    /// An engine has one action less.
-    pub fn remove(&mut self, engine: E, weight: Weight) {
-        self.change(engine, weight, |room| {
-            let count = room.count(weight);
+    /// Records that one of the engine's actions has ended.
+    pub fn remove(&mut self, engine: E, kind: LoadKind) {
+        self.change(engine, kind, |load| {
+            let count = load.counter_mut(kind);
             *count = count.saturating_sub(1);
         });
     }
 
-    /// An engine says how many of its calls only wait.
-    pub fn waits(&mut self, engine: E, waiting: u32) {
-        self.change(engine, Weight::Call, |room| {
-            room.waiting = waiting.min(MOST_WAITING);
-            room.given = 0;
+    /// Records how many of the engine's calls are only waiting.
+    pub fn set_waiting_calls(&mut self, engine: E, waiting: u32) {
+        self.change(engine, LoadKind::Call, |load| {
+            load.waiting = waiting.min(MAX_WAITING_CALLS);
+            load.calls_since_report = 0;
         });
     }
 
-    /// An inline action that was given to an engine so long ago has ended now.
-    pub fn took(&mut self, engine: E, way: Duration, now: Instant) {
-        self.change(engine, Weight::Inline, |room| room.window.took(way, now));
+    /// Records the round-trip time of a completed inline action, which adjusts the engine's window.
+    pub fn record_round_trip(&mut self, engine: E, round_trip: Duration, now: Instant) {
+        self.change(engine, LoadKind::Inline, |load| {
+            load.window.record_rtt(round_trip, now)
+        });
     }
 
-    /// Whether any engine at all could take an action of this weight.
-    pub fn any_room(&self, weight: Weight) -> bool {
-        match weight {
-            Weight::Call => !self.calls.is_empty(),
-            Weight::Inline => !self.inline.is_empty(),
+    /// Returns whether any engine has free capacity for this kind of load.
+    pub fn has_capacity(&self, kind: LoadKind) -> bool {
+        match kind {
+            LoadKind::Call => !self.calls.is_empty(),
+            LoadKind::Inline => !self.inline.is_empty(),
         }
     }
 
-    /// How many inline actions all engines that take work may have.
-    pub fn most_inline(&self) -> u64 {
-        let rooms = self.rooms.values();
-        rooms.map(|room| u64::from(room.window.size())).sum()
+    /// Returns the sum of the inline windows of all available engines.
+    pub fn total_inline_window(&self) -> u64 {
+        let engine_loads = self.available.values();
+        engine_loads.map(|load| u64::from(load.window.size())).sum()
     }
 
-    fn order(&mut self, weight: Weight) -> &mut BTreeSet<(u64, E)> {
-        match weight {
-            Weight::Call => &mut self.calls,
-            Weight::Inline => &mut self.inline,
+    fn by_utilization(&mut self, kind: LoadKind) -> &mut BTreeSet<(u64, E)> {
+        match kind {
+            LoadKind::Call => &mut self.calls,
+            LoadKind::Inline => &mut self.inline,
         }
     }
 
-    /// Changes what an engine has of a weight, and its place.
-    fn change(&mut self, engine: E, weight: Weight, change: impl FnOnce(&mut Room)) {
-        let Some(room) = self.rooms.get_mut(&engine) else {
-            return change(self.away.entry(engine).or_default());
+    /// Applies `change` to an engine's load and updates the engine's position in the ordering.
+    fn change(&mut self, engine: E, kind: LoadKind, change: impl FnOnce(&mut EngineLoad)) {
+        let Some(load) = self.available.get_mut(&engine) else {
+            return change(self.unavailable.entry(engine).or_default());
         };
-        let before = room.place(weight);
-        change(room);
-        let after = room.place(weight);
+        let before = load.utilization(kind);
+        change(load);
+        let after = load.utilization(kind);
         if before == after {
             return;
         }
-        let order = self.order(weight);
-        if let Some(place) = before {
-            order.remove(&(place, engine));
+        let order = self.by_utilization(kind);
+        if let Some(utilization) = before {
+            order.remove(&(utilization, engine));
         }
-        order.extend(after.map(|place| (place, engine)));
+        order.extend(after.map(|utilization| (utilization, engine)));
     }
 }
 
@@ -235,76 +248,93 @@ mod tests {
 
     #[test]
     fn calls_spread_in_proportion_to_capacity() {
-        let mut loads = Loads::default();
-        loads.engines([(1, 10), (2, 20)].into_iter());
+        let mut loads = EngineLoads::default();
+        loads.set_engines([(1, 10), (2, 20)].into_iter());
         for _ in 0..30 {
-            let engine = loads.lightest(Weight::Call, |_| true).expect("room");
-            loads.add(engine, Weight::Call);
+            let engine = loads.least_loaded(LoadKind::Call, |_| true).expect("room");
+            loads.add(engine, LoadKind::Call);
         }
-        assert_eq!(loads.rooms[&1].calls, 10);
-        assert_eq!(loads.rooms[&2].calls, 20);
-        assert_eq!(loads.lightest(Weight::Call, |_| true), None, "all are full");
-        assert!(loads.any_room(Weight::Inline), "inline work still fits");
+        assert_eq!(loads.available[&1].calls, 10);
+        assert_eq!(loads.available[&2].calls, 20);
+        assert_eq!(
+            loads.least_loaded(LoadKind::Call, |_| true),
+            None,
+            "all engines are full"
+        );
+        assert!(
+            loads.has_capacity(LoadKind::Inline),
+            "inline work still fits"
+        );
     }
 
     #[test]
-    fn calls_that_only_wait_take_no_room() {
-        let mut loads = Loads::default();
-        loads.engines([(1, 4)].into_iter());
-        let fill = |loads: &mut Loads<i32>| {
+    fn waiting_calls_do_not_use_capacity() {
+        let mut loads = EngineLoads::default();
+        loads.set_engines([(1, 4)].into_iter());
+        let fill = |loads: &mut EngineLoads<i32>| {
             let mut added = 0;
-            while loads.lightest(Weight::Call, |_| true).is_some() {
-                loads.add(1, Weight::Call);
+            while loads.least_loaded(LoadKind::Call, |_| true).is_some() {
+                loads.add(1, LoadKind::Call);
                 added += 1;
             }
             added
         };
         assert_eq!(fill(&mut loads), 4);
-        loads.waits(1, 3);
+        loads.set_waiting_calls(1, 3);
         assert_eq!(fill(&mut loads), 3);
-        loads.waits(1, 7);
+        loads.set_waiting_calls(1, 7);
         assert_eq!(fill(&mut loads), 4);
-        // All that waited have ended, and it has not said so yet.
-        (0..7).for_each(|_| loads.remove(1, Weight::Call));
+        // All waiting calls have finished, but the engine has not reported that yet.
+        (0..7).for_each(|_| loads.remove(1, LoadKind::Call));
         assert_eq!(fill(&mut loads), 0);
-        loads.waits(1, 0);
-        assert_eq!(fill(&mut loads), 0, "four run");
-        (0..10).for_each(|_| loads.add(1, Weight::Call));
-        loads.waits(1, u32::MAX);
+        loads.set_waiting_calls(1, 0);
+        assert_eq!(fill(&mut loads), 0, "four calls are running");
+        (0..10).for_each(|_| loads.add(1, LoadKind::Call));
+        loads.set_waiting_calls(1, u32::MAX);
         assert_eq!(fill(&mut loads), 4);
     }
 
     #[test]
-    fn what_does_not_fit_elsewhere_waits_for_its_host() {
-        let mut loads = Loads::default();
-        loads.engines([(1, 1), (2, 1)].into_iter());
-        loads.add(1, Weight::Call);
-        assert_eq!(loads.lightest(Weight::Call, |engine| *engine == 1), None);
-        loads.remove(1, Weight::Call);
-        assert_eq!(loads.lightest(Weight::Call, |engine| *engine == 1), Some(1));
+    fn pinned_work_waits_for_its_engine() {
+        let mut loads = EngineLoads::default();
+        loads.set_engines([(1, 1), (2, 1)].into_iter());
+        loads.add(1, LoadKind::Call);
+        assert_eq!(
+            loads.least_loaded(LoadKind::Call, |engine| *engine == 1),
+            None
+        );
+        loads.remove(1, LoadKind::Call);
+        assert_eq!(
+            loads.least_loaded(LoadKind::Call, |engine| *engine == 1),
+            Some(1)
+        );
     }
 
     #[test]
-    fn an_engine_that_was_out_of_reach_still_has_what_it_had() {
-        let mut loads = Loads::default();
-        loads.engines([(1, 4)].into_iter());
-        loads.add(1, Weight::Call);
-        loads.add(1, Weight::Call);
-        loads.engines([(2, 4)].into_iter());
-        assert_eq!(loads.free(&1, Weight::Call), 0, "it takes nothing");
-        loads.remove(1, Weight::Call);
-        loads.engines([(1, 4), (2, 4)].into_iter());
-        assert_eq!(loads.free(&1, Weight::Call), 3);
+    fn unavailable_engine_keeps_its_load() {
+        let mut loads = EngineLoads::default();
+        loads.set_engines([(1, 4)].into_iter());
+        loads.add(1, LoadKind::Call);
+        loads.add(1, LoadKind::Call);
+        loads.set_engines([(2, 4)].into_iter());
+        assert_eq!(
+            loads.free(&1, LoadKind::Call),
+            0,
+            "an unavailable engine accepts no work"
+        );
+        loads.remove(1, LoadKind::Call);
+        loads.set_engines([(1, 4), (2, 4)].into_iter());
+        assert_eq!(loads.free(&1, LoadKind::Call), 3);
     }
 
     #[test]
-    fn one_that_is_gone_and_has_nothing_is_forgotten() {
-        let mut loads = Loads::default();
-        loads.engines([(1, 4)].into_iter());
-        loads.add(1, Weight::Call);
-        loads.engines([].into_iter());
-        loads.remove(1, Weight::Call);
-        loads.engines([(2, 4)].into_iter());
-        assert!(loads.away.is_empty());
+    fn idle_unavailable_engine_is_removed() {
+        let mut loads = EngineLoads::default();
+        loads.set_engines([(1, 4)].into_iter());
+        loads.add(1, LoadKind::Call);
+        loads.set_engines([].into_iter());
+        loads.remove(1, LoadKind::Call);
+        loads.set_engines([(2, 4)].into_iter());
+        assert!(loads.unavailable.is_empty());
     }
 }

@@ -1,30 +1,31 @@
-//! The leader's dispatcher: takes what is ready and gives it to engines, fairly across stacks.
+//! The dispatcher, which runs on the leader and assigns ready work to engines, fairly across
+//! stacks.
 //!
-//! Policy only. Whether an action may start at all is decided in the state machine, when the proposal is
-//! applied; nothing here may rely on its own picture being the present one. All of it is volatile: a new leader
-//! begins from the state.
+//! This module contains policy only. The state machine decides whether an action may start when it
+//! applies the proposal, so no code here may assume that its view is current. Dispatcher state is
+//! not persisted: a new leader rebuilds it from the state machine.
 
 mod advance;
 mod assign;
 mod candidate;
-pub mod choose;
+mod cooldown;
+mod deleted_history;
 mod expansion;
 mod expiry;
-mod gone;
 mod history;
 pub mod load;
 mod overdue;
 pub mod rate;
 mod reports;
-mod rest;
 mod rollback;
+pub mod round_robin;
+pub mod scheduler;
 pub mod select;
 mod small_stacks;
-pub mod turns;
 mod window;
 
 pub use self::history::HistoryLimits;
-pub use self::rollback::Revise;
+pub use self::rollback::AutoReviser;
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -35,37 +36,37 @@ use tokio::sync::{SetOnce, watch};
 use tokio::task::{JoinHandle, JoinSet};
 
 use crate::lease::clock::BootTime;
-use crate::lease::hub::{Hub, Leases};
-use crate::lease::reach::{Standpoint, registered};
+use crate::lease::connector::{ReplicaLeaderState, registered};
+use crate::lease::hub::{EngineHub, SharedLeaseTable};
 use crate::lease::table::{LeaseSettings, LeaseTable};
 use crate::observe;
 
-/// A part that ended while its leadership lasts is begun again after this, with all others.
-const BEGIN_AGAIN: Duration = Duration::from_millis(200);
+/// Delay before all dispatcher tasks are restarted, if any of them exits while this member is still
+/// the leader.
+const RESTART_DELAY: Duration = Duration::from_millis(200);
 
-/// What a dispatcher needs.
+/// Dependencies and settings of the dispatcher.
 pub struct Dispatch {
-    /// This member's replica.
     pub replica: Replica,
-    /// What is known of types: times, and which answer at once.
+    /// Type schemas, used to look up timeouts and to identify inline types.
     pub registry: Arc<Registry>,
-    /// How leases are kept.
     pub leases: LeaseSettings,
-    /// Computes and proposes revisions that follow from what became of a stack.
-    pub revisions: Option<Arc<dyn Revise>>,
-    /// How observation goes about it.
-    pub observation: observe::Settings,
-    /// How much history stacks keep.
+    /// Proposes automatic revisions, such as rollbacks.
+    pub revisions: Option<Arc<dyn AutoReviser>>,
+    /// Settings for background drift checks.
+    pub observation: observe::RefreshSettings,
+    /// Retention limits for stack history.
     pub history: HistoryLimits,
-    /// No action is assigned before this is set.
+    /// If present, no action is assigned until this cell is set.
     pub assigns_after: Option<Arc<SetOnce<()>>>,
-    /// Where the hub of the present leadership is shown.
-    pub hub: watch::Sender<Option<Arc<Hub>>>,
-    /// Where the observer of the present leadership is shown.
+    /// Publishes the engine hub of the current leadership.
+    pub hub: watch::Sender<Option<Arc<EngineHub>>>,
+    /// Publishes the observer of the current leadership.
     pub observer: watch::Sender<Option<observe::Observer>>,
 }
 
-/// Starts the dispatcher; it works whenever this member leads, and until the handle is aborted.
+/// Spawns the dispatcher. The task is active whenever this member is the leader, and runs until the
+/// handle is aborted.
 pub fn start(dispatch: Dispatch) -> JoinHandle<()> {
     tokio::spawn(dispatch.run())
 }
@@ -79,90 +80,99 @@ impl Dispatch {
                 return;
             };
             let Some(leadership) = leading else { continue };
-            anneal_telemetry::info!("this member leads: dispatching");
+            anneal_telemetry::info!("became leader; starting the dispatcher");
             self.lead(&leadership, &mut view).await;
-            anneal_telemetry::info!("dispatching has ended");
+            anneal_telemetry::info!("dispatcher stopped");
         }
     }
 
-    /// Dispatches until this leadership is over.
+    /// Runs the dispatcher tasks until `leadership` ends.
     async fn lead(&self, leadership: &Leadership, view: &mut watch::Receiver<LeadershipView>) {
-        let began = BootTime::now();
-        let mut table = LeaseTable::new(self.leases, began);
-        table.registered(registered(&self.replica), began);
-        let leases: Leases = Arc::new(Mutex::new(table));
+        let started_at = BootTime::now();
+        let mut table = LeaseTable::new(self.leases, started_at);
+        table.set_registered(registered(&self.replica), started_at);
+        let leases: SharedLeaseTable = Arc::new(Mutex::new(table));
         let same =
             |view: &LeadershipView| view.leading().is_some_and(|now| now.id == leadership.id);
         loop {
-            let mut parts = self.begin(leadership, &leases);
+            let mut tasks = self.spawn_tasks(leadership, &leases);
             tokio::select! {
-                // An error says that the replica has stopped, which is the end too.
-                _ = view.wait_for(|view| !same(view)) => return self.step_down(parts),
-                Some(ended) = parts.join_next() => {
-                    anneal_telemetry::error!(?ended, "a part of the dispatcher ended; beginning again");
+                // An error means that the replica has stopped, which also ends the leadership.
+                _ = view.wait_for(|view| !same(view)) => return self.step_down(tasks),
+                Some(ended) = tasks.join_next() => {
+                    anneal_telemetry::error!(?ended, "dispatcher task exited; restarting all dispatcher tasks");
                 }
             }
-            self.step_down(parts);
-            tokio::time::sleep(BEGIN_AGAIN).await;
+            self.step_down(tasks);
+            tokio::time::sleep(RESTART_DELAY).await;
         }
     }
 
-    fn step_down(&self, mut parts: JoinSet<()>) {
-        parts.abort_all();
+    fn step_down(&self, mut tasks: JoinSet<()>) {
+        tasks.abort_all();
         if let Some(hub) = self.hub.send_replace(None) {
-            hub.close("the leader steps down");
+            hub.close("the leader is stepping down");
         }
         self.observer.send_replace(None);
     }
 
-    fn begin(&self, leadership: &Leadership, leases: &Leases) -> JoinSet<()> {
+    fn spawn_tasks(&self, leadership: &Leadership, leases: &SharedLeaseTable) -> JoinSet<()> {
         let replica = &self.replica;
-        let standpoint = Standpoint::new(replica.clone(), leadership.clone());
-        let (hub, inflow) = Hub::new(Box::new(standpoint), Arc::clone(leases));
-        hub.with_table(LeaseTable::expire_all_again);
-        let mut parts = JoinSet::new();
+        let leader_state = ReplicaLeaderState::new(replica.clone(), leadership.clone());
+        let (hub, inflow) = EngineHub::new(Box::new(leader_state), Arc::clone(leases));
+        hub.with_table(LeaseTable::retry_all_expiries);
+        let mut tasks = JoinSet::new();
         let (r, l, h) = (replica.clone(), leadership.clone(), hub.clone());
-        parts.spawn(ends("expiry", expiry::run(r, l, h)));
+        tasks.spawn(run_logged("expiry", expiry::run(r, l, h)));
         let (r, l) = (replica.clone(), leadership.clone());
-        parts.spawn(ends("queues", advance::queues(r, l)));
+        tasks.spawn(run_logged("queues", advance::advance_queues(r, l)));
         let (r, l) = (replica.clone(), leadership.clone());
-        parts.spawn(ends("deadlines", advance::deadlines(r, l)));
+        tasks.spawn(run_logged("deadlines", advance::fire_deadlines(r, l)));
         let (r, l) = (replica.clone(), leadership.clone());
-        parts.spawn(ends("requests", advance::requests(r, l)));
+        tasks.spawn(run_logged("requests", advance::expire_requests(r, l)));
         let (r, l) = (replica.clone(), leadership.clone());
-        parts.spawn(ends("history", history::run(r, l, self.history)));
+        tasks.spawn(run_logged("history", history::run(r, l, self.history)));
         if let Some(revisions) = self.revisions.clone() {
             let (r, l) = (replica.clone(), leadership.clone());
-            parts.spawn(ends(
+            tasks.spawn(run_logged(
                 "rollback",
                 rollback::run(r, l, Arc::clone(&revisions)),
             ));
             let (r, l) = (replica.clone(), leadership.clone());
-            parts.spawn(ends("expansion", expansion::run(r, l, revisions)));
+            tasks.spawn(run_logged("expansion", expansion::run(r, l, revisions)));
         }
         let (r, l, h) = (replica.clone(), leadership.clone(), hub.clone());
-        parts.spawn(ends("reports", reports::run(r, l, h, inflow.intake)));
+        tasks.spawn(run_logged("reports", reports::run(r, l, h, inflow.intake)));
         let (r, l, h) = (replica.clone(), leadership.clone(), hub.clone());
         let assigner = assign::Assigner::new(r, l, h, self.registry.clone());
         let after = self.assigns_after.clone();
-        parts.spawn(ends("assign", async move {
+        tasks.spawn(run_logged("assign", async move {
             if let Some(after) = after {
                 after.wait().await;
             }
             assigner.run().await
         }));
         let (r, l, h) = (replica.clone(), leadership.clone(), hub.clone());
-        let (observer, observing) =
-            observe::start(r, l, h, &self.registry, self.observation, inflow.answers);
-        parts.spawn(ends("observe", observing));
+        let (observer, observing) = observe::start(
+            r,
+            l,
+            h,
+            &self.registry,
+            self.observation,
+            inflow.read_responses,
+        );
+        tasks.spawn(run_logged("observe", observing));
         self.observer.send_replace(Some(observer));
         self.hub.send_replace(Some(hub));
-        parts
+        tasks
     }
 }
 
-/// Runs a part to its end, and says why it ended.
-async fn ends<E: std::fmt::Display>(part: &'static str, work: impl Future<Output = Result<(), E>>) {
+/// Runs a dispatcher task to completion and logs how it exited.
+async fn run_logged<E: std::fmt::Display>(
+    part: &'static str,
+    work: impl Future<Output = Result<(), E>>,
+) {
     match work.await {
         Ok(()) => anneal_telemetry::debug!(part, "ended"),
         Err(error) => anneal_telemetry::debug!(part, %error, "ended"),

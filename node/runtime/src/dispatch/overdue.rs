@@ -1,49 +1,53 @@
-//! Stacks whose turn came while there was no room for what they have: they come first in the next decision.
+//! Queue of stacks that missed their turn because no engine had capacity. These stacks go first in
+//! the next selection.
 //!
-//! Pure. Without it, a decision that gives away the one place that became free would always begin with the same stack,
-//! since a decision ends only when every stack has had its turn, and the next begins where it ended.
+//! Without this queue, the same stack would receive every slot that becomes free: a selection ends
+//! only after every stack has had a turn, and the next selection starts where the previous one
+//! ended.
 
 use std::collections::{BTreeSet, VecDeque};
 
-/// The stacks, the one that waits longest first.
+/// Stacks that missed their turn, longest waiting first.
 #[derive(Debug)]
-pub(super) struct Overdue<K> {
+pub(super) struct OverdueQueue<K> {
     queue: VecDeque<K>,
-    known: BTreeSet<K>,
-    /// How many of them were there when the decision began, and have not had their turn in it.
-    left: usize,
+    queued: BTreeSet<K>,
+    /// Number of stacks that were queued when the current selection started and have not been
+    /// served yet.
+    remaining: usize,
 }
 
-impl<K> Default for Overdue<K> {
+impl<K> Default for OverdueQueue<K> {
     fn default() -> Self {
         Self {
             queue: VecDeque::new(),
-            known: BTreeSet::new(),
-            left: 0,
+            queued: BTreeSet::new(),
+            remaining: 0,
         }
     }
 }
 
-impl<K: Ord + Copy> Overdue<K> {
-    /// A decision begins.
-    pub(super) fn begin(&mut self) {
-        self.left = self.queue.len();
+impl<K: Ord + Copy> OverdueQueue<K> {
+    /// Starts a new selection.
+    pub(super) fn start_selection(&mut self) {
+        self.remaining = self.queue.len();
     }
 
-    /// The next one that has its turn before all others, once a decision.
+    /// Removes and returns the longest-waiting stack. Each stack is returned at most once per
+    /// selection.
     pub(super) fn next(&mut self) -> Option<K> {
-        if self.left == 0 {
+        if self.remaining == 0 {
             return None;
         }
-        self.left -= 1;
+        self.remaining -= 1;
         let next = self.queue.pop_front()?;
-        self.known.remove(&next);
+        self.queued.remove(&next);
         Some(next)
     }
 
-    /// There was no room for it.
-    pub(super) fn passed_over(&mut self, key: K) {
-        if self.known.insert(key) {
+    /// Queues a stack whose work could not be assigned for lack of capacity.
+    pub(super) fn enqueue(&mut self, key: K) {
+        if self.queued.insert(key) {
             self.queue.push_back(key);
         }
     }
@@ -54,32 +58,32 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whoever_waits_longest_comes_first_and_once_a_decision() {
-        let mut overdue = Overdue::default();
-        overdue.begin();
+    fn longest_waiting_stack_goes_first_once_per_selection() {
+        let mut overdue = OverdueQueue::default();
+        overdue.start_selection();
         assert_eq!(overdue.next(), None);
-        overdue.passed_over(1);
-        overdue.passed_over(2);
-        overdue.passed_over(1);
-        assert_eq!(overdue.next(), None, "not in the same decision");
-        overdue.begin();
+        overdue.enqueue(1);
+        overdue.enqueue(2);
+        overdue.enqueue(1);
+        assert_eq!(overdue.next(), None, "not returned in the same selection");
+        overdue.start_selection();
         assert_eq!(overdue.next(), Some(1));
-        overdue.passed_over(1);
+        overdue.enqueue(1);
         assert_eq!(overdue.next(), Some(2));
         assert_eq!(overdue.next(), None);
-        overdue.begin();
-        assert_eq!(overdue.next(), Some(1), "it waits still");
+        overdue.start_selection();
+        assert_eq!(overdue.next(), Some(1), "stack 1 is still queued");
     }
 
     #[test]
-    fn what_a_decision_does_not_get_to_stays_in_front() {
-        let mut overdue = Overdue::default();
-        overdue.passed_over(1);
-        overdue.passed_over(2);
-        overdue.begin();
+    fn unserved_stack_stays_at_front() {
+        let mut overdue = OverdueQueue::default();
+        overdue.enqueue(1);
+        overdue.enqueue(2);
+        overdue.start_selection();
         assert_eq!(overdue.next(), Some(1));
-        overdue.passed_over(1);
-        overdue.begin();
+        overdue.enqueue(1);
+        overdue.start_selection();
         assert_eq!(overdue.next(), Some(2));
     }
 }

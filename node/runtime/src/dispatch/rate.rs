@@ -1,50 +1,52 @@
-//! How many actions of each type may begin now, where its provider's world bears only so many.
+//! Per-type rate and concurrency limits, which protect the external system behind a provider.
 //!
-//! Pure: moments are arguments. Volatile: a new leader begins with a full second's worth, and counts what runs.
+//! Time is passed in as an argument. The state is not persisted: a new leader starts with one
+//! second of budget and counts the actions that are already running.
 
 use std::collections::BTreeMap;
 
 use anneal_provider::{Limits, Registry};
 use anneal_statemachine::id::Text;
 
-use crate::budget::Budget;
+use crate::budget::TokenBucket;
 
-/// Between decisions while a rate is used up: what a budget gathers meanwhile shares an entry of the log.
-const GATHER_MS: u64 = 20;
+/// Minimum delay between selections while a rate limit is exhausted, so that the budget accumulated
+/// in the meantime is spent in a single log entry.
+const MIN_WAIT_MS: u64 = 20;
 
-/// All types that have a limit.
+/// Limiter state of all types that have a limit.
 #[derive(Debug, Default)]
-pub struct Rates {
-    limited: BTreeMap<Text, Limited>,
+pub struct RateLimits {
+    limited: BTreeMap<Text, TypeLimiter>,
 }
 
 #[derive(Debug)]
-struct Limited {
+struct TypeLimiter {
     limits: Limits,
-    budget: Option<Budget>,
-    /// What may begin now by the rate alone.
+    budget: Option<TokenBucket>,
+    /// Number of actions that the rate limit alone allows to start now.
     available: usize,
-    under_way: usize,
-    /// Something was to begin in the last decision, and the rate was used up.
-    wanting: bool,
+    running: usize,
+    /// Whether the rate limit held back work in the last selection.
+    throttled: bool,
 }
 
-impl Rates {
-    /// The limits that the types of a registry declare.
+impl RateLimits {
+    /// Creates limiters for the types in `registry` that declare limits.
     pub fn new(registry: &Registry) -> Self {
         let schemas = registry.schemas();
-        Self::of(schemas.map(|schema| (schema.name.as_str(), schema.limits)))
+        Self::from_limits(schemas.map(|schema| (schema.name.as_str(), schema.limits)))
     }
 
-    fn of<'a>(types: impl Iterator<Item = (&'a str, Limits)>) -> Self {
+    fn from_limits<'a>(types: impl Iterator<Item = (&'a str, Limits)>) -> Self {
         let limited = |(name, limits): (&str, Limits)| {
-            let limited = Limited {
+            let limited = TypeLimiter {
                 budget: limits
                     .max_calls_per_second
-                    .map(|most| Budget::new(most.into(), 0)),
+                    .map(|max| TokenBucket::new(max.into(), 0)),
                 available: usize::MAX,
-                under_way: 0,
-                wanting: false,
+                running: 0,
+                throttled: false,
                 limits,
             };
             (Text::from(name), limited)
@@ -55,49 +57,50 @@ impl Rates {
         }
     }
 
-    /// A type that is not built in has this limit from now on. What is under way of it is counted also while it has none.
+    /// Sets the limits of a worker type. Running actions are counted even while the type has no
+    /// limit.
     pub fn declare(&mut self, type_name: &str, limits: Limits) {
         match self.limited.get_mut(type_name) {
             Some(limited) => limited.limits = limits,
             None => {
-                let limited = Limited {
+                let limited = TypeLimiter {
                     limits,
                     budget: None,
                     available: usize::MAX,
-                    under_way: 0,
-                    wanting: false,
+                    running: 0,
+                    throttled: false,
                 };
                 self.limited.insert(type_name.into(), limited);
             }
         }
     }
 
-    /// A decision begins.
+    /// Refills the budgets at the start of a selection.
     pub fn refill(&mut self, now_ms: u64) {
         for limited in self.limited.values_mut() {
-            limited.wanting = false;
+            limited.throttled = false;
             if let Some(budget) = &mut limited.budget {
                 limited.available = budget.available(now_ms);
             }
         }
     }
 
-    /// How many actions of a type may begin beside those that began since the decision did.
-    pub fn room(&mut self, type_name: &str) -> usize {
+    /// Returns how many more actions of this type may start in the current selection.
+    pub fn allowance(&mut self, type_name: &str) -> usize {
         let Some(limited) = self.limited.get_mut(type_name) else {
             return usize::MAX;
         };
-        limited.wanting |= limited.available == 0;
-        let most = limited.limits.max_concurrent_calls;
-        let idle = most.map_or(usize::MAX, |most| {
-            usize::try_from(most)
+        limited.throttled |= limited.available == 0;
+        let max = limited.limits.max_concurrent_calls;
+        let idle = max.map_or(usize::MAX, |max| {
+            usize::try_from(max)
                 .unwrap_or(usize::MAX)
-                .saturating_sub(limited.under_way)
+                .saturating_sub(limited.running)
         });
         limited.available.min(idle)
     }
 
-    /// An action is given to an engine.
+    /// Charges one action to the type's rate budget.
     pub fn spend(&mut self, type_name: &str) {
         if let Some(limited) = self.limited.get_mut(type_name)
             && let Some(budget) = &mut limited.budget
@@ -107,26 +110,26 @@ impl Rates {
         }
     }
 
-    /// One more runs.
-    pub fn began(&mut self, type_name: &str) {
+    /// Increments the type's count of running actions.
+    pub fn action_started(&mut self, type_name: &str) {
         if let Some(limited) = self.limited.get_mut(type_name) {
-            limited.under_way += 1;
+            limited.running += 1;
         }
     }
 
-    /// One less runs.
-    pub fn ended(&mut self, type_name: &str) {
+    /// Decrements the type's count of running actions.
+    pub fn action_ended(&mut self, type_name: &str) {
         if let Some(limited) = self.limited.get_mut(type_name) {
-            limited.under_way = limited.under_way.saturating_sub(1);
+            limited.running = limited.running.saturating_sub(1);
         }
     }
 
-    /// How long until a type that the last decision had to keep waiting may begin something; none if none waits for
-    /// its rate.
+    /// Returns the time until a throttled type may start another action, or `None` if the last
+    /// selection throttled no type.
     pub fn wait_ms(&self) -> Option<u64> {
-        let wanting = self.limited.values().filter(|limited| limited.wanting);
-        let waits = wanting.filter_map(|limited| Some(limited.budget.as_ref()?.wait_ms()));
-        waits.min().map(|wait_ms| wait_ms.max(GATHER_MS))
+        let throttled = self.limited.values().filter(|limited| limited.throttled);
+        let waits = throttled.filter_map(|limited| Some(limited.budget.as_ref()?.wait_ms()));
+        waits.min().map(|wait_ms| wait_ms.max(MIN_WAIT_MS))
     }
 }
 
@@ -136,61 +139,73 @@ mod tests {
 
     const TYPE: &str = "T";
 
-    fn rates(per_second: Option<u32>, concurrent: Option<u32>) -> Rates {
+    fn rates(per_second: Option<u32>, concurrent: Option<u32>) -> RateLimits {
         let limits = Limits {
             max_calls_per_second: per_second,
             max_concurrent_calls: concurrent,
             ..Limits::default()
         };
-        Rates::of([(TYPE, limits), ("Free", Limits::default())].into_iter())
+        RateLimits::from_limits([(TYPE, limits), ("Free", Limits::default())].into_iter())
     }
 
-    /// Begins what may begin now; returns how many that is.
-    fn begin(rates: &mut Rates, now_ms: u64) -> usize {
+    /// Starts as many actions as the limits allow, and returns their number.
+    fn begin(rates: &mut RateLimits, now_ms: u64) -> usize {
         rates.refill(now_ms);
         let mut begun = 0;
-        while rates.room(TYPE) > 0 {
+        while rates.allowance(TYPE) > 0 {
             rates.spend(TYPE);
-            rates.began(TYPE);
+            rates.action_started(TYPE);
             begun += 1;
         }
         begun
     }
 
     #[test]
-    fn a_type_keeps_to_its_rate_and_says_when_it_goes_on() {
+    fn rate_limit_is_enforced_and_reports_wait_time() {
         let mut rates = rates(Some(10), None);
-        assert_eq!(begin(&mut rates, 0), 10, "a second's worth at once");
+        assert_eq!(
+            begin(&mut rates, 0),
+            10,
+            "the initial burst is one second of budget"
+        );
         assert_eq!(rates.wait_ms(), Some(100));
         assert_eq!(begin(&mut rates, 99), 0);
         assert_eq!(begin(&mut rates, 350), 3);
-        assert_eq!(begin(&mut rates, 60_000), 10, "and no more after a rest");
+        assert_eq!(
+            begin(&mut rates, 60_000),
+            10,
+            "idle time does not increase the burst"
+        );
         rates.refill(70_000);
-        assert_eq!(rates.wait_ms(), None, "nobody waits");
-        assert_eq!(rates.room("Free"), usize::MAX);
+        assert_eq!(rates.wait_ms(), None, "no work is throttled");
+        assert_eq!(rates.allowance("Free"), usize::MAX);
     }
 
     #[test]
-    fn a_type_keeps_to_its_number_at_a_time() {
+    fn concurrency_limit_is_enforced() {
         let mut rates = rates(None, Some(2));
         assert_eq!(begin(&mut rates, 0), 2);
         assert_eq!(begin(&mut rates, 60_000), 0);
-        assert_eq!(rates.wait_ms(), None, "time alone does not help");
-        rates.ended(TYPE);
+        assert_eq!(
+            rates.wait_ms(),
+            None,
+            "waiting does not lift a concurrency limit"
+        );
+        rates.action_ended(TYPE);
         assert_eq!(begin(&mut rates, 60_000), 1);
     }
 
     #[test]
-    fn a_declared_type_may_get_another_limit_while_it_is_under_way() {
-        let mut rates = Rates::default();
-        let limits = |most| Limits {
-            max_concurrent_calls: most,
+    fn worker_type_limit_can_change_while_actions_run() {
+        let mut rates = RateLimits::default();
+        let limits = |max| Limits {
+            max_concurrent_calls: max,
             ..Limits::default()
         };
         rates.declare(TYPE, limits(None));
         rates.refill(0);
-        assert_eq!(rates.room(TYPE), usize::MAX);
-        rates.began(TYPE);
+        assert_eq!(rates.allowance(TYPE), usize::MAX);
+        rates.action_started(TYPE);
         rates.declare(TYPE, limits(Some(3)));
         assert_eq!(begin(&mut rates, 0), 2);
     }

@@ -1,7 +1,7 @@
-//! Takes results from engines and proposes them, batch after batch.
+//! Batches the action results received from engines and proposes them.
 //!
-//! Judges nothing: whether a result counts is decided in the state machine. An engine is told "applied" only when
-//! it is; whatever else becomes of a batch, the engine sends it again.
+//! The state machine decides whether a result is valid. A batch is acknowledged only after it has
+//! been applied; in every other case the engine resends it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,68 +18,73 @@ use futures_util::stream::FuturesUnordered;
 use prost::Message;
 use tokio::sync::mpsc;
 
-use crate::lease::hub::{Hub, Intake};
+use crate::lease::hub::{EngineHub, ReceivedResults};
 
-/// Results in one log entry, at most: a few milliseconds of `apply`.
+/// Maximum number of results per log entry. Applying this many takes a few milliseconds.
 const MAX_ENTRY_RESULTS: usize = 512;
-/// Bytes in one log entry, at most, unless one batch alone is larger.
+/// Maximum size of a log entry in bytes, unless a single batch is larger.
 const MAX_ENTRY_BYTES: usize = 512 * 1_024;
-/// Entries proposed and not yet applied, at most. Few, so that what comes in meanwhile shares an entry.
+/// Maximum number of proposed but unapplied entries. Kept small so that results arriving in the
+/// meantime are combined into one entry.
 const MAX_PENDING_ENTRIES: usize = 2;
 
-/// Before an engine is told to send results again: a quorum that was lost is not back at once.
-const AGAIN: Duration = Duration::from_millis(100);
+/// Delay before an engine is asked to resend results, because a lost quorum takes time to recover.
+const RESEND_DELAY: Duration = Duration::from_millis(100);
 
-/// Proposes what comes in for as long as the leadership lasts.
+/// Proposes incoming results until the leadership ends.
 pub(super) async fn run(
     replica: Replica,
     leadership: Leadership,
-    hub: Arc<Hub>,
-    mut intake: mpsc::Receiver<Intake>,
+    hub: Arc<EngineHub>,
+    mut intake: mpsc::Receiver<ReceivedResults>,
 ) -> Result<(), ProposeError> {
     let mut pending = FuturesUnordered::new();
     loop {
         tokio::select! {
-            Some((answers, applied)) = pending.next(), if !pending.is_empty() => {
-                let answers: Vec<(EngineRef, u64)> = answers;
+            Some((acks, applied)) = pending.next(), if !pending.is_empty() => {
+                let acks: Vec<(EngineRef, u64)> = acks;
                 failpoint::pass(Failpoint::ReportDecided);
-                for (engine, sequence) in answers {
-                    hub.answer_results(engine, sequence, applied);
+                for (engine, sequence) in acks {
+                    hub.acknowledge_results(engine, sequence, applied);
                 }
             }
             first = intake.recv(), if pending.len() < MAX_PENDING_ENTRIES => {
                 let Some(first) = first else { return Ok(()) };
-                let entry = gather(first, &mut intake);
+                let entry = collect_entry(first, &mut intake);
                 let command = CommandKind::Report { items: entry.items };
-                let answers = entry.answers;
+                let acks = entry.acks;
                 failpoint::pass(Failpoint::ReportReceived);
                 let submitted = replica.submit(&leadership, command).await?;
                 pending.push(async move {
                     let committed = submitted.committed().await;
                     if let Err(error) = &committed {
-                        anneal_telemetry::debug!(%error, "results were not applied");
-                        // They come again as soon as this is told.
-                        tokio::time::sleep(AGAIN).await;
+                        anneal_telemetry::debug!(%error, "failed to apply action results");
+                        // The engine resends as soon as it receives the response, so delay the
+                        // response.
+                        tokio::time::sleep(RESEND_DELAY).await;
                     }
-                    (answers, committed.is_ok())
+                    (acks, committed.is_ok())
                 });
             }
         }
     }
 }
 
-/// What one log entry will hold, and whom to answer.
-struct Entry {
+/// The results for one log entry, and the batches to acknowledge afterwards.
+struct ReportEntry {
     items: Vec<ReportItem>,
-    answers: Vec<(EngineRef, u64)>,
+    acks: Vec<(EngineRef, u64)>,
     bytes: usize,
 }
 
-/// The first batch and whatever else has come in.
-fn gather(first: Intake, intake: &mut mpsc::Receiver<Intake>) -> Entry {
-    let mut entry = Entry {
+/// Combines `first` with any other queued batches, up to the entry limits.
+fn collect_entry(
+    first: ReceivedResults,
+    intake: &mut mpsc::Receiver<ReceivedResults>,
+) -> ReportEntry {
+    let mut entry = ReportEntry {
         items: Vec::new(),
-        answers: Vec::new(),
+        acks: Vec::new(),
         bytes: 0,
     };
     entry.add(first);
@@ -92,23 +97,24 @@ fn gather(first: Intake, intake: &mut mpsc::Receiver<Intake>) -> Entry {
     entry
 }
 
-impl Entry {
-    fn add(&mut self, batch: Intake) {
-        self.answers.push((batch.engine, batch.sequence));
+impl ReportEntry {
+    fn add(&mut self, batch: ReceivedResults) {
+        self.acks.push((batch.engine, batch.sequence));
         for report in batch.reports {
             self.bytes += report.len();
-            match read(report) {
+            match decode_report(report) {
                 Ok(item) => self.items.push(item),
-                // Sending it again would not mend it; its action stays in flight until its engine is expired.
+                // Resending cannot fix a malformed result. The action stays in flight until its
+                // engine expires.
                 Err(error) => {
-                    anneal_telemetry::error!(engine = %batch.engine, %error, "a result can't be read");
+                    anneal_telemetry::error!(engine = %batch.engine, %error, "failed to decode action result");
                 }
             }
         }
     }
 }
 
-fn read(report: bytes::Bytes) -> Result<ReportItem, DecodeError> {
+fn decode_report(report: bytes::Bytes) -> Result<ReportItem, DecodeError> {
     let report = anneal_proto::log::v1::Report::decode(report)?;
     codec::read_report(report)
 }

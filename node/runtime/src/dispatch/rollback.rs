@@ -1,7 +1,7 @@
-//! Automatic rollback: a stack that is marked as due gets its rollback proposed.
+//! Proposes an automatic rollback for each stack that is marked as due for one.
 //!
-//! Only finds the stacks and keeps at it. How the rollback is computed is not known here; whether it is still
-//! wanted is decided in the state machine.
+//! This module only finds such stacks and retries. `AutoReviser` computes the rollback, and the
+//! state machine checks that it is still needed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,62 +9,66 @@ use std::time::Duration;
 
 use anneal_statemachine::event::{Event, EventKind};
 use anneal_statemachine::id::StackId;
-use anneal_statemachine::outcome::StackStops;
-use anneal_statemachine::row::Stop;
+use anneal_statemachine::outcome::StackBlocker;
+use anneal_statemachine::row::StopReason;
 use anneal_statemachine::view::StackView;
 use anneal_store::replica::{Leadership, Replica};
 use async_trait::async_trait;
 use tokio::sync::broadcast;
 use tokio::time::Instant;
 
-/// After a failed attempt: a person may have to mend something, and nothing else waits for it.
-const AGAIN: Duration = Duration::from_secs(1);
+/// Delay after a failed attempt. The failure may need operator action, and the delay blocks no
+/// other work.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// Computes and proposes revisions that nobody asks for by a call.
+/// Computes and proposes the revisions that the cluster creates automatically.
 #[async_trait]
-pub trait Revise: Send + Sync {
-    /// The rollback to a stack's last settled revision. Returns once it is decided, whatever the decision.
+pub trait AutoReviser: Send + Sync {
+    /// Proposes a rollback to the stack's last settled revision. Returns once the proposal is
+    /// committed, whether it was accepted or rejected.
     ///
     /// # Errors
-    /// If it could not be computed or decided; in words, for the log.
+    ///
+    /// Returns a message for the log if the rollback could not be computed or committed.
     async fn roll_back(&self, leadership: &Leadership, stack: StackId) -> Result<(), String>;
 
-    /// The same declaration, if values are known by now that say which resources there are. Whether that is decided: what else
-    /// changes the stack may have to come to its end first.
+    /// Recompiles the stack's current template with the deferred values that are now known. Returns
+    /// `false` if another change to the stack has to finish first.
     ///
     /// # Errors
-    /// If it could not be computed or decided; in words, for the log.
+    ///
+    /// Returns a message for the log if the revision could not be computed or committed.
     async fn expand(&self, leadership: &Leadership, stack: StackId) -> Result<bool, String>;
 }
 
-/// Rolls back what is due for as long as the leadership lasts.
+/// Rolls back due stacks until the leadership ends.
 pub(super) async fn run(
     replica: Replica,
     leadership: Leadership,
-    rollbacks: Arc<dyn Revise>,
+    rollbacks: Arc<dyn AutoReviser>,
 ) -> Result<(), String> {
     let mut changes = replica.changes();
     let mut due: BTreeSet<StackId> = all_due(&replica);
-    let mut resting: BTreeMap<StackId, Instant> = BTreeMap::new();
+    let mut backoffs: BTreeMap<StackId, Instant> = BTreeMap::new();
     loop {
         let now = Instant::now();
-        resting.retain(|stack, until| *until > now && due.contains(stack));
-        for stack in ready(&replica, &mut due) {
-            if resting.contains_key(&stack) {
+        backoffs.retain(|stack, until| *until > now && due.contains(stack));
+        for stack in ready_for_rollback(&replica, &mut due) {
+            if backoffs.contains_key(&stack) {
                 continue;
             }
             anneal_telemetry::info!(%stack, "rolling back");
             if let Err(error) = rollbacks.roll_back(&leadership, stack).await {
-                anneal_telemetry::warn!(%stack, error, "the rollback was not decided; trying again");
-                resting.insert(stack, Instant::now() + AGAIN);
+                anneal_telemetry::warn!(%stack, error, "failed to commit rollback; retrying");
+                backoffs.insert(stack, Instant::now() + RETRY_DELAY);
             }
         }
-        let rested = resting.values().min().copied();
+        let next_retry = backoffs.values().min().copied();
         tokio::select! {
-            () = tokio::time::sleep_until(rested.unwrap_or(now)), if rested.is_some() => {}
-            seen = changes.recv() => match seen {
+            () = tokio::time::sleep_until(next_retry.unwrap_or(now)), if next_retry.is_some() => {}
+            received = changes.recv() => match received {
                 Ok(changes) if !changes.all => {
-                    let halted = changes.events.iter().filter(|event| halts(event));
+                    let halted = changes.events.iter().filter(|event| may_trigger_rollback(event));
                     due.extend(halted.filter_map(|event| event.stack));
                 }
                 Ok(_) | Err(broadcast::error::RecvError::Lagged(_)) => due = all_due(&replica),
@@ -74,25 +78,26 @@ pub(super) async fn run(
     }
 }
 
-/// Those of the due that may go back now. What is due and paused, or has not been taken in yet, stays in the set: its
-/// time comes with some later entry. What is due no more leaves it.
-fn ready(replica: &Replica, due: &mut BTreeSet<StackId>) -> Vec<StackId> {
+/// Returns the stacks in `due` that can be rolled back now, and removes stacks that are no longer
+/// due. A stack that is paused or still has a pending change stays in the set, and is checked again
+/// after a later entry.
+fn ready_for_rollback(replica: &Replica, due: &mut BTreeSet<StackId>) -> Vec<StackId> {
     replica.read(|machine| {
         due.retain(|stack| machine.stack(*stack).is_some_and(|stack| is_due(&stack)));
-        let goes = |stack: &&StackId| {
-            let stops = machine.stack(**stack).and_then(|stack| stack.stops);
-            stops == Some(StackStops::RollbackDue)
+        let can_start = |stack: &&StackId| {
+            let stops = machine.stack(**stack).and_then(|stack| stack.blocker);
+            stops == Some(StackBlocker::RollbackDue)
         };
-        due.iter().filter(goes).copied().collect()
+        due.iter().filter(can_start).copied().collect()
     })
 }
 
-fn halts(event: &Event) -> bool {
+fn may_trigger_rollback(event: &Event) -> bool {
     matches!(event.kind, EventKind::Halted | EventKind::Failed)
 }
 
 fn is_due(stack: &StackView<'_>) -> bool {
-    stack.row.stop == Some(Stop::RollbackDue)
+    stack.row.stop == Some(StopReason::RollbackDue)
 }
 
 fn all_due(replica: &Replica) -> BTreeSet<StackId> {

@@ -1,7 +1,8 @@
-//! Which work goes to which engine next: one batch, decided from the state as it is.
+//! Selects the next batch of work, and an engine for each item.
 //!
-//! Decides, and performs nothing. It may be wrong about anything but its own memory of what is under way:
-//! the state machine checks each item. Work per decision is in proportion to what it takes, not to what is ready.
+//! Selection has no side effects outside the `Selector`. Its view may be stale, except for its own
+//! record of pending proposals, so the state machine validates every item. The cost of a selection
+//! is proportional to the work selected, not to the total amount of ready work.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::ops::Bound;
@@ -16,322 +17,333 @@ use anneal_statemachine::view::{Chunk, Work, WorkView};
 
 pub use super::candidate::Candidate;
 use super::candidate::Candidates;
-use super::load::{Loads, Weight};
-use super::overdue::Overdue;
-use super::rate::Rates;
+use super::load::{EngineLoads, LoadKind};
+use super::overdue::OverdueQueue;
+use super::rate::RateLimits;
+use super::round_robin::RoundRobin;
 use super::small_stacks::SmallStacks;
-use super::turns::Turns;
 
-/// Items in one log entry, at most: some milliseconds of `apply`, and some tens of KiB.
+/// Maximum number of assignments per log entry. A full batch is tens of KiB and takes a few
+/// milliseconds to apply.
 pub const MAX_BATCH_ITEMS: usize = 256;
-/// Steps of one chunk, at most: what is lost with its engine is looked at one by one.
+/// Maximum number of steps in a chunk. If the engine dies, every step has to be probed
+/// individually.
 pub const MAX_CHUNK_STEPS: usize = 64;
-/// Work that may be passed over for want of an engine before a stack's turn ends; the next turn goes on from there.
-const MAX_PASSED_OVER: usize = 256;
-/// The same over all stacks before the decision ends: it is made under the state's lock, and the next one goes on with the
-/// stack whose turn it is then.
-const MAX_PASSED_OVER_IN_ALL: usize = 1_024;
-/// A resource with more dependents than this is no link of a chain: they are better spread over engines.
-const MAX_FOLLOWED: usize = MAX_CHUNK_STEPS;
-/// Of what engines carry of inline actions, this part may be a stack's while a small one has work, too: it is what that waits for.
-const PART_IN_COMPANY: u64 = 4;
-/// How long a call may take if neither the resource nor its type says: an hour, as Heat gives a whole stack.
-const CALL_TIME_MS: u64 = 60 * 60 * 1_000;
+/// Maximum number of items skipped for lack of an engine before a stack's turn ends. The next turn
+/// resumes from that position.
+const MAX_SKIPPED_PER_TURN: usize = 256;
+/// Maximum number of items skipped across all stacks before a selection ends. This bounds how long
+/// the state lock is held. The next selection resumes with the next stack.
+const MAX_SKIPPED_PER_SELECTION: usize = 1_024;
+/// A resource with more dependents than this does not extend a chunk, because spreading its
+/// dependents across engines is faster.
+const MAX_CHUNK_FAN_OUT: usize = MAX_CHUNK_STEPS;
+/// While a small stack is active, other stacks are each limited to `1 / CONTENDED_SHARE_DIVISOR` of
+/// the total inline capacity. This bounds the queue that the small stack waits behind.
+const CONTENDED_SHARE_DIVISOR: u64 = 4;
+/// Timeout for calls when neither the resource nor its type specifies a timeout. Matches Heat's
+/// default stack timeout of an hour.
+const DEFAULT_CALL_TIMEOUT_MS: u64 = 60 * 60 * 1_000;
 
-/// One item of a batch, with what to remember of it.
+/// A selected assignment, with the data needed to track its load.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Picked {
-    /// What is proposed.
+pub struct SelectedWork {
+    /// The assignment to propose.
     pub item: AssignItem,
-    /// The work that it takes.
     pub work: Work,
-    /// Its stack.
     pub stack: StackId,
-    /// Its type.
     pub type_name: Text,
-    /// What it costs its engine.
-    pub weight: Weight,
-    /// Its engine's load counts it. Of the calls of a chunk, which run one after the other, that is the first.
-    pub bears: bool,
-    /// When it was chosen.
-    pub since: Instant,
+    pub load_kind: LoadKind,
+    /// Whether this item counts towards its engine's load. The calls of a chunk run sequentially,
+    /// so only the first call counts.
+    pub counts_as_load: bool,
+    pub selected_at: Instant,
 }
 
-/// What is known of a type.
+/// Scheduling properties of a resource type.
 #[derive(Clone, Copy, Debug)]
-struct Kind {
-    weight: Weight,
-    time_ms: u64,
+struct TypeProfile {
+    load_kind: LoadKind,
+    timeout_ms: u64,
 }
 
-fn kind(schema: &TypeSchema) -> (Text, Kind) {
+fn type_profile(schema: &TypeSchema) -> (Text, TypeProfile) {
     let time = schema.default_timeout;
-    let time_ms = time.map_or(CALL_TIME_MS, |time| {
-        u64::try_from(time.as_millis()).unwrap_or(CALL_TIME_MS)
+    let time_ms = time.map_or(DEFAULT_CALL_TIMEOUT_MS, |time| {
+        u64::try_from(time.as_millis()).unwrap_or(DEFAULT_CALL_TIMEOUT_MS)
     });
-    let weight = match schema.capabilities.derived_id {
-        true => Weight::Inline,
-        false => Weight::Call,
+    let load_kind = match schema.capabilities.derived_id {
+        true => LoadKind::Inline,
+        false => LoadKind::Call,
     };
-    (schema.name.as_str().into(), Kind { weight, time_ms })
+    (
+        schema.name.as_str().into(),
+        TypeProfile {
+            load_kind,
+            timeout_ms: time_ms,
+        },
+    )
 }
 
-/// The memory between decisions.
+/// State that is carried from one selection to the next.
 pub struct Selector {
-    turns: Turns<StackId>,
-    overdue: Overdue<StackId>,
+    turns: RoundRobin<StackId>,
+    overdue: OverdueQueue<StackId>,
     small_stacks: SmallStacks<StackId>,
-    loads: Loads<EngineRef>,
-    rates: Rates,
-    /// Proposed, and not known to be decided.
-    under_way: HashSet<Work>,
-    under_way_in: BTreeMap<StackId, u64>,
-    /// Where the last turn of a stack ended.
+    loads: EngineLoads<EngineRef>,
+    rates: RateLimits,
+    /// Work that has been proposed but whose outcome is not yet known.
+    pending: HashSet<Work>,
+    pending_per_stack: BTreeMap<StackId, u64>,
+    /// The position at which each stack's last turn ended.
     cursors: BTreeMap<StackId, Work>,
-    kinds: HashMap<Text, Kind>,
-    cut_short: bool,
+    profiles: HashMap<Text, TypeProfile>,
+    truncated: bool,
 }
 
-/// What one decision goes by.
-pub(super) struct Moment<'a> {
-    /// The state.
+/// The inputs of one selection.
+pub(super) struct SelectionContext<'a> {
     pub machine: &'a StateMachine,
-    /// Its time now.
+    /// Current state time, in milliseconds.
     pub now_ms: u64,
-    /// The same moment by the clock of this member.
+    /// Current time on this member's monotonic clock.
     pub now: Instant,
-    /// Who takes work.
+    /// Engines that accept work.
     pub candidates: Candidates<'a>,
-    /// Work not to be proposed for now.
-    pub aside: &'a dyn Fn(Work) -> bool,
+    /// Returns `true` for work that must not be proposed yet.
+    pub is_excluded: &'a dyn Fn(Work) -> bool,
 }
 
 impl Selector {
-    /// A memory of nothing.
     pub fn new(registry: &Registry) -> Self {
         Self {
-            turns: Turns::default(),
-            overdue: Overdue::default(),
+            turns: RoundRobin::default(),
+            overdue: OverdueQueue::default(),
             small_stacks: SmallStacks::default(),
-            loads: Loads::default(),
-            rates: Rates::new(registry),
-            under_way: HashSet::new(),
-            under_way_in: BTreeMap::new(),
+            loads: EngineLoads::default(),
+            rates: RateLimits::new(registry),
+            pending: HashSet::new(),
+            pending_per_stack: BTreeMap::new(),
             cursors: BTreeMap::new(),
-            kinds: registry.schemas().map(kind).collect(),
-            cut_short: false,
+            profiles: registry.schemas().map(type_profile).collect(),
+            truncated: false,
         }
     }
 
-    /// A worker has this type.
+    /// Registers a type declared by a worker.
     pub fn declare(&mut self, schema: &TypeSchema) {
         self.rates.declare(&schema.name, schema.limits);
-        self.kinds.extend([kind(schema)]);
+        self.profiles.extend([type_profile(schema)]);
     }
 
-    /// The weight of an action of a type.
-    pub fn weight(&self, type_name: &str) -> Weight {
-        self.kinds
+    /// Returns the kind of load that actions of this type cause.
+    pub fn load_kind(&self, type_name: &str) -> LoadKind {
+        self.profiles
             .get(type_name)
-            .map_or(Weight::Call, |kind| kind.weight)
+            .map_or(LoadKind::Call, |kind| kind.load_kind)
     }
 
-    /// The engines that take work.
-    pub fn engines(&mut self, candidates: &[Candidate]) {
+    /// Sets the engines that accept work.
+    pub fn set_engines(&mut self, candidates: &[Candidate]) {
         let engines = candidates.iter();
         self.loads
-            .engines(engines.map(|found| (found.engine, found.row.capacity)));
+            .set_engines(engines.map(|found| (found.engine, found.row.capacity)));
     }
 
-    /// An action of a type is under way.
-    pub fn began(&mut self, type_name: &str) {
-        self.rates.began(type_name);
+    /// Counts a started action against its type's concurrency limit.
+    pub fn action_started(&mut self, type_name: &str) {
+        self.rates.action_started(type_name);
     }
 
-    /// It has ended.
-    pub fn ended(&mut self, type_name: &str) {
-        self.rates.ended(type_name);
+    /// Releases a finished action from its type's concurrency limit.
+    pub fn action_ended(&mut self, type_name: &str) {
+        self.rates.action_ended(type_name);
     }
 
-    /// An engine has more to bear.
-    pub fn load(&mut self, engine: EngineRef, weight: Weight) {
-        self.loads.add(engine, weight);
+    /// Adds one action to the engine's load.
+    pub fn add_load(&mut self, engine: EngineRef, load_kind: LoadKind) {
+        self.loads.add(engine, load_kind);
     }
 
-    /// An engine has less to bear.
-    pub fn unload(&mut self, engine: EngineRef, weight: Weight) {
-        self.loads.remove(engine, weight);
+    /// Removes one action from the engine's load.
+    pub fn remove_load(&mut self, engine: EngineRef, load_kind: LoadKind) {
+        self.loads.remove(engine, load_kind);
     }
 
-    /// So many calls of an engine only wait.
-    pub fn waits(&mut self, engine: EngineRef, waiting: u32) {
-        self.loads.waits(engine, waiting);
+    /// Records how many of the engine's calls are only waiting.
+    pub fn set_waiting_calls(&mut self, engine: EngineRef, waiting: u32) {
+        self.loads.set_waiting_calls(engine, waiting);
     }
 
-    /// An inline action of an engine has ended now.
-    pub fn took(&mut self, engine: EngineRef, since: Instant, now: Instant) {
+    /// Records the completion of an inline action that was selected at `since`.
+    pub fn record_completion(&mut self, engine: EngineRef, since: Instant, now: Instant) {
         self.loads
-            .took(engine, now.saturating_duration_since(since), now);
+            .record_round_trip(engine, now.saturating_duration_since(since), now);
     }
 
-    /// How long until the rate of some type, for which ready work waits, lets more of it begin.
+    /// Returns the time until a rate limit allows more ready work to start.
     pub fn rate_wait_ms(&self) -> Option<u64> {
         self.rates.wait_ms()
     }
 
-    /// The next batch; empty if nothing can be given to anybody now.
-    pub(super) fn decide(&mut self, moment: &Moment<'_>) -> Vec<Picked> {
-        self.engines(moment.candidates.all());
-        self.rates.refill(moment.now_ms);
-        self.cut_short = false;
-        self.overdue.begin();
-        let carried = self.loads.most_inline();
+    /// Selects the next batch. The batch is empty if no work can be assigned right now.
+    pub(super) fn select_batch(&mut self, ctx: &SelectionContext<'_>) -> Vec<SelectedWork> {
+        self.set_engines(ctx.candidates.all());
+        self.rates.refill(ctx.now_ms);
+        self.truncated = false;
+        self.overdue.start_selection();
+        let inline_capacity = self.loads.total_inline_window();
         let mut batch = Batch {
-            share: (carried / PART_IN_COMPANY).max(MAX_CHUNK_STEPS as u64),
+            share: (inline_capacity / CONTENDED_SHARE_DIVISOR).max(MAX_CHUNK_STEPS as u64),
             ..Batch::default()
         };
-        let mut spent = BTreeSet::new();
-        let mut open = self.open_types(moment);
-        while batch.picked.len() < MAX_BATCH_ITEMS && self.any_room() {
-            if batch.passed_over >= MAX_PASSED_OVER_IN_ALL {
-                self.cut_short = true;
+        let mut exhausted = BTreeSet::new();
+        let mut open = self.assignable_types(ctx);
+        while batch.picked.len() < MAX_BATCH_ITEMS && self.has_capacity() {
+            if batch.skipped >= MAX_SKIPPED_PER_SELECTION {
+                self.truncated = true;
                 break;
             }
-            let overdue_first = batch.passed_over < MAX_PASSED_OVER_IN_ALL / 2;
-            let Some((stack, credit)) = self.next_turn(moment, &open, &spent, overdue_first) else {
+            let overdue_first = batch.skipped < MAX_SKIPPED_PER_SELECTION / 2;
+            let Some((stack, credit)) = self.next_turn(ctx, &open, &exhausted, overdue_first)
+            else {
                 break;
             };
             let before = batch.picked.len();
-            batch.wanting.clear();
-            let more = self.turn(moment, stack, credit, &mut batch);
+            batch.starved.clear();
+            let more = self.serve_stack(ctx, stack, credit, &mut batch);
             let taken = &batch.picked[before..];
             let took = i64::try_from(taken.len()).unwrap_or(i64::MAX);
-            self.turns.took(stack, credit, took);
-            if took > 0 && is_small(moment, stack) {
-                self.small_stacks.served(stack, moment.now);
+            self.turns.charge(stack, credit, took);
+            if took > 0 && is_small(ctx, stack) {
+                self.small_stacks.served(stack, ctx.now);
             }
-            let got = |weight: &Weight| taken.iter().any(|picked| picked.weight == *weight);
-            if !batch.wanting.iter().all(got) {
-                self.overdue.passed_over(stack);
+            let got =
+                |load_kind: &LoadKind| taken.iter().any(|picked| picked.load_kind == *load_kind);
+            if !batch.starved.iter().all(got) {
+                self.overdue.enqueue(stack);
             }
             if !more {
-                spent.insert(stack);
+                exhausted.insert(stack);
             }
             let is_touched = |name: &Text| taken.iter().any(|picked| picked.type_name == *name);
-            open.retain(|name| (took > 0 && !is_touched(name)) || self.has_room(moment, name));
+            open.retain(|name| {
+                (took > 0 && !is_touched(name)) || self.has_capacity_for_type(ctx, name)
+            });
         }
         batch.picked
     }
 
-    /// The types of what waits, as far as anybody has room for them: however many stacks wait for the others, none of these is
-    /// looked at.
-    fn open_types<'a>(&mut self, moment: &Moment<'a>) -> Vec<&'a Text> {
-        let waiting = moment.machine.waiting_types();
-        waiting.filter(|name| self.has_room(moment, name)).collect()
+    /// Returns the types of pending work for which some engine has capacity. Stacks that only have
+    /// work of other types are never visited, regardless of their number.
+    fn assignable_types<'a>(&mut self, ctx: &SelectionContext<'a>) -> Vec<&'a Text> {
+        let waiting = ctx.machine.waiting_types();
+        waiting
+            .filter(|name| self.has_capacity_for_type(ctx, name))
+            .collect()
     }
 
-    fn has_room(&mut self, moment: &Moment<'_>, type_name: &Text) -> bool {
-        let weight = self.weight(type_name);
+    fn has_capacity_for_type(&mut self, ctx: &SelectionContext<'_>, type_name: &Text) -> bool {
+        let load_kind = self.load_kind(type_name);
         let offers = |engine: &EngineRef| {
-            let candidate = moment.candidates.get(*engine);
+            let candidate = ctx.candidates.get(*engine);
             candidate.is_some_and(|it| it.offers(type_name))
         };
-        self.rates.room(type_name) > 0 && self.loads.lightest(weight, offers).is_some()
+        self.rates.allowance(type_name) > 0 && self.loads.least_loaded(load_kind, offers).is_some()
     }
 
-    /// Whose turn it is, and how much of it is left. Those that nobody has room for whatever becomes free must not keep
-    /// the others from their turns: they come first for half of a decision at most.
+    /// Returns the next stack to serve and its credit. Overdue stacks go first, but only for half
+    /// of a selection, so that stacks whose work never fits cannot starve the rest.
     fn next_turn(
         &mut self,
-        moment: &Moment<'_>,
+        ctx: &SelectionContext<'_>,
         open: &[&Text],
-        spent: &BTreeSet<StackId>,
+        exhausted: &BTreeSet<StackId>,
         overdue_first: bool,
     ) -> Option<(StackId, i64)> {
         while overdue_first && let Some(stack) = self.overdue.next() {
-            let mut ready = moment.machine.ready_in(stack, moment.now_ms);
-            if !spent.contains(&stack) && ready.next().is_some() {
+            let mut ready = ctx.machine.ready_in(stack, ctx.now_ms);
+            if !exhausted.contains(&stack) && ready.next().is_some() {
                 return Some((stack, self.turns.out_of_turn(stack)));
             }
         }
         self.turns.next(|beyond: Bound<StackId>| {
             let next = open.iter().filter_map(|type_name| {
                 let beyond = (beyond, Bound::Unbounded);
-                let mut ready = moment
-                    .machine
-                    .ready_stacks_with(type_name, beyond, moment.now_ms);
-                ready.find(|stack| !spent.contains(stack))
+                let mut ready = ctx.machine.ready_stacks_with(type_name, beyond, ctx.now_ms);
+                ready.find(|stack| !exhausted.contains(stack))
             });
             next.min()
         })
     }
 
-    /// A proposal was decided, or came to nothing: its work may be proposed again if it is still ready. The
-    /// load stays with those that were given.
-    pub fn decided(&mut self, picked: &Picked, given: bool) {
-        self.under_way.remove(&picked.work);
-        if let Some(count) = self.under_way_in.get_mut(&picked.stack) {
+    /// Records the outcome of a proposed item, which allows the work to be proposed again if it is
+    /// still ready. The item's load is released unless it was accepted.
+    pub fn on_outcome(&mut self, picked: &SelectedWork, accepted: bool) {
+        self.pending.remove(&picked.work);
+        if let Some(count) = self.pending_per_stack.get_mut(&picked.stack) {
             *count -= 1;
             if *count == 0 {
-                self.under_way_in.remove(&picked.stack);
+                self.pending_per_stack.remove(&picked.stack);
             }
         }
-        if given {
+        if accepted {
             return;
         }
-        self.ended(&picked.type_name);
-        if picked.bears {
-            self.unload(picked.item.engine, picked.weight);
+        self.action_ended(&picked.type_name);
+        if picked.counts_as_load {
+            self.remove_load(picked.item.engine, picked.load_kind);
         }
     }
 
-    /// Whether the last decision left ready work unseen behind such that nobody can take: another should follow soon,
-    /// even if nothing changes.
-    pub fn was_cut_short(&self) -> bool {
-        self.cut_short
+    /// Returns whether the last selection stopped early after skipping too much unassignable work.
+    /// If so, another selection should follow soon, even without a state change.
+    pub fn was_truncated(&self) -> bool {
+        self.truncated
     }
 
-    fn any_room(&self) -> bool {
-        self.loads.any_room(Weight::Call) || self.loads.any_room(Weight::Inline)
+    fn has_capacity(&self) -> bool {
+        self.loads.has_capacity(LoadKind::Call) || self.loads.has_capacity(LoadKind::Inline)
     }
 
-    /// One stack's turn; false if there is nothing more to take from it for now.
-    fn turn(
+    /// Selects work from one stack. Returns `false` if the stack has no more assignable work for
+    /// now.
+    fn serve_stack(
         &mut self,
-        moment: &Moment<'_>,
+        ctx: &SelectionContext<'_>,
         stack: StackId,
         credit: i64,
         batch: &mut Batch,
     ) -> bool {
-        if !self.any_room_for(moment, stack, batch) {
+        if !self.has_capacity_for_stack(ctx, stack, batch) {
             return false;
         }
-        let allowance = self.allowance(moment, stack, batch.share);
+        let allowance = self.allowance(ctx, stack, batch.share);
         let mut allowance = allowance.min(credit.unsigned_abs());
-        let mut passed_over = 0;
+        let mut skipped = 0;
         let mut last_seen = None;
         let mut last_taken = None;
         let from = self.cursors.get(&stack).copied();
-        let beyond = moment.machine.ready_after(stack, moment.now_ms, from);
-        // Once around: what lies before where the last turn ended comes last.
-        let around = moment.machine.ready_in(stack, moment.now_ms);
+        let beyond = ctx.machine.ready_after(stack, ctx.now_ms, from);
+        // Wrap around once: work before the cursor comes last.
+        let around = ctx.machine.ready_in(stack, ctx.now_ms);
         let around = around.take_while(|work| from.is_some_and(|from| *work <= from));
         let mut all = beyond.chain(around);
         let ended = loop {
             if allowance == 0
-                || passed_over >= MAX_PASSED_OVER
+                || skipped >= MAX_SKIPPED_PER_TURN
                 || batch.picked.len() >= MAX_BATCH_ITEMS
             {
                 break false;
             }
             let Some(work) = all.next() else { break true };
-            if self.under_way.contains(&work) || (moment.aside)(work) {
+            if self.pending.contains(&work) || (ctx.is_excluded)(work) {
                 continue;
             }
             last_seen = Some(work);
-            let taken = self.take(moment, work, batch);
+            let taken = self.select_work(ctx, work, batch);
             if taken == 0 {
-                passed_over += 1;
+                skipped += 1;
             } else {
                 last_taken = Some(work);
                 allowance = allowance.saturating_sub(taken);
@@ -341,95 +353,105 @@ impl Selector {
             Some(work) => self.cursors.insert(stack, work),
             None => self.cursors.remove(&stack),
         };
-        batch.passed_over += passed_over;
-        if !ended && passed_over >= MAX_PASSED_OVER {
-            self.cut_short = true;
+        batch.skipped += skipped;
+        if !ended && skipped >= MAX_SKIPPED_PER_TURN {
+            self.truncated = true;
         }
         !ended && last_taken.is_some()
     }
 
-    /// Whether any engine at all has room for any type of what is ready in a stack. Without, no piece of it need be looked at.
-    fn any_room_for(&mut self, moment: &Moment<'_>, stack: StackId, batch: &mut Batch) -> bool {
-        for type_name in moment.machine.ready_types(stack) {
-            if self.has_room(moment, type_name) {
+    /// Returns whether any engine has capacity for any type that is ready in `stack`. If not, the
+    /// stack's work items need not be examined.
+    fn has_capacity_for_stack(
+        &mut self,
+        ctx: &SelectionContext<'_>,
+        stack: StackId,
+        batch: &mut Batch,
+    ) -> bool {
+        for type_name in ctx.machine.ready_types(stack) {
+            if self.has_capacity_for_type(ctx, type_name) {
                 return true;
             }
-            batch.wanting.insert(self.weight(type_name));
+            batch.starved.insert(self.load_kind(type_name));
         }
         false
     }
 
-    /// How many more actions a stack may have at once.
-    fn allowance(&self, moment: &Moment<'_>, stack: StackId, share: u64) -> u64 {
-        let Some(view) = moment.machine.stack(stack) else {
+    /// Returns how many more concurrent actions the stack may start.
+    fn allowance(&self, ctx: &SelectionContext<'_>, stack: StackId, share: u64) -> u64 {
+        let Some(view) = ctx.machine.stack(stack) else {
             return 0;
         };
-        let under_way = self.under_way_in.get(&stack).copied().unwrap_or(0);
-        let most = view.row.options.parallelism.map_or(u64::MAX, u64::from);
-        let most = match self.leaves_room(moment, stack) {
-            true => most.min(share),
-            false => most,
+        let pending = self.pending_per_stack.get(&stack).copied().unwrap_or(0);
+        let limit = view.row.options.parallelism.map_or(u64::MAX, u64::from);
+        let limit = match self.is_share_limited(ctx, stack) {
+            true => limit.min(share),
+            false => limit,
         };
-        most.saturating_sub(view.running + under_way)
+        limit.saturating_sub(view.running + pending)
     }
 
-    /// It has a share only, for the sake of small ones. Calls hold nobody up: they wait for an outside world.
-    fn leaves_room(&self, moment: &Moment<'_>, stack: StackId) -> bool {
-        let is_inline = |type_name: &Text| self.weight(type_name) == Weight::Inline;
-        self.small_stacks.has(&stack, moment.now)
-            && moment.machine.ready_types(stack).all(is_inline)
+    /// Returns whether the stack is limited to a share of the inline capacity in favour of small
+    /// stacks. Provider calls are exempt: they wait for an external system and do not delay other
+    /// work.
+    fn is_share_limited(&self, ctx: &SelectionContext<'_>, stack: StackId) -> bool {
+        let is_inline = |type_name: &Text| self.load_kind(type_name) == LoadKind::Inline;
+        self.small_stacks.is_other_active(&stack, ctx.now)
+            && ctx.machine.ready_types(stack).all(is_inline)
     }
 
-    /// Takes a piece of work, and what may travel with it; returns how many items that is.
-    fn take(&mut self, moment: &Moment<'_>, work: Work, batch: &mut Batch) -> u64 {
-        let Some(view) = moment.machine.work(work) else {
+    /// Adds `work` to the batch, along with any dependent work that can run in the same chunk.
+    /// Returns the number of items added.
+    fn select_work(&mut self, ctx: &SelectionContext<'_>, work: Work, batch: &mut Batch) -> u64 {
+        let Some(view) = ctx.machine.work(work) else {
             return 0;
         };
-        if view.not_before_ms > moment.now_ms {
+        if view.not_before_ms > ctx.now_ms {
             return 0;
         }
-        let weight = self.weight(&view.type_name);
-        if self.rates.room(&view.type_name) == 0 {
-            batch.wanting.insert(weight);
+        let load_kind = self.load_kind(&view.type_name);
+        if self.rates.allowance(&view.type_name) == 0 {
+            batch.starved.insert(load_kind);
             return 0;
         }
-        let Some(candidate) = self.lightest(moment, &view, weight) else {
-            batch.wanting.insert(weight);
+        let Some(candidate) = self.least_loaded(ctx, &view, load_kind) else {
+            batch.starved.insert(load_kind);
             return 0;
         };
         let engine = candidate.engine;
         let room = MAX_BATCH_ITEMS - batch.picked.len();
-        let followers = self.followers(moment, &view, candidate, room.min(MAX_CHUNK_STEPS));
+        let followers = self.followers(ctx, &view, candidate, room.min(MAX_CHUNK_STEPS));
         let chunk = (!followers.is_empty()).then(|| batch.next_chunk());
         let steps = 1 + followers.len() as u64;
         let mut calls = 0;
         for step in std::iter::once(view).chain(followers) {
-            let weight = self.weight(&step.type_name);
-            calls += u32::from(weight == Weight::Call);
-            let bears = weight == Weight::Inline || calls == 1;
-            let picked = self.pick(moment, &step, engine, chunk, bears);
+            let load_kind = self.load_kind(&step.type_name);
+            calls += u32::from(load_kind == LoadKind::Call);
+            let counts_as_load = load_kind == LoadKind::Inline || calls == 1;
+            let picked = self.pick(ctx, &step, engine, chunk, counts_as_load);
             batch.picked.push(picked);
         }
         steps
     }
 
-    /// The least loaded engine with room that this fits.
-    fn lightest<'a>(
+    /// Returns the least loaded engine that has free capacity and matches the work.
+    fn least_loaded<'a>(
         &self,
-        moment: &Moment<'a>,
+        ctx: &SelectionContext<'a>,
         view: &WorkView,
-        weight: Weight,
+        load_kind: LoadKind,
     ) -> Option<&'a Candidate> {
-        let candidates = &moment.candidates;
+        let candidates = &ctx.candidates;
         let engine = match &view.host {
             Some(host) => {
                 let here = candidates.on_host(host).iter().filter(|it| it.fits(view));
-                self.loads.lightest_of(weight, here.map(|it| it.engine))
+                self.loads
+                    .least_loaded_of(load_kind, here.map(|it| it.engine))
             }
             None => {
                 let fits =
                     |engine: &EngineRef| candidates.get(*engine).is_some_and(|it| it.fits(view));
-                self.loads.lightest(weight, fits)
+                self.loads.least_loaded(load_kind, fits)
             }
         };
         engine.and_then(|engine| candidates.get(engine))
@@ -437,88 +459,89 @@ impl Selector {
 
     fn pick(
         &mut self,
-        moment: &Moment<'_>,
+        ctx: &SelectionContext<'_>,
         view: &WorkView,
         engine: EngineRef,
         chunk: Option<u32>,
-        bears: bool,
-    ) -> Picked {
-        let weight = self.weight(&view.type_name);
+        counts_as_load: bool,
+    ) -> SelectedWork {
+        let load_kind = self.load_kind(&view.type_name);
         let work = match view.work {
-            Work::Make(resource) => AssignWork::Make {
+            Work::Apply(resource) => AssignWork::Apply {
                 resource,
                 definition: view.definition,
             },
-            Work::Look(instance) => AssignWork::Look { instance },
+            Work::Probe(instance) => AssignWork::Probe { instance },
             Work::Delete(instance) => AssignWork::Delete { instance },
         };
         let kind_ms = self
-            .kinds
+            .profiles
             .get(&view.type_name)
-            .map_or(CALL_TIME_MS, |kind| kind.time_ms);
+            .map_or(DEFAULT_CALL_TIMEOUT_MS, |kind| kind.timeout_ms);
         let time_ms = view.timeout_ms.unwrap_or(kind_ms);
-        self.under_way.insert(view.work);
-        *self.under_way_in.entry(view.stack).or_default() += 1;
+        self.pending.insert(view.work);
+        *self.pending_per_stack.entry(view.stack).or_default() += 1;
         self.rates.spend(&view.type_name);
-        self.began(&view.type_name);
-        if bears {
-            self.load(engine, weight);
+        self.action_started(&view.type_name);
+        if counts_as_load {
+            self.add_load(engine, load_kind);
         }
-        Picked {
+        SelectedWork {
             item: AssignItem {
                 work,
                 engine,
-                not_after_ms: moment.now_ms.saturating_add(time_ms),
+                not_after_ms: ctx.now_ms.saturating_add(time_ms),
                 chunk,
             },
             work: view.work,
             stack: view.stack,
             type_name: view.type_name.clone(),
-            weight,
-            bears,
-            since: moment.now,
+            load_kind,
+            counts_as_load,
+            selected_at: ctx.now,
         }
     }
 
-    /// What travels in the same chunk after a first step, in order. Calls are walked one after the other, so only
-    /// a chain of them gains by it; inline actions gain in any shape.
+    /// Returns the steps that follow `first` in the same chunk, in execution order. Provider calls
+    /// in a chunk run sequentially, so they are only chunked if they form a chain. Inline actions
+    /// benefit from chunking in any graph shape.
     fn followers(
         &mut self,
-        moment: &Moment<'_>,
+        ctx: &SelectionContext<'_>,
         first: &WorkView,
         candidate: &Candidate,
-        most: usize,
+        limit: usize,
     ) -> Vec<WorkView> {
         let mut followers = Vec::new();
         if !first.chunkable {
             return followers;
         }
-        let parallelism = moment.machine.stack(first.stack);
+        let parallelism = ctx.machine.stack(first.stack);
         if parallelism.is_some_and(|stack| stack.row.options.parallelism.is_some()) {
             return followers;
         }
         let mut chunk = Chunk::default();
-        add(&mut chunk, first.work);
+        add_to_chunk(&mut chunk, first.work);
         let mut taken_of = BTreeMap::from([(first.type_name.clone(), 1)]);
         let mut tips = vec![first.work];
-        let calls = self.loads.free(&candidate.engine, Weight::Call) > 0;
-        let may_call = calls || self.weight(&first.type_name) == Weight::Call;
+        let calls = self.loads.free(&candidate.engine, LoadKind::Call) > 0;
+        let may_call = calls || self.load_kind(&first.type_name) == LoadKind::Call;
         while let Some(tip) = tips.pop() {
-            for next in after(moment.machine, &chunk, tip) {
-                let inline = self.weight(&next.type_name) == Weight::Inline;
-                if followers.len() + 1 >= most {
+            for next in next_steps(ctx.machine, &chunk, tip) {
+                let inline = self.load_kind(&next.type_name) == LoadKind::Inline;
+                if followers.len() + 1 >= limit {
                     return followers;
                 }
-                let taken = chunk_has(&chunk, next.work) || self.under_way.contains(&next.work);
+                let taken = chunk_has(&chunk, next.work) || self.pending.contains(&next.work);
                 if taken || !candidate.fits(&next) || !(inline || may_call) {
                     continue;
                 }
                 let taken = taken_of.entry(next.type_name.clone()).or_insert(0_usize);
-                if *taken >= self.rates.room(&next.type_name) {
+                if *taken >= self.rates.allowance(&next.type_name) {
                     continue;
                 }
                 *taken += 1;
-                add(&mut chunk, next.work);
+                add_to_chunk(&mut chunk, next.work);
                 tips.push(next.work);
                 followers.push(next);
                 if !inline {
@@ -530,16 +553,16 @@ impl Selector {
     }
 }
 
-/// A batch being put together.
+/// A batch under construction.
 #[derive(Default)]
 struct Batch {
-    picked: Vec<Picked>,
+    picked: Vec<SelectedWork>,
     chunks: u32,
-    passed_over: usize,
-    /// Inline actions that a stack may have while a small one has work, too.
+    skipped: usize,
+    /// Maximum number of inline actions per stack while a small stack is active.
     share: u64,
-    /// What there was no room for in the present turn.
-    wanting: BTreeSet<Weight>,
+    /// The kinds of load that lacked capacity during the current turn.
+    starved: BTreeSet<LoadKind>,
 }
 
 impl Batch {
@@ -549,9 +572,10 @@ impl Batch {
     }
 }
 
-/// Whether no more than a batch is left of a stack's work: its user waits for the way, not for the amount.
-fn is_small(moment: &Moment<'_>, stack: StackId) -> bool {
-    let view = moment.machine.stack(stack);
+/// Returns whether the stack's remaining work fits into one batch. The completion time of such a
+/// stack depends on latency rather than throughput.
+fn is_small(ctx: &SelectionContext<'_>, stack: StackId) -> bool {
+    let view = ctx.machine.stack(stack);
     view.is_some_and(|view| {
         let counts = view.counts;
         let left = counts.waiting + counts.ready + counts.in_flight + counts.unwanted;
@@ -559,26 +583,30 @@ fn is_small(moment: &Moment<'_>, stack: StackId) -> bool {
     })
 }
 
-fn add(chunk: &mut Chunk, work: Work) {
+fn add_to_chunk(chunk: &mut Chunk, work: Work) {
     match work {
-        Work::Make(resource) => chunk.add_create(resource),
+        Work::Apply(resource) => chunk.add_create(resource),
         Work::Delete(instance) => chunk.add_delete(instance),
-        Work::Look(_) => {}
+        Work::Probe(_) => {}
     }
 }
 
 fn chunk_has(chunk: &Chunk, work: Work) -> bool {
     match work {
-        Work::Make(resource) => chunk.has_create(resource),
+        Work::Apply(resource) => chunk.has_create(resource),
         Work::Delete(instance) => chunk.has_delete(instance),
-        Work::Look(_) => false,
+        Work::Probe(_) => false,
     }
 }
 
-fn after(machine: &StateMachine, chunk: &Chunk, tip: Work) -> Vec<WorkView> {
+fn next_steps(machine: &StateMachine, chunk: &Chunk, tip: Work) -> Vec<WorkView> {
     match tip {
-        Work::Make(resource) => {
-            if machine.required_by(resource).nth(MAX_FOLLOWED).is_some() {
+        Work::Apply(resource) => {
+            if machine
+                .required_by(resource)
+                .nth(MAX_CHUNK_FAN_OUT)
+                .is_some()
+            {
                 return Vec::new();
             }
             let mut found = machine.creates_after(chunk, resource);
@@ -586,7 +614,7 @@ fn after(machine: &StateMachine, chunk: &Chunk, tip: Work) -> Vec<WorkView> {
             found
         }
         Work::Delete(instance) => machine.deletes_after(chunk, instance),
-        Work::Look(_) => Vec::new(),
+        Work::Probe(_) => Vec::new(),
     }
 }
 

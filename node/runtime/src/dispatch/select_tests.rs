@@ -1,4 +1,4 @@
-//! What is picked, in which order, for whom: small states, made by commands.
+//! Tests for work selection, using small state machines built from commands.
 
 use anneal_provider::{Capabilities, Companion, Registry};
 use anneal_statemachine::command::{
@@ -15,22 +15,24 @@ const INLINE: &str = "OS::Heat::None";
 const CALL: &str = "Anneal::File";
 const LIMITED: &str = "Anneal::Http";
 
-struct Bench {
+struct Fixture {
     machine: StateMachine,
     index: u64,
     now_ms: u64,
     registry: Registry,
     selector: Selector,
-    /// Of the resources that are declared from now on.
+    /// Policy for resources declared from now on.
     policy: Policy,
 }
 
-impl Bench {
+impl Fixture {
     fn new() -> Self {
         let registry = Registry::built_in(&Companion::this_program());
         let derived = |name: &str| {
-            let capabilities: &Capabilities =
-                &registry.schema(name).expect("built in").capabilities;
+            let capabilities: &Capabilities = &registry
+                .schema(name)
+                .expect("type is built in")
+                .capabilities;
             capabilities.derived_id
         };
         assert!(derived(INLINE) && !derived(CALL));
@@ -44,17 +46,17 @@ impl Bench {
         }
     }
 
-    /// One with so many engines of 64.
-    fn of_engines(count: u64) -> Self {
-        let mut bench = Self::new();
+    /// Creates a fixture with `count` engines, each with a capacity of 64.
+    fn with_engines(count: u64) -> Self {
+        let mut fixture = Self::new();
         for member in 1..=count {
-            bench.engine(member, 64);
+            fixture.engine(member, 64);
         }
-        bench
+        fixture
     }
 
-    /// How many actions of a type may begin in a second.
-    fn limit_of(&self, type_name: &str) -> Option<usize> {
+    /// Returns the type's rate limit, in calls per second.
+    fn rate_limit(&self, type_name: &str) -> Option<usize> {
         let limits = self.registry.schema(type_name)?.limits;
         usize::try_from(limits.max_calls_per_second?).ok()
     }
@@ -83,11 +85,12 @@ impl Bench {
             capacity,
             offers: offers.iter().map(|&offer| offer.into()).collect(),
             labels: Vec::new(),
-            follows: None,
+            previous_incarnation: None,
         }));
     }
 
-    /// A stack of resources `r0`, `r1`, …, each of which requires the one before if it is a chain.
+    /// Creates a stack with resources `r0`, `r1` and so on. If `chain` is set, each resource
+    /// depends on its predecessor.
     fn stack(
         &mut self,
         name: &str,
@@ -110,7 +113,7 @@ impl Bench {
                     depends_on: before.into_iter().collect(),
                     policy: self.policy.clone(),
                     traits: TypeTraits {
-                        can_look: true,
+                        can_probe: true,
                         derived_id: type_name == INLINE,
                         by_id_only: type_name == LIMITED,
                         ..TypeTraits::default()
@@ -137,7 +140,7 @@ impl Bench {
             request: RequestId(request),
             namespace: "default".into(),
             name: name.into(),
-            by: None,
+            author: None,
             change: Change::Create { difference },
         }));
         match outcome {
@@ -146,7 +149,7 @@ impl Bench {
         }
     }
 
-    fn decide(&mut self) -> Vec<Picked> {
+    fn decide(&mut self) -> Vec<SelectedWork> {
         let candidates: Vec<Candidate> = self
             .machine
             .engines()
@@ -155,89 +158,94 @@ impl Bench {
                 row: found.row.clone(),
             })
             .collect();
-        self.selector.decide(&Moment {
+        self.selector.select_batch(&SelectionContext {
             machine: &self.machine,
             now_ms: self.now_ms,
             now: Instant::now(),
             candidates: Candidates::new(&candidates),
-            aside: &|_| false,
+            is_excluded: &|_| false,
         })
     }
 
-    /// Proposes a batch and tells the selector what became of it; returns how many were given.
-    fn propose(&mut self, picked: &[Picked]) -> usize {
+    /// Applies a batch and passes the outcomes to the selector. Returns the number of accepted
+    /// items.
+    fn propose(&mut self, picked: &[SelectedWork]) -> usize {
         let items = picked.iter().map(|picked| picked.item.clone()).collect();
-        let Outcome::Assigned(answers) = self.apply(CommandKind::Assign { items }) else {
-            panic!("an assignment has answers");
+        let Outcome::Assigned(outcomes) = self.apply(CommandKind::Assign { items }) else {
+            panic!("expected `Outcome::Assigned`");
         };
-        for (picked, answer) in picked.iter().zip(&answers) {
-            self.selector.decided(picked, answer.is_ok());
+        for (picked, answer) in picked.iter().zip(&outcomes) {
+            self.selector.on_outcome(picked, answer.is_ok());
         }
-        answers.iter().filter(|answer| answer.is_ok()).count()
+        outcomes.iter().filter(|answer| answer.is_ok()).count()
     }
 }
 
-fn of(picked: &[Picked], stack: StackId) -> usize {
+fn count_in_stack(picked: &[SelectedWork], stack: StackId) -> usize {
     picked.iter().filter(|picked| picked.stack == stack).count()
 }
 
 #[test]
-fn a_small_stack_is_in_the_first_batch_however_large_the_other_is() {
-    let mut bench = Bench::of_engines(4);
-    let large = bench.stack("large", 2_000, INLINE, false, None);
-    let small = bench.stack("small", 10, INLINE, false, None);
-    let picked = bench.decide();
-    assert_eq!(of(&picked, small), 10);
-    assert_eq!(of(&picked, large), 64, "of 4 times 64, a quarter");
+fn small_stack_is_served_in_first_batch() {
+    let mut fixture = Fixture::with_engines(4);
+    let large = fixture.stack("large", 2_000, INLINE, false, None);
+    let small = fixture.stack("small", 10, INLINE, false, None);
+    let picked = fixture.decide();
+    assert_eq!(count_in_stack(&picked, small), 10);
     assert_eq!(
-        bench.propose(&picked),
+        count_in_stack(&picked, large),
+        64,
+        "a quarter of the total capacity of 4 * 64"
+    );
+    assert_eq!(
+        fixture.propose(&picked),
         picked.len(),
-        "all of it is admissible"
+        "every item is accepted"
     );
 }
 
 #[test]
-fn two_large_ones_have_all_that_engines_carry_between_them() {
-    let mut bench = Bench::of_engines(4);
-    let one = bench.stack("one", 2_000, INLINE, false, None);
-    let other = bench.stack("other", 2_000, INLINE, false, None);
-    let picked = bench.decide();
+fn large_stacks_share_capacity_equally() {
+    let mut fixture = Fixture::with_engines(4);
+    let one = fixture.stack("one", 2_000, INLINE, false, None);
+    let other = fixture.stack("other", 2_000, INLINE, false, None);
+    let picked = fixture.decide();
     assert_eq!(picked.len(), MAX_BATCH_ITEMS);
-    assert_eq!(of(&picked, one), of(&picked, other));
+    assert_eq!(count_in_stack(&picked, one), count_in_stack(&picked, other));
 }
 
 #[test]
-fn stacks_that_wait_for_a_busy_engine_are_not_looked_at_while_others_are_idle() {
-    let mut bench = Bench::new();
-    bench.engine_with(1, 1, &[CALL]);
-    bench.engine_with(2, 64, &[INLINE]);
-    for n in 0..2 * MAX_PASSED_OVER_IN_ALL {
-        bench.stack(&format!("busy-{n}"), 1, CALL, false, None);
+fn stacks_blocked_on_busy_engine_are_not_scanned() {
+    let mut fixture = Fixture::new();
+    fixture.engine_with(1, 1, &[CALL]);
+    fixture.engine_with(2, 64, &[INLINE]);
+    for n in 0..2 * MAX_SKIPPED_PER_SELECTION {
+        fixture.stack(&format!("busy-{n}"), 1, CALL, false, None);
     }
-    let last = bench.stack("last", 1, INLINE, false, None);
-    let picked = bench.decide();
-    assert_eq!((picked.len(), of(&picked, last)), (2, 1));
-    assert!(bench.decide().is_empty());
-    assert!(!bench.selector.was_cut_short());
+    let last = fixture.stack("last", 1, INLINE, false, None);
+    let picked = fixture.decide();
+    assert_eq!((picked.len(), count_in_stack(&picked, last)), (2, 1));
+    assert!(fixture.decide().is_empty());
+    assert!(!fixture.selector.was_truncated());
 }
 
 #[test]
-fn calls_are_not_held_back_for_company() {
-    let mut bench = Bench::of_engines(4);
-    let large = bench.stack("large", 2_000, CALL, false, None);
-    let small = bench.stack("small", 10, INLINE, false, None);
-    let picked = bench.decide();
+fn small_stacks_do_not_throttle_provider_calls() {
+    let mut fixture = Fixture::with_engines(4);
+    let large = fixture.stack("large", 2_000, CALL, false, None);
+    let small = fixture.stack("small", 10, INLINE, false, None);
+    let picked = fixture.decide();
     assert_eq!(picked.len(), MAX_BATCH_ITEMS);
-    assert_eq!(of(&picked, small), 10);
-    assert_eq!(of(&picked, large), MAX_BATCH_ITEMS - 10);
+    assert_eq!(count_in_stack(&picked, small), 10);
+    assert_eq!(count_in_stack(&picked, large), MAX_BATCH_ITEMS - 10);
 }
 
 #[test]
-fn nothing_is_picked_twice_while_its_proposal_is_under_way() {
-    let mut bench = Bench::of_engines(8);
-    bench.stack("one", 400, INLINE, false, None);
-    let first = bench.decide();
-    let second = bench.decide();
+fn pending_work_is_not_selected_again() {
+    let mut fixture = Fixture::with_engines(8);
+    fixture.stack("one", 400, INLINE, false, None);
+    let first = fixture.decide();
+    let second = fixture.decide();
     let works: BTreeSet<Work> = first
         .iter()
         .chain(&second)
@@ -245,24 +253,24 @@ fn nothing_is_picked_twice_while_its_proposal_is_under_way() {
         .collect();
     assert_eq!(works.len(), 400);
     assert_eq!(first.len() + second.len(), 400);
-    assert!(bench.decide().is_empty());
+    assert!(fixture.decide().is_empty());
     for picked in &second {
-        bench.selector.decided(picked, false);
+        fixture.selector.on_outcome(picked, false);
     }
     assert_eq!(
-        bench.decide().len(),
+        fixture.decide().len(),
         second.len(),
-        "what came to nothing is picked again"
+        "rejected work is selected again"
     );
 }
 
 #[test]
-fn calls_keep_to_the_capacity_of_engines_and_spread() {
-    let mut bench = Bench::new();
-    bench.engine(1, 4);
-    bench.engine(2, 8);
-    bench.stack("files", 100, CALL, false, None);
-    let picked = bench.decide();
+fn calls_are_spread_within_engine_capacity() {
+    let mut fixture = Fixture::new();
+    fixture.engine(1, 4);
+    fixture.engine(2, 8);
+    fixture.stack("files", 100, CALL, false, None);
+    let picked = fixture.decide();
     let on = |member| {
         picked
             .iter()
@@ -270,120 +278,138 @@ fn calls_keep_to_the_capacity_of_engines_and_spread() {
             .count()
     };
     assert_eq!((on(1), on(2)), (4, 8));
-    assert!(bench.decide().is_empty(), "all are full");
+    assert!(fixture.decide().is_empty(), "all engines are full");
 }
 
 #[test]
-fn a_stack_keeps_to_its_parallelism() {
-    let mut bench = Bench::new();
-    bench.engine(1, 64);
-    bench.stack("narrow", 50, CALL, false, Some(3));
-    let picked = bench.decide();
+fn stack_parallelism_limit_is_enforced() {
+    let mut fixture = Fixture::new();
+    fixture.engine(1, 64);
+    fixture.stack("narrow", 50, CALL, false, Some(3));
+    let picked = fixture.decide();
     assert_eq!(picked.len(), 3);
-    assert!(bench.decide().is_empty(), "proposals count too");
-    assert_eq!(bench.propose(&picked), 3);
-    assert!(bench.decide().is_empty(), "and so does what runs");
-}
-
-#[test]
-fn a_chain_travels_in_bounded_chunks_on_one_engine_and_costs_one_call() {
-    let mut bench = Bench::new();
-    bench.engine(1, 2);
-    bench.stack("chain", 100, CALL, true, None);
-    let picked = bench.decide();
-    assert_eq!(picked.len(), MAX_CHUNK_STEPS);
-    assert!(picked.iter().all(|picked| picked.item.chunk == Some(1)));
-    assert_eq!(picked.iter().filter(|picked| picked.bears).count(), 1);
-    assert_eq!(
-        bench.propose(&picked),
-        MAX_CHUNK_STEPS,
-        "the state machine agrees"
+    assert!(
+        fixture.decide().is_empty(),
+        "pending proposals count towards the limit"
+    );
+    assert_eq!(fixture.propose(&picked), 3);
+    assert!(
+        fixture.decide().is_empty(),
+        "running actions count towards the limit"
     );
 }
 
 #[test]
-fn what_needs_a_person_when_its_create_is_lost_does_not_travel() {
-    let mut bench = Bench::new();
-    bench.engine(1, 2);
-    bench.stack("chain", 100, LIMITED, true, None);
-    let picked = bench.decide();
+fn chain_is_chunked_and_counts_as_one_call() {
+    let mut fixture = Fixture::new();
+    fixture.engine(1, 2);
+    fixture.stack("chain", 100, CALL, true, None);
+    let picked = fixture.decide();
+    assert_eq!(picked.len(), MAX_CHUNK_STEPS);
+    assert!(picked.iter().all(|picked| picked.item.chunk == Some(1)));
+    assert_eq!(
+        picked.iter().filter(|picked| picked.counts_as_load).count(),
+        1
+    );
+    assert_eq!(
+        fixture.propose(&picked),
+        MAX_CHUNK_STEPS,
+        "the state machine accepts the chunk"
+    );
+}
+
+#[test]
+fn create_that_cannot_be_probed_is_not_chunked() {
+    let mut fixture = Fixture::new();
+    fixture.engine(1, 2);
+    fixture.stack("chain", 100, LIMITED, true, None);
+    let picked = fixture.decide();
     assert_eq!(picked.len(), 1);
     assert_eq!(picked[0].item.chunk, None);
 }
 
 #[test]
-fn an_engine_that_does_not_offer_the_type_gets_nothing() {
-    let mut bench = Bench::new();
-    bench.engine(1, 64);
-    bench.stack("other", 3, "Other::Type", false, None);
-    assert!(bench.decide().is_empty());
+fn engine_gets_no_work_of_unsupported_type() {
+    let mut fixture = Fixture::new();
+    fixture.engine(1, 64);
+    fixture.stack("other", 3, "Other::Type", false, None);
+    assert!(fixture.decide().is_empty());
 }
 
 #[test]
-fn work_behind_much_that_nobody_can_take_is_still_found() {
-    let mut bench = Bench::new();
-    bench.engine(1, 1);
+fn skipping_unassignable_work_truncates_selection() {
+    let mut fixture = Fixture::new();
+    fixture.engine(1, 1);
     let elsewhere = ("zone".into(), "elsewhere".into());
-    bench.policy.placement.labels = vec![elsewhere];
-    bench.stack("other", 3 * MAX_PASSED_OVER, CALL, false, None);
-    assert!(bench.decide().is_empty());
-    assert!(bench.selector.was_cut_short(), "there may be more behind");
+    fixture.policy.placement.labels = vec![elsewhere];
+    fixture.stack("other", 3 * MAX_SKIPPED_PER_TURN, CALL, false, None);
+    assert!(fixture.decide().is_empty());
+    assert!(
+        fixture.selector.was_truncated(),
+        "more work may follow the skipped items"
+    );
 }
 
 #[test]
-fn what_no_engine_has_room_for_is_not_looked_through() {
-    let mut bench = Bench::new();
-    bench.engine(1, 1);
-    bench.stack("calls", 3 * MAX_PASSED_OVER, CALL, false, None);
-    assert_eq!(bench.decide().len(), 1, "one fits");
-    assert!(bench.decide().is_empty());
-    assert!(!bench.selector.was_cut_short());
+fn work_is_not_scanned_when_engines_are_full() {
+    let mut fixture = Fixture::new();
+    fixture.engine(1, 1);
+    fixture.stack("calls", 3 * MAX_SKIPPED_PER_TURN, CALL, false, None);
+    assert_eq!(fixture.decide().len(), 1, "the engine has one slot");
+    assert!(fixture.decide().is_empty());
+    assert!(!fixture.selector.was_truncated());
 }
 
 #[test]
-fn a_type_with_a_rate_waits_for_it_and_others_do_not() {
-    let mut bench = Bench::new();
-    bench.engine(1, 2_000);
-    let limits = bench.limit_of(LIMITED).expect("it has a rate");
-    let busy = bench.stack("busy", 3 * limits, LIMITED, false, None);
-    let other = bench.stack("other", 10, CALL, false, None);
+fn rate_limit_delays_only_its_own_type() {
+    let mut fixture = Fixture::new();
+    fixture.engine(1, 2_000);
+    let limits = fixture.rate_limit(LIMITED).expect("type has a rate limit");
+    let busy = fixture.stack("busy", 3 * limits, LIMITED, false, None);
+    let other = fixture.stack("other", 10, CALL, false, None);
     let mut begun = (0, 0);
     loop {
-        let picked = bench.decide();
+        let picked = fixture.decide();
         if picked.is_empty() {
             break;
         }
-        begun = (begun.0 + of(&picked, busy), begun.1 + of(&picked, other));
-        assert_eq!(bench.propose(&picked), picked.len());
-        assert!(begun.0 <= limits + 1, "{begun:?} in some milliseconds");
+        begun = (
+            begun.0 + count_in_stack(&picked, busy),
+            begun.1 + count_in_stack(&picked, other),
+        );
+        assert_eq!(fixture.propose(&picked), picked.len());
+        assert!(
+            begun.0 <= limits + 1,
+            "{begun:?} started within a few milliseconds"
+        );
     }
     assert!(begun.0 >= limits && begun.1 == 10, "{begun:?}");
-    assert!(bench.selector.rate_wait_ms().is_some());
-    // Half a second later half as many may follow.
-    bench.now_ms += 500;
+    assert!(fixture.selector.rate_wait_ms().is_some());
+    // After half a second, half of the budget is available again.
+    fixture.now_ms += 500;
     let mut later = 0;
     loop {
-        let picked = bench.decide();
+        let picked = fixture.decide();
         if picked.is_empty() {
             break;
         }
         later += picked.len();
-        bench.propose(&picked);
+        fixture.propose(&picked);
     }
     assert!((limits / 2..limits / 2 + 10).contains(&later), "{later}");
 }
 
 #[test]
-fn a_decision_ends_however_many_stacks_have_work_that_nobody_can_take() {
-    let mut bench = Bench::new();
-    bench.engine(1, 1);
-    let stacks = MAX_PASSED_OVER_IN_ALL / MAX_PASSED_OVER + 2;
+fn unassignable_work_does_not_starve_other_stacks() {
+    let mut fixture = Fixture::new();
+    fixture.engine(1, 1);
+    let stacks = MAX_SKIPPED_PER_SELECTION / MAX_SKIPPED_PER_TURN + 2;
     for stack in 0..stacks {
         let name = format!("files {stack}");
-        bench.stack(&name, MAX_PASSED_OVER + 1, CALL, false, None);
+        fixture.stack(&name, MAX_SKIPPED_PER_TURN + 1, CALL, false, None);
     }
-    bench.decide();
-    let small = bench.stack("small", 3, INLINE, false, None);
-    let found = (0..stacks).any(|_| of(&bench.decide(), small) == 3);
-    assert!(found, "the next decisions come to every stack");
+    fixture.decide();
+    let small = fixture.stack("small", 3, INLINE, false, None);
+    let found = (0..stacks).any(|_| count_in_stack(&fixture.decide(), small) == 3);
+    assert!(found, "later selections reach every stack");
 }

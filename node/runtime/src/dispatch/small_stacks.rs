@@ -1,43 +1,45 @@
-//! Whether other small stacks got work lately. A large stack then has less in flight at a time.
+//! Tracks whether small stacks were served recently, so that large stacks can be throttled.
 //!
-//! Pure: time is an argument. The work of a large stack delays all others, in the log, in `apply` and on the processors, but
-//! only users of small stacks notice.
+//! A large stack delays all other stacks in the log, in `apply` and on the CPU, but the delay is
+//! only noticeable for small stacks. Time is passed in as an argument.
 
 use std::time::{Duration, Instant};
 
-/// A small stack counts for so long after it got work: creating it takes some rounds through the log.
-const LASTS: Duration = Duration::from_millis(200);
+/// How long a small stack counts as active after it was served. Creating a stack takes several
+/// round trips through the log.
+const ACTIVE_PERIOD: Duration = Duration::from_millis(200);
 
-/// The two small stacks that got work last: at least one of them is not the stack that asks. `K` names a stack.
+/// The two most recently served small stacks, keyed by `K`. Two entries suffice, because at least
+/// one differs from the stack being checked.
 #[derive(Debug)]
 pub(super) struct SmallStacks<K> {
     last: Option<(K, Instant)>,
-    before: Option<(K, Instant)>,
+    previous: Option<(K, Instant)>,
 }
 
 impl<K> Default for SmallStacks<K> {
     fn default() -> Self {
         Self {
             last: None,
-            before: None,
+            previous: None,
         }
     }
 }
 
 impl<K: PartialEq> SmallStacks<K> {
-    /// A small stack gets work.
+    /// Records that a small stack was assigned work.
     pub(super) fn served(&mut self, small: K, now: Instant) {
         match &mut self.last {
             Some((last, at)) if *last == small => *at = now,
-            _ => self.before = self.last.replace((small, now)),
+            _ => self.previous = self.last.replace((small, now)),
         }
     }
 
-    /// Another one, which is small, has got work lately.
-    pub(super) fn has(&self, key: &K, now: Instant) -> bool {
-        let both = self.last.iter().chain(&self.before);
+    /// Returns whether a small stack other than `key` was served recently.
+    pub(super) fn is_other_active(&self, key: &K, now: Instant) -> bool {
+        let both = self.last.iter().chain(&self.previous);
         both.filter(|(small, _)| small != key)
-            .any(|(_, at)| now.saturating_duration_since(*at) < LASTS)
+            .any(|(_, at)| now.saturating_duration_since(*at) < ACTIVE_PERIOD)
     }
 }
 
@@ -46,18 +48,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_small_stack_counts_for_others_for_some_time() {
+    fn small_stack_is_active_for_other_stacks_until_timeout() {
         let mut small_stacks = SmallStacks::default();
         let begin = Instant::now();
-        assert!(!small_stacks.has(&0, begin));
+        assert!(!small_stacks.is_other_active(&0, begin));
         small_stacks.served(1, begin);
-        small_stacks.served(1, begin + LASTS / 2);
-        assert!(!small_stacks.has(&1, begin + LASTS / 2), "not for itself");
-        assert!(small_stacks.has(&0, begin + LASTS), "it got work again");
-        assert!(!small_stacks.has(&0, begin + LASTS / 2 + LASTS));
-        small_stacks.served(2, begin + LASTS);
-        assert!(small_stacks.has(&1, begin + LASTS) && small_stacks.has(&2, begin + LASTS));
-        let later = begin + LASTS / 2 + LASTS;
-        assert!(small_stacks.has(&1, later) && !small_stacks.has(&2, later));
+        small_stacks.served(1, begin + ACTIVE_PERIOD / 2);
+        assert!(
+            !small_stacks.is_other_active(&1, begin + ACTIVE_PERIOD / 2),
+            "a stack does not throttle itself"
+        );
+        assert!(
+            small_stacks.is_other_active(&0, begin + ACTIVE_PERIOD),
+            "serving a stack extends its active period"
+        );
+        assert!(!small_stacks.is_other_active(&0, begin + ACTIVE_PERIOD / 2 + ACTIVE_PERIOD));
+        small_stacks.served(2, begin + ACTIVE_PERIOD);
+        assert!(
+            small_stacks.is_other_active(&1, begin + ACTIVE_PERIOD)
+                && small_stacks.is_other_active(&2, begin + ACTIVE_PERIOD)
+        );
+        let later = begin + ACTIVE_PERIOD / 2 + ACTIVE_PERIOD;
+        assert!(
+            small_stacks.is_other_active(&1, later) && !small_stacks.is_other_active(&2, later)
+        );
     }
 }

@@ -1,65 +1,69 @@
-//! How many inline actions an engine may have at a time: enough to keep it busy, few enough that nobody waits long.
+//! Congestion window for inline actions: large enough to keep an engine busy, small enough to keep
+//! queues short.
 //!
-//! Pure: time is an argument. Inline actions cost microseconds, so what passes between giving one and hearing of its end
-//! is the way through the log and back, and queues along it. A queue that is always there serves nobody: what it holds of
-//! one stack is what another has to wait for. As in TCP Vegas (Brakmo and Peterson 1995), how long the way is without queues
-//! tells how much of what is given lies in them; as in BBR (Cardwell and others 2016), that is measured now and then with
-//! next to nothing given.
+//! Inline actions take microseconds, so the time from assignment to completion consists of the
+//! round trip through the log plus queueing delay. A standing queue adds no throughput and makes
+//! stacks wait for each other. As in TCP Vegas (Brakmo and Peterson 1995), the queueing delay is
+//! estimated by comparing against the base round-trip time (RTT). As in BBR (Cardwell et al. 2016),
+//! the base RTT is measured periodically with a minimal window. Time is passed in as an argument.
 
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
-/// Enough for one chunk; what is given while the way is measured.
-const LEAST: u32 = 64;
-/// Enough for the longest way that a cluster should have: some tenths of a second.
-const MOST: u32 = 1_024;
-/// How long the queue is that is kept: enough that nobody is ever idle, and all that another stack waits for.
-const QUEUE: RangeInclusive<Duration> = Duration::from_millis(3)..=Duration::from_millis(9);
-/// By how much the window grows in a round.
-const GROWTH: u32 = 32;
-/// By what part it shrinks in a round.
-const SHRINKAGE: u32 = 8;
-/// From one measurement of the way to the next.
-const MEASURED_EVERY: Duration = Duration::from_secs(10);
-/// Rounds that a measurement takes. In all but the last there may be results of what was given before it.
+/// Minimum window size, enough for one chunk. Also used while the base RTT is being measured.
+const MIN_SIZE: u32 = 64;
+/// Maximum window size, enough for the longest expected RTT of a few hundred milliseconds.
+const MAX_SIZE: u32 = 1_024;
+/// Target queueing delay. Long enough that the engine is never idle, and short because other stacks
+/// wait this long.
+const TARGET_QUEUE_DELAY: RangeInclusive<Duration> =
+    Duration::from_millis(3)..=Duration::from_millis(9);
+/// Additive increase of the window per round.
+const INCREASE_STEP: u32 = 32;
+/// The window shrinks by `size / DECREASE_DIVISOR` per round.
+const DECREASE_DIVISOR: u32 = 8;
+/// Interval between measurements of the base RTT.
+const MEASUREMENT_INTERVAL: Duration = Duration::from_secs(10);
+/// Number of rounds per measurement. All but the last round may include actions that were assigned
+/// before the measurement started.
 const MEASURING_ROUNDS: u32 = 3;
 
-/// The window of one engine.
+/// The inline action window of one engine.
 #[derive(Clone, Debug)]
 pub(super) struct Window {
     size: u32,
-    way: Way,
+    base_rtt: BaseRtt,
     round: Option<Round>,
-    /// Something had to wait for room in this round.
+    /// Whether the window was full during the current round.
     full: bool,
 }
 
-/// What is known of the way without queues.
+/// The round-trip time without queueing delay.
 #[derive(Clone, Copy, Debug)]
-enum Way {
-    /// It is being measured, for so many rounds more.
-    Measured {
+enum BaseRtt {
+    /// A measurement is in progress and lasts `rounds` more rounds.
+    Measuring {
         rounds: u32,
     },
     Known {
-        way: Duration,
+        base_rtt: Duration,
         until: Instant,
     },
 }
 
-/// Results in a row, for as long as one of them took.
+/// A sequence of samples that spans one round-trip time.
 #[derive(Clone, Copy, Debug)]
 struct Round {
-    began: Instant,
-    /// What the fastest took: a queue that is gone for a moment is none.
-    fastest: Duration,
+    started_at: Instant,
+    /// Minimum RTT in this round. The minimum ignores transient queues.
+    min_rtt: Duration,
 }
 
 impl Default for Window {
     fn default() -> Self {
         Self {
-            size: LEAST,
-            way: Way::Measured { rounds: 1 },
+            size: MIN_SIZE,
+            base_rtt: BaseRtt::Measuring { rounds: 1 },
             round: None,
             full: false,
         }
@@ -67,130 +71,146 @@ impl Default for Window {
 }
 
 impl Window {
-    /// How many actions the engine may have.
+    /// Returns the maximum number of inline actions that the engine may have in flight.
     pub(super) fn size(&self) -> u32 {
-        match self.way {
-            Way::Measured { .. } => LEAST,
-            Way::Known { .. } => self.size,
+        match self.base_rtt {
+            BaseRtt::Measuring { .. } => MIN_SIZE,
+            BaseRtt::Known { .. } => self.size,
         }
     }
 
-    /// The engine has as much as it may have.
-    pub(super) fn filled(&mut self) {
+    /// Records that the window is full.
+    pub(super) fn mark_full(&mut self) {
         self.full = true;
     }
 
-    /// An action that was given so long ago has ended now.
-    pub(super) fn took(&mut self, took: Duration, now: Instant) {
+    /// Records the round-trip time of a completed action, and adjusts the window at the end of a
+    /// round.
+    pub(super) fn record_rtt(&mut self, rtt: Duration, now: Instant) {
         let round = self.round.get_or_insert(Round {
-            began: now,
-            fastest: took,
+            started_at: now,
+            min_rtt: rtt,
         });
-        round.fastest = round.fastest.min(took);
-        let Round { began, fastest } = *round;
-        if now.saturating_duration_since(began) < fastest {
+        round.min_rtt = round.min_rtt.min(rtt);
+        let Round {
+            started_at,
+            min_rtt,
+        } = *round;
+        if now.saturating_duration_since(started_at) < min_rtt {
             return;
         }
         self.round = None;
         let full = std::mem::take(&mut self.full);
-        self.way = match self.way {
-            Way::Measured { rounds } if rounds > 1 => Way::Measured { rounds: rounds - 1 },
-            Way::Measured { .. } => Way::Known {
-                way: fastest,
-                until: now + MEASURED_EVERY,
+        self.base_rtt = match self.base_rtt {
+            BaseRtt::Measuring { rounds } if rounds > 1 => {
+                BaseRtt::Measuring { rounds: rounds - 1 }
+            }
+            BaseRtt::Measuring { .. } => BaseRtt::Known {
+                base_rtt: min_rtt,
+                until: now + MEASUREMENT_INTERVAL,
             },
-            Way::Known { until, .. } if until <= now => Way::Measured {
+            BaseRtt::Known { until, .. } if until <= now => BaseRtt::Measuring {
                 rounds: MEASURING_ROUNDS,
             },
-            Way::Known { way, until } => {
-                let way = way.min(fastest);
-                self.size = adjusted(self.size, way, fastest, full);
-                Way::Known { way, until }
+            BaseRtt::Known { base_rtt, until } => {
+                let base_rtt = base_rtt.min(min_rtt);
+                self.size = adjusted(self.size, base_rtt, min_rtt, full);
+                BaseRtt::Known { base_rtt, until }
             }
         };
     }
 }
 
-fn adjusted(size: u32, way: Duration, took: Duration, full: bool) -> u32 {
-    let queue = took.saturating_sub(way);
-    let next = if queue > *QUEUE.end() {
-        size - size / SHRINKAGE
-    } else if queue < *QUEUE.start() && full {
-        size + GROWTH
+fn adjusted(size: u32, base_rtt: Duration, rtt: Duration, full: bool) -> u32 {
+    let queue = rtt.saturating_sub(base_rtt);
+    let next = if queue > *TARGET_QUEUE_DELAY.end() {
+        size - size / DECREASE_DIVISOR
+    } else if queue < *TARGET_QUEUE_DELAY.start() && full {
+        size + INCREASE_STEP
     } else {
         size
     };
-    next.clamp(LEAST, MOST)
+    next.clamp(MIN_SIZE, MAX_SIZE)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// An engine that is kept full, and what it takes.
-    struct Engine {
+    /// A simulated engine whose window is always full.
+    struct SimulatedEngine {
         window: Window,
         now: Instant,
-        took: Duration,
+        rtt: Duration,
     }
 
-    impl Engine {
+    impl SimulatedEngine {
         fn new() -> Self {
             Self {
                 window: Window::default(),
                 now: Instant::now(),
-                took: Duration::ZERO,
+                rtt: Duration::ZERO,
             }
         }
 
-        /// Behind a way of so long it carries so many actions a second, for so long.
-        fn runs(&mut self, way_ms: u64, per_second: u32, seconds: u64) {
-            let way = Duration::from_millis(way_ms);
+        /// Simulates an engine with the given base RTT and throughput for `seconds`.
+        fn simulate(&mut self, base_rtt_ms: u64, per_second: u32, seconds: u64) {
+            let base_rtt = Duration::from_millis(base_rtt_ms);
             let end = self.now + Duration::from_secs(seconds);
             while self.now < end {
-                // Little's law: what is in flight takes its time at that rate, and at least the way.
-                self.took = way.max(Duration::from_secs(1) * self.window.size() / per_second);
-                self.now += self.took / 8;
-                self.window.filled();
-                self.window.took(self.took, self.now);
+                // By Little's law, latency is the number of actions in flight divided by the
+                // throughput. It cannot be less than the base RTT.
+                self.rtt = base_rtt.max(Duration::from_secs(1) * self.window.size() / per_second);
+                self.now += self.rtt / 8;
+                self.window.mark_full();
+                self.window.record_rtt(self.rtt, self.now);
             }
         }
     }
 
     #[test]
-    fn a_slow_engine_gets_a_short_queue() {
-        let mut engine = Engine::new();
-        engine.runs(10, 2_000, 60);
+    fn slow_engine_gets_short_queue() {
+        let mut engine = SimulatedEngine::new();
+        engine.simulate(10, 2_000, 60);
         let size = engine.window.size();
-        assert!(size < 150, "20 fill the way: {size}");
-        assert!(engine.took < Duration::from_millis(75), "{:?}", engine.took);
+        assert!(
+            size < 150,
+            "the bandwidth-delay product is 20, but the window is {size}"
+        );
+        assert!(engine.rtt < Duration::from_millis(75), "{:?}", engine.rtt);
     }
 
     #[test]
-    fn a_long_way_is_kept_full() {
-        let mut engine = Engine::new();
-        engine.runs(50, 10_000, 9);
+    fn window_grows_to_fill_long_round_trip() {
+        let mut engine = SimulatedEngine::new();
+        engine.simulate(50, 10_000, 9);
         let size = engine.window.size();
-        assert!(size >= 500, "500 fill the way: {size}");
+        assert!(
+            size >= 500,
+            "the bandwidth-delay product is 500, but the window is {size}"
+        );
     }
 
     #[test]
-    fn a_way_that_became_longer_is_learnt() {
-        let mut engine = Engine::new();
-        engine.runs(5, 10_000, 15);
-        engine.runs(40, 10_000, 18);
+    fn window_adapts_to_increased_round_trip() {
+        let mut engine = SimulatedEngine::new();
+        engine.simulate(5, 10_000, 15);
+        engine.simulate(40, 10_000, 18);
         let size = engine.window.size();
-        assert!(size >= 400, "400 fill the way: {size}");
+        assert!(
+            size >= 400,
+            "the bandwidth-delay product is 400, but the window is {size}"
+        );
     }
 
     #[test]
-    fn what_is_not_filled_does_not_grow() {
+    fn window_does_not_grow_unless_full() {
         let mut window = Window::default();
         let mut now = Instant::now();
         for _ in 0..900 {
             now += Duration::from_millis(10);
-            window.took(Duration::from_millis(10), now);
+            window.record_rtt(Duration::from_millis(10), now);
         }
-        assert_eq!(window.size(), LEAST);
+        assert_eq!(window.size(), MIN_SIZE);
     }
 }

@@ -1,7 +1,7 @@
-//! A member's share of the work, put together: its engine (lease, executor, reader) and, for when it leads, the
-//! dispatcher.
+//! Starts and stops a member's runtime: its engine (lease, executor and drift reader) and the
+//! dispatcher, which is active on the leader.
 //!
-//! Only wiring: it knows what there is and in which order it starts and stops, and nothing of what it does.
+//! This module only connects the components and determines their startup and shutdown order.
 
 mod context;
 
@@ -15,55 +15,57 @@ use tokio::task::AbortHandle;
 use tonic::service::RoutesBuilder;
 
 pub use self::context::Context;
-use crate::dispatch::{self, Dispatch, Revise};
-use crate::execute::{self, Execution, Surroundings};
+use crate::dispatch::{self, AutoReviser, Dispatch};
+use crate::execute::{self, ExecutorConfig, ProviderEnv};
 use crate::host::Host;
-use crate::lease::link::Link;
-use crate::lease::reach::{CurrentHub, Reach};
-use crate::lease::{self, Engine, EngineService, Hub, LeaseView, Profile};
+use crate::lease::connector::{ClusterConnector, CurrentHub};
+use crate::lease::link::LeaderLink;
+use crate::lease::{self, Engine, EngineHub, EngineProfile, EngineService, LeaseStatus};
 use crate::observe::{self, Observer};
 
-/// Calls that were told to end when the member stops have this long to do so.
-const LAST_CALLS: Duration = Duration::from_secs(1);
+/// Time that aborted provider calls get to finish when the member shuts down.
+const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(1);
 
-/// A part that has to come to rest before the member stops.
+/// A component that must finish its work before the member stops.
 #[async_trait]
 pub trait Part: Send + Sync {
-    /// From now on nothing new starts.
+    /// Stops starting new work.
     fn drain(&self);
-    /// Waits until what runs has ended, and is reported.
+    /// Waits until all running work has finished and its results have been reported.
     async fn idle(&self);
-    /// Ends at once what still runs.
+    /// Aborts any work that is still running.
     async fn stop(&self);
 }
 
-/// What others on this member may ask of it.
+/// Handles through which the rest of the member accesses the runtime.
 #[derive(Clone)]
-pub struct Handles {
-    /// This member's engine; none if it has no capacity.
+pub struct RuntimeHandles {
+    /// This member's engine, or `None` if the member's capacity is zero.
     pub engine: Option<Arc<Engine>>,
-    /// The engine streams, while this member leads.
+    /// The engine hub. Present only while this member is the leader.
     pub hub: CurrentHub,
-    /// Observation, while this member leads.
+    /// The drift observer. Present only while this member is the leader.
     pub observer: watch::Receiver<Option<Observer>>,
 }
 
-impl Handles {
-    /// How an engine's lease stands, by the clock of the leader; none if this member does not lead.
-    pub fn lease(&self, engine: anneal_statemachine::id::EngineRef) -> Option<LeaseView> {
-        Some(self.hub.borrow().as_ref()?.view(engine))
+impl RuntimeHandles {
+    /// Returns the status of an engine's lease according to the leader's clock, or `None` if this
+    /// member is not the leader.
+    pub fn lease(&self, engine: anneal_statemachine::id::EngineRef) -> Option<LeaseStatus> {
+        Some(self.hub.borrow().as_ref()?.lease_status(engine))
     }
 }
 
-/// Starts it all, and adds its service.
+/// Starts the engine and the dispatcher, and adds the engine gRPC service to `routes`.
 ///
 /// # Errors
-/// If the kernel has no timer to give.
+///
+/// Returns an error if the lease timer cannot be created.
 pub fn start(
     context: &Context,
     routes: &mut RoutesBuilder,
-    revisions: Option<Arc<dyn Revise>>,
-) -> Result<(Arc<dyn Part>, Handles), String> {
+    revisions: Option<Arc<dyn AutoReviser>>,
+) -> Result<(Arc<dyn Part>, RuntimeHandles), String> {
     let hub = watch::Sender::new(None);
     let observer = watch::Sender::new(None);
     let registry = Arc::new(context.providers.clone());
@@ -71,7 +73,7 @@ pub fn start(
         context.replica.clone(),
         hub.subscribe(),
     ));
-    let mut handles = Handles {
+    let mut handles = RuntimeHandles {
         engine: None,
         hub: hub.subscribe(),
         observer: observer.subscribe(),
@@ -85,7 +87,7 @@ pub fn start(
         let registry = Arc::clone(&registry);
         let host = context.host.clone();
         running = start_engine(context, &engine, handles.hub.clone(), host, registry)
-            .map_err(|error| format!("the engine can't keep its lease: {error}"))?;
+            .map_err(|error| format!("failed to create the engine's lease timer: {error}"))?;
         handles.engine = Some(engine);
     }
     let dispatcher = dispatch::start(Dispatch {
@@ -93,14 +95,14 @@ pub fn start(
         registry,
         leases: context.leases,
         revisions,
-        observation: observe::Settings::default(),
+        observation: observe::RefreshSettings::default(),
         history: context.history,
         assigns_after: context.assigns_after.clone(),
         hub,
         observer,
     });
     running.push(dispatcher.abort_handle());
-    context.replica.oversee("the dispatcher", dispatcher);
+    context.replica.supervise("the dispatcher", dispatcher);
     let part = EnginePart {
         engine: handles.engine.clone(),
         hub: handles.hub.clone(),
@@ -109,8 +111,8 @@ pub fn start(
     Ok((Arc::new(part), handles))
 }
 
-fn profile(context: &Context) -> Profile {
-    Profile {
+fn profile(context: &Context) -> EngineProfile {
+    EngineProfile {
         member: context.replica.member_id(),
         address: context.address.clone(),
         capacity: context.capacity,
@@ -120,7 +122,7 @@ fn profile(context: &Context) -> Profile {
     }
 }
 
-/// Has an engine of this member carry out what is assigned to it, with these providers.
+/// Spawns the tasks that execute `engine`'s assignments with the providers in `registry`.
 pub(crate) fn start_engine(
     context: &Context,
     engine: &Arc<Engine>,
@@ -129,7 +131,7 @@ pub(crate) fn start_engine(
     registry: Arc<Registry>,
 ) -> std::io::Result<Vec<AbortHandle>> {
     let replica = &context.replica;
-    let surroundings = Surroundings {
+    let env = ProviderEnv {
         evaluator: Arc::clone(&context.evaluator),
         registry,
         cluster_id: replica.addressee().cluster_id.as_str().into(),
@@ -139,16 +141,16 @@ pub(crate) fn start_engine(
         signal_url: Arc::clone(&context.signal_url),
         replaced_along: context.replaced_along,
     };
-    let executor = execute::start(Execution {
+    let executor = execute::start(ExecutorConfig {
         replica: replica.clone(),
         engine: Arc::clone(engine),
-        surroundings: surroundings.clone(),
+        env: env.clone(),
     });
-    let ([reader, noticing], requests, answers) =
-        observe::start_reading(replica.clone(), Arc::clone(engine), surroundings);
-    let link = Link {
+    let ([reader, listener], requests, responses) =
+        observe::start_reading(replica.clone(), Arc::clone(engine), env);
+    let link = LeaderLink {
         engine: Arc::clone(engine),
-        leaders: Arc::new(Reach::new(
+        connector: Arc::new(ClusterConnector::new(
             replica.clone(),
             hub,
             host,
@@ -156,20 +158,20 @@ pub(crate) fn start_engine(
         )),
         heartbeat: Duration::from_millis(context.leases.heartbeat_ms),
         requests,
-        answers,
+        responses,
     };
     let link = tokio::spawn(link.run());
-    let guard = lease::guard(Arc::clone(engine))?;
+    let guard = lease::spawn_watchdog(Arc::clone(engine))?;
     let tasks = [
         ("the executor", executor),
-        ("the reader of what is observed", reader),
-        ("the reader of what providers notice", noticing),
-        ("the link to the leader", link),
-        ("the guard of the lease", guard),
+        ("the drift reader", reader),
+        ("the provider change listener", listener),
+        ("the leader connection", link),
+        ("the lease watchdog", guard),
     ];
     let running = tasks.iter().map(|(_, task)| task.abort_handle()).collect();
-    for (what, task) in tasks {
-        replica.oversee(what, task);
+    for (name, task) in tasks {
+        replica.supervise(name, task);
     }
     Ok(running)
 }
@@ -197,14 +199,15 @@ impl Part for EnginePart {
     async fn stop(&self) {
         if let Some(engine) = &self.engine {
             engine.surrender();
-            // What does not end by itself ends with the process, and is looked at by whoever comes after.
-            let _ = tokio::time::timeout(LAST_CALLS, engine.calls_ended()).await;
+            // Calls that do not finish in time end with the process. Another engine probes their
+            // instances later.
+            let _ = tokio::time::timeout(SHUTDOWN_GRACE_PERIOD, engine.calls_ended()).await;
         }
         for task in &self.running {
             task.abort();
         }
         if let Some(hub) = self.hub.borrow().as_ref() {
-            Hub::close(hub, "the member stops");
+            EngineHub::close(hub, "the member is shutting down");
         }
     }
 }

@@ -1,6 +1,8 @@
-//! One provider call: bounded by the lease and its own time, and safe against a provider that panics.
+//! Performs a single provider call, bounded by the lease and the call's deadline, and catches
+//! provider panics.
 //!
-//! Knows nothing of assignments or the log. A call that does not end by itself is dropped, which is no verdict.
+//! This module knows nothing about assignments or the log. A call that does not finish in time is
+//! dropped, and its outcome is reported as unknown.
 
 use std::any::Any;
 use std::future::Future;
@@ -8,107 +10,138 @@ use std::panic::AssertUnwindSafe;
 use std::task::{Context, Poll, Waker};
 
 use anneal_provider::{
-    Applied, ApplyRequest, BootTime, CallContext, Failure, FailureClass, ImportRequest,
-    LookUpRequest, Observed, PlanRequest, PlannedAction, Provider, ReadRequest, Verdict,
+    Applied, ApplyRequest, BootTime, CallContext, Failure, FailureClass, FailureEffect,
+    ImportRequest, LookUpRequest, Observed, PlanRequest, PlannedAction, Provider, ReadRequest,
 };
 use futures_util::FutureExt;
 
 use super::import;
 
-/// What is asked of the provider.
+/// The operation to invoke on a provider.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Ask<'a> {
-    /// Create, update or delete.
+pub(crate) enum ProviderOperation<'a> {
+    /// Creates, updates or deletes the object.
     Apply(ApplyRequest<'a>),
-    /// The same, for what must not be changed in place: it may be replaced.
-    Replace(ApplyRequest<'a>),
-    /// See what is there.
-    Look(ReadRequest<'a>),
-    /// Read the object that `external_id` names.
-    Refer(ReadRequest<'a>),
-    /// Take over what is there.
+    /// Like `Apply`, for a resource that may be replaced but must not be updated in place.
+    ReplaceOnly(ApplyRequest<'a>),
+    /// Reads the object's actual state after a lost call.
+    Probe(ReadRequest<'a>),
+    /// Reads the object identified by `external_id`.
+    ReadExternal(ReadRequest<'a>),
+    /// Imports an existing object.
     Import(ImportRequest<'a>),
-    /// Take over what a lost cluster has made for the same resource; if there is nothing, make it.
+    /// Adopts the object that a lost cluster created for the same resource, or creates the object
+    /// if none exists.
     Adopt(LookUpRequest<'a>),
 }
 
-/// What the provider, or its end, said.
+/// The provider's response, or the failure that replaces it after a timeout or panic.
 #[derive(Debug)]
-pub(crate) enum Said {
+pub(crate) enum ProviderResponse {
     /// The response to any request that is not a read.
     Applied(Result<Applied, Failure>),
     /// An existing object was imported.
     Imported(Applied),
-    /// The response to `Ask::Look` or `Ask::Refer`.
+    /// The response to `ProviderOperation::Probe` or `ProviderOperation::ReadExternal`.
     Observed(Result<Observed, Failure>),
 }
 
-impl Said {
-    /// The answer to a question that got none.
-    fn nothing(ask: &Ask<'_>, class: FailureClass, message: String) -> Self {
-        let failure = Failure::no_verdict(class, message);
-        match ask {
-            Ask::Apply(_) | Ask::Replace(_) | Ask::Import(_) | Ask::Adopt(_) => {
-                Self::Applied(Err(failure))
+impl ProviderResponse {
+    /// Returns the response for an operation whose outcome is unknown.
+    fn indeterminate(
+        operation: &ProviderOperation<'_>,
+        class: FailureClass,
+        message: String,
+    ) -> Self {
+        let failure = Failure::unknown_outcome(class, message);
+        match operation {
+            ProviderOperation::Apply(_)
+            | ProviderOperation::ReplaceOnly(_)
+            | ProviderOperation::Import(_)
+            | ProviderOperation::Adopt(_) => Self::Applied(Err(failure)),
+            ProviderOperation::Probe(_) | ProviderOperation::ReadExternal(_) => {
+                Self::Observed(Err(failure))
             }
-            Ask::Look(_) | Ask::Refer(_) => Self::Observed(Err(failure)),
         }
     }
 }
 
-/// Asks, and waits for the answer until the call's time or the lease is over. It is cancelled then, for good: what the
-/// provider has left running elsewhere must not find the lease renewed, and go on.
-pub(crate) async fn call(provider: &dyn Provider, ctx: &CallContext, ask: Ask<'_>) -> Said {
-    let asking = guarded(provider, ctx, ask);
-    let over = over(ctx);
-    tokio::pin!(asking, over);
+/// Calls the provider and waits until it responds, the deadline passes or the lease expires. In the
+/// last two cases the call is cancelled permanently, so that the provider's background work does
+/// not resume after a lease renewal.
+pub(crate) async fn call(
+    provider: &dyn Provider,
+    ctx: &CallContext,
+    operation: ProviderOperation<'_>,
+) -> ProviderResponse {
+    let future = call_catching_panics(provider, ctx, operation);
+    let over = wait_for_abort(ctx);
+    tokio::pin!(future, over);
     tokio::select! {
-        // An answer that came in time counts, even if the time is over now.
+        // Prefer a response that is ready, even if the deadline has also passed.
         biased;
-        said = &mut asking => said,
+        response = &mut future => response,
         message = &mut over => {
             ctx.cancel.cancel();
-            Said::nothing(&ask, FailureClass::Aborted, message.to_owned())
+            ProviderResponse::indeterminate(&operation, FailureClass::Aborted, message.to_owned())
         }
     }
 }
 
-/// Asks a provider that is thought to answer without waiting for anything. `None`: it does wait, and
-/// nothing has been done yet that a call with the same context would not do again.
-pub(crate) fn call_now(provider: &dyn Provider, ctx: &CallContext, ask: Ask<'_>) -> Option<Said> {
-    let asking = guarded(provider, ctx, ask);
-    tokio::pin!(asking);
-    match asking.poll(&mut Context::from_waker(Waker::noop())) {
-        Poll::Ready(said) => Some(said),
+/// Polls the provider once, for types that are expected to respond immediately. Returns `None` if
+/// the call would block; the call can then safely be repeated with the same context.
+pub(crate) fn try_call_now(
+    provider: &dyn Provider,
+    ctx: &CallContext,
+    operation: ProviderOperation<'_>,
+) -> Option<ProviderResponse> {
+    let future = call_catching_panics(provider, ctx, operation);
+    tokio::pin!(future);
+    match future.poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(response) => Some(response),
         Poll::Pending => None,
     }
 }
 
-async fn guarded(provider: &dyn Provider, ctx: &CallContext, ask: Ask<'_>) -> Said {
-    let asking = async {
-        match ask {
-            Ask::Apply(request) => Said::Applied(provider.apply(ctx, request).await),
-            Ask::Replace(request) => Said::Applied(replace(provider, ctx, request).await),
-            Ask::Look(request) => Said::Observed(provider.look(ctx, request).await),
-            Ask::Refer(request) => Said::Observed(provider.read_external(ctx, request).await),
-            Ask::Import(request) => import::take_over(provider, ctx, request).await,
-            Ask::Adopt(sought) => import::adopt(provider, ctx, sought).await,
+async fn call_catching_panics(
+    provider: &dyn Provider,
+    ctx: &CallContext,
+    operation: ProviderOperation<'_>,
+) -> ProviderResponse {
+    let future = async {
+        match operation {
+            ProviderOperation::Apply(request) => {
+                ProviderResponse::Applied(provider.apply(ctx, request).await)
+            }
+            ProviderOperation::ReplaceOnly(request) => {
+                ProviderResponse::Applied(apply_without_update(provider, ctx, request).await)
+            }
+            ProviderOperation::Probe(request) => {
+                ProviderResponse::Observed(provider.look(ctx, request).await)
+            }
+            ProviderOperation::ReadExternal(request) => {
+                ProviderResponse::Observed(provider.read_external(ctx, request).await)
+            }
+            ProviderOperation::Import(request) => {
+                import::import_object(provider, ctx, request).await
+            }
+            ProviderOperation::Adopt(lookup) => import::adopt(provider, ctx, lookup).await,
         }
     };
-    // The provider's own state may be torn; nothing of ours is.
-    match AssertUnwindSafe(asking).catch_unwind().await {
-        Ok(said) => said,
+    // A panic may corrupt the provider's state, but not the executor's.
+    match AssertUnwindSafe(future).catch_unwind().await {
+        Ok(response) => response,
         Err(panic) => {
-            let words = words(&*panic);
-            anneal_telemetry::error!(instance = ctx.instance_id, "a provider panicked: {words}");
+            let words = panic_message(&*panic);
+            anneal_telemetry::error!(instance = ctx.instance_id, "provider panicked: {words}");
             let message = format!("the provider panicked: {words}");
-            Said::nothing(&ask, FailureClass::Permanent, message)
+            ProviderResponse::indeterminate(&operation, FailureClass::Permanent, message)
         }
     }
 }
 
-/// Has nothing changed in place.
-async fn replace(
+/// Applies the request, but rejects any update that would modify the object in place.
+async fn apply_without_update(
     provider: &dyn Provider,
     ctx: &CallContext,
     request: ApplyRequest<'_>,
@@ -130,7 +163,7 @@ async fn replace(
         config: &ctx.config,
     });
     let planned = plan.await.map_err(|failure| Failure {
-        verdict: Verdict::NothingDone,
+        verdict: FailureEffect::NothingDone,
         ..failure
     })?;
     match planned.action {
@@ -142,21 +175,22 @@ async fn replace(
     }
 }
 
-/// Returns when the call must not run any more, and says why.
-pub(super) async fn over(ctx: &CallContext) -> &'static str {
+/// Waits until the call must stop, and returns the reason.
+pub(super) async fn wait_for_abort(ctx: &CallContext) -> &'static str {
     let mut lease = ctx.lease.clone();
     loop {
         let lease_end = *lease.borrow_and_update();
         if lease_end.has_passed() {
-            return "the engine's lease ended during the call";
+            return "the engine's lease expired during the call";
         }
         if ctx.not_after.has_passed() {
-            return "the call took longer than it may";
+            return "the call timed out";
         }
-        let wait = sleep_towards(lease_end.min(ctx.not_after));
+        let wait = sleep_until_boot_time(lease_end.min(ctx.not_after));
         tokio::select! {
             () = wait => {}
-            // Every renewal is also a moment to look at the clock again, which counts suspend.
+            // Recheck the boot clock after every renewal, because Tokio's timer does not count
+            // system suspend.
             changed = lease.changed() => if changed.is_err() {
                 return "the engine stopped during the call";
             },
@@ -164,16 +198,16 @@ pub(super) async fn over(ctx: &CallContext) -> &'static str {
     }
 }
 
-async fn sleep_towards(moment: BootTime) {
+async fn sleep_until_boot_time(moment: BootTime) {
     tokio::time::sleep(moment.remaining()).await;
 }
 
-fn words(panic: &(dyn Any + Send)) -> String {
+fn panic_message(panic: &(dyn Any + Send)) -> String {
     let words = panic
         .downcast_ref::<&str>()
         .map(|words| (*words).to_owned())
         .or_else(|| panic.downcast_ref::<String>().cloned());
-    words.unwrap_or_else(|| "without words".to_owned())
+    words.unwrap_or_else(|| "no panic message".to_owned())
 }
 
 #[cfg(test)]
@@ -188,17 +222,17 @@ mod tests {
 
     use super::*;
 
-    /// Does as its type says: answers, waits for ever, or panics.
-    struct Moody;
+    /// A provider that responds, hangs or panics, depending on the type name.
+    struct FakeProvider;
 
     #[async_trait]
-    impl Provider for Moody {
+    impl Provider for FakeProvider {
         fn schemas(&self) -> &[TypeSchema] {
             &[]
         }
 
         async fn plan(&self, _: PlanRequest<'_>) -> Result<Plan, Failure> {
-            Err(Failure::refused("not asked here"))
+            Err(Failure::refused("not used in these tests"))
         }
 
         async fn apply(
@@ -208,7 +242,7 @@ mod tests {
         ) -> Result<Applied, Failure> {
             match request.type_name() {
                 "waits" => std::future::pending().await,
-                "panics" => panic!("out of temper"),
+                "panics" => panic!("simulated panic"),
                 _ => Ok(Applied::Deleted),
             }
         }
@@ -250,78 +284,85 @@ mod tests {
         BootTime::now().after(Duration::from_millis(ms))
     }
 
-    async fn ask(type_name: &str, ctx: &CallContext) -> Result<Applied, Failure> {
+    async fn create(type_name: &str, ctx: &CallContext) -> Result<Applied, Failure> {
         let properties = Values::new();
         let request = ApplyRequest::Create {
             type_name,
             properties: &properties,
         };
-        match call(&Moody, ctx, Ask::Apply(request)).await {
-            Said::Applied(answer) => answer,
-            Said::Imported(_) | Said::Observed(_) => panic!("the answer fits the question"),
+        match call(&FakeProvider, ctx, ProviderOperation::Apply(request)).await {
+            ProviderResponse::Applied(response) => response,
+            ProviderResponse::Imported(_) | ProviderResponse::Observed(_) => {
+                panic!("unexpected response to a create")
+            }
         }
     }
 
     #[tokio::test]
-    async fn a_call_ends_with_the_lease_and_nobody_knows() {
+    async fn lease_expiry_aborts_call_with_unknown_outcome() {
         let (renew, lease) = watch::channel(in_ms(30));
         let ctx = context(lease, BootTime::NEVER);
-        let failure = ask("waits", &ctx).await.expect_err("it waits for ever");
+        let failure = create("waits", &ctx)
+            .await
+            .expect_err("the call never completes");
         assert_eq!(
             (failure.class, failure.verdict),
-            (FailureClass::Aborted, Verdict::Unknown)
+            (FailureClass::Aborted, FailureEffect::Unknown)
         );
-        // A lease given up ends it at once.
+        // Surrendering the lease aborts the call immediately.
         renew.send_replace(in_ms(60_000));
         let surrendered = async {
             tokio::task::yield_now().await;
             renew.send_replace(BootTime { boot_ms: 0 });
         };
-        let (answer, ()) = tokio::join!(ask("waits", &ctx), surrendered);
-        assert!(answer.is_err());
+        let (response, ()) = tokio::join!(create("waits", &ctx), surrendered);
+        assert!(response.is_err());
         renew.send_replace(in_ms(60_000));
-        assert!(!ctx.may_act(), "a later lease does not revive it");
+        assert!(!ctx.may_act(), "a later renewal must not revive the call");
     }
 
     #[tokio::test]
-    async fn a_renewed_lease_lets_it_run_until_its_own_time_is_over() {
-        // A busy machine may need longer than the first leases to come to their renewal.
+    async fn renewed_lease_lets_call_run_until_deadline() {
+        // On a busy machine, a short lease may expire before it is renewed, so retry with longer
+        // leases.
         for ms in [20, 200, 2_000] {
             let (renew, lease) = watch::channel(in_ms(ms));
             let not_after = in_ms(4 * ms);
             let ctx = context(lease, not_after);
             let renewed = async { renew.send_replace(in_ms(60_000)) };
-            let (answer, _) = tokio::join!(ask("waits", &ctx), renewed);
-            assert!(answer.is_err());
+            let (response, _) = tokio::join!(create("waits", &ctx), renewed);
+            assert!(response.is_err());
             if not_after.has_passed() {
                 return;
             }
         }
-        panic!("it ends with its first lease");
+        panic!("the call ended with its initial lease");
     }
 
     #[tokio::test]
-    async fn a_panic_is_no_verdict_and_an_answer_is_an_answer() {
+    async fn provider_panic_has_unknown_outcome() {
         let (_renew, lease) = watch::channel(in_ms(60_000));
         let ctx = context(lease, BootTime::NEVER);
-        let failure = ask("panics", &ctx).await.expect_err("it panics");
-        assert_eq!(failure.verdict, Verdict::Unknown);
-        assert!(failure.message.contains("out of temper"), "{failure}");
-        assert_eq!(ask("answers", &ctx).await, Ok(Applied::Deleted));
+        let failure = create("panics", &ctx)
+            .await
+            .expect_err("the provider panics");
+        assert_eq!(failure.verdict, FailureEffect::Unknown);
+        assert!(failure.message.contains("simulated panic"), "{failure}");
+        assert_eq!(create("answers", &ctx).await, Ok(Applied::Deleted));
     }
 
     #[test]
-    fn who_waits_is_not_waited_for() {
+    fn immediate_call_returns_none_if_provider_blocks() {
         let (_renew, lease) = watch::channel(in_ms(60_000));
         let ctx = context(lease, BootTime::NEVER);
         let properties = Values::new();
-        let question = |type_name| {
-            Ask::Apply(ApplyRequest::Create {
+        let operation = |type_name| {
+            ProviderOperation::Apply(ApplyRequest::Create {
                 type_name,
                 properties: &properties,
             })
         };
-        assert!(call_now(&Moody, &ctx, question("waits")).is_none());
-        assert!(call_now(&Moody, &ctx, question("answers")).is_some());
+        assert!(try_call_now(&FakeProvider, &ctx, operation("waits")).is_none());
+        assert!(try_call_now(&FakeProvider, &ctx, operation("answers")).is_some());
     }
 }

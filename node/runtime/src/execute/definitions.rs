@@ -1,4 +1,5 @@
-//! Definitions with their bodies, which are not kept in memory. Knows nothing of what they say.
+//! Cache of resource definitions, including their bodies, which the state machine does not keep in
+//! memory.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -7,36 +8,37 @@ use anneal_statemachine::digest::Digest;
 use anneal_statemachine::row::DefinitionRow;
 use anneal_store::replica::Rows;
 
-/// Definitions read lately; they are content-addressed, so one is never out of date.
+/// Recently read definitions. Definitions are content-addressed, so entries never become stale.
 #[derive(Default)]
-pub(crate) struct Definitions {
-    read: HashMap<Digest, Arc<DefinitionRow>>,
+pub(crate) struct DefinitionCache {
+    entries: HashMap<Digest, Arc<DefinitionRow>>,
 }
 
-/// Definitions remembered, at most: a large stack has as many as it has kinds of resources, or one each.
+/// Maximum number of cached definitions. A large stack may have as many definitions as resources.
 const MAX_DEFINITIONS: usize = 4_096;
 
-impl Definitions {
-    /// A definition with its body.
+impl DefinitionCache {
+    /// Returns the definition with this digest, reading it from storage on a cache miss.
     ///
     /// # Errors
-    /// If rows can't be read.
+    ///
+    /// Returns an error if storage cannot be read.
     pub(crate) fn get(
         &mut self,
         rows: &Rows<'_>,
         digest: Digest,
     ) -> std::io::Result<Option<Arc<DefinitionRow>>> {
-        if let Some(known) = self.read.get(&digest) {
+        if let Some(known) = self.entries.get(&digest) {
             return Ok(Some(Arc::clone(known)));
         }
         let Some(row) = rows.definition(digest)? else {
             return Ok(None);
         };
-        if self.read.len() >= MAX_DEFINITIONS {
-            self.read.clear();
+        if self.entries.len() >= MAX_DEFINITIONS {
+            self.entries.clear();
         }
         let row = Arc::new(row);
-        self.read.insert(digest, Arc::clone(&row));
+        self.entries.insert(digest, Arc::clone(&row));
         Ok(Some(row))
     }
 }

@@ -6,80 +6,98 @@
 use std::panic::AssertUnwindSafe;
 
 use anneal_provider::{
-    Applied, ApplyRequest, CallContext, Failure, FailureClass, HandoverRequest, HandoverStep,
-    Observed, Prior, Verdict,
+    Applied, ApplyRequest, CallContext, Failure, FailureClass, FailureEffect, HandoverRequest,
+    HandoverStep, Observed, Prior,
 };
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::id::{InstanceId, Text};
 use anneal_statemachine::row::{self, Role};
 use anneal_statemachine::view::InstanceView;
-use anneal_store::cluster_id::when_made;
+use anneal_store::cluster_id::id_at_creation;
 use futures_util::FutureExt;
 
-use super::before::Before;
-use super::call::{self, Ask, Said};
-use super::order::Order;
-use super::walk::Shared;
+use super::call::{self, ProviderOperation, ProviderResponse};
+use super::executor::Executor;
+use super::prior_state::PriorState;
+use super::request::ProviderRequest;
 
-/// An older instance of the resource that an action is about.
+/// An older instance of the resource that is being replaced.
 struct Predecessor {
     id: InstanceId,
     origin: InstanceId,
     physical_id: Text,
 }
 
-/// An action, with everything that a handover step needs.
+/// The context needed to run handover steps for an action.
 struct Handover<'a> {
-    shared: &'a Shared,
+    shared: &'a Executor,
     ctx: &'a CallContext,
-    order: &'a Order,
+    request: &'a ProviderRequest,
 }
 
-/// Sends a request to the order's provider, with the handover steps before and after it.
-pub(super) async fn call(shared: &Shared, ctx: &CallContext, order: &Order, ask: Ask<'_>) -> Said {
-    let handover = Handover { shared, ctx, order };
-    let said = match handover.prepare(ask).await {
-        Ok(()) => call::call(&*order.provider, ctx, ask).await,
-        Err(failure) => Said::Applied(Err(Failure {
-            verdict: Verdict::NothingDone,
+/// Calls the provider, running the handover steps before and after the call.
+pub(super) async fn call(
+    shared: &Executor,
+    ctx: &CallContext,
+    request: &ProviderRequest,
+    operation: ProviderOperation<'_>,
+) -> ProviderResponse {
+    let handover = Handover {
+        shared,
+        ctx,
+        request,
+    };
+    let response = match handover.prepare(operation).await {
+        Ok(()) => call::call(&*request.provider, ctx, operation).await,
+        Err(failure) => ProviderResponse::Applied(Err(Failure {
+            verdict: FailureEffect::NothingDone,
             ..failure
         })),
     };
-    if leaves_no_object(ask, &said) {
+    if leaves_no_object(operation, &response) {
         handover.restore().await;
     }
-    said
+    response
 }
 
-/// Whether the instance has no object after this response, so that it holds nothing any more.
-fn leaves_no_object(ask: Ask<'_>, said: &Said) -> bool {
-    match (ask, said) {
-        (Ask::Apply(ApplyRequest::Create { .. }), Said::Applied(Err(failure))) => {
-            failure.verdict == Verdict::NothingDone
-        }
-        (_, Said::Applied(Ok(Applied::Deleted | Applied::Gone | Applied::Conflict { .. })))
-        | (_, Said::Observed(Ok(Observed::Absent { .. }))) => true,
+/// Returns whether the instance has no object after this response, and therefore holds no
+/// attachments.
+fn leaves_no_object(operation: ProviderOperation<'_>, response: &ProviderResponse) -> bool {
+    match (operation, response) {
+        (
+            ProviderOperation::Apply(ApplyRequest::Create { .. }),
+            ProviderResponse::Applied(Err(failure)),
+        ) => failure.verdict == FailureEffect::NothingDone,
+        (
+            _,
+            ProviderResponse::Applied(Ok(
+                Applied::Deleted | Applied::Gone | Applied::Conflict { .. },
+            )),
+        )
+        | (_, ProviderResponse::Observed(Ok(Observed::Absent { .. }))) => true,
         _ => false,
     }
 }
 
 impl Handover<'_> {
-    async fn prepare(&self, ask: Ask<'_>) -> Result<(), Failure> {
-        match ask {
-            Ask::Apply(ApplyRequest::Create { properties, .. }) => {
+    async fn prepare(&self, operation: ProviderOperation<'_>) -> Result<(), Failure> {
+        match operation {
+            ProviderOperation::Apply(ApplyRequest::Create { properties, .. }) => {
                 let step = HandoverStep::Release {
                     successor: properties,
                 };
                 for predecessor in self.predecessors() {
-                    self.send_about(&predecessor, step).await?;
+                    self.send_for_predecessor(&predecessor, step).await?;
                 }
                 Ok(())
             }
-            Ask::Apply(ApplyRequest::Delete {
-                prior, half_made, ..
-            }) if self.order.facts.desired.is_some() => {
+            ProviderOperation::Apply(ApplyRequest::Delete {
+                prior,
+                half_made: tainted,
+                ..
+            }) if self.request.snapshot.desired.is_some() => {
                 self.send(self.ctx, prior, HandoverStep::Preserve).await?;
-                if !half_made && !self.is_deleted_first() {
+                if !tainted && !self.is_deleted_first() {
                     self.release_to_predecessor(prior).await;
                 }
                 Ok(())
@@ -88,13 +106,14 @@ impl Handover<'_> {
         }
     }
 
-    /// Lets a successor that is rolled back give up its attachments while it still runs, as Heat does.
-    /// A failure is harmless, because the delete that follows frees them too.
+    /// Lets a successor that is being rolled back release its attachments while still running, as
+    /// Heat does. Failures are ignored, because the subsequent delete also releases the
+    /// attachments.
     async fn release_to_predecessor(&self, own: Prior<'_>) {
         let Some(predecessor) = self.predecessors().pop() else {
             return;
         };
-        let before = Before::of(&self.shared.replica.rows().newest(), predecessor.id);
+        let before = PriorState::load(&self.shared.replica.rows().newest(), predecessor.id);
         if let Some(successor) = &before.ok().and_then(|before| before.properties) {
             let step = HandoverStep::Release { successor };
             let _ = self.send(self.ctx, own, step).await;
@@ -106,8 +125,11 @@ impl Handover<'_> {
         let Some(predecessor) = self.predecessors().pop() else {
             return;
         };
-        if let Err(failure) = self.send_about(&predecessor, HandoverStep::Restore).await {
-            let error = self.order.without_secrets(failure.message);
+        if let Err(failure) = self
+            .send_for_predecessor(&predecessor, HandoverStep::Restore)
+            .await
+        {
+            let error = self.request.redact(failure.message);
             anneal_telemetry::warn!(instance = %predecessor.id, %error, "cannot restore a replaced object");
             self.ctx
                 .remark(&format!("cannot restore the previous object: {error}"));
@@ -115,11 +137,11 @@ impl Handover<'_> {
     }
 
     fn predecessors(&self) -> Vec<Predecessor> {
-        let facts = &self.order.facts;
-        if facts.desired.is_none() || facts.traits.derived_id {
+        let snapshot = &self.request.snapshot;
+        if snapshot.desired.is_none() || snapshot.traits.derived_id {
             return Vec::new();
         }
-        let assignment = &facts.assignment;
+        let assignment = &snapshot.assignment;
         let find = |state: &StateMachine| {
             predecessors(state, assignment.instance, &assignment.type_name).unwrap_or_default()
         };
@@ -127,9 +149,9 @@ impl Handover<'_> {
     }
 
     fn is_deleted_first(&self) -> bool {
-        let facts = &self.order.facts;
+        let snapshot = &self.request.snapshot;
         let role = |state: &StateMachine| {
-            let role = state.instance(facts.assignment.instance)?.row.role;
+            let role = state.instance(snapshot.assignment.instance)?.row.role;
             Some(role)
         };
         matches!(
@@ -141,14 +163,14 @@ impl Handover<'_> {
         )
     }
 
-    async fn send_about(
+    async fn send_for_predecessor(
         &self,
         predecessor: &Predecessor,
         step: HandoverStep<'_>,
     ) -> Result<(), Failure> {
-        let before = Before::of(&self.shared.replica.rows().newest(), predecessor.id)?;
+        let before = PriorState::load(&self.shared.replica.rows().newest(), predecessor.id)?;
         let origin = predecessor.origin;
-        let cluster = when_made(&self.shared.surroundings.cluster_id, origin);
+        let cluster = id_at_creation(&self.shared.env.cluster_id, origin);
         let ctx = CallContext {
             instance_id: format!("{cluster}-{origin}"),
             ..self.ctx.clone()
@@ -170,17 +192,18 @@ impl Handover<'_> {
         step: HandoverStep<'_>,
     ) -> Result<(), Failure> {
         let request = HandoverRequest {
-            type_name: &self.order.facts.assignment.type_name,
+            type_name: &self.request.snapshot.assignment.type_name,
             predecessor,
             step,
         };
-        let response = AssertUnwindSafe(self.order.provider.hand_over(ctx, request)).catch_unwind();
+        let response =
+            AssertUnwindSafe(self.request.provider.hand_over(ctx, request)).catch_unwind();
         tokio::select! {
             biased;
             response = response => response.unwrap_or_else(|_| {
                 Err(Failure::refused("the provider panicked while preparing a replacement"))
             }),
-            reason = call::over(ctx) => Err(Failure::nothing_done(FailureClass::Aborted, reason)),
+            reason = call::wait_for_abort(ctx) => Err(Failure::nothing_done(FailureClass::Aborted, reason)),
         }
     }
 }
@@ -194,9 +217,9 @@ fn predecessors(
 ) -> Option<Vec<Predecessor>> {
     let resource = state.instance(instance)?.row.resource;
     let is_present = |it: &InstanceView<'_>| {
-        matches!(it.row.observed, row::Observed::Present { .. })
+        matches!(it.row.observed, row::ObservedState::Present { .. })
             && !it.row.delete_begun
-            && !it.row.condemned
+            && !it.row.tainted
     };
     let current = state.resource(resource)?.current;
     if current.is_some_and(|current| current.id > instance && is_present(&current)) {

@@ -4,17 +4,17 @@
 use std::sync::Arc;
 
 use anneal_provider::{
-    ActionKind, Applied, ApplyRequest, IdScopeRequest, Made, Observed, Prior, Provider, Values,
-    Verdict,
+    ActionKind, Applied, ApplyRequest, FailureEffect, IdScopeRequest, ObjectState, Observed, Prior,
+    Provider, Values,
 };
-use anneal_statemachine::command::{ActionResult, Done, IdScope, ReportedScope};
+use anneal_statemachine::command::{ActionResult, IdScope, ReportedObject, ReportedScope};
 use anneal_statemachine::id::{InstanceId, Text};
 use anneal_statemachine::row::Action;
 use anneal_store::replica::Replica;
 
-use super::before::Before;
-use super::call::{Ask, Said};
-use super::order::Order;
+use super::call::{ProviderOperation, ProviderResponse};
+use super::prior_state::PriorState;
+use super::request::ProviderRequest;
 
 /// Domain of the digests in a scope. Scopes are stored, so this string must never change.
 const DIGEST_DOMAIN: &str = "anneal 2026-12 scope of a physical id";
@@ -26,38 +26,40 @@ pub(super) struct Scopes {
     provider: Arc<dyn Provider>,
     type_name: Text,
     instance: InstanceId,
-    owner: Owner,
-    /// The scope as far as it is known. Unscoped leaves the stored scope unchanged.
+    owner: ScopeOwner,
+    /// The instance's scope, if known. Reporting an unscoped value leaves the stored scope
+    /// unchanged.
     own: ReportedScope,
 }
 
 /// The names that a scope may depend on.
 #[derive(Clone)]
-struct Owner {
+struct ScopeOwner {
     stack: Text,
     resource: Text,
     origin: InstanceId,
 }
 
 impl Scopes {
-    /// Before the call, only the scope of a create is known. An update may yet turn out to need a
-    /// replacement, so its properties say nothing about the existing object.
-    pub(super) fn before_call(replica: &Replica, order: &Order) -> Self {
-        let assignment = &order.facts.assignment;
+    /// Computes the scope that is known before the call, which is only possible for a create. An
+    /// update may turn out to need a replacement, so its properties may not describe the existing
+    /// object.
+    pub(super) fn before_call(replica: &Replica, request: &ProviderRequest) -> Self {
+        let assignment = &request.snapshot.assignment;
         let mut scopes = Self {
             replica: replica.clone(),
-            provider: Arc::clone(&order.provider),
+            provider: Arc::clone(&request.provider),
             type_name: assignment.type_name.clone(),
             instance: assignment.instance,
-            owner: Owner {
-                stack: order.facts.stack_name.clone(),
+            owner: ScopeOwner {
+                stack: request.snapshot.stack_name.clone(),
                 resource: assignment.name.clone(),
                 origin: assignment.origin,
             },
             own: ReportedScope::default(),
         };
-        if let Some(properties) = created_with(order.ask())
-            && !order.facts.traits.derived_id
+        if let Some(properties) = created_with(request.operation())
+            && !request.snapshot.traits.derived_id
         {
             let instance = Prior {
                 properties: Some(properties),
@@ -68,23 +70,30 @@ impl Scopes {
         scopes
     }
 
-    /// Takes the scope from the object that the provider reported, if there is one.
-    pub(super) fn after_call(&mut self, order: &Order, said: &Said) {
-        let Some(made) = reported_object(said).filter(|_| !order.facts.traits.derived_id) else {
+    /// Updates the scope from the object in the provider's response, if the response contains an
+    /// object.
+    pub(super) fn after_call(&mut self, prepared: &ProviderRequest, response: &ProviderResponse) {
+        let Some(object) =
+            reported_object(response).filter(|_| !prepared.snapshot.traits.derived_id)
+        else {
             return;
         };
-        let properties = match order.ask() {
-            Ask::Apply(ApplyRequest::Delete { .. }) => return,
-            Ask::Apply(ApplyRequest::Update { properties, .. })
-            | Ask::Replace(ApplyRequest::Update { properties, .. }) => Some(properties),
-            ask @ Ask::Look(request) => created_with(ask).or(request.prior.properties),
-            ask => created_with(ask),
+        let properties = match prepared.operation() {
+            ProviderOperation::Apply(ApplyRequest::Delete { .. }) => return,
+            ProviderOperation::Apply(ApplyRequest::Update { properties, .. })
+            | ProviderOperation::ReplaceOnly(ApplyRequest::Update { properties, .. }) => {
+                Some(properties)
+            }
+            operation @ ProviderOperation::Probe(request) => {
+                created_with(operation).or(request.prior.properties)
+            }
+            operation => created_with(operation),
         };
         let instance = Prior {
             properties,
-            attributes: Some(&made.attributes),
-            physical_id: Some(&made.physical_id),
-            private: &made.private,
+            attributes: Some(&object.attributes),
+            physical_id: Some(&object.physical_id),
+            private: &object.private,
         };
         self.own = self.compute(&self.owner, instance);
     }
@@ -120,9 +129,9 @@ impl Scopes {
         })
     }
 
-    /// The holder of `physical_id` that was stored without a scope, and the scope that its stored
-    /// properties give. A holder whose scope cannot be computed stays unscoped, and so keeps
-    /// conflicting with every equal id.
+    /// Returns the holder of `physical_id` that was stored without a scope, along with the scope
+    /// computed from its stored properties. A holder whose scope cannot be computed stays unscoped,
+    /// and so keeps conflicting with every equal id.
     fn unscoped_holder(&self, physical_id: &str) -> Option<(InstanceId, IdScope)> {
         if !self.own.scope.is_scoped() {
             return None;
@@ -131,14 +140,14 @@ impl Scopes {
             let mut holders = machine.other_holders(self.instance, physical_id, self.own.scope);
             let holder = machine.instance(holders.next()?)?;
             let resource = machine.resource(holder.row.resource)?;
-            let owner = Owner {
+            let owner = ScopeOwner {
                 stack: machine.stack(resource.stack)?.row.name.clone(),
                 resource: resource.name.clone(),
                 origin: holder.row.origin,
             };
             (!holder.row.id_scope.is_scoped()).then_some((holder.id, owner))
         })?;
-        let stored = Before::of(&self.replica.rows().newest(), holder).ok()?;
+        let stored = PriorState::load(&self.replica.rows().newest(), holder).ok()?;
         let instance = Prior {
             properties: stored.properties.as_ref(),
             attributes: Some(&stored.attributes),
@@ -149,7 +158,7 @@ impl Scopes {
         scope.is_scoped().then_some((holder, scope))
     }
 
-    fn compute(&self, owner: &Owner, instance: Prior<'_>) -> ReportedScope {
+    fn compute(&self, owner: &ScopeOwner, instance: Prior<'_>) -> ReportedScope {
         use anneal_provider::IdScope::{Exclusive, Instance, Shared};
         let request = IdScopeRequest {
             type_name: &self.type_name,
@@ -180,8 +189,11 @@ impl Scopes {
 
 /// The result of a delete that must not reach the provider, because another instance still refers
 /// to the same object. The last of the instances deletes the object.
-pub(super) fn spare_shared_object(replica: &Replica, order: &Order) -> Option<ActionResult> {
-    let assignment = &order.facts.assignment;
+pub(super) fn spare_shared_object(
+    replica: &Replica,
+    request: &ProviderRequest,
+) -> Option<ActionResult> {
+    let assignment = &request.snapshot.assignment;
     if assignment.action != Action::Delete {
         return None;
     }
@@ -190,39 +202,41 @@ pub(super) fn spare_shared_object(replica: &Replica, order: &Order) -> Option<Ac
         "the object was left in place: instance {other} has the same id, and deletes the \
          object when it is removed"
     );
-    Some(ActionResult::Done(Done {
+    Some(ActionResult::Done(ReportedObject {
         remark: Some(remark.into()),
-        ..Done::default()
+        ..ReportedObject::default()
     }))
 }
 
-/// The properties of a create or import, or of the lost create that a probe looks for.
-pub(super) fn created_with(ask: Ask<'_>) -> Option<&Values> {
-    match ask {
-        Ask::Apply(ApplyRequest::Create { properties, .. }) => Some(properties),
-        Ask::Import(request) => Some(request.properties),
-        Ask::Adopt(request) => request.properties,
-        Ask::Look(request) => {
-            let aim = request.aim.filter(|aim| aim.action == ActionKind::Create);
+/// Returns the properties of a create or import, or of the lost create that is being probed.
+pub(super) fn created_with(operation: ProviderOperation<'_>) -> Option<&Values> {
+    match operation {
+        ProviderOperation::Apply(ApplyRequest::Create { properties, .. }) => Some(properties),
+        ProviderOperation::Import(inner) => Some(inner.properties),
+        ProviderOperation::Adopt(inner) => inner.properties,
+        ProviderOperation::Probe(inner) => {
+            let aim = inner.aim.filter(|aim| aim.action == ActionKind::Create);
             aim?.properties
         }
-        Ask::Apply(_) | Ask::Replace(_) | Ask::Refer(_) => None,
+        ProviderOperation::Apply(_)
+        | ProviderOperation::ReplaceOnly(_)
+        | ProviderOperation::ReadExternal(_) => None,
     }
 }
 
-fn reported_object(said: &Said) -> Option<&Made> {
-    match said {
-        Said::Applied(Ok(Applied::Done(made))) => Some(made),
-        Said::Observed(Ok(Observed::Present(found))) => Some(&found.made),
-        Said::Applied(Err(failure)) => match &failure.verdict {
-            Verdict::LeftBehind(made) => Some(made),
+fn reported_object(response: &ProviderResponse) -> Option<&ObjectState> {
+    match response {
+        ProviderResponse::Applied(Ok(Applied::Done(object))) => Some(object),
+        ProviderResponse::Observed(Ok(Observed::Present(found))) => Some(&found.made),
+        ProviderResponse::Applied(Err(failure)) => match &failure.verdict {
+            FailureEffect::LeftBehind(object) => Some(object),
             _ => None,
         },
         _ => None,
     }
 }
 
-/// Never zero, which matches every scope.
+/// Hashes a scope component. The result is never zero, because zero matches every scope.
 fn digest(text: &str) -> u64 {
     let hash = blake3::derive_key(DIGEST_DOMAIN, text.as_bytes());
     let (first, _) = hash.split_first_chunk().expect("a hash has 32 bytes");

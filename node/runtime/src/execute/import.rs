@@ -1,37 +1,37 @@
 //! Imports an existing object. A failed import leaves the object unchanged.
 
 use anneal_provider::{
-    Applied, ApplyRequest, CallContext, Failure, FailureClass, ImportRequest, LookUpRequest,
-    PlanRequest, PlannedAction, Prior, PropertyPath, Provider, TypeSchema, Values, Verdict,
+    Applied, ApplyRequest, CallContext, Failure, FailureClass, FailureEffect, ImportRequest,
+    LookUpRequest, PlanRequest, PlannedAction, Prior, PropertyPath, Provider, TypeSchema, Values,
     shown_id,
 };
 use anneal_statemachine::command::ActionResult;
 use anneal_statemachine::row::Action;
 use bytes::Bytes;
 
-use super::call::Said;
-use super::facts::Facts;
-use super::verdict::{self, Used};
+use super::call::ProviderResponse;
+use super::outcome::{self, ActionInputs};
+use super::preflight::ActionSnapshot;
 
 /// The stored properties of an object between its import and its first successful update. Every
 /// release reads this JSON value as "properties unknown".
 pub(super) const NO_PROPERTIES: &[u8] = b"null";
 
-/// The result of a successful import. A type without an external object has nothing to protect, so
-/// it is stored without [`NO_PROPERTIES`].
+/// Returns the result of a successful import. A type without an external object needs no protection
+/// from replacement, so it is stored without [`NO_PROPERTIES`].
 pub(super) fn result(
     schema: &TypeSchema,
-    facts: &Facts,
-    used: Option<Used>,
+    snapshot: &ActionSnapshot,
+    used: Option<ActionInputs>,
     applied: Applied,
 ) -> ActionResult {
-    let used = Used {
-        properties: (!facts.traits.derived_id).then_some(Bytes::from_static(NO_PROPERTIES)),
+    let used = ActionInputs {
+        properties: (!snapshot.traits.derived_id).then_some(Bytes::from_static(NO_PROPERTIES)),
         ..used.unwrap_or_default()
     };
-    let result = verdict::of_apply(schema, used, Ok(applied));
-    match facts.assignment.action {
-        Action::Look => verdict::looked_by_import(result),
+    let result = outcome::from_apply(schema, used, Ok(applied));
+    match snapshot.assignment.action {
+        Action::Probe => outcome::import_as_probe(result),
         _ => result,
     }
 }
@@ -50,18 +50,19 @@ fn joined(paths: &[PropertyPath]) -> String {
     paths.join(", ")
 }
 
-/// Has the provider take over what another cluster has left of the resource. If there is nothing, it is made.
+/// Adopts the object that another cluster left for this resource, or creates the object if none
+/// exists.
 pub(super) async fn adopt(
     provider: &dyn Provider,
     ctx: &CallContext,
-    sought: LookUpRequest<'_>,
-) -> Said {
-    let type_name = sought.type_name;
-    let nothing = Values::new();
-    let properties = sought.properties.unwrap_or(&nothing);
-    match provider.left_by_another_cluster(ctx, sought).await {
-        Err(failure) => Said::Applied(Err(Failure {
-            verdict: Verdict::NothingDone,
+    lookup: LookUpRequest<'_>,
+) -> ProviderResponse {
+    let type_name = lookup.type_name;
+    let empty = Values::new();
+    let properties = lookup.properties.unwrap_or(&empty);
+    match provider.left_by_another_cluster(ctx, lookup).await {
+        Err(failure) => ProviderResponse::Applied(Err(Failure {
+            verdict: FailureEffect::NothingDone,
             ..failure
         })),
         Ok(Some(physical_id)) => {
@@ -71,27 +72,28 @@ pub(super) async fn adopt(
                 properties,
                 private: &[],
             };
-            take_over(provider, ctx, request).await
+            import_object(provider, ctx, request).await
         }
         Ok(None) => {
             let request = ApplyRequest::Create {
                 type_name,
                 properties,
             };
-            Said::Applied(provider.apply(ctx, request).await)
+            ProviderResponse::Applied(provider.apply(ctx, request).await)
         }
     }
 }
 
-/// Has the provider take the object over, unless it would have to be replaced at once: that would delete what was to be kept.
-pub(super) async fn take_over(
+/// Imports an object. Fails if the template would force an immediate replacement, because that
+/// would delete the object that the user wanted to keep.
+pub(super) async fn import_object(
     provider: &dyn Provider,
     ctx: &CallContext,
     request: ImportRequest<'_>,
-) -> Said {
+) -> ProviderResponse {
     match checked_import(provider, ctx, request).await {
-        Ok(applied) => Said::Imported(applied),
-        Err(failure) => Said::Applied(Err(failure)),
+        Ok(applied) => ProviderResponse::Imported(applied),
+        Err(failure) => ProviderResponse::Applied(Err(failure)),
     }
 }
 
@@ -101,41 +103,44 @@ async fn checked_import(
     request: ImportRequest<'_>,
 ) -> Result<Applied, Failure> {
     let id = shown_id(request.physical_id);
-    let made = provider
+    let object = provider
         .import(ctx, request)
         .await
         .map_err(|failure| Failure {
-            message: format!("{id} can't be imported: {}", failure.message),
-            verdict: Verdict::NothingDone,
+            message: format!("cannot import {id}: {}", failure.message),
+            verdict: FailureEffect::NothingDone,
             ..failure
         })?;
     let planned = provider.plan(PlanRequest {
         type_name: request.type_name,
         prior: Some(Prior {
             properties: None,
-            attributes: Some(&made.attributes),
-            physical_id: Some(&made.physical_id),
-            private: &made.private,
+            attributes: Some(&object.attributes),
+            physical_id: Some(&object.physical_id),
+            private: &object.private,
         }),
         properties: request.properties,
         unknown: &[],
         config: &ctx.config,
     });
-    // Without a plan nobody knows what would become of it.
+    // Without a plan, the import could lead to an unintended replacement.
     let planned = planned.await.map_err(|failure| Failure {
-        message: format!("{id} is not taken over yet: {}", failure.message),
-        verdict: Verdict::NothingDone,
+        message: format!(
+            "cannot import {id} because planning failed: {}",
+            failure.message
+        ),
+        verdict: FailureEffect::NothingDone,
         ..failure
     })?;
     match planned.action {
         PlannedAction::Replace { because } => Err(Failure::nothing_done(
             FailureClass::Permanent,
             format!(
-                "{id} is not taken over: it would have to be replaced, since {} can't be changed in place. Declare it \
-                     as it is",
+                "cannot import {id}: the object would be replaced, because {} cannot be \
+                 changed in place. Change the template to match the existing object",
                 joined(&because)
             ),
         )),
-        _ => Ok(Applied::Done(made)),
+        _ => Ok(Applied::Done(object)),
     }
 }

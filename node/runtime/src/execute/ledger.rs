@@ -1,107 +1,117 @@
-//! What this engine has begun, compared with what the replicated state assigns to it.
+//! Compares the actions that this engine has started with its assignments in the replicated state.
 //!
-//! Pure: says what to begin and what to stop, and does neither. Knows nothing of providers or leases.
+//! The ledger only returns which actions to start and stop. It does no I/O and knows nothing about
+//! providers or leases.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_statemachine::id::{EngineRef, InstanceId, Token};
 use anneal_statemachine::view::AssignmentView;
 
-/// One thing to carry out.
+/// An action that this engine has to execute.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Duty {
-    /// The assignment, as it was when it was seen first.
+pub(crate) struct AssignedAction {
+    /// The assignment at the time it was first seen.
     pub(crate) assignment: AssignmentView,
-    /// Its type has no outside, so its provider most likely answers at once.
-    pub(crate) derived: bool,
+    /// Whether the type has no external object, in which case the provider usually responds
+    /// immediately.
+    pub(crate) is_inline: bool,
 }
 
-/// An instance as it is now.
+/// The current assignment of an instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Seen {
-    /// Which.
+pub(crate) struct InstanceAssignment {
     pub(crate) instance: InstanceId,
-    /// Its assignment, if it has one.
     pub(crate) assignment: Option<AssignmentView>,
-    /// Its type has no outside.
-    pub(crate) derived: bool,
+    /// Whether the type has no external object.
+    pub(crate) is_inline: bool,
 }
 
-/// What follows from a comparison.
+/// The actions to start and to stop after a comparison.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Steps {
-    /// Each to be begun; those of one chunk together, in order.
-    pub(crate) begin: Vec<Vec<Duty>>,
-    /// Assignments that stand no more while something of them may still run here.
+pub(crate) struct LedgerDiff {
+    /// Actions to start, grouped by chunk and in execution order.
+    pub(crate) start: Vec<Vec<AssignedAction>>,
+    /// Assignments that have ended but may still have a running call on this engine.
     pub(crate) stop: Vec<(InstanceId, Token)>,
 }
 
-/// What was begun and is still in the state, or was.
+/// The assignments that this engine has started, with their fencing tokens.
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
-    begun: BTreeMap<InstanceId, Token>,
+    started: BTreeMap<InstanceId, Token>,
 }
 
 impl Ledger {
-    /// Takes in some instances as they are now.
-    pub(crate) fn compare(&mut self, me: EngineRef, now: impl IntoIterator<Item = Seen>) -> Steps {
-        let mut steps = Steps::default();
-        let mut chunks: BTreeMap<(Token, u32), Vec<Duty>> = BTreeMap::new();
-        for Seen {
+    /// Updates the ledger for the given instances, and returns the actions to start and stop.
+    pub(crate) fn compare(
+        &mut self,
+        me: EngineRef,
+        now: impl IntoIterator<Item = InstanceAssignment>,
+    ) -> LedgerDiff {
+        let mut diff = LedgerDiff::default();
+        let mut chunks: BTreeMap<(Token, u32), Vec<AssignedAction>> = BTreeMap::new();
+        for InstanceAssignment {
             instance,
             assignment,
-            derived,
+            is_inline,
         } in now
         {
             let mine = assignment.filter(|assignment| assignment.engine == me);
-            let begun = self.begun.get(&instance).copied();
+            let started = self.started.get(&instance).copied();
             let Some(assignment) = mine else {
-                steps.stop.extend(begun.map(|token| (instance, token)));
-                self.begun.remove(&instance);
+                diff.stop.extend(started.map(|token| (instance, token)));
+                self.started.remove(&instance);
                 continue;
             };
-            if begun == Some(assignment.token) {
+            if started == Some(assignment.token) {
                 continue;
             }
-            steps.stop.extend(begun.map(|token| (instance, token)));
-            self.begun.insert(instance, assignment.token);
+            diff.stop.extend(started.map(|token| (instance, token)));
+            self.started.insert(instance, assignment.token);
             let chunk = assignment.chunk;
             let token = assignment.token;
-            let duty = Duty {
+            let action = AssignedAction {
                 assignment,
-                derived,
+                is_inline,
             };
             match chunk {
-                Some((number, _)) => chunks.entry((token, number)).or_default().push(duty),
-                None => steps.begin.push(vec![duty]),
+                Some((number, _)) => chunks.entry((token, number)).or_default().push(action),
+                None => diff.start.push(vec![action]),
             }
         }
         for mut chunk in chunks.into_values() {
-            chunk.sort_by_key(|duty| duty.assignment.chunk);
-            steps.begin.push(chunk);
+            chunk.sort_by_key(|action| action.assignment.chunk);
+            diff.start.push(chunk);
         }
-        steps
+        diff
     }
 
-    /// Takes in everything that is assigned; what was begun and is not among it stands no more.
-    pub(crate) fn compare_all(&mut self, me: EngineRef, assigned: Vec<Seen>) -> Steps {
+    /// Updates the ledger from the complete list of assignments. Started actions that are missing
+    /// from the list are stopped.
+    pub(crate) fn compare_all(
+        &mut self,
+        me: EngineRef,
+        assigned: Vec<InstanceAssignment>,
+    ) -> LedgerDiff {
         let present: BTreeSet<InstanceId> = assigned.iter().map(|seen| seen.instance).collect();
-        let missing: Vec<Seen> = self
-            .begun
+        let missing: Vec<InstanceAssignment> = self
+            .started
             .keys()
             .filter(|instance| !present.contains(instance))
-            .map(|instance| Seen {
+            .map(|instance| InstanceAssignment {
                 instance: *instance,
                 assignment: None,
-                derived: false,
+                is_inline: false,
             })
             .collect();
         self.compare(me, missing.into_iter().chain(assigned))
     }
 
-    /// Forgets everything: another incarnation begins, and the old one's assignments are lost to it.
+    /// Clears the ledger. A new incarnation does not inherit the previous incarnation's
+    /// assignments.
     pub(crate) fn clear(&mut self) {
-        self.begun.clear();
+        self.started.clear();
     }
 }
 
@@ -110,7 +120,7 @@ mod tests {
     use super::*;
     use anneal_statemachine::digest::Digest;
     use anneal_statemachine::id::{ResourceId, StackId};
-    use anneal_statemachine::row::{Action, Observed};
+    use anneal_statemachine::row::{Action, ObservedState};
 
     const ME: EngineRef = EngineRef {
         member: 1,
@@ -132,90 +142,93 @@ mod tests {
             known_definition: Digest::default(),
             lost_action: None,
             key: token,
-            aim: None,
+            target_fingerprint: None,
             not_after_ms: 0,
             since_ms: 0,
             chunk,
             physical_id: None,
-            observed: Observed::Absent,
+            observed: ObservedState::Absent,
             revoked: false,
             cancel: false,
             superseded: false,
         }
     }
 
-    fn seen(instance: u64, assignment: Option<AssignmentView>) -> Seen {
+    fn instance_assignment(
+        instance: u64,
+        assignment: Option<AssignmentView>,
+    ) -> InstanceAssignment {
         let instance = InstanceId(instance);
-        Seen {
+        InstanceAssignment {
             instance,
             assignment: assignment.map(|assignment| AssignmentView {
                 instance,
                 origin: instance,
                 ..assignment
             }),
-            derived: false,
+            is_inline: false,
         }
     }
 
-    fn begun(steps: &Steps) -> Vec<Vec<u64>> {
-        let ids = |duties: &Vec<Duty>| {
-            duties
+    fn started_ids(diff: &LedgerDiff) -> Vec<Vec<u64>> {
+        let ids = |actions: &Vec<AssignedAction>| {
+            actions
                 .iter()
-                .map(|duty| duty.assignment.instance.0)
+                .map(|action| action.assignment.instance.0)
                 .collect()
         };
-        steps.begin.iter().map(ids).collect()
+        diff.start.iter().map(ids).collect()
     }
 
     #[test]
-    fn an_assignment_is_begun_once_however_often_it_is_seen() {
+    fn assignment_is_started_only_once() {
         let mut ledger = Ledger::default();
-        let now = || [seen(7, Some(assignment(20, None)))];
-        assert_eq!(begun(&ledger.compare(ME, now())), [[7]]);
-        assert_eq!(ledger.compare(ME, now()), Steps::default());
+        let now = || [instance_assignment(7, Some(assignment(20, None)))];
+        assert_eq!(started_ids(&ledger.compare(ME, now())), [[7]]);
+        assert_eq!(ledger.compare(ME, now()), LedgerDiff::default());
     }
 
     #[test]
-    fn one_that_ends_and_comes_again_is_begun_again_under_its_new_token() {
+    fn reassignment_is_started_under_new_token() {
         let mut ledger = Ledger::default();
-        ledger.compare(ME, [seen(7, Some(assignment(20, None)))]);
-        let ended = ledger.compare(ME, [seen(7, None)]);
+        ledger.compare(ME, [instance_assignment(7, Some(assignment(20, None)))]);
+        let ended = ledger.compare(ME, [instance_assignment(7, None)]);
         assert_eq!(ended.stop, [(InstanceId(7), Token(20))]);
-        let again = ledger.compare(ME, [seen(7, Some(assignment(30, None)))]);
-        assert_eq!(begun(&again), [[7]]);
+        let again = ledger.compare(ME, [instance_assignment(7, Some(assignment(30, None)))]);
+        assert_eq!(started_ids(&again), [[7]]);
         assert!(again.stop.is_empty());
     }
 
     #[test]
-    fn what_others_hold_is_not_ours() {
+    fn assignments_of_other_incarnations_are_ignored() {
         let mut ledger = Ledger::default();
         let mut theirs = assignment(20, None);
         theirs.engine.incarnation = 11;
-        let steps = ledger.compare(ME, [seen(1, Some(theirs))]);
-        assert_eq!(steps, Steps::default());
+        let diff = ledger.compare(ME, [instance_assignment(1, Some(theirs))]);
+        assert_eq!(diff, LedgerDiff::default());
     }
 
     #[test]
-    fn a_chunk_is_begun_as_one_in_its_order() {
+    fn chunk_is_started_as_ordered_group() {
         let mut ledger = Ledger::default();
-        let steps = ledger.compare(
+        let diff = ledger.compare(
             ME,
             [
-                seen(1, Some(assignment(20, Some((0, 2))))),
-                seen(2, Some(assignment(20, Some((0, 0))))),
-                seen(3, Some(assignment(20, Some((0, 1))))),
-                seen(4, Some(assignment(20, Some((1, 0))))),
+                instance_assignment(1, Some(assignment(20, Some((0, 2))))),
+                instance_assignment(2, Some(assignment(20, Some((0, 0))))),
+                instance_assignment(3, Some(assignment(20, Some((0, 1))))),
+                instance_assignment(4, Some(assignment(20, Some((1, 0))))),
             ],
         );
-        assert_eq!(begun(&steps), [vec![2, 3, 1], vec![4]]);
+        assert_eq!(started_ids(&diff), [vec![2, 3, 1], vec![4]]);
     }
 
     #[test]
-    fn after_a_snapshot_what_is_missing_is_stopped_and_what_is_new_begun() {
+    fn full_comparison_stops_missing_and_starts_new_assignments() {
         let mut ledger = Ledger::default();
-        ledger.compare(ME, [seen(1, Some(assignment(20, None)))]);
-        let steps = ledger.compare_all(ME, vec![seen(2, Some(assignment(25, None)))]);
-        assert_eq!(begun(&steps), [[2]]);
-        assert_eq!(steps.stop, [(InstanceId(1), Token(20))]);
+        ledger.compare(ME, [instance_assignment(1, Some(assignment(20, None)))]);
+        let diff = ledger.compare_all(ME, vec![instance_assignment(2, Some(assignment(25, None)))]);
+        assert_eq!(started_ids(&diff), [[2]]);
+        assert_eq!(diff.stop, [(InstanceId(1), Token(20))]);
     }
 }

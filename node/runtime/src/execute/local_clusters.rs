@@ -9,7 +9,7 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
-use anneal_store::cluster_id::went_on;
+use anneal_store::cluster_id::descends_from;
 use serde::{Deserialize, Serialize};
 
 /// The directory of the records within the host directory: one file for each data directory.
@@ -22,7 +22,8 @@ struct Record {
 }
 
 impl Record {
-    /// An unreadable data directory may well exist.
+    /// Returns whether the data directory still exists. An unreadable directory is assumed to
+    /// exist.
     fn is_live(&self) -> bool {
         fs::exists(self.data_dir.join("VERSION")).unwrap_or(true)
     }
@@ -43,7 +44,7 @@ pub(crate) fn register(host_dir: &Path, cluster_id: &str, data_dir: &Path) {
 pub(super) fn data_dir_of(host_dir: &Path, cluster_id: &str) -> Option<PathBuf> {
     let mut all = records(host_dir).map(|(_, record)| record);
     let found = all.find(|record| {
-        (record.cluster_id == cluster_id || went_on(&record.cluster_id, cluster_id))
+        (record.cluster_id == cluster_id || descends_from(&record.cluster_id, cluster_id))
             && record.is_live()
     });
     found.map(|record| record.data_dir)

@@ -1,63 +1,62 @@
-//! The executor of every member: carries out what the replicated state assigns to this engine.
+//! The executor, which runs the actions that the replicated state assigns to an engine.
 //!
-//! It looks at its own replica alone. It knows nothing of the dispatcher, and never decides what should be done.
+//! The executor reads only the local replica. It does not depend on the dispatcher and never
+//! decides which actions are needed.
 
-mod along;
-mod answers;
-mod before;
 mod call;
+mod call_records;
+mod cascade;
 mod definitions;
-mod facts;
+mod executor;
+mod external;
 mod handover;
-mod heard;
 mod id_scope;
 mod import;
 mod ledger;
 pub(crate) mod local_clusters;
 mod nested;
-pub(crate) mod order;
-mod refer;
+mod outcome;
+mod preflight;
+mod prior_state;
+mod progress;
+pub(crate) mod request;
 mod run;
 mod signals;
 mod takeover;
 mod traced;
-mod verdict;
-mod walk;
 
 use std::sync::Arc;
 
 use anneal_store::replica::Replica;
 use tokio::task::JoinHandle;
 
-pub use self::along::ReplacedAlong;
-pub use self::order::Surroundings;
-use self::walk::Shared;
+pub use self::cascade::ReplacedAlong;
+use self::executor::Executor;
+pub use self::request::ProviderEnv;
 use crate::lease::Engine;
 
-/// What an executor needs.
-pub struct Execution {
-    /// This member's replica.
+/// Dependencies of the executor.
+pub struct ExecutorConfig {
     pub replica: Replica,
-    /// Its engine.
+    /// The engine whose assignments are executed.
     pub engine: Arc<Engine>,
-    /// What all calls have in common.
-    pub surroundings: Surroundings,
+    pub env: ProviderEnv,
 }
 
-/// Starts carrying out what is assigned. Aborting the returned handle begins nothing new, and drops no call that
-/// is under way: those end with the lease, or with the process.
-pub fn start(execution: Execution) -> JoinHandle<()> {
-    let Execution {
+/// Spawns the executor. Aborting the returned handle prevents new actions from starting, but does
+/// not cancel running calls. Running calls end when the lease expires or the process exits.
+pub fn start(executor_config: ExecutorConfig) -> JoinHandle<()> {
+    let ExecutorConfig {
         replica,
         engine,
-        surroundings,
-    } = execution;
-    let forgetting = answers::keep_forgetting(replica.clone(), surroundings.clone());
-    let shared = Shared::new(replica, engine, surroundings);
+        env,
+    } = executor_config;
+    let cleanup = call_records::run_cleanup(replica.clone(), env.clone());
+    let shared = Executor::new(replica, engine, env);
     tokio::spawn(async move {
         tokio::select! {
             () = run::run(Arc::new(shared)) => {}
-            () = forgetting => {}
+            () = cleanup => {}
         }
     })
 }

@@ -1,38 +1,41 @@
-//! By what Heat's clients know a nested stack: that is what `get_resource` gives for it.
+//! Computes the id of a nested stack as Heat clients see it, which is also the value of
+//! `get_resource`.
 
 use anneal_definition::nested::is_group;
-use anneal_heat::Nested;
+use anneal_heat::NestedStackRef;
 use anneal_resource::parameters::read_parameters;
 use anneal_statemachine::row::{Action, DefinitionRow};
 use anneal_store::replica::Rows;
 
-use super::facts::Facts;
+use super::preflight::ActionSnapshot;
 
-/// The type of what stands for others.
-const NESTED: &str = "Anneal::Nested";
+/// The resource type that represents a nested stack or group.
+const NESTED_TYPE: &str = "Anneal::Nested";
 
-/// None: it is no such resource, or has been made before.
+/// Returns the id for a new nested stack, or `None` if the action is not the create of a nested
+/// stack.
 ///
 /// # Errors
-/// If rows can't be read.
+///
+/// Returns an error if storage cannot be read.
 pub(super) fn id(
     cluster_id: &str,
     rows: &Rows<'_>,
     definition: &DefinitionRow,
-    facts: &Facts,
+    snapshot: &ActionSnapshot,
 ) -> std::io::Result<Option<String>> {
-    let assignment = &facts.assignment;
-    if *definition.type_name != *NESTED || assignment.action != Action::Create {
+    let assignment = &snapshot.assignment;
+    if *definition.type_name != *NESTED_TYPE || assignment.action != Action::Create {
         return Ok(None);
     }
-    let parameters = match facts.parameters {
+    let parameters = match snapshot.parameters {
         Some(parameters) => rows.blob(parameters)?.unwrap_or_default(),
         None => Default::default(),
     };
-    let nested = Nested {
+    let nested = NestedStackRef {
         cluster_id,
-        project: &facts.namespace,
-        stack: (&facts.stack_name, assignment.stack.0),
+        project: &snapshot.namespace,
+        stack: (&snapshot.stack_name, assignment.stack.0),
         resource: &assignment.name,
     };
     let parameters = read_parameters(&parameters).unwrap_or_default();

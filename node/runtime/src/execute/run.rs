@@ -1,33 +1,34 @@
-//! The executor's loop: wakes when the replica has changed, and begins and stops what the ledger says.
+//! The executor's main loop, which starts and stops actions when the replica changes.
 //!
-//! Work per wake-up is in proportion to what changed, not to what is assigned. What asks nobody outside is carried out here,
-//! a little at a time, and stacks have their turns: the little of one does not wait for the much of another.
+//! The cost of a wake-up is proportional to the number of changed instances, not to the number of
+//! assignments. Inline actions run directly in this loop, in small slices and round-robin across
+//! stacks, so that a large stack does not delay a small stack.
 
 use std::sync::Arc;
 
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::id::{EngineRef, InstanceId, StackId};
-use anneal_store::replica::Changes;
+use anneal_store::replica::AppliedChanges;
 use tokio::sync::broadcast;
 
-use super::facts::Walked;
-use super::ledger::{Duty, Ledger, Seen, Steps};
-use super::walk::Shared;
-use crate::in_turn::InTurn;
+use super::executor::Executor;
+use super::ledger::{AssignedAction, InstanceAssignment, Ledger, LedgerDiff};
+use super::preflight::ChunkProgress;
+use crate::fair_queue::FairQueue;
 
-/// Duties carried out in one go before others on this thread have their turn.
-const DUTIES_PER_TURN: usize = 64;
+/// Number of inline actions to run before yielding to other tasks.
+const ACTIONS_PER_SLICE: usize = 64;
 
-/// Runs for as long as the member does; dropped to stop.
-pub(super) async fn run(shared: Arc<Shared>) {
+/// Runs the executor until the future is dropped.
+pub(super) async fn run(shared: Arc<Executor>) {
     let mut ledger = Ledger::default();
     let mut changes = shared.replica.changes();
     let mut incarnation = shared.engine.incarnation();
     let mut me = None;
-    let mut waiting = InTurn::default();
+    let mut queued = FairQueue::default();
     loop {
         let changed = tokio::select! {
-            // What is new has its turn together with what waits already.
+            // Handle changes first, so that new actions compete fairly with queued actions.
             biased;
             changed = incarnation.changed() => {
                 if changed.is_err() {
@@ -40,103 +41,118 @@ pub(super) async fn run(shared: Arc<Shared>) {
                 Err(broadcast::error::RecvError::Lagged(_)) => None,
                 Err(broadcast::error::RecvError::Closed) => return,
             },
-            () = tokio::task::yield_now(), if !waiting.is_empty() => {
-                carry_out(&shared, &mut waiting);
+            () = tokio::task::yield_now(), if !queued.is_empty() => {
+                run_inline_slice(&shared, &mut queued);
                 continue;
             }
         };
         let now = *incarnation.borrow_and_update();
         if now != me {
-            // Whatever the old incarnation held is lost to it; its calls end with its lease.
+            // Assignments do not carry over to a new incarnation. Running calls end with the old
+            // lease.
             ledger.clear();
-            waiting.clear();
+            queued.clear();
         }
-        let everything = now != me || changed.as_ref().is_none_or(|changes| changes.all);
+        let full_scan = now != me || changed.as_ref().is_none_or(|changes| changes.all);
         me = now;
         let Some(me) = me else { continue };
-        let changed = changed.filter(|_| !everything);
-        let steps = steps(&shared, &mut ledger, me, changed.as_deref());
-        perform(&shared, steps, &mut waiting);
+        let changed = changed.filter(|_| !full_scan);
+        let steps = diff_ledger(&shared, &mut ledger, me, changed.as_deref());
+        apply_diff(&shared, steps, &mut queued);
         shared.cancel_superseded();
     }
 }
 
-/// What follows from changes, or from everything.
-fn steps(shared: &Shared, ledger: &mut Ledger, me: EngineRef, changed: Option<&Changes>) -> Steps {
+/// Compares the ledger with the changed instances, or with all assignments if `changed` is `None`.
+fn diff_ledger(
+    shared: &Executor,
+    ledger: &mut Ledger,
+    me: EngineRef,
+    changed: Option<&AppliedChanges>,
+) -> LedgerDiff {
     match changed.map(|changes| &changes.instances[..]) {
         None => {
-            let assigned = shared.replica.read(|machine| all_seen(machine, me));
+            let assigned = shared.replica.read(|machine| all_assignments(machine, me));
             ledger.compare_all(me, assigned)
         }
-        Some([]) => Steps::default(),
+        Some([]) => LedgerDiff::default(),
         Some(instances) => {
-            let seen = shared
+            let current = shared
                 .replica
-                .read(|machine| some_seen(machine, me, instances));
-            ledger.compare(me, seen)
+                .read(|machine| assignments_for(machine, me, instances));
+            ledger.compare(me, current)
         }
     }
 }
 
-/// Stops and begins; what can be carried out here waits for its turn.
-fn perform(shared: &Arc<Shared>, steps: Steps, waiting: &mut InTurn<StackId, Vec<Duty>>) {
-    for (instance, token) in steps.stop {
+/// Cancels and starts actions. Inline actions are queued instead of being started immediately.
+fn apply_diff(
+    shared: &Arc<Executor>,
+    diff: LedgerDiff,
+    queued: &mut FairQueue<StackId, Vec<AssignedAction>>,
+) {
+    for (instance, token) in diff.stop {
         shared.cancel(|running, call| running == instance && call.token == token);
     }
-    for duties in steps.begin {
-        match duties.first() {
-            Some(first) if first.derived => waiting.push_back(first.assignment.stack, duties),
-            _ => begin(shared, duties),
+    for actions in diff.start {
+        match actions.first() {
+            Some(first) if first.is_inline => queued.push_back(first.assignment.stack, actions),
+            _ => start_chunk(shared, actions),
         }
     }
 }
 
-/// A turn's worth of what waits.
-fn carry_out(shared: &Arc<Shared>, waiting: &mut InTurn<StackId, Vec<Duty>>) {
-    let mut in_this_turn = 0;
-    while in_this_turn < DUTIES_PER_TURN
-        && let Some((_, duties)) = waiting.pop()
+/// Runs one slice of the queued inline actions.
+fn run_inline_slice(shared: &Arc<Executor>, queued: &mut FairQueue<StackId, Vec<AssignedAction>>) {
+    let mut started = 0;
+    while started < ACTIONS_PER_SLICE
+        && let Some((_, actions)) = queued.pop()
     {
-        in_this_turn += duties.len();
-        begin(shared, duties);
+        started += actions.len();
+        start_chunk(shared, actions);
     }
 }
 
-fn begin(shared: &Arc<Shared>, duties: Vec<Duty>) {
-    let mut walked = Walked::default();
-    let left = shared.walk_now(duties.into(), &mut walked);
-    if !left.is_empty() {
-        tokio::spawn(Arc::clone(shared).walk(left, walked));
+fn start_chunk(shared: &Arc<Executor>, actions: Vec<AssignedAction>) {
+    let mut progress = ChunkProgress::default();
+    let remaining = shared.run_inline(actions.into(), &mut progress);
+    if !remaining.is_empty() {
+        tokio::spawn(Arc::clone(shared).run_chunk(remaining, progress));
     }
 }
 
-fn all_seen(machine: &StateMachine, me: EngineRef) -> Vec<Seen> {
+fn all_assignments(machine: &StateMachine, me: EngineRef) -> Vec<InstanceAssignment> {
     let assigned = machine.assignments_of(me);
     assigned
-        .map(|assignment| Seen {
+        .map(|assignment| InstanceAssignment {
             instance: assignment.instance,
-            derived: is_derived(machine, assignment.instance),
+            is_inline: is_inline(machine, assignment.instance),
             assignment: Some(assignment),
         })
         .collect()
 }
 
-fn some_seen(machine: &StateMachine, me: EngineRef, instances: &[InstanceId]) -> Vec<Seen> {
-    let seen = |instance: &InstanceId| {
-        // Most changes are of instances that others act on, or nobody: those cost a look.
+fn assignments_for(
+    machine: &StateMachine,
+    me: EngineRef,
+    instances: &[InstanceId],
+) -> Vec<InstanceAssignment> {
+    let current = |instance: &InstanceId| {
+        // Most changed instances are not assigned to this engine. Filter them out with a single
+        // lookup.
         let found = machine.instance(*instance);
         let assignment = found.and_then(|found| found.row.assignment.as_deref());
         let mine = assignment.is_some_and(|assignment| assignment.engine == me && !assignment.lost);
-        Seen {
+        InstanceAssignment {
             instance: *instance,
             assignment: mine.then(|| machine.assignment(*instance)).flatten(),
-            derived: found.is_some_and(|found| found.row.traits.derived_id),
+            is_inline: found.is_some_and(|found| found.row.traits.derived_id),
         }
     };
-    instances.iter().map(seen).collect()
+    instances.iter().map(current).collect()
 }
 
-fn is_derived(machine: &StateMachine, instance: InstanceId) -> bool {
+fn is_inline(machine: &StateMachine, instance: InstanceId) -> bool {
     let instance = machine.instance(instance);
     instance.is_some_and(|instance| instance.row.traits.derived_id)
 }

@@ -1,22 +1,27 @@
-//! What a resource was signalled.
+//! Loads the signals that a resource has received.
 
 use anneal_provider::Signal;
 use anneal_store::replica::Rows;
 
-use super::facts::Facts;
+use super::preflight::ActionSnapshot;
 
-/// Those that count for an action that waits for some.
+/// Returns the signals that the action is waiting for, in log order.
 ///
 /// # Errors
-/// If rows can't be read.
-pub(super) fn read(rows: &Rows<'_>, facts: &Facts) -> std::io::Result<Vec<Signal>> {
+///
+/// Returns an error if storage cannot be read.
+pub(super) fn read(rows: &Rows<'_>, snapshot: &ActionSnapshot) -> std::io::Result<Vec<Signal>> {
     let mut all = Vec::new();
-    for source in facts.awaits.iter().flat_map(|awaits| &awaits.sources) {
+    for source in snapshot
+        .signal_wait
+        .iter()
+        .flat_map(|awaits| &awaits.sources)
+    {
         let signals = rows.signals(*source)?.into_iter();
         all.extend(signals.map(|(id, signal)| Signal {
             id: id.to_string(),
             number: signal.index,
-            // Whoever took it has seen that it is JSON.
+            // The body was validated as JSON when the signal was accepted.
             said: serde_json::from_slice(&signal.body).unwrap_or_default(),
         }));
     }

@@ -1,7 +1,7 @@
-//! Keeps a create from taking over an object that a live resource owns.
+//! Prevents a create from adopting an object that a live resource owns.
 //!
-//! `overwrite`, `adopt` and imports are meant for objects without an owner. The provider knows which
-//! object a create would take, and the replica knows who owns that object.
+//! `overwrite`, `adopt` and imports are meant for objects without an owner. The provider knows
+//! which object a create would adopt, and the replica knows which resource owns that object.
 
 use std::panic::AssertUnwindSafe;
 
@@ -10,112 +10,120 @@ use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::ActionResult;
 use anneal_statemachine::id::InstanceId;
 use anneal_statemachine::row::Action;
-use anneal_store::cluster_id::when_made;
+use anneal_store::cluster_id::id_at_creation;
 use futures_util::FutureExt;
 
-use super::call::{Ask, over};
+use super::call::{ProviderOperation, wait_for_abort};
+use super::executor::Executor;
 use super::id_scope::{Scopes, created_with};
 use super::local_clusters::data_dir_of;
-use super::order::Order;
-use super::verdict;
-use super::walk::Shared;
+use super::outcome;
+use super::request::ProviderRequest;
 
-/// The provider request to make for an order, or the result to report instead.
+/// Returns the provider operation to perform, or the result to report instead.
 pub(super) async fn check<'o>(
-    shared: &Shared,
-    order: &'o Order,
+    shared: &Executor,
+    request: &'o ProviderRequest,
     scopes: &Scopes,
     ctx: &CallContext,
-) -> Result<Ask<'o>, ActionResult> {
-    if order.facts.assignment.action != Action::Create || order.facts.traits.derived_id {
-        return Ok(order.ask());
+) -> Result<ProviderOperation<'o>, ActionResult> {
+    if request.snapshot.assignment.action != Action::Create || request.snapshot.traits.derived_id {
+        return Ok(request.operation());
     }
-    let checking = AssertUnwindSafe(check_create(shared, order, scopes, ctx)).catch_unwind();
+    let checking = AssertUnwindSafe(check_create(shared, request, scopes, ctx)).catch_unwind();
     tokio::select! {
         biased;
         checked = checking => match checked {
             Ok(checked) => checked,
             Err(_) => {
                 let message = "the provider panicked while looking for an existing object";
-                Err(verdict::refused(message.to_owned()))
+                Err(outcome::permanent_failure(message.to_owned()))
             }
         },
-        message = over(ctx) => Err(verdict::not_now(message.to_owned())),
+        message = wait_for_abort(ctx) => Err(outcome::transient_failure(message.to_owned())),
     }
 }
 
 async fn check_create<'o>(
-    shared: &Shared,
-    order: &'o Order,
+    shared: &Executor,
+    prepared: &'o ProviderRequest,
     scopes: &Scopes,
     ctx: &CallContext,
-) -> Result<Ask<'o>, ActionResult> {
-    let mut ask = order.ask();
-    let Some(properties) = created_with(ask) else {
-        return Ok(ask);
+) -> Result<ProviderOperation<'o>, ActionResult> {
+    let mut operation = prepared.operation();
+    let Some(properties) = created_with(operation) else {
+        return Ok(operation);
     };
-    let type_name = &*order.facts.assignment.type_name;
+    let type_name = &*prepared.snapshot.assignment.type_name;
     // A search by content also finds the object of a live resource with an equal body.
-    if let Ask::Adopt(sought) = ask
+    if let ProviderOperation::Adopt(lookup) = operation
         && scopes.is_exclusive()
-        && let Ok(found) = order.provider.left_by_another_cluster(ctx, sought).await
+        && let Ok(found) = prepared.provider.left_by_another_cluster(ctx, lookup).await
         && found.is_none_or(|id| scopes.live_holder(&id).is_some())
     {
-        ask = Ask::Apply(ApplyRequest::Create {
+        operation = ProviderOperation::Apply(ApplyRequest::Create {
             type_name,
             properties,
         });
     }
-    let importing = matches!(ask, Ask::Import(_) | Ask::Adopt(_));
+    let importing = matches!(
+        operation,
+        ProviderOperation::Import(_) | ProviderOperation::Adopt(_)
+    );
     let request = OccupantRequest {
         type_name,
         properties,
         importing,
     };
-    // After a failure the create itself runs into the same problem, and reports it in its own terms.
-    let Ok(Some(occupant)) = order.provider.occupant(ctx, request).await else {
-        return Ok(ask);
+    // Ignore failures: the create will hit the same problem and report a more specific error.
+    let Ok(Some(occupant)) = prepared.provider.occupant(ctx, request).await else {
+        return Ok(operation);
     };
-    match refusal(shared, order, scopes, &occupant, importing) {
+    match ownership_conflict(shared, prepared, scopes, &occupant, importing) {
         Some(conflict) => Err(conflict),
-        None => Ok(ask),
+        None => Ok(operation),
     }
 }
 
 /// The conflict to report if a live resource owns the occupant.
-fn refusal(
-    shared: &Shared,
-    order: &Order,
+fn ownership_conflict(
+    shared: &Executor,
+    request: &ProviderRequest,
     scopes: &Scopes,
     occupant: &Occupant,
     importing: bool,
 ) -> Option<ActionResult> {
-    let (surroundings, id) = (&shared.surroundings, &occupant.physical_id);
+    let (surroundings, id) = (&shared.env, &occupant.physical_id);
     let tag = occupant.tagged_by.as_deref().and_then(parse_tag);
     let is_local = |(cluster, instance): &(&str, InstanceId)| {
-        when_made(&surroundings.cluster_id, *instance) == *cluster
+        id_at_creation(&surroundings.cluster_id, *instance) == *cluster
     };
     // The tag also identifies an object that is reached by another path, such as a symbolic link.
     let tagged = tag.filter(is_local).map(|(_, instance)| instance);
     let mut owners = scopes.live_holder(id).into_iter().chain(tagged);
     let local = shared
         .replica
-        .read(|machine| owners.find_map(|owner| live_owner(machine, order, owner)));
+        .read(|machine| owners.find_map(|owner| live_owner(machine, request, owner)));
     let (message, waits) = match local {
-        Some(Owner { name, same_stack }) => (
+        Some(LiveOwner { name, same_stack }) => (
             format!(
                 "{id} belongs to {name}, and was left unchanged. Remove it from that stack \
                  first (`deletion_policy: retain` keeps the object), or choose another name"
             ),
-            // Within a stack the owner may be about to move away. Waiting for its deletion would
-            // destroy an object that was meant to be taken over, so the create is simply retried.
+            // Within a stack, the owner may be about to release the object. Waiting for the owner's
+            // deletion would destroy the object that should be adopted, so the create is retried
+            // instead.
             !same_stack,
         ),
         None => {
-            // An operator who imports has decided that the other cluster gives the object up.
+            // An explicit import means that the operator wants to move the object away from the
+            // other cluster.
             let (cluster, _) = tag.filter(|tag| !is_local(tag) && !importing)?;
             let data_dir = data_dir_of(&surroundings.host_dir, cluster)?;
-            let (stack, resource) = (&order.facts.stack_name, &order.facts.assignment.name);
+            let (stack, resource) = (
+                &request.snapshot.stack_name,
+                &request.snapshot.assignment.name,
+            );
             let message = format!(
                 "{id} belongs to a stack of the cluster in {}, and was left unchanged. If that \
                  cluster no longer manages it: `anneal stack import {stack} {resource} {id}`",
@@ -125,21 +133,26 @@ fn refusal(
         }
     };
     Some(ActionResult::Conflict {
-        message: order.without_secrets(message).into(),
+        message: request.redact(message).into(),
         physical_id: waits.then(|| id.as_str().into()),
     })
 }
 
 /// A live resource that owns an object.
-struct Owner {
-    /// For messages. Names in other namespaces are not disclosed.
+struct LiveOwner {
+    /// Description of the owner for messages. Names in other namespaces are not disclosed.
     name: String,
     same_stack: bool,
 }
 
-/// `None` if the instance is gone, is about to be deleted, or is the one being created.
-fn live_owner(machine: &StateMachine, order: &Order, instance: InstanceId) -> Option<Owner> {
-    let own = &order.facts.assignment;
+/// Returns the resource that owns `instance`, or `None` if the instance no longer exists, is about
+/// to be deleted or is currently being created by `request`.
+fn live_owner(
+    machine: &StateMachine,
+    request: &ProviderRequest,
+    instance: InstanceId,
+) -> Option<LiveOwner> {
+    let own = &request.snapshot.assignment;
     let owner = machine.instance(instance);
     let owner = owner.filter(|owner| owner.wanted && owner.id != own.instance)?;
     let resource = machine.resource(owner.row.resource)?;
@@ -150,11 +163,11 @@ fn live_owner(machine: &StateMachine, order: &Order, instance: InstanceId) -> Op
         return None;
     }
     let stack = machine.stack(resource.stack)?.row;
-    let name = match stack.namespace == order.facts.namespace {
+    let name = match stack.namespace == request.snapshot.namespace {
         true => format!("resource {} of stack {}", resource.name, stack.name),
         false => "a stack in another namespace".to_owned(),
     };
-    Some(Owner { name, same_stack })
+    Some(LiveOwner { name, same_stack })
 }
 
 /// Splits an ownership tag into the cluster id and the instance.

@@ -1,7 +1,7 @@
-//! The clock that leases run on: it counts suspend, and nobody can set it.
+//! The monotonic clock used for leases, which keeps running during system suspend.
 //!
-//! Knows nothing of leases or engines. `Instant` must not be used for a lease: it stands still while the
-//! machine sleeps, and an engine that wakes would believe its lease to be as long as before.
+//! `Instant` must not be used for leases. It stops while the machine is suspended, so a resumed
+//! engine would consider an expired lease to be valid.
 
 use std::io;
 
@@ -13,19 +13,19 @@ use tokio::io::unix::AsyncFd;
 
 pub use anneal_provider::BootTime;
 
-/// Distances on the lease clock, in milliseconds. None of them overflows.
-pub trait Moment {
-    /// So much later.
+/// Saturating millisecond arithmetic on the lease clock.
+pub trait BootTimeExt {
+    /// Returns the time `ms` milliseconds later.
     #[must_use]
     fn plus_ms(self, ms: u64) -> Self;
-    /// So much earlier, or the machine's start.
+    /// Returns the time `ms` milliseconds earlier, saturating at boot.
     #[must_use]
     fn minus_ms(self, ms: u64) -> Self;
-    /// How long after `earlier`; 0 if it is not.
+    /// Returns the milliseconds elapsed since `earlier`, or 0 if `earlier` is later than `self`.
     fn since_ms(self, earlier: Self) -> u64;
 }
 
-impl Moment for BootTime {
+impl BootTimeExt for BootTime {
     fn plus_ms(self, ms: u64) -> Self {
         Self {
             boot_ms: self.boot_ms.saturating_add(ms),
@@ -43,18 +43,19 @@ impl Moment for BootTime {
     }
 }
 
-/// Waits for moments of [`BootTime`], also across a suspend.
+/// A timer on the [`BootTime`] clock, which also fires correctly across system suspend.
 #[derive(Debug)]
 pub struct BootTimer(AsyncFd<std::os::fd::OwnedFd>);
 
 impl BootTimer {
-    /// A timer of the kernel; must be called within a tokio runtime.
+    /// Creates a kernel timer. Must be called within a Tokio runtime.
     ///
     /// # Errors
-    /// When the process has no file descriptor left.
+    ///
+    /// Returns an error if the process has run out of file descriptors.
     #[allow(
         deprecated,
-        reason = "an owned descriptor stays what it is for as long as it is registered; the replacement is unsafe"
+        reason = "an owned descriptor stays valid while it is registered; the replacement API is unsafe"
     )]
     pub fn new() -> io::Result<Self> {
         let flags = TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC;
@@ -62,13 +63,14 @@ impl BootTimer {
         Ok(Self(AsyncFd::new(fd)?))
     }
 
-    /// Returns at `moment`, or at once if it has passed. May be dropped and called again.
+    /// Waits until `deadline`, returning immediately if it has passed. This method is cancel safe.
     ///
     /// # Errors
-    /// Those of the kernel's timer, none of which is expected.
-    pub async fn until(&self, moment: BootTime) -> io::Result<()> {
-        // A zero moment would disarm the timer instead of firing it.
-        let ms = moment.boot_ms.max(1);
+    ///
+    /// Returns an error if the kernel timer fails, which is not expected.
+    pub async fn until(&self, deadline: BootTime) -> io::Result<()> {
+        // A value of zero would disarm the timer instead of firing it.
+        let ms = deadline.boot_ms.max(1);
         let spec = Itimerspec {
             it_interval: Timespec {
                 tv_sec: 0,
@@ -80,12 +82,12 @@ impl BootTimer {
             },
         };
         timerfd_settime(self.0.get_ref(), TimerfdTimerFlags::ABSTIME, &spec)?;
-        while BootTime::now() < moment {
+        while BootTime::now() < deadline {
             let mut ready = self.0.readable().await?;
             let mut expirations = [0_u8; 8];
             match rustix::io::read(self.0.get_ref(), &mut expirations) {
                 Ok(_) => break,
-                // An expiry of an earlier setting: wait for ours.
+                // The readiness came from an earlier setting of the timer. Keep waiting.
                 Err(rustix::io::Errno::AGAIN) => ready.clear_ready(),
                 Err(error) => return Err(error.into()),
             }
@@ -99,15 +101,18 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_timer_fires_at_its_moment_and_can_be_set_anew() {
-        let timer = BootTimer::new().expect("a timer");
+    async fn timer_fires_at_deadline_and_can_be_reset() {
+        let timer = BootTimer::new().expect("timer is created");
         let far = BootTime::now().plus_ms(60_000);
-        let gave_up =
+        let timed_out =
             tokio::time::timeout(std::time::Duration::from_millis(5), timer.until(far)).await;
-        assert!(gave_up.is_err(), "a minute has not passed");
+        assert!(timed_out.is_err(), "the timer must not fire early");
         let near = BootTime::now().plus_ms(20);
-        timer.until(near).await.expect("the kernel's timer");
+        timer.until(near).await.expect("timer fires");
         assert!(BootTime::now() >= near);
-        timer.until(near).await.expect("a moment that has passed");
+        timer
+            .until(near)
+            .await
+            .expect("a past deadline returns immediately");
     }
 }

@@ -1,12 +1,12 @@
-//! What the parts of one member's engine share: who it is, its lease, and its results on their way.
+//! State shared by the components of an engine: its identity, its lease and its outgoing results.
 //!
-//! Knows nothing of streams, assignments or providers; it only holds what several of them look at.
+//! This module knows nothing about streams, assignments or providers.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use anneal_statemachine::id::{EngineRef, StackId};
-use anneal_telemetry::measures::MEASURES;
+use anneal_telemetry::metrics::METRICS;
 use bytes::Bytes;
 use tokio::sync::{Notify, watch};
 
@@ -14,47 +14,46 @@ use super::clock::BootTime;
 use super::outbox::Outbox;
 use super::own::{OwnLease, Renewal};
 
-/// A moment that has always passed: no lease.
+/// A lease expiry that is always in the past, used when the engine holds no lease.
 const NO_LEASE: BootTime = BootTime { boot_ms: 0 };
 
-/// Who an engine is and what it offers; the same for as long as its process lives.
+/// The identity and capabilities of an engine. Fixed for the lifetime of the process.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Profile {
-    /// The member it runs on.
+pub struct EngineProfile {
+    /// Id of the member that runs the engine.
     pub member: u64,
-    /// HOST:PORT of the member; empty without a listener.
+    /// The member's `HOST:PORT` address, or empty if the member has no listener.
     pub address: String,
-    /// Provider calls at a time.
+    /// Maximum number of concurrent provider calls.
     pub capacity: u32,
-    /// The types of its providers.
+    /// Resource types that the engine's providers support.
     pub offers: Vec<String>,
-    /// Labels for placement.
+    /// Labels matched by placement constraints.
     pub labels: Vec<(String, String)>,
-    /// Those of its types that are not built in, as `RegisterRequest` has them.
+    /// Schemas of the types that are not built in, encoded as in `RegisterRequest`.
     pub types: Vec<Bytes>,
 }
 
-/// The shared part of one member's engine.
+/// State shared between an engine's executor, drift reader and leader connection.
 #[derive(Debug)]
 pub struct Engine {
-    /// Who it is.
-    pub profile: Profile,
+    pub profile: EngineProfile,
     lease: Mutex<OwnLease>,
     lease_end: watch::Sender<BootTime>,
     incarnation: watch::Sender<Option<EngineRef>>,
     draining: watch::Sender<bool>,
     outbox: Mutex<Outbox>,
-    outbox_stirred: Notify,
+    outbox_changed: Notify,
     running: AtomicU32,
     waiting: AtomicU32,
-    /// How many wait may have changed.
-    waiting_stirred: Notify,
+    /// Notified when the number of waiting calls may have changed.
+    waiting_changed: Notify,
     idle: Notify,
 }
 
 impl Engine {
-    /// An engine that is not registered yet.
-    pub fn new(profile: Profile) -> Self {
+    /// Creates an unregistered engine.
+    pub fn new(profile: EngineProfile) -> Self {
         Self {
             profile,
             lease: Mutex::default(),
@@ -62,168 +61,171 @@ impl Engine {
             incarnation: watch::Sender::new(None),
             draining: watch::Sender::new(false),
             outbox: Mutex::default(),
-            outbox_stirred: Notify::new(),
+            outbox_changed: Notify::new(),
             running: AtomicU32::new(0),
             waiting: AtomicU32::new(0),
-            waiting_stirred: Notify::new(),
+            waiting_changed: Notify::new(),
             idle: Notify::new(),
         }
     }
 
-    /// The registration under which it acts now.
+    /// Subscribes to the engine's current incarnation, which is `None` while the engine is
+    /// unregistered.
     pub fn incarnation(&self) -> watch::Receiver<Option<EngineRef>> {
         self.incarnation.subscribe()
     }
 
-    /// The end of its lease, as last known; a moment long past without one.
+    /// Subscribes to the lease's expiry time, which is in the past while the engine holds no lease.
     pub fn lease_end(&self) -> watch::Receiver<BootTime> {
         self.lease_end.subscribe()
     }
 
-    /// Whether it may act now.
+    /// Returns whether the engine currently holds a valid lease.
     pub fn holds_lease(&self) -> bool {
-        lock(&self.lease).holds(BootTime::now())
+        lock(&self.lease).is_valid(BootTime::now())
     }
 
-    /// The moment by which this state time may have come; see [`OwnLease::moment_of`].
-    pub fn moment_of(&self, state_time_ms: u64) -> Option<BootTime> {
-        lock(&self.lease).moment_of(state_time_ms)
+    /// Converts a state time to the earliest boot time at which it may be reached. See
+    /// [`OwnLease::to_boot_time`].
+    pub fn to_boot_time(&self, state_time_ms: u64) -> Option<BootTime> {
+        lock(&self.lease).to_boot_time(state_time_ms)
     }
 
-    /// Notes that a heartbeat is sent; returns its sequence.
-    pub fn sending_heartbeat(&self) -> u64 {
-        lock(&self.lease).sending(BootTime::now())
+    /// Records that a heartbeat is being sent, and returns its sequence number.
+    pub fn start_heartbeat(&self) -> u64 {
+        lock(&self.lease).start_heartbeat(BootTime::now())
     }
 
-    /// Takes a renewal.
-    pub fn renewed(&self, renewal: Renewal) {
-        if let Some(end) = lock(&self.lease).renewed(renewal) {
+    /// Applies a lease renewal from the leader.
+    pub fn renew_lease(&self, renewal: Renewal) {
+        if let Some(end) = lock(&self.lease).renew(renewal) {
             self.lease_end.send_replace(end);
         }
     }
 
-    /// Acts under a new registration from now on, once it is given a lease.
-    pub fn registered(&self, engine: EngineRef) {
+    /// Switches to a new incarnation. The engine may act once that incarnation is granted a lease.
+    pub fn set_incarnation(&self, engine: EngineRef) {
         self.incarnation.send_replace(Some(engine));
     }
 
-    /// Gives up lease and registration: they are over, whoever said so. Calls under way are aborted.
+    /// Gives up the lease and the registration, which aborts all running calls.
     pub fn surrender(&self) {
-        // One whose time has passed already was counted then.
+        // A lease that has already expired was counted by `on_lease_expired`.
         if self.holds_lease() && !*self.draining.borrow() {
-            MEASURES.lost_lease();
+            METRICS.record_lost_lease();
         }
         lock(&self.lease).surrender();
-        // Whoever waits for a lease wakes by its end, and must see then that it waits in vain.
+        // Clear the incarnation first. Tasks waiting for a lease wake when `lease_end` changes, and
+        // must then see that the incarnation has ended.
         self.incarnation.send_replace(None);
         self.lease_end.send_replace(NO_LEASE);
     }
 
-    /// Wakes whoever runs under the lease: its end has come without a renewal.
-    pub fn lapsed(&self) {
-        MEASURES.lost_lease();
+    /// Wakes the tasks that run under the lease, after the lease has expired without renewal.
+    pub fn on_lease_expired(&self) {
+        METRICS.record_lost_lease();
         self.lease_end.send_modify(|_| {});
     }
 
-    /// Takes nothing new from now on.
+    /// Stops accepting new work.
     pub fn drain(&self) {
         self.draining.send_replace(true);
     }
 
-    /// Whether it takes nothing new.
+    /// Subscribes to the engine's draining state.
     pub fn draining(&self) -> watch::Receiver<bool> {
         self.draining.subscribe()
     }
 
-    /// Adds a result about a stack for the leader.
+    /// Queues an encoded action result for the leader.
     pub fn report(&self, stack: StackId, result: Bytes) {
         lock(&self.outbox).push(stack, result);
-        self.outbox_stirred.notify_one();
+        self.outbox_changed.notify_one();
     }
 
-    /// The results, to send them or to take in answers.
-    pub fn with_outbox<T>(&self, use_it: impl FnOnce(&mut Outbox) -> T) -> T {
-        use_it(&mut lock(&self.outbox))
+    /// Calls `f` with the outbox locked.
+    pub fn with_outbox<T>(&self, f: impl FnOnce(&mut Outbox) -> T) -> T {
+        f(&mut lock(&self.outbox))
     }
 
-    /// Waits until there may be results to send.
-    pub async fn outbox_stirred(&self) {
-        self.outbox_stirred.notified().await;
+    /// Waits until the outbox may have results to send.
+    pub async fn outbox_changed(&self) {
+        self.outbox_changed.notified().await;
     }
 
-    /// Says that answers made room for more results.
-    pub fn outbox_answered(&self) {
-        self.outbox_stirred.notify_one();
+    /// Signals that the leader responded to a batch, so that more results may be sent.
+    pub fn on_batch_acknowledged(&self) {
+        self.outbox_changed.notify_one();
         self.idle.notify_waiters();
     }
 
-    /// A provider call begins.
-    pub fn call_began(&self) {
+    /// Records the start of a provider call.
+    pub fn call_started(&self) {
         self.running.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// A provider call ended, in whichever way.
+    /// Records the end of a provider call, whether or not it succeeded.
     pub fn call_ended(&self) {
         self.running.fetch_sub(1, Ordering::AcqRel);
         self.idle.notify_waiters();
-        // The leader can't tell whether it was one that waited.
+        // The leader cannot tell whether the finished call was a waiting call, so resend the count.
         if self.waiting() > 0 {
-            self.waiting_stirred.notify_one();
+            self.waiting_changed.notify_one();
         }
     }
 
-    /// A provider call that is under way only waits from now on, or does so no longer.
-    pub fn call_waits(&self, waits: bool) {
+    /// Records that a running call has started or stopped waiting.
+    pub fn set_call_waiting(&self, waits: bool) {
         match waits {
             true => self.waiting.fetch_add(1, Ordering::AcqRel),
             false => self.waiting.fetch_sub(1, Ordering::AcqRel),
         };
-        self.waiting_stirred.notify_one();
+        self.waiting_changed.notify_one();
     }
 
-    /// Provider calls under way that only wait.
+    /// Returns the number of running calls that are only waiting.
     pub fn waiting(&self) -> u32 {
         self.waiting.load(Ordering::Acquire)
     }
 
-    /// Waits until the leader should hear how many wait.
-    pub async fn waiting_stirred(&self) {
-        self.waiting_stirred.notified().await;
+    /// Waits until the number of waiting calls should be reported to the leader.
+    pub async fn waiting_changed(&self) {
+        self.waiting_changed.notified().await;
     }
 
-    /// Provider calls under way.
+    /// Returns the number of running provider calls.
     pub fn running(&self) -> u32 {
         self.running.load(Ordering::Acquire)
     }
 
-    /// Waits until no provider call is under way.
+    /// Waits until no provider calls are running.
     pub async fn calls_ended(&self) {
-        self.until(|engine| engine.running() == 0).await;
+        self.wait_until(|engine| engine.running() == 0).await;
     }
 
-    /// Waits until no provider call is under way and every result is known to be applied.
+    /// Waits until no provider calls are running and all results have been applied.
     pub async fn drained(&self) {
-        self.until(|engine| {
+        self.wait_until(|engine| {
             engine.running() == 0 && engine.with_outbox(|outbox| outbox.is_empty())
         })
         .await;
     }
 
-    async fn until(&self, reached: impl Fn(&Self) -> bool) {
+    async fn wait_until(&self, reached: impl Fn(&Self) -> bool) {
         loop {
-            let mut stirred = std::pin::pin!(self.idle.notified());
-            // Listening comes before looking, so that nothing is missed in between.
-            stirred.as_mut().enable();
+            let mut notified = std::pin::pin!(self.idle.notified());
+            // Register for notifications before checking the condition, to avoid a lost wake-up.
+            notified.as_mut().enable();
             if reached(self) {
                 return;
             }
-            stirred.await;
+            notified.await;
         }
     }
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    mutex.lock().expect("no holder panics")
+    mutex.lock().expect("mutex is not poisoned")
 }
 
 #[cfg(test)]
@@ -231,7 +233,7 @@ mod tests {
     use super::*;
 
     fn engine() -> Engine {
-        Engine::new(Profile {
+        Engine::new(EngineProfile {
             member: 1,
             address: String::new(),
             capacity: 1,
@@ -242,11 +244,11 @@ mod tests {
     }
 
     #[test]
-    fn a_surrendered_lease_is_seen_by_whoever_runs_under_it() {
+    fn surrender_is_visible_to_lease_subscribers() {
         let engine = engine();
         let end = engine.lease_end();
-        let sequence = engine.sending_heartbeat();
-        engine.renewed(Renewal {
+        let sequence = engine.start_heartbeat();
+        engine.renew_lease(Renewal {
             sequence,
             lease_ms: 60_000,
             quorum_age_ms: 0,
@@ -258,19 +260,21 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn it_is_drained_when_calls_have_ended_and_results_are_applied() {
+    async fn drained_waits_for_calls_and_acknowledgements() {
         let engine = std::sync::Arc::new(engine());
-        engine.call_began();
+        engine.call_started();
         engine.report(StackId(1), Bytes::from_static(b"done"));
         let waits = tokio::spawn({
             let engine = std::sync::Arc::clone(&engine);
             async move { engine.drained().await }
         });
         engine.call_ended();
-        let (sequence, _) = engine.with_outbox(Outbox::next_batch).expect("a batch");
+        let (sequence, _) = engine
+            .with_outbox(Outbox::next_batch)
+            .expect("a batch is queued");
         assert!(!waits.is_finished());
-        engine.with_outbox(|outbox| outbox.answered(sequence, true));
-        engine.outbox_answered();
-        waits.await.expect("it ends");
+        engine.with_outbox(|outbox| outbox.acknowledge(sequence, true));
+        engine.on_batch_acknowledged();
+        waits.await.expect("the task finishes");
     }
 }

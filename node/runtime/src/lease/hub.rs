@@ -1,6 +1,7 @@
-//! The leader's end of the engine streams: answers heartbeats, takes in results, sends what is asked.
+//! The leader's end of the engine streams. Responds to heartbeats, receives results and sends read
+//! requests.
 //!
-//! Knows nothing of stacks or of what is assigned. It exists for one leadership; the next makes its own.
+//! The hub knows nothing about stacks or assignments. Each leadership creates its own hub.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -14,108 +15,114 @@ use tokio_stream::{Stream, StreamExt};
 use tonic::Status;
 
 use super::clock::BootTime;
-use super::table::{Beat, LeaderNow, LeaseTable, LeaseView, Refusal, Verdict};
+use super::table::{
+    HeartbeatStatus, LeaderStatus, LeaseStatus, LeaseTable, RenewalDecision, RenewalRejection,
+};
 
-/// Messages on their way to one engine, at most: answers to some heartbeats and result batches, and
-/// requests to observe. What does not fit is dropped; an engine that reads nothing loses its lease.
+/// Maximum number of messages queued for one engine: heartbeat responses, acknowledgements and read
+/// requests. Excess messages are dropped, so an engine that stops reading loses its lease.
 const MAX_OUTBOUND_MESSAGES: usize = 256;
-/// Batches of results taken in and not yet proposed, over all engines, at most. An engine has eight under way at
-/// a time, so this holds for a hundred engines; more is answered with "send it again".
+/// Maximum number of received result batches waiting to be proposed. Each engine has at most eight
+/// batches in flight, so this suffices for about a hundred engines. Engines are asked to resend
+/// excess batches.
 pub const MAX_INTAKE_BATCHES: usize = 1_024;
-/// Answers to requests to observe that are not taken in yet, at most: more than are ever waited for, since one that finds no place
-/// is lost.
-pub const MAX_WAITING_ANSWERS: usize = 4_096;
+/// Maximum number of queued responses to read requests. Responses that do not fit are dropped, so
+/// this exceeds the maximum number of outstanding reads.
+pub const MAX_QUEUED_READ_RESPONSES: usize = 4_096;
 
-/// What the hub must ask of the replica.
-pub trait Leading: Send + Sync {
-    /// How sure this leadership is now.
-    fn leader_now(&self) -> LeaderNow;
-    /// The leader's state time now, in milliseconds.
+/// The leader state that the hub needs from the replica.
+pub trait LeaderState: Send + Sync {
+    /// Returns the leader's applied index and the time of its last quorum acknowledgement.
+    fn leader_status(&self) -> LeaderStatus;
+    /// Returns the leader's current state time, in milliseconds.
     fn state_time_ms(&self) -> u64;
-    /// The engines that are registered and not expired.
+    /// Returns the engines that are registered and not expired.
     fn registered(&self) -> Vec<EngineRef>;
 }
 
-/// Results that an engine sent.
+/// A batch of action results received from an engine.
 #[derive(Debug)]
-pub struct Intake {
-    /// Who.
+pub struct ReceivedResults {
     pub engine: EngineRef,
-    /// Its name for the batch.
+    /// The engine's sequence number for this batch.
     pub sequence: u64,
     /// Encoded reports.
     pub reports: Vec<bytes::Bytes>,
 }
 
-/// Something that an engine answered to a request to observe.
+/// An engine's response to a read request.
 #[derive(Debug)]
-pub struct Answer {
-    /// Who.
+pub struct ReadResponse {
     pub engine: EngineRef,
-    /// What.
-    pub answer: proto::ObservationAnswer,
+    pub response: proto::ObservationAnswer,
 }
 
-/// The leases of one leadership. They outlive a hub: what was proposed to be expired is renewed no more by the next one
-/// either, as long as the same leadership lasts.
-pub type Leases = Arc<Mutex<LeaseTable<EngineRef>>>;
+/// The lease table of one leadership. The table outlives a restart of the hub, so that an engine
+/// whose expiry was proposed is never renewed within the same leadership.
+pub type SharedLeaseTable = Arc<Mutex<LeaseTable<EngineRef>>>;
 
-/// One leadership's engine streams.
-pub struct Hub {
-    leading: Box<dyn Leading>,
-    table: Leases,
+/// The engine streams of one leadership.
+pub struct EngineHub {
+    leader_state: Box<dyn LeaderState>,
+    table: SharedLeaseTable,
     links: Mutex<BTreeMap<EngineRef, mpsc::Sender<FromLeader>>>,
-    intake: mpsc::Sender<Intake>,
-    answers: mpsc::Sender<Answer>,
-    /// Calls that only wait, as engines last said, and whether that is news. None is none.
+    intake: mpsc::Sender<ReceivedResults>,
+    read_responses: mpsc::Sender<ReadResponse>,
+    /// The number of waiting calls that each engine last reported, and whether that report is still
+    /// unread. A missing entry means zero.
     waiting: Mutex<BTreeMap<EngineRef, (u32, bool)>>,
-    stirred: watch::Sender<u64>,
+    availability: watch::Sender<u64>,
 }
 
-/// What comes in through a hub, for those that act on it.
+/// Receivers for the messages that arrive through a hub.
 #[derive(Debug)]
-pub struct Inflow {
-    /// Results to propose.
-    pub intake: mpsc::Receiver<Intake>,
-    /// Answers to requests to observe.
-    pub answers: mpsc::Receiver<Answer>,
+pub struct HubReceivers {
+    /// Action results to propose.
+    pub intake: mpsc::Receiver<ReceivedResults>,
+    /// Responses to read requests.
+    pub read_responses: mpsc::Receiver<ReadResponse>,
 }
 
-impl Hub {
-    /// A hub for a leader that has applied an entry of its own term.
-    pub fn new(leading: Box<dyn Leading>, table: Leases) -> (Arc<Self>, Inflow) {
+impl EngineHub {
+    /// Creates a hub. The leader must have applied an entry from its own term.
+    pub fn new(
+        leader_state: Box<dyn LeaderState>,
+        table: SharedLeaseTable,
+    ) -> (Arc<Self>, HubReceivers) {
         let (intake, intake_out) = mpsc::channel(MAX_INTAKE_BATCHES);
-        let (answers, answers_out) = mpsc::channel(MAX_WAITING_ANSWERS);
+        let (answers, answers_out) = mpsc::channel(MAX_QUEUED_READ_RESPONSES);
         let hub = Self {
-            leading,
+            leader_state,
             table,
             links: Mutex::default(),
             intake,
-            answers,
+            read_responses: answers,
             waiting: Mutex::default(),
-            stirred: watch::Sender::new(0),
+            availability: watch::Sender::new(0),
         };
-        let inflow = Inflow {
+        let inflow = HubReceivers {
             intake: intake_out,
-            answers: answers_out,
+            read_responses: answers_out,
         };
         (Arc::new(hub), inflow)
     }
 
-    /// Serves one engine until its stream ends. Returns what is sent to it.
+    /// Spawns a task that serves an engine until its stream ends. Returns the receiver of the
+    /// messages for that engine.
     ///
     /// # Errors
-    /// If the stream does not begin with who speaks.
+    ///
+    /// Returns an error if the first message is not `Hello`.
     pub async fn attach(
         self: &Arc<Self>,
         mut inbound: impl Stream<Item = Result<FromEngine, Status>> + Send + Unpin + 'static,
     ) -> Result<mpsc::Receiver<FromLeader>, Status> {
-        let engine = hello(inbound.next().await)?;
+        let engine = parse_hello(inbound.next().await)?;
         let (outbound, out) = mpsc::channel(MAX_OUTBOUND_MESSAGES);
         lock(&self.links).insert(engine, outbound.clone());
-        self.stir();
-        anneal_telemetry::debug!(%engine, "an engine attached");
-        // A strong reference here would keep a leadership alive that is over.
+        self.notify_availability();
+        anneal_telemetry::debug!(%engine, "engine connected");
+        // A strong reference would keep the hub alive after the leadership ends.
         let hub = Arc::downgrade(self);
         tokio::spawn(async move {
             while let Some(Ok(message)) = inbound.next().await {
@@ -123,7 +130,7 @@ impl Hub {
                 let Some(message) = message.message else {
                     continue;
                 };
-                hub.take(engine, message, &outbound);
+                hub.handle_message(engine, message, &outbound);
             }
             if let Some(hub) = hub.upgrade() {
                 hub.detach(engine, &outbound);
@@ -132,7 +139,8 @@ impl Hub {
         Ok(out)
     }
 
-    /// Sends to an engine; false if it is not attached or does not read.
+    /// Sends a message to an engine. Returns `false` if the engine is not connected or its queue is
+    /// full.
     pub fn send(&self, engine: EngineRef, message: from_leader::Message) -> bool {
         let links = lock(&self.links);
         links
@@ -140,78 +148,81 @@ impl Hub {
             .is_some_and(|link| link.try_send(wrap(message)).is_ok())
     }
 
-    /// The lease table, to ask or to change.
-    pub fn with_table<T>(&self, use_it: impl FnOnce(&mut LeaseTable<EngineRef>) -> T) -> T {
-        use_it(&mut lock(&self.table))
+    /// Calls `f` with the lease table locked.
+    pub fn with_table<T>(&self, f: impl FnOnce(&mut LeaseTable<EngineRef>) -> T) -> T {
+        f(&mut lock(&self.table))
     }
 
-    /// Takes in which engines the state has as alive. One that is new may take work from here on, if it is attached.
-    pub fn take_in_registered(&self) {
-        let registered = self.leading.registered();
-        let any_new = lock(&self.table).registered(registered, BootTime::now());
+    /// Synchronizes the lease table with the engines registered in the state machine. A new engine
+    /// can receive work from then on, provided that it is connected.
+    pub fn sync_registrations(&self) {
+        let registered = self.leader_state.registered();
+        let any_new = lock(&self.table).set_registered(registered, BootTime::now());
         if any_new {
-            self.stir();
+            self.notify_availability();
         }
     }
 
-    /// How an engine's lease stands.
-    pub fn view(&self, engine: EngineRef) -> LeaseView {
-        lock(&self.table).view(&engine, BootTime::now())
+    /// Returns the status of an engine's lease.
+    pub fn lease_status(&self, engine: EngineRef) -> LeaseStatus {
+        lock(&self.table).status(&engine, BootTime::now())
     }
 
-    /// Keeps the engines that may be given work: whose lease is live, and whose stream is there to bring results. However
-    /// many there are, heartbeats wait for one look only.
-    pub fn retain_takers(&self, engines: &mut Vec<EngineRef>) {
+    /// Retains the engines that can accept work, meaning that they have a live lease and an open
+    /// stream. The locks are taken once for all engines, to avoid delaying heartbeats.
+    pub fn retain_available(&self, engines: &mut Vec<EngineRef>) {
         let links = lock(&self.links);
         let table = lock(&self.table);
         let now = BootTime::now();
-        engines.retain(|engine| links.contains_key(engine) && table.takes_work(engine, now));
+        engines.retain(|engine| links.contains_key(engine) && table.accepts_work(engine, now));
     }
 
-    /// What engines have said of calls that only wait since this was last asked.
+    /// Returns the waiting-call counts that engines have reported since the last invocation.
     pub fn take_waiting(&self) -> Vec<(EngineRef, u32)> {
-        let mut said = lock(&self.waiting);
-        let news = said.iter_mut().filter(|(_, (_, new))| *new);
-        let news = news.map(|(engine, (waiting, new))| {
+        let mut reported = lock(&self.waiting);
+        let updates = reported.iter_mut().filter(|(_, (_, new))| *new);
+        let updates = updates.map(|(engine, (waiting, new))| {
             *new = false;
             (*engine, *waiting)
         });
-        let news = news.collect();
-        said.retain(|_, (waiting, _)| *waiting > 0);
-        news
+        let updates = updates.collect();
+        reported.retain(|_, (waiting, _)| *waiting > 0);
+        updates
     }
 
-    /// What was said before is news again: much may have begun and ended since.
-    fn hear_waiting(&self, engine: EngineRef, waiting: u32) {
-        let mut said = lock(&self.waiting);
-        if waiting > 0 || said.contains_key(&engine) {
-            said.insert(engine, (waiting, true));
-            drop(said);
-            self.stir();
+    /// Records an engine's waiting-call count. An unchanged count is also treated as an update,
+    /// because other calls may have started and ended in between.
+    fn record_waiting(&self, engine: EngineRef, waiting: u32) {
+        let mut reported = lock(&self.waiting);
+        if waiting > 0 || reported.contains_key(&engine) {
+            reported.insert(engine, (waiting, true));
+            drop(reported);
+            self.notify_availability();
         }
     }
 
-    /// Changes whenever who takes work, or how much, may have changed.
-    pub fn stirred(&self) -> watch::Receiver<u64> {
-        self.stirred.subscribe()
+    /// Returns a receiver that is notified whenever the available engines or their capacity may
+    /// have changed.
+    pub fn availability(&self) -> watch::Receiver<u64> {
+        self.availability.subscribe()
     }
 
-    fn stir(&self) {
-        self.stirred.send_modify(|count| *count += 1);
+    fn notify_availability(&self) {
+        self.availability.send_modify(|count| *count += 1);
     }
 
-    /// Ends every stream: the leadership is over.
+    /// Closes all engine streams at the end of the leadership.
     pub fn close(&self, reason: &str) {
         for (_, link) in std::mem::take(&mut *lock(&self.links)) {
             let stop = proto::StopRequest {
                 reason: reason.to_owned(),
             };
-            // One that does not read finds out by itself.
+            // If the queue is full, the engine notices when its stream closes.
             let _ = link.try_send(wrap(from_leader::Message::Stop(stop)));
         }
     }
 
-    fn take(
+    fn handle_message(
         &self,
         engine: EngineRef,
         message: from_engine::Message,
@@ -224,82 +235,87 @@ impl Hub {
             }
             from_engine::Message::Results(batch) => {
                 let sequence = batch.sequence;
-                let taken = self.intake.try_send(Intake {
+                let taken = self.intake.try_send(ReceivedResults {
                     engine,
                     sequence,
                     reports: batch.reports,
                 });
                 if taken.is_err() {
-                    self.answer_results(engine, sequence, false);
+                    self.acknowledge_results(engine, sequence, false);
                 }
             }
             from_engine::Message::Observation(answer) => {
-                // A lost answer is a read that nobody heard of; the next walk reads again.
-                let _ = self.answers.try_send(Answer { engine, answer });
+                // A dropped response is harmless, because the next drift scan reads the instance
+                // again.
+                let _ = self.read_responses.try_send(ReadResponse {
+                    engine,
+                    response: answer,
+                });
             }
             from_engine::Message::Hello(_) => {
-                anneal_telemetry::warn!(%engine, "an engine introduced itself twice");
+                anneal_telemetry::warn!(%engine, "engine sent a duplicate Hello");
             }
         }
     }
 
-    /// Tells an engine what became of a batch of results.
-    pub fn answer_results(&self, engine: EngineRef, sequence: u64, applied: bool) {
+    /// Reports to an engine whether its batch of results was applied.
+    pub fn acknowledge_results(&self, engine: EngineRef, sequence: u64, applied: bool) {
         let answer = proto::ResultAnswer { sequence, applied };
         self.send(engine, from_leader::Message::Results(answer));
     }
 
     fn heartbeat(&self, engine: EngineRef, beat: proto::Heartbeat) -> proto::HeartbeatAnswer {
-        let leader = self.leading.leader_now();
+        let leader = self.leader_state.leader_status();
         let now = BootTime::now();
-        let said = Beat {
+        let reported = HeartbeatStatus {
             applied_index: beat.applied_index,
             running: beat.running,
             draining: beat.draining,
         };
         let mut table = lock(&self.table);
-        let before = table.view(&engine, now);
-        let mut verdict = table.heartbeat(engine, said, leader, now);
-        if verdict == Verdict::Refused(Refusal::NotRegistered) {
-            // Its registration may be applied and not yet taken in here.
+        let before = table.status(&engine, now);
+        let mut decision = table.heartbeat(engine, reported, leader, now);
+        if decision == RenewalDecision::Rejected(RenewalRejection::NotRegistered) {
+            // The registration may have been applied without the lease table being synchronized
+            // yet.
             drop(table);
-            self.take_in_registered();
+            self.sync_registrations();
             table = lock(&self.table);
-            verdict = table.heartbeat(engine, said, leader, now);
+            decision = table.heartbeat(engine, reported, leader, now);
         }
-        if table.view(&engine, now) != before {
-            self.stir();
+        if table.status(&engine, now) != before {
+            self.notify_availability();
         }
         drop(table);
-        match verdict {
-            Verdict::Renewed { .. } => self.hear_waiting(engine, beat.waiting),
-            Verdict::Refused(refusal) => {
-                anneal_telemetry::info!(%engine, %refusal, "a lease is not renewed");
+        match decision {
+            RenewalDecision::Renewed { .. } => self.record_waiting(engine, beat.waiting),
+            RenewalDecision::Rejected(refusal) => {
+                anneal_telemetry::info!(%engine, %refusal, "lease renewal rejected");
             }
         }
         proto::HeartbeatAnswer {
             sequence: beat.sequence,
-            verdict: Some(self.said(verdict)),
+            verdict: Some(self.encode_decision(decision)),
         }
     }
 
-    fn said(&self, verdict: Verdict) -> heartbeat_answer::Verdict {
+    fn encode_decision(&self, decision: RenewalDecision) -> heartbeat_answer::Verdict {
         use proto::lease_refused::Reason;
-        match verdict {
-            Verdict::Renewed {
+        match decision {
+            RenewalDecision::Renewed {
                 lease_ms,
                 quorum_age_ms,
             } => heartbeat_answer::Verdict::Renewed(proto::LeaseRenewed {
                 lease_ms,
                 quorum_age_ms,
-                state_time_ms: self.leading.state_time_ms(),
+                state_time_ms: self.leader_state.state_time_ms(),
             }),
-            Verdict::Refused(refusal) => {
+            RenewalDecision::Rejected(refusal) => {
                 let reason = match refusal {
-                    Refusal::Expiring => Reason::Expiring,
-                    Refusal::StandingStill => Reason::StandingStill,
-                    Refusal::NoQuorum => Reason::NoQuorum,
-                    Refusal::NotRegistered => Reason::NotRegistered,
+                    RenewalRejection::Expiring => Reason::Expiring,
+                    RenewalRejection::ReplicaStalled => Reason::StandingStill,
+                    RenewalRejection::NoQuorum => Reason::NoQuorum,
+                    RenewalRejection::NotRegistered => Reason::NotRegistered,
                 };
                 heartbeat_answer::Verdict::Refused(proto::LeaseRefused {
                     reason: reason.into(),
@@ -310,26 +326,28 @@ impl Hub {
 
     fn detach(&self, engine: EngineRef, outbound: &mpsc::Sender<FromLeader>) {
         let mut links = lock(&self.links);
-        // It may have attached again meanwhile.
+        // The engine may have reconnected on a new stream in the meantime.
         if links
             .get(&engine)
             .is_some_and(|link| link.same_channel(outbound))
         {
             links.remove(&engine);
-            anneal_telemetry::debug!(%engine, "an engine detached");
-            self.hear_waiting(engine, 0);
+            anneal_telemetry::debug!(%engine, "engine disconnected");
+            self.record_waiting(engine, 0);
         }
-        self.stir();
+        self.notify_availability();
     }
 }
 
-fn hello(first: Option<Result<FromEngine, Status>>) -> Result<EngineRef, Status> {
+fn parse_hello(first: Option<Result<FromEngine, Status>>) -> Result<EngineRef, Status> {
     match first.transpose()?.and_then(|message| message.message) {
         Some(from_engine::Message::Hello(hello)) => Ok(EngineRef {
             member: hello.member_id,
             incarnation: hello.incarnation,
         }),
-        _ => Err(Status::invalid_argument("an engine says first who it is")),
+        _ => Err(Status::invalid_argument(
+            "the first message on an engine stream must be Hello",
+        )),
     }
 }
 
@@ -340,7 +358,7 @@ fn wrap(message: from_leader::Message) -> FromLeader {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    mutex.lock().expect("no holder panics")
+    mutex.lock().expect("mutex is not poisoned")
 }
 
 #[cfg(test)]
@@ -349,7 +367,7 @@ mod tests {
     use prost::Message;
 
     use super::*;
-    use crate::hostile::spoilt;
+    use crate::hostile::corrupted;
     use crate::lease::table::LeaseSettings;
 
     const ENGINE: EngineRef = EngineRef {
@@ -357,11 +375,11 @@ mod tests {
         incarnation: 9,
     };
 
-    struct Sure;
+    struct FakeLeader;
 
-    impl Leading for Sure {
-        fn leader_now(&self) -> LeaderNow {
-            LeaderNow {
+    impl LeaderState for FakeLeader {
+        fn leader_status(&self) -> LeaderStatus {
+            LeaderStatus {
                 applied_index: 5,
                 quorum_at: Some(BootTime::now()),
             }
@@ -376,8 +394,8 @@ mod tests {
         }
     }
 
-    /// One message of each kind that an engine sends, as it is on the wire.
-    fn sent() -> Vec<Vec<u8>> {
+    /// Returns an encoded sample of each message that an engine sends.
+    fn sample_messages() -> Vec<Vec<u8>> {
         let hello = proto::Hello {
             member_id: 2,
             incarnation: 9,
@@ -412,42 +430,45 @@ mod tests {
         encoded.to_vec()
     }
 
-    fn hub() -> (Arc<Hub>, Inflow) {
+    fn hub() -> (Arc<EngineHub>, HubReceivers) {
         let table = LeaseTable::new(LeaseSettings::default(), BootTime::now());
-        Hub::new(Box::new(Sure), Arc::new(Mutex::new(table)))
+        EngineHub::new(Box::new(FakeLeader), Arc::new(Mutex::new(table)))
     }
 
     #[test]
-    fn who_waits_for_engines_hears_of_one_that_attached_before_its_registration_was_taken_in() {
+    fn registration_after_connect_notifies_subscribers() {
         let (hub, _inflow) = hub();
         let (outbound, _out) = mpsc::channel(1);
         lock(&hub.links).insert(ENGINE, outbound);
-        let mut stirred = hub.stirred();
-        let takers = || {
+        let mut availability = hub.availability();
+        let available = || {
             let mut engines = vec![ENGINE];
-            hub.retain_takers(&mut engines);
+            hub.retain_available(&mut engines);
             engines
         };
-        assert!(takers().is_empty());
-        hub.take_in_registered();
-        assert_eq!(takers(), [ENGINE]);
-        assert!(stirred.has_changed().unwrap());
-        stirred.mark_unchanged();
-        hub.take_in_registered();
-        assert!(!stirred.has_changed().unwrap(), "nothing is new");
+        assert!(available().is_empty());
+        hub.sync_registrations();
+        assert_eq!(available(), [ENGINE]);
+        assert!(availability.has_changed().unwrap());
+        availability.mark_unchanged();
+        hub.sync_registrations();
+        assert!(
+            !availability.has_changed().unwrap(),
+            "an unchanged set of engines sends no notification"
+        );
     }
 
     proptest! {
         #[test]
-        fn whatever_an_engine_sends_is_taken_or_passed_over(
-            bytes in prop::sample::select(sent()).prop_flat_map(spoilt),
+        fn corrupted_engine_messages_are_handled_or_ignored(
+            bytes in prop::sample::select(sample_messages()).prop_flat_map(corrupted),
         ) {
             let (hub, mut inflow) = hub();
             let (outbound, mut out) = mpsc::channel(1);
             let Ok(FromEngine { message: Some(message) }) = FromEngine::decode(&bytes[..]) else {
                 return Ok(());
             };
-            hub.take(ENGINE, message.clone(), &outbound);
+            hub.handle_message(ENGINE, message.clone(), &outbound);
             let answered = out.try_recv().ok().and_then(|answer| answer.message);
             match message {
                 from_engine::Message::Heartbeat(beat) => {
@@ -455,14 +476,14 @@ mod tests {
                         answered,
                         Some(from_leader::Message::Heartbeat(answer)) if answer.sequence == beat.sequence
                     );
-                    prop_assert!(of_it, "a heartbeat is answered by its name");
+                    prop_assert!(of_it, "the response carries the heartbeat's sequence number");
                 }
                 from_engine::Message::Results(batch) => {
                     let taken = inflow.intake.try_recv().map(|intake| intake.reports.len());
                     prop_assert_eq!(taken.ok(), Some(batch.reports.len()));
                 }
                 from_engine::Message::Observation(answer) => {
-                    let taken = inflow.answers.try_recv().map(|taken| taken.answer);
+                    let taken = inflow.read_responses.try_recv().map(|taken| taken.response);
                     prop_assert_eq!(taken.ok(), Some(answer));
                 }
                 from_engine::Message::Hello(_) => prop_assert!(answered.is_none()),
@@ -470,14 +491,14 @@ mod tests {
         }
 
         #[test]
-        fn only_who_says_first_who_it_is_is_attached(
-            bytes in prop::sample::select(sent()).prop_flat_map(spoilt),
+        fn stream_must_start_with_hello(
+            bytes in prop::sample::select(sample_messages()).prop_flat_map(corrupted),
         ) {
             let Ok(first) = FromEngine::decode(&bytes[..]) else {
                 return Ok(());
             };
             let says = matches!(first.message, Some(from_engine::Message::Hello(_)));
-            prop_assert_eq!(hello(Some(Ok(first))).is_ok(), says);
+            prop_assert_eq!(parse_hello(Some(Ok(first))).is_ok(), says);
         }
     }
 }

@@ -1,7 +1,8 @@
-//! The engine's end of its stream to the leader: registers, keeps the lease, brings results and answers.
+//! The engine's end of the stream to the leader. Registers the engine, renews its lease, and sends
+//! results and read responses.
 //!
-//! Knows nothing of what is assigned or how it is carried out. Whatever breaks is begun again with
-//! whoever leads then; what was sent and not answered goes again.
+//! The link knows nothing about assignments. After any failure it reconnects to the current leader
+//! and resends unacknowledged results.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,123 +22,125 @@ use super::engine::Engine;
 use super::outbox::Outbox;
 use super::own::Renewal;
 
-/// Between attempts to reach a leader: less than an election takes, so that a new one is found at once.
-const RETRY: Duration = Duration::from_millis(200);
-/// Registering, or opening the stream, takes no longer, or is begun again: an answer that is lost must not cost the lease
-/// of an engine that could have another. Longer than a leader without a quorum takes to say so.
-const REACH_PATIENCE: Duration = Duration::from_secs(10);
-/// Messages on their way to the leader, at most: all batches that may be unanswered, and some answers.
+/// Delay between connection attempts. Shorter than an election, so that a new leader is found
+/// promptly.
+const RECONNECT_DELAY: Duration = Duration::from_millis(200);
+/// Timeout for registering and for opening the stream, so that a lost response does not cost the
+/// engine its lease. Longer than a leader needs to report that it has no quorum.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum number of messages queued for the leader: all unacknowledged batches, plus some read
+/// responses.
 const MAX_OUTBOUND_MESSAGES: usize = 256;
-/// What changes of calls that only wait is told after this, together with what changes meanwhile: the leader gives new ones for
-/// them.
-const GATHER_WAITING: Duration = Duration::from_millis(100);
-/// A leader that says nothing for this many heartbeats is taken to be unreachable.
-const SILENT_HEARTBEATS: u32 = 3;
+/// Debounce delay for reporting changes in the number of waiting calls. The leader uses that number
+/// to assign additional calls.
+const WAITING_DEBOUNCE: Duration = Duration::from_millis(100);
+/// Number of heartbeat intervals without a message after which the leader is considered
+/// unreachable.
+const MAX_MISSED_HEARTBEATS: u32 = 3;
 
-/// The way to whoever leads.
+/// Connects an engine to the current leader.
 #[async_trait]
-pub trait Leaders: Send + Sync {
-    /// The member that leads, as far as this one knows.
+pub trait LeaderConnector: Send + Sync {
+    /// Subscribes to the id of the leader, as known to this member.
     fn leader(&self) -> watch::Receiver<Option<u64>>;
 
-    /// Registers an engine on this member's host, after the incarnation that its replica has; returns the new one, which the
-    /// replica has applied.
+    /// Registers an engine on this member's host, superseding the incarnation in the local replica.
+    /// Returns the new incarnation once the local replica has applied it.
     async fn register(
         &self,
         leader: u64,
         request: proto::RegisterRequest,
     ) -> Result<EngineRef, Status>;
 
-    /// Opens the stream.
+    /// Opens the bidirectional stream to the leader.
     async fn attach(
         &self,
         leader: u64,
         outbound: mpsc::Receiver<FromEngine>,
     ) -> Result<BoxStream<'static, Result<FromLeader, Status>>, Status>;
 
-    /// The incarnation of this member's engine that its replica has as not expired.
+    /// Returns the engine's incarnation in the local replica, unless it has expired.
     fn registered(&self) -> Option<EngineRef>;
 
-    /// How far this member's replica is.
+    /// Returns the last log index applied by the local replica.
     fn applied_index(&self) -> u64;
 
-    /// Changes whenever the engines in this member's replica may have changed.
+    /// Returns a receiver that is notified whenever the engines in the local replica may have
+    /// changed.
     fn engines(&self) -> watch::Receiver<u64>;
 }
 
-/// What the leader asks to be read.
-pub type Requests = mpsc::Sender<proto::ObservationRequest>;
-/// What was read.
-pub type Answers = mpsc::Receiver<proto::ObservationAnswer>;
+/// Channel for the leader's read requests.
+pub type ReadRequestSender = mpsc::Sender<proto::ObservationRequest>;
+/// Channel for the responses to read requests.
+pub type ReadResponseReceiver = mpsc::Receiver<proto::ObservationAnswer>;
 
-/// Keeps one engine linked to the leader.
-pub struct Link {
-    /// Whose link it is.
+/// Maintains an engine's connection to the leader.
+pub struct LeaderLink {
     pub engine: Arc<Engine>,
-    /// The way to the leader.
-    pub leaders: Arc<dyn Leaders>,
-    /// How often to speak up.
+    pub connector: Arc<dyn LeaderConnector>,
+    /// Interval between heartbeats.
     pub heartbeat: Duration,
-    /// Where requests to observe go.
-    pub requests: Requests,
-    /// Where answers come from.
-    pub answers: Answers,
+    /// Forwards the leader's read requests to the drift reader.
+    pub requests: ReadRequestSender,
+    /// Responses from the drift reader.
+    pub responses: ReadResponseReceiver,
 }
 
-/// What follows from a message.
+/// The follow-up that a message from the leader requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Heard {
-    Fine,
-    /// The leader could not yet say yes: the next heartbeat should not wait its turn.
-    AskAgain,
+enum FollowUp {
+    Continue,
+    /// The leader cannot renew the lease yet, so the next heartbeat should be sent early.
+    RetryHeartbeat,
 }
 
-/// Why a stream was given up.
+/// The reason why the stream to the leader ended.
 #[derive(Debug, thiserror::Error)]
-enum Broken {
+enum LinkError {
     #[error("the leader changed")]
     LeaderChanged,
-    #[error("the leader says: {0}")]
+    #[error("the leader closed the stream: {0}")]
     Stopped(String),
-    #[error("the leader is silent")]
+    #[error("the leader stopped responding to heartbeats")]
     Silent,
-    #[error("no answer from the leader within {} s", .0.as_secs())]
-    NoAnswer(Duration),
+    #[error("no response from the leader within {} s", .0.as_secs())]
+    Timeout(Duration),
     #[error("the stream ended")]
     Ended,
     #[error(transparent)]
-    Refused(#[from] Status),
-    #[error("the registration is over")]
-    IncarnationOver,
+    Rpc(#[from] Status),
+    #[error("the engine's registration has expired")]
+    IncarnationExpired,
 }
 
-impl Link {
-    /// Runs for as long as the member does; dropped to stop.
+impl LeaderLink {
+    /// Maintains the connection until the future is dropped.
     pub async fn run(mut self) {
         loop {
-            if let Err(broken) = self.once().await {
-                anneal_telemetry::debug!(%broken, "the link to the leader broke");
+            if let Err(broken) = self.connect_and_run().await {
+                anneal_telemetry::debug!(%broken, "connection to the leader lost");
             }
-            self.engine.with_outbox(Outbox::start_over);
-            tokio::time::sleep(RETRY).await;
+            self.engine.with_outbox(Outbox::requeue_all);
+            tokio::time::sleep(RECONNECT_DELAY).await;
         }
     }
 
-    async fn once(&mut self) -> Result<(), Broken> {
-        let mut leader = self.leaders.leader();
+    async fn connect_and_run(&mut self) -> Result<(), LinkError> {
+        let mut leader = self.connector.leader();
         let known = *leader
             .wait_for(Option::is_some)
             .await
-            .map_err(|_| Broken::Ended)?;
+            .map_err(|_| LinkError::Ended)?;
         let Some(member) = known else { return Ok(()) };
         leader.mark_unchanged();
         let me = match self.registration() {
             Some(me) => me,
             None => {
-                // What ran under the old one ends before anything can begin under the new one.
+                // Calls of the old incarnation must end before the new incarnation starts any.
                 self.engine.surrender();
                 self.engine.calls_ended().await;
-                within(REACH_PATIENCE, &mut leader, self.register(member)).await?
+                request_with_timeout(CONNECT_TIMEOUT, &mut leader, self.register(member)).await?
             }
         };
         let (outbound, receiver) = mpsc::channel(MAX_OUTBOUND_MESSAGES);
@@ -145,21 +148,21 @@ impl Link {
             member_id: me.member,
             incarnation: me.incarnation,
         };
-        say(&outbound, from_engine::Message::Hello(hello)).await?;
-        let inbound = async { Ok(self.leaders.attach(member, receiver).await?) };
-        let inbound = within(REACH_PATIENCE, &mut leader, inbound).await?;
-        anneal_telemetry::debug!(engine = %me, leader = member, "attached to the leader");
-        self.converse(me, leader, outbound, inbound).await
+        send_message(&outbound, from_engine::Message::Hello(hello)).await?;
+        let inbound = async { Ok(self.connector.attach(member, receiver).await?) };
+        let inbound = request_with_timeout(CONNECT_TIMEOUT, &mut leader, inbound).await?;
+        anneal_telemetry::debug!(engine = %me, leader = member, "connected to the leader");
+        self.run_stream(me, leader, outbound, inbound).await
     }
 
-    /// The incarnation to go on acting under, if it is not over.
+    /// Returns the engine's current incarnation, if it is still registered.
     fn registration(&self) -> Option<EngineRef> {
         let mine = *self.engine.incarnation().borrow();
-        mine.filter(|mine| self.leaders.registered() == Some(*mine))
+        mine.filter(|mine| self.connector.registered() == Some(*mine))
     }
 
-    /// A new incarnation to act under.
-    async fn register(&self, leader: u64) -> Result<EngineRef, Broken> {
+    /// Registers a new incarnation with the leader.
+    async fn register(&self, leader: u64) -> Result<EngineRef, LinkError> {
         let profile = &self.engine.profile;
         let label = |(name, value): &(String, String)| proto::Label {
             name: name.clone(),
@@ -175,163 +178,169 @@ impl Link {
             follows: None,
             types: profile.types.clone(),
         };
-        let me = self.leaders.register(leader, request).await?;
+        let me = self.connector.register(leader, request).await?;
         anneal_telemetry::info!(engine = %me, "registered");
-        self.engine.registered(me);
+        self.engine.set_incarnation(me);
         Ok(me)
     }
 
-    async fn converse(
+    async fn run_stream(
         &mut self,
         me: EngineRef,
         mut leader: watch::Receiver<Option<u64>>,
         outbound: mpsc::Sender<FromEngine>,
         mut inbound: BoxStream<'static, Result<FromLeader, Status>>,
-    ) -> Result<(), Broken> {
+    ) -> Result<(), LinkError> {
         let mut beat = tokio::time::interval(self.heartbeat);
         beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut draining = self.engine.draining();
-        let mut engines = self.leaders.engines();
-        let mut unheard = 0;
-        let mut gathering = std::pin::pin!(tokio::time::sleep(Duration::ZERO));
-        let mut gathers = false;
-        if self.leaders.registered() != Some(me) {
-            return Err(self.over());
+        let mut engines = self.connector.engines();
+        let mut missed = 0;
+        let mut debounce = std::pin::pin!(tokio::time::sleep(Duration::ZERO));
+        let mut debouncing = false;
+        if self.connector.registered() != Some(me) {
+            return Err(self.end_incarnation());
         }
         self.send_results(&outbound).await?;
         loop {
             tokio::select! {
                 _ = beat.tick() => {
-                    unheard += 1;
-                    if unheard > SILENT_HEARTBEATS {
-                        return Err(Broken::Silent);
+                    missed += 1;
+                    if missed > MAX_MISSED_HEARTBEATS {
+                        return Err(LinkError::Silent);
                     }
                     self.send_heartbeat(&outbound).await?;
                 }
                 _ = draining.changed() => self.send_heartbeat(&outbound).await?,
-                () = self.engine.waiting_stirred(), if !gathers => {
-                    gathers = true;
-                    gathering.as_mut().reset(Instant::now() + GATHER_WAITING);
+                () = self.engine.waiting_changed(), if !debouncing => {
+                    debouncing = true;
+                    debounce.as_mut().reset(Instant::now() + WAITING_DEBOUNCE);
                 }
-                () = &mut gathering, if gathers => {
-                    gathers = false;
+                () = &mut debounce, if debouncing => {
+                    debouncing = false;
                     self.send_heartbeat(&outbound).await?;
                 }
-                () = self.engine.outbox_stirred() => self.send_results(&outbound).await?,
-                Some(answer) = self.answers.recv() => {
-                    say(&outbound, from_engine::Message::Observation(answer)).await?;
+                () = self.engine.outbox_changed() => self.send_results(&outbound).await?,
+                Some(response) = self.responses.recv() => {
+                    send_message(&outbound, from_engine::Message::Observation(response)).await?;
                 }
                 message = inbound.next() => {
-                    unheard = 0;
-                    let message = message.ok_or(Broken::Ended)??;
-                    if self.hear(message)? == Heard::AskAgain {
-                        beat.reset_after(RETRY);
+                    missed = 0;
+                    let message = message.ok_or(LinkError::Ended)??;
+                    if self.handle_message(message)? == FollowUp::RetryHeartbeat {
+                        beat.reset_after(RECONNECT_DELAY);
                     }
                 }
-                _ = leader.changed() => return Err(Broken::LeaderChanged),
+                _ = leader.changed() => return Err(LinkError::LeaderChanged),
                 changed = engines.changed() => {
-                    changed.map_err(|_| Broken::Ended)?;
-                    if self.leaders.registered() != Some(me) {
-                        return Err(self.over());
+                    changed.map_err(|_| LinkError::Ended)?;
+                    if self.connector.registered() != Some(me) {
+                        return Err(self.end_incarnation());
                     }
                 }
             }
         }
     }
 
-    async fn send_heartbeat(&self, outbound: &mpsc::Sender<FromEngine>) -> Result<(), Broken> {
+    async fn send_heartbeat(&self, outbound: &mpsc::Sender<FromEngine>) -> Result<(), LinkError> {
         let beat = proto::Heartbeat {
-            applied_index: self.leaders.applied_index(),
+            applied_index: self.connector.applied_index(),
             running: self.engine.running(),
             waiting: self.engine.waiting(),
             draining: *self.engine.draining().borrow(),
-            // Taken last: the lease runs from here.
-            sequence: self.engine.sending_heartbeat(),
+            // Evaluated last, because the lease period starts at this point.
+            sequence: self.engine.start_heartbeat(),
         };
-        say(outbound, from_engine::Message::Heartbeat(beat)).await
+        send_message(outbound, from_engine::Message::Heartbeat(beat)).await
     }
 
-    async fn send_results(&self, outbound: &mpsc::Sender<FromEngine>) -> Result<(), Broken> {
+    async fn send_results(&self, outbound: &mpsc::Sender<FromEngine>) -> Result<(), LinkError> {
         while let Some((sequence, reports)) = self.engine.with_outbox(Outbox::next_batch) {
             let batch = proto::ResultBatch { sequence, reports };
-            say(outbound, from_engine::Message::Results(batch)).await?;
+            send_message(outbound, from_engine::Message::Results(batch)).await?;
         }
         Ok(())
     }
 
-    fn hear(&self, message: FromLeader) -> Result<Heard, Broken> {
+    fn handle_message(&self, message: FromLeader) -> Result<FollowUp, LinkError> {
         match message.message {
-            Some(from_leader::Message::Heartbeat(answer)) => self.hear_heartbeat(answer),
-            Some(from_leader::Message::Results(answer)) => {
-                let proto::ResultAnswer { sequence, applied } = answer;
+            Some(from_leader::Message::Heartbeat(response)) => {
+                self.handle_heartbeat_response(response)
+            }
+            Some(from_leader::Message::Results(response)) => {
+                let proto::ResultAnswer { sequence, applied } = response;
                 self.engine
-                    .with_outbox(|outbox| outbox.answered(sequence, applied));
-                self.engine.outbox_answered();
-                Ok(Heard::Fine)
+                    .with_outbox(|outbox| outbox.acknowledge(sequence, applied));
+                self.engine.on_batch_acknowledged();
+                Ok(FollowUp::Continue)
             }
             Some(from_leader::Message::Observe(request)) => {
-                // More than can be read now: the leader asks again when it hears nothing.
+                // Drop the request if the reader is overloaded. The leader requests the read again
+                // later.
                 let _ = self.requests.try_send(request);
-                Ok(Heard::Fine)
+                Ok(FollowUp::Continue)
             }
-            Some(from_leader::Message::Stop(stop)) => Err(Broken::Stopped(stop.reason)),
-            None => Ok(Heard::Fine),
+            Some(from_leader::Message::Stop(stop)) => Err(LinkError::Stopped(stop.reason)),
+            None => Ok(FollowUp::Continue),
         }
     }
 
-    fn hear_heartbeat(&self, answer: proto::HeartbeatAnswer) -> Result<Heard, Broken> {
+    fn handle_heartbeat_response(
+        &self,
+        response: proto::HeartbeatAnswer,
+    ) -> Result<FollowUp, LinkError> {
         use proto::lease_refused::Reason;
-        match answer.verdict {
+        match response.verdict {
             Some(heartbeat_answer::Verdict::Renewed(renewed)) => {
-                self.engine.renewed(Renewal {
-                    sequence: answer.sequence,
+                self.engine.renew_lease(Renewal {
+                    sequence: response.sequence,
                     lease_ms: renewed.lease_ms,
                     quorum_age_ms: renewed.quorum_age_ms,
                     state_time_ms: renewed.state_time_ms,
                 });
-                Ok(Heard::Fine)
+                Ok(FollowUp::Continue)
             }
             Some(heartbeat_answer::Verdict::Refused(refused)) => match refused.reason() {
-                Reason::Expiring | Reason::NotRegistered => Err(self.over()),
-                // A new leader hears from its quorum within a moment.
-                Reason::NoQuorum => Ok(Heard::AskAgain),
+                Reason::Expiring | Reason::NotRegistered => Err(self.end_incarnation()),
+                // A new leader is acknowledged by its quorum shortly after the election.
+                Reason::NoQuorum => Ok(FollowUp::RetryHeartbeat),
                 reason => {
-                    anneal_telemetry::warn!(?reason, "the leader does not renew the lease");
-                    Ok(Heard::Fine)
+                    anneal_telemetry::warn!(?reason, "the leader rejected the lease renewal");
+                    Ok(FollowUp::Continue)
                 }
             },
-            None => Ok(Heard::Fine),
+            None => Ok(FollowUp::Continue),
         }
     }
 
-    /// This incarnation is over, or will be before it could act again.
-    fn over(&self) -> Broken {
+    /// Surrenders the lease, because this incarnation has expired or is about to expire.
+    fn end_incarnation(&self) -> LinkError {
         self.engine.surrender();
-        Broken::IncarnationOver
+        LinkError::IncarnationExpired
     }
 }
 
-async fn say(
+async fn send_message(
     outbound: &mpsc::Sender<FromEngine>,
     message: from_engine::Message,
-) -> Result<(), Broken> {
+) -> Result<(), LinkError> {
     let message = FromEngine {
         message: Some(message),
     };
-    outbound.send(message).await.map_err(|_| Broken::Ended)
+    outbound.send(message).await.map_err(|_| LinkError::Ended)
 }
 
-/// What is asked of a leader, for as long as it leads and is not silent for too long.
-async fn within<T>(
-    patience: Duration,
+/// Awaits a request to the leader. Fails if the leader changes or `timeout` elapses first.
+async fn request_with_timeout<T>(
+    timeout: Duration,
     leader: &mut watch::Receiver<Option<u64>>,
-    asked: impl Future<Output = Result<T, Broken>>,
-) -> Result<T, Broken> {
+    request: impl Future<Output = Result<T, LinkError>>,
+) -> Result<T, LinkError> {
     tokio::select! {
         biased;
-        answer = asked => answer,
-        _ = leader.changed() => Err(Broken::LeaderChanged),
-        () = tokio::time::sleep(patience) => Err(Broken::NoAnswer(patience)),
+        response = request => response,
+        _ = leader.changed() => Err(LinkError::LeaderChanged),
+        () = tokio::time::sleep(timeout) => Err(LinkError::Timeout(timeout)),
     }
 }
 
@@ -341,17 +350,17 @@ mod tests {
     use prost::Message;
 
     use super::*;
-    use crate::hostile::spoilt;
-    use crate::lease::Profile;
+    use crate::hostile::corrupted;
+    use crate::lease::EngineProfile;
 
-    /// The first leader never answers; it is told whom the engine turns to.
-    struct Mute {
+    /// A connector whose first leader never responds. Reports each leader that the engine contacts.
+    struct UnresponsiveLeader {
         leader: watch::Receiver<Option<u64>>,
-        asked: mpsc::Sender<u64>,
+        contacted: mpsc::Sender<u64>,
     }
 
     #[async_trait]
-    impl Leaders for Mute {
+    impl LeaderConnector for UnresponsiveLeader {
         fn leader(&self) -> watch::Receiver<Option<u64>> {
             self.leader.clone()
         }
@@ -361,7 +370,10 @@ mod tests {
             leader: u64,
             _: proto::RegisterRequest,
         ) -> Result<EngineRef, Status> {
-            self.asked.send(leader).await.expect("the test listens");
+            self.contacted
+                .send(leader)
+                .await
+                .expect("the test holds the receiver");
             match leader {
                 1 => std::future::pending().await,
                 _ => Err(Status::unavailable("not yet")),
@@ -389,24 +401,24 @@ mod tests {
         }
     }
 
-    fn link_of(
+    fn test_link(
         engine: Arc<Engine>,
-        leaders: Mute,
-    ) -> (Link, mpsc::Sender<proto::ObservationAnswer>) {
+        leaders: UnresponsiveLeader,
+    ) -> (LeaderLink, mpsc::Sender<proto::ObservationAnswer>) {
         let (requests, _) = mpsc::channel(1);
-        let (answering, answers) = mpsc::channel(1);
-        let link = Link {
+        let (answering, responses) = mpsc::channel(1);
+        let link = LeaderLink {
             engine,
-            leaders: Arc::new(leaders),
+            connector: Arc::new(leaders),
             heartbeat: Duration::from_secs(1),
             requests,
-            answers,
+            responses,
         };
         (link, answering)
     }
 
-    /// One message of each kind that a leader sends, as it is on the wire.
-    fn sent() -> Vec<Vec<u8>> {
+    /// Returns an encoded sample of each message that a leader sends.
+    fn sample_messages() -> Vec<Vec<u8>> {
         let verdict = |verdict| {
             from_leader::Message::Heartbeat(proto::HeartbeatAnswer {
                 sequence: 1,
@@ -447,15 +459,15 @@ mod tests {
 
     proptest! {
         #[test]
-        fn whatever_a_leader_sends_gives_no_lease_that_was_not_asked_for(
-            bytes in prop::sample::select(sent()).prop_flat_map(spoilt),
+        fn unsolicited_responses_never_grant_a_lease(
+            bytes in prop::sample::select(sample_messages()).prop_flat_map(corrupted),
         ) {
             let Ok(message) = FromLeader::decode(&bytes[..]) else {
                 return Ok(());
             };
             let (asked, _whom) = mpsc::channel(1);
             let (_leads, leader) = watch::channel(Some(1));
-            let profile = Profile {
+            let profile = EngineProfile {
                 member: 1,
                 address: String::new(),
                 capacity: 1,
@@ -463,26 +475,27 @@ mod tests {
                 labels: Vec::new(),
                 types: Vec::new(),
             };
-            let (link, _answering) = link_of(Arc::new(Engine::new(profile)), Mute { leader, asked });
+            let (link, _answering) = test_link(Arc::new(Engine::new(profile)), UnresponsiveLeader { leader, contacted: asked });
             link.engine.report(anneal_statemachine::id::StackId(1), bytes::Bytes::from_static(b"result"));
-            // Nothing was sent: whatever it answers, it answers nobody.
-            let _ = link.hear(message.clone());
+            // No heartbeat or batch has been sent, so every response is unsolicited.
+            let _ = link.handle_message(message.clone());
             prop_assert!(!link.engine.holds_lease());
-            prop_assert_eq!(link.engine.with_outbox(|outbox| outbox.len()), 1, "no result is forgotten");
-            // A heartbeat was sent: whatever numbers come back, they are borne.
-            link.engine.sending_heartbeat();
-            let _ = link.hear(message);
-            link.engine.moment_of(u64::MAX);
+            prop_assert_eq!(link.engine.with_outbox(|outbox| outbox.len()), 1, "the result is still queued");
+            // With a heartbeat outstanding, arbitrary values in the response must not cause a
+            // panic.
+            link.engine.start_heartbeat();
+            let _ = link.handle_message(message);
+            link.engine.to_boot_time(u64::MAX);
         }
     }
 
     #[tokio::test]
-    async fn a_leader_that_never_answers_does_not_hold_the_engine_when_another_leads() {
+    async fn leader_change_interrupts_pending_registration() {
         let (leads, leader) = watch::channel(Some(1));
         let (asked, mut whom) = mpsc::channel(1);
         let (requests, _requests) = mpsc::channel(1);
-        let (_answers, answers) = mpsc::channel(1);
-        let engine = Arc::new(Engine::new(Profile {
+        let (_answers, responses) = mpsc::channel(1);
+        let engine = Arc::new(Engine::new(EngineProfile {
             member: 1,
             address: String::new(),
             capacity: 1,
@@ -490,27 +503,30 @@ mod tests {
             labels: Vec::new(),
             types: Vec::new(),
         }));
-        let link = Link {
+        let link = LeaderLink {
             engine,
-            leaders: Arc::new(Mute { leader, asked }),
+            connector: Arc::new(UnresponsiveLeader {
+                leader,
+                contacted: asked,
+            }),
             heartbeat: Duration::from_secs(1),
             requests,
-            answers,
+            responses,
         };
         let link = tokio::spawn(link.run());
         assert_eq!(whom.recv().await, Some(1));
         leads.send_replace(Some(2));
-        let next = tokio::time::timeout(REACH_PATIENCE / 2, whom.recv()).await;
-        assert_eq!(next.expect("at once"), Some(2));
+        let next = tokio::time::timeout(CONNECT_TIMEOUT / 2, whom.recv()).await;
+        assert_eq!(next.expect("the new leader is contacted promptly"), Some(2));
         link.abort();
     }
 
     #[tokio::test]
-    async fn a_leader_that_stays_and_never_answers_is_asked_again() {
+    async fn request_to_unresponsive_leader_times_out() {
         let (_leads, mut leader) = watch::channel(Some(1));
-        let patience = Duration::from_millis(1);
-        let never = std::future::pending::<Result<(), Broken>>();
-        let broken = within(patience, &mut leader, never).await;
-        assert!(matches!(broken, Err(Broken::NoAnswer(_))), "{broken:?}");
+        let timeout = Duration::from_millis(1);
+        let never = std::future::pending::<Result<(), LinkError>>();
+        let broken = request_with_timeout(timeout, &mut leader, never).await;
+        assert!(matches!(broken, Err(LinkError::Timeout(_))), "{broken:?}");
     }
 }

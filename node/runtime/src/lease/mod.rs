@@ -1,22 +1,23 @@
 //! Engine registration, heartbeats, leases and expiry.
 //!
-//! `own` and `table` are the arithmetic of the two sides and know nothing of streams or the log; `link` and `hub`
-//! are the two ends of an engine's stream. No module here knows what runs under a lease.
+//! `own` and `table` contain the lease logic of the engine and the leader respectively, and do no
+//! I/O. `link` and `hub` are the corresponding ends of an engine's stream. None of these modules
+//! depends on the work that runs under a lease.
 
 pub mod clock;
+pub mod connector;
 pub mod engine;
-mod guard;
 pub mod hub;
 pub mod link;
 pub mod outbox;
 pub mod own;
 pub mod quorum;
-pub mod reach;
 pub mod service;
 pub mod table;
+mod watchdog;
 
-pub use engine::{Engine, Profile};
-pub use guard::guard;
-pub use hub::Hub;
+pub use engine::{Engine, EngineProfile};
+pub use hub::EngineHub;
 pub use service::EngineService;
-pub use table::{LeaseSettings, LeaseView};
+pub use table::{LeaseSettings, LeaseStatus};
+pub use watchdog::spawn_watchdog;

@@ -1,49 +1,52 @@
-//! Results on their way to the leader: kept until known to be applied, in batches in which stacks have their turns.
+//! Buffers action results until the leader confirms that they were applied.
 //!
-//! Results of one stack stay in order; no stack waits for all that another one has to say. Pure. Knows nothing of streams; a
-//! lost stream or a new leader is `start_over`. A result may so be proposed twice; the state machine takes it once.
+//! Results are batched round-robin across stacks, and the results of each stack stay in order. The
+//! outbox does no I/O: after a lost stream or a leader change, the caller invokes `requeue_all`. A
+//! result may therefore be proposed twice, but the state machine applies it only once.
 
 use std::collections::VecDeque;
 
 use anneal_statemachine::id::StackId;
 use bytes::Bytes;
 
-use crate::in_turn::InTurn;
+use crate::fair_queue::FairQueue;
 
-/// Results in one batch, at most: as many as one log entry of reports should carry.
+/// Maximum number of results per batch, matching the limit for a log entry of reports.
 pub const MAX_BATCH_RESULTS: usize = 512;
-/// Bytes in one batch, at most, unless one result alone is larger: half of what a log entry may hold.
+/// Maximum batch size in bytes, unless a single result is larger. This is half the limit for a log
+/// entry of reports.
 pub const MAX_BATCH_BYTES: usize = 256 * 1_024;
-/// Batches sent and not yet answered, at most: enough to keep the log busy over a round trip.
-pub const MAX_UNANSWERED_BATCHES: usize = 8;
+/// Maximum number of unacknowledged batches. Enough to keep the log busy for one round trip.
+pub const MAX_UNACKED_BATCHES: usize = 8;
 
-/// Results not yet known to be applied.
+/// Action results that are not yet known to be applied.
 #[derive(Debug, Default)]
 pub struct Outbox {
-    waiting: InTurn<StackId, Bytes>,
+    queued: FairQueue<StackId, Bytes>,
     sent: VecDeque<(u64, Vec<(StackId, Bytes)>)>,
     last_sequence: u64,
 }
 
 impl Outbox {
-    /// Adds a result about a stack.
+    /// Queues an encoded result for `stack`.
     pub fn push(&mut self, stack: StackId, result: Bytes) {
-        self.waiting.push_back(stack, result);
+        self.queued.push_back(stack, result);
     }
 
-    /// The next batch to send, if one may be sent now.
+    /// Returns the next batch and its sequence number, or `None` if no results are queued or too
+    /// many batches are unacknowledged.
     pub fn next_batch(&mut self) -> Option<(u64, Vec<Bytes>)> {
-        if self.waiting.is_empty() || self.sent.len() >= MAX_UNANSWERED_BATCHES {
+        if self.queued.is_empty() || self.sent.len() >= MAX_UNACKED_BATCHES {
             return None;
         }
         let mut batch: Vec<(StackId, Bytes)> = Vec::new();
         let mut bytes = 0;
-        while let Some(result) = self.waiting.peek() {
+        while let Some(result) = self.queued.peek() {
             bytes += result.len();
             if batch.len() >= MAX_BATCH_RESULTS || (bytes > MAX_BATCH_BYTES && !batch.is_empty()) {
                 break;
             }
-            batch.extend(self.waiting.pop());
+            batch.extend(self.queued.pop());
         }
         self.last_sequence += 1;
         let results = batch.iter().map(|(_, result)| result.clone()).collect();
@@ -51,38 +54,40 @@ impl Outbox {
         Some((self.last_sequence, results))
     }
 
-    /// The leader answered a batch. One that it gave up on is sent again, and all sent after it.
-    pub fn answered(&mut self, sequence: u64, applied: bool) {
+    /// Handles the leader's response to a batch. If the batch was not applied, it is requeued
+    /// together with all later batches.
+    pub fn acknowledge(&mut self, sequence: u64, applied: bool) {
         let Some(position) = self.sent.iter().position(|(sent, _)| *sent == sequence) else {
             return;
         };
         if applied {
             self.sent.remove(position);
         } else {
-            self.back_from(position);
+            self.requeue_from(position);
         }
     }
 
-    /// The stream is a new one: nobody will answer what was sent on the old.
-    pub fn start_over(&mut self) {
-        self.back_from(0);
+    /// Requeues all unacknowledged batches. Called after a reconnect, because batches sent on the
+    /// old stream will never be acknowledged.
+    pub fn requeue_all(&mut self) {
+        self.requeue_from(0);
     }
 
-    /// How many results are not known to be applied.
+    /// Returns the number of queued and unacknowledged results.
     pub fn len(&self) -> usize {
         let sent: usize = self.sent.iter().map(|(_, batch)| batch.len()).sum();
-        self.waiting.len() + sent
+        self.queued.len() + sent
     }
 
-    /// Whether every result is known to be applied.
+    /// Returns `true` if all results have been applied.
     pub fn is_empty(&self) -> bool {
-        self.waiting.is_empty() && self.sent.is_empty()
+        self.queued.is_empty() && self.sent.is_empty()
     }
 
-    fn back_from(&mut self, position: usize) {
+    fn requeue_from(&mut self, position: usize) {
         let back = self.sent.drain(position..).rev();
         for (stack, result) in back.flat_map(|(_, batch)| batch.into_iter().rev()) {
-            self.waiting.push_front(stack, result);
+            self.queued.push_front(stack, result);
         }
     }
 }
@@ -104,32 +109,34 @@ mod tests {
     }
 
     #[test]
-    fn the_leader_dies_and_everything_unanswered_goes_again_in_order() {
+    fn unacknowledged_results_are_resent_in_order_after_reconnect() {
         let mut outbox = Outbox::default();
         for number in 0..3 {
             outbox.push(ONE, result(number));
-            outbox.next_batch().expect("room for a batch");
+            outbox.next_batch().expect("a batch can be sent");
         }
-        outbox.answered(1, true);
+        outbox.acknowledge(1, true);
         outbox.push(ONE, result(3));
-        outbox.start_over();
-        let (sequence, batch) = outbox.next_batch().expect("what is left");
+        outbox.requeue_all();
+        let (sequence, batch) = outbox
+            .next_batch()
+            .expect("unacknowledged results are requeued");
         assert_eq!(numbers(&batch), ["1", "2", "3"]);
-        outbox.answered(2, true);
-        assert_eq!(outbox.len(), 3, "an answer to the old sending says nothing");
-        outbox.answered(sequence, true);
+        outbox.acknowledge(2, true);
+        assert_eq!(outbox.len(), 3, "a stale acknowledgement is ignored");
+        outbox.acknowledge(sequence, true);
         assert!(outbox.is_empty());
     }
 
     #[test]
-    fn a_batch_given_up_goes_again_with_what_followed_it() {
+    fn failed_batch_is_resent_with_later_batches() {
         let mut outbox = Outbox::default();
         for number in 0..3 {
             outbox.push(ONE, result(number));
-            outbox.next_batch().expect("room for a batch");
+            outbox.next_batch().expect("a batch can be sent");
         }
-        outbox.answered(2, false);
-        let (_, batch) = outbox.next_batch().expect("what came back");
+        outbox.acknowledge(2, false);
+        let (_, batch) = outbox.next_batch().expect("the failed batch is requeued");
         assert_eq!(numbers(&batch), ["1", "2"]);
     }
 
@@ -139,33 +146,33 @@ mod tests {
         for number in 0..MAX_BATCH_RESULTS + 1 {
             outbox.push(ONE, result(number));
         }
-        let (_, batch) = outbox.next_batch().expect("a full one");
+        let (_, batch) = outbox.next_batch().expect("a full batch");
         assert_eq!(batch.len(), MAX_BATCH_RESULTS);
-        for _ in 0..2 * MAX_UNANSWERED_BATCHES {
+        for _ in 0..2 * MAX_UNACKED_BATCHES {
             outbox.push(ONE, Bytes::from(vec![0; MAX_BATCH_BYTES]));
         }
-        let (_, batch) = outbox.next_batch().expect("the one left over");
-        assert_eq!(batch.len(), 1, "a large one goes alone");
+        let (_, batch) = outbox.next_batch().expect("one small result remains");
+        assert_eq!(batch.len(), 1, "a large result is sent in its own batch");
         let mut sent = 2;
         while outbox.next_batch().is_some() {
             sent += 1;
         }
-        assert_eq!(sent, MAX_UNANSWERED_BATCHES);
+        assert_eq!(sent, MAX_UNACKED_BATCHES);
     }
 
     #[test]
-    fn stacks_have_their_turns_and_each_keeps_its_order() {
+    fn stacks_are_interleaved_and_keep_their_order() {
         let mut outbox = Outbox::default();
         for number in 0..2 * MAX_BATCH_RESULTS {
             outbox.push(ONE, result(number));
         }
         outbox.push(OTHER, Bytes::from_static(b"a"));
         outbox.push(OTHER, Bytes::from_static(b"b"));
-        let (_, batch) = outbox.next_batch().expect("a full one");
+        let (_, batch) = outbox.next_batch().expect("a full batch");
         assert_eq!(numbers(&batch[..5]), ["0", "a", "1", "b", "2"]);
         assert_eq!(outbox.len(), 2 * MAX_BATCH_RESULTS + 2);
-        outbox.start_over();
-        let (_, again) = outbox.next_batch().expect("the same");
+        outbox.requeue_all();
+        let (_, again) = outbox.next_batch().expect("the batch is requeued");
         let of_one = |batch: &[Bytes]| {
             let mut numbers = numbers(batch);
             numbers.retain(|word| word.parse::<usize>().is_ok());

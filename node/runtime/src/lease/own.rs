@@ -1,57 +1,58 @@
-//! The engine's side of its lease: when it ends, as far as this engine may believe.
+//! The engine's conservative view of when its lease expires.
 //!
-//! Pure arithmetic. Knows nothing of streams or of what runs under the lease. The lease runs from the
-//! earlier of the heartbeat's sending and the leader's last quorum acknowledgement: neither a slow answer
-//! nor a leader that has been deposed without knowing it can make it longer.
+//! This module does no I/O. The lease period starts when the heartbeat was sent, minus the age of
+//! the leader's last quorum acknowledgement. Neither a slow response nor a leader that was deposed
+//! without noticing can therefore extend the lease.
 
 use std::collections::VecDeque;
 
-use super::clock::{BootTime, Moment};
+use super::clock::{BootTime, BootTimeExt};
 
-/// Heartbeats whose answers are still waited for, at most; an answer to an older one is ignored.
-const MAX_UNANSWERED: usize = 64;
+/// Maximum number of outstanding heartbeats. Responses to older heartbeats are ignored.
+const MAX_OUTSTANDING_HEARTBEATS: usize = 64;
 
-/// What a leader's yes to a heartbeat says.
+/// A lease renewal, granted by the leader in response to a heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Renewal {
-    /// Which heartbeat is answered.
+    /// Sequence number of the heartbeat.
     pub sequence: u64,
-    /// For how long the lease is given.
+    /// Duration of the lease.
     pub lease_ms: u64,
-    /// How long before the heartbeat came a quorum had last acknowledged the leader.
+    /// Age of the leader's last quorum acknowledgement when the heartbeat arrived.
     pub quorum_age_ms: u64,
-    /// The leader's state time when it answered.
+    /// The leader's state time when it responded.
     pub state_time_ms: u64,
 }
 
-/// The lease that this engine holds, or does not.
+/// The state of this engine's lease.
 #[derive(Debug, Default)]
 pub struct OwnLease {
     last_sequence: u64,
-    unanswered: VecDeque<(u64, BootTime)>,
+    outstanding: VecDeque<(u64, BootTime)>,
     end: Option<BootTime>,
-    /// A state time and a moment before which it had not been reached.
+    /// A state time, and a local time at which that state time had not yet been exceeded.
     state_time: Option<(u64, BootTime)>,
 }
 
 impl OwnLease {
-    /// Notes that a heartbeat is sent now; returns its sequence.
-    pub fn sending(&mut self, now: BootTime) -> u64 {
+    /// Records that a heartbeat is sent at `now`, and returns its sequence number.
+    pub fn start_heartbeat(&mut self, now: BootTime) -> u64 {
         self.last_sequence += 1;
-        self.unanswered.push_back((self.last_sequence, now));
-        if self.unanswered.len() > MAX_UNANSWERED {
-            self.unanswered.pop_front();
+        self.outstanding.push_back((self.last_sequence, now));
+        if self.outstanding.len() > MAX_OUTSTANDING_HEARTBEATS {
+            self.outstanding.pop_front();
         }
         self.last_sequence
     }
 
-    /// Takes a renewal; returns the new end if it moved. The end never moves back.
-    pub fn renewed(&mut self, renewal: Renewal) -> Option<BootTime> {
+    /// Applies a renewal, and returns the new expiry if the lease was extended. The expiry never
+    /// moves backwards.
+    pub fn renew(&mut self, renewal: Renewal) -> Option<BootTime> {
         let position = self
-            .unanswered
+            .outstanding
             .iter()
             .position(|(sequence, _)| *sequence == renewal.sequence)?;
-        let (_, sent) = self.unanswered.drain(..=position).next_back()?;
+        let (_, sent) = self.outstanding.drain(..=position).next_back()?;
         self.state_time = Some((renewal.state_time_ms, sent));
         let end = sent
             .minus_ms(renewal.quorum_age_ms)
@@ -63,25 +64,26 @@ impl OwnLease {
         Some(end)
     }
 
-    /// Gives the lease up: it is known to be over, or about to be.
+    /// Gives up the lease and discards outstanding heartbeats.
     pub fn surrender(&mut self) {
         self.end = None;
-        self.unanswered.clear();
+        self.outstanding.clear();
     }
 
-    /// The moment from which this engine must not act any more.
+    /// Returns the time at which the lease expires.
     pub fn end(&self) -> Option<BootTime> {
         self.end
     }
 
-    /// Whether this engine may act.
-    pub fn holds(&self, now: BootTime) -> bool {
+    /// Returns whether the lease is valid at `now`.
+    pub fn is_valid(&self, now: BootTime) -> bool {
         self.end.is_some_and(|end| now < end)
     }
 
-    /// The moment by which state time may have reached `state_time_ms`, none before the first renewal.
-    /// It is never late: state time runs no faster than the clock, and slower across a change of leader.
-    pub fn moment_of(&self, state_time_ms: u64) -> Option<BootTime> {
+    /// Returns the earliest local time at which the state time may reach `state_time_ms`, or `None`
+    /// before the first renewal. The estimate is never late, because state time runs no faster than
+    /// the clock, and slower across a leader change.
+    pub fn to_boot_time(&self, state_time_ms: u64) -> Option<BootTime> {
         let (known_ms, sent) = self.state_time?;
         Some(sent.plus_ms(state_time_ms.saturating_sub(known_ms)))
     }
@@ -107,20 +109,23 @@ mod tests {
     }
 
     #[test]
-    fn the_lease_runs_from_the_sending_however_late_the_answer() {
+    fn lease_starts_when_heartbeat_is_sent() {
         let mut lease = OwnLease::default();
-        assert!(!lease.holds(at(0)), "no answer, no lease");
-        let beat = lease.sending(at(1_000));
-        assert_eq!(lease.renewed(renewal(beat)), Some(at(6_000)));
-        assert!(lease.holds(at(5_999)));
-        assert!(!lease.holds(at(6_000)));
+        assert!(
+            !lease.is_valid(at(0)),
+            "there is no lease before the first renewal"
+        );
+        let beat = lease.start_heartbeat(at(1_000));
+        assert_eq!(lease.renew(renewal(beat)), Some(at(6_000)));
+        assert!(lease.is_valid(at(5_999)));
+        assert!(!lease.is_valid(at(6_000)));
     }
 
     #[test]
-    fn an_old_acknowledgement_by_the_quorum_shortens_it() {
+    fn old_quorum_acknowledgement_shortens_lease() {
         let mut lease = OwnLease::default();
-        let beat = lease.sending(at(10_000));
-        let end = lease.renewed(Renewal {
+        let beat = lease.start_heartbeat(at(10_000));
+        let end = lease.renew(Renewal {
             quorum_age_ms: 1_500,
             ..renewal(beat)
         });
@@ -128,34 +133,38 @@ mod tests {
     }
 
     #[test]
-    fn answers_out_of_order_or_twice_never_move_the_end_back() {
+    fn reordered_or_duplicate_renewals_do_not_shorten_lease() {
         let mut lease = OwnLease::default();
-        let first = lease.sending(at(1_000));
-        let second = lease.sending(at(2_000));
-        assert_eq!(lease.renewed(renewal(second)), Some(at(7_000)));
-        assert_eq!(lease.renewed(renewal(first)), None);
-        assert_eq!(lease.renewed(renewal(second)), None);
+        let first = lease.start_heartbeat(at(1_000));
+        let second = lease.start_heartbeat(at(2_000));
+        assert_eq!(lease.renew(renewal(second)), Some(at(7_000)));
+        assert_eq!(lease.renew(renewal(first)), None);
+        assert_eq!(lease.renew(renewal(second)), None);
         assert_eq!(lease.end(), Some(at(7_000)));
     }
 
     #[test]
-    fn an_answer_to_no_heartbeat_of_ours_gives_nothing() {
+    fn renewal_for_unknown_heartbeat_is_ignored() {
         let mut lease = OwnLease::default();
-        assert_eq!(lease.renewed(renewal(7)), None);
-        let beat = lease.sending(at(1_000));
+        assert_eq!(lease.renew(renewal(7)), None);
+        let beat = lease.start_heartbeat(at(1_000));
         lease.surrender();
-        assert_eq!(lease.renewed(renewal(beat)), None);
-        assert!(!lease.holds(at(1_001)));
+        assert_eq!(lease.renew(renewal(beat)), None);
+        assert!(!lease.is_valid(at(1_001)));
     }
 
     #[test]
-    fn a_state_time_is_never_believed_to_be_later_than_it_is() {
+    fn state_time_conversion_is_never_late() {
         let mut lease = OwnLease::default();
-        assert_eq!(lease.moment_of(100), None);
-        let beat = lease.sending(at(1_000));
-        lease.renewed(renewal(beat));
-        // The leader said "100" at some moment after 1,000.
-        assert_eq!(lease.moment_of(600), Some(at(1_500)));
-        assert_eq!(lease.moment_of(50), Some(at(1_000)), "it has passed");
+        assert_eq!(lease.to_boot_time(100), None);
+        let beat = lease.start_heartbeat(at(1_000));
+        lease.renew(renewal(beat));
+        // The leader reported state time 100 at some point after local time 1,000.
+        assert_eq!(lease.to_boot_time(600), Some(at(1_500)));
+        assert_eq!(
+            lease.to_boot_time(50),
+            Some(at(1_000)),
+            "that state time has already passed"
+        );
     }
 }

@@ -1,13 +1,14 @@
 //! The gRPC service that engines call on the leader.
 //!
-//! Only the door: it checks who is meant, and hands over to the hub of the present leadership.
+//! The service validates the target of each request and delegates to the hub of the current
+//! leadership.
 
 use anneal_proto::engine::v1::{
     FromEngine, FromLeader, RegisterReply, RegisterRequest,
     engines_server::{Engines, EnginesServer},
 };
 use anneal_store::{
-    network::{MESSAGE_BYTES, level_said},
+    network::{MAX_MESSAGE_BYTES, advertised_level},
     replica::Replica,
 };
 use futures_util::stream::BoxStream;
@@ -15,28 +16,29 @@ use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::reach::{CurrentHub, not_leading, register};
+use super::connector::{CurrentHub, not_leader_error, register};
 
-/// Engines of workers are numbered above all members: the number of the worker, then that of its member.
-pub(crate) const WORKER: u32 = 40;
+/// Bit position of the worker number in an engine id. The lower bits hold the member id, so worker
+/// engine ids never collide with member ids.
+pub(crate) const WORKER_ID_SHIFT: u32 = 40;
 
-/// The member that keeps the lease of a worker's engine.
-fn keeper_of(engine: u64) -> u64 {
-    engine & ((1 << WORKER) - 1)
+/// Returns the id of the member that runs a worker's engine.
+fn hosting_member(engine: u64) -> u64 {
+    engine & ((1 << WORKER_ID_SHIFT) - 1)
 }
 
-/// The leader's door for engines; on a member that does not lead, every call is refused.
+/// The `Engines` gRPC service. Rejects all calls unless this member is the leader.
 pub struct EngineService {
     replica: Replica,
     hub: CurrentHub,
 }
 
 impl EngineService {
-    /// The service, ready to be added to a server.
+    /// Creates the gRPC server for this service.
     pub fn server(replica: Replica, hub: CurrentHub) -> EnginesServer<Self> {
         EnginesServer::new(Self { replica, hub })
-            .max_decoding_message_size(MESSAGE_BYTES)
-            .max_encoding_message_size(MESSAGE_BYTES)
+            .max_decoding_message_size(MAX_MESSAGE_BYTES)
+            .max_encoding_message_size(MAX_MESSAGE_BYTES)
     }
 }
 
@@ -47,15 +49,22 @@ impl Engines for EngineService {
         request: Request<RegisterRequest>,
     ) -> Result<Response<RegisterReply>, Status> {
         self.replica.addressee().check(request.metadata())?;
-        // Its replica gets no entries, so it would never see what it is assigned.
-        self.replica.level().admit(level_said(request.metadata()))?;
+        // A member below the cluster's feature level receives no log entries, so it would never see
+        // its assignments.
+        self.replica
+            .level()
+            .admit(advertised_level(request.metadata()))?;
         let request = request.into_inner();
-        // The engine of a removed member would make its host seem alive, and that could not be forgotten.
+        // An engine of a removed member would keep its host alive, which would prevent the host
+        // from being forgotten.
         let membership = self.replica.membership();
-        let ids = [request.member_id, keeper_of(request.member_id)];
+        let ids = [request.member_id, hosting_member(request.member_id)];
         if request.member_id != 0 && ids.iter().all(|id| membership.get_node(id).is_none()) {
-            let why = format!("engine {} is not of a member", request.member_id);
-            return Err(Status::failed_precondition(why));
+            let message = format!(
+                "engine {} does not belong to a cluster member",
+                request.member_id
+            );
+            return Err(Status::failed_precondition(message));
         }
         let engine = register(&self.replica, request).await?;
         Ok(Response::new(RegisterReply {
@@ -70,7 +79,7 @@ impl Engines for EngineService {
         request: Request<Streaming<FromEngine>>,
     ) -> Result<Response<Self::AttachStream>, Status> {
         self.replica.addressee().check(request.metadata())?;
-        let hub = self.hub.borrow().clone().ok_or_else(not_leading)?;
+        let hub = self.hub.borrow().clone().ok_or_else(not_leader_error)?;
         let outbound = hub.attach(request.into_inner()).await?;
         let outbound = ReceiverStream::new(outbound).map(Ok);
         Ok(Response::new(Box::pin(outbound)))

@@ -1,20 +1,21 @@
-//! The leader's side of leases: which to renew, and which engines to expire.
+//! The leader's lease table, which decides which leases to renew and which engines to expire.
 //!
-//! Pure: moments are arguments, decisions are values. Knows nothing of streams, and nothing of what an
-//! engine does. Only engines that the replicated state has as alive are in the table.
+//! This module does no I/O: time is an argument, and decisions are returned as values. The table
+//! contains only engines that are registered and not expired in the replicated state.
 
 use std::collections::BTreeMap;
 
-use super::clock::{BootTime, Moment};
+use super::clock::{BootTime, BootTimeExt};
 
-/// How leases are kept, in milliseconds.
+/// Lease timing settings, in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaseSettings {
-    /// How often an engine speaks up.
+    /// Interval between an engine's heartbeats.
     pub heartbeat_ms: u64,
-    /// How long one answer lets it act.
+    /// Duration of the lease granted by each renewal.
     pub lease_ms: u64,
-    /// What the leader waits beyond that: clocks of two machines do not run at quite the same rate.
+    /// Extra time that the leader waits before expiring an engine, to allow for clock drift between
+    /// machines.
     pub margin_ms: u64,
 }
 
@@ -28,219 +29,231 @@ impl Default for LeaseSettings {
     }
 }
 
-/// What a heartbeat says.
+/// The engine status carried by a heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Beat {
-    /// How far the engine's replica is.
+pub struct HeartbeatStatus {
+    /// Last log index applied by the engine's replica.
     pub applied_index: u64,
-    /// Provider calls under way.
+    /// Number of running provider calls.
     pub running: u32,
-    /// It takes nothing new.
+    /// Whether the engine has stopped accepting new work.
     pub draining: bool,
 }
 
-/// How sure the leader is of its leadership when a heartbeat comes.
+/// The leader's status at the time a heartbeat arrives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LeaderNow {
-    /// The last entry that the leader's own replica has applied.
+pub struct LeaderStatus {
+    /// Last log index applied by the leader's replica.
     pub applied_index: u64,
-    /// When a quorum last acknowledged it.
+    /// When a quorum last acknowledged the leader.
     pub quorum_at: Option<BootTime>,
 }
 
-/// The answer to a heartbeat.
+/// The leader's decision on a heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
-    /// The lease goes on.
+pub enum RenewalDecision {
     Renewed {
-        /// For how long.
+        /// Duration of the renewed lease.
         lease_ms: u64,
-        /// How long ago the quorum spoke.
+        /// Age of the leader's last quorum acknowledgement.
         quorum_age_ms: u64,
     },
-    /// It does not.
-    Refused(Refusal),
+    Rejected(RenewalRejection),
 }
 
-/// Why a lease is not renewed.
+/// The reason why a lease was not renewed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
-    /// Its expiry is proposed and may be in force on other replicas already.
-    #[error("the engine's expiry is proposed")]
+pub enum RenewalRejection {
+    /// The engine's expiry has been proposed, and may already be applied on other replicas.
+    #[error("the engine is being expired")]
     Expiring,
-    /// It can not see assignments, nor that they are revoked.
-    #[error("the engine's applied index stands still")]
-    StandingStill,
-    /// This leader may have been deposed without knowing it.
-    #[error("no quorum has acknowledged this leader for a lease")]
+    /// The engine's replica is not making progress, so the engine cannot see new or revoked
+    /// assignments.
+    #[error("the engine's applied index is not advancing")]
+    ReplicaStalled,
+    /// This leader may have been deposed without noticing.
+    #[error("no quorum has acknowledged this leader within the lease period")]
     NoQuorum,
-    /// The leader's state has another incarnation of it, or none.
+    /// The engine is unknown, or is registered under a different incarnation.
     #[error("this incarnation is not registered")]
     NotRegistered,
 }
 
-/// How an engine stands, for people.
+/// The status of an engine's lease, as seen by the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LeaseView {
-    /// It may act.
+pub enum LeaseStatus {
+    /// The engine holds a lease and accepts work.
     Live,
-    /// It may act, and takes nothing new.
+    /// The engine holds a lease but accepts no new work.
     Draining,
-    /// It may not act, as far as the leader knows.
+    /// The engine holds no valid lease.
     Expired,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Held {
+struct LeaseEntry {
     renewed_at: BootTime,
     applied_index: u64,
-    /// When its applied index last rose, or was the leader's own.
-    moved_at: BootTime,
+    /// When the engine's applied index last advanced or matched the leader's index.
+    progressed_at: BootTime,
     draining: bool,
-    /// Its expiry was proposed once: whatever became of the proposal, it is renewed no more.
+    /// Whether the engine's expiry has ever been proposed. If so, the lease is never renewed, even
+    /// if the proposal failed.
     expiring: bool,
-    /// A proposal to expire it is under way.
+    /// Whether an expiry proposal is in flight.
     proposed: bool,
 }
 
-/// The leases of one leadership. `E` names an engine with its incarnation.
+/// The leases of one leadership. `E` identifies an engine incarnation.
 #[derive(Debug)]
 pub struct LeaseTable<E> {
     settings: LeaseSettings,
-    began: BootTime,
-    held: BTreeMap<E, Held>,
+    leader_since: BootTime,
+    leases: BTreeMap<E, LeaseEntry>,
 }
 
 impl<E: Ord + Copy> LeaseTable<E> {
-    /// A table for a leader that applied the first entry of its own term at `began`.
-    pub fn new(settings: LeaseSettings, began: BootTime) -> Self {
+    /// Creates a table for a leader that applied the first entry of its term at `leader_since`.
+    pub fn new(settings: LeaseSettings, leader_since: BootTime) -> Self {
         Self {
             settings,
-            began,
-            held: BTreeMap::new(),
+            leader_since,
+            leases: BTreeMap::new(),
         }
     }
 
-    /// Takes in which engines the state has as alive. One that is new gets a full period. Says whether any is new.
-    pub fn registered(&mut self, engines: impl IntoIterator<Item = E>, now: BootTime) -> bool {
-        let mut held = BTreeMap::new();
+    /// Replaces the set of registered engines. A new engine starts with a full lease period.
+    /// Returns whether any engine is new.
+    pub fn set_registered(&mut self, engines: impl IntoIterator<Item = E>, now: BootTime) -> bool {
+        let mut leases = BTreeMap::new();
         let mut any_new = false;
         for engine in engines {
-            any_new |= !self.held.contains_key(&engine);
-            let entry = self.held.get(&engine).copied().unwrap_or(Held {
+            any_new |= !self.leases.contains_key(&engine);
+            let entry = self.leases.get(&engine).copied().unwrap_or(LeaseEntry {
                 renewed_at: now,
                 applied_index: 0,
-                moved_at: now,
+                progressed_at: now,
                 draining: false,
                 expiring: false,
                 proposed: false,
             });
-            held.insert(engine, entry);
+            leases.insert(engine, entry);
         }
-        self.held = held;
+        self.leases = leases;
         any_new
     }
 
-    /// Decides on a heartbeat.
+    /// Decides whether a heartbeat renews the engine's lease.
     pub fn heartbeat(
         &mut self,
         engine: E,
-        beat: Beat,
-        leader: LeaderNow,
+        beat: HeartbeatStatus,
+        leader: LeaderStatus,
         now: BootTime,
-    ) -> Verdict {
+    ) -> RenewalDecision {
         let lease_ms = self.settings.lease_ms;
-        let Some(held) = self.held.get_mut(&engine) else {
-            return Verdict::Refused(Refusal::NotRegistered);
+        let Some(lease) = self.leases.get_mut(&engine) else {
+            return RenewalDecision::Rejected(RenewalRejection::NotRegistered);
         };
-        if held.expiring {
-            return Verdict::Refused(Refusal::Expiring);
+        if lease.expiring {
+            return RenewalDecision::Rejected(RenewalRejection::Expiring);
         }
-        held.draining = beat.draining;
-        if beat.applied_index > held.applied_index || beat.applied_index >= leader.applied_index {
-            held.applied_index = beat.applied_index;
-            held.moved_at = now;
+        lease.draining = beat.draining;
+        if beat.applied_index > lease.applied_index || beat.applied_index >= leader.applied_index {
+            lease.applied_index = beat.applied_index;
+            lease.progressed_at = now;
         }
-        if now.since_ms(held.moved_at) >= lease_ms {
-            return Verdict::Refused(Refusal::StandingStill);
+        if now.since_ms(lease.progressed_at) >= lease_ms {
+            return RenewalDecision::Rejected(RenewalRejection::ReplicaStalled);
         }
         match leader.quorum_at {
-            Some(quorum_at) if quorum_at >= self.began && now.since_ms(quorum_at) < lease_ms => {
-                held.renewed_at = now;
-                Verdict::Renewed {
+            Some(quorum_at)
+                if quorum_at >= self.leader_since && now.since_ms(quorum_at) < lease_ms =>
+            {
+                lease.renewed_at = now;
+                RenewalDecision::Renewed {
                     lease_ms,
                     quorum_age_ms: now.since_ms(quorum_at),
                 }
             }
-            _ => Verdict::Refused(Refusal::NoQuorum),
+            _ => RenewalDecision::Rejected(RenewalRejection::NoQuorum),
         }
     }
 
-    /// The engines to expire now. Each is renewed no more and is named once.
+    /// Returns the engines that are due to expire. Each engine is returned only once, and its lease
+    /// can no longer be renewed.
     pub fn expire_due(&mut self, now: BootTime) -> Vec<E> {
         let mut due = Vec::new();
-        for (engine, held) in &mut self.held {
-            if !held.proposed && Self::overdue_at(&self.settings, self.began, held) <= now {
-                held.expiring = true;
-                held.proposed = true;
+        for (engine, lease) in &mut self.leases {
+            if !lease.proposed && Self::overdue_at(&self.settings, self.leader_since, lease) <= now
+            {
+                lease.expiring = true;
+                lease.proposed = true;
                 due.push(*engine);
             }
         }
         due
     }
 
-    /// The proposal to expire it came to no known end: it is named again. It is not renewed in between
-    /// either, as the proposal may yet turn out to be committed.
-    pub fn expire_again(&mut self, engine: E) {
-        if let Some(held) = self.held.get_mut(&engine) {
-            held.proposed = false;
+    /// Makes `expire_due` return the engine again, after an expiry proposal with an unknown
+    /// outcome. The lease is still not renewed, because that proposal may yet be committed.
+    pub fn retry_expiry(&mut self, engine: E) {
+        if let Some(lease) = self.leases.get_mut(&engine) {
+            lease.proposed = false;
         }
     }
 
-    /// Whoever carried proposals on is gone: all that were under way are named again.
-    pub fn expire_all_again(&mut self) {
-        self.held
+    /// Makes `expire_due` return all expiring engines again. Called when the task that proposed
+    /// their expiry is restarted.
+    pub fn retry_all_expiries(&mut self) {
+        self.leases
             .values_mut()
-            .for_each(|held| held.proposed = false);
+            .for_each(|lease| lease.proposed = false);
     }
 
-    /// When to ask for the due ones next.
+    /// Returns when `expire_due` should next be called.
     pub fn next_due(&self) -> Option<BootTime> {
-        self.held
+        self.leases
             .values()
-            .filter(|held| !held.proposed)
-            .map(|held| Self::overdue_at(&self.settings, self.began, held))
+            .filter(|lease| !lease.proposed)
+            .map(|lease| Self::overdue_at(&self.settings, self.leader_since, lease))
             .min()
     }
 
-    /// Whether an engine may be given work.
-    pub fn takes_work(&self, engine: &E, now: BootTime) -> bool {
-        self.view(engine, now) == LeaseView::Live
+    /// Returns whether the engine may be assigned work.
+    pub fn accepts_work(&self, engine: &E, now: BootTime) -> bool {
+        self.status(engine, now) == LeaseStatus::Live
     }
 
-    /// How an engine stands.
-    pub fn view(&self, engine: &E, now: BootTime) -> LeaseView {
-        match self.held.get(engine) {
-            Some(held) if !held.expiring && now < self.lapses_at(held) => {
-                if held.draining {
-                    LeaseView::Draining
+    /// Returns the status of the engine's lease.
+    pub fn status(&self, engine: &E, now: BootTime) -> LeaseStatus {
+        match self.leases.get(engine) {
+            Some(lease) if !lease.expiring && now < self.lapses_at(lease) => {
+                if lease.draining {
+                    LeaseStatus::Draining
                 } else {
-                    LeaseView::Live
+                    LeaseStatus::Live
                 }
             }
-            _ => LeaseView::Expired,
+            _ => LeaseStatus::Expired,
         }
     }
 
-    fn lapses_at(&self, held: &Held) -> BootTime {
-        held.renewed_at
-            .max(self.began)
+    fn lapses_at(&self, lease: &LeaseEntry) -> BootTime {
+        lease
+            .renewed_at
+            .max(self.leader_since)
             .plus_ms(self.settings.lease_ms)
     }
 
-    fn overdue_at(settings: &LeaseSettings, began: BootTime, held: &Held) -> BootTime {
-        held.renewed_at
-            .max(began)
+    fn overdue_at(
+        settings: &LeaseSettings,
+        leader_since: BootTime,
+        lease: &LeaseEntry,
+    ) -> BootTime {
+        lease
+            .renewed_at
+            .max(leader_since)
             .plus_ms(settings.lease_ms + settings.margin_ms)
     }
 }
@@ -249,37 +262,37 @@ impl<E: Ord + Copy> LeaseTable<E> {
 mod tests {
     use super::*;
 
-    const BEGAN: u64 = 10_000;
+    const LEADER_SINCE: u64 = 10_000;
 
     fn at(ms: u64) -> BootTime {
         BootTime { boot_ms: ms }
     }
 
     fn table() -> LeaseTable<u64> {
-        let mut table = LeaseTable::new(LeaseSettings::default(), at(BEGAN));
-        table.registered([1, 2], at(BEGAN));
+        let mut table = LeaseTable::new(LeaseSettings::default(), at(LEADER_SINCE));
+        table.set_registered([1, 2], at(LEADER_SINCE));
         table
     }
 
-    fn beat(applied_index: u64) -> Beat {
-        Beat {
+    fn beat(applied_index: u64) -> HeartbeatStatus {
+        HeartbeatStatus {
             applied_index,
             running: 0,
             draining: false,
         }
     }
 
-    fn sure(applied_index: u64, quorum_ms: u64) -> LeaderNow {
-        LeaderNow {
+    fn leader_status(applied_index: u64, quorum_ms: u64) -> LeaderStatus {
+        LeaderStatus {
             applied_index,
             quorum_at: Some(at(quorum_ms)),
         }
     }
 
     #[test]
-    fn a_silent_engine_is_expired_after_lease_and_margin_and_named_once() {
+    fn silent_engine_expires_once_after_lease_plus_margin() {
         let mut table = table();
-        table.heartbeat(1, beat(5), sure(5, 12_000), at(12_000));
+        table.heartbeat(1, beat(5), leader_status(5, 12_000), at(12_000));
         assert_eq!(table.expire_due(at(15_999)), Vec::<u64>::new());
         assert_eq!(table.expire_due(at(16_000)), vec![2]);
         assert_eq!(table.expire_due(at(17_999)), Vec::<u64>::new());
@@ -288,113 +301,144 @@ mod tests {
     }
 
     #[test]
-    fn from_the_proposal_of_an_expiry_nothing_renews_it() {
+    fn lease_is_not_renewed_after_expiry_is_proposed() {
         let mut table = table();
         assert_eq!(table.expire_due(at(16_000)), vec![1, 2]);
-        let verdict = table.heartbeat(1, beat(9), sure(9, 16_001), at(16_001));
-        assert_eq!(verdict, Verdict::Refused(Refusal::Expiring));
+        let decision = table.heartbeat(1, beat(9), leader_status(9, 16_001), at(16_001));
+        assert_eq!(
+            decision,
+            RenewalDecision::Rejected(RenewalRejection::Expiring)
+        );
     }
 
     #[test]
-    fn a_failed_expiry_is_proposed_again_and_not_taken_back() {
+    fn failed_expiry_is_retried_without_renewing_lease() {
         let mut table = table();
-        table.heartbeat(1, beat(5), sure(5, 12_000), at(12_000));
+        table.heartbeat(1, beat(5), leader_status(5, 12_000), at(12_000));
         assert_eq!(table.expire_due(at(18_000)), vec![1, 2]);
-        table.expire_again(1);
-        let verdict = table.heartbeat(1, beat(9), sure(9, 18_000), at(18_000));
-        assert_eq!(verdict, Verdict::Refused(Refusal::Expiring));
+        table.retry_expiry(1);
+        let decision = table.heartbeat(1, beat(9), leader_status(9, 18_000), at(18_000));
+        assert_eq!(
+            decision,
+            RenewalDecision::Rejected(RenewalRejection::Expiring)
+        );
         assert_eq!(table.expire_due(at(18_001)), vec![1]);
     }
 
     #[test]
-    fn an_engine_whose_replica_stands_still_is_renewed_no_more() {
+    fn stalled_replica_prevents_renewal() {
         let mut table = table();
         assert!(matches!(
-            table.heartbeat(1, beat(5), sure(7, 10_500), at(10_500)),
-            Verdict::Renewed { .. }
+            table.heartbeat(1, beat(5), leader_status(7, 10_500), at(10_500)),
+            RenewalDecision::Renewed { .. }
         ));
         assert!(matches!(
-            table.heartbeat(1, beat(5), sure(9, 14_000), at(14_000)),
-            Verdict::Renewed { .. }
+            table.heartbeat(1, beat(5), leader_status(9, 14_000), at(14_000)),
+            RenewalDecision::Renewed { .. }
         ));
-        let verdict = table.heartbeat(1, beat(5), sure(9, 15_600), at(15_600));
-        assert_eq!(verdict, Verdict::Refused(Refusal::StandingStill));
-        let verdict = table.heartbeat(1, beat(6), sure(9, 15_700), at(15_700));
-        assert!(matches!(verdict, Verdict::Renewed { .. }), "it moves again");
+        let decision = table.heartbeat(1, beat(5), leader_status(9, 15_600), at(15_600));
+        assert_eq!(
+            decision,
+            RenewalDecision::Rejected(RenewalRejection::ReplicaStalled)
+        );
+        let decision = table.heartbeat(1, beat(6), leader_status(9, 15_700), at(15_700));
+        assert!(
+            matches!(decision, RenewalDecision::Renewed { .. }),
+            "the replica is advancing again"
+        );
     }
 
     #[test]
-    fn an_idle_cluster_is_no_engine_standing_still() {
+    fn idle_cluster_does_not_count_as_stalled() {
         let mut table = table();
         for second in 11..100 {
             let now = second * 1_000;
-            let verdict = table.heartbeat(1, beat(5), sure(5, now), at(now));
-            assert!(matches!(verdict, Verdict::Renewed { .. }), "at {now}");
+            let decision = table.heartbeat(1, beat(5), leader_status(5, now), at(now));
+            assert!(
+                matches!(decision, RenewalDecision::Renewed { .. }),
+                "at {now}"
+            );
         }
     }
 
     #[test]
-    fn a_leader_cut_off_from_its_quorum_renews_for_what_is_left_and_then_nothing() {
+    fn partitioned_leader_stops_renewing_after_lease_period() {
         let mut table = table();
-        let verdict = table.heartbeat(1, beat(5), sure(5, 11_000), at(14_000));
+        let decision = table.heartbeat(1, beat(5), leader_status(5, 11_000), at(14_000));
         assert_eq!(
-            verdict,
-            Verdict::Renewed {
+            decision,
+            RenewalDecision::Renewed {
                 lease_ms: 5_000,
                 quorum_age_ms: 3_000
             }
         );
-        let verdict = table.heartbeat(1, beat(5), sure(5, 11_000), at(16_000));
-        assert_eq!(verdict, Verdict::Refused(Refusal::NoQuorum));
+        let decision = table.heartbeat(1, beat(5), leader_status(5, 11_000), at(16_000));
+        assert_eq!(
+            decision,
+            RenewalDecision::Rejected(RenewalRejection::NoQuorum)
+        );
     }
 
     #[test]
-    fn an_acknowledgement_from_before_the_own_term_entry_does_not_count() {
+    fn acknowledgement_before_first_term_entry_is_ignored() {
         let mut table = table();
-        let verdict = table.heartbeat(1, beat(5), sure(5, BEGAN - 1), at(10_001));
-        assert_eq!(verdict, Verdict::Refused(Refusal::NoQuorum));
+        let decision = table.heartbeat(1, beat(5), leader_status(5, LEADER_SINCE - 1), at(10_001));
+        assert_eq!(
+            decision,
+            RenewalDecision::Rejected(RenewalRejection::NoQuorum)
+        );
     }
 
     #[test]
     fn a_new_leader_gives_every_lease_a_full_period() {
         let table = table();
-        assert_eq!(table.next_due(), Some(at(BEGAN + 6_000)));
+        assert_eq!(table.next_due(), Some(at(LEADER_SINCE + 6_000)));
     }
 
     #[test]
-    fn a_new_incarnation_starts_over_and_the_old_one_is_unknown() {
+    fn new_incarnation_replaces_old_incarnation() {
         let mut table = table();
-        table.registered([3, 2], at(12_000));
-        let verdict = table.heartbeat(1, beat(5), sure(5, 12_001), at(12_001));
-        assert_eq!(verdict, Verdict::Refused(Refusal::NotRegistered));
-        assert_eq!(table.view(&3, at(12_001)), LeaseView::Live);
-        assert_eq!(table.view(&1, at(12_001)), LeaseView::Expired);
+        table.set_registered([3, 2], at(12_000));
+        let decision = table.heartbeat(1, beat(5), leader_status(5, 12_001), at(12_001));
+        assert_eq!(
+            decision,
+            RenewalDecision::Rejected(RenewalRejection::NotRegistered)
+        );
+        assert_eq!(table.status(&3, at(12_001)), LeaseStatus::Live);
+        assert_eq!(table.status(&1, at(12_001)), LeaseStatus::Expired);
     }
 
     #[test]
-    fn a_draining_engine_is_shown_and_given_nothing() {
+    fn draining_engine_accepts_no_work() {
         let mut table = table();
-        let leaving = Beat {
+        let leaving = HeartbeatStatus {
             draining: true,
             ..beat(5)
         };
-        table.heartbeat(1, leaving, sure(5, 11_000), at(11_000));
-        assert_eq!(table.view(&1, at(11_500)), LeaseView::Draining);
-        assert!(!table.takes_work(&1, at(11_500)));
+        table.heartbeat(1, leaving, leader_status(5, 11_000), at(11_000));
+        assert_eq!(table.status(&1, at(11_500)), LeaseStatus::Draining);
+        assert!(!table.accepts_work(&1, at(11_500)));
     }
 
     #[test]
-    fn a_dispatcher_that_begins_anew_renews_nobody_whose_expiry_was_proposed() {
+    fn dispatcher_restart_does_not_renew_expiring_engines() {
         let mut table = table();
-        let over = at(BEGAN + 60_000);
+        let over = at(LEADER_SINCE + 60_000);
         assert_eq!(table.expire_due(over), [1, 2]);
-        table.expire_all_again();
-        let leader = LeaderNow {
+        table.retry_all_expiries();
+        let leader = LeaderStatus {
             applied_index: 5,
             quorum_at: Some(over),
         };
-        let verdict = table.heartbeat(1, beat(5), leader, over);
-        assert_eq!(verdict, Verdict::Refused(Refusal::Expiring));
-        assert_eq!(table.expire_due(over), [1, 2], "they are named again");
+        let decision = table.heartbeat(1, beat(5), leader, over);
+        assert_eq!(
+            decision,
+            RenewalDecision::Rejected(RenewalRejection::Expiring)
+        );
+        assert_eq!(
+            table.expire_due(over),
+            [1, 2],
+            "both expiries are proposed again"
+        );
     }
 }

@@ -1,13 +1,14 @@
-//! Background observation and `check`: reads of settled instances, asked for outside the log.
+//! Drift detection: background refreshes and explicit checks of settled instances.
 //!
-//! Decides nothing about drift: what is found is proposed, and the state machine judges it. All of it is volatile: a
-//! new leader starts over, each stack at a moment of chance within its interval.
+//! Read requests bypass the log. Only differences are proposed, and the state machine decides
+//! whether they count as drift. The schedule is not persisted: a new leader starts each stack at a
+//! random point within its interval.
 
-mod lead;
-mod notice;
+mod coordinator;
+mod notifications;
 mod page;
 mod read;
-pub mod walk;
+pub mod schedule;
 
 use std::sync::Arc;
 
@@ -18,171 +19,175 @@ use anneal_store::replica::{Leadership, ProposeError, Replica};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
-use self::read::{Reader, Room};
-use crate::execute::order::Surroundings;
+use self::read::{DriftReader, ReadLimits};
+use crate::execute::request::ProviderEnv;
 use crate::lease::Engine;
-use crate::lease::hub::{Answer, Hub};
-pub use anneal_resource::mask::Masked;
+use crate::lease::hub::{EngineHub, ReadResponse};
+pub use anneal_resource::mask::MaskedDifference;
 
-/// Checks waiting to be begun, at most.
-const MAX_WAITING_CHECKS: usize = 64;
-/// Answers on their way to the link, at most: more than are read at a time.
-const MAX_WAITING_ANSWERS: usize = 64;
-/// Requests that an engine has not begun, at most; the leader has few under way with each.
-const MAX_WAITING_REQUESTS: usize = 64;
+/// Maximum number of check requests waiting to start.
+const MAX_QUEUED_CHECKS: usize = 64;
+/// Maximum number of read responses queued for the leader connection. Larger than the default
+/// number of concurrent reads.
+const MAX_QUEUED_RESPONSES: usize = 64;
+/// Maximum number of read requests queued on an engine. The leader keeps only a few in flight per
+/// engine.
+const MAX_QUEUED_REQUESTS: usize = 64;
 
-/// How observation goes about it.
+/// Settings for background drift detection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Settings {
-    /// Background reads that may begin per second, over all stacks.
+pub struct RefreshSettings {
+    /// Maximum rate of background reads across all stacks.
     pub reads_per_second: u64,
 }
 
-impl Default for Settings {
+impl Default for RefreshSettings {
     fn default() -> Self {
-        // A stack of 10^5 in its default interval of five minutes, at a few percent of one processor.
+        // Covers a stack of 100,000 resources within the default five-minute interval, using a few
+        // percent of one core.
         Self {
             reads_per_second: 400,
         }
     }
 }
 
-/// What a check of a stack found.
+/// The result of checking a stack for drift.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Checked {
-    /// Instances that were read.
+pub struct DriftReport {
+    /// Number of instances that were read.
     pub read: u64,
-    /// Log index by which every difference was proposed; 0: there was none.
+    /// Log index by which all differences were committed, or 0 if no difference was proposed.
     pub index: u64,
-    /// What differs.
-    pub drifts: Vec<FoundDrift>,
-    /// What could not be read.
-    pub failures: Vec<NotRead>,
+    /// Resources that have drifted.
+    pub drifts: Vec<DriftedResource>,
+    /// Resources that could not be read.
+    pub failures: Vec<ReadFailure>,
 }
 
-/// Resources that a check names in words.
-const NAMED: usize = 5;
+/// Maximum number of resources listed in a check summary.
+const MAX_SUMMARY_RESOURCES: usize = 5;
 
-impl Checked {
-    /// What is not as it should be, in words; `None`: nothing.
-    pub fn in_words(&self) -> Option<String> {
+impl DriftReport {
+    /// Summarizes the drifted and unreadable resources. Returns `None` if the check found no
+    /// problems.
+    pub fn summary(&self) -> Option<String> {
         let drifts = self.drifts.iter().map(|drift| match drift.vanished {
-            true => format!("{} has vanished", drift.resource),
-            false => format!("{} differs", drift.resource),
+            true => format!("{} no longer exists", drift.resource),
+            false => format!("{} has drifted", drift.resource),
         });
         let failures = self.failures.iter().map(|failure| {
             let message: String = failure.message.chars().take(200).collect();
             format!("{}: {message}", failure.resource)
         });
         let count = self.drifts.len() + self.failures.len();
-        let mut words: Vec<String> = drifts.chain(failures).take(NAMED).collect();
-        if count > words.len() {
-            words.push(format!("{} more", count - words.len()));
+        let mut entries: Vec<String> = drifts.chain(failures).take(MAX_SUMMARY_RESOURCES).collect();
+        if count > entries.len() {
+            entries.push(format!("{} more", count - entries.len()));
         }
-        (count > 0).then(|| words.join("; "))
+        (count > 0).then(|| entries.join("; "))
     }
 }
 
-/// One resource that is not as it should be.
+/// A resource whose actual state differs from its desired state.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FoundDrift {
-    /// Its name.
+pub struct DriftedResource {
     pub resource: Text,
-    /// It is not there at all.
+    /// Whether the object no longer exists.
     pub vanished: bool,
-    /// What differs, property by property; what is secret is masked.
-    pub differences: Vec<Masked>,
+    /// The differing properties, with secrets masked.
+    pub differences: Vec<MaskedDifference>,
 }
 
-/// One resource that could not be read.
+/// A resource that could not be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NotRead {
-    /// Its name.
+pub struct ReadFailure {
     pub resource: Text,
-    /// Why.
     pub message: String,
 }
 
-/// Why a check came to no end.
+/// The reason why a check did not complete.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NotChecked {
-    /// This member does not lead any more.
+pub enum CheckError {
     #[error("the leader stepped down during the check")]
-    LeadershipOver,
-    /// Too many are waiting.
-    #[error("too many checks are waiting")]
+    LeadershipLost,
+    #[error("too many drift checks are queued; try again later")]
     Busy,
 }
 
-/// The way to ask the present leadership's observation.
+/// Handle for requesting drift checks from the leader.
 #[derive(Clone, Debug)]
 pub struct Observer {
     checks: mpsc::Sender<CheckRequest>,
 }
 
-/// A check that somebody waits for.
+/// A drift check that a caller is waiting for.
 #[derive(Debug)]
 struct CheckRequest {
     stack: StackId,
-    reply: oneshot::Sender<Checked>,
+    reply: oneshot::Sender<DriftReport>,
 }
 
 impl Observer {
-    /// Reads every settled instance of a stack now. What differs is proposed before this returns.
+    /// Reads every settled instance of a stack. All differences are committed before this method
+    /// returns.
     ///
     /// # Errors
-    /// If it can't be begun, or this member stops leading meanwhile.
-    pub async fn check(&self, stack: StackId) -> Result<Checked, NotChecked> {
-        let (reply, answer) = oneshot::channel();
+    ///
+    /// Returns an error if too many checks are queued or this member loses leadership during the
+    /// check.
+    pub async fn check(&self, stack: StackId) -> Result<DriftReport, CheckError> {
+        let (reply, receiver) = oneshot::channel();
         let request = CheckRequest { stack, reply };
         self.checks.try_send(request).map_err(|error| match error {
-            mpsc::error::TrySendError::Full(_) => NotChecked::Busy,
-            mpsc::error::TrySendError::Closed(_) => NotChecked::LeadershipOver,
+            mpsc::error::TrySendError::Full(_) => CheckError::Busy,
+            mpsc::error::TrySendError::Closed(_) => CheckError::LeadershipLost,
         })?;
-        answer.await.map_err(|_| NotChecked::LeadershipOver)
+        receiver.await.map_err(|_| CheckError::LeadershipLost)
     }
 }
 
-/// The leader's side, for one leadership: the way to ask it, and what runs it.
+/// Creates the leader's side of drift detection. Returns a handle for requesting checks, and the
+/// future to run for the duration of the leadership.
 pub(crate) fn start(
     replica: Replica,
     leadership: Leadership,
-    hub: Arc<Hub>,
+    hub: Arc<EngineHub>,
     registry: &Registry,
-    settings: Settings,
-    answers: mpsc::Receiver<Answer>,
+    settings: RefreshSettings,
+    responses: mpsc::Receiver<ReadResponse>,
 ) -> (
     Observer,
     impl Future<Output = Result<(), ProposeError>> + Send + 'static,
 ) {
-    let (checks, requests) = mpsc::channel(MAX_WAITING_CHECKS);
-    let lead = lead::Lead::new(replica, leadership, hub, registry, settings);
-    (Observer { checks }, lead.run(answers, requests))
+    let (checks, requests) = mpsc::channel(MAX_QUEUED_CHECKS);
+    let lead = coordinator::DriftCoordinator::new(replica, leadership, hub, registry, settings);
+    (Observer { checks }, lead.run(responses, requests))
 }
 
-/// Starts the engine's side: what reads when it is asked to, and what reads when a provider has noticed something. Returns where
-/// requests go and where answers come from.
+/// Spawns the engine's side of drift detection: a task that serves the leader's read requests, and
+/// a task that reacts to provider notifications. Returns the task handles, the request sender and
+/// the response receiver.
 pub(crate) fn start_reading(
     replica: Replica,
     engine: Arc<Engine>,
-    surroundings: Surroundings,
+    env: ProviderEnv,
 ) -> (
     [JoinHandle<()>; 2],
     mpsc::Sender<proto::ObservationRequest>,
     mpsc::Receiver<proto::ObservationAnswer>,
 ) {
-    let (request, requests) = mpsc::channel(MAX_WAITING_REQUESTS);
-    let (answers, answer) = mpsc::channel(MAX_WAITING_ANSWERS);
-    let reader = Arc::new(Reader {
-        room: Room::new(&surroundings.registry),
+    let (request, requests) = mpsc::channel(MAX_QUEUED_REQUESTS);
+    let (responses, receiver) = mpsc::channel(MAX_QUEUED_RESPONSES);
+    let reader = Arc::new(DriftReader {
+        limits: ReadLimits::new(&env.registry),
         replica,
         engine,
-        surroundings,
-        answers,
+        env,
+        responses,
     });
     let tasks = [
         tokio::spawn(read::run(Arc::clone(&reader), requests)),
-        tokio::spawn(notice::run(reader)),
+        tokio::spawn(notifications::run(reader)),
     ];
-    (tasks, request, answer)
+    (tasks, request, receiver)
 }

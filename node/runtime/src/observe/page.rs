@@ -1,4 +1,4 @@
-//! The next of a stack's instances that can be read, and what reading them costs.
+//! Lists the readable instances of a stack in pages, along with the cost of reading them.
 
 use std::collections::BTreeSet;
 
@@ -6,58 +6,61 @@ use anneal_statemachine::StateMachine;
 use anneal_statemachine::id::{InstanceId, ResourceId, StackId, Text};
 use anneal_statemachine::view::Phase;
 
-use crate::budget::PARTS;
+use crate::budget::PARTS_PER_TOKEN;
 
-/// What a read costs that is answered together with others, where one that asks by itself costs [`PARTS`]: little, but each is
-/// compared by itself. [`MAX_WAITING_ANSWERS`](crate::lease::hub::MAX_WAITING_ANSWERS) is enough for as many as this allows.
-const TOGETHER_PARTS: usize = PARTS / 10;
-/// Resources looked at under the replica's lock in one go.
-const PAGE: usize = 256;
+/// Cost of a batched read, where an individual read costs [`PARTS_PER_TOKEN`]. The cost is not
+/// zero, because each result is still compared separately.
+/// [`MAX_QUEUED_READ_RESPONSES`](crate::lease::hub::MAX_QUEUED_READ_RESPONSES) must cover the
+/// number of reads that this allows.
+const BATCHED_READ_PARTS: usize = PARTS_PER_TOKEN / 10;
+/// Maximum number of resources examined per acquisition of the replica's lock.
+const PAGE_SIZE: usize = 256;
 
-/// An instance to be read.
-pub(super) struct Target {
+/// An instance to read.
+pub(super) struct ReadTarget {
     pub(super) stack: StackId,
     pub(super) resource: ResourceId,
     pub(super) instance: InstanceId,
     pub(super) name: Text,
     pub(super) type_name: Text,
     pub(super) host: Option<Text>,
-    /// It is answered together with others, if one engine is asked for all of them.
-    pub(super) together: bool,
+    /// Whether the provider batches reads of this type. Batching requires that all reads go to the
+    /// same engine.
+    pub(super) batched: bool,
 }
 
-impl Target {
+impl ReadTarget {
     pub(super) fn parts(&self) -> usize {
-        match self.together {
-            true => TOGETHER_PARTS,
-            false => PARTS,
+        match self.batched {
+            true => BATCHED_READ_PARTS,
+            false => PARTS_PER_TOKEN,
         }
     }
 }
 
-/// A part of a stack's resources.
-pub(super) struct Page {
-    pub(super) targets: Vec<Target>,
+/// The readable instances in a range of a stack's resources.
+pub(super) struct ReadPage {
+    pub(super) targets: Vec<ReadTarget>,
     pub(super) last: Option<Text>,
     pub(super) ended: bool,
 }
 
-/// The next settled instances that can be read, as far as `most_parts` go.
+/// Returns the next readable, settled instances after `after`, up to a total cost of `max_parts`.
 pub(super) fn page(
     machine: &StateMachine,
     stack: StackId,
     after: Option<&Text>,
-    most_parts: usize,
-    together: &BTreeSet<Text>,
-) -> Page {
+    max_parts: usize,
+    batched_types: &BTreeSet<Text>,
+) -> ReadPage {
     let mut parts = 0;
-    let mut page = Page {
+    let mut page = ReadPage {
         targets: Vec::new(),
         last: None,
         ended: true,
     };
-    for (seen, id) in machine.resources_after(stack, after).enumerate() {
-        if seen >= PAGE || parts + PARTS > most_parts {
+    for (examined, id) in machine.resources_after(stack, after).enumerate() {
+        if examined >= PAGE_SIZE || parts + PARTS_PER_TOKEN > max_parts {
             page.ended = false;
             break;
         }
@@ -75,16 +78,16 @@ pub(super) fn page(
         let Some((type_name, _)) = machine.definition(current.row.definition) else {
             continue;
         };
-        let outside = !traits.derived_id || traits.is_reference();
-        if traits.can_look && outside && current.row.assignment.is_none() {
-            let target = Target {
+        let has_external_object = !traits.derived_id || traits.is_reference();
+        if traits.can_probe && has_external_object && current.row.assignment.is_none() {
+            let target = ReadTarget {
                 stack,
                 resource: id,
                 instance: current.id,
                 name: resource.name.clone(),
                 type_name: type_name.clone(),
                 host: current.row.host.clone().filter(|_| traits.host_bound),
-                together: together.contains(type_name),
+                batched: batched_types.contains(type_name),
             };
             parts += target.parts();
             page.targets.push(target);

@@ -1,7 +1,8 @@
-//! The engine's side of observation: reads what the leader asks for, and says what is different.
+//! The engine's side of drift detection. Reads the instances that the leader requests and reports
+//! their differences.
 //!
-//! Only settled instances with no action on them are read. What is read here is not yet drift: the state machine
-//! drops it if the instance has changed since.
+//! Only settled instances without a running action are read. The state machine discards a reported
+//! difference if the instance has changed since the read started.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,19 +15,19 @@ use anneal_provider::{
     Values as Properties,
 };
 use anneal_resource::{
-    config::Configured,
-    mask::{Masked, masked},
+    config::ResolvedConfig,
+    mask::{MaskedDifference, masked},
     secrets::{self, Secrets},
-    values::{Produced, Stored, Values},
+    values::{ChunkValues, ResolvedValues, StoredValue},
 };
-use anneal_statemachine::command::{ObserveItem, Reference, Seen};
+use anneal_statemachine::command::{DriftObservation, ObserveItem, Reference};
 use anneal_statemachine::digest::Digest;
 use anneal_statemachine::id::{InstanceId, Text};
 use anneal_statemachine::message;
 use anneal_statemachine::row::DefinitionRow;
 use anneal_statemachine::view::Phase;
 use anneal_store::{
-    cluster_id::when_made,
+    cluster_id::id_at_creation,
     codec,
     replica::{Replica, Rows},
 };
@@ -35,28 +36,30 @@ use serde_json::Value;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
 
-use crate::execute::order::Surroundings;
+use crate::execute::request::ProviderEnv;
 use crate::lease::Engine;
 
-/// Reads at a time: some wait for something outside, and none may crowd out actions.
-const READS_AT_A_TIME: usize = 16;
-/// How long one read may take: a thing that does not answer for that long is not seen at all.
-const READ_TIME: Duration = Duration::from_secs(30);
+/// Maximum number of concurrent reads. Reads may block on external systems, and must not crowd out
+/// actions.
+const MAX_CONCURRENT_READS: usize = 16;
+/// Timeout for a single read. A read that times out is reported as failed.
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The leader may ask an engine that has yet to hear of its lease.
-const LEASE_TIME: Duration = Duration::from_secs(5);
+/// How long a read waits for the lease. The leader's request may arrive before the engine's first
+/// renewal.
+const LEASE_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What reading needs.
-pub(super) struct Reader {
+/// Reads instances through their providers and reports the results.
+pub(super) struct DriftReader {
     pub(super) replica: Replica,
     pub(super) engine: Arc<Engine>,
-    pub(super) surroundings: Surroundings,
-    pub(super) answers: mpsc::Sender<proto::ObservationAnswer>,
-    pub(super) room: Room,
+    pub(super) env: ProviderEnv,
+    pub(super) responses: mpsc::Sender<proto::ObservationAnswer>,
+    pub(super) limits: ReadLimits,
 }
 
-/// One instance, as memory has it.
-pub(super) struct Settled {
+/// Snapshot of a settled instance, taken before it is read.
+pub(super) struct SettledInstance {
     instance: InstanceId,
     origin: InstanceId,
     pub(super) last_change: u64,
@@ -64,116 +67,120 @@ pub(super) struct Settled {
     stack: Text,
     resource: Text,
     physical_id: Option<Text>,
-    /// It differs, and that was told before.
+    /// Whether drift has already been recorded for this instance.
     pub(super) drifted: bool,
     host_bound: bool,
-    /// The stack's parameter values.
+    /// Digest of the stack's parameter values.
     parameters: Option<Digest>,
     definition: Arc<DefinitionRow>,
     sources: Vec<(Reference, Option<InstanceId>)>,
 }
 
-/// What a read came to.
-pub(super) enum Outcome {
+/// The result of reading an instance.
+pub(super) enum RefreshOutcome {
     Same,
-    Different(Seen, Vec<Masked>),
+    Different(DriftObservation, Vec<MaskedDifference>),
     Failed(String),
-    PassedOver(String),
+    Skipped(String),
 }
 
-/// Reads what is asked for, for as long as the member runs.
+/// Serves the leader's read requests until the member shuts down.
 pub(super) async fn run(
-    reader: Arc<Reader>,
+    reader: Arc<DriftReader>,
     mut requests: mpsc::Receiver<proto::ObservationRequest>,
 ) {
     while let Some(request) = requests.recv().await {
-        for asked in request.instances {
-            let instance = InstanceId(asked.instance);
-            let room = reader.room.of(&reader.replica, instance);
-            let Ok(permit) = room.acquire_owned().await else {
+        for requested in request.instances {
+            let instance = InstanceId(requested.instance);
+            let semaphore = reader.limits.semaphore_for(&reader.replica, instance);
+            let Ok(permit) = semaphore.acquire_owned().await else {
                 return;
             };
             let reader = Arc::clone(&reader);
             let sequence = request.sequence;
             tokio::spawn(async move {
-                reader.answer(sequence, instance).await;
+                reader.serve_read(sequence, instance).await;
                 drop(permit);
             });
         }
     }
 }
 
-/// How many more may be read at a time: of types whose reads are answered together, and of all others.
-pub(super) struct Room {
-    together: BTreeMap<Text, Arc<Semaphore>>,
-    others: Arc<Semaphore>,
+/// Concurrency limits for reads: a semaphore per batched type, and a shared semaphore for all other
+/// types.
+pub(super) struct ReadLimits {
+    batched: BTreeMap<Text, Arc<Semaphore>>,
+    shared: Arc<Semaphore>,
 }
 
-impl Room {
+impl ReadLimits {
     pub(super) fn new(registry: &Registry) -> Self {
-        let together = registry.schemas().filter_map(|schema| {
+        let batched = registry.schemas().filter_map(|schema| {
             let reads = usize::try_from(schema.limits.reads_at_a_time?).ok()?;
-            let room = Arc::new(Semaphore::new(reads.max(1)));
-            Some((schema.name.as_str().into(), room))
+            let semaphore = Arc::new(Semaphore::new(reads.max(1)));
+            Some((schema.name.as_str().into(), semaphore))
         });
         Self {
-            together: together.collect(),
-            others: Arc::new(Semaphore::new(READS_AT_A_TIME)),
+            batched: batched.collect(),
+            shared: Arc::new(Semaphore::new(MAX_CONCURRENT_READS)),
         }
     }
 
-    pub(super) fn of(&self, replica: &Replica, instance: InstanceId) -> Arc<Semaphore> {
-        if self.together.is_empty() {
-            return Arc::clone(&self.others);
+    pub(super) fn semaphore_for(&self, replica: &Replica, instance: InstanceId) -> Arc<Semaphore> {
+        if self.batched.is_empty() {
+            return Arc::clone(&self.shared);
         }
-        let room = replica.read(|machine| {
+        let semaphore = replica.read(|machine| {
             let definition = machine.instance(instance)?.row.definition;
             let (type_name, _) = machine.definition(definition)?;
-            self.together.get(type_name).cloned()
+            self.batched.get(type_name).cloned()
         });
-        room.unwrap_or_else(|| Arc::clone(&self.others))
+        semaphore.unwrap_or_else(|| Arc::clone(&self.shared))
     }
 }
 
-impl Reader {
-    async fn answer(&self, sequence: u64, instance: InstanceId) {
-        // Without one in the end, the read fails, and that is told.
-        let _ = tokio::time::timeout(LEASE_TIME, self.leased()).await;
+impl DriftReader {
+    async fn serve_read(&self, sequence: u64, instance: InstanceId) {
+        // If the lease does not arrive in time, the read below fails and reports the reason.
+        let _ = tokio::time::timeout(LEASE_WAIT_TIMEOUT, self.wait_for_lease()).await;
         let (seen, outcome) = match self.settled(instance) {
             Ok(settled) => {
                 let seen = settled.last_change;
                 (
                     seen,
                     self.read(&settled).await.unwrap_or_else(|error| {
-                        Outcome::Failed(format!("this member can't read its rows: {error}"))
+                        RefreshOutcome::Failed(format!(
+                            "this member cannot read its storage: {error}"
+                        ))
                     }),
                 )
             }
             Err(outcome) => (0, outcome),
         };
-        self.tell(sequence, instance, seen, outcome).await;
+        self.send_response(sequence, instance, seen, outcome).await;
     }
 
-    /// Tells the leader what a read came to. `seen` is the index of the entry that had changed the instance last when it began.
-    pub(super) async fn tell(
+    /// Sends the result of a read to the leader. `last_change` is the index of the last entry that
+    /// changed the instance before the read started.
+    pub(super) async fn send_response(
         &self,
         sequence: u64,
         instance: InstanceId,
-        seen: u64,
-        outcome: Outcome,
+        last_change: u64,
+        outcome: RefreshOutcome,
     ) {
-        let answer = proto::ObservationAnswer {
+        let response = proto::ObservationAnswer {
             sequence,
             instance: instance.0,
-            seen,
-            found: Some(found(instance, seen, outcome)),
+            seen: last_change,
+            found: Some(encode_outcome(instance, last_change, outcome)),
         };
-        // The link has gone, and with it whoever asked.
-        let _ = self.answers.send(answer).await;
+        // Sending only fails if the leader connection has stopped.
+        let _ = self.responses.send(response).await;
     }
 
-    /// Waits until the engine may act.
-    async fn leased(&self) {
+    /// Waits until the engine holds a lease.
+    async fn wait_for_lease(&self) {
         let mut lease_end = self.engine.lease_end();
         while !self.engine.holds_lease() {
             if lease_end.changed().await.is_err() {
@@ -182,25 +189,26 @@ impl Reader {
         }
     }
 
-    /// The instance, if it is to be read at all.
-    pub(super) fn settled(&self, instance: InstanceId) -> Result<Settled, Outcome> {
-        let over = |why: &str| Outcome::PassedOver(why.to_owned());
+    /// Returns a snapshot of the instance, or the outcome to report if the instance cannot be read
+    /// now.
+    pub(super) fn settled(&self, instance: InstanceId) -> Result<SettledInstance, RefreshOutcome> {
+        let skipped = |reason: &str| RefreshOutcome::Skipped(reason.to_owned());
         if !self.engine.holds_lease() {
-            return Err(Outcome::Failed("its engine has no lease".to_owned()));
+            return Err(RefreshOutcome::Failed("the engine has no lease".to_owned()));
         }
         let digest = self
             .replica
             .read(|machine| machine.instance(instance).map(|found| found.row.definition));
-        let digest = digest.ok_or_else(|| over("it is gone"))?;
+        let digest = digest.ok_or_else(|| skipped("the instance no longer exists"))?;
         let reader = self.replica.rows();
         let definition = reader.newest().definition(digest);
         let definition = match definition {
             Ok(Some(definition)) => Arc::new(definition),
-            Ok(None) => return Err(over("its definition is gone")),
-            Err(error) => return Err(Outcome::Failed(error.to_string())),
+            Ok(None) => return Err(skipped("the instance's definition no longer exists")),
+            Err(error) => return Err(RefreshOutcome::Failed(error.to_string())),
         };
         self.replica.read(|machine| {
-            let gone = || over("it is gone");
+            let gone = || skipped("the instance no longer exists");
             let row = machine.instance(instance).ok_or_else(gone)?.row;
             let resource = machine.resource(row.resource).ok_or_else(gone)?;
             let stack = machine.stack(resource.stack).ok_or_else(gone)?;
@@ -210,15 +218,15 @@ impl Reader {
                     .is_some_and(|current| current.id == instance)
                 && resource.phase == Some(Phase::Settled);
             if !readable {
-                return Err(over("it is not settled"));
+                return Err(skipped("the instance is not settled"));
             }
             let source = |reference: &Reference| {
                 (
                     reference.clone(),
-                    machine.built_on(instance, &reference.resource),
+                    machine.dependency_instance(instance, &reference.resource),
                 )
             };
-            Ok(Settled {
+            Ok(SettledInstance {
                 instance,
                 origin: row.origin,
                 last_change: row.last_change,
@@ -235,24 +243,24 @@ impl Reader {
         })
     }
 
-    pub(super) async fn read(&self, settled: &Settled) -> std::io::Result<Outcome> {
+    pub(super) async fn read(&self, settled: &SettledInstance) -> std::io::Result<RefreshOutcome> {
         let type_name = &settled.definition.type_name;
-        let Some(provider) = self.surroundings.registry.provider(type_name) else {
-            return Ok(Outcome::Failed(format!(
-                "no provider has the type {type_name}"
+        let Some(provider) = self.env.registry.provider(type_name) else {
+            return Ok(RefreshOutcome::Failed(format!(
+                "no provider supports type {type_name}"
             )));
         };
         let (before, configured) = {
             let reader = self.replica.rows();
             let rows = reader.newest();
-            let schema = self.surroundings.registry.schema(type_name);
+            let schema = self.env.registry.schema(type_name);
             let body = &settled.definition.body;
-            let configured = Configured::read(&rows, schema, body, settled.parameters)?;
-            (Before::read(&rows, settled.instance)?, configured)
+            let configured = ResolvedConfig::read(&rows, schema, body, settled.parameters)?;
+            (StoredState::read(&rows, settled.instance)?, configured)
         };
         let Some(configured) = configured else {
-            let why = "the stack has just been changed";
-            return Ok(Outcome::PassedOver(why.to_owned()));
+            let reason = "the stack has just changed";
+            return Ok(RefreshOutcome::Skipped(reason.to_owned()));
         };
         let external_id = anneal_definition::body::external_id(&settled.definition.body);
         let request = ReadRequest {
@@ -270,47 +278,54 @@ impl Reader {
             Some(_) => provider.read_external(&ctx, request),
             None => provider.read(&ctx, request),
         };
-        let read = tokio::time::timeout(READ_TIME, read);
+        let read = tokio::time::timeout(READ_TIMEOUT, read);
         Ok(match read.await {
-            Err(_) => Outcome::Failed(format!("no answer within {} s", READ_TIME.as_secs())),
+            Err(_) => RefreshOutcome::Failed(format!(
+                "the provider did not respond within {} s",
+                READ_TIMEOUT.as_secs()
+            )),
             Ok(Err(failure)) => {
                 let hidden = self.secrets_of(settled, configured.secrets)?;
-                Outcome::Failed(secrets::masked(failure.message, &hidden))
+                RefreshOutcome::Failed(secrets::masked(failure.message, &hidden))
             }
             Ok(Ok(Observed::Absent { because })) => {
                 let hidden = self.secrets_of(settled, configured.secrets)?;
                 let because = because.map(|because| secrets::masked(because, &hidden));
-                anneal_telemetry::info!(instance = %settled.instance, ?because, "an instance has vanished");
-                Outcome::Different(Seen::Vanished, Vec::new())
+                anneal_telemetry::info!(instance = %settled.instance, ?because, "object no longer exists");
+                RefreshOutcome::Different(DriftObservation::Vanished, Vec::new())
             }
             Ok(Ok(Observed::Present(mut found))) => {
                 if external_id.is_some() {
-                    // What the template says nothing of is as somebody else wants it.
-                    let said = before.properties.unwrap_or_default();
-                    let is_said = |name: &str| said.contains_key(name);
+                    // The object is managed externally, so ignore properties that the template does
+                    // not set.
+                    let declared = before.properties.unwrap_or_default();
+                    let is_declared = |name: &str| declared.contains_key(name);
                     found
                         .differences
-                        .retain(|it| it.path.top().is_some_and(is_said));
+                        .retain(|it| it.path.top().is_some_and(is_declared));
                 }
                 if !found.differences.is_empty() {
                     let differences =
                         self.masked(settled, &found.differences, configured.secrets)?;
-                    return Ok(Outcome::Different(changed(&differences), differences));
+                    return Ok(RefreshOutcome::Different(
+                        describe_changes(&differences),
+                        differences,
+                    ));
                 }
-                // Sameness is only worth telling where a difference was told before.
+                // A match only needs a log entry if it clears previously recorded drift.
                 if settled.drifted {
-                    Outcome::Different(Seen::Same, Vec::new())
+                    RefreshOutcome::Different(DriftObservation::InSync, Vec::new())
                 } else {
-                    Outcome::Same
+                    RefreshOutcome::Same
                 }
             }
         })
     }
 
-    /// What is not to be told of a resource: these texts, and what is secret among its properties.
+    /// Extends `secrets` with the values of the instance's sensitive properties.
     fn secrets_of(
         &self,
-        settled: &Settled,
+        settled: &SettledInstance,
         mut secrets: Vec<String>,
     ) -> std::io::Result<Vec<String>> {
         if let Some(evaluated) = self.evaluated(settled)? {
@@ -320,65 +335,63 @@ impl Reader {
         Ok(secrets)
     }
 
-    /// Its definition with all values put in, if they are known.
-    fn evaluated(&self, settled: &Settled) -> std::io::Result<Option<Evaluated>> {
+    /// Evaluates the instance's definition. Returns `None` if a referenced value is unavailable or
+    /// evaluation fails.
+    fn evaluated(&self, settled: &SettledInstance) -> std::io::Result<Option<Evaluated>> {
         let reader = self.replica.rows();
         let rows = reader.newest();
-        let values = Values::collect(
+        let values = ResolvedValues::collect(
             settled.stack_id.clone(),
             &settled.definition.references,
-            &Produced::default(),
+            &ChunkValues::default(),
             |reference| {
                 let (_, source) = settled
                     .sources
                     .iter()
-                    .find(|(asked, _)| asked == reference)?;
+                    .find(|(requested, _)| requested == reference)?;
                 let row = rows
                     .attribute((*source)?, reference.attribute.as_ref())
                     .ok()?;
-                Some(row.map(Stored::from))
+                Some(row.map(StoredValue::from))
             },
         );
         let values = values.ok();
-        let evaluator = &self.surroundings.evaluator;
+        let evaluator = &self.env.evaluator;
         Ok(values.and_then(|values| evaluator.evaluate(&settled.definition.body, &values).ok()))
     }
 
-    /// The differences with what is secret in this resource masked, whoever it came from.
+    /// Masks the secrets in `differences`, including secrets from the provider configuration.
     fn masked(
         &self,
-        settled: &Settled,
+        settled: &SettledInstance,
         differences: &[PropertyDifference],
-        of_provider: Vec<String>,
-    ) -> std::io::Result<Vec<Masked>> {
+        provider_secrets: Vec<String>,
+    ) -> std::io::Result<Vec<MaskedDifference>> {
         let evaluated = self.evaluated(settled)?;
-        let schema = self
-            .surroundings
-            .registry
-            .schema(&settled.definition.type_name);
+        let schema = self.env.registry.schema(&settled.definition.type_name);
         let mut secrets = evaluated.map(|it| Secrets::at(&it.properties, &it.sensitive));
         if let Some(secrets) = &mut secrets {
-            secrets.texts.extend(of_provider);
+            secrets.texts.extend(provider_secrets);
         }
         Ok(masked(differences, secrets.as_ref(), schema))
     }
 
-    fn context(&self, settled: &Settled, config: Arc<Value>) -> CallContext {
-        let cluster = |instance| when_made(&self.surroundings.cluster_id, instance);
+    fn context(&self, settled: &SettledInstance, config: Arc<Value>) -> CallContext {
+        let cluster = |instance| id_at_creation(&self.env.cluster_id, instance);
         CallContext {
             instance_id: format!("{}-{}", cluster(settled.origin), settled.origin),
             idempotency_key: format!("{}-{}-read", cluster(settled.instance), settled.instance),
-            // A read that nobody was assigned fences nobody.
+            // A background read has no assignment, and therefore no fencing token.
             fencing_token: 0,
             host_bound: settled.host_bound,
             stack: settled.stack.clone(),
             resource: settled.resource.clone(),
-            not_after: BootTime::now().after(READ_TIME),
-            lease: self.surroundings.lease.clone(),
+            not_after: BootTime::now().after(READ_TIMEOUT),
+            lease: self.env.lease.clone(),
             cancel: CancellationToken::new(),
-            host_dir: Arc::clone(&self.surroundings.host_dir),
-            seals: self.surroundings.seals.clone(),
-            signal_url: Arc::clone(&self.surroundings.signal_url),
+            host_dir: Arc::clone(&self.env.host_dir),
+            seals: self.env.seals.clone(),
+            signal_url: Arc::clone(&self.env.signal_url),
             config,
             nested_id: None,
             progress: None,
@@ -386,38 +399,38 @@ impl Reader {
     }
 }
 
-fn changed(differences: &[Masked]) -> Seen {
+fn describe_changes(differences: &[MaskedDifference]) -> DriftObservation {
     let differences = differences.iter().map(|it| message::PropertyDifference {
         path: &it.path,
         values: (!it.is_hidden()).then_some((it.desired.as_str(), it.found.as_str())),
     });
-    Seen::Changed {
+    DriftObservation::Changed {
         difference: message::encode_differences(differences).into(),
     }
 }
 
-fn found(
+fn encode_outcome(
     instance: InstanceId,
     last_change: u64,
-    outcome: Outcome,
+    outcome: RefreshOutcome,
 ) -> proto::observation_answer::Found {
     use proto::observation_answer::Found;
     match outcome {
-        Outcome::Same => Found::Same(proto::Sameness {}),
-        Outcome::Failed(reason) => Found::Failed(proto::NotRead { reason }),
-        Outcome::PassedOver(reason) => Found::PassedOver(proto::NotRead { reason }),
-        Outcome::Different(seen, differences) => {
+        RefreshOutcome::Same => Found::Same(proto::Sameness {}),
+        RefreshOutcome::Failed(reason) => Found::Failed(proto::NotRead { reason }),
+        RefreshOutcome::Skipped(reason) => Found::PassedOver(proto::NotRead { reason }),
+        RefreshOutcome::Different(seen, differences) => {
             let item = ObserveItem {
                 instance,
                 last_change,
-                seen,
+                observation: seen,
             };
             Found::Different(proto::ObservedDifference {
                 observed: codec::observed(&item).encode_to_vec().into(),
                 differences: differences
                     .into_iter()
                     .map(
-                        |Masked {
+                        |MaskedDifference {
                              path,
                              desired,
                              found,
@@ -433,14 +446,14 @@ fn found(
     }
 }
 
-/// What was known of the instance.
-struct Before {
+/// The properties, attributes and private data last stored for an instance.
+struct StoredState {
     properties: Option<Properties>,
     attributes: Properties,
     private: bytes::Bytes,
 }
 
-impl Before {
+impl StoredState {
     fn read(rows: &Rows<'_>, instance: InstanceId) -> std::io::Result<Self> {
         let properties = rows.properties(instance)?;
         Ok(Self {

@@ -1,7 +1,8 @@
-//! Workers: programs that have types of their own, and carry out what is asked for these.
+//! Support for workers: external processes that implement their own resource types.
 //!
-//! This member is the engine of each worker that has called it: it registers, keeps the lease, works out what is asked, and reports.
-//! The worker only gets calls and answers them.
+//! A member runs an engine on behalf of each connected worker. The engine registers, renews the
+//! lease, prepares requests and reports results. The worker only receives calls and responds to
+//! them.
 
 use std::{
     collections::BTreeMap,
@@ -17,7 +18,7 @@ use anneal_proto::worker::v1::{
 use anneal_provider::{Registry, TypeSchema};
 use anneal_statemachine::{StateMachine, level::Feature};
 use anneal_worker::{
-    provider::{Calls, WorkerTypes},
+    provider::{WorkerCalls, WorkerProvider},
     types,
 };
 use async_trait::async_trait;
@@ -29,31 +30,34 @@ use crate::{
     engine::{Context, Part, start_engine},
     host::Host,
     lease::{
-        Engine, Profile,
-        reach::{CurrentHub, Reach},
-        service::WORKER,
+        Engine, EngineProfile,
+        connector::{ClusterConnector, CurrentHub},
+        service::WORKER_ID_SHIFT,
     },
 };
 
-/// Messages to one worker that it has yet to read.
-const MOST_UNREAD: usize = 1_024;
-/// A worker says who it is within this.
-const HELLO_WITHIN: Duration = Duration::from_secs(10);
-/// Types are known to the cluster within this, or the caller tries again.
-const DECLARED_WITHIN: Duration = Duration::from_secs(8);
-/// Workers of one member at a time.
-const MOST_WORKERS: u64 = 1 << 12;
-/// Calls at a time that one worker may ask for.
-const MOST_CALLS: u32 = 10_000;
-/// Answers that could not be told to the leader within this are found out anew.
-const LAST_REPORTS: Duration = Duration::from_secs(10);
+/// Maximum number of messages queued for one worker.
+const MAX_QUEUED_MESSAGES: usize = 1_024;
+/// Time that a worker has to send `Hello` after connecting.
+const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
+/// Timeout for committing a worker's type declarations. The caller retries after a timeout.
+const DECLARE_TIMEOUT: Duration = Duration::from_secs(8);
+/// Limit on the number of workers connected to one member.
+const MAX_WORKERS: u64 = 1 << 12;
+/// Maximum number of concurrent calls that a worker may request.
+const MAX_CAPACITY: u32 = 10_000;
+/// How long a departing worker's results may take to reach the leader. Instances with unreported
+/// results are probed later.
+const FINAL_REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The largest message that is taken: what is too large for the log is said to be, and a stream that broke would bring it again.
-const ANSWER_BYTES: usize = 64 << 20;
+/// Maximum size of a message from a worker. Larger than a log entry, so that an oversized result is
+/// reported as a failure. Breaking the stream instead would only cause the worker to resend the
+/// result.
+const MAX_MESSAGE_BYTES: usize = 64 << 20;
 
 type Session = Arc<Engine>;
 
-/// The workers of this member.
+/// The gRPC service that workers connect to.
 #[derive(Clone)]
 pub(crate) struct WorkerService {
     context: Context,
@@ -61,7 +65,7 @@ pub(crate) struct WorkerService {
     sessions: Arc<Mutex<BTreeMap<u64, Session>>>,
 }
 
-/// Adds the service to the port.
+/// Adds the worker service to `routes`.
 pub fn mount(context: &Context, routes: &mut RoutesBuilder, hub: CurrentHub) -> Arc<dyn Part> {
     let service = WorkerService {
         context: context.clone(),
@@ -69,7 +73,7 @@ pub fn mount(context: &Context, routes: &mut RoutesBuilder, hub: CurrentHub) -> 
         sessions: Arc::default(),
     };
     let server = WorkersServer::new(service.clone());
-    routes.add_service(server.max_decoding_message_size(ANSWER_BYTES));
+    routes.add_service(server.max_decoding_message_size(MAX_MESSAGE_BYTES));
     Arc::new(service)
 }
 
@@ -82,32 +86,36 @@ impl WorkerService {
         self.sessions().values().cloned().collect()
     }
 
-    /// Not every member of an older cluster knows types that are not built in.
+    /// Checks that the cluster's feature level supports worker types. Members of older releases
+    /// know only built-in types.
     fn check_level(&self) -> Result<(), Status> {
         let level = self.context.replica.read(StateMachine::feature_level);
-        match level < Feature::TypesAreDeclared.since() {
+        match level < Feature::WorkerTypes.since() {
             true => Err(Status::failed_precondition(
-                "members of an earlier release know no workers; first raise the cluster's feature level: `anneal cluster upgrade`",
+                "the cluster's feature level is too low for workers; raise it with `anneal \
+                 cluster upgrade`",
             )),
             false => Ok(()),
         }
     }
 
-    /// An engine for a worker, under the first number that is free.
-    fn take_place(&self, hello: &proto::Hello) -> Result<(u64, Session), Status> {
+    /// Creates an engine for a worker, using the lowest free worker number.
+    fn allocate_engine(&self, hello: &proto::Hello) -> Result<(u64, Session), Status> {
         let mut sessions = self.sessions();
-        let free = (1..MOST_WORKERS).find(|number| !sessions.contains_key(number));
+        let free = (1..MAX_WORKERS).find(|number| !sessions.contains_key(number));
         let number = free.ok_or_else(|| {
-            Status::resource_exhausted("this member has as many workers as it can: ask another one")
+            Status::resource_exhausted(
+                "this member has reached its worker limit; connect to another member",
+            )
         })?;
         let label = |label: &proto::Label| (label.name.clone(), label.value.clone());
-        let engine = Arc::new(Engine::new(Profile {
-            member: number << WORKER | self.context.replica.member_id(),
+        let engine = Arc::new(Engine::new(EngineProfile {
+            member: number << WORKER_ID_SHIFT | self.context.replica.member_id(),
             address: String::new(),
-            capacity: hello.capacity.clamp(1, MOST_CALLS),
+            capacity: hello.capacity.clamp(1, MAX_CAPACITY),
             offers: hello.types.iter().map(|known| known.name.clone()).collect(),
             labels: hello.labels.iter().map(label).collect(),
-            types: types::declared(hello),
+            types: types::encode_types(hello),
         }));
         sessions.insert(number, Arc::clone(&engine));
         Ok((number, engine))
@@ -123,29 +131,29 @@ impl Workers for WorkerService {
         request: Request<Streaming<FromWorker>>,
     ) -> Result<Response<Self::ServeStream>, Status> {
         if *self.context.draining.borrow() {
-            return Err(Status::unavailable("this member is ending"));
+            return Err(Status::unavailable("this member is shutting down"));
         }
         let mut inbound = request.into_inner();
-        let hello = hello(&mut inbound).await?;
+        let hello = receive_hello(&mut inbound).await?;
         let schemas = types::schemas(&hello, &self.context.providers);
         let schemas = schemas.map_err(Status::invalid_argument)?;
         self.check_level()?;
         if hello.only_declares {
             return self.declare(&hello).await;
         }
-        let (number, engine) = self.take_place(&hello)?;
-        let (outbound, out) = mpsc::channel(MOST_UNREAD);
-        let (messages, unsent) = mpsc::channel(MOST_UNREAD);
-        let calls = Arc::new(Calls::new(messages.clone()));
-        let place = Place {
+        let (number, engine) = self.allocate_engine(&hello)?;
+        let (outbound, out) = mpsc::channel(MAX_QUEUED_MESSAGES);
+        let (messages, unsent) = mpsc::channel(MAX_QUEUED_MESSAGES);
+        let calls = Arc::new(WorkerCalls::new(messages.clone()));
+        let connection = WorkerConnection {
             service: self.clone(),
             number,
             engine: Arc::clone(&engine),
             calls: Arc::clone(&calls),
             running: self.start(&hello, schemas, &engine, &calls)?,
         };
-        tokio::spawn(pass_on(unsent, outbound));
-        tokio::spawn(place.converse(inbound, messages));
+        tokio::spawn(forward_messages(unsent, outbound));
+        tokio::spawn(connection.run_stream(inbound, messages));
         Ok(Response::new(ReceiverStream::new(out)))
     }
 }
@@ -158,10 +166,13 @@ impl WorkerService {
         let (hub, host) = (self.hub.clone(), self.context.host.clone());
         let replica = self.context.replica.clone();
         let id = replica.addressee().cluster_id.clone();
-        let declared = Reach::new(replica, hub, host, 0);
-        timeout(DECLARED_WITHIN, declared.declare(types::declared(hello)))
-            .await
-            .map_err(|_| Status::unavailable("no leader is known"))??;
+        let declared = ClusterConnector::new(replica, hub, host, 0);
+        timeout(
+            DECLARE_TIMEOUT,
+            declared.declare(types::encode_types(hello)),
+        )
+        .await
+        .map_err(|_| Status::unavailable("no leader is known"))??;
         let (outbound, out) = mpsc::channel(1);
         let welcome = ToWorker {
             message: Some(Message::Welcome(proto::Welcome {
@@ -169,7 +180,7 @@ impl WorkerService {
                 engine: 0,
             })),
         };
-        // There is room for one.
+        // The new channel has capacity for this message.
         let _ = outbound.try_send(Ok(welcome));
         Ok(Response::new(ReceiverStream::new(out)))
     }
@@ -179,18 +190,18 @@ impl WorkerService {
         hello: &proto::Hello,
         schemas: Vec<TypeSchema>,
         engine: &Session,
-        calls: &Arc<Calls>,
+        calls: &Arc<WorkerCalls>,
     ) -> Result<Vec<AbortHandle>, Status> {
         let reads = hello.types.iter().filter(|known| known.reads);
-        let types = WorkerTypes::of_worker(
+        let types = WorkerProvider::connected(
             schemas,
             reads.map(|known| known.name.clone()).collect(),
             Arc::clone(calls),
         );
         let mut registry = Registry::empty();
         let added = registry.add(Arc::new(types));
-        added.map_err(|double| Status::invalid_argument(double.to_string()))?;
-        let host = Host::of_worker(&hello.name);
+        added.map_err(|duplicate| Status::invalid_argument(duplicate.to_string()))?;
+        let host = Host::for_worker(&hello.name);
         let started = start_engine(
             &self.context,
             engine,
@@ -202,19 +213,21 @@ impl WorkerService {
     }
 }
 
-/// Who speaks, and what it has.
-async fn hello(inbound: &mut Streaming<FromWorker>) -> Result<proto::Hello, Status> {
-    let first = timeout(HELLO_WITHIN, inbound.next()).await;
-    let first = first.map_err(|_| Status::deadline_exceeded("the worker did not say who it is"))?;
+/// Waits for the worker's `Hello` message, which contains its name and types.
+async fn receive_hello(inbound: &mut Streaming<FromWorker>) -> Result<proto::Hello, Status> {
+    let first = timeout(HELLO_TIMEOUT, inbound.next()).await;
+    let first = first.map_err(|_| {
+        Status::deadline_exceeded("timed out waiting for the worker's Hello message")
+    })?;
     match first.transpose()?.and_then(|first| first.message) {
         Some(from_worker::Message::Hello(hello)) => Ok(hello),
         _ => Err(Status::invalid_argument(
-            "a worker says first who it is, and which types it has",
+            "a worker's first message must be Hello, with its name and types",
         )),
     }
 }
 
-async fn pass_on(
+async fn forward_messages(
     mut unsent: mpsc::Receiver<Message>,
     outbound: mpsc::Sender<Result<ToWorker, Status>>,
 ) {
@@ -228,39 +241,39 @@ async fn pass_on(
     }
 }
 
-/// A worker that is served. Its engine goes with it.
-struct Place {
+/// A connected worker. Dropping the connection stops the worker's engine.
+struct WorkerConnection {
     service: WorkerService,
     number: u64,
     engine: Session,
-    calls: Arc<Calls>,
+    calls: Arc<WorkerCalls>,
     running: Vec<AbortHandle>,
 }
 
-impl Place {
-    async fn converse(self, mut inbound: Streaming<FromWorker>, messages: mpsc::Sender<Message>) {
+impl WorkerConnection {
+    async fn run_stream(self, mut inbound: Streaming<FromWorker>, messages: mpsc::Sender<Message>) {
         let mut incarnation = self.engine.incarnation();
-        // It may be registered already.
+        // The engine may already be registered.
         incarnation.mark_changed();
         let mut lease = self.engine.lease_end();
         let stop = self.service.context.stop.clone();
-        let mut is_welcome = false;
-        let mut leaves = std::pin::pin!(has_left(&self.engine, LAST_REPORTS));
+        let mut welcome_sent = false;
+        let mut drained = std::pin::pin!(wait_until_drained(&self.engine, FINAL_REPORT_TIMEOUT));
         loop {
-            let said = tokio::select! {
+            let outgoing = tokio::select! {
                 message = inbound.next() => match message {
                     Some(Ok(FromWorker { message: Some(message) })) => {
-                        self.hear(message);
+                        self.handle_message(message);
                         continue;
                     }
                     Some(Ok(_)) => continue,
                     Some(Err(_)) | None => return,
                 },
-                _ = incarnation.changed(), if !is_welcome => {
+                _ = incarnation.changed(), if !welcome_sent => {
                     if incarnation.borrow_and_update().is_none() {
                         continue;
                     }
-                    is_welcome = true;
+                    welcome_sent = true;
                     Message::Welcome(proto::Welcome {
                         cluster_id: self.service.context.replica.addressee().cluster_id.clone(),
                         engine: self.engine.profile.member,
@@ -272,38 +285,39 @@ impl Place {
                         ends_in_ms: u64::try_from(ends_in.as_millis()).unwrap_or(u64::MAX),
                     })
                 }
-                () = &mut leaves => return,
+                () = &mut drained => return,
                 () = stop.cancelled() => return,
             };
-            if messages.send(said).await.is_err() {
+            if messages.send(outgoing).await.is_err() {
                 return;
             }
         }
     }
 
-    fn hear(&self, message: from_worker::Message) {
+    fn handle_message(&self, message: from_worker::Message) {
         match message {
-            from_worker::Message::Answer(answer) => self.calls.answered(answer),
-            from_worker::Message::Progress(progress) => self.calls.progressed(&progress),
+            from_worker::Message::Answer(answer) => self.calls.on_response(answer),
+            from_worker::Message::Progress(progress) => self.calls.on_progress(&progress),
             from_worker::Message::Leaving(_) => self.engine.drain(),
             from_worker::Message::Hello(_) => {}
         }
     }
 }
 
-/// Waits until an engine wants nothing new, and has finished what it had.
-async fn has_left(engine: &Engine, last_reports: Duration) {
+/// Waits until the engine is draining and has finished its calls, then up to `report_timeout` for
+/// the results to be applied.
+async fn wait_until_drained(engine: &Engine, report_timeout: Duration) {
     let mut draining = engine.draining();
-    // Its sender is in the engine.
+    // Cannot fail, because the engine owns the sender.
     let _ = draining.wait_for(|draining| *draining).await;
     engine.calls_ended().await;
-    let _ = timeout(last_reports, engine.drained()).await;
+    let _ = timeout(report_timeout, engine.drained()).await;
 }
 
-impl Drop for Place {
+impl Drop for WorkerConnection {
     fn drop(&mut self) {
         self.engine.surrender();
-        self.calls.end();
+        self.calls.fail_all();
         for task in &self.running {
             task.abort();
         }
@@ -324,7 +338,7 @@ impl Part for WorkerService {
     }
 
     async fn stop(&self) {
-        // What still runs is given up. The streams end with the member.
+        // Abort the remaining calls. The streams close when the member shuts down.
         self.all().iter().for_each(|engine| engine.surrender());
     }
 }
@@ -334,8 +348,8 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn who_leaves_finishes_what_it_has_however_long_that_takes() {
-        let engine = Engine::new(Profile {
+    async fn departing_worker_waits_for_running_calls() {
+        let engine = Engine::new(EngineProfile {
             member: 1,
             address: String::new(),
             capacity: 1,
@@ -343,12 +357,12 @@ mod tests {
             labels: Vec::new(),
             types: Vec::new(),
         });
-        engine.call_began();
+        engine.call_started();
         engine.drain();
-        let mut leaves = std::pin::pin!(has_left(&engine, Duration::ZERO));
+        let mut drained = std::pin::pin!(wait_until_drained(&engine, Duration::ZERO));
         let a_moment = Duration::from_millis(50);
-        assert!(timeout(a_moment, &mut leaves).await.is_err());
+        assert!(timeout(a_moment, &mut drained).await.is_err());
         engine.call_ended();
-        leaves.await;
+        drained.await;
     }
 }

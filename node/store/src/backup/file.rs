@@ -1,6 +1,7 @@
-//! The file of a backup, written and read piece by piece, with nothing taken for whole that is not.
+//! Streaming reader and writer for the backup file format.
 //!
-//! Knows nothing of what the rows mean.
+//! Every record carries a checksum, so a truncated or corrupt file is always rejected. The contents
+//! of the database files are opaque to this module.
 
 use std::{
     fs::File,
@@ -12,17 +13,17 @@ use anneal_proto::backup::v1::{self as proto, Head, part::Part};
 use bytes::Bytes;
 use prost::Message;
 
-/// What it begins with; another number is another form.
-const BEGINS: &[u8] = b"anneal backup 1\n";
-/// The same, of whichever form.
-const BEGINS_ANY: &[u8] = b"anneal backup ";
-const PIECE_BYTES: usize = 256 << 10;
-/// More than any part has.
-const PART_BYTES: u32 = 4 << 20;
+/// Magic bytes at the start of a backup file. The number is the format version.
+const MAGIC: &[u8] = b"anneal backup 1\n";
+/// Prefix of the magic bytes that is common to all format versions.
+const MAGIC_PREFIX: &[u8] = b"anneal backup ";
+const CHUNK_BYTES: usize = 256 << 10;
+/// Upper limit on the size of a record. A larger length prefix indicates corruption.
+const MAX_PART_BYTES: u32 = 4 << 20;
 
-/// Writes a backup of the rows in this directory.
+/// Writes a backup of the database files in the directory `rows`.
 pub(crate) fn write(out: &mut impl Write, head: Head, rows: &Path) -> io::Result<()> {
-    out.write_all(BEGINS)?;
+    out.write_all(MAGIC)?;
     let mut put = |part| {
         let part = proto::Part { part: Some(part) }.encode_to_vec();
         let length = u32::try_from(part.len()).map_err(io::Error::other)?;
@@ -47,11 +48,11 @@ pub(crate) fn write(out: &mut impl Write, head: Head, rows: &Path) -> io::Result
             name: name.into_owned(),
             bytes,
         }))?;
-        let mut piece = vec![0; PIECE_BYTES];
+        let mut chunk = vec![0; CHUNK_BYTES];
         loop {
-            match file.read(&mut piece)? {
+            match file.read(&mut chunk)? {
                 0 => break,
-                length => put(Part::Data(Bytes::copy_from_slice(&piece[..length])))?,
+                length => put(Part::Data(Bytes::copy_from_slice(&chunk[..length])))?,
             }
         }
     }
@@ -59,90 +60,94 @@ pub(crate) fn write(out: &mut impl Write, head: Head, rows: &Path) -> io::Result
     out.flush()
 }
 
-/// A backup that is being read.
-pub struct Reading {
-    from: BufReader<File>,
+/// Reader for a backup file, positioned after the header.
+pub struct BackupReader {
+    reader: BufReader<File>,
 }
 
-impl Reading {
-    /// Opens a backup, and reads what it says of itself.
+impl BackupReader {
+    /// Opens a backup file and reads its header.
     pub fn open(path: &Path) -> io::Result<(Head, Self)> {
         let mut from = BufReader::new(File::open(path)?);
-        let mut begins = [0; BEGINS.len()];
-        let whole = from.read_exact(&mut begins);
-        if whole.is_err() || begins != BEGINS {
-            return Err(damaged(match begins.starts_with(BEGINS_ANY) {
-                true => "a newer release has written it",
-                false => "it is no backup of Anneal",
+        let mut magic = [0; MAGIC.len()];
+        let read_result = from.read_exact(&mut magic);
+        if read_result.is_err() || magic != MAGIC {
+            return Err(invalid_backup(match magic.starts_with(MAGIC_PREFIX) {
+                true => "the backup was written by a newer release",
+                false => "the file is not an Anneal backup",
             }));
         }
-        let mut reading = Self { from };
-        match reading.next()? {
+        let mut reading = Self { reader: from };
+        match reading.next_part()? {
             Part::Head(head) => Ok((head, reading)),
-            _ => Err(damaged("it says nothing of itself")),
+            _ => Err(invalid_backup("the backup header is missing")),
         }
     }
 
-    /// Reads the rest, whose checksums are all looked at, and puts the files into a directory if one is given.
+    /// Reads the remaining records and verifies their checksums. If `to` is given, extracts the
+    /// files into that directory.
     pub fn unpack(mut self, to: Option<&Path>) -> io::Result<()> {
         let mut read = proto::End::default();
-        // What is written to, and how much of it is still to come.
+        // The file being extracted and the number of bytes still expected.
         let mut file: Option<(Option<File>, u64)> = None;
         loop {
-            let part = self.next()?;
-            let is_whole = file.as_ref().is_none_or(|(_, left)| *left == 0);
+            let part = self.next_part()?;
+            let is_complete = file.as_ref().is_none_or(|(_, remaining)| *remaining == 0);
             match part {
                 Part::Data(data) => {
-                    let (file, left) = file.as_mut().ok_or_else(misplaced)?;
+                    let (file, remaining) = file.as_mut().ok_or_else(out_of_order)?;
                     let length = data.len() as u64;
-                    *left = left.checked_sub(length).ok_or_else(misplaced)?;
+                    *remaining = remaining.checked_sub(length).ok_or_else(out_of_order)?;
                     read.bytes += length;
                     if let Some(file) = file {
                         file.write_all(&data)?;
                     }
                 }
-                Part::File(next) if is_whole => {
+                Part::File(next) if is_complete => {
                     flush(file.take())?;
                     read.files += 1;
-                    let made = to.map(|to| File::create_new(to.join(plain_name(&next.name)?)));
-                    file = Some((made.transpose()?, next.bytes));
+                    let created =
+                        to.map(|to| File::create_new(to.join(validate_file_name(&next.name)?)));
+                    file = Some((created.transpose()?, next.bytes));
                 }
-                Part::End(end) if is_whole && end == read => {
+                Part::End(end) if is_complete && end == read => {
                     flush(file.take())?;
-                    return match self.from.read(&mut [0])? {
+                    return match self.reader.read(&mut [0])? {
                         0 => Ok(()),
-                        _ => Err(damaged("something follows its end")),
+                        _ => Err(invalid_backup(
+                            "the backup has trailing data after its end marker",
+                        )),
                     };
                 }
-                Part::Head(_) | Part::File(_) | Part::End(_) => return Err(misplaced()),
+                Part::Head(_) | Part::File(_) | Part::End(_) => return Err(out_of_order()),
             }
         }
     }
 
-    fn next(&mut self) -> io::Result<Part> {
+    fn next_part(&mut self) -> io::Result<Part> {
         let mut sizes = [[0; 4]; 2];
         for size in &mut sizes {
             self.fill(size)?;
         }
         let [length, crc] = sizes.map(u32::from_be_bytes);
-        if length > PART_BYTES {
-            return Err(damaged("a part of it is too long to be one"));
+        if length > MAX_PART_BYTES {
+            return Err(invalid_backup("a backup record exceeds the maximum size"));
         }
         let mut part = vec![0; length as usize];
         self.fill(&mut part)?;
         if crc32c::crc32c(&part) != crc {
-            return Err(damaged("a checksum does not fit"));
+            return Err(invalid_backup("checksum mismatch in a backup record"));
         }
         let part = proto::Part::decode(Bytes::from(part));
-        let part = part.map_err(|_| damaged("a part of it can't be read"))?;
+        let part = part.map_err(|_| invalid_backup("a backup record cannot be decoded"))?;
         part.part
-            .ok_or_else(|| damaged("a newer release has written it"))
+            .ok_or_else(|| invalid_backup("the backup was written by a newer release"))
     }
 
     fn fill(&mut self, bytes: &mut [u8]) -> io::Result<()> {
-        let read = self.from.read_exact(bytes);
+        let read = self.reader.read_exact(bytes);
         read.map_err(|error| match error.kind() {
-            io::ErrorKind::UnexpectedEof => damaged("its end is missing"),
+            io::ErrorKind::UnexpectedEof => invalid_backup("the backup is truncated"),
             _ => error,
         })
     }
@@ -155,21 +160,21 @@ fn flush(file: Option<(Option<File>, u64)>) -> io::Result<()> {
     }
 }
 
-/// Nothing may lead out of the directory.
-fn plain_name(name: &str) -> io::Result<&str> {
-    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);
+/// Rejects file names that could escape the target directory.
+fn validate_file_name(name: &str) -> io::Result<&str> {
+    let is_plain = |character: char| character.is_ascii_alphanumeric() || "-_.".contains(character);
     match name.chars().all(is_plain) && !name.starts_with('.') && !name.is_empty() {
         true => Ok(name),
-        false => Err(damaged("a file in it has a name that none of ours has")),
+        false => Err(invalid_backup("the backup contains an invalid file name")),
     }
 }
 
-fn misplaced() -> io::Error {
-    damaged("its parts are not in their order")
+fn out_of_order() -> io::Error {
+    invalid_backup("the backup records are out of order")
 }
 
-fn damaged(why: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, why)
+fn invalid_backup(reason: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, reason)
 }
 
 #[cfg(test)]
@@ -182,7 +187,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let rows = root.path().join("rows");
         fs::create_dir(&rows).unwrap();
-        fs::write(rows.join("1.sst"), vec![7; PIECE_BYTES + 5]).unwrap();
+        fs::write(rows.join("1.sst"), vec![7; CHUNK_BYTES + 5]).unwrap();
         fs::write(rows.join("CURRENT"), b"").unwrap();
         let mut out = Vec::new();
         let head = Head {
@@ -196,36 +201,42 @@ mod tests {
     fn read(root: &Path, bytes: &[u8]) -> io::Result<Head> {
         let file = root.join("backup");
         fs::write(&file, bytes)?;
-        let (head, rest) = Reading::open(&file)?;
+        let (head, rest) = BackupReader::open(&file)?;
         rest.unpack(None)?;
         Ok(head)
     }
 
     #[test]
-    fn what_was_written_comes_back() {
+    fn backup_round_trips() {
         let (root, bytes) = backup();
         assert_eq!(read(root.path(), &bytes).unwrap().cluster_id, "c");
         let to = root.path().join("to");
         fs::create_dir(&to).unwrap();
-        let (_, rest) = Reading::open(&root.path().join("backup")).unwrap();
+        let (_, rest) = BackupReader::open(&root.path().join("backup")).unwrap();
         rest.unpack(Some(&to)).unwrap();
         assert_eq!(
             fs::read(to.join("1.sst")).unwrap(),
-            vec![7; PIECE_BYTES + 5]
+            vec![7; CHUNK_BYTES + 5]
         );
         assert_eq!(fs::read(to.join("CURRENT")).unwrap(), b"");
     }
 
     #[test]
-    fn nothing_is_taken_for_whole_that_is_not() {
+    fn truncated_corrupted_or_extended_backup_is_rejected() {
         let (root, bytes) = backup();
         for end in (0..bytes.len()).step_by(997).chain([bytes.len() - 1]) {
-            assert!(read(root.path(), &bytes[..end]).is_err(), "cut at {end}");
+            assert!(
+                read(root.path(), &bytes[..end]).is_err(),
+                "truncation at byte {end} was not detected"
+            );
         }
         for at in (0..bytes.len()).step_by(1009) {
             let mut other = bytes.clone();
             other[at] ^= 4;
-            assert!(read(root.path(), &other).is_err(), "changed at {at}");
+            assert!(
+                read(root.path(), &other).is_err(),
+                "corruption at byte {at} was not detected"
+            );
         }
         let mut longer = bytes.clone();
         longer.push(0);
@@ -233,10 +244,10 @@ mod tests {
     }
 
     #[test]
-    fn files_stay_within_their_directory() {
+    fn file_names_cannot_escape_target_directory() {
         for name in ["", ".", "..", "../x", "/etc/x", "a b"] {
-            assert!(plain_name(name).is_err(), "{name}");
+            assert!(validate_file_name(name).is_err(), "{name}");
         }
-        assert_eq!(plain_name("000123.sst").unwrap(), "000123.sst");
+        assert_eq!(validate_file_name("000123.sst").unwrap(), "000123.sst");
     }
 }

@@ -1,6 +1,7 @@
-//! Backups: all that a cluster knows at one moment, in one file, made while it works.
+//! Online backups: a consistent copy of the cluster state in a single file.
 //!
-//! Every member has all of it, so any makes them. Knows nothing of who asks. How a cluster begins with one: `member/anew.rs`.
+//! Every member holds a full replica, so any member can write a backup. This module does not depend
+//! on the API that requests the backup. The `member` module bootstraps a new cluster from a backup.
 
 mod file;
 mod names;
@@ -14,22 +15,23 @@ use std::{
 use anneal_proto::backup::v1::Head;
 use anneal_telemetry::{clock::now_ms, totals::Totals};
 
-pub use file::Reading;
+pub use file::BackupReader;
 pub use names::unseal_names;
-pub use schedule::{Backups, age, run};
+pub use schedule::{BackupSchedule, age, run};
 
 use crate::replica::Replica;
 
-/// Writes a backup of what this member knows now.
+/// Writes a backup of this member's current state to `out` and returns the backup's header.
 pub fn write(replica: &Replica, data_dir: &Path, out: &mut impl Write) -> io::Result<Head> {
-    let rows = replica.rows_apart()?;
+    let rows = replica.export_rows()?;
     let (position, is_sealed) = replica.checkpoints().contents(&rows)?;
     let totals = replica.read(Totals::of);
     let (stack_names, sealed_names) = match is_sealed {
         true => (Vec::new(), names::seal(replica)),
-        false => (replica.read(names::of), Vec::new()),
+        false => (replica.read(names::qualified_names), Vec::new()),
     };
-    // Read after what is sealed, so that it has the keys of all.
+    // Read the key file last, so that it contains every data key used by the encrypted rows and
+    // names.
     let keys = match is_sealed {
         true => std::fs::read(data_dir.join("KEYS"))?,
         false => Vec::new(),
@@ -54,12 +56,13 @@ pub fn write(replica: &Replica, data_dir: &Path, out: &mut impl Write) -> io::Re
     Ok(head)
 }
 
-/// What a backup says of itself, once all of it was read and every checksum fits.
+/// Reads the whole backup, verifies every checksum and returns the header.
 ///
 /// # Errors
-/// If it is none, or not whole.
+///
+/// Returns an error if the file is not a backup, or is truncated or corrupt.
 pub fn inspect(path: &Path) -> io::Result<Head> {
-    let (head, rest) = Reading::open(path)?;
+    let (head, rest) = BackupReader::open(path)?;
     rest.unpack(None)?;
     Ok(head)
 }

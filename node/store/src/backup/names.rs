@@ -1,5 +1,7 @@
-//! The names of the stacks that a backup has. They stand at its beginning, so that nobody has to restore it to know them; encrypted,
-//! if the rest is.
+//! The list of stack names in a backup header.
+//!
+//! The list lets an operator see which stacks a backup contains without restoring it. In an
+//! encrypted backup, the list is encrypted too.
 
 use anneal_proto::backup::v1::{Head, StackNames};
 use anneal_seal::{KeyError, Seals};
@@ -8,21 +10,21 @@ use prost::Message;
 
 use crate::replica::Replica;
 
-/// So many at most.
-const NAMED: usize = 10_000;
-/// What they are sealed for.
-const PLACE: &[u8] = b"names of stacks in a backup";
+/// Maximum number of stack names recorded in a backup header.
+const MAX_NAMES: usize = 10_000;
+/// Associated data that binds the encrypted name list to its purpose.
+const ASSOCIATED_DATA: &[u8] = b"names of stacks in a backup";
 
-pub(super) fn of(state: &StateMachine) -> Vec<String> {
-    let stacks = state.stacks().filter(|stack| stack.row.named);
+pub(super) fn qualified_names(state: &StateMachine) -> Vec<String> {
+    let stacks = state.stacks().filter(|stack| stack.row.owns_name);
     let names = stacks.map(|stack| format!("{}/{}", stack.row.namespace, stack.row.name));
-    names.take(NAMED).collect()
+    names.take(MAX_NAMES).collect()
 }
 
 pub(super) fn seal(replica: &Replica) -> Vec<u8> {
-    let names = replica.read(of);
+    let names = replica.read(qualified_names);
     let seals = replica.checkpoints().seals();
-    seals.seal(PLACE, &StackNames { names }.encode_to_vec())
+    seals.seal(ASSOCIATED_DATA, &StackNames { names }.encode_to_vec())
 }
 
 /// Decrypts the stack names of an encrypted backup, and returns an encoded [`StackNames`].
@@ -30,5 +32,5 @@ pub(super) fn seal(replica: &Replica) -> Vec<u8> {
 /// # Errors
 /// Fails if `seals` lacks the key, or if the bytes are damaged.
 pub fn unseal_names(head: &Head, seals: &Seals) -> Result<Vec<u8>, KeyError> {
-    seals.unseal(PLACE, head.sealed_names.to_vec())
+    seals.unseal(ASSOCIATED_DATA, head.sealed_names.to_vec())
 }

@@ -1,4 +1,4 @@
-//! Backups that a member makes by itself, and of which it keeps the newest.
+//! Scheduled backups. A member writes backups periodically and retains only the newest.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -12,86 +12,111 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{replica::Replica, storage::files};
 
-/// Begins and ends the names of those that are made here: nothing else is ever removed.
-const NAME: [&str; 2] = ["anneal-", ".backup"];
-/// The alarm for as long as none can be made.
-const FAILED: &str = "backup_failed";
-/// After one that failed, another is tried no later than this.
-const TRY_AGAIN: Duration = Duration::from_secs(60);
+/// File name prefix and suffix of scheduled backups. Files with other names are never removed.
+const NAME_AFFIXES: [&str; 2] = ["anneal-", ".backup"];
+/// Name of the alarm that stays raised while backups are failing.
+const BACKUP_FAILED_ALARM: &str = "backup_failed";
+/// Maximum delay before a failed backup is retried.
+const RETRY_DELAY: Duration = Duration::from_secs(60);
 
-/// When a member makes backups, and where.
+/// Schedule and destination of a member's automatic backups.
 #[derive(Clone, Debug)]
-pub struct Backups {
-    /// The directory.
+pub struct BackupSchedule {
+    /// Directory to which backups are written.
     pub directory: PathBuf,
-    /// The time from one to the next.
-    pub every: Duration,
-    /// So many are kept.
+    /// Time between consecutive backups.
+    pub interval: Duration,
+    /// Number of backups to retain.
     pub keep: usize,
 }
 
-/// Makes them for as long as the member runs.
-pub async fn run(replica: Replica, data_dir: PathBuf, backups: Backups, stop: CancellationToken) {
+/// Writes scheduled backups until the member shuts down.
+pub async fn run(
+    replica: Replica,
+    data_dir: PathBuf,
+    backups: BackupSchedule,
+    stop: CancellationToken,
+) {
     tokio::select! {
         () = stop.cancelled() => {}
-        never = make_all(&replica, &data_dir, &backups) => match never {},
+        never = backup_loop(&replica, &data_dir, &backups) => match never {},
     }
 }
 
-async fn make_all(
+async fn backup_loop(
     replica: &Replica,
     data_dir: &Path,
-    backups: &Backups,
+    backups: &BackupSchedule,
 ) -> std::convert::Infallible {
     loop {
-        let since = newest(&backups.directory).and_then(|made| made.elapsed().ok());
-        let wait = since.map_or(Duration::ZERO, |since| backups.every.saturating_sub(since));
+        let elapsed =
+            newest_backup_time(&backups.directory).and_then(|created| created.elapsed().ok());
+        let wait = elapsed.map_or(Duration::ZERO, |elapsed| {
+            backups.interval.saturating_sub(elapsed)
+        });
         tokio::time::sleep(wait).await;
         let alarms = replica.alarms();
-        if !replica.is_led() {
-            // It would look like a new one, and hold what is old.
-            alarms.raise(FAILED, "no backup is made while no leader is known".into());
-            tokio::time::sleep(TRY_AGAIN.min(backups.every)).await;
+        if !replica.has_active_leader() {
+            // Without a leader the state may be stale, yet the backup would carry a recent
+            // timestamp.
+            alarms.raise(
+                BACKUP_FAILED_ALARM,
+                "backups are suspended because no leader is known".into(),
+            );
+            tokio::time::sleep(RETRY_DELAY.min(backups.interval)).await;
             continue;
         }
         let (replica, data_dir, to) = (replica.clone(), data_dir.to_owned(), backups.clone());
-        let made = tokio::task::spawn_blocking(move || make(&replica, &data_dir, &to)).await;
-        match made.unwrap_or_else(|panic| Err(io::Error::other(panic))) {
+        let created =
+            tokio::task::spawn_blocking(move || create_backup(&replica, &data_dir, &to)).await;
+        match created.unwrap_or_else(|panic| Err(io::Error::other(panic))) {
             Ok(path) => {
-                alarms.clear(FAILED);
-                anneal_telemetry::info!(path = %path.display(), "a backup was made");
+                alarms.clear(BACKUP_FAILED_ALARM);
+                anneal_telemetry::info!(path = %path.display(), "created a backup");
             }
             Err(error) => {
                 let directory = backups.directory.display();
                 alarms.raise(
-                    FAILED,
-                    format!("no backup could be made in {directory}: {error}"),
+                    BACKUP_FAILED_ALARM,
+                    format!("failed to create a backup in {directory}: {error}"),
                 );
-                tokio::time::sleep(TRY_AGAIN.min(backups.every)).await;
+                tokio::time::sleep(RETRY_DELAY.min(backups.interval)).await;
             }
         }
     }
 }
 
-fn make(replica: &Replica, data_dir: &Path, backups: &Backups) -> io::Result<PathBuf> {
+fn create_backup(
+    replica: &Replica,
+    data_dir: &Path,
+    backups: &BackupSchedule,
+) -> io::Result<PathBuf> {
     let directory = &backups.directory;
     fs::create_dir_all(directory)?;
     let now = humantime::format_rfc3339_seconds(SystemTime::now()).to_string();
     let now = now.replace([':', '-'], "");
-    // Members may share the directory.
-    let of = replica.addressee();
-    let whose = format!("-{}-{}{}", short(&of.cluster_id), of.member_id, NAME[1]);
-    let path = directory.join(format!("{}{now}{whose}", NAME[0]));
-    save(&path, |out| super::write(replica, data_dir, out).map(drop))?;
-    let mut kept = made_here(directory, &whose)?;
-    kept.sort();
-    let surplus = kept.len().saturating_sub(backups.keep.max(1));
-    kept.drain(..surplus).try_for_each(fs::remove_file)?;
+    // Include the cluster and member IDs in the name, because members may share the directory.
+    let identity = replica.addressee();
+    let suffix = format!(
+        "-{}-{}{}",
+        short_cluster_id(&identity.cluster_id),
+        identity.member_id,
+        NAME_AFFIXES[1]
+    );
+    let path = directory.join(format!("{}{now}{suffix}", NAME_AFFIXES[0]));
+    write_private_file(&path, |out| super::write(replica, data_dir, out).map(drop))?;
+    let mut existing = own_backups(directory, &suffix)?;
+    existing.sort();
+    let surplus = existing.len().saturating_sub(backups.keep.max(1));
+    existing.drain(..surplus).try_for_each(fs::remove_file)?;
     Ok(path)
 }
 
-/// Writes a file for nobody else's eyes: whole under its name, or not there.
-fn save(path: &Path, write: impl FnOnce(&mut BufWriter<File>) -> io::Result<()>) -> io::Result<()> {
+/// Atomically writes a file that only its owner can read.
+fn write_private_file(
+    path: &Path,
+    write: impl FnOnce(&mut BufWriter<File>) -> io::Result<()>,
+) -> io::Result<()> {
     let unfinished = path.with_extension("unfinished");
     let file = OpenOptions::new()
         .write(true)
@@ -104,41 +129,49 @@ fn save(path: &Path, write: impl FnOnce(&mut BufWriter<File>) -> io::Result<()>)
         .and_then(|()| out.into_inner().map_err(io::IntoInnerError::into_error))
         .and_then(|file| file.sync_all());
     if let Err(error) = written {
-        // There may be no room for anything else either.
+        // Remove the partial file, since the disk may be full.
         let _ = fs::remove_file(&unfinished);
         return Err(error);
     }
     files::rename_directory(&unfinished, path)
 }
 
-/// Enough of a cluster's id to tell it from others: a new one in its place must not take the backups of the one before for its own.
-fn short(cluster_id: &str) -> String {
-    let (first, anew) = cluster_id.split_at(cluster_id.find('.').unwrap_or(cluster_id.len()));
-    format!("{}{anew}", &first[..first.len().min(8)])
+/// Abbreviates a cluster ID for use in file names.
+///
+/// The re-bootstrap suffix is kept, so that a restored cluster does not prune the backups of its
+/// predecessor.
+fn short_cluster_id(cluster_id: &str) -> String {
+    let (first, suffix) = cluster_id.split_at(cluster_id.find('.').unwrap_or(cluster_id.len()));
+    format!("{}{suffix}", &first[..first.len().min(8)])
 }
 
-fn made_here(directory: &Path, whose: &str) -> io::Result<Vec<PathBuf>> {
+fn own_backups(directory: &Path, suffix: &str) -> io::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
         let name = entry.file_name();
         let name = name.to_string_lossy();
-        if name.starts_with(NAME[0]) && name.ends_with(whose) {
+        if name.starts_with(NAME_AFFIXES[0]) && name.ends_with(suffix) {
             found.push(entry.path());
         }
     }
     Ok(found)
 }
 
-/// The time since the newest backup was made, whichever member has made it.
-pub fn age(backups: &Backups) -> Option<Duration> {
-    newest(&backups.directory)?.elapsed().ok()
+/// Returns the age of the newest backup in the directory, regardless of which member wrote it.
+pub fn age(backups: &BackupSchedule) -> Option<Duration> {
+    newest_backup_time(&backups.directory)?.elapsed().ok()
 }
 
-/// When the newest backup of any member was made.
-fn newest(directory: &Path) -> Option<SystemTime> {
+/// Returns the modification time of the newest backup in `directory`, from any member.
+fn newest_backup_time(directory: &Path) -> Option<SystemTime> {
     let entries = fs::read_dir(directory).ok()?.flatten();
-    let made = entries.filter(|entry| entry.file_name().to_string_lossy().ends_with(NAME[1]));
-    let made = made.filter_map(|entry| entry.metadata().ok()?.modified().ok());
-    made.max()
+    let backups = entries.filter(|entry| {
+        entry
+            .file_name()
+            .to_string_lossy()
+            .ends_with(NAME_AFFIXES[1])
+    });
+    let backups = backups.filter_map(|entry| entry.metadata().ok()?.modified().ok());
+    backups.max()
 }

@@ -1,7 +1,7 @@
-//! Access tokens and revoked certificates, which are the same in commands and rows.
+//! Encoding of access tokens and revoked certificates, shared by commands and rows.
 
 use anneal_proto::log::v1 as proto;
-use anneal_statemachine::access::{Grant, Revoked, Role, Token};
+use anneal_statemachine::access::{Grant, Revocation, Role, Token};
 
 use super::{DecodeError, parts};
 
@@ -13,7 +13,7 @@ pub(super) fn token(token: &Token) -> proto::AccessToken {
         grants: token.grants.iter().map(grant).collect(),
         created_ms: token.created_ms,
         expires_ms: token.expires_ms,
-        by: parts::optional_text(&token.by),
+        by: parts::optional_text(&token.created_by),
     }
 }
 
@@ -26,7 +26,7 @@ pub(super) fn read_token(token: proto::AccessToken) -> Result<Token, DecodeError
         grants: grants.collect::<Result<_, _>>()?,
         created_ms: token.created_ms,
         expires_ms: token.expires_ms,
-        by: parts::read_optional_text(token.by),
+        created_by: parts::read_optional_text(token.by),
     })
 }
 
@@ -55,22 +55,24 @@ fn read_grant(grant: proto::Grant) -> Result<Grant, DecodeError> {
     })
 }
 
-pub(super) fn revoked(certificate: &Revoked) -> proto::RevokedCertificate {
+pub(super) fn revoked(certificate: &Revocation) -> proto::RevokedCertificate {
     proto::RevokedCertificate {
         fingerprint: parts::digest(&certificate.fingerprint),
         name: parts::text(&certificate.name),
         not_after_ms: certificate.not_after_ms,
         revoked_ms: certificate.revoked_ms,
-        by: parts::optional_text(&certificate.by),
+        by: parts::optional_text(&certificate.revoked_by),
     }
 }
 
-pub(super) fn read_revoked(certificate: proto::RevokedCertificate) -> Result<Revoked, DecodeError> {
-    Ok(Revoked {
+pub(super) fn read_revoked(
+    certificate: proto::RevokedCertificate,
+) -> Result<Revocation, DecodeError> {
+    Ok(Revocation {
         fingerprint: parts::read_digest(&certificate.fingerprint)?,
         name: certificate.name.into(),
         not_after_ms: certificate.not_after_ms,
         revoked_ms: certificate.revoked_ms,
-        by: parts::read_optional_text(certificate.by),
+        revoked_by: parts::read_optional_text(certificate.by),
     })
 }

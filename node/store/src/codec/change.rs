@@ -1,4 +1,4 @@
-//! Commands that change what a stack should be.
+//! Encoding of the commands that change a stack's desired state.
 
 use anneal_proto::log::v1::{self as proto, change_stack};
 use anneal_statemachine::{
@@ -34,13 +34,18 @@ pub(super) fn change_stack(change: &ChangeStack) -> proto::ChangeStack {
         }),
         Change::Pause => To::Pause(proto::Nothing {}),
         Change::Resume => To::Resume(proto::Nothing {}),
-        Change::Cancel { lets_finish: false } => To::Cancel(proto::Nothing {}),
-        Change::Cancel { lets_finish: true } => To::CancelTheRest(proto::Nothing {}),
+        Change::Cancel {
+            allow_finish: false,
+        } => To::Cancel(proto::Nothing {}),
+        Change::Cancel { allow_finish: true } => To::CancelTheRest(proto::Nothing {}),
         Change::Abandon { base } => To::Abandon(proto::DeleteStack {
             base: base.map(|revision| revision.0),
         }),
         Change::BeginCheck => To::BeginCheck(proto::Nothing {}),
-        Change::EndCheck { begun, found } => To::EndCheck(proto::EndCheck {
+        Change::EndCheck {
+            start_index: begun,
+            findings: found,
+        } => To::EndCheck(proto::EndCheck {
             begun: *begun,
             found: parts::optional_text(found),
         }),
@@ -56,13 +61,13 @@ pub(super) fn change_stack(change: &ChangeStack) -> proto::ChangeStack {
         namespace: parts::text(&change.namespace),
         name: parts::text(&change.name),
         change: Some(to),
-        by: parts::optional_text(&change.by),
+        by: parts::optional_text(&change.author),
     }
 }
 
 pub(super) fn read_change_stack(change: proto::ChangeStack) -> Result<ChangeStack, DecodeError> {
     use change_stack::Change as From;
-    let to = match required(change.change, "what a change asks for")? {
+    let to = match required(change.change, "the kind of a stack change")? {
         From::Create(difference) => Change::Create {
             difference: read_difference(Some(difference))?,
         },
@@ -81,15 +86,17 @@ pub(super) fn read_change_stack(change: proto::ChangeStack) -> Result<ChangeStac
         },
         From::Pause(proto::Nothing {}) => Change::Pause,
         From::Resume(proto::Nothing {}) => Change::Resume,
-        From::Cancel(proto::Nothing {}) => Change::Cancel { lets_finish: false },
-        From::CancelTheRest(proto::Nothing {}) => Change::Cancel { lets_finish: true },
+        From::Cancel(proto::Nothing {}) => Change::Cancel {
+            allow_finish: false,
+        },
+        From::CancelTheRest(proto::Nothing {}) => Change::Cancel { allow_finish: true },
         From::Abandon(abandon) => Change::Abandon {
             base: abandon.base.map(Revision),
         },
         From::BeginCheck(proto::Nothing {}) => Change::BeginCheck,
         From::EndCheck(end) => Change::EndCheck {
-            begun: end.begun,
-            found: parts::read_optional_text(end.found),
+            start_index: end.begun,
+            findings: parts::read_optional_text(end.found),
         },
         From::TakeSnapshot(snapshot) => Change::TakeSnapshot {
             name: snapshot.name.into(),
@@ -102,7 +109,7 @@ pub(super) fn read_change_stack(change: proto::ChangeStack) -> Result<ChangeStac
         request: parts::read_request(&change.request)?,
         namespace: change.namespace.into(),
         name: change.name.into(),
-        by: parts::read_optional_text(change.by),
+        author: parts::read_optional_text(change.by),
         change: to,
     })
 }
@@ -157,7 +164,7 @@ fn from_difference(difference: &Difference) -> proto::Difference {
         options: difference.options.as_ref().map(parts::options),
         imports: parts::imports(&difference.imports),
         action: operation::action(difference.action),
-        goes_on: difference.goes_on,
+        goes_on: difference.automatic,
     }
 }
 
@@ -175,7 +182,7 @@ fn read_difference(difference: Option<proto::Difference>) -> Result<Difference, 
         options: difference.options.map(parts::read_options).transpose()?,
         imports: parts::read_imports(difference.imports),
         action: operation::read_action(difference.action)?,
-        goes_on: difference.goes_on,
+        automatic: difference.goes_on,
     })
 }
 

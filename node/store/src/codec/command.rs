@@ -1,4 +1,4 @@
-//! Commands: the state machine's own, and the bytes that log entries carry.
+//! Conversions between state machine commands and the bytes carried by log entries.
 
 use anneal_proto::log::v1::{self as proto, assign_item, command::Kind};
 use anneal_statemachine::{
@@ -8,36 +8,38 @@ use anneal_statemachine::{
 use bytes::Bytes;
 use prost::Message;
 
-use super::{DecodeError, access, change, parts, read_whole, report, required, signal};
+use super::{DecodeError, access, change, decode_strict, parts, report, required, signal};
 use crate::types::{Entry, EntryPayload};
 
-/// The bytes of a command.
+/// Encodes a command as a log entry payload.
 pub fn encode_command(command: &Command) -> Bytes {
     let Command {
         stamp: Stamp { state_ms, wall_ms },
-        kind: what,
+        kind: command_kind,
     } = command;
     let message = proto::Command {
         state_ms: *state_ms,
         wall_ms: *wall_ms,
-        kind: Some(kind(what)),
+        kind: Some(kind(command_kind)),
     };
     message.encode_to_vec().into()
 }
 
-/// The command of these bytes.
+/// Decodes a command from a log entry payload.
 ///
 /// # Errors
-/// Also for a command of a newer release: it must stop the replica, never be skipped.
+///
+/// Returns an error if the payload is malformed or was written by a newer release. The caller must
+/// stop the replica instead of skipping the entry.
 pub fn decode_command(bytes: Bytes) -> Result<Command, DecodeError> {
-    let command = read_whole::<proto::Command>(bytes)?;
+    let command = decode_strict::<proto::Command>(bytes)?;
     let stamp = Stamp {
         state_ms: command.state_ms,
         wall_ms: command.wall_ms,
     };
     let kind = command.kind.ok_or_else(|| DecodeError::Unknown {
-        what: "command",
-        value: "of a newer release".into(),
+        field: "command",
+        value: "from a newer release".into(),
     })?;
     Ok(Command {
         stamp,
@@ -45,15 +47,18 @@ pub fn decode_command(bytes: Bytes) -> Result<Command, DecodeError> {
     })
 }
 
-/// A command that raises the feature level has at most so many bytes: two times, a level, and what says so.
-const LEVEL_BYTES: usize = 32;
+/// Maximum encoded size of a `FeatureLevel` command: two timestamps, the level and their field
+/// tags.
+const MAX_LEVEL_COMMAND_BYTES: usize = 32;
 
-/// The feature level to which an entry raises the cluster, if it does. Nearly all others are too long to be read for it.
+/// Returns the new feature level if `entry` holds a `FeatureLevel` command.
+///
+/// Nearly all other commands are ruled out by their length, without being decoded.
 pub fn level_raised_by(entry: &Entry) -> Option<u32> {
     let EntryPayload::Normal(proposal) = &entry.payload else {
         return None;
     };
-    if proposal.command.len() > LEVEL_BYTES {
+    if proposal.command.len() > MAX_LEVEL_COMMAND_BYTES {
         return None;
     }
     match proto::Command::decode(proposal.command.clone())
@@ -199,7 +204,7 @@ fn kind(kind: &CommandKind) -> Kind {
             request: parts::request(request),
             paused: *paused,
         }),
-        CommandKind::BeginAnew => Kind::BeginAnew(proto::BeginAnew {}),
+        CommandKind::Rebootstrap => Kind::BeginAnew(proto::BeginAnew {}),
         CommandKind::DrainMember {
             request,
             member,
@@ -209,10 +214,10 @@ fn kind(kind: &CommandKind) -> Kind {
             member: *member,
             drained: *drained,
         }),
-        CommandKind::TakeNote {
+        CommandKind::AuditNote {
             request,
             action,
-            about,
+            target: about,
         } => Kind::TakeNote(proto::TakeNote {
             request: parts::request(request),
             action: parts::text(action),
@@ -221,15 +226,15 @@ fn kind(kind: &CommandKind) -> Kind {
         CommandKind::DeclareTypes { types } => Kind::DeclareTypes(proto::DeclareTypes {
             types: types.iter().map(declared_type).collect(),
         }),
-        CommandKind::Asked {
-            by,
+        CommandKind::Audited {
+            caller: by,
             trace,
-            kind: asked,
+            kind: audited,
         } => Kind::Asked(Box::new(proto::Asked {
             by: parts::text(by),
             trace: parts::optional_text(trace),
             command: Some(Box::new(proto::Command {
-                kind: Some(self::kind(asked)),
+                kind: Some(self::kind(audited)),
                 ..proto::Command::default()
             })),
         })),
@@ -340,16 +345,16 @@ fn read_kind(kind: Kind) -> Result<CommandKind, DecodeError> {
             request: parts::read_request(&pause.request)?,
             paused: pause.paused,
         },
-        Kind::BeginAnew(proto::BeginAnew {}) => CommandKind::BeginAnew,
+        Kind::BeginAnew(proto::BeginAnew {}) => CommandKind::Rebootstrap,
         Kind::DrainMember(drain) => CommandKind::DrainMember {
             request: parts::read_request(&drain.request)?,
             member: drain.member,
             drained: drain.drained,
         },
-        Kind::TakeNote(note) => CommandKind::TakeNote {
+        Kind::TakeNote(note) => CommandKind::AuditNote {
             request: parts::read_request(&note.request)?,
             action: note.action.into(),
-            about: note.about.into(),
+            target: note.about.into(),
         },
         Kind::DeclareTypes(declare) => {
             let types = declare.types.into_iter();
@@ -357,12 +362,12 @@ fn read_kind(kind: Kind) -> Result<CommandKind, DecodeError> {
                 types: types.map(|it| (it.name.into(), it.schema)).collect(),
             }
         }
-        Kind::Asked(asked) => {
-            let command = required(asked.command, "what was asked for")?;
-            let kind = required(command.kind, "what was asked for")?;
-            CommandKind::Asked {
-                by: asked.by.into(),
-                trace: parts::read_optional_text(asked.trace),
+        Kind::Asked(audited) => {
+            let command = required(audited.command, "the inner command of an audited request")?;
+            let kind = required(command.kind, "the inner command of an audited request")?;
+            CommandKind::Audited {
+                caller: audited.by.into(),
+                trace: parts::read_optional_text(audited.trace),
                 kind: Box::new(read_kind(kind)?),
             }
         }
@@ -384,7 +389,7 @@ fn register_engine(engine: &RegisterEngine) -> proto::RegisterEngine {
         capacity: engine.capacity,
         offers: parts::texts(&engine.offers),
         labels: parts::labels(&engine.labels),
-        follows: engine.follows,
+        follows: engine.previous_incarnation,
     }
 }
 
@@ -396,21 +401,21 @@ fn read_register_engine(engine: proto::RegisterEngine) -> RegisterEngine {
         capacity: engine.capacity,
         offers: parts::read_texts(engine.offers),
         labels: parts::read_labels(engine.labels),
-        follows: engine.follows,
+        previous_incarnation: engine.follows,
     }
 }
 
 fn assign_item(item: &AssignItem) -> proto::AssignItem {
     use assign_item::Work;
     let work = match &item.work {
-        AssignWork::Make {
+        AssignWork::Apply {
             resource,
             definition,
         } => Work::Make(proto::MakeWork {
             resource: resource.0,
             definition: parts::digest(definition),
         }),
-        AssignWork::Look { instance } => Work::Look(instance.0),
+        AssignWork::Probe { instance } => Work::Look(instance.0),
         AssignWork::Delete { instance } => Work::Delete(instance.0),
     };
     proto::AssignItem {
@@ -424,11 +429,11 @@ fn assign_item(item: &AssignItem) -> proto::AssignItem {
 fn read_assign_item(item: proto::AssignItem) -> Result<AssignItem, DecodeError> {
     use assign_item::Work;
     let work = match required(item.work, "the work of an assignment")? {
-        Work::Make(make) => AssignWork::Make {
+        Work::Make(make) => AssignWork::Apply {
             resource: ResourceId(make.resource),
             definition: parts::read_digest(&make.definition)?,
         },
-        Work::Look(instance) => AssignWork::Look {
+        Work::Look(instance) => AssignWork::Probe {
             instance: InstanceId(instance),
         },
         Work::Delete(instance) => AssignWork::Delete {
@@ -449,7 +454,7 @@ mod tests {
     use crate::types::{LeadershipId, LogId, Proposal};
 
     #[test]
-    fn an_entry_that_raises_the_level_is_told_from_others_at_any_time() {
+    fn feature_level_entry_is_detected_with_maximal_timestamps() {
         let entry = |kind| {
             let (state_ms, wall_ms) = (u64::MAX, u64::MAX);
             let stamp = Stamp { state_ms, wall_ms };

@@ -1,44 +1,48 @@
-//! Events as rows; what their key says is not said again.
+//! Encoding of events as rows. Fields that are part of the row key are not repeated in the value.
 
 use std::collections::BTreeMap;
 
 use anneal_proto::log::v1 as proto;
 use anneal_statemachine::{
-    event::{Begun, Event, EventKind},
+    event::{ActionStart, Event, EventKind},
     id::{InstanceId, ResourceId, Revision, StackId},
 };
 use bytes::Bytes;
 use prost::Message;
 
-use super::{DecodeError, key, operation, parts, read_whole};
+use super::{DecodeError, decode_strict, key, operation, parts};
 
-/// Events of one row at most: what a reader of a few of them reads besides.
-const TOGETHER: usize = 64;
+/// Maximum number of events per row. Bounds the extra decoding when a reader needs only a few
+/// events.
+const MAX_EVENTS_PER_ROW: usize = 64;
 
-/// The rows of the events of one entry.
+/// Encodes the events of one log entry as key-value rows, grouped by stack.
 pub fn event_rows(events: &[Event]) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
     let mut by_stack: BTreeMap<Option<StackId>, Vec<&Event>> = BTreeMap::new();
     for event in events {
         by_stack.entry(event.stack).or_default().push(event);
     }
     by_stack.into_values().flat_map(|events| {
-        let rows = events.chunks(TOGETHER);
+        let rows = events.chunks(MAX_EVENTS_PER_ROW);
         let rows = rows.map(|row| (event_key(row[0]), encode_events(row)));
         rows.collect::<Vec<_>>()
     })
 }
 
-/// The key of the row that begins with an event.
+/// Returns the key of the row whose first event is `event`.
 pub fn event_key(event: &Event) -> Vec<u8> {
     key::event(event.stack, event.index, event.ordinal)
 }
 
-/// The bytes of events of one entry about one stack.
+/// Encodes events that belong to the same log entry and stack as a single row value.
 ///
 /// # Panics
-/// If there are none.
+///
+/// Panics if `events` is empty.
 pub fn encode_events(events: &[&Event]) -> Vec<u8> {
-    let (first, later) = events.split_first().expect("a row is of some event");
+    let (first, later) = events
+        .split_first()
+        .expect("an event row holds at least one event");
     let wall_ms = first.wall_ms;
     let first = later_event(first);
     let row = proto::EventRow {
@@ -72,22 +76,22 @@ fn later_event(event: &Event) -> proto::LaterEvent {
         kind: event.kind.word().to_owned(),
         text: event.text.clone(),
         action: operation::action(event.action.map(|(action, _)| action)),
-        end: operation::end(event.action.and_then(|(_, end)| end)),
+        end: operation::action_result(event.action.and_then(|(_, end)| end)),
         physical_id: event
             .physical_id
             .as_ref()
             .map_or_else(String::new, parts::text),
-        begun: event.begun.map(|begun| proto::Begun {
+        begun: event.action_start.map(|begun| proto::Begun {
             index: begun.index,
             wall_ms: begun.wall_ms,
         }),
     }
 }
 
-/// The events under a key.
+/// Decodes the events in the row stored under `key`.
 pub fn decode_events(key: &[u8], bytes: Bytes) -> Result<Vec<Event>, DecodeError> {
     let (stack, index, ordinal) = key::decode_event(key)?;
-    let row = read_whole::<proto::EventRow>(bytes)?;
+    let row = decode_strict::<proto::EventRow>(bytes)?;
     let wall_ms = row.wall_ms;
     let first = proto::LaterEvent {
         ordinal,
@@ -105,11 +109,11 @@ pub fn decode_events(key: &[u8], bytes: Bytes) -> Result<Vec<Event>, DecodeError
     let events = std::iter::once(first).chain(row.later).map(|event| {
         let known = EventKind::ALL.iter().find(|kind| kind.word() == event.kind);
         let kind = *known.ok_or_else(|| DecodeError::Unknown {
-            what: "kind of event",
+            field: "event kind",
             value: event.kind.clone(),
         })?;
         let name = event.resource_name;
-        let end = operation::read_end(event.end)?;
+        let end = operation::read_action_result(event.end)?;
         let action = operation::read_action(event.action)?.map(|action| (action, end));
         Ok(Event {
             index,
@@ -121,7 +125,7 @@ pub fn decode_events(key: &[u8], bytes: Bytes) -> Result<Vec<Event>, DecodeError
             physical_id: Some(event.physical_id)
                 .filter(|id| !id.is_empty())
                 .map(Into::into),
-            begun: event.begun.map(|begun| Begun {
+            action_start: event.begun.map(|begun| ActionStart {
                 index: begun.index,
                 wall_ms: begun.wall_ms,
             }),

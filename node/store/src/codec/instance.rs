@@ -1,9 +1,11 @@
-//! The row of an instance.
+//! Encoding of instance rows.
 
 use anneal_proto::log::v1 as proto;
 use anneal_statemachine::{
     id::{InstanceId, ResourceId, Token},
-    row::{Action, AssignmentRow, EffectRow, InstanceRow, Observed, Output, ReportedDrift, Role},
+    row::{
+        Action, AssignmentRow, EffectRow, InstanceRow, ObservedState, Output, ReportedDrift, Role,
+    },
 };
 
 use super::report::{id_scope, read_id_scope};
@@ -31,22 +33,22 @@ pub(super) fn instance(row: &InstanceRow) -> proto::InstanceRow {
         definition: parts::digest(&row.definition),
         fingerprint: row.fingerprint.as_ref().map(parts::digest),
         outputs: row.outputs.iter().map(output).collect(),
-        requires: numbers(&row.requires),
+        requires: instance_ids(&row.requires),
         observed: observed(row.observed).into(),
         seen_present: row.seen_present,
         delete_begun: row.delete_begun,
-        condemned: row.condemned,
-        lost_once: row.lost_once,
+        condemned: row.tainted,
+        lost_once: row.had_lost_call,
         on_hold: row.on_hold,
         drift: drift(row.drift).into(),
         assignment: row.assignment.as_deref().map(assignment),
         effect: row.effect.as_deref().map(effect),
         last_change: row.last_change,
-        awaits: row.awaits.as_deref().map(signal::awaits),
-        made_s: row.made_s,
+        awaits: row.signal_wait.as_deref().map(signal::signal_wait),
+        made_s: row.created_s,
         updated_s: row.updated_s,
-        said_well: row.said_well,
-        replaced_along: row.replaced_along,
+        said_well: row.marked_healthy,
+        replaced_along: row.cascade_replace,
     }
 }
 
@@ -76,12 +78,12 @@ pub(super) fn read_instance(row: proto::InstanceRow) -> Result<InstanceRow, Deco
             .into_iter()
             .map(read_output)
             .collect::<Result<_, _>>()?,
-        requires: read_numbers(row.requires),
+        requires: read_instance_ids(row.requires),
         observed: read_observed(row.observed)?,
         seen_present: row.seen_present,
         delete_begun: row.delete_begun,
-        condemned: row.condemned,
-        lost_once: row.lost_once,
+        tainted: row.condemned,
+        had_lost_call: row.lost_once,
         on_hold: row.on_hold,
         drift: read_drift(row.drift)?,
         assignment: row
@@ -90,43 +92,43 @@ pub(super) fn read_instance(row: proto::InstanceRow) -> Result<InstanceRow, Deco
             .transpose()?
             .map(Box::new),
         effect: row.effect.map(read_effect).transpose()?.map(Box::new),
-        awaits: row
+        signal_wait: row
             .awaits
-            .map(signal::read_awaits)
+            .map(signal::read_signal_wait)
             .transpose()?
             .map(Box::new),
         last_change: row.last_change,
-        made_s: row.made_s,
+        created_s: row.made_s,
         updated_s: row.updated_s,
-        said_well: row.said_well,
-        replaced_along: row.replaced_along,
+        marked_healthy: row.said_well,
+        cascade_replace: row.replaced_along,
     })
 }
 
-fn numbers(ids: &[InstanceId]) -> Vec<u64> {
+fn instance_ids(ids: &[InstanceId]) -> Vec<u64> {
     ids.iter().map(|id| id.0).collect()
 }
 
-fn read_numbers(ids: Vec<u64>) -> Box<[InstanceId]> {
+fn read_instance_ids(ids: Vec<u64>) -> Box<[InstanceId]> {
     ids.into_iter().map(InstanceId).collect()
 }
 
-fn observed(observed: Observed) -> proto::ObservedState {
+fn observed(observed: ObservedState) -> proto::ObservedState {
     match observed {
-        Observed::Absent => proto::ObservedState::Absent,
-        Observed::Unknown => proto::ObservedState::Unknown,
-        Observed::Present { healthy: true } => proto::ObservedState::Present,
-        Observed::Present { healthy: false } => proto::ObservedState::PresentUnhealthy,
+        ObservedState::Absent => proto::ObservedState::Absent,
+        ObservedState::Unknown => proto::ObservedState::Unknown,
+        ObservedState::Present { healthy: true } => proto::ObservedState::Present,
+        ObservedState::Present { healthy: false } => proto::ObservedState::PresentUnhealthy,
     }
 }
 
-fn read_observed(value: i32) -> Result<Observed, DecodeError> {
+fn read_observed(value: i32) -> Result<ObservedState, DecodeError> {
     Ok(
         match parts::read_enum::<proto::ObservedState>(value, "observed state")? {
-            proto::ObservedState::Absent => Observed::Absent,
-            proto::ObservedState::Unknown => Observed::Unknown,
-            proto::ObservedState::Present => Observed::Present { healthy: true },
-            proto::ObservedState::PresentUnhealthy => Observed::Present { healthy: false },
+            proto::ObservedState::Absent => ObservedState::Absent,
+            proto::ObservedState::Unknown => ObservedState::Unknown,
+            proto::ObservedState::Present => ObservedState::Present { healthy: true },
+            proto::ObservedState::PresentUnhealthy => ObservedState::Present { healthy: false },
         },
     )
 }
@@ -174,7 +176,7 @@ pub(super) fn action(action: Action) -> i32 {
         Action::Create => proto::Action::Create,
         Action::Update => proto::Action::Update,
         Action::Delete => proto::Action::Delete,
-        Action::Look => proto::Action::Look,
+        Action::Probe => proto::Action::Look,
     };
     action.into()
 }
@@ -185,7 +187,7 @@ pub(super) fn read_action(value: i32) -> Result<Action, DecodeError> {
         proto::Action::Create => Action::Create,
         proto::Action::Update => Action::Update,
         proto::Action::Delete => Action::Delete,
-        proto::Action::Look => Action::Look,
+        proto::Action::Look => Action::Probe,
     })
 }
 
@@ -201,10 +203,10 @@ fn assignment(row: &AssignmentRow) -> proto::AssignmentRow {
             .map(|(chunk, place)| proto::ChunkPlace { chunk, place }),
         lost: row.lost,
         since_ms: row.since_ms,
-        requires_before: numbers(&row.requires_before),
-        requires_after: numbers(&row.requires_after),
+        requires_before: instance_ids(&row.requires_before),
+        requires_after: instance_ids(&row.requires_after),
         first_delete: row.first_delete,
-        cut: numbers(&row.cut),
+        cut: instance_ids(&row.detached),
     }
 }
 
@@ -218,10 +220,10 @@ fn read_assignment(row: proto::AssignmentRow) -> Result<AssignmentRow, DecodeErr
         chunk: row.chunk.map(|place| (place.chunk, place.place)),
         lost: row.lost,
         since_ms: row.since_ms,
-        requires_before: read_numbers(row.requires_before),
-        requires_after: read_numbers(row.requires_after),
+        requires_before: read_instance_ids(row.requires_before),
+        requires_after: read_instance_ids(row.requires_after),
         first_delete: row.first_delete,
-        cut: read_numbers(row.cut),
+        detached: read_instance_ids(row.cut),
     })
 }
 
@@ -230,7 +232,7 @@ fn effect(row: &EffectRow) -> proto::EffectRow {
         key: row.key,
         action: action(row.action),
         definition: parts::digest(&row.definition),
-        aim: row.aim.as_ref().map(parts::digest),
+        aim: row.target_fingerprint.as_ref().map(parts::digest),
         not_after_ms: row.not_after_ms,
         in_doubt: row.in_doubt,
         seen_absent: row.seen_absent,
@@ -243,7 +245,7 @@ fn read_effect(row: proto::EffectRow) -> Result<EffectRow, DecodeError> {
         key: row.key,
         action: read_action(row.action)?,
         definition: parts::read_digest(&row.definition)?,
-        aim: parts::read_optional_digest(row.aim)?,
+        target_fingerprint: parts::read_optional_digest(row.aim)?,
         not_after_ms: row.not_after_ms,
         in_doubt: row.in_doubt,
         seen_absent: row.seen_absent,

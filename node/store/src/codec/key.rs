@@ -1,36 +1,39 @@
-//! Where rows are: which column family, under which key. Part of the durable format.
+//! Maps each row to a column family and a key. This layout is part of the on-disk format.
 //!
-//! A key is one byte for the kind of row, then its parts, numbers as eight bytes, most significant first, and
-//! text last, so that keys sort by their parts and every part can be read back.
+//! A key starts with one byte for the row kind, followed by its components. Integers are encoded as
+//! eight big-endian bytes and strings come last, so keys sort by their components and every
+//! component can be decoded.
 
 use anneal_statemachine::{
     digest::Digest,
-    id::{InstanceId, RequestId, ResourceId, Revision, StackId, Subject, Text},
+    id::{InstanceId, RequestId, ResourceId, RetrySubject, Revision, StackId, Text},
     row::RowKey,
 };
 
 use super::DecodeError;
 
-/// Rows that a start reads whole: what memory is made from.
+/// Column family of the rows that are loaded in full at startup to rebuild the in-memory state.
 pub const STATE: &str = "state";
-/// Definitions and blobs, under their digests; memory wants definitions without their bodies.
+/// Column family of definitions and blobs, keyed by digest. Definition bodies are not kept in
+/// memory.
 pub const CONTENT: &str = "content";
-/// What instances offer and were made from: read one by one, never by the state machine.
+/// Column family of instance attributes, properties and private data. These rows are read on
+/// demand, and never by the state machine.
 pub const VALUES: &str = "values";
-/// Earlier revisions and answered requests.
+/// Column family of past revisions and stored request outcomes.
 pub const HISTORY: &str = "history";
-/// Events, by stack.
+/// Column family of events, ordered by stack.
 pub const EVENTS: &str = "events";
 
-/// Every column family.
+/// All column families of the state database.
 pub const FAMILIES: [&str; 5] = [STATE, CONTENT, VALUES, HISTORY, EVENTS];
 
 const CLUSTER: u8 = 1;
 const STACK: u8 = 2;
 const RESOURCE: u8 = 3;
 const INSTANCE: u8 = 4;
-const TROUBLE_RESOURCE: u8 = 5;
-const TROUBLE_INSTANCE: u8 = 6;
+const RESOURCE_RETRY: u8 = 5;
+const INSTANCE_RETRY: u8 = 6;
 const ENGINE: u8 = 7;
 const STAGE: u8 = 8;
 const STAGED: u8 = 9;
@@ -47,18 +50,18 @@ const PAST: u8 = 19;
 const TOKEN: u8 = 20;
 const REVOKED_CERTIFICATE: u8 = 21;
 const SIGNAL: u8 = 80;
-const GONE: u8 = 60;
-const ASKED: u8 = 110;
+const DELETED_STACK: u8 = 60;
+const AUDIT: u8 = 110;
 const TYPE: u8 = 111;
 
-/// The column family of a row.
+/// Returns the column family that stores the row `key`.
 pub fn family(key: &RowKey) -> &'static str {
     match key {
         RowKey::Cluster
         | RowKey::Stack(_)
         | RowKey::Resource(_)
         | RowKey::Instance(_)
-        | RowKey::Trouble(_)
+        | RowKey::Retry(_)
         | RowKey::Engine(_)
         | RowKey::Stage(_)
         | RowKey::Staged(..)
@@ -66,24 +69,24 @@ pub fn family(key: &RowKey) -> &'static str {
         | RowKey::Token(_)
         | RowKey::RevokedCertificate(_)
         | RowKey::Signal(..)
-        | RowKey::Gone(_)
-        | RowKey::Asked(_)
+        | RowKey::DeletedStack(_)
+        | RowKey::Audit(_)
         | RowKey::Type(_) => STATE,
         RowKey::Definition(_) | RowKey::Blob(_) => CONTENT,
         RowKey::Attribute(..) | RowKey::Private(_) | RowKey::Properties(_) => VALUES,
-        RowKey::Request(_) | RowKey::Revision(..) | RowKey::Past(..) => HISTORY,
+        RowKey::Request(_) | RowKey::Revision(..) | RowKey::Undo(..) => HISTORY,
     }
 }
 
-/// The key of a row within its family.
+/// Encodes a row key for use within its column family.
 pub fn encode(key: &RowKey) -> Vec<u8> {
     match key {
         RowKey::Cluster => vec![CLUSTER],
         RowKey::Stack(stack) => build(STACK, &[stack.0], b""),
         RowKey::Resource(resource) => build(RESOURCE, &[resource.0], b""),
         RowKey::Instance(instance) => build(INSTANCE, &[instance.0], b""),
-        RowKey::Trouble(Subject::Resource(id)) => build(TROUBLE_RESOURCE, &[id.0], b""),
-        RowKey::Trouble(Subject::Instance(id)) => build(TROUBLE_INSTANCE, &[id.0], b""),
+        RowKey::Retry(RetrySubject::Resource(id)) => build(RESOURCE_RETRY, &[id.0], b""),
+        RowKey::Retry(RetrySubject::Instance(id)) => build(INSTANCE_RETRY, &[id.0], b""),
         RowKey::Engine(member) => build(ENGINE, &[*member], b""),
         RowKey::Stage(request) => build(STAGE, &[], &request.0),
         RowKey::Staged(request, item) => {
@@ -100,29 +103,29 @@ pub fn encode(key: &RowKey) -> Vec<u8> {
         RowKey::Properties(instance) => build(PROPERTIES, &[instance.0], b""),
         RowKey::Request(request) => build(REQUEST, &[], &request.0),
         RowKey::Revision(stack, revision) => build(REVISION, &[stack.0, revision.0], b""),
-        RowKey::Past(stack, revision, name) => build(PAST, &[stack.0, revision.0], name.as_bytes()),
+        RowKey::Undo(stack, revision, name) => build(PAST, &[stack.0, revision.0], name.as_bytes()),
         RowKey::Token(id) => build(TOKEN, &[], id.as_bytes()),
         RowKey::RevokedCertificate(fingerprint) => build(REVOKED_CERTIFICATE, &[], &fingerprint.0),
         RowKey::Signal(instance, id) => build(SIGNAL, &[instance.0], id.as_bytes()),
-        RowKey::Gone(stack) => build(GONE, &[stack.0], b""),
-        RowKey::Asked(index) => build(ASKED, &[*index], b""),
+        RowKey::DeletedStack(stack) => build(DELETED_STACK, &[stack.0], b""),
+        RowKey::Audit(index) => build(AUDIT, &[*index], b""),
         RowKey::Type(name) => build(TYPE, &[], name.as_bytes()),
     }
 }
 
-/// The row that a key names.
+/// Decodes a row key produced by [`encode`].
 pub fn decode(key: &[u8]) -> Result<RowKey, DecodeError> {
     let (&kind, parts) = key
         .split_first()
         .ok_or(DecodeError::Missing("the kind of a row"))?;
-    let mut parts = Parts(parts);
+    let mut parts = KeyReader(parts);
     let key = match kind {
         CLUSTER => RowKey::Cluster,
         STACK => RowKey::Stack(StackId(parts.number()?)),
         RESOURCE => RowKey::Resource(ResourceId(parts.number()?)),
         INSTANCE => RowKey::Instance(InstanceId(parts.number()?)),
-        TROUBLE_RESOURCE => RowKey::Trouble(Subject::Resource(ResourceId(parts.number()?))),
-        TROUBLE_INSTANCE => RowKey::Trouble(Subject::Instance(InstanceId(parts.number()?))),
+        RESOURCE_RETRY => RowKey::Retry(RetrySubject::Resource(ResourceId(parts.number()?))),
+        INSTANCE_RETRY => RowKey::Retry(RetrySubject::Instance(InstanceId(parts.number()?))),
         ENGINE => RowKey::Engine(parts.number()?),
         STAGE => RowKey::Stage(RequestId(parts.take()?)),
         STAGED => RowKey::Staged(RequestId(parts.take()?), u32::from_be_bytes(parts.take()?)),
@@ -137,17 +140,17 @@ pub fn decode(key: &[u8]) -> Result<RowKey, DecodeError> {
         REVISION => RowKey::Revision(StackId(parts.number()?), Revision(parts.number()?)),
         PAST => {
             let stack = StackId(parts.number()?);
-            RowKey::Past(stack, Revision(parts.number()?), parts.text()?)
+            RowKey::Undo(stack, Revision(parts.number()?), parts.text()?)
         }
         TOKEN => RowKey::Token(parts.text()?),
         REVOKED_CERTIFICATE => RowKey::RevokedCertificate(Digest(parts.take()?)),
         SIGNAL => RowKey::Signal(InstanceId(parts.number()?), parts.text()?),
-        GONE => RowKey::Gone(StackId(parts.number()?)),
-        ASKED => RowKey::Asked(parts.number()?),
+        DELETED_STACK => RowKey::DeletedStack(StackId(parts.number()?)),
+        AUDIT => RowKey::Audit(parts.number()?),
         TYPE => RowKey::Type(parts.text()?),
         other => {
             return Err(DecodeError::Unknown {
-                what: "kind of row",
+                field: "row kind",
                 value: other.to_string(),
             });
         }
@@ -155,32 +158,33 @@ pub fn decode(key: &[u8]) -> Result<RowKey, DecodeError> {
     match parts.0 {
         [] => Ok(key),
         _ => Err(DecodeError::Malformed(
-            "a row key is longer than its parts".into(),
+            "a row key has trailing bytes".into(),
         )),
     }
 }
 
-/// Start of the keys of all attributes of an instance but its reference id.
-pub fn attributes_of(instance: InstanceId) -> Vec<u8> {
+/// Returns the key prefix of an instance's named attributes, which excludes the reference ID.
+pub fn attributes_prefix(instance: InstanceId) -> Vec<u8> {
     build(ATTRIBUTE, &[instance.0], b"")
 }
 
-/// Start of the keys of all signals to an instance.
-pub fn signals_of(instance: InstanceId) -> Vec<u8> {
+/// Returns the key prefix of the signals sent to an instance.
+pub fn signals_prefix(instance: InstanceId) -> Vec<u8> {
     build(SIGNAL, &[instance.0], b"")
 }
 
-/// Start of the keys of all revisions of a stack.
-pub fn revisions_of(stack: StackId) -> Vec<u8> {
+/// Returns the key prefix of a stack's revisions.
+pub fn revisions_prefix(stack: StackId) -> Vec<u8> {
     build(REVISION, &[stack.0], b"")
 }
 
-/// Start of the keys of what one revision of a stack replaced, resource by resource.
-pub fn past_of(stack: StackId, revision: Revision) -> Vec<u8> {
+/// Returns the key prefix of the per-resource rows that record the declarations replaced by
+/// `revision`.
+pub fn past_prefix(stack: StackId, revision: Revision) -> Vec<u8> {
     build(PAST, &[stack.0, revision.0], b"")
 }
 
-/// The key of an event; events of the cluster as a whole are under stack 0.
+/// Returns the key of an event. Cluster-wide events use stack ID 0.
 pub fn event(stack: Option<StackId>, index: u64, ordinal: u32) -> Vec<u8> {
     let mut key = Vec::with_capacity(20);
     key.extend_from_slice(&stack.map_or(0, |stack| stack.0).to_be_bytes());
@@ -189,25 +193,28 @@ pub fn event(stack: Option<StackId>, index: u64, ordinal: u32) -> Vec<u8> {
     key
 }
 
-/// The key of the log index at which a namespace last lost a stack, and with it that stack's events. No stack has the
-/// id that it begins with.
-pub fn removed_in(namespace: &str) -> Vec<u8> {
+/// Returns the key that stores the log index at which a stack, along with its events, was last
+/// removed from `namespace`.
+///
+/// The key starts with `u64::MAX`, which is never a stack ID, so it cannot collide with an event
+/// key.
+pub fn last_removal(namespace: &str) -> Vec<u8> {
     let mut key = u64::MAX.to_be_bytes().to_vec();
     key.extend_from_slice(namespace.as_bytes());
     key
 }
 
-/// Stack, log index and place of an event.
+/// Decodes an event key into the stack, the log index and the event's ordinal within the entry.
 pub fn decode_event(key: &[u8]) -> Result<(Option<StackId>, u64, u32), DecodeError> {
-    let mut parts = Parts(key);
+    let mut parts = KeyReader(key);
     let stack = Some(parts.number()?)
         .filter(|stack| *stack != 0)
         .map(StackId);
     Ok((stack, parts.number()?, u32::from_be_bytes(parts.take()?)))
 }
 
-/// The first key after all that begin with a prefix.
-pub fn after(prefix: &[u8]) -> Vec<u8> {
+/// Returns the exclusive upper bound of all keys that start with `prefix`.
+pub fn prefix_end(prefix: &[u8]) -> Vec<u8> {
     let mut end = prefix.to_vec();
     while let Some(last) = end.pop() {
         if last < u8::MAX {
@@ -228,14 +235,14 @@ fn build(kind: u8, numbers: &[u64], rest: &[u8]) -> Vec<u8> {
     key
 }
 
-struct Parts<'a>(&'a [u8]);
+struct KeyReader<'a>(&'a [u8]);
 
-impl Parts<'_> {
+impl KeyReader<'_> {
     fn take<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
         let (part, rest) = self
             .0
             .split_first_chunk::<N>()
-            .ok_or_else(|| DecodeError::Malformed("a row key is cut short".into()))?;
+            .ok_or_else(|| DecodeError::Malformed("a row key is truncated".into()))?;
         self.0 = rest;
         Ok(*part)
     }
@@ -248,7 +255,7 @@ impl Parts<'_> {
         let bytes = std::mem::take(&mut self.0);
         let text = std::str::from_utf8(bytes);
         Ok(text
-            .map_err(|_| DecodeError::Malformed("a name in a row key is no text".into()))?
+            .map_err(|_| DecodeError::Malformed("a name in a row key is not valid UTF-8".into()))?
             .into())
     }
 }
@@ -258,15 +265,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_namespace_has_lost_is_kept_where_it_ever_was() {
-        let key = removed_in("shop");
+    fn last_removal_key_encoding_is_stable() {
+        let key = last_removal("shop");
         assert_eq!(key, b"\xff\xff\xff\xff\xff\xff\xff\xffshop");
-        // After every event, of any stack.
+        // The key sorts after every event of every stack.
         assert!(key > event(Some(StackId(u64::MAX - 1)), u64::MAX, u32::MAX));
     }
 
     #[test]
-    fn every_key_reads_back() {
+    fn every_row_key_round_trips() {
         let (stack, instance) = (StackId(9), InstanceId(u64::MAX));
         let request = RequestId([7; 16]);
         let keys = [
@@ -279,22 +286,22 @@ mod tests {
             RowKey::Attribute(instance, Some("path".into())),
             RowKey::Private(instance),
             RowKey::Properties(instance),
-            RowKey::Trouble(Subject::Resource(ResourceId(5))),
-            RowKey::Trouble(Subject::Instance(instance)),
+            RowKey::Retry(RetrySubject::Resource(ResourceId(5))),
+            RowKey::Retry(RetrySubject::Instance(instance)),
             RowKey::Definition(Digest([3; 32])),
             RowKey::Blob(Digest([4; 32])),
             RowKey::Engine(1),
             RowKey::Request(request),
             RowKey::Revision(stack, Revision(2)),
-            RowKey::Past(stack, Revision(2), "web/3/server".into()),
+            RowKey::Undo(stack, Revision(2), "web/3/server".into()),
             RowKey::Stage(request),
             RowKey::Staged(request, 300),
             RowKey::Tombstone(instance),
             RowKey::Token("ci".into()),
             RowKey::RevokedCertificate(Digest([4; 32])),
             RowKey::Signal(instance, "1".into()),
-            RowKey::Gone(stack),
-            RowKey::Asked(7),
+            RowKey::DeletedStack(stack),
+            RowKey::Audit(7),
         ];
         let mut encoded: Vec<_> = keys.iter().map(encode).collect();
         for (key, bytes) in keys.iter().zip(&encoded) {
@@ -306,16 +313,16 @@ mod tests {
     }
 
     #[test]
-    fn a_key_of_another_shape_is_refused() {
+    fn malformed_keys_are_rejected() {
         for key in [&b""[..], b"\x02short", b"\x02numbernumber", b"\xf0"] {
             assert!(decode(key).is_err(), "{key:?}");
         }
     }
 
     #[test]
-    fn a_prefix_ends_before_its_successor() {
-        assert_eq!(after(b"ab"), b"ac");
-        assert_eq!(after(b"a\xff"), b"b");
-        assert_eq!(after(b"\xff"), b"");
+    fn prefix_end_is_exclusive_upper_bound() {
+        assert_eq!(prefix_end(b"ab"), b"ac");
+        assert_eq!(prefix_end(b"a\xff"), b"b");
+        assert_eq!(prefix_end(b"\xff"), b"");
     }
 }

@@ -1,10 +1,9 @@
-//! Conversions between the types of this program and the bytes that are durable or cross the wire.
+//! Conversions between in-memory types and their stored or wire encodings.
 //!
-//! Each direction is total on what this program writes; a value that cannot be read back is a
-//! [`DecodeError`], never a guess. Knows nothing of where bytes come from or go.
+//! Every value that this release writes can be read back. Decoding never guesses: unreadable input
+//! produces a [`DecodeError`]. This module performs no I/O.
 
 mod access;
-mod answer;
 mod change;
 mod command;
 mod event;
@@ -15,6 +14,7 @@ mod parts;
 pub mod peer;
 pub mod raft;
 mod report;
+mod request_outcome;
 mod row;
 mod signal;
 
@@ -26,25 +26,25 @@ pub use row::{decode_row, encode_row};
 use bytes::Buf;
 use prost::Message;
 
-/// Bytes that do not say what they should.
+/// Error returned when stored or received bytes cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    /// Not a message at all.
+    /// The bytes are not a valid message.
     #[error("malformed message: {0}")]
     Malformed(String),
-    /// A part that must be there is not.
+    /// A required field is absent.
     #[error("{0} is missing")]
     Missing(&'static str),
-    /// A value outside what this release knows.
-    #[error("{what} {value} is unknown to this release")]
+    /// A field holds a value that this release does not know.
+    #[error("{field} {value} is unknown to this release")]
     Unknown {
-        /// What kind of value.
-        what: &'static str,
-        /// The value.
+        /// Description of the field, such as "lease state".
+        field: &'static str,
+        /// The unrecognized value.
         value: String,
     },
-    /// More is said than this release understands.
-    #[error("it has fields that are unknown to this release: a newer one wrote it")]
+    /// The message has fields that this release does not know.
+    #[error("the message has unknown fields and was probably written by a newer release")]
     UnknownFields,
 }
 
@@ -60,11 +60,12 @@ impl From<DecodeError> for std::io::Error {
     }
 }
 
-/// The message of durable bytes, if this release understands all of it: what a decoder passes over would be lost, and a
-/// replica that lost it would go on otherwise than the others.
+/// Decodes a stored message, rejecting any message that has unknown fields.
 ///
-/// As few bytes as possible say a message, and whoever writes one uses no more. So what is left over was not understood.
-pub fn read_whole<M: Message + Default>(bytes: impl Buf) -> Result<M, DecodeError> {
+/// Protobuf decoders skip unknown fields, and a replica that dropped such data would diverge from
+/// the other replicas. Writers always use the minimal encoding, so a difference between the input
+/// length and the re-encoded length reveals skipped fields.
+pub fn decode_strict<M: Message + Default>(bytes: impl Buf) -> Result<M, DecodeError> {
     let length = bytes.remaining();
     let message = M::decode(bytes)?;
     match message.encoded_len() == length {
@@ -73,7 +74,7 @@ pub fn read_whole<M: Message + Default>(bytes: impl Buf) -> Result<M, DecodeErro
     }
 }
 
-/// The part, or an error that names it.
-pub(crate) fn required<T>(part: Option<T>, name: &'static str) -> Result<T, DecodeError> {
-    part.ok_or(DecodeError::Missing(name))
+/// Unwraps a required field, or returns an error that names the field.
+pub(crate) fn required<T>(value: Option<T>, name: &'static str) -> Result<T, DecodeError> {
+    value.ok_or(DecodeError::Missing(name))
 }

@@ -1,10 +1,11 @@
-//! What is kept of the operations on whole stacks: actions and their ends, snapshots, stacks that are gone.
+//! Encoding of stack-level records: actions and their results, snapshots, deleted stacks and audit
+//! records.
 
 use anneal_proto::log::v1 as proto;
 use anneal_statemachine::{
     command::StackAction,
     id::Revision,
-    row::{AskedRow, End, GoneRow, LastAction, Snapshot},
+    row::{AuditRow, DeletedStackRow, LastAction, Snapshot, StackActionResult},
 };
 
 use super::{DecodeError, parts};
@@ -30,39 +31,37 @@ pub(super) fn action(action: Option<StackAction>) -> i32 {
 
 pub(super) fn read_action(value: i32) -> Result<Option<StackAction>, DecodeError> {
     use proto::StackAction as From;
-    Ok(
-        match parts::read_enum::<From>(value, "action of a stack")? {
-            From::Unspecified => None,
-            From::Create => Some(StackAction::Create),
-            From::Update => Some(StackAction::Update),
-            From::Delete => Some(StackAction::Delete),
-            From::Rollback => Some(StackAction::Rollback),
-            From::Check => Some(StackAction::Check),
-            From::Suspend => Some(StackAction::Suspend),
-            From::Resume => Some(StackAction::Resume),
-            From::Adopt => Some(StackAction::Adopt),
-            From::Restore => Some(StackAction::Restore),
-            From::Expand => Some(StackAction::Expand),
-            From::Snapshot => Some(StackAction::Snapshot),
-        },
-    )
+    Ok(match parts::read_enum::<From>(value, "stack action")? {
+        From::Unspecified => None,
+        From::Create => Some(StackAction::Create),
+        From::Update => Some(StackAction::Update),
+        From::Delete => Some(StackAction::Delete),
+        From::Rollback => Some(StackAction::Rollback),
+        From::Check => Some(StackAction::Check),
+        From::Suspend => Some(StackAction::Suspend),
+        From::Resume => Some(StackAction::Resume),
+        From::Adopt => Some(StackAction::Adopt),
+        From::Restore => Some(StackAction::Restore),
+        From::Expand => Some(StackAction::Expand),
+        From::Snapshot => Some(StackAction::Snapshot),
+    })
 }
 
-pub(super) fn end(end: Option<End>) -> i32 {
+pub(super) fn action_result(end: Option<StackActionResult>) -> i32 {
     let end = match end {
         None => proto::End::None,
-        Some(End::Complete) => proto::End::Complete,
-        Some(End::Failed) => proto::End::Failed,
+        Some(StackActionResult::Complete) => proto::End::Complete,
+        Some(StackActionResult::Failed) => proto::End::Failed,
     };
     end.into()
 }
 
-pub(super) fn read_end(value: i32) -> Result<Option<End>, DecodeError> {
+pub(super) fn read_action_result(value: i32) -> Result<Option<StackActionResult>, DecodeError> {
     Ok(
-        match parts::read_enum::<proto::End>(value, "end of an action")? {
+        match parts::read_enum::<proto::End>(value, "stack action result")? {
             proto::End::None => None,
-            proto::End::Complete => Some(End::Complete),
-            proto::End::Failed => Some(End::Failed),
+            proto::End::Complete => Some(StackActionResult::Complete),
+            proto::End::Failed => Some(StackActionResult::Failed),
         },
     )
 }
@@ -71,7 +70,7 @@ pub(super) fn last_action(last: &LastAction) -> proto::LastAction {
     proto::LastAction {
         action: action(Some(last.action)),
         since: last.since,
-        end: end(last.end),
+        end: action_result(last.result),
         wall_ms: last.wall_ms,
     }
 }
@@ -81,7 +80,7 @@ pub(super) fn read_last_action(last: proto::LastAction) -> Result<LastAction, De
     Ok(LastAction {
         action: action.ok_or(DecodeError::Missing("the action of a stack"))?,
         since: last.since,
-        end: read_end(last.end)?,
+        result: read_action_result(last.end)?,
         wall_ms: last.wall_ms,
     })
 }
@@ -104,7 +103,7 @@ pub(super) fn read_snapshot(snapshot: proto::Snapshot) -> Result<Snapshot, Decod
     })
 }
 
-pub(super) fn gone(row: &GoneRow) -> proto::GoneRow {
+pub(super) fn deleted_stack(row: &DeletedStackRow) -> proto::GoneRow {
     proto::GoneRow {
         namespace: parts::text(&row.namespace),
         name: parts::text(&row.name),
@@ -115,8 +114,8 @@ pub(super) fn gone(row: &GoneRow) -> proto::GoneRow {
     }
 }
 
-pub(super) fn read_gone(row: proto::GoneRow) -> GoneRow {
-    GoneRow {
+pub(super) fn read_deleted_stack(row: proto::GoneRow) -> DeletedStackRow {
+    DeletedStackRow {
         namespace: row.namespace.into(),
         name: row.name.into(),
         revision: Revision(row.revision),
@@ -126,24 +125,24 @@ pub(super) fn read_gone(row: proto::GoneRow) -> GoneRow {
     }
 }
 
-pub(super) fn asked(row: &AskedRow) -> proto::AskedRow {
+pub(super) fn audit_record(row: &AuditRow) -> proto::AskedRow {
     proto::AskedRow {
         wall_ms: row.wall_ms,
-        by: parts::text(&row.by),
+        by: parts::text(&row.caller),
         action: parts::text(&row.action),
         namespace: parts::text(&row.namespace),
         stack: parts::text(&row.stack),
-        about: parts::text(&row.about),
+        about: parts::text(&row.target),
     }
 }
 
-pub(super) fn read_asked(row: proto::AskedRow) -> AskedRow {
-    AskedRow {
+pub(super) fn read_audit_record(row: proto::AskedRow) -> AuditRow {
+    AuditRow {
         wall_ms: row.wall_ms,
-        by: row.by.into(),
+        caller: row.by.into(),
         action: row.action.into(),
         namespace: row.namespace.into(),
         stack: row.stack.into(),
-        about: row.about.into(),
+        target: row.about.into(),
     }
 }

@@ -1,10 +1,11 @@
-//! The small values that commands and rows share: digests, texts, policies, traits, options.
+//! Encoding of the small values shared by commands and rows: digests, strings, policies, type
+//! traits and options.
 
 use anneal_proto::log::v1 as proto;
 use anneal_statemachine::{
     command::{
-        DeletionPolicy, Drift, ErrorClass, Existing, Import, OnFailure, Placement, Policy,
-        Reference, ReplacementPolicy, Settings, StackOptions, TypeTraits,
+        DeletionPolicy, DriftPolicy, ErrorClass, ExistingObject, Import, OnFailure, Placement,
+        Policy, Reference, ReplacementPolicy, Settings, StackOptions, TypeTraits,
     },
     digest::Digest,
     id::{EngineRef, RequestId, Text},
@@ -34,8 +35,8 @@ pub(super) fn request(request: &RequestId) -> Bytes {
 
 pub(super) fn read_request(bytes: &[u8]) -> Result<RequestId, DecodeError> {
     let bytes = bytes.try_into();
-    let wrong = |_| DecodeError::Malformed("a request id is not 16 bytes".into());
-    Ok(RequestId(bytes.map_err(wrong)?))
+    let malformed = |_| DecodeError::Malformed("a request ID is not 16 bytes".into());
+    Ok(RequestId(bytes.map_err(malformed)?))
 }
 
 pub(super) fn text(text: &Text) -> String {
@@ -107,17 +108,17 @@ pub(super) fn read_reference(reference: proto::Reference) -> Reference {
     }
 }
 
-fn drift(drift: Drift) -> proto::Drift {
+fn drift(drift: DriftPolicy) -> proto::Drift {
     match drift {
-        Drift::Heal => proto::Drift::Heal,
-        Drift::Report => proto::Drift::Report,
+        DriftPolicy::Heal => proto::Drift::Heal,
+        DriftPolicy::Report => proto::Drift::Report,
     }
 }
 
-fn read_drift(value: i32) -> Result<Drift, DecodeError> {
+fn read_drift(value: i32) -> Result<DriftPolicy, DecodeError> {
     Ok(match read_enum::<proto::Drift>(value, "drift policy")? {
-        proto::Drift::Heal => Drift::Heal,
-        proto::Drift::Report => Drift::Report,
+        proto::Drift::Heal => DriftPolicy::Heal,
+        proto::Drift::Report => DriftPolicy::Report,
     })
 }
 
@@ -143,7 +144,7 @@ pub(super) fn policy(policy: &Policy) -> proto::Policy {
         hooks: signal::hooks(policy.hooks),
         no_update: policy.restricted.update,
         no_replace: policy.restricted.replace,
-        renewed: policy.renewed,
+        renewed: policy.always_update,
     }
 }
 
@@ -162,7 +163,7 @@ pub(super) fn read_policy(policy: proto::Policy) -> Result<Policy, DecodeError> 
     Ok(Policy {
         hooks: signal::read_hooks(policy.hooks)?,
         restricted: signal::read_restricted(&policy),
-        renewed: policy.renewed,
+        always_update: policy.renewed,
         deletion,
         replacement,
         protect: policy.protect,
@@ -182,12 +183,12 @@ pub(super) fn traits(traits: &TypeTraits) -> proto::TypeTraits {
         derived_id,
         honours_keys,
         fences,
-        can_look,
-        named,
+        can_probe: can_look,
+        id_is_name: named,
         cancellable,
         lag_ms,
         by_id_only,
-        made_anew,
+        replace_only: made_anew,
         outlives_engine,
         realm,
     } = *traits;
@@ -214,12 +215,12 @@ pub(super) fn read_traits(traits: Option<proto::TypeTraits>) -> TypeTraits {
         derived_id: traits.derived_id,
         honours_keys: traits.honours_keys,
         fences: traits.fences,
-        can_look: traits.can_look,
-        named: traits.named,
+        can_probe: traits.can_look,
+        id_is_name: traits.named,
         cancellable: traits.cancellable,
         lag_ms: traits.lag_ms,
         by_id_only: traits.by_id_only,
-        made_anew: traits.made_anew,
+        replace_only: traits.made_anew,
         outlives_engine: traits.outlives_engine,
         realm: traits.realm,
     }
@@ -241,15 +242,15 @@ pub(super) fn read_imports(items: Vec<proto::ImportItem>) -> Vec<Import> {
     items.into_iter().map(item).collect()
 }
 
-pub(super) fn existing(object: &Existing) -> proto::Existing {
+pub(super) fn existing(object: &ExistingObject) -> proto::Existing {
     proto::Existing {
         physical_id: text(&object.physical_id),
         private: object.private.clone(),
     }
 }
 
-pub(super) fn read_existing(object: proto::Existing) -> Existing {
-    Existing {
+pub(super) fn read_existing(object: proto::Existing) -> ExistingObject {
+    ExistingObject {
         physical_id: object.physical_id.into(),
         private: object.private,
     }
@@ -303,13 +304,13 @@ pub(super) fn settings(settings: &Settings) -> proto::Settings {
         permanent_attempts: settings.permanent_attempts,
         conflict_attempts: settings.conflict_attempts,
         items_per_entry: Some(settings.items_per_entry),
-        tells_per_entry: Some(settings.tells_per_entry),
+        tells_per_entry: Some(settings.notifications_per_entry),
     }
 }
 
 pub(super) fn read_settings(settings: Option<proto::Settings>) -> Result<Settings, DecodeError> {
     let settings = required(settings, "the settings")?;
-    let unsaid = Settings::unsaid();
+    let defaults = Settings::implicit();
     Ok(Settings {
         request_window_ms: settings.request_window_ms,
         stage_lifetime_ms: settings.stage_lifetime_ms,
@@ -320,8 +321,10 @@ pub(super) fn read_settings(settings: Option<proto::Settings>) -> Result<Setting
         quota_attempts: settings.quota_attempts,
         permanent_attempts: settings.permanent_attempts,
         conflict_attempts: settings.conflict_attempts,
-        items_per_entry: settings.items_per_entry.unwrap_or(unsaid.items_per_entry),
-        tells_per_entry: settings.tells_per_entry.unwrap_or(unsaid.tells_per_entry),
+        items_per_entry: settings.items_per_entry.unwrap_or(defaults.items_per_entry),
+        notifications_per_entry: settings
+            .tells_per_entry
+            .unwrap_or(defaults.notifications_per_entry),
     })
 }
 
@@ -347,9 +350,12 @@ pub(super) fn read_error_class(value: i32) -> Result<ErrorClass, DecodeError> {
     )
 }
 
-pub(super) fn read_enum<E: TryFrom<i32>>(value: i32, what: &'static str) -> Result<E, DecodeError> {
+pub(super) fn read_enum<E: TryFrom<i32>>(
+    value: i32,
+    field: &'static str,
+) -> Result<E, DecodeError> {
     E::try_from(value).map_err(|_| DecodeError::Unknown {
-        what,
+        field,
         value: value.to_string(),
     })
 }

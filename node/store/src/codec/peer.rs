@@ -1,6 +1,4 @@
-//! Raft's calls between members as protobuf.
-//!
-//! Knows nothing of how they are sent.
+//! Protobuf encoding of the Raft RPCs between members, independent of the transport.
 
 use anneal_proto::peer::v1 as proto;
 use openraft::raft::{
@@ -15,7 +13,7 @@ use super::{
 };
 use crate::types::TypeConfig;
 
-/// An append for the wire.
+/// Converts an `AppendEntries` request to protobuf.
 pub fn append_request(request: &AppendEntriesRequest<TypeConfig>) -> proto::AppendRequest {
     proto::AppendRequest {
         vote: Some(vote(&request.vote)),
@@ -25,12 +23,12 @@ pub fn append_request(request: &AppendEntriesRequest<TypeConfig>) -> proto::Appe
     }
 }
 
-/// An append from the wire.
+/// Converts an `AppendEntries` request from protobuf.
 pub fn read_append_request(
     request: proto::AppendRequest,
 ) -> Result<AppendEntriesRequest<TypeConfig>, DecodeError> {
     Ok(AppendEntriesRequest {
-        vote: read_vote(required(request.vote, "the vote of an append")?),
+        vote: read_vote(required(request.vote, "the vote of an append request")?),
         prev_log_id: request.previous.map(read_log_id),
         entries: request
             .entries
@@ -41,7 +39,7 @@ pub fn read_append_request(
     })
 }
 
-/// The answer to an append for the wire.
+/// Converts an `AppendEntries` response to protobuf.
 pub fn append_response(result: &StreamAppendResult<TypeConfig>) -> proto::AppendResponse {
     use proto::append_response::Result;
     proto::AppendResponse {
@@ -55,13 +53,13 @@ pub fn append_response(result: &StreamAppendResult<TypeConfig>) -> proto::Append
     }
 }
 
-/// The answer to an append from the wire.
+/// Converts an `AppendEntries` response from protobuf.
 pub fn read_append_response(
     response: proto::AppendResponse,
 ) -> Result<StreamAppendResult<TypeConfig>, DecodeError> {
     use proto::append_response::Result;
     Ok(
-        match required(response.result, "the result of an append")? {
+        match required(response.result, "the result of an append response")? {
             Result::Matched(matched) => Ok(matched.last.map(read_log_id)),
             Result::Conflict(id) => Err(StreamAppendError::Conflict(read_log_id(id))),
             Result::HigherVote(higher) => Err(StreamAppendError::HigherVote(read_vote(higher))),
@@ -69,7 +67,7 @@ pub fn read_append_response(
     )
 }
 
-/// A request for a vote for the wire.
+/// Converts a vote request to protobuf.
 pub fn vote_request(request: &VoteRequest<TypeConfig>) -> proto::VoteRequest {
     proto::VoteRequest {
         vote: Some(vote(&request.vote)),
@@ -78,18 +76,18 @@ pub fn vote_request(request: &VoteRequest<TypeConfig>) -> proto::VoteRequest {
     }
 }
 
-/// A request for a vote from the wire.
+/// Converts a vote request from protobuf.
 pub fn read_vote_request(
     request: proto::VoteRequest,
 ) -> Result<VoteRequest<TypeConfig>, DecodeError> {
     Ok(VoteRequest {
-        vote: read_vote(required(request.vote, "the vote asked for")?),
+        vote: read_vote(required(request.vote, "the vote of a vote request")?),
         last_log_id: request.last.map(read_log_id),
         leadership_transfer: request.leadership_transfer,
     })
 }
 
-/// The answer to a request for a vote for the wire.
+/// Converts a vote response to protobuf.
 pub fn vote_response(response: &VoteResponse<TypeConfig>) -> proto::VoteResponse {
     proto::VoteResponse {
         vote: Some(vote(&response.vote)),
@@ -98,18 +96,18 @@ pub fn vote_response(response: &VoteResponse<TypeConfig>) -> proto::VoteResponse
     }
 }
 
-/// The answer to a request for a vote from the wire.
+/// Converts a vote response from protobuf.
 pub fn read_vote_response(
     response: proto::VoteResponse,
 ) -> Result<VoteResponse<TypeConfig>, DecodeError> {
     Ok(VoteResponse {
-        vote: read_vote(required(response.vote, "the vote of the answer")?),
+        vote: read_vote(required(response.vote, "the vote of a vote response")?),
         vote_granted: response.granted,
         last_log_id: response.last.map(read_log_id),
     })
 }
 
-/// The call to take leadership over for the wire.
+/// Converts a leadership transfer request to protobuf.
 pub fn transfer_request(
     request: &TransferLeaderRequest<TypeConfig>,
 ) -> proto::TransferLeaderRequest {
@@ -120,7 +118,7 @@ pub fn transfer_request(
     }
 }
 
-/// The call to take leadership over from the wire.
+/// Converts a leadership transfer request from protobuf.
 pub fn read_transfer_request(
     request: proto::TransferLeaderRequest,
 ) -> Result<TransferLeaderRequest<TypeConfig>, DecodeError> {
@@ -132,7 +130,7 @@ pub fn read_transfer_request(
     ))
 }
 
-/// The answer of the member called for the wire.
+/// Converts a leadership transfer response to protobuf.
 pub fn transfer_response(
     response: &TransferLeaderResponse<TypeConfig>,
 ) -> proto::TransferLeaderResponse {
@@ -154,7 +152,7 @@ pub fn transfer_response(
     proto::TransferLeaderResponse { refusal }
 }
 
-/// The answer of the member called from the wire.
+/// Converts a leadership transfer response from protobuf.
 pub fn read_transfer_response(
     response: proto::TransferLeaderResponse,
 ) -> Result<TransferLeaderResponse<TypeConfig>, DecodeError> {
@@ -162,8 +160,8 @@ pub fn read_transfer_response(
     Ok(match response.refusal {
         None => Ok(()),
         Some(Refusal::VoteChanged(refusal)) => Err(TransferLeaderError::VoteChanged {
-            expected: read_vote(required(refusal.expected, "the vote expected")?),
-            actual: read_vote(required(refusal.found, "the vote found")?),
+            expected: read_vote(required(refusal.expected, "the expected vote")?),
+            actual: read_vote(required(refusal.found, "the actual vote")?),
         }),
         Some(Refusal::LogNotFlushed(refusal)) => Err(TransferLeaderError::LogNotFlushed {
             expected: refusal.expected.map(read_log_id),

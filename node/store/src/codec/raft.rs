@@ -1,6 +1,7 @@
-//! Log entries, votes and memberships as protobuf, and the record that a log entry is on disk.
+//! Protobuf encoding of log entries, votes and memberships, and the on-disk record format of a log
+//! entry.
 //!
-//! Knows nothing of commands: to it they are bytes.
+//! Commands are opaque bytes to this module.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,16 +11,16 @@ use bytes::Bytes;
 use openraft::vote::RaftLeaderId;
 use prost::Message;
 
-use super::{DecodeError, read_whole, required};
+use super::{DecodeError, decode_strict, required};
 use crate::types::{
     Entry, EntryPayload, LeadershipId, LogId, MemberNode, Membership, Proposal, StoredMembership,
     Vote,
 };
 
-/// Bytes of a log record before its entry: a CRC-32C.
+/// Size of the CRC-32C that precedes the entry in a log record.
 const CRC_BYTES: usize = 4;
 
-/// A log id for the wire.
+/// Converts a log ID to protobuf.
 pub fn log_id(id: &LogId) -> proto::LogId {
     proto::LogId {
         term: id.leader_id.term,
@@ -28,7 +29,7 @@ pub fn log_id(id: &LogId) -> proto::LogId {
     }
 }
 
-/// A log id from the wire.
+/// Converts a log ID from protobuf.
 pub fn read_log_id(id: proto::LogId) -> LogId {
     LogId::new(
         LeadershipId {
@@ -39,7 +40,7 @@ pub fn read_log_id(id: proto::LogId) -> LogId {
     )
 }
 
-/// A vote for the wire.
+/// Converts a vote to protobuf.
 pub fn vote(vote: &Vote) -> proto::Vote {
     proto::Vote {
         term: vote.leader_id.term,
@@ -48,7 +49,7 @@ pub fn vote(vote: &Vote) -> proto::Vote {
     }
 }
 
-/// A vote from the wire.
+/// Converts a vote from protobuf.
 pub fn read_vote(vote: proto::Vote) -> Vote {
     if vote.committed {
         Vote::new_committed(vote.term, vote.member_id)
@@ -57,22 +58,22 @@ pub fn read_vote(vote: proto::Vote) -> Vote {
     }
 }
 
-/// Who stood in which term, for the disk.
-pub fn stood(stood: &BTreeMap<u64, u64>) -> proto::Stood {
+/// Converts the vote history, a map from candidate ID to latest term, to protobuf.
+pub fn vote_history(history: &BTreeMap<u64, u64>) -> proto::Stood {
     proto::Stood {
-        last_terms: stood
+        last_terms: history
             .iter()
             .map(|(member, term)| (*member, *term))
             .collect(),
     }
 }
 
-/// Who stood in which term, from the disk.
-pub fn read_stood(stood: proto::Stood) -> BTreeMap<u64, u64> {
-    stood.last_terms.into_iter().collect()
+/// Converts the vote history from protobuf.
+pub fn read_vote_history(history: proto::Stood) -> BTreeMap<u64, u64> {
+    history.last_terms.into_iter().collect()
 }
 
-/// An entry for the wire; its command is shared, not copied.
+/// Converts a log entry to protobuf. The command bytes are shared, not copied.
 pub fn entry(entry: &Entry) -> proto::Entry {
     use proto::entry::Payload;
     let payload = match &entry.payload {
@@ -86,7 +87,7 @@ pub fn entry(entry: &Entry) -> proto::Entry {
     }
 }
 
-/// An entry from the wire.
+/// Converts a log entry from protobuf.
 pub fn read_entry(entry: proto::Entry) -> Result<Entry, DecodeError> {
     use proto::entry::Payload;
     let payload = match required(entry.payload, "the payload of a log entry")? {
@@ -98,7 +99,7 @@ pub fn read_entry(entry: proto::Entry) -> Result<Entry, DecodeError> {
     Ok(Entry { log_id, payload })
 }
 
-/// A membership for the wire.
+/// Converts a membership config to protobuf.
 pub fn membership(membership: &Membership) -> proto::Membership {
     proto::Membership {
         voter_sets: membership
@@ -119,7 +120,7 @@ pub fn membership(membership: &Membership) -> proto::Membership {
     }
 }
 
-/// A membership from the wire.
+/// Converts a membership config from protobuf.
 pub fn read_membership(membership: proto::Membership) -> Result<Membership, DecodeError> {
     let sets: Vec<BTreeSet<u64>> = membership
         .voter_sets
@@ -147,7 +148,7 @@ pub fn read_membership(membership: proto::Membership) -> Result<Membership, Deco
     Membership::new(sets, nodes).map_err(|error| DecodeError::Malformed(error.to_string()))
 }
 
-/// A stored membership for the wire.
+/// Converts a membership config and its log ID to protobuf.
 pub fn stored_membership(stored: &StoredMembership) -> proto::StoredMembership {
     proto::StoredMembership {
         id: stored.log_id().as_ref().map(log_id),
@@ -155,7 +156,7 @@ pub fn stored_membership(stored: &StoredMembership) -> proto::StoredMembership {
     }
 }
 
-/// A stored membership from the wire.
+/// Converts a membership config and its log ID from protobuf.
 pub fn read_stored_membership(
     stored: proto::StoredMembership,
 ) -> Result<StoredMembership, DecodeError> {
@@ -166,12 +167,14 @@ pub fn read_stored_membership(
     ))
 }
 
-/// What the log store keeps under an entry's index: a CRC-32C of the index and the entry, then the entry.
+/// Encodes an entry as an unencrypted log record: a CRC-32C of the index and the entry, followed by
+/// the entry.
 pub fn record(value: &Entry) -> Bytes {
     sealed_record(value, &Seals::default()).into()
 }
 
-/// The same with the entry encrypted, if there are keys. The CRC is of what is stored.
+/// Encodes an entry as a log record, encrypting the entry if `seals` has keys. The CRC covers the
+/// bytes as stored.
 pub fn sealed_record(value: &Entry, seals: &Seals) -> Vec<u8> {
     let message = entry(value);
     let index = value.log_id.index;
@@ -184,42 +187,47 @@ pub fn sealed_record(value: &Entry, seals: &Seals) -> Vec<u8> {
         bytes.resize(CRC_BYTES, 0);
         message
             .encode(&mut bytes)
-            .expect("a vector grows with the message");
+            .expect("encoding into a Vec cannot fail");
     }
     let crc = record_crc(index, &bytes[CRC_BYTES..]);
     bytes[..CRC_BYTES].copy_from_slice(&crc.to_le_bytes());
     bytes
 }
 
-/// The entry of a record, if the record is what was written under this index.
+/// Decodes an unencrypted log record, verifying that the record was written under `index`.
 pub fn read_record(index: u64, record: Bytes) -> Result<Entry, DecodeError> {
     read_sealed_record(index, record, &Seals::default())
 }
 
-/// The same, of a record that may be encrypted: no entry begins as encrypted ones do.
+/// Decodes a log record that may be encrypted. Encrypted entries are recognized by a prefix that no
+/// plaintext entry has.
 pub fn read_sealed_record(index: u64, record: Bytes, seals: &Seals) -> Result<Entry, DecodeError> {
-    let damaged = |what: &str| {
+    let corrupt = |reason: &str| {
         Err(DecodeError::Malformed(format!(
-            "log record {index} is damaged: {what}"
+            "log record {index} is corrupt: {reason}"
         )))
     };
     if record.len() < CRC_BYTES {
-        return damaged("it is cut short");
+        return corrupt("the record is truncated");
     }
-    let written = u32::from_le_bytes(record[..CRC_BYTES].try_into().expect("four bytes"));
+    let written = u32::from_le_bytes(
+        record[..CRC_BYTES]
+            .try_into()
+            .expect("the slice is four bytes long"),
+    );
     let mut body = record.slice(CRC_BYTES..);
     if record_crc(index, &body) != written {
-        return damaged("its checksum does not match");
+        return corrupt("checksum mismatch");
     }
     if is_sealed(&body) {
         drop(record);
         let opened = seals.unseal(&index.to_be_bytes(), body.into());
-        let why = |error| DecodeError::Malformed(format!("log record {index}: {error}"));
-        body = opened.map_err(why)?.into();
+        let decrypt_error = |error| DecodeError::Malformed(format!("log record {index}: {error}"));
+        body = opened.map_err(decrypt_error)?.into();
     }
-    let entry = read_entry(read_whole(body)?)?;
+    let entry = read_entry(decode_strict(body)?)?;
     if entry.log_id.index != index {
-        return damaged("it carries another index");
+        return corrupt("the entry has a different index");
     }
     Ok(entry)
 }
@@ -248,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_reads_back_as_the_entry_that_was_written() {
+    fn log_record_round_trips() {
         let nodes = BTreeMap::from([
             (
                 1,
@@ -281,20 +289,20 @@ mod tests {
     }
 
     #[test]
-    fn a_flipped_bit_anywhere_in_a_record_is_found() {
+    fn flipped_bit_anywhere_in_record_is_detected() {
         let good = record(&normal(7, b"command"));
         for position in 0..good.len() {
             let mut bad = good.to_vec();
             bad[position] ^= 0x10;
             assert!(
                 read_record(7, bad.into()).is_err(),
-                "byte {position} flipped unnoticed"
+                "bit flip in byte {position} was not detected"
             );
         }
     }
 
     #[test]
-    fn a_record_under_another_index_is_refused() {
+    fn record_read_under_wrong_index_is_rejected() {
         assert!(read_record(8, record(&normal(7, b"command"))).is_err());
     }
 }

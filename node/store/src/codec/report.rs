@@ -1,17 +1,17 @@
-//! What engines tell: results of actions, and differences seen by observation.
+//! Encoding of engine reports: action results and drift observations.
 
 use anneal_proto::log::v1::{self as proto, looked, observed, report};
 use anneal_statemachine::{
     command::{
-        ActionResult, Done, Failure, IdScope, Input, Left, Looked, ObserveItem, ReportItem,
-        ReportedScope, Seen, Value, Waits,
+        ActionResult, DriftObservation, Failure, IdScope, Input, ObserveItem, PartialObject,
+        ProbeResult, ReportItem, ReportedObject, ReportedScope, SignalWait, Value,
     },
     id::{InstanceId, Token},
 };
 
 use super::{DecodeError, parts, required};
 
-/// The result of an action, for the wire.
+/// Converts an action result to protobuf.
 pub fn report(item: &ReportItem) -> proto::Report {
     let holder = item.id_scope.unscoped_holder;
     proto::Report {
@@ -31,13 +31,15 @@ pub fn report(item: &ReportItem) -> proto::Report {
             }
         ),
         along: match &item.result {
-            ActionResult::NeedsReplace { along, .. } => along.iter().map(|id| id.0).collect(),
+            ActionResult::NeedsReplace { cascade: along, .. } => {
+                along.iter().map(|id| id.0).collect()
+            }
             _ => Vec::new(),
         },
     }
 }
 
-/// The result of an action, from the wire.
+/// Converts an action result from protobuf.
 pub fn read_report(item: proto::Report) -> Result<ReportItem, DecodeError> {
     let holder_scope = item.unscoped_holder_scope;
     let holder = InstanceId(item.unscoped_holder);
@@ -58,7 +60,7 @@ pub fn read_report(item: proto::Report) -> Result<ReportItem, DecodeError> {
     })
 }
 
-/// The default scope encodes to nothing, so that unscoped reports and rows keep their bytes.
+/// Omits the default scope, so that the encoding of unscoped reports and rows is unchanged.
 pub(super) fn id_scope(scope: IdScope) -> Option<proto::IdScope> {
     let IdScope { location, account } = scope;
     scope
@@ -74,30 +76,32 @@ pub(super) fn read_id_scope(scope: Option<proto::IdScope>) -> IdScope {
 fn result(result: &ActionResult) -> report::Result {
     use report::Result;
     match result {
-        ActionResult::Done(value) => Result::Done(done(value)),
-        ActionResult::NeedsReplace { because, .. } => Result::NeedsReplace(parts::text(because)),
+        ActionResult::Done(value) => Result::Done(reported_object(value)),
+        ActionResult::NeedsReplace {
+            reason: because, ..
+        } => Result::NeedsReplace(parts::text(because)),
         ActionResult::Declined { reason } => Result::Declined(parts::text(reason)),
         ActionResult::Failed(failure) => Result::Failed(proto::Failure {
             class: parts::error_class(failure.class),
             before_effect: failure.before_effect,
-            left_something: failure.left_something,
+            left_something: failure.partially_applied,
             message: parts::text(&failure.message),
             retry_after_ms: failure.retry_after_ms,
             physical_id: parts::optional_text(&failure.physical_id),
-            left: failure.left.as_deref().map(|left| proto::Left {
+            left: failure.partial_object.as_deref().map(|left| proto::Left {
                 values: left.values.iter().map(value).collect(),
                 private: left.private.clone(),
             }),
         }),
-        ActionResult::NoVerdict {
+        ActionResult::Indeterminate {
             message,
             physical_id,
         } => Result::NoVerdict(proto::NoVerdict {
             message: parts::text(message),
             physical_id: parts::optional_text(physical_id),
         }),
-        ActionResult::Looked(found) => Result::Looked(proto::Looked {
-            found: Some(looked(found)),
+        ActionResult::Probed(found) => Result::Looked(proto::Looked {
+            found: Some(probe_result(found)),
         }),
         ActionResult::Gone => Result::Gone(proto::Nothing {}),
         ActionResult::Conflict {
@@ -120,11 +124,11 @@ fn read_result(
 ) -> Result<ActionResult, DecodeError> {
     use report::Result as From;
     Ok(match result {
-        From::Done(done) => ActionResult::Done(read_done(done)?),
+        From::Done(done) => ActionResult::Done(read_reported_object(done)?),
         From::NeedsReplace(because) => ActionResult::NeedsReplace {
-            because: because.into(),
+            reason: because.into(),
             may_share_name,
-            along: along.into_iter().map(InstanceId).collect(),
+            cascade: along.into_iter().map(InstanceId).collect(),
         },
         From::Declined(reason) => ActionResult::Declined {
             reason: reason.into(),
@@ -132,22 +136,23 @@ fn read_result(
         From::Failed(failure) => ActionResult::Failed(Failure {
             class: parts::read_error_class(failure.class)?,
             before_effect: failure.before_effect,
-            left_something: failure.left_something,
+            partially_applied: failure.left_something,
             message: failure.message.into(),
             retry_after_ms: failure.retry_after_ms,
             physical_id: parts::read_optional_text(failure.physical_id),
-            left: failure.left.map(read_left).transpose()?,
+            partial_object: failure.left.map(read_partial_object).transpose()?,
         }),
         From::NoVerdict(proto::NoVerdict {
             message,
             physical_id,
-        }) => ActionResult::NoVerdict {
+        }) => ActionResult::Indeterminate {
             message: message.into(),
             physical_id: parts::read_optional_text(physical_id),
         },
-        From::Looked(looked) => {
-            ActionResult::Looked(read_looked(required(looked.found, "what a look found")?)?)
-        }
+        From::Looked(looked) => ActionResult::Probed(read_probe_result(required(
+            looked.found,
+            "the result of a probe",
+        )?)?),
         From::Gone(proto::Nothing {}) => ActionResult::Gone,
         From::Conflict(proto::Conflict {
             message,
@@ -162,29 +167,29 @@ fn read_result(
     })
 }
 
-fn looked(found: &Looked) -> looked::Found {
+fn probe_result(found: &ProbeResult) -> looked::Found {
     use looked::Found;
     match found {
-        Looked::Absent => Found::Absent(proto::Nothing {}),
-        Looked::AsAimed(found) => Found::AsAimed(done(found)),
-        Looked::Otherwise(found) => Found::Otherwise(done(found)),
-        Looked::CannotLook { message } => Found::CannotLook(parts::text(message)),
+        ProbeResult::Absent => Found::Absent(proto::Nothing {}),
+        ProbeResult::MatchesTarget(found) => Found::AsAimed(reported_object(found)),
+        ProbeResult::Differs(found) => Found::Otherwise(reported_object(found)),
+        ProbeResult::Inconclusive { message } => Found::CannotLook(parts::text(message)),
     }
 }
 
-fn read_looked(found: looked::Found) -> Result<Looked, DecodeError> {
+fn read_probe_result(found: looked::Found) -> Result<ProbeResult, DecodeError> {
     use looked::Found;
     Ok(match found {
-        Found::Absent(proto::Nothing {}) => Looked::Absent,
-        Found::AsAimed(found) => Looked::AsAimed(read_done(found)?),
-        Found::Otherwise(found) => Looked::Otherwise(read_done(found)?),
-        Found::CannotLook(message) => Looked::CannotLook {
+        Found::Absent(proto::Nothing {}) => ProbeResult::Absent,
+        Found::AsAimed(found) => ProbeResult::MatchesTarget(read_reported_object(found)?),
+        Found::Otherwise(found) => ProbeResult::Differs(read_reported_object(found)?),
+        Found::CannotLook(message) => ProbeResult::Inconclusive {
             message: message.into(),
         },
     })
 }
 
-fn done(done: &Done) -> proto::Done {
+fn reported_object(done: &ReportedObject) -> proto::Done {
     proto::Done {
         physical_id: parts::optional_text(&done.physical_id),
         values: done.values.iter().map(value).collect(),
@@ -201,13 +206,13 @@ fn done(done: &Done) -> proto::Done {
             .collect(),
         unhealthy: done.unhealthy,
         remark: parts::optional_text(&done.remark),
-        waits: done.waits.map(|waits| proto::Waits {
-            longest_ms: waits.longest_ms,
+        waits: done.signal_wait.map(|waits| proto::Waits {
+            longest_ms: waits.timeout_ms,
         }),
     }
 }
 
-fn read_done(done: proto::Done) -> Result<Done, DecodeError> {
+fn read_reported_object(done: proto::Done) -> Result<ReportedObject, DecodeError> {
     let input = |input: proto::Input| {
         Ok(Input {
             resource: input.resource.into(),
@@ -215,7 +220,7 @@ fn read_done(done: proto::Done) -> Result<Done, DecodeError> {
             digest: parts::read_digest(&input.digest)?,
         })
     };
-    Ok(Done {
+    Ok(ReportedObject {
         physical_id: parts::read_optional_text(done.physical_id),
         values: done
             .values
@@ -231,15 +236,15 @@ fn read_done(done: proto::Done) -> Result<Done, DecodeError> {
             .collect::<Result<_, DecodeError>>()?,
         unhealthy: done.unhealthy,
         remark: parts::read_optional_text(done.remark),
-        waits: done.waits.map(|waits| Waits {
-            longest_ms: waits.longest_ms,
+        signal_wait: done.waits.map(|waits| SignalWait {
+            timeout_ms: waits.longest_ms,
         }),
     })
 }
 
-fn read_left(left: proto::Left) -> Result<Box<Left>, DecodeError> {
+fn read_partial_object(left: proto::Left) -> Result<Box<PartialObject>, DecodeError> {
     let values: Result<_, _> = left.values.into_iter().map(read_value).collect();
-    Ok(Box::new(Left {
+    Ok(Box::new(PartialObject {
         values: values?,
         private: left.private,
     }))
@@ -263,14 +268,14 @@ fn read_value(value: proto::Value) -> Result<Value, DecodeError> {
     })
 }
 
-/// What observation saw, for the wire.
+/// Converts a drift observation to protobuf.
 pub fn observed(item: &ObserveItem) -> proto::Observed {
     use observed::Seen as To;
-    let seen = match &item.seen {
-        Seen::Same => To::Same(proto::Nothing {}),
-        Seen::Vanished => To::Vanished(proto::Nothing {}),
-        Seen::Changed { difference } => To::Changed(parts::text(difference)),
-        Seen::Unhealthy { message } => To::Unhealthy(parts::text(message)),
+    let seen = match &item.observation {
+        DriftObservation::InSync => To::Same(proto::Nothing {}),
+        DriftObservation::Vanished => To::Vanished(proto::Nothing {}),
+        DriftObservation::Changed { difference } => To::Changed(parts::text(difference)),
+        DriftObservation::Unhealthy { message } => To::Unhealthy(parts::text(message)),
     };
     proto::Observed {
         instance: item.instance.0,
@@ -279,22 +284,22 @@ pub fn observed(item: &ObserveItem) -> proto::Observed {
     }
 }
 
-/// What observation saw, from the wire.
+/// Converts a drift observation from protobuf.
 pub fn read_observed(item: proto::Observed) -> Result<ObserveItem, DecodeError> {
     use observed::Seen as From;
-    let seen = match required(item.seen, "what was seen")? {
-        From::Same(proto::Nothing {}) => Seen::Same,
-        From::Vanished(proto::Nothing {}) => Seen::Vanished,
-        From::Changed(difference) => Seen::Changed {
+    let seen = match required(item.seen, "the result of a drift observation")? {
+        From::Same(proto::Nothing {}) => DriftObservation::InSync,
+        From::Vanished(proto::Nothing {}) => DriftObservation::Vanished,
+        From::Changed(difference) => DriftObservation::Changed {
             difference: difference.into(),
         },
-        From::Unhealthy(message) => Seen::Unhealthy {
+        From::Unhealthy(message) => DriftObservation::Unhealthy {
             message: message.into(),
         },
     };
     Ok(ObserveItem {
         instance: InstanceId(item.instance),
         last_change: item.last_change,
-        seen,
+        observation: seen,
     })
 }

@@ -1,6 +1,6 @@
-//! Rows: the state machine's own, and the bytes that are stored under their keys.
+//! Conversions between state machine rows and their stored bytes.
 //!
-//! Which message a row's bytes are follows from its key alone.
+//! The row key alone determines the protobuf message type of the value.
 
 use anneal_proto::log::v1 as proto;
 use anneal_statemachine::{
@@ -8,18 +8,19 @@ use anneal_statemachine::{
     id::{InstanceId, ResourceId, Revision, StackId, Token},
     row::{
         AttributeRow, ClusterRow, Deadline, DefinitionRow, DesiredRow, EngineRow, LeaseState,
-        Pending, Predecessor, ResourceRow, RevisionRow, RowKey, RowValue, StackRow, StageRow,
-        StagedRow, Stop, Telling, TombstoneRow, TroubleRow, Unsettling,
+        PendingStep, Predecessor, ResourceRow, RetryRow, RevisionRow, RowKey, RowValue,
+        SettleCursor, StackRow, StageRow, StagedRow, StopReason, TombstoneRow, UnsettleCursor,
     },
 };
 use bytes::Bytes;
 use prost::Message;
 
 use super::{
-    DecodeError, access, answer, instance, operation, parts, read_whole, required, signal,
+    DecodeError, access, decode_strict, instance, operation, parts, request_outcome, required,
+    signal,
 };
 
-/// The bytes of a row.
+/// Encodes a row value for storage.
 pub fn encode_row(value: &RowValue) -> Bytes {
     let bytes = match value {
         RowValue::Cluster(row) => cluster(row).encode_to_vec(),
@@ -33,12 +34,12 @@ pub fn encode_row(value: &RowValue) -> Bytes {
         | RowValue::Type(bytes) => {
             return bytes.clone();
         }
-        RowValue::Trouble(row) => trouble(row).encode_to_vec(),
+        RowValue::Retry(row) => retry_state(row).encode_to_vec(),
         RowValue::Definition(row) => definition(row).encode_to_vec(),
         RowValue::Engine(row) => engine(row).encode_to_vec(),
-        RowValue::Request(outcome) => answer::answer(outcome).encode_to_vec(),
+        RowValue::Request(outcome) => request_outcome::encode_outcome(outcome).encode_to_vec(),
         RowValue::Revision(row) => revision(row).encode_to_vec(),
-        RowValue::Past(row) => proto::PastRow {
+        RowValue::Undo(row) => proto::PastRow {
             desired: row.as_deref().map(desired),
         }
         .encode_to_vec(),
@@ -48,60 +49,66 @@ pub fn encode_row(value: &RowValue) -> Bytes {
         RowValue::Token(token) => access::token(token).encode_to_vec(),
         RowValue::RevokedCertificate(certificate) => access::revoked(certificate).encode_to_vec(),
         RowValue::Signal(row) => signal::signal(row).encode_to_vec(),
-        RowValue::Gone(row) => operation::gone(row).encode_to_vec(),
-        RowValue::Asked(row) => operation::asked(row).encode_to_vec(),
+        RowValue::DeletedStack(row) => operation::deleted_stack(row).encode_to_vec(),
+        RowValue::Audit(row) => operation::audit_record(row).encode_to_vec(),
     };
     bytes.into()
 }
 
-/// The row of a key.
+/// Decodes the row value stored under `key`.
 pub fn decode_row(key: &RowKey, bytes: Bytes) -> Result<RowValue, DecodeError> {
     Ok(match key {
-        RowKey::Cluster => RowValue::Cluster(read_cluster(read_whole(bytes)?)?),
-        RowKey::Stack(_) => RowValue::Stack(read_stack(read_whole(bytes)?)?.into()),
-        RowKey::Resource(_) => RowValue::Resource(read_resource(read_whole(bytes)?)?.into()),
+        RowKey::Cluster => RowValue::Cluster(read_cluster(decode_strict(bytes)?)?),
+        RowKey::Stack(_) => RowValue::Stack(read_stack(decode_strict(bytes)?)?.into()),
+        RowKey::Resource(_) => RowValue::Resource(read_resource(decode_strict(bytes)?)?.into()),
         RowKey::Instance(_) => {
-            RowValue::Instance(instance::read_instance(read_whole(bytes)?)?.into())
+            RowValue::Instance(instance::read_instance(decode_strict(bytes)?)?.into())
         }
-        RowKey::Attribute(..) => RowValue::Attribute(read_attribute(read_whole(bytes)?)?),
+        RowKey::Attribute(..) => RowValue::Attribute(read_attribute(decode_strict(bytes)?)?),
         RowKey::Private(_) => RowValue::Private(bytes),
         RowKey::Properties(_) => RowValue::Properties(bytes),
-        RowKey::Trouble(_) => RowValue::Trouble(read_trouble(read_whole(bytes)?)?),
-        RowKey::Definition(_) => RowValue::Definition(read_definition(read_whole(bytes)?)),
+        RowKey::Retry(_) => RowValue::Retry(read_retry_state(decode_strict(bytes)?)?),
+        RowKey::Definition(_) => RowValue::Definition(read_definition(decode_strict(bytes)?)),
         RowKey::Blob(_) => RowValue::Blob(bytes),
-        RowKey::Engine(_) => RowValue::Engine(read_engine(read_whole(bytes)?)?.into()),
-        RowKey::Request(_) => RowValue::Request(answer::read_answer(read_whole(bytes)?)?),
-        RowKey::Revision(..) => RowValue::Revision(read_revision(read_whole(bytes)?)?.into()),
-        RowKey::Past(..) => {
-            let row: proto::PastRow = read_whole(bytes)?;
-            RowValue::Past(row.desired.map(read_desired).transpose()?.map(Box::new))
+        RowKey::Engine(_) => RowValue::Engine(read_engine(decode_strict(bytes)?)?.into()),
+        RowKey::Request(_) => {
+            RowValue::Request(request_outcome::read_outcome(decode_strict(bytes)?)?)
         }
-        RowKey::Stage(_) => RowValue::Stage(read_stage(&read_whole(bytes)?)),
-        RowKey::Staged(..) => RowValue::Staged(read_staged(read_whole(bytes)?)?),
-        RowKey::Tombstone(_) => RowValue::Tombstone(read_tombstone(read_whole(bytes)?)?.into()),
-        RowKey::Token(_) => RowValue::Token(access::read_token(read_whole(bytes)?)?.into()),
+        RowKey::Revision(..) => RowValue::Revision(read_revision(decode_strict(bytes)?)?.into()),
+        RowKey::Undo(..) => {
+            let row: proto::PastRow = decode_strict(bytes)?;
+            RowValue::Undo(row.desired.map(read_desired).transpose()?.map(Box::new))
+        }
+        RowKey::Stage(_) => RowValue::Stage(read_stage(&decode_strict(bytes)?)),
+        RowKey::Staged(..) => RowValue::Staged(read_staged(decode_strict(bytes)?)?),
+        RowKey::Tombstone(_) => RowValue::Tombstone(read_tombstone(decode_strict(bytes)?)?.into()),
+        RowKey::Token(_) => RowValue::Token(access::read_token(decode_strict(bytes)?)?.into()),
         RowKey::RevokedCertificate(_) => {
-            RowValue::RevokedCertificate(access::read_revoked(read_whole(bytes)?)?.into())
+            RowValue::RevokedCertificate(access::read_revoked(decode_strict(bytes)?)?.into())
         }
-        RowKey::Signal(..) => RowValue::Signal(signal::read_signal(read_whole(bytes)?)),
-        RowKey::Gone(_) => RowValue::Gone(operation::read_gone(read_whole(bytes)?).into()),
+        RowKey::Signal(..) => RowValue::Signal(signal::read_signal(decode_strict(bytes)?)),
+        RowKey::DeletedStack(_) => {
+            RowValue::DeletedStack(operation::read_deleted_stack(decode_strict(bytes)?).into())
+        }
         RowKey::Type(_) => RowValue::Type(bytes),
-        RowKey::Asked(_) => RowValue::Asked(operation::read_asked(read_whole(bytes)?).into()),
+        RowKey::Audit(_) => {
+            RowValue::Audit(operation::read_audit_record(decode_strict(bytes)?).into())
+        }
     })
 }
 
 fn cluster(row: &ClusterRow) -> proto::ClusterRow {
     let mut settings = parts::settings(&row.settings);
-    // At level 0 rows are written as the first release does, which left out what it took for usual.
+    // At feature level 0, match the encoding of the first release, which omitted default values.
     if row.feature_level == 0 {
-        let unsaid = Settings::unsaid();
-        let said = |value: &u32, unsaid: u32| *value != unsaid;
+        let defaults = Settings::implicit();
+        let differs = |value: &u32, defaults: u32| *value != defaults;
         settings.items_per_entry = settings
             .items_per_entry
-            .filter(|value| said(value, unsaid.items_per_entry));
+            .filter(|value| differs(value, defaults.items_per_entry));
         settings.tells_per_entry = settings
             .tells_per_entry
-            .filter(|value| said(value, unsaid.tells_per_entry));
+            .filter(|value| differs(value, defaults.notifications_per_entry));
     }
     proto::ClusterRow {
         last_resource: row.last_resource,
@@ -134,14 +141,14 @@ fn stack(row: &StackRow) -> proto::StackRow {
     use proto::stack_row::Deadline as To;
     let stop = match row.stop {
         None => proto::Stop::None,
-        Some(Stop::Halted) => proto::Stop::Halted,
-        Some(Stop::TimedOut) => proto::Stop::TimedOut,
-        Some(Stop::RollbackDue) => proto::Stop::RollbackDue,
+        Some(StopReason::Halted) => proto::Stop::Halted,
+        Some(StopReason::TimedOut) => proto::Stop::TimedOut,
+        Some(StopReason::RollbackDue) => proto::Stop::RollbackDue,
     };
     proto::StackRow {
         namespace: parts::text(&row.namespace),
         name: parts::text(&row.name),
-        named: row.named,
+        named: row.owns_name,
         revision: row.revision.0,
         settled_revision: row.settled_revision.0,
         options: Some(parts::options(&row.options)),
@@ -154,14 +161,14 @@ fn stack(row: &StackRow) -> proto::StackRow {
         rolling_back: row.rolling_back,
         deadline: row.deadline.map(|deadline| match deadline {
             Deadline::At(ms) => To::DeadlineAtMs(ms),
-            Deadline::Left(ms) => To::DeadlineLeftMs(ms),
+            Deadline::Remaining(ms) => To::DeadlineLeftMs(ms),
         }),
         events_from: row.events_from,
         queue: row.queue.iter().map(pending).collect(),
         created_wall_ms: row.created_wall_ms,
         revised_wall_ms: row.revised_wall_ms,
         telling: row
-            .telling
+            .settling
             .iter()
             .map(|telling| proto::Telling {
                 resource: telling.resource.0,
@@ -185,16 +192,16 @@ fn stack(row: &StackRow) -> proto::StackRow {
 
 fn read_stack(row: proto::StackRow) -> Result<StackRow, DecodeError> {
     use proto::stack_row::Deadline as From;
-    let stop = match parts::read_enum::<proto::Stop>(row.stop, "reason to stop")? {
+    let stop = match parts::read_enum::<proto::Stop>(row.stop, "stop reason")? {
         proto::Stop::None => None,
-        proto::Stop::Halted => Some(Stop::Halted),
-        proto::Stop::TimedOut => Some(Stop::TimedOut),
-        proto::Stop::RollbackDue => Some(Stop::RollbackDue),
+        proto::Stop::Halted => Some(StopReason::Halted),
+        proto::Stop::TimedOut => Some(StopReason::TimedOut),
+        proto::Stop::RollbackDue => Some(StopReason::RollbackDue),
     };
     Ok(StackRow {
         namespace: row.namespace.into(),
         name: row.name.into(),
-        named: row.named,
+        owns_name: row.named,
         revision: Revision(row.revision),
         settled_revision: Revision(row.settled_revision),
         options: parts::read_options(required(row.options, "the options of a stack")?)?,
@@ -207,7 +214,7 @@ fn read_stack(row: proto::StackRow) -> Result<StackRow, DecodeError> {
         rolling_back: row.rolling_back,
         deadline: row.deadline.map(|deadline| match deadline {
             From::DeadlineAtMs(ms) => Deadline::At(ms),
-            From::DeadlineLeftMs(ms) => Deadline::Left(ms),
+            From::DeadlineLeftMs(ms) => Deadline::Remaining(ms),
         }),
         events_from: row.events_from,
         queue: row
@@ -217,10 +224,10 @@ fn read_stack(row: proto::StackRow) -> Result<StackRow, DecodeError> {
             .collect::<Result<_, _>>()?,
         created_wall_ms: row.created_wall_ms,
         revised_wall_ms: row.revised_wall_ms,
-        telling: row
+        settling: row
             .telling
             .iter()
-            .map(|telling| Telling {
+            .map(|telling| SettleCursor {
                 resource: ResourceId(telling.resource),
                 through: ResourceId(telling.through),
             })
@@ -228,7 +235,7 @@ fn read_stack(row: proto::StackRow) -> Result<StackRow, DecodeError> {
         unsettling: row
             .unsettling
             .iter()
-            .map(|unsettling| Unsettling {
+            .map(|unsettling| UnsettleCursor {
                 resource: ResourceId(unsettling.resource),
                 after: ResourceId(unsettling.after),
                 through: ResourceId(unsettling.through),
@@ -247,38 +254,38 @@ fn read_stack(row: proto::StackRow) -> Result<StackRow, DecodeError> {
     })
 }
 
-fn pending(pending: &Pending) -> proto::Pending {
+fn pending(pending: &PendingStep) -> proto::Pending {
     use proto::pending::Step;
     let step = match pending {
-        Pending::Switch { stage, revision } => Step::Switch(proto::SwitchStaged {
+        PendingStep::ApplyStage { stage, revision } => Step::Switch(proto::SwitchStaged {
             stage: parts::request(stage),
             revision: revision.0,
         }),
-        Pending::Clear { revision, after } => Step::Clear(proto::ClearStack {
+        PendingStep::RemoveAll { revision, after } => Step::Clear(proto::ClearStack {
             revision: revision.0,
             after: parts::optional_text(after),
         }),
-        Pending::Forgive => Step::Forgive(proto::Nothing {}),
-        Pending::Import(items) => Step::Import(proto::ImportObjects {
+        PendingStep::ResetFailures => Step::Forgive(proto::Nothing {}),
+        PendingStep::Import(items) => Step::Import(proto::ImportObjects {
             items: parts::imports(items),
         }),
     };
     proto::Pending { step: Some(step) }
 }
 
-fn read_pending(pending: proto::Pending) -> Result<Pending, DecodeError> {
+fn read_pending(pending: proto::Pending) -> Result<PendingStep, DecodeError> {
     use proto::pending::Step;
     Ok(match required(pending.step, "the step of a change")? {
-        Step::Switch(switch) => Pending::Switch {
+        Step::Switch(switch) => PendingStep::ApplyStage {
             stage: parts::read_request(&switch.stage)?,
             revision: Revision(switch.revision),
         },
-        Step::Clear(clear) => Pending::Clear {
+        Step::Clear(clear) => PendingStep::RemoveAll {
             revision: Revision(clear.revision),
             after: parts::read_optional_text(clear.after),
         },
-        Step::Forgive(proto::Nothing {}) => Pending::Forgive,
-        Step::Import(import) => Pending::Import(parts::read_imports(import.items)),
+        Step::Forgive(proto::Nothing {}) => PendingStep::ResetFailures,
+        Step::Import(import) => PendingStep::Import(parts::read_imports(import.items)),
     })
 }
 
@@ -329,7 +336,7 @@ fn predecessor(row: &Predecessor) -> proto::Predecessor {
         definition: parts::digest(&row.definition),
         traits: Some(parts::traits(&row.traits)),
         failure: parts::optional_text(&row.failure),
-        put_back: row.put_back_after,
+        put_back: row.fallback_after,
     }
 }
 
@@ -338,7 +345,7 @@ fn read_predecessor(row: proto::Predecessor) -> Result<Predecessor, DecodeError>
         definition: parts::read_digest(&row.definition)?,
         traits: parts::read_traits(row.traits),
         failure: parts::read_optional_text(row.failure),
-        put_back_after: row.put_back,
+        fallback_after: row.put_back,
     })
 }
 
@@ -386,7 +393,7 @@ fn read_attribute(row: proto::AttributeRow) -> Result<AttributeRow, DecodeError>
     })
 }
 
-fn trouble(row: &TroubleRow) -> proto::TroubleRow {
+fn retry_state(row: &RetryRow) -> proto::TroubleRow {
     proto::TroubleRow {
         attempts: row.attempts,
         class: parts::error_class(row.class),
@@ -397,8 +404,8 @@ fn trouble(row: &TroubleRow) -> proto::TroubleRow {
     }
 }
 
-fn read_trouble(row: proto::TroubleRow) -> Result<TroubleRow, DecodeError> {
-    Ok(TroubleRow {
+fn read_retry_state(row: proto::TroubleRow) -> Result<RetryRow, DecodeError> {
+    Ok(RetryRow {
         attempts: row.attempts,
         class: parts::read_error_class(row.class)?,
         not_before_ms: row.not_before_ms,
@@ -471,7 +478,7 @@ fn revision(row: &RevisionRow) -> proto::RevisionRow {
         options: Some(parts::options(&row.options)),
         wall_ms: row.wall_ms,
         rollback_to: row.rollback_to.map(|revision| revision.0),
-        by: parts::optional_text(&row.by),
+        by: parts::optional_text(&row.author),
         trace: parts::optional_text(&row.trace),
     }
 }
@@ -480,10 +487,10 @@ fn read_revision(row: proto::RevisionRow) -> Result<RevisionRow, DecodeError> {
     Ok(RevisionRow {
         head: parts::read_optional_digest(row.head)?,
         parameters: parts::read_optional_digest(row.parameters)?,
-        options: parts::read_options(required(row.options, "the options before")?)?,
+        options: parts::read_options(required(row.options, "the options of a past revision")?)?,
         wall_ms: row.wall_ms,
         rollback_to: row.rollback_to.map(Revision),
-        by: parts::read_optional_text(row.by),
+        author: parts::read_optional_text(row.by),
         trace: parts::read_optional_text(row.trace),
     })
 }

@@ -1,10 +1,10 @@
-//! Signals, hooks, and what waits for either.
+//! Encoding of signals, hooks and the rows that track waiting for them.
 
 use anneal_proto::log::v1 as proto;
 use anneal_statemachine::{
-    command::{Hook, Hooks, Restricted},
+    command::{Hook, Hooks, RestrictedActions},
     id::InstanceId,
-    row::{AwaitsRow, HookRow, SignalRow},
+    row::{HookRow, SignalRow, SignalWaitRow},
 };
 
 use super::{DecodeError, instance, parts};
@@ -49,14 +49,14 @@ pub(super) fn read_hooks(bits: u32) -> Result<Hooks, DecodeError> {
     match hooks(read) == bits {
         true => Ok(read),
         false => Err(DecodeError::Unknown {
-            what: "hook",
-            value: format!("among the bits {bits:b}"),
+            field: "hook",
+            value: format!("bit mask {bits:b}"),
         }),
     }
 }
 
-pub(super) fn read_restricted(policy: &proto::Policy) -> Restricted {
-    Restricted {
+pub(super) fn read_restricted(policy: &proto::Policy) -> RestrictedActions {
+    RestrictedActions {
         update: policy.no_update,
         replace: policy.no_replace,
     }
@@ -64,33 +64,33 @@ pub(super) fn read_restricted(policy: &proto::Policy) -> Restricted {
 
 pub(super) fn hook_row(row: &HookRow) -> proto::HookRow {
     proto::HookRow {
-        due: hooks(row.due),
-        at: row.at.map_or(proto::Hook::None, hook).into(),
+        due: hooks(row.pending),
+        at: row.waiting_at.map_or(proto::Hook::None, hook).into(),
     }
 }
 
 pub(super) fn read_hook_row(row: &proto::HookRow) -> Result<HookRow, DecodeError> {
     Ok(HookRow {
-        due: read_hooks(row.due)?,
-        at: read_optional_hook(row.at)?,
+        pending: read_hooks(row.due)?,
+        waiting_at: read_optional_hook(row.at)?,
     })
 }
 
-pub(super) fn awaits(row: &AwaitsRow) -> proto::AwaitsRow {
+pub(super) fn signal_wait(row: &SignalWaitRow) -> proto::AwaitsRow {
     proto::AwaitsRow {
         fingerprint: parts::digest(&row.fingerprint),
         sources: row.sources.iter().map(|id| id.0).collect(),
-        known: row.known,
+        known: row.processed_through,
         until_ms: row.until_ms,
         action: instance::action(row.action),
     }
 }
 
-pub(super) fn read_awaits(row: proto::AwaitsRow) -> Result<AwaitsRow, DecodeError> {
-    Ok(AwaitsRow {
+pub(super) fn read_signal_wait(row: proto::AwaitsRow) -> Result<SignalWaitRow, DecodeError> {
+    Ok(SignalWaitRow {
         fingerprint: parts::read_digest(&row.fingerprint)?,
         sources: row.sources.into_iter().map(InstanceId).collect(),
-        known: row.known,
+        processed_through: row.known,
         until_ms: row.until_ms,
         action: instance::read_action(row.action)?,
     })

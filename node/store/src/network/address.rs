@@ -1,5 +1,7 @@
-//! Whom a call is meant for, in its metadata, so that a wrong recipient can tell; and which feature level its sender
-//! knows, so that one whose release is too old for the cluster takes no part.
+//! gRPC metadata attached to every RPC between members.
+//!
+//! The target cluster and member let a recipient reject misdirected requests. The sender's feature
+//! level lets the cluster exclude members whose release is too old.
 
 use anneal_statemachine::level::NEWEST;
 use tonic::{
@@ -7,50 +9,55 @@ use tonic::{
     metadata::{Ascii, MetadataMap, MetadataValue},
 };
 
-const CLUSTER: &str = "anneal-cluster";
-const MEMBER: &str = "anneal-member";
-const LEVEL: &str = "anneal-level";
+const CLUSTER_HEADER: &str = "anneal-cluster";
+const MEMBER_HEADER: &str = "anneal-member";
+const LEVEL_HEADER: &str = "anneal-level";
 
-/// Says which is the newest feature level that is known here.
-pub(crate) fn say_level(metadata: &mut MetadataMap) {
-    metadata.insert(LEVEL, MetadataValue::from(NEWEST));
+/// Adds the highest feature level that this release supports to `metadata`.
+pub(crate) fn advertise_level(metadata: &mut MetadataMap) {
+    metadata.insert(LEVEL_HEADER, MetadataValue::from(NEWEST));
 }
 
-/// The newest feature level that a sender knows; the first release says nothing of it.
-pub fn level_said(metadata: &MetadataMap) -> u32 {
-    let said = metadata.get(LEVEL).and_then(|value| value.to_str().ok());
-    said.and_then(|level| level.parse().ok()).unwrap_or(0)
+/// Returns the highest feature level that the sender supports. The first release omits the header,
+/// which means level 0.
+pub fn advertised_level(metadata: &MetadataMap) -> u32 {
+    let header = metadata
+        .get(LEVEL_HEADER)
+        .and_then(|value| value.to_str().ok());
+    header.and_then(|level| level.parse().ok()).unwrap_or(0)
 }
 
-/// One member of one cluster.
+/// Identifies a member of a specific cluster as the target of an RPC.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Addressee {
-    /// The cluster.
     pub cluster_id: String,
-    /// The member.
     pub member_id: u64,
 }
 
 impl Addressee {
-    /// Names it in a call.
+    /// Wraps `message` in a request addressed to this member.
     pub fn address<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);
         let cluster: MetadataValue<Ascii> = self
             .cluster_id
             .parse()
-            .expect("a cluster id is made of hexadecimal digits and dots");
-        request.metadata_mut().insert(CLUSTER, cluster);
+            .expect("a cluster ID contains only hexadecimal digits and dots");
+        request.metadata_mut().insert(CLUSTER_HEADER, cluster);
         request
             .metadata_mut()
-            .insert(MEMBER, MetadataValue::from(self.member_id));
-        say_level(request.metadata_mut());
+            .insert(MEMBER_HEADER, MetadataValue::from(self.member_id));
+        advertise_level(request.metadata_mut());
         request
     }
 
-    /// Refuses a call that names another, or nobody.
+    /// Rejects a request that is addressed to a different member or has no addressee.
     pub fn check(&self, metadata: &MetadataMap) -> Result<(), Status> {
-        let cluster = metadata.get(CLUSTER).and_then(|value| value.to_str().ok());
-        let member = metadata.get(MEMBER).and_then(|value| value.to_str().ok());
+        let cluster = metadata
+            .get(CLUSTER_HEADER)
+            .and_then(|value| value.to_str().ok());
+        let member = metadata
+            .get(MEMBER_HEADER)
+            .and_then(|value| value.to_str().ok());
         let is_me = cluster == Some(self.cluster_id.as_str())
             && member.and_then(|member| member.parse().ok()) == Some(self.member_id);
         if is_me {
@@ -66,9 +73,9 @@ impl Addressee {
     }
 }
 
-/// Something that calls can be meant for.
+/// A service that receives RPCs addressed to a specific member.
 pub trait Addressed {
-    /// The member that this is.
+    /// Returns the identity of the member that runs this service.
     fn addressee(&self) -> &Addressee;
 }
 
@@ -84,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_that_came_to_another_hand_is_noticed() {
+    fn request_for_other_member_or_cluster_is_rejected() {
         let call = member("c1", 4).address(());
         assert!(member("c1", 4).check(call.metadata()).is_ok());
         assert!(member("c1", 9).check(call.metadata()).is_err());
@@ -93,8 +100,11 @@ mod tests {
     }
 
     #[test]
-    fn who_says_no_level_knows_the_first() {
-        assert_eq!(level_said(member("c1", 4).address(()).metadata()), NEWEST);
-        assert_eq!(level_said(Request::new(()).metadata()), 0);
+    fn missing_level_header_means_level_zero() {
+        assert_eq!(
+            advertised_level(member("c1", 4).address(()).metadata()),
+            NEWEST
+        );
+        assert_eq!(advertised_level(Request::new(()).metadata()), 0);
     }
 }

@@ -1,6 +1,7 @@
-//! What a certificate says of its holder, read from its bytes.
+//! Parses the identity fields of an X.509 certificate.
 //!
-//! Does no I/O, and checks neither signatures nor times: a certificate that came over a connection was checked by TLS.
+//! This module performs no I/O and verifies neither signatures nor validity periods. The TLS layer
+//! verifies certificates that are received over a connection.
 
 use std::net::IpAddr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -11,55 +12,65 @@ use x509_parser::error::X509Error;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::FromDer as _;
 
-/// What a certificate says.
+/// The identity fields of a certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
-    /// The common name of the subject, if it has one; the first, if it has several.
+    /// The first common name of the subject, if any.
     pub common_name: Option<String>,
-    /// The URIs among the subject's alternative names. Anneal's identities are such: `anneal:member`, `anneal:viewer/shop`.
+    /// Subject alternative names of type URI. Anneal encodes roles as URIs such as `anneal:member`
+    /// and `anneal:viewer/shop`.
     pub uris: Vec<String>,
-    /// The host names among them.
+    /// Subject alternative names of type DNS name.
     pub dns_names: Vec<String>,
-    /// The IP addresses among them.
+    /// Subject alternative names of type IP address.
     pub addresses: Vec<IpAddr>,
-    /// From when on it is valid, in seconds since 1970.
+    /// Start of the validity period, in seconds since the Unix epoch.
     pub not_before: i64,
-    /// Until when it is valid, in seconds since 1970.
+    /// End of the validity period, in seconds since the Unix epoch.
     pub not_after: i64,
-    /// Whether a server may show it. One that doesn't say what it is for may be shown by both sides.
+    /// Whether the certificate is valid for server authentication. A certificate without an
+    /// extended key usage is valid for both servers and clients.
     pub for_servers: bool,
-    /// Whether a client may show it.
+    /// Whether the certificate is valid for client authentication.
     pub for_clients: bool,
-    /// Whether it may sign other certificates.
+    /// Whether this is a CA certificate.
     pub is_authority: bool,
-    /// The public key with its algorithm (SubjectPublicKeyInfo), as DER.
+    /// The DER-encoded `SubjectPublicKeyInfo`.
     pub public_key: Vec<u8>,
-    /// The SHA-256 of the certificate's DER bytes, in lower-case hexadecimal: as people know it.
+    /// SHA-256 of the DER-encoded certificate in lower-case hexadecimal, which is the conventional
+    /// fingerprint.
     pub fingerprint: String,
-    /// The same of what its authority has signed (`TBSCertificate`). By this it is revoked: whoever has a certificate can write the
-    /// signature in another way that is as good, and it must not pass for another certificate then.
-    pub signed: String,
+    /// SHA-256 of the signed part of the certificate (`TBSCertificate`) in lower-case hexadecimal.
+    ///
+    /// Revocation uses this digest because signatures are malleable: the holder could re-encode the
+    /// signature to obtain an equally valid certificate with a different fingerprint.
+    pub tbs_digest: String,
 }
 
-/// Why bytes tell nothing.
+/// An error from parsing a certificate.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct Unreadable(String);
+pub struct CertificateParseError(String);
 
 impl Identity {
-    /// Reads one certificate, encoded as DER.
+    /// Parses a single DER-encoded certificate.
     ///
     /// # Errors
-    /// If the bytes are not exactly one certificate, or if its names or uses are damaged or there twice: half an identity could be
-    /// taken for a whole one.
-    pub fn from_der(der: &[u8]) -> Result<Self, Unreadable> {
-        let (rest, certificate) = X509Certificate::from_der(der)
-            .map_err(|_| Unreadable("this is no certificate, or a damaged one".into()))?;
+    ///
+    /// Fails if `der` is not exactly one certificate, or if a name or key usage extension is
+    /// malformed or duplicated. A partially parsed identity could be mistaken for a complete
+    /// identity.
+    pub fn from_der(der: &[u8]) -> Result<Self, CertificateParseError> {
+        let (rest, certificate) = X509Certificate::from_der(der).map_err(|_| {
+            CertificateParseError("the data is not a valid X.509 certificate".into())
+        })?;
         if !rest.is_empty() {
-            return Err(Unreadable("more bytes follow the certificate".into()));
+            return Err(CertificateParseError(
+                "unexpected trailing bytes after the certificate".into(),
+            ));
         }
-        let usage = certificate.extended_key_usage().map_err(damaged)?;
-        let constraints = certificate.basic_constraints().map_err(damaged)?;
+        let usage = certificate.extended_key_usage().map_err(malformed)?;
+        let constraints = certificate.basic_constraints().map_err(malformed)?;
         let mut identity = Self {
             common_name: common_name(&certificate),
             uris: Vec::new(),
@@ -71,50 +82,53 @@ impl Identity {
             for_clients: usage.as_ref().is_none_or(|usage| usage.value.client_auth),
             is_authority: constraints.is_some_and(|constraints| constraints.value.ca),
             public_key: certificate.public_key().raw.to_vec(),
-            fingerprint: digest_of(der),
-            signed: digest_of(certificate.tbs_certificate.as_ref()),
+            fingerprint: sha256_hex(der),
+            tbs_digest: sha256_hex(certificate.tbs_certificate.as_ref()),
         };
-        if let Some(names) = certificate.subject_alternative_name().map_err(damaged)? {
+        if let Some(names) = certificate.subject_alternative_name().map_err(malformed)? {
             for name in &names.value.general_names {
-                identity.add(name)?;
+                identity.add_alternative_name(name)?;
             }
         }
         Ok(identity)
     }
 
-    /// Whose it is, for people.
+    /// Returns the common name, or a placeholder if the certificate has none.
     pub fn name(&self) -> &str {
-        self.common_name
-            .as_deref()
-            .unwrap_or("somebody without a name")
+        self.common_name.as_deref().unwrap_or("an unnamed subject")
     }
 
-    /// From when on it is valid.
-    pub fn begins(&self) -> SystemTime {
-        since_1970(self.not_before)
+    /// Returns the start of the validity period.
+    pub fn valid_from(&self) -> SystemTime {
+        from_unix_seconds(self.not_before)
     }
 
-    /// Until when.
-    pub fn ends(&self) -> SystemTime {
-        since_1970(self.not_after)
+    /// Returns the end of the validity period.
+    pub fn valid_until(&self) -> SystemTime {
+        from_unix_seconds(self.not_after)
     }
 
-    fn add(&mut self, name: &GeneralName<'_>) -> Result<(), Unreadable> {
+    fn add_alternative_name(
+        &mut self,
+        name: &GeneralName<'_>,
+    ) -> Result<(), CertificateParseError> {
         match name {
             GeneralName::URI(uri) => self.uris.push((*uri).to_owned()),
             GeneralName::DNSName(name) => self.dns_names.push((*name).to_owned()),
-            GeneralName::IPAddress(bytes) => self.addresses.push(address(bytes)?),
+            GeneralName::IPAddress(bytes) => self.addresses.push(parse_ip_address(bytes)?),
             GeneralName::Invalid(..) => {
-                return Err(Unreadable("a name in the certificate is damaged".into()));
+                return Err(CertificateParseError(
+                    "the certificate contains a malformed subject alternative name".into(),
+                ));
             }
-            // Mail addresses and the like name nobody here.
+            // Other name types, such as email addresses, are not used for identification.
             _ => {}
         }
         Ok(())
     }
 }
 
-fn since_1970(seconds: i64) -> SystemTime {
+fn from_unix_seconds(seconds: i64) -> SystemTime {
     UNIX_EPOCH + Duration::from_secs(u64::try_from(seconds).unwrap_or_default())
 }
 
@@ -123,17 +137,19 @@ fn common_name(certificate: &X509Certificate<'_>) -> Option<String> {
     name.as_str().ok().map(str::to_owned)
 }
 
-fn address(bytes: &[u8]) -> Result<IpAddr, Unreadable> {
+fn parse_ip_address(bytes: &[u8]) -> Result<IpAddr, CertificateParseError> {
     let v4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
     v4.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from))
-        .map_err(|_| Unreadable("an address in the certificate is damaged".into()))
+        .map_err(|_| {
+            CertificateParseError("the certificate contains a malformed IP address".into())
+        })
 }
 
-fn digest_of(bytes: &[u8]) -> String {
+fn sha256_hex(bytes: &[u8]) -> String {
     let digest = Sha256::digest(bytes);
     digest.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-fn damaged(error: X509Error) -> Unreadable {
-    Unreadable(format!("the certificate is damaged: {error}"))
+fn malformed(error: X509Error) -> CertificateParseError {
+    CertificateParseError(format!("malformed certificate: {error}"))
 }

@@ -1,6 +1,7 @@
-//! Connections to other members, by address and purpose; made when first used, and made again when broken.
+//! Pool of connections to other members, keyed by address and purpose.
 //!
-//! Knows nothing of what is sent.
+//! Connections are established on first use and re-established after a failure. The pool does not
+//! depend on the messages being sent.
 
 use std::{
     collections::HashMap,
@@ -20,29 +21,32 @@ use tonic::{
 
 use super::Tls;
 
-/// Waiting for a connection: above a round trip anywhere, below what a caller waits for an answer.
+/// Connection timeout. Longer than any realistic round trip, and shorter than callers' request
+/// timeouts.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// A silent connection is asked for a sign of life this often, and given up after as long again: a cut
-/// line is noticed within two of these.
+/// Interval and timeout of HTTP/2 keep-alive pings. A dead connection is detected within twice this
+/// duration.
 const KEEP_ALIVE: Duration = Duration::from_secs(3);
 
-/// Errors travel in headers, with every problem of a template: more than the usual 16 KiB.
-const HEADER_BYTES: u32 = 256 * 1024;
+/// Maximum HTTP/2 header list size. Error details travel in headers and list every problem in a
+/// template, which can exceed the default of 16 KiB.
+const MAX_HEADER_BYTES: u32 = 256 * 1024;
 
-/// What a connection is for. Each has its own, so that a heartbeat does not wait behind a checkpoint.
+/// Traffic class of a connection. Each class has its own connection, so that a checkpoint transfer
+/// cannot delay heartbeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Purpose {
-    /// Log entries.
+    /// Log replication.
     Log,
-    /// Raft's heartbeats and elections.
+    /// Raft heartbeats and elections.
     Heartbeat,
-    /// Checkpoints, and programs.
+    /// Transfers of checkpoints and provider plugins.
     Checkpoint,
-    /// All else: reads, forwarded calls, engine traffic.
+    /// All other RPCs: reads, forwarded requests and engine traffic.
     Calls,
 }
 
-/// Connections by address and purpose; clones share them.
+/// Connection pool keyed by address and purpose. Clones share the same connections.
 #[derive(Clone, Default)]
 pub struct Channels {
     tls: Option<Tls>,
@@ -50,7 +54,7 @@ pub struct Channels {
 }
 
 impl Channels {
-    /// Connections in plain text, or with certificates.
+    /// Creates an empty pool. Connections use plaintext if `tls` is `None`.
     pub fn new(tls: Option<Tls>) -> Self {
         Self {
             tls,
@@ -58,19 +62,24 @@ impl Channels {
         }
     }
 
-    /// The connection to HOST:PORT.
+    /// Returns the channel to `address` for the given purpose, creating the channel if needed.
     ///
     /// # Errors
-    /// If the address is not HOST:PORT.
+    ///
+    /// Returns an error if `address` is not a valid `HOST:PORT`.
     pub fn get(&self, address: &str, purpose: Purpose) -> Result<Channel, tonic::transport::Error> {
-        let mut open = self.open.lock().expect("no holder panics");
+        let mut open = self
+            .open
+            .lock()
+            .expect("connection pool lock is not poisoned");
         if let Some(channel) = open.get(&(address.to_owned(), purpose)) {
             return Ok(channel.clone());
         }
         let endpoint = endpoint(address)?;
         let channel = match self.tls.clone() {
             None => endpoint.connect_lazy(),
-            // Not by the library's own means: those keep the certificates that there were at first.
+            // Use a custom connector, because tonic's built-in TLS would not pick up reloaded
+            // certificates.
             Some(tls) => endpoint.connect_with_connector_lazy(tower::service_fn(move |to: Uri| {
                 let tls = tls.clone();
                 async move { connect(&tls, &to).await.map(TokioIo::new) }
@@ -89,10 +98,10 @@ fn endpoint(address: &str) -> Result<Endpoint, tonic::transport::Error> {
         .keep_alive_timeout(KEEP_ALIVE)
         .keep_alive_while_idle(true)
         .http2_adaptive_window(true)
-        .http2_max_header_list_size(HEADER_BYTES))
+        .http2_max_header_list_size(MAX_HEADER_BYTES))
 }
 
-/// Connects to another member, and makes sure that it is one.
+/// Opens a TLS connection and verifies that the peer presents a member certificate.
 async fn connect(tls: &Tls, to: &Uri) -> io::Result<TlsStream<TcpStream>> {
     let host = to.host().unwrap_or_default();
     let host = host.trim_start_matches('[').trim_end_matches(']');

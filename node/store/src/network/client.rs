@@ -1,7 +1,8 @@
-//! The client that Raft sends with: one connection per member and purpose.
+//! Client side of the Raft network, with one connection per member and purpose.
 //!
-//! A member that cannot be reached, is not the one meant, or runs a release that is too old for the cluster, is unreachable:
-//! Raft then waits longer between attempts. Knows nothing of what is in entries.
+//! A peer is reported as unreachable if it does not respond, is not the intended member, or runs a
+//! release that is too old for the cluster. Raft then backs off between attempts. Log entry
+//! payloads are opaque to this module.
 
 use std::{future::Future, time::Duration};
 
@@ -26,24 +27,28 @@ use tokio::sync::oneshot;
 use tonic::{Request, Status, Streaming, transport::Channel};
 
 use super::{
-    Addressee, Channels, ClusterLevel, MESSAGE_BYTES, Purpose, TooOld, level_said, send_checkpoint,
+    Addressee, Channels, ClusterLevel, MAX_MESSAGE_BYTES, Purpose, UnsupportedLevel,
+    advertised_level, send_checkpoint,
 };
 use crate::{
     codec::{self, DecodeError},
-    storage::{checkpoint::CheckpointData, directory::READS_ENCRYPTED},
+    storage::{checkpoint::CheckpointData, directory::MIN_ENCRYPTION_LEVEL},
     types::{MemberNode, TypeConfig, Vote},
 };
 
-/// A stream to a member that does not answer its opening is given up after this, or Raft's own limit if that
-/// is longer: long enough for a member that waits for a CPU.
+/// Timeout for opening an append stream, unless Raft's own timeout is longer. Long enough to
+/// tolerate a peer that is starved of CPU.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
-/// A stream for entries that cannot be opened is reported no sooner than this, doubled for each time before, since Raft
-/// tries again at once: its own back-off begins with the first request of a stream that is open.
+/// Initial delay before a failure to open a replication stream is reported. Doubles with each
+/// consecutive failure.
+///
+/// Without the delay Raft would retry immediately, because its own backoff only applies once a
+/// stream is open.
 const REOPEN_DELAY: Duration = Duration::from_millis(50);
-/// But it doubles no more often: to 0.8 s, so that a member that is back is not kept waiting.
-const REOPEN_DOUBLINGS: u32 = 4;
+/// Caps the reopen delay at 0.8 s, so that a recovered member is contacted promptly.
+const MAX_REOPEN_DOUBLINGS: u32 = 4;
 
-/// Makes the connections of one member to the others.
+/// Factory for the Raft connections from this member to its peers.
 #[derive(Clone)]
 pub struct PeerNetwork {
     cluster_id: String,
@@ -52,7 +57,7 @@ pub struct PeerNetwork {
 }
 
 impl PeerNetwork {
-    /// For a member of this cluster.
+    /// Creates the network for a member of the cluster `cluster_id`.
     pub fn new(cluster_id: String, level: ClusterLevel, channels: Channels) -> Self {
         Self {
             cluster_id,
@@ -96,13 +101,14 @@ impl RaftNetworkFactory<TypeConfig> for PeerNetwork {
     }
 }
 
-/// The way to one member.
+/// Raft connection to a single peer.
 pub struct PeerConnection {
     addressee: Addressee,
     level: ClusterLevel,
     channel: Result<Channel, String>,
     purpose: Purpose,
-    /// Streams that could not be opened since one could, and encrypted checkpoints that could not be sent.
+    /// Number of failed stream opens and withheld encrypted checkpoints since a stream was last
+    /// opened.
     failures: u32,
 }
 
@@ -110,72 +116,77 @@ impl PeerConnection {
     fn client(&self) -> Result<PeerClient<Channel>, Unreachable<TypeConfig>> {
         let channel = self.channel.clone().map_err(Unreachable::from_string)?;
         Ok(PeerClient::new(channel)
-            .max_decoding_message_size(MESSAGE_BYTES)
-            .max_encoding_message_size(MESSAGE_BYTES))
+            .max_decoding_message_size(MAX_MESSAGE_BYTES)
+            .max_encoding_message_size(MAX_MESSAGE_BYTES))
     }
 
-    /// Opens a stream. The first answer comes before anything was sent, and says what is known there: entries go only to
-    /// who understands them. What a heartbeat says is understood by all, and must not wait for another way there and back.
+    /// Opens an append stream.
+    ///
+    /// Entries are held back until the response headers show that the peer supports the cluster's
+    /// feature level. Heartbeats are sent immediately, because every release understands them and
+    /// they must not wait for an extra round trip.
     async fn open(
         &self,
         requests: impl Stream<Item = AppendRequest> + Send + 'static,
-        patience: Duration,
+        open_timeout: Duration,
     ) -> Result<Streaming<AppendResponse>, Unreachable<TypeConfig>> {
-        let (understands, understood) = oneshot::channel();
-        let understood = match self.purpose {
+        let (level_ok_tx, level_ok) = oneshot::channel();
+        let level_ok = match self.purpose {
             Purpose::Heartbeat => async { true }.left_future(),
-            _ => understood.map(|said| said.is_ok()).right_future(),
+            _ => level_ok.map(|signal| signal.is_ok()).right_future(),
         };
-        let requests = understood.map(|understood| match understood {
+        let requests = level_ok.map(|level_ok| match level_ok {
             true => requests.left_stream(),
             false => stream::empty().right_stream(),
         });
         let request = self.addressee.address(requests.flatten_stream());
         let mut client = self.client()?;
-        let opened = tokio::time::timeout(patience, client.append(request)).await;
+        let opened = tokio::time::timeout(open_timeout, client.append(request)).await;
         let opened = opened
-            .map_err(|_| Unreachable::from_string("no answer to the opening of a stream"))?
+            .map_err(|_| Unreachable::from_string("timed out opening the append stream"))?
             .map_err(|status| unreachable(&status))?;
-        let admitted = self.level.admit(level_said(opened.metadata()));
+        let admitted = self.level.admit(advertised_level(opened.metadata()));
         admitted.map_err(|error| too_old(&error))?;
-        // A heartbeat's is gone by now.
-        let _ = understands.send(());
+        // A heartbeat stream has already dropped the receiver.
+        let _ = level_ok_tx.send(());
         Ok(opened.into_inner())
     }
 
-    /// Makes sure that who is there understands a checkpoint.
-    async fn ask_level(
+    /// Verifies that the peer's release can read the checkpoint that is about to be sent.
+    async fn check_checkpoint_support(
         &mut self,
         is_sealed: bool,
         option: &RPCOption,
     ) -> Result<(), Unreachable<TypeConfig>> {
         let request = self.request(ProgressRequest {}, option);
-        let answer = self.client()?.progress(request).await;
-        let known = answer.map_err(|status| unreachable(&status))?.into_inner();
-        let admitted = self.level.admit(known.newest_level);
+        let reply = self.client()?.progress(request).await;
+        let progress = reply.map_err(|status| unreachable(&status))?.into_inner();
+        let admitted = self.level.admit(progress.newest_level);
         admitted.map_err(|error| too_old(&error))?;
-        if !is_sealed || known.newest_level >= READS_ENCRYPTED {
+        if !is_sealed || progress.newest_level >= MIN_ENCRYPTION_LEVEL {
             return Ok(());
         }
         let member = self.addressee.member_id;
-        let why = format!("member {member} runs a release that can't read encrypted checkpoints");
-        // Raft tries again and again, and says nothing of it.
+        let reason =
+            format!("member {member} runs a release that cannot read encrypted checkpoints");
+        // Raft retries indefinitely without logging the cause, so warn on the first failure.
         if self.failures == 0 {
-            anneal_telemetry::warn!("{why}: install this one there");
+            anneal_telemetry::warn!("{reason}; upgrade that member to this release");
         }
         self.failures += 1;
-        Err(Unreachable::from_string(why))
+        Err(Unreachable::from_string(reason))
     }
 
-    /// Heartbeats come at their own pace; other streams would be opened again at once.
-    async fn hold_back(&mut self, error: &Unreachable<TypeConfig>) {
+    /// Sleeps after a failure to open a stream, since Raft would retry immediately. Heartbeats are
+    /// exempt because they already run on a timer.
+    async fn delay_reopen(&mut self, error: &Unreachable<TypeConfig>) {
         if self.purpose == Purpose::Heartbeat {
             return;
         }
         if self.failures == 0 {
-            anneal_telemetry::warn!(member = self.addressee.member_id, %error, "cannot be reached");
+            anneal_telemetry::warn!(member = self.addressee.member_id, %error, "member is unreachable");
         }
-        tokio::time::sleep(REOPEN_DELAY * 2u32.pow(self.failures.min(REOPEN_DOUBLINGS))).await;
+        tokio::time::sleep(REOPEN_DELAY * 2u32.pow(self.failures.min(MAX_REOPEN_DOUBLINGS))).await;
         self.failures += 1;
     }
 
@@ -190,11 +201,11 @@ fn unreachable(status: &Status) -> Unreachable<TypeConfig> {
     Unreachable::from_string(format!("{:?}: {}", status.code(), status.message()))
 }
 
-fn too_old(error: &TooOld) -> Unreachable<TypeConfig> {
+fn too_old(error: &UnsupportedLevel) -> Unreachable<TypeConfig> {
     Unreachable::new(error)
 }
 
-fn garbled(error: &DecodeError) -> Unreachable<TypeConfig> {
+fn malformed(error: &DecodeError) -> Unreachable<TypeConfig> {
     Unreachable::new(error)
 }
 
@@ -218,24 +229,27 @@ impl NetStreamAppend<TypeConfig> for PeerConnection {
     {
         Box::pin(async move {
             let requests = input.map(|request| codec::peer::append_request(&request));
-            let patience = option.soft_ttl().max(OPEN_TIMEOUT);
-            let answers = match self.open(requests, patience).await {
-                Ok(answers) => answers,
+            let open_timeout = option.soft_ttl().max(OPEN_TIMEOUT);
+            let replies = match self.open(requests, open_timeout).await {
+                Ok(replies) => replies,
                 Err(error) => {
-                    self.hold_back(&error).await;
+                    self.delay_reopen(&error).await;
                     return Err(error.into());
                 }
             };
             if std::mem::take(&mut self.failures) > 0 {
-                anneal_telemetry::info!(member = self.addressee.member_id, "reached again");
+                anneal_telemetry::info!(
+                    member = self.addressee.member_id,
+                    "member is reachable again"
+                );
             }
-            let answers = answers.map(|answer| {
-                let answer = answer.map_err(|status| unreachable(&status))?;
-                let result = codec::peer::read_append_response(answer);
-                Ok(result.map_err(|error| garbled(&error))?)
+            let replies = replies.map(|reply| {
+                let reply = reply.map_err(|status| unreachable(&status))?;
+                let result = codec::peer::read_append_response(reply);
+                Ok(result.map_err(|error| malformed(&error))?)
             });
-            let answers: AppendResults<'s> = Box::pin(answers);
-            Ok(answers)
+            let replies: AppendResults<'s> = Box::pin(replies);
+            Ok(replies)
         })
     }
 }
@@ -247,13 +261,13 @@ impl NetVote<TypeConfig> for PeerConnection {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         let request = self.request(codec::peer::vote_request(&request), &option);
-        let answer = self
+        let reply = self
             .client()?
             .vote(request)
             .await
             .map_err(|status| unreachable(&status))?;
-        let response = codec::peer::read_vote_response(answer.into_inner());
-        Ok(response.map_err(|error| garbled(&error))?)
+        let response = codec::peer::read_vote_response(reply.into_inner());
+        Ok(response.map_err(|error| malformed(&error))?)
     }
 
     async fn pre_vote(
@@ -263,12 +277,12 @@ impl NetVote<TypeConfig> for PeerConnection {
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         let request = self.request(codec::peer::vote_request(&request), &option);
         let mut client = self.client()?;
-        let answer = client
+        let reply = client
             .pre_vote(request)
             .await
             .map_err(|status| unreachable(&status))?;
-        let response = codec::peer::read_vote_response(answer.into_inner());
-        Ok(response.map_err(|error| garbled(&error))?)
+        let response = codec::peer::read_vote_response(reply.into_inner());
+        Ok(response.map_err(|error| malformed(&error))?)
     }
 }
 
@@ -280,12 +294,12 @@ impl NetTransferLeader<TypeConfig> for PeerConnection {
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
         let request = self.request(codec::peer::transfer_request(&request), &option);
         let mut client = self.client()?;
-        let answer = client
+        let reply = client
             .transfer_leader(request)
             .await
             .map_err(|status| unreachable(&status))?;
-        let response = codec::peer::read_transfer_response(answer.into_inner());
-        Ok(response.map_err(|error| garbled(&error))?)
+        let response = codec::peer::read_transfer_response(reply.into_inner());
+        Ok(response.map_err(|error| malformed(&error))?)
     }
 }
 
@@ -300,26 +314,27 @@ impl NetSnapshot<TypeConfig> for PeerConnection {
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let checkpoint = match snapshot.snapshot {
-            CheckpointData::Kept(checkpoint) => checkpoint,
+            CheckpointData::Local(checkpoint) => checkpoint,
             CheckpointData::Received(_) => {
-                let why = "a checkpoint that was received is kept before it is sent on";
-                return Err(Unreachable::from_string(why).into());
+                let reason = "a received checkpoint must be finalized before it can be sent";
+                return Err(Unreachable::from_string(reason).into());
             }
         };
-        self.ask_level(checkpoint.is_sealed(), &option).await?;
+        self.check_checkpoint_support(checkpoint.is_sealed(), &option)
+            .await?;
         let parts = send_checkpoint::parts(&vote, checkpoint);
         let request = self.addressee.address(parts);
         let mut client = self.client()?;
         tokio::select! {
             closed = cancel => Err(closed.into()),
             () = tokio::time::sleep(option.hard_ttl()) => {
-                let why = format!("the checkpoint was not taken within {:?}", option.hard_ttl());
-                Err(Unreachable::from_string(why).into())
+                let reason = format!("the checkpoint transfer did not finish within {:?}", option.hard_ttl());
+                Err(Unreachable::from_string(reason).into())
             }
-            answer = client.install_snapshot(request) => {
-                let answer = answer.map_err(|status| unreachable(&status))?.into_inner();
-                let vote = codec::required(answer.vote, "the vote of the answer");
-                let vote = vote.map_err(|error| garbled(&error))?;
+            reply = client.install_snapshot(request) => {
+                let reply = reply.map_err(|status| unreachable(&status))?.into_inner();
+                let vote = codec::required(reply.vote, "the vote of a snapshot response");
+                let vote = vote.map_err(|error| malformed(&error))?;
                 Ok(SnapshotResponse::new(codec::raft::read_vote(vote)))
             }
         }

@@ -1,4 +1,4 @@
-//! What is not sent to a member whose release can't read it.
+//! Tests that data is not sent to a member whose release cannot read it.
 
 use std::pin::Pin;
 
@@ -12,66 +12,66 @@ use tonic::Response;
 
 use super::*;
 
-/// A member of the first release, which says no level.
+/// Fake peer that behaves like the first release, which reports no feature level.
 struct FirstRelease;
 
-type Nothing<T> = Result<Response<T>, Status>;
+type RpcResult<T> = Result<Response<T>, Status>;
 
-fn nothing<T>() -> Nothing<T> {
-    Err(Status::unimplemented("nobody asks"))
+fn unimplemented_rpc<T>() -> RpcResult<T> {
+    Err(Status::unimplemented("not used by this test"))
 }
 
 #[tonic::async_trait]
 impl Peer for FirstRelease {
     type AppendStream = Pin<Box<dyn Stream<Item = Result<AppendResponse, Status>> + Send>>;
 
-    async fn append(&self, _: Request<Streaming<AppendRequest>>) -> Nothing<Self::AppendStream> {
-        nothing()
+    async fn append(&self, _: Request<Streaming<AppendRequest>>) -> RpcResult<Self::AppendStream> {
+        unimplemented_rpc()
     }
 
-    async fn vote(&self, _: Request<proto::VoteRequest>) -> Nothing<proto::VoteResponse> {
-        nothing()
+    async fn vote(&self, _: Request<proto::VoteRequest>) -> RpcResult<proto::VoteResponse> {
+        unimplemented_rpc()
     }
 
-    async fn pre_vote(&self, _: Request<proto::VoteRequest>) -> Nothing<proto::VoteResponse> {
-        nothing()
+    async fn pre_vote(&self, _: Request<proto::VoteRequest>) -> RpcResult<proto::VoteResponse> {
+        unimplemented_rpc()
     }
 
     async fn transfer_leader(
         &self,
         _: Request<proto::TransferLeaderRequest>,
-    ) -> Nothing<proto::TransferLeaderResponse> {
-        nothing()
+    ) -> RpcResult<proto::TransferLeaderResponse> {
+        unimplemented_rpc()
     }
 
     async fn install_snapshot(
         &self,
         _: Request<Streaming<proto::SnapshotPart>>,
-    ) -> Nothing<proto::SnapshotResponse> {
-        nothing()
+    ) -> RpcResult<proto::SnapshotResponse> {
+        unimplemented_rpc()
     }
 
     async fn read_index(
         &self,
         _: Request<proto::ReadIndexRequest>,
-    ) -> Nothing<proto::ReadIndexResponse> {
-        nothing()
+    ) -> RpcResult<proto::ReadIndexResponse> {
+        unimplemented_rpc()
     }
 
     async fn clear_alarm(
         &self,
         _: Request<proto::ClearAlarmRequest>,
-    ) -> Nothing<proto::ClearAlarmResponse> {
-        nothing()
+    ) -> RpcResult<proto::ClearAlarmResponse> {
+        unimplemented_rpc()
     }
 
-    async fn progress(&self, _: Request<ProgressRequest>) -> Nothing<proto::ProgressResponse> {
+    async fn progress(&self, _: Request<ProgressRequest>) -> RpcResult<proto::ProgressResponse> {
         Ok(Response::new(proto::ProgressResponse::default()))
     }
 }
 
 #[tokio::test]
-async fn an_encrypted_checkpoint_is_not_sent_to_a_release_that_cannot_read_it() {
+async fn encrypted_checkpoint_is_not_sent_to_old_release() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let server = tonic::transport::Server::builder()
@@ -86,9 +86,15 @@ async fn an_encrypted_checkpoint_is_not_sent_to_a_release_that_cannot_read_it() 
     };
     let mut connection = network.connection(2, &node, Purpose::Checkpoint);
     let option = RPCOption::new(Duration::from_secs(60));
-    connection.ask_level(false, &option).await.unwrap();
-    let why = connection.ask_level(true, &option).await.unwrap_err();
-    let told = "member 2 runs a release that can't read encrypted checkpoints";
-    assert!(why.to_string().contains(told), "{why}");
+    connection
+        .check_checkpoint_support(false, &option)
+        .await
+        .unwrap();
+    let error = connection
+        .check_checkpoint_support(true, &option)
+        .await
+        .unwrap_err();
+    let expected = "member 2 runs a release that cannot read encrypted checkpoints";
+    assert!(error.to_string().contains(expected), "{error}");
     server.abort();
 }

@@ -2,66 +2,72 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use anneal_proto::peer::v1::{IdentifyRequest, Roster as Told, admission_client::AdmissionClient};
+use anneal_proto::peer::v1::{
+    IdentifyRequest, Roster as RosterMessage, admission_client::AdmissionClient,
+};
 use tonic::{Status, transport::Channel};
 
 use super::{Channels, Purpose};
 
-/// Whoever is there, and does not say who it is within this, counts as away.
-const IDENTIFY_WITHIN: Duration = Duration::from_secs(2);
+/// A member that does not respond to `Identify` within this time is considered unreachable.
+const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Who answered at an address.
-pub struct Met {
+/// The identity and state that a peer reported.
+pub struct PeerInfo {
     pub cluster_id: String,
     pub member_id: u64,
-    /// 0: its release does not say.
+    /// Identifies the peer's process. 0 if the peer's release does not report the value.
     pub process: u64,
-    /// As in `IdentifyResponse`; only there.
+    /// The peer's machine fingerprint. Only set by `identify`.
     pub machine: String,
-    /// Its cluster works; only there.
-    pub is_led: bool,
-    /// Its cluster does nothing before somebody says so; only there.
+    /// Whether the peer's cluster has a leader. Only set by `identify`.
+    pub has_leader: bool,
+    /// Whether the peer's cluster is paused. Only set by `identify`.
     pub is_paused: bool,
-    /// What it knows; `None`: its release has no roster.
-    pub roster: Option<Told>,
+    /// The peer's roster. `None` after `identify`, or if the peer's release has no roster.
+    pub roster: Option<RosterMessage>,
 }
 
-/// Asks who is at an address, and tells it nothing.
-pub async fn identify(channels: &Channels, address: &str) -> Result<Met, Status> {
-    let mut client = client(channels, address)?;
-    let answer = tokio::time::timeout(IDENTIFY_WITHIN, client.identify(IdentifyRequest {})).await;
-    let answer = answer.map_err(|_| Status::deadline_exceeded("no answer"))?;
-    let answer = answer?.into_inner();
-    Ok(Met {
-        cluster_id: answer.cluster_id,
-        member_id: answer.member_id,
-        process: answer.process,
-        machine: answer.machine,
-        is_led: answer.is_led,
-        is_paused: answer.is_paused,
+/// Requests the identity of the member at `address` without sending a roster.
+pub async fn identify(channels: &Channels, address: &str) -> Result<PeerInfo, Status> {
+    let mut client = connect_admission(channels, address)?;
+    let response =
+        tokio::time::timeout(IDENTIFY_TIMEOUT, client.identify(IdentifyRequest {})).await;
+    let response = response.map_err(|_| Status::deadline_exceeded("request timed out"))?;
+    let response = response?.into_inner();
+    Ok(PeerInfo {
+        cluster_id: response.cluster_id,
+        member_id: response.member_id,
+        process: response.process,
+        machine: response.machine,
+        has_leader: response.is_led,
+        is_paused: response.is_paused,
         roster: None,
     })
 }
 
-/// The way to a member that is known by its address only.
-pub fn client(channels: &Channels, address: &str) -> Result<AdmissionClient<Channel>, Status> {
+/// Returns an admission client for a member of which only the address is known.
+pub fn connect_admission(
+    channels: &Channels,
+    address: &str,
+) -> Result<AdmissionClient<Channel>, Status> {
     let channel = channels.get(address, Purpose::Calls);
     let channel = channel.map_err(|error| Status::invalid_argument(error.to_string()))?;
     Ok(AdmissionClient::new(channel))
 }
 
-/// One of these addresses at which a member of this cluster answers, and the cluster works.
-pub async fn where_it_works(
+/// Returns an address at which a member of the given cluster responds and has a leader, if any.
+pub async fn find_member_with_leader(
     channels: &Channels,
     cluster_id: &str,
     addresses: impl IntoIterator<Item = String>,
 ) -> Option<String> {
     let addresses: BTreeSet<String> = addresses.into_iter().collect();
-    let asked = addresses.into_iter().filter(|it| !it.is_empty());
-    let asked = asked.map(async |address| {
-        let met = identify(channels, &address).await.ok()?;
-        (met.is_led && met.cluster_id == cluster_id).then_some(address)
+    let contacted = addresses.into_iter().filter(|it| !it.is_empty());
+    let contacted = contacted.map(async |address| {
+        let peer = identify(channels, &address).await.ok()?;
+        (peer.has_leader && peer.cluster_id == cluster_id).then_some(address)
     });
-    let answers = futures_util::future::join_all(asked).await;
-    answers.into_iter().flatten().next()
+    let responses = futures_util::future::join_all(contacted).await;
+    responses.into_iter().flatten().next()
 }

@@ -7,12 +7,11 @@ use std::sync::{
 
 use tonic::Status;
 
-/// The feature level of this member's cluster, as of the last entry that it has applied; clones share it.
+/// The cluster's feature level as of this member's last applied entry. Clones share the value.
 #[derive(Clone, Debug, Default)]
 pub struct ClusterLevel(Arc<AtomicU32>);
 
 impl ClusterLevel {
-    /// The level.
     pub fn get(&self) -> u32 {
         self.0.load(Ordering::Acquire)
     }
@@ -21,31 +20,33 @@ impl ClusterLevel {
         self.0.store(level, Ordering::Release);
     }
 
-    /// Refuses a member whose release knows no newer level than this one: it would do something else with the same log.
-    /// Releases that don't say which they know know level 0.
+    /// Checks that a peer supporting levels up to `known` can take part in the cluster. Releases
+    /// that report no level count as level 0.
     ///
     /// # Errors
-    /// It is too old.
-    pub fn admit(&self, known: u32) -> Result<(), TooOld> {
-        TooOld::check(self.get(), known)
+    ///
+    /// Returns [`UnsupportedLevel`] if the peer's release is too old and would interpret the log
+    /// differently.
+    pub fn admit(&self, known: u32) -> Result<(), UnsupportedLevel> {
+        UnsupportedLevel::check(self.get(), known)
     }
 }
 
-/// A member's release does not know the cluster's level.
+/// Error returned when a member's release does not support the cluster's feature level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the cluster has feature level {cluster}, and this member's release knows only level {known}: install the release \
-     that the other members run"
+    "the cluster is at feature level {cluster}, but this member's release only supports \
+     level {known}; install the release that the other members run"
 )]
-pub struct TooOld {
-    /// The cluster's level.
+pub struct UnsupportedLevel {
+    /// Current feature level of the cluster.
     pub cluster: u32,
-    /// The newest that is known there.
+    /// Highest feature level that the member supports.
     pub known: u32,
 }
 
-impl TooOld {
-    /// Refuses a release that does not know a cluster's level.
+impl UnsupportedLevel {
+    /// Fails if a release that supports levels up to `known` is too old for level `cluster`.
     pub(crate) fn check(cluster: u32, known: u32) -> Result<(), Self> {
         match known < cluster {
             true => Err(Self { cluster, known }),
@@ -54,9 +55,9 @@ impl TooOld {
     }
 }
 
-impl From<TooOld> for Status {
-    fn from(error: TooOld) -> Self {
-        // A code of its own: whoever hears it need not ask again.
+impl From<UnsupportedLevel> for Status {
+    fn from(error: UnsupportedLevel) -> Self {
+        // Use a distinct status code, so that the caller knows not to retry.
         Status::unimplemented(error.to_string())
     }
 }

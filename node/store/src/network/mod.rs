@@ -1,7 +1,7 @@
-//! Traffic between members: the client that Raft sends with, and connections.
+//! Communication between members: the Raft client and the connection pool.
 //!
-//! Every call names the cluster and the member it is meant for. Knows nothing of commands, rows or what
-//! engines say to each other, except that all share one port and one set of connections.
+//! Every RPC names its target cluster and member. This module does not depend on commands, rows or
+//! the engine protocol, although all of them share one port and one connection pool.
 
 pub(crate) mod address;
 pub mod certificate;
@@ -14,11 +14,12 @@ pub mod roles;
 mod send_checkpoint;
 mod tls;
 
-pub use address::{Addressed, Addressee, level_said};
+pub use address::{Addressed, Addressee, advertised_level};
 pub use channels::{Channels, Purpose};
 pub use client::PeerNetwork;
-pub use level::{ClusterLevel, TooOld};
-pub use tls::{Shown, Tls, TlsError, TlsFiles};
+pub use level::{ClusterLevel, UnsupportedLevel};
+pub use tls::{PeerCertificate, Tls, TlsError, TlsFiles};
 
-/// Bytes of one message: more than the largest command, which is bounded where it is proposed.
-pub const MESSAGE_BYTES: usize = 64 << 20;
+/// Maximum gRPC message size. Must exceed the largest command, whose size is checked at proposal
+/// time.
+pub const MAX_MESSAGE_BYTES: usize = 64 << 20;

@@ -1,4 +1,5 @@
-//! A checkpoint put together from the parts of a stream, complete and on disk, or not kept at all.
+//! Reassembles a checkpoint from a gRPC stream. The checkpoint is either stored completely and
+//! durably, or discarded.
 
 use std::{
     fs::{self, File},
@@ -16,52 +17,58 @@ use crate::{
     codec,
     storage::{
         checkpoint::{Checkpoints, Staging},
-        state::Position,
+        state::AppliedPosition,
     },
 };
 
-/// Parts that have come and are not written yet.
-const PARTS_WAITING: usize = 4;
+/// Maximum number of received parts queued for the blocking writer.
+const MAX_QUEUED_PARTS: usize = 4;
 
-/// Everything that came before a stream's end, all of it on disk.
-pub(crate) struct Received {
-    /// What the sender says it is.
+/// A checkpoint that has been fully received and synced to disk.
+pub(crate) struct ReceivedCheckpoint {
+    /// Metadata supplied by the sender.
     pub(crate) head: SnapshotHead,
-    /// Where it is, encrypted as everything of this member.
+    /// Staging directory with the files, re-encrypted with this member's keys if encryption is
+    /// enabled.
     pub(crate) staging: Staging,
-    /// What it contains, by itself; the head says the same.
-    pub(crate) position: Position,
+    /// Position read from the checkpoint itself. The last log ID has been checked against `head`.
+    pub(crate) position: AppliedPosition,
 }
 
-/// Takes a whole stream. The disk is waited for off the async threads, on which heartbeats are answered.
+/// Receives a checkpoint stream. Disk I/O runs on a blocking thread so that it cannot delay
+/// heartbeats.
 pub(crate) async fn receive(
     checkpoints: Checkpoints,
     mut parts: impl Stream<Item = Result<SnapshotPart, Status>> + Unpin,
-) -> Result<Received, Status> {
-    let (came, waiting) = mpsc::channel(PARTS_WAITING);
-    let written = tokio::task::spawn_blocking(move || write(&checkpoints, waiting));
+) -> Result<ReceivedCheckpoint, Status> {
+    let (sender, receiver) = mpsc::channel(MAX_QUEUED_PARTS);
+    let written = tokio::task::spawn_blocking(move || write(&checkpoints, receiver));
     while let Some(part) = parts.next().await {
-        // Whoever writes has ended, and says why.
-        if came.send(part).await.is_err() {
+        // The writer has stopped. Its error is returned below.
+        if sender.send(part).await.is_err() {
             break;
         }
     }
-    drop(came);
+    drop(sender);
     let written = written.await;
-    written.unwrap_or_else(|panic| Err(Status::internal(format!("a checkpoint: {panic}"))))
+    written.unwrap_or_else(|panic| {
+        Err(Status::internal(format!(
+            "the checkpoint writer task failed: {panic}"
+        )))
+    })
 }
 
 fn write(
     checkpoints: &Checkpoints,
     mut parts: mpsc::Receiver<Result<SnapshotPart, Status>>,
-) -> Result<Received, Status> {
+) -> Result<ReceivedCheckpoint, Status> {
     let mut next = || parts.blocking_recv().transpose();
     let Some(Part::Head(mut head)) = next()?.and_then(|part| part.part) else {
-        return Err(broken("it has no head"));
+        return Err(invalid_checkpoint("the header is missing"));
     };
-    let staging = checkpoints.stage().map_err(|error| failed(&error))?;
-    fs::create_dir(staging.path()).map_err(|error| failed(&error))?;
-    let mut files = Files {
+    let staging = checkpoints.stage().map_err(|error| storage_error(&error))?;
+    fs::create_dir(staging.path()).map_err(|error| storage_error(&error))?;
+    let mut files = FileWriter {
         staging,
         open: None,
         finished: 0,
@@ -76,50 +83,52 @@ fn write(
             }
             Some(Part::Data(data)) => {
                 if crc32c::crc32c(&data.data) != data.crc {
-                    return Err(broken("a checksum does not match"));
+                    return Err(invalid_checkpoint("checksum mismatch"));
                 }
                 files.write(&data.data)?;
             }
-            Some(Part::Head(_)) | None => return Err(broken("a part is not what it should be")),
+            Some(Part::Head(_)) | None => {
+                return Err(invalid_checkpoint("unexpected part in the stream"));
+            }
         }
     }
     files.finish()?;
     if files.finished != head.files {
-        return Err(broken("it ended early"));
+        return Err(invalid_checkpoint("the stream ended early"));
     }
     let staging = files.staging;
     File::open(staging.path())
         .and_then(|directory| directory.sync_all())
-        .map_err(|error| failed(&error))?;
+        .map_err(|error| storage_error(&error))?;
     let position = checkpoints
         .inspect(&staging)
-        .map_err(|error| broken(&format!("it cannot be read: {error}")))?;
+        .map_err(|error| invalid_checkpoint(&format!("failed to open the database: {error}")))?;
     if position.last != head.last.map(codec::raft::read_log_id) {
-        return Err(broken("it is not what its head says"));
+        return Err(invalid_checkpoint("the contents do not match the header"));
     }
     let keys = std::mem::take(&mut head.keys).into_iter();
     let keys: Vec<_> = keys.map(|given| (given.id, given.key.into())).collect();
     let staging = checkpoints
-        .make_own(staging, &keys)
+        .reencrypt_received(staging, &keys)
         .map_err(|error| match error.kind() {
-            io::ErrorKind::InvalidData => broken(&error.to_string()),
-            _ => failed(&error),
+            io::ErrorKind::InvalidData => invalid_checkpoint(&error.to_string()),
+            _ => storage_error(&error),
         })?;
     failpoint::pass(Failpoint::CheckpointReceived);
-    Ok(Received {
+    Ok(ReceivedCheckpoint {
         head,
         staging,
         position,
     })
 }
 
-struct Files {
+struct FileWriter {
     staging: Staging,
     open: Option<(File, u64)>,
     finished: u32,
 }
 
-impl Files {
+impl FileWriter {
     fn open(&mut self, name: &str, bytes: u64) -> Result<(), Status> {
         let mut parts = Path::new(name).components();
         let plain = matches!(
@@ -127,42 +136,46 @@ impl Files {
             (Some(Component::Normal(_)), None)
         );
         if !plain {
-            return Err(broken("a file name is not plain"));
+            return Err(invalid_checkpoint("invalid file name"));
         }
-        let file =
-            File::create_new(self.staging.path().join(name)).map_err(|error| failed(&error))?;
+        let file = File::create_new(self.staging.path().join(name))
+            .map_err(|error| storage_error(&error))?;
         self.open = Some((file, bytes));
         Ok(())
     }
 
     fn write(&mut self, data: &[u8]) -> Result<(), Status> {
         let Some((file, missing)) = &mut self.open else {
-            return Err(broken("data of no file"));
+            return Err(invalid_checkpoint("received data before a file header"));
         };
         *missing = missing
             .checked_sub(data.len() as u64)
-            .ok_or_else(|| broken("a file is longer than it said"))?;
-        file.write_all(data).map_err(|error| failed(&error))
+            .ok_or_else(|| invalid_checkpoint("a file is longer than its declared size"))?;
+        file.write_all(data).map_err(|error| storage_error(&error))
     }
 
-    /// Makes the file that is open durable; false if there is none.
+    /// Syncs and closes the current file. Returns `false` if no file is open.
     fn finish(&mut self) -> Result<bool, Status> {
         match self.open.take() {
             None => return Ok(false),
-            Some((file, 0)) => file.sync_all().map_err(|error| failed(&error))?,
-            Some(_) => return Err(broken("a file is shorter than it said")),
+            Some((file, 0)) => file.sync_all().map_err(|error| storage_error(&error))?,
+            Some(_) => {
+                return Err(invalid_checkpoint(
+                    "a file is shorter than its declared size",
+                ));
+            }
         }
         self.finished += 1;
         Ok(true)
     }
 }
 
-fn broken(why: &str) -> Status {
-    Status::invalid_argument(format!("the checkpoint is not usable: {why}"))
+fn invalid_checkpoint(reason: &str) -> Status {
+    Status::invalid_argument(format!("the checkpoint is not usable: {reason}"))
 }
 
-fn failed(error: &io::Error) -> Status {
-    Status::internal(format!("the checkpoint cannot be kept: {error}"))
+fn storage_error(error: &io::Error) -> Status {
+    Status::internal(format!("failed to store the checkpoint: {error}"))
 }
 
 #[cfg(test)]
@@ -179,32 +192,32 @@ mod tests {
         types::{LeadershipId, LogId, Vote},
     };
 
-    /// The parts of a checkpoint of one entry, and where they come from.
-    async fn sent(directory: &Path) -> Vec<SnapshotPart> {
+    /// Creates a checkpoint of a single entry under `directory` and returns its stream parts.
+    async fn checkpoint_parts(directory: &Path) -> Vec<SnapshotPart> {
         let store = StateStore::open(&directory.join("state"), &key::FAMILIES).unwrap();
         let leader = LeadershipId {
             term: 3,
             node_id: 1,
         };
-        let position = Position {
+        let position = AppliedPosition {
             last: Some(LogId::new(leader, 9)),
-            ..Position::default()
+            ..AppliedPosition::default()
         };
         store.batch().write(&position).unwrap();
-        let made = Checkpoints::open(&directory.join("made")).unwrap();
-        let checkpoint: Arc<_> = made.make(&store).unwrap();
+        let source = Checkpoints::open(&directory.join("made")).unwrap();
+        let checkpoint: Arc<_> = source.create(&store).unwrap();
         let vote = Vote::new_committed(3, 1);
         send_checkpoint::parts(&vote, checkpoint).collect().await
     }
 
-    fn staged(directory: &Path) -> usize {
+    fn directory_entries(directory: &Path) -> usize {
         fs::read_dir(directory).unwrap().count()
     }
 
     #[tokio::test]
-    async fn a_checkpoint_is_received_whole_or_leaves_nothing() {
+    async fn checkpoint_is_received_completely_or_discarded() {
         let directory = tempfile::tempdir().unwrap();
-        let parts = sent(directory.path()).await;
+        let parts = checkpoint_parts(directory.path()).await;
         let root = directory.path().join("received");
         let checkpoints = Checkpoints::open(&root).unwrap();
         let stream = |parts: &[SnapshotPart]| {
@@ -213,7 +226,7 @@ mod tests {
         };
         let received = receive(checkpoints.clone(), stream(&parts)).await.unwrap();
         assert_eq!(received.position.last.map(|last| last.index), Some(9));
-        assert_eq!(staged(&root), 1);
+        assert_eq!(directory_entries(&root), 1);
         checkpoints.finish(received.staging).unwrap();
 
         let early = receive(checkpoints.clone(), stream(&parts[..parts.len() - 1])).await;
@@ -228,15 +241,20 @@ mod tests {
         }
         let other = receive(checkpoints, stream(&other)).await.err().unwrap();
         assert!(
-            other.message().contains("not what its head says"),
+            other.message().contains("do not match the header"),
             "{other}"
         );
-        assert_eq!(staged(&root), 1, "only what was finished");
+        assert_eq!(
+            directory_entries(&root),
+            1,
+            "only the finished checkpoint remains"
+        );
     }
 
-    /// One way to spoil a stream. Checksums of what is changed are made right again: what comes after them is tried.
+    /// A mutation of a checkpoint stream. Checksums are recomputed, so that the checks behind the
+    /// checksum are exercised.
     #[derive(Clone, Debug)]
-    enum Harm {
+    enum Mutation {
         Drop(usize),
         Double(usize),
         Swap(usize, usize),
@@ -244,12 +262,12 @@ mod tests {
         Shorten(usize, usize),
         Rename(usize, String),
         Resize(usize, u64),
-        Files(u32),
+        FileWriter(u32),
         Head(usize),
     }
 
-    impl Harm {
-        fn of(&self, mut parts: Vec<SnapshotPart>) -> Vec<SnapshotPart> {
+    impl Mutation {
+        fn apply(&self, mut parts: Vec<SnapshotPart>) -> Vec<SnapshotPart> {
             let count = parts.len().max(1);
             let place = |at: &usize| at % count;
             let data = |parts: &mut Vec<SnapshotPart>, at: usize, change: &dyn Fn(&mut Vec<u8>)| {
@@ -293,7 +311,7 @@ mod tests {
                         file.bytes = *bytes;
                     }
                 }
-                Self::Files(files) => {
+                Self::FileWriter(files) => {
                     if let Some(Part::Head(head)) =
                         parts.first_mut().and_then(|part| part.part.as_mut())
                     {
@@ -310,7 +328,7 @@ mod tests {
         }
     }
 
-    fn harm() -> impl Strategy<Value = Harm> {
+    fn mutation() -> impl Strategy<Value = Mutation> {
         let name = prop_oneof![
             Just(String::new()),
             Just("..".to_owned()),
@@ -322,15 +340,15 @@ mod tests {
         ];
         let at = || any::<usize>();
         prop_oneof![
-            at().prop_map(Harm::Drop),
-            at().prop_map(Harm::Double),
-            (at(), at()).prop_map(|(one, other)| Harm::Swap(one, other)),
-            (at(), at(), any::<u8>()).prop_map(|(at, byte, bit)| Harm::Change(at, byte, bit)),
-            (at(), at()).prop_map(|(at, length)| Harm::Shorten(at, length)),
-            (at(), name).prop_map(|(at, name)| Harm::Rename(at, name)),
-            (at(), any::<u64>()).prop_map(|(at, bytes)| Harm::Resize(at, bytes)),
-            any::<u32>().prop_map(Harm::Files),
-            at().prop_map(Harm::Head),
+            at().prop_map(Mutation::Drop),
+            at().prop_map(Mutation::Double),
+            (at(), at()).prop_map(|(one, other)| Mutation::Swap(one, other)),
+            (at(), at(), any::<u8>()).prop_map(|(at, byte, bit)| Mutation::Change(at, byte, bit)),
+            (at(), at()).prop_map(|(at, length)| Mutation::Shorten(at, length)),
+            (at(), name).prop_map(|(at, name)| Mutation::Rename(at, name)),
+            (at(), any::<u64>()).prop_map(|(at, bytes)| Mutation::Resize(at, bytes)),
+            any::<u32>().prop_map(Mutation::FileWriter),
+            at().prop_map(Mutation::Head),
         ]
     }
 
@@ -339,27 +357,27 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(48))]
 
         #[test]
-        fn a_spoilt_stream_is_refused_or_is_what_its_head_says(harms in prop::collection::vec(harm(), 1..4)) {
+        fn corrupted_stream_is_rejected_or_matches_header(harms in prop::collection::vec(mutation(), 1..4)) {
             let runtime = tokio::runtime::Runtime::new().unwrap();
             runtime.block_on(async {
                 let directory = tempfile::tempdir().unwrap();
-                let parts = sent(directory.path()).await;
-                let spoilt = harms.iter().fold(parts, |parts, harm| harm.of(parts));
+                let parts = checkpoint_parts(directory.path()).await;
+                let corrupted = harms.iter().fold(parts, |parts, harm| harm.apply(parts));
                 let root = directory.path().join("received");
                 let checkpoints = Checkpoints::open(&root).unwrap();
-                let stream = futures_util::stream::iter(spoilt.into_iter().map(Ok));
+                let stream = futures_util::stream::iter(corrupted.into_iter().map(Ok));
                 match receive(checkpoints, stream).await {
                     Ok(received) => {
-                        let said = received.head.last.map(codec::raft::read_log_id);
-                        prop_assert_eq!(received.position.last, said);
+                        let announced = received.head.last.map(codec::raft::read_log_id);
+                        prop_assert_eq!(received.position.last, announced);
                     }
-                    Err(why) => {
-                        // Anything else would be a panic.
-                        let told = ["is not usable", "cannot be kept"];
-                        prop_assert!(told.iter().any(|told| why.message().contains(told)), "{}", why);
+                    Err(reason) => {
+                        // Any other message would indicate a panic in the writer.
+                        let expected = ["is not usable", "failed to store"];
+                        prop_assert!(expected.iter().any(|expected| reason.message().contains(expected)), "{}", reason);
                     }
                 }
-                prop_assert_eq!(staged(&root), 0, "nothing is left of what was not finished");
+                prop_assert_eq!(directory_entries(&root), 0, "no staging directory is left behind");
                 prop_assert!(!directory.path().join("outside").exists());
                 Ok(())
             })?;

@@ -1,5 +1,7 @@
-//! What a certificate lets its holder do. That stands in it, as URIs: `anneal:member`; `anneal:operator` in all namespaces;
-//! `anneal:operator/web` in one.
+//! Parses the roles that a certificate grants.
+//!
+//! Roles are encoded as URI subject alternative names: `anneal:member`, `anneal:operator` for all
+//! namespaces, or `anneal:operator/web` for a single namespace.
 
 use anneal_statemachine::access::{Grant, Role};
 
@@ -8,38 +10,41 @@ use super::certificate::Identity;
 const SCHEME: &str = "anneal:";
 const MEMBER: &str = "member";
 
-/// The roles of one certificate.
+/// The roles granted by a certificate.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Roles {
+pub struct CertificateRoles {
     pub grants: Vec<Grant>,
     pub is_member: bool,
 }
 
-impl Roles {
-    /// What its URIs say; nothing if none is of ours.
+impl CertificateRoles {
+    /// Parses the `anneal:` URIs of a certificate. URIs with other schemes are ignored.
     ///
     /// # Errors
-    /// One of ours can't be understood: less or more than was meant must not follow from that.
-    pub fn of(certificate: &Identity) -> Result<Self, String> {
+    ///
+    /// Fails if an `anneal:` URI is malformed, because guessing could grant more or less access
+    /// than intended.
+    pub fn parse(certificate: &Identity) -> Result<Self, String> {
         let mut roles = Self::default();
-        for said in certificate
+        for claim in certificate
             .uris
             .iter()
             .filter_map(|uri| uri.strip_prefix(SCHEME))
         {
-            if said == MEMBER {
+            if claim == MEMBER {
                 roles.is_member = true;
                 continue;
             }
-            let (word, namespace) = match said.split_once('/') {
-                Some((word, namespace)) => (word, Some(namespace)),
-                None => (said, None),
+            let (role_name, namespace) = match claim.split_once('/') {
+                Some((role_name, namespace)) => (role_name, Some(namespace)),
+                None => (claim, None),
             };
-            let role = Role::of(word).filter(|_| namespace != Some(""));
+            let role = Role::from_name(role_name).filter(|_| namespace != Some(""));
             let role = role.ok_or_else(|| {
                 format!(
-                    "the certificate of {} says {SCHEME}{said}, which is no role: expected {SCHEME}viewer, operator or admin, \
-                     and /NAMESPACE after it for one namespace",
+                    "the certificate of {} contains the invalid role {SCHEME}{claim}: \
+                     expected {SCHEME}viewer, operator or admin, optionally followed by \
+                     /NAMESPACE",
                     certificate.name()
                 )
             })?;
@@ -48,10 +53,12 @@ impl Roles {
                 namespace: namespace.map(Into::into),
             });
         }
-        // A member calls other members, and whoever has the certificate of one that only serves is none.
+        // Members also connect to other members, so a server-only certificate must not confer
+        // membership.
         if roles.is_member && !(certificate.for_servers && certificate.for_clients) {
             return Err(format!(
-                "the certificate of {} says that it is a member's, and is not for servers and clients",
+                "the certificate of {} has the member role, but is not valid for both server \
+                 and client authentication",
                 certificate.name()
             ));
         }

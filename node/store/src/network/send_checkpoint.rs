@@ -1,4 +1,4 @@
-//! A checkpoint as a stream of parts: a head, then file by file, each piece with its checksum.
+//! Streams a checkpoint as a header followed by each file in checksummed chunks.
 
 use std::{
     fs::File,
@@ -15,19 +15,22 @@ use tokio_stream::wrappers::ReceiverStream;
 
 use crate::{codec, storage::checkpoint::Checkpoint, types::Vote};
 
-/// Bytes of one piece: large enough that its own cost does not count, small enough to share a line.
-const PIECE_BYTES: usize = 256 << 10;
-/// Pieces read ahead of the network.
-const PIECES_AHEAD: usize = 8;
+/// Chunk size. Large enough to amortize per-message overhead, and small enough to share the
+/// connection with other traffic.
+const CHUNK_BYTES: usize = 256 << 10;
+/// Number of chunks read ahead of the network.
+const READ_AHEAD_CHUNKS: usize = 8;
 
-/// The parts, read as they are taken. If a file cannot be read, the stream ends early, which the receiver
-/// notices; the reason is logged here.
+/// Returns a stream that reads the checkpoint's files as the parts are consumed.
+///
+/// If a file cannot be read, the error is logged and the stream ends early, which the receiver
+/// detects.
 pub(super) fn parts(vote: &Vote, checkpoint: Arc<Checkpoint>) -> ReceiverStream<SnapshotPart> {
-    let (sender, parts) = mpsc::channel(PIECES_AHEAD);
+    let (sender, parts) = mpsc::channel(READ_AHEAD_CHUNKS);
     let vote = codec::raft::vote(vote);
     tokio::task::spawn_blocking(move || {
         if let Err(error) = send(vote, &checkpoint, &sender) {
-            anneal_telemetry::warn!(path = %checkpoint.path().display(), %error, "sending a checkpoint ended early");
+            anneal_telemetry::warn!(path = %checkpoint.path().display(), %error, "failed to send a checkpoint");
         }
     });
     ReceiverStream::new(parts)
@@ -39,10 +42,10 @@ fn send(
     parts: &mpsc::Sender<SnapshotPart>,
 ) -> io::Result<()> {
     let put = |part| {
-        let gone = || io::Error::new(io::ErrorKind::BrokenPipe, "nobody takes it any more");
+        let closed = || io::Error::new(io::ErrorKind::BrokenPipe, "the receiver closed the stream");
         parts
             .blocking_send(SnapshotPart { part: Some(part) })
-            .map_err(|_| gone())
+            .map_err(|_| closed())
     };
     let mut files = Vec::new();
     for entry in std::fs::read_dir(checkpoint.path())? {
@@ -73,13 +76,13 @@ fn send(
             name,
             bytes: file.metadata()?.len(),
         }))?;
-        let mut piece = vec![0; PIECE_BYTES];
+        let mut chunk = vec![0; CHUNK_BYTES];
         loop {
-            let length = file.read(&mut piece)?;
+            let length = file.read(&mut chunk)?;
             if length == 0 {
                 break;
             }
-            let data = Bytes::copy_from_slice(&piece[..length]);
+            let data = Bytes::copy_from_slice(&chunk[..length]);
             let crc = crc32c::crc32c(&data);
             put(Part::Data(SnapshotData { data, crc }))?;
         }

@@ -1,7 +1,7 @@
-//! A member's certificates: read from their files, again when these have changed, and used on both sides of connections.
+//! Loads and reloads a member's TLS certificates, for both incoming and outgoing connections.
 //!
-//! A caller may show a certificate or none. One that is not to be believed does not end the connection: whoever shows it is told
-//! why, in words, by the first call.
+//! Client certificates are optional. An untrusted certificate does not fail the handshake. The
+//! caller's first request fails instead, with a message that explains the problem.
 
 use std::{
     collections::HashSet,
@@ -22,69 +22,72 @@ use rustls::{
     },
 };
 
-use super::{certificate::Identity, roles::Roles};
+use super::{certificate::Identity, roles::CertificateRoles};
 
-/// What both sides speak.
+/// ALPN identifier of HTTP/2, which both the client and the server offer.
 const HTTP2: &[u8] = b"h2";
 const HTTP1: &[u8] = b"http/1.1";
 
-/// A certificate that whoever shows it has the key of.
+/// The verification result for a certificate whose private key the peer has proven to hold.
 #[derive(Clone, Debug)]
-pub enum Shown {
-    /// The authority has signed it, and it holds.
-    Good(Identity),
-    /// It is not to be believed, and why.
-    Bad(String),
+pub enum PeerCertificate {
+    /// The certificate is signed by a trusted CA and is currently valid.
+    Valid(Identity),
+    /// The certificate is not trusted, for the given reason.
+    Invalid(String),
 }
 
-/// Files with the certificates of a member, PEM.
+/// Paths of a member's PEM files.
 #[derive(Clone, Debug)]
 pub struct TlsFiles {
-    /// Whom to trust.
+    /// Trusted CA certificates.
     pub ca: PathBuf,
-    /// This member's certificate, and those between it and the authority.
+    /// The member's certificate, followed by any intermediate certificates.
     pub certificate: PathBuf,
-    /// Its private key.
+    /// The member's private key.
     pub key: PathBuf,
 }
 
-/// Why certificates can't be used.
+/// Error returned when a certificate or key file cannot be used.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot use {path}: {why}")]
+#[error("cannot use {path}: {reason}")]
 pub struct TlsError {
-    /// The file.
+    /// Path of the offending file.
     pub path: String,
-    /// What is wrong, and what to do.
-    pub why: String,
+    /// Description of the problem and how to fix it.
+    pub reason: String,
 }
 
-/// The certificates of one member; clones share them.
+/// TLS configuration of a member. Clones share the loaded certificates.
 #[derive(Clone)]
 pub struct Tls {
     files: TlsFiles,
-    /// Certificates without a word of who they are for are taken for members' and administrators'.
+    /// Whether certificates that specify no role are accepted as member and administrator
+    /// certificates.
     any_certificate: bool,
-    loaded: Arc<RwLock<Arc<Loaded>>>,
-    /// Digests of certificates that the cluster has revoked, as this member knows them.
+    loaded: Arc<RwLock<Arc<LoadedCertificates>>>,
+    /// Digests of revoked certificates, according to this member's replica.
     revoked: Arc<RwLock<HashSet<String>>>,
 }
 
-struct Loaded {
-    texts: [Vec<u8>; 3],
+struct LoadedCertificates {
+    file_contents: [Vec<u8>; 3],
     server: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
-    callers: Arc<dyn ClientCertVerifier>,
+    client_verifier: Arc<dyn ClientCertVerifier>,
     own: Identity,
     authorities: Vec<Identity>,
 }
 
 impl Tls {
-    /// Reads the files.
+    /// Loads the certificates and the private key.
     ///
     /// # Errors
-    /// They can't be read, don't fit together, or are not those of a member.
+    ///
+    /// Returns an error if the files cannot be read, do not match each other, or do not identify a
+    /// member.
     pub fn read(files: TlsFiles, any_certificate: bool) -> Result<Self, TlsError> {
-        let loaded = Loaded::read(&files, any_certificate)?;
+        let loaded = LoadedCertificates::read(&files, any_certificate)?;
         Ok(Self {
             files,
             any_certificate,
@@ -93,78 +96,87 @@ impl Tls {
         })
     }
 
-    /// Reads them again. Connections that are open go on; new ones have the new certificates. Whether there were any.
+    /// Reloads the files and returns whether they changed. Only new connections use the new
+    /// certificates.
     ///
     /// # Errors
-    /// As [`read`](Self::read); what was there before stays in use.
+    ///
+    /// Fails in the same cases as [`read`](Self::read). The previous certificates then remain in
+    /// use.
     pub fn reload(&self) -> Result<bool, TlsError> {
-        if self.now().texts == texts(&self.files)? {
+        if self.current().file_contents == read_files(&self.files)? {
             return Ok(false);
         }
-        let loaded = Arc::new(Loaded::read(&self.files, self.any_certificate)?);
+        let loaded = Arc::new(LoadedCertificates::read(&self.files, self.any_certificate)?);
         *self.loaded.write().unwrap_or_else(PoisonError::into_inner) = loaded;
         Ok(true)
     }
 
-    fn now(&self) -> Arc<Loaded> {
+    fn current(&self) -> Arc<LoadedCertificates> {
         let loaded = self.loaded.read();
         Arc::clone(&loaded.unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// For the listener.
+    /// Returns the TLS configuration for the listener.
     pub fn server(&self) -> Arc<ServerConfig> {
-        Arc::clone(&self.now().server)
+        Arc::clone(&self.current().server)
     }
 
-    /// For calls to other members.
+    /// Returns the TLS configuration for connections to other members.
     pub(crate) fn client(&self) -> Arc<ClientConfig> {
-        Arc::clone(&self.now().client)
+        Arc::clone(&self.current().client)
     }
 
-    /// What to think of a chain of certificates that a caller has shown, the key of which it has.
-    pub fn judge(&self, chain: &[CertificateDer<'_>]) -> Option<Shown> {
-        let (first, between) = chain.split_first()?;
+    /// Verifies the certificate chain presented by a caller. The handshake has already proved that
+    /// the caller holds the private key.
+    pub fn verify_caller(&self, chain: &[CertificateDer<'_>]) -> Option<PeerCertificate> {
+        let (first, intermediates) = chain.split_first()?;
         let certificate = match Identity::from_der(first) {
             Ok(certificate) => certificate,
-            Err(why) => return Some(Shown::Bad(why.to_string())),
+            Err(reason) => return Some(PeerCertificate::Invalid(reason.to_string())),
         };
-        let callers = Arc::clone(&self.now().callers);
+        let client_verifier = Arc::clone(&self.current().client_verifier);
         Some(
-            match callers.verify_client_cert(first, between, UnixTime::now()) {
-                Ok(_) => Shown::Good(certificate),
-                Err(error) => Shown::Bad(in_words(&error, &certificate)),
+            match client_verifier.verify_client_cert(first, intermediates, UnixTime::now()) {
+                Ok(_) => PeerCertificate::Valid(certificate),
+                Err(error) => PeerCertificate::Invalid(describe_error(&error, &certificate)),
             },
         )
     }
 
-    /// Whoever answers has to be a member: a client's certificate may be good for a server too.
+    /// Verifies that a server's certificate belongs to a member, since a client's certificate may
+    /// also be valid for server authentication.
     ///
     /// # Errors
-    /// It is none.
+    ///
+    /// Returns an error if the certificate is missing, revoked or not a member certificate.
     pub(crate) fn check_member(&self, chain: &[CertificateDer<'_>]) -> Result<(), String> {
-        let first = chain.first().ok_or("it has shown no certificate")?;
+        let first = chain.first().ok_or("the peer presented no certificate")?;
         let certificate = Identity::from_der(first).map_err(|error| error.to_string())?;
-        let roles = Roles::of(&certificate)?;
+        let roles = CertificateRoles::parse(&certificate)?;
         let name = certificate.name();
         let revoked = self.revoked.read().unwrap_or_else(PoisonError::into_inner);
-        if revoked.contains(&certificate.signed) {
+        if revoked.contains(&certificate.tbs_digest) {
             return Err(format!("the certificate of {name} was revoked"));
         }
         match roles.is_member || (self.any_certificate && roles.grants.is_empty()) {
             true => Ok(()),
-            false => Err(format!("the certificate of {name} is not a member's")),
+            false => Err(format!(
+                "the certificate of {name} is not a member certificate"
+            )),
         }
     }
 
-    /// Says which certificates were revoked, also for calls to other members.
+    /// Replaces the set of revoked certificates, which is checked when connecting to other members.
     pub fn set_revoked(&self, digests: HashSet<String>) {
         *self.revoked.write().unwrap_or_else(PoisonError::into_inner) = digests;
     }
 
-    /// Files of which a certificate ends, with whose it is and when; the first to end first.
-    pub fn ends(&self) -> Vec<(&Path, String, SystemTime)> {
-        let now = self.now();
-        let end = |file, it: &Identity| (file, it.name().to_owned(), it.ends());
+    /// Returns the file, name and expiry time of each CA certificate and of the member's
+    /// certificate, earliest expiry first.
+    pub fn expirations(&self) -> Vec<(&Path, String, SystemTime)> {
+        let now = self.current();
+        let end = |file, it: &Identity| (file, it.name().to_owned(), it.valid_until());
         let mut ends: Vec<_> = now
             .authorities
             .iter()
@@ -176,7 +188,7 @@ impl Tls {
     }
 }
 
-fn texts(files: &TlsFiles) -> Result<[Vec<u8>; 3], TlsError> {
+fn read_files(files: &TlsFiles) -> Result<[Vec<u8>; 3], TlsError> {
     let read = |path: &Path| fs::read(path).map_err(|error| unusable(path, error));
     Ok([
         read(&files.ca)?,
@@ -185,14 +197,14 @@ fn texts(files: &TlsFiles) -> Result<[Vec<u8>; 3], TlsError> {
     ])
 }
 
-impl Loaded {
+impl LoadedCertificates {
     fn read(files: &TlsFiles, any_certificate: bool) -> Result<Self, TlsError> {
-        let texts = texts(files)?;
-        let [ca, certificate, key] = &texts;
+        let file_contents = read_files(files)?;
+        let [ca, certificate, key] = &file_contents;
         let authorities = certificates(&files.ca, ca)?;
         let chain = certificates(&files.certificate, certificate)?;
         let key = PrivateKeyDer::from_pem_slice(key);
-        let key = key.map_err(|_| unusable(&files.key, "it has no private key"))?;
+        let key = key.map_err(|_| unusable(&files.key, "the file contains no private key"))?;
 
         let mut roots = RootCertStore::empty();
         for authority in &authorities {
@@ -200,27 +212,29 @@ impl Loaded {
             added.map_err(|error| unusable(&files.ca, error))?;
         }
         let roots = Arc::new(roots);
-        let callers = WebPkiClientVerifier::builder(Arc::clone(&roots)).build();
-        let callers = callers.map_err(|error| unusable(&files.ca, error))?;
+        let client_verifier = WebPkiClientVerifier::builder(Arc::clone(&roots)).build();
+        let client_verifier = client_verifier.map_err(|error| unusable(&files.ca, error))?;
         let own = Identity::from_der(&chain[0]);
         let own = own.map_err(|error| unusable(&files.certificate, error))?;
-        check_own(&own, any_certificate).map_err(|why| unusable(&files.certificate, why))?;
-        // What other members would say of it, told here and now. An end that has come is told by them: files may be replaced.
-        match callers.verify_client_cert(&chain[0], &chain[1..], UnixTime::now()) {
-            Err(error) if !is_of_time(&error) => {
-                return Err(unusable(&files.certificate, in_words(&error, &own)));
+        check_own_certificate(&own, any_certificate)
+            .map_err(|reason| unusable(&files.certificate, reason))?;
+        // Fail early if other members would reject this certificate. Validity period errors are
+        // left for the peers to report, because the files can be replaced while the member runs.
+        match client_verifier.verify_client_cert(&chain[0], &chain[1..], UnixTime::now()) {
+            Err(error) if !is_validity_period_error(&error) => {
+                return Err(unusable(&files.certificate, describe_error(&error, &own)));
             }
             _ => {}
         }
 
         let mismatch = |error| match error {
             Error::InconsistentKeys(_) => {
-                unusable(&files.key, "it is not the key of the certificate")
+                unusable(&files.key, "the private key does not match the certificate")
             }
             error => unusable(&files.certificate, error),
         };
         let server = ServerConfig::builder()
-            .with_client_cert_verifier(Arc::new(Undecided(Arc::clone(&callers))))
+            .with_client_cert_verifier(Arc::new(DeferredVerifier(Arc::clone(&client_verifier))))
             .with_single_cert(chain.clone(), key.clone_key());
         let mut server = server.map_err(mismatch)?;
         server.alpn_protocols = vec![HTTP2.to_vec(), HTTP1.to_vec()];
@@ -234,48 +248,48 @@ impl Loaded {
         Ok(Self {
             server: Arc::new(server),
             client: Arc::new(client),
-            callers,
+            client_verifier,
             own,
             authorities: authorities.map_err(|error| unusable(&files.ca, error))?,
-            texts,
+            file_contents,
         })
     }
 }
 
-/// Whether other members will take it for one.
-fn check_own(own: &Identity, any_certificate: bool) -> Result<(), String> {
-    let make = "`anneal tls member HOST` makes one";
+/// Checks that other members will accept `own` as a member certificate.
+fn check_own_certificate(own: &Identity, any_certificate: bool) -> Result<(), String> {
+    let hint = "create a member certificate with `anneal tls member HOST`";
     if !own.for_servers {
         return Err(format!(
-            "this certificate is for clients only, and a member needs one for members: {make}"
+            "this certificate is for clients only and cannot be used by a member; {hint}"
         ));
     }
-    if Roles::of(own)?.is_member || any_certificate {
+    if CertificateRoles::parse(own)?.is_member || any_certificate {
         return Ok(());
     }
     Err(format!(
-        "this certificate does not say that it is a member's: {make}. As long as a cluster has such certificates, start all its \
-         members with --any-certificate"
+        "this certificate does not have the member role; {hint}. While the cluster still \
+         uses certificates without roles, start all members with --any-certificate"
     ))
 }
 
 fn certificates(path: &Path, text: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let all = CertificateDer::pem_slice_iter(text).collect::<Result<Vec<_>, _>>();
-    let all = all.map_err(|error| unusable(path, format!("it is no PEM file: {error}")))?;
+    let all = all.map_err(|error| unusable(path, format!("invalid PEM file: {error}")))?;
     match all.is_empty() {
-        true => Err(unusable(path, "it has no certificate")),
+        true => Err(unusable(path, "the file contains no certificate")),
         false => Ok(all),
     }
 }
 
-fn unusable(path: &Path, why: impl fmt::Display) -> TlsError {
+fn unusable(path: &Path, reason: impl fmt::Display) -> TlsError {
     TlsError {
         path: path.display().to_string(),
-        why: why.to_string(),
+        reason: reason.to_string(),
     }
 }
 
-fn is_of_time(error: &Error) -> bool {
+fn is_validity_period_error(error: &Error) -> bool {
     matches!(
         error,
         Error::InvalidCertificate(
@@ -287,39 +301,42 @@ fn is_of_time(error: &Error) -> bool {
     )
 }
 
-/// What is wrong with a certificate, for whoever has it.
-fn in_words(error: &Error, certificate: &Identity) -> String {
+/// Describes a certificate verification error for the certificate's holder.
+fn describe_error(error: &Error, certificate: &Identity) -> String {
     let at = |time: SystemTime| humantime::format_rfc3339_seconds(time);
     let name = certificate.name();
     match error {
         Error::InvalidCertificate(error) => match error {
             CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
                 format!(
-                    "the certificate of {name} ended at {}",
-                    at(certificate.ends())
+                    "the certificate of {name} expired at {}",
+                    at(certificate.valid_until())
                 )
             }
             CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => format!(
-                "the certificate of {name} begins at {}: do the clocks differ?",
-                at(certificate.begins())
+                "the certificate of {name} is not valid until {}; check that the clocks are \
+                 synchronized",
+                at(certificate.valid_from())
             ),
             CertificateError::UnknownIssuer => format!(
-                "the certificate of {name} is not signed by the authority that members trust (their --tls-ca)"
+                "the certificate of {name} is not signed by the CA that the members trust \
+                 (their --tls-ca)"
             ),
             CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
                 format!("the certificate of {name} is for servers only")
             }
-            other => format!("the certificate of {name} can't be used: {other}"),
+            other => format!("the certificate of {name} is invalid: {other}"),
         },
-        other => format!("the certificate of {name} can't be used: {other}"),
+        other => format!("the certificate of {name} is invalid: {other}"),
     }
 }
 
-/// Lets every certificate pass whose key the caller has. What it is worth is decided by [`Tls::judge`].
+/// Client certificate verifier that only checks possession of the private key. Chain verification
+/// is deferred to [`Tls::verify_caller`].
 #[derive(Debug)]
-struct Undecided(Arc<dyn ClientCertVerifier>);
+struct DeferredVerifier(Arc<dyn ClientCertVerifier>);
 
-impl ClientCertVerifier for Undecided {
+impl ClientCertVerifier for DeferredVerifier {
     fn offer_client_auth(&self) -> bool {
         true
     }

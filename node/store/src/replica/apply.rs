@@ -1,6 +1,7 @@
-//! What one entry does to memory and rows, and what of it is told to others.
+//! Applies a single log entry to the in-memory state and the row batch, and collects the changes
+//! for subscribers.
 //!
-//! Knows nothing of who waits for it, or of locks.
+//! Locking and responding to proposers are the caller's responsibility.
 
 use std::{io, time::Instant};
 
@@ -15,54 +16,60 @@ use anneal_statemachine::{
 use bytes::Bytes;
 use openraft::{EntryPayload, storage::ApplyResponder};
 
-use super::{Changes, machine::State, rows};
+use super::{AppliedChanges, machine::AppliedState, rows};
 use crate::{
     codec::{self, key},
-    network::TooOld,
+    network::UnsupportedLevel,
     storage::{
-        directory::Mark,
-        state::{Position, RowBatch, StateStore},
+        directory::FormatMarker,
+        state::{AppliedPosition, RowBatch, StateStore},
     },
-    types::{Answer, Entry, LogId, StoredMembership, TypeConfig},
+    types::{ApplyResponse, Entry, LogId, StoredMembership, TypeConfig},
 };
 
-/// One group being applied.
-pub(super) struct Work<'a> {
+/// Accumulates the row writes and change notifications of a batch of entries.
+pub(super) struct ApplyBatch<'a> {
     pub(super) store: &'a StateStore,
-    pub(super) mark: &'a Mark,
+    pub(super) format_marker: &'a FormatMarker,
     pub(super) batch: RowBatch<'a>,
-    pub(super) changes: Changes,
+    pub(super) changes: AppliedChanges,
 }
 
-impl Work<'_> {
+impl ApplyBatch<'_> {
     pub(super) fn apply(
         &mut self,
-        state: &mut State,
+        state: &mut AppliedState,
         log_id: LogId,
-        what: What,
-    ) -> io::Result<Answer> {
+        payload: DecodedPayload,
+    ) -> io::Result<ApplyResponse> {
         state.position.last = Some(log_id);
-        let answer = match what {
-            What::Nothing => Answer(None),
-            What::Membership(membership) => {
+        let response = match payload {
+            DecodedPayload::Blank => ApplyResponse(None),
+            DecodedPayload::Membership(membership) => {
                 state.position.membership = membership;
-                Answer(None)
+                ApplyResponse(None)
             }
-            What::Command(mut command) => {
-                // Proposers race, so a stamp can come after a later one: time never runs backwards here.
+            DecodedPayload::Command(mut command) => {
+                // Concurrent proposers can append timestamps out of order. Clamp them so that state
+                // time never decreases.
                 let now = command.stamp.state_ms.max(state.position.state_ms);
                 command.stamp.state_ms = now;
                 state.position.state_ms = now;
-                state.moved_at = Instant::now();
-                let outcome = self.command(state, log_id.index, *command)?;
-                Answer(Some(outcome))
+                state.last_applied_at = Instant::now();
+                let outcome = self.apply_command(state, log_id.index, *command)?;
+                ApplyResponse(Some(outcome))
             }
         };
-        state.digests.note(log_id.index, state.position.digest);
-        Ok(answer)
+        state.digests.record(log_id.index, state.position.digest);
+        Ok(response)
     }
 
-    fn command(&mut self, state: &mut State, index: u64, command: Command) -> io::Result<Outcome> {
+    fn apply_command(
+        &mut self,
+        state: &mut AppliedState,
+        index: u64,
+        command: Command,
+    ) -> io::Result<Outcome> {
         let expired = match &command.kind {
             CommandKind::ExpireHistory {
                 stack,
@@ -72,12 +79,12 @@ impl Work<'_> {
             _ => None,
         };
         let applied = state.machine.apply(index, command);
-        self.follow_level(&state.machine, &mut state.position)?;
+        self.track_feature_level(&state.machine, &mut state.position)?;
         for change in &applied.rows {
             let (family, key) = (key::family(&change.key), key::encode(&change.key));
             let value = change.value.as_ref().map(codec::encode_row);
             if let Some(digest) = &mut state.position.digest {
-                *digest = digest.after(&key, value.as_deref());
+                *digest = digest.with_change(&key, value.as_deref());
             }
             match value {
                 Some(value) => self.batch.put(family, key, value),
@@ -92,12 +99,12 @@ impl Work<'_> {
                         self.changes.names.entry(*stack).or_insert_with(names);
                     }
                     _ => {
-                        let is_remembered = state.machine.gone_stack(*stack).is_some();
-                        self.stack_is_gone(*stack, index, is_remembered)?;
+                        let is_retained = state.machine.deleted_stack(*stack).is_some();
+                        self.record_stack_removal(*stack, index, is_retained)?;
                     }
                 },
-                RowKey::Gone(stack) if change.value.is_none() => {
-                    self.forget_events(*stack, u64::MAX);
+                RowKey::DeletedStack(stack) if change.value.is_none() => {
+                    self.delete_events(*stack, u64::MAX);
                 }
                 _ => {}
             }
@@ -105,7 +112,7 @@ impl Work<'_> {
         if let Some((stack, before)) = expired
             && !matches!(applied.outcome, Outcome::Rejected(_))
         {
-            self.forget_events(stack, before);
+            self.delete_events(stack, before);
         }
         for (key, row) in codec::event_rows(&applied.events) {
             self.batch.put(key::EVENTS, key, row.into());
@@ -114,35 +121,48 @@ impl Work<'_> {
         Ok(applied.outcome)
     }
 
-    /// An older release must not find these rows, which are not on disk yet.
-    fn follow_level(&self, machine: &StateMachine, position: &mut Position) -> io::Result<()> {
+    /// Tracks a change of the feature level. The directory's format is raised before the new rows
+    /// reach the disk, so that an older release never opens them.
+    fn track_feature_level(
+        &self,
+        machine: &StateMachine,
+        position: &mut AppliedPosition,
+    ) -> io::Result<()> {
         let level = machine.feature_level();
         if level != position.level {
-            self.mark.raise(level)?;
+            self.format_marker.raise(level)?;
             position.level = level;
-            if level >= Feature::MembersCompareStates.since() {
+            if level >= Feature::StateDigests.since() {
                 position.digest.get_or_insert_default();
             }
         }
         Ok(())
     }
 
-    /// Whoever reads the history of its namespace later has to know that a part of it is missing.
-    /// The events of one that is remembered are kept until that ends, or its time is over.
-    fn stack_is_gone(&mut self, stack: StackId, index: u64, is_remembered: bool) -> io::Result<()> {
-        if !is_remembered {
-            self.forget_events(stack, index);
+    /// Records the removal of a stack, so that readers of the namespace's history can detect the
+    /// missing events.
+    ///
+    /// If a record of the deleted stack is retained, its events are kept until that record is
+    /// removed or the events expire.
+    fn record_stack_removal(
+        &mut self,
+        stack: StackId,
+        index: u64,
+        is_retained: bool,
+    ) -> io::Result<()> {
+        if !is_retained {
+            self.delete_events(stack, index);
         }
         let namespace = match self.changes.names.get(&stack) {
             Some((namespace, _)) => Some(namespace.clone()),
-            // As of the last batch: it is older than this one.
-            None => match rows::stored(self.store, &RowKey::Stack(stack))? {
+            // Fall back to the row from earlier batches, since the stack predates this batch.
+            None => match rows::read_stored(self.store, &RowKey::Stack(stack))? {
                 Some(RowValue::Stack(row)) => Some(row.namespace),
                 _ => None,
             },
         };
         if let Some(namespace) = namespace {
-            let key = key::removed_in(&namespace);
+            let key = key::last_removal(&namespace);
             self.batch.put(
                 key::EVENTS,
                 key,
@@ -152,63 +172,64 @@ impl Work<'_> {
         Ok(())
     }
 
-    fn forget_events(&mut self, stack: StackId, before: u64) {
+    fn delete_events(&mut self, stack: StackId, before: u64) {
         let from = key::event(Some(stack), 0, 0);
         let end = key::event(Some(stack), before, 0);
         self.batch.delete_range(key::EVENTS, from, end);
     }
 }
 
-pub(super) enum What {
-    Nothing,
+pub(super) enum DecodedPayload {
+    Blank,
     Membership(StoredMembership),
     Command(Box<Command>),
 }
 
-impl What {
+impl DecodedPayload {
     pub(super) fn name(&self) -> &'static str {
         match self {
-            Self::Nothing => "nothing",
+            Self::Blank => "nothing",
             Self::Membership(_) => "membership",
             Self::Command(command) => command.kind.name(),
         }
     }
 }
 
-/// An entry, decoded, and who waits for it.
-pub(super) struct Item {
+/// A decoded log entry and the responder of its proposer, if any.
+pub(super) struct DecodedEntry {
     pub(super) log_id: LogId,
-    pub(super) what: What,
+    pub(super) payload: DecodedPayload,
     pub(super) responder: Option<ApplyResponder<TypeConfig>>,
 }
 
-/// Reads an entry. One that this release does not understand, whole, ends the replica: it must not be skipped.
+/// Decodes a log entry. An entry that this release cannot fully decode must stop the replica, and
+/// must never be skipped.
 pub(super) fn decode(
     entry: Entry,
     responder: Option<ApplyResponder<TypeConfig>>,
-) -> io::Result<Item> {
+) -> io::Result<DecodedEntry> {
     let log_id = entry.log_id;
-    let what = match entry.payload {
-        EntryPayload::Blank => What::Nothing,
+    let payload = match entry.payload {
+        EntryPayload::Blank => DecodedPayload::Blank,
         EntryPayload::Membership(membership) => {
-            What::Membership(StoredMembership::new(Some(log_id), membership))
+            DecodedPayload::Membership(StoredMembership::new(Some(log_id), membership))
         }
         EntryPayload::Normal(proposal) => {
-            let refused = |error: &dyn std::fmt::Display| {
+            let invalid_entry = |error: &dyn std::fmt::Display| {
                 let text = format!("log entry {} cannot be applied: {error}", log_id.index);
                 io::Error::new(io::ErrorKind::InvalidData, text)
             };
             let command =
-                codec::decode_command(proposal.command).map_err(|error| refused(&error))?;
+                codec::decode_command(proposal.command).map_err(|error| invalid_entry(&error))?;
             if let CommandKind::FeatureLevel { level } = command.kind {
-                TooOld::check(level, NEWEST).map_err(|error| refused(&error))?;
+                UnsupportedLevel::check(level, NEWEST).map_err(|error| invalid_entry(&error))?;
             }
-            What::Command(Box::new(command))
+            DecodedPayload::Command(Box::new(command))
         }
     };
-    Ok(Item {
+    Ok(DecodedEntry {
         log_id,
-        what,
+        payload,
         responder,
     })
 }
@@ -220,7 +241,7 @@ mod tests {
     use super::*;
     use crate::types::{LeadershipId, Proposal};
 
-    fn refusal(command: Bytes) -> String {
+    fn decode_error(command: Bytes) -> String {
         let leader = LeadershipId {
             term: 1,
             node_id: 1,
@@ -229,25 +250,31 @@ mod tests {
             log_id: LogId::new(leader, 7),
             payload: EntryPayload::Normal(Proposal { command }),
         };
-        let error = decode(entry, None).err().expect("it is refused");
+        let error = decode(entry, None).err().expect("decoding should fail");
         error.to_string()
     }
 
     #[test]
-    fn a_command_of_a_newer_release_stops_the_replica() {
-        // A kind that no release has used: field 2047, an empty message.
-        let said = refusal(Bytes::from_static(&[0x08, 0x01, 0xfa, 0x7f, 0x00]));
-        assert!(said.contains("log entry 7 cannot be applied"), "{said}");
+    fn unknown_command_stops_replica() {
+        // Field 2047 with an empty message: a command kind that no release uses.
+        let message = decode_error(Bytes::from_static(&[0x08, 0x01, 0xfa, 0x7f, 0x00]));
+        assert!(
+            message.contains("log entry 7 cannot be applied"),
+            "{message}"
+        );
     }
 
     #[test]
-    fn a_level_of_a_newer_release_stops_the_replica() {
+    fn unknown_feature_level_stops_replica() {
         let command = Command {
             stamp: Stamp::default(),
             kind: CommandKind::FeatureLevel { level: NEWEST + 1 },
         };
-        let said = refusal(codec::encode_command(&command));
-        assert!(said.contains("log entry 7 cannot be applied"), "{said}");
-        assert!(said.contains("install the release"), "{said}");
+        let message = decode_error(codec::encode_command(&command));
+        assert!(
+            message.contains("log entry 7 cannot be applied"),
+            "{message}"
+        );
+        assert!(message.contains("install the release"), "{message}");
     }
 }

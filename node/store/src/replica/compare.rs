@@ -1,159 +1,180 @@
-//! Members compare their states: one that has another than the rest ends, before it acts on it any longer.
+//! Detects diverged replicas by comparing state digests between members.
 //!
-//! Which one is right is told by the voters, as everything is that the log decides.
+//! The voters determine the correct digest, as with every other decision in the log. A member that
+//! has diverged shuts down so that it stops acting on incorrect state.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
 
-use super::{Replica, machine::State};
+use super::{Replica, machine::AppliedState};
 use crate::digest::Digests;
 
-/// Each member asks all others, at most one of them within this on average: however many there are, each is asked no more
-/// often.
-const ASK_ONE: Duration = Duration::from_millis(500);
+/// Average time between digest requests per peer. The polling period grows with the cluster size,
+/// so the request rate at each member stays constant.
+const POLL_INTERVAL_PER_MEMBER: Duration = Duration::from_millis(500);
 
-/// What one member says of its state.
-struct Told {
+/// The state digests reported by one member.
+struct DigestReport {
     member: u64,
-    votes: bool,
+    is_voter: bool,
     digests: Digests,
 }
 
-/// What comes of a comparison.
+/// Result of comparing the members' digests.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Verdict {
-    /// Members that were judged, with the first index at which the state of one is known to differ.
-    judged: BTreeMap<u64, Option<u64>>,
-    /// States differ at this index, and too few voters have told theirs to say which is right.
-    open: Option<u64>,
+struct DigestComparison {
+    /// For each member that could be checked, the first index at which its state is known to
+    /// differ, or `None` if the state matches.
+    checked: BTreeMap<u64, Option<u64>>,
+    /// Index at which the states differ but too few voters responded to determine the correct
+    /// digest.
+    undecided_at: Option<u64>,
 }
 
-/// What the voters have at an index. If as many of them have one thing as another, and none is left to ask, the leader's
-/// counts: the cluster goes on by it.
-fn right(told: &[Told], voters: usize, leader: Option<u64>, index: u64) -> Option<u64> {
+/// Returns the digest that the voters agree on at `index`, or `None` if there is no agreement yet.
+///
+/// If all voters have reported and the result is a tie, the leader's digest wins, because the
+/// cluster acts on the leader's state.
+fn agreed_digest(
+    reports: &[DigestReport],
+    voters: usize,
+    leader: Option<u64>,
+    index: u64,
+) -> Option<u64> {
     let mut count: BTreeMap<u64, usize> = BTreeMap::new();
-    let mut leaders = None;
-    for one in told.iter().filter(|one| one.votes) {
-        if let Some(digest) = one.digests.get(&index) {
+    let mut leader_digest = None;
+    for report in reports.iter().filter(|report| report.is_voter) {
+        if let Some(digest) = report.digests.get(&index) {
             *count.entry(*digest).or_default() += 1;
-            leaders = leaders.or(Some(*digest).filter(|_| leader == Some(one.member)));
+            leader_digest =
+                leader_digest.or(Some(*digest).filter(|_| leader == Some(report.member)));
         }
     }
-    let most = count.values().copied().max()?;
-    if 2 * most <= voters && count.values().sum::<usize>() < voters {
+    let max_count = count.values().copied().max()?;
+    if 2 * max_count <= voters && count.values().sum::<usize>() < voters {
         return None;
     }
-    let mut held = count.iter().filter(|(_, count)| **count == most);
-    match (held.next(), held.next()) {
+    let mut candidates = count.iter().filter(|(_, count)| **count == max_count);
+    match (candidates.next(), candidates.next()) {
         (Some((digest, _)), None) => Some(*digest),
-        _ => leaders.filter(|digest| count[digest] == most),
+        _ => leader_digest.filter(|digest| count[digest] == max_count),
     }
 }
 
-fn judge(told: &[Told], voters: usize, leader: Option<u64>) -> Verdict {
-    let mut verdict = Verdict::default();
-    let indexes: BTreeSet<u64> = told
+fn compare_reports(
+    reports: &[DigestReport],
+    voters: usize,
+    leader: Option<u64>,
+) -> DigestComparison {
+    let mut comparison = DigestComparison::default();
+    let indexes: BTreeSet<u64> = reports
         .iter()
-        .flat_map(|one| one.digests.keys().copied())
+        .flat_map(|report| report.digests.keys().copied())
         .collect();
     for index in indexes {
-        let right = right(told, voters, leader, index);
-        let at_index = told.iter().filter_map(|one| {
-            let digest = one.digests.get(&index)?;
-            Some((one.member, *digest))
+        let agreed = agreed_digest(reports, voters, leader, index);
+        let at_index = reports.iter().filter_map(|report| {
+            let digest = report.digests.get(&index)?;
+            Some((report.member, *digest))
         });
         let at_index: Vec<(u64, u64)> = at_index.collect();
-        let Some(right) = right else {
+        let Some(agreed) = agreed else {
             let differ = at_index.iter().any(|(_, digest)| *digest != at_index[0].1);
-            verdict.open = differ.then_some(index);
+            comparison.undecided_at = differ.then_some(index);
             continue;
         };
-        verdict.open = None;
+        comparison.undecided_at = None;
         for (member, digest) in at_index {
-            let differs_at = verdict.judged.entry(member).or_default();
-            *differs_at = match digest == right {
-                // If it differed before, it has been given another state since.
+            let differs_at = comparison.checked.entry(member).or_default();
+            *differs_at = match digest == agreed {
+                // A member that differed at an earlier index has since installed a checkpoint.
                 true => None,
                 false => differs_at.or(Some(index)),
             };
         }
     }
-    verdict
+    comparison
 }
 
 impl Replica {
-    /// The digest of this member's state at the newest indexes at which members compare it.
+    /// Returns this member's most recent state digests, keyed by log index.
     pub fn digests(&self) -> BTreeMap<u64, u64> {
         self.inner.shared.read(|state| state.digests.all().clone())
     }
 
-    /// Members whose state was found to differ from the others', with the log index at which it did.
-    pub fn differing(&self) -> BTreeMap<u64, u64> {
-        self.inner.shared.differing().clone()
+    /// Returns the members whose state has diverged, each with the log index at which the
+    /// difference was detected.
+    pub fn diverged_members(&self) -> BTreeMap<u64, u64> {
+        self.inner.shared.diverged_members().clone()
     }
 
-    async fn compare(&self, leader: Option<u64>) -> (Verdict, bool) {
+    async fn compare_digests(&self, leader: Option<u64>) -> (DigestComparison, bool) {
         let membership = self.membership();
         let voters: BTreeSet<u64> = membership.voter_ids().collect();
         let others = membership
             .nodes()
             .filter(|(id, _)| **id != self.member_id());
-        let asked = others.map(async |(id, node)| {
+        let requests = others.map(async |(id, node)| {
             let address = self.roster().address_of(*id, node);
             let progress = self.progress_of(*id, &address).await?;
             let digests = progress
                 .digests
                 .iter()
-                .map(|told| (told.index, told.digest));
+                .map(|reports| (reports.index, reports.digest));
             Some((*id, digests.collect::<Digests>()))
         });
-        let answers = futures_util::future::join_all(asked).await;
-        // Its own last: it may have been given another state meanwhile.
+        let responses = futures_util::future::join_all(requests).await;
+        // Read the local digests last, because a checkpoint may have been installed while waiting.
         let own = self.digests();
         let newest = own.keys().next_back().copied();
-        let answers = answers.into_iter().flatten();
-        let told: Vec<Told> = answers
+        let responses = responses.into_iter().flatten();
+        let reports: Vec<DigestReport> = responses
             .chain([(self.member_id(), own)])
-            .map(|(member, digests)| Told {
+            .map(|(member, digests)| DigestReport {
                 member,
-                votes: voters.contains(&member),
+                is_voter: voters.contains(&member),
                 digests,
             })
             .collect();
-        let all_there = told
+        let all_caught_up = reports
             .iter()
-            .all(|one| newest.is_none_or(|it| one.digests.contains_key(&it)));
-        (judge(&told, voters.len(), leader), all_there)
+            .all(|report| newest.is_none_or(|it| report.digests.contains_key(&it)));
+        (
+            compare_reports(&reports, voters.len(), leader),
+            all_caught_up,
+        )
     }
 
     fn leader_id(&self) -> Option<u64> {
         self.leader().map(|leader| leader.member_id)
     }
 
-    /// Ends this member, for good: it would go on from the same state.
-    fn end_differing(&self, index: u64) {
+    /// Stops this member permanently, since a restart would resume from the same diverged state.
+    fn stop_diverged(&self, index: u64) {
         let me = self.member_id();
         let membership = self.membership();
         let mut others = membership.nodes().filter(|(id, _)| **id != me);
         let join = others.next().map_or("HOST:PORT", |(_, node)| &node.address);
-        let why = format!(
-            "the state of this member differs from that of the others at log entry {index}: its files were damaged, or it \
-             ran another build. Remove it from the cluster (anneal cluster remove {me}), and let it join as a new one with \
-             an empty directory (anneal serve --data-dir EMPTY --join {join})"
+        let reason = format!(
+            "the state of this member differs from that of the others at log entry {index}: \
+             its files are corrupt, or it ran a different build. Remove it from the cluster \
+             (anneal cluster remove {me}) and rejoin as a new member with an empty data \
+             directory (anneal serve --data-dir EMPTY --join {join})"
         );
-        if let Err(error) = self.inner.shared.mark().close(&why) {
-            anneal_telemetry::warn!(%error, "the data directory can't be closed: it can be started again");
+        if let Err(error) = self.inner.shared.format_marker().close(&reason) {
+            anneal_telemetry::warn!(%error, "failed to mark the data directory as closed; restarts will not be blocked");
         }
-        self.fail(why);
+        self.fail(reason);
     }
 
-    /// Remembers who differs, also once it has ended, until it is removed.
-    fn note(&self, judged: BTreeMap<u64, Option<u64>>) {
+    /// Records which members have diverged. A diverged member stays listed, even after stopping,
+    /// until its removal from the cluster.
+    fn record_divergence(&self, checked: BTreeMap<u64, Option<u64>>) {
         let membership = self.membership();
-        let mut differing = self.inner.shared.differing();
-        for (member, differs_at) in judged {
+        let mut differing = self.inner.shared.diverged_members();
+        for (member, differs_at) in checked {
             let Some(index) = differs_at else {
                 differing.remove(&member);
                 continue;
@@ -162,7 +183,8 @@ impl Replica {
                 anneal_telemetry::error!(
                     member,
                     index,
-                    "the state of another member differs from that of the rest: it ends, and has to be replaced by a new one"
+                    "another member's state has diverged; that member will stop and must be \
+                     replaced"
                 );
             }
         }
@@ -170,37 +192,38 @@ impl Replica {
     }
 }
 
-fn newest(state: &State) -> Option<u64> {
+fn newest_digest_index(state: &AppliedState) -> Option<u64> {
     state.digests.all().keys().next_back().copied()
 }
 
-/// Compares whenever there is something new to compare.
+/// Periodically compares digests with the other members, whenever a new digest is available.
 pub(super) async fn run(replica: Replica) {
     let mut compared = None;
     loop {
         let members = u32::try_from(replica.membership().nodes().count()).unwrap_or(u32::MAX);
-        tokio::time::sleep(ASK_ONE * members.max(2)).await;
-        let newest = replica.inner.shared.read(newest);
+        tokio::time::sleep(POLL_INTERVAL_PER_MEMBER * members.max(2)).await;
+        let newest = replica.inner.shared.read(newest_digest_index);
         if newest == compared || members < 2 {
             continue;
         }
         let leader = replica.leader_id();
-        let (verdict, all_there) = replica.compare(leader).await;
+        let (comparison, all_caught_up) = replica.compare_digests(leader).await;
         if leader != replica.leader_id() {
             continue;
         }
-        if let Some(Some(index)) = verdict.judged.get(&replica.member_id()) {
-            replica.end_differing(*index);
+        if let Some(Some(index)) = comparison.checked.get(&replica.member_id()) {
+            replica.stop_diverged(*index);
             return;
         }
-        if let Some(index) = verdict.open {
+        if let Some(index) = comparison.undecided_at {
             anneal_telemetry::error!(
                 index,
-                "members have different states, and too few voters answer to tell which is right"
+                "member states differ, but too few voters responded to determine which state \
+                 is correct"
             );
         }
-        replica.note(verdict.judged);
-        if all_there {
+        replica.record_divergence(comparison.checked);
+        if all_caught_up {
             compared = newest;
         }
     }
@@ -210,57 +233,68 @@ pub(super) async fn run(replica: Replica) {
 mod tests {
     use super::*;
 
-    /// Members 1 and up, of which the first so many vote, with what they have at index 256; 0: they are not there yet.
-    fn told(digests: &[u64], voters: u64) -> Vec<Told> {
-        let told = (1..).zip(digests).map(|(member, digest)| Told {
+    /// Builds reports for members numbered from 1, of which the first `voters` are voters. Each
+    /// digest is for index 256, and 0 means that the member has not reached that index.
+    fn digest_reports(digests: &[u64], voters: u64) -> Vec<DigestReport> {
+        let reports = (1..).zip(digests).map(|(member, digest)| DigestReport {
             member,
-            votes: member <= voters,
+            is_voter: member <= voters,
             digests: [(256, *digest)].into_iter().filter(|it| it.1 > 0).collect(),
         });
-        told.collect()
+        reports.collect()
     }
 
     fn differing(digests: &[u64], voters: u64, leader: u64) -> Vec<u64> {
-        let verdict = judge(&told(digests, voters), voters as usize, Some(leader));
-        assert_eq!(verdict.open, None);
-        let differing = verdict.judged.iter().filter(|(_, at)| at.is_some());
+        let comparison = compare_reports(
+            &digest_reports(digests, voters),
+            voters as usize,
+            Some(leader),
+        );
+        assert_eq!(comparison.undecided_at, None);
+        let differing = comparison.checked.iter().filter(|(_, at)| at.is_some());
         differing.map(|(member, _)| *member).collect()
     }
 
     #[test]
-    fn who_differs_from_most_voters_is_wrong_though_it_leads() {
+    fn member_that_differs_from_majority_diverges_even_as_leader() {
         assert!(differing(&[7, 7, 7], 3, 1).is_empty());
         assert_eq!(differing(&[7, 8, 7], 3, 1), [2]);
         assert_eq!(differing(&[8, 7, 7], 3, 1), [1]);
         assert!(differing(&[7, 7, 0, 0], 3, 1).is_empty());
         assert_eq!(differing(&[7, 8, 9], 3, 1), [2, 3]);
-        // Learners are judged, and judge nobody.
+        // Learners are checked, but their digests do not count towards the majority.
         assert_eq!(differing(&[7, 8, 8], 1, 1), [2, 3]);
     }
 
     #[test]
-    fn of_two_members_the_follower_is_wrong() {
+    fn leader_wins_tie_between_two_voters() {
         assert_eq!(differing(&[7, 8], 2, 1), [2]);
         assert_eq!(differing(&[7, 8], 2, 2), [1]);
-        let unknown = judge(&told(&[7, 8], 2), 2, None);
-        assert_eq!((unknown.judged.len(), unknown.open), (0, Some(256)));
-    }
-
-    #[test]
-    fn while_a_voter_is_missing_that_could_tell_nobody_is_judged() {
-        let verdict = judge(&told(&[7, 8, 0], 3), 3, Some(1));
-        assert_eq!((verdict.judged.len(), verdict.open), (0, Some(256)));
-    }
-
-    #[test]
-    fn who_was_given_another_state_agrees_again() {
-        let mut told = told(&[7, 8, 7], 3);
-        for one in &mut told {
-            one.digests.insert(512, 9);
-        }
-        let verdict = judge(&told, 3, Some(1));
+        let unknown = compare_reports(&digest_reports(&[7, 8], 2), 2, None);
         assert_eq!(
-            verdict.judged,
+            (unknown.checked.len(), unknown.undecided_at),
+            (0, Some(256))
+        );
+    }
+
+    #[test]
+    fn comparison_is_undecided_while_deciding_voter_is_missing() {
+        let comparison = compare_reports(&digest_reports(&[7, 8, 0], 3), 3, Some(1));
+        assert_eq!(
+            (comparison.checked.len(), comparison.undecided_at),
+            (0, Some(256))
+        );
+    }
+
+    #[test]
+    fn member_matches_again_after_state_is_replaced() {
+        let mut reports = digest_reports(&[7, 8, 7], 3);
+        for report in &mut reports {
+            report.digests.insert(512, 9);
+        }
+        let comparison = compare_reports(&reports, 3, Some(1));
+        assert_eq!(
+            comparison.checked,
             BTreeMap::from([(1, None), (2, None), (3, None)])
         );
     }

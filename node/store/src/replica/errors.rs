@@ -1,105 +1,112 @@
-//! Operating errors of a replica: what can be tried again, elsewhere or later. Rejections by the state machine are not
-//! among them: those are outcomes.
+//! Operational errors of a replica, most of which can be retried later or on another member.
+//!
+//! Rejections by the state machine are outcomes, not errors, and are not defined here.
 
 use tonic::Status;
 
 use super::COMMAND_BYTES;
 
-/// A member that leads, as far as is known.
+/// The last known leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaderHint {
-    /// The member.
     pub member_id: u64,
-    /// HOST:PORT.
+    /// The leader's address, as `HOST:PORT`.
     pub address: String,
 }
 
-/// Why a proposal has no outcome.
+/// Error returned when a proposal produces no outcome.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
-    /// This member does not lead. It was not proposed.
-    #[error("this member does not lead{}", hint_text(.0))]
+    /// This member is not the leader. The command was not proposed.
+    #[error("this member is not the leader{}", hint_text(.0))]
     NotLeader(Option<LeaderHint>),
-    /// Nobody leads for now, or the leader has lost its quorum. It was not proposed.
+    /// The cluster has no leader, or the leader has lost its quorum. The command was not proposed.
     #[error("no quorum: {0}")]
     Unavailable(String),
-    /// It was proposed, and leadership was lost before it was decided: it may take effect or not.
-    #[error("leadership was lost before the proposal was decided; it may take effect yet")]
-    Unknown,
-    /// It was proposed, and no quorum has answered for some time: it may take effect or not.
-    #[error("no quorum has answered since this was proposed; it may take effect yet")]
-    Undecided,
-    /// The command is larger than an entry may be. It was not proposed, and trying again does not help.
+    /// Leadership was lost after the command was proposed. The command may or may not take effect.
     #[error(
-        "a command of {bytes} bytes is too large for the log: an entry may have {COMMAND_BYTES}"
+        "leadership was lost before the proposal was committed; the proposal may still take effect"
+    )]
+    Unknown,
+    /// The command was proposed, but no quorum responded in time. The command may or may not take
+    /// effect.
+    #[error(
+        "no quorum has responded since the proposal was submitted; the proposal may still take effect"
+    )]
+    Undecided,
+    /// The command exceeds the maximum entry size and was not proposed. Retrying will not help.
+    #[error(
+        "a command of {bytes} bytes is too large for the log: the limit is {COMMAND_BYTES} bytes"
     )]
     TooLarge {
-        /// As encoded.
+        /// Encoded size of the command.
         bytes: usize,
     },
-    /// Members of an earlier release could not read the command, and would stop. It was not proposed.
+    /// The command needs a higher feature level and was not proposed. Members on an older release
+    /// would fail to decode the entry and stop.
     #[error(
-        "an entry of kind {kind} needs feature level {needed}, and the cluster has {present}: first raise it, `anneal \
-         cluster upgrade`"
+        "the {kind} command requires feature level {needed}, but the cluster is at level \
+         {present}; run `anneal cluster upgrade` first"
     )]
     LevelTooLow {
-        /// The command's name.
+        /// Name of the command.
         kind: &'static str,
-        /// The first level that has it.
+        /// Lowest feature level that supports the command.
         needed: u32,
-        /// The cluster's.
+        /// Current feature level of the cluster.
         present: u32,
     },
-    /// This replica has stopped for good.
+    /// The replica has stopped permanently.
     #[error("this member has stopped: {0}")]
     Stopped(String),
 }
 
-/// Why a read cannot be served.
+/// Error returned when a linearizable read cannot be served.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
-    /// This member does not lead.
-    #[error("this member does not lead{}", hint_text(.0))]
+    /// This member is not the leader.
+    #[error("this member is not the leader{}", hint_text(.0))]
     NotLeader(Option<LeaderHint>),
-    /// No leader, or none with a quorum, can be reached.
+    /// No leader with a quorum is reachable.
     #[error("no quorum: {0}")]
     Unavailable(String),
-    /// This replica has stopped for good.
+    /// The replica has stopped permanently.
     #[error("this member has stopped: {0}")]
     Stopped(String),
 }
 
-/// Why a change of the membership was not made.
+/// Error returned when a membership change fails.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MembershipError {
-    /// This member does not lead.
-    #[error("this member does not lead{}", hint_text(.0))]
+    /// This member is not the leader.
+    #[error("this member is not the leader{}", hint_text(.0))]
     NotLeader(Option<LeaderHint>),
-    /// No such member.
-    #[error("there is no member {0}")]
+    /// The member ID is not in the membership.
+    #[error("member {0} is not in the cluster")]
     NoSuchMember(u64),
-    /// The rest could not decide anything.
+    /// The remaining reachable voters would not form a quorum.
     #[error(
-        "without member {member_id}, {live} of {voters} voters could be reached, which is no quorum"
+        "the cluster would have no quorum without member {member_id}: only {live} of \
+         {voters} remaining voters are reachable"
     )]
     LosesQuorum {
-        /// The member.
+        /// The member to be removed or demoted.
         member_id: u64,
-        /// Voters that would be left and answer.
+        /// Number of remaining voters that responded.
         live: usize,
-        /// Voters that would be left.
+        /// Total number of remaining voters.
         voters: usize,
     },
-    /// Only a voter can lead.
-    #[error("member {0} is no voter")]
+    /// Leadership can only be transferred to a voter.
+    #[error("member {0} is not a voter")]
     NotVoter(u64),
-    /// Nobody else could lead.
-    #[error("no other voter can be reached")]
+    /// No other reachable voter can become the leader.
+    #[error("no other voter is reachable")]
     NoSuccessor,
-    /// No leader, or none with a quorum.
+    /// No leader with a quorum is available.
     #[error("no quorum: {0}")]
     Unavailable(String),
-    /// This replica has stopped for good.
+    /// The replica has stopped permanently.
     #[error("this member has stopped: {0}")]
     Stopped(String),
 }
@@ -107,21 +114,21 @@ pub enum MembershipError {
 fn hint_text(hint: &Option<LeaderHint>) -> String {
     match hint {
         Some(LeaderHint { member_id, address }) => {
-            format!("; member {member_id} at {address} does")
+            format!("; the leader is member {member_id} at {address}")
         }
         None => "; no leader is known".into(),
     }
 }
 
 impl ReadError {
-    /// As a gRPC status.
+    /// Converts the error to a gRPC status.
     pub fn status(&self) -> Status {
         Status::unavailable(self.to_string())
     }
 }
 
 impl MembershipError {
-    /// As a gRPC status.
+    /// Converts the error to a gRPC status.
     pub fn status(&self) -> Status {
         let text = self.to_string();
         match self {

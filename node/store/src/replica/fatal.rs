@@ -1,7 +1,8 @@
-//! What a member cannot go on after: a storage error, or the end of something that has to run for as long as it does.
+//! Reporting of fatal errors, such as a storage failure or the exit of an essential background
+//! task.
 //!
-//! Whoever meets it says so here, once; whoever owns the member hears of it and ends the process. Knows nothing of
-//! what failed.
+//! The component that hits the error reports it here. The member's owner waits for the report and
+//! exits the process. This module does not depend on the failing components.
 
 use std::{
     any::Any,
@@ -17,105 +18,113 @@ use tokio::{sync::watch, task::JoinHandle};
 
 use super::Replica;
 
-/// Where a fatal error is told; clones share it. The first one counts: others follow from it.
+/// Shared slot for a fatal error. Only the first error is kept, since later errors are consequences
+/// of the first.
 #[derive(Clone, Debug)]
-pub(super) struct Fatal {
-    told: watch::Sender<Option<String>>,
-    is_left_out: Arc<AtomicBool>,
+pub(super) struct FatalErrorSlot {
+    error: watch::Sender<Option<String>>,
+    is_excluded: Arc<AtomicBool>,
 }
 
-impl Fatal {
+impl FatalErrorSlot {
     pub(super) fn new() -> Self {
         Self {
-            told: watch::Sender::new(None),
-            is_left_out: Arc::default(),
+            error: watch::Sender::new(None),
+            is_excluded: Arc::default(),
         }
     }
 
-    pub(super) fn tell(&self, why: impl Display) {
-        self.told.send_if_modified(|told| {
-            let first = told.is_none();
+    pub(super) fn report(&self, why: impl Display) {
+        self.error.send_if_modified(|error| {
+            let first = error.is_none();
             if first {
-                anneal_telemetry::error!(%why, "this member cannot go on");
-                *told = Some(why.to_string());
+                anneal_telemetry::error!(%why, "this member cannot continue");
+                *error = Some(why.to_string());
             }
             first
         });
     }
 
-    pub(super) async fn told(&self) -> String {
-        let mut told = self.told.subscribe();
-        let told = told.wait_for(Option::is_some).await;
-        let told = told.expect("this is a sender");
-        told.clone().expect("just waited for")
+    pub(super) async fn error(&self) -> String {
+        let mut error = self.error.subscribe();
+        let error = error.wait_for(Option::is_some).await;
+        let error = error.expect("`self` keeps the sender alive");
+        error
+            .clone()
+            .expect("`wait_for` ensured that the value is set")
     }
 }
 
 impl Replica {
-    /// Says that this member cannot go on, and why: the process ends. Rows that can't be read say so by themselves.
-    pub fn fail(&self, why: impl Display) {
-        self.inner.fatal.tell(why);
+    /// Reports a fatal error, which causes the process to exit. Row read failures are reported
+    /// automatically.
+    pub fn fail(&self, reason: impl Display) {
+        self.inner.fatal.report(reason);
     }
 
-    /// The same for a member whose cluster goes on without it: it would end again each time it is started.
-    pub fn leave(&self, why: impl Display) {
-        self.inner.fatal.is_left_out.store(true, Ordering::Release);
-        self.fail(why);
+    /// Reports a fatal error for a member that is no longer part of its cluster. Restarting the
+    /// member would fail in the same way.
+    pub fn fail_excluded(&self, reason: impl Display) {
+        self.inner.fatal.is_excluded.store(true, Ordering::Release);
+        self.fail(reason);
     }
 
-    /// Whether its cluster goes on without this member.
-    pub fn is_left_out(&self) -> bool {
-        self.inner.fatal.is_left_out.load(Ordering::Acquire)
+    /// Returns whether this member failed because it is no longer part of its cluster.
+    pub fn is_excluded(&self) -> bool {
+        self.inner.fatal.is_excluded.load(Ordering::Acquire)
     }
 
-    /// Waits until this member cannot go on, and says why. Never ends after it was asked to stop.
+    /// Waits for a fatal error and returns its message. Never completes after a requested shutdown.
     pub async fn failed(&self) -> String {
         tokio::select! {
             biased;
             stopped = self.stopped() => match stopped {
-                Some(why) => why,
+                Some(reason) => reason,
                 None => std::future::pending().await,
             },
-            why = self.inner.fatal.told() => why,
+            reason = self.inner.fatal.error() => reason,
         }
     }
 
-    /// Watches over a task that has to run for as long as this replica does, or until it is aborted: the member cannot
-    /// go on without it, and would not notice.
-    pub fn oversee(&self, what: &'static str, task: JoinHandle<()>) {
-        self.watch_over(what, task, Self::ended_unasked);
+    /// Supervises an essential task that must run until the replica stops or the task is aborted. A
+    /// panic or an early exit is a fatal error.
+    pub fn supervise(&self, name: &'static str, task: JoinHandle<()>) {
+        self.spawn_supervisor(name, task, Self::fail_on_unexpected_exit);
     }
 
-    /// As [`Self::oversee`], for a task that may also come to its end, but not panic.
-    pub fn oversee_errand(&self, what: &'static str, task: JoinHandle<()>) {
-        self.watch_over(what, task, |_, _| {});
+    /// Like [`Self::supervise`], but the task may finish normally. Only a panic is fatal.
+    pub fn supervise_finite(&self, name: &'static str, task: JoinHandle<()>) {
+        self.spawn_supervisor(name, task, |_, _| {});
     }
 
-    fn watch_over(&self, what: &'static str, task: JoinHandle<()>, ended: fn(&Self, &str)) {
+    fn spawn_supervisor(&self, name: &'static str, task: JoinHandle<()>, on_exit: fn(&Self, &str)) {
         let replica = self.clone();
         tokio::spawn(async move {
             match task.await {
-                Ok(()) => ended(&replica, what),
+                Ok(()) => on_exit(&replica, name),
                 Err(error) => {
                     if let Ok(panic) = error.try_into_panic() {
-                        replica.fail(format_args!("{what} has panicked: {}", words(&*panic)));
+                        replica.fail(format_args!(
+                            "{name} has panicked: {}",
+                            panic_message(&*panic)
+                        ));
                     }
                 }
             }
         });
     }
 
-    fn ended_unasked(&self, what: &str) {
-        // What ended because Raft did is not the cause.
+    fn fail_on_unexpected_exit(&self, name: &str) {
+        // If Raft has already stopped, the task's exit is a consequence and not the cause.
         if self.stopped().now_or_never().is_none() {
-            self.fail(format_args!("{what} has ended, and nobody asked it to"));
+            self.fail(format_args!("{name} exited unexpectedly"));
         }
     }
 }
 
-/// What a panic said.
-fn words(panic: &(dyn Any + Send)) -> &str {
+/// Extracts the message from a panic payload.
+fn panic_message(panic: &(dyn Any + Send)) -> &str {
     let text = panic.downcast_ref::<&str>().copied();
     let text = text.or_else(|| panic.downcast_ref::<String>().map(String::as_str));
-    text.unwrap_or("without a word")
+    text.unwrap_or("no panic message")
 }

@@ -1,18 +1,21 @@
-//! With what the providers of this member seal their records on its host. It is kept here because whoever calls a provider has the
-//! replica at hand.
+//! Keys with which this member's providers encrypt their host-local records.
+//!
+//! The keys are stored on the replica because every caller of a provider already has access to the
+//! replica.
 
 use anneal_seal::Seals;
 
 use super::Replica;
 
 impl Replica {
-    /// Says with what, before anything is called. Without a word nothing is sealed.
-    pub fn seal_host_records(&self, seals: Seals) {
-        // Said once, when the member starts.
+    /// Sets the keys for host-local records. Must be called before any provider call; if never
+    /// called, records are not encrypted.
+    pub fn set_host_seals(&self, seals: Seals) {
+        // Only called once, at member startup.
         let _ = self.inner.host_seals.set(seals);
     }
 
-    /// With what; clones share the keys.
+    /// Returns the keys for encrypting host-local records.
     pub fn host_seals(&self) -> Seals {
         self.inner.host_seals.get().cloned().unwrap_or_default()
     }

@@ -1,7 +1,7 @@
-//! Who leads, as this member sees it; and the right to propose that comes with leading.
+//! Tracks the current leader from this member's point of view.
 //!
-//! A member that was elected leads, for the rest of the program, once it has applied an entry of its own
-//! term: then it knows everything that was ever decided, and the last stamp in the log.
+//! An elected member only acts as leader once it has applied an entry from its own term. At that
+//! point it has applied every committed entry and knows the last timestamp in the log.
 
 use std::time::{Instant, UNIX_EPOCH};
 
@@ -10,30 +10,32 @@ use anneal_statemachine::command::Stamp;
 use openraft::{ServerState, async_runtime::WatchReceiver, metrics::RaftServerMetrics};
 use tokio::sync::watch;
 
-use super::{LeaderHint, RaftHandle, machine::Shared, roster::Roster};
+use super::{LeaderHint, RaftHandle, machine::SharedState, roster::Roster};
 use crate::types::{LeadershipId, LogId, TypeConfig};
 
-/// One leadership of this member, from its first applied entry on. Proposals bound to it fail once it is
-/// over, even if this member leads again.
+/// A single period of leadership by this member, starting at its first applied entry.
+///
+/// Proposals bound to a `Leadership` fail once the period ends, even if this member is elected
+/// again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Leadership {
-    /// Never the same twice.
+    /// Unique identifier of this period of leadership.
     pub id: LeadershipId,
-    /// When it began, for this member.
+    /// Local time at which the leadership began.
     pub since: Instant,
-    /// The last stamp in the log before it. Milliseconds.
+    /// State time of the last command before this leadership began, in milliseconds.
     base_ms: u64,
 }
 
 impl Leadership {
-    /// State time now: the last stamp in the log when this leadership began, and what has passed since by a clock
-    /// that never jumps. Milliseconds.
+    /// Returns the current state time in milliseconds: the last timestamp in the log when this
+    /// leadership began, plus the monotonic time elapsed since.
     pub fn state_ms(&self) -> u64 {
-        let passed = self.since.elapsed().as_millis();
-        self.base_ms + u64::try_from(passed).expect("no program runs that long")
+        let elapsed_ms = self.since.elapsed().as_millis();
+        self.base_ms + u64::try_from(elapsed_ms).expect("elapsed milliseconds fit in a u64")
     }
 
-    /// The stamp of a command proposed now.
+    /// Returns the timestamp for a command proposed now.
     pub fn stamp(&self) -> Stamp {
         let wall = failpoint::wall_clock()
             .duration_since(UNIX_EPOCH)
@@ -45,22 +47,22 @@ impl Leadership {
     }
 }
 
-/// Who leads.
+/// This member's view of the current leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum LeadershipView {
-    /// Nobody, as far as is known.
+    /// No leader is known.
     #[default]
     None,
-    /// Another member.
+    /// Another member is the leader.
     Follower(LeaderHint),
-    /// This member was elected, and has not yet applied an entry of its own.
+    /// This member was elected but has not yet applied an entry from its own term.
     Elected,
-    /// This member.
+    /// This member is the leader and can accept proposals.
     Leading(Leadership),
 }
 
 impl LeadershipView {
-    /// This member's leadership, if it leads.
+    /// Returns the current leadership if this member is the leader.
     pub fn leading(&self) -> Option<&Leadership> {
         match self {
             Self::Leading(leadership) => Some(leadership),
@@ -68,7 +70,7 @@ impl LeadershipView {
         }
     }
 
-    /// The other member that leads, if one does.
+    /// Returns the leader if this member is a follower.
     pub fn leader(&self) -> Option<&LeaderHint> {
         match self {
             Self::Follower(hint) => Some(hint),
@@ -77,24 +79,26 @@ impl LeadershipView {
     }
 }
 
-/// Follows Raft's own view until Raft stops. Of what Raft says, the part that changes with every entry is listened to only
-/// while this member waits for the first one of its own.
-pub(super) async fn follow(
+/// Keeps `view` in sync with Raft's metrics until Raft stops.
+///
+/// The data metrics change with every entry, so they are only watched while a newly elected leader
+/// waits to apply its first entry.
+pub(super) async fn track(
     raft: RaftHandle,
-    shared: std::sync::Arc<Shared>,
+    shared: std::sync::Arc<SharedState>,
     roster: Roster,
     view: watch::Sender<LeadershipView>,
 ) {
     let mut servers = raft.server_metrics();
     let mut data = raft.data_metrics();
-    let mut moves = roster.moves();
+    let mut moves = roster.address_changes();
     loop {
         moves.mark_unchanged();
         let server = servers.borrow_and_update().clone();
         let applied = data.borrow_and_update().last_applied;
-        let seen = Seen::of(&server, applied, &roster);
-        let is_elected = matches!(seen, Seen::Elected);
-        let next = seen.view(&view.borrow(), &shared);
+        let observed = ObservedLeader::from_metrics(&server, applied, &roster);
+        let is_elected = matches!(observed, ObservedLeader::Elected);
+        let next = observed.into_view(&view.borrow(), &shared);
         view.send_if_modified(|view| {
             let changed = *view != next;
             *view = next;
@@ -112,16 +116,20 @@ pub(super) async fn follow(
     }
 }
 
-/// What of Raft's metrics says who leads.
-enum Seen {
-    Nobody,
+/// Leadership status derived from Raft's metrics.
+enum ObservedLeader {
+    Unknown,
     Other(LeaderHint),
     Elected,
     Leading(LeadershipId),
 }
 
-impl Seen {
-    fn of(server: &RaftServerMetrics<TypeConfig>, applied: Option<LogId>, roster: &Roster) -> Self {
+impl ObservedLeader {
+    fn from_metrics(
+        server: &RaftServerMetrics<TypeConfig>,
+        applied: Option<LogId>,
+        roster: &Roster,
+    ) -> Self {
         if server.state == ServerState::Leader {
             let id = *server.vote.leader_id();
             let own = applied.is_some_and(|applied| applied.leader_id == id);
@@ -138,17 +146,17 @@ impl Seen {
                 member_id,
                 address: roster.address_of(member_id, node),
             }),
-            None => Self::Nobody,
+            None => Self::Unknown,
         }
     }
 
-    fn view(self, before: &LeadershipView, shared: &Shared) -> LeadershipView {
+    fn into_view(self, previous: &LeadershipView, shared: &SharedState) -> LeadershipView {
         match self {
-            Self::Nobody => LeadershipView::None,
+            Self::Unknown => LeadershipView::None,
             Self::Other(hint) => LeadershipView::Follower(hint),
             Self::Elected => LeadershipView::Elected,
-            Self::Leading(id) => match before {
-                LeadershipView::Leading(leadership) if leadership.id == id => before.clone(),
+            Self::Leading(id) => match previous {
+                LeadershipView::Leading(leadership) if leadership.id == id => previous.clone(),
                 _ => {
                     let base_ms = shared.read(|state| state.position.state_ms);
                     LeadershipView::Leading(Leadership {

@@ -1,8 +1,9 @@
-//! The cluster's feature level: who knows which, and how the leader raises it.
+//! Tracks the cluster's feature level and lets the leader raise it.
 //!
-//! Everybody does the same with an entry only if everybody knows the rules of the level that the cluster has. So it is
-//! raised to what all members know, those that are down included: nobody can tell as what they will come back. What a
-//! level changes is told by `statemachine/src/level.rs`.
+//! Replicas only apply entries identically if they all implement the rules of the current level.
+//! The level is therefore raised only to a level that every member supports. Members that are down
+//! count too, since they may come back with any release. See `statemachine/src/level.rs` for the
+//! changes in each level.
 
 use std::{
     fmt, io,
@@ -20,29 +21,28 @@ use anneal_statemachine::{
 use super::{LeadershipView, ProposeError, Replica, StartError};
 use crate::{codec, network::ClusterLevel, types::Entry};
 
-/// All members are asked this often while there may be a level to be raised to, or ten times within the time for which
-/// they have to have known it, if that is more often; but not more often than this.
-const ASK_EVERY: [Duration; 2] = [Duration::from_secs(10), Duration::from_millis(200)];
+/// Maximum and minimum interval between polls of the members' supported levels while an upgrade is
+/// possible. Within these limits, the interval is a tenth of the upgrade delay.
+const POLL_INTERVAL_LIMITS: [Duration; 2] = [Duration::from_secs(10), Duration::from_millis(200)];
 
-/// What a member runs.
+/// The release and alarms reported by a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberRelease {
-    /// The member.
     pub id: u64,
-    /// HOST:PORT.
+    /// The member's address, as `HOST:PORT`.
     pub address: String,
-    /// What it says of itself; `None`: it does not answer.
+    /// The reported release, or `None` if the member is unreachable.
     pub release: Option<Release>,
-    /// What it has noticed, and somebody should see to.
+    /// Alarms currently raised on the member.
     pub alarms: Vec<MemberAlarm>,
 }
 
-/// A release, as far as the cluster's level goes.
+/// Version and highest supported feature level of a release.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Release {
-    /// Its version; empty: the first one, which does not say.
+    /// Version string. Empty for the first release, which does not report its version.
     pub version: String,
-    /// The newest level that it knows.
+    /// Highest feature level that the release supports.
     pub newest_level: u32,
 }
 
@@ -59,17 +59,17 @@ impl fmt::Display for MemberRelease {
             write!(f, " at {}", self.address)?;
         }
         match &self.release {
-            None => write!(f, " does not answer"),
+            None => write!(f, " is unreachable"),
             Some(release) => {
                 let level = release.newest_level;
-                write!(f, " runs a release that knows only level {level}")
+                write!(f, " runs a release that only supports level {level}")
             }
         }
     }
 }
 
-/// The members because of which a cluster does not have the newest level that one of them knows.
-pub fn holding_back(members: &[MemberRelease], present: u32) -> Vec<&MemberRelease> {
+/// Returns the members that prevent an upgrade to the highest level supported by any member.
+pub fn blocking_members(members: &[MemberRelease], present: u32) -> Vec<&MemberRelease> {
     let known = members.iter().filter_map(MemberRelease::newest_level);
     let newest = known.max().unwrap_or(0);
     let behind = |member: &&MemberRelease| member.newest_level().is_none_or(|level| level < newest);
@@ -79,15 +79,17 @@ pub fn holding_back(members: &[MemberRelease], present: u32) -> Vec<&MemberRelea
     }
 }
 
-/// The newest level that all members know, if it is newer than the present one; else the present one, if no member knows a
-/// newer one.
+/// Returns the highest level that all members support, if that is above `present`.
+///
+/// Otherwise returns `present` if no member supports a higher level, or an error that lists the
+/// members blocking the upgrade.
 fn next_level(members: &[MemberRelease], present: u32) -> Result<u32, RaiseError> {
     let known: Option<Vec<u32>> = members.iter().map(MemberRelease::newest_level).collect();
     let lowest = known.into_iter().flatten().min();
     if let Some(level) = lowest.filter(|level| *level > present) {
         return Ok(level);
     }
-    let holding_back = holding_back(members, present);
+    let holding_back = blocking_members(members, present);
     if holding_back.is_empty() {
         return Ok(present);
     }
@@ -97,43 +99,43 @@ fn next_level(members: &[MemberRelease], present: u32) -> Result<u32, RaiseError
     })
 }
 
-/// Why the level was not raised.
+/// Error returned when the feature level cannot be raised.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RaiseError {
-    /// Members are too old, or can't be asked.
-    #[error("the cluster stays at feature level {present}: {}", listed(.holding_back))]
+    /// Some members run an older release or are unreachable.
+    #[error("the cluster stays at feature level {present}: {}", join_members(.holding_back))]
     HeldBack {
-        /// The level that it has.
+        /// Current feature level of the cluster.
         present: u32,
-        /// Who they are.
+        /// The members that block the upgrade.
         holding_back: Vec<MemberRelease>,
     },
-    /// It was not proposed, or nobody knows what became of it.
+    /// The proposal failed, or its outcome is unknown.
     #[error(transparent)]
     Propose(#[from] ProposeError),
-    /// The data directory could not be marked.
-    #[error("the data directory can't be marked: {0}")]
+    /// The new level could not be recorded in the data directory.
+    #[error("failed to record the feature level in the data directory: {0}")]
     Storage(String),
 }
 
-fn listed(members: &[MemberRelease]) -> String {
+fn join_members(members: &[MemberRelease]) -> String {
     let members: Vec<String> = members.iter().map(ToString::to_string).collect();
     members.join("; ")
 }
 
-/// Between two looks at whether the level is raised.
-const LOOK_EVERY: Duration = Duration::from_millis(5);
+/// Polling interval while waiting for the feature level to be raised.
+const WAIT_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 impl Replica {
-    /// The cluster's feature level.
+    /// Returns the cluster's feature level as of the last applied entry.
     pub fn level(&self) -> &ClusterLevel {
         self.inner.shared.level()
     }
 
-    /// What each member runs, asked now.
+    /// Queries every member for its release and alarms.
     pub async fn releases(&self) -> Vec<MemberRelease> {
         let membership = self.membership();
-        let asked = membership.nodes().map(async |(id, node)| {
+        let requests = membership.nodes().map(async |(id, node)| {
             let address = self.roster().address_of(*id, node);
             let mut progress = self.progress_of(*id, &address).await;
             let alarms = progress.as_mut().map(|it| std::mem::take(&mut it.alarms));
@@ -147,18 +149,19 @@ impl Replica {
                 }),
             }
         });
-        futures_util::future::join_all(asked).await
+        futures_util::future::join_all(requests).await
     }
 
-    /// The level that the cluster can have now: the newest that all members know.
+    /// Returns the highest feature level that all members currently support.
     pub async fn next_level(&self) -> Result<u32, RaiseError> {
         next_level(&self.releases().await, self.level().get())
     }
 
-    /// Raises the cluster to the newest level that all members know, and tells which it has then. Only the leader can.
+    /// Raises the cluster to the highest feature level that all members support, and returns the
+    /// resulting level. Must be called on the leader.
     pub async fn raise_level(&self) -> Result<u32, RaiseError> {
-        // Nobody is let in between the question and the entry.
-        let _one = self.inner.membership.lock().await;
+        // Hold the membership lock so that no member joins between the check and the proposal.
+        let _guard = self.inner.membership.lock().await;
         let level = self.next_level().await?;
         if level > self.level().get() {
             self.propose_level(level).await?;
@@ -166,76 +169,95 @@ impl Replica {
         Ok(level)
     }
 
-    /// Makes sure that no older release finds these entries in the log of this directory, to which they are about to be
-    /// added: it would apply what follows them by its own rules.
-    pub(crate) fn expect_levels(&self, entries: &[Entry]) -> io::Result<()> {
+    /// Raises the data directory's format before `entries` are appended, if they raise the feature
+    /// level.
+    ///
+    /// An older release could otherwise open the log and apply the subsequent entries under its own
+    /// rules.
+    pub(crate) fn prepare_for_levels(&self, entries: &[Entry]) -> io::Result<()> {
         let levels = entries.iter().filter_map(codec::level_raised_by);
-        // One that is unknown ends this member when it applies it, and says why.
+        // Ignore unsupported levels here. Applying such an entry stops the member with a clear
+        // error.
         match levels.filter(|level| *level <= NEWEST).max() {
-            Some(level) => self.inner.shared.mark().raise(level),
+            Some(level) => self.inner.shared.format_marker().raise(level),
             None => Ok(()),
         }
     }
 
     async fn propose_level(&self, level: u32) -> Result<(), RaiseError> {
-        // As for those that come from another leader.
-        let marked = self.inner.shared.mark().raise(level);
+        // Raise the directory's format before appending the entry, as a follower does.
+        let marked = self.inner.shared.format_marker().raise(level);
         marked.map_err(|error| RaiseError::Storage(error.to_string()))?;
         self.propose(CommandKind::FeatureLevel { level }).await?;
-        anneal_telemetry::info!(level, "the cluster has a new feature level");
+        anneal_telemetry::info!(level, "raised the cluster's feature level");
         Ok(())
     }
 
-    /// The first entries of a cluster that this member has just founded: what its log means follows from itself alone, and
-    /// there is no older release to go back to.
-    pub(super) async fn begin_log(&self, settings: Settings) -> Result<(), StartError> {
+    /// Proposes the initial settings and the newest feature level for a newly bootstrapped cluster.
+    ///
+    /// Recording the settings makes the log self-contained. A new cluster has no older release to
+    /// roll back to, so the level is raised immediately.
+    pub(super) async fn propose_initial_entries(
+        &self,
+        settings: Settings,
+    ) -> Result<(), StartError> {
         let failed = |error: String| StartError::Raft(error);
         let mut view = self.leadership();
         let leading = view.wait_for(|view| matches!(view, LeadershipView::Leading(_)));
         if leading.await.is_err() {
-            let why = self.stopped().await;
-            return Err(failed(why.unwrap_or_else(|| "it was stopped".into())));
+            let reason = self.stopped().await;
+            return Err(failed(
+                reason.unwrap_or_else(|| "the replica was shut down".into()),
+            ));
         }
         let request = RequestId(uuid::Uuid::now_v7().into_bytes());
         let settings = CommandKind::ClusterSettings { request, settings };
-        let said = self.propose(settings).await;
-        let said = said.map_err(|error| failed(error.to_string()))?;
-        if said != Outcome::Taken {
-            anneal_telemetry::warn!(?said, "the cluster has the settings of the first release");
+        let outcome = self.propose(settings).await;
+        let outcome = outcome.map_err(|error| failed(error.to_string()))?;
+        if outcome != Outcome::Accepted {
+            anneal_telemetry::warn!(
+                ?outcome,
+                "the initial settings were rejected; using the defaults of the first release"
+            );
         }
         let raised = self.propose_level(NEWEST).await;
         raised.map_err(|error| failed(error.to_string()))
     }
 
-    /// Waits until the cluster has the newest level that this release knows, or so long.
-    pub async fn until_newest_level(&self, patience: Duration) {
+    /// Waits until the cluster reaches the highest feature level that this release supports, or
+    /// until the timeout expires.
+    pub async fn wait_for_newest_level(&self, max_wait: Duration) {
         let raised = async {
             while self.level().get() < NEWEST {
-                tokio::time::sleep(LOOK_EVERY).await;
+                tokio::time::sleep(WAIT_POLL_INTERVAL).await;
             }
         };
-        let _ = tokio::time::timeout(patience, raised).await;
+        let _ = tokio::time::timeout(max_wait, raised).await;
     }
 
-    /// How long all members have to have known a newer level before the cluster gets it; `None`: for ever.
-    fn patience(&self, after: Option<Duration>) -> Option<Duration> {
+    /// Returns how long all members must support a higher level before the level is raised
+    /// automatically. `None` disables automatic upgrades.
+    fn upgrade_delay(&self, after: Option<Duration>) -> Option<Duration> {
         let membership = self.membership();
         let mut nodes = membership.nodes();
         let is_embedded = nodes
             .next()
             .is_some_and(|(_, node)| node.address.is_empty());
-        // No older release would open the directory, or nobody else is there to go back with. Encryption keeps older releases
-        // out of this directory alone.
+        // Upgrade immediately if a rollback is moot: the directory's format already excludes older
+        // releases, or this is a lone embedded member. Encryption also raises the format, but only
+        // for this directory, so it does not count.
         let is_encrypted = self.checkpoints().seals().is_on();
-        let has_begun = !is_encrypted && self.inner.shared.mark().level() > self.level().get();
-        match has_begun || (is_embedded && nodes.next().is_none()) {
+        let format_raised =
+            !is_encrypted && self.inner.shared.format_marker().level() > self.level().get();
+        match format_raised || (is_embedded && nodes.next().is_none()) {
             true => Some(Duration::ZERO),
             false => after,
         }
     }
 }
 
-/// While this member leads: raises the level once every member has known a newer one for this long.
+/// Raises the feature level while this member is the leader, once every member has supported a
+/// higher level for the duration `after`.
 pub(super) async fn run(replica: Replica, after: Option<Duration>) {
     let mut view = replica.leadership();
     loop {
@@ -243,33 +265,36 @@ pub(super) async fn run(replica: Replica, after: Option<Duration>) {
         let Ok(leadership) = leading.await.map(|view| view.clone()) else {
             return;
         };
-        // Another leadership counts anew: it has not seen who came and went before.
-        let mut known_since = None;
+        // Restart the timer for each leadership, since members may have changed unobserved in
+        // between.
+        let mut supported_since = None;
         while *view.borrow() == leadership {
-            let patience = replica.patience(after);
-            if let Some(patience) = patience {
-                raise_in_time(&replica, patience, &mut known_since).await;
+            let delay = replica.upgrade_delay(after);
+            if let Some(delay) = delay {
+                raise_if_due(&replica, delay, &mut supported_since).await;
             }
-            let [seldom, often] = ASK_EVERY;
-            let pause = patience.map_or(seldom, |patience| (patience / 10).clamp(often, seldom));
+            let [max_interval, min_interval] = POLL_INTERVAL_LIMITS;
+            let pause = delay.map_or(max_interval, |delay| {
+                (delay / 10).clamp(min_interval, max_interval)
+            });
             tokio::time::sleep(pause).await;
         }
     }
 }
 
-async fn raise_in_time(replica: &Replica, patience: Duration, known_since: &mut Option<Instant>) {
+async fn raise_if_due(replica: &Replica, delay: Duration, supported_since: &mut Option<Instant>) {
     let present = replica.level().get();
     let can_be_raised =
         present < NEWEST && replica.next_level().await.is_ok_and(|next| next > present);
     if !can_be_raised {
-        *known_since = None;
+        *supported_since = None;
         return;
     }
-    let known_since = known_since.get_or_insert_with(Instant::now);
-    if known_since.elapsed() >= patience
+    let supported_since = supported_since.get_or_insert_with(Instant::now);
+    if supported_since.elapsed() >= delay
         && let Err(error) = replica.raise_level().await
     {
-        anneal_telemetry::warn!(%error, "the feature level is not raised yet");
+        anneal_telemetry::warn!(%error, "failed to raise the feature level");
     }
 }
 
@@ -277,7 +302,7 @@ async fn raise_in_time(replica: &Replica, patience: Duration, known_since: &mut 
 mod tests {
     use super::*;
 
-    /// Members from 1 on that know these levels; `None`: one does not answer.
+    /// Builds members numbered from 1 that support the given levels. `None` means unreachable.
     fn members(levels: &[Option<u32>]) -> Vec<MemberRelease> {
         let members = (1..).zip(levels).map(|(id, level)| MemberRelease {
             alarms: Vec::new(),
@@ -292,23 +317,23 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_gets_what_all_members_know() {
+    fn next_level_is_highest_supported_by_all_members() {
         let next = |levels: &[Option<u32>], present| next_level(&members(levels), present);
         assert_eq!(next(&[Some(1), Some(1)], 0), Ok(1));
         assert_eq!(next(&[Some(1), Some(3), Some(2)], 0), Ok(1));
         assert_eq!(next(&[Some(1), Some(1)], 1), Ok(1));
-        // One that is down holds nothing back that nobody else knows.
+        // An unreachable member does not block if no other member supports a higher level.
         assert_eq!(next(&[Some(1), None], 1), Ok(1));
         assert!(next(&[Some(1), None], 0).is_err());
     }
 
     #[test]
-    fn who_holds_a_cluster_back_is_told_with_the_reason() {
+    fn error_lists_blocking_members_with_reasons() {
         let members = members(&[Some(1), Some(0), None]);
         assert_eq!(
             next_level(&members, 0).unwrap_err().to_string(),
-            "the cluster stays at feature level 0: member 2 at host-2:7400 runs a release that knows only level 0; \
-             member 3 at host-3:7400 does not answer"
+            "the cluster stays at feature level 0: member 2 at host-2:7400 runs a release \
+             that only supports level 0; member 3 at host-3:7400 is unreachable"
         );
     }
 }

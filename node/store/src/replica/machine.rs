@@ -1,7 +1,8 @@
-//! The state machine as the Raft library wants it: applies entries, makes and installs checkpoints.
+//! Implements openraft's state machine trait: applies entries, and builds and installs checkpoints.
 //!
-//! One group of entries is applied under one write lock, its rows and their position are written in one
-//! batch, and only then does anybody see it. Knows nothing of who proposed what.
+//! A batch of entries is applied under a single write lock, and its rows are written atomically
+//! with the applied position before the changes become visible. This module does not depend on
+//! where proposals originate.
 
 use std::{
     collections::BTreeMap,
@@ -19,7 +20,7 @@ use anneal_statemachine::{
     id::{InstanceId, StackId, Text},
     level::NEWEST,
 };
-use anneal_telemetry::pace::Longest;
+use anneal_telemetry::pace::MaxDuration;
 use futures_util::{Stream, StreamExt};
 use openraft::{
     EntryPayload, OptionalSend, RaftSnapshotBuilder, Snapshot,
@@ -29,112 +30,115 @@ use openraft::{
 use tokio::sync::{broadcast, watch};
 
 use super::{
-    apply::{Item, Work, decode},
+    apply::{ApplyBatch, DecodedEntry, decode},
     rows,
 };
 use crate::{
     codec::key,
-    digest::Remembered,
-    network::{ClusterLevel, TooOld},
+    digest::DigestHistory,
+    network::{ClusterLevel, UnsupportedLevel},
     storage::{
         checkpoint::{Checkpoint, CheckpointData, Checkpoints, Staging},
-        directory::Mark,
-        state::{Position, StateStore},
+        directory::FormatMarker,
+        state::{AppliedPosition, StateStore},
     },
     types::{CheckpointMeta, LogId, StoredMembership, TypeConfig},
 };
 
-/// Entries decoded before the lock is taken: what one batch of rows may hold.
-const GROUP_ENTRIES: usize = 512;
-/// Bytes of commands decoded before the lock is taken, unless one alone is larger: decoded they take several times as much.
-const GROUP_BYTES: usize = 8 << 20;
-/// How long the lock is held before readers get their turn.
-const LOCK_HELD: Duration = Duration::from_millis(3);
-/// Applied groups that a slow listener may be behind before it has to look at everything.
-const GROUPS_BEHIND: usize = 1024;
+/// Maximum number of entries decoded before the lock is taken, which also bounds a row batch.
+const MAX_BATCH_ENTRIES: usize = 512;
+/// Limit on the command bytes decoded before the lock is taken. The last entry may exceed the
+/// limit. Decoded commands use several times as much memory.
+const MAX_BATCH_BYTES: usize = 8 << 20;
+/// Time after which `apply` releases the write lock so that readers can run.
+const MAX_LOCK_TIME: Duration = Duration::from_millis(3);
+/// Number of batches that a subscriber may lag behind before it must rescan the state.
+const MAX_SUBSCRIBER_LAG: usize = 1024;
 
-static LONGEST_APPLY: Longest = Longest::new("longest apply");
-static LONGEST_LOCK: Longest = Longest::new("longest time under the state's lock");
+static LONGEST_APPLY: MaxDuration = MaxDuration::new("longest apply");
+static LONGEST_LOCK: MaxDuration = MaxDuration::new("longest time under the state's lock");
 
-/// What one group of applied entries changed, for those who follow.
+/// Summary of the changes from a batch of applied entries, broadcast to subscribers.
 #[derive(Debug, Default)]
-pub struct Changes {
-    /// The last entry applied.
+pub struct AppliedChanges {
+    /// Index of the last entry in the batch.
     pub index: u64,
-    /// Everything may have changed: a checkpoint was installed.
+    /// Whether a checkpoint was installed, in which case any part of the state may have changed.
     pub all: bool,
-    /// Instances whose rows changed: assignments among them.
+    /// Instances whose rows changed, including changes to their assignments.
     pub instances: Vec<InstanceId>,
-    /// Engines were registered, drained or expired.
+    /// Whether any engine was registered, drained or expired.
     pub engines: bool,
-    /// What happened, in order.
+    /// Events emitted by the batch, in order.
     pub events: Vec<Event>,
-    /// Namespace and name of each stack whose row changed: of every new one, so that who follows knows the names also
-    /// of those that are gone by the time it looks.
+    /// Namespace and name of each stack whose row changed. Lets a subscriber name a new stack even
+    /// if the stack is deleted before the subscriber reads the state.
     pub names: BTreeMap<StackId, (Text, Text)>,
 }
 
-/// What the replica and the Raft library share.
-pub(super) struct Shared {
-    state: RwLock<State>,
+/// State shared between `Replica` and the Raft state machine.
+pub(super) struct SharedState {
+    state: RwLock<AppliedState>,
     level: ClusterLevel,
-    mark: Mark,
-    /// Members whose state differs from the others', with the index at which it does.
-    differing: Mutex<BTreeMap<u64, u64>>,
+    format_marker: FormatMarker,
+    /// Members whose state has diverged, each with the log index at which the difference was
+    /// detected.
+    diverged_members: Mutex<BTreeMap<u64, u64>>,
     applied: watch::Sender<u64>,
-    changes: broadcast::Sender<Arc<Changes>>,
+    changes: broadcast::Sender<Arc<AppliedChanges>>,
     checkpoints: Checkpoints,
     root: PathBuf,
 }
 
-/// Memory, rows and position; whenever nobody writes, they agree.
-pub(super) struct State {
+/// The in-memory state, stored rows and applied position. All three are consistent whenever the
+/// write lock is free.
+pub(super) struct AppliedState {
     pub(super) machine: StateMachine,
     pub(super) store: Arc<StateStore>,
-    pub(super) position: Position,
-    /// When state time last moved here: a command was applied, or the rows were read.
-    pub(super) moved_at: Instant,
-    pub(super) digests: Remembered,
+    pub(super) position: AppliedPosition,
+    /// Local time at which a command was last applied or the state was loaded.
+    pub(super) last_applied_at: Instant,
+    pub(super) digests: DigestHistory,
 }
 
-type Group = std::vec::IntoIter<Item>;
+type Group = std::vec::IntoIter<DecodedEntry>;
 
-impl Shared {
-    /// Opens the rows under this directory, and makes memory of them.
+impl SharedState {
+    /// Opens the state store under `root` and loads the in-memory state from its rows.
     pub(super) fn open(
         root: PathBuf,
         checkpoints: Checkpoints,
-        mark: Mark,
+        mark: FormatMarker,
     ) -> io::Result<Arc<Self>> {
         let store = StateStore::open_sealed(&root, &key::FAMILIES, checkpoints.seals())?;
-        let state = State::load(store)?;
+        let state = AppliedState::load(store)?;
         let index = state.position.index();
         let level = ClusterLevel::default();
         level.set(state.position.level);
         Ok(Arc::new(Self {
             state: RwLock::new(state),
             level,
-            mark,
-            differing: Mutex::default(),
+            format_marker: mark,
+            diverged_members: Mutex::default(),
             applied: watch::Sender::new(index),
-            changes: broadcast::Sender::new(GROUPS_BEHIND),
+            changes: broadcast::Sender::new(MAX_SUBSCRIBER_LAG),
             checkpoints,
             root,
         }))
     }
 
-    pub(super) fn read<R>(&self, f: impl FnOnce(&State) -> R) -> R {
+    pub(super) fn read<R>(&self, f: impl FnOnce(&AppliedState) -> R) -> R {
         f(&self
             .state
             .read()
-            .expect("a replica whose state machine failed has stopped"))
+            .expect("state lock is not poisoned: a state machine panic stops the replica"))
     }
 
     pub(super) fn applied(&self) -> watch::Receiver<u64> {
         self.applied.subscribe()
     }
 
-    pub(super) fn changes(&self) -> broadcast::Receiver<Arc<Changes>> {
+    pub(super) fn changes(&self) -> broadcast::Receiver<Arc<AppliedChanges>> {
         self.changes.subscribe()
     }
 
@@ -142,68 +146,72 @@ impl Shared {
         &self.level
     }
 
-    pub(super) fn mark(&self) -> &Mark {
-        &self.mark
+    pub(super) fn format_marker(&self) -> &FormatMarker {
+        &self.format_marker
     }
 
-    pub(super) fn differing(&self) -> MutexGuard<'_, BTreeMap<u64, u64>> {
-        self.differing.lock().expect("nothing panics under it")
+    pub(super) fn diverged_members(&self) -> MutexGuard<'_, BTreeMap<u64, u64>> {
+        self.diverged_members
+            .lock()
+            .expect("divergence lock is not poisoned")
     }
 
     pub(super) fn checkpoints(&self) -> &Checkpoints {
         &self.checkpoints
     }
 
-    /// All rows as they are now, in a directory that goes with what is returned.
-    pub(super) fn rows_apart(&self) -> io::Result<Staging> {
+    /// Copies the current rows to a temporary directory, which is removed when the returned value
+    /// is dropped.
+    pub(super) fn export_rows(&self) -> io::Result<Staging> {
         let store = self.read(|state| state.store.clone());
-        self.checkpoints.apart(&store)
+        self.checkpoints.export(&store)
     }
 
-    fn tell(&self, changes: Changes) {
+    fn publish(&self, changes: AppliedChanges) {
         self.applied.send_replace(changes.index);
-        // An error says that nobody listens.
+        // Sending only fails if there are no subscribers.
         let _ = self.changes.send(Arc::new(changes));
     }
 
-    /// Applies from the front of a group until it is done or readers should have their turn.
+    /// Applies entries from the front of `group` until the group is empty or the lock has been held
+    /// for `MAX_LOCK_TIME`.
     fn apply(&self, group: &mut Group) -> io::Result<()> {
         failpoint::pass(Failpoint::ApplyBegins);
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         let changes = {
-            let mut state = self.state.write().map_err(|_| failed_before())?;
+            let mut state = self.state.write().map_err(|_| poisoned_error())?;
             let store = state.store.clone();
-            let mut work = Work {
+            let mut pending = ApplyBatch {
                 store: &store,
-                mark: &self.mark,
+                format_marker: &self.format_marker,
                 batch: store.batch(),
-                changes: Changes::default(),
+                changes: AppliedChanges::default(),
             };
-            let began = Instant::now();
+            let started = Instant::now();
             for item in group.by_ref() {
-                if !answers.is_empty() {
+                if !responses.is_empty() {
                     failpoint::pass(Failpoint::ApplyMidGroup);
                 }
                 let before = Instant::now();
-                let cause = item.what.name();
-                let answer = work.apply(&mut state, item.log_id, item.what)?;
-                LONGEST_APPLY.took_for(cause, before.elapsed());
-                answers.push((item.responder, answer));
-                if began.elapsed() > LOCK_HELD {
+                let cause = item.payload.name();
+                let response = pending.apply(&mut state, item.log_id, item.payload)?;
+                LONGEST_APPLY.record_with_cause(cause, before.elapsed());
+                responses.push((item.responder, response));
+                if started.elapsed() > MAX_LOCK_TIME {
                     break;
                 }
             }
-            work.batch.write(&state.position)?;
-            LONGEST_LOCK.took(began.elapsed());
-            work.changes.index = state.position.index();
+            pending.batch.write(&state.position)?;
+            LONGEST_LOCK.record(started.elapsed());
+            pending.changes.index = state.position.index();
             self.level.set(state.position.level);
-            work.changes
+            pending.changes
         };
         failpoint::pass(Failpoint::GroupApplied);
-        self.tell(changes);
-        for (responder, answer) in answers {
+        self.publish(changes);
+        for (responder, response) in responses {
             if let Some(responder) = responder {
-                responder.send(answer);
+                responder.send(response);
             }
         }
         Ok(())
@@ -211,44 +219,46 @@ impl Shared {
 
     fn install(&self, meta: &CheckpointMeta, data: CheckpointData) -> io::Result<()> {
         let checkpoint = match data {
-            CheckpointData::Kept(checkpoint) => self.checkpoints.adopt(checkpoint)?,
+            CheckpointData::Local(checkpoint) => self.checkpoints.adopt(checkpoint)?,
             CheckpointData::Received(staging) => self.checkpoints.finish(staging)?,
         };
         if checkpoint.position().last != meta.last_log_id {
-            let (found, said) = (checkpoint.position().last, meta.last_log_id);
-            let text = format!("a checkpoint of entry {found:?} was announced as of {said:?}");
+            let (found, announced) = (checkpoint.position().last, meta.last_log_id);
+            let text = format!(
+                "the checkpoint ends at entry {found:?}, but its metadata specifies {announced:?}"
+            );
             return Err(io::Error::new(io::ErrorKind::InvalidData, text));
         }
-        // An older release must not find it.
-        TooOld::check(checkpoint.position().level, NEWEST).map_err(io::Error::other)?;
-        self.mark.raise(checkpoint.position().level)?;
+        // Raise the directory's format first, so that an older release never opens the new state.
+        UnsupportedLevel::check(checkpoint.position().level, NEWEST).map_err(io::Error::other)?;
+        self.format_marker.raise(checkpoint.position().level)?;
         let before = self.read(|state| state.store.clone());
         let store = StateStore::install(&self.root, checkpoint.path(), &key::FAMILIES, &before)?;
         failpoint::pass(Failpoint::InstallNamed);
-        let state = State::load(store)?;
+        let state = AppliedState::load(store)?;
         let index = state.position.index();
         self.level.set(state.position.level);
-        *self.state.write().map_err(|_| failed_before())? = state;
-        self.tell(Changes {
+        *self.state.write().map_err(|_| poisoned_error())? = state;
+        self.publish(AppliedChanges {
             index,
             all: true,
-            ..Changes::default()
+            ..AppliedChanges::default()
         });
         failpoint::pass(Failpoint::Installed);
         Ok(())
     }
 }
 
-fn failed_before() -> io::Error {
-    io::Error::other("the state machine has failed before")
+fn poisoned_error() -> io::Error {
+    io::Error::other("the state machine is unusable after an earlier panic")
 }
 
-impl State {
+impl AppliedState {
     fn load(store: Arc<StateStore>) -> io::Result<Self> {
         let position = store.position()?;
-        TooOld::check(position.level, NEWEST).map_err(io::Error::other)?;
+        UnsupportedLevel::check(position.level, NEWEST).map_err(io::Error::other)?;
         let mut failed = None;
-        let rows = rows::all_of_memory(&store).map_while(|row| match row {
+        let rows = rows::startup_rows(&store).map_while(|row| match row {
             Ok(row) => Some(row),
             Err(error) => {
                 failed = Some(error);
@@ -263,19 +273,19 @@ impl State {
                     .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?,
                 store,
                 position,
-                moved_at: Instant::now(),
-                digests: Remembered::default(),
+                last_applied_at: Instant::now(),
+                digests: DigestHistory::default(),
             }),
         }
     }
 }
 
-/// The Raft library's side of the state machine.
-pub struct Machine {
-    pub(super) shared: Arc<Shared>,
+/// Adapter that implements `RaftStateMachine` on top of the replica's state.
+pub struct RaftMachine {
+    pub(super) shared: Arc<SharedState>,
 }
 
-impl RaftStateMachine<TypeConfig> for Machine {
+impl RaftStateMachine<TypeConfig> for RaftMachine {
     type SnapshotData = CheckpointData;
     type SnapshotBuilder = CheckpointBuilder;
 
@@ -292,8 +302,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
         loop {
             let mut items = Vec::new();
             let mut bytes = 0;
-            while items.len() < GROUP_ENTRIES
-                && bytes < GROUP_BYTES
+            while items.len() < MAX_BATCH_ENTRIES
+                && bytes < MAX_BATCH_BYTES
                 && let Some(entry) = entries.next().await
             {
                 let (entry, responder) = entry?;
@@ -307,7 +317,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
             }
             let mut group = items.into_iter();
             while !group.as_slice().is_empty() {
-                // A bug in the rules must stop the replica, not only the task that met it.
+                // A panic in the state machine must stop the whole replica, not only this task.
                 catch_unwind(AssertUnwindSafe(|| self.shared.apply(&mut group)))
                     .unwrap_or_else(|_| Err(io::Error::other("the state machine has panicked")))?;
                 tokio::task::yield_now().await;
@@ -349,11 +359,11 @@ fn snapshot(checkpoint: Arc<Checkpoint>) -> SnapshotOf<TypeConfig, CheckpointDat
     };
     Snapshot {
         meta,
-        snapshot: CheckpointData::Kept(checkpoint),
+        snapshot: CheckpointData::Local(checkpoint),
     }
 }
 
-/// Makes one checkpoint, while entries go on being applied.
+/// Builds a checkpoint while entries continue to be applied.
 pub struct CheckpointBuilder {
     store: Arc<StateStore>,
     checkpoints: Checkpoints,
@@ -364,7 +374,7 @@ impl RaftSnapshotBuilder<TypeConfig> for CheckpointBuilder {
 
     async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<TypeConfig, CheckpointData>> {
         let (store, checkpoints) = (self.store.clone(), self.checkpoints.clone());
-        tokio::task::spawn_blocking(move || checkpoints.make(&store))
+        tokio::task::spawn_blocking(move || checkpoints.create(&store))
             .await
             .unwrap_or_else(|panic| Err(io::Error::other(panic)))
             .map(snapshot)
@@ -384,16 +394,17 @@ mod tests {
         types::{Entry, LeadershipId, Proposal},
     };
 
-    fn open(directory: &Path) -> Machine {
+    fn open(directory: &Path) -> RaftMachine {
         let directory = DataDirectory::open(directory).unwrap();
         let checkpoints = Checkpoints::open(&directory.checkpoints()).unwrap();
-        let mark = directory.mark().clone();
-        let shared = Shared::open(directory.state(), checkpoints, mark).unwrap();
-        Machine { shared }
+        let mark = directory.format_marker().clone();
+        let shared = SharedState::open(directory.state(), checkpoints, mark).unwrap();
+        RaftMachine { shared }
     }
 
-    /// An engine that registers: the entry's index is its incarnation.
-    fn registering(index: u64) -> Entry {
+    /// Returns an entry that registers an engine. The entry's index becomes the engine's
+    /// incarnation.
+    fn register_engine_entry(index: u64) -> Entry {
         let engine = RegisterEngine {
             member: 1,
             host: "host".into(),
@@ -401,7 +412,7 @@ mod tests {
             capacity: 1,
             offers: Vec::new(),
             labels: Vec::new(),
-            follows: None,
+            previous_incarnation: None,
         };
         let command = codec::encode_command(&Command {
             stamp: Stamp {
@@ -420,21 +431,22 @@ mod tests {
         }
     }
 
-    /// Raft goes on after the position: if it were not that of the rows, something would be applied twice, or never.
+    /// Raft resumes after the stored position. If the position did not match the rows, entries
+    /// would be applied twice or skipped.
     #[tokio::test]
-    async fn after_a_restart_the_position_is_that_of_the_rows() {
+    async fn applied_position_matches_rows_after_restart() {
         let directory = tempfile::tempdir().unwrap();
         for group in [1..=3, 4..=4, 5..=7] {
             let last = *group.end();
             let mut machine = open(directory.path());
-            let entries = group.map(|index| Ok((registering(index), None)));
+            let entries = group.map(|index| Ok((register_engine_entry(index), None)));
             let entries = futures_util::stream::iter(entries);
             machine.apply(entries).await.unwrap();
             drop(machine);
             let mut machine = open(directory.path());
             let (position, _) = machine.applied_state().await.unwrap();
             let engine = machine.shared.read(|state| {
-                let engine = state.machine.engine(1).expect("it has registered");
+                let engine = state.machine.engine(1).expect("the engine is registered");
                 engine.engine.incarnation
             });
             assert_eq!(engine, last);

@@ -1,19 +1,19 @@
-//! Members and the cluster, as one member sees them.
+//! Status of the cluster and its members, from one member's point of view.
 
-/// What a member is to the log.
+/// A member's Raft role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// It decides.
+    /// Accepts proposals and replicates the log.
     Leader,
-    /// It votes and can lead.
+    /// Votes in elections and can become the leader.
     Voter,
-    /// It only receives.
+    /// Replicates the log without voting.
     Learner,
 }
 
 impl Role {
-    /// The word that listings show.
-    pub fn word(self) -> &'static str {
+    /// Returns the name shown in member listings.
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::Leader => "leader",
             Self::Voter => "voter",
@@ -22,43 +22,41 @@ impl Role {
     }
 }
 
-/// One member.
+/// Status of a single member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberView {
-    /// Its id.
     pub id: u64,
-    /// HOST:PORT.
+    /// The member's address, as `HOST:PORT`.
     pub address: String,
-    /// What it is.
     pub role: Role,
-    /// The last entry in its log; as far as known, if it does not answer.
+    /// Index of the member's last log entry. For an unreachable member, the last index known to be
+    /// replicated.
     pub last_log_index: u64,
-    /// The last entry that it applied; 0 if it does not answer.
+    /// Index of the member's last applied entry, or 0 if the member is unreachable.
     pub applied_index: u64,
-    /// It answers.
+    /// Whether the member responded to the status request.
     pub reachable: bool,
-    /// A learner that votes by itself once it has caught up.
+    /// Whether the member is a learner that will be promoted automatically once it has caught up.
     pub becomes_voter: bool,
 }
 
-/// The cluster, as one member sees it.
+/// Status of the cluster, from the responding member's point of view.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterView {
-    /// Which cluster.
     pub cluster_id: String,
-    /// Its leader.
+    /// ID of the current leader, if known.
     pub leader: Option<u64>,
-    /// Raft's term.
+    /// Current Raft term.
     pub term: u64,
-    /// Who sees it so.
+    /// ID of the member that produced this view.
     pub answered_by: u64,
-    /// The last entry in that one's log.
+    /// Index of the responding member's last log entry.
     pub last_log_index: u64,
-    /// The last entry that it applied.
+    /// Index of the responding member's last applied entry.
     pub applied_index: u64,
-    /// The last entry in its checkpoint.
+    /// Index of the last entry in the responding member's checkpoint.
     pub checkpoint_index: u64,
-    /// The last entry that is no longer in its log.
+    /// Index of the last entry purged from the responding member's log.
     pub purged_index: u64,
     /// Number of voters.
     pub voters: usize,

@@ -1,7 +1,7 @@
-//! The membership: who is in it, and changes of it, made by the leader one at a time.
+//! Membership queries and changes. The leader performs one change at a time.
 //!
-//! Before a voter goes, the leader makes sure that the rest still is a quorum, and that it is not itself the
-//! one that goes. Knows nothing of engines.
+//! Before removing or demoting a voter, the leader checks that the remaining voters form a quorum,
+//! and transfers leadership if it is the affected voter. This module does not depend on engines.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,14 +22,14 @@ use super::{
 };
 use crate::types::{MemberNode, Membership, TypeConfig};
 
-/// Another change of the membership, or a new leader's first entry, is through after this, or something is
-/// wrong.
-const CHANGE_PATIENCE: Duration = Duration::from_secs(10);
-/// Between two attempts within that time.
-const CHANGE_RETRY: Duration = Duration::from_millis(50);
-/// Entries that a learner may lack and count as caught up: fewer than one message to it holds.
+/// Maximum time to wait for a concurrent membership change or a new leader's first entry to commit.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Delay between attempts at a membership change.
+const CHANGE_RETRY_DELAY: Duration = Duration::from_millis(50);
+/// Maximum lag, in entries, at which a learner counts as caught up. Less than one replication
+/// message.
 const CAUGHT_UP_ENTRIES: u64 = 100;
-/// Between two looks at learners that are to become voters.
+/// Interval between checks for learners that are ready for promotion.
 const PROMOTION_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(super) type Metrics = RaftMetrics<TypeConfig>;
@@ -39,7 +39,7 @@ impl Replica {
         self.raft().metrics().borrow_watched().clone()
     }
 
-    /// The newest membership that this member has in its log, decided or not.
+    /// Returns the latest membership in this member's log, whether or not it is committed.
     pub fn membership(&self) -> Membership {
         self.raft()
             .metrics()
@@ -49,34 +49,37 @@ impl Replica {
             .clone()
     }
 
-    /// Whether this member was in the membership by what it has applied: decided, then, whatever came after.
-    pub fn was_let_in(&self) -> bool {
+    /// Returns whether this member is in the last applied membership, which is known to be
+    /// committed. Later entries are ignored.
+    pub fn was_admitted(&self) -> bool {
         let me = self.member_id();
-        let membership = |state: &super::machine::State| {
+        let membership = |state: &super::machine::AppliedState| {
             let membership = state.position.membership.membership();
             membership.get_node(&me).is_some()
         };
         self.inner.shared.read(membership)
     }
 
-    /// Who leads, this member included; `None` if that is not known, or not yet sure.
+    /// Returns the current leader, which may be this member. Returns `None` if no leader is known,
+    /// or if this member was elected but is not ready yet.
     pub fn leader(&self) -> Option<LeaderHint> {
         let view = self.leadership().borrow().clone();
         match view {
             LeadershipView::Follower(hint) => Some(hint),
-            LeadershipView::Leading(_) => Some(self.hint_of(&self.metrics(), self.member_id())),
+            LeadershipView::Leading(_) => Some(self.hint_for(&self.metrics(), self.member_id())),
             LeadershipView::None | LeadershipView::Elected => None,
         }
     }
 
-    /// Whether it has applied all that it knows to be decided, and knows that from a leader.
+    /// Returns whether this member has received a commit index from a leader and applied all
+    /// entries up to that index.
     pub fn has_caught_up(&self) -> bool {
         let metrics = self.raft().metrics();
         let metrics = metrics.borrow_watched();
         metrics.cluster_committed.is_some() && metrics.last_applied >= metrics.cluster_committed
     }
 
-    /// The cluster, as this member sees it.
+    /// Returns the cluster status from this member's point of view.
     pub fn cluster(&self) -> ClusterView {
         let metrics = self.metrics();
         let (last_log_index, applied_index) = self.progress();
@@ -88,7 +91,7 @@ impl Replica {
         let voters = full_voters(membership).len();
         ClusterView {
             cluster_id: self.addressee().cluster_id.clone(),
-            leader: metrics.current_leader.filter(|_| self.is_led()),
+            leader: metrics.current_leader.filter(|_| self.has_active_leader()),
             term: metrics.current_term,
             answered_by: self.member_id(),
             last_log_index,
@@ -100,13 +103,13 @@ impl Replica {
         }
     }
 
-    /// Every member, each asked how far it is.
+    /// Queries every member for its progress and returns their statuses.
     pub async fn members(&self) -> Vec<MemberView> {
         let metrics = self.metrics();
         let membership = metrics.membership_config.membership();
         let voters = full_voters(membership);
-        let leader = metrics.current_leader.filter(|_| self.is_led());
-        let asked = membership.nodes().map(|(id, node)| {
+        let leader = metrics.current_leader.filter(|_| self.has_active_leader());
+        let requests = membership.nodes().map(|(id, node)| {
             let matched = metrics.replication.as_ref().and_then(|all| *all.get(id)?);
             let role = if leader == Some(*id) {
                 Role::Leader
@@ -132,11 +135,12 @@ impl Replica {
                 }
             }
         });
-        futures_util::future::join_all(asked).await
+        futures_util::future::join_all(requests).await
     }
 
-    /// Notes in the roster what members have acknowledged to this one, if it leads.
-    pub fn note_promises(&self) -> std::io::Result<()> {
+    /// Records each member's acknowledged log position in the roster. No-op unless this member is
+    /// the leader.
+    pub fn record_promises(&self) -> std::io::Result<()> {
         let metrics = self.metrics();
         let Some(matched) = metrics.replication.filter(|_| metrics.state.is_leader()) else {
             return Ok(());
@@ -144,111 +148,128 @@ impl Replica {
         let matched = matched.iter();
         let matched = matched.filter_map(|(id, last)| Some((*id, last.as_ref()?.index)));
         let leadership = metrics.vote.leader_id();
-        self.roster().acknowledged(leadership, matched)
+        self.roster().record_acknowledged(leadership, matched)
     }
 
-    /// Adds a learner, or changes what the membership says of a member. One that `moves` was in it before: if it is not
-    /// any more, it was removed, and is not let in again under its old id. It goes on when whoever asks has given up, so that a
-    /// member never joins without a note.
-    pub async fn enlist(
+    /// Adds a learner, or updates the address of an existing member.
+    ///
+    /// `must_exist` indicates that the member joined earlier. If such a member is no longer in the
+    /// membership, it was removed and cannot rejoin under its old ID.
+    ///
+    /// The change runs in its own task, so that a cancelled request cannot add a member without an
+    /// audit record.
+    pub async fn add_or_update_member(
         &self,
         member_id: u64,
         node: MemberNode,
-        moves: bool,
+        must_exist: bool,
     ) -> Result<(), MembershipError> {
         let replica = self.clone();
-        let enlisted =
-            tokio::spawn(async move { replica.enlist_one(member_id, node, moves).await });
-        enlisted
-            .await
+        let task = tokio::spawn(async move {
+            replica
+                .add_or_update_member_inner(member_id, node, must_exist)
+                .await
+        });
+        task.await
             .unwrap_or_else(|ended| Err(MembershipError::Stopped(ended.to_string())))
     }
 
-    async fn enlist_one(
+    async fn add_or_update_member_inner(
         &self,
         member_id: u64,
         node: MemberNode,
-        moves: bool,
+        must_exist: bool,
     ) -> Result<(), MembershipError> {
-        let _one = self.inner.membership.lock().await;
+        let _guard = self.inner.membership.lock().await;
         let metrics = self.metrics();
         if !metrics.state.is_leader() {
             return Err(self.not_leader());
         }
         match metrics.membership_config.membership().get_node(&member_id) {
-            None if moves => {
-                // A leader that was deposed may not have heard of it yet.
-                let sure = self.confirm_leadership().await;
-                sure.map_err(|error| MembershipError::Unavailable(error.to_string()))?;
+            None if must_exist => {
+                // Confirm leadership first, because a deposed leader may not know about the member
+                // yet.
+                let confirmed = self.confirm_leadership().await;
+                confirmed.map_err(|error| MembershipError::Unavailable(error.to_string()))?;
                 Err(MembershipError::NoSuchMember(member_id))
             }
             None => {
                 let nodes = BTreeMap::from([(member_id, node.clone())]);
-                self.change(ChangeMembers::AddNodes(nodes), true).await?;
-                self.note_joined(member_id, &node).await;
+                self.change_membership(ChangeMembers::AddNodes(nodes), true)
+                    .await?;
+                self.audit_join(member_id, &node).await;
                 Ok(())
             }
             Some(known) if known.address == node.address => Ok(()),
             Some(known) => {
-                // Only where it listens is its own to say: what it becomes was settled when it joined.
+                // A member may only change its address. Its intended role was fixed when it joined.
                 let node = MemberNode {
                     address: node.address,
                     ..known.clone()
                 };
                 let nodes = BTreeMap::from([(member_id, node)]);
-                self.change(ChangeMembers::SetNodes(nodes), true).await
+                self.change_membership(ChangeMembers::SetNodes(nodes), true)
+                    .await
             }
         }
     }
 
-    /// Makes a learner a voter, once it has caught up.
+    /// Waits for a learner to catch up, then promotes the learner to voter.
     pub async fn promote(&self, member_id: u64) -> Result<(), MembershipError> {
-        let _one = self.inner.membership.lock().await;
+        let _guard = self.inner.membership.lock().await;
         let node = self.node_of(member_id)?;
-        let deadline = Instant::now() + CHANGE_PATIENCE;
+        let deadline = Instant::now() + CHANGE_TIMEOUT;
         loop {
             let metrics = self.metrics();
             if is_voter(&metrics, member_id) {
                 return Ok(());
             }
             if self.caught_up(&metrics, member_id) {
-                self.note_asked("promote", member_id, &node).await?;
+                self.audit_membership_change("promote", member_id, &node)
+                    .await?;
                 let ids = BTreeSet::from([member_id]);
-                return self.change(ChangeMembers::AddVoterIds(ids), true).await;
+                return self
+                    .change_membership(ChangeMembers::AddVoterIds(ids), true)
+                    .await;
             }
             if !metrics.state.is_leader() {
                 return Err(self.not_leader());
             }
             if Instant::now() > deadline {
-                let why = format!("member {member_id} has not caught up");
-                return Err(MembershipError::Unavailable(why));
+                let reason = format!("member {member_id} has not caught up");
+                return Err(MembershipError::Unavailable(reason));
             }
-            tokio::time::sleep(CHANGE_RETRY).await;
+            tokio::time::sleep(CHANGE_RETRY_DELAY).await;
         }
     }
 
-    /// Makes a voter a learner, which it stays. If it is the leader, leadership moves first, and the error says where to.
+    /// Demotes a voter to a learner and disables its automatic promotion.
+    ///
+    /// If the voter is the leader, leadership is transferred instead and the returned error names
+    /// the new leader.
     pub async fn demote(&self, member_id: u64) -> Result<(), MembershipError> {
-        let _one = self.inner.membership.lock().await;
+        let _guard = self.inner.membership.lock().await;
         let node = self.node_of(member_id)?;
         if !is_voter(&self.metrics(), member_id) {
             if node.becomes_voter {
-                self.note_asked("demote", member_id, &node).await?;
+                self.audit_membership_change("demote", member_id, &node)
+                    .await?;
             }
-            return self.note_becoming(member_id, node, false).await;
+            return self.set_becomes_voter(member_id, node, false).await;
         }
-        self.spare(member_id).await?;
-        self.note_asked("demote", member_id, &node).await?;
-        self.note_becoming(member_id, node, false).await?;
-        self.change(
+        self.prepare_voter_removal(member_id).await?;
+        self.audit_membership_change("demote", member_id, &node)
+            .await?;
+        self.set_becomes_voter(member_id, node, false).await?;
+        self.change_membership(
             ChangeMembers::RemoveVoters(BTreeSet::from([member_id])),
             true,
         )
         .await
     }
 
-    /// Has the membership say whether this member, once a learner, becomes a voter.
-    async fn note_becoming(
+    /// Sets whether the member is promoted automatically whenever it is a learner.
+    async fn set_becomes_voter(
         &self,
         member_id: u64,
         node: MemberNode,
@@ -261,38 +282,47 @@ impl Replica {
             becomes_voter,
             ..node
         };
-        self.change(
+        self.change_membership(
             ChangeMembers::SetNodes(BTreeMap::from([(member_id, node)])),
             true,
         )
         .await
     }
 
-    /// Removes a member. If it is the leader, leadership moves first, and the error says where to.
+    /// Removes a member from the cluster.
+    ///
+    /// If the member is the leader, leadership is transferred instead and the returned error names
+    /// the new leader.
     pub async fn remove(&self, member_id: u64) -> Result<(), MembershipError> {
-        let _one = self.inner.membership.lock().await;
+        let _guard = self.inner.membership.lock().await;
         let node = self.node_of(member_id)?;
         let ids = BTreeSet::from([member_id]);
         if is_voter(&self.metrics(), member_id) {
-            self.spare(member_id).await?;
-            self.note_asked("remove", member_id, &node).await?;
-            // So that whoever finds this half-way can tell it from a demotion.
-            self.note_becoming(member_id, node, true).await?;
-            self.change(ChangeMembers::RemoveVoters(ids), false).await
+            self.prepare_voter_removal(member_id).await?;
+            self.audit_membership_change("remove", member_id, &node)
+                .await?;
+            // Set the flag so that a later leader can distinguish an interrupted removal from a
+            // demotion.
+            self.set_becomes_voter(member_id, node, true).await?;
+            self.change_membership(ChangeMembers::RemoveVoters(ids), false)
+                .await
         } else {
-            self.note_asked("remove", member_id, &node).await?;
-            self.change(ChangeMembers::RemoveNodes(ids), false).await
+            self.audit_membership_change("remove", member_id, &node)
+                .await?;
+            self.change_membership(ChangeMembers::RemoveNodes(ids), false)
+                .await
         }
     }
 
-    /// Makes another voter the leader: this one, or (`None`) the one that has most of the log. Returns once it leads.
+    /// Transfers leadership to the voter `to`, or to the most up-to-date voter if `to` is `None`.
+    /// Returns once the new leader is known.
     pub async fn transfer_leader(&self, to: Option<u64>) -> Result<LeaderHint, MembershipError> {
         let metrics = self.metrics();
         if !metrics.state.is_leader() {
             return Err(self.not_leader());
         }
         let to = match to {
-            Some(id) if id == self.member_id() => return Ok(self.hint_of(&metrics, id)),
+            Some(id) if id == self.member_id() => return Ok(self.hint_for(&metrics, id)),
             Some(id) => {
                 self.node_of(id)?;
                 if !is_voter(&metrics, id) {
@@ -308,17 +338,20 @@ impl Replica {
         triggered.map_err(|fatal| MembershipError::Stopped(fatal.to_string()))?;
         let mut view = self.leadership();
         let moved = view.wait_for(|view| view.leader().is_some());
-        match tokio::time::timeout(CHANGE_PATIENCE, moved).await {
-            Ok(Ok(view)) => Ok(view.leader().cloned().expect("just waited for")),
-            Ok(Err(_)) => Err(MembershipError::Stopped("Raft has ended".into())),
+        match tokio::time::timeout(CHANGE_TIMEOUT, moved).await {
+            Ok(Ok(view)) => Ok(view
+                .leader()
+                .cloned()
+                .expect("`wait_for` ensured that a leader is known")),
+            Ok(Err(_)) => Err(MembershipError::Stopped("Raft has stopped".into())),
             Err(_) => {
-                let why = format!("member {to} has not taken leadership over");
-                Err(MembershipError::Unavailable(why))
+                let reason = format!("timed out transferring leadership to member {to}");
+                Err(MembershipError::Unavailable(reason))
             }
         }
     }
 
-    fn hint_of(&self, metrics: &Metrics, member_id: u64) -> LeaderHint {
+    fn hint_for(&self, metrics: &Metrics, member_id: u64) -> LeaderHint {
         let node = metrics.membership_config.membership().get_node(&member_id);
         LeaderHint {
             member_id,
@@ -345,25 +378,26 @@ impl Replica {
         node.ok_or(MembershipError::NoSuchMember(member_id))
     }
 
-    /// Makes sure that a voter can go: that the rest, asked now, is a quorum.
-    async fn spare(&self, member_id: u64) -> Result<(), MembershipError> {
-        let began = TypeConfig::now();
+    /// Checks with a fresh heartbeat that the other voters form a quorum without `member_id`.
+    /// Transfers leadership if `member_id` is this member.
+    async fn prepare_voter_removal(&self, member_id: u64) -> Result<(), MembershipError> {
+        let started = TypeConfig::now();
         let triggered = self.raft().trigger().heartbeat().await;
         triggered.map_err(|fatal| MembershipError::Stopped(fatal.to_string()))?;
-        let deadline = Instant::now() + self.inner.silence;
+        let deadline = Instant::now() + self.inner.silence_timeout;
         let (live, voters) = loop {
             let metrics = self.metrics();
             let voters = metrics.membership_config.membership().voter_ids();
             let rest: Vec<u64> = voters.filter(|id| *id != member_id).collect();
             let answered = |id: &&u64| {
-                let heard = metrics.heartbeat.as_ref().and_then(|all| *all.get(*id)?);
-                **id == self.member_id() || heard.is_some_and(|at| *at > began)
+                let acked_at = metrics.heartbeat.as_ref().and_then(|all| *all.get(*id)?);
+                **id == self.member_id() || acked_at.is_some_and(|at| *at > started)
             };
             let live = rest.iter().filter(answered).count();
             if live == rest.len() || Instant::now() > deadline {
                 break (live, rest.len());
             }
-            tokio::time::sleep(CHANGE_RETRY).await;
+            tokio::time::sleep(CHANGE_RETRY_DELAY).await;
         };
         if live * 2 <= voters {
             return Err(MembershipError::LosesQuorum {
@@ -379,16 +413,16 @@ impl Replica {
         Ok(())
     }
 
-    /// This member, or one that has answered of late.
-    fn heard_of(&self, metrics: &Metrics, member_id: u64) -> bool {
+    /// Returns whether `member_id` is this member or has recently acknowledged a heartbeat.
+    fn is_responsive(&self, metrics: &Metrics, member_id: u64) -> bool {
         if member_id == self.member_id() {
             return true;
         }
-        let heard = metrics
+        let acked_at = metrics
             .heartbeat
             .as_ref()
             .and_then(|all| *all.get(&member_id)?);
-        heard.is_some_and(|at| at.elapsed() < self.inner.silence)
+        acked_at.is_some_and(|at| at.elapsed() < self.inner.silence_timeout)
     }
 
     fn caught_up(&self, metrics: &Metrics, member_id: u64) -> bool {
@@ -398,22 +432,23 @@ impl Replica {
             .and_then(|all| *all.get(&member_id)?);
         let last = metrics.last_log_index.unwrap_or(0);
         matched.is_some_and(|matched| matched.index + CAUGHT_UP_ENTRIES >= last)
-            && self.heard_of(metrics, member_id)
+            && self.is_responsive(metrics, member_id)
     }
 
     fn successor(&self, metrics: &Metrics) -> Option<u64> {
         let others = metrics.membership_config.membership().voter_ids();
-        let others = others.filter(|id| *id != self.member_id() && self.heard_of(metrics, *id));
+        let others =
+            others.filter(|id| *id != self.member_id() && self.is_responsive(metrics, *id));
         others.max_by_key(|id| metrics.replication.as_ref().and_then(|all| *all.get(id)?))
     }
 
-    /// One change, tried again while another is under way.
-    async fn change(
+    /// Applies a membership change, retrying while another change is in progress.
+    async fn change_membership(
         &self,
         change: ChangeMembers<u64, MemberNode>,
         retain: bool,
     ) -> Result<(), MembershipError> {
-        let deadline = Instant::now() + CHANGE_PATIENCE;
+        let deadline = Instant::now() + CHANGE_TIMEOUT;
         loop {
             let error = match self.raft().change_membership(change.clone(), retain).await {
                 Ok(_) => return Ok(()),
@@ -424,7 +459,8 @@ impl Replica {
             };
             match error {
                 ClientWriteError::ForwardToLeader(forward) => {
-                    // Its own leader, who waits to hear from a quorum, says so too.
+                    // A leader that is still waiting for a quorum acknowledgement also returns this
+                    // error.
                     let lost = !self.metrics().state.is_leader();
                     if lost || Instant::now() > deadline {
                         return Err(MembershipError::NotLeader(leader_hint(&forward)));
@@ -436,14 +472,16 @@ impl Replica {
                 ) if Instant::now() < deadline => {}
                 error => return Err(MembershipError::Unavailable(error.to_string())),
             }
-            tokio::time::sleep(CHANGE_RETRY).await;
+            tokio::time::sleep(CHANGE_RETRY_DELAY).await;
         }
     }
 }
 
-/// Whether a voter that is half-way out is to stay as a learner. One that is demoted was first said to become no voter any
-/// more; one that is removed, to become one, and as a learner it would be promoted again.
-fn who_leaves_stays(membership: &Membership) -> bool {
+/// Returns whether the voters leaving a joint config should be retained as learners.
+///
+/// A demotion clears `becomes_voter` beforehand, whereas a removal sets the flag. A removed voter
+/// must not be retained, or it would be promoted again.
+fn retains_leaving_voters(membership: &Membership) -> bool {
     let joint = membership.get_joint_config();
     let Some((stay, before)) = joint.split_last() else {
         return true;
@@ -458,8 +496,10 @@ fn who_leaves_stays(membership: &Membership) -> bool {
         .any(|id| !stay.contains(id) && becomes_voter(id))
 }
 
-/// Who votes in every voter set. In the midst of a change there are two; who is in one of them only is not yet, or no more,
-/// what the change makes of it, and a cluster that loses the other set's majority meanwhile can't go on.
+/// Returns the members that are voters in every config of a joint membership.
+///
+/// A member in only one of the two configs is still in transition. Until the change completes, the
+/// cluster needs a majority in both configs.
 fn full_voters(membership: &Membership) -> BTreeSet<u64> {
     let sets = membership.get_joint_config().iter().cloned();
     sets.reduce(|one, other| &one & &other).unwrap_or_default()
@@ -473,8 +513,8 @@ fn is_voter(metrics: &Metrics, member_id: u64) -> bool {
         .any(|id| id == member_id)
 }
 
-/// A leader's chores, until Raft stops: finishes a change of the membership that an earlier leader left half-way, and
-/// makes voters of learners that are to be.
+/// Runs the leader's membership maintenance until Raft stops: completes joint configs left by an
+/// earlier leader, and promotes learners that have caught up.
 pub(super) async fn run(replica: Replica) {
     let mut view = replica.leadership();
     loop {
@@ -488,12 +528,12 @@ pub(super) async fn run(replica: Replica) {
         let metrics = replica.metrics();
         let membership = metrics.membership_config.membership();
         if membership.get_joint_config().len() > 1 {
-            let _one = replica.inner.membership.lock().await;
-            // No change at all: only the way from two voter sets to one.
-            let nothing = ChangeMembers::AddVoterIds(BTreeSet::new());
-            let retain = who_leaves_stays(membership);
-            if let Err(error) = replica.change(nothing, retain).await {
-                anneal_telemetry::warn!(%error, "a change of the membership is still half-way");
+            let _guard = replica.inner.membership.lock().await;
+            // An empty change, which only transitions from the joint config to a uniform config.
+            let empty_change = ChangeMembers::AddVoterIds(BTreeSet::new());
+            let retain = retains_leaving_voters(membership);
+            if let Err(error) = replica.change_membership(empty_change, retain).await {
+                anneal_telemetry::warn!(%error, "failed to complete an interrupted membership change");
             }
         }
         let due: Vec<u64> = membership
@@ -507,8 +547,10 @@ pub(super) async fn run(replica: Replica) {
             .collect();
         for member_id in due {
             match replica.promote(member_id).await {
-                Ok(()) => anneal_telemetry::info!(member_id, "became a voter"),
-                Err(error) => anneal_telemetry::warn!(member_id, %error, "not yet a voter"),
+                Ok(()) => anneal_telemetry::info!(member_id, "promoted learner to voter"),
+                Err(error) => {
+                    anneal_telemetry::warn!(member_id, %error, "failed to promote learner")
+                }
             }
         }
         tokio::time::sleep(PROMOTION_INTERVAL).await;
@@ -520,8 +562,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_removal_that_is_half_way_is_told_from_a_demotion_and_from_a_promotion() {
-        let half_way = |before: &[u64], after: &[u64], becomes_voter| {
+    fn interrupted_removal_is_distinguished_from_demotion_and_promotion() {
+        let joint_config = |before: &[u64], after: &[u64], becomes_voter| {
             let nodes = (1..=3).map(|id| {
                 let node = MemberNode {
                     address: String::new(),
@@ -533,11 +575,11 @@ mod tests {
             let nodes: BTreeMap<u64, MemberNode> = nodes.collect();
             Membership::new(voters.to_vec(), nodes).unwrap()
         };
-        let removal = half_way(&[1, 2, 3], &[1, 2], true);
-        assert!(!who_leaves_stays(&removal));
-        let demotion = half_way(&[1, 2, 3], &[1, 2], false);
-        assert!(who_leaves_stays(&demotion));
-        let promotion = half_way(&[1, 2], &[1, 2, 3], true);
-        assert!(who_leaves_stays(&promotion));
+        let removal = joint_config(&[1, 2, 3], &[1, 2], true);
+        assert!(!retains_leaving_voters(&removal));
+        let demotion = joint_config(&[1, 2, 3], &[1, 2], false);
+        assert!(retains_leaving_voters(&demotion));
+        let promotion = joint_config(&[1, 2], &[1, 2, 3], true);
+        assert!(retains_leaving_voters(&promotion));
     }
 }

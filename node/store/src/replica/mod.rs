@@ -1,9 +1,11 @@
-//! One member's replica of the state, and the way to change it through the log.
+//! A member's replica of the cluster state, updated through the Raft log.
 //!
-//! [`Replica`] is what the rest of a member works with: it proposes commands, reads memory and rows, follows
-//! changes and leadership, and changes the membership. Knows nothing of stacks, engines or clients.
+//! The rest of the member uses [`Replica`] to propose commands, read in-memory state and stored
+//! rows, watch changes and leadership, and change the membership. This module does not depend on
+//! the semantics of stacks, engines or clients.
 
 mod apply;
+mod compaction;
 mod compare;
 mod errors;
 mod fatal;
@@ -13,20 +15,19 @@ mod level;
 mod machine;
 mod member_view;
 mod members;
-mod noted;
+mod membership_audit;
 mod progress;
 mod propose;
 mod reads;
 #[cfg(test)]
 mod released;
 mod roster;
+mod routing;
 mod rows;
 mod server;
 mod start;
 #[cfg(test)]
 mod suite;
-mod upkeep;
-mod ways;
 
 use std::{
     io,
@@ -43,19 +44,19 @@ use anneal_telemetry::{activity::Activity, alarms::Alarms};
 use openraft::alias::InstantOf;
 use tokio::sync::{broadcast, watch};
 
+pub use compaction::LogLimits;
 pub use errors::{LeaderHint, MembershipError, ProposeError, ReadError};
 pub use leadership::{Leadership, LeadershipView};
-pub use level::{MemberRelease, RaiseError, Release, holding_back};
-pub use machine::{Changes, Machine};
+pub use level::{MemberRelease, RaiseError, Release, blocking_members};
+pub use machine::{AppliedChanges, RaftMachine};
 pub use member_view::{ClusterView, MemberView, Role};
-pub use propose::{COMMAND_BYTES, Committed, Pending};
+pub use propose::{COMMAND_BYTES, Committed, PendingProposal};
 pub use roster::{Promise, RolledBack, Roster, Sighting};
 pub use rows::{RowReader, Rows};
 pub use server::PeerService;
-pub use start::{Files, ReplicaConfig, StartError};
-pub use upkeep::LogLimits;
+pub use start::{ReplicaConfig, ReplicaStorage, StartError};
 
-use self::{fatal::Fatal, machine::Shared};
+use self::{fatal::FatalErrorSlot, machine::SharedState};
 use crate::{
     network::{Addressee, Channels},
     storage::{
@@ -65,56 +66,59 @@ use crate::{
     types::TypeConfig,
 };
 
-/// The one instantiation of the Raft library.
-pub(crate) type RaftHandle = openraft::Raft<TypeConfig, Machine>;
+/// The openraft handle, instantiated with this crate's types.
+pub(crate) type RaftHandle = openraft::Raft<TypeConfig, RaftMachine>;
 
-/// One member's replica; clones share it.
+/// Handle to a member's replica. Clones refer to the same replica.
 #[derive(Clone)]
 pub struct Replica {
-    inner: Arc<Inner>,
+    inner: Arc<ReplicaInner>,
 }
 
-struct Inner {
+struct ReplicaInner {
     addressee: Addressee,
     raft: RaftHandle,
-    shared: Arc<Shared>,
+    shared: Arc<SharedState>,
     log: LogStore,
     channels: Channels,
     roster: Roster,
     leadership: watch::Receiver<LeadershipView>,
-    /// One change of the membership at a time.
+    /// Serializes membership changes.
     membership: tokio::sync::Mutex<()>,
-    /// A voter not heard of for this long is not counted on.
-    silence: Duration,
-    /// When a leader was last heard, in milliseconds since the anchor; 0: not yet.
-    heard_ms: AtomicU64,
-    /// It was asked to stop.
+    /// A voter that has been silent for this long is considered unreachable.
+    silence_timeout: Duration,
+    /// Time of the last message from a leader, in milliseconds since `anchor`, or 0 if no message
+    /// has arrived yet.
+    last_leader_contact_ms: AtomicU64,
+    /// Set when a shutdown has been requested.
     stopping: AtomicBool,
-    /// Why it cannot go on.
-    fatal: Fatal,
-    /// What this member has noticed, and somebody should see to.
+    /// Holds the first fatal error.
+    fatal: FatalErrorSlot,
+    /// Problems detected by this member that need an operator's attention.
     alarms: Alarms,
     activity: Activity,
     /// See [`Replica::host_seals`].
     host_seals: OnceLock<Seals>,
-    /// One moment by the clock that Raft's metrics tell, and by ours (never later).
+    /// The same instant on Raft's metrics clock and on the local clock, used to convert between
+    /// them. The local reading is never the later of the two.
     anchor: (InstantOf<TypeConfig>, Instant),
 }
 
 impl Replica {
-    /// Reads memory under a lock that holds up `apply`: do little in it.
+    /// Calls `f` with the in-memory state. The read lock blocks `apply`, so `f` must be quick.
     pub fn read<R>(&self, f: impl FnOnce(&StateMachine) -> R) -> R {
         self.inner.shared.read(|state| f(&state.machine))
     }
 
-    /// Reads memory, with the last entry applied to it, which others may not have been told of yet.
+    /// Calls `f` with the in-memory state and the last applied index. Subscribers may not have been
+    /// notified of that index yet.
     pub fn read_at<R>(&self, f: impl FnOnce(&StateMachine, u64) -> R) -> R {
         self.inner
             .shared
             .read(|state| f(&state.machine, state.position.index()))
     }
 
-    /// Reads memory, then rows as they were at that same moment.
+    /// Reads the in-memory state and then the stored rows, both as of the same applied index.
     pub fn read_then<A, R>(
         &self,
         memory: impl FnOnce(&StateMachine) -> A,
@@ -123,7 +127,7 @@ impl Replica {
         self.read_then_at(|machine, _| memory(machine), rows)
     }
 
-    /// As [`Self::read_then`], with the last entry applied at that moment.
+    /// Like [`Self::read_then`], but also passes the last applied index to `memory`.
     pub fn read_then_at<A, R>(
         &self,
         memory: impl FnOnce(&StateMachine, u64) -> A,
@@ -132,8 +136,9 @@ impl Replica {
         let mut memory = Some(memory);
         loop {
             let reader = self.rows();
-            let at_once = self.inner.shared.read(|state| {
-                // Not so if a checkpoint was installed in between.
+            let consistent = self.inner.shared.read(|state| {
+                // The stores differ if a checkpoint was installed in the meantime. Retry in that
+                // case.
                 let same = Arc::ptr_eq(&state.store, reader.store());
                 same.then_some(()).and_then(|()| {
                     let memory = memory.take()?;
@@ -141,78 +146,79 @@ impl Replica {
                     Some((found, reader.pinned()))
                 })
             });
-            if let Some((found, pinned)) = at_once {
+            if let Some((found, pinned)) = consistent {
                 return rows(found, &pinned);
             }
         }
     }
 
-    /// Typed reads of rows.
+    /// Returns a reader for the stored rows.
     pub fn rows(&self) -> RowReader {
         let store = self.inner.shared.read(|state| state.store.clone());
         RowReader::new(store, self.inner.fatal.clone())
     }
 
-    /// State time of the last command applied. Milliseconds.
+    /// Returns the state time of the last applied command, in milliseconds.
     pub fn state_ms(&self) -> u64 {
         self.inner.shared.read(|state| state.position.state_ms)
     }
 
-    /// State time by now, as far as this member can tell: it goes on from the last command applied. Milliseconds.
+    /// Estimates the current state time in milliseconds by adding the time elapsed since the last
+    /// applied command.
     pub fn state_ms_now(&self) -> u64 {
         self.inner.shared.read(|state| {
-            let passed = state.moved_at.elapsed().as_millis();
+            let passed = state.last_applied_at.elapsed().as_millis();
             let passed_ms = u64::try_from(passed).unwrap_or(u64::MAX);
             state.position.state_ms.saturating_add(passed_ms)
         })
     }
 
-    /// The last entry applied, whenever it changes.
+    /// Returns a watch on the index of the last applied entry.
     pub fn applied(&self) -> watch::Receiver<u64> {
         self.inner.shared.applied()
     }
 
-    /// What each group of applied entries changed. Who falls behind is told so, and has to look at everything.
-    pub fn changes(&self) -> broadcast::Receiver<Arc<Changes>> {
+    /// Subscribes to the changes from each batch of applied entries. A subscriber that lags
+    /// receives an error and must rescan the state.
+    pub fn changes(&self) -> broadcast::Receiver<Arc<AppliedChanges>> {
         self.inner.shared.changes()
     }
 
-    /// Who leads, whenever it changes.
+    /// Returns a watch on this member's view of the leadership.
     pub fn leadership(&self) -> watch::Receiver<LeadershipView> {
         self.inner.leadership.clone()
     }
 
-    /// Cluster and member id.
+    /// Returns this member's cluster ID and member ID.
     pub fn addressee(&self) -> &Addressee {
         &self.inner.addressee
     }
 
-    /// This member's id.
     pub fn member_id(&self) -> u64 {
         self.inner.addressee.member_id
     }
 
-    /// Connections to other members.
+    /// Returns the pool of connections to other members.
     pub fn channels(&self) -> &Channels {
         &self.inner.channels
     }
 
-    /// What this member has noticed, and somebody should see to.
+    /// Returns the alarms: problems detected by this member that need an operator's attention.
     pub fn alarms(&self) -> &Alarms {
         &self.inner.alarms
     }
 
-    /// The actions that have ended lately.
+    /// Returns the record of recently finished actions.
     pub fn activity(&self) -> &Activity {
         &self.inner.activity
     }
 
-    /// What is known of the members.
+    /// Returns the roster of member addresses and acknowledged log positions.
     pub fn roster(&self) -> &Roster {
         &self.inner.roster
     }
 
-    /// Last entry in the log, and last entry applied.
+    /// Returns the index of the last log entry and the index of the last applied entry.
     pub fn progress(&self) -> (u64, u64) {
         let last = self.inner.log.last().map_or(0, |last| last.index);
         (last, *self.applied().borrow())
@@ -222,9 +228,10 @@ impl Replica {
         &self.inner.raft
     }
 
-    /// All rows as they are now, in a directory that goes with what is returned.
-    pub(crate) fn rows_apart(&self) -> io::Result<Staging> {
-        self.inner.shared.rows_apart()
+    /// Copies the current rows to a temporary directory, which is removed when the returned value
+    /// is dropped.
+    pub(crate) fn export_rows(&self) -> io::Result<Staging> {
+        self.inner.shared.export_rows()
     }
 
     pub(crate) fn checkpoints(&self) -> &Checkpoints {

@@ -1,4 +1,4 @@
-//! What members say of themselves when another asks: how far they are, and what they run.
+//! Status RPCs between members: log progress, release, state digests and alarms.
 
 use std::time::Duration;
 
@@ -12,11 +12,11 @@ use anneal_telemetry::alarms::Alarm;
 use super::Replica;
 use crate::network::{Addressee, Purpose};
 
-/// A listing does not wait longer for one member.
-const PATIENCE: Duration = Duration::from_millis(500);
+/// Timeout per member, so that an unreachable member does not stall a listing.
+const RPC_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Replica {
-    /// What this member says.
+    /// Returns this member's own status.
     pub(crate) fn own_progress(&self) -> ProgressResponse {
         let (last_log_index, applied_index) = self.progress();
         let digests = self.digests().into_iter();
@@ -37,10 +37,11 @@ impl Replica {
         }
     }
 
-    /// Clears an alarm of a member. Whether it was there.
+    /// Clears an alarm on the given member and returns whether the alarm was raised.
     ///
     /// # Errors
-    /// It does not answer, or its release has no alarms.
+    ///
+    /// Returns an error if the member is unreachable or its release does not support alarms.
     pub async fn clear_alarm(
         &self,
         member_id: u64,
@@ -59,12 +60,13 @@ impl Replica {
         let channel = self.channels().get(address, Purpose::Calls);
         let channel = channel.map_err(|error| tonic::Status::unavailable(error.to_string()))?;
         let mut client = PeerClient::new(channel);
-        let answer = tokio::time::timeout(PATIENCE, client.clear_alarm(request)).await;
-        let answer = answer.map_err(|_| tonic::Status::unavailable("it does not answer"))?;
-        Ok(answer?.into_inner().changed)
+        let response = tokio::time::timeout(RPC_TIMEOUT, client.clear_alarm(request)).await;
+        let response = response
+            .map_err(|_| tonic::Status::unavailable("the member did not respond in time"))?;
+        Ok(response?.into_inner().changed)
     }
 
-    /// What a member says; `None`: it does not answer.
+    /// Queries a member's status. Returns `None` if the member does not respond.
     pub async fn progress_of(&self, member_id: u64, address: &str) -> Option<ProgressResponse> {
         if member_id == self.member_id() {
             return Some(self.own_progress());
@@ -76,8 +78,8 @@ impl Replica {
         }
         .address(ProgressRequest {});
         let mut client = PeerClient::new(self.channels().get(address, Purpose::Calls).ok()?);
-        let answer = tokio::time::timeout(PATIENCE, client.progress(request)).await;
-        Some(answer.ok()?.ok()?.into_inner())
+        let response = tokio::time::timeout(RPC_TIMEOUT, client.progress(request)).await;
+        Some(response.ok()?.ok()?.into_inner())
     }
 }
 

@@ -1,11 +1,12 @@
-//! Proposals: a command is stamped, encoded once, and bound to the leadership under which it is proposed.
+//! Submits commands to Raft. Each command is timestamped, encoded and bound to the leadership under
+//! which it is proposed.
 //!
-//! | | waits until it is applied | only hands it to Raft |
+//! | Leadership | Waits until applied | Only submits to Raft |
 //! |---|---|---|
-//! | under whatever leadership this member has | `propose` (the outcome), `commit` (with its index) | `submit_as_leader` |
-//! | under a given leadership | `propose_as`, `insist` (again and again) | `submit` |
+//! | current | `propose`, `commit` (also returns the index) | `submit_as_leader` |
+//! | given by the caller | `propose_as`, `propose_until_applied` (retries) | `submit` |
 //!
-//! Knows nothing of what commands ask for.
+//! This module does not depend on the meaning of commands.
 
 use std::time::{Duration, Instant};
 
@@ -24,110 +25,121 @@ use tokio::sync::oneshot;
 
 use super::{LeaderHint, Leadership, ProposeError, Replica};
 use crate::{
-    asked, codec,
-    network::MESSAGE_BYTES,
+    attribution, codec,
+    network::MAX_MESSAGE_BYTES,
     types::{Proposal, TypeConfig},
 };
 
-/// A leader that has just been elected, or whose followers are slow, hears from its quorum again within this; or
-/// else it has lost it.
-const QUORUM_PATIENCE: Duration = Duration::from_secs(3);
-/// Between two attempts of one that is not given up.
-const INSIST_AGAIN: Duration = Duration::from_millis(100);
-/// Between two attempts within that time.
-const QUORUM_RETRY: Duration = Duration::from_millis(10);
+/// Time that a leader waits for a quorum acknowledgement, after an election or with slow followers,
+/// before the quorum is considered lost.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(3);
+/// Delay between attempts in `propose_until_applied`.
+const PROPOSE_RETRY_DELAY: Duration = Duration::from_millis(100);
+/// Delay between attempts while the leader waits for a quorum.
+const QUORUM_RETRY_DELAY: Duration = Duration::from_millis(10);
 
-/// A proposal that waits for its outcome while no quorum has been heard of for this long is left to its fate, and its
-/// proposer told so: a quorum that is gone for longer is not back at once. One that is only slow is waited for.
-const UNHEARD_PATIENCE: Duration = Duration::from_secs(8);
-/// Between two looks at whether there is a quorum.
-const UNHEARD_LOOK: Duration = Duration::from_millis(250);
+/// Time without any quorum acknowledgement after which a pending proposal is reported as undecided.
+///
+/// A quorum that has been lost for this long is unlikely to return soon. A slow but responsive
+/// quorum does not trigger the timeout.
+const QUORUM_LOSS_TIMEOUT: Duration = Duration::from_secs(8);
+/// Interval between checks for a lost quorum.
+const QUORUM_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Bytes of one encoded command, at most. An entry that does not fit into a message could never be replicated, nor
-/// could anything after it. A resource whose one scalar has the 16 MiB that a template may have, stored as its
-/// definition and as its text, fits; what goes along with it in a message has room beside it.
+/// Maximum size of an encoded command.
+///
+/// An entry that does not fit into a gRPC message could never be replicated and would block all
+/// later entries. The limit fits a resource with a single 16 MiB scalar (the template size limit),
+/// stored both as definition and as source, and leaves room for the rest of the message.
 pub const COMMAND_BYTES: usize = 40 << 20;
-const _: () = assert!(COMMAND_BYTES + (16 << 20) <= MESSAGE_BYTES);
+const _: () = assert!(COMMAND_BYTES + (16 << 20) <= MAX_MESSAGE_BYTES);
 
-/// A decided and applied proposal.
+/// A proposal that has been committed and applied.
 #[derive(Clone, Debug)]
 pub struct Committed {
-    /// Its log index.
+    /// Log index of the entry.
     pub index: u64,
-    /// What the state machine answered; it can be a rejection.
+    /// Result from the state machine, which may be a rejection.
     pub outcome: Outcome,
 }
 
-/// A proposal in Raft's hands. Dropping it does not take it back.
-pub struct Pending {
+/// A proposal that has been submitted to Raft. Dropping this handle does not cancel the proposal.
+pub struct PendingProposal {
     result: oneshot::Receiver<ClientWriteResult<TypeConfig>>,
 }
 
-impl Pending {
-    /// Waits until it is applied.
+impl PendingProposal {
+    /// Waits until the proposal is applied.
     pub async fn committed(self) -> Result<Committed, ProposeError> {
         match self.result.await {
             Ok(Ok(response)) => {
                 let outcome = response
                     .data
                     .0
-                    .expect("an entry with a command has an outcome");
+                    .expect("a command entry always has an outcome");
                 Ok(Committed {
                     index: response.log_id.index,
                     outcome,
                 })
             }
-            Ok(Err(error)) => Err(refused(error)),
+            Ok(Err(error)) => Err(to_propose_error(error)),
             Err(_) => Err(ProposeError::Unknown),
         }
     }
 }
 
 impl Replica {
-    /// Proposes a command, if this member leads, and waits until it is applied.
+    /// Proposes a command and waits until the command is applied. Fails unless this member is the
+    /// leader.
     pub async fn propose(&self, kind: CommandKind) -> Result<Outcome, ProposeError> {
         Ok(self.commit(kind).await?.outcome)
     }
 
-    /// As [`Self::propose`], with the index of the entry. A quorum that is gone ends the wait, but not the proposal.
+    /// Like [`Self::propose`], but also returns the log index. Losing the quorum ends the wait but
+    /// does not cancel the proposal.
     pub async fn commit(&self, kind: CommandKind) -> Result<Committed, ProposeError> {
         let leadership = self.leading().await?;
-        self.while_heard(self.commit_as(&leadership, kind)).await
+        self.unless_quorum_lost(self.commit_as(&leadership, kind))
+            .await
     }
 
-    /// Hands a command to Raft, if this member leads, as [`Self::submit`] does.
-    pub async fn submit_as_leader(&self, kind: CommandKind) -> Result<Pending, ProposeError> {
+    /// Like [`Self::submit`], but uses this member's current leadership.
+    pub async fn submit_as_leader(
+        &self,
+        kind: CommandKind,
+    ) -> Result<PendingProposal, ProposeError> {
         let leadership = self.leading().await?;
         self.submit(&leadership, kind).await
     }
 
-    /// Waits until a proposal is applied. A quorum that is gone ends the wait, but not the proposal.
-    pub async fn committed(&self, pending: Pending) -> Result<Committed, ProposeError> {
-        self.while_heard(pending.committed()).await
+    /// Waits until a submitted proposal is applied. Losing the quorum ends the wait but does not
+    /// cancel the proposal.
+    pub async fn committed(&self, pending: PendingProposal) -> Result<Committed, ProposeError> {
+        self.unless_quorum_lost(pending.committed()).await
     }
 
-    async fn while_heard(
+    async fn unless_quorum_lost(
         &self,
         decided: impl Future<Output = Result<Committed, ProposeError>>,
     ) -> Result<Committed, ProposeError> {
         tokio::select! {
             biased;
             committed = decided => committed,
-            () = self.unheard() => Err(ProposeError::Undecided),
+            () = self.quorum_lost() => Err(ProposeError::Undecided),
         }
     }
 
-    /// Waits until this member has, as a leader, not heard of a quorum for some time.
-    async fn unheard(&self) {
-        let mut heard = Instant::now();
-        while heard.elapsed() < UNHEARD_PATIENCE {
-            tokio::time::sleep(UNHEARD_LOOK).await;
+    /// Completes once this leader has had no quorum acknowledgement for `QUORUM_LOSS_TIMEOUT`.
+    async fn quorum_lost(&self) {
+        let mut last_ack = Instant::now();
+        while last_ack.elapsed() < QUORUM_LOSS_TIMEOUT {
+            tokio::time::sleep(QUORUM_CHECK_INTERVAL).await;
             let acknowledged = self.quorum_acknowledged();
-            heard = acknowledged.map_or(heard, |at| at.max(heard));
+            last_ack = acknowledged.map_or(last_ack, |at| at.max(last_ack));
         }
     }
 
-    /// As [`Self::propose`], under this leadership or not at all.
+    /// Like [`Self::propose`], but fails if the given leadership has ended.
     pub async fn propose_as(
         &self,
         leadership: &Leadership,
@@ -136,25 +148,30 @@ impl Replica {
         Ok(self.commit_as(leadership, kind).await?.outcome)
     }
 
-    /// Proposes a command that may as well be applied twice, under this leadership, again and again until it is applied.
-    /// Whoever leads no more is stopped by others: until then there may just be no quorum for a while.
+    /// Proposes an idempotent command under the given leadership, retrying until the command is
+    /// applied.
+    ///
+    /// The caller must cancel the future when the leadership ends. Until then, failures are treated
+    /// as a temporary loss of quorum.
     ///
     /// # Errors
-    /// If the replica has stopped, or the cluster's level is too low for it.
-    pub async fn insist(
+    ///
+    /// Returns an error if the replica has stopped or the cluster's feature level is too low for
+    /// the command.
+    pub async fn propose_until_applied(
         &self,
         leadership: &Leadership,
         kind: CommandKind,
     ) -> Result<Committed, ProposeError> {
         loop {
             match self.commit_as(leadership, kind.clone()).await {
-                // Neither gets better by waiting.
+                // Retrying cannot fix either error.
                 Err(error @ (ProposeError::Stopped(_) | ProposeError::LevelTooLow { .. })) => {
                     return Err(error);
                 }
                 Err(error) => {
-                    anneal_telemetry::debug!(%error, "a proposal was not decided; trying again");
-                    tokio::time::sleep(INSIST_AGAIN).await;
+                    anneal_telemetry::debug!(%error, "proposal failed; retrying");
+                    tokio::time::sleep(PROPOSE_RETRY_DELAY).await;
                 }
                 committed => return committed,
             }
@@ -166,32 +183,37 @@ impl Replica {
         leadership: &Leadership,
         kind: CommandKind,
     ) -> Result<Committed, ProposeError> {
-        let command = self.stamped(leadership, kind)?;
-        let deadline = Instant::now() + QUORUM_PATIENCE;
+        let command = self.build_command(leadership, kind)?;
+        let deadline = Instant::now() + QUORUM_TIMEOUT;
         loop {
             let pending = self.submit_command(leadership, &command).await?;
             match pending.committed().await {
                 Err(ProposeError::Unavailable(_)) if Instant::now() < deadline => {
-                    tokio::time::sleep(QUORUM_RETRY).await;
+                    tokio::time::sleep(QUORUM_RETRY_DELAY).await;
                 }
                 result => return result,
             }
         }
     }
 
-    /// Hands a command to Raft under this leadership, without waiting for the outcome: proposals submitted one after
-    /// the other are decided in that order.
+    /// Submits a command to Raft under the given leadership without waiting for the outcome.
+    /// Proposals are committed in submission order.
     pub async fn submit(
         &self,
         leadership: &Leadership,
         kind: CommandKind,
-    ) -> Result<Pending, ProposeError> {
-        let command = self.stamped(leadership, kind)?;
+    ) -> Result<PendingProposal, ProposeError> {
+        let command = self.build_command(leadership, kind)?;
         self.submit_command(leadership, &command).await
     }
 
-    /// As it stands in the log: of this leadership's time, and in the words of the cluster's level.
-    fn stamped(&self, leadership: &Leadership, kind: CommandKind) -> Result<Command, ProposeError> {
+    /// Builds the command for the log: timestamped by `leadership` and adapted to the cluster's
+    /// feature level.
+    fn build_command(
+        &self,
+        leadership: &Leadership,
+        kind: CommandKind,
+    ) -> Result<Command, ProposeError> {
         let present = self.read(|state| state.feature_level());
         let needed = kind.since();
         if needed > present {
@@ -202,12 +224,12 @@ impl Replica {
             });
         }
         let kind = kind.at_level(present);
-        let is_kept = kind.request().is_some() && present >= Feature::RequestsAreKept.since();
-        let by = is_kept.then(asked::by).flatten();
+        let is_audited = kind.request().is_some() && present >= Feature::AuditLog.since();
+        let by = is_audited.then(attribution::current_caller).flatten();
         let kind = match by {
-            Some(by) => CommandKind::Asked {
-                by: by.into(),
-                trace: traces::current().map(Into::into),
+            Some(by) => CommandKind::Audited {
+                caller: by.into(),
+                trace: traces::current_traceparent().map(Into::into),
                 kind: Box::new(kind),
             },
             None => kind,
@@ -222,7 +244,7 @@ impl Replica {
         &self,
         leadership: &Leadership,
         command: &Command,
-    ) -> Result<Pending, ProposeError> {
+    ) -> Result<PendingProposal, ProposeError> {
         let proposal = Proposal {
             command: codec::encode_command(command),
         };
@@ -239,20 +261,20 @@ impl Replica {
         write
             .await
             .map_err(|fatal| ProposeError::Stopped(fatal.to_string()))?;
-        Ok(Pending { result })
+        Ok(PendingProposal { result })
     }
 
-    /// This member's leadership; waits for a moment if it was just elected.
+    /// Returns this member's leadership, waiting briefly if the member has just been elected.
     async fn leading(&self) -> Result<Leadership, ProposeError> {
         use super::LeadershipView as View;
         let mut view = self.leadership();
         let ready = view.wait_for(|view| *view != View::Elected);
-        let ready = match tokio::time::timeout(QUORUM_PATIENCE, ready).await {
+        let ready = match tokio::time::timeout(QUORUM_TIMEOUT, ready).await {
             Ok(Ok(view)) => view.clone(),
-            Ok(Err(_)) => return Err(ProposeError::Stopped("Raft has ended".into())),
+            Ok(Err(_)) => return Err(ProposeError::Stopped("Raft has stopped".into())),
             Err(_) => {
-                let why = "this member was elected, and has not heard from a quorum since";
-                return Err(ProposeError::Unavailable(why.into()));
+                let reason = "this member was elected, but no quorum has acknowledged it yet";
+                return Err(ProposeError::Unavailable(reason.into()));
             }
         };
         match ready {
@@ -263,17 +285,17 @@ impl Replica {
     }
 }
 
-fn refused(error: ClientWriteError<TypeConfig>) -> ProposeError {
+fn to_propose_error(error: ClientWriteError<TypeConfig>) -> ProposeError {
     match error {
         ClientWriteError::ForwardToLeader(forward) => match forward.reason {
-            ForwardReason::LeaseExpired => {
-                ProposeError::Unavailable("the leader waits to hear from a quorum".into())
-            }
+            ForwardReason::LeaseExpired => ProposeError::Unavailable(
+                "the leader is waiting for a quorum acknowledgement".into(),
+            ),
             ForwardReason::LeadershipTransfer => ProposeError::NotLeader(leader_hint(&forward)),
             ForwardReason::NotLeader => ProposeError::NotLeader(leader_hint(&forward)),
         },
         ClientWriteError::LogEntryDiscarded(_) => ProposeError::Unknown,
-        // Neither is about proposals of commands.
+        // These errors are not expected for command proposals.
         error @ (ClientWriteError::ChangeMembershipError(_)
         | ClientWriteError::PreconditionFailed(_)) => ProposeError::Unavailable(error.to_string()),
     }

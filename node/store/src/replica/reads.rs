@@ -1,13 +1,13 @@
-//! Reads that see everything that was decided before they began, from any member.
+//! Linearizable reads from any member, using Raft's read index protocol.
 //!
-//! The leader makes sure, with a round to a quorum, that it still leads, and says up to which entry; the
-//! member that reads waits until it has applied that.
+//! The leader confirms its leadership with a quorum and returns the read index. The reading member
+//! then waits until it has applied that index.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use anneal_proto::peer::v1::{ReadIndexRequest, peer_client::PeerClient};
-use anneal_telemetry::pace::Longest;
+use anneal_telemetry::pace::MaxDuration;
 use openraft::{
     ReadPolicy,
     async_runtime::WatchReceiver,
@@ -17,14 +17,14 @@ use openraft::{
 use super::{LeadershipView, ReadError, Replica, propose::leader_hint};
 use crate::network::{Addressee, Purpose};
 
-/// Between two attempts to make sure of what was decided.
-const READ_RETRY: Duration = Duration::from_millis(50);
+/// Delay between attempts to obtain a read index.
+const READ_RETRY_DELAY: Duration = Duration::from_millis(50);
 
-static LONGEST_SILENCE: Longest = Longest::new("longest silence of the leader");
+static LONGEST_SILENCE: MaxDuration = MaxDuration::new("longest silence of the leader");
 
 impl Replica {
-    /// Waits until this member has applied everything that was decided before the call; returns the index.
-    /// The caller's deadline bounds the wait.
+    /// Waits until this member has applied every entry committed before the call, and returns the
+    /// read index. The caller must enforce its own deadline.
     pub async fn linearize(&self) -> Result<u64, ReadError> {
         let view = self.leadership().borrow().clone();
         let index = match view {
@@ -40,8 +40,8 @@ impl Replica {
                 let channel = self.channels().get(&leader.address, Purpose::Calls);
                 let channel = channel.map_err(|error| unavailable(error.to_string()))?;
                 let request = addressee.address(ReadIndexRequest {});
-                let answer = PeerClient::new(channel).read_index(request).await;
-                answer
+                let response = PeerClient::new(channel).read_index(request).await;
+                response
                     .map_err(|status| unavailable(status.message().into()))?
                     .into_inner()
                     .index
@@ -55,37 +55,38 @@ impl Replica {
         Ok(index)
     }
 
-    /// As [`Self::linearize`], within this time. A quorum that does not answer at once, as after an election, is asked
-    /// again until then.
-    pub async fn linearize_within(&self, patience: Duration) -> Result<u64, ReadError> {
-        let deadline = tokio::time::Instant::now() + patience;
+    /// Like [`Self::linearize`], but with a timeout. Retries while no quorum is available, for
+    /// example right after an election.
+    pub async fn linearize_within(&self, max_wait: Duration) -> Result<u64, ReadError> {
+        let deadline = tokio::time::Instant::now() + max_wait;
         loop {
             let error = match tokio::time::timeout_at(deadline, self.linearize()).await {
                 Ok(Ok(index)) => return Ok(index),
                 Ok(Err(error @ ReadError::Stopped(_))) => return Err(error),
                 Ok(Err(error)) => error,
                 Err(_) => {
-                    let why = format!("no quorum has answered within {} ms", patience.as_millis());
-                    return Err(ReadError::Unavailable(why));
+                    let reason = format!("no quorum responded within {} ms", max_wait.as_millis());
+                    return Err(ReadError::Unavailable(reason));
                 }
             };
-            if tokio::time::Instant::now() + READ_RETRY >= deadline {
+            if tokio::time::Instant::now() + READ_RETRY_DELAY >= deadline {
                 return Err(error);
             }
-            tokio::time::sleep(READ_RETRY).await;
+            tokio::time::sleep(READ_RETRY_DELAY).await;
         }
     }
 
-    /// Waits until this member has applied this entry.
+    /// Waits until this member has applied the entry at `index`.
     pub async fn wait_applied(&self, index: u64) -> Result<(), ReadError> {
         let mut applied = self.applied();
         let waited = applied.wait_for(|applied| *applied >= index).await;
         waited
             .map(drop)
-            .map_err(|_| ReadError::Stopped("its state machine has ended".into()))
+            .map_err(|_| ReadError::Stopped("the state machine has stopped".into()))
     }
 
-    /// As leader: the index that a linearizable read must have seen, made sure of by a quorum.
+    /// Returns the index that a linearizable read must wait for, after confirming leadership with a
+    /// quorum. Fails unless this member is the leader.
     pub async fn read_index(&self) -> Result<u64, ReadError> {
         match self.raft().get_read_log_id(ReadPolicy::ReadIndex).await {
             Ok((read, _)) => Ok(read.index()),
@@ -94,60 +95,69 @@ impl Replica {
                 Err(ReadError::NotLeader(leader_hint(&forward)))
             }
             Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(error))) => {
-                let heard: Vec<String> = error.got.iter().map(u64::to_string).collect();
-                let heard = heard.join(", ");
+                let responders: Vec<String> = error.got.iter().map(u64::to_string).collect();
+                let responders = responders.join(", ");
                 Err(ReadError::Unavailable(format!(
-                    "of the members that vote, only these could be heard: {heard}"
+                    "only these voters responded: {responders}"
                 )))
             }
         }
     }
 
-    /// As leader: makes sure, by a quorum, that this member leads; returns a moment at which it did, after
-    /// the call.
+    /// Confirms leadership with a quorum. Returns an instant, no earlier than the call, at which
+    /// this member was the leader.
     pub async fn confirm_leadership(&self) -> Result<Instant, ReadError> {
-        let began = Instant::now();
+        let started = Instant::now();
         self.read_index().await?;
-        Ok(began)
+        Ok(started)
     }
 
-    /// A leader was heard.
-    pub fn heard(&self) {
-        let heard_ms = self.inner.anchor.1.elapsed().as_millis();
-        let heard_ms = u64::try_from(heard_ms).unwrap_or(u64::MAX).max(1);
-        let before_ms = self.inner.heard_ms.swap(heard_ms, Ordering::Relaxed);
-        if before_ms > 0 {
-            LONGEST_SILENCE.took(Duration::from_millis(heard_ms.saturating_sub(before_ms)));
+    /// Records that a message from a leader has just arrived.
+    pub fn record_leader_contact(&self) {
+        let contact_ms = self.inner.anchor.1.elapsed().as_millis();
+        let contact_ms = u64::try_from(contact_ms).unwrap_or(u64::MAX).max(1);
+        let previous_ms = self
+            .inner
+            .last_leader_contact_ms
+            .swap(contact_ms, Ordering::Relaxed);
+        if previous_ms > 0 {
+            LONGEST_SILENCE.record(Duration::from_millis(
+                contact_ms.saturating_sub(previous_ms),
+            ));
         }
     }
 
-    /// Whether there is a leader, as far as this member can tell: it leads with a quorum behind it, or has heard of the
-    /// one that leads within the longest silence that begins no election. Raft's own view names the last leader until
-    /// there is another.
-    pub fn is_led(&self) -> bool {
+    /// Returns whether the cluster has an active leader, as far as this member can tell.
+    ///
+    /// A leader needs a quorum acknowledgement, and a follower needs a message from the leader,
+    /// within the maximum election timeout. Raft's own metrics are not enough, because they report
+    /// the last leader until a new leader is elected.
+    pub fn has_active_leader(&self) -> bool {
         let since = match &*self.leadership().borrow() {
             LeadershipView::Elected | LeadershipView::Leading(_) => {
                 self.quorum_acknowledged().map(|at| at.elapsed())
             }
             LeadershipView::Follower(_) => {
-                let heard_ms = self.inner.heard_ms.load(Ordering::Relaxed);
-                let heard = (heard_ms > 0).then(|| Duration::from_millis(heard_ms));
-                heard.map(|heard| self.inner.anchor.1.elapsed().saturating_sub(heard))
+                let contact_ms = self.inner.last_leader_contact_ms.load(Ordering::Relaxed);
+                let last_contact = (contact_ms > 0).then(|| Duration::from_millis(contact_ms));
+                last_contact
+                    .map(|last_contact| self.inner.anchor.1.elapsed().saturating_sub(last_contact))
             }
             LeadershipView::None => None,
         };
-        since.is_some_and(|since| since < self.inner.silence)
+        since.is_some_and(|since| since < self.inner.silence_timeout)
     }
 
-    /// This member leads, as far as it knows, and a quorum has acknowledged that within this time. It may have been deposed
-    /// since.
-    pub fn heard_quorum_within(&self, time: Duration) -> bool {
+    /// Returns whether this member is the leader and a quorum acknowledged it within `time`. The
+    /// member may have been deposed since.
+    pub fn quorum_acknowledged_within(&self, time: Duration) -> bool {
         let leads = matches!(*self.leadership().borrow(), LeadershipView::Leading(_));
         let acknowledged = self.quorum_acknowledged();
         leads && acknowledged.is_some_and(|at| at.elapsed() < time)
     }
 
-    /// As leader: when a call to which a quorum answered was last sent. A lone voter is its own quorum: now.
+    /// Returns the send time of the latest request from this leader that a quorum acknowledged. A
+    /// single voter is its own quorum, so the result is then the current time.
     pub fn quorum_acknowledged(&self) -> Option<Instant> {
         let metrics = self.raft().metrics();
         let metrics = metrics.borrow_watched();
@@ -155,7 +165,8 @@ impl Replica {
         if metrics.state.is_leader() && voters.eq([metrics.id]) {
             return Some(Instant::now());
         }
-        // The same acknowledgement is always the same moment, and none is later than it was.
+        // Convert through a fixed anchor, so that an acknowledgement always maps to the same
+        // instant and never to a later time than the real one.
         let (raft_anchor, anchor) = self.inner.anchor;
         metrics
             .last_quorum_acked

@@ -1,7 +1,8 @@
-//! Logs that earlier releases wrote, replayed: every row has to come out as the release that wrote the log left it, byte
-//! for byte. Otherwise a member that was upgraded would hold another state than its log says, and than the other members.
+//! Replays logs written by earlier releases and checks that the resulting rows are byte-for-byte
+//! identical.
 //!
-//! The directories are those of `tests/released/`; the README there says how a release adds its own.
+//! A difference means that an upgraded member would diverge from the other members. The fixtures
+//! are in `tests/released/`, whose README explains how to add a release.
 
 use std::{
     collections::BTreeMap,
@@ -19,7 +20,7 @@ use openraft::{
 use rocksdb::Direction;
 use tempfile::TempDir;
 
-use super::machine::{Machine, Shared};
+use super::machine::{RaftMachine, SharedState};
 use crate::{
     codec::{self, key},
     storage::{
@@ -29,20 +30,20 @@ use crate::{
 };
 
 const CACHE_BYTES: usize = 1 << 20;
-/// Rows that a failure is explained by. More of them say nothing new.
-const EXPLAINED: usize = 5;
+/// Maximum number of differing rows shown in a failure message.
+const MAX_REPORTED_ROWS: usize = 5;
 
-/// Family and key, and the bytes of the row.
+/// Row values keyed by column family and row key.
 type Rows = BTreeMap<(&'static str, Vec<u8>), Vec<u8>>;
 
-/// The rows that a release had written when it stopped, and the entry that they had come to.
-struct Written {
+/// The rows that a release had written at shutdown, and their applied index.
+struct RecordedState {
     index: u64,
     rows: Rows,
 }
 
 #[tokio::test]
-async fn logs_of_earlier_releases_replay_to_the_rows_that_those_had() {
+async fn released_logs_replay_to_identical_rows() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/released");
     let mut compared = 0;
     for release in directories(&root).unwrap() {
@@ -57,12 +58,12 @@ async fn logs_of_earlier_releases_replay_to_the_rows_that_those_had() {
         assert!(tar.unwrap().success(), "{}", archive.display());
         for directory in directories(unpacked.path()).unwrap() {
             let name = format!("{} {}", release.display(), directory.display());
-            compared += replayed(&directory)
+            compared += replay_and_compare(&directory)
                 .await
-                .unwrap_or_else(|why| panic!("{name}: {why}"));
+                .unwrap_or_else(|reason| panic!("{name}: {reason}"));
         }
     }
-    assert!(compared > 0, "nothing was recorded");
+    assert!(compared > 0, "no recorded release data was found");
 }
 
 fn directories(root: &Path) -> io::Result<Vec<PathBuf>> {
@@ -73,43 +74,52 @@ fn directories(root: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-/// Replays the log of a directory, and compares rows wherever the release left its own: where it stopped last, and where
-/// it had stopped before. How often that was.
-async fn replayed(directory: &Path) -> Result<usize, String> {
-    let told = |error: io::Error| error.to_string();
+/// Replays the log in `directory` and compares the rows at every point where the release saved its
+/// state. Returns the number of states compared.
+async fn replay_and_compare(directory: &Path) -> Result<usize, String> {
+    let to_message = |error: io::Error| error.to_string();
     let mut states = vec![directory.join("data/state")];
     if directory.join("stops").exists() {
-        states.extend(directories(&directory.join("stops")).map_err(told)?);
+        states.extend(directories(&directory.join("stops")).map_err(to_message)?);
     }
     let written = states
         .iter()
-        .map(|path| written(path))
+        .map(|path| read_recorded_state(path))
         .collect::<io::Result<Vec<_>>>();
-    let mut written = written.map_err(told)?;
+    let mut written = written.map_err(to_message)?;
     written.sort_by_key(|written| written.index);
 
-    let log = LogStore::open(&directory.join("data/raft"), CACHE_BYTES).map_err(told)?;
-    assert_eq!(log.purged(), None, "a log is kept from its first entry on");
-    let mut replay = Replay::new(log.clone()).map_err(told)?;
-    for then in &written {
-        replay.through(then.index).await.map_err(told)?;
-        let now = replay.rows().map_err(told)?;
-        let mut differ: Vec<_> = then.rows.keys().chain(now.keys()).collect();
-        differ.retain(|key| then.rows.get(*key) != now.get(*key));
+    let log = LogStore::open(&directory.join("data/raft"), CACHE_BYTES).map_err(to_message)?;
+    assert_eq!(
+        log.purged(),
+        None,
+        "a recorded log must start at its first entry"
+    );
+    let mut replay = Replay::new(log.clone()).map_err(to_message)?;
+    for expected in &written {
+        replay
+            .apply_through(expected.index)
+            .await
+            .map_err(to_message)?;
+        let actual = replay.rows().map_err(to_message)?;
+        let mut differ: Vec<_> = expected.rows.keys().chain(actual.keys()).collect();
+        differ.retain(|key| expected.rows.get(*key) != actual.get(*key));
         differ.sort();
         differ.dedup();
         if !differ.is_empty() {
-            return Err(explain(log, then, &now, &differ).await.map_err(told)?);
+            return Err(explain(log, expected, &actual, &differ)
+                .await
+                .map_err(to_message)?);
         }
     }
     let last = log.last().map_or(0, |last| last.index);
-    replay.through(last).await.map_err(told)?;
+    replay.apply_through(last).await.map_err(to_message)?;
     Ok(written.len())
 }
 
-fn written(state: &Path) -> io::Result<Written> {
+fn read_recorded_state(state: &Path) -> io::Result<RecordedState> {
     let store = StateStore::open(state, &key::FAMILIES)?;
-    Ok(Written {
+    Ok(RecordedState {
         index: store.position()?.index(),
         rows: all_rows(&store)?,
     })
@@ -127,10 +137,10 @@ fn all_rows(store: &StateStore) -> io::Result<Rows> {
     Ok(rows)
 }
 
-/// A state machine of today on its way through a log.
+/// Replays a recorded log through the current state machine.
 struct Replay {
     log: LogStore,
-    machine: Machine,
+    machine: RaftMachine,
     next: u64,
     _directory: (DataDirectory, TempDir),
 }
@@ -140,17 +150,17 @@ impl Replay {
         let root = tempfile::tempdir()?;
         let directory = DataDirectory::open(root.path()).map_err(io::Error::other)?;
         let checkpoints = Checkpoints::open(&directory.checkpoints())?;
-        let mark = directory.mark().clone();
-        let shared = Shared::open(directory.state(), checkpoints, mark)?;
+        let mark = directory.format_marker().clone();
+        let shared = SharedState::open(directory.state(), checkpoints, mark)?;
         Ok(Self {
             log,
-            machine: Machine { shared },
+            machine: RaftMachine { shared },
             next: 0,
             _directory: (directory, root),
         })
     }
 
-    async fn through(&mut self, index: u64) -> io::Result<Vec<Entry>> {
+    async fn apply_through(&mut self, index: u64) -> io::Result<Vec<Entry>> {
         let entries = self.log.try_get_log_entries(self.next..=index).await?;
         self.next = index + 1;
         let given = entries.iter().cloned().map(|entry| Ok((entry, None)));
@@ -171,65 +181,68 @@ impl Replay {
     }
 }
 
-/// Goes through the log once more, entry by entry, to tell which of them made the rows that differ, the first one first.
+/// Replays the log entry by entry to find which entry last changed each differing row. The earliest
+/// difference is listed first.
 async fn explain(
     log: LogStore,
-    then: &Written,
-    now: &Rows,
+    expected: &RecordedState,
+    actual: &Rows,
     differ: &[&(&'static str, Vec<u8>)],
 ) -> io::Result<String> {
     let mut replay = Replay::new(log)?;
-    // Of an event that is missing, the key tells.
-    let unmade = differ.iter().map(|(family, key)| match *family {
+    // For a missing event, the key contains the index of the entry that should have emitted the
+    // event.
+    let missing = differ.iter().map(|(family, key)| match *family {
         key::EVENTS => key::decode_event(key).map_or(u64::MAX, |(_, index, _)| index),
         _ => u64::MAX,
     });
-    let mut last_change: Vec<_> = unmade.map(|index| (index, "as it was then")).collect();
+    let mut last_change: Vec<_> = missing
+        .map(|index| (index, "recorded by the release"))
+        .collect();
     let mut values = vec![None; differ.len()];
-    for index in 0..=then.index {
-        let entry = replay.through(index).await?.pop();
-        for (place, key) in differ.iter().enumerate() {
+    for index in 0..=expected.index {
+        let entry = replay.apply_through(index).await?.pop();
+        for (position, key) in differ.iter().enumerate() {
             let value = replay.row(key)?;
-            if value != values[place] {
-                values[place] = value;
-                last_change[place] = (index, entry.as_ref().map_or("nothing", command));
+            if value != values[position] {
+                values[position] = value;
+                last_change[position] = (index, entry.as_ref().map_or("nothing", command_name));
             }
         }
     }
     let mut order: Vec<usize> = (0..differ.len()).collect();
-    order.sort_by_key(|place| last_change[*place]);
+    order.sort_by_key(|position| last_change[*position]);
     let mut text = format!(
-        "after entry {}, {} rows are not as the release left them that wrote this log. A change of what an entry does, \
-         or of how a row is encoded, holds only from a new level on: see statemachine/src/level.rs. The first of them:",
-        then.index,
+        "after entry {}, {} rows differ from the rows of the release that wrote this log. \
+         Changes to command behavior or row encoding require a new feature level; see \
+         statemachine/src/level.rs. First differences:",
+        expected.index,
         differ.len()
     );
-    for place in order.into_iter().take(EXPLAINED) {
-        let (index, command) = last_change[place];
-        let key = differ[place];
+    for position in order.into_iter().take(MAX_REPORTED_ROWS) {
+        let (index, command) = last_change[position];
+        let key = differ[position];
         let _ = write!(
             text,
-            "\n{}, last changed by entry {index} ({command})\n  then: {}\n  now:  {}",
+            "\n{}, last changed by entry {index} ({command})\n  expected: {}\n  actual:   {}",
             key::decode(&key.1)
                 .map_or_else(|_| format!("events {:?}", key.1), |row| format!("{row:?}")),
-            shown(key, then.rows.get(key)),
-            shown(key, now.get(key)),
+            format_row(key, expected.rows.get(key)),
+            format_row(key, actual.get(key)),
         );
     }
     Ok(text)
 }
 
-fn command(entry: &Entry) -> &'static str {
+fn command_name(entry: &Entry) -> &'static str {
     match &entry.payload {
         EntryPayload::Normal(proposal) => codec::decode_command(proposal.command.clone())
-            .map_or("a command that can't be read", |command| {
-                command.kind.name()
-            }),
+            .map_or("an undecodable command", |command| command.kind.name()),
         EntryPayload::Blank | EntryPayload::Membership(_) => "no command",
     }
 }
 
-fn shown((family, key): &(&'static str, Vec<u8>), value: Option<&Vec<u8>>) -> String {
+fn format_row((family, key): &(&'static str, Vec<u8>), value: Option<&Vec<u8>>) -> String {
     let Some(value) = value else {
         return "no such row".to_owned();
     };

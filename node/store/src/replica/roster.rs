@@ -1,8 +1,9 @@
-//! The roster: where each member of the cluster listens, and what it has promised, as far as this member knows.
+//! The roster records each member's last known address and acknowledged Raft state.
 //!
-//! A member whose files were rolled back can't tell by itself. The others can: a leader knows what each has acknowledged to
-//! it, and members tell each other all that they know. It is kept beside the log, so that it outlives them. Knows nothing of
-//! how members reach each other.
+//! A member cannot detect on its own that its files were rolled back, but its peers can: the leader
+//! knows what each member has acknowledged, and members exchange their rosters. The roster is
+//! persisted next to the log so that it survives restarts. This module does not depend on the
+//! transport.
 
 use std::{
     collections::BTreeMap,
@@ -20,219 +21,231 @@ use crate::{
     types::{LeadershipId, MemberNode, Membership},
 };
 
-/// What a member has promised: the leadership that it last voted for or followed, and the last entry that it has
-/// acknowledged to that leader. A later promise is larger: votes never go back, and entries that were acknowledged to a
-/// leader are not replaced as long as it leads.
+/// The Raft state that a member has acknowledged: the leader it last voted for or followed, and the
+/// last entry it acknowledged to that leader.
+///
+/// Promises only increase, because votes never go backwards and a leader never replaces entries
+/// acknowledged during its own term.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Promise {
-    /// Raft's term.
+    /// Raft term of the vote.
     pub term: u64,
-    /// Who leads or wants to, in this term.
+    /// ID of the leader or candidate in `term`.
     pub leader_id: u64,
-    /// The last entry.
+    /// Index of the last acknowledged entry.
     pub last_log_index: u64,
 }
 
-/// A member, as it was last seen.
+/// The latest known information about a member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Sighting {
-    /// HOST:PORT where others reach it.
+    /// The `HOST:PORT` at which peers can reach the member.
     pub address: String,
-    /// Which process it was: the number of a later one is larger. 0: not known.
+    /// Identifies the member's process, and increases with every restart. 0 means unknown.
     pub process: u64,
-    /// What it has promised at least.
+    /// Lower bound on the state that the member has acknowledged.
     pub promise: Promise,
 }
 
 impl Sighting {
-    /// Takes over what somebody else has seen: the address of the latest process, and the largest promise.
-    fn update(&mut self, told: Self) -> Change {
+    /// Merges a peer's information, keeping the address of the latest process and the highest
+    /// promise.
+    fn merge(&mut self, received: Self) -> RosterChange {
         let before = self.clone();
-        if told.process > self.process || self.address.is_empty() {
-            (self.address, self.process) = (told.address, told.process);
+        if received.process > self.process || self.address.is_empty() {
+            (self.address, self.process) = (received.address, received.process);
         }
-        self.promise = self.promise.max(told.promise);
+        self.promise = self.promise.max(received.promise);
         if self.address != before.address {
-            Change::Move
+            RosterChange::AddressChanged
         } else if *self != before {
-            Change::Detail
+            RosterChange::Minor
         } else {
-            Change::Nothing
+            RosterChange::Unchanged
         }
     }
 }
 
-/// This member's files hold less than it has promised.
+/// Error returned when this member's files are behind the state that it has acknowledged to its
+/// peers.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the data directory is older than what member {member_id} has promised: member {told_by} knows that it has \
-     acknowledged entry {} in term {}, and here the log ends at entry {} in term {}. A copy was put back, or a disk has lost \
-     what was written. It can't take part again: while the other members run, remove it with `anneal cluster remove \
-     {member_id}`, and start it with an empty data directory and --join HOST:PORT",
+    "the data directory is older than what member {member_id} has acknowledged: member \
+     {reported_by} recorded entry {} in term {}, but the local log ends at entry {} in term {}. \
+     The directory was restored from a copy, or the disk lost writes. This member cannot \
+     rejoin as is: while the other members are running, remove it with `anneal cluster \
+     remove {member_id}`, then start it with an empty data directory and --join HOST:PORT",
     .promised.last_log_index, .promised.term, .found.last_log_index, .found.term
 )]
 pub struct RolledBack {
-    /// This member.
+    /// ID of the member that was rolled back.
     pub member_id: u64,
-    /// Who knows better.
-    pub told_by: u64,
-    /// What it has promised.
+    /// ID of the peer that reported the higher promise.
+    pub reported_by: u64,
+    /// The state that the member acknowledged, according to the peer.
     pub promised: Promise,
-    /// What is in its files.
+    /// The state found in the member's files.
     pub found: Promise,
 }
 
-/// The roster of one member; clones share it.
+/// Handle to a member's roster. Clones share the same data.
 #[derive(Clone)]
-pub struct Roster(Arc<Inner>);
+pub struct Roster(Arc<RosterInner>);
 
-struct Inner {
+struct RosterInner {
     owner: Addressee,
     log: LogStore,
-    seen: Mutex<BTreeMap<u64, Sighting>>,
-    /// Changes with the address of any member.
-    moves: watch::Sender<()>,
-    /// Changes with all that others should hear of at once.
-    news: watch::Sender<()>,
+    sightings: Mutex<BTreeMap<u64, Sighting>>,
+    /// Notified when any member's address changes.
+    address_changes: watch::Sender<()>,
+    /// Notified on changes that should be sent to peers immediately.
+    urgent_changes: watch::Sender<()>,
 }
 
-/// What a change of the roster comes to.
+/// Significance of a roster update, in increasing order.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Change {
-    Nothing,
-    /// Worth keeping.
-    Detail,
-    /// Worth telling.
-    News,
-    /// Somebody is elsewhere.
-    Move,
+enum RosterChange {
+    Unchanged,
+    /// The update must be persisted.
+    Minor,
+    /// The update must be persisted and sent to peers.
+    Urgent,
+    /// A member's address changed, so connections must be updated too.
+    AddressChanged,
 }
 
 impl Roster {
-    /// The roster that is kept beside this log.
+    /// Loads the roster stored with `log`.
     pub fn open(owner: Addressee, log: LogStore) -> io::Result<Self> {
-        let kept = log.roster()?.unwrap_or_default();
-        let seen = kept.sightings.into_iter().map(read_sighting).collect();
-        Ok(Self(Arc::new(Inner {
+        let stored = log.roster()?.unwrap_or_default();
+        let known = stored.sightings.into_iter().map(read_sighting).collect();
+        Ok(Self(Arc::new(RosterInner {
             owner,
             log,
-            seen: Mutex::new(seen),
-            moves: watch::Sender::new(()),
-            news: watch::Sender::new(()),
+            sightings: Mutex::new(known),
+            address_changes: watch::Sender::new(()),
+            urgent_changes: watch::Sender::new(()),
         })))
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Sighting>> {
-        self.0.seen.lock().expect("no holder of the roster panics")
+        self.0
+            .sightings
+            .lock()
+            .expect("roster lock is not poisoned")
     }
 
-    /// Changes whenever others should hear of something at once.
-    pub fn news(&self) -> watch::Receiver<()> {
-        self.0.news.subscribe()
+    /// Returns a watch that fires when the roster should be sent to peers immediately.
+    pub fn urgent_changes(&self) -> watch::Receiver<()> {
+        self.0.urgent_changes.subscribe()
     }
 
-    /// Changes whenever a member is found at another address.
-    pub fn moves(&self) -> watch::Receiver<()> {
-        self.0.moves.subscribe()
+    /// Returns a watch that fires when a member's address changes.
+    pub fn address_changes(&self) -> watch::Receiver<()> {
+        self.0.address_changes.subscribe()
     }
 
-    /// A new process of this member begins, which others reach at this address.
-    pub async fn begin(&self, address: &str) -> io::Result<()> {
+    /// Durably records that a new process of this member has started at `address`.
+    pub async fn record_start(&self, address: &str) -> io::Result<()> {
         let roster = {
-            let mut seen = self.lock();
-            let own = seen.entry(self.0.owner.member_id).or_default();
+            let mut known = self.lock();
+            let own = known.entry(self.0.owner.member_id).or_default();
             own.address = address.to_owned();
             own.process = next_process(own.process);
-            self.message_of(&seen)
+            self.message_of(&known)
         };
         self.0.log.set_roster(&roster).await
     }
 
-    /// The number of this process.
+    /// Returns the number that identifies this member's current process.
     pub fn process(&self) -> u64 {
-        let seen = self.lock();
-        let own = seen.get(&self.0.owner.member_id);
+        let known = self.lock();
+        let own = known.get(&self.0.owner.member_id);
         own.map_or(0, |own| own.process)
     }
 
-    /// Where a member was last seen; if it never was, where the membership says that it is.
+    /// Returns a member's last known address, falling back to the address in the membership.
     pub fn address_of(&self, member_id: u64, listed: &MemberNode) -> String {
-        let seen = self.sighting(member_id).address;
-        match seen.is_empty() {
+        let known = self.sighting(member_id).address;
+        match known.is_empty() {
             true => listed.address.clone(),
-            false => seen,
+            false => known,
         }
     }
 
-    /// All addresses at which members were seen last, this one's among them.
+    /// Returns the last known addresses of all members, including this member.
     pub fn addresses(&self) -> Vec<String> {
-        let seen = self.lock();
-        let addresses = seen.values().map(|seen| seen.address.clone());
+        let sightings = self.lock();
+        let addresses = sightings
+            .values()
+            .map(|sightings| sightings.address.clone());
         addresses.filter(|address| !address.is_empty()).collect()
     }
 
-    /// What is known of a member.
+    /// Returns the roster entry for a member, or an empty entry if the member is unknown.
     pub fn sighting(&self, member_id: u64) -> Sighting {
         self.lock().get(&member_id).cloned().unwrap_or_default()
     }
 
-    /// All of it, to be told or kept.
+    /// Returns the roster as a protobuf message, for sending or storing.
     pub fn message(&self) -> proto::Roster {
         self.message_of(&self.lock())
     }
 
-    fn message_of(&self, seen: &BTreeMap<u64, Sighting>) -> proto::Roster {
+    fn message_of(&self, known: &BTreeMap<u64, Sighting>) -> proto::Roster {
         let last = self.0.log.last();
-        let mut seen = seen.clone();
-        // Whom this member has voted for, or followed, stood in that term, and has promised itself no less.
-        for (leader_id, term) in self.0.log.stood() {
+        let mut known = known.clone();
+        // Every member that this member voted for or followed was a candidate in that term, so it
+        // has at least voted for itself.
+        for (leader_id, term) in self.0.log.vote_history() {
             let promise = Promise {
                 term,
                 leader_id,
                 last_log_index: 0,
             };
-            let leader = seen.entry(leader_id).or_default();
+            let leader = known.entry(leader_id).or_default();
             leader.promise = leader.promise.max(promise);
         }
         proto::Roster {
             cluster_id: self.0.owner.cluster_id.clone(),
             member_id: self.0.owner.member_id,
-            sightings: seen.iter().map(sighting_message).collect(),
+            sightings: known.iter().map(sighting_message).collect(),
             last: last.as_ref().map(codec::raft::log_id),
         }
     }
 
-    /// Takes over what another member knows; of itself, this one knows best.
-    pub fn learn(&self, told: proto::Roster) -> io::Result<()> {
-        let told = told.sightings.into_iter().map(read_sighting);
+    /// Merges a peer's roster. The peer's entry for this member is ignored.
+    pub fn merge(&self, received: proto::Roster) -> io::Result<()> {
+        let received = received.sightings.into_iter().map(read_sighting);
         let me = self.0.owner.member_id;
-        self.change(|all| {
-            let others = told.filter(|(id, _)| *id != me);
-            let changes = others.map(|(id, told)| all.entry(id).or_default().update(told));
-            changes.max().unwrap_or(Change::Nothing)
+        self.modify(|all| {
+            let others = received.filter(|(id, _)| *id != me);
+            let changes = others.map(|(id, received)| all.entry(id).or_default().merge(received));
+            changes.max().unwrap_or(RosterChange::Unchanged)
         })
     }
 
-    /// A member of a release that has no roster was found at this address.
-    pub fn found(&self, member_id: u64, address: &str) -> io::Result<()> {
-        self.change(|all| {
+    /// Records the address of a member whose release has no roster.
+    pub fn record_address(&self, member_id: u64, address: &str) -> io::Result<()> {
+        self.modify(|all| {
             let known = all.entry(member_id).or_default();
             let before = std::mem::replace(&mut known.address, address.to_owned());
             match before == address {
-                true => Change::Nothing,
-                false => Change::Move,
+                true => RosterChange::Unchanged,
+                false => RosterChange::AddressChanged,
             }
         })
     }
 
-    /// What members, this one among them, have acknowledged to this one in its leadership.
-    pub fn acknowledged(
+    /// Records the log indexes that members, including the leader itself, have acknowledged during
+    /// `leadership`.
+    pub fn record_acknowledged(
         &self,
         leadership: &LeadershipId,
         matched: impl IntoIterator<Item = (u64, u64)>,
     ) -> io::Result<()> {
-        self.change(|all| {
-            let mut change = Change::Nothing;
+        self.modify(|all| {
+            let mut change = RosterChange::Unchanged;
             for (id, last_log_index) in matched {
                 let promise = Promise {
                     term: leadership.term,
@@ -242,52 +255,53 @@ impl Roster {
                 let known = all.entry(id).or_default();
                 if promise > known.promise {
                     known.promise = promise;
-                    change = Change::News;
+                    change = RosterChange::Urgent;
                 }
             }
             change
         })
     }
 
-    /// Forgets who is no member any more.
+    /// Removes the entries of members that have left the cluster.
     pub fn retain(&self, members: &Membership) -> io::Result<()> {
         let me = self.0.owner.member_id;
-        self.change(|all| {
+        self.modify(|all| {
             let before = all.len();
             let stays = |id| id == me || members.get_node(&id).is_some();
-            self.0.log.retain_stood(stays);
+            self.0.log.retain_vote_history(stays);
             all.retain(|id, _| stays(*id));
             match all.len() == before {
-                true => Change::Nothing,
-                false => Change::Detail,
+                true => RosterChange::Unchanged,
+                false => RosterChange::Minor,
             }
         })
     }
 
-    /// Keeps what a change has changed, and tells of it if it is news.
-    fn change(
+    /// Runs `change`, persists the roster if it was modified, and notifies the relevant watchers.
+    fn modify(
         &self,
-        change: impl FnOnce(&mut BTreeMap<u64, Sighting>) -> Change,
+        change: impl FnOnce(&mut BTreeMap<u64, Sighting>) -> RosterChange,
     ) -> io::Result<()> {
-        let mut seen = self.lock();
-        let change = change(&mut seen);
-        if change > Change::Nothing {
-            self.0.log.keep_roster(&self.message_of(&seen))?;
+        let mut known = self.lock();
+        let change = change(&mut known);
+        if change > RosterChange::Unchanged {
+            self.0.log.queue_roster(&self.message_of(&known))?;
         }
-        drop(seen);
-        if change >= Change::News {
-            self.0.news.send_replace(());
+        drop(known);
+        if change >= RosterChange::Urgent {
+            self.0.urgent_changes.send_replace(());
         }
-        if change >= Change::Move {
-            self.0.moves.send_replace(());
+        if change >= RosterChange::AddressChanged {
+            self.0.address_changes.send_replace(());
         }
         Ok(())
     }
 
-    /// Compares what another member knows of this one with what its log holds.
-    pub fn check(&self, told: &proto::Roster) -> Result<(), RolledBack> {
+    /// Detects a rolled-back data directory by comparing a peer's record of this member's promise
+    /// with the local log.
+    pub fn check(&self, received: &proto::Roster) -> Result<(), RolledBack> {
         let me = self.0.owner.member_id;
-        let own = told.sightings.iter().find(|it| it.member_id == me);
+        let own = received.sightings.iter().find(|it| it.member_id == me);
         let promised = own.map_or(Promise::default(), |own| read_promise(own.promise));
         let (vote, last) = self.0.log.vote_and_last();
         let leadership = vote.map(|vote| vote.leader_id);
@@ -301,30 +315,30 @@ impl Roster {
         }
         Err(RolledBack {
             member_id: me,
-            told_by: told.member_id,
+            reported_by: received.member_id,
             promised,
             found,
         })
     }
 }
 
-/// The upper half counts the starts of a data directory; the lower half is chance, which tells a copy's process from its
-/// original's.
+/// Returns the next process number. The upper 32 bits count starts of the data directory. The lower
+/// 32 bits are random, to distinguish a copied directory from the original.
 fn next_process(before: u64) -> u64 {
     let starts = (before >> 32) + 1;
     (starts << 32) | u64::from(rand::random::<u32>())
 }
 
-fn sighting_message((member_id, seen): (&u64, &Sighting)) -> proto::Sighting {
+fn sighting_message((member_id, known): (&u64, &Sighting)) -> proto::Sighting {
     let Promise {
         term,
         leader_id,
         last_log_index,
-    } = seen.promise;
+    } = known.promise;
     proto::Sighting {
         member_id: *member_id,
-        address: seen.address.clone(),
-        process: seen.process,
+        address: known.address.clone(),
+        process: known.process,
         promise: Some(proto::Promise {
             term,
             leader_id,
@@ -333,13 +347,13 @@ fn sighting_message((member_id, seen): (&u64, &Sighting)) -> proto::Sighting {
     }
 }
 
-fn read_sighting(seen: proto::Sighting) -> (u64, Sighting) {
+fn read_sighting(known: proto::Sighting) -> (u64, Sighting) {
     let read = Sighting {
-        address: seen.address,
-        process: seen.process,
-        promise: read_promise(seen.promise),
+        address: known.address,
+        process: known.process,
+        promise: read_promise(known.promise),
     };
-    (seen.member_id, read)
+    (known.member_id, read)
 }
 
 fn read_promise(promise: Option<proto::Promise>) -> Promise {

@@ -1,8 +1,9 @@
-//! Typed reads of the rows on disk: single rows, and ranges of them.
+//! Typed point reads and range scans of the stored rows.
 //!
-//! Reads of the newest rows may see more than what memory was read as; [`Rows`] that are pinned, and those
-//! given by [`super::Replica::read_then`], see one moment. Rows that can't be read are told as fatal here, whoever
-//! reads: what a member answers and does without them would be wrong. Knows nothing of how rows come to be.
+//! Unpinned reads may be ahead of an earlier read of the in-memory state. Pinned [`Rows`],
+//! including those passed by [`super::Replica::read_then`], are a consistent snapshot. Every read
+//! failure is reported as fatal, because a member with unreadable rows would respond and act
+//! incorrectly. This module does not depend on how rows are produced.
 
 use std::{io, sync::Arc};
 
@@ -15,22 +16,24 @@ use anneal_statemachine::{
 use bytes::Bytes;
 use rocksdb::Direction;
 
-use super::fatal::Fatal;
+use super::fatal::FatalErrorSlot;
 use crate::{
     codec::{self, key},
-    storage::{pinned::Pinned, state::StateStore},
+    storage::{pinned::RowSnapshot, state::StateStore},
 };
 
-/// The rows of one replica, as of whenever they are read. An installed checkpoint replaces the rows of a replica,
-/// not those of a reader: take one for each piece of work.
+/// Read handle to a replica's rows.
+///
+/// Installing a checkpoint replaces the replica's store, but existing readers keep the old store.
+/// Obtain a new reader for each unit of work.
 #[derive(Clone)]
 pub struct RowReader {
     store: Arc<StateStore>,
-    fatal: Fatal,
+    fatal: FatalErrorSlot,
 }
 
 impl RowReader {
-    pub(super) fn new(store: Arc<StateStore>, fatal: Fatal) -> Self {
+    pub(super) fn new(store: Arc<StateStore>, fatal: FatalErrorSlot) -> Self {
         Self { store, fatal }
     }
 
@@ -38,7 +41,7 @@ impl RowReader {
         &self.store
     }
 
-    /// Rows, each as of when it is read.
+    /// Returns a view in which each read sees the latest rows.
     pub fn newest(&self) -> Rows<'_> {
         Rows {
             store: &self.store,
@@ -47,7 +50,7 @@ impl RowReader {
         }
     }
 
-    /// Rows as of now.
+    /// Returns a consistent snapshot of the current rows.
     pub fn pinned(&self) -> Rows<'_> {
         Rows {
             store: &self.store,
@@ -57,50 +60,52 @@ impl RowReader {
     }
 }
 
-/// Rows to read from.
+/// A view of the stored rows, either live or pinned to a snapshot.
 pub struct Rows<'a> {
     store: &'a StateStore,
-    fatal: &'a Fatal,
-    pinned: Option<Pinned<'a>>,
+    fatal: &'a FatalErrorSlot,
+    pinned: Option<RowSnapshot<'a>>,
 }
 
 impl Rows<'_> {
-    /// Any row.
+    /// Reads the row with the given key.
     ///
     /// # Errors
-    /// If it can't be read, as with every other read here; the member has been told and ends over it.
+    ///
+    /// Returns an error if the row cannot be read. As with all reads on this type, the error is
+    /// also reported as fatal and stops the member.
     pub fn get(&self, row: &RowKey) -> io::Result<Option<RowValue>> {
-        self.told(self.get_unchecked(row))
+        self.report_if_failed(self.get_unchecked(row))
     }
 
     fn get_unchecked(&self, row: &RowKey) -> io::Result<Option<RowValue>> {
         let bytes = self.bytes(key::family(row), &key::encode(row))?;
-        decoded(row, bytes)
+        decode_optional(row, bytes)
     }
 
-    /// A definition, with its body.
+    /// Reads a definition, including its body.
     pub fn definition(&self, digest: Digest) -> io::Result<Option<DefinitionRow>> {
-        self.expect(&RowKey::Definition(digest), |row| match row {
+        self.get_as(&RowKey::Definition(digest), |row| match row {
             RowValue::Definition(row) => Some(row),
             _ => None,
         })
     }
 
-    /// A template head, a fragment, or parameters.
+    /// Reads a blob: a template head, a fragment or a set of parameters.
     pub fn blob(&self, digest: Digest) -> io::Result<Option<Bytes>> {
-        self.expect(&RowKey::Blob(digest), |row| match row {
+        self.get_as(&RowKey::Blob(digest), |row| match row {
             RowValue::Blob(bytes) => Some(bytes),
             _ => None,
         })
     }
 
-    /// A value that an instance offers; without a name: its reference id.
+    /// Reads an attribute of an instance, or the instance's reference ID if `name` is `None`.
     pub fn attribute(
         &self,
         instance: InstanceId,
         name: Option<&Text>,
     ) -> io::Result<Option<AttributeRow>> {
-        self.expect(
+        self.get_as(
             &RowKey::Attribute(instance, name.cloned()),
             |row| match row {
                 RowValue::Attribute(row) => Some(row),
@@ -109,12 +114,12 @@ impl Rows<'_> {
         )
     }
 
-    /// Every value that an instance offers under a name, by name.
+    /// Reads all named attributes of an instance, sorted by name.
     pub fn attributes(&self, instance: InstanceId) -> io::Result<Vec<(Text, AttributeRow)>> {
         let mut attributes = Vec::new();
         self.scan(
             key::VALUES,
-            &key::attributes_of(instance),
+            &key::attributes_prefix(instance),
             None,
             |row, value| {
                 if let (RowKey::Attribute(_, Some(name)), RowValue::Attribute(value)) = (row, value)
@@ -127,12 +132,12 @@ impl Rows<'_> {
         Ok(attributes)
     }
 
-    /// What an instance was signalled, in the order in which that was.
+    /// Reads the signals sent to an instance, in log order.
     pub fn signals(&self, instance: InstanceId) -> io::Result<Vec<(Text, SignalRow)>> {
         let mut signals = Vec::new();
         self.scan(
             key::STATE,
-            &key::signals_of(instance),
+            &key::signals_prefix(instance),
             None,
             |row, value| {
                 if let (RowKey::Signal(_, id), RowValue::Signal(signal)) = (row, value) {
@@ -145,28 +150,29 @@ impl Rows<'_> {
         Ok(signals)
     }
 
-    /// The provider's private bytes of an instance.
+    /// Reads the provider's private data for an instance.
     pub fn private(&self, instance: InstanceId) -> io::Result<Option<Bytes>> {
-        self.expect(&RowKey::Private(instance), |row| match row {
+        self.get_as(&RowKey::Private(instance), |row| match row {
             RowValue::Private(bytes) => Some(bytes),
             _ => None,
         })
     }
 
-    /// The properties that an instance was last made from.
+    /// Reads the properties that were last applied to an instance.
     pub fn properties(&self, instance: InstanceId) -> io::Result<Option<Bytes>> {
-        self.expect(&RowKey::Properties(instance), |row| match row {
+        self.get_as(&RowKey::Properties(instance), |row| match row {
             RowValue::Properties(bytes) => Some(bytes),
             _ => None,
         })
     }
 
-    /// What each change of a stack that is not forgotten replaced, by the revision that it made.
+    /// Reads the retained history of a stack. Each row is keyed by a revision and holds the values
+    /// that the revision replaced.
     pub fn revisions(&self, stack: StackId) -> io::Result<Vec<(Revision, RevisionRow)>> {
         let mut revisions = Vec::new();
         self.scan(
             key::HISTORY,
-            &key::revisions_of(stack),
+            &key::revisions_prefix(stack),
             None,
             |row, value| {
                 if let (RowKey::Revision(_, revision), RowValue::Revision(value)) = (row, value) {
@@ -178,7 +184,8 @@ impl Rows<'_> {
         Ok(revisions)
     }
 
-    /// What the change that made a revision replaced, resource by resource (`None`: it was not there).
+    /// Reads the resource declarations that `revision` replaced. `None` means that the resource was
+    /// not declared before.
     pub fn past(
         &self,
         stack: StackId,
@@ -187,10 +194,10 @@ impl Rows<'_> {
         let mut past = Vec::new();
         self.scan(
             key::HISTORY,
-            &key::past_of(stack, revision),
+            &key::past_prefix(stack, revision),
             None,
             |row, value| {
-                if let (RowKey::Past(_, _, name), RowValue::Past(value)) = (row, value) {
+                if let (RowKey::Undo(_, _, name), RowValue::Undo(value)) = (row, value) {
                     past.push((name, value.map(|row| *row)));
                 }
                 true
@@ -199,15 +206,15 @@ impl Rows<'_> {
         Ok(past)
     }
 
-    /// Up to `limit` events of a stack (`None`: of the cluster) after a place (log index, place in the entry), in
-    /// order.
+    /// Reads up to `limit` events after the position `(log index, ordinal)`, oldest first. If
+    /// `stack` is `None`, reads cluster-wide events.
     pub fn events(
         &self,
         stack: Option<StackId>,
         after: (u64, u32),
         limit: usize,
     ) -> io::Result<Vec<Event>> {
-        self.told(self.events_unchecked(stack, after, limit))
+        self.report_if_failed(self.events_unchecked(stack, after, limit))
     }
 
     fn events_unchecked(
@@ -216,11 +223,12 @@ impl Rows<'_> {
         after: (u64, u32),
         limit: usize,
     ) -> io::Result<Vec<Event>> {
-        // The row that holds the place begins with it or before.
+        // A row holds several events, so the row that contains `after` may start at a lower
+        // ordinal.
         let from = key::event(stack, after.0, 0);
         let end = key::event(stack, u64::MAX, u32::MAX);
         let mut events = Vec::new();
-        self.each(key::EVENTS, &from, end, |key, bytes| {
+        self.visit_range(key::EVENTS, &from, end, |key, bytes| {
             let row = codec::decode_events(key, bytes.into())?;
             let new = |event: &Event| (event.index, event.ordinal) > after;
             events.extend(row.into_iter().filter(new));
@@ -230,14 +238,15 @@ impl Rows<'_> {
         Ok(events)
     }
 
-    /// Up to `limit` events of a stack before a place (log index, place in the entry), the newest first.
+    /// Reads up to `limit` events of a stack before the position `(log index, ordinal)`, newest
+    /// first.
     pub fn events_before(
         &self,
         stack: StackId,
         before: (u64, u32),
         limit: usize,
     ) -> io::Result<Vec<Event>> {
-        self.told(self.events_before_unchecked(stack, before, limit))
+        self.report_if_failed(self.events_before_unchecked(stack, before, limit))
     }
 
     fn events_before_unchecked(
@@ -249,7 +258,7 @@ impl Rows<'_> {
         let from = key::event(Some(stack), 0, 0);
         let end = key::event(Some(stack), before.0, before.1);
         let mut events = Vec::new();
-        self.each_towards(Direction::Reverse, key::EVENTS, &from, end, |key, bytes| {
+        self.visit_range_in(Direction::Reverse, key::EVENTS, &from, end, |key, bytes| {
             let row = codec::decode_events(key, bytes.into())?;
             let old = |event: &Event| (event.index, event.ordinal) < before;
             events.extend(row.into_iter().rev().filter(old));
@@ -259,16 +268,16 @@ impl Rows<'_> {
         Ok(events)
     }
 
-    /// The log index and the size in bytes of every row of events of a stack, in order.
+    /// Returns the log index and size in bytes of each event row of a stack, oldest first.
     pub fn event_sizes(&self, stack: StackId) -> io::Result<Vec<(u64, u64)>> {
-        self.told(self.event_sizes_unchecked(stack))
+        self.report_if_failed(self.event_sizes_unchecked(stack))
     }
 
     fn event_sizes_unchecked(&self, stack: StackId) -> io::Result<Vec<(u64, u64)>> {
         let from = key::event(Some(stack), 0, 0);
         let end = key::event(Some(stack), u64::MAX, u32::MAX);
         let mut sizes = Vec::new();
-        self.each(key::EVENTS, &from, end, |key, bytes| {
+        self.visit_range(key::EVENTS, &from, end, |key, bytes| {
             let (_, index, _) = key::decode_event(key)?;
             sizes.push((index, (key.len() + bytes.len()) as u64));
             Ok(true)
@@ -276,17 +285,20 @@ impl Rows<'_> {
         Ok(sizes)
     }
 
-    /// The log index at which a namespace last lost a stack, and with it that stack's events; 0: none that is known.
-    pub fn removed_in(&self, namespace: &str) -> io::Result<u64> {
-        self.told(self.removed_in_unchecked(namespace))
+    /// Returns the log index at which a stack and its events were last removed from `namespace`, or
+    /// 0 if no removal is recorded.
+    pub fn last_removal(&self, namespace: &str) -> io::Result<u64> {
+        self.report_if_failed(self.last_removal_unchecked(namespace))
     }
 
-    fn removed_in_unchecked(&self, namespace: &str) -> io::Result<u64> {
-        let bytes = self.bytes(key::EVENTS, &key::removed_in(namespace))?;
+    fn last_removal_unchecked(&self, namespace: &str) -> io::Result<u64> {
+        let bytes = self.bytes(key::EVENTS, &key::last_removal(namespace))?;
         let Some(bytes) = bytes else { return Ok(0) };
         let index = bytes.try_into().map_err(|_| {
-            let why = format!("what namespace {namespace} has lost is no log index");
-            io::Error::new(io::ErrorKind::InvalidData, why)
+            let reason = format!(
+                "the last stack removal recorded for namespace {namespace} is not a valid log index"
+            );
+            io::Error::new(io::ErrorKind::InvalidData, reason)
         })?;
         Ok(u64::from_be_bytes(index))
     }
@@ -298,7 +310,8 @@ impl Rows<'_> {
         }
     }
 
-    /// Rows of a family whose keys begin with `prefix`, from `start` on if given, until `take` says no.
+    /// Visits the rows whose keys start with `prefix`, beginning at `start` if given, until `take`
+    /// returns `false`.
     fn scan(
         &self,
         family: &str,
@@ -306,7 +319,7 @@ impl Rows<'_> {
         start: Option<&RowKey>,
         take: impl FnMut(RowKey, RowValue) -> bool,
     ) -> io::Result<()> {
-        self.told(self.scan_unchecked(family, prefix, start, take))
+        self.report_if_failed(self.scan_unchecked(family, prefix, start, take))
     }
 
     fn scan_unchecked(
@@ -316,28 +329,28 @@ impl Rows<'_> {
         start: Option<&RowKey>,
         mut take: impl FnMut(RowKey, RowValue) -> bool,
     ) -> io::Result<()> {
-        let end = key::after(prefix);
+        let end = key::prefix_end(prefix);
         let from = start.map_or_else(|| prefix.to_vec(), key::encode);
-        self.each(family, &from, end, |key, bytes| {
+        self.visit_range(family, &from, end, |key, bytes| {
             let row = key::decode(key)?;
             let value = codec::decode_row(&row, bytes.into())?;
             Ok(take(row, value))
         })
     }
 
-    /// Rows of a family from a key on, up to another, until `take` says no: all of one moment.
-    fn each(
+    /// Visits the rows in `from..end` of a consistent snapshot until `take` returns `false`.
+    fn visit_range(
         &self,
         family: &str,
         from: &[u8],
         end: Vec<u8>,
         take: impl FnMut(&[u8], Vec<u8>) -> io::Result<bool>,
     ) -> io::Result<()> {
-        self.each_towards(Direction::Forward, family, from, end, take)
+        self.visit_range_in(Direction::Forward, family, from, end, take)
     }
 
-    /// The same, in one or the other direction.
-    fn each_towards(
+    /// Visits the rows in `from..end` in the given direction until `take` returns `false`.
+    fn visit_range_in(
         &self,
         direction: Direction,
         family: &str,
@@ -350,7 +363,7 @@ impl Rows<'_> {
             None => Some(self.store.pin()),
         };
         let pinned = self.pinned.as_ref().or(now.as_ref());
-        let pinned = pinned.expect("pinned before, or now");
+        let pinned = pinned.expect("either snapshot is set");
         for row in pinned.rows(direction, family, from, end) {
             let (key, bytes) = row?;
             if !take(&key, bytes)? {
@@ -360,16 +373,16 @@ impl Rows<'_> {
         Ok(())
     }
 
-    fn told<T>(&self, read: io::Result<T>) -> io::Result<T> {
+    fn report_if_failed<T>(&self, read: io::Result<T>) -> io::Result<T> {
         if let Err(error) = &read {
             let path = self.store.db().path().display();
             self.fatal
-                .tell(format_args!("the rows in {path} cannot be read: {error}"));
+                .report(format_args!("the rows in {path} cannot be read: {error}"));
         }
         read
     }
 
-    fn expect<T>(
+    fn get_as<T>(
         &self,
         row: &RowKey,
         as_kind: impl FnOnce(RowValue) -> Option<T>,
@@ -378,19 +391,19 @@ impl Rows<'_> {
     }
 }
 
-/// A row as the last batch left it.
-pub(super) fn stored(store: &StateStore, row: &RowKey) -> io::Result<Option<RowValue>> {
+/// Reads a row as of the last submitted batch.
+pub(super) fn read_stored(store: &StateStore, row: &RowKey) -> io::Result<Option<RowValue>> {
     let bytes = store.get(key::family(row), &key::encode(row))?;
-    decoded(row, bytes)
+    decode_optional(row, bytes)
 }
 
-fn decoded(row: &RowKey, bytes: Option<Vec<u8>>) -> io::Result<Option<RowValue>> {
+fn decode_optional(row: &RowKey, bytes: Option<Vec<u8>>) -> io::Result<Option<RowValue>> {
     let decode = |bytes: Vec<u8>| codec::decode_row(row, bytes.into());
     Ok(bytes.map(decode).transpose()?)
 }
 
-/// Every row on disk that memory is made from.
-pub(super) fn all_of_memory(
+/// Iterates over all on-disk rows that are needed to rebuild the in-memory state.
+pub(super) fn startup_rows(
     store: &StateStore,
 ) -> impl Iterator<Item = io::Result<(RowKey, RowValue)>> + '_ {
     [key::STATE, key::CONTENT, key::HISTORY]
@@ -412,15 +425,15 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_row_that_cannot_be_read_is_told_to_the_member_whoever_reads_it() {
+    async fn unreadable_row_is_reported_as_fatal() {
         let directory = tempfile::tempdir().unwrap();
         let store = StateStore::open(directory.path(), &key::FAMILIES).unwrap();
-        let fatal = Fatal::new();
+        let fatal = FatalErrorSlot::new();
         let reader = RowReader::new(store.clone(), fatal.clone());
         let row = RowKey::Definition(Digest::default());
         assert_eq!(reader.newest().get(&row).unwrap(), None);
-        let told = tokio::time::timeout(Duration::ZERO, fatal.told()).await;
-        assert!(told.is_err(), "nothing is wrong: {told:?}");
+        let reported = tokio::time::timeout(Duration::ZERO, fatal.error()).await;
+        assert!(reported.is_err(), "unexpected fatal error: {reported:?}");
 
         let garbage = b"\xff\xff\xff";
         let family = store.family(key::family(&row));
@@ -429,8 +442,11 @@ mod tests {
             .put_cf(family, key::encode(&row), garbage)
             .unwrap();
         assert!(reader.pinned().definition(Digest::default()).is_err());
-        let why = fatal.told().await;
-        assert!(why.starts_with("the rows in "), "{why}");
-        assert!(why.contains(directory.path().to_str().unwrap()), "{why}");
+        let reason = fatal.error().await;
+        assert!(reason.starts_with("the rows in "), "{reason}");
+        assert!(
+            reason.contains(directory.path().to_str().unwrap()),
+            "{reason}"
+        );
     }
 }

@@ -1,7 +1,7 @@
-//! The service that receives what other members' clients send, and hands it to Raft.
+//! Server side of the Raft network: receives RPCs from other members and passes them to Raft.
 //!
-//! A call that is not meant for this member, or comes from one whose release is too old for the cluster, is refused before
-//! anything in it is looked at.
+//! A request is rejected before its body is processed if it is addressed to another member, or if
+//! the sender's release is too old for the cluster.
 
 use std::{future::ready, pin::Pin};
 
@@ -15,7 +15,10 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::{
     codec::{self, DecodeError},
-    network::{Addressee, MESSAGE_BYTES, address::say_level, level_said, receive_checkpoint},
+    network::{
+        Addressee, MAX_MESSAGE_BYTES, address::advertise_level, advertised_level,
+        receive_checkpoint,
+    },
     replica::Replica,
     storage::checkpoint::CheckpointData,
     types::{CheckpointMeta, TypeConfig},
@@ -24,28 +27,30 @@ use crate::{
 /// The name by which operators select this module's events in `ANNEAL_LOG`.
 const LOG_TARGET: &str = "anneal_node::network::server";
 
-/// Receives for one member.
+/// gRPC service that handles peer RPCs for one member.
 pub struct PeerService {
     addressee: Addressee,
     replica: Replica,
 }
 
 impl PeerService {
-    /// The service of a member, to be added to its listener.
+    /// Creates the gRPC server to register with the member's listener.
     pub fn server(addressee: Addressee, replica: Replica) -> PeerServer<Self> {
         PeerServer::new(Self { addressee, replica })
-            .max_decoding_message_size(MESSAGE_BYTES)
-            .max_encoding_message_size(MESSAGE_BYTES)
+            .max_decoding_message_size(MAX_MESSAGE_BYTES)
+            .max_encoding_message_size(MAX_MESSAGE_BYTES)
     }
 
-    fn take<T>(&self, request: Request<T>) -> Result<T, Status> {
+    fn validate<T>(&self, request: Request<T>) -> Result<T, Status> {
         self.addressee.check(request.metadata())?;
-        self.replica.level().admit(level_said(request.metadata()))?;
+        self.replica
+            .level()
+            .admit(advertised_level(request.metadata()))?;
         Ok(request.into_inner())
     }
 }
 
-fn garbled(error: DecodeError) -> Status {
+fn malformed(error: DecodeError) -> Status {
     Status::invalid_argument(error.to_string())
 }
 
@@ -53,28 +58,28 @@ fn stopped(error: impl std::fmt::Display) -> Status {
     Status::unavailable(error.to_string())
 }
 
-type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
+type ResponseStream<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
 #[tonic::async_trait]
 impl Peer for PeerService {
-    type AppendStream = Answers<proto::AppendResponse>;
+    type AppendStream = ResponseStream<proto::AppendResponse>;
 
     async fn append(
         &self,
         request: Request<Streaming<proto::AppendRequest>>,
     ) -> Result<Response<Self::AppendStream>, Status> {
-        // The first that is broken ends the stream; the sender begins anew.
+        // The first invalid request ends the stream, and the sender opens a new stream.
         let replica = self.replica.clone();
         let requests = self
-            .take(request)?
+            .validate(request)?
             .map(move |request| {
-                replica.heard();
+                replica.record_leader_contact();
                 let request = codec::peer::read_append_request(request?).map_err(|error| {
-                    anneal_telemetry::warn!(target: LOG_TARGET, %error, "an append cannot be read");
-                    garbled(error)
+                    anneal_telemetry::warn!(target: LOG_TARGET, %error, "failed to decode an append request");
+                    malformed(error)
                 })?;
-                replica.expect_levels(&request.entries).map_err(|error| {
-                    anneal_telemetry::warn!(target: LOG_TARGET, %error, "an entry of a new feature level is not taken");
+                replica.prepare_for_levels(&request.entries).map_err(|error| {
+                    anneal_telemetry::warn!(target: LOG_TARGET, %error, "failed to record a new feature level; rejecting the entries");
                     stopped(error)
                 })?;
                 Ok(request)
@@ -82,16 +87,16 @@ impl Peer for PeerService {
             .take_while(|request: &Result<_, Status>| ready(request.is_ok()))
             .filter_map(|request| ready(request.ok()));
         let results = self.replica.raft().stream_append(requests);
-        let answers = results.map(|result| match result {
+        let responses = results.map(|result| match result {
             Ok(result) => Ok(codec::peer::append_response(&result)),
             Err(fatal) => Err(stopped(fatal)),
         });
-        // An idle stream would not notice.
+        // End the stream when the replica stops, which an idle stream would not otherwise detect.
         let replica = self.replica.clone();
         let end = async move { replica.stopped().await };
-        let answers: Self::AppendStream = Box::pin(answers.take_until(Box::pin(end)));
-        let mut response = Response::new(answers);
-        say_level(response.metadata_mut());
+        let responses: Self::AppendStream = Box::pin(responses.take_until(Box::pin(end)));
+        let mut response = Response::new(responses);
+        advertise_level(response.metadata_mut());
         Ok(response)
     }
 
@@ -99,7 +104,7 @@ impl Peer for PeerService {
         &self,
         request: Request<proto::VoteRequest>,
     ) -> Result<Response<proto::VoteResponse>, Status> {
-        let request = codec::peer::read_vote_request(self.take(request)?).map_err(garbled)?;
+        let request = codec::peer::read_vote_request(self.validate(request)?).map_err(malformed)?;
         let response = self.replica.raft().vote(request).await.map_err(stopped)?;
         Ok(Response::new(codec::peer::vote_response(&response)))
     }
@@ -108,7 +113,7 @@ impl Peer for PeerService {
         &self,
         request: Request<proto::VoteRequest>,
     ) -> Result<Response<proto::VoteResponse>, Status> {
-        let request = codec::peer::read_vote_request(self.take(request)?).map_err(garbled)?;
+        let request = codec::peer::read_vote_request(self.validate(request)?).map_err(malformed)?;
         let response = self
             .replica
             .raft()
@@ -122,7 +127,8 @@ impl Peer for PeerService {
         &self,
         request: Request<proto::TransferLeaderRequest>,
     ) -> Result<Response<proto::TransferLeaderResponse>, Status> {
-        let request = codec::peer::read_transfer_request(self.take(request)?).map_err(garbled)?;
+        let request =
+            codec::peer::read_transfer_request(self.validate(request)?).map_err(malformed)?;
         let raft = self.replica.raft();
         let response = raft
             .handle_transfer_leader(request)
@@ -135,11 +141,11 @@ impl Peer for PeerService {
         &self,
         request: Request<Streaming<proto::SnapshotPart>>,
     ) -> Result<Response<proto::SnapshotResponse>, Status> {
-        let parts = self.take(request)?;
+        let parts = self.validate(request)?;
         let checkpoints = self.replica.checkpoints().clone();
         let received = receive_checkpoint::receive(checkpoints, parts).await?;
         let vote = codec::required(received.head.vote, "the vote of a checkpoint");
-        let vote = codec::raft::read_vote(vote.map_err(garbled)?);
+        let vote = codec::raft::read_vote(vote.map_err(malformed)?);
         let snapshot: SnapshotOf<TypeConfig, CheckpointData> = SnapshotOf::<TypeConfig, _> {
             meta: CheckpointMeta {
                 last_log_id: received.position.last,
@@ -160,7 +166,7 @@ impl Peer for PeerService {
         &self,
         request: Request<proto::ReadIndexRequest>,
     ) -> Result<Response<proto::ReadIndexResponse>, Status> {
-        let proto::ReadIndexRequest {} = self.take(request)?;
+        let proto::ReadIndexRequest {} = self.validate(request)?;
         let index = self
             .replica
             .read_index()
@@ -173,7 +179,7 @@ impl Peer for PeerService {
         &self,
         request: Request<proto::ProgressRequest>,
     ) -> Result<Response<proto::ProgressResponse>, Status> {
-        // Whoever it is may know: it changes nothing.
+        // Skip the feature level check: this RPC is read-only, so any release may call it.
         self.addressee.check(request.metadata())?;
         Ok(Response::new(self.replica.own_progress()))
     }

@@ -1,4 +1,4 @@
-//! Bringing a replica to life from what is on disk, after making sure that nothing acknowledged is missing.
+//! Starts a replica from its files, after verifying that no acknowledged data is missing.
 
 use std::{
     io,
@@ -20,8 +20,9 @@ use openraft::{
 use tokio::sync::watch;
 
 use super::{
-    Inner, LeadershipView, LogLimits, Machine, RaftHandle, Replica, compare, fatal::Fatal,
-    leadership, level, machine::Shared, members, roster::Roster, upkeep, ways::Ways,
+    LeadershipView, LogLimits, RaftHandle, RaftMachine, Replica, ReplicaInner, compaction, compare,
+    fatal::FatalErrorSlot, leadership, level, machine::SharedState, members, roster::Roster,
+    routing::RoutedNetwork,
 };
 use crate::{
     network::{Addressee, Channels, PeerNetwork},
@@ -29,31 +30,33 @@ use crate::{
         checkpoint::{Checkpoints, Staging},
         directory::DataDirectory,
         log::LogStore,
-        state::Position,
+        state::AppliedPosition,
     },
     types::{Entry, LogId, MemberNode, Membership, TypeConfig},
 };
 
-/// Entries in one message to a member; its bytes are bounded too.
-const MESSAGE_ENTRIES: u64 = 1024;
-/// A whole checkpoint is taken within this, or sent again.
+/// Maximum number of entries per replication message. A separate limit applies to the size in
+/// bytes.
+const MAX_MESSAGE_ENTRIES: u64 = 1024;
+/// Timeout for transferring a whole checkpoint, after which the transfer is restarted.
 const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// After the end, files are closed within this, or with the process.
-const CLOSE_PATIENCE: Duration = Duration::from_secs(5);
+/// Time to wait for the databases to close at shutdown. After that, they stay open until the
+/// process exits.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What a replica can be told.
+/// Raft timing and log settings of a replica.
 #[derive(Clone, Debug)]
 pub struct ReplicaConfig {
-    /// Between two heartbeats of Raft's leader.
+    /// Interval between the leader's heartbeats.
     pub heartbeat: Duration,
-    /// An election begins after a silence between this,
+    /// Minimum time without leader contact before a follower starts an election.
     pub election_min: Duration,
-    /// and this.
+    /// Maximum time without leader contact before a follower starts an election.
     pub election_max: Duration,
-    /// Bytes of the newest log entries held in memory.
+    /// Size of the in-memory cache of recent log entries, in bytes.
     pub log_cache_bytes: usize,
-    /// How much log there may be.
+    /// Thresholds for creating checkpoints and purging the log.
     pub limits: LogLimits,
 }
 
@@ -69,80 +72,82 @@ impl Default for ReplicaConfig {
     }
 }
 
-/// Why a replica does not come to life.
+/// Error returned when a replica fails to start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// Something on disk cannot be read or written.
+    /// The replica's files cannot be read or written.
     #[error(transparent)]
     Storage(#[from] io::Error),
-    /// The log lacks entries that this member knows to be committed.
+    /// The log is missing entries that this member knows to be committed.
     #[error(
-        "the log ends at entry {last}, but entry {committed} is known to be committed: entries that this \
-         member acknowledged are lost. If the other members are well, remove this one from the cluster and \
-         let it join with an empty directory"
+        "the log ends at entry {last}, but entry {committed} is known to be committed: this \
+         member has lost acknowledged entries. If the other members are healthy, remove this \
+         one from the cluster and rejoin with an empty data directory"
     )]
     LogLost {
-        /// Where it ends.
+        /// Index of the last entry in the log.
         last: u64,
-        /// What it should have.
+        /// Index of the last entry known to be committed.
         committed: u64,
     },
-    /// The rows are older than the log, and no checkpoint fills the gap.
+    /// The stored state ends before the log starts, and no checkpoint covers the gap.
     #[error(
-        "the rows end at entry {applied} and the log begins after entry {purged}, with no checkpoint between. If \
-         the other members are well, remove this one from the cluster and let it join with an empty directory"
+        "the stored state ends at entry {applied} and the log starts after entry {purged}, \
+         but no checkpoint covers the gap. If the other members are healthy, remove this one \
+         from the cluster and rejoin with an empty data directory"
     )]
     RowsLost {
-        /// Where rows end.
+        /// Index of the last entry in the stored state.
         applied: u64,
-        /// Where the log begins.
+        /// Index of the last entry purged from the log.
         purged: u64,
     },
-    /// A setting makes no sense.
-    #[error("the settings of Raft do not fit together: {0}")]
+    /// The Raft configuration is invalid.
+    #[error("invalid Raft configuration: {0}")]
     Config(String),
-    /// Raft refuses what it finds.
-    #[error("Raft cannot start: {0}")]
+    /// Raft failed to start or to initialize the cluster.
+    #[error("failed to start Raft: {0}")]
     Raft(String),
 }
 
-/// What a replica has on disk, opened and checked; it takes part in nothing yet.
-pub struct Files {
-    shared: Arc<Shared>,
+/// The opened and validated storage of a replica that has not started Raft yet.
+pub struct ReplicaStorage {
+    shared: Arc<SharedState>,
     log: LogStore,
 }
 
-impl Files {
-    /// Opens what is in a member's directory beside its log, encrypted with the newest key.
+impl ReplicaStorage {
+    /// Opens the state and checkpoints in a data directory and validates them against `log`. Data
+    /// is re-encrypted with the current key if necessary.
     pub fn open(
         directory: &DataDirectory,
         log: LogStore,
         seals: &Seals,
     ) -> Result<Self, StartError> {
         let checkpoints = Checkpoints::open_sealed(&directory.checkpoints(), seals)?;
-        let mark = directory.mark().clone();
-        let shared = Shared::open(directory.state(), checkpoints, mark)?;
+        let mark = directory.format_marker().clone();
+        let shared = SharedState::open(directory.state(), checkpoints, mark)?;
         let store = shared.read(|state| state.store.clone());
-        shared.checkpoints().renew(&store)?;
-        check(&log, &shared)?;
+        shared.checkpoints().reencrypt(&store)?;
+        check_no_data_lost(&log, &shared)?;
         if let Some(applied) = shared.read(|state| state.position.last) {
-            log.is_decided(applied.index);
+            log.mark_committed(applied.index);
         }
         Ok(Self { shared, log })
     }
 
-    /// How far the rows have come.
-    pub fn position(&self) -> Position {
+    /// Returns the applied position of the stored state.
+    pub fn position(&self) -> AppliedPosition {
         self.shared.read(|state| state.position.clone())
     }
 
-    /// Applies entries that follow the rows, whoever has decided them.
+    /// Applies entries that follow the applied position, without involving Raft.
     pub async fn apply(&self, entries: Vec<Entry>) -> io::Result<()> {
         let entries = entries.into_iter().map(Ok);
         self.apply_all(futures_util::stream::iter(entries)).await
     }
 
-    /// Applies all that the log holds beyond the rows, decided or not.
+    /// Applies all remaining entries in the log, including uncommitted entries.
     pub async fn apply_log(&mut self) -> io::Result<()> {
         let next = self.position().last.map_or(0, |last| last.index + 1);
         let mut log = self.log.clone();
@@ -154,25 +159,26 @@ impl Files {
         &self,
         entries: impl Stream<Item = io::Result<Entry>> + Send,
     ) -> io::Result<()> {
-        let mut machine = Machine {
+        let mut machine = RaftMachine {
             shared: self.shared.clone(),
         };
-        // Nobody waits for the answers.
+        // These entries have no responders.
         let entries = entries.map(|entry| entry.map(|entry| (entry, None)));
         machine.apply(std::pin::pin!(entries)).await
     }
 
-    /// Reads memory.
+    /// Calls `f` with the in-memory state.
     pub fn read<R>(&self, f: impl FnOnce(&StateMachine) -> R) -> R {
         self.shared.read(|state| f(&state.machine))
     }
 
-    /// All rows as they are now, in a directory that goes with what is returned.
-    pub fn rows_apart(&self) -> io::Result<Staging> {
-        self.shared.rows_apart()
+    /// Copies the current rows to a temporary directory, which is removed when the returned value
+    /// is dropped.
+    pub fn export_rows(&self) -> io::Result<Staging> {
+        self.shared.export_rows()
     }
 
-    /// Waits until all is on disk and closed.
+    /// Waits until both databases are flushed and closed.
     pub async fn close(self) {
         let store = self.shared.read(|state| state.store.clone());
         let (mut rows, mut log) = (store.closed(), self.log.closed());
@@ -180,7 +186,7 @@ impl Files {
         while rows.changed().await.is_ok() || log.changed().await.is_ok() {}
     }
 
-    /// The newest membership, decided or not.
+    /// Returns the latest membership, whether or not it is committed.
     pub fn membership(&self) -> io::Result<Membership> {
         let position = self.shared.read(|state| state.position.clone());
         let newer = self.log.membership_after(position.index())?;
@@ -189,37 +195,37 @@ impl Files {
 }
 
 impl Replica {
-    /// Starts the member's replica on its files.
+    /// Starts Raft and the replica's background tasks on the given storage.
     pub async fn start(
         config: &ReplicaConfig,
         addressee: Addressee,
-        files: Files,
+        files: ReplicaStorage,
         channels: Channels,
         roster: Roster,
     ) -> Result<Self, StartError> {
-        let Files { shared, log } = files;
+        let ReplicaStorage { shared, log } = files;
         let level = shared.level().clone();
-        let network = Ways {
+        let network = RoutedNetwork {
             network: PeerNetwork::new(addressee.cluster_id.clone(), level, channels.clone()),
             roster: roster.clone(),
         };
         let raft_config = raft_config(config, &addressee)?;
-        let machine = Machine {
+        let machine = RaftMachine {
             shared: shared.clone(),
         };
         let id = addressee.member_id;
         let raft = RaftHandle::new(id, raft_config, network, log.clone(), machine)
             .await
             .map_err(|fatal| StartError::Raft(fatal.to_string()))?;
-        // Its metrics know neither term nor membership until it has begun; who is answered has seen that.
+        // Wait for Raft's first response, since its metrics have no term or membership before then.
         raft.with_raft_state(|_| ())
             .await
             .map_err(|fatal| StartError::Raft(fatal.to_string()))?;
         let anchor = (Instant::now(), TypeConfig::now());
-        let mut writing = log.writing();
+        let mut writing = log.writer_alive();
         let view = watch::Sender::new(LeadershipView::None);
         let replica = Self {
-            inner: Arc::new(Inner {
+            inner: Arc::new(ReplicaInner {
                 addressee,
                 raft: raft.clone(),
                 shared: shared.clone(),
@@ -228,33 +234,35 @@ impl Replica {
                 roster: roster.clone(),
                 leadership: view.subscribe(),
                 membership: tokio::sync::Mutex::new(()),
-                silence: config.election_max,
-                heard_ms: AtomicU64::new(0),
+                silence_timeout: config.election_max,
+                last_leader_contact_ms: AtomicU64::new(0),
                 stopping: AtomicBool::new(false),
-                fatal: Fatal::new(),
+                fatal: FatalErrorSlot::new(),
                 alarms: Alarms::default(),
                 activity: Activity::new(anneal_telemetry::clock::now_ms()),
                 host_seals: OnceLock::new(),
                 anchor: (anchor.1, anchor.0),
             }),
         };
-        // Raft waits for what was given to it, and would for ever.
+        // Supervise the log writer. If the writer exits, Raft would wait forever for pending
+        // writes.
         let writes = async move { while writing.changed().await.is_ok() {} };
-        replica.until_stopped("what writes the log", writes);
-        let follow = tokio::spawn(leadership::follow(raft, shared, roster, view));
-        replica.oversee("what follows leadership", follow);
-        let upkeep = upkeep::run(replica.clone(), config.limits.clone());
-        replica.until_stopped("the upkeep of the log", upkeep);
+        replica.spawn_until_stopped("the log writer", writes);
+        let follow = tokio::spawn(leadership::track(raft, shared, roster, view));
+        replica.supervise("the leadership tracking task", follow);
+        let compaction_task = compaction::run(replica.clone(), config.limits.clone());
+        replica.spawn_until_stopped("the log compaction task", compaction_task);
         let members = members::run(replica.clone());
-        replica.until_stopped("the care for the membership", members);
+        replica.spawn_until_stopped("the membership maintenance task", members);
         let compare = compare::run(replica.clone());
-        replica.until_stopped("the comparison of states", compare);
-        replica.lead_if_alone().await?;
+        replica.spawn_until_stopped("the state comparison task", compare);
+        replica.elect_if_only_voter().await?;
         Ok(replica)
     }
 
-    /// A lone voter needs nobody's silence to lead again.
-    pub(super) async fn lead_if_alone(&self) -> Result<(), StartError> {
+    /// Starts an election immediately if this member is the only voter, skipping the election
+    /// timeout.
+    pub(super) async fn elect_if_only_voter(&self) -> Result<(), StartError> {
         let alone = self.membership().voter_ids().eq([self.member_id()]);
         let elected = match alone {
             true => self.raft().trigger().elect(false).await,
@@ -263,81 +271,93 @@ impl Replica {
         elected.map_err(|fatal| StartError::Raft(fatal.to_string()))
     }
 
-    fn until_stopped(&self, what: &'static str, chore: impl Future<Output = ()> + Send + 'static) {
+    fn spawn_until_stopped(
+        &self,
+        name: &'static str,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) {
         let replica = self.clone();
-        let chore = tokio::spawn(async move {
+        let task = tokio::spawn(async move {
             tokio::select! {
-                () = chore => {}
+                () = task => {}
                 _ = replica.stopped() => {}
             }
         });
-        self.oversee(what, chore);
+        self.supervise(name, task);
     }
 
-    /// Has the leader raise the cluster's feature level once every member has known a newer one for this long; `None`: only
-    /// a person does. Must be called once.
+    /// Starts the task that raises the feature level once every member has supported a higher level
+    /// for the duration `after`.
+    ///
+    /// With `None`, upgrades are left to the operator. Must be called exactly once.
     pub fn raise_level_after(&self, after: Option<Duration>) {
-        let care = level::run(self.clone(), after);
-        self.until_stopped("the care for the feature level", care);
+        let task = level::run(self.clone(), after);
+        self.spawn_until_stopped("the feature level upgrade task", task);
     }
 
-    /// Makes this member the first of its cluster, unless it is that already, with these settings.
-    pub async fn found(&self, node: MemberNode, settings: Settings) -> Result<(), StartError> {
+    /// Bootstraps a new cluster with the given settings and this member as its only voter. No-op if
+    /// Raft is already initialized.
+    pub async fn bootstrap(&self, node: MemberNode, settings: Settings) -> Result<(), StartError> {
         let failed = |error: String| StartError::Raft(error);
-        let begun = self.raft().is_initialized().await;
-        if begun.map_err(|fatal| failed(fatal.to_string()))? {
+        let initialized = self.raft().is_initialized().await;
+        if initialized.map_err(|fatal| failed(fatal.to_string()))? {
             return Ok(());
         }
-        // There is no older release that it could go back to.
-        self.inner.shared.mark().raise(NEWEST)?;
+        // A new cluster has no older release to roll back to.
+        self.inner.shared.format_marker().raise(NEWEST)?;
         let members = std::collections::BTreeMap::from([(self.member_id(), node)]);
-        let begun = self.raft().initialize(members).await;
-        begun.map_err(|error| failed(error.to_string()))?;
-        self.begin_log(settings).await
+        let initialized = self.raft().initialize(members).await;
+        initialized.map_err(|error| failed(error.to_string()))?;
+        self.propose_initial_entries(settings).await
     }
 
-    /// Waits until Raft has stopped, and says why; `None`: it was asked to.
+    /// Waits until Raft stops and returns the reason, or `None` after a requested shutdown.
     pub async fn stopped(&self) -> Option<String> {
         let mut metrics = self.raft().metrics();
-        let why = loop {
+        let reason = loop {
             let running = metrics.borrow_watched().running_state.clone();
             if let Err(fatal) = running {
                 break fatal.to_string();
             }
             if metrics.changed().await.is_err() {
-                break "Raft has ended without a word: it has panicked".into();
+                break "Raft stopped without reporting an error, which indicates a panic".into();
             }
         };
-        let asked = self.inner.stopping.load(Ordering::Acquire);
-        (!asked).then_some(why)
+        let requested = self.inner.stopping.load(Ordering::Acquire);
+        (!requested).then_some(reason)
     }
 
-    /// Stops Raft, and writes rows to disk so that the next start has nothing to replay.
+    /// Stops Raft and flushes the rows, so that the next start does not need to replay the log.
     pub async fn stop(self) -> io::Result<()> {
         self.inner.stopping.store(true, Ordering::Release);
         self.raft().shutdown().await.map_err(io::Error::other)?;
         let store = self.inner.shared.read(|state| state.store.clone());
         let (mut rows, mut log) = (store.closed(), self.inner.log.closed());
-        // Closed, rows and position are written to disk together. Should that not come to pass, the log is replayed.
+        // Closing the store flushes the rows and position together. If that does not happen, the
+        // next start replays the log.
         drop((store, self));
-        // Whoever still has a hand on them lets go as soon as it notices.
+        // Other tasks drop their handles once they observe the shutdown.
         let closed = async { while rows.changed().await.is_ok() || log.changed().await.is_ok() {} };
-        if tokio::time::timeout(CLOSE_PATIENCE, closed).await.is_err() {
-            anneal_telemetry::debug!("files stay open until the process ends");
+        if tokio::time::timeout(CLOSE_TIMEOUT, closed).await.is_err() {
+            anneal_telemetry::debug!(
+                "the databases are still in use and will stay open until the process exits"
+            );
         }
         Ok(())
     }
 }
 
-/// What was acknowledged or applied must be there, in the log, in rows or in a checkpoint.
-fn check(log: &LogStore, shared: &Shared) -> Result<(), StartError> {
+/// Verifies that the log, the rows and the checkpoint together cover every committed and purged
+/// entry.
+fn check_no_data_lost(log: &LogStore, shared: &SharedState) -> Result<(), StartError> {
     let index = |id: Option<LogId>| id.map_or(0, |id| id.index);
     let checkpoint = shared
         .checkpoints()
         .current()
         .and_then(|it| it.position().last);
     let applied = shared.read(|state| state.position.index());
-    // By index: an undecided end of the log may be of a later term than what was decided.
+    // Compare indexes, not log IDs: an uncommitted tail may have a higher term than the committed
+    // entries.
     let applied = applied.max(index(checkpoint));
     let (last, committed) = (index(log.last()), index(log.committed()?));
     if committed > last.max(applied) {
@@ -355,7 +375,7 @@ fn raft_config(
     addressee: &Addressee,
 ) -> Result<Arc<openraft::Config>, StartError> {
     let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-    let waits = Waits::of(
+    let timeouts = ElectionTimeouts::new(
         ms(config.heartbeat),
         ms(config.election_min),
         ms(config.election_max),
@@ -363,17 +383,18 @@ fn raft_config(
     let config = openraft::Config {
         cluster_name: addressee.cluster_id.clone(),
         heartbeat_interval: ms(config.heartbeat),
-        election_timeout_min: waits.min_ms,
-        election_timeout_max: waits.lease_ms,
+        election_timeout_min: timeouts.min_ms,
+        election_timeout_max: timeouts.lease_ms,
         install_snapshot_timeout: ms(CHECKPOINT_TIMEOUT),
-        max_payload_entries: MESSAGE_ENTRIES,
+        max_payload_entries: MAX_MESSAGE_ENTRIES,
         snapshot_policy: SnapshotPolicy::Never,
-        // Purging is decided next door, by bytes too.
+        // The `compaction` module purges the log instead, because it also considers the size in
+        // bytes.
         max_in_snapshot_log_to_keep: u64::MAX,
-        // No shorter than a leader's lease and an election.
-        quorum_loss_probe_interval: Some(2 * waits.lease_ms + ms(config.heartbeat)),
+        // Must be at least a leader lease plus an election timeout.
+        quorum_loss_probe_interval: Some(2 * timeouts.lease_ms + ms(config.heartbeat)),
         enable_pre_vote: Some(true),
-        // Every leadership is one of its own, also that of a leader that was away for a moment.
+        // Require a new election after a restart, so that every leadership has a unique ID.
         enable_leader_restore: Some(false),
         ..openraft::Config::default()
     };
@@ -383,18 +404,23 @@ fn raft_config(
     Ok(Arc::new(config))
 }
 
-/// How long a follower waits before it stands for election, as the Raft library counts it: a leader's lease, which is
-/// its longest wait, and then a random wait between the shortest and the longest.
+/// Election timeouts in openraft's terms.
+///
+/// A follower first waits for the leader lease, which equals openraft's maximum timeout, and then
+/// for a random time between the minimum and maximum timeouts.
 #[derive(Debug, PartialEq, Eq)]
-struct Waits {
+struct ElectionTimeouts {
     min_ms: u64,
     lease_ms: u64,
 }
 
-impl Waits {
-    /// So that an election begins after a silence between `min_ms` and `max_ms` in all. Half of the longest silence is the
-    /// lease; the shortest wait after it is no shorter than the library allows.
-    fn of(heartbeat_ms: u64, min_ms: u64, max_ms: u64) -> Self {
+impl ElectionTimeouts {
+    /// Chooses timeouts such that an election starts after a total silence between `min_ms` and
+    /// `max_ms`.
+    ///
+    /// The lease is half of `max_ms`. The minimum timeout is kept above the heartbeat interval, as
+    /// openraft requires.
+    fn new(heartbeat_ms: u64, min_ms: u64, max_ms: u64) -> Self {
         let lease_ms = max_ms / 2;
         let allowed_ms = heartbeat_ms + 1;
         Self {
@@ -409,15 +435,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_election_begins_within_the_silence_that_was_asked_for() {
-        let waits = Waits::of(300, 1_500, 3_000);
-        let silence = waits.lease_ms + waits.min_ms..=2 * waits.lease_ms;
+    fn election_starts_within_configured_range() {
+        let timeouts = ElectionTimeouts::new(300, 1_500, 3_000);
+        let silence = timeouts.lease_ms + timeouts.min_ms..=2 * timeouts.lease_ms;
         assert_eq!(silence, 1_801..=3_000);
-        assert_eq!(Waits::of(100, 2_000, 3_000).min_ms, 500);
+        assert_eq!(ElectionTimeouts::new(100, 2_000, 3_000).min_ms, 500);
     }
 
     #[test]
-    fn the_default_times_are_such_as_the_library_takes() {
+    fn default_config_is_valid() {
         let addressee = Addressee {
             cluster_id: "c".into(),
             member_id: 1,

@@ -1,4 +1,4 @@
-//! The Raft library's own tests of log and state machine, on ours.
+//! Runs openraft's storage conformance suite against the log store and state machine.
 
 use std::io;
 
@@ -8,27 +8,27 @@ use openraft::{
 };
 use tempfile::TempDir;
 
-use super::machine::{Machine, Shared};
+use super::machine::{RaftMachine, SharedState};
 use crate::{
     storage::{checkpoint::Checkpoints, directory::DataDirectory, log::LogStore},
     types::TypeConfig,
 };
 
-/// Small, so that the tests read from disk too.
+/// Small enough that the tests also exercise reads from disk.
 const CACHE_BYTES: usize = 1 << 10;
 
-struct Fresh;
+struct TempStoreBuilder;
 
-impl StoreBuilder<TypeConfig, LogStore, Machine, TempDir> for Fresh {
-    async fn build(&self) -> Result<(TempDir, LogStore, Machine), StorageError<TypeConfig>> {
+impl StoreBuilder<TypeConfig, LogStore, RaftMachine, TempDir> for TempStoreBuilder {
+    async fn build(&self) -> Result<(TempDir, LogStore, RaftMachine), StorageError<TypeConfig>> {
         let build = || -> io::Result<_> {
             let root = tempfile::tempdir()?;
             let directory = DataDirectory::open(root.path()).map_err(io::Error::other)?;
             let log = LogStore::open(&directory.log(), CACHE_BYTES)?;
             let checkpoints = Checkpoints::open(&directory.checkpoints())?;
-            let mark = directory.mark().clone();
-            let shared = Shared::open(directory.state(), checkpoints, mark)?;
-            Ok((root, log, Machine { shared }))
+            let mark = directory.format_marker().clone();
+            let shared = SharedState::open(directory.state(), checkpoints, mark)?;
+            Ok((root, log, RaftMachine { shared }))
         };
         build().map_err(|error| {
             StorageError::from_io_error(ErrorSubject::Store, ErrorVerb::Write, error)
@@ -37,6 +37,6 @@ impl StoreBuilder<TypeConfig, LogStore, Machine, TempDir> for Fresh {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn log_and_state_machine_are_what_raft_demands() {
-    Suite::test_all(Fresh).await.unwrap();
+async fn storage_passes_openraft_conformance_suite() {
+    Suite::test_all(TempStoreBuilder).await.unwrap();
 }

@@ -1,8 +1,8 @@
-//! Checkpoints: the rows as they were at one moment, complete and durable, or not there at all.
+//! Checkpoints: durable point-in-time copies of the rows, created and removed atomically.
 //!
-//! A checkpoint is made, or received, under an unfinished name and renamed once everything in it is on
-//! disk, and has an unfinished name again before the first file of it is removed. What it contains is read from itself.
-//! Knows nothing of rows.
+//! A checkpoint is built or received under a temporary name and renamed once all of its files are
+//! synced. Before removal, it is renamed to a temporary name again. Metadata is read from the
+//! checkpoint's own database. This module does not depend on the meaning of rows.
 
 use std::{
     fs, io,
@@ -18,70 +18,72 @@ use anneal_seal::Seals;
 
 use super::{
     files, reseal,
-    state::{Position, StateStore, contents_of},
+    state::{AppliedPosition, StateStore, read_metadata},
 };
 
-/// Start of the name of a checkpoint that is not finished.
-const UNFINISHED: &str = "unfinished-";
+/// Name prefix of checkpoint directories that are being built or removed.
+const UNFINISHED_PREFIX: &str = "unfinished-";
 
-/// The checkpoints of one member; clones share them.
+/// Manages the checkpoints of a member. Clones share the same state.
 #[derive(Clone)]
 pub struct Checkpoints {
-    shared: Arc<Shared>,
+    shared: Arc<CheckpointsInner>,
 }
 
-struct Shared {
+struct CheckpointsInner {
     root: PathBuf,
     seals: Seals,
     current: Mutex<Option<Arc<Checkpoint>>>,
     staged: AtomicU64,
 }
 
-/// A finished checkpoint. A superseded one removes its files when its last holder is gone, so that one
-/// which is being sent stays whole.
+/// A finished checkpoint. A superseded checkpoint deletes its files when the last reference is
+/// dropped, so a transfer in progress is not affected.
 #[derive(Debug)]
 pub struct Checkpoint {
     path: PathBuf,
-    position: Position,
-    /// The data key that its rows were sealed with when the state that it is of was made; 0: they are plain.
+    position: AppliedPosition,
+    /// ID of the data key with which the source database was initially encrypted, or 0 if the rows
+    /// are unencrypted.
     key: u32,
     seals: Seals,
     superseded: AtomicBool,
 }
 
-/// A directory in which a checkpoint is being put together; dropped unfinished, it vanishes.
+/// Temporary directory in which a checkpoint is assembled. The directory is removed on drop unless
+/// the checkpoint was finished.
 #[derive(Debug)]
 pub struct Staging {
     path: PathBuf,
     finished: bool,
 }
 
-/// A checkpoint on its way: kept here already, or just received.
+/// Snapshot data exchanged with Raft: either a local checkpoint or a newly received checkpoint.
 #[derive(Debug)]
 pub enum CheckpointData {
-    /// Made here, or installed.
-    Kept(Arc<Checkpoint>),
-    /// All of it on disk, and not yet given its name.
+    /// A finished checkpoint that was created or installed on this member.
+    Local(Arc<Checkpoint>),
+    /// A received checkpoint that is durable but still has its temporary name.
     Received(Staging),
 }
 
 impl Checkpoint {
-    /// Where its files are.
+    /// Returns the checkpoint's directory.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// What it contains.
-    pub fn position(&self) -> &Position {
+    /// Returns the applied position that the checkpoint contains.
+    pub fn position(&self) -> &AppliedPosition {
         &self.position
     }
 
-    /// Whether its rows are encrypted.
+    /// Returns whether the checkpoint's rows are encrypted.
     pub fn is_sealed(&self) -> bool {
         self.key != 0
     }
 
-    /// What opens its rows; nothing if they are plain.
+    /// Returns the data keys needed to decrypt the rows. Empty if the rows are unencrypted.
     pub fn keys(&self) -> Vec<(u32, Vec<u8>)> {
         match self.is_sealed() {
             true => self.seals.give(),
@@ -93,13 +95,13 @@ impl Checkpoint {
 impl Drop for Checkpoint {
     fn drop(&mut self) {
         if self.superseded.load(Ordering::Acquire) {
-            told(&self.path, discard(&self.path));
+            warn_if_not_removed(&self.path, discard(&self.path));
         }
     }
 }
 
 impl Staging {
-    /// Where to put the files.
+    /// Returns the directory in which to write the checkpoint's files.
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -108,18 +110,19 @@ impl Staging {
 impl Drop for Staging {
     fn drop(&mut self) {
         if !self.finished {
-            told(&self.path, files::remove_directory(&self.path));
+            warn_if_not_removed(&self.path, files::remove_directory(&self.path));
         }
     }
 }
 
 impl Checkpoints {
-    /// Opens the checkpoints under this directory: the newest is kept, what is unfinished or older removed.
+    /// Opens the checkpoints under `root`. Keeps the newest checkpoint and removes older and
+    /// unfinished checkpoints.
     pub fn open(root: &Path) -> io::Result<Self> {
         Self::open_sealed(root, &Seals::default())
     }
 
-    /// The same where rows are encrypted.
+    /// Like [`Self::open`], but for a member whose rows may be encrypted with `seals`.
     pub fn open_sealed(root: &Path, seals: &Seals) -> io::Result<Self> {
         fs::create_dir_all(root)?;
         let mut newest: Option<Checkpoint> = None;
@@ -128,11 +131,11 @@ impl Checkpoints {
             let name = path
                 .file_name()
                 .map(|name| name.to_string_lossy().into_owned());
-            if name.is_none_or(|name| name.starts_with(UNFINISHED)) {
+            if name.is_none_or(|name| name.starts_with(UNFINISHED_PREFIX)) {
                 files::remove_directory(&path)?;
                 continue;
             }
-            let (position, key) = contents_of(&path).map_err(|error| {
+            let (position, key) = read_metadata(&path).map_err(|error| {
                 let text = format!("cannot read the checkpoint in {}: {error}", path.display());
                 io::Error::new(error.kind(), text)
             })?;
@@ -158,7 +161,7 @@ impl Checkpoints {
             }
         }
         let current = Mutex::new(newest.map(Arc::new));
-        let shared = Shared {
+        let shared = CheckpointsInner {
             root: root.to_path_buf(),
             seals: seals.clone(),
             current,
@@ -169,13 +172,14 @@ impl Checkpoints {
         })
     }
 
-    /// What its member's rows are encrypted with.
+    /// Returns the keys that encrypt this member's rows.
     pub fn seals(&self) -> &Seals {
         &self.shared.seals
     }
 
-    /// Replaces the newest checkpoint if it is not encrypted with the current key, so that nothing older is left. The state is.
-    pub fn renew(&self, state: &StateStore) -> io::Result<()> {
+    /// Replaces the current checkpoint if it is not encrypted with the current key, so that no data
+    /// remains under an older key. `state` must already use the current key.
+    pub fn reencrypt(&self, state: &StateStore) -> io::Result<()> {
         let Some(current) = self.current() else {
             return Ok(());
         };
@@ -186,25 +190,26 @@ impl Checkpoints {
         if state.position()?.last >= current.position.last {
             state.checkpoint_to(staging.path())?;
         } else {
-            // It was received, and has not become the state yet.
+            // The checkpoint was received but not installed yet, so it is ahead of the state.
             reseal::copy(current.path(), self.seals(), staging.path(), self.seals())?;
         }
         self.finish(staging).map(drop)
     }
 
-    /// Has a received checkpoint, all of it on disk, encrypted as everything is here: with what its sender gave, it can be read.
-    pub(crate) fn make_own(
+    /// Re-encrypts a received checkpoint with this member's keys, using the sender's `keys` to
+    /// decrypt the rows.
+    pub(crate) fn reencrypt_received(
         &self,
         staging: Staging,
         keys: &[(u32, Vec<u8>)],
     ) -> io::Result<Staging> {
-        let (_, key) = contents_of(staging.path())?;
+        let (_, key) = read_metadata(staging.path())?;
         if key == 0 && !self.seals().is_on() {
             return Ok(staging);
         }
         if key != 0 && keys.is_empty() {
-            let why = "it is encrypted, and its keys did not come with it";
-            return Err(io::Error::new(io::ErrorKind::InvalidData, why));
+            let reason = "the rows are encrypted, but the sender supplied no data keys";
+            return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
         }
         let own = self.stage()?;
         let given = Seals::given(keys)?;
@@ -212,30 +217,32 @@ impl Checkpoints {
         Ok(own)
     }
 
-    /// The newest checkpoint.
+    /// Returns the newest checkpoint, if any.
     pub fn current(&self) -> Option<Arc<Checkpoint>> {
         self.shared
             .current
             .lock()
-            .expect("no holder panics")
+            .expect("checkpoint lock is not poisoned")
             .clone()
     }
 
-    /// Makes a checkpoint of a state; rows may be written meanwhile.
-    pub fn make(&self, state: &StateStore) -> io::Result<Arc<Checkpoint>> {
+    /// Creates a checkpoint of `state`. Writes to the state may continue concurrently.
+    pub fn create(&self, state: &StateStore) -> io::Result<Arc<Checkpoint>> {
         let staging = self.stage()?;
         state.checkpoint_to(staging.path())?;
         self.finish(staging)
     }
 
-    /// The rows of a state as they are now, in a directory of their own, which goes with what is returned.
-    pub fn apart(&self, state: &StateStore) -> io::Result<Staging> {
+    /// Copies the current rows of `state` to a temporary directory, which is removed when the
+    /// returned value is dropped.
+    pub fn export(&self, state: &StateStore) -> io::Result<Staging> {
         let staging = self.stage()?;
         state.checkpoint_to(staging.path())?;
         Ok(staging)
     }
 
-    /// Makes a finished checkpoint the current one, if it is not that.
+    /// Copies a finished checkpoint into this store and finalizes the copy, unless the checkpoint
+    /// is already current.
     pub fn adopt(&self, checkpoint: Arc<Checkpoint>) -> io::Result<Arc<Checkpoint>> {
         if self
             .current()
@@ -249,10 +256,13 @@ impl Checkpoints {
         self.finish(staging)
     }
 
-    /// A place for a checkpoint to be put together; the directory itself is not made.
+    /// Reserves a path for assembling a checkpoint. The directory itself is not created.
     pub fn stage(&self) -> io::Result<Staging> {
         let number = self.shared.staged.fetch_add(1, Ordering::Relaxed);
-        let path = self.shared.root.join(format!("{UNFINISHED}{number}"));
+        let path = self
+            .shared
+            .root
+            .join(format!("{UNFINISHED_PREFIX}{number}"));
         files::remove_directory(&path)?;
         Ok(Staging {
             path,
@@ -260,20 +270,25 @@ impl Checkpoints {
         })
     }
 
-    /// What a staged checkpoint, all of it on disk, contains.
-    pub fn inspect(&self, staging: &Staging) -> io::Result<Position> {
-        contents_of(staging.path()).map(|(position, _)| position)
+    /// Reads the applied position of a fully written staged checkpoint.
+    pub fn inspect(&self, staging: &Staging) -> io::Result<AppliedPosition> {
+        read_metadata(staging.path()).map(|(position, _)| position)
     }
 
-    /// The same, and whether its rows are encrypted.
-    pub fn contents(&self, staging: &Staging) -> io::Result<(Position, bool)> {
-        contents_of(staging.path()).map(|(position, key)| (position, key != 0))
+    /// Reads the applied position of a staged checkpoint and whether its rows are encrypted.
+    pub fn contents(&self, staging: &Staging) -> io::Result<(AppliedPosition, bool)> {
+        read_metadata(staging.path()).map(|(position, key)| (position, key != 0))
     }
 
-    /// Makes a staged checkpoint, all of it on disk, the current one, unless that is as new and encrypted with the same key.
+    /// Promotes a fully synced staged checkpoint to the current checkpoint, unless the current
+    /// checkpoint is newer, or equally new and encrypted with the same key.
     pub fn finish(&self, mut staging: Staging) -> io::Result<Arc<Checkpoint>> {
-        let (position, key) = contents_of(staging.path())?;
-        let mut current = self.shared.current.lock().expect("no holder panics");
+        let (position, key) = read_metadata(staging.path())?;
+        let mut current = self
+            .shared
+            .current
+            .lock()
+            .expect("checkpoint lock is not poisoned");
         if let Some(current) = current.as_ref()
             && (&current.position.last, current.key == key) >= (&position.last, true)
         {
@@ -283,7 +298,8 @@ impl Checkpoints {
             Some(last) => format!("{}-{last}", last.index),
             None => "empty".into(),
         };
-        // The one that it replaces may be of the same entry, and must not go before this one has its name.
+        // Add the key ID to the name. The replaced checkpoint may be for the same entry and must
+        // survive until the rename completes.
         if key != 0 {
             name += &format!("-{key:08x}");
         }
@@ -293,39 +309,41 @@ impl Checkpoints {
         files::rename_directory(staging.path(), &path)?;
         failpoint::pass(Failpoint::CheckpointNamed);
         staging.finished = true;
-        let made = Arc::new(Checkpoint {
+        let created = Arc::new(Checkpoint {
             path,
             position,
             key,
             seals: self.seals().clone(),
             superseded: AtomicBool::new(false),
         });
-        if let Some(before) = current.replace(made.clone()) {
-            before.superseded.store(true, Ordering::Release);
+        if let Some(previous) = current.replace(created.clone()) {
+            previous.superseded.store(true, Ordering::Release);
         }
-        Ok(made)
+        Ok(created)
     }
 }
 
-/// Removes a finished checkpoint if it is there: it is whole under its name, or has none.
+/// Removes a finished checkpoint if it exists. The directory is renamed first, so a crash cannot
+/// leave a partial checkpoint under its final name.
 fn discard(path: &Path) -> io::Result<()> {
     let Some(name) = path.file_name() else {
         return Ok(());
     };
-    let going = path.with_file_name(format!("{UNFINISHED}{}", name.to_string_lossy()));
-    match files::rename_directory(path, &going) {
+    let renamed_path =
+        path.with_file_name(format!("{UNFINISHED_PREFIX}{}", name.to_string_lossy()));
+    match files::rename_directory(path, &renamed_path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         renamed => renamed?,
     }
-    if let Some(first) = fs::read_dir(&going)?.next() {
+    if let Some(first) = fs::read_dir(&renamed_path)?.next() {
         fs::remove_file(first?.path())?;
         failpoint::pass(Failpoint::CheckpointHalfRemoved);
     }
-    files::remove_directory(&going)
+    files::remove_directory(&renamed_path)
 }
 
-fn told(path: &Path, removed: io::Result<()>) {
+fn warn_if_not_removed(path: &Path, removed: io::Result<()>) {
     if let Err(error) = removed {
-        anneal_telemetry::warn!(path = %path.display(), %error, "what is left of a checkpoint is still there");
+        anneal_telemetry::warn!(path = %path.display(), %error, "failed to remove a checkpoint directory");
     }
 }

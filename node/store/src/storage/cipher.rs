@@ -1,7 +1,8 @@
-//! Values of rows as they are stored: sealed, or plain.
+//! Encryption of row values at rest.
 //!
-//! All values of a database are one or the other. It says so itself, with the data key under which all of them were sealed when
-//! it was made; after a change of the key, newer rows have a newer one. Keys of rows, and the position, stay readable.
+//! Either all values in a database are encrypted or none are. An encrypted database records the ID
+//! of the data key that was current at its creation. Rows written after a key rotation use the
+//! newer key. Row keys and the applied position are never encrypted.
 
 use std::{borrow::Cow, io, path::Path};
 
@@ -10,85 +11,91 @@ use rocksdb::{DB, WriteBatch};
 
 use super::{io_error, state::APPLIED};
 
-/// Key, in the default column family, of the id of the data key; absent: the values are plain.
+/// Key in the default column family that stores the data key ID. Absent if the values are
+/// unencrypted.
 const SEALED: &[u8] = b"sealed";
 
-/// How the values of one database are stored; clones share the keys.
+/// Encrypts and decrypts the values of one database. Clones share the keys.
 #[derive(Clone, Default)]
 pub(super) struct Cipher {
-    /// `None`: they are plain.
+    /// `None` if the values are unencrypted.
     seals: Option<Seals>,
 }
 
 impl Cipher {
-    /// Of a database that may be written to: an empty one becomes what the seals make of it.
-    pub(super) fn of(db: &DB, seals: &Seals) -> io::Result<Self> {
-        let is_new =
-            seals.is_on() && sealed_with(db)? == 0 && db.get(APPLIED).map_err(io_error)?.is_none();
+    /// Returns the cipher for a writable database. An empty database is marked as encrypted if
+    /// `seals` has keys.
+    pub(super) fn for_writable(db: &DB, seals: &Seals) -> io::Result<Self> {
+        let is_new = seals.is_on()
+            && initial_key_id(db)? == 0
+            && db.get(APPLIED).map_err(io_error)?.is_none();
         if is_new {
             let mut batch = WriteBatch::default();
             batch.put(SEALED, seals.current().to_le_bytes());
-            // As rows are, so that it is on disk when they are.
+            // Skip the WAL as row writes do, so that the marker is flushed together with the rows.
             db.write_without_wal(batch).map_err(io_error)?;
         }
-        Self::found(db, seals)
+        Self::for_existing(db, seals)
     }
 
-    /// Of a database as it is.
-    pub(super) fn found(db: &DB, seals: &Seals) -> io::Result<Self> {
-        match (sealed_with(db)?, seals.is_on()) {
+    /// Returns the cipher for an existing database without modifying the database.
+    pub(super) fn for_existing(db: &DB, seals: &Seals) -> io::Result<Self> {
+        match (initial_key_id(db)?, seals.is_on()) {
             (0, _) => Ok(Self::default()),
             (_, true) => Ok(Self {
                 seals: Some(seals.clone()),
             }),
-            (_, false) => Err(no_key(db.path())),
+            (_, false) => Err(missing_keys_error(db.path())),
         }
     }
 
-    /// A value as it is to be written.
+    /// Encrypts a value for storage, if encryption is enabled.
     pub(super) fn seal<'v>(&self, family: &str, key: &[u8], value: &'v [u8]) -> Cow<'v, [u8]> {
         match &self.seals {
             None => Cow::Borrowed(value),
-            Some(seals) => Cow::Owned(seals.seal(&place(family, key), value)),
+            Some(seals) => Cow::Owned(seals.seal(&associated_data(family, key), value)),
         }
     }
 
-    /// A value that was read.
+    /// Decrypts a stored value, if encryption is enabled.
     pub(super) fn open(&self, family: &str, key: &[u8], stored: Vec<u8>) -> io::Result<Vec<u8>> {
         match &self.seals {
             None => Ok(stored),
-            // Nobody who has no key may put a row in its place.
+            // Reject plaintext, so that an attacker without the key cannot substitute a row.
             Some(_) if !is_sealed(&stored) => Err(io::Error::new(
                 io::ErrorKind::InvalidData,
-                format!("a row of {family} is not encrypted, though all others are"),
+                format!(
+                    "found an unencrypted row in column family {family} of an encrypted database"
+                ),
             )),
-            Some(seals) => Ok(seals.unseal(&place(family, key), stored)?),
+            Some(seals) => Ok(seals.unseal(&associated_data(family, key), stored)?),
         }
     }
 }
 
-/// What a sealed value belongs to.
-fn place(family: &str, key: &[u8]) -> Vec<u8> {
+/// Returns the associated data that binds an encrypted value to its column family and key.
+fn associated_data(family: &str, key: &[u8]) -> Vec<u8> {
     [family.as_bytes(), &[0], key].concat()
 }
 
-/// The data key with which all values of a database were sealed when it was made; 0: they are plain.
-pub(super) fn sealed_with(db: &DB) -> io::Result<u32> {
+/// Returns the ID of the data key with which the database was initially encrypted, or 0 if the
+/// values are unencrypted.
+pub(super) fn initial_key_id(db: &DB) -> io::Result<u32> {
     let Some(id) = db.get(SEALED).map_err(io_error)? else {
         return Ok(0);
     };
     let id = id.as_slice().try_into().map_err(|_| {
-        let text = format!("{} does not say how it is encrypted", db.path().display());
+        let text = format!("{} has an invalid data key ID", db.path().display());
         io::Error::new(io::ErrorKind::InvalidData, text)
     })?;
     Ok(u32::from_le_bytes(id))
 }
 
-/// What is there was sealed, and nothing is left of its keys.
-pub(super) fn no_key(path: &Path) -> io::Error {
+/// Returns the error for an encrypted database whose key file is missing.
+pub(super) fn missing_keys_error(path: &Path) -> io::Error {
     let text = format!(
-        "{} is encrypted, and the file KEYS of the data directory is gone: put it back, and give its key with \
-         --encryption-key-file",
+        "{} is encrypted, but the KEYS file is missing from the data directory; restore the \
+         file and pass its encryption key with --encryption-key-file",
         path.display()
     );
     io::Error::new(io::ErrorKind::InvalidData, text)

@@ -1,7 +1,8 @@
-//! A member's data directory: private, of a known format, and in use by one process.
+//! A member's data directory: private to its owner, versioned, and locked by one process at a time.
 //!
-//! Its format, in the file VERSION, is one more than the feature level of the cluster that it belongs to: whoever does not
-//! know the level does not open the directory. Knows where things are in it, and nothing of what they hold.
+//! The `VERSION` file holds the format version, which is the cluster's feature level plus one. A
+//! release that does not support the level refuses to open the directory. This module defines the
+//! directory layout but does not depend on the file contents.
 
 use std::{
     fs::{self, DirBuilder, File, OpenOptions, Permissions},
@@ -16,87 +17,87 @@ use rustix::fs::FlockOperation;
 
 use super::files;
 
-/// The newest format that this release reads.
+/// Highest directory format that this release can read.
 const NEWEST_FORMAT: u32 = format_of(NEWEST);
-/// The first feature level whose releases read what is encrypted.
-pub const READS_ENCRYPTED: u32 = 1;
-/// Readable by nobody else: definitions hold secrets.
+/// Lowest feature level whose releases can read encrypted data.
+pub const MIN_ENCRYPTION_LEVEL: u32 = 1;
+/// Owner-only permissions, because definitions can contain secrets.
 const DIRECTORY_MODE: u32 = 0o700;
 const FILE_MODE: u32 = 0o600;
 
-/// Why a data directory cannot be used.
+/// Error returned when a data directory cannot be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum DirectoryError {
-    /// Another process has it.
+    /// Another process holds the directory's lock.
     #[error("the data directory {path} is in use by another process{holder}")]
     InUse {
-        /// The directory.
         path: String,
-        /// Which process, if that is known.
+        /// The lock holder's PID, formatted for the message. Empty if unknown.
         holder: String,
     },
-    /// A newer release wrote it.
+    /// The directory was written by a newer release.
     #[error(
         "the data directory {path} was written by a newer release (format {found}; this one reads up to {known})"
     )]
     Newer {
-        /// The directory.
         path: String,
-        /// Its format.
+        /// Format version of the directory.
         found: u32,
-        /// The newest format known.
+        /// Highest format version that this release supports.
         known: u32,
     },
-    /// Its member ended for good.
-    #[error("the data directory {path} is not to be used again: {why}")]
+    /// The member stopped permanently and marked the directory as unusable.
+    #[error("the data directory {path} must not be used again: {reason}")]
     Closed {
-        /// The directory.
         path: String,
-        /// What was wrong.
-        why: String,
+        /// The reason recorded in the `CLOSED` file.
+        reason: String,
     },
-    /// Something is in it that no member put there.
-    #[error("{path} is not a data directory: {why}")]
+    /// The directory contains files that were not written by a member.
+    #[error("{path} is not a data directory: {reason}")]
     Foreign {
-        /// The directory.
         path: String,
-        /// What is wrong with it.
-        why: String,
+        /// Description of the unexpected contents.
+        reason: String,
     },
-    /// It cannot be made, read or written.
+    /// The directory cannot be created, read or written.
     #[error("the data directory {path} cannot be used: {source}")]
-    Io {
-        /// The directory.
-        path: String,
-        /// What the system says.
-        source: io::Error,
-    },
+    Io { path: String, source: io::Error },
 }
 
-/// The format of a directory in a cluster of this feature level.
+/// Returns the directory format version for a feature level.
 const fn format_of(level: u32) -> u32 {
     level + 1
 }
 
-/// What keeps releases out of a directory that would do something else with it; clones share it.
+/// Handle to the directory's format version, which locks out releases that would misinterpret the
+/// data. Clones share the value.
 #[derive(Clone, Debug)]
-pub struct Mark {
+pub struct FormatMarker {
     directory: Arc<Path>,
     level: Arc<Mutex<u32>>,
 }
 
-impl Mark {
-    /// The level that a release has to know to open the directory.
+impl FormatMarker {
+    /// Returns the feature level that a release must support to open the directory.
     pub fn level(&self) -> u32 {
-        *self.level.lock().expect("nothing panics under it")
+        *self
+            .level
+            .lock()
+            .expect("format marker lock is not poisoned")
     }
 
-    /// Keeps out every release that does not know this level, from now on: once this returns it is on disk.
+    /// Durably raises the format version, so that releases without support for `level` can no
+    /// longer open the directory.
     ///
     /// # Errors
-    /// If it can't be written.
+    ///
+    /// Returns an error if the `VERSION` file cannot be written.
     pub fn raise(&self, level: u32) -> io::Result<()> {
-        let mut marked = self.level.lock().expect("nothing panics under it");
+        let mut marked = self
+            .level
+            .lock()
+            .expect("format marker lock is not poisoned");
         if level > *marked {
             write_format(&self.directory, format_of(level))?;
             *marked = level;
@@ -104,32 +105,34 @@ impl Mark {
         Ok(())
     }
 
-    /// Keeps out everybody from now on: the file that says why has to be removed first.
+    /// Marks the directory as unusable. No release can open the directory until the `CLOSED` file
+    /// is removed.
     ///
     /// # Errors
-    /// If it can't be written.
-    pub fn close(&self, why: &str) -> io::Result<()> {
-        close(&self.directory, why)
+    ///
+    /// Returns an error if the `CLOSED` file cannot be written.
+    pub fn close(&self, reason: &str) -> io::Result<()> {
+        close(&self.directory, reason)
     }
 }
 
-/// As [`Mark::close`], for a directory that nobody has.
-pub fn close(directory: &Path, why: &str) -> io::Result<()> {
-    write_file(directory, CLOSED, why)
+/// Like [`FormatMarker::close`], but for a directory that is not open.
+pub fn close(directory: &Path, reason: &str) -> io::Result<()> {
+    write_file(directory, CLOSED, reason)
 }
 
-/// Says why a directory is not to be used again, if it is there.
+/// Name of the file that marks a directory as unusable and records the reason.
 const CLOSED: &str = "CLOSED";
 
-/// A data directory that is this process's until dropped.
+/// An open data directory, exclusively locked by this process until dropped.
 pub struct DataDirectory {
     path: PathBuf,
-    mark: Mark,
+    format_marker: FormatMarker,
     _lock: File,
 }
 
 impl DataDirectory {
-    /// Takes a directory, made if it is not there.
+    /// Opens and locks a data directory, creating the directory if necessary.
     pub fn open(path: &Path) -> Result<Self, DirectoryError> {
         let io = |source| DirectoryError::Io {
             path: path.display().to_string(),
@@ -146,45 +149,44 @@ impl DataDirectory {
         match fs::read_to_string(path.join(CLOSED)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => return Err(io(error)),
-            Ok(why) => {
+            Ok(reason) => {
                 return Err(DirectoryError::Closed {
                     path: path.display().to_string(),
-                    why: why.trim().to_owned(),
+                    reason: reason.trim().to_owned(),
                 });
             }
         }
-        let mark = Mark {
+        let mark = FormatMarker {
             directory: path.into(),
             level: Arc::new(Mutex::new(format.saturating_sub(format_of(0)))),
         };
         Ok(Self {
             path: path.to_path_buf(),
-            mark,
+            format_marker: mark,
             _lock: lock,
         })
     }
 
-    /// What keeps older releases out of it.
-    pub fn mark(&self) -> &Mark {
-        &self.mark
+    /// Returns the format marker that locks out older releases.
+    pub fn format_marker(&self) -> &FormatMarker {
+        &self.format_marker
     }
 
-    /// The directory.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Where the log is.
+    /// Returns the path of the Raft log database.
     pub fn log(&self) -> PathBuf {
         self.path.join("raft")
     }
 
-    /// Where the rows are.
+    /// Returns the path of the state store.
     pub fn state(&self) -> PathBuf {
         self.path.join("state")
     }
 
-    /// Where checkpoints are.
+    /// Returns the path of the checkpoint directory.
     pub fn checkpoints(&self) -> PathBuf {
         self.path.join("checkpoints")
     }
@@ -206,7 +208,7 @@ fn lock(directory: &Path) -> Result<File, DirectoryError> {
         .map_err(io)?;
     if rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive).is_err() {
         let mut holder = String::new();
-        // Only a courtesy: without it the message is still right.
+        // The PID only improves the error message, so ignore read errors.
         let _ = file.read_to_string(&mut holder);
         let holder = holder
             .trim()
@@ -232,7 +234,7 @@ fn check_format(directory: &Path) -> Result<u32, DirectoryError> {
     let file = directory.join("VERSION");
     let text = match fs::read_to_string(&file) {
         Ok(text) => text,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return make_ours(directory),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return initialize(directory),
         Err(error) => return Err(io(error)),
     };
     match text.trim().parse::<u32>() {
@@ -244,13 +246,14 @@ fn check_format(directory: &Path) -> Result<u32, DirectoryError> {
         Ok(found) => Ok(found),
         Err(_) => Err(DirectoryError::Foreign {
             path,
-            why: "its VERSION is no number".into(),
+            reason: "the VERSION file does not contain a number".into(),
         }),
     }
 }
 
-/// Marks an empty directory as ours; one with something else in it is left alone. Its cluster may have any level.
-fn make_ours(directory: &Path) -> Result<u32, DirectoryError> {
+/// Initializes an empty directory with the lowest format version, since the cluster's level is not
+/// known yet. Fails if the directory contains other files.
+fn initialize(directory: &Path) -> Result<u32, DirectoryError> {
     let path = directory.display().to_string();
     let io = |source| DirectoryError::Io {
         path: path.clone(),
@@ -259,8 +262,11 @@ fn make_ours(directory: &Path) -> Result<u32, DirectoryError> {
     for entry in fs::read_dir(directory).map_err(io)? {
         let name = entry.map_err(io)?.file_name();
         if name != "LOCK" && name != "VERSION.new" {
-            let why = format!("it holds {} but no VERSION", Path::new(&name).display());
-            return Err(DirectoryError::Foreign { path, why });
+            let reason = format!(
+                "the directory contains {} but no VERSION file",
+                Path::new(&name).display()
+            );
+            return Err(DirectoryError::Foreign { path, reason });
         }
     }
     let format = format_of(0);
@@ -272,7 +278,7 @@ fn write_format(directory: &Path, format: u32) -> io::Result<()> {
     write_file(directory, "VERSION", &format.to_string())
 }
 
-/// Writes a line under a name: all of it, on disk, or nothing.
+/// Atomically and durably writes `line` to the file `name`.
 fn write_file(directory: &Path, name: &str, line: &str) -> io::Result<()> {
     let new = directory.join(format!("{name}.new"));
     let mut file = OpenOptions::new()
@@ -292,7 +298,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_directory_is_private_and_one_process_s() {
+    fn directory_is_private_and_exclusively_locked() {
         let root = tempfile::tempdir().unwrap();
         let path = root.path().join("member");
         let held = DataDirectory::open(&path).unwrap();
@@ -310,20 +316,23 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_is_refused_by_releases_that_do_not_know_its_cluster_s_level() {
+    fn directory_with_unsupported_level_is_rejected() {
         let root = tempfile::tempdir().unwrap();
         let format = || fs::read_to_string(root.path().join("VERSION")).unwrap();
         let directory = DataDirectory::open(root.path()).unwrap();
-        assert_eq!((directory.mark().level(), format().as_str()), (0, "1\n"));
+        assert_eq!(
+            (directory.format_marker().level(), format().as_str()),
+            (0, "1\n")
+        );
         // The first release reads format 1.
-        directory.mark().raise(1).unwrap();
+        directory.format_marker().raise(1).unwrap();
         assert_eq!(format(), "2\n");
-        directory.mark().raise(0).unwrap();
-        assert_eq!(format(), "2\n", "it never goes back");
+        directory.format_marker().raise(0).unwrap();
+        assert_eq!(format(), "2\n", "the format version never decreases");
         drop(directory);
         let directory = DataDirectory::open(root.path()).unwrap();
-        assert_eq!(directory.mark().level(), 1);
-        directory.mark().raise(NEWEST + 1).unwrap();
+        assert_eq!(directory.format_marker().level(), 1);
+        directory.format_marker().raise(NEWEST + 1).unwrap();
         drop(directory);
         let error = DataDirectory::open(root.path()).err().unwrap();
         assert!(
@@ -333,20 +342,23 @@ mod tests {
     }
 
     #[test]
-    fn a_closed_directory_says_why() {
+    fn closed_directory_error_includes_reason() {
         let root = tempfile::tempdir().unwrap();
         let directory = DataDirectory::open(root.path()).unwrap();
-        directory.mark().close("its state was damaged").unwrap();
+        directory
+            .format_marker()
+            .close("its state was damaged")
+            .unwrap();
         drop(directory);
         let error = DataDirectory::open(root.path()).err().unwrap().to_string();
         assert!(
-            error.contains("not to be used again: its state was damaged"),
+            error.contains("must not be used again: its state was damaged"),
             "{error}"
         );
     }
 
     #[test]
-    fn a_directory_with_other_people_s_files_is_left_alone() {
+    fn directory_with_foreign_files_is_rejected() {
         let root = tempfile::tempdir().unwrap();
         fs::write(root.path().join("thesis.txt"), "").unwrap();
         let error = DataDirectory::open(root.path()).err().unwrap();

@@ -1,6 +1,5 @@
-//! Making files and directories durable.
-//!
-//! Knows nothing of what is in them.
+//! File system helpers for durable syncs, copies and renames. File contents are opaque to this
+//! module.
 
 use std::{
     fs::{self, File},
@@ -8,12 +7,12 @@ use std::{
     path::Path,
 };
 
-/// Makes the names in a directory durable.
+/// Syncs a directory so that its entries are durable.
 pub fn flush_directory(directory: &Path) -> io::Result<()> {
     File::open(directory)?.sync_all()
 }
 
-/// Makes every file of a flat directory durable, and their names.
+/// Syncs every file in a flat directory, and then the directory itself.
 pub fn flush_files(directory: &Path) -> io::Result<()> {
     for entry in fs::read_dir(directory)? {
         File::open(entry?.path())?.sync_all()?;
@@ -21,8 +20,8 @@ pub fn flush_files(directory: &Path) -> io::Result<()> {
     flush_directory(directory)
 }
 
-/// Copies a database that nobody writes to. Table files never change, and are shared; all others may be written
-/// to, and are not.
+/// Copies a database that is not being written to. Table files are immutable and are hard-linked.
+/// All other files may change later and are copied.
 pub fn copy_database(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir(to)?;
     for entry in fs::read_dir(from)? {
@@ -37,18 +36,18 @@ pub fn copy_database(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Gives a finished directory its name, durably.
+/// Renames a directory and syncs its parent, so that the rename is durable.
 pub fn rename_directory(from: &Path, to: &Path) -> io::Result<()> {
     fs::rename(from, to)?;
     match to.parent() {
-        // A path of one part is in the directory where the process is.
+        // A single-component path has an empty parent, which means the working directory.
         Some(parent) if parent.as_os_str().is_empty() => flush_directory(Path::new(".")),
         Some(parent) => flush_directory(parent),
         None => Ok(()),
     }
 }
 
-/// Removes a directory if it is there.
+/// Removes a directory and its contents. A missing directory is not an error.
 pub fn remove_directory(directory: &Path) -> io::Result<()> {
     match fs::remove_dir_all(directory) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),

@@ -1,23 +1,24 @@
-//! Changes of rows that wait to be written, many entries' together. Knows nothing of the database.
+//! In-memory buffer of row changes from multiple entries that have not been written yet.
+//! Independent of the database.
 
 use std::{collections::BTreeMap, ops::Range};
 
 use bytes::Bytes;
 
-use super::state::Position;
+use super::state::AppliedPosition;
 
-/// What a row costs beside its key and value, about, in bytes.
+/// Approximate memory overhead per row in bytes, excluding the key and value.
 const ROW_OVERHEAD: usize = 64;
 
-/// A key and the value of its row; `None`: it is removed.
-type Families = Vec<BTreeMap<Vec<u8>, Option<Bytes>>>;
+/// Buffered rows for each column family. A `None` value marks a deletion.
+type RowsByFamily = Vec<BTreeMap<Vec<u8>, Option<Bytes>>>;
 
-/// One step of a batch.
-pub(super) enum Step {
+/// A single operation in a row batch.
+pub(super) enum RowOp {
     Put {
         family: usize,
         key: Vec<u8>,
-        /// `None`: the row is removed.
+        /// `None` deletes the row.
         value: Option<Bytes>,
     },
     RemoveRange {
@@ -26,14 +27,14 @@ pub(super) enum Step {
     },
 }
 
-/// Changes of rows that some entries in a row made; once it is sealed, nobody adds to it.
+/// Row changes from a run of consecutive entries. Immutable once sealed.
 #[derive(Default)]
 pub(crate) struct Generation {
-    /// By family. First all of the removed ranges are removed.
-    pub(super) rows: Families,
+    /// Point writes per column family. These take effect after the range deletions in `removed`.
+    pub(super) rows: RowsByFamily,
     pub(super) removed: Vec<(usize, Range<Vec<u8>>)>,
-    pub(super) position: Option<Position>,
-    /// What it takes in memory, about.
+    pub(super) position: Option<AppliedPosition>,
+    /// Approximate memory usage in bytes.
     pub(super) bytes: usize,
 }
 
@@ -49,9 +50,9 @@ impl Generation {
         }
     }
 
-    pub(super) fn add(&mut self, step: Step) {
-        match step {
-            Step::Put { family, key, value } => {
+    pub(super) fn add(&mut self, op: RowOp) {
+        match op {
+            RowOp::Put { family, key, value } => {
                 let size = |value: &Option<Bytes>| value.as_ref().map_or(0, Bytes::len);
                 self.bytes += size(&value);
                 let key_bytes = key.len() + ROW_OVERHEAD;
@@ -60,7 +61,7 @@ impl Generation {
                     None => self.bytes += key_bytes,
                 }
             }
-            Step::RemoveRange { family, keys } => {
+            RowOp::RemoveRange { family, keys } => {
                 self.rows[family].retain(|key, _| !covers(&keys, key));
                 self.bytes += keys.start.len() + keys.end.len() + ROW_OVERHEAD;
                 self.removed.push((family, keys));
@@ -68,7 +69,8 @@ impl Generation {
         }
     }
 
-    /// What it says of a row: its value, or that there is none; `None`: nothing.
+    /// Returns `Some(Some(value))` if this generation wrote the row, `Some(None)` if it deleted the
+    /// row, and `None` if it did not touch the row.
     pub(super) fn find(&self, family: usize, key: &[u8]) -> Option<Option<&[u8]>> {
         if let Some(value) = self.rows[family].get(key) {
             return Some(value.as_deref());

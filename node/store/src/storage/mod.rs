@@ -1,6 +1,6 @@
-//! What a member keeps on disk: the log, the rows of the state, and checkpoints of them.
+//! A member's on-disk storage: the Raft log, the state rows and checkpoints of the rows.
 //!
-//! Knows nothing of the network, and nothing of what commands and rows mean.
+//! This module does not depend on the network or on the meaning of commands and rows.
 
 pub mod checkpoint;
 mod cipher;
@@ -17,9 +17,10 @@ use std::{io, ops::Deref};
 
 use tokio::sync::watch;
 
-/// A database that tells when it is closed: not when its last holder lets go, but when it has let go of its files.
+/// RocksDB handle that signals when the database has released its files, which is later than the
+/// drop of the last reference.
 pub(crate) struct Database {
-    // Dropped in this order.
+    // Field order matters: `db` must be dropped before `open`.
     db: rocksdb::DB,
     open: watch::Sender<()>,
 }
@@ -30,7 +31,7 @@ impl Database {
         Self { db, open }
     }
 
-    /// Ends with an error once it is closed.
+    /// Returns a watch whose `changed` method fails once the database is closed.
     fn closed(&self) -> watch::Receiver<()> {
         self.open.subscribe()
     }
@@ -44,18 +45,20 @@ impl Deref for Database {
     }
 }
 
-/// Files of its own words that RocksDB keeps.
+/// Number of RocksDB info log files to retain.
 const INFO_LOG_FILES: usize = 2;
 
-/// Has RocksDB write little more than its settings to the log of its own words. It stands on the same disk, and on a full
-/// one the second line that can't be written is a failed assertion in some builds of RocksDB (7.8 of Debian), which ends
-/// the process before it can say why. What matters is told by errors.
-fn say_little(options: &mut rocksdb::Options) {
+/// Restricts RocksDB's info log to little more than its startup options.
+///
+/// The info log shares the disk with the data. On a full disk, the second failed log write triggers
+/// an assertion in some RocksDB builds (Debian's 7.8), which aborts the process before it can
+/// report the cause. Important failures are returned as errors anyway.
+fn minimize_info_log(options: &mut rocksdb::Options) {
     options.set_log_level(rocksdb::LogLevel::Fatal);
     options.set_keep_log_file_num(INFO_LOG_FILES);
 }
 
-/// A RocksDB error as the I/O error that it is.
+/// Converts a RocksDB error to an `io::Error` of the matching kind.
 pub(crate) fn io_error(error: rocksdb::Error) -> io::Error {
     let kind = match error.kind() {
         rocksdb::ErrorKind::Corruption => io::ErrorKind::InvalidData,

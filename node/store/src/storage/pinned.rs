@@ -1,4 +1,4 @@
-//! Rows as they were at one moment: what waited to be written then, over what the database had.
+//! Point-in-time view of the rows: buffered writes overlaid on a RocksDB snapshot.
 
 use std::{
     collections::BTreeMap,
@@ -15,22 +15,23 @@ use super::{
     write_behind::WriteBehind,
 };
 
-/// What an iterator of the database gives.
-type Stored = Result<(Box<[u8]>, Box<[u8]>), rocksdb::Error>;
+/// Item type of a RocksDB iterator.
+type IteratorItem = Result<(Box<[u8]>, Box<[u8]>), rocksdb::Error>;
 
-/// What waits, as of one moment, over the rows that the database had then.
-pub(crate) struct Pinned<'a> {
+/// A RocksDB snapshot together with the generations that were still buffered when the snapshot was
+/// taken.
+pub(crate) struct RowSnapshot<'a> {
     pub(super) rows: &'a WriteBehind,
     pub(super) snapshot: SnapshotWithThreadMode<'a, rocksdb::DB>,
-    /// Oldest first.
-    pub(super) waiting: Vec<Arc<Generation>>,
+    /// Buffered generations, oldest first.
+    pub(super) buffered: Vec<Arc<Generation>>,
 }
 
-impl Pinned<'_> {
-    /// A row's bytes.
+impl RowSnapshot<'_> {
+    /// Reads the value of a row as of this snapshot.
     pub(crate) fn get(&self, family: &str, key: &[u8]) -> io::Result<Option<Vec<u8>>> {
-        let number = self.rows.number(family);
-        let mut newest_first = self.waiting.iter().rev();
+        let number = self.rows.family_index(family);
+        let mut newest_first = self.buffered.iter().rev();
         match newest_first.find_map(|it| it.find(number, key)) {
             Some(value) => Ok(value.map(<[u8]>::to_vec)),
             None => {
@@ -42,7 +43,8 @@ impl Pinned<'_> {
         }
     }
 
-    /// The rows of a family from a key on, up to another; an empty one is the end of all. Backwards the last comes first.
+    /// Iterates over the rows of `family` in `from..end`, in the given direction. An empty `end`
+    /// means no upper bound.
     pub(crate) fn rows(
         &self,
         direction: Direction,
@@ -50,16 +52,16 @@ impl Pinned<'_> {
         from: &[u8],
         end: Vec<u8>,
     ) -> impl Iterator<Item = io::Result<(Box<[u8]>, Vec<u8>)>> {
-        let back = matches!(direction, Direction::Reverse);
-        let number = self.rows.number(family);
+        let is_reverse = matches!(direction, Direction::Reverse);
+        let number = self.rows.family_index(family);
         let end = Some(end).filter(|end| !end.is_empty());
-        let mut waiting: BTreeMap<&[u8], Option<&[u8]>> = BTreeMap::new();
+        let mut buffered: BTreeMap<&[u8], Option<&[u8]>> = BTreeMap::new();
         let mut removed: Vec<&Range<Vec<u8>>> = Vec::new();
         let upper = end.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
-        for generation in &self.waiting {
+        for generation in &self.buffered {
             let ranges = generation.removed.iter();
             for (_, keys) in ranges.filter(|(family, _)| *family == number) {
-                waiting.retain(|key, _| !covers(keys, key));
+                buffered.retain(|key, _| !covers(keys, key));
                 removed.push(keys);
             }
             let rows = &generation.rows[number];
@@ -69,14 +71,14 @@ impl Pinned<'_> {
                 false => Some(rows.range::<[u8], _>(within)),
             };
             let rows = within.into_iter().flatten();
-            waiting.extend(rows.map(|(key, value)| (&**key, value.as_deref())));
+            buffered.extend(rows.map(|(key, value)| (&**key, value.as_deref())));
         }
         let mut options = rocksdb::ReadOptions::default();
         options.set_iterate_lower_bound(from);
         if let Some(end) = end {
             options.set_iterate_upper_bound(end);
         }
-        let mode = match back {
+        let mode = match is_reverse {
             true => IteratorMode::End,
             false => IteratorMode::From(from, direction),
         };
@@ -85,15 +87,15 @@ impl Pinned<'_> {
             .iterator_cf_opt(self.rows.family(family), options, mode);
         let mut stored = stored.peekable();
         let cipher = self.rows.cipher();
-        let mut waiting: Vec<_> = waiting.into_iter().collect();
-        if back {
-            waiting.reverse();
+        let mut buffered: Vec<_> = buffered.into_iter().collect();
+        if is_reverse {
+            buffered.reverse();
         }
-        let mut waiting = waiting.into_iter().peekable();
+        let mut buffered = buffered.into_iter().peekable();
         std::iter::from_fn(move || {
             loop {
-                let waits_first = match (stored.peek(), waiting.peek()) {
-                    (Some(Ok((key, _))), Some((next, _))) => match back {
+                let buffered_first = match (stored.peek(), buffered.peek()) {
+                    (Some(Ok((key, _))), Some((next, _))) => match is_reverse {
                         true => **next >= **key,
                         false => **next <= **key,
                     },
@@ -101,11 +103,11 @@ impl Pinned<'_> {
                     (None, Some(_)) => true,
                     (None, None) => return None,
                 };
-                if waits_first {
-                    let (key, value) = waiting.next()?;
-                    // What it replaces.
+                if buffered_first {
+                    let (key, value) = buffered.next()?;
+                    // Skip the stored row that this buffered write overrides.
                     let replaced =
-                        |it: &Stored| it.as_ref().is_ok_and(|(stored, _)| **stored == *key);
+                        |it: &IteratorItem| it.as_ref().is_ok_and(|(stored, _)| **stored == *key);
                     stored.next_if(replaced);
                     let Some(value) = value else { continue };
                     return Some(Ok((key.into(), value.to_vec())));

@@ -1,6 +1,7 @@
-//! A copy of the rows of a database, sealed with other keys than they are there, or with none.
+//! Copies a state database while re-encrypting its rows with different keys, or decrypting them.
 //!
-//! Rows are in the order of their keys, so each family becomes one finished file, and nothing has to be merged later.
+//! Rows are read in key order, so each column family becomes a single table file that needs no
+//! compaction.
 
 use std::{fs, io, path::Path};
 
@@ -12,31 +13,34 @@ use rocksdb::{
 
 use super::{
     cipher::Cipher,
-    files, io_error, say_little,
+    files, io_error, minimize_info_log,
     state::{self, APPLIED},
 };
 
-/// Copies a database that nobody has open, and that `opens` opens, to a directory that is not there. All of the copy is on disk
-/// when this returns.
-pub(super) fn copy(from: &Path, opens: &Seals, to: &Path, seals: &Seals) -> io::Result<()> {
+/// Copies the closed database at `from` to the new directory `to`, decrypting with `source_seals`
+/// and encrypting with `seals`. The copy is durable when this function returns.
+pub(super) fn copy(from: &Path, source_seals: &Seals, to: &Path, seals: &Seals) -> io::Result<()> {
     let mut options = Options::default();
-    say_little(&mut options);
+    minimize_info_log(&mut options);
     let families = DB::list_cf(&options, from).map_err(io_error)?;
     let source = DB::open_cf_for_read_only(&options, from, &families, false).map_err(io_error)?;
-    let was = Cipher::found(&source, opens)?;
+    let source_cipher = Cipher::for_existing(&source, source_seals)?;
     let mut names: Vec<&str> = families.iter().map(String::as_str).collect();
     names.retain(|name| *name != DEFAULT_COLUMN_FAMILY_NAME);
     {
         let copy = state::database(to, &names)?;
-        // It is empty, so this says how its values are to be stored.
-        let becomes = Cipher::of(&copy, seals)?;
+        // The copy is still empty, so this call determines whether its values are encrypted.
+        let target_cipher = Cipher::for_writable(&copy, seals)?;
         for family in names {
             let file = to.join(format!("{family}.copied"));
-            if write_family(&source, family, &was, &becomes, &file)? {
-                let mut moved = IngestExternalFileOptions::default();
-                moved.set_move_files(true);
-                let into = copy.cf_handle(family).expect("opened with all families");
-                let ingested = copy.ingest_external_file_cf_opts(into, &moved, vec![&file]);
+            if write_family(&source, family, &source_cipher, &target_cipher, &file)? {
+                let mut ingest_options = IngestExternalFileOptions::default();
+                ingest_options.set_move_files(true);
+                let into = copy
+                    .cf_handle(family)
+                    .expect("the database was opened with all column families");
+                let ingested =
+                    copy.ingest_external_file_cf_opts(into, &ingest_options, vec![&file]);
                 ingested.map_err(io_error)?;
             }
             match fs::remove_file(&file) {
@@ -54,19 +58,22 @@ pub(super) fn copy(from: &Path, opens: &Seals, to: &Path, seals: &Seals) -> io::
     files::flush_files(to)
 }
 
-/// Writes the rows of a family to a file; false if there are none, and no file.
+/// Writes the rows of a column family to a table file. Returns `false` without creating the file if
+/// the family is empty.
 fn write_family(
     source: &DB,
     family: &str,
-    was: &Cipher,
-    becomes: &Cipher,
+    source_cipher: &Cipher,
+    target_cipher: &Cipher,
     file: &Path,
 ) -> io::Result<bool> {
-    let mut once = ReadOptions::default();
-    once.fill_cache(false);
-    let handle = source.cf_handle(family).expect("opened with all families");
+    let mut read_options = ReadOptions::default();
+    read_options.fill_cache(false);
+    let handle = source
+        .cf_handle(family)
+        .expect("the database was opened with all column families");
     let mut rows = source
-        .iterator_cf_opt(handle, once, IteratorMode::Start)
+        .iterator_cf_opt(handle, read_options, IteratorMode::Start)
         .peekable();
     if rows.peek().is_none() {
         return Ok(false);
@@ -76,8 +83,8 @@ fn write_family(
     writer.open(file).map_err(io_error)?;
     for row in rows {
         let (key, stored) = row.map_err(io_error)?;
-        let value = was.open(family, &key, stored.into_vec())?;
-        let value = becomes.seal(family, &key, &value);
+        let value = source_cipher.open(family, &key, stored.into_vec())?;
+        let value = target_cipher.seal(family, &key, &value);
         writer.put(&key, value).map_err(io_error)?;
     }
     writer.finish().map_err(io_error)?;

@@ -1,9 +1,9 @@
-//! The rows of the state on disk, together with how far they have come.
+//! On-disk storage of the state rows and their applied position.
 //!
-//! Rows and position are written in one batch, a little later than they are taken (`write_behind.rs`) and
-//! without a write-ahead log: the Raft log is theirs. All
-//! column families are flushed to disk as one, so that what a crash leaves is some earlier moment of all
-//! of them, and the log is replayed from there. Knows nothing of what rows mean.
+//! Rows and position are written in the same batch, after a short delay (see `write_behind.rs`).
+//! RocksDB's write-ahead log is disabled because the Raft log serves that purpose. All column
+//! families are flushed atomically, so a crash leaves a consistent earlier state from which the log
+//! is replayed. This module does not depend on the meaning of rows.
 
 use std::{
     fs, io,
@@ -28,10 +28,10 @@ use super::{
     Database,
     cipher::{self, Cipher},
     files,
-    generation::Step,
-    io_error,
-    pinned::Pinned,
-    reseal, say_little,
+    generation::RowOp,
+    io_error, minimize_info_log,
+    pinned::RowSnapshot,
+    reseal,
     write_behind::WriteBehind,
 };
 use tokio::sync::watch;
@@ -42,44 +42,47 @@ use crate::{
     types::{LogId, StoredMembership},
 };
 
-/// Bytes of rows in memory before they are flushed: what a restart replays at most, and the larger part of
-/// what storage adds to resident memory.
+/// Total memtable size before a flush. Bounds the replay after a crash, and accounts for most of
+/// the storage layer's resident memory.
 const MEMTABLE_BYTES: usize = 16 << 20;
-/// Sorted runs of one family before some of them are merged, those of like size (*universal* compaction): rows of a stack that
-/// is made are seldom read and soon written again, so the fewer times they are merged the better. A read of an absent row asks
-/// the filter of each run.
-const SORTED_RUNS: i32 = 24;
-/// Runs at which writers are slowed down, and stopped.
-const TOO_MANY_SORTED_RUNS: [i32; 2] = [60, 80];
-/// Bytes of row blocks kept for reading.
+/// Number of sorted runs in a column family that triggers a universal compaction, which merges runs
+/// of similar size.
+///
+/// The value is high because the rows of a stack being created are rarely read and soon
+/// overwritten. In exchange, reading an absent row checks the Bloom filter of every run.
+const COMPACTION_TRIGGER_RUNS: i32 = 24;
+/// Numbers of sorted runs at which RocksDB slows down and stops writes, respectively.
+const WRITE_STALL_RUNS: [i32; 2] = [60, 80];
+/// Size of the block cache for row reads.
 const BLOCK_CACHE_BYTES: usize = 32 << 20;
-/// Bits of filter per row: one in a hundred reads of an absent row touches the disk.
+/// Bloom filter bits per row. About 1% of reads of an absent row reach the disk.
 const FILTER_BITS: f64 = 10.0;
-/// Open files of one state; checkpoints and the log have their own.
-const OPEN_FILES: i32 = 512;
+/// Maximum number of open files for the state database, not counting checkpoints and the log.
+const MAX_OPEN_FILES: i32 = 512;
 
-/// Key, in the default column family, of the position.
+/// Key of the applied position in the default column family.
 pub(super) const APPLIED: &[u8] = b"applied";
-/// End of the name of a directory that is not finished.
-const UNFINISHED: &str = ".unfinished";
+/// Name suffix of a state directory that is still being populated.
+const UNFINISHED_SUFFIX: &str = ".unfinished";
 
-/// How far rows have come: the last entry applied, and the last membership among those.
+/// The point in the log up to which the rows have been applied, with the metadata at that point.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Position {
-    /// The last entry applied.
+pub struct AppliedPosition {
+    /// ID of the last applied entry.
     pub last: Option<LogId>,
-    /// The last membership applied.
+    /// The last applied membership config.
     pub membership: StoredMembership,
-    /// State time of the last command applied. Milliseconds.
+    /// State time of the last applied command, in milliseconds.
     pub state_ms: u64,
-    /// The cluster's feature level.
+    /// The cluster's feature level as of the last applied entry.
     pub level: u32,
-    /// What members compare, once the cluster's level has them do so.
+    /// Digest for detecting diverged replicas. `None` until the feature level enables state
+    /// digests.
     pub digest: Option<StateDigest>,
 }
 
-impl Position {
-    /// The last entry applied; 0: none.
+impl AppliedPosition {
+    /// Returns the index of the last applied entry, or 0 if no entry has been applied.
     pub fn index(&self) -> u64 {
         self.last.map_or(0, |last| last.index)
     }
@@ -99,7 +102,7 @@ impl Position {
         let Some(bytes) = db.get(APPLIED).map_err(io_error)? else {
             return Ok(Self::default());
         };
-        let applied: proto::Applied = codec::read_whole(Bytes::from(bytes))?;
+        let applied: proto::Applied = codec::decode_strict(Bytes::from(bytes))?;
         let membership = applied.membership.unwrap_or_default();
         Ok(Self {
             last: applied.last.map(codec::raft::read_log_id),
@@ -111,9 +114,9 @@ impl Position {
     }
 }
 
-/// One life of the state on disk, from an empty start or an installed checkpoint to the next install.
+/// The on-disk state database. Installing a checkpoint replaces the store with a new store.
 ///
-/// It stays readable for whoever holds it; a superseded one removes its files when the last holder is gone.
+/// A superseded store stays readable, and deletes its files when the last reference is dropped.
 pub struct StateStore {
     rows: Option<WriteBehind>,
     path: PathBuf,
@@ -121,19 +124,21 @@ pub struct StateStore {
     superseded: AtomicBool,
 }
 
-/// Row changes of some applied entries.
+/// Row changes from a batch of applied entries, to be written atomically.
 pub struct RowBatch<'a> {
     store: &'a StateStore,
-    steps: Vec<Step>,
+    ops: Vec<RowOp>,
 }
 
 impl StateStore {
-    /// Opens the newest state under this directory, or an empty one, and removes what is left of others.
+    /// Opens the newest state under `root`, or creates an empty state. Leftovers of other states
+    /// are removed.
     pub fn open(root: &Path, families: &[&str]) -> io::Result<Arc<Self>> {
         Self::open_sealed(root, families, &Seals::default())
     }
 
-    /// The same with values encrypted. Those that are not, or not with the newest key, are sealed anew first, in a copy.
+    /// Like [`Self::open`], but encrypts values with `seals`. A state that does not use the current
+    /// key is first re-encrypted into a copy.
     pub fn open_sealed(root: &Path, families: &[&str], seals: &Seals) -> io::Result<Arc<Self>> {
         fs::create_dir_all(root)?;
         let newest = generations(root)?.into_iter().max();
@@ -145,40 +150,41 @@ impl StateStore {
         }
         let path = generation_path(root, newest.unwrap_or(1));
         let found = Self::open_at(path, families, seals)?;
-        if cipher::sealed_with(found.db())? == seals.current() {
+        if cipher::initial_key_id(found.db())? == seals.current() {
             return Ok(found);
         }
         anneal_telemetry::info!(
             path = %found.path.display(),
-            "encrypting the rows of the state with the current key: this member begins when that is done"
+            "encrypting the state with the current key; startup continues when this is done"
         );
         let path = found.path.clone();
-        // What it holds is all in its files then.
+        // Closing the store flushes all of its data to the files.
         drop(found);
         let fill = |staging: &Path| reseal::copy(&path, seals, staging, seals);
-        let renewed = Self::next(root, families, seals, fill)?;
+        let renewed = Self::create_next(root, families, seals, fill)?;
         files::remove_directory(&path)?;
         Ok(renewed)
     }
 
-    /// Makes the content of a checkpoint the state under this directory. The state before it remains readable
-    /// by whoever holds it.
+    /// Installs a checkpoint as the new state under `root`. Existing references to the previous
+    /// store remain readable.
     pub fn install(
         root: &Path,
         checkpoint: &Path,
         families: &[&str],
-        before: &Self,
+        previous: &Self,
     ) -> io::Result<Arc<Self>> {
-        let installed = Self::next(root, families, &before.seals, |staging| {
+        let installed = Self::create_next(root, families, &previous.seals, |staging| {
             files::copy_database(checkpoint, staging)?;
             files::flush_files(staging)
         })?;
-        before.superseded.store(true, Ordering::Release);
+        previous.superseded.store(true, Ordering::Release);
         Ok(installed)
     }
 
-    /// The next life, from what is put, durably, into a directory: whole under its name, or not there.
-    fn next(
+    /// Creates the next state directory atomically. `fill` must durably populate a staging
+    /// directory, which is then renamed and opened.
+    fn create_next(
         root: &Path,
         families: &[&str],
         seals: &Seals,
@@ -186,7 +192,7 @@ impl StateStore {
     ) -> io::Result<Arc<Self>> {
         let number = generations(root)?.into_iter().max().unwrap_or(0) + 1;
         let path = generation_path(root, number);
-        let staging = path.with_extension(&UNFINISHED[1..]);
+        let staging = path.with_extension(&UNFINISHED_SUFFIX[1..]);
         files::remove_directory(&staging)?;
         fill(&staging)?;
         failpoint::pass(Failpoint::InstallUnnamed);
@@ -196,7 +202,7 @@ impl StateStore {
 
     fn open_at(path: PathBuf, families: &[&str], seals: &Seals) -> io::Result<Arc<Self>> {
         let db = database(&path, families)?;
-        let cipher = Cipher::of(&db, seals)?;
+        let cipher = Cipher::for_writable(&db, seals)?;
         Ok(Arc::new(Self {
             rows: Some(WriteBehind::new(Database::new(db), families, cipher)?),
             path,
@@ -206,47 +212,49 @@ impl StateStore {
     }
 
     pub(super) fn rows(&self) -> &WriteBehind {
-        self.rows.as_ref().expect("taken only when dropped")
+        self.rows.as_ref().expect("`rows` is only taken on drop")
     }
 
-    /// The database, which rows that were taken a moment ago have not reached yet.
+    /// Returns the underlying database, which does not include buffered writes.
     pub(crate) fn db(&self) -> &DB {
         self.rows().db()
     }
 
-    /// Ends with an error once the database is closed.
+    /// Returns a watch whose `changed` method fails once the database is closed.
     pub(crate) fn closed(&self) -> watch::Receiver<()> {
         self.rows().db().closed()
     }
 
-    /// A column family it was opened with.
+    /// Returns the handle of a column family that the store was opened with.
     #[cfg(test)]
     pub(crate) fn family(&self, name: &str) -> &rocksdb::ColumnFamily {
-        self.db().cf_handle(name).expect("opened with all families")
+        self.db()
+            .cf_handle(name)
+            .expect("the database was opened with all column families")
     }
 
-    /// A row's bytes, as the last batch left it.
+    /// Reads the latest value of a row, including buffered writes.
     pub fn get(&self, family: &str, key: &[u8]) -> io::Result<Option<Vec<u8>>> {
         self.rows().get(family, key)
     }
 
-    /// All rows as of now.
-    pub(crate) fn pin(&self) -> Pinned<'_> {
+    /// Returns a consistent snapshot of the current rows.
+    pub(crate) fn pin(&self) -> RowSnapshot<'_> {
         self.rows().pin()
     }
 
-    /// The rows of a family on disk, which those that were taken a moment ago have not reached yet. They are to be read once,
-    /// and push out nothing that is read again.
+    /// Iterates over the on-disk rows of a column family, excluding buffered writes. The scan does
+    /// not fill the block cache, to avoid evicting frequently read rows.
     pub(crate) fn all_on_disk(
         &self,
         family: &str,
     ) -> impl Iterator<Item = io::Result<(Box<[u8]>, Vec<u8>)>> {
-        let mut once = ReadOptions::default();
-        once.fill_cache(false);
+        let mut read_options = ReadOptions::default();
+        read_options.fill_cache(false);
         let rows = self.rows();
-        let stored = rows
-            .db()
-            .iterator_cf_opt(rows.family(family), once, IteratorMode::Start);
+        let stored =
+            rows.db()
+                .iterator_cf_opt(rows.family(family), read_options, IteratorMode::Start);
         stored.map(move |row| {
             let (key, stored) = row.map_err(io_error)?;
             let value = rows.cipher().open(family, &key, stored.into_vec())?;
@@ -254,20 +262,20 @@ impl StateStore {
         })
     }
 
-    /// How far the rows on disk have come.
-    pub fn position(&self) -> io::Result<Position> {
-        Position::read(self.db())
+    /// Returns the applied position in the database, excluding buffered writes.
+    pub fn position(&self) -> io::Result<AppliedPosition> {
+        AppliedPosition::read(self.db())
     }
 
-    /// Starts a batch.
+    /// Starts an empty batch of row changes.
     pub fn batch(&self) -> RowBatch<'_> {
         RowBatch {
             store: self,
-            steps: Vec::new(),
+            ops: Vec::new(),
         }
     }
 
-    /// Writes all rows and their position, as they are at one moment, to a new directory.
+    /// Writes a consistent copy of all rows and their position to a new directory.
     pub(super) fn checkpoint_to(&self, path: &Path) -> io::Result<()> {
         self.rows().write_all()?;
         RocksCheckpoint::new(self.db())
@@ -284,43 +292,44 @@ impl Drop for StateStore {
         if self.superseded.load(Ordering::Acquire)
             && let Err(error) = files::remove_directory(&self.path)
         {
-            anneal_telemetry::warn!(path = %self.path.display(), %error, "a superseded state is still there");
+            anneal_telemetry::warn!(path = %self.path.display(), %error, "failed to remove a superseded state directory");
         }
     }
 }
 
 impl RowBatch<'_> {
-    /// Sets a row.
+    /// Inserts or overwrites a row.
     pub fn put(&mut self, family: &str, key: Vec<u8>, value: Bytes) {
-        let family = self.store.rows().number(family);
+        let family = self.store.rows().family_index(family);
         let value = Some(value);
-        self.steps.push(Step::Put { family, key, value });
+        self.ops.push(RowOp::Put { family, key, value });
     }
 
-    /// Removes a row.
     pub fn delete(&mut self, family: &str, key: Vec<u8>) {
-        let family = self.store.rows().number(family);
+        let family = self.store.rows().family_index(family);
         let value = None;
-        self.steps.push(Step::Put { family, key, value });
+        self.ops.push(RowOp::Put { family, key, value });
     }
 
-    /// Removes rows from a key up to, not including, another.
+    /// Deletes the rows with keys in `from..to`.
     pub fn delete_range(&mut self, family: &str, from: Vec<u8>, to: Vec<u8>) {
-        let family = self.store.rows().number(family);
+        let family = self.store.rows().family_index(family);
         let keys = from..to;
-        self.steps.push(Step::RemoveRange { family, keys });
+        self.ops.push(RowOp::RemoveRange { family, keys });
     }
 
-    /// Has all of it written, with the position that it brings the rows to. From now on it is read.
+    /// Queues the batch for writing, along with the resulting position. The changes are visible to
+    /// reads immediately.
     ///
     /// # Errors
-    /// If rows can't be written any more.
-    pub fn write(self, position: &Position) -> io::Result<()> {
-        self.store.rows().take(self.steps, position.clone())
+    ///
+    /// Returns an error if a background write has failed.
+    pub fn write(self, position: &AppliedPosition) -> io::Result<()> {
+        self.store.rows().enqueue(self.ops, position.clone())
     }
 }
 
-/// A database of rows, made if it is not there.
+/// Opens or creates a state database.
 pub(super) fn database(path: &Path, families: &[&str]) -> io::Result<DB> {
     let cache = Cache::new_lru_cache(BLOCK_CACHE_BYTES).map_err(io_error)?;
     let mut options = family_options(&cache);
@@ -328,31 +337,31 @@ pub(super) fn database(path: &Path, families: &[&str]) -> io::Result<DB> {
     options.create_missing_column_families(true);
     options.set_atomic_flush(true);
     options.set_db_write_buffer_size(MEMTABLE_BYTES);
-    options.set_max_open_files(OPEN_FILES);
-    say_little(&mut options);
-    let described = families
+    options.set_max_open_files(MAX_OPEN_FILES);
+    minimize_info_log(&mut options);
+    let descriptors = families
         .iter()
         .map(|name| ColumnFamilyDescriptor::new(*name, family_options(&cache)));
-    DB::open_cf_descriptors(&options, path, described).map_err(|error| {
+    DB::open_cf_descriptors(&options, path, descriptors).map_err(|error| {
         let error = io_error(error);
         let text = format!("cannot open the state in {}: {error}", path.display());
         io::Error::new(error.kind(), text)
     })
 }
 
-/// How its files are written.
+/// Returns the options for writing table files of a state database.
 pub(super) fn table_options() -> io::Result<Options> {
     Ok(family_options(&Cache::new_lru_cache(0).map_err(io_error)?))
 }
 
-/// The position in a checkpoint or state that nobody has open, and the data key that its rows were sealed with; 0: they are
-/// plain.
-pub(super) fn contents_of(path: &Path) -> io::Result<(Position, u32)> {
+/// Reads the applied position and the data key ID from a closed checkpoint or state database. A key
+/// ID of 0 means unencrypted.
+pub(super) fn read_metadata(path: &Path) -> io::Result<(AppliedPosition, u32)> {
     let families = [rocksdb::DEFAULT_COLUMN_FAMILY_NAME];
     let mut options = Options::default();
-    say_little(&mut options);
+    minimize_info_log(&mut options);
     let db = DB::open_cf_for_read_only(&options, path, families, false).map_err(io_error)?;
-    Ok((Position::read(&db)?, cipher::sealed_with(&db)?))
+    Ok((AppliedPosition::read(&db)?, cipher::initial_key_id(&db)?))
 }
 
 fn family_options(cache: &Cache) -> Options {
@@ -361,11 +370,12 @@ fn family_options(cache: &Cache) -> Options {
     blocks.set_bloom_filter(FILTER_BITS, false);
     let mut options = Options::default();
     options.set_compaction_style(DBCompactionStyle::Universal);
-    options.set_level_zero_file_num_compaction_trigger(SORTED_RUNS);
-    options.set_level_zero_slowdown_writes_trigger(TOO_MANY_SORTED_RUNS[0]);
-    options.set_level_zero_stop_writes_trigger(TOO_MANY_SORTED_RUNS[1]);
+    options.set_level_zero_file_num_compaction_trigger(COMPACTION_TRIGGER_RUNS);
+    options.set_level_zero_slowdown_writes_trigger(WRITE_STALL_RUNS[0]);
+    options.set_level_zero_stop_writes_trigger(WRITE_STALL_RUNS[1]);
     options.set_block_based_table_factory(&blocks);
-    // A checkpoint is read by members whose RocksDB was built with other compressions, or none.
+    // Disable compression, because checkpoints are read by members whose RocksDB build may not
+    // support the same algorithms.
     options.set_compression_type(DBCompressionType::None);
     options
 }

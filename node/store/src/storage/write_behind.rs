@@ -1,9 +1,10 @@
-//! Rows on their way to the database: what applied entries changed is kept in memory for some tens of milliseconds, read from
-//! there, and written by a thread of its own, many entries at once.
+//! Write-behind buffer for rows. Changes are held in memory for tens of milliseconds, served to
+//! readers from memory, and written in large batches by a background thread.
 //!
-//! `apply` is the one thing of a member that can't be divided; putting rows into RocksDB's memtable was a third of it. Nothing
-//! is lost that was not lost before: rows are never synced, and a restart replays the log from the position they carry. Rows
-//! and their position go in one batch, in the order of the log. Knows nothing of what rows mean.
+//! `apply` is the only part of a member that cannot be parallelized, and memtable inserts would
+//! take a third of its time. Buffering does not weaken durability: rows are never synced, and a
+//! restart replays the log from the stored position. Rows and their position are written in the
+//! same batch, in log order. This module does not depend on the meaning of rows.
 
 use std::{
     collections::VecDeque,
@@ -20,54 +21,55 @@ use rocksdb::WriteBatch;
 use super::{
     Database,
     cipher::Cipher,
-    generation::{Generation, Step},
+    generation::{Generation, RowOp},
     io_error,
-    pinned::Pinned,
-    state::{APPLIED, Position},
+    pinned::RowSnapshot,
+    state::{APPLIED, AppliedPosition},
 };
 
-/// Rows wait at most this long for others to be written with. What is changed again meanwhile is written once.
-const DELAY: Duration = Duration::from_millis(100);
-/// Bytes that are written at once, and sooner than that.
-const ENOUGH_BYTES: usize = 2 << 20;
-/// Bytes that may wait. Whoever comes with more waits himself.
-const MOST_BYTES: usize = 8 << 20;
-/// Generations that may wait: each is one more to look into.
-const ENOUGH_GENERATIONS: usize = 8;
+/// Maximum time that a change is buffered. A row that changes repeatedly within this time is
+/// written only once.
+const MAX_DELAY: Duration = Duration::from_millis(100);
+/// Buffer size that triggers a write before `MAX_DELAY` has elapsed.
+const WRITE_THRESHOLD_BYTES: usize = 2 << 20;
+/// Buffer size above which callers block until the writer catches up.
+const MAX_BUFFERED_BYTES: usize = 8 << 20;
+/// Number of sealed generations that triggers a write, since reads must search each generation.
+const WRITE_THRESHOLD_GENERATIONS: usize = 8;
 
-/// The way to one database.
+/// A database with a write-behind buffer and its writer thread.
 pub(super) struct WriteBehind {
-    shared: Arc<Shared>,
+    shared: Arc<WriteBehindShared>,
     writer: Option<JoinHandle<()>>,
 }
 
-struct Shared {
+struct WriteBehindShared {
     db: Database,
     cipher: Cipher,
     families: Vec<String>,
-    queue: Mutex<Queue>,
-    /// There may be something to write.
+    queue: Mutex<WriteQueue>,
+    /// Wakes the writer thread when a write may be due.
     work: Condvar,
-    /// Something was written, or never will be.
+    /// Wakes waiting callers when a write has finished or failed.
     written: Condvar,
 }
 
-struct Queue {
-    /// Still added to.
+struct WriteQueue {
+    /// The generation that receives new changes.
     open: Generation,
-    /// When the first row came that waits.
+    /// Arrival time of the oldest change that the writer has not picked up yet.
     since: Option<Instant>,
-    /// Oldest first; those that are being written stay until they are.
+    /// Sealed generations, oldest first. A generation stays in the queue until its write completes.
     sealed: VecDeque<Arc<Generation>>,
     sealed_bytes: usize,
-    /// Somebody waits until all is written.
-    hurry: bool,
-    ending: bool,
-    /// The database took something no more.
+    /// Set when a caller is waiting for all buffered changes to be written.
+    flush_requested: bool,
+    shutting_down: bool,
+    /// The write error that stopped the writer thread, if any.
     failed: Option<(io::ErrorKind, String)>,
 }
 
-impl Queue {
+impl WriteQueue {
     fn is_empty(&self) -> bool {
         self.open.position.is_none() && self.sealed.is_empty()
     }
@@ -82,36 +84,36 @@ impl Queue {
         self.sealed.push_back(Arc::new(sealed));
     }
 
-    /// What waits is to be written now.
+    /// Returns whether the buffer should be written without further delay.
     fn is_due(&self) -> bool {
-        self.hurry
-            || self.ending
-            || self.open.bytes + self.sealed_bytes >= ENOUGH_BYTES
-            || self.sealed.len() >= ENOUGH_GENERATIONS
+        self.flush_requested
+            || self.shutting_down
+            || self.open.bytes + self.sealed_bytes >= WRITE_THRESHOLD_BYTES
+            || self.sealed.len() >= WRITE_THRESHOLD_GENERATIONS
     }
 
     fn check(&self) -> io::Result<()> {
         match &self.failed {
-            Some((kind, why)) => Err(io::Error::new(*kind, why.clone())),
+            Some((kind, reason)) => Err(io::Error::new(*kind, reason.clone())),
             None => Ok(()),
         }
     }
 }
 
 impl WriteBehind {
-    /// Takes over a database that was opened with these families.
+    /// Wraps a database that was opened with `families`, and starts the writer thread.
     pub(super) fn new(db: Database, families: &[&str], cipher: Cipher) -> io::Result<Self> {
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(WriteBehindShared {
             db,
             cipher,
             families: families.iter().map(|name| (*name).to_owned()).collect(),
-            queue: Mutex::new(Queue {
+            queue: Mutex::new(WriteQueue {
                 open: Generation::new(families.len()),
                 since: None,
                 sealed: VecDeque::new(),
                 sealed_bytes: 0,
-                hurry: false,
-                ending: false,
+                flush_requested: false,
+                shutting_down: false,
                 failed: None,
             }),
             work: Condvar::new(),
@@ -133,43 +135,46 @@ impl WriteBehind {
         &self.shared.db
     }
 
-    /// How values are stored there.
+    /// Returns the cipher for the database's values.
     pub(super) fn cipher(&self) -> &Cipher {
         &self.shared.cipher
     }
 
     pub(super) fn family(&self, name: &str) -> &rocksdb::ColumnFamily {
-        self.db().cf_handle(name).expect("opened with all families")
+        self.db()
+            .cf_handle(name)
+            .expect("the database was opened with all column families")
     }
 
-    /// The number of a family.
-    pub(super) fn number(&self, name: &str) -> usize {
+    /// Returns the index of the column family `name`.
+    pub(super) fn family_index(&self, name: &str) -> usize {
         let families = &self.shared.families;
         let found = families.iter().position(|family| *family == name);
-        found.expect("opened with all families")
+        found.expect("the database was opened with all column families")
     }
 
-    /// Takes the steps of some entries, and the position that they bring the rows to. Waits if too much waits already.
-    pub(super) fn take(&self, steps: Vec<Step>, position: Position) -> io::Result<()> {
+    /// Buffers row changes along with the resulting position. Blocks while the buffer is over its
+    /// size limit.
+    pub(super) fn enqueue(&self, ops: Vec<RowOp>, position: AppliedPosition) -> io::Result<()> {
         let mut queue = self.shared.lock();
         queue.check()?;
         let was_due = queue.is_due();
         let first = queue.since.is_none();
-        for step in steps {
-            queue.open.add(step);
+        for op in ops {
+            queue.open.add(op);
         }
         queue.open.position = Some(position);
         queue.since.get_or_insert_with(Instant::now);
         if first || (!was_due && queue.is_due()) {
             self.shared.work.notify_one();
         }
-        while queue.open.bytes + queue.sealed_bytes > MOST_BYTES && queue.failed.is_none() {
+        while queue.open.bytes + queue.sealed_bytes > MAX_BUFFERED_BYTES && queue.failed.is_none() {
             queue = self.shared.wait_for_writer(queue);
         }
         queue.check()
     }
 
-    /// Waits until all that was taken before is in the database.
+    /// Blocks until all changes buffered so far are written to the database.
     pub(super) fn write_all(&self) -> io::Result<()> {
         let mut queue = self.shared.lock();
         queue.seal();
@@ -177,16 +182,16 @@ impl WriteBehind {
             return queue.check();
         };
         while queue.failed.is_none() && queue.sealed.iter().any(|it| Arc::ptr_eq(it, &last)) {
-            queue.hurry = true;
+            queue.flush_requested = true;
             self.shared.work.notify_one();
             queue = self.shared.wait_for_writer(queue);
         }
         queue.check()
     }
 
-    /// A row's bytes, as the last entry left it.
+    /// Reads the latest value of a row, including buffered changes.
     pub(super) fn get(&self, family: &str, key: &[u8]) -> io::Result<Option<Vec<u8>>> {
-        let number = self.number(family);
+        let number = self.family_index(family);
         {
             let queue = self.shared.lock();
             let sealed = queue.sealed.iter().rev().map(|it| &**it);
@@ -195,53 +200,56 @@ impl WriteBehind {
                 return Ok(value.map(<[u8]>::to_vec));
             }
         }
-        // It is in the database if it is anywhere: what waits no more has been written.
+        // Changes leave the buffer only after they are written, so the database has the latest
+        // value.
         let found = self.db().get_cf(self.family(family), key);
         let stored = found.map_err(io_error)?;
         let open = |stored| self.cipher().open(family, key, stored);
         stored.map(open).transpose()
     }
 
-    /// All rows, as of now.
-    pub(super) fn pin(&self) -> Pinned<'_> {
+    /// Returns a consistent snapshot of the current rows.
+    pub(super) fn pin(&self) -> RowSnapshot<'_> {
         let mut queue = self.shared.lock();
         queue.seal();
         if queue.is_due() {
             self.shared.work.notify_one();
         }
-        Pinned {
+        RowSnapshot {
             rows: self,
             snapshot: self.db().snapshot(),
-            waiting: queue.sealed.iter().cloned().collect(),
+            buffered: queue.sealed.iter().cloned().collect(),
         }
     }
 }
 
 impl Drop for WriteBehind {
     fn drop(&mut self) {
-        self.shared.lock().ending = true;
+        self.shared.lock().shutting_down = true;
         self.shared.work.notify_one();
         if let Some(writer) = self.writer.take() {
-            // One that has panicked has said so.
+            // The writer thread has already reported its own panic.
             let _ = writer.join();
         }
     }
 }
 
-impl Shared {
-    fn lock(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().expect("nothing panics under it")
+impl WriteBehindShared {
+    fn lock(&self) -> MutexGuard<'_, WriteQueue> {
+        self.queue.lock().expect("write queue lock is not poisoned")
     }
 
-    fn wait_for_writer<'q>(&self, queue: MutexGuard<'q, Queue>) -> MutexGuard<'q, Queue> {
-        self.written.wait(queue).expect("nothing panics under it")
+    fn wait_for_writer<'q>(&self, queue: MutexGuard<'q, WriteQueue>) -> MutexGuard<'q, WriteQueue> {
+        self.written
+            .wait(queue)
+            .expect("write queue lock is not poisoned")
     }
 
-    /// The writer's life.
+    /// Main loop of the writer thread.
     fn run(&self) {
-        while let Some(sealed) = self.next() {
+        while let Some(sealed) = self.next_generations() {
             let written = catch_unwind(AssertUnwindSafe(|| self.write(&sealed)))
-                .unwrap_or_else(|_| Err(io::Error::other("the writer of rows has panicked")));
+                .unwrap_or_else(|_| Err(io::Error::other("the row writer has panicked")));
             let mut queue = self.lock();
             match written {
                 Ok(()) => {
@@ -259,29 +267,33 @@ impl Shared {
         }
     }
 
-    /// Waits for what is to be written next; `None`: nothing will be.
-    fn next(&self) -> Option<Vec<Arc<Generation>>> {
+    /// Blocks until a write is due and returns the generations to write. Returns `None` at
+    /// shutdown, once the buffer is empty.
+    fn next_generations(&self) -> Option<Vec<Arc<Generation>>> {
         let mut queue = self.lock();
         loop {
             if queue.is_empty() {
-                if queue.ending {
+                if queue.shutting_down {
                     return None;
                 }
                 queue.since = None;
-                queue.hurry = false;
-                queue = self.work.wait(queue).expect("nothing panics under it");
+                queue.flush_requested = false;
+                queue = self
+                    .work
+                    .wait(queue)
+                    .expect("write queue lock is not poisoned");
                 continue;
             }
-            let waited = queue.since.map_or(DELAY, |since| since.elapsed());
-            let Some(left) = DELAY.checked_sub(waited).filter(|_| !queue.is_due()) else {
+            let waited = queue.since.map_or(MAX_DELAY, |since| since.elapsed());
+            let Some(left) = MAX_DELAY.checked_sub(waited).filter(|_| !queue.is_due()) else {
                 break;
             };
             let waited = self.work.wait_timeout(queue, left);
-            queue = waited.expect("nothing panics under it").0;
+            queue = waited.expect("write queue lock is not poisoned").0;
         }
         queue.seal();
         queue.since = None;
-        queue.hurry = false;
+        queue.flush_requested = false;
         Some(queue.sealed.iter().cloned().collect())
     }
 
@@ -290,7 +302,11 @@ impl Shared {
         let families: Vec<_> = self
             .families
             .iter()
-            .map(|name| self.db.cf_handle(name).expect("opened with all families"))
+            .map(|name| {
+                self.db
+                    .cf_handle(name)
+                    .expect("the database was opened with all column families")
+            })
             .collect();
         for (at, generation) in generations.iter().enumerate() {
             let later = &generations[at + 1..];
@@ -340,14 +356,14 @@ mod tests {
 
     type Rows = [BTreeMap<Vec<u8>, Vec<u8>>; 2];
 
-    fn position(index: u64) -> Position {
+    fn position(index: u64) -> AppliedPosition {
         let leader = LeadershipId {
             term: 1,
             node_id: 1,
         };
-        Position {
+        AppliedPosition {
             last: Some(LogId::new(leader, index)),
-            ..Position::default()
+            ..AppliedPosition::default()
         }
     }
 
@@ -363,11 +379,11 @@ mod tests {
     }
 
     #[derive(Clone, Debug)]
-    enum Act {
-        Take(Vec<Change>),
+    enum TestAction {
+        Write(Vec<Change>),
         WriteAll,
         Pin,
-        /// What is pinned is read, and let go.
+        /// Verifies and releases the most recent snapshot.
         ReadPinned,
         Read(usize, Vec<u8>, Vec<u8>),
         Reopen,
@@ -384,18 +400,18 @@ mod tests {
         ]
     }
 
-    fn act() -> impl Strategy<Value = Act> {
+    fn act() -> impl Strategy<Value = TestAction> {
         prop_oneof![
-            6 => prop::collection::vec(change(), 0..6).prop_map(Act::Take),
-            1 => Just(Act::WriteAll),
-            2 => Just(Act::Pin),
-            2 => Just(Act::ReadPinned),
-            3 => (0..2usize, key(), key()).prop_map(|(f, a, b)| Act::Read(f, a, b)),
-            1 => Just(Act::Reopen),
+            6 => prop::collection::vec(change(), 0..6).prop_map(TestAction::Write),
+            1 => Just(TestAction::WriteAll),
+            2 => Just(TestAction::Pin),
+            2 => Just(TestAction::ReadPinned),
+            3 => (0..2usize, key(), key()).prop_map(|(f, a, b)| TestAction::Read(f, a, b)),
+            1 => Just(TestAction::Reopen),
         ]
     }
 
-    fn carry_out(changes: &[Change], store: &StateStore, rows: &mut Rows, index: u64) {
+    fn apply_changes(changes: &[Change], store: &StateStore, rows: &mut Rows, index: u64) {
         let mut batch = store.batch();
         for change in changes.iter().cloned() {
             match change {
@@ -417,7 +433,7 @@ mod tests {
     }
 
     fn found(
-        pinned: &Pinned<'_>,
+        pinned: &RowSnapshot<'_>,
         family: usize,
         from: &[u8],
         to: &[u8],
@@ -430,7 +446,7 @@ mod tests {
         let found = towards(Direction::Forward);
         let mut back = towards(Direction::Reverse);
         back.reverse();
-        assert_eq!(back, found, "backwards they are the same ones");
+        assert_eq!(back, found, "reverse iteration yields the same rows");
         found
     }
 
@@ -444,29 +460,29 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
         #[test]
-        fn what_was_taken_is_read_as_if_it_were_written(acts in prop::collection::vec(act(), 1..40)) {
+        fn buffered_writes_read_like_written_rows(acts in prop::collection::vec(act(), 1..40)) {
             let directory = tempfile::tempdir().unwrap();
             let mut index = 0;
             let mut rows = Rows::default();
             let mut acts = acts.into_iter().peekable();
             while acts.peek().is_some() {
                 let store = StateStore::open(directory.path(), &FAMILIES).unwrap();
-                prop_assert_eq!(store.position().unwrap().index(), index, "it says where it stands");
+                prop_assert_eq!(store.position().unwrap().index(), index, "the position survives a reopen");
                 let mut pinned = Vec::new();
                 for act in acts.by_ref() {
                     match act {
-                        Act::Take(changes) => {
+                        TestAction::Write(changes) => {
                             index += 1;
-                            carry_out(&changes, &store, &mut rows, index);
+                            apply_changes(&changes, &store, &mut rows, index);
                         }
-                        Act::WriteAll => {
+                        TestAction::WriteAll => {
                             let checkpoint = directory.path().with_extension(index.to_string());
                             store.checkpoint_to(&checkpoint).unwrap();
                             std::fs::remove_dir_all(&checkpoint).unwrap();
                             prop_assert_eq!(store.position().unwrap().index(), index);
                         }
-                        Act::Pin => pinned.push((store.pin(), rows.clone())),
-                        Act::ReadPinned => {
+                        TestAction::Pin => pinned.push((store.pin(), rows.clone())),
+                        TestAction::ReadPinned => {
                             let Some((pinned, rows)) = pinned.pop() else { continue };
                             for (family, name) in FAMILIES.iter().enumerate() {
                                 let all = expected(&rows, family, b"", b"");
@@ -477,13 +493,13 @@ mod tests {
                                 prop_assert_eq!(found(&pinned, family, b"", b""), all);
                             }
                         }
-                        Act::Read(family, from, to) => {
+                        TestAction::Read(family, from, to) => {
                             let value = store.get(FAMILIES[family], &from).unwrap();
                             prop_assert_eq!(value.as_ref(), rows[family].get(&from));
                             let all = expected(&rows, family, &from, &to);
                             prop_assert_eq!(found(&store.pin(), family, &from, &to), all);
                         }
-                        Act::Reopen => break,
+                        TestAction::Reopen => break,
                     }
                 }
             }
@@ -491,16 +507,16 @@ mod tests {
     }
 
     #[test]
-    fn more_than_may_wait_is_waited_for_and_all_of_it_is_there() {
+    fn full_buffer_blocks_caller_without_losing_rows() {
         let directory = tempfile::tempdir().unwrap();
         let store = StateStore::open(directory.path(), &FAMILIES).unwrap();
-        let large = Bytes::from(vec![7; MOST_BYTES / 4]);
+        let large = Bytes::from(vec![7; MAX_BUFFERED_BYTES / 4]);
         for index in 1..=40u64 {
             let mut batch = store.batch();
             batch.put(FAMILIES[0], index.to_be_bytes().into(), large.clone());
             batch.write(&position(index)).unwrap();
             let queue = store.rows().shared.lock();
-            assert!(queue.open.bytes + queue.sealed_bytes <= MOST_BYTES);
+            assert!(queue.open.bytes + queue.sealed_bytes <= MAX_BUFFERED_BYTES);
         }
         assert_eq!(found(&store.pin(), 0, b"", b"").len(), 40);
         drop(store);
@@ -510,7 +526,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_database_refuses_is_told_to_whoever_comes_next() {
+    fn write_failure_is_returned_to_later_callers() {
         let directory = tempfile::tempdir().unwrap();
         let store = StateStore::open(directory.path(), &FAMILIES).unwrap();
         let mut queue = store.rows().shared.lock();

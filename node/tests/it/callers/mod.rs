@@ -1,4 +1,4 @@
-//! Callers of every kind, each by every way in.
+//! Test callers that cover each role with each authentication method.
 
 use std::{fs, net::IpAddr, path::Path, sync::LazyLock};
 
@@ -23,32 +23,33 @@ use crate::cluster::config;
 /// Retries of a call after a transport error.
 const MAX_RECONNECTS: usize = 3;
 
-/// Somebody who calls.
-pub(crate) struct Way {
+/// A caller with its grants and credentials.
+pub(crate) struct Caller {
     pub(crate) name: String,
     pub(crate) grants: Vec<Grant>,
     pub(crate) is_member: bool,
-    shows: Shows,
+    credentials: Credentials,
     channel: Option<Channel>,
     authorization: Option<String>,
 }
 
-enum Shows {
-    /// It is of the member's own user.
-    Nothing,
+enum Credentials {
+    /// No credentials. The caller runs as the same OS user as the member.
+    SameUser,
     Token,
     Certificate(ClientTlsConfig),
-    /// A token, over TLS.
-    TokenToo(ClientTlsConfig),
+    /// A token sent over TLS.
+    TokenOverTls(ClientTlsConfig),
 }
 
-/// What came of a call.
+/// Result of a call, without the response body.
 #[derive(Debug)]
-pub(crate) struct Answer(Result<(), Status>);
+pub(crate) struct CallResult(Result<(), Status>);
 
-impl Answer {
-    /// For who asked, and not for what was asked.
-    pub(crate) fn is_refused(&self) -> bool {
+impl CallResult {
+    /// Returns whether the call failed authentication or authorization, as opposed to request
+    /// validation.
+    pub(crate) fn is_denied(&self) -> bool {
         let Err(status) = &self.0 else { return false };
         let detail = ErrorDetail::decode(status.details()).unwrap_or_default();
         match detail.reason.as_str() {
@@ -59,11 +60,12 @@ impl Answer {
     }
 }
 
-/// Roles of every kind: in the namespace that is asked for, in another one, and in all.
+/// Returns grants for every role in the requested namespace, in another namespace, and
+/// cluster-wide.
 fn roles() -> Vec<Vec<Grant>> {
-    let places = [Some("default"), Some("elsewhere"), None];
+    let namespaces = [Some("default"), Some("elsewhere"), None];
     let all = Role::ALL.into_iter().flat_map(|role| {
-        places.map(|namespace| {
+        namespaces.map(|namespace| {
             vec![Grant {
                 role,
                 namespace: namespace.map(Into::into),
@@ -78,55 +80,55 @@ fn roles() -> Vec<Vec<Grant>> {
         role: Role::Operator,
         namespace: Some("elsewhere".into()),
     };
-    // Operator here, and only viewer there.
+    // Operator in another namespace, but only viewer in the requested namespace.
     all.chain([vec![operator, viewer("default")]]).collect()
 }
 
-/// Members to start one after the other, and who calls each.
-pub(crate) fn ways(directory: &Path) -> Vec<(Config, Vec<Way>)> {
-    let everybody = || {
+/// Returns the member configurations to test in sequence, each with its callers.
+pub(crate) fn test_cases(directory: &Path) -> Vec<(Config, Vec<Caller>)> {
+    let cluster_admin = || {
         vec![Grant {
             role: Role::Admin,
             namespace: None,
         }]
     };
-    let way = |shows, grants: Vec<Grant>, is_member, how: &str| {
+    let caller = |credentials, grants: Vec<Grant>, is_member, method: &str| {
         let roles: Vec<_> = grants.iter().map(ToString::to_string).collect();
-        Way {
-            name: format!("{} by {how}", roles.join(", ")),
+        Caller {
+            name: format!("{} by {method}", roles.join(", ")),
             grants,
             is_member,
-            shows,
+            credentials,
             channel: None,
             authorization: None,
         }
     };
-    let mut plain = vec![way(
-        Shows::Nothing,
-        everybody(),
+    let mut plain = vec![caller(
+        Credentials::SameUser,
+        cluster_admin(),
         true,
-        "being the same user",
+        "same OS user",
     )];
     plain.extend(
         roles()
             .into_iter()
-            .map(|grants| way(Shows::Token, grants, false, "token")),
+            .map(|grants| caller(Credentials::Token, grants, false, "token")),
     );
 
-    let files = Files::new(directory);
+    let files = TestCa::new(directory);
     let member = files.issue("member", &["anneal:member"], true);
     let mut secure = vec![
-        way(
-            Shows::Certificate(files.client(&member)),
-            everybody(),
+        caller(
+            Credentials::Certificate(files.client(&member)),
+            cluster_admin(),
             true,
             "a member's certificate",
         ),
-        way(
-            Shows::Nothing,
-            everybody(),
+        caller(
+            Credentials::SameUser,
+            cluster_admin(),
             true,
-            "being the same user, over TLS",
+            "same OS user over TLS",
         ),
     ];
     for (n, grants) in roles().into_iter().enumerate() {
@@ -135,28 +137,28 @@ pub(crate) fn ways(directory: &Path) -> Vec<(Config, Vec<Way>)> {
             .map(|grant| format!("anneal:{grant}"))
             .collect();
         let uris: Vec<&str> = uris.iter().map(String::as_str).collect();
-        let shown = files.issue(&format!("client-{n}"), &uris, false);
-        let certificate = Shows::Certificate(files.client(&shown));
-        secure.push(way(certificate, grants.clone(), false, "certificate"));
-        secure.push(way(
-            Shows::TokenToo(files.anonymous()),
+        let issued = files.issue(&format!("client-{n}"), &uris, false);
+        let certificate = Credentials::Certificate(files.client(&issued));
+        secure.push(caller(certificate, grants.clone(), false, "certificate"));
+        secure.push(caller(
+            Credentials::TokenOverTls(files.anonymous()),
             grants,
             false,
             "token over TLS",
         ));
     }
-    let strange = Files::new(&directory.join("strange"));
-    let shown = strange.issue("stranger", &["anneal:admin"], true);
-    let stranger = files.client(&shown);
-    secure.push(way(
-        Shows::Certificate(stranger),
+    let other_ca = TestCa::new(&directory.join("strange"));
+    let issued = other_ca.issue("stranger", &["anneal:admin"], true);
+    let stranger = files.client(&issued);
+    secure.push(caller(
+        Credentials::Certificate(stranger),
         Vec::new(),
         false,
-        "another authority's certificate",
+        "a certificate from another CA",
     ));
-    let nobody = files.issue("nobody", &[], true);
-    secure.push(way(
-        Shows::Certificate(files.client(&nobody)),
+    let without_roles = files.issue("nobody", &[], true);
+    secure.push(caller(
+        Credentials::Certificate(files.client(&without_roles)),
         Vec::new(),
         false,
         "a certificate without roles",
@@ -170,13 +172,13 @@ pub(crate) fn ways(directory: &Path) -> Vec<(Config, Vec<Way>)> {
     ]
 }
 
-/// An authority, and what it signs.
-struct Files {
+/// A test CA that writes the certificates it issues to a directory.
+struct TestCa {
     directory: std::path::PathBuf,
     issuer: CertifiedIssuer<'static, KeyPair>,
 }
 
-impl Files {
+impl TestCa {
     fn new(directory: &Path) -> Self {
         let mut params = CertificateParams::new(Vec::<String>::new()).unwrap();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -203,8 +205,8 @@ impl Files {
                 .push(ExtendedKeyUsagePurpose::ServerAuth);
         }
         let certificate = params.signed_by(&key, &self.issuer).unwrap();
-        let write = |end: &str, text: String| {
-            let path = self.directory.join(format!("{name}.{end}"));
+        let write = |extension: &str, text: String| {
+            let path = self.directory.join(format!("{name}.{extension}"));
             fs::write(&path, text).unwrap();
             path
         };
@@ -226,31 +228,34 @@ impl Files {
     }
 }
 
-impl Way {
-    /// Gets what it shows, and connects.
-    pub(crate) async fn open(mut self, member: &Member) -> Self {
+impl Caller {
+    /// Creates the caller's token, if needed, and connects to `member`.
+    pub(crate) async fn connect(mut self, member: &Member) -> Self {
         let address = member.address();
-        if let Shows::Token | Shows::TokenToo(_) = &self.shows {
-            let token = NewToken::draw();
+        if let Credentials::Token | Credentials::TokenOverTls(_) = &self.credentials {
+            let token = NewToken::generate();
             let grant = |grant: &Grant| v1::Grant {
-                role: grant.role.word().to_owned(),
+                role: grant.role.as_str().to_owned(),
                 namespace: grant.namespace.as_ref().map(ToString::to_string),
             };
             let grants = self.grants.iter().map(grant).collect();
-            // As the member's own user: over TLS with its authority alone.
+            // Create the token as the member's OS user. Over TLS, this needs only the CA
+            // certificate.
             let mut builder = Client::builder(address).unwrap();
-            if let Shows::TokenToo(tls) = &self.shows {
+            if let Credentials::TokenOverTls(tls) = &self.credentials {
                 builder = builder.tls(tls.clone());
             }
             let own = builder.build().unwrap();
             let request = RequestId::fresh();
-            let made = own.create_token(&request, &token, &self.name, grants, None);
-            made.await.unwrap();
+            let created = own.create_token(&request, &token, &self.name, grants, None);
+            created.await.unwrap();
             self.authorization = Some(format!("Bearer {}", token.text()));
         }
-        let tls = match (&self.shows, &member.context().config.tls) {
-            (Shows::Certificate(tls) | Shows::TokenToo(tls), _) => Some(tls.clone()),
-            (Shows::Nothing, Some(files)) => {
+        let tls = match (&self.credentials, &member.context().config.tls) {
+            (Credentials::Certificate(tls) | Credentials::TokenOverTls(tls), _) => {
+                Some(tls.clone())
+            }
+            (Credentials::SameUser, Some(files)) => {
                 let ca = Certificate::from_pem(fs::read(&files.ca).unwrap());
                 Some(ClientTlsConfig::new().ca_certificate(ca))
             }
@@ -265,21 +270,21 @@ impl Way {
         self
     }
 
-    /// Makes a call with a request in which everything that there may be is there, and empty.
+    /// Sends a request in which every nested message is present but empty.
     ///
-    /// The member periodically closes the connections of untrusted callers. A call that is in flight
-    /// at that moment gets no response, and is sent again.
-    pub(crate) async fn call(&self, service: &str, method: &str) -> Answer {
+    /// The member periodically closes the connections of untrusted callers. A call that is in
+    /// flight at that moment gets no response, and is sent again.
+    pub(crate) async fn call(&self, service: &str, method: &str) -> CallResult {
         for _ in 0..MAX_RECONNECTS {
             match self.call_once(service, method).await {
-                Answer(Err(status)) if std::error::Error::source(&status).is_some() => {}
-                answer => return answer,
+                CallResult(Err(status)) if std::error::Error::source(&status).is_some() => {}
+                result => return result,
             }
         }
         self.call_once(service, method).await
     }
 
-    async fn call_once(&self, service: &str, method: &str) -> Answer {
+    async fn call_once(&self, service: &str, method: &str) -> CallResult {
         let mut client = tonic::client::Grpc::new(self.channel.clone().unwrap());
         client.ready().await.unwrap();
         let request = tokio_stream::once(empty_request(service, method));
@@ -289,7 +294,7 @@ impl Way {
             metadata.insert("authorization", authorization.parse().unwrap());
         }
         let path = format!("/{service}/{method}").parse().unwrap();
-        Answer(client.streaming(request, path, Bytes).await.map(drop))
+        CallResult(client.streaming(request, path, RawCodec).await.map(drop))
     }
 }
 
@@ -300,10 +305,10 @@ fn empty_request(service: &str, method: &str) -> Vec<u8> {
         return Vec::new();
     };
     let method = service.methods().find(|it| it.name() == method).unwrap();
-    whole(&method.input()).encode_to_vec()
+    with_empty_submessages(&method.input()).encode_to_vec()
 }
 
-fn whole(descriptor: &MessageDescriptor) -> DynamicMessage {
+fn with_empty_submessages(descriptor: &MessageDescriptor) -> DynamicMessage {
     let mut message = DynamicMessage::new(descriptor.clone());
     for field in descriptor.fields() {
         let chosen = |oneof: prost_reflect::OneofDescriptor| {
@@ -313,17 +318,17 @@ fn whole(descriptor: &MessageDescriptor) -> DynamicMessage {
             && !field.is_list()
             && !field.containing_oneof().is_some_and(chosen)
         {
-            message.set_field(&field, Value::Message(whole(&inner)));
+            message.set_field(&field, Value::Message(with_empty_submessages(&inner)));
         }
     }
     message
 }
 
-/// Messages as they are.
+/// A codec that passes messages through as raw bytes.
 #[derive(Clone, Copy, Default)]
-struct Bytes;
+struct RawCodec;
 
-impl Codec for Bytes {
+impl Codec for RawCodec {
     type Encode = Vec<u8>;
     type Decode = Vec<u8>;
     type Encoder = Self;
@@ -338,7 +343,7 @@ impl Codec for Bytes {
     }
 }
 
-impl Encoder for Bytes {
+impl Encoder for RawCodec {
     type Item = Vec<u8>;
     type Error = Status;
 
@@ -348,7 +353,7 @@ impl Encoder for Bytes {
     }
 }
 
-impl Decoder for Bytes {
+impl Decoder for RawCodec {
     type Item = Vec<u8>;
     type Error = Status;
 

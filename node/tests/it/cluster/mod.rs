@@ -1,4 +1,4 @@
-//! Members in this process, on loopback, with short times.
+//! Helpers for running in-process members on loopback with short timeouts.
 
 use std::{io::ErrorKind, path::Path, time::Duration};
 
@@ -14,9 +14,9 @@ use anneal_statemachine::{
     id::RequestId,
     outcome::Outcome,
 };
-use anneal_test_support::{PATIENCE, eventually_async, free_address};
+use anneal_test_support::{TEST_TIMEOUT, eventually_async, free_address};
 
-/// A member of this directory, on any free port, with short times.
+/// Returns a member configuration for `directory` with a free port and short timeouts.
 pub(crate) fn config(directory: &Path, join: &[&str]) -> Config {
     let mut config = Config::new(directory);
     config.listen = Some(free_address());
@@ -29,7 +29,7 @@ pub(crate) fn config(directory: &Path, join: &[&str]) -> Config {
     config
 }
 
-/// Limits at which a checkpoint is made, and the log purged, after a few entries.
+/// Returns log limits that trigger a checkpoint and a purge after a few entries.
 pub(crate) fn small_log() -> LogLimits {
     LogLimits {
         checkpoint_bytes: u64::MAX,
@@ -78,28 +78,28 @@ fn is_in_use(error: &MemberError) -> bool {
 pub(crate) async fn until_leading(replica: &Replica) {
     let mut view = replica.leadership();
     let leading = view.wait_for(|view| matches!(view, LeadershipView::Leading(_)));
-    tokio::time::timeout(PATIENCE, leading)
+    tokio::time::timeout(TEST_TIMEOUT, leading)
         .await
-        .expect("in time")
-        .expect("Raft runs");
+        .expect("the member should become leader before the timeout")
+        .expect("Raft should be running");
 }
 
-/// Members from this id on are not there: only commands speak of their engines.
-pub(crate) const FAKE: u64 = 1000;
+/// First fake member id. Fake members do not run, and appear only in engine commands.
+pub(crate) const FIRST_FAKE_MEMBER: u64 = 1000;
 
-/// Long enough that a thousand commands are more than a small disk holds.
+/// Host name length, chosen so that a thousand commands overflow a small disk.
 const HOST_BYTES: usize = 2000;
 
-/// A command that leaves a row: the engine of a member that is not there registers.
+/// Returns a command that writes a row by registering the engine of a fake member.
 pub(crate) fn register(member: u64, address: &str) -> CommandKind {
     CommandKind::RegisterEngine(RegisterEngine {
-        member: FAKE + member,
+        member: FIRST_FAKE_MEMBER + member,
         host: "h".repeat(HOST_BYTES).into(),
         address: address.into(),
         capacity: 1,
         offers: Vec::new(),
         labels: Vec::new(),
-        follows: None,
+        previous_incarnation: None,
     })
 }
 
@@ -109,9 +109,10 @@ pub(crate) fn allocate() -> CommandKind {
     }
 }
 
-/// Proposes through whichever member leads, for as long as that is sure not to do it twice.
+/// Proposes a command on the current leader. Retries only after errors that guarantee that the
+/// command was not applied.
 pub(crate) async fn propose(members: &[&Member], kind: CommandKind) -> Outcome {
-    eventually_async("a proposal is taken", async || {
+    eventually_async("the proposal is accepted", async || {
         for member in members {
             match member.replica().propose(kind.clone()).await {
                 Ok(outcome) => return Some(outcome),
@@ -124,9 +125,9 @@ pub(crate) async fn propose(members: &[&Member], kind: CommandKind) -> Outcome {
     .await
 }
 
-/// Waits until a member sees this many voters.
+/// Waits until `replica` sees exactly `voters` voters.
 pub(crate) async fn until_voters(replica: &Replica, voters: usize) {
-    eventually_async("everybody votes", async || {
+    eventually_async("the expected number of voters is reached", async || {
         let members = replica.members().await;
         let found = members
             .iter()
@@ -137,7 +138,7 @@ pub(crate) async fn until_voters(replica: &Replica, voters: usize) {
     .await;
 }
 
-/// Whether a replica has the row that [`register`] leaves.
+/// Returns whether `replica` has the row written by [`register`].
 pub(crate) fn registered(replica: &Replica, member: u64) -> bool {
-    replica.read(|state| state.engine(FAKE + member).is_some())
+    replica.read(|state| state.engine(FIRST_FAKE_MEMBER + member).is_some())
 }

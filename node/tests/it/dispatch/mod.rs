@@ -1,27 +1,27 @@
-//! The product's own dispatcher leads random histories of the product's own state machine: engines lost, leaders changed,
-//! reports slow, late and doubled, little capacity, few calls at a time. What it proposes must be admissible unless a
-//! race explains it, engines must never have more than they can carry, and everything must converge.
+//! Runs the real dispatcher and state machine through random histories with lost engines, leader
+//! changes, slow, late and duplicate reports, and tight capacity and concurrency limits.
 //!
-//! The world, the engines, the people and the laws are those of `tests/simulation/`; see there for the
-//! environment. A crowd of stacks of very different sizes, for fairness, is in `dispatch/crowd.rs`.
+//! Every proposal must be accepted unless a race explains the rejection, no engine may exceed its
+//! capacity, and all stacks must converge.
+//!
+//! The world, engines, users and invariants come from `tests/simulation/`, which also documents the
+//! environment variables. Fairness between large and small stacks is tested in
+//! `dispatch/fairness.rs`.
 
-#![allow(
-    unreachable_pub,
-    reason = "a test is a crate of its own that nobody reaches into"
-)]
+#![allow(unreachable_pub, reason = "test crates have no external users")]
 
-mod crowd;
-mod mind;
+mod fairness;
+mod leader;
 mod types;
 
-use anneal_simulation::{config::Config, dice::Dice, harness, leads::Leads};
-use mind::Mind;
+use anneal_simulation::{config::Config, dispatcher::SimDispatcher, harness, rng::SimRng};
+use leader::RealDispatcher;
 
-/// Histories of an ordinary test run: some seconds.
-const ORDINARY_SEEDS: u64 = 300;
+/// Default number of histories, which takes a few seconds.
+const DEFAULT_SEEDS: u64 = 300;
 
-/// What must have happened at least once in so many.
-const DEMANDED: &[&str] = &[
+/// Situations that must occur at least once in `DEFAULT_SEEDS` histories.
+const REQUIRED_COVERAGE: &[&str] = &[
     "a decision is overtaken",
     "another leader takes over",
     "an engine is expired",
@@ -33,36 +33,44 @@ const DEMANDED: &[&str] = &[
     "the leader waits for its time",
 ];
 
-/// The simulation's shape, with engines that soon have enough to do.
-fn shape(seed: u64) -> Config {
-    let mut config = Config::draw(seed);
-    let mut dice = Dice::new(seed ^ 0xd15b);
-    config.capacity = dice.within(1, 4) as u32;
+/// Draws a simulation configuration with low engine capacity, so that engines saturate quickly.
+fn draw_config(seed: u64) -> Config {
+    let mut config = Config::from_seed(seed);
+    let mut dice = SimRng::new(seed ^ 0xd15b);
+    config.capacity = dice.between(1, 4) as u32;
     if dice.percent(40) {
-        config.most_resources = dice.within(6, 12);
+        config.max_stack_size = dice.between(6, 12);
     }
     config
 }
 
-fn product(config: &Config) -> Option<Box<dyn Leads>> {
-    Some(Box::new(Mind::new(config)))
+fn real_dispatcher(config: &Config) -> Option<Box<dyn SimDispatcher>> {
+    Some(Box::new(RealDispatcher::new(config)))
 }
 
 #[test]
-fn random_histories_under_the_products_own_dispatcher_keep_every_law() {
-    let (coverage, count) = harness::examine_many(ORDINARY_SEEDS, shape, product);
-    if count >= ORDINARY_SEEDS {
-        let missing = coverage.missing(DEMANDED);
-        assert_eq!(missing, Vec::<&str>::new(), "never happened");
+fn random_histories_under_the_products_own_dispatcher_keep_invariants() {
+    let (coverage, count) = harness::check_seeds(DEFAULT_SEEDS, draw_config, real_dispatcher);
+    if count >= DEFAULT_SEEDS {
+        let missing = coverage.missing(REQUIRED_COVERAGE);
+        assert_eq!(
+            missing,
+            Vec::<&str>::new(),
+            "situations that never occurred"
+        );
     }
 }
 
 #[test]
-fn the_products_own_dispatcher_sends_looks_to_the_host_that_knows() {
-    let draw = |seed| shape(seed).with_calls_that_outlive_engines(seed);
-    let (coverage, count) = harness::examine_many(ORDINARY_SEEDS / 2, draw, product);
-    if count >= ORDINARY_SEEDS / 2 {
+fn dispatcher_sends_probes_to_the_host_of_the_lost_call() {
+    let draw = |seed| draw_config(seed).with_calls_that_outlive_engines(seed);
+    let (coverage, count) = harness::check_seeds(DEFAULT_SEEDS / 2, draw, real_dispatcher);
+    if count >= DEFAULT_SEEDS / 2 {
         let missing = coverage.missing(&["a lost call is waited for"]);
-        assert_eq!(missing, Vec::<&str>::new(), "never happened");
+        assert_eq!(
+            missing,
+            Vec::<&str>::new(),
+            "situations that never occurred"
+        );
     }
 }

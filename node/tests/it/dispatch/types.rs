@@ -1,5 +1,5 @@
-//! Types of the simulation as a registry of providers declares them. Nobody calls these providers: the simulation's
-//! world is what carries actions out.
+//! A provider registry that declares the simulation's resource types. The providers are never
+//! called, because the simulated world executes the actions.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use anneal_provider::{
 };
 use async_trait::async_trait;
 
-/// How long a call may take: short, so that a history's end is not spent waiting for what may land late.
+/// Call timeout. Kept short so that a history does not end with a long wait for late effects.
 const CALL_TIME: Duration = Duration::from_secs(2);
 
 struct Declared(Vec<TypeSchema>);
@@ -22,15 +22,15 @@ impl Provider for Declared {
     }
 
     async fn plan(&self, _: PlanRequest<'_>) -> Result<Plan, Failure> {
-        unreachable!("the world of the simulation is asked")
+        unreachable!("the simulated world handles provider calls")
     }
 
     async fn apply(&self, _: &CallContext, _: ApplyRequest<'_>) -> Result<Applied, Failure> {
-        unreachable!("the world of the simulation is asked")
+        unreachable!("the simulated world handles provider calls")
     }
 
     async fn read(&self, _: &CallContext, _: ReadRequest<'_>) -> Result<Observed, Failure> {
-        unreachable!("the world of the simulation is asked")
+        unreachable!("the simulated world handles provider calls")
     }
 
     async fn look_up(
@@ -38,22 +38,21 @@ impl Provider for Declared {
         _: &CallContext,
         _: LookUpRequest<'_>,
     ) -> Result<Option<String>, Failure> {
-        unreachable!("the world of the simulation is asked")
+        unreachable!("the simulated world handles provider calls")
     }
 }
 
-/// A type as far as the dispatcher cares.
+/// The properties of a resource type that matter to the dispatcher.
 #[derive(Clone, Debug)]
 pub struct Kind {
-    /// Its name.
     pub name: String,
-    /// It has no outside.
+    /// Whether the type is inline, with no external object.
     pub derived: bool,
-    /// What its world bears.
+    /// Rate and concurrency limits.
     pub limits: Limits,
 }
 
-/// A registry of these types.
+/// Builds a registry that declares `kinds`.
 pub fn registry(kinds: &[Kind]) -> Registry {
     let schema = |kind: &Kind| {
         let mut schema = TypeSchema::new(&kind.name, "");
@@ -65,6 +64,6 @@ pub fn registry(kinds: &[Kind]) -> Registry {
     let mut registry = Registry::empty();
     registry
         .add(Arc::new(Declared(kinds.iter().map(schema).collect())))
-        .expect("types have different names");
+        .expect("type names should be unique");
     registry
 }

@@ -1,27 +1,29 @@
-//! Stacks and a small world of their own, for the tests of engines.
+//! A fake provider and stack helpers for the engine tests.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use anneal_node::submit::{Asked, Claim, Compiler, Received, Refused, Submitter, Text};
+use anneal_node::submit::{
+    ChangeContext, Claim, Compiler, ReceivedSubmission, SubmitError, SubmittedFile, Submitter,
+};
 use anneal_node::{Config, Member};
 use anneal_proto::v1;
 use anneal_provider::{
     Applied, ApplyRequest, AttributeSchema, CallContext, Failure, ImportRequest, Kind,
-    LookUpRequest, Made, Observed, Plan, PlanRequest, PlannedAction, PropertySchema, Provider,
-    ReadRequest, Registry, TypeSchema, Values,
+    LookUpRequest, ObjectState, Observed, Plan, PlanRequest, PlannedAction, PropertySchema,
+    Provider, ReadRequest, Registry, TypeSchema, Values,
 };
 use anneal_statemachine::command::Change;
 use anneal_statemachine::id::{RequestId, StackId};
 use anneal_statemachine::view::Status;
-use anneal_test_support::{PATIENCE, eventually_async};
+use anneal_test_support::{TEST_TIMEOUT, eventually_async};
 use async_trait::async_trait;
 
 use crate::cluster::{config, until_leading};
 
-/// Short leases, so that an expiry is seen within a test.
-pub(crate) fn quick(directory: &Path, join: &[&str], host: &str) -> Config {
+/// Returns a configuration with short leases, so that a lease can expire within a test.
+pub(crate) fn short_lease_config(directory: &Path, join: &[&str], host: &str) -> Config {
     let mut config = config(directory, join);
     config.host_id = Some(host.into());
     config.capacity = 64;
@@ -31,83 +33,82 @@ pub(crate) fn quick(directory: &Path, join: &[&str], host: &str) -> Config {
     config
 }
 
-/// A value that no thing can be updated to.
+/// Updates to this value always fail.
 pub(crate) const IMPOSSIBLE: &str = "impossible";
 
-/// A value that only a new thing can have, although its plan does not say so.
+/// Updates to this value require a replacement, which the plan does not predict.
 pub(crate) const NEEDS_REPLACEMENT: &str = "needs-replacement";
 
-/// So many things of the type `Test::Listed` are read at a time, or none.
+/// Reads of `Test::Listed` objects block until this many are in progress.
 pub(crate) const LISTED: usize = 300;
 
-/// A type whose things carry no mark.
+/// A resource type whose objects have no ownership tag.
 pub(crate) const TIE: &str = "Test::Tie";
 
-/// One thing of the little world.
+/// An object in the fake cloud.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Thing {
+pub(crate) struct FakeObject {
     pub(crate) value: String,
-    pub(crate) times_made: u32,
+    pub(crate) writes: u32,
 }
 
-/// A world of things that every engine can reach, by the id of the instance that they carry.
-pub(crate) struct World {
-    pub(crate) things: Mutex<BTreeMap<String, Thing>>,
-    /// Resources whose next create has its effect and never answers.
-    pub(crate) stuck: Mutex<Vec<String>>,
-    /// Resources whose next create does nothing and never answers.
-    pub(crate) idle: Mutex<Vec<String>>,
-    /// Every call that had an effect: action and resource.
+/// A fake cloud shared by all engines. Objects are keyed by instance id.
+pub(crate) struct FakeCloud {
+    pub(crate) objects: Mutex<BTreeMap<String, FakeObject>>,
+    /// Resources whose next create takes effect and then hangs.
+    pub(crate) hang_after_effect: Mutex<Vec<String>>,
+    /// Resources whose next create hangs without taking effect.
+    pub(crate) hang_before_effect: Mutex<Vec<String>>,
+    /// Action and resource name of each mutating call.
     pub(crate) effects: Mutex<Vec<(&'static str, String)>>,
-    /// Every look at something Unknown.
-    pub(crate) looks: Mutex<Vec<String>>,
-    /// Resources whose next create panics before anything is done.
+    /// Names of the resources that were probed after a lost call.
+    pub(crate) probes: Mutex<Vec<String>>,
+    /// Resources whose next create panics before taking effect.
     pub(crate) panics: Mutex<Vec<String>>,
-    /// Resources whose next call answers only once [`World::release`] is called.
+    /// Resources whose next call blocks until [`FakeCloud::release`] is called.
     pub(crate) held: Mutex<Vec<String>>,
     released: tokio::sync::Semaphore,
-    /// Lets reads of listed things answer when there are enough.
+    /// Blocks reads of `Test::Listed` objects until `LISTED` reads are waiting.
     listing: tokio::sync::Barrier,
-    /// Every call on something rented: what it was, and the configuration that it was given.
-    pub(crate) rented_with: Mutex<Vec<(&'static str, serde_json::Value)>>,
-    /// Observations so far, of anything.
+    /// Operation and provider configuration of each call on a `Test::Rented` resource.
+    pub(crate) configured_calls: Mutex<Vec<(&'static str, serde_json::Value)>>,
+    /// Total number of reads.
     pub(crate) reads: std::sync::atomic::AtomicUsize,
 }
 
-impl World {
-    /// A world with nothing in it.
+impl FakeCloud {
     pub(crate) fn new() -> Self {
         Self {
-            things: Mutex::default(),
-            stuck: Mutex::default(),
-            idle: Mutex::default(),
+            objects: Mutex::default(),
+            hang_after_effect: Mutex::default(),
+            hang_before_effect: Mutex::default(),
             effects: Mutex::default(),
-            looks: Mutex::default(),
+            probes: Mutex::default(),
             panics: Mutex::default(),
             held: Mutex::default(),
-            rented_with: Mutex::default(),
+            configured_calls: Mutex::default(),
             released: tokio::sync::Semaphore::new(0),
             listing: tokio::sync::Barrier::new(LISTED),
             reads: Default::default(),
         }
     }
 
-    /// Somebody else makes a thing, known as `thing-KEY`.
-    pub(crate) fn place(&self, key: &str, value: &str) {
-        let thing = Thing {
+    /// Creates an unmanaged object with the physical id `thing-KEY`.
+    pub(crate) fn insert_unmanaged(&self, key: &str, value: &str) {
+        let object = FakeObject {
             value: value.to_owned(),
-            times_made: 0,
+            writes: 0,
         };
-        self.things.lock().unwrap().insert(key.to_owned(), thing);
+        self.objects.lock().unwrap().insert(key.to_owned(), object);
     }
 
-    /// What a thing is, if it is there.
+    /// Returns the value of an object, if the object exists.
     pub(crate) fn value_of(&self, key: &str) -> Option<String> {
-        let things = self.things.lock().unwrap();
-        things.get(key).map(|thing| thing.value.clone())
+        let objects = self.objects.lock().unwrap();
+        objects.get(key).map(|object| object.value.clone())
     }
 
-    /// Lets one held create answer.
+    /// Unblocks a single held call.
     pub(crate) fn release(&self) {
         self.released.add_permits(1);
     }
@@ -116,11 +117,10 @@ impl World {
         if take(&self.held, &ctx.resource) {
             ctx.report_waiting(true);
             let permit = self.released.acquire().await;
-            permit.expect("it is never closed").forget();
+            permit.expect("the semaphore is never closed").forget();
         }
     }
 
-    /// How many observations there were.
     pub(crate) fn reads(&self) -> usize {
         self.reads.load(std::sync::atomic::Ordering::Acquire)
     }
@@ -132,26 +132,26 @@ impl World {
     }
 }
 
-/// The way into a [`World`].
-pub(crate) struct Worldly {
-    pub(crate) world: Arc<World>,
+/// The provider for a [`FakeCloud`].
+pub(crate) struct FakeCloudProvider {
+    pub(crate) world: Arc<FakeCloud>,
     schemas: Vec<TypeSchema>,
 }
 
-impl Worldly {
-    fn new(world: Arc<World>) -> Self {
-        let mut schema = TypeSchema::new("Test::Thing", "A thing of the test's world.");
-        let value = PropertySchema::new("value", &[Kind::String], "What it is.").required();
+impl FakeCloudProvider {
+    fn new(world: Arc<FakeCloud>) -> Self {
+        let mut schema = TypeSchema::new("Test::Thing", "An object in the fake cloud.");
+        let value = PropertySchema::new("value", &[Kind::String], "The value to store.").required();
         schema.properties.push(value);
-        let value = AttributeSchema::new("value", Kind::String, "What it is.");
+        let value = AttributeSchema::new("value", Kind::String, "The stored value.");
         schema.attributes.push(value);
         let mut listed = schema.clone();
         listed.name = "Test::Listed".into();
         listed.limits.reads_at_a_time = Some(1_000);
-        // The same, found only by what it was to be.
+        // Like `Test::Thing`, but a probe needs the desired properties to find the object.
         let mut tie = schema.clone();
         tie.name = TIE.to_owned();
-        // The same, from a provider that is configured.
+        // Like `Test::Thing`, but from a provider that takes a configuration.
         let mut rented = schema.clone();
         rented.name = "Test::Rented".to_owned();
         rented.source = Some("landlord".into());
@@ -162,28 +162,28 @@ impl Worldly {
     }
 }
 
-impl World {
-    fn note_config(&self, what: &'static str, type_name: &str, ctx: &CallContext) {
+impl FakeCloud {
+    fn record_config(&self, operation: &'static str, type_name: &str, ctx: &CallContext) {
         if type_name == "Test::Rented" {
-            let call = (what, serde_json::Value::clone(&ctx.config));
-            self.rented_with.lock().unwrap().push(call);
+            let call = (operation, serde_json::Value::clone(&ctx.config));
+            self.configured_calls.lock().unwrap().push(call);
         }
     }
 }
 
-/// The key of a thing: what its id says, else the instance that it was made for.
+/// Returns the object key from the physical id, falling back to the instance id.
 fn key(ctx: &CallContext, physical_id: Option<&str>) -> String {
     let named = physical_id.and_then(|id| id.strip_prefix("thing-"));
     named.unwrap_or(&ctx.instance_id).to_owned()
 }
 
-fn made(key: &str, value: &str) -> Made {
+fn object_state(key: &str, value: &str) -> ObjectState {
     let mut attributes = Values::new();
     attributes.insert("value".into(), value.into());
-    Made {
+    ObjectState {
         physical_id: format!("thing-{key}"),
         attributes,
-        ..Made::default()
+        ..ObjectState::default()
     }
 }
 
@@ -199,13 +199,13 @@ fn take(list: &Mutex<Vec<String>>, name: &str) -> bool {
 }
 
 #[async_trait]
-impl Provider for Worldly {
+impl Provider for FakeCloudProvider {
     fn schemas(&self) -> &[TypeSchema] {
         &self.schemas
     }
 
-    fn is_same_place(&self, made_under: &serde_json::Value, now: &serde_json::Value) -> bool {
-        made_under["street"] == now["street"]
+    fn is_same_place(&self, original: &serde_json::Value, now: &serde_json::Value) -> bool {
+        original["street"] == now["street"]
     }
 
     async fn plan(&self, _: PlanRequest<'_>) -> Result<Plan, Failure> {
@@ -221,27 +221,28 @@ impl Provider for Worldly {
         request: ApplyRequest<'_>,
     ) -> Result<Applied, Failure> {
         let name = ctx.resource.to_string();
-        assert!(!take(&self.world.panics, &name), "told to panic");
-        if take(&self.world.idle, &name) {
+        assert!(!take(&self.world.panics, &name), "injected panic");
+        if take(&self.world.hang_before_effect, &name) {
             std::future::pending::<()>().await;
         }
-        let note = |action| {
+        let record = |action| {
             self.world
                 .effects
                 .lock()
                 .unwrap()
                 .push((action, name.clone()));
         };
-        let what = match request {
+        let operation = match request {
             ApplyRequest::Create { .. } => "create",
             ApplyRequest::Update { .. } => "update",
             ApplyRequest::Delete { .. } => "delete",
         };
-        self.world.note_config(what, request.type_name(), ctx);
+        self.world
+            .record_config(operation, request.type_name(), ctx);
         if let ApplyRequest::Update { properties, .. } = request
             && value_of(properties) == IMPOSSIBLE
         {
-            note("refuse");
+            record("refuse");
             self.world.until_released(ctx).await;
             return Err(Failure::refused("the world can't be like that"));
         }
@@ -259,46 +260,46 @@ impl Provider for Worldly {
         };
         let value = match request {
             ApplyRequest::Create { properties, .. } => {
-                note("create");
+                record("create");
                 value_of(properties)
             }
             ApplyRequest::Update { properties, .. } => {
-                note("update");
+                record("update");
                 value_of(properties)
             }
             ApplyRequest::Delete { .. } => {
-                note("delete");
-                let gone = self.world.things.lock().unwrap().remove(&key);
+                record("delete");
+                let gone = self.world.objects.lock().unwrap().remove(&key);
                 return Ok(gone.map_or(Applied::Gone, |_| Applied::Deleted));
             }
         };
         {
-            let mut things = self.world.things.lock().unwrap();
-            let thing = things.entry(key.clone()).or_insert(Thing {
+            let mut objects = self.world.objects.lock().unwrap();
+            let object = objects.entry(key.clone()).or_insert(FakeObject {
                 value: String::new(),
-                times_made: 0,
+                writes: 0,
             });
-            thing.value.clone_from(&value);
-            thing.times_made += 1;
+            object.value.clone_from(&value);
+            object.writes += 1;
         }
-        if take(&self.world.stuck, &name) {
+        if take(&self.world.hang_after_effect, &name) {
             std::future::pending::<()>().await;
         }
         self.world.until_released(ctx).await;
-        Ok(Applied::Done(made(&key, &value)))
+        Ok(Applied::Done(object_state(&key, &value)))
     }
 
     async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
         if request.type_name == "Test::Listed" {
             self.world.listing.wait().await;
         }
-        self.world.note_config("read", request.type_name, ctx);
+        self.world.record_config("read", request.type_name, ctx);
         self.world
             .reads
             .fetch_add(1, std::sync::atomic::Ordering::AcqRel);
         let key = key(ctx, request.prior.physical_id);
-        let things = self.world.things.lock().unwrap();
-        let Some(thing) = things.get(&key) else {
+        let objects = self.world.objects.lock().unwrap();
+        let Some(object) = objects.get(&key) else {
             return Ok(Observed::absent());
         };
         let wanted = match request.aim {
@@ -306,22 +307,29 @@ impl Provider for Worldly {
             None => request.prior.properties,
         };
         let mut differences = Vec::new();
-        if wanted.map(value_of).as_ref() != Some(&thing.value) {
+        if wanted.map(value_of).as_ref() != Some(&object.value) {
             differences.push(anneal_provider::PropertyDifference {
                 path: anneal_provider::PropertyPath::property("value"),
                 desired: wanted.map(value_of).into(),
-                found: thing.value.clone().into(),
+                found: object.value.clone().into(),
             });
         }
-        Ok(Observed::present(made(&key, &thing.value), differences))
+        Ok(Observed::present(
+            object_state(&key, &object.value),
+            differences,
+        ))
     }
 
-    async fn import(&self, ctx: &CallContext, request: ImportRequest<'_>) -> Result<Made, Failure> {
+    async fn import(
+        &self,
+        ctx: &CallContext,
+        request: ImportRequest<'_>,
+    ) -> Result<ObjectState, Failure> {
         let key = key(ctx, Some(request.physical_id));
-        let things = self.world.things.lock().unwrap();
-        let thing = things.get(&key);
-        let thing = thing.ok_or_else(|| Failure::refused("nothing is there"))?;
-        Ok(made(&key, &thing.value))
+        let objects = self.world.objects.lock().unwrap();
+        let object = objects.get(&key);
+        let object = object.ok_or_else(|| Failure::refused("nothing is there"))?;
+        Ok(object_state(&key, &object.value))
     }
 
     async fn look_up(
@@ -333,36 +341,36 @@ impl Provider for Worldly {
             return Err(Failure::cannot_tell("what was it to be?"));
         }
         self.world
-            .looks
+            .probes
             .lock()
             .unwrap()
             .push(ctx.resource.to_string());
-        let things = self.world.things.lock().unwrap();
-        let there = things.contains_key(&ctx.instance_id);
-        Ok(there.then(|| format!("thing-{}", ctx.instance_id)))
+        let objects = self.world.objects.lock().unwrap();
+        let exists = objects.contains_key(&ctx.instance_id);
+        Ok(exists.then(|| format!("thing-{}", ctx.instance_id)))
     }
 }
 
-/// Built-in providers, and the test's world.
-pub(crate) fn registry(world: &Arc<World>) -> Registry {
+/// Returns a registry with the built-in providers and the fake provider.
+pub(crate) fn registry(world: &Arc<FakeCloud>) -> Registry {
     let mut registry = Registry::built_in(&anneal_provider::Companion::this_program());
     registry
-        .add(Arc::new(Worldly::new(Arc::clone(world))))
+        .add(Arc::new(FakeCloudProvider::new(Arc::clone(world))))
         .unwrap();
     registry
 }
 
-pub(crate) async fn start(config: Config, world: &Arc<World>) -> Member {
+pub(crate) async fn start(config: Config, world: &Arc<FakeCloud>) -> Member {
     crate::cluster::start_with(config, registry(world)).await
 }
 
-pub(crate) async fn start_alone(config: Config, world: &Arc<World>) -> Member {
+pub(crate) async fn start_alone(config: Config, world: &Arc<FakeCloud>) -> Member {
     let member = start(config, world).await;
     until_leading(member.replica()).await;
     member
 }
 
-/// Submits a template; the member must lead.
+/// Submits a template. `member` must be the leader.
 pub(crate) async fn submit(
     member: &Member,
     verb: v1::Verb,
@@ -378,21 +386,21 @@ pub(crate) async fn submit(
     try_submit(member, name, template, header).await.unwrap()
 }
 
-/// The same with whatever else the header says.
+/// Submits a template with a custom header, and returns the stack id or the rejection.
 pub(crate) async fn try_submit(
     member: &Member,
     name: &str,
     template: &str,
     header: v1::SubmitHeader,
-) -> Result<StackId, Refused> {
-    let received = Received {
+) -> Result<StackId, SubmitError> {
+    let received = ReceivedSubmission {
         header: v1::SubmitHeader {
             request_id: uuid::Uuid::now_v7().to_string(),
             namespace: "default".into(),
             name: name.into(),
             ..header
         },
-        document: Text {
+        document: SubmittedFile {
             name: "template.yaml".into(),
             data: template.to_owned().into(),
         },
@@ -400,10 +408,10 @@ pub(crate) async fn try_submit(
         files: BTreeMap::new(),
         memory: Claim::unbounded(),
         is_export: false,
-        left: Default::default(),
+        exported: Default::default(),
     };
-    let answer = submitter(member).submit(received).await?;
-    Ok(answer.stack)
+    let response = submitter(member).submit(received).await?;
+    Ok(response.stack)
 }
 
 pub(crate) fn submitter(member: &Member) -> Submitter {
@@ -414,20 +422,20 @@ pub(crate) fn submitter(member: &Member) -> Submitter {
     Submitter::new(member.replica().clone(), compiler)
 }
 
-/// Changes a stack without a template.
+/// Applies a change that needs no template, such as a pause or a deletion.
 pub(crate) async fn change(member: &Member, name: &str, change: Change) {
-    let asked = Asked {
+    let request = ChangeContext {
         request: RequestId(*uuid::Uuid::now_v7().as_bytes()),
         namespace: "default".into(),
         name: name.into(),
         base: None,
         by: None,
     };
-    submitter(member).change(&asked, change).await.unwrap();
+    submitter(member).change(&request, change).await.unwrap();
 }
 
-/// Waits until a stack has this status; `None` is gone.
-pub(crate) async fn until(member: &Member, stack: StackId, status: Option<Status>) {
+/// Waits until the stack has `status`, or is deleted if `status` is `None`.
+pub(crate) async fn until_status(member: &Member, stack: StackId, status: Option<Status>) {
     let mut applied = member.replica().applied();
     let reached = async {
         loop {
@@ -442,7 +450,7 @@ pub(crate) async fn until(member: &Member, stack: StackId, status: Option<Status
             }
         }
     };
-    if tokio::time::timeout(PATIENCE, reached).await.is_err() {
+    if tokio::time::timeout(TEST_TIMEOUT, reached).await.is_err() {
         panic!(
             "the stack never became {status:?}: {}",
             explain(member, stack)
@@ -451,10 +459,10 @@ pub(crate) async fn until(member: &Member, stack: StackId, status: Option<Status
 }
 
 pub(crate) async fn until_converged(member: &Member, stack: StackId) {
-    until(member, stack, Some(Status::Converged)).await;
+    until_status(member, stack, Some(Status::Converged)).await;
 }
 
-/// Why a stack is not further than it is.
+/// Describes the state of each resource of `stack`, for failure messages.
 pub(crate) fn explain(member: &Member, stack: StackId) -> String {
     member.replica().read(|machine| {
         let mut lines = Vec::new();
@@ -466,9 +474,9 @@ pub(crate) fn explain(member: &Member, stack: StackId) -> String {
     })
 }
 
-/// The member that leads.
+/// Waits for a leader and returns it.
 pub(crate) async fn leader<'a>(members: &[&'a Member]) -> &'a Member {
-    eventually_async("somebody leads", async || {
+    eventually_async("a leader is elected", async || {
         members
             .iter()
             .find(|member| member.replica().leadership().borrow().leading().is_some())

@@ -19,7 +19,7 @@ async fn renaming_a_group_with_a_deferred_count_keeps_its_members() {
     let stack = Fixture::with(&deferred_group("web")).await;
     let before = stack.instance("g/2/slow").await;
     stack
-        .apply(&stack.whole(&renamed(&deferred_group("web"))))
+        .apply(&stack.submission(&renamed(&deferred_group("web"))))
         .await;
     assert_eq!(stack.instance("h/2/slow").await, before);
 }
@@ -27,7 +27,7 @@ async fn renaming_a_group_with_a_deferred_count_keeps_its_members() {
 #[tokio::test(flavor = "multi_thread")]
 async fn renaming_a_group_while_its_count_is_unknown_is_refused() {
     let stack = Fixture::with(RESOURCE_GROUP).await;
-    let rename = stack.whole(&renamed(&deferred_group("web")));
+    let rename = stack.submission(&renamed(&deferred_group("web")));
     let error = stack.0.client.submit(&rename).await.unwrap_err();
     assert!(
         error.to_string().contains("cannot rename g to h"),
@@ -38,11 +38,11 @@ async fn renaming_a_group_while_its_count_is_unknown_is_refused() {
 #[tokio::test(flavor = "multi_thread")]
 async fn count_that_resolves_to_null_fails_the_group_and_deletes_nothing() {
     let stack = Fixture::with(RESOURCE_GROUP).await;
-    let typo = stack.whole(&deferred_group("typo"));
+    let typo = stack.submission(&deferred_group("typo"));
     stack.0.client.submit(&typo).await.unwrap();
     stack.wait_for(3, "failed").await;
     assert_eq!(stack.members(), "g-0 g-1 g-2");
-    stack.apply(&stack.whole(&deferred_group("web"))).await;
+    stack.apply(&stack.submission(&deferred_group("web"))).await;
     assert_eq!(stack.members(), "g-0 g-1 g-2");
 }
 
@@ -85,7 +85,7 @@ async fn signal_that_would_remove_a_protected_member_is_dropped() {
     stack.wait_for(2, "converged").await;
     stack.signal("more").await;
     stack.wait_for(3, "converged").await;
-    stack.apply(&stack.whole(&scaling_group(2))).await;
+    stack.apply(&stack.submission(&scaling_group(2))).await;
     stack.flush_signals().await;
     stack.wait_for(4, "converged").await;
     assert_eq!(stack.members(), "g-0 g-1 g-2");
@@ -94,7 +94,7 @@ async fn signal_that_would_remove_a_protected_member_is_dropped() {
 #[tokio::test(flavor = "multi_thread")]
 async fn renaming_a_group_does_not_revive_an_ignored_signal() {
     let stack = Fixture::new().await;
-    let mut submission = stack.whole(&scaling_group(1));
+    let mut submission = stack.submission(&scaling_group(1));
     let hooks = "resource_registry: {resources: {g: {'1': {file: {hooks: pre-create}}}}}";
     submission.environments = vec![file("hooks.yaml", hooks)];
     stack.apply(&submission).await;
@@ -108,7 +108,9 @@ async fn renaming_a_group_does_not_revive_an_ignored_signal() {
     stack.signal("less").await;
     client.clear_hook(&id(), &held, "pre-create").await.unwrap();
     stack.wait_for(2, "converged").await;
-    stack.apply(&stack.whole(&renamed(&scaling_group(1)))).await;
+    stack
+        .apply(&stack.submission(&renamed(&scaling_group(1))))
+        .await;
     stack.flush_signals().await;
     stack.wait_for(3, "converged").await;
     assert_eq!(stack.members(), "h-0 h-1");

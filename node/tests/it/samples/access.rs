@@ -1,7 +1,7 @@
-//! Access tokens and revoked certificates, in commands and in rows.
+//! Sample commands and rows for access tokens and revoked certificates.
 
 use anneal_statemachine::{
-    access::{Grant, Revoked, Role, Token},
+    access::{Grant, Revocation, Role, Token},
     command::CommandKind,
     outcome::Rejection,
     row::{RowKey, RowValue},
@@ -26,25 +26,25 @@ fn token() -> Token {
         .into(),
         created_ms: 1_700_000_000_000,
         expires_ms: Some(1_800_000_000_000),
-        by: Some("ann@desk".into()),
+        created_by: Some("ann@desk".into()),
     }
 }
 
-fn lasting_token() -> Token {
+fn non_expiring_token() -> Token {
     Token {
         expires_ms: None,
-        by: None,
+        created_by: None,
         ..token()
     }
 }
 
-fn certificate() -> Revoked {
-    Revoked {
+fn certificate() -> Revocation {
+    Revocation {
         fingerprint: digest(11),
         name: "ben".into(),
         not_after_ms: 1_800_000_000_000,
         revoked_ms: 1_700_000_000_000,
-        by: Some("ann@desk".into()),
+        revoked_by: Some("ann@desk".into()),
     }
 }
 
@@ -53,7 +53,7 @@ pub(crate) fn commands() -> Vec<(&'static str, CommandKind)> {
     let create = |token| CommandKind::CreateToken { request, token };
     vec![
         ("create_token", create(token())),
-        ("create_token_that_lasts", create(lasting_token())),
+        ("create_token_that_lasts", create(non_expiring_token())),
         (
             "revoke_token",
             CommandKind::RevokeToken {
@@ -78,7 +78,7 @@ pub(crate) fn rows() -> Vec<(&'static str, RowKey, RowValue)> {
     };
     vec![
         row("token", token()),
-        row("token_that_lasts", lasting_token()),
+        row("token_that_lasts", non_expiring_token()),
         (
             "revoked_certificate",
             RowKey::RevokedCertificate(digest(11)),

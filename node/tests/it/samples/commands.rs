@@ -1,19 +1,19 @@
-//! Commands: one for every kind, and one for every way that a part of it can be.
+//! Sample commands that cover every command kind and every variant of their fields.
 
 use anneal_statemachine::{
     command::{
         ActionResult, AssignItem, AssignWork, Blob, Change, ChangeStack, Command, CommandKind,
-        CommitStaged, Definition, Difference, Done, ErrorClass, Failure, Hook, Input, Left, Looked,
-        ObserveItem, RegisterEngine, ReportItem, Seen, SetResource, StackAction, StagePart, Stamp,
-        Value, Waits,
+        CommitStaged, Definition, Difference, DriftObservation, ErrorClass, Failure, Hook, Input,
+        ObserveItem, PartialObject, ProbeResult, RegisterEngine, ReportItem, ReportedObject,
+        SetResource, SignalWait, StackAction, StagePart, Stamp, Value,
     },
     id::{InstanceId, ResourceId, Revision, StackId, Token},
 };
 use bytes::Bytes;
 
 use super::{
-    ENGINE, Sample, access, digest, first_settings, imports, operated_options, options, policy,
-    references, request, sample, settings, traits,
+    ENGINE, Sample, access, digest, extended_options, first_release_settings, imports, options,
+    policy, references, request, sample, settings, traits,
 };
 
 pub(crate) fn all() -> Vec<Sample<Command>> {
@@ -46,7 +46,7 @@ fn kinds() -> Vec<(&'static str, CommandKind)> {
                 capacity: 64,
                 offers: vec!["Anneal::File".into(), "OS::Heat::None".into()],
                 labels: vec![("zone".into(), "b".into())],
-                follows: None,
+                previous_incarnation: None,
             }),
         ),
         (
@@ -58,7 +58,7 @@ fn kinds() -> Vec<(&'static str, CommandKind)> {
                 capacity: 64,
                 offers: vec!["Anneal::File".into()],
                 labels: Vec::new(),
-                follows: Some(17),
+                previous_incarnation: Some(17),
             }),
         ),
         ("expire_engine", CommandKind::ExpireEngine(ENGINE)),
@@ -89,7 +89,7 @@ fn kinds() -> Vec<(&'static str, CommandKind)> {
                 stage: request,
                 parts: 3,
                 change: ChangeStack {
-                    by: Some("ann@desk".into()),
+                    author: Some("ann@desk".into()),
                     ..change(Change::Create {
                         difference: renamed(),
                     })
@@ -107,19 +107,19 @@ fn kinds() -> Vec<(&'static str, CommandKind)> {
         (
             "report_left",
             CommandKind::Report {
-                items: vec![half_made()],
+                items: vec![tainted_report()],
             },
         ),
         (
             "report_with_id_scope",
             CommandKind::Report {
-                items: vec![scoped()],
+                items: vec![report_with_id_scope()],
             },
         ),
         (
             "report_remarked",
             CommandKind::Report {
-                items: vec![remarked()],
+                items: vec![report_with_remark()],
             },
         ),
         (
@@ -131,7 +131,7 @@ fn kinds() -> Vec<(&'static str, CommandKind)> {
         (
             "report_waiting",
             CommandKind::Report {
-                items: vec![waiting()],
+                items: vec![waiting_report()],
             },
         ),
         (
@@ -159,7 +159,7 @@ fn kinds() -> Vec<(&'static str, CommandKind)> {
                 paused: true,
             },
         ),
-        ("begin_anew", CommandKind::BeginAnew),
+        ("begin_anew", CommandKind::Rebootstrap),
         (
             "drain_member",
             CommandKind::DrainMember {
@@ -170,10 +170,10 @@ fn kinds() -> Vec<(&'static str, CommandKind)> {
         ),
         (
             "take_note",
-            CommandKind::TakeNote {
+            CommandKind::AuditNote {
                 request,
                 action: "remove".into(),
-                about: "member 2 at 10.0.0.2:7400".into(),
+                target: "member 2 at 10.0.0.2:7400".into(),
             },
         ),
         (
@@ -190,8 +190,8 @@ fn kinds() -> Vec<(&'static str, CommandKind)> {
         ),
         (
             "asked",
-            CommandKind::Asked {
-                by: "ci, from 10.0.0.7".into(),
+            CommandKind::Audited {
+                caller: "ci, from 10.0.0.7".into(),
                 trace: None,
                 kind: Box::new(CommandKind::PauseCluster {
                     request,
@@ -201,10 +201,10 @@ fn kinds() -> Vec<(&'static str, CommandKind)> {
         ),
         (
             "asked_and_traced",
-            CommandKind::Asked {
-                by: "ci, from 10.0.0.7".into(),
+            CommandKind::Audited {
+                caller: "ci, from 10.0.0.7".into(),
                 trace: Some("00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01".into()),
-                kind: Box::new(CommandKind::BeginAnew),
+                kind: Box::new(CommandKind::Rebootstrap),
             },
         ),
         (
@@ -247,7 +247,7 @@ fn kinds() -> Vec<(&'static str, CommandKind)> {
             "cluster_settings",
             CommandKind::ClusterSettings {
                 request,
-                settings: first_settings(),
+                settings: first_release_settings(),
             },
         ),
         (
@@ -301,7 +301,7 @@ fn change(change: Change) -> ChangeStack {
         request: request(),
         namespace: "default".into(),
         name: "shop".into(),
-        by: None,
+        author: None,
         change,
     }
 }
@@ -343,14 +343,22 @@ fn changes() -> Vec<(&'static str, CommandKind)> {
         ("change_delete_at", Change::Delete { base: Some(base) }),
         ("change_pause", Change::Pause),
         ("change_resume", Change::Resume),
-        ("change_cancel", Change::Cancel { lets_finish: false }),
-        ("change_cancel_gently", Change::Cancel { lets_finish: true }),
+        (
+            "change_cancel",
+            Change::Cancel {
+                allow_finish: false,
+            },
+        ),
+        (
+            "change_cancel_gently",
+            Change::Cancel { allow_finish: true },
+        ),
         (
             "change_operated",
             Change::Update {
                 base,
                 difference: Difference {
-                    options: Some(operated_options()),
+                    options: Some(extended_options()),
                     action: Some(StackAction::Suspend),
                     ..Difference::default()
                 },
@@ -362,7 +370,7 @@ fn changes() -> Vec<(&'static str, CommandKind)> {
                 base,
                 difference: Difference {
                     parameters: Some(blob(4)),
-                    goes_on: true,
+                    automatic: true,
                     ..Difference::default()
                 },
             },
@@ -372,8 +380,8 @@ fn changes() -> Vec<(&'static str, CommandKind)> {
         (
             "change_end_check",
             Change::EndCheck {
-                begun: 70,
-                found: Some("web: it has vanished".into()),
+                start_index: 70,
+                findings: Some("web: it has vanished".into()),
             },
         ),
         (
@@ -387,7 +395,7 @@ fn changes() -> Vec<(&'static str, CommandKind)> {
             Change::DeleteSnapshot { id: request() },
         ),
     ]
-    .map(|(name, what)| (name, CommandKind::ChangeStack(change(what))))
+    .map(|(name, variant)| (name, CommandKind::ChangeStack(change(variant))))
     .into()
 }
 
@@ -439,7 +447,7 @@ fn difference() -> Difference {
         options: Some(options()),
         imports: Vec::new(),
         action: None,
-        goes_on: false,
+        automatic: false,
     }
 }
 
@@ -450,14 +458,14 @@ fn assignments() -> Vec<AssignItem> {
         not_after_ms: 99,
         chunk,
     };
-    let make = AssignWork::Make {
+    let make = AssignWork::Apply {
         resource: ResourceId(4),
         definition: digest(1),
     };
     vec![
         item(make, Some(0)),
         item(
-            AssignWork::Look {
+            AssignWork::Probe {
                 instance: InstanceId(5),
             },
             None,
@@ -471,8 +479,8 @@ fn assignments() -> Vec<AssignItem> {
     ]
 }
 
-fn done() -> Done {
-    Done {
+fn done() -> ReportedObject {
+    ReportedObject {
         physical_id: Some("i-1".into()),
         values: vec![
             Value {
@@ -497,24 +505,24 @@ fn done() -> Done {
         }],
         unhealthy: true,
         remark: None,
-        waits: None,
+        signal_wait: None,
     }
 }
 
-fn remarked() -> ReportItem {
+fn report_with_remark() -> ReportItem {
     ReportItem {
         id_scope: Default::default(),
         instance: InstanceId(5),
         token: Token(77),
         engine: ENGINE,
-        result: ActionResult::Done(Done {
+        result: ActionResult::Done(ReportedObject {
             remark: Some("a remark".into()),
-            ..Done::default()
+            ..ReportedObject::default()
         }),
     }
 }
 
-fn scoped() -> ReportItem {
+fn report_with_id_scope() -> ReportItem {
     use anneal_statemachine::command::{IdScope, ReportedScope};
     let scope = |location, account| IdScope { location, account };
     ReportItem {
@@ -523,24 +531,24 @@ fn scoped() -> ReportItem {
             shared: true,
             unscoped_holder: Some((InstanceId(4), scope(9, 0))),
         },
-        ..remarked()
+        ..report_with_remark()
     }
 }
 
-fn waiting() -> ReportItem {
+fn waiting_report() -> ReportItem {
     ReportItem {
-        result: ActionResult::Done(Done {
-            waits: Some(Waits {
-                longest_ms: Some(3_600_000),
+        result: ActionResult::Done(ReportedObject {
+            signal_wait: Some(SignalWait {
+                timeout_ms: Some(3_600_000),
             }),
-            ..Done::default()
+            ..ReportedObject::default()
         }),
-        ..remarked()
+        ..report_with_remark()
     }
 }
 
-fn half_made() -> ReportItem {
-    let left = Left {
+fn tainted_report() -> ReportItem {
+    let left = PartialObject {
         values: done().values,
         private: Bytes::from_static(b"private"),
     };
@@ -552,11 +560,11 @@ fn half_made() -> ReportItem {
         result: ActionResult::Failed(Failure {
             class: ErrorClass::Transient,
             before_effect: false,
-            left_something: true,
+            partially_applied: true,
             message: "half-way".into(),
             retry_after_ms: None,
             physical_id: Some("i-1".into()),
-            left: Some(Box::new(left)),
+            partial_object: Some(Box::new(left)),
         }),
     }
 }
@@ -566,21 +574,21 @@ fn reports() -> Vec<ReportItem> {
         ActionResult::Failed(Failure {
             class,
             before_effect: true,
-            left_something: true,
+            partially_applied: true,
             message: "quota".into(),
             retry_after_ms: Some(500),
             physical_id: Some("i-1".into()),
-            left: None,
+            partial_object: None,
         })
     };
     let id = || Some("i-1".into());
     let results = [
         ActionResult::Done(done()),
-        ActionResult::Done(Done::default()),
+        ActionResult::Done(ReportedObject::default()),
         ActionResult::NeedsReplace {
-            because: "size".into(),
+            reason: "size".into(),
             may_share_name: false,
-            along: Vec::new(),
+            cascade: Vec::new(),
         },
         ActionResult::Declined {
             reason: "revoked".into(),
@@ -589,14 +597,14 @@ fn reports() -> Vec<ReportItem> {
         failed(ErrorClass::Quota),
         failed(ErrorClass::Permanent),
         failed(ErrorClass::Conflict),
-        ActionResult::NoVerdict {
+        ActionResult::Indeterminate {
             message: "deadline".into(),
             physical_id: id(),
         },
-        ActionResult::Looked(Looked::Absent),
-        ActionResult::Looked(Looked::AsAimed(done())),
-        ActionResult::Looked(Looked::Otherwise(done())),
-        ActionResult::Looked(Looked::CannotLook {
+        ActionResult::Probed(ProbeResult::Absent),
+        ActionResult::Probed(ProbeResult::MatchesTarget(done())),
+        ActionResult::Probed(ProbeResult::Differs(done())),
+        ActionResult::Probed(ProbeResult::Inconclusive {
             message: "no".into(),
         }),
         ActionResult::Gone,
@@ -622,12 +630,12 @@ fn reports() -> Vec<ReportItem> {
 
 fn observations() -> Vec<ObserveItem> {
     let seen = [
-        Seen::Same,
-        Seen::Vanished,
-        Seen::Changed {
+        DriftObservation::InSync,
+        DriftObservation::Vanished,
+        DriftObservation::Changed {
             difference: "mode".into(),
         },
-        Seen::Unhealthy {
+        DriftObservation::Unhealthy {
             message: "down".into(),
         },
     ];
@@ -635,7 +643,7 @@ fn observations() -> Vec<ObserveItem> {
     seen.map(|seen| ObserveItem {
         instance,
         last_change: 70,
-        seen,
+        observation: seen,
     })
     .into()
 }

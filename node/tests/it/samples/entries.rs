@@ -1,4 +1,4 @@
-//! Log entries.
+//! Sample log entries.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,10 +1,10 @@
-//! Events: one for every kind, by its word.
+//! Sample events that cover every event kind, named after the kind's label.
 
 use anneal_statemachine::{
     command::StackAction,
-    event::{Begun, Event, EventKind},
+    event::{ActionStart, Event, EventKind},
     id::{InstanceId, ResourceId, Revision, StackId},
-    row::End,
+    row::StackActionResult,
 };
 
 use super::{Sample, sample};
@@ -18,7 +18,7 @@ pub(crate) fn all() -> Vec<Sample<Event>> {
         resource: Some((ResourceId(4), "web/3/server".into())),
         instance: Some(InstanceId(5)),
         physical_id: None,
-        begun: None,
+        action_start: None,
         revision: Revision(6),
         kind,
         text: "in words".into(),
@@ -39,7 +39,7 @@ pub(crate) fn all() -> Vec<Sample<Event>> {
     let ended = Event {
         resource: None,
         instance: None,
-        action: Some((StackAction::Adopt, Some(End::Complete))),
+        action: Some((StackAction::Adopt, Some(StackActionResult::Complete))),
         ..event(EventKind::Converged)
     };
     all.push(sample("end_of_an_action", ended));
@@ -49,7 +49,7 @@ pub(crate) fn all() -> Vec<Sample<Event>> {
     };
     all.push(sample("of_an_object_with_an_id", named));
     let begun = Event {
-        begun: Some(Begun {
+        action_start: Some(ActionStart {
             index: 68,
             wall_ms: 1_699_999_999_000,
         }),
@@ -59,8 +59,8 @@ pub(crate) fn all() -> Vec<Sample<Event>> {
     all
 }
 
-/// Events of one entry about one stack.
-pub(crate) fn of_one_entry() -> Vec<Sample<Vec<Event>>> {
+/// Returns batches of events that share a log entry and a stack.
+pub(crate) fn entry_batches() -> Vec<Sample<Vec<Event>>> {
     let first = all().remove(0).value;
     let later = Event {
         ordinal: 5,

@@ -1,4 +1,5 @@
-//! One sample of everything durable. Every field has a value that is not its default, so that one which is lost is missed.
+//! Samples of every durable type. Fields have non-default values, so that a field lost in encoding
+//! fails the round trip.
 
 mod access;
 pub(crate) mod commands;
@@ -8,8 +9,8 @@ pub(crate) mod rows;
 
 use anneal_statemachine::{
     command::{
-        DeletionPolicy, Drift, Existing, Hooks, Import, OnFailure, Placement, Policy, Reference,
-        ReplacementPolicy, Restricted, Settings, StackOptions, TypeTraits,
+        DeletionPolicy, DriftPolicy, ExistingObject, Hooks, Import, OnFailure, Placement, Policy,
+        Reference, ReplacementPolicy, RestrictedActions, Settings, StackOptions, TypeTraits,
     },
     digest::Digest,
     id::{EngineRef, RequestId},
@@ -44,7 +45,7 @@ pub(crate) fn policy() -> Policy {
         deletion: DeletionPolicy::Retain,
         replacement: ReplacementPolicy::DeleteFirst,
         protect: true,
-        drift: Some(Drift::Report),
+        drift: Some(DriftPolicy::Report),
         placement: Placement {
             host: Some("host-a".into()),
             labels: vec![("zone".into(), "b".into())],
@@ -52,8 +53,8 @@ pub(crate) fn policy() -> Policy {
         timeout_ms: Some(90_000),
         moved_from: None,
         hooks: Hooks::default(),
-        restricted: Restricted::default(),
-        renewed: false,
+        restricted: RestrictedActions::default(),
+        always_update: false,
     }
 }
 
@@ -63,12 +64,12 @@ pub(crate) fn traits() -> TypeTraits {
         derived_id: true,
         honours_keys: true,
         fences: true,
-        can_look: true,
-        named: true,
+        can_probe: true,
+        id_is_name: true,
         cancellable: true,
         lag_ms: 250,
         by_id_only: false,
-        made_anew: false,
+        replace_only: false,
         outlives_engine: false,
         realm: 0,
     }
@@ -78,7 +79,7 @@ pub(crate) fn options() -> StackOptions {
     StackOptions {
         on_failure: OnFailure::Rollback,
         timeout_ms: Some(60_000),
-        drift: Drift::Report,
+        drift: DriftPolicy::Report,
         observe_interval_ms: 1000,
         parallelism: Some(7),
         protect: true,
@@ -86,8 +87,8 @@ pub(crate) fn options() -> StackOptions {
     }
 }
 
-/// With what later releases added.
-pub(crate) fn operated_options() -> StackOptions {
+/// Returns stack options that also set the fields added after the first release.
+pub(crate) fn extended_options() -> StackOptions {
     StackOptions {
         tags: ["blue".into(), "shop".into()].into(),
         suspended: true,
@@ -107,15 +108,16 @@ pub(crate) fn settings() -> Settings {
         permanent_attempts: 8,
         conflict_attempts: 9,
         items_per_entry: 10,
-        tells_per_entry: 11,
+        notifications_per_entry: 11,
     }
 }
 
-/// Those of them that the first release wrote, and what it meant by the rest.
-pub(crate) fn first_settings() -> Settings {
+/// Returns settings as the first release stored them, with that release's implicit values for the
+/// omitted fields.
+pub(crate) fn first_release_settings() -> Settings {
     Settings {
         items_per_entry: 500,
-        tells_per_entry: 2500,
+        notifications_per_entry: 2500,
         ..settings()
     }
 }
@@ -123,7 +125,7 @@ pub(crate) fn first_settings() -> Settings {
 pub(crate) fn imports() -> Vec<Import> {
     vec![Import {
         resource: "web".into(),
-        object: Existing {
+        object: ExistingObject {
             physical_id: "i-1".into(),
             private: Bytes::from_static(b"private"),
         },

@@ -1,22 +1,22 @@
-//! Rows: one for every kind, and one for every way that a part of it can be.
+//! Sample rows that cover every row kind and every variant of their fields.
 
 use anneal_statemachine::{
-    command::{ErrorClass, Hook, Policy, Restricted, StackAction, TypeTraits},
-    id::{InstanceId, ResourceId, Revision, StackId, Subject, Token},
-    outcome::{Outcome, Rejection, StackAnswer},
+    command::{ErrorClass, Hook, Policy, RestrictedActions, StackAction, TypeTraits},
+    id::{InstanceId, ResourceId, RetrySubject, Revision, StackId, Token},
+    outcome::{Outcome, Rejection, StackChangeOutcome},
     row::{
-        Action, AskedRow, AssignmentRow, AttributeRow, AwaitsRow, ClusterRow, Deadline,
-        DefinitionRow, DesiredRow, EffectRow, End, EngineRow, GoneRow, HookRow, InstanceRow,
-        LastAction, LeaseState, Observed, Output, Pending, ReportedDrift, ResourceRow, RevisionRow,
-        Role, RowKey, RowValue, SignalRow, Snapshot, StackRow, StageRow, StagedRow, Stop, Telling,
-        TombstoneRow, TroubleRow, Unsettling,
+        Action, AssignmentRow, AttributeRow, AuditRow, ClusterRow, Deadline, DefinitionRow,
+        DeletedStackRow, DesiredRow, EffectRow, EngineRow, HookRow, InstanceRow, LastAction,
+        LeaseState, ObservedState, Output, PendingStep, ReportedDrift, ResourceRow, RetryRow,
+        RevisionRow, Role, RowKey, RowValue, SettleCursor, SignalRow, SignalWaitRow, Snapshot,
+        StackActionResult, StackRow, StageRow, StagedRow, StopReason, TombstoneRow, UnsettleCursor,
     },
 };
 use bytes::Bytes;
 
 use super::{
-    ENGINE, Sample, access, digest, first_settings, imports, operated_options, options, policy,
-    references, request, sample, settings, traits,
+    ENGINE, Sample, access, digest, extended_options, first_release_settings, imports, options,
+    policy, references, request, sample, settings, traits,
 };
 
 const STACK: StackId = StackId(9);
@@ -29,7 +29,7 @@ pub(crate) fn all() -> Vec<Sample<Row>> {
     let named = |(name, key, value)| sample(name, (key, value));
     let mut all: Vec<_> = kinds().into_iter().map(named).collect();
     all.extend(access::rows().into_iter().map(named));
-    let gone = GoneRow {
+    let gone = DeletedStackRow {
         namespace: "default".into(),
         name: "shop".into(),
         revision: Revision(4),
@@ -37,25 +37,29 @@ pub(crate) fn all() -> Vec<Sample<Row>> {
         created_wall_ms: 1_700_000_000_000,
         deleted_wall_ms: 1_700_000_000_003,
     };
-    let gone = (RowKey::Gone(STACK), RowValue::Gone(gone.into()));
+    let gone = (
+        RowKey::DeletedStack(STACK),
+        RowValue::DeletedStack(gone.into()),
+    );
     all.push(sample("gone", gone));
-    let asked = AskedRow {
+    let asked = AuditRow {
         wall_ms: 1_700_000_000_000,
-        by: "alice@laptop, from 10.0.0.7".into(),
+        caller: "alice@laptop, from 10.0.0.7".into(),
         action: "update".into(),
         namespace: "default".into(),
         stack: "shop".into(),
-        about: "web".into(),
+        target: "web".into(),
     };
-    let asked = (RowKey::Asked(7), RowValue::Asked(asked.into()));
+    let asked = (RowKey::Audit(7), RowValue::Audit(asked.into()));
     all.push(sample("asked", asked));
     let schema = Bytes::from_static(b"schema");
     let declared = (RowKey::Type("shop::Invoice".into()), RowValue::Type(schema));
     all.push(sample("type", declared));
     all.extend(instances());
     all.extend(stacks());
-    all.extend(answers());
-    // The compiler asks for a sample of whatever is new.
+    all.extend(outcomes());
+    // This exhaustive match fails to compile when a row kind is added, as a reminder to add a
+    // sample.
     for Sample {
         value: (key, _), ..
     } in &all
@@ -68,21 +72,21 @@ pub(crate) fn all() -> Vec<Sample<Row>> {
             | RowKey::Attribute(..)
             | RowKey::Private(_)
             | RowKey::Properties(_)
-            | RowKey::Trouble(_)
+            | RowKey::Retry(_)
             | RowKey::Definition(_)
             | RowKey::Blob(_)
             | RowKey::Engine(_)
             | RowKey::Request(_)
             | RowKey::Revision(..)
-            | RowKey::Past(..)
+            | RowKey::Undo(..)
             | RowKey::Stage(_)
             | RowKey::Staged(..)
             | RowKey::Tombstone(_)
             | RowKey::Token(_)
             | RowKey::RevokedCertificate(_)
             | RowKey::Signal(..)
-            | RowKey::Gone(_)
-            | RowKey::Asked(_)
+            | RowKey::DeletedStack(_)
+            | RowKey::Audit(_)
             | RowKey::Type(_) => {}
         }
     }
@@ -101,7 +105,7 @@ fn kinds() -> Vec<(&'static str, RowKey, RowValue)> {
         last_instance: 50,
         last_member: 3,
         feature_level: 2,
-        settings: first_settings(),
+        settings: first_release_settings(),
         forgetting: Vec::new(),
         access_changed: 0,
         paused: false,
@@ -135,11 +139,11 @@ fn kinds() -> Vec<(&'static str, RowKey, RowValue)> {
         options: options(),
         wall_ms: 1_700_000_000_000,
         rollback_to: Some(Revision(1)),
-        by: None,
+        author: None,
         trace: None,
     };
-    let by_somebody = RevisionRow {
-        by: Some("ann@desk".into()),
+    let with_author = RevisionRow {
+        author: Some("ann@desk".into()),
         ..revision.clone()
     };
     let traced = RevisionRow {
@@ -182,7 +186,7 @@ fn kinds() -> Vec<(&'static str, RowKey, RowValue)> {
         done: 0,
         expires_ms: Some(600),
     };
-    let past = |desired| RowValue::Past(desired);
+    let past = |desired| RowValue::Undo(desired);
     let path = || Some("path".into());
     vec![
         ("cluster", RowKey::Cluster, RowValue::Cluster(cluster)),
@@ -238,14 +242,14 @@ fn kinds() -> Vec<(&'static str, RowKey, RowValue)> {
             RowKey::Properties(INSTANCE),
             RowValue::Properties(bytes.clone()),
         ),
-        trouble(
+        retry_state(
             "trouble_resource",
-            Subject::Resource(RESOURCE),
+            RetrySubject::Resource(RESOURCE),
             ErrorClass::Quota,
         ),
-        trouble(
+        retry_state(
             "trouble_instance",
-            Subject::Instance(INSTANCE),
+            RetrySubject::Instance(INSTANCE),
             ErrorClass::Conflict,
         ),
         (
@@ -265,7 +269,7 @@ fn kinds() -> Vec<(&'static str, RowKey, RowValue)> {
         (
             "revision_by_somebody",
             RowKey::Revision(STACK, Revision(4)),
-            RowValue::Revision(by_somebody.into()),
+            RowValue::Revision(with_author.into()),
         ),
         (
             "revision_traced",
@@ -311,7 +315,7 @@ fn kinds() -> Vec<(&'static str, RowKey, RowValue)> {
         (
             "resource_at_a_hook",
             RowKey::Resource(RESOURCE),
-            RowValue::Resource(at_a_hook().into()),
+            RowValue::Resource(resource_at_hook().into()),
         ),
         (
             "tombstone",
@@ -327,15 +331,15 @@ fn kinds() -> Vec<(&'static str, RowKey, RowValue)> {
 }
 
 fn past_key() -> RowKey {
-    RowKey::Past(STACK, Revision(4), "web/3/server".into())
+    RowKey::Undo(STACK, Revision(4), "web/3/server".into())
 }
 
-fn trouble(
+fn retry_state(
     name: &'static str,
-    subject: Subject,
+    subject: RetrySubject,
     class: ErrorClass,
 ) -> (&'static str, RowKey, RowValue) {
-    let row = TroubleRow {
+    let row = RetryRow {
         attempts: 3,
         class,
         not_before_ms: 900,
@@ -343,7 +347,7 @@ fn trouble(
         holder: Some(InstanceId(6)),
         message: "no more".into(),
     };
-    (name, RowKey::Trouble(subject), RowValue::Trouble(row))
+    (name, RowKey::Retry(subject), RowValue::Retry(row))
 }
 
 fn engine(name: &'static str, lease: LeaseState) -> (&'static str, RowKey, RowValue) {
@@ -385,22 +389,22 @@ fn resource() -> ResourceRow {
     }
 }
 
-fn at_a_hook() -> ResourceRow {
+fn resource_at_hook() -> ResourceRow {
     let hooks = [Hook::PreUpdate, Hook::PostDelete];
     let policy = Policy {
         hooks: hooks.into_iter().collect(),
-        restricted: Restricted {
+        restricted: RestrictedActions {
             update: true,
             replace: true,
         },
-        renewed: true,
+        always_update: true,
         ..policy()
     };
     ResourceRow {
         last_policy: Some(policy.into()),
         hooks: Some(Box::new(HookRow {
-            due: hooks.into_iter().collect(),
-            at: Some(Hook::PreUpdate),
+            pending: hooks.into_iter().collect(),
+            waiting_at: Some(Hook::PreUpdate),
         })),
         ..resource()
     }
@@ -429,20 +433,20 @@ fn instance() -> InstanceRow {
         ]
         .into(),
         requires: [InstanceId(2), InstanceId(3)].into(),
-        observed: Observed::Present { healthy: true },
+        observed: ObservedState::Present { healthy: true },
         seen_present: true,
         delete_begun: true,
-        condemned: true,
-        lost_once: true,
+        tainted: true,
+        had_lost_call: true,
         on_hold: true,
-        said_well: false,
-        replaced_along: false,
+        marked_healthy: false,
+        cascade_replace: false,
         drift: Some(ReportedDrift::Changed),
         assignment: None,
         effect: None,
-        awaits: None,
+        signal_wait: None,
         last_change: 70,
-        made_s: 0,
+        created_s: 0,
         updated_s: 0,
     }
 }
@@ -461,13 +465,13 @@ fn instances() -> Vec<Sample<Row>> {
             requires_before: [InstanceId(2)].into(),
             requires_after: [InstanceId(3)].into(),
             first_delete: true,
-            cut: [InstanceId(4)].into(),
+            detached: [InstanceId(4)].into(),
         })),
         effect: Some(Box::new(EffectRow {
             key: 71,
             action,
             definition: digest(1),
-            aim: Some(digest(9)),
+            target_fingerprint: Some(digest(9)),
             not_after_ms: 99,
             in_doubt: true,
             seen_absent: true,
@@ -510,7 +514,7 @@ fn instances() -> Vec<Sample<Row>> {
             "instance_made_anew",
             InstanceRow {
                 traits: TypeTraits {
-                    made_anew: true,
+                    replace_only: true,
                     ..traits()
                 },
                 ..instance()
@@ -528,7 +532,7 @@ fn instances() -> Vec<Sample<Row>> {
                     key: 71,
                     action: Action::Create,
                     definition: digest(1),
-                    aim: None,
+                    target_fingerprint: None,
                     not_after_ms: 99,
                     in_doubt: true,
                     seen_absent: false,
@@ -544,36 +548,36 @@ fn instances() -> Vec<Sample<Row>> {
                 ..instance()
             },
         ),
-        ("instance_absent", seen(Observed::Absent, None)),
+        ("instance_absent", seen(ObservedState::Absent, None)),
         (
             "instance_unknown",
-            seen(Observed::Unknown, Some(ReportedDrift::Vanished)),
+            seen(ObservedState::Unknown, Some(ReportedDrift::Vanished)),
         ),
         (
             "instance_unhealthy",
             seen(
-                Observed::Present { healthy: false },
+                ObservedState::Present { healthy: false },
                 Some(ReportedDrift::Unhealthy),
             ),
         ),
         ("instance_created", assigned(Action::Create)),
         ("instance_updated", assigned(Action::Update)),
         ("instance_deleted", assigned(Action::Delete)),
-        ("instance_looked_at", assigned(Action::Look)),
+        ("instance_looked_at", assigned(Action::Probe)),
         (
             "instance_replaced_along",
             InstanceRow {
-                replaced_along: true,
+                cascade_replace: true,
                 ..instance()
             },
         ),
         (
             "instance_waiting",
             InstanceRow {
-                awaits: Some(Box::new(AwaitsRow {
+                signal_wait: Some(Box::new(SignalWaitRow {
                     fingerprint: digest(9),
                     sources: [InstanceId(2), InstanceId(5)].into(),
-                    known: 69,
+                    processed_through: 69,
                     until_ms: Some(3_600_000),
                     action: Action::Create,
                 })),
@@ -594,7 +598,7 @@ fn stacks() -> Vec<Sample<Row>> {
     let stack = |stop, deadline| StackRow {
         namespace: "default".into(),
         name: "shop".into(),
-        named: true,
+        owns_name: true,
         revision: Revision(4),
         settled_revision: Revision(3),
         options: options(),
@@ -608,30 +612,30 @@ fn stacks() -> Vec<Sample<Row>> {
         deadline,
         events_from: 12,
         queue: vec![
-            Pending::Switch {
+            PendingStep::ApplyStage {
                 stage: request(),
                 revision: Revision(4),
             },
-            Pending::Clear {
+            PendingStep::RemoveAll {
                 revision: Revision(5),
                 after: Some("web".into()),
             },
-            Pending::Forgive,
+            PendingStep::ResetFailures,
         ],
         created_wall_ms: 1_700_000_000_000,
         revised_wall_ms: 1_700_000_000_001,
-        telling: Vec::new(),
+        settling: Vec::new(),
         unsettling: Vec::new(),
         last_action: None,
         abandoning: false,
         snapshots: Vec::new(),
     };
     let operated = StackRow {
-        options: operated_options(),
+        options: extended_options(),
         last_action: Some(LastAction {
             action: StackAction::Check,
             since: 70,
-            end: Some(End::Failed),
+            result: Some(StackActionResult::Failed),
             wall_ms: 0,
         }),
         abandoning: true,
@@ -644,14 +648,14 @@ fn stacks() -> Vec<Sample<Row>> {
         ..stack(None, None)
     };
     let telling = StackRow {
-        telling: vec![Telling {
+        settling: vec![SettleCursor {
             resource: ResourceId(5),
             through: ResourceId(300),
         }],
         ..stack(None, None)
     };
     let unsettling = StackRow {
-        unsettling: vec![Unsettling {
+        unsettling: vec![UnsettleCursor {
             resource: ResourceId(5),
             after: ResourceId(200),
             through: ResourceId(u64::MAX),
@@ -659,7 +663,7 @@ fn stacks() -> Vec<Sample<Row>> {
         ..stack(None, None)
     };
     let importing = StackRow {
-        queue: vec![Pending::Import(imports())],
+        queue: vec![PendingStep::Import(imports())],
         ..stack(None, None)
     };
     [
@@ -670,22 +674,25 @@ fn stacks() -> Vec<Sample<Row>> {
         ("stack_operated", operated),
         (
             "stack_halted",
-            stack(Some(Stop::Halted), Some(Deadline::At(500))),
+            stack(Some(StopReason::Halted), Some(Deadline::At(500))),
         ),
         (
             "stack_timed_out",
-            stack(Some(Stop::TimedOut), Some(Deadline::Left(0))),
+            stack(Some(StopReason::TimedOut), Some(Deadline::Remaining(0))),
         ),
         (
             "stack_rollback_due",
-            stack(Some(Stop::RollbackDue), Some(Deadline::Left(400))),
+            stack(
+                Some(StopReason::RollbackDue),
+                Some(Deadline::Remaining(400)),
+            ),
         ),
     ]
     .map(|(name, row)| sample(name, (RowKey::Stack(STACK), RowValue::Stack(row.into()))))
     .into()
 }
 
-fn answers() -> Vec<Sample<Row>> {
+fn outcomes() -> Vec<Sample<Row>> {
     let name = || "shop".into();
     let (stack, revision) = (STACK, Revision(4));
     let rejected = |(row, rejection)| (row, Outcome::Rejected(rejection));
@@ -806,11 +813,11 @@ fn answers() -> Vec<Sample<Row>> {
             Rejection::FeatureLevelShrinks { present: 3 },
         ),
     ];
-    let taken = [
-        ("answer_taken", Outcome::Taken),
+    let accepted = [
+        ("answer_taken", Outcome::Accepted),
         (
             "answer_stack",
-            Outcome::Stack(StackAnswer {
+            Outcome::Stack(StackChangeOutcome {
                 stack,
                 revision,
                 unchanged: true,
@@ -822,7 +829,7 @@ fn answers() -> Vec<Sample<Row>> {
         ("answer_advanced", Outcome::Advanced { more: true }),
         ("answer_fired", Outcome::Fired { count: 6 }),
     ];
-    taken
+    accepted
         .into_iter()
         .chain(rejections.map(rejected))
         .chain(access::rejections().map(rejected))

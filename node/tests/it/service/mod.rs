@@ -1,11 +1,11 @@
-//! One member with an engine in this process, and a client that talks to it over loopback.
+//! An in-process member with an engine, and a client connected over loopback.
 
 use std::path::PathBuf;
 
 use anneal_client::{Client, Ended, Error, Goal, Read, RequestId, StackName, Submission, Text, v1};
 use anneal_node::{Config, Member};
 use anneal_provider::{Companion, Registry};
-use anneal_test_support::PATIENCE;
+use anneal_test_support::TEST_TIMEOUT;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::TcpStream,
@@ -13,23 +13,28 @@ use tokio::{
 
 use crate::cluster::{config, start_with};
 
-pub(crate) struct World {
+pub(crate) struct TestServer {
     pub(crate) client: Client,
     pub(crate) member: Member,
     directory: tempfile::TempDir,
 }
 
-impl World {
-    /// What the member answers to a request of plain HTTP that closes its connection: the head, and the body.
+impl TestServer {
+    /// Sends a raw HTTP request and returns the response head and body. The request must include
+    /// `Connection: close`.
     pub(crate) async fn http(&self, request: &str) -> (String, String) {
         let address = self.member.address();
-        let mut stream = TcpStream::connect(address).await.expect("it listens");
+        let mut stream = TcpStream::connect(address)
+            .await
+            .expect("failed to connect");
         let sent = stream.write_all(request.as_bytes()).await;
-        sent.expect("it reads");
-        let mut answer = String::new();
-        let read = stream.read_to_string(&mut answer).await;
-        read.expect("it answers");
-        let (head, body) = answer.split_once("\r\n\r\n").expect("an answer");
+        sent.expect("failed to send the request");
+        let mut response = String::new();
+        let read = stream.read_to_string(&mut response).await;
+        read.expect("failed to read the response");
+        let (head, body) = response
+            .split_once("\r\n\r\n")
+            .expect("the response should have a head and a body");
         (head.to_owned(), body.to_owned())
     }
 
@@ -54,7 +59,7 @@ impl World {
         }
     }
 
-    /// A place in the outside world.
+    /// Returns a path in the test's temporary directory.
     pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.directory.path().join(name)
     }
@@ -69,22 +74,26 @@ impl World {
         self.client.submit(&submission).await
     }
 
-    /// Follows what was just submitted to its end.
-    pub(crate) async fn ended(&self, name: &str, reply: &v1::SubmitReply) -> Ended {
+    /// Follows a submitted revision until the stack reaches a final state.
+    pub(crate) async fn wait_for_outcome(&self, name: &str, reply: &v1::SubmitReply) -> Ended {
         let goal = Goal::Converged {
             revision: reply.revision,
         };
         let mut follow = self.client.follow(&StackName::new(name), goal, reply.index);
-        follow.to_end(Some(PATIENCE)).await.unwrap()
+        follow.to_end(Some(TEST_TIMEOUT)).await.unwrap()
     }
 
-    pub(crate) async fn converged(&self, name: &str, template: &str) -> Box<v1::Stack> {
+    pub(crate) async fn up_and_converge(&self, name: &str, template: &str) -> Box<v1::Stack> {
         let reply = self.up(name, template).await.unwrap();
-        self.converges(name, &reply).await
+        self.wait_converged(name, &reply).await
     }
 
-    pub(crate) async fn converges(&self, name: &str, reply: &v1::SubmitReply) -> Box<v1::Stack> {
-        match self.ended(name, reply).await {
+    pub(crate) async fn wait_converged(
+        &self,
+        name: &str,
+        reply: &v1::SubmitReply,
+    ) -> Box<v1::Stack> {
+        match self.wait_for_outcome(name, reply).await {
             Ended::Reached(stack) => stack,
             other => panic!("{other:?}"),
         }
@@ -129,12 +138,12 @@ pub(crate) fn file(path: &str, content: &str) -> Text {
     Text::new(path, content.to_owned())
 }
 
-/// A template of these resources and outputs, given as YAML indented by two.
+/// Prepends the template version to `body`.
 pub(crate) fn template(body: &str) -> String {
     format!("heat_template_version: 2021-04-16\n{body}")
 }
 
-/// So many values, one on the other.
+/// Returns a template with `count` independent `OS::Heat::Value` resources.
 pub(crate) fn values(count: usize) -> String {
     let mut resources = String::from("resources:\n");
     for n in 0..count {

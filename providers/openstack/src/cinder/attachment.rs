@@ -1,66 +1,71 @@
-//! `OS::Cinder::VolumeAttachment`: a volume at a server. Known as `SERVER:VOLUME`, and found by that.
+//! `OS::Cinder::VolumeAttachment`: attaches a volume to a server.
+//!
+//! The physical ID is `SERVER:VOLUME`, so an attachment can be found without an ownership tag.
 
 use anneal_provider::{Failure, FailureClass, OnChange, TypeSchema, Values};
 use async_trait::async_trait;
 use http::StatusCode;
 use serde_json::{Value, json};
 
-use super::{VOLUMES, version_for};
+use super::{VOLUMES, attach_version};
 use crate::cloud::Service;
-use crate::cloud::exchange::{Answer, Ask};
+use crate::cloud::exchange::{ServiceRequest, ServiceResponse};
 use crate::cloud::find::Named;
 use crate::flow::{link_id, names_only};
 use crate::object::Leftovers;
-use crate::object::mark::Mark;
-use crate::object::row::{Object, ids};
+use crate::object::descriptor::{TypeDescriptor, resolve_ids};
 use crate::object::status::Status;
-use crate::object::{Call, Kept, ResourceType};
+use crate::object::tag::TagLocation;
+use crate::object::{Call, ObjectRecord, ResourceType};
 
-const ATTACHMENT: Object = Object {
+const ATTACHMENT: TypeDescriptor = TypeDescriptor {
     type_name: "OS::Cinder::VolumeAttachment",
     collection: VOLUMES,
-    mark: Mark::None,
+    tag: TagLocation::None,
     status: Some(Status {
         field: "status",
         ready: &["in-use"],
         failed: &["error", "error_attaching", "error_detaching"],
-        lingers: true,
+        deletes_async: true,
     }),
     fields: &[],
     attributes: &[],
 };
 
-/// A volume at a server.
 pub(super) struct VolumeAttachment;
 
-async fn joined(call: &Call<'_>, properties: &Values) -> Result<(String, String), Failure> {
+async fn server_and_volume(
+    call: &Call<'_>,
+    properties: &Values,
+) -> Result<(String, String), Failure> {
     let text = |value: Value| value.as_str().unwrap_or_default().to_owned();
     let of = |name: &str| properties.get(name).cloned().unwrap_or_default();
-    let server = ids(call, Named::Server, &of("instance_uuid")).await?;
-    let volume = ids(call, Named::Volume, &of("volume_id")).await?;
+    let server = resolve_ids(call, Named::Server, &of("instance_uuid")).await?;
+    let volume = resolve_ids(call, Named::Volume, &of("volume_id")).await?;
     Ok((text(server), text(volume)))
 }
 
-fn is_at(volume: &Value, server: &str) -> bool {
+fn is_attached_to(volume: &Value, server: &str) -> bool {
     let attachments = volume["attachments"].as_array().into_iter().flatten();
     attachments
         .into_iter()
         .any(|attachment| attachment["server_id"] == server)
 }
 
-/// Of the servers that share a volume one at a time gets or loses it: the others are refused until that is done.
-fn busy(answer: &Answer) -> Failure {
-    Failure::nothing_done(FailureClass::Transient, answer.failure().message)
+/// Converts a rejection into a transient failure. Nova attaches or detaches a multi-attach volume
+/// for a single server at a time, and rejects concurrent requests.
+fn busy_error(response: &ServiceResponse) -> Failure {
+    Failure::nothing_done(FailureClass::Transient, response.failure().message)
 }
 
 #[async_trait]
 impl ResourceType for VolumeAttachment {
-    fn object(&self) -> &Object {
+    fn descriptor(&self) -> &TypeDescriptor {
         &ATTACHMENT
     }
 
     fn complete_schema(&self, schema: &mut TypeSchema) {
-        // A volume moves from server to server: it leaves the one first.
+        // A volume must be detached from the old server before it is attached to the new server.
         schema.may_share_name = true;
         for property in &mut schema.properties {
             property.update = OnChange::Replace;
@@ -68,40 +73,48 @@ impl ResourceType for VolumeAttachment {
     }
 
     async fn create(&self, call: &Call<'_>, properties: &Values) -> Result<Value, Failure> {
-        let (server, volume) = joined(call, properties).await?;
+        let (server, volume) = server_and_volume(call, properties).await?;
         let mut attachment = json!({ "volumeId": volume });
         if let Some(device) = properties.get("mountpoint").filter(|device| **device != "") {
             attachment["device"] = device.clone();
         }
         let body = json!({ "volumeAttachment": attachment });
         let path = format!("servers/{server}/os-volume_attachments");
-        let version = version_for(call, &volume).await?;
-        let ask = Ask::post(Service::Compute, path, &body);
-        let answer = call.cloud.ask(call.ctx, Ask { version, ..ask }).await?;
-        if version.is_some() && answer.status == StatusCode::BAD_REQUEST {
-            return Err(busy(&answer));
+        let version = attach_version(call, &volume).await?;
+        let request = ServiceRequest::post(Service::Compute, path, &body);
+        let response = call
+            .cloud
+            .execute(call.ctx, ServiceRequest { version, ..request })
+            .await?;
+        if version.is_some() && response.status == StatusCode::BAD_REQUEST {
+            return Err(busy_error(&response));
         }
-        answer.done()?;
+        response.into_body()?;
         Ok(json!({ "id": format!("{server}:{volume}"), "status": "attaching" }))
     }
 
-    async fn delete(&self, call: &Call<'_>, id: &str, _kept: Option<&Kept>) -> Result<(), Failure> {
+    async fn delete(
+        &self,
+        call: &Call<'_>,
+        id: &str,
+        _record: Option<&ObjectRecord>,
+    ) -> Result<(), Failure> {
         let (server, volume) = id.split_once(':').unwrap_or((id, ""));
         let path = format!("servers/{server}/os-volume_attachments/{volume}");
-        let ask = Ask::delete(Service::Compute, path);
-        let answer = call.cloud.ask(call.ctx, ask).await?;
-        if answer.status == StatusCode::BAD_REQUEST {
-            return Err(busy(&answer));
+        let request = ServiceRequest::delete(Service::Compute, path);
+        let response = call.cloud.execute(call.ctx, request).await?;
+        if response.status == StatusCode::BAD_REQUEST {
+            return Err(busy_error(&response));
         }
-        answer.found().map(drop)
+        response.into_optional_body().map(drop)
     }
 
-    async fn look(&self, call: &Call<'_>, id: &str) -> Result<Option<Value>, Failure> {
+    async fn read(&self, call: &Call<'_>, id: &str) -> Result<Option<Value>, Failure> {
         let (server, volume) = id.split_once(':').unwrap_or((id, ""));
-        let volume = call.cloud.look(&VOLUMES, volume).await?;
+        let volume = call.cloud.read(&VOLUMES, volume).await?;
         let is_this = |volume: &Value| {
-            // On its way there it is at no server yet.
-            is_at(volume, server)
+            // While an attachment is in progress, the volume does not list the server yet.
+            is_attached_to(volume, server)
                 || matches!(volume["status"].as_str(), Some("attaching" | "reserved"))
         };
         Ok(volume.filter(is_this).map(|mut volume| {
@@ -116,14 +129,17 @@ impl ResourceType for VolumeAttachment {
         properties: Option<&Values>,
     ) -> Result<Option<String>, Failure> {
         let properties = properties.ok_or_else(|| {
-            Failure::cannot_tell("which volume was to go to which server is not known any more: look, and say whether it is there")
+            Failure::cannot_tell(
+                "cannot look up the volume attachment because its server and volume are unknown; \
+             check whether it exists, then run `anneal resource resolve`",
+            )
         })?;
-        let (server, volume) = joined(call, properties).await?;
+        let (server, volume) = server_and_volume(call, properties).await?;
         let id = format!("{server}:{volume}");
-        Ok(self.look(call, &id).await?.map(|_| id))
+        Ok(self.read(call, &id).await?.map(|_| id))
     }
 
-    fn seen(&self, _object: &Value, _property: &str) -> Option<Value> {
+    fn observed_value(&self, _object: &Value, _property: &str) -> Option<Value> {
         None
     }
 

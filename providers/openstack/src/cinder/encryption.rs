@@ -1,5 +1,8 @@
-//! `OS::Cinder::EncryptedVolumeType`: how volumes of a type are encrypted. A type has one such object or none, so it is known as the
-//! type. For administrators.
+//! `OS::Cinder::EncryptedVolumeType`: the encryption settings of a volume type. Requires the admin
+//! role.
+//!
+//! A volume type has at most one encryption object, so the ID of the volume type is the physical
+//! ID.
 
 use std::collections::BTreeSet;
 
@@ -8,50 +11,49 @@ use async_trait::async_trait;
 use serde_json::{Value, json};
 
 use crate::cloud::Service;
-use crate::cloud::exchange::Ask;
+use crate::cloud::exchange::ServiceRequest;
 use crate::cloud::find::Named;
 use crate::cloud::listing::Collection;
 use crate::flow::{link_id, names_only};
 use crate::object::Leftovers;
-use crate::object::mark::{Mark, known};
-use crate::object::row::{Field, Object, fields, id, ids};
-use crate::object::{Call, Change, Kept, ResourceType};
+use crate::object::descriptor::{Field, TypeDescriptor, fields, id, resolve_ids};
+use crate::object::tag::{TagLocation, require_properties};
+use crate::object::{Call, ObjectRecord, ResourceType, UpdateOutcome};
 
-const ENCRYPTION: Object = Object {
+const ENCRYPTION: TypeDescriptor = TypeDescriptor {
     type_name: "OS::Cinder::EncryptedVolumeType",
     collection: Collection::plain(Service::Volume, "types", "encryption", ""),
-    mark: Mark::None,
+    tag: TagLocation::None,
     status: None,
-    fields: &[Field::apart("volume_type"), Field::or_null("cipher")],
+    fields: &[Field::custom("volume_type"), Field::or_null("cipher")],
     attributes: &[],
 };
 
-/// The encryption of a volume type.
 pub(super) struct EncryptedVolumeType;
 
-async fn kind(call: &Call<'_>, properties: &Values) -> Result<String, Failure> {
-    let called = properties.get("volume_type").cloned().unwrap_or_default();
-    let kind = ids(call, Named::VolumeType, &called).await?;
+async fn volume_type_id(call: &Call<'_>, properties: &Values) -> Result<String, Failure> {
+    let reference = properties.get("volume_type").cloned().unwrap_or_default();
+    let kind = resolve_ids(call, Named::VolumeType, &reference).await?;
     Ok(kind.as_str().unwrap_or_default().to_owned())
 }
 
-fn place(kind: &str) -> String {
-    format!("{}/encryption", ENCRYPTION.collection.of(kind))
+fn encryption_path(kind: &str) -> String {
+    format!("{}/encryption", ENCRYPTION.collection.object_path(kind))
 }
 
 #[async_trait]
 impl ResourceType for EncryptedVolumeType {
-    fn object(&self) -> &Object {
+    fn descriptor(&self) -> &TypeDescriptor {
         &ENCRYPTION
     }
 
     async fn create(&self, call: &Call<'_>, properties: &Values) -> Result<Value, Failure> {
-        let kind = kind(call, properties).await?;
+        let kind = volume_type_id(call, properties).await?;
         let body = json!({ "encryption": fields(call, &ENCRYPTION, properties, None).await? });
-        let ask = Ask::post(Service::Volume, place(&kind), &body);
-        let mut made = call.done(ask).await?["encryption"].take();
-        made["id"] = kind.into();
-        Ok(made)
+        let request = ServiceRequest::post(Service::Volume, encryption_path(&kind), &body);
+        let mut created = call.send(request).await?["encryption"].take();
+        created["id"] = kind.into();
+        Ok(created)
     }
 
     async fn change(
@@ -60,26 +62,43 @@ impl ResourceType for EncryptedVolumeType {
         object: &Value,
         properties: &Values,
         _changed: &BTreeSet<String>,
-    ) -> Result<Change, Failure> {
+    ) -> Result<UpdateOutcome, Failure> {
         let body = json!({ "encryption": fields(call, &ENCRYPTION, properties, None).await? });
-        let own = object["encryption_id"].as_str().unwrap_or_default();
-        let path = format!("{}/{own}", place(id(object)?));
-        call.done(Ask::put(Service::Volume, path, &body)).await?;
-        Ok(Change::Made)
+        let encryption_id = object["encryption_id"].as_str().unwrap_or_default();
+        let path = format!("{}/{encryption_id}", encryption_path(id(object)?));
+        call.send(ServiceRequest::put(Service::Volume, path, &body))
+            .await?;
+        Ok(UpdateOutcome::Applied)
     }
 
-    async fn delete(&self, call: &Call<'_>, id: &str, _kept: Option<&Kept>) -> Result<(), Failure> {
-        let Some(there) = self.look(call, id).await? else {
+    async fn delete(
+        &self,
+        call: &Call<'_>,
+        id: &str,
+        _record: Option<&ObjectRecord>,
+    ) -> Result<(), Failure> {
+        let Some(existing) = self.read(call, id).await? else {
             return Ok(());
         };
-        let own = there["encryption_id"].as_str().unwrap_or_default();
-        let ask = Ask::delete(Service::Volume, format!("{}/{own}", place(id)));
-        call.cloud.ask(call.ctx, ask).await?.found().map(drop)
+        let encryption_id = existing["encryption_id"].as_str().unwrap_or_default();
+        let request = ServiceRequest::delete(
+            Service::Volume,
+            format!("{}/{encryption_id}", encryption_path(id)),
+        );
+        call.cloud
+            .execute(call.ctx, request)
+            .await?
+            .into_optional_body()
+            .map(drop)
     }
 
-    async fn look(&self, call: &Call<'_>, id: &str) -> Result<Option<Value>, Failure> {
-        let ask = Ask::get(Service::Volume, place(id));
-        let found = call.cloud.ask(call.ctx, ask).await?.found()?;
+    async fn read(&self, call: &Call<'_>, id: &str) -> Result<Option<Value>, Failure> {
+        let request = ServiceRequest::get(Service::Volume, encryption_path(id));
+        let found = call
+            .cloud
+            .execute(call.ctx, request)
+            .await?
+            .into_optional_body()?;
         let found = found.filter(|found| found["encryption_id"].is_string());
         Ok(found.map(|mut found| {
             found["id"] = id.into();
@@ -92,8 +111,8 @@ impl ResourceType for EncryptedVolumeType {
         call: &Call<'_>,
         properties: Option<&Values>,
     ) -> Result<Option<String>, Failure> {
-        let kind = kind(call, known(properties)?).await?;
-        Ok(self.look(call, &kind).await?.map(|_| kind))
+        let kind = volume_type_id(call, require_properties(properties)?).await?;
+        Ok(self.read(call, &kind).await?.map(|_| kind))
     }
 
     fn is_import_alias(&self, given: &str, id: &str) -> bool {

@@ -1,4 +1,5 @@
-//! `OS::Cinder::QoSSpecs` and `QoSAssociation`: how well volumes are served, and those of which types. For administrators.
+//! `OS::Cinder::QoSSpecs` and `OS::Cinder::QoSAssociation`: quality-of-service settings and their
+//! association with volume types. Requires the admin role.
 
 use std::collections::BTreeSet;
 
@@ -7,35 +8,38 @@ use async_trait::async_trait;
 use serde_json::{Value, json};
 
 use crate::cloud::Service;
-use crate::cloud::exchange::{Ask, in_query};
+use crate::cloud::exchange::{ServiceRequest, url_encode};
 use crate::cloud::find::Named;
 use crate::cloud::listing::Collection;
-use crate::joined::{Joins, TARGET};
-use crate::object::compare::{Compared, by_fields, mismatch};
-use crate::object::mark::{KEY, Mark};
-use crate::object::row::{Field, Object, fields, id, ids, named, texts};
-use crate::object::{Call, Change, Kept, ResourceType};
+use crate::link_set::{LinkSet, TARGET};
+use crate::object::compare::{Comparison, by_fields, mismatch};
+use crate::object::descriptor::{
+    Field, TypeDescriptor, fields, id, resolve_ids, set_name, string_set,
+};
+use crate::object::tag::{KEY, TagLocation};
+use crate::object::{Call, ObjectRecord, ResourceType, UpdateOutcome};
 
 const FIELDS: &[Field] = &[Field::entries("specs")];
 
-const fn row(type_name: &'static str) -> Object {
-    Object {
+const fn row(type_name: &'static str) -> TypeDescriptor {
+    TypeDescriptor {
         type_name,
         collection: Collection::plain(Service::Volume, "qos-specs", "qos_specs", "qos_specs"),
-        mark: Mark::None,
+        tag: TagLocation::None,
         status: None,
         fields: FIELDS,
         attributes: &[],
     }
 }
 
-const SPECS: Object = row("OS::Cinder::QoSSpecs");
-const ASSOCIATION: Object = Object {
+const SPECS: TypeDescriptor = row("OS::Cinder::QoSSpecs");
+const ASSOCIATION: TypeDescriptor = TypeDescriptor {
     fields: &[Field::id_of("qos_specs", TARGET, Named::QosSpecs)],
     ..row("OS::Cinder::QoSAssociation")
 };
 
-/// QoS specs. Drivers read their keys, so the mark is one of those only until the specs are known.
+/// The `OS::Cinder::QoSSpecs` type. The ownership tag is stored as a spec key, and is removed as
+/// soon as the ID is known because storage drivers interpret these keys.
 pub(super) struct QosSpecs;
 
 async fn delete_keys(call: &Call<'_>, id: &str, keys: &[&str]) -> Result<(), Failure> {
@@ -43,25 +47,25 @@ async fn delete_keys(call: &Call<'_>, id: &str, keys: &[&str]) -> Result<(), Fai
         return Ok(());
     }
     let body = json!({ "keys": keys });
-    let path = format!("{}/delete_keys", SPECS.collection.of(id));
-    call.done(Ask::put(Service::Volume, path, &body))
+    let path = format!("{}/delete_keys", SPECS.collection.object_path(id));
+    call.send(ServiceRequest::put(Service::Volume, path, &body))
         .await
         .map(drop)
 }
 
 #[async_trait]
 impl ResourceType for QosSpecs {
-    fn object(&self) -> &Object {
+    fn descriptor(&self) -> &TypeDescriptor {
         &SPECS
     }
 
     async fn create(&self, call: &Call<'_>, properties: &Values) -> Result<Value, Failure> {
         let mut body = fields(call, &SPECS, properties, None).await?;
-        named(call, properties, &mut body);
+        set_name(call, properties, &mut body);
         body.insert(KEY.to_owned(), call.ctx.instance_id.clone().into());
         let body = json!({ "qos_specs": body });
-        let ask = Ask::post(Service::Volume, SPECS.collection.path, &body);
-        Ok(call.done(ask).await?["qos_specs"].take())
+        let request = ServiceRequest::post(Service::Volume, SPECS.collection.path, &body);
+        Ok(call.send(request).await?["qos_specs"].take())
     }
 
     async fn complete(
@@ -70,7 +74,7 @@ impl ResourceType for QosSpecs {
         object: &Value,
         _properties: &Values,
         _changed: &BTreeSet<String>,
-        _before: Option<&Kept>,
+        _before: Option<&ObjectRecord>,
     ) -> Result<Option<Value>, Failure> {
         if object["specs"].get(KEY).is_none() {
             return Ok(None);
@@ -93,20 +97,21 @@ impl ResourceType for QosSpecs {
         object: &Value,
         properties: &Values,
         _changed: &BTreeSet<String>,
-    ) -> Result<Change, Failure> {
+    ) -> Result<UpdateOutcome, Failure> {
         let wanted = fields(call, &SPECS, properties, Some(&["specs".to_owned()].into())).await?;
-        let there = object["specs"].as_object().into_iter().flatten();
-        let gone = there
+        let existing = object["specs"].as_object().into_iter().flatten();
+        let gone = existing
             .map(|(key, _)| key.as_str())
             .filter(|key| !wanted.contains_key(*key));
         let gone: Vec<&str> = gone.collect();
         delete_keys(call, id(object)?, &gone).await?;
         if !wanted.is_empty() {
             let body = json!({ "qos_specs": wanted });
-            let path = SPECS.collection.of(id(object)?);
-            call.done(Ask::put(Service::Volume, path, &body)).await?;
+            let path = SPECS.collection.object_path(id(object)?);
+            call.send(ServiceRequest::put(Service::Volume, path, &body))
+                .await?;
         }
-        Ok(Change::Made)
+        Ok(UpdateOutcome::Applied)
     }
 
     async fn find(
@@ -114,7 +119,7 @@ impl ResourceType for QosSpecs {
         call: &Call<'_>,
         properties: Option<&Values>,
     ) -> Result<Option<String>, Failure> {
-        let all = call.cloud.all(&SPECS.collection, "").await?;
+        let all = call.cloud.list_all(&SPECS.collection, "").await?;
         let own = all
             .iter()
             .find(|specs| specs["specs"][KEY] == call.ctx.instance_id);
@@ -122,12 +127,13 @@ impl ResourceType for QosSpecs {
             return Ok(Some(id(own)?.to_owned()));
         }
         let mut names = Values::new();
-        named(call, properties.unwrap_or(&Values::new()), &mut names);
-        let called_so = all.iter().find(|specs| specs["name"] == names["name"]);
-        match called_so {
+        set_name(call, properties.unwrap_or(&Values::new()), &mut names);
+        let same_name = all.iter().find(|specs| specs["name"] == names["name"]);
+        match same_name {
             Some(specs) if properties.is_some_and(|given| given.contains_key("name")) => {
                 let message = format!(
-                    "there are QoS specs called {}, and nothing tells whose they are: say whether they are this resource's",
+                    "QoS specs named {} exist but have no ownership tag; check whether they \
+                     belong to this resource, then run `anneal resource resolve`",
                     specs["name"]
                 );
                 Err(Failure::cannot_tell(message))
@@ -137,15 +143,15 @@ impl ResourceType for QosSpecs {
         }
     }
 
-    fn seen(&self, object: &Value, property: &str) -> Option<Value> {
+    fn observed_value(&self, object: &Value, property: &str) -> Option<Value> {
         match property {
             "specs" => {
                 let mut specs = object["specs"].clone();
-                // Which side heeds them stands beside them.
+                // Cinder reports `consumer` as a top-level field instead of inside `specs`.
                 specs["consumer"] = object["consumer"].clone();
                 Some(specs)
             }
-            _ => crate::object::row::seen(&SPECS, object, property),
+            _ => crate::object::descriptor::field_value(&SPECS, object, property),
         }
     }
 
@@ -155,33 +161,42 @@ impl ResourceType for QosSpecs {
         object: &Value,
         properties: &Values,
         name: &str,
-    ) -> Compared {
-        match (name, properties.get(name), self.seen(object, name)) {
+    ) -> Comparison {
+        match (
+            name,
+            properties.get(name),
+            self.observed_value(object, name),
+        ) {
             ("specs", Some(declared), Some(found)) => Ok(mismatch(name, declared, &found)),
             _ => by_fields(self, call, object, properties, name).await,
         }
     }
 }
 
-/// The volume types that QoS specs hold for.
+/// Associates QoS specs with volume types.
 pub(super) struct QosAssociation;
 
 impl QosAssociation {
-    async fn act(call: &Call<'_>, act: &str, specs: &str, kind: &str) -> Result<(), Failure> {
-        let place = SPECS.collection.of(specs);
-        let path = format!("{place}/{act}?vol_type_id={}", in_query(kind));
-        let ask = Ask::get(Service::Volume, path);
-        let answer = call.cloud.ask(call.ctx, ask).await?;
+    async fn send_action(
+        call: &Call<'_>,
+        act: &str,
+        specs: &str,
+        kind: &str,
+    ) -> Result<(), Failure> {
+        let specs_path = SPECS.collection.object_path(specs);
+        let path = format!("{specs_path}/{act}?vol_type_id={}", url_encode(kind));
+        let request = ServiceRequest::get(Service::Volume, path);
+        let response = call.cloud.execute(call.ctx, request).await?;
         match act {
-            "disassociate" => answer.found().map(drop),
-            _ => answer.done().map(drop),
+            "disassociate" => response.into_optional_body().map(drop),
+            _ => response.into_body().map(drop),
         }
     }
 }
 
 #[async_trait]
-impl Joins for QosAssociation {
-    fn object(&self) -> &Object {
+impl LinkSet for QosAssociation {
+    fn descriptor(&self) -> &TypeDescriptor {
         &ASSOCIATION
     }
 
@@ -194,28 +209,34 @@ impl Joins for QosAssociation {
     }
 
     async fn target(&self, call: &Call<'_>, properties: &Values) -> Result<String, Failure> {
-        let called = properties.get("qos_specs").cloned().unwrap_or_default();
-        let specs = ids(call, Named::QosSpecs, &called).await?;
+        let reference = properties.get("qos_specs").cloned().unwrap_or_default();
+        let specs = resolve_ids(call, Named::QosSpecs, &reference).await?;
         Ok(specs.as_str().unwrap_or_default().to_owned())
     }
 
-    async fn wanted(
+    async fn declared_links(
         &self,
         call: &Call<'_>,
         properties: &Values,
     ) -> Result<BTreeSet<String>, Failure> {
         let declared = properties.get("volume_types").cloned().unwrap_or_default();
-        Ok(texts(Some(&ids(call, Named::VolumeType, &declared).await?)))
+        Ok(string_set(Some(
+            &resolve_ids(call, Named::VolumeType, &declared).await?,
+        )))
     }
 
-    async fn there(
+    async fn existing_links(
         &self,
         call: &Call<'_>,
         target: &str,
     ) -> Result<Option<BTreeSet<String>>, Failure> {
-        let path = format!("{}/associations", SPECS.collection.of(target));
-        let ask = Ask::get(Service::Volume, path);
-        let found = call.cloud.ask(call.ctx, ask).await?.found()?;
+        let path = format!("{}/associations", SPECS.collection.object_path(target));
+        let request = ServiceRequest::get(Service::Volume, path);
+        let found = call
+            .cloud
+            .execute(call.ctx, request)
+            .await?
+            .into_optional_body()?;
         Ok(found.map(|found| {
             let kinds = found["qos_associations"].as_array().into_iter().flatten();
             let id = |kind: &Value| kind["id"].as_str().map(str::to_owned);
@@ -223,11 +244,21 @@ impl Joins for QosAssociation {
         }))
     }
 
-    async fn join(&self, call: &Call<'_>, target: &str, one: &str) -> Result<(), Failure> {
-        Self::act(call, "associate", target, one).await
+    async fn add_link(
+        &self,
+        call: &Call<'_>,
+        target: &str,
+        volume_type: &str,
+    ) -> Result<(), Failure> {
+        Self::send_action(call, "associate", target, volume_type).await
     }
 
-    async fn part(&self, call: &Call<'_>, target: &str, one: &str) -> Result<(), Failure> {
-        Self::act(call, "disassociate", target, one).await
+    async fn remove_link(
+        &self,
+        call: &Call<'_>,
+        target: &str,
+        volume_type: &str,
+    ) -> Result<(), Failure> {
+        Self::send_action(call, "disassociate", target, volume_type).await
     }
 }

@@ -12,22 +12,24 @@ use serde_json::{Value, json};
 
 use super::VOLUMES;
 use crate::cloud::Service;
-use crate::cloud::exchange::Ask;
+use crate::cloud::exchange::ServiceRequest;
 use crate::cloud::find::Named;
-use crate::object::OWN;
-use crate::object::compare::{Compared, by_fields, if_resolved, mismatch};
-use crate::object::mark::Mark;
-use crate::object::row::{Field, Object, attributes, fields, id, ids, named_and_marked, seen};
-use crate::object::status::{Status, until};
-use crate::object::{Call, Change, Kept, ResourceType};
+use crate::object::TYPE_DATA;
+use crate::object::compare::{Comparison, by_fields, if_resolved, mismatch};
+use crate::object::descriptor::{
+    Field, TypeDescriptor, attributes, field_value, fields, id, resolve_ids, set_name_and_tag,
+};
+use crate::object::status::{Status, poll_until};
+use crate::object::tag::TagLocation;
+use crate::object::{Call, ObjectRecord, ResourceType, UpdateOutcome};
 
-/// A volume that is in use grows since this version.
-const GROWS_IN_USE: &str = "3.42";
+/// First Cinder microversion that can extend an attached volume.
+const EXTEND_IN_USE_VERSION: &str = "3.42";
 
-const VOLUME: Object = Object {
+const VOLUME: TypeDescriptor = TypeDescriptor {
     type_name: "OS::Cinder::Volume",
     collection: VOLUMES,
-    mark: Mark::Metadata,
+    tag: TagLocation::Metadata,
     status: Some(Status {
         field: "status",
         ready: &["available", "in-use", "reserved", "attaching", "detaching"],
@@ -37,18 +39,18 @@ const VOLUME: Object = Object {
             "error_extending",
             "error_managing",
         ],
-        lingers: true,
+        deletes_async: true,
     }),
     fields: &[
         Field::id_of("image", "imageRef", Named::Image),
         Field::id_of("snapshot_id", "snapshot_id", Named::Snapshot),
         Field::id_of("source_volid", "source_volid", Named::Volume),
         Field::id_of("volume_type", "volume_type", Named::VolumeType),
-        Field::apart("metadata"),
-        Field::apart("backup_id"),
-        Field::apart("read_only"),
-        Field::apart("multiattach"),
-        Field::apart("scheduler_hints"),
+        Field::custom("metadata"),
+        Field::custom("backup_id"),
+        Field::custom("read_only"),
+        Field::custom("multiattach"),
+        Field::custom("scheduler_hints"),
     ],
     attributes: &[
         ("display_name", "name"),
@@ -58,12 +60,11 @@ const VOLUME: Object = Object {
     ],
 };
 
-/// A volume.
 pub(super) struct Volume;
 
 #[async_trait]
 impl ResourceType for Volume {
-    fn object(&self) -> &Object {
+    fn descriptor(&self) -> &TypeDescriptor {
         &VOLUME
     }
 
@@ -85,15 +86,15 @@ impl ResourceType for Volume {
         }
         vec![Diagnostic {
             path: PropertyPath::property("size"),
-            message:
-                "a volume needs a `size`, unless it is made from a snapshot, a volume or a backup"
-                    .to_owned(),
+            message: "`size` is required unless the volume is created from a snapshot, a volume \
+                 or a backup"
+                .to_owned(),
         }]
     }
 
     async fn create(&self, call: &Call<'_>, properties: &Values) -> Result<Value, Failure> {
         let mut body = fields(call, &VOLUME, properties, None).await?;
-        named_and_marked(call, &VOLUME, properties, &mut body);
+        set_name_and_tag(call, &VOLUME, properties, &mut body);
         body.insert("metadata".to_owned(), metadata(call, properties));
         if properties.get("multiattach") == Some(&Value::Bool(true)) {
             body.insert("multiattach".to_owned(), true.into());
@@ -101,9 +102,11 @@ impl ResourceType for Volume {
         if let Some(backup) = properties.get("backup_id")
             && !body.contains_key("size")
         {
-            let backup = ids(call, Named::Backup, backup).await?;
+            let backup = resolve_ids(call, Named::Backup, backup).await?;
             let path = format!("backups/{}", backup.as_str().unwrap_or_default());
-            let backup = call.done(Ask::get(Service::Volume, path)).await?;
+            let backup = call
+                .send(ServiceRequest::get(Service::Volume, path))
+                .await?;
             body.insert("size".to_owned(), backup["backup"]["size"].clone());
         }
         let mut request = json!({ "volume": body });
@@ -111,7 +114,7 @@ impl ResourceType for Volume {
             request["OS-SCH-HNT:scheduler_hints"] = hints.clone();
         }
         Ok(call
-            .done(Ask::post(Service::Volume, "volumes", &request))
+            .send(ServiceRequest::post(Service::Volume, "volumes", &request))
             .await?["volume"]
             .take())
     }
@@ -122,12 +125,12 @@ impl ResourceType for Volume {
         object: &Value,
         properties: &Values,
         changed: &BTreeSet<String>,
-        before: Option<&Kept>,
+        before: Option<&ObjectRecord>,
     ) -> Result<Option<Value>, Failure> {
         let volume = id(object)?;
-        let mut restored = before.map(|kept| kept.own.clone()).unwrap_or_default();
+        let mut restored = before.map(|record| record.own.clone()).unwrap_or_default();
         if changed.contains("backup_id") {
-            let previous = before.and_then(|kept| kept.previous.as_ref());
+            let previous = before.and_then(|record| record.previous.as_ref());
             if let Some(previous) = previous.filter(|_| restored.is_null()) {
                 restored = declared_backup(call, previous).await?;
             }
@@ -141,7 +144,7 @@ impl ResourceType for Volume {
         if changed.contains("read_only")
             && let Some(read_only) = properties.get("read_only")
         {
-            act(
+            send_action(
                 call,
                 volume,
                 &json!({ "os-update_readonly_flag": { "readonly": read_only } }),
@@ -150,9 +153,9 @@ impl ResourceType for Volume {
             .await?;
         }
         if changed.contains("backup_id") || changed.contains("read_only") {
-            let mut updated = self.look(call, volume).await?;
+            let mut updated = self.read(call, volume).await?;
             if let Some(updated) = &mut updated {
-                updated[OWN] = restored;
+                updated[TYPE_DATA] = restored;
             }
             return Ok(updated);
         }
@@ -169,21 +172,25 @@ impl ResourceType for Volume {
         object: &Value,
         properties: &Values,
         changed: &BTreeSet<String>,
-    ) -> Result<Change, Failure> {
+    ) -> Result<UpdateOutcome, Failure> {
         let volume = id(object)?;
         if changed.contains("name") || changed.contains("description") {
-            let mut told = Values::new();
-            named_and_marked(call, &VOLUME, properties, &mut told);
+            let mut named_body = Values::new();
+            set_name_and_tag(call, &VOLUME, properties, &mut named_body);
             let description = properties.get("description").cloned();
             let body = json!({ "volume": {
-                "name": told["name"], "description": description.unwrap_or_else(|| "".into()),
+                "name": named_body["name"], "description": description.unwrap_or_else(|| "".into()),
             } });
-            call.done(Ask::put(Service::Volume, VOLUMES.of(volume), &body))
-                .await?;
+            call.send(ServiceRequest::put(
+                Service::Volume,
+                VOLUMES.object_path(volume),
+                &body,
+            ))
+            .await?;
         }
         if changed.contains("metadata") {
             let body = json!({ "metadata": metadata(call, properties) });
-            call.done(Ask::put(
+            call.send(ServiceRequest::put(
                 Service::Volume,
                 format!("volumes/{volume}/metadata"),
                 &body,
@@ -191,7 +198,7 @@ impl ResourceType for Volume {
             .await?;
         }
         if changed.contains("size") {
-            grow(call, self, object, properties).await?;
+            extend_volume(call, self, object, properties).await?;
         }
         if changed.contains("volume_type")
             && let Some(volume_type) = properties.get("volume_type")
@@ -199,46 +206,57 @@ impl ResourceType for Volume {
         {
             let retype =
                 json!({ "os-retype": { "new_type": volume_type, "migration_policy": "never" } });
-            act(call, volume, &retype, None).await?;
+            send_action(call, volume, &retype, None).await?;
             let retyped =
-                until(call, self, volume, |volume| volume["status"] != "retyping").await?;
-            // Whether several servers may have it is remembered.
-            call.cloud.remember(&VOLUMES, &retyped);
+                poll_until(call, self, volume, |volume| volume["status"] != "retyping").await?;
+            // Refresh the cache, because a retype can change the volume's `multiattach` flag.
+            call.cloud.cache_object(&VOLUMES, &retyped);
             if retyped["volume_type"] == object["volume_type"] {
                 let message = format!(
-                    "Cinder has not given it the type {volume_type}: that may need a migration"
+                    "Cinder did not retype the volume to {volume_type}; the change may \
+                     require a migration"
                 );
                 return Err(Failure::refused(message));
             }
         }
-        Ok(Change::Made)
+        Ok(UpdateOutcome::Applied)
     }
 
-    async fn delete(&self, call: &Call<'_>, id: &str, _kept: Option<&Kept>) -> Result<(), Failure> {
-        let answer = call
+    async fn delete(
+        &self,
+        call: &Call<'_>,
+        id: &str,
+        _record: Option<&ObjectRecord>,
+    ) -> Result<(), Failure> {
+        let response = call
             .cloud
-            .ask(call.ctx, Ask::delete(Service::Volume, VOLUMES.of(id)))
+            .execute(
+                call.ctx,
+                ServiceRequest::delete(Service::Volume, VOLUMES.object_path(id)),
+            )
             .await?;
-        if answer.status == StatusCode::BAD_REQUEST {
-            // It is still at a server, or has snapshots: others are about to end that.
-            let failure = answer.failure();
+        if response.status == StatusCode::BAD_REQUEST {
+            // The volume is still attached or has snapshots, which other actions may be about to
+            // remove.
+            let failure = response.failure();
             return Err(Failure::nothing_done(
                 FailureClass::Transient,
                 failure.message,
             ));
         }
-        answer.found().map(drop)
+        response.into_optional_body().map(drop)
     }
 
-    fn seen(&self, object: &Value, property: &str) -> Option<Value> {
+    fn observed_value(&self, object: &Value, property: &str) -> Option<Value> {
         match property {
-            // One that was grown by hand can't shrink again.
+            // A volume that was extended manually cannot shrink, so its size is not checked for
+            // drift.
             "size" => None,
             "name" | "description" | "multiattach" => Some(object[property].clone()),
             "volume_type" => Some(object["volume_type"].clone()),
             "metadata" => {
-                let mut metadata = VOLUME.mark.without("metadata", &object["metadata"]);
-                // What an action of its own sets shows among the metadata.
+                let mut metadata = VOLUME.tag.strip("metadata", &object["metadata"]);
+                // Cinder stores the read-only flag and the attachment mode in the metadata.
                 if let Value::Object(metadata) = &mut metadata {
                     metadata.remove("readonly");
                     metadata.remove("attached_mode");
@@ -246,7 +264,7 @@ impl ResourceType for Volume {
                 Some(metadata)
             }
             "read_only" => Some((object["metadata"]["readonly"] == "True").into()),
-            "availability_zone" => seen(&VOLUME, object, property),
+            "availability_zone" => field_value(&VOLUME, object, property),
             _ => None,
         }
     }
@@ -255,21 +273,21 @@ impl ResourceType for Volume {
         &self,
         _call: &Call<'_>,
         object: &Value,
-        _kept: &Kept,
+        _record: &ObjectRecord,
     ) -> Result<Values, Failure> {
-        let mut told = attributes(&VOLUME, object);
-        // These are texts in Heat.
+        let mut values = attributes(&VOLUME, object);
+        // Heat reports these attributes as strings.
         for name in ["size", "attachments", "bootable", "encrypted"] {
-            let text = match told.get(name) {
+            let text = match values.get(name) {
                 None | Some(Value::Null | Value::String(_)) => continue,
                 Some(Value::Bool(flag)) => (if *flag { "True" } else { "False" }).to_owned(),
                 Some(other) => other.to_string(),
             };
-            told.insert(name.to_owned(), text.into());
+            values.insert(name.to_owned(), text.into());
         }
-        let metadata = told.get("metadata").cloned().unwrap_or_default();
-        told.insert("metadata".to_owned(), metadata.to_string().into());
-        Ok(told)
+        let metadata = values.get("metadata").cloned().unwrap_or_default();
+        values.insert("metadata".to_owned(), metadata.to_string().into());
+        Ok(values)
     }
 
     async fn compare(
@@ -278,7 +296,7 @@ impl ResourceType for Volume {
         object: &Value,
         properties: &Values,
         name: &str,
-    ) -> Compared {
+    ) -> Comparison {
         match (name, properties.get(name).filter(|value| **value != "")) {
             ("volume_type", Some(declared)) => match has_type(call, object, declared).await? {
                 true => Ok(None),
@@ -296,18 +314,18 @@ impl ResourceType for Volume {
         object: &mut Value,
         properties: &Values,
     ) -> Result<(), Failure> {
-        object[OWN] = declared_backup(call, properties).await?;
+        object[TYPE_DATA] = declared_backup(call, properties).await?;
         Ok(())
     }
 }
 
 /// The id of the declared backup, or its name if the backup no longer exists. Null if none is declared.
-/// [`Kept::own`] holds this value for the backup that was restored last.
+/// [`ObjectRecord::own`] holds this value for the backup that was restored last.
 async fn declared_backup(call: &Call<'_>, properties: &Values) -> Result<Value, Failure> {
     let Some(backup) = properties.get("backup_id").filter(|backup| **backup != "") else {
         return Ok(Value::Null);
     };
-    let resolved = if_resolved(ids(call, Named::Backup, backup).await)?;
+    let resolved = if_resolved(resolve_ids(call, Named::Backup, backup).await)?;
     Ok(resolved.unwrap_or_else(|| backup.clone()))
 }
 
@@ -322,20 +340,24 @@ async fn restore(call: &Call<'_>, volume: &Value, backup: &str) -> Result<(), Fa
     }
     let path = format!(
         "backups/{}/restore",
-        call.cloud.id_of(Named::Backup, backup).await?
+        call.cloud.resolve_name(Named::Backup, backup).await?
     );
     let body = json!({ "restore": { "volume_id": volume_id } });
-    call.done(Ask::post(Service::Volume, path, &body)).await?;
+    call.send(ServiceRequest::post(Service::Volume, path, &body))
+        .await?;
     let is_restored = |volume: &Value| volume["status"] != "restoring-backup";
-    until(call, &Volume, volume_id, is_restored).await.map(drop)
+    poll_until(call, &Volume, volume_id, is_restored)
+        .await
+        .map(drop)
 }
 
-/// Whether a volume has the type that is called so. Cinder tells the type's name, and refuses to give it once more.
-async fn has_type(call: &Call<'_>, volume: &Value, called: &Value) -> Result<bool, Failure> {
-    let there = &volume["volume_type"];
-    Ok(there == called
-        || ids(call, Named::VolumeType, there).await?
-            == ids(call, Named::VolumeType, called).await?)
+/// Returns whether `volume` already has the type with this name or ID. Cinder reports the type by
+/// name, and rejects a retype to the current type.
+async fn has_type(call: &Call<'_>, volume: &Value, reference: &Value) -> Result<bool, Failure> {
+    let existing = &volume["volume_type"];
+    Ok(existing == reference
+        || resolve_ids(call, Named::VolumeType, existing).await?
+            == resolve_ids(call, Named::VolumeType, reference).await?)
 }
 
 fn metadata(call: &Call<'_>, properties: &Values) -> Value {
@@ -345,52 +367,54 @@ fn metadata(call: &Call<'_>, properties: &Values) -> Value {
         .unwrap_or_else(|| json!({}));
     let mut body = Values::new();
     body.insert("metadata".to_owned(), declared);
-    VOLUME.mark.put(call.ctx, &mut body);
+    VOLUME.tag.add_to(call.ctx, &mut body);
     body.remove("metadata").unwrap_or_default()
 }
 
-async fn act(
+async fn send_action(
     call: &Call<'_>,
     volume: &str,
     body: &Value,
     version: Option<&'static str>,
 ) -> Result<(), Failure> {
-    let ask = Ask::post(Service::Volume, format!("volumes/{volume}/action"), body);
-    call.done(Ask { version, ..ask }).await.map(drop)
+    let request = ServiceRequest::post(Service::Volume, format!("volumes/{volume}/action"), body);
+    call.send(ServiceRequest { version, ..request })
+        .await
+        .map(drop)
 }
 
-async fn grow(
+async fn extend_volume(
     call: &Call<'_>,
     kind: &dyn ResourceType,
     volume: &Value,
     properties: &Values,
 ) -> Result<(), Failure> {
-    let (is, wanted) = (
+    let (current, wanted) = (
         as_integer(&volume["size"]),
         properties.get("size").and_then(as_integer),
     );
-    let Some(wanted) = wanted.filter(|wanted| Some(*wanted) != is) else {
+    let Some(wanted) = wanted.filter(|wanted| Some(*wanted) != current) else {
         return Ok(());
     };
-    if Some(wanted) < is {
-        let is = is.unwrap_or_default();
+    if Some(wanted) < current {
+        let current = current.unwrap_or_default();
         return Err(Failure::refused(format!(
-            "a volume can't shrink: it has {is} GB, and is declared with {wanted}"
+            "cannot shrink the volume from {current} GB to {wanted} GB"
         )));
     }
-    let version = (volume["status"] == "in-use").then_some(GROWS_IN_USE);
+    let version = (volume["status"] == "in-use").then_some(EXTEND_IN_USE_VERSION);
     let id = id(volume)?;
-    act(
+    send_action(
         call,
         id,
         &json!({ "os-extend": { "new_size": wanted } }),
         version,
     )
     .await?;
-    let grown = until(call, kind, id, |volume| volume["status"] != "extending").await?;
+    let grown = poll_until(call, kind, id, |volume| volume["status"] != "extending").await?;
     if as_integer(&grown["size"]) != Some(wanted) {
         let message = format!(
-            "it has not grown to {wanted} GB: its status is {}",
+            "the volume was not extended to {wanted} GB (status: {})",
             grown["status"]
         );
         return Err(Failure::nothing_done(FailureClass::Transient, message));

@@ -1,4 +1,4 @@
-//! `OS::Cinder::VolumeType`: for administrators.
+//! `OS::Cinder::VolumeType`. Requires the admin role.
 
 use std::collections::BTreeSet;
 
@@ -7,15 +7,15 @@ use async_trait::async_trait;
 use serde_json::{Value, json};
 
 use crate::cloud::Service;
-use crate::cloud::exchange::{Ask, in_query};
+use crate::cloud::exchange::{ServiceRequest, url_encode};
 use crate::cloud::listing::Collection;
-use crate::object::access::{Access, projects};
-use crate::object::compare::{Compared, by_access, by_fields};
-use crate::object::mark::Mark;
-use crate::object::row::{Field, Object, fields, id, named_and_marked, seen};
-use crate::object::{Call, Change, Kept, ResourceType};
+use crate::object::access::{AccessApi, projects};
+use crate::object::compare::{Comparison, by_access, by_fields};
+use crate::object::descriptor::{Field, TypeDescriptor, field_value, fields, id, set_name_and_tag};
+use crate::object::tag::TagLocation;
+use crate::object::{Call, ObjectRecord, ResourceType, UpdateOutcome};
 
-const TYPE: Object = Object {
+const TYPE: TypeDescriptor = TypeDescriptor {
     type_name: "OS::Cinder::VolumeType",
     collection: Collection {
         service: Service::Volume,
@@ -26,22 +26,21 @@ const TYPE: Object = Object {
         takes_ids: false,
         version: None,
     },
-    mark: Mark::Description,
+    tag: TagLocation::Description,
     status: None,
     fields: &[
         Field::renamed("is_public", "os-volume-type-access:is_public"),
         Field::renamed("metadata", "extra_specs"),
-        Field::apart("projects"),
+        Field::custom("projects"),
     ],
     attributes: &[],
 };
 
-/// A volume type.
 pub(super) struct VolumeType;
 
 #[async_trait]
 impl ResourceType for VolumeType {
-    fn object(&self) -> &Object {
+    fn descriptor(&self) -> &TypeDescriptor {
         &TYPE
     }
 
@@ -55,12 +54,12 @@ impl ResourceType for VolumeType {
         object: &Value,
         properties: &Values,
         changed: &BTreeSet<String>,
-        _before: Option<&Kept>,
+        _before: Option<&ObjectRecord>,
     ) -> Result<Option<Value>, Failure> {
         let is_private = properties.get("is_public") == Some(&Value::Bool(false));
         if changed.contains("projects") && is_private {
             let wanted = projects(call, properties, "projects").await?;
-            ACCESS.put(call, id(object)?, &wanted).await?;
+            ACCESS.set_projects(call, id(object)?, &wanted).await?;
         }
         Ok(None)
     }
@@ -77,21 +76,21 @@ impl ResourceType for VolumeType {
         object: &Value,
         properties: &Values,
         changed: &BTreeSet<String>,
-    ) -> Result<Change, Failure> {
+    ) -> Result<UpdateOutcome, Failure> {
         let volume_type = id(object)?;
         let plain = ["name", "description", "is_public"]
             .map(str::to_owned)
             .into();
         if !changed.is_disjoint(&plain) {
             let mut body = fields(call, &TYPE, properties, Some(&plain)).await?;
-            named_and_marked(call, &TYPE, properties, &mut body);
+            set_name_and_tag(call, &TYPE, properties, &mut body);
             if let Some(is_public) = body.remove("os-volume-type-access:is_public") {
                 body.insert("is_public".to_owned(), is_public);
             }
             let body = json!({ "volume_type": body });
-            call.done(Ask::put(
+            call.send(ServiceRequest::put(
                 Service::Volume,
-                TYPE.collection.of(volume_type),
+                TYPE.collection.object_path(volume_type),
                 &body,
             ))
             .await?;
@@ -99,11 +98,11 @@ impl ResourceType for VolumeType {
         if changed.contains("metadata") {
             put_specs(call, object, properties).await?;
         }
-        Ok(Change::Made)
+        Ok(UpdateOutcome::Applied)
     }
 
-    fn seen(&self, object: &Value, property: &str) -> Option<Value> {
-        seen(&TYPE, object, property)
+    fn observed_value(&self, object: &Value, property: &str) -> Option<Value> {
+        field_value(&TYPE, object, property)
     }
 
     async fn compare(
@@ -112,7 +111,7 @@ impl ResourceType for VolumeType {
         object: &Value,
         properties: &Values,
         name: &str,
-    ) -> Compared {
+    ) -> Comparison {
         match name {
             "projects" => by_access(&ACCESS, call, object, properties, name).await,
             _ => by_fields(self, call, object, properties, name).await,
@@ -128,18 +127,23 @@ async fn put_specs(call: &Call<'_>, object: &Value, properties: &Values) -> Resu
         .unwrap_or_else(|| json!({}));
     for (key, _) in object["extra_specs"].as_object().into_iter().flatten() {
         if wanted.get(key).is_none() {
-            let ask = Ask::delete(Service::Volume, format!("{path}/{}", in_query(key)));
-            call.cloud.ask(call.ctx, ask).await?.found()?;
+            let request =
+                ServiceRequest::delete(Service::Volume, format!("{path}/{}", url_encode(key)));
+            call.cloud
+                .execute(call.ctx, request)
+                .await?
+                .into_optional_body()?;
         }
     }
     if wanted != json!({}) {
         let body = json!({ "extra_specs": wanted });
-        call.done(Ask::post(Service::Volume, path, &body)).await?;
+        call.send(ServiceRequest::post(Service::Volume, path, &body))
+            .await?;
     }
     Ok(())
 }
 
-const ACCESS: Access = Access {
+const ACCESS: AccessApi = AccessApi {
     service: Service::Volume,
     path: "types",
     list: "os-volume-type-access",

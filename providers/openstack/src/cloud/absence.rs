@@ -8,23 +8,24 @@ use serde_json::Value;
 
 use crate::cloud::Service;
 
-/// Messages that web frameworks use when no handler matches a request. Nova, Cinder and Glance put
-/// them in the same envelope as a missing object, with no code that tells the two apart.
+/// Messages that web frameworks return when no handler matches a request. Nova, Cinder and Glance
+/// use the same envelope for a missing object, with no error code to distinguish the two cases.
 const GENERIC_MESSAGES: [&str; 2] = ["The resource could not be found", "Not Found"];
 
 /// Length of a UUID with dashes, in bytes.
 const UUID_BYTES: usize = 36;
 
-/// Whether a 404 body is `service`'s own statement that an object named in `request` is missing.
+/// Returns whether a 404 body is `service`'s own confirmation that an object named in `request` is
+/// missing.
 ///
-/// `request` is the path and body that were sent. A parent's absence counts if the request names
-/// the parent, because OpenStack deletes an object's parts along with the object.
+/// `request` is the path and body that were sent. A missing parent also counts if the request names
+/// the parent, because OpenStack deletes child objects together with their parent.
 pub(crate) fn is_proven(service: Service, body: &Value, request: &str) -> bool {
     not_found_message(service, body)
         .is_some_and(|message| !is_generic(message) && !names_other_object(message, request))
 }
 
-/// The message inside the envelope that `service` uses for a missing object.
+/// Extracts the message from the error envelope that `service` uses for a missing object.
 fn not_found_message(service: Service, body: &Value) -> Option<&str> {
     match service {
         Service::Network => {
@@ -67,7 +68,7 @@ fn names_other_object(message: &str, request: &str) -> bool {
     !is_key_pair && uuids(message).next().is_some() && !uuids(message).any(is_requested)
 }
 
-/// The UUIDs with dashes in a text.
+/// Returns the hyphenated UUIDs in `text`.
 pub(crate) fn uuids(text: &str) -> impl Iterator<Item = &str> {
     text.split(|c: char| !c.is_ascii_hexdigit() && c != '-')
         .filter(|word| word.len() == UUID_BYTES && crate::cloud::find::is_uuid(word))

@@ -34,7 +34,7 @@ pub(crate) struct Catalog {
 
 impl Catalog {
     /// Reads the catalog from the token of a client that logged in with `config`.
-    pub(crate) fn of(client: &AsyncOpenStack, config: &CloudConfig) -> Self {
+    pub(crate) fn from_client(client: &AsyncOpenStack, config: &CloudConfig) -> Self {
         let token = client.get_auth_info().map(|info| info.token);
         let entries = client.get_token_catalog().unwrap_or_default();
         let resolve = |service| Some((service, deployment(service, &entries, config)?));

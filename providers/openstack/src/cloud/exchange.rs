@@ -1,6 +1,7 @@
-//! One call and its answer, and what an answer says about what was done.
+//! Sends a request to an OpenStack service and classifies the response, including whether a failed
+//! request may have taken effect.
 //!
-//! Knows services, not types.
+//! This module knows about services, but not about resource types.
 
 use std::time::{Duration, SystemTime};
 
@@ -13,25 +14,25 @@ use serde_json::Value;
 use tokio::sync::watch;
 
 use crate::cloud::absence;
-use crate::cloud::waiting::Waiting;
-use crate::cloud::{Cloud, Service, told_whole};
+use crate::cloud::waiting::Poller;
+use crate::cloud::{Cloud, Service, error_chain};
 
-/// So much of an answer that has no message of its own is told.
-const TOLD_MAX_BYTES: usize = 1024;
+/// Maximum number of bytes of a service's error message or response body to include in a failure.
+const ERROR_MESSAGE_MAX_BYTES: usize = 1024;
 
-/// A call.
+/// A request to an OpenStack service.
 #[derive(Clone, Debug)]
-pub(crate) struct Ask<'a> {
+pub(crate) struct ServiceRequest<'a> {
     pub(crate) service: Service,
     pub(crate) method: Method,
-    /// Below the service's endpoint, with its query.
+    /// Path and query string, relative to the service's endpoint.
     pub(crate) path: String,
     pub(crate) body: Option<&'a Value>,
-    /// The microversion that the body is written for; none is the first.
+    /// The microversion to request. `None` selects the service's base version.
     pub(crate) version: Option<&'static str>,
 }
 
-impl<'a> Ask<'a> {
+impl<'a> ServiceRequest<'a> {
     pub(crate) fn get(service: Service, path: impl Into<String>) -> Self {
         Self::new(Method::GET, service, path, None)
     }
@@ -48,13 +49,18 @@ impl<'a> Ask<'a> {
         Self::new(Method::PUT, service, path, Some(body))
     }
 
-    /// One whose path says it all.
-    pub(crate) fn put_alone(service: Service, path: impl Into<String>) -> Self {
+    /// Creates a `PUT` request without a body.
+    pub(crate) fn put_empty(service: Service, path: impl Into<String>) -> Self {
         Self::new(Method::PUT, service, path, None)
     }
 
-    /// One that changes an object by a part of its fields: Keystone and Glance take PATCH for that.
-    pub(crate) fn change(service: Service, path: impl Into<String>, body: &'a Value) -> Self {
+    /// Creates a partial update request: `PATCH` for Keystone and Glance, and `PUT` for other
+    /// services.
+    pub(crate) fn partial_update(
+        service: Service,
+        path: impl Into<String>,
+        body: &'a Value,
+    ) -> Self {
         let method = match service {
             Service::Identity | Service::Image => Method::PATCH,
             _ => Method::PUT,
@@ -77,8 +83,8 @@ impl<'a> Ask<'a> {
         }
     }
 
-    /// The same with a microversion.
-    pub(crate) fn at(mut self, version: &'static str) -> Self {
+    /// Sets the microversion of the request.
+    pub(crate) fn with_version(mut self, version: &'static str) -> Self {
         self.version = Some(version);
         self
     }
@@ -88,27 +94,27 @@ impl<'a> Ask<'a> {
         format!("{} {}", self.path, self.body.unwrap_or(&Value::Null))
     }
 
-    fn in_words(&self) -> String {
+    fn describe(&self) -> String {
         let path = self.path.split('?').next().unwrap_or_default();
         format!("{} {:?} /{path}", self.method, self.service)
     }
 }
 
-/// An answer that came.
+/// A response from an OpenStack service, with any status.
 #[derive(Clone, Debug)]
-pub(crate) struct Answer {
+pub(crate) struct ServiceResponse {
     pub(crate) status: StatusCode,
     pub(crate) body: Value,
-    /// What was asked, for people.
-    what: String,
+    /// Method, service and path of the request, for error messages.
+    request_line: String,
     text: String,
     is_absent: bool,
     retry_after: Option<Duration>,
 }
 
-impl Answer {
-    /// The answer if it says that the call was carried out, else the failure that it is.
-    pub(crate) fn done(self) -> Result<Value, Failure> {
+impl ServiceResponse {
+    /// Returns the body of a successful response, or the corresponding failure.
+    pub(crate) fn into_body(self) -> Result<Value, Failure> {
         if self.status.is_success() {
             Ok(self.body)
         } else {
@@ -116,12 +122,12 @@ impl Answer {
         }
     }
 
-    /// The same for something that may not be there.
-    pub(crate) fn found(self) -> Result<Option<Value>, Failure> {
+    /// Like [`Self::into_body`], but returns `None` if the object does not exist.
+    pub(crate) fn into_optional_body(self) -> Result<Option<Value>, Failure> {
         if self.is_absent() {
             Ok(None)
         } else {
-            self.done().map(Some)
+            self.into_body().map(Some)
         }
     }
 
@@ -144,36 +150,38 @@ impl Answer {
         self.status == StatusCode::OK && !is_expected
     }
 
-    /// The service's own words: each has its own envelope around `message`.
+    /// Extracts the error message from the response. Each service wraps the message in a different
+    /// envelope.
     pub(crate) fn message(&self) -> String {
         let within = self.body.as_object().and_then(|map| map.values().next());
-        let words = [Some(&self.body), within]
+        let detail = [Some(&self.body), within]
             .into_iter()
             .flatten()
             .find_map(|map| {
-                let words = map.get("message").or_else(|| map.get("faultstring"));
-                words?.as_str()
+                let detail = map.get("message").or_else(|| map.get("faultstring"));
+                detail?.as_str()
             })
             .or_else(|| within?.as_str());
-        let words = words.unwrap_or(&self.text).trim();
-        words[..words.floor_char_boundary(TOLD_MAX_BYTES)].to_owned()
+        let detail = detail.unwrap_or(&self.text).trim();
+        detail[..detail.floor_char_boundary(ERROR_MESSAGE_MAX_BYTES)].to_owned()
     }
 
-    /// Whether a load balancer has to be through with its last change first: it and all that is part of it take one at a time.
-    fn is_too_early(&self, service: Service) -> bool {
+    /// Returns whether Octavia rejected the request because an earlier change is still in progress.
+    /// A load balancer and its child objects accept a single change at a time.
+    fn is_load_balancer_busy(&self, service: Service) -> bool {
         service == Service::LoadBalancer
             && self.status == StatusCode::CONFLICT
             && ["immutable", "Invalid state PENDING"]
                 .iter()
-                .any(|words| self.message().contains(words))
+                .any(|detail| self.message().contains(detail))
     }
 
-    /// The failure that an unexpected answer is.
+    /// Converts an unexpected response into a failure, classified by status code.
     pub(crate) fn failure(&self) -> Failure {
-        let words = self.message();
-        let mut message = match words.is_empty() {
-            true => format!("{}: {}", self.what, self.status),
-            false => format!("{}: {}: {words}", self.what, self.status),
+        let detail = self.message();
+        let mut message = match detail.is_empty() {
+            true => format!("{}: {}", self.request_line, self.status),
+            false => format!("{}: {}: {detail}", self.request_line, self.status),
         };
         if self.is_unproven_absence() {
             message.push_str(
@@ -182,35 +190,37 @@ impl Answer {
             );
         }
         let over_quota = || {
-            let words = format!("{words} {}", self.text).to_lowercase();
-            words.contains("quota") || words.contains("limit exceeded")
+            let detail = format!("{detail} {}", self.text).to_lowercase();
+            detail.contains("quota") || detail.contains("limit exceeded")
         };
-        let reads = self.what.starts_with("GET");
+        let is_read = self.request_line.starts_with("GET");
         let failure = match self.status.as_u16() {
-            // The next attempt logs in anew.
+            // The next attempt logs in again.
             401 => Failure::nothing_done(FailureClass::Transient, message),
             413 | 429 => Failure::nothing_done(FailureClass::Quota, message),
             403 | 409 if over_quota() => Failure::nothing_done(FailureClass::Quota, message),
-            // Something in the way, or missing, that others may be about to make or delete.
+            // Another action may be about to delete the conflicting object or create the missing
+            // object.
             404 | 409 | 410 | 423 | 425 => Failure::nothing_done(FailureClass::Transient, message),
-            300..=399 | 408 | 500..=599 if reads => {
+            300..=399 | 408 | 500..=599 if is_read => {
                 Failure::nothing_done(FailureClass::Transient, message)
             }
-            // Also a gateway's answer: the service behind it may have carried it out, or be about to.
-            408 | 500..=599 => Failure::no_verdict(FailureClass::Transient, message),
-            200..=399 => Failure::no_verdict(FailureClass::Permanent, message),
+            // Even if a gateway sent this status, the service may have executed the request or may
+            // still do so.
+            408 | 500..=599 => Failure::unknown_outcome(FailureClass::Transient, message),
+            200..=399 => Failure::unknown_outcome(FailureClass::Permanent, message),
             _ => Failure::nothing_done(FailureClass::Permanent, message),
         };
         failure.after(self.retry_after)
     }
 }
 
-/// When the services may be asked again, if one of them has asked for a pause.
-pub(crate) struct Pace {
+/// The earliest time at which reads may resume after a service responded with 429 or 503.
+pub(crate) struct ReadBackoff {
     not_before: watch::Sender<BootTime>,
 }
 
-impl Default for Pace {
+impl Default for ReadBackoff {
     fn default() -> Self {
         Self {
             not_before: watch::Sender::new(BootTime { boot_ms: 0 }),
@@ -218,23 +228,27 @@ impl Default for Pace {
     }
 }
 
-/// So long a load balancer may take for one change before whoever waits for it is told.
-const LONGEST_CHANGE: Duration = Duration::from_secs(120);
-/// A pause that a service asks for without saying how long.
-const PAUSE: Duration = Duration::from_secs(2);
-/// The longest pause that looks take: what acts tells the leader instead.
-const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+/// How long to retry a request while a load balancer is busy, before returning the rejection.
+const LOAD_BALANCER_BUSY_TIMEOUT: Duration = Duration::from_secs(120);
+/// Backoff after a 429 or 503 response without a `Retry-After` header.
+const DEFAULT_BACKOFF: Duration = Duration::from_secs(2);
+/// Maximum backoff for reads. Writes do not wait here: their failure reports the delay to the
+/// leader.
+const MAX_BACKOFF: Duration = Duration::from_secs(60);
 
-impl Pace {
-    /// Waits until looks are welcome again.
+impl ReadBackoff {
+    /// Waits until the backoff has elapsed.
     pub(crate) async fn wait(&self) {
         let until = *self.not_before.borrow();
         tokio::time::sleep(until.remaining()).await;
     }
 
-    fn heed(&self, answer: &Answer) {
-        if matches!(answer.status.as_u16(), 429 | 503) {
-            let pause = answer.retry_after.unwrap_or(PAUSE).min(LONGEST_PAUSE);
+    fn observe(&self, response: &ServiceResponse) {
+        if matches!(response.status.as_u16(), 429 | 503) {
+            let pause = response
+                .retry_after
+                .unwrap_or(DEFAULT_BACKOFF)
+                .min(MAX_BACKOFF);
             let until = BootTime::now().after(pause);
             self.not_before
                 .send_if_modified(|before| std::mem::replace(before, until.max(*before)) < until);
@@ -243,131 +257,154 @@ impl Pace {
 }
 
 impl Cloud {
-    /// Asks within a call: until that is cancelled or its time is over.
-    pub(crate) async fn ask(&self, ctx: &CallContext, ask: Ask<'_>) -> Result<Answer, Failure> {
-        let mut waiting = Waiting::begin(ctx);
+    /// Sends a request on behalf of a provider call, honoring the call's cancellation and deadline.
+    /// Retries while a load balancer is busy.
+    pub(crate) async fn execute(
+        &self,
+        ctx: &CallContext,
+        request: ServiceRequest<'_>,
+    ) -> Result<ServiceResponse, Failure> {
+        let mut poller = Poller::begin(ctx);
         loop {
-            let answer = self.ask_once(ctx, ask.clone()).await?;
-            if !answer.is_too_early(ask.service) || waiting.has_lasted(LONGEST_CHANGE) {
-                return Ok(answer);
+            let response = self.execute_once(ctx, request.clone()).await?;
+            if !response.is_load_balancer_busy(request.service)
+                || poller.has_lasted(LOAD_BALANCER_BUSY_TIMEOUT)
+            {
+                return Ok(response);
             }
-            waiting.a_while().await;
+            poller.pause().await;
         }
     }
 
-    async fn ask_once(&self, ctx: &CallContext, ask: Ask<'_>) -> Result<Answer, Failure> {
-        let reads = ask.method == Method::GET;
-        let _turn = match reads {
+    async fn execute_once(
+        &self,
+        ctx: &CallContext,
+        request: ServiceRequest<'_>,
+    ) -> Result<ServiceResponse, Failure> {
+        let is_read = request.method == Method::GET;
+        let _permit = match is_read {
             true => None,
             false => tokio::select! {
-                turn = self.turns.take(ask.service) => Some(turn),
+                permit = self.write_limiter.acquire(request.service) => Some(permit),
                 () = ctx.cancel.cancelled() => {
                     return Err(Failure::nothing_done(FailureClass::Aborted, "cancelled"));
                 }
             },
         };
         if !ctx.may_act() {
-            let message = "its time was over before the cloud was asked";
+            let message = "the deadline passed before the request was sent";
             return Err(Failure::nothing_done(FailureClass::Aborted, message));
         }
         tokio::select! {
-            answer = self.exchange(ask) => answer,
-            () = ctx.cancel.cancelled() => Err(if reads {
+            response = self.exchange(request) => response,
+            () = ctx.cancel.cancelled() => Err(if is_read {
                 Failure::nothing_done(FailureClass::Aborted, "cancelled")
             } else {
-                Failure::no_verdict(FailureClass::Aborted, "cancelled while the cloud was asked")
+                Failure::unknown_outcome(FailureClass::Aborted, "cancelled while waiting for the response")
             }),
         }
     }
 
-    /// Asks, and gives the answer whatever its status.
-    pub(crate) async fn exchange(&self, ask: Ask<'_>) -> Result<Answer, Failure> {
+    /// Sends a request and returns the response, whatever its status. Renews the token and retries
+    /// once after a 401.
+    pub(crate) async fn exchange(
+        &self,
+        request: ServiceRequest<'_>,
+    ) -> Result<ServiceResponse, Failure> {
         let client = self.session.client();
-        let mut answer = self.send(&client, &ask).await?;
-        if answer.status == StatusCode::UNAUTHORIZED {
+        let mut response = self.send(&client, &request).await?;
+        if response.status == StatusCode::UNAUTHORIZED {
             self.session.renew(&client).await?;
-            answer = self.send(&self.session.client(), &ask).await?;
+            response = self.send(&self.session.client(), &request).await?;
         }
-        self.pace.heed(&answer);
-        if answer.is_unproven_absence() || answer.status.is_redirection() {
+        self.backoff.observe(&response);
+        if response.is_unproven_absence() || response.status.is_redirection() {
             self.session.suspect();
         }
-        if answer.is_foreign_page(&ask.method) {
+        if response.is_foreign_page(&request.method) {
             let message = format!(
                 "{}: the response is not the service's JSON; check any proxy in front of it",
-                answer.what
+                response.request_line
             );
-            return Err(match ask.method {
+            return Err(match request.method {
                 Method::GET => Failure::nothing_done(FailureClass::Transient, message),
-                _ => Failure::no_verdict(FailureClass::Transient, message),
+                _ => Failure::unknown_outcome(FailureClass::Transient, message),
             });
         }
-        Ok(answer)
+        Ok(response)
     }
 
-    async fn send(&self, client: &AsyncOpenStack, ask: &Ask<'_>) -> Result<Answer, Failure> {
-        let what = ask.in_words();
-        let (builder, body) = self.request(ask).await?;
+    async fn send(
+        &self,
+        client: &AsyncOpenStack,
+        request: &ServiceRequest<'_>,
+    ) -> Result<ServiceResponse, Failure> {
+        let request_line = request.describe();
+        let (builder, body) = self.build_request(request).await?;
         let response = client.rest_async(builder, body).await;
-        let response = response.map_err(|error| not_answered(&what, &ask.method, &error))?;
+        let response =
+            response.map_err(|error| transport_failure(&request_line, &request.method, &error))?;
         let text = String::from_utf8_lossy(response.body()).into_owned();
         let status = StatusCode::from_u16(response.status().as_u16()).unwrap_or_default();
         let body = serde_json::from_str(&text).unwrap_or_default();
-        Ok(Answer {
+        Ok(ServiceResponse {
             is_absent: status == StatusCode::NOT_FOUND
-                && absence::is_proven(ask.service, &body, &ask.subject()),
+                && absence::is_proven(request.service, &body, &request.subject()),
             status,
             body,
             retry_after: retry_after(response.headers()),
-            what,
+            request_line,
             text,
         })
     }
 
-    async fn request(&self, ask: &Ask<'_>) -> Result<(http::request::Builder, Vec<u8>), Failure> {
-        let url = self.session.url(ask.service, &ask.path).await?;
-        let mut request = http::Request::builder()
-            .method(ask.method.clone())
+    async fn build_request(
+        &self,
+        request: &ServiceRequest<'_>,
+    ) -> Result<(http::request::Builder, Vec<u8>), Failure> {
+        let url = self.session.url(request.service, &request.path).await?;
+        let mut builder = http::Request::builder()
+            .method(request.method.clone())
             .uri(url)
             .header(ACCEPT, "application/json");
-        if let Some(version) = ask.version {
-            let name = match ask.service {
+        if let Some(version) = request.version {
+            let name = match request.service {
                 Service::Compute => "compute",
                 Service::Volume => "volume",
                 _ => "",
             };
-            request = request.header("OpenStack-API-Version", format!("{name} {version}"));
+            builder = builder.header("OpenStack-API-Version", format!("{name} {version}"));
         }
-        let content_type = match (ask.service, &ask.method) {
+        let content_type = match (request.service, &request.method) {
             (Service::Image, &Method::PATCH) => "application/openstack-images-v2.1-json-patch",
             _ => "application/json",
         };
-        Ok(match ask.body {
+        Ok(match request.body {
             Some(body) => (
-                request.header(CONTENT_TYPE, content_type),
+                builder.header(CONTENT_TYPE, content_type),
                 body.to_string().into_bytes(),
             ),
-            None => (request, Vec::new()),
+            None => (builder, Vec::new()),
         })
     }
 }
 
-fn not_answered(what: &str, method: &Method, error: &ApiError<RestError>) -> Failure {
+fn transport_failure(request_line: &str, method: &Method, error: &ApiError<RestError>) -> Failure {
     let before_effect = match error {
         ApiError::Client {
             source: RestError::Communication { source },
         } => source.is_connect() || source.is_builder(),
         _ => false,
     };
-    let message = format!("{what}: {}", told_whole(error));
+    let message = format!("{request_line}: {}", error_chain(error));
     if before_effect || method == Method::GET {
         Failure::nothing_done(FailureClass::Transient, message)
     } else {
-        Failure::no_verdict(FailureClass::Transient, message)
+        Failure::unknown_outcome(FailureClass::Transient, message)
     }
 }
 
-/// How long to wait, in seconds or until a date.
+/// Parses the `Retry-After` header, which holds either a number of seconds or an HTTP date.
 fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     let text = headers.get(RETRY_AFTER)?.to_str().ok()?.trim();
     if let Ok(seconds) = text.parse() {
@@ -377,8 +414,8 @@ fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     Some(date.duration_since(SystemTime::now()).unwrap_or_default())
 }
 
-/// A value as a part of a query.
-pub(crate) fn in_query(value: &str) -> String {
+/// Percent-encodes a value for use in a URL path or query string.
+pub(crate) fn url_encode(value: &str) -> String {
     let mut text = String::new();
     for byte in value.bytes() {
         if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {

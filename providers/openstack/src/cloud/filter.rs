@@ -11,7 +11,7 @@ use crate::cloud::Service;
 /// Query parameters that page or widen a listing, and do not select by a field.
 const NOT_FILTERS: [&str; 4] = ["limit", "marker", "is_public", "all_tenants"];
 
-/// The decoded parameters of a query string.
+/// Parses a query string into decoded name-value pairs.
 pub(crate) fn parameters(query: &str) -> Vec<(String, String)> {
     let mut url = Url::parse("query:").expect("a scheme alone is a URL");
     url.set_query(Some(query));

@@ -1,19 +1,20 @@
-//! Names and ids: templates call networks, images and flavors by either.
+//! Resolves names to IDs. Templates may refer to networks, images, flavors and other objects by
+//! either.
 //!
-//! Also answers Heat's custom constraints, which ask whether something of a name is there.
+//! Also checks Heat's custom constraints, which require that a named object exists.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use anneal_provider::{Checked, Failure};
+use anneal_provider::{ConstraintCheck, Failure};
 use serde_json::{Value, json};
 
-use crate::cloud::exchange::in_query;
+use crate::cloud::exchange::url_encode;
 use crate::cloud::listing::Collection;
-use crate::cloud::{Cloud, Service, listed};
+use crate::cloud::{Cloud, Service, format_names};
 
-/// Something that is called by its name or its id.
+/// A kind of object that a template can refer to by name or by ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Named {
     Network,
@@ -50,15 +51,16 @@ pub(crate) enum Named {
     FlavorProfile,
 }
 
-/// How those of one kind are found.
+/// Describes how to look up a kind of object by name.
 struct Kind {
     named: Named,
-    /// Heat's constraint.
+    /// Name of the corresponding custom constraint in Heat.
     constraint: &'static str,
-    /// In a sentence: "no network `x`".
+    /// The noun for this kind in error messages, such as "security group".
     word: &'static str,
     collection: Collection,
-    /// A listing takes `name=`; otherwise all are listed, and there are few.
+    /// Whether the listing supports a `name` filter. Collections without the filter are small and
+    /// are listed in full.
     takes_name: bool,
 }
 
@@ -129,7 +131,7 @@ const KINDS: &[Kind] = kinds! {
     Listener "octavia.listener" "listener" true Collection::balancer("lbaas/listeners", "listener", "listeners");
     Pool "octavia.pool" "pool" true Collection::balancer("lbaas/pools", "pool", "pools");
     L7Policy "octavia.l7policy" "L7 policy" true Collection::balancer("lbaas/l7policies", "l7policy", "l7policies");
-    BalancerFlavor "octavia.flavor" "flavor of load balancers" true Collection::balancer("lbaas/flavors", "flavor", "flavors");
+    BalancerFlavor "octavia.flavor" "load balancer flavor" true Collection::balancer("lbaas/flavors", "flavor", "flavors");
     FlavorProfile "octavia.flavorprofile" "flavor profile" true
         Collection::balancer("lbaas/flavorprofiles", "flavorprofile", "flavorprofiles");
 };
@@ -138,70 +140,75 @@ fn kind(named: Named) -> &'static Kind {
     KINDS
         .iter()
         .find(|kind| kind.named == named)
-        .expect("every one stands in the table")
+        .expect("every `Named` variant has an entry in `KINDS`")
 }
 
-/// How long an id that a name led to is used again.
-const REMEMBERED: Duration = Duration::from_secs(30);
-/// So many names are told when there is none of the one that was meant.
-const NAMES_TOLD: usize = 12;
+/// How long a resolved name stays in the cache.
+const NAME_CACHE_TTL: Duration = Duration::from_secs(30);
+/// Maximum number of existing names to list in a "not found" error.
+const MAX_LISTED_NAMES: usize = 12;
 
-/// Ids that names led to lately.
+/// Cache of recently resolved names and their IDs.
 #[derive(Default)]
-pub(crate) struct Found(Mutex<BTreeMap<(Named, String), (String, Instant)>>);
+pub(crate) struct NameCache(Mutex<BTreeMap<(Named, String), (String, Instant)>>);
 
-impl Found {
+impl NameCache {
     fn get(&self, key: &(Named, String)) -> Option<String> {
-        let found = self.0.lock().expect("no holder panics");
+        let found = self.0.lock().expect("lock poisoned");
         let (id, since) = found.get(key)?;
-        (since.elapsed() < REMEMBERED).then(|| id.clone())
+        (since.elapsed() < NAME_CACHE_TTL).then(|| id.clone())
     }
 
     fn put(&self, key: (Named, String), id: String) {
-        let mut found = self.0.lock().expect("no holder panics");
-        found.retain(|_, (_, since)| since.elapsed() < REMEMBERED);
+        let mut found = self.0.lock().expect("lock poisoned");
+        found.retain(|_, (_, since)| since.elapsed() < NAME_CACHE_TTL);
         found.insert(key, (id, Instant::now()));
     }
 
-    /// Something was refused: the name may stand for another object by now.
-    pub(crate) fn forget(&self) {
-        self.0.lock().expect("no holder panics").clear();
+    /// Empties the cache. Called after a failed create, because a cached name may now refer to a
+    /// different object.
+    pub(crate) fn clear(&self) {
+        self.0.lock().expect("lock poisoned").clear();
     }
 }
 
 impl Cloud {
-    /// The id of what is called by a name or an id.
-    pub(crate) async fn id_of(&self, named: Named, called: &str) -> Result<String, Failure> {
-        if is_uuid(called) || named == Named::KeyPair {
-            return Ok(called.to_owned());
+    /// Resolves a name or an ID to an ID.
+    pub(crate) async fn resolve_name(
+        &self,
+        named: Named,
+        reference: &str,
+    ) -> Result<String, Failure> {
+        if is_uuid(reference) || named == Named::KeyPair {
+            return Ok(reference.to_owned());
         }
-        let key = (named, called.to_owned());
-        if let Some(id) = self.found.get(&key) {
+        let key = (named, reference.to_owned());
+        if let Some(id) = self.name_cache.get(&key) {
             return Ok(id);
         }
-        let id = match self.search(kind(named), called).await? {
-            Searched::One(id) => id,
-            Searched::Wrong(message) => return Err(Failure::refused(message)),
+        let id = match self.search(kind(named), reference).await? {
+            NameLookup::Unique(id) => id,
+            NameLookup::Unresolved(message) => return Err(Failure::refused(message)),
         };
-        self.found.put(key, id.clone());
+        self.name_cache.put(key, id.clone());
         Ok(id)
     }
 
-    async fn search(&self, kind: &Kind, called: &str) -> Result<Searched, Failure> {
+    async fn search(&self, kind: &Kind, reference: &str) -> Result<NameLookup, Failure> {
         let query = match kind.takes_name {
-            true => format!("name={}", in_query(called)),
-            // Private ones too, for who may see them.
+            true => format!("name={}", url_encode(reference)),
+            // Include private flavors and volume types if the user may see them.
             false if ["flavors", "types"].contains(&kind.collection.path) => {
                 "is_public=None".to_owned()
             }
             false => String::new(),
         };
-        let objects = self.page(&kind.collection, &query).await?;
-        let objects: Vec<Value> = objects.into_iter().map(unwrapped).collect();
-        let is_it = |object: &&Value| name(object) == called || object["id"] == called;
-        let mut found: Vec<&Value> = objects.iter().filter(is_it).collect();
+        let objects = self.list(&kind.collection, &query).await?;
+        let objects: Vec<Value> = objects.into_iter().map(normalize_entry).collect();
+        let is_match = |object: &&Value| name(object) == reference || object["id"] == reference;
+        let mut found: Vec<&Value> = objects.iter().filter(is_match).collect();
         if found.len() > 1 {
-            // An administrator sees those of all projects.
+            // An administrator sees the objects of all projects, so prefer the session's project.
             let project = self.project_id();
             let is_own = |object: &&Value| object["project_id"].as_str() == project.as_deref();
             let own: Vec<&Value> = found.iter().copied().filter(is_own).collect();
@@ -210,85 +217,89 @@ impl Cloud {
             }
         }
         let ids: Vec<String> = found.into_iter().map(id).collect();
-        let word = kind.word;
+        let noun = kind.word;
         Ok(match &ids[..] {
-            [id] => Searched::One(id.clone()),
+            [id] => NameLookup::Unique(id.clone()),
             [] => {
-                let there = self.page(&kind.collection, "").await.unwrap_or_default();
-                let names: Vec<String> = there
+                let existing = self.list(&kind.collection, "").await.unwrap_or_default();
+                let names: Vec<String> = existing
                     .into_iter()
-                    .map(unwrapped)
+                    .map(normalize_entry)
                     .map(|object| name(&object).to_owned())
                     .filter(|name| !name.is_empty())
                     .collect();
-                let meant = anneal_provider::nearest(called, names.iter().map(String::as_str));
-                if let Some(meant) = meant.filter(|_| names.len() > NAMES_TOLD) {
-                    return Ok(Searched::Wrong(format!(
-                        "there is no {word} `{called}`; did you mean `{meant}`?"
+                let suggestion =
+                    anneal_provider::nearest(reference, names.iter().map(String::as_str));
+                if let Some(suggestion) = suggestion.filter(|_| names.len() > MAX_LISTED_NAMES) {
+                    return Ok(NameLookup::Unresolved(format!(
+                        "{noun} `{reference}` not found; did you mean `{suggestion}`?"
                     )));
                 }
-                Searched::Wrong(match names.len() {
-                    0 => format!("there is no {word} `{called}`, and no other that could be meant"),
-                    few if few <= NAMES_TOLD => {
+                NameLookup::Unresolved(match names.len() {
+                    0 => {
+                        format!("{noun} `{reference}` not found, and no alternatives are available")
+                    }
+                    few if few <= MAX_LISTED_NAMES => {
                         format!(
-                            "there is no {word} `{called}`; there are {}",
-                            listed(&names)
+                            "{noun} `{reference}` not found; available: {}",
+                            format_names(&names)
                         )
                     }
                     _ => format!(
-                        "there is no {word} `{called}`; there are {} and more",
-                        listed(&names[..NAMES_TOLD])
+                        "{noun} `{reference}` not found; available: {} and more",
+                        format_names(&names[..MAX_LISTED_NAMES])
                     ),
                 })
             }
-            several => Searched::Wrong(format!(
-                "{} {word}s are called `{called}`: say which by its id, {}",
+            several => NameLookup::Unresolved(format!(
+                "{} {noun}s are named `{reference}`; specify one by ID: {}",
                 several.len(),
-                listed(several)
+                format_names(several)
             )),
         })
     }
 
-    /// Whether there is what a constraint asks for.
-    pub(crate) async fn check(&self, constraint: &str, called: &str) -> Checked {
+    /// Checks a custom constraint: `reference` must identify exactly one object.
+    pub(crate) async fn check(&self, constraint: &str, reference: &str) -> ConstraintCheck {
         let Some(kind) = KINDS.iter().find(|kind| kind.constraint == constraint) else {
-            return Checked::NotKnown(format!("nobody checks {constraint}"));
+            return ConstraintCheck::NotKnown(format!("constraint {constraint} is not supported"));
         };
-        let searched = if is_uuid(called) {
-            let answer = self
-                .exchange(crate::cloud::exchange::Ask::get(
+        let searched = if is_uuid(reference) {
+            let response = self
+                .exchange(crate::cloud::exchange::ServiceRequest::get(
                     kind.collection.service,
-                    kind.collection.of(called),
+                    kind.collection.object_path(reference),
                 ))
                 .await;
-            match answer.and_then(crate::cloud::exchange::Answer::found) {
-                Ok(Some(_)) => return Checked::Fits,
-                Ok(None) => self.search(kind, called).await,
+            match response.and_then(crate::cloud::exchange::ServiceResponse::into_optional_body) {
+                Ok(Some(_)) => return ConstraintCheck::Fits,
+                Ok(None) => self.search(kind, reference).await,
                 Err(failure) => Err(failure),
             }
         } else {
-            self.search(kind, called).await
+            self.search(kind, reference).await
         };
         match searched {
-            Ok(Searched::One(_)) => Checked::Fits,
-            Ok(Searched::Wrong(message)) => Checked::Refused(message),
-            Err(failure) => Checked::NotKnown(failure.message),
+            Ok(NameLookup::Unique(_)) => ConstraintCheck::Fits,
+            Ok(NameLookup::Unresolved(message)) => ConstraintCheck::Refused(message),
+            Err(failure) => ConstraintCheck::NotKnown(failure.message),
         }
     }
 }
 
-enum Searched {
-    One(String),
-    Wrong(String),
+enum NameLookup {
+    Unique(String),
+    Unresolved(String),
 }
 
-/// The constraints that ask a cloud.
+/// Returns the names of the custom constraints that are checked against the cloud.
 pub(crate) fn constraints() -> Vec<&'static str> {
     KINDS.iter().map(|kind| kind.constraint).collect()
 }
 
-/// Key pairs are listed one level deeper than everything else, and hosts by what runs there.
-fn unwrapped(mut object: Value) -> Value {
+/// Normalizes a listing entry. Nova nests key pairs in an envelope, and lists hosts as
+/// `nova-compute` services.
+fn normalize_entry(mut object: Value) -> Value {
     if object["binary"] == "nova-compute" {
         return json!({ "name": object["host"] });
     }
@@ -307,8 +318,8 @@ fn id(object: &Value) -> String {
     id.unwrap_or_else(|| name(object)).to_owned()
 }
 
-/// Whether a text is an id as services make them, with or without dashes. Those of users whom Keystone knows from elsewhere are
-/// longer.
+/// Returns whether `text` is a generated ID: a UUID with or without hyphens, or the 64 hex digits
+/// that Keystone assigns to users from an external directory.
 pub(crate) fn is_uuid(text: &str) -> bool {
     let digits = text.bytes().filter(|byte| *byte != b'-');
     matches!(
@@ -322,7 +333,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_is_told_from_a_name() {
+    fn is_uuid_distinguishes_ids_from_names() {
         assert!(is_uuid("6c33e42f-4e87-4e01-8bd8-4dc7f2b2c43a"));
         assert!(is_uuid("6c33e42f4e874e018bd84dc7f2b2c43a"));
         assert!(is_uuid(&"6c33e42f4e874e01".repeat(4)));
@@ -337,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_stands_in_the_table_once() {
+    fn each_kind_has_one_table_entry() {
         let mut named: Vec<Named> = KINDS.iter().map(|kind| kind.named).collect();
         named.dedup();
         assert_eq!(named.len(), KINDS.len());

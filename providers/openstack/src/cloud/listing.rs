@@ -1,7 +1,8 @@
-//! Looks at many objects at the price of one: what is asked about objects of one collection at the same time is answered from one
-//! listing.
+//! Reads and lists objects. Concurrent reads in the same collection are batched into a single
+//! listing request.
 //!
-//! A listing begins after everything that it answers was asked, so no answer is older than its question.
+//! A listing starts only after all reads in its batch were requested, so a read never returns data
+//! that is older than the read itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -13,33 +14,34 @@ use futures_util::stream;
 use serde_json::Value;
 use tokio::sync::oneshot;
 
-use crate::cloud::exchange::{Ask, in_query};
+use crate::cloud::exchange::{ServiceRequest, url_encode};
 use crate::cloud::filter;
 use crate::cloud::{Cloud, Service};
 
-/// Stands for the id of an object in the path of its parts.
-const WHOLE: &str = "{}";
+/// Placeholder for the parent's ID in the path of a nested collection.
+const PARENT_PLACEHOLDER: &str = "{}";
 
-/// Where objects of one kind are.
+/// A REST collection: its service, paths and JSON envelope keys.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Collection {
     pub(crate) service: Service,
-    /// Below the service's endpoint: `ports`. That of parts of another object goes through it, where [`WHOLE`] stands.
+    /// Path relative to the service's endpoint, such as `ports`. The path of a nested collection
+    /// contains [`PARENT_PLACEHOLDER`].
     pub(crate) path: &'static str,
-    /// What leads to an object in the answer that has one: `port`.
+    /// Envelope key of a single object, such as `port`.
     pub(crate) key: &'static str,
-    /// What leads to the objects in a listing: `ports`.
+    /// Envelope key of a listing, such as `ports`.
     pub(crate) list_key: &'static str,
-    /// Below the endpoint, a listing that has everything of each.
+    /// Path of the listing that returns all fields of each object, relative to the endpoint.
     pub(crate) details: &'static str,
-    /// A listing takes `id=` any number of times.
+    /// Whether the listing accepts repeated `id` filters.
     pub(crate) takes_ids: bool,
-    /// The microversion in which it is read.
+    /// The microversion used to read the collection.
     pub(crate) version: Option<&'static str>,
 }
 
 impl Collection {
-    /// One of Neutron's.
+    /// Creates a Neutron collection.
     pub(crate) const fn network(
         path: &'static str,
         key: &'static str,
@@ -56,7 +58,7 @@ impl Collection {
         }
     }
 
-    /// One of Octavia's.
+    /// Creates an Octavia collection.
     pub(crate) const fn balancer(
         path: &'static str,
         key: &'static str,
@@ -65,7 +67,7 @@ impl Collection {
         Self::plain(Service::LoadBalancer, path, key, list_key)
     }
 
-    /// One whose listing has everything of each.
+    /// Creates a collection whose regular listing returns all fields of each object.
     pub(crate) const fn plain(
         service: Service,
         path: &'static str,
@@ -83,86 +85,87 @@ impl Collection {
         }
     }
 
-    /// The path of one object. One that is a part of another is known as `WHOLE:PART`.
-    pub(crate) fn of(&self, id: &str) -> String {
+    /// Returns the path of an object. In a nested collection, `id` has the form `PARENT:CHILD`.
+    pub(crate) fn object_path(&self, id: &str) -> String {
         match id.split_once(':') {
-            Some((whole, part)) if self.is_of_parts() => {
-                format!("{}/{}", self.within(whole), in_query(part))
+            Some((parent, child)) if self.is_nested() => {
+                format!("{}/{}", self.children_path(parent), url_encode(child))
             }
-            _ => format!("{}/{}", self.path, in_query(id)),
+            _ => format!("{}/{}", self.path, url_encode(id)),
         }
     }
 
-    /// Where the parts of an object are.
-    pub(crate) fn within(&self, whole: &str) -> String {
-        self.path.replace(WHOLE, &in_query(whole))
+    /// Returns the path of this nested collection under the given parent.
+    pub(crate) fn children_path(&self, parent: &str) -> String {
+        self.path.replace(PARENT_PLACEHOLDER, &url_encode(parent))
     }
 
-    fn is_of_parts(&self) -> bool {
-        self.path.contains(WHOLE)
+    fn is_nested(&self) -> bool {
+        self.path.contains(PARENT_PLACEHOLDER)
     }
 
-    fn get(&self, path: String) -> Ask<'static> {
-        Ask {
+    fn get(&self, path: String) -> ServiceRequest<'static> {
+        ServiceRequest {
             version: self.version,
-            ..Ask::get(self.service, path)
+            ..ServiceRequest::get(self.service, path)
         }
     }
 }
 
-/// How long questions are gathered.
-const GATHERED: Duration = Duration::from_millis(20);
-/// So many objects are asked for one by one.
-const FEW: usize = 3;
-/// Looks at single objects that are under way at a time.
-const AT_A_TIME: usize = 8;
-/// Ids in one query: a URL may have some 8,000 characters.
-const IDS: usize = 100;
-/// Objects on one page of a listing.
-const PAGE: usize = 1_000;
-/// A project may have many more objects than are asked for: so many of those pay for one page more.
-const PAYS_A_PAGE: usize = 50;
+/// How long reads are collected before their batch is sent.
+const BATCH_WINDOW: Duration = Duration::from_millis(20);
+/// Batches up to this size use individual requests instead of a listing.
+const MAX_INDIVIDUAL_READS: usize = 3;
+/// Maximum number of concurrent single-object requests in a batch.
+const MAX_CONCURRENT_READS: usize = 8;
+/// Maximum number of IDs per query, which keeps the URL below about 8,000 characters.
+const MAX_IDS_PER_QUERY: usize = 100;
+/// Number of objects to request per page.
+const PAGE_SIZE: usize = 1_000;
+/// Number of batched reads that justify fetching an additional page. Limits paging when a project
+/// has many more objects than the batch needs.
+const READS_PER_EXTRA_PAGE: usize = 50;
 
-type Told = Result<Option<Value>, Failure>;
+type ReadResult = Result<Option<Value>, Failure>;
 
-/// An object that somebody asks for by its id, and where the answer goes.
-type Question = (String, oneshot::Sender<Told>);
+/// The ID of an object to read, and the channel for the result.
+type PendingRead = (String, oneshot::Sender<ReadResult>);
 
-/// An object's description, and when it was looked at.
-type Description = (Value, Instant);
+/// An object's JSON and the time at which it was cached.
+type CachedObject = (Value, Instant);
 
-/// How long an object's description is good enough for what hardly changes of it.
-const RECALLED: Duration = Duration::from_secs(300);
-/// Objects that are remembered, at most.
-const MAX_RECALLED: usize = 10_000;
+/// How long an object stays in the cache. The cache serves only fields that rarely change.
+const OBJECT_CACHE_TTL: Duration = Duration::from_secs(300);
+/// Maximum number of cached objects.
+const MAX_CACHED_OBJECTS: usize = 10_000;
 
-/// Objects that were made or looked at lately, by collection and id.
+/// Cache of recently created or read objects, keyed by collection path and ID.
 #[derive(Default)]
-pub(crate) struct Recalled(Mutex<BTreeMap<(&'static str, String), Description>>);
+pub(crate) struct ObjectCache(Mutex<BTreeMap<(&'static str, String), CachedObject>>);
 
-/// Questions that wait to be answered together, by the path of their collection.
+/// Reads that are waiting for their batch to be sent, keyed by collection path.
 #[derive(Default)]
-pub(crate) struct Listings {
-    waiting: Mutex<BTreeMap<&'static str, Vec<Question>>>,
+pub(crate) struct PendingReads {
+    waiting: Mutex<BTreeMap<&'static str, Vec<PendingRead>>>,
 }
 
-impl Listings {
-    fn take(&self, path: &'static str) -> Vec<Question> {
-        let mut waiting = self.waiting.lock().expect("no holder panics");
+impl PendingReads {
+    fn take(&self, path: &'static str) -> Vec<PendingRead> {
+        let mut waiting = self.waiting.lock().expect("lock poisoned");
         waiting.remove(path).unwrap_or_default()
     }
 }
 
-/// A part as it is known here; templates get its own id.
-pub(crate) fn part_of(whole: &str, mut part: Value) -> Value {
-    let own = part["id"].take();
-    part["id"] = format!("{whole}:{}", own.as_str().unwrap_or_default()).into();
-    part[REFERENCE] = own;
-    part
+/// Rewrites a child object's ID to `PARENT:CHILD`, and keeps the original ID for `get_resource`.
+pub(crate) fn with_parent_id(parent: &str, mut child: Value) -> Value {
+    let child_id = child["id"].take();
+    child["id"] = format!("{parent}:{}", child_id.as_str().unwrap_or_default()).into();
+    child[REFERENCE] = child_id;
+    child
 }
 
-/// Nova counts some of its objects; their ids are texts here.
-pub(crate) fn with_text_id(mut object: Value) -> Value {
+/// Converts a numeric ID, which Nova uses for some objects, to a string.
+pub(crate) fn with_string_id(mut object: Value) -> Value {
     if let Some(number) = object.get("id").and_then(Value::as_u64) {
         object["id"] = number.to_string().into();
     }
@@ -202,61 +205,69 @@ fn marker_of(link: &str) -> Option<String> {
 }
 
 impl Cloud {
-    /// An object as it is now; none if there is none.
-    pub(crate) async fn look(self: &Arc<Self>, collection: &Collection, id: &str) -> Told {
-        let (tell, told) = oneshot::channel();
+    /// Reads the current state of an object, or returns `None` if it does not exist. The read may
+    /// be batched with concurrent reads.
+    pub(crate) async fn read(self: &Arc<Self>, collection: &Collection, id: &str) -> ReadResult {
+        let (sender, receiver) = oneshot::channel();
         let is_first = {
-            let mut waiting = self.listings.waiting.lock().expect("no holder panics");
+            let mut waiting = self.pending_reads.waiting.lock().expect("lock poisoned");
             let waiting = waiting.entry(collection.path).or_default();
-            waiting.push((id.to_owned(), tell));
+            waiting.push((id.to_owned(), sender));
             waiting.len() == 1
         };
         if is_first {
             let (cloud, collection) = (Arc::clone(self), *collection);
             tokio::spawn(async move {
-                tokio::time::sleep(GATHERED).await;
-                cloud.pace.wait().await;
-                let asked = cloud.listings.take(collection.path);
-                cloud.answer(&collection, asked).await;
+                tokio::time::sleep(BATCH_WINDOW).await;
+                cloud.backoff.wait().await;
+                let batch = cloud.pending_reads.take(collection.path);
+                cloud.read_batch(&collection, batch).await;
             });
         }
-        told.await.unwrap_or_else(|_| {
-            let message = "the look ended without an answer";
+        receiver.await.unwrap_or_else(|_| {
+            let message = "the batched read ended without a result";
             Err(Failure::nothing_done(FailureClass::Transient, message))
         })
     }
 
-    async fn answer(&self, collection: &Collection, asked: Vec<(String, oneshot::Sender<Told>)>) {
+    async fn read_batch(
+        &self,
+        collection: &Collection,
+        batch: Vec<(String, oneshot::Sender<ReadResult>)>,
+    ) {
         let mut found = BTreeMap::new();
-        if asked.len() > FEW && !collection.is_of_parts() {
-            let ids: Vec<&str> = asked.iter().map(|(id, _)| id.as_str()).collect();
-            match self.listed(collection, &ids).await {
+        if batch.len() > MAX_INDIVIDUAL_READS && !collection.is_nested() {
+            let ids: Vec<&str> = batch.iter().map(|(id, _)| id.as_str()).collect();
+            match self.list_by_ids(collection, &ids).await {
                 Ok(listed) => found = listed,
                 Err(failure) => {
-                    for (_, tell) in asked {
-                        // Whoever asked may have gone.
-                        let _ = tell.send(Err(failure.clone()));
+                    for (_, sender) in batch {
+                        // The caller may have been cancelled.
+                        let _ = sender.send(Err(failure.clone()));
                     }
                     return;
                 }
             }
         }
-        // What no listing had is asked for by itself: pages may move while they are turned.
-        let tell_one = async |(id, tell): (String, oneshot::Sender<Told>)| {
-            let told = match found.get(&id) {
+        // Request objects that the listing missed individually, because pages can shift between
+        // requests.
+        let resolve_read = async |(id, sender): (String, oneshot::Sender<ReadResult>)| {
+            let result = match found.get(&id) {
                 Some(object) => Ok(Some(Value::clone(object))),
-                None => self.one(collection, &id).await,
+                None => self.read_single(collection, &id).await,
             };
-            let _ = tell.send(told);
+            let _ = sender.send(result);
         };
-        stream::iter(asked)
-            .for_each_concurrent(AT_A_TIME, tell_one)
+        stream::iter(batch)
+            .for_each_concurrent(MAX_CONCURRENT_READS, resolve_read)
             .await;
     }
 
-    async fn one(&self, collection: &Collection, id: &str) -> Told {
-        let answer = self.exchange(collection.get(collection.of(id))).await?;
-        let Some(mut body) = answer.found()? else {
+    async fn read_single(&self, collection: &Collection, id: &str) -> ReadResult {
+        let response = self
+            .exchange(collection.get(collection.object_path(id)))
+            .await?;
+        let Some(mut body) = response.into_optional_body()? else {
             return Ok(None);
         };
         // Glance alone returns an object without an envelope.
@@ -267,13 +278,13 @@ impl Cloud {
         let object = object.filter(Value::is_object);
         let object = object.ok_or_else(|| malformed(collection, "the response has no object"))?;
         Ok(Some(match id.split_once(':') {
-            Some((whole, _)) if collection.is_of_parts() => part_of(whole, object),
-            _ => with_text_id(object),
+            Some((parent, _)) if collection.is_nested() => with_parent_id(parent, object),
+            _ => with_string_id(object),
         }))
     }
 
-    /// Those of these objects that listings have.
-    async fn listed(
+    /// Returns the objects among `ids` that a listing contains, keyed by ID.
+    async fn list_by_ids(
         &self,
         collection: &Collection,
         ids: &[&str],
@@ -289,10 +300,10 @@ impl Cloud {
             found.len()
         };
         if collection.takes_ids {
-            for ids in ids.chunks(IDS) {
+            for ids in ids.chunks(MAX_IDS_PER_QUERY) {
                 let query: Vec<String> = ids
                     .iter()
-                    .map(|id| format!("id={}", in_query(id)))
+                    .map(|id| format!("id={}", url_encode(id)))
                     .collect();
                 keep(self.fetch(collection, &query.join("&")).await?.objects);
             }
@@ -303,13 +314,13 @@ impl Cloud {
             return Ok(found);
         }
         let mut after = String::new();
-        for _ in 0..=ids.len() / PAYS_A_PAGE {
+        for _ in 0..=ids.len() / READS_PER_EXTRA_PAGE {
             let page = self
-                .fetch(collection, &format!("limit={PAGE}{after}"))
+                .fetch(collection, &format!("limit={PAGE_SIZE}{after}"))
                 .await?
                 .objects;
             let last = page.last().and_then(|object| object["id"].as_str());
-            after = format!("&marker={}", in_query(last.unwrap_or_default()));
+            after = format!("&marker={}", url_encode(last.unwrap_or_default()));
             let is_last = page.is_empty();
             if keep(page) == ids.len() || is_last {
                 break;
@@ -318,76 +329,85 @@ impl Cloud {
         Ok(found)
     }
 
-    /// An object as it was lately: for names, addresses and the like, not for what it is doing.
-    pub(crate) async fn recall(self: &Arc<Self>, collection: &Collection, id: &str) -> Told {
-        let lately = {
-            let recalled = self.recalled.0.lock().expect("no holder panics");
-            let found = recalled.get(&(collection.path, id.to_owned()));
-            let found = found.filter(|(_, since)| since.elapsed() < RECALLED);
+    /// Returns an object from the cache, reading it on a miss. Suitable for stable fields such as
+    /// names and addresses, but not for the status.
+    pub(crate) async fn read_cached(
+        self: &Arc<Self>,
+        collection: &Collection,
+        id: &str,
+    ) -> ReadResult {
+        let cached = {
+            let cache = self.object_cache.0.lock().expect("lock poisoned");
+            let found = cache.get(&(collection.path, id.to_owned()));
+            let found = found.filter(|(_, since)| since.elapsed() < OBJECT_CACHE_TTL);
             found.map(|(object, _)| object.clone())
         };
-        if lately.is_some() {
-            return Ok(lately);
+        if cached.is_some() {
+            return Ok(cached);
         }
-        let object = self.look(collection, id).await?;
+        let object = self.read(collection, id).await?;
         if let Some(object) = &object {
-            self.remember(collection, object);
+            self.cache_object(collection, object);
         }
         Ok(object)
     }
 
-    /// The port with a hardware address, among those that were made lately, else among the server's.
-    pub(crate) async fn port_at(&self, mac: &Value, server: &str) -> Told {
+    /// Finds the port with this MAC address, first in the cache and then among the ports of
+    /// `server`.
+    pub(crate) async fn find_port_by_mac(&self, mac: &Value, server: &str) -> ReadResult {
         const PORTS: Collection = Collection::network("ports", "port", "ports");
-        let is_it = |port: &Value| port["mac_address"] == *mac;
-        let lately = {
-            let recalled = self.recalled.0.lock().expect("no holder panics");
-            let ports = recalled.iter().filter(|((path, _), _)| *path == PORTS.path);
+        let is_match = |port: &Value| port["mac_address"] == *mac;
+        let cached = {
+            let cache = self.object_cache.0.lock().expect("lock poisoned");
+            let ports = cache.iter().filter(|((path, _), _)| *path == PORTS.path);
             let mut ports = ports.map(|(_, (port, _))| port);
-            ports.find(|port| is_it(port)).cloned()
+            ports.find(|port| is_match(port)).cloned()
         };
-        if lately.is_some() {
-            return Ok(lately);
+        if cached.is_some() {
+            return Ok(cached);
         }
         let ports = self
-            .page(&PORTS, &format!("device_id={}", in_query(server)))
+            .list(&PORTS, &format!("device_id={}", url_encode(server)))
             .await?;
         for port in &ports {
-            self.remember(&PORTS, port);
+            self.cache_object(&PORTS, port);
         }
-        Ok(ports.into_iter().find(is_it))
+        Ok(ports.into_iter().find(is_match))
     }
 
-    /// Notes an object for [`recall`](Self::recall).
-    pub(crate) fn remember(&self, collection: &Collection, object: &Value) {
+    /// Adds an object to the cache that [`Self::read_cached`] uses.
+    pub(crate) fn cache_object(&self, collection: &Collection, object: &Value) {
         let Some(id) = object["id"].as_str() else {
             return;
         };
-        let mut recalled = self.recalled.0.lock().expect("no holder panics");
-        if recalled.len() >= MAX_RECALLED {
-            recalled.clear();
+        let mut cache = self.object_cache.0.lock().expect("lock poisoned");
+        if cache.len() >= MAX_CACHED_OBJECTS {
+            cache.clear();
         }
         let key = (collection.path, id.to_owned());
-        recalled.insert(key, (object.clone(), Instant::now()));
+        cache.insert(key, (object.clone(), Instant::now()));
     }
 
-    /// The parts of an object; none if there is no such object.
-    pub(crate) async fn parts(
+    /// Lists the children of an object. Returns an empty list if the parent does not exist.
+    pub(crate) async fn list_children(
         &self,
         collection: &Collection,
-        whole: &str,
+        parent: &str,
     ) -> Result<Vec<Value>, Failure> {
-        let answer = self.exchange(collection.get(collection.within(whole)));
-        let parts = match answer.await?.found()? {
+        let response = self.exchange(collection.get(collection.children_path(parent)));
+        let parts = match response.await?.into_optional_body()? {
             Some(mut body) => listed_objects(collection, &mut body)?,
             None => Vec::new(),
         };
-        Ok(parts.into_iter().map(|part| part_of(whole, part)).collect())
+        Ok(parts
+            .into_iter()
+            .map(|child| with_parent_id(parent, child))
+            .collect())
     }
 
     /// The objects that match a query, verified on the client. Requests further pages only if the
     /// service links to them, so a short listing costs one request.
-    pub(crate) async fn page(
+    pub(crate) async fn list(
         &self,
         collection: &Collection,
         query: &str,
@@ -395,9 +415,9 @@ impl Cloud {
         Ok(self.matching(collection, query, false).await?.objects)
     }
 
-    /// Like [`page`](Self::page), for callers that conclude from the result that an object does not
+    /// Like [`list`](Self::list), for callers that conclude from the result that an object does not
     /// exist. Requests pages until one has nothing new, even if the service sends no links.
-    pub(crate) async fn all(
+    pub(crate) async fn list_all(
         &self,
         collection: &Collection,
         query: &str,
@@ -406,7 +426,7 @@ impl Cloud {
             // Keystone has no pages, and refuses `limit` for some collections.
             Service::Identity => self.matching(collection, query, false).await?,
             _ => {
-                let query = format!("limit={PAGE}&{query}");
+                let query = format!("limit={PAGE_SIZE}&{query}");
                 self.matching(collection, &query, true).await?
             }
         };
@@ -444,7 +464,7 @@ impl Cloud {
             listing.objects.append(&mut page.objects);
             listing.is_truncated |= page.is_truncated;
             match marker.filter(|marker| markers.insert(marker.clone())) {
-                Some(marker) => after = format!("&marker={}", in_query(&marker)),
+                Some(marker) => after = format!("&marker={}", url_encode(&marker)),
                 None if page.next.is_none() => break,
                 None => return Err(malformed(collection, "the next page cannot be fetched")),
             }
@@ -455,19 +475,20 @@ impl Cloud {
 
     async fn fetch(&self, collection: &Collection, query: &str) -> Result<Page, Failure> {
         let path = format!("{}?{query}", collection.details);
-        let mut body = self.exchange(collection.get(path)).await?.done()?;
+        let mut body = self.exchange(collection.get(path)).await?.into_body()?;
         let objects = listed_objects(collection, &mut body)?;
         let links = body[format!("{}_links", collection.list_key)].as_array();
         let link = links.and_then(|links| links.iter().find(|link| link["rel"] == "next"));
         // Glance has the link at the top level.
         let next = link.map_or(&body["next"], |link| &link["href"]);
         Ok(Page {
-            objects: objects.into_iter().map(with_text_id).collect(),
+            objects: objects.into_iter().map(with_string_id).collect(),
             next: next.as_str().map(str::to_owned),
             is_truncated: body["truncated"] == true,
         })
     }
 }
 
-/// What `get_resource` gives, where that is not the id.
+/// Field in an object's JSON that holds the value of `get_resource`, if that value differs from the
+/// physical ID.
 pub(crate) const REFERENCE: &str = "anneal:reference";

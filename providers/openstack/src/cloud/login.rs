@@ -14,7 +14,7 @@ use openstack_sdk_auth_core::AuthError;
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
-use crate::cloud::told_whole;
+use crate::cloud::error_chain;
 use crate::trust::without_scope;
 
 /// Timeout of one HTTP request. A busy service can take much longer than an interactive client
@@ -106,7 +106,7 @@ impl History {
 
 impl Account {
     fn history(&self) -> MutexGuard<'_, History> {
-        self.history.lock().expect("no holder panics")
+        self.history.lock().expect("lock poisoned")
     }
 
     /// Sends one login and records its outcome. A rejection is a permanent failure.
@@ -171,7 +171,7 @@ impl Logins {
     }
 
     fn account(&self, key: CredentialsKey) -> Arc<Account> {
-        let mut accounts = self.0.lock().expect("no holder panics");
+        let mut accounts = self.0.lock().expect("lock poisoned");
         if accounts.len() >= MAX_ACCOUNTS {
             accounts.retain(|_, account| {
                 Arc::strong_count(account) > 1 || account.history().active_count() > 0
@@ -231,7 +231,7 @@ fn reason(error: &OpenStackError) -> String {
         OpenStackError::AuthError {
             source: AuthError::Identity(error),
         } => format!("{}: {}", error.code, error.message),
-        error => told_whole(error),
+        error => error_chain(error),
     }
 }
 

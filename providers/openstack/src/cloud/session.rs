@@ -18,7 +18,7 @@ use serde_json::Value;
 
 use crate::cloud::catalog::{Catalog, Deployment};
 use crate::cloud::login::Logins;
-use crate::cloud::{Service, configuration, told_whole};
+use crate::cloud::{Service, configuration, error_chain};
 
 /// Minimum age at which a suspect session is retired. Limits the logins that an outage causes.
 const MIN_AGE_TO_RETIRE: Duration = Duration::from_secs(10);
@@ -40,12 +40,12 @@ impl Credentials {
         {
             tracing::debug!(%error, "the token has no service catalog");
         }
-        let catalog = Catalog::of(&client, &config);
+        let catalog = Catalog::from_client(&client, &config);
         Ok((client, catalog))
     }
 }
 
-/// A session with one cloud, as one user in one project.
+/// An authenticated session with a cloud, scoped to a user and a project.
 pub(crate) struct Session {
     pub(crate) catalog: Catalog,
     /// The region named by the configuration, if any.
@@ -83,7 +83,7 @@ impl Session {
 
     /// The client with the newest token.
     pub(crate) fn client(&self) -> Arc<AsyncOpenStack> {
-        Arc::clone(&self.client.lock().expect("no holder panics"))
+        Arc::clone(&self.client.lock().expect("lock poisoned"))
     }
 
     /// Replaces a client whose token a service has refused.
@@ -106,7 +106,7 @@ impl Session {
             let message = "the credentials changed to another project or user during the operation";
             return Err(Failure::nothing_done(FailureClass::Transient, message));
         }
-        *self.client.lock().expect("no holder panics") = Arc::new(client);
+        *self.client.lock().expect("lock poisoned") = Arc::new(client);
         Ok(())
     }
 
@@ -147,7 +147,7 @@ impl Session {
     }
 
     async fn base_url(&self, service: Service) -> Result<Url, Failure> {
-        let base_urls = || self.base_urls.lock().expect("no holder panics");
+        let base_urls = || self.base_urls.lock().expect("lock poisoned");
         let cached = || base_urls().get(&service).cloned();
         if let Some(url) = cached() {
             return Ok(url);
@@ -168,7 +168,7 @@ impl Session {
 async fn discover(client: &AsyncOpenStack, service: Service) -> Result<Url, Failure> {
     let kind = service.service_type();
     let refused =
-        |error: &dyn std::error::Error| Failure::refused(format!("{kind}: {}", told_whole(error)));
+        |error: &dyn std::error::Error| Failure::refused(format!("{kind}: {}", error_chain(error)));
     let discovery = client.discover_service_endpoint(&kind).await;
     let endpoint = client.get_service_endpoint(&kind, None).await;
     let endpoint = endpoint.map_err(|error| refused(&error))?;

@@ -4,60 +4,65 @@ use std::time::{Duration, Instant};
 
 use anneal_provider::{BootTime, CallContext};
 
-/// Between the first looks.
-const SOON: Duration = Duration::from_millis(250);
+/// Polling interval at the start of a wait.
+const MIN_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Between later ones.
-const LATER: Duration = Duration::from_secs(5);
+/// Upper bound on the polling interval, before it is aligned to a polling round.
+const MAX_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The longer something has taken, the less it matters to see its end at once: a part of what passed so far.
-const SHARE: u32 = 8;
+/// The polling interval is the elapsed time divided by this value, so long operations are polled
+/// less often.
+const POLL_INTERVAL_DIVISOR: u32 = 8;
 
-/// A call that only waits, for as long as this lives.
-pub(crate) struct Waiting<'a> {
+/// Paces a polling loop, and reports the call as waiting from the first pause until the poller is
+/// dropped.
+pub(crate) struct Poller<'a> {
     ctx: &'a CallContext,
     since: Instant,
-    told: bool,
+    reported_waiting: bool,
 }
 
-impl<'a> Waiting<'a> {
+impl<'a> Poller<'a> {
     pub(crate) fn begin(ctx: &'a CallContext) -> Self {
         let since = Instant::now();
         Self {
             ctx,
             since,
-            told: false,
+            reported_waiting: false,
         }
     }
 
-    pub(crate) fn has_lasted(&self, so_long: Duration) -> bool {
-        self.since.elapsed() >= so_long
+    pub(crate) fn has_lasted(&self, duration: Duration) -> bool {
+        self.since.elapsed() >= duration
     }
 
-    pub(crate) async fn a_while(&mut self) {
-        if !self.told {
-            self.told = true;
+    pub(crate) async fn pause(&mut self) {
+        if !self.reported_waiting {
+            self.reported_waiting = true;
             self.ctx.report_waiting(true);
         }
-        let pause = (self.since.elapsed() / SHARE).clamp(SOON, LATER);
+        let pause = (self.since.elapsed() / POLL_INTERVAL_DIVISOR)
+            .clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL);
         tokio::time::sleep(until_next_round(pause, BootTime::now())).await;
     }
 }
 
-/// The time until the next round in which all look that wait so long or nearly so: one listing answers them together, while looks
-/// at single servers cost Nova, and Neutron behind it, much of what making them does.
+/// Returns the time until the next polling round.
+///
+/// Rounds are aligned, so calls with similar intervals poll together and share a listing. Polling
+/// servers individually would put nearly as much load on Nova and Neutron as creating them.
 fn until_next_round(pause: Duration, now: BootTime) -> Duration {
-    let mut between = SOON;
-    while between < pause {
-        between *= 2;
+    let mut interval = MIN_POLL_INTERVAL;
+    while interval < pause {
+        interval *= 2;
     }
-    let between_ms = u64::try_from(between.as_millis()).unwrap_or(u64::MAX);
-    Duration::from_millis(between_ms - now.boot_ms % between_ms)
+    let interval_ms = u64::try_from(interval.as_millis()).unwrap_or(u64::MAX);
+    Duration::from_millis(interval_ms - now.boot_ms % interval_ms)
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for Poller<'_> {
     fn drop(&mut self) {
-        if self.told {
+        if self.reported_waiting {
             self.ctx.report_waiting(false);
         }
     }
@@ -68,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_waits_about_as_long_looks_at_the_same_moment() {
+    fn similar_intervals_poll_in_the_same_round() {
         let next = |pause_ms, boot_ms| {
             let pause = Duration::from_millis(pause_ms);
             let wait = until_next_round(pause, BootTime { boot_ms });

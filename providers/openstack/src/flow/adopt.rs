@@ -1,12 +1,13 @@
-//! Finds the object that a lost cluster created for a resource, for `up --adopt`. Changes nothing.
+//! Finds the object that a lost cluster created for a resource, for `up --adopt`. The search is
+//! read-only.
 
 use anneal_provider::{Failure, Values, is_physical_name_of};
 use serde_json::Value;
 
 use super::Flow;
 use crate::object::Leftovers;
-use crate::object::mark::{KEY, Mark};
-use crate::object::row::{id, is_labelled};
+use crate::object::descriptor::{id, is_labelled};
+use crate::object::tag::{KEY, TagLocation};
 
 /// Properties that identify an object of a type without names.
 const IDENTIFYING: [&str; 5] = [
@@ -27,18 +28,21 @@ enum Evidence {
 }
 
 impl Flow<'_> {
-    /// The id of the object that another cluster created for this resource, or of the object that
-    /// carries this instance's own tag because the cluster was restored from an older state.
+    /// Returns the ID of the object that another cluster created for this resource. Also finds an
+    /// object with this instance's own tag, which occurs after the cluster was restored from an
+    /// older state.
     ///
     /// # Errors
-    /// If several objects qualify, or nothing proves that the only candidate belongs to the resource.
+    ///
+    /// Fails if several objects qualify, or if the only candidate cannot be proven to belong to the
+    /// resource.
     pub(crate) async fn find_leftover(
         &self,
         properties: &Values,
     ) -> Result<Option<String>, Failure> {
         let objects = match self.kind.leftovers(&self.call, properties).await? {
             Leftovers::Identified(id) => return Ok(id),
-            Leftovers::Among(objects) => objects,
+            Leftovers::Candidates(objects) => objects,
         };
         let ctx = self.call.ctx;
         let is_own = |object: &&Value| self.owner(object) == Some(ctx.instance_id.as_str());
@@ -75,25 +79,25 @@ impl Flow<'_> {
 
     /// The instance whose ownership tag is on the object. Images have the tag in a property.
     fn owner<'o>(&self, object: &'o Value) -> Option<&'o str> {
-        let tagged = self.row().mark.instance_on(object);
+        let tagged = self.descriptor().tag.instance_on(object);
         tagged.or_else(|| object[KEY].as_str())
     }
 
     fn evidence(&self, object: &Value, properties: &Values) -> Option<Evidence> {
-        let (ctx, mark) = (self.call.ctx, self.row().mark);
+        let (ctx, tag) = (self.call.ctx, self.descriptor().tag);
         let is_foreign = match self.owner(object) {
             Some(owner) => ctx.is_of_another_cluster(owner),
-            None => mark.field().is_none() && !self.kind.has_own_mark(),
+            None => tag.field().is_none() && !self.kind.has_custom_tag(),
         };
         if !is_foreign {
             return None;
         }
-        if mark == Mark::Description && self.call.schema.property("name").is_none() {
-            let label = mark.without("description", &object["description"]);
+        if tag == TagLocation::Description && self.call.schema.property("name").is_none() {
+            let label = tag.strip("description", &object["description"]);
             let label = label.as_str().unwrap_or_default();
             return match is_physical_name_of(ctx, label) {
                 true => Some(Evidence::Name),
-                false if is_labelled(self.row()) && !label.is_empty() => None,
+                false if is_labelled(self.descriptor()) && !label.is_empty() => None,
                 false => Some(Evidence::Properties),
             };
         }
@@ -102,7 +106,7 @@ impl Flow<'_> {
         let is_named = match declared.filter(|declared| !declared.is_empty()) {
             Some(declared) if name == declared => true,
             // The lost cluster may not have renamed the object yet.
-            Some(_) => mark == Mark::Name && is_physical_name_of(ctx, name),
+            Some(_) => tag == TagLocation::Name && is_physical_name_of(ctx, name),
             None => is_physical_name_of(ctx, name),
         };
         is_named.then_some(Evidence::Name)

@@ -9,15 +9,17 @@
 
 use std::collections::BTreeMap;
 
-use anneal_provider::{Failure, Found, Made, PropertyDifference, PropertyPath, Recorded, Values};
+use anneal_provider::{
+    Failure, Found, ObjectState, PropertyDifference, PropertyDigests, PropertyPath, Values,
+};
 use serde_json::{Value, json};
 
-use super::{Flow, top};
+use super::{Flow, top_level_name};
 use crate::cloud::find::is_uuid;
 use crate::object::compare::{Mismatch, if_resolved};
-use crate::object::row::id;
-use crate::object::status::{Stage, look};
-use crate::object::{Call, Kept, ResourceType};
+use crate::object::descriptor::id;
+use crate::object::status::{Stage, read_live};
+use crate::object::{Call, ObjectRecord, ResourceType};
 
 /// Properties whose change interrupts a workload or cannot be undone.
 const DISRUPTIVE: &[(&str, &[&str])] = &[
@@ -31,39 +33,43 @@ pub(super) type Mismatches = BTreeMap<String, Mismatch>;
 
 impl Flow<'_> {
     /// Imports the object with this id, which may be in the format that Heat exports.
-    pub(crate) async fn import(&self, given: &str, properties: &Values) -> Result<Made, Failure> {
+    pub(crate) async fn import(
+        &self,
+        given: &str,
+        properties: &Values,
+    ) -> Result<ObjectState, Failure> {
         let object = self.import_target(given, properties).await?;
         let object = object.ok_or_else(|| {
             Failure::refused(format!(
                 "there is no {} {given} in {} that matches the template",
-                self.row().type_name,
+                self.descriptor().type_name,
                 self.call.cloud.place
             ))
         })?;
         self.refuse_failed(&object)?;
-        let mut object = self.ready(object).await?;
+        let mut object = self.wait_ready(object).await?;
         let mismatches = self.mismatches(&object, properties).await?;
         self.refuse_conflicts(&mismatches)?;
         let kind = self.kind;
         // A call without an assignment is a preview.
         if self.call.ctx.fencing_token != 0 {
-            kind.write_mark(&self.call, &object).await?;
-            let tagged = look(&self.call, kind, id(&object)?).await?;
-            object = self.ready(tagged.unwrap_or(object)).await?;
+            kind.write_tag(&self.call, &object).await?;
+            let tagged = read_live(&self.call, kind, id(&object)?).await?;
+            object = self.wait_ready(tagged.unwrap_or(object)).await?;
         }
         kind.annotate_import(&self.call, &mut object, properties)
             .await?;
-        let mut kept = Kept {
+        let mut record = ObjectRecord {
             imported: true,
-            ..self.record(&object, properties, None)
+            ..self.build_record(&object, properties, None)
         };
         self.report_mismatches(&mismatches, properties);
         for (name, mismatch) in mismatches {
             if !self.is_disruptive(&name) {
-                kept.seen.insert(name, mismatch.desired);
+                record.seen.insert(name, mismatch.desired);
             }
         }
-        self.made_with(&object, kept).await
+        self.build_result_with(&object, record).await
     }
 
     /// Reads an object by id alone, for an import preview or an `external_id`. A plan on the result
@@ -73,7 +79,7 @@ impl Flow<'_> {
         given: &str,
         properties: &Values,
     ) -> Result<Option<Found>, Failure> {
-        let object = match look(&self.call, self.kind, given).await {
+        let object = match read_live(&self.call, self.kind, given).await {
             Ok(Some(object)) => Some(object),
             literal => match if_resolved(self.import_target(given, properties).await)? {
                 Some(Some(object)) => Some(object),
@@ -99,12 +105,12 @@ impl Flow<'_> {
                 actual.insert(name.clone(), value.clone());
             }
         }
-        let kept = Kept {
-            made_of: Recorded::of(&actual),
-            ..self.half_made()
+        let record = ObjectRecord {
+            made_of: PropertyDigests::of(&actual),
+            ..self.incomplete_record()
         };
         Ok(Some(Found {
-            made: self.made_with(&object, kept).await?,
+            made: self.build_result_with(&object, record).await?,
             as_aimed: false,
             differences,
         }))
@@ -116,7 +122,7 @@ impl Flow<'_> {
         properties: &Values,
     ) -> Result<Option<Value>, Failure> {
         match self.kind.import_id(&self.call, given, properties).await? {
-            Some(id) => look(&self.call, self.kind, &id).await,
+            Some(id) => read_live(&self.call, self.kind, &id).await,
             None => Ok(None),
         }
     }
@@ -139,7 +145,7 @@ impl Flow<'_> {
     }
 
     fn refuse_failed(&self, object: &Value) -> Result<(), Failure> {
-        let Some(status) = self.row().status else {
+        let Some(status) = self.descriptor().status else {
             return Ok(());
         };
         let state = object[status.field].as_str().unwrap_or_default();
@@ -152,7 +158,9 @@ impl Flow<'_> {
     }
 
     fn refuse_conflicts(&self, mismatches: &Mismatches) -> Result<(), Failure> {
-        let conflicts = mismatches.iter().filter(|(name, _)| !self.in_place(name));
+        let conflicts = mismatches
+            .iter()
+            .filter(|(name, _)| !self.is_updatable(name));
         let conflicts: Vec<String> = conflicts
             .map(|(name, it)| format!("`{name}` is {}, but declared as {}", it.found, it.desired))
             .collect();
@@ -166,15 +174,15 @@ impl Flow<'_> {
     }
 
     fn is_disruptive(&self, property: &str) -> bool {
-        let type_name = self.row().type_name;
+        let type_name = self.descriptor().type_name;
         let mut types = DISRUPTIVE.iter();
         types.any(|(name, properties)| *name == type_name && properties.contains(&property))
     }
 
     fn report_mismatches(&self, mismatches: &Mismatches, properties: &Values) {
         // Defaults count as undeclared, so they never cause drift.
-        let declared = Recorded::of(properties).changed(self.call.schema, &Values::new());
-        let declared: Vec<String> = declared.iter().map(top).collect();
+        let declared = PropertyDigests::of(properties).changed(self.call.schema, &Values::new());
+        let declared: Vec<String> = declared.iter().map(top_level_name).collect();
         let (drift, retained): (Vec<&String>, Vec<&String>) = mismatches
             .keys()
             .partition(|name| declared.contains(name) && !self.is_disruptive(name));

@@ -8,8 +8,8 @@ use serde_json::Value;
 use super::Flow;
 use crate::cloud::find::Named;
 use crate::object::compare::if_resolved;
-use crate::object::row::{Takes, ids};
-use crate::object::{Kept, Predecessor};
+use crate::object::descriptor::{Conversion, resolve_ids};
+use crate::object::{ObjectRecord, Predecessor};
 
 /// Properties that the service cannot change, and for which Heat fails instead of replacing the
 /// object. Replacing a project or user would orphan everything that it owns.
@@ -31,7 +31,7 @@ const RESTORE_PAUSES: [Duration; 4] = [
 
 impl Flow<'_> {
     pub(super) fn is_unchangeable(&self, property: &str) -> bool {
-        UNCHANGEABLE.contains(&(self.row().type_name, property))
+        UNCHANGEABLE.contains(&(self.descriptor().type_name, property))
     }
 
     pub(super) fn refuse_unchangeable(&self, changed: &[String]) -> Result<(), Failure> {
@@ -57,16 +57,16 @@ impl Flow<'_> {
     }
 
     async fn resolved(&self, name: &str, value: &Value) -> Result<Value, Failure> {
-        let mut fields = self.row().fields.iter();
+        let mut fields = self.descriptor().fields.iter();
         let field = fields.find(|field| field.property == name);
-        if let Some(Takes::IdOf(named)) = field.map(|field| field.takes) {
-            return ids(&self.call, named, value).await;
+        if let Some(Conversion::IdOf(named)) = field.map(|field| field.conversion) {
+            return resolve_ids(&self.call, named, value).await;
         }
         let mut value = value.clone();
         if let ("block_device_mapping_v2", Value::Array(disks)) = (name, &mut value) {
             for disk in disks {
                 if let Some(image) = disk.get_mut("image") {
-                    *image = ids(&self.call, Named::Image, image).await?;
+                    *image = resolve_ids(&self.call, Named::Image, image).await?;
                 }
             }
         }
@@ -79,14 +79,16 @@ impl Flow<'_> {
         prior: Prior<'_>,
         step: HandoverStep<'_>,
     ) -> Result<(), Failure> {
-        let (Some(id), Some(mut kept)) = (prior.physical_id, Kept::of(prior.private)) else {
+        let (Some(id), Some(mut record)) =
+            (prior.physical_id, ObjectRecord::from_bytes(prior.private))
+        else {
             return Ok(());
         };
-        kept.previous = prior.properties.cloned();
+        record.previous = prior.properties.cloned();
         let unknown = Values::new();
         let predecessor = Predecessor {
             id,
-            kept: &kept,
+            kept: &record,
             properties: prior.properties.unwrap_or(&unknown),
             attributes: prior.attributes,
         };

@@ -1,4 +1,4 @@
-//! Roles that users and groups have on projects and domains.
+//! Role assignments of users and groups on projects and domains.
 
 use std::collections::BTreeSet;
 
@@ -8,69 +8,71 @@ use serde_json::Value;
 
 use super::row;
 use crate::cloud::Service;
-use crate::cloud::exchange::{Ask, in_query};
+use crate::cloud::exchange::{ServiceRequest, url_encode};
 use crate::cloud::find::Named;
-use crate::joined::{Joined, Joins, TARGET};
-use crate::object::row::{Field, Object, ids};
+use crate::link_set::{LinkSet, LinkSetType, TARGET};
+use crate::object::descriptor::{Field, TypeDescriptor, resolve_ids};
 use crate::object::{Call, ResourceType};
 
-/// The types of this file.
-pub(super) fn kinds() -> Vec<Box<dyn ResourceType>> {
+/// Returns the role assignment resource types.
+pub(super) fn resource_types() -> Vec<Box<dyn ResourceType>> {
     vec![
-        Box::new(Joined(Grants(&OF_USER))),
-        Box::new(Joined(Grants(&OF_GROUP))),
+        Box::new(LinkSetType(Grants(&USER_ACTOR))),
+        Box::new(LinkSetType(Grants(&GROUP_ACTOR))),
     ]
 }
 
-/// Who has roles.
-pub(super) struct Holder {
-    object: Object,
-    /// As a property, and in queries.
-    word: &'static str,
+/// The kind of actor that roles are assigned to: a user or a group.
+pub(super) struct RoleActor {
+    descriptor: TypeDescriptor,
+    /// `user` or `group`, as used in property names and query parameters.
+    key: &'static str,
     named: Named,
 }
 
-pub(super) const OF_USER: Holder = Holder {
-    object: row(
+pub(super) const USER_ACTOR: RoleActor = RoleActor {
+    descriptor: row(
         "OS::Keystone::UserRoleAssignment",
         "users",
         "user",
         &[Field::id_of("user", TARGET, Named::User)],
     ),
-    word: "user",
+    key: "user",
     named: Named::User,
 };
 
-pub(super) const OF_GROUP: Holder = Holder {
-    object: row(
+pub(super) const GROUP_ACTOR: RoleActor = RoleActor {
+    descriptor: row(
         "OS::Keystone::GroupRoleAssignment",
         "groups",
         "group",
         &[Field::id_of("group", TARGET, Named::Group)],
     ),
-    word: "group",
+    key: "group",
     named: Named::Group,
 };
 
-/// The roles of a user or a group. Each is told as `projects/PROJECT ROLE` or `domains/DOMAIN ROLE`.
-pub(super) struct Grants(pub(super) &'static Holder);
+/// The role assignments of a user or group. Each assignment is encoded as `projects/PROJECT ROLE`
+/// or `domains/DOMAIN ROLE`.
+pub(super) struct Grants(pub(super) &'static RoleActor);
 
 impl Grants {
     fn path(&self, holder: &str, grant: &str) -> String {
-        let (place, role) = grant.split_once(' ').unwrap_or((grant, ""));
-        let holders = self.0.object.collection.path;
-        format!("{place}/{holders}/{holder}/roles/{role}")
+        let (scope_path, role) = grant.split_once(' ').unwrap_or((grant, ""));
+        let holders = self.0.descriptor.collection.path;
+        format!("{scope_path}/{holders}/{holder}/roles/{role}")
     }
 }
 
-/// What is wrong with the declared roles: each is on a project or on a domain.
+/// Checks that each declared role has exactly one of `project` and `domain`.
 pub(super) fn check(properties: &Values, unknown: &[PropertyPath]) -> Vec<Diagnostic> {
     let roles = properties.get("roles").and_then(Value::as_array);
     let is_wrong = |(index, role): &(usize, &Value)| {
         let path = PropertyPath::property("roles").index(*index);
-        // What refers to something that is yet to be made is declared, and not among the values.
+        // A reference to a resource that does not exist yet appears in `unknown` instead of in the
+        // values.
         let has = |word| role.get(word).is_some() || unknown.contains(&path.name(word));
-        // One that is not known as a whole is null, and may be either.
+        // An entry that is entirely unknown is null and cannot be checked yet.
         role.is_object() && has("project") == has("domain")
     };
     let roles = roles.into_iter().flatten().enumerate();
@@ -78,7 +80,7 @@ pub(super) fn check(properties: &Values, unknown: &[PropertyPath]) -> Vec<Diagno
     let diagnostic = |(_, role): (usize, &Value)| Diagnostic {
         path: PropertyPath::property("roles"),
         message: format!(
-            "role `{}` needs either a `project` or a `domain` on which it holds",
+            "role `{}` requires exactly one of `project` and `domain`",
             role["role"].as_str().unwrap_or_default()
         ),
     };
@@ -86,9 +88,9 @@ pub(super) fn check(properties: &Values, unknown: &[PropertyPath]) -> Vec<Diagno
 }
 
 #[async_trait]
-impl Joins for Grants {
-    fn object(&self) -> &Object {
-        &self.0.object
+impl LinkSet for Grants {
+    fn descriptor(&self) -> &TypeDescriptor {
+        &self.0.descriptor
     }
 
     fn property(&self) -> &'static str {
@@ -100,12 +102,12 @@ impl Joins for Grants {
     }
 
     async fn target(&self, call: &Call<'_>, properties: &Values) -> Result<String, Failure> {
-        let called = properties.get(self.0.word).cloned().unwrap_or_default();
-        let id = ids(call, self.0.named, &called).await?;
+        let reference = properties.get(self.0.key).cloned().unwrap_or_default();
+        let id = resolve_ids(call, self.0.named, &reference).await?;
         Ok(id.as_str().unwrap_or_default().to_owned())
     }
 
-    async fn wanted(
+    async fn declared_links(
         &self,
         call: &Call<'_>,
         properties: &Values,
@@ -113,58 +115,68 @@ impl Joins for Grants {
         let mut wanted = BTreeSet::new();
         let roles = properties.get("roles").and_then(Value::as_array);
         for declared in roles.into_iter().flatten() {
-            let (places, named, called) = match declared.get("project") {
+            let (scope_kind, named, reference) = match declared.get("project") {
                 Some(project) => ("projects", Named::Project, project),
                 None => ("domains", Named::Domain, &declared["domain"]),
             };
-            let place = ids(call, named, called).await?;
-            let role = ids(call, Named::Role, &declared["role"]).await?;
+            let scope_path = resolve_ids(call, named, reference).await?;
+            let role = resolve_ids(call, Named::Role, &declared["role"]).await?;
             let text = |id: &Value| id.as_str().unwrap_or_default().to_owned();
-            wanted.insert(format!("{places}/{} {}", text(&place), text(&role)));
+            wanted.insert(format!(
+                "{scope_kind}/{} {}",
+                text(&scope_path),
+                text(&role)
+            ));
         }
         Ok(wanted)
     }
 
-    async fn there(
+    async fn existing_links(
         &self,
         call: &Call<'_>,
         target: &str,
     ) -> Result<Option<BTreeSet<String>>, Failure> {
         if call
             .cloud
-            .look(&self.0.object.collection, target)
+            .read(&self.0.descriptor.collection, target)
             .await?
             .is_none()
         {
             return Ok(None);
         }
-        let path = format!("role_assignments?{}.id={}", self.0.word, in_query(target));
-        let granted = call.done(Ask::get(Service::Identity, path)).await?;
+        let path = format!("role_assignments?{}.id={}", self.0.key, url_encode(target));
+        let granted = call
+            .send(ServiceRequest::get(Service::Identity, path))
+            .await?;
         let granted = granted["role_assignments"].as_array().into_iter().flatten();
-        let granted = granted.filter(|grant| grant[self.0.word]["id"] == target);
-        let told = |grant: &Value| {
+        let granted = granted.filter(|grant| grant[self.0.key]["id"] == target);
+        let encode = |grant: &Value| {
             let role = grant["role"]["id"].as_str()?;
             let on = |scope: &str| grant["scope"][scope]["id"].as_str();
             match (on("project"), on("domain")) {
                 (Some(project), _) => Some(format!("projects/{project} {role}")),
                 (None, Some(domain)) => Some(format!("domains/{domain} {role}")),
-                // One that holds on the whole cloud is nobody's here.
+                // System-scoped assignments are not managed by these types.
                 (None, None) => None,
             }
         };
-        Ok(Some(granted.filter_map(told).collect()))
+        Ok(Some(granted.filter_map(encode).collect()))
     }
 
-    async fn join(&self, call: &Call<'_>, target: &str, one: &str) -> Result<(), Failure> {
-        let path = self.path(target, one);
-        call.done(Ask::put_alone(Service::Identity, path))
+    async fn add_link(&self, call: &Call<'_>, target: &str, link: &str) -> Result<(), Failure> {
+        let path = self.path(target, link);
+        call.send(ServiceRequest::put_empty(Service::Identity, path))
             .await
             .map(drop)
     }
 
-    async fn part(&self, call: &Call<'_>, target: &str, one: &str) -> Result<(), Failure> {
-        let ask = Ask::delete(Service::Identity, self.path(target, one));
-        call.cloud.ask(call.ctx, ask).await?.found().map(drop)
+    async fn remove_link(&self, call: &Call<'_>, target: &str, link: &str) -> Result<(), Failure> {
+        let request = ServiceRequest::delete(Service::Identity, self.path(target, link));
+        call.cloud
+            .execute(call.ctx, request)
+            .await?
+            .into_optional_body()
+            .map(drop)
     }
 }
 
@@ -175,9 +187,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_role_may_hold_on_a_project_that_is_yet_to_be_made() {
+    fn role_may_refer_to_project_that_does_not_exist_yet() {
         let roles = json!({"roles": [{"role": "member"}]});
-        let roles = roles.as_object().expect("an object");
+        let roles = roles.as_object().expect("the literal is a JSON object");
         let project = PropertyPath::property("roles").index(0).name("project");
         assert_eq!(check(roles, &[project]), []);
         assert_eq!(check(roles, &[]).len(), 1);

@@ -1,7 +1,8 @@
-//! What joins two objects and is none by itself: a router's interfaces and gateway, and a floating IP's port.
+//! Resource types that link two objects: router interfaces, router gateways and floating IP
+//! associations.
 //!
-//! Each is known by what it joins, so a lost one is found without a mark. What is joined to something else is never taken away from
-//! there.
+//! A link is identified by its ends, so a lost create can be found without an ownership tag. A
+//! gateway or floating IP that is already linked to a different object is never reassigned.
 
 use std::collections::BTreeSet;
 
@@ -13,44 +14,48 @@ use serde_json::{Value, json};
 
 use super::table::one_of;
 use crate::cloud::Service;
-use crate::cloud::exchange::{Ask, in_query};
+use crate::cloud::exchange::{ServiceRequest, url_encode};
 use crate::cloud::find::Named;
 use crate::cloud::listing::Collection;
 use crate::flow::{link_id, names_only};
 use crate::object::Leftovers;
-use crate::object::compare::{Compared, by_fields};
-use crate::object::mark::Mark;
-use crate::object::row::{Field, Object, ids};
-use crate::object::{Call, Change, Kept, ResourceType};
-use crate::ordering::{After, comes_after};
+use crate::object::compare::{Comparison, by_fields};
+use crate::object::descriptor::{Field, TypeDescriptor, resolve_ids};
+use crate::object::tag::TagLocation;
+use crate::object::{Call, ObjectRecord, ResourceType, UpdateOutcome};
+use crate::ordering::{ImplicitDependency, comes_after};
 
 const PORTS: Collection = Collection::network("ports", "port", "ports");
 const ROUTERS: Collection = Collection::network("routers", "router", "routers");
-const ADDRESSES: Collection = Collection::network("floatingips", "floatingip", "floatingips");
+const FLOATING_IPS: Collection = Collection::network("floatingips", "floatingip", "floatingips");
 
-const fn link(type_name: &'static str, collection: Collection, fields: &'static [Field]) -> Object {
-    Object {
+const fn link(
+    type_name: &'static str,
+    collection: Collection,
+    fields: &'static [Field],
+) -> TypeDescriptor {
+    TypeDescriptor {
         type_name,
         collection,
-        mark: Mark::None,
+        tag: TagLocation::None,
         status: None,
         fields,
         attributes: &[],
     }
 }
 
-/// The types of this file.
-pub(super) fn kinds() -> Vec<Box<dyn ResourceType>> {
+/// Returns the link resource types.
+pub(super) fn resource_types() -> Vec<Box<dyn ResourceType>> {
     vec![
         Box::new(RouterInterface),
         Box::new(RouterGateway),
-        Box::new(FloatingIpAssociation(&AT_PORT)),
-        Box::new(FloatingIpAssociation(&AT_SERVER)),
+        Box::new(FloatingIpAssociation(&PORT_ASSOCIATION)),
+        Box::new(FloatingIpAssociation(&SERVER_ASSOCIATION)),
     ]
 }
 
-/// An object with an id of its own making.
-fn known_as(mut object: Value, id: String) -> Value {
+/// Replaces the object's `id` with the link's composite ID.
+fn with_id(mut object: Value, id: String) -> Value {
     object["id"] = id.into();
     object
 }
@@ -61,27 +66,30 @@ async fn id_of(
     name: &str,
     named: Named,
 ) -> Result<String, Failure> {
-    let called = properties.get(name).cloned().unwrap_or_default();
-    let id = ids(call, named, &called).await?;
+    let reference = properties.get(name).cloned().unwrap_or_default();
+    let id = resolve_ids(call, named, &reference).await?;
     let id = id.as_str().filter(|id| !id.is_empty()).map(str::to_owned);
-    id.ok_or_else(|| Failure::refused(format!("property `{name}` says nothing")))
+    id.ok_or_else(|| Failure::refused(format!("property `{name}` must not be empty")))
 }
 
-/// What is joined can only be told from the properties.
-fn properties_of(properties: Option<&Values>) -> Result<&Values, Failure> {
+/// Returns the properties, or fails if they are unknown. A link can only be identified by its
+/// properties.
+fn require_link_properties(properties: Option<&Values>) -> Result<&Values, Failure> {
     properties.ok_or_else(|| {
         Failure::cannot_tell(
-            "what was to be joined is not known any more: look whether it is, and say so",
+            "cannot look up the link because its properties are unknown; check whether it \
+             exists, then run `anneal resource resolve`",
         )
     })
 }
 
-/// It is joined to something else. What goes in the same change leaves it in a moment.
-fn joined_elsewhere(message: String) -> Failure {
+/// Returns the failure for an object that is already linked elsewhere. The failure is transient,
+/// because the same stack update may be about to remove that link.
+fn already_linked(message: String) -> Failure {
     Failure::nothing_done(FailureClass::Transient, message)
 }
 
-const INTERFACE: Object = link(
+const INTERFACE: TypeDescriptor = link(
     "OS::Neutron::RouterInterface",
     PORTS,
     &[
@@ -91,13 +99,14 @@ const INTERFACE: Object = link(
     ],
 );
 
-/// A router's port on a subnet. Known as `ROUTER:PORT:SUBNET`, or as `ROUTER:PORT` where the port was declared.
+/// A router's port on a subnet. The physical ID is `ROUTER:PORT:SUBNET`, or `ROUTER:PORT` if the
+/// template specifies a port.
 ///
-/// Several IPv6 subnets of a network are on one port of the router, and come and go one by one.
+/// IPv6 subnets of the same network share a router port, but are added and removed individually.
 struct RouterInterface;
 
-/// What an interface's id says: router, port, and subnet if it is known by that too.
-fn joined_by(id: &str) -> (&str, &str, Option<&str>) {
+/// Splits an interface's physical ID into router, port and optional subnet.
+fn parse_interface_id(id: &str) -> (&str, &str, Option<&str>) {
     let (router, rest) = id.split_once(':').unwrap_or((id, ""));
     match rest.split_once(':') {
         Some((port, subnet)) => (router, port, Some(subnet)),
@@ -105,14 +114,14 @@ fn joined_by(id: &str) -> (&str, &str, Option<&str>) {
     }
 }
 
-fn is_on(port: &Value, subnet: &str) -> bool {
+fn is_on_subnet(port: &Value, subnet: &str) -> bool {
     let mut addresses = port["fixed_ips"].as_array().into_iter().flatten();
     addresses.any(|address| address["subnet_id"] == subnet)
 }
 
 #[async_trait]
 impl ResourceType for RouterInterface {
-    fn object(&self) -> &Object {
+    fn descriptor(&self) -> &TypeDescriptor {
         &INTERFACE
     }
 
@@ -134,35 +143,42 @@ impl ResourceType for RouterInterface {
             (json!({ "subnet_id": subnet }), format!(":{subnet}"))
         };
         let path = format!("routers/{router}/add_router_interface");
-        let interface = call.done(Ask::put(Service::Network, path, &body)).await?;
+        let interface = call
+            .send(ServiceRequest::put(Service::Network, path, &body))
+            .await?;
         let port = interface["port_id"].as_str().unwrap_or_default();
         let known = format!("{router}:{port}{subnet}");
-        Ok(known_as(interface, known))
+        Ok(with_id(interface, known))
     }
 
-    async fn delete(&self, call: &Call<'_>, id: &str, _kept: Option<&Kept>) -> Result<(), Failure> {
+    async fn delete(
+        &self,
+        call: &Call<'_>,
+        id: &str,
+        _record: Option<&ObjectRecord>,
+    ) -> Result<(), Failure> {
         // Removal by subnet would also remove an interface that someone else has added since.
-        if self.look(call, id).await?.is_none() {
+        if self.read(call, id).await?.is_none() {
             return Ok(());
         }
-        let (router, port, subnet) = joined_by(id);
+        let (router, port, subnet) = parse_interface_id(id);
         let path = format!("routers/{router}/remove_router_interface");
         let body = match subnet {
             Some(subnet) => json!({ "subnet_id": subnet }),
             None => json!({ "port_id": port }),
         };
-        let answer = call
+        let response = call
             .cloud
-            .ask(call.ctx, Ask::put(Service::Network, path, &body))
+            .execute(call.ctx, ServiceRequest::put(Service::Network, path, &body))
             .await?;
-        answer.found().map(drop)
+        response.into_optional_body().map(drop)
     }
 
-    async fn look(&self, call: &Call<'_>, id: &str) -> Result<Option<Value>, Failure> {
-        let (router, port, subnet) = joined_by(id);
-        let port = call.cloud.look(&PORTS, port).await?;
+    async fn read(&self, call: &Call<'_>, id: &str) -> Result<Option<Value>, Failure> {
+        let (router, port, subnet) = parse_interface_id(id);
+        let port = call.cloud.read(&PORTS, port).await?;
         let port = port.filter(|port| {
-            port["device_id"] == router && subnet.is_none_or(|subnet| is_on(port, subnet))
+            port["device_id"] == router && subnet.is_none_or(|subnet| is_on_subnet(port, subnet))
         });
         Ok(port.map(|mut port| {
             port["port_id"] = port["id"].clone();
@@ -170,7 +186,7 @@ impl ResourceType for RouterInterface {
                 Some(subnet) => subnet.into(),
                 None => port["fixed_ips"][0]["subnet_id"].clone(),
             };
-            known_as(port, id.to_owned())
+            with_id(port, id.to_owned())
         }))
     }
 
@@ -179,28 +195,30 @@ impl ResourceType for RouterInterface {
         call: &Call<'_>,
         properties: Option<&Values>,
     ) -> Result<Option<String>, Failure> {
-        let properties = properties_of(properties)?;
+        let properties = require_link_properties(properties)?;
         let router = id_of(call, properties, "router", Named::Router).await?;
         let ports = call
             .cloud
-            .page(&PORTS, &format!("device_id={}", in_query(&router)))
+            .list(&PORTS, &format!("device_id={}", url_encode(&router)))
             .await?;
         let port_id = |port: &Value| port["id"].as_str().map(str::to_owned);
         if properties.contains_key("port") {
             let wanted = id_of(call, properties, "port", Named::Port).await?;
-            let joined = ports.iter().filter_map(port_id).find(|id| *id == wanted);
-            return Ok(joined.map(|port| format!("{router}:{port}")));
+            let attached = ports.iter().filter_map(port_id).find(|id| *id == wanted);
+            return Ok(attached.map(|port| format!("{router}:{port}")));
         }
         let subnet = id_of(call, properties, "subnet", Named::Subnet).await?;
-        // Its way out may be on the same subnet.
+        // Skip the router's gateway port, which may be on the same subnet.
         let mut inside = ports
             .iter()
             .filter(|port| port["device_owner"] != "network:router_gateway");
-        let joined = inside.find(|port| is_on(port, &subnet)).and_then(port_id);
-        Ok(joined.map(|port| format!("{router}:{port}:{subnet}")))
+        let attached = inside
+            .find(|port| is_on_subnet(port, &subnet))
+            .and_then(port_id);
+        Ok(attached.map(|port| format!("{router}:{port}:{subnet}")))
     }
 
-    fn seen(&self, _object: &Value, _property: &str) -> Option<Value> {
+    fn observed_value(&self, _object: &Value, _property: &str) -> Option<Value> {
         None
     }
 
@@ -224,7 +242,7 @@ impl ResourceType for RouterInterface {
     }
 }
 
-const GATEWAY: Object = link(
+const GATEWAY: TypeDescriptor = link(
     "OS::Neutron::RouterGateway",
     ROUTERS,
     &[
@@ -233,22 +251,26 @@ const GATEWAY: Object = link(
     ],
 );
 
-/// A router's way out. Known as `ROUTER:NETWORK`.
+/// A router's external gateway. The physical ID is `ROUTER:NETWORK`.
 struct RouterGateway;
 
 impl RouterGateway {
     async fn put(call: &Call<'_>, router: &str, gateway: Value) -> Result<Value, Failure> {
         let body = json!({ "router": { "external_gateway_info": gateway } });
-        let mut answer = call
-            .done(Ask::put(Service::Network, ROUTERS.of(router), &body))
+        let mut response = call
+            .send(ServiceRequest::put(
+                Service::Network,
+                ROUTERS.object_path(router),
+                &body,
+            ))
             .await?;
-        Ok(answer["router"].take())
+        Ok(response["router"].take())
     }
 }
 
 #[async_trait]
 impl ResourceType for RouterGateway {
-    fn object(&self) -> &Object {
+    fn descriptor(&self) -> &TypeDescriptor {
         &GATEWAY
     }
 
@@ -268,38 +290,44 @@ impl ResourceType for RouterGateway {
         let network = id_of(call, properties, "network", Named::Network).await?;
         let before = call
             .cloud
-            .look(&ROUTERS, &router)
+            .read(&ROUTERS, &router)
             .await?
             .unwrap_or_default();
-        let there = before["external_gateway_info"]["network_id"].as_str();
-        let made = match there.map(str::to_owned) {
-            Some(there) if there == network => before,
+        let existing = before["external_gateway_info"]["network_id"].as_str();
+        let made = match existing.map(str::to_owned) {
+            Some(existing) if existing == network => before,
             Some(other) => {
-                return Err(joined_elsewhere(format!(
-                    "the gateway of router {router} leads to network {other}, which is not this resource's"
+                return Err(already_linked(format!(
+                    "router {router} already has a gateway to network {other}, which this \
+                     resource does not manage"
                 )));
             }
             None => Self::put(call, &router, json!({ "network_id": network })).await?,
         };
-        Ok(known_as(made, format!("{router}:{network}")))
+        Ok(with_id(made, format!("{router}:{network}")))
     }
 
-    async fn delete(&self, call: &Call<'_>, id: &str, _kept: Option<&Kept>) -> Result<(), Failure> {
-        if self.look(call, id).await?.is_some() {
+    async fn delete(
+        &self,
+        call: &Call<'_>,
+        id: &str,
+        _record: Option<&ObjectRecord>,
+    ) -> Result<(), Failure> {
+        if self.read(call, id).await?.is_some() {
             let (router, _) = id.split_once(':').unwrap_or((id, ""));
             Self::put(call, router, json!({})).await?;
         }
         Ok(())
     }
 
-    async fn look(&self, call: &Call<'_>, id: &str) -> Result<Option<Value>, Failure> {
+    async fn read(&self, call: &Call<'_>, id: &str) -> Result<Option<Value>, Failure> {
         let (router, network) = id.split_once(':').unwrap_or((id, ""));
-        let found = call.cloud.look(&ROUTERS, router).await?;
+        let found = call.cloud.read(&ROUTERS, router).await?;
         let found = found.filter(|found| found["external_gateway_info"]["network_id"] == network);
         Ok(found.map(|mut found| {
             found["router_id"] = router.into();
             found["network_id"] = network.into();
-            known_as(found, id.to_owned())
+            with_id(found, id.to_owned())
         }))
     }
 
@@ -308,14 +336,14 @@ impl ResourceType for RouterGateway {
         call: &Call<'_>,
         properties: Option<&Values>,
     ) -> Result<Option<String>, Failure> {
-        let properties = properties_of(properties)?;
+        let properties = require_link_properties(properties)?;
         let router = id_of(call, properties, "router_id", Named::Router).await?;
         let network = id_of(call, properties, "network", Named::Network).await?;
         let id = format!("{router}:{network}");
-        Ok(self.look(call, &id).await?.map(|_| id))
+        Ok(self.read(call, &id).await?.map(|_| id))
     }
 
-    fn seen(&self, _object: &Value, _property: &str) -> Option<Value> {
+    fn observed_value(&self, _object: &Value, _property: &str) -> Option<Value> {
         None
     }
 
@@ -339,18 +367,18 @@ impl ResourceType for RouterGateway {
     }
 }
 
-/// What a floating IP is joined to, as a type says it.
-struct End {
-    object: Object,
+/// The differences between the Neutron and Nova floating IP association types.
+struct AssociationKind {
+    descriptor: TypeDescriptor,
     /// The property that names the floating IP.
     address: &'static str,
-    /// The property that names the other end.
+    /// The property that names the port or server.
     end: &'static str,
-    after: &'static [After],
+    after: &'static [ImplicitDependency],
 }
 
-const AT_PORT: End = End {
-    object: link("OS::Neutron::FloatingIPAssociation", ADDRESSES, &[]),
+const PORT_ASSOCIATION: AssociationKind = AssociationKind {
+    descriptor: link("OS::Neutron::FloatingIPAssociation", FLOATING_IPS, &[]),
     address: "floatingip_id",
     end: "port_id",
     after: &[
@@ -372,8 +400,8 @@ const AT_PORT: End = End {
     ],
 };
 
-const AT_SERVER: End = End {
-    object: link("OS::Nova::FloatingIPAssociation", ADDRESSES, &[]),
+const SERVER_ASSOCIATION: AssociationKind = AssociationKind {
+    descriptor: link("OS::Nova::FloatingIPAssociation", FLOATING_IPS, &[]),
     address: "floating_ip",
     end: "server_id",
     after: &[
@@ -391,10 +419,10 @@ const AT_SERVER: End = End {
     ],
 };
 
-/// The port of a server that gets a floating IP: the first with an IPv4 address.
-async fn port_of(call: &Call<'_>, server: &str) -> Result<String, Failure> {
-    let query = format!("device_id={}", in_query(server));
-    let ports = call.cloud.page(&PORTS, &query).await?;
+/// Returns the server's first port with an IPv4 address, which receives the floating IP.
+async fn first_ipv4_port(call: &Call<'_>, server: &str) -> Result<String, Failure> {
+    let query = format!("device_id={}", url_encode(server));
+    let ports = call.cloud.list(&PORTS, &query).await?;
     let has_address = |port: &&Value| {
         let mut addresses = port["fixed_ips"].as_array().into_iter().flatten();
         addresses.any(|address| {
@@ -410,8 +438,9 @@ async fn port_of(call: &Call<'_>, server: &str) -> Result<String, Failure> {
     })
 }
 
-/// A floating IP at a port, or at a server's first one. Known as the floating IP.
-struct FloatingIpAssociation(&'static End);
+/// Associates a floating IP with a port, or with a server's first IPv4 port. The physical ID is the
+/// ID of the floating IP.
+struct FloatingIpAssociation(&'static AssociationKind);
 
 impl FloatingIpAssociation {
     async fn port(&self, call: &Call<'_>, properties: &Values) -> Result<String, Failure> {
@@ -419,7 +448,7 @@ impl FloatingIpAssociation {
             return id_of(call, properties, "port_id", Named::Port).await;
         }
         let server = id_of(call, properties, self.0.end, Named::Server).await?;
-        port_of(call, &server).await
+        first_ipv4_port(call, &server).await
     }
 
     async fn put(
@@ -434,17 +463,21 @@ impl FloatingIpAssociation {
             body["fixed_ip_address"] = fixed.clone();
         }
         let body = json!({ "floatingip": body });
-        let mut answer = call
-            .done(Ask::put(Service::Network, ADDRESSES.of(address), &body))
+        let mut response = call
+            .send(ServiceRequest::put(
+                Service::Network,
+                FLOATING_IPS.object_path(address),
+                &body,
+            ))
             .await?;
-        Ok(answer["floatingip"].take())
+        Ok(response["floatingip"].take())
     }
 }
 
 #[async_trait]
 impl ResourceType for FloatingIpAssociation {
-    fn object(&self) -> &Object {
-        &self.0.object
+    fn descriptor(&self) -> &TypeDescriptor {
+        &self.0.descriptor
     }
 
     fn complete_schema(&self, schema: &mut TypeSchema) {
@@ -466,13 +499,14 @@ impl ResourceType for FloatingIpAssociation {
             .unwrap_or_default();
         let before = call
             .cloud
-            .look(&ADDRESSES, address)
+            .read(&FLOATING_IPS, address)
             .await?
             .unwrap_or_default();
         let port = self.port(call, properties).await?;
         if let Some(other) = before["port_id"].as_str().filter(|other| *other != port) {
-            return Err(joined_elsewhere(format!(
-                "floating IP {address} is at port {other}, which is not this resource's doing"
+            return Err(already_linked(format!(
+                "floating IP {address} is already associated with port {other} outside this \
+                 resource"
             )));
         }
         self.put(call, address, properties).await
@@ -484,32 +518,44 @@ impl ResourceType for FloatingIpAssociation {
         object: &Value,
         properties: &Values,
         _changed: &BTreeSet<String>,
-    ) -> Result<Change, Failure> {
-        self.put(call, crate::object::row::id(object)?, properties)
+    ) -> Result<UpdateOutcome, Failure> {
+        self.put(call, crate::object::descriptor::id(object)?, properties)
             .await?;
-        Ok(Change::Made)
+        Ok(UpdateOutcome::Applied)
     }
 
-    async fn delete(&self, call: &Call<'_>, id: &str, kept: Option<&Kept>) -> Result<(), Failure> {
-        let own = kept.and_then(|kept| kept.seen.get(self.0.end));
-        let is_others = |address: &Value| own.is_some_and(|own| address["port_id"] != *own);
-        // Another port may have got the address since.
-        if self.look(call, id).await?.as_ref().is_none_or(is_others) {
+    async fn delete(
+        &self,
+        call: &Call<'_>,
+        id: &str,
+        record: Option<&ObjectRecord>,
+    ) -> Result<(), Failure> {
+        let recorded_port = record.and_then(|record| record.seen.get(self.0.end));
+        let is_reassigned = |address: &Value| {
+            recorded_port.is_some_and(|recorded_port| address["port_id"] != *recorded_port)
+        };
+        // The floating IP may have been associated with another port since.
+        if self
+            .read(call, id)
+            .await?
+            .as_ref()
+            .is_none_or(is_reassigned)
+        {
             return Ok(());
         }
         let body = json!({ "floatingip": { "port_id": null } });
-        let answer = call
+        let response = call
             .cloud
-            .ask(
+            .execute(
                 call.ctx,
-                Ask::put(Service::Network, ADDRESSES.of(id), &body),
+                ServiceRequest::put(Service::Network, FLOATING_IPS.object_path(id), &body),
             )
             .await?;
-        answer.found().map(drop)
+        response.into_optional_body().map(drop)
     }
 
-    async fn look(&self, call: &Call<'_>, id: &str) -> Result<Option<Value>, Failure> {
-        let address = call.cloud.look(&ADDRESSES, id).await?;
+    async fn read(&self, call: &Call<'_>, id: &str) -> Result<Option<Value>, Failure> {
+        let address = call.cloud.read(&FLOATING_IPS, id).await?;
         Ok(address.filter(|address| !address["port_id"].is_null()))
     }
 
@@ -518,19 +564,19 @@ impl ResourceType for FloatingIpAssociation {
         call: &Call<'_>,
         properties: Option<&Values>,
     ) -> Result<Option<String>, Failure> {
-        let properties = properties_of(properties)?;
+        let properties = require_link_properties(properties)?;
         let address = properties
             .get(self.0.address)
             .and_then(Value::as_str)
             .unwrap_or_default();
         let port = self.port(call, properties).await?;
-        let found = self.look(call, address).await?;
+        let found = self.read(call, address).await?;
         Ok(found
             .filter(|found| found["port_id"] == port)
             .map(|_| address.to_owned()))
     }
 
-    fn seen(&self, object: &Value, property: &str) -> Option<Value> {
+    fn observed_value(&self, object: &Value, property: &str) -> Option<Value> {
         (property == self.0.end).then(|| object["port_id"].clone())
     }
 
@@ -559,7 +605,7 @@ impl ResourceType for FloatingIpAssociation {
         object: &Value,
         properties: &Values,
         name: &str,
-    ) -> Compared {
+    ) -> Comparison {
         // `import_id` has matched both ends.
         if name != "fixed_ip_address" {
             return Ok(None);

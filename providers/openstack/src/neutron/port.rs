@@ -6,49 +6,50 @@ use anneal_provider::{Failure, HandoverStep, TypeSchema, Values};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
-use super::table::{STATUS, put_tags, seen};
+use super::table::{STATUS, neutron_value, put_tags};
 use crate::cloud::Service;
-use crate::cloud::exchange::Ask;
+use crate::cloud::exchange::ServiceRequest;
 use crate::cloud::find::Named;
 use crate::cloud::listing::Collection;
 use crate::object::Predecessor;
 use crate::object::compare::satisfies;
-use crate::object::mark::Mark;
-use crate::object::row::{Field, Object, Wanted, attributes, fields, ids, is_wanted};
-use crate::object::{Call, Kept, ResourceType};
+use crate::object::descriptor::{
+    Field, PropertyFilter, TypeDescriptor, attributes, fields, is_wanted, resolve_ids,
+};
+use crate::object::tag::TagLocation;
+use crate::object::{Call, ObjectRecord, ResourceType};
 use crate::ordering::comes_after;
 
-const PORT: Object = Object {
+const PORT: TypeDescriptor = TypeDescriptor {
     type_name: "OS::Neutron::Port",
     collection: Collection::network("ports", "port", "ports"),
-    mark: Mark::Description,
+    tag: TagLocation::Description,
     status: Some(STATUS),
     fields: &[
         Field::id_of("network", "network_id", Named::Network),
         Field::id_of("security_groups", "security_groups", Named::SecurityGroup),
         Field::id_of("qos_policy", "qos_policy_id", Named::QosPolicy),
         Field::entries("value_specs"),
-        Field::apart("fixed_ips"),
-        Field::apart("no_fixed_ips"),
-        Field::apart("device_id"),
-        Field::apart("device_owner"),
-        Field::apart("replacement_policy"),
-        Field::apart("tags"),
+        Field::custom("fixed_ips"),
+        Field::custom("no_fixed_ips"),
+        Field::custom("device_id"),
+        Field::custom("device_owner"),
+        Field::custom("replacement_policy"),
+        Field::custom("tags"),
     ],
     attributes: &[],
 };
 
-/// A port: addresses on the subnets of a network.
 pub(super) struct Port;
 
 #[async_trait]
 impl ResourceType for Port {
-    fn object(&self) -> &Object {
+    fn descriptor(&self) -> &TypeDescriptor {
         &PORT
     }
 
     fn complete_schema(&self, schema: &mut TypeSchema) {
-        // Without a subnet a port gets no address, and never will.
+        // A port that is created before the network has a subnet never receives an address.
         comes_after(schema, &[("OS::Neutron::Subnet", "network", "network")]);
     }
 
@@ -56,7 +57,7 @@ impl ResourceType for Port {
         &self,
         call: &Call<'_>,
         properties: &Values,
-        wanted: Wanted<'_>,
+        wanted: PropertyFilter<'_>,
     ) -> Result<Values, Failure> {
         port_body(call, properties, wanted).await
     }
@@ -67,7 +68,7 @@ impl ResourceType for Port {
         object: &Value,
         properties: &Values,
         changed: &BTreeSet<String>,
-        _before: Option<&Kept>,
+        _before: Option<&ObjectRecord>,
     ) -> Result<Option<Value>, Failure> {
         put_tags(call, &PORT, object, properties, changed).await
     }
@@ -76,16 +77,17 @@ impl ResourceType for Port {
         !properties.contains_key("tags")
     }
 
-    fn seen(&self, object: &Value, property: &str) -> Option<Value> {
+    fn observed_value(&self, object: &Value, property: &str) -> Option<Value> {
         match property {
             "fixed_ips" | "security_groups" | "allowed_address_pairs" => {
                 let mut items = object[property].as_array().cloned().unwrap_or_default();
                 items.sort_by_key(Value::to_string);
                 Some(items.into())
             }
-            // Whatever the port is given to writes these.
+            // These fields are set by the service that binds the port, so they are not checked for
+            // drift.
             "device_id" | "device_owner" => None,
-            _ => seen(&PORT, object, property),
+            _ => neutron_value(&PORT, object, property),
         }
     }
 
@@ -93,21 +95,21 @@ impl ResourceType for Port {
         &self,
         call: &Call<'_>,
         object: &Value,
-        _kept: &Kept,
+        _record: &ObjectRecord,
     ) -> Result<Values, Failure> {
-        let mut told = attributes(&PORT, object);
+        let mut values = attributes(&PORT, object);
         let networks = Collection::network("networks", "network", "networks");
         let network = object["network_id"].as_str().unwrap_or_default();
-        let network = call.cloud.recall(&networks, network).await?;
-        told.insert("network".to_owned(), network.unwrap_or_default());
+        let network = call.cloud.read_cached(&networks, network).await?;
+        values.insert("network".to_owned(), network.unwrap_or_default());
         let collection = Collection::network("subnets", "subnet", "subnets");
         let mut subnets = Vec::new();
         for address in object["fixed_ips"].as_array().into_iter().flatten() {
             let subnet = address["subnet_id"].as_str().unwrap_or_default();
-            subnets.extend(call.cloud.recall(&collection, subnet).await?);
+            subnets.extend(call.cloud.read_cached(&collection, subnet).await?);
         }
-        told.insert("subnets".to_owned(), subnets.into());
-        Ok(told)
+        values.insert("subnets".to_owned(), subnets.into());
+        Ok(values)
     }
 
     async fn hand_over(
@@ -123,7 +125,7 @@ impl ResourceType for Port {
         let wanted = match step {
             HandoverStep::Release { successor } => {
                 let network = successor.get("network").cloned().unwrap_or_default();
-                if ids(call, Named::Network, &network).await? != port["network_id"] {
+                if resolve_ids(call, Named::Network, &network).await? != port["network_id"] {
                     return Ok(());
                 }
                 without_addresses_of(successor, &current)
@@ -142,18 +144,19 @@ impl ResourceType for Port {
         };
         if wanted.len() != current.len() {
             let body = json!({ "port": { "fixed_ips": wanted } });
-            let path = PORT.collection.of(predecessor.id);
-            call.done(Ask::put(Service::Network, path, &body)).await?;
+            let path = PORT.collection.object_path(predecessor.id);
+            call.send(ServiceRequest::put(Service::Network, path, &body))
+                .await?;
         }
         Ok(())
     }
 }
 
-/// The fields of a port, as they are also of ports that servers ask for.
+/// Builds the request fields of a port. Also used for the implicit ports of servers.
 pub(crate) async fn port_body(
     call: &Call<'_>,
     properties: &Values,
-    wanted: Wanted<'_>,
+    wanted: PropertyFilter<'_>,
 ) -> Result<Values, Failure> {
     let mut body = fields(call, &PORT, properties, wanted).await?;
     if properties.get("no_fixed_ips") == Some(&Value::Bool(true)) {
@@ -172,8 +175,12 @@ pub(crate) async fn port_body(
     if wanted.is_some_and(|wanted| wanted.contains("security_groups"))
         && !properties.contains_key("security_groups")
     {
-        // Without any group nothing would come through.
-        let default = call.cloud.id_of(Named::SecurityGroup, "default").await?;
+        // Fall back to the default group, because a port without security groups blocks all
+        // traffic.
+        let default = call
+            .cloud
+            .resolve_name(Named::SecurityGroup, "default")
+            .await?;
         body.insert("security_groups".to_owned(), json!([default]));
     }
     for name in ["device_id", "device_owner"] {
@@ -185,20 +192,20 @@ pub(crate) async fn port_body(
     Ok(body)
 }
 
-/// Addresses with their subnets by id.
+/// Converts `fixed_ips` entries to Neutron's format, resolving subnet names to IDs.
 pub(super) async fn addresses_body(call: &Call<'_>, addresses: &[Value]) -> Result<Value, Failure> {
-    let mut told = Vec::with_capacity(addresses.len());
+    let mut entries = Vec::with_capacity(addresses.len());
     for address in addresses {
         let mut body = address.as_object().cloned().unwrap_or_default();
         if let Some(subnet) = body.remove("subnet") {
             body.insert(
                 "subnet_id".to_owned(),
-                ids(call, Named::Subnet, &subnet).await?,
+                resolve_ids(call, Named::Subnet, &subnet).await?,
             );
         }
-        told.push(Value::Object(body));
+        entries.push(Value::Object(body));
     }
-    Ok(told.into())
+    Ok(entries.into())
 }
 
 /// The addresses of a port that its successor does not declare.

@@ -1,4 +1,6 @@
-//! Routes that are added to a router: one, or several. Neutron adds and removes them without touching those of others.
+//! `OS::Neutron::ExtraRoute` and `OS::Neutron::ExtraRouteSet`: static routes on a router.
+//!
+//! Neutron adds and removes these routes without affecting the router's other routes.
 
 use std::collections::BTreeSet;
 
@@ -7,78 +9,82 @@ use async_trait::async_trait;
 use serde_json::{Value, json};
 
 use crate::cloud::Service;
-use crate::cloud::exchange::Ask;
+use crate::cloud::exchange::ServiceRequest;
 use crate::cloud::find::Named;
 use crate::cloud::listing::Collection;
-use crate::joined::{Joined, Joins, TARGET};
+use crate::link_set::{LinkSet, LinkSetType, TARGET};
 use crate::object::Leftovers;
-use crate::object::mark::{Mark, known};
-use crate::object::row::{Field, Object, ids};
-use crate::object::{Call, Kept, ResourceType};
+use crate::object::descriptor::{Field, TypeDescriptor, resolve_ids};
+use crate::object::tag::{TagLocation, require_properties};
+use crate::object::{Call, ObjectRecord, ResourceType};
 use crate::ordering::comes_after;
 
 const ROUTERS: Collection = Collection::network("routers", "router", "routers");
 
-/// The types of this file.
-pub(super) fn kinds() -> Vec<Box<dyn ResourceType>> {
-    vec![Box::new(ExtraRoute), Box::new(Joined(ExtraRouteSet))]
+/// Returns the route resource types.
+pub(super) fn resource_types() -> Vec<Box<dyn ResourceType>> {
+    vec![Box::new(ExtraRoute), Box::new(LinkSetType(ExtraRouteSet))]
 }
 
-const fn row(type_name: &'static str, fields: &'static [Field]) -> Object {
-    Object {
+const fn row(type_name: &'static str, fields: &'static [Field]) -> TypeDescriptor {
+    TypeDescriptor {
         type_name,
         collection: ROUTERS,
-        mark: Mark::None,
+        tag: TagLocation::None,
         status: None,
         fields,
         attributes: &[],
     }
 }
 
-const ROUTE: Object = row(
+const ROUTE: TypeDescriptor = row(
     "OS::Neutron::ExtraRoute",
     &[Field::id_of("router_id", "router_id", Named::Router)],
 );
-const ROUTES: Object = row(
+const ROUTES: TypeDescriptor = row(
     "OS::Neutron::ExtraRouteSet",
     &[Field::id_of("router", TARGET, Named::Router)],
 );
 
-/// A route in words: where to, and by way of what.
-fn told(route: &Value) -> String {
+/// Formats a route as `DESTINATION via NEXTHOP`.
+fn format_route(route: &Value) -> String {
     let text = |key: &str| route[key].as_str().unwrap_or_default().to_owned();
     format!("{} via {}", text("destination"), text("nexthop"))
 }
 
-/// Adds or removes one route. To do so again changes nothing.
-async fn act(call: &Call<'_>, act: &str, router: &str, route: &str) -> Result<(), Failure> {
+/// Adds or removes a route. Both operations are idempotent.
+async fn send_action(call: &Call<'_>, act: &str, router: &str, route: &str) -> Result<(), Failure> {
     let (destination, nexthop) = route.split_once(" via ").unwrap_or((route, ""));
     let route = json!({ "destination": destination, "nexthop": nexthop });
     let body = json!({ "router": { "routes": [route] } });
-    let path = format!("{}/{act}", ROUTERS.of(router));
-    let ask = Ask::put(Service::Network, path, &body);
-    let answer = call.cloud.ask(call.ctx, ask).await?;
+    let path = format!("{}/{act}", ROUTERS.object_path(router));
+    let request = ServiceRequest::put(Service::Network, path, &body);
+    let response = call.cloud.execute(call.ctx, request).await?;
     match act {
-        "remove_extraroutes" => answer.found().map(drop),
-        _ => answer.done().map(drop),
+        "remove_extraroutes" => response.into_optional_body().map(drop),
+        _ => response.into_body().map(drop),
     }
 }
 
-async fn there(call: &Call<'_>, router: &str) -> Result<Option<BTreeSet<String>>, Failure> {
-    let router = call.cloud.look(&ROUTERS, router).await?;
+async fn existing_routes(
+    call: &Call<'_>,
+    router: &str,
+) -> Result<Option<BTreeSet<String>>, Failure> {
+    let router = call.cloud.read(&ROUTERS, router).await?;
     Ok(router.map(|router| {
         let routes = router["routes"].as_array().into_iter().flatten();
-        routes.map(told).collect()
+        routes.map(format_route).collect()
     }))
 }
 
 async fn router(call: &Call<'_>, properties: &Values, property: &str) -> Result<String, Failure> {
-    let called = properties.get(property).cloned().unwrap_or_default();
-    let id = ids(call, Named::Router, &called).await?;
+    let reference = properties.get(property).cloned().unwrap_or_default();
+    let id = resolve_ids(call, Named::Router, &reference).await?;
     Ok(id.as_str().unwrap_or_default().to_owned())
 }
 
-/// A route leads to an address that the router reaches by one of its interfaces.
+/// Orders routes after the router's interfaces and gateway, through which the next hop must be
+/// reachable.
 fn after_interfaces(schema: &mut TypeSchema, property: &'static str) {
     comes_after(
         schema,
@@ -89,12 +95,12 @@ fn after_interfaces(schema: &mut TypeSchema, property: &'static str) {
     );
 }
 
-/// One route. Known as `ROUTER:DESTINATION via NEXTHOP`.
+/// A single route. The physical ID is `ROUTER:DESTINATION via NEXTHOP`.
 struct ExtraRoute;
 
 #[async_trait]
 impl ResourceType for ExtraRoute {
-    fn object(&self) -> &Object {
+    fn descriptor(&self) -> &TypeDescriptor {
         &ROUTE
     }
 
@@ -104,19 +110,24 @@ impl ResourceType for ExtraRoute {
 
     async fn create(&self, call: &Call<'_>, properties: &Values) -> Result<Value, Failure> {
         let router = router(call, properties, "router_id").await?;
-        let route = told(&Value::Object(properties.clone()));
-        act(call, "add_extraroutes", &router, &route).await?;
+        let route = format_route(&Value::Object(properties.clone()));
+        send_action(call, "add_extraroutes", &router, &route).await?;
         Ok(json!({ "id": format!("{router}:{route}") }))
     }
 
-    async fn delete(&self, call: &Call<'_>, id: &str, _kept: Option<&Kept>) -> Result<(), Failure> {
+    async fn delete(
+        &self,
+        call: &Call<'_>,
+        id: &str,
+        _record: Option<&ObjectRecord>,
+    ) -> Result<(), Failure> {
         let (router, route) = id.split_once(':').unwrap_or((id, ""));
-        act(call, "remove_extraroutes", router, route).await
+        send_action(call, "remove_extraroutes", router, route).await
     }
 
-    async fn look(&self, call: &Call<'_>, id: &str) -> Result<Option<Value>, Failure> {
+    async fn read(&self, call: &Call<'_>, id: &str) -> Result<Option<Value>, Failure> {
         let (router, route) = id.split_once(':').unwrap_or((id, ""));
-        let routes = there(call, router).await?.unwrap_or_default();
+        let routes = existing_routes(call, router).await?.unwrap_or_default();
         Ok(routes.contains(route).then(|| json!({ "id": id })))
     }
 
@@ -125,10 +136,13 @@ impl ResourceType for ExtraRoute {
         call: &Call<'_>,
         properties: Option<&Values>,
     ) -> Result<Option<String>, Failure> {
-        let properties = known(properties)?;
+        let properties = require_properties(properties)?;
         let router = router(call, properties, "router_id").await?;
-        let id = format!("{router}:{}", told(&Value::Object(properties.clone())));
-        Ok(self.look(call, &id).await?.map(|_| id))
+        let id = format!(
+            "{router}:{}",
+            format_route(&Value::Object(properties.clone()))
+        );
+        Ok(self.read(call, &id).await?.map(|_| id))
     }
 
     fn is_import_alias(&self, given: &str, id: &str) -> bool {
@@ -153,12 +167,12 @@ impl ResourceType for ExtraRoute {
     }
 }
 
-/// Several routes of one router.
+/// A set of routes on the same router.
 struct ExtraRouteSet;
 
 #[async_trait]
-impl Joins for ExtraRouteSet {
-    fn object(&self) -> &Object {
+impl LinkSet for ExtraRouteSet {
+    fn descriptor(&self) -> &TypeDescriptor {
         &ROUTES
     }
 
@@ -174,28 +188,28 @@ impl Joins for ExtraRouteSet {
         router(call, properties, "router").await
     }
 
-    async fn wanted(
+    async fn declared_links(
         &self,
         _call: &Call<'_>,
         properties: &Values,
     ) -> Result<BTreeSet<String>, Failure> {
         let routes = properties.get("routes").and_then(Value::as_array);
-        Ok(routes.into_iter().flatten().map(told).collect())
+        Ok(routes.into_iter().flatten().map(format_route).collect())
     }
 
-    async fn there(
+    async fn existing_links(
         &self,
         call: &Call<'_>,
         target: &str,
     ) -> Result<Option<BTreeSet<String>>, Failure> {
-        there(call, target).await
+        existing_routes(call, target).await
     }
 
-    async fn join(&self, call: &Call<'_>, target: &str, one: &str) -> Result<(), Failure> {
-        act(call, "add_extraroutes", target, one).await
+    async fn add_link(&self, call: &Call<'_>, target: &str, route: &str) -> Result<(), Failure> {
+        send_action(call, "add_extraroutes", target, route).await
     }
 
-    async fn part(&self, call: &Call<'_>, target: &str, one: &str) -> Result<(), Failure> {
-        act(call, "remove_extraroutes", target, one).await
+    async fn remove_link(&self, call: &Call<'_>, target: &str, route: &str) -> Result<(), Failure> {
+        send_action(call, "remove_extraroutes", target, route).await
     }
 }

@@ -7,35 +7,36 @@ use async_trait::async_trait;
 use serde_json::Value;
 
 use super::port::addresses_body;
-use super::table::{STATUS, put_tags, seen};
+use super::table::{STATUS, neutron_value, put_tags};
 use crate::cloud::find::Named;
 use crate::cloud::listing::Collection;
-use crate::object::mark::Mark;
-use crate::object::row::{Field, Object, Wanted, fields, ids, is_wanted};
-use crate::object::{Call, Kept, ResourceType};
+use crate::object::descriptor::{
+    Field, PropertyFilter, TypeDescriptor, fields, is_wanted, resolve_ids,
+};
+use crate::object::tag::TagLocation;
+use crate::object::{Call, ObjectRecord, ResourceType};
 use crate::ordering::comes_after;
 
-const ROUTER: Object = Object {
+const ROUTER: TypeDescriptor = TypeDescriptor {
     type_name: "OS::Neutron::Router",
     collection: Collection::network("routers", "router", "routers"),
-    mark: Mark::Description,
+    tag: TagLocation::Description,
     status: Some(STATUS),
     fields: &[
         Field::entries("value_specs"),
-        Field::apart("external_gateway_info"),
-        Field::apart("l3_agent_id"),
-        Field::apart("l3_agent_ids"),
-        Field::apart("tags"),
+        Field::custom("external_gateway_info"),
+        Field::custom("l3_agent_id"),
+        Field::custom("l3_agent_ids"),
+        Field::custom("tags"),
     ],
     attributes: &[],
 };
 
-/// A router, with its way out.
 pub(super) struct Router;
 
 #[async_trait]
 impl ResourceType for Router {
-    fn object(&self) -> &Object {
+    fn descriptor(&self) -> &TypeDescriptor {
         &ROUTER
     }
 
@@ -48,7 +49,8 @@ impl ResourceType for Router {
         comes_after(schema, &[after]);
         for property in &mut schema.properties {
             if property.name.starts_with("l3_agent_id") {
-                property.refused = Some("routers are not put on agents by hand here".to_owned());
+                property.refused =
+                    Some("scheduling routers to specific L3 agents is not supported".to_owned());
             }
         }
     }
@@ -57,7 +59,7 @@ impl ResourceType for Router {
         &self,
         call: &Call<'_>,
         properties: &Values,
-        wanted: Wanted<'_>,
+        wanted: PropertyFilter<'_>,
     ) -> Result<Values, Failure> {
         let mut body = fields(call, &ROUTER, properties, wanted).await?;
         if is_wanted(wanted, "external_gateway_info") {
@@ -77,7 +79,7 @@ impl ResourceType for Router {
         object: &Value,
         properties: &Values,
         changed: &BTreeSet<String>,
-        _before: Option<&Kept>,
+        _before: Option<&ObjectRecord>,
     ) -> Result<Option<Value>, Failure> {
         put_tags(call, &ROUTER, object, properties, changed).await
     }
@@ -86,10 +88,10 @@ impl ResourceType for Router {
         !properties.contains_key("tags")
     }
 
-    fn seen(&self, object: &Value, property: &str) -> Option<Value> {
+    fn observed_value(&self, object: &Value, property: &str) -> Option<Value> {
         match property {
             "external_gateway_info" => Some(object[property]["network_id"].clone()),
-            _ => seen(&ROUTER, object, property),
+            _ => neutron_value(&ROUTER, object, property),
         }
     }
 }
@@ -99,7 +101,7 @@ async fn gateway_body(call: &Call<'_>, given: &Values) -> Result<Value, Failure>
     if let Some(network) = gateway.remove("network") {
         gateway.insert(
             "network_id".to_owned(),
-            ids(call, Named::Network, &network).await?,
+            resolve_ids(call, Named::Network, &network).await?,
         );
     }
     if let Some(Value::Array(addresses)) = gateway.get("external_fixed_ips") {

@@ -1,7 +1,8 @@
-//! `OS::Neutron::SecurityGroup`: a group, and the rules that it declares.
+//! `OS::Neutron::SecurityGroup`: a security group and its inline rules.
 //!
-//! Each of those rules carries the group's mark, so that rules of other resources, and of people, are left alone. Rules
-//! cannot be tagged afterwards, so the ids of imported rules are persisted in [`Kept::own`] instead.
+//! Each inline rule carries the group's ownership tag, so rules added by other resources or by
+//! operators are left untouched. Rules cannot be tagged after creation, so the IDs of imported
+//! rules are persisted in [`ObjectRecord::own`] instead.
 
 use std::collections::BTreeSet;
 
@@ -10,30 +11,30 @@ use async_trait::async_trait;
 use http::StatusCode;
 use serde_json::{Map, Value, json};
 
-use super::table::seen;
+use super::table::neutron_value;
 use crate::cidr::network_of;
 use crate::cloud::Service;
-use crate::cloud::exchange::Ask;
+use crate::cloud::exchange::ServiceRequest;
 use crate::cloud::find::Named;
 use crate::cloud::listing::Collection;
-use crate::object::OWN;
-use crate::object::compare::{Compared, Mismatch, by_fields, if_resolved};
-use crate::object::mark;
-use crate::object::mark::Mark;
-use crate::object::row::{Field, Object, id, ids};
-use crate::object::{Call, Kept, ResourceType};
+use crate::object::TYPE_DATA;
+use crate::object::compare::{Comparison, Mismatch, by_fields, if_resolved};
+use crate::object::descriptor::{Field, TypeDescriptor, id, resolve_ids};
+use crate::object::tag;
+use crate::object::tag::TagLocation;
+use crate::object::{Call, ObjectRecord, ResourceType};
 
-const GROUP: Object = Object {
+const GROUP: TypeDescriptor = TypeDescriptor {
     type_name: "OS::Neutron::SecurityGroup",
     collection: Collection::network("security-groups", "security_group", "security_groups"),
-    mark: Mark::Description,
+    tag: TagLocation::Description,
     status: None,
-    fields: &[Field::apart("rules")],
+    fields: &[Field::custom("rules")],
     attributes: &[],
 };
 
-/// What tells one rule from another.
-const KEYS: [&str; 8] = [
+/// The fields that identify a rule.
+const IDENTIFYING_FIELDS: [&str; 8] = [
     "direction",
     "ethertype",
     "protocol",
@@ -44,12 +45,11 @@ const KEYS: [&str; 8] = [
     "remote_address_group_id",
 ];
 
-/// A group with rules.
 pub(super) struct SecurityGroup;
 
 #[async_trait]
 impl ResourceType for SecurityGroup {
-    fn object(&self) -> &Object {
+    fn descriptor(&self) -> &TypeDescriptor {
         &GROUP
     }
 
@@ -59,55 +59,57 @@ impl ResourceType for SecurityGroup {
         object: &Value,
         properties: &Values,
         changed: &BTreeSet<String>,
-        before: Option<&Kept>,
+        before: Option<&ObjectRecord>,
     ) -> Result<Option<Value>, Failure> {
         if !changed.contains("rules") {
             return Ok(None);
         }
         let group = id(object)?;
-        let wanted = wanted(call, group, properties).await?;
-        let there = rules_of(object);
+        let wanted = declared_rules(call, group, properties).await?;
+        let existing = rules_of(object);
         let imported = imported_rules(call, object, before).await?;
         let declares_egress = wanted.iter().any(|rule| rule["direction"] == "egress");
         let defaults = match declares_egress {
-            true => defaults(call, group, &there).await?,
+            true => default_egress_rules(call, group, &existing).await?,
             false => Vec::new(),
         };
-        // A new group lets everything out, until it says what may go out; and again once it says that no more.
+        // A new group allows all egress. The default egress rules are removed when the template
+        // declares egress rules, and allow-all rules are restored when the last egress rule is
+        // removed.
         let is_surplus = |rule: &&Value| {
             (is_own(call, rule)
                 || imported.contains(&rule["id"])
-                || (may_be_default(rule) && defaults.contains(&essence(rule))))
+                || (may_be_default(rule) && defaults.contains(&rule_key(rule))))
                 && !wanted.iter().any(|wanted| is_same(wanted, rule))
         };
-        let (surplus, left): (Vec<&Value>, Vec<&Value>) = there.iter().partition(is_surplus);
+        let (surplus, left): (Vec<&Value>, Vec<&Value>) = existing.iter().partition(is_surplus);
         for rule in &surplus {
             let path = format!("security-group-rules/{}", id(rule)?);
             call.cloud
-                .ask(call.ctx, Ask::delete(Service::Network, path))
+                .execute(call.ctx, ServiceRequest::delete(Service::Network, path))
                 .await?
-                .found()?;
+                .into_optional_body()?;
         }
-        let goes_out = |rule: &&Value| rule["direction"] == "egress";
-        let lets_nothing_out = !declares_egress
-            && surplus.iter().copied().any(|rule| goes_out(&rule))
-            && !left.iter().any(goes_out);
+        let is_egress = |rule: &&Value| rule["direction"] == "egress";
+        let blocks_all_egress = !declares_egress
+            && surplus.iter().copied().any(|rule| is_egress(&rule))
+            && !left.iter().any(is_egress);
         let mut missing: Vec<Value> = wanted
             .iter()
-            .filter(|rule| !there.iter().any(|there| is_same(rule, there)))
+            .filter(|rule| !existing.iter().any(|existing| is_same(rule, existing)))
             .cloned()
             .collect();
-        if lets_nothing_out {
+        if blocks_all_egress {
             missing.extend(["IPv4", "IPv6"].map(|ethertype| {
                 json!({ "security_group_id": group, "direction": "egress", "ethertype": ethertype })
             }));
         }
-        add(call, missing).await?;
-        let mut updated = self.look(call, group).await?;
+        create_rules(call, missing).await?;
+        let mut updated = self.read(call, group).await?;
         if let Some(updated) = &mut updated {
             let remaining = left.iter().map(|rule| &rule["id"]);
             let remaining: Vec<&Value> = remaining.filter(|id| imported.contains(id)).collect();
-            updated[OWN] = if remaining.is_empty() {
+            updated[TYPE_DATA] = if remaining.is_empty() {
                 Value::Null
             } else {
                 json!(remaining)
@@ -122,16 +124,18 @@ impl ResourceType for SecurityGroup {
             .is_none_or(|rules| *rules == json!([]))
     }
 
-    fn seen(&self, object: &Value, property: &str) -> Option<Value> {
-        self.watched(object, property, &Value::Null)
+    fn observed_value(&self, object: &Value, property: &str) -> Option<Value> {
+        self.watched_value(object, property, &Value::Null)
     }
 
-    fn watched(&self, object: &Value, property: &str, imported: &Value) -> Option<Value> {
+    fn watched_value(&self, object: &Value, property: &str, imported: &Value) -> Option<Value> {
         if property != "rules" {
-            return seen(&GROUP, object, property);
+            return neutron_value(&GROUP, object, property);
         }
         let description = object["description"].as_str().unwrap_or_default();
-        let own = description.strip_prefix(mark::without(description))?.trim();
+        let own = description
+            .strip_prefix(tag::strip_tag(description))?
+            .trim();
         let own = rules_of(object).into_iter().filter(|rule| {
             let description = rule["description"].as_str().unwrap_or_default();
             (!own.is_empty() && description.ends_with(own))
@@ -139,7 +143,7 @@ impl ResourceType for SecurityGroup {
                     .as_array()
                     .is_some_and(|ids| ids.contains(&rule["id"]))
         });
-        let mut rules: Vec<Value> = own.map(|rule| essence(&rule)).collect();
+        let mut rules: Vec<Value> = own.map(|rule| rule_key(&rule)).collect();
         rules.sort_by_key(Value::to_string);
         Some(rules.into())
     }
@@ -150,15 +154,15 @@ impl ResourceType for SecurityGroup {
         object: &Value,
         properties: &Values,
         name: &str,
-    ) -> Compared {
+    ) -> Comparison {
         if name != "rules" {
             return by_fields(self, call, object, properties, name).await;
         }
-        let wanted = wanted(call, id(object)?, properties).await?;
+        let wanted = declared_rules(call, id(object)?, properties).await?;
         let present = rules_of(object);
         let is_present = |rule: &Value| present.iter().any(|other| is_same(rule, other));
         let sorted = |rules: &[Value]| {
-            let mut rules: Vec<Value> = rules.iter().map(essence).collect();
+            let mut rules: Vec<Value> = rules.iter().map(rule_key).collect();
             rules.sort_by_key(Value::to_string);
             Value::from(rules)
         };
@@ -174,8 +178,8 @@ impl ResourceType for SecurityGroup {
         object: &mut Value,
         properties: &Values,
     ) -> Result<(), Failure> {
-        let declared = wanted(call, id(object)?, properties).await?;
-        object[OWN] = matching_rules(call, object, &declared).into();
+        let declared = declared_rules(call, id(object)?, properties).await?;
+        object[TYPE_DATA] = matching_rules(call, object, &declared).into();
         Ok(())
     }
 }
@@ -183,7 +187,7 @@ impl ResourceType for SecurityGroup {
 /// The ids of the rules that match these declared ones, except rules of other resources.
 fn matching_rules(call: &Call<'_>, group: &Value, declared: &[Value]) -> Vec<Value> {
     let is_unclaimed = |rule: &Value| {
-        let owner = Mark::Description.instance_on(rule);
+        let owner = TagLocation::Description.instance_on(rule);
         owner.is_none_or(|owner| call.ctx.is_of_another_cluster(owner))
     };
     let mut rules = rules_of(group);
@@ -196,12 +200,12 @@ fn matching_rules(call: &Call<'_>, group: &Value, declared: &[Value]) -> Vec<Val
 async fn imported_rules(
     call: &Call<'_>,
     group: &Value,
-    before: Option<&Kept>,
+    before: Option<&ObjectRecord>,
 ) -> Result<Vec<Value>, Failure> {
-    let recorded = before.and_then(|kept| kept.own.as_array());
+    let recorded = before.and_then(|record| record.own.as_array());
     let mut imported = recorded.cloned().unwrap_or_default();
-    if let Some(previous) = before.and_then(|kept| kept.previous.as_ref())
-        && let Some(declared) = if_resolved(wanted(call, id(group)?, previous).await)?
+    if let Some(previous) = before.and_then(|record| record.previous.as_ref())
+        && let Some(declared) = if_resolved(declared_rules(call, id(group)?, previous).await)?
     {
         imported.extend(matching_rules(call, group, &declared));
     }
@@ -215,46 +219,57 @@ fn rules_of(group: &Value) -> Vec<Value> {
         .unwrap_or_default()
 }
 
-/// A rule without its id, times and the like.
-fn essence(rule: &Value) -> Value {
-    let told = KEYS.iter().filter(|key| !rule[**key].is_null());
-    let told: Map<String, Value> = told
+/// Reduces a rule to its identifying fields, dropping the ID, timestamps and similar metadata.
+fn rule_key(rule: &Value) -> Value {
+    let fields = IDENTIFYING_FIELDS
+        .iter()
+        .filter(|key| !rule[**key].is_null());
+    let fields: Map<String, Value> = fields
         .map(|key| ((*key).to_owned(), rule[*key].clone()))
         .collect();
-    told.into()
+    fields.into()
 }
 
-fn is_same(one: &Value, other: &Value) -> bool {
-    essence(one) == essence(other)
+fn is_same(rule: &Value, other: &Value) -> bool {
+    rule_key(rule) == rule_key(other)
 }
 
 fn is_own(call: &Call<'_>, rule: &Value) -> bool {
-    Mark::Description.is_on(call.ctx, rule)
+    TagLocation::Description.is_on(call.ctx, rule)
 }
 
-/// Whether a new group may have begun with this rule: nobody has described it.
+/// Returns whether `rule` could be a default rule: an egress rule without a description.
 fn may_be_default(rule: &Value) -> bool {
     let description = rule["description"].as_str().unwrap_or_default();
     rule["direction"] == "egress" && description.is_empty()
 }
 
-/// What may go out of a new group: everything, or what the cloud's operator has chosen.
-async fn defaults(call: &Call<'_>, group: &str, there: &[Value]) -> Result<Vec<Value>, Failure> {
-    let everything =
+/// Returns the egress rules that a new group may start with: allow-all, or the defaults that the
+/// cloud operator configured.
+async fn default_egress_rules(
+    call: &Call<'_>,
+    group: &str,
+    existing: &[Value],
+) -> Result<Vec<Value>, Failure> {
+    let allow_all =
         ["IPv4", "IPv6"].map(|version| json!({ "direction": "egress", "ethertype": version }));
-    let mut defaults = Vec::from(everything);
-    let mut open = there.iter().filter(|rule| may_be_default(rule));
-    if open.all(|rule| defaults.contains(&essence(rule))) {
+    let mut defaults = Vec::from(allow_all);
+    let mut open = existing.iter().filter(|rule| may_be_default(rule));
+    if open.all(|rule| defaults.contains(&rule_key(rule))) {
         return Ok(defaults);
     }
     let path = "default-security-group-rules?direction=egress&used_in_non_default_sg=true";
-    let ask = Ask::get(Service::Network, path);
-    let answer = call.cloud.ask(call.ctx, ask).await?;
-    // Operators have a choice since 2023.2, and may keep it to themselves.
-    if matches!(answer.status, StatusCode::NOT_FOUND | StatusCode::FORBIDDEN) {
+    let request = ServiceRequest::get(Service::Network, path);
+    let response = call.cloud.execute(call.ctx, request).await?;
+    // Configurable default rules exist since OpenStack 2023.2, and policy may hide them from this
+    // user.
+    if matches!(
+        response.status,
+        StatusCode::NOT_FOUND | StatusCode::FORBIDDEN
+    ) {
         return Ok(defaults);
     }
-    let mut chosen = answer.done()?;
+    let mut chosen = response.into_body()?;
     let chosen = chosen["default_security_group_rules"].as_array_mut();
     for rule in chosen.into_iter().flatten() {
         // The query's filter may have been ignored.
@@ -264,13 +279,17 @@ async fn defaults(call: &Call<'_>, group: &str, there: &[Value]) -> Result<Vec<V
         if rule["remote_group_id"] == "PARENT" {
             rule["remote_group_id"] = group.into();
         }
-        defaults.push(essence(rule));
+        defaults.push(rule_key(rule));
     }
     Ok(defaults)
 }
 
-/// The declared rules as bodies.
-async fn wanted(call: &Call<'_>, group: &str, properties: &Values) -> Result<Vec<Value>, Failure> {
+/// Converts the declared rules to request bodies.
+async fn declared_rules(
+    call: &Call<'_>,
+    group: &str,
+    properties: &Values,
+) -> Result<Vec<Value>, Failure> {
     let mut rules = Vec::new();
     for declared in properties
         .get("rules")
@@ -285,7 +304,7 @@ async fn wanted(call: &Call<'_>, group: &str, properties: &Values) -> Result<Vec
         if by_group {
             rule.remove("remote_ip_prefix");
             let remote = match rule.get("remote_group_id") {
-                Some(remote) => ids(call, Named::SecurityGroup, remote).await?,
+                Some(remote) => resolve_ids(call, Named::SecurityGroup, remote).await?,
                 None => group.into(),
             };
             rule.insert("remote_group_id".to_owned(), remote);
@@ -295,14 +314,14 @@ async fn wanted(call: &Call<'_>, group: &str, properties: &Values) -> Result<Vec
         if rule.get("protocol").is_some_and(|protocol| protocol == "") {
             rule.remove("protocol");
         }
-        // Neutron keeps a prefix as the network that it is in.
+        // Neutron normalizes a prefix to its network address.
         if let Some(Value::String(prefix)) = rule.get_mut("remote_ip_prefix") {
             *prefix = network_of(prefix);
         }
         rule.insert("security_group_id".to_owned(), group.into());
-        Mark::Description.put(call.ctx, &mut rule);
+        TagLocation::Description.add_to(call.ctx, &mut rule);
         let rule = Value::Object(rule);
-        // The same rule twice is refused, and means no more than once.
+        // Neutron rejects duplicate rules, so drop them here.
         if !rules.iter().any(|other| is_same(other, &rule)) {
             rules.push(rule);
         }
@@ -310,30 +329,37 @@ async fn wanted(call: &Call<'_>, group: &str, properties: &Values) -> Result<Vec
     Ok(rules)
 }
 
-/// All rules in one call; one by one if one of them is there already.
-async fn add(call: &Call<'_>, rules: Vec<Value>) -> Result<(), Failure> {
+/// Creates the rules in a single bulk request. Falls back to individual requests if a rule already
+/// exists.
+async fn create_rules(call: &Call<'_>, rules: Vec<Value>) -> Result<(), Failure> {
     if rules.is_empty() {
         return Ok(());
     }
     let path = "security-group-rules";
     let body = json!({ "security_group_rules": rules });
-    let answer = call
+    let response = call
         .cloud
-        .ask(call.ctx, Ask::post(Service::Network, path, &body))
+        .execute(
+            call.ctx,
+            ServiceRequest::post(Service::Network, path, &body),
+        )
         .await?;
-    if answer.status != StatusCode::CONFLICT {
-        return answer.done().map(drop);
+    if response.status != StatusCode::CONFLICT {
+        return response.into_body().map(drop);
     }
     for rule in rules {
         let body = json!({ "security_group_rule": rule });
-        let answer = call
+        let response = call
             .cloud
-            .ask(call.ctx, Ask::post(Service::Network, path, &body))
+            .execute(
+                call.ctx,
+                ServiceRequest::post(Service::Network, path, &body),
+            )
             .await?;
-        if answer.status != StatusCode::CONFLICT
-            || answer.failure().class == anneal_provider::FailureClass::Quota
+        if response.status != StatusCode::CONFLICT
+            || response.failure().class == anneal_provider::FailureClass::Quota
         {
-            answer.done()?;
+            response.into_body()?;
         }
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! Neutron's types that are one REST object each.
+//! Neutron resource types that each map to a single REST object.
 
 use std::collections::BTreeSet;
 
@@ -6,33 +6,41 @@ use anneal_provider::{Diagnostic, Failure, PropertyPath, TypeSchema, Values};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
-use crate::cloud::exchange::Ask;
+use crate::cloud::exchange::ServiceRequest;
 use crate::cloud::find::Named;
 use crate::cloud::listing::Collection;
-use crate::object::compare::{Compared, by_fields, mismatch};
-use crate::object::mark::Mark;
-use crate::object::row::{Field, Object, Wanted, fields, id, ids, texts};
+use crate::object::compare::{Comparison, by_fields, mismatch};
+use crate::object::descriptor::{
+    Field, PropertyFilter, TypeDescriptor, fields, id, resolve_ids, string_set,
+};
 use crate::object::status::Status;
-use crate::object::{Call, Change, Kept, ResourceType, put};
-use crate::ordering::{After, comes_after};
+use crate::object::tag::TagLocation;
+use crate::object::{Call, ObjectRecord, ResourceType, UpdateOutcome, update_fields};
+use crate::ordering::{ImplicitDependency, comes_after};
 
-/// What can be up, down, or on its way there.
+/// Status values of networks, ports and routers. `DOWN` counts as ready.
 pub(super) const STATUS: Status = Status {
     field: "status",
     ready: &["ACTIVE", "DOWN", "N/A"],
     failed: &["ERROR"],
-    lingers: false,
+    deletes_async: false,
 };
 
 struct Row {
-    object: Object,
-    after: &'static [After],
+    descriptor: TypeDescriptor,
+    after: &'static [ImplicitDependency],
 }
 
-/// The same for one that has no description.
-const fn unmarked(row: Row, mark: Mark) -> Row {
-    let object = Object { mark, ..row.object };
-    Row { object, ..row }
+/// Overrides the tag location, for types that have no description field.
+const fn with_tag_location(row: Row, tag: TagLocation) -> Row {
+    let object = TypeDescriptor {
+        tag,
+        ..row.descriptor
+    };
+    Row {
+        descriptor: object,
+        ..row
+    }
 }
 
 const fn row(
@@ -40,17 +48,20 @@ const fn row(
     collection: Collection,
     status: Option<Status>,
     fields: &'static [Field],
-    after: &'static [After],
+    after: &'static [ImplicitDependency],
 ) -> Row {
-    let object = Object {
+    let object = TypeDescriptor {
         type_name,
         collection,
-        mark: Mark::Description,
+        tag: TagLocation::Description,
         status,
         fields,
         attributes: &[],
     };
-    Row { object, after }
+    Row {
+        descriptor: object,
+        after,
+    }
 }
 
 const ROWS: &[Row] = &[
@@ -61,8 +72,8 @@ const ROWS: &[Row] = &[
         &[
             Field::id_of("qos_policy", "qos_policy_id", Named::QosPolicy),
             Field::entries("value_specs"),
-            Field::apart("tags"),
-            Field::apart("dhcp_agent_ids"),
+            Field::custom("tags"),
+            Field::custom("dhcp_agent_ids"),
         ],
         &[],
     ),
@@ -75,7 +86,7 @@ const ROWS: &[Row] = &[
             Field::renamed("physical_network", "provider:physical_network"),
             Field::renamed("segmentation_id", "provider:segmentation_id"),
             Field::renamed("router_external", "router:external"),
-            Field::apart("tags"),
+            Field::custom("tags"),
         ],
         &[],
     ),
@@ -89,7 +100,7 @@ const ROWS: &[Row] = &[
             Field::id_of("segment", "segment_id", Named::Segment),
             Field::or_null("gateway_ip"),
             Field::entries("value_specs"),
-            Field::apart("tags"),
+            Field::custom("tags"),
         ],
         &[],
     ),
@@ -119,7 +130,8 @@ const ROWS: &[Row] = &[
             Field::or_null("fixed_ip_address"),
             Field::entries("value_specs"),
         ],
-        // An address can only be reached, or given to a port, once a router leads there.
+        // A floating IP can be reached or associated only after a router connects the external
+        // network to the subnet.
         &[
             ("OS::Neutron::RouterGateway", "floating_network", "network"),
             (
@@ -139,7 +151,7 @@ const ROWS: &[Row] = &[
             ),
         ],
     ),
-    unmarked(
+    with_tag_location(
         row(
             "OS::Neutron::AddressScope",
             Collection::network("address-scopes", "address_scope", "address_scopes"),
@@ -147,7 +159,7 @@ const ROWS: &[Row] = &[
             &[Field::id_of("tenant_id", "tenant_id", Named::Project)],
             &[],
         ),
-        Mark::Name,
+        TagLocation::Name,
     ),
     row(
         "OS::Neutron::SubnetPool",
@@ -155,13 +167,14 @@ const ROWS: &[Row] = &[
         None,
         &[
             Field::id_of("address_scope", "address_scope_id", Named::AddressScope),
-            Field::apart("tags"),
+            Field::custom("tags"),
         ],
         &[],
     ),
-    // Nova's newest API has none any more: its pools are external networks.
+    // Current Nova versions have no floating IP API, so this type uses Neutron. A pool is an
+    // external network.
     Row {
-        object: Object {
+        descriptor: TypeDescriptor {
             attributes: &[
                 ("ip", "floating_ip_address"),
                 ("pool", "floating_network_id"),
@@ -173,7 +186,7 @@ const ROWS: &[Row] = &[
                 &[Field::id_of("pool", "floating_network_id", Named::Network)],
                 &[],
             )
-            .object
+            .descriptor
         },
         after: &[
             ("OS::Neutron::RouterGateway", "pool", "network"),
@@ -191,7 +204,7 @@ const ROWS: &[Row] = &[
         &[],
         &[],
     ),
-    unmarked(
+    with_tag_location(
         row(
             "OS::Neutron::RBACPolicy",
             Collection::network("rbac-policies", "rbac_policy", "rbac_policies"),
@@ -199,7 +212,7 @@ const ROWS: &[Row] = &[
             &[],
             &[],
         ),
-        Mark::Alike(&["object_type", "object_id", "action", "target_tenant"]),
+        TagLocation::UniqueFields(&["object_type", "object_id", "action", "target_tenant"]),
     ),
     row(
         "OS::Neutron::Segment",
@@ -212,23 +225,23 @@ const ROWS: &[Row] = &[
 
 const RULE: &str = "OS::Neutron::SecurityGroupRule";
 
-/// The types of the table.
-pub(super) fn kinds() -> Vec<Box<dyn ResourceType>> {
+/// Returns the resource types that [`ROWS`] defines.
+pub(super) fn resource_types() -> Vec<Box<dyn ResourceType>> {
     let kind = |row: &'static Row| -> Box<dyn ResourceType> { Box::new(NetworkObject(row)) };
     ROWS.iter().map(kind).collect()
 }
 
-/// Says so if neither of two properties is given.
+/// Returns a diagnostic if neither of the two properties is set.
 pub(crate) fn one_of(
     properties: &Values,
     unknown: &[PropertyPath],
     names: [&str; 2],
 ) -> Vec<Diagnostic> {
-    // What is not known yet stands there under the name that the template uses.
+    // Paths in `unknown` use the template's spelling, which may be the deprecated name.
     let is_unknown = |name: &str| {
-        let older = format!("{name}_id");
+        let alias = format!("{name}_id");
         let mut tops = unknown.iter().filter_map(PropertyPath::top);
-        tops.any(|top| top == name || top == older)
+        tops.any(|top| top == name || top == alias)
     };
     let is_given = |name: &&str| properties.contains_key(*name) || is_unknown(name);
     if names.iter().any(is_given) {
@@ -236,17 +249,17 @@ pub(crate) fn one_of(
     }
     vec![Diagnostic {
         path: PropertyPath::property(names[0]),
-        message: format!("`{}` or `{}` is needed", names[0], names[1]),
+        message: format!("either `{}` or `{}` is required", names[0], names[1]),
     }]
 }
 
-/// An object of one of Neutron's collections. Its tags have a call of their own.
+/// A resource type backed by a Neutron collection. Neutron tags are set with a separate request.
 struct NetworkObject(&'static Row);
 
 #[async_trait]
 impl ResourceType for NetworkObject {
-    fn object(&self) -> &Object {
-        &self.0.object
+    fn descriptor(&self) -> &TypeDescriptor {
+        &self.0.descriptor
     }
 
     fn complete_schema(&self, schema: &mut TypeSchema) {
@@ -254,7 +267,7 @@ impl ResourceType for NetworkObject {
     }
 
     fn check(&self, properties: &Values, unknown: &[PropertyPath]) -> Vec<Diagnostic> {
-        match self.object().type_name {
+        match self.descriptor().type_name {
             "OS::Neutron::Subnet" => one_of(properties, unknown, ["cidr", "subnetpool"]),
             _ => Vec::new(),
         }
@@ -264,19 +277,19 @@ impl ResourceType for NetworkObject {
         &self,
         call: &Call<'_>,
         properties: &Values,
-        wanted: Wanted<'_>,
+        wanted: PropertyFilter<'_>,
     ) -> Result<Values, Failure> {
-        let mut body = fields(call, self.object(), properties, wanted).await?;
+        let mut body = fields(call, self.descriptor(), properties, wanted).await?;
         if let Some(shared) = body.get("object_id")
-            && let Some(named) = shared_as(properties)
+            && let Some(named) = rbac_object_kind(properties)
         {
-            let id = ids(call, named, shared).await?;
+            let id = resolve_ids(call, named, shared).await?;
             body.insert("object_id".to_owned(), id);
         }
-        if self.object().type_name == "OS::Nova::FloatingIP" && wanted.is_none() {
+        if self.descriptor().type_name == "OS::Nova::FloatingIP" && wanted.is_none() {
             let pool = body.entry("floating_network_id").or_insert(Value::Null);
             if pool.is_null() {
-                *pool = only_way_out(call).await?.into();
+                *pool = sole_external_network(call).await?.into();
             }
         }
         Ok(body)
@@ -288,12 +301,12 @@ impl ResourceType for NetworkObject {
         object: &Value,
         properties: &Values,
         changed: &BTreeSet<String>,
-        _before: Option<&Kept>,
+        _before: Option<&ObjectRecord>,
     ) -> Result<Option<Value>, Failure> {
         if changed.contains("dhcp_agent_ids") {
             put_agents(call, object, properties).await?;
         }
-        put_tags(call, self.object(), object, properties, changed).await
+        put_tags(call, self.descriptor(), object, properties, changed).await
     }
 
     async fn change(
@@ -302,28 +315,29 @@ impl ResourceType for NetworkObject {
         object: &Value,
         properties: &Values,
         changed: &BTreeSet<String>,
-    ) -> Result<Change, Failure> {
+    ) -> Result<UpdateOutcome, Failure> {
         let mut changed = changed.clone();
-        if self.object().type_name == "OS::Neutron::FloatingIP" {
-            // Neutron takes them for a new one only, and nobody wants another address for another name.
+        if self.descriptor().type_name == "OS::Neutron::FloatingIP" {
+            // Neutron accepts the DNS fields only on creation, and a DNS change does not justify a
+            // new address.
             changed.retain(|name| !name.starts_with("dns_"));
         }
         let joined = ["port_id", "fixed_ip_address"];
         let is_joined = changed.contains("port_id") || properties.contains_key("port_id");
         if is_joined && joined.iter().any(|name| changed.contains(*name)) {
-            // A floating IP takes its port and the address there together, or not at all.
+            // Neutron requires `port_id` and `fixed_ip_address` in the same request.
             changed.extend(joined.map(str::to_owned));
         }
-        put(self, call, object, properties, &changed).await?;
-        Ok(Change::Made)
+        update_fields(self, call, object, properties, &changed).await?;
+        Ok(UpdateOutcome::Applied)
     }
 
     fn is_complete(&self, _object: &Value, properties: &Values) -> bool {
         !properties.contains_key("tags") && !properties.contains_key("dhcp_agent_ids")
     }
 
-    fn seen(&self, object: &Value, property: &str) -> Option<Value> {
-        seen(self.object(), object, property)
+    fn observed_value(&self, object: &Value, property: &str) -> Option<Value> {
+        neutron_value(self.descriptor(), object, property)
     }
 
     async fn compare(
@@ -332,16 +346,16 @@ impl ResourceType for NetworkObject {
         object: &Value,
         properties: &Values,
         name: &str,
-    ) -> Compared {
+    ) -> Comparison {
         let is_declared = properties.get(name).is_some_and(|value| *value != "");
-        match (self.object().type_name, name) {
+        match (self.descriptor().type_name, name) {
             // A rule with a restriction that the template lacks is a different rule.
             (RULE, _)
                 if !is_declared
                     && name != "description"
                     && properties.contains_key("security_group") =>
             {
-                let found = self.seen(object, name).unwrap_or_default();
+                let found = self.observed_value(object, name).unwrap_or_default();
                 Ok(mismatch(name, &Value::Null, &found))
             }
             // Neutron does not report the subnet of a floating IP.
@@ -350,30 +364,33 @@ impl ResourceType for NetworkObject {
         }
     }
 
-    async fn write_mark(&self, call: &Call<'_>, object: &Value) -> Result<(), Failure> {
-        match self.object().type_name {
+    async fn write_tag(&self, call: &Call<'_>, object: &Value) -> Result<(), Failure> {
+        match self.descriptor().type_name {
             // Rules are immutable.
             RULE => Ok(()),
-            _ => crate::object::mark::put_on(call, self.object(), object).await,
+            _ => crate::object::tag::tag_existing(call, self.descriptor(), object).await,
         }
     }
 }
 
-/// The external network of a cloud that has one.
-async fn only_way_out(call: &Call<'_>) -> Result<String, Failure> {
+/// Returns the ID of the cloud's external network. Fails unless exactly one exists.
+async fn sole_external_network(call: &Call<'_>) -> Result<String, Failure> {
     const NETWORKS: Collection = Collection::network("networks", "network", "networks");
-    let networks = call.cloud.all(&NETWORKS, "router:external=True").await?;
+    let networks = call
+        .cloud
+        .list_all(&NETWORKS, "router:external=True")
+        .await?;
     match &networks[..] {
         [only] => Ok(id(only)?.to_owned()),
         several => Err(Failure::refused(format!(
-            "there are {} external networks: say which by `pool`",
+            "found {} external networks; select one with `pool`",
             several.len()
         ))),
     }
 }
 
-/// What kind of object an RBAC policy shares.
-fn shared_as(properties: &Values) -> Option<Named> {
+/// Returns the kind of object that an RBAC policy shares.
+fn rbac_object_kind(properties: &Values) -> Option<Named> {
     Some(match properties.get("object_type")?.as_str()? {
         "network" => Named::Network,
         "qos_policy" => Named::QosPolicy,
@@ -384,22 +401,22 @@ fn shared_as(properties: &Values) -> Option<Named> {
     })
 }
 
-/// What a property looks like in an object of Neutron's.
-pub(super) fn seen(row: &Object, object: &Value, property: &str) -> Option<Value> {
+/// Returns the value of a property in a Neutron object. Tags are sorted for comparison.
+pub(super) fn neutron_value(row: &TypeDescriptor, object: &Value, property: &str) -> Option<Value> {
     match property {
         "tags" => {
             let mut tags = object["tags"].as_array().cloned().unwrap_or_default();
             tags.sort_by_key(Value::to_string);
             Some(tags.into())
         }
-        _ => crate::object::row::seen(row, object, property),
+        _ => crate::object::descriptor::field_value(row, object, property),
     }
 }
 
-/// Sets the tags, if they are among what changed; gives the object as it is with them.
+/// Sets the Neutron tags if they changed, and returns the updated object.
 pub(super) async fn put_tags(
     call: &Call<'_>,
-    row: &Object,
+    row: &TypeDescriptor,
     object: &Value,
     properties: &Values,
     changed: &BTreeSet<String>,
@@ -409,43 +426,46 @@ pub(super) async fn put_tags(
     }
     let tags = properties.get("tags").cloned();
     let body = json!({ "tags": tags.unwrap_or_else(|| json!([])) });
-    let path = format!("{}/tags", row.collection.of(id(object)?));
-    call.done(Ask::put(row.collection.service, path, &body))
+    let path = format!("{}/tags", row.collection.object_path(id(object)?));
+    call.send(ServiceRequest::put(row.collection.service, path, &body))
         .await?;
     let mut object = object.clone();
     object["tags"] = body["tags"].clone();
     Ok(Some(object))
 }
 
-/// Puts the network on these DHCP agents, and on no others.
+/// Schedules the network on exactly the declared DHCP agents.
 async fn put_agents(call: &Call<'_>, network: &Value, properties: &Values) -> Result<(), Failure> {
     let id = id(network)?;
     let service = crate::cloud::Service::Network;
-    let wanted: BTreeSet<String> = texts(properties.get("dhcp_agent_ids"));
-    let there = call
-        .done(Ask::get(service, format!("networks/{id}/dhcp-agents")))
+    let wanted: BTreeSet<String> = string_set(properties.get("dhcp_agent_ids"));
+    let existing = call
+        .send(ServiceRequest::get(
+            service,
+            format!("networks/{id}/dhcp-agents"),
+        ))
         .await?;
-    let there: BTreeSet<String> = there["agents"]
+    let existing: BTreeSet<String> = existing["agents"]
         .as_array()
         .into_iter()
         .flatten()
         .filter_map(|agent| agent["id"].as_str().map(str::to_owned))
         .collect();
-    for agent in wanted.difference(&there) {
+    for agent in wanted.difference(&existing) {
         let body = json!({ "network_id": id });
-        call.done(Ask::post(
+        call.send(ServiceRequest::post(
             service,
             format!("agents/{agent}/dhcp-networks"),
             &body,
         ))
         .await?;
     }
-    for agent in there.difference(&wanted) {
+    for agent in existing.difference(&wanted) {
         let path = format!("agents/{agent}/dhcp-networks/{id}");
         call.cloud
-            .ask(call.ctx, Ask::delete(service, path))
+            .execute(call.ctx, ServiceRequest::delete(service, path))
             .await?
-            .found()?;
+            .into_optional_body()?;
     }
     Ok(())
 }

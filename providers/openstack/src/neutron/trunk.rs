@@ -1,4 +1,6 @@
-//! `OS::Neutron::Trunk`: a port that carries those of other networks. Which ones is changed by calls of their own.
+//! `OS::Neutron::Trunk`: a parent port that carries the traffic of subports on other networks.
+//!
+//! Subports are added and removed with dedicated requests.
 
 use std::collections::BTreeSet;
 
@@ -6,32 +8,31 @@ use anneal_provider::{Failure, TypeSchema, Values};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
-use crate::cloud::exchange::Ask;
+use crate::cloud::exchange::ServiceRequest;
 use crate::cloud::find::Named;
 use crate::cloud::listing::Collection;
-use crate::object::mark::Mark;
-use crate::object::row::{Field, Object, Wanted, fields, id, ids};
-use crate::object::{Call, Change, ResourceType, put};
+use crate::object::descriptor::{Field, PropertyFilter, TypeDescriptor, fields, id, resolve_ids};
+use crate::object::tag::TagLocation;
+use crate::object::{Call, ResourceType, UpdateOutcome, update_fields};
 
-const TRUNK: Object = Object {
+const TRUNK: TypeDescriptor = TypeDescriptor {
     type_name: "OS::Neutron::Trunk",
     collection: Collection::network("trunks", "trunk", "trunks"),
-    mark: Mark::Description,
+    tag: TagLocation::Description,
     status: None,
     fields: &[Field::id_of("port", "port_id", Named::Port)],
     attributes: &[],
 };
 
-/// A trunk.
 pub(super) struct Trunk;
 
-/// As Neutron has them.
+/// Converts the declared subports to Neutron's format.
 async fn sub_ports(call: &Call<'_>, properties: &Values) -> Result<Vec<Value>, Failure> {
     let declared = properties.get("sub_ports").and_then(Value::as_array);
     let mut sub_ports = Vec::new();
     for declared in declared.into_iter().flatten() {
         sub_ports.push(json!({
-            "port_id": ids(call, Named::Port, &declared["port"]).await?,
+            "port_id": resolve_ids(call, Named::Port, &declared["port"]).await?,
             "segmentation_type": declared["segmentation_type"],
             "segmentation_id": declared["segmentation_id"],
         }));
@@ -41,7 +42,7 @@ async fn sub_ports(call: &Call<'_>, properties: &Values) -> Result<Vec<Value>, F
 
 #[async_trait]
 impl ResourceType for Trunk {
-    fn object(&self) -> &Object {
+    fn descriptor(&self) -> &TypeDescriptor {
         &TRUNK
     }
 
@@ -53,7 +54,7 @@ impl ResourceType for Trunk {
         &self,
         call: &Call<'_>,
         properties: &Values,
-        wanted: Wanted<'_>,
+        wanted: PropertyFilter<'_>,
     ) -> Result<Values, Failure> {
         let mut body = fields(call, &TRUNK, properties, wanted).await?;
         if body.contains_key("sub_ports") {
@@ -69,35 +70,35 @@ impl ResourceType for Trunk {
         object: &Value,
         properties: &Values,
         changed: &BTreeSet<String>,
-    ) -> Result<Change, Failure> {
+    ) -> Result<UpdateOutcome, Failure> {
         let mut plain = changed.clone();
         if plain.remove("sub_ports") {
             let wanted = sub_ports(call, properties).await?;
-            let there = object["sub_ports"].as_array().cloned().unwrap_or_default();
-            let but = |these: &[Value], those: &[Value]| -> Vec<Value> {
-                let others = these.iter().filter(|one| !those.contains(one));
+            let existing = object["sub_ports"].as_array().cloned().unwrap_or_default();
+            let difference = |left: &[Value], right: &[Value]| -> Vec<Value> {
+                let others = left.iter().filter(|item| !right.contains(item));
                 others.cloned().collect()
             };
-            let place = TRUNK.collection.of(id(object)?);
-            // One that carries another number from now on goes first.
-            for (act, ports) in [
-                ("remove_subports", but(&there, &wanted)),
-                ("add_subports", but(&wanted, &there)),
+            let trunk_path = TRUNK.collection.object_path(id(object)?);
+            // Remove first, so that a subport with a new segmentation ID can be added again.
+            for (action, ports) in [
+                ("remove_subports", difference(&existing, &wanted)),
+                ("add_subports", difference(&wanted, &existing)),
             ] {
                 if !ports.is_empty() {
                     let body = json!({ "sub_ports": ports });
-                    let path = format!("{place}/{act}");
-                    call.done(Ask::put(TRUNK.collection.service, path, &body))
+                    let path = format!("{trunk_path}/{action}");
+                    call.send(ServiceRequest::put(TRUNK.collection.service, path, &body))
                         .await?;
                 }
             }
         }
-        put(self, call, object, properties, &plain).await?;
-        Ok(Change::Made)
+        update_fields(self, call, object, properties, &plain).await?;
+        Ok(UpdateOutcome::Applied)
     }
 
-    fn seen(&self, object: &Value, property: &str) -> Option<Value> {
-        let mut seen = crate::object::row::seen(&TRUNK, object, property)?;
+    fn observed_value(&self, object: &Value, property: &str) -> Option<Value> {
+        let mut seen = crate::object::descriptor::field_value(&TRUNK, object, property)?;
         if let Some(sub_ports) = seen.as_array_mut() {
             sub_ports.sort_by_key(Value::to_string);
         }

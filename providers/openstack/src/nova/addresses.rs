@@ -1,4 +1,5 @@
-//! Where a server can be reached: as what is watched of it, and as Heat's attributes.
+//! Derives Heat's address attributes, and the value used for drift detection, from a server's
+//! addresses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,10 +8,11 @@ use serde_json::Value;
 
 use super::networks::{NETWORKS, SUBNETS};
 use crate::object::Call;
-use crate::object::row::id;
+use crate::object::descriptor::id;
 
-/// Where the server can be reached, as it shows in the server: one that lost an interface differs.
-pub(super) fn seen(server: &Value) -> Value {
+/// Returns the server's fixed addresses for drift detection. The value changes if the server loses
+/// an interface.
+pub(super) fn fixed_addresses(server: &Value) -> Value {
     let addresses = server["addresses"].as_object().into_iter().flatten();
     let fixed = addresses.flat_map(|(network, addresses)| {
         let fixed = addresses.as_array().into_iter().flatten();
@@ -26,23 +28,27 @@ pub(super) fn seen(server: &Value) -> Value {
     fixed.into_iter().collect()
 }
 
-/// Adds `networks`, `addresses` and `first_address` as Heat has them: by the name and by the id of each network.
-pub(super) async fn tell(
+/// Adds Heat's `networks`, `addresses` and `first_address` attributes. The two maps are keyed by
+/// both network name and network ID.
+pub(super) async fn add_attributes(
     call: &Call<'_>,
     server: &Value,
-    told: &mut Values,
+    attributes: &mut Values,
 ) -> Result<(), Failure> {
     let (mut networks, mut addresses) = (Values::new(), Values::new());
     let by_name = server["addresses"].as_object().cloned().unwrap_or_default();
-    for (name, own) in by_name {
-        let own = own.as_array().cloned().unwrap_or_default();
-        let texts: Vec<Value> = own.iter().map(|address| address["addr"].clone()).collect();
-        let mut with_ports = Vec::with_capacity(own.len());
+    for (name, entries) in by_name {
+        let entries = entries.as_array().cloned().unwrap_or_default();
+        let texts: Vec<Value> = entries
+            .iter()
+            .map(|address| address["addr"].clone())
+            .collect();
+        let mut with_ports = Vec::with_capacity(entries.len());
         let mut network_id = None;
-        for mut address in own {
+        for mut address in entries {
             if let Some(port) = call
                 .cloud
-                .port_at(&address["OS-EXT-IPS-MAC:mac_addr"], id(server)?)
+                .find_port_by_mac(&address["OS-EXT-IPS-MAC:mac_addr"], id(server)?)
                 .await?
             {
                 add_port(call, &port, &mut address).await?;
@@ -58,28 +64,29 @@ pub(super) async fn tell(
             addresses.insert(key, with_ports.clone().into());
         }
     }
-    told.insert("networks".to_owned(), networks.into());
-    told.insert("addresses".to_owned(), addresses.into());
-    told.insert("first_address".to_owned(), first_address(server));
+    attributes.insert("networks".to_owned(), networks.into());
+    attributes.insert("addresses".to_owned(), addresses.into());
+    attributes.insert("first_address".to_owned(), first_address(server));
     Ok(())
 }
 
-/// What Heat adds to an address: its port, with the network and the subnets that this is on.
+/// Adds the port ID, network and subnets to an address entry, as Heat does.
 async fn add_port(call: &Call<'_>, port: &Value, address: &mut Value) -> Result<(), Failure> {
     let mut subnets = Vec::new();
     for fixed in port["fixed_ips"].as_array().into_iter().flatten() {
         let subnet = fixed["subnet_id"].as_str().unwrap_or_default();
-        subnets.extend(call.cloud.recall(&SUBNETS, subnet).await?);
+        subnets.extend(call.cloud.read_cached(&SUBNETS, subnet).await?);
     }
     let network = port["network_id"].as_str().unwrap_or_default();
-    let network = call.cloud.recall(&NETWORKS, network).await?;
+    let network = call.cloud.read_cached(&NETWORKS, network).await?;
     address["port"] = port["id"].clone();
     address["subnets"] = subnets.into();
     address["network"] = network.unwrap_or_default();
     Ok(())
 }
 
-/// What Heat takes for the first: that on the last network by name. An empty text if there is none.
+/// Returns Heat's `first_address`: the first address on the network whose name sorts last, or an
+/// empty string if the server has no address.
 fn first_address(server: &Value) -> Value {
     let by_name: BTreeMap<&String, &Value> = server["addresses"]
         .as_object()
@@ -87,7 +94,7 @@ fn first_address(server: &Value) -> Value {
         .flatten()
         .collect();
     let mut last_first = by_name.into_values().rev();
-    let first = last_first.find_map(|own| own[0]["addr"].as_str());
+    let first = last_first.find_map(|entries| entries[0]["addr"].as_str());
     first.unwrap_or_default().into()
 }
 
@@ -98,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_address_is_the_one_that_heat_tells() {
+    fn first_address_matches_heat() {
         let server = json!({ "addresses": {
             "internal": [{ "addr": "10.0.0.5" }],
             "public": [{ "addr": "192.0.2.5" }, { "addr": "2001:db8::5" }],

@@ -1,24 +1,27 @@
-//! How the agent on a server (os-collect-config) learns where the cluster says what there is to do there. Its token goes to the server
-//! alone, with the user data; the server's metadata keep a digest, by which the cluster knows it however the server was found again.
-//! Knows nothing of what there is to do.
+//! Configures a server's agent (`os-collect-config`) to poll the cluster for software deployments.
+//!
+//! The agent's token is sent only to the server, in the user data. The server's metadata holds a
+//! digest of the token, so the cluster recognizes the token even if the server was recovered by a
+//! probe. This module knows nothing about the deployments themselves.
 
 use anneal_provider::mime::Part;
 use anneal_provider::value::as_text;
 use anneal_provider::{CallContext, METADATA_PATH, Values, signal_token, token_digest};
 use serde_json::{Value, json};
 
-/// The key of the digest in metadata, and the attribute that tells it.
+/// Name of the metadata key and of the attribute that hold the token's digest.
 pub(super) const DIGEST: &str = "anneal_agent";
 
-/// What an agent is given.
-pub(super) struct Agent {
+/// The digest of an agent's token, and the user data part that configures the agent.
+pub(super) struct AgentConfig {
     pub(super) digest: String,
     pub(super) part: Part,
 }
 
-impl Agent {
-    /// A new one, if the server is declared to have any.
-    pub(super) fn of(ctx: &CallContext, properties: &Values) -> Option<Self> {
+impl AgentConfig {
+    /// Creates an agent configuration if the server uses `SOFTWARE_CONFIG` and the cluster has a
+    /// signal URL.
+    pub(super) fn for_server(ctx: &CallContext, properties: &Values) -> Option<Self> {
         let format = properties.get("user_data_format").and_then(as_text);
         if format.as_deref() != Some("SOFTWARE_CONFIG") || ctx.signal_url.is_empty() {
             return None;
@@ -36,7 +39,8 @@ impl Agent {
     }
 }
 
-/// Writes where the agent is to ask into the file that it reads first.
+/// Returns a boot script that writes the metadata URL to the first configuration file that the
+/// agent reads.
 fn script(url: &str) -> String {
     let config = json!({
         "os-collect-config": {
@@ -54,8 +58,8 @@ fn script(url: &str) -> String {
     )
 }
 
-/// Metadata as they were declared.
-pub(super) fn without(mut metadata: Value) -> Value {
+/// Removes the token digest from a server's metadata.
+pub(super) fn strip_digest(mut metadata: Value) -> Value {
     if let Some(metadata) = metadata.as_object_mut() {
         metadata.remove(DIGEST);
     }

@@ -1,4 +1,4 @@
-//! `OS::Nova::HostAggregate`: hosts that have something in common. For administrators.
+//! `OS::Nova::HostAggregate`: a named group of compute hosts. Requires the admin role.
 
 use std::collections::BTreeSet;
 
@@ -7,36 +7,40 @@ use async_trait::async_trait;
 use serde_json::{Value, json};
 
 use crate::cloud::Service;
-use crate::cloud::exchange::Ask;
+use crate::cloud::exchange::ServiceRequest;
 use crate::cloud::listing::Collection;
-use crate::object::mark::Mark;
-use crate::object::row::{Field, Object, id, texts};
-use crate::object::{Call, Kept, ResourceType};
+use crate::object::descriptor::{Field, TypeDescriptor, id, string_set};
+use crate::object::tag::TagLocation;
+use crate::object::{Call, ObjectRecord, ResourceType};
 
-const AGGREGATE: Object = Object {
+const AGGREGATE: TypeDescriptor = TypeDescriptor {
     type_name: "OS::Nova::HostAggregate",
     collection: Collection::plain(Service::Compute, "os-aggregates", "aggregate", "aggregates"),
-    mark: Mark::Name,
+    tag: TagLocation::Name,
     status: None,
     fields: &[
         Field::or_null("availability_zone"),
-        Field::apart("hosts"),
-        Field::apart("metadata"),
+        Field::custom("hosts"),
+        Field::custom("metadata"),
     ],
     attributes: &[],
 };
 
-/// An aggregate.
 pub(super) struct HostAggregate;
 
-async fn act(call: &Call<'_>, id: &str, act: &str, what: Value) -> Result<(), Failure> {
-    let body = json!({ act: what });
-    let path = format!("{}/action", AGGREGATE.collection.of(id));
-    let ask = Ask::post(Service::Compute, path, &body);
-    let answer = call.cloud.ask(call.ctx, ask).await?;
+async fn send_action(
+    call: &Call<'_>,
+    id: &str,
+    act: &str,
+    arguments: Value,
+) -> Result<(), Failure> {
+    let body = json!({ act: arguments });
+    let path = format!("{}/action", AGGREGATE.collection.object_path(id));
+    let request = ServiceRequest::post(Service::Compute, path, &body);
+    let response = call.cloud.execute(call.ctx, request).await?;
     match act {
-        "remove_host" => answer.found().map(drop),
-        _ => answer.done().map(drop),
+        "remove_host" => response.into_optional_body().map(drop),
+        _ => response.into_body().map(drop),
     }
 }
 
@@ -45,26 +49,26 @@ async fn put_hosts(
     aggregate: &Value,
     wanted: &BTreeSet<String>,
 ) -> Result<(), Failure> {
-    let there = texts(aggregate.get("hosts"));
-    for host in wanted.difference(&there) {
-        act(call, id(aggregate)?, "add_host", json!({ "host": host })).await?;
+    let existing = string_set(aggregate.get("hosts"));
+    for host in wanted.difference(&existing) {
+        send_action(call, id(aggregate)?, "add_host", json!({ "host": host })).await?;
     }
-    for host in there.difference(wanted) {
-        act(call, id(aggregate)?, "remove_host", json!({ "host": host })).await?;
+    for host in existing.difference(wanted) {
+        send_action(call, id(aggregate)?, "remove_host", json!({ "host": host })).await?;
     }
     Ok(())
 }
 
-/// Sets what is declared, and takes away what was declared before.
+/// Sets the declared metadata and removes keys that are no longer declared.
 async fn put_metadata(
     call: &Call<'_>,
     aggregate: &Value,
     properties: &Values,
-    before: Option<&Kept>,
+    before: Option<&ObjectRecord>,
 ) -> Result<(), Failure> {
     let declared = properties.get("metadata").and_then(Value::as_object);
     let mut metadata = declared.cloned().unwrap_or_default();
-    let before = before.and_then(|kept| kept.own.as_object());
+    let before = before.and_then(|record| record.own.as_object());
     for (key, _) in before.into_iter().flatten() {
         metadata.entry(key.clone()).or_insert(Value::Null);
     }
@@ -72,12 +76,12 @@ async fn put_metadata(
         return Ok(());
     }
     let metadata = json!({ "metadata": metadata });
-    act(call, id(aggregate)?, "set_metadata", metadata).await
+    send_action(call, id(aggregate)?, "set_metadata", metadata).await
 }
 
 #[async_trait]
 impl ResourceType for HostAggregate {
-    fn object(&self) -> &Object {
+    fn descriptor(&self) -> &TypeDescriptor {
         &AGGREGATE
     }
 
@@ -87,41 +91,56 @@ impl ResourceType for HostAggregate {
         object: &Value,
         properties: &Values,
         changed: &BTreeSet<String>,
-        before: Option<&Kept>,
+        before: Option<&ObjectRecord>,
     ) -> Result<Option<Value>, Failure> {
         if changed.contains("metadata") {
             put_metadata(call, object, properties, before).await?;
         }
         if changed.contains("hosts") {
-            put_hosts(call, object, &texts(properties.get("hosts"))).await?;
+            put_hosts(call, object, &string_set(properties.get("hosts"))).await?;
         }
-        // Its creation does not tell all of it.
-        self.look(call, id(object)?).await
+        // Read the aggregate again, because the create response omits some fields.
+        self.read(call, id(object)?).await
     }
 
     fn is_complete(&self, _object: &Value, _properties: &Values) -> bool {
         false
     }
 
-    async fn delete(&self, call: &Call<'_>, id: &str, _kept: Option<&Kept>) -> Result<(), Failure> {
-        let Some(aggregate) = self.look(call, id).await? else {
+    async fn delete(
+        &self,
+        call: &Call<'_>,
+        id: &str,
+        _record: Option<&ObjectRecord>,
+    ) -> Result<(), Failure> {
+        let Some(aggregate) = self.read(call, id).await? else {
             return Ok(());
         };
-        // One with hosts can't go.
+        // Nova refuses to delete an aggregate that still has hosts.
         put_hosts(call, &aggregate, &BTreeSet::new()).await?;
-        let ask = Ask::delete(Service::Compute, AGGREGATE.collection.of(id));
-        call.cloud.ask(call.ctx, ask).await?.found().map(drop)
+        let request =
+            ServiceRequest::delete(Service::Compute, AGGREGATE.collection.object_path(id));
+        call.cloud
+            .execute(call.ctx, request)
+            .await?
+            .into_optional_body()
+            .map(drop)
     }
 
-    fn keeps(&self, _object: &Value, properties: &Values, _before: Option<&Kept>) -> Value {
+    fn type_data(
+        &self,
+        _object: &Value,
+        properties: &Values,
+        _before: Option<&ObjectRecord>,
+    ) -> Value {
         properties.get("metadata").cloned().unwrap_or_default()
     }
 
-    fn seen(&self, object: &Value, property: &str) -> Option<Value> {
+    fn observed_value(&self, object: &Value, property: &str) -> Option<Value> {
         match property {
-            "hosts" => Some(json!(texts(object.get("hosts")))),
+            "hosts" => Some(json!(string_set(object.get("hosts")))),
             "metadata" => Some(object["metadata"].clone()),
-            _ => crate::object::row::seen(&AGGREGATE, object, property),
+            _ => crate::object::descriptor::field_value(&AGGREGATE, object, property),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The disks that a server starts with.
+//! Builds the block device mappings of a server.
 
 use std::collections::BTreeSet;
 
@@ -6,16 +6,16 @@ use anneal_provider::value::as_text;
 use anneal_provider::{Failure, Values};
 use serde_json::{Value, json};
 
-use crate::cinder::version_for;
+use crate::cinder::attach_version;
 use crate::cloud::find::Named;
 use crate::object::Call;
-use crate::object::row::ids;
+use crate::object::descriptor::resolve_ids;
 
-/// A volume made for a server has a type of its own since this version.
-const VOLUME_TYPES: &str = "2.67";
+/// First Nova microversion that accepts `volume_type` in a block device mapping.
+const VOLUME_TYPE_VERSION: &str = "2.67";
 
-/// Keys that go into the body as they are.
-const SAME: [&str; 6] = [
+/// Keys that are copied into the request unchanged.
+const PASSTHROUGH_KEYS: [&str; 6] = [
     "device_name",
     "device_type",
     "disk_bus",
@@ -24,8 +24,9 @@ const SAME: [&str; 6] = [
     "delete_on_termination",
 ];
 
-/// Puts the disks into a server's body, and tells the microversion that it takes.
-pub(super) async fn put(
+/// Adds the block device mappings to a server's create request, and returns the required
+/// microversion.
+pub(super) async fn add_mappings(
     call: &Call<'_>,
     properties: &Values,
     body: &mut Values,
@@ -36,7 +37,7 @@ pub(super) async fn put(
     {
         for disk in disks {
             if let Some(volume) = disk["volume_id"].as_str() {
-                version = version.max(version_for(call, volume).await?);
+                version = version.max(attach_version(call, volume).await?);
             }
         }
         body.insert("block_device_mapping".to_owned(), disks.clone().into());
@@ -58,26 +59,26 @@ pub(super) async fn put(
             "boot_index": 0, "delete_on_termination": true,
         }));
     }
-    // Only one disk is the first.
+    // Only a single disk may have boot index 0.
     let boot_index = if image.is_some() { -1 } else { 0 };
     for disk in declared {
         let mut disk = disk.as_object().cloned().unwrap_or_default();
         disk.retain(|_, value| *value != "");
-        let mut told = source(call, &disk, boot_index).await?;
-        if told["source_type"] == "volume" {
-            let volume = told["uuid"].as_str().unwrap_or_default();
-            version = version.max(version_for(call, volume).await?);
+        let mut mapping = source(call, &disk, boot_index).await?;
+        if mapping["source_type"] == "volume" {
+            let volume = mapping["uuid"].as_str().unwrap_or_default();
+            version = version.max(attach_version(call, volume).await?);
         }
-        for name in SAME {
+        for name in PASSTHROUGH_KEYS {
             if let Some(value) = disk.get(name) {
-                told[name] = value.clone();
+                mapping[name] = value.clone();
             }
         }
         if let Some(volume_type) = disk.get("volume_type") {
-            told["volume_type"] = ids(call, Named::VolumeType, volume_type).await?;
-            version = version.max(Some(VOLUME_TYPES));
+            mapping["volume_type"] = resolve_ids(call, Named::VolumeType, volume_type).await?;
+            version = version.max(Some(VOLUME_TYPE_VERSION));
         }
-        disks.push(told);
+        disks.push(mapping);
     }
     body.insert("block_device_mapping_v2".to_owned(), disks.into());
     Ok(version)
@@ -90,9 +91,9 @@ async fn source(call: &Call<'_>, disk: &Values, boot_index: i64) -> Result<Value
         ("image", "image", Named::Image),
     ];
     for (name, source, named) in sources {
-        if let Some(called) = disk.get(name) {
+        if let Some(reference) = disk.get(name) {
             return Ok(json!({
-                "uuid": ids(call, named, called).await?, "source_type": source, "destination_type": "volume",
+                "uuid": resolve_ids(call, named, reference).await?, "source_type": source, "destination_type": "volume",
                 "boot_index": boot_index, "delete_on_termination": false,
             }));
         }
@@ -117,7 +118,8 @@ async fn source(call: &Call<'_>, disk: &Values, boot_index: i64) -> Result<Value
         return Ok(blank(format, disk.get("ephemeral_size")));
     }
     Err(Failure::refused(
-        "`block_device_mapping_v2`: each disk needs one of volume_id, snapshot_id, image, swap_size, ephemeral_size",
+        "each entry of `block_device_mapping_v2` requires one of `volume_id`, `snapshot_id`, \
+         `image`, `swap_size` or `ephemeral_size`",
     ))
 }
 
@@ -136,7 +138,7 @@ pub(super) async fn declared_volumes(
 ) -> Result<BTreeSet<String>, Failure> {
     let mut volumes = BTreeSet::new();
     for disk in disks(properties).collect::<Vec<_>>() {
-        let volume = ids(call, Named::Volume, &disk["volume_id"]).await?;
+        let volume = resolve_ids(call, Named::Volume, &disk["volume_id"]).await?;
         volumes.extend(as_text(&volume).filter(|volume| !volume.is_empty()));
     }
     Ok(volumes)

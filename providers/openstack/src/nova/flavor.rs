@@ -1,4 +1,6 @@
-//! `OS::Nova::Flavor`: for administrators. Its id is made from the instance, so a lost one is found by that.
+//! `OS::Nova::Flavor`. Requires the admin role.
+//!
+//! The flavor ID is declared or derived from the instance, so a lost create can be found by ID.
 
 use std::collections::BTreeSet;
 
@@ -8,18 +10,20 @@ use async_trait::async_trait;
 use serde_json::{Value, json};
 
 use crate::cloud::Service;
-use crate::cloud::exchange::{Ask, in_query};
+use crate::cloud::exchange::{ServiceRequest, url_encode};
 use crate::cloud::listing::Collection;
-use crate::object::access::{Access, projects};
-use crate::object::compare::{Compared, by_access, by_fields, mismatch};
-use crate::object::mark::Mark;
-use crate::object::row::{Field, Object, attributes, fields, id, named_and_marked, seen};
-use crate::object::{Call, Change, Kept, ResourceType};
+use crate::object::access::{AccessApi, projects};
+use crate::object::compare::{Comparison, by_access, by_fields, mismatch};
+use crate::object::descriptor::{
+    Field, TypeDescriptor, attributes, field_value, fields, id, set_name_and_tag,
+};
+use crate::object::tag::TagLocation;
+use crate::object::{Call, ObjectRecord, ResourceType, UpdateOutcome};
 
-/// Flavors have a description, in which the mark stands, since this version.
-const DESCRIBED: &str = "2.55";
+/// First Nova microversion with flavor descriptions, which hold the ownership tag.
+const DESCRIPTION_VERSION: &str = "2.55";
 
-const FLAVOR: Object = Object {
+const FLAVOR: TypeDescriptor = TypeDescriptor {
     type_name: "OS::Nova::Flavor",
     collection: Collection {
         service: Service::Compute,
@@ -28,31 +32,30 @@ const FLAVOR: Object = Object {
         list_key: "flavors",
         details: "flavors/detail",
         takes_ids: false,
-        version: Some(DESCRIBED),
+        version: Some(DESCRIPTION_VERSION),
     },
-    mark: Mark::Description,
+    tag: TagLocation::Description,
     status: None,
     fields: &[
         Field::renamed("flavorid", "id"),
         Field::renamed("ephemeral", "OS-FLV-EXT-DATA:ephemeral"),
         Field::renamed("is_public", "os-flavor-access:is_public"),
-        Field::apart("extra_specs"),
-        Field::apart("tenants"),
+        Field::custom("extra_specs"),
+        Field::custom("tenants"),
     ],
     attributes: &[("is_public", "os-flavor-access:is_public")],
 };
 
-/// A flavor.
 pub(super) struct Flavor;
 
-fn known_as(call: &Call<'_>, properties: &Values) -> String {
+fn flavor_id(call: &Call<'_>, properties: &Values) -> String {
     let given = properties.get("flavorid").and_then(Value::as_str);
     given.map_or_else(|| physical_name(call.ctx), str::to_owned)
 }
 
 #[async_trait]
 impl ResourceType for Flavor {
-    fn object(&self) -> &Object {
+    fn descriptor(&self) -> &TypeDescriptor {
         &FLAVOR
     }
 
@@ -62,11 +65,12 @@ impl ResourceType for Flavor {
 
     async fn create(&self, call: &Call<'_>, properties: &Values) -> Result<Value, Failure> {
         let mut body = fields(call, &FLAVOR, properties, None).await?;
-        body.insert("id".to_owned(), known_as(call, properties).into());
-        named_and_marked(call, &FLAVOR, properties, &mut body);
+        body.insert("id".to_owned(), flavor_id(call, properties).into());
+        set_name_and_tag(call, &FLAVOR, properties, &mut body);
         let body = json!({ "flavor": body });
-        let ask = Ask::post(Service::Compute, "flavors", &body).at(DESCRIBED);
-        Ok(call.done(ask).await?["flavor"].take())
+        let request = ServiceRequest::post(Service::Compute, "flavors", &body)
+            .with_version(DESCRIPTION_VERSION);
+        Ok(call.send(request).await?["flavor"].take())
     }
 
     async fn complete(
@@ -75,9 +79,9 @@ impl ResourceType for Flavor {
         object: &Value,
         properties: &Values,
         changed: &BTreeSet<String>,
-        _before: Option<&Kept>,
+        _before: Option<&ObjectRecord>,
     ) -> Result<Option<Value>, Failure> {
-        let flavor = in_query(id(object)?);
+        let flavor = url_encode(id(object)?);
         if changed.contains("extra_specs") {
             put_specs(call, &flavor, properties).await?;
         }
@@ -97,9 +101,9 @@ impl ResourceType for Flavor {
         _object: &Value,
         _properties: &Values,
         _changed: &BTreeSet<String>,
-    ) -> Result<Change, Failure> {
-        // What can change is beside the flavor.
-        Ok(Change::Made)
+    ) -> Result<UpdateOutcome, Failure> {
+        // Only extra specs and project access can change in place, and `complete` applies them.
+        Ok(UpdateOutcome::Applied)
     }
 
     async fn find(
@@ -108,19 +112,19 @@ impl ResourceType for Flavor {
         properties: Option<&Values>,
     ) -> Result<Option<String>, Failure> {
         let Some(properties) = properties else {
-            return crate::object::mark::find(self, call, None).await;
+            return crate::object::tag::find(self, call, None).await;
         };
-        let known = known_as(call, properties);
-        let found = self.look(call, &known).await?;
+        let known = flavor_id(call, properties);
+        let found = self.read(call, &known).await?;
         Ok(found
-            .filter(|flavor| FLAVOR.mark.is_on(call.ctx, flavor))
+            .filter(|flavor| FLAVOR.tag.is_on(call.ctx, flavor))
             .map(|_| known))
     }
 
-    fn seen(&self, object: &Value, property: &str) -> Option<Value> {
+    fn observed_value(&self, object: &Value, property: &str) -> Option<Value> {
         match property {
             "swap" if object["swap"] == "" => Some(0.into()),
-            _ => seen(&FLAVOR, object, property),
+            _ => field_value(&FLAVOR, object, property),
         }
     }
 
@@ -128,13 +132,15 @@ impl ResourceType for Flavor {
         &self,
         call: &Call<'_>,
         object: &Value,
-        _kept: &crate::object::Kept,
+        _record: &crate::object::ObjectRecord,
     ) -> Result<Values, Failure> {
-        let mut told = attributes(&FLAVOR, object);
-        let path = format!("flavors/{}/os-extra_specs", in_query(id(object)?));
-        let specs = call.done(Ask::get(Service::Compute, path)).await?;
-        told.insert("extra_specs".to_owned(), specs["extra_specs"].clone());
-        Ok(told)
+        let mut values = attributes(&FLAVOR, object);
+        let path = format!("flavors/{}/os-extra_specs", url_encode(id(object)?));
+        let specs = call
+            .send(ServiceRequest::get(Service::Compute, path))
+            .await?;
+        values.insert("extra_specs".to_owned(), specs["extra_specs"].clone());
+        Ok(values)
     }
 
     async fn compare(
@@ -143,25 +149,33 @@ impl ResourceType for Flavor {
         object: &Value,
         properties: &Values,
         name: &str,
-    ) -> Compared {
+    ) -> Comparison {
         match (name, properties.get(name)) {
             ("tenants", _) => by_access(&ACCESS, call, object, properties, name).await,
             ("extra_specs", Some(declared)) => {
-                let path = format!("flavors/{}/os-extra_specs", in_query(id(object)?));
-                let response = call.done(Ask::get(Service::Compute, path)).await?;
+                let path = format!("flavors/{}/os-extra_specs", url_encode(id(object)?));
+                let response = call
+                    .send(ServiceRequest::get(Service::Compute, path))
+                    .await?;
                 Ok(mismatch(name, declared, &response[name]))
             }
             _ => by_fields(self, call, object, properties, name).await,
         }
     }
 
-    async fn write_mark(&self, call: &Call<'_>, object: &Value) -> Result<(), Failure> {
-        let description = FLAVOR.mark.without("description", &object["description"]);
+    async fn write_tag(&self, call: &Call<'_>, object: &Value) -> Result<(), Failure> {
+        let description = FLAVOR.tag.strip("description", &object["description"]);
         let mut body = Values::from_iter([("description".to_owned(), description)]);
-        FLAVOR.mark.put(call.ctx, &mut body);
+        FLAVOR.tag.add_to(call.ctx, &mut body);
         let body = json!({ "flavor": body });
-        let request = Ask::put(Service::Compute, FLAVOR.collection.of(id(object)?), &body);
-        call.done(request.at(DESCRIBED)).await.map(drop)
+        let request = ServiceRequest::put(
+            Service::Compute,
+            FLAVOR.collection.object_path(id(object)?),
+            &body,
+        );
+        call.send(request.with_version(DESCRIPTION_VERSION))
+            .await
+            .map(drop)
     }
 }
 
@@ -178,21 +192,28 @@ async fn put_specs(call: &Call<'_>, flavor: &str, properties: &Values) -> Result
             )
         })
         .collect();
-    let there = call.done(Ask::get(Service::Compute, path.clone())).await?;
-    for key in there["extra_specs"]
+    let existing = call
+        .send(ServiceRequest::get(Service::Compute, path.clone()))
+        .await?;
+    for key in existing["extra_specs"]
         .as_object()
         .into_iter()
         .flatten()
         .map(|(key, _)| key)
     {
         if !wanted.contains_key(key) {
-            let ask = Ask::delete(Service::Compute, format!("{path}/{}", in_query(key)));
-            call.cloud.ask(call.ctx, ask).await?.found()?;
+            let request =
+                ServiceRequest::delete(Service::Compute, format!("{path}/{}", url_encode(key)));
+            call.cloud
+                .execute(call.ctx, request)
+                .await?
+                .into_optional_body()?;
         }
     }
     if !wanted.is_empty() {
         let body = json!({ "extra_specs": wanted });
-        call.done(Ask::post(Service::Compute, path, &body)).await?;
+        call.send(ServiceRequest::post(Service::Compute, path, &body))
+            .await?;
     }
     Ok(())
 }
@@ -201,7 +222,7 @@ fn is_private(properties: &Values) -> bool {
     properties.get("is_public") == Some(&Value::Bool(false))
 }
 
-const ACCESS: Access = Access {
+const ACCESS: AccessApi = AccessApi {
     service: Service::Compute,
     path: "flavors",
     list: "os-flavor-access",
@@ -217,8 +238,8 @@ async fn put_tenants(call: &Call<'_>, flavor: &str, properties: &Values) -> Resu
     }
     let mut wanted = projects(call, properties, "tenants").await?;
     if wanted.is_empty() {
-        // A flavor of nobody would be of no use.
+        // Default to the session's project, because a private flavor without projects is unusable.
         wanted.extend(call.cloud.project_id());
     }
-    ACCESS.put(call, flavor, &wanted).await
+    ACCESS.set_projects(call, flavor, &wanted).await
 }

@@ -5,18 +5,18 @@ use anneal_provider::{Failure, HandoverStep, Values};
 use serde_json::Value;
 
 use super::block_device::{attached_volumes, declared_volumes};
-use super::interfaces::{attach_all, detach, interfaces, join_if_unused};
+use super::interfaces::{associate_if_unused, attach_all, detach, interfaces};
 use super::ports::implicit_ports;
 use super::selector::{Matching, selectors};
 use super::server::Server;
 use super::termination;
-use crate::cinder::version_for;
+use crate::cinder::attach_version;
 use crate::object::Predecessor;
 use crate::object::compare::if_resolved;
-use crate::object::mark::Mark;
+use crate::object::tag::TagLocation;
 use crate::object::{Call, ResourceType};
 
-/// Carries out one step on the old server.
+/// Executes a handover step on the old server.
 pub(super) async fn step(
     call: &Call<'_>,
     old: &Predecessor<'_>,
@@ -41,13 +41,17 @@ async fn release(
     server: &Value,
     successor: &Values,
 ) -> Result<(), Failure> {
-    // A server that never booted holds no data, and Nova detaches nothing from a server in ERROR.
-    if !old.kept.whole && server["status"] == "ERROR" && Mark::Metadata.is_on(call.ctx, server) {
+    // A server that never booted holds no data, and Nova cannot detach ports from a server in
+    // `ERROR`, so delete the server instead.
+    if !old.kept.whole
+        && server["status"] == "ERROR"
+        && TagLocation::Metadata.is_on(call.ctx, server)
+    {
         Server.delete(call, old.id, Some(old.kept)).await?;
-        if let Some(status) = &Server.object().status {
-            status.gone(call, &Server, old.id).await?;
+        if let Some(status) = &Server.descriptor().status {
+            status.wait_deleted(call, &Server, old.id).await?;
         }
-        return Server.sweep(call, Some(old.kept)).await;
+        return Server.clean_up(call, Some(old.kept)).await;
     }
     refuse_attached_volumes(call, old, server, successor).await?;
     let selectors = selectors(call, successor).await?;
@@ -62,7 +66,8 @@ async fn release(
     detach(call, old.id, &held, &implicit).await
 }
 
-/// Nova cannot detach a boot volume, and Heat moves no other volume either.
+/// Fails if the successor needs a volume that is attached to the old server. Nova cannot detach a
+/// boot volume, and Heat does not move other volumes either.
 async fn refuse_attached_volumes(
     call: &Call<'_>,
     old: &Predecessor<'_>,
@@ -77,7 +82,7 @@ async fn refuse_attached_volumes(
         }
     };
     for volume in declared_volumes(call, successor).await? {
-        let is_multiattach = version_for(call, &volume).await?.is_some();
+        let is_multiattach = attach_version(call, &volume).await?.is_some();
         if attached.contains(&volume) && !is_multiattach {
             return Err(Failure::refused(format!(
                 "the replacement needs volume {volume}, which is attached to the old server {}. Both \
@@ -90,8 +95,8 @@ async fn refuse_attached_volumes(
     Ok(())
 }
 
-/// Attaches the ports and addresses that [`release`] may have taken. Detaches nothing: the names in
-/// the old properties may refer to other objects by now.
+/// Reattaches the ports and addresses that [`release`] may have removed. Never detaches an
+/// interface, because the names in the old properties may now refer to other objects.
 async fn restore(call: &Call<'_>, old: &Predecessor<'_>) -> Result<(), Failure> {
     let selectors = selectors(call, old.properties).await?;
     let matched = async || {
@@ -111,7 +116,7 @@ async fn restore(call: &Call<'_>, old: &Predecessor<'_>) -> Result<(), Failure> 
     for (selector, interface) in selectors.iter().zip(&matching.assigned) {
         let address = selector.entry.get("floating_ip").and_then(Value::as_str);
         if let (Some(address), Some(interface)) = (address, interface) {
-            join_if_unused(call, address, &interface["port_id"]).await?;
+            associate_if_unused(call, address, &interface["port_id"]).await?;
         }
     }
     Ok(())

@@ -5,18 +5,18 @@ use serde_json::{Value, json};
 
 use super::block_device::declared_volumes;
 use super::interfaces::{DECLARED, interfaces};
-use super::networks::{PORTS, has_own_port};
+use super::networks::{PORTS, needs_implicit_port};
 use super::selector::{Matching, selectors};
 use super::server::{Server, metadata};
 use crate::cloud::Service;
-use crate::cloud::exchange::Ask;
+use crate::cloud::exchange::ServiceRequest;
 use crate::cloud::find::Named;
-use crate::object::compare::{Compared, Mismatch, by_fields, if_resolved, mismatch, missing};
-use crate::object::mark::Mark;
-use crate::object::row::{id, ids, texts};
-use crate::object::{Call, Kept};
+use crate::object::compare::{Comparison, Mismatch, by_fields, if_resolved, mismatch, missing};
+use crate::object::descriptor::{id, resolve_ids, string_set};
+use crate::object::tag::TagLocation;
+use crate::object::{Call, ObjectRecord};
 
-/// The key in [`Kept::own`] of the imported implicit ports: the `port_extra_properties` by port id.
+/// The key in [`ObjectRecord::own`] of the imported implicit ports: the `port_extra_properties` by port id.
 /// The first change of `networks` tags these ports and drops the key.
 pub(super) const PORTS_KEY: &str = "imported_ports";
 
@@ -29,7 +29,7 @@ pub(super) async fn compare(
     server: &Value,
     properties: &Values,
     name: &str,
-) -> Compared {
+) -> Comparison {
     let Some(declared) = properties.get(name).filter(|value| **value != "") else {
         return Ok(None);
     };
@@ -42,12 +42,12 @@ pub(super) async fn compare(
             };
             mismatch(
                 name,
-                &ids(call, named, declared).await?,
+                &resolve_ids(call, named, declared).await?,
                 &server[name]["id"],
             )
         }
         "metadata" => {
-            let desired = Mark::Metadata.without(name, &metadata(call, properties, None));
+            let desired = TagLocation::Metadata.strip(name, &metadata(call, properties, None));
             mismatch(name, &desired, &server[name])
         }
         "networks" => {
@@ -57,13 +57,19 @@ pub(super) async fn compare(
             let is_incomplete = matching.open().next().is_some();
             is_incomplete.then(|| Mismatch {
                 desired: declared.clone(),
-                found: super::addresses::seen(server),
+                found: super::addresses::fixed_addresses(server),
             })
         }
         "tags" => {
-            let request = Ask::get(Service::Compute, format!("servers/{}/tags", id(server)?));
-            let response = call.done(request.at(super::server::TAGS)).await?;
-            missing(&texts(Some(declared)), &texts(response.get("tags")))
+            let request =
+                ServiceRequest::get(Service::Compute, format!("servers/{}/tags", id(server)?));
+            let response = call
+                .send(request.with_version(super::server::TAGS_VERSION))
+                .await?;
+            missing(
+                &string_set(Some(declared)),
+                &string_set(response.get("tags")),
+            )
         }
         "block_device_mapping" | "block_device_mapping_v2" => {
             let only = Values::from_iter([(name.to_owned(), declared.clone())]);
@@ -91,7 +97,7 @@ pub(super) async fn annotate(
     for (selector, interface) in matching.pairs() {
         declared.push(interface["mac_addr"].clone());
         if let Some(port) = interface["port_id"].as_str()
-            && has_own_port(&selector.entry)
+            && needs_implicit_port(&selector.entry)
         {
             let extra = selector.entry.get("port_extra_properties").cloned();
             ports.insert(port.to_owned(), extra.unwrap_or_else(|| json!({})));
@@ -105,29 +111,35 @@ pub(super) async fn annotate(
 }
 
 /// The imported implicit ports that still exist, except those that another resource has claimed.
-pub(super) async fn imported_ports(call: &Call<'_>, kept: &Kept) -> Result<Vec<Value>, Failure> {
+pub(super) async fn imported_ports(
+    call: &Call<'_>,
+    record: &ObjectRecord,
+) -> Result<Vec<Value>, Failure> {
     let is_claimed = |port: &Value| {
-        let owner = Mark::Description.instance_on(port);
+        let owner = TagLocation::Description.instance_on(port);
         owner.is_some_and(|it| it != call.ctx.instance_id && !call.ctx.is_of_another_cluster(it))
     };
     let mut ports = Vec::new();
-    for port in kept.own[PORTS_KEY]
+    for port in record.own[PORTS_KEY]
         .as_object()
         .into_iter()
         .flat_map(Values::keys)
     {
-        let port = call.cloud.look(&PORTS, port).await?;
+        let port = call.cloud.read(&PORTS, port).await?;
         ports.extend(port.filter(|port| !is_claimed(port)));
     }
     Ok(ports)
 }
 
 /// Deletes the imported implicit ports of a deleted server, unless another device uses them by now.
-pub(super) async fn delete_ports(call: &Call<'_>, kept: &Kept) -> Result<(), Failure> {
-    for port in imported_ports(call, kept).await? {
+pub(super) async fn delete_ports(call: &Call<'_>, record: &ObjectRecord) -> Result<(), Failure> {
+    for port in imported_ports(call, record).await? {
         if port["device_id"] == "" {
-            let request = Ask::delete(Service::Network, PORTS.of(id(&port)?));
-            call.cloud.ask(call.ctx, request).await?.found()?;
+            let request = ServiceRequest::delete(Service::Network, PORTS.object_path(id(&port)?));
+            call.cloud
+                .execute(call.ctx, request)
+                .await?
+                .into_optional_body()?;
         }
     }
     Ok(())

@@ -1,4 +1,5 @@
-//! The interfaces of a server that is there: they become those that are declared, and what others have added stays.
+//! Reconciles the interfaces of an existing server with `networks`. Interfaces that were attached
+//! outside Anneal are preserved.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -6,32 +7,33 @@ use std::time::{Duration, Instant};
 use anneal_provider::{Failure, FailureClass, Values};
 use serde_json::{Value, json};
 
-use super::networks::{NETWORKS, PORTS, declared, floating_ips, put};
+use super::networks::{NETWORKS, PORTS, add_networks, declared, floating_ips};
 use super::ports::{self, implicit_ports};
 use super::selector::{Matching, selectors};
 use crate::cloud::Service;
-use crate::cloud::exchange::Ask;
+use crate::cloud::exchange::ServiceRequest;
 use crate::cloud::find::{Named, is_uuid};
 use crate::cloud::listing::Collection;
 use crate::object::compare::if_resolved;
-use crate::object::mark;
-use crate::object::row::{id, ids};
-use crate::object::{Call, Kept};
+use crate::object::descriptor::{id, resolve_ids};
+use crate::object::tag;
+use crate::object::{Call, ObjectRecord};
 
-const ADDRESSES: Collection = Collection::network("floatingips", "floatingip", "floatingips");
+const FLOATING_IPS: Collection = Collection::network("floatingips", "floatingip", "floatingips");
 
-/// Where a server that was changed says which of its interfaces are declared, until that is kept of it.
+/// Field in the server's JSON that carries the MAC addresses of the declared interfaces until they
+/// are persisted.
 pub(super) const DECLARED: &str = "anneal:interfaces";
 
-/// The server's interfaces.
+/// Lists the interfaces attached to `server`.
 pub(super) async fn interfaces(call: &Call<'_>, server: &str) -> Result<Vec<Value>, Failure> {
-    let mut answer = call
-        .done(Ask::get(
+    let mut response = call
+        .send(ServiceRequest::get(
             Service::Compute,
             format!("servers/{server}/os-interface"),
         ))
         .await?;
-    match answer["interfaceAttachments"].take() {
+    match response["interfaceAttachments"].take() {
         Value::Array(interfaces) => Ok(interfaces),
         _ => Ok(Vec::new()),
     }
@@ -44,8 +46,8 @@ fn has_address(interface: &Value, address: &Value) -> bool {
         .any(|own| own["ip_address"] == *address)
 }
 
-/// The interface of a network, among those that no other network has yet.
-fn taken(network: &Value, left: &mut Vec<Value>) -> Option<Value> {
+/// Removes and returns the first unmatched interface that satisfies the `network` entry.
+fn take_match(network: &Value, left: &mut Vec<Value>) -> Option<Value> {
     let fits = |interface: &Value| match (&network["port"], &network["uuid"], &network["fixed_ip"])
     {
         (Value::Null, uuid, Value::Null) => interface["net_id"] == *uuid,
@@ -54,12 +56,13 @@ fn taken(network: &Value, left: &mut Vec<Value>) -> Option<Value> {
         }
         (port, _, _) => interface["port_id"] == *port,
     };
-    let place = left.iter().position(fits)?;
-    Some(left.remove(place))
+    let position = left.iter().position(fits)?;
+    Some(left.remove(position))
 }
 
-/// The interface of each network, and those that no network has. What asks for a certain one comes before what takes any.
-fn matched(networks: &[Value], mut left: Vec<Value>) -> (Vec<Option<Value>>, Vec<Value>) {
+/// Matches network entries to interfaces. Returns the interface of each entry, and the unmatched
+/// interfaces. Entries with a port or fixed IP are matched first.
+fn match_interfaces(networks: &[Value], mut left: Vec<Value>) -> (Vec<Option<Value>>, Vec<Value>) {
     let takes_any = |at: &usize| {
         let network = &networks[*at];
         (network["port"].is_null(), network["fixed_ip"].is_null())
@@ -68,27 +71,31 @@ fn matched(networks: &[Value], mut left: Vec<Value>) -> (Vec<Option<Value>>, Vec
     order.sort_by_key(takes_any);
     let mut found = vec![None; networks.len()];
     for at in order {
-        found[at] = taken(&networks[at], &mut left);
+        found[at] = take_match(&networks[at], &mut left);
     }
     (found, left)
 }
 
-/// What tells the template's interfaces from those that others have added.
-struct Own<'a> {
-    /// Ports with the server's mark.
-    marked: Vec<Value>,
-    /// The hardware addresses of the interfaces that were declared, if that was kept.
-    kept: Option<&'a Vec<Value>>,
-    /// Port ids of the declared interfaces that have no IP address. A server does not report these
-    /// interfaces, so they are missing from `kept`.
+/// Distinguishes the template's interfaces from interfaces that were attached outside Anneal.
+struct ManagedInterfaces<'a> {
+    /// The server's implicit ports, either tagged or imported.
+    implicit_ports: Vec<Value>,
+    /// MAC addresses of the previously declared interfaces, if they were recorded.
+    recorded_macs: Option<&'a Vec<Value>>,
+    /// Port IDs of the declared interfaces that have no IP address. A server does not report these
+    /// interfaces, so they are missing from `recorded_macs`.
     addressless: Vec<Value>,
 }
 
-impl<'a> Own<'a> {
-    async fn read(call: &Call<'_>, before: &'a Kept, attached: &[Value]) -> Result<Self, Failure> {
-        let mut own = Self {
-            marked: implicit_ports(call, before).await?,
-            kept: before.own["interfaces"].as_array(),
+impl<'a> ManagedInterfaces<'a> {
+    async fn read(
+        call: &Call<'_>,
+        before: &'a ObjectRecord,
+        attached: &[Value],
+    ) -> Result<Self, Failure> {
+        let mut managed = Self {
+            implicit_ports: implicit_ports(call, before).await?,
+            recorded_macs: before.own["interfaces"].as_array(),
             addressless: Vec::new(),
         };
         let mut addressless = attached.to_vec();
@@ -96,20 +103,20 @@ impl<'a> Own<'a> {
         if let Some(previous) = before.previous.as_ref().filter(|_| !addressless.is_empty()) {
             let selectors = if_resolved(selectors(call, previous).await)?.unwrap_or_default();
             let mut matching = Matching::new(&selectors, attached.to_vec());
-            matching.assign(|_, it| own.has(it));
+            matching.assign(|_, it| managed.contains(it));
             matching.assign(|_, it| is_addressless(it));
             addressless.retain(|it| !matching.unassigned.contains(it));
         }
-        own.addressless = addressless.iter().map(|it| it["port_id"].clone()).collect();
-        Ok(own)
+        managed.addressless = addressless.iter().map(|it| it["port_id"].clone()).collect();
+        Ok(managed)
     }
 
-    fn has(&self, interface: &Value) -> bool {
-        let is_it = |port: &Value| port["id"] == interface["port_id"];
-        let is_kept = |kept: &Vec<Value>| kept.contains(&interface["mac_addr"]);
+    fn contains(&self, interface: &Value) -> bool {
+        let is_match = |port: &Value| port["id"] == interface["port_id"];
+        let is_kept = |macs: &Vec<Value>| macs.contains(&interface["mac_addr"]);
         self.addressless.contains(&interface["port_id"])
-            || self.marked.iter().any(is_it)
-            || self.kept.is_none_or(is_kept)
+            || self.implicit_ports.iter().any(is_match)
+            || self.recorded_macs.is_none_or(is_kept)
     }
 }
 
@@ -120,7 +127,7 @@ fn is_addressless(interface: &Value) -> bool {
 /// Fails if a declared interface would be detached although no entry was removed or changed. A name
 /// in the template then refers to another network or port than when the interface was attached.
 fn refuse_reused_name(
-    before: &Kept,
+    before: &ObjectRecord,
     properties: &Values,
     wanted: &[Value],
     gone: &[Value],
@@ -151,64 +158,66 @@ fn refuse_reused_name(
     }
 }
 
-/// Takes off the interfaces that are not declared any more, and adds those that are new. Gives the hardware addresses of those that
-/// are declared.
+/// Detaches interfaces that are no longer declared and attaches new interfaces. Returns the MAC
+/// addresses of the declared interfaces.
 pub(super) async fn change(
     call: &Call<'_>,
     server: &Value,
     properties: &Values,
-    before: &Kept,
+    before: &ObjectRecord,
 ) -> Result<Value, Failure> {
     let server = id(server)?;
     ports::update(call, server, properties, before).await?;
     let mut body = Values::new();
-    put(call, properties, &mut body, None).await?;
-    let mut there = interfaces(call, server).await?;
-    let own = Own::read(call, before, &there).await?;
+    add_networks(call, properties, &mut body, None).await?;
+    let mut existing = interfaces(call, server).await?;
+    let managed = ManagedInterfaces::read(call, before, &existing).await?;
     let wanted = match body.remove("networks") {
         Some(Value::Array(networks)) => networks,
         Some(word) if word == "none" => Vec::new(),
-        // Nova chooses, if it has not yet.
-        _ if there.is_empty() => vec![json!({})],
-        _ => there
+        // Let Nova choose a network if the server has no interface yet.
+        _ if existing.is_empty() => vec![json!({})],
+        _ => existing
             .iter()
-            .filter(|interface| own.has(interface))
+            .filter(|interface| managed.contains(interface))
             .map(|interface| json!({ "port": interface["port_id"] }))
             .collect(),
     };
-    // A network has the template's interface before it takes somebody else's.
-    there.sort_by_key(|interface| !own.has(interface));
-    let (found, mut gone) = matched(&wanted, there);
-    gone.retain(|interface| own.has(interface));
+    // Match the template's own interfaces before interfaces that were attached outside Anneal.
+    existing.sort_by_key(|interface| !managed.contains(interface));
+    let (found, mut gone) = match_interfaces(&wanted, existing);
+    gone.retain(|interface| managed.contains(interface));
     refuse_reused_name(before, properties, &wanted, &gone)?;
-    detach(call, server, &gone, &own.marked).await?;
+    detach(call, server, &gone, &managed.implicit_ports).await?;
     let mut addresses = Vec::with_capacity(wanted.len());
     for (network, interface) in wanted.iter().zip(found) {
-        // One that is there may be from an earlier attempt that came no further.
-        let is_new = interface.as_ref().is_none_or(|found| !own.has(found));
+        // An existing interface may have been attached by an earlier attempt that was interrupted.
+        let is_new = interface
+            .as_ref()
+            .is_none_or(|found| !managed.contains(found));
         let interface = match interface {
             Some(interface) => interface,
             None => attach(call, server, network).await?,
         };
         if is_new && network["port"].is_null() {
-            complete(call, &interface, properties).await?;
+            configure_port(call, &interface, properties).await?;
         }
         addresses.push(interface["mac_addr"].clone());
     }
     Ok(addresses.into())
 }
 
-/// How long a detached interface may take to go before the attempt is given up.
-const DETACHED: Duration = Duration::from_secs(60);
-/// Between looks whether it is gone.
-const PAUSE: Duration = Duration::from_millis(300);
+/// How long to wait for Nova to detach an interface before the attempt fails.
+const DETACH_TIMEOUT: Duration = Duration::from_secs(60);
+/// Polling interval while waiting for a detach.
+const DETACH_POLL_INTERVAL: Duration = Duration::from_millis(300);
 
-/// Takes interfaces off, and deletes the ports that were made for them.
+/// Detaches the interfaces in `gone`, and deletes their ports if those are implicit ports.
 pub(super) async fn detach(
     call: &Call<'_>,
     server: &str,
     gone: &[Value],
-    made: &[Value],
+    implicit: &[Value],
 ) -> Result<(), Failure> {
     let ports = gone
         .iter()
@@ -216,25 +225,35 @@ pub(super) async fn detach(
     let ports: BTreeSet<&str> = ports.collect();
     for port in &ports {
         let path = format!("servers/{server}/os-interface/{port}");
-        let ask = Ask::delete(Service::Compute, path);
-        call.cloud.ask(call.ctx, ask).await?.found()?;
+        let request = ServiceRequest::delete(Service::Compute, path);
+        call.cloud
+            .execute(call.ctx, request)
+            .await?
+            .into_optional_body()?;
     }
-    let mut going = ports.clone();
+    let mut pending = ports.clone();
     let since = Instant::now();
-    while !going.is_empty() {
-        if since.elapsed() > DETACHED {
-            let message = "Nova has not detached an interface within a minute";
-            return Err(Failure::no_verdict(FailureClass::Transient, message));
+    while !pending.is_empty() {
+        if since.elapsed() > DETACH_TIMEOUT {
+            let message = "timed out after a minute waiting for Nova to detach an interface";
+            return Err(Failure::unknown_outcome(FailureClass::Transient, message));
         }
-        tokio::time::sleep(PAUSE).await;
-        let there = interfaces(call, server).await?;
-        going.retain(|port| there.iter().any(|interface| interface["port_id"] == *port));
+        tokio::time::sleep(DETACH_POLL_INTERVAL).await;
+        let existing = interfaces(call, server).await?;
+        pending.retain(|port| {
+            existing
+                .iter()
+                .any(|interface| interface["port_id"] == *port)
+        });
     }
-    for port in made {
+    for port in implicit {
         let port = id(port)?;
         if ports.contains(port) {
-            let ask = Ask::delete(Service::Network, PORTS.of(port));
-            call.cloud.ask(call.ctx, ask).await?.found()?;
+            let request = ServiceRequest::delete(Service::Network, PORTS.object_path(port));
+            call.cloud
+                .execute(call.ctx, request)
+                .await?
+                .into_optional_body()?;
         }
     }
     Ok(())
@@ -247,23 +266,23 @@ pub(super) async fn attach_all(
     properties: &Values,
 ) -> Result<(), Failure> {
     let mut body = Values::new();
-    put(call, properties, &mut body, None).await?;
+    add_networks(call, properties, &mut body, None).await?;
     let networks = body.get("networks").and_then(Value::as_array);
     for network in networks.map_or(&[][..], Vec::as_slice) {
         let interface = attach(call, server, network).await?;
         if network["port"].is_null() {
-            complete(call, &interface, properties).await?;
+            configure_port(call, &interface, properties).await?;
         }
     }
     Ok(())
 }
 
-/// Adds an interface.
+/// Attaches an interface to `server` and returns the attachment.
 async fn attach(call: &Call<'_>, server: &str, network: &Value) -> Result<Value, Failure> {
     let mut interface = json!({});
-    for (name, told) in [("port", "port_id"), ("uuid", "net_id")] {
-        if let called @ Value::String(_) = &network[name] {
-            interface[told] = called.clone();
+    for (name, field) in [("port", "port_id"), ("uuid", "net_id")] {
+        if let reference @ Value::String(_) = &network[name] {
+            interface[field] = reference.clone();
         }
     }
     if let address @ Value::String(_) = &network["fixed_ip"] {
@@ -271,36 +290,41 @@ async fn attach(call: &Call<'_>, server: &str, network: &Value) -> Result<Value,
     }
     let body = json!({ "interfaceAttachment": interface });
     let path = format!("servers/{server}/os-interface");
-    let ask = Ask::post(Service::Compute, path, &body);
-    Ok(call.done(ask).await?["interfaceAttachment"].take())
+    let request = ServiceRequest::post(Service::Compute, path, &body);
+    Ok(call.send(request).await?["interfaceAttachment"].take())
 }
 
-/// A port that Nova makes for a server that is there lacks what those of a new one have: the server's security groups. It gets the
-/// server's mark too, by which it is known if this attempt comes no further.
-async fn complete(call: &Call<'_>, interface: &Value, properties: &Values) -> Result<(), Failure> {
-    let mut port = json!({ "description": mark::text(call.ctx) });
+/// Applies the server's security groups to a port that Nova created for a running server, which
+/// Nova does only at boot. Also tags the port, so that a retry recognizes it.
+async fn configure_port(
+    call: &Call<'_>,
+    interface: &Value,
+    properties: &Values,
+) -> Result<(), Failure> {
+    let mut port = json!({ "description": tag::format_tag(call.ctx) });
     let groups = properties.get("security_groups");
     if let Some(groups) = groups.filter(|groups| **groups != json!([]))
-        && has_groups(call, &interface["net_id"]).await?
+        && has_port_security(call, &interface["net_id"]).await?
     {
-        port["security_groups"] = ids(call, Named::SecurityGroup, groups).await?;
+        port["security_groups"] = resolve_ids(call, Named::SecurityGroup, groups).await?;
     }
-    let path = PORTS.of(interface["port_id"].as_str().unwrap_or_default());
+    let path = PORTS.object_path(interface["port_id"].as_str().unwrap_or_default());
     let body = json!({ "port": port });
-    let ask = Ask::put(Service::Network, path, &body);
-    call.done(ask).await.map(drop)
+    let request = ServiceRequest::put(Service::Network, path, &body);
+    call.send(request).await.map(drop)
 }
 
-/// Whether ports on a network have security groups: one may be without.
-async fn has_groups(call: &Call<'_>, network: &Value) -> Result<bool, Failure> {
+/// Returns whether the network has port security enabled, which security groups require.
+async fn has_port_security(call: &Call<'_>, network: &Value) -> Result<bool, Failure> {
     let network = network.as_str().unwrap_or_default();
-    let network = call.cloud.recall(&NETWORKS, network).await?;
+    let network = call.cloud.read_cached(&NETWORKS, network).await?;
     Ok(network.is_none_or(|network| network["port_security_enabled"] != false))
 }
 
-/// What is kept of a server's interfaces: of a new one all are declared.
-pub(super) fn kept(server: &Value, before: Option<&Kept>) -> Value {
-    let known = before.map(|kept| &kept.own["interfaces"]);
+/// Returns the MAC addresses of the declared interfaces, for persisting. All interfaces of a new
+/// server count as declared.
+pub(super) fn declared_macs(server: &Value, before: Option<&ObjectRecord>) -> Value {
+    let known = before.map(|record| &record.own["interfaces"]);
     if let Some(known @ Value::Array(_)) = server.get(DECLARED).or(known) {
         return known.clone();
     }
@@ -311,35 +335,35 @@ pub(super) fn kept(server: &Value, before: Option<&Kept>) -> Value {
     own.into_iter().collect()
 }
 
-/// Gives the floating IPs that stand within networks to their ports, and takes back those that stood there before. Whether there
-/// were any.
-pub(super) async fn join_addresses(
+/// Associates the floating IPs in `networks` with their ports, and disassociates floating IPs that
+/// are no longer declared. Returns whether any floating IP is or was declared.
+pub(super) async fn sync_floating_ips(
     call: &Call<'_>,
     server: &Value,
     properties: &Values,
-    before: Option<&Kept>,
+    before: Option<&ObjectRecord>,
 ) -> Result<bool, Failure> {
     let declared_now = floating_ips(properties);
-    let before = before.and_then(|kept| kept.own["floating_ips"].as_array());
-    let given_up: Vec<&str> = before
+    let before = before.and_then(|record| record.own["floating_ips"].as_array());
+    let removed: Vec<&str> = before
         .into_iter()
         .flatten()
         .filter_map(Value::as_str)
         .filter(|address| !declared_now.iter().any(|now| now == address))
         .collect();
-    if declared_now.is_empty() && given_up.is_empty() {
+    if declared_now.is_empty() && removed.is_empty() {
         return Ok(false);
     }
-    let there = interfaces(call, id(server)?).await?;
-    for address in given_up {
-        take_back(call, address, &there).await?;
+    let existing = interfaces(call, id(server)?).await?;
+    for address in removed {
+        disassociate(call, address, &existing).await?;
     }
     let mut body = Values::new();
-    put(call, properties, &mut body, None).await?;
-    let Some(Value::Array(told)) = body.remove("networks") else {
+    add_networks(call, properties, &mut body, None).await?;
+    let Some(Value::Array(networks)) = body.remove("networks") else {
         return Ok(true);
     };
-    let (found, _) = matched(&told, there);
+    let (found, _) = match_interfaces(&networks, existing);
     for (interface, declared) in found.into_iter().zip(declared(properties)) {
         let (Some(address), Some(interface)) = (
             declared.get("floating_ip").and_then(Value::as_str),
@@ -347,43 +371,43 @@ pub(super) async fn join_addresses(
         ) else {
             continue;
         };
-        join(call, address, &interface["port_id"]).await?;
+        associate(call, address, &interface["port_id"]).await?;
     }
     Ok(true)
 }
 
-async fn join(call: &Call<'_>, address: &str, port: &Value) -> Result<(), Failure> {
+async fn associate(call: &Call<'_>, address: &str, port: &Value) -> Result<(), Failure> {
     let body = json!({ "floatingip": { "port_id": port } });
-    let ask = Ask::put(Service::Network, ADDRESSES.of(address), &body);
-    call.done(ask).await.map(drop)
+    let request = ServiceRequest::put(Service::Network, FLOATING_IPS.object_path(address), &body);
+    call.send(request).await.map(drop)
 }
 
 /// Associates a floating IP with `port`, unless the address is gone or leads to a device.
-pub(super) async fn join_if_unused(
+pub(super) async fn associate_if_unused(
     call: &Call<'_>,
     address: &str,
     port: &Value,
 ) -> Result<(), Failure> {
-    let Some(found) = call.cloud.look(&ADDRESSES, address).await? else {
+    let Some(found) = call.cloud.read(&FLOATING_IPS, address).await? else {
         return Ok(());
     };
     if let Some(holder) = found["port_id"].as_str()
-        && let Some(holder) = call.cloud.look(&PORTS, holder).await?
+        && let Some(holder) = call.cloud.read(&PORTS, holder).await?
         && holder["device_id"] != ""
     {
         return Ok(());
     }
-    join(call, address, port).await
+    associate(call, address, port).await
 }
 
-/// Takes a floating IP from the server, unless it is gone or somebody has given it to another one since.
-async fn take_back(call: &Call<'_>, address: &str, interfaces: &[Value]) -> Result<(), Failure> {
-    let Some(found) = call.cloud.look(&ADDRESSES, address).await? else {
+/// Disassociates a floating IP from the server, unless the floating IP was deleted or reassigned.
+async fn disassociate(call: &Call<'_>, address: &str, interfaces: &[Value]) -> Result<(), Failure> {
+    let Some(found) = call.cloud.read(&FLOATING_IPS, address).await? else {
         return Ok(());
     };
     let is_here = |interface: &Value| interface["port_id"] == found["port_id"];
     if interfaces.iter().any(is_here) {
-        join(call, address, &Value::Null).await?;
+        associate(call, address, &Value::Null).await?;
     }
     Ok(())
 }
@@ -404,8 +428,8 @@ mod tests {
     }
 
     #[test]
-    fn each_interface_is_taken_once() {
-        let there = vec![
+    fn each_interface_matches_at_most_one_entry() {
+        let existing = vec![
             interface("p1", "n"),
             interface("p2", "n"),
             interface("p3", "m"),
@@ -415,16 +439,16 @@ mod tests {
             json!({ "port": "p3" }),
             json!({ "uuid": "m" }),
         ];
-        let (found, left) = matched(&networks, there);
+        let (found, left) = match_interfaces(&networks, existing);
         assert_eq!(ports(&found), ["p1", "p3", ""]);
         assert_eq!(left.len(), 1);
     }
 
     #[test]
-    fn a_port_is_not_taken_by_another_entry_for_its_network() {
-        let there = vec![interface("p1", "n"), interface("p2", "n")];
+    fn explicit_port_is_matched_before_network_entry() {
+        let existing = vec![interface("p1", "n"), interface("p2", "n")];
         let networks = [json!({ "uuid": "n" }), json!({ "port": "p1" })];
-        let (found, left) = matched(&networks, there);
+        let (found, left) = match_interfaces(&networks, existing);
         assert_eq!(ports(&found), ["p2", "p1"]);
         assert!(left.is_empty());
     }

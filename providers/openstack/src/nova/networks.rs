@@ -1,7 +1,9 @@
-//! A server's networks, in all forms that Heat takes, and the ports that are made for them.
+//! Converts a server's `networks` property, in every form that Heat accepts, and creates implicit
+//! ports.
 //!
-//! A port that Nova makes goes with its server. One that has a subnet or properties of its own is made here, carries the server's mark,
-//! and is deleted once the server is gone.
+//! Ports that Nova creates are deleted with their server. For an entry with `subnet` or
+//! `port_extra_properties`, the provider creates an *implicit port* instead, tags it with the
+//! server's ownership tag, and deletes it after the server.
 
 use anneal_provider::{Diagnostic, Failure, PropertyPath, Values, physical_name};
 use serde_json::{Value, json};
@@ -9,63 +11,63 @@ use sha2::{Digest, Sha256};
 
 use super::SERVERS;
 use crate::cloud::Service;
-use crate::cloud::exchange::{Ask, in_query};
+use crate::cloud::exchange::{ServiceRequest, url_encode};
 use crate::cloud::find::Named;
 use crate::cloud::listing::Collection;
 use crate::neutron::port_body;
 use crate::object::Call;
-use crate::object::mark;
-use crate::object::mark::Mark;
-use crate::object::row::{id, ids};
+use crate::object::descriptor::{id, resolve_ids};
+use crate::object::tag;
+use crate::object::tag::TagLocation;
 
 pub(super) const NETWORKS: Collection = Collection::network("networks", "network", "networks");
 pub(super) const PORTS: Collection = Collection::network("ports", "port", "ports");
 pub(super) const SUBNETS: Collection = Collection::network("subnets", "subnet", "subnets");
 
-/// Since this version networks have to be told, if only by the word `auto`.
-const TOLD: &str = "2.37";
-/// Interfaces have tags in this version, as they did in a few earlier ones.
-const TAGGED: &str = "2.42";
+/// First Nova microversion in which `networks` is required and accepts `auto` or `none`.
+const NETWORKS_REQUIRED_VERSION: &str = "2.37";
+/// Nova microversion that reintroduced interface tags.
+const INTERFACE_TAG_VERSION: &str = "2.42";
 
-/// What was put into a server's body.
+/// The outcome of adding networks to a server's create request.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Put {
+pub(super) struct NetworkSetup {
     pub(super) version: Option<&'static str>,
-    /// Ports were made for it.
-    pub(super) ports: bool,
+    /// Whether the request uses implicit ports.
+    pub(super) has_implicit_ports: bool,
 }
 
-/// The networks as they are declared, without what is empty.
+/// Returns the entries of `networks`, without keys whose value is an empty string.
 pub(super) fn declared(properties: &Values) -> Vec<Values> {
     let networks = properties.get("networks").and_then(Value::as_array);
     let networks = networks.into_iter().flatten();
     let given = |network: &Value| {
         let mut network = network.as_object()?.clone();
-        // An empty text is how a parameter says that nothing is meant.
+        // Templates use an empty string for an unset parameter.
         network.retain(|_, value| *value != "");
         Some(network)
     };
     networks.filter_map(given).collect()
 }
 
-/// Whether a network's port is to be made here.
-pub(super) fn has_own_port(network: &Values) -> bool {
+/// Returns whether a network entry needs an implicit port.
+pub(super) fn needs_implicit_port(network: &Values) -> bool {
     !network.contains_key("port")
         && (network.contains_key("subnet") || network.contains_key("port_extra_properties"))
 }
 
-/// Whether ports are made for a server with these properties.
-pub(super) fn makes_ports(properties: &Values) -> bool {
-    declared(properties).iter().any(has_own_port)
+/// Returns whether a server with these properties needs any implicit port.
+pub(super) fn has_implicit_ports(properties: &Values) -> bool {
+    declared(properties).iter().any(needs_implicit_port)
 }
 
-/// The floating IPs that are declared within its networks.
+/// Returns the floating IPs that the entries of `networks` specify.
 pub(super) fn floating_ips(properties: &Values) -> Vec<String> {
     let address = |network: &Values| Some(network.get("floating_ip")?.as_str()?.to_owned());
     declared(properties).iter().filter_map(address).collect()
 }
 
-/// What is wrong with the networks.
+/// Validates the entries of `networks`.
 pub(super) fn check(properties: &Values, unknown: &[PropertyPath]) -> Vec<Diagnostic> {
     let networks = properties.get("networks").and_then(Value::as_array);
     let networks: Vec<&Value> = networks.into_iter().flatten().collect();
@@ -80,12 +82,12 @@ pub(super) fn check(properties: &Values, unknown: &[PropertyPath]) -> Vec<Diagno
                     .any(|unknown| unknown.covers(&within) || within.covers(unknown))
         };
         let message = if is_given("allocate_network") && networks.len() > 1 {
-            "`allocate_network` is about all networks of a server, and stands alone"
+            "`allocate_network` cannot be combined with other entries in `networks`"
         } else if !["allocate_network", "network", "port", "subnet", "uuid"]
             .iter()
             .any(|name| is_given(name))
         {
-            "it needs one of `network`, `port`, `subnet`, `allocate_network`"
+            "one of `network`, `port`, `subnet` or `allocate_network` is required"
         } else {
             continue;
         };
@@ -97,17 +99,18 @@ pub(super) fn check(properties: &Values, unknown: &[PropertyPath]) -> Vec<Diagno
     found
 }
 
-/// Puts networks and security groups into a server's body; the disks ask for `version` at least.
-pub(super) async fn put(
+/// Adds networks and security groups to a server's create request, creating implicit ports as
+/// needed. `version` is the minimum microversion that the block device mappings require.
+pub(super) async fn add_networks(
     call: &Call<'_>,
     properties: &Values,
     body: &mut Values,
     version: Option<&'static str>,
-) -> Result<Put, Failure> {
+) -> Result<NetworkSetup, Failure> {
     let networks = declared(properties);
-    let mut put = Put {
+    let mut put = NetworkSetup {
         version,
-        ports: false,
+        has_implicit_ports: false,
     };
     let groups = properties.get("security_groups").and_then(Value::as_array);
     let groups: Vec<Value> = groups
@@ -118,37 +121,38 @@ pub(super) async fn put(
     if !groups.is_empty() {
         body.insert("security_groups".to_owned(), groups.into());
     }
-    if let Some(word) = networks
+    if let Some(allocation) = networks
         .first()
         .and_then(|network| network.get("allocate_network"))
     {
-        body.insert("networks".to_owned(), word.clone());
-        put.version = put.version.max(Some(TOLD));
+        body.insert("networks".to_owned(), allocation.clone());
+        put.version = put.version.max(Some(NETWORKS_REQUIRED_VERSION));
         return Ok(put);
     }
     if networks.is_empty() {
-        if put.version >= Some(TOLD) {
+        if put.version >= Some(NETWORKS_REQUIRED_VERSION) {
             body.insert("networks".to_owned(), "auto".into());
         }
         return Ok(put);
     }
-    let ports = if networks.iter().any(has_own_port) {
-        own_ports(call).await?
+    let ports = if networks.iter().any(needs_implicit_port) {
+        tagged_ports(call).await?
     } else {
         Vec::new()
     };
-    let mut told = Vec::with_capacity(networks.len());
+    let mut interfaces = Vec::with_capacity(networks.len());
     for (index, network) in networks.iter().enumerate() {
         let alike = networks[..index].iter().filter(|other| *other == network);
         let index = alike.count();
-        let mut interface = if has_own_port(network) {
-            put.ports = true;
-            json!({ "port": own_port(call, properties, network, index, &ports).await? })
+        let mut interface = if needs_implicit_port(network) {
+            put.has_implicit_ports = true;
+            json!({ "port": ensure_implicit_port(call, properties, network, index, &ports).await? })
         } else if let Some(port) = network.get("port") {
-            json!({ "port": ids(call, Named::Port, port).await? })
+            json!({ "port": resolve_ids(call, Named::Port, port).await? })
         } else {
-            let called = network.get("network").cloned().unwrap_or_default();
-            let mut interface = json!({ "uuid": ids(call, Named::Network, &called).await? });
+            let reference = network.get("network").cloned().unwrap_or_default();
+            let mut interface =
+                json!({ "uuid": resolve_ids(call, Named::Network, &reference).await? });
             if let Some(address) = network.get("fixed_ip") {
                 interface["fixed_ip"] = address.clone();
             }
@@ -156,26 +160,27 @@ pub(super) async fn put(
         };
         if let Some(tag) = network.get("tag") {
             interface["tag"] = tag.clone();
-            put.version = put.version.max(Some(TAGGED));
+            put.version = put.version.max(Some(INTERFACE_TAG_VERSION));
         }
-        told.push(interface);
+        interfaces.push(interface);
     }
-    body.insert("networks".to_owned(), told.into());
+    body.insert("networks".to_owned(), interfaces.into());
     Ok(put)
 }
 
-/// Ports that were made for this server.
-pub(super) async fn own_ports(call: &Call<'_>) -> Result<Vec<Value>, Failure> {
-    let description = in_query(&mark::text(call.ctx));
+/// Lists the ports that carry this server's ownership tag.
+pub(super) async fn tagged_ports(call: &Call<'_>) -> Result<Vec<Value>, Failure> {
+    let description = url_encode(&tag::format_tag(call.ctx));
     call.cloud
-        .page(&PORTS, &format!("description={description}"))
+        .list(&PORTS, &format!("description={description}"))
         .await
 }
 
-/// How many letters of a digest tell one network entry from another.
-const DIGEST_LETTERS: usize = 12;
+/// Number of hex digits of the entry's digest in an implicit port's name.
+const DIGEST_HEX_DIGITS: usize = 12;
 
-/// The name of the port for the nth entry of a kind: the same as long as that entry says the same, wherever it stands.
+/// Returns the name of the implicit port for the `nth` of several identical entries. The name
+/// depends on the entry's content, so reordering `networks` does not change it.
 pub(super) fn port_name(call: &Call<'_>, network: &Values, nth: usize) -> String {
     let mut entry: Vec<String> = network
         .iter()
@@ -188,20 +193,21 @@ pub(super) fn port_name(call: &Call<'_>, network: &Values, nth: usize) -> String
     format!(
         "{}-port-{}-{nth}",
         physical_name(call.ctx),
-        &digest[..DIGEST_LETTERS]
+        &digest[..DIGEST_HEX_DIGITS]
     )
 }
 
-/// The id of the port for a network; one that an earlier attempt has made is used again.
-async fn own_port(
+/// Returns the ID of the implicit port for a network entry. Creates the port unless an earlier
+/// attempt already did.
+async fn ensure_implicit_port(
     call: &Call<'_>,
     properties: &Values,
     network: &Values,
     index: usize,
-    there: &[Value],
+    existing: &[Value],
 ) -> Result<String, Failure> {
     let name = port_name(call, network, index);
-    if let Some(port) = there.iter().find(|port| port["name"] == name) {
+    if let Some(port) = existing.iter().find(|port| port["name"] == name) {
         return id(port).map(str::to_owned);
     }
     let extra = network
@@ -212,7 +218,7 @@ async fn own_port(
     if let Some(subnet) = network.get("subnet") {
         address.insert(
             "subnet_id".to_owned(),
-            ids(call, Named::Subnet, subnet).await?,
+            resolve_ids(call, Named::Subnet, subnet).await?,
         );
     }
     if let Some(fixed) = network.get("fixed_ip") {
@@ -223,9 +229,9 @@ async fn own_port(
         .and_then(Value::as_str)
         .map(str::to_owned);
     let network_id = match (network.get("network"), of_subnet) {
-        (Some(called), _) => ids(call, Named::Network, called).await?,
+        (Some(reference), _) => resolve_ids(call, Named::Network, reference).await?,
         (None, Some(subnet)) => {
-            let subnet = call.cloud.recall(&SUBNETS, &subnet).await?;
+            let subnet = call.cloud.read_cached(&SUBNETS, &subnet).await?;
             subnet
                 .map(|subnet| subnet["network_id"].clone())
                 .unwrap_or_default()
@@ -241,26 +247,26 @@ async fn own_port(
     {
         body.insert(
             "security_groups".to_owned(),
-            ids(call, Named::SecurityGroup, groups).await?,
+            resolve_ids(call, Named::SecurityGroup, groups).await?,
         );
     }
     body.insert("network_id".to_owned(), network_id);
     body.insert("name".to_owned(), name.into());
-    Mark::Description.put(call.ctx, &mut body);
+    TagLocation::Description.add_to(call.ctx, &mut body);
     let body = json!({ "port": body });
     let port = call
-        .done(Ask::post(Service::Network, "ports", &body))
+        .send(ServiceRequest::post(Service::Network, "ports", &body))
         .await?;
     id(&port["port"]).map(str::to_owned)
 }
 
-/// The server was not made: neither are its ports.
-pub(super) async fn abandon(call: &Call<'_>, put: Put) {
-    if put.ports
+/// Deletes the implicit ports after Nova rejected the server.
+pub(super) async fn abandon(call: &Call<'_>, setup: NetworkSetup) {
+    if setup.has_implicit_ports
         && let Err(failure) = delete_ports(call).await
     {
-        // They are found again by the next attempt, or by the look that ends this one.
-        tracing::warn!(%failure, "ports of a server that was not made are left for now");
+        // The next attempt or probe finds the ports again by their tag.
+        tracing::warn!(%failure, "failed to delete the implicit ports of a server that was not created");
     }
 }
 
@@ -274,18 +280,21 @@ async fn is_reused(call: &Call<'_>, port: &Value) -> Result<bool, Failure> {
     if !owner.is_empty() && !owner.starts_with("compute:") {
         return Ok(true);
     }
-    let server = call.cloud.look(&SERVERS, device).await?;
-    Ok(server.is_some_and(|server| !Mark::Metadata.is_on(call.ctx, &server)))
+    let server = call.cloud.read(&SERVERS, device).await?;
+    Ok(server.is_some_and(|server| !TagLocation::Metadata.is_on(call.ctx, &server)))
 }
 
 /// Deletes the ports that were created for this server, except those that another device uses.
 pub(super) async fn delete_ports(call: &Call<'_>) -> Result<(), Failure> {
-    for port in own_ports(call).await? {
+    for port in tagged_ports(call).await? {
         if is_reused(call, &port).await? {
             continue;
         }
-        let ask = Ask::delete(Service::Network, PORTS.of(id(&port)?));
-        call.cloud.ask(call.ctx, ask).await?.found()?;
+        let request = ServiceRequest::delete(Service::Network, PORTS.object_path(id(&port)?));
+        call.cloud
+            .execute(call.ctx, request)
+            .await?
+            .into_optional_body()?;
     }
     Ok(())
 }
@@ -295,11 +304,13 @@ mod tests {
     use super::*;
 
     fn values(json: Value) -> Values {
-        json.as_object().cloned().expect("a map")
+        json.as_object()
+            .cloned()
+            .expect("the literal is a JSON object")
     }
 
     #[test]
-    fn a_network_is_told_in_one_way_and_all_of_them_in_one_word() {
+    fn entries_need_a_network_and_allocate_network_is_exclusive() {
         let of = |networks: Value| check(&values(json!({ "networks": networks })), &[]).len();
         assert_eq!(
             of(json!([{"network": "a"}, {"port": "p"}, {"subnet": "s"}])),

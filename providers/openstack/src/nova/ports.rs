@@ -9,23 +9,27 @@ use serde_json::{Value, json};
 
 use super::import::imported_ports;
 use super::interfaces::{detach, interfaces};
-use super::networks::{NETWORKS, PORTS, declared, has_own_port, own_ports, port_name};
+use super::networks::{NETWORKS, PORTS, declared, needs_implicit_port, port_name, tagged_ports};
 use super::selector::{Matching, Selector, selectors};
 use crate::cloud::Service;
-use crate::cloud::exchange::Ask;
+use crate::cloud::exchange::ServiceRequest;
 use crate::cloud::find::Named;
 use crate::neutron::port_body;
 use crate::object::compare::satisfies;
-use crate::object::mark;
-use crate::object::row::{id, ids};
-use crate::object::{Call, Kept};
+use crate::object::descriptor::{id, resolve_ids};
+use crate::object::tag;
+use crate::object::{Call, ObjectRecord};
 
 const EXTRA: &str = "port_extra_properties";
 
-/// The ports that are deleted together with their interfaces: tagged ones, and imported ones.
-pub(super) async fn implicit_ports(call: &Call<'_>, kept: &Kept) -> Result<Vec<Value>, Failure> {
-    let mut ports = own_ports(call).await?;
-    for port in imported_ports(call, kept).await? {
+/// Returns the tagged and imported implicit ports, which are deleted together with their
+/// interfaces.
+pub(super) async fn implicit_ports(
+    call: &Call<'_>,
+    record: &ObjectRecord,
+) -> Result<Vec<Value>, Failure> {
+    let mut ports = tagged_ports(call).await?;
+    for port in imported_ports(call, record).await? {
         if !ports.iter().any(|known| known["id"] == port["id"]) {
             ports.push(port);
         }
@@ -37,14 +41,14 @@ pub(super) async fn implicit_ports(call: &Call<'_>, kept: &Kept) -> Result<Vec<V
 fn port_names(call: &Call<'_>, entries: &[Values]) -> Vec<Option<String>> {
     let name = |(index, entry): (usize, &Values)| {
         let equal = entries[..index].iter().filter(|other| *other == entry);
-        has_own_port(entry).then(|| port_name(call, entry, equal.count()))
+        needs_implicit_port(entry).then(|| port_name(call, entry, equal.count()))
     };
     entries.iter().enumerate().map(name).collect()
 }
 
 /// The server's ports and entries before the change.
 struct Previous<'a> {
-    kept: &'a Kept,
+    kept: &'a ObjectRecord,
     implicit: Vec<Value>,
     entries: Vec<Values>,
     names: Vec<Option<String>>,
@@ -77,11 +81,11 @@ impl Previous<'_> {
 
     /// The `port_extra_properties` that were applied to an implicit port.
     fn extra(&self, port: &Value) -> Value {
-        let is_its = |name: &Option<String>| name.as_deref() == port["name"].as_str();
-        match (self.names.iter().position(is_its), self.imported(port)) {
+        let is_match = |name: &Option<String>| name.as_deref() == port["name"].as_str();
+        match (self.names.iter().position(is_match), self.imported(port)) {
             (Some(index), _) => self.entries[index].get(EXTRA).cloned().unwrap_or_default(),
             (None, Some(extra)) => extra.clone(),
-            // Unknown: assume the properties whose removal matters most.
+            // The previous properties are unknown, so assume those whose removal matters most.
             (None, None) => json!({ "allowed_address_pairs": [], "qos_policy": "" }),
         }
     }
@@ -93,15 +97,15 @@ pub(super) async fn update(
     call: &Call<'_>,
     server: &str,
     properties: &Values,
-    kept: &Kept,
+    record: &ObjectRecord,
 ) -> Result<(), Failure> {
     let selectors = selectors(call, properties).await?;
     let entries: Vec<Values> = selectors.iter().map(|it| it.entry.clone()).collect();
     let names = port_names(call, &entries);
-    let old_entries = kept.previous.as_ref().map(declared).unwrap_or_default();
+    let old_entries = record.previous.as_ref().map(declared).unwrap_or_default();
     let previous = Previous {
-        kept,
-        implicit: implicit_ports(call, kept).await?,
+        kept: record,
+        implicit: implicit_ports(call, record).await?,
         names: port_names(call, &old_entries),
         entries: old_entries,
     };
@@ -134,21 +138,22 @@ pub(super) async fn update(
         }
         let old_extra = port.map(|port| previous.extra(port)).unwrap_or_default();
         let port_id = interface["port_id"].as_str().unwrap_or_default();
-        if let Some(port) = call.cloud.look(&PORTS, port_id).await? {
+        if let Some(port) = call.cloud.read(&PORTS, port_id).await? {
             let mut body = changed_fields(call, &port, selector, &old_extra, properties).await?;
             body.insert("name".to_owned(), name.cloned().unwrap_or_default().into());
-            body.insert("description".to_owned(), mark::text(call.ctx).into());
+            body.insert("description".to_owned(), tag::format_tag(call.ctx).into());
             let body = json!({ "port": body });
-            let request = Ask::put(Service::Network, PORTS.of(id(&port)?), &body);
-            call.done(request).await?;
+            let request =
+                ServiceRequest::put(Service::Network, PORTS.object_path(id(&port)?), &body);
+            call.send(request).await?;
         }
     }
-    let is_in_the_way =
+    let is_blocking =
         |it: &&Value| is_implicit(it) && matching.open().any(|open| open.is_blocked_by(it));
     let blocking: Vec<Value> = matching
         .unassigned
         .iter()
-        .filter(is_in_the_way)
+        .filter(is_blocking)
         .cloned()
         .collect();
     detach(call, server, &blocking, &previous.implicit).await
@@ -163,7 +168,7 @@ async fn explicit_ports(
 ) -> Result<Vec<Value>, Failure> {
     let mut explicit = Vec::new();
     for port in entries.iter().filter_map(|entry| entry.get("port")) {
-        match crate::object::compare::if_resolved(ids(call, Named::Port, port).await)? {
+        match crate::object::compare::if_resolved(resolve_ids(call, Named::Port, port).await)? {
             Some(id) => explicit.push(id),
             None => explicit.extend(attached.iter().map(|it| it["port_id"].clone())),
         }
@@ -187,7 +192,7 @@ async fn changed_fields(
         body.remove("fixed_ips");
     }
     let network = port["network_id"].as_str().unwrap_or_default();
-    let network = call.cloud.recall(&NETWORKS, network).await?;
+    let network = call.cloud.read_cached(&NETWORKS, network).await?;
     let is_secured = network.is_none_or(|network| network[SECURITY] != false);
     for (property, field, default) in [
         ("admin_state_up", "admin_state_up", json!(true)),
@@ -213,7 +218,7 @@ async fn changed_fields(
             Some(groups) => groups.clone(),
             None => json!(["default"]),
         };
-        let groups = ids(call, Named::SecurityGroup, &groups).await?;
+        let groups = resolve_ids(call, Named::SecurityGroup, &groups).await?;
         body.insert("security_groups".to_owned(), groups);
     }
     Ok(body)

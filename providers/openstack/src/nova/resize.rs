@@ -1,22 +1,22 @@
-//! Changes of a server that take a while: another flavor, another image.
+//! Long-running server updates: resize and rebuild.
 
 use std::collections::BTreeSet;
 
 use anneal_provider::{Failure, FailureClass, Values};
 use serde_json::{Value, json};
 
-use super::agent::Agent;
+use super::agent::AgentConfig;
 use super::server::metadata;
 use super::user_data;
 use crate::cloud::Service;
-use crate::cloud::exchange::Ask;
+use crate::cloud::exchange::ServiceRequest;
 use crate::cloud::find::Named;
-use crate::object::row::{id, ids};
-use crate::object::status::until;
+use crate::object::descriptor::{id, resolve_ids};
+use crate::object::status::poll_until;
 use crate::object::{Call, ResourceType};
 
-/// A rebuild takes new user data since this version.
-const NEW_USER_DATA: &str = "2.57";
+/// First Nova microversion in which a rebuild accepts new user data.
+const REBUILD_USER_DATA_VERSION: &str = "2.57";
 
 fn policy<'a>(properties: &'a Values, name: &str) -> &'a str {
     properties
@@ -25,8 +25,8 @@ fn policy<'a>(properties: &'a Values, name: &str) -> &'a str {
         .unwrap_or_default()
 }
 
-/// What is to be changed, without a flavor or an image that the server has already.
-pub(super) async fn differing(
+/// Returns `changed` without `flavor` and `image` if the server already has the declared values.
+pub(super) async fn effective_changes(
     call: &Call<'_>,
     server: &Value,
     properties: &Values,
@@ -35,8 +35,8 @@ pub(super) async fn differing(
     let mut changed = changed.clone();
     for (name, named) in [("flavor", Named::Flavor), ("image", Named::Image)] {
         if changed.contains(name)
-            && let Some(called) = properties.get(name)
-            && ids(call, named, called).await? == server[name]["id"]
+            && let Some(reference) = properties.get(name)
+            && resolve_ids(call, named, reference).await? == server[name]["id"]
         {
             changed.remove(name);
         }
@@ -44,8 +44,8 @@ pub(super) async fn differing(
     Ok(changed)
 }
 
-/// Which of the changed properties can only be had by a new server, by the template's own policies.
-pub(super) fn replaces(properties: &Values, changed: &BTreeSet<String>) -> Vec<String> {
+/// Returns the changed properties whose update policy is `REPLACE`.
+pub(super) fn replaced_by_policy(properties: &Values, changed: &BTreeSet<String>) -> Vec<String> {
     let by = |name: &str, policy_name: &str| {
         (changed.contains(name) && policy(properties, policy_name) == "REPLACE")
             .then(|| name.to_owned())
@@ -58,46 +58,48 @@ pub(super) fn replaces(properties: &Values, changed: &BTreeSet<String>) -> Vec<S
     because.into_iter().flatten().collect()
 }
 
-/// Whether the server is built anew, keeping its id and addresses.
-pub(super) fn rebuilds(properties: &Values, changed: &BTreeSet<String>) -> bool {
+/// Returns whether the change requires a rebuild, which keeps the server's ID and addresses.
+pub(super) fn needs_rebuild(properties: &Values, changed: &BTreeSet<String>) -> bool {
     changed.contains("image")
         || (changed.contains("user_data")
             && policy(properties, "user_data_update_policy") == "REBUILD")
 }
 
-/// Carries out one of Nova's actions.
-pub(super) async fn act(
+/// Sends a server action request to Nova.
+pub(super) async fn send_action(
     call: &Call<'_>,
     server: &str,
     body: &Value,
     version: Option<&'static str>,
 ) -> Result<(), Failure> {
-    let ask = Ask::post(Service::Compute, format!("servers/{server}/action"), body);
-    call.done(Ask { version, ..ask }).await.map(drop)
+    let request = ServiceRequest::post(Service::Compute, format!("servers/{server}/action"), body);
+    call.send(ServiceRequest { version, ..request })
+        .await
+        .map(drop)
 }
 
-/// Whether it has the flavor that is declared.
+/// Returns whether the server has the declared flavor.
 pub(super) async fn has_flavor(
     call: &Call<'_>,
     server: &Value,
     properties: &Values,
 ) -> Result<bool, Failure> {
     let declared = properties.get("flavor").cloned().unwrap_or_default();
-    Ok(ids(call, Named::Flavor, &declared).await? == server["flavor"]["id"])
+    Ok(resolve_ids(call, Named::Flavor, &declared).await? == server["flavor"]["id"])
 }
 
-/// Keeps the flavor that a server has got.
+/// Confirms a resize and waits until the server leaves `VERIFY_RESIZE`.
 pub(super) async fn confirm(
     call: &Call<'_>,
     kind: &dyn ResourceType,
     server: &str,
 ) -> Result<(), Failure> {
-    act(call, server, &json!({ "confirmResize": null }), None).await?;
+    send_action(call, server, &json!({ "confirmResize": null }), None).await?;
     let confirmed = |server: &Value| server["status"] != "VERIFY_RESIZE";
-    until(call, kind, server, confirmed).await.map(drop)
+    poll_until(call, kind, server, confirmed).await.map(drop)
 }
 
-/// Gives it another flavor, and confirms that once it runs.
+/// Resizes the server to `flavor`, and confirms the resize once it has finished.
 pub(super) async fn resize(
     call: &Call<'_>,
     kind: &dyn ResourceType,
@@ -107,7 +109,7 @@ pub(super) async fn resize(
     let server_id = id(server)?;
     let is_new = |server: &Value| server["flavor"]["id"] == *flavor;
     if server["status"] != "VERIFY_RESIZE" && !is_new(server) {
-        act(
+        send_action(
             call,
             server_id,
             &json!({ "resize": { "flavorRef": flavor } }),
@@ -115,7 +117,7 @@ pub(super) async fn resize(
         )
         .await?;
     }
-    let resized = until(call, kind, server_id, |server| {
+    let resized = poll_until(call, kind, server_id, |server| {
         let is_over = matches!(
             server["status"].as_str(),
             Some("VERIFY_RESIZE" | "ACTIVE" | "SHUTOFF" | "ERROR")
@@ -125,8 +127,8 @@ pub(super) async fn resize(
     .await?;
     if !is_new(&resized) {
         let message = format!(
-            "it has not got the flavor {flavor}: {}",
-            kind.fault(&resized)
+            "the server was not resized to flavor {flavor}: {}",
+            kind.fault_message(&resized)
         );
         return Err(Failure::nothing_done(FailureClass::Transient, message));
     }
@@ -136,7 +138,7 @@ pub(super) async fn resize(
     Ok(())
 }
 
-/// Builds it anew from its image.
+/// Rebuilds the server from its image and waits until the rebuild finishes.
 pub(super) async fn rebuild(
     call: &Call<'_>,
     kind: &dyn ResourceType,
@@ -145,7 +147,7 @@ pub(super) async fn rebuild(
 ) -> Result<(), Failure> {
     let server_id = id(server)?;
     let image = match properties.get("image") {
-        Some(image) => ids(call, Named::Image, image).await?,
+        Some(image) => resolve_ids(call, Named::Image, image).await?,
         None => server["image"]["id"].clone(),
     };
     let mut rebuild = json!({ "imageRef": image });
@@ -157,15 +159,15 @@ pub(super) async fn rebuild(
     }
     let mut version = None;
     if policy(properties, "user_data_update_policy") == "REBUILD" {
-        let agent = Agent::of(call.ctx, properties);
+        let agent = AgentConfig::for_server(call.ctx, properties);
         if let Some(agent) = &agent {
             rebuild["metadata"] = metadata(call, properties, Some(&agent.digest));
         }
         rebuild["user_data"] = user_data::encoded(properties, agent.map(|it| it.part))?.into();
-        version = Some(NEW_USER_DATA);
+        version = Some(REBUILD_USER_DATA_VERSION);
     }
-    act(call, server_id, &json!({ "rebuild": rebuild }), version).await?;
-    until(call, kind, server_id, |server| {
+    send_action(call, server_id, &json!({ "rebuild": rebuild }), version).await?;
+    poll_until(call, kind, server_id, |server| {
         server["status"] != "REBUILD" && server["OS-EXT-STS:task_state"].is_null()
     })
     .await

@@ -7,9 +7,9 @@ use super::networks::declared;
 use crate::cloud::find::Named;
 use crate::object::Call;
 use crate::object::compare::satisfies;
-use crate::object::row::ids;
+use crate::object::descriptor::resolve_ids;
 
-/// An entry of `networks`, with names resolved to ids. Null stands for "any".
+/// An entry of `networks`, with names resolved to IDs. A null field matches any value.
 pub(super) struct Selector {
     pub(super) entry: Values,
     pub(super) port: Value,
@@ -32,9 +32,9 @@ pub(super) async fn selectors(
         let get = |key: &str| entry.get(key).cloned().unwrap_or_default();
         let mac_address = get("port_extra_properties")["mac_address"].clone();
         selectors.push(Selector {
-            port: ids(call, Named::Port, &get("port")).await?,
-            network: ids(call, Named::Network, &get("network")).await?,
-            subnet: ids(call, Named::Subnet, &get("subnet")).await?,
+            port: resolve_ids(call, Named::Port, &get("port")).await?,
+            network: resolve_ids(call, Named::Network, &get("network")).await?,
+            subnet: resolve_ids(call, Named::Subnet, &get("subnet")).await?,
             fixed_ip: get("fixed_ip"),
             mac_address: if mac_address == "" {
                 Value::Null

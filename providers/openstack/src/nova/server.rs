@@ -1,42 +1,44 @@
-//! `OS::Nova::Server`: the server itself. Its networks, disks and user data have files of their own.
+//! `OS::Nova::Server`. Networks, block devices and user data are handled in sibling modules.
 
 use std::collections::BTreeSet;
 
 use anneal_provider::value::as_text;
 use anneal_provider::{
-    AttributeSchema, Diagnostic, Failure, HandoverStep, Kind, OnChange, PropertyPath, TypeSchema,
-    Values, Verdict,
+    AttributeSchema, Diagnostic, Failure, FailureEffect, HandoverStep, Kind, OnChange,
+    PropertyPath, TypeSchema, Values,
 };
 use async_trait::async_trait;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::{Value, json};
 
-use super::agent::{self, Agent};
+use super::agent::{self, AgentConfig};
 use super::{
     SERVERS, addresses, block_device, handover, import, interfaces, networks, resize, termination,
     user_data,
 };
 use crate::cloud::Service;
-use crate::cloud::exchange::Ask;
+use crate::cloud::exchange::ServiceRequest;
 use crate::cloud::find::Named;
-use crate::object::OWN;
 use crate::object::Predecessor;
-use crate::object::compare::Compared;
-use crate::object::mark;
-use crate::object::mark::Mark;
-use crate::object::row::{Field, Object, attributes, fields, id, ids, named_and_marked, seen};
-use crate::object::status::{Status, until};
-use crate::object::{Call, Change, Kept, ResourceType};
+use crate::object::TYPE_DATA;
+use crate::object::compare::Comparison;
+use crate::object::descriptor::{
+    Field, TypeDescriptor, attributes, field_value, fields, id, resolve_ids, set_name_and_tag,
+};
+use crate::object::status::{Status, poll_until};
+use crate::object::tag;
+use crate::object::tag::TagLocation;
+use crate::object::{Call, ObjectRecord, ResourceType, UpdateOutcome};
 use crate::ordering::comes_after;
 
-const SERVER: Object = Object {
+const SERVER: TypeDescriptor = TypeDescriptor {
     type_name: "OS::Nova::Server",
     collection: SERVERS,
-    mark: Mark::Metadata,
+    tag: TagLocation::Metadata,
     status: Some(Status {
         field: "status",
-        // What a person has stopped or paused is still what was declared.
+        // A server that an operator stopped or paused still matches its template.
         ready: &[
             "ACTIVE",
             "SHUTOFF",
@@ -48,43 +50,42 @@ const SERVER: Object = Object {
             "VERIFY_RESIZE",
         ],
         failed: &["ERROR"],
-        lingers: true,
+        deletes_async: true,
     }),
     fields: &[
         Field::id_of("flavor", "flavorRef", Named::Flavor),
         Field::id_of("image", "imageRef", Named::Image),
         Field::renamed("admin_pass", "adminPass"),
         Field::renamed("diskConfig", "OS-DCF:diskConfig"),
-        Field::apart("networks"),
-        Field::apart("security_groups"),
-        Field::apart("block_device_mapping"),
-        Field::apart("block_device_mapping_v2"),
-        Field::apart("user_data"),
-        Field::apart("user_data_format"),
-        Field::apart("user_data_update_policy"),
-        Field::apart("flavor_update_policy"),
-        Field::apart("image_update_policy"),
-        Field::apart("scheduler_hints"),
-        Field::apart("metadata"),
-        Field::apart("personality"),
-        Field::apart("tags"),
-        Field::apart("reservation_id"),
-        Field::apart("software_config_transport"),
-        Field::apart("deployment_swift_data"),
-        Field::apart("admin_user"),
+        Field::custom("networks"),
+        Field::custom("security_groups"),
+        Field::custom("block_device_mapping"),
+        Field::custom("block_device_mapping_v2"),
+        Field::custom("user_data"),
+        Field::custom("user_data_format"),
+        Field::custom("user_data_update_policy"),
+        Field::custom("flavor_update_policy"),
+        Field::custom("image_update_policy"),
+        Field::custom("scheduler_hints"),
+        Field::custom("metadata"),
+        Field::custom("personality"),
+        Field::custom("tags"),
+        Field::custom("reservation_id"),
+        Field::custom("software_config_transport"),
+        Field::custom("deployment_swift_data"),
+        Field::custom("admin_user"),
     ],
     attributes: &[("instance_name", "OS-EXT-SRV-ATTR:instance_name")],
 };
 
-/// Tags have a call of their own since this version.
-pub(super) const TAGS: &str = "2.26";
+/// First Nova microversion with the server tags API.
+pub(super) const TAGS_VERSION: &str = "2.26";
 
-/// A server.
 pub(super) struct Server;
 
 #[async_trait]
 impl ResourceType for Server {
-    fn object(&self) -> &Object {
+    fn descriptor(&self) -> &TypeDescriptor {
         &SERVER
     }
 
@@ -97,7 +98,7 @@ impl ResourceType for Server {
         schema.attributes.push(AttributeSchema::new(
             agent::DIGEST,
             Kind::String,
-            "The digest of the token with which its agent asks what there is to do.",
+            "Digest of the token that the server's agent uses to poll for deployments.",
         ));
         for property in &mut schema.properties {
             if matches!(
@@ -124,7 +125,7 @@ impl ResourceType for Server {
             found.push(Diagnostic {
                 path: PropertyPath::property("image"),
                 message:
-                    "a server needs an `image`, or a disk to boot from in `block_device_mapping_v2`"
+                    "a server requires an `image`, or a boot disk in `block_device_mapping_v2`"
                         .to_owned(),
             });
         }
@@ -133,8 +134,8 @@ impl ResourceType for Server {
 
     async fn create(&self, call: &Call<'_>, properties: &Values) -> Result<Value, Failure> {
         let mut body = fields(call, &SERVER, properties, None).await?;
-        named_and_marked(call, &SERVER, properties, &mut body);
-        let agent = Agent::of(call.ctx, properties);
+        set_name_and_tag(call, &SERVER, properties, &mut body);
+        let agent = AgentConfig::for_server(call.ctx, properties);
         let digest = agent.as_ref().map(|agent| &*agent.digest);
         body.insert("metadata".to_owned(), metadata(call, properties, digest));
         body.entry("imageRef").or_insert_with(|| "".into());
@@ -149,37 +150,52 @@ impl ResourceType for Server {
             let file = |(path, text): (&String, &Value)| json!({ "path": path, "contents": BASE64.encode(as_text(text).unwrap_or_default()) });
             body.insert("personality".to_owned(), files.iter().map(file).collect());
         }
-        let disks = block_device::put(call, properties, &mut body).await?;
-        let networks = networks::put(call, properties, &mut body, disks).await?;
-        let mut request = json!({ "server": body });
+        let disks = block_device::add_mappings(call, properties, &mut body).await?;
+        let networks = networks::add_networks(call, properties, &mut body, disks).await?;
+        let mut payload = json!({ "server": body });
         if let Some(hints) = properties.get("scheduler_hints") {
-            request["os:scheduler_hints"] = hints.clone();
+            payload["os:scheduler_hints"] = hints.clone();
         }
-        let mut ask = Ask::post(Service::Compute, "servers", &request);
-        // Later versions refuse what earlier ones take, so the earliest that has all that is asked for is the right one.
-        ask.version = networks.version;
-        let created = call.done(ask).await;
-        // Of a server that may be there after all, the look that follows decides.
-        let is_refused = |failure: &Failure| failure.verdict == Verdict::NothingDone;
+        let mut request = ServiceRequest::post(Service::Compute, "servers", &payload);
+        // Use the lowest sufficient microversion, because later versions reject fields that earlier
+        // versions accept.
+        request.version = networks.version;
+        let created = call.send(request).await;
+        // If the outcome is unknown, the server may exist. The probe that follows handles its
+        // ports.
+        let is_refused = |failure: &Failure| failure.verdict == FailureEffect::NothingDone;
         if created.as_ref().is_err_and(is_refused) {
             networks::abandon(call, networks).await;
         }
         let created = created?;
         let server = created["server"]["id"].as_str().unwrap_or_default();
-        // The answer to a create tells hardly more than the id.
-        let own = termination::record(properties);
-        Ok(json!({ "id": server, "status": "BUILD", OWN: own }))
+        // The create response contains little more than the ID.
+        let type_data = termination::record(properties);
+        Ok(json!({ "id": server, "status": "BUILD", TYPE_DATA: type_data }))
     }
 
-    async fn own(&self, _call: &Call<'_>, properties: &Values) -> Result<Value, Failure> {
+    async fn initial_type_data(
+        &self,
+        _call: &Call<'_>,
+        properties: &Values,
+    ) -> Result<Value, Failure> {
         Ok(termination::record(properties))
     }
 
-    async fn delete(&self, call: &Call<'_>, id: &str, kept: Option<&Kept>) -> Result<(), Failure> {
-        let volumes = kept.map(termination::protected).unwrap_or_default();
+    async fn delete(
+        &self,
+        call: &Call<'_>,
+        id: &str,
+        record: Option<&ObjectRecord>,
+    ) -> Result<(), Failure> {
+        let volumes = record.map(termination::protected).unwrap_or_default();
         termination::preserve(call, id, &volumes).await?;
-        let request = Ask::delete(Service::Compute, SERVERS.of(id));
-        call.cloud.ask(call.ctx, request).await?.found().map(drop)
+        let request = ServiceRequest::delete(Service::Compute, SERVERS.object_path(id));
+        call.cloud
+            .execute(call.ctx, request)
+            .await?
+            .into_optional_body()
+            .map(drop)
     }
 
     async fn complete(
@@ -188,7 +204,7 @@ impl ResourceType for Server {
         object: &Value,
         properties: &Values,
         changed: &BTreeSet<String>,
-        before: Option<&Kept>,
+        before: Option<&ObjectRecord>,
     ) -> Result<Option<Value>, Failure> {
         // An earlier attempt may have ended between a resize and its confirmation.
         if object["status"] == "VERIFY_RESIZE"
@@ -200,30 +216,33 @@ impl ResourceType for Server {
             let tags = properties.get("tags").cloned().unwrap_or_else(|| json!([]));
             let body = json!({ "tags": tags });
             let path = format!("servers/{}/tags", id(object)?);
-            call.done(Ask::put(Service::Compute, path, &body).at(TAGS))
-                .await?;
+            call.send(
+                ServiceRequest::put(Service::Compute, path, &body).with_version(TAGS_VERSION),
+            )
+            .await?;
         }
         if !changed.contains("networks") {
             return Ok(None);
         }
         let declared = match before {
             Some(before) => Some(interfaces::change(call, object, properties, before).await?),
-            // It was made with them.
+            // A new server already has the declared interfaces.
             None => None,
         };
-        let joined = interfaces::join_addresses(call, object, properties, before).await?;
-        if declared.is_none() && !joined {
+        let has_floating_ips =
+            interfaces::sync_floating_ips(call, object, properties, before).await?;
+        if declared.is_none() && !has_floating_ips {
             return Ok(None);
         }
-        let mut server = self.look(call, id(object)?).await?;
+        let mut server = self.read(call, id(object)?).await?;
         if let (Some(server), Some(declared)) = (&mut server, declared) {
             server[interfaces::DECLARED] = declared;
         }
         Ok(server)
     }
 
-    fn replaces(&self, properties: &Values, changed: &BTreeSet<String>) -> Vec<String> {
-        resize::replaces(properties, changed)
+    fn replaced_by_policy(&self, properties: &Values, changed: &BTreeSet<String>) -> Vec<String> {
+        resize::replaced_by_policy(properties, changed)
     }
 
     fn is_complete(&self, _object: &Value, properties: &Values) -> bool {
@@ -236,69 +255,83 @@ impl ResourceType for Server {
         object: &Value,
         properties: &Values,
         changed: &BTreeSet<String>,
-    ) -> Result<Change, Failure> {
-        let changed = &resize::differing(call, object, properties, changed).await?;
+    ) -> Result<UpdateOutcome, Failure> {
+        let changed = &resize::effective_changes(call, object, properties, changed).await?;
         if object["status"] == "VERIFY_RESIZE" && !changed.contains("flavor") {
             resize::confirm(call, self, id(object)?).await?;
         }
-        let because = resize::replaces(properties, changed);
+        let because = resize::replaced_by_policy(properties, changed);
         if !because.is_empty() {
-            return Ok(Change::NeedsReplace(because));
+            return Ok(UpdateOutcome::NeedsReplace(because));
         }
         let server = id(object)?;
         if changed.contains("name") {
             let mut named = Values::new();
-            named_and_marked(call, &SERVER, properties, &mut named);
+            set_name_and_tag(call, &SERVER, properties, &mut named);
             let body = json!({ "server": { "name": named["name"] } });
-            call.done(Ask::put(Service::Compute, SERVERS.of(server), &body))
-                .await?;
+            call.send(ServiceRequest::put(
+                Service::Compute,
+                SERVERS.object_path(server),
+                &body,
+            ))
+            .await?;
         }
         if changed.contains("metadata") {
             let agent = object["metadata"][agent::DIGEST].as_str();
             let body = json!({ "metadata": metadata(call, properties, agent) });
             let path = format!("servers/{server}/metadata");
-            call.done(Ask::put(Service::Compute, path, &body)).await?;
+            call.send(ServiceRequest::put(Service::Compute, path, &body))
+                .await?;
         }
         if changed.contains("admin_pass")
             && let Some(password) = properties.get("admin_pass")
         {
             let body = json!({ "changePassword": { "adminPass": password } });
-            resize::act(call, server, &body, None).await?;
+            resize::send_action(call, server, &body, None).await?;
         }
         if changed.contains("flavor") {
             let flavor = properties.get("flavor").cloned().unwrap_or_default();
-            let flavor = ids(call, Named::Flavor, &flavor).await?;
+            let flavor = resolve_ids(call, Named::Flavor, &flavor).await?;
             resize::resize(call, self, object, &flavor).await?;
         }
-        if resize::rebuilds(properties, changed) {
+        if resize::needs_rebuild(properties, changed) {
             resize::rebuild(call, self, object, properties).await?;
         }
-        Ok(Change::Made)
+        Ok(UpdateOutcome::Applied)
     }
 
-    async fn sleep(&self, call: &Call<'_>, server: &str, sleeps: bool) -> Result<(), Failure> {
-        let (from, to, action) = match sleeps {
+    async fn set_suspended(
+        &self,
+        call: &Call<'_>,
+        server: &str,
+        suspend: bool,
+    ) -> Result<(), Failure> {
+        let (from, to, action) = match suspend {
             true => ("ACTIVE", "SUSPENDED", "suspend"),
             false => ("SUSPENDED", "ACTIVE", "resume"),
         };
         let is_awaited = |object: &Value| object["status"] == to;
-        match self.look(call, server).await? {
+        match self.read(call, server).await? {
             Some(object) if object["status"] == from => {
-                resize::act(call, server, &json!({ (action): null }), None).await?;
-                until(call, self, server, is_awaited).await.map(drop)
+                resize::send_action(call, server, &json!({ (action): null }), None).await?;
+                poll_until(call, self, server, is_awaited).await.map(drop)
             }
-            // Shut off or shelved, it rests already, and stays so.
+            // Leave a server in any other state, such as shut off or shelved, unchanged.
             _ => Ok(()),
         }
     }
 
-    async fn sweep(&self, call: &Call<'_>, kept: Option<&Kept>) -> Result<(), Failure> {
-        // One that never was whole may have left ports that nobody noted.
-        if kept.is_none_or(|kept| !kept.whole || kept.own["ports"] == true) {
+    async fn clean_up(
+        &self,
+        call: &Call<'_>,
+        record: Option<&ObjectRecord>,
+    ) -> Result<(), Failure> {
+        // An incomplete create may have left implicit ports that were never recorded.
+        if record.is_none_or(|record| !record.whole || record.own["ports"] == true) {
             networks::delete_ports(call).await?;
         }
-        if let Some(kept) = kept {
-            import::delete_ports(call, kept).await?;
+        if let Some(record) = record {
+            import::delete_ports(call, record).await?;
         }
         Ok(())
     }
@@ -308,69 +341,74 @@ impl ResourceType for Server {
         call: &Call<'_>,
         properties: Option<&Values>,
     ) -> Result<Option<String>, Failure> {
-        let found = mark::find(self, call, properties).await?;
-        if found.is_none() && properties.is_none_or(networks::makes_ports) {
-            // They were made for a server that never came, or is gone.
+        let found = tag::find(self, call, properties).await?;
+        if found.is_none() && properties.is_none_or(networks::has_implicit_ports) {
+            // The server was never created or has been deleted, so its implicit ports are orphaned.
             networks::delete_ports(call).await?;
         }
         Ok(found)
     }
 
-    fn seen(&self, object: &Value, property: &str) -> Option<Value> {
+    fn observed_value(&self, object: &Value, property: &str) -> Option<Value> {
         match property {
             "flavor" => Some(object["flavor"]["id"].clone()),
-            // A server that somebody has built anew from another image has data on it by now: only who declares another image
-            // asks for another disk.
+            // A server that was manually rebuilt from another image may hold new data. Only a
+            // template change triggers a rebuild, so the image is not checked for drift.
             "image" => None,
-            "networks" => Some(addresses::seen(object)),
+            "networks" => Some(addresses::fixed_addresses(object)),
             "metadata" => {
-                let declared = SERVER.mark.without("metadata", &object["metadata"]);
-                Some(agent::without(declared))
+                let declared = SERVER.tag.strip("metadata", &object["metadata"]);
+                Some(agent::strip_digest(declared))
             }
             "tags" | "user_data" | "admin_pass" => None,
-            _ => seen(&SERVER, object, property),
+            _ => field_value(&SERVER, object, property),
         }
     }
 
-    fn keeps(&self, object: &Value, properties: &Values, before: Option<&Kept>) -> Value {
-        // Also ports of networks that are not declared any more may have outlived a change.
-        let made = before.is_some_and(|kept| kept.own["ports"] == true);
-        let mut own = json!({
-            "ports": made || networks::makes_ports(properties),
+    fn type_data(
+        &self,
+        object: &Value,
+        properties: &Values,
+        before: Option<&ObjectRecord>,
+    ) -> Value {
+        // Implicit ports of entries that are no longer declared may still exist.
+        let had_ports = before.is_some_and(|record| record.own["ports"] == true);
+        let mut type_data = json!({
+            "ports": had_ports || networks::has_implicit_ports(properties),
             "floating_ips": networks::floating_ips(properties),
-            "interfaces": interfaces::kept(object, before),
+            "interfaces": interfaces::declared_macs(object, before),
         });
         let imported = match object.get(interfaces::DECLARED) {
             Some(_) => object.get(import::PORTS_NOTE),
-            None => before.and_then(|kept| kept.own.get(import::PORTS_KEY)),
+            None => before.and_then(|record| record.own.get(import::PORTS_KEY)),
         };
         if let Some(imported) = imported {
-            own[import::PORTS_KEY] = imported.clone();
+            type_data[import::PORTS_KEY] = imported.clone();
         }
-        own
+        type_data
     }
 
     async fn attributes(
         &self,
         call: &Call<'_>,
         object: &Value,
-        _kept: &Kept,
+        _record: &ObjectRecord,
     ) -> Result<Values, Failure> {
-        let mut told = attributes(&SERVER, object);
-        addresses::tell(call, object, &mut told).await?;
-        for (name, nothing) in [
+        let mut values = attributes(&SERVER, object);
+        addresses::add_attributes(call, object, &mut values).await?;
+        for (name, empty) in [
             ("os_collect_config", json!({})),
             ("console_urls", json!({})),
         ] {
-            told.insert(name.to_owned(), nothing);
+            values.insert(name.to_owned(), empty);
         }
         if let Some(digest) = object["metadata"].get(agent::DIGEST) {
-            told.insert(agent::DIGEST.to_owned(), digest.clone());
+            values.insert(agent::DIGEST.to_owned(), digest.clone());
         }
-        Ok(told)
+        Ok(values)
     }
 
-    fn fault(&self, object: &Value) -> String {
+    fn fault_message(&self, object: &Value) -> String {
         object["fault"]["message"]
             .as_str()
             .unwrap_or_default()
@@ -383,7 +421,7 @@ impl ResourceType for Server {
         object: &Value,
         properties: &Values,
         name: &str,
-    ) -> Compared {
+    ) -> Comparison {
         import::compare(call, object, properties, name).await
     }
 
@@ -406,20 +444,21 @@ impl ResourceType for Server {
     }
 }
 
-/// Nova takes text only; anything else goes as JSON, as Heat sends it.
+/// Builds the server's metadata. Nova accepts only strings, so other values are encoded as JSON, as
+/// Heat does.
 pub(super) fn metadata(call: &Call<'_>, properties: &Values, agent: Option<&str>) -> Value {
     let declared = properties.get("metadata").and_then(Value::as_object);
-    let as_told = |value: &Value| match value {
+    let stringify = |value: &Value| match value {
         Value::String(text) => text.clone(),
         other => other.to_string(),
     };
     let metadata = declared.into_iter().flatten();
     let mut body = Values::new();
-    let mut told: Values = metadata
-        .map(|(key, value)| (key.clone(), as_told(value).into()))
+    let mut entries: Values = metadata
+        .map(|(key, value)| (key.clone(), stringify(value).into()))
         .collect();
-    told.extend(agent.map(|digest| (agent::DIGEST.to_owned(), digest.into())));
-    body.insert("metadata".to_owned(), told.into());
-    SERVER.mark.put(call.ctx, &mut body);
+    entries.extend(agent.map(|digest| (agent::DIGEST.to_owned(), digest.into())));
+    body.insert("metadata".to_owned(), entries.into());
+    SERVER.tag.add_to(call.ctx, &mut body);
     body.remove("metadata").unwrap_or_default()
 }

@@ -1,22 +1,24 @@
-//! `OS::Nova::ServerGroup`. It has no place for a mark, and its name need not be its own.
+//! `OS::Nova::ServerGroup`. A server group has no field for an ownership tag, and its name need not
+//! be unique.
 
-use anneal_provider::{Failure, Values, Verdict, physical_name};
+use anneal_provider::{Failure, FailureEffect, Values, physical_name};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
 use crate::cloud::Service;
-use crate::cloud::exchange::Ask;
+use crate::cloud::exchange::ServiceRequest;
 use crate::cloud::listing::Collection;
 use crate::object::Leftovers;
-use crate::object::mark::Mark;
-use crate::object::row::Object;
+use crate::object::descriptor::TypeDescriptor;
+use crate::object::tag::TagLocation;
 use crate::object::{Call, ResourceType};
 
-/// Soft policies are known since this version; rules, and one policy instead of a list, since the other.
-const SOFT: &str = "2.15";
-const RULES: &str = "2.64";
+/// First Nova microversions with soft policies, and with `rules` and a single `policy`,
+/// respectively.
+const SOFT_POLICY_VERSION: &str = "2.15";
+const RULES_VERSION: &str = "2.64";
 
-const GROUP: Object = Object {
+const GROUP: TypeDescriptor = TypeDescriptor {
     type_name: "OS::Nova::ServerGroup",
     collection: Collection {
         service: Service::Compute,
@@ -25,15 +27,15 @@ const GROUP: Object = Object {
         list_key: "server_groups",
         details: "os-server-groups",
         takes_ids: false,
-        version: Some(SOFT),
+        version: Some(SOFT_POLICY_VERSION),
     },
-    mark: Mark::None,
+    tag: TagLocation::None,
     status: None,
     fields: &[],
     attributes: &[],
 };
 
-/// A group of servers that are to be near each other, or apart.
+/// A group of servers with an affinity or anti-affinity policy.
 pub(super) struct ServerGroup;
 
 fn policies(properties: &Values) -> Value {
@@ -51,10 +53,11 @@ fn name(call: &Call<'_>, properties: &Values) -> String {
     given.map_or_else(|| physical_name(call.ctx), str::to_owned)
 }
 
-/// Groups that could be this one: of its name and policy, and without servers.
-async fn alike(call: &Call<'_>, properties: &Values) -> Result<Vec<String>, Failure> {
+/// Returns the IDs of the groups that could belong to this resource: empty groups with the same
+/// name and policy.
+async fn candidate_ids(call: &Call<'_>, properties: &Values) -> Result<Vec<String>, Failure> {
     let (name, policies) = (name(call, properties), policies(properties));
-    let groups = call.cloud.page(&GROUP.collection, "limit=1000").await?;
+    let groups = call.cloud.list(&GROUP.collection, "limit=1000").await?;
     let alike = groups.iter().filter(|group| {
         group["name"] == name && group["policies"] == policies && group["members"] == json!([])
     });
@@ -65,30 +68,32 @@ async fn alike(call: &Call<'_>, properties: &Values) -> Result<Vec<String>, Fail
 
 #[async_trait]
 impl ResourceType for ServerGroup {
-    fn object(&self) -> &Object {
+    fn descriptor(&self) -> &TypeDescriptor {
         &GROUP
     }
 
     async fn create(&self, call: &Call<'_>, properties: &Values) -> Result<Value, Failure> {
-        let before = alike(call, properties).await?;
+        let before = candidate_ids(call, properties).await?;
         let mut group = json!({ "name": name(call, properties) });
-        let mut version = SOFT;
+        let mut version = SOFT_POLICY_VERSION;
         match properties.get("rules") {
             Some(rules) => {
                 group["policy"] = policies(properties)[0].clone();
                 group["rules"] = rules.clone();
-                version = RULES;
+                version = RULES_VERSION;
             }
             None => group["policies"] = policies(properties),
         }
         let body = json!({ "server_group": group });
-        let ask = Ask::post(Service::Compute, GROUP.collection.path, &body).at(version);
-        let made = call.done(ask).await;
-        if let Err(failure) = &made
-            && failure.verdict == Verdict::Unknown
+        let request = ServiceRequest::post(Service::Compute, GROUP.collection.path, &body)
+            .with_version(version);
+        let created = call.send(request).await;
+        if let Err(failure) = &created
+            && failure.verdict == FailureEffect::Unknown
         {
-            // What was not there before the call is what it made.
-            let now = alike(call, properties).await?;
+            // If exactly one matching group appeared during the request, the request created that
+            // group.
+            let now = candidate_ids(call, properties).await?;
             if let [only] = &now
                 .iter()
                 .filter(|id| !before.contains(id))
@@ -97,7 +102,7 @@ impl ResourceType for ServerGroup {
                 return Ok(json!({ "id": only }));
             }
         }
-        Ok(made?["server_group"].take())
+        Ok(created?["server_group"].take())
     }
 
     async fn find(
@@ -106,20 +111,22 @@ impl ResourceType for ServerGroup {
         properties: Option<&Values>,
     ) -> Result<Option<String>, Failure> {
         let cannot_tell = |message: &str| Failure::cannot_tell(message);
-        let properties = properties
-            .ok_or_else(|| cannot_tell("what the server group was to be is not known any more"))?;
-        match &alike(call, properties).await?[..] {
+        let properties = properties.ok_or_else(|| {
+            cannot_tell("cannot look up the server group because its properties are unknown")
+        })?;
+        match &candidate_ids(call, properties).await?[..] {
             [] => Ok(None),
             [only] if !only.is_empty() && !properties.contains_key("name") => {
                 Ok(Some(only.clone()))
             }
             _ => Err(cannot_tell(
-                "there is a server group of this name, and nothing tells whose it is: say whether it is this resource's",
+                "a server group with this name exists but has no ownership tag; check \
+                 whether it belongs to this resource, then run `anneal resource resolve`",
             )),
         }
     }
 
-    fn seen(&self, object: &Value, property: &str) -> Option<Value> {
+    fn observed_value(&self, object: &Value, property: &str) -> Option<Value> {
         (property == "policies")
             .then(|| object["policies"].clone())
             .filter(|policies| !policies.is_null())
@@ -127,7 +134,7 @@ impl ResourceType for ServerGroup {
 
     async fn leftovers(&self, call: &Call<'_>, _properties: &Values) -> Result<Leftovers, Failure> {
         // This listing is paged by offset, and rejects a marker.
-        let groups = call.cloud.page(&GROUP.collection, "limit=1000").await?;
-        Ok(Leftovers::Among(groups))
+        let groups = call.cloud.list(&GROUP.collection, "limit=1000").await?;
+        Ok(Leftovers::Candidates(groups))
     }
 }

@@ -13,17 +13,17 @@ use serde_json::{Value, json};
 use super::SERVERS;
 use super::block_device::disks;
 use crate::cloud::Service;
-use crate::cloud::exchange::Ask;
+use crate::cloud::exchange::ServiceRequest;
 use crate::cloud::find::{Named, is_uuid};
 use crate::object::compare::if_resolved;
-use crate::object::{Call, Kept};
+use crate::object::{Call, ObjectRecord};
 
 /// A server reports `delete_on_termination` of its volumes since this microversion.
 const REPORTED_FLAGS: &str = "2.3";
 /// `delete_on_termination` of an attached volume can be changed since this microversion.
 const MUTABLE_ATTACHMENTS: &str = "2.85";
 
-/// The key in [`Kept::own`] of the volumes of a server whose creation has not completed.
+/// The key in [`ObjectRecord::own`] of the volumes of a server whose creation has not completed.
 const KEY: &str = "volumes";
 
 /// An existing volume that a server's properties attach.
@@ -46,7 +46,7 @@ pub(super) fn declared(properties: &Values) -> Vec<DeclaredVolume> {
     disks(properties).filter_map(volume).collect()
 }
 
-/// [`Kept::own`] of a server that is being created. The engine stores no properties for a tainted
+/// [`ObjectRecord::own`] of a server that is being created. The engine stores no properties for a tainted
 /// instance.
 pub(super) fn record(properties: &Values) -> Value {
     json!({ KEY: declared(properties) })
@@ -54,11 +54,11 @@ pub(super) fn record(properties: &Values) -> Value {
 
 /// The volumes that must survive every deletion of this server: all existing volumes if its creation
 /// failed, and otherwise those without `delete_on_termination` in the template.
-pub(super) fn protected(kept: &Kept) -> Vec<DeclaredVolume> {
-    let mut volumes = kept.previous.as_ref().map(declared).unwrap_or_default();
-    if kept.whole {
+pub(super) fn protected(record: &ObjectRecord) -> Vec<DeclaredVolume> {
+    let mut volumes = record.previous.as_ref().map(declared).unwrap_or_default();
+    if record.whole {
         volumes.retain(|volume| !volume.delete_on_termination);
-    } else if let Ok(recorded) = Vec::<DeclaredVolume>::deserialize(&kept.own[KEY]) {
+    } else if let Ok(recorded) = Vec::<DeclaredVolume>::deserialize(&record.own[KEY]) {
         volumes.extend(recorded);
     }
     volumes
@@ -73,14 +73,24 @@ pub(super) async fn preserve(
     if volumes.is_empty() {
         return Ok(());
     }
-    let request = Ask::get(Service::Compute, SERVERS.of(server)).at(REPORTED_FLAGS);
-    let Some(response) = call.cloud.ask(call.ctx, request).await?.found()? else {
+    let request = ServiceRequest::get(Service::Compute, SERVERS.object_path(server))
+        .with_version(REPORTED_FLAGS);
+    let Some(response) = call
+        .cloud
+        .execute(call.ctx, request)
+        .await?
+        .into_optional_body()?
+    else {
         return Ok(());
     };
     let attached = response["server"]["os-extended-volumes:volumes_attached"].as_array();
     let mut at_risk = Vec::new();
     for volume in volumes {
-        let id = if_resolved(call.cloud.id_of(Named::Volume, &volume.reference).await)?;
+        let id = if_resolved(
+            call.cloud
+                .resolve_name(Named::Volume, &volume.reference)
+                .await,
+        )?;
         let Some(attached) = attached else {
             at_risk.extend(id.filter(|_| volume.delete_on_termination));
             continue;
@@ -108,8 +118,9 @@ async fn clear_flag(call: &Call<'_>, server: &str, volume: &str) -> Result<(), F
     let attachment = json!({ "volumeId": volume, "delete_on_termination": false });
     let body = json!({ "volumeAttachment": attachment });
     let path = format!("servers/{server}/os-volume_attachments/{volume}");
-    let request = Ask::put(Service::Compute, path, &body).at(MUTABLE_ATTACHMENTS);
-    let response = call.cloud.ask(call.ctx, request).await?;
+    let request =
+        ServiceRequest::put(Service::Compute, path, &body).with_version(MUTABLE_ATTACHMENTS);
+    let response = call.cloud.execute(call.ctx, request).await?;
     if matches!(
         response.status,
         StatusCode::NOT_ACCEPTABLE | StatusCode::FORBIDDEN
@@ -121,5 +132,5 @@ async fn clear_flag(call: &Call<'_>, server: &str, volume: &str) -> Result<(), F
             response.message()
         )));
     }
-    response.found().map(drop)
+    response.into_optional_body().map(drop)
 }

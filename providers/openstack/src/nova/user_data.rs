@@ -1,7 +1,8 @@
-//! What a server is told at its first start, in Heat's three formats.
+//! Encodes a server's user data in Heat's three formats.
 //!
-//! `HEAT_CFNTOOLS` and `SOFTWARE_CONFIG` carry what was declared, as parts that cloud-init runs, and none of Heat's own tools. With
-//! `SOFTWARE_CONFIG` a part for the server's [agent](super::agent) is among them.
+//! `HEAT_CFNTOOLS` and `SOFTWARE_CONFIG` wrap the declared data in a MIME message for cloud-init,
+//! without Heat's own tools. `SOFTWARE_CONFIG` adds a part that configures the server's
+//! [agent](super::agent).
 
 use anneal_provider::mime::{Part, message, raw_parts};
 use anneal_provider::value::as_text;
@@ -9,10 +10,10 @@ use anneal_provider::{Failure, Values};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
-/// Nova takes no more.
+/// Nova's size limit for base64-encoded user data.
 const MAX_BYTES: usize = 65_535;
 
-/// The user data as Nova takes them, with a part for the agent; none if there are none.
+/// Returns the base64-encoded user data, including the agent's part, or `None` if both are absent.
 pub(super) fn encoded(properties: &Values, agent: Option<Part>) -> Result<Option<String>, Failure> {
     let given = properties
         .get("user_data")
@@ -27,14 +28,15 @@ pub(super) fn encoded(properties: &Values, agent: Option<Part>) -> Result<Option
         _ if agent.is_some() => {
             message(&parts(&given).into_iter().chain(agent).collect::<Vec<_>>())
         }
-        // Several parts already: they are what cloud-init is to see.
-        _ if has_parts(&given) => with_version(given),
-        _ => in_parts(&given),
+        // Pass a multipart message to cloud-init without wrapping it again.
+        _ if is_multipart(&given) => with_version(given),
+        _ => wrap_multipart(&given),
     };
     let encoded = BASE64.encode(text);
     if encoded.len() > MAX_BYTES {
         let message = format!(
-            "`user_data` has {} bytes in base64; Nova takes {MAX_BYTES}",
+            "`user_data` is {} bytes after base64 encoding, which exceeds Nova's limit of \
+             {MAX_BYTES}",
             encoded.len()
         );
         return Err(Failure::refused(message));
@@ -42,11 +44,11 @@ pub(super) fn encoded(properties: &Values, agent: Option<Part>) -> Result<Option
     Ok(Some(encoded))
 }
 
-fn in_parts(text: &str) -> String {
+fn wrap_multipart(text: &str) -> String {
     message(&[part(text)])
 }
 
-/// The type of a part is what its first line says.
+/// Wraps `text` in a MIME part whose subtype depends on the first line.
 fn part(text: &str) -> Part {
     Part::Text {
         subtype: subtype(text).to_owned(),
@@ -56,7 +58,7 @@ fn part(text: &str) -> Part {
 }
 
 fn parts(text: &str) -> Vec<Part> {
-    match raw_parts(text).filter(|_| has_parts(text)) {
+    match raw_parts(text).filter(|_| is_multipart(text)) {
         Some(parts) => parts
             .into_iter()
             .map(|part| Part::Whole(part.to_owned()))
@@ -66,16 +68,17 @@ fn parts(text: &str) -> Vec<Part> {
     }
 }
 
-/// Whether it is a message of several parts. A script may print one, but begins otherwise.
-fn has_parts(text: &str) -> bool {
+/// Returns whether `text` is a multipart message. A script that merely prints such a message starts
+/// with `#`.
+fn is_multipart(text: &str) -> bool {
     !text.trim_start().starts_with('#') && raw_parts(text).is_some()
 }
 
-/// Where cloud-init looks for the version by which it knows a message.
-const VERSION_WITHIN: usize = 4096;
+/// Number of leading bytes in which cloud-init searches for the `MIME-Version` header.
+const MIME_VERSION_SEARCH_BYTES: usize = 4096;
 
 fn with_version(message: String) -> String {
-    let start = &message[..message.floor_char_boundary(VERSION_WITHIN)];
+    let start = &message[..message.floor_char_boundary(MIME_VERSION_SEARCH_BYTES)];
     match start.to_ascii_lowercase().contains("mime-version:") {
         true => message,
         false => format!("MIME-Version: 1.0\n{message}"),
@@ -85,10 +88,11 @@ fn with_version(message: String) -> String {
 fn subtype(text: &str) -> &'static str {
     let start = text.trim_start();
     if start.starts_with('#') && !start.starts_with("#!") {
-        // cloud-init looks at the first line itself, and knows more of them than are known here.
+        // For `text/plain`, cloud-init detects the type from the first line, and supports more
+        // types than this module.
         "plain"
     } else {
-        // Heat runs whatever else there is.
+        // Heat treats all other content as a shell script.
         "x-shellscript"
     }
 }
@@ -100,13 +104,16 @@ mod tests {
     use super::*;
 
     fn sent(properties: serde_json::Value) -> String {
-        let properties = properties.as_object().cloned().expect("a map");
+        let properties = properties
+            .as_object()
+            .cloned()
+            .expect("the literal is a JSON object");
         let encoded = encoded(&properties, None).expect("short").expect("given");
         String::from_utf8(BASE64.decode(encoded).expect("base64")).expect("text")
     }
 
     #[test]
-    fn raw_goes_as_it_is_and_everything_else_as_a_part_that_runs() {
+    fn raw_format_is_unchanged_and_other_formats_are_wrapped() {
         let text = "#!/bin/sh\necho hello\n";
         assert_eq!(
             sent(json!({"user_data": text, "user_data_format": "RAW"})),
@@ -118,21 +125,21 @@ mod tests {
     }
 
     #[test]
-    fn what_has_parts_already_keeps_them_whatever_its_head_begins_with() {
+    fn multipart_user_data_is_not_wrapped_again() {
         let parts = "boundary=\"x\"\n\n--x\nContent-Type: text/cloud-config\n\n{}\n--x--\n";
-        let told = format!("MIME-Version: 1.0\nContent-Type: multipart/mixed; {parts}");
+        let expected = format!("MIME-Version: 1.0\nContent-Type: multipart/mixed; {parts}");
         let heads = [
-            told.clone(),
+            expected.clone(),
             format!("Content-Type: multipart/mixed; {parts}"),
         ];
         for text in heads {
             let properties = json!({"user_data": text, "user_data_format": "SOFTWARE_CONFIG"});
-            assert_eq!(sent(properties), told);
+            assert_eq!(sent(properties), expected);
         }
     }
 
     #[test]
-    fn what_cloud_init_knows_by_its_first_line_is_no_script() {
+    fn cloud_init_directives_are_not_sent_as_scripts() {
         for text in [
             "#cloud-config\n{}\n",
             "\n#cloud-config\n{}\n",
@@ -149,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_agent_is_told_stands_behind_what_was_declared() {
+    fn agent_part_follows_declared_user_data() {
         let hook = Part::Text {
             subtype: "cloud-boothook".to_owned(),
             filename: None,
@@ -162,13 +169,15 @@ mod tests {
             (parts, Some("text/cloud-config")),
         ] {
             let properties = json!({"user_data": given, "user_data_format": "SOFTWARE_CONFIG"});
-            let properties = properties.as_object().expect("a map");
+            let properties = properties
+                .as_object()
+                .expect("the literal is a JSON object");
             let encoded = encoded(properties, Some(hook.clone())).expect("short");
             let sent = BASE64
-                .decode(encoded.expect("there is the agent's part"))
+                .decode(encoded.expect("the agent's part is present"))
                 .expect("base64");
             let sent = String::from_utf8(sent).expect("text");
-            let found = raw_parts(&sent).expect("it has parts");
+            let found = raw_parts(&sent).expect("the user data is multipart");
             let kinds = first.into_iter().chain(["text/cloud-boothook"]);
             assert!(
                 kinds.zip(&found).all(|(kind, part)| part.contains(kind)),
@@ -179,15 +188,21 @@ mod tests {
     }
 
     #[test]
-    fn a_long_script_is_sent_if_nova_takes_it() {
+    fn long_script_within_size_limit_is_sent() {
         let text = "#!/bin/sh\n".to_owned() + &"echo hello\n".repeat(4_000);
         assert!(sent(json!({"user_data": text})).contains(&text));
     }
 
     #[test]
-    fn more_than_nova_takes_is_refused_with_its_size() {
+    fn oversized_user_data_is_rejected_with_the_limit() {
         let properties = json!({"user_data": "x".repeat(60_000)});
-        let failure = encoded(properties.as_object().expect("a map"), None).expect_err("too much");
+        let failure = encoded(
+            properties
+                .as_object()
+                .expect("the literal is a JSON object"),
+            None,
+        )
+        .expect_err("the user data exceeds the limit");
         assert!(failure.message.contains("65535"), "{failure}");
     }
 }

@@ -1,4 +1,4 @@
-//! The projects that may use what is not for everybody: a private flavor, or a private volume type.
+//! Manages the list of projects that may use a private flavor or a private volume type.
 
 use std::collections::BTreeSet;
 
@@ -6,59 +6,64 @@ use anneal_provider::{Failure, Values};
 use serde_json::{Value, json};
 
 use crate::cloud::Service;
-use crate::cloud::exchange::Ask;
+use crate::cloud::exchange::ServiceRequest;
 use crate::cloud::find::Named;
 use crate::object::Call;
-use crate::object::row::{ids, texts};
+use crate::object::descriptor::{resolve_ids, string_set};
 
-/// How a service tells and changes them.
-pub(crate) struct Access {
+/// The paths and JSON keys of a service's project access API.
+pub(crate) struct AccessApi {
     pub(crate) service: Service,
-    /// The collection of what they use.
+    /// Path of the collection, such as `flavors`.
     pub(crate) path: &'static str,
-    /// Where one of these lists them.
+    /// Path of the access list, relative to an object.
     pub(crate) list: &'static str,
-    /// The list's name in the answer.
+    /// Key of the access list in the response.
     pub(crate) list_key: &'static str,
-    /// What a project is called.
+    /// The service's term for a project: `project` or `tenant`.
     pub(crate) project: &'static str,
     pub(crate) add: &'static str,
     pub(crate) remove: &'static str,
 }
 
-/// The ids of the projects that a property names.
+/// Resolves the projects listed in the property `name` to their IDs.
 pub(crate) async fn projects(
     call: &Call<'_>,
     properties: &Values,
     name: &str,
 ) -> Result<BTreeSet<String>, Failure> {
     let declared = properties.get(name).cloned().unwrap_or_default();
-    Ok(texts(Some(&ids(call, Named::Project, &declared).await?)))
+    Ok(string_set(Some(
+        &resolve_ids(call, Named::Project, &declared).await?,
+    )))
 }
 
-impl Access {
-    /// These projects may use it from now on, and no others.
-    pub(crate) async fn put(
+impl AccessApi {
+    /// Grants access to the projects in `wanted` and revokes it from all other projects.
+    pub(crate) async fn set_projects(
         &self,
         call: &Call<'_>,
         id: &str,
         wanted: &BTreeSet<String>,
     ) -> Result<(), Failure> {
         let object = format!("{}/{id}", self.path);
-        let list = Ask::get(self.service, format!("{object}/{}", self.list));
-        let listed = call.done(list).await?;
+        let list = ServiceRequest::get(self.service, format!("{object}/{}", self.list));
+        let listed = call.send(list).await?;
         let listed = listed[self.list_key].as_array().into_iter().flatten();
         let key = format!("{}_id", self.project);
-        let there: BTreeSet<String> = listed
+        let existing: BTreeSet<String> = listed
             .filter_map(|access| access[&key].as_str().map(str::to_owned))
             .collect();
-        let added = wanted.difference(&there).map(|project| (self.add, project));
-        let removed = there.difference(wanted);
+        let added = wanted
+            .difference(&existing)
+            .map(|project| (self.add, project));
+        let removed = existing.difference(wanted);
         let removed = removed.map(|project| (self.remove, project));
-        for (act, project) in added.chain(removed) {
-            let body: Value = json!({ act: { self.project: project } });
+        for (action, project) in added.chain(removed) {
+            let body: Value = json!({ action: { self.project: project } });
             let path = format!("{object}/action");
-            call.done(Ask::post(self.service, path, &body)).await?;
+            call.send(ServiceRequest::post(self.service, path, &body))
+                .await?;
         }
         Ok(())
     }

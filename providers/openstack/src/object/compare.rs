@@ -8,9 +8,9 @@ use anneal_provider::{Failure, FailureClass, Values};
 use serde_json::{Value, json};
 
 use crate::cidr::network_of;
-use crate::cloud::exchange::Ask;
-use crate::object::access::{Access, projects};
-use crate::object::row::id;
+use crate::cloud::exchange::ServiceRequest;
+use crate::object::access::{AccessApi, projects};
+use crate::object::descriptor::id;
 use crate::object::{Call, ResourceType};
 
 /// A property whose declared value differs from the object's.
@@ -20,10 +20,12 @@ pub(crate) struct Mismatch {
     pub(crate) found: Value,
 }
 
-/// `None` means that the property matches, or that the service does not report it.
-pub(crate) type Compared = Result<Option<Mismatch>, Failure>;
+/// The result of comparing a property. `None` means that the property matches, or that the service
+/// does not report it.
+pub(crate) type Comparison = Result<Option<Mismatch>, Failure>;
 
-/// Compares one value. `field` selects how differently spelled values are normalised.
+/// Compares a declared value with the service's value. `field` selects how equivalent spellings are
+/// normalized.
 pub(crate) fn mismatch(field: &str, desired: &Value, found: &Value) -> Option<Mismatch> {
     (!satisfies(field, desired, found)).then(|| Mismatch {
         desired: desired.clone(),
@@ -39,7 +41,7 @@ pub(crate) fn missing(wanted: &BTreeSet<String>, present: &BTreeSet<String>) -> 
     })
 }
 
-/// Turns a name that resolves to nothing into `None`: the flavor or image of a running server may
+/// Converts a failure to resolve a name into `None`. The flavor or image of a running server may
 /// have been deleted long ago.
 pub(crate) fn if_resolved<T>(resolved: Result<T, Failure>) -> Result<Option<T>, Failure> {
     match resolved {
@@ -55,19 +57,19 @@ pub(crate) async fn by_fields<T: ResourceType + ?Sized>(
     object: &Value,
     properties: &Values,
     name: &str,
-) -> Compared {
+) -> Comparison {
     let Some(declared) = properties.get(name).filter(|value| **value != "") else {
         return Ok(None);
     };
     let only = BTreeSet::from([name.to_owned()]);
     let body = kind.fields(call, properties, Some(&only)).await?;
     if body.is_empty() {
-        let found = kind.seen(object, name);
+        let found = kind.observed_value(object, name);
         return Ok(found.and_then(|found| mismatch(name, declared, &found)));
     }
     Ok(body.iter().find_map(|(field, desired)| {
         if let Some(found) = object.get(field) {
-            return mismatch(field, desired, &kind.object().mark.without(field, found));
+            return mismatch(field, desired, &kind.descriptor().tag.strip(field, found));
         }
         // Octavia accepts `pool_id`, and reports `pools: [{id}]`.
         let parents = object.get(format!("{}s", field.strip_suffix("_id")?))?;
@@ -79,18 +81,18 @@ pub(crate) async fn by_fields<T: ResourceType + ?Sized>(
 
 /// Compares the projects that may use a private flavor or volume type.
 pub(crate) async fn by_access(
-    access: &Access,
+    access: &AccessApi,
     call: &Call<'_>,
     object: &Value,
     properties: &Values,
     name: &str,
-) -> Compared {
+) -> Comparison {
     let wanted = projects(call, properties, name).await?;
     if wanted.is_empty() || properties.get("is_public") != Some(&Value::Bool(false)) {
         return Ok(None);
     }
     let path = format!("{}/{}/{}", access.path, id(object)?, access.list);
-    let response = call.done(Ask::get(access.service, path)).await?;
+    let response = call.send(ServiceRequest::get(access.service, path)).await?;
     let key = format!("{}_id", access.project);
     let entries = response[access.list_key].as_array().into_iter().flatten();
     let present = entries.filter_map(|entry| as_text(&entry[&key])).collect();

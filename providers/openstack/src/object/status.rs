@@ -1,54 +1,57 @@
-//! Waiting for an object to be ready, or gone. Whoever waits holds no place among the engine's calls, and no connection: all that
-//! wait for objects of one collection look by one listing.
+//! Polls an object until it is ready or deleted.
+//!
+//! A waiting call occupies neither an engine slot nor a connection. Calls that wait on the same
+//! collection poll at the same time, so a single listing serves all of them.
 
 use std::time::Duration;
 
 use anneal_provider::{Failure, FailureClass};
 use serde_json::{Value, json};
 
-use crate::cloud::exchange::Ask;
-use crate::cloud::waiting::Waiting;
-use crate::object::row::id;
+use crate::cloud::exchange::ServiceRequest;
+use crate::cloud::waiting::Poller;
+use crate::object::descriptor::id;
 use crate::object::{Call, ResourceType};
 
-/// How an object of some type says how far it is.
+/// Describes how a resource type reports its provisioning status.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Status {
-    /// Where it stands: `status`.
+    /// Name of the status field, such as `status`.
     pub(crate) field: &'static str,
-    /// Words for "ready".
+    /// Status values that mean the object is ready.
     pub(crate) ready: &'static [&'static str],
-    /// Words for "this will be nothing any more".
+    /// Status values that mean the object has failed and will not become ready.
     pub(crate) failed: &'static [&'static str],
-    /// Its deletion takes a while.
-    pub(crate) lingers: bool,
+    /// Whether deletion is asynchronous and must be polled.
+    pub(crate) deletes_async: bool,
 }
 
-/// How long a failed object may look as if nobody were deleting it.
-const STILL_GOING: Duration = Duration::from_secs(30);
+/// How long an object may stay in `ERROR` after a delete request before the deletion counts as
+/// failed.
+const DELETE_ERROR_GRACE_PERIOD: Duration = Duration::from_secs(30);
 
-/// How far an object is.
+/// The provisioning stage of an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stage {
     Ready,
     Failed,
-    OnItsWay,
+    InProgress,
 }
 
 impl Status {
-    /// How far the object is.
-    pub(crate) fn of(&self, object: &Value) -> Stage {
-        let word = object[self.field].as_str().unwrap_or_default();
-        if self.ready.contains(&word) {
+    /// Maps an object's status value to its stage.
+    pub(crate) fn stage(&self, object: &Value) -> Stage {
+        let status = object[self.field].as_str().unwrap_or_default();
+        if self.ready.contains(&status) {
             Stage::Ready
-        } else if self.failed.contains(&word) {
+        } else if self.failed.contains(&status) {
             Stage::Failed
         } else {
-            Stage::OnItsWay
+            Stage::InProgress
         }
     }
 
-    /// The object once it is ready.
+    /// Polls until the object is ready, and returns the ready object.
     pub(crate) async fn ready(
         &self,
         call: &Call<'_>,
@@ -56,21 +59,21 @@ impl Status {
         object: Value,
     ) -> Result<Value, Failure> {
         let mut object = object;
-        let mut waiting = Waiting::begin(call.ctx);
+        let mut poller = Poller::begin(call.ctx);
         loop {
-            match self.of(&object) {
+            match self.stage(&object) {
                 Stage::Ready => return Ok(object),
                 Stage::Failed => return Err(self.failure(kind, &object)),
-                Stage::OnItsWay => waiting.a_while().await,
+                Stage::InProgress => poller.pause().await,
             }
             let id = id(&object)?.to_owned();
-            object = match look(call, kind, &id).await {
+            object = match read_live(call, kind, &id).await {
                 Ok(Some(object)) => object,
                 Ok(None) => {
-                    let message = format!("{id} was deleted while it was being made");
+                    let message = format!("{id} was deleted while it was being created");
                     return Err(Failure::nothing_done(FailureClass::Transient, message));
                 }
-                // A service that does not answer for a moment has made the object all the same.
+                // A temporary read failure does not affect the object, so keep polling.
                 Err(failure) if failure.class != FailureClass::Permanent => object,
                 Err(failure) => return Err(failure),
             };
@@ -78,100 +81,105 @@ impl Status {
     }
 
     fn failure(&self, kind: &dyn ResourceType, object: &Value) -> Failure {
-        let word = object[self.field].as_str().unwrap_or_default();
-        let fault = kind.fault(object);
+        let status = object[self.field].as_str().unwrap_or_default();
+        let fault = kind.fault_message(object);
         let message = if fault.is_empty() {
-            format!("its status is {word}")
+            format!("the object has status {status}")
         } else {
-            format!("its status is {word}: {fault}")
+            format!("the object has status {status}: {fault}")
         };
         Failure::nothing_done(FailureClass::Transient, message)
     }
 
-    /// Returns when the object is gone.
-    pub(crate) async fn gone(
+    /// Polls until the object no longer exists.
+    pub(crate) async fn wait_deleted(
         &self,
         call: &Call<'_>,
         kind: &dyn ResourceType,
         id: &str,
     ) -> Result<(), Failure> {
-        if !self.lingers {
+        if !self.deletes_async {
             return Ok(());
         }
-        let mut waiting = Waiting::begin(call.ctx);
-        let mut is_cleared = false;
+        let mut poller = Poller::begin(call.ctx);
+        let mut is_force_deleted = false;
         let mut was_detaching = false;
         loop {
-            match kind.look(call, id).await {
+            match kind.read(call, id).await {
                 Ok(None) => return Ok(()),
                 Ok(Some(object)) => {
-                    let word = object[self.field].as_str().unwrap_or_default();
-                    if word == "DELETED" {
+                    let status = object[self.field].as_str().unwrap_or_default();
+                    if status == "DELETED" {
                         return Ok(());
                     }
-                    if word == "SOFT_DELETED" && !is_cleared {
-                        clear(call, kind, id).await?;
-                        is_cleared = true;
+                    if status == "SOFT_DELETED" && !is_force_deleted {
+                        force_delete(call, kind, id).await?;
+                        is_force_deleted = true;
                     }
-                    if was_detaching && word == "in-use" {
-                        let message = "the server has not let go of it";
-                        return Err(Failure::no_verdict(FailureClass::Transient, message));
+                    if was_detaching && status == "in-use" {
+                        let message = "the server did not detach the volume";
+                        return Err(Failure::unknown_outcome(FailureClass::Transient, message));
                     }
-                    was_detaching |= word == "detaching";
-                    // A server in ERROR stays so until it is gone.
-                    let is_going = object["OS-EXT-STS:task_state"] == "deleting"
-                        || (word == "ERROR" && !waiting.has_lasted(STILL_GOING));
-                    if word.to_lowercase().starts_with("error") && !is_going {
+                    was_detaching |= status == "detaching";
+                    // A failed server stays in `ERROR` until its deletion finishes.
+                    let is_deleting = object["OS-EXT-STS:task_state"] == "deleting"
+                        || (status == "ERROR" && !poller.has_lasted(DELETE_ERROR_GRACE_PERIOD));
+                    if status.to_lowercase().starts_with("error") && !is_deleting {
                         let failure = self.failure(kind, &object);
-                        let message = format!("it can't be deleted: {}", failure.message);
-                        return Err(Failure::no_verdict(FailureClass::Transient, message));
+                        let message = format!("deletion failed: {}", failure.message);
+                        return Err(Failure::unknown_outcome(FailureClass::Transient, message));
                     }
                 }
                 Err(failure) if failure.class == FailureClass::Permanent => return Err(failure),
                 Err(_) => {}
             }
-            waiting.a_while().await;
+            poller.pause().await;
         }
     }
 }
 
-/// The object as it is now. What was deleted is gone, also where Nova keeps it for a while in case somebody wants it back.
-pub(crate) async fn look(
+/// Reads an object, treating deleted and soft-deleted servers as absent.
+pub(crate) async fn read_live(
     call: &Call<'_>,
     kind: &dyn ResourceType,
     id: &str,
 ) -> Result<Option<Value>, Failure> {
-    let is_there =
+    let is_live =
         |object: &Value| object["status"] != "DELETED" && object["status"] != "SOFT_DELETED";
-    Ok(kind.look(call, id).await?.filter(is_there))
+    Ok(kind.read(call, id).await?.filter(is_live))
 }
 
-/// Ends what Nova keeps of a deleted server: its ports and volumes are its own until then, and what they are on can't go.
-async fn clear(call: &Call<'_>, kind: &dyn ResourceType, id: &str) -> Result<(), Failure> {
-    let collection = kind.object().collection;
-    let path = format!("{}/action", collection.of(id));
+/// Force-deletes a soft-deleted server. Until then the server holds its ports and volumes, which
+/// blocks the deletion of its networks and volumes.
+async fn force_delete(call: &Call<'_>, kind: &dyn ResourceType, id: &str) -> Result<(), Failure> {
+    let collection = kind.descriptor().collection;
+    let path = format!("{}/action", collection.object_path(id));
     let body = json!({ "forceDelete": null });
-    let ask = Ask::post(collection.service, path, &body);
-    call.cloud.ask(call.ctx, ask).await?.found().map(drop)
+    let request = ServiceRequest::post(collection.service, path, &body);
+    call.cloud
+        .execute(call.ctx, request)
+        .await?
+        .into_optional_body()
+        .map(drop)
 }
 
-/// An object once it is so.
-pub(crate) async fn until(
+/// Polls until the object satisfies `condition`, and returns the object.
+pub(crate) async fn poll_until(
     call: &Call<'_>,
     kind: &dyn ResourceType,
     id: &str,
-    is_so: impl Fn(&Value) -> bool,
+    condition: impl Fn(&Value) -> bool,
 ) -> Result<Value, Failure> {
-    let mut waiting = Waiting::begin(call.ctx);
+    let mut poller = Poller::begin(call.ctx);
     loop {
-        match look(call, kind, id).await {
-            Ok(Some(object)) if is_so(&object) => return Ok(object),
+        match read_live(call, kind, id).await {
+            Ok(Some(object)) if condition(&object) => return Ok(object),
             Ok(None) => {
                 let message = format!("{id} was deleted while it was being changed");
-                return Err(Failure::no_verdict(FailureClass::Transient, message));
+                return Err(Failure::unknown_outcome(FailureClass::Transient, message));
             }
             Err(failure) if failure.class == FailureClass::Permanent => return Err(failure),
-            Ok(Some(_)) | Err(_) => waiting.a_while().await,
+            Ok(Some(_)) | Err(_) => poller.pause().await,
         }
     }
 }

@@ -1,7 +1,7 @@
-//! An object is reported absent only if its service says so.
+//! Tests that an object is reported absent only if its own service confirms the absence.
 
 use anneal_openstack_stand_in::Fault;
-use anneal_provider::{FailureClass, Verdict};
+use anneal_provider::{FailureClass, FailureEffect};
 use serde_json::{Value, json};
 
 use crate::engine::{Engine, NET, Resource, VOLUME};
@@ -66,10 +66,13 @@ async fn only_the_services_own_error_proves_absence() {
             fake.fault(fault.responds(status, body.clone()));
             let failure = admin.assert_refuses(&resource).await;
             assert_eq!(failure.class, FailureClass::Transient, "{service}: {body}");
-            fake.forget_faults();
+            fake.clear_faults();
         }
         assert_eq!(admin.exists(&resource).await, Ok(true), "{service}");
-        admin.delete(&resource).await.expect("a delete");
+        admin
+            .delete(&resource)
+            .await
+            .expect("the delete should succeed");
         assert_eq!(admin.exists(&resource).await, Ok(false), "{service}");
     }
 }
@@ -97,7 +100,7 @@ async fn failed_discovery_is_transient_and_sends_no_unversioned_request() {
     let restarted = engine.with(|_| {});
     let failure = restarted.assert_refuses(&net).await;
     assert_eq!(failure.class, FailureClass::Transient, "{failure}");
-    assert_eq!(failure.verdict, Verdict::NothingDone, "{failure}");
+    assert_eq!(failure.verdict, FailureEffect::NothingDone, "{failure}");
     let mut journal = fake.journal().into_iter();
     assert!(!journal.any(|entry| entry.path.starts_with("/networks")));
 
@@ -106,7 +109,7 @@ async fn failed_discovery_is_transient_and_sends_no_unversioned_request() {
     for _ in 0..2 {
         assert_eq!(engine.exists(&net).await, Ok(true));
     }
-    fake.forget_faults();
+    fake.clear_faults();
     assert_eq!(restarted.exists(&net).await, Ok(true));
 }
 
@@ -150,7 +153,7 @@ async fn incomplete_listing_does_not_prove_that_a_lost_create_failed() {
         let find = || admin.find(resource.name, resource.type_name, &resource.properties);
         fake.fault(Fault::on(service, "GET", "s$").responds(200, body.clone()));
         assert!(find().await.is_err(), "{body}");
-        fake.forget_faults();
+        fake.clear_faults();
         assert_eq!(find().await, Ok(Some(resource.made.physical_id.clone())));
     }
 }

@@ -1,10 +1,10 @@
 //! Volumes, interfaces and links survive operations that were not meant to remove them.
 
 use anneal_openstack_stand_in::Fault;
-use anneal_provider::{Applied, HandoverStep, Provider, Verdict};
+use anneal_provider::{Applied, FailureEffect, HandoverStep, Provider};
 use serde_json::{Value, json};
 
-use crate::support::{Cloud, Ground, Resource, writes_during};
+use crate::support::{Cloud, Fixtures, Resource, writes_during};
 
 const NET: &str = "OS::Neutron::Net";
 const PORT: &str = "OS::Neutron::Port";
@@ -34,7 +34,9 @@ async fn deleting_a_tainted_server_keeps_its_existing_volume() {
     declared["tags"] = json!(["a/b"]);
     cloud.fault(Fault::on("compute", "PUT", "/tags$").refused(400));
     let failure = cloud.try_create("vm", SERVER, &declared).await;
-    let Verdict::LeftBehind(tainted) = failure.expect_err("a rejected tag").verdict else {
+    let FailureEffect::LeftBehind(tainted) =
+        failure.expect_err("Nova should reject the tag").verdict
+    else {
         panic!("the server must be tainted");
     };
     cloud.delete("vm", SERVER, &tainted).await;
@@ -58,7 +60,7 @@ async fn an_imported_server_follows_the_templates_delete_on_termination() {
         let refused = imported.hand_over(HandoverStep::Preserve).await;
         assert!(
             refused
-                .expect_err("an old Nova")
+                .expect_err("an old Nova should refuse to clear the flag")
                 .message
                 .contains(&root.id())
         );
@@ -89,13 +91,13 @@ async fn a_renamed_volume_survives_the_replacement_of_its_server() {
 #[tokio::test]
 async fn a_reused_network_name_detaches_no_interface() {
     let cloud = Cloud::start().await;
-    let mut ground = Ground::of(&cloud);
+    let mut fixtures = Fixtures::new(&cloud);
     let name = format!("lan-{}", std::process::id());
     let mut old = Resource::create(&cloud, "old", NET, json!({ "name": name })).await;
     let mut new = Resource::create(&cloud, "new", NET, json!({})).await;
     for (resource, net, cidr) in [("a", &old, "10.103.0.0/24"), ("b", &new, "10.104.0.0/24")] {
         let subnet = json!({ "network": net.id(), "cidr": cidr });
-        ground.add(resource, "OS::Neutron::Subnet", subnet).await;
+        fixtures.add(resource, "OS::Neutron::Subnet", subnet).await;
     }
     let mut vm = Resource::create(&cloud, "vm", SERVER, server(json!([{ "network": name }]))).await;
     let address = vm.attribute("first_address").await;
@@ -107,14 +109,17 @@ async fn a_reused_network_name_detaches_no_interface() {
     assert_eq!(vm.hand_over(HandoverStep::Restore).await, Ok(()));
     assert_eq!(vm.attribute("first_address").await, address);
     vm.declared["networks"] = json!([{ "network": name }, { "network": "private" }]);
-    let failure = vm.try_update().await.expect_err("a reused name");
+    let failure = vm
+        .try_update()
+        .await
+        .expect_err("the reused name should be rejected");
     assert!(failure.message.contains(&old.id()), "{failure}");
     vm.declared["networks"] = json!([{ "network": old.id() }]);
     vm.update().await;
     assert_eq!(vm.attribute("first_address").await, address);
 
     vm.delete().await;
-    ground.clear().await;
+    fixtures.clear().await;
     old.delete().await;
     new.delete().await;
 }
@@ -125,7 +130,7 @@ async fn a_restore_outlasts_a_transient_error_and_a_lost_response() {
     let port = Resource::create(&cloud, "port", PORT, json!({ "network": "private" })).await;
     let vm = Resource::create(&cloud, "vm", SERVER, server(json!([{ "port": port.id() }]))).await;
     let attach = || Fault::on("compute", "POST", "/os-interface$").times(1);
-    for fault in [attach().refused(503), attach().denied(504)] {
+    for fault in [attach().refused(503), attach().fail_after(504)] {
         let successor = &crate::support::values(&vm.declared);
         assert_eq!(
             vm.hand_over(HandoverStep::Release { successor }).await,
@@ -142,7 +147,7 @@ async fn a_restore_outlasts_a_transient_error_and_a_lost_response() {
 #[tokio::test]
 async fn an_undeclared_interface_without_an_address_stays_attached() {
     let cloud = Cloud::start().await;
-    if cloud.stand_in.is_none() {
+    if cloud.fake.is_none() {
         return;
     }
     let declared = json!({ "network": "private" });
@@ -162,8 +167,8 @@ async fn an_undeclared_interface_without_an_address_stays_attached() {
 #[tokio::test]
 async fn an_implicit_port_that_another_server_uses_is_not_deleted() {
     let cloud = Cloud::start().await;
-    let mut ground = Ground::of(&cloud);
-    let (net, subnet) = ground.network("10.105.0.0/24").await;
+    let mut fixtures = Fixtures::new(&cloud);
+    let (net, subnet) = fixtures.network("10.105.0.0/24").await;
     let first = Resource::create(
         &cloud,
         "first",
@@ -181,17 +186,17 @@ async fn an_implicit_port_that_another_server_uses_is_not_deleted() {
     let second = Resource::create(&cloud, "second", SERVER, declared).await;
     let mut made = first.made.clone();
     first.delete().await;
-    made.physical_id = port.as_str().expect("a port").to_owned();
+    made.physical_id = port.as_str().expect("the address has a port ID").to_owned();
     let found = crate::support::found(cloud.read("port", PORT, &made).await);
     assert_eq!(found.made.attributes["device_id"], second.id());
     second.delete().await;
     cloud.delete("first", PORT, &made).await;
-    ground.clear().await;
+    fixtures.clear().await;
 }
 
 #[tokio::test]
 async fn a_role_assignment_is_replaced_only_for_another_user_or_group() {
-    let Some(cloud) = Cloud::of_admin().await else {
+    let Some(cloud) = Cloud::try_start_as_admin().await else {
         return;
     };
     for (kind, property) in [("User", "user"), ("Group", "group")] {
@@ -223,14 +228,14 @@ async fn a_role_assignment_is_replaced_only_for_another_user_or_group() {
 #[tokio::test]
 async fn naming_the_router_of_routes_by_name_keeps_the_routes() {
     let cloud = Cloud::start().await;
-    let mut ground = Ground::of(&cloud);
-    let (_, subnet) = ground.network("10.106.0.0/24").await;
+    let mut fixtures = Fixtures::new(&cloud);
+    let (_, subnet) = fixtures.network("10.106.0.0/24").await;
     let name = format!("router-{}", std::process::id());
-    let router = ground
+    let router = fixtures
         .add("router", "OS::Neutron::Router", json!({ "name": name }))
         .await;
     let interface = json!({ "router": router, "subnet": subnet });
-    ground
+    fixtures
         .add("link", "OS::Neutron::RouterInterface", interface)
         .await;
     let route = json!({ "destination": "10.107.0.0/24", "nexthop": "10.106.0.9" });
@@ -248,5 +253,5 @@ async fn naming_the_router_of_routes_by_name_keeps_the_routes() {
         assert_eq!(writes_during(&cloud, routes.update()).await, [""; 0]);
         routes.delete().await;
     }
-    ground.clear().await;
+    fixtures.clear().await;
 }

@@ -1,7 +1,8 @@
-//! What others change in the cloud: seen property by property, mended in place, and never mixed up with what services do by themselves.
+//! Tests that out-of-band changes are detected per property and repaired in place, and that changes
+//! made by the services themselves are not drift.
 
-use crate::support::{Cloud, Ground, done, found, told, values};
-use anneal_provider::{ImportRequest, Made, Observed, Provider};
+use crate::support::{Cloud, Fixtures, done, format_differences, found, values};
+use anneal_provider::{ImportRequest, ObjectState, Observed, Provider};
 use serde_json::{Value, json};
 
 const GROUP: &str = "OS::Neutron::SecurityGroup";
@@ -9,8 +10,8 @@ const RULE: &str = "OS::Neutron::SecurityGroupRule";
 const PORT: &str = "OS::Neutron::Port";
 const SERVER: &str = "OS::Nova::Server";
 
-/// Somebody else's hand on an object.
-async fn taken(cloud: &Cloud, type_name: &str, physical_id: &str) -> Made {
+/// Imports an object as a second instance, so that a test can modify the object out of band.
+async fn import_as_other(cloud: &Cloud, type_name: &str, physical_id: &str) -> ObjectState {
     let properties = values(&json!({}));
     let request = ImportRequest {
         type_name,
@@ -27,16 +28,16 @@ fn server() -> Value {
 }
 
 #[tokio::test]
-async fn a_rule_that_somebody_removed_is_told_and_put_back() {
+async fn removed_rule_is_detected_and_restored() {
     let cloud = Cloud::start().await;
     let ssh = json!({ "protocol": "tcp", "port_range_min": 22, "port_range_max": 22 });
     let declared = json!({ "rules": [ssh, { "protocol": "icmp" }] });
     let group = cloud.create("group", GROUP, &declared).await;
-    // A rule of another resource is no drift.
+    // A rule that belongs to another resource is not drift.
     let http = json!({ "security_group": group.physical_id, "protocol": "tcp", "port_range_min": 80, "port_range_max": 80 });
     let other = cloud.create("http", RULE, &http).await;
     assert_eq!(
-        told(&found(cloud.read("group", GROUP, &group).await)),
+        format_differences(&found(cloud.read("group", GROUP, &group).await)),
         Vec::<String>::new()
     );
 
@@ -46,19 +47,29 @@ async fn a_rule_that_somebody_removed_is_told_and_put_back() {
     let rule = rules
         .iter()
         .find(|rule| rule["port_range_min"] == 22)
-        .expect("for ssh");
-    let rule = taken(&cloud, RULE, rule["id"].as_str().expect("an id")).await;
+        .expect("the SSH rule exists");
+    let rule = import_as_other(
+        &cloud,
+        RULE,
+        rule["id"].as_str().expect("the rule has an ID"),
+    )
+    .await;
     cloud.delete("other", RULE, &rule).await;
     let drifted = found(cloud.read("group", GROUP, &group).await);
-    assert_eq!(drifted.differences.len(), 1, "{:?}", told(&drifted));
+    assert_eq!(
+        drifted.differences.len(),
+        1,
+        "{:?}",
+        format_differences(&drifted)
+    );
     let healed = done(cloud.update("group", GROUP, &group, &declared).await);
     assert_eq!(
-        told(&found(cloud.read("group", GROUP, &healed).await)),
+        format_differences(&found(cloud.read("group", GROUP, &healed).await)),
         Vec::<String>::new()
     );
     assert!(
         matches!(cloud.read("http", RULE, &other).await, Observed::Present(_)),
-        "it was left alone"
+        "the other resource's rule should be untouched"
     );
 
     cloud.delete("http", RULE, &other).await;
@@ -66,7 +77,7 @@ async fn a_rule_that_somebody_removed_is_told_and_put_back() {
 }
 
 #[tokio::test]
-async fn many_are_looked_at_by_one_listing() {
+async fn concurrent_reads_share_one_listing() {
     let cloud = Cloud::start().await;
     let mut nets = Vec::new();
     for number in 0..20 {
@@ -76,18 +87,19 @@ async fn many_are_looked_at_by_one_listing() {
             cloud.create(&name, "OS::Neutron::Net", &json!({})).await,
         ));
     }
-    let before = cloud
-        .stand_in
-        .as_ref()
-        .map(|stand_in| stand_in.journal().len());
+    let before = cloud.fake.as_ref().map(|fake| fake.journal().len());
     let reads = nets
         .iter()
         .map(|(name, net)| cloud.read(name, "OS::Neutron::Net", net));
     for read in futures_util::future::join_all(reads).await {
         assert!(found(read).as_aimed);
     }
-    if let (Some(before), Some(stand_in)) = (before, &cloud.stand_in) {
-        assert_eq!(stand_in.journal().len(), before + 1, "one call for all");
+    if let (Some(before), Some(fake)) = (before, &cloud.fake) {
+        assert_eq!(
+            fake.journal().len(),
+            before + 1,
+            "all reads should share one request"
+        );
     }
     for (name, net) in &nets {
         cloud.delete(name, "OS::Neutron::Net", net).await;
@@ -95,14 +107,14 @@ async fn many_are_looked_at_by_one_listing() {
 }
 
 #[tokio::test]
-async fn an_interface_that_somebody_added_is_told_and_left_alone() {
+async fn externally_attached_interface_is_reported_but_not_detached() {
     let cloud = Cloud::start().await;
-    let mut ground = Ground::of(&cloud);
-    let (net, _) = ground.network("10.82.0.0/24").await;
+    let mut fixtures = Fixtures::new(&cloud);
+    let (net, _) = fixtures.network("10.82.0.0/24").await;
     let port = json!({ "network": net });
     let port = cloud.create("port", PORT, &port).await;
     let made = cloud.create("server", SERVER, &server()).await;
-    let other = taken(&cloud, SERVER, &made.physical_id).await;
+    let other = import_as_other(&cloud, SERVER, &made.physical_id).await;
     let mut more = server();
     more["networks"] = json!([{ "network": "private" }, { "port": port.physical_id }]);
     done(cloud.update("other", SERVER, &other, &more).await);
@@ -112,11 +124,11 @@ async fn an_interface_that_somebody_added_is_told_and_left_alone() {
     };
 
     let read = found(cloud.read("server", SERVER, &made).await);
-    assert_eq!(read.differences.len(), 1, "{:?}", told(&read));
+    assert_eq!(read.differences.len(), 1, "{:?}", format_differences(&read));
     let healed = done(cloud.update("server", SERVER, &made, &server()).await);
     assert_eq!(server_of_port().await, made.physical_id);
     let read = found(cloud.read("server", SERVER, &healed).await);
-    assert_eq!(told(&read), Vec::<String>::new());
+    assert_eq!(format_differences(&read), Vec::<String>::new());
     let mut less = server();
     less["networks"] = json!([{ "allocate_network": "none" }]);
     let lessened = done(cloud.update("server", SERVER, &healed, &less).await);
@@ -125,23 +137,23 @@ async fn an_interface_that_somebody_added_is_told_and_left_alone() {
 
     cloud.delete("server", SERVER, &lessened).await;
     cloud.delete("port", PORT, &port).await;
-    ground.clear().await;
+    fixtures.clear().await;
 }
 
 #[tokio::test]
-async fn a_server_that_somebody_deleted_is_gone_and_one_that_was_renamed_is_not() {
+async fn external_rename_is_ignored_and_deletion_is_detected() {
     let cloud = Cloud::start().await;
     let declared = server();
     let made = cloud.create("server", SERVER, &declared).await;
-    let other = taken(&cloud, SERVER, &made.physical_id).await;
+    let other = import_as_other(&cloud, SERVER, &made.physical_id).await;
     let mut renamed = declared.clone();
     renamed["name"] = json!("renamed by hand");
     done(cloud.update("other", SERVER, &other, &renamed).await);
     let read = found(cloud.read("server", SERVER, &made).await);
     assert_eq!(
-        told(&read),
+        format_differences(&read),
         Vec::<String>::new(),
-        "it was given no name of its own"
+        "an undeclared name should not cause drift"
     );
     cloud.delete("other", SERVER, &other).await;
     assert!(matches!(

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use anneal_openstack::OpenStackProvider;
-use anneal_openstack_stand_in::StandIn;
+use anneal_openstack_stand_in::FakeOpenStack;
 use anneal_provider::{
     Applied, ApplyRequest, CallContext, Failure, HandoverRequest, HandoverStep, IdScope,
-    IdScopeRequest, ImportRequest, Made, Observed, PlanRequest, PlannedAction, Prior, Provider,
-    ReadRequest, Values,
+    IdScopeRequest, ImportRequest, ObjectState, Observed, PlanRequest, PlannedAction, Prior,
+    Provider, ReadRequest, Values,
 };
 use serde_json::Value;
 
@@ -25,13 +25,14 @@ pub(crate) struct Resource {
     pub(crate) name: &'static str,
     pub(crate) type_name: &'static str,
     pub(crate) properties: Values,
-    pub(crate) made: Made,
+    pub(crate) made: ObjectState,
 }
 
 impl Resource {
     /// Edits the private data.
     pub(crate) fn edited(mut self, edit: impl FnOnce(&mut Values)) -> Self {
-        let mut private = serde_json::from_slice(&self.made.private).expect("a JSON object");
+        let mut private =
+            serde_json::from_slice(&self.made.private).expect("private data is a JSON object");
         edit(&mut private);
         self.made.private = Value::Object(private).to_string().into();
         self
@@ -51,8 +52,8 @@ pub(crate) struct Engine<'a> {
 
 impl<'a> Engine<'a> {
     /// An engine for the fake's user `demo`. `None` on a real cloud.
-    pub(crate) fn on(cloud: &'a Cloud) -> Option<(Self, &'a StandIn)> {
-        let fake = cloud.stand_in.as_ref()?;
+    pub(crate) fn on(cloud: &'a Cloud) -> Option<(Self, &'a FakeOpenStack)> {
+        let fake = cloud.fake.as_ref()?;
         let engine = Self {
             cloud,
             provider: OpenStackProvider::default(),

@@ -1,4 +1,5 @@
-//! A key pair belongs to the user who created it, whoever runs the next operation.
+//! Tests that a key pair stays with the user who created it, regardless of which user runs the next
+//! operation.
 
 use anneal_openstack_stand_in::Fault;
 use serde_json::json;
@@ -12,17 +13,24 @@ async fn colleague_neither_regenerates_nor_deletes_a_key_pair() {
     let Some((owner, fake)) = Engine::on(&cloud) else {
         return;
     };
-    fake.add_colleague("bob");
+    fake.add_project_member("bob");
     let bob = owner.as_user("bob", "demo");
     let properties = json!({ "name": "key", "save_private_key": true });
     let pair = owner.create("pair", KEY_PAIR, properties).await;
     let assert_untouched = async || {
         for mut stored in [pair.clone(), pair.clone().in_first_release_format()] {
             assert_eq!(bob.exists(&stored).await, Ok(true));
-            stored.made = done(bob.update(&stored).await.expect("an update"));
+            stored.made = done(
+                bob.update(&stored)
+                    .await
+                    .expect("the update should succeed"),
+            );
             assert_eq!(stored.made.attributes, pair.made.attributes);
             assert_eq!(stored.made.physical_id, "key");
-            let failure = bob.delete(&stored).await.expect_err("not Bob's pair");
+            let failure = bob
+                .delete(&stored)
+                .await
+                .expect_err("Bob should not be able to delete the pair");
             assert!(failure.message.contains("belongs to user"), "{failure}");
         }
     };
@@ -34,7 +42,7 @@ async fn colleague_neither_regenerates_nor_deletes_a_key_pair() {
     // Nova's default policy refuses the request.
     fake.fault(Fault::on("compute", "*", "/os-keypairs/").refused(403));
     assert_untouched().await;
-    fake.forget_faults();
+    fake.clear_faults();
     assert_eq!(bob.exists(&bobs_own).await, Ok(true));
     assert_eq!(owner.exists(&pair).await, Ok(true));
 }
@@ -50,7 +58,10 @@ async fn administrator_reads_and_deletes_the_owners_key_pair() {
         .create("pair", KEY_PAIR, json!({ "name": "key" }))
         .await;
     assert_eq!(admin.exists(&pair).await, Ok(true));
-    admin.delete(&pair).await.expect("a delete");
+    admin
+        .delete(&pair)
+        .await
+        .expect("the delete should succeed");
     assert_eq!(fake.inventory()["keypairs"], json!([]));
     assert_eq!(admin.exists(&pair).await, Ok(false));
     assert_eq!(owner.exists(&pair).await, Ok(false));

@@ -1,6 +1,7 @@
-//! Every spelling of an object's place is the same place, and no other place can change the object.
+//! Tests that equivalent configurations resolve to the same location, and that a session in another
+//! location cannot modify an object.
 
-use anneal_provider::{Applied, HandoverStep, IdScope, PlannedAction, Recorded};
+use anneal_provider::{Applied, HandoverStep, IdScope, PlannedAction, PropertyDigests};
 use serde_json::{Value, json};
 
 use crate::engine::{Engine, KEY_PAIR, NET, Resource, VOLUME};
@@ -15,7 +16,12 @@ async fn assert_stays(engine: &Engine<'_>, resource: &Resource) -> Resource {
     let plan = engine.plan(resource).await;
     assert_eq!(plan, Ok(PlannedAction::Nothing), "{config}");
     assert_eq!(engine.exists(resource).await, Ok(true), "{config}");
-    let made = done(engine.update(resource).await.expect("an update"));
+    let made = done(
+        engine
+            .update(resource)
+            .await
+            .expect("the update should succeed"),
+    );
     assert_eq!(made.physical_id, resource.made.physical_id);
     Resource {
         made,
@@ -45,7 +51,10 @@ async fn respelled_configuration_changes_nothing() {
         return;
     };
     let projects = fake.inventory()["projects"].take();
-    let mut projects = projects.as_array().expect("a list").iter();
+    let mut projects = projects
+        .as_array()
+        .expect("the inventory lists projects")
+        .iter();
     let project = projects.find(|it| it["name"] == "demo").expect("demo");
     let url = fake.auth_url();
     let unnamed = named.with(|config| set_region(config, Value::Null));
@@ -68,7 +77,10 @@ async fn respelled_configuration_changes_nothing() {
                 assert_stays(engine, &stored).await;
             }
         }
-        named.delete(&volume).await.expect("a delete");
+        named
+            .delete(&volume)
+            .await
+            .expect("the delete should succeed");
         let stored = volume.in_first_release_format();
         for engine in &spellings {
             assert_eq!(engine.exists(&stored).await, Ok(false));
@@ -103,9 +115,12 @@ async fn wrong_project_is_refused_even_if_other_settings_changed() {
     let volume = engine.create("data", VOLUME, json!({ "size": 1 })).await;
     // The configuration did not change the project, only the region's spelling.
     let other = engine.as_user("admin", "admin");
-    let mut asked = other.config["auth"].as_object().expect("a map").clone();
+    let mut asked = other.config["auth"]
+        .as_object()
+        .expect("`auth` is a JSON object")
+        .clone();
     asked.retain(|key, _| key == "auth_url" || key.starts_with("project"));
-    let asked = json!(Recorded::of(&asked));
+    let asked = json!(PropertyDigests::of(&asked));
     let stored = volume.edited(|private| private["asked"] = asked);
     assert!(other.plan(&stored).await.is_err());
     other.assert_refuses(&stored).await;
@@ -130,7 +145,7 @@ async fn new_default_region_does_not_make_objects_vanish() {
         let private: Value = serde_json::from_slice(&migrated.made.private).expect("JSON");
         assert_eq!(private["location"]["region"], "RegionOne");
     }
-    named.delete(&old).await.expect("a delete");
+    named.delete(&old).await.expect("the delete should succeed");
     assert_eq!(named.exists(&old).await, Ok(false));
 }
 
@@ -161,7 +176,10 @@ async fn renamed_region_and_new_url_are_the_same_place() {
         private["location"]["endpoints"] = json!(["former.invalid:9696"]);
     });
     assert_stays(&engine, &stored).await;
-    engine.delete(&stored).await.expect("a delete");
+    engine
+        .delete(&stored)
+        .await
+        .expect("the delete should succeed");
     assert_eq!(engine.exists(&stored).await, Ok(false));
 }
 
@@ -192,7 +210,7 @@ async fn object_that_only_administrators_see_is_not_absent_for_a_member() {
     let properties = json!({ "tenant_id": other_project });
     let net = admin.create("net", NET, properties).await;
     member.assert_refuses(&net).await;
-    admin.delete(&net).await.expect("a delete");
+    admin.delete(&net).await.expect("the delete should succeed");
     assert_eq!(admin.exists(&net).await, Ok(false));
 }
 
@@ -223,7 +241,7 @@ async fn key_pairs_of_other_users_and_regions_have_other_id_scopes() {
     let Some((engine, fake)) = Engine::on(&cloud) else {
         return;
     };
-    fake.add_colleague("bob");
+    fake.add_project_member("bob");
     fake.add_region("north");
     let north = engine.with(|config| set_region(config, "north"));
     let mut scopes = Vec::new();

@@ -1,6 +1,6 @@
-//! Rejected credentials are not sent again and again.
+//! Tests that rejected credentials are not sent to Keystone repeatedly.
 
-use anneal_openstack_stand_in::{Fault, StandIn};
+use anneal_openstack_stand_in::{FakeOpenStack, Fault};
 use anneal_provider::FailureClass;
 use futures_util::future::join_all;
 use serde_json::json;
@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::engine::{Engine, NET};
 use crate::support::Cloud;
 
-fn rejected_logins(fake: &StandIn) -> usize {
+fn rejected_logins(fake: &FakeOpenStack) -> usize {
     let journal = fake.journal().into_iter();
     let logins = journal.filter(|entry| entry.path.ends_with("/auth/tokens"));
     logins.filter(|entry| entry.status == 401).count()
@@ -28,7 +28,10 @@ async fn rotated_password_causes_one_rejected_login() {
         assert!(reads.iter().all(Result::is_err), "{reads:?}");
     }
     engine.config["region_name"].take();
-    let failure = engine.exists(&net).await.expect_err("the same password");
+    let failure = engine
+        .exists(&net)
+        .await
+        .expect_err("the old password should still be rejected");
     assert_eq!(failure.class, FailureClass::Permanent, "{failure}");
     assert!(!failure.message.contains("secret"), "{failure}");
     assert_eq!(rejected_logins(fake), 1);

@@ -1,14 +1,16 @@
-//! Calls that were carried out and never answered: what they made is found, and made no second time. On the stand-in only: a real cloud has
-//! no faults to order.
+//! Tests that an object whose create response was lost is found again and not duplicated. Faults
+//! can only be injected into the fake cloud.
 
 use crate::support::{Cloud, done, found, values};
 use anneal_openstack_stand_in::Fault;
-use anneal_provider::{LookUpRequest, Observed, Provider, Verdict};
+use anneal_provider::{FailureEffect, LookUpRequest, Observed, Provider};
 use serde_json::{Value, json};
 
-/// What is made, by which call, and where the stand-in lists it.
+/// Returns the test cases: a resource type, its properties, and the fault that drops its create
+/// response.
 fn cases() -> Vec<(&'static str, Value, Fault)> {
-    let lost = |service: &str, path: &str| Fault::on(service, "POST", path).denied(504).times(1);
+    let lost =
+        |service: &str, path: &str| Fault::on(service, "POST", path).fail_after(504).times(1);
     vec![
         ("OS::Neutron::Net", json!({}), lost("network", "/networks$")),
         (
@@ -45,14 +47,14 @@ fn cases() -> Vec<(&'static str, Value, Fault)> {
 }
 
 #[tokio::test]
-async fn what_was_made_without_an_answer_is_found_and_made_once() {
+async fn lost_create_is_found_and_not_duplicated() {
     let cloud = Cloud::start().await;
-    if cloud.stand_in.is_none() {
+    if cloud.fake.is_none() {
         return;
     }
     for (number, (type_name, properties, fault)) in cases().into_iter().enumerate() {
         let name = format!("lost-{number}");
-        // Others of the same name are there.
+        // Create another object with the same properties, which the probe must not adopt.
         let others = if type_name == "OS::Nova::KeyPair" {
             None
         } else {
@@ -62,24 +64,28 @@ async fn what_was_made_without_an_answer_is_found_and_made_once() {
         let failure = cloud
             .try_create(&name, type_name, &properties)
             .await
-            .expect_err("it is not answered");
-        assert_eq!(failure.verdict, Verdict::Unknown, "{type_name}: {failure}");
-        let found = found(cloud.look(&name, type_name, &properties).await);
+            .expect_err("the create response should be lost");
+        assert_eq!(
+            failure.verdict,
+            FailureEffect::Unknown,
+            "{type_name}: {failure}"
+        );
+        let found = found(cloud.probe(&name, type_name, &properties).await);
         assert_ne!(
             others.as_ref().map(|other| &other.physical_id),
             Some(&found.made.physical_id),
             "{type_name}"
         );
-        let whole = done(
+        let completed = done(
             cloud
                 .update(&name, type_name, &found.made, &properties)
                 .await,
         );
-        cloud.delete(&name, type_name, &whole).await;
-        let again = cloud.look(&name, type_name, &properties).await;
+        cloud.delete(&name, type_name, &completed).await;
+        let again = cloud.probe(&name, type_name, &properties).await;
         assert!(
             matches!(again, Observed::Absent { .. }),
-            "{type_name} was made once"
+            "{type_name} should have been created only once"
         );
         if let Some(other) = others {
             assert!(matches!(
@@ -92,7 +98,7 @@ async fn what_was_made_without_an_answer_is_found_and_made_once() {
 }
 
 #[tokio::test]
-async fn what_a_cluster_has_forgotten_to_have_made_is_found_by_its_own_mark() {
+async fn forgotten_object_is_found_by_its_ownership_tag() {
     const VOLUME: &str = "OS::Cinder::Volume";
     let cloud = Cloud::start().await;
     let wanted = json!({ "size": 1, "name": "forgotten" });
@@ -112,49 +118,49 @@ async fn what_a_cluster_has_forgotten_to_have_made_is_found_by_its_own_mark() {
 }
 
 #[tokio::test]
-async fn what_was_made_is_found_though_it_would_have_another_name_by_now() {
+async fn lost_create_is_found_after_declared_name_changes() {
     const VOLUME: &str = "OS::Cinder::Volume";
     let cloud = Cloud::start().await;
-    if cloud.stand_in.is_none() {
+    if cloud.fake.is_none() {
         return;
     }
     let lost = Fault::on("volume", "POST", "/volumes$")
-        .denied(504)
+        .fail_after(504)
         .times(1);
     cloud.fault(lost);
     let first = json!({ "size": 1, "name": "random-1" });
     let failure = cloud.try_create("data", VOLUME, &first).await;
-    failure.expect_err("it is not answered");
+    failure.expect_err("the create response should be lost");
     let second = json!({ "size": 1, "name": "random-2" });
-    let found = found(cloud.look("data", VOLUME, &second).await).made;
+    let found = found(cloud.probe("data", VOLUME, &second).await).made;
     cloud.delete("data", VOLUME, &found).await;
 }
 
 #[tokio::test]
-async fn a_server_that_was_made_without_an_answer_keeps_its_port() {
+async fn server_keeps_implicit_port_after_lost_create() {
     const SERVER: &str = "OS::Nova::Server";
     let cloud = Cloud::start().await;
-    let Some(stand_in) = &cloud.stand_in else {
+    let Some(fake) = &cloud.fake else {
         return;
     };
     let properties = json!({ "image": "tiny", "flavor": "m1.nano", "networks": [{ "subnet": "private-subnet" }] });
-    let ports = || stand_in.inventory()["ports"].as_array().map(Vec::len);
+    let ports = || fake.inventory()["ports"].as_array().map(Vec::len);
     cloud.fault(
         Fault::on("compute", "POST", "/servers$")
-            .denied(504)
+            .fail_after(504)
             .times(1),
     );
     let failure = cloud.try_create("server", SERVER, &properties).await;
-    let failure = failure.expect_err("it is not answered");
-    assert_eq!(failure.verdict, Verdict::Unknown, "{failure}");
+    let failure = failure.expect_err("the create response should be lost");
+    assert_eq!(failure.verdict, FailureEffect::Unknown, "{failure}");
     assert_eq!(ports(), Some(1));
-    let there = found(cloud.look("server", SERVER, &properties).await).made;
-    let whole = done(cloud.update("server", SERVER, &there, &properties).await);
+    let existing = found(cloud.probe("server", SERVER, &properties).await).made;
+    let completed = done(cloud.update("server", SERVER, &existing, &properties).await);
     assert!(
-        whole.attributes["networks"]["private"][0].is_string(),
-        "{whole:?}"
+        completed.attributes["networks"]["private"][0].is_string(),
+        "{completed:?}"
     );
-    cloud.delete("server", SERVER, &whole).await;
+    cloud.delete("server", SERVER, &completed).await;
     assert_eq!(ports(), Some(0));
 
     cloud.fault(
@@ -164,13 +170,17 @@ async fn a_server_that_was_made_without_an_answer_keeps_its_port() {
     );
     let refused = cloud.try_create("server", SERVER, &properties).await;
     assert!(refused.is_err(), "{refused:?}");
-    assert_eq!(ports(), Some(0), "nobody would have the port any more");
+    assert_eq!(
+        ports(),
+        Some(0),
+        "a rejected create should delete its implicit port"
+    );
 }
 
 #[tokio::test]
-async fn what_was_refused_was_not_made() {
+async fn rejected_create_reports_that_nothing_was_done() {
     let cloud = Cloud::start().await;
-    if cloud.stand_in.is_none() {
+    if cloud.fake.is_none() {
         return;
     }
     cloud.fault(
@@ -184,24 +194,24 @@ async fn what_was_refused_was_not_made() {
         .try_create("v", "OS::Cinder::Volume", &properties)
         .await
         .expect_err("refused");
-    assert_eq!(failure.verdict, Verdict::NothingDone, "{failure}");
+    assert_eq!(failure.verdict, FailureEffect::NothingDone, "{failure}");
     assert_eq!(failure.retry_after.map(|wait| wait.as_secs()), Some(3));
-    let look = cloud.look("v", "OS::Cinder::Volume", &properties).await;
+    let look = cloud.probe("v", "OS::Cinder::Volume", &properties).await;
     assert!(matches!(look, Observed::Absent { .. }));
 }
 
 #[tokio::test]
-async fn a_session_goes_on_when_its_token_has_ended() {
+async fn session_renews_expired_token() {
     let cloud = Cloud::start().await;
-    let Some(stand_in) = &cloud.stand_in else {
+    let Some(fake) = &cloud.fake else {
         return;
     };
     let properties = json!({ "name": "before" });
     let before = cloud
         .create("before", "OS::Neutron::Net", &properties)
         .await;
-    stand_in.expire_tokens();
-    // The first one that asks logs in anew, and all others after it still know where the services are.
+    fake.expire_tokens();
+    // The first request logs in again. Later requests must still know the service endpoints.
     for name in ["first", "second"] {
         let properties = json!({ "name": name });
         let made = cloud.create(name, "OS::Neutron::Net", &properties).await;

@@ -7,7 +7,7 @@ mod drift;
 mod engine;
 mod imports;
 mod key_pair_owner;
-mod lives;
+mod lifecycle;
 mod location;
 mod login;
 mod lost;

@@ -1,32 +1,32 @@
-//! What a template calls by a name or an id is looked for when it is submitted. On the stand-in only: what a real cloud has is not
-//! known here.
+//! Tests of the constraint checks that look up names and IDs when a template is submitted. These
+//! run only against the fake cloud, whose contents are known.
 
 use crate::support::Cloud;
-use anneal_provider::Checked;
+use anneal_provider::ConstraintCheck;
 use serde_json::json;
 
 #[tokio::test]
-async fn an_id_fits_as_a_name_does() {
+async fn constraints_accept_both_names_and_ids() {
     let cloud = Cloud::start().await;
-    let Some(stand_in) = &cloud.stand_in else {
+    let Some(fake) = &cloud.fake else {
         return;
     };
-    let there = stand_in.inventory();
+    let existing = fake.inventory();
     for (constraint, kind) in [
         ("glance.image", "images"),
         ("neutron.network", "networks"),
         ("nova.flavor", "flavors"),
         ("cinder.vtype", "volume_types"),
     ] {
-        let object = &there[kind][0];
-        for called in [&object["id"], &object["name"]] {
-            let checked = cloud.check(constraint, called).await;
-            assert_eq!(checked, Checked::Fits, "{constraint}: {called}");
+        let object = &existing[kind][0];
+        for reference in [&object["id"], &object["name"]] {
+            let checked = cloud.check(constraint, reference).await;
+            assert_eq!(checked, ConstraintCheck::Fits, "{constraint}: {reference}");
         }
-        let nobodys = json!("6c33e42f-4e87-4e01-8bd8-4dc7f2b2c43a");
-        let checked = cloud.check(constraint, &nobodys).await;
+        let unknown_id = json!("6c33e42f-4e87-4e01-8bd8-4dc7f2b2c43a");
+        let checked = cloud.check(constraint, &unknown_id).await;
         assert!(
-            matches!(checked, Checked::Refused(_)),
+            matches!(checked, ConstraintCheck::Refused(_)),
             "{constraint}: {checked:?}"
         );
     }

@@ -1,4 +1,5 @@
-//! Only an instance's own objects are adopted and deleted, whatever a listing or an id suggests.
+//! Tests that an instance adopts and deletes only its own objects, even if a listing or an ID is
+//! misleading.
 
 use anneal_openstack_stand_in::Fault;
 use anneal_provider::Applied;
@@ -26,7 +27,10 @@ async fn server_deletes_only_its_own_ports_if_filters_are_ignored() {
     let subnet = json!({ "subnet": "private-subnet" });
     let properties = json!({ "image": "tiny", "flavor": "m1.nano", "networks": [subnet, subnet] });
     let server = engine.create("vm", "OS::Nova::Server", properties).await;
-    engine.delete(&server).await.expect("a delete");
+    engine
+        .delete(&server)
+        .await
+        .expect("the delete should succeed");
     assert_eq!(fake.inventory()["ports"], others);
 }
 
@@ -58,7 +62,10 @@ async fn object_imported_by_another_cluster_is_not_deleted() {
     for (type_name, properties) in [(NET, json!({})), (VOLUME, json!({ "size": 1 }))] {
         let original = engine.create("original", type_name, properties).await;
         let imported = engine.import("imported", &original).await;
-        engine.delete(&original).await.expect("a delete");
+        engine
+            .delete(&original)
+            .await
+            .expect("the delete should succeed");
         assert_eq!(engine.exists(&imported).await, Ok(true), "{type_name}");
         assert_eq!(engine.delete(&imported).await, Ok(Applied::Deleted));
         assert_eq!(engine.exists(&imported).await, Ok(false), "{type_name}");
@@ -87,9 +94,15 @@ async fn object_that_reuses_an_id_is_not_deleted() {
     ];
     for (type_name, properties) in cases {
         let first = admin.create("first", type_name, properties.clone()).await;
-        admin.delete(&first).await.expect("a delete");
+        admin
+            .delete(&first)
+            .await
+            .expect("the delete should succeed");
         let second = admin.create("second", type_name, properties).await;
-        admin.delete(&first).await.expect("a repeated delete");
+        admin
+            .delete(&first)
+            .await
+            .expect("a repeated delete should succeed");
         assert_eq!(admin.exists(&second).await, Ok(true), "{type_name}");
     }
 }

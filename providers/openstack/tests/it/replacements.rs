@@ -1,9 +1,9 @@
 //! Changes that must not replace an object, and the handover between a server and its replacement.
 
-use anneal_provider::{Applied, HandoverStep, PlannedAction, Provider, Verdict};
+use anneal_provider::{Applied, FailureEffect, HandoverStep, PlannedAction, Provider};
 use serde_json::{Value, json};
 
-use crate::support::{Cloud, Ground, Resource, found, values, writes_during};
+use crate::support::{Cloud, Fixtures, Resource, found, values, writes_during};
 
 const PORT: &str = "OS::Neutron::Port";
 const SERVER: &str = "OS::Nova::Server";
@@ -19,8 +19,8 @@ fn is_deleted_first(cloud: &Cloud, resource: &Resource<'_>) -> bool {
     let mut schemas = cloud.provider.schemas().iter();
     let schema = schemas.find(|it| it.name == resource.type_name);
     schema
-        .expect("a schema")
-        .goes_first(&values(&resource.declared))
+        .expect("the type has a schema")
+        .deletes_before_create(&values(&resource.declared))
 }
 
 #[tokio::test]
@@ -43,7 +43,7 @@ async fn removing_backup_id_keeps_the_volume_and_a_rollback_keeps_its_data() {
 #[tokio::test]
 async fn another_backup_id_is_restored_in_place() {
     let cloud = Cloud::start().await;
-    if cloud.stand_in.is_none() {
+    if cloud.fake.is_none() {
         return;
     }
     let declared = json!({ "size": 1, "backup_id": BACKUP });
@@ -75,8 +75,8 @@ async fn naming_the_same_image_by_id_keeps_the_volume() {
 #[tokio::test]
 async fn port_extra_properties_change_in_place() {
     let cloud = Cloud::start().await;
-    let mut ground = Ground::of(&cloud);
-    let (net, subnet) = ground.network("10.98.0.0/24").await;
+    let mut fixtures = Fixtures::new(&cloud);
+    let (net, subnet) = fixtures.network("10.98.0.0/24").await;
     let plain = [
         json!({ "subnet": subnet }),
         json!({ "subnet": subnet, "fixed_ip": "10.98.0.200" }),
@@ -86,7 +86,10 @@ async fn port_extra_properties_change_in_place() {
         let mut vm = Resource::create(&cloud, "server", SERVER, server(json!([entry]))).await;
         let address = vm.made.attributes["addresses"][&net][0].clone();
         let mut port = vm.made.clone();
-        port.physical_id = address["port"].as_str().expect("a port").to_owned();
+        port.physical_id = address["port"]
+            .as_str()
+            .expect("the address has a port ID")
+            .to_owned();
         for pairs in [&["10.98.0.100"][..], &["10.98.0.100", "10.98.0.101"], &[]] {
             let mut changed = entry.clone();
             if !pairs.is_empty() {
@@ -104,16 +107,16 @@ async fn port_extra_properties_change_in_place() {
         }
         vm.delete().await;
     }
-    ground.clear().await;
+    fixtures.clear().await;
 }
 
 #[tokio::test]
 async fn a_server_hands_its_port_or_address_to_its_successor_and_gets_it_back() {
     let cloud = Cloud::start().await;
-    let mut ground = Ground::of(&cloud);
-    let (net, subnet) = ground.network("10.99.0.0/24").await;
+    let mut fixtures = Fixtures::new(&cloud);
+    let (net, subnet) = fixtures.network("10.99.0.0/24").await;
     let port = json!({ "network": net, "fixed_ips": [{ "ip_address": "10.99.0.10" }] });
-    let port = ground.add("port", PORT, port).await;
+    let port = fixtures.add("port", PORT, port).await;
     for (entry, address) in [
         (json!({ "port": port }), "10.99.0.10"),
         (
@@ -145,14 +148,14 @@ async fn a_server_hands_its_port_or_address_to_its_successor_and_gets_it_back() 
         assert_eq!(old.drift().await, [""; 0]);
         old.delete().await;
     }
-    ground.clear().await;
+    fixtures.clear().await;
 }
 
 #[tokio::test]
 async fn a_port_hands_its_address_to_its_successor_and_gets_it_back() {
     let cloud = Cloud::start().await;
-    let mut ground = Ground::of(&cloud);
-    let (net, _) = ground.network("10.100.0.0/24").await;
+    let mut fixtures = Fixtures::new(&cloud);
+    let (net, _) = fixtures.network("10.100.0.0/24").await;
     let mut declared = json!({ "network": net, "fixed_ips": [{ "ip_address": "10.100.0.10" }] });
     let old = Resource::create(&cloud, "old", PORT, declared.clone()).await;
     assert!(!is_deleted_first(&cloud, &old));
@@ -172,14 +175,14 @@ async fn a_port_hands_its_address_to_its_successor_and_gets_it_back() {
         old.made.attributes["fixed_ips"]
     );
     old.delete().await;
-    ground.clear().await;
+    fixtures.clear().await;
 }
 
 #[tokio::test]
 async fn a_boot_volume_survives_the_replacement_of_its_server_in_either_order() {
     let cloud = Cloud::start().await;
-    let mut ground = Ground::of(&cloud);
-    let port = ground
+    let mut fixtures = Fixtures::new(&cloud);
+    let port = fixtures
         .add("port", PORT, json!({ "network": "private" }))
         .await;
     let root = json!({ "size": 1, "image": "tiny" });
@@ -198,28 +201,35 @@ async fn a_boot_volume_survives_the_replacement_of_its_server_in_either_order() 
 
     let successor = &values(&old.declared);
     let refused = old.hand_over(HandoverStep::Release { successor }).await;
-    assert_eq!(refused.expect_err("in use").verdict, Verdict::NothingDone);
+    assert_eq!(
+        refused
+            .expect_err("the boot volume should still be in use")
+            .verdict,
+        FailureEffect::NothingDone
+    );
     assert_eq!(old.drift().await, [""; 0], "the port is still attached");
 
     assert_eq!(old.hand_over(HandoverStep::Preserve).await, Ok(()));
     old.delete().await;
     assert_eq!(root.attribute("status").await, "available");
     root.delete().await;
-    ground.clear().await;
+    fixtures.clear().await;
 }
 
 #[tokio::test]
 async fn a_change_that_heat_rejects_replaces_nothing() {
-    let Some(cloud) = Cloud::of_admin().await else {
+    let Some(cloud) = Cloud::try_start_as_admin().await else {
         return;
     };
-    let mut ground = Ground::of(&cloud);
-    let domain = ground
+    let mut fixtures = Fixtures::new(&cloud);
+    let domain = fixtures
         .add("domain", "OS::Keystone::Domain", json!({}))
         .await;
-    let (net, _) = ground.network("10.101.0.0/24").await;
-    let first = ground.add("first", PORT, json!({ "network": net })).await;
-    let second = ground.add("second", PORT, json!({ "network": net })).await;
+    let (net, _) = fixtures.network("10.101.0.0/24").await;
+    let first = fixtures.add("first", PORT, json!({ "network": net })).await;
+    let second = fixtures
+        .add("second", PORT, json!({ "network": net }))
+        .await;
     for (type_name, property, before, after) in [
         ("OS::Keystone::Project", "domain", &domain, "default"),
         ("OS::Keystone::User", "domain", &domain, "default"),
@@ -230,10 +240,10 @@ async fn a_change_that_heat_rejects_replaces_nothing() {
         let mut resource = Resource::create(&cloud, "it", type_name, declared).await;
         resource.declared[property] = json!(after);
         let refused = resource.try_update().await.expect_err(type_name);
-        assert_eq!(refused.verdict, Verdict::NothingDone);
+        assert_eq!(refused.verdict, FailureEffect::NothingDone);
         resource.delete().await;
     }
-    ground.clear().await;
+    fixtures.clear().await;
 }
 
 #[tokio::test]

@@ -1,8 +1,8 @@
-//! Rules of security groups: a template's, people's, and those that a cloud's operator has every group begin with.
+//! Tests of how declared security group rules interact with the cloud operator's default rules.
 
 use crate::support::{Cloud, config_of, done};
-use anneal_openstack_stand_in::StandIn;
-use anneal_provider::Made;
+use anneal_openstack_stand_in::FakeOpenStack;
+use anneal_provider::ObjectState;
 use http::{Method, Request, header::CONTENT_TYPE};
 use openstack_sdk::{
     AsyncOpenStack, api::AsyncClient as _, config::CloudConfig, types::ServiceType,
@@ -10,44 +10,45 @@ use openstack_sdk::{
 use serde_json::{Value, json};
 
 const GROUP: &str = "OS::Neutron::SecurityGroup";
-/// Where the rules are that new groups begin with.
+/// Path of the collection of default rules for new security groups.
 const DEFAULTS: &str = "default-security-group-rules";
 
 static NETWORK: ServiceType = ServiceType::Network;
 
-/// The operator of the cloud, in a session of their own.
+/// A separate session with the cloud operator's credentials.
 struct Operator(AsyncOpenStack);
 
 impl Operator {
-    async fn of(stand_in: &StandIn) -> Self {
-        let config = config_of(stand_in.admin_env());
-        let config: CloudConfig = serde_json::from_value(config).expect("a configuration");
+    async fn connect(fake: &FakeOpenStack) -> Self {
+        let config = config_of(fake.admin_env());
+        let config: CloudConfig =
+            serde_json::from_value(config).expect("the configuration is valid");
         let session = AsyncOpenStack::builder(&config).disable_auth_cache(true);
-        let session = session.connect().await.expect("a session");
+        let session = session.connect().await.expect("the login should succeed");
         let found = session.discover_service_endpoint(&NETWORK);
         found.await.expect("versions");
         Self(session)
     }
 
-    async fn ask(&self, method: Method, path: &str, body: &Value) -> Value {
+    async fn send(&self, method: Method, path: &str, body: &Value) -> Value {
         let endpoint = self.0.get_service_endpoint(&NETWORK, None);
-        let endpoint = endpoint.await.expect("an endpoint");
-        let url = endpoint.build_request_url(path).expect("a URL");
+        let endpoint = endpoint.await.expect("the catalog has a network endpoint");
+        let url = endpoint.build_request_url(path).expect("the path is valid");
         let request = Request::builder().method(method).uri(url.as_str());
         let request = request.header(CONTENT_TYPE, "application/json");
         let body = match body {
             Value::Null => Vec::new(),
             body => body.to_string().into_bytes(),
         };
-        let answer = self.0.rest_async(request, body).await;
-        let answer = answer.expect("an answer");
-        assert!(answer.status().is_success(), "{answer:?}");
-        serde_json::from_slice(answer.body()).unwrap_or_default()
+        let response = self.0.rest_async(request, body).await;
+        let response = response.expect("the request should get a response");
+        assert!(response.status().is_success(), "{response:?}");
+        serde_json::from_slice(response.body()).unwrap_or_default()
     }
 }
 
-/// The first ports of what may go out; null is every port.
-fn ways_out(group: &Made) -> Vec<Value> {
+/// Returns `port_range_min` of each egress rule. Null means all ports.
+fn egress_ports(group: &ObjectState) -> Vec<Value> {
     let rules = group.attributes["show"]["security_group_rules"].as_array();
     let rules = rules.expect("rules").iter();
     let out = rules.filter(|rule| rule["direction"] == "egress");
@@ -55,32 +56,35 @@ fn ways_out(group: &Made) -> Vec<Value> {
 }
 
 #[tokio::test]
-async fn only_what_a_group_lets_out_goes_out_whatever_its_cloud_has_groups_begin_with() {
+async fn declared_egress_replaces_custom_default_rules() {
     let cloud = Cloud::start().await;
-    let Some(stand_in) = &cloud.stand_in else {
+    let Some(fake) = &cloud.fake else {
         return;
     };
-    let operator = Operator::of(stand_in).await;
+    let operator = Operator::connect(fake).await;
     let query = format!("{DEFAULTS}?direction=egress&ethertype=IPv4");
-    let before = operator.ask(Method::GET, &query, &Value::Null).await;
+    let before = operator.send(Method::GET, &query, &Value::Null).await;
     let before = &before["default_security_group_rules"][0]["id"];
-    let before = format!("{DEFAULTS}/{}", before.as_str().expect("an id"));
-    operator.ask(Method::DELETE, &before, &Value::Null).await;
+    let before = format!(
+        "{DEFAULTS}/{}",
+        before.as_str().expect("the default rule has an ID")
+    );
+    operator.send(Method::DELETE, &before, &Value::Null).await;
     let anywhere = json!({ "default_security_group_rule": {
         "direction": "egress", "ethertype": "IPv4", "remote_ip_prefix": "0.0.0.0/0",
         "used_in_default_sg": false, "used_in_non_default_sg": true,
     } });
-    operator.ask(Method::POST, DEFAULTS, &anywhere).await;
+    operator.send(Method::POST, DEFAULTS, &anywhere).await;
 
     let https = json!({ "direction": "egress", "protocol": "tcp", "port_range_min": 443, "port_range_max": 443 });
     let declared = json!({ "rules": [https] });
     let group = cloud.create("group", GROUP, &declared).await;
-    assert_eq!(ways_out(&group), [443]);
+    assert_eq!(egress_ports(&group), [443]);
 
     let open = cloud.create("later", GROUP, &json!({})).await;
-    assert_eq!(ways_out(&open), [Value::Null, Value::Null]);
+    assert_eq!(egress_ports(&open), [Value::Null, Value::Null]);
     let closed = done(cloud.update("later", GROUP, &open, &declared).await);
-    assert_eq!(ways_out(&closed), [443]);
+    assert_eq!(egress_ports(&closed), [443]);
 
     cloud.delete("later", GROUP, &closed).await;
     cloud.delete("group", GROUP, &group).await;

@@ -1,8 +1,9 @@
-//! Servers that are changed, replaced and deleted with what they hold: addresses, ports, security groups.
+//! Tests of server updates, replacement and deletion, including addresses, ports and security
+//! groups.
 
-use crate::support::{Cloud, Ground, done, found, prior, values};
+use crate::support::{Cloud, Fixtures, done, found, prior, values};
 use anneal_openstack_stand_in::Fault;
-use anneal_provider::{Applied, ApplyRequest, Made, Observed, Prior, Provider};
+use anneal_provider::{Applied, ApplyRequest, ObjectState, Observed, Prior, Provider};
 use serde_json::{Value, json};
 
 const GROUP: &str = "OS::Neutron::SecurityGroup";
@@ -13,10 +14,10 @@ fn server(networks: &Value) -> Value {
 }
 
 #[tokio::test]
-async fn a_network_that_is_added_has_the_security_groups_of_the_server() {
+async fn added_interface_gets_server_security_groups() {
     let cloud = Cloud::start().await;
-    let mut ground = Ground::of(&cloud);
-    let (net, _) = ground.network("10.81.0.0/24").await;
+    let mut fixtures = Fixtures::new(&cloud);
+    let (net, _) = fixtures.network("10.81.0.0/24").await;
     let web = cloud.create("web", GROUP, &json!({})).await;
     let mut declared = server(&json!([{ "network": "private" }]));
     declared["security_groups"] = json!([web.physical_id]);
@@ -25,7 +26,7 @@ async fn a_network_that_is_added_has_the_security_groups_of_the_server() {
     let made = done(cloud.update("server", SERVER, &made, &declared).await);
 
     let groups = made.attributes["show"]["security_groups"].as_array();
-    let groups = groups.expect("it has security groups");
+    let groups = groups.expect("the server has security groups");
     let name = &web.attributes["show"]["name"];
     assert!(
         groups.iter().all(|group| group["name"] == *name),
@@ -34,11 +35,11 @@ async fn a_network_that_is_added_has_the_security_groups_of_the_server() {
 
     cloud.delete("server", SERVER, &made).await;
     cloud.delete("web", GROUP, &web).await;
-    ground.clear().await;
+    fixtures.clear().await;
 }
 
 #[tokio::test]
-async fn the_agent_on_a_server_is_known_by_a_digest_that_no_change_takes_away() {
+async fn agent_digest_survives_metadata_update() {
     let cloud = Cloud::start().await;
     let mut ctx = cloud.call("server");
     ctx.signal_url = "http://cluster.example.com:7400".into();
@@ -55,7 +56,7 @@ async fn the_agent_on_a_server_is_known_by_a_digest_that_no_change_takes_away() 
             .provider
             .apply(&ctx, create)
             .await
-            .expect("it is made"),
+            .expect("the create should succeed"),
     );
     let digest = made.attributes["anneal_agent"].clone();
     assert_eq!(digest.as_str().map(str::len), Some(64), "{made:?}");
@@ -64,25 +65,27 @@ async fn the_agent_on_a_server_is_known_by_a_digest_that_no_change_takes_away() 
     let made = done(cloud.update("server", SERVER, &made, &declared).await);
     assert_eq!(made.attributes["anneal_agent"], digest);
     let Observed::Present(found) = cloud.read("server", SERVER, &made).await else {
-        panic!("it is there");
+        panic!("the server should exist");
     };
     assert!(found.differences.is_empty(), "{found:?}");
     cloud.delete("server", SERVER, &made).await;
 }
 
 #[tokio::test]
-async fn a_server_gets_and_loses_the_network_that_nova_chooses() {
+async fn allocate_network_attaches_and_detaches_interface() {
     let cloud = Cloud::start().await;
-    if cloud.stand_in.is_none() {
-        // A real project may have several, of which Nova chooses none.
+    if cloud.fake.is_none() {
+        // A real project may have several networks, in which case Nova refuses to choose.
         return;
     }
-    let by_word = |word: &str| server(&json!([{ "allocate_network": word }]));
-    let mut made = cloud.create("server", SERVER, &by_word("none")).await;
+    let with_allocation = |word: &str| server(&json!([{ "allocate_network": word }]));
+    let mut made = cloud
+        .create("server", SERVER, &with_allocation("none"))
+        .await;
     assert_eq!(made.attributes["networks"], json!({}));
     made = done(
         cloud
-            .update("server", SERVER, &made, &by_word("auto"))
+            .update("server", SERVER, &made, &with_allocation("auto"))
             .await,
     );
     assert!(
@@ -91,7 +94,7 @@ async fn a_server_gets_and_loses_the_network_that_nova_chooses() {
     );
     made = done(
         cloud
-            .update("server", SERVER, &made, &by_word("none"))
+            .update("server", SERVER, &made, &with_allocation("none"))
             .await,
     );
     assert_eq!(made.attributes["networks"], json!({}));
@@ -99,19 +102,19 @@ async fn a_server_gets_and_loses_the_network_that_nova_chooses() {
 }
 
 #[tokio::test]
-async fn a_deleted_server_holds_nothing_where_nova_keeps_it_for_a_while() {
+async fn soft_deleted_server_is_absent_and_force_deleted() {
     let cloud = Cloud::start().await;
-    let Some(stand_in) = &cloud.stand_in else {
+    let Some(fake) = &cloud.fake else {
         return;
     };
-    stand_in.keep_deleted_servers();
-    let mut ground = Ground::of(&cloud);
-    let (net, _) = ground.network("10.83.0.0/24").await;
+    fake.keep_deleted_servers();
+    let mut fixtures = Fixtures::new(&cloud);
+    let (net, _) = fixtures.network("10.83.0.0/24").await;
     let declared = server(&json!([{ "network": net }]));
     let made = cloud.create("server", SERVER, &declared).await;
 
-    // Somebody else's deletion ends where Nova begins to keep it.
-    stand_in.fault(Fault::on("compute", "POST", "/action$").refused(403));
+    // Reject the force-delete, to leave the server soft-deleted as an external deletion would.
+    fake.fault(Fault::on("compute", "POST", "/action$").refused(403));
     let deletion = ApplyRequest::Delete {
         type_name: SERVER,
         prior: prior(&made),
@@ -119,36 +122,36 @@ async fn a_deleted_server_holds_nothing_where_nova_keeps_it_for_a_while() {
     };
     let deletion = cloud.provider.apply(&cloud.call("server"), deletion).await;
     assert!(deletion.is_err(), "{deletion:?}");
-    stand_in.forget_faults();
+    fake.clear_faults();
     let read = cloud.read("server", SERVER, &made).await;
     assert!(matches!(read, Observed::Absent { .. }), "{read:?}");
     let update = cloud.update("server", SERVER, &made, &declared).await;
     assert_eq!(update, Applied::Gone);
 
     cloud.delete("server", SERVER, &made).await;
-    assert_eq!(stand_in.inventory()["servers"], json!([]));
-    ground.clear().await;
+    assert_eq!(fake.inventory()["servers"], json!([]));
+    fixtures.clear().await;
 }
 
 #[tokio::test]
-async fn a_server_sleeps_while_its_stack_is_suspended() {
+async fn server_is_suspended_while_its_stack_is_suspended() {
     let cloud = Cloud::start().await;
     let declared = server(&json!([{ "network": "private" }]));
     let made = cloud.create("server", SERVER, &declared).await;
-    let status = async |made: &Made| {
+    let status = async |made: &ObjectState| {
         let found = found(cloud.read("server", SERVER, made).await);
         found.made.attributes["show"]["status"].clone()
     };
-    let mut asleep = declared.clone();
-    asleep["suspended"] = true.into();
-    let made = done(cloud.update("server", SERVER, &made, &asleep).await);
+    let mut suspended = declared.clone();
+    suspended["suspended"] = true.into();
+    let made = done(cloud.update("server", SERVER, &made, &suspended).await);
     assert_eq!(status(&made).await, "SUSPENDED");
-    // What else is changed of it wakes nobody.
-    asleep["metadata"] = json!({ "a": "b" });
-    let made = done(cloud.update("server", SERVER, &made, &asleep).await);
+    // An unrelated update must not resume the server.
+    suspended["metadata"] = json!({ "a": "b" });
+    let made = done(cloud.update("server", SERVER, &made, &suspended).await);
     assert_eq!(status(&made).await, "SUSPENDED");
 
-    let (before, properties) = (values(&asleep), values(&declared));
+    let (before, properties) = (values(&suspended), values(&declared));
     let request = ApplyRequest::Update {
         type_name: SERVER,
         prior: Prior {
@@ -158,8 +161,8 @@ async fn a_server_sleeps_while_its_stack_is_suspended() {
         properties: &properties,
         heard: None,
     };
-    let woken = cloud.provider.apply(&cloud.call("server"), request).await;
-    let made = done(woken.expect("it wakes"));
+    let resumed = cloud.provider.apply(&cloud.call("server"), request).await;
+    let made = done(resumed.expect("the server should resume"));
     assert_eq!(status(&made).await, "ACTIVE");
     cloud.delete("server", SERVER, &made).await;
 }

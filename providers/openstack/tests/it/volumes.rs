@@ -1,7 +1,8 @@
-//! Volumes: their types, and the servers that they are at. On the stand-in only: a real cloud has types of its own.
+//! Tests of volume types and attachments. These run only against the fake cloud, whose volume types
+//! are known.
 
 use crate::support::{Cloud, done, values};
-use anneal_provider::{FailureClass, ImportRequest, Made, Provider};
+use anneal_provider::{FailureClass, ImportRequest, ObjectState, Provider};
 use serde_json::{Value, json};
 
 const VOLUME: &str = "OS::Cinder::Volume";
@@ -10,13 +11,13 @@ const ATTACHMENT: &str = "OS::Cinder::VolumeAttachment";
 const SERVER: &str = "OS::Nova::Server";
 
 #[tokio::test]
-async fn a_volume_keeps_its_type_however_that_is_called() {
+async fn volume_type_by_name_or_id_is_equivalent() {
     let cloud = Cloud::start().await;
-    let Some(stand_in) = &cloud.stand_in else {
+    let Some(fake) = &cloud.fake else {
         return;
     };
-    let types = stand_in.inventory()["volume_types"].clone();
-    let of_type = |called: &Value| json!({ "size": 1, "volume_type": called });
+    let types = fake.inventory()["volume_types"].clone();
+    let of_type = |reference: &Value| json!({ "size": 1, "volume_type": reference });
     let (first, other) = (&types[0], &types[1]);
     let made = cloud.create("volume", VOLUME, &of_type(&first["id"])).await;
     let by_name = of_type(&first["name"]);
@@ -40,8 +41,13 @@ async fn a_volume_keeps_its_type_however_that_is_called() {
     cloud.delete("taken", VOLUME, &changed).await;
 }
 
-/// Gives a volume to a server, as often as that is worth another attempt.
-async fn joined(cloud: &Cloud, name: &str, server: &Made, volume: &Made) -> Made {
+/// Attaches a volume to a server, retrying after transient failures.
+async fn attach_with_retry(
+    cloud: &Cloud,
+    name: &str,
+    server: &ObjectState,
+    volume: &ObjectState,
+) -> ObjectState {
     let joined = json!({ "instance_uuid": server.physical_id, "volume_id": volume.physical_id });
     loop {
         match cloud.try_create(name, ATTACHMENT, &joined).await {
@@ -52,9 +58,9 @@ async fn joined(cloud: &Cloud, name: &str, server: &Made, volume: &Made) -> Made
 }
 
 #[tokio::test]
-async fn several_servers_have_one_volume() {
+async fn multiattach_volume_attaches_to_several_servers() {
     let cloud = Cloud::start_as_admin().await;
-    if cloud.stand_in.is_none() {
+    if cloud.fake.is_none() {
         return;
     }
     let shared = json!({ "name": "shared", "metadata": { "multiattach": "<is> True" } });
@@ -68,10 +74,10 @@ async fn several_servers_have_one_volume() {
     let first = cloud.create("first", SERVER, &with_volume).await;
     let second = cloud.create("second", SERVER, &server).await;
     let third = cloud.create("third", SERVER, &server).await;
-    // One of the two comes while the other is on its way.
+    // Attach concurrently, so that a request arrives while the other attachment is in progress.
     let (at_second, at_third) = tokio::join!(
-        joined(&cloud, "at-second", &second, &volume),
-        joined(&cloud, "at-third", &third, &volume),
+        attach_with_retry(&cloud, "at-second", &second, &volume),
+        attach_with_retry(&cloud, "at-third", &third, &volume),
     );
     let made = done(
         cloud

@@ -1,4 +1,4 @@
-//! What an instance's commands have printed, kept on the host that ran them.
+//! Logs of command output, stored per instance on the host that ran the commands.
 
 use std::fs;
 use std::io;
@@ -9,107 +9,110 @@ use anneal_seal::WriteKey;
 
 use crate::call::CallContext;
 use crate::failure::Failure;
-use crate::guard::{Ended, HowEnded, LOG_MAX_BYTES};
-use crate::printed::{Keeper, Logs, LogsRequest, Place, Printed};
+use crate::guard::{CommandExit, LOG_MAX_BYTES, Termination};
+use crate::log_file::{LogCursor, LogFile, LogWriter, Logs, LogsRequest};
 use crate::read_values::digest;
 
-/// The directory within the host's.
+/// The subdirectory of the host directory that contains the logs.
 const DIR: &str = "output";
-/// What was not added to for so long is nobody's any more: its instance went without a deletion.
-const KEPT_FOR: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+/// A log that is not modified for this long is removed, on the assumption that its instance was
+/// removed without a delete call.
+const LOG_RETENTION: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
-/// Where the output of a command goes that runs now.
-pub(super) struct Output {
-    printed: Printed,
+/// The log destination of a running command.
+pub(super) struct CommandLog {
+    file: LogFile,
     pub(super) path: PathBuf,
     pub(super) key: Option<WriteKey>,
-    keeper: Keeper,
+    writer: LogWriter,
 }
 
-impl Output {
-    /// Says which command prints from here on.
-    pub(super) fn of(ctx: &CallContext, action: &str) -> Self {
-        let (printed, path) = (printed(ctx), path(ctx));
+impl CommandLog {
+    /// Opens the instance's log and writes a header line for `action`.
+    pub(super) fn start(ctx: &CallContext, action: &str) -> Self {
+        let (printed, path) = (log_file(ctx), log_path(ctx));
         let key = printed.key();
-        let keeper = Keeper::of(&path, key.as_ref(), LOG_MAX_BYTES);
-        printed.add_line(&keeper, &format!("--- `{action}` begins at {}", now()));
+        let writer = LogWriter::open(&path, key.as_ref(), LOG_MAX_BYTES);
+        printed.append_line(&writer, &format!("--- `{action}` started at {}", now()));
         Self {
-            printed,
+            file: printed,
             path,
             key,
-            keeper,
+            writer,
         }
     }
 
-    pub(super) fn has_ended(&self, ended: &Result<Ended, Failure>) {
-        let how = match ended {
-            Ok(ended) => match ended.how {
-                HowEnded::Exited(code) => format!("it ended with exit code {code}"),
-                HowEnded::Signalled(signal) => format!("it was killed by signal {signal}"),
-                HowEnded::TimedOut { .. } => "its time was over, and it was killed".to_owned(),
+    pub(super) fn finish(&self, ended: &Result<CommandExit, Failure>) {
+        let outcome = match ended {
+            Ok(ended) => match ended.termination {
+                Termination::Exited(code) => format!("exited with code {code}"),
+                Termination::Signalled(signal) => format!("killed by signal {signal}"),
+                Termination::TimedOut { .. } => "timed out and was killed".to_owned(),
             },
             Err(failure) => failure.message.clone(),
         };
-        let line = format!("--- {how}, at {}", now());
-        self.printed.add_line(&self.keeper, &line);
+        let line = format!("--- {outcome}, at {}", now());
+        self.file.append_line(&self.writer, &line);
     }
 }
 
-fn printed(ctx: &CallContext) -> Printed {
-    Printed::at(path(ctx), &ctx.seals)
+fn log_file(ctx: &CallContext) -> LogFile {
+    LogFile::at(log_path(ctx), &ctx.seals)
 }
 
-fn path(ctx: &CallContext) -> PathBuf {
-    ctx.host_dir.join(DIR).join(name(ctx))
+fn log_path(ctx: &CallContext) -> PathBuf {
+    ctx.host_dir.join(DIR).join(log_name(ctx))
 }
 
-fn name(ctx: &CallContext) -> String {
+fn log_name(ctx: &CallContext) -> String {
     digest(ctx.instance_id.as_bytes())[..32].to_owned()
 }
 
-/// Seals what was printed before there was a key.
-pub(super) fn seal_earlier(ctx: &CallContext) {
-    // What can't be sealed now is at the next call.
-    let _ = printed(ctx).seal_earlier();
+/// Encrypts output that was logged before an encryption key was configured.
+pub(super) fn seal_plaintext(ctx: &CallContext) {
+    // On failure, the next call retries.
+    let _ = log_file(ctx).seal_plaintext();
 }
 
 fn now() -> humantime::Rfc3339Timestamp {
     humantime::format_rfc3339_seconds(SystemTime::now())
 }
 
-/// What is asked for of it; none if no command has run here.
+/// Returns the requested part of the log, or `None` if no command of the instance has run on this
+/// host.
 pub(super) fn read(ctx: &CallContext, request: LogsRequest<'_>) -> io::Result<Option<Logs>> {
-    let file = name(ctx);
-    let after = Place::read(request.after).filter(|place| place.file == file);
+    let file = log_name(ctx);
+    let after = LogCursor::parse(request.after).filter(|cursor| cursor.file == file);
     let max = u64::try_from(request.max_bytes).unwrap_or(u64::MAX);
-    let part = printed(ctx).part(after.map(|place| place.at), max, request.whole_lines)?;
+    let part =
+        log_file(ctx).read_chunk(after.map(|cursor| cursor.offset), max, request.whole_lines)?;
     Ok(part.map(|part| Logs {
         text: part.text,
-        end: Place {
+        end: LogCursor {
             file,
-            at: part.end,
-            said: String::new(),
+            offset: part.end,
+            status_digest: String::new(),
         }
-        .write(),
-        changed: part.changed,
+        .encode(),
+        changed: part.modified,
     }))
 }
 
-/// The instance is deleted.
-pub(super) fn forget(ctx: &CallContext) {
-    printed(ctx).remove();
+/// Removes the log of a deleted instance.
+pub(super) fn remove(ctx: &CallContext) {
+    log_file(ctx).remove();
 }
 
-/// Removes what is nobody's any more.
-pub(super) fn clear(host_dir: &Path) {
+/// Removes logs that were last modified more than `LOG_RETENTION` ago.
+pub(super) fn remove_expired(host_dir: &Path) {
     let Ok(entries) = fs::read_dir(host_dir.join(DIR)) else {
         return;
     };
     for entry in entries.flatten() {
-        let changed = entry.metadata().and_then(|is| is.modified());
-        let age = changed.ok().and_then(|changed| changed.elapsed().ok());
-        if age.is_some_and(|age| age > KEPT_FOR) {
-            // One that stays is removed another time.
+        let modified = entry.metadata().and_then(|metadata| metadata.modified());
+        let age = modified.ok().and_then(|modified| modified.elapsed().ok());
+        if age.is_some_and(|age| age > LOG_RETENTION) {
+            // On failure, the next cleanup retries.
             let _ = fs::remove_file(entry.path());
         }
     }

@@ -1,67 +1,86 @@
-//! What an `Anneal::Command` has, and what a change of it does.
+//! The schema of `Anneal::Command`, and the effect of changing each property.
 
-use super::told::DEFAULT_TIMEOUT;
+use super::spec::DEFAULT_TIMEOUT;
 use crate::schema::{
     AttributeSchema, Capabilities, Kind, Nested, OnChange, PropertySchema, Scope, TypeSchema, When,
 };
 
-/// Says which processes a command had left behind.
+/// The attribute that lists the background processes killed when the last command exited.
 pub(super) const ENDED_ATTRIBUTE: &str = "ended_processes";
-/// Says that the commands of a resource can be killed without harm.
+/// The property that declares a resource's commands safe to kill.
 const INTERRUPTIBLE: &str = "interruptible";
 
 pub(super) fn schema() -> TypeSchema {
     let mut schema = TypeSchema::new(
         "Anneal::Command",
-        "Commands that create, read, update and delete something. Each is a list of arguments, or a string for \
-         `sh -c`. A JSON object on the last line of output becomes the attributes; its `id`, or else the \
-         idempotency key, is the physical id. `read` exits with 0 if it is there and with 1 if not; it runs before \
-         `create` too, and what is there already is a conflict. Without `update`, a change of `create`, `environment` \
-         or `working_directory` replaces it; a change of `read`, `delete` or `timeout_seconds` runs nothing. What a \
-         command leaves in the background ends with it: what is to run on is an Anneal::Process.",
+        "Manages an object with `create`, `read`, `update` and `delete` commands. Each \
+         command is a list of arguments, or a string that is run with `sh -c`. If the last \
+         line of output is a JSON object, it becomes the attributes. The physical id is the \
+         `id` attribute, or the idempotency key if there is no `id`. `read` must exit with 0 \
+         if the object exists and 1 if it does not. `read` also runs before `create`, and an \
+         existing object is a conflict. Without `update`, changing `create`, `environment` \
+         or `working_directory` replaces the object. Changing `read`, `delete` or \
+         `timeout_seconds` runs no command. Background processes are killed when the command \
+         exits; use Anneal::Process for long-running processes.",
     );
     let command = |name: &str, description: &str| {
         PropertySchema::new(name, &[Kind::String, Kind::List], description)
             .nested(Nested::EachOf(vec![Kind::String]))
     };
     schema.properties = vec![
-        command("create", "Makes it.")
+        command("create", "The command that creates the object.")
             .required()
             .on_change(OnChange::Depends),
-        command("update", "Changes it.").on_change(OnChange::Depends),
-        command("read", "Exits with 0 if it is there, with 1 if not."),
+        command("update", "The command that updates the object.").on_change(OnChange::Depends),
+        command(
+            "read",
+            "The command that checks the object. Must exit with 0 if the object exists and 1 if \
+         it does not.",
+        ),
         command(
             "delete",
-            "Deletes it. Never runs for what is not known to have been made here.",
+            "The command that deletes the object. Only runs for an object that is known to \
+             belong to this resource.",
         ),
         PropertySchema::new(
             "adopt",
             &[Kind::Boolean],
-            "Take over what `read` finds there already: `update` runs for it, if there is one, and `create` does not.",
+            "Adopt an existing object found by `read`. Runs `update`, if defined, instead of \
+             `create`.",
         )
         .default(false),
-        PropertySchema::new("environment", &[Kind::Map], "Variables for all of them.")
-            .nested(Nested::EachOf(vec![Kind::String]))
-            .on_change(OnChange::Depends),
-        PropertySchema::new("working_directory", &[Kind::String], "Where they run.")
-            .on_change(OnChange::Depends),
+        PropertySchema::new(
+            "environment",
+            &[Kind::Map],
+            "Environment variables for all commands.",
+        )
+        .nested(Nested::EachOf(vec![Kind::String]))
+        .on_change(OnChange::Depends),
+        PropertySchema::new(
+            "working_directory",
+            &[Kind::String],
+            "The working directory for all commands.",
+        )
+        .on_change(OnChange::Depends),
         PropertySchema::new(
             "timeout_seconds",
             &[Kind::Number],
-            "How long each of them may take.",
+            "The timeout for each command, in seconds.",
         )
         .default(DEFAULT_TIMEOUT.as_secs())
         .at_least(0.0),
         PropertySchema::new(
             INTERRUPTIBLE,
             &[Kind::Boolean],
-            "They may be killed half-way when something else is wanted by then. Otherwise what runs is finished first.",
+            "Allow a running command to be killed when the desired state changes. By \
+             default, the command runs to completion first.",
         )
         .default(false),
         PropertySchema::new(
             "scope",
             &[Kind::String],
-            "Whether it belongs to the host that ran it, or to all.",
+            "Whether the object is bound to the host that created it or can be managed from \
+             any host.",
         )
         .words(&["host", "cluster"])
         .default("host")
@@ -71,12 +90,13 @@ pub(super) fn schema() -> TypeSchema {
         AttributeSchema::new(
             "id",
             Kind::String,
-            "The physical id, if the output has one.",
+            "The physical id, if the command printed one.",
         ),
         AttributeSchema::new(
             ENDED_ATTRIBUTE,
             Kind::String,
-            "What the last command had left in the background, and what ended with it; null if nothing.",
+            "The background processes that were killed when the last command exited, or null \
+             if there were none.",
         ),
     ];
     schema.any_attribute = true;
@@ -85,13 +105,15 @@ pub(super) fn schema() -> TypeSchema {
         value: "cluster".to_owned(),
     };
     schema.may_share_name = true;
-    // Nobody but the author of a script knows what half of it does: a migration, a package half installed.
+    // Only the author of a script knows whether an interruption is safe. A migration or package
+    // installation could be left incomplete.
     schema.cancels_safely_by = Some(INTERRUPTIBLE);
     schema.capabilities = Capabilities {
         looks: When::WithProperty("read".to_owned()),
         finds: When::WithProperty("read".to_owned()),
-        // A look runs under the guard too, and so under the instance's lock: no earlier command of it runs any
-        // more, and a guard that wakes up late finds its lease over before it starts one.
+        // A probe also runs under the guard and takes the instance lock, so no earlier command is
+        // still running. A delayed guard sees that its lease has expired and does not start its
+        // command.
         fences: When::Always,
         cancellable: true,
         ..Capabilities::plain()
@@ -99,7 +121,7 @@ pub(super) fn schema() -> TypeSchema {
     schema
 }
 
-/// What a change of a property does to an instance that has, or has not, a command for updates.
+/// Returns the effect of changing property `name`, or `None` if no command needs to run.
 pub(super) fn on_change(name: &str, has_update: bool) -> Option<OnChange> {
     match name {
         "create" | "environment" | "working_directory" if has_update => Some(OnChange::InPlace),

@@ -1,14 +1,14 @@
-//! Where the id that a command prints is unique.
+//! Determines the scope in which the id printed by a command is unique.
 //!
-//! The id is free text, so two commands that print `42` usually mean different objects. They mean
-//! the same object if `delete` would run with the same inputs for both.
+//! The id is free text, so two commands that print `42` usually refer to different objects. They
+//! refer to the same object if `delete` would run with the same inputs for both.
 
 use serde_json::json;
 
-use super::told::Told;
+use super::spec::CommandSpec;
 use crate::identity::{IdScope, IdScopeRequest};
 
-impl Told {
+impl CommandSpec {
     pub(super) fn id_scope(&self, request: IdScopeRequest<'_>) -> IdScope {
         // Without `delete`, only `adopt` can harm the object of another resource.
         let adopts_by = self.read.as_ref().filter(|_| self.adopt);
@@ -41,7 +41,7 @@ impl Told {
     }
 }
 
-/// Whether `script` contains the name of `variable` as a whole word.
+/// Returns `true` if `script` contains the name of `variable` as a whole word.
 fn mentions(script: &str, variable: &str) -> bool {
     let mut words = script.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
     words.any(|word| word == variable)

@@ -1,6 +1,6 @@
-//! The user and the group that an object belongs to, as far as they are declared: by name or by number.
+//! The `owner` and `group` properties of files and directories, given as names or numeric ids.
 //!
-//! Names are looked up on the host where the object is, in its own lists.
+//! Names are resolved in `/etc/passwd` and `/etc/group` on the object's host.
 
 use std::fs::{self, File};
 use std::io;
@@ -15,14 +15,12 @@ use crate::read_values::optional_text;
 use crate::request::{PropertyDifference, Values};
 use crate::schema::{Kind, OnChange, PropertySchema};
 
-/// Where a host lists its users.
-const USERS: &str = "/etc/passwd";
-/// Where it lists its groups.
-const GROUPS: &str = "/etc/group";
-/// Why an object can't be given away.
-const NOT_ROOT: &str = "only an engine that runs as root can give it to others";
+const PASSWD_FILE: &str = "/etc/passwd";
+const GROUP_FILE: &str = "/etc/group";
+/// The error message for a `chown` that fails with a permission error.
+const NOT_ROOT: &str = "changing the owner or group requires an engine that runs as root";
 
-/// Whom an object is to belong to. What is not declared stays as it is.
+/// The declared owner and group of an object. An undeclared owner or group is left unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Accounts {
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -32,24 +30,24 @@ pub(super) struct Accounts {
 }
 
 impl Accounts {
-    /// The properties that declare them.
+    /// Returns the schemas of the `owner` and `group` properties.
     pub(super) fn schema() -> [PropertySchema; 2] {
         let property = |name, description| PropertySchema::new(name, &[Kind::String], description);
         [
             property(
                 "owner",
-                "The user that it belongs to, by name (in the host's /etc/passwd) or number. Without it, whoever it \
-                 belongs to keeps it.",
+                "The owning user, as a name from the host's /etc/passwd or a numeric id. If \
+                 omitted, the owner is left unchanged.",
             ),
             property(
                 "group",
-                "The group that it belongs to, by name (in the host's /etc/group) or number. Without it, whichever it \
-                 belongs to keeps it.",
+                "The owning group, as a name from the host's /etc/group or a numeric id. If \
+                 omitted, the group is left unchanged.",
             ),
         ]
     }
 
-    pub(super) fn of(properties: &Values) -> Result<Self, Failure> {
+    pub(super) fn parse(properties: &Values) -> Result<Self, Failure> {
         Ok(Self {
             owner: optional_text(properties, "owner")?,
             group: optional_text(properties, "group")?,
@@ -59,20 +57,26 @@ impl Accounts {
     pub(super) fn compare(
         &self,
         properties: &Values,
-        compared: &mut Comparison<'_>,
+        comparison: &mut Comparison<'_>,
     ) -> Result<(), Failure> {
-        for (name, was) in [("owner", &self.owner), ("group", &self.group)] {
-            compared.property(name, OnChange::InPlace, || {
-                Ok(optional_text(properties, name)? != *was)
+        for (name, previous) in [("owner", &self.owner), ("group", &self.group)] {
+            comparison.property(name, OnChange::InPlace, || {
+                Ok(optional_text(properties, name)? != *previous)
             })?;
         }
         Ok(())
     }
 
-    /// Gives an object to them.
-    pub(super) fn give(&self, object: &File) -> io::Result<()> {
-        let owner = self.owner.as_deref().map(|owner| number(USERS, owner));
-        let group = self.group.as_deref().map(|group| number(GROUPS, group));
+    /// Changes the owner and group of `object` to the declared values.
+    pub(super) fn chown(&self, object: &File) -> io::Result<()> {
+        let owner = self
+            .owner
+            .as_deref()
+            .map(|owner| resolve_id(PASSWD_FILE, owner));
+        let group = self
+            .group
+            .as_deref()
+            .map(|group| resolve_id(GROUP_FILE, group));
         match (owner.transpose()?, group.transpose()?) {
             (None, None) => Ok(()),
             (owner, group) => fchown(object, owner, group).map_err(|error| match error.kind() {
@@ -82,40 +86,44 @@ impl Accounts {
         }
     }
 
-    /// How an object differs that belongs to this user and this group.
+    /// Compares an object's actual uid and gid with the declared owner and group.
     pub(super) fn differences(&self, (owner, group): (u32, u32)) -> Vec<PropertyDifference> {
         let difference = |name, list, given: &Option<String>, found| {
             let given = given.as_deref()?;
-            // Of a name that nobody has any more it is told as well; to mend it fails, and says why.
-            let is_right = number(list, given).is_ok_and(|number| number == found);
-            (!is_right).then(|| PropertyDifference {
+            // A name that no longer resolves is also reported as drift. The repair then fails with
+            // an explanation.
+            let is_match = resolve_id(list, given).is_ok_and(|number| number == found);
+            (!is_match).then(|| PropertyDifference {
                 path: PropertyPath::property(name),
                 desired: given.into(),
-                found: called(list, found, given).into(),
+                found: display_name(list, found, given).into(),
             })
         };
-        let owner = difference("owner", USERS, &self.owner, owner);
-        let group = difference("group", GROUPS, &self.group, group);
+        let owner = difference("owner", PASSWD_FILE, &self.owner, owner);
+        let group = difference("group", GROUP_FILE, &self.group, group);
         owner.into_iter().chain(group).collect()
     }
 }
 
-/// The number of a user or group, which may be given as such.
-fn number(list: &str, given: &str) -> io::Result<u32> {
-    // The largest one means that nothing is to be changed.
+/// Resolves a user or group name to its id in the file `list`. Also accepts a numeric id.
+fn resolve_id(list: &str, given: &str) -> io::Result<u32> {
+    // `chown` interprets `u32::MAX` as "leave unchanged", so that value is not a valid id.
     let number = given.parse::<u32>().ok();
     let number = number.filter(|number| *number != u32::MAX);
     let listed =
         || entries(&read(list)).find_map(|(name, number)| (name == given).then_some(number));
     number.or_else(listed).ok_or_else(|| {
-        let message =
-            format!("{list} has no `{given}`; whom it does not list has to be given by number");
+        let message = format!(
+            "`{given}` was not found in {list}; use a numeric id for an account that is not \
+             listed there"
+        );
         io::Error::new(io::ErrorKind::InvalidInput, message)
     })
 }
 
-/// What a user or group is called; its number, if it has no name or `like` is one.
-fn called(list: &str, number: u32, like: &str) -> String {
+/// Returns the name for a uid or gid. Returns the number instead if the id has no name or the
+/// declared value `like` is numeric.
+fn display_name(list: &str, number: u32, like: &str) -> String {
     let name = entries(&read(list)).find_map(|(name, of)| (of == number).then(|| name.to_owned()));
     name.filter(|_| like.parse::<u32>().is_err())
         .unwrap_or_else(|| number.to_string())
@@ -125,7 +133,8 @@ fn read(list: &str) -> String {
     String::from_utf8_lossy(&fs::read(list).unwrap_or_default()).into_owned()
 }
 
-/// Names and numbers. Both lists have them in the same places: `name:password:number:…`.
+/// Parses names and ids. `/etc/passwd` and `/etc/group` both start each line with
+/// `name:password:id`.
 fn entries(list: &str) -> impl Iterator<Item = (&str, u32)> {
     list.lines().filter_map(|line| {
         let mut fields = line.split(':');
@@ -138,16 +147,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn users_and_groups_are_known_by_name_and_by_number() {
-        assert_eq!(number(USERS, "root").unwrap(), 0);
-        assert_eq!(number(GROUPS, "root").unwrap(), 0);
-        assert_eq!(number(USERS, "12345").unwrap(), 12345);
-        for nobody in ["no such user", "", "4294967295"] {
-            let error = number(USERS, nobody).unwrap_err();
+    fn accounts_resolve_by_name_and_by_id() {
+        assert_eq!(resolve_id(PASSWD_FILE, "root").unwrap(), 0);
+        assert_eq!(resolve_id(GROUP_FILE, "root").unwrap(), 0);
+        assert_eq!(resolve_id(PASSWD_FILE, "12345").unwrap(), 12345);
+        for invalid in ["no such user", "", "4294967295"] {
+            let error = resolve_id(PASSWD_FILE, invalid).unwrap_err();
             assert!(error.to_string().contains("/etc/passwd"), "{error}");
         }
-        assert_eq!(called(USERS, 0, "app"), "root");
-        assert_eq!(called(USERS, 0, "12345"), "0");
+        assert_eq!(display_name(PASSWD_FILE, 0, "app"), "root");
+        assert_eq!(display_name(PASSWD_FILE, 0, "12345"), "0");
         let lines = "odd line\nann:x:1000:1000::/home/ann:/bin/sh\n";
         assert_eq!(entries(lines).collect::<Vec<_>>(), [("ann", 1000)]);
     }

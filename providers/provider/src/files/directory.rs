@@ -1,6 +1,7 @@
-//! `Anneal::Directory`: one directory with its mode.
+//! `Anneal::Directory`: a directory and its permissions.
 //!
-//! Made beside its place, marked, and renamed into it, so that it is never there without its mark.
+//! The directory is created under a temporary name, tagged, and then renamed, so the final path
+//! never holds an untagged directory.
 
 use std::ffi::OsStr;
 use std::fs::{self, DirBuilder};
@@ -14,137 +15,148 @@ use rustix::fs::{AtFlags, CWD, Dir, Mode, OFlags, openat, unlinkat};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 
+use super::fs_util::{
+    error_before_effect, error_with_unknown_outcome, expired_error, is_not_found, mount_point_error,
+};
+use super::inspect::OpenedObject;
 use super::mount::is_mounted;
-use super::object::{Object, Place};
-use super::place::{before_effect, is_nothing, mounted, out_of_time, without_verdict};
-use super::seen::Opened;
+use super::object::{FsObject, Placement};
 use crate::call::CallContext;
 use crate::compare::Comparison;
 use crate::failure::{Failure, FailureClass};
 use crate::read_values::boolean;
-use crate::request::{Made, PropertyDifference, Values};
+use crate::request::{ObjectState, PropertyDifference, Values};
 use crate::schema::{AttributeSchema, Kind, OnChange, PropertySchema, TypeSchema};
 
 const OPEN_DIR: OFlags = OFlags::DIRECTORY
     .union(OFlags::NOFOLLOW)
     .union(OFlags::CLOEXEC);
 
-/// What a directory should be.
+/// The desired state of a directory.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Directory {
     #[serde(flatten)]
-    place: Place,
+    place: Placement,
     force: bool,
     #[serde(default)]
     adopt: bool,
 }
 
-impl Object for Directory {
+impl FsObject for Directory {
     const NOUN: &'static str = "directory";
     const DEFAULT_MODE: u32 = 0o755;
-    const CONFLICT_HINT: &'static str = "; `adopt: true` would take it over with all that is in it";
-    const REMADE: bool = false;
+    const CONFLICT_HINT: &'static str =
+        "; set `adopt: true` to adopt the directory and its contents";
+    const RECREATE_ON_CHANGE: bool = false;
 
     fn schema() -> TypeSchema {
         let mut schema = TypeSchema::new(
             "Anneal::Directory",
-            "A directory on the engine's host; the one that holds it must be there. A directory that is there \
-             already is a conflict, unless `adopt` is true. It is deleted only when it is empty, unless `force` is \
-             true. A changed `path` replaces it.",
+            "A directory on the engine's host. The parent directory must exist. An existing \
+             directory is a conflict unless `adopt` is true. A non-empty directory is only \
+             deleted if `force` is true. Changing `path` replaces the directory.",
         );
         schema.properties = vec![
             PropertySchema::new(
                 "force",
                 &[Kind::Boolean],
-                "Delete it with all that is in it.",
+                "Delete the directory even if it is not empty, including its contents.",
             )
             .default(false),
             PropertySchema::new(
                 "adopt",
                 &[Kind::Boolean],
-                "Take over a directory that is there already.",
+                "Adopt the directory if it already exists.",
             )
             .default(false),
         ];
         schema.attributes = vec![AttributeSchema::new(
             "path",
             Kind::String,
-            "Its absolute path.",
+            "The absolute path of the directory.",
         )];
         schema
     }
 
-    fn of(properties: &Values, place: Place) -> Result<Self, Failure> {
+    fn parse(properties: &Values, placement: Placement) -> Result<Self, Failure> {
         Ok(Self {
-            place,
+            place: placement,
             force: boolean(properties, "force", false)?,
             adopt: boolean(properties, "adopt", false)?,
         })
     }
 
-    fn place(&self) -> &Place {
+    fn placement(&self) -> &Placement {
         &self.place
     }
 
-    fn place_mut(&mut self) -> &mut Place {
+    fn placement_mut(&mut self) -> &mut Placement {
         &mut self.place
     }
 
-    fn takes_over(&self) -> bool {
+    fn adopts_existing(&self) -> bool {
         self.adopt
     }
 
-    fn compare(&self, properties: &Values, compared: &mut Comparison<'_>) -> Result<(), Failure> {
-        compared.property("force", OnChange::InPlace, || {
+    fn compare(&self, properties: &Values, comparison: &mut Comparison<'_>) -> Result<(), Failure> {
+        comparison.property("force", OnChange::InPlace, || {
             Ok(boolean(properties, "force", false)? != self.force)
         })?;
-        compared.property("adopt", OnChange::InPlace, || {
+        comparison.property("adopt", OnChange::InPlace, || {
             Ok(boolean(properties, "adopt", false)? != self.adopt)
         })
     }
 
-    fn make(&self, at: &Path) -> io::Result<fs::File> {
+    fn create_at(&self, at: &Path) -> io::Result<fs::File> {
         DirBuilder::new().mode(0o700).create(at)?;
         fs::File::open(at)
     }
 
-    fn examine(&self, _: &mut Opened, _: &mut Made) -> io::Result<Option<PropertyDifference>> {
+    fn diff_content(
+        &self,
+        _: &mut OpenedObject,
+        _: &mut ObjectState,
+    ) -> io::Result<Option<PropertyDifference>> {
         Ok(None)
     }
 
     fn remove(ctx: &CallContext, path: &Path, known: Option<&Self>) -> Result<bool, Failure> {
         match fs::remove_dir(path) {
             Ok(()) => Ok(true),
-            Err(error) if is_nothing(&error) => Ok(false),
+            Err(error) if is_not_found(&error) => Ok(false),
             Err(error) if error.kind() != io::ErrorKind::DirectoryNotEmpty => {
-                Err(before_effect("delete", path, &error))
+                Err(error_before_effect("delete", path, &error))
             }
             Err(_) if known.is_some_and(|known| known.force) => {
                 let dir = openat(CWD, path, OPEN_DIR, Mode::empty())
-                    .map_err(|error| before_effect("open", path, &error.into()))?;
+                    .map_err(|error| error_before_effect("open", path, &error.into()))?;
                 remove_all_in(ctx, &dir, path)?;
                 fs::remove_dir(path)
                     .map(|()| true)
-                    .map_err(|error| without_verdict("delete", path, &error))
+                    .map_err(|error| error_with_unknown_outcome("delete", path, &error))
             }
-            Err(_) => Err(not_empty(path)),
+            Err(_) => Err(not_empty_error(path)),
         }
     }
 
-    fn is_kind(there: &Opened) -> bool {
-        there.is_dir
+    fn is_kind(opened: &OpenedObject) -> bool {
+        opened.is_dir
     }
 }
 
-/// Empties a directory, entry by entry, so that a large one does not go on being deleted after the lease. What is
-/// left then is still marked, and the next attempt goes on with it. Goes by open directories and never by path: a
-/// link to a directory is not ours, nor is one that takes the place of a directory meanwhile.
+/// Recursively deletes the contents of a directory.
+///
+/// Checks the lease before each entry, so that deleting a large tree stops when the lease expires.
+/// The directory keeps its ownership tag, and the next attempt resumes. Uses directory handles
+/// instead of paths, so that symbolic links are never followed, even if a link replaces a directory
+/// concurrently.
 fn remove_all_in(ctx: &CallContext, dir: &impl AsFd, path: &Path) -> Result<(), Failure> {
-    let failed = |error: Errno| without_verdict("delete all of", path, &error.into());
+    let failed =
+        |error: Errno| error_with_unknown_outcome("recursively delete", path, &error.into());
     for entry in Dir::read_from(dir).map_err(failed)? {
         if !ctx.may_act() {
-            let over = out_of_time();
-            return Err(Failure::no_verdict(over.class, over.message));
+            let expired = expired_error();
+            return Err(Failure::unknown_outcome(expired.class, expired.message));
         }
         let entry = entry.map_err(failed)?;
         let name = entry.file_name();
@@ -157,7 +169,9 @@ fn remove_all_in(ctx: &CallContext, dir: &impl AsFd, path: &Path) -> Result<(), 
             Err(error) => return Err(failed(error)),
         }
         if is_mounted(dir, name) {
-            return Err(mounted(&path.join(OsStr::from_bytes(name.to_bytes()))));
+            return Err(mount_point_error(
+                &path.join(OsStr::from_bytes(name.to_bytes())),
+            ));
         }
         let inner = openat(dir, name, OPEN_DIR, Mode::empty()).map_err(failed)?;
         remove_all_in(ctx, &inner, &path.join(OsStr::from_bytes(name.to_bytes())))?;
@@ -166,13 +180,13 @@ fn remove_all_in(ctx: &CallContext, dir: &impl AsFd, path: &Path) -> Result<(), 
     Ok(())
 }
 
-fn not_empty(path: &Path) -> Failure {
+fn not_empty_error(path: &Path) -> Failure {
     let first = fs::read_dir(path)
         .ok()
         .and_then(|mut entries| entries.next()?.ok());
-    let example = first.map(|entry| format!(" ({} is in it)", entry.file_name().to_string_lossy()));
+    let example = first.map(|entry| format!(" (contains {})", entry.file_name().to_string_lossy()));
     let message = format!(
-        "{} is not empty{}; not deleted",
+        "cannot delete {}: the directory is not empty{}",
         path.display(),
         example.unwrap_or_default()
     );

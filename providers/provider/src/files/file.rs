@@ -1,6 +1,7 @@
-//! `Anneal::File`: one file with its content and mode.
+//! `Anneal::File`: a file with its content and permissions.
 //!
-//! Written whole beside its place and renamed into it, so that nobody ever reads half of it.
+//! The content is written to a temporary file that is then renamed, so readers never see a partial
+//! file.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
@@ -12,37 +13,38 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::excerpt::Part;
-use super::object::{Object, Place};
-use super::place::{before_effect, is_nothing};
-use super::seen::{Content, Opened};
+use super::excerpt::TextWindow;
+use super::fs_util::{error_before_effect, is_not_found};
+use super::inspect::{ContentSummary, OpenedObject};
+use super::object::{FsObject, Placement};
 use crate::call::CallContext;
 use crate::compare::Comparison;
 use crate::failure::Failure;
 use crate::path::PropertyPath;
 use crate::read_values::{boolean, digest, given, optional_text, text};
-use crate::request::{Made, PropertyDifference, Values};
+use crate::request::{ObjectState, PropertyDifference, Values};
 use crate::schema::{AttributeSchema, Kind, Nested, OnChange, PropertySchema, TypeSchema};
 
-/// What a file should be.
+/// The desired state of a file.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct File {
     #[serde(flatten)]
-    place: Place,
+    place: Placement,
     digest: String,
     overwrite: bool,
-    /// Not kept: it may be large, and secret. None if only its digest is known.
+    /// Not persisted, because the content may be large or secret. `None` if only the digest is
+    /// known.
     #[serde(skip)]
     content: Option<Vec<u8>>,
 }
 
-/// Text, or `{base64: …}`.
+/// Parses the `content` property, which is either a string or `{base64: …}`.
 fn content(properties: &Values) -> Result<Vec<u8>, Failure> {
     let Some(Value::Object(encoded)) = given(properties, "content") else {
         let text = optional_text(properties, "content")?.unwrap_or_default();
         return Ok(text.into_bytes());
     };
-    // Tools break it into lines.
+    // Tools such as `base64` wrap their output, so ignore whitespace.
     let encoded: Vec<u8> = text(encoded, "base64")?
         .into_bytes()
         .into_iter()
@@ -50,115 +52,123 @@ fn content(properties: &Values) -> Result<Vec<u8>, Failure> {
         .collect();
     STANDARD
         .decode(encoded)
-        .map_err(|error| Failure::refused(format!("property `content`: not base64: {error}")))
+        .map_err(|error| Failure::refused(format!("property `content`: invalid base64: {error}")))
 }
 
-impl Object for File {
+impl FsObject for File {
     const NOUN: &'static str = "file";
     const DEFAULT_MODE: u32 = 0o644;
-    const CONFLICT_HINT: &'static str = "; `overwrite: true` would take it over";
-    const REMADE: bool = true;
+    const CONFLICT_HINT: &'static str = "; set `overwrite: true` to replace the file";
+    const RECREATE_ON_CHANGE: bool = true;
 
     fn schema() -> TypeSchema {
         let mut schema = TypeSchema::new(
             "Anneal::File",
-            "A file on the engine's host. It is written atomically. A file that is there already and does not \
-             belong to the resource is a conflict, unless `overwrite` is true; only a file that belongs to the \
-             resource is ever deleted. A changed `path` replaces it.",
+            "A file on the engine's host, written atomically. An existing file that does not \
+             belong to the resource is a conflict unless `overwrite` is true. Only a file \
+             that belongs to the resource is ever deleted. Changing `path` replaces the file.",
         );
         schema.properties = vec![
             PropertySchema::new(
                 "content",
                 &[Kind::String, Kind::Map],
-                "What is in it: text, or `{base64: …}` of any bytes. `get_file` gives whichever fits the file.",
+                "The file content: a string, or `{base64: …}` for binary data. `get_file` \
+                 returns the form that suits the file.",
             )
             .default("")
             .nested(Nested::Keys(vec![
-                PropertySchema::new("base64", &[Kind::String], "Its bytes in base64.").required(),
+                PropertySchema::new("base64", &[Kind::String], "The content, encoded as base64.")
+                    .required(),
             ])),
             PropertySchema::new(
                 "overwrite",
                 &[Kind::Boolean],
-                "Take over a file that is there already.",
+                "Overwrite the file if it already exists.",
             )
             .default(false),
         ];
         schema.attributes = vec![
-            AttributeSchema::new("path", Kind::String, "Its absolute path."),
+            AttributeSchema::new("path", Kind::String, "The absolute path of the file."),
             AttributeSchema::new(
                 "digest",
                 Kind::String,
-                "SHA-256 of its content, as `sha256:…`.",
+                "The SHA-256 digest of the content, as `sha256:…`.",
             )
             .computed_from("content"),
         ];
         schema
     }
 
-    fn of(properties: &Values, place: Place) -> Result<Self, Failure> {
+    fn parse(properties: &Values, placement: Placement) -> Result<Self, Failure> {
         let content = content(properties)?;
         Ok(Self {
-            place,
+            place: placement,
             digest: digest(&content),
             overwrite: boolean(properties, "overwrite", false)?,
             content: Some(content),
         })
     }
 
-    fn place(&self) -> &Place {
+    fn placement(&self) -> &Placement {
         &self.place
     }
 
-    fn place_mut(&mut self) -> &mut Place {
+    fn placement_mut(&mut self) -> &mut Placement {
         &mut self.place
     }
 
-    fn takes_over(&self) -> bool {
+    fn adopts_existing(&self) -> bool {
         self.overwrite
     }
 
-    fn compare(&self, properties: &Values, compared: &mut Comparison<'_>) -> Result<(), Failure> {
-        compared.property("content", OnChange::InPlace, || {
+    fn compare(&self, properties: &Values, comparison: &mut Comparison<'_>) -> Result<(), Failure> {
+        comparison.property("content", OnChange::InPlace, || {
             Ok(digest(&content(properties)?) != self.digest)
         })?;
-        compared.property("overwrite", OnChange::InPlace, || {
+        comparison.property("overwrite", OnChange::InPlace, || {
             Ok(boolean(properties, "overwrite", false)? != self.overwrite)
         })
     }
 
-    fn make(&self, at: &Path) -> io::Result<fs::File> {
+    fn create_at(&self, at: &Path) -> io::Result<fs::File> {
         let mut file = OpenOptions::new()
             .write(true)
             .create_new(true)
             .mode(0o600)
             .open(at)?;
         let content = self.content.as_deref();
-        file.write_all(content.expect("what is made comes from properties"))?;
+        file.write_all(
+            content
+                .expect("a file is only written from parsed properties, which include the content"),
+        )?;
         Ok(file)
     }
 
     fn attributes(&self) -> Values {
-        told_digest(&self.digest)
+        digest_attribute(&self.digest)
     }
 
-    fn examine(
+    fn diff_content(
         &self,
-        there: &mut Opened,
-        made: &mut Made,
+        opened: &mut OpenedObject,
+        object: &mut ObjectState,
     ) -> io::Result<Option<PropertyDifference>> {
         let desired = self.content.as_deref();
-        let found = there.content(desired.unwrap_or_default())?;
-        made.attributes.extend(told_digest(&found.digest));
+        let found = opened.compare_content(desired.unwrap_or_default())?;
+        object.attributes.extend(digest_attribute(&found.digest));
         if found.digest == self.digest {
             return Ok(None);
         }
         let desired = desired.and_then(|bytes| std::str::from_utf8(bytes).ok());
         let (desired, found) = match desired.zip(as_text(&found)) {
             Some((desired, text)) => (
-                Part::whole(desired).excerpt(found.differs_at),
+                TextWindow::whole(desired).excerpt(found.differs_at),
                 text.excerpt(found.differs_at),
             ),
-            None => (in_short(&self.digest), in_short(&found.digest)),
+            None => (
+                prefixed_digest(&self.digest),
+                prefixed_digest(&found.digest),
+            ),
         };
         Ok(Some(PropertyDifference {
             path: PropertyPath::property("content"),
@@ -170,24 +180,24 @@ impl Object for File {
     fn remove(_ctx: &CallContext, path: &Path, _known: Option<&Self>) -> Result<bool, Failure> {
         match fs::remove_file(path) {
             Ok(()) => Ok(true),
-            Err(error) if is_nothing(&error) => Ok(false),
-            Err(error) => Err(before_effect("delete", path, &error)),
+            Err(error) if is_not_found(&error) => Ok(false),
+            Err(error) => Err(error_before_effect("delete", path, &error)),
         }
     }
 
-    fn is_kind(there: &Opened) -> bool {
-        !there.is_dir
+    fn is_kind(opened: &OpenedObject) -> bool {
+        !opened.is_dir
     }
 }
 
-fn as_text(found: &Content) -> Option<Part<'_>> {
-    Part::of_bytes(&found.around, found.around_from, found.length)
+fn as_text(found: &ContentSummary) -> Option<TextWindow<'_>> {
+    TextWindow::from_bytes(&found.window, found.window_offset, found.length)
 }
 
-fn in_short(digest: &str) -> String {
+fn prefixed_digest(digest: &str) -> String {
     format!("sha256:{digest}")
 }
 
-fn told_digest(digest: &str) -> Values {
-    Values::from_iter([("digest".to_owned(), json!(in_short(digest)))])
+fn digest_attribute(digest: &str) -> Values {
+    Values::from_iter([("digest".to_owned(), json!(prefixed_digest(digest)))])
 }

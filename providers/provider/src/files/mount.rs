@@ -1,4 +1,5 @@
-//! Whether something is mounted at a place: what is there then is another file system's, whatever lies beneath it.
+//! Detects mount points. A mount hides the underlying directory, and its contents belong to another
+//! file system.
 
 use std::ffi::CStr;
 use std::fs::File;
@@ -8,24 +9,26 @@ use std::path::Path;
 use rustix::fs::{AtFlags, StatxAttributes, StatxFlags, statx};
 use rustix::path::Arg;
 
-/// Whether the entry of a directory is where something is mounted.
+/// Returns `true` if `entry` in the directory `dir` is a mount point.
 pub(super) fn is_mounted(dir: impl AsFd, entry: impl Arg) -> bool {
-    let look = |path: &CStr| statx(&dir, path, AtFlags::SYMLINK_NOFOLLOW, StatxFlags::empty());
-    let Ok(there) = entry.into_with_c_str(|entry| look(entry)) else {
+    let stat = |path: &CStr| statx(&dir, path, AtFlags::SYMLINK_NOFOLLOW, StatxFlags::empty());
+    let Ok(entry_stat) = entry.into_with_c_str(|entry| stat(entry)) else {
         return false;
     };
-    if there
+    if entry_stat
         .stx_attributes_mask
         .contains(StatxAttributes::MOUNT_ROOT)
     {
-        return there.stx_attributes.contains(StatxAttributes::MOUNT_ROOT);
+        return entry_stat
+            .stx_attributes
+            .contains(StatxAttributes::MOUNT_ROOT);
     }
-    // Before Linux 5.8 only another device tells.
-    let device = |is: rustix::fs::Statx| (is.stx_dev_major, is.stx_dev_minor);
-    look(c".").is_ok_and(|own| device(own) != device(there))
+    // Linux before 5.8 does not report `MOUNT_ROOT`, so compare device numbers instead.
+    let device = |info: rustix::fs::Statx| (info.stx_dev_major, info.stx_dev_minor);
+    stat(c".").is_ok_and(|own| device(own) != device(entry_stat))
 }
 
-/// The same, of a path.
+/// Returns `true` if `path` is a mount point.
 pub(super) fn is_mount_point(path: &Path) -> bool {
     let parent = path.parent().map(File::open);
     let entry = path.file_name();
@@ -38,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_mounted_is_told_from_what_is_only_a_directory() {
+    fn mount_point_is_distinguished_from_plain_directory() {
         let dir = tempfile::tempdir().unwrap();
         assert!(is_mount_point(Path::new("/proc")));
         assert!(!is_mount_point(dir.path()));

@@ -1,5 +1,7 @@
-//! What files and directories have in common: an object with a path and a mode, made exclusively, known by its mark,
-//! and deleted only if it carries that.
+//! The provider logic shared by files and directories.
+//!
+//! An object is created exclusively at its path and identified by its ownership tag. Only an object
+//! with the instance's tag is ever deleted.
 
 use std::fs;
 use std::io;
@@ -10,52 +12,55 @@ use async_trait::async_trait;
 use rustix::process::geteuid;
 
 use super::accounts::Accounts;
-use super::mark::{Marks, Owner};
-use super::mount::is_mount_point;
-use super::object::{Object, Place};
-use super::occupant::occupant_at;
-use super::place::{
-    absolute, absolute_for, as_id, before_effect, conflict, is_nothing, mounted, on_disk,
-    out_of_time, parent, sync_parent, without_verdict,
+use super::fs_util::{
+    absolute, absolute_for, as_id, conflict, error_before_effect, error_with_unknown_outcome,
+    expired_error, is_not_found, mount_point_error, parent, run_blocking, sync_parent,
 };
-use super::put::{begun_at, forget, put};
+use super::inspect::{OpenedObject, PathEntry, inspect_path};
+use super::install::{clear_record, install_object, recorded_path};
+use super::mount::is_mount_point;
+use super::object::{FsObject, Placement};
+use super::occupant::occupant_at;
 use super::read;
-use super::seen::{Opened, Seen, see};
+use super::tag::{OwnershipTags, TagOwner};
 use crate::call::CallContext;
 use crate::compare::Comparison;
-use crate::failure::{Failure, Verdict};
+use crate::failure::{Failure, FailureEffect};
 use crate::identity::{Occupant, OccupantRequest};
 use crate::path::PropertyPath;
 use crate::provider::Provider;
 use crate::read_values::{from_private, mode, text, to_private};
 use crate::request::{
-    Applied, ApplyRequest, ImportRequest, LookUpRequest, Made, Observed, Plan, PlanRequest, Prior,
-    ReadRequest, Values,
+    Applied, ApplyRequest, ImportRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest,
+    Prior, ReadRequest, Values,
 };
 use crate::schema::{Capabilities, Kind, OnChange, PropertySchema, Scope, TypeSchema, When};
 
-/// The provider of one kind of object.
+/// The provider for files or directories, depending on `T`.
 pub struct NamedProvider<T> {
     schemas: Vec<TypeSchema>,
     kind: PhantomData<fn() -> T>,
 }
 
-impl<T: Object> Default for NamedProvider<T> {
+impl<T: FsObject> Default for NamedProvider<T> {
     fn default() -> Self {
         let mut schema = T::schema();
         let path = PropertySchema::new(
             "path",
             &[Kind::String],
-            "Where it is. A relative path leads from where the engine ran when it first made one on its host.",
+            "The path. A relative path is resolved against the directory in which the engine \
+             was running when it first used a relative path on this host.",
         )
-            .required()
-            .on_change(OnChange::Replace);
-        let mode = PropertySchema::new("mode", &[Kind::Mode], "Its permissions, octal as written.")
-            .default(format!("{:04o}", T::DEFAULT_MODE));
-        let of_place = [path, mode].into_iter().chain(Accounts::schema());
-        schema.properties = of_place.chain(schema.properties).collect();
+        .required()
+        .on_change(OnChange::Replace);
+        let mode =
+            PropertySchema::new("mode", &[Kind::Mode], "The permissions, in octal notation.")
+                .default(format!("{:04o}", T::DEFAULT_MODE));
+        let common = [path, mode].into_iter().chain(Accounts::schema());
+        schema.properties = common.chain(schema.properties).collect();
         schema.scope = Scope::HostBound;
-        // `cancels_safely` stays false: a call ends within a moment, so there is nothing to be gained.
+        // `cancels_safely` stays false: calls finish almost immediately, so cancelling them has no
+        // benefit.
         schema.capabilities = Capabilities {
             honours_keys: When::Always,
             named: true,
@@ -68,56 +73,57 @@ impl<T: Object> Default for NamedProvider<T> {
     }
 }
 
-/// The object as wanted, without a call. A path that is still as it was given means the same place, wherever the engine runs now.
-fn planned<T: Object>(properties: &Values, was: Option<&T>) -> Result<T, Failure> {
-    placed(properties, was, absolute)
+/// Parses the desired state for a plan, which has no call context. An unchanged `path` keeps its
+/// previously resolved location, even if the engine's working directory has changed.
+fn parse_for_plan<T: FsObject>(properties: &Values, previous: Option<&T>) -> Result<T, Failure> {
+    parse_with_resolver(properties, previous, absolute)
 }
 
-/// The same on behalf of a call.
-fn wanted<T: Object>(
+/// Parses the desired state during a call, resolving a new relative path with `absolute_for`.
+fn parse_for_call<T: FsObject>(
     ctx: &CallContext,
     properties: &Values,
-    was: Option<&T>,
+    previous: Option<&T>,
 ) -> Result<T, Failure> {
-    placed(properties, was, |path| absolute_for(ctx, path))
+    parse_with_resolver(properties, previous, |path| absolute_for(ctx, path))
 }
 
-fn placed<T: Object>(
+fn parse_with_resolver<T: FsObject>(
     properties: &Values,
-    was: Option<&T>,
+    previous: Option<&T>,
     absolute: impl FnOnce(&str) -> Result<PathBuf, Failure>,
 ) -> Result<T, Failure> {
     let path_as_given = text(properties, "path")?;
-    let same = was
-        .map(Object::place)
-        .filter(|was| was.path_as_given == path_as_given);
-    let place = Place {
+    let same = previous
+        .map(FsObject::placement)
+        .filter(|previous| previous.path_as_given == path_as_given);
+    let place = Placement {
         path: match same {
-            Some(was) => was.path.clone(),
+            Some(previous) => previous.path.clone(),
             None => absolute(&path_as_given)?,
         },
         path_as_given,
         mode: mode(properties, "mode", T::DEFAULT_MODE)?,
-        accounts: Accounts::of(properties)?,
-        object: was.and_then(|was| was.place().object),
+        accounts: Accounts::parse(properties)?,
+        object: previous.and_then(|previous| previous.placement().object),
     };
-    T::of(properties, place)
+    T::parse(properties, place)
 }
 
-pub(super) fn made<T: Object>(wanted: &T) -> Made {
-    let path = as_id(&wanted.place().path);
+pub(super) fn to_object_state<T: FsObject>(wanted: &T) -> ObjectState {
+    let path = as_id(&wanted.placement().path);
     let mut attributes = wanted.attributes();
     attributes.insert("path".to_owned(), path.clone().into());
-    Made {
+    ObjectState {
         physical_id: path,
         attributes,
         private: to_private(wanted),
-        ..Made::default()
+        ..ObjectState::default()
     }
 }
 
 #[async_trait]
-impl<T: Object> Provider for NamedProvider<T> {
+impl<T: FsObject> Provider for NamedProvider<T> {
     fn schemas(&self) -> &[TypeSchema] {
         &self.schemas
     }
@@ -126,22 +132,24 @@ impl<T: Object> Provider for NamedProvider<T> {
         let Some(prior) = request.prior else {
             return Ok(Plan::create());
         };
-        let mut compared = Comparison::new(&request);
-        if let Some(was) = from_private::<T>(prior.private) {
-            let (properties, place) = (request.properties, was.place());
-            compared.property("path", OnChange::Replace, || {
+        let mut comparison = Comparison::new(&request);
+        if let Some(previous) = from_private::<T>(prior.private) {
+            let (properties, place) = (request.properties, previous.placement());
+            comparison.property("path", OnChange::Replace, || {
                 Ok(!is_at(
                     place,
-                    &planned::<T>(properties, Some(&was))?.place().path,
+                    &parse_for_plan::<T>(properties, Some(&previous))?
+                        .placement()
+                        .path,
                 ))
             })?;
-            was.compare(properties, &mut compared)?;
-            compared.property("mode", OnChange::InPlace, || {
+            previous.compare(properties, &mut comparison)?;
+            comparison.property("mode", OnChange::InPlace, || {
                 Ok(mode(properties, "mode", T::DEFAULT_MODE)? != place.mode)
             })?;
-            place.accounts.compare(properties, &mut compared)?;
+            place.accounts.compare(properties, &mut comparison)?;
         }
-        Ok(compared.into_plan())
+        Ok(comparison.into_plan())
     }
 
     async fn apply(
@@ -152,46 +160,47 @@ impl<T: Object> Provider for NamedProvider<T> {
         let call = ctx.clone();
         match request {
             ApplyRequest::Create { properties, .. } => {
-                let wanted = wanted::<T>(ctx, properties, None)?;
-                on_disk(move || create(&call, wanted)).await
+                let wanted = parse_for_call::<T>(ctx, properties, None)?;
+                run_blocking(move || create(&call, wanted)).await
             }
             ApplyRequest::Update {
                 prior, properties, ..
             } => {
-                let was = from_private::<T>(prior.private);
-                let wanted = wanted::<T>(ctx, properties, was.as_ref())?;
-                if moved(prior, was.as_ref(), &wanted) {
+                let previous = from_private::<T>(prior.private);
+                let wanted = parse_for_call::<T>(ctx, properties, previous.as_ref())?;
+                if path_changed(prior, previous.as_ref(), &wanted) {
                     return Ok(Applied::NeedsReplace {
                         because: vec![PropertyPath::property("path")],
                     });
                 }
-                on_disk(move || update(&call, wanted)).await
+                run_blocking(move || update(&call, wanted)).await
             }
             ApplyRequest::Delete { prior, .. } => {
                 let known = from_private::<T>(prior.private);
                 let path = path_of(ctx, prior.physical_id, known.as_ref())?;
-                on_disk(move || delete(&call, &path, known.as_ref())).await
+                run_blocking(move || delete(&call, &path, known.as_ref())).await
             }
         }
     }
 
     async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
         let prior = request.prior;
-        let aimed = request.aim.and_then(|aim| aim.properties);
-        let made_to_be = from_private::<T>(prior.private);
-        let should_be = match (aimed, prior.properties) {
-            (Some(aimed), _) => Some(wanted(ctx, aimed, made_to_be.as_ref())?),
-            // The properties tell more than what was kept of them, if they are the same.
+        let intended = request.aim.and_then(|aim| aim.properties);
+        let applied = from_private::<T>(prior.private);
+        let expected = match (intended, prior.properties) {
+            (Some(intended), _) => Some(parse_for_call(ctx, intended, applied.as_ref())?),
+            // Prefer the full properties if they match the private data, because the private data
+            // omits the file content.
             (None, Some(properties)) => {
-                let told = wanted::<T>(ctx, properties, made_to_be.as_ref()).ok();
-                let told = told.filter(|told| to_private(told) == prior.private);
-                told.or_else(|| made_to_be.clone())
+                let parsed = parse_for_call::<T>(ctx, properties, applied.as_ref()).ok();
+                let parsed = parsed.filter(|parsed| to_private(parsed) == prior.private);
+                parsed.or_else(|| applied.clone())
             }
-            (None, None) => made_to_be.clone(),
+            (None, None) => applied.clone(),
         };
-        let path = path_of(ctx, prior.physical_id, made_to_be.as_ref())?;
+        let path = path_of(ctx, prior.physical_id, applied.as_ref())?;
         let call = ctx.clone();
-        on_disk(move || read::owned(&call, &path, should_be)).await
+        run_blocking(move || read::owned(&call, &path, expected)).await
     }
 
     async fn read_external(
@@ -203,8 +212,8 @@ impl<T: Object> Provider for NamedProvider<T> {
         let declared = request.aim.map_or(prior.properties, |aim| aim.properties);
         let mut properties = declared.cloned().unwrap_or_default();
         properties.insert("path".to_owned(), prior.physical_id.into());
-        let wanted = wanted(ctx, &properties, from_private::<T>(prior.private).as_ref())?;
-        on_disk(move || read::external(wanted)).await
+        let wanted = parse_for_call(ctx, &properties, from_private::<T>(prior.private).as_ref())?;
+        run_blocking(move || read::external(wanted)).await
     }
 
     async fn look_up(
@@ -217,16 +226,16 @@ impl<T: Object> Provider for NamedProvider<T> {
             None => None,
         };
         let call = ctx.clone();
-        on_disk(move || {
-            // What this host has no record of was never begun.
+        run_blocking(move || {
+            // A create without a record on this host never started.
             let path = match path {
-                None => begun_at(&call)?,
+                None => recorded_path(&call)?,
                 path => path,
             };
             let Some(path) = path else {
                 return Ok(None);
             };
-            Ok((owner(&call, &path)? == Some(Owner::Ours)).then(|| as_id(&path)))
+            Ok((owner_at(&call, &path)? == Some(TagOwner::Ours)).then(|| as_id(&path)))
         })
         .await
     }
@@ -241,12 +250,12 @@ impl<T: Object> Provider for NamedProvider<T> {
         };
         let path = absolute_for(ctx, &text(properties, "path")?)?;
         let call = ctx.clone();
-        on_disk(move || {
-            let left = match owner(&call, &path)? {
-                Some(Owner::Other(instance_id)) => call.is_of_another_cluster(&instance_id),
+        run_blocking(move || {
+            let is_orphan = match owner_at(&call, &path)? {
+                Some(TagOwner::Other(instance_id)) => call.is_of_another_cluster(&instance_id),
                 _ => false,
             };
-            Ok(left.then(|| as_id(&path)))
+            Ok(is_orphan.then(|| as_id(&path)))
         })
         .await
     }
@@ -260,48 +269,53 @@ impl<T: Object> Provider for NamedProvider<T> {
         ctx: &CallContext,
         request: OccupantRequest<'_>,
     ) -> Result<Option<Occupant>, Failure> {
-        let wanted = wanted::<T>(ctx, request.properties, None)?;
-        if !request.importing && !wanted.takes_over() {
+        let wanted = parse_for_call::<T>(ctx, request.properties, None)?;
+        if !request.importing && !wanted.adopts_existing() {
             return Ok(None);
         }
         let call = ctx.clone();
-        on_disk(move || Ok(occupant_at(&call, wanted.place()))).await
+        run_blocking(move || Ok(occupant_at(&call, wanted.placement()))).await
     }
 
-    async fn import(&self, ctx: &CallContext, request: ImportRequest<'_>) -> Result<Made, Failure> {
-        let wanted = wanted::<T>(ctx, request.properties, None)?;
-        if absolute_for(ctx, request.physical_id)? != wanted.place().path {
+    async fn import(
+        &self,
+        ctx: &CallContext,
+        request: ImportRequest<'_>,
+    ) -> Result<ObjectState, Failure> {
+        let wanted = parse_for_call::<T>(ctx, request.properties, None)?;
+        if absolute_for(ctx, request.physical_id)? != wanted.placement().path {
             return Err(Failure::refused(format!(
-                "the property `path` is not the path of the {} to import",
+                "property `path` does not match the path of the {} to import",
                 T::NOUN
             )));
         }
         let call = ctx.clone();
-        on_disk(move || import(&call, wanted)).await
+        run_blocking(move || import(&call, wanted)).await
     }
 }
 
-fn moved<T: Object>(prior: Prior<'_>, was: Option<&T>, wanted: &T) -> bool {
-    let path = &wanted.place().path;
-    match was {
-        Some(was) => !is_at(was.place(), path),
+fn path_changed<T: FsObject>(prior: Prior<'_>, previous: Option<&T>, wanted: &T) -> bool {
+    let path = &wanted.placement().path;
+    match previous {
+        Some(previous) => !is_at(previous.placement(), path),
         None => prior.physical_id.is_some_and(|id| id != as_id(path)),
     }
 }
 
-/// Whether a path leads to this place, however it is written and by whatever links. To take it for another would be to
-/// delete what is there with the old one.
-pub(super) fn is_at(place: &Place, path: &Path) -> bool {
-    let whole = |path: &Path| {
+/// Returns `true` if `path` refers to the same location as `place`, following symbolic links in the
+/// parent directories. Treating an alias as a new path would cause a replacement, which would
+/// delete the object along with the old instance.
+pub(super) fn is_at(place: &Placement, path: &Path) -> bool {
+    let canonical = |path: &Path| {
         Some((
             fs::canonicalize(parent(path)).ok()?,
             path.file_name()?.to_owned(),
         ))
     };
-    place.path == path || whole(path).is_some_and(|found| whole(&place.path) == Some(found))
+    place.path == path || canonical(path).is_some_and(|found| canonical(&place.path) == Some(found))
 }
 
-fn path_of<T: Object>(
+fn path_of<T: FsObject>(
     ctx: &CallContext,
     physical_id: Option<&str>,
     known: Option<&T>,
@@ -310,194 +324,206 @@ fn path_of<T: Object>(
         return absolute(id);
     }
     let path = match known {
-        Some(known) => Some(known.place().path.clone()),
-        None => begun_at(ctx)?,
+        Some(known) => Some(known.placement().path.clone()),
+        None => recorded_path(ctx)?,
     };
     path.ok_or_else(|| Failure::refused(format!("the path of the {} is not known", T::NOUN)))
 }
 
-/// Whose the object at `path` is; none if nothing is there.
-pub(super) fn owner(ctx: &CallContext, path: &Path) -> Result<Option<Owner>, Failure> {
-    match Marks::of(ctx).owner(path, &ctx.instance_id) {
+/// Returns the owner of the object at `path`, or `None` if the object does not exist.
+pub(super) fn owner_at(ctx: &CallContext, path: &Path) -> Result<Option<TagOwner>, Failure> {
+    match OwnershipTags::new(ctx).owner(path, &ctx.instance_id) {
         Ok(owner) => Ok(Some(owner)),
-        Err(error) if is_nothing(&error) => Ok(None),
-        Err(error) => Err(before_effect("look at", path, &error)),
+        Err(error) if is_not_found(&error) => Ok(None),
+        Err(error) => Err(error_before_effect("inspect", path, &error)),
     }
 }
 
-fn create<T: Object>(ctx: &CallContext, mut wanted: T) -> Result<Applied, Failure> {
-    let path = &wanted.place().path.clone();
-    match owner(ctx, path)? {
-        // An earlier attempt at the same effect made it.
-        Some(Owner::Ours) => return update(ctx, wanted),
-        Some(there) if !wanted.takes_over() => {
-            return Ok(conflict(path, &there, T::CONFLICT_HINT));
+fn create<T: FsObject>(ctx: &CallContext, mut wanted: T) -> Result<Applied, Failure> {
+    let path = &wanted.placement().path.clone();
+    match owner_at(ctx, path)? {
+        // An earlier attempt of this create already succeeded.
+        Some(TagOwner::Ours) => return update(ctx, wanted),
+        Some(existing) if !wanted.adopts_existing() => {
+            return Ok(conflict(path, &existing, T::CONFLICT_HINT));
         }
-        Some(there) if !T::REMADE => return take_over(ctx, &wanted, &there),
+        Some(existing) if !T::RECREATE_ON_CHANGE => return adopt(ctx, &wanted, &existing),
         _ => {}
     }
-    let exclusive = !(wanted.takes_over() && T::REMADE);
-    match put(ctx, &mut wanted, exclusive) {
-        Ok(true) => return Ok(Applied::Done(made(&wanted))),
-        Err(failure) if failure.verdict != Verdict::NothingDone => return Err(failure),
+    let exclusive = !(wanted.adopts_existing() && T::RECREATE_ON_CHANGE);
+    match install_object(ctx, &mut wanted, exclusive) {
+        Ok(true) => return Ok(Applied::Done(to_object_state(&wanted))),
+        Err(failure) if failure.verdict != FailureEffect::NothingDone => return Err(failure),
         placed => {
-            forget(ctx);
+            clear_record(ctx);
             placed?;
         }
     }
-    let there = owner(ctx, path)?.unwrap_or(Owner::Nobody);
-    Ok(conflict(path, &there, T::CONFLICT_HINT))
+    let existing = owner_at(ctx, path)?.unwrap_or(TagOwner::Untagged);
+    Ok(conflict(path, &existing, T::CONFLICT_HINT))
 }
 
-/// An object that is there becomes this instance's, with all that is in it.
-fn take_over<T: Object>(ctx: &CallContext, wanted: &T, there: &Owner) -> Result<Applied, Failure> {
-    match right_content(&wanted.place().path, wanted)? {
+/// Adopts an existing object in place, keeping its contents.
+fn adopt<T: FsObject>(
+    ctx: &CallContext,
+    wanted: &T,
+    existing: &TagOwner,
+) -> Result<Applied, Failure> {
+    match open_if_content_matches(&wanted.placement().path, wanted)? {
         Some(opened) => {
-            adjust(ctx, wanted, there, &opened)?;
-            Ok(Applied::Done(made(wanted)))
+            apply_metadata(ctx, wanted, existing, &opened)?;
+            Ok(Applied::Done(to_object_state(wanted)))
         }
-        None => Ok(conflict(&wanted.place().path, there, "")),
+        None => Ok(conflict(&wanted.placement().path, existing, "")),
     }
 }
 
-fn update<T: Object>(ctx: &CallContext, mut wanted: T) -> Result<Applied, Failure> {
-    let path = &wanted.place().path.clone();
-    let owner = match owner(ctx, path)? {
-        Some(Owner::Nobody) if is_covered::<T>(path) => return Ok(Applied::Done(made(&wanted))),
-        // An editor puts a new file in the place of the old one. A directory without our mark is another's.
-        Some(Owner::Nobody) if !T::REMADE => return Ok(Applied::Gone),
-        None | Some(Owner::Other(_)) => return Ok(Applied::Gone),
+fn update<T: FsObject>(ctx: &CallContext, mut wanted: T) -> Result<Applied, Failure> {
+    let path = &wanted.placement().path.clone();
+    let owner = match owner_at(ctx, path)? {
+        Some(TagOwner::Untagged) if is_hidden_by_mount::<T>(path) => {
+            return Ok(Applied::Done(to_object_state(&wanted)));
+        }
+        // An untagged file may have been rewritten by an editor and is repaired. An untagged
+        // directory is not ours.
+        Some(TagOwner::Untagged) if !T::RECREATE_ON_CHANGE => return Ok(Applied::Gone),
+        None | Some(TagOwner::Other(_)) => return Ok(Applied::Gone),
         Some(owner) => owner,
     };
-    match right_content(path, &wanted)?.filter(|_| owner == Owner::Ours) {
-        Some(there) => {
-            adjust(ctx, &wanted, &owner, &there)?;
-            recognize(&mut wanted, &there);
+    match open_if_content_matches(path, &wanted)?.filter(|_| owner == TagOwner::Ours) {
+        Some(existing) => {
+            apply_metadata(ctx, &wanted, &owner, &existing)?;
+            record_identity(&mut wanted, &existing);
         }
-        None if T::REMADE => {
-            put(ctx, &mut wanted, false)?;
+        None if T::RECREATE_ON_CHANGE => {
+            install_object(ctx, &mut wanted, false)?;
         }
         None => {
-            let message = format!("{} is no {} any more", path.display(), T::NOUN);
+            let message = format!("{} is no longer a {}", path.display(), T::NOUN);
             return Err(Failure::refused(message));
         }
     }
-    Ok(Applied::Done(made(&wanted)))
+    Ok(Applied::Done(to_object_state(&wanted)))
 }
 
-/// What carries our mark and is the engine's own was put there by it, also if the call that did so was lost: nobody else could
-/// have made it.
-pub(super) fn recognize<T: Object>(wanted: &mut T, there: &Opened) {
-    if there.holders.0 == geteuid().as_raw() {
-        wanted.place_mut().object = Some(there.identity);
+/// Records the inode identity of a tagged object if the engine's user owns the object. No other
+/// user could have created such an object, so this is safe even after a lost call.
+pub(super) fn record_identity<T: FsObject>(wanted: &mut T, existing: &OpenedObject) {
+    if existing.owner_ids.0 == geteuid().as_raw() {
+        wanted.placement_mut().object = Some(existing.identity);
     }
 }
 
-/// Whether something is mounted over a directory, which is still there beneath.
-fn is_covered<T: Object>(path: &Path) -> bool {
-    !T::REMADE && is_mount_point(path)
+/// Returns `true` if a file system is mounted over the directory. The directory still exists under
+/// the mount.
+fn is_hidden_by_mount<T: FsObject>(path: &Path) -> bool {
+    !T::RECREATE_ON_CHANGE && is_mount_point(path)
 }
 
-/// What is there, if all of it but the mode and the mark is as wanted.
-fn right_content<T: Object>(path: &Path, wanted: &T) -> Result<Option<Opened>, Failure> {
-    let seen = match see(path) {
-        // One that may not even be read can still be made anew.
-        Err(error) if T::REMADE && error.kind() == io::ErrorKind::PermissionDenied => {
+/// Opens the object at `path` if its kind and content match the desired state. Ignores the mode,
+/// owner and ownership tag.
+fn open_if_content_matches<T: FsObject>(
+    path: &Path,
+    wanted: &T,
+) -> Result<Option<OpenedObject>, Failure> {
+    let entry = match inspect_path(path) {
+        // An unreadable file can still be recreated.
+        Err(error) if T::RECREATE_ON_CHANGE && error.kind() == io::ErrorKind::PermissionDenied => {
             return Ok(None);
         }
-        seen => seen.map_err(|error| before_effect("read", path, &error))?,
+        entry => entry.map_err(|error| error_before_effect("read", path, &error))?,
     };
-    let Seen::Open(mut there) = seen else {
+    let PathEntry::Open(mut existing) = entry else {
         return Ok(None);
     };
-    if !T::is_kind(&there) {
+    if !T::is_kind(&existing) {
         return Ok(None);
     }
     let differs = wanted
-        .examine(&mut there, &mut made(wanted))
-        .map_err(|error| before_effect("read", path, &error))?;
-    Ok(differs.is_none().then_some(there))
+        .diff_content(&mut existing, &mut to_object_state(wanted))
+        .map_err(|error| error_before_effect("read", path, &error))?;
+    Ok(differs.is_none().then_some(existing))
 }
 
-/// Sets the mark, the owner, the group and the mode of what is there.
-fn adjust<T: Object>(
+/// Sets the ownership tag, owner, group and mode of an existing object.
+fn apply_metadata<T: FsObject>(
     ctx: &CallContext,
     wanted: &T,
-    owner: &Owner,
-    there: &Opened,
+    owner: &TagOwner,
+    existing: &OpenedObject,
 ) -> Result<(), Failure> {
-    let Place {
+    let Placement {
         path,
         mode,
         accounts,
         ..
-    } = wanted.place();
-    let is_theirs = accounts.differences(there.holders).is_empty();
-    if (owner, there.mode, is_theirs) == (&Owner::Ours, *mode, true) {
+    } = wanted.placement();
+    let accounts_match = accounts.differences(existing.owner_ids).is_empty();
+    if (owner, existing.mode, accounts_match) == (&TagOwner::Ours, *mode, true) {
         return Ok(());
     }
     if !ctx.may_act() {
-        return Err(out_of_time());
+        return Err(expired_error());
     }
-    if *owner != Owner::Ours {
-        Marks::of(ctx)
-            .put(&there.handle, path, &ctx.instance_id)
-            .map_err(|error| before_effect("mark", path, &error))?;
+    if *owner != TagOwner::Ours {
+        OwnershipTags::new(ctx)
+            .set(&existing.handle, path, &ctx.instance_id)
+            .map_err(|error| error_before_effect("set the ownership tag on", path, &error))?;
     }
     accounts
-        .give(&there.handle)
-        .map_err(|error| before_effect("change the owner of", path, &error))?;
-    // Last, since what is given away loses some of its mode.
-    there
+        .chown(&existing.handle)
+        .map_err(|error| error_before_effect("change the owner of", path, &error))?;
+    // Set the mode last, because `chown` clears the setuid and setgid bits.
+    existing
         .set_mode(*mode)
-        .map_err(|error| before_effect("change the mode of", path, &error))
+        .map_err(|error| error_before_effect("change the mode of", path, &error))
 }
 
-fn delete<T: Object>(
+fn delete<T: FsObject>(
     ctx: &CallContext,
     path: &Path,
     known: Option<&T>,
 ) -> Result<Applied, Failure> {
     if !ctx.may_act() {
-        return Err(out_of_time());
+        return Err(expired_error());
     }
-    let owner = owner(ctx, path)?;
-    if owner == Some(Owner::Nobody) && is_covered::<T>(path) {
-        return Err(mounted(path));
+    let owner = owner_at(ctx, path)?;
+    if owner == Some(TagOwner::Untagged) && is_hidden_by_mount::<T>(path) {
+        return Err(mount_point_error(path));
     }
-    if owner != Some(Owner::Ours) {
-        forget(ctx);
+    if owner != Some(TagOwner::Ours) {
+        clear_record(ctx);
         return Ok(Applied::Gone);
     }
-    let was_there = T::remove(ctx, path, known)?;
-    Marks::of(ctx).forget(path);
-    forget(ctx);
+    let existed = T::remove(ctx, path, known)?;
+    OwnershipTags::new(ctx).remove(path);
+    clear_record(ctx);
     sync_parent(path)
-        .map_err(|error| without_verdict("make durable the deletion of", path, &error))?;
-    Ok(if was_there {
+        .map_err(|error| error_with_unknown_outcome("sync the deletion of", path, &error))?;
+    Ok(if existed {
         Applied::Deleted
     } else {
         Applied::Gone
     })
 }
 
-fn import<T: Object>(ctx: &CallContext, mut wanted: T) -> Result<Made, Failure> {
-    let path = &wanted.place().path.clone();
-    let seen = see(path).map_err(|error| before_effect("open", path, &error))?;
-    let mut there = match seen {
-        Seen::Open(there) if T::is_kind(&there) => there,
-        Seen::Open(_) | Seen::Other(_) => {
-            let message = format!("{} is no {}", path.display(), T::NOUN);
+fn import<T: FsObject>(ctx: &CallContext, mut wanted: T) -> Result<ObjectState, Failure> {
+    let path = &wanted.placement().path.clone();
+    let entry = inspect_path(path).map_err(|error| error_before_effect("open", path, &error))?;
+    let mut existing = match entry {
+        PathEntry::Open(existing) if T::is_kind(&existing) => existing,
+        PathEntry::Open(_) | PathEntry::Other(_) => {
+            let message = format!("{} is not a {}", path.display(), T::NOUN);
             return Err(Failure::refused(message));
         }
     };
-    Marks::of(ctx)
-        .put(&there.handle, path, &ctx.instance_id)
-        .map_err(|error| before_effect("mark", path, &error))?;
-    wanted.place_mut().object = Some(there.identity);
-    let mut made = made(&wanted);
+    OwnershipTags::new(ctx)
+        .set(&existing.handle, path, &ctx.instance_id)
+        .map_err(|error| error_before_effect("set the ownership tag on", path, &error))?;
+    wanted.placement_mut().object = Some(existing.identity);
+    let mut made = to_object_state(&wanted);
     wanted
-        .examine(&mut there, &mut made)
-        .map_err(|error| before_effect("read", path, &error))?;
+        .diff_content(&mut existing, &mut made)
+        .map_err(|error| error_before_effect("read", path, &error))?;
     Ok(made)
 }

@@ -1,5 +1,5 @@
-//! What files and directories differ in: one kind of object on a host's disk, as it should be. Regular files and
-//! directories only: what can be opened and carry a mark.
+//! The trait for behaviour that differs between files and directories. Other file types are not
+//! supported, because an object must be openable and able to carry an ownership tag.
 
 use std::fs;
 use std::io;
@@ -9,78 +9,78 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::accounts::Accounts;
-use super::seen::{Identity, Opened};
+use super::inspect::{InodeIdentity, OpenedObject};
 use crate::call::CallContext;
 use crate::compare::Comparison;
 use crate::failure::Failure;
-use crate::request::{Made, PropertyDifference, Values};
+use crate::request::{ObjectState, PropertyDifference, Values};
 use crate::schema::TypeSchema;
 
-/// Where an object is to be, whose, and with which permissions.
+/// The desired path, owner and permissions of an object.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct Place {
+pub(super) struct Placement {
     pub(super) path_as_given: String,
     pub(super) path: PathBuf,
     pub(super) mode: u32,
     #[serde(flatten)]
     pub(super) accounts: Accounts,
-    /// The very object that the instance has put there, as far as that is known.
+    /// The inode identity of the object that the instance created, if known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) object: Option<Identity>,
+    pub(super) object: Option<InodeIdentity>,
 }
 
-/// One kind of object, as it should be. Its serialised form is kept as the provider's own bytes, so that it can be
-/// observed and deleted alone.
-pub(super) trait Object:
+/// The desired state of a file or directory. The serialized form is stored as the instance's
+/// private data, so that the object can be read and deleted without the template.
+pub(super) trait FsObject:
     Clone + Send + Sync + Serialize + DeserializeOwned + 'static
 {
-    /// What it is called.
+    /// The name of this kind of object, for messages.
     const NOUN: &'static str;
-    /// The permissions of one that says nothing about them.
+    /// The permissions used if `mode` is not set.
     const DEFAULT_MODE: u32;
-    /// What a person can do about a conflict.
+    /// A suffix for conflict messages that explains how to resolve the conflict.
     const CONFLICT_HINT: &'static str = "";
-    /// Whether one that differs is replaced by a new one, as files are, or changed where it is, as directories are.
-    const REMADE: bool;
+    /// Whether an object that differs is recreated (files) or modified in place (directories).
+    const RECREATE_ON_CHANGE: bool;
 
-    /// Its type, to which the properties of its [`Place`], and what all types here promise, are added.
+    /// Returns the type's schema. The caller adds the [`Placement`] properties and the shared
+    /// capabilities.
     fn schema() -> TypeSchema;
 
-    /// Reads the properties.
-    fn of(properties: &Values, place: Place) -> Result<Self, Failure>;
+    /// Parses the properties that are specific to this kind of object.
+    fn parse(properties: &Values, placement: Placement) -> Result<Self, Failure>;
 
-    /// Where it is to be.
-    fn place(&self) -> &Place;
+    fn placement(&self) -> &Placement;
 
-    /// The same, to say which object is there now.
-    fn place_mut(&mut self) -> &mut Place;
+    fn placement_mut(&mut self) -> &mut Placement;
 
-    /// Whether it takes the place of what is there already.
-    fn takes_over(&self) -> bool {
+    /// Returns `true` if a create may overwrite or adopt an existing object.
+    fn adopts_existing(&self) -> bool {
         false
     }
 
-    /// Compares the properties that only this kind has.
-    fn compare(&self, properties: &Values, compared: &mut Comparison<'_>) -> Result<(), Failure>;
+    /// Compares the properties that are specific to this kind of object.
+    fn compare(&self, properties: &Values, comparison: &mut Comparison<'_>) -> Result<(), Failure>;
 
-    /// Makes it at a path where nothing is, readable to nobody else yet.
-    fn make(&self, at: &Path) -> io::Result<fs::File>;
+    /// Creates the object at an unused path, with permissions for the owner only.
+    fn create_at(&self, at: &Path) -> io::Result<fs::File>;
 
-    /// Its attributes beside the path, as it should be.
+    /// Returns the expected attributes, except `path`.
     fn attributes(&self) -> Values {
         Values::new()
     }
 
-    /// Compares what is there with what should be, its place apart; `made` is what will be told of it.
-    fn examine(
+    /// Compares the content of `opened` with the desired content, and stores the observed
+    /// attributes in `state`.
+    fn diff_content(
         &self,
-        there: &mut Opened,
-        made: &mut Made,
+        opened: &mut OpenedObject,
+        state: &mut ObjectState,
     ) -> io::Result<Option<PropertyDifference>>;
 
-    /// Deletes what is at the path. False if nothing was.
+    /// Deletes the object at `path`. Returns `false` if the object did not exist.
     fn remove(ctx: &CallContext, path: &Path, known: Option<&Self>) -> Result<bool, Failure>;
 
-    /// Whether something that is open is of this kind.
-    fn is_kind(there: &Opened) -> bool;
+    /// Returns `true` if `opened` is this kind of object.
+    fn is_kind(opened: &OpenedObject) -> bool;
 }

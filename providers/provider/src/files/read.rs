@@ -5,34 +5,34 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::mark::Owner;
+use super::fs_util::{as_id, error_before_effect, is_not_found};
+use super::inspect::{PathEntry, inspect_path};
 use super::mount::is_mount_point;
-use super::named::{made, owner, recognize};
-use super::object::Object;
-use super::place::{as_id, before_effect, is_nothing};
-use super::seen::{Seen, see};
+use super::named::{owner_at, record_identity, to_object_state};
+use super::object::FsObject;
+use super::tag::TagOwner;
 use crate::call::CallContext;
 use crate::failure::{Failure, FailureClass};
 use crate::path::PropertyPath;
-use crate::request::{Made, Observed, PropertyDifference};
+use crate::request::{ObjectState, Observed, PropertyDifference};
 
 /// Reads the object of the calling instance. An object with another owner counts as absent.
-pub(super) fn owned<T: Object>(
+pub(super) fn owned<T: FsObject>(
     ctx: &CallContext,
     path: &Path,
     wanted: Option<T>,
 ) -> Result<Observed, Failure> {
-    let owner = match owner(ctx, path)? {
+    let owner = match owner_at(ctx, path)? {
         None => return Ok(Observed::absent()),
-        Some(Owner::Other(instance)) => {
-            return because(format!(
-                "the {} there belongs to instance {instance}",
+        Some(TagOwner::Other(instance)) => {
+            return absent_because(format!(
+                "the existing {} belongs to instance {instance}",
                 T::NOUN
             ));
         }
-        Some(Owner::Nobody) if !T::REMADE && !is_mount_point(path) => {
-            return because(format!(
-                "the {} there is not the one that was made",
+        Some(TagOwner::Untagged) if !T::RECREATE_ON_CHANGE && !is_mount_point(path) => {
+            return absent_because(format!(
+                "the existing {} was not created by this resource",
                 T::NOUN
             ));
         }
@@ -42,19 +42,19 @@ pub(super) fn owned<T: Object>(
 }
 
 /// Reads an object that `external_id` names, regardless of its ownership tag.
-pub(super) fn external<T: Object>(wanted: T) -> Result<Observed, Failure> {
-    let path = wanted.place().path.clone();
-    match see(&path) {
-        Ok(Seen::Open(there)) if T::is_kind(&there) => {
-            compare(&path, Some(wanted), &Owner::Ours, "")
+pub(super) fn external<T: FsObject>(wanted: T) -> Result<Observed, Failure> {
+    let path = wanted.placement().path.clone();
+    match inspect_path(&path) {
+        Ok(PathEntry::Open(opened)) if T::is_kind(&opened) => {
+            compare(&path, Some(wanted), &TagOwner::Ours, "")
         }
-        Ok(_) => because(format!("{} is not a {}", path.display(), T::NOUN)),
-        Err(error) if is_nothing(&error) => Ok(Observed::absent()),
+        Ok(_) => absent_because(format!("{} is not a {}", path.display(), T::NOUN)),
+        Err(error) if is_not_found(&error) => Ok(Observed::absent()),
         Err(error) => Err(unreadable(&path, &error)),
     }
 }
 
-fn because(reason: String) -> Result<Observed, Failure> {
+fn absent_because(reason: String) -> Result<Observed, Failure> {
     Ok(Observed::Absent {
         because: Some(reason),
     })
@@ -63,60 +63,67 @@ fn because(reason: String) -> Result<Observed, Failure> {
 fn unreadable(path: &Path, error: &io::Error) -> Failure {
     Failure {
         class: FailureClass::Transient,
-        ..before_effect("read", path, error)
+        ..error_before_effect("read", path, error)
     }
 }
 
 /// Compares the object at `path` with `wanted`. `tag` is reported if the ownership tag is missing.
-fn compare<T: Object>(
+fn compare<T: FsObject>(
     path: &Path,
     wanted: Option<T>,
-    owner: &Owner,
+    owner: &TagOwner,
     tag: &str,
 ) -> Result<Observed, Failure> {
     let failed = |error: io::Error| unreadable(path, &error);
-    let (what, there) = match see(path) {
-        Err(error) if is_nothing(&error) => return Ok(Observed::absent()),
-        seen => match seen.map_err(failed)? {
-            Seen::Open(there) if T::is_kind(&there) => ("", Some(there)),
-            Seen::Open(there) if there.is_dir => ("a directory", None),
-            Seen::Open(_) => ("a file", None),
-            Seen::Other(what) => (what, None),
+    let (description, opened) = match inspect_path(path) {
+        Err(error) if is_not_found(&error) => return Ok(Observed::absent()),
+        entry => match entry.map_err(failed)? {
+            PathEntry::Open(opened) if T::is_kind(&opened) => ("", Some(opened)),
+            PathEntry::Open(opened) if opened.is_dir => ("a directory", None),
+            PathEntry::Open(_) => ("a file", None),
+            PathEntry::Other(description) => (description, None),
         },
     };
-    let Some(mut wanted) = wanted.filter(|wanted| wanted.place().path == path) else {
-        // Nobody knows what it should be; that is no reason to replace it, an update follows.
-        let found = Made {
+    let Some(mut wanted) = wanted.filter(|wanted| wanted.placement().path == path) else {
+        // The desired state is unknown. Report a difference to trigger an update instead of a
+        // replacement.
+        let found = ObjectState {
             physical_id: as_id(path),
-            ..Made::default()
+            ..ObjectState::default()
         };
-        let unknown = difference(PropertyPath::default(), Value::Null, "something".into());
+        let unknown = difference(
+            PropertyPath::default(),
+            Value::Null,
+            "an existing object".into(),
+        );
         return Ok(Observed::present(found, vec![unknown]));
     };
-    let Some(mut there) = there else {
-        if !T::REMADE {
-            return because(format!("{} is {what}", path.display()));
+    let Some(mut opened) = opened else {
+        if !T::RECREATE_ON_CHANGE {
+            return absent_because(format!("{} is {description}", path.display()));
         }
-        let kind = difference(PropertyPath::default(), T::NOUN.into(), what.into());
-        return Ok(Observed::present(made(&wanted), vec![kind]));
+        let kind = difference(PropertyPath::default(), T::NOUN.into(), description.into());
+        return Ok(Observed::present(to_object_state(&wanted), vec![kind]));
     };
-    if *owner == Owner::Ours {
-        recognize(&mut wanted, &there);
+    if *owner == TagOwner::Ours {
+        record_identity(&mut wanted, &opened);
     }
-    let mut made = made(&wanted);
-    let examined = wanted.examine(&mut there, &mut made).map_err(failed)?;
-    let mut differences: Vec<_> = examined.into_iter().collect();
+    let mut made = to_object_state(&wanted);
+    let content_difference = wanted
+        .diff_content(&mut opened, &mut made)
+        .map_err(failed)?;
+    let mut differences: Vec<_> = content_difference.into_iter().collect();
     let octal = |mode: u32| Value::from(format!("{mode:04o}"));
-    if *owner == Owner::Nobody && !T::REMADE {
-        // A file system that is mounted over it has a mode and a mark of its own.
+    if *owner == TagOwner::Untagged && !T::RECREATE_ON_CHANGE {
+        // The mode and tag read here belong to the mounted file system, so do not compare them.
         return Ok(Observed::present(made, differences));
     }
-    if there.mode != wanted.place().mode {
-        let (desired, found) = (octal(wanted.place().mode), octal(there.mode));
+    if opened.mode != wanted.placement().mode {
+        let (desired, found) = (octal(wanted.placement().mode), octal(opened.mode));
         differences.push(difference(PropertyPath::property("mode"), desired, found));
     }
-    differences.extend(wanted.place().accounts.differences(there.holders));
-    if *owner != Owner::Ours {
+    differences.extend(wanted.placement().accounts.differences(opened.owner_ids));
+    if *owner != TagOwner::Ours {
         let desired = tag.into();
         differences.push(difference(
             PropertyPath::property("mark"),

@@ -1,4 +1,5 @@
-//! The engine's end of the pipe: starts a guard, tells it of the growing lease, and reads its report.
+//! The engine's side of the guard protocol: spawns a guard, forwards lease renewals and reads the
+//! report.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -9,70 +10,77 @@ use rustix::process::Signal;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{ChildStdin, Command};
 
-use super::{GUARD_WORD, HowEnded, Left, OUTPUT_MAX_BYTES, Order, Renewal, Report};
+use super::{
+    BackgroundProcess, GUARD_SUBCOMMAND, GuardReport, GuardRequest, LeaseRenewal, OUTPUT_MAX_BYTES,
+    Termination,
+};
 use crate::call::CallContext;
 use crate::companion::{Companion, without_credentials};
 use crate::failure::{Failure, FailureClass};
 use crate::process_id::started_by;
 use crate::read_values::digest;
-use crate::script::resource_of;
-use crate::wait::ended;
+use crate::script::process_label;
+use crate::wait::ensure_active;
 
-/// A guard ends within a second of its pipe's closing; so long it is waited for after a cancellation.
-const KILL_PATIENCE: Duration = Duration::from_secs(3);
-/// What keeps making others is chased so many rounds, so far apart.
+/// Time to wait for the guard to exit after a cancellation. A guard normally exits within a second
+/// after its stdin closes.
+const GUARD_EXIT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Maximum number of kill passes, `KILL_INTERVAL` apart, for processes that keep forking.
 const KILL_ROUNDS: usize = 50;
-const KILL_TICK: Duration = Duration::from_millis(20);
-/// So long before the call's end its command is ended, so that the engine still hears how.
-const REPORT_TIME: Duration = Duration::from_secs(1);
-/// A report is one line of output, some error output, and JSON's escapes, of which none is longer than six bytes.
+const KILL_INTERVAL: Duration = Duration::from_millis(20);
+/// The guard kills the command this long before the call's deadline, so that the report still
+/// reaches the engine in time.
+const REPORT_MARGIN: Duration = Duration::from_secs(1);
+/// Maximum size of a report: the last output line, with up to six bytes of JSON escape per byte,
+/// plus the stderr tail.
 const REPORT_MAX_BYTES: u64 = 6 * (OUTPUT_MAX_BYTES as u64) + 64 * 1024;
 
 /// A command to run under a guard.
-pub(crate) struct Guarded {
+pub(crate) struct GuardedCommand {
     pub(crate) program: Vec<String>,
     pub(crate) environment: Vec<(String, String)>,
     pub(crate) working_directory: Option<PathBuf>,
     pub(crate) timeout: Option<Duration>,
-    /// Whether it may change something, so that nothing else may act on the instance meanwhile.
+    /// Whether to hold the instance lock while the command runs. Required for commands with side
+    /// effects.
     pub(crate) exclusive: bool,
-    /// The file that keeps the end of what it prints.
+    /// The log file for the command's output.
     pub(crate) log: Option<PathBuf>,
-    /// It is sealed with this.
+    /// The key that encrypts the log.
     pub(crate) log_key: Option<WriteKey>,
 }
 
-/// How it ended. Its process group has ended with it.
+/// The result of a guarded command. The command's process group has also terminated.
 #[derive(Debug)]
-pub(crate) struct Ended {
-    pub(crate) how: HowEnded,
+pub(crate) struct CommandExit {
+    pub(crate) termination: Termination,
     pub(crate) last_line: Option<String>,
     pub(crate) error_tail: String,
-    /// What it had left in the background, and what ended with it.
-    pub(crate) left: Vec<Left>,
+    /// Background processes that were killed when the command exited.
+    pub(crate) background: Vec<BackgroundProcess>,
 }
 
-/// Where the host-wide lock of an instance is.
+/// Returns the path of the host-wide lock for an instance.
 fn lock_path(host_dir: &Path, instance_id: &str) -> PathBuf {
     host_dir
         .join("locks")
         .join(&digest(instance_id.as_bytes())[..32])
 }
 
-/// Runs a command to its end. If this call is dropped, or the engine dies or is frozen beyond its lease, the
-/// command is killed within a second of that.
+/// Runs a command to completion under a guard. The command is killed within a second if this future
+/// is dropped, the engine dies, or the lease of a frozen engine expires.
 pub(crate) async fn run(
     companion: &Companion,
     ctx: &CallContext,
-    command: Guarded,
-) -> Result<Ended, Failure> {
-    ended(ctx)?;
-    let order = Order {
+    command: GuardedCommand,
+) -> Result<CommandExit, Failure> {
+    ensure_active(ctx)?;
+    let request = GuardRequest {
         lock: command
             .exclusive
             .then(|| lock_path(&ctx.host_dir, &ctx.instance_id)),
         lease_end: *ctx.lease.borrow(),
-        not_after: ctx.not_after.before(REPORT_TIME),
+        not_after: ctx.not_after.before(REPORT_MARGIN),
         timeout_ms: command
             .timeout
             .map(|timeout| u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX)),
@@ -85,8 +93,8 @@ pub(crate) async fn run(
     let mut guard = Command::new(&companion.program);
     let mut guard = without_credentials(&mut guard)
         .arg0("anneal-guard")
-        .arg(GUARD_WORD)
-        .arg(resource_of(&order.environment))
+        .arg(GUARD_SUBCOMMAND)
+        .arg(process_label(&request.environment))
         .process_group(0)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -98,41 +106,39 @@ pub(crate) async fn run(
             );
             Failure::nothing_done(FailureClass::Transient, message)
         })?;
-    let pipe = guard.stdin.take().expect("its input was asked to be piped");
-    let output = guard
-        .stdout
-        .take()
-        .expect("its output was asked to be piped");
+    let pipe = guard.stdin.take().expect("stdin is piped");
+    let output = guard.stdout.take().expect("stdout is piped");
     let mut report = Vec::new();
     let mut output = BufReader::new(output.take(REPORT_MAX_BYTES));
     tokio::select! {
         read = output.read_until(b'\n', &mut report) => {
-            // What could not be read is no report, and that is said below.
+            // A read error leaves the report incomplete, which is handled as a parse error below.
             let _ = read;
         }
-        never = keep_told(ctx, pipe, &order) => match never {},
+        never = send_request_and_renewals(ctx, pipe, &request) => match never {},
         () = ctx.cancel.cancelled() => {
-            // The pipe has closed with the branch above. What the guard still says comes too late to count.
-            let has_ended = tokio::time::timeout(KILL_PATIENCE, guard.wait()).await.is_ok();
-            let message = match has_ended {
+            // Dropping the branch above closed the guard's stdin. Any report that arrives now is
+            // ignored.
+            let exited = tokio::time::timeout(GUARD_EXIT_TIMEOUT, guard.wait()).await.is_ok();
+            let message = match exited {
                 true => "cancelled; the command was killed",
-                false => "cancelled, but the command runs on: it can't be ended from here",
+                false => "cancelled, but the command could not be killed and is still running",
             };
-            return Err(Failure::no_verdict(FailureClass::Aborted, message));
+            return Err(Failure::unknown_outcome(FailureClass::Aborted, message));
         }
     }
-    let report = serde_json::from_slice::<Report>(&report);
-    if !matches!(report, Ok(Report::RunsOn { .. })) {
-        // Its lock is free, and its group gone, when it has ended.
+    let report = serde_json::from_slice::<GuardReport>(&report);
+    if !matches!(report, Ok(GuardReport::RunsOn { .. })) {
+        // Wait for the guard to exit, so that the lock is released and the process group is gone.
         let _ = guard.wait().await;
     }
     match report {
-        Ok(report) => verdict(report),
+        Ok(report) => into_result(report),
         Err(_) => {
             if command.exclusive {
-                end_orphans(ctx).await;
+                kill_orphans(ctx).await;
             }
-            Err(Failure::no_verdict(
+            Err(Failure::unknown_outcome(
                 FailureClass::Transient,
                 "the command's guard was killed",
             ))
@@ -140,8 +146,10 @@ pub(crate) async fn run(
     }
 }
 
-/// Ends what a killed guard can't end any more, but for what hides its tags. The command itself dies with its guard.
-async fn end_orphans(ctx: &CallContext) {
+/// Kills the processes left by a guard that was itself killed. The command dies with its guard, and
+/// its descendants are found by their environment tags. Processes that cleared those tags are
+/// missed.
+async fn kill_orphans(ctx: &CallContext) {
     for _ in 0..KILL_ROUNDS {
         let orphans = started_by(&ctx.instance_id, ctx.fencing_token);
         if orphans.is_empty() {
@@ -150,66 +158,69 @@ async fn end_orphans(ctx: &CallContext) {
         for orphan in orphans {
             orphan.signal(Signal::KILL);
         }
-        tokio::time::sleep(KILL_TICK).await;
+        tokio::time::sleep(KILL_INTERVAL).await;
     }
 }
 
-/// Writes the order, then every new lease end. Holds the pipe open for as long as it is not dropped.
-async fn keep_told(
+/// Writes the request, then each lease renewal. Keeps the pipe open until the future is dropped.
+async fn send_request_and_renewals(
     ctx: &CallContext,
     mut pipe: ChildStdin,
-    order: &Order,
+    request: &GuardRequest,
 ) -> std::convert::Infallible {
     let mut lease = ctx.lease.clone();
-    let mut line = serde_json::to_string(order).expect("an order has only text keys");
+    let mut line =
+        serde_json::to_string(request).expect("a guard request always serializes to JSON");
     loop {
         line.push('\n');
-        // If the guard is gone, its missing report says so.
+        // A write error means that the guard has exited, which the caller detects from the missing
+        // report.
         let _ = pipe.write_all(line.as_bytes()).await;
         if lease.changed().await.is_err() {
-            // The lease ends as last told.
+            // No more renewals will arrive, so the guard keeps the last lease expiry.
             std::future::pending::<()>().await;
         }
-        let renewal = Renewal {
+        let renewal = LeaseRenewal {
             lease_end: *lease.borrow_and_update(),
         };
-        line = serde_json::to_string(&renewal).expect("a renewal has only text keys");
+        line = serde_json::to_string(&renewal).expect("a lease renewal always serializes to JSON");
     }
 }
 
-fn verdict(report: Report) -> Result<Ended, Failure> {
-    let over = "the engine's lease ended";
+fn into_result(report: GuardReport) -> Result<CommandExit, Failure> {
+    let expired = "the engine's lease ended";
     match report {
-        Report::Ended {
+        GuardReport::Ended {
             how,
             last_line,
             error_tail,
             left,
-        } => Ok(Ended {
-            how,
+        } => Ok(CommandExit {
+            termination: how,
             last_line,
             error_tail,
-            left,
+            background: left,
         }),
-        Report::NotStarted {
+        GuardReport::NotStarted {
             busy: true,
             message,
         } => Err(Failure::nothing_done(FailureClass::Transient, message)),
-        Report::NotStarted {
+        GuardReport::NotStarted {
             busy: false,
             message,
         } => Err(Failure::refused(message)),
-        Report::LeaseOver { before: true } => {
-            Err(Failure::nothing_done(FailureClass::Aborted, over))
+        GuardReport::LeaseOver { before: true } => {
+            Err(Failure::nothing_done(FailureClass::Aborted, expired))
         }
-        Report::LeaseOver { before: false } => Err(Failure::no_verdict(
+        GuardReport::LeaseOver { before: false } => Err(Failure::unknown_outcome(
             FailureClass::Aborted,
-            format!("{over}; the command was killed"),
+            format!("{expired}; the command was killed"),
         )),
-        Report::RunsOn { pid } => Err(Failure::no_verdict(
+        GuardReport::RunsOn { pid } => Err(Failure::unknown_outcome(
             FailureClass::Transient,
             format!(
-                "its time is over, but process {pid} runs on: it is another user's, as under `sudo`, and can't be ended from here"
+                "the command timed out, but process {pid} is still running and cannot be \
+                 killed because it belongs to another user (for example, after `sudo`)"
             ),
         )),
     }

@@ -1,4 +1,5 @@
-//! The last step before a command: binds its life to the guard's, checks the lease, and becomes the command.
+//! The shim between the guard and the command. The shim arranges to be killed when the guard dies,
+//! checks the lease, and then calls `exec`.
 
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
@@ -8,32 +9,32 @@ use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
 
 use crate::call::BootTime;
 
-/// What a shell answers when it can't run a command.
+/// The exit code that shells use for a command that cannot be executed.
 pub(super) const CANNOT_RUN: u8 = 126;
-/// Why it was not started, when that is the lease.
-pub(super) const LEASE_OVER: &str = "the lease ended before the command began";
+/// The error that the shim prints if the lease has already expired. The guard matches on this text.
+pub(super) const LEASE_EXPIRED: &str = "the lease ended before the command began";
 
-/// The arguments that make this program start `program`, if `lease_end` has not passed by then. What it says if it
-/// does not come to that begins with `sign`, so that nobody takes it for the command's.
+/// Returns the shim arguments that execute `program` unless `lease_end` has passed. The shim
+/// prefixes its own errors with `marker` to distinguish them from the command's stderr.
 pub(crate) fn start_arguments(
     lease_end: BootTime,
-    sign: &str,
+    marker: &str,
     program: &[String],
 ) -> Vec<OsString> {
     let head = [
-        super::START_WORD.to_owned(),
+        super::START_SUBCOMMAND.to_owned(),
         std::process::id().to_string(),
         lease_end.boot_ms.to_string(),
-        sign.to_owned(),
+        marker.to_owned(),
     ];
     head.iter().chain(program).map(OsString::from).collect()
 }
 
-/// The process's main function. Returns only if the command can't be started.
+/// Entry point of the shim. Returns only if the command cannot be started.
 pub(crate) fn start_main(arguments: &[OsString]) -> ExitCode {
     let Err(message) = start(arguments);
-    let sign = arguments.get(2).map(|sign| sign.to_string_lossy());
-    eprintln!("{}{message}", sign.unwrap_or_default());
+    let marker = arguments.get(2).map(|marker| marker.to_string_lossy());
+    eprintln!("{}{message}", marker.unwrap_or_default());
     ExitCode::from(CANNOT_RUN)
 }
 
@@ -41,16 +42,16 @@ fn start(arguments: &[OsString]) -> Result<std::convert::Infallible, String> {
     let number = |index: usize| arguments.get(index)?.to_str()?.parse::<u64>().ok();
     let (Some(parent), Some(boot_ms), Some(program)) = (number(0), number(1), arguments.get(3))
     else {
-        return Err("started without its arguments".to_owned());
+        return Err("missing arguments".to_owned());
     };
     set_parent_process_death_signal(Some(Signal::KILL)).map_err(|error| error.to_string())?;
-    // If it died before the line above, nobody would end us any more.
+    // If the parent died before the death signal was set, the signal will never arrive.
     let parent_now = getppid().map(Pid::as_raw_pid);
     if parent_now.map(i64::from) != i64::try_from(parent).ok() {
-        return Err("the guard is gone".to_owned());
+        return Err("the guard process has exited".to_owned());
     }
     if (BootTime { boot_ms }).has_passed() {
-        return Err(LEASE_OVER.to_owned());
+        return Err(LEASE_EXPIRED.to_owned());
     }
     let error = Command::new(program).args(&arguments[4..]).exec();
     Err(format!("cannot run {}: {error}", program.to_string_lossy()))

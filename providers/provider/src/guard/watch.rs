@@ -1,4 +1,4 @@
-//! The guard process itself. Plain threads: it must be small, and must not fail.
+//! The guard process. Uses plain threads instead of an async runtime to stay small and reliable.
 
 use std::fs;
 use std::io::{self, BufRead, BufReader, Write};
@@ -16,92 +16,105 @@ use rustix::process::{
 };
 
 use super::output::Tail;
-use super::start::{CANNOT_RUN, LEASE_OVER, start_arguments};
+use super::start::{CANNOT_RUN, LEASE_EXPIRED, start_arguments};
 use super::{
-    ERROR_TAIL_BYTES, HowEnded, LOG_MAX_BYTES, Left, OUTPUT_MAX_BYTES, Order, Renewal, Report,
+    BackgroundProcess, ERROR_TAIL_BYTES, GuardReport, GuardRequest, LOG_MAX_BYTES, LeaseRenewal,
+    OUTPUT_MAX_BYTES, Termination,
 };
 use crate::call::BootTime;
 use crate::host_lock::HostLock;
-use crate::printed::Keeper;
-use crate::script::out_of_sight;
+use crate::log_file::LogWriter;
+use crate::script::hide_script;
 
-/// How often the clock is looked at: nothing may outlive its lease by more than a second.
-const TICK: Duration = Duration::from_millis(100);
-/// The guard of a lost engine ends within its second; for so long the next one waits for the lock.
-const LOCK_PATIENCE: Duration = Duration::from_secs(5);
-/// After the group has ended, only a process that left it can still hold the output open; it is not waited for.
-const OUTPUT_PATIENCE: Duration = Duration::from_millis(500);
-/// A process that was killed is gone within this, also on a busy machine; one that may not be killed stays.
-const KILL_PATIENCE: Duration = Duration::from_secs(2);
-/// A shell's child is called like the shell until it has become another program, which takes no longer than this.
-const NAME_PATIENCE: Duration = Duration::from_millis(100);
-/// A process that keeps making others is chased so many rounds.
+/// Interval between lease checks. A command must not outlive its lease by more than a second.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Time to wait for the instance lock. The guard of a dead engine releases the lock within about a
+/// second.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time to wait for the output pipes to close after the process group is killed. Only a process
+/// that left the group can keep the pipes open longer.
+const OUTPUT_DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
+/// Time for a killed process to exit, even on a busy machine. A process that survives longer is
+/// considered unkillable.
+const KILL_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time to wait for a forked shell child to call `exec`. Until then, the child has the shell's
+/// process name.
+const EXEC_TIMEOUT: Duration = Duration::from_millis(100);
+/// Maximum number of kill passes for processes that keep forking.
 const KILL_ROUNDS: usize = 50;
 
-enum Event {
+enum GuardEvent {
     Renewed(BootTime),
     EngineGone,
     CommandEnded,
 }
 
-/// Why the watch ended.
-enum End {
-    Command,
+/// The reason why the guard stopped waiting for the command.
+enum StopReason {
+    CommandExited,
     TimedOut { after_ms: u64 },
-    LeaseOver,
+    LeaseExpired,
     EngineGone,
 }
 
-/// The guard's main function.
+/// Entry point of the guard process.
 pub(crate) fn guard_main() -> ExitCode {
     let mut input = BufReader::new(io::stdin());
     let mut line = String::new();
-    let order = match input.read_line(&mut line) {
-        Ok(_) => serde_json::from_str::<Order>(&line),
+    let request = match input.read_line(&mut line) {
+        Ok(_) => serde_json::from_str::<GuardRequest>(&line),
         Err(_) => return ExitCode::FAILURE,
     };
-    let Ok(order) = order else {
-        eprintln!("anneal guard: started without an order; an engine starts it, not a person");
+    let Ok(request) = request else {
+        eprintln!(
+            "anneal guard: no valid request on stdin; this subcommand is started by an engine \
+         and cannot be run directly"
+        );
         return ExitCode::FAILURE;
     };
     let (events, inbox) = channel();
-    follow_engine(input, events.clone());
-    if let Some(report) = guard(&order, &events, &inbox) {
-        tell(&report);
+    spawn_engine_reader(input, events.clone());
+    if let Some(report) = run_guarded(&request, &events, &inbox) {
+        send_report(&report);
     }
     ExitCode::SUCCESS
 }
 
-fn tell(report: &Report) {
-    let line = serde_json::to_string(report).expect("a report has only text keys");
-    // If nobody reads it any more, there is nobody to tell.
+fn send_report(report: &GuardReport) {
+    let line = serde_json::to_string(report).expect("a guard report always serializes to JSON");
+    // A write error means that the engine is gone and no longer needs the report.
     let _ = writeln!(io::stdout(), "{line}");
 }
 
-fn follow_engine(input: BufReader<io::Stdin>, events: Sender<Event>) {
+fn spawn_engine_reader(input: BufReader<io::Stdin>, events: Sender<GuardEvent>) {
     thread::spawn(move || {
         for line in input.lines().map_while(Result::ok) {
-            if let Ok(renewal) = serde_json::from_str::<Renewal>(&line)
-                && events.send(Event::Renewed(renewal.lease_end)).is_err()
+            if let Ok(renewal) = serde_json::from_str::<LeaseRenewal>(&line)
+                && events.send(GuardEvent::Renewed(renewal.lease_end)).is_err()
             {
                 return;
             }
         }
-        // Fails only if the guard is ending anyway.
-        let _ = events.send(Event::EngineGone);
+        // Sending fails only if the guard is already exiting.
+        let _ = events.send(GuardEvent::EngineGone);
     });
 }
 
-/// None if nobody is there to be told.
-fn guard(order: &Order, events: &Sender<Event>, inbox: &Receiver<Event>) -> Option<Report> {
+/// Runs the command and returns the report. Returns `None` if the engine is gone or the report was
+/// already sent.
+fn run_guarded(
+    request: &GuardRequest,
+    events: &Sender<GuardEvent>,
+    inbox: &Receiver<GuardEvent>,
+) -> Option<GuardReport> {
     let not_started = |message: String| {
-        Some(Report::NotStarted {
+        Some(GuardReport::NotStarted {
             busy: false,
             message,
         })
     };
-    let mut lease_end = order.lease_end;
-    let _lock = match order
+    let mut lease_end = request.lease_end;
+    let _lock = match request
         .lock
         .as_deref()
         .map(|path| take_lock(path, inbox, &mut lease_end))
@@ -109,41 +122,53 @@ fn guard(order: &Order, events: &Sender<Event>, inbox: &Receiver<Event>) -> Opti
         None => None,
         Some(Ok(Some(lock))) => Some(lock),
         Some(Ok(None)) => {
-            let message = "another engine of this host still acts on this instance".to_owned();
-            return Some(Report::NotStarted {
+            let message =
+                "another engine on this host is still running a command for this instance"
+                    .to_owned();
+            return Some(GuardReport::NotStarted {
                 busy: true,
                 message,
             });
         }
         Some(Err(error)) => return not_started(format!("cannot lock the instance: {error}")),
     };
-    if let Err(message) = runnable(order) {
+    if let Err(message) = check_runnable(request) {
         return not_started(message);
     }
     if let Err(error) = set_child_subreaper(Some(getpid())) {
         return not_started(format!(
-            "cannot watch over the command's processes: {error}"
+            "cannot track the command's child processes: {error}"
         ));
     }
     if lease_end.has_passed() {
-        return Some(Report::LeaseOver { before: true });
+        return Some(GuardReport::LeaseOver { before: true });
     }
-    let sign = format!(
+    let marker = format!(
         "anneal-{}-{}: ",
         std::process::id(),
         BootTime::now().boot_ms
     );
-    let program = out_of_sight(&order.program, &order.environment);
+    let program = hide_script(&request.program, &request.environment);
     let command = Command::new("/proc/self/exe")
         .arg0("anneal-guard-start")
         .args(start_arguments(
-            lease_end.min(order.not_after),
-            &sign,
+            lease_end.min(request.not_after),
+            &marker,
             &program.arguments,
         ))
-        .envs(order.environment.iter().map(|(name, value)| (name, value)))
+        .envs(
+            request
+                .environment
+                .iter()
+                .map(|(name, value)| (name, value)),
+        )
         .envs(program.variables)
-        .current_dir(order.working_directory.as_deref().unwrap_or(Path::new(".")))
+        .current_dir(
+            request
+                .working_directory
+                .as_deref()
+                .unwrap_or(Path::new(".")),
+        )
         .process_group(0)
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
@@ -151,80 +176,86 @@ fn guard(order: &Order, events: &Sender<Event>, inbox: &Receiver<Event>) -> Opti
         .spawn();
     let mut command = match command {
         Ok(command) => command,
-        Err(error) => return not_started(format!("cannot run {}: {error}", order.program[0])),
+        Err(error) => return not_started(format!("cannot run {}: {error}", request.program[0])),
     };
     let group = Pid::from_child(&command);
     let (output, errors) = (Tail::default(), Tail::default());
     let streams = (command.stdout.take(), command.stderr.take());
-    let keeper = order.log.as_deref().map_or_else(Keeper::default, |log| {
-        Keeper::of(log, order.log_key.as_ref(), LOG_MAX_BYTES)
-    });
-    follow(&output, streams.0, &keeper);
-    follow(&errors, streams.1, &keeper);
-    report_end(group, events.clone());
+    let log_writer = request
+        .log
+        .as_deref()
+        .map_or_else(LogWriter::default, |log| {
+            LogWriter::open(log, request.log_key.as_ref(), LOG_MAX_BYTES)
+        });
+    spawn_output_reader(&output, streams.0, &log_writer);
+    spawn_output_reader(&errors, streams.1, &log_writer);
+    spawn_exit_watcher(group, events.clone());
 
-    let end = watch(order, inbox, lease_end);
-    let is_over = matches!(end, End::Command);
-    let mut left = match is_over {
-        true => left_by_name(group),
+    let end = wait_for_stop(request, inbox, lease_end);
+    let exited = matches!(end, StopReason::CommandExited);
+    let mut background = match exited {
+        true => background_processes(group),
         false => Vec::new(),
     };
-    kill_all(group, !is_over);
-    if let Some(process) = runs_on(group, !is_over) {
-        // `sudo` and its like make another user's process of it.
-        tell(&Report::RunsOn {
+    kill_all(group, !exited);
+    if let Some(process) = find_survivor(group, !exited) {
+        // The process cannot be killed, typically because `sudo` switched to another user.
+        send_report(&GuardReport::RunsOn {
             pid: process.as_raw_pid(),
         });
-        // The lock is held for as long as it may still do something.
-        await_ends(group, process);
+        // Hold the lock for as long as the process can have side effects.
+        wait_for_survivors(group, process);
         return None;
     }
-    let until = Instant::now() + KILL_PATIENCE;
-    left.retain(|left| Pid::from_raw(left.pid).is_some_and(|left| ends_by(left, until)));
+    let until = Instant::now() + KILL_TIMEOUT;
+    background.retain(|background| {
+        Pid::from_raw(background.pid).is_some_and(|background| exits_before(background, until))
+    });
     let status = command.wait();
-    let until = Instant::now() + OUTPUT_PATIENCE;
+    let until = Instant::now() + OUTPUT_DRAIN_TIMEOUT;
     while !(output.has_ended() && errors.has_ended()) && Instant::now() < until {
         thread::sleep(Duration::from_millis(2));
     }
     let how = match end {
-        End::EngineGone => return None,
-        End::LeaseOver => return Some(Report::LeaseOver { before: false }),
-        End::TimedOut { after_ms } => HowEnded::TimedOut { after_ms },
-        End::Command => how_ended(status),
+        StopReason::EngineGone => return None,
+        StopReason::LeaseExpired => return Some(GuardReport::LeaseOver { before: false }),
+        StopReason::TimedOut { after_ms } => Termination::TimedOut { after_ms },
+        StopReason::CommandExited => termination_of(status),
     };
     let error_tail = errors.text(ERROR_TAIL_BYTES);
-    if let (HowEnded::Exited(code), Some(why)) = (how, error_tail.strip_prefix(&sign))
+    if let (Termination::Exited(code), Some(reason)) = (how, error_tail.strip_prefix(&marker))
         && code == i32::from(CANNOT_RUN)
     {
-        // It never came to the command.
-        return match why.trim_end() {
-            LEASE_OVER => Some(Report::LeaseOver { before: true }),
-            why => not_started(why.to_owned()),
+        // The shim failed before executing the command.
+        return match reason.trim_end() {
+            LEASE_EXPIRED => Some(GuardReport::LeaseOver { before: true }),
+            reason => not_started(reason.to_owned()),
         };
     }
-    Some(Report::Ended {
+    Some(GuardReport::Ended {
         how,
         last_line: output.last_line(),
         error_tail,
-        left,
+        left: background,
     })
 }
 
-/// Waits a little for the lock, because the guard of a lost engine needs a moment to end.
+/// Takes the instance lock, retrying for up to `LOCK_TIMEOUT` because the guard of a dead engine
+/// needs time to exit.
 fn take_lock(
     path: &Path,
-    inbox: &Receiver<Event>,
+    inbox: &Receiver<GuardEvent>,
     lease_end: &mut BootTime,
 ) -> io::Result<Option<HostLock>> {
-    let until = Instant::now() + LOCK_PATIENCE;
+    let until = Instant::now() + LOCK_TIMEOUT;
     loop {
         if let Some(lock) = HostLock::try_take(path)? {
             return Ok(Some(lock));
         }
         match inbox.recv_timeout(Duration::from_millis(20)) {
-            Ok(Event::Renewed(end)) => *lease_end = end,
-            Ok(Event::EngineGone) | Err(RecvTimeoutError::Disconnected) => return Ok(None),
-            Ok(Event::CommandEnded) | Err(RecvTimeoutError::Timeout) => {}
+            Ok(GuardEvent::Renewed(end)) => *lease_end = end,
+            Ok(GuardEvent::EngineGone) | Err(RecvTimeoutError::Disconnected) => return Ok(None),
+            Ok(GuardEvent::CommandEnded) | Err(RecvTimeoutError::Timeout) => {}
         }
         if Instant::now() >= until || lease_end.has_passed() {
             return Ok(None);
@@ -232,9 +263,10 @@ fn take_lock(
     }
 }
 
-/// Says now what can be said before anything is done: that there is no such program or directory.
-fn runnable(order: &Order) -> Result<(), String> {
-    if let Some(directory) = &order.working_directory
+/// Checks that the program and the working directory exist, so that these errors are reported
+/// before any side effect.
+fn check_runnable(request: &GuardRequest) -> Result<(), String> {
+    if let Some(directory) = &request.working_directory
         && !directory.is_dir()
     {
         return Err(format!(
@@ -242,15 +274,19 @@ fn runnable(order: &Order) -> Result<(), String> {
             directory.display()
         ));
     }
-    let program = order.program.first().ok_or("no program is given")?;
+    let program = request.program.first().ok_or("no program specified")?;
     let executable = |path: &Path| {
-        fs::metadata(path).is_ok_and(|is| is.is_file() && is.permissions().mode() & 0o111 != 0)
+        fs::metadata(path)
+            .is_ok_and(|metadata| metadata.is_file() && metadata.permissions().mode() & 0o111 != 0)
     };
     let found = if program.contains('/') {
-        let base = order.working_directory.as_deref().unwrap_or(Path::new("."));
+        let base = request
+            .working_directory
+            .as_deref()
+            .unwrap_or(Path::new("."));
         executable(&base.join(program))
     } else {
-        let given = order
+        let given = request
             .environment
             .iter()
             .rev()
@@ -263,67 +299,81 @@ fn runnable(order: &Order) -> Result<(), String> {
     if found {
         Ok(())
     } else {
-        Err(format!("there is no program {program}"))
+        Err(format!(
+            "program {program} was not found or is not executable"
+        ))
     }
 }
 
-fn follow(tail: &Tail, stream: Option<impl io::Read + Send + 'static>, keeper: &Keeper) {
-    let (tail, keeper) = (tail.clone(), keeper.clone());
-    let stream = stream.expect("the stream was asked to be piped");
-    thread::spawn(move || tail.follow(stream, OUTPUT_MAX_BYTES, &keeper));
+fn spawn_output_reader(
+    tail: &Tail,
+    stream: Option<impl io::Read + Send + 'static>,
+    log_writer: &LogWriter,
+) {
+    let (tail, log_writer) = (tail.clone(), log_writer.clone());
+    let stream = stream.expect("the stream is piped");
+    thread::spawn(move || tail.follow(stream, OUTPUT_MAX_BYTES, &log_writer));
 }
 
-/// Tells when the command has ended, without reaping it: its group keeps its number until that is done.
-fn report_end(command: Pid, events: Sender<Event>) {
+/// Sends an event when the command exits. Does not reap the process, so that the process group id
+/// cannot be reused before the group is killed.
+fn spawn_exit_watcher(command: Pid, events: Sender<GuardEvent>) {
     thread::spawn(move || {
         let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
         while let Err(rustix::io::Errno::INTR) = waitid(WaitId::Pid(command), options) {}
-        // Fails only if the guard is ending anyway.
-        let _ = events.send(Event::CommandEnded);
+        // Sending fails only if the guard is already exiting.
+        let _ = events.send(GuardEvent::CommandEnded);
     });
 }
 
-fn watch(order: &Order, inbox: &Receiver<Event>, mut lease_end: BootTime) -> End {
-    let timeout = order.timeout_ms.map(Duration::from_millis);
-    let began = Instant::now();
-    let time_end = timeout
+fn wait_for_stop(
+    request: &GuardRequest,
+    inbox: &Receiver<GuardEvent>,
+    mut lease_end: BootTime,
+) -> StopReason {
+    let timeout = request.timeout_ms.map(Duration::from_millis);
+    let started = Instant::now();
+    let deadline = timeout
         .map_or(BootTime::NEVER, |timeout| BootTime::now().after(timeout))
-        .min(order.not_after);
+        .min(request.not_after);
     loop {
-        let left = lease_end.min(time_end).remaining();
-        match inbox.recv_timeout(left.min(TICK)) {
-            Ok(Event::CommandEnded) => return End::Command,
-            Ok(Event::EngineGone) | Err(RecvTimeoutError::Disconnected) => return End::EngineGone,
-            Ok(Event::Renewed(end)) => lease_end = end,
+        let remaining = lease_end.min(deadline).remaining();
+        match inbox.recv_timeout(remaining.min(POLL_INTERVAL)) {
+            Ok(GuardEvent::CommandEnded) => return StopReason::CommandExited,
+            Ok(GuardEvent::EngineGone) | Err(RecvTimeoutError::Disconnected) => {
+                return StopReason::EngineGone;
+            }
+            Ok(GuardEvent::Renewed(end)) => lease_end = end,
             Err(RecvTimeoutError::Timeout) => {}
         }
         if lease_end.has_passed() {
-            return End::LeaseOver;
+            return StopReason::LeaseExpired;
         }
-        if time_end.has_passed() {
-            return End::TimedOut {
-                after_ms: u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX),
+        if deadline.has_passed() {
+            return StopReason::TimedOut {
+                after_ms: u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX),
             };
         }
     }
 }
 
-/// Ends the command's process group. If the command did not come to its own end, whoever left the group is
-/// ended too; a service that a command has started and left behind in peace stays.
-fn kill_all(group: Pid, strays_too: bool) {
+/// Kills the command's process group. With `include_strays`, also kills descendants that left the
+/// group. A daemon that detached from a command that exited on its own keeps running.
+fn kill_all(group: Pid, include_strays: bool) {
     for _ in 0..KILL_ROUNDS {
-        // Fails when nobody is left in it.
+        // Fails if the group is already empty.
         let _ = kill_process_group(group, Signal::KILL);
-        let strays = if strays_too {
-            children(group)
+        let strays = if include_strays {
+            adopted_children(group)
         } else {
             Vec::new()
         };
         let mut killed = false;
         for stray in &strays {
-            // Fails for another user's process. One that waits for a device does not end either.
+            // Killing another user's process fails, and a process blocked on device I/O does not
+            // exit.
             if kill_process(*stray, Signal::KILL).is_ok()
-                && ends_by(*stray, Instant::now() + KILL_PATIENCE)
+                && exits_before(*stray, Instant::now() + KILL_TIMEOUT)
             {
                 killed = true;
                 let _ = waitpid(Some(*stray), WaitOptions::empty());
@@ -335,32 +385,34 @@ fn kill_all(group: Pid, strays_too: bool) {
     }
 }
 
-/// One that should have ended and has not: the command, or else what has left its group.
-fn runs_on(group: Pid, strays_too: bool) -> Option<Pid> {
-    let until = Instant::now() + KILL_PATIENCE;
-    let strays = || match strays_too {
-        true => children(group),
+/// Returns a process that survived `kill_all`: the command itself, or a descendant that left the
+/// group.
+fn find_survivor(group: Pid, include_strays: bool) -> Option<Pid> {
+    let until = Instant::now() + KILL_TIMEOUT;
+    let strays = || match include_strays {
+        true => adopted_children(group),
         false => Vec::new(),
     };
     let all = std::iter::once(group).chain(std::iter::once_with(strays).flatten());
-    all.into_iter().find(|process| !ends_by(*process, until))
+    all.into_iter()
+        .find(|process| !exits_before(*process, until))
 }
 
-/// Waits for the end of one that runs on, and then for that of the others.
-fn await_ends(group: Pid, first: Pid) {
+/// Waits for `first` to exit, and then for all other surviving processes.
+fn wait_for_survivors(group: Pid, first: Pid) {
     let mut next = Some(first);
     while let Some(process) = next {
-        // An error says that there is nothing to wait for.
+        // An error means that the process is already gone.
         let _ = waitpid(Some(process), WaitOptions::empty());
-        next = runs_on(group, true);
+        next = find_survivor(group, true);
     }
 }
 
-/// Whether a process that was told to end does so by then. It is not reaped.
-fn ends_by(process: Pid, until: Instant) -> bool {
+/// Returns `true` if `process` exits before `until`. Does not reap the process.
+fn exits_before(process: Pid, until: Instant) -> bool {
     let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT | WaitIdOptions::NOHANG;
     loop {
-        // An error says that there is nothing to wait for.
+        // An error means that the process is already gone.
         if !matches!(waitid(WaitId::Pid(process), options), Ok(None)) {
             return true;
         }
@@ -371,22 +423,28 @@ fn ends_by(process: Pid, until: Instant) -> bool {
     }
 }
 
-/// What a command that has ended had left in its group, once each has its own name.
-fn left_by_name(group: Pid) -> Vec<Left> {
+/// Lists the processes still running in the group of an exited command. Waits briefly for forked
+/// children to call `exec`, so that their real names are reported.
+fn background_processes(group: Pid) -> Vec<BackgroundProcess> {
     let command = fs::read(format!("/proc/{}/comm", group.as_raw_pid())).unwrap_or_default();
     let command = String::from_utf8_lossy(command.trim_ascii_end()).into_owned();
-    let until = Instant::now() + NAME_PATIENCE;
+    let until = Instant::now() + EXEC_TIMEOUT;
     loop {
-        let left = left_in(group);
-        if left.iter().all(|left| left.name != command) || Instant::now() >= until {
-            return left;
+        let background = running_in_group(group);
+        if background
+            .iter()
+            .all(|background| background.name != command)
+            || Instant::now() >= until
+        {
+            return background;
         }
         thread::sleep(Duration::from_millis(2));
     }
 }
 
-/// What a command that has ended had left in its group. Orphans come to us, so a look at our own children is enough.
-fn left_in(group: Pid) -> Vec<Left> {
+/// Lists the running processes in `group`. The guard is a subreaper and inherits all orphans, so
+/// checking its own children is sufficient.
+fn running_in_group(group: Pid) -> Vec<BackgroundProcess> {
     let Ok(threads) = fs::read_dir("/proc/self/task") else {
         return Vec::new();
     };
@@ -395,23 +453,24 @@ fn left_in(group: Pid) -> Vec<Left> {
         let children = children.split_whitespace().map(str::parse::<i32>);
         children.flatten().collect::<Vec<i32>>()
     });
-    let left = |pid: i32| {
+    let describe = |pid: i32| {
         let stat = fs::read(format!("/proc/{pid}/stat")).ok()?;
         let stat = String::from_utf8_lossy(&stat);
         let (name, fields) = stat.split_once('(')?.1.rsplit_once(')')?;
         let mut fields = fields.split_whitespace();
         let runs = !matches!(fields.next()?, "Z" | "X" | "x");
         let of_group = fields.nth(1)?.parse() == Ok(group.as_raw_pid());
-        (runs && of_group && pid != group.as_raw_pid()).then(|| Left {
+        (runs && of_group && pid != group.as_raw_pid()).then(|| BackgroundProcess {
             pid,
             name: name.to_owned(),
         })
     };
-    children.flatten().filter_map(left).collect()
+    children.flatten().filter_map(describe).collect()
 }
 
-/// Our children other than the command itself: orphans of the command that came to us.
-fn children(except: Pid) -> Vec<Pid> {
+/// Returns the guard's children other than `except`. These are orphans that were reparented to the
+/// guard.
+fn adopted_children(except: Pid) -> Vec<Pid> {
     let own = getpid().as_raw_pid();
     let Ok(entries) = fs::read_dir("/proc") else {
         return Vec::new();
@@ -431,13 +490,13 @@ fn children(except: Pid) -> Vec<Pid> {
     entries.flatten().filter_map(process).collect()
 }
 
-fn how_ended(status: io::Result<std::process::ExitStatus>) -> HowEnded {
+fn termination_of(status: io::Result<std::process::ExitStatus>) -> Termination {
     use std::os::unix::process::ExitStatusExt;
     match status {
         Ok(status) => match (status.code(), status.signal()) {
-            (Some(code), _) => HowEnded::Exited(code),
-            (None, signal) => HowEnded::Signalled(signal.unwrap_or_default()),
+            (Some(code), _) => Termination::Exited(code),
+            (None, signal) => Termination::Signalled(signal.unwrap_or_default()),
         },
-        Err(_) => HowEnded::Exited(-1),
+        Err(_) => Termination::Exited(-1),
     }
 }

@@ -1,20 +1,21 @@
-//! `OS::Heat::SoftwareConfig` and its kin: texts that servers are told.
+//! `OS::Heat::SoftwareConfig` and related types: scripts and configuration for servers.
 //!
-//! Heat stores them and refers to them by an id. Here `get_resource` gives the text itself, which is what a server's `user_data` wants;
-//! a deployment gets the attribute `definition`, which has all of it.
+//! Heat stores a config and refers to the config by id. In Anneal, `get_resource` returns the
+//! config text, which is the form that a server's `user_data` needs. Deployments receive the full
+//! config through the `definition` attribute.
 
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
-use super::{as_reported, id_of, made_elsewhere, single, without_outside};
+use super::{id_of, import_by_create, last_reported_state, mark_internal, single_attribute};
 use crate::call::CallContext;
-use crate::compare::{Comparison, Recorded};
+use crate::compare::{Comparison, PropertyDigests};
 use crate::failure::Failure;
 use crate::mime::{Part, message, raw_parts};
 use crate::provider::Provider;
 use crate::read_values::{from_private, given, optional_text, to_private};
 use crate::request::{
-    Applied, ApplyRequest, ImportRequest, LookUpRequest, Made, Observed, Plan, PlanRequest,
+    Applied, ApplyRequest, ImportRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest,
     ReadRequest, Values,
 };
 use crate::schema::{
@@ -29,7 +30,7 @@ const STRUCTURED: &str = "OS::Heat::StructuredConfig";
 const COMPONENT: &str = "OS::Heat::SoftwareComponent";
 const INPUT_TYPES: [&str; 5] = ["String", "Number", "CommaDelimitedList", "Json", "Boolean"];
 
-/// The provider of these types.
+/// The provider of `OS::Heat::SoftwareConfig` and related config types.
 pub struct ConfigProvider {
     schemas: Vec<TypeSchema>,
 }
@@ -47,7 +48,11 @@ fn text(name: &str, description: &str) -> PropertySchema {
 }
 
 fn group() -> PropertySchema {
-    text("group", "Which tool the text is for.").default("Heat::Ungrouped")
+    text(
+        "group",
+        "The configuration tool that processes this config.",
+    )
+    .default("Heat::Ungrouped")
 }
 
 fn schema(name: &str, description: &str, properties: Vec<PropertySchema>) -> TypeSchema {
@@ -61,21 +66,24 @@ fn schema(name: &str, description: &str, properties: Vec<PropertySchema>) -> Typ
         _ => "config",
     };
     schema.attributes = vec![
-        AttributeSchema::new("config", Kind::String, "The text.").computed_from(source),
-        AttributeSchema::new("definition", Kind::Map, "All of it, for deployments.")
-            .computed_from(source),
+        AttributeSchema::new("config", Kind::String, "The config text.").computed_from(source),
+        AttributeSchema::new(
+            "definition",
+            Kind::Map,
+            "The full config, including inputs and outputs, for deployments.",
+        )
+        .computed_from(source),
     ];
     schema.reference = Reference::Attribute("config".to_owned());
     schema.known_elsewhere = true;
-    without_outside(&mut schema);
+    mark_internal(&mut schema);
     schema
 }
 
 fn software() -> TypeSchema {
-    let mut properties = vec![text("config", "The text."), group()];
+    let mut properties = vec![text("config", "The config text."), group()];
     properties.extend(variables());
-    let description =
-        "A script or a configuration, for `user_data` of servers and for deployments.";
+    let description = "A script or configuration for a server's `user_data` or for a deployment.";
     schema(SOFTWARE, description, properties)
 }
 
@@ -85,99 +93,129 @@ fn structured() -> TypeSchema {
     properties.extend(variables());
     schema(
         STRUCTURED,
-        "A configuration as a map, for deployments.",
+        "A configuration expressed as a map, for deployments.",
         properties,
     )
 }
 
 fn component() -> TypeSchema {
     let keys = vec![
-        PropertySchema::new("actions", &[Kind::List], "When it is deployed.")
-            .default(json!(["CREATE", "UPDATE"])),
-        text("config", "The text."),
-        text("tool", "Which tool it is for.").required(),
+        PropertySchema::new(
+            "actions",
+            &[Kind::List],
+            "The lifecycle actions that trigger this config.",
+        )
+        .default(json!(["CREATE", "UPDATE"])),
+        text("config", "The config text."),
+        text("tool", "The configuration tool that processes this config.").required(),
     ];
-    let configs = PropertySchema::new("configs", &[Kind::List], "One for each action.")
-        .required()
-        .nested(Nested::ListOfKeys(keys));
+    let configs = PropertySchema::new(
+        "configs",
+        &[Kind::List],
+        "The configs, one per lifecycle action.",
+    )
+    .required()
+    .nested(Nested::ListOfKeys(keys));
     let mut properties = vec![configs];
     properties.extend(variables());
     schema(
         COMPONENT,
-        "Several configurations, one for each action.",
+        "A set of configs, one per lifecycle action.",
         properties,
     )
 }
 
-/// Inputs, outputs and options.
+/// Returns the schemas of the `inputs`, `outputs` and `options` properties.
 fn variables() -> [PropertySchema; 3] {
     let variable = |more: PropertySchema| {
         Nested::ListOfKeys(vec![
-            text("name", "Its name.").required(),
-            text("description", "What it is for."),
-            text("type", "What it must be.")
+            text("name", "The variable name.").required(),
+            text("description", "A description of the variable."),
+            text("type", "The type of the value.")
                 .default("String")
                 .words(&INPUT_TYPES),
             more,
         ])
     };
-    let default = PropertySchema::new("default", &[Kind::Any], "Its value if none is given.");
+    let default = PropertySchema::new(
+        "default",
+        &[Kind::Any],
+        "The value to use if the deployment provides none.",
+    );
     let mut inputs = variable(default);
     if let Nested::ListOfKeys(keys) = &mut inputs {
-        let description = "Whether a change of it is told by a replacement.";
+        let description = "Whether changing this input should replace the deployment.";
         keys.push(
             PropertySchema::new("replace_on_change", &[Kind::Boolean], description).default(false),
         );
-        let value = "Its value, if what is deployed brings that along.";
+        let value = "The value, if the config itself provides one.";
         keys.push(PropertySchema::new("value", &[Kind::Any], value));
     }
     let error = PropertySchema::new(
         "error_output",
         &[Kind::Boolean],
-        "Whether it tells of a failure.",
+        "Whether a value for this output indicates a failure.",
     );
     [
-        PropertySchema::new("inputs", &[Kind::List], "Variables that it takes.").nested(inputs),
-        PropertySchema::new("outputs", &[Kind::List], "Variables that it gives.")
-            .nested(variable(error.default(false))),
-        PropertySchema::new("options", &[Kind::Map], "For the tool that it is for."),
+        PropertySchema::new(
+            "inputs",
+            &[Kind::List],
+            "The input variables of the config.",
+        )
+        .nested(inputs),
+        PropertySchema::new(
+            "outputs",
+            &[Kind::List],
+            "The output variables of the config.",
+        )
+        .nested(variable(error.default(false))),
+        PropertySchema::new(
+            "options",
+            &[Kind::Map],
+            "Options for the configuration tool.",
+        ),
     ]
 }
 
 fn cloud() -> TypeSchema {
-    let config = PropertySchema::new("cloud_config", &[Kind::Map], "What cloud-init is to do.");
+    let config = PropertySchema::new(
+        "cloud_config",
+        &[Kind::Map],
+        "The cloud-config document, as a map.",
+    );
     schema(CLOUD, "A configuration for cloud-init.", vec![config])
 }
 
 fn parts() -> TypeSchema {
     let keys = vec![
-        text("config", "The text.").required(),
-        text("filename", "The name of a file that it is kept in."),
+        text("config", "The content of the part.").required(),
+        text("filename", "The file name of the part."),
         text(
             "type",
-            "`multipart` if it has parts already, which are added one by one.",
+            "Use `multipart` if the content is itself a multipart message whose parts should \
+             be added individually.",
         )
         .default("text")
         .words(&["text", "multipart"]),
         text(
             "subtype",
-            "What kind of text it is, such as `cloud-config` or `x-shellscript`.",
+            "The MIME subtype, such as `cloud-config` or `x-shellscript`.",
         ),
     ];
-    let parts = PropertySchema::new("parts", &[Kind::List], "The texts.")
+    let parts = PropertySchema::new("parts", &[Kind::List], "The parts of the message.")
         .default(json!([]))
         .nested(Nested::ListOfKeys(keys));
     schema(
         PARTS,
-        "Several texts for cloud-init in one.",
+        "Combines several configs into a MIME multipart message for cloud-init.",
         vec![parts, group()],
     )
 }
 
-/// The text that a resource of this type stands for.
+/// Renders the config text for a resource of type `type_name`.
 fn config(type_name: &str, properties: &Values) -> Result<String, Failure> {
     match type_name {
-        // JSON is YAML, which is what cloud-init reads.
+        // cloud-init expects YAML, and JSON is valid YAML.
         CLOUD => {
             let config = given(properties, "cloud_config").cloned();
             Ok(format!(
@@ -187,11 +225,11 @@ fn config(type_name: &str, properties: &Values) -> Result<String, Failure> {
         }
         PARTS => {
             let parts = given(properties, "parts").and_then(Value::as_array);
-            let mut told = Vec::new();
+            let mut mime_parts = Vec::new();
             for part in parts.into_iter().flatten() {
-                add_part(part, &mut told);
+                add_part(part, &mut mime_parts);
             }
-            Ok(message(&told))
+            Ok(message(&mime_parts))
         }
         STRUCTURED => Ok(given(properties, "config").map_or_else(String::new, Value::to_string)),
         COMPONENT => Ok(given(properties, "configs").map_or_else(String::new, Value::to_string)),
@@ -199,57 +237,58 @@ fn config(type_name: &str, properties: &Values) -> Result<String, Failure> {
     }
 }
 
-/// All of it, as a deployment wants it.
+/// Builds the `definition` attribute: the full config in the form that deployments consume.
 fn definition(type_name: &str, properties: &Values, text: &str) -> Value {
-    let said = |name: &str, else_: Value| given(properties, name).cloned().unwrap_or(else_);
+    let property_or =
+        |name: &str, fallback: Value| given(properties, name).cloned().unwrap_or(fallback);
     let (group, config) = match type_name {
         STRUCTURED => (
-            said("group", "Heat::Ungrouped".into()),
-            said("config", json!({})),
+            property_or("group", "Heat::Ungrouped".into()),
+            property_or("config", json!({})),
         ),
         COMPONENT => (
             "component".into(),
-            json!({ "configs": said("configs", json!([])) }),
+            json!({ "configs": property_or("configs", json!([])) }),
         ),
-        _ => (said("group", "Heat::Ungrouped".into()), text.into()),
+        _ => (property_or("group", "Heat::Ungrouped".into()), text.into()),
     };
     json!({
         "group": group,
         "config": config,
-        "inputs": said("inputs", json!([])),
-        "outputs": said("outputs", json!([])),
-        "options": said("options", json!({})),
+        "inputs": property_or("inputs", json!([])),
+        "outputs": property_or("outputs", json!([])),
+        "options": property_or("options", json!({})),
     })
 }
 
 fn add_part(part: &Value, parts: &mut Vec<Part>) {
-    let word = |name: &str| part.get(name).and_then(as_text);
-    let text = word("config").unwrap_or_default();
-    let within = raw_parts(&text).filter(|_| word("type").as_deref() == Some("multipart"));
-    match within {
-        Some(within) => parts.extend(within.into_iter().map(|part| Part::Whole(part.to_owned()))),
+    let field = |name: &str| part.get(name).and_then(as_text);
+    let text = field("config").unwrap_or_default();
+    let nested = raw_parts(&text).filter(|_| field("type").as_deref() == Some("multipart"));
+    match nested {
+        Some(nested) => parts.extend(nested.into_iter().map(|part| Part::Whole(part.to_owned()))),
         None => parts.push(Part::Text {
-            subtype: word("subtype").unwrap_or_else(|| "plain".to_owned()),
-            filename: word("filename"),
+            subtype: field("subtype").unwrap_or_else(|| "plain".to_owned()),
+            filename: field("filename"),
             text,
         }),
     }
 }
 
 fn attributes(type_name: &str, properties: &Values, config: String) -> Values {
-    let mut attributes = single("definition", definition(type_name, properties, &config));
+    let mut attributes = single_attribute("definition", definition(type_name, properties, &config));
     attributes.insert("config".to_owned(), config.into());
     attributes
 }
 
-fn made(physical_id: String, type_name: &str, properties: &Values) -> Result<Applied, Failure> {
+fn applied(physical_id: String, type_name: &str, properties: &Values) -> Result<Applied, Failure> {
     let config = config(type_name, properties)?;
-    Ok(Applied::Done(Made {
+    Ok(Applied::Done(ObjectState {
         physical_id,
         reference_id: Some(config.clone()),
         attributes: attributes(type_name, properties, config),
-        private: to_private(&Recorded::of(properties)),
-        ..Made::default()
+        private: to_private(&PropertyDigests::of(properties)),
+        ..ObjectState::default()
     }))
 }
 
@@ -263,16 +302,18 @@ impl Provider for ConfigProvider {
         let mut plan = match request.prior {
             None => Plan::create(),
             Some(prior) => {
-                let mut compared = Comparison::new(&request);
+                let mut comparison = Comparison::new(&request);
                 let schema = self
                     .schemas
                     .iter()
                     .find(|schema| schema.name == request.type_name);
-                if let (Some(was), Some(schema)) = (from_private::<Recorded>(prior.private), schema)
+                if let (Some(previous), Some(schema)) =
+                    (from_private::<PropertyDigests>(prior.private), schema)
                 {
-                    compared.recorded(&was, schema, request.properties, |_| OnChange::InPlace);
+                    comparison
+                        .recorded(&previous, schema, request.properties, |_| OnChange::InPlace);
                 }
-                compared.into_plan()
+                comparison.into_plan()
             }
         };
         if request.unknown.is_empty() {
@@ -290,13 +331,13 @@ impl Provider for ConfigProvider {
         let type_name = request.type_name();
         match request {
             ApplyRequest::Create { properties, .. } => {
-                made(id_of(ctx, None), type_name, properties)
+                applied(id_of(ctx, None), type_name, properties)
             }
             ApplyRequest::Update {
                 prior, properties, ..
             } => {
                 let physical_id = id_of(ctx, Some(prior));
-                made(physical_id, type_name, properties)
+                applied(physical_id, type_name, properties)
             }
             ApplyRequest::Delete { .. } => Ok(Applied::Deleted),
         }
@@ -312,7 +353,7 @@ impl Provider for ConfigProvider {
             .attributes
             .and_then(|attributes| attributes.get("config"));
         let config = config.and_then(Value::as_str).map(str::to_owned);
-        Ok(as_reported(request, config))
+        Ok(last_reported_state(request, config))
     }
 
     async fn look_up(
@@ -323,8 +364,12 @@ impl Provider for ConfigProvider {
         Ok(None)
     }
 
-    async fn import(&self, ctx: &CallContext, request: ImportRequest<'_>) -> Result<Made, Failure> {
-        made_elsewhere(self, ctx, request).await
+    async fn import(
+        &self,
+        ctx: &CallContext,
+        request: ImportRequest<'_>,
+    ) -> Result<ObjectState, Failure> {
+        import_by_create(self, ctx, request).await
     }
 }
 
@@ -333,11 +378,15 @@ mod tests {
     use super::*;
 
     fn text_of(type_name: &str, properties: Value) -> String {
-        config(type_name, properties.as_object().expect("a map")).expect("a text")
+        config(
+            type_name,
+            properties.as_object().expect("properties are a map"),
+        )
+        .expect("the config renders")
     }
 
     #[test]
-    fn a_software_config_is_its_text() {
+    fn software_config_renders_its_text() {
         assert_eq!(
             text_of(
                 SOFTWARE,
@@ -349,13 +398,13 @@ mod tests {
     }
 
     #[test]
-    fn a_cloud_config_is_what_cloud_init_reads() {
+    fn cloud_config_renders_with_header() {
         let text = text_of(CLOUD, json!({"cloud_config": {"package_upgrade": true}}));
         assert_eq!(text, "#cloud-config\n{\"package_upgrade\":true}");
     }
 
     #[test]
-    fn parts_that_have_parts_are_taken_apart() {
+    fn nested_multipart_is_flattened() {
         let inner = text_of(
             PARTS,
             json!({"parts": [{"config": "one"}, {"config": "two"}]}),

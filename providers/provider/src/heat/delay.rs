@@ -1,19 +1,19 @@
-//! `OS::Heat::Delay`: waits when it is created or deleted.
+//! `OS::Heat::Delay`: adds a delay to a create or delete.
 
 use async_trait::async_trait;
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{as_reported, id_of, without_outside};
+use super::{id_of, last_reported_state, mark_internal};
 use crate::call::CallContext;
-use crate::compare::{Comparison, Recorded};
+use crate::compare::{Comparison, PropertyDigests};
 use crate::failure::Failure;
 use crate::path::PropertyPath;
 use crate::provider::Provider;
 use crate::read_values::{from_private, given, number, to_private};
 use crate::request::{
-    Applied, ApplyRequest, Diagnostic, LookUpRequest, Made, Observed, Plan, PlanRequest,
+    Applied, ApplyRequest, Diagnostic, LookUpRequest, ObjectState, Observed, Plan, PlanRequest,
     ReadRequest, Values,
 };
 use crate::schema::{Kind, Nested, OnChange, PropertySchema, TypeSchema};
@@ -34,49 +34,50 @@ impl Default for DelayProvider {
         };
         let mut schema = TypeSchema::new(
             "OS::Heat::Delay",
-            "Waits: after what it depends on and before what depends on it, or on deletion the other way round.",
+            "Adds a delay between this resource's dependencies and its dependents. On \
+             deletion, the order is reversed.",
         );
         schema.properties = vec![
-            seconds("min_wait", "Seconds to wait at least.").default(0),
+            seconds("min_wait", "The minimum delay, in seconds.").default(0),
             seconds(
                 "max_jitter",
-                "A random part of this is added, times `jitter_multiplier`.",
+                "The maximum random delay added to `min_wait`, in units of `jitter_multiplier`.",
             )
             .default(0),
             seconds(
                 "jitter_multiplier",
-                "Seconds by which `max_jitter` is multiplied.",
+                "The number of seconds per unit of `max_jitter`.",
             )
             .default(1.0),
             PropertySchema::new(
                 "actions",
                 &[Kind::List],
-                "When to wait: CREATE, DELETE or both.",
+                "The actions to delay: CREATE, DELETE or both.",
             )
             .default(json!([CREATE]))
             .nested(Nested::EachOf(vec![Kind::String])),
         ];
-        without_outside(&mut schema);
+        mark_internal(&mut schema);
         Self {
             schemas: vec![schema],
         }
     }
 }
 
-/// The properties, read; kept with the instance for its deletion.
+/// The parsed properties. Stored as private data, because a delete also needs the delay.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Told {
+struct DelaySpec {
     min_wait_seconds: f64,
     max_jitter_seconds: f64,
     on_create: bool,
     on_delete: bool,
-    made_of: Recorded,
+    made_of: PropertyDigests,
 }
 
-impl Told {
-    fn of(properties: &Values) -> Result<Self, Failure> {
-        let wrong = wrong_actions(properties);
-        if let Some(diagnostic) = wrong.first() {
+impl DelaySpec {
+    fn parse(properties: &Values) -> Result<Self, Failure> {
+        let invalid = validate_actions(properties);
+        if let Some(diagnostic) = invalid.first() {
             return Err(Failure::refused(format!(
                 "property `{}`: {}",
                 diagnostic.path, diagnostic.message
@@ -89,7 +90,7 @@ impl Told {
                 * number(properties, "jitter_multiplier", 1.0)?,
             on_create: actions.iter().any(|action| action == CREATE),
             on_delete: actions.iter().any(|action| action == DELETE),
-            made_of: Recorded::of(properties),
+            made_of: PropertyDigests::of(properties),
         })
     }
 
@@ -98,14 +99,14 @@ impl Told {
         wait_seconds(ctx, self.min_wait_seconds + jitter).await
     }
 
-    fn made(&self, physical_id: String, ctx: &CallContext) -> Applied {
-        // Heat gives a Delay no physical id, so that it is referred to by its name.
+    fn to_applied(&self, physical_id: String, ctx: &CallContext) -> Applied {
+        // In Heat, a Delay has no physical id, so `get_resource` returns the resource name.
         let reference_id = Some(ctx.resource.to_string());
-        Applied::Done(Made {
+        Applied::Done(ObjectState {
             physical_id,
             reference_id,
             private: to_private(self),
-            ..Made::default()
+            ..ObjectState::default()
         })
     }
 }
@@ -117,12 +118,12 @@ fn actions(properties: &Values) -> Vec<Value> {
         .unwrap_or_else(|| vec![CREATE.into()])
 }
 
-fn wrong_actions(properties: &Values) -> Vec<Diagnostic> {
-    let wrong = |(index, action): (usize, &Value)| {
+fn validate_actions(properties: &Values) -> Vec<Diagnostic> {
+    let invalid = |(index, action): (usize, &Value)| {
         let message = match action.as_str()? {
             CREATE | DELETE => return None,
             "SUSPEND" | "RESUME" => {
-                "stacks are not suspended here; only CREATE and DELETE mean something".to_owned()
+                "SUSPEND and RESUME are not supported; use CREATE or DELETE".to_owned()
             }
             other => format!("`{other}` is not one of {CREATE}, {DELETE}"),
         };
@@ -134,7 +135,7 @@ fn wrong_actions(properties: &Values) -> Vec<Diagnostic> {
     actions(properties)
         .iter()
         .enumerate()
-        .filter_map(wrong)
+        .filter_map(invalid)
         .collect()
 }
 
@@ -150,22 +151,25 @@ impl Provider for DelayProvider {
         properties: &Values,
         unknown: &[PropertyPath],
     ) -> Vec<Diagnostic> {
-        let mut found = self.schemas[0].check(properties, unknown);
-        found.extend(wrong_actions(properties));
-        found
+        let mut diagnostics = self.schemas[0].check(properties, unknown);
+        diagnostics.extend(validate_actions(properties));
+        diagnostics
     }
 
     async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
         let Some(prior) = request.prior else {
             return Ok(Plan::create());
         };
-        let mut compared = Comparison::new(&request);
-        if let Some(was) = from_private::<Told>(prior.private) {
-            compared.recorded(&was.made_of, &self.schemas[0], request.properties, |_| {
-                OnChange::InPlace
-            });
+        let mut comparison = Comparison::new(&request);
+        if let Some(previous) = from_private::<DelaySpec>(prior.private) {
+            comparison.recorded(
+                &previous.made_of,
+                &self.schemas[0],
+                request.properties,
+                |_| OnChange::InPlace,
+            );
         }
-        Ok(compared.into_plan())
+        Ok(comparison.into_plan())
     }
 
     async fn apply(
@@ -175,23 +179,23 @@ impl Provider for DelayProvider {
     ) -> Result<Applied, Failure> {
         match request {
             ApplyRequest::Create { properties, .. } => {
-                let told = Told::of(properties)?;
-                if told.on_create {
-                    told.wait(ctx).await?;
+                let spec = DelaySpec::parse(properties)?;
+                if spec.on_create {
+                    spec.wait(ctx).await?;
                 }
-                Ok(told.made(id_of(ctx, None), ctx))
+                Ok(spec.to_applied(id_of(ctx, None), ctx))
             }
             ApplyRequest::Update {
                 prior, properties, ..
             } => {
                 let physical_id = id_of(ctx, Some(prior));
-                Ok(Told::of(properties)?.made(physical_id, ctx))
+                Ok(DelaySpec::parse(properties)?.to_applied(physical_id, ctx))
             }
             ApplyRequest::Delete { prior, .. } => {
-                if let Some(told) =
-                    from_private::<Told>(prior.private).filter(|told| told.on_delete)
+                if let Some(spec) =
+                    from_private::<DelaySpec>(prior.private).filter(|spec| spec.on_delete)
                 {
-                    told.wait(ctx).await?;
+                    spec.wait(ctx).await?;
                 }
                 Ok(Applied::Deleted)
             }
@@ -199,7 +203,7 @@ impl Provider for DelayProvider {
     }
 
     async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
-        Ok(as_reported(request, Some(ctx.resource.to_string())))
+        Ok(last_reported_state(request, Some(ctx.resource.to_string())))
     }
 
     async fn look_up(

@@ -1,5 +1,8 @@
-//! Deployments: a configuration is given to the agent on a server, with values for its inputs, and the agent signals what came of it.
-//! Knows nothing of how agents fetch what is theirs: they find it under the attribute `deployments`.
+//! Software deployments: publish a config and its input values to the agent on a server, then wait
+//! for the agent to signal the result.
+//!
+//! The pending configs are exposed in the `deployments` attribute. This module does not define how
+//! agents fetch them.
 
 mod derive;
 mod outcome;
@@ -10,17 +13,17 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use self::derive::{Action, Told, action_of};
-use self::outcome::{has_ended, has_failed, judge};
-use super::{as_reported, id_elsewhere, id_of, without_outside};
+use self::derive::{DeployAction, DeploymentSpec, action_of};
+use self::outcome::{evaluate_signals, has_failed, is_complete};
+use super::{id_of, imported_id, last_reported_state, mark_internal};
 use crate::call::CallContext;
-use crate::compare::{Comparison, Recorded};
+use crate::compare::{Comparison, PropertyDigests};
 use crate::failure::Failure;
 use crate::path::PropertyPath;
 use crate::provider::Provider;
 use crate::read_values::{from_private, given, to_private};
 use crate::request::{
-    Applied, ApplyRequest, Diagnostic, ImportRequest, LookUpRequest, Made, Observed, Plan,
+    Applied, ApplyRequest, Diagnostic, ImportRequest, LookUpRequest, ObjectState, Observed, Plan,
     PlanRequest, ReadRequest, Signal, Values,
 };
 use crate::schema::{AttributeSchema, Kind, OnChange, PropertySchema, TypeSchema};
@@ -32,10 +35,10 @@ const SOFTWARE_GROUP: &str = "OS::Heat::SoftwareDeploymentGroup";
 const STRUCTURED_GROUP: &str = "OS::Heat::StructuredDeploymentGroup";
 const TRANSPORT: &str = "signal_transport";
 const NO_SIGNAL: &str = "NO_SIGNAL";
-/// Under which attribute a deployment says what there is to do, by the id of the server.
+/// The attribute that maps each server id to the config that its agent should run.
 const DEPLOYMENTS: &str = "deployments";
 
-/// The provider of deployments.
+/// The provider of `OS::Heat::SoftwareDeployment` and related types.
 pub struct DeploymentProvider {
     schemas: Vec<TypeSchema>,
 }
@@ -60,13 +63,13 @@ fn is_structured(type_name: &str) -> bool {
 fn schema(type_name: &str) -> TypeSchema {
     let mut schema = TypeSchema::new(
         type_name,
-        "Gives a configuration to the agent on a server, and waits until that has signalled what came of it.",
+        "Sends a config to the agent on a server and waits for the agent to signal the result.",
     );
     let mut properties = vec![
         PropertySchema::new(
             "config",
             &[Kind::Any],
-            "What is to be deployed: `get_resource` of a SoftwareConfig or its kin.",
+            "The config to deploy: `get_resource` of a SoftwareConfig or a related type.",
         )
         .whole("definition"),
         match is_group(type_name) {
@@ -77,18 +80,26 @@ fn schema(type_name: &str) -> TypeSchema {
                 .on_change(OnChange::Replace),
         }
         .required(),
-        PropertySchema::new("name", &[Kind::String], "The name that the agent sees."),
+        PropertySchema::new(
+            "name",
+            &[Kind::String],
+            "The deployment name shown to the agent.",
+        ),
         PropertySchema::new(
             "input_values",
             &[Kind::Map],
-            "Values for its inputs, by name.",
+            "The values of the config's inputs, by name.",
         ),
-        PropertySchema::new("actions", &[Kind::List], "When it is deployed.")
-            .default(json!(["CREATE", "UPDATE"])),
+        PropertySchema::new(
+            "actions",
+            &[Kind::List],
+            "The lifecycle actions that trigger the deployment.",
+        )
+        .default(json!(["CREATE", "UPDATE"])),
         PropertySchema::new(
             TRANSPORT,
             &[Kind::String],
-            "How the agent signals. Without NO_SIGNAL it does so at a URL, whichever is said.",
+            "How the agent signals the result. Every value except NO_SIGNAL uses a signal URL.",
         )
         .default("CFN_SIGNAL")
         .words(&["CFN_SIGNAL", "TEMP_URL_SIGNAL", "HEAT_SIGNAL", NO_SIGNAL])
@@ -96,12 +107,16 @@ fn schema(type_name: &str) -> TypeSchema {
     ];
     if is_structured(type_name) {
         properties.extend([
-            PropertySchema::new("input_key", &[Kind::String], "What stands for an input.")
-                .default("get_input"),
+            PropertySchema::new(
+                "input_key",
+                &[Kind::String],
+                "The key that marks an input reference in the config.",
+            )
+            .default("get_input"),
             PropertySchema::new(
                 "input_values_validate",
                 &[Kind::String],
-                "STRICT: an input without a value is an error.",
+                "With STRICT, a referenced input without a value is an error.",
             )
             .default("LAX")
             .words(&["LAX", "STRICT"]),
@@ -109,70 +124,72 @@ fn schema(type_name: &str) -> TypeSchema {
     }
     schema.properties = properties;
     let plural = if is_group(type_name) { "s" } else { "" };
-    let told = [
-        ("deploy_stdout", "What it has printed."),
-        ("deploy_stderr", "What it has printed as errors."),
-        ("deploy_status_code", "How it has ended."),
+    let results = [
+        ("deploy_stdout", "The standard output of the deployment."),
+        ("deploy_stderr", "The standard error of the deployment."),
+        ("deploy_status_code", "The exit code of the deployment."),
     ];
     let kind = if is_group(type_name) {
         Kind::Map
     } else {
         Kind::String
     };
-    schema.attributes = told
+    schema.attributes = results
         .map(|(name, text)| AttributeSchema::new(&format!("{name}{plural}"), kind, text))
         .into();
-    let to_do = "What the agents have to do, by the id of the server.";
+    let to_do = "The config that each agent should run, by server id.";
     schema
         .attributes
         .push(AttributeSchema::new(DEPLOYMENTS, Kind::Map, to_do).secret());
-    // The outputs of its configuration.
+    // The outputs declared by the config also become attributes.
     schema.any_attribute = true;
     schema.takes_signals = true;
     schema.known_elsewhere = true;
-    without_outside(&mut schema);
+    mark_internal(&mut schema);
     schema
 }
 
-/// What is known of a deployment between its calls.
+/// The state of a deployment, stored as private data between calls.
 #[derive(Clone, Serialize, Deserialize)]
-struct Kept {
-    made_of: Recorded,
+struct DeploymentState {
+    made_of: PropertyDigests,
     token: String,
     base: String,
-    /// What each server has to do, by its name; alone it has none.
+    /// The config assigned to each server, by server name. A deployment to a single server uses the
+    /// empty name.
     to_do: Map<String, Value>,
-    /// Signals of a server with smaller numbers are about what it had to do before.
+    /// The fencing token at which each server's config was issued. Signals with lower numbers refer
+    /// to an earlier config.
     since: BTreeMap<String, u64>,
     servers: Map<String, Value>,
     outputs: Vec<Value>,
 }
 
-impl Kept {
-    fn made(&self, physical_id: String, mut attributes: Values) -> Made {
+impl DeploymentState {
+    fn to_object(&self, physical_id: String, mut attributes: Values) -> ObjectState {
         let to_do = self.to_do.iter().filter_map(|(name, config)| {
             let server = self.servers.get(name)?.as_str()?;
             Some((server.to_owned(), config.clone()))
         });
         attributes.insert(DEPLOYMENTS.to_owned(), Value::Object(to_do.collect()));
         attributes.insert("signal_token".to_owned(), self.token.clone().into());
-        Made {
+        ObjectState {
             physical_id,
             attributes,
             secret_attributes: vec!["signal_token".to_owned()],
             private: to_private(self),
-            ..Made::default()
+            ..ObjectState::default()
         }
     }
 }
 
 fn servers(type_name: &str, properties: &Values) -> Result<Map<String, Value>, Failure> {
-    let wrong = || Failure::refused("it names no server");
+    let missing = || Failure::refused("the deployment does not specify a server");
     if is_group(type_name) {
         let servers = given(properties, "servers").and_then(Value::as_object);
-        return servers.cloned().ok_or_else(wrong);
+        return servers.cloned().ok_or_else(missing);
     }
-    let server = given(properties, "server").cloned().ok_or_else(wrong)?;
+    let server = given(properties, "server").cloned().ok_or_else(missing)?;
     Ok([(String::new(), server)].into_iter().collect())
 }
 
@@ -183,19 +200,20 @@ impl DeploymentProvider {
         schema.unwrap_or(&self.schemas[0])
     }
 
-    /// Tells the agents, and waits for them unless nobody is to. Servers that have nothing else to do than before are left alone.
-    fn begin(
+    /// Publishes a config for each server and waits for signals, unless the transport is
+    /// `NO_SIGNAL`. Servers whose config is unchanged are not redeployed.
+    fn deploy(
         &self,
         ctx: &CallContext,
         (type_name, properties): (&str, &Values),
-        before: Option<&Before<'_>>,
+        before: Option<&PreviousDeployment<'_>>,
         physical_id: String,
     ) -> Result<Applied, Failure> {
-        let known = before.map(|before| before.kept);
-        let drawn = || (signal_token(ctx), ctx.signal_url.to_string());
-        let (token, base) = known.map_or_else(drawn, |it| (it.token.clone(), it.base.clone()));
-        let mut kept = Kept {
-            made_of: Recorded::of(properties),
+        let known = before.map(|before| before.state);
+        let generate = || (signal_token(ctx), ctx.signal_url.to_string());
+        let (token, base) = known.map_or_else(generate, |it| (it.token.clone(), it.base.clone()));
+        let mut state = DeploymentState {
+            made_of: PropertyDigests::of(properties),
             token,
             base,
             to_do: Map::new(),
@@ -203,88 +221,95 @@ impl DeploymentProvider {
             servers: servers(type_name, properties)?,
             outputs: known.map_or_else(Vec::new, |known| known.outputs.clone()),
         };
-        let told = Told::of(ctx, properties, is_structured(type_name))?;
+        let config_template = DeploymentSpec::parse(ctx, properties, is_structured(type_name))?;
         let actions = given(properties, "actions").and_then(Value::as_array);
-        for (name, server) in &kept.servers {
-            let earlier = before.filter(|before| before.kept.servers.get(name) == Some(server));
-            let action = earlier.map_or(Action::Create, |before| before.next_action(name));
+        for (name, server) in &state.servers {
+            let earlier = before.filter(|before| before.state.servers.get(name) == Some(server));
+            let action = earlier.map_or(DeployAction::Create, |before| before.next_action(name));
             let is_first = earlier.is_none();
             let is_wanted =
-                actions.is_none_or(|actions| actions.iter().any(|it| it == action.word()));
+                actions.is_none_or(|actions| actions.iter().any(|it| it == action.as_str()));
             let earlier = earlier
-                .filter(|before| before.is_well(name) && (before.is_said_again || !is_wanted));
+                .filter(|before| before.is_ok(name) && (before.only_servers_changed || !is_wanted));
             let (to_do, since) = match earlier {
-                Some(Before { kept, .. }) => (kept.to_do.get(name).cloned(), kept.since.get(name)),
+                Some(PreviousDeployment { state, .. }) => {
+                    (state.to_do.get(name).cloned(), state.since.get(name))
+                }
                 None if is_wanted => {
-                    kept.outputs.clone_from(&told.outputs);
-                    let to_do = told.to_do(
+                    state.outputs.clone_from(&config_template.outputs);
+                    let to_do = config_template.server_config(
                         ctx,
                         (action, is_first),
-                        (&kept.token, &kept.base),
+                        (&state.token, &state.base),
                         (name, server),
                     );
                     (Some(to_do), Some(&ctx.fencing_token))
                 }
                 None => (None, None),
             };
-            kept.to_do.extend(to_do.map(|to_do| (name.clone(), to_do)));
-            kept.since.extend(since.map(|since| (name.clone(), *since)));
+            state.to_do.extend(to_do.map(|to_do| (name.clone(), to_do)));
+            state
+                .since
+                .extend(since.map(|since| (name.clone(), *since)));
         }
         let transport = given(properties, TRANSPORT).and_then(Value::as_str);
-        if kept.to_do.is_empty() || transport == Some(NO_SIGNAL) {
-            return Ok(Applied::Done(kept.made(physical_id, Values::new())));
+        if state.to_do.is_empty() || transport == Some(NO_SIGNAL) {
+            return Ok(Applied::Done(state.to_object(physical_id, Values::new())));
         }
-        // Signals that came before are shown again to whoever waits.
+        // Earlier signals still count for servers that were not redeployed.
         let signals = before.and_then(|before| before.signals);
-        conclude(signals.unwrap_or_default(), &kept, type_name, physical_id)
+        evaluate_completion(signals.unwrap_or_default(), &state, type_name, physical_id)
     }
 }
 
-/// What there is before an update.
-struct Before<'a> {
-    kept: &'a Kept,
-    /// What servers have signalled; none: it does not wait for them.
+/// The state of a deployment before an update.
+struct PreviousDeployment<'a> {
+    state: &'a DeploymentState,
+    /// The signals received so far. `None` if the deployment is not waiting for signals.
     signals: Option<&'a [Signal]>,
-    /// All of them have signalled, and nothing had failed.
+    /// Whether the deployment completed without a failure.
     is_done: bool,
-    /// Nothing has changed but which servers there are.
-    is_said_again: bool,
-    group: bool,
+    /// Whether `servers` is the only changed property.
+    only_servers_changed: bool,
+    is_group: bool,
 }
 
-impl Before<'_> {
-    /// Whether a server has done what it had to, or is still to do it.
-    fn is_well(&self, name: &str) -> bool {
-        match (self.kept.to_do.contains_key(name), self.signals) {
+impl PreviousDeployment<'_> {
+    /// Returns `true` unless the server's deployment has failed. A pending deployment counts as OK.
+    fn is_ok(&self, name: &str) -> bool {
+        match (self.state.to_do.contains_key(name), self.signals) {
             (false, _) => true,
-            (true, Some(signals)) => !has_failed(signals, self.kept, name, self.group),
+            (true, Some(signals)) => !has_failed(signals, self.state, name, self.is_group),
             (true, None) => self.is_done,
         }
     }
 
-    /// What has failed is done again as what it was.
-    fn next_action(&self, name: &str) -> Action {
-        match self.kept.to_do.get(name).filter(|_| !self.is_well(name)) {
+    /// Returns the action for the server's next deployment. A failed deployment is retried with its
+    /// original action.
+    fn next_action(&self, name: &str) -> DeployAction {
+        match self.state.to_do.get(name).filter(|_| !self.is_ok(name)) {
             Some(to_do) => action_of(to_do),
-            None => Action::Update,
+            None => DeployAction::Update,
         }
     }
 }
 
-/// The end of a deployment, if all servers have signalled.
-fn conclude(
+/// Returns `Done` if all servers have signalled success, and `Waits` while signals are outstanding.
+fn evaluate_completion(
     signals: &[Signal],
-    kept: &Kept,
+    state: &DeploymentState,
     type_name: &str,
     physical_id: String,
 ) -> Result<Applied, Failure> {
-    Ok(match judge(signals, kept, is_group(type_name))? {
-        Some(attributes) => Applied::Done(kept.made(physical_id, attributes)),
-        None => Applied::Waits {
-            made: kept.made(physical_id, Values::new()),
-            longest: None,
+    Ok(
+        match evaluate_signals(signals, state, is_group(type_name))? {
+            Some(attributes) => Applied::Done(state.to_object(physical_id, attributes)),
+            None => Applied::Waits {
+                made: state.to_object(physical_id, Values::new()),
+                longest: None,
+            },
         },
-    })
+    )
 }
 
 #[async_trait]
@@ -299,22 +324,22 @@ impl Provider for DeploymentProvider {
         properties: &Values,
         unknown: &[PropertyPath],
     ) -> Vec<Diagnostic> {
-        let mut found = self.schema(type_name).check(properties, unknown);
+        let mut diagnostics = self.schema(type_name).check(properties, unknown);
         let actions = properties.get("actions").and_then(Value::as_array);
         for (index, action) in actions.into_iter().flatten().enumerate() {
             let message = match action.as_str() {
                 Some("CREATE" | "UPDATE") => continue,
                 Some("DELETE" | "SUSPEND" | "RESUME") => {
-                    "a deployment is made and changed here, and nothing more: expected CREATE, UPDATE"
+                    "deployments only support the CREATE and UPDATE actions"
                 }
                 _ => "expected CREATE or UPDATE",
             };
-            found.push(Diagnostic {
+            diagnostics.push(Diagnostic {
                 path: PropertyPath::property("actions").index(index),
                 message: format!("{action}: {message}"),
             });
         }
-        found
+        diagnostics
     }
 
     async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
@@ -322,13 +347,13 @@ impl Provider for DeploymentProvider {
             return Ok(Plan::create());
         };
         let schema = self.schema(request.type_name);
-        let mut compared = Comparison::new(&request);
-        if let Some(kept) = from_private::<Kept>(prior.private) {
-            compared.recorded(&kept.made_of, schema, request.properties, |name| {
-                schema.change_of(name)
+        let mut comparison = Comparison::new(&request);
+        if let Some(state) = from_private::<DeploymentState>(prior.private) {
+            comparison.recorded(&state.made_of, schema, request.properties, |name| {
+                schema.effect_of_change(name)
             });
         }
-        Ok(compared.into_plan())
+        Ok(comparison.into_plan())
     }
 
     async fn apply(
@@ -337,49 +362,51 @@ impl Provider for DeploymentProvider {
         request: ApplyRequest<'_>,
     ) -> Result<Applied, Failure> {
         let type_name = request.type_name();
-        let (prior, properties, heard) = match request {
+        let (prior, properties, received) = match request {
             ApplyRequest::Delete { .. } => return Ok(Applied::Deleted),
             ApplyRequest::Create { properties, .. } => {
-                return self.begin(ctx, (type_name, properties), None, id_of(ctx, None));
+                return self.deploy(ctx, (type_name, properties), None, id_of(ctx, None));
             }
             ApplyRequest::Update {
                 prior,
                 properties,
-                heard,
+                heard: received,
                 ..
-            } => (prior, properties, heard),
+            } => (prior, properties, received),
         };
         let physical_id = id_of(ctx, Some(prior));
-        let asked = (type_name, properties);
-        let Some(kept) = from_private::<Kept>(prior.private) else {
-            return self.begin(ctx, asked, None, physical_id);
+        let target = (type_name, properties);
+        let Some(state) = from_private::<DeploymentState>(prior.private) else {
+            return self.deploy(ctx, target, None, physical_id);
         };
         let schema = self.schema(type_name);
-        let because = kept.made_of.replaced(schema, properties);
+        let because = state
+            .made_of
+            .changes_forcing_replacement(schema, properties);
         if !because.is_empty() {
             return Ok(Applied::NeedsReplace { because });
         }
-        let changed = kept.made_of.changed(schema, properties);
-        let signals = heard.map(|heard| heard.signals);
+        let changed = state.made_of.changed(schema, properties);
+        let signals = received.map(|received| received.signals);
         if let Some(signals) = signals.filter(|_| changed.is_empty()) {
-            return conclude(signals, &kept, type_name, physical_id);
+            return evaluate_completion(signals, &state, type_name, physical_id);
         }
         let is_no_signal = given(properties, TRANSPORT).and_then(Value::as_str) == Some(NO_SIGNAL);
         let is_done =
-            is_no_signal || kept.to_do.is_empty() || prior.attributes.is_some_and(has_ended);
+            is_no_signal || state.to_do.is_empty() || prior.attributes.is_some_and(is_complete);
         if is_done && changed.is_empty() {
             let attributes = prior.attributes.cloned().unwrap_or_default();
-            return Ok(Applied::Done(kept.made(physical_id, attributes)));
+            return Ok(Applied::Done(state.to_object(physical_id, attributes)));
         }
-        let before = Before {
-            kept: &kept,
+        let before = PreviousDeployment {
+            state: &state,
             signals,
             is_done,
-            is_said_again: !changed.is_empty()
+            only_servers_changed: !changed.is_empty()
                 && changed.iter().all(|path| path.top() == Some("servers")),
-            group: is_group(type_name),
+            is_group: is_group(type_name),
         };
-        self.begin(ctx, asked, Some(&before), physical_id)
+        self.deploy(ctx, target, Some(&before), physical_id)
     }
 
     async fn read(
@@ -387,7 +414,7 @@ impl Provider for DeploymentProvider {
         _ctx: &CallContext,
         request: ReadRequest<'_>,
     ) -> Result<Observed, Failure> {
-        Ok(as_reported(request, None))
+        Ok(last_reported_state(request, None))
     }
 
     async fn look_up(
@@ -398,10 +425,14 @@ impl Provider for DeploymentProvider {
         Ok(None)
     }
 
-    /// Elsewhere it was done: nothing is, until it is to be otherwise.
-    async fn import(&self, ctx: &CallContext, request: ImportRequest<'_>) -> Result<Made, Failure> {
-        let kept = Kept {
-            made_of: Recorded::of(request.properties),
+    /// Imports the deployment as completed. The agents run no config until the properties change.
+    async fn import(
+        &self,
+        ctx: &CallContext,
+        request: ImportRequest<'_>,
+    ) -> Result<ObjectState, Failure> {
+        let state = DeploymentState {
+            made_of: PropertyDigests::of(request.properties),
             token: signal_token(ctx),
             base: ctx.signal_url.to_string(),
             to_do: Map::new(),
@@ -409,6 +440,6 @@ impl Provider for DeploymentProvider {
             servers: servers(request.type_name, request.properties)?,
             outputs: Vec::new(),
         };
-        Ok(kept.made(id_elsewhere(ctx, &request), Values::new()))
+        Ok(state.to_object(imported_id(ctx, &request), Values::new()))
     }
 }

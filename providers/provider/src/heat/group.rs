@@ -1,5 +1,5 @@
-//! Types whose resources are groups of others. A stack has their members, so no provider is ever called for one: this is only what people
-//! are told of them.
+//! Schemas of the resource group types. The compiler expands a group into its members, so these
+//! types have no provider and the schemas are only documentation.
 
 use std::sync::LazyLock;
 
@@ -10,15 +10,15 @@ use crate::schema::{
 static GROUPS: LazyLock<[TypeSchema; 3]> =
     LazyLock::new(|| [scaled_group(), resource_chain(), resource_group()]);
 
-/// Their schemas, by name.
+/// Returns the group schemas, sorted by type name.
 pub(crate) fn groups() -> &'static [TypeSchema] {
     &*GROUPS
 }
 
-fn from(least: f64, property: PropertySchema) -> PropertySchema {
+fn with_minimum(min: f64, property: PropertySchema) -> PropertySchema {
     PropertySchema {
         constraints: vec![Constraint::Range {
-            min: Some(least),
+            min: Some(min),
             max: None,
         }],
         ..property
@@ -40,34 +40,44 @@ fn refs() -> AttributeSchema {
 }
 
 fn refs_map() -> AttributeSchema {
-    let description = "The ids of the members, by their names.";
+    let description = "The ids of the members, by member name.";
     attribute("refs_map", Kind::Map, description)
 }
 
-fn of_each(name: &str) -> AttributeSchema {
-    let description = "An attribute of each member, by their names: say which as the next key.";
+fn per_member_attribute(name: &str) -> AttributeSchema {
+    let description =
+        "An attribute of each member, by member name. Pass the attribute name as the next key.";
     attribute(name, Kind::Map, description)
 }
 
-/// The resource that each member is.
+/// Returns the schema of the property that defines the group's members.
 fn member(name: &str, type_name: PropertySchema) -> PropertySchema {
     let keys = vec![
         type_name.required(),
-        PropertySchema::new("properties", &[Kind::Map], "Its properties."),
-        PropertySchema::new("metadata", &[Kind::Map], "Its metadata."),
+        PropertySchema::new("properties", &[Kind::Map], "The properties of each member."),
+        PropertySchema::new("metadata", &[Kind::Map], "The metadata of each member."),
     ];
     PropertySchema {
         nested: Some(Nested::Keys(keys)),
-        ..PropertySchema::new(name, &[Kind::Map], "What each member is.").required()
+        ..PropertySchema::new(
+            name,
+            &[Kind::Map],
+            "The resource definition of each member.",
+        )
+        .required()
     }
 }
 
 fn resource_group() -> TypeSchema {
     let mut schema = TypeSchema::new(
         "OS::Heat::ResourceGroup",
-        "So many resources alike, named 0, 1, 2 and so on.",
+        "A group of identically configured resources, named 0, 1, 2 and so on.",
     );
-    let type_name = PropertySchema::new("type", &[Kind::String], "Their type, or a template.");
+    let type_name = PropertySchema::new(
+        "type",
+        &[Kind::String],
+        "The resource type or template of each member.",
+    );
     let removed = PropertySchema::new(
         "resource_list",
         &[Kind::List],
@@ -76,18 +86,19 @@ fn resource_group() -> TypeSchema {
     let mode = PropertySchema::new(
         "removal_policies_mode",
         &[Kind::String],
-        "Whether those that were removed before stay so (append), or only those listed now are (update).",
+        "Whether to add to the previously removed members (append) or to replace that list \
+         (update).",
     );
     schema.properties = vec![
         member("resource_def", type_name),
-        from(
+        with_minimum(
             0.0,
-            PropertySchema::new("count", &[Kind::Integer], "How many there are.").default(1),
+            PropertySchema::new("count", &[Kind::Integer], "The number of members.").default(1),
         ),
         PropertySchema::new(
             "index_var",
             &[Kind::String],
-            "Stands for a member's name in its properties.",
+            "A placeholder that is replaced by the member's name in its properties.",
         )
         .default("%index%")
         .on_change(OnChange::Replace),
@@ -96,7 +107,7 @@ fn resource_group() -> TypeSchema {
             ..PropertySchema::new(
                 "removal_policies",
                 &[Kind::List],
-                "Members that go, and whose names are never used again.",
+                "The members to remove. Their names are not reused.",
             )
         },
         PropertySchema {
@@ -107,11 +118,11 @@ fn resource_group() -> TypeSchema {
             ..mode.default("append")
         },
     ];
-    let removed = "The names that are never used again.";
+    let removed = "The names of removed members, which are not reused.";
     schema.attributes = vec![
         refs(),
         refs_map(),
-        of_each("attributes"),
+        per_member_attribute("attributes"),
         attribute("removed_rsrc_list", Kind::List, removed),
     ];
     schema.any_attribute = true;
@@ -121,26 +132,26 @@ fn resource_group() -> TypeSchema {
 fn resource_chain() -> TypeSchema {
     let mut schema = TypeSchema::new(
         "OS::Heat::ResourceChain",
-        "One resource of each type in a list, each made after the one before.",
+        "Creates one resource of each listed type, in order.",
     );
-    let types = "The types, in order; a template is one too.";
+    let types = "The resource types or templates, in creation order.";
     schema.properties = vec![
         PropertySchema::new("resources", &[Kind::List], types).required(),
         PropertySchema::new(
             "concurrent",
             &[Kind::Boolean],
-            "Whether all are made at the same time.",
+            "Whether to create all resources concurrently.",
         )
         .default(false)
         .on_change(OnChange::Replace),
         PropertySchema::new(
             "resource_properties",
             &[Kind::Map],
-            "The properties of each of them.",
+            "The properties passed to every resource in the chain.",
         )
         .on_change(OnChange::Replace),
     ];
-    schema.attributes = vec![refs(), of_each("attributes")];
+    schema.attributes = vec![refs(), per_member_attribute("attributes")];
     schema.any_attribute = true;
     schema
 }
@@ -148,35 +159,47 @@ fn resource_chain() -> TypeSchema {
 fn scaled_group() -> TypeSchema {
     let mut schema = TypeSchema::new(
         "OS::Heat::AutoScalingGroup",
-        "As many resources alike as its scaling policies say.",
+        "A group of identically configured resources that is resized by scaling policies.",
     );
     let size = |name: &str, description: &str| {
-        from(
+        with_minimum(
             0.0,
             PropertySchema::new(name, &[Kind::Integer], description),
         )
     };
     let batch = vec![
-        from(
+        with_minimum(
             1.0,
-            PropertySchema::new("max_batch_size", &[Kind::Integer], "Changed at a time."),
+            PropertySchema::new(
+                "max_batch_size",
+                &[Kind::Integer],
+                "The maximum number of members to update at a time.",
+            ),
         )
         .default(1),
-        size("min_in_service", "So many stay as they are meanwhile.").default(0),
-        from(
+        size(
+            "min_in_service",
+            "The minimum number of members that stay in service during an update.",
+        )
+        .default(0),
+        with_minimum(
             0.0,
             PropertySchema::new("pause_time", &[Kind::Number], "Seconds between batches."),
         )
         .default(0),
     ];
-    let type_name = PropertySchema::new("type", &[Kind::String], "Their type, or a template.");
+    let type_name = PropertySchema::new(
+        "type",
+        &[Kind::String],
+        "The resource type or template of each member.",
+    );
     schema.properties = vec![
         member("resource", type_name),
-        size("min_size", "No fewer than these.").required(),
-        size("max_size", "No more than these.").required(),
+        size("min_size", "The minimum number of members.").required(),
+        size("max_size", "The maximum number of members.").required(),
         size(
             "desired_capacity",
-            "How many there are until a policy says otherwise.",
+            "The number of members until a scaling policy resizes the group.",
         ),
         size(
             "cooldown",
@@ -187,20 +210,24 @@ fn scaled_group() -> TypeSchema {
             ..PropertySchema::new(
                 "rolling_updates",
                 &[Kind::Map],
-                "How many members are changed at a time.",
+                "The policy for updating members in batches.",
             )
         },
     ];
     schema.attributes = vec![
         refs(),
         refs_map(),
-        of_each("outputs"),
+        per_member_attribute("outputs"),
         attribute(
             "outputs_list",
             Kind::List,
-            "An attribute of each member: say which as the next key.",
+            "An attribute of each member, as a list. Pass the attribute name as the next key.",
         ),
-        attribute("current_size", Kind::Integer, "How many members there are."),
+        attribute(
+            "current_size",
+            Kind::Integer,
+            "The current number of members.",
+        ),
     ];
     schema.any_attribute = true;
     schema

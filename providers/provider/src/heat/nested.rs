@@ -1,5 +1,6 @@
-//! `Anneal::Nested`: a nested template or a group, where something refers to it. It has what is asked of it as attributes, and waits for
-//! all that it stands for.
+//! `Anneal::Nested`: a placeholder that the compiler generates for a referenced nested template or
+//! group. The placeholder depends on all expanded resources and exposes the referenced values as
+//! attributes.
 
 use std::time::Duration;
 
@@ -7,20 +8,20 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{as_reported, id_of, without_outside};
+use super::{id_of, last_reported_state, mark_internal};
 use crate::call::CallContext;
-use crate::compare::{Comparison, Recorded};
+use crate::compare::{Comparison, PropertyDigests};
 use crate::failure::Failure;
 use crate::provider::Provider;
 use crate::read_values::{from_private, optional_seconds, optional_text, to_private};
 use crate::request::{
-    Applied, ApplyRequest, Heard, LookUpRequest, Made, Observed, Plan, PlanRequest, Prior,
-    ReadRequest, Values,
+    Applied, ApplyRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest, Prior,
+    ReadRequest, ReceivedSignals, Values,
 };
 use crate::schema::{Kind, OnChange, PropertySchema, TypeSchema};
 use crate::wait::wait_seconds;
 
-/// The type.
+/// The name of the placeholder type.
 pub(crate) const NESTED: &str = "Anneal::Nested";
 
 /// The provider of `Anneal::Nested`.
@@ -32,41 +33,62 @@ impl Default for NestedProvider {
     fn default() -> Self {
         let mut schema = TypeSchema::new(
             NESTED,
-            "Stands for a nested template or a group that others refer to. No template declares it.",
+            "An internal placeholder for a nested template or group that other resources \
+             refer to. Templates do not declare this type.",
         );
         schema.properties = vec![
-            PropertySchema::new("attributes", &[Kind::Map], "Its attributes."),
-            PropertySchema::new("reference_id", &[Kind::String], "What get_resource gives."),
-            PropertySchema::new("known", &[Kind::Any], "Values that say what it stands for."),
-            PropertySchema::new("used", &[Kind::Any], "Those that this was worked out with."),
-            PropertySchema::new("refused", &[Kind::String], "Why they can't be used."),
+            PropertySchema::new("attributes", &[Kind::Map], "The attributes to expose."),
+            PropertySchema::new(
+                "reference_id",
+                &[Kind::String],
+                "The value that get_resource returns.",
+            ),
+            PropertySchema::new(
+                "known",
+                &[Kind::Any],
+                "The current values that determine how the template or group is expanded.",
+            ),
+            PropertySchema::new(
+                "used",
+                &[Kind::Any],
+                "The values that the current expansion was computed from.",
+            ),
+            PropertySchema::new(
+                "refused",
+                &[Kind::String],
+                "The reason why the current values cannot be used.",
+            ),
             PropertySchema::new(
                 "pause",
                 &[Kind::Number],
-                "It is there after so many seconds.",
+                "The delay before the resource completes, in seconds.",
             ),
-            PropertySchema::new("round", &[Kind::String], "The pause is made once in each."),
+            PropertySchema::new(
+                "round",
+                &[Kind::String],
+                "Identifies a rolling update. The pause occurs once per round.",
+            ),
         ];
         schema.any_attribute = true;
-        without_outside(&mut schema);
+        mark_internal(&mut schema);
         Self {
             schemas: vec![schema],
         }
     }
 }
 
-/// What is kept with it.
+/// The private data of an `Anneal::Nested` instance.
 #[derive(Serialize, Deserialize)]
-struct Kept {
-    made_of: Recorded,
+struct NestedState {
+    made_of: PropertyDigests,
     reference_id: Option<String>,
-    /// What `get_resource` gives if nothing is said of that. None: its physical id, as in the first releases; who uses that shall not be
-    /// changed for it.
+    /// The result of `get_resource` if `reference_id` is not set. `None` for instances created by
+    /// early releases, which keep returning the physical id so that their dependents do not change.
     #[serde(default)]
     nested_id: Option<String>,
 }
 
-impl Kept {
+impl NestedState {
     fn get_resource(&self) -> Option<String> {
         self.reference_id.clone().or(self.nested_id.clone())
     }
@@ -79,35 +101,41 @@ fn attributes(properties: &Values) -> Values {
     }
 }
 
-fn made(ctx: &CallContext, prior: Option<Prior<'_>>, properties: &Values) -> Result<Made, Failure> {
-    let kept = Kept {
-        made_of: Recorded::of(properties),
+fn build_object(
+    ctx: &CallContext,
+    prior: Option<Prior<'_>>,
+    properties: &Values,
+) -> Result<ObjectState, Failure> {
+    let state = NestedState {
+        made_of: PropertyDigests::of(properties),
         reference_id: optional_text(properties, "reference_id")?,
         nested_id: match prior {
             None => ctx.nested_id.clone(),
-            Some(prior) => from_private::<Kept>(prior.private).and_then(|it| it.nested_id),
+            Some(prior) => from_private::<NestedState>(prior.private).and_then(|it| it.nested_id),
         },
     };
-    Ok(Made {
+    Ok(ObjectState {
         physical_id: id_of(ctx, prior),
         attributes: attributes(properties),
-        private: to_private(&kept),
-        reference_id: kept.get_resource(),
-        ..Made::default()
+        private: to_private(&state),
+        reference_id: state.get_resource(),
+        ..ObjectState::default()
     })
 }
 
-/// How long it is still to wait with what was made, if it is a pause. The cluster's clock tells when that is over, and nobody works meanwhile.
-fn pause(
+/// Returns the pause that the resource still has to wait for, if any. The cluster's clock times the
+/// pause, so no engine is occupied in the meantime.
+fn remaining_pause(
     properties: &Values,
     prior: Option<Prior<'_>>,
-    heard: Option<Heard<'_>>,
+    received: Option<ReceivedSignals<'_>>,
 ) -> Result<Option<Duration>, Failure> {
     let pause = optional_seconds(properties, "pause")?.filter(|pause| !pause.is_zero());
-    let was = prior.and_then(|prior| from_private::<Kept>(prior.private));
-    let is_the_same = was.is_some_and(|was| was.made_of == Recorded::of(properties));
-    let is_over = is_the_same && heard.is_some_and(|heard| heard.time_is_over);
-    Ok(pause.filter(|_| !is_over))
+    let previous = prior.and_then(|prior| from_private::<NestedState>(prior.private));
+    let unchanged =
+        previous.is_some_and(|previous| previous.made_of == PropertyDigests::of(properties));
+    let elapsed = unchanged && received.is_some_and(|received| received.time_is_over);
+    Ok(pause.filter(|_| !elapsed))
 }
 
 #[async_trait]
@@ -120,13 +148,16 @@ impl Provider for NestedProvider {
         let mut plan = match request.prior {
             None => Plan::create(),
             Some(prior) => {
-                let mut compared = Comparison::new(&request);
-                if let Some(was) = from_private::<Kept>(prior.private) {
-                    compared.recorded(&was.made_of, &self.schemas[0], request.properties, |_| {
-                        OnChange::InPlace
-                    });
+                let mut comparison = Comparison::new(&request);
+                if let Some(previous) = from_private::<NestedState>(prior.private) {
+                    comparison.recorded(
+                        &previous.made_of,
+                        &self.schemas[0],
+                        request.properties,
+                        |_| OnChange::InPlace,
+                    );
                 }
-                compared.into_plan()
+                comparison.into_plan()
             }
         };
         if request.unknown.is_empty() {
@@ -145,24 +176,24 @@ impl Provider for NestedProvider {
             && let Some(known) = properties.get("known")
             && properties.get("used") != Some(known)
         {
-            if let Some(why) = optional_text(properties, "refused")? {
-                return Err(Failure::refused(why));
+            if let Some(reason) = optional_text(properties, "refused")? {
+                return Err(Failure::refused(reason));
             }
-            // The revision that is worked out with them cuts this off.
+            // Wait until a new revision, expanded with the current values, cancels this call.
             wait_seconds(ctx, -1.0).await?;
         }
-        let (prior, properties, heard) = match request {
+        let (prior, properties, received) = match request {
             ApplyRequest::Delete { .. } => return Ok(Applied::Deleted),
             ApplyRequest::Create { properties, .. } => (None, properties, None),
             ApplyRequest::Update {
                 prior,
                 properties,
-                heard,
+                heard: received,
                 ..
-            } => (Some(prior), properties, heard),
+            } => (Some(prior), properties, received),
         };
-        let made = made(ctx, prior, properties)?;
-        Ok(match pause(properties, prior, heard)? {
+        let made = build_object(ctx, prior, properties)?;
+        Ok(match remaining_pause(properties, prior, received)? {
             Some(pause) => Applied::Waits {
                 made,
                 longest: Some(pause),
@@ -176,10 +207,10 @@ impl Provider for NestedProvider {
         _ctx: &CallContext,
         request: ReadRequest<'_>,
     ) -> Result<Observed, Failure> {
-        let kept = from_private::<Kept>(request.prior.private);
-        Ok(as_reported(
+        let state = from_private::<NestedState>(request.prior.private);
+        Ok(last_reported_state(
             request,
-            kept.and_then(|kept| kept.get_resource()),
+            state.and_then(|state| state.get_resource()),
         ))
     }
 

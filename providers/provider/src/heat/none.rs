@@ -1,15 +1,15 @@
-//! `OS::Heat::None`: takes anything, does nothing. A million of them are made in a benchmark, so no call
-//! copies a property.
+//! `OS::Heat::None`: accepts any properties and has no effect. Benchmarks create a million of these
+//! resources, so calls avoid copying properties.
 
 use async_trait::async_trait;
 
-use super::{as_reported, id_elsewhere, without_outside};
+use super::{imported_id, last_reported_state, mark_internal};
 use crate::call::CallContext;
 use crate::failure::Failure;
 use crate::path::PropertyPath;
 use crate::provider::Provider;
 use crate::request::{
-    Applied, ApplyRequest, Diagnostic, ImportRequest, LookUpRequest, Made, Observed, Plan,
+    Applied, ApplyRequest, Diagnostic, ImportRequest, LookUpRequest, ObjectState, Observed, Plan,
     PlanRequest, PlannedAction, ReadRequest, Values,
 };
 use crate::schema::TypeSchema;
@@ -28,17 +28,17 @@ impl Default for NoneProvider {
         schema.any_property = true;
         schema.any_attribute = true;
         schema.known_elsewhere = true;
-        without_outside(&mut schema);
+        mark_internal(&mut schema);
         Self {
             schemas: vec![schema],
         }
     }
 }
 
-fn made(ctx: &CallContext) -> Made {
-    Made {
+fn new_object(ctx: &CallContext) -> ObjectState {
+    ObjectState {
         physical_id: ctx.instance_id.clone(),
-        ..Made::default()
+        ..ObjectState::default()
     }
 }
 
@@ -58,7 +58,7 @@ impl Provider for NoneProvider {
     }
 
     async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
-        // Its properties mean nothing, so no change of them is one.
+        // The properties are ignored, so changing them needs no update.
         let action = if request.prior.is_some() {
             PlannedAction::Nothing
         } else {
@@ -76,10 +76,10 @@ impl Provider for NoneProvider {
         request: ApplyRequest<'_>,
     ) -> Result<Applied, Failure> {
         Ok(match request {
-            ApplyRequest::Create { .. } => Applied::Done(made(ctx)),
-            ApplyRequest::Update { prior, .. } => Applied::Done(Made {
+            ApplyRequest::Create { .. } => Applied::Done(new_object(ctx)),
+            ApplyRequest::Update { prior, .. } => Applied::Done(ObjectState {
                 physical_id: prior.physical_id.unwrap_or(&ctx.instance_id).to_owned(),
-                ..Made::default()
+                ..ObjectState::default()
             }),
             ApplyRequest::Delete { .. } => Applied::Deleted,
         })
@@ -90,7 +90,7 @@ impl Provider for NoneProvider {
         _ctx: &CallContext,
         request: ReadRequest<'_>,
     ) -> Result<Observed, Failure> {
-        Ok(as_reported(request, None))
+        Ok(last_reported_state(request, None))
     }
 
     async fn look_up(
@@ -101,10 +101,14 @@ impl Provider for NoneProvider {
         Ok(None)
     }
 
-    async fn import(&self, ctx: &CallContext, request: ImportRequest<'_>) -> Result<Made, Failure> {
-        Ok(Made {
-            physical_id: id_elsewhere(ctx, &request),
-            ..Made::default()
+    async fn import(
+        &self,
+        ctx: &CallContext,
+        request: ImportRequest<'_>,
+    ) -> Result<ObjectState, Failure> {
+        Ok(ObjectState {
+            physical_id: imported_id(ctx, &request),
+            ..ObjectState::default()
         })
     }
 }

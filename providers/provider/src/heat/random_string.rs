@@ -1,4 +1,4 @@
-//! `OS::Heat::RandomString`: a secret made once and kept.
+//! `OS::Heat::RandomString`: a secret that is generated once and then stored.
 
 use async_trait::async_trait;
 use rand::seq::{IndexedRandom, SliceRandom};
@@ -6,15 +6,15 @@ use rand::{CryptoRng, RngExt};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{as_reported, id_elsewhere, id_of, single, without_outside};
+use super::{id_of, imported_id, last_reported_state, mark_internal, single_attribute};
 use crate::call::CallContext;
-use crate::compare::{Comparison, Recorded};
+use crate::compare::{Comparison, PropertyDigests};
 use crate::failure::Failure;
 use crate::path::PropertyPath;
 use crate::provider::Provider;
 use crate::read_values::{from_private, given, number, optional_text, text, to_private};
 use crate::request::{
-    Applied, ApplyRequest, Diagnostic, ImportRequest, LookUpRequest, Made, Observed, Plan,
+    Applied, ApplyRequest, Diagnostic, ImportRequest, LookUpRequest, ObjectState, Observed, Plan,
     PlanRequest, PlannedAction, ReadRequest, Values,
 };
 use crate::schema::{
@@ -22,7 +22,7 @@ use crate::schema::{
 };
 use crate::value::as_integer;
 
-/// Heat's bounds of `length` and `min`.
+/// Heat's upper bound for `length` and `min`.
 const LENGTH_MAX: f64 = 512.0;
 const DEFAULT_LENGTH: usize = 32;
 const DEFAULT_CLASS: &str = "lettersdigits";
@@ -55,19 +55,24 @@ impl Default for RandomStringProvider {
 
 fn schema() -> TypeSchema {
     let min = || {
-        PropertySchema::new("min", &[Kind::Integer], "At least so many of them.")
-            .default(1)
-            .constraint(Constraint::Range {
-                min: Some(1.0),
-                max: Some(LENGTH_MAX),
-            })
+        PropertySchema::new(
+            "min",
+            &[Kind::Integer],
+            "The minimum number of characters from this set.",
+        )
+        .default(1)
+        .constraint(Constraint::Range {
+            min: Some(1.0),
+            max: Some(LENGTH_MAX),
+        })
     };
     let mut schema = TypeSchema::new(
         "OS::Heat::RandomString",
-        "A random string, for passwords and the like. It is made once; any changed property makes a new one.",
+        "A random string, for example a password. The string is generated once. Changing any \
+         property generates a new string.",
     );
     schema.properties = vec![
-        PropertySchema::new("length", &[Kind::Integer], "How long it is.")
+        PropertySchema::new("length", &[Kind::Integer], "The length of the string.")
             .default(DEFAULT_LENGTH)
             .constraint(Constraint::Range {
                 min: Some(1.0),
@@ -76,10 +81,10 @@ fn schema() -> TypeSchema {
         PropertySchema::new(
             "character_classes",
             &[Kind::List],
-            "Classes of characters to take from.",
+            "The character classes to draw from.",
         )
         .nested(Nested::ListOfKeys(vec![
-            PropertySchema::new("class", &[Kind::String], "The class.")
+            PropertySchema::new("class", &[Kind::String], "The name of the character class.")
                 .default(DEFAULT_CLASS)
                 .words(&CLASSES),
             min(),
@@ -87,7 +92,7 @@ fn schema() -> TypeSchema {
         PropertySchema::new(
             "character_sequences",
             &[Kind::List],
-            "Sets of characters to take from.",
+            "Custom character sets to draw from.",
         )
         .nested(Nested::ListOfKeys(vec![
             PropertySchema::new("sequence", &[Kind::String], "The characters.")
@@ -101,38 +106,39 @@ fn schema() -> TypeSchema {
         PropertySchema::new(
             "sequence",
             &[Kind::String],
-            "The older name of a sole class of characters.",
+            "The legacy way to select a single character class.",
         )
         .words(&CLASSES),
         PropertySchema::new(
             "salt",
             &[Kind::String],
-            "Means nothing by itself; when it changes, a new string is made.",
+            "An arbitrary value. Changing it generates a new string.",
         ),
     ];
     for property in &mut schema.properties {
         property.update = OnChange::Replace;
     }
-    schema.attributes = vec![AttributeSchema::new("value", Kind::String, "The string.").secret()];
+    schema.attributes =
+        vec![AttributeSchema::new("value", Kind::String, "The generated string.").secret()];
     schema.reference = Reference::Attribute("value".to_owned());
     schema.known_elsewhere = true;
-    without_outside(&mut schema);
+    mark_internal(&mut schema);
     schema
 }
 
-/// One source of characters, and how many must come from it.
-struct Source {
+/// A character set and the minimum number of characters to draw from that set.
+struct CharacterSet {
     characters: Vec<char>,
     min: usize,
 }
 
-struct Recipe {
+struct StringGenerator {
     length: usize,
-    sources: Vec<Source>,
+    sources: Vec<CharacterSet>,
 }
 
-impl Recipe {
-    fn of(properties: &Values) -> Result<Self, Failure> {
+impl StringGenerator {
+    fn parse(properties: &Values) -> Result<Self, Failure> {
         let length = number(properties, "length", 32.0)?;
         let length = as_integer(&json!(length)).and_then(|length| usize::try_from(length).ok());
         let length =
@@ -153,51 +159,53 @@ impl Recipe {
             let class = class.as_deref().unwrap_or(DEFAULT_CLASS);
             let characters = class_characters(class)
                 .ok_or_else(|| Failure::refused(format!("unknown character class `{class}`")))?;
-            sources.push(Source {
+            sources.push(CharacterSet {
                 characters: characters.chars().collect(),
                 min: 0,
             });
         }
-        let least: usize = sources.iter().map(|source| source.min).sum();
-        if least > length {
+        let min_total: usize = sources.iter().map(|source| source.min).sum();
+        if min_total > length {
             return Err(Failure::refused(format!(
                 "`length` ({length}) cannot be smaller than the minimums of the character classes and sequences \
-                 together ({least})"
+                 together ({min_total})"
             )));
         }
         Ok(Self { length, sources })
     }
 
-    /// The minimums first, then the rest from a kind and a source chosen evenly, as Heat does; all shuffled.
-    fn make(&self, rng: &mut impl CryptoRng) -> String {
-        let mut made = Vec::with_capacity(self.length);
+    /// Generates a string as Heat does: draws the minimum from each set, fills the rest from
+    /// uniformly chosen sets, and shuffles the result.
+    fn generate(&self, rng: &mut impl CryptoRng) -> String {
+        let mut characters = Vec::with_capacity(self.length);
         for source in &self.sources {
-            made.extend((0..source.min).map(|_| one_of(source, rng)));
+            characters.extend((0..source.min).map(|_| random_character(source, rng)));
         }
-        while made.len() < self.length {
-            // One draw over all sources is Heat's weighted draw of the kind followed by one within it.
-            made.push(one_of(
+        while characters.len() < self.length {
+            // A uniform choice among all sets is equivalent to Heat's weighted choice between
+            // classes and sequences, followed by a uniform choice within that category.
+            characters.push(random_character(
                 &self.sources[rng.random_range(0..self.sources.len())],
                 rng,
             ));
         }
-        made.shuffle(rng);
-        made.into_iter().collect()
+        characters.shuffle(rng);
+        characters.into_iter().collect()
     }
 }
 
-fn one_of(source: &Source, rng: &mut impl CryptoRng) -> char {
+fn random_character(source: &CharacterSet, rng: &mut impl CryptoRng) -> char {
     *source
         .characters
         .choose(rng)
-        .expect("no source of characters is empty")
+        .expect("character sets are not empty")
 }
 
 fn sources(
     properties: &Values,
     name: &str,
     characters: impl Fn(&Values) -> Result<String, Failure>,
-) -> Result<Vec<Source>, Failure> {
+) -> Result<Vec<CharacterSet>, Failure> {
     let wrong = || Failure::refused(format!("property `{name}`: a list of maps expected"));
     let Some(entries) = given(properties, name) else {
         return Ok(Vec::new());
@@ -211,10 +219,11 @@ fn sources(
             .and_then(|min| usize::try_from(min).ok());
         let (Some(min), false) = (min, characters.is_empty()) else {
             return Err(Failure::refused(format!(
-                "property `{name}`: an empty sequence, or a `min` that is no count"
+                "property `{name}`: `sequence` must not be empty and `min` must be a \
+                 non-negative integer"
             )));
         };
-        sources.push(Source { characters, min });
+        sources.push(CharacterSet { characters, min });
     }
     Ok(sources)
 }
@@ -232,26 +241,26 @@ fn class_characters(class: &str) -> Option<String> {
     })
 }
 
-/// What is kept with the instance.
+/// The private data of a random string instance.
 #[derive(Serialize, Deserialize)]
-struct Kept {
+struct RandomStringState {
     value: String,
-    made_of: Recorded,
+    made_of: PropertyDigests,
 }
 
-fn made(physical_id: String, kept: &Kept) -> Made {
-    Made {
+fn to_object(physical_id: String, state: &RandomStringState) -> ObjectState {
+    ObjectState {
         physical_id,
-        reference_id: Some(kept.value.clone()),
-        attributes: single("value", kept.value.clone().into()),
-        private: to_private(kept),
-        ..Made::default()
+        reference_id: Some(state.value.clone()),
+        attributes: single_attribute("value", state.value.clone().into()),
+        private: to_private(state),
+        ..ObjectState::default()
     }
 }
 
 impl RandomStringProvider {
-    fn changed(&self, was: &Recorded, properties: &Values) -> Vec<PropertyPath> {
-        was.changed(&self.schemas[0], properties)
+    fn changed(&self, previous: &PropertyDigests, properties: &Values) -> Vec<PropertyPath> {
+        previous.changed(&self.schemas[0], properties)
     }
 }
 
@@ -267,30 +276,30 @@ impl Provider for RandomStringProvider {
         properties: &Values,
         unknown: &[PropertyPath],
     ) -> Vec<Diagnostic> {
-        let mut found = self.schemas[0].check(properties, unknown);
-        if found.is_empty()
+        let mut diagnostics = self.schemas[0].check(properties, unknown);
+        if diagnostics.is_empty()
             && unknown.is_empty()
-            && let Err(failure) = Recipe::of(properties)
+            && let Err(failure) = StringGenerator::parse(properties)
         {
-            found.push(Diagnostic {
+            diagnostics.push(Diagnostic {
                 path: PropertyPath::property("length"),
                 message: failure.message,
             });
         }
-        found
+        diagnostics
     }
 
     async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
         let Some(prior) = request.prior else {
             return Ok(Plan::create());
         };
-        let mut compared = Comparison::new(&request);
-        if let Some(kept) = from_private::<Kept>(prior.private) {
-            compared.recorded(&kept.made_of, &self.schemas[0], request.properties, |_| {
+        let mut comparison = Comparison::new(&request);
+        if let Some(state) = from_private::<RandomStringState>(prior.private) {
+            comparison.recorded(&state.made_of, &self.schemas[0], request.properties, |_| {
                 OnChange::Replace
             });
         }
-        let mut plan = compared.into_plan();
+        let mut plan = comparison.into_plan();
         if plan.action == PlannedAction::Nothing {
             plan.attributes = prior.attributes.cloned().unwrap_or_default();
         }
@@ -309,19 +318,21 @@ impl Provider for RandomStringProvider {
                 prior, properties, ..
             } => (Some(prior), properties),
         };
-        if let Some(kept) = prior.and_then(|prior| from_private::<Kept>(prior.private)) {
-            let because = self.changed(&kept.made_of, properties);
+        if let Some(state) =
+            prior.and_then(|prior| from_private::<RandomStringState>(prior.private))
+        {
+            let because = self.changed(&state.made_of, properties);
             if !because.is_empty() {
                 return Ok(Applied::NeedsReplace { because });
             }
-            return Ok(Applied::Done(made(id_of(ctx, prior), &kept)));
+            return Ok(Applied::Done(to_object(id_of(ctx, prior), &state)));
         }
-        let value = Recipe::of(properties)?.make(&mut rand::rng());
-        let kept = Kept {
+        let value = StringGenerator::parse(properties)?.generate(&mut rand::rng());
+        let state = RandomStringState {
             value,
-            made_of: Recorded::of(properties),
+            made_of: PropertyDigests::of(properties),
         };
-        Ok(Applied::Done(made(id_of(ctx, None), &kept)))
+        Ok(Applied::Done(to_object(id_of(ctx, None), &state)))
     }
 
     async fn read(
@@ -329,8 +340,9 @@ impl Provider for RandomStringProvider {
         _ctx: &CallContext,
         request: ReadRequest<'_>,
     ) -> Result<Observed, Failure> {
-        let value = from_private::<Kept>(request.prior.private).map(|kept| kept.value);
-        Ok(as_reported(request, value))
+        let value =
+            from_private::<RandomStringState>(request.prior.private).map(|state| state.value);
+        Ok(last_reported_state(request, value))
     }
 
     async fn look_up(
@@ -341,18 +353,22 @@ impl Provider for RandomStringProvider {
         Ok(None)
     }
 
-    /// It goes on with the string that it had elsewhere.
-    async fn import(&self, ctx: &CallContext, request: ImportRequest<'_>) -> Result<Made, Failure> {
+    /// Keeps the exported string, if provided, and otherwise generates a new string.
+    async fn import(
+        &self,
+        ctx: &CallContext,
+        request: ImportRequest<'_>,
+    ) -> Result<ObjectState, Failure> {
         let known = from_private::<Values>(request.private).unwrap_or_default();
         let value = match known.get("value").and_then(Value::as_str) {
             Some(value) => value.to_owned(),
-            None => Recipe::of(request.properties)?.make(&mut rand::rng()),
+            None => StringGenerator::parse(request.properties)?.generate(&mut rand::rng()),
         };
-        let kept = Kept {
+        let state = RandomStringState {
             value,
-            made_of: Recorded::of(request.properties),
+            made_of: PropertyDigests::of(request.properties),
         };
-        Ok(made(id_elsewhere(ctx, &request), &kept))
+        Ok(to_object(imported_id(ctx, &request), &state))
     }
 }
 
@@ -360,42 +376,46 @@ impl Provider for RandomStringProvider {
 mod tests {
     use super::*;
 
-    fn make(properties: Value) -> Result<String, String> {
-        let recipe =
-            Recipe::of(properties.as_object().unwrap()).map_err(|failure| failure.message)?;
-        Ok(recipe.make(&mut rand::rng()))
+    fn generate_string(properties: Value) -> Result<String, String> {
+        let generator = StringGenerator::parse(properties.as_object().unwrap())
+            .map_err(|failure| failure.message)?;
+        Ok(generator.generate(&mut rand::rng()))
     }
 
     #[test]
-    fn it_has_the_length_and_the_minimums_that_were_asked_for() {
+    fn respects_length_and_minimums() {
         let properties = json!({
             "length": 20,
             "character_classes": [{"class": "uppercase", "min": 3}, {"class": "digits", "min": 4}],
             "character_sequences": [{"sequence": "!?", "min": 5}],
         });
         for _ in 0..50 {
-            let made = make(properties.clone()).unwrap();
+            let value = generate_string(properties.clone()).unwrap();
             let count =
-                |is: fn(char) -> bool| made.chars().filter(|character| is(*character)).count();
-            assert_eq!(made.len(), 20);
-            assert!(count(|c| c.is_ascii_uppercase()) >= 3, "{made}");
-            assert!(count(|c| c.is_ascii_digit()) >= 4, "{made}");
-            assert!(count(|c| "!?".contains(c)) >= 5, "{made}");
-            assert_eq!(count(|c| c.is_ascii_lowercase()), 0, "{made}");
+                |is: fn(char) -> bool| value.chars().filter(|character| is(*character)).count();
+            assert_eq!(value.len(), 20);
+            assert!(count(|c| c.is_ascii_uppercase()) >= 3, "{value}");
+            assert!(count(|c| c.is_ascii_digit()) >= 4, "{value}");
+            assert!(count(|c| "!?".contains(c)) >= 5, "{value}");
+            assert_eq!(count(|c| c.is_ascii_lowercase()), 0, "{value}");
         }
     }
 
     #[test]
-    fn without_classes_it_is_32_letters_and_digits_and_never_twice_the_same() {
-        let (one, two) = (make(json!({})).unwrap(), make(json!({})).unwrap());
+    fn defaults_to_32_random_alphanumeric_characters() {
+        let (one, two) = (
+            generate_string(json!({})).unwrap(),
+            generate_string(json!({})).unwrap(),
+        );
         assert_eq!(one.len(), 32);
         assert!(one.bytes().all(|byte| byte.is_ascii_alphanumeric()));
         assert_ne!(one, two);
     }
 
     #[test]
-    fn minimums_beyond_the_length_are_refused() {
-        let error = make(json!({"length": 4, "character_classes": [{"min": 5}]})).unwrap_err();
+    fn minimums_exceeding_length_are_rejected() {
+        let error =
+            generate_string(json!({"length": 4, "character_classes": [{"min": 5}]})).unwrap_err();
         assert!(error.contains("cannot be smaller"), "{error}");
     }
 }

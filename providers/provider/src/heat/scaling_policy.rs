@@ -1,29 +1,30 @@
-//! `OS::Heat::ScalingPolicy`: a URL that makes a group larger or smaller. What a signal does is the cluster's business.
+//! `OS::Heat::ScalingPolicy`: a signal URL that resizes a group. The provider only issues the URL,
+//! and the cluster handles the signals.
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::{as_reported, id_of, made_elsewhere, without_outside};
+use super::{id_of, import_by_create, last_reported_state, mark_internal};
 use crate::call::CallContext;
-use crate::compare::{Comparison, Recorded};
+use crate::compare::{Comparison, PropertyDigests};
 use crate::failure::Failure;
 use crate::provider::Provider;
 use crate::read_values::{from_private, to_private};
 use crate::request::{
-    Applied, ApplyRequest, ImportRequest, LookUpRequest, Made, Observed, Plan, PlanRequest,
+    Applied, ApplyRequest, ImportRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest,
     ReadRequest, Values,
 };
 use crate::schema::{AttributeSchema, Constraint, Kind, OnChange, PropertySchema, TypeSchema};
 use crate::signal_token::{SIGNAL_PATH, signal_token};
 
-const KINDS: [&str; 3] = [
+const ADJUSTMENT_TYPES: [&str; 3] = [
     "change_in_capacity",
     "exact_capacity",
     "percent_change_in_capacity",
 ];
 
-/// The provider of scaling policies.
+/// The provider of `OS::Heat::ScalingPolicy`.
 pub struct ScalingPolicyProvider {
     schemas: Vec<TypeSchema>,
 }
@@ -32,7 +33,7 @@ impl Default for ScalingPolicyProvider {
     fn default() -> Self {
         let mut schema = TypeSchema::new(
             "OS::Heat::ScalingPolicy",
-            "Makes an AutoScalingGroup larger or smaller whenever it is signalled.",
+            "Resizes an AutoScalingGroup each time the policy is signalled.",
         );
         let number =
             |name: &str, description: &str| PropertySchema::new(name, &[Kind::Number], description);
@@ -40,19 +41,20 @@ impl Default for ScalingPolicyProvider {
             PropertySchema::new(
                 "auto_scaling_group_id",
                 &[Kind::String],
-                "The group: `get_resource` of it.",
+                "The group to resize, referenced with `get_resource`.",
             )
             .required(),
             PropertySchema::new(
                 "adjustment_type",
                 &[Kind::String],
-                "What the adjustment means.",
+                "How `scaling_adjustment` is interpreted.",
             )
             .required()
-            .words(&KINDS),
+            .words(&ADJUSTMENT_TYPES),
             number(
                 "scaling_adjustment",
-                "By so much, to so many, or by so many percent.",
+                "The change in size, the exact size or the percentage change, depending on \
+                 `adjustment_type`.",
             )
             .required(),
             number(
@@ -61,7 +63,7 @@ impl Default for ScalingPolicyProvider {
             ),
             number(
                 "min_adjustment_step",
-                "A change by percent is one of so many at least.",
+                "The minimum number of members to add or remove in a percentage change.",
             )
             .constraint(Constraint::Range {
                 min: Some(0.0),
@@ -69,13 +71,17 @@ impl Default for ScalingPolicyProvider {
             }),
         ];
         let url = |name: &str| {
-            AttributeSchema::new(name, Kind::String, "The URL to send a signal to, by POST.")
-                .secret()
+            AttributeSchema::new(
+                name,
+                Kind::String,
+                "The URL that triggers the policy on a POST request.",
+            )
+            .secret()
         };
         schema.attributes = vec![url("alarm_url"), url("signal_url")];
         schema.takes_signals = true;
         schema.known_elsewhere = true;
-        without_outside(&mut schema);
+        mark_internal(&mut schema);
         Self {
             schemas: vec![schema],
         }
@@ -83,21 +89,21 @@ impl Default for ScalingPolicyProvider {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Kept {
+struct ScalingPolicyState {
     url: String,
     token: String,
-    made_of: Recorded,
+    made_of: PropertyDigests,
 }
 
-fn made(physical_id: String, kept: &Kept) -> Applied {
-    let attributes = json!({"alarm_url": kept.url, "signal_url": kept.url, "token": kept.token});
-    Applied::Done(Made {
+fn applied(physical_id: String, state: &ScalingPolicyState) -> Applied {
+    let attributes = json!({"alarm_url": state.url, "signal_url": state.url, "token": state.token});
+    Applied::Done(ObjectState {
         physical_id,
         attributes: attributes.as_object().cloned().unwrap_or_default(),
-        // The URL has it too.
+        // The token is part of the secret URL, so the token must be secret too.
         secret_attributes: vec!["token".to_owned()],
-        private: to_private(kept),
-        ..Made::default()
+        private: to_private(state),
+        ..ObjectState::default()
     })
 }
 
@@ -111,13 +117,13 @@ impl Provider for ScalingPolicyProvider {
         let Some(prior) = request.prior else {
             return Ok(Plan::create());
         };
-        let mut compared = Comparison::new(&request);
-        if let Some(kept) = from_private::<Kept>(prior.private) {
-            compared.recorded(&kept.made_of, &self.schemas[0], request.properties, |_| {
+        let mut comparison = Comparison::new(&request);
+        if let Some(state) = from_private::<ScalingPolicyState>(prior.private) {
+            comparison.recorded(&state.made_of, &self.schemas[0], request.properties, |_| {
                 OnChange::InPlace
             });
         }
-        Ok(compared.into_plan())
+        Ok(comparison.into_plan())
     }
 
     async fn apply(
@@ -132,21 +138,25 @@ impl Provider for ScalingPolicyProvider {
                 prior, properties, ..
             } => (Some(prior), properties),
         };
-        let made_of = Recorded::of(properties);
-        let kept = match prior.and_then(|prior| from_private::<Kept>(prior.private)) {
-            // What was handed out goes on to hold.
-            Some(kept) => Kept { made_of, ..kept },
+        let digests = PropertyDigests::of(properties);
+        let state = match prior.and_then(|prior| from_private::<ScalingPolicyState>(prior.private))
+        {
+            // Keep the URL and token, because clients already use them.
+            Some(state) => ScalingPolicyState {
+                made_of: digests,
+                ..state
+            },
             None => {
                 let token = signal_token(ctx);
                 let url = format!("{}{SIGNAL_PATH}/{token}", ctx.signal_url);
-                Kept {
+                ScalingPolicyState {
                     url,
                     token,
-                    made_of,
+                    made_of: digests,
                 }
             }
         };
-        Ok(made(id_of(ctx, prior), &kept))
+        Ok(applied(id_of(ctx, prior), &state))
     }
 
     async fn read(
@@ -154,7 +164,7 @@ impl Provider for ScalingPolicyProvider {
         _ctx: &CallContext,
         request: ReadRequest<'_>,
     ) -> Result<Observed, Failure> {
-        Ok(as_reported(request, None))
+        Ok(last_reported_state(request, None))
     }
 
     async fn look_up(
@@ -165,7 +175,11 @@ impl Provider for ScalingPolicyProvider {
         Ok(None)
     }
 
-    async fn import(&self, ctx: &CallContext, request: ImportRequest<'_>) -> Result<Made, Failure> {
-        made_elsewhere(self, ctx, request).await
+    async fn import(
+        &self,
+        ctx: &CallContext,
+        request: ImportRequest<'_>,
+    ) -> Result<ObjectState, Failure> {
+        import_by_create(self, ctx, request).await
     }
 }

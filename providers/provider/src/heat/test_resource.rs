@@ -1,10 +1,10 @@
-//! `OS::Heat::TestResource`: stores a string, slowly or not at all, as it is told.
+//! `OS::Heat::TestResource`: stores a string, with configurable delays and failures.
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{as_reported, id_elsewhere, id_of, single, without_outside};
+use super::{id_of, imported_id, last_reported_state, mark_internal, single_attribute};
 use crate::call::CallContext;
 use crate::compare::Comparison;
 use crate::failure::{Failure, FailureClass};
@@ -12,14 +12,15 @@ use crate::path::PropertyPath;
 use crate::provider::Provider;
 use crate::read_values::{boolean, from_private, given, number, optional_text, to_private};
 use crate::request::{
-    Applied, ApplyRequest, ImportRequest, LookUpRequest, Made, Observed, Plan, PlanRequest, Prior,
-    ReadRequest, Values,
+    Applied, ApplyRequest, ImportRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest,
+    Prior, ReadRequest, Values,
 };
 use crate::schema::{AttributeSchema, Kind, Nested, OnChange, PropertySchema, TypeSchema};
 use crate::wait::wait_seconds;
 
 const DEFAULT_VALUE: &str = "test_string";
-const NO_CLIENT: &str = "polling an OpenStack client means nothing here; use the wait properties";
+const CLIENT_UNSUPPORTED: &str =
+    "polling an OpenStack client is not supported; use `wait_secs` or `action_wait_secs` instead";
 
 /// The provider of `OS::Heat::TestResource`.
 pub struct TestResourceProvider {
@@ -39,69 +40,92 @@ fn schema() -> TypeSchema {
         |name: &str, description: &str| PropertySchema::new(name, &[Kind::Number], description);
     let mut schema = TypeSchema::new(
         "OS::Heat::TestResource",
-        "Stores a string. For tests: it waits, fails and is replaced as it is told.",
+        "Stores a string. Intended for tests: the properties control delays, failures and \
+         replacement.",
     );
     schema.properties = vec![
-        PropertySchema::new("value", &[Kind::String], "The string.").default(DEFAULT_VALUE),
+        PropertySchema::new("value", &[Kind::String], "The string to store.")
+            .default(DEFAULT_VALUE),
         PropertySchema::new(
             "update_replace",
             &[Kind::Boolean],
-            "A changed `value` replaces it.",
+            "Whether changing `value` replaces the resource.",
         )
         .default(false),
         PropertySchema::new(
             "update_replace_value",
             &[Kind::String],
-            "Any change of this replaces it.",
+            "Changing this value replaces the resource.",
         )
         .on_change(OnChange::Replace),
-        PropertySchema::new("fail", &[Kind::Boolean], "Create and update fail.").default(false),
-        seconds("wait_secs", "How long an action takes; -1 is for ever.").default(0),
+        PropertySchema::new(
+            "fail",
+            &[Kind::Boolean],
+            "Whether create and update should fail.",
+        )
+        .default(false),
+        seconds(
+            "wait_secs",
+            "The duration of each action, in seconds. Use -1 to wait forever.",
+        )
+        .default(0),
         PropertySchema::new(
             "action_wait_secs",
             &[Kind::Map],
-            "The same for each action.",
+            "Overrides `wait_secs` for individual actions.",
         )
         .nested(Nested::Keys(vec![
-            seconds("create", "How long a create takes."),
-            seconds("update", "How long an update takes."),
-            seconds("delete", "How long a delete takes."),
+            seconds("create", "The duration of a create, in seconds."),
+            seconds("update", "The duration of an update, in seconds."),
+            seconds("delete", "The duration of a delete, in seconds."),
         ])),
-        seconds("attr_wait_secs", "How long it takes to tell the attribute.")
-            .default(0)
-            .at_least(0.0),
         seconds(
-            "constraint_prop_secs",
-            "How long it takes to check the properties.",
+            "attr_wait_secs",
+            "The time taken to resolve the attribute, in seconds.",
         )
         .default(0)
         .at_least(0.0),
-        PropertySchema::new("client_name", &[Kind::String], "A client to poll.").default(""),
+        seconds(
+            "constraint_prop_secs",
+            "The time taken to validate the properties, in seconds.",
+        )
+        .default(0)
+        .at_least(0.0),
+        PropertySchema::new(
+            "client_name",
+            &[Kind::String],
+            "The OpenStack client to poll. Not supported.",
+        )
+        .default(""),
         PropertySchema::new(
             "entity_name",
             &[Kind::String],
-            "An entity of the client to poll.",
+            "The client entity to poll. Not supported.",
         )
         .default(""),
     ];
-    schema.attributes = vec![AttributeSchema::new("output", Kind::String, "The string.")];
+    schema.attributes = vec![AttributeSchema::new(
+        "output",
+        Kind::String,
+        "The stored string.",
+    )];
     schema.known_elsewhere = true;
     schema.stands_for_any = true;
-    without_outside(&mut schema);
+    mark_internal(&mut schema);
     schema
 }
 
-/// What is kept with the instance.
+/// The private data of a test resource instance.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-struct Kept {
+struct TestResourceState {
     value: String,
     update_replace_value: Option<String>,
     delete_wait_seconds: f64,
     fail: bool,
 }
 
-/// The properties, read.
-struct Told {
+/// The parsed properties of a test resource.
+struct TestResourceSpec {
     value: String,
     update_replace: bool,
     update_replace_value: Option<String>,
@@ -113,8 +137,8 @@ struct Told {
     check_wait_seconds: f64,
 }
 
-impl Told {
-    fn of(properties: &Values) -> Result<Self, Failure> {
+impl TestResourceSpec {
+    fn parse(properties: &Values) -> Result<Self, Failure> {
         let empty = Values::new();
         let per_action = given(properties, "action_wait_secs")
             .and_then(Value::as_object)
@@ -122,7 +146,9 @@ impl Told {
         let wait_seconds = number(properties, "wait_secs", 0.0)?;
         for name in ["client_name", "entity_name"] {
             if optional_text(properties, name)?.is_some_and(|given| !given.is_empty()) {
-                return Err(Failure::refused(format!("property `{name}`: {NO_CLIENT}")));
+                return Err(Failure::refused(format!(
+                    "property `{name}`: {CLIENT_UNSUPPORTED}"
+                )));
             }
         }
         Ok(Self {
@@ -138,35 +164,35 @@ impl Told {
         })
     }
 
-    /// Why an update of what was kept replaces it.
-    fn replaces(&self, kept: &Kept) -> Vec<PropertyPath> {
-        if self.update_replace_value != kept.update_replace_value {
+    /// Returns the changed properties that force a replacement.
+    fn changes_forcing_replacement(&self, state: &TestResourceState) -> Vec<PropertyPath> {
+        if self.update_replace_value != state.update_replace_value {
             vec![PropertyPath::property("update_replace_value")]
-        } else if self.update_replace && self.value != kept.value {
+        } else if self.update_replace && self.value != state.value {
             vec![PropertyPath::property("value")]
         } else {
             Vec::new()
         }
     }
 
-    fn made(&self, physical_id: String, value: String) -> Made {
-        let kept = Kept {
+    fn to_object(&self, physical_id: String, value: String) -> ObjectState {
+        let state = TestResourceState {
             value: value.clone(),
             update_replace_value: self.update_replace_value.clone(),
             delete_wait_seconds: self.delete_wait_seconds,
             fail: self.fail,
         };
-        Made {
+        ObjectState {
             physical_id,
-            attributes: single("output", value.into()),
-            private: to_private(&kept),
-            ..Made::default()
+            attributes: single_attribute("output", value.into()),
+            private: to_private(&state),
+            ..ObjectState::default()
         }
     }
 }
 
-fn told_to_fail(ctx: &CallContext) -> Failure {
-    // Those of nested stacks are told by their own names.
+fn requested_failure(ctx: &CallContext) -> Failure {
+    // For a resource in a nested stack, report only the last path segment.
     let name = ctx.resource.rsplit('/').next().unwrap_or_default();
     Failure::nothing_done(
         FailureClass::Permanent,
@@ -174,43 +200,47 @@ fn told_to_fail(ctx: &CallContext) -> Failure {
     )
 }
 
-async fn create(ctx: &CallContext, told: &Told) -> Result<Applied, Failure> {
-    wait_seconds(ctx, told.check_wait_seconds).await?;
-    wait_seconds(ctx, told.create_wait_seconds).await?;
-    if told.fail {
-        return Err(told_to_fail(ctx));
+async fn create(ctx: &CallContext, spec: &TestResourceSpec) -> Result<Applied, Failure> {
+    wait_seconds(ctx, spec.check_wait_seconds).await?;
+    wait_seconds(ctx, spec.create_wait_seconds).await?;
+    if spec.fail {
+        return Err(requested_failure(ctx));
     }
-    wait_seconds(ctx, told.attribute_wait_seconds).await?;
-    let made = told.made(id_of(ctx, None), told.value.clone());
-    Ok(Applied::Done(made))
+    wait_seconds(ctx, spec.attribute_wait_seconds).await?;
+    let object = spec.to_object(id_of(ctx, None), spec.value.clone());
+    Ok(Applied::Done(object))
 }
 
-async fn update(ctx: &CallContext, prior: Prior<'_>, told: &Told) -> Result<Applied, Failure> {
-    wait_seconds(ctx, told.check_wait_seconds).await?;
-    let kept = from_private::<Kept>(prior.private);
-    if let Some(kept) = &kept {
-        let because = told.replaces(kept);
+async fn update(
+    ctx: &CallContext,
+    prior: Prior<'_>,
+    spec: &TestResourceSpec,
+) -> Result<Applied, Failure> {
+    wait_seconds(ctx, spec.check_wait_seconds).await?;
+    let state = from_private::<TestResourceState>(prior.private);
+    if let Some(state) = &state {
+        let because = spec.changes_forcing_replacement(state);
         if !because.is_empty() {
             return Ok(Applied::NeedsReplace { because });
         }
     }
-    // An empty new value counts as none, as in Heat.
-    let kept_value = kept.map(|kept| kept.value);
-    let changed = kept_value.as_ref() != Some(&told.value) && !told.value.is_empty();
+    // As in Heat, an empty new value leaves the stored value unchanged.
+    let stored_value = state.map(|state| state.value);
+    let changed = stored_value.as_ref() != Some(&spec.value) && !spec.value.is_empty();
     if changed {
-        wait_seconds(ctx, told.update_wait_seconds).await?;
+        wait_seconds(ctx, spec.update_wait_seconds).await?;
     }
-    if told.fail {
-        return Err(told_to_fail(ctx));
+    if spec.fail {
+        return Err(requested_failure(ctx));
     }
     let value = if changed {
-        told.value.clone()
+        spec.value.clone()
     } else {
-        kept_value.unwrap_or_default()
+        stored_value.unwrap_or_default()
     };
-    wait_seconds(ctx, told.attribute_wait_seconds).await?;
-    let made = told.made(id_of(ctx, Some(prior)), value);
-    Ok(Applied::Done(made))
+    wait_seconds(ctx, spec.attribute_wait_seconds).await?;
+    let object = spec.to_object(id_of(ctx, Some(prior)), value);
+    Ok(Applied::Done(object))
 }
 
 #[async_trait]
@@ -225,44 +255,44 @@ impl Provider for TestResourceProvider {
         properties: &Values,
         unknown: &[PropertyPath],
     ) -> Vec<crate::request::Diagnostic> {
-        let mut found = self.schemas[0].check(properties, unknown);
+        let mut diagnostics = self.schemas[0].check(properties, unknown);
         for name in ["client_name", "entity_name"] {
             if given(properties, name).is_some_and(|value| value != "") {
                 let path = PropertyPath::property(name);
-                found.push(crate::request::Diagnostic {
+                diagnostics.push(crate::request::Diagnostic {
                     path,
-                    message: NO_CLIENT.to_owned(),
+                    message: CLIENT_UNSUPPORTED.to_owned(),
                 });
             }
         }
-        found
+        diagnostics
     }
 
     async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
         let Some(prior) = request.prior else {
             return Ok(Plan::create());
         };
-        let mut compared = Comparison::new(&request);
-        if let Some(kept) = from_private::<Kept>(prior.private) {
-            let told = Told::of(request.properties)?;
-            let on_value = if told.update_replace {
+        let mut comparison = Comparison::new(&request);
+        if let Some(state) = from_private::<TestResourceState>(prior.private) {
+            let spec = TestResourceSpec::parse(request.properties)?;
+            let on_value = if spec.update_replace {
                 OnChange::Replace
             } else {
                 OnChange::InPlace
             };
-            compared.property("value", on_value, || Ok(told.value != kept.value))?;
-            compared.property("update_replace_value", OnChange::Replace, || {
-                Ok(told.update_replace_value != kept.update_replace_value)
+            comparison.property("value", on_value, || Ok(spec.value != state.value))?;
+            comparison.property("update_replace_value", OnChange::Replace, || {
+                Ok(spec.update_replace_value != state.update_replace_value)
             })?;
-            compared.property("fail", OnChange::InPlace, || Ok(told.fail != kept.fail))?;
-            compared.property("action_wait_secs", OnChange::InPlace, || {
-                Ok(told
+            comparison.property("fail", OnChange::InPlace, || Ok(spec.fail != state.fail))?;
+            comparison.property("action_wait_secs", OnChange::InPlace, || {
+                Ok(spec
                     .delete_wait_seconds
-                    .total_cmp(&kept.delete_wait_seconds)
+                    .total_cmp(&state.delete_wait_seconds)
                     .is_ne())
             })?;
         }
-        Ok(compared.into_plan())
+        Ok(comparison.into_plan())
     }
 
     async fn apply(
@@ -271,13 +301,15 @@ impl Provider for TestResourceProvider {
         request: ApplyRequest<'_>,
     ) -> Result<Applied, Failure> {
         match request {
-            ApplyRequest::Create { properties, .. } => create(ctx, &Told::of(properties)?).await,
+            ApplyRequest::Create { properties, .. } => {
+                create(ctx, &TestResourceSpec::parse(properties)?).await
+            }
             ApplyRequest::Update {
                 prior, properties, ..
-            } => update(ctx, prior, &Told::of(properties)?).await,
+            } => update(ctx, prior, &TestResourceSpec::parse(properties)?).await,
             ApplyRequest::Delete { prior, .. } => {
-                let kept = from_private::<Kept>(prior.private).unwrap_or_default();
-                wait_seconds(ctx, kept.delete_wait_seconds).await?;
+                let state = from_private::<TestResourceState>(prior.private).unwrap_or_default();
+                wait_seconds(ctx, state.delete_wait_seconds).await?;
                 Ok(Applied::Deleted)
             }
         }
@@ -288,7 +320,7 @@ impl Provider for TestResourceProvider {
         _ctx: &CallContext,
         request: ReadRequest<'_>,
     ) -> Result<Observed, Failure> {
-        Ok(as_reported(request, None))
+        Ok(last_reported_state(request, None))
     }
 
     async fn look_up(
@@ -299,9 +331,13 @@ impl Provider for TestResourceProvider {
         Ok(None)
     }
 
-    /// Elsewhere it was made: it neither waits nor fails.
-    async fn import(&self, ctx: &CallContext, request: ImportRequest<'_>) -> Result<Made, Failure> {
-        let told = Told::of(request.properties)?;
-        Ok(told.made(id_elsewhere(ctx, &request), told.value.clone()))
+    /// Imports the resource without applying the configured delays or failure.
+    async fn import(
+        &self,
+        ctx: &CallContext,
+        request: ImportRequest<'_>,
+    ) -> Result<ObjectState, Failure> {
+        let spec = TestResourceSpec::parse(request.properties)?;
+        Ok(spec.to_object(imported_id(ctx, &request), spec.value.clone()))
     }
 }

@@ -1,17 +1,17 @@
-//! `OS::Heat::Value`: its property `value`, read as its property `type` says, is its attribute `value`.
+//! `OS::Heat::Value`: exposes the `value` property as an attribute, converted to the given `type`.
 
 use async_trait::async_trait;
 use serde_json::{Map, Number, Value};
 
-use super::{as_reported, id_of, made_elsewhere, single, without_outside};
+use super::{id_of, import_by_create, last_reported_state, mark_internal, single_attribute};
 use crate::call::CallContext;
-use crate::compare::{Comparison, Recorded};
+use crate::compare::{Comparison, PropertyDigests};
 use crate::failure::Failure;
 use crate::path::PropertyPath;
 use crate::provider::Provider;
 use crate::read_values::{from_private, optional_text, to_private};
 use crate::request::{
-    Applied, ApplyRequest, Diagnostic, ImportRequest, LookUpRequest, Made, Observed, Plan,
+    Applied, ApplyRequest, Diagnostic, ImportRequest, LookUpRequest, ObjectState, Observed, Plan,
     PlanRequest, ReadRequest, Values,
 };
 use crate::schema::{AttributeSchema, Kind, OnChange, PropertySchema, TypeSchema};
@@ -34,34 +34,31 @@ impl Default for ValueProvider {
     fn default() -> Self {
         let mut schema = TypeSchema::new(
             "OS::Heat::Value",
-            "Gives a name to a value: its attribute is its property.",
+            "Names a value by exposing the `value` property as an attribute.",
         );
         schema.properties = vec![
             PropertySchema {
                 null: Some(Value::Null),
                 ..PropertySchema::new("value", &[Kind::Any], "The value.").required()
             },
-            PropertySchema::new("type", &[Kind::String], "What the value must be.").words(&TYPES),
+            PropertySchema::new("type", &[Kind::String], "The required type of the value.")
+                .words(&TYPES),
         ];
         schema.attributes = vec![
-            AttributeSchema::new(
-                "value",
-                Kind::Any,
-                "The value, of the type that was asked for.",
-            )
-            .computed_from("value"),
+            AttributeSchema::new("value", Kind::Any, "The value, converted to `type`.")
+                .computed_from("value"),
         ];
         schema.known_elsewhere = true;
-        without_outside(&mut schema);
+        mark_internal(&mut schema);
         Self {
             schemas: vec![schema],
         }
     }
 }
 
-/// The value as its type says, with the conversions that Heat makes for properties, and no others.
+/// Converts `value` to `type`, allowing only the conversions that Heat applies to properties.
 fn typed(properties: &Values) -> Result<Value, String> {
-    // A null is a value too.
+    // Null is a valid value here.
     let value = properties
         .get("value")
         .ok_or("required property `value` is missing")?;
@@ -71,7 +68,7 @@ fn typed(properties: &Values) -> Result<Value, String> {
     };
     let converted = match (type_name.as_str(), value) {
         ("string", Value::String(_)) => Some(value.clone()),
-        // Booleans become Python's words for them, as in Heat.
+        // Use Python's spelling of booleans, as Heat does.
         ("string", Value::Bool(flag)) => Some(if *flag { "True" } else { "False" }.into()),
         ("string", Value::Number(number)) if !number.is_f64() => Some(number.to_string().into()),
         ("number", Value::Number(_)) => Some(value.clone()),
@@ -88,14 +85,14 @@ fn typed(properties: &Values) -> Result<Value, String> {
         ("comma_delimited_list", Value::Array(_)) | ("json", Value::Object(_)) => {
             Some(value.clone())
         }
-        (_, Value::Null) => empty(&type_name),
+        (_, Value::Null) => empty_value(&type_name),
         _ => None,
     };
     converted.ok_or_else(|| format!("the value is not of type {type_name}"))
 }
 
-/// What null becomes where a type is asked for.
-fn empty(type_name: &str) -> Option<Value> {
+/// Returns the empty value of a type, which replaces null.
+fn empty_value(type_name: &str) -> Option<Value> {
     Some(match type_name {
         "string" => "".into(),
         "number" => 0.into(),
@@ -113,14 +110,14 @@ fn number(text: &str) -> Option<Value> {
         .map(Value::Number)
 }
 
-fn made(physical_id: String, properties: &Values) -> Result<Applied, Failure> {
+fn applied(physical_id: String, properties: &Values) -> Result<Applied, Failure> {
     let value = typed(properties).map_err(Failure::refused)?;
-    let private = to_private(&Recorded::of(properties));
-    Ok(Applied::Done(Made {
+    let private = to_private(&PropertyDigests::of(properties));
+    Ok(Applied::Done(ObjectState {
         physical_id,
-        attributes: single("value", value),
+        attributes: single_attribute("value", value),
         private,
-        ..Made::default()
+        ..ObjectState::default()
     }))
 }
 
@@ -136,34 +133,34 @@ impl Provider for ValueProvider {
         properties: &Values,
         unknown: &[PropertyPath],
     ) -> Vec<Diagnostic> {
-        let mut found = self.schemas[0].check(properties, unknown);
-        if found.is_empty()
+        let mut diagnostics = self.schemas[0].check(properties, unknown);
+        if diagnostics.is_empty()
             && unknown.is_empty()
             && let Err(message) = typed(properties)
         {
-            found.push(Diagnostic {
+            diagnostics.push(Diagnostic {
                 path: PropertyPath::property("value"),
                 message,
             });
         }
-        found
+        diagnostics
     }
 
     async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
         let mut plan = match request.prior {
             None => Plan::create(),
             Some(prior) => {
-                let mut compared = Comparison::new(&request);
-                if let Some(was) = from_private::<Recorded>(prior.private) {
-                    compared.recorded(&was, &self.schemas[0], request.properties, |_| {
+                let mut comparison = Comparison::new(&request);
+                if let Some(previous) = from_private::<PropertyDigests>(prior.private) {
+                    comparison.recorded(&previous, &self.schemas[0], request.properties, |_| {
                         OnChange::InPlace
                     });
                 }
-                compared.into_plan()
+                comparison.into_plan()
             }
         };
         if request.unknown.is_empty() {
-            plan.attributes = single(
+            plan.attributes = single_attribute(
                 "value",
                 typed(request.properties).map_err(Failure::refused)?,
             );
@@ -177,10 +174,10 @@ impl Provider for ValueProvider {
         request: ApplyRequest<'_>,
     ) -> Result<Applied, Failure> {
         match request {
-            ApplyRequest::Create { properties, .. } => made(id_of(ctx, None), properties),
+            ApplyRequest::Create { properties, .. } => applied(id_of(ctx, None), properties),
             ApplyRequest::Update {
                 prior, properties, ..
-            } => made(id_of(ctx, Some(prior)), properties),
+            } => applied(id_of(ctx, Some(prior)), properties),
             ApplyRequest::Delete { .. } => Ok(Applied::Deleted),
         }
     }
@@ -190,7 +187,7 @@ impl Provider for ValueProvider {
         _ctx: &CallContext,
         request: ReadRequest<'_>,
     ) -> Result<Observed, Failure> {
-        Ok(as_reported(request, None))
+        Ok(last_reported_state(request, None))
     }
 
     async fn look_up(
@@ -201,8 +198,12 @@ impl Provider for ValueProvider {
         Ok(None)
     }
 
-    async fn import(&self, ctx: &CallContext, request: ImportRequest<'_>) -> Result<Made, Failure> {
-        made_elsewhere(self, ctx, request).await
+    async fn import(
+        &self,
+        ctx: &CallContext,
+        request: ImportRequest<'_>,
+    ) -> Result<ObjectState, Failure> {
+        import_by_create(self, ctx, request).await
     }
 }
 
@@ -213,7 +214,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_is_converted_as_heat_converts_it() {
+    fn conversions_match_heat() {
         let typed = |value: Value, type_name: &str| {
             typed(
                 json!({"value": value, "type": type_name})
@@ -238,7 +239,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_null_is_a_value_and_of_a_type_its_empty_one() {
+    async fn null_converts_to_empty_value_of_type() {
         let provider = ValueProvider::default();
         for (type_name, wanted) in [
             (Value::Null, Value::Null),
@@ -250,12 +251,14 @@ mod tests {
         ] {
             let properties = json!({"value": null, "type": type_name});
             let properties = properties.as_object().unwrap();
-            let found = provider.validate("OS::Heat::Value", properties, &[]).await;
-            assert!(found.is_empty(), "{type_name}: {found:?}");
+            let diagnostics = provider.validate("OS::Heat::Value", properties, &[]).await;
+            assert!(diagnostics.is_empty(), "{type_name}: {diagnostics:?}");
             assert_eq!(typed(properties), Ok(wanted), "{type_name}");
         }
-        let nothing = Values::new();
-        let found = provider.validate("OS::Heat::Value", &nothing, &[]).await;
-        assert_eq!(found.len(), 1, "{found:?}");
+        let no_properties = Values::new();
+        let diagnostics = provider
+            .validate("OS::Heat::Value", &no_properties, &[])
+            .await;
+        assert_eq!(diagnostics.len(), 1, "{diagnostics:?}");
     }
 }

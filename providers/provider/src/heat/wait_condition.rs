@@ -1,4 +1,5 @@
-//! `OS::Heat::WaitCondition` and its older kin: there once its handle was signalled as often as it says.
+//! `OS::Heat::WaitCondition` and its CloudFormation equivalent: complete once the handle has
+//! received `count` signals.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,15 +8,15 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{as_reported, id_elsewhere, id_of, single, without_outside};
+use super::{id_of, imported_id, last_reported_state, mark_internal, single_attribute};
 use crate::call::CallContext;
-use crate::compare::{Comparison, Recorded};
+use crate::compare::{Comparison, PropertyDigests};
 use crate::failure::Failure;
 use crate::provider::Provider;
 use crate::read_values::{from_private, number, optional_seconds, to_private};
 use crate::request::{
-    Applied, ApplyRequest, Heard, ImportRequest, LookUpRequest, Made, Observed, Plan, PlanRequest,
-    ReadRequest, Signal,
+    Applied, ApplyRequest, ImportRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest,
+    ReadRequest, ReceivedSignals, Signal,
 };
 use crate::schema::{AttributeSchema, Constraint, Kind, OnChange, PropertySchema, TypeSchema};
 
@@ -24,12 +25,13 @@ use crate::schema::{AttributeSchema, Constraint, Kind, OnChange, PropertySchema,
 const FAILED_PREFIX: &str = "Signalled as failed: ";
 const TIMED_OUT_PREFIX: &str = "Timed out: ";
 
-/// Heat's bound of `timeout`, in seconds.
+/// Heat's upper bound for `timeout`, in seconds.
 const TIMEOUT_MAX: f64 = 43_200.0;
 const SUCCESS: &str = "SUCCESS";
 
-/// How a type calls its properties and its attribute.
-struct Words {
+/// The property and attribute names of a wait condition type. The Heat and AWS types differ in
+/// capitalization.
+struct FieldNames {
     type_name: &'static str,
     handle: &'static str,
     timeout: &'static str,
@@ -37,14 +39,14 @@ struct Words {
     data: &'static str,
 }
 
-const HEAT: Words = Words {
+const HEAT: FieldNames = FieldNames {
     type_name: "OS::Heat::WaitCondition",
     handle: "handle",
     timeout: "timeout",
     count: "count",
     data: "data",
 };
-const AWS: Words = Words {
+const AWS: FieldNames = FieldNames {
     type_name: "AWS::CloudFormation::WaitCondition",
     handle: "Handle",
     timeout: "Timeout",
@@ -52,7 +54,7 @@ const AWS: Words = Words {
     data: "Data",
 };
 
-/// The provider of wait conditions.
+/// The provider of `OS::Heat::WaitCondition` and `AWS::CloudFormation::WaitCondition`.
 pub struct WaitConditionProvider {
     schemas: Vec<TypeSchema>,
 }
@@ -65,23 +67,23 @@ impl Default for WaitConditionProvider {
     }
 }
 
-fn schema(words: &Words) -> TypeSchema {
+fn schema(names: &FieldNames) -> TypeSchema {
     let mut schema = TypeSchema::new(
-        words.type_name,
-        "There once its handle was signalled so often; what depends on it waits.",
+        names.type_name,
+        "Blocks dependent resources until the handle has received the required number of signals.",
     );
     schema.properties = vec![
         PropertySchema::new(
-            words.handle,
+            names.handle,
             &[Kind::String],
-            "The handle that is signalled: `get_resource` of it.",
+            "The wait condition handle, referenced with `get_resource`.",
         )
         .required()
         .on_change(OnChange::Replace),
         PropertySchema::new(
-            words.timeout,
+            names.timeout,
             &[Kind::Number],
-            "After so many seconds it has failed.",
+            "The number of seconds to wait before failing.",
         )
         .required()
         .constraint(Constraint::Range {
@@ -90,39 +92,43 @@ fn schema(words: &Words) -> TypeSchema {
         })
         .on_change(OnChange::Replace),
         PropertySchema::new(
-            words.count,
+            names.count,
             &[Kind::Integer],
-            "How many signals it waits for.",
+            "The number of success signals to wait for.",
         )
         .default(1)
         .at_least(1.0),
     ];
-    let data = "What the signals said, by their ids: JSON text.";
-    schema.attributes = vec![AttributeSchema::new(words.data, Kind::String, data)];
+    let data = "The data of each signal by signal id, as a JSON string.";
+    schema.attributes = vec![AttributeSchema::new(names.data, Kind::String, data)];
     schema.known_elsewhere = true;
-    without_outside(&mut schema);
+    mark_internal(&mut schema);
     schema
 }
 
 #[derive(Serialize, Deserialize)]
-struct Kept {
-    made_of: Recorded,
-    /// Failures with smaller numbers belong to an earlier attempt.
+struct WaitConditionState {
+    made_of: PropertyDigests,
+    /// Failure signals up to this number belong to an earlier attempt and are ignored.
     since: u64,
 }
 
-/// One signal as a condition understands it.
-struct Said {
+/// The parsed payload of a wait condition signal.
+struct WaitSignal {
     status: String,
     reason: String,
     data: Value,
 }
 
-impl Said {
-    /// What is missing is as Heat takes it. The older types begin their keys with capitals.
-    fn of(signal: &Signal) -> Self {
-        let said = |name: &str, older: &str| {
-            let value = signal.said.get(name).or_else(|| signal.said.get(older));
+impl WaitSignal {
+    /// Parses a signal, using Heat's defaults for missing fields. Also accepts the capitalized keys
+    /// of the CloudFormation types.
+    fn parse(signal: &Signal) -> Self {
+        let field = |name: &str, legacy_name: &str| {
+            let value = signal
+                .said
+                .get(name)
+                .or_else(|| signal.said.get(legacy_name));
             value.filter(|value| !value.is_null()).cloned()
         };
         let text = |value: Option<Value>| match value {
@@ -130,58 +136,66 @@ impl Said {
             other => other.map(|other| other.to_string()),
         };
         Self {
-            status: text(said("status", "Status")).unwrap_or_else(|| SUCCESS.to_owned()),
-            reason: text(said("reason", "Reason"))
+            status: text(field("status", "Status")).unwrap_or_else(|| SUCCESS.to_owned()),
+            reason: text(field("reason", "Reason"))
                 .unwrap_or_else(|| format!("Signal {} received", signal.id)),
-            data: said("data", "Data").unwrap_or_default(),
+            data: field("data", "Data").unwrap_or_default(),
         }
     }
 }
 
-/// What has come of a wait.
-enum Come {
-    Enough(Value),
-    NotYet,
+/// Whether a wait condition has received enough signals.
+enum WaitProgress {
+    Complete(Value),
+    Pending,
 }
 
-fn judge(heard: Heard<'_>, count: usize, since: u64) -> Result<Come, Failure> {
-    let said = heard
+fn evaluate_signals(
+    inbox: ReceivedSignals<'_>,
+    count: usize,
+    since: u64,
+) -> Result<WaitProgress, Failure> {
+    let parsed = inbox
         .signals
         .iter()
-        .map(|signal| (signal, Said::of(signal)));
-    let (good, bad): (Vec<_>, Vec<_>) = said.partition(|(_, said)| said.status == SUCCESS);
-    let reasons = |all: &[(&Signal, Said)]| {
-        let reasons: Vec<&str> = all.iter().map(|(_, said)| said.reason.as_str()).collect();
+        .map(|signal| (signal, WaitSignal::parse(signal)));
+    let (successes, failures): (Vec<_>, Vec<_>) =
+        parsed.partition(|(_, parsed)| parsed.status == SUCCESS);
+    let reasons = |all: &[(&Signal, WaitSignal)]| {
+        let reasons: Vec<&str> = all
+            .iter()
+            .map(|(_, parsed)| parsed.reason.as_str())
+            .collect();
         reasons.join("; ")
     };
-    let bad: Vec<_> = bad
+    let failures: Vec<_> = failures
         .into_iter()
         .filter(|(signal, _)| signal.number > since)
         .collect();
-    if !bad.is_empty() {
-        let message = format!("{FAILED_PREFIX}{}", reasons(&bad));
+    if !failures.is_empty() {
+        let message = format!("{FAILED_PREFIX}{}", reasons(&failures));
         return Err(Failure::refused(message));
     }
-    if good.len() >= count {
-        let data: BTreeMap<&str, &Value> = good
+    if successes.len() >= count {
+        let data: BTreeMap<&str, &Value> = successes
             .iter()
-            .map(|(signal, said)| (signal.id.as_str(), &said.data))
+            .map(|(signal, parsed)| (signal.id.as_str(), &parsed.data))
             .collect();
-        let data = serde_json::to_string(&data).expect("its keys are texts");
-        return Ok(Come::Enough(data.into()));
+        let data = serde_json::to_string(&data).expect("a map with string keys serializes to JSON");
+        return Ok(WaitProgress::Complete(data.into()));
     }
-    if !heard.time_is_over {
-        return Ok(Come::NotYet);
+    if !inbox.time_is_over {
+        return Ok(WaitProgress::Pending);
     }
-    let received = format!("{TIMED_OUT_PREFIX}{} of {count} received", good.len());
-    Err(Failure::refused(match good.is_empty() {
+    let received = format!("{TIMED_OUT_PREFIX}{} of {count} received", successes.len());
+    Err(Failure::refused(match successes.is_empty() {
         true => received,
-        false => format!("{received} - {}", reasons(&good)),
+        false => format!("{received} - {}", reasons(&successes)),
     }))
 }
 
 impl WaitConditionProvider {
-    fn of(&self, type_name: &str) -> (&'static Words, &TypeSchema) {
+    fn type_info(&self, type_name: &str) -> (&'static FieldNames, &TypeSchema) {
         match type_name == AWS.type_name {
             true => (&AWS, &self.schemas[1]),
             false => (&HEAT, &self.schemas[0]),
@@ -199,14 +213,14 @@ impl Provider for WaitConditionProvider {
         let Some(prior) = request.prior else {
             return Ok(Plan::create());
         };
-        let (_, schema) = self.of(request.type_name);
-        let mut compared = Comparison::new(&request);
-        if let Some(kept) = from_private::<Kept>(prior.private) {
-            compared.recorded(&kept.made_of, schema, request.properties, |name| {
-                schema.change_of(name)
+        let (_, schema) = self.type_info(request.type_name);
+        let mut comparison = Comparison::new(&request);
+        if let Some(state) = from_private::<WaitConditionState>(prior.private) {
+            comparison.recorded(&state.made_of, schema, request.properties, |name| {
+                schema.effect_of_change(name)
             });
         }
-        Ok(compared.into_plan())
+        Ok(comparison.into_plan())
     }
 
     async fn apply(
@@ -214,63 +228,65 @@ impl Provider for WaitConditionProvider {
         ctx: &CallContext,
         request: ApplyRequest<'_>,
     ) -> Result<Applied, Failure> {
-        let (words, schema) = self.of(request.type_name());
-        let (prior, properties, heard) = match request {
+        let (names, schema) = self.type_info(request.type_name());
+        let (prior, properties, inbox) = match request {
             ApplyRequest::Delete { .. } => return Ok(Applied::Deleted),
             ApplyRequest::Create { properties, .. } => (None, properties, None),
             ApplyRequest::Update {
                 prior,
                 properties,
-                heard,
+                heard: inbox,
                 ..
-            } => (Some(prior), properties, heard),
+            } => (Some(prior), properties, inbox),
         };
-        let before = prior.and_then(|prior| from_private::<Kept>(prior.private));
-        if let Some(before) = &before {
-            let because = before.made_of.replaced(schema, properties);
+        let previous = prior.and_then(|prior| from_private::<WaitConditionState>(prior.private));
+        if let Some(previous) = &previous {
+            let because = previous
+                .made_of
+                .changes_forcing_replacement(schema, properties);
             if !because.is_empty() {
                 return Ok(Applied::NeedsReplace { because });
             }
         }
-        if let (Some(before), None) = (&before, heard)
-            && before.made_of.changed(schema, properties).is_empty()
-            && let Some(data) = prior.and_then(|prior| prior.attributes?.get(words.data))
+        if let (Some(previous), None) = (&previous, inbox)
+            && previous.made_of.changed(schema, properties).is_empty()
+            && let Some(data) = prior.and_then(|prior| prior.attributes?.get(names.data))
             && !data.is_null()
         {
-            // It has had its signals.
-            return Ok(Applied::Done(Made {
+            // The condition has already completed.
+            return Ok(Applied::Done(ObjectState {
                 physical_id: id_of(ctx, prior),
-                attributes: single(words.data, data.clone()),
-                private: to_private(before),
-                ..Made::default()
+                attributes: single_attribute(names.data, data.clone()),
+                private: to_private(previous),
+                ..ObjectState::default()
             }));
         }
-        let since = match (&before, heard) {
-            (Some(before), Some(_)) => before.since,
-            // It waits once more: who failed before has had his say.
+        let since = match (&previous, inbox) {
+            (Some(previous), Some(_)) => previous.since,
+            // A new wait starts, so ignore the failures signalled so far.
             (Some(_), None) => ctx.fencing_token,
             (None, _) => 0,
         };
-        let kept = Kept {
-            made_of: Recorded::of(properties),
+        let state = WaitConditionState {
+            made_of: PropertyDigests::of(properties),
             since,
         };
-        let made = |data: Value| Made {
+        let object = |data: Value| ObjectState {
             physical_id: id_of(ctx, prior),
-            attributes: single(words.data, data),
-            private: to_private(&kept),
-            ..Made::default()
+            attributes: single_attribute(names.data, data),
+            private: to_private(&state),
+            ..ObjectState::default()
         };
-        let count = number(properties, words.count, 1.0)? as usize;
-        let come = match heard {
-            Some(heard) => judge(heard, count, since)?,
-            None => Come::NotYet,
+        let count = number(properties, names.count, 1.0)? as usize;
+        let progress = match inbox {
+            Some(inbox) => evaluate_signals(inbox, count, since)?,
+            None => WaitProgress::Pending,
         };
-        Ok(match come {
-            Come::Enough(data) => Applied::Done(made(data)),
-            Come::NotYet => Applied::Waits {
-                made: made(Value::Null),
-                longest: optional_seconds(properties, words.timeout)?
+        Ok(match progress {
+            WaitProgress::Complete(data) => Applied::Done(object(data)),
+            WaitProgress::Pending => Applied::Waits {
+                made: object(Value::Null),
+                longest: optional_seconds(properties, names.timeout)?
                     .or(Some(Duration::from_secs(1))),
             },
         })
@@ -281,7 +297,7 @@ impl Provider for WaitConditionProvider {
         _ctx: &CallContext,
         request: ReadRequest<'_>,
     ) -> Result<Observed, Failure> {
-        Ok(as_reported(request, None))
+        Ok(last_reported_state(request, None))
     }
 
     async fn look_up(
@@ -292,18 +308,22 @@ impl Provider for WaitConditionProvider {
         Ok(None)
     }
 
-    /// Elsewhere it has had its signals. What they said is not known.
-    async fn import(&self, ctx: &CallContext, request: ImportRequest<'_>) -> Result<Made, Failure> {
-        let (words, _) = self.of(request.type_name);
-        let kept = Kept {
-            made_of: Recorded::of(request.properties),
+    /// Imports the condition as completed. The original signal data is not available.
+    async fn import(
+        &self,
+        ctx: &CallContext,
+        request: ImportRequest<'_>,
+    ) -> Result<ObjectState, Failure> {
+        let (names, _) = self.type_info(request.type_name);
+        let state = WaitConditionState {
+            made_of: PropertyDigests::of(request.properties),
             since: ctx.fencing_token,
         };
-        Ok(Made {
-            physical_id: id_elsewhere(ctx, &request),
-            attributes: single(words.data, "{}".into()),
-            private: to_private(&kept),
-            ..Made::default()
+        Ok(ObjectState {
+            physical_id: imported_id(ctx, &request),
+            attributes: single_attribute(names.data, "{}".into()),
+            private: to_private(&state),
+            ..ObjectState::default()
         })
     }
 }

@@ -1,30 +1,31 @@
-//! Handles: what servers and others outside are given to say that something is done. Knows nothing of who waits for that.
+//! Wait condition handles: the URL and token that a server or another external party uses to signal
+//! completion. A handle does not know which wait conditions use it.
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{as_reported, id_of, made_elsewhere, without_outside};
+use super::{id_of, import_by_create, last_reported_state, mark_internal};
 use crate::call::CallContext;
-use crate::compare::{Comparison, Recorded};
+use crate::compare::{Comparison, PropertyDigests};
 use crate::failure::Failure;
 use crate::path::PropertyPath;
 use crate::provider::Provider;
 use crate::read_values::{from_private, optional_text, to_private};
 use crate::request::{
-    Applied, ApplyRequest, Diagnostic, ImportRequest, LookUpRequest, Made, Observed, Plan,
+    Applied, ApplyRequest, Diagnostic, ImportRequest, LookUpRequest, ObjectState, Observed, Plan,
     PlanRequest, PlannedAction, ReadRequest, Values,
 };
 use crate::schema::{AttributeSchema, Kind, OnChange, PropertySchema, Reference, TypeSchema};
 use crate::signal_token::{SIGNAL_PATH, signal_token};
 
 const HANDLE: &str = "OS::Heat::WaitConditionHandle";
-const RENEWED: &str = "OS::Heat::UpdateWaitConditionHandle";
+const UPDATE_HANDLE: &str = "OS::Heat::UpdateWaitConditionHandle";
 const AWS_HANDLE: &str = "AWS::CloudFormation::WaitConditionHandle";
 const TRANSPORT: &str = "signal_transport";
 const TOKEN_SIGNAL: &str = "TOKEN_SIGNAL";
 
-/// The provider of handles.
+/// The provider of `OS::Heat::WaitConditionHandle` and related types.
 pub struct WaitHandleProvider {
     schemas: Vec<TypeSchema>,
 }
@@ -32,7 +33,11 @@ pub struct WaitHandleProvider {
 impl Default for WaitHandleProvider {
     fn default() -> Self {
         Self {
-            schemas: vec![handle(), by_url(RENEWED), by_url(AWS_HANDLE)],
+            schemas: vec![
+                handle(),
+                url_handle_schema(UPDATE_HANDLE),
+                url_handle_schema(AWS_HANDLE),
+            ],
         }
     }
 }
@@ -44,13 +49,14 @@ fn secret(name: &str, description: &str) -> AttributeSchema {
 fn handle() -> TypeSchema {
     let mut schema = TypeSchema::new(
         HANDLE,
-        "What a server is given to signal that it is ready, for a WaitCondition.",
+        "An endpoint that a server uses to signal a WaitCondition.",
     );
     schema.properties = vec![
         PropertySchema::new(
             TRANSPORT,
             &[Kind::String],
-            "How it is signalled: with a token in a header, or at a URL that says all.",
+            "How signals are authenticated: with a token in a header, or with a URL that \
+             contains the token.",
         )
         .default(TOKEN_SIGNAL)
         .words(&[TOKEN_SIGNAL, "CFN_SIGNAL", "TEMP_URL_SIGNAL"])
@@ -59,45 +65,50 @@ fn handle() -> TypeSchema {
     schema.attributes = vec![
         secret(
             "curl_cli",
-            "The command that signals it; `--data-binary` and what is to be told come after it.",
+            "A curl command that sends a signal. Append `--data-binary` and the payload.",
         ),
         AttributeSchema::new("endpoint", Kind::String, "The URL to send a signal to."),
-        secret("token", "What goes into the header X-Auth-Token there."),
-        secret("signal", "All of that as JSON text."),
+        secret("token", "The token to send in the X-Auth-Token header."),
+        secret(
+            "signal",
+            "The details needed to send a signal, as a JSON string.",
+        ),
     ];
     schema.takes_signals = true;
     schema.known_elsewhere = true;
-    without_outside(&mut schema);
+    mark_internal(&mut schema);
     schema
 }
 
-/// `get_resource` gives the URL, as `cfn-signal` wants it.
-fn by_url(name: &str) -> TypeSchema {
-    let mut schema = TypeSchema::new(name, "The URL at which a WaitCondition is signalled.");
-    schema.attributes = vec![secret("url", "The URL.")];
+/// Returns the schema of a handle type whose `get_resource` value is the signal URL, as
+/// `cfn-signal` expects.
+fn url_handle_schema(name: &str) -> TypeSchema {
+    let mut schema = TypeSchema::new(name, "A URL that signals a WaitCondition.");
+    schema.attributes = vec![secret("url", "The signal URL.")];
     schema.reference = Reference::Attribute("url".to_owned());
     schema.takes_signals = true;
-    schema.renewed = name == RENEWED;
+    schema.renewed = name == UPDATE_HANDLE;
     schema.known_elsewhere = !schema.renewed;
-    without_outside(&mut schema);
+    mark_internal(&mut schema);
     schema
 }
 
 #[derive(Serialize, Deserialize)]
-struct Kept {
+struct WaitHandleState {
     token: String,
-    /// Where the cluster was reached when it was made: what was handed out goes on to hold.
+    /// The cluster URL at creation time. Stored so that URLs already given to servers do not
+    /// change.
     base: String,
-    made_of: Recorded,
+    made_of: PropertyDigests,
 }
 
-impl Kept {
-    fn made(
+impl WaitHandleState {
+    fn to_object(
         &self,
         physical_id: String,
         type_name: &str,
         properties: &Values,
-    ) -> Result<Made, Failure> {
+    ) -> Result<ObjectState, Failure> {
         let Self { token, base, .. } = self;
         let endpoint = format!("{base}{SIGNAL_PATH}");
         let url = format!("{endpoint}/{token}");
@@ -105,11 +116,12 @@ impl Kept {
             HANDLE => (attributes(&endpoint, &url, token, properties)?, None),
             _ => (json!({"url": url, "token": token}), Some(url)),
         };
-        Ok(Made {
+        Ok(ObjectState {
             physical_id,
             reference_id,
             attributes: attributes.as_object().cloned().unwrap_or_default(),
-            // What others are given is secret in whatever form.
+            // The token is a credential, even for types whose schema does not declare this
+            // attribute.
             secret_attributes: vec!["token".to_owned()],
             private: to_private(self),
         })
@@ -164,14 +176,19 @@ impl Provider for WaitHandleProvider {
         unknown: &[PropertyPath],
     ) -> Vec<Diagnostic> {
         let transport = properties.get(TRANSPORT).and_then(Value::as_str);
-        let why = match transport {
-            Some("HEAT_SIGNAL") => "there are no users of Keystone's to signal as",
-            Some("ZAQAR_SIGNAL") => "there are no queues of Zaqar's",
+        let reason = match transport {
+            Some("HEAT_SIGNAL") => {
+                "HEAT_SIGNAL is not supported because Anneal does not create Keystone users for \
+             signalling"
+            }
+            Some("ZAQAR_SIGNAL") => {
+                "ZAQAR_SIGNAL is not supported because Anneal does not use Zaqar queues"
+            }
             _ => return self.schema(type_name).check(properties, unknown),
         };
         vec![Diagnostic {
             path: PropertyPath::property(TRANSPORT),
-            message: format!("{why}: leave it out, or say CFN_SIGNAL"),
+            message: format!("{reason}; omit this property or use CFN_SIGNAL"),
         }]
     }
 
@@ -179,14 +196,14 @@ impl Provider for WaitHandleProvider {
         let Some(prior) = request.prior else {
             return Ok(Plan::create());
         };
-        let mut compared = Comparison::new(&request);
+        let mut comparison = Comparison::new(&request);
         let schema = self.schema(request.type_name);
-        if let Some(kept) = from_private::<Kept>(prior.private) {
-            compared.recorded(&kept.made_of, schema, request.properties, |_| {
+        if let Some(state) = from_private::<WaitHandleState>(prior.private) {
+            comparison.recorded(&state.made_of, schema, request.properties, |_| {
                 OnChange::Replace
             });
         }
-        let mut plan = compared.into_plan();
+        let mut plan = comparison.into_plan();
         if schema.renewed {
             plan.action = PlannedAction::Replace {
                 because: Vec::new(),
@@ -209,21 +226,22 @@ impl Provider for WaitHandleProvider {
                 prior, properties, ..
             } => (Some(prior), properties),
         };
-        if let Some(kept) = prior.and_then(|prior| from_private::<Kept>(prior.private)) {
-            let because = kept.made_of.changed(schema, properties);
+        if let Some(state) = prior.and_then(|prior| from_private::<WaitHandleState>(prior.private))
+        {
+            let because = state.made_of.changed(schema, properties);
             if schema.renewed || !because.is_empty() {
                 return Ok(Applied::NeedsReplace { because });
             }
-            let made = kept.made(id_of(ctx, prior), type_name, properties)?;
-            return Ok(Applied::Done(made));
+            let object = state.to_object(id_of(ctx, prior), type_name, properties)?;
+            return Ok(Applied::Done(object));
         }
-        let kept = Kept {
+        let state = WaitHandleState {
             token: signal_token(ctx),
             base: ctx.signal_url.to_string(),
-            made_of: Recorded::of(properties),
+            made_of: PropertyDigests::of(properties),
         };
-        let made = kept.made(id_of(ctx, None), type_name, properties)?;
-        Ok(Applied::Done(made))
+        let object = state.to_object(id_of(ctx, None), type_name, properties)?;
+        Ok(Applied::Done(object))
     }
 
     async fn read(
@@ -234,7 +252,7 @@ impl Provider for WaitHandleProvider {
         let attributes = request.prior.attributes;
         let url = attributes.and_then(|attributes| attributes.get("url"));
         let url = url.and_then(Value::as_str).map(str::to_owned);
-        Ok(as_reported(request, url))
+        Ok(last_reported_state(request, url))
     }
 
     async fn look_up(
@@ -245,7 +263,11 @@ impl Provider for WaitHandleProvider {
         Ok(None)
     }
 
-    async fn import(&self, ctx: &CallContext, request: ImportRequest<'_>) -> Result<Made, Failure> {
-        made_elsewhere(self, ctx, request).await
+    async fn import(
+        &self,
+        ctx: &CallContext,
+        request: ImportRequest<'_>,
+    ) -> Result<ObjectState, Failure> {
+        import_by_create(self, ctx, request).await
     }
 }

@@ -1,4 +1,4 @@
-//! The ways to HTTP servers: whose certificates are trusted, and which calls go past the proxies.
+//! HTTP client setup: trusted certificates and proxy selection.
 
 use std::env;
 use std::fs;
@@ -11,44 +11,46 @@ use rustls::{ClientConfig, RootCertStore, crypto::ring};
 
 use crate::failure::{Failure, FailureClass};
 
-/// Name certificates to trust in place of the system's, as for OpenSSL.
-const NAMED_BY: [&str; 2] = ["SSL_CERT_FILE", "SSL_CERT_DIR"];
-/// The beginning of a certificate's text.
-const PEM: &str = "-----BEGIN ";
+/// Environment variables that replace the system's trust store, as in OpenSSL.
+const TRUST_STORE_VARIABLES: [&str; 2] = ["SSL_CERT_FILE", "SSL_CERT_DIR"];
+/// Distinguishes inline PEM data from a file path in `ca_file`.
+const PEM_PREFIX: &str = "-----BEGIN ";
 
-/// Whom this process trusts, as of its first call: the certificates of the system, or those that are named in their place.
-static TRUSTED: LazyLock<Trusted> = LazyLock::new(Trusted::by_this_system);
+/// The trusted root certificates, loaded on first use from the system store or from
+/// `TRUST_STORE_VARIABLES`.
+static TRUST_STORE: LazyLock<TrustStore> = LazyLock::new(TrustStore::load);
 
-/// For health checks, which ask this host as a rule. A proxy would answer for itself.
-pub(crate) static PROBES: LazyLock<Client> = LazyLock::new(|| {
-    let client = trusting(&TRUSTED.roots).no_proxy();
-    client.build().expect("its settings are constants")
+/// The client for health checks. Bypasses proxies, because checks usually target this host and a
+/// proxy would connect to its own host instead.
+pub(crate) static HEALTH_CHECK_CLIENT: LazyLock<Client> = LazyLock::new(|| {
+    let client = client_builder(&TRUST_STORE.roots).no_proxy();
+    client.build().expect("the client settings are valid")
 });
 
-struct Trusted {
+struct TrustStore {
     roots: Arc<RootCertStore>,
-    /// Why there are none, if there are none.
+    /// The reason why `roots` is empty, if no certificate could be loaded.
     missing: Option<String>,
 }
 
-impl Trusted {
-    fn by_this_system() -> Self {
+impl TrustStore {
+    fn load() -> Self {
         let mut roots = RootCertStore::empty();
         let found = rustls_native_certs::load_native_certs();
-        // Each store has some that nobody can read.
+        // System stores commonly contain a few unparsable certificates, so skip them.
         roots.add_parsable_certificates(found.certs);
-        let named_by = NAMED_BY
+        let variable = TRUST_STORE_VARIABLES
             .into_iter()
             .find(|name| env::var_os(name).is_some());
-        let missing = match named_by.filter(|_| roots.is_empty()) {
+        let missing = match variable.filter(|_| roots.is_empty()) {
             Some(name) => {
-                let why = found.errors.first().map(ToString::to_string);
-                let why = why.unwrap_or_else(|| "there is no certificate".to_owned());
-                Some(format!("{name} names none that can be used: {why}"))
+                let reason = found.errors.first().map(ToString::to_string);
+                let reason = reason.unwrap_or_else(|| "no certificates found".to_owned());
+                Some(format!("no usable certificates in {name}: {reason}"))
             }
             None => {
                 if roots.is_empty() {
-                    // Small containers have no store at all.
+                    // Minimal containers have no trust store, so fall back to the bundled roots.
                     roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
                 }
                 None
@@ -61,59 +63,64 @@ impl Trusted {
     }
 }
 
-/// Those that trust whom this system trusts.
-static OWN: LazyLock<Clients> = LazyLock::new(|| Clients::trusting(&TRUSTED.roots));
+/// The clients for resources without a `ca_file`.
+static DEFAULT_CLIENTS: LazyLock<HttpClients> =
+    LazyLock::new(|| HttpClients::with_roots(&TRUST_STORE.roots));
 
-/// Clients that differ only in whether they heed `HTTP_PROXY` and its like.
+/// A pair of clients that differ only in whether they honour `HTTP_PROXY` and related variables.
 #[derive(Clone)]
-pub(super) struct Clients {
+pub(super) struct HttpClients {
     through_proxies: Client,
     direct: Client,
 }
 
-impl Clients {
-    /// Those that trust whom this system trusts, and the certificates in this file, or in this text, if there is one.
-    pub(super) fn with(ca_file: Option<&str>) -> Result<Self, Failure> {
+impl HttpClients {
+    /// Returns clients that trust the system's roots and the certificates in `ca_file`, which is a
+    /// path or inline PEM data.
+    pub(super) fn with_ca(ca_file: Option<&str>) -> Result<Self, Failure> {
         let Some(ca_file) = ca_file else {
-            return Ok(OWN.clone());
+            return Ok(DEFAULT_CLIENTS.clone());
         };
-        let wrong = |why: String| Failure::refused(format!("property `ca_file`: {why}"));
-        let pem = if ca_file.trim_start().starts_with(PEM) {
+        let invalid = |reason: String| Failure::refused(format!("property `ca_file`: {reason}"));
+        let pem = if ca_file.trim_start().starts_with(PEM_PREFIX) {
             ca_file.as_bytes().to_vec()
         } else {
-            // It may be put there a little later.
+            // The failure is transient, because the file may be created later.
             fs::read(ca_file).map_err(|error| {
                 let message = format!("cannot read the `ca_file` {ca_file}: {error}");
                 Failure::nothing_done(FailureClass::Transient, message)
             })?
         };
         let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
-        let certificates = certificates.map_err(|error| wrong(error.to_string()))?;
+        let certificates = certificates.map_err(|error| invalid(error.to_string()))?;
         if certificates.is_empty() {
-            return Err(wrong("there is no certificate in it (PEM)".to_owned()));
+            return Err(invalid(
+                "no certificate found; expected PEM data".to_owned(),
+            ));
         }
-        let mut roots = RootCertStore::clone(&TRUSTED.roots);
+        let mut roots = RootCertStore::clone(&TRUST_STORE.roots);
         for certificate in certificates {
             roots
                 .add(certificate)
-                .map_err(|error| wrong(error.to_string()))?;
+                .map_err(|error| invalid(error.to_string()))?;
         }
-        Ok(Self::trusting(&Arc::new(roots)))
+        Ok(Self::with_roots(&Arc::new(roots)))
     }
 
-    fn trusting(roots: &Arc<RootCertStore>) -> Self {
-        // A redirect may turn a change into a read, so it is an answer like any other.
-        let client = || trusting(roots).redirect(reqwest::redirect::Policy::none());
-        let built = |client: ClientBuilder| client.build().expect("its settings are constants");
+    fn with_roots(roots: &Arc<RootCertStore>) -> Self {
+        // Do not follow redirects, because a redirect can turn a write into a GET.
+        let client = || client_builder(roots).redirect(reqwest::redirect::Policy::none());
+        let built = |client: ClientBuilder| client.build().expect("the client settings are valid");
         Self {
             through_proxies: built(client()),
             direct: built(client().no_proxy()),
         }
     }
 
-    /// The one for a URL. What is on this very host, a proxy would look for on its own.
-    pub(super) fn to(&self, url: &str) -> &Client {
-        if is_this_host(url) {
+    /// Returns the client for `url`. Loopback URLs bypass the proxy, which would connect to its own
+    /// host instead.
+    pub(super) fn for_url(&self, url: &str) -> &Client {
+        if is_loopback_url(url) {
             &self.direct
         } else {
             &self.through_proxies
@@ -121,42 +128,48 @@ impl Clients {
     }
 }
 
-/// The client for a URL that no resource names: it trusts whom this system trusts.
+/// Returns a client for `url` that trusts the system's root certificates. Intended for requests
+/// that do not belong to a resource.
 pub fn client_for(url: &str) -> Client {
-    OWN.to(url).clone()
+    DEFAULT_CLIENTS.for_url(url).clone()
 }
 
-/// Has all TLS of this process use one implementation. Several are built in, and rustls ends a process that has not said which.
+/// Installs `ring` as the process-wide rustls crypto provider. Several providers are compiled in,
+/// and rustls panics unless a default is installed.
 pub fn choose_tls() {
-    // Fails if it was said before.
+    // Fails if a default provider is already installed.
     let _ = ring::default_provider().install_default();
 }
 
-fn trusting(roots: &Arc<RootCertStore>) -> ClientBuilder {
+fn client_builder(roots: &Arc<RootCertStore>) -> ClientBuilder {
     let provider = Arc::new(ring::default_provider());
     let mut tls = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
-        .expect("ring knows them all")
+        .expect("ring supports the default protocol versions")
         .with_root_certificates(Arc::clone(roots))
         .with_no_client_auth();
     tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-    // A kept connection may close under a request, and then nobody knows whether that was taken.
+    // Disable connection reuse. If a pooled connection closes during a request, the outcome of the
+    // request is unknown.
     Client::builder()
         .pool_max_idle_per_host(0)
         .tls_backend_preconfigured(tls)
 }
 
-/// What to do about a certificate that is not trusted.
-pub(super) fn advice() -> String {
-    let missing = TRUSTED.missing.as_ref().map(|why| format!(" ({why})"));
+/// Returns a hint on how to fix an untrusted certificate error.
+pub(super) fn untrusted_certificate_hint() -> String {
+    let missing = TRUST_STORE
+        .missing
+        .as_ref()
+        .map(|reason| format!(" ({reason})"));
     format!(
-        "its authority is not among those that this engine trusts{}: add it to the system's (update-ca-certificates) and start \
-         the engine anew, or name it in `ca_file`",
+        "the server's certificate authority is not trusted by this engine{}; add it to the \
+         system trust store (update-ca-certificates) and restart the engine, or set `ca_file`",
         missing.unwrap_or_default()
     )
 }
 
-fn is_this_host(url: &str) -> bool {
+fn is_loopback_url(url: &str) -> bool {
     let Ok(url) = reqwest::Url::parse(url) else {
         return false;
     };
@@ -173,7 +186,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_proxy_is_asked_for_this_very_host() {
+    fn loopback_urls_bypass_the_proxy() {
         for url in [
             "http://127.0.0.1:80/x",
             "http://127.8.9.1",
@@ -183,18 +196,18 @@ mod tests {
             "http://localhost:8080",
             "http://api.localhost/",
         ] {
-            assert!(is_this_host(url), "{url}");
+            assert!(is_loopback_url(url), "{url}");
         }
         for url in ["http://10.0.0.1/", "http://localhost.example/", "x"] {
-            assert!(!is_this_host(url), "{url}");
+            assert!(!is_loopback_url(url), "{url}");
         }
     }
 
     #[test]
-    fn a_file_without_a_certificate_is_refused_in_words() {
+    fn ca_file_without_certificate_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("ca.pem");
-        let refused = || Clients::with(file.to_str()).err().unwrap();
+        let refused = || HttpClients::with_ca(file.to_str()).err().unwrap();
         assert_eq!(refused().class, FailureClass::Transient);
         fs::write(&file, "nothing").unwrap();
         let failure = refused();

@@ -1,37 +1,38 @@
-//! Comparing an object with what was said of it, field by field.
+//! Compares a remote object with the declared body, field by field.
 //!
-//! Only what was declared is compared: a server adds fields of its own, and does not tell secrets.
+//! Only declared fields are compared, because servers add their own fields and omit secrets.
 
 use serde_json::Value;
 
 use crate::path::PropertyPath;
 use crate::request::PropertyDifference;
 
-/// The declared fields that an answer tells, as JSON pointers.
-pub(super) fn told_fields(desired: &Value, found: &Value) -> Vec<String> {
-    let mut told = Vec::new();
-    leaves(desired, &mut String::new(), &mut |pointer, _| {
+/// Returns the JSON pointers of the declared fields that are present in `found`.
+pub(super) fn present_fields(desired: &Value, found: &Value) -> Vec<String> {
+    let mut present = Vec::new();
+    visit_declared(desired, &mut String::new(), &mut |pointer, _| {
         if found.pointer(pointer).is_some() {
-            told.push(pointer.to_owned());
+            present.push(pointer.to_owned());
         }
     });
-    told
+    present
 }
 
-/// Where an object is not as declared. A field that is missing differs only if it was once told.
+/// Returns the fields that differ from the declaration. A missing field counts only if the server
+/// returned the field before, as listed in `observed`.
 pub(super) fn differences(
     desired: &Value,
     found: &Value,
-    once_told: &[String],
+    observed: &[String],
 ) -> Vec<PropertyDifference> {
     let mut differences = Vec::new();
-    leaves(desired, &mut String::new(), &mut |pointer, wanted| {
-        let there = found.pointer(pointer);
-        let missing = there.is_none() && once_told.iter().any(|told| told == pointer);
-        if missing || there.is_some_and(|there| !same(wanted, there)) {
+    visit_declared(desired, &mut String::new(), &mut |pointer, wanted| {
+        let actual = found.pointer(pointer);
+        let missing = actual.is_none() && observed.iter().any(|present| present == pointer);
+        if missing || actual.is_some_and(|actual| !values_match(wanted, actual)) {
             let steps = pointer.split('/').skip(1);
             let path = steps.fold(PropertyPath::property("body"), |path, step| path.name(step));
-            let found = there.cloned().unwrap_or_default();
+            let found = actual.cloned().unwrap_or_default();
             differences.push(PropertyDifference {
                 path,
                 desired: wanted.clone(),
@@ -42,66 +43,79 @@ pub(super) fn differences(
     differences
 }
 
-/// Whether all marks that a request has put into an object are `right`, which is told the name of each and what stands there.
-/// None if it shows none.
-pub(super) fn marks(
+/// Checks the ownership tags that the request body `sent` placed in the object `found`. `accept`
+/// receives each placeholder and the value at its position. Returns `None` if the object contains
+/// no tag.
+pub(super) fn check_tags(
     sent: &Value,
     found: &Value,
-    right: impl Fn(&str, &str) -> bool,
+    accept: impl Fn(&str, &str) -> bool,
 ) -> Option<bool> {
-    let mut all_right = None;
-    all_leaves(sent, &mut String::new(), &mut |pointer, value| {
-        let mark = value.as_str().filter(|text| MARKS.contains(text));
-        if let Some((mark, there)) = mark.zip(found.pointer(pointer)) {
-            let is_right = there.as_str().is_some_and(|there| right(mark, there));
-            all_right = Some(all_right.unwrap_or(true) && is_right);
+    let mut all_accepted = None;
+    visit_leaves(sent, &mut String::new(), &mut |pointer, value| {
+        let placeholder = value
+            .as_str()
+            .filter(|text| TAG_PLACEHOLDERS.contains(text));
+        if let Some((placeholder, actual)) = placeholder.zip(found.pointer(pointer)) {
+            let accepted = actual
+                .as_str()
+                .is_some_and(|actual| accept(placeholder, actual));
+            all_accepted = Some(all_accepted.unwrap_or(true) && accepted);
         }
     });
-    all_right
+    all_accepted
 }
 
-/// Numbers are the same however they are written.
-fn same(wanted: &Value, there: &Value) -> bool {
-    match (wanted, there) {
+/// Compares two JSON values. Numbers are compared by value, and extra keys in `actual` are ignored.
+fn values_match(wanted: &Value, actual: &Value) -> bool {
+    match (wanted, actual) {
         (Value::Number(one), Value::Number(other)) => {
             one == other || one.as_f64() == other.as_f64()
         }
         (Value::Array(one), Value::Array(other)) => {
-            one.len() == other.len() && one.iter().zip(other).all(|(one, other)| same(one, other))
+            one.len() == other.len()
+                && one
+                    .iter()
+                    .zip(other)
+                    .all(|(one, other)| values_match(one, other))
         }
-        (Value::Object(one), Value::Object(other)) => one
-            .iter()
-            .all(|(name, value)| other.get(name).is_some_and(|there| same(value, there))),
+        (Value::Object(one), Value::Object(other)) => one.iter().all(|(name, value)| {
+            other
+                .get(name)
+                .is_some_and(|actual| values_match(value, actual))
+        }),
         (one, other) => one == other,
     }
 }
 
-/// The names that tell one instance from all others.
-const MARKS: [&str; 2] = ["{instance}", "{key}"];
+/// The placeholders that expand to an ownership tag.
+const TAG_PLACEHOLDERS: [&str; 2] = ["{instance}", "{key}"];
 
-/// Everything in a value that is said of it: values that a request fills in are not.
-fn leaves(value: &Value, pointer: &mut String, each: &mut impl FnMut(&str, &Value)) {
-    let filled_in = |text: &str| MARKS.contains(&text) || ["{id}", "{token}"].contains(&text);
-    all_leaves(value, pointer, &mut |pointer, value| {
-        if !value.as_str().is_some_and(filled_in) {
-            each(pointer, value);
+/// Visits the leaves of `value`, skipping placeholders that are expanded per request.
+fn visit_declared(value: &Value, pointer: &mut String, visit: &mut impl FnMut(&str, &Value)) {
+    let is_placeholder =
+        |text: &str| TAG_PLACEHOLDERS.contains(&text) || ["{id}", "{token}"].contains(&text);
+    visit_leaves(value, pointer, &mut |pointer, value| {
+        if !value.as_str().is_some_and(is_placeholder) {
+            visit(pointer, value);
         }
     });
 }
 
-/// Everything in a value that is not a map with something in it.
-fn all_leaves(value: &Value, pointer: &mut String, each: &mut dyn FnMut(&str, &Value)) {
+/// Visits every leaf of `value` with its JSON pointer. Any value other than a non-empty map is a
+/// leaf.
+fn visit_leaves(value: &Value, pointer: &mut String, visit: &mut dyn FnMut(&str, &Value)) {
     match value {
         Value::Object(entries) if !entries.is_empty() => {
             for (name, value) in entries {
                 let length = pointer.len();
                 pointer.push('/');
                 pointer.push_str(&name.replace('~', "~0").replace('/', "~1"));
-                all_leaves(value, pointer, each);
+                visit_leaves(value, pointer, visit);
                 pointer.truncate(length);
             }
         }
-        other => each(pointer, other),
+        other => visit(pointer, other),
     }
 }
 
@@ -112,28 +126,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_object_is_known_by_the_marks_that_it_was_made_with() {
+    fn object_is_identified_by_its_ownership_tags() {
         let sent = json!({"name": "web", "owner": "{instance}", "meta": {"by": "{key}"}});
-        let is_ours = |mark: &str, there: &str| there == format!("our {}", mark.len());
-        let told = |found| marks(&sent, &found, is_ours);
-        assert_eq!(told(json!({"name": "web"})), None);
-        assert_eq!(told(json!({"owner": "our 10"})), Some(true));
+        let is_ours =
+            |placeholder: &str, actual: &str| actual == format!("our {}", placeholder.len());
+        let check = |found| check_tags(&sent, &found, is_ours);
+        assert_eq!(check(json!({"name": "web"})), None);
+        assert_eq!(check(json!({"owner": "our 10"})), Some(true));
         assert_eq!(
-            told(json!({"owner": "our 10", "meta": {"by": "another"}})),
+            check(json!({"owner": "our 10", "meta": {"by": "another"}})),
             Some(false)
         );
     }
 
     #[test]
-    fn declared_fields_are_compared_and_no_others() {
+    fn only_declared_fields_are_compared() {
         let desired = json!({"name": "web", "size": 2, "tags": ["a"], "password": "x", "key": "{key}", "net": {"port": 80}});
-        let made = json!({"name": "web", "size": 2.0, "tags": ["a"], "net": {"port": 80, "ip": "::1"}, "at": 7});
-        let told = told_fields(&desired, &made);
-        assert_eq!(told, ["/name", "/size", "/tags", "/net/port"]);
-        assert!(differences(&desired, &made, &told).is_empty());
+        let created = json!({"name": "web", "size": 2.0, "tags": ["a"], "net": {"port": 80, "ip": "::1"}, "at": 7});
+        let present = present_fields(&desired, &created);
+        assert_eq!(present, ["/name", "/size", "/tags", "/net/port"]);
+        assert!(differences(&desired, &created, &present).is_empty());
 
         let found = json!({"name": "web", "size": 3, "net": {}});
-        let paths: Vec<String> = differences(&desired, &found, &told)
+        let paths: Vec<String> = differences(&desired, &found, &present)
             .iter()
             .map(|one| one.path.to_string())
             .collect();

@@ -5,56 +5,61 @@
 //! ownership tag nor a repeated request can find such an object.
 
 use super::HttpProvider;
-use super::exchange::Answer;
-use super::told::Told;
-use super::whose::{Finder, Seen, names_us};
+use super::exchange::ApiResponse;
+use super::ownership::{Candidate, Finder, contains_tag_placeholder};
+use super::spec::HttpSpec;
 use crate::call::CallContext;
 use crate::failure::Failure;
-use crate::request::{Made, Values};
+use crate::request::{ObjectState, Values};
 
-impl Told {
-    /// A search that does not depend on an ownership tag.
+impl HttpSpec {
+    /// Returns a search that does not depend on an ownership tag.
     fn untagged_finder(&self) -> Option<Finder> {
-        let at_place = || self.replaced_by(self.create.as_ref()?);
-        let finder = self.finder().filter(|finder| !finder.by_mark);
-        finder.or_else(at_place)
+        let by_url = || self.overwrite_finder(self.create.as_ref()?);
+        let finder = self.finder().filter(|finder| !finder.by_tag);
+        finder.or_else(by_url)
     }
 
-    /// `find` without the query parameters that filter by ownership tag, if the tag is nowhere else.
+    /// Returns `find` without the query parameters that filter by ownership tag, provided that no
+    /// other part of the request uses the tag.
     fn unfiltered_finder(&self) -> Option<Finder> {
         let mut find = self.find.clone().filter(|find| find.method == "GET")?;
         let (path, query) = find.path.split_once('?')?;
-        let others: Vec<&str> = query.split('&').filter(|pair| !names_us(pair)).collect();
-        find.path = match others.is_empty() {
+        let remaining: Vec<&str> = query
+            .split('&')
+            .filter(|pair| !contains_tag_placeholder(pair))
+            .collect();
+        find.path = match remaining.is_empty() {
             true => path.to_owned(),
-            false => format!("{path}?{}", others.join("&")),
+            false => format!("{path}?{}", remaining.join("&")),
         };
-        let unfiltered = Told {
+        let unfiltered = HttpSpec {
             find: Some(find),
             ..self.clone()
         };
-        unfiltered.finder().filter(|finder| !finder.by_mark)
+        unfiltered.finder().filter(|finder| !finder.by_tag)
     }
 }
 
-/// Why [`HttpProvider::orphan`] may miss the object of a resource with these properties.
+/// Returns the reason why [`HttpProvider::orphan`] may miss the object of a resource with these
+/// properties.
 pub(super) fn duplicate_risk(properties: &Values) -> Option<&'static str> {
-    // The answer does not depend on the URL, which may not be known yet.
+    // The result does not depend on the URL, which may not be known yet.
     let mut properties = properties.clone();
     properties.insert("url".to_owned(), "http://unknown.invalid".into());
-    let Ok(told) = Told::of(&properties) else {
+    let Ok(spec) = HttpSpec::parse(&properties) else {
         return Some("its requests depend on values that are not known yet");
     };
-    told.create.as_ref()?;
-    match told.untagged_finder() {
-        Some(finder) if finder.lists && told.desired().is_none() => {
+    spec.create.as_ref()?;
+    match spec.untagged_finder() {
+        Some(finder) if finder.lists && spec.desired().is_none() => {
             Some("without a `body`, its object cannot be recognized in the result of `find`")
         }
         Some(_) => None,
-        None if told.finder().is_some() => {
+        None if spec.finder().is_some() => {
             Some("`find` filters by {instance} or {key}, which differed in the lost cluster")
         }
-        None if told.idempotency_header.is_some() => {
+        None if spec.idempotency_header.is_some() => {
             Some("it has no `find`, and the lost cluster used another idempotency key")
         }
         None => Some("it has no `find`"),
@@ -62,29 +67,36 @@ pub(super) fn duplicate_risk(properties: &Values) -> Option<&'static str> {
 }
 
 impl HttpProvider {
-    /// The object at the resource's URL, or the single listed object that matches the declared body.
-    /// An object that has changed since could belong to anybody. An object with this instance's own
-    /// tag comes first: a cluster that was restored to an older state has forgotten creating it.
+    /// Returns the object at the resource's URL, or the single listed object that matches the
+    /// declared body. A listed object that differs could belong to anybody and is ignored.
+    ///
+    /// An object with this instance's own tag takes precedence, because a cluster restored to an
+    /// older state has forgotten creating that object.
     pub(super) async fn orphan(
         &self,
         ctx: &CallContext,
-        told: &Told,
-    ) -> Result<Option<Seen>, Failure> {
-        let finder = told.untagged_finder().or_else(|| told.finder());
-        let Some(finder) = finder.filter(|_| told.create.is_some()) else {
+        spec: &HttpSpec,
+    ) -> Result<Option<Candidate>, Failure> {
+        let finder = spec.untagged_finder().or_else(|| spec.finder());
+        let Some(finder) = finder.filter(|_| spec.create.is_some()) else {
             return Ok(None);
         };
-        let mut found = self.found_by(ctx, told, &finder).await?;
-        let is_own = |seen: &Seen| finder.by_mark || seen.ours == Some(true);
+        let mut found = self.search(ctx, spec, &finder).await?;
+        let is_own = |candidate: &Candidate| finder.by_tag || candidate.ours == Some(true);
         if let Some(own) = found.iter().position(is_own) {
             return Ok(Some(found.swap_remove(own)));
         }
-        if finder.by_mark {
-            return Ok(self.tagged_by_predecessor(ctx, told).await);
+        if finder.by_tag {
+            return Ok(self.tagged_by_predecessor(ctx, spec).await);
         }
-        found.retain(|seen| !seen.of_this_cluster && (seen.as_declared || !finder.lists));
+        found.retain(|candidate| {
+            !candidate.of_this_cluster && (candidate.as_declared || !finder.lists)
+        });
         if found.len() > 1 {
-            let ids: Vec<&str> = found.iter().map(|seen| seen.id.as_str()).collect();
+            let ids: Vec<&str> = found
+                .iter()
+                .map(|candidate| candidate.id.as_str())
+                .collect();
             return Err(Failure::refused(format!(
                 "found several objects from lost clusters: {}. Choose one with --import {}=ID",
                 ids.join(", "),
@@ -95,14 +107,14 @@ impl HttpProvider {
     }
 
     /// Lists the collection without the tag filter, and returns the single object that matches the
-    /// declared body and carries the tag of the cluster that this one was restored from.
+    /// declared body and carries the tag of a predecessor cluster.
     ///
-    /// The template never promised that this request works, so a failure only means "not found".
-    /// Previews warn about that case.
-    async fn tagged_by_predecessor(&self, ctx: &CallContext, told: &Told) -> Option<Seen> {
-        let finder = told.unfiltered_finder().filter(|_| ctx.has_predecessor())?;
-        let mut found = self.found_by(ctx, told, &finder).await.ok()?;
-        found.retain(|seen| seen.of_predecessor && seen.as_declared);
+    /// The template does not guarantee that this request works, so a failure only means "not
+    /// found". Previews warn about that case.
+    async fn tagged_by_predecessor(&self, ctx: &CallContext, spec: &HttpSpec) -> Option<Candidate> {
+        let finder = spec.unfiltered_finder().filter(|_| ctx.has_predecessor())?;
+        let mut found = self.search(ctx, spec, &finder).await.ok()?;
+        found.retain(|candidate| candidate.of_predecessor && candidate.as_declared);
         found.pop().filter(|_| found.is_empty())
     }
 
@@ -110,14 +122,16 @@ impl HttpProvider {
     pub(super) async fn import_by_search(
         &self,
         ctx: &CallContext,
-        told: Told,
+        spec: HttpSpec,
         physical_id: &str,
-    ) -> Result<Made, Failure> {
-        let found = self.orphan(ctx, &told).await?;
-        let Some(seen) = found.filter(|seen| seen.id == physical_id) else {
+    ) -> Result<ObjectState, Failure> {
+        let found = self.orphan(ctx, &spec).await?;
+        let Some(candidate) = found.filter(|candidate| candidate.id == physical_id) else {
             return Err(Failure::refused("an import needs `read`"));
         };
-        let answer = Answer::showing(&seen.object);
-        Ok(told.having_seen(&answer).made(seen.id, Some(&answer), None))
+        let response = ApiResponse::from_object(&candidate.object);
+        Ok(spec
+            .with_observed_fields(&response)
+            .to_object(candidate.id, Some(&response), None))
     }
 }

@@ -1,30 +1,34 @@
-//! What an `Anneal::Http` has, and what it can promise.
+//! The schema and capabilities of `Anneal::Http`.
 
-use super::told::{DEFAULT_ID, DEFAULT_TIMEOUT};
+use super::spec::{DEFAULT_ID, DEFAULT_TIMEOUT};
 use crate::schema::{
     AttributeSchema, Capabilities, Kind, Nested, OnChange, PropertySchema, TypeSchema, When,
 };
 
 fn action(name: &str, description: &str, more: Option<PropertySchema>) -> PropertySchema {
     let mut keys = vec![
-        PropertySchema::new("method", &[Kind::String], "The request's method."),
+        PropertySchema::new("method", &[Kind::String], "The HTTP method."),
         PropertySchema::new(
             "path",
             &[Kind::String],
-            "What follows the `url`; may contain {id}, {key}, {instance}.",
+            "The path appended to `url`. May contain {id}, {key} and {instance}.",
         ),
         PropertySchema::new(
             "body",
             &[Kind::Any],
-            "What is sent, as JSON; the common `body` if left out.",
+            "The JSON request body. Defaults to the top-level `body`.",
         ),
-        PropertySchema::new("headers", &[Kind::Map], "Headers beside the common ones.")
-            .nested(Nested::EachOf(vec![Kind::String]))
-            .secret(),
+        PropertySchema::new(
+            "headers",
+            &[Kind::Map],
+            "Headers to send in addition to the top-level `headers`.",
+        )
+        .nested(Nested::EachOf(vec![Kind::String]))
+        .secret(),
         PropertySchema::new(
             "expected",
             &[Kind::List],
-            "Statuses that mean success; any 2xx if left out.",
+            "The status codes that indicate success. Defaults to any 2xx status.",
         )
         .nested(Nested::EachOf(vec![Kind::Integer])),
     ];
@@ -37,94 +41,117 @@ pub(super) fn schema() -> TypeSchema {
         |name: &str, description: &str| PropertySchema::new(name, &[Kind::String], description);
     let items = text(
         "items",
-        "JSON pointer to the found objects in the answer: a list, or one object.",
+        "A JSON pointer to the results in the response, which may be a list or a single object.",
     )
     .default("");
     let mut schema = TypeSchema::new(
         "Anneal::Http",
-        "An object behind a REST API. Without `create` it only reads. A change of `url` replaces it; so does one of \
-         `body` or `create` if there is no `update`. A `create` that is a PUT looks first, and what is there already is \
-         a conflict. {id}, {key} (the idempotency key), {instance} and {token} may \
-         stand in paths and headers, and be a whole text in a body.",
+        "An object managed through a REST API. Without `create`, the resource is read-only. \
+         Changing `url` replaces the object, as does changing `body` or `create` when \
+         `update` is not set. If `create` uses PUT, the URL is read first and an existing \
+         object is a conflict. The placeholders {id}, {key} (the idempotency key), \
+         {instance} and {token} can be used in paths and headers, and as an entire string \
+         value in a body.",
     );
     schema.properties = vec![
-        text("url", "What all paths are appended to.")
+        text("url", "The base URL for all request paths.")
             .required()
             .on_change(OnChange::Replace),
-        PropertySchema::new("headers", &[Kind::Map], "Headers of all requests.")
-            .nested(Nested::EachOf(vec![Kind::String]))
-            .secret(),
+        PropertySchema::new(
+            "headers",
+            &[Kind::Map],
+            "Headers to send with every request.",
+        )
+        .nested(Nested::EachOf(vec![Kind::String]))
+        .secret(),
         PropertySchema::new(
             "body",
             &[Kind::Any],
-            "What the object should be; sent by create and update.",
+            "The desired state of the object, sent by `create` and `update`.",
         )
         .on_change(OnChange::Depends),
-        action("create", "Makes it; POST if no method is given.", None)
-            .on_change(OnChange::Depends),
+        action(
+            "create",
+            "The request that creates the object. The method defaults to POST.",
+            None,
+        )
+        .on_change(OnChange::Depends),
         action(
             "read",
-            "Looks at it; GET if no method is given. 404 and 410 mean that it is not there.",
+            "The request that reads the object. The method defaults to GET. Status 404 or \
+             410 means that the object does not exist.",
             None,
         ),
-        action("update", "Changes it; PUT if no method is given.", None),
+        action(
+            "update",
+            "The request that updates the object. The method defaults to PUT.",
+            None,
+        ),
         action(
             "delete",
-            "Deletes it; DELETE if no method is given. 404 and 410 mean that it was gone.",
+            "The request that deletes the object. The method defaults to DELETE. Status 404 \
+             or 410 means that the object was already deleted.",
             None,
         ),
         action(
             "find",
-            "Finds it after a lost create, by a tag that the create sent ({instance} or {key}); GET. What is found by \
-             anything else is taken for it only if it was not there before. Without `find` and without \
-             `idempotency_header`, a lost create waits for a person to say what became of it.",
+            "The request that finds the object after an interrupted create, using a tag that \
+             the create sent ({instance} or {key}). The method defaults to GET. An object \
+             found without a tag is accepted only if it did not exist before the create. \
+             Without `find` or `idempotency_header`, an operator must resolve an interrupted \
+             create.",
             Some(items),
         ),
-        text("id", "JSON pointer to the id in the answer.").default(DEFAULT_ID),
+        text("id", "A JSON pointer to the id in the response.").default(DEFAULT_ID),
         PropertySchema::new(
             "attributes",
             &[Kind::Map],
-            "Attributes by name, as JSON pointers into the answer.",
+            "Attributes to extract from the response, as a map from names to JSON pointers.",
         )
         .nested(Nested::EachOf(vec![Kind::String])),
         text(
             "idempotency_header",
-            "Header that carries the idempotency key, for a server that honours it.",
+            "The header in which to send the idempotency key, if the server supports \
+             idempotent requests.",
         ),
         text(
             "fencing_header",
-            "Header that carries the fencing token, for a server that refuses smaller ones.",
+            "The header in which to send the fencing token, if the server rejects stale tokens.",
         ),
         PropertySchema::new(
             "timeout_seconds",
             &[Kind::Number],
-            "How soon a request is answered.",
+            "The timeout for each request, in seconds.",
         )
         .default(DEFAULT_TIMEOUT.as_secs())
         .at_least(0.0),
         PropertySchema::new(
             "adopt",
             &[Kind::Boolean],
-            "Put it in the place of an object that is there already, where `create` is a PUT.",
+            "Overwrite an existing object if `create` uses PUT.",
         )
         .default(false),
         text(
             "ca_file",
-            "Certificates (PEM) of authorities to trust beside the system's, for a server with one of your own: a file on the \
-             engine's host, or their text, as get_file gives it.",
+            "CA certificates (PEM) to trust in addition to the system's. Either a path on \
+             the engine's host or the PEM text, for example from get_file.",
         ),
     ];
     schema.attributes = vec![
-        AttributeSchema::new("status", Kind::Integer, "The status of the last answer."),
+        AttributeSchema::new(
+            "status",
+            Kind::Integer,
+            "The status code of the last response.",
+        ),
         AttributeSchema::new(
             "body",
             Kind::Any,
-            "The last answer: JSON if it is that, else its text.",
+            "The body of the last response, parsed as JSON if possible and otherwise as a string.",
         ),
     ];
     schema.any_attribute = true;
     schema.may_share_name = true;
-    // `cancels_safely` stays false: a server may have done half of a request whose answer nobody waits for.
+    // `cancels_safely` stays false: the server may have partially processed a cancelled request.
     let any =
         |names: &[&str]| When::WithAnyProperty(names.iter().map(ToString::to_string).collect());
     schema.capabilities = Capabilities {
@@ -135,8 +162,8 @@ pub(super) fn schema() -> TypeSchema {
         cancellable: true,
         ..Capabilities::plain()
     };
-    // Far more than one API likes, and far less than what a large stack would send it. What is too much for it all
-    // the same, it says by itself (429).
+    // A loose cap that still prevents a large stack from flooding an API. A server that needs a
+    // lower rate can respond with 429.
     schema.limits.max_calls_per_second = Some(500);
     schema
 }

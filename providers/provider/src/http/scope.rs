@@ -1,20 +1,20 @@
-//! Where the id of an `Anneal::Http` object is unique: at the URL that addresses the object, and for
-//! the account that the headers select.
+//! Determines the scope in which the id of an `Anneal::Http` object is unique: the URL that
+//! addresses the object, and the account that the headers select.
 
 use reqwest::Url;
 use serde_json::json;
 
-use super::told::{Action, Told};
-use super::whose::names_us;
+use super::ownership::contains_tag_placeholder;
+use super::spec::{HttpSpec, RequestSpec};
 use crate::identity::IdScope;
 
 /// Headers that never select an account.
 const TRANSPORT_HEADERS: [&str; 4] = ["accept", "accept-encoding", "content-type", "user-agent"];
 
-impl Told {
+impl HttpSpec {
     pub(super) fn id_scope(&self) -> IdScope {
         let action = self.addressing_action();
-        let Some(action) = action.filter(|action| !names_us(&action.path)) else {
+        let Some(action) = action.filter(|action| !contains_tag_placeholder(&action.path)) else {
             return IdScope::Instance;
         };
         let url = format!("{}{}", self.url, action.path);
@@ -28,7 +28,7 @@ impl Told {
             Err(_) => (url, String::new()),
         };
         let location = match action.body.as_ref().filter(|_| !self.is_addressed_by_url()) {
-            Some(body) if names_us(&body.to_string()) => return IdScope::Instance,
+            Some(body) if contains_tag_placeholder(&body.to_string()) => return IdScope::Instance,
             // An RPC endpoint serves all collections at one URL, and the body selects among them.
             Some(body) => json!([location, body]).to_string(),
             None => location,
@@ -38,7 +38,8 @@ impl Told {
             .filter(|(name, _)| !TRANSPORT_HEADERS.contains(&name.as_str()))
             .collect();
         headers.sort();
-        // `adopt` takes any object that it can see, so other credentials prove nothing.
+        // `adopt` claims any visible object, so different credentials do not imply a different
+        // object.
         let account = match self.adopt || (headers.is_empty() && user.is_empty()) {
             true => String::new(),
             false => json!([user, headers]).to_string(),
@@ -46,14 +47,15 @@ impl Told {
         IdScope::Exclusive { location, account }
     }
 
-    /// Whether a URL alone names the object.
+    /// Returns `true` if the URL alone identifies the object.
     fn is_addressed_by_url(&self) -> bool {
         self.needs_id() || self.create.as_ref().is_some_and(|it| it.method == "PUT")
     }
 
-    /// The request that names the object. `None` if the resource owns no object that a later
-    /// request could reach: the resource only reads, or only sends a POST.
-    fn addressing_action(&self) -> Option<&Action> {
+    /// Returns the request that identifies the object. Returns `None` if the resource owns no
+    /// object that a later request could reach, because the resource only reads or only sends a
+    /// POST.
+    fn addressing_action(&self) -> Option<&RequestSpec> {
         let create = self.create.as_ref()?;
         let later = || {
             [&self.read, &self.delete, &self.update]

@@ -1,4 +1,4 @@
-//! Whether a process does what it is for: by a connection, a request, or a command.
+//! Health checks for processes: a TCP connection, an HTTP request or a command.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -7,35 +7,36 @@ use reqwest::Url;
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpStream;
 
-use super::Told;
+use super::ProcessSpec;
 use crate::call::CallContext;
 use crate::companion::Companion;
 use crate::failure::Failure;
-use crate::guard::{self, Guarded, HowEnded};
-use crate::http::{PROBES, told_whole};
+use crate::guard::{self, GuardedCommand, Termination};
+use crate::http::{HEALTH_CHECK_CLIENT, error_chain};
 use crate::path::PropertyPath;
 use crate::read_values::{given, optional_seconds, optional_text, program};
 use crate::request::{Diagnostic, Values};
 use crate::schema::{Kind, Nested, PropertySchema};
 
-/// A process that says nothing about it must be healthy within this.
+/// The time within which a process must become healthy if `timeout_seconds` is not set.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
-/// One question is answered within this, or the answer is no.
-pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout for a single health check. A check that times out counts as failed.
+pub(super) const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Also at the end of its time a process is given so long to answer.
-const ANSWER_TIMEOUT_MIN: Duration = Duration::from_millis(100);
+/// Minimum timeout for a single health check, applied even when the startup deadline is about to
+/// expire.
+const CHECK_TIMEOUT_MIN: Duration = Duration::from_millis(100);
 
-/// How to find out.
+/// The health check configuration of a process.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct Health {
-    pub(super) probe: Probe,
+pub(super) struct HealthCheck {
+    pub(super) probe: HealthProbe,
     pub(super) timeout: Duration,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Probe {
+pub(super) enum HealthProbe {
     Tcp(String),
     Http(String),
     Command(Vec<String>),
@@ -44,19 +45,19 @@ pub(super) enum Probe {
 /// Names the property in a failure. A diagnostic omits the prefix, because its path names the property.
 const ERROR_PREFIX: &str = "property `health`: ";
 
-/// A question that was not answered with yes.
+/// A failed health check.
 #[derive(Debug)]
-pub(super) struct No {
-    /// What is wrong, in words.
-    pub(super) why: String,
-    /// Somebody answers there who has nobody to pass the question on to, or says that the service is not up.
+pub(super) struct HealthCheckFailure {
+    pub(super) reason: String,
+    /// Whether the response was a 5xx status, which suggests a gateway without a backend or a
+    /// service that is not up yet.
     pub(super) from_gateway: bool,
 }
 
-impl From<String> for No {
-    fn from(why: String) -> Self {
+impl From<String> for HealthCheckFailure {
+    fn from(reason: String) -> Self {
         Self {
-            why,
+            reason,
             from_gateway: false,
         }
     }
@@ -69,46 +70,48 @@ pub(super) fn schema() -> PropertySchema {
     PropertySchema::new(
         "health",
         &[Kind::Map],
-        "How to find out that it is healthy: one of tcp, http, command. An answer counts only if it is about this \
-         process: not if another has its port, nor if it was yes before the process was there.",
+        "The health check: exactly one of tcp, http and command. A successful check only \
+         counts if it can be attributed to this process, which is not the case if another \
+         process holds the port or the check already passed before this process started.",
     )
     .nested(Nested::Keys(vec![
         PropertySchema::new(
             "tcp",
             &[Kind::String],
-            "HOST:PORT, or a port of this host, that takes connections.",
+            "A HOST:PORT address, or a local port, that must accept connections.",
         ),
         PropertySchema::new(
             "http",
             &[Kind::String],
-            "A URL whose GET is answered with a 2xx status.",
+            "A URL that must respond to a GET request with a 2xx status.",
         ),
         PropertySchema::new(
             "command",
             &[Kind::String, Kind::List],
-            "A command that exits with 0.",
+            "A command that must exit with 0.",
         )
         .nested(Nested::EachOf(vec![Kind::String])),
         number(
             "timeout_seconds",
-            "How soon after its start it must be healthy.",
+            "The number of seconds within which the process must become healthy after starting.",
         )
         .default(DEFAULT_TIMEOUT.as_secs()),
     ]))
 }
 
-impl Health {
-    /// None if the process has no health but to run.
-    pub(super) fn of(properties: &Values) -> Result<Option<Self>, Failure> {
+impl HealthCheck {
+    /// Parses the `health` property. Returns `None` if the property is not set, in which case a
+    /// running process counts as healthy.
+    pub(super) fn parse(properties: &Values) -> Result<Option<Self>, Failure> {
         let Some(health) = given(properties, "health") else {
             return Ok(None);
         };
         let health = health
             .as_object()
             .ok_or_else(|| Failure::refused(format!("{ERROR_PREFIX}a map expected")))?;
-        let tcp = optional_text(health, "tcp")?.map(|at| Probe::Tcp(address(&at)));
-        let http = optional_text(health, "http")?.map(Probe::Http);
-        let command = program(health, "command")?.map(Probe::Command);
+        let tcp = optional_text(health, "tcp")?.map(|at| HealthProbe::Tcp(address(&at)));
+        let http = optional_text(health, "http")?.map(HealthProbe::Http);
+        let command = program(health, "command")?.map(HealthProbe::Command);
         let mut probes = [tcp, http, command].into_iter().flatten();
         match (probes.next(), probes.next()) {
             (Some(probe), None) => {
@@ -117,31 +120,32 @@ impl Health {
                 Ok(Some(Self { probe, timeout }))
             }
             _ => Err(Failure::refused(format!(
-                "{ERROR_PREFIX}exactly one of tcp, http and command is needed"
+                "{ERROR_PREFIX}exactly one of tcp, http and command is required"
             ))),
         }
     }
 
-    /// Asks once, for no longer than is `left`. A yes comes with the address that gave it, if there is one.
-    pub(super) async fn ask(
+    /// Runs the check once, with `remaining` clamped to the check timeouts. On success, returns the
+    /// address that responded, if any.
+    pub(super) async fn run(
         &self,
         companion: &Companion,
         ctx: &CallContext,
-        told: &Told,
-        left: Duration,
-    ) -> Result<Option<SocketAddr>, No> {
-        let patience = left.clamp(ANSWER_TIMEOUT_MIN, ANSWER_TIMEOUT);
-        let answer = tokio::time::timeout(patience, self.probe.ask(companion, ctx, told)).await;
-        let late = || format!("no answer within {} s", patience.as_secs_f64());
-        answer.unwrap_or_else(|_| Err(late().into()))
+        spec: &ProcessSpec,
+        remaining: Duration,
+    ) -> Result<Option<SocketAddr>, HealthCheckFailure> {
+        let timeout = remaining.clamp(CHECK_TIMEOUT_MIN, CHECK_TIMEOUT);
+        let response = tokio::time::timeout(timeout, self.probe.run(companion, ctx, spec)).await;
+        let timed_out = || format!("no response within {} s", timeout.as_secs_f64());
+        response.unwrap_or_else(|_| Err(timed_out().into()))
     }
 }
 
-/// What is wrong with the `health` of these properties beyond the schema.
-pub(super) fn check(properties: &Values, unknown: &[PropertyPath]) -> Option<Diagnostic> {
+/// Validates the `health` property beyond the checks of the schema.
+pub(super) fn validate_health(properties: &Values, unknown: &[PropertyPath]) -> Option<Diagnostic> {
     let path = PropertyPath::property("health");
-    let known = !unknown.iter().any(|one| path.covers(one));
-    let failure = Health::of(properties).err().filter(|_| known)?;
+    let known = !unknown.iter().any(|unknown_path| path.covers(unknown_path));
+    let failure = HealthCheck::parse(properties).err().filter(|_| known)?;
     let message = failure.message.trim_start_matches(ERROR_PREFIX).to_owned();
     Some(Diagnostic { path, message })
 }
@@ -154,52 +158,53 @@ fn address(text: &str) -> String {
     }
 }
 
-/// A URL without what may be secret in it: who logs in with it, and what is asked.
-fn in_words(url: &str) -> String {
-    let Ok(mut told) = Url::parse(url) else {
-        return "its URL".to_owned();
+/// Returns `url` without the credentials, query and fragment, which may contain secrets.
+fn redacted_url(url: &str) -> String {
+    let Ok(mut parsed) = Url::parse(url) else {
+        return "the health check URL".to_owned();
     };
-    // Fails only for one that has no place for it.
-    let _ = told.set_username("").and_then(|()| told.set_password(None));
-    told.set_query(None);
-    told.set_fragment(None);
-    told.to_string()
+    // Fails only for a URL that cannot contain credentials.
+    let _ = parsed
+        .set_username("")
+        .and_then(|()| parsed.set_password(None));
+    parsed.set_query(None);
+    parsed.set_fragment(None);
+    parsed.to_string()
 }
 
-impl Probe {
-    async fn ask(
+impl HealthProbe {
+    async fn run(
         &self,
         companion: &Companion,
         ctx: &CallContext,
-        told: &Told,
-    ) -> Result<Option<SocketAddr>, No> {
+        spec: &ProcessSpec,
+    ) -> Result<Option<SocketAddr>, HealthCheckFailure> {
         match self {
             Self::Tcp(address) => match TcpStream::connect(address).await {
                 Ok(connection) => Ok(connection.peer_addr().ok()),
                 Err(error) => Err(format!("cannot connect to {address}: {error}").into()),
             },
             Self::Http(url) => {
-                let answer = PROBES
-                    .get(url)
-                    .send()
-                    .await
-                    .map_err(|error| format!("{}: {}", in_words(url), told_whole(&error)))?;
-                let status = answer.status();
+                let response =
+                    HEALTH_CHECK_CLIENT.get(url).send().await.map_err(|error| {
+                        format!("{}: {}", redacted_url(url), error_chain(&error))
+                    })?;
+                let status = response.status();
                 if status.is_success() {
-                    Ok(answer.remote_addr())
+                    Ok(response.remote_addr())
                 } else {
-                    Err(No {
-                        why: format!("{} answers {status}", in_words(url)),
+                    Err(HealthCheckFailure {
+                        reason: format!("{} returned {status}", redacted_url(url)),
                         from_gateway: status.is_server_error(),
                     })
                 }
             }
             Self::Command(program) => {
-                let command = Guarded {
+                let command = GuardedCommand {
                     program: program.clone(),
-                    environment: told.order.environment.clone(),
-                    working_directory: told.order.working_directory.clone(),
-                    timeout: Some(ANSWER_TIMEOUT),
+                    environment: spec.order.environment.clone(),
+                    working_directory: spec.order.working_directory.clone(),
+                    timeout: Some(CHECK_TIMEOUT),
                     exclusive: false,
                     log: None,
                     log_key: None,
@@ -207,14 +212,14 @@ impl Probe {
                 let ended = guard::run(companion, ctx, command)
                     .await
                     .map_err(|failure| failure.message)?;
-                match ended.how {
-                    HowEnded::Exited(0) => Ok(None),
-                    HowEnded::Exited(code) => Err(format!(
+                match ended.termination {
+                    Termination::Exited(0) => Ok(None),
+                    Termination::Exited(code) => Err(format!(
                         "the health command ended with exit code {code}: {}",
                         ended.error_tail.trim_end()
                     )
                     .into()),
-                    HowEnded::Signalled(_) | HowEnded::TimedOut { .. } => {
+                    Termination::Signalled(_) | Termination::TimedOut { .. } => {
                         Err("the health command was killed".to_owned().into())
                     }
                 }
@@ -225,12 +230,13 @@ impl Probe {
 
 #[cfg(test)]
 mod tests {
-    use super::in_words;
+    use super::redacted_url;
 
     #[test]
-    fn a_url_is_told_without_who_logs_in_and_what_is_asked() {
-        let told = in_words("http://me:swordfish@example.org:81/health?token=swordfish#swordfish");
-        assert_eq!(told, "http://example.org:81/health");
-        assert_eq!(in_words("swordfish"), "its URL");
+    fn redacted_url_omits_credentials_and_query() {
+        let redacted =
+            redacted_url("http://me:swordfish@example.org:81/health?token=swordfish#swordfish");
+        assert_eq!(redacted, "http://example.org:81/health");
+        assert_eq!(redacted_url("swordfish"), "the health check URL");
     }
 }

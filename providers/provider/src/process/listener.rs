@@ -1,80 +1,86 @@
-//! Who takes connections at an address of this host? The kernel knows, so that an answer of one process is never taken for that
-//! of another that only wants the port.
+//! Uses `/proc` to find the process that listens on a local address. This prevents a health check
+//! from crediting a process with the response of another process on the same port.
 
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
 use serde::{Deserialize, Serialize};
 
-use super::record::Record;
+use super::record::ProcessRecord;
 use crate::process_id::{INSTANCE_VARIABLE, ProcessId, RECORD_VARIABLE, record_name};
 
-/// How the kernel's tables write that a socket listens.
-const LISTENS: &str = "0A";
+/// The code of the `LISTEN` state in `/proc/net/tcp`.
+const TCP_LISTEN: &str = "0A";
 
-/// Whoever takes connections at an address.
+/// The process that listens on an address, relative to the process being checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Listener {
-    /// The process that is asked about, or one that it has started.
-    Own(Ear),
-    /// A process of another instance, in words.
+pub(super) enum PortOwner {
+    /// The process being checked, or one of its descendants.
+    Own(ListeningSocket),
+    /// A process of another instance, with a description for messages.
     OtherInstance(String),
-    /// A process that no engine has started, in words.
-    Stranger(String),
-    /// It is no address of this host, or the kernel does not tell.
-    NotKnown,
+    /// A process that no engine started, with a description for messages.
+    Unmanaged(String),
+    /// The address is not local, or the kernel does not report a listener.
+    Unknown,
 }
 
-/// A process and the socket by which it listens.
+/// A listening socket and the process that has the socket open.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Ear {
+pub(super) struct ListeningSocket {
     process: ProcessId,
     socket: u64,
 }
 
-impl Ear {
-    /// Whether it still listens. Costs a few reads, however many processes and connections there are.
+impl ListeningSocket {
+    /// Returns `true` if the process still has the socket open. Does not scan other processes or
+    /// the connection table.
     pub(super) fn is_open(&self) -> bool {
-        self.process.is_alive() && held_by(self.process.pid, &[self.socket]).is_some()
+        self.process.is_alive() && find_open_socket(self.process.pid, &[self.socket]).is_some()
     }
 }
 
-/// Who takes connections at `at`, seen from the process that `record` is about.
-pub(super) fn listener(
+/// Finds the process that listens on `at`, and classifies that process relative to `process`.
+pub(super) fn find_port_owner(
     at: SocketAddr,
     process: &ProcessId,
     instance_id: &str,
-    record: &Record,
-) -> Listener {
+    record: &ProcessRecord,
+) -> PortOwner {
     let sockets = sockets_at(at);
     if sockets.is_empty() {
-        return Listener::NotKnown;
+        return PortOwner::Unknown;
     }
     if let Some(ear) = descendants(process.pid)
         .into_iter()
-        .find_map(|pid| ear(pid, &sockets))
+        .find_map(|pid| listening_socket(pid, &sockets))
     {
-        return Listener::Own(ear);
+        return PortOwner::Own(ear);
     }
     let Ok(entries) = fs::read_dir("/proc") else {
-        return Listener::NotKnown;
+        return PortOwner::Unknown;
     };
     let pids = entries
         .flatten()
         .filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
-    // Several may listen at one port: that one of them is ours is enough.
-    let mut others = Listener::Stranger("a process of another user".to_owned());
-    for ear in pids.filter_map(|pid| ear(pid, &sockets)) {
-        match whose(&ear, instance_id, record) {
-            Listener::Own(ear) => return Listener::Own(ear),
-            found => others = found,
+    // Several processes can share a port. The port counts as ours if any listener belongs to this
+    // instance.
+    let mut owner = PortOwner::Unmanaged("a process of another user".to_owned());
+    for ear in pids.filter_map(|pid| listening_socket(pid, &sockets)) {
+        match classify_owner(&ear, instance_id, record) {
+            PortOwner::Own(ear) => return PortOwner::Own(ear),
+            found => owner = found,
         }
     }
-    others
+    owner
 }
 
-fn whose(ear: &Ear, instance_id: &str, record: &Record) -> Listener {
-    let pid = ear.process.pid;
+fn classify_owner(
+    socket: &ListeningSocket,
+    instance_id: &str,
+    record: &ProcessRecord,
+) -> PortOwner {
+    let pid = socket.process.pid;
     let environment = fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
     let variable = |name: &str| {
         let mut variables = environment.split(|byte| *byte == 0);
@@ -84,32 +90,34 @@ fn whose(ear: &Ear, instance_id: &str, record: &Record) -> Listener {
         })
     };
     let name = fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
-    let named = format!("process {pid} ({})", name.trim_end());
+    let description = format!("process {pid} ({})", name.trim_end());
     let Some(instance) = variable(INSTANCE_VARIABLE) else {
-        return Listener::Stranger(named);
+        return PortOwner::Unmanaged(description);
     };
-    // Who starts an engine on a copy of its host's directory has another process of the same instance.
+    // An engine that runs on a copy of the host directory starts a second process with the same
+    // instance id, so compare the record too.
     let by_record = variable(RECORD_VARIABLE);
     if instance == instance_id && (by_record.is_none() || by_record == record_name(&record.dir)) {
-        return Listener::Own(ear.clone());
+        return PortOwner::Own(socket.clone());
     }
     let (stack, resource) = (variable("ANNEAL_STACK"), variable("ANNEAL_RESOURCE"));
-    Listener::OtherInstance(match (stack, resource) {
+    PortOwner::OtherInstance(match (stack, resource) {
         (Some(stack), Some(resource)) => {
-            format!("{named}, which is of resource {resource} of stack {stack}")
+            format!("{description}, which belongs to resource {resource} in stack {stack}")
         }
-        _ => named,
+        _ => description,
     })
 }
 
-fn ear(pid: i32, sockets: &[u64]) -> Option<Ear> {
-    let socket = held_by(pid, sockets)?;
+fn listening_socket(pid: i32, sockets: &[u64]) -> Option<ListeningSocket> {
+    let socket = find_open_socket(pid, sockets)?;
     let process = ProcessId::of(pid)?;
-    Some(Ear { process, socket })
+    Some(ListeningSocket { process, socket })
 }
 
-/// The first of these sockets that a process has open. None also for a process of another user.
-fn held_by(pid: i32, sockets: &[u64]) -> Option<u64> {
+/// Returns the first of `sockets` that the process has open. Also returns `None` if the process
+/// belongs to another user.
+fn find_open_socket(pid: i32, sockets: &[u64]) -> Option<u64> {
     let files = fs::read_dir(format!("/proc/{pid}/fd")).ok()?;
     files.flatten().find_map(|file| {
         let open = fs::read_link(file.path()).ok()?;
@@ -119,7 +127,7 @@ fn held_by(pid: i32, sockets: &[u64]) -> Option<u64> {
     })
 }
 
-/// A process and all that it has started, as far as they have not been left behind.
+/// Returns `process` and its descendants, excluding orphans that were reparented.
 fn descendants(process: i32) -> Vec<i32> {
     let mut found = vec![process];
     let mut next = 0;
@@ -139,25 +147,26 @@ fn descendants(process: i32) -> Vec<i32> {
     found
 }
 
-/// The sockets that take connections at `at`, if it is an address of this host.
+/// Returns the inodes of the sockets that accept connections to `at`. Empty if the address is not
+/// local.
 fn sockets_at(at: SocketAddr) -> Vec<u64> {
     let at = SocketAddr::new(at.ip().to_canonical(), at.port());
-    // Only an address of this host can be bound.
+    // Binding succeeds only for a local address.
     if UdpSocket::bind((at.ip(), 0)).is_err() {
         return Vec::new();
     }
     let tables = ["/proc/net/tcp", "/proc/net/tcp6"].map(fs::read_to_string::<&str>);
-    let rows: Vec<Row> = tables
+    let rows: Vec<SocketRow> = tables
         .iter()
         .flatten()
-        .flat_map(|table| table.lines().filter_map(listening))
-        .filter(|row| row.at.port() == at.port())
+        .flat_map(|table| table.lines().filter_map(parse_listening_row))
+        .filter(|row| row.address.port() == at.port())
         .collect();
-    // The kernel gives a connection to whoever has named the address most exactly.
-    let fits: [&dyn Fn(&Row) -> bool; 3] = [
-        &|row| row.at.ip().to_canonical() == at.ip(),
-        &|row| row.at.ip().is_unspecified() && row.at.is_ipv4() == at.is_ipv4(),
-        &|row| row.at.ip().is_unspecified(),
+    // The kernel routes a connection to the socket with the most specific bind address.
+    let fits: [&dyn Fn(&SocketRow) -> bool; 3] = [
+        &|row| row.address.ip().to_canonical() == at.ip(),
+        &|row| row.address.ip().is_unspecified() && row.address.is_ipv4() == at.is_ipv4(),
+        &|row| row.address.ip().is_unspecified(),
     ];
     let found = fits.iter().map(|fits| {
         let rows = rows.iter().filter(|row| fits(row));
@@ -167,19 +176,20 @@ fn sockets_at(at: SocketAddr) -> Vec<u64> {
     found.next().unwrap_or_default()
 }
 
-struct Row {
-    at: SocketAddr,
+struct SocketRow {
+    address: SocketAddr,
     socket: u64,
 }
 
-/// Reads a line of `/proc/net/tcp` or `/proc/net/tcp6`, if it is of a socket that listens.
-fn listening(line: &str) -> Option<Row> {
+/// Parses a line of `/proc/net/tcp` or `/proc/net/tcp6`. Returns `None` unless the socket is
+/// listening.
+fn parse_listening_row(line: &str) -> Option<SocketRow> {
     let fields: Vec<&str> = line.split_whitespace().collect();
-    if *fields.get(3)? != LISTENS {
+    if *fields.get(3)? != TCP_LISTEN {
         return None;
     }
     let (ip, port) = fields.get(1)?.split_once(':')?;
-    // Each four bytes are written as a number of this machine.
+    // Each 32-bit word of the address is printed in native byte order.
     let word = |from: usize| {
         let word = u32::from_str_radix(ip.get(from..from + 8)?, 16).ok()?;
         Some(word.to_ne_bytes())
@@ -193,8 +203,8 @@ fn listening(line: &str) -> Option<Row> {
         }
         _ => return None,
     };
-    Some(Row {
-        at: SocketAddr::new(ip, u16::from_str_radix(port, 16).ok()?),
+    Some(SocketRow {
+        address: SocketAddr::new(ip, u16::from_str_radix(port, 16).ok()?),
         socket: fields.get(9)?.parse().ok()?,
     })
 }
@@ -205,28 +215,33 @@ mod tests {
 
     use super::*;
 
-    fn me() -> ProcessId {
+    fn current_process() -> ProcessId {
         ProcessId::of(i32::try_from(std::process::id()).unwrap()).unwrap()
     }
 
     #[test]
-    fn whoever_listens_is_found_on_either_family_and_by_a_wildcard_too() {
+    fn listener_is_found_for_ipv4_ipv6_and_wildcard_addresses() {
         let records = tempfile::tempdir().unwrap();
-        let record = Record::at(records.path().to_owned());
-        for (bound, asked) in [
+        let record = ProcessRecord::at(records.path().to_owned());
+        for (bound, target) in [
             ("127.0.0.1:0", "127.0.0.1"),
             ("0.0.0.0:0", "127.0.0.1"),
             ("[::]:0", "127.0.0.1"),
             ("[::1]:0", "::1"),
         ] {
             let Ok(socket) = TcpListener::bind(bound) else {
-                assert!(bound.starts_with('['), "{bound}: some hosts have no IPv6");
+                assert!(
+                    bound.starts_with('['),
+                    "cannot bind {bound}; only IPv6 addresses may be unavailable"
+                );
                 continue;
             };
             let port = socket.local_addr().unwrap().port();
-            let at = SocketAddr::new(asked.parse().unwrap(), port);
-            let Listener::Own(ear) = listener(at, &me(), "listener-1", &record) else {
-                panic!("{bound} is ours");
+            let at = SocketAddr::new(target.parse().unwrap(), port);
+            let PortOwner::Own(ear) =
+                find_port_owner(at, &current_process(), "listener-1", &record)
+            else {
+                panic!("{bound} should belong to this process");
             };
             assert!(ear.is_open());
             drop(socket);
@@ -235,16 +250,16 @@ mod tests {
     }
 
     #[test]
-    fn what_another_process_listens_at_is_not_ours() {
+    fn socket_of_another_process_is_not_ours() {
         let records = tempfile::tempdir().unwrap();
-        let record = Record::at(records.path().to_owned());
+        let record = ProcessRecord::at(records.path().to_owned());
         let socket = TcpListener::bind("127.0.0.1:0").unwrap();
         let mut other = std::process::Command::new("sleep")
             .arg("1000")
             .spawn()
             .unwrap();
         let process = ProcessId::of(i32::try_from(other.id()).unwrap()).unwrap();
-        let found = listener(
+        let found = find_port_owner(
             socket.local_addr().unwrap(),
             &process,
             "listener-2",
@@ -252,25 +267,25 @@ mod tests {
         );
         other.kill().unwrap();
         other.wait().unwrap();
-        let Listener::Stranger(who) = found else {
+        let PortOwner::Unmanaged(description) = found else {
             panic!("{found:?}");
         };
         assert!(
-            who.starts_with(&format!("process {} (", std::process::id())),
-            "{who}"
+            description.starts_with(&format!("process {} (", std::process::id())),
+            "{description}"
         );
     }
 
     #[test]
-    fn a_line_that_is_cut_short_is_none() {
+    fn truncated_line_is_rejected() {
         let line = "   1: 0100007F:4829 00000000:0000 0A 00000000:00000000 00:00000000 00000000  1000        0 77 1";
-        let row = listening(line).unwrap();
+        let row = parse_listening_row(line).unwrap();
         assert_eq!(
-            (row.at, row.socket),
+            (row.address, row.socket),
             ("127.0.0.1:18473".parse().unwrap(), 77)
         );
         for end in 0..line.find(" 77").unwrap() {
-            assert!(listening(&line[..end]).is_none());
+            assert!(parse_listening_row(&line[..end]).is_none());
         }
     }
 }

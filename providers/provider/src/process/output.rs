@@ -1,97 +1,113 @@
-//! What a process has printed, for people: with the end of the one before it, since whoever asks often asks why that ended.
+//! Reads the log of a process. Includes the tail of the previous process's log, which often
+//! explains why that process exited.
 
 use std::fs;
 use std::io;
 
-use super::record::Record;
+use super::record::ProcessRecord;
 use crate::call::CallContext;
-use crate::printed::{Logs, LogsRequest, Part, Place};
+use crate::log_file::{LogChunk, LogCursor, Logs, LogsRequest};
 use crate::process_id::ProcessId;
 use crate::read_values::digest;
 
-/// So much of a digest tells one line about a process from the next.
-const SAID_CHARS: usize = 12;
+/// Length of the status line digest in a log cursor.
+const STATUS_DIGEST_CHARS: usize = 12;
 
-/// What the instance's process has printed, and before it what the last one of the same resource did that has ended. Each is
-/// followed by a line that says what became of the process, whenever that has changed.
-pub(super) fn of(ctx: &CallContext, request: LogsRequest<'_>) -> io::Result<Option<Logs>> {
-    let own = Record::of(ctx);
-    let after = Place::read(request.after);
-    let is_after = |record: &Record| after.as_ref().is_some_and(|it| it.file == name(record));
+/// Returns the output of the instance's process, preceded by the output of the resource's previous
+/// process. Each log is followed by a status line if the status has changed since the cursor.
+pub(super) fn read_logs(ctx: &CallContext, request: LogsRequest<'_>) -> io::Result<Option<Logs>> {
+    let own = ProcessRecord::of(ctx);
+    let after = LogCursor::parse(request.after);
+    let is_after =
+        |record: &ProcessRecord| after.as_ref().is_some_and(|it| it.file == log_name(record));
     let mut records = vec![own];
     if !is_after(&records[0]) {
-        let before = before(ctx, &records[0]);
-        // Whoever reads on needs no more of it than what is new.
+        let before = previous_record(ctx, &records[0]);
+        // A following reader only needs the previous log while the cursor still points into that
+        // log.
         if let Some(before) = before.filter(|before| after.is_none() || is_after(before)) {
             records.insert(0, before);
         }
     }
-    records.retain(|record| record.printed().exists());
-    let each = u64::try_from(request.max_bytes / records.len().max(1)).unwrap_or(u64::MAX);
+    records.retain(|record| record.log_file().exists());
+    let max_per_log = u64::try_from(request.max_bytes / records.len().max(1)).unwrap_or(u64::MAX);
     let mut logs = None;
     for record in &records {
-        let known = after.as_ref().filter(|after| after.file == name(record));
+        let known = after
+            .as_ref()
+            .filter(|after| after.file == log_name(record));
         let begin = match (known, &after) {
-            (Some(known), _) => Some(known.at),
-            // It has come since.
+            (Some(known), _) => Some(known.offset),
+            // This log was created after the cursor was issued, so read from the start.
             (None, Some(_)) => Some(0),
             (None, None) => None,
         };
-        let said = known.map_or("", |known| known.said.as_str());
-        let Some((part, said)) = told(record, begin, said, each, request.whole_lines)? else {
+        let status_digest = known.map_or("", |known| known.status_digest.as_str());
+        let Some((part, status_digest)) = read_with_status(
+            record,
+            begin,
+            status_digest,
+            max_per_log,
+            request.whole_lines,
+        )?
+        else {
             continue;
         };
-        let end = Place {
-            file: name(record),
-            at: part.end,
-            said,
+        let end = LogCursor {
+            file: log_name(record),
+            offset: part.end,
+            status_digest,
         };
-        let whole = logs.get_or_insert_with(|| Logs {
+        let combined = logs.get_or_insert_with(|| Logs {
             text: String::new(),
             end: String::new(),
-            changed: part.changed,
+            changed: part.modified,
         });
-        whole.text.push_str(&part.text);
-        whole.end = end.write();
-        whole.changed = whole.changed.max(part.changed);
-        if part.more {
+        combined.text.push_str(&part.text);
+        combined.end = end.encode();
+        combined.changed = combined.changed.max(part.modified);
+        if part.has_more {
             break;
         }
     }
     Ok(logs)
 }
 
-fn name(record: &Record) -> String {
+fn log_name(record: &ProcessRecord) -> String {
     let name = record.dir.file_name().unwrap_or_default();
     name.to_string_lossy().into_owned()
 }
 
-/// What a process has printed, and the digest of what is said of it.
-fn told(
-    record: &Record,
+/// Reads a chunk of a process's log and appends a status line if the status has changed. Returns
+/// the chunk and the digest of the last status line returned.
+fn read_with_status(
+    record: &ProcessRecord,
     after: Option<u64>,
-    said: &str,
+    status_digest: &str,
     max_bytes: u64,
     whole_lines: bool,
-) -> io::Result<Option<(Part, String)>> {
-    // Before its output, so that nothing follows on its end.
+) -> io::Result<Option<(LogChunk, String)>> {
+    // Read the state before the log, so that no output can follow an exit status line.
     let state = record.state();
-    let runs = state.process.as_ref().filter(|process| process.is_alive());
-    let line = match (runs, &state.ended) {
+    let running = state.process.as_ref().filter(|process| process.is_alive());
+    let line = match (running, &state.ended) {
         (Some(process), _) => format!(
-            "--- process {} runs since {}",
+            "--- process {} running since {}",
             process.pid, state.started_at
         ),
-        (None, Some(ended)) => format!("--- {ended}; it was started at {}", state.started_at),
-        (None, None) => "--- it does not run".to_owned(),
+        (None, Some(ended)) => format!("--- {ended}; started at {}", state.started_at),
+        (None, None) => "--- the process is not running".to_owned(),
     };
-    let whole_lines = whole_lines && runs.is_some();
-    let Some(mut part) = record.printed().part(after, max_bytes, whole_lines)? else {
+    let whole_lines = whole_lines && running.is_some();
+    let Some(mut part) = record
+        .log_file()
+        .read_chunk(after, max_bytes, whole_lines)?
+    else {
         return Ok(None);
     };
-    let now = digest(line.as_bytes())[..SAID_CHARS].to_owned();
-    if part.more || now == said {
-        return Ok(Some((part, said.to_owned())));
+    let now = digest(line.as_bytes())[..STATUS_DIGEST_CHARS].to_owned();
+    if part.has_more || now == status_digest {
+        return Ok(Some((part, status_digest.to_owned())));
     }
     if !part.text.is_empty() && !part.text.ends_with('\n') {
         part.text.push('\n');
@@ -101,9 +117,10 @@ fn told(
     Ok(Some((part, now)))
 }
 
-/// The record of the last process of the same resource that has ended, if there was another instance.
-fn before(ctx: &CallContext, own: &Record) -> Option<Record> {
-    let of = Owner {
+/// Returns the record of the most recently started process that has exited and belongs to another
+/// instance of the same resource.
+fn previous_record(ctx: &CallContext, own: &ProcessRecord) -> Option<ProcessRecord> {
+    let key = ResourceKey {
         cluster: cluster_of(&ctx.instance_id).to_owned(),
         stack: Some(ctx.stack.to_string()),
         resource: Some(ctx.resource.to_string()),
@@ -111,35 +128,35 @@ fn before(ctx: &CallContext, own: &Record) -> Option<Record> {
     let records = fs::read_dir(own.dir.parent()?).ok()?;
     let ended = records
         .flatten()
-        .map(|entry| Record::sealed(entry.path(), &ctx.seals));
+        .map(|entry| ProcessRecord::sealed(entry.path(), &ctx.seals));
     let ended = ended.filter(|record| record.dir != own.dir);
     let ended = ended.filter_map(|record| {
         let state = record.state();
-        let runs = state.process.as_ref().is_some_and(ProcessId::is_alive);
-        (!runs && Owner::of(&record)? == of).then_some((state.started_at, record))
+        let running = state.process.as_ref().is_some_and(ProcessId::is_alive);
+        (!running && ResourceKey::of(&record)? == key).then_some((state.started_at, record))
     });
-    // Written as RFC 3339, always in the same way, the later one is the greater text.
+    // The timestamps use a fixed RFC 3339 format, so string order is chronological order.
     let last = ended.max_by(|one, other| one.0.cmp(&other.0));
     last.map(|(_, record)| record)
 }
 
-/// The resource that a process is of.
+/// Identifies the resource that a process belongs to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Owner {
+pub(super) struct ResourceKey {
     cluster: String,
     stack: Option<String>,
     resource: Option<String>,
 }
 
-impl Owner {
-    /// Whether it is the resource that a call is about, in whatever cluster.
+impl ResourceKey {
+    /// Returns `true` if the stack and resource names match `ctx`, ignoring the cluster.
     pub(super) fn is_same_resource(&self, ctx: &CallContext) -> bool {
         (self.stack.as_deref(), self.resource.as_deref())
             == (Some(&*ctx.stack), Some(&*ctx.resource))
     }
 
-    pub(super) fn of(record: &Record) -> Option<Self> {
-        let terms = record.terms()?;
+    pub(super) fn of(record: &ProcessRecord) -> Option<Self> {
+        let terms = record.settings()?;
         Some(Self {
             cluster: cluster_of(&terms.instance_id).to_owned(),
             stack: terms.stack,

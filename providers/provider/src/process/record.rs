@@ -1,16 +1,17 @@
-//! What is written down of a process on its host: what it is to be, and what its supervisor made of it.
+//! The on-disk record of a process: its configuration and the state written by its supervisor.
 //!
-//! The supervisor holds the record's lock as long as it lives. It has no key, so it is given its order when it starts, and
-//! reads again only the [`Terms`], which hold no secret:
+//! The supervisor holds the record's lock while running. The supervisor has no decryption key, so
+//! the engine passes the configuration at startup. Afterwards the supervisor only rereads the
+//! [`SupervisionSettings`], which contain no secrets.
 //!
 //! | file | written by | read by |
 //! |---|---|---|
-//! | `order.json`, `health.json` | engines, sealed if they have a key | engines |
-//! | `terms.json` | engines, beside a sealed order | engines and the supervisor |
+//! | `order.json`, `health.json` | engines, encrypted if they have a key | engines |
+//! | `terms.json` | engines, if `order.json` is encrypted | engines and the supervisor |
 //! | `state.json` | the supervisor | engines |
 //!
-//! A supervisor of an earlier release reads its order again whenever it starts its process: for as long as it lives, the order
-//! stays open.
+//! Supervisors from earlier releases reread `order.json` on every restart, so that file stays
+//! unencrypted while such a supervisor is running.
 
 use std::fs::{self, DirBuilder};
 use std::io::{self, Write};
@@ -22,62 +23,62 @@ use anneal_seal::{Seals, WriteKey, is_sealed};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::trial::Trial;
+use super::health_history::HealthHistory;
 use crate::call::CallContext;
 use crate::host_lock::HostLock;
 use crate::host_record::HostRecord;
-use crate::printed::Printed;
+use crate::log_file::LogFile;
 use crate::process_id::ProcessId;
 use crate::read_values::digest;
 
-const ORDER: &str = "order.json";
-const TERMS: &str = "terms.json";
-const HEALTH: &str = "health.json";
+const CONFIG_FILE: &str = "order.json";
+const SETTINGS_FILE: &str = "terms.json";
+const HEALTH_FILE: &str = "health.json";
 
-/// When a process that ended is started again.
+/// Determines whether the supervisor restarts a process that has exited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Restart {
+pub(super) enum RestartPolicy {
     Never,
     OnFailure,
     Always,
 }
 
-/// What a process is to be.
+/// The desired configuration of a process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Order {
+pub(super) struct ProcessConfig {
     pub(super) instance_id: String,
     pub(super) program: Vec<String>,
     pub(super) environment: Vec<(String, String)>,
     pub(super) working_directory: Option<PathBuf>,
-    pub(super) restart: Restart,
+    pub(super) restart: RestartPolicy,
     pub(super) stop_timeout: Duration,
 }
 
-/// What a supervisor is given to begin with.
+/// The data that the engine writes to a new supervisor's stdin.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Start {
+pub(super) struct SupervisorInput {
     #[serde(flatten)]
-    pub(super) order: Order,
-    /// What the process prints is sealed with this.
+    pub(super) order: ProcessConfig,
+    /// The key that encrypts the process's log.
     #[serde(default)]
     pub(super) log_key: Option<WriteKey>,
 }
 
-impl Order {
-    /// Whether a process that runs by this order need not be started again to run by `other`.
-    pub(super) fn runs_the_same(&self, other: &Self) -> bool {
+impl ProcessConfig {
+    /// Returns `true` if switching from this configuration to `other` needs no restart.
+    pub(super) fn has_same_command(&self, other: &Self) -> bool {
         (&self.program, &self.environment, &self.working_directory)
             == (&other.program, &other.environment, &other.working_directory)
     }
 
-    pub(super) fn terms(&self) -> Terms {
+    pub(super) fn settings(&self) -> SupervisionSettings {
         let variable = |wanted: &str| {
             let mut found = self.environment.iter().rev();
             let found = found.find(|(name, _)| name == wanted);
             found.map(|(_, value)| value.clone())
         };
-        Terms {
+        SupervisionSettings {
             instance_id: self.instance_id.clone(),
             stack: variable("ANNEAL_STACK"),
             resource: variable("ANNEAL_RESOURCE"),
@@ -87,169 +88,176 @@ impl Order {
     }
 }
 
-/// What is no secret of an order.
+/// The non-secret part of a `ProcessConfig`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Terms {
+pub(super) struct SupervisionSettings {
     pub(super) instance_id: String,
     pub(super) stack: Option<String>,
     pub(super) resource: Option<String>,
-    pub(super) restart: Restart,
+    pub(super) restart: RestartPolicy,
     pub(super) stop_timeout: Duration,
 }
 
-/// What became of it.
+/// The state of a process, as written by its supervisor.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct State {
+pub(super) struct SupervisorState {
     pub(super) supervisor: Option<ProcessId>,
-    /// The process, while it is meant to run.
+    /// The current process. `None` between restarts and after the final exit.
     pub(super) process: Option<ProcessId>,
-    /// When it was started, as RFC 3339.
+    /// The time of the last start, in RFC 3339 format.
     pub(super) started_at: String,
-    /// How it ended last.
+    /// A description of the last exit.
     pub(super) ended: Option<String>,
-    /// The supervisor has given it up.
+    /// Whether the supervisor has finished and will not restart the process.
     pub(super) over: bool,
-    /// The supervisor remembers its order. One of an earlier release reads it again.
+    /// Whether the supervisor keeps its configuration in memory. Supervisors from earlier releases
+    /// reread the file.
     #[serde(default)]
     pub(super) keeps_order: bool,
-    /// It seals what the process prints.
+    /// Whether the supervisor encrypts the process's log.
     #[serde(default)]
     pub(super) seals_output: bool,
 }
 
-/// The record of one process.
+/// A handle to the directory that holds the record of a process.
 #[derive(Clone)]
-pub(super) struct Record {
+pub(super) struct ProcessRecord {
     pub(super) dir: PathBuf,
     seals: Seals,
 }
 
-/// The directory of all records, within the host's.
-pub(super) const PROCESSES: &str = "processes";
+/// The subdirectory of the host directory that contains all process records.
+pub(super) const PROCESSES_DIR: &str = "processes";
 
-impl Record {
-    /// That of the instance that a call is about.
+impl ProcessRecord {
+    /// Returns the record of the calling instance.
     pub(super) fn of(ctx: &CallContext) -> Self {
         let name = &digest(ctx.instance_id.as_bytes())[..32];
-        Self::sealed(ctx.host_dir.join(PROCESSES).join(name), &ctx.seals)
+        Self::sealed(ctx.host_dir.join(PROCESSES_DIR).join(name), &ctx.seals)
     }
 
-    /// One of another instance of the same cluster.
+    /// Returns the record in `dir`, with the keys needed to read encrypted files.
     pub(super) fn sealed(dir: PathBuf, seals: &Seals) -> Self {
         let seals = seals.clone();
         Self { dir, seals }
     }
 
-    /// One for whoever has no key, and needs none: only a sealed order can't be read.
+    /// Returns the record in `dir` without keys. Encrypted files cannot be read through this
+    /// handle.
     pub(super) fn at(dir: PathBuf) -> Self {
         Self::sealed(dir, &Seals::default())
     }
 
     fn file(&self, name: &str) -> HostRecord {
         let record = self.dir.file_name().unwrap_or_default();
-        let all = self.dir.parent().and_then(Path::parent);
-        let place = Path::new(PROCESSES).join(record).join(name);
-        HostRecord::at(all.unwrap_or(Path::new("")), place)
+        let host_dir = self.dir.parent().and_then(Path::parent);
+        let relative_path = Path::new(PROCESSES_DIR).join(record).join(name);
+        HostRecord::at(host_dir.unwrap_or(Path::new("")), relative_path)
     }
 
-    pub(super) fn lock(&self) -> PathBuf {
+    pub(super) fn lock_path(&self) -> PathBuf {
         self.dir.join("lock")
     }
 
-    /// What the process prints.
-    pub(super) fn printed(&self) -> Printed {
-        Printed::at(self.log(), &self.seals)
+    pub(super) fn log_file(&self) -> LogFile {
+        LogFile::at(self.log_path(), &self.seals)
     }
 
-    pub(super) fn log(&self) -> PathBuf {
+    pub(super) fn log_path(&self) -> PathBuf {
         self.dir.join("log")
     }
 
-    /// Whether a supervisor lives.
+    /// Returns `true` if a supervisor holds the record's lock.
     pub(super) fn is_supervised(&self) -> io::Result<bool> {
-        HostLock::is_held(&self.lock())
+        HostLock::is_held(&self.lock_path())
     }
 
-    /// What it is to be, if that is known.
+    /// Reads the process configuration, or returns `None` if the file is missing or invalid.
     ///
     /// # Errors
-    /// If it is sealed, and there is no key for it.
-    pub(super) fn order(&self) -> io::Result<Option<Order>> {
-        let stored = self.file(ORDER).read(&self.seals)?;
-        Ok(stored.and_then(|order| serde_json::from_slice(&order).ok()))
+    /// Fails if the file is encrypted with an unavailable key.
+    pub(super) fn config(&self) -> io::Result<Option<ProcessConfig>> {
+        let stored = self.file(CONFIG_FILE).read(&self.seals)?;
+        Ok(stored.and_then(|bytes| serde_json::from_slice(&bytes).ok()))
     }
 
-    /// The part of that which needs no key.
-    pub(super) fn terms(&self) -> Option<Terms> {
-        let stored = self.file(ORDER).stored().ok()??;
+    /// Reads the non-secret settings, which needs no key.
+    pub(super) fn settings(&self) -> Option<SupervisionSettings> {
+        let stored = self.file(CONFIG_FILE).read_raw().ok()??;
         if is_sealed(&stored) {
-            return read(&self.dir.join(TERMS));
+            return read(&self.dir.join(SETTINGS_FILE));
         }
-        let order = serde_json::from_slice::<Order>(&stored).ok()?;
-        Some(order.terms())
+        let config = serde_json::from_slice::<ProcessConfig>(&stored).ok()?;
+        Some(config.settings())
     }
 
-    pub(super) fn write_order(&self, order: &Order) -> io::Result<()> {
+    pub(super) fn write_config(&self, config: &ProcessConfig) -> io::Result<()> {
         DirBuilder::new()
             .recursive(true)
             .mode(0o700)
             .create(&self.dir)?;
-        let open = Seals::default();
-        let seals = match self.is_read_by_its_supervisor()? {
-            true => &open,
+        let no_keys = Seals::default();
+        let seals = match self.has_legacy_supervisor()? {
+            true => &no_keys,
             false => &self.seals,
         };
         if seals.is_on() {
-            write(&self.dir, TERMS, &order.terms())?;
+            write(&self.dir, SETTINGS_FILE, &config.settings())?;
         }
-        let order = serde_json::to_vec(order)?;
-        self.file(ORDER).write_until_reboot(seals, &order)
+        let config = serde_json::to_vec(config)?;
+        self.file(CONFIG_FILE).write_until_reboot(seals, &config)
     }
 
-    /// Whether a supervisor of an earlier release lives, which has to read the order again.
-    pub(super) fn is_read_by_its_supervisor(&self) -> io::Result<bool> {
-        // One that has just been started has not said yet what it keeps, but its order was sealed if there was a key.
-        Ok(self.is_supervised()? && !self.state().keeps_order && !self.file(ORDER).is_sealed())
+    /// Returns `true` if the running supervisor is from an earlier release and needs an unencrypted
+    /// `order.json`.
+    pub(super) fn has_legacy_supervisor(&self) -> io::Result<bool> {
+        // A new supervisor may not have written `keeps_order` yet, but its configuration is already
+        // encrypted if the host has a key.
+        Ok(self.is_supervised()?
+            && !self.state().keeps_order
+            && !self.file(CONFIG_FILE).is_sealed())
     }
 
-    /// Seals what was written before there was a key, but for what a supervisor of an earlier release has to read.
-    pub(super) fn seal_earlier(&self) -> io::Result<()> {
-        // One that is being written is sealed when its process is started anew.
+    /// Encrypts files that were written before a key was configured, unless a legacy supervisor
+    /// still reads them.
+    pub(super) fn seal_plaintext(&self) -> io::Result<()> {
+        // A log that is in use is encrypted the next time the process is started.
         if !self.is_supervised()? {
-            self.printed().seal_earlier()?;
+            self.log_file().seal_plaintext()?;
         }
-        let order = self.file(ORDER);
-        if !self.seals.is_on() || order.is_sealed() || self.is_read_by_its_supervisor()? {
+        let config_file = self.file(CONFIG_FILE);
+        if !self.seals.is_on() || config_file.is_sealed() || self.has_legacy_supervisor()? {
             return Ok(());
         }
-        self.file(HEALTH).seal(&self.seals)?;
-        if let Some(terms) = self.terms() {
-            write(&self.dir, TERMS, &terms)?;
+        self.file(HEALTH_FILE).seal(&self.seals)?;
+        if let Some(settings) = self.settings() {
+            write(&self.dir, SETTINGS_FILE, &settings)?;
         }
-        order.seal(&self.seals)
+        config_file.seal(&self.seals)
     }
 
-    pub(super) fn state(&self) -> State {
+    pub(super) fn state(&self) -> SupervisorState {
         read(&self.dir.join("state.json")).unwrap_or_default()
     }
 
-    pub(super) fn write_state(&self, state: &State) -> io::Result<()> {
+    pub(super) fn write_state(&self, state: &SupervisorState) -> io::Result<()> {
         write(&self.dir, "state.json", state)
     }
 
-    /// What is known of the answers to its health check. None if an earlier release has started it, or if that can't be read:
-    /// then it is found out anew.
-    pub(super) fn trial(&self) -> Option<Trial> {
-        let stored = self.file(HEALTH).read(&self.seals).ok()?;
+    /// Reads the health check history. Returns `None` if an earlier release started the process or
+    /// the file is unreadable, in which case the caller starts a new history.
+    pub(super) fn health_history(&self) -> Option<HealthHistory> {
+        let stored = self.file(HEALTH_FILE).read(&self.seals).ok()?;
         serde_json::from_slice(&stored?).ok()
     }
 
-    pub(super) fn write_trial(&self, trial: &Trial) -> io::Result<()> {
-        let trial = serde_json::to_vec(trial)?;
-        self.file(HEALTH).write_until_reboot(&self.seals, &trial)
+    pub(super) fn write_health_history(&self, history: &HealthHistory) -> io::Result<()> {
+        let history = serde_json::to_vec(history)?;
+        self.file(HEALTH_FILE)
+            .write_until_reboot(&self.seals, &history)
     }
 
-    /// Forgets what became of an earlier start.
+    /// Removes the state left by a previous supervisor.
     pub(super) fn clear_state(&self) -> io::Result<()> {
         match fs::remove_file(self.dir.join("state.json")) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
@@ -281,43 +289,43 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::hostile::spoilt;
+    use crate::hostile::corrupted;
 
-    fn order() -> Order {
-        Order {
+    fn sample_config() -> ProcessConfig {
+        ProcessConfig {
             instance_id: "cluster-7".to_owned(),
             program: vec!["sleep".to_owned(), "1".to_owned()],
             environment: vec![("A".to_owned(), "b".to_owned())],
             working_directory: Some("/".into()),
-            restart: Restart::OnFailure,
+            restart: RestartPolicy::OnFailure,
             stop_timeout: Duration::from_millis(10_500),
         }
     }
 
-    fn state() -> State {
-        State {
+    fn sample_state() -> SupervisorState {
+        SupervisorState {
             process: ProcessId::of(i32::try_from(std::process::id()).unwrap()),
             started_at: "2026-01-01T00:00:00Z".to_owned(),
             ended: Some("process 7 exited".to_owned()),
-            ..State::default()
+            ..SupervisorState::default()
         }
     }
 
     proptest! {
         #[test]
-        fn a_damaged_record_is_none_or_reads_the_same_again(
-            order_bytes in spoilt(serde_json::to_vec(&order()).unwrap()),
-            state_bytes in spoilt(serde_json::to_vec(&state()).unwrap()),
+        fn corrupted_record_is_rejected_or_round_trips(
+            order_bytes in corrupted(serde_json::to_vec(&sample_config()).unwrap()),
+            state_bytes in corrupted(serde_json::to_vec(&sample_state()).unwrap()),
         ) {
             let dir = tempfile::tempdir().unwrap();
-            let record = Record::at(dir.path().join(PROCESSES).join("one"));
+            let record = ProcessRecord::at(dir.path().join(PROCESSES_DIR).join("one"));
             fs::create_dir_all(&record.dir).unwrap();
             fs::write(record.dir.join("order.json"), order_bytes).unwrap();
             fs::write(record.dir.join("state.json"), state_bytes).unwrap();
-            // An error if it begins like a sealed one.
-            if let Ok(Some(order)) = record.order() {
-                record.write_order(&order).unwrap();
-                prop_assert_eq!(record.order().unwrap(), Some(order));
+            // Fails if the corrupted bytes start like an encrypted record.
+            if let Ok(Some(order)) = record.config() {
+                record.write_config(&order).unwrap();
+                prop_assert_eq!(record.config().unwrap(), Some(order));
             }
             let state = record.state();
             record.write_state(&state).unwrap();

@@ -1,4 +1,4 @@
-//! Starting, awaiting and stopping a process through its supervisor.
+//! Starts and stops a process through its supervisor, and waits for the process to become healthy.
 
 use std::io;
 use std::process::{Output, Stdio};
@@ -8,54 +8,56 @@ use rustix::process::Signal;
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 
-use super::health::Health;
-use super::listener::{Listener, listener};
-use super::record::{Order, Record, Start, State};
-use super::trial::Trial;
-use super::{LAUNCH_WORD, PROCESS_LOG_TAIL_BYTES, Told};
+use super::health::HealthCheck;
+use super::health_history::HealthHistory;
+use super::listener::{PortOwner, find_port_owner};
+use super::record::{ProcessConfig, ProcessRecord, SupervisorInput, SupervisorState};
+use super::{LAUNCH_SUBCOMMAND, PROCESS_LOG_TAIL_BYTES, ProcessSpec};
 use crate::call::CallContext;
 use crate::companion::{Companion, without_credentials};
 use crate::failure::{Failure, FailureClass};
-use crate::process_id::{ProcessId, tagged};
-use crate::script::resource_of;
-use crate::wait::ended;
+use crate::process_id::{ProcessId, tagged_processes};
+use crate::script::process_label;
+use crate::wait::ensure_active;
 
-/// How often the record and the health are looked at.
-const TICK: Duration = Duration::from_millis(50);
-const PROBE_TICK: Duration = Duration::from_millis(250);
-/// The same while another answers in its place: who that is costs a look at all processes.
-const OTHERS_TICK: Duration = Duration::from_millis(500);
-/// A process must run so long, healthy or not: most that can't do their work end at once.
-const SETTLE: Duration = Duration::from_millis(300);
-/// A supervisor writes its first state within this.
+/// Interval between reads of the process record.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const HEALTH_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// Interval between health checks while another process responds. Longer than usual, because
+/// identifying the listener scans all processes.
+const FOREIGN_LISTENER_INTERVAL: Duration = Duration::from_millis(500);
+/// Minimum time that a process must run before a start succeeds, because most broken processes exit
+/// immediately.
+const MIN_UPTIME: Duration = Duration::from_millis(300);
+/// Time allowed for a process without a health check to be reported as running.
 const LAUNCH_TIMEOUT: Duration = Duration::from_secs(10);
-/// A supervisor ends so soon after its process.
+/// Additional time allowed for a supervisor to exit after the stop timeout of its process.
 const STOP_GRACE: Duration = Duration::from_secs(5);
 
-/// Starts a supervisor for what was told, and waits until the process is healthy.
+/// Starts a supervisor for `spec` and waits until the process is healthy.
 pub(super) async fn start(
     companion: &Companion,
     ctx: &CallContext,
-    record: &Record,
-    told: &Told,
-) -> Result<State, Failure> {
-    let cannot = |error: std::io::Error| {
+    record: &ProcessRecord,
+    spec: &ProcessSpec,
+) -> Result<SupervisorState, Failure> {
+    let write_failed = |error: std::io::Error| {
         let message = format!("cannot write to {}: {error}", record.dir.display());
         Failure::nothing_done(FailureClass::Transient, message)
     };
-    let trial = match &told.health {
-        Some(health) => Some(Trial::begin(companion, ctx, told, health).await),
+    let history = match &spec.health {
+        Some(health) => Some(HealthHistory::with_baseline(companion, ctx, spec, health).await),
         None => None,
     };
     record
-        .write_order(&told.order)
+        .write_config(&spec.order)
         .and_then(|()| record.clear_state())
-        .and_then(|()| trial.map_or(Ok(()), |trial| record.write_trial(&trial)))
-        .map_err(cannot)?;
-    // What the process before it has printed while there was no key. What can't be sealed now is when it is started again.
-    let _ = record.printed().seal_earlier();
-    ended(ctx)?;
-    match launch(companion, ctx, record, &told.order).await {
+        .and_then(|()| history.map_or(Ok(()), |history| record.write_health_history(&history)))
+        .map_err(write_failed)?;
+    // Encrypt any plaintext output of the previous process. On failure, the next start retries.
+    let _ = record.log_file().seal_plaintext();
+    ensure_active(ctx)?;
+    match launch(companion, ctx, record, &spec.order).await {
         Ok(output) if output.status.success() => {}
         Ok(output) => {
             let message = format!(
@@ -69,122 +71,131 @@ pub(super) async fn start(
             return Err(Failure::nothing_done(FailureClass::Transient, message));
         }
     }
-    match await_health(companion, ctx, record, told).await? {
+    match await_health(companion, ctx, record, spec).await? {
         Ok(state) => Ok(state),
-        Err(why) => {
-            let printed = record.printed().tail(PROCESS_LOG_TAIL_BYTES);
-            stop(ctx, record, told.order.stop_timeout).await?;
-            let message = if printed.is_empty() {
-                why
+        Err(reason) => {
+            let log_tail = record.log_file().tail(PROCESS_LOG_TAIL_BYTES);
+            stop(ctx, record, spec.order.stop_timeout).await?;
+            let message = if log_tail.is_empty() {
+                reason
             } else {
-                format!("{why}: {printed}")
+                format!("{reason}: {log_tail}")
             };
             Err(Failure::nothing_done(FailureClass::Transient, message))
         }
     }
 }
 
-/// Starts a supervisor, which gets its order by a pipe: it has no key for the one on disk.
+/// Launches a supervisor. The configuration is passed through a pipe, because the supervisor cannot
+/// decrypt the copy on disk.
 async fn launch(
     companion: &Companion,
     ctx: &CallContext,
-    record: &Record,
-    order: &Order,
+    record: &ProcessRecord,
+    config: &ProcessConfig,
 ) -> io::Result<Output> {
     let mut launched = Command::new(&companion.program);
     let mut launched = without_credentials(&mut launched)
-        .arg(LAUNCH_WORD)
+        .arg(LAUNCH_SUBCOMMAND)
         .arg(&record.dir)
         .arg(ctx.ends_at().boot_ms.to_string())
-        .arg(resource_of(&order.environment))
+        .arg(process_label(&config.environment))
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .process_group(0)
         .kill_on_drop(false)
         .spawn()?;
-    let mut pipe = launched
-        .stdin
-        .take()
-        .expect("its input was asked to be piped");
-    let start = serde_json::to_vec(&Start {
-        order: order.clone(),
-        log_key: record.printed().key(),
+    let mut pipe = launched.stdin.take().expect("stdin is piped");
+    let start = serde_json::to_vec(&SupervisorInput {
+        order: config.clone(),
+        log_key: record.log_file().key(),
     })?;
-    let give = async move {
-        // Whoever does not take all of it does not start either, and says so. The pipe closes with this.
+    let send_input = async move {
+        // Ignore write errors: a supervisor with incomplete input fails to start and reports that
+        // itself. Closing the pipe marks the end of the input.
         let _ = pipe.write_all(&start).await;
         drop(pipe);
     };
-    let (ended, ()) = tokio::join!(launched.wait_with_output(), give);
+    let (ended, ()) = tokio::join!(launched.wait_with_output(), send_input);
     ended
 }
 
-/// Waits until the process is healthy. The inner error says why it will not be; the outer one, that nobody
-/// may wait any longer.
+/// Waits until the process is healthy. The inner error explains why the process did not become
+/// healthy. The outer error means that the call was cancelled or expired.
 pub(super) async fn await_health(
     companion: &Companion,
     ctx: &CallContext,
-    record: &Record,
-    told: &Told,
-) -> Result<Result<State, String>, Failure> {
-    let began = Instant::now();
-    let mut asked = String::new();
-    let mut trial = told.health.as_ref().map(|health| trial_of(record, health));
+    record: &ProcessRecord,
+    spec: &ProcessSpec,
+) -> Result<Result<SupervisorState, String>, Failure> {
+    let started = Instant::now();
+    let mut last_error = String::new();
+    let mut history = spec
+        .health
+        .as_ref()
+        .map(|health| load_health_history(record, health));
     loop {
-        // It runs, so that nobody waits for it any more is no verdict.
-        ended(ctx).map_err(|failure| Failure::no_verdict(failure.class, failure.message))?;
-        let limit = told
+        // The process is already running, so an interrupted wait has an unknown outcome.
+        ensure_active(ctx)
+            .map_err(|failure| Failure::unknown_outcome(failure.class, failure.message))?;
+        let limit = spec
             .health
             .as_ref()
             .map_or(LAUNCH_TIMEOUT, |health| health.timeout);
         let state = record.state();
         if state.over {
-            return Ok(Err(state.ended.unwrap_or_else(|| "it ended".to_owned())));
+            return Ok(Err(state
+                .ended
+                .unwrap_or_else(|| "the process exited".to_owned())));
         }
         let running = state.process.as_ref().filter(|process| process.is_alive());
-        let tick = match (&told.health, &mut trial, running) {
-            (Some(health), Some(trial), Some(process)) => {
-                let left = limit.saturating_sub(began.elapsed());
-                match health.ask(companion, ctx, told, left).await {
-                    // It may be the last word of one that has just ended.
-                    Ok(_) if !is_still(record, &state, process) => TICK,
+        let tick = match (&spec.health, &mut history, running) {
+            (Some(health), Some(history), Some(process)) => {
+                let remaining = limit.saturating_sub(started.elapsed());
+                match health.run(companion, ctx, spec, remaining).await {
+                    // The response may have come from a process that has since exited.
+                    Ok(_) if !is_unchanged(record, &state, process) => POLL_INTERVAL,
                     Ok(from) => {
-                        let from = from.map_or(Listener::NotKnown, |at| {
-                            listener(at, process, &ctx.instance_id, record)
+                        let from = from.map_or(PortOwner::Unknown, |at| {
+                            find_port_owner(at, process, &ctx.instance_id, record)
                         });
-                        let ran_all_its_time = began.elapsed() + OTHERS_TICK >= limit;
-                        match trial.judge(from, ran_all_its_time) {
-                            Ok(()) if began.elapsed() >= SETTLE => {
-                                // What can't be written now is found out again.
-                                let _ = record.write_trial(trial);
+                        let timeout_elapsed =
+                            started.elapsed() + FOREIGN_LISTENER_INTERVAL >= limit;
+                        match history.accept_success(from, timeout_elapsed) {
+                            Ok(()) if started.elapsed() >= MIN_UPTIME => {
+                                // If the write fails, the next health check repeats the
+                                // verification.
+                                let _ = record.write_health_history(history);
                                 return Ok(Ok(state));
                             }
-                            Ok(()) => TICK,
-                            Err(why) => {
-                                asked = why;
-                                OTHERS_TICK
+                            Ok(()) => POLL_INTERVAL,
+                            Err(reason) => {
+                                last_error = reason;
+                                FOREIGN_LISTENER_INTERVAL
                             }
                         }
                     }
-                    Err(no) => {
-                        trial.said_no();
-                        asked = no.why;
-                        PROBE_TICK
+                    Err(failed_check) => {
+                        history.record_failed_check();
+                        last_error = failed_check.reason;
+                        HEALTH_CHECK_INTERVAL
                     }
                 }
             }
-            (None, _, Some(_)) if began.elapsed() >= SETTLE => return Ok(Ok(state)),
-            _ => TICK,
+            (None, _, Some(_)) if started.elapsed() >= MIN_UPTIME => return Ok(Ok(state)),
+            _ => POLL_INTERVAL,
         };
-        if began.elapsed() >= limit {
-            let how = if asked.is_empty() {
-                state.ended.unwrap_or_else(|| "it did not start".to_owned())
+        if started.elapsed() >= limit {
+            let cause = if last_error.is_empty() {
+                state
+                    .ended
+                    .unwrap_or_else(|| "the process did not start".to_owned())
             } else {
-                asked
+                last_error
             };
             return Ok(Err(format!(
-                "not healthy within {} seconds: {how}",
+                "not healthy within {} seconds: {cause}",
                 limit.as_secs_f64()
             )));
         }
@@ -192,101 +203,113 @@ pub(super) async fn await_health(
     }
 }
 
-/// Whether the process that was asked about is there, and was all the time.
-pub(super) fn is_still(record: &Record, state: &State, process: &ProcessId) -> bool {
+/// Returns `true` if the process is still alive and did not restart during the health check.
+pub(super) fn is_unchanged(
+    record: &ProcessRecord,
+    state: &SupervisorState,
+    process: &ProcessId,
+) -> bool {
     process.is_alive() && record.state() == *state
 }
 
-/// What is known of the answers to a check.
-pub(super) fn trial_of(record: &Record, health: &Health) -> Trial {
-    let known = record.trial().filter(|trial| trial.is_of(health));
-    known.unwrap_or_else(|| Trial::new(health))
+/// Returns the stored history of this health check, or a new history if the check has changed.
+pub(super) fn load_health_history(record: &ProcessRecord, health: &HealthCheck) -> HealthHistory {
+    let known = record
+        .health_history()
+        .filter(|history| history.is_for(health));
+    known.unwrap_or_else(|| HealthHistory::new(health))
 }
 
-/// Has the supervisor stop the process and start it again, and waits until that is healthy.
+/// Asks the supervisor to restart the process, and waits until the new process is healthy.
 pub(super) async fn restart(
     companion: &Companion,
     ctx: &CallContext,
-    record: &Record,
-    told: &Told,
-) -> Result<State, Failure> {
+    record: &ProcessRecord,
+    spec: &ProcessSpec,
+) -> Result<SupervisorState, Failure> {
     let before = record.state();
     let supervisor = before.supervisor.as_ref().filter(|_| !before.over);
     if ctx.seals.is_on() && supervisor.is_some_and(ProcessId::is_alive) && !before.seals_output {
-        // Under another supervisor its order can be sealed, and what it prints.
-        stop(ctx, record, told.order.stop_timeout).await?;
-        return start(companion, ctx, record, told).await;
+        // Replace the supervisor, so that the configuration and the log can be encrypted.
+        stop(ctx, record, spec.order.stop_timeout).await?;
+        return start(companion, ctx, record, spec).await;
     }
     if !supervisor.is_some_and(|supervisor| supervisor.signal(Signal::USR1)) {
-        let message = "it does not run: `anneal resource retry` has it started";
+        let message = "the process is not running; run `anneal resource retry` to start it";
         return Err(Failure::refused(message));
     }
     loop {
-        ended(ctx).map_err(|failure| Failure::no_verdict(failure.class, failure.message))?;
+        ensure_active(ctx)
+            .map_err(|failure| Failure::unknown_outcome(failure.class, failure.message))?;
         let state = record.state();
         if state.over || (state.process.is_some() && state.process != before.process) {
             break;
         }
-        tokio::time::sleep(TICK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
-    let healthy = await_health(companion, ctx, record, told).await?;
-    healthy.map_err(|why| undecided(format!("it was started again, and is {why}")))
+    let healthy = await_health(companion, ctx, record, spec).await?;
+    healthy.map_err(|reason| {
+        unknown_outcome_failure(format!("the process failed after the restart: {reason}"))
+    })
 }
 
-/// Stops the process and its supervisor, and whatever else carries the instance's tag.
+/// Stops the process, its supervisor, and any other process that carries the instance's tag.
 pub(super) async fn stop(
     ctx: &CallContext,
-    record: &Record,
+    record: &ProcessRecord,
     stop_timeout: Duration,
 ) -> Result<(), Failure> {
     let is_supervised = || {
         record
             .is_supervised()
-            .map_err(|error| undecided(error.to_string()))
+            .map_err(|error| unknown_outcome_failure(error.to_string()))
     };
-    let began = Instant::now();
-    let mut asked = false;
+    let started = Instant::now();
+    let mut signalled = false;
     while is_supervised()? {
-        ended(ctx).map_err(|failure| Failure::no_verdict(failure.class, failure.message))?;
-        // One that has just been launched has not written its state yet.
+        ensure_active(ctx)
+            .map_err(|failure| Failure::unknown_outcome(failure.class, failure.message))?;
+        // A newly launched supervisor may not have written its state yet.
         let supervisor = record.state().supervisor;
-        if let Some(supervisor) = supervisor.filter(|_| !asked) {
-            asked = supervisor.signal(Signal::TERM);
+        if let Some(supervisor) = supervisor.filter(|_| !signalled) {
+            signalled = supervisor.signal(Signal::TERM);
         }
-        if began.elapsed() >= stop_timeout + STOP_GRACE {
+        if started.elapsed() >= stop_timeout + STOP_GRACE {
             let state = record.state();
             for process in [&state.supervisor, &state.process].into_iter().flatten() {
                 process.signal(Signal::KILL);
             }
         }
-        if began.elapsed() >= stop_timeout + 2 * STOP_GRACE {
-            return Err(undecided("its supervisor does not end".to_owned()));
+        if started.elapsed() >= stop_timeout + 2 * STOP_GRACE {
+            return Err(unknown_outcome_failure(
+                "the supervisor did not exit after SIGKILL".to_owned(),
+            ));
         }
-        tokio::time::sleep(TICK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
-    end_strays(ctx, record).await
+    kill_strays(ctx, record).await
 }
 
-/// Ends whatever carries the instance's tag and has no supervisor: what left the process's group, and what a killed
-/// supervisor left behind.
-pub(super) async fn end_strays(ctx: &CallContext, record: &Record) -> Result<(), Failure> {
-    let began = Instant::now();
+/// Kills the unsupervised processes that carry the instance's tag. These either left the process
+/// group or outlived a killed supervisor.
+pub(super) async fn kill_strays(ctx: &CallContext, record: &ProcessRecord) -> Result<(), Failure> {
+    let started = Instant::now();
     loop {
-        let strays = tagged(&ctx.instance_id, &record.dir);
+        let strays = tagged_processes(&ctx.instance_id, &record.dir);
         if strays.is_empty() {
             return Ok(());
         }
         for stray in &strays {
             stray.signal(Signal::KILL);
         }
-        if began.elapsed() >= STOP_GRACE {
-            let message = format!("process {} does not end", strays[0].pid);
-            return Err(undecided(message));
+        if started.elapsed() >= STOP_GRACE {
+            let message = format!("process {} did not exit after SIGKILL", strays[0].pid);
+            return Err(unknown_outcome_failure(message));
         }
-        tokio::time::sleep(TICK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-fn undecided(message: String) -> Failure {
-    Failure::no_verdict(FailureClass::Transient, message)
+fn unknown_outcome_failure(message: String) -> Failure {
+    Failure::unknown_outcome(FailureClass::Transient, message)
 }

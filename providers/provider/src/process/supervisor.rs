@@ -1,7 +1,8 @@
-//! The supervisor: a small process that starts another one, starts it again as it was told, and stops it
-//! when it is itself asked to end. It outlives the engine that started it.
+//! The supervisor: a small process that starts a child, restarts the child according to the restart
+//! policy, and stops the child on `SIGTERM`. The supervisor outlives the engine that started it.
 //!
-//! Its order comes through its standard input and stays in its memory: on disk an engine may have sealed it.
+//! The configuration arrives on stdin and is kept in memory, because the copy on disk may be
+//! encrypted.
 
 use std::ffi::OsString;
 use std::io::{self, Read};
@@ -16,40 +17,45 @@ use tokio::process::Child;
 use tokio::signal::unix::{Signal as Signals, SignalKind, signal};
 use tokio::sync::oneshot;
 
-use super::record::{Order, Record, Restart, Start, State};
+use super::record::{
+    ProcessConfig, ProcessRecord, RestartPolicy, SupervisorInput, SupervisorState,
+};
 use crate::call::BootTime;
 use crate::guard::start_arguments;
 use crate::host_lock::HostLock;
-use crate::printed::{Keeper, each_read};
+use crate::log_file::{LogWriter, for_each_chunk};
 use crate::process_id::{
     INSTANCE_VARIABLE, ProcessId, RECORD_VARIABLE, record_name, runs_in_group,
 };
-use crate::script::out_of_sight;
+use crate::script::hide_script;
 
-/// The hidden first argument that makes this program start a supervisor and end.
-pub(crate) const LAUNCH_WORD: &str = "launch";
-/// The hidden first argument that makes this program a supervisor.
-pub(crate) const SUPERVISE_WORD: &str = "supervise";
+/// The hidden subcommand that spawns a detached supervisor and exits.
+pub(crate) const LAUNCH_SUBCOMMAND: &str = "launch";
+/// The hidden subcommand that runs the supervisor.
+pub(crate) const SUPERVISE_SUBCOMMAND: &str = "supervise";
 
-/// So long a supervisor tries to get its lock, which others hold for a moment when they look.
-const LOCK_PATIENCE: Duration = Duration::from_secs(1);
-/// A supervisor has its lock within this.
-const LAUNCH_PATIENCE: Duration = Duration::from_secs(5);
-const LAUNCH_TICK: Duration = Duration::from_millis(5);
-/// The wait before a restart, doubled with every restart in a row.
+/// Time to wait for the record's lock, which engines take briefly to check for a running
+/// supervisor.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
+/// Time allowed for a new supervisor to take its lock.
+const LAUNCH_TIMEOUT: Duration = Duration::from_secs(5);
+const LAUNCH_POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// Initial restart backoff. Doubles with each consecutive restart.
 const RESTART_WAIT_MIN: Duration = Duration::from_millis(500);
 const RESTART_WAIT_MAX: Duration = Duration::from_secs(30);
-/// A process that ran so long was not restarted in a row.
-const RAN_LONG: Duration = Duration::from_secs(10);
-/// How often it is asked whether all of a group has ended, which costs a look at all processes.
-const GROUP_TICK_MIN: Duration = Duration::from_millis(5);
-const GROUP_TICK_MAX: Duration = Duration::from_millis(200);
-/// A log that is larger loses all but its end.
+/// Uptime after which the restart backoff is reset.
+const BACKOFF_RESET_UPTIME: Duration = Duration::from_secs(10);
+/// Initial interval for polling whether a process group has exited. The interval doubles, because
+/// each poll scans all processes.
+const GROUP_POLL_MIN: Duration = Duration::from_millis(5);
+const GROUP_POLL_MAX: Duration = Duration::from_millis(200);
+/// Size above which the process's log is truncated.
 const LOG_MAX_BYTES: u64 = 8 * 1024 * 1024;
-/// After a process and its group have ended, only one that left the group can still hold the output open; it is not waited for.
-const OUTPUT_PATIENCE: Duration = Duration::from_millis(500);
+/// Time to wait for the output pipe to close after the process group is killed. Only a process that
+/// left the group can keep the pipe open longer.
+const OUTPUT_DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Starts a supervisor that is nobody's child, and ends as soon as it has its lock.
+/// Spawns a detached supervisor, and exits as soon as the supervisor holds its lock.
 pub(crate) fn launch_main(arguments: &[OsString]) -> ExitCode {
     match launch(arguments) {
         Ok(()) => ExitCode::SUCCESS,
@@ -63,10 +69,10 @@ pub(crate) fn launch_main(arguments: &[OsString]) -> ExitCode {
 fn launch(arguments: &[OsString]) -> io::Result<()> {
     let dir = arguments
         .first()
-        .ok_or_else(|| io::Error::other("launched without its arguments"))?;
-    let record = Record::at(PathBuf::from(dir));
+        .ok_or_else(|| io::Error::other("missing arguments"))?;
+    let record = ProcessRecord::at(PathBuf::from(dir));
     let mut supervisor = Command::new("/proc/self/exe")
-        .arg(SUPERVISE_WORD)
+        .arg(SUPERVISE_SUBCOMMAND)
         .args(arguments)
         .env_remove(INSTANCE_VARIABLE)
         .stdin(Stdio::inherit())
@@ -74,9 +80,9 @@ fn launch(arguments: &[OsString]) -> io::Result<()> {
         .stderr(Stdio::null())
         .current_dir("/")
         .spawn()?;
-    let until = Instant::now() + LAUNCH_PATIENCE;
+    let until = Instant::now() + LAUNCH_TIMEOUT;
     while !record.is_supervised()? {
-        // One that has ended again has said why in the state, if it could start at all.
+        // A supervisor that started and has already exited records the reason in its state.
         if supervisor.try_wait()?.is_some() || Instant::now() >= until {
             return if record.state().over {
                 Ok(())
@@ -84,12 +90,12 @@ fn launch(arguments: &[OsString]) -> io::Result<()> {
                 Err(io::Error::other("the supervisor did not start"))
             };
         }
-        thread::sleep(LAUNCH_TICK);
+        thread::sleep(LAUNCH_POLL_INTERVAL);
     }
     Ok(())
 }
 
-/// The supervisor's main function.
+/// Entry point of the supervisor process.
 pub(crate) fn supervise_main(arguments: &[OsString]) -> ExitCode {
     let (Some(dir), Some(boot_ms)) = (
         arguments.first().map(PathBuf::from),
@@ -99,12 +105,13 @@ pub(crate) fn supervise_main(arguments: &[OsString]) -> ExitCode {
     ) else {
         return ExitCode::FAILURE;
     };
-    // Fails only for one that leads a session already.
+    // Fails only if this process is already a session or group leader.
     let _ = setsid();
-    let record = Record::at(dir);
-    // Before it has its lock: an engine that is frozen within its order would keep all others from the instance.
-    let given = given(&record);
-    let Ok(Some(_lock)) = HostLock::take_within(&record.lock(), LOCK_PATIENCE) else {
+    let record = ProcessRecord::at(dir);
+    // Read the input before taking the lock. Otherwise an engine that freezes while writing would
+    // block all other engines from the instance.
+    let given = read_input(&record);
+    let Ok(Some(_lock)) = HostLock::take_within(&record.lock_path(), LOCK_TIMEOUT) else {
         return ExitCode::FAILURE;
     };
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -115,52 +122,67 @@ pub(crate) fn supervise_main(arguments: &[OsString]) -> ExitCode {
     match ended {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            // An engine that waits for the start reads this; if it can't be written, it sees the lock free.
-            let _ = record.write_state(&State {
+            // The waiting engine reads the error from the state. If the write fails, the engine
+            // still sees that the lock is free.
+            let _ = record.write_state(&SupervisorState {
                 ended: Some(error.to_string()),
                 over: true,
-                ..State::default()
+                ..SupervisorState::default()
             });
             ExitCode::FAILURE
         }
     }
 }
 
-/// What an engine has given. One of the first release gives nothing, and leaves the order on disk.
-fn given(record: &Record) -> io::Result<Start> {
+/// Reads the supervisor's input from stdin. Falls back to the configuration on disk, because
+/// engines from the first release send no input.
+fn read_input(record: &ProcessRecord) -> io::Result<SupervisorInput> {
     let mut start = Vec::new();
     io::stdin().read_to_end(&mut start)?;
     if start.is_empty() {
-        let order = record.order()?;
-        let order = order.ok_or_else(|| io::Error::other("there is no order"))?;
+        let config = record.config()?;
+        let config =
+            config.ok_or_else(|| io::Error::other("no process configuration was provided"))?;
         let log_key = None;
-        return Ok(Start { order, log_key });
+        return Ok(SupervisorInput {
+            order: config,
+            log_key,
+        });
     }
-    serde_json::from_slice(&start)
-        .map_err(|_| io::Error::other("the engine has ended before its order was whole"))
+    serde_json::from_slice(&start).map_err(|_| {
+        io::Error::other("the engine exited before sending the complete process configuration")
+    })
 }
 
-async fn supervise(record: &Record, given: &Start, lease_end: BootTime) -> io::Result<()> {
-    let Start { order, log_key } = given;
-    let keeper = Keeper::of(&record.log(), log_key.as_ref(), LOG_MAX_BYTES);
-    let mut asked = Asked::listen()?;
+async fn supervise(
+    record: &ProcessRecord,
+    input: &SupervisorInput,
+    lease_end: BootTime,
+) -> io::Result<()> {
+    let SupervisorInput {
+        order: config,
+        log_key,
+    } = input;
+    let log = LogWriter::open(&record.log_path(), log_key.as_ref(), LOG_MAX_BYTES);
+    let mut requests = RequestSignals::listen()?;
     let own = i32::try_from(std::process::id())
         .ok()
         .and_then(ProcessId::of);
-    let mut state = State {
+    let mut state = SupervisorState {
         supervisor: own,
         keeps_order: true,
         seals_output: log_key.is_some(),
-        ..State::default()
+        ..SupervisorState::default()
     };
-    // Only the first start is the engine's deed; a restart is what the resource is.
+    // Only the first start is an action of the engine and requires the lease. Restarts are part of
+    // the resource's normal behaviour.
     let mut start_until = lease_end;
     let mut wait = RESTART_WAIT_MIN;
-    // They may be changed while the process runs.
-    let terms = || record.terms().unwrap_or_else(|| order.terms());
+    // Reread the settings on each use, because an update may change them while the process runs.
+    let settings = || record.settings().unwrap_or_else(|| config.settings());
     loop {
         let started = Instant::now();
-        let mut process = Running::start(record, order, &keeper, start_until)?;
+        let mut process = RunningProcess::start(record, config, &log, start_until)?;
         start_until = BootTime::NEVER;
         let pid = process.process.id().and_then(|pid| i32::try_from(pid).ok());
         state.process = pid.and_then(ProcessId::of);
@@ -168,112 +190,128 @@ async fn supervise(record: &Record, given: &Start, lease_end: BootTime) -> io::R
         record.write_state(&state)?;
         let group = pid.and_then(Pid::from_raw);
 
-        let mut ended = end_of(group);
-        let wish = tokio::select! {
+        let mut ended = watch_exit(group);
+        let request = tokio::select! {
             _ = &mut ended => None,
-            wish = asked.next() => Some(wish),
+            request = requests.next() => Some(request),
         };
-        if let Some(wish) = wish {
-            let timeout = terms().stop_timeout;
+        if let Some(request) = request {
+            let timeout = settings().stop_timeout;
             stop(&mut process, &mut ended, group, timeout).await;
-            if wish == Wish::End {
-                return give_up(record, &keeper, state, "stopped".to_owned());
+            if request == SupervisorRequest::Stop {
+                return write_final_state(record, &log, state, "stopped".to_owned());
             }
             state.process = None;
-            state.ended = Some("stopped to be started again".to_owned());
+            state.ended = Some("stopped for a restart".to_owned());
             record.write_state(&state)?;
             wait = RESTART_WAIT_MIN;
             continue;
         }
-        end_group(group);
-        let status = process.end().await?;
-        let how = format!("process {} {}", pid.unwrap_or_default(), told(status));
-        let restart = terms().restart;
-        if restart == Restart::Never || (restart == Restart::OnFailure && status.success()) {
-            return give_up(record, &keeper, state, how);
+        kill_group(group);
+        let status = process.wait().await?;
+        let description = format!(
+            "process {} {}",
+            pid.unwrap_or_default(),
+            describe_exit(status)
+        );
+        let restart = settings().restart;
+        if restart == RestartPolicy::Never
+            || (restart == RestartPolicy::OnFailure && status.success())
+        {
+            return write_final_state(record, &log, state, description);
         }
         state.process = None;
-        state.ended = Some(how);
+        state.ended = Some(description);
         record.write_state(&state)?;
-        wait = if started.elapsed() >= RAN_LONG {
+        wait = if started.elapsed() >= BACKOFF_RESET_UPTIME {
             RESTART_WAIT_MIN
         } else {
             wait
         };
-        // Whoever asks for a restart need not wait for it.
-        if let Ok(Wish::End) = tokio::time::timeout(wait, asked.next()).await {
-            return give_up(record, &keeper, state, "stopped".to_owned());
+        // An explicit restart request skips the remaining backoff.
+        if let Ok(SupervisorRequest::Stop) = tokio::time::timeout(wait, requests.next()).await {
+            return write_final_state(record, &log, state, "stopped".to_owned());
         }
         wait = (wait * 2).min(RESTART_WAIT_MAX);
     }
 }
 
-/// What is asked of a supervisor.
+/// A request that an engine sends to the supervisor as a Unix signal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Wish {
-    End,
+enum SupervisorRequest {
+    Stop,
     Restart,
 }
 
-/// The signals that ask for it.
-struct Asked {
-    end: Signals,
+/// Listeners for `SIGTERM` (stop) and `SIGUSR1` (restart).
+struct RequestSignals {
+    stop: Signals,
     restart: Signals,
 }
 
-impl Asked {
+impl RequestSignals {
     fn listen() -> io::Result<Self> {
         Ok(Self {
-            end: signal(SignalKind::terminate())?,
+            stop: signal(SignalKind::terminate())?,
             restart: signal(SignalKind::user_defined1())?,
         })
     }
 
-    async fn next(&mut self) -> Wish {
+    async fn next(&mut self) -> SupervisorRequest {
         tokio::select! {
             biased;
-            _ = self.end.recv() => Wish::End,
-            _ = self.restart.recv() => Wish::Restart,
+            _ = self.stop.recv() => SupervisorRequest::Stop,
+            _ = self.restart.recv() => SupervisorRequest::Restart,
         }
     }
 }
 
-fn give_up(record: &Record, keeper: &Keeper, mut state: State, how: String) -> io::Result<()> {
-    keeper.finish();
+fn write_final_state(
+    record: &ProcessRecord,
+    log: &LogWriter,
+    mut state: SupervisorState,
+    description: String,
+) -> io::Result<()> {
+    log.finish();
     state.process = None;
-    state.ended = Some(how);
+    state.ended = Some(description);
     state.over = true;
     record.write_state(&state)
 }
 
-/// A process that was started.
-struct Running {
+/// The supervisor's running child process.
+struct RunningProcess {
     process: Child,
-    /// Told when all that it has printed is kept.
-    kept: oneshot::Receiver<()>,
+    /// Completes when all output of the process has been written to the log.
+    output_drained: oneshot::Receiver<()>,
 }
 
-impl Running {
+impl RunningProcess {
     fn start(
-        record: &Record,
-        order: &Order,
-        keeper: &Keeper,
+        record: &ProcessRecord,
+        config: &ProcessConfig,
+        log: &LogWriter,
         start_until: BootTime,
     ) -> io::Result<Self> {
         let (output, printed) = io::pipe()?;
-        let program = out_of_sight(&order.program, &order.environment);
+        let program = hide_script(&config.program, &config.environment);
         let mut command = tokio::process::Command::new("/proc/self/exe");
         command
             .arg0("anneal-start")
             .args(start_arguments(start_until, "", &program.arguments))
-            .envs(order.environment.iter().map(|(name, value)| (name, value)))
+            .envs(config.environment.iter().map(|(name, value)| (name, value)))
             .envs(program.variables)
-            .env(INSTANCE_VARIABLE, &order.instance_id)
+            .env(INSTANCE_VARIABLE, &config.instance_id)
             .env(
                 RECORD_VARIABLE,
                 record_name(&record.dir).unwrap_or_default(),
             )
-            .current_dir(order.working_directory.as_deref().unwrap_or(Path::new("/")))
+            .current_dir(
+                config
+                    .working_directory
+                    .as_deref()
+                    .unwrap_or(Path::new("/")),
+            )
             .process_group(0)
             .stdin(Stdio::null())
             .stdout(printed.try_clone()?)
@@ -281,75 +319,78 @@ impl Running {
         let process = command.spawn().map_err(|error| {
             io::Error::new(
                 error.kind(),
-                format!("cannot run {}: {error}", order.program[0]),
+                format!("cannot run {}: {error}", config.program[0]),
             )
         })?;
-        let (tell, kept) = oneshot::channel();
-        let keeper = keeper.clone();
+        let (sender, output_drained) = oneshot::channel();
+        let log = log.clone();
         thread::spawn(move || {
-            each_read(output, |bytes| keeper.add(bytes));
-            // Fails only if nobody waits for it any more.
-            let _ = tell.send(());
+            for_each_chunk(output, |bytes| log.append(bytes));
+            // Sending fails only if the receiver has stopped waiting.
+            let _ = sender.send(());
         });
-        Ok(Self { process, kept })
+        Ok(Self {
+            process,
+            output_drained,
+        })
     }
 
-    /// Its end, once what it has printed is kept.
-    async fn end(&mut self) -> io::Result<ExitStatus> {
+    /// Waits for the process to exit and for its output to be logged.
+    async fn wait(&mut self) -> io::Result<ExitStatus> {
         let status = self.process.wait().await;
-        // What comes later is kept for as long as this supervisor lives.
-        let _ = tokio::time::timeout(OUTPUT_PATIENCE, &mut self.kept).await;
+        // Output that arrives after the timeout is still logged while the supervisor runs.
+        let _ = tokio::time::timeout(OUTPUT_DRAIN_TIMEOUT, &mut self.output_drained).await;
         status
     }
 }
 
-/// Tells when a process has ended, without reaping it: so long its number, which is its group's too, can't become
-/// another's, and the group can be ended.
-fn end_of(process: Option<Pid>) -> oneshot::Receiver<()> {
-    let (tell, ended) = oneshot::channel();
-    // A thread of its own: the supervisor must be able to end before it.
+/// Returns a receiver that completes when the process exits. Does not reap the process, so that the
+/// process group id cannot be reused before the group is killed.
+fn watch_exit(process: Option<Pid>) -> oneshot::Receiver<()> {
+    let (sender, ended) = oneshot::channel();
+    // Use a detached thread, so that the blocking wait does not keep the supervisor from exiting.
     thread::spawn(move || {
         let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
         if let Some(process) = process {
             while let Err(Errno::INTR) = waitid(WaitId::Pid(process), options) {}
         }
-        // Fails only if the supervisor is ending anyway.
-        let _ = tell.send(());
+        // Sending fails only if the supervisor is already exiting.
+        let _ = sender.send(());
     });
     ended
 }
 
 async fn stop(
-    process: &mut Running,
+    process: &mut RunningProcess,
     ended: &mut oneshot::Receiver<()>,
     group: Option<Pid>,
     timeout: Duration,
 ) {
     if let Some(group) = group {
-        // Fails if all of it has ended by itself.
+        // Fails if the group has already exited.
         let _ = kill_process_group(group, Signal::TERM);
     }
-    let began = Instant::now();
-    // What has not ended by then is ended below, with what else is in the group.
+    let started = Instant::now();
+    // After the timeout, the whole group is killed below.
     let _ = tokio::time::timeout(timeout, ended).await;
-    // A shell ends at once, and the program that it has waited for may need its time.
-    let mut tick = GROUP_TICK_MIN;
-    while began.elapsed() < timeout && group.is_some_and(runs_in_group) {
+    // A shell exits immediately, but its children may need the full timeout to shut down.
+    let mut tick = GROUP_POLL_MIN;
+    while started.elapsed() < timeout && group.is_some_and(runs_in_group) {
         tokio::time::sleep(tick).await;
-        tick = (tick * 2).min(GROUP_TICK_MAX);
+        tick = (tick * 2).min(GROUP_POLL_MAX);
     }
-    end_group(group);
-    let _ = process.end().await;
+    kill_group(group);
+    let _ = process.wait().await;
 }
 
-fn end_group(group: Option<Pid>) {
+fn kill_group(group: Option<Pid>) {
     if let Some(group) = group {
-        // Fails when nobody is left in it.
+        // Fails if the group is already empty.
         let _ = kill_process_group(group, Signal::KILL);
     }
 }
 
-fn told(status: ExitStatus) -> String {
+fn describe_exit(status: ExitStatus) -> String {
     use std::os::unix::process::ExitStatusExt;
     match (status.code(), status.signal()) {
         (Some(code), _) => format!("ended with exit code {code}"),

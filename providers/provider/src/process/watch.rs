@@ -1,7 +1,8 @@
-//! Notices the end of every supervised process of this host, by one handle for all of them: what a supervisor writes down, and
-//! what the kernel closes when a supervisor or a process is killed, are changes of files in the process's record.
+//! Detects the exit of any supervised process on this host with a single inotify instance.
 //!
-//! It costs nothing while nothing ends, and knows also the processes that other engines, or earlier ones, have started.
+//! Every exit causes a file event in the process's record: either the supervisor writes its state,
+//! or the kernel closes the files of a killed process. The watcher does no work while idle, and
+//! also covers processes that other engines started.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
@@ -17,86 +18,90 @@ use rustix::io::Errno;
 use tokio::net::unix::pipe::Receiver;
 use tokio::time::Instant;
 
-use super::output::Owner;
-use super::record::{PROCESSES, Record};
-use crate::call::Attention;
+use super::output::ResourceKey;
+use super::record::{PROCESSES_DIR, ProcessRecord};
+use crate::call::ChangeListener;
 use crate::process_id::ProcessId;
 
-/// What is killed closes its files a moment before it has ended.
-const SETTLE: Duration = Duration::from_millis(20);
-/// On a busy machine that moment may be longer: what seemed to run is looked at once more.
-const ONCE_MORE: Duration = Duration::from_millis(500);
-/// Records looked at in one go before others on this thread have their turn.
-const RECORDS_PER_TURN: usize = 64;
-/// So many records of ended processes are kept for each resource, for those who ask why they ended.
-const KEPT_RECORDS: usize = 2;
+/// Delay between a file event and the check, because a killed process closes its files shortly
+/// before exiting.
+const EVENT_DELAY: Duration = Duration::from_millis(20);
+/// Delay before rechecking a process that appeared to be running, because exiting can take longer
+/// on a busy machine.
+const RECHECK_DELAY: Duration = Duration::from_millis(500);
+/// Number of records to check before yielding to other tasks.
+const RECORDS_PER_YIELD: usize = 64;
+/// Number of records of exited processes to retain per resource, for diagnosing the exits.
+const RETAINED_RECORDS: usize = 2;
 
-/// Says of every process that has ended that its instance is to be looked at: first of those that ended while nobody watched.
-/// Returns only if it can't go on.
+/// Requests a refresh of each instance whose process exits, starting with processes that exited
+/// before the watch began. Returns only on error.
 pub(super) async fn run(
     host_dir: &Path,
-    attention: &dyn Attention,
+    listener: &dyn ChangeListener,
 ) -> io::Result<std::convert::Infallible> {
-    let mut watch = Watch::begin(host_dir.join(PROCESSES), attention)?;
-    let mut due = watch.all()?;
-    let mut doubtful = BTreeSet::new();
-    let mut once_more_at = Instant::now();
+    let mut watch = ProcessWatcher::new(host_dir.join(PROCESSES_DIR), listener)?;
+    let mut due = watch.watch_all()?;
+    let mut to_recheck = BTreeSet::new();
+    let mut recheck_at = Instant::now();
     loop {
-        let seem_to_run = watch.look_at(std::mem::take(&mut due)).await;
-        if doubtful.is_empty() {
-            once_more_at = Instant::now() + ONCE_MORE;
+        let still_running = watch.check_records(std::mem::take(&mut due)).await;
+        if to_recheck.is_empty() {
+            recheck_at = Instant::now() + RECHECK_DELAY;
         }
-        doubtful.extend(seem_to_run);
+        to_recheck.extend(still_running);
         tokio::select! {
             changed = watch.changed() => {
                 due = changed?;
-                tokio::time::sleep(SETTLE).await;
+                tokio::time::sleep(EVENT_DELAY).await;
             }
-            () = tokio::time::sleep_until(once_more_at), if !doubtful.is_empty() => {
-                watch.look_at(std::mem::take(&mut doubtful)).await;
+            () = tokio::time::sleep_until(recheck_at), if !to_recheck.is_empty() => {
+                watch.check_records(std::mem::take(&mut to_recheck)).await;
             }
         }
     }
 }
 
-struct Watch<'a> {
+struct ProcessWatcher<'a> {
     dir: PathBuf,
-    attention: &'a dyn Attention,
+    listener: &'a dyn ChangeListener,
     handle: Receiver,
-    /// The watch of the directory of all records.
-    of_all: i32,
+    /// The watch descriptor of the directory that contains all records.
+    root_watch: i32,
     records: BTreeMap<i32, PathBuf>,
-    /// The process of each record that was last seen to run: another one is told of, whether its end was seen or not.
+    /// The last running process seen in each record. A different process triggers a refresh, even
+    /// if the exit was missed.
     running: BTreeMap<PathBuf, ProcessId>,
-    /// Records of processes that have ended, oldest first.
-    ended: BTreeMap<Owner, Vec<PathBuf>>,
-    told_of_limit: bool,
+    /// The records of exited processes by resource, oldest first.
+    ended: BTreeMap<ResourceKey, Vec<PathBuf>>,
+    limit_reported: bool,
 }
 
-impl<'a> Watch<'a> {
-    fn begin(dir: PathBuf, attention: &'a dyn Attention) -> io::Result<Self> {
+impl<'a> ProcessWatcher<'a> {
+    fn new(dir: PathBuf, listener: &'a dyn ChangeListener) -> io::Result<Self> {
         DirBuilder::new().recursive(true).mode(0o700).create(&dir)?;
         let handle = inotify::init(CreateFlags::NONBLOCK | CreateFlags::CLOEXEC)?;
-        let of_all = inotify::add_watch(
+        let root_watch = inotify::add_watch(
             &handle,
             &dir,
             WatchFlags::CREATE | WatchFlags::MOVED_TO | WatchFlags::ONLYDIR,
         )?;
         Ok(Self {
             dir,
-            attention,
-            // It is read as a pipe is, and the runtime has no other way to wait for it without unsafe code.
+            listener,
+            // Wrap the inotify descriptor as a pipe, which lets Tokio poll the descriptor without
+            // unsafe code.
             handle: Receiver::from_owned_fd_unchecked(handle)?,
-            of_all,
+            root_watch,
             records: BTreeMap::new(),
             running: BTreeMap::new(),
             ended: BTreeMap::new(),
-            told_of_limit: false,
+            limit_reported: false,
         })
     }
 
-    /// Every record that there is.
-    fn all(&mut self) -> io::Result<BTreeSet<PathBuf>> {
+    /// Adds a watch for every existing record and returns their paths.
+    fn watch_all(&mut self) -> io::Result<BTreeSet<PathBuf>> {
         let entries = std::fs::read_dir(&self.dir)?;
         let records: BTreeSet<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
         for record in &records {
@@ -109,13 +114,14 @@ impl<'a> Watch<'a> {
         let events = WatchFlags::CLOSE_WRITE | WatchFlags::MOVED_TO | WatchFlags::ONLYDIR;
         match inotify::add_watch(&self.handle, record, events) {
             Ok(watch) => drop(self.records.insert(watch, record.to_owned())),
-            // It has gone again.
+            // The record has already been removed.
             Err(Errno::NOENT | Errno::NOTDIR) => {}
             Err(error) => {
-                if !std::mem::replace(&mut self.told_of_limit, true) {
-                    self.attention.cannot_watch(&format!(
-                        "the end of some processes is found at the next observation only: the kernel watches no more than {} \
-                         of them ({error}); a larger fs.inotify.max_user_watches helps",
+                if !std::mem::replace(&mut self.limit_reported, true) {
+                    self.listener.cannot_watch(&format!(
+                        "cannot watch more than {} processes ({error}), so some exits are \
+                         only detected by the next drift check; increase \
+                         fs.inotify.max_user_watches",
                         self.records.len()
                     ));
                 }
@@ -123,103 +129,107 @@ impl<'a> Watch<'a> {
         }
     }
 
-    /// Waits until something has happened to records, and says to which.
+    /// Waits for file events and returns the affected records.
     async fn changed(&mut self) -> io::Result<BTreeSet<PathBuf>> {
         let mut changed = BTreeSet::new();
         let mut new = Vec::new();
-        let mut lost = false;
-        while changed.is_empty() && new.is_empty() && !lost {
+        let mut overflowed = false;
+        while changed.is_empty() && new.is_empty() && !overflowed {
             self.handle.readable().await?;
             let mut buffer = [0; 16 * 1024];
             let read = match self.handle.try_read(&mut buffer) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => continue,
                 read => read?,
             };
-            for event in events(&buffer[..read]) {
-                if event.what.contains(ReadFlags::QUEUE_OVERFLOW) {
-                    lost = true;
-                } else if event.what.contains(ReadFlags::IGNORED) {
+            for event in parse_events(&buffer[..read]) {
+                if event.flags.contains(ReadFlags::QUEUE_OVERFLOW) {
+                    overflowed = true;
+                } else if event.flags.contains(ReadFlags::IGNORED) {
                     if let Some(record) = self.records.remove(&event.watch) {
                         self.running.remove(&record);
                     }
-                } else if event.watch == self.of_all {
+                } else if event.watch == self.root_watch {
                     new.push(self.dir.join(OsStr::from_bytes(event.name)));
                 } else if matches!(event.name, b"state.json" | b"lock" | b"log") {
                     changed.extend(self.records.get(&event.watch).cloned());
                 }
             }
         }
-        if lost {
-            return self.all();
+        if overflowed {
+            return self.watch_all();
         }
         for record in new {
             self.add(&record);
-            // Something may have happened to it before it was watched.
+            // The record may have changed before the watch was added.
             changed.insert(record);
         }
         Ok(changed)
     }
 
-    /// Tells of those whose process has ended, or is another by now; returns those that run.
-    async fn look_at(&mut self, records: BTreeSet<PathBuf>) -> Vec<PathBuf> {
-        let mut run = Vec::new();
-        for (seen, dir) in records.into_iter().enumerate() {
-            if seen % RECORDS_PER_TURN == RECORDS_PER_TURN - 1 {
+    /// Requests a refresh for each record whose process has exited or was restarted. Returns the
+    /// records with a running process.
+    async fn check_records(&mut self, records: BTreeSet<PathBuf>) -> Vec<PathBuf> {
+        let mut running_dirs = Vec::new();
+        for (index, dir) in records.into_iter().enumerate() {
+            if index % RECORDS_PER_YIELD == RECORDS_PER_YIELD - 1 {
                 tokio::task::yield_now().await;
             }
-            let record = Record::at(dir);
+            let record = ProcessRecord::at(dir);
             let state = record.state();
-            let was_there = state.process.is_some() || state.ended.is_some();
+            let has_started = state.process.is_some() || state.ended.is_some();
             let alive = state.process.filter(ProcessId::is_alive);
             let running = alive.filter(|_| record.is_supervised().unwrap_or(true));
             if let Some(process) = running {
                 let before = self.running.get(&record.dir);
                 if before.is_some_and(|before| *before != process)
-                    && let Some(terms) = record.terms()
+                    && let Some(settings) = record.settings()
                 {
-                    self.attention.look_at(&terms.instance_id);
+                    self.listener.look_at(&settings.instance_id);
                 }
                 self.running.insert(record.dir.clone(), process);
-                run.push(record.dir);
-            } else if was_there && let Some(terms) = record.terms() {
-                self.attention.look_at(&terms.instance_id);
-                self.keep_few(record);
+                running_dirs.push(record.dir);
+            } else if has_started && let Some(settings) = record.settings() {
+                self.listener.look_at(&settings.instance_id);
+                self.prune_records(record);
             }
         }
-        run
+        running_dirs
     }
 
-    /// A resource whose process ends again and again leaves a record each time.
-    fn keep_few(&mut self, record: Record) {
-        let Some(owner) = Owner::of(&record) else {
+    /// Removes the resource's oldest record beyond `RETAINED_RECORDS`. A process that keeps
+    /// crashing leaves a new record each time.
+    fn prune_records(&mut self, record: ProcessRecord) {
+        let Some(owner) = ResourceKey::of(&record) else {
             return;
         };
         let ended = self.ended.entry(owner).or_default();
         ended.retain(|other| *other != record.dir);
         ended.push(record.dir);
-        if ended.len() > KEPT_RECORDS {
-            let oldest = Record::at(ended.remove(0));
+        if ended.len() > RETAINED_RECORDS {
+            let oldest = ProcessRecord::at(ended.remove(0));
             let runs = oldest
                 .state()
                 .process
                 .is_some_and(|process| process.is_alive());
             if !runs && !oldest.is_supervised().unwrap_or(true) {
-                // One that stays is only looked at once more.
+                // A leftover record only causes an extra check.
                 let _ = oldest.remove();
             }
         }
     }
 }
 
-/// What the kernel tells: a watch, what has happened, and the name of the file within the watched directory.
-struct Event<'a> {
+/// An inotify event: the watch descriptor, the event flags and the file name within the watched
+/// directory.
+struct InotifyEvent<'a> {
     watch: i32,
-    what: ReadFlags,
+    flags: ReadFlags,
     name: &'a [u8],
 }
 
-/// The events in what was read, each a head of four numbers and a name that is filled up with zeros.
-fn events(mut read: &[u8]) -> impl Iterator<Item = Event<'_>> {
+/// Parses inotify events. Each event is a header of four 32-bit fields followed by a NUL-padded
+/// name.
+fn parse_events(mut read: &[u8]) -> impl Iterator<Item = InotifyEvent<'_>> {
     std::iter::from_fn(move || {
         let (head, rest) = read.split_at_checked(16)?;
         let number = |at: usize| {
@@ -230,9 +240,9 @@ fn events(mut read: &[u8]) -> impl Iterator<Item = Event<'_>> {
         let length = usize::try_from(number(12)?).ok()?;
         let (name, rest) = rest.split_at_checked(length)?;
         read = rest;
-        Some(Event {
+        Some(InotifyEvent {
             watch: number(0)?.cast_signed(),
-            what: ReadFlags::from_bits_retain(number(4)?),
+            flags: ReadFlags::from_bits_retain(number(4)?),
             name: name.split(|byte| *byte == 0).next().unwrap_or_default(),
         })
     })

@@ -1,6 +1,6 @@
-//! Are these properties what the schema says? All that is wrong, not the first of it.
+//! Validates properties against a schema, collecting all errors.
 //!
-//! Takes values as Heat does: a number where text is asked for, and text that reads as a number, are right.
+//! As in Heat, a number is accepted as a string, and a numeric string is accepted as a number.
 
 use serde_json::Value;
 
@@ -9,11 +9,11 @@ use crate::path::PropertyPath;
 use crate::request::{Diagnostic, Values};
 use crate::value::{as_boolean, as_integer, as_mode, as_number, as_text};
 
-/// A suggestion is made for a word that differs by at most a third of its letters.
-const NEAREST_SHARE: usize = 3;
+/// A suggestion may differ from the input in at most one in this many characters.
+const SUGGESTION_DISTANCE_DIVISOR: usize = 3;
 
-/// The known word that was probably meant, if one is near enough. What names of types have in common before their last `::` makes
-/// them no nearer.
+/// Returns the closest match for `word` in `known`, if similar enough to be a likely typo. For type
+/// names, a common prefix up to the last `::` is ignored.
 pub fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let near = |candidate: &'a str| {
         let (own, other) = match (word.rsplit_once("::"), candidate.rsplit_once("::")) {
@@ -21,7 +21,8 @@ pub fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Opti
             _ => (word, candidate),
         };
         let distance = strsim::damerau_levenshtein(own, other);
-        (distance <= (own.chars().count() / NEAREST_SHARE).max(1)).then_some((distance, candidate))
+        (distance <= (own.chars().count() / SUGGESTION_DISTANCE_DIVISOR).max(1))
+            .then_some((distance, candidate))
     };
     let (_, found) = known.into_iter().filter_map(near).min()?;
     Some(found)
@@ -34,21 +35,21 @@ pub(super) fn check(
 ) -> Vec<Diagnostic> {
     let mut checker = Checker {
         unknown,
-        found: Vec::new(),
+        diagnostics: Vec::new(),
     };
-    checker.keys(
+    checker.check_keys(
         &PropertyPath::default(),
         &schema.properties,
         properties,
         schema.any_property,
         "property",
     );
-    checker.found
+    checker.diagnostics
 }
 
 struct Checker<'a> {
     unknown: &'a [PropertyPath],
-    found: Vec<Diagnostic>,
+    diagnostics: Vec<Diagnostic>,
 }
 
 impl Checker<'_> {
@@ -56,11 +57,11 @@ impl Checker<'_> {
         self.unknown.iter().any(|unknown| unknown.covers(path))
     }
 
-    fn say(&mut self, path: PropertyPath, message: String) {
-        self.found.push(Diagnostic { path, message });
+    fn report(&mut self, path: PropertyPath, message: String) {
+        self.diagnostics.push(Diagnostic { path, message });
     }
 
-    fn keys(
+    fn check_keys(
         &mut self,
         at: &PropertyPath,
         known: &[PropertySchema],
@@ -73,10 +74,10 @@ impl Checker<'_> {
         }
         for property in known.iter().filter(|property| property.required) {
             let path = at.name(&property.name);
-            let says_nothing = |value: &Value| value.is_null() && property.null.is_none();
-            let missing = values.get(&property.name).is_none_or(says_nothing);
+            let is_unset = |value: &Value| value.is_null() && property.null.is_none();
+            let missing = values.get(&property.name).is_none_or(is_unset);
             if missing && !self.is_unknown(&path) {
-                self.say(
+                self.report(
                     path,
                     format!("required {noun} `{}` is missing", property.name),
                 );
@@ -85,79 +86,85 @@ impl Checker<'_> {
         for (name, value) in values {
             let path = at.name(name);
             match known.iter().find(|property| property.name == *name) {
-                Some(property) => self.value(&path, property, value),
+                Some(property) => self.check_value(&path, property, value),
                 None if any => {}
                 None => {
-                    let meant = nearest(name, known.iter().map(|property| property.name.as_str()));
-                    let meant = meant
+                    let suggestion =
+                        nearest(name, known.iter().map(|property| property.name.as_str()));
+                    let suggestion = suggestion
                         .map(|word| format!("; did you mean `{word}`?"))
                         .unwrap_or_default();
-                    self.say(path, format!("unknown {noun} `{name}`{meant}"));
+                    self.report(path, format!("unknown {noun} `{name}`{suggestion}"));
                 }
             }
         }
     }
 
-    fn value(&mut self, path: &PropertyPath, property: &PropertySchema, value: &Value) {
-        // Null says "as if it were not there", or what the schema says that it does.
+    fn check_value(&mut self, path: &PropertyPath, property: &PropertySchema, value: &Value) {
+        // Null means unset, or has the meaning that the schema defines.
         if value.is_null() || self.is_unknown(path) {
             return;
         }
         if !property.kinds.iter().any(|kind| is_kind(value, *kind)) {
-            self.say(
+            self.report(
                 path.clone(),
                 format!(
-                    "{} expected, but it is {}",
-                    kinds(&property.kinds),
-                    shape(value)
+                    "expected {}, found {}",
+                    describe_kinds(&property.kinds),
+                    describe_value(value)
                 ),
             );
             return;
         }
         if let Some(reason) = &property.refused {
-            self.say(path.clone(), reason.clone());
+            self.report(path.clone(), reason.clone());
             return;
         }
         for constraint in &property.constraints {
-            if let Some(message) = broken(constraint, value) {
-                self.say(path.clone(), message);
+            if let Some(message) = constraint_violation(constraint, value) {
+                self.report(path.clone(), message);
             }
         }
         match (&property.nested, value) {
             (Some(Nested::Keys(known)), Value::Object(values)) => {
-                self.keys(path, known, values, false, "key")
+                self.check_keys(path, known, values, false, "key")
             }
             (Some(Nested::ListOfKeys(known)), Value::Array(items)) => {
                 for (index, item) in items.iter().enumerate() {
                     let at = path.index(index);
                     match item {
-                        Value::Object(values) => self.keys(&at, known, values, false, "key"),
+                        Value::Object(values) => self.check_keys(&at, known, values, false, "key"),
                         _ if self.is_unknown(&at) => {}
-                        other => {
-                            self.say(at, format!("a map expected, but it is {}", shape(other)))
-                        }
+                        other => self.report(
+                            at,
+                            format!("expected a map, found {}", describe_value(other)),
+                        ),
                     }
                 }
             }
             (Some(Nested::EachOf(allowed)), Value::Array(items)) => {
                 for (index, item) in items.iter().enumerate() {
-                    self.item(path.index(index), allowed, item);
+                    self.check_item(path.index(index), allowed, item);
                 }
             }
             (Some(Nested::EachOf(allowed)), Value::Object(values)) => {
                 for (name, item) in values {
-                    self.item(path.name(name), allowed, item);
+                    self.check_item(path.name(name), allowed, item);
                 }
             }
             _ => {}
         }
     }
 
-    fn item(&mut self, at: PropertyPath, allowed: &[Kind], item: &Value) {
+    fn check_item(&mut self, at: PropertyPath, allowed: &[Kind], item: &Value) {
         if !self.is_unknown(&at) && !allowed.iter().any(|kind| is_kind(item, *kind)) {
-            self.say(
+            self.report(
                 at,
-                format!("{} expected, but it is {}", kinds(allowed), shape(item)),
+                format!(
+                    "expected {}, found {}",
+                    describe_kinds(allowed),
+                    describe_value(item)
+                ),
             );
         }
     }
@@ -176,7 +183,7 @@ fn is_kind(value: &Value, kind: Kind) -> bool {
     }
 }
 
-fn broken(constraint: &Constraint, value: &Value) -> Option<String> {
+fn constraint_violation(constraint: &Constraint, value: &Value) -> Option<String> {
     match constraint {
         Constraint::Range { min, max } => {
             let number = as_number(value)?;
@@ -193,7 +200,7 @@ fn broken(constraint: &Constraint, value: &Value) -> Option<String> {
             };
             if min.is_some_and(|min| length < min) || max.is_some_and(|max| length > max) {
                 return Some(format!(
-                    "its length {length} is out of range: {}",
+                    "length {length} is out of range: {}",
                     bounds(*min, *max)
                 ));
             }
@@ -201,17 +208,19 @@ fn broken(constraint: &Constraint, value: &Value) -> Option<String> {
         }
         Constraint::Custom(_) => None,
         Constraint::AllowedValues(allowed) => match value {
-            Value::Array(items) => items.iter().find_map(|item| broken(constraint, item)),
+            Value::Array(items) => items
+                .iter()
+                .find_map(|item| constraint_violation(constraint, item)),
             one if allowed.contains(one) => None,
             other => {
                 let words: Vec<String> = allowed.iter().filter_map(as_text).collect();
-                let given = as_text(other).unwrap_or_else(|| shape(other).to_owned());
-                let meant = nearest(&given, words.iter().map(String::as_str));
-                let meant = meant
+                let given = as_text(other).unwrap_or_else(|| describe_value(other).to_owned());
+                let suggestion = nearest(&given, words.iter().map(String::as_str));
+                let suggestion = suggestion
                     .map(|word| format!("; did you mean `{word}`?"))
                     .unwrap_or_default();
                 Some(format!(
-                    "`{given}` is not one of {}{meant}",
+                    "`{given}` is not one of {}{suggestion}",
                     words.join(", ")
                 ))
             }
@@ -228,12 +237,12 @@ fn bounds<T: std::fmt::Display>(min: Option<T>, max: Option<T>) -> String {
     }
 }
 
-fn kinds(kinds: &[Kind]) -> String {
-    let words: Vec<&str> = kinds.iter().map(|kind| kind_word(*kind)).collect();
+fn describe_kinds(kinds: &[Kind]) -> String {
+    let words: Vec<&str> = kinds.iter().map(|kind| describe_kind(*kind)).collect();
     words.join(" or ")
 }
 
-fn kind_word(kind: Kind) -> &'static str {
+fn describe_kind(kind: Kind) -> &'static str {
     match kind {
         Kind::String => "a string",
         Kind::Integer => "an integer",
@@ -246,8 +255,8 @@ fn kind_word(kind: Kind) -> &'static str {
     }
 }
 
-/// What a value is, without telling its content, which may be secret.
-fn shape(value: &Value) -> &'static str {
+/// Describes the type of a value without revealing the content, which may be secret.
+fn describe_value(value: &Value) -> &'static str {
     match value {
         Value::Null => "null",
         Value::Bool(_) => "a boolean",
@@ -279,7 +288,7 @@ mod tests {
         schema
     }
 
-    fn said(properties: Value, unknown: &[PropertyPath]) -> Vec<String> {
+    fn errors(properties: Value, unknown: &[PropertyPath]) -> Vec<String> {
         let properties = properties.as_object().unwrap();
         let found = schema().check(properties, unknown);
         found
@@ -289,30 +298,30 @@ mod tests {
     }
 
     #[test]
-    fn all_that_is_wrong_is_said_with_its_path() {
+    fn all_errors_are_reported_with_their_paths() {
         let properties = json!({"lenght": 3, "length": 0, "restart": "alwayss",
             "health": {"tpc": 1, "command": [[], "x"]}});
         assert_eq!(
-            said(properties, &[]),
+            errors(properties, &[]),
             [
                 "path: required property `path` is missing",
                 "lenght: unknown property `lenght`; did you mean `length`?",
                 "length: 0 is out of range: at least 1",
                 "restart: `alwayss` is not one of never, always; did you mean `always`?",
                 "health.tpc: unknown key `tpc`; did you mean `tcp`?",
-                "health.command[0]: a string expected, but it is a list",
+                "health.command[0]: expected a string, found a list",
             ]
         );
     }
 
     #[test]
-    fn what_is_not_known_yet_is_taken_to_be_right() {
+    fn unknown_values_are_assumed_valid() {
         let unknown = [
             PropertyPath::property("path"),
             PropertyPath::property("health").name("command").index(0),
         ];
         assert!(
-            said(
+            errors(
                 json!({"path": null, "health": {"command": [null]}}),
                 &unknown
             )
@@ -321,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn a_null_that_means_something_is_not_missing() {
+    fn meaningful_null_satisfies_required_property() {
         let mut schema = schema();
         let null = json!({"path": null});
         let missing = |schema: &TypeSchema| schema.check(null.as_object().unwrap(), &[]).len();
@@ -332,8 +341,8 @@ mod tests {
     }
 
     #[test]
-    fn text_and_numbers_are_taken_for_each_other() {
-        assert!(said(json!({"path": 5, "length": "12"}), &[]).is_empty());
-        assert_eq!(said(json!({"path": [], "length": "x"}), &[]).len(), 2);
+    fn strings_and_numbers_are_interchangeable() {
+        assert!(errors(json!({"path": 5, "length": "12"}), &[]).is_empty());
+        assert_eq!(errors(json!({"path": [], "length": "x"}), &[]).len(), 2);
     }
 }

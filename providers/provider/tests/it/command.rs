@@ -1,14 +1,15 @@
-//! Commands: what they make, what they are told, and what is told of them.
+//! Tests for `Anneal::Command`: lifecycle, environment, output and error reporting.
 
 use std::fs;
 use std::path::PathBuf;
 
 use crate::support::{
-    Host, create, delete, done, failed_look, found, look, printed, prior, read, update, values,
+    Host, create, delete, expect_done, expect_present, failed_probe, log_tail, prior, probe, read,
+    update, values,
 };
 use anneal_provider::{
-    ActionKind, Aim, Applied, CommandProvider, Companion, FailureClass, Observed, PlanRequest,
-    PlannedAction, Provider, ReadRequest, Verdict,
+    ActionKind, Aim, Applied, CommandProvider, Companion, FailureClass, FailureEffect, Observed,
+    PlanRequest, PlannedAction, Provider, ReadRequest,
 };
 use anneal_test_support::eventually_async;
 use serde_json::json;
@@ -22,7 +23,7 @@ fn provider() -> CommandProvider {
 }
 
 #[tokio::test]
-async fn scripts_make_read_change_and_delete() {
+async fn scripts_create_read_update_and_delete() {
     let (host, provider) = (Host::new(), provider());
     let call = host.call("1", 77);
     let object = host.path("object");
@@ -33,21 +34,21 @@ async fn scripts_make_read_change_and_delete() {
         "delete": "rm $OBJECT",
         "environment": {"CONTENT": "hello", "OBJECT": object},
     }));
-    let made = done(create(&provider, &call, COMMAND, &wanted).await);
+    let made = expect_done(create(&provider, &call, COMMAND, &wanted).await);
     assert_eq!(
         (made.physical_id.as_str(), &made.attributes["size"]),
         ("42", &json!(5))
     );
     assert_eq!(fs::read_to_string(&object).unwrap(), "hello\n");
-    let seen = found(read(&provider, &call, COMMAND, &made).await);
+    let observed = expect_present(read(&provider, &call, COMMAND, &made).await);
     assert_eq!(
-        (seen.as_aimed, &seen.made.attributes),
+        (observed.as_aimed, &observed.made.attributes),
         (true, &values(json!({"id": 42, "size": 6})))
     );
 
     let mut changed = wanted.clone();
     changed["environment"]["CONTENT"] = json!("bye");
-    let made = done(update(&provider, &call, COMMAND, &made, &changed).await);
+    let made = expect_done(update(&provider, &call, COMMAND, &made, &changed).await);
     assert_eq!(
         fs::read_to_string(&object).unwrap(),
         "42 bye {\"id\":42,\"size\":5}\n"
@@ -65,16 +66,16 @@ async fn scripts_make_read_change_and_delete() {
 }
 
 #[tokio::test]
-async fn the_environment_tells_whose_and_which_effect_it_is() {
+async fn environment_identifies_instance_and_action() {
     let (host, provider) = (Host::new(), provider());
     let script = "printf '{\"id\": \"%s|%s|%s|%s\"}' $ANNEAL_INSTANCE_ID $ANNEAL_IDEMPOTENCY_KEY \
                   $ANNEAL_FENCING_TOKEN $ANNEAL_ACTION";
     let wanted = values(json!({"create": script, "working_directory": host.path("")}));
-    let made = done(create(&provider, &host.call("1", 77), COMMAND, &wanted).await);
+    let made = expect_done(create(&provider, &host.call("1", 77), COMMAND, &wanted).await);
     assert_eq!(made.physical_id, "cluster-1|cluster-1-create-1|77|create");
-    // Without JSON there are no attributes, and the key is the id.
+    // Without JSON output, the resource has no attributes and uses the idempotency key as its id.
     let quiet = values(json!({"create": ["pwd"]}));
-    let made = done(create(&provider, &host.call("2", 78), COMMAND, &quiet).await);
+    let made = expect_done(create(&provider, &host.call("2", 78), COMMAND, &quiet).await);
     assert_eq!(
         (made.physical_id.as_str(), made.attributes.len()),
         ("cluster-2-create-1", 0)
@@ -82,10 +83,10 @@ async fn the_environment_tells_whose_and_which_effect_it_is() {
 }
 
 #[tokio::test]
-async fn without_update_a_change_replaces_but_not_one_of_read_or_delete() {
+async fn without_update_script_only_read_and_delete_change_in_place() {
     let (host, provider) = (Host::new(), provider());
     let call = host.call("1", 1);
-    let made = done(
+    let made = expect_done(
         create(
             &provider,
             &call,
@@ -113,9 +114,9 @@ async fn without_update_a_change_replaces_but_not_one_of_read_or_delete() {
         matches!(applied, Applied::NeedsReplace { because } if because[0].to_string() == "create")
     );
 
-    let mended = values(json!({"create": "true", "delete": "true"}));
-    assert!(matches!(plan(&mended).await, PlannedAction::Update { .. }));
-    let made = done(update(&provider, &call, COMMAND, &made, &mended).await);
+    let fixed = values(json!({"create": "true", "delete": "true"}));
+    assert!(matches!(plan(&fixed).await, PlannedAction::Update { .. }));
+    let made = expect_done(update(&provider, &call, COMMAND, &made, &fixed).await);
     assert_eq!(
         delete(&provider, &call, COMMAND, &made).await.unwrap(),
         Applied::Deleted
@@ -123,7 +124,7 @@ async fn without_update_a_change_replaces_but_not_one_of_read_or_delete() {
 }
 
 #[tokio::test]
-async fn a_failure_is_told_in_the_commands_own_words() {
+async fn failure_message_includes_stderr() {
     let (host, provider) = (Host::new(), provider());
     let call = host.call("1", 1);
     let failure = async |script: &str| {
@@ -144,8 +145,8 @@ async fn a_failure_is_told_in_the_commands_own_words() {
     );
     assert_eq!(
         failed.verdict,
-        Verdict::NothingDone,
-        "nobody can say what it has left"
+        FailureEffect::NothingDone,
+        "without `read`, leftovers cannot be detected"
     );
 
     let killed = failure("kill -TERM $$").await;
@@ -159,15 +160,18 @@ async fn a_failure_is_told_in_the_commands_own_words() {
 
     let none = values(json!({"create": ["/no/such/program"]}));
     let failure = create(&provider, &call, COMMAND, &none).await.unwrap_err();
-    assert_eq!(failure.message, "there is no program /no/such/program");
+    assert_eq!(
+        failure.message,
+        "program /no/such/program was not found or is not executable"
+    );
     assert_eq!(
         (failure.class, failure.verdict),
-        (FailureClass::Permanent, Verdict::NothingDone)
+        (FailureClass::Permanent, FailureEffect::NothingDone)
     );
 }
 
 #[tokio::test]
-async fn a_failed_create_that_can_be_looked_at_says_whether_it_left_something() {
+async fn failed_create_with_read_reports_leftovers() {
     let (host, provider) = (Host::new(), provider());
     let call = host.call("1", 1);
     let object = host.path("object");
@@ -179,10 +183,10 @@ async fn a_failed_create_that_can_be_looked_at_says_whether_it_left_something() 
     let clean = create(&provider, &call, COMMAND, &failing("exit 1".to_owned()))
         .await
         .unwrap_err();
-    assert_eq!(clean.verdict, Verdict::NothingDone);
+    assert_eq!(clean.verdict, FailureEffect::NothingDone);
     let records = || fs::read_dir(host.path("host/commands")).unwrap().count();
-    assert_eq!(records(), 0, "what is not there needs no record");
-    let half = create(
+    assert_eq!(records(), 0, "an absent object should have no record");
+    let partial = create(
         &provider,
         &call,
         COMMAND,
@@ -190,11 +194,15 @@ async fn a_failed_create_that_can_be_looked_at_says_whether_it_left_something() 
     )
     .await
     .unwrap_err();
-    assert!(matches!(half.verdict, Verdict::LeftBehind(_)), "{half:?}");
+    assert!(
+        matches!(partial.verdict, FailureEffect::LeftBehind(_)),
+        "{partial:?}"
+    );
 
-    // All that an engine may have kept of it is its physical id, and yet it can be deleted.
+    // The physical id alone must be enough to delete the leftover, because the engine may have
+    // stored no other state.
     assert_eq!(records(), 1);
-    let left = anneal_provider::Made {
+    let left = anneal_provider::ObjectState {
         physical_id: "cluster-1-create-1".to_owned(),
         ..Default::default()
     };
@@ -206,36 +214,36 @@ async fn a_failed_create_that_can_be_looked_at_says_whether_it_left_something() 
 }
 
 #[tokio::test]
-async fn an_interrupted_create_that_is_present_is_made_or_updated_once_more() {
+async fn interrupted_create_is_accepted_or_updated_if_present() {
     let (host, provider) = (Host::new(), provider());
     let (call, object) = (host.call("1", 2), host.path("object"));
     let create = format!("touch {object}; sleep 1000");
     let plain = values(json!({"create": create, "read": format!("test -e {object}")}));
     let aim = |properties| Aim::new(ActionKind::Create, Some(properties));
     assert_eq!(
-        look(&provider, &call, COMMAND, aim(&plain)).await,
+        probe(&provider, &call, COMMAND, aim(&plain)).await,
         Observed::absent()
     );
     tokio::select! {
-        ended = crate::support::create(&provider, &call, COMMAND, &plain) => panic!("it hangs, but {ended:?}"),
-        () = eventually_async("it is made", async || fs::exists(&object).unwrap()) => {}
+        ended = crate::support::create(&provider, &call, COMMAND, &plain) => panic!("the command should hang, but returned {ended:?}"),
+        () = eventually_async("the object is created", async || fs::exists(&object).unwrap()) => {}
     }
-    let seen = found(look(&provider, &call, COMMAND, aim(&plain)).await);
-    assert!(seen.as_aimed);
-    assert_eq!(seen.made.physical_id, "cluster-1-create-1");
+    let observed = expect_present(probe(&provider, &call, COMMAND, aim(&plain)).await);
+    assert!(observed.as_aimed);
+    assert_eq!(observed.made.physical_id, "cluster-1-create-1");
 
     let mut updatable = plain.clone();
     updatable.insert(
         "update".to_owned(),
         json!(format!("echo again >> {object}")),
     );
-    let seen = found(look(&provider, &call, COMMAND, aim(&updatable)).await);
-    assert!(!seen.as_aimed);
-    let made = done(update(&provider, &call, COMMAND, &seen.made, &updatable).await);
+    let observed = expect_present(probe(&provider, &call, COMMAND, aim(&updatable)).await);
+    assert!(!observed.as_aimed);
+    let made = expect_done(update(&provider, &call, COMMAND, &observed.made, &updatable).await);
     assert_eq!(fs::read_to_string(&object).unwrap(), "again\n");
-    assert!(found(read(&provider, &call, COMMAND, &made).await).as_aimed);
+    assert!(expect_present(read(&provider, &call, COMMAND, &made).await).as_aimed);
 
-    // `read` that fails otherwise proves nothing.
+    // A `read` that fails with any other exit code is inconclusive.
     let broken = values(json!({"create": "true", "read": "exit 2"}));
     let request = ReadRequest {
         type_name: COMMAND,
@@ -253,30 +261,30 @@ async fn an_interrupted_create_that_is_present_is_made_or_updated_once_more() {
 }
 
 #[tokio::test]
-async fn megabytes_of_output_are_no_trouble() {
+async fn large_output_is_handled() {
     let (host, provider) = (Host::new(), provider());
     let call = host.call("1", 1);
     let lines = values(
         json!({"create": "yes | head -c 3000000; yes | head -c 3000000 >&2; echo; echo '{\"id\": 1}'"}),
     );
     assert_eq!(
-        done(create(&provider, &call, COMMAND, &lines).await).physical_id,
+        expect_done(create(&provider, &call, COMMAND, &lines).await).physical_id,
         "1"
     );
     let one_line = values(json!({"create": "head -c 3000000 /dev/zero | tr '\\0' x"}));
     assert!(
-        done(create(&provider, &call, COMMAND, &one_line).await)
+        expect_done(create(&provider, &call, COMMAND, &one_line).await)
             .attributes
             .is_empty()
     );
 }
 
 #[tokio::test]
-async fn what_is_no_utf8_is_told_as_far_as_it_is() {
+async fn invalid_utf8_output_is_decoded_lossily() {
     let (host, provider) = (Host::new(), provider());
     let script = "printf 'caf\\351\\n{\"id\": 7}\\n'; printf 'r\\351sum\\351' >&2; exit $CODE";
     let wanted = |code: &str| values(json!({"create": script, "environment": {"CODE": code}}));
-    let made = done(create(&provider, &host.call("1", 1), COMMAND, &wanted("0")).await);
+    let made = expect_done(create(&provider, &host.call("1", 1), COMMAND, &wanted("0")).await);
     assert_eq!(made.physical_id, "7");
     let failure = create(&provider, &host.call("2", 1), COMMAND, &wanted("1"))
         .await
@@ -288,25 +296,25 @@ async fn what_is_no_utf8_is_told_as_far_as_it_is() {
 }
 
 #[tokio::test]
-async fn a_lost_create_of_which_nothing_is_known_is_absent_only_where_it_could_not_have_begun() {
+async fn unrecorded_lost_create_is_absent_only_if_host_bound() {
     let (host, provider) = (Host::new(), provider());
     let aim = Aim::new(ActionKind::Create, None);
     let mut call = host.call("1", 1);
     assert_eq!(
-        look(&provider, &call, COMMAND, aim).await,
+        probe(&provider, &call, COMMAND, aim).await,
         Observed::absent()
     );
-    // On another host there may be a record of it.
+    // Another host may have a record of the create.
     call.ctx.host_bound = false;
-    let failure = failed_look(&provider, &call, COMMAND, aim).await;
-    assert_eq!(failure.verdict, Verdict::CannotTell);
+    let failure = failed_probe(&provider, &call, COMMAND, aim).await;
+    assert_eq!(failure.verdict, FailureEffect::CannotTell);
 }
 
 #[tokio::test]
-async fn what_commands_print_is_kept_until_they_are_deleted() {
-    let (host, provider) = (Host::of_its_own_cluster(), provider());
+async fn command_output_is_kept_until_deletion() {
+    let (host, provider) = (Host::with_unique_cluster(), provider());
     let call = host.call("1", 1);
-    assert_eq!(printed(&provider, &call, 1_000).await, None);
+    assert_eq!(log_tail(&provider, &call, 1_000).await, None);
     let wanted = values(json!({
         "create": "echo begins; (sleep 1000 & echo $!) >&2; exit 3",
         "read": "echo looked; exit 1",
@@ -317,23 +325,20 @@ async fn what_commands_print_is_kept_until_they_are_deleted() {
     assert!(
         failure
             .message
-            .contains("(sleep) was left in the background by `create`"),
+            .contains("(sleep) was started in the background by `create`"),
         "{failure}"
     );
-    let text = printed(&provider, &call, 1_000).await.unwrap();
+    let text = log_tail(&provider, &call, 1_000).await.unwrap();
     let lines: Vec<&str> = text.lines().collect();
-    assert!(lines[0].starts_with("--- `create` begins at "), "{text}");
+    assert!(lines[0].starts_with("--- `create` started at "), "{text}");
     assert!(lines.contains(&"begins") && !text.contains("looked"));
     let last = lines.last().unwrap();
-    assert!(
-        last.starts_with("--- it ended with exit code 3, at "),
-        "{text}"
-    );
+    assert!(last.starts_with("--- exited with code 3, at "), "{text}");
 
     let wanted =
         values(json!({"create": "head -c 3000000 /dev/zero | tr '\\0' x; echo; echo made"}));
-    let made = done(create(&provider, &call, COMMAND, &wanted).await);
-    let text = printed(&provider, &call, 1_000).await.unwrap();
+    let made = expect_done(create(&provider, &call, COMMAND, &wanted).await);
+    let text = log_tail(&provider, &call, 1_000).await.unwrap();
     assert!(text.starts_with("made\n---"), "{text}");
     let kept: u64 = std::fs::read_dir(host.path("host/output"))
         .unwrap()
@@ -344,5 +349,5 @@ async fn what_commands_print_is_kept_until_they_are_deleted() {
         delete(&provider, &call, COMMAND, &made).await.unwrap(),
         Applied::Deleted
     );
-    assert_eq!(printed(&provider, &call, 1_000).await, None);
+    assert_eq!(log_tail(&provider, &call, 1_000).await, None);
 }

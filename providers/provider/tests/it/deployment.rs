@@ -1,9 +1,10 @@
-//! A deployment gives a configuration to the agent on a server, and waits for its signal.
+//! Tests for software deployments, which pass a configuration to a server's agent and wait for its
+//! signal.
 
-use crate::support::{Call, Host, create, done, prior, update, values};
+use crate::support::{Call, Host, create, expect_done, prior, update, values};
 use anneal_provider::{
-    Applied, ApplyRequest, ConfigProvider, DeploymentProvider, Failure, Heard, Made, Provider,
-    Signal, Values,
+    Applied, ApplyRequest, ConfigProvider, DeploymentProvider, Failure, ObjectState, Provider,
+    ReceivedSignals, Signal, Values,
 };
 use serde_json::{Value, json};
 
@@ -12,38 +13,38 @@ const DEPLOYMENT: &str = "OS::Heat::SoftwareDeployment";
 const STRUCTURED: &str = "OS::Heat::StructuredDeployment";
 const GROUP: &str = "OS::Heat::SoftwareDeploymentGroup";
 
-fn waits(applied: Result<Applied, Failure>) -> Made {
+fn expect_waiting(applied: Result<Applied, Failure>) -> ObjectState {
     match applied {
         Ok(Applied::Waits { made, .. }) => made,
         other => panic!("{other:?}"),
     }
 }
 
-fn input(to_do: &Value, name: &str) -> Value {
-    let mut inputs = to_do["inputs"].as_array().unwrap().iter();
+fn input(deployment: &Value, name: &str) -> Value {
+    let mut inputs = deployment["inputs"].as_array().unwrap().iter();
     let found = inputs.find(|input| input["name"] == name);
     found.unwrap_or_else(|| panic!("no {name}"))["value"].clone()
 }
 
-async fn hear(
+async fn deliver_signals(
     (provider, call): (&DeploymentProvider, &Call),
     (type_name, properties): (&str, &Values),
-    made: &Made,
+    made: &ObjectState,
     signals: &[(&str, u64, Value)],
 ) -> Result<Applied, Failure> {
     let signals: Vec<Signal> = signals
         .iter()
-        .map(|(id, number, said)| Signal {
+        .map(|(id, number, payload)| Signal {
             id: (*id).to_owned(),
             number: *number,
-            said: said.clone(),
+            said: payload.clone(),
         })
         .collect();
     let request = ApplyRequest::Update {
         type_name,
         prior: prior(made),
         properties,
-        heard: Some(Heard {
+        heard: Some(ReceivedSignals {
             signals: &signals,
             time_is_over: false,
         }),
@@ -52,16 +53,16 @@ async fn hear(
 }
 
 #[tokio::test]
-async fn the_agent_is_told_and_what_it_signals_becomes_attributes() {
+async fn agent_receives_config_and_signal_sets_attributes() {
     let (host, provider) = (Host::new(), DeploymentProvider::default());
     let call = host.call("7", 10);
     let config = values(json!({
         "config": "echo $who",
         "group": "script",
         "inputs": [{"name": "who", "default": "nobody"}],
-        "outputs": [{"name": "greeting"}, {"name": "trouble", "error_output": true}],
+        "outputs": [{"name": "greeting"}, {"name": "errors", "error_output": true}],
     }));
-    let config = done(create(&ConfigProvider::default(), &call, CONFIG, &config).await);
+    let config = expect_done(create(&ConfigProvider::default(), &call, CONFIG, &config).await);
     let definition = &config.attributes["definition"];
     let wanted = |who: &str| {
         values(
@@ -69,60 +70,62 @@ async fn the_agent_is_told_and_what_it_signals_becomes_attributes() {
         )
     };
     let ann = wanted("ann");
-    let made = waits(create(&provider, &call, DEPLOYMENT, &ann).await);
-    let to_do = &made.attributes["deployments"]["s-1"];
+    let made = expect_waiting(create(&provider, &call, DEPLOYMENT, &ann).await);
+    let deployment = &made.attributes["deployments"]["s-1"];
     assert_eq!(
-        (&to_do["group"], &to_do["config"]),
+        (&deployment["group"], &deployment["config"]),
         (&json!("script"), &json!("echo $who"))
     );
     assert_eq!(
-        (input(to_do, "who"), input(to_do, "more")),
+        (input(deployment, "who"), input(deployment, "more")),
         (json!("ann"), json!(1))
     );
-    assert_eq!(input(to_do, "deploy_action"), "CREATE");
-    let url = input(to_do, "deploy_signal_id");
+    assert_eq!(input(deployment, "deploy_action"), "CREATE");
+    let url = input(deployment, "deploy_signal_id");
     assert!(
         url.as_str().unwrap().contains("/v1/signal/signal_7_"),
         "{url}"
     );
 
-    let asked = (&provider, &call);
+    let target = (&provider, &call);
     let early = [("1", 9, json!({"deploy_status_code": 0}))];
-    let still = waits(hear(asked, (DEPLOYMENT, &ann), &made, &early).await);
+    let still = expect_waiting(deliver_signals(target, (DEPLOYMENT, &ann), &made, &early).await);
     assert_eq!(still.attributes, made.attributes);
     let good = json!({"deploy_stdout": "hi ann\n", "deploy_status_code": 0, "greeting": "hi"});
-    let ready = done(hear(asked, (DEPLOYMENT, &ann), &made, &[("1", 11, good)]).await);
+    let ready =
+        expect_done(deliver_signals(target, (DEPLOYMENT, &ann), &made, &[("1", 11, good)]).await);
     assert_eq!(ready.attributes["deploy_stdout"], "hi ann\n");
     assert_eq!(ready.attributes["greeting"], "hi");
 
-    for (said, wanted) in [
+    for (payload, wanted) in [
         (
             json!({"deploy_status_code": "7"}),
             "non-zero status code: 7",
         ),
         (
-            json!({"deploy_status_code": 0, "trouble": "no disk"}),
-            "trouble : no disk",
+            json!({"deploy_status_code": 0, "errors": "no disk"}),
+            "errors : no disk",
         ),
     ] {
-        let failed = hear(asked, (DEPLOYMENT, &ann), &made, &[("1", 11, said)]).await;
+        let failed =
+            deliver_signals(target, (DEPLOYMENT, &ann), &made, &[("1", 11, payload)]).await;
         let failed = failed.unwrap_err();
         assert!(failed.message.contains(wanted), "{failed}");
     }
 
-    // Another value is another thing to do, and what was signalled before says nothing of it.
+    // A changed input starts a new deployment, for which earlier signals do not count.
     let later = host.call("7", 20);
     let bob = wanted("bob");
-    let again = waits(update(&provider, &later, DEPLOYMENT, &ready, &bob).await);
+    let again = expect_waiting(update(&provider, &later, DEPLOYMENT, &ready, &bob).await);
     let next = &again.attributes["deployments"]["s-1"];
-    assert_ne!(next["id"], to_do["id"]);
+    assert_ne!(next["id"], deployment["id"]);
     assert_eq!(input(next, "deploy_action"), "UPDATE");
     let old = [("1", 11, json!({}))];
-    waits(hear((&provider, &later), (DEPLOYMENT, &bob), &again, &old).await);
+    expect_waiting(deliver_signals((&provider, &later), (DEPLOYMENT, &bob), &again, &old).await);
 }
 
 #[tokio::test]
-async fn without_a_signal_it_is_done_at_once_and_inputs_are_put_into_a_structure() {
+async fn no_signal_completes_immediately_and_substitutes_structured_inputs() {
     let (host, provider) = (Host::new(), DeploymentProvider::default());
     let call = host.call("7", 10);
     let config = json!({"config": {"port": {"get_input": "port"}, "all": [{"get_input": "none"}]}});
@@ -132,9 +135,9 @@ async fn without_a_signal_it_is_done_at_once_and_inputs_are_put_into_a_structure
         "input_values": {"port": 80},
         "signal_transport": "NO_SIGNAL",
     }));
-    let made = done(create(&provider, &call, STRUCTURED, &wanted).await);
-    let to_do = &made.attributes["deployments"]["s-1"];
-    assert_eq!(to_do["config"], json!({"port": 80, "all": [null]}));
+    let made = expect_done(create(&provider, &call, STRUCTURED, &wanted).await);
+    let deployment = &made.attributes["deployments"]["s-1"];
+    assert_eq!(deployment["config"], json!({"port": 80, "all": [null]}));
     wanted.insert("input_values_validate".to_owned(), "STRICT".into());
     let strict = create(&provider, &call, STRUCTURED, &wanted)
         .await
@@ -146,7 +149,7 @@ async fn without_a_signal_it_is_done_at_once_and_inputs_are_put_into_a_structure
 }
 
 #[tokio::test]
-async fn what_a_client_has_put_in_stays_but_for_where_to_signal() {
+async fn client_inputs_are_kept_except_signal_transport() {
     let (host, provider) = (Host::new(), DeploymentProvider::default());
     let call = host.call("7", 10);
     let wanted = values(
@@ -156,35 +159,37 @@ async fn what_a_client_has_put_in_stays_but_for_where_to_signal() {
             {"name": "deploy_signal_transport", "value": "NO_SIGNAL"},
         ]}}),
     );
-    let made = waits(create(&provider, &call, DEPLOYMENT, &wanted).await);
-    let to_do = &made.attributes["deployments"]["s-1"];
-    assert_eq!(input(to_do, "who"), "ann");
-    assert_eq!(input(to_do, "deploy_action"), "RESIZE");
-    assert_eq!(input(to_do, "deploy_signal_transport"), "CFN_SIGNAL");
-    assert_eq!(to_do["inputs"].as_array().unwrap().len(), 8);
+    let made = expect_waiting(create(&provider, &call, DEPLOYMENT, &wanted).await);
+    let deployment = &made.attributes["deployments"]["s-1"];
+    assert_eq!(input(deployment, "who"), "ann");
+    assert_eq!(input(deployment, "deploy_action"), "RESIZE");
+    assert_eq!(input(deployment, "deploy_signal_transport"), "CFN_SIGNAL");
+    assert_eq!(deployment["inputs"].as_array().unwrap().len(), 8);
 
-    // Whoever has told of a failure may think better of it.
+    // A later success signal overrides an earlier failure signal.
     let signals = [
         ("1", 11, json!({"deploy_status_code": 1})),
         ("2", 12, json!({"deploy_stdout": "hi"})),
     ];
-    let ready = done(hear((&provider, &call), (DEPLOYMENT, &wanted), &made, &signals).await);
+    let ready = expect_done(
+        deliver_signals((&provider, &call), (DEPLOYMENT, &wanted), &made, &signals).await,
+    );
     assert_eq!(ready.attributes["deploy_stdout"], "hi");
 }
 
 #[tokio::test]
-async fn a_group_waits_for_every_server() {
+async fn group_waits_for_every_server() {
     let (host, provider) = (Host::new(), DeploymentProvider::default());
     let call = host.call("7", 10);
     let wanted = values(json!({"config": "true", "servers": {"a": "s-1", "b": "s-2"}}));
-    let made = waits(create(&provider, &call, GROUP, &wanted).await);
+    let made = expect_waiting(create(&provider, &call, GROUP, &wanted).await);
     let url = input(&made.attributes["deployments"]["s-2"], "deploy_signal_id");
     assert!(url.as_str().unwrap().ends_with(".b"), "{url}");
-    let (asked, group) = ((&provider, &call), (GROUP, &wanted));
+    let (target, group) = ((&provider, &call), (GROUP, &wanted));
     let one = ("a", 11, json!({"deploy_stdout": "one"}));
-    waits(hear(asked, group, &made, std::slice::from_ref(&one)).await);
+    expect_waiting(deliver_signals(target, group, &made, std::slice::from_ref(&one)).await);
     let both = [one, ("b", 12, json!({"deploy_stdout": "two"}))];
-    let ready = done(hear(asked, group, &made, &both).await);
+    let ready = expect_done(deliver_signals(target, group, &made, &both).await);
     assert_eq!(
         ready.attributes["deploy_stdouts"],
         json!({"a": "one", "b": "two"})
@@ -192,49 +197,51 @@ async fn a_group_waits_for_every_server() {
 }
 
 #[tokio::test]
-async fn another_server_in_a_group_leaves_the_others_alone() {
+async fn changing_a_group_server_does_not_redeploy_the_rest() {
     let (host, provider) = (Host::new(), DeploymentProvider::default());
     let call = host.call("7", 10);
     let group = |servers: Value| values(json!({"config": "true", "servers": servers}));
     let two = group(json!({"a": "s-1", "b": "s-2"}));
-    let made = waits(create(&provider, &call, GROUP, &two).await);
+    let made = expect_waiting(create(&provider, &call, GROUP, &two).await);
     let good = |id: &'static str, number: u64| (id, number, json!({"deploy_stdout": id}));
     let both = [good("a", 11), good("b", 12)];
-    let ready = done(hear((&provider, &call), (GROUP, &two), &made, &both).await);
+    let ready = expect_done(deliver_signals((&provider, &call), (GROUP, &two), &made, &both).await);
 
     let later = host.call("7", 20);
     let three = group(json!({"a": "s-1", "b": "s-3", "c/d?": "s-4"}));
-    let grown = waits(update(&provider, &later, GROUP, &ready, &three).await);
-    let to_do = |made: &Made, server: &str| made.attributes["deployments"][server].clone();
+    let grown = expect_waiting(update(&provider, &later, GROUP, &ready, &three).await);
+    let deployment =
+        |made: &ObjectState, server: &str| made.attributes["deployments"][server].clone();
     assert_eq!(
-        to_do(&grown, "s-1"),
-        to_do(&made, "s-1"),
-        "it is not told again"
+        deployment(&grown, "s-1"),
+        deployment(&made, "s-1"),
+        "the unchanged server should keep its deployment"
     );
-    assert_eq!(input(&to_do(&grown, "s-4"), "deploy_action"), "CREATE");
-    let url = input(&to_do(&grown, "s-4"), "deploy_signal_id");
+    assert_eq!(input(&deployment(&grown, "s-4"), "deploy_action"), "CREATE");
+    let url = input(&deployment(&grown, "s-4"), "deploy_signal_id");
     assert!(url.as_str().unwrap().ends_with(".c%2Fd%3F"), "{url}");
-    let asked = (&provider, &later);
-    // Another server of the same name has not signalled yet.
-    let mut heard = vec![good("a", 11), good("b", 12), good("c/d?", 21)];
-    waits(hear(asked, (GROUP, &three), &grown, &heard).await);
-    heard[1] = good("b", 22);
-    let ready = done(hear(asked, (GROUP, &three), &grown, &heard).await);
+    let target = (&provider, &later);
+    // `b` now refers to a different server, which has not signalled yet.
+    let mut received = vec![good("a", 11), good("b", 12), good("c/d?", 21)];
+    expect_waiting(deliver_signals(target, (GROUP, &three), &grown, &received).await);
+    received[1] = good("b", 22);
+    let ready = expect_done(deliver_signals(target, (GROUP, &three), &grown, &received).await);
     assert_eq!(
         ready.attributes["deploy_stdouts"],
         json!({"a": "a", "b": "b", "c/d?": "c/d?"})
     );
 
-    // Without one of them nothing is left to be done, which the signals say that have come.
+    // After servers are removed, the signals already received complete the deployment.
     let one = group(json!({"a": "s-1"}));
     let last = host.call("7", 30);
-    let less = waits(update(&provider, &last, GROUP, &ready, &one).await);
-    let ready = done(hear((&provider, &last), (GROUP, &one), &less, &heard).await);
+    let less = expect_waiting(update(&provider, &last, GROUP, &ready, &one).await);
+    let ready =
+        expect_done(deliver_signals((&provider, &last), (GROUP, &one), &less, &received).await);
     assert_eq!(ready.attributes["deploy_stdouts"], json!({"a": "a"}));
 }
 
 #[tokio::test]
-async fn what_is_deployed_once_keeps_its_outputs_and_is_done_again_only_if_it_failed() {
+async fn create_only_deployment_keeps_outputs_and_reruns_only_after_failure() {
     let (host, provider) = (Host::new(), DeploymentProvider::default());
     let call = host.call("7", 10);
     let wanted = |who: &str| {
@@ -243,21 +250,26 @@ async fn what_is_deployed_once_keeps_its_outputs_and_is_done_again_only_if_it_fa
         }))
     };
     let (ann, bob) = (wanted("ann"), wanted("bob"));
-    let made = waits(create(&provider, &call, DEPLOYMENT, &ann).await);
+    let made = expect_waiting(create(&provider, &call, DEPLOYMENT, &ann).await);
     let good = [("1", 11, json!({"deploy_stdout": "hi"}))];
-    let ready = done(hear((&provider, &call), (DEPLOYMENT, &ann), &made, &good).await);
+    let ready =
+        expect_done(deliver_signals((&provider, &call), (DEPLOYMENT, &ann), &made, &good).await);
     let later = host.call("7", 20);
-    let again = waits(update(&provider, &later, DEPLOYMENT, &ready, &bob).await);
+    let again = expect_waiting(update(&provider, &later, DEPLOYMENT, &ready, &bob).await);
     assert_eq!(
         again.attributes["deployments"],
         made.attributes["deployments"]
     );
-    let ready = done(hear((&provider, &later), (DEPLOYMENT, &bob), &again, &good).await);
+    let ready =
+        expect_done(deliver_signals((&provider, &later), (DEPLOYMENT, &bob), &again, &good).await);
     assert_eq!(ready.attributes["deploy_stdout"], "hi");
 
-    // It had failed, and somebody asks for another attempt.
-    let again = waits(update(&provider, &later, DEPLOYMENT, &made, &bob).await);
-    let to_do = &again.attributes["deployments"]["s-1"];
-    assert_ne!(to_do["id"], made.attributes["deployments"]["s-1"]["id"]);
-    assert_eq!(input(to_do, "who"), "bob");
+    // Retrying a failed deployment starts a new deployment.
+    let again = expect_waiting(update(&provider, &later, DEPLOYMENT, &made, &bob).await);
+    let deployment = &again.attributes["deployments"]["s-1"];
+    assert_ne!(
+        deployment["id"],
+        made.attributes["deployments"]["s-1"]["id"]
+    );
+    assert_eq!(input(deployment, "who"), "bob");
 }

@@ -1,9 +1,12 @@
-//! Whom files and directories belong to: whoever is declared, and else whoever they were given to.
+//! Tests that files and directories get their declared owner, or otherwise keep their current
+//! owner.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, chown};
 
-use crate::support::{Host, create, done, found, prior, read, told, update, values};
+use crate::support::{
+    Host, create, expect_done, expect_present, format_differences, prior, read, update, values,
+};
 use anneal_provider::{
     DirectoryProvider, FailureClass, FileProvider, ImportRequest, PlanRequest, PlannedAction,
     Provider,
@@ -14,58 +17,58 @@ use serde_json::{Value, json};
 const FILE: &str = "Anneal::File";
 const DIRECTORY: &str = "Anneal::Directory";
 
-/// A user and a group without names.
+/// A uid and gid without names.
 const APP: u32 = 12_345;
-/// Another one.
-const SOMEBODY: u32 = 23_456;
+/// A second uid and gid without names.
+const OTHER_USER: u32 = 23_456;
 
-/// Nobody else can give files away.
+/// Returns whether the test runs as root, which `chown` requires. Prints a notice if not.
 fn is_root() -> bool {
     let is_root = rustix::process::geteuid().is_root();
     if !is_root {
-        eprintln!("needs root, to give files away");
+        eprintln!("skipped: changing file owners requires root");
     }
     is_root
 }
 
-fn holders(path: &str) -> (u32, u32) {
-    let is = fs::metadata(path).unwrap();
-    (is.uid(), is.gid())
+fn uid_and_gid(path: &str) -> (u32, u32) {
+    let metadata = fs::metadata(path).unwrap();
+    (metadata.uid(), metadata.gid())
 }
 
 #[tokio::test]
-async fn a_file_that_was_given_away_stays_whose_it_is_when_its_content_changes() {
+async fn content_update_preserves_changed_owner() {
     if !is_root() {
         return;
     }
     let (host, files) = (Host::new(), FileProvider::default());
     let path = host.path("key");
     let wanted = |content: &str| values(json!({"path": path, "content": content, "mode": "0600"}));
-    let mut made = done(create(&files, &host.call("1", 1), FILE, &wanted("0")).await);
+    let mut made = expect_done(create(&files, &host.call("1", 1), FILE, &wanted("0")).await);
     chown(&path, Some(APP), Some(APP)).unwrap();
     for token in 2..4 {
         let next = wanted(&token.to_string());
-        made = done(update(&files, &host.call("1", token), FILE, &made, &next).await);
+        made = expect_done(update(&files, &host.call("1", token), FILE, &made, &next).await);
         assert_eq!(fs::read_to_string(&path).unwrap(), token.to_string());
-        assert_eq!(holders(&path), (APP, APP));
+        assert_eq!(uid_and_gid(&path), (APP, APP));
     }
 
-    // Somebody who may write beside it puts a file of his own there, and copies the mark. Where marks are no attributes, nobody
-    // can.
+    // A user with write access to the directory swaps in their own file with a forged ownership
+    // tag. The tag can only be forged on file systems with extended attributes.
     let bait = host.path("bait");
     fs::write(&bait, "bait").unwrap();
-    chown(&bait, Some(SOMEBODY), Some(SOMEBODY)).unwrap();
+    chown(&bait, Some(OTHER_USER), Some(OTHER_USER)).unwrap();
     let mark = "user.anneal.instance";
     let _ = setxattr(&*bait, mark, b"cluster-1", XattrFlags::empty());
     fs::rename(&bait, &path).unwrap();
     let secret = wanted("secret");
-    done(update(&files, &host.call("1", 5), FILE, &made, &secret).await);
+    expect_done(update(&files, &host.call("1", 5), FILE, &made, &secret).await);
     assert_eq!(fs::read_to_string(&path).unwrap(), "secret");
-    assert_eq!(holders(&path).0, 0);
+    assert_eq!(uid_and_gid(&path).0, 0);
 }
 
 #[tokio::test]
-async fn an_imported_file_stays_whose_it_is() {
+async fn imported_file_keeps_its_owner() {
     if !is_root() {
         return;
     }
@@ -81,13 +84,13 @@ async fn an_imported_file_stays_whose_it_is() {
         private: &[],
     };
     let made = files.import(&host.call("1", 1).ctx, request).await.unwrap();
-    done(update(&files, &host.call("1", 2), FILE, &made, &wanted).await);
+    expect_done(update(&files, &host.call("1", 2), FILE, &made, &wanted).await);
     assert_eq!(fs::read_to_string(&path).unwrap(), "new");
-    assert_eq!(holders(&path), (APP, APP));
+    assert_eq!(uid_and_gid(&path), (APP, APP));
 }
 
 #[tokio::test]
-async fn a_declared_owner_and_group_are_given_seen_and_mended() {
+async fn declared_owner_and_group_are_set_and_repaired() {
     if !is_root() {
         return;
     }
@@ -102,16 +105,16 @@ async fn a_declared_owner_and_group_are_given_seen_and_mended() {
             values(json!({"path": path, "mode": "0750", "owner": owner, "group": group}))
         };
         let to_app = wanted(APP.into(), "root".into());
-        let made = done(create(provider, &call, type_name, &to_app).await);
-        assert_eq!(holders(&path), (APP, 0), "{type_name}");
-        assert!(found(read(provider, &call, type_name, &made).await).as_aimed);
+        let made = expect_done(create(provider, &call, type_name, &to_app).await);
+        assert_eq!(uid_and_gid(&path), (APP, 0), "{type_name}");
+        assert!(expect_present(read(provider, &call, type_name, &made).await).as_aimed);
 
-        chown(&path, Some(0), Some(SOMEBODY)).unwrap();
-        let seen = found(read(provider, &call, type_name, &made).await);
+        chown(&path, Some(0), Some(OTHER_USER)).unwrap();
+        let seen = expect_present(read(provider, &call, type_name, &made).await);
         let differ = ["owner: \"12345\" is \"0\"", "group: \"root\" is \"23456\""];
-        assert_eq!(told(&seen), differ, "{type_name}");
-        let made = done(update(provider, &call, type_name, &made, &to_app).await);
-        assert_eq!(holders(&path), (APP, 0), "{type_name}");
+        assert_eq!(format_differences(&seen), differ, "{type_name}");
+        let made = expect_done(update(provider, &call, type_name, &made, &to_app).await);
+        assert_eq!(uid_and_gid(&path), (APP, 0), "{type_name}");
 
         let to_root = wanted("root".into(), "root".into());
         let request = PlanRequest {
@@ -126,22 +129,22 @@ async fn a_declared_owner_and_group_are_given_seen_and_mended() {
             matches!(&planned, PlannedAction::Update { changed } if changed[0].to_string() == "owner"),
             "{planned:?}"
         );
-        done(update(provider, &call, type_name, &made, &to_root).await);
-        assert_eq!(holders(&path), (0, 0), "{type_name}");
+        expect_done(update(provider, &call, type_name, &made, &to_root).await);
+        assert_eq!(uid_and_gid(&path), (0, 0), "{type_name}");
         assert_eq!(fs::metadata(&path).unwrap().mode() & 0o7777, 0o750);
     }
 }
 
 #[tokio::test]
-async fn an_owner_whom_nobody_knows_is_told_and_nothing_is_made() {
+async fn unknown_owner_fails_without_creating_file() {
     let (host, files) = (Host::new(), FileProvider::default());
     let path = host.path("key");
     let wanted = values(json!({"path": path, "owner": "no-such-user"}));
     let refused = create(&files, &host.call("1", 1), FILE, &wanted).await;
     let failure = refused.unwrap_err();
     assert_eq!(failure.class, FailureClass::Permanent);
-    let told = "/etc/passwd has no `no-such-user`";
-    assert!(failure.message.contains(told), "{failure}");
+    let expected = "/etc/passwd has no `no-such-user`";
+    assert!(failure.message.contains(expected), "{failure}");
     let none = Vec::<String>::new();
     assert_eq!(host.entries(), none);
 }

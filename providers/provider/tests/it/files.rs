@@ -1,21 +1,24 @@
-//! Files and directories, with the accidents that happen to them.
+//! Tests for `Anneal::File` and `Anneal::Directory`, including conflicts, drift and lost calls.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use crate::support::{Call, Host, create, delete, done, found, look, prior, read, update, values};
-use crate::support::{told, told as told_of};
+use crate::support::format_differences;
+use crate::support::{
+    Call, Host, create, delete, expect_done, expect_present, prior, probe, read, update, values,
+};
 use anneal_provider::{
-    ActionKind, Aim, Applied, BootTime, DirectoryProvider, FailureClass, FileProvider, Made,
-    Observed, PlanRequest, PlannedAction, Prior, Provider, ReadRequest, Values, Verdict,
+    ActionKind, Aim, Applied, BootTime, DirectoryProvider, FailureClass, FailureEffect,
+    FileProvider, ObjectState, Observed, PlanRequest, PlannedAction, Prior, Provider, ReadRequest,
+    Values,
 };
 use serde_json::json;
 
-/// Reads while the properties that it was made of are known.
-async fn read_knowing(
+/// Reads the file with its prior properties available.
+async fn read_with_properties(
     files: &FileProvider,
     call: &Call,
-    made: &Made,
+    made: &ObjectState,
     properties: &Values,
 ) -> Observed {
     let prior = Prior {
@@ -34,11 +37,11 @@ const FILE: &str = "Anneal::File";
 const DIRECTORY: &str = "Anneal::Directory";
 
 #[tokio::test]
-async fn a_file_is_made_changed_and_deleted() {
+async fn file_is_created_updated_and_deleted() {
     let (host, files) = (Host::new(), FileProvider::default());
     let call = host.call("1", 10);
     let path = host.path("motd");
-    let made = done(
+    let made = expect_done(
         create(
             &files,
             &call,
@@ -57,7 +60,7 @@ async fn a_file_is_made_changed_and_deleted() {
     let digest = "sha256:2cf24dba5fb0a30e26e83b2ac5b9e29e1b161e5c1fa7425e73043362938b9824";
     assert_eq!(made.attributes["digest"], json!(digest));
 
-    let made = done(
+    let made = expect_done(
         update(
             &files,
             &call,
@@ -84,11 +87,11 @@ async fn a_file_is_made_changed_and_deleted() {
     let (left, none) = (host.entries(), Vec::<String>::new());
     assert_eq!(left, none);
     let records = fs::read_dir(host.path("host/files")).unwrap().count();
-    assert_eq!(records, 0, "what is gone has no record");
+    assert_eq!(records, 0, "a deleted file should have no record");
 }
 
 #[tokio::test]
-async fn somebody_elses_file_is_a_conflict_and_stays_as_it_is() {
+async fn foreign_file_conflicts_and_is_left_unchanged() {
     let (host, files) = (Host::new(), FileProvider::default());
     let path = host.path("theirs");
     fs::write(&path, "theirs").unwrap();
@@ -100,7 +103,7 @@ async fn somebody_elses_file_is_a_conflict_and_stays_as_it_is() {
         .await
         .unwrap()
     else {
-        panic!("a conflict expected")
+        panic!("expected a conflict")
     };
     assert_eq!(physical_id, path);
     assert!(message.contains("overwrite"), "{message}");
@@ -108,10 +111,10 @@ async fn somebody_elses_file_is_a_conflict_and_stays_as_it_is() {
 
     let mut wanted = wanted;
     wanted.insert("overwrite".to_owned(), json!(true));
-    let made = done(create(&files, &host.call("1", 2), FILE, &wanted).await);
+    let made = expect_done(create(&files, &host.call("1", 2), FILE, &wanted).await);
     assert_eq!(fs::read_to_string(&path).unwrap(), "ours");
 
-    // Another instance neither takes it nor deletes it.
+    // Another instance can neither adopt nor delete the file.
     let other = values(json!({"path": path, "content": "other"}));
     assert!(matches!(
         create(&files, &host.call("2", 3), FILE, &other)
@@ -129,65 +132,69 @@ async fn somebody_elses_file_is_a_conflict_and_stays_as_it_is() {
 }
 
 #[tokio::test]
-async fn a_lost_create_is_found_again_by_its_mark_and_repeated_without_harm() {
+async fn lost_create_is_found_by_tag_and_safely_repeated() {
     let (host, files) = (Host::new(), FileProvider::default());
     let path = host.path("config");
     let wanted = values(json!({"path": path, "content": "v1"}));
     let aim = Aim::new(ActionKind::Create, Some(&wanted));
     assert_eq!(
-        look(&files, &host.call("1", 1), FILE, aim).await,
+        probe(&files, &host.call("1", 1), FILE, aim).await,
         Observed::absent()
     );
 
-    done(create(&files, &host.call("1", 1), FILE, &wanted).await);
-    // Its report was lost. Another engine looks, under a larger token.
-    let seen = found(look(&files, &host.call("1", 2), FILE, aim).await);
-    assert!(seen.as_aimed, "{:?}", told(&seen));
-    assert_eq!(seen.made.physical_id, path);
-    // Meanwhile something else is wanted: it is there, but otherwise.
+    expect_done(create(&files, &host.call("1", 1), FILE, &wanted).await);
+    // The report was lost, so another engine probes with a higher fencing token.
+    let observed = expect_present(probe(&files, &host.call("1", 2), FILE, aim).await);
+    assert!(observed.as_aimed, "{:?}", format_differences(&observed));
+    assert_eq!(observed.made.physical_id, path);
+    // The desired content has changed since, so the file exists but differs.
     let newer = values(json!({"path": path, "content": "v2"}));
     let aim = Aim::new(ActionKind::Create, Some(&newer));
-    assert!(!found(look(&files, &host.call("1", 3), FILE, aim).await).as_aimed);
-    done(create(&files, &host.call("1", 4), FILE, &newer).await);
+    assert!(!expect_present(probe(&files, &host.call("1", 3), FILE, aim).await).as_aimed);
+    expect_done(create(&files, &host.call("1", 4), FILE, &newer).await);
     assert_eq!(fs::read_to_string(&path).unwrap(), "v2");
     assert_eq!(
-        look(&files, &host.call("2", 5), FILE, aim).await,
+        probe(&files, &host.call("2", 5), FILE, aim).await,
         Observed::absent()
     );
 }
 
 #[tokio::test]
-async fn an_edit_by_hand_is_seen_property_by_property_and_healed() {
+async fn manual_edit_is_reported_per_property_and_repaired() {
     let (host, files) = (Host::new(), FileProvider::default());
     let (call, path) = (host.call("1", 1), host.path("page"));
     let wanted = values(json!({"path": path, "content": "right", "mode": "0640"}));
-    let made = done(create(&files, &call, FILE, &wanted).await);
-    assert!(found(read(&files, &call, FILE, &made).await).as_aimed);
+    let made = expect_done(create(&files, &call, FILE, &wanted).await);
+    assert!(expect_present(read(&files, &call, FILE, &made).await).as_aimed);
 
-    // An editor that writes a new file and renames it into place: the mark is lost too.
+    // Simulate an editor that renames a new file into place, which also drops the ownership tag.
     fs::write(host.path("page.new"), "wrong").unwrap();
     fs::set_permissions(host.path("page.new"), fs::Permissions::from_mode(0o666)).unwrap();
     fs::rename(host.path("page.new"), &path).unwrap();
-    let seen = found(read(&files, &call, FILE, &made).await);
-    let told = told_of(&seen).join("\n");
+    let observed = expect_present(read(&files, &call, FILE, &made).await);
+    let diff = format_differences(&observed).join("\n");
     assert!(
-        told.contains("content: \"sha256:") && !told.contains("wrong"),
-        "{told}"
+        diff.contains("content: \"sha256:") && !diff.contains("wrong"),
+        "{diff}"
     );
-    assert!(told.contains("mode: \"0640\" is \"0666\""), "{told}");
-    assert!(told.contains("mark: \"cluster-1\" is \"none\""), "{told}");
-    assert_eq!(seen.made.private, made.private);
-    // Where its properties are known, both contents are shown; whether they may be seen is not decided here.
-    let seen = found(read_knowing(&files, &call, &made, &wanted).await);
-    assert_eq!(told_of(&seen)[0], "content: \"right\" is \"wrong\"");
+    assert!(diff.contains("mode: \"0640\" is \"0666\""), "{diff}");
+    assert!(diff.contains("mark: \"cluster-1\" is \"none\""), "{diff}");
+    assert_eq!(observed.made.private, made.private);
+    // With the prior properties available, the diff shows both contents. Redaction is the caller's
+    // responsibility.
+    let observed = expect_present(read_with_properties(&files, &call, &made, &wanted).await);
+    assert_eq!(
+        format_differences(&observed)[0],
+        "content: \"right\" is \"wrong\""
+    );
 
-    // While it is not ours it is not deleted.
+    // A file without our ownership tag is not deleted.
     assert_eq!(
         delete(&files, &call, FILE, &made).await.unwrap(),
         Applied::Gone
     );
-    let made = done(update(&files, &call, FILE, &made, &wanted).await);
-    assert!(found(read(&files, &call, FILE, &made).await).as_aimed);
+    let made = expect_done(update(&files, &call, FILE, &made, &wanted).await);
+    assert!(expect_present(read(&files, &call, FILE, &made).await).as_aimed);
     assert_eq!(fs::read_to_string(&path).unwrap(), "right");
 
     fs::remove_file(&path).unwrap();
@@ -199,10 +206,10 @@ async fn an_edit_by_hand_is_seen_property_by_property_and_healed() {
 }
 
 #[tokio::test]
-async fn another_path_is_another_file() {
+async fn path_change_requires_replacement() {
     let (host, files) = (Host::new(), FileProvider::default());
     let call = host.call("1", 1);
-    let made = done(
+    let made = expect_done(
         create(
             &files,
             &call,
@@ -239,7 +246,7 @@ async fn another_path_is_another_file() {
 }
 
 #[tokio::test]
-async fn a_call_whose_lease_is_over_changes_nothing() {
+async fn call_with_expired_lease_has_no_effect() {
     let (host, files) = (Host::new(), FileProvider::default());
     let (call, path) = (host.call("1", 1), host.path("late"));
     call.lease.send(BootTime::now()).unwrap();
@@ -253,13 +260,13 @@ async fn a_call_whose_lease_is_over_changes_nothing() {
     .unwrap_err();
     assert_eq!(
         (failure.class, failure.verdict),
-        (FailureClass::Aborted, Verdict::NothingDone)
+        (FailureClass::Aborted, FailureEffect::NothingDone)
     );
     assert!(host.entries().is_empty() && !fs::exists(host.path("host")).unwrap());
 }
 
 #[tokio::test]
-async fn what_cannot_be_written_is_told_in_words() {
+async fn write_and_validation_errors_have_clear_messages() {
     let (host, files) = (Host::new(), FileProvider::default());
     let call = host.call("1", 1);
     let path = host.path("no/such/file");
@@ -272,41 +279,43 @@ async fn what_cannot_be_written_is_told_in_words() {
     .await
     .unwrap_err();
     assert!(
-        failure.message.contains("its directory does not exist"),
+        failure
+            .message
+            .contains("the parent directory does not exist"),
         "{failure}"
     );
     assert_eq!(
         (failure.class, failure.verdict),
-        (FailureClass::Permanent, Verdict::NothingDone)
+        (FailureClass::Permanent, FailureEffect::NothingDone)
     );
 
     let wrong = values(json!({"path": host.path("x"), "mode": "rw", "contents": "x"}));
     let found = files.validate(FILE, &wrong, &[]).await;
-    let said: Vec<String> = found
+    let messages: Vec<String> = found
         .iter()
         .map(|one| format!("{}: {}", one.path, one.message))
         .collect();
     assert_eq!(
-        said,
+        messages,
         [
-            "mode: an octal mode such as \"0644\" expected, but it is a string",
+            "mode: expected an octal mode such as \"0644\", found a string",
             "contents: unknown property `contents`; did you mean `content`?"
         ]
     );
 }
 
 #[tokio::test]
-async fn a_directory_is_deleted_only_when_empty_unless_forced() {
+async fn non_empty_directory_is_deleted_only_with_force() {
     let (host, directories) = (Host::new(), DirectoryProvider::default());
     let (call, path) = (host.call("1", 1), host.path("site"));
     let plain = values(json!({"path": path, "mode": "0750"}));
-    let made = done(create(&directories, &call, DIRECTORY, &plain).await);
+    let made = expect_done(create(&directories, &call, DIRECTORY, &plain).await);
     assert_eq!(
         fs::metadata(&path).unwrap().permissions().mode() & 0o7777,
         0o750
     );
     assert_eq!(made.attributes["path"], json!(path));
-    assert!(found(read(&directories, &call, DIRECTORY, &made).await).as_aimed);
+    assert!(expect_present(read(&directories, &call, DIRECTORY, &made).await).as_aimed);
 
     fs::create_dir(format!("{path}/inner")).unwrap();
     fs::write(format!("{path}/inner/page"), "x").unwrap();
@@ -314,16 +323,16 @@ async fn a_directory_is_deleted_only_when_empty_unless_forced() {
         .await
         .unwrap_err();
     assert!(
-        failure.message.contains("not empty (inner is in it)"),
+        failure.message.contains("not empty (contains inner)"),
         "{failure}"
     );
     assert_eq!(
         (failure.class, failure.verdict),
-        (FailureClass::Transient, Verdict::NothingDone)
+        (FailureClass::Transient, FailureEffect::NothingDone)
     );
 
     let forced = values(json!({"path": path, "mode": "0750", "force": true}));
-    let made = done(update(&directories, &call, DIRECTORY, &made, &forced).await);
+    let made = expect_done(update(&directories, &call, DIRECTORY, &made, &forced).await);
     assert_eq!(
         delete(&directories, &call, DIRECTORY, &made).await.unwrap(),
         Applied::Deleted
@@ -336,7 +345,7 @@ async fn a_directory_is_deleted_only_when_empty_unless_forced() {
 }
 
 #[tokio::test]
-async fn somebody_elses_directory_is_a_conflict_and_is_never_deleted() {
+async fn foreign_directory_conflicts_and_is_never_deleted() {
     let (host, directories) = (Host::new(), DirectoryProvider::default());
     let path = host.path("theirs");
     fs::create_dir(&path).unwrap();
@@ -346,9 +355,9 @@ async fn somebody_elses_directory_is_a_conflict_and_is_never_deleted() {
         .unwrap();
     assert!(matches!(applied, Applied::Conflict { .. }), "{applied:?}");
 
-    // The same path is taken by an instance, removed by hand, and made by somebody else.
+    // An instance creates the directory, which is then removed and recreated externally.
     fs::remove_dir(&path).unwrap();
-    let made = done(create(&directories, &host.call("1", 2), DIRECTORY, &wanted).await);
+    let made = expect_done(create(&directories, &host.call("1", 2), DIRECTORY, &wanted).await);
     fs::remove_dir(&path).unwrap();
     fs::create_dir(&path).unwrap();
     assert_eq!(
@@ -361,52 +370,55 @@ async fn somebody_elses_directory_is_a_conflict_and_is_never_deleted() {
 }
 
 #[tokio::test]
-async fn a_lost_create_of_a_directory_is_found_again() {
+async fn lost_directory_create_is_found_by_probe() {
     let (host, directories) = (Host::new(), DirectoryProvider::default());
     let path = host.path("site");
     let wanted = values(json!({"path": path}));
-    done(create(&directories, &host.call("1", 1), DIRECTORY, &wanted).await);
+    expect_done(create(&directories, &host.call("1", 1), DIRECTORY, &wanted).await);
     let aim = Aim::new(ActionKind::Create, Some(&wanted));
-    assert!(found(look(&directories, &host.call("1", 2), DIRECTORY, aim).await).as_aimed);
-    done(create(&directories, &host.call("1", 3), DIRECTORY, &wanted).await);
+    assert!(expect_present(probe(&directories, &host.call("1", 2), DIRECTORY, aim).await).as_aimed);
+    expect_done(create(&directories, &host.call("1", 3), DIRECTORY, &wanted).await);
     fs::set_permissions(&path, fs::Permissions::from_mode(0o700)).unwrap();
-    let seen = found(look(&directories, &host.call("1", 4), DIRECTORY, aim).await);
-    assert_eq!(told(&seen), ["mode: \"0755\" is \"0700\""]);
+    let observed = expect_present(probe(&directories, &host.call("1", 4), DIRECTORY, aim).await);
+    assert_eq!(
+        format_differences(&observed),
+        ["mode: \"0755\" is \"0700\""]
+    );
 }
 
 #[tokio::test]
-async fn a_lost_create_is_found_also_by_one_who_does_not_know_where_it_was_to_be() {
+async fn lost_create_is_found_without_known_properties() {
     let (host, files) = (Host::new(), FileProvider::default());
     let path = host.path("config");
-    // What it was made of has changed since, so that nobody can say any more what its properties were.
+    // The inputs have changed since the lost create, so its properties are unknown.
     let aim = Aim::new(ActionKind::Create, None);
     assert_eq!(
-        look(&files, &host.call("1", 1), FILE, aim).await,
+        probe(&files, &host.call("1", 1), FILE, aim).await,
         Observed::absent()
     );
     let wanted = values(json!({"path": path, "content": "v1"}));
-    done(create(&files, &host.call("1", 2), FILE, &wanted).await);
-    let seen = found(look(&files, &host.call("1", 3), FILE, aim).await);
+    expect_done(create(&files, &host.call("1", 2), FILE, &wanted).await);
+    let observed = expect_present(probe(&files, &host.call("1", 3), FILE, aim).await);
     assert_eq!(
-        (seen.as_aimed, seen.made.physical_id.as_str()),
+        (observed.as_aimed, observed.made.physical_id.as_str()),
         (false, &*path)
     );
     assert_eq!(
-        look(&files, &host.call("2", 4), FILE, aim).await,
+        probe(&files, &host.call("2", 4), FILE, aim).await,
         Observed::absent()
     );
 }
 
 #[tokio::test]
-async fn of_a_large_or_binary_file_only_the_place_that_differs_is_shown() {
+async fn diff_shows_excerpt_of_large_file_and_digest_of_binary() {
     let (host, files) = (Host::new(), FileProvider::default());
     let (call, path) = (host.call("1", 1), host.path("large"));
     let content = "0123456789".repeat(20_000);
     let wanted = values(json!({"path": path, "content": content}));
-    let made = done(create(&files, &call, FILE, &wanted).await);
+    let made = expect_done(create(&files, &call, FILE, &wanted).await);
     let shown = async || {
-        let seen = found(read_knowing(&files, &call, &made, &wanted).await);
-        let one = &seen.differences[0];
+        let observed = expect_present(read_with_properties(&files, &call, &made, &wanted).await);
+        let one = &observed.differences[0];
         assert_eq!(one.path.to_string(), "content");
         [&one.desired, &one.found].map(|value| value.as_str().unwrap().to_owned())
     };
@@ -414,50 +426,53 @@ async fn of_a_large_or_binary_file_only_the_place_that_differs_is_shown() {
     let mut edited = content.clone();
     edited.replace_range(150_005..150_006, "X");
     fs::write(&path, &edited).unwrap();
-    let [desired, there] = shown().await;
+    let [desired, actual] = shown().await;
     assert!(
         desired.starts_with("…9012345678901234") || desired.starts_with("…90123456789012345"),
         "{desired}"
     );
-    assert!(there.contains("01234X6789"), "{there}");
+    assert!(actual.contains("01234X6789"), "{actual}");
     assert!(
-        there.ends_with("(200000 bytes, differs from byte 150005 on)"),
-        "{there}"
+        actual.ends_with("(200000 bytes, first difference at byte 150005)"),
+        "{actual}"
     );
     fs::write(&path, &content[..100_000]).unwrap();
-    let [_, there] = shown().await;
+    let [_, actual] = shown().await;
     assert!(
-        there.ends_with("(100000 bytes, differs from byte 100000 on)"),
-        "{there}"
+        actual.ends_with("(100000 bytes, first difference at byte 100000)"),
+        "{actual}"
     );
     fs::write(&path, b"\x7fELF\0\0").unwrap();
-    let [desired, there] = shown().await;
+    let [desired, actual] = shown().await;
     assert!(
-        desired.starts_with("sha256:") && there.starts_with("sha256:"),
-        "{there}"
+        desired.starts_with("sha256:") && actual.starts_with("sha256:"),
+        "{actual}"
     );
 }
 
 #[tokio::test]
-async fn a_link_in_its_place_is_neither_followed_nor_written_through() {
+async fn symlink_at_path_is_never_followed() {
     let (host, files) = (Host::new(), FileProvider::default());
     let (call, path) = (host.call("1", 1), host.path("page"));
     let wanted = values(json!({"path": path, "content": "right", "mode": "0600"}));
-    let made = done(create(&files, &call, FILE, &wanted).await);
+    let made = expect_done(create(&files, &call, FILE, &wanted).await);
     fs::write(host.path("theirs"), "right").unwrap();
     let theirs = fs::Permissions::from_mode(0o644);
     fs::set_permissions(host.path("theirs"), theirs.clone()).unwrap();
     fs::remove_file(&path).unwrap();
     std::os::unix::fs::symlink(host.path("theirs"), &path).unwrap();
 
-    let seen = found(read(&files, &call, FILE, &made).await);
-    assert_eq!(told(&seen), [": \"file\" is \"a symbolic link\""]);
+    let observed = expect_present(read(&files, &call, FILE, &made).await);
+    assert_eq!(
+        format_differences(&observed),
+        [": \"file\" is \"a symbolic link\""]
+    );
     assert_eq!(
         delete(&files, &call, FILE, &made).await.unwrap(),
         Applied::Gone
     );
-    let made = done(update(&files, &call, FILE, &made, &wanted).await);
-    assert!(found(read(&files, &call, FILE, &made).await).as_aimed);
+    let made = expect_done(update(&files, &call, FILE, &made, &wanted).await);
+    assert!(expect_present(read(&files, &call, FILE, &made).await).as_aimed);
     assert!(fs::symlink_metadata(&path).unwrap().is_file());
     assert_eq!(
         fs::metadata(host.path("theirs"))
@@ -470,11 +485,11 @@ async fn a_link_in_its_place_is_neither_followed_nor_written_through() {
 }
 
 #[tokio::test]
-async fn a_forced_deletion_stays_within_its_directory_and_ends_with_the_lease() {
+async fn forced_delete_ignores_symlinks_and_stops_at_lease_expiry() {
     let (host, directories) = (Host::new(), DirectoryProvider::default());
     let (call, path) = (host.call("1", 1), host.path("site"));
     let forced = values(json!({"path": path, "force": true}));
-    let made = done(create(&directories, &call, DIRECTORY, &forced).await);
+    let made = expect_done(create(&directories, &call, DIRECTORY, &forced).await);
     fs::create_dir_all(host.path("outside/inner")).unwrap();
     fs::create_dir_all(format!("{path}/a/b/c")).unwrap();
     fs::write(format!("{path}/a/b/page"), "x").unwrap();

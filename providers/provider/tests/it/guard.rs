@@ -1,4 +1,5 @@
-//! The guard: no command outlives its engine or its lease. By how long depends on the machine too, and is not measured here.
+//! Tests that the guard process kills a command when its engine dies or its lease expires. The kill
+//! latency depends on the machine and is not measured.
 
 use std::fs;
 use std::io::Write;
@@ -7,11 +8,14 @@ use std::pin::pin;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::support::{Call, Host, create, done, found, prior, runs, values, with_enough_time};
-use anneal_provider::{
-    BootTime, CommandProvider, Companion, FailureClass, Provider, ReadRequest, Verdict,
+use crate::support::{
+    Call, Host, create, expect_done, expect_present, is_running, prior, retry_with_longer_timeouts,
+    values,
 };
-use anneal_test_support::{PATIENCE, eventually_async};
+use anneal_provider::{
+    BootTime, CommandProvider, Companion, FailureClass, FailureEffect, Provider, ReadRequest,
+};
+use anneal_test_support::{TEST_TIMEOUT, eventually_async};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 
@@ -23,8 +27,9 @@ fn provider() -> CommandProvider {
     })
 }
 
-/// A script that writes its own pid and that of a child in its group, and then hangs.
-fn hangs(host: &Host) -> String {
+/// Returns a script that records its own pid and the pid of a child in its process group, then
+/// hangs.
+fn hanging_script(host: &Host) -> String {
     format!(
         "sleep 1000 & echo $! > {}; echo $$ > {}; wait",
         host.path("child"),
@@ -32,8 +37,8 @@ fn hangs(host: &Host) -> String {
     )
 }
 
-/// The pids of the hanging script, if it has come to hang.
-fn hung(host: &Host) -> Option<[String; 2]> {
+/// Returns the pids recorded by the hanging script, or `None` if they are not written yet.
+fn recorded_pids(host: &Host) -> Option<[String; 2]> {
     let pid = |name: &str| {
         let pid = fs::read_to_string(host.path(name)).unwrap_or_default();
         Some(pid.trim().to_owned()).filter(|pid| !pid.is_empty())
@@ -41,43 +46,43 @@ fn hung(host: &Host) -> Option<[String; 2]> {
     Some([pid("child")?, pid("parent")?])
 }
 
-/// Waits until the hanging script runs, and gives its pids.
-async fn hanging(host: &Host) -> [String; 2] {
-    eventually_async("the script runs", async || hung(host).is_some()).await;
-    hung(host).expect("it has just been there")
+/// Waits for the hanging script to start and returns its pids.
+async fn until_hanging(host: &Host) -> [String; 2] {
+    eventually_async("the script runs", async || recorded_pids(host).is_some()).await;
+    recorded_pids(host).expect("the pids should be recorded")
 }
 
-async fn all_end(pids: &[String]) {
+async fn until_all_exit(pids: &[String]) {
     eventually_async("every process of the group has ended", async || {
-        !pids.iter().any(|pid| runs(pid))
+        !pids.iter().any(|pid| is_running(pid))
     })
     .await;
 }
 
 #[tokio::test]
-async fn a_command_that_hangs_is_killed_with_its_group() {
-    with_enough_time(async |times| {
-        let (host, provider) = (Host::of_its_own_cluster(), provider());
-        let seconds = 0.5 * times;
-        let script = format!("echo slow >&2; {}", hangs(&host));
+async fn hanging_command_is_killed_with_its_process_group() {
+    retry_with_longer_timeouts(async |time_scale| {
+        let (host, provider) = (Host::with_unique_cluster(), provider());
+        let seconds = 0.5 * time_scale;
+        let script = format!("echo slow >&2; {}", hanging_script(&host));
         let wanted = values(json!({"create": script, "timeout_seconds": seconds}));
         let failure = create(&provider, &host.call("1", 1), COMMAND, &wanted)
             .await
             .unwrap_err();
-        let pids = hung(&host).ok_or_else(|| failure.message.clone())?;
+        let pids = recorded_pids(&host).ok_or_else(|| failure.message.clone())?;
         assert_eq!(
             failure.message,
             format!("`create` timed out after {seconds} seconds and was killed: slow")
         );
-        all_end(&pids).await;
+        until_all_exit(&pids).await;
         Ok(())
     })
     .await;
 }
 
 #[tokio::test]
-async fn what_a_finished_command_left_in_its_group_is_ended_but_a_service_stays() {
-    let (host, provider) = (Host::of_its_own_cluster(), provider());
+async fn background_children_are_killed_but_new_session_survives() {
+    let (host, provider) = (Host::with_unique_cluster(), provider());
     let script = format!(
         "sleep 1000 & echo $! > {}; setsid sh -c 'echo $$ > {}; exec sleep 1000' & \
          while ! [ -s {} ]; do sleep 0.01; done; echo '{{\"id\": \"x\"}}'",
@@ -87,16 +92,18 @@ async fn what_a_finished_command_left_in_its_group_is_ended_but_a_service_stays(
     );
     let call = host.call("1", 1);
     let wanted = values(json!({"create": script}));
-    let made = tokio::time::timeout(PATIENCE, create(&provider, &call, COMMAND, &wanted)).await;
-    let made = done(made.expect("the open output of what it left behind must not be waited for"));
-    let [child, service] = hanging(&host).await;
-    all_end(std::slice::from_ref(&child)).await;
-    let said = format!(
-        "process {child} (sleep) was left in the background by `create`, and ended with it: what is to run on is an \
-         Anneal::Process"
+    let made = tokio::time::timeout(TEST_TIMEOUT, create(&provider, &call, COMMAND, &wanted)).await;
+    let made = expect_done(
+        made.expect("the call should not wait for pipes held open by background processes"),
     );
-    assert_eq!(made.attributes["ended_processes"], said.as_str());
-    assert!(runs(&service));
+    let [child, service] = until_hanging(&host).await;
+    until_all_exit(std::slice::from_ref(&child)).await;
+    let expected = format!(
+        "process {child} (sleep) was started in the background by `create` and killed when the \
+         command exited; use Anneal::Process for long-running processes"
+    );
+    assert_eq!(made.attributes["ended_processes"], expected.as_str());
+    assert!(is_running(&service));
     kill_process(
         Pid::from_raw(service.parse().unwrap()).unwrap(),
         Signal::KILL,
@@ -105,24 +112,24 @@ async fn what_a_finished_command_left_in_its_group_is_ended_but_a_service_stays(
 }
 
 #[tokio::test]
-async fn a_dropped_call_kills_its_command() {
-    let (host, provider) = (Host::of_its_own_cluster(), provider());
+async fn dropped_call_kills_its_command() {
+    let (host, provider) = (Host::with_unique_cluster(), provider());
     let call = host.call("1", 1);
-    let wanted = values(json!({"create": hangs(&host)}));
+    let wanted = values(json!({"create": hanging_script(&host)}));
     let pids = tokio::select! {
-        ended = create(&provider, &call, COMMAND, &wanted) => panic!("it hangs, but {ended:?}"),
-        pids = hanging(&host) => pids,
+        ended = create(&provider, &call, COMMAND, &wanted) => panic!("the command should hang, but returned {ended:?}"),
+        pids = until_hanging(&host) => pids,
     };
-    all_end(&pids).await;
+    until_all_exit(&pids).await;
 }
 
 #[tokio::test]
-async fn a_cancelled_call_kills_its_command_and_is_no_verdict() {
-    let (host, provider) = (Host::of_its_own_cluster(), provider());
+async fn cancelled_call_kills_command_with_unknown_outcome() {
+    let (host, provider) = (Host::with_unique_cluster(), provider());
     let call = host.call("1", 1);
-    let wanted = values(json!({"create": hangs(&host)}));
+    let wanted = values(json!({"create": hanging_script(&host)}));
     let cancel = async {
-        let pids = hanging(&host).await;
+        let pids = until_hanging(&host).await;
         call.ctx.cancel.cancel();
         pids
     };
@@ -130,46 +137,46 @@ async fn a_cancelled_call_kills_its_command_and_is_no_verdict() {
     let failure = ended.unwrap_err();
     assert_eq!(
         (failure.class, failure.verdict),
-        (FailureClass::Aborted, Verdict::Unknown)
+        (FailureClass::Aborted, FailureEffect::Unknown)
     );
-    all_end(&pids).await;
+    until_all_exit(&pids).await;
 }
 
 #[tokio::test]
-async fn a_command_lives_as_long_as_its_lease_grows_and_no_longer() {
-    with_enough_time(async |times| {
-        let (host, provider) = (Host::of_its_own_cluster(), provider());
+async fn command_runs_only_while_lease_is_renewed() {
+    retry_with_longer_timeouts(async |time_scale| {
+        let (host, provider) = (Host::with_unique_cluster(), provider());
         let call = host.call("1", 1);
-        let lease = Duration::from_millis(600).mul_f64(times);
+        let lease = Duration::from_millis(600).mul_f64(time_scale);
         let renew = || call.lease.send(BootTime::now().after(lease)).unwrap();
         renew();
-        let wanted = values(json!({"create": hangs(&host)}));
+        let wanted = values(json!({"create": hanging_script(&host)}));
         let mut action = pin!(create(&provider, &call, COMMAND, &wanted));
-        let grows = async {
+        let renewals = async {
             let mut hung_since = None;
             while hung_since.is_none_or(|at: Instant| at.elapsed() < lease * 2) {
                 tokio::time::sleep(lease / 6).await;
                 renew();
-                hung_since = hung_since.or(hung(&host).map(|_| Instant::now()));
+                hung_since = hung_since.or(recorded_pids(&host).map(|_| Instant::now()));
             }
-            hung(&host).expect("it has been there")
+            recorded_pids(&host).expect("the pids should be recorded")
         };
         let pids = tokio::select! {
-            ended = &mut action => return Err(format!("while the lease grew: {ended:?}")),
-            pids = grows => pids,
+            ended = &mut action => return Err(format!("the call ended while the lease was being renewed: {ended:?}")),
+            pids = renewals => pids,
         };
         let failure = action.await.unwrap_err();
         assert_eq!(
             (failure.class, failure.verdict),
-            (FailureClass::Aborted, Verdict::Unknown)
+            (FailureClass::Aborted, FailureEffect::Unknown)
         );
-        all_end(&pids).await;
+        until_all_exit(&pids).await;
 
         let late = values(json!({"create": format!("touch {}", host.path("late"))}));
         let failure = create(&provider, &call, COMMAND, &late).await.unwrap_err();
         assert_eq!(
             (failure.class, failure.verdict),
-            (FailureClass::Aborted, Verdict::NothingDone)
+            (FailureClass::Aborted, FailureEffect::NothingDone)
         );
         assert!(!fs::exists(host.path("late")).unwrap());
         Ok(())
@@ -178,27 +185,28 @@ async fn a_command_lives_as_long_as_its_lease_grows_and_no_longer() {
 }
 
 #[tokio::test]
-async fn two_engines_of_a_host_never_act_on_one_instance_at_once() {
-    let (host, provider) = (Host::of_its_own_cluster(), provider());
+async fn engines_on_one_host_cannot_run_an_instance_concurrently() {
+    let (host, provider) = (Host::with_unique_cluster(), provider());
     let (first, second) = (host.call("1", 1), host.call("1", 2));
     let (hung, next) = (
-        values(json!({"create": hangs(&host)})),
+        values(json!({"create": hanging_script(&host)})),
         values(json!({"create": "true"})),
     );
     let both = async {
-        let pids = hanging(&host).await;
+        let pids = until_hanging(&host).await;
         let failure = create(&provider, &second, COMMAND, &next)
             .await
             .unwrap_err();
         assert!(failure.message.contains("another engine"), "{failure}");
-        assert_eq!(failure.verdict, Verdict::NothingDone);
+        assert_eq!(failure.verdict, FailureEffect::NothingDone);
         pids
     };
     let pids = tokio::select! {
-        ended = create(&provider, &first, COMMAND, &hung) => panic!("it hangs, but {ended:?}"),
+        ended = create(&provider, &first, COMMAND, &hung) => panic!("the command should hang, but returned {ended:?}"),
         pids = both => pids,
     };
-    // The first call is lost, and the second is repeated: the lock is free as soon as the group is gone.
+    // The first call was dropped. The retry acquires the lock once the first process group has
+    // exited.
     eventually_async("the lock is free", async || {
         match create(&provider, &second, COMMAND, &next).await {
             Ok(_) => true,
@@ -207,20 +215,20 @@ async fn two_engines_of_a_host_never_act_on_one_instance_at_once() {
         }
     })
     .await;
-    assert!(!pids.iter().any(|pid| runs(pid)));
+    assert!(!pids.iter().any(|pid| is_running(pid)));
 }
 
 #[tokio::test]
-async fn a_look_that_nobody_was_assigned_disturbs_no_action() {
-    let (host, provider) = (Host::of_its_own_cluster(), provider());
-    let (acting, looking) = (host.call("1", 1), host.call("1", 0));
-    let wanted = values(json!({"create": hangs(&host), "read": "true"}));
-    let made = anneal_provider::Made {
+async fn background_read_does_not_disturb_running_action() {
+    let (host, provider) = (Host::with_unique_cluster(), provider());
+    let (acting, reading) = (host.call("1", 1), host.call("1", 0));
+    let wanted = values(json!({"create": hanging_script(&host), "read": "true"}));
+    let made = anneal_provider::ObjectState {
         physical_id: "x".to_owned(),
         ..Default::default()
     };
     let look = async {
-        hanging(&host).await;
+        until_hanging(&host).await;
         let aim = None;
         let prior = anneal_provider::Prior {
             properties: Some(&wanted),
@@ -228,7 +236,7 @@ async fn a_look_that_nobody_was_assigned_disturbs_no_action() {
         };
         provider
             .read(
-                &looking.ctx,
+                &reading.ctx,
                 ReadRequest {
                     type_name: COMMAND,
                     prior,
@@ -239,47 +247,47 @@ async fn a_look_that_nobody_was_assigned_disturbs_no_action() {
             .unwrap()
     };
     let seen = tokio::select! {
-        ended = create(&provider, &acting, COMMAND, &wanted) => panic!("it hangs, but {ended:?}"),
+        ended = create(&provider, &acting, COMMAND, &wanted) => panic!("the command should hang, but returned {ended:?}"),
         seen = look => seen,
     };
-    assert!(found(seen).as_aimed);
+    assert!(expect_present(seen).as_aimed);
 }
 
 #[tokio::test]
-async fn a_call_whose_time_ends_still_hears_how_its_command_ended() {
-    with_enough_time(async |times| {
-        let (host, provider) = (Host::of_its_own_cluster(), provider());
+async fn command_timeout_is_reported_before_call_deadline() {
+    retry_with_longer_timeouts(async |time_scale| {
+        let (host, provider) = (Host::with_unique_cluster(), provider());
         let mut call = host.call("1", 1);
-        // The last second of it is for the report.
-        let time = Duration::from_secs(1) + Duration::from_millis(800).mul_f64(times);
+        // The last second before the deadline is reserved for reporting the result.
+        let time = Duration::from_secs(1) + Duration::from_millis(800).mul_f64(time_scale);
         call.ctx.not_after = BootTime::now().after(time);
-        let wanted = values(json!({"create": format!("echo slow >&2; {}", hangs(&host))}));
+        let wanted = values(json!({"create": format!("echo slow >&2; {}", hanging_script(&host))}));
         let failure = create(&provider, &call, COMMAND, &wanted)
             .await
             .unwrap_err();
         let in_time = !call.ctx.not_after.has_passed();
-        let (Some(pids), true) = (hung(&host), in_time) else {
+        let (Some(pids), true) = (recorded_pids(&host), in_time) else {
             return Err(format!(
-                "the engine would not have waited for it: {failure}"
+                "the script did not start or the call missed its deadline: {failure}"
             ));
         };
-        assert_eq!(failure.verdict, Verdict::NothingDone, "{failure:?}");
+        assert_eq!(failure.verdict, FailureEffect::NothingDone, "{failure:?}");
         assert!(
             failure.message.contains("timed out") && failure.message.ends_with("slow"),
             "{failure}"
         );
-        all_end(&pids).await;
+        until_all_exit(&pids).await;
         Ok(())
     })
     .await;
 }
 
-/// An engine of its own, that can be frozen and killed: a shell that holds the guard's pipe open.
-struct Engine {
+/// A fake engine that can be stopped and killed: a shell that holds the guard's pipe open.
+struct FakeEngine {
     shell: Child,
 }
 
-impl Engine {
+impl FakeEngine {
     fn start(host: &Host, call: &Call, script: &str) -> Self {
         let order = json!({
             "lock": host.path("host/locks/frozen"), "lease_end": *call.ctx.lease.borrow(),
@@ -297,8 +305,8 @@ impl Engine {
         Self { shell }
     }
 
-    /// The processes that hold the pipe, without the guard.
-    fn holders(&self) -> Vec<Pid> {
+    /// Returns the processes that hold the pipe open, excluding the guard.
+    fn pipe_holders(&self) -> Vec<Pid> {
         let children = |pid: u32| {
             let listed =
                 fs::read_to_string(format!("/proc/{pid}/task/{pid}/children")).unwrap_or_default();
@@ -323,14 +331,14 @@ impl Engine {
     }
 
     fn signal(&self, signal: Signal) {
-        for pid in self.holders() {
-            // Fails if it has ended meanwhile.
+        for pid in self.pipe_holders() {
+            // Fails if the process has already exited.
             let _ = kill_process(pid, signal);
         }
     }
 }
 
-impl Drop for Engine {
+impl Drop for FakeEngine {
     fn drop(&mut self) {
         self.signal(Signal::KILL);
         let _ = self.shell.wait();
@@ -338,31 +346,31 @@ impl Drop for Engine {
 }
 
 #[tokio::test]
-async fn a_frozen_engines_command_ends_with_the_lease() {
-    with_enough_time(async |times| {
-        let host = Host::of_its_own_cluster();
+async fn frozen_engine_command_is_killed_at_lease_expiry() {
+    retry_with_longer_timeouts(async |time_scale| {
+        let host = Host::with_unique_cluster();
         let call = host.call("1", 1);
-        let lease_end = BootTime::now().after(Duration::from_millis(1500).mul_f64(times));
+        let lease_end = BootTime::now().after(Duration::from_millis(1500).mul_f64(time_scale));
         call.lease.send(lease_end).unwrap();
-        let engine = Engine::start(&host, &call, &hangs(&host));
+        let engine = FakeEngine::start(&host, &call, &hanging_script(&host));
         eventually_async("the script hangs or the lease ends", async || {
-            hung(&host).is_some() || lease_end.has_passed()
+            recorded_pids(&host).is_some() || lease_end.has_passed()
         })
         .await;
-        if hung(&host).is_none() {
+        if recorded_pids(&host).is_none() {
             return Err("the lease ended before the script hung".to_owned());
         }
-        let pids = hanging(&host).await;
+        let pids = until_hanging(&host).await;
         engine.signal(Signal::STOP);
-        let run = pids.iter().all(|pid| runs(pid));
+        let run = pids.iter().all(|pid| is_running(pid));
         if !run && lease_end.has_passed() {
             return Err("the lease ended before the engine was frozen".to_owned());
         }
-        assert!(run, "it must have the whole of its lease");
-        all_end(&pids).await;
+        assert!(run, "the command should run until the lease expires");
+        until_all_exit(&pids).await;
         assert!(
             lease_end.has_passed(),
-            "it must have the whole of its lease"
+            "the command should run until the lease expires"
         );
         engine.signal(Signal::CONT);
         Ok(())
@@ -371,27 +379,27 @@ async fn a_frozen_engines_command_ends_with_the_lease() {
 }
 
 #[tokio::test]
-async fn a_killed_engines_command_ends_at_once() {
-    let host = Host::of_its_own_cluster();
+async fn killed_engine_command_is_killed_immediately() {
+    let host = Host::with_unique_cluster();
     let call = host.call("1", 1);
-    let engine = Engine::start(&host, &call, &hangs(&host));
-    let pids = hanging(&host).await;
+    let engine = FakeEngine::start(&host, &call, &hanging_script(&host));
+    let pids = until_hanging(&host).await;
     drop(engine);
-    all_end(&pids).await;
+    until_all_exit(&pids).await;
     let lease_end = *call.lease.borrow();
     assert!(
         !lease_end.has_passed(),
-        "it was not the lease that ended it"
+        "the command should be killed before the lease expires"
     );
 }
 
 #[tokio::test]
-async fn a_killed_guards_command_is_ended_by_its_engine_with_all_that_it_started() {
-    let (host, provider) = (Host::of_its_own_cluster(), provider());
+async fn engine_kills_process_group_when_guard_dies() {
+    let (host, provider) = (Host::with_unique_cluster(), provider());
     let call = host.call("1", 1);
-    let wanted = values(json!({"create": hangs(&host)}));
+    let wanted = values(json!({"create": hanging_script(&host)}));
     let kill = async {
-        let pids = hanging(&host).await;
+        let pids = until_hanging(&host).await;
         let stat = fs::read_to_string(format!("/proc/{}/stat", pids[1])).unwrap();
         let guard = stat.rsplit_once(')').unwrap().1.split_whitespace().nth(1);
         let guard = Pid::from_raw(guard.unwrap().parse().unwrap()).unwrap();
@@ -400,15 +408,18 @@ async fn a_killed_guards_command_is_ended_by_its_engine_with_all_that_it_started
     };
     let (ended, pids) = tokio::join!(create(&provider, &call, COMMAND, &wanted), kill);
     let failure = ended.unwrap_err();
-    assert_eq!(failure.verdict, Verdict::Unknown);
+    assert_eq!(failure.verdict, FailureEffect::Unknown);
     assert_eq!(failure.message, "the command's guard was killed");
-    assert!(!pids.iter().any(|pid| runs(pid)), "both have ended by then");
+    assert!(
+        !pids.iter().any(|pid| is_running(pid)),
+        "both processes should have exited"
+    );
 }
 
 #[tokio::test]
-async fn what_can_not_be_run_at_all_was_never_begun() {
-    let (host, provider) = (Host::of_its_own_cluster(), provider());
-    // Its interpreter is not there, which is found out no sooner than by running it.
+async fn exec_failure_is_permanent_and_has_no_effect() {
+    let (host, provider) = (Host::with_unique_cluster(), provider());
+    // The missing interpreter is only detected when the script is executed.
     let script = host.path("script");
     anneal_test_support::write_executable(&script, "#!/no/such/interpreter\n");
     let failure = create(
@@ -421,14 +432,14 @@ async fn what_can_not_be_run_at_all_was_never_begun() {
     .unwrap_err();
     assert_eq!(
         (failure.class, &failure.verdict),
-        (FailureClass::Permanent, &Verdict::NothingDone),
+        (FailureClass::Permanent, &FailureEffect::NothingDone),
         "{failure}"
     );
     assert!(
         failure.message.starts_with("cannot run") && failure.message.contains("No such file"),
         "{failure}"
     );
-    // One that ends with the same code by itself has run.
+    // A command that exits with the same code by itself did run, so the failure is transient.
     let failure = create(
         &provider,
         &host.call("2", 1),
@@ -440,13 +451,14 @@ async fn what_can_not_be_run_at_all_was_never_begun() {
     assert_eq!(failure.class, FailureClass::Transient);
 }
 
-/// As under `sudo`: the command becomes root's, and its guard, which is somebody else's, may not kill it. The guard is given the
-/// right to change users, and with it the command, so that no program has to be there which makes anybody root.
+/// Simulates `sudo`: the command switches to root, so the unprivileged guard cannot kill it. The
+/// guard gets the setuid and setgid capabilities, which the command inherits, so the test needs no
+/// setuid binary.
 #[tokio::test]
-async fn a_command_that_becomes_another_users_is_told_of_and_its_instance_stays_locked() {
+async fn unkillable_command_is_reported_and_keeps_instance_locked() {
     use std::os::unix::fs::PermissionsExt;
     if !rustix::process::geteuid().is_root() {
-        eprintln!("needs root, to be somebody else");
+        eprintln!("skipped: switching users requires root");
         return;
     }
     let host = Host::new();
@@ -456,9 +468,10 @@ async fn a_command_that_becomes_another_users_is_told_of_and_its_instance_stays_
     open(&host.path(""), 0o755);
     let companion = fs::read(env!("CARGO_BIN_EXE_anneal-companion")).unwrap();
     anneal_test_support::write_executable(&program, companion);
-    let may = "--inh-caps=+setuid,+setgid --ambient-caps=+setuid,+setgid";
-    let nobody =
-        format!("exec setpriv --reuid=65534 --regid=65534 --clear-groups {may} {program} \"$@\"");
+    let capabilities = "--inh-caps=+setuid,+setgid --ambient-caps=+setuid,+setgid";
+    let nobody = format!(
+        "exec setpriv --reuid=65534 --regid=65534 --clear-groups {capabilities} {program} \"$@\""
+    );
     fs::write(&guard, format!("#!/bin/sh\n{nobody}\n")).unwrap();
     open(&guard, 0o755);
     fs::create_dir(host.path("host")).unwrap();
@@ -471,7 +484,7 @@ async fn a_command_that_becomes_another_users_is_told_of_and_its_instance_stays_
     let as_root = format!(
         "setpriv --reuid=0 --regid=0 --clear-groups sh -c 'echo $$ > {file}; exec sleep 1000'"
     );
-    // The command itself is root's, or only what it has started.
+    // Either the command itself or only its child runs as root.
     for (instance, script) in [
         ("1", format!("exec {as_root}")),
         ("2", format!("{as_root}; echo over")),
@@ -481,18 +494,21 @@ async fn a_command_that_becomes_another_users_is_told_of_and_its_instance_stays_
             .await
             .unwrap_err();
         let pid = fs::read_to_string(&file).unwrap().trim().to_owned();
-        let is_told = failure.message.contains(&format!("process {pid} runs on"));
+        let is_reported = failure
+            .message
+            .contains(&format!("process {pid} is still running"));
         let again = create(&provider, &host.call(instance, 2), COMMAND, &wanted).await;
-        let still_runs = runs(&pid);
+        let still_runs = is_running(&pid);
         kill_process(Pid::from_raw(pid.parse().unwrap()).unwrap(), Signal::KILL).unwrap();
         assert!(
-            is_told && failure.verdict == Verdict::Unknown,
+            is_reported && failure.verdict == FailureEffect::Unknown,
             "{failure:?}"
         );
         assert!(still_runs);
         let busy = again.unwrap_err();
         assert!(
-            busy.message.contains("still acts on this instance"),
+            busy.message
+                .contains("is still running a command for this instance"),
             "{busy}"
         );
     }

@@ -1,14 +1,16 @@
-//! Heat's types do what they do in Heat.
+//! Tests that the built-in `OS::Heat::*` types behave as they do in Heat.
 
 use std::time::{Duration, Instant};
 
-use crate::support::{Host, create, delete, done, found, prior, read, update, values};
-use anneal_provider::{
-    Applied, BootTime, Companion, DelayProvider, FailureClass, NestedProvider, NoneProvider,
-    PlanRequest, PlannedAction, Provider, RandomStringProvider, Registry, TestResourceProvider,
-    ValueProvider, Verdict,
+use crate::support::{
+    Host, create, delete, expect_done, expect_present, prior, read, update, values,
 };
-use anneal_test_support::PATIENCE;
+use anneal_provider::{
+    Applied, BootTime, Companion, DelayProvider, FailureClass, FailureEffect, NestedProvider,
+    NoneProvider, PlanRequest, PlannedAction, Provider, RandomStringProvider, Registry,
+    TestResourceProvider, ValueProvider,
+};
+use anneal_test_support::TEST_TIMEOUT;
 use serde_json::json;
 
 const TEST: &str = "OS::Heat::TestResource";
@@ -18,12 +20,12 @@ const VALUE: &str = "OS::Heat::Value";
 const NONE: &str = "OS::Heat::None";
 
 #[tokio::test]
-async fn none_takes_anything_and_is_never_changed() {
+async fn none_accepts_any_properties_and_never_changes() {
     let (host, provider) = (Host::new(), NoneProvider::default());
     let call = host.call("1", 1);
     let anything = values(json!({"a": {"b": [1, 2]}}));
     assert!(provider.validate(NONE, &anything, &[]).await.is_empty());
-    let made = done(create(&provider, &call, NONE, &anything).await);
+    let made = expect_done(create(&provider, &call, NONE, &anything).await);
     assert_eq!(made.physical_id, "cluster-1");
     let other = values(json!({"c": 1}));
     let request = PlanRequest {
@@ -38,10 +40,10 @@ async fn none_takes_anything_and_is_never_changed() {
         PlannedAction::Nothing
     );
     assert_eq!(
-        done(update(&provider, &call, NONE, &made, &other).await),
+        expect_done(update(&provider, &call, NONE, &made, &other).await),
         made
     );
-    assert!(found(read(&provider, &call, NONE, &made).await).as_aimed);
+    assert!(expect_present(read(&provider, &call, NONE, &made).await).as_aimed);
     assert_eq!(
         delete(&provider, &call, NONE, &made).await.unwrap(),
         Applied::Deleted
@@ -49,10 +51,10 @@ async fn none_takes_anything_and_is_never_changed() {
 }
 
 #[tokio::test]
-async fn a_value_is_changed_in_place() {
+async fn value_is_updated_in_place() {
     let (host, provider) = (Host::new(), ValueProvider::default());
     let call = host.call("1", 1);
-    let made = done(
+    let made = expect_done(
         create(
             &provider,
             &call,
@@ -62,7 +64,7 @@ async fn a_value_is_changed_in_place() {
         .await,
     );
     assert_eq!(made.attributes["value"], json!(5));
-    let updated = done(
+    let updated = expect_done(
         update(
             &provider,
             &call,
@@ -81,23 +83,23 @@ async fn a_value_is_changed_in_place() {
 }
 
 #[tokio::test]
-async fn a_random_string_is_kept_until_a_property_changes() {
+async fn random_string_is_kept_until_a_property_changes() {
     let (host, provider) = (Host::new(), RandomStringProvider::default());
     let call = host.call("1", 1);
-    let made = done(create(&provider, &call, RANDOM, &values(json!({"length": 12}))).await);
+    let made = expect_done(create(&provider, &call, RANDOM, &values(json!({"length": 12}))).await);
     let value = made.attributes["value"].as_str().unwrap().to_owned();
     assert_eq!(
         (value.len(), made.reference_id.as_deref()),
         (12, Some(value.as_str()))
     );
     assert!(provider.schemas()[0].attribute("value").unwrap().secret);
-    let seen = found(read(&provider, &call, RANDOM, &made).await);
+    let seen = expect_present(read(&provider, &call, RANDOM, &made).await);
     assert_eq!((seen.as_aimed, &seen.made), (true, &made));
 
-    // To write out what is the default anyway changes nothing.
+    // Setting a property explicitly to its default is not a change.
     let same = values(json!({"length": 12, "salt": null}));
     assert_eq!(
-        done(update(&provider, &call, RANDOM, &made, &same).await),
+        expect_done(update(&provider, &call, RANDOM, &made, &same).await),
         made
     );
     for other in [
@@ -115,7 +117,7 @@ async fn a_random_string_is_kept_until_a_property_changes() {
 }
 
 #[tokio::test]
-async fn a_test_resource_stores_fails_and_is_replaced_as_it_is_told() {
+async fn test_resource_stores_fails_and_replaces_as_configured() {
     let (host, provider) = (Host::new(), TestResourceProvider::default());
     let call = host.call("1", 1);
     let failure = create(&provider, &call, TEST, &values(json!({"fail": true})))
@@ -123,11 +125,11 @@ async fn a_test_resource_stores_fails_and_is_replaced_as_it_is_told() {
         .unwrap_err();
     assert_eq!(
         (failure.class, failure.verdict),
-        (FailureClass::Permanent, Verdict::NothingDone)
+        (FailureClass::Permanent, FailureEffect::NothingDone)
     );
     assert!(failure.message.contains("site"), "{}", failure.message);
 
-    let made = done(create(&provider, &call, TEST, &values(json!({}))).await);
+    let made = expect_done(create(&provider, &call, TEST, &values(json!({}))).await);
     assert_eq!(made.attributes["output"], json!("test_string"));
     assert!(
         made.physical_id.starts_with("web-site-"),
@@ -135,13 +137,14 @@ async fn a_test_resource_stores_fails_and_is_replaced_as_it_is_told() {
         made.physical_id
     );
 
-    // A failed update does not store the new value, and fails with an unchanged one too.
+    // `fail` makes an update fail whether or not the value changes, and the new value is not
+    // stored.
     for failing in [json!({"value": "new", "fail": true}), json!({"fail": true})] {
         update(&provider, &call, TEST, &made, &values(failing))
             .await
             .unwrap_err();
     }
-    let updated = done(
+    let updated = expect_done(
         update(
             &provider,
             &call,
@@ -168,8 +171,8 @@ async fn a_test_resource_stores_fails_and_is_replaced_as_it_is_told() {
             "{applied:?}"
         );
     }
-    // Without a changed value, update_replace alone replaces nothing.
-    done(
+    // `update_replace` triggers a replacement only if the value changes.
+    expect_done(
         update(
             &provider,
             &call,
@@ -179,7 +182,7 @@ async fn a_test_resource_stores_fails_and_is_replaced_as_it_is_told() {
         )
         .await,
     );
-    let failing = done(
+    let failing = expect_done(
         update(
             &provider,
             &call,
@@ -205,20 +208,22 @@ async fn a_test_resource_stores_fails_and_is_replaced_as_it_is_told() {
 }
 
 #[tokio::test]
-async fn waits_are_taken_from_the_action_and_fractions_count() {
+async fn wait_supports_fractions_and_per_action_overrides() {
     let (host, provider) = (Host::new(), TestResourceProvider::default());
     let call = host.call("1", 1);
     let took = async |properties: serde_json::Value| {
         let start = Instant::now();
-        done(create(&provider, &call, TEST, &values(properties)).await);
+        expect_done(create(&provider, &call, TEST, &values(properties)).await);
         start.elapsed()
     };
     assert!(took(json!({"wait_secs": 0.15})).await >= Duration::from_millis(150));
-    assert!(took(json!({"wait_secs": 3600, "action_wait_secs": {"create": 0}})).await < PATIENCE);
+    assert!(
+        took(json!({"wait_secs": 3600, "action_wait_secs": {"create": 0}})).await < TEST_TIMEOUT
+    );
 }
 
 #[tokio::test]
-async fn a_wait_for_ever_ends_with_the_call() {
+async fn infinite_wait_ends_on_cancel_lease_expiry_or_deadline() {
     let (host, provider) = (Host::new(), TestResourceProvider::default());
     let endless = values(json!({"wait_secs": -1}));
 
@@ -256,14 +261,14 @@ async fn a_wait_for_ever_ends_with_the_call() {
 }
 
 #[tokio::test]
-async fn a_delay_waits_when_it_is_told_to() {
+async fn delay_waits_for_configured_actions() {
     let (host, provider) = (Host::new(), DelayProvider::default());
     let call = host.call("1", 1);
     let properties = values(
         json!({"min_wait": 0.1, "max_jitter": 1, "jitter_multiplier": 0.05, "actions": ["DELETE"]}),
     );
     let start = Instant::now();
-    let made = done(create(&provider, &call, DELAY, &properties).await);
+    let made = expect_done(create(&provider, &call, DELAY, &properties).await);
     let created = start.elapsed();
     assert_eq!(made.reference_id.as_deref(), Some("site"));
     assert_eq!(
@@ -279,22 +284,22 @@ async fn a_delay_waits_when_it_is_told_to() {
             &[],
         )
         .await;
-    let said: Vec<String> = wrong
+    let messages: Vec<String> = wrong
         .iter()
         .map(|one| format!("{}: {}", one.path, one.message))
         .collect();
     assert_eq!(
-        said,
+        messages,
         [
             "min_wait: -1 is out of range: at least 0",
-            "actions[0]: stacks are not suspended here; only CREATE and DELETE mean something",
+            "actions[0]: SUSPEND and RESUME are not supported; use CREATE or DELETE",
             "actions[1]: `MAKE` is not one of CREATE, DELETE",
         ]
     );
 }
 
 #[test]
-fn the_registry_knows_the_types_and_suggests_the_nearest() {
+fn registry_has_built_in_types_and_suggests_nearest_name() {
     let registry = Registry::built_in(&Companion::this_program());
     assert_eq!(registry.nearest("OS::Heat::Delayed"), Some(DELAY));
     assert!(registry.schema(NONE).unwrap().capabilities.derived_id);
@@ -305,11 +310,11 @@ fn the_registry_knows_the_types_and_suggests_the_nearest() {
 }
 
 #[tokio::test]
-async fn what_was_refused_of_a_group_matters_only_while_it_is_what_is_known() {
+async fn group_rejection_applies_only_while_known_differs_from_used() {
     let (host, provider) = (Host::new(), NestedProvider::default());
     let call = host.call("1", 1);
     let wanted = |known: u64| values(json!({"known": known, "used": 1, "refused": "no room"}));
     let refused = create(&provider, &call, "Anneal::Nested", &wanted(2)).await;
     assert_eq!(refused.unwrap_err().message, "no room");
-    done(create(&provider, &call, "Anneal::Nested", &wanted(1)).await);
+    expect_done(create(&provider, &call, "Anneal::Nested", &wanted(1)).await);
 }

@@ -1,15 +1,16 @@
-//! Objects behind a REST API, whose server has its bad days.
+//! Tests for `Anneal::Http` against a fake REST API with injected faults.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use crate::support::{
-    Host, create, delete, done, failed_look, found, look, prior, read, told, update, values,
+    Host, create, delete, expect_done, expect_present, failed_probe, format_differences, prior,
+    probe, read, update, values,
 };
 use anneal_provider::{
-    ActionKind, Aim, Applied, Certain, FailureClass, HttpProvider, Observed, PlanRequest,
-    PlannedAction, Provider, Values, Verdict,
+    ActionKind, Aim, Applied, FailureClass, FailureEffect, HttpProvider, Observed,
+    PartialProperties, PlanRequest, PlannedAction, Provider, Values,
 };
 use axum::body::Bytes;
 use axum::extract::State;
@@ -20,43 +21,43 @@ use serde_json::{Value, json};
 
 const HTTP: &str = "Anneal::Http";
 
-/// A collection of objects, one effect per idempotency key, and answers that it was told to give instead.
+/// A fake REST collection that honours idempotency keys and supports injected responses.
 #[derive(Default)]
-struct Cloud {
+struct FakeApi {
     objects: BTreeMap<String, Value>,
     keys: BTreeMap<String, String>,
     calls: Vec<String>,
-    /// Given once, instead of doing anything.
-    refusal: Option<Response>,
-    /// Given once, after doing it.
-    late_refusal: Option<Response>,
+    /// Returned for the next request, which is not executed.
+    fail_before: Option<Response>,
+    /// Returned for the next request after executing it.
+    fail_after: Option<Response>,
     hangs: bool,
 }
 
-type Shared = Arc<Mutex<Cloud>>;
+type Shared = Arc<Mutex<FakeApi>>;
 
 async fn serve() -> (String, Shared) {
-    let cloud = Shared::default();
+    let api = Shared::default();
     let router = Router::new()
-        .fallback(any(answer))
-        .with_state(Arc::clone(&cloud));
+        .fallback(any(handle_request))
+        .with_state(Arc::clone(&api));
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     tokio::spawn(async { axum::serve(listener, router).await });
-    (url, cloud)
+    (url, api)
 }
 
-async fn answer(
-    State(cloud): State<Shared>,
+async fn handle_request(
+    State(api): State<Shared>,
     method: Method,
     uri: Uri,
     headers: HeaderMap,
     body: Bytes,
 ) -> Response {
-    if cloud.lock().unwrap().hangs {
+    if api.lock().unwrap().hangs {
         std::future::pending::<()>().await;
     }
-    let mut cloud = cloud.lock().unwrap();
+    let mut api = api.lock().unwrap();
     let header = |name: &str| {
         headers
             .get(name)
@@ -64,21 +65,21 @@ async fn answer(
             .unwrap_or("-")
             .to_owned()
     };
-    cloud.calls.push(format!(
+    api.calls.push(format!(
         "{method} {uri} {} {}",
         header("idempotency-key"),
         header("fencing-token")
     ));
-    if let Some(refusal) = cloud.refusal.take() {
+    if let Some(refusal) = api.fail_before.take() {
         return refusal;
     }
     let body: Value = serde_json::from_slice(&body).unwrap_or_default();
-    let done = cloud.act(&method, &uri, &header("idempotency-key"), body);
-    cloud.late_refusal.take().unwrap_or(done)
+    let done = api.execute(&method, &uri, &header("idempotency-key"), body);
+    api.fail_after.take().unwrap_or(done)
 }
 
-impl Cloud {
-    fn act(&mut self, method: &Method, uri: &Uri, key: &str, body: Value) -> Response {
+impl FakeApi {
+    fn execute(&mut self, method: &Method, uri: &Uri, key: &str, body: Value) -> Response {
         let id = uri
             .path()
             .trim_start_matches("/things")
@@ -125,7 +126,7 @@ impl Cloud {
     }
 }
 
-fn thing(url: &str) -> Values {
+fn object_properties(url: &str) -> Values {
     values(json!({
         "url": format!("{url}/things"),
         "body": {"name": "web", "size": 2, "tag": "{instance}"},
@@ -137,22 +138,27 @@ fn thing(url: &str) -> Values {
 }
 
 #[tokio::test]
-async fn an_object_is_made_read_changed_and_deleted() {
-    let (host, provider, (url, cloud)) = (Host::new(), HttpProvider::default(), serve().await);
+async fn object_is_created_read_updated_and_deleted() {
+    let (host, provider, (url, api)) = (Host::new(), HttpProvider::default(), serve().await);
     let call = host.call("1", 7);
-    assert!(provider.validate(HTTP, &thing(&url), &[]).await.is_empty());
-    let made = done(create(&provider, &call, HTTP, &thing(&url)).await);
+    assert!(
+        provider
+            .validate(HTTP, &object_properties(&url), &[])
+            .await
+            .is_empty()
+    );
+    let made = expect_done(create(&provider, &call, HTTP, &object_properties(&url)).await);
     assert_eq!(
         (made.physical_id.as_str(), &made.attributes["version"]),
         ("1", &json!("e1"))
     );
     assert_eq!(
-        cloud.lock().unwrap().calls,
+        api.lock().unwrap().calls,
         ["POST /things cluster-1-create-1 7"]
     );
-    assert!(found(read(&provider, &call, HTTP, &made).await).as_aimed);
+    assert!(expect_present(read(&provider, &call, HTTP, &made).await).as_aimed);
 
-    let mut bigger = thing(&url);
+    let mut bigger = object_properties(&url);
     bigger["body"]["size"] = json!(3);
     let request = PlanRequest {
         type_name: HTTP,
@@ -165,18 +171,19 @@ async fn an_object_is_made_read_changed_and_deleted() {
         provider.plan(request).await.unwrap().action,
         PlannedAction::Update { .. }
     ));
-    let made = done(update(&provider, &call, HTTP, &made, &bigger).await);
-    assert_eq!(cloud.lock().unwrap().objects["1"]["size"], json!(3));
+    let made = expect_done(update(&provider, &call, HTTP, &made, &bigger).await);
+    assert_eq!(api.lock().unwrap().objects["1"]["size"], json!(3));
 
-    // Somebody changes it behind our back: what we declared counts, what the server adds does not.
-    cloud.lock().unwrap().objects.insert(
+    // After an external change, only declared fields count as drift. Fields added by the server are
+    // ignored.
+    api.lock().unwrap().objects.insert(
         "1".to_owned(),
         json!({"id": "1", "name": "web", "size": 9, "at": 5}),
     );
-    let seen = found(read(&provider, &call, HTTP, &made).await);
-    assert_eq!(told(&seen), ["body.size: 3 is 9"]);
-    done(update(&provider, &call, HTTP, &made, &bigger).await);
-    assert!(found(read(&provider, &call, HTTP, &made).await).as_aimed);
+    let observed = expect_present(read(&provider, &call, HTTP, &made).await);
+    assert_eq!(format_differences(&observed), ["body.size: 3 is 9"]);
+    expect_done(update(&provider, &call, HTTP, &made, &bigger).await);
+    assert!(expect_present(read(&provider, &call, HTTP, &made).await).as_aimed);
 
     assert_eq!(
         delete(&provider, &call, HTTP, &made).await.unwrap(),
@@ -199,76 +206,83 @@ async fn an_object_is_made_read_changed_and_deleted() {
 }
 
 #[tokio::test]
-async fn a_lost_create_is_found_by_its_tag_and_repeated_without_a_second_effect() {
-    let (host, provider, (url, cloud)) = (Host::new(), HttpProvider::default(), serve().await);
-    let wanted = thing(&url);
+async fn lost_create_is_found_by_tag_and_repeated_idempotently() {
+    let (host, provider, (url, api)) = (Host::new(), HttpProvider::default(), serve().await);
+    let wanted = object_properties(&url);
     let aim = Aim::new(ActionKind::Create, Some(&wanted));
     assert_eq!(
-        look(&provider, &host.call("1", 1), HTTP, aim).await,
+        probe(&provider, &host.call("1", 1), HTTP, aim).await,
         Observed::absent()
     );
 
-    // It is made, and then the connection's answer is an error.
-    cloud.lock().unwrap().late_refusal = Some(StatusCode::BAD_GATEWAY.into_response());
+    // The server creates the object but returns an error.
+    api.lock().unwrap().fail_after = Some(StatusCode::BAD_GATEWAY.into_response());
     let failure = create(&provider, &host.call("1", 2), HTTP, &wanted)
         .await
         .unwrap_err();
     assert_eq!(
         (failure.class, failure.verdict),
-        (FailureClass::Transient, Verdict::Unknown)
+        (FailureClass::Transient, FailureEffect::Unknown)
     );
-    let seen = found(look(&provider, &host.call("1", 3), HTTP, aim).await);
-    assert_eq!((seen.as_aimed, seen.made.physical_id.as_str()), (true, "1"));
-    done(create(&provider, &host.call("1", 4), HTTP, &wanted).await);
-    assert_eq!(cloud.lock().unwrap().objects.len(), 1);
+    let observed = expect_present(probe(&provider, &host.call("1", 3), HTTP, aim).await);
     assert_eq!(
-        look(&provider, &host.call("2", 5), HTTP, aim).await,
+        (observed.as_aimed, observed.made.physical_id.as_str()),
+        (true, "1")
+    );
+    expect_done(create(&provider, &host.call("1", 4), HTTP, &wanted).await);
+    assert_eq!(api.lock().unwrap().objects.len(), 1);
+    assert_eq!(
+        probe(&provider, &host.call("2", 5), HTTP, aim).await,
         Observed::absent()
     );
 }
 
 #[tokio::test]
-async fn a_server_that_knows_the_key_tells_of_a_lost_create_when_it_is_sent_again() {
-    let (host, provider, (url, cloud)) = (Host::new(), HttpProvider::default(), serve().await);
-    let mut keyed = thing(&url);
+async fn lost_create_is_probed_by_resending_idempotency_key() {
+    let (host, provider, (url, api)) = (Host::new(), HttpProvider::default(), serve().await);
+    let mut keyed = object_properties(&url);
     keyed.remove("find");
     let aim = Aim::new(ActionKind::Create, Some(&keyed));
-    cloud.lock().unwrap().late_refusal = Some(StatusCode::BAD_GATEWAY.into_response());
+    api.lock().unwrap().fail_after = Some(StatusCode::BAD_GATEWAY.into_response());
     create(&provider, &host.call("1", 1), HTTP, &keyed)
         .await
         .unwrap_err();
-    // It is not said to be absent: if it is not wanted any more, nobody would ever delete it.
-    let seen = found(look(&provider, &host.call("1", 2), HTTP, aim).await);
-    assert_eq!((seen.as_aimed, seen.made.physical_id.as_str()), (true, "1"));
-    assert_eq!(cloud.lock().unwrap().objects.len(), 1);
-    delete(&provider, &host.call("1", 3), HTTP, &seen.made)
+    // The probe must not report the object as absent, or the object would leak if the resource were
+    // removed.
+    let observed = expect_present(probe(&provider, &host.call("1", 2), HTTP, aim).await);
+    assert_eq!(
+        (observed.as_aimed, observed.made.physical_id.as_str()),
+        (true, "1")
+    );
+    assert_eq!(api.lock().unwrap().objects.len(), 1);
+    delete(&provider, &host.call("1", 3), HTTP, &observed.made)
         .await
         .unwrap();
 
-    // One that is refused may be refused for what the lost one has made.
+    // A rejected resend is inconclusive, because the object from the lost create may be the cause.
     for status in [StatusCode::BAD_REQUEST, StatusCode::UNPROCESSABLE_ENTITY] {
-        cloud.lock().unwrap().refusal = Some(status.into_response());
-        let failure = failed_look(&provider, &host.call("2", 4), HTTP, aim).await;
-        assert_eq!(failure.verdict, Verdict::CannotTell, "{failure}");
+        api.lock().unwrap().fail_before = Some(status.into_response());
+        let failure = failed_probe(&provider, &host.call("2", 4), HTTP, aim).await;
+        assert_eq!(failure.verdict, FailureEffect::CannotTell, "{failure}");
         assert!(
             failure.message.contains("anneal resource resolve"),
             "{failure}"
         );
     }
-    // Where there is not even a collection, there is no object in it.
-    cloud.lock().unwrap().refusal = Some(StatusCode::NOT_FOUND.into_response());
+    // If the collection does not exist, neither does the object.
+    api.lock().unwrap().fail_before = Some(StatusCode::NOT_FOUND.into_response());
     assert_eq!(
-        look(&provider, &host.call("2", 4), HTTP, aim).await,
+        probe(&provider, &host.call("2", 4), HTTP, aim).await,
         Observed::absent()
     );
-    cloud.lock().unwrap().refusal = Some(StatusCode::UNAUTHORIZED.into_response());
-    let failure = failed_look(&provider, &host.call("2", 5), HTTP, aim).await;
+    api.lock().unwrap().fail_before = Some(StatusCode::UNAUTHORIZED.into_response());
+    let failure = failed_probe(&provider, &host.call("2", 5), HTTP, aim).await;
     assert_eq!(failure.class, FailureClass::Permanent);
 }
 
-fn hardly_known<'a>(properties: &'a Values, left_out: &'a [String]) -> Aim<'a> {
+fn partially_known<'a>(properties: &'a Values, left_out: &'a [String]) -> Aim<'a> {
     Aim {
-        certain: Some(Certain {
+        certain: Some(PartialProperties {
             properties,
             left_out,
         }),
@@ -277,91 +291,92 @@ fn hardly_known<'a>(properties: &'a Values, left_out: &'a [String]) -> Aim<'a> {
 }
 
 #[tokio::test]
-async fn a_lost_create_whose_body_is_not_known_any_more_is_found_by_its_tag_and_never_sent_again() {
-    let (host, provider, (url, cloud)) = (Host::new(), HttpProvider::default(), serve().await);
-    let mut wanted = thing(&url);
-    cloud.lock().unwrap().late_refusal = Some(StatusCode::BAD_GATEWAY.into_response());
+async fn lost_create_with_unknown_body_is_found_without_resending() {
+    let (host, provider, (url, api)) = (Host::new(), HttpProvider::default(), serve().await);
+    let mut wanted = object_properties(&url);
+    api.lock().unwrap().fail_after = Some(StatusCode::BAD_GATEWAY.into_response());
     create(&provider, &host.call("1", 1), HTTP, &wanted)
         .await
         .unwrap_err();
     wanted.remove("body");
     let body = ["body".to_owned()];
-    let seen = found(
-        look(
+    let observed = expect_present(
+        probe(
             &provider,
             &host.call("1", 2),
             HTTP,
-            hardly_known(&wanted, &body),
+            partially_known(&wanted, &body),
         )
         .await,
     );
-    assert_eq!(seen.made.physical_id, "1");
-    let nowhere = look(
+    assert_eq!(observed.made.physical_id, "1");
+    let nowhere = probe(
         &provider,
         &host.call("2", 3),
         HTTP,
-        hardly_known(&wanted, &body),
+        partially_known(&wanted, &body),
     )
     .await;
     assert_eq!(nowhere, Observed::absent());
 
-    // Where it is depends on what is not known: nothing can be said.
+    // The URL is unknown too, so the probe is inconclusive.
     let url_too = ["body".to_owned(), "url".to_owned()];
-    let failure = failed_look(
+    let failure = failed_probe(
         &provider,
         &host.call("1", 4),
         HTTP,
-        hardly_known(&wanted, &url_too),
+        partially_known(&wanted, &url_too),
     )
     .await;
-    assert_eq!(failure.verdict, Verdict::CannotTell, "{failure}");
+    assert_eq!(failure.verdict, FailureEffect::CannotTell, "{failure}");
 
-    // What is found only by sending it again is not: half of it would be made.
+    // Without `find`, probing would require resending the create with an incomplete body, so no
+    // request is sent.
     wanted.remove("find");
-    let calls = cloud.lock().unwrap().calls.len();
-    let failure = failed_look(
+    let calls = api.lock().unwrap().calls.len();
+    let failure = failed_probe(
         &provider,
         &host.call("2", 5),
         HTTP,
-        hardly_known(&wanted, &body),
+        partially_known(&wanted, &body),
     )
     .await;
-    assert_eq!(failure.verdict, Verdict::CannotTell, "{failure}");
-    assert_eq!(cloud.lock().unwrap().calls.len(), calls);
+    assert_eq!(failure.verdict, FailureEffect::CannotTell, "{failure}");
+    assert_eq!(api.lock().unwrap().calls.len(), calls);
 
-    delete(&provider, &host.call("1", 6), HTTP, &seen.made)
+    delete(&provider, &host.call("1", 6), HTTP, &observed.made)
         .await
         .unwrap();
-    assert!(cloud.lock().unwrap().objects.is_empty());
+    assert!(api.lock().unwrap().objects.is_empty());
 }
 
 #[tokio::test]
-async fn what_cannot_be_found_is_never_said_to_be_absent() {
-    let (host, provider, (url, cloud)) = (Host::new(), HttpProvider::default(), serve().await);
+async fn inconclusive_probe_never_reports_absent() {
+    let (host, provider, (url, api)) = (Host::new(), HttpProvider::default(), serve().await);
     let call = host.call("1", 1);
     let aim = |properties| Aim::new(ActionKind::Create, properties);
-    let mut blind = thing(&url);
+    let mut blind = object_properties(&url);
     blind.remove("find");
     blind.remove("idempotency_header");
     for aim in [aim(Some(&blind)), aim(None)] {
-        let failure = failed_look(&provider, &call, HTTP, aim).await;
-        assert_eq!(failure.verdict, Verdict::CannotTell, "{failure}");
+        let failure = failed_probe(&provider, &call, HTTP, aim).await;
+        assert_eq!(failure.verdict, FailureEffect::CannotTell, "{failure}");
     }
-    // A server that does not heed the tag gives all that it has: none of it is taken for ours.
-    let tagged = thing(&url);
+    // A server that ignores the tag filter returns all objects. None of them may be claimed.
+    let tagged = object_properties(&url);
     for id in ["1", "2"] {
         let object = json!({"id": id, "tag": "cluster-1"});
-        cloud.lock().unwrap().objects.insert(id.to_owned(), object);
+        api.lock().unwrap().objects.insert(id.to_owned(), object);
     }
-    let failure = failed_look(&provider, &call, HTTP, aim(Some(&tagged))).await;
-    assert_eq!(failure.verdict, Verdict::CannotTell, "{failure}");
+    let failure = failed_probe(&provider, &call, HTTP, aim(Some(&tagged))).await;
+    assert_eq!(failure.verdict, FailureEffect::CannotTell, "{failure}");
     assert!(failure.message.contains("2 objects"), "{failure}");
-    // A login page says nothing about the object.
-    cloud.lock().unwrap().refusal = Some((StatusCode::OK, "<html>").into_response());
-    let failure = failed_look(&provider, &call, HTTP, aim(Some(&tagged))).await;
+    // An HTML response, such as a login page, is inconclusive.
+    api.lock().unwrap().fail_before = Some((StatusCode::OK, "<html>").into_response());
+    let failure = failed_probe(&provider, &call, HTTP, aim(Some(&tagged))).await;
     assert_eq!(
         (failure.class, failure.verdict),
-        (FailureClass::Transient, Verdict::NothingDone)
+        (FailureClass::Transient, FailureEffect::NothingDone)
     );
 
     let capabilities = &provider.schemas()[0].capabilities;
@@ -372,8 +387,8 @@ async fn what_cannot_be_found_is_never_said_to_be_absent() {
 }
 
 #[tokio::test]
-async fn a_server_that_asks_to_wait_is_heard() {
-    let (host, provider, (url, cloud)) = (Host::new(), HttpProvider::default(), serve().await);
+async fn error_statuses_are_classified_and_retry_after_is_honoured() {
+    let (host, provider, (url, api)) = (Host::new(), HttpProvider::default(), serve().await);
     let call = host.call("1", 1);
     let refused = async |status: StatusCode, wait: Option<&str>| {
         let headers: Vec<_> = wait
@@ -388,104 +403,112 @@ async fn a_server_that_asks_to_wait_is_heard() {
                 .unwrap_or([("x-none", String::new())]),
             "busy",
         );
-        cloud.lock().unwrap().refusal = Some(refusal.into_response());
-        create(&provider, &call, HTTP, &thing(&url))
+        api.lock().unwrap().fail_before = Some(refusal.into_response());
+        create(&provider, &call, HTTP, &object_properties(&url))
             .await
             .unwrap_err()
     };
     let failure = refused(StatusCode::TOO_MANY_REQUESTS, Some("7")).await;
     assert_eq!(
         (failure.class, failure.verdict),
-        (FailureClass::Quota, Verdict::NothingDone)
+        (FailureClass::Quota, FailureEffect::NothingDone)
     );
     assert_eq!(failure.retry_after, Some(Duration::from_secs(7)));
     assert_eq!(
         failure.message,
-        "create was answered with 429 Too Many Requests: busy"
+        "create request returned 429 Too Many Requests: busy"
     );
 
     let date = httpdate::fmt_http_date(SystemTime::now() + Duration::from_secs(1800));
     let failure = refused(StatusCode::SERVICE_UNAVAILABLE, Some(&date)).await;
-    // A proxy says so too when the server behind it has taken the request.
+    // A proxy can return 503 after the backend has accepted the request, so the outcome is unknown.
     assert!(failure.retry_after.unwrap() > Duration::from_secs(1700));
     assert_eq!(
         (failure.class, failure.verdict),
-        (FailureClass::Transient, Verdict::Unknown)
+        (FailureClass::Transient, FailureEffect::Unknown)
     );
     let failure = refused(StatusCode::BAD_GATEWAY, Some("7")).await;
     assert_eq!(
         (failure.verdict, failure.retry_after),
-        (Verdict::Unknown, Some(Duration::from_secs(7)))
+        (FailureEffect::Unknown, Some(Duration::from_secs(7)))
     );
     let failure = refused(StatusCode::INTERNAL_SERVER_ERROR, None).await;
     assert_eq!(
         (failure.class, failure.verdict),
-        (FailureClass::Transient, Verdict::Unknown)
+        (FailureClass::Transient, FailureEffect::Unknown)
     );
     let failure = refused(StatusCode::UNPROCESSABLE_ENTITY, None).await;
     assert_eq!(
         (failure.class, failure.verdict),
-        (FailureClass::Permanent, Verdict::NothingDone)
+        (FailureClass::Permanent, FailureEffect::NothingDone)
     );
-    assert!(cloud.lock().unwrap().objects.is_empty());
+    assert!(api.lock().unwrap().objects.is_empty());
 }
 
 #[tokio::test]
-async fn only_what_was_never_sent_is_known_to_have_no_effect() {
-    let (host, provider, (url, cloud)) = (Host::new(), HttpProvider::default(), serve().await);
-    // Bound and not listening, so that nobody else can listen there either.
+async fn only_unsent_requests_are_known_to_have_no_effect() {
+    let (host, provider, (url, api)) = (Host::new(), HttpProvider::default(), serve().await);
+    // Bind without listening, so that connections are refused and no other process can take the
+    // port.
     let taken = tokio::net::TcpSocket::new_v4().unwrap();
     taken.bind(([127, 0, 0, 1], 0).into()).unwrap();
     let free = taken.local_addr().unwrap();
     let call = host.call("1", 1);
-    let failure = create(&provider, &call, HTTP, &thing(&format!("http://{free}")))
+    let failure = create(
+        &provider,
+        &call,
+        HTTP,
+        &object_properties(&format!("http://{free}")),
+    )
+    .await
+    .unwrap_err();
+    assert_eq!(
+        (failure.class, &failure.verdict),
+        (FailureClass::Transient, &FailureEffect::NothingDone),
+        "{failure}"
+    );
+
+    api.lock().unwrap().hangs = true;
+    let mut short_timeout = object_properties(&url);
+    short_timeout.insert("timeout_seconds".to_owned(), json!(0.2));
+    let failure = create(&provider, &call, HTTP, &short_timeout)
         .await
         .unwrap_err();
     assert_eq!(
         (failure.class, &failure.verdict),
-        (FailureClass::Transient, &Verdict::NothingDone),
-        "{failure}"
-    );
-
-    cloud.lock().unwrap().hangs = true;
-    let mut hurried = thing(&url);
-    hurried.insert("timeout_seconds".to_owned(), json!(0.2));
-    let failure = create(&provider, &call, HTTP, &hurried).await.unwrap_err();
-    assert_eq!(
-        (failure.class, &failure.verdict),
-        (FailureClass::Transient, &Verdict::Unknown)
+        (FailureClass::Transient, &FailureEffect::Unknown)
     );
     assert!(failure.message.contains("timed out"), "{failure}");
 
     call.ctx.cancel.cancel();
-    let failure = create(&provider, &call, HTTP, &thing(&url))
+    let failure = create(&provider, &call, HTTP, &object_properties(&url))
         .await
         .unwrap_err();
     assert_eq!(
         (failure.class, failure.verdict),
-        (FailureClass::Aborted, Verdict::NothingDone)
+        (FailureClass::Aborted, FailureEffect::NothingDone)
     );
 }
 
 #[tokio::test]
-async fn without_an_update_a_change_replaces() {
-    let (host, provider, (url, cloud)) = (Host::new(), HttpProvider::default(), serve().await);
+async fn change_without_update_request_requires_replacement() {
+    let (host, provider, (url, api)) = (Host::new(), HttpProvider::default(), serve().await);
     let call = host.call("1", 1);
-    let mut fixed = thing(&url);
+    let mut fixed = object_properties(&url);
     fixed.remove("update");
-    let made = done(create(&provider, &call, HTTP, &fixed).await);
+    let made = expect_done(create(&provider, &call, HTTP, &fixed).await);
     let mut other = fixed.clone();
     other["body"]["name"] = json!("db");
     let applied = update(&provider, &call, HTTP, &made, &other).await.unwrap();
     assert!(
         matches!(applied, Applied::NeedsReplace { because } if because[0].to_string() == "body")
     );
-    // What is told of it may change without a word to the server.
-    let mut told = fixed.clone();
-    told["attributes"]["called"] = json!("/name");
-    let made = done(update(&provider, &call, HTTP, &made, &told).await);
+    // Changing only the attribute mappings sends no update request.
+    let mut remapped = fixed.clone();
+    remapped["attributes"]["called"] = json!("/name");
+    let made = expect_done(update(&provider, &call, HTTP, &made, &remapped).await);
     assert_eq!(made.attributes["called"], json!("web"));
-    let calls = cloud.lock().unwrap().calls.clone();
+    let calls = api.lock().unwrap().calls.clone();
     assert_eq!(
         calls,
         ["POST /things cluster-1-create-1 1", "GET /things/1 - 1"]
@@ -493,8 +516,8 @@ async fn without_an_update_a_change_replaces() {
 }
 
 #[tokio::test]
-async fn it_may_only_read() {
-    let (host, provider, (url, cloud)) = (Host::new(), HttpProvider::default(), serve().await);
+async fn read_only_resource_never_modifies_object() {
+    let (host, provider, (url, api)) = (Host::new(), HttpProvider::default(), serve().await);
     let call = host.call("1", 1);
     let page = values(
         json!({"url": format!("{url}/things/1"), "read": {}, "attributes": {"called": "/name"}}),
@@ -502,26 +525,25 @@ async fn it_may_only_read() {
     let failure = create(&provider, &call, HTTP, &page).await.unwrap_err();
     assert_eq!(
         (failure.class, failure.verdict),
-        (FailureClass::Transient, Verdict::NothingDone)
+        (FailureClass::Transient, FailureEffect::NothingDone)
     );
 
-    cloud
-        .lock()
+    api.lock()
         .unwrap()
         .objects
         .insert("1".to_owned(), json!({"name": "web"}));
-    let made = done(create(&provider, &call, HTTP, &page).await);
+    let made = expect_done(create(&provider, &call, HTTP, &page).await);
     assert_eq!(
         (&made.attributes["status"], &made.attributes["called"]),
         (&json!(200), &json!("web"))
     );
     assert_eq!(made.attributes["body"], json!({"name": "web"}));
-    assert!(found(read(&provider, &call, HTTP, &made).await).as_aimed);
+    assert!(expect_present(read(&provider, &call, HTTP, &made).await).as_aimed);
     assert_eq!(
         delete(&provider, &call, HTTP, &made).await.unwrap(),
         Applied::Deleted
     );
-    assert_eq!(cloud.lock().unwrap().objects.len(), 1);
+    assert_eq!(api.lock().unwrap().objects.len(), 1);
 
     let neither = provider
         .validate(
@@ -534,28 +556,28 @@ async fn it_may_only_read() {
 }
 
 #[tokio::test]
-async fn without_its_id_nothing_is_asked_of_the_whole_collection() {
-    let (host, provider, (url, cloud)) = (Host::new(), HttpProvider::default(), serve().await);
+async fn missing_id_never_targets_the_collection() {
+    let (host, provider, (url, api)) = (Host::new(), HttpProvider::default(), serve().await);
     let call = host.call("1", 1);
-    let made = done(create(&provider, &call, HTTP, &thing(&url)).await);
+    let made = expect_done(create(&provider, &call, HTTP, &object_properties(&url)).await);
     for id in ["", ".", ".."] {
-        let nameless = anneal_provider::Made {
+        let nameless = anneal_provider::ObjectState {
             physical_id: id.to_owned(),
             ..made.clone()
         };
         let failure = delete(&provider, &call, HTTP, &nameless).await.unwrap_err();
-        assert_eq!(failure.verdict, Verdict::NothingDone);
+        assert_eq!(failure.verdict, FailureEffect::NothingDone);
         assert!(failure.message.contains("not known"), "{failure}");
     }
-    assert_eq!(cloud.lock().unwrap().calls.len(), 1);
+    assert_eq!(api.lock().unwrap().calls.len(), 1);
 }
 
 #[tokio::test]
-async fn a_page_instead_of_the_object_is_no_drift() {
-    let (host, provider, (url, cloud)) = (Host::new(), HttpProvider::default(), serve().await);
+async fn html_response_is_not_drift() {
+    let (host, provider, (url, api)) = (Host::new(), HttpProvider::default(), serve().await);
     let call = host.call("1", 1);
-    let made = done(create(&provider, &call, HTTP, &thing(&url)).await);
-    cloud.lock().unwrap().refusal = Some((StatusCode::OK, "<html>busy").into_response());
+    let made = expect_done(create(&provider, &call, HTTP, &object_properties(&url)).await);
+    api.lock().unwrap().fail_before = Some((StatusCode::OK, "<html>busy").into_response());
     let request = anneal_provider::ReadRequest {
         type_name: HTTP,
         prior: prior(&made),
@@ -564,28 +586,34 @@ async fn a_page_instead_of_the_object_is_no_drift() {
     let failure = provider.read(&call.ctx, request).await.unwrap_err();
     assert_eq!(
         (failure.class, failure.verdict),
-        (FailureClass::Transient, Verdict::NothingDone)
+        (FailureClass::Transient, FailureEffect::NothingDone)
     );
 }
 
 #[tokio::test]
-async fn an_answer_without_end_and_a_detour_are_no_verdict() {
-    let (host, provider, (url, cloud)) = (Host::new(), HttpProvider::default(), serve().await);
+async fn oversized_response_and_redirect_have_unknown_outcome() {
+    let (host, provider, (url, api)) = (Host::new(), HttpProvider::default(), serve().await);
     let call = host.call("1", 1);
-    let endless = vec![b'x'; 5 * 1024 * 1024];
-    cloud.lock().unwrap().late_refusal = Some((StatusCode::CREATED, endless).into_response());
-    let failure = create(&provider, &call, HTTP, &thing(&url))
+    let oversized = vec![b'x'; 5 * 1024 * 1024];
+    api.lock().unwrap().fail_after = Some((StatusCode::CREATED, oversized).into_response());
+    let failure = create(&provider, &call, HTTP, &object_properties(&url))
         .await
         .unwrap_err();
-    assert_eq!(failure.verdict, Verdict::Unknown);
-    assert!(failure.message.contains("longer than"), "{failure}");
+    assert_eq!(failure.verdict, FailureEffect::Unknown);
+    assert!(
+        failure.message.contains("the response exceeds"),
+        "{failure}"
+    );
 
-    let detour = (StatusCode::FOUND, [("location", "/elsewhere")]).into_response();
-    cloud.lock().unwrap().refusal = Some(detour);
-    let failure = create(&provider, &call, HTTP, &thing(&url))
+    let redirect = (StatusCode::FOUND, [("location", "/elsewhere")]).into_response();
+    api.lock().unwrap().fail_before = Some(redirect);
+    let failure = create(&provider, &call, HTTP, &object_properties(&url))
         .await
         .unwrap_err();
-    assert_eq!(failure.verdict, Verdict::Unknown);
-    let calls = cloud.lock().unwrap().calls.len();
-    assert_eq!(calls, 2, "it is not followed, and nothing is sent twice");
+    assert_eq!(failure.verdict, FailureEffect::Unknown);
+    let calls = api.lock().unwrap().calls.len();
+    assert_eq!(
+        calls, 2,
+        "the redirect should not be followed and no request should be repeated"
+    );
 }

@@ -1,11 +1,14 @@
-//! A cluster is lost, and a new one is to take over what it has left: what cannot be marked is known by its place.
+//! Tests that a new cluster adopts the objects of a lost cluster. Objects without an ownership tag
+//! are identified by location.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::support::{Call, Host, create, delete, done, found, read, runs, update, values};
+use crate::support::{
+    Call, Host, create, delete, expect_done, expect_present, is_running, read, update, values,
+};
 use anneal_provider::{
-    Applied, CommandProvider, Companion, Failure, ImportRequest, LookUpRequest, Made,
+    Applied, CommandProvider, Companion, Failure, ImportRequest, LookUpRequest, ObjectState,
     ProcessProvider, Provider, Values,
 };
 use serde_json::json;
@@ -16,14 +19,14 @@ fn companion() -> Companion {
     }
 }
 
-/// A call of another cluster, about the same resource on the same host.
-fn of_another_cluster(host: &Host, instance: &str) -> Call {
+/// Returns a call from another cluster for the same resource on the same host.
+fn foreign_cluster_call(host: &Host, instance: &str) -> Call {
     let mut call = host.call(instance, 1);
     call.ctx.instance_id = format!("lost{}", call.ctx.instance_id);
     call
 }
 
-async fn left(
+async fn find_leftover(
     provider: &dyn Provider,
     call: &Call,
     type_name: &str,
@@ -41,7 +44,7 @@ async fn import(
     call: &Call,
     physical_id: &str,
     properties: &Values,
-) -> Result<Made, Failure> {
+) -> Result<ObjectState, Failure> {
     let request = ImportRequest {
         type_name: &provider.schemas()[0].name,
         physical_id,
@@ -52,7 +55,7 @@ async fn import(
 }
 
 #[tokio::test]
-async fn what_a_command_has_made_is_taken_over_by_its_read() {
+async fn command_object_is_adopted_through_its_read_script() {
     const COMMAND: &str = "Anneal::Command";
     let (host, provider) = (Host::new(), CommandProvider::new(companion()));
     let path = host.path("volume");
@@ -63,70 +66,108 @@ async fn what_a_command_has_made_is_taken_over_by_its_read() {
         "delete": format!("rm -r {path}"),
     }));
     let call = host.call("1", 2);
-    assert_eq!(left(&provider, &call, COMMAND, &wanted).await, Ok(None));
-    done(create(&provider, &of_another_cluster(&host, "7"), COMMAND, &wanted).await);
+    assert_eq!(
+        find_leftover(&provider, &call, COMMAND, &wanted).await,
+        Ok(None)
+    );
+    expect_done(
+        create(
+            &provider,
+            &foreign_cluster_call(&host, "7"),
+            COMMAND,
+            &wanted,
+        )
+        .await,
+    );
     fs::write(format!("{path}/rows"), "three years").unwrap();
 
-    let id = left(&provider, &call, COMMAND, &wanted)
+    let id = find_leftover(&provider, &call, COMMAND, &wanted)
         .await
         .unwrap()
         .unwrap();
     let made = import(&provider, &call, &id, &wanted).await.unwrap();
     assert_eq!(made.physical_id, id);
-    let made = done(update(&provider, &call, COMMAND, &made, &wanted).await);
+    let made = expect_done(update(&provider, &call, COMMAND, &made, &wanted).await);
     assert!(Path::new(&path).join("updated").exists() && Path::new(&path).join("rows").exists());
     let deleted = delete(&provider, &call, COMMAND, &made).await;
     assert_eq!(deleted, Ok(Applied::Deleted));
     assert!(!Path::new(&path).exists());
-    // One that nobody can look at is made anew.
+    // A `read` that always succeeds cannot identify an object, so the resource is created again.
     let blind = values(json!({"create": "true", "read": "true"}));
-    assert_eq!(left(&provider, &call, COMMAND, &blind).await, Ok(None));
+    assert_eq!(
+        find_leftover(&provider, &call, COMMAND, &blind).await,
+        Ok(None)
+    );
 }
 
 #[tokio::test]
-async fn a_process_that_runs_on_is_ended_and_started_as_the_new_clusters() {
+async fn leftover_process_is_restarted_under_new_cluster() {
     const PROCESS: &str = "Anneal::Process";
-    let host = Host::of_its_own_cluster();
+    let host = Host::with_unique_cluster();
     let provider = ProcessProvider::new(companion());
     let wanted = values(json!({"command": ["sleep", "1000"], "stop_timeout_seconds": 5}));
-    let pid = |made: &Made| made.attributes["pid"].to_string();
+    let pid = |made: &ObjectState| made.attributes["pid"].to_string();
     let call = host.call("1", 2);
-    // Another resource's, and another one of this cluster, are not what is looked for.
-    let mut other = of_another_cluster(&host, "6");
+    // Processes of another resource, or of another instance in this cluster, must not match.
+    let mut other = foreign_cluster_call(&host, "6");
     other.ctx.resource = "other".into();
-    let others = done(create(&provider, &other, PROCESS, &wanted).await);
+    let others = expect_done(create(&provider, &other, PROCESS, &wanted).await);
     let ours = host.call("2", 2);
-    let own = done(create(&provider, &ours, PROCESS, &wanted).await);
-    assert_eq!(left(&provider, &call, PROCESS, &wanted).await, Ok(None));
+    let own = expect_done(create(&provider, &ours, PROCESS, &wanted).await);
+    assert_eq!(
+        find_leftover(&provider, &call, PROCESS, &wanted).await,
+        Ok(None)
+    );
 
-    let before = done(create(&provider, &of_another_cluster(&host, "7"), PROCESS, &wanted).await);
-    let id = left(&provider, &call, PROCESS, &wanted).await.unwrap();
+    let before = expect_done(
+        create(
+            &provider,
+            &foreign_cluster_call(&host, "7"),
+            PROCESS,
+            &wanted,
+        )
+        .await,
+    );
+    let id = find_leftover(&provider, &call, PROCESS, &wanted)
+        .await
+        .unwrap();
     assert_eq!(id.as_ref(), Some(&before.physical_id));
     let refused = import(&provider, &call, "no such process", &wanted).await;
     assert!(
         refused
             .unwrap_err()
             .message
-            .contains("no process runs here")
+            .contains("no process with this id from another cluster is running")
     );
-    assert!(runs(&pid(&before)));
+    assert!(is_running(&pid(&before)));
     let made = import(&provider, &call, &before.physical_id, &wanted)
         .await
         .unwrap();
-    assert!(!runs(&pid(&before)) && runs(&pid(&made)));
-    assert!(found(read(&provider, &call, PROCESS, &made).await).as_aimed);
-    assert_eq!(left(&provider, &call, PROCESS, &wanted).await, Ok(None));
+    assert!(!is_running(&pid(&before)) && is_running(&pid(&made)));
+    assert!(expect_present(read(&provider, &call, PROCESS, &made).await).as_aimed);
+    assert_eq!(
+        find_leftover(&provider, &call, PROCESS, &wanted).await,
+        Ok(None)
+    );
 
-    // Two of them can't both become this one.
-    let again = ["8", "9"].map(|instance| of_another_cluster(&host, instance));
+    // With two candidates, the match is ambiguous.
+    let again = ["8", "9"].map(|instance| foreign_cluster_call(&host, instance));
     let mut all = vec![(&call, made), (&ours, own), (&other, others)];
     for call in &again {
-        all.push((call, done(create(&provider, call, PROCESS, &wanted).await)));
+        all.push((
+            call,
+            expect_done(create(&provider, call, PROCESS, &wanted).await),
+        ));
     }
-    let refused = left(&provider, &call, PROCESS, &wanted).await.unwrap_err();
+    let refused = find_leftover(&provider, &call, PROCESS, &wanted)
+        .await
+        .unwrap_err();
     assert!(refused.message.contains("--import site=ID"), "{refused}");
     for (call, made) in all {
-        assert!(runs(&pid(&made)), "nobody else's was touched");
+        assert!(
+            is_running(&pid(&made)),
+            "unrelated processes should keep running"
+        );
         let deleted = delete(&provider, call, PROCESS, &made).await;
         assert_eq!(deleted, Ok(Applied::Deleted));
     }

@@ -1,19 +1,19 @@
 //! Integration tests of the built-in providers.
 
 mod command;
+mod command_ownership;
 mod deployment;
 mod file_owners;
 mod files;
-mod files_of_others;
+mod foreign_files;
 mod guard;
 mod heat;
+mod host_secrets;
 mod http;
-mod http_ways;
-mod http_whose;
+mod http_ownership;
+mod http_transport;
 mod logs;
 mod lost_cluster;
-mod only_ours;
-mod out_of_sight;
 mod process;
 mod process_health;
 mod process_watch;

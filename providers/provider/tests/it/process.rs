@@ -1,4 +1,5 @@
-//! Processes that outlive their engine and end with their resource.
+//! Tests for `Anneal::Process`, whose processes outlive the engine and stop when the resource is
+//! deleted.
 
 use std::fs;
 use std::path::PathBuf;
@@ -7,12 +8,12 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use crate::support::{
-    Call, Host, create, delete, done, found, look, printed, read, runs, told, update, values,
-    with_enough_time,
+    Call, Host, create, delete, expect_done, expect_present, format_differences, is_running,
+    log_tail, probe, read, retry_with_longer_timeouts, update, values,
 };
 use anneal_provider::{
-    ActionKind, Aim, Applied, BootTime, Companion, FailureClass, Made, Observed, ProcessProvider,
-    Provider, Verdict,
+    ActionKind, Aim, Applied, BootTime, Companion, FailureClass, FailureEffect, ObjectState,
+    Observed, ProcessProvider, Provider,
 };
 use anneal_test_support::eventually_async;
 use axum::http::StatusCode;
@@ -28,7 +29,7 @@ fn provider() -> ProcessProvider {
     })
 }
 
-fn pid(made: &Made) -> String {
+fn pid(made: &ObjectState) -> String {
     made.attributes["pid"].to_string()
 }
 
@@ -36,12 +37,12 @@ fn kill(pid: &str) {
     kill_process(Pid::from_raw(pid.parse().unwrap()).unwrap(), Signal::KILL).unwrap();
 }
 
-/// Takes a process down whatever became of the test.
-struct TakenDown<'a> {
+/// Kills all supervised processes of a host on drop, even if the test panics.
+struct ProcessCleanup<'a> {
     host: &'a Host,
 }
 
-impl Drop for TakenDown<'_> {
+impl Drop for ProcessCleanup<'_> {
     fn drop(&mut self) {
         let Ok(records) = fs::read_dir(self.host.path("host/processes")) else {
             return;
@@ -62,13 +63,13 @@ impl Drop for TakenDown<'_> {
 }
 
 #[tokio::test]
-async fn a_process_runs_until_its_resource_is_deleted() {
-    let (host, provider) = (Host::of_its_own_cluster(), provider());
-    let _taken_down = TakenDown { host: &host };
+async fn process_runs_until_resource_is_deleted() {
+    let (host, provider) = (Host::with_unique_cluster(), provider());
+    let _cleanup = ProcessCleanup { host: &host };
     let call = host.call("lives-1", 1);
     let wanted = values(json!({"command": ["sleep", "1000"]}));
-    let made = done(create(&provider, &call, PROCESS, &wanted).await);
-    assert!(runs(&pid(&made)));
+    let made = expect_done(create(&provider, &call, PROCESS, &wanted).await);
+    assert!(is_running(&pid(&made)));
     assert!(
         made.attributes["started_at"]
             .as_str()
@@ -77,9 +78,9 @@ async fn a_process_runs_until_its_resource_is_deleted() {
         "{:?}",
         made.attributes
     );
-    assert!(found(read(&provider, &call, PROCESS, &made).await).as_aimed);
+    assert!(expect_present(read(&provider, &call, PROCESS, &made).await).as_aimed);
 
-    // Its supervisor is nobody's child, so no end of this process ends it.
+    // The supervisor is not a child of this process, so it survives when this process exits.
     let state = fs::read_to_string(record(&host).join("state.json")).unwrap();
     let state: serde_json::Value = serde_json::from_str(&state).unwrap();
     let supervisor =
@@ -94,18 +95,19 @@ async fn a_process_runs_until_its_resource_is_deleted() {
         .to_owned();
     assert_ne!(parent, std::process::id().to_string());
 
-    // An engine that knows nothing any more finds it by its mark, and does not start it twice.
+    // An engine without prior state finds the process by its ownership tag and does not start a
+    // duplicate.
     let aim = Aim::new(ActionKind::Create, Some(&wanted));
-    let seen = found(look(&provider, &host.call("lives-1", 2), PROCESS, aim).await);
-    assert_eq!((seen.as_aimed, &seen.made), (true, &made));
+    let observed = expect_present(probe(&provider, &host.call("lives-1", 2), PROCESS, aim).await);
+    assert_eq!((observed.as_aimed, &observed.made), (true, &made));
     assert_eq!(
-        pid(&done(
+        pid(&expect_done(
             create(&provider, &host.call("lives-1", 3), PROCESS, &wanted).await
         )),
         pid(&made)
     );
     assert_eq!(
-        look(&provider, &host.call("lives-2", 4), PROCESS, aim).await,
+        probe(&provider, &host.call("lives-2", 4), PROCESS, aim).await,
         Observed::absent()
     );
 
@@ -113,7 +115,7 @@ async fn a_process_runs_until_its_resource_is_deleted() {
         delete(&provider, &call, PROCESS, &made).await.unwrap(),
         Applied::Deleted
     );
-    assert!(!runs(&pid(&made)));
+    assert!(!is_running(&pid(&made)));
     assert_eq!(
         delete(&provider, &call, PROCESS, &made).await.unwrap(),
         Applied::Gone
@@ -134,11 +136,11 @@ fn record(host: &Host) -> PathBuf {
 }
 
 #[tokio::test]
-async fn a_killed_process_has_vanished_unless_it_is_to_be_restarted() {
-    let (host, provider) = (Host::of_its_own_cluster(), provider());
-    let _taken_down = TakenDown { host: &host };
+async fn killed_process_is_absent_unless_restart_is_configured() {
+    let (host, provider) = (Host::with_unique_cluster(), provider());
+    let _cleanup = ProcessCleanup { host: &host };
     let call = host.call("vanishes-1", 1);
-    let made = done(
+    let made = expect_done(
         create(
             &provider,
             &call,
@@ -170,32 +172,32 @@ async fn a_killed_process_has_vanished_unless_it_is_to_be_restarted() {
         Applied::Gone
     );
 
-    let lasting = values(json!({"command": "exec sleep 1000", "restart": "on_failure"}));
+    let restarting = values(json!({"command": "exec sleep 1000", "restart": "on_failure"}));
     let call = host.call("vanishes-2", 2);
-    let made = done(create(&provider, &call, PROCESS, &lasting).await);
+    let made = expect_done(create(&provider, &call, PROCESS, &restarting).await);
     kill(&pid(&made));
     let restarted = async || {
-        let Observed::Present(seen) = read(&provider, &call, PROCESS, &made).await else {
-            panic!("it must stay")
+        let Observed::Present(observed) = read(&provider, &call, PROCESS, &made).await else {
+            panic!("the process should still be reported as present")
         };
-        told(&seen).iter().any(|one| {
+        format_differences(&observed).iter().any(|one| {
             one.starts_with(&format!("pid: {} is ", pid(&made))) && !one.ends_with("null")
         })
     };
-    eventually_async("its supervisor has started it again", restarted).await;
-    let healed = done(update(&provider, &call, PROCESS, &made, &lasting).await);
-    assert!(runs(&pid(&healed)) && pid(&healed) != pid(&made));
-    assert!(found(read(&provider, &call, PROCESS, &healed).await).as_aimed);
+    eventually_async("the supervisor has restarted the process", restarted).await;
+    let repaired = expect_done(update(&provider, &call, PROCESS, &made, &restarting).await);
+    assert!(is_running(&pid(&repaired)) && pid(&repaired) != pid(&made));
+    assert!(expect_present(read(&provider, &call, PROCESS, &repaired).await).as_aimed);
     assert_eq!(
-        delete(&provider, &call, PROCESS, &healed).await.unwrap(),
+        delete(&provider, &call, PROCESS, &repaired).await.unwrap(),
         Applied::Deleted
     );
 }
 
 #[tokio::test]
-async fn a_change_of_what_runs_starts_it_again_and_nothing_else_does() {
-    let (host, provider) = (Host::of_its_own_cluster(), provider());
-    let _taken_down = TakenDown { host: &host };
+async fn environment_change_restarts_process_but_stop_timeout_does_not() {
+    let (host, provider) = (Host::with_unique_cluster(), provider());
+    let _cleanup = ProcessCleanup { host: &host };
     let call = host.call("changes-1", 1);
     let script = format!("echo $GREETING > {}; exec sleep 1000", host.path("out"));
     let wanted = |greeting: &str, stop: f64| {
@@ -203,27 +205,27 @@ async fn a_change_of_what_runs_starts_it_again_and_nothing_else_does() {
             json!({"command": script, "environment": {"GREETING": greeting}, "stop_timeout_seconds": stop}),
         )
     };
-    let made = done(create(&provider, &call, PROCESS, &wanted("hello", 1.0)).await);
-    let same = done(update(&provider, &call, PROCESS, &made, &wanted("hello", 2.0)).await);
+    let made = expect_done(create(&provider, &call, PROCESS, &wanted("hello", 1.0)).await);
+    let same = expect_done(update(&provider, &call, PROCESS, &made, &wanted("hello", 2.0)).await);
     assert_eq!(
         (pid(&same), &same.physical_id),
         (pid(&made), &made.physical_id)
     );
-    let changed = done(update(&provider, &call, PROCESS, &same, &wanted("bye", 2.0)).await);
+    let changed = expect_done(update(&provider, &call, PROCESS, &same, &wanted("bye", 2.0)).await);
     assert_ne!(pid(&changed), pid(&made));
-    assert!(!runs(&pid(&made)));
-    eventually_async("it has said so", async || {
+    assert!(!is_running(&pid(&made)));
+    eventually_async("the process has written the new greeting", async || {
         fs::read_to_string(host.path("out")).unwrap() == "bye\n"
     })
     .await;
 
-    // What a lost update aimed at is seen not to be there.
+    // A probe detects that a lost update was not applied.
     let newer = wanted("again", 2.0);
     let aim = Aim::new(ActionKind::Update, Some(&newer));
-    let seen = found(look(&provider, &host.call("changes-1", 2), PROCESS, aim).await);
+    let observed = expect_present(probe(&provider, &host.call("changes-1", 2), PROCESS, aim).await);
     assert_eq!(
-        told(&seen),
-        ["command: \"as told\" is \"another, or with another environment\""]
+        format_differences(&observed),
+        ["command: \"as declared\" is \"a different command or environment\""]
     );
     assert_eq!(
         delete(&provider, &call, PROCESS, &changed).await.unwrap(),
@@ -232,22 +234,23 @@ async fn a_change_of_what_runs_starts_it_again_and_nothing_else_does() {
 }
 
 #[tokio::test]
-async fn one_that_ends_at_once_is_told_with_what_it_printed_and_leaves_nothing() {
-    let (host, provider) = (Host::of_its_own_cluster(), provider());
-    let _taken_down = TakenDown { host: &host };
+async fn immediate_exit_fails_create_with_output() {
+    let (host, provider) = (Host::with_unique_cluster(), provider());
+    let _cleanup = ProcessCleanup { host: &host };
     let failing = values(json!({"command": "echo address already in use >&2; exit 3"}));
     let call = host.call("ends-1", 1);
-    // One that has run for a moment is made, and on a busy machine it may need longer than that to come to its end.
+    // A process counts as created after running briefly. On a busy machine this process may take
+    // longer than that to exit, so retry.
     let mut failure = None;
-    eventually_async("its end is told", async || {
+    eventually_async("the create reports the exit", async || {
         match create(&provider, &call, PROCESS, &failing).await {
-            Err(told) => failure = Some(told),
-            Ok(made) => drop(delete(&provider, &call, PROCESS, &done(Ok(made))).await),
+            Err(error) => failure = Some(error),
+            Ok(made) => drop(delete(&provider, &call, PROCESS, &expect_done(Ok(made))).await),
         }
         failure.is_some()
     })
     .await;
-    let failure = failure.expect("it was told");
+    let failure = failure.expect("the create should have failed");
     assert!(
         failure
             .message
@@ -256,7 +259,7 @@ async fn one_that_ends_at_once_is_told_with_what_it_printed_and_leaves_nothing()
     );
     assert_eq!(
         (failure.class, failure.verdict),
-        (FailureClass::Transient, Verdict::NothingDone)
+        (FailureClass::Transient, FailureEffect::NothingDone)
     );
     let none = values(json!({"command": ["/no/such/program"]}));
     let failure = create(&provider, &host.call("ends-2", 1), PROCESS, &none)
@@ -266,12 +269,12 @@ async fn one_that_ends_at_once_is_told_with_what_it_printed_and_leaves_nothing()
 }
 
 #[tokio::test]
-async fn it_is_made_when_its_health_says_so() {
-    let (host, provider) = (Host::of_its_own_cluster(), provider());
-    let _taken_down = TakenDown { host: &host };
+async fn create_completes_when_health_check_passes() {
+    let (host, provider) = (Host::with_unique_cluster(), provider());
+    let _cleanup = ProcessCleanup { host: &host };
     let healthy = Arc::new(AtomicBool::new(false));
-    let asked = Arc::new(AtomicUsize::new(0));
-    let (answer, count) = (Arc::clone(&healthy), Arc::clone(&asked));
+    let polls = Arc::new(AtomicUsize::new(0));
+    let (answer, count) = (Arc::clone(&healthy), Arc::clone(&polls));
     let site = Router::new().route(
         "/health",
         get(async move || {
@@ -291,17 +294,17 @@ async fn it_is_made_when_its_health_says_so() {
         |health: serde_json::Value| values(json!({"command": ["sleep", "1000"], "health": health}));
 
     let call = host.call("health-1", 1);
-    with_enough_time(async |times| {
-        let seconds = 0.5 * times;
+    retry_with_longer_timeouts(async |time_scale| {
+        let seconds = 0.5 * time_scale;
         let wanted = health(json!({"http": url, "timeout_seconds": seconds}));
         let failure = create(&provider, &call, PROCESS, &wanted)
             .await
             .unwrap_err();
-        let told = format!("not healthy within {seconds} seconds: ");
-        assert!(failure.message.starts_with(&told), "{failure}");
-        assert_eq!(failure.verdict, Verdict::NothingDone);
+        let expected = format!("not healthy within {seconds} seconds: ");
+        assert!(failure.message.starts_with(&expected), "{failure}");
+        assert_eq!(failure.verdict, FailureEffect::NothingDone);
         assert!(matches!(
-            read(&provider, &call, PROCESS, &Made::default()).await,
+            read(&provider, &call, PROCESS, &ObjectState::default()).await,
             Observed::Absent { .. }
         ));
         let answered = failure.message.contains("http://") && failure.message.contains("503");
@@ -309,25 +312,26 @@ async fn it_is_made_when_its_health_says_so() {
     })
     .await;
 
-    // Somebody else answers for it: a yes is about it after a no.
+    // The test serves the health endpoint, so a success counts for the process only after an
+    // earlier failure.
     let wanted = health(json!({"http": url, "timeout_seconds": 3600}));
-    let before = asked.load(Ordering::SeqCst);
+    let before = polls.load(Ordering::SeqCst);
     let becomes_healthy = async {
-        eventually_async("it was asked", async || {
-            asked.load(Ordering::SeqCst) > before + 1
+        eventually_async("the health endpoint was polled", async || {
+            polls.load(Ordering::SeqCst) > before + 1
         })
         .await;
         healthy.store(true, Ordering::SeqCst);
     };
     let (made, ()) = tokio::join!(create(&provider, &call, PROCESS, &wanted), becomes_healthy);
-    let made = done(made);
-    assert!(found(read(&provider, &call, PROCESS, &made).await).as_aimed);
+    let made = expect_done(made);
+    assert!(expect_present(read(&provider, &call, PROCESS, &made).await).as_aimed);
     healthy.store(false, Ordering::SeqCst);
-    let seen = found(read(&provider, &call, PROCESS, &made).await);
+    let observed = expect_present(read(&provider, &call, PROCESS, &made).await);
     assert!(
-        told(&seen)[0].starts_with("health: \"healthy\" is "),
+        format_differences(&observed)[0].starts_with("health: \"healthy\" is "),
         "{:?}",
-        told(&seen)
+        format_differences(&observed)
     );
     assert_eq!(
         delete(&provider, &call, PROCESS, &made).await.unwrap(),
@@ -339,10 +343,10 @@ async fn it_is_made_when_its_health_says_so() {
         json!({"tcp": format!("localhost:{port}")}),
         json!({"command": "true"}),
     ] {
-        // What always says yes proves nothing before the process has had its time.
+        // A check that always passes counts only once the process has survived its timeout.
         probe["timeout_seconds"] = json!(1);
         let call = host.call("health-2", 1);
-        let made = done(create(&provider, &call, PROCESS, &health(probe)).await);
+        let made = expect_done(create(&provider, &call, PROCESS, &health(probe)).await);
         assert_eq!(
             delete(&provider, &call, PROCESS, &made).await.unwrap(),
             Applied::Deleted
@@ -354,53 +358,56 @@ async fn it_is_made_when_its_health_says_so() {
         .await;
     assert_eq!(
         wrong[0].message,
-        "exactly one of tcp, http and command is needed"
+        "exactly one of tcp, http and command is required"
     );
 }
 
 #[tokio::test]
-async fn one_that_does_not_want_to_end_is_killed_with_its_group() {
-    let (host, provider) = (Host::of_its_own_cluster(), provider());
-    let _taken_down = TakenDown { host: &host };
+async fn process_ignoring_sigterm_is_killed_with_its_group() {
+    let (host, provider) = (Host::with_unique_cluster(), provider());
+    let _cleanup = ProcessCleanup { host: &host };
     let call = host.call("stubborn-1", 1);
     let script = format!(
         "trap '' TERM; (trap '' TERM; echo $$ > {}; sleep 1000) & wait; wait",
         host.path("child")
     );
     let stubborn = values(json!({"command": script, "stop_timeout_seconds": 0.2}));
-    let made = done(create(&provider, &call, PROCESS, &stubborn).await);
+    let made = expect_done(create(&provider, &call, PROCESS, &stubborn).await);
     let children = fs::read_to_string(format!("/proc/{0}/task/{0}/children", pid(&made))).unwrap();
     assert_eq!(
         delete(&provider, &call, PROCESS, &made).await.unwrap(),
         Applied::Deleted
     );
     for pid in children.split_whitespace().chain([pid(&made).as_str()]) {
-        assert!(!runs(pid), "{pid}");
+        assert!(!is_running(pid), "{pid}");
     }
 }
 
 #[tokio::test]
-async fn a_killed_supervisor_takes_its_process_along() {
-    let (host, provider) = (Host::of_its_own_cluster(), provider());
-    let _taken_down = TakenDown { host: &host };
+async fn killing_supervisor_kills_its_process() {
+    let (host, provider) = (Host::with_unique_cluster(), provider());
+    let _cleanup = ProcessCleanup { host: &host };
     let call = host.call("orphan-1", 1);
     let wanted = values(json!({"command": ["sleep", "1000"], "restart": "always"}));
-    let made = done(create(&provider, &call, PROCESS, &wanted).await);
+    let made = expect_done(create(&provider, &call, PROCESS, &wanted).await);
     let state = fs::read_to_string(record(&host).join("state.json")).unwrap();
     let state: serde_json::Value = serde_json::from_str(&state).unwrap();
     kill(&state["supervisor"]["pid"].to_string());
-    eventually_async("the process has ended too", async || !runs(&pid(&made))).await;
-    // The kernel ends the process before it has let go of all that its supervisor held.
-    eventually_async("both are seen to be gone", async || {
-        let seen = read(&provider, &call, PROCESS, &made).await;
-        matches!(seen, Observed::Absent { .. })
+    eventually_async("the process has ended too", async || {
+        !is_running(&pid(&made))
+    })
+    .await;
+    // The kernel kills the process before releasing all of the supervisor's resources.
+    eventually_async("the process is reported as absent", async || {
+        let observed = read(&provider, &call, PROCESS, &made).await;
+        matches!(observed, Observed::Absent { .. })
     })
     .await;
 }
 
 #[tokio::test]
-async fn nothing_is_started_after_the_lease() {
-    let (host, provider) = (Host::of_its_own_cluster(), provider());
+async fn process_is_not_started_after_lease_expiry() {
+    let (host, provider) = (Host::with_unique_cluster(), provider());
     let call: Call = host.call("late-1", 1);
     call.lease.send(BootTime::now()).unwrap();
     let wanted = values(json!({"command": ["sleep", "1000"]}));
@@ -409,50 +416,53 @@ async fn nothing_is_started_after_the_lease() {
         .unwrap_err();
     assert_eq!(
         (failure.class, failure.verdict),
-        (FailureClass::Aborted, Verdict::NothingDone)
+        (FailureClass::Aborted, FailureEffect::NothingDone)
     );
 
-    // One whose lease ends while it waits for its health is no verdict, and is found afterwards.
-    let _taken_down = TakenDown { host: &host };
+    // If the lease expires during the health check, the outcome is unknown and a later probe finds
+    // the process.
+    let _cleanup = ProcessCleanup { host: &host };
     let waiting = values(json!({"command": ["sleep", "1000"], "health": {"command": "false"}}));
-    with_enough_time(async |times| {
-        let lease = Duration::from_millis(1500).mul_f64(times);
+    retry_with_longer_timeouts(async |time_scale| {
+        let lease = Duration::from_millis(1500).mul_f64(time_scale);
         call.lease.send(BootTime::now().after(lease)).unwrap();
         let failure = create(&provider, &call, PROCESS, &waiting)
             .await
             .unwrap_err();
         assert_eq!(failure.class, FailureClass::Aborted);
-        if failure.verdict == Verdict::NothingDone {
-            return Err("the lease ended before it was started".to_owned());
+        if failure.verdict == FailureEffect::NothingDone {
+            return Err("the lease expired before the process was launched".to_owned());
         }
-        assert_eq!(failure.verdict, Verdict::Unknown);
+        assert_eq!(failure.verdict, FailureEffect::Unknown);
         let next = host.call("late-1", 2);
         let aim = Aim::new(ActionKind::Create, Some(&waiting));
-        let Observed::Present(seen) = look(&provider, &next, PROCESS, aim).await else {
-            return Err("the lease ended before it ran".to_owned());
+        let Observed::Present(observed) = probe(&provider, &next, PROCESS, aim).await else {
+            return Err("the lease expired before the process was running".to_owned());
         };
-        assert!(!seen.as_aimed, "{:?}", told(&seen));
+        assert!(!observed.as_aimed, "{:?}", format_differences(&observed));
         assert_eq!(
-            delete(&provider, &next, PROCESS, &seen.made).await.unwrap(),
+            delete(&provider, &next, PROCESS, &observed.made)
+                .await
+                .unwrap(),
             Applied::Deleted
         );
-        assert!(!runs(&pid(&seen.made)));
+        assert!(!is_running(&pid(&observed.made)));
         Ok(())
     })
     .await;
 }
 
 #[tokio::test]
-async fn what_a_killed_supervisor_left_behind_is_ended_before_it_is_started_again() {
-    let (host, provider) = (Host::of_its_own_cluster(), provider());
-    let _taken_down = TakenDown { host: &host };
+async fn orphans_of_killed_supervisor_are_killed_before_restart() {
+    let (host, provider) = (Host::with_unique_cluster(), provider());
+    let _cleanup = ProcessCleanup { host: &host };
     let call = host.call("strays-1", 1);
     let script = format!(
         "setsid sh -c 'echo $$ > {}; exec sleep 1000' & exec sleep 1000",
         host.path("stray")
     );
     let wanted = values(json!({"command": script}));
-    let made = done(create(&provider, &call, PROCESS, &wanted).await);
+    let made = expect_done(create(&provider, &call, PROCESS, &wanted).await);
     let stray = || {
         let pid = fs::read_to_string(host.path("stray")).unwrap_or_default();
         pid.trim().to_owned()
@@ -462,66 +472,69 @@ async fn what_a_killed_supervisor_left_behind_is_ended_before_it_is_started_agai
     let state = fs::read_to_string(record(&host).join("state.json")).unwrap();
     let state: serde_json::Value = serde_json::from_str(&state).unwrap();
     kill(&state["supervisor"]["pid"].to_string());
-    eventually_async("the process has ended too", async || !runs(&pid(&made))).await;
-    assert!(runs(&left));
-    eventually_async("the supervisor is seen to be gone", async || {
-        let seen = found(read(&provider, &call, PROCESS, &made).await);
-        told(&seen) == ["supervisor: \"alive\" is \"killed\""]
+    eventually_async("the process has ended too", async || {
+        !is_running(&pid(&made))
+    })
+    .await;
+    assert!(is_running(&left));
+    eventually_async("the supervisor is reported as killed", async || {
+        let observed = expect_present(read(&provider, &call, PROCESS, &made).await);
+        format_differences(&observed) == ["supervisor: \"alive\" is \"killed\""]
     })
     .await;
     fs::remove_file(host.path("stray")).unwrap();
-    let healed = done(update(&provider, &call, PROCESS, &made, &wanted).await);
-    assert!(!runs(&left) && runs(&pid(&healed)));
+    let repaired = expect_done(update(&provider, &call, PROCESS, &made, &wanted).await);
+    assert!(!is_running(&left) && is_running(&pid(&repaired)));
     eventually_async("the new stray runs", async || !stray().is_empty()).await;
     let left = stray();
     assert_eq!(
-        delete(&provider, &call, PROCESS, &healed).await.unwrap(),
+        delete(&provider, &call, PROCESS, &repaired).await.unwrap(),
         Applied::Deleted
     );
-    assert!(!runs(&left) && !runs(&pid(&healed)));
+    assert!(!is_running(&left) && !is_running(&pid(&repaired)));
 }
 
 #[tokio::test]
-async fn a_health_command_that_hangs_does_not_take_longer_than_the_process_has() {
-    let (host, provider) = (Host::of_its_own_cluster(), provider());
-    let _taken_down = TakenDown { host: &host };
-    with_enough_time(async |times| {
-        let seconds = 0.5 * times;
+async fn hanging_health_command_is_bounded_by_health_timeout() {
+    let (host, provider) = (Host::with_unique_cluster(), provider());
+    let _cleanup = ProcessCleanup { host: &host };
+    retry_with_longer_timeouts(async |time_scale| {
+        let seconds = 0.5 * time_scale;
         let health = json!({"command": "sleep 1000", "timeout_seconds": seconds});
         let wanted = values(json!({"command": ["sleep", "1000"], "health": health}));
         let failure = create(&provider, &host.call("hangs-1", 1), PROCESS, &wanted)
             .await
             .unwrap_err();
-        let told = format!("not healthy within {seconds} seconds: ");
-        assert!(failure.message.starts_with(&told), "{failure}");
-        assert_eq!(failure.verdict, Verdict::NothingDone);
-        let as_long_as_any = failure.message.contains("no answer within 5 s");
-        assert!(!as_long_as_any || seconds > 5.0, "{failure}");
-        let asked = failure.message.contains("no answer");
-        asked.then_some(()).ok_or(failure.message)
+        let expected = format!("not healthy within {seconds} seconds: ");
+        assert!(failure.message.starts_with(&expected), "{failure}");
+        assert_eq!(failure.verdict, FailureEffect::NothingDone);
+        let used_default_timeout = failure.message.contains("no response within 5 s");
+        assert!(!used_default_timeout || seconds > 5.0, "{failure}");
+        let check_timed_out = failure.message.contains("no response");
+        check_timed_out.then_some(()).ok_or(failure.message)
     })
     .await;
 }
 
 #[tokio::test]
-async fn what_it_prints_fills_no_disk() {
-    let (host, provider) = (Host::of_its_own_cluster(), provider());
+async fn process_log_size_is_bounded() {
+    let (host, provider) = (Host::with_unique_cluster(), provider());
     let call = host.call("1", 1);
-    // Some MiB a second, without end.
+    // Prints several MiB per second, forever.
     let chatty = values(json!({
         "command": "while :; do head -c 500000 /dev/zero; sleep 0.02; done", "stop_timeout_seconds": 0.1,
     }));
-    let made = done(create(&provider, &call, PROCESS, &chatty).await);
+    let made = expect_done(create(&provider, &call, PROCESS, &chatty).await);
     let records = fs::read_dir(host.path("host/processes")).unwrap();
     let log = records.flatten().next().unwrap().path().join("log");
     let length = || fs::metadata(&log).unwrap().len();
     let mut longest = 0;
-    eventually_async("the log loses its beginning", async || {
+    eventually_async("the log is truncated", async || {
         longest = longest.max(length());
         length() < longest
     })
     .await;
-    let text = printed(&provider, &call, 1_000).await.unwrap();
+    let text = log_tail(&provider, &call, 1_000).await.unwrap();
     assert!(text.len() <= 1_100, "{}", text.len());
     assert_eq!(
         delete(&provider, &call, PROCESS, &made).await,

@@ -1,14 +1,15 @@
-//! A health check counts only for the process that it is about, whoever has its port.
+//! Tests that a health check does not pass because a different process is listening on the port.
 
 use std::fs;
 use std::net::TcpListener;
 use std::path::PathBuf;
 
 use crate::support::{
-    Call, Host, create, delete, done, found, look, read, runs, told, values, with_enough_time,
+    Call, Host, create, delete, expect_done, expect_present, format_differences, is_running, probe,
+    read, retry_with_longer_timeouts, values,
 };
 use anneal_provider::{
-    ActionKind, Aim, Applied, Companion, Made, Observed, ProcessProvider, Values,
+    ActionKind, Aim, Applied, Companion, ObjectState, Observed, ProcessProvider, Values,
 };
 use anneal_test_support::{eventually_async, free_port, wait_for_path};
 use serde_json::{Value, json};
@@ -21,17 +22,20 @@ fn provider() -> ProcessProvider {
     })
 }
 
-fn pid(made: &Made) -> String {
+fn pid(made: &ObjectState) -> String {
     made.attributes["pid"].to_string()
 }
 
-/// The server of these tests: this program again. It waits until it may listen, and ends if it can't.
+/// Entry point of the test server, which runs as a child process. Waits for the `MAY_LISTEN` file,
+/// then binds the port or exits. Returns immediately in a normal test run.
 #[test]
-fn serves_if_it_is_told_to() {
+fn server_process() {
     let Ok(port) = std::env::var("SERVE_AT") else {
         return;
     };
-    let may_listen = PathBuf::from(std::env::var_os("MAY_LISTEN").expect("it goes with the port"));
+    let may_listen = PathBuf::from(
+        std::env::var_os("MAY_LISTEN").expect("MAY_LISTEN should be set together with SERVE_AT"),
+    );
     wait_for_path(&may_listen);
     let socket = TcpListener::bind(format!("127.0.0.1:{port}")).expect("the port is free");
     for connection in socket.incoming() {
@@ -48,17 +52,17 @@ struct Servers {
 impl Servers {
     fn new() -> Self {
         Self {
-            host: Host::of_its_own_cluster(),
+            host: Host::with_unique_cluster(),
             provider: provider(),
             port: free_port(),
         }
     }
 
-    /// A server that listens once the file `name` is there.
-    fn wanted(&self, name: &str, health: Value) -> Values {
+    /// Returns the properties of a server that starts listening once the file `name` exists.
+    fn properties(&self, name: &str, health: Value) -> Values {
         let program = std::env::current_exe().unwrap();
         values(json!({
-            "command": [program.to_str().unwrap(), "--exact", "process_health::serves_if_it_is_told_to", "--nocapture"],
+            "command": [program.to_str().unwrap(), "--exact", "process_health::server_process", "--nocapture"],
             "environment": {"SERVE_AT": self.port.to_string(), "MAY_LISTEN": self.host.path(name)},
             "health": health,
             "stop_timeout_seconds": 0.1,
@@ -69,21 +73,21 @@ impl Servers {
         fs::write(self.host.path(name), "").unwrap();
     }
 
-    /// The one that was there before.
-    async fn old(&self) -> (Call, Made) {
+    /// Starts the server that initially holds the port.
+    async fn start_old(&self) -> (Call, ObjectState) {
         self.let_listen("old");
         let call = self.host.call("old-1", 1);
-        let wanted = self.wanted("old", json!({"tcp": self.port}));
-        let made = done(create(&self.provider, &call, PROCESS, &wanted).await);
+        let wanted = self.properties("old", json!({"tcp": self.port}));
+        let made = expect_done(create(&self.provider, &call, PROCESS, &wanted).await);
         (call, made)
     }
 
-    async fn ends(&self, call: &Call, made: &Made) {
+    async fn stop(&self, call: &Call, made: &ObjectState) {
         let deleted = delete(&self.provider, call, PROCESS, made).await;
         assert_eq!(deleted.unwrap(), Applied::Deleted);
     }
 
-    /// A check that asks as a script would, and writes down that it was asked.
+    /// Returns a health check script that connects to the port and records each invocation.
     fn script(&self) -> Value {
         let script = format!(
             "echo >> {}; exec bash -c 'exec 3<>/dev/tcp/127.0.0.1/{}'",
@@ -93,84 +97,88 @@ impl Servers {
         json!({"command": script, "timeout_seconds": 3600})
     }
 
-    fn times_asked(&self) -> usize {
-        fs::read_to_string(self.host.path("asked")).map_or(0, |asked| asked.lines().count())
+    fn check_count(&self) -> usize {
+        fs::read_to_string(self.host.path("asked")).map_or(0, |checks| checks.lines().count())
     }
 }
 
 #[tokio::test]
-async fn the_old_process_on_the_port_never_makes_the_new_one_healthy() {
+async fn old_process_on_port_does_not_make_new_process_healthy() {
     let servers = Servers::new();
-    let (old, was) = servers.old().await;
+    let (old, old_state) = servers.start_old().await;
     let call = servers.host.call("new-1", 1);
-    with_enough_time(async |times| {
-        let seconds = 1.5 * times;
+    retry_with_longer_timeouts(async |time_scale| {
+        let seconds = 1.5 * time_scale;
         let health = json!({"tcp": servers.port, "timeout_seconds": seconds});
-        let wanted = servers.wanted("new", health);
+        let wanted = servers.properties("new", health);
         let failure = create(&servers.provider, &call, PROCESS, &wanted)
             .await
             .unwrap_err();
-        let why = format!(
-            "not healthy within {seconds} seconds: the answer is that of another: process {} (",
-            pid(&was)
+        let expected = format!(
+            "not healthy within {seconds} seconds: the health check was answered by another process: process {} (",
+            pid(&old_state)
         );
-        let whose = "which is of resource site of stack web";
-        match failure.message.starts_with(&why) && failure.message.contains(whose) {
+        let owner = "which belongs to resource site in stack web";
+        match failure.message.starts_with(&expected) && failure.message.contains(owner) {
             true => Ok(()),
             false => Err(failure.message),
         }
     })
     .await;
 
-    // It has the port for itself once the old one is gone.
+    // The new process can bind the port once the old process is deleted.
     let health = json!({"tcp": servers.port, "timeout_seconds": 3600});
-    let wanted = servers.wanted("new", health);
-    let making = create(&servers.provider, &call, PROCESS, &wanted);
-    let moving = async {
-        servers.ends(&old, &was).await;
+    let wanted = servers.properties("new", health);
+    let creating = create(&servers.provider, &call, PROCESS, &wanted);
+    let handover = async {
+        servers.stop(&old, &old_state).await;
         servers.let_listen("new");
     };
-    let (made, ()) = tokio::join!(making, moving);
-    let made = done(made);
-    assert!(runs(&pid(&made)));
-    assert!(found(read(&servers.provider, &call, PROCESS, &made).await).as_aimed);
-    servers.ends(&call, &made).await;
+    let (made, ()) = tokio::join!(creating, handover);
+    let made = expect_done(made);
+    assert!(is_running(&pid(&made)));
+    assert!(expect_present(read(&servers.provider, &call, PROCESS, &made).await).as_aimed);
+    servers.stop(&call, &made).await;
 }
 
 #[tokio::test]
-async fn a_script_that_the_old_process_answers_counts_only_after_that_has_ended() {
+async fn script_check_counts_only_after_old_process_exits() {
     let servers = Servers::new();
-    let (old, was) = servers.old().await;
+    let (old, old_state) = servers.start_old().await;
     let call = servers.host.call("new-1", 1);
-    let wanted = servers.wanted("new", servers.script());
-    let making = create(&servers.provider, &call, PROCESS, &wanted);
-    let moving = async {
-        // Once before the process is there, and then it says yes all the time.
-        eventually_async("the check was asked again and again", async || {
-            servers.times_asked() > 5
+    let wanted = servers.properties("new", servers.script());
+    let creating = create(&servers.provider, &call, PROCESS, &wanted);
+    let handover = async {
+        // The check runs once before the process starts, and then keeps passing because of the old
+        // process.
+        eventually_async("the check has run repeatedly", async || {
+            servers.check_count() > 5
         })
         .await;
-        assert!(runs(&pid(&was)));
-        servers.ends(&old, &was).await;
-        let asked = servers.times_asked();
-        eventually_async("it has said no", async || servers.times_asked() > asked + 1).await;
+        assert!(is_running(&pid(&old_state)));
+        servers.stop(&old, &old_state).await;
+        let checks = servers.check_count();
+        eventually_async("the check has failed", async || {
+            servers.check_count() > checks + 1
+        })
+        .await;
         servers.let_listen("new");
     };
-    tokio::pin!(making);
+    tokio::pin!(creating);
     tokio::select! {
         biased;
-        made = &mut making => panic!("the old process was taken for the new one: {made:?}"),
-        () = moving => {}
+        made = &mut creating => panic!("the old process was mistaken for the new process: {made:?}"),
+        () = handover => {}
     }
-    let made = done(making.await);
-    assert!(runs(&pid(&made)));
-    servers.ends(&call, &made).await;
+    let made = expect_done(creating.await);
+    assert!(is_running(&pid(&made)));
+    servers.stop(&call, &made).await;
 }
 
 #[tokio::test]
-async fn who_goes_on_after_a_lost_engine_does_not_believe_the_old_process_either() {
+async fn probe_after_lost_engine_ignores_old_process() {
     let servers = Servers::new();
-    let (old, was) = servers.old().await;
+    let (old, old_state) = servers.start_old().await;
     for (instance, health) in [
         (
             "new-1",
@@ -178,49 +186,49 @@ async fn who_goes_on_after_a_lost_engine_does_not_believe_the_old_process_either
         ),
         ("new-2", servers.script()),
     ] {
-        let wanted = servers.wanted("never", health);
+        let wanted = servers.properties("never", health);
         let call = servers.host.call(instance, 1);
         let mut seen = None;
         {
-            let making = create(&servers.provider, &call, PROCESS, &wanted);
-            tokio::pin!(making);
+            let creating = create(&servers.provider, &call, PROCESS, &wanted);
+            tokio::pin!(creating);
             let next = servers.host.call(instance, 2);
             let aim = Aim::new(ActionKind::Create, Some(&wanted));
-            let there = eventually_async("it runs", async || {
-                let looked = look(&servers.provider, &next, PROCESS, aim).await;
-                if let Observed::Present(there) = looked
-                    && there.made.attributes["pid"].is_number()
+            let present = eventually_async("the new process is running", async || {
+                let probed = probe(&servers.provider, &next, PROCESS, aim).await;
+                if let Observed::Present(present) = probed
+                    && present.made.attributes["pid"].is_number()
                 {
-                    seen = Some(*there);
+                    seen = Some(*present);
                 }
                 seen.is_some()
             });
             tokio::select! {
-                made = &mut making => panic!("the old process was taken for the new one: {made:?}"),
-                () = there => {}
+                made = &mut creating => panic!("the old process was mistaken for the new process: {made:?}"),
+                () = present => {}
             }
         }
         let seen = seen.unwrap();
         assert!(!seen.as_aimed);
         assert!(
-            told(&seen)[0].starts_with("health: \"healthy\" is "),
+            format_differences(&seen)[0].starts_with("health: \"healthy\" is "),
             "{:?}",
-            told(&seen)
+            format_differences(&seen)
         );
-        servers.ends(&call, &seen.made).await;
+        servers.stop(&call, &seen.made).await;
     }
-    servers.ends(&old, &was).await;
+    servers.stop(&old, &old_state).await;
 }
 
 #[tokio::test]
-async fn one_that_ends_although_its_check_says_yes_is_not_made() {
+async fn process_that_exits_fails_despite_passing_check() {
     let servers = Servers::new();
-    let (old, was) = servers.old().await;
-    // As a server that finds its port taken.
+    let (old, old_state) = servers.start_old().await;
+    // The new server exits because the port is in use.
     servers.let_listen("new");
     let health = json!({"tcp": servers.port, "timeout_seconds": 3600});
     let call = servers.host.call("new-1", 1);
-    let wanted = servers.wanted("new", health);
+    let wanted = servers.properties("new", health);
     let failure = create(&servers.provider, &call, PROCESS, &wanted)
         .await
         .unwrap_err();
@@ -230,8 +238,8 @@ async fn one_that_ends_although_its_check_says_yes_is_not_made() {
         "{failure}"
     );
     assert!(matches!(
-        read(&servers.provider, &call, PROCESS, &Made::default()).await,
+        read(&servers.provider, &call, PROCESS, &ObjectState::default()).await,
         Observed::Absent { .. }
     ));
-    servers.ends(&old, &was).await;
+    servers.stop(&old, &old_state).await;
 }

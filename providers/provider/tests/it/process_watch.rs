@@ -1,11 +1,14 @@
-//! The end of a supervised process is told at once, whoever has started it and however it ends.
+//! Tests that the exit of a supervised process is reported immediately, regardless of the cause or
+//! of which engine started the process.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
-use crate::support::{Call, Host, create, delete, done, printed, prior, runs, values};
-use anneal_provider::{Applied, Attention, Companion, Made, ProcessProvider, Provider};
+use crate::support::{
+    Call, Host, create, delete, expect_done, is_running, log_tail, prior, values,
+};
+use anneal_provider::{Applied, ChangeListener, Companion, ObjectState, ProcessProvider, Provider};
 use anneal_test_support::eventually_async;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
@@ -24,60 +27,65 @@ fn kill(pid: &serde_json::Value) {
     kill_process(Pid::from_raw(pid).unwrap(), Signal::KILL).unwrap();
 }
 
-/// Writes down what it is told.
+/// Records the instance ids of received notifications.
 #[derive(Default)]
-struct Told(Mutex<Vec<String>>);
+struct Notifications(Mutex<Vec<String>>);
 
-impl Attention for Told {
+impl ChangeListener for Notifications {
     fn look_at(&self, instance_id: &str) {
         self.0.lock().unwrap().push(instance_id.to_owned());
     }
 
-    fn cannot_watch(&self, why: &str) {
-        panic!("{why}");
+    fn cannot_watch(&self, reason: &str) {
+        panic!("{reason}");
     }
 }
 
-impl Told {
-    fn times(&self, call: &Call) -> usize {
-        let told = self.0.lock().unwrap();
-        told.iter()
+impl Notifications {
+    fn count_for(&self, call: &Call) -> usize {
+        let notifications = self.0.lock().unwrap();
+        notifications
+            .iter()
             .filter(|id| **id == call.ctx.instance_id)
             .count()
     }
 
-    async fn until_told(&self, call: &Call) {
-        eventually_async("it is told", async || self.times(call) > 0).await;
+    async fn until_notified(&self, call: &Call) {
+        eventually_async("a notification is received", async || {
+            self.count_for(call) > 0
+        })
+        .await;
         self.0.lock().unwrap().clear();
     }
 }
 
-/// Watches as an engine does, from now on.
-fn watch(provider: &Arc<ProcessProvider>, host: &Host) -> (Arc<Told>, JoinHandle<()>) {
-    let told = Arc::new(Told::default());
-    let (provider, heard) = (Arc::clone(provider), Arc::clone(&told));
+/// Starts watching the host's processes, as an engine does.
+fn watch(provider: &Arc<ProcessProvider>, host: &Host) -> (Arc<Notifications>, JoinHandle<()>) {
+    let notifications = Arc::new(Notifications::default());
+    let (provider, listener) = (Arc::clone(provider), Arc::clone(&notifications));
     let host_dir = host.path("host");
-    let watching = tokio::spawn(async move { provider.watch(Path::new(&host_dir), &*heard).await });
-    (told, watching)
+    let watching =
+        tokio::spawn(async move { provider.watch(Path::new(&host_dir), &*listener).await });
+    (notifications, watching)
 }
 
-fn supervisor(host: &Host, made: &Made) -> serde_json::Value {
+fn supervisor(host: &Host, made: &ObjectState) -> serde_json::Value {
     let records = fs::read_dir(host.path("host/processes")).unwrap();
     let states = records.map(|record| {
         let state = fs::read_to_string(record.unwrap().path().join("state.json")).unwrap();
         serde_json::from_str::<serde_json::Value>(&state).unwrap()
     });
-    let its = states
+    let matching = states
         .into_iter()
         .find(|state| state["process"]["pid"] == made.attributes["pid"]);
-    its.unwrap()["supervisor"]["pid"].clone()
+    matching.unwrap()["supervisor"]["pid"].clone()
 }
 
 #[tokio::test]
-async fn an_end_is_told_at_once_whatever_has_ended() {
-    let (host, provider) = (Host::of_its_own_cluster(), provider());
+async fn exit_of_process_or_supervisor_is_reported_immediately() {
+    let (host, provider) = (Host::with_unique_cluster(), provider());
     let wanted = values(json!({"command": ["sleep", "1000"]}));
-    let (told, watching) = watch(&provider, &host);
+    let (notifications, watching) = watch(&provider, &host);
     let calls = [
         host.call("killed-1", 1),
         host.call("killed-2", 1),
@@ -85,88 +93,95 @@ async fn an_end_is_told_at_once_whatever_has_ended() {
     ];
     let mut made = Vec::new();
     for call in &calls {
-        made.push(done(create(&*provider, call, PROCESS, &wanted).await));
+        made.push(expect_done(
+            create(&*provider, call, PROCESS, &wanted).await,
+        ));
     }
-    assert_eq!(told.times(&calls[0]), 0, "a start is no end");
+    assert_eq!(
+        notifications.count_for(&calls[0]),
+        0,
+        "a start should not be reported"
+    );
 
     kill(&made[0].attributes["pid"]);
-    told.until_told(&calls[0]).await;
-    // With its supervisor goes whoever could write it down.
+    notifications.until_notified(&calls[0]).await;
+    // A killed supervisor cannot record the exit, but the exit must still be reported.
     kill(&supervisor(&host, &made[1]));
-    told.until_told(&calls[1]).await;
-    assert!(!runs(&made[1].attributes["pid"].to_string()));
+    notifications.until_notified(&calls[1]).await;
+    assert!(!is_running(&made[1].attributes["pid"].to_string()));
 
-    // What ends while no engine watches is told to the next one.
+    // An exit while no engine is watching is reported to the next watcher.
     watching.abort();
     assert!(watching.await.unwrap_err().is_cancelled());
     kill(&made[2].attributes["pid"]);
-    eventually_async("it has ended", async || {
-        !runs(&made[2].attributes["pid"].to_string())
+    eventually_async("the process has exited", async || {
+        !is_running(&made[2].attributes["pid"].to_string())
     })
     .await;
-    let (told, watching) = watch(&provider, &host);
-    told.until_told(&calls[2]).await;
+    let (notifications, watching) = watch(&provider, &host);
+    notifications.until_notified(&calls[2]).await;
     watching.abort();
 }
 
 #[tokio::test]
-async fn a_process_that_is_started_again_on_request_is_told_of_though_it_was_hardly_gone() {
-    let (host, provider) = (Host::of_its_own_cluster(), provider());
-    let (told, watching) = watch(&provider, &host);
+async fn requested_restart_is_reported() {
+    let (host, provider) = (Host::with_unique_cluster(), provider());
+    let (notifications, watching) = watch(&provider, &host);
     let wanted = values(json!({"command": ["sleep", "1000"]}));
     let call = host.call("again-0", 1);
-    let made = done(create(&*provider, &call, PROCESS, &wanted).await);
+    let made = expect_done(create(&*provider, &call, PROCESS, &wanted).await);
     let restarted = provider.restart(&call.ctx, prior(&made)).await;
     assert_eq!(restarted, Ok(true));
-    told.until_told(&call).await;
-    assert!(!runs(&made.attributes["pid"].to_string()));
+    notifications.until_notified(&call).await;
+    assert!(!is_running(&made.attributes["pid"].to_string()));
     let deleted = delete(&*provider, &call, PROCESS, &made).await;
     assert_eq!(deleted.unwrap(), Applied::Deleted);
     watching.abort();
 }
 
 #[tokio::test]
-async fn a_process_that_is_restarted_is_told_of_too_and_few_records_are_kept() {
-    let (host, provider) = (Host::of_its_own_cluster(), provider());
-    let (told, watching) = watch(&provider, &host);
+async fn automatic_restart_is_reported_and_old_records_are_pruned() {
+    let (host, provider) = (Host::with_unique_cluster(), provider());
+    let (notifications, watching) = watch(&provider, &host);
     let lasting = values(json!({"command": "exec sleep 1000", "restart": "always"}));
     let call = host.call("lasting-0", 1);
-    let made = done(create(&*provider, &call, PROCESS, &lasting).await);
+    let made = expect_done(create(&*provider, &call, PROCESS, &lasting).await);
     kill(&made.attributes["pid"]);
-    told.until_told(&call).await;
+    notifications.until_notified(&call).await;
     let deleted = delete(&*provider, &call, PROCESS, &made).await;
     assert_eq!(deleted.unwrap(), Applied::Deleted);
 
-    // All are of one resource, each of an instance of its own, as after a process has vanished.
+    // Successive instances of the same resource, as created when a process repeatedly disappears.
     let wanted = values(json!({"command": "echo number $NUMBER; exec sleep 1000"}));
     let mut last = None;
     for number in 1..=5 {
         let call = host.call(&format!("again-{number}"), 1);
         let mut wanted = wanted.clone();
         wanted.insert("environment".to_owned(), json!({"NUMBER": number}));
-        let made = done(create(&*provider, &call, PROCESS, &wanted).await);
+        let made = expect_done(create(&*provider, &call, PROCESS, &wanted).await);
         if number < 5 {
             kill(&made.attributes["pid"]);
-            told.until_told(&call).await;
+            notifications.until_notified(&call).await;
         }
         last = Some((call, made));
     }
     let (call, made) = last.unwrap();
-    eventually_async("two of the ended and the last one are kept", async || {
-        fs::read_dir(host.path("host/processes")).unwrap().count() == 3
-    })
+    eventually_async(
+        "only two exited records and the running record remain",
+        async || fs::read_dir(host.path("host/processes")).unwrap().count() == 3,
+    )
     .await;
 
     let mut text = String::new();
-    eventually_async("it has printed", async || {
-        text = printed(&*provider, &call, 10_000).await.unwrap();
+    eventually_async("the process has printed its number", async || {
+        text = log_tail(&*provider, &call, 10_000).await.unwrap();
         text.contains("number 5")
     })
     .await;
     let lines: Vec<&str> = text.lines().collect();
     assert_eq!((lines[0], lines[2]), ("number 4", "number 5"), "{text}");
     assert!(
-        lines[1].contains("was killed by signal 9") && lines[3].contains(" runs since "),
+        lines[1].contains("was killed by signal 9") && lines[3].contains(" running since "),
         "{text}"
     );
     let deleted = delete(&*provider, &call, PROCESS, &made).await;

@@ -1,11 +1,14 @@
-//! A type of one's own in three functions.
+//! Tests for `SimpleProvider`, which builds a custom resource type from three functions.
 
 use std::{collections::BTreeMap, sync::Mutex};
 
-use crate::support::{Host, create, delete, done, found, look, prior, read, update, values};
+use crate::support::{
+    Host, create, delete, expect_done, expect_present, prior, probe, read, update, values,
+};
 use anneal_provider::{
-    ActionKind, Aim, Applied, CallContext, Failure, Kind, Made, Objects, Observed, PlanRequest,
-    PlannedAction, PropertyPath, PropertySchema, Provider, SimpleProvider, TypeSchema, Values,
+    ActionKind, Aim, Applied, CallContext, Failure, Kind, ObjectState, Objects, Observed,
+    PlanRequest, PlannedAction, PropertyPath, PropertySchema, Provider, SimpleProvider, TypeSchema,
+    Values,
 };
 use async_trait::async_trait;
 use serde_json::json;
@@ -17,15 +20,15 @@ struct Notes(Mutex<BTreeMap<String, Values>>);
 
 #[async_trait]
 impl Objects for Notes {
-    async fn make(&self, ctx: &CallContext, wanted: &Values) -> Result<Made, Failure> {
+    async fn make(&self, ctx: &CallContext, wanted: &Values) -> Result<ObjectState, Failure> {
         let mut notes = self.0.lock().unwrap();
         notes.insert(ctx.instance_id.clone(), wanted.clone());
-        Ok(Made::named(&ctx.instance_id))
+        Ok(ObjectState::named(&ctx.instance_id))
     }
 
-    async fn find(&self, ctx: &CallContext) -> Result<Option<Made>, Failure> {
-        let is_there = self.0.lock().unwrap().contains_key(&ctx.instance_id);
-        Ok(is_there.then(|| Made::named(&ctx.instance_id)))
+    async fn find(&self, ctx: &CallContext) -> Result<Option<ObjectState>, Failure> {
+        let exists = self.0.lock().unwrap().contains_key(&ctx.instance_id);
+        Ok(exists.then(|| ObjectState::named(&ctx.instance_id)))
     }
 
     async fn delete(&self, ctx: &CallContext) -> Result<(), Failure> {
@@ -41,21 +44,24 @@ fn notes() -> SimpleProvider<Notes> {
 }
 
 #[tokio::test]
-async fn what_is_changed_is_replaced_and_what_is_lost_is_found() {
+async fn change_requires_replacement_and_lost_create_is_found() {
     let (host, notes) = (Host::new(), notes());
     let call = host.call("1", 1);
     let (text, other) = (json!({"text": "a"}), json!({"text": "b"}));
     let (text, other) = (values(text), values(other));
-    let made = done(create(&notes, &call, NOTE, &text).await);
+    let made = expect_done(create(&notes, &call, NOTE, &text).await);
     let again = update(&notes, &call, NOTE, &made, &text).await;
-    assert_eq!(done(again), made);
+    assert_eq!(expect_done(again), made);
     let because = vec![PropertyPath::property("text")];
     let changed = update(&notes, &call, NOTE, &made, &other).await;
     assert_eq!(changed, Ok(Applied::NeedsReplace { because }));
 
     let aim = Aim::new(ActionKind::Create, Some(&text));
-    let found = found(look(&notes, &call, NOTE, aim).await);
-    assert_eq!(found.made, made, "it is known again what it was made of");
+    let found = expect_present(probe(&notes, &call, NOTE, aim).await);
+    assert_eq!(
+        found.made, made,
+        "the probe should recover the original properties"
+    );
     assert!(found.as_aimed);
 
     assert_eq!(
@@ -68,10 +74,10 @@ async fn what_is_changed_is_replaced_and_what_is_lost_is_found() {
 }
 
 #[tokio::test]
-async fn a_preview_says_that_another_is_made() {
+async fn unknown_property_is_planned_as_replacement() {
     let (host, notes) = (Host::new(), notes());
     let text = values(json!({"text": "a"}));
-    let made = done(create(&notes, &host.call("1", 1), NOTE, &text).await);
+    let made = expect_done(create(&notes, &host.call("1", 1), NOTE, &text).await);
     let text_is_unknown = [PropertyPath::property("text")];
     for (unknown, expected) in [
         (&[][..], PlannedAction::Nothing),

@@ -1,4 +1,4 @@
-//! The names of providers: `HOST/NAMESPACE/TYPE`, of which the first two may be left out.
+//! Provider source addresses, of the form `[[HOST/]NAMESPACE/]TYPE`.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -8,14 +8,16 @@ use serde::{Deserialize, Serialize};
 
 use super::error::Error;
 
-/// The registry of providers that name none.
+/// The registry used when an address has no host.
 pub(super) const DEFAULT_HOST: &str = "registry.terraform.io";
-/// The namespace of providers that name none.
+/// The namespace used when an address has only a type.
 const DEFAULT_NAMESPACE: &str = "hashicorp";
-/// Names are parts of paths, and no file system takes longer ones.
+/// Maximum length of each part of an address. The parts become path components, whose length file
+/// systems limit.
 const PART_MAX_BYTES: usize = 200;
 
-/// The full name of a provider. Its text is `registry.terraform.io/hashicorp/aws`, also in JSON.
+/// A fully qualified provider address. Displayed and serialized as
+/// `registry.terraform.io/hashicorp/aws`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Address {
@@ -25,28 +27,29 @@ pub struct Address {
 }
 
 impl Address {
-    /// The registry that knows it, `registry.terraform.io`; may have a port.
+    /// Returns the registry host, such as `registry.terraform.io`. The host may include a port.
     pub fn host(&self) -> &str {
         &self.host
     }
 
-    /// Whose it is, `hashicorp`.
+    /// Returns the publisher's namespace, such as `hashicorp`.
     pub fn namespace(&self) -> &str {
         &self.namespace
     }
 
-    /// What Terraform calls its type, `aws`: the names of its resource types begin with it.
+    /// Returns the provider type, such as `aws`, which is the prefix of the provider's resource
+    /// type names.
     pub fn kind(&self) -> &str {
         &self.kind
     }
 
-    /// Where it lies below a folder of providers.
+    /// Returns the provider's path relative to a plugin directory.
     pub(super) fn path(&self) -> PathBuf {
         [&self.host, &self.namespace, &self.kind].iter().collect()
     }
 
-    /// What the name of its program begins with.
-    pub(super) fn program(&self) -> String {
+    /// Returns the prefix of the executable's file name.
+    pub(super) fn executable_prefix(&self) -> String {
         format!("terraform-provider-{}", self.kind)
     }
 }
@@ -55,27 +58,28 @@ impl FromStr for Address {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self, Error> {
-        let wrong = |why: &str| {
-            let message = format!("`{text}` names no provider: {why}");
-            Error::lasting(message, "write it as hashicorp/aws or HOST/NAMESPACE/TYPE")
+        let invalid = |reason: &str| {
+            let message = format!("invalid provider address `{text}`: {reason}");
+            Error::permanent(message, "use the form hashicorp/aws or HOST/NAMESPACE/TYPE")
         };
         let parts: Vec<&str> = text.split('/').collect();
         let (host, namespace, kind) = match parts[..] {
             [kind] => (DEFAULT_HOST, DEFAULT_NAMESPACE, kind),
             [namespace, kind] => (DEFAULT_HOST, namespace, kind),
             [host, namespace, kind] => (host, namespace, kind),
-            _ => return Err(wrong("it has more than three parts")),
+            _ => return Err(invalid("the address has more than three parts")),
         };
-        let host = read_host(host).map_err(|why| wrong(&why))?;
-        let namespace = read_name(namespace).map_err(|why| wrong(&why))?;
-        let kind = read_name(kind).map_err(|why| wrong(&why))?;
+        let host = parse_host(host).map_err(|reason| invalid(&reason))?;
+        let namespace = parse_name(namespace).map_err(|reason| invalid(&reason))?;
+        let kind = parse_name(kind).map_err(|reason| invalid(&reason))?;
         if let Some(rest) = kind.strip_prefix("terraform-provider-") {
-            let why = format!("`terraform-provider-` is left out, so the last part is `{rest}`");
-            return Err(wrong(&why));
+            let reason =
+                format!("omit the `terraform-provider-` prefix, so that the last part is `{rest}`");
+            return Err(invalid(&reason));
         }
         if (namespace.as_str(), kind.as_str()) == (DEFAULT_NAMESPACE, "terraform") {
-            return Err(wrong(
-                "it is a part of Terraform itself, and there is no program of it",
+            return Err(invalid(
+                "this provider is built into Terraform itself and has no plugin",
             ));
         }
         Ok(Self {
@@ -86,39 +90,40 @@ impl FromStr for Address {
     }
 }
 
-/// A namespace or a type, in small letters as Terraform compares them.
-pub(super) fn read_name(part: &str) -> Result<String, String> {
+/// Parses a namespace or type. The result is lowercase, because Terraform ignores case.
+pub(super) fn parse_name(part: &str) -> Result<String, String> {
     let name = part.to_lowercase();
-    let known = |c: char| c.is_ascii_alphanumeric() || c == '-';
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || c == '-';
     if name.is_empty() {
-        return Err("a part of it is empty".to_owned());
+        return Err("the namespace or type is empty".to_owned());
     }
     if name.len() > PART_MAX_BYTES {
         return Err(format!(
-            "a part of it is longer than {PART_MAX_BYTES} bytes"
+            "the namespace or type is longer than {PART_MAX_BYTES} bytes"
         ));
     }
-    if !name.chars().all(known) || name.starts_with('-') || name.ends_with('-') {
+    if !name.chars().all(is_allowed) || name.starts_with('-') || name.ends_with('-') {
         return Err(format!(
-            "`{part}` may have letters, digits and single dashes between them only"
+            "`{part}` may contain only letters, digits and dashes, and must not start or end \
+             with a dash"
         ));
     }
     Ok(name)
 }
 
-/// A host name, with a port or without one.
-pub(super) fn read_host(part: &str) -> Result<String, String> {
+/// Parses a host name with an optional port.
+pub(super) fn parse_host(part: &str) -> Result<String, String> {
     let host = part.to_lowercase();
     let (name, port) = host.split_once(':').unwrap_or((&host, "443"));
     let is_label = |label: &str| {
-        let known = |c: char| c.is_ascii_alphanumeric() || c == '-';
-        !label.is_empty() && label.chars().all(known)
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || c == '-';
+        !label.is_empty() && label.chars().all(is_allowed)
     };
     if host.len() > PART_MAX_BYTES || !name.split('.').all(is_label) || port.parse::<u16>().is_err()
     {
-        return Err(format!("`{part}` is no name of a host"));
+        return Err(format!("`{part}` is not a valid host name"));
     }
-    // As Terraform writes it: the port that everybody uses is not a part of the name.
+    // Drop the default HTTPS port, as Terraform does.
     Ok(host.strip_suffix(":443").unwrap_or(&host).to_owned())
 }
 
@@ -147,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_left_out_is_as_terraform_has_it() {
+    fn omitted_parts_use_terraform_defaults() {
         for (written, full) in [
             ("aws", "registry.terraform.io/hashicorp/aws"),
             ("Acme/Cloud-2", "registry.terraform.io/acme/cloud-2"),
@@ -163,16 +168,16 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_name_is_refused_in_words() {
+    fn invalid_address_is_rejected_with_reason() {
         for (written, part) in [
             ("", "empty"),
             ("a/b/c/d", "more than three"),
-            ("../b", "may have letters"),
-            ("a/..", "may have letters"),
-            ("../a/b", "no name of a host"),
-            ("a_b/c", "may have letters"),
+            ("../b", "may contain only letters"),
+            ("a/..", "may contain only letters"),
+            ("../a/b", "not a valid host name"),
+            ("a_b/c", "may contain only letters"),
             ("acme/", "empty"),
-            ("example.com:x/a/b", "no name of a host"),
+            ("example.com:x/a/b", "not a valid host name"),
             ("hashicorp/terraform-provider-aws", "the last part is `aws`"),
             ("terraform", "Terraform itself"),
         ] {

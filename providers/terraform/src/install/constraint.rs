@@ -1,4 +1,4 @@
-//! Which versions are wanted, as Terraform writes it: `~> 5.0`, or `>= 1.2, != 1.3.1`.
+//! Version constraints in Terraform's syntax, such as `~> 5.0` or `>= 1.2, != 1.3.1`.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,12 +8,13 @@ use serde::{Deserialize, Serialize};
 
 use super::error::Error;
 
-/// Terms that a version has to meet, all of them. None means any release.
+/// A list of conditions that a version must all satisfy. An empty constraint allows any stable
+/// release.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Constraint {
     terms: Vec<Term>,
-    /// As it was written.
+    /// The constraint as the user wrote it.
     text: String,
 }
 
@@ -31,12 +32,12 @@ enum Relation {
     GreaterOrEqual,
     Less,
     LessOrEqual,
-    /// `~>`: at least this, and below that.
-    Near(Version),
+    /// The `~>` operator. Holds the exclusive upper bound.
+    Pessimistic(Version),
 }
 
-/// Longer words first, so that none is taken for the beginning of another.
-const RELATIONS: [(&str, Relation); 6] = [
+/// The comparison operators, longest first so that `>=` is not parsed as `>`.
+const OPERATORS: [(&str, Relation); 6] = [
     (">=", Relation::GreaterOrEqual),
     ("<=", Relation::LessOrEqual),
     ("!=", Relation::NotEqual),
@@ -46,7 +47,7 @@ const RELATIONS: [(&str, Relation); 6] = [
 ];
 
 impl Constraint {
-    /// Only this version.
+    /// Creates a constraint that allows only `version`.
     pub fn exactly(version: &Version) -> Self {
         Self {
             terms: vec![Term {
@@ -57,13 +58,14 @@ impl Constraint {
         }
     }
 
-    /// The only version that is wanted, if it is named.
+    /// Returns the pinned version, if the constraint has an `=` term.
     pub(super) fn exact(&self) -> Option<&Version> {
         let named = |term: &&Term| term.relation == Relation::Equal;
         self.terms.iter().find(named).map(|term| &term.version)
     }
 
-    /// Whether a version is one of those that are wanted. A pre-release is, only if it is named exactly.
+    /// Returns `true` if `version` satisfies the constraint. A pre-release matches only if named
+    /// exactly.
     pub fn allows(&self, version: &Version) -> bool {
         let named = self.terms.iter().any(|term| {
             term.relation == Relation::Equal && term.version.cmp_precedence(version).is_eq()
@@ -82,47 +84,48 @@ impl Term {
             Relation::GreaterOrEqual => order.is_ge(),
             Relation::Less => order.is_lt(),
             Relation::LessOrEqual => order.is_le(),
-            Relation::Near(end) => order.is_ge() && version.cmp_precedence(end).is_lt(),
+            Relation::Pessimistic(end) => order.is_ge() && version.cmp_precedence(end).is_lt(),
         }
     }
 
     fn parse(text: &str) -> Result<Self, String> {
         if let Some(rest) = text.strip_prefix("~>") {
-            let (version, numbers) = read_version(rest.trim())?;
-            // `~> 1.2.3` keeps 1.2, and `~> 1.2` keeps 1.
+            let (version, numbers) = parse_version(rest.trim())?;
+            // `~> 1.2.3` allows 1.2.x, and `~> 1.2` allows 1.x.
             let end = if numbers == 3 {
                 Version::new(version.major, version.minor.saturating_add(1), 0)
             } else {
                 Version::new(version.major.saturating_add(1), 0, 0)
             };
-            let relation = Relation::Near(end);
+            let relation = Relation::Pessimistic(end);
             return Ok(Self { relation, version });
         }
-        let found = RELATIONS
+        let found = OPERATORS
             .into_iter()
             .find_map(|(word, relation)| Some((relation, text.strip_prefix(word)?)));
         let (relation, rest) = found.unwrap_or((Relation::Equal, text));
-        let (version, _) = read_version(rest.trim())?;
+        let (version, _) = parse_version(rest.trim())?;
         Ok(Self { relation, version })
     }
 }
 
-/// A version and how many numbers were written; those left out are 0.
-fn read_version(text: &str) -> Result<(Version, usize), String> {
+/// Parses a version, and also returns how many components were given. Missing components default to
+/// 0.
+fn parse_version(text: &str) -> Result<(Version, usize), String> {
     let end = text.find(['-', '+']).unwrap_or(text.len());
     let (numbers, rest) = text.split_at(end);
-    let wrong = |why: &str| format!("`{text}` is no version{why}");
+    let invalid = |reason: &str| format!("`{text}` is not a version{reason}");
     if let Some(bare) = text.strip_prefix('v') {
-        return Err(wrong(&format!(": write {bare}")));
+        return Err(invalid(&format!("; write {bare}")));
     }
-    let read = |number: &str| number.parse::<u64>().map_err(|_| wrong(" such as 1.2.3"));
+    let read = |number: &str| number.parse::<u64>().map_err(|_| invalid(" such as 1.2.3"));
     let numbers = numbers
         .split('.')
         .map(read)
         .collect::<Result<Vec<_>, _>>()?;
     let at = |place: usize| numbers.get(place).copied().unwrap_or(0);
     if numbers.len() > 3 {
-        return Err(wrong(": it has more than three numbers"));
+        return Err(invalid(": more than three components"));
     }
     let (pre, build) = rest.split_once('+').unwrap_or((rest, ""));
     let pre = pre.strip_prefix('-').unwrap_or(pre);
@@ -131,8 +134,8 @@ fn read_version(text: &str) -> Result<(Version, usize), String> {
             major: at(0),
             minor: at(1),
             patch: at(2),
-            pre: Prerelease::new(pre).map_err(|error| wrong(&format!(": {error}")))?,
-            build: BuildMetadata::new(build).map_err(|error| wrong(&format!(": {error}")))?,
+            pre: Prerelease::new(pre).map_err(|error| invalid(&format!(": {error}")))?,
+            build: BuildMetadata::new(build).map_err(|error| invalid(&format!(": {error}")))?,
         },
         numbers.len(),
     ))
@@ -150,11 +153,11 @@ impl FromStr for Constraint {
                 .map(|term| Term::parse(term.trim()))
                 .collect(),
         };
-        let terms = terms.map_err(|why| {
-            let message = format!("`{text}` says no versions: {why}");
-            Error::lasting(
+        let terms = terms.map_err(|reason| {
+            let message = format!("invalid version constraint `{text}`: {reason}");
+            Error::permanent(
                 message,
-                "write it as Terraform does: ~> 5.0, or >= 1.2, < 2.0",
+                "use Terraform's syntax, such as `~> 5.0` or `>= 1.2, < 2.0`",
             )
         })?;
         let text = text.to_owned();
@@ -204,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn terms_mean_what_they_mean_to_terraform() {
+    fn operators_match_terraform_semantics() {
         assert_eq!(allowed("").len(), 6);
         assert_eq!(allowed("~> 1.2"), ["1.2.0", "1.2.9", "1.3.1"]);
         assert_eq!(allowed("~> 1.2.1"), ["1.2.9"]);
@@ -217,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pre_release_has_to_be_named_exactly() {
+    fn pre_release_matches_only_when_named_exactly() {
         assert_eq!(allowed(">= 2.0.0-beta1"), ["2.0.0", "2.1.0"]);
         assert_eq!(allowed("2.0.0-beta1"), ["2.0.0-beta1"]);
         assert_eq!(allowed("= 2.0.0-beta1"), ["2.0.0-beta1"]);
@@ -225,16 +228,16 @@ mod tests {
     }
 
     #[test]
-    fn what_says_no_version_is_refused_in_words() {
+    fn invalid_constraint_is_rejected_with_reason() {
         for (written, part) in [
             ("v1.2", "write 1.2"),
-            ("latest", "no version"),
+            ("latest", "not a version"),
             ("1.2.3.4", "more than three"),
-            (">= 1.0,", "no version"),
-            ("~> ", "no version"),
-            ("1.0.0-b_ta", "no version"),
-            ("1.x", "no version"),
-            ("99999999999999999999", "no version"),
+            (">= 1.0,", "not a version"),
+            ("~> ", "not a version"),
+            ("1.0.0-b_ta", "not a version"),
+            ("1.x", "not a version"),
+            ("99999999999999999999", "not a version"),
         ] {
             let error = written.parse::<Constraint>().unwrap_err().to_string();
             assert!(error.contains(part), "{written}: {error}");

@@ -1,4 +1,4 @@
-//! The SHA-256 of programs. They are large, so each is read once and remembered until it changes.
+//! Caches the SHA-256 digests of provider executables, which are large and slow to hash.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata};
@@ -14,35 +14,35 @@ use tempfile::NamedTempFile;
 
 use super::error::Error;
 
-/// Where they are remembered, below the host directory.
-const FILE: &str = "provider-digests.json";
-/// So much is read at a time.
+/// Name of the cache file in the host directory.
+const CACHE_FILE: &str = "provider-digests.json";
+/// Size of the read buffer.
 const BLOCK_BYTES: usize = 1024 * 1024;
-/// A file that changed less than this ago may change again without a later time: file systems count in ticks, the coarsest
-/// of them in seconds.
-const SETTLED_AFTER: Duration = Duration::from_secs(2);
+/// Minimum age of a file before its digest is cached. Timestamps can be as coarse as seconds, so a
+/// newer file could change again and keep the same timestamp.
+const CACHE_MIN_AGE: Duration = Duration::from_secs(2);
 
-/// One program is read at a time: whoever else wants the same one then finds it remembered.
-static READING: Mutex<()> = Mutex::new(());
+/// Serializes hashing, so that concurrent requests for the same file get a cache hit.
+static HASH_LOCK: Mutex<()> = Mutex::new(());
 
-/// What is remembered of the programs of a host.
+/// The on-disk digest cache of a host.
 #[derive(Clone, Debug)]
-pub(super) struct Digests {
+pub(super) struct DigestCache {
     file: PathBuf,
 }
 
-/// What tells one state of a file from another, and the digest of that state.
+/// A cached digest, with the file metadata used to detect changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Remembered {
+struct CachedDigest {
     size_bytes: u64,
     inode: u64,
     modified_ns: i128,
-    /// Nobody can set this one back.
+    /// The inode change time (`ctime`), which cannot be backdated like the modification time.
     changed_ns: i128,
     sha256: String,
 }
 
-impl Remembered {
+impl CachedDigest {
     fn new(file: &Metadata, sha256: String) -> Self {
         let in_ns = |seconds: i64, ns: i64| i128::from(seconds) * 1_000_000_000 + i128::from(ns);
         Self {
@@ -55,70 +55,72 @@ impl Remembered {
     }
 }
 
-impl Digests {
-    /// Those of the host with this directory.
-    pub(super) fn of_host(host_dir: &Path) -> Self {
+impl DigestCache {
+    /// Returns the cache stored in `host_dir`.
+    pub(super) fn in_host_dir(host_dir: &Path) -> Self {
         Self {
-            file: host_dir.join(FILE),
+            file: host_dir.join(CACHE_FILE),
         }
     }
 
-    /// The SHA-256 of a program, in hexadecimal digits. Takes as long as reading it does, if it is not remembered.
-    pub(super) fn of(&self, program: &Path) -> Result<String, Error> {
+    /// Returns the hex SHA-256 digest of `program`. Reads the whole file on a cache miss.
+    pub(super) fn sha256_of(&self, program: &Path) -> Result<String, Error> {
         self.find(program)
-            .map_err(|error| Error::of_path("read", program, &error))
+            .map_err(|error| Error::from_io("read", program, &error))
     }
 
     fn find(&self, program: &Path) -> io::Result<String> {
-        let _reading = READING.lock().unwrap_or_else(PoisonError::into_inner);
+        let _reading = HASH_LOCK.lock().unwrap_or_else(PoisonError::into_inner);
         let mut file = File::open(program)?;
         let before = file.metadata()?;
-        let known = program.to_str().and_then(|path| self.read().remove(path));
-        let same = |known: &Remembered| *known == Remembered::new(&before, known.sha256.clone());
-        if let Some(known) = known.filter(same) {
-            return Ok(known.sha256);
+        let cached = program.to_str().and_then(|path| self.read().remove(path));
+        let same =
+            |cached: &CachedDigest| *cached == CachedDigest::new(&before, cached.sha256.clone());
+        if let Some(cached) = cached.filter(same) {
+            return Ok(cached.sha256);
         }
         let sha256 = digest(&mut file)?;
-        let after = Remembered::new(&file.metadata()?, sha256.clone());
+        let after = CachedDigest::new(&file.metadata()?, sha256.clone());
         let changed = before.modified()?.max(changed(&before));
         let is_settled = SystemTime::now()
             .duration_since(changed)
-            .is_ok_and(|since| since > SETTLED_AFTER);
-        if is_settled && after == Remembered::new(&before, sha256.clone()) {
+            .is_ok_and(|since| since > CACHE_MIN_AGE);
+        if is_settled && after == CachedDigest::new(&before, sha256.clone()) {
             self.put(program, after);
         }
         Ok(sha256)
     }
 
-    /// Remembers the digest of a program that nobody else can have changed since it was written.
+    /// Caches the digest of a freshly installed executable, which no other process can have
+    /// modified yet.
     pub(super) fn remember(&self, program: &Path, sha256: &str) {
-        let _reading = READING.lock().unwrap_or_else(PoisonError::into_inner);
+        let _reading = HASH_LOCK.lock().unwrap_or_else(PoisonError::into_inner);
         if let Ok(file) = fs::metadata(program) {
-            self.put(program, Remembered::new(&file, sha256.to_owned()));
+            self.put(program, CachedDigest::new(&file, sha256.to_owned()));
         }
     }
 
-    fn read(&self) -> BTreeMap<String, Remembered> {
+    fn read(&self) -> BTreeMap<String, CachedDigest> {
         let text = fs::read(&self.file).unwrap_or_default();
         serde_json::from_slice(&text).unwrap_or_default()
     }
 
-    /// What cannot be written is read again next time, so it is no failure. Another process may write at the same time: what
-    /// it knew more is then read again as well.
-    fn put(&self, program: &Path, remembered: Remembered) {
+    /// Adds a cache entry. A failed write is only logged, and an entry from a concurrent process
+    /// may be overwritten. In both cases the file is simply hashed again later.
+    fn put(&self, program: &Path, entry: CachedDigest) {
         let Some(path) = program.to_str() else {
             return;
         };
         let mut all = self.read();
         all.retain(|path, _| Path::new(path).exists());
-        all.insert(path.to_owned(), remembered);
+        all.insert(path.to_owned(), entry);
         if let Err(error) = self.write(&all) {
             let file = self.file.display();
-            tracing::debug!("digests of providers are not remembered in {file}: {error}");
+            tracing::debug!("cannot write the provider digest cache {file}: {error}");
         }
     }
 
-    fn write(&self, all: &BTreeMap<String, Remembered>) -> io::Result<()> {
+    fn write(&self, all: &BTreeMap<String, CachedDigest>) -> io::Result<()> {
         let dir = self.file.parent().unwrap_or(Path::new("."));
         fs::create_dir_all(dir)?;
         let mut file = NamedTempFile::new_in(dir)?;
@@ -133,7 +135,7 @@ fn changed(file: &Metadata) -> SystemTime {
     SystemTime::UNIX_EPOCH + seconds
 }
 
-/// The SHA-256 of all that can be read, in hexadecimal digits.
+/// Reads `from` to the end and returns the hex SHA-256 digest.
 fn digest(from: &mut impl Read) -> io::Result<String> {
     let mut context = Context::new(&SHA256);
     let mut block = vec![0; BLOCK_BYTES];
@@ -145,7 +147,7 @@ fn digest(from: &mut impl Read) -> io::Result<String> {
     }
 }
 
-/// Bytes as hexadecimal digits.
+/// Encodes `bytes` as lowercase hex.
 pub(super) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
@@ -154,49 +156,49 @@ pub(super) fn hex(bytes: &[u8]) -> String {
 mod tests {
     use super::*;
 
-    /// Sets the time of its last change back, as if it had been there for long.
-    fn age(path: &Path) {
+    /// Backdates the file's modification time by an hour.
+    fn backdate(path: &Path) {
         let long_ago = SystemTime::now() - Duration::from_secs(3600);
         let file = File::options().write(true).open(path).unwrap();
         file.set_modified(long_ago).unwrap();
     }
 
     #[test]
-    fn a_changed_program_has_another_digest() {
+    fn digest_changes_with_file_contents() {
         let dir = tempfile::tempdir().unwrap();
-        let digests = Digests::of_host(dir.path());
+        let digests = DigestCache::in_host_dir(dir.path());
         let program = dir.path().join("program");
         fs::write(&program, "one").unwrap();
-        age(&program);
-        let one = digests.of(&program).unwrap();
+        backdate(&program);
+        let one = digests.sha256_of(&program).unwrap();
         assert_eq!(
             one,
             "7692c3ad3540bb803c020b3aee66cd8887123234ea0c6e7143c0add73ff431ed"
         );
         fs::write(&program, "two").unwrap();
-        age(&program);
-        assert_ne!(digests.of(&program).unwrap(), one);
+        backdate(&program);
+        assert_ne!(digests.sha256_of(&program).unwrap(), one);
     }
 
     #[test]
-    fn what_is_remembered_is_not_read_again() {
+    fn cached_digest_is_used_until_file_changes() {
         let dir = tempfile::tempdir().unwrap();
-        let digests = Digests::of_host(&dir.path().join("host"));
+        let digests = DigestCache::in_host_dir(&dir.path().join("host"));
         let program = dir.path().join("program");
         fs::write(&program, "one").unwrap();
         digests.remember(&program, "known");
-        assert_eq!(digests.of(&program).unwrap(), "known");
+        assert_eq!(digests.sha256_of(&program).unwrap(), "known");
         fs::write(&program, "longer").unwrap();
-        assert_ne!(digests.of(&program).unwrap(), "known");
+        assert_ne!(digests.sha256_of(&program).unwrap(), "known");
     }
 
     #[test]
-    fn memories_that_make_no_sense_are_none() {
+    fn corrupt_cache_is_ignored() {
         let dir = tempfile::tempdir().unwrap();
-        let digests = Digests::of_host(dir.path());
+        let digests = DigestCache::in_host_dir(dir.path());
         fs::write(&digests.file, "{").unwrap();
         let program = dir.path().join("program");
         fs::write(&program, "").unwrap();
-        assert!(digests.of(&program).unwrap().starts_with("e3b0c442"));
+        assert!(digests.sha256_of(&program).unwrap().starts_with("e3b0c442"));
     }
 }

@@ -1,85 +1,87 @@
-//! Why a provider cannot be had: what is wrong, and what to do about it.
+//! The error type for selecting and installing providers.
 
 use std::fmt;
 use std::io;
 use std::path::Path;
 
-/// Why a provider was not found, chosen or installed. Its text says which provider, what, and what to do.
+/// A failure to find, select or install a provider. Displays as the problem followed by a suggested
+/// fix.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Error {
     message: String,
     advice: String,
-    may_pass: bool,
+    is_transient: bool,
 }
 
 impl Error {
-    /// Stays until somebody does something.
-    pub(super) fn lasting(message: impl Into<String>, advice: impl Into<String>) -> Self {
+    /// Creates an error that persists until the operator intervenes.
+    pub(super) fn permanent(message: impl Into<String>, advice: impl Into<String>) -> Self {
         Self {
             message: message.into(),
             advice: advice.into(),
-            may_pass: false,
+            is_transient: false,
         }
     }
 
-    /// May be over at the next attempt.
-    pub(super) fn passing(message: impl Into<String>, advice: impl Into<String>) -> Self {
+    /// Creates an error that a retry may resolve.
+    pub(super) fn transient(message: impl Into<String>, advice: impl Into<String>) -> Self {
         Self {
-            may_pass: true,
-            ..Self::lasting(message, advice)
+            is_transient: true,
+            ..Self::permanent(message, advice)
         }
     }
 
-    /// A file or folder that cannot be used.
-    pub(super) fn of_path(doing: &str, path: &Path, error: &io::Error) -> Self {
+    /// Creates an error for a failed file system operation. `doing` is a verb such as `read`.
+    pub(super) fn from_io(doing: &str, path: &Path, error: &io::Error) -> Self {
         let message = format!("cannot {doing} {}: {error}", path.display());
         match error.kind() {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
-                Self::passing(message, "make room there and try again")
+                Self::transient(message, "free some disk space and try again")
             }
-            io::ErrorKind::PermissionDenied => Self::lasting(
+            io::ErrorKind::PermissionDenied => Self::permanent(
                 message,
-                "let the user of this process do so, or run it as another",
+                "grant access to the user that runs Anneal, or run as a different user",
             ),
-            io::ErrorKind::ReadOnlyFilesystem => Self::lasting(
+            io::ErrorKind::ReadOnlyFilesystem => Self::permanent(
                 message,
                 format!(
-                    "name a directory that can be written to in {}",
+                    "set {} to a writable directory",
                     anneal_provider::HOST_DIR_VARIABLE
                 ),
             ),
-            _ => Self::passing(message, ""),
+            _ => Self::transient(message, ""),
         }
     }
 
-    /// No other member has the provider either. `provider`: as people install it.
-    pub(super) fn nor_elsewhere(self, provider: &str) -> Self {
+    /// Adds that no other member has the provider either. `provider` is the argument for `anneal
+    /// provider install`.
+    pub(super) fn missing_on_peers(self, provider: &str) -> Self {
         Self {
-            message: format!("{}; and no other member has it", self.message),
-            advice: format!("install it on one of them: anneal provider install {provider}"),
+            message: format!("{}, and no other member has the provider", self.message),
+            advice: format!("run `anneal provider install {provider}` on any member"),
             ..self
         }
     }
 
-    /// Names the provider that it is about.
-    pub(super) fn about(mut self, provider: impl fmt::Display) -> Self {
+    /// Prefixes the message with the provider's name.
+    pub(super) fn for_provider(mut self, provider: impl fmt::Display) -> Self {
         self.message = format!("provider {provider}: {}", self.message);
         self
     }
 
-    /// What is wrong.
+    /// Returns the description of the problem.
     pub fn message(&self) -> &str {
         &self.message
     }
 
-    /// What to do about it; empty when there is nothing to say.
+    /// Returns the suggested fix, which may be empty.
     pub fn advice(&self) -> &str {
         &self.advice
     }
 
-    /// Whether the next attempt may do better although nobody has done anything.
-    pub fn may_pass(&self) -> bool {
-        self.may_pass
+    /// Returns `true` if a retry may succeed without operator action.
+    pub fn is_transient(&self) -> bool {
+        self.is_transient
     }
 }
 

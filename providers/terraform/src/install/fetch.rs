@@ -1,4 +1,4 @@
-//! Gets documents and files from the servers that settings name, and from those that they refer to.
+//! Downloads metadata documents and packages from registries and mirrors, following redirects.
 
 use std::error::Error as _;
 use std::io;
@@ -17,87 +17,95 @@ use super::digest::hex;
 use super::error::Error;
 use super::settings::Token;
 
-/// A document is not longer. The longest that is known, the versions of a provider with hundreds of them, has 1 MB.
+/// Maximum size of a metadata document. The largest known document, a list of hundreds of versions,
+/// is 1 MB.
 const DOCUMENT_MAX_BYTES: usize = 32 * 1024 * 1024;
-/// A packed provider is not larger. The largest that is known has less than 200 MB.
+/// Maximum size of a provider archive. The largest known archive is under 200 MB.
 const FILE_MAX_BYTES: u64 = 2 * 1024 * 1024 * 1024;
-/// How long a server may be silent.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// So often one address refers to another. Two are usual.
-const DETOURS_MAX: usize = 10;
-/// What to do when a server gives nothing.
-const ELSEWHERE: &str = "try again, or name a folder or a mirror that has the provider (anneal provider install SOURCE --from)";
+/// How long to wait for the response headers or for the next chunk of the body.
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
+/// Maximum length of a redirect chain. Two redirects are typical.
+const REDIRECTS_MAX: usize = 10;
+/// The suggested fix for a failed download.
+const DOWNLOAD_HINT: &str = "try again, or install from a directory or mirror with `anneal provider install SOURCE \
+ --from DIR|URL`";
 
-/// An address that programs may come from: nobody may change them on their way.
-pub(super) fn read_url(text: &str) -> Result<Url, String> {
-    let url = Url::parse(text).map_err(|error| format!("`{text}` is no URL: {error}"))?;
+/// Parses a download URL, rejecting URLs whose content could be tampered with in transit.
+pub(super) fn parse_secure_url(text: &str) -> Result<Url, String> {
+    let url = Url::parse(text).map_err(|error| format!("`{text}` is not a valid URL: {error}"))?;
     if is_safe(&url) {
         Ok(url)
     } else {
-        Err(format!("`{text}` does not begin with https://"))
+        Err(format!("`{text}` must start with https://"))
     }
 }
 
-/// Encrypted, or on this very host.
+/// Returns `true` for HTTPS URLs, and for HTTP URLs on the loopback interface.
 fn is_safe(url: &Url) -> bool {
     let host = url.host_str().unwrap_or_default();
     let address: Result<IpAddr, _> = host.trim_matches(['[', ']']).parse();
-    let is_here = address.map_or(host == "localhost", |address| address.is_loopback());
-    url.scheme() == "https" && !host.is_empty() || url.scheme() == "http" && is_here
+    let is_loopback_host = address.map_or(host == "localhost", |address| address.is_loopback());
+    url.scheme() == "https" && !host.is_empty() || url.scheme() == "http" && is_loopback_host
 }
 
-/// A document, and where it came from in the end: what it refers to is relative to that.
+/// A downloaded document with its final URL after redirects, which is the base for relative links.
 pub(super) struct Document {
     pub(super) url: Url,
     pub(super) text: Vec<u8>,
 }
 
 impl Document {
-    /// The document as JSON.
+    /// Parses the document as JSON.
     pub(super) fn json<T: serde::de::DeserializeOwned>(&self) -> Result<T, Error> {
         serde_json::from_slice(&self.text).map_err(|error| {
-            let message = format!("{} is not understood: {error}", shown(&self.url));
-            Error::lasting(message, "ask whoever runs this server")
+            let message = format!(
+                "cannot parse the response from {}: {error}",
+                redacted_url(&self.url)
+            );
+            Error::permanent(message, "contact the server's operator")
         })
     }
 
-    /// An address that the document names.
-    pub(super) fn refers_to(&self, text: &str) -> Result<Url, Error> {
+    /// Resolves a link in the document, rejecting insecure URLs.
+    pub(super) fn resolve_link(&self, text: &str) -> Result<Url, Error> {
         let url = self.url.join(text).ok().filter(is_safe);
         url.ok_or_else(|| {
-            let message = format!("{} refers to `{text}`", shown(&self.url));
-            Error::lasting(message, "only https:// is followed")
+            let message = format!(
+                "{} links to the invalid or insecure URL `{text}`",
+                redacted_url(&self.url)
+            );
+            Error::permanent(message, "only https:// links are followed")
         })
     }
 }
 
-/// A document; none if the server has none there.
+/// Downloads a document. Returns `None` if the server reports that the document does not exist.
 pub(super) async fn document(url: &Url, token: Option<&Token>) -> Result<Option<Document>, Error> {
-    let Some(mut answer) = answer(url, token).await? else {
+    let Some(mut response) = send_get(url, token).await? else {
         return Ok(None);
     };
     let mut text = Vec::new();
-    while let Some(part) = next(&mut answer, url).await? {
+    while let Some(part) = next_chunk(&mut response, url).await? {
         text.extend_from_slice(&part);
         if text.len() > DOCUMENT_MAX_BYTES {
             return Err(too_long(url, DOCUMENT_MAX_BYTES as u64));
         }
     }
-    let url = answer.url().clone();
+    let url = response.url().clone();
     Ok(Some(Document { url, text }))
 }
 
-/// Writes what is at an address to a file, and gives its SHA-256.
+/// Downloads `url` into the file `to` and returns the file's SHA-256 digest.
 pub(super) async fn download(url: &Url, token: Option<&Token>, to: &Path) -> Result<String, Error> {
-    let Some(mut answer) = answer(url, token).await? else {
-        let message = format!("{} is not there", shown(url));
-        return Err(Error::lasting(message, ELSEWHERE));
+    let Some(mut response) = send_get(url, token).await? else {
+        let message = format!("{} was not found", redacted_url(url));
+        return Err(Error::permanent(message, DOWNLOAD_HINT));
     };
-    let failed = |error: io::Error| Error::of_path("write to", to, &error);
+    let failed = |error: io::Error| Error::from_io("write to", to, &error);
     let mut file = File::create(to).await.map_err(failed)?;
     let mut context = Context::new(&SHA256);
     let mut length = 0;
-    while let Some(part) = next(&mut answer, url).await? {
+    while let Some(part) = next_chunk(&mut response, url).await? {
         length += part.len() as u64;
         if length > FILE_MAX_BYTES {
             return Err(too_long(url, FILE_MAX_BYTES));
@@ -109,86 +117,94 @@ pub(super) async fn download(url: &Url, token: Option<&Token>, to: &Path) -> Res
     Ok(hex(context.finish().as_ref()))
 }
 
-/// The answer after all detours; none if there is nothing.
-async fn answer(url: &Url, token: Option<&Token>) -> Result<Option<Response>, Error> {
+/// Sends a GET request and follows redirects. Returns `None` for status 404 or 410.
+async fn send_get(url: &Url, token: Option<&Token>) -> Result<Option<Response>, Error> {
     let mut at = url.clone();
-    for _ in 0..DETOURS_MAX {
+    for _ in 0..REDIRECTS_MAX {
         let mut request = anneal_provider::client_for(at.as_str()).get(at.clone());
-        // Whoever it refers to must not learn the secret.
+        // Send the token only to the original origin, so that a redirect cannot leak the secret.
         if let Some(token) = token.filter(|_| at.origin() == url.origin()) {
             request = request.header(AUTHORIZATION, format!("Bearer {}", token.0));
         }
-        let answer = timeout(PATIENCE, request.send()).await;
-        let answer = answer.map_err(|_| silent(&at))?;
-        let answer = answer.map_err(|error| broken(&at, error))?;
-        let status = answer.status();
+        let response = timeout(READ_TIMEOUT, request.send()).await;
+        let response = response.map_err(|_| timeout_error(&at))?;
+        let response = response.map_err(|error| transport_error(&at, error))?;
+        let status = response.status();
         if status.is_success() {
-            return Ok(Some(answer));
+            return Ok(Some(response));
         }
         if !status.is_redirection() {
-            return unexpected(&at, status).map_or(Ok(None), Err);
+            return status_error(&at, status).map_or(Ok(None), Err);
         }
-        let next = answer
+        let next = response
             .headers()
             .get(LOCATION)
             .and_then(|to| to.to_str().ok());
         let next = next.and_then(|to| at.join(to).ok()).filter(is_safe);
         at = next.ok_or_else(|| {
-            let message = format!("{} refers to no other address with https://", shown(&at));
-            Error::lasting(message, ELSEWHERE)
+            let message = format!(
+                "{} redirected to a missing or insecure location (https:// is required)",
+                redacted_url(&at)
+            );
+            Error::permanent(message, DOWNLOAD_HINT)
         })?;
     }
-    let message = format!("{} refers to others without an end", shown(url));
-    Err(Error::lasting(message, ELSEWHERE))
+    let message = format!("{} redirected too many times", redacted_url(url));
+    Err(Error::permanent(message, DOWNLOAD_HINT))
 }
 
-/// What an answer that is neither a success nor a detour means; nothing if it says that there is nothing.
-fn unexpected(url: &Url, status: StatusCode) -> Option<Error> {
-    let message = format!("{} was answered with {status}", shown(url));
+/// Converts an error status into an error. Returns `None` for the "not found" statuses 404 and 410.
+fn status_error(url: &Url, status: StatusCode) -> Option<Error> {
+    let message = format!("{} returned {status}", redacted_url(url));
     let host = url.host_str().unwrap_or_default();
     match status.as_u16() {
         404 | 410 => None,
-        401 | 403 => Some(Error::lasting(
+        401 | 403 => Some(Error::permanent(
             message,
             format!(
-                "give a token for it in TF_TOKEN_{}, or in `credentials` of Terraform's configuration file",
+                "set a token in TF_TOKEN_{}, or in a `credentials` block of Terraform's CLI \
+                 configuration file",
                 host.replace('-', "__").replace('.', "_")
             ),
         )),
-        408 | 429 | 500..=599 => Some(Error::passing(message, ELSEWHERE)),
-        _ => Some(Error::lasting(message, ELSEWHERE)),
+        408 | 429 | 500..=599 => Some(Error::transient(message, DOWNLOAD_HINT)),
+        _ => Some(Error::permanent(message, DOWNLOAD_HINT)),
     }
 }
 
-async fn next(answer: &mut Response, url: &Url) -> Result<Option<bytes::Bytes>, Error> {
-    let part = timeout(PATIENCE, answer.chunk()).await;
-    part.map_err(|_| silent(url))?
-        .map_err(|error| broken(url, error))
+async fn next_chunk(response: &mut Response, url: &Url) -> Result<Option<bytes::Bytes>, Error> {
+    let part = timeout(READ_TIMEOUT, response.chunk()).await;
+    part.map_err(|_| timeout_error(url))?
+        .map_err(|error| transport_error(url, error))
 }
 
-fn silent(url: &Url) -> Error {
-    let message = format!("{} was silent for {} s", shown(url), PATIENCE.as_secs());
-    Error::passing(message, ELSEWHERE)
+fn timeout_error(url: &Url) -> Error {
+    let message = format!(
+        "{} did not respond for {} s",
+        redacted_url(url),
+        READ_TIMEOUT.as_secs()
+    );
+    Error::transient(message, DOWNLOAD_HINT)
 }
 
-fn broken(url: &Url, error: reqwest::Error) -> Error {
+fn transport_error(url: &Url, error: reqwest::Error) -> Error {
     let error = error.without_url();
-    let mut message = format!("cannot get {}: {error}", shown(url));
+    let mut message = format!("cannot download {}: {error}", redacted_url(url));
     let mut cause = error.source();
     while let Some(error) = cause {
         message = format!("{message}: {error}");
         cause = error.source();
     }
-    Error::passing(message, ELSEWHERE)
+    Error::transient(message, DOWNLOAD_HINT)
 }
 
 fn too_long(url: &Url, max_bytes: u64) -> Error {
-    let message = format!("{} has more than {max_bytes} bytes", shown(url));
-    Error::lasting(message, ELSEWHERE)
+    let message = format!("{} is larger than {max_bytes} bytes", redacted_url(url));
+    Error::permanent(message, DOWNLOAD_HINT)
 }
 
-/// An address for people. What follows `?` may be a secret.
-pub(super) fn shown(url: &Url) -> String {
+/// Formats a URL for messages, without the query string and password, which may be secret.
+pub(super) fn redacted_url(url: &Url) -> String {
     let mut url = url.clone();
     url.set_query(None);
     let _ = url.set_password(None);
@@ -200,14 +216,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn programs_come_encrypted_or_from_this_host() {
+    fn urls_must_use_https_or_loopback() {
         for url in [
             "https://example.com/",
             "http://127.0.0.1:1/x",
             "http://[::1]:1/",
             "http://localhost/",
         ] {
-            read_url(url).unwrap();
+            parse_secure_url(url).unwrap();
         }
         for url in [
             "http://example.com/",
@@ -215,7 +231,7 @@ mod tests {
             "file:///etc/x",
             "x",
         ] {
-            read_url(url).unwrap_err();
+            parse_secure_url(url).unwrap_err();
         }
     }
 }

@@ -1,7 +1,7 @@
-//! Folders of providers as Terraform lays them out, unpacked and packed.
+//! Scans plugin directories in Terraform's two layouts.
 //!
-//! `HOST/NAMESPACE/TYPE/VERSION/OS_ARCH/terraform-provider-TYPE…`, and
-//! `HOST/NAMESPACE/TYPE/terraform-provider-TYPE_VERSION_OS_ARCH.zip`.
+//! - Unpacked: `HOST/NAMESPACE/TYPE/VERSION/OS_ARCH/terraform-provider-TYPE…`
+//! - Packed: `HOST/NAMESPACE/TYPE/terraform-provider-TYPE_VERSION_OS_ARCH.zip`
 
 use std::fs;
 use std::io;
@@ -13,40 +13,46 @@ use super::address::Address;
 use super::error::Error;
 use super::platform::Platform;
 
-/// One version of a provider for one platform.
+/// A local build of a provider for a specific version and platform.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Package {
     pub(super) version: Version,
     pub(super) platform: Platform,
-    pub(super) form: Form,
+    pub(super) form: PackageFormat,
 }
 
-/// How a package lies there, and where.
+/// The on-disk format and location of a package.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Form {
-    /// The directory of the program.
+pub(super) enum PackageFormat {
+    /// A directory that contains the executable.
     Unpacked(PathBuf),
-    /// The zip file.
+    /// A zip archive.
     Packed(PathBuf),
-    /// The program alone, beside what has nothing to do with it.
+    /// A bare executable in a directory with unrelated files.
     Program(PathBuf),
 }
 
-/// Where a package lies in a folder once it is unpacked.
-pub(super) fn place(folder: &Path, source: &Address, version: &Version, on: &Platform) -> PathBuf {
+/// Returns the directory of a package in the unpacked layout.
+pub(super) fn package_dir(
+    folder: &Path,
+    source: &Address,
+    version: &Version,
+    on: &Platform,
+) -> PathBuf {
     let versions = folder.join(source.path());
     versions.join(version.to_string()).join(on.to_string())
 }
 
-/// All packages of a provider in a folder, for any platform; none if there is no such folder.
+/// Lists a provider's packages in `folder`, for all platforms. A missing directory yields an empty
+/// list.
 pub(super) fn packages(folder: &Path, source: &Address) -> Result<Vec<Package>, Error> {
     let mut found = Vec::new();
     for entry in entries(&folder.join(source.path()))? {
         let Some(name) = entry.file_name().and_then(|name| name.to_str()) else {
             continue;
         };
-        if let Some((version, platform)) = packed_name(name, source) {
-            let form = Form::Packed(entry);
+        if let Some((version, platform)) = parse_archive_name(name, source) {
+            let form = PackageFormat::Packed(entry);
             found.push(Package {
                 version,
                 platform,
@@ -56,11 +62,11 @@ pub(super) fn packages(folder: &Path, source: &Address) -> Result<Vec<Package>, 
             for dir in entries(&entry)? {
                 let name = dir.file_name().and_then(|name| name.to_str());
                 let platform = name.and_then(Platform::parse);
-                if let (Some(platform), Some(_)) = (platform, program_in(&dir, source)?) {
+                if let (Some(platform), Some(_)) = (platform, find_executable(&dir, source)?) {
                     found.push(Package {
                         version: version.clone(),
                         platform,
-                        form: Form::Unpacked(dir),
+                        form: PackageFormat::Unpacked(dir),
                     });
                 }
             }
@@ -69,9 +75,11 @@ pub(super) fn packages(folder: &Path, source: &Address) -> Result<Vec<Package>, 
     Ok(found)
 }
 
-/// Packages that lie in a folder without any layout, as they are downloaded or built; or the one that this file is. A program
-/// whose name has no version is of the version that is asked for.
-pub(super) fn loose(
+/// Lists the archives and executables located directly in `folder`, such as manual downloads or
+/// local builds. `folder` may also be a single file.
+///
+/// An executable without a version in its name is assumed to have the version `asked`.
+pub(super) fn loose_packages(
     folder: &Path,
     source: &Address,
     asked: Option<&Version>,
@@ -85,8 +93,8 @@ pub(super) fn loose(
         let Some(name) = file.file_name().and_then(|name| name.to_str()) else {
             continue;
         };
-        if let Some((version, platform)) = packed_name(name, source) {
-            let form = Form::Packed(file);
+        if let Some((version, platform)) = parse_archive_name(name, source) {
+            let form = PackageFormat::Packed(file);
             found.push(Package {
                 version,
                 platform,
@@ -95,26 +103,34 @@ pub(super) fn loose(
         } else if is_program_name(name, source) && !name.ends_with(".zip") {
             let version = program_version(name, source).or_else(|| asked.cloned());
             let version = version.ok_or_else(|| {
-                let message = format!("the name of {} says no version", file.display());
-                Error::lasting(message, format!("name it: {source}@1.0.0"))
+                let message = format!(
+                    "cannot determine the version from the file name {}",
+                    file.display()
+                );
+                Error::permanent(
+                    message,
+                    format!("specify the version, for example {source}@1.0.0"),
+                )
             })?;
             found.push(Package {
                 version,
-                platform: Platform::this(),
-                form: Form::Program(file),
+                platform: Platform::current(),
+                form: PackageFormat::Program(file),
             });
         }
     }
     Ok(found)
 }
 
-/// The version in the name of a program: `terraform-provider-aws_v5.1.0_x5`.
+/// Parses the version from an executable name such as `terraform-provider-aws_v5.1.0_x5`.
 fn program_version(name: &str, source: &Address) -> Option<Version> {
-    let rest = name.strip_prefix(&source.program())?.strip_prefix("_v")?;
+    let rest = name
+        .strip_prefix(&source.executable_prefix())?
+        .strip_prefix("_v")?;
     Version::parse(rest.split('_').next()?).ok()
 }
 
-/// All providers that a folder has something of.
+/// Lists the addresses of all providers that have a subdirectory in `folder`.
 pub(super) fn sources(folder: &Path) -> Result<Vec<Address>, Error> {
     let mut found = Vec::new();
     for host in entries(folder)? {
@@ -131,16 +147,19 @@ pub(super) fn sources(folder: &Path) -> Result<Vec<Address>, Error> {
     Ok(found)
 }
 
-/// What the name of a zip file says of the package in it.
-pub(super) fn packed_name(name: &str, source: &Address) -> Option<(Version, Platform)> {
+/// Parses the version and platform from the name of a zip archive.
+pub(super) fn parse_archive_name(name: &str, source: &Address) -> Option<(Version, Platform)> {
     let name = name.strip_suffix(".zip")?;
-    let rest = name.strip_prefix(&source.program())?.strip_prefix('_')?;
+    let rest = name
+        .strip_prefix(&source.executable_prefix())?
+        .strip_prefix('_')?;
     let (version, platform) = rest.split_once('_')?;
     Some((Version::parse(version).ok()?, Platform::parse(platform)?))
 }
 
-/// The program of a provider in the directory of its package: the first by name, as Terraform takes it.
-pub(super) fn program_in(dir: &Path, source: &Address) -> Result<Option<PathBuf>, Error> {
+/// Finds the provider's executable in a package directory. Like Terraform, uses the first match in
+/// name order.
+pub(super) fn find_executable(dir: &Path, source: &Address) -> Result<Option<PathBuf>, Error> {
     let is_program = |path: &PathBuf| {
         let name = path.file_name().and_then(|name| name.to_str());
         name.is_some_and(|name| is_program_name(name, source)) && path.is_file()
@@ -148,13 +167,14 @@ pub(super) fn program_in(dir: &Path, source: &Address) -> Result<Option<PathBuf>
     Ok(entries(dir)?.into_iter().find(is_program))
 }
 
-/// Whether a file with this name is the provider's program.
+/// Returns `true` if `name` is a valid file name for the provider's executable.
 pub(super) fn is_program_name(name: &str, source: &Address) -> bool {
-    let rest = name.strip_prefix(&source.program());
+    let rest = name.strip_prefix(&source.executable_prefix());
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['_', '.']))
 }
 
-/// What is in a directory, ordered by name; nothing if it is none.
+/// Lists the entries of `dir` in name order. Returns an empty list if `dir` is missing or is not a
+/// directory.
 fn entries(dir: &Path) -> Result<Vec<PathBuf>, Error> {
     let listed = fs::read_dir(dir).and_then(|entries| {
         let paths = entries.map(|entry| entry.map(|entry| entry.path()));
@@ -162,14 +182,14 @@ fn entries(dir: &Path) -> Result<Vec<PathBuf>, Error> {
     });
     let mut found = match listed {
         Ok(found) => found,
-        Err(error) if is_no_directory(&error) => Vec::new(),
-        Err(error) => return Err(Error::of_path("look into", dir, &error)),
+        Err(error) if is_missing_directory(&error) => Vec::new(),
+        Err(error) => return Err(Error::from_io("read directory", dir, &error)),
     };
     found.sort();
     Ok(found)
 }
 
-fn is_no_directory(error: &io::Error) -> bool {
+fn is_missing_directory(error: &io::Error) -> bool {
     matches!(
         error.kind(),
         io::ErrorKind::NotFound | io::ErrorKind::NotADirectory

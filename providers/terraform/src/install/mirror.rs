@@ -1,4 +1,4 @@
-//! Asks a mirror: the provider network mirror protocol.
+//! A client for Terraform's provider network mirror protocol.
 
 use std::collections::BTreeMap;
 
@@ -8,9 +8,9 @@ use serde::Deserialize;
 
 use super::address::Address;
 use super::error::Error;
-use super::fetch::{document, shown};
+use super::fetch::{document, redacted_url};
 use super::platform::Platform;
-use super::server::{Archive, Expected, Offer};
+use super::server::{Archive, ExpectedDigests, Offer};
 use super::settings::{Services, Token};
 
 #[derive(Deserialize)]
@@ -35,7 +35,11 @@ pub(super) async fn offers(
     services: &Services,
     source: &Address,
 ) -> Result<Vec<Offer>, Error> {
-    let index = document(&below(base, source, "index.json"), token(base, services)).await?;
+    let index = document(
+        &document_url(base, source, "index.json"),
+        token(base, services),
+    )
+    .await?;
     let Some(index) = index else {
         return Ok(Vec::new());
     };
@@ -56,7 +60,11 @@ pub(super) async fn archive(
     platform: &Platform,
 ) -> Result<Option<Archive>, Error> {
     let token = token(base, services);
-    let packages = document(&below(base, source, &format!("{version}.json")), token).await?;
+    let packages = document(
+        &document_url(base, source, &format!("{version}.json")),
+        token,
+    )
+    .await?;
     let Some(packages) = packages else {
         return Ok(None);
     };
@@ -64,21 +72,28 @@ pub(super) async fn archive(
     let Some(package) = archives.remove(&platform.to_string()) else {
         return Ok(None);
     };
-    let url = packages.refers_to(&package.url)?;
+    let url = packages.resolve_link(&package.url)?;
     Ok(Some(Archive {
         token: token.filter(|_| url.origin() == base.origin()).cloned(),
-        expected: expected(&package.hashes).ok_or_else(|| {
-            let message = format!("{} has no digest of a known kind", shown(&packages.url));
-            Error::lasting(message, "have the mirror made anew")
+        expected: parse_hashes(&package.hashes).ok_or_else(|| {
+            let message = format!(
+                "{} lists no digest in a supported format",
+                redacted_url(&packages.url)
+            );
+            Error::permanent(
+                message,
+                "regenerate the mirror with `terraform providers mirror`",
+            )
         })?,
         url,
         signed_by: None,
     }))
 }
 
-/// The digests of known kinds; none if there are others only.
-fn expected(hashes: &[String]) -> Option<Expected> {
-    let mut expected = Expected::default();
+/// Extracts the `zh:` and `h1:` digests. Returns `None` if `hashes` contains only unsupported
+/// formats.
+fn parse_hashes(hashes: &[String]) -> Option<ExpectedDigests> {
+    let mut expected = ExpectedDigests::default();
     for hash in hashes {
         if let Some(sha256) = hash.strip_prefix("zh:") {
             expected.packed.push(sha256.to_lowercase());
@@ -90,8 +105,8 @@ fn expected(hashes: &[String]) -> Option<Expected> {
     (is_known || hashes.is_empty()).then_some(expected)
 }
 
-/// The address of a document of a provider.
-fn below(base: &Url, source: &Address, document: &str) -> Url {
+/// Builds the URL of a provider's metadata document on the mirror.
+fn document_url(base: &Url, source: &Address, document: &str) -> Url {
     let mut url = base.clone();
     if let Ok(mut path) = url.path_segments_mut() {
         path.pop_if_empty();

@@ -1,4 +1,4 @@
-//! Puts providers into Anneal's own folder, from other folders and from servers.
+//! Installs providers into Anneal's plugin directory from other directories and from servers.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
@@ -7,62 +7,69 @@ use reqwest::Url;
 use semver::Version;
 
 use super::address::Address;
-use super::choose::{Chosen, aside};
 use super::constraint::Constraint;
 use super::error::Error;
-use super::fetch::{download, read_url, shown};
-use super::folder::{self, Form, Package};
-use super::known::{none_fits, not_among, offered};
-use super::places::Places;
-use super::server::{self, Archive, Expected, Offer};
-use super::settings::Method;
-use super::staged::{Room, Staged, Taken};
+use super::fetch::{download, parse_secure_url, redacted_url};
+use super::folder::{self, Package, PackageFormat};
+use super::no_match::{no_matching_version, not_in_directory, to_offers};
+use super::select::{SelectedProvider, run_blocking};
+use super::server::{self, Archive, ExpectedDigests, Offer};
+use super::settings::InstallMethod;
+use super::sources::ProviderSources;
+use super::staged::{DestinationOccupied, StagedPackage, StagingDir};
 
-/// A mirror says only one by one for which platforms its versions are. So many are asked for.
-const VERSIONS_ASKED_MAX: usize = 10;
+/// Maximum number of versions to check for a build for this platform. A mirror needs a separate
+/// request for each version.
+const VERSIONS_CHECKED_MAX: usize = 10;
 
-/// One package is taken at a time: whoever else wants the same one then finds it in its place.
-static TAKING: Mutex<()> = Mutex::new(());
+/// Serializes installs from local packages, so that concurrent requests find the package already
+/// installed.
+static INSTALL_LOCK: Mutex<()> = Mutex::new(());
 
-/// Where to take a provider from, other than what settings say.
+/// An explicit installation source, which overrides the CLI configuration.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Origin {
-    /// A folder in one of Terraform's layouts, or one with the packed provider or its program, or the packed file itself.
+    /// A directory in a Terraform layout, a directory that contains the archive or executable, or
+    /// the archive itself.
     Folder(PathBuf),
-    /// A server that speaks Terraform's protocol for mirrors.
+    /// A server that implements Terraform's provider network mirror protocol.
     Mirror(Url),
 }
 
 impl Origin {
-    /// Reads a path or a URL.
+    /// Parses a path or a mirror URL.
     ///
     /// # Errors
-    /// If a program must not come from that URL, since others could change it on its way.
+    /// Fails if the URL is invalid, or is neither HTTPS nor loopback HTTP.
     pub fn parse(text: &str) -> Result<Self, Error> {
         if !text.contains("://") {
             return Ok(Self::Folder(text.into()));
         }
-        let url = read_url(text);
-        url.map(Self::Mirror)
-            .map_err(|why| Error::lasting(why, "name a folder, or the https:// of a mirror"))
+        let url = parse_secure_url(text);
+        url.map(Self::Mirror).map_err(|reason| {
+            Error::permanent(
+                reason,
+                "specify a directory or the https:// URL of a mirror",
+            )
+        })
     }
 }
 
-/// A provider in Anneal's own folder.
+/// A provider installed in Anneal's plugin directory.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Installed {
-    /// Which it is.
-    pub chosen: Chosen,
-    /// Its program.
+    /// The provider's address, version and digest.
+    pub chosen: SelectedProvider,
+    /// The path of the executable.
     pub program: PathBuf,
-    /// The id of the OpenPGP key that vouches for it, if a registry has named one.
+    /// The id of the OpenPGP key that signed the package, if the registry supplied keys.
     pub signed_by: Option<String>,
 }
 
 impl Installed {
-    fn new(wish: &Wish, version: &Version, sha256: String, program: PathBuf) -> Self {
-        let chosen = Chosen {
-            source: wish.source.clone(),
+    fn new(request: &InstallRequest, version: &Version, sha256: String, program: PathBuf) -> Self {
+        let chosen = SelectedProvider {
+            source: request.source.clone(),
             version: version.clone(),
             sha256,
         };
@@ -74,29 +81,31 @@ impl Installed {
     }
 }
 
-/// What is wanted.
+/// The provider and versions to install.
 #[derive(Clone, Debug)]
-pub(super) struct Wish {
+pub(super) struct InstallRequest {
     pub(super) source: Address,
     pub(super) constraint: Constraint,
-    /// Exactly this program.
+    /// The required digest of the executable, if the build is pinned.
     pub(super) sha256: Option<String>,
-    /// Whether it may take the place of another program of the same version.
+    /// Whether an installed build with the same version and a different digest may be replaced.
     pub(super) replace: bool,
 }
 
-/// Puts the newest fitting version of a provider into Anneal's own folder, whole or not at all. Without an origin it comes
-/// from where settings say, and servers are asked only if no folder has one that fits.
+/// Atomically installs the newest matching version of a provider into Anneal's plugin directory.
+///
+/// If `from` is `None`, the sources in the CLI configuration are used, and servers are queried only
+/// if no local directory has a match.
 ///
 /// # Errors
-/// If there is none that fits, if it is not what it should be, or if there is no room for it.
+/// Fails if no version matches, the package fails verification, or the package cannot be written.
 pub async fn install(
-    places: &Places,
+    places: &ProviderSources,
     source: &Address,
     constraint: &Constraint,
     from: Option<&Origin>,
 ) -> Result<Installed, Error> {
-    let wish = Wish {
+    let request = InstallRequest {
         source: source.clone(),
         constraint: constraint.clone(),
         sha256: None,
@@ -105,42 +114,43 @@ pub async fn install(
     let installed = match from {
         Some(Origin::Folder(folder)) => {
             let (places, folder) = (places.clone(), folder.clone());
-            aside(move || from_folder(&places, &wish, &folder)).await
+            run_blocking(move || from_folder(&places, &request, &folder)).await
         }
         Some(Origin::Mirror(url)) => {
-            let mirror = [Method::Mirror(url.clone())];
-            let found = from_servers(places, &wish, &mirror).await;
-            found.and_then(|found| found.ok_or_else(|| nowhere(places, &wish, &mirror)))
+            let mirror = [InstallMethod::Mirror(url.clone())];
+            let found = from_servers(places, &request, &mirror).await;
+            found.and_then(|found| found.ok_or_else(|| not_found_error(places, &request, &mirror)))
         }
-        None => by_settings(places, wish).await,
+        None => from_configured_sources(places, request).await,
     };
-    installed.map_err(|error| error.about(source))
+    installed.map_err(|error| error.for_provider(source))
 }
 
-/// What is in Anneal's own folder for this platform, by name and version.
+/// Lists the providers for this platform in Anneal's plugin directory, sorted by address and
+/// version.
 ///
 /// # Errors
-/// If the folder cannot be read.
-pub async fn installed(places: &Places) -> Result<Vec<Installed>, Error> {
+/// Fails if the directory cannot be read.
+pub async fn installed(places: &ProviderSources) -> Result<Vec<Installed>, Error> {
     let places = places.clone();
-    aside(move || {
-        let own = places.own();
+    run_blocking(move || {
+        let own = places.install_dir();
         let mut found = Vec::new();
         for source in folder::sources(&own)? {
             let mut packages = folder::packages(&own, &source)?;
             packages.sort_by(|one, other| one.version.cmp(&other.version));
             for package in packages {
-                let Form::Unpacked(dir) = &package.form else {
+                let PackageFormat::Unpacked(dir) = &package.form else {
                     continue;
                 };
-                let program = folder::program_in(dir, &source)?;
-                let is_for_this = package.platform == *places.platform();
-                if let Some(program) = program.filter(|_| is_for_this) {
+                let program = folder::find_executable(dir, &source)?;
+                let matches_platform = package.platform == *places.platform();
+                if let Some(program) = program.filter(|_| matches_platform) {
                     found.push(Installed {
-                        chosen: Chosen {
+                        chosen: SelectedProvider {
                             source: source.clone(),
                             version: package.version,
-                            sha256: places.digests().of(&program)?,
+                            sha256: places.digests().sha256_of(&program)?,
                         },
                         program,
                         signed_by: None,
@@ -153,222 +163,269 @@ pub async fn installed(places: &Places) -> Result<Vec<Installed>, Error> {
     .await
 }
 
-async fn by_settings(places: &Places, wish: Wish) -> Result<Installed, Error> {
-    let (here, wanted) = (places.clone(), wish.clone());
-    let local = aside(move || {
-        let packages = here.others_packages(&wanted.source)?;
+async fn from_configured_sources(
+    places: &ProviderSources,
+    request: InstallRequest,
+) -> Result<Installed, Error> {
+    let (here, wanted) = (places.clone(), request.clone());
+    let local = run_blocking(move || {
+        let packages = here.external_packages(&wanted.source)?;
         let newest = newest(&here, &wanted.constraint, &packages);
         newest
-            .map(|package| take(&here, &wanted, package))
+            .map(|package| install_package(&here, &wanted, package))
             .transpose()
     });
     if let Some(installed) = local.await? {
         return Ok(installed);
     }
-    let servers = places.servers_for(&wish.source);
-    if let Some(installed) = from_servers(places, &wish, &servers).await? {
+    let servers = places.servers_for(&request.source);
+    if let Some(installed) = from_servers(places, &request, &servers).await? {
         return Ok(installed);
     }
-    // What is there already will do if nobody else has any.
-    let wish = Wish {
+    // No other source has the provider, so fall back to an installed version.
+    let request = InstallRequest {
         replace: false,
-        ..wish
+        ..request
     };
     let places = places.clone();
-    aside(move || {
-        let packages = places.packages(&wish.source)?;
-        match newest(&places, &wish.constraint, &packages) {
-            Some(package) => take(&places, &wish, package),
-            None => Err(none_known(&places, &wish, &packages, &servers)),
+    run_blocking(move || {
+        let packages = places.packages(&request.source)?;
+        match newest(&places, &request.constraint, &packages) {
+            Some(package) => install_package(&places, &request, package),
+            None => Err(no_match_error(&places, &request, &packages, &servers)),
         }
     })
     .await
 }
 
-/// Why nothing fits of what is in folders, and no server knows the provider.
-pub(super) fn none_known(
-    places: &Places,
-    wish: &Wish,
+/// Builds the error for a provider that has no matching local package and is unknown to every
+/// server.
+pub(super) fn no_match_error(
+    places: &ProviderSources,
+    request: &InstallRequest,
     packages: &[Package],
-    servers: &[Method],
+    servers: &[InstallMethod],
 ) -> Error {
     if packages.is_empty() {
-        return nowhere(places, wish, servers);
+        return not_found_error(places, request, servers);
     }
-    none_fits(&wish.constraint, places.platform(), &offered(packages))
+    no_matching_version(&request.constraint, places.platform(), &to_offers(packages))
 }
 
-fn from_folder(places: &Places, wish: &Wish, folder: &Path) -> Result<Installed, Error> {
+fn from_folder(
+    places: &ProviderSources,
+    request: &InstallRequest,
+    folder: &Path,
+) -> Result<Installed, Error> {
     let shown = folder.display().to_string();
     if !folder.exists() {
-        let message = format!("there is no {shown}");
-        return Err(Error::lasting(message, "name the folder that has it"));
+        let message = format!("{shown} does not exist");
+        return Err(Error::permanent(
+            message,
+            "specify the directory that contains the provider",
+        ));
     }
-    let mut packages = folder::packages(folder, &wish.source)?;
-    packages.extend(folder::loose(
+    let mut packages = folder::packages(folder, &request.source)?;
+    packages.extend(folder::loose_packages(
         folder,
-        &wish.source,
-        wish.constraint.exact(),
+        &request.source,
+        request.constraint.exact(),
     )?);
     if packages.is_empty() {
-        return Err(not_among(&wish.source, &folder::sources(folder)?, &shown));
+        return Err(not_in_directory(
+            &request.source,
+            &folder::sources(folder)?,
+            &shown,
+        ));
     }
-    let newest = newest(places, &wish.constraint, &packages);
-    let newest = newest
-        .ok_or_else(|| none_fits(&wish.constraint, places.platform(), &offered(&packages)))?;
-    take(places, wish, newest)
+    let newest = newest(places, &request.constraint, &packages);
+    let newest = newest.ok_or_else(|| {
+        no_matching_version(
+            &request.constraint,
+            places.platform(),
+            &to_offers(&packages),
+        )
+    })?;
+    install_package(places, request, newest)
 }
 
-/// The newest package that fits; of several the first.
+/// Returns the newest matching package. Among equal versions, the first package wins.
 pub(super) fn newest<'a>(
-    places: &Places,
+    places: &ProviderSources,
     constraint: &Constraint,
     packages: &'a [Package],
 ) -> Option<&'a Package> {
     let fits = |package: &&Package| {
         package.platform == *places.platform() && constraint.allows(&package.version)
     };
-    // `max_by` would take the last.
+    // Reversed because `max_by` returns the last of several equal elements.
     let fitting = packages.iter().filter(fits).rev();
     fitting.max_by(|one, other| one.version.cmp(&other.version))
 }
 
-/// Puts a package of a folder into Anneal's own.
-pub(super) fn take(places: &Places, wish: &Wish, package: &Package) -> Result<Installed, Error> {
-    let _taking = TAKING.lock().unwrap_or_else(PoisonError::into_inner);
-    let own = places.own();
-    let place = folder::place(&own, &wish.source, &package.version, places.platform());
-    let there = folder::program_in(&place, &wish.source)?;
-    if let Some(program) = there.filter(|_| !wish.replace) {
-        let sha256 = places.digests().of(&program)?;
-        if wish.sha256.as_ref().is_none_or(|wanted| *wanted == sha256) {
-            return Ok(Installed::new(wish, &package.version, sha256, program));
+/// Installs a local package into Anneal's plugin directory.
+pub(super) fn install_package(
+    places: &ProviderSources,
+    request: &InstallRequest,
+    package: &Package,
+) -> Result<Installed, Error> {
+    let _taking = INSTALL_LOCK.lock().unwrap_or_else(PoisonError::into_inner);
+    let own = places.install_dir();
+    let place = folder::package_dir(&own, &request.source, &package.version, places.platform());
+    let existing = folder::find_executable(&place, &request.source)?;
+    if let Some(program) = existing.filter(|_| !request.replace) {
+        let sha256 = places.digests().sha256_of(&program)?;
+        if request
+            .sha256
+            .as_ref()
+            .is_none_or(|wanted| *wanted == sha256)
+        {
+            return Ok(Installed::new(request, &package.version, sha256, program));
         }
     }
     let staged = match &package.form {
-        Form::Unpacked(dir) => Staged::copy(dir, &wish.source, &own),
-        Form::Packed(zip) => Staged::unpack(zip, &zip.display(), &wish.source, &own),
-        Form::Program(program) => Staged::copy_program(program, &wish.source, &own),
+        PackageFormat::Unpacked(dir) => StagedPackage::copy(dir, &request.source, &own),
+        PackageFormat::Packed(zip) => {
+            StagedPackage::unpack(zip, &zip.display(), &request.source, &own)
+        }
+        PackageFormat::Program(program) => {
+            StagedPackage::copy_program(program, &request.source, &own)
+        }
     };
-    keep(places, wish, &package.version, staged?)
+    commit_staged(places, request, &package.version, staged?)
 }
 
-pub(super) fn keep(
-    places: &Places,
-    wish: &Wish,
+pub(super) fn commit_staged(
+    places: &ProviderSources,
+    request: &InstallRequest,
     version: &Version,
-    staged: Staged,
+    staged: StagedPackage,
 ) -> Result<Installed, Error> {
     let sha256 = staged.sha256.clone();
-    if let Some(wanted) = wish.sha256.as_ref().filter(|wanted| **wanted != sha256) {
-        return Err(another(
-            &format!("what there is of {version}"),
+    if let Some(wanted) = request.sha256.as_ref().filter(|wanted| **wanted != sha256) {
+        return Err(digest_mismatch(
+            &format!("the available build of {version}"),
             &sha256,
             wanted,
         ));
     }
-    let place = folder::place(&places.own(), &wish.source, version, places.platform());
+    let place = folder::package_dir(
+        &places.install_dir(),
+        &request.source,
+        version,
+        places.platform(),
+    );
     let digests = places.digests();
-    let put = staged.put(&place, &wish.source, wish.replace, &|there| {
-        digests.of(there)
+    let put = staged.install_at(&place, &request.source, request.replace, &|existing| {
+        digests.sha256_of(existing)
     })?;
-    let program = put.map_err(|Taken| {
+    let program = put.map_err(|DestinationOccupied| {
         let message = format!(
-            "another program of the same version is in {}",
+            "a different build of the same version is installed in {}",
             place.display()
         );
-        let advice = "`anneal provider install` puts the one that is asked for there in its place";
-        Error::lasting(message, advice)
+        let advice = "run `anneal provider install` to replace the installed build";
+        Error::permanent(message, advice)
     })?;
     digests.remember(&program, &sha256);
-    Ok(Installed::new(wish, version, sha256, program))
+    Ok(Installed::new(request, version, sha256, program))
 }
 
-/// A program that is not the one that was chosen.
-pub(super) fn another(what: &str, sha256: &str, wanted: &str) -> Error {
-    Error::lasting(
-        format!(
-            "{what} is another program (SHA-256 {sha256}) than the one that was chosen ({wanted})"
-        ),
-        "install the one that was chosen (anneal provider install SOURCE@VERSION --from), or ask for another version",
+/// Builds the error for an executable whose digest differs from the selected digest.
+pub(super) fn digest_mismatch(what: &str, sha256: &str, wanted: &str) -> Error {
+    Error::permanent(
+        format!("{what} (SHA-256 {sha256}) differs from the selected build ({wanted})"),
+        "install the selected build with `anneal provider install SOURCE@VERSION --from \
+         DIR|URL`, or use another version",
     )
 }
 
-/// The newest fitting version of all that servers offer; none if they don't know the provider.
+/// Installs the newest matching version from `servers`. Returns `None` if no server knows the
+/// provider.
 pub(super) async fn from_servers(
-    places: &Places,
-    wish: &Wish,
-    servers: &[Method],
+    places: &ProviderSources,
+    request: &InstallRequest,
+    servers: &[InstallMethod],
 ) -> Result<Option<Installed>, Error> {
-    let mut offers: Vec<(&Method, Offer)> = Vec::new();
+    let mut offers: Vec<(&InstallMethod, Offer)> = Vec::new();
     for server in servers {
-        let found = server::offers(server, places.services(), &wish.source).await?;
+        let found = server::offers(server, places.services(), &request.source).await?;
         offers.extend(found.into_iter().map(|offer| (server, offer)));
     }
     if offers.is_empty() {
         return Ok(None);
     }
-    // Stable: of the same version the first server's is taken.
+    // The sort is stable, so the first server wins among equal versions.
     offers.sort_by(|(_, one), (_, other)| other.version.cmp(&one.version));
     let platform = places.platform();
-    let fits = |(_, offer): &&(&Method, Offer)| {
-        let is_for_this = offer.platforms.is_empty() || offer.platforms.contains(platform);
-        is_for_this && wish.constraint.allows(&offer.version)
+    let fits = |(_, offer): &&(&InstallMethod, Offer)| {
+        let matches_platform = offer.platforms.is_empty() || offer.platforms.contains(platform);
+        matches_platform && request.constraint.allows(&offer.version)
     };
-    for (server, offer) in offers.iter().filter(fits).take(VERSIONS_ASKED_MAX) {
+    for (server, offer) in offers.iter().filter(fits).take(VERSIONS_CHECKED_MAX) {
         let (services, version) = (places.services(), &offer.version);
-        let found = server::archive(server, services, &wish.source, version, platform).await?;
+        let found = server::archive(server, services, &request.source, version, platform).await?;
         if let Some(archive) = found {
-            return fetch(places, wish, version, archive).await.map(Some);
+            return fetch(places, request, version, archive).await.map(Some);
         }
     }
     let offers: Vec<Offer> = offers.into_iter().map(|(_, offer)| offer).collect();
-    Err(none_fits(&wish.constraint, platform, &offers))
+    Err(no_matching_version(&request.constraint, platform, &offers))
 }
 
-/// No folder and no server has anything of the provider.
-pub(super) fn nowhere(places: &Places, wish: &Wish, servers: &[Method]) -> Error {
-    let asked = servers.iter().map(|server| match server {
-        Method::Mirror(url) => format!("{} does not know it", shown(url)),
-        _ => format!("{} does not know it", wish.source.host()),
+/// Builds the error for a provider that was not found in any directory or on any server.
+pub(super) fn not_found_error(
+    places: &ProviderSources,
+    request: &InstallRequest,
+    servers: &[InstallMethod],
+) -> Error {
+    let misses = servers.iter().map(|server| match server {
+        InstallMethod::Mirror(url) => format!("not found at {}", redacted_url(url)),
+        _ => format!("not found at {}", request.source.host()),
     });
-    let asked: Vec<_> = asked.collect();
-    let message = match asked.is_empty() {
-        true => format!("it is not in {}", places.looked_in(&wish.source)),
-        false => asked.join(", and "),
+    let misses: Vec<_> = misses.collect();
+    let message = match misses.is_empty() {
+        true => format!("not found in {}", places.searched_dirs(&request.source)),
+        false => misses.join(", and "),
     };
-    Error::lasting(
+    Error::permanent(
         message,
         format!(
-            "check its name, or install it from a folder or a mirror: anneal provider install {} --from DIR|URL",
-            wish.source
+            "check the address, or install from a directory or mirror with `anneal provider \
+             install {} --from DIR|URL`",
+            request.source
         ),
     )
 }
 
 async fn fetch(
-    places: &Places,
-    wish: &Wish,
+    places: &ProviderSources,
+    request: &InstallRequest,
     version: &Version,
     archive: Archive,
 ) -> Result<Installed, Error> {
-    let own = places.own();
-    let room = aside(move || Room::within(&own)).await?;
-    let zip = room.path().join("package.zip");
+    let own = places.install_dir();
+    let staging = run_blocking(move || StagingDir::create_in(&own)).await?;
+    let zip = staging.path().join("package.zip");
     let sha256 = download(&archive.url, archive.token.as_ref(), &zip).await?;
-    let (places, wish, version) = (places.clone(), wish.clone(), version.clone());
+    let (places, request, version) = (places.clone(), request.clone(), version.clone());
     let signed_by = archive.signed_by.clone();
-    let installed = aside(move || {
+    let installed = run_blocking(move || {
         let is_packed_right = archive.expected.packed.contains(&sha256);
         if !is_packed_right && archive.expected.contents.is_empty() {
-            check(&archive, &archive.expected.packed, &sha256)?;
+            verify_digest(&archive, &archive.expected.packed, &sha256)?;
         }
-        let staged = Staged::unpack(&zip, &shown(&archive.url), &wish.source, &places.own())?;
+        let staged = StagedPackage::unpack(
+            &zip,
+            &redacted_url(&archive.url),
+            &request.source,
+            &places.install_dir(),
+        )?;
         if !is_packed_right {
-            check(&archive, &archive.expected.contents, &staged.contents)?;
+            verify_digest(&archive, &archive.expected.contents, &staged.contents)?;
         }
-        drop(room);
-        keep(&places, &wish, &version, staged)
+        drop(staging);
+        commit_staged(&places, &request, &version, staged)
     });
     Ok(Installed {
         signed_by,
@@ -376,18 +433,19 @@ async fn fetch(
     })
 }
 
-/// Refuses what has none of the expected digests, if there are any.
-fn check(archive: &Archive, expected: &[String], digest: &String) -> Result<(), Error> {
-    let Expected { packed, contents } = &archive.expected;
+/// Checks that `digest` is in `expected`. Always succeeds if the server listed no digests at all.
+fn verify_digest(archive: &Archive, expected: &[String], digest: &String) -> Result<(), Error> {
+    let ExpectedDigests { packed, contents } = &archive.expected;
     if expected.contains(digest) || packed.is_empty() && contents.is_empty() {
         return Ok(());
     }
     let wanted = expected.join(" or ");
-    Err(Error::lasting(
+    Err(Error::permanent(
         format!(
-            "{} has the digest {digest}, and should have {wanted}",
-            shown(&archive.url)
+            "{} has the digest {digest}, but the expected digest is {wanted}",
+            redacted_url(&archive.url)
         ),
-        "don't use it: try again, and if it stays so, ask whoever runs the server",
+        "do not use this package; try again, and contact the server's operator if the \
+         mismatch persists",
     ))
 }

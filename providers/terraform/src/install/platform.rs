@@ -1,19 +1,19 @@
-//! The systems that programs are built for, as Terraform names them.
+//! Target platforms, using Terraform's names.
 
 use std::fmt;
 
-/// An operating system and an architecture, written `linux_amd64`.
+/// An operating system and CPU architecture, displayed as `linux_amd64`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Platform {
-    /// As Go calls it, `linux`.
+    /// The operating system as Go names it, such as `linux`.
     pub os: String,
-    /// As Go calls it, `amd64`.
+    /// The architecture as Go names it, such as `amd64`.
     pub arch: String,
 }
 
 impl Platform {
-    /// The one that this process runs on.
-    pub fn this() -> Self {
+    /// Returns the platform of the current process.
+    pub fn current() -> Self {
         let os = match std::env::consts::OS {
             "macos" => "darwin",
             other => other,
@@ -30,7 +30,7 @@ impl Platform {
         }
     }
 
-    /// Reads `OS_ARCH`.
+    /// Parses `OS_ARCH`.
     pub(super) fn parse(text: &str) -> Option<Self> {
         let (os, arch) = text.split_once('_')?;
         let is_word =

@@ -1,4 +1,4 @@
-//! Asks the registry that a provider's address names: the provider registry protocol.
+//! A client for Terraform's provider registry protocol.
 
 use reqwest::Url;
 use semver::Version;
@@ -6,25 +6,25 @@ use serde::Deserialize;
 
 use super::address::Address;
 use super::error::Error;
-use super::fetch::{Document, document, shown};
+use super::fetch::{Document, document, redacted_url};
 use super::platform::Platform;
-use super::server::{Archive, Expected, Offer};
+use super::server::{Archive, ExpectedDigests, Offer};
 use super::settings::{PROVIDERS_SERVICE, Services, Token};
 #[cfg(feature = "openpgp")]
 use super::signature::{SignatureError, verify};
 
-/// The versions of the protocol between a provider and its host that are spoken here.
-const SPOKEN: [&str; 2] = ["5", "6"];
-/// What to do about a registry that contradicts itself.
-const ASK: &str = "don't use this package: ask whoever runs the registry";
+/// The supported major versions of the plugin protocol.
+const SUPPORTED_PROTOCOLS: [&str; 2] = ["5", "6"];
+/// The suggested fix when a registry's metadata is inconsistent.
+const REGISTRY_HINT: &str = "do not use this package; contact the registry's operator";
 
 #[derive(Deserialize)]
 struct Versions {
-    versions: Vec<Known>,
+    versions: Vec<RegistryVersion>,
 }
 
 #[derive(Deserialize)]
-struct Known {
+struct RegistryVersion {
     version: String,
     #[serde(default)]
     protocols: Vec<String>,
@@ -63,14 +63,14 @@ struct Key {
 }
 
 pub(super) async fn offers(services: &Services, source: &Address) -> Result<Vec<Offer>, Error> {
-    let url = below(&service(services, source).await?, source, &["versions"]);
+    let url = endpoint_url(&service(services, source).await?, source, &["versions"]);
     let Some(versions) = document(&url, token(services, source)).await? else {
         return Ok(Vec::new());
     };
     let known = versions.json::<Versions>()?.versions;
     let known = known
         .into_iter()
-        .filter(|known| is_spoken(&known.protocols));
+        .filter(|known| supports_protocol(&known.protocols));
     let offers = known.filter_map(|known| {
         let platforms = known.platforms.into_iter().map(|on| Platform {
             os: on.os,
@@ -84,10 +84,14 @@ pub(super) async fn offers(services: &Services, source: &Address) -> Result<Vec<
     Ok(offers.collect())
 }
 
-/// Whether one of these, `5.0`, is spoken here. Old providers speak older ones only.
-fn is_spoken(protocols: &[String]) -> bool {
+/// Returns `true` if `protocols` is empty or lists a supported version, such as `5.0`. Old
+/// providers implement only earlier versions.
+fn supports_protocol(protocols: &[String]) -> bool {
     let major = |protocol: &str| protocol.split('.').next().unwrap_or_default().to_owned();
-    protocols.is_empty() || protocols.iter().any(|one| SPOKEN.contains(&&*major(one)))
+    protocols.is_empty()
+        || protocols
+            .iter()
+            .any(|one| SUPPORTED_PROTOCOLS.contains(&&*major(one)))
 }
 
 pub(super) async fn archive(
@@ -98,19 +102,19 @@ pub(super) async fn archive(
 ) -> Result<Option<Archive>, Error> {
     let version = version.to_string();
     let path = [&*version, "download", &platform.os, &platform.arch];
-    let url = below(&service(services, source).await?, source, &path);
+    let url = endpoint_url(&service(services, source).await?, source, &path);
     let Some(found) = document(&url, token(services, source)).await? else {
         return Ok(None);
     };
     let package: Package = found.json()?;
-    let signed_by = signed(&found, &package, token(services, source)).await?;
-    let url = found.refers_to(&package.download_url)?;
+    let signed_by = verify_signature(&found, &package, token(services, source)).await?;
+    let url = found.resolve_link(&package.download_url)?;
     Ok(Some(Archive {
         token: token(services, source)
             .filter(|_| url.origin() == found.url.origin())
             .cloned(),
         url,
-        expected: Expected {
+        expected: ExpectedDigests {
             packed: vec![package.shasum.to_lowercase()],
             contents: Vec::new(),
         },
@@ -118,9 +122,12 @@ pub(super) async fn archive(
     }))
 }
 
-/// Checks that the list of digests has this package, and who has signed that list. A registry that names no keys vouches for
-/// its packages by its own certificate alone.
-async fn signed(
+/// Verifies the signature of the checksum file and that the file lists this package. Returns the id
+/// of the signing key.
+///
+/// Returns `None` if the registry supplies no keys, in which case only its TLS certificate
+/// authenticates the package.
+async fn verify_signature(
     found: &Document,
     package: &Package,
     token: Option<&Token>,
@@ -129,8 +136,8 @@ async fn signed(
     if keys.is_empty() {
         return Ok(None);
     }
-    let list = referred(found, &package.shasums_url, token).await?;
-    let signature = referred(found, &package.shasums_signature_url, token).await?;
+    let list = fetch_linked(found, &package.shasums_url, token).await?;
+    let signature = fetch_linked(found, &package.shasums_signature_url, token).await?;
     let keys: Vec<&str> = keys.iter().map(|key| key.ascii_armor.as_str()).collect();
     let key = signing_key(&list, &signature, &keys)?;
     let is_listed = String::from_utf8_lossy(&list.text).lines().any(|line| {
@@ -143,12 +150,12 @@ async fn signed(
         return Ok(Some(key));
     }
     let message = format!(
-        "{} has no {} with the digest {}",
-        shown(&list.url),
+        "{} does not list {} with the digest {}",
+        redacted_url(&list.url),
         package.filename,
         package.shasum
     );
-    Err(Error::lasting(message, ASK))
+    Err(Error::permanent(message, REGISTRY_HINT))
 }
 
 /// Returns the ID of the key that signed the checksum list.
@@ -157,14 +164,18 @@ fn signing_key(list: &Document, signature: &Document, keys: &[&str]) -> Result<S
     verify(&list.text, &signature.text, keys).map_err(|error| {
         let message = match error {
             SignatureError::NoMatchingKey => format!(
-                "none of the registry's keys has signed {} (or in a way that is not known here: RSA and Ed25519 are, with SHA-2)",
-                shown(&list.url)
+                "none of the registry's keys has signed {} (supported algorithms: RSA and \
+                 Ed25519 with SHA-2)",
+                redacted_url(&list.url)
             ),
             SignatureError::RevokedKey(id) => {
-                format!("{} is signed by the revoked key {id}", shown(&list.url))
+                format!(
+                    "{} is signed by the revoked key {id}",
+                    redacted_url(&list.url)
+                )
             }
         };
-        Error::lasting(message, ASK)
+        Error::permanent(message, REGISTRY_HINT)
     })
 }
 
@@ -173,48 +184,55 @@ fn signing_key(list: &Document, signature: &Document, keys: &[&str]) -> Result<S
 fn signing_key(list: &Document, _signature: &Document, _keys: &[&str]) -> Result<String, Error> {
     let message = format!(
         "cannot verify the signature of {}: this build of Anneal has no OpenPGP support",
-        shown(&list.url)
+        redacted_url(&list.url)
     );
-    Err(Error::lasting(
+    Err(Error::permanent(
         message,
         "use a release build (`make build`), or build with `--features openpgp`",
     ))
 }
 
-async fn referred(found: &Document, text: &str, token: Option<&Token>) -> Result<Document, Error> {
-    let url = found.refers_to(text)?;
+async fn fetch_linked(
+    found: &Document,
+    text: &str,
+    token: Option<&Token>,
+) -> Result<Document, Error> {
+    let url = found.resolve_link(text)?;
     let token = token.filter(|_| url.origin() == found.url.origin());
     document(&url, token).await?.ok_or_else(|| {
         let message = format!(
-            "{} refers to {}, which is not there",
-            shown(&found.url),
-            shown(&url)
+            "{} links to {}, which was not found",
+            redacted_url(&found.url),
+            redacted_url(&url)
         );
-        Error::lasting(message, ASK)
+        Error::permanent(message, REGISTRY_HINT)
     })
 }
 
-/// Where a registry's service for providers is: settings may say it, else the registry does.
+/// Returns the base URL of the registry's provider API, from a `host` block in the CLI
+/// configuration or from service discovery.
 async fn service(services: &Services, source: &Address) -> Result<Url, Error> {
     let host = source.host();
     if let Some(url) = services.providers.get(host) {
         return Ok(url.clone());
     }
     let text = format!("https://{host}/.well-known/terraform.json");
-    let none = || {
-        let message = format!("{host} is no registry of providers");
-        Error::lasting(message, "check the address of the provider")
+    let not_a_registry = || {
+        let message = format!("{host} is not a provider registry");
+        Error::permanent(message, "check the provider's address")
     };
-    let url = Url::parse(&text).map_err(|_| none())?;
+    let url = Url::parse(&text).map_err(|_| not_a_registry())?;
     let found = document(&url, token(services, source))
         .await?
-        .ok_or_else(none)?;
+        .ok_or_else(not_a_registry)?;
     let offered: serde_json::Value = found.json()?;
-    let service = offered[PROVIDERS_SERVICE].as_str().ok_or_else(none)?;
-    found.refers_to(service)
+    let service = offered[PROVIDERS_SERVICE]
+        .as_str()
+        .ok_or_else(not_a_registry)?;
+    found.resolve_link(service)
 }
 
-fn below(service: &Url, source: &Address, path: &[&str]) -> Url {
+fn endpoint_url(service: &Url, source: &Address, path: &[&str]) -> Url {
     let mut url = service.clone();
     if let Ok(mut segments) = url.path_segments_mut() {
         segments.pop_if_empty();

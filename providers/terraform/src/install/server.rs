@@ -1,65 +1,68 @@
-//! Servers that have providers: what they offer, and where its package is.
+//! Common interface for mirrors and registries: lists versions and locates archives.
 
 use semver::Version;
 
 use super::address::Address;
 use super::error::Error;
 use super::platform::Platform;
-use super::settings::{Method, Services, Token};
+use super::settings::{InstallMethod, Services, Token};
 use super::{mirror, registry};
 
-/// A version that a server has.
+/// A provider version that a server offers.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Offer {
     pub(super) version: Version,
-    /// For which platforms; none if the server has not said it yet.
+    /// The supported platforms. Empty if the server's version list does not include platforms.
     pub(super) platforms: Vec<Platform>,
 }
 
-/// A packed provider at a server, and what it must turn out to be.
+/// A downloadable provider archive and the digests to verify it against.
 #[derive(Debug)]
 pub(super) struct Archive {
     pub(super) url: reqwest::Url,
-    /// For the server of `url`.
+    /// The token for the server at `url`.
     pub(super) token: Option<Token>,
-    pub(super) expected: Expected,
-    /// The key that has signed this.
+    pub(super) expected: ExpectedDigests,
+    /// The id of the key that signed the archive's checksum.
     pub(super) signed_by: Option<String>,
 }
 
-/// Digests of which one has to be right.
+/// The acceptable digests of an archive. A single match is sufficient.
 #[derive(Debug, Default)]
-pub(super) struct Expected {
-    /// The SHA-256 of the packed file, in hexadecimal digits.
+pub(super) struct ExpectedDigests {
+    /// Hex SHA-256 digests of the zip file.
     pub(super) packed: Vec<String>,
-    /// The digest of its contents: `h1:…`.
+    /// Digests of the unpacked contents, in the `h1:…` format.
     pub(super) contents: Vec<String>,
 }
 
-/// What a server has of a provider; none if it doesn't know it.
+/// Lists the versions that a server offers. The list is empty if the server does not know the
+/// provider.
 pub(super) async fn offers(
-    method: &Method,
+    method: &InstallMethod,
     services: &Services,
     source: &Address,
 ) -> Result<Vec<Offer>, Error> {
     match method {
-        Method::Folder(_) => Ok(Vec::new()),
-        Method::Mirror(base) => mirror::offers(base, services, source).await,
-        Method::Registry => registry::offers(services, source).await,
+        InstallMethod::Folder(_) => Ok(Vec::new()),
+        InstallMethod::Mirror(base) => mirror::offers(base, services, source).await,
+        InstallMethod::Registry => registry::offers(services, source).await,
     }
 }
 
-/// Where the package is; none if there is none for this platform.
+/// Locates the archive for a version. Returns `None` if the server has no build for `platform`.
 pub(super) async fn archive(
-    method: &Method,
+    method: &InstallMethod,
     services: &Services,
     source: &Address,
     version: &Version,
     platform: &Platform,
 ) -> Result<Option<Archive>, Error> {
     match method {
-        Method::Folder(_) => Ok(None),
-        Method::Mirror(base) => mirror::archive(base, services, source, version, platform).await,
-        Method::Registry => registry::archive(services, source, version, platform).await,
+        InstallMethod::Folder(_) => Ok(None),
+        InstallMethod::Mirror(base) => {
+            mirror::archive(base, services, source, version, platform).await
+        }
+        InstallMethod::Registry => registry::archive(services, source, version, platform).await,
     }
 }

@@ -1,4 +1,5 @@
-//! What Terraform's own settings say of where providers come from: its CLI configuration files and variables.
+//! Reads provider installation settings from Terraform's CLI configuration files and environment
+//! variables.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -9,60 +10,59 @@ use std::path::{Path, PathBuf};
 
 use reqwest::Url;
 
-use super::address::{Address, read_host};
+use super::address::{Address, parse_host};
 use super::error::Error;
-use super::reach::Reach;
+use super::filter::ProviderFilter;
 use super::syntax::{self, Item, Value};
 
-/// Names the configuration file in place of the usual one.
+/// Environment variables that override the path of the CLI configuration file.
 const FILE_VARIABLES: [&str; 2] = ["TF_CLI_CONFIG_FILE", "TERRAFORM_CONFIG"];
-/// Where Terraform keeps what it has downloaded; goes before what files say.
+/// The environment variable for Terraform's plugin cache. Takes precedence over `plugin_cache_dir`.
 const CACHE_VARIABLE: &str = "TF_PLUGIN_CACHE_DIR";
-/// Begins the name of a variable with the token for a host.
+/// Prefix of the environment variables that hold a host's API token.
 const TOKEN_PREFIX: &str = "TF_TOKEN_";
-/// The service that a registry of providers has to offer.
+/// The service discovery id of the provider registry API.
 pub(super) const PROVIDERS_SERVICE: &str = "providers.v1";
 
-/// The variables of an environment.
+/// Environment variables by name.
 pub(super) type Variables = BTreeMap<OsString, OsString>;
 
-/// All that is said of providers.
+/// The provider-related parts of Terraform's CLI configuration.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Settings {
-    /// What Terraform has downloaded.
+    /// Terraform's plugin cache directory.
     pub(super) cache: Option<PathBuf>,
-    /// Directories of programs that their developers build.
+    /// Directories with development builds, from `dev_overrides`.
     pub(super) overrides: BTreeMap<Address, PathBuf>,
-    /// Where providers come from; none if nothing is said of it.
-    pub(super) methods: Option<Vec<(Method, Reach)>>,
-    /// How registries are asked.
+    /// The methods in the `provider_installation` block, or `None` if the block is absent.
+    pub(super) methods: Option<Vec<(InstallMethod, ProviderFilter)>>,
     pub(super) services: Services,
     /// Set if the environment names a configuration file that does not exist.
     pub(super) warning: Option<String>,
 }
 
-/// A way to get providers.
+/// A provider installation method.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Method {
-    /// A folder in one of the known layouts.
+pub(super) enum InstallMethod {
+    /// A local directory (`filesystem_mirror`).
     Folder(PathBuf),
-    /// A server that speaks the protocol for mirrors.
+    /// A mirror server (`network_mirror`).
     Mirror(Url),
-    /// The registry that a provider's address names.
+    /// The registry in the provider's address (`direct`).
     Registry,
 }
 
-/// What is known of registries before they are asked.
+/// Configured endpoints and credentials for registries and mirrors.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Services {
-    /// By host: where its service for providers is.
+    /// Base URLs of the provider API by host. An entry bypasses service discovery.
     pub(super) providers: BTreeMap<String, Url>,
-    /// By host: who asks.
+    /// API tokens by host.
     pub(super) tokens: BTreeMap<String, Token>,
 }
 
 impl Services {
-    /// Who asks a host.
+    /// Returns the API token for a host, if configured.
     pub(super) fn token(&self, host: &str, port: Option<u16>) -> Option<&Token> {
         match port {
             None => self.tokens.get(host),
@@ -71,7 +71,7 @@ impl Services {
     }
 }
 
-/// A secret; never shown.
+/// An API token. The `Debug` output omits the secret.
 #[derive(Clone)]
 pub(super) struct Token(pub(super) String);
 
@@ -81,19 +81,19 @@ impl fmt::Debug for Token {
     }
 }
 
-/// A variable that is set to something.
-pub(super) fn given(variables: &Variables, name: &str) -> Option<PathBuf> {
+/// Returns the value of an environment variable as a path, unless the variable is unset or empty.
+pub(super) fn path_variable(variables: &Variables, name: &str) -> Option<PathBuf> {
     let value = variables.get(&OsString::from(name))?;
     (!value.is_empty()).then(|| PathBuf::from(value))
 }
 
 impl Settings {
-    /// What the files say that this environment names, and the environment itself.
+    /// Loads the settings from the CLI configuration files and from `variables`.
     pub(super) fn read(variables: &Variables) -> Result<Self, Error> {
         let mut settings = Self::default();
         let named = FILE_VARIABLES
             .into_iter()
-            .find_map(|name| Some((name, given(variables, name)?)));
+            .find_map(|name| Some((name, path_variable(variables, name)?)));
         if let Some((variable, file)) = named {
             // As in Terraform, the default files are not read in place of a missing one.
             if matches!(file.try_exists(), Ok(false)) {
@@ -104,7 +104,7 @@ impl Settings {
             } else {
                 settings.add_file(&file, variables)?;
             }
-        } else if let Some(home) = given(variables, "HOME") {
+        } else if let Some(home) = path_variable(variables, "HOME") {
             let dir = home.join(".terraform.d");
             for file in std::iter::once(home.join(".terraformrc")).chain(files_in(&dir)) {
                 if file.exists() {
@@ -112,7 +112,7 @@ impl Settings {
                 }
             }
         }
-        if let Some(cache) = given(variables, CACHE_VARIABLE) {
+        if let Some(cache) = path_variable(variables, CACHE_VARIABLE) {
             settings.cache = Some(cache);
         }
         settings.add_tokens(variables);
@@ -121,13 +121,13 @@ impl Settings {
 
     fn add_file(&mut self, file: &Path, variables: &Variables) -> Result<(), Error> {
         let text =
-            fs::read_to_string(file).map_err(|error| Error::of_path("read", file, &error))?;
+            fs::read_to_string(file).map_err(|error| Error::from_io("read", file, &error))?;
         let added = syntax::read(&text).and_then(|items| self.add(&items, variables));
         added.map_err(|error| {
             let message = format!("{}, {}", file.display(), error.message());
-            Error::lasting(
+            Error::permanent(
                 message,
-                "correct this file, or name another in TF_CLI_CONFIG_FILE",
+                "fix the file, or set TF_CLI_CONFIG_FILE to a different file",
             )
         })
     }
@@ -136,7 +136,7 @@ impl Settings {
         for item in items {
             match item.name.as_str() {
                 "plugin_cache_dir" => {
-                    self.cache = Some(expanded(text(item)?, variables));
+                    self.cache = Some(expand_variables(text(item)?, variables));
                 }
                 "provider_installation" => {
                     let methods = self.methods.get_or_insert_default();
@@ -151,13 +151,13 @@ impl Settings {
                 }
                 "credentials" => {
                     for host in blocks(item)? {
-                        for said in blocks(host)?.filter(|said| said.name == "token") {
-                            let token = Token(text(said)?.to_owned());
+                        for entry in blocks(host)?.filter(|entry| entry.name == "token") {
+                            let token = Token(text(entry)?.to_owned());
                             self.services.tokens.insert(host_name(host)?, token);
                         }
                     }
                 }
-                // The rest is not about providers.
+                // The remaining settings do not concern providers.
                 _ => {}
             }
         }
@@ -165,8 +165,8 @@ impl Settings {
     }
 
     fn add_host(&mut self, host: &Item) -> Result<(), Error> {
-        for services in blocks(host)?.filter(|said| said.name == "services") {
-            for service in blocks(services)?.filter(|said| said.name == PROVIDERS_SERVICE) {
+        for services in blocks(host)?.filter(|entry| entry.name == "services") {
+            for service in blocks(services)?.filter(|entry| entry.name == PROVIDERS_SERVICE) {
                 let url = url(service)?;
                 self.services.providers.insert(host_name(host)?, url);
             }
@@ -174,7 +174,8 @@ impl Settings {
         Ok(())
     }
 
-    /// `TF_TOKEN_app_terraform_io`; two underscores stand for a dash.
+    /// Collects tokens from variables such as `TF_TOKEN_app_terraform_io`. In the host name, `_`
+    /// encodes a dot and `__` encodes a dash.
     fn add_tokens(&mut self, variables: &Variables) {
         for (name, value) in variables {
             let host = name
@@ -190,52 +191,58 @@ impl Settings {
 }
 
 fn add_method(
-    methods: &mut Vec<(Method, Reach)>,
+    methods: &mut Vec<(InstallMethod, ProviderFilter)>,
     overrides: &mut BTreeMap<Address, PathBuf>,
-    said: &Item,
+    entry: &Item,
 ) -> Result<(), Error> {
-    if said.name == "dev_overrides" {
-        for dir in blocks(said)? {
+    if entry.name == "dev_overrides" {
+        for dir in blocks(entry)? {
             let source = dir
                 .name
                 .parse()
-                .map_err(|error: Error| at(dir, error.message()))?;
+                .map_err(|error: Error| error_at(dir, error.message()))?;
             overrides.insert(source, text(dir)?.into());
         }
         return Ok(());
     }
-    let known: Vec<&Item> = blocks(said)?.collect();
+    let arguments: Vec<&Item> = blocks(entry)?.collect();
     let find = |name: &str| {
-        let found = known.iter().find(|item| item.name == name);
-        found.ok_or_else(|| at(said, &format!("`{}` has no `{name}`", said.name)))
+        let found = arguments.iter().find(|item| item.name == name);
+        found.ok_or_else(|| error_at(entry, &format!("`{}` requires `{name}`", entry.name)))
     };
-    let method = match said.name.as_str() {
-        "filesystem_mirror" => Method::Folder(text(find("path")?)?.into()),
-        "network_mirror" => Method::Mirror(url(find("url")?)?),
-        "direct" => Method::Registry,
+    let method = match entry.name.as_str() {
+        "filesystem_mirror" => InstallMethod::Folder(text(find("path")?)?.into()),
+        "network_mirror" => InstallMethod::Mirror(url(find("url")?)?),
+        "direct" => InstallMethod::Registry,
         other => {
-            let why = format!(
-                "`{other}` is no way to install: filesystem_mirror, network_mirror, direct and dev_overrides are"
+            let reason = format!(
+                "unknown installation method `{other}`; expected filesystem_mirror, \
+                 network_mirror, direct or dev_overrides"
             );
-            return Err(at(said, &why));
+            return Err(error_at(entry, &reason));
         }
     };
-    let mut reach = Reach::default();
-    for item in known {
+    let mut reach = ProviderFilter::default();
+    for item in arguments {
         let patterns = match item.name.as_str() {
             "include" => &mut reach.include,
             "exclude" => &mut reach.exclude,
             _ => continue,
         };
         for pattern in texts(item)? {
-            patterns.push(pattern.parse().map_err(|why: String| at(item, &why))?);
+            patterns.push(
+                pattern
+                    .parse()
+                    .map_err(|reason: String| error_at(item, &reason))?,
+            );
         }
     }
     methods.push((method, reach));
     Ok(())
 }
 
-/// Files beside the main one: `*.tfrc` and `*.tfrc.json`, where `terraform login` keeps tokens.
+/// Lists the additional `*.tfrc` and `*.tfrc.json` files in `dir`, where `terraform login` stores
+/// tokens.
 fn files_in(dir: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(dir).and_then(Iterator::collect::<io::Result<Vec<_>>>);
     let mut files: Vec<_> = entries
@@ -251,30 +258,31 @@ fn files_in(dir: &Path) -> Vec<PathBuf> {
     files
 }
 
-fn at(item: &Item, why: &str) -> Error {
-    Error::lasting(format!("line {}: {why}", item.line), "")
+fn error_at(item: &Item, reason: &str) -> Error {
+    Error::permanent(format!("line {}: {reason}", item.line), "")
 }
 
 fn text(item: &Item) -> Result<&str, Error> {
     match &item.value {
         Value::Text(text) => Ok(text),
-        _ => Err(at(item, &format!("`{}` has to be a text", item.name))),
+        _ => Err(error_at(item, &format!("`{}` must be a string", item.name))),
     }
 }
 
 fn texts(item: &Item) -> Result<Vec<&str>, Error> {
-    let wrong = || at(item, &format!("`{}` has to be a list of texts", item.name));
+    let invalid = || error_at(item, &format!("`{}` must be a list of strings", item.name));
     let Value::List(values) = &item.value else {
-        return Err(wrong());
+        return Err(invalid());
     };
     let texts = values.iter().map(|value| match value {
         Value::Text(text) => Ok(text.as_str()),
-        _ => Err(wrong()),
+        _ => Err(invalid()),
     });
     texts.collect()
 }
 
-/// What stands in a block, or in each of a list of them, which JSON needs to keep their order.
+/// Returns the items of a block, or of every block in a list. JSON files use such lists to preserve
+/// order.
 fn blocks(item: &Item) -> Result<impl Iterator<Item = &Item>, Error> {
     let all = match &item.value {
         Value::List(all) => all.as_slice(),
@@ -284,23 +292,23 @@ fn blocks(item: &Item) -> Result<impl Iterator<Item = &Item>, Error> {
     for one in all {
         match one {
             Value::Block(items) => found.extend(items),
-            _ => return Err(at(item, &format!("`{}` has to be a block", item.name))),
+            _ => return Err(error_at(item, &format!("`{}` must be a block", item.name))),
         }
     }
     Ok(found.into_iter())
 }
 
 fn host_name(item: &Item) -> Result<String, Error> {
-    read_host(&item.name).map_err(|why| at(item, &why))
+    parse_host(&item.name).map_err(|reason| error_at(item, &reason))
 }
 
 fn url(item: &Item) -> Result<Url, Error> {
     let text = text(item)?;
-    super::fetch::read_url(text).map_err(|why| at(item, &why))
+    super::fetch::parse_secure_url(text).map_err(|reason| error_at(item, &reason))
 }
 
-/// A path with `$NAME` and `${NAME}` put in, as Terraform does for this one.
-fn expanded(path: &str, variables: &Variables) -> PathBuf {
+/// Expands `$NAME` and `${NAME}` in a path, as Terraform does for `plugin_cache_dir`.
+fn expand_variables(path: &str, variables: &Variables) -> PathBuf {
     let mut parts = path.split('$');
     let mut full = OsString::from(parts.next().unwrap_or_default());
     for part in parts {

@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_has_signed_is_told() {
+    fn verification_returns_the_signer() {
         let signer = |signature| signer(DOCUMENT, signature, &[ED25519, RSA]);
         assert_eq!(signer(BY_RSA).as_deref(), Some("C5EC0F7C27CEEB81"));
         assert_eq!(signer(BY_SUBKEY).as_deref(), Some("42D63F052C5E3016"));

@@ -1,4 +1,4 @@
-//! A package on its way into Anneal's own folder: it comes to its place whole or not at all.
+//! Stages a package in a temporary directory, so that the installation is a single atomic rename.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -18,55 +18,58 @@ use zip::ZipArchive;
 use super::address::Address;
 use super::digest::hex;
 use super::error::Error;
-use super::folder::{is_program_name, program_in};
+use super::folder::{find_executable, is_program_name};
 
-/// A package is not larger once it is unpacked. The largest that is known has 700 MB.
+/// Maximum unpacked size of a package. The largest known package is 700 MB.
 pub(super) const PACKAGE_MAX_BYTES: u64 = 4 * 1024 * 1024 * 1024;
-/// Nor does it have more files. Those that are known have less than ten.
+/// Maximum number of files in a package. Known packages have fewer than ten.
 const PACKAGE_MAX_FILES: usize = 1_000;
-/// Nor directories within directories.
+/// Maximum directory depth within a package.
 const PACKAGE_MAX_DEPTH: usize = 16;
-/// So much is written at a time.
+/// Size of the copy buffer.
 const BLOCK_BYTES: usize = 256 * 1024;
-/// What begins the names of packages that are on their way.
-const PREFIX: &str = ".new-";
-/// Whoever makes a directory locks it within this. Without a lock it is what a dead process has left.
+/// Name prefix of staging directories.
+const STAGING_PREFIX: &str = ".new-";
+/// Grace period between creating and locking a staging directory. An older directory without a lock
+/// was left by a dead process.
 const LOCKED_WITHIN: Duration = Duration::from_secs(60);
 
-/// A whole package beside its place.
+/// A complete package in a staging directory, ready to be installed.
 #[derive(Debug)]
-pub(super) struct Staged {
-    room: Room,
-    /// The SHA-256 of its program.
+pub(super) struct StagedPackage {
+    staging: StagingDir,
+    /// The SHA-256 digest of the executable.
     pub(super) sha256: String,
-    /// The digest of all its files, as Terraform has it: `h1:…`.
+    /// The digest of all files, in Terraform's `h1:…` format.
     pub(super) contents: String,
 }
 
-/// The place for a package is taken by another program.
+/// The destination already holds a different build of the provider.
 #[derive(Debug)]
-pub(super) struct Taken;
+pub(super) struct DestinationOccupied;
 
-/// A new directory below Anneal's own folder, gone when dropped.
+/// A temporary directory inside Anneal's plugin directory, removed on drop.
 #[derive(Debug)]
-pub(super) struct Room {
+pub(super) struct StagingDir {
     dir: TempDir,
-    /// Held as long as its maker lives.
+    /// Held while the directory is in use, so that other processes do not remove it as abandoned.
     _lock: File,
 }
 
-impl Room {
-    /// Makes one. What dead processes have left there is removed.
-    pub(super) fn within(own: &Path) -> Result<Self, Error> {
-        let made = DirBuilder::new().recursive(true).mode(0o755).create(own);
-        let room = made.and_then(|()| {
-            remove_remains(own)?;
-            let dir = tempfile::Builder::new().prefix(PREFIX).tempdir_in(own)?;
+impl StagingDir {
+    /// Creates a staging directory in `own`, after removing any that dead processes left behind.
+    pub(super) fn create_in(own: &Path) -> Result<Self, Error> {
+        let created = DirBuilder::new().recursive(true).mode(0o755).create(own);
+        let staging = created.and_then(|()| {
+            remove_abandoned(own)?;
+            let dir = tempfile::Builder::new()
+                .prefix(STAGING_PREFIX)
+                .tempdir_in(own)?;
             let lock = File::open(dir.path())?;
             flock(&lock, FlockOperation::LockExclusive)?;
             Ok(Self { dir, _lock: lock })
         });
-        room.map_err(|error| Error::of_path("write to", own, &error))
+        staging.map_err(|error| Error::from_io("write to", own, &error))
     }
 
     pub(super) fn path(&self) -> &Path {
@@ -74,43 +77,46 @@ impl Room {
     }
 }
 
-fn remove_remains(own: &Path) -> io::Result<()> {
+fn remove_abandoned(own: &Path) -> io::Result<()> {
     for entry in fs::read_dir(own)? {
         let entry = entry?;
-        let is_one = entry.file_name().to_string_lossy().starts_with(PREFIX);
-        // Others may remove it at the same time.
-        if is_one && is_left(&entry.path()).unwrap_or(false) {
+        let is_staging = entry
+            .file_name()
+            .to_string_lossy()
+            .starts_with(STAGING_PREFIX);
+        // Ignore errors, because another process may be removing the same directory.
+        if is_staging && is_abandoned(&entry.path()).unwrap_or(false) {
             let _ = fs::remove_dir_all(entry.path());
         }
     }
     Ok(())
 }
 
-fn is_left(dir: &Path) -> io::Result<bool> {
+fn is_abandoned(dir: &Path) -> io::Result<bool> {
     let dir = File::open(dir)?;
     let age = dir.metadata()?.modified()?.elapsed().unwrap_or_default();
     Ok(age > LOCKED_WITHIN && flock(&dir, FlockOperation::NonBlockingLockExclusive).is_ok())
 }
 
-impl Staged {
-    /// Unpacks a zip file, which people know by the name that is to be shown.
+impl StagedPackage {
+    /// Unpacks a zip archive into a staging directory. `shown` identifies the archive in messages.
     pub(super) fn unpack(
         zip: &Path,
         shown: &dyn Display,
         source: &Address,
         own: &Path,
     ) -> Result<Self, Error> {
-        let file = File::open(zip).map_err(|error| Error::of_path("read", zip, &error))?;
-        let damaged = |why: String| {
-            let message = format!("{shown} is damaged: {why}");
-            Error::lasting(message, "get it anew")
+        let file = File::open(zip).map_err(|error| Error::from_io("read", zip, &error))?;
+        let damaged = |reason: String| {
+            let message = format!("{shown} is damaged: {reason}");
+            Error::permanent(message, "download the archive again")
         };
         let mut archive = ZipArchive::new(file).map_err(|error| damaged(error.to_string()))?;
         if archive.len() > PACKAGE_MAX_FILES {
-            let why = format!("it has more than {PACKAGE_MAX_FILES} files");
-            return Err(damaged(why));
+            let reason = format!("the archive has more than {PACKAGE_MAX_FILES} files");
+            return Err(damaged(reason));
         }
-        let mut writing = Writing::begin(own)?;
+        let mut writing = PackageWriter::begin(own)?;
         for index in 0..archive.len() {
             let entry = archive.by_index(index);
             let mut entry = entry.map_err(|error| damaged(error.to_string()))?;
@@ -120,53 +126,59 @@ impl Staged {
             let name = entry.name().map_err(|error| damaged(error.to_string()))?;
             let name = name.into_owned();
             if entry.is_symlink() {
-                return Err(damaged(format!("`{name}` in it is a link")));
+                return Err(damaged(format!("entry `{name}` is a symbolic link")));
             }
             let added = writing.add(&name, &mut entry);
-            added.map_err(|failed| failed.told(&damaged))?;
+            added.map_err(|failed| failed.into_error(&damaged))?;
         }
-        writing.end(source, shown)
+        writing.finish(source, shown)
     }
 
-    /// Copies the directory of an unpacked package.
+    /// Copies an unpacked package into a staging directory.
     pub(super) fn copy(from: &Path, source: &Address, own: &Path) -> Result<Self, Error> {
-        let mut writing = Writing::begin(own)?;
-        let wrong = |why: String| {
-            let message = format!("{} is no package of a provider: {why}", from.display());
-            Error::lasting(message, "name the folder that has it")
+        let mut writing = PackageWriter::begin(own)?;
+        let invalid = |reason: String| {
+            let message = format!(
+                "{} is not a valid provider package: {reason}",
+                from.display()
+            );
+            Error::permanent(message, "specify the directory that contains the provider")
         };
         let mut open = vec![(from.to_owned(), String::new())];
         while let Some((dir, prefix)) = open.pop() {
-            let unreadable = |error: io::Error| Error::of_path("read", &dir, &error);
+            let unreadable = |error: io::Error| Error::from_io("read", &dir, &error);
             for entry in fs::read_dir(&dir).map_err(unreadable)? {
                 let path = entry.map_err(unreadable)?.path();
                 let name = path.file_name().and_then(|name| name.to_str());
-                let name = name.ok_or_else(|| wrong("the name of a file is no text".to_owned()))?;
+                let name =
+                    name.ok_or_else(|| invalid("a file name is not valid UTF-8".to_owned()))?;
                 let name = format!("{prefix}{name}");
                 if path.is_dir() {
                     if name.matches('/').count() >= PACKAGE_MAX_DEPTH {
-                        return Err(wrong("it has too many levels".to_owned()));
+                        return Err(invalid("directories are nested too deeply".to_owned()));
                     }
                     open.push((path, format!("{name}/")));
                 } else if path.is_file() {
                     let mut file =
-                        File::open(&path).map_err(|error| Error::of_path("read", &path, &error))?;
+                        File::open(&path).map_err(|error| Error::from_io("read", &path, &error))?;
                     let added = writing.add(&name, &mut file);
-                    added.map_err(|failed| failed.told(&wrong))?;
+                    added.map_err(|failed| failed.into_error(&invalid))?;
                 }
             }
         }
-        writing.end(source, &from.display())
+        writing.finish(source, &from.display())
     }
 
-    /// Copies a program that lies beside other things, and the licence files there.
+    /// Copies a bare executable, and any licence files next to it, into a staging directory.
     pub(super) fn copy_program(
         program: &Path,
         source: &Address,
         own: &Path,
     ) -> Result<Self, Error> {
-        let mut writing = Writing::begin(own)?;
-        let wrong = |why: String| Error::lasting(why, "name the folder that has it");
+        let mut writing = PackageWriter::begin(own)?;
+        let invalid = |reason: String| {
+            Error::permanent(reason, "specify the directory that contains the provider")
+        };
         let dir = program.parent().filter(|dir| !dir.as_os_str().is_empty());
         let dir = dir.unwrap_or(Path::new("."));
         let beside = fs::read_dir(dir).and_then(Iterator::collect::<io::Result<Vec<_>>>);
@@ -178,52 +190,59 @@ impl Staged {
         for path in std::iter::once(program.to_owned()).chain(licences) {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             let mut file =
-                File::open(&path).map_err(|error| Error::of_path("read", &path, &error))?;
+                File::open(&path).map_err(|error| Error::from_io("read", &path, &error))?;
             let added = writing.add(&name, &mut file);
-            added.map_err(|failed| failed.told(&wrong))?;
+            added.map_err(|failed| failed.into_error(&invalid))?;
         }
-        writing.end(source, &program.display())
+        writing.finish(source, &program.display())
     }
 
-    /// Puts it into its place, in one step. If the same program is there already, that stays.
+    /// Atomically moves the package to `place`. An installed executable with the same digest is
+    /// left untouched.
     ///
     /// # Errors
-    /// The inner one: another program is there, and is not to be replaced.
-    pub(super) fn put(
+    /// Returns the inner error if a different build is installed and `replace` is `false`.
+    pub(super) fn install_at(
         self,
         place: &Path,
         source: &Address,
         replace: bool,
-        known: &dyn Fn(&Path) -> Result<String, Error>,
-    ) -> Result<Result<PathBuf, Taken>, Error> {
-        let failed = |error: io::Error| Error::of_path("write to", place, &error);
+        digest_of: &dyn Fn(&Path) -> Result<String, Error>,
+    ) -> Result<Result<PathBuf, DestinationOccupied>, Error> {
+        let failed = |error: io::Error| Error::from_io("write to", place, &error);
         let parent = place.parent().unwrap_or(place);
         fs::create_dir_all(parent).map_err(failed)?;
-        let moved = renameat_with(CWD, self.room.path(), CWD, place, RenameFlags::NOREPLACE);
+        let moved = renameat_with(CWD, self.staging.path(), CWD, place, RenameFlags::NOREPLACE);
         match moved {
             Ok(()) => {
-                // It is no longer where it would be removed.
-                let _ = self.room.dir.keep();
+                // The directory has been renamed, so disable the cleanup on drop.
+                let _ = self.staging.dir.keep();
             }
             Err(rustix::io::Errno::EXIST) => {
-                let there = program_in(place, source)?;
-                if let Some(there) = there {
-                    if known(&there)? == self.sha256 {
-                        return Ok(Ok(there));
+                let existing = find_executable(place, source)?;
+                if let Some(existing) = existing {
+                    if digest_of(&existing)? == self.sha256 {
+                        return Ok(Ok(existing));
                     }
                     if !replace {
-                        return Ok(Err(Taken));
+                        return Ok(Err(DestinationOccupied));
                     }
                 }
-                // What was there goes with the directory that this was made in.
-                renameat_with(CWD, self.room.path(), CWD, place, RenameFlags::EXCHANGE)
+                // The exchange moves the old package into the staging directory, which is removed
+                // on drop.
+                renameat_with(CWD, self.staging.path(), CWD, place, RenameFlags::EXCHANGE)
                     .map_err(|error| failed(error.into()))?;
             }
             Err(error) => return Err(failed(error.into())),
         }
         sync_dir(parent).map_err(failed)?;
-        let program = program_in(place, source)?;
-        let gone = || Error::passing("it was removed while it was installed", "try again");
+        let program = find_executable(place, source)?;
+        let gone = || {
+            Error::transient(
+                "the package was removed during the installation",
+                "try again",
+            )
+        };
         program.map(Ok).ok_or_else(gone)
     }
 }
@@ -236,57 +255,63 @@ fn is_licence(path: &Path) -> bool {
         .any(|word| name.starts_with(word))
 }
 
-/// Why a file did not get into a package.
-enum Failed {
-    /// Something is wrong with what was read.
+/// A failure to add a file to a staged package.
+enum AddFileError {
+    /// The source is unreadable or invalid.
     Read(String),
-    /// Something is wrong with where it is written.
+    /// The staging directory could not be written.
     Write(Error),
 }
 
-impl Failed {
-    fn told(self, of_source: &dyn Fn(String) -> Error) -> Error {
+impl AddFileError {
+    fn into_error(self, of_source: &dyn Fn(String) -> Error) -> Error {
         match self {
-            Self::Read(why) => of_source(why),
+            Self::Read(reason) => of_source(reason),
             Self::Write(error) => error,
         }
     }
 }
 
-/// A package that is being written.
-struct Writing {
-    room: Room,
+/// Writes files into a staging directory while enforcing the package limits.
+struct PackageWriter {
+    staging: StagingDir,
     left_bytes: u64,
-    /// The digest of each file by its name.
+    /// SHA-256 digests by file name.
     files: BTreeMap<String, String>,
 }
 
-impl Writing {
+impl PackageWriter {
     fn begin(own: &Path) -> Result<Self, Error> {
         Ok(Self {
-            room: Room::within(own)?,
+            staging: StagingDir::create_in(own)?,
             left_bytes: PACKAGE_MAX_BYTES,
             files: BTreeMap::new(),
         })
     }
 
-    fn add(&mut self, name: &str, from: &mut dyn Read) -> Result<(), Failed> {
-        let outside = || Failed::Read(format!("`{name}` in it is outside of its directory"));
+    fn add(&mut self, name: &str, from: &mut dyn Read) -> Result<(), AddFileError> {
+        let outside = || {
+            AddFileError::Read(format!(
+                "entry `{name}` points outside the package directory"
+            ))
+        };
         let is_plain = |part: Component<'_>| matches!(part, Component::Normal(_));
         let path = Path::new(name);
         if name.contains(['\\', '\0', '\n']) || !path.components().all(is_plain) {
             return Err(outside());
         }
         if path.components().count() > PACKAGE_MAX_DEPTH || self.files.len() >= PACKAGE_MAX_FILES {
-            let why = format!("it has more than {PACKAGE_MAX_FILES} files or too many levels");
-            return Err(Failed::Read(why));
+            let reason = format!(
+                "the package has more than {PACKAGE_MAX_FILES} files or is nested too deeply"
+            );
+            return Err(AddFileError::Read(reason));
         }
-        let path = self.room.path().join(path);
+        let path = self.staging.path().join(path);
         let failed = |error: io::Error| match error.kind() {
             io::ErrorKind::AlreadyExists | io::ErrorKind::NotADirectory => {
-                Failed::Read(format!("`{name}` is in it twice"))
+                AddFileError::Read(format!("entry `{name}` appears twice"))
             }
-            _ => Failed::Write(Error::of_path("write to", &path, &error)),
+            _ => AddFileError::Write(Error::from_io("write to", &path, &error)),
         };
         fs::create_dir_all(path.parent().unwrap_or(&path)).map_err(failed)?;
         let mut file = File::create_new(&path).map_err(failed)?;
@@ -294,13 +319,15 @@ impl Writing {
         let mut block = vec![0; BLOCK_BYTES];
         loop {
             let read = from.read(&mut block);
-            let read = read.map_err(|error| Failed::Read(format!("`{name}`: {error}")))?;
+            let read = read.map_err(|error| AddFileError::Read(format!("`{name}`: {error}")))?;
             if read == 0 {
                 break;
             }
             let left = self.left_bytes.checked_sub(read as u64);
             self.left_bytes = left.ok_or_else(|| {
-                Failed::Read(format!("it has more than {PACKAGE_MAX_BYTES} bytes"))
+                AddFileError::Read(format!(
+                    "the package is larger than {PACKAGE_MAX_BYTES} bytes"
+                ))
             })?;
             context.update(&block[..read]);
             file.write_all(&block[..read]).map_err(failed)?;
@@ -311,32 +338,32 @@ impl Writing {
         Ok(())
     }
 
-    fn end(self, source: &Address, shown: &dyn Display) -> Result<Staged, Error> {
+    fn finish(self, source: &Address, shown: &dyn Display) -> Result<StagedPackage, Error> {
         let mut files = self.files.iter();
         let Some((name, sha256)) = files.find(|(name, _)| is_program_name(name, source)) else {
-            let message = format!("{shown} has no program of this provider");
-            return Err(Error::lasting(
+            let message = format!("{shown} contains no executable for this provider");
+            return Err(Error::permanent(
                 message,
                 format!(
-                    "the name of the program has to begin with {}",
-                    source.program()
+                    "the executable's name must start with {}",
+                    source.executable_prefix()
                 ),
             ));
         };
-        let failed = |error: io::Error| Error::of_path("write to", self.room.path(), &error);
+        let failed = |error: io::Error| Error::from_io("write to", self.staging.path(), &error);
         let may_run = Permissions::from_mode(0o755);
-        fs::set_permissions(self.room.path().join(name), may_run.clone()).map_err(failed)?;
-        fs::set_permissions(self.room.path(), may_run).map_err(failed)?;
-        sync_dir(self.room.path()).map_err(failed)?;
-        Ok(Staged {
+        fs::set_permissions(self.staging.path().join(name), may_run.clone()).map_err(failed)?;
+        fs::set_permissions(self.staging.path(), may_run).map_err(failed)?;
+        sync_dir(self.staging.path()).map_err(failed)?;
+        Ok(StagedPackage {
             sha256: sha256.clone(),
             contents: contents_digest(&self.files),
-            room: self.room,
+            staging: self.staging,
         })
     }
 }
 
-/// The digest of a directory as Go has it for modules: that of a list of its files and their digests.
+/// Computes Go's `h1:` directory hash: the SHA-256 of a sorted list of file digests and names.
 fn contents_digest(files: &BTreeMap<String, String>) -> String {
     let lines: String = files
         .iter()

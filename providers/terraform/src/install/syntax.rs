@@ -1,13 +1,14 @@
-//! Reads the language of Terraform's CLI configuration files, as far as such files go: blocks, texts, truths and lists.
+//! Parses Terraform CLI configuration files, which consist of blocks, strings, booleans and lists.
 //!
-//! That is the first version of HCL, whose names may be quoted, and JSON. Knows no setting by name.
+//! Both HCL 1, which allows quoted names, and JSON are accepted. The parser does not know any
+//! specific setting.
 
 use super::error::Error;
 
-/// Blocks within blocks, and lists within lists, go no deeper. Settings have four levels.
+/// Maximum nesting depth of blocks and lists. Real settings use four levels.
 const DEPTH_MAX: usize = 16;
 
-/// A name and what it is set to, or the block that it begins.
+/// A named argument or block.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Item {
     pub(super) name: String,
@@ -15,21 +16,21 @@ pub(super) struct Item {
     pub(super) value: Value,
 }
 
-/// What stands for a name.
+/// The value of an argument, or the body of a block.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Value {
     Text(String),
-    /// A truth or a number, as written.
+    /// An unquoted boolean or number, in source form.
     Word(String),
     List(Vec<Self>),
-    /// A block. A label is a block within, as JSON has it.
+    /// A block body. Each label is represented as a nested block, as in JSON.
     Block(Vec<Item>),
 }
 
-/// Reads a whole file.
+/// Parses a whole file.
 ///
 /// # Errors
-/// What is not understood, with its line.
+/// Returns a syntax error with its line number.
 pub(super) fn read(text: &str) -> Result<Vec<Item>, Error> {
     let mut reader = Reader {
         rest: text.trim_start_matches('\u{feff}'),
@@ -37,7 +38,7 @@ pub(super) fn read(text: &str) -> Result<Vec<Item>, Error> {
         depth: 0,
     };
     let read = reader.file();
-    read.map_err(|why| Error::lasting(format!("line {}: {why}", reader.line), ""))
+    read.map_err(|reason| Error::permanent(format!("line {}: {reason}", reader.line), ""))
 }
 
 struct Reader<'a> {
@@ -50,8 +51,8 @@ type Read<T> = Result<T, String>;
 
 impl Reader<'_> {
     fn file(&mut self) -> Read<Vec<Item>> {
-        // JSON is one block around all.
-        let items = if self.takes('{')? {
+        // A JSON file is a single top-level block.
+        let items = if self.consume('{')? {
             self.items('}')?
         } else {
             return self.items('\0');
@@ -59,82 +60,80 @@ impl Reader<'_> {
         self.skip()?;
         match self.rest.chars().next() {
             None => Ok(items),
-            Some(more) => Err(format!(
-                "nothing is expected after the last `}}`, and not `{more}`"
-            )),
+            Some(more) => Err(format!("unexpected `{more}` after the closing `}}`")),
         }
     }
 
-    /// Everything up to the closing character; `\0` stands for the end of the file.
+    /// Parses items up to the closing character `end`, where `\0` means the end of the file.
     fn items(&mut self, end: char) -> Read<Vec<Item>> {
         let mut items = Vec::new();
         loop {
             self.skip()?;
             match self.rest.chars().next() {
                 None if end == '\0' => return Ok(items),
-                None => return Err(format!("`{end}` is missing at the end")),
+                None => return Err(format!("`{end}` is missing at the end of the file")),
                 Some(found) if found == end => {
-                    self.pass(1);
+                    self.advance(1);
                     return Ok(items);
                 }
                 Some(_) => items.push(self.item()?),
             }
-            self.takes(',')?;
+            self.consume(',')?;
         }
     }
 
     fn item(&mut self) -> Read<Item> {
         let line = self.line;
         let name = self.name()?;
-        let value = if self.takes('=')? || self.takes(':')? {
+        let value = if self.consume('=')? || self.consume(':')? {
             self.value()?
-        } else if self.takes('{')? {
+        } else if self.consume('{')? {
             self.block()?
         } else {
             self.skip()?;
             if !self.rest.starts_with(|c: char| c == '"' || is_word(c)) {
-                return Err(format!("after `{name}` there is neither `=` nor `{{`"));
+                return Err(format!("expected `=` or `{{` after `{name}`"));
             }
-            self.within(|reader| Ok(Value::Block(vec![reader.item()?])))?
+            self.nested(|reader| Ok(Value::Block(vec![reader.item()?])))?
         };
         Ok(Item { name, line, value })
     }
 
     fn value(&mut self) -> Read<Value> {
-        if self.takes('{')? {
+        if self.consume('{')? {
             return self.block();
         }
-        if self.takes('[')? {
-            return self.within(Self::list);
+        if self.consume('[')? {
+            return self.nested(Self::list);
         }
         if self.rest.starts_with('"') {
             return Ok(Value::Text(self.text()?));
         }
         if self.rest.starts_with("<<") {
-            return Err("texts of several lines (`<<`) are not read here".to_owned());
+            return Err("heredoc strings (`<<`) are not supported".to_owned());
         }
         Ok(Value::Word(self.word()?))
     }
 
     fn block(&mut self) -> Read<Value> {
-        self.within(|reader| Ok(Value::Block(reader.items('}')?)))
+        self.nested(|reader| Ok(Value::Block(reader.items('}')?)))
     }
 
     fn list(&mut self) -> Read<Value> {
         let mut values = Vec::new();
-        while !self.takes(']')? {
+        while !self.consume(']')? {
             values.push(self.value()?);
-            if !self.takes(',')? && !self.rest.starts_with(']') {
-                return Err("`,` or `]` is missing in a list".to_owned());
+            if !self.consume(',')? && !self.rest.starts_with(']') {
+                return Err("expected `,` or `]` in a list".to_owned());
             }
         }
         Ok(Value::List(values))
     }
 
-    fn within(&mut self, read: impl FnOnce(&mut Self) -> Read<Value>) -> Read<Value> {
+    fn nested(&mut self, read: impl FnOnce(&mut Self) -> Read<Value>) -> Read<Value> {
         self.depth += 1;
         if self.depth > DEPTH_MAX {
-            return Err(format!("there are more than {DEPTH_MAX} levels"));
+            return Err(format!("nesting exceeds {DEPTH_MAX} levels"));
         }
         let value = read(self)?;
         self.depth -= 1;
@@ -155,11 +154,11 @@ impl Reader<'_> {
         let word = self.rest[..end.unwrap_or(self.rest.len())].to_owned();
         if word.is_empty() {
             return Err(match self.rest.chars().next() {
-                Some(found) => format!("a name or a value is expected, and not `{found}`"),
-                None => "a name or a value is missing at the end".to_owned(),
+                Some(found) => format!("expected a name or a value, found `{found}`"),
+                None => "a name or a value is missing at the end of the file".to_owned(),
             });
         }
-        self.pass(word.len());
+        self.advance(word.len());
         Ok(word)
     }
 
@@ -169,7 +168,7 @@ impl Reader<'_> {
         while let Some((at, found)) = chars.next() {
             match found {
                 '"' => {
-                    self.pass(at + 1);
+                    self.advance(at + 1);
                     return Ok(text);
                 }
                 '\n' => break,
@@ -181,47 +180,50 @@ impl Reader<'_> {
                         let digits: String = chars.by_ref().take(4).map(|(_, c)| c).collect();
                         let code = u32::from_str_radix(&digits, 16).ok();
                         let meant = code.and_then(char::from_u32);
-                        text.push(meant.ok_or(format!("`\\u{digits}` is no character"))?);
+                        text.push(
+                            meant.ok_or(format!("`\\u{digits}` is not a valid Unicode escape"))?,
+                        );
                     }
                     _ => {
-                        let why = "`\\` is known before `\"`, `\\`, `/`, `n`, `t` and `u`";
-                        return Err(why.to_owned());
+                        let reason = "invalid escape: `\\` must be followed by `\"`, `\\`, `/`, `n`, `t` \
+                         or `u`";
+                        return Err(reason.to_owned());
                     }
                 },
                 other => text.push(other),
             }
         }
-        Err("a text does not end on its line".to_owned())
+        Err("unterminated string".to_owned())
     }
 
-    /// Passes a character, if it is the next that means something.
-    fn takes(&mut self, wanted: char) -> Read<bool> {
+    /// Consumes `wanted` if it is the next character after whitespace and comments.
+    fn consume(&mut self, wanted: char) -> Read<bool> {
         self.skip()?;
         let is_next = self.rest.starts_with(wanted);
         if is_next {
-            self.pass(wanted.len_utf8());
+            self.advance(wanted.len_utf8());
             self.skip()?;
         }
         Ok(is_next)
     }
 
-    /// Passes spaces and remarks.
+    /// Skips whitespace and comments.
     fn skip(&mut self) -> Read<()> {
         loop {
             let spaces = self.rest.len() - self.rest.trim_start().len();
-            self.pass(spaces);
+            self.advance(spaces);
             if self.rest.starts_with('#') || self.rest.starts_with("//") {
-                self.pass(self.rest.find('\n').unwrap_or(self.rest.len()));
+                self.advance(self.rest.find('\n').unwrap_or(self.rest.len()));
             } else if self.rest.starts_with("/*") {
                 let end = self.rest.find("*/");
-                self.pass(end.ok_or("a remark (`/*`) does not end")? + 2);
+                self.advance(end.ok_or("unterminated `/*` comment")? + 2);
             } else {
                 return Ok(());
             }
         }
     }
 
-    fn pass(&mut self, bytes: usize) {
+    fn advance(&mut self, bytes: usize) {
         let (passed, rest) = self.rest.split_at(bytes);
         self.line += passed.matches('\n').count();
         self.rest = rest;
@@ -241,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn blocks_labels_and_quoted_names_are_read() {
+    fn parses_blocks_labels_and_quoted_names() {
         let items = read(
             "# one\ndisable_checkpoint = true // two\n/* three\n */ credentials \"a.b\" {\n  token = \"x\\\"\\u0079\"\n}\nlist = [\n \
              \"1\", \"2\",\n]\nmap = { \"a/b\" = \"/c\" }",
@@ -273,23 +275,23 @@ mod tests {
     }
 
     #[test]
-    fn json_says_the_same() {
+    fn json_and_hcl_parse_to_same_items() {
         let one = read("credentials \"a.b\" { token = \"x\" }").unwrap();
         let other = read(r#"{"credentials": {"a.b": {"token": "x"}}}"#).unwrap();
         assert_eq!(one, other);
     }
 
     #[test]
-    fn what_is_not_understood_is_told_with_its_line() {
+    fn syntax_error_reports_line_number() {
         let deep = "a {".repeat(1_000_000);
         for (written, line, part) in [
-            ("a = 1\nb ? 2", 2, "neither `=` nor `{`"),
+            ("a = 1\nb ? 2", 2, "expected `=` or `{`"),
             ("a {\n\n", 3, "`}` is missing"),
-            ("a = \"x\ny\"", 1, "does not end on its line"),
+            ("a = \"x\ny\"", 1, "unterminated string"),
             ("\n\na = [\"b\" \"c\"]", 3, "in a list"),
-            ("a = <<EOT\nx\nEOT", 1, "several lines"),
-            ("/* a", 1, "does not end"),
-            ("}", 1, "not `}`"),
+            ("a = <<EOT\nx\nEOT", 1, "heredoc strings"),
+            ("/* a", 1, "unterminated `/*` comment"),
+            ("}", 1, "found `}`"),
             ("a =", 1, "missing at the end"),
             (deep.as_str(), 1, "levels"),
         ] {

@@ -1,6 +1,7 @@
-//! Parses an HCL expression far enough to tell which values pass through it unchanged.
+//! Parses an HCL expression just enough to determine which values pass through unchanged.
 //!
-//! Nothing is evaluated. Arithmetic, comparisons and string templates become [`Expression::Computed`].
+//! Expressions are not evaluated. Arithmetic, comparisons and string templates become
+//! [`Expression::Computed`].
 
 use serde_json::Value as Json;
 
@@ -22,9 +23,9 @@ pub enum Expression {
     Name(String),
     /// An expression followed by attribute and index accesses.
     Traversal(Box<Expression>, Vec<Access>),
-    /// `[a, b]`.
+    /// A tuple, such as `[a, b]`.
     Tuple(Vec<Expression>),
-    /// `{ key = value }`. The key is `None` if it is computed.
+    /// An object, such as `{ key = value }`. A computed key is `None`.
     Object(Vec<(Option<String>, Expression)>),
     /// A function with its arguments.
     Call(String, Vec<Expression>),
@@ -32,46 +33,46 @@ pub enum Expression {
     Either(Box<[Expression; 2]>),
     /// A `for` expression or a splat.
     For {
-        /// The variable that holds each key, if there is one.
+        /// The variable bound to each key, if declared.
         key: Option<String>,
         /// The variable that holds each element.
         item: String,
-        /// The collection that is iterated.
+        /// The collection being iterated.
         collection: Box<Expression>,
         /// The value produced for each element.
         result: Box<Expression>,
     },
-    /// A value that is derived from others, or an expression that could not be parsed.
+    /// A value derived from other values, or an expression that could not be parsed.
     Computed,
 }
 
 /// A step of a traversal.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Access {
-    /// `.name`.
+    /// An attribute access, `.name`.
     Attribute(String),
-    /// `[key]`.
+    /// An index access, `[key]`.
     Index(Expression),
 }
 
 impl Expression {
     /// Parses the source of an argument.
     pub fn parse(source: &str) -> Self {
-        whole(source, 0).unwrap_or(Self::Computed)
+        parse_complete(source, 0).unwrap_or(Self::Computed)
     }
 }
 
-fn whole(source: &str, depth: usize) -> Option<Expression> {
-    let mut reader = Reader::of(source);
+fn parse_complete(source: &str, depth: usize) -> Option<Expression> {
+    let mut reader = Reader::new(source);
     let expression = reader.conditional(depth)?;
     reader.skip(true).ok()?;
     reader.rest().is_empty().then_some(expression)
 }
 
 impl Reader<'_> {
-    /// Consumes `token` if it is the next one.
+    /// Consumes `token` if the input continues with that token.
     fn token(&mut self, token: &str) -> bool {
-        self.skip(true).is_ok() && self.takes(token)
+        self.skip(true).is_ok() && self.consume(token)
     }
 
     fn expect(&mut self, token: &str) -> Option<()> {
@@ -142,7 +143,7 @@ impl Reader<'_> {
             };
         }
         if self.rest().starts_with("<<") {
-            return self.lines().ok().map(|()| Expression::Computed);
+            return self.skip_heredoc().ok().map(|()| Expression::Computed);
         }
         match self.next()? {
             '"' => self.template(depth),
@@ -161,11 +162,11 @@ impl Reader<'_> {
 
     fn name_or_call(&mut self, depth: usize) -> Option<Expression> {
         let mut name = self.identifier()?;
-        while self.takes("::") {
+        while self.consume("::") {
             name = format!("{name}::{}", self.word()?);
         }
         self.skip(false).ok()?;
-        if self.takes("(") {
+        if self.consume("(") {
             return Some(Expression::Call(name, self.items(")", depth)?));
         }
         Some(match serde_json::from_str(&name) {
@@ -174,14 +175,14 @@ impl Reader<'_> {
         })
     }
 
-    /// A quoted string. `"${x}"` is the same as `x`.
+    /// Parses a quoted string. `"${x}"` is equivalent to `x`.
     fn template(&mut self, depth: usize) -> Option<Expression> {
         let start = self.at;
-        self.quoted().ok()?;
+        self.skip_quoted().ok()?;
         let source = self.text.get(start..self.at)?;
         let inner = source.strip_prefix("\"${");
         let parsed = match inner.and_then(|it| it.strip_suffix("}\"")) {
-            Some(inner) => whole(inner, depth),
+            Some(inner) => parse_complete(inner, depth),
             None => super::literal(source).map(Expression::Literal),
         };
         Some(parsed.unwrap_or(Expression::Computed))
@@ -248,8 +249,8 @@ impl Reader<'_> {
         })
     }
 
-    /// The accesses that follow `base`. A legacy splat (`.*`) covers only attributes, so its caller
-    /// passes `with_indexes = false`.
+    /// Parses the accesses that follow `base`. A legacy splat (`.*`) covers only attributes, so its
+    /// caller passes `with_indexes = false`.
     fn traversal(
         &mut self,
         base: Expression,
@@ -262,14 +263,14 @@ impl Reader<'_> {
         let mut accesses = Vec::new();
         let is_full_splat = loop {
             self.skip(true).ok()?;
-            if with_indexes && self.takes("[*]") {
+            if with_indexes && self.consume("[*]") {
                 break true;
-            } else if with_indexes && self.takes(".*") {
+            } else if with_indexes && self.consume(".*") {
                 break false;
-            } else if with_indexes && self.takes("[") {
+            } else if with_indexes && self.consume("[") {
                 accesses.push(Access::Index(self.conditional(depth)?));
                 self.expect("]")?;
-            } else if !self.rest().starts_with("...") && self.takes(".") {
+            } else if !self.rest().starts_with("...") && self.consume(".") {
                 accesses.push(match self.next()?.is_ascii_digit() {
                     true => Access::Index(self.number(|it| it.is_ascii_digit())?),
                     false => Access::Attribute(self.identifier()?),

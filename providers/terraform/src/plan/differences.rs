@@ -1,14 +1,15 @@
-//! What differs between two values, as near to the leaves as it can be said.
+//! Computes the differences between two values, at the deepest possible paths.
 
 use anneal_provider::PropertyPath;
 
 use crate::schema::Block;
 use crate::value::{Type, Value};
 
-/// Each place where `to` is not as `from`, and both values. What is there on one side only is null on the other, and a set differs
-/// as a whole, since its items have no places.
+/// Returns each path at which `from` and `to` differ, with both values.
 ///
-/// Secrets are as they are: [`Block::is_secret`] tells which places are not to be shown.
+/// A value present on only one side is null on the other. Sets are compared as a whole, because
+/// their elements have no paths. Secrets are not redacted, so check [`Block::is_secret`] before
+/// displaying a value.
 pub fn differences(block: &Block, from: &Value, to: &Value) -> Vec<(PropertyPath, Value, Value)> {
     let mut found = Vec::new();
     let at = PropertyPath::default();
@@ -16,9 +17,9 @@ pub fn differences(block: &Block, from: &Value, to: &Value) -> Vec<(PropertyPath
     found
 }
 
-type Found = Vec<(PropertyPath, Value, Value)>;
+type DifferenceList = Vec<(PropertyPath, Value, Value)>;
 
-fn compare(found: &mut Found, at: &PropertyPath, of: &Type, from: &Value, to: &Value) {
+fn compare(found: &mut DifferenceList, at: &PropertyPath, of: &Type, from: &Value, to: &Value) {
     if from.is_same(to) {
         return;
     }
@@ -57,7 +58,7 @@ mod tests {
     use crate::schema::examples::{block, nested, of, text};
 
     #[test]
-    fn differences_are_said_where_they_are() {
+    fn differences_are_reported_at_deepest_path() {
         let schema = block(
             [
                 ("name", text()),
@@ -73,14 +74,14 @@ mod tests {
         let to = value(
             json!({"name": "x", "ports": [1, 3], "tags": {"a": "1", "c": "2"}, "rule": [{"a": "2"}, {"a": "3"}]}),
         );
-        let said = |found: Found| -> Vec<String> {
+        let render = |found: DifferenceList| -> Vec<String> {
             let text = |(path, from, to): (PropertyPath, Value, Value)| {
                 format!("{path} {} {}", from.to_json(), to.to_json())
             };
             found.into_iter().map(text).collect()
         };
         assert_eq!(
-            said(differences(&schema, &from, &to)),
+            render(differences(&schema, &from, &to)),
             [
                 "ports [1,2] [1,3]",
                 r#"rule[0].a "1" "2""#,

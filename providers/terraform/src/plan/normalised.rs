@@ -1,9 +1,11 @@
-//! What older providers answer, in the form that all others do: blocks are never null or unknown as a whole.
+//! Normalises values from legacy SDK providers, which may return a null or unknown value in place
+//! of a block collection.
 
 use crate::schema::{Block, NestedBlock, Nesting};
 use crate::value::Value;
 
-/// The same value with its blocks as they have to be. Right ones stay as they are.
+/// Replaces null and unknown nested blocks in `value` with their canonical form. Valid blocks are
+/// unchanged.
 pub fn normalised(block: &Block, value: &Value) -> Value {
     let Value::Map(values) = value else {
         return value.clone();
@@ -35,7 +37,8 @@ fn blocks(nested: &NestedBlock, value: &Value) -> Value {
     }
 }
 
-/// Known blocks of which nothing is known. There may be any number, and one stands for them.
+/// Returns a placeholder for unknown blocks. The real count is unknown, so a single block with
+/// unknown attributes represents a whole list or set.
 fn unknown(nested: &NestedBlock) -> Value {
     let Value::Map(mut values) = nested.block.filled(|_| Value::Unknown) else {
         return Value::Unknown;
@@ -59,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn blocks_are_never_null() {
+    fn null_blocks_become_empty() {
         let inner = || {
             block(
                 [("a", text())],
@@ -87,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn one_block_stands_for_an_unknown_number() {
+    fn unknown_blocks_become_single_placeholder() {
         let deep = nested(Nesting::Set, block([("b", text())], []));
         let inner = block([("a", text())], [("deep", deep)]);
         let schema = block([], [("set", nested(Nesting::Set, inner))]);

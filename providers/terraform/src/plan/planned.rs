@@ -1,24 +1,31 @@
-//! Whether a plan is one that a provider may make: it keeps to the configuration, and decides only what that leaves open.
+//! Checks that a provider's plan is valid: the plan must match the configuration, and may choose
+//! only the values that the configuration leaves unset.
 
 use anneal_provider::PropertyPath;
 
-use super::fault::Faults;
+use super::fault::Violations;
 use crate::schema::{Attribute, AttributeKind, Block, Members, NestedBlock, Nesting};
 use crate::value::Value;
 
-/// All that is wrong with a plan. That of a provider which was written before values had types may have such faults, and is
-/// good all the same.
+/// Returns every way in which `planned` violates the configuration. Callers should tolerate
+/// violations from legacy SDK providers.
 pub fn plan_faults(block: &Block, prior: &Value, config: &Value, planned: &Value) -> Vec<String> {
-    let mut faults = Faults::of(block);
+    let mut faults = Violations::new(block);
     let at = PropertyPath::default();
     match (config.is_null(), planned.is_null()) {
         (true, true) => {}
-        (true, false) => faults.say(&at, "something is planned where nothing is wanted"),
-        (false, true) => faults.say(&at, "nothing is planned where something is wanted"),
+        (true, false) => faults.report(
+            &at,
+            "the object was planned, but is not in the configuration",
+        ),
+        (false, true) => faults.report(
+            &at,
+            "the object is in the configuration, but was not planned",
+        ),
         (false, false) => faults.members(
             &at,
             block.into(),
-            Step {
+            PlanValues {
                 prior,
                 config,
                 planned,
@@ -28,15 +35,15 @@ pub fn plan_faults(block: &Block, prior: &Value, config: &Value, planned: &Value
     faults.found
 }
 
-/// One place in what was, what is wanted, and what is planned.
+/// The prior, configured and planned values at the same path.
 #[derive(Clone, Copy)]
-struct Step<'v> {
+struct PlanValues<'v> {
     prior: &'v Value,
     config: &'v Value,
     planned: &'v Value,
 }
 
-impl<'v> Step<'v> {
+impl<'v> PlanValues<'v> {
     fn part(self, name: &str) -> Self {
         Self {
             prior: self.prior.part(name),
@@ -55,8 +62,8 @@ impl<'v> Step<'v> {
     }
 }
 
-impl Faults<'_> {
-    fn members(&mut self, at: &PropertyPath, of: Members<'_>, step: Step<'_>) {
+impl Violations<'_> {
+    fn members(&mut self, at: &PropertyPath, of: Members<'_>, step: PlanValues<'_>) {
         for (name, schema) in of.attributes {
             self.attribute(&at.name(name), schema, step.part(name));
         }
@@ -65,22 +72,22 @@ impl Faults<'_> {
         }
     }
 
-    fn attribute(&mut self, at: &PropertyPath, schema: &Attribute, step: Step<'_>) {
-        let Step {
+    fn attribute(&mut self, at: &PropertyPath, schema: &Attribute, step: PlanValues<'_>) {
+        let PlanValues {
             prior,
             config,
             planned,
         } = step;
-        let as_wanted = planned.is_same(config);
-        let means_the_same = planned.is_same(prior) && !prior.is_null() && !config.is_null();
+        let matches_config = planned.is_same(config);
+        let keeps_prior = planned.is_same(prior) && !prior.is_null() && !config.is_null();
         let left_open = schema.computed && (config.is_null() || schema.is_read_only());
         if schema.write_only {
             if !planned.is_null() {
-                self.say(at, "it is planned, and only a configuration may hold it");
+                self.report(at, "a value was planned for a write-only attribute");
             }
             return;
         }
-        if as_wanted || means_the_same || left_open || config.is_unknown() {
+        if matches_config || keeps_prior || left_open || config.is_unknown() {
             return;
         }
         match &schema.kind {
@@ -90,22 +97,31 @@ impl Faults<'_> {
             } if !config.is_null() => {
                 self.objects(at, *nesting, attributes.into(), step);
             }
-            _ => self.not_as_wanted(at, step),
+            _ => self.report_mismatch(at, step),
         }
     }
 
-    fn not_as_wanted(&mut self, at: &PropertyPath, step: Step<'_>) {
-        let (planned, config) = (self.shown(at, step.planned), self.shown(at, step.config));
-        self.say(
+    fn report_mismatch(&mut self, at: &PropertyPath, step: PlanValues<'_>) {
+        let (planned, config) = (
+            self.format_value(at, step.planned),
+            self.format_value(at, step.config),
+        );
+        self.report(
             at,
-            &format!("{planned} is planned where {config} is wanted"),
+            &format!("planned {planned}, but the configuration has {config}"),
         );
     }
 
-    /// Objects in an attribute, whose configuration is known and not null.
-    fn objects(&mut self, at: &PropertyPath, nesting: Nesting, of: Members<'_>, step: Step<'_>) {
+    /// Checks the objects of a nested attribute whose configuration is known and not null.
+    fn objects(
+        &mut self,
+        at: &PropertyPath,
+        nesting: Nesting,
+        of: Members<'_>,
+        step: PlanValues<'_>,
+    ) {
         if step.planned.is_null() || step.planned.is_unknown() {
-            return self.not_as_wanted(at, step);
+            return self.report_mismatch(at, step);
         }
         match nesting {
             Nesting::List => self.list(at, of, step),
@@ -117,48 +133,49 @@ impl Faults<'_> {
         }
     }
 
-    fn blocks(&mut self, at: &PropertyPath, nested: &NestedBlock, step: Step<'_>) {
-        let Step {
+    fn blocks(&mut self, at: &PropertyPath, nested: &NestedBlock, step: PlanValues<'_>) {
+        let PlanValues {
             config, planned, ..
         } = step;
         if planned.is_same(config) {
             return;
         }
         if config.is_unknown() || planned.is_unknown() {
-            return self.not_as_wanted(at, step);
+            return self.report_mismatch(at, step);
         }
         let one = matches!(nested.nesting, Nesting::Single | Nesting::Invalid);
         match (config.is_null(), planned.is_null()) {
-            (_, true) => return self.not_as_wanted(at, step),
-            (true, false) if one => return self.not_as_wanted(at, step),
+            (_, true) => return self.report_mismatch(at, step),
+            (true, false) if one => return self.report_mismatch(at, step),
             _ => {}
         }
         let of = Members::from(&nested.block);
         match nested.nesting {
             Nesting::List => self.list(at, of, step),
             Nesting::Map => self.map(at, of, step),
-            // Which item came from which can't be told, so the provider is trusted.
+            // Set elements cannot be matched to their configuration, so only unknown elements are
+            // rejected.
             Nesting::Set => {
                 if planned.items().iter().any(Value::is_unknown) {
-                    self.say(at, "one of it is planned of which nothing is known");
+                    self.report(at, "the plan contains an unknown block");
                 }
             }
             Nesting::Invalid | Nesting::Single | Nesting::Group => self.members(at, of, step),
         }
     }
 
-    fn count(&mut self, at: &PropertyPath, step: Step<'_>) -> bool {
+    fn count(&mut self, at: &PropertyPath, step: PlanValues<'_>) -> bool {
         let (planned, wanted) = (step.planned.items().len(), step.config.items().len());
         if planned != wanted {
-            self.say(
+            self.report(
                 at,
-                &format!("{planned} are planned where {wanted} are wanted"),
+                &format!("planned {planned} element(s), but the configuration has {wanted}"),
             );
         }
         planned == wanted
     }
 
-    fn list(&mut self, at: &PropertyPath, of: Members<'_>, step: Step<'_>) {
+    fn list(&mut self, at: &PropertyPath, of: Members<'_>, step: PlanValues<'_>) {
         if !self.count(at, step) {
             return;
         }
@@ -167,25 +184,28 @@ impl Faults<'_> {
         }
     }
 
-    fn map(&mut self, at: &PropertyPath, of: Members<'_>, step: Step<'_>) {
+    fn map(&mut self, at: &PropertyPath, of: Members<'_>, step: PlanValues<'_>) {
         let (planned, wanted) = (step.planned.entries(), step.config.entries());
         for name in planned.keys().filter(|name| !wanted.contains_key(*name)) {
-            self.say(&at.name(name), "it is planned, and nobody wants it");
+            self.report(
+                &at.name(name),
+                "the element was planned, but is not in the configuration",
+            );
         }
         for name in wanted.keys() {
             self.item(&at.name(name), of, step.part(name));
         }
     }
 
-    fn item(&mut self, at: &PropertyPath, of: Members<'_>, step: Step<'_>) {
-        let Step {
+    fn item(&mut self, at: &PropertyPath, of: Members<'_>, step: PlanValues<'_>) {
+        let PlanValues {
             config, planned, ..
         } = step;
         if config.is_unknown() || planned.is_same(config) {
             return;
         }
         if config.is_null() || planned.is_null() || planned.is_unknown() {
-            return self.not_as_wanted(at, step);
+            return self.report_mismatch(at, step);
         }
         self.members(at, of, step);
     }

@@ -1,12 +1,15 @@
-//! What a provider is asked for: what the configuration says, and where it says nothing what the provider had chosen before.
+//! Builds the proposed new state for a plan request: the configuration, with unset computed
+//! attributes taken from the prior state.
 
 use std::collections::BTreeMap;
 
 use crate::schema::{Attribute, AttributeKind, Block, Members, NestedBlock, Nesting};
 use crate::value::Value;
 
-/// The state that a configuration asks for, given what there is. `prior` is null for a new object, and unknown for a data source
-/// that is yet to be read. If `config` is null, it is `prior`: a deletion is for the caller to propose.
+/// Merges `config` with `prior` into the proposed new state.
+///
+/// `prior` is null for a new object, and unknown for a data source that has not been read yet. If
+/// `config` is null, `prior` is returned, so the caller must propose deletions itself.
 pub fn proposed(block: &Block, prior: &Value, config: &Value) -> Value {
     if config.is_null() {
         return prior.clone();
@@ -14,7 +17,7 @@ pub fn proposed(block: &Block, prior: &Value, config: &Value) -> Value {
     item(block.into(), prior, config)
 }
 
-/// One object. What is null or unknown as a whole stays so.
+/// Merges a single object. A null or unknown configuration is returned unchanged.
 fn item(of: Members<'_>, prior: &Value, config: &Value) -> Value {
     if config.is_null() || config.is_unknown() {
         return config.clone();
@@ -40,20 +43,25 @@ fn attribute(schema: &Attribute, prior: &Value, config: &Value) -> Value {
         attributes,
     } = &schema.kind
     else {
-        let chosen_before = schema.computed && config.is_null();
-        return if chosen_before { prior } else { config }.clone();
+        let keeps_prior = schema.computed && config.is_null();
+        return if keeps_prior { prior } else { config }.clone();
     };
     if config.is_null() {
-        // What only a configuration can have said was taken out of it, and with it all the rest.
-        let said_before = schema.optional && holds_said(*nesting, attributes, prior);
-        let chosen_before = schema.computed && !said_before;
-        return if chosen_before { prior } else { config }.clone();
+        // If the prior value has non-computed parts, the user has removed the attribute from the
+        // configuration. In that case the computed parts are dropped too.
+        let was_configured = schema.optional && has_configured_values(*nesting, attributes, prior);
+        let keeps_prior = schema.computed && !was_configured;
+        return if keeps_prior { prior } else { config }.clone();
     }
-    many(*nesting, attributes.into(), prior, config)
+    merge_collection(*nesting, attributes.into(), prior, config)
 }
 
-/// Whether any of these values can only be from a configuration.
-fn holds_said(nesting: Nesting, attributes: &BTreeMap<String, Attribute>, value: &Value) -> bool {
+/// Returns `true` if `value` contains a non-null attribute that only a configuration can set.
+fn has_configured_values(
+    nesting: Nesting,
+    attributes: &BTreeMap<String, Attribute>,
+    value: &Value,
+) -> bool {
     if value.is_unknown() {
         return false;
     }
@@ -66,7 +74,7 @@ fn holds_said(nesting: Nesting, attributes: &BTreeMap<String, Attribute>, value:
                 AttributeKind::Nested {
                     nesting,
                     attributes,
-                } => holds_said(*nesting, attributes, value),
+                } => has_configured_values(*nesting, attributes, value),
                 AttributeKind::Value(_) => false,
             }
         })
@@ -82,12 +90,12 @@ fn blocks(nested: &NestedBlock, prior: &Value, config: &Value) -> Value {
     let of = Members::from(&nested.block);
     match nested.nesting {
         Nesting::Group if !config.is_unknown() => members(of, prior, config),
-        nesting => many(nesting, of, prior, config),
+        nesting => merge_collection(nesting, of, prior, config),
     }
 }
 
-/// As many as the configuration has, each with its predecessor.
-fn many(nesting: Nesting, of: Members<'_>, prior: &Value, config: &Value) -> Value {
+/// Merges each configured element of a collection with the corresponding prior element.
+fn merge_collection(nesting: Nesting, of: Members<'_>, prior: &Value, config: &Value) -> Value {
     match (nesting, config.bare()) {
         (_, Value::Null | Value::Unknown) => config.clone(),
         (Nesting::List, Value::List(items)) => {
@@ -113,19 +121,23 @@ fn many(nesting: Nesting, of: Members<'_>, prior: &Value, config: &Value) -> Val
     }
 }
 
-/// The predecessor of an item is the first that can have come from it, and is no other's.
+/// Merges set elements. Each configured element is paired with the first compatible prior element
+/// that is still unpaired.
 fn set(of: Members<'_>, prior: &[Value], config: &[Value]) -> Value {
     let mut left: Vec<&Value> = prior.iter().collect();
     let merged = config.iter().map(|config| {
-        let found = left.iter().position(|prior| came_from(of, prior, config));
+        let found = left
+            .iter()
+            .position(|prior| derives_from(of, prior, config));
         let prior = found.map_or(&Value::Null, |position| left.remove(position));
         item(of, prior, config)
     });
     Value::set(merged.collect())
 }
 
-/// Whether two objects are the same but for what the provider chose where the configuration says nothing.
-fn came_from(of: Members<'_>, prior: &Value, config: &Value) -> bool {
+/// Returns `true` if `prior` equals `config`, ignoring computed attributes that `config` leaves
+/// unset.
+fn derives_from(of: Members<'_>, prior: &Value, config: &Value) -> bool {
     if prior.is_null() || config.is_null() || config.is_unknown() {
         return prior.is_same(config);
     }
@@ -137,31 +149,32 @@ fn came_from(of: Members<'_>, prior: &Value, config: &Value) -> bool {
             AttributeKind::Nested {
                 nesting,
                 attributes,
-            } => all_came_from(*nesting, attributes.into(), prior, config),
+            } => all_derive_from(*nesting, attributes.into(), prior, config),
         }
     });
     let mut blocks = of.blocks.iter();
     attributes
         && blocks.all(|(name, nested)| {
             let (prior, config) = (prior.part(name), config.part(name));
-            all_came_from(nested.nesting, (&nested.block).into(), prior, config)
+            all_derive_from(nested.nesting, (&nested.block).into(), prior, config)
         })
 }
 
-fn all_came_from(nesting: Nesting, of: Members<'_>, prior: &Value, config: &Value) -> bool {
+fn all_derive_from(nesting: Nesting, of: Members<'_>, prior: &Value, config: &Value) -> bool {
     match (nesting, prior.bare(), config.bare()) {
         (Nesting::List, Value::List(prior), Value::List(config)) => {
             let mut pairs = prior.iter().zip(config);
-            prior.len() == config.len() && pairs.all(|(prior, config)| came_from(of, prior, config))
+            prior.len() == config.len()
+                && pairs.all(|(prior, config)| derives_from(of, prior, config))
         }
         (Nesting::Map, Value::Map(prior), Value::Map(config)) => {
             prior.len() == config.len()
                 && config.iter().all(|(name, config)| {
                     let prior = prior.get(name);
-                    prior.is_some_and(|prior| came_from(of, prior, config))
+                    prior.is_some_and(|prior| derives_from(of, prior, config))
                 })
         }
-        (Nesting::Single | Nesting::Group, prior, config) => came_from(of, prior, config),
+        (Nesting::Single | Nesting::Group, prior, config) => derives_from(of, prior, config),
         (_, prior, config) => prior.is_same(config),
     }
 }

@@ -1,4 +1,4 @@
-//! Which of the changes that a provider can't make in place are changes at all.
+//! Filters a provider's `requires_replace` list down to the attributes that actually change.
 
 use anneal_provider::{PropertyPath, Step};
 
@@ -6,9 +6,9 @@ use crate::schema::{Block, Members};
 use crate::value::Value;
 use crate::wire::{AttributePath, Selector};
 
-/// The paths of `requires_replace` whose values differ, or may differ once they are known. A value that only a configuration holds
-/// can't be compared, so its provider's word counts.
-pub fn replacing(
+/// Returns the paths in `requires_replace` whose values differ or are still unknown. Write-only
+/// attributes cannot be compared, so they are always included.
+pub fn replacement_paths(
     block: &Block,
     prior: &Value,
     planned: &Value,
@@ -16,7 +16,7 @@ pub fn replacing(
 ) -> Vec<PropertyPath> {
     let mut changed = Vec::new();
     for path in requires_replace.iter().map(property_path) {
-        let (before, after) = (at(prior, &path), at(planned, &path));
+        let (before, after) = (value_at(prior, &path), value_at(planned, &path));
         let attribute = Members::from(block).find(&path);
         let write_only = attribute.is_some_and(|attribute| attribute.write_only);
         let differs = !before.is_same(after) || !after.is_wholly_known();
@@ -27,7 +27,7 @@ pub fn replacing(
     changed
 }
 
-/// A provider's path to a value. It ends where a step says nothing.
+/// Converts a wire attribute path. The result stops at the first empty or invalid step.
 pub fn property_path(path: &AttributePath) -> PropertyPath {
     let steps = path.steps.iter().map_while(|step| {
         Some(match step.selector.as_ref()? {
@@ -40,7 +40,7 @@ pub fn property_path(path: &AttributePath) -> PropertyPath {
     PropertyPath(steps.collect())
 }
 
-fn at<'v>(value: &'v Value, path: &PropertyPath) -> &'v Value {
+fn value_at<'v>(value: &'v Value, path: &PropertyPath) -> &'v Value {
     path.0.iter().fold(value, |value, step| match step {
         Step::Name(name) => value.part(name),
         Step::Index(_) if value.is_unknown() => value,
@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_really_changes_replaces() {
+    fn only_changed_attributes_force_replacement() {
         let mut password = text();
         password.write_only = true;
         let schema = block(
@@ -83,7 +83,7 @@ mod tests {
         planned.insert("b".to_owned(), Value::text("2"));
         planned.insert("c".to_owned(), Value::Unknown);
         let asked = ["a", "b", "b", "c", "password", "nothing"].map(path);
-        let changed = replacing(&schema, &prior, &Value::Map(planned), &asked);
+        let changed = replacement_paths(&schema, &prior, &Value::Map(planned), &asked);
         assert_eq!(changed, ["b", "c", "password"].map(PropertyPath::property));
     }
 }

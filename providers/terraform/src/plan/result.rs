@@ -1,33 +1,34 @@
-//! Whether something came out as it was planned: what was known is so, and only what was unknown is new.
+//! Checks that a result matches its plan: only values that were unknown in the plan may change.
 
 use std::collections::BTreeMap;
 
 use anneal_provider::PropertyPath;
 
-use super::fault::Faults;
+use super::fault::Violations;
 use crate::schema::Block;
 use crate::value::{Type, Value};
 
-/// All that is not as it was planned: in what was made, or in a second plan that knows more.
+/// Returns every way in which `actual` deviates from `planned`. `actual` is an apply result, or a
+/// later plan with more known values.
 pub fn result_faults(block: &Block, planned: &Value, actual: &Value) -> Vec<String> {
-    let mut faults = Faults::of(block);
+    let mut faults = Violations::new(block);
     let at = PropertyPath::default();
     match (planned.is_null(), actual.is_null()) {
-        (true, false) => faults.say(&at, "the object was planned to be absent, but is present"),
-        (false, true) => faults.say(&at, "the object was planned, but is absent"),
+        (true, false) => faults.report(&at, "the object was planned to be absent, but is present"),
+        (false, true) => faults.report(&at, "the object was planned, but is absent"),
         _ => faults.compare(&at, &block.implied_type(), planned, actual),
     }
     faults.found
 }
 
-impl Faults<'_> {
+impl Violations<'_> {
     fn compare(&mut self, at: &PropertyPath, of: &Type, planned: &Value, actual: &Value) {
         if planned.is_unknown() || planned.is_same(actual) {
             return;
         }
         match (of, planned.bare(), actual.bare()) {
             (Type::Dynamic, _, _) => match planned.natural_type() {
-                // Even its type was open.
+                // The plan did not fix the value's type either, so any value is accepted.
                 Type::Dynamic => {}
                 of => self.compare(at, &of, planned, actual),
             },
@@ -66,7 +67,7 @@ impl Faults<'_> {
         actual: &BTreeMap<String, Value>,
     ) {
         for name in actual.keys().filter(|name| !planned.contains_key(*name)) {
-            self.say(
+            self.report(
                 &at.name(name),
                 "the element was not planned, but is present",
             );
@@ -74,21 +75,24 @@ impl Faults<'_> {
         for (name, planned) in planned {
             match actual.get(name) {
                 Some(actual) => self.compare(&at.name(name), of, planned, actual),
-                None => self.say(&at.name(name), "the element was planned, but is absent"),
+                None => self.report(&at.name(name), "the element was planned, but is absent"),
             }
         }
     }
 
     fn not_as_planned(&mut self, at: &PropertyPath, planned: &Value, actual: &Value) {
-        let (planned, actual) = (self.shown(at, planned), self.shown(at, actual));
-        self.say(
+        let (planned, actual) = (
+            self.format_value(at, planned),
+            self.format_value(at, actual),
+        );
+        self.report(
             at,
             &format!("{planned} was planned, but the provider returned {actual}"),
         );
     }
 }
 
-/// The type of an item of a list or a tuple.
+/// Returns the element type of a list or tuple at `position`.
 fn item_type(of: &Type, position: usize) -> &Type {
     match of {
         Type::List(item) => item,
@@ -97,14 +101,15 @@ fn item_type(of: &Type, position: usize) -> &Type {
     }
 }
 
-/// Each item was planned, and each that was planned is there. Items that became the same are one, so there may be fewer.
+/// Returns `true` if every planned element matches an actual element and vice versa. The actual set
+/// may be smaller, because unknown elements can turn out to be equal.
 fn is_set_as_planned(of: &Type, planned: &[Value], actual: &[Value]) -> bool {
     let fits = |planned: &Value, actual: &Value| {
         if planned.is_wholly_known() {
             return planned.is_same(actual);
         }
-        let nothing = Block::default();
-        let mut faults = Faults::of(&nothing);
+        let empty_schema = Block::default();
+        let mut faults = Violations::new(&empty_schema);
         faults.compare(&PropertyPath::default(), of, planned, actual);
         faults.found.is_empty()
     };

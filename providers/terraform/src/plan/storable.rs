@@ -1,32 +1,33 @@
-//! What may be stored of a state: nothing that is unknown, and nothing that only a configuration may hold.
+//! Removes unknown values and write-only attributes from a state before the state is stored.
 
 use crate::schema::{Attribute, AttributeKind, Block, Members, Nesting};
 use crate::value::Value;
 
-/// The same state with null for what is still unknown, and for write-only attributes, whatever a provider answered.
+/// Returns `state` with unknown values and write-only attributes set to null, even if the provider
+/// returned values for them.
 pub fn storable(block: &Block, state: &Value) -> Value {
     item(block.into(), state)
 }
 
 fn item(of: Members<'_>, value: &Value) -> Value {
     let Value::Map(values) = value.bare() else {
-        return known(value);
+        return unknown_to_null(value);
     };
-    let kept = values.iter().map(|(name, value)| {
-        let kept = match (of.attributes.get(name), of.blocks.get(name)) {
+    let stored_value = values.iter().map(|(name, value)| {
+        let stored_value = match (of.attributes.get(name), of.blocks.get(name)) {
             (Some(schema), _) => attribute(schema, value),
             (None, Some(nested)) => many(nested.nesting, (&nested.block).into(), value),
-            (None, None) => known(value),
+            (None, None) => unknown_to_null(value),
         };
-        (name.clone(), kept)
+        (name.clone(), stored_value)
     });
-    Value::Map(kept.collect())
+    Value::Map(stored_value.collect())
 }
 
 fn attribute(schema: &Attribute, value: &Value) -> Value {
     match &schema.kind {
         _ if schema.write_only => Value::Null,
-        AttributeKind::Value(_) => known(value),
+        AttributeKind::Value(_) => unknown_to_null(value),
         AttributeKind::Nested {
             nesting,
             attributes,
@@ -43,28 +44,30 @@ fn many(nesting: Nesting, of: Members<'_>, value: &Value) -> Value {
             Value::set(items.iter().map(|value| item(of, value)).collect())
         }
         (Nesting::Map, Value::Map(values)) => {
-            let kept = values
+            let stored_value = values
                 .iter()
                 .map(|(name, value)| (name.clone(), item(of, value)));
-            Value::Map(kept.collect())
+            Value::Map(stored_value.collect())
         }
         (_, value) => item(of, value),
     }
 }
 
-fn known(value: &Value) -> Value {
+fn unknown_to_null(value: &Value) -> Value {
     match value {
         _ if value.is_wholly_known() => value.clone(),
-        Value::List(items) => Value::List(items.iter().map(known).collect()),
+        Value::List(items) => Value::List(items.iter().map(unknown_to_null).collect()),
         Value::Map(values) => {
             let values = values.iter();
             Value::Map(
                 values
-                    .map(|(name, value)| (name.clone(), known(value)))
+                    .map(|(name, value)| (name.clone(), unknown_to_null(value)))
                     .collect(),
             )
         }
-        Value::Dynamic(typed) => Value::Dynamic(Box::new((typed.0.clone(), known(&typed.1)))),
+        Value::Dynamic(typed) => {
+            Value::Dynamic(Box::new((typed.0.clone(), unknown_to_null(&typed.1))))
+        }
         _ => Value::Null,
     }
 }
@@ -77,7 +80,7 @@ mod tests {
     use crate::schema::examples::{block, nested, objects, text};
 
     #[test]
-    fn what_is_unknown_or_only_configured_is_not_stored() {
+    fn unknown_and_write_only_values_are_not_stored() {
         let mut password = text();
         password.write_only = true;
         let user = || [("name", text()), ("password", password.clone())];
@@ -90,9 +93,9 @@ mod tests {
         let mut state = Value::from_json(&state).expect("a value").entries().clone();
         state.insert("name".to_owned(), Value::Unknown);
         let user = json!({"name": "eve", "password": null});
-        let kept = json!({"name": null, "login": [user], "user": {"a": user}});
+        let stored_value = json!({"name": null, "login": [user], "user": {"a": user}});
         let stored = storable(&schema, &Value::Map(state));
-        assert_eq!(stored, Value::from_json(&kept).expect("a value"));
+        assert_eq!(stored, Value::from_json(&stored_value).expect("a value"));
         assert!(stored.to_state(&schema.implied_type()).is_ok());
     }
 }

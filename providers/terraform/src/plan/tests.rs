@@ -1,4 +1,4 @@
-//! What holds for any schema and any values.
+//! Property tests for the planning functions.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::schema::examples::{block, computed, nested, objects, text, text_or_co
 use crate::schema::{Attribute, AttributeKind, Block, Members, NestedBlock, Nesting};
 use crate::value::Value;
 
-/// Blocks in blocks, of every nesting.
+/// Builds a schema with blocks of every nesting mode, `depth` levels deep.
 fn schema(depth: usize) -> Block {
     let login = [
         ("id", computed()),
@@ -41,16 +41,17 @@ fn schema(depth: usize) -> Block {
     all
 }
 
-/// Makes values by throwing dice.
-struct Dice<'d> {
-    thrown: std::iter::Cycle<std::slice::Iter<'d, u8>>,
-    /// Whether what only a provider sets is there.
+/// Generates values from a sequence of random bytes.
+struct ValueGenerator<'d> {
+    bytes: std::iter::Cycle<std::slice::Iter<'d, u8>>,
+    /// Whether to generate a state, which includes read-only attributes, rather than a
+    /// configuration.
     is_state: bool,
 }
 
-impl Dice<'_> {
+impl ValueGenerator<'_> {
     fn next(&mut self) -> u8 {
-        self.thrown.next().copied().unwrap_or(0)
+        self.bytes.next().copied().unwrap_or(0)
     }
 
     fn members(&mut self, of: Members<'_>) -> Value {
@@ -101,9 +102,9 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn what_is_proposed_is_a_good_plan(thrown in proptest::collection::vec(any::<u8>(), 1..200)) {
+    fn proposed_state_is_a_valid_plan(thrown in proptest::collection::vec(any::<u8>(), 1..200)) {
         let schema = schema(2);
-        let dice = |is_state| Dice { thrown: thrown.iter().cycle(), is_state };
+        let dice = |is_state| ValueGenerator { bytes: thrown.iter().cycle(), is_state };
         let config = dice(false).members((&schema).into());
         for prior in [Value::Null, dice(true).members((&schema).into())] {
             let planned = proposed(&schema, &prior, &config);

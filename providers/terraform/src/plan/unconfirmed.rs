@@ -1,10 +1,11 @@
-//! Values that a failed update may or may not have applied.
+//! Tracks values that a failed update may or may not have applied.
 //!
-//! Providers built on the legacy SDK answer a failed update with the planned values, whether or not
-//! they reached the remote object. A refresh corrects the attributes that the provider can read
-//! back, but not a password or the hash of an uploaded file. For those, two states are stored: one
-//! that assumes the update had no effect, and an *unconfirmed* one that assumes it had. The next
-//! update is planned so that it writes every attribute in which the two differ.
+//! Providers built on the legacy SDK respond to a failed update with the planned values, whether or
+//! not those values reached the remote object. A refresh corrects the attributes that the provider
+//! can read back, but not a password or the hash of an uploaded file. For such attributes, two
+//! states are stored: the regular state assumes that the update had no effect, and the
+//! *unconfirmed* state assumes that the update succeeded. The next update is planned to write every
+//! attribute in which the two states differ.
 
 use crate::schema::Block;
 use crate::value::{Type, Value};
@@ -13,11 +14,12 @@ use crate::value::{Type, Value};
 pub(crate) struct FailedUpdate<'a> {
     /// The prior state that was sent to the provider.
     pub(crate) prior: &'a Value,
-    /// `None` if the engine that planned the update has died.
+    /// The planned state, or `None` if the engine that planned the update has died.
     pub(crate) planned: Option<&'a Value>,
     /// The state that the provider returned along with the error.
     pub(crate) returned: &'a Value,
-    /// The state and the unconfirmed state from before this attempt, if an earlier one failed too.
+    /// The state and the unconfirmed state from before this attempt, if an earlier attempt also
+    /// failed.
     pub(crate) earlier: Option<[&'a Value; 2]>,
 }
 
@@ -42,8 +44,8 @@ impl FailedUpdate<'_> {
         distinct(Value::Map(state), Value::Map(unconfirmed))
     }
 
-    /// Whether the provider reports a planned change of this attribute as applied. The id and
-    /// values that the provider generated during the call are always trusted, so they never count.
+    /// Returns `true` if the provider reports a planned change of this attribute as applied. The id
+    /// and values generated during the call are always trusted, so they never count.
     fn is_claimed(&self, block: &Block, name: &str) -> bool {
         let prior = self.prior.part(name);
         let was_planned = match self.planned.map(|planned| planned.part(name)) {
@@ -56,7 +58,8 @@ impl FailedUpdate<'_> {
         name != "id" && was_planned && !self.returned.part(name).is_same(prior)
     }
 
-    /// The value other than `stored` that an earlier failure may have left in this attribute.
+    /// Returns the value other than `stored` that an earlier failure may have left in this
+    /// attribute.
     fn earlier_doubt(&self, name: &str, stored: &Value) -> Option<&Value> {
         let [one, other] = self.earlier?.map(|state| state.part(name));
         let differing = [one, other].into_iter().find(|it| !it.is_same(stored));
@@ -76,8 +79,8 @@ pub(crate) fn still_unconfirmed(before: [&Value; 2], refreshed: [&Value; 2]) -> 
     distinct(refreshed[0].clone(), Value::Map(unconfirmed)).1
 }
 
-/// The prior state from which a plan writes every unconfirmed value: `state` where `planned` changes
-/// it anyway, and `unconfirmed` elsewhere.
+/// Returns the prior state from which a plan writes every unconfirmed value. Uses `state` where
+/// `planned` has a change anyway, and `unconfirmed` elsewhere.
 pub(crate) fn prior_for_retry(
     of: &Type,
     state: &Value,

@@ -1,5 +1,5 @@
-//! The types that a template names, for whoever checks it: schemas, and what the provider has against properties. Nothing outside is
-//! reached.
+//! Supplies schemas and property validation for the plugin types that a template uses. Validation
+//! uses an unconfigured plugin and contacts no remote API.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,51 +10,52 @@ use anneal_provider::{
 };
 use async_trait::async_trait;
 
+use crate::diagnostics::{error_summary, errors, format_diagnostic};
 use crate::digest::digest;
-use crate::known::Known;
+use crate::installed::{InstalledPlugin, split_type_name};
 use crate::plan::property_path;
-use crate::program::{Program, own_name};
-use crate::provider::Hosted;
-use crate::resource::ABLE;
-use crate::said::{complaint, errors, words};
+use crate::portable::PortableState;
+use crate::provider::PluginProvider;
+use crate::resource::CLIENT_CAPABILITIES;
 use crate::schema::Schema;
-use crate::session::{Place, Sessions};
+use crate::session::{CallEnvironment, Sessions};
 use crate::typed::{configuration, type_schema};
 use crate::value::Value;
 use crate::wire::{RawState, UpgradeResourceStateRequest, ValidateConfigRequest};
 
-/// So long a provider may look at the properties of one resource, once it runs.
-const ANSWERS_WITHIN: Duration = Duration::from_secs(60);
+/// Timeout for validating the properties of a single resource.
+const VALIDATE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Some types of one chosen provider.
-pub(crate) struct Types {
-    hosted: Arc<Hosted>,
-    program: Arc<Program>,
+/// A subset of the types of a selected provider.
+pub(crate) struct PluginTypes {
+    hosted: Arc<PluginProvider>,
+    program: Arc<InstalledPlugin>,
     schemas: Vec<TypeSchema>,
     types: Vec<Arc<Schema>>,
 }
 
-impl Types {
-    pub(crate) async fn of(
-        hosted: Arc<Hosted>,
-        program: Arc<Program>,
+impl PluginTypes {
+    pub(crate) async fn load(
+        hosted: Arc<PluginProvider>,
+        program: Arc<InstalledPlugin>,
         names: &[&str],
     ) -> Result<Self, Failure> {
-        let usual = hosted.schemas()[0].clone();
+        let defaults = hosted.schemas()[0].clone();
         let (mut schemas, mut types) = (Vec::new(), Vec::new());
         for name in names {
             let schema = program.schema(name).await?;
-            let schema = schema
-                .ok_or_else(|| Failure::refused(format!("{} has no type {name}", program.name)))?;
-            let (_, is_data_source) = own_name(name);
+            let schema = schema.ok_or_else(|| {
+                Failure::refused(format!("provider {} has no type {name}", program.name))
+            })?;
+            let (_, is_data_source) = split_type_name(name);
             let known = type_schema(name, &schema, is_data_source);
             schemas.push(TypeSchema {
-                source: usual.source.clone(),
-                may_share_name: usual.may_share_name && !is_data_source,
-                // What makes nothing is asked again.
+                source: defaults.source.clone(),
+                may_share_name: defaults.may_share_name && !is_data_source,
+                // Data sources have no side effects, so an interrupted read is simply repeated.
                 capabilities: match is_data_source {
                     true => known.capabilities.clone(),
-                    false => usual.capabilities.clone(),
+                    false => defaults.capabilities.clone(),
                 },
                 ..known
             });
@@ -68,7 +69,7 @@ impl Types {
         })
     }
 
-    async fn ask(
+    async fn validate_config(
         &self,
         (name, is_data_source): (&str, bool),
         schema: &Schema,
@@ -77,57 +78,60 @@ impl Types {
         let config = config.to_wire(&schema.block.implied_type());
         let config = config.map_err(|error| Failure::refused(error.to_string()))?;
         let kind = [u8::from(is_data_source)];
-        let said = digest([&kind[..], name.as_bytes(), &config.msgpack]);
-        if self.program.has_accepted(&said) {
+        let diagnostic = digest([&kind[..], name.as_bytes(), &config.msgpack]);
+        if self.program.is_validated(&diagnostic) {
             return Ok(Vec::new());
         }
-        let question = ValidateConfigRequest {
+        let request = ValidateConfigRequest {
             type_name: name.to_owned(),
             config: Some(config),
-            client_capabilities: Some(ABLE),
+            client_capabilities: Some(CLIENT_CAPABILITIES),
         };
         let sessions = &self.hosted.sessions;
-        let place = Place::of_preview();
+        let place = CallEnvironment::for_preview();
         let client = sessions.unconfigured(&place, &self.program).await?;
-        let answer = match is_data_source {
-            true => client.validate_data_source(&question).await,
-            false => client.validate_resource(&question).await,
+        let response = match is_data_source {
+            true => client.validate_data_source(&request).await,
+            false => client.validate_resource(&request).await,
         };
-        let answer = answer.map_err(|error| Failure::refused(error.to_string()))?;
-        if errors(&answer.diagnostics).next().is_none() {
-            self.program.accepts(said);
+        let response = response.map_err(|error| Failure::refused(error.to_string()))?;
+        if errors(&response.diagnostics).next().is_none() {
+            self.program.mark_validated(diagnostic);
         }
-        let problems = errors(&answer.diagnostics).map(|said| Diagnostic {
-            path: said
+        let problems = errors(&response.diagnostics).map(|diagnostic| Diagnostic {
+            path: diagnostic
                 .attribute
                 .as_ref()
                 .map(property_path)
                 .unwrap_or_default(),
-            message: words(&crate::wire::Diagnostic {
+            message: format_diagnostic(&crate::wire::Diagnostic {
                 attribute: None,
-                ..said.clone()
+                ..diagnostic.clone()
             }),
         });
         Ok(problems.collect())
     }
 }
 
-/// A state that was written elsewhere, in the form of the present schema.
-pub(crate) async fn upgraded(
+/// Upgrades a state written by another tool or cluster to the provider's current schema.
+pub(crate) async fn upgrade_foreign_state(
     sessions: &Sessions,
-    program: &Program,
+    program: &InstalledPlugin,
     type_name: &str,
-    known: &Known,
+    known: &PortableState,
 ) -> Result<Values, Failure> {
-    let refused = |why: String| Failure::refused(format!("{}: {why}", program.name));
+    let refused = |reason: String| Failure::refused(format!("{}: {reason}", program.name));
     let schema = program.schema(type_name).await?;
-    let schema = schema.ok_or_else(|| refused(format!("it has no type {type_name}")))?;
+    let schema = schema.ok_or_else(|| refused(format!("the provider has no type {type_name}")))?;
     if known.schema_version > schema.version {
         return Err(refused(
-            "a newer release of this provider has written the state: name that one".to_owned(),
+            "the state was written by a newer version of this provider; select that version"
+                .to_owned(),
         ));
     }
-    let client = sessions.unconfigured(&Place::of_preview(), program).await?;
+    let client = sessions
+        .unconfigured(&CallEnvironment::for_preview(), program)
+        .await?;
     let request = UpgradeResourceStateRequest {
         type_name: type_name.to_owned(),
         version: known.schema_version,
@@ -136,13 +140,13 @@ pub(crate) async fn upgraded(
             ..RawState::default()
         }),
     };
-    let answer = client.upgrade_state(&request).await;
-    let answer = answer.map_err(|error| refused(error.to_string()))?;
-    if let Some(complaint) = complaint(&answer.diagnostics) {
-        return Err(refused(complaint));
+    let response = client.upgrade_state(&request).await;
+    let response = response.map_err(|error| refused(error.to_string()))?;
+    if let Some(provider_error) = error_summary(&response.diagnostics) {
+        return Err(refused(provider_error));
     }
     let of = schema.block.implied_type();
-    let state = Value::from_wire(answer.upgraded_state.as_ref(), &of);
+    let state = Value::from_wire(response.upgraded_state.as_ref(), &of);
     match state.map_err(|error| refused(error.to_string()))?.to_json() {
         serde_json::Value::Object(values) => Ok(values),
         _ => Err(refused("the state is empty".to_owned())),
@@ -150,7 +154,7 @@ pub(crate) async fn upgraded(
 }
 
 #[async_trait]
-impl Provider for Types {
+impl Provider for PluginTypes {
     fn schemas(&self) -> &[TypeSchema] {
         &self.schemas
     }
@@ -169,14 +173,15 @@ impl Provider for Types {
             Ok(config) => config,
             Err(problems) => return problems,
         };
-        let asked = self.ask(own_name(type_name), schema, &config);
-        let late = || Failure::refused("it does not answer");
-        let asked = tokio::time::timeout(ANSWERS_WITHIN, asked).await;
-        match asked.unwrap_or_else(|_| Err(late())) {
+        let validation = self.validate_config(split_type_name(type_name), schema, &config);
+        let timed_out = || Failure::refused("the provider did not respond in time");
+        let validation = tokio::time::timeout(VALIDATE_TIMEOUT, validation).await;
+        match validation.unwrap_or_else(|_| Err(timed_out())) {
             Ok(problems) => problems,
             Err(failure) => {
-                // It is asked again before anything is made.
-                tracing::warn!(type_name, %failure, "a provider can't say what is wrong");
+                // Skipping is safe, because the properties are validated again before any change is
+                // applied.
+                tracing::warn!(type_name, %failure, "skipping validation: the provider is unavailable");
                 Vec::new()
             }
         }

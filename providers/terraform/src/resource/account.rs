@@ -5,14 +5,14 @@
 
 use anneal_provider::{Failure, FailureClass};
 
-use super::{Resource, There};
+use super::{ExistingObject, Resource};
 use crate::value::Value;
 
 /// The position of the account in `arn:PARTITION:SERVICE:REGION:ACCOUNT:RESOURCE`.
 const ARN_ACCOUNT_FIELD: usize = 4;
 
-impl There {
-    /// The account in the object's ARN. Some ARNs, such as those of S3 buckets, have none.
+impl ExistingObject {
+    /// Returns the account in the object's ARN. Some ARNs, such as S3 bucket ARNs, have no account.
     pub(super) fn account(&self) -> Option<&str> {
         let Value::String(arn) = self.state.get("arn")? else {
             return None;
@@ -23,9 +23,12 @@ impl There {
 }
 
 impl Resource<'_> {
-    /// Refreshes an object that the stack owns. `None`: the object is gone.
-    pub(crate) async fn refresh_owned(&self, known: &There) -> Result<Option<There>, Failure> {
-        let found = self.look(known).await?;
+    /// Refreshes an object that the stack owns. Returns `None` if the object no longer exists.
+    pub(crate) async fn refresh_owned(
+        &self,
+        known: &ExistingObject,
+    ) -> Result<Option<ExistingObject>, Failure> {
+        let found = self.refresh(known).await?;
         self.check_account(known, found.as_ref())?;
         Ok(found)
     }
@@ -33,10 +36,10 @@ impl Resource<'_> {
     /// Fails if a refresh of `known` has found an object of another account.
     pub(super) fn check_account(
         &self,
-        known: &There,
-        found: Option<&There>,
+        known: &ExistingObject,
+        found: Option<&ExistingObject>,
     ) -> Result<(), Failure> {
-        match (known.account(), found.and_then(There::account)) {
+        match (known.account(), found.and_then(ExistingObject::account)) {
             (Some(expected), Some(actual)) if expected != actual => {
                 let message = format!(
                     "{}: this {} belongs to account {expected}, but the provider found an object of \

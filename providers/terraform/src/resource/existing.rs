@@ -1,114 +1,132 @@
-//! Objects that are there already, found by what others knew of them, by their id, or by their identity.
+//! Finds existing objects by imported state, by id or by resource identity.
 
 use anneal_provider::{Failure, FailureClass};
 use serde_json::Value as Json;
 
-use super::{ABLE, Resource, There};
-use crate::kept::Kept;
-use crate::known::UNIQUE;
+use super::{CLIENT_CAPABILITIES, ExistingObject, Resource};
+use crate::diagnostics::{
+    classify_error, error_summary, is_authentication_error, provider_failure,
+};
 use crate::plan::differences;
-use crate::said::{class, complained, complaint, is_authentication_error};
+use crate::portable::UNIQUE_ATTRIBUTES;
+use crate::stored::StoredObject;
 use crate::value::Value;
 use crate::wire::{ImportResourceStateRequest, ResourceIdentityData};
 
 impl Resource<'_> {
-    /// An object that somebody else has managed, by what they knew of it.
-    pub(crate) async fn take_over(&self, kept: &Kept) -> Result<There, Failure> {
-        let there = self.same_object(self.there(kept).await?).await?;
-        there.map_err(|why| self.refused(&why))
+    /// Adopts an object from a state that another tool or cluster recorded.
+    pub(crate) async fn adopt(&self, stored: &StoredObject) -> Result<ExistingObject, Failure> {
+        let object = self
+            .verify_same_object(self.load_stored(stored).await?)
+            .await?;
+        object.map_err(|reason| self.refused(&reason))
     }
 
-    /// Whether what is found where this provider leads can't be a namesake: it has something unique, or is the same in everything.
-    pub(crate) async fn surely_has(&self, kept: &Kept) -> Result<bool, Failure> {
-        let there = self.there(kept).await?;
-        let known = there.state.clone();
-        let Ok(found) = self.same_object(there).await? else {
+    /// Returns `true` if this configuration certainly reaches the stored object and not an
+    /// unrelated object with the same name. That requires a matching unique attribute, or agreement
+    /// on all stored values.
+    pub(crate) async fn reaches_stored_object(
+        &self,
+        stored: &StoredObject,
+    ) -> Result<bool, Failure> {
+        let object = self.load_stored(stored).await?;
+        let known = object.state.clone();
+        let Ok(found) = self.verify_same_object(object).await? else {
             return Ok(false);
         };
-        let is_said = |name| matches!(known.get(name), Some(Value::String(it)) if !it.is_empty());
+        let is_set = |name| matches!(known.get(name), Some(Value::String(it)) if !it.is_empty());
         let mut changes = differences(&self.schema.block, &known, &found.state).into_iter();
-        // The first read after a create fills in much that was null.
-        Ok(UNIQUE.into_iter().any(is_said) || changes.all(|(_, was, _)| was.is_null()))
+        // The first read after a create fills in many null attributes, so ignore those changes.
+        Ok(UNIQUE_ATTRIBUTES.into_iter().any(is_set) || changes.all(|(_, was, _)| was.is_null()))
     }
 
-    /// Whether this configuration and `other` read the same values now. Unlike a comparison with the
-    /// stored state, this is not affected by drift.
+    /// Returns `true` if this configuration and `other` currently read the same values. Unlike a
+    /// comparison with the stored state, this check is not affected by drift.
     pub(crate) async fn reads_same_object(
         &self,
         other: &Resource<'_>,
-        kept: &Kept,
+        stored: &StoredObject,
     ) -> Result<bool, Failure> {
-        let known = self.there(kept).await?;
-        let Some(found) = self.look(&known).await? else {
+        let known = self.load_stored(stored).await?;
+        let Some(found) = self.refresh(&known).await? else {
             return Ok(false);
         };
-        let original = other.look(&known).await?;
+        let original = other.refresh(&known).await?;
         Ok(original.is_some_and(|it| it.state.is_same(&found.state)))
     }
 
-    /// The very object that was kept, where this provider leads; or why that is not there.
-    async fn same_object(&self, known: There) -> Result<Result<There, String>, Failure> {
+    /// Refreshes `known` and verifies that the result is the same object. The inner error explains
+    /// why the object is missing or different.
+    async fn verify_same_object(
+        &self,
+        known: ExistingObject,
+    ) -> Result<Result<ExistingObject, String>, Failure> {
         let before = known.state.to_json();
-        let Some(there) = self.look(&known).await? else {
-            return Ok(Err("it is not there any more".to_owned()));
+        let Some(object) = self.refresh(&known).await? else {
+            return Ok(Err("the object no longer exists".to_owned()));
         };
-        let after = there.state.to_json();
-        // Where a provider leads elsewhere, it may find a namesake.
-        for name in UNIQUE {
+        let after = object.state.to_json();
+        // In a different account or region, the provider may find an unrelated object with the same
+        // name.
+        for name in UNIQUE_ATTRIBUTES {
             let of = |state: &Json| state.get(name).and_then(Json::as_str).map(str::to_owned);
             if let (Some(before), Some(after)) = (of(&before), of(&after))
                 && before != after
                 && !before.is_empty()
             {
                 return Ok(Err(format!(
-                    "it is another object: its {name} is {after}, and was {before}. Is the provider configured for the same account \
-                     and region? If it is, `terraform apply -refresh-only` brings the state up to date"
+                    "found a different object: its {name} is {after}, but the state has \
+                     {before}. Check that the provider is configured for the same account \
+                     and region. If so, update the state with `terraform apply -refresh-only`"
                 )));
             }
         }
-        Ok(Ok(there))
+        Ok(Ok(object))
     }
 
-    /// What has this id outside.
-    pub(crate) async fn import(&self, id: &str) -> Result<There, Failure> {
-        let there = self.find(id, None).await?;
-        there.ok_or_else(|| self.refused(&format!("nothing has the id {id}")))
+    /// Imports the object with the provider id `id`. Fails if the object does not exist.
+    pub(crate) async fn import(&self, id: &str) -> Result<ExistingObject, Failure> {
+        let object = self.find(id, None).await?;
+        object.ok_or_else(|| self.refused(&format!("no object has the id {id}")))
     }
 
-    /// What has this id outside, or this identity.
+    /// Imports and refreshes an object by id or identity. Returns `None` if the object does not
+    /// exist.
     pub(super) async fn find(
         &self,
         id: &str,
         identity: Option<ResourceIdentityData>,
-    ) -> Result<Option<There>, Failure> {
+    ) -> Result<Option<ExistingObject>, Failure> {
         let request = ImportResourceStateRequest {
             type_name: self.type_name.to_owned(),
             id: id.to_owned(),
-            client_capabilities: Some(ABLE),
+            client_capabilities: Some(CLIENT_CAPABILITIES),
             identity,
         };
-        let answer = self.session.client.import(&request).await;
-        let answer = answer.map_err(|error| self.unanswered(&error))?;
-        if let Some(complaint) = complaint(&answer.diagnostics) {
-            // Throttling and rejected credentials say nothing about whether the object exists.
-            let is_throttled = class(&complaint) == FailureClass::Quota;
-            return Err(match is_throttled || is_authentication_error(&complaint) {
-                true => complained(self.provider(), &complaint),
-                false => self.refused(&complaint),
-            });
+        let response = self.session.client.import(&request).await;
+        let response = response.map_err(|error| self.call_failure(&error))?;
+        if let Some(provider_error) = error_summary(&response.diagnostics) {
+            // Throttling and rejected credentials do not indicate whether the object exists.
+            let is_throttled = classify_error(&provider_error) == FailureClass::Quota;
+            return Err(
+                match is_throttled || is_authentication_error(&provider_error) {
+                    true => provider_failure(self.provider(), &provider_error),
+                    false => self.refused(&provider_error),
+                },
+            );
         }
-        let mut found = answer.imported_resources.iter();
+        let mut found = response.imported_resources.iter();
         let Some(stub) = found.find(|found| found.type_name == self.type_name) else {
             return Ok(None);
         };
-        let known = There {
+        let known = ExistingObject {
             state: self.read_wire(stub.state.as_ref())?,
             unconfirmed: None,
             guard: None,
             private: stub.private.clone(),
-            is_half_made: false,
+            is_tainted: false,
             key: String::new(),
         };
-        self.look(&known).await
+        self.refresh(&known).await
     }
 }

@@ -6,9 +6,9 @@
 
 use anneal_provider::Failure;
 
-use super::{Resource, There};
+use super::{ExistingObject, Resource};
 use crate::digest::digest;
-use crate::kept::ReplaceGuard;
+use crate::stored::ReplaceGuard;
 use crate::value::Value;
 
 /// The cause of a guard that follows a failed or inconsistent update.
@@ -16,7 +16,7 @@ pub(super) const UPDATE_FAILED: &str =
     "an in-place update failed, and the provider now plans a replacement";
 
 impl Resource<'_> {
-    /// A guard that holds until `config` or the provider's version changes.
+    /// Creates a guard that holds until `config` or the provider's version changes.
     pub(super) fn replace_guard(&self, config: &Value, cause: &str) -> ReplaceGuard {
         ReplaceGuard {
             request: self.request_digest(config),
@@ -25,9 +25,13 @@ impl Resource<'_> {
     }
 
     /// Fails if replacing the object would only be a retry of the request that failed.
-    pub(crate) fn check_replaceable(&self, there: &There, config: &Value) -> Result<(), Failure> {
+    pub(crate) fn check_replaceable(
+        &self,
+        object: &ExistingObject,
+        config: &Value,
+    ) -> Result<(), Failure> {
         let is_comparable = !self.is_moved && config.is_wholly_known();
-        match there.guard.as_ref().filter(|_| is_comparable) {
+        match object.guard.as_ref().filter(|_| is_comparable) {
             Some(guard) if guard.request == self.request_digest(config) => {
                 Err(self.refused(&format!(
                     "{}. The object is kept. To replace it, run `anneal resource mark STACK \

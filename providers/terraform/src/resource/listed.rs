@@ -1,30 +1,37 @@
-//! Finding an object among all of its type, where the cloud chooses ids and the provider can list.
+//! Finds an object by listing its type, for cases where the cloud assigns ids and the provider
+//! supports listing.
 
 use anneal_provider::{Failure, Values};
 
-use super::{Resource, There};
-use crate::program::listing;
-use crate::said::complaint;
+use super::{ExistingObject, Resource};
+use crate::diagnostics::error_summary;
+use crate::installed::list_schema_name;
 use crate::typed::configuration;
 use crate::value::Value;
 use crate::wire::ListResourceRequest;
 
-/// A provider may read each object that it lists. Where there are more, a person looks.
-const LISTED: u16 = 2_000;
+/// Maximum number of objects to list, because a provider may read each listed object. Beyond this
+/// limit, the operator has to decide.
+const LIST_LIMIT: u16 = 2_000;
 
 impl Resource<'_> {
-    /// The only object that is called as this configuration says. None: the provider can't list them all, or there is no such object,
-    /// or several. That proves nothing, since a create may set tags last.
-    pub(super) async fn listed(&self, config: &Value) -> Result<Option<There>, Failure> {
+    /// Returns the single listed object that has the name in `config`.
+    ///
+    /// Returns `None` if the listing is unsupported or incomplete, or if zero or several objects
+    /// match. `None` does not prove absence, because a create may set tags last.
+    pub(super) async fn find_by_listing(
+        &self,
+        config: &Value,
+    ) -> Result<Option<ExistingObject>, Failure> {
         let schema = self
             .session
             .program
-            .schema(&listing(self.type_name))
+            .schema(&list_schema_name(self.type_name))
             .await?;
         let (Some(schema), Some(name)) = (schema, name_of(config)) else {
             return Ok(None);
         };
-        // Some types are listed only within something that has to be named.
+        // Some types can be listed only with a required filter, such as a parent object.
         let Ok(no_filter) = configuration(&schema.block, &Values::new(), &[]) else {
             return Ok(None);
         };
@@ -33,11 +40,15 @@ impl Resource<'_> {
             type_name: self.type_name.to_owned(),
             config: Some(no_filter.map_err(|error| self.malformed(&error))?),
             include_resource_object: true,
-            limit: LISTED.into(),
+            limit: LIST_LIMIT.into(),
         };
         let all = self.session.client.list(&request).await;
-        let mut all = all.map_err(|error| self.unanswered(&error))?;
-        if all.len() >= LISTED.into() || all.iter().any(|it| complaint(&it.diagnostics).is_some()) {
+        let mut all = all.map_err(|error| self.call_failure(&error))?;
+        if all.len() >= LIST_LIMIT.into()
+            || all
+                .iter()
+                .any(|it| error_summary(&it.diagnostics).is_some())
+        {
             return Ok(None);
         }
         all.retain(|it| {
@@ -51,7 +62,7 @@ impl Resource<'_> {
     }
 }
 
-/// What people call an object. Other tags are shared by many.
+/// Returns an object's `name` attribute or `Name` tag. Other tags are often shared by many objects.
 fn name_of(object: &Value) -> Option<&Value> {
     let tagged = object.get("tags").and_then(|tags| tags.get("Name"));
     let mut names = [object.get("name"), tagged].into_iter().flatten();

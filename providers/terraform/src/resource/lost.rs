@@ -1,77 +1,80 @@
-//! What became of a call whose engine was lost.
+//! Determines the outcome of a call whose engine was lost.
 //!
-//! The process that carried it out has outlived the engine, and keeps the answer on its host. Where that is not known any more, an
-//! object is looked for by what names it for good, as far as the configuration gives that.
+//! The supervisor outlives the engine and stores the response on its host. If that response is
+//! unavailable, the object is searched for by the identity or name in its configuration.
 
 use std::collections::BTreeMap;
 
 use anneal_provider::{CallContext, Failure, FailureClass, Values};
 
 use super::result::NO_STATE_RETURNED;
-use super::{Resource, There};
+use super::{ExistingObject, Resource};
 use crate::call_error::CallError;
 use crate::client::Outcome;
+use crate::diagnostics::{error_summary, is_authentication_error};
 use crate::plan::{differences, storable};
-use crate::said::{complaint, is_authentication_error};
 use crate::schema::ID;
 use crate::value::{Type, Value};
 use crate::wire::{ApplyResourceChangeResponse, IdentityAttribute, ResourceIdentityData};
 
-/// Where a type has no identity, the first of these that is declared is tried as the id to import by.
-const NAMES: [&str; 4] = ["name", "bucket", "identifier", "function_name"];
+/// Properties to try as the import id if a type has no resource identity. The first declared
+/// property is used.
+const NAME_PROPERTIES: [&str; 4] = ["name", "bucket", "identifier", "function_name"];
 
-/// What a search by an object's declaration has come to.
-enum Search {
-    Found(There),
+/// The result of searching for an object by its configuration.
+enum SearchResult {
+    Found(ExistingObject),
     Absent,
-    /// Why nobody can tell.
-    Open(String),
+    /// The search was inconclusive, for the given reason.
+    Inconclusive(String),
     /// The provider's credentials were rejected, or the name belongs to another account.
     Denied(Failure),
 }
 
 impl Resource<'_> {
-    /// What a lost create has made; none if there is nothing. `wanted`: what it was to make, if that is known.
+    /// Returns the object that a lost create produced, or `None` if no object was created. `wanted`
+    /// holds the properties of the create, if known.
     ///
     /// # Errors
-    /// If nobody can know, among others.
+    /// Fails if the outcome cannot be determined or a provider call fails.
     pub(crate) async fn lost_create(
         &self,
         ctx: &CallContext,
         wanted: Option<&Values>,
-    ) -> Result<Option<There>, Failure> {
+    ) -> Result<Option<ExistingObject>, Failure> {
         let key = &ctx.idempotency_key;
-        let outcome = self.session.client.ended(key).await;
-        let outcome = outcome.map_err(|error| self.unanswered(&error))?;
-        let answer = match outcome {
-            Outcome::Answered(Ok(answer)) => answer,
+        let outcome = self.session.client.wait_for_outcome(key).await;
+        let outcome = outcome.map_err(|error| self.call_failure(&error))?;
+        let response = match outcome {
+            Outcome::Answered(Ok(response)) => response,
             Outcome::Answered(Err(CallError::Gone { begun: false, .. })) => return Ok(None),
-            // What has its name may be somebody else's. Who holds it is asked only once its own host has nothing to tell.
+            // An object with the same name may belong to another owner, so search by name only if
+            // the original host is unavailable.
             Outcome::Answered(Err(error)) if ctx.host_bound => {
                 let message = format!("{}: {error}", self.provider());
                 return Err(Failure::cannot_tell(message));
             }
             Outcome::Answered(Err(error)) => {
-                return self.sought(wanted, &error.to_string()).await;
+                return self.search_lost_create(wanted, &error.to_string()).await;
             }
             Outcome::Unknown | Outcome::Runs if ctx.host_bound => return Ok(None),
             Outcome::Unknown | Outcome::Runs => {
-                let why = "the host or the cluster that was to make it is gone, and with it what has become of that";
-                return self.sought(wanted, why).await;
+                let reason = "the host or cluster that started the create is gone, so the outcome is unknown";
+                return self.search_lost_create(wanted, reason).await;
             }
         };
-        let state = self.read_wire(answer.new_state.as_ref())?;
-        let has_failed = complaint(&answer.diagnostics).is_some();
+        let state = self.read_wire(response.new_state.as_ref())?;
+        let has_failed = error_summary(&response.diagnostics).is_some();
         if state.is_null() && has_failed {
             return Ok(None);
         }
         if state.is_null() {
             // After a reported success, an object that cannot be found may only be invisible so far.
-            let Some(there) = self.sought(wanted, NO_STATE_RETURNED).await? else {
+            let Some(object) = self.search_lost_create(wanted, NO_STATE_RETURNED).await? else {
                 let message = format!("{}: {NO_STATE_RETURNED}", self.provider());
                 return Err(Failure::cannot_tell(message));
             };
-            return Ok(Some(there));
+            return Ok(Some(object));
         }
         let config = wanted.and_then(|wanted| self.config(wanted, &[]).ok());
         let config = config.filter(|_| !has_failed);
@@ -80,78 +83,89 @@ impl Resource<'_> {
             Some(config) => self.plan(None, config.clone()).await.ok(),
             None => None,
         };
-        let fault = self.inconsistency(planned.as_ref(), &state, &answer);
+        let fault = self.inconsistency(planned.as_ref(), &state, &response);
         let guarded = config.as_ref().zip(fault.as_ref());
-        Ok(Some(There {
+        Ok(Some(ExistingObject {
             state: storable(&self.schema.block, &state),
             unconfirmed: None,
             guard: guarded.map(|(config, fault)| self.replace_guard(config, fault)),
-            private: answer.private,
-            is_half_made: has_failed || fault.is_some(),
+            private: response.private,
+            is_tainted: has_failed || fault.is_some(),
             key: key.clone(),
         }))
     }
 
-    /// Where the provider led when a lost call was begun, once that has ended and if its host knows.
+    /// Waits for a lost call to finish and returns the realm in which the call ran, if this host
+    /// recorded the realm.
     pub(crate) async fn lost_realm(&self, key: &str) -> Result<Option<String>, Failure> {
-        self.lost_ended(key).await?;
+        self.wait_for_lost_call(key).await?;
         let realm = self.session.client.realm_of(key).await;
-        realm.map_err(|error| self.unanswered(&error))
+        realm.map_err(|error| self.call_failure(&error))
     }
 
-    /// What a late report has told of: made by this resource, though nothing was kept of it. None: it is not there.
-    pub(crate) async fn heard_of(&self, id: &str) -> Result<Option<There>, Failure> {
-        let cannot_tell = |why: &str| {
-            let message = format!("{}: {why}", self.provider());
+    /// Finds an object that is known only by the id in a late report and has no stored state.
+    /// Returns `None` if the object does not exist.
+    pub(crate) async fn find_reported(&self, id: &str) -> Result<Option<ExistingObject>, Failure> {
+        let cannot_tell = |reason: &str| {
+            let message = format!("{}: {reason}", self.provider());
             Failure::cannot_tell(message)
         };
         if id.is_empty() {
-            return Err(cannot_tell("it has no id by which it could be found"));
+            return Err(cannot_tell("the object has no id to search by"));
         }
         let found = self.find(id, None).await;
         found.map_err(|failure| match failure.class {
-            FailureClass::Permanent => {
-                cannot_tell(&format!("looked for by its id {id}: {}", failure.message))
-            }
+            FailureClass::Permanent => cannot_tell(&format!(
+                "the search by id {id} failed: {}",
+                failure.message
+            )),
             _ => failure,
         })
     }
 
-    /// Waits for the end of a call that outlived its engine, and returns its response if this host
-    /// has one.
-    pub(crate) async fn lost_ended(
+    /// Waits for a call that outlived its engine to finish, and returns the response if this host
+    /// has stored a response.
+    pub(crate) async fn wait_for_lost_call(
         &self,
         key: &str,
     ) -> Result<Option<ApplyResourceChangeResponse>, Failure> {
-        let ended = self.session.client.ended(key).await;
-        Ok(match ended.map_err(|error| self.unanswered(&error))? {
+        let ended = self.session.client.wait_for_outcome(key).await;
+        Ok(match ended.map_err(|error| self.call_failure(&error))? {
             Outcome::Answered(response) => response.ok(),
             Outcome::Unknown | Outcome::Runs => None,
         })
     }
 
-    /// The id of the object that a lost cluster has made for these properties. Nothing marks it as that cluster's, so it counts only if
-    /// it has their identity and contradicts none of them. Otherwise a create follows, which the cloud refuses if the name is taken.
-    pub(crate) async fn left_over(&self, wanted: &Values) -> Result<Option<String>, Failure> {
-        // A preview may not know all that is required.
+    /// Returns the id of an object that a lost cluster created for these properties.
+    ///
+    /// Plugin objects have no ownership tag, so an object counts only if it has the declared
+    /// identity and contradicts no declared property. Otherwise the engine proceeds with a create,
+    /// which the cloud rejects if the name is taken.
+    pub(crate) async fn find_leftover(&self, wanted: &Values) -> Result<Option<String>, Failure> {
+        // During a preview, some required properties may still be unknown.
         let Ok(config) = self.config(wanted, &[]) else {
             return Ok(None);
         };
-        let there = match self.search(wanted, config).await? {
-            Search::Found(there) => there,
-            Search::Denied(failure) => return Err(failure),
-            Search::Absent | Search::Open(_) => return Ok(None),
+        let object = match self.search(wanted, config).await? {
+            SearchResult::Found(object) => object,
+            SearchResult::Denied(failure) => return Err(failure),
+            SearchResult::Absent | SearchResult::Inconclusive(_) => return Ok(None),
         };
-        Ok(match there.state.get(ID) {
+        Ok(match object.state.get(ID) {
             Some(Value::String(id)) => Some(id.clone()),
             _ => None,
         })
     }
 
-    /// The object that a create was to make, by its identity. `why` nobody knows otherwise.
-    async fn sought(&self, wanted: Option<&Values>, why: &str) -> Result<Option<There>, Failure> {
+    /// Searches for the object of a create with an unknown outcome. `why` explains why the outcome
+    /// is unknown, for the error message.
+    async fn search_lost_create(
+        &self,
+        wanted: Option<&Values>,
+        reason: &str,
+    ) -> Result<Option<ExistingObject>, Failure> {
         let cannot_tell = |more: &str| {
-            let message = format!("{}: {why}{more}", self.provider());
+            let message = format!("{}: {reason}{more}", self.provider());
             Err(Failure::cannot_tell(message))
         };
         let Some(wanted) = wanted else {
@@ -159,80 +173,94 @@ impl Resource<'_> {
         };
         let config = self.config(wanted, &[])?;
         let mut search = self.search(wanted, config.clone()).await?;
-        // If the last resort fails too, a person looks.
-        if matches!(search, Search::Open(_) | Search::Denied(_))
-            && let Ok(Some(there)) = self.listed(&config).await
+        // Listing is the last resort. If that fails too, the operator has to decide.
+        if matches!(
+            search,
+            SearchResult::Inconclusive(_) | SearchResult::Denied(_)
+        ) && let Ok(Some(object)) = self.find_by_listing(&config).await
         {
-            search = self.if_as_declared(there, wanted, config).await?;
+            search = self.check_declared(object, wanted, config).await?;
         }
         match search {
-            Search::Found(there) => Ok(Some(there)),
-            Search::Absent => Ok(None),
-            Search::Open(more) => cannot_tell(&format!("; {more}")),
-            Search::Denied(failure) => cannot_tell(&format!("; the search failed: {failure}")),
+            SearchResult::Found(object) => Ok(Some(object)),
+            SearchResult::Absent => Ok(None),
+            SearchResult::Inconclusive(more) => cannot_tell(&format!("; {more}")),
+            SearchResult::Denied(failure) => {
+                cannot_tell(&format!("; the search failed: {failure}"))
+            }
         }
     }
 
-    /// Looks for an object by its identity, or else by its name. A name may not be what the type is imported by: that nothing is found
-    /// by it proves nothing, and neither does an error.
-    async fn search(&self, wanted: &Values, config: Value) -> Result<Search, Failure> {
-        let mut names = NAMES.iter();
+    /// Searches for an object by resource identity, or else by name. The name may not be the type's
+    /// import id, so neither an empty result nor an error from a name search proves absence.
+    async fn search(&self, wanted: &Values, config: Value) -> Result<SearchResult, Failure> {
+        let mut names = NAME_PROPERTIES.iter();
         let name = names.find_map(|key| Some((key, wanted.get(*key)?.as_str()?)));
-        let there = match (self.identity(&config).await?, name) {
+        let object = match (self.identity(&config).await?, name) {
             (Some(identity), _) => match self.find("", Some(identity)).await {
-                Ok(Some(there)) => there,
-                Ok(None) => return Ok(Search::Absent),
-                // Many providers say by an error that there is nothing to import.
+                Ok(Some(object)) => object,
+                Ok(None) => return Ok(SearchResult::Absent),
+                // Many providers report a missing object as an import error.
                 Err(failure) if failure.class == FailureClass::Permanent => {
-                    return Ok(Search::Open(format!("looked for: {}", failure.message)));
+                    return Ok(SearchResult::Inconclusive(format!(
+                        "the search failed: {}",
+                        failure.message
+                    )));
                 }
                 Err(failure) => return Err(failure),
             },
             (None, Some((key, name))) => match self.find(name, None).await {
-                Ok(Some(there)) if there.state.get(key) == config.get(key) => there,
+                Ok(Some(object)) if object.state.get(key) == config.get(key) => object,
                 Err(failure) if failure.class == FailureClass::Quota => return Err(failure),
                 Err(failure) if is_authentication_error(&failure.message) => {
-                    return Ok(Search::Denied(failure));
+                    return Ok(SearchResult::Denied(failure));
                 }
-                _ => return Ok(Search::Open(format!("nothing is found by its {key}"))),
+                _ => {
+                    return Ok(SearchResult::Inconclusive(format!(
+                        "no object was found by its {key}"
+                    )));
+                }
             },
             (None, None) => {
-                let why = "what is declared of it does not say by what it could be found";
-                return Ok(Search::Open(why.to_owned()));
+                let reason = "the declared properties contain no name or identity to search by";
+                return Ok(SearchResult::Inconclusive(reason.to_owned()));
             }
         };
-        self.if_as_declared(there, wanted, config).await
+        self.check_declared(object, wanted, config).await
     }
 
-    /// Somebody else may have made an object of that name. Of some attributes nobody can know how they were made, so what says nothing
-    /// is no contradiction.
-    async fn if_as_declared(
+    /// Accepts a found object only if it agrees with the declared properties, because an object
+    /// with the same name may have another owner. Null attributes are ignored, since some values
+    /// cannot be read back.
+    async fn check_declared(
         &self,
-        there: There,
+        object: ExistingObject,
         wanted: &Values,
         config: Value,
-    ) -> Result<Search, Failure> {
-        let planned = self.plan(Some(&there), config).await?;
-        let differences = differences(&self.schema.block, &there.state, &planned.state);
+    ) -> Result<SearchResult, Failure> {
+        let planned = self.plan(Some(&object), config).await?;
+        let differences = differences(&self.schema.block, &object.state, &planned.state);
         let contradiction = differences.iter().find(|(path, found, _)| {
             let is_declared = path.top().is_some_and(|name| wanted.contains_key(name));
             is_declared && !found.is_null()
         });
         Ok(match contradiction {
-            None => Search::Found(there),
-            Some((path, ..)) => Search::Open(format!(
-                "something has its name, with another {path}: it may be somebody else's"
+            None => SearchResult::Found(object),
+            Some((path, ..)) => SearchResult::Inconclusive(format!(
+                "an object with this name exists but has a different {path}, so it may have \
+                 another owner"
             )),
         })
     }
 
-    /// What names the object for good, if the provider says what that is, and all of it is declared.
+    /// Returns the object's resource identity, if the provider defines an identity for the type and
+    /// `config` sets all required parts.
     async fn identity(&self, config: &Value) -> Result<Option<ResourceIdentityData>, Failure> {
         let schemas = match self.session.client.identity_schemas().await {
             Ok(schemas) => schemas.identity_schemas,
-            // It is older than that.
+            // The provider predates resource identity.
             Err(CallError::Refused { .. }) => return Ok(None),
-            Err(error) => return Err(self.unanswered(&error)),
+            Err(error) => return Err(self.call_failure(&error)),
         };
         let Some(schema) = schemas.get(self.type_name) else {
             return Ok(None);
@@ -247,7 +275,8 @@ impl Resource<'_> {
     }
 }
 
-/// The identity of what is configured so: attributes of a resource have the same names there. None: some of it is not said.
+/// Builds a resource identity from the attributes of `config` that have the same names. Returns
+/// `None` if a required attribute is unset or all attributes are null.
 fn identity_of(attributes: &[IdentityAttribute], config: &Value) -> Option<(Type, Value)> {
     let mut types = BTreeMap::new();
     let mut values = BTreeMap::new();
@@ -263,8 +292,8 @@ fn identity_of(attributes: &[IdentityAttribute], config: &Value) -> Option<(Type
         let value = value.cloned().unwrap_or(Value::Null);
         values.insert(attribute.name.clone(), value);
     }
-    let says_something = values.values().any(|value| !value.is_null());
-    says_something.then_some((Type::Object(types), Value::Map(values)))
+    let has_value = values.values().any(|value| !value.is_null());
+    has_value.then_some((Type::Object(types), Value::Map(values)))
 }
 
 #[cfg(test)]
@@ -274,7 +303,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_identity_is_known_if_all_that_it_needs_is_declared() {
+    fn identity_needs_all_required_attributes() {
         let attribute = |name: &str, is_required| IdentityAttribute {
             name: name.to_owned(),
             r#type: "\"string\"".into(),
@@ -291,7 +320,10 @@ mod tests {
             Some(json!({"bucket": "logs", "region": null}))
         );
         assert_eq!(identity(json!({"bucket": null, "region": "eu"})), None);
-        let nothing = identity_of(&[], &Value::Map(BTreeMap::new()));
-        assert!(nothing.is_none(), "nothing names nothing");
+        let empty_identity = identity_of(&[], &Value::Map(BTreeMap::new()));
+        assert!(
+            empty_identity.is_none(),
+            "an identity without attributes identifies no object"
+        );
     }
 }

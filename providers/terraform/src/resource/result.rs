@@ -1,11 +1,11 @@
 //! Interprets a provider's response to `ApplyResourceChange`, following OpenTofu's rules.
 
-use anneal_provider::{Failure, FailureClass, Made, Verdict};
+use anneal_provider::{Failure, FailureClass, FailureEffect, ObjectState};
 
 use super::guard::UPDATE_FAILED;
-use super::{Planned, Resource, There};
+use super::{ExistingObject, Resource, ResourcePlan};
+use crate::diagnostics::{classify_error, error_summary, provider_failure};
 use crate::plan::{FailedUpdate, result_faults};
-use crate::said::{class, complained, complaint};
 use crate::value::Value;
 use crate::wire::ApplyResourceChangeResponse;
 
@@ -13,61 +13,64 @@ use crate::wire::ApplyResourceChangeResponse;
 pub(super) const NO_STATE_RETURNED: &str = "the provider reported success but returned no state";
 
 impl Resource<'_> {
-    /// The outcome of a create (`before` is `None`) or an update.
+    /// Interprets the response to a create (`before` is `None`) or an update.
     pub(super) fn apply_result(
         &self,
         key: &str,
-        before: Option<&There>,
-        planned: &Planned,
+        before: Option<&ExistingObject>,
+        planned: &ResourcePlan,
         response: &ApplyResourceChangeResponse,
-    ) -> Result<Made, Failure> {
-        let error = complaint(&response.diagnostics);
+    ) -> Result<ObjectState, Failure> {
+        let error = error_summary(&response.diagnostics);
         let state = self.read_wire(response.new_state.as_ref());
-        let mut there = There {
+        let mut object = ExistingObject {
             state: state.map_err(after_effect)?,
             unconfirmed: None,
             guard: None,
             private: response.private.clone(),
-            is_half_made: before.is_some_and(|it| it.is_half_made),
+            is_tainted: before.is_some_and(|it| it.is_tainted),
             key: key.to_owned(),
         };
         let (class, message) = match &error {
-            Some(error) => (class(error), format!("{}: {error}", self.provider())),
-            None => match self.inconsistency(Some(planned), &there.state, response) {
+            Some(error) => (
+                classify_error(error),
+                format!("{}: {error}", self.provider()),
+            ),
+            None => match self.inconsistency(Some(planned), &object.state, response) {
                 Some(fault) => (
                     FailureClass::Permanent,
                     format!("{}: {fault}", self.provider()),
                 ),
-                None => return self.known_as(&there).map_err(after_effect),
+                None => return self.to_object(&object).map_err(after_effect),
             },
         };
         match (before, &error) {
-            (None, Some(error)) if there.state.is_null() => {
-                return Err(complained(self.provider(), error));
+            (None, Some(error)) if object.state.is_null() => {
+                return Err(provider_failure(self.provider(), error));
             }
-            // After a failed create, the engine would delete the object and retry. `no_verdict`
+            // After a failed create, the engine would delete the object and retry. `unknown_outcome`
             // makes the engine probe instead, and `lost_create` then records the object with a
             // guard.
-            (None, None) => return Err(Failure::no_verdict(class, message)),
-            (None, Some(_)) => there.is_half_made = true,
-            (Some(before), _) if there.state.is_null() => {
-                there.state = before.state.clone();
-                there.unconfirmed = before.unconfirmed.clone();
-                there.private = before.private.clone();
+            (None, None) => return Err(Failure::unknown_outcome(class, message)),
+            (None, Some(_)) => object.is_tainted = true,
+            (Some(before), _) if object.state.is_null() => {
+                object.state = before.state.clone();
+                object.unconfirmed = before.unconfirmed.clone();
+                object.private = before.private.clone();
             }
             (Some(before), Some(_)) => {
                 let update = FailedUpdate {
                     prior: &planned.prior,
                     planned: Some(&planned.state),
-                    returned: &there.state,
+                    returned: &object.state,
                     earlier: before.both_states(),
                 };
-                (there.state, there.unconfirmed) = update.split(&self.schema.block);
+                (object.state, object.unconfirmed) = update.split(&self.schema.block);
             }
             (Some(_), None) => {}
         }
-        there.guard = before.map(|_| self.replace_guard(&planned.config, UPDATE_FAILED));
-        let left = self.known_as(&there).map_err(after_effect)?;
+        object.guard = before.map(|_| self.replace_guard(&planned.config, UPDATE_FAILED));
+        let left = self.to_object(&object).map_err(after_effect)?;
         Err(Failure::left_behind(class, left, message))
     }
 
@@ -76,9 +79,9 @@ impl Resource<'_> {
         &self,
         response: &ApplyResourceChangeResponse,
     ) -> Result<(), Failure> {
-        if let Some(error) = complaint(&response.diagnostics) {
+        if let Some(error) = error_summary(&response.diagnostics) {
             let message = format!("{}: {error}", self.provider());
-            return Err(Failure::no_verdict(class(&error), message));
+            return Err(Failure::unknown_outcome(classify_error(&error), message));
         }
         let state = self.read_wire(response.new_state.as_ref());
         if state.map_err(after_effect)?.is_null() {
@@ -86,14 +89,15 @@ impl Resource<'_> {
         }
         let fault = self.inconsistent("the object still has a state after its deletion");
         let message = format!("{}: {fault}", self.provider());
-        Err(Failure::no_verdict(FailureClass::Permanent, message))
+        Err(Failure::unknown_outcome(FailureClass::Permanent, message))
     }
 
-    /// Describes the first way in which a result without errors breaks the protocol. The legacy SDK
-    /// cannot reproduce planned values exactly, so only missing and unknown values count against it.
+    /// Describes the first protocol violation in a result without errors. The legacy SDK cannot
+    /// reproduce planned values exactly, so for such providers only missing and unknown values
+    /// count.
     pub(super) fn inconsistency(
         &self,
-        planned: Option<&Planned>,
+        planned: Option<&ResourcePlan>,
         state: &Value,
         response: &ApplyResourceChangeResponse,
     ) -> Option<String> {
@@ -123,7 +127,7 @@ impl Resource<'_> {
 /// Marks a failure that came after the provider acted, so that the object is probed.
 fn after_effect(failure: Failure) -> Failure {
     Failure {
-        verdict: Verdict::Unknown,
+        verdict: FailureEffect::Unknown,
         ..failure
     }
 }

@@ -5,29 +5,32 @@
 use anneal_provider::{Failure, Values};
 
 use super::guard::UPDATE_FAILED;
-use super::{Planned, Resource, There};
-use crate::kept::Kept;
+use super::{ExistingObject, Resource, ResourcePlan};
+use crate::diagnostics::error_summary;
 use crate::plan::{FailedUpdate, prior_for_retry, still_unconfirmed};
-use crate::said::complaint;
+use crate::stored::StoredObject;
 use crate::value::Value;
 use crate::wire::ApplyResourceChangeResponse;
 
-impl There {
-    /// The state and the unconfirmed state, if there are two.
+impl ExistingObject {
+    /// Returns the state and the unconfirmed state, if an unconfirmed state exists.
     pub(super) fn both_states(&self) -> Option<[&Value; 2]> {
         Some([&self.state, self.unconfirmed.as_ref()?])
     }
 }
 
 impl Resource<'_> {
-    /// Refreshes an object. `None`: the object is gone.
-    pub(crate) async fn look(&self, known: &There) -> Result<Option<There>, Failure> {
+    /// Refreshes an object. Returns `None` if the object no longer exists.
+    pub(crate) async fn refresh(
+        &self,
+        known: &ExistingObject,
+    ) -> Result<Option<ExistingObject>, Failure> {
         let found = self.read(known, &known.state).await?;
         let Some(before) = known.both_states() else {
             return Ok(found);
         };
         Ok(match (found, self.read(known, before[1]).await?) {
-            (Some(found), Some(other)) => Some(There {
+            (Some(found), Some(other)) => Some(ExistingObject {
                 unconfirmed: still_unconfirmed(before, [&found.state, &other.state]),
                 ..found
             }),
@@ -36,50 +39,54 @@ impl Resource<'_> {
         })
     }
 
-    /// Plans the change from `there` to `config`, including any values that are unconfirmed.
+    /// Plans the change from the object's current state to `config`, including any unconfirmed
+    /// values.
     pub(crate) async fn plan(
         &self,
-        there: Option<&There>,
+        object: Option<&ExistingObject>,
         config: Value,
-    ) -> Result<Planned, Failure> {
-        let Some(there) = there else {
+    ) -> Result<ResourcePlan, Failure> {
+        let Some(object) = object else {
             return self.plan_from(&Value::Null, &[], config).await;
         };
-        let planned = self.plan_from(&there.state, &there.private, config).await?;
-        let Some(unconfirmed) = &there.unconfirmed else {
+        let planned = self
+            .plan_from(&object.state, &object.private, config)
+            .await?;
+        let Some(unconfirmed) = &object.unconfirmed else {
             return Ok(planned);
         };
-        let prior = prior_for_retry(&self.of, &there.state, unconfirmed, &planned.state);
-        if prior.is_same(&there.state) || !planned.because.is_empty() {
+        let prior = prior_for_retry(&self.state_type, &object.state, unconfirmed, &planned.state);
+        if prior.is_same(&object.state) || !planned.requires_replace.is_empty() {
             return Ok(planned);
         }
         let config = planned.config.clone();
-        let retry = self.plan_from(&prior, &there.private, config).await?;
+        let retry = self.plan_from(&prior, &object.private, config).await?;
         // An unconfirmed value justifies an update, but never a replacement.
-        Ok(if retry.because.is_empty() {
+        Ok(if retry.requires_replace.is_empty() {
             retry
         } else {
             planned
         })
     }
 
-    /// The stored object, advanced by the response to an update whose engine died. That response may
-    /// hold the only copy of a new id or a generated secret.
+    /// Returns the stored object, updated with the response to an update whose engine died. That
+    /// response may hold the only copy of a new id or a generated secret.
     pub(crate) async fn after_lost_update(
         &self,
-        kept: &Kept,
+        stored: &StoredObject,
         key: &str,
         wanted: Option<&Values>,
         response: &ApplyResourceChangeResponse,
-    ) -> Result<There, Failure> {
-        let before = self.there(kept).await?;
+    ) -> Result<ExistingObject, Failure> {
+        let before = self.load_stored(stored).await?;
         let state = self.read_wire(response.new_state.as_ref()).ok();
         // If the provider has changed since, the response may follow either schema version.
-        let is_same_schema = kept.schema_version == self.schema.version;
+        let is_same_schema = stored.schema_version == self.schema.version;
         let Some(returned) = state.filter(|it| is_same_schema && !it.is_null()) else {
             return Ok(before);
         };
-        let has_failed = complaint(&response.diagnostics).is_some() || !returned.is_wholly_known();
+        let has_failed =
+            error_summary(&response.diagnostics).is_some() || !returned.is_wholly_known();
         let config = wanted.and_then(|wanted| self.config(wanted, &[]).ok());
         let config = config.filter(|_| has_failed);
         let (state, unconfirmed) = match has_failed {
@@ -94,12 +101,12 @@ impl Resource<'_> {
                 update.split(&self.schema.block)
             }
         };
-        Ok(There {
+        Ok(ExistingObject {
             state,
             unconfirmed,
             guard: config.map(|config| self.replace_guard(&config, UPDATE_FAILED)),
             private: response.private.clone(),
-            is_half_made: before.is_half_made,
+            is_tainted: before.is_tainted,
             key: key.to_owned(),
         })
     }

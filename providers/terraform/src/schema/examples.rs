@@ -1,9 +1,9 @@
-//! Small schemas for tests.
+//! Schema builders for tests.
 
 use super::{Attribute, AttributeKind, Block, NestedBlock, Nesting};
 use crate::value::Type;
 
-/// One that may be set, and that nobody else sets.
+/// Returns an optional attribute that is not computed.
 pub(crate) fn attribute(kind: AttributeKind) -> Attribute {
     Attribute {
         kind,
@@ -16,17 +16,17 @@ pub(crate) fn attribute(kind: AttributeKind) -> Attribute {
     }
 }
 
-/// An attribute of this type.
+/// Returns an optional attribute of the given type.
 pub(crate) fn of(of: Type) -> Attribute {
     attribute(AttributeKind::Value(of))
 }
 
-/// One with text.
+/// Returns an optional string attribute.
 pub(crate) fn text() -> Attribute {
     of(Type::String)
 }
 
-/// One with text that the provider may set too.
+/// Returns an optional, computed string attribute.
 pub(crate) fn text_or_computed() -> Attribute {
     Attribute {
         computed: true,
@@ -34,7 +34,7 @@ pub(crate) fn text_or_computed() -> Attribute {
     }
 }
 
-/// One with text that only the provider sets.
+/// Returns a read-only string attribute.
 pub(crate) fn computed() -> Attribute {
     Attribute {
         optional: false,
@@ -43,7 +43,7 @@ pub(crate) fn computed() -> Attribute {
     }
 }
 
-/// One with text that must be set.
+/// Returns a required string attribute.
 pub(crate) fn required() -> Attribute {
     Attribute {
         required: true,
@@ -52,7 +52,7 @@ pub(crate) fn required() -> Attribute {
     }
 }
 
-/// Attributes in an attribute.
+/// Returns an attribute with nested attributes.
 pub(crate) fn objects<const N: usize>(
     nesting: Nesting,
     attributes: [(&str, Attribute); N],
@@ -63,7 +63,7 @@ pub(crate) fn objects<const N: usize>(
     })
 }
 
-/// Any number of blocks.
+/// Returns a nested block type without limits on the number of blocks.
 pub(crate) fn nested(nesting: Nesting, block: Block) -> NestedBlock {
     NestedBlock {
         nesting,

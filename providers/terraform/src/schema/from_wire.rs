@@ -1,4 +1,4 @@
-//! Schemas of either version of the protocol, read into the one form that the host knows.
+//! Converts wire schemas of protocol versions 5 and 6 into the common schema types.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,8 @@ use super::{Attribute, AttributeKind, Block, NestedBlock, Nesting, ProviderSchem
 use crate::value::{Malformed, Type};
 use crate::wire::{v5, v6};
 
-/// What both versions say in the same words. `$kind` reads what an attribute is.
+/// Implements the conversions that both versions share. `$kind` is the version-specific function
+/// that reads an attribute's kind.
 macro_rules! read {
     ($version:ident, $kind:ident) => {
         impl TryFrom<&$version::GetProviderSchemaResponse> for ProviderSchema {
@@ -91,7 +92,7 @@ macro_rules! read {
 read!(v5, kind_of_5);
 read!(v6, kind_of_6);
 
-/// An attribute of either version.
+/// A wire attribute of either protocol version.
 trait WireAttribute {
     fn name(&self) -> &str;
     fn read(&self) -> Result<Attribute, Malformed>;
@@ -115,7 +116,11 @@ fn kind_of_6(attribute: &v6::Attribute) -> Result<AttributeKind, Malformed> {
         return Type::from_json(&attribute.r#type).map(AttributeKind::Value);
     };
     let nesting = match nesting(object.nesting)? {
-        Nesting::Group => return Err(Malformed::new("an attribute can't be a group")),
+        Nesting::Group => {
+            return Err(Malformed::new(
+                "group nesting is not valid for an attribute",
+            ));
+        }
         nesting => nesting,
     };
     Ok(AttributeKind::Nested {
@@ -127,7 +132,7 @@ fn kind_of_6(attribute: &v6::Attribute) -> Result<AttributeKind, Malformed> {
 fn nesting(number: i32) -> Result<Nesting, Malformed> {
     match Nesting::try_from(number) {
         Ok(Nesting::Invalid) | Err(_) => {
-            let message = format!("nobody knows how it is nested: {number}");
+            let message = format!("unknown nesting mode {number}");
             Err(Malformed::new(message))
         }
         Ok(nesting) => Ok(nesting),

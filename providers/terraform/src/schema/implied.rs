@@ -1,4 +1,4 @@
-//! The type that a value has by its schema.
+//! Derives value types and empty values from schemas.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,8 @@ use super::{Attribute, AttributeKind, Block, NestedBlock, Nesting};
 use crate::value::{Type, Value};
 
 impl Block {
-    /// The type of a value of this schema: an object that has every attribute and every kind of block.
+    /// Returns the object type of this block, with a field for every attribute and nested block
+    /// type.
     pub fn implied_type(&self) -> Type {
         let attributes = self.attributes.iter();
         let attributes = attributes.map(|(name, attribute)| (name, attribute.implied_type()));
@@ -16,12 +17,12 @@ impl Block {
         Type::Object(all.map(|(name, of)| (name.clone(), of)).collect())
     }
 
-    /// The value that has nothing: every attribute null, and no block.
+    /// Returns a value in which every attribute is null and every nested block type is empty.
     pub fn empty(&self) -> Value {
         self.filled(|_| Value::Null)
     }
 
-    /// The value that has no block, and in every attribute what `fill` gives it.
+    /// Returns a value with empty nested blocks, in which `fill` supplies each attribute.
     pub(crate) fn filled(&self, fill: fn(&Attribute) -> Value) -> Value {
         let attributes = self.attributes.iter();
         let attributes = attributes.map(|(name, attribute)| (name, fill(attribute)));
@@ -35,7 +36,7 @@ impl Block {
 }
 
 impl Attribute {
-    /// The type of its value.
+    /// Returns the type of the attribute's value.
     pub fn implied_type(&self) -> Type {
         match &self.kind {
             AttributeKind::Value(of) => of.clone(),
@@ -48,12 +49,12 @@ impl Attribute {
 }
 
 impl NestedBlock {
-    /// The type of all blocks of this name.
+    /// Returns the type of the value that holds all blocks of this block type.
     pub fn implied_type(&self) -> Type {
         nested_type(self.nesting, self.block.implied_type())
     }
 
-    /// What stands for no block.
+    /// Returns the value that represents the absence of any block.
     pub fn empty(&self) -> Value {
         match self.nesting {
             Nesting::Invalid | Nesting::Single => Value::Null,
@@ -69,7 +70,8 @@ fn object_type(attributes: &BTreeMap<String, Attribute>) -> Type {
     Type::Object(attributes.iter().map(typed).collect())
 }
 
-/// Items that say their own types can't be of one type, so a list or map of them says its own too.
+/// Returns the type of a collection of `item`. A list or map of dynamically typed items is itself
+/// dynamic, because the items may have different types.
 fn nested_type(nesting: Nesting, item: Type) -> Type {
     match nesting {
         Nesting::Invalid | Nesting::Single | Nesting::Group => item,

@@ -1,4 +1,4 @@
-//! What an object has, be it a block or an attribute with attributes of its own: rules for both can then be one.
+//! A common view of blocks and nested attributes, so that the same code can traverse both.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use anneal_provider::{PropertyPath, Step};
 
 use super::{Attribute, AttributeKind, Block, NestedBlock, Nesting};
 
-/// The attributes and blocks of an object.
+/// The attributes and nested blocks of an object.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Members<'s> {
     pub(crate) attributes: &'s BTreeMap<String, Attribute>,
@@ -34,7 +34,7 @@ impl<'s> From<&'s BTreeMap<String, Attribute>> for Members<'s> {
 }
 
 impl<'s> Members<'s> {
-    /// The attribute at a path, or the innermost one that holds it.
+    /// Returns the attribute at `path`, or the innermost attribute that contains the path.
     pub(crate) fn find(self, path: &PropertyPath) -> Option<&'s Attribute> {
         self.find_by(&path.0)
     }
@@ -60,7 +60,7 @@ impl<'s> Members<'s> {
     }
 }
 
-/// The rest of a path without its step to one of many items.
+/// Skips the index or key step of a path if `nesting` is a collection.
 pub(super) fn into_item(nesting: Nesting, steps: &[Step]) -> &[Step] {
     match nesting {
         Nesting::List | Nesting::Set | Nesting::Map => steps.get(1..).unwrap_or(&[]),

@@ -1,4 +1,4 @@
-//! Which values nobody should see.
+//! Determines which values must be redacted.
 
 use anneal_provider::{PropertyPath, Step};
 
@@ -6,7 +6,8 @@ use super::members::into_item;
 use super::{Attribute, AttributeKind, Block};
 
 impl Block {
-    /// Whether the value at this path is secret, or a part of one that is, or holds one. What the schema does not know is not.
+    /// Returns `true` if the value at `path` is a secret, is part of a secret, or contains a
+    /// secret. Paths outside the schema are not secret.
     pub fn is_secret(&self, path: &PropertyPath) -> bool {
         self.hides(&path.0)
     }
@@ -24,7 +25,7 @@ impl Block {
         nested.is_some_and(|nested| nested.block.hides(into_item(nested.nesting, rest)))
     }
 
-    /// Whether anything in it is secret.
+    /// Returns `true` if any attribute in the block is secret, at any depth.
     pub fn has_secrets(&self) -> bool {
         let blocks = &self.blocks;
         self.attributes.values().any(Attribute::has_secrets)
@@ -33,7 +34,7 @@ impl Block {
 }
 
 impl Attribute {
-    /// Whether it is secret, or something in it. What no state may hold is.
+    /// Returns `true` if this attribute or any nested attribute is sensitive or write-only.
     pub fn has_secrets(&self) -> bool {
         self.is_hidden()
             || match &self.kind {
@@ -72,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_path_is_secret_where_the_schema_says_so() {
+    fn secret_paths_follow_sensitive_attributes() {
         let mut password = text();
         password.sensitive = true;
         let user = block([("name", text()), ("password", password.clone())], []);

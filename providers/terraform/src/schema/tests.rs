@@ -1,4 +1,4 @@
-//! Schemas as providers send them.
+//! Tests for converting wire schemas.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +29,7 @@ fn schema_5(attributes: Vec<v5::Attribute>, block_types: Vec<v5::NestedBlock>) -
 }
 
 #[test]
-fn a_provider_of_version_5_is_read() {
+fn converts_protocol_5_schema() {
     let timeouts = v5::NestedBlock {
         type_name: "timeouts".to_owned(),
         block: schema_5(vec![attribute_5("create", r#""string""#)], vec![]).block,
@@ -38,7 +38,7 @@ fn a_provider_of_version_5_is_read() {
         max_items: 1,
     };
     let thing = schema_5(vec![attribute_5("name", r#""string""#)], vec![timeouts]);
-    let answer = v5::GetProviderSchemaResponse {
+    let response = v5::GetProviderSchemaResponse {
         resource_schemas: BTreeMap::from([("thing".to_owned(), thing)]),
         server_capabilities: Some(ServerCapabilities {
             plan_destroy: true,
@@ -46,7 +46,7 @@ fn a_provider_of_version_5_is_read() {
         }),
         ..v5::GetProviderSchemaResponse::default()
     };
-    let read = ProviderSchema::try_from(&answer).expect("a schema");
+    let read = ProviderSchema::try_from(&response).expect("a schema");
     let mut timeouts = nested(Nesting::List, block([("create", text())], []));
     timeouts.max_items = 1;
     let thing = Schema {
@@ -61,7 +61,7 @@ fn a_provider_of_version_5_is_read() {
 }
 
 #[test]
-fn attributes_of_version_6_may_have_their_own() {
+fn converts_protocol_6_nested_attributes() {
     let inner = v6::Attribute {
         name: "port".to_owned(),
         r#type: br#""number""#.to_vec().into(),
@@ -94,26 +94,27 @@ fn attributes_of_version_6_may_have_their_own() {
 }
 
 #[test]
-fn what_is_wrong_with_a_schema_is_said_with_its_place() {
-    let answer = v5::GetProviderSchemaResponse {
+fn invalid_schema_error_includes_path() {
+    let response = v5::GetProviderSchemaResponse {
         data_source_schemas: BTreeMap::from([(
             "thing".to_owned(),
             schema_5(vec![attribute_5("name", r#""word""#)], vec![]),
         )]),
         ..v5::GetProviderSchemaResponse::default()
     };
-    let error = ProviderSchema::try_from(&answer).expect_err("no type is called word");
+    let error = ProviderSchema::try_from(&response).expect_err("`word` is not a valid type");
     assert_eq!(error.to_string(), r#"thing.name: "word" is not a type"#);
     let no_nesting = v5::NestedBlock {
         type_name: "rule".to_owned(),
         ..v5::NestedBlock::default()
     };
-    let error = Schema::try_from(&schema_5(vec![], vec![no_nesting])).expect_err("no nesting");
+    let error = Schema::try_from(&schema_5(vec![], vec![no_nesting]))
+        .expect_err("the nesting mode is missing");
     assert_eq!(error.path.to_string(), "rule");
 }
 
 #[test]
-fn every_nesting_has_its_type_and_its_nothing() {
+fn each_nesting_mode_has_type_and_empty_value() {
     let inner = || block([("a", text())], []);
     let of_text = r#"["object",{"a":"string"}]"#;
     let list = || Value::List(Vec::new());

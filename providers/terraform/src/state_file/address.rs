@@ -1,8 +1,8 @@
-//! How state files name things: resources by address, providers with their aliases.
+//! Resource addresses and provider references, as written in state files.
 
 use serde_json::Value as Json;
 
-/// The address of one object: `module.net.aws_subnet.a["x"]`.
+/// Formats the address of a resource instance, such as `module.net.aws_subnet.a["x"]`.
 pub fn address(module: Option<&str>, kind: &str, name: &str, key: Option<&Json>) -> String {
     let module = module.map(|module| format!("{module}."));
     let key = match key {
@@ -12,7 +12,8 @@ pub fn address(module: Option<&str>, kind: &str, name: &str, key: Option<&Json>)
     format!("{}{kind}.{name}{key}", module.unwrap_or_default())
 }
 
-/// A module without the keys of its instances: `module.net["a"].module.b[0]` is `module.net.module.b`.
+/// Removes the instance keys from a module path. For example, `module.net["a"].module.b[0]` becomes
+/// `module.net.module.b`.
 pub(super) fn without_keys(module: &str) -> String {
     let mut bare = String::new();
     let mut chars = module.chars();
@@ -35,18 +36,18 @@ pub(super) fn without_keys(module: &str) -> String {
     bare
 }
 
-/// The configuration of a provider that a resource uses.
+/// A reference to the provider configuration that a resource uses.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Provider {
-    /// `registry.terraform.io/hashicorp/aws`.
+    /// The provider's address, such as `registry.terraform.io/hashicorp/aws`.
     pub source: String,
-    /// Its alias, if it has one.
+    /// The configuration's alias, if any.
     pub alias: Option<String>,
 }
 
 impl Provider {
-    /// Reads what a resource says: `provider["registry.terraform.io/hashicorp/aws"].west`, or `provider.aws` before Terraform 0.13. A
-    /// module may stand before it.
+    /// Parses `provider["registry.terraform.io/hashicorp/aws"].west`, or the form `provider.aws`
+    /// used before Terraform 0.13. A leading module path is ignored.
     pub fn read(text: &str) -> Option<Self> {
         let alias = |rest: &str| rest.strip_prefix('.').map(str::to_owned);
         if let Some((_, rest)) = text.split_once("provider[\"") {
@@ -81,32 +82,33 @@ impl std::fmt::Display for Provider {
     }
 }
 
-/// The parts of an [`address`].
+/// The components of an [`address`].
 #[derive(Clone, Debug, PartialEq)]
-pub struct Parts {
-    /// The module that has it.
+pub struct AddressParts {
+    /// The containing module, or `None` for the root module.
     pub module: Option<String>,
-    /// Its type.
+    /// The resource type.
     pub kind: String,
-    /// Its name.
+    /// The resource name.
     pub name: String,
-    /// What tells it from others of its block.
+    /// The `count` index or `for_each` key, if any.
     pub key: Option<Json>,
 }
 
-impl Parts {
-    /// The address that has these parts.
+impl AddressParts {
+    /// Formats the components as an address.
     pub fn address(&self) -> String {
         let (module, key) = (self.module.as_deref(), self.key.as_ref());
         address(module, &self.kind, &self.name, key)
     }
 
-    /// Takes an address apart; none: it is no address.
-    pub fn of(address: &str) -> Option<Self> {
+    /// Splits an address into its components. Returns `None` if the address is invalid.
+    pub fn parse(address: &str) -> Option<Self> {
         let (own, key) = match address.strip_suffix(']') {
             Some(open) => {
                 let at = open.match_indices('[').map(|(at, _)| at);
-                // A key may have brackets: the one that begins it is that with which the rest is a value.
+                // A string key may contain brackets, so find the `[` that is followed by a valid
+                // JSON value.
                 let mut found = at.filter_map(|at| {
                     let key: Json = serde_json::from_str(open.get(at + 1..)?).ok()?;
                     Some((open.get(..at)?, Some(key)))

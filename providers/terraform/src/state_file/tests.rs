@@ -18,12 +18,12 @@ const STATE: &str = r#"{
 }"#;
 
 #[test]
-fn a_state_is_read_and_written_with_every_digit() {
+fn state_round_trip_preserves_large_numbers() {
     for text in [
         STATE.to_owned(),
         format!("\u{feff}{}", STATE.replace('\n', "\r\n")),
     ] {
-        let state = StateFile::read(text.as_bytes()).expect("a state");
+        let state = StateFile::read(text.as_bytes()).expect("the state should parse");
         let resource = &state.resources[0];
         assert_eq!(resource.address(), "module.net.aws_subnet.a");
         let instance = &resource.instances[0];
@@ -43,7 +43,7 @@ fn a_state_is_read_and_written_with_every_digit() {
 }
 
 #[test]
-fn providers_are_known_by_source_and_alias() {
+fn provider_reference_parses_source_and_alias() {
     let of = |text: &str| Provider::read(text).map(|it| (it.source, it.alias));
     let aws = "registry.terraform.io/hashicorp/aws";
     let west = Some("west".to_owned());
@@ -60,36 +60,36 @@ fn providers_are_known_by_source_and_alias() {
 }
 
 #[test]
-fn what_is_no_state_is_called_what_it_is() {
+fn non_state_input_gets_specific_error() {
     let of = |json: Json| json.to_string().into_bytes();
     let cases = [
         (b" \r\n".to_vec(), "empty"),
-        (b"PK\x03\x04abc".to_vec(), "a plan"),
-        (vec![0x1f, 0x8b, 0x08], "no text"),
-        (b"resource \"a\" \"b\" {}".to_vec(), "which is JSON"),
-        (STATE.as_bytes()[..90].to_vec(), "breaks off"),
+        (b"PK\x03\x04abc".to_vec(), "a Terraform plan"),
+        (vec![0x1f, 0x8b, 0x08], "binary data"),
+        (b"resource \"a\" \"b\" {}".to_vec(), "is not JSON"),
+        (STATE.as_bytes()[..90].to_vec(), "truncated or invalid JSON"),
         (
             of(json!({"encrypted_data": "x", "encryption_version": "v0"})),
             "encrypted",
         ),
         (
             of(json!({"format_version": "1.0", "values": {}})),
-            "a state as `terraform show -json`",
+            "a state in the format of `terraform show -json`",
         ),
         (
             of(json!({"format_version": "1.2", "planned_values": {}})),
-            "a plan as `terraform show -json`",
+            "a plan in the format of `terraform show -json`",
         ),
         (
             of(json!({"version": 3, "serial": 1, "backend": {"type": "s3"}})),
-            "where Terraform keeps",
+            "only the backend configuration",
         ),
         (of(json!({"version": 3, "modules": []})), "version 3"),
         (of(json!({"version": 5})), "version 5"),
-        (of(json!([1])), "no state file"),
+        (of(json!([1])), "JSON, but not a state file"),
         (
             of(json!({"version": 4, "resources": [{"mode": 1}]})),
-            "can't be read",
+            "cannot be parsed",
         ),
     ];
     for (data, words) in cases {
@@ -100,7 +100,7 @@ fn what_is_no_state_is_called_what_it_is() {
 }
 
 #[test]
-fn an_address_is_taken_apart_as_it_was_put_together() {
+fn address_round_trips_through_parts() {
     let module = Some("module.net[\"a.b\"].module.in");
     for (module, key) in [
         (None, None),
@@ -110,7 +110,7 @@ fn an_address_is_taken_apart_as_it_was_put_together() {
         (module, Some(json!("a"))),
     ] {
         let whole = address(module, "aws_vpc", "main", key.as_ref());
-        let parts = Parts::of(&whole).expect(&whole);
+        let parts = AddressParts::parse(&whole).expect(&whole);
         assert_eq!(
             (parts.module.as_deref(), parts.key),
             (module, key),
@@ -122,6 +122,6 @@ fn an_address_is_taken_apart_as_it_was_put_together() {
         );
     }
     for other in ["aws_vpc", "", "a.b.c", "a b.c", "x]", "aws_vpc.main[x]"] {
-        assert_eq!(Parts::of(other), None, "{other}");
+        assert_eq!(AddressParts::parse(other), None, "{other}");
     }
 }

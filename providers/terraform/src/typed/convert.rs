@@ -1,14 +1,15 @@
-//! Values of templates as values of a type: a number is text where text is wanted, and the other way round.
+//! Converts template values to a Terraform type, coercing between strings, numbers and booleans as
+//! needed.
 
 use std::collections::BTreeMap;
 
 use anneal_provider::{PropertyPath, value::as_boolean};
 use serde_json::Value as Json;
 
-use super::Reader;
-use crate::value::{Type, Value, composed};
+use super::ConfigBuilder;
+use crate::value::{Type, Value, to_nfc};
 
-impl Reader<'_> {
+impl ConfigBuilder<'_> {
     pub(super) fn convert(&mut self, path: &PropertyPath, json: &Json, of: &Type) -> Value {
         if self.is_unknown(path) {
             return Value::Unknown;
@@ -18,7 +19,7 @@ impl Reader<'_> {
             (Type::Bool, _) => as_boolean(json).map(Value::Bool),
             (Type::Number, _) => number(json),
             (Type::String, _) => text(json),
-            (Type::Dynamic, _) => return self.free(path, json),
+            (Type::Dynamic, _) => return self.convert_dynamic(path, json),
             (Type::List(of), _) => return self.list(path, json, of),
             (Type::Set(of), _) => {
                 return match self.list(path, json, of) {
@@ -34,11 +35,11 @@ impl Reader<'_> {
             (Type::Map(of), Json::Object(values)) => {
                 let read = values
                     .iter()
-                    .map(|(name, json)| (composed(name), self.convert(&path.name(name), json, of)));
+                    .map(|(name, json)| (to_nfc(name), self.convert(&path.name(name), json, of)));
                 Some(Value::Map(read.collect()))
             }
             (Type::Object(attributes), Json::Object(values)) => {
-                self.refuse_unknown(path, values, attributes.keys().map(String::as_str));
+                self.report_unknown_keys(path, values, attributes.keys().map(String::as_str));
                 let read = attributes.iter().map(|(name, of)| {
                     let json = values.get(name).unwrap_or(&Json::Null);
                     (name.clone(), self.convert(&path.name(name), json, of))
@@ -47,10 +48,11 @@ impl Reader<'_> {
             }
             _ => None,
         };
-        scalar.unwrap_or_else(|| self.mismatch(path, &wanted(of), json))
+        scalar.unwrap_or_else(|| self.mismatch(path, &describe_type(of), json))
     }
 
-    /// A single map where a list of maps may be is one of them: providers write such attributes like blocks.
+    /// Converts a list. A lone map is accepted as a list with one object, because providers
+    /// document such attributes as blocks.
     fn list(&mut self, path: &PropertyPath, json: &Json, of: &Type) -> Value {
         match (json, of) {
             (Json::Array(items), _) => {
@@ -63,27 +65,28 @@ impl Reader<'_> {
         }
     }
 
-    /// A value where any may be: it is of the type that it looks like.
-    fn free(&mut self, path: &PropertyPath, json: &Json) -> Value {
-        let value = self.inside(path, json);
+    /// Converts a value for a dynamically typed attribute, inferring the type from the value.
+    fn convert_dynamic(&mut self, path: &PropertyPath, json: &Json) -> Value {
+        let value = self.convert_untyped(path, json);
         match value.natural_type() {
             Type::Dynamic => value,
             of => Value::Dynamic(Box::new((of, value))),
         }
     }
 
-    fn inside(&mut self, path: &PropertyPath, json: &Json) -> Value {
+    fn convert_untyped(&mut self, path: &PropertyPath, json: &Json) -> Value {
         match json {
             _ if self.is_unknown(path) => Value::Unknown,
             Json::Array(items) => {
                 let items = items.iter().enumerate();
-                let read = items.map(|(at, json)| self.inside(&path.index(at), json));
+                let read = items.map(|(at, json)| self.convert_untyped(&path.index(at), json));
                 Value::List(read.collect())
             }
             Json::Object(values) => {
                 let values = values.iter();
-                let read = values
-                    .map(|(name, json)| (composed(name), self.inside(&path.name(name), json)));
+                let read = values.map(|(name, json)| {
+                    (to_nfc(name), self.convert_untyped(&path.name(name), json))
+                });
                 Value::Map(read.collect::<BTreeMap<_, _>>())
             }
             scalar => Value::from_json(scalar).unwrap_or(Value::Null),
@@ -111,7 +114,7 @@ fn text(json: &Json) -> Option<Value> {
     }
 }
 
-fn wanted(of: &Type) -> String {
+fn describe_type(of: &Type) -> String {
     let words = match of {
         Type::Bool => "a boolean",
         Type::Number => "a number",
@@ -119,7 +122,7 @@ fn wanted(of: &Type) -> String {
         Type::Dynamic => "anything",
         Type::List(_) | Type::Set(_) => "a list",
         Type::Map(_) | Type::Object(_) => "a map",
-        Type::Tuple(types) => return format!("a list of {}", types.len()),
+        Type::Tuple(types) => return format!("a list of length {}", types.len()),
     };
     words.to_owned()
 }

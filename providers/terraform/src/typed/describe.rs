@@ -1,4 +1,4 @@
-//! A resource type as templates and `anneal provider schema` know it.
+//! Describes a Terraform resource type for templates and for `anneal provider schema`.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,8 @@ use crate::schema::ID;
 use crate::schema::{Attribute, AttributeKind, Members, NestedBlock, Nesting, Schema};
 use crate::value::Type;
 
-/// The properties and attributes of a type. Where its providers are from is for the caller to say.
+/// Converts a provider schema into a type's properties and attributes. The caller sets the type's
+/// `source`.
 pub fn type_schema(name: &str, schema: &Schema, is_data_source: bool) -> TypeSchema {
     let block = &schema.block;
     let mut described = TypeSchema::new(name, block.description.trim());
@@ -30,19 +31,20 @@ pub fn type_schema(name: &str, schema: &Schema, is_data_source: bool) -> TypeSch
         .map(|(about, secret)| if secret { about.secret() } else { about })
         .collect();
     described.reference = Reference::Attribute(ID.to_owned());
-    // Nothing in the protocol finds an object whose id was lost.
+    // The plugin protocol has no general way to find an object whose id was lost.
     described.capabilities.finds = When::Never;
     if is_data_source {
         described.capabilities.derived_id = true;
         described.cancels_safely = true;
     } else {
-        // Two objects of one name can rarely be at a time, and nobody but the service knows which can.
+        // Most services require unique names, and the schema does not reveal which types are
+        // exceptions.
         described.may_share_name = true;
     }
     described
 }
 
-/// What must be there first.
+/// Returns the settable properties, with the required properties first.
 fn properties(of: Members<'_>) -> Vec<PropertySchema> {
     let settable = |(name, attribute): (&String, &Attribute)| {
         (!attribute.is_read_only()).then(|| property(name, attribute))
@@ -56,7 +58,7 @@ fn properties(of: Members<'_>) -> Vec<PropertySchema> {
 
 fn property(name: &str, attribute: &Attribute) -> PropertySchema {
     let (kinds, nested) = match &attribute.kind {
-        AttributeKind::Value(of) => (kinds(of), inside(of)),
+        AttributeKind::Value(of) => (kinds(of), nested_schema(of)),
         AttributeKind::Nested {
             nesting,
             attributes,
@@ -82,12 +84,13 @@ fn blocks(name: &str, nested: &NestedBlock) -> PropertySchema {
     property
 }
 
-/// Where keys can't say themselves that they are secret, all of it is.
+/// Returns `true` if the whole property must be secret, because the schema cannot mark individual
+/// keys as secret.
 fn hides_keys(nested: Option<&Nested>, has_secrets: bool) -> bool {
     has_secrets && matches!(nested, None | Some(Nested::EachOf(_)))
 }
 
-/// Objects with these keys: one, or many.
+/// Returns the accepted kinds and the nested schema for a single object or a collection of objects.
 fn objects(
     nesting: Nesting,
     keys: impl FnOnce() -> Vec<PropertySchema>,
@@ -104,8 +107,8 @@ fn objects(
     }
 }
 
-/// What a template may say. Text may be written as a number or a boolean: the provider is given the text of it, and it is not to
-/// become `True` on the way.
+/// Returns the value kinds that a template may use for a type. Strings also accept numbers and
+/// booleans, so that this crate does the conversion and `true` does not become `True`.
 fn kinds(of: &Type) -> Vec<Kind> {
     match of {
         Type::String => vec![Kind::String, Kind::Number, Kind::Boolean],
@@ -127,11 +130,11 @@ fn kind(of: &Type) -> Kind {
     }
 }
 
-fn inside(of: &Type) -> Option<Nested> {
+fn nested_schema(of: &Type) -> Option<Nested> {
     let keys = |attributes: &BTreeMap<String, Type>| {
         let keys = attributes.iter().map(|(name, of)| {
             let mut key = PropertySchema::new(name, &kinds(of), "").on_change(OnChange::Depends);
-            key.nested = inside(of);
+            key.nested = nested_schema(of);
             key
         });
         keys.collect()

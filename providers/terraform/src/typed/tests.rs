@@ -1,4 +1,4 @@
-//! Properties of templates, and what a provider is given.
+//! Tests for converting template properties into provider configurations.
 
 use anneal_provider::{Kind, Nested};
 use serde_json::json;
@@ -55,8 +55,9 @@ fn read(properties: &Json, unknown: &[PropertyPath]) -> Result<Value, Vec<String
 }
 
 #[test]
-fn what_is_left_out_is_null_or_no_block() {
-    let config = read(&json!({"name": "n", "zone": null}), &[]).expect("it is right");
+fn omitted_properties_become_null_or_empty_blocks() {
+    let config =
+        read(&json!({"name": "n", "zone": null}), &[]).expect("the properties should be valid");
     let wanted = json!({
         "any": null, "arn": null, "count": null, "enabled": null, "login": null, "name": "n", "tags": null,
         "zones": null, "zone": null, "few": [], "named": {}, "rule": [], "timeouts": null,
@@ -66,13 +67,13 @@ fn what_is_left_out_is_null_or_no_block() {
 }
 
 #[test]
-fn values_become_what_the_provider_wants() {
+fn values_are_coerced_to_schema_types() {
     let properties = json!({
         "name": 1.0, "enabled": "true", "count": "0.10", "zones": ["b", "a", "b"], "tags": {"on": true, "n": 7},
         "any": {"a": [1, "x", null]}, "few": {"port": 80}, "rule": [{"port": "2"}, {"port": "1"}],
         "named": {"a": {"port": "1"}}, "timeouts": {"create": "1m"}, "login": {"name": "eve"},
     });
-    let config = read(&properties, &[]).expect("it is right");
+    let config = read(&properties, &[]).expect("the properties should be valid");
     let wanted = json!({
         "any": {"a": [1, "x", null]}, "arn": null, "count": 0.1, "enabled": true,
         "login": {"name": "eve", "password": null}, "name": "1", "tags": {"on": "true", "n": "7"},
@@ -82,7 +83,9 @@ fn values_become_what_the_provider_wants() {
     });
     assert_eq!(config.to_json(), wanted);
     assert_eq!(config.part("count"), &Value::Number("0.1".to_owned()));
-    let wire = config.to_wire(&schema().implied_type()).expect("it fits");
+    let wire = config
+        .to_wire(&schema().implied_type())
+        .expect("the value should match its type");
     assert_eq!(
         Value::from_wire(Some(&wire), &schema().implied_type()),
         Ok(config)
@@ -90,36 +93,36 @@ fn values_become_what_the_provider_wants() {
 }
 
 #[test]
-fn all_that_is_wrong_is_said_with_its_path() {
+fn all_errors_are_reported_with_paths() {
     let properties = json!({
         "nam": "n", "arn": "x", "count": "many", "tags": ["a"], "zones": "a", "login": {"nam": "eve"},
         "few": [{"port": "1"}, {"prot": "2"}], "rule": ["x"], "timeouts": 7, "enabled": [],
     });
-    let mut found = read(&properties, &[]).expect_err("much is wrong");
+    let mut found = read(&properties, &[]).expect_err("the properties should be invalid");
     found.sort();
     assert_eq!(
         found,
         [
-            "arn: it is known after it is made, and can't be set",
-            "count: a number expected, but it is a string",
-            "enabled: a boolean expected, but it is a list",
-            "few: at most 1 expected, but there are 2",
+            "arn: this attribute is computed by the provider and cannot be set",
+            "count: expected a number, found a string",
+            "enabled: expected a boolean, found a list",
+            "few: expected at most 1 block(s), found 2",
             "few[1].port: required key `port` is missing",
             "few[1].prot: unknown key `prot`; did you mean `port`?",
             "login.nam: unknown key `nam`; did you mean `name`?",
             "login.name: required key `name` is missing",
             "nam: unknown property `nam`; did you mean `name`?",
             "name: required property `name` is missing",
-            "rule[0]: a map expected, but it is a string",
-            "tags: a map expected, but it is a list",
-            "timeouts: a map expected, but it is a number",
-            "zones: a list expected, but it is a string",
+            "rule[0]: expected a map, found a string",
+            "tags: expected a map, found a list",
+            "timeouts: expected a map, found a number",
+            "zones: expected a list, found a string",
         ]
     );
 }
 
 #[test]
-fn what_is_not_known_yet_is_unknown() {
+fn unresolved_properties_become_unknown() {
     let top = PropertyPath::property;
     let unknown = [
         top("name"),
@@ -133,7 +136,7 @@ fn what_is_not_known_yet_is_unknown() {
         "name": null, "tags": {"a": null, "b": "1"}, "any": {"b": [1, null]}, "rule": null, "few": [null],
         "named": {"x": {"port": null}},
     });
-    let config = read(&properties, &unknown).expect("it is taken to be right");
+    let config = read(&properties, &unknown).expect("unknown values should be accepted");
     for (place, value) in [
         ("name", config.part("name")),
         ("tags.a", config.part("tags").part("a")),
@@ -150,7 +153,7 @@ fn what_is_not_known_yet_is_unknown() {
 }
 
 #[test]
-fn a_template_can_know_the_type() {
+fn type_schema_describes_properties_and_secrets() {
     let schema = Schema {
         version: 1,
         block: schema(),
@@ -167,14 +170,14 @@ fn a_template_can_know_the_type() {
     let rule = described.property("rule").expect("a block");
     assert_eq!(rule.kinds, [Kind::List, Kind::Map]);
     let Some(Nested::ListOfKeys(keys)) = &rule.nested else {
-        panic!("blocks have keys");
+        panic!("expected a list of keyed blocks");
     };
     assert!(keys.len() == 1 && keys[0].required);
     let Some(Nested::Keys(keys)) = described
         .property("login")
         .and_then(|login| login.nested.as_ref())
     else {
-        panic!("an object has keys");
+        panic!("expected an object with keys");
     };
     assert!(!keys[0].secret && keys[1].secret);
     let right =

@@ -1,12 +1,14 @@
-//! Values from msgpack, as providers send them. The type says how to read each; garbage is an error that says where it is.
+//! Decodes MessagePack values from providers, guided by the expected type. Errors include the path
+//! of the invalid value.
 
 use anneal_provider::Step;
 use rmp::Marker;
 use rmp::decode;
 
-use super::{Malformed, Type, Value, composed, number};
+use super::{Malformed, Type, Value, number, to_nfc};
 
-/// Deeper than any schema. A value that says its own type could else be as deep as memory is large.
+/// Maximum nesting depth, greater than that of any real schema. Without a limit, a dynamic value
+/// could overflow the stack.
 const DEPTH_MAX: usize = 128;
 
 pub(super) fn value(bytes: &[u8], of: &Type) -> Result<Value, Malformed> {
@@ -18,7 +20,7 @@ pub(super) fn value(bytes: &[u8], of: &Type) -> Result<Value, Malformed> {
     if reader.rest.is_empty() {
         Ok(value)
     } else {
-        Err(Malformed::new("something follows the value"))
+        Err(Malformed::new("unexpected data after the value"))
     }
 }
 
@@ -34,9 +36,9 @@ impl<'a> Reader<'a> {
                 self.take(1)?;
                 Ok(Value::Null)
             }
-            // Whatever more it says of the value: nothing here needs it.
+            // An extension value is an unknown value. Any refinements in the payload are ignored.
             marker if is_extension(marker) => {
-                let meta = decode::read_ext_meta(&mut self.rest).map_err(|_| cut_off())?;
+                let meta = decode::read_ext_meta(&mut self.rest).map_err(|_| truncated())?;
                 self.take(meta.size as usize)?;
                 Ok(Value::Unknown)
             }
@@ -54,7 +56,7 @@ impl<'a> Reader<'a> {
                 .map(Value::Bool)
                 .map_err(|_| unexpected(marker, "a boolean")),
             Type::Number => self.number(marker).map(Value::Number),
-            Type::String => self.text("text").map(|text| Value::String(composed(text))),
+            Type::String => self.text("text").map(|text| Value::String(to_nfc(text))),
             Type::List(item) => self.items(item).map(Value::List),
             Type::Set(item) => self.items(item).map(Value::set),
             Type::Tuple(items) => self.tuple(items),
@@ -67,16 +69,16 @@ impl<'a> Reader<'a> {
     }
 
     fn number(&mut self, marker: Marker) -> Result<String, Malformed> {
-        let not_one = || unexpected(marker, "a number");
+        let not_a_number = || unexpected(marker, "a number");
         let float = match marker {
-            Marker::F32 => f64::from(decode::read_f32(&mut self.rest).map_err(|_| cut_off())?),
-            Marker::F64 => decode::read_f64(&mut self.rest).map_err(|_| cut_off())?,
+            Marker::F32 => f64::from(decode::read_f32(&mut self.rest).map_err(|_| truncated())?),
+            Marker::F64 => decode::read_f64(&mut self.rest).map_err(|_| truncated())?,
             marker if is_text(marker) => {
                 let text = self.text("a number")?;
-                return number::canonical(text).ok_or_else(not_one);
+                return number::canonical(text).ok_or_else(not_a_number);
             }
             _ => {
-                let whole: i128 = decode::read_int(&mut self.rest).map_err(|_| not_one())?;
+                let whole: i128 = decode::read_int(&mut self.rest).map_err(|_| not_a_number())?;
                 return Ok(whole.to_string());
             }
         };
@@ -87,10 +89,10 @@ impl<'a> Reader<'a> {
         let marker = self.marker()?;
         let bytes = self.bytes(wanted)?;
         std::str::from_utf8(bytes)
-            .map_err(|_| Malformed::new(format!("{} is not UTF-8", shown(marker))))
+            .map_err(|_| Malformed::new(format!("{} is not valid UTF-8", describe_marker(marker))))
     }
 
-    /// Text or bytes: some writers know no difference.
+    /// Reads a string or a binary value, because some encoders do not distinguish the two.
     fn bytes(&mut self, wanted: &str) -> Result<&'a [u8], Malformed> {
         let marker = self.marker()?;
         let length = if is_text(marker) {
@@ -113,7 +115,7 @@ impl<'a> Reader<'a> {
         if length != items.len() {
             let wanted = items.len();
             return Err(Malformed::new(format!(
-                "{length} items where there should be {wanted}"
+                "expected {wanted} elements, found {length}"
             )));
         }
         let items = items.iter().enumerate();
@@ -129,7 +131,7 @@ impl<'a> Reader<'a> {
     fn map(&mut self, of: &Type) -> Result<Value, Malformed> {
         let mut values = std::collections::BTreeMap::new();
         for _ in 0..self.map_length()? {
-            let name = composed(self.text("a name")?);
+            let name = to_nfc(self.text("a name")?);
             let value = self.value(of).map_err(|error| error.under(&name))?;
             values.insert(name, value);
         }
@@ -145,20 +147,22 @@ impl<'a> Reader<'a> {
             let name = self.text("a name")?;
             let of = attributes
                 .get(name)
-                .ok_or_else(|| Malformed::new("the schema does not know it").under(name))?;
+                .ok_or_else(|| Malformed::new("the attribute is not in the schema").under(name))?;
             let value = self.value(of).map_err(|error| error.under(name))?;
             values.insert(name.to_owned(), value);
         }
         match attributes.keys().find(|name| !values.contains_key(*name)) {
-            Some(missing) => Err(Malformed::new("it is missing").under(missing)),
+            Some(missing) => Err(Malformed::new("the attribute is missing").under(missing)),
             None => Ok(Value::Map(values)),
         }
     }
 
-    /// Its type, and the value.
+    /// Reads a dynamic value, which is encoded as a pair of type and value.
     fn dynamic(&mut self) -> Result<Value, Malformed> {
         if self.array_length()? != 2 {
-            return Err(Malformed::new("a dynamic value is a type and a value"));
+            return Err(Malformed::new(
+                "expected a dynamic value encoded as a pair of type and value",
+            ));
         }
         let of = Type::from_json(self.bytes("a type")?)?;
         let value = self.value(&of)?;
@@ -178,12 +182,12 @@ impl<'a> Reader<'a> {
     }
 
     fn marker(&self) -> Result<Marker, Malformed> {
-        let first = self.rest.first().ok_or_else(cut_off)?;
+        let first = self.rest.first().ok_or_else(truncated)?;
         Ok(Marker::from_u8(*first))
     }
 
     fn take(&mut self, length: usize) -> Result<&'a [u8], Malformed> {
-        let (taken, rest) = self.rest.split_at_checked(length).ok_or_else(cut_off)?;
+        let (taken, rest) = self.rest.split_at_checked(length).ok_or_else(truncated)?;
         self.rest = rest;
         Ok(taken)
     }
@@ -210,25 +214,28 @@ fn is_text(marker: Marker) -> bool {
     )
 }
 
-fn cut_off() -> Malformed {
-    Malformed::new("the value is cut off")
+fn truncated() -> Malformed {
+    Malformed::new("the value is truncated")
 }
 
 fn unexpected(marker: Marker, wanted: &str) -> Malformed {
-    Malformed::new(format!("{} where {wanted} should be", shown(marker)))
+    Malformed::new(format!(
+        "expected {wanted}, found {}",
+        describe_marker(marker)
+    ))
 }
 
-fn shown(marker: Marker) -> &'static str {
+fn describe_marker(marker: Marker) -> &'static str {
     match marker {
         Marker::Null => "null",
         Marker::True | Marker::False => "a boolean",
-        Marker::F32 | Marker::F64 => "a fraction",
+        Marker::F32 | Marker::F64 => "a floating-point number",
         Marker::FixArray(_) | Marker::Array16 | Marker::Array32 => "a list",
         Marker::FixMap(_) | Marker::Map16 | Marker::Map32 => "a map",
-        Marker::Bin8 | Marker::Bin16 | Marker::Bin32 => "a string of bytes",
+        Marker::Bin8 | Marker::Bin16 | Marker::Bin32 => "binary data",
         marker if is_text(marker) => "text",
         marker if is_extension(marker) => "an unknown value",
-        Marker::Reserved => "a byte that means nothing",
-        _ => "a whole number",
+        Marker::Reserved => "a reserved marker byte",
+        _ => "an integer",
     }
 }

@@ -1,4 +1,4 @@
-//! Values to msgpack, as providers expect them. The type says how to write each.
+//! Encodes values as MessagePack for providers, guided by their type.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use rmp::encode;
 
 use super::{Malformed, Type, Value, number};
 
-/// An extension of type 0 with one byte that means nothing.
+/// The encoding of an unknown value: extension type 0 with a single ignored payload byte.
 const UNKNOWN: [u8; 3] = [0xd4, 0, 0];
 
 pub(super) fn value(value: &Value, of: &Type) -> Result<Vec<u8>, Malformed> {
@@ -36,7 +36,10 @@ fn write(out: &mut Vec<u8>, value: &Value, of: &Type) -> Result<(), Malformed> {
         }
         (Type::Map(item), Value::Map(values)) => map(out, values, item),
         (Type::Object(attributes), Value::Map(values)) => object(out, values, attributes),
-        (of, _) => Err(Malformed::new(format!("the value is not {}", of.to_json()))),
+        (of, _) => Err(Malformed::new(format!(
+            "the value does not match the type {}",
+            of.to_json()
+        ))),
     }
 }
 
@@ -46,7 +49,8 @@ fn write_number(out: &mut Vec<u8>, text: &str) -> Result<(), Malformed> {
     } else if let Some(float) = number::exact_float(text) {
         done(encode::write_f64(out, float))
     } else {
-        // Readers take text with all its digits, and a fraction with those that it happens to have.
+        // A float would round this number, so send a string, which providers parse at full
+        // precision.
         done(encode::write_str(out, text))
     }
 }
@@ -82,14 +86,14 @@ fn map(out: &mut Vec<u8>, values: &BTreeMap<String, Value>, of: &Type) -> Result
     Ok(())
 }
 
-/// Every attribute, whether the value has it or not.
+/// Writes every attribute of the object type, using null for attributes missing from `values`.
 fn object(
     out: &mut Vec<u8>,
     values: &BTreeMap<String, Value>,
     attributes: &BTreeMap<String, Type>,
 ) -> Result<(), Malformed> {
     if let Some(name) = values.keys().find(|name| !attributes.contains_key(*name)) {
-        return Err(Malformed::new("the schema does not know it").under(name));
+        return Err(Malformed::new("the attribute is not in the schema").under(name));
     }
     done(encode::write_map_len(out, length(attributes.len())?))?;
     for (name, of) in attributes {
@@ -101,12 +105,14 @@ fn object(
 }
 
 fn length(length: usize) -> Result<u32, Malformed> {
-    u32::try_from(length).map_err(|_| Malformed::new("it has more items than can be sent"))
+    u32::try_from(length)
+        .map_err(|_| Malformed::new("the collection has too many elements to encode"))
 }
 
-/// Memory takes whatever is written to it; only the writer's signature knows of errors.
+/// Converts an encoder result. Writing to a `Vec` cannot fail, but the encoder's signature still
+/// returns a `Result`.
 fn done<T, E>(written: Result<T, E>) -> Result<(), Malformed> {
     written
         .map(drop)
-        .map_err(|_| Malformed::new("it can't be written"))
+        .map_err(|_| Malformed::new("cannot encode the value"))
 }

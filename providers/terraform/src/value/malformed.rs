@@ -1,20 +1,20 @@
-//! What can't be understood, and where it is.
+//! The error type for invalid types, schemas and values.
 
 use std::fmt;
 
 use anneal_provider::{PropertyPath, Step};
 
-/// A type, schema or value that can't be understood or written.
+/// A type, schema or value that cannot be decoded or encoded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Malformed {
-    /// Where it is.
+    /// The path of the invalid part.
     pub path: PropertyPath,
-    /// What is wrong with it.
+    /// A description of the problem.
     pub message: String,
 }
 
 impl Malformed {
-    /// Something wrong right here.
+    /// Creates an error with an empty path.
     pub fn new(message: impl Into<String>) -> Self {
         Self {
             path: PropertyPath::default(),
@@ -22,14 +22,15 @@ impl Malformed {
         }
     }
 
-    /// The same as the holder of the value sees it, one step further out. Paths are made only when something is wrong.
+    /// Prepends `step` to the path. Paths are built while the error propagates, so successful calls
+    /// do not allocate them.
     #[must_use]
     pub(crate) fn within(mut self, step: Step) -> Self {
         self.path.0.insert(0, step);
         self
     }
 
-    /// The same, seen by who knows the value as one of this name.
+    /// Prepends the attribute or key `name` to the path.
     #[must_use]
     pub(crate) fn under(self, name: &str) -> Self {
         self.within(Step::Name(name.to_owned()))

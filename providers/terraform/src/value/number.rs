@@ -1,11 +1,12 @@
-//! Numbers as decimal text. Knows nothing about how they travel.
+//! Arbitrary-precision numbers represented as decimal strings, independent of any encoding.
 
 use std::cmp::Ordering;
 
-/// More digits than any number has that somebody means; `1e999999999` would fill the memory.
+/// Maximum number of digits. Without a limit, expanding `1e999999999` would exhaust memory.
 const DIGITS_MAX: i64 = 2000;
 
-/// The shortest text of a number without an exponent. None: it is not one, or is far too long.
+/// Returns the shortest decimal form of a number without an exponent, or `None` if `text` is
+/// invalid or too long.
 pub(super) fn canonical(text: &str) -> Option<String> {
     let (negative, text) = match text.as_bytes().first()? {
         b'-' => (true, &text[1..]),
@@ -35,7 +36,8 @@ pub(super) fn canonical(text: &str) -> Option<String> {
     Some(if negative { format!("-{text}") } else { text })
 }
 
-/// The digits with the decimal point after the first `point` of them, which may be before or behind them all.
+/// Inserts the decimal point after the first `point` digits, padding with zeros if `point` lies
+/// outside `digits`.
 fn with_point(digits: &str, point: i64) -> Option<String> {
     let length = i64::try_from(digits.len()).ok()?;
     if point.unsigned_abs().max(length.unsigned_abs()) > DIGITS_MAX.unsigned_abs() {
@@ -52,23 +54,24 @@ fn with_point(digits: &str, point: i64) -> Option<String> {
     })
 }
 
-/// Which of two canonical texts is the larger number.
+/// Compares two canonical numbers by value.
 pub(super) fn compare(one: &str, other: &str) -> Ordering {
     match (one.strip_prefix('-'), other.strip_prefix('-')) {
-        (None, None) => compare_sizes(one, other),
-        (Some(one), Some(other)) => compare_sizes(other, one),
+        (None, None) => compare_magnitudes(one, other),
+        (Some(one), Some(other)) => compare_magnitudes(other, one),
         (Some(_), None) => Ordering::Less,
         (None, Some(_)) => Ordering::Greater,
     }
 }
 
-fn compare_sizes(one: &str, other: &str) -> Ordering {
+fn compare_magnitudes(one: &str, other: &str) -> Ordering {
     let (whole, fraction) = one.split_once('.').unwrap_or((one, ""));
     let (others_whole, others_fraction) = other.split_once('.').unwrap_or((other, ""));
     (whole.len(), whole, fraction).cmp(&(others_whole.len(), others_whole, others_fraction))
 }
 
-/// The shortest text that gives this binary fraction back: 0.1 is `0.1`, as whoever typed it meant.
+/// Returns the shortest decimal string that round-trips to `float`, so that 0.1 becomes `0.1`.
+/// Returns `None` if `float` is not finite.
 pub(super) fn from_float(float: f64) -> Option<String> {
     float
         .is_finite()
@@ -76,11 +79,11 @@ pub(super) fn from_float(float: f64) -> Option<String> {
         .flatten()
 }
 
-/// The binary fraction that is exactly this number, if there is one.
+/// Converts a fractional number to `f64` if the conversion is exact.
 pub(super) fn exact_float(canonical: &str) -> Option<f64> {
     let (_, fraction) = canonical.split_once('.')?;
     let float: f64 = canonical.parse().ok()?;
-    // A binary fraction of n binary places has n decimal places.
+    // A binary fraction with n binary places has exactly n decimal places.
     let places = fraction.len();
     let shifted = float * 2_f64.powi(i32::try_from(places).ok()?);
     (shifted.fract() == 0.0 && format!("{float:.places$}") == canonical).then_some(float)
@@ -91,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_has_one_text() {
+    fn equivalent_numbers_have_same_canonical_form() {
         for (written, text) in [
             ("1", "1"),
             ("1.0", "1"),
@@ -116,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_number_or_endless_is_none() {
+    fn invalid_or_oversized_numbers_are_rejected() {
         for wrong in [
             "",
             "-",
@@ -141,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_ordered_by_size() {
+    fn numbers_are_ordered_by_value() {
         let ordered = [
             "-10", "-9.5", "-9", "0", "0.05", "0.5", "0.55", "2", "10", "10.1",
         ];
@@ -152,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_fraction_that_is_binary_too_is_one() {
+    fn exact_float_accepts_only_binary_fractions() {
         assert_eq!(exact_float("0.5"), Some(0.5));
         assert_eq!(exact_float("-2.75"), Some(-2.75));
         assert_eq!(exact_float("0.1"), None);

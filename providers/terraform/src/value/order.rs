@@ -1,10 +1,11 @@
-//! The one order in which the items of a set are kept: words by their letters, numbers by their size.
+//! The canonical order of set elements: strings lexicographically, and numbers by value.
 
 use std::cmp::Ordering;
 
 use super::{Value, number};
 
-/// Sorted, and each once. Two items of which something is unknown may yet become different, so both stay.
+/// Sorts and deduplicates set elements. Partly unknown elements are never merged, because they may
+/// turn out to differ.
 pub(super) fn canonical(mut items: Vec<Value>) -> Vec<Value> {
     items.sort_by(compare);
     items.dedup_by(|later, earlier| later == earlier && later.is_wholly_known());
@@ -47,7 +48,8 @@ fn compare_all<'a>(
     other.next().map_or(Ordering::Equal, |_| Ordering::Less)
 }
 
-/// Items of one set are of one type, so that only null and unknown ones stand beside others.
+/// Orders values of different variants. Set elements share a type, so in practice this only sorts
+/// null and unknown values last.
 fn rank(value: &Value) -> u8 {
     match value {
         Value::Bool(_) => 0,
@@ -66,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_set_has_one_order_and_no_doubles() {
+    fn set_elements_are_sorted_and_deduplicated() {
         let number = |text: &str| Value::Number(text.to_owned());
         let one = canonical(vec![number("443"), number("80"), number("443")]);
         assert_eq!(one, [number("80"), number("443")]);
@@ -74,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_unknown_may_become_different() {
+    fn unknown_elements_are_not_deduplicated() {
         let items = canonical(vec![Value::Unknown, Value::text("a"), Value::Unknown]);
         assert_eq!(items, [Value::text("a"), Value::Unknown, Value::Unknown]);
     }

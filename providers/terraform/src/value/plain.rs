@@ -1,9 +1,9 @@
-//! Values as people and templates see them, without types.
+//! Converts between values and the untyped JSON that users and templates see.
 
 use anneal_provider::Step;
 use serde_json::{Number, Value as Json};
 
-use super::{Malformed, Value, composed, number};
+use super::{Malformed, Value, number, to_nfc};
 
 pub(super) fn json(value: &Value) -> Json {
     match value {
@@ -20,7 +20,7 @@ pub(super) fn json(value: &Value) -> Json {
     }
 }
 
-/// None: it would lose digits.
+/// Converts a canonical number to a JSON number. Returns `None` if precision would be lost.
 fn json_number(text: &str) -> Option<Number> {
     if let Ok(whole) = text.parse::<i64>() {
         return Some(whole.into());
@@ -39,7 +39,7 @@ pub(super) fn value(json: &Json) -> Result<Value, Malformed> {
         Json::Null => Value::Null,
         Json::Bool(flag) => Value::Bool(*flag),
         Json::Number(number) => Value::number(&number.to_string())
-            .ok_or_else(|| Malformed::new(format!("{number} is not a number that can be kept")))?,
+            .ok_or_else(|| Malformed::new(format!("the number {number} is out of range")))?,
         Json::String(text) => Value::text(text),
         Json::Array(items) => Value::List(
             items
@@ -55,7 +55,7 @@ pub(super) fn value(json: &Json) -> Result<Value, Malformed> {
                 .iter()
                 .map(|(name, json)| {
                     let value = value(json).map_err(|error| error.under(name))?;
-                    Ok((composed(name), value))
+                    Ok((to_nfc(name), value))
                 })
                 .collect::<Result<_, _>>()?,
         ),

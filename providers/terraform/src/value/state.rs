@@ -1,4 +1,5 @@
-//! Values in the JSON of state files: by type, and with every digit of a number.
+//! Encodes and decodes values as state file JSON, guided by their type and without rounding
+//! numbers.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -7,17 +8,19 @@ use anneal_provider::Step;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::{Malformed, Type, Value, composed};
+use super::{Malformed, Type, Value, to_nfc};
 
-/// Deeper than any schema. A value that says its own type could else be as deep as memory is large.
+/// Maximum nesting depth, greater than that of any real schema. Without a limit, a dynamic value
+/// could overflow the stack.
 const DEPTH_MAX: usize = 128;
 
 pub(super) fn read(json: &[u8], of: &Type) -> Result<Value, Malformed> {
-    let text = std::str::from_utf8(json).map_err(|_| Malformed::new("the JSON is not UTF-8"))?;
+    let text =
+        std::str::from_utf8(json).map_err(|_| Malformed::new("the JSON is not valid UTF-8"))?;
     value(parse(text)?, of, 0)
 }
 
-/// A value that says its own type.
+/// The state file encoding of a dynamic value.
 #[derive(Deserialize)]
 struct Typed<'a> {
     #[serde(rename = "type")]
@@ -26,9 +29,10 @@ struct Typed<'a> {
     value: &'a RawValue,
 }
 
-/// What is inside stays as it was written until its type is known: numbers would lose digits.
+/// Parses a single level of JSON. Callers keep nested values raw until their type is known, so that
+/// numbers are not rounded.
 fn parse<'a, T: Deserialize<'a>>(text: &'a str) -> Result<T, Malformed> {
-    serde_json::from_str(text).map_err(|error| Malformed::new(format!("wrong JSON: {error}")))
+    serde_json::from_str(text).map_err(|error| Malformed::new(format!("invalid JSON: {error}")))
 }
 
 fn value(json: &RawValue, of: &Type, depth: usize) -> Result<Value, Malformed> {
@@ -43,10 +47,11 @@ fn value(json: &RawValue, of: &Type, depth: usize) -> Result<Value, Malformed> {
         Type::Bool => match scalar(text)?.as_str() {
             "true" => Value::Bool(true),
             "false" => Value::Bool(false),
-            _ => return Err(Malformed::new("something else where a boolean should be")),
+            _ => return Err(Malformed::new("expected a boolean")),
         },
-        Type::Number => Value::number(&scalar(text)?)
-            .ok_or_else(|| Malformed::new("something else where a number should be"))?,
+        Type::Number => {
+            Value::number(&scalar(text)?).ok_or_else(|| Malformed::new("expected a number"))?
+        }
         Type::String => Value::text(&scalar(text)?),
         Type::List(of) => Value::List(items(text, std::iter::repeat(&**of), depth)?),
         Type::Set(of) => Value::set(items(text, std::iter::repeat(&**of), depth)?),
@@ -54,7 +59,7 @@ fn value(json: &RawValue, of: &Type, depth: usize) -> Result<Value, Malformed> {
             let items = items(text, types.iter(), depth)?;
             if items.len() != types.len() {
                 let (length, wanted) = (items.len(), types.len());
-                let message = format!("{length} items where there should be {wanted}");
+                let message = format!("expected {wanted} elements, found {length}");
                 return Err(Malformed::new(message));
             }
             Value::List(items)
@@ -70,16 +75,17 @@ fn value(json: &RawValue, of: &Type, depth: usize) -> Result<Value, Malformed> {
     })
 }
 
-/// Other programs write numbers and booleans as text, and the other way round.
+/// Returns the text of a scalar, quoted or not, because other tools mix up strings, numbers and
+/// booleans.
 fn scalar(text: &str) -> Result<String, Malformed> {
     match text.as_bytes().first() {
         Some(b'"') => parse(text),
-        Some(b'[' | b'{') => Err(Malformed::new("a list or a map where one value should be")),
+        Some(b'[' | b'{') => Err(Malformed::new("expected a scalar, found a list or a map")),
         _ => Ok(text.to_owned()),
     }
 }
 
-/// As many as there are types for.
+/// Decodes the elements of an array, stopping when `types` runs out.
 fn items<'t>(
     text: &str,
     types: impl Iterator<Item = &'t Type>,
@@ -98,7 +104,7 @@ fn map(text: &str, of: &Type, depth: usize) -> Result<Value, Malformed> {
     let values: BTreeMap<String, &RawValue> = parse(text)?;
     let typed = values.iter().map(|(name, json)| {
         let value = value(json, of, depth + 1).map_err(|error| error.under(name))?;
-        Ok((composed(name), value))
+        Ok((to_nfc(name), value))
     });
     typed.collect::<Result<_, _>>().map(Value::Map)
 }
@@ -110,7 +116,7 @@ fn object(
 ) -> Result<Value, Malformed> {
     let values: BTreeMap<String, &RawValue> = parse(text)?;
     if let Some(name) = values.keys().find(|name| !attributes.contains_key(*name)) {
-        return Err(Malformed::new("the schema does not know it").under(name));
+        return Err(Malformed::new("the attribute is not in the schema").under(name));
     }
     let typed = attributes.iter().map(|(name, of)| {
         let value = match values.get(name) {
@@ -131,7 +137,7 @@ pub(super) fn write(value: &Value, of: &Type) -> Result<String, Malformed> {
 fn write_value(out: &mut String, value: &Value, of: &Type) -> Result<(), Malformed> {
     match (of, value) {
         (_, Value::Null) => out.push_str("null"),
-        (_, Value::Unknown) => return Err(Malformed::new("it is not known, and can't be stored")),
+        (_, Value::Unknown) => return Err(Malformed::new("an unknown value cannot be stored")),
         (Type::Dynamic, value) => {
             let of = value.natural_type();
             if of == Type::Dynamic {
@@ -159,13 +165,18 @@ fn write_value(out: &mut String, value: &Value, of: &Type) -> Result<(), Malform
         }
         (Type::Object(attributes), Value::Map(values)) => {
             if let Some(name) = values.keys().find(|name| !attributes.contains_key(*name)) {
-                return Err(Malformed::new("the schema does not know it").under(name));
+                return Err(Malformed::new("the attribute is not in the schema").under(name));
             }
             let all = attributes.iter();
             let all = all.map(|(name, of)| (name, values.get(name).unwrap_or(&Value::Null), of));
             write_values(out, all)?;
         }
-        (of, _) => return Err(Malformed::new(format!("the value is not {}", of.to_json()))),
+        (of, _) => {
+            return Err(Malformed::new(format!(
+                "the value does not match the type {}",
+                of.to_json()
+            )));
+        }
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Values there and back, and garbage.
+//! Tests for value round trips and malformed input.
 
 use proptest::prelude::*;
 use serde_json::json;
@@ -18,7 +18,7 @@ fn number(text: &str) -> Value {
 }
 
 #[test]
-fn values_travel_as_other_hosts_write_them() {
+fn encoding_matches_terraform_wire_format() {
     let object = of(r#"["object",{"a":"string","b":"number"}]"#);
     let value = Value::Map(
         [
@@ -59,7 +59,7 @@ fn values_travel_as_other_hosts_write_them() {
 }
 
 #[test]
-fn every_way_to_write_a_value_is_read() {
+fn decodes_every_valid_encoding() {
     for (bytes, wanted) in [
         (&b"\x07"[..], "7"),
         (b"\xcc\x07", "7"),
@@ -75,7 +75,7 @@ fn every_way_to_write_a_value_is_read() {
     ] {
         assert_eq!(read(bytes, &Type::Number), Ok(number(wanted)), "{bytes:?}");
     }
-    // An unknown value that is refined: it is not null.
+    // An unknown value with a "not null" refinement.
     assert_eq!(
         read(b"\xc7\x03\x0c\x81\x01\xc2", &Type::String),
         Ok(Value::Unknown)
@@ -84,7 +84,7 @@ fn every_way_to_write_a_value_is_read() {
 }
 
 #[test]
-fn text_has_one_form() {
+fn strings_are_normalized_to_nfc() {
     assert_eq!(Value::text("e\u{301}"), Value::String("\u{e9}".to_owned()));
     assert_eq!(
         read(b"\xa3e\xcc\x81", &Type::String),
@@ -93,30 +93,30 @@ fn text_has_one_form() {
 }
 
 #[test]
-fn garbage_is_an_error_that_says_where() {
+fn malformed_input_error_includes_path() {
     let object = of(r#"["object",{"a":["list","string"],"b":"number"}]"#);
     for (bytes, wanted) in [
-        (&b""[..], "the value is cut off"),
-        (b"\xc0\xc0", "something follows the value"),
-        (b"\x82\xa1a\x92\xa1x", "a[1]: the value is cut off"),
+        (&b""[..], "the value is truncated"),
+        (b"\xc0\xc0", "unexpected data after the value"),
+        (b"\x82\xa1a\x92\xa1x", "a[1]: the value is truncated"),
         (
             b"\x82\xa1a\x91\x07",
-            "a[0]: a whole number where text should be",
+            "a[0]: expected text, found an integer",
         ),
-        (b"\x81\xa1b\x07", "a: it is missing"),
-        (b"\x81\xa1c\x07", "c: the schema does not know it"),
-        (b"\x81\xa1b\xa1x", "b: text where a number should be"),
+        (b"\x81\xa1b\x07", "a: the attribute is missing"),
+        (b"\x81\xa1c\x07", "c: the attribute is not in the schema"),
+        (b"\x81\xa1b\xa1x", "b: expected a number, found text"),
         (
             b"\x81\xa1b\xcb\x7f\xf0\x00\x00\x00\x00\x00\x00",
             "b: the number is infinite",
         ),
-        (b"\xdf\xff\xff\xff\xff", "the value is cut off"),
+        (b"\xdf\xff\xff\xff\xff", "the value is truncated"),
         (
             b"\x81\xa1a\xdd\xff\xff\xff\xff",
-            "a[0]: the value is cut off",
+            "a[0]: the value is truncated",
         ),
-        (b"\x81\xa1a\x91\xa1\xff", "a[0]: text is not UTF-8"),
-        (b"\xc1", "a byte that means nothing where a map should be"),
+        (b"\x81\xa1a\x91\xa1\xff", "a[0]: text is not valid UTF-8"),
+        (b"\xc1", "expected a map, found a reserved marker byte"),
     ] {
         let error = read(bytes, &object).expect_err("garbage");
         assert_eq!(error.to_string(), wanted, "{bytes:?}");
@@ -124,7 +124,7 @@ fn garbage_is_an_error_that_says_where() {
 }
 
 #[test]
-fn a_value_as_deep_as_memory_is_an_error() {
+fn excessive_nesting_is_an_error() {
     let mut bytes = Vec::new();
     for _ in 0..100_000 {
         bytes.extend_from_slice(b"\x92\xc4\x09\"dynamic\"");
@@ -135,17 +135,22 @@ fn a_value_as_deep_as_memory_is_an_error() {
 }
 
 #[test]
-fn what_does_not_fit_its_type_is_not_written() {
+fn value_of_wrong_type_cannot_be_encoded() {
     let list = of(r#"["list","number"]"#);
     let value = Value::List(vec![number("1"), Value::text("x")]);
-    let error = value.to_wire(&list).expect_err("text is no number");
-    assert_eq!(error.to_string(), r#"[1]: the value is not "number""#);
+    let error = value
+        .to_wire(&list)
+        .expect_err("a string should not encode as a number");
+    assert_eq!(
+        error.to_string(),
+        r#"[1]: the value does not match the type "number""#
+    );
     assert!(value.to_state(&list).is_err());
     assert!(Value::Unknown.to_state(&list).is_err());
 }
 
 #[test]
-fn states_keep_every_digit() {
+fn state_encoding_preserves_number_precision() {
     let state = of(r#"["object",{"big":"number","ports":["set","number"],"free":"dynamic"}]"#);
     let json = r#"{"ports":[443,80,80],"big":1234567890123456789012.10,"free":{"value":[0.1,null],"type":["tuple",["number","string"]]}}"#;
     let value = Value::from_state(json.as_bytes(), &state).expect("a state");
@@ -160,7 +165,7 @@ fn states_keep_every_digit() {
 }
 
 #[test]
-fn people_see_plain_json() {
+fn to_json_produces_plain_values() {
     let json = json!({"a": [1, 0.1, "x", null, true], "b": {"c": 18_446_744_073_709_551_615_u64}});
     let value = Value::from_json(&json).expect("a value");
     assert_eq!(value.to_json(), json);
@@ -173,7 +178,7 @@ fn people_see_plain_json() {
 }
 
 #[test]
-fn nothing_is_null() {
+fn missing_wire_value_decodes_as_null() {
     assert_eq!(Value::from_wire(None, &Type::String), Ok(Value::Null));
     let empty = DynamicValue::default();
     assert_eq!(
@@ -191,7 +196,7 @@ fn any_number() -> impl Strategy<Value = Value> {
     wild.prop_filter_map("infinite", |text| Value::number(&text))
 }
 
-/// A type and a value of it.
+/// Generates a type together with a value of that type.
 fn typed() -> impl Strategy<Value = (Type, Value)> {
     let leaf = prop_oneof![
         any::<bool>().prop_map(|flag| (Type::Bool, Value::Bool(flag))),
@@ -229,10 +234,10 @@ fn typed() -> impl Strategy<Value = (Type, Value)> {
 
 proptest! {
     #[test]
-    fn what_is_written_is_read_again((of, value) in typed()) {
-        let wire = value.to_wire(&of).expect("it fits");
+    fn encoded_values_round_trip((of, value) in typed()) {
+        let wire = value.to_wire(&of).expect("the value should match its type");
         prop_assert_eq!(&Value::from_wire(Some(&wire), &of), &Ok(value.clone()));
-        let state = value.to_state(&of).expect("it fits");
+        let state = value.to_state(&of).expect("the value should match its type");
         prop_assert_eq!(Value::from_state(state.as_bytes(), &of), Ok(value));
     }
 
@@ -243,7 +248,7 @@ proptest! {
         byte: u8,
         noise in proptest::collection::vec(any::<u8>(), 0..64),
     ) {
-        let mut bytes = value.to_wire(&of).expect("it fits").msgpack.to_vec();
+        let mut bytes = value.to_wire(&of).expect("the value should match its type").msgpack.to_vec();
         let _ = read(&noise, &of);
         let _ = Value::from_state(&noise, &of);
         let _ = read(&bytes[..at.index(bytes.len())], &of);

@@ -1,4 +1,5 @@
-//! Types as providers write them in JSON: `"string"`, `["list","string"]`, `["object",{"a":"bool"}]`.
+//! The JSON encoding of Terraform types, such as `"string"`, `["list","string"]` or
+//! `["object",{"a":"bool"}]`.
 
 use serde_json::{Value as Json, json};
 
@@ -9,7 +10,8 @@ pub(super) fn read(json: &Json) -> Result<Type, Malformed> {
         Json::String(name) => primitive(name),
         Json::Array(parts) => match parts.as_slice() {
             [Json::String(name), of] => compound(name, of),
-            // The names of attributes that a configuration may leave out: nothing to a value that travels.
+            // The third element lists optional attributes, which do not affect how values are
+            // encoded.
             [Json::String(name), of, Json::Array(_)] if name == "object" => compound(name, of),
             _ => Err(unknown(json)),
         },
@@ -44,11 +46,11 @@ fn compound(name: &str, of: &Json) -> Result<Type, Malformed> {
     })
 }
 
-/// The beginning of it is enough to find it by.
-const SHOWN: usize = 80;
+/// Maximum number of characters of an invalid type quoted in a message.
+const EXCERPT_CHARS: usize = 80;
 
 fn unknown(json: &Json) -> Malformed {
-    let text: String = json.to_string().chars().take(SHOWN).collect();
+    let text: String = json.to_string().chars().take(EXCERPT_CHARS).collect();
     Malformed::new(format!("{text} is not a type"))
 }
 
@@ -75,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn types_are_read_as_they_are_written() {
+    fn types_round_trip_through_json() {
         for text in [
             r#""bool""#,
             r#""number""#,
@@ -96,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_type_is_an_error() {
+    fn invalid_type_is_an_error() {
         let deep = format!("{}\"bool\"{}", r#"["list","#.repeat(5000), "]".repeat(5000));
         for wrong in [
             "",

@@ -1,15 +1,15 @@
-//! Which provider is taken from folders that this makes itself, and which program that is.
+//! Tests for selecting a provider version from local directories and locating its executable.
 
 use std::fs;
 
-use anneal_terraform::install::{Chosen, Constraint, choose, executable};
+use anneal_terraform::install::{Constraint, SelectedProvider, choose, executable};
 
-use crate::host::{Host, choice, here, packed, put, put_packed};
+use crate::host::{Host, current_platform, packed, put, put_packed, select_box};
 
 #[tokio::test]
-async fn the_newest_that_fits_is_chosen_and_stays() {
+async fn newest_matching_version_is_selected_and_pinned() {
     let host = Host::new();
-    let here = here();
+    let here = current_platform();
     let one = host.path("one");
     for version in ["1.9.0", "1.10.0", "2.0.0", "2.1.0-beta1"] {
         put(&one, "acme/box", version, &here, version);
@@ -17,28 +17,34 @@ async fn the_newest_that_fits_is_chosen_and_stays() {
     put(&one, "acme/box", "3.0.0", "plan9_mips", "no");
     put(&one, "acme/boxer", "4.0.0", &here, "another");
     let places = host.places(&["one", "none"]);
-    let first = choice(&places, "~> 1.0", None).await.unwrap();
+    let first = select_box(&places, "~> 1.0", None).await.unwrap();
     assert_eq!(first.version.to_string(), "1.10.0");
     assert_eq!(
-        choice(&places, "", None).await.unwrap().version.to_string(),
+        select_box(&places, "", None)
+            .await
+            .unwrap()
+            .version
+            .to_string(),
         "2.0.0"
     );
 
     put(&one, "acme/box", "1.11.0", &here, "newer");
     assert_eq!(
-        choice(&places, "~> 1.0", Some(&first)).await.unwrap(),
+        select_box(&places, "~> 1.0", Some(&first)).await.unwrap(),
         first
     );
-    let other = choice(&places, ">= 2.0", Some(&first)).await.unwrap();
+    let other = select_box(&places, ">= 2.0", Some(&first)).await.unwrap();
     assert_eq!(other.version.to_string(), "2.0.0");
 }
 
 #[tokio::test]
-async fn what_is_chosen_is_plain_json() {
+async fn selection_serializes_as_plain_json() {
     let host = Host::new();
-    let here = here();
+    let here = current_platform();
     put(&host.path("one"), "acme/box", "1.0.0", &here, "one");
-    let chosen = choice(&host.places(&["one"]), "1.0.0", None).await.unwrap();
+    let chosen = select_box(&host.places(&["one"]), "1.0.0", None)
+        .await
+        .unwrap();
     let json = serde_json::to_string(&chosen).unwrap();
     let sha256 = "7692c3ad3540bb803c020b3aee66cd8887123234ea0c6e7143c0add73ff431ed";
     assert_eq!(
@@ -47,13 +53,16 @@ async fn what_is_chosen_is_plain_json() {
             r#"{{"source":"registry.terraform.io/acme/box","version":"1.0.0","sha256":"{sha256}"}}"#
         )
     );
-    assert_eq!(serde_json::from_str::<Chosen>(&json).unwrap(), chosen);
+    assert_eq!(
+        serde_json::from_str::<SelectedProvider>(&json).unwrap(),
+        chosen
+    );
 }
 
 #[tokio::test]
-async fn the_program_is_the_chosen_one_wherever_it_is() {
+async fn executable_is_located_by_digest() {
     let host = Host::new();
-    let here = here();
+    let here = current_platform();
     put(
         &host.path("one"),
         "acme/box",
@@ -62,7 +71,7 @@ async fn the_program_is_the_chosen_one_wherever_it_is() {
         "another build",
     );
     let wanted = put(&host.path("two"), "acme/box", "1.0.0", &here, "this one");
-    let chosen = choice(&host.places(&["two"]), "", None).await.unwrap();
+    let chosen = select_box(&host.places(&["two"]), "", None).await.unwrap();
     let program = executable(&host.places(&["one", "two"]), &chosen).await;
     assert_eq!(program.unwrap(), wanted);
 
@@ -72,60 +81,69 @@ async fn the_program_is_the_chosen_one_wherever_it_is() {
         message.contains("registry.terraform.io/acme/box 1.0.0"),
         "{message}"
     );
-    assert!(message.contains("another program"), "{message}");
+    assert!(
+        message.contains("differs from the selected build"),
+        "{message}"
+    );
 }
 
 #[tokio::test]
-async fn what_does_not_fit_is_told_with_what_there_is() {
+async fn platform_mismatch_lists_available_platforms() {
     let host = Host::new();
     put(&host.path("one"), "acme/box", "5.1.0", "plan9_mips", "no");
     let places = host.places(&["one"]);
     let source = "acme/box".parse().unwrap();
     let refused = choose(&places, &source, &Constraint::default(), None).await;
     let message = refused.unwrap_err().to_string();
-    assert!(message.contains("5.1.0 for plan9_mips"), "{message}");
+    assert!(
+        message.contains("5.1.0 is available only for plan9_mips"),
+        "{message}"
+    );
 }
 
 #[tokio::test]
-async fn a_packed_provider_is_unpacked_when_it_is_chosen() {
+async fn selecting_packed_provider_unpacks_it() {
     let host = Host::new();
     put_packed(
         &host.path("one"),
         "1.2.0",
-        &here(),
+        &current_platform(),
         &packed("1.2.0", "boxes"),
     );
     let places = host.places(&["one"]);
-    let chosen = choice(&places, "~> 1.0", None).await.unwrap();
+    let chosen = select_box(&places, "~> 1.0", None).await.unwrap();
     let program = executable(&places, &chosen).await.unwrap();
-    assert!(program.starts_with(places.own()));
+    assert!(program.starts_with(places.install_dir()));
     assert_eq!(fs::read_to_string(&program).unwrap(), "boxes");
 
-    fs::remove_dir_all(places.own()).unwrap();
+    fs::remove_dir_all(places.install_dir()).unwrap();
     assert_eq!(executable(&places, &chosen).await.unwrap(), program);
     put_packed(
         &host.path("one"),
         "1.2.0",
-        &here(),
+        &current_platform(),
         &packed("1.2.0", "others"),
     );
-    fs::remove_dir_all(places.own()).unwrap();
+    fs::remove_dir_all(places.install_dir()).unwrap();
     let message = executable(&places, &chosen).await.unwrap_err().to_string();
-    assert!(message.contains("another program"), "{message}");
+    assert!(
+        message.contains("differs from the selected build"),
+        "{message}"
+    );
     assert_eq!(host.files_in("host/providers"), [""; 0]);
 }
 
 #[tokio::test]
-async fn what_a_developer_builds_goes_before_all() {
+async fn dev_override_takes_precedence() {
     let host = Host::new();
     put(
         &host.path("host/providers"),
         "acme/box",
         "1.0.0",
-        &here(),
+        &current_platform(),
         "released",
     );
-    let released = choice(&host.places(&[]), "", None).await.unwrap();
+    let released = select_box(&host.places(&[]), "", None).await.unwrap();
     let built = host.path("terraform-provider-box");
     fs::write(&built, "built").unwrap();
     let dir = host.path("");
@@ -133,8 +151,10 @@ async fn what_a_developer_builds_goes_before_all() {
         "provider_installation {{ dev_overrides {{ \"acme/box\" = \"{}\" }} }}",
         dir.display()
     );
-    let places = host.told(&settings).unwrap();
-    let chosen = choice(&places, "~> 1.0", Some(&released)).await.unwrap();
+    let places = host.with_cli_config(&settings).unwrap();
+    let chosen = select_box(&places, "~> 1.0", Some(&released))
+        .await
+        .unwrap();
     assert_eq!(chosen.version.to_string(), "0.0.0-dev");
     assert_eq!(executable(&places, &chosen).await.unwrap(), built);
     assert!(executable(&places, &released).await.is_ok());
@@ -142,7 +162,7 @@ async fn what_a_developer_builds_goes_before_all() {
     fs::write(&built, "built again").unwrap();
     let message = executable(&places, &chosen).await.unwrap_err().to_string();
     assert!(message.contains("submit the stack again"), "{message}");
-    let back = choice(&host.places(&[]), "~> 1.0", Some(&chosen))
+    let back = select_box(&host.places(&[]), "~> 1.0", Some(&chosen))
         .await
         .unwrap();
     assert_eq!(back, released);

@@ -1,16 +1,18 @@
-//! Providers come into Anneal's own folder whole or not at all, from folders that this makes itself.
+//! Tests for atomically installing providers from local directories.
 
 use std::fs::{self, File};
 use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, SystemTime};
 
-use anneal_terraform::install::{Constraint, Error, Installed, Origin, Places, install, installed};
+use anneal_terraform::install::{
+    Constraint, Error, Installed, Origin, ProviderSources, install, installed,
+};
 
-use crate::host::{Host, here, packed, put, put_packed, zip};
+use crate::host::{Host, current_platform, packed, put, put_packed, zip};
 
-async fn from(
+async fn install_from(
     host: &Host,
-    places: &Places,
+    places: &ProviderSources,
     source: &str,
     folder: &str,
 ) -> Result<Installed, Error> {
@@ -20,29 +22,29 @@ async fn from(
     install(places, &source.parse().unwrap(), &constraint, Some(&origin)).await
 }
 
-async fn refusal(host: &Host, source: &str, folder: &str) -> String {
-    let refused = from(host, &host.places(&[]), source, folder).await;
+async fn install_error(host: &Host, source: &str, folder: &str) -> String {
+    let refused = install_from(host, &host.places(&[]), source, folder).await;
     assert_eq!(host.files_in("host/providers"), [""; 0]);
     refused.unwrap_err().to_string()
 }
 
 #[tokio::test]
-async fn every_form_of_a_provider_is_taken_with_its_licence() {
+async fn every_package_format_installs_with_its_licence() {
     let host = Host::new();
     put(
         &host.path("unpacked"),
         "acme/box",
         "1.0.0",
-        &here(),
+        &current_platform(),
         "boxes",
     );
     put_packed(
         &host.path("packed"),
         "1.0.0",
-        &here(),
+        &current_platform(),
         &packed("1.0.0", "boxes"),
     );
-    let name = format!("terraform-provider-box_1.0.0_{}.zip", here());
+    let name = format!("terraform-provider-box_1.0.0_{}.zip", current_platform());
     fs::create_dir(host.path("downloaded")).unwrap();
     fs::write(
         host.path("downloaded").join(&name),
@@ -56,7 +58,7 @@ async fn every_form_of_a_provider_is_taken_with_its_licence() {
     let file = format!("downloaded/{name}");
     for folder in ["unpacked", "packed", "downloaded", &file, "built"] {
         let places = host.places(&[]);
-        let installed = from(&host, &places, "acme/box@1.0.0", folder)
+        let installed = install_from(&host, &places, "acme/box@1.0.0", folder)
             .await
             .unwrap();
         let mode = fs::metadata(&installed.program)
@@ -66,40 +68,64 @@ async fn every_form_of_a_provider_is_taken_with_its_licence() {
         assert_eq!(mode & 0o777, 0o755, "{folder}");
         let files = host.files_in("host/providers");
         assert_eq!(files.len(), 2, "{folder}: {files:?}");
-        let top = format!("registry.terraform.io/acme/box/1.0.0/{}", here());
+        let top = format!(
+            "registry.terraform.io/acme/box/1.0.0/{}",
+            current_platform()
+        );
         assert_eq!(files[0], format!("{top}/LICENSE.txt"));
-        fs::remove_dir_all(places.own()).unwrap();
+        fs::remove_dir_all(places.install_dir()).unwrap();
     }
 }
 
 #[tokio::test]
-async fn an_installation_replaces_another_program_and_leaves_the_same_alone() {
+async fn install_replaces_different_build_and_keeps_identical_build() {
     let host = Host::new();
     let places = host.places(&[]);
-    put(&host.path("one"), "acme/box", "1.0.0", &here(), "one");
-    put(&host.path("two"), "acme/box", "1.0.0", &here(), "two");
-    let one = from(&host, &places, "acme/box", "one").await.unwrap();
+    put(
+        &host.path("one"),
+        "acme/box",
+        "1.0.0",
+        &current_platform(),
+        "one",
+    );
+    put(
+        &host.path("two"),
+        "acme/box",
+        "1.0.0",
+        &current_platform(),
+        "two",
+    );
+    let one = install_from(&host, &places, "acme/box", "one")
+        .await
+        .unwrap();
     let before = fs::metadata(&one.program).unwrap().modified().unwrap();
-    assert_eq!(from(&host, &places, "acme/box", "one").await.unwrap(), one);
+    assert_eq!(
+        install_from(&host, &places, "acme/box", "one")
+            .await
+            .unwrap(),
+        one
+    );
     assert_eq!(
         fs::metadata(&one.program).unwrap().modified().unwrap(),
         before
     );
-    let two = from(&host, &places, "acme/box", "two").await.unwrap();
+    let two = install_from(&host, &places, "acme/box", "two")
+        .await
+        .unwrap();
     assert_ne!(one.chosen, two.chosen);
     assert_eq!(fs::read_to_string(&two.program).unwrap(), "two");
     assert_eq!(host.files_in("host/providers").len(), 2);
 }
 
 #[tokio::test]
-async fn many_at_once_do_not_disturb_each_other() {
+async fn concurrent_installs_succeed() {
     let host = Host::new();
     let places = host.places(&[]);
     let program = "boxes".repeat(100_000);
     put_packed(
         &host.path("one"),
         "1.0.0",
-        &here(),
+        &current_platform(),
         &packed("1.0.0", &program),
     );
     let mut running = Vec::new();
@@ -119,28 +145,34 @@ async fn many_at_once_do_not_disturb_each_other() {
 }
 
 #[tokio::test]
-async fn what_is_not_there_is_told_with_what_is() {
+async fn missing_provider_error_lists_alternatives() {
     let host = Host::new();
     put(&host.path("one"), "acme/box", "5.1.0", "plan9_mips", "no");
-    put(&host.path("one"), "acme/box", "5.0.0", &here(), "old");
+    put(
+        &host.path("one"),
+        "acme/box",
+        "5.0.0",
+        &current_platform(),
+        "old",
+    );
     for (source, part) in [
         ("acme/bux", "did you mean registry.terraform.io/acme/box?"),
-        ("aws", "that there are: registry.terraform.io/acme/box"),
-        ("acme/box@6.0.0", "that there are: 5.1.0, 5.0.0"),
+        ("aws", "available providers: registry.terraform.io/acme/box"),
+        ("acme/box@6.0.0", "available versions: 5.1.0, 5.0.0"),
         (
             "acme/box@>5.0",
-            "there is 5.1.0 for plan9_mips only, and this is ",
+            "version 5.1.0 is available only for plan9_mips, but this platform is ",
         ),
     ] {
-        let message = refusal(&host, source, "one").await;
+        let message = install_error(&host, source, "one").await;
         assert!(message.contains(part), "{source}: {message}");
     }
-    let message = refusal(&host, "acme/box", "nowhere").await;
-    assert!(message.contains("there is no"), "{message}");
+    let message = install_error(&host, "acme/box", "nowhere").await;
+    assert!(message.contains("does not exist"), "{message}");
 }
 
 #[tokio::test]
-async fn a_damaged_or_malicious_package_leaves_nothing() {
+async fn damaged_or_malicious_package_leaves_no_files() {
     let host = Host::new();
     let whole = packed("1.0.0", &"boxes".repeat(10_000));
     let mut flipped = whole.clone();
@@ -153,21 +185,24 @@ async fn a_damaged_or_malicious_package_leaves_nothing() {
         (flipped, "damaged"),
         (
             zip(&[(program, "x"), ("../../../escaped", "x")]),
-            "outside of its directory",
+            "outside the package directory",
         ),
         (
             zip(&[(program, "x"), ("/tmp/escaped", "x")]),
-            "outside of its directory",
+            "outside the package directory",
         ),
         (
             zip(&[(program, "x"), ("a\\..\\b", "x")]),
-            "outside of its directory",
+            "outside the package directory",
         ),
         (zip(&[("a", "x"), ("a/b", "x")]), "twice"),
-        (zip(&[("terraform-provider-boxer", "x")]), "has no program"),
+        (
+            zip(&[("terraform-provider-boxer", "x")]),
+            "contains no executable",
+        ),
     ] {
-        put_packed(&host.path("one"), "1.0.0", &here(), &bytes);
-        let message = refusal(&host, "acme/box", "one").await;
+        put_packed(&host.path("one"), "1.0.0", &current_platform(), &bytes);
+        let message = install_error(&host, "acme/box", "one").await;
         assert!(message.contains(part), "{part}: {message}");
         assert!(
             message.contains("provider registry.terraform.io/acme/box"),
@@ -182,24 +217,30 @@ async fn a_damaged_or_malicious_package_leaves_nothing() {
 }
 
 #[tokio::test]
-async fn without_an_origin_it_comes_from_where_settings_say() {
+async fn install_without_origin_uses_configured_sources() {
     let host = Host::new();
-    put(&host.path("one"), "acme/box", "1.0.0", &here(), "one");
+    put(
+        &host.path("one"),
+        "acme/box",
+        "1.0.0",
+        &current_platform(),
+        "one",
+    );
     let source = "acme/box".parse().unwrap();
     let any = Constraint::default();
     let installed = install(&host.places(&["one"]), &source, &any, None).await;
     let installed = installed.unwrap();
-    // Nobody else has one any more.
+    // With no other source left, the installed copy is returned.
     let again = install(&host.places(&[]), &source, &any, None).await;
     assert_eq!(again.unwrap(), installed);
     let newer = "~> 2.0".parse().unwrap();
     let refused = install(&host.places(&["one"]), &source, &newer, None).await;
     let message = refused.unwrap_err().to_string();
-    assert!(message.contains("that there are: 1.0.0"), "{message}");
+    assert!(message.contains("available versions: 1.0.0"), "{message}");
 }
 
 #[tokio::test]
-async fn what_is_installed_is_listed_by_name_and_version() {
+async fn installed_providers_are_sorted_by_name_and_version() {
     let host = Host::new();
     let places = host.places(&["one"]);
     assert_eq!(installed(&places).await.unwrap(), []);
@@ -208,8 +249,14 @@ async fn what_is_installed_is_listed_by_name_and_version() {
         ("acme/box", "1.10.0"),
         ("acme/box", "1.9.0"),
     ] {
-        put(&host.path("one"), source, version, &here(), version);
-        from(&host, &places, &format!("{source}@{version}"), "one")
+        put(
+            &host.path("one"),
+            source,
+            version,
+            &current_platform(),
+            version,
+        );
+        install_from(&host, &places, &format!("{source}@{version}"), "one")
             .await
             .unwrap();
     }
@@ -222,31 +269,44 @@ async fn what_is_installed_is_listed_by_name_and_version() {
 }
 
 #[tokio::test]
-async fn what_a_dead_process_has_left_is_removed() {
+async fn abandoned_staging_directories_are_removed() {
     let host = Host::new();
     let places = host.places(&[]);
     let long_ago = SystemTime::now() - Duration::from_secs(3600);
     let mut dirs = Vec::new();
     for name in [".new-dead", ".new-busy"] {
-        let dir = places.own().join(name);
+        let dir = places.install_dir().join(name);
         fs::create_dir_all(&dir).unwrap();
         fs::write(dir.join("file"), "part").unwrap();
         dirs.push(File::open(&dir).unwrap());
         dirs.last().unwrap().set_modified(long_ago).unwrap();
     }
     rustix::fs::flock(&dirs[1], rustix::fs::FlockOperation::LockExclusive).unwrap();
-    put(&host.path("one"), "acme/box", "1.0.0", &here(), "one");
-    from(&host, &places, "acme/box", "one").await.unwrap();
-    assert!(!places.own().join(".new-dead").exists());
-    assert!(places.own().join(".new-busy").exists());
+    put(
+        &host.path("one"),
+        "acme/box",
+        "1.0.0",
+        &current_platform(),
+        "one",
+    );
+    install_from(&host, &places, "acme/box", "one")
+        .await
+        .unwrap();
+    assert!(!places.install_dir().join(".new-dead").exists());
+    assert!(places.install_dir().join(".new-busy").exists());
 }
 
 #[tokio::test]
-async fn many_small_files_are_refused() {
+async fn package_with_too_many_files_is_rejected() {
     let host = Host::new();
     let names: Vec<String> = (0..2_000).map(|number| number.to_string()).collect();
     let files: Vec<_> = names.iter().map(|name| (name.as_str(), "")).collect();
-    put_packed(&host.path("one"), "1.0.0", &here(), &zip(&files));
-    let message = refusal(&host, "acme/box", "one").await;
+    put_packed(
+        &host.path("one"),
+        "1.0.0",
+        &current_platform(),
+        &zip(&files),
+    );
+    let message = install_error(&host, "acme/box", "one").await;
     assert!(message.contains("more than 1000 files"), "{message}");
 }

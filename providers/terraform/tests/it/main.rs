@@ -3,7 +3,7 @@
 mod choose;
 mod host;
 mod install;
-mod lent;
+mod peers;
 mod servers;
 mod settings;
 mod signing;

@@ -1,20 +1,20 @@
-//! Providers come from mirrors and registries, which this runs itself, and only if they are what they should be.
+//! Tests for downloading and verifying providers from local fake mirrors and registries.
 
 use std::fs;
 
 use anneal_terraform::install::{
-    Constraint, Error, Installed, Origin, Places, executable, install,
+    Constraint, Error, Installed, Origin, ProviderSources, executable, install,
 };
 use ring::digest::{SHA256, digest};
 use serde_json::json;
 
-use crate::host::{Host, choice, here, packed, put};
+use crate::host::{Host, current_platform, packed, put, select_box};
 use crate::signing::Signer;
-use crate::site::Site;
+use crate::site::FakeServer;
 
-/// The newest of a provider, in Anneal's own folder.
+/// Installs the newest version of a provider.
 async fn installed(
-    places: &Places,
+    places: &ProviderSources,
     source: &str,
     from: Option<&Origin>,
 ) -> Result<Installed, Error> {
@@ -27,7 +27,7 @@ async fn installed(
     .await
 }
 
-async fn refusal(places: &Places, source: &str, from: Option<&Origin>) -> String {
+async fn install_error(places: &ProviderSources, source: &str, from: Option<&Origin>) -> String {
     installed(places, source, from)
         .await
         .unwrap_err()
@@ -43,14 +43,15 @@ fn sha256(bytes: &[u8]) -> String {
         .collect()
 }
 
-/// Puts `acme/box` 1.0.0 and 1.1.0 on a mirror.
-fn mirror(site: &Site, hashes: &[String]) {
+/// Publishes versions 1.0.0 and 1.1.0 of `acme/box` on a fake mirror. Only 1.0.0 supports this
+/// platform.
+fn mirror(site: &FakeServer, hashes: &[String]) {
     let top = "/m/registry.terraform.io/acme/box";
     site.put(
         &format!("{top}/index.json"),
         r#"{"versions": {"1.0.0": {}, "1.1.0": {}}}"#,
     );
-    let archives = json!({"archives": {here(): {"url": "box.zip", "hashes": hashes}}});
+    let archives = json!({"archives": {current_platform(): {"url": "box.zip", "hashes": hashes}}});
     site.put(&format!("{top}/1.0.0.json"), archives.to_string());
     let archives = json!({"archives": {"plan9_mips": {"url": "box.zip"}}});
     site.put(&format!("{top}/1.1.0.json"), archives.to_string());
@@ -58,9 +59,9 @@ fn mirror(site: &Site, hashes: &[String]) {
 }
 
 #[tokio::test]
-async fn a_mirror_gives_the_newest_for_this_platform() {
-    let (host, site) = (Host::new(), Site::open().await);
-    // Of the contents, as `terraform providers mirror` writes it.
+async fn mirror_installs_newest_version_for_this_platform() {
+    let (host, site) = (Host::new(), FakeServer::open().await);
+    // The `h1:` digest of the contents, as `terraform providers mirror` writes it.
     let known = "h1:jyZuhjaWIRJZ2zfX04GciZw33uo0byWFJde8wfAWAiY=".to_owned();
     let packed = format!("zh:{}", sha256(&packed("1.0.0", "boxes")));
     for hashes in [vec![packed], vec!["h9:x".to_owned(), known], Vec::new()] {
@@ -70,13 +71,13 @@ async fn a_mirror_gives_the_newest_for_this_platform() {
         let installed = installed(&places, "acme/box", Some(&origin)).await.unwrap();
         assert_eq!(installed.chosen.version.to_string(), "1.0.0");
         assert_eq!(fs::read_to_string(&installed.program).unwrap(), "boxes");
-        fs::remove_dir_all(places.own()).unwrap();
+        fs::remove_dir_all(places.install_dir()).unwrap();
     }
     let box_zip = "/m/registry.terraform.io/acme/box/box.zip";
     mirror(&site, &[]);
     site.put(box_zip, "<html>");
     let origin = Origin::parse(&site.url("/m")).unwrap();
-    let message = refusal(&host.places(&[]), "acme/box", Some(&origin)).await;
+    let message = install_error(&host.places(&[]), "acme/box", Some(&origin)).await;
     assert!(
         message.contains(&format!("{} is damaged", site.url(box_zip))),
         "{message}"
@@ -84,16 +85,17 @@ async fn a_mirror_gives_the_newest_for_this_platform() {
     for hash in ["h1:x", "zh:00", "h9:x"] {
         mirror(&site, &[hash.to_owned()]);
         let origin = Origin::parse(&site.url("/m/")).unwrap();
-        let message = refusal(&host.places(&[]), "acme/box", Some(&origin)).await;
+        let message = install_error(&host.places(&[]), "acme/box", Some(&origin)).await;
         assert!(message.contains("digest"), "{message}");
         assert_eq!(host.files_in("host/providers"), [""; 0]);
     }
 }
 
-/// Puts `acme/box` 2.0.0 into a registry, and gives the settings that name it.
-fn registry(site: &Site, signer: Option<&Signer>, sums: Option<&str>) -> String {
+/// Publishes `acme/box` 2.0.0 on a fake registry and returns a CLI configuration that points to the
+/// registry.
+fn registry(site: &FakeServer, signer: Option<&Signer>, sums: Option<&str>) -> String {
     let (zip, name) = (packed("2.0.0", "boxes"), "terraform-provider-box_2.0.0.zip");
-    let (os, arch) = (std::env::consts::OS, here());
+    let (os, arch) = (std::env::consts::OS, current_platform());
     let arch = arch.split_once('_').unwrap().1;
     let on = json!([{"os": os, "arch": arch}]);
     let versions = json!({"versions": [
@@ -121,7 +123,7 @@ fn registry(site: &Site, signer: Option<&Signer>, sums: Option<&str>) -> String 
     if let Some(signer) = signer {
         site.put("/files/sums.sig", signer.sign(listed.as_bytes()));
     }
-    site.refer("/files/box.zip", "/elsewhere/box.zip");
+    site.redirect("/files/box.zip", "/elsewhere/box.zip");
     site.put("/elsewhere/box.zip", zip);
     format!(
         "host \"registry.terraform.io\" {{ services = {{ \"providers.v1\" = \"{}\" }} }}\n",
@@ -130,43 +132,53 @@ fn registry(site: &Site, signer: Option<&Signer>, sums: Option<&str>) -> String 
 }
 
 #[tokio::test]
-async fn a_registry_is_asked_only_if_no_folder_has_one_that_fits() {
-    let (host, site) = (Host::new(), Site::open().await);
+async fn registry_is_queried_only_without_local_match() {
+    let (host, site) = (Host::new(), FakeServer::open().await);
     let signer = Signer::new();
     let settings = registry(&site, Some(&signer), None);
-    let places = host.told(&settings).unwrap();
-    put(&places.own(), "acme/box", "1.5.0", &here(), "old");
+    let places = host.with_cli_config(&settings).unwrap();
+    put(
+        &places.install_dir(),
+        "acme/box",
+        "1.5.0",
+        &current_platform(),
+        "old",
+    );
     assert_eq!(
-        choice(&places, "", None).await.unwrap().version.to_string(),
+        select_box(&places, "", None)
+            .await
+            .unwrap()
+            .version
+            .to_string(),
         "1.5.0"
     );
-    assert_eq!(site.asked(), [""; 0]);
+    assert_eq!(site.requested_paths(), [""; 0]);
 
-    let chosen = choice(&places, "~> 2.0", None).await.unwrap();
+    let chosen = select_box(&places, "~> 2.0", None).await.unwrap();
     assert_eq!(chosen.version.to_string(), "2.0.0");
-    assert!(!site.asked().is_empty());
+    assert!(!site.requested_paths().is_empty());
     executable(&places, &chosen).await.unwrap();
-    assert_eq!(site.asked(), [""; 0]);
-    // Another host has nothing yet.
+    assert_eq!(site.requested_paths(), [""; 0]);
+    // A second host without a local copy downloads the same build.
     let other = Host::new();
-    let program = executable(&other.told(&settings).unwrap(), &chosen)
+    let program = executable(&other.with_cli_config(&settings).unwrap(), &chosen)
         .await
         .unwrap();
     assert_eq!(fs::read_to_string(program).unwrap(), "boxes");
 }
 
 #[tokio::test]
-async fn what_a_registry_has_is_signed_by_its_key() {
-    let (host, site) = (Host::new(), Site::open().await);
+async fn registry_packages_are_verified_against_signature() {
+    let (host, site) = (Host::new(), FakeServer::open().await);
     let signer = Signer::new();
     let settings = registry(&site, Some(&signer), None);
-    let places = host.told(&settings).unwrap();
+    let places = host.with_cli_config(&settings).unwrap();
     let known = installed(&places, "acme/box", None).await.unwrap();
     assert!(known.signed_by.is_some());
-    fs::remove_dir_all(places.own()).unwrap();
+    fs::remove_dir_all(places.install_dir()).unwrap();
 
     site.put("/files/sums.sig", Signer::new().sign(b"x"));
-    let message = refusal(&places, "acme/box", None).await;
+    let message = install_error(&places, "acme/box", None).await;
     assert!(
         message.contains("none of the registry's keys has signed"),
         "{message}"
@@ -177,64 +189,64 @@ async fn what_a_registry_has_is_signed_by_its_key() {
         Some(&signer),
         Some("00  terraform-provider-box_2.0.0.zip\n"),
     );
-    let message = refusal(&places, "acme/box", None).await;
+    let message = install_error(&places, "acme/box", None).await;
     assert!(message.contains("with the digest"), "{message}");
 
     registry(&site, Some(&signer), None);
     site.put("/elsewhere/box.zip", packed("2.0.0", "others"));
-    let message = refusal(&places, "acme/box", None).await;
-    assert!(message.contains("should have"), "{message}");
+    let message = install_error(&places, "acme/box", None).await;
+    assert!(message.contains("but the expected digest is"), "{message}");
     assert_eq!(host.files_in("host/providers"), [""; 0]);
 }
 
 #[tokio::test]
-async fn a_registry_says_what_there_is() {
-    let (host, site) = (Host::new(), Site::open().await);
-    let places = host.told(&registry(&site, None, None)).unwrap();
+async fn registry_errors_list_available_versions() {
+    let (host, site) = (Host::new(), FakeServer::open().await);
+    let places = host.with_cli_config(&registry(&site, None, None)).unwrap();
     for (constraint, part) in [
-        ("~> 3.0", "that there are: 2.1.0, 2.0.0"),
-        ("2.1.0", "there is 2.1.0 for plan9_mips only"),
+        ("~> 3.0", "available versions: 2.1.0, 2.0.0"),
+        ("2.1.0", "version 2.1.0 is available only for plan9_mips"),
     ] {
-        let message = choice(&places, constraint, None)
+        let message = select_box(&places, constraint, None)
             .await
             .unwrap_err()
             .to_string();
         assert!(message.contains(part), "{message}");
     }
-    let message = refusal(&places, "acme/bux", None).await;
+    let message = install_error(&places, "acme/bux", None).await;
     assert!(
-        message.contains("registry.terraform.io does not know it"),
+        message.contains("not found at registry.terraform.io"),
         "{message}"
     );
 }
 
 #[tokio::test]
-async fn a_token_goes_to_its_host_only() {
-    let (host, site) = (Host::new(), Site::open().await);
+async fn token_is_sent_only_to_its_host() {
+    let (host, site) = (Host::new(), FakeServer::open().await);
     let settings = registry(&site, None, None);
-    site.ask_for_token("secret");
-    let message = choice(&host.told(&settings).unwrap(), "", None)
+    site.require_token("secret");
+    let message = select_box(&host.with_cli_config(&settings).unwrap(), "", None)
         .await
         .unwrap_err();
     assert!(message.to_string().contains("TF_TOKEN_"), "{message}");
     let settings =
         format!("{settings}\ncredentials \"registry.terraform.io\" {{ token = \"secret\" }}");
-    let places = host.told(&settings).unwrap();
+    let places = host.with_cli_config(&settings).unwrap();
     assert!(!format!("{places:?}").contains("secret"));
-    choice(&places, "", None).await.unwrap();
+    select_box(&places, "", None).await.unwrap();
 
-    let (host, other) = (Host::new(), Site::open().await);
+    let (host, other) = (Host::new(), FakeServer::open().await);
     other.put("/box.zip", packed("2.0.0", "boxes"));
-    site.refer("/files/box.zip", &other.url("/box.zip"));
-    choice(&host.told(&settings).unwrap(), "", None)
+    site.redirect("/files/box.zip", &other.url("/box.zip"));
+    select_box(&host.with_cli_config(&settings).unwrap(), "", None)
         .await
         .unwrap();
-    assert_eq!(other.asked(), ["/box.zip"]);
+    assert_eq!(other.requested_paths(), ["/box.zip"]);
 }
 
 #[tokio::test]
-async fn only_what_settings_include_is_asked_for() {
-    let (host, site) = (Host::new(), Site::open().await);
+async fn registry_is_queried_only_for_included_providers() {
+    let (host, site) = (Host::new(), FakeServer::open().await);
     let hosts = registry(&site, None, None);
     for (installation, is_asked) in [
         ("direct { exclude = [\"acme/*\"] }", false),
@@ -243,8 +255,12 @@ async fn only_what_settings_include_is_asked_for() {
         ("direct {}", true),
     ] {
         let settings = format!("{hosts}provider_installation {{ {installation} }}");
-        let chosen = choice(&host.told(&settings).unwrap(), "", None).await;
+        let chosen = select_box(&host.with_cli_config(&settings).unwrap(), "", None).await;
         assert_eq!(chosen.is_ok(), is_asked, "{installation}: {chosen:?}");
-        assert_eq!(!site.asked().is_empty(), is_asked, "{installation}");
+        assert_eq!(
+            !site.requested_paths().is_empty(),
+            is_asked,
+            "{installation}"
+        );
     }
 }

@@ -1,19 +1,20 @@
-//! Terraform's own settings say where providers are.
+//! Tests for locating providers through Terraform's CLI configuration.
 
 use std::fs;
 
-use crate::host::{Host, choice, here, packed, put, put_packed};
+use crate::host::{Host, current_platform, packed, put, put_packed, select_box};
 
-/// The program that is chosen is the text in it: it says where it came from.
+/// Selects `acme/box` and returns the contents of its fake executable, which identify the source
+/// directory.
 async fn found(host: &Host, settings: &str) -> Option<String> {
-    let places = host.told(settings).unwrap();
-    let chosen = choice(&places, "", None).await.ok()?;
+    let places = host.with_cli_config(settings).unwrap();
+    let chosen = select_box(&places, "", None).await.ok()?;
     let program = anneal_terraform::install::executable(&places, &chosen).await;
     Some(fs::read_to_string(program.unwrap()).unwrap())
 }
 
 #[tokio::test]
-async fn folders_are_looked_at_in_their_order() {
+async fn directories_are_searched_in_order() {
     let host = Host::new();
     let home = host.path("home");
     let data = host.path("data");
@@ -25,19 +26,25 @@ async fn folders_are_looked_at_in_their_order() {
         data.join("terraform/plugins"),
     ];
     for (number, folder) in folders.iter().enumerate() {
-        put(folder, "acme/box", "1.0.0", &here(), &number.to_string());
+        put(
+            folder,
+            "acme/box",
+            "1.0.0",
+            &current_platform(),
+            &number.to_string(),
+        );
     }
     let text = |path: &std::path::Path| path.to_str().unwrap().to_owned();
     let (home, data, cache) = (text(&home), text(&data), text(&cache));
     let places = host
-        .told_by(&[
+        .with_environment(&[
             ("HOME", home.as_str()),
             ("XDG_DATA_HOME", data.as_str()),
             ("TF_PLUGIN_CACHE_DIR", cache.as_str()),
         ])
         .unwrap();
     for (number, folder) in folders.iter().enumerate() {
-        let chosen = choice(&places, "", None).await.unwrap();
+        let chosen = select_box(&places, "", None).await.unwrap();
         let program = anneal_terraform::install::executable(&places, &chosen).await;
         assert_eq!(
             fs::read_to_string(program.unwrap()).unwrap(),
@@ -48,15 +55,21 @@ async fn folders_are_looked_at_in_their_order() {
 }
 
 #[tokio::test]
-async fn the_files_of_a_home_are_read() {
+async fn config_files_in_home_directory_are_read() {
     let host = Host::new();
-    put(&host.path("cache"), "acme/box", "1.0.0", &here(), "cached");
+    put(
+        &host.path("cache"),
+        "acme/box",
+        "1.0.0",
+        &current_platform(),
+        "cached",
+    );
     fs::create_dir_all(host.path("home/.terraform.d")).unwrap();
     let home = host.path("home").to_str().unwrap().to_owned();
-    let said = "plugin_cache_dir = \"${HOME}/../cache\"\n";
+    let config = "plugin_cache_dir = \"${HOME}/../cache\"\n";
     for (file, text) in [
-        (".terraformrc", said),
-        (".terraform.d/more.tfrc", said),
+        (".terraformrc", config),
+        (".terraform.d/more.tfrc", config),
         (
             ".terraform.d/more.tfrc.json",
             r#"{"plugin_cache_dir": "$HOME/../cache"}"#,
@@ -64,17 +77,22 @@ async fn the_files_of_a_home_are_read() {
     ] {
         let file = host.path("home").join(file);
         fs::write(&file, text).unwrap();
-        let places = host.told_by(&[("HOME", &home)]).unwrap();
-        let chosen = choice(&places, "", None).await.unwrap();
+        let places = host.with_environment(&[("HOME", &home)]).unwrap();
+        let chosen = select_box(&places, "", None).await.unwrap();
         assert_eq!(chosen.version.to_string(), "1.0.0");
         fs::remove_file(file).unwrap();
     }
 }
 
 #[tokio::test]
-async fn an_installation_method_is_for_what_it_includes() {
+async fn installation_method_honours_include_and_exclude() {
     let host = Host::new();
-    put_packed(&host.path("one"), "1.0.0", &here(), &packed("1.0.0", "one"));
+    put_packed(
+        &host.path("one"),
+        "1.0.0",
+        &current_platform(),
+        &packed("1.0.0", "one"),
+    );
     let folder = host.path("one").to_str().unwrap().to_owned();
     for (rest, is_found) in [
         ("", true),
@@ -93,10 +111,10 @@ async fn an_installation_method_is_for_what_it_includes() {
 }
 
 #[test]
-fn what_is_wrong_is_told_with_its_line() {
+fn invalid_setting_reports_line_number() {
     let host = Host::new();
     for (settings, line, part) in [
-        ("plugin_cache_dir = 3", 1, "has to be a text"),
+        ("plugin_cache_dir = 3", 1, "must be a string"),
         (
             "provider_installation {\n mirror {}\n}",
             2,
@@ -105,7 +123,7 @@ fn what_is_wrong_is_told_with_its_line() {
         (
             "provider_installation {\n filesystem_mirror {}\n}",
             2,
-            "has no `path`",
+            "requires `path`",
         ),
         (
             "provider_installation {\n network_mirror {\n url = \"http://example.com/\"\n}\n}",
@@ -120,12 +138,12 @@ fn what_is_wrong_is_told_with_its_line() {
         (
             "provider_installation {\n direct {\n include = [\"x\"]\n}\n}",
             3,
-            "two nor three parts",
+            "two or three parts",
         ),
         ("provider_installation = 1", 1, "a block"),
         ("\nprovider_installation {", 2, "missing"),
     ] {
-        let message = host.told(settings).unwrap_err().to_string();
+        let message = host.with_cli_config(settings).unwrap_err().to_string();
         assert!(
             message.contains(&format!("settings.tfrc, line {line}: ")),
             "{message}"
@@ -137,9 +155,9 @@ fn what_is_wrong_is_told_with_its_line() {
 #[test]
 fn missing_cli_config_file_is_a_warning() {
     let host = Host::new();
-    assert_eq!(host.told("").unwrap().warning(), None);
+    assert_eq!(host.with_cli_config("").unwrap().warning(), None);
     for variable in ["TF_CLI_CONFIG_FILE", "TERRAFORM_CONFIG"] {
-        let places = host.told_by(&[(variable, "/nowhere/x")]).unwrap();
+        let places = host.with_environment(&[(variable, "/nowhere/x")]).unwrap();
         let warning = places.warning().unwrap();
         assert!(
             warning.contains(&format!("{variable} names /nowhere/x")),

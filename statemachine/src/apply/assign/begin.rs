@@ -1,5 +1,5 @@
-//! Starting an action that may start: the assignment, the effect and its key, what the instance
-//! requires meanwhile.
+//! Starts a validated action by recording its assignment, its effect and idempotency key, and the
+//! instance's dependencies while the action runs.
 
 use crate::command::{AssignItem, IdScope};
 use crate::context::ApplyContext;
@@ -7,20 +7,20 @@ use crate::digest::Digest;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, Text, Token};
 use crate::message::Message;
-use crate::row::{Action, AssignmentRow, EffectRow, InstanceRow, Observed, Role};
-use crate::rules::look::aim_of;
+use crate::row::{Action, AssignmentRow, EffectRow, InstanceRow, ObservedState, Role};
+use crate::rules::cascade::cascade_source;
+use crate::rules::delete::deletes_before_create;
+use crate::rules::probe::compute_target_fingerprint;
 use crate::rules::settle::{dependency_instances, desired_fingerprint};
-use crate::rules::unmake::makes_way;
-use crate::rules::yielding::yields_to;
-use crate::state::displacement::needs_name_of;
+use crate::state::displacement::name_claimant;
 
 impl ApplyContext<'_> {
-    pub(super) fn begin_make(
+    pub(super) fn begin_apply(
         &mut self,
         item: &AssignItem,
         id: ResourceId,
         action: Action,
-        place: Option<(u32, u32)>,
+        chunk_position: Option<(u32, u32)>,
         inputs_known: bool,
     ) -> InstanceId {
         let definition = self
@@ -28,7 +28,7 @@ impl ApplyContext<'_> {
             .resource(id)
             .definition()
             .expect("only what is desired is made");
-        let aim = inputs_known
+        let target_fingerprint = inputs_known
             .then(|| desired_fingerprint(self.state, id))
             .flatten();
         let instance = match self.state.resource(id).current {
@@ -49,13 +49,19 @@ impl ApplyContext<'_> {
         self.set_requires(instance, both.into());
         let outlives_engine = self.state.resource(id).traits().outlives_engine;
         let effect = EffectRow {
-            host: self.told_by(item, outlives_engine),
-            ..self.effect(instance, action, definition, aim, item.not_after_ms)
+            host: self.call_host(item, outlives_engine),
+            ..self.effect_for_attempt(
+                instance,
+                action,
+                definition,
+                target_fingerprint,
+                item.not_after_ms,
+            )
         };
         let assignment = AssignmentRow {
             requires_before: before,
             requires_after: after,
-            ..self.assignment(item, action, definition, place)
+            ..self.new_assignment(item, action, definition, chunk_position)
         };
         let traits = self.state.resource(id).traits();
         self.edit(instance, |row| {
@@ -69,7 +75,7 @@ impl ApplyContext<'_> {
         instance
     }
 
-    /// A new instance, of which nothing is there yet.
+    /// Adds a current instance whose object has not been created yet.
     fn add_planned(&mut self, resource: ResourceId, definition: Digest) -> InstanceId {
         let id = self.next_instance();
         let row = InstanceRow {
@@ -84,38 +90,38 @@ impl ApplyContext<'_> {
             fingerprint: None,
             outputs: Box::default(),
             requires: Box::default(),
-            observed: Observed::Absent,
+            observed: ObservedState::Absent,
             seen_present: false,
             delete_begun: false,
-            condemned: false,
-            lost_once: false,
+            tainted: false,
+            had_lost_call: false,
             on_hold: false,
             drift: None,
-            said_well: false,
-            replaced_along: false,
+            marked_healthy: false,
+            cascade_replace: false,
             assignment: None,
             effect: None,
-            awaits: None,
+            signal_wait: None,
             last_change: self.index,
-            made_s: 0,
+            created_s: 0,
             updated_s: 0,
         };
         self.add_instance(id, row);
         id
     }
 
-    pub(super) fn begin_look(&mut self, item: &AssignItem, id: InstanceId) {
+    pub(super) fn begin_probe(&mut self, item: &AssignItem, id: InstanceId) {
         let row = &self.state.instance(id).row;
         let mut effect = row.effect.clone();
         let definition = effect
             .as_ref()
             .map_or(row.definition, |effect| effect.definition);
         if let Some(effect) = &mut effect
-            && effect.aim.is_none()
+            && effect.target_fingerprint.is_none()
         {
-            effect.aim = aim_of(self.state, id, definition);
+            effect.target_fingerprint = compute_target_fingerprint(self.state, id, definition);
         }
-        let assignment = self.assignment(item, Action::Look, definition, None);
+        let assignment = self.new_assignment(item, Action::Probe, definition, None);
         self.edit(id, |row| {
             row.effect = effect;
             row.assignment = Some(Box::new(assignment));
@@ -126,32 +132,33 @@ impl ApplyContext<'_> {
         &mut self,
         item: &AssignItem,
         id: InstanceId,
-        place: Option<(u32, u32)>,
+        chunk_position: Option<(u32, u32)>,
     ) {
         let row = &self.state.instance(id).row;
         let definition = row.definition;
         let first_delete = !row.delete_begun;
-        // Those that require what makes way for its successor require it no longer.
-        let cut = match makes_way(self.state, id) {
-            true => self.cut_requirers(id),
+        // In a delete-before-create replacement, detach the remaining dependents from the old
+        // instance.
+        let detached = match deletes_before_create(self.state, id) {
+            true => self.detach_requirers(id),
             false => Box::default(),
         };
         if first_delete {
-            self.tell_yields(id);
+            self.emit_cascade_delete(id);
         }
-        self.tell_makes_way(id, &cut);
+        self.emit_delete_before_create(id, &detached);
         let outlives_engine = self.state.instance(id).row.traits.outlives_engine;
         let effect = EffectRow {
-            host: self.told_by(item, outlives_engine),
-            ..self.effect(id, Action::Delete, definition, None, item.not_after_ms)
+            host: self.call_host(item, outlives_engine),
+            ..self.effect_for_attempt(id, Action::Delete, definition, None, item.not_after_ms)
         };
         let requires = self.state.instance(id).row.requires.clone();
         let assignment = AssignmentRow {
             first_delete,
-            cut,
+            detached,
             requires_before: requires.clone(),
             requires_after: requires,
-            ..self.assignment(item, Action::Delete, definition, place)
+            ..self.new_assignment(item, Action::Delete, definition, chunk_position)
         };
         self.edit(id, |row| {
             row.delete_begun = true;
@@ -160,9 +167,10 @@ impl ApplyContext<'_> {
         });
     }
 
-    /// It is deleted although nothing of it has changed.
-    fn tell_yields(&mut self, id: InstanceId) {
-        let Some(required) = yields_to(self.state, id) else {
+    /// Emits an event if the instance is deleted only because one of its dependencies is being
+    /// replaced.
+    fn emit_cascade_delete(&mut self, id: InstanceId) {
+        let Some(required) = cascade_source(self.state, id) else {
             return;
         };
         let dependency = self.state.resource(required).row.name.clone();
@@ -170,17 +178,20 @@ impl ApplyContext<'_> {
         self.emit_instance(id, EventKind::Replacing, message);
     }
 
-    /// It is deleted although others stand on it, which people should not have to guess.
-    fn tell_makes_way(&mut self, id: InstanceId, cut: &[InstanceId]) {
-        let Some(first) = cut.first() else { return };
+    /// Emits an event that explains why the instance is deleted while other instances still depend
+    /// on it.
+    fn emit_delete_before_create(&mut self, id: InstanceId, detached: &[InstanceId]) {
+        let Some(first) = detached.first() else {
+            return;
+        };
         let owner = self.state.instance(*first).row.resource;
         let dependent = self.state.resource(owner).row.name.clone();
-        let more = Some(cut.len() as u64 - 1).filter(|more| *more > 0);
+        let more = Some(detached.len() as u64 - 1).filter(|more| *more > 0);
         let resource = &self.state.resource(self.state.instance(id).row.resource);
         let is_removed = resource.definition().is_none();
-        let message = match needs_name_of(self.state, id).filter(|_| is_removed) {
-            Some(needs) => Message::DeletedToFreeName {
-                resource: self.state.resource(needs).row.name.clone(),
+        let message = match name_claimant(self.state, id).filter(|_| is_removed) {
+            Some(claimant) => Message::DeletedToFreeName {
+                resource: self.state.resource(claimant).row.name.clone(),
                 dependent,
                 more,
             },
@@ -190,12 +201,12 @@ impl ApplyContext<'_> {
         self.emit_instance(id, EventKind::Replacing, message);
     }
 
-    fn assignment(
+    fn new_assignment(
         &self,
         item: &AssignItem,
         action: Action,
         definition: Digest,
-        place: Option<(u32, u32)>,
+        chunk_position: Option<(u32, u32)>,
     ) -> AssignmentRow {
         AssignmentRow {
             engine: item.engine,
@@ -203,23 +214,24 @@ impl ApplyContext<'_> {
             action,
             definition,
             not_after_ms: item.not_after_ms,
-            chunk: place,
+            chunk: chunk_position,
             lost: false,
             since_ms: self.stamp.state_ms,
             requires_before: Box::default(),
             requires_after: Box::default(),
             first_delete: false,
-            cut: Box::default(),
+            detached: Box::default(),
         }
     }
 
-    /// The effect aimed at: the one under way if it is the same goal, with its key; else a new one.
-    fn effect(
+    /// Returns the effect for a new attempt. A retry with the same target reuses the existing
+    /// effect and its idempotency key.
+    fn effect_for_attempt(
         &self,
         id: InstanceId,
         action: Action,
         definition: Digest,
-        aim: Option<Digest>,
+        target_fingerprint: Option<Digest>,
         not_after_ms: u64,
     ) -> EffectRow {
         let same = self
@@ -231,8 +243,8 @@ impl ApplyContext<'_> {
             .filter(|effect| {
                 effect.action == action
                     && effect.definition == definition
-                    && effect.aim == aim
-                    && (aim.is_some() || action == Action::Delete)
+                    && effect.target_fingerprint == target_fingerprint
+                    && (target_fingerprint.is_some() || action == Action::Delete)
             });
         match same {
             Some(effect) => EffectRow {
@@ -243,7 +255,7 @@ impl ApplyContext<'_> {
                 key: self.index,
                 action,
                 definition,
-                aim,
+                target_fingerprint,
                 not_after_ms,
                 in_doubt: false,
                 seen_absent: false,
@@ -252,8 +264,9 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// The host whose engines alone will know how a call ends, if this one is lost.
-    fn told_by(&self, item: &AssignItem, outlives_engine: bool) -> Option<Text> {
+    /// Returns the engine's host if the call can outlive the engine. If the engine is lost, only
+    /// that host can determine the call's result.
+    fn call_host(&self, item: &AssignItem, outlives_engine: bool) -> Option<Text> {
         let engine = self.state.engines.get(&item.engine.member);
         let engine = engine.filter(|_| outlives_engine);
         engine.map(|engine| engine.row.host.clone())

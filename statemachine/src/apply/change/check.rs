@@ -1,12 +1,12 @@
-//! What is refused at submission. Knows nothing of what an accepted change does.
+//! Validates a stack change before the change is applied. This module never modifies the state.
 
-use crate::apply::change::Cause;
+use crate::apply::change::RevisionCause;
 use crate::command::{Difference, SetResource};
 use crate::context::ApplyContext;
 use crate::id::{ResourceId, Revision, StackId, Text};
 use crate::outcome::Rejection;
-use crate::row::Stop;
-use crate::state::{State, Tally};
+use crate::row::StopReason;
+use crate::state::{DeclaredCounts, State};
 use std::collections::BTreeSet;
 
 impl ApplyContext<'_> {
@@ -15,7 +15,7 @@ impl ApplyContext<'_> {
         namespace: &Text,
         name: &Text,
         difference: &Difference,
-    ) -> Result<Tally, Rejection> {
+    ) -> Result<DeclaredCounts, Rejection> {
         if self.state.stack_named(namespace, name).is_some() {
             return Err(Rejection::AlreadyExists { name: name.clone() });
         }
@@ -23,11 +23,11 @@ impl ApplyContext<'_> {
         let mut earlier = BTreeSet::new();
         for item in &difference.set {
             check_item(item, |required| earlier.contains(required))?;
-            note(&mut earlier, item);
+            record_defined(&mut earlier, item);
         }
         self.check_new_imports(None, difference)?;
         let compared = self.compare_difference(None, difference);
-        self.check_compared(compared, Cause::Declared)
+        self.check_compared(compared, RevisionCause::Declared)
     }
 
     pub(crate) fn check_base(&self, id: StackId, base: Revision) -> Result<(), Rejection> {
@@ -46,7 +46,7 @@ impl ApplyContext<'_> {
     ) -> Result<(), Rejection> {
         let row = &self.state.stack(id).row;
         if let Some(failed) = failed
-            && (row.revision != failed || row.stop != Some(Stop::RollbackDue))
+            && (row.revision != failed || row.stop != Some(StopReason::RollbackDue))
         {
             return Err(Rejection::RollbackNotDue(failed));
         }
@@ -60,20 +60,22 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// What the stack declares with it. A difference that comes while another is still being taken in can't be checked against
-    /// what is not there yet; who names nothing then waits, and says so.
+    /// Validates a change and returns the stack's resource counts after the change.
+    ///
+    /// References cannot be validated while an earlier change is still queued. In that case, a
+    /// resource with a dangling reference waits and reports the missing dependency.
     pub(crate) fn check_difference(
         &self,
         id: StackId,
         difference: &Difference,
-        cause: Cause,
-    ) -> Result<Tally, Rejection> {
+        cause: RevisionCause,
+    ) -> Result<DeclaredCounts, Rejection> {
         check_names(difference)?;
         self.check_imports(id, &difference.imports)?;
         self.check_new_imports(Some(id), difference)?;
         let compared = self.compare_difference(Some(id), difference);
         let declared = self.check_compared(compared, cause)?;
-        if !self.state.stack(id).takes_in() {
+        if !self.state.stack(id).has_pending_changes() {
             self.check_references(id, difference)?;
         }
         Ok(declared)
@@ -81,8 +83,8 @@ impl ApplyContext<'_> {
 
     fn check_references(&self, id: StackId, difference: &Difference) -> Result<(), Rejection> {
         let stack = self.state.stack(id);
-        let mut gone: BTreeSet<&Text> = difference.remove.iter().collect();
-        gone.extend(
+        let mut removed: BTreeSet<&Text> = difference.remove.iter().collect();
+        removed.extend(
             difference
                 .set
                 .iter()
@@ -94,12 +96,12 @@ impl ApplyContext<'_> {
         for item in &difference.set {
             check_item(item, |required| {
                 earlier.contains(required)
-                    || (!gone.contains(required)
+                    || (!removed.contains(required)
                         && is_desired(self.state, stack.names.get(required)))
             })?;
-            note(&mut earlier, item);
+            record_defined(&mut earlier, item);
         }
-        for name in gone {
+        for name in removed {
             let Some(resource) = stack.names.get(name) else {
                 continue;
             };
@@ -147,10 +149,10 @@ fn check_names(difference: &Difference) -> Result<(), Rejection> {
     Ok(())
 }
 
-/// Everything that an item names must be there.
+/// Checks that every dependency of `item` exists and that `item` does not depend on itself.
 pub(crate) fn check_item(
     item: &SetResource,
-    there: impl Fn(&Text) -> bool,
+    exists: impl Fn(&Text) -> bool,
 ) -> Result<(), Rejection> {
     let Some(definition) = &item.definition else {
         return Ok(());
@@ -159,8 +161,8 @@ pub(crate) fn check_item(
         .references
         .iter()
         .map(|reference| &reference.resource);
-    let mut named = definition.depends_on.iter().chain(referred);
-    match named.find(|required| **required == item.name || !there(required)) {
+    let mut dependencies = definition.depends_on.iter().chain(referred);
+    match dependencies.find(|required| **required == item.name || !exists(required)) {
         Some(required) => Err(Rejection::DanglingReference {
             resource: item.name.clone(),
             requires: required.clone(),
@@ -169,7 +171,7 @@ pub(crate) fn check_item(
     }
 }
 
-fn note<'d>(earlier: &mut BTreeSet<&'d Text>, item: &'d SetResource) {
+fn record_defined<'d>(earlier: &mut BTreeSet<&'d Text>, item: &'d SetResource) {
     if item.definition.is_some() {
         earlier.insert(&item.name);
     }

@@ -1,14 +1,14 @@
-//! Making a revision: what concerns the stack as a whole, and taking a difference in.
+//! Creates revisions: updates the stack-level state and applies the resource changes.
 
-use crate::apply::change::Cause;
+use crate::apply::change::RevisionCause;
 use crate::command::{Difference, StackAction};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{RequestId, Revision, StackId, Text};
 use crate::message::Message;
-use crate::row::{Pending, RevisionRow, RowKey, RowValue, StackRow};
-use crate::state::stack::Past;
-use crate::state::{Stack, Tally};
+use crate::row::{PendingStep, RevisionRow, RowKey, RowValue, StackRow};
+use crate::state::stack::UndoRecord;
+use crate::state::{DeclaredCounts, Stack};
 
 impl ApplyContext<'_> {
     pub(crate) fn add_stack(&mut self, namespace: Text, name: Text) -> StackId {
@@ -25,63 +25,64 @@ impl ApplyContext<'_> {
         id
     }
 
-    /// Makes the next revision, by which so much is declared, as far as the stack as a whole is concerned.
+    /// Creates the next revision and updates the stack-level state. The caller applies the resource
+    /// changes. `declared` holds the resource counts of the new revision.
     pub(crate) fn revise(
         &mut self,
         id: StackId,
         difference: &Difference,
-        cause: Cause,
-        declared: Tally,
+        cause: RevisionCause,
+        declared: DeclaredCounts,
     ) -> Revision {
         self.state.stack_mut(id).declared = declared;
         let row = &self.state.stack(id).row;
         let revision = row.revision.next();
         let rollback_to = match cause {
-            Cause::Declared => None,
-            Cause::Rollback(to, _) => Some(to),
+            RevisionCause::Declared => None,
+            RevisionCause::Rollback(to, _) => Some(to),
         };
-        let past = RevisionRow {
+        let undo = RevisionRow {
             head: row.head,
             parameters: row.parameters,
             options: row.options.clone(),
             wall_ms: self.stamp.wall_ms,
             rollback_to,
-            by: self.by.clone(),
+            author: self.author.clone(),
             trace: self.trace.clone(),
         };
-        self.keep_past(id, revision, past);
-        self.exchange_texts(id, difference);
+        self.record_revision(id, revision, undo);
+        self.replace_head_and_parameters(id, difference);
         let wall_ms = self.stamp.wall_ms;
         let row = self.edit_stack(id);
         row.revision = revision;
         row.revised_wall_ms = wall_ms;
         row.deleting = false;
         row.abandoning = false;
-        row.rolling_back = matches!(cause, Cause::Rollback(_, true));
+        row.rolling_back = matches!(cause, RevisionCause::Rollback(_, true));
         row.paused = false;
         row.cancelling = false;
         if let Some(options) = &difference.options {
             let has_changed = row.options.protect != options.protect;
             row.options = options.clone();
             if has_changed {
-                self.protection_changes(id);
+                self.on_protection_changed(id);
             }
         }
         self.clear_failures(id);
-        if difference.declares() {
+        if difference.is_user_submission() {
             self.arm_all_hooks(id);
         }
         self.start_timeout(id);
         self.wake_drifted(id);
-        self.give_up_marked(id);
+        self.schedule_marked_replacements(id);
         self.begin_action(id, self.action);
-        let author = self.by.clone();
+        let author = self.author.clone();
         let message = match cause {
-            Cause::Declared => Message::Revised {
+            RevisionCause::Declared => Message::Revised {
                 revision: revision.0,
                 author,
             },
-            Cause::Rollback(to, _) => Message::RolledBack {
+            RevisionCause::Rollback(to, _) => Message::RolledBack {
                 revision: revision.0,
                 target: to.0,
                 author,
@@ -89,13 +90,14 @@ impl ApplyContext<'_> {
         };
         self.emit(Some(id), EventKind::Revised, message);
         if self.action == StackAction::Expand {
-            self.tell_action(None);
+            self.set_event_action(None);
         }
         revision
     }
 
-    /// The past holds the head and parameters that it replaced.
-    fn keep_past(&mut self, id: StackId, revision: Revision, row: RevisionRow) {
+    /// Stores a revision's undo record and retains the template head and parameters that the
+    /// revision replaced.
+    fn record_revision(&mut self, id: StackId, revision: Revision, row: RevisionRow) {
         for blob in [row.head, row.parameters].into_iter().flatten() {
             self.hold_blob(blob);
         }
@@ -103,36 +105,36 @@ impl ApplyContext<'_> {
             RowKey::Revision(id, revision),
             RowValue::Revision(Box::new(row.clone())),
         );
-        let past = Past {
+        let undo = UndoRecord {
             row,
             items: Default::default(),
         };
-        self.state.stack_mut(id).past.insert(revision, past);
+        self.state.stack_mut(id).history.insert(revision, undo);
     }
 
-    fn exchange_texts(&mut self, id: StackId, difference: &Difference) {
+    fn replace_head_and_parameters(&mut self, id: StackId, difference: &Difference) {
         if let Some(head) = &difference.head {
             let before = self.state.stack(id).row.head;
-            self.exchange_blob(before, head);
+            self.replace_blob(before, head);
             self.edit_stack(id).head = Some(head.digest);
         }
         if let Some(parameters) = &difference.parameters {
             let before = self.state.stack(id).row.parameters;
-            self.exchange_blob(before, parameters);
+            self.replace_blob(before, parameters);
             self.edit_stack(id).parameters = Some(parameters.digest);
         }
     }
 
-    /// Forgets failures, and what the stack did about them.
+    /// Resets the stack's failures and clears its stop reason.
     pub(crate) fn clear_failures(&mut self, id: StackId) {
         self.edit_stack(id).stop = None;
-        if !self.forgive(id, self.items_per_entry()) {
-            self.edit_stack(id).queue.push(Pending::Forgive);
+        if !self.reset_failures(id, self.items_per_entry()) {
+            self.edit_stack(id).queue.push(PendingStep::ResetFailures);
             self.state.queues.insert(id);
         }
     }
 
-    /// Options may have changed what is done about drift.
+    /// Re-evaluates drifted resources, because the new options may change the drift policy.
     fn wake_drifted(&mut self, id: StackId) {
         let drifted: Vec<_> = self.state.stack(id).drifted.iter().copied().collect();
         for instance in drifted {
@@ -141,23 +143,23 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Takes a difference in at once: it is bounded by the size of an entry.
-    pub(crate) fn take_difference(
+    /// Applies all resource changes immediately. The work is bounded by the size of a log entry.
+    pub(crate) fn apply_difference(
         &mut self,
         id: StackId,
         revision: Revision,
         difference: &Difference,
     ) {
         for item in &difference.set {
-            let desired = self.take_item(item, revision);
-            self.desire(id, &item.name, Some(desired), revision);
+            let desired = self.intern_item(item, revision);
+            self.set_desired(id, &item.name, Some(desired), revision);
         }
         for name in &difference.remove {
-            self.desire(id, name, None, revision);
+            self.set_desired(id, name, None, revision);
         }
     }
 
-    /// Puts a difference behind those that are still being taken in.
+    /// Queues the resource changes behind earlier changes that are not fully applied yet.
     pub(crate) fn stage_difference(
         &mut self,
         id: StackId,

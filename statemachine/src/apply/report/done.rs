@@ -1,20 +1,25 @@
-//! Actions that went well.
+//! Handles successful creates and updates.
 
-use crate::command::{Done, ErrorClass, Hook, Value};
+use crate::command::{ErrorClass, Hook, ReportedObject, Value};
 use crate::context::ApplyContext;
 use crate::digest::fingerprint;
 use crate::event::EventKind;
-use crate::id::{InstanceId, Subject, Token};
+use crate::id::{InstanceId, RetrySubject, Token};
 use crate::level::Feature;
 use crate::message::Message;
-use crate::row::{Action, AssignmentRow, AttributeRow, Observed, Output, RowKey, RowValue};
-use crate::rules::failure::Count;
-use crate::state::names::shown_id;
+use crate::row::{Action, AssignmentRow, AttributeRow, ObservedState, Output, RowKey, RowValue};
+use crate::rules::failure::FailedAttempt;
+use crate::state::physical_ids::display_id;
 use bytes::Bytes;
 
 impl ApplyContext<'_> {
-    pub(super) fn made(&mut self, id: InstanceId, assignment: &AssignmentRow, done: Done) {
-        if self.id_is_taken(id, assignment.token, &done) {
+    pub(super) fn on_applied(
+        &mut self,
+        id: InstanceId,
+        assignment: &AssignmentRow,
+        done: ReportedObject,
+    ) {
+        if self.handle_id_conflict(id, assignment.token, &done) {
             return;
         }
         let references = &self
@@ -22,13 +27,14 @@ impl ApplyContext<'_> {
             .catalogue
             .definition(assignment.definition)
             .references;
-        let made_to_match = fingerprint(assignment.definition, references, &done.inputs);
+        let applied_fingerprint = fingerprint(assignment.definition, references, &done.inputs);
         let unhealthy = done.unhealthy;
         let remark = done.remark.clone();
-        let waits = done.waits;
-        // What was there before is not yet as wanted: an update follows.
-        let takes_over = assignment.action == Action::Create && self.takes_over(id);
-        let was_there = takes_over && self.takes_over_named(id);
+        let signal_wait = done.signal_wait;
+        // An adopted object may not match the definition, so leave its fingerprint empty to force
+        // an update.
+        let is_import = assignment.action == Action::Create && self.is_importing(id);
+        let is_import_by_id = is_import && self.is_importing_by_id(id);
         let now_s = self.wall_s();
         let realm = self.realm_of(id, assignment.definition);
         self.edit(id, |row| {
@@ -39,71 +45,83 @@ impl ApplyContext<'_> {
             row.assignment = None;
             row.effect = None;
             row.definition = assignment.definition;
-            row.fingerprint = Some(made_to_match).filter(|_| !takes_over && waits.is_none());
+            row.fingerprint =
+                Some(applied_fingerprint).filter(|_| !is_import && signal_wait.is_none());
             row.drift = None;
-            row.said_well = false;
+            row.marked_healthy = false;
         });
-        self.is_there(id, done);
+        self.record_present(id, done);
         self.set_requires(id, assignment.requires_after.clone());
-        self.count_drift(id, false);
-        if let Some(waits) = waits {
-            return self.await_signal(id, assignment, made_to_match, &waits);
+        self.track_drift(id, false);
+        if let Some(signal_wait) = signal_wait {
+            return self.await_signal(id, assignment, applied_fingerprint, &signal_wait);
         }
-        let action = self.end_waiting(id).unwrap_or(assignment.action);
+        let action = self.end_signal_wait(id).unwrap_or(assignment.action);
         let owner = self.state.instance(id).row.resource;
         let (kind, hook) = match action {
             Action::Create => (EventKind::Created, Hook::PostCreate),
             _ => (EventKind::Updated, Hook::PostUpdate),
         };
         if unhealthy {
-            let failure = Count::new(ErrorClass::Transient, Message::Unhealthy);
-            self.count_failure(Subject::Resource(owner), failure);
+            let failure = FailedAttempt::new(ErrorClass::Transient, Message::Unhealthy);
+            self.count_failure(RetrySubject::Resource(owner), failure);
         } else {
-            let message = match was_there {
+            let message = match is_import_by_id {
                 true => Message::Imported { remark },
                 false => Message::Applied { remark },
             };
             self.emit_instance(id, kind, message);
-            self.clear_trouble(Subject::Resource(owner));
+            self.clear_retry_state(RetrySubject::Resource(owner));
             self.reach_hook_after(owner, hook);
         }
-        self.clear_trouble(Subject::Instance(id));
+        self.clear_retry_state(RetrySubject::Instance(id));
     }
 
-    /// Another instance holds the reported id. One whose id another holds is forgotten, not deleted.
-    /// True: the report says nothing more.
-    pub(super) fn id_is_taken(&mut self, id: InstanceId, token: Token, done: &Done) -> bool {
+    /// Handles a reported physical id that another instance already holds. Returns `true` if the
+    /// rest of the report must be ignored.
+    ///
+    /// An instance that loses the conflict is forgotten, so that the other instance's object is not
+    /// deleted.
+    pub(super) fn handle_id_conflict(
+        &mut self,
+        id: InstanceId,
+        token: Token,
+        done: &ReportedObject,
+    ) -> bool {
         let Some(physical_id) = &done.physical_id else {
             return false;
         };
-        let Some(holder) = self.holder_of_found(id, physical_id, &done.values) else {
+        let Some(holder) = self.holder_of_reported(id, physical_id, &done.values) else {
             return false;
         };
-        if self.state.instance(id).row.traits.named && !self.takes_over(id) {
-            return self.name_is_disputed(id, token, holder);
+        if self.state.instance(id).row.traits.id_is_name && !self.is_importing(id) {
+            return self.handle_name_conflict(id, token, holder);
         }
         let owner = self.state.instance(id).row.resource;
         let wanted = self.state.wanted(id);
-        let physical_id = shown_id(self.type_name_of(id), physical_id);
+        let physical_id = display_id(self.type_name_of(id), physical_id);
         let message = Message::IdConflict {
             physical_id: physical_id.into(),
             instance: holder.0,
         };
         self.emit_instance(id, EventKind::Forgotten, message.clone());
-        self.take_id(id, None);
+        self.replace_physical_id(id, None);
         self.forget(id);
         if wanted {
-            self.conflict(owner, Some(holder), message);
+            self.on_name_conflict(owner, Some(holder), message);
         }
         true
     }
 
-    /// Where ids are names, a provider answers for what carries the instance's key alone, so that only
-    /// one of the two is there. If the action began after everything known of the holder, the holder's
-    /// object is gone; else nobody knows yet, and another look decides. True: nobody knows.
-    fn name_is_disputed(&mut self, id: InstanceId, token: Token, holder: InstanceId) -> bool {
+    /// Resolves a conflict between two instances whose physical ids are the same name. Returns
+    /// `true` if the owner cannot be determined yet.
+    ///
+    /// The provider only reports an object that carries the instance's key, so only one of the two
+    /// objects exists. If the action started after the holder's last change, the holder's object is
+    /// gone. Otherwise another probe decides.
+    fn handle_name_conflict(&mut self, id: InstanceId, token: Token, holder: InstanceId) -> bool {
         let row = &self.state.instance(holder).row;
-        if row.flight().is_none() && row.last_change < token.0 {
+        if row.in_flight().is_none() && row.last_change < token.0 {
             let message = Message::NameTakenOver { instance: id.0 };
             self.emit_instance(holder, EventKind::Gone, message);
             self.forget(holder);
@@ -113,9 +131,10 @@ impl ApplyContext<'_> {
         self.emit_instance(id, EventKind::Unknown, message);
         self.edit(id, |row| {
             row.assignment = None;
-            // It was answered for, not seen: a look that finds nothing may still be too early.
-            row.observed = Observed::Unknown;
-            row.lost_once = true;
+            // The report does not count as having seen the object, so a probe that finds no object
+            // may still be too early.
+            row.observed = ObservedState::Unknown;
+            row.had_lost_call = true;
             if let Some(effect) = &mut row.effect {
                 effect.in_doubt = true;
             }
@@ -123,21 +142,22 @@ impl ApplyContext<'_> {
         true
     }
 
-    /// Something is there: its id and everything that it offers.
-    pub(super) fn is_there(&mut self, id: InstanceId, done: Done) {
+    /// Records that the instance's object exists, along with its physical id, attributes and
+    /// properties.
+    pub(super) fn record_present(&mut self, id: InstanceId, done: ReportedObject) {
         let row = &self.state.instance(id).row;
         assert!(
-            !row.is_current() || self.is_heard(row.resource),
+            !row.is_current() || self.dependents_notified(row.resource),
             "nothing runs on what is still taken for settled"
         );
-        self.keep_told(id, done.values, done.private);
+        self.store_attributes(id, done.values, done.private);
         if let Some(properties) = done.properties {
             self.put(RowKey::Properties(id), RowValue::Properties(properties));
         }
         if done.physical_id.is_some() {
-            self.take_id(id, done.physical_id);
+            self.replace_physical_id(id, done.physical_id);
         }
-        if self.takes_over(id) {
+        if self.is_importing(id) {
             let owner = self.state.instance(id).row.resource;
             self.end_import(owner);
         }
@@ -145,24 +165,30 @@ impl ApplyContext<'_> {
         let now_s = self.wall_s();
         self.edit(id, |row| {
             if !row.seen_present {
-                row.made_s = now_s;
+                row.created_s = now_s;
             }
-            row.observed = Observed::Present { healthy };
+            row.observed = ObservedState::Present { healthy };
             row.seen_present = true;
             row.on_hold = false;
         });
     }
 
-    /// Seconds since 1970, if rows keep them.
+    /// Returns the wall time in seconds since the Unix epoch, or 0 if the feature level does not
+    /// store object timestamps.
     fn wall_s(&self) -> u32 {
-        match self.state.has(Feature::ActionsAreKept) {
+        match self.state.has(Feature::StackActionHistory) {
             true => u32::try_from(self.stamp.wall_ms / 1000).unwrap_or(u32::MAX),
             false => 0,
         }
     }
 
-    /// Keeps what it offers, which replaces what was known, and its provider's private bytes, if they are told.
-    pub(super) fn keep_told(&mut self, id: InstanceId, values: Vec<Value>, private: Option<Bytes>) {
+    /// Replaces the instance's attribute values, and its private provider data if reported.
+    pub(super) fn store_attributes(
+        &mut self,
+        id: InstanceId,
+        values: Vec<Value>,
+        private: Option<Bytes>,
+    ) {
         let outputs: Box<[Output]> = values
             .iter()
             .map(|value| Output {
@@ -171,10 +197,10 @@ impl ApplyContext<'_> {
             })
             .collect();
         let before = self.state.instance(id).row.outputs.clone();
-        let gone = before
+        let removed = before
             .iter()
             .filter(|old| !outputs.iter().any(|new| new.name == old.name));
-        for output in gone {
+        for output in removed {
             self.remove(RowKey::Attribute(id, output.name.clone()));
         }
         for value in values {

@@ -1,222 +1,250 @@
-//! Actions that failed, and calls that ended without a verdict.
+//! Handles failed actions and calls with an indeterminate result.
 
 use crate::command::{ErrorClass, Failure};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
-use crate::id::{InstanceId, ResourceId, Subject, Text};
+use crate::id::{InstanceId, ResourceId, RetrySubject, Text};
 use crate::message::Message;
-use crate::row::{Action, AssignmentRow, Observed};
-use crate::rules::failure::Count;
+use crate::row::{Action, AssignmentRow, ObservedState};
+use crate::rules::failure::FailedAttempt;
 use crate::rules::settle::desired_fingerprint;
 
-/// A call that was ended without a verdict, by its engine or with its engine's lease, has no effect that begins later
-/// than this, however long it might have taken: what was on its way dies out. What a provider's world delays
-/// beyond it, its schema declares as lag. Milliseconds.
-const CALL_DIES_MS: u64 = 2_500;
+/// Grace period, in milliseconds, after which an aborted call can no longer take effect.
+///
+/// The period starts when the engine aborts the call or loses its lease, regardless of the call's
+/// own deadline, and covers requests still in transit. A provider declares any additional delay as
+/// lag in its schema.
+const ABORTED_CALL_GRACE_MS: u64 = 2_500;
 
 impl ApplyContext<'_> {
-    pub(super) fn failed(&mut self, id: InstanceId, assignment: &AssignmentRow, failure: Failure) {
-        if !failure.before_effect && !failure.left_something {
-            return self.doubtful(id, assignment, count(&failure), failure.physical_id);
+    pub(super) fn on_failed(
+        &mut self,
+        id: InstanceId,
+        assignment: &AssignmentRow,
+        failure: Failure,
+    ) {
+        if !failure.before_effect && !failure.partially_applied {
+            return self.on_uncertain_failure(
+                id,
+                assignment,
+                to_failed_attempt(&failure),
+                failure.physical_id,
+            );
         }
-        let counts = self.still_the_goal(id, assignment);
+        let counts = self.targets_desired_state(id, assignment);
         let owner = self.state.instance(id).row.resource;
         self.edit(id, |row| row.assignment = None);
-        self.keep_id(id, failure.physical_id.as_ref());
-        if let Some(left) = failure.left.clone() {
-            self.keep_told(id, left.values, Some(left.private));
+        self.record_failure_id(id, failure.physical_id.as_ref());
+        if let Some(partial) = failure.partial_object.clone() {
+            self.store_attributes(id, partial.values, Some(partial.private));
         }
         match (assignment.action, failure.before_effect) {
-            (Action::Create, true) => self.create_left_nothing(id),
-            (Action::Create, false) => self.half_made(id, failure.physical_id.is_some()),
+            (Action::Create, true) => self.on_create_without_effect(id),
+            (Action::Create, false) => self.taint(id, failure.physical_id.is_some()),
             (Action::Update, true) => self.set_requires(id, assignment.requires_before.clone()),
             (Action::Update, false) => self.edit(id, |row| row.fingerprint = None),
-            (Action::Delete | Action::Look, _) => {}
+            (Action::Delete | Action::Probe, _) => {}
         }
         if assignment.action == Action::Delete {
-            self.count_failure(Subject::Instance(id), count(&failure));
+            self.count_failure(RetrySubject::Instance(id), to_failed_attempt(&failure));
         } else if counts {
-            self.count_making(owner, count(&failure));
+            self.count_apply_failure(owner, to_failed_attempt(&failure));
         }
     }
 
-    /// A create stopped half-way: what is there can't be kept. If nobody knows its id, a look
-    /// (or a person) finds it. An id that was heard of otherwise is an earlier attempt's, unless ids are names.
-    fn half_made(&mut self, id: InstanceId, named_it: bool) {
-        if !named_it && !self.state.instance(id).row.traits.named {
-            self.take_id(id, None);
+    /// Taints an instance whose create failed partway. If the physical id is unknown, a probe or an
+    /// operator must find the object.
+    ///
+    /// Unless ids are names, an id from an earlier report belongs to an earlier attempt.
+    fn taint(&mut self, id: InstanceId, id_reported: bool) {
+        if !id_reported && !self.state.instance(id).row.traits.id_is_name {
+            self.replace_physical_id(id, None);
         }
         self.edit(id, |row| {
-            row.condemned = true;
+            row.tainted = true;
             if row.physical_id.is_none() && !row.traits.derived_id {
-                row.observed = Observed::Unknown;
+                row.observed = ObservedState::Unknown;
                 if let Some(effect) = &mut row.effect {
                     effect.in_doubt = true;
                     effect.seen_absent = false;
                 }
             } else {
-                row.observed = Observed::Present { healthy: false };
+                row.observed = ObservedState::Present { healthy: false };
                 row.seen_present = true;
                 row.effect = None;
             }
         });
     }
 
-    /// A failure that the provider does not declare to come before any effect is no verdict, but it
-    /// counts.
-    fn doubtful(
+    /// Handles a failure that may have had an effect. The instance becomes `Unknown` and the
+    /// attempt counts as failed.
+    fn on_uncertain_failure(
         &mut self,
         id: InstanceId,
         assignment: &AssignmentRow,
-        failure: Count,
+        failure: FailedAttempt,
         physical_id: Option<Text>,
     ) {
-        let counts = self.still_the_goal(id, assignment);
+        let counts = self.targets_desired_state(id, assignment);
         let owner = self.state.instance(id).row.resource;
-        self.keep_id(id, physical_id.as_ref());
-        self.becomes_unknown(id, false);
+        self.record_failure_id(id, physical_id.as_ref());
+        self.set_unknown(id, false);
         self.emit_instance(id, EventKind::Unknown, failure.message.clone());
         if assignment.action == Action::Delete {
-            self.count_failure(Subject::Instance(id), failure);
+            self.count_failure(RetrySubject::Instance(id), failure);
         } else if counts {
-            self.count_making(owner, failure);
+            self.count_apply_failure(owner, failure);
         }
     }
 
-    /// A call that ended without a verdict counts as an attempt, so that what always runs into its
-    /// deadline fails some day.
-    pub(super) fn no_verdict(
+    /// Handles a call with an indeterminate result. The call counts as a failed attempt, so that an
+    /// action that always times out eventually fails.
+    pub(super) fn on_indeterminate(
         &mut self,
         id: InstanceId,
         assignment: &AssignmentRow,
         message: Message,
         physical_id: Option<Text>,
     ) {
-        let failure = Count::new(ErrorClass::Transient, message);
+        let failure = FailedAttempt::new(ErrorClass::Transient, message);
         match assignment.action {
-            Action::Look => self.look_failed(id, failure),
-            _ => self.doubtful(id, assignment, failure, physical_id),
+            Action::Probe => self.on_probe_failed(id, failure),
+            _ => self.on_uncertain_failure(id, assignment, failure, physical_id),
         }
     }
 
-    pub(super) fn look_failed(&mut self, id: InstanceId, failure: Count) {
+    pub(super) fn on_probe_failed(&mut self, id: InstanceId, failure: FailedAttempt) {
         self.edit(id, |row| row.assignment = None);
-        self.count_failure(Subject::Instance(id), failure);
+        self.count_failure(RetrySubject::Instance(id), failure);
     }
 
-    /// A create found its name held: nothing was done.
-    pub(super) fn create_conflicts(
+    /// Handles a create that had no effect because the object's name is already in use.
+    pub(super) fn on_create_conflict(
         &mut self,
         id: InstanceId,
         assignment: &AssignmentRow,
         message: Text,
         physical_id: Option<Text>,
     ) {
-        let counts = self.still_the_goal(id, assignment);
+        let counts = self.targets_desired_state(id, assignment);
         let owner = self.state.instance(id).row.resource;
-        let holder = physical_id.and_then(|physical_id| self.holder_in_the_way(id, &physical_id));
+        let holder = physical_id.and_then(|physical_id| self.conflicting_holder(id, &physical_id));
         self.edit(id, |row| row.assignment = None);
-        self.create_left_nothing(id);
+        self.on_create_without_effect(id);
         if counts {
-            self.conflict(owner, holder, Message::external(&message));
+            self.on_name_conflict(owner, holder, Message::external(&message));
         }
     }
 
-    /// A failure of a making, whose goal still stands.
-    fn count_making(&mut self, owner: ResourceId, failure: Count) {
-        self.count_failure(Subject::Resource(owner), failure);
+    /// Counts a failed create or update against the resource.
+    fn count_apply_failure(&mut self, owner: ResourceId, failure: FailedAttempt) {
+        self.count_failure(RetrySubject::Resource(owner), failure);
     }
 
-    /// The failure of a superseded goal is no failure.
-    fn still_the_goal(&self, id: InstanceId, assignment: &AssignmentRow) -> bool {
+    /// Returns whether the assignment still targets the desired state. Failures of superseded
+    /// assignments are not counted.
+    fn targets_desired_state(&self, id: InstanceId, assignment: &AssignmentRow) -> bool {
         let row = &self.state.instance(id).row;
         let resource = self.state.resource(row.resource);
         if !self.state.wanted(id) || resource.definition() != Some(assignment.definition) {
             return false;
         }
-        let aim = row.effect.as_ref().and_then(|effect| effect.aim);
+        let target = row
+            .effect
+            .as_ref()
+            .and_then(|effect| effect.target_fingerprint);
         resource.unsettled > 0
-            || aim.is_none()
-            || aim == desired_fingerprint(self.state, row.resource)
+            || target.is_none()
+            || target == desired_fingerprint(self.state, row.resource)
     }
 
-    /// Keeps an id that a failure told, unless another instance holds it, or it is known by one for certain.
-    fn keep_id(&mut self, id: InstanceId, physical_id: Option<&Text>) {
-        let open = self.state.instance(id).row.physical_id.is_none() || self.heard_id(id).is_some();
+    /// Records the physical id from a failure, unless another instance holds the id or the instance
+    /// already has a confirmed id.
+    fn record_failure_id(&mut self, id: InstanceId, physical_id: Option<&Text>) {
+        let is_unconfirmed =
+            self.state.instance(id).row.physical_id.is_none() || self.unconfirmed_id(id).is_some();
         if let Some(physical_id) = physical_id
-            && open
+            && is_unconfirmed
             && self.other_holder(id, physical_id).is_none()
         {
-            self.take_id(id, Some(physical_id.clone()));
+            self.replace_physical_id(id, Some(physical_id.clone()));
         }
     }
 
-    /// No call that was ended by now, or was never begun, has an effect that begins later than this state time.
-    pub(crate) fn calls_are_over_ms(&self) -> u64 {
-        self.stamp.state_ms.saturating_add(CALL_DIES_MS)
+    /// Returns the state time after which calls that are already aborted or declined can no longer
+    /// take effect.
+    pub(crate) fn late_effect_deadline_ms(&self) -> u64 {
+        self.stamp.state_ms.saturating_add(ABORTED_CALL_GRACE_MS)
     }
 
-    /// An action on the instance was lost, or ended without a verdict.
-    pub(crate) fn becomes_unknown(&mut self, id: InstanceId, lost: bool) {
-        let over_ms = self.calls_are_over_ms();
+    /// Updates an instance after its action was lost or ended with an indeterminate result.
+    pub(crate) fn set_unknown(&mut self, id: InstanceId, lost: bool) {
+        let deadline_ms = self.late_effect_deadline_ms();
         self.edit(id, |row| {
             let action = row.assignment.as_ref().map(|assignment| assignment.action);
             match &mut row.assignment {
                 Some(assignment) if lost => assignment.lost = true,
                 assignment => *assignment = None,
             }
-            row.lost_once = true;
-            if action == Some(Action::Look) {
+            row.had_lost_call = true;
+            if action == Some(Action::Probe) {
                 return;
             }
             if row.traits.derived_id {
-                // There is no outside: what was lost did not happen, or will be done over.
+                // The type has no external object, so the lost action either had no effect or can
+                // be repeated.
                 row.observed = match action {
-                    Some(Action::Create) => Observed::Absent,
-                    _ => Observed::Present { healthy: true },
+                    Some(Action::Create) => ObservedState::Absent,
+                    _ => ObservedState::Present { healthy: true },
                 };
                 if action == Some(Action::Update) {
                     row.fingerprint = None;
                 }
                 return;
             }
-            row.observed = Observed::Unknown;
+            row.observed = ObservedState::Unknown;
             if let Some(effect) = &mut row.effect {
                 effect.in_doubt = true;
                 effect.seen_absent = false;
-                effect.not_after_ms = effect.not_after_ms.min(over_ms);
+                effect.not_after_ms = effect.not_after_ms.min(deadline_ms);
             }
         });
         if self.state.instance(id).row.is_absent() {
-            // An id that a broken-off call told of is of nothing.
+            // The instance has no object, so discard any id that the aborted call reported.
             self.set_physical_id(id, None);
             self.set_requires(id, Box::default());
         }
-        self.learn_aim(id);
+        self.record_target_fingerprint(id);
     }
 
-    /// Notes what a lost action aimed at while what it was built on still says so.
-    fn learn_aim(&mut self, id: InstanceId) {
+    /// Computes and stores the target fingerprint of a lost action before its dependencies can
+    /// change.
+    fn record_target_fingerprint(&mut self, id: InstanceId) {
         let row = &self.state.instance(id).row;
-        let Some(effect) = row.effect.as_ref().filter(|effect| effect.aim.is_none()) else {
+        let Some(effect) = row
+            .effect
+            .as_ref()
+            .filter(|effect| effect.target_fingerprint.is_none())
+        else {
             return;
         };
         if effect.action == Action::Delete {
             return;
         }
-        let aim = crate::rules::look::aim_of(self.state, id, effect.definition);
-        if aim.is_some() {
-            self.note(id, |row| {
+        let target =
+            crate::rules::probe::compute_target_fingerprint(self.state, id, effect.definition);
+        if target.is_some() {
+            self.edit_metadata(id, |row| {
                 if let Some(effect) = &mut row.effect {
-                    effect.aim = aim;
+                    effect.target_fingerprint = target;
                 }
             });
         }
     }
 }
 
-pub(super) fn count(failure: &Failure) -> Count {
-    Count {
+pub(super) fn to_failed_attempt(failure: &Failure) -> FailedAttempt {
+    FailedAttempt {
         class: failure.class,
         message: Message::external(&failure.message),
         retry_after_ms: failure.retry_after_ms,

@@ -1,4 +1,5 @@
-//! Late reports: they change nothing, except that a physical id in them is kept. No orphans.
+//! Handles reports with a stale fencing token. Only the physical id in such a report is used, so
+//! that no object is leaked.
 
 use crate::command::ActionResult;
 use crate::context::ApplyContext;
@@ -6,17 +7,17 @@ use crate::digest::Digest;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, StackId, Text};
 use crate::message::Message;
-use crate::outcome::Judgement;
+use crate::outcome::ReportOutcome;
 use crate::row::{
-    Action, EffectRow, InstanceRow, Observed, ResourceRow, Role, StackRow, TombstoneRow,
+    Action, EffectRow, InstanceRow, ObservedState, ResourceRow, Role, StackRow, TombstoneRow,
 };
-use crate::state::names::is_same_object;
+use crate::state::physical_ids::is_same_object;
 use crate::state::{Resource, Stack};
 
 impl ApplyContext<'_> {
-    pub(super) fn late_for_known(&mut self, id: InstanceId, result: ActionResult) -> Judgement {
+    pub(super) fn on_late_report(&mut self, id: InstanceId, result: ActionResult) -> ReportOutcome {
         let Some(physical_id) = result.physical_id().cloned() else {
-            return Judgement::Late;
+            return ReportOutcome::Late;
         };
         let row = &self.state.instance(id).row;
         let known = row.physical_id.as_ref();
@@ -24,7 +25,7 @@ impl ApplyContext<'_> {
         let known = known.is_some_and(|known| is_same_object(type_name, known, &physical_id));
         let is_held = || self.other_holder_of_object(id, &physical_id).is_some();
         if known || row.traits.derived_id || is_held() {
-            return Judgement::Late;
+            return ReportOutcome::Late;
         }
         self.emit_instance(
             id,
@@ -34,29 +35,29 @@ impl ApplyContext<'_> {
             },
         );
         if self.state.instance(id).row.physical_id.is_some() {
-            self.add_find(id, physical_id, is_certain(&result));
-            return Judgement::IdKept;
+            self.add_orphan(id, physical_id, confirms_existence(&result));
+            return ReportOutcome::IdKept;
         }
         self.set_id_scope(id, self.reported.scope);
         self.set_physical_id(id, Some(physical_id));
-        let effect = self.doubt(self.state.instance(id).row.definition);
+        let effect = self.in_doubt_effect(self.state.instance(id).row.definition);
         self.edit(id, |row| {
-            row.observed = Observed::Unknown;
-            row.lost_once = true;
+            row.observed = ObservedState::Unknown;
+            row.had_lost_call = true;
             let effect = row.effect.get_or_insert(effect);
             effect.in_doubt = true;
             effect.seen_absent = false;
         });
-        Judgement::IdKept
+        ReportOutcome::IdKept
     }
 
-    /// A call of which nothing more is known than that it is over by now.
-    fn doubt(&self, definition: Digest) -> Box<EffectRow> {
+    /// Builds the effect for a create that has finished with an unknown result.
+    fn in_doubt_effect(&self, definition: Digest) -> Box<EffectRow> {
         Box::new(EffectRow {
             key: self.index,
             action: Action::Create,
             definition,
-            aim: None,
+            target_fingerprint: None,
             not_after_ms: self.stamp.state_ms,
             in_doubt: true,
             seen_absent: false,
@@ -64,51 +65,59 @@ impl ApplyContext<'_> {
         })
     }
 
-    /// Something besides what the instance is known to be: to be deleted on its own.
-    pub(super) fn add_find(&mut self, beside: InstanceId, physical_id: Text, certain: bool) {
+    /// Adds an instance that tracks an extra object created for `beside`, so that the object gets
+    /// deleted.
+    pub(super) fn add_orphan(&mut self, beside: InstanceId, physical_id: Text, confirmed: bool) {
         let id = self.next_instance();
         let row = &self.state.instance(beside).row;
-        let find = InstanceRow {
-            seen_present: certain,
+        let orphan = InstanceRow {
+            seen_present: confirmed,
             id_scope: self.scope_of(beside),
-            effect: Some(self.doubt(row.definition)),
-            ..found(row.resource, row.origin, row, physical_id, self.index)
+            effect: Some(self.in_doubt_effect(row.definition)),
+            ..orphan_row(row.resource, row.origin, row, physical_id, self.index)
         };
-        self.add_instance(id, find);
+        self.add_instance(id, orphan);
     }
 
-    /// Sets an instance's id. One that was only heard of so far is not forgotten over it: an earlier attempt may have made
-    /// that too.
-    pub(crate) fn take_id(&mut self, id: InstanceId, physical_id: Option<Text>) {
-        let heard = self.heard_id(id).cloned();
+    /// Sets an instance's physical id. A different, unconfirmed id is tracked as an orphan, because
+    /// an earlier attempt may have created that object too.
+    pub(crate) fn replace_physical_id(&mut self, id: InstanceId, physical_id: Option<Text>) {
+        let unconfirmed = self.unconfirmed_id(id).cloned();
         let type_name = self.type_name_of(id);
-        let is_it = |heard: &Text| {
+        let is_same = |unconfirmed: &Text| {
             physical_id
                 .as_ref()
-                .is_some_and(|it| is_same_object(type_name, it, heard))
+                .is_some_and(|new_id| is_same_object(type_name, new_id, unconfirmed))
         };
-        let other = heard.filter(|heard| !is_it(heard));
+        let other = unconfirmed.filter(|unconfirmed| !is_same(unconfirmed));
         self.set_physical_id(id, physical_id);
         if let Some(other) = other {
-            self.add_find(id, other, false);
+            self.add_orphan(id, other, false);
         }
     }
 
-    /// Its id, if that was only heard of, and never seen to be the instance's. (What is itself such a find has been asked for
-    /// by its id; an answer with another says that this one is not there.)
-    pub(super) fn heard_id(&self, id: InstanceId) -> Option<&Text> {
+    /// Returns the instance's physical id if the id was reported but the object was never confirmed
+    /// to exist.
+    ///
+    /// Orphans are excluded. An orphan is probed by id, so a result with a different id means that
+    /// the original object does not exist.
+    pub(super) fn unconfirmed_id(&self, id: InstanceId) -> Option<&Text> {
         let row = &self.state.instance(id).row;
-        let heard = row.physical_id.as_ref();
-        heard.filter(|_| !row.seen_present && row.origin == id)
+        let unconfirmed = row.physical_id.as_ref();
+        unconfirmed.filter(|_| !row.seen_present && row.origin == id)
     }
 
-    pub(super) fn late_for_forgotten(&mut self, id: InstanceId, result: ActionResult) -> Judgement {
+    pub(super) fn on_late_report_for_tombstone(
+        &mut self,
+        id: InstanceId,
+        result: ActionResult,
+    ) -> ReportOutcome {
         let Some(tombstone) = self.state.tombstones.get(&id).cloned() else {
-            return Judgement::UnknownInstance;
+            return ReportOutcome::UnknownInstance;
         };
-        let told = result.physical_id().cloned();
-        let Some(physical_id) = told.filter(|_| !tombstone.traits.derived_id) else {
-            return Judgement::Late;
+        let reported_id = result.physical_id().cloned();
+        let Some(physical_id) = reported_id.filter(|_| !tombstone.traits.derived_id) else {
+            return ReportOutcome::Late;
         };
         let type_name = &self
             .state
@@ -117,42 +126,43 @@ impl ApplyContext<'_> {
             .type_name;
         let retained = tombstone.retained.as_ref();
         if retained.is_some_and(|retained| is_same_object(type_name, retained, &physical_id)) {
-            return Judgement::Late;
+            return ReportOutcome::Late;
         }
         let host = tombstone.host.as_deref();
-        let held = self.holder_of_object(type_name, host, tombstone.traits, &physical_id);
+        let unscoped_holder =
+            self.holder_of_object(type_name, host, tombstone.traits, &physical_id);
         let scope = self.reported.scope;
         let in_scope = self
             .state
-            .held
+            .physical_ids
             .holders(type_name, host, &physical_id, scope);
-        if held.into_iter().chain(in_scope).next().is_some() {
-            return Judgement::Late;
+        if unscoped_holder.into_iter().chain(in_scope).next().is_some() {
+            return ReportOutcome::Late;
         }
-        let stack = self.stack_of_find(&tombstone);
-        let resource = self.resource_of_find(stack, &tombstone);
+        let stack = self.stack_for_orphan(&tombstone);
+        let resource = self.resource_for_orphan(stack, &tombstone);
         let template = InstanceRow {
             traits: tombstone.traits,
             host: tombstone.host.clone(),
             definition: tombstone.definition,
-            ..blank(resource, id)
+            ..blank_instance_row(resource, id)
         };
-        let find = InstanceRow {
-            seen_present: is_certain(&result),
+        let orphan = InstanceRow {
+            seen_present: confirms_existence(&result),
             id_scope: scope,
-            effect: Some(self.doubt(tombstone.definition)),
-            ..found(resource, id, &template, physical_id.clone(), self.index)
+            effect: Some(self.in_doubt_effect(tombstone.definition)),
+            ..orphan_row(resource, id, &template, physical_id.clone(), self.index)
         };
-        let find_id = self.next_instance();
-        self.add_instance(find_id, find);
+        let orphan_id = self.next_instance();
+        self.add_instance(orphan_id, orphan);
         self.emit_instance(
-            find_id,
+            orphan_id,
             EventKind::IdKept,
             Message::LateIdRecorded {
                 physical_id: physical_id.clone(),
             },
         );
-        Judgement::IdKept
+        ReportOutcome::IdKept
     }
 
     pub(crate) fn drop_tombstone(&mut self, id: InstanceId) {
@@ -162,13 +172,14 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// The find's stack; if that is gone, one of the same id that holds no name.
-    fn stack_of_find(&mut self, tombstone: &TombstoneRow) -> StackId {
+    /// Returns the stack that tracks an orphan. A deleted stack is recreated under the same id,
+    /// without claiming its name.
+    fn stack_for_orphan(&mut self, tombstone: &TombstoneRow) -> StackId {
         let id = tombstone.stack;
         if !self.state.stacks.contains_key(&id) {
             let (namespace, name) = (tombstone.namespace.clone(), tombstone.stack_name.clone());
             let row = StackRow {
-                named: false,
+                owns_name: false,
                 deleting: true,
                 ..StackRow::new(namespace, name, self.index, self.stamp.wall_ms)
             };
@@ -178,7 +189,7 @@ impl ApplyContext<'_> {
         id
     }
 
-    fn resource_of_find(&mut self, stack: StackId, tombstone: &TombstoneRow) -> ResourceId {
+    fn resource_for_orphan(&mut self, stack: StackId, tombstone: &TombstoneRow) -> ResourceId {
         if let Some(id) = self.state.stack(stack).names.get(&tombstone.resource) {
             return *id;
         }
@@ -202,16 +213,17 @@ impl ApplyContext<'_> {
     }
 }
 
-/// Does the report say that the thing is there, and not only that it may be?
-fn is_certain(result: &ActionResult) -> bool {
-    matches!(result, ActionResult::Done(_) | ActionResult::Looked(_))
+/// Returns whether the result confirms that the object exists.
+fn confirms_existence(result: &ActionResult) -> bool {
+    matches!(result, ActionResult::Done(_) | ActionResult::Probed(_))
 }
 
-/// A late find: it is `Unknown` until looked at, and never wanted.
-fn found(
+/// Builds the row for an orphan: an object discovered through a late report. An orphan is always
+/// obsolete, and is `Unknown` until probed.
+fn orphan_row(
     resource: ResourceId,
     origin: InstanceId,
-    like: &InstanceRow,
+    template: &InstanceRow,
     physical_id: Text,
     index: u64,
 ) -> InstanceRow {
@@ -221,19 +233,19 @@ fn found(
             before_successor: false,
         },
         origin,
-        traits: like.traits,
-        host: like.host.clone(),
+        traits: template.traits,
+        host: template.host.clone(),
         physical_id: Some(physical_id),
-        definition: like.definition,
-        observed: Observed::Unknown,
-        condemned: true,
-        lost_once: true,
+        definition: template.definition,
+        observed: ObservedState::Unknown,
+        tainted: true,
+        had_lost_call: true,
         last_change: index,
-        ..blank(resource, origin)
+        ..blank_instance_row(resource, origin)
     }
 }
 
-fn blank(resource: ResourceId, origin: InstanceId) -> InstanceRow {
+fn blank_instance_row(resource: ResourceId, origin: InstanceId) -> InstanceRow {
     InstanceRow {
         resource,
         role: Role::Current,
@@ -246,20 +258,20 @@ fn blank(resource: ResourceId, origin: InstanceId) -> InstanceRow {
         fingerprint: None,
         outputs: Box::default(),
         requires: Box::default(),
-        observed: Observed::Absent,
+        observed: ObservedState::Absent,
         seen_present: false,
         delete_begun: false,
-        condemned: false,
-        lost_once: false,
+        tainted: false,
+        had_lost_call: false,
         on_hold: false,
-        said_well: false,
-        replaced_along: false,
+        marked_healthy: false,
+        cascade_replace: false,
         drift: None,
         assignment: None,
         effect: None,
-        awaits: None,
+        signal_wait: None,
         last_change: 0,
-        made_s: 0,
+        created_s: 0,
         updated_s: 0,
     }
 }

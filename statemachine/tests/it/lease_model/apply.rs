@@ -1,9 +1,9 @@
-//! What the state machine makes of a log entry.
+//! The model's state machine, which applies log entries to the replicated state.
 
-use super::params::{DIES, Mistake, Params};
+use super::params::{InjectedBug, LATE_EFFECT_TICKS, Params};
 use super::state::{
-    Assignment, ENGINES, INSTANCES, Index, Observed, Proposal, Registration, Reign, Report, Row,
-    State, Told, Work, Wrong,
+    Assignment, CallResult, ENGINES, INSTANCES, Index, Leadership, Observed, Proposal,
+    Registration, Report, Row, State, Violation, Work,
 };
 
 impl State {
@@ -24,34 +24,34 @@ impl State {
                 after,
             } => {
                 let stale = self.registered[engine].incarnation != after;
-                if stale && !params.errs(Mistake::RegistrationNamesNobody) {
-                    self.engines[engine].asked &= !awaited;
+                if stale && !params.has_bug(InjectedBug::RegistrationIgnoresPredecessor) {
+                    self.engines[engine].registering &= !awaited;
                 } else {
                     self.register(params, engine, awaited);
                 }
             }
         }
-        // Whoever is cut off does not learn that its entry was committed after all.
-        if let Some(leader) = self.in_power() {
-            self.tell_leader(leader);
+        // A partitioned leader does not learn that its entry was committed.
+        if let Some(leader) = self.active_leader() {
+            self.sync_leader(leader);
         }
     }
 
     fn expire(&mut self, params: &Params, engine: usize, incarnation: Index) {
         let registered = self.registered[engine];
-        let meant =
-            registered.incarnation == incarnation || params.errs(Mistake::ExpiryOfAnyIncarnation);
-        if meant && registered.live {
+        let matches = registered.incarnation == incarnation
+            || params.has_bug(InjectedBug::ExpiryOfAnyIncarnation);
+        if matches && registered.live {
             self.next_index();
-            self.lose_all(params, engine);
+            self.lose_assignments(params, engine);
             self.registered[engine].live = false;
         }
     }
 
     fn register(&mut self, params: &Params, engine: usize, awaited: bool) {
         let incarnation = self.next_index();
-        if !params.errs(Mistake::RegistrationEndsNothing) {
-            self.lose_all(params, engine);
+        if !params.has_bug(InjectedBug::RegistrationKeepsAssignments) {
+            self.lose_assignments(params, engine);
         }
         self.registered[engine] = Registration {
             incarnation,
@@ -60,20 +60,20 @@ impl State {
         };
     }
 
-    fn lose_all(&mut self, params: &Params, engine: usize) {
+    fn lose_assignments(&mut self, params: &Params, engine: usize) {
         for row in &mut self.rows {
-            let held = row.flight().filter(|held| held.engine == engine);
+            let held = row.active_assignment().filter(|held| held.engine == engine);
             if let (Some(held), Some(assignment)) = (held, &mut row.assignment) {
                 assignment.lost = true;
                 if held.work == Work::Create {
-                    becomes_unknown(params, row);
+                    set_unknown(params, row);
                 }
             }
         }
     }
 
-    /// The leader's table follows the engines of the state.
-    pub(crate) fn tell_leader(&mut self, leader: usize) {
+    /// Synchronizes the leader's lease table with the registered engines.
+    pub(crate) fn sync_leader(&mut self, leader: usize) {
         for engine in ENGINES {
             let registered = self.registered[engine];
             let table = &mut self.leaders[leader];
@@ -89,7 +89,8 @@ impl State {
         }
     }
 
-    /// Why the state machine would refuse an assignment; checked when it is applied and only then.
+    /// Returns whether the state machine would accept an assignment. The conditions are checked
+    /// only at apply time.
     pub(crate) fn may_assign(
         &self,
         params: &Params,
@@ -98,16 +99,23 @@ impl State {
         engine: usize,
     ) -> bool {
         let row = &self.rows[instance];
-        if row.flight().is_some() || !self.registered[engine].live || self.reign == Reign::Cut {
+        if row.active_assignment().is_some()
+            || !self.registered[engine].live
+            || self.leadership == Leadership::Partitioned
+        {
             return false;
         }
         match work {
-            Work::Look => row.observed == Observed::Unknown && (!row.seen_absent || row.doubt == 0),
+            Work::Probe => {
+                row.observed == Observed::Unknown
+                    && (!row.seen_absent || row.late_effect_ticks == 0)
+            }
             Work::Create => {
                 let dependencies = instance == 0 || {
                     let required = &self.rows[0];
                     let unknown = required.observed == Observed::Unknown;
-                    required.settled() || (params.errs(Mistake::RequiredMayBeUnknown) && unknown)
+                    required.settled()
+                        || (params.has_bug(InjectedBug::RequiredMayBeUnknown) && unknown)
                 };
                 row.observed == Observed::Absent && dependencies
             }
@@ -118,7 +126,7 @@ impl State {
         let token = self.next_index();
         let row = &mut self.rows[instance];
         if work == Work::Create && row.observed != Observed::Absent {
-            self.wrong = Some(Wrong::CreatedOverUnknown);
+            self.violation = Some(Violation::CreatedOverUnknown);
         }
         row.assignment = Some(Assignment {
             engine,
@@ -129,20 +137,21 @@ impl State {
         });
     }
 
-    /// Judges a report, and the judgement: one with an older token may only have brought an id.
-    pub(crate) fn judge(&mut self, params: &Params, report: Report) {
+    /// Applies a report, and checks that a report with a stale token at most contributes a physical
+    /// id.
+    pub(crate) fn apply_report(&mut self, params: &Params, report: Report) {
         let before = self.rows;
-        let standing = before[report.instance]
+        let current = before[report.instance]
             .assignment
-            .is_some_and(|standing| standing.token == report.token);
+            .is_some_and(|current| current.token == report.token);
         self.next_index();
         let row = &mut self.rows[report.instance];
-        if standing || params.errs(Mistake::LateReportCounts) {
-            conclude(params, row, report.told);
+        if current || params.has_bug(InjectedBug::LateReportCounts) {
+            apply_result(params, row, report.result);
         } else {
-            late(row, report.told);
+            apply_late_result(row, report.result);
         }
-        if standing {
+        if current {
             return;
         }
         for instance in INSTANCES {
@@ -154,35 +163,36 @@ impl State {
                 ..old
             };
             let brought_id = !old.id_known && new == id_kept;
-            self.met.late_id |= brought_id;
+            self.reached.late_id |= brought_id;
             if new != old && !brought_id {
-                self.wrong = Some(Wrong::LateReportChanged);
+                self.violation = Some(Violation::LateReportChanged);
             }
         }
     }
 }
 
-fn conclude(params: &Params, row: &mut Row, told: Told) {
+fn apply_result(params: &Params, row: &mut Row, result: CallResult) {
     let work = row.assignment.take().map(|assignment| assignment.work);
-    match told {
-        Told::Made | Told::Found(true) => {
+    match result {
+        CallResult::Created | CallResult::Found(true) => {
             *row = Row {
                 observed: Observed::Present,
                 id_known: true,
                 seen_absent: false,
-                doubt: 0,
+                late_effect_ticks: 0,
                 assignment: None,
             };
         }
-        Told::NoVerdict if work == Some(Work::Look) => {}
-        Told::NoVerdict => becomes_unknown(params, row),
-        Told::Found(false) => {
-            let certain =
-                row.seen_absent || params.provider_fences || params.errs(Mistake::OneLookIsEnough);
+        CallResult::Indeterminate if work == Some(Work::Probe) => {}
+        CallResult::Indeterminate => set_unknown(params, row),
+        CallResult::Found(false) => {
+            let certain = row.seen_absent
+                || params.provider_fences
+                || params.has_bug(InjectedBug::SingleProbeConfirmsAbsence);
             if certain {
                 row.observed = Observed::Absent;
                 row.seen_absent = false;
-                row.doubt = 0;
+                row.late_effect_ticks = 0;
             } else {
                 row.seen_absent = true;
             }
@@ -190,21 +200,21 @@ fn conclude(params: &Params, row: &mut Row, told: Told) {
     }
 }
 
-fn late(row: &mut Row, told: Told) {
-    if matches!(told, Told::Made | Told::Found(true)) && !row.id_known {
+fn apply_late_result(row: &mut Row, result: CallResult) {
+    if matches!(result, CallResult::Created | CallResult::Found(true)) && !row.id_known {
         row.id_known = true;
         row.observed = Observed::Unknown;
         row.seen_absent = false;
     }
 }
 
-fn becomes_unknown(params: &Params, row: &mut Row) {
-    if params.errs(Mistake::UnknownAsAbsent) {
+fn set_unknown(params: &Params, row: &mut Row) {
+    if params.has_bug(InjectedBug::UnknownAsAbsent) {
         row.observed = Observed::Absent;
         return;
     }
     if row.observed != Observed::Unknown {
-        row.doubt = DIES;
+        row.late_effect_ticks = LATE_EFFECT_TICKS;
     }
     row.observed = Observed::Unknown;
     row.seen_absent = false;

@@ -1,62 +1,79 @@
-//! A model of assignments and leases, explored exhaustively: what the design promises of two engines and one instance
-//! is checked in every state that two engines, two leaders and a provider can come to, in whatever order things happen.
+//! An exhaustively checked model of the assignment and lease protocol.
 //!
-//! **What is modelled.** Two engines, two leaders of which the second takes over from the first, and one or two
-//! instances, of which the second requires the first. Heartbeats and answers that take their time, leases on clocks of
-//! which one may run slow, a leader cut off from its quorum that does not know it; expiries and registrations that are
-//! proposed at one moment and committed at another, or lost; assignments whose token is the log index; replicas that
-//! lag; calls that are begun, land, end, break off, or leave something on its way that lands later; reports that are
-//! late, doubled, or lost with their process; looks, two of them before absent is believed; processes that die and
-//! register anew. An engine that pauses past its lease and wakes is one that does nothing for some ticks.
+//! The protocol's guarantees are checked in every state that two engines, two leaders and a
+//! provider can reach, under every interleaving.
 //!
-//! **What is abstracted away.** Raft (a log whose entries are committed in any order that they could be); updates,
-//! deletes, chunks, revocation, back-off, deadlines of calls other than the lease, hosts, and what an engine does that
-//! applies nothing. A provider honours no keys, so that making twice makes two. Effects end with the lease (and what
-//! was sent before dies out within a tick), except where a test says otherwise; a margin of one tick covers a clock
-//! that misses one. It is a model of the protocol and not the code: the rows are judged by the simulation in
-//! `tests/simulation/`, the arithmetic of leases by the tests in `node/runtime/src/lease/`.
+//! # Scope
 //!
-//! **How to read it.** `params.rs` says what may go wrong, `step.rs` what may happen next, `apply.rs` what the state
-//! machine makes of it, `laws.rs` what must hold; `heal.rs` turns all faults off in *every* state reached, and asks that
-//! what is wanted comes to be there, once. Run it with `cargo test -p anneal-statemachine --test it -- lease_model:: --nocapture`;
-//! it prints the states of each run. All together they are 5.7 million, up to some 90 steps deep, in about 35 s. A law that
-//! breaks is shown with a short way there, and the state that it ends in.
+//! The model has two engines, two leaders (the second succeeds the first), and one or two instances
+//! (the second depends on the first). It covers:
 //!
-//! **What it would take to fool it.** `each_mistake_is_found` leaves out one rule at a time and asks for a
-//! counterexample: a model that can't say no has shown nothing.
+//! - delayed heartbeat responses, a slow engine clock, and a leader that is unaware of having lost
+//!   its quorum
+//! - expiries and registrations that are committed late or lost
+//! - assignments whose fencing token is the log index, and lagging replicas
+//! - calls that complete, are interrupted, or take effect after being aborted
+//! - reports that are late, duplicated, or lost in a crash
+//! - probes, two of which are needed to confirm that an object is absent
+//! - engines that crash and register again, or pause past the end of their lease
+//!
+//! # Simplifications
+//!
+//! Raft is reduced to a log that commits proposals in any possible order. The model omits updates,
+//! deletes, chunks, revocation, backoff, call deadlines other than the lease, hosts, and engines
+//! that stop applying entries. The provider ignores idempotency keys, so a repeated create produces
+//! a duplicate. Unless a test specifies otherwise, calls are aborted when the lease ends and cannot
+//! take effect more than a tick later. A margin of one tick covers a clock that misses a tick.
+//!
+//! The model checks the protocol, not the implementation. The simulation in `tests/simulation/`
+//! checks the state machine, and the tests in `node/runtime/src/lease/` check the lease arithmetic.
+//!
+//! # Layout
+//!
+//! `params.rs` defines the faults, `step.rs` the transitions, `apply.rs` the state machine, and
+//! `invariants.rs` the properties. `recovery.rs` turns off all faults in *every* reachable state
+//! and checks that each instance is then created exactly once.
+//!
+//! To print the state count of each run, use `cargo test -p anneal-statemachine --test it --
+//! lease_model:: --nocapture`. Together the runs visit 5.7 million states, up to about 90 steps
+//! deep, in about 35 s. A violation is printed with a short path to it and the final state.
+//!
+//! `each_injected_bug_yields_counterexample` disables the protocol's rules one at a time and
+//! expects a counterexample for each, which shows that the model can detect errors.
 
 mod apply;
-mod heal;
-mod laws;
+mod invariants;
 mod params;
+mod recovery;
 mod state;
 mod step;
 
-use params::{Faults, Mistake, Params};
+use params::{Faults, InjectedBug, Params};
 use stateright::{Checker, HasDiscoveries, Model};
 
-const NONE: Faults = Faults {
+const NO_FAULTS: Faults = Faults {
     expiries: 0,
     crashes: 0,
     elections: 0,
     slow_ticks: 0,
-    doubled: 0,
-    broken_calls: 0,
-    asked_again: 0,
+    duplicate_reports: 0,
+    interrupted_calls: 0,
+    registration_retries: 0,
 };
 
-/// One instance, an engine that falters and one that takes over.
-const PLAIN: Params = Params {
+/// The baseline model: a single instance, an unreliable engine, and a reliable engine that can take
+/// over.
+const BASELINE: Params = Params {
     instances: 1,
-    other_is_steady: true,
-    faults: NONE,
+    second_engine_reliable: true,
+    faults: NO_FAULTS,
     effects_outlive_lease: false,
     provider_fences: false,
-    mistake: None,
+    bug: None,
 };
 
-/// What a law's breach looks like: the steps that lead to it, and the state that they end in.
-fn story(found: stateright::Path<state::State, step::Step>) -> String {
+/// Formats a counterexample as its steps followed by the final state.
+fn format_counterexample(found: stateright::Path<state::State, step::Step>) -> String {
     let steps = found.into_vec();
     let end = steps.last().map(|(state, _)| format!("{state:#?}"));
     let steps: Vec<String> = steps
@@ -67,7 +84,7 @@ fn story(found: stateright::Path<state::State, step::Step>) -> String {
     format!("{}\n{}", steps.join("\n"), end.unwrap_or_default())
 }
 
-/// Explores everything, and fails with the shortest story of a breach.
+/// Explores the whole state space and panics with a counterexample if an invariant is violated.
 fn explore(name: &str, params: Params) {
     let began = std::time::Instant::now();
     let explored = params.checker().threads(2).spawn_bfs().join();
@@ -79,19 +96,23 @@ fn explore(name: &str, params: Params) {
         began.elapsed()
     );
     for property in explored.model().properties() {
-        let met = explored.discovery(property.name);
+        let discovery = explored.discovery(property.name);
         match property.expectation {
             stateright::Expectation::Sometimes => {
-                let due = params.faults.expiries > 0 || property.name == laws::CONVERGED;
+                let due = params.faults.expiries > 0 || property.name == invariants::CONVERGED;
                 assert!(
-                    met.is_some() || !due,
-                    "{name}: never met: {}",
+                    discovery.is_some() || !due,
+                    "{name}: property was never reached: {}",
                     property.name
                 );
             }
             _ => {
-                if let Some(found) = met {
-                    panic!("{name}: broken: {}\n{}", property.name, story(found));
+                if let Some(found) = discovery {
+                    panic!(
+                        "{name}: invariant violated: {}\n{}",
+                        property.name,
+                        format_counterexample(found)
+                    );
                 }
             }
         }
@@ -99,175 +120,178 @@ fn explore(name: &str, params: Params) {
 }
 
 #[test]
-fn an_engine_falls_silent_and_another_takes_over() {
+fn safe_when_engine_stops_sending_heartbeats() {
     let faults = Faults {
         expiries: 2,
         slow_ticks: 1,
-        ..NONE
+        ..NO_FAULTS
     };
     let params = Params {
         instances: 2,
         faults,
-        ..PLAIN
+        ..BASELINE
     };
     explore("silent", params);
 }
 
 #[test]
-fn an_engine_dies_and_registers_anew() {
+fn safe_when_engine_crashes_and_registers_again() {
     let faults = Faults {
         expiries: 1,
         crashes: 1,
-        ..NONE
+        ..NO_FAULTS
     };
     let params = Params {
         instances: 2,
         faults,
-        ..PLAIN
+        ..BASELINE
     };
     explore("dies", params);
 }
 
 #[test]
-fn the_leader_is_cut_off_and_another_one_takes_over() {
+fn safe_when_leader_is_partitioned_and_replaced() {
     let faults = Faults {
         expiries: 1,
         elections: 1,
-        ..NONE
+        ..NO_FAULTS
     };
     let params = Params {
         instances: 2,
         faults,
-        ..PLAIN
+        ..BASELINE
     };
     explore("election", params);
 }
 
 #[test]
-fn the_leader_changes_while_an_engine_s_clock_is_slow() {
+fn safe_with_slow_clock_during_election() {
     let faults = Faults {
         expiries: 1,
         elections: 1,
         slow_ticks: 1,
-        ..NONE
+        ..NO_FAULTS
     };
-    explore("slow at an election", Params { faults, ..PLAIN });
+    explore("slow clock during election", Params { faults, ..BASELINE });
 }
 
 #[test]
-fn the_leader_changes_while_an_engine_dies() {
+fn safe_with_engine_crash_during_election() {
     let faults = Faults {
         expiries: 1,
         elections: 1,
         crashes: 1,
-        ..NONE
+        ..NO_FAULTS
     };
-    explore("dies at an election", Params { faults, ..PLAIN });
+    explore("crash during election", Params { faults, ..BASELINE });
 }
 
 #[test]
-fn calls_break_off_and_reports_come_twice() {
+fn safe_with_interrupted_calls_and_duplicate_reports() {
     let faults = Faults {
         expiries: 1,
-        doubled: 1,
-        broken_calls: 1,
-        ..NONE
+        duplicate_reports: 1,
+        interrupted_calls: 1,
+        ..NO_FAULTS
     };
-    explore("doubled", Params { faults, ..PLAIN });
+    explore("doubled", Params { faults, ..BASELINE });
 }
 
 #[test]
-fn both_engines_falter() {
+fn safe_when_both_engines_are_unreliable() {
     let faults = Faults {
         expiries: 1,
-        ..NONE
+        ..NO_FAULTS
     };
     let params = Params {
-        other_is_steady: false,
+        second_engine_reliable: false,
         faults,
-        ..PLAIN
+        ..BASELINE
     };
-    explore("both falter", params);
+    explore("both engines unreliable", params);
 }
 
-/// Calls that outlive their lease for as long as they like: a provider that fences refuses what comes late.
+/// A fencing provider rejects late calls, so calls may outlive their lease indefinitely.
 #[test]
-fn with_a_fence_effects_may_outlive_the_lease() {
+fn fencing_makes_late_effects_safe() {
     let faults = Faults {
         expiries: 1,
         crashes: 1,
         slow_ticks: 1,
-        ..NONE
+        ..NO_FAULTS
     };
     let params = Params {
         effects_outlive_lease: true,
         provider_fences: true,
         faults,
-        ..PLAIN
+        ..BASELINE
     };
     explore("fenced", params);
 }
 
-/// The promise says as much: without a fence, a call that outlives its lease may land late. The model knows it too.
+/// Without fencing, a call that outlives its lease can take effect late. The model must reproduce
+/// this documented limitation.
 #[test]
-fn without_a_fence_they_may_not() {
+fn late_effects_without_fencing_violate_invariants() {
     let faults = Faults {
         expiries: 1,
-        ..NONE
+        ..NO_FAULTS
     };
     let params = Params {
         effects_outlive_lease: true,
         faults,
-        ..PLAIN
+        ..BASELINE
     };
-    found("late effects without a fence", params);
+    expect_violation("late effects without fencing", params);
 }
 
-/// An engine gave up waiting for its registration, asked again and got its lease; then the first one is committed after
-/// all. It names the incarnation that it was to follow, which is not the present one any more, and is refused. Without
-/// that it would end the second one while something runs under it, and two engines could hold an action until the
-/// engine's replica learns of it.
+/// An engine times out waiting for its registration, registers again and gets a lease. Then the
+/// first registration is committed.
+///
+/// The first registration names an outdated predecessor incarnation and must be rejected. Otherwise
+/// it would end the second incarnation during a call, and two engines could run the same action
+/// until the engine's replica caught up.
 #[test]
-fn a_registration_that_comes_late_does_not_end_the_one_that_overtook_it() {
+fn delayed_registration_does_not_end_newer_incarnation() {
     let faults = Faults {
         crashes: 1,
-        asked_again: 1,
-        ..NONE
+        registration_retries: 1,
+        ..NO_FAULTS
     };
-    explore("registrations", Params { faults, ..PLAIN });
+    explore("registrations", Params { faults, ..BASELINE });
 }
 
-/// Explores until a law breaks, and fails if none does.
-fn found(name: &str, params: Params) {
-    let broken = HasDiscoveries::AnyFailures;
+/// Explores the model until an invariant is violated, and panics if no violation exists.
+fn expect_violation(name: &str, params: Params) {
+    let stop_condition = HasDiscoveries::AnyFailures;
     let explored = params
         .checker()
         .threads(2)
-        .finish_when(broken)
+        .finish_when(stop_condition)
         .spawn_bfs()
         .join();
     let found: Vec<(&str, usize)> = explored
         .discoveries()
         .into_iter()
-        .filter(|(law, _)| {
-            let property = explored.model().property(law);
+        .filter(|(invariant, _)| {
+            let property = explored.model().property(invariant);
             !matches!(property.expectation, stateright::Expectation::Sometimes)
         })
-        .map(|(law, path)| (law, path.into_actions().len()))
+        .map(|(invariant, path)| (invariant, path.into_actions().len()))
         .collect();
     println!(
         "{name}: {found:?} within {} states",
         explored.unique_state_count()
     );
-    assert!(!found.is_empty(), "{name}: no law breaks");
+    assert!(!found.is_empty(), "{name}: expected an invariant violation");
 }
 
 #[test]
-fn each_mistake_is_found() {
-    use Mistake::*;
+fn each_injected_bug_yields_counterexample() {
+    use InjectedBug::*;
     let faults = Faults {
         expiries: 1,
-        ..NONE
+        ..NO_FAULTS
     };
     let crash = Faults {
         crashes: 1,
@@ -281,38 +305,34 @@ fn each_mistake_is_found() {
         slow_ticks: 1,
         ..faults
     };
-    let asked_again = Faults {
+    let retried_registration = Faults {
         crashes: 1,
-        asked_again: 1,
-        ..NONE
+        registration_retries: 1,
+        ..NO_FAULTS
     };
-    let mistakes = [
+    let bugs = [
         (RenewAfterProposedExpiry, faults),
         (LeaseFromReceipt, faults),
         (NoFullPeriodForNewLeader, election),
         (NoQuorumCheck, election),
         (SkipOwnLeaseCheck, faults),
         (UnknownAsAbsent, faults),
-        (OneLookIsEnough, crash),
+        (SingleProbeConfirmsAbsence, crash),
         (RequiredMayBeUnknown, faults),
         (NoMargin, slow),
         (ExpiryOfAnyIncarnation, crash),
-        (RegistrationEndsNothing, crash),
+        (RegistrationKeepsAssignments, crash),
         (LateReportCounts, faults),
         (ReportSentOnce, faults),
-        (RegistrationNamesNobody, asked_again),
+        (RegistrationIgnoresPredecessor, retried_registration),
     ];
-    for (mistake, faults) in mistakes {
+    for (bug, faults) in bugs {
         let params = Params {
-            instances: if mistake == RequiredMayBeUnknown {
-                2
-            } else {
-                1
-            },
+            instances: if bug == RequiredMayBeUnknown { 2 } else { 1 },
             faults,
-            mistake: Some(mistake),
-            ..PLAIN
+            bug: Some(bug),
+            ..BASELINE
         };
-        found(&format!("{mistake:?}"), params);
+        expect_violation(&format!("{bug:?}"), params);
     }
 }

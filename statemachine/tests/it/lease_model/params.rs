@@ -1,101 +1,104 @@
-//! What is modelled: the numbers, the faults, and the mistakes that can be put in on purpose.
+//! Model parameters: timing constants, fault budgets and injectable protocol bugs.
 
-/// Ticks for which an answered heartbeat lets an engine act.
-pub(crate) const LEASE: u8 = 2;
-/// Ticks for which what an aborted call left on its way may still land.
-pub(crate) const DIES: u8 = 1;
-/// Of so many ticks a slow clock misses one, at most.
+/// Lease duration after a successful heartbeat, in ticks.
+pub(crate) const LEASE_TICKS: u8 = 2;
+/// Number of ticks during which an aborted call may still take effect.
+pub(crate) const LATE_EFFECT_TICKS: u8 = 1;
+/// A slow clock misses at most one tick in a window of this many ticks.
 pub(crate) const SLOW_WINDOW: u8 = 4;
 
-/// How often each thing that is not bounded by itself may happen.
+/// The maximum number of occurrences of each fault. The budgets keep the state space finite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Faults {
-    /// The leader proposes to expire an engine that was silent for too long.
+    /// The leader proposes to expire an engine that has missed its heartbeats.
     pub(crate) expiries: u8,
-    /// An engine's process dies, and a new one registers anew.
+    /// An engine crashes, and a new process registers.
     pub(crate) crashes: u8,
-    /// An engine gives up waiting for its registration and asks again, while the first one may still be committed.
-    pub(crate) asked_again: u8,
-    /// The leader is cut off, and the other one is elected.
+    /// An engine times out and retries its registration while the first attempt may still be
+    /// committed.
+    pub(crate) registration_retries: u8,
+    /// The leader is partitioned and the second leader is elected.
     pub(crate) elections: u8,
     /// An engine's clock misses a tick.
     pub(crate) slow_ticks: u8,
-    /// A report is applied and comes once more.
-    pub(crate) doubled: u8,
-    /// A call ends without a verdict although its lease holds.
-    pub(crate) broken_calls: u8,
+    /// A report is delivered again after being applied.
+    pub(crate) duplicate_reports: u8,
+    /// A call is interrupted although the engine's lease is valid.
+    pub(crate) interrupted_calls: u8,
 }
 
-/// A rule that is left out. Each must give a counterexample, or the model could not say no.
+/// A deliberately disabled protocol rule. Each bug must yield a counterexample, which shows that
+/// the model can detect errors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Mistake {
-    /// The leader goes on renewing a lease whose expiry it has proposed.
+pub(crate) enum InjectedBug {
+    /// The leader keeps renewing a lease after proposing its expiry.
     RenewAfterProposedExpiry,
-    /// The engine counts its lease from the answer and not from the sending.
+    /// The engine measures its lease from the heartbeat response instead of the request.
     LeaseFromReceipt,
-    /// A new leader expires at once whom it has not heard yet.
+    /// A new leader immediately expires engines that have not contacted it yet.
     NoFullPeriodForNewLeader,
-    /// A leader renews leases however long ago a quorum acknowledged it.
+    /// The leader renews leases without a recent acknowledgement from a quorum.
     NoQuorumCheck,
-    /// The engine begins calls, and lets them run, without a lease.
+    /// The engine starts and continues calls without a valid lease.
     SkipOwnLeaseCheck,
-    /// What a lost engine may have done is taken not to have happened.
+    /// The calls of a lost engine are assumed to have had no effect.
     UnknownAsAbsent,
-    /// One look that finds nothing is believed, whatever may still be on its way.
-    OneLookIsEnough,
-    /// What is required needs not be known to be there.
+    /// A single probe confirms absence, even while a lost call may still take effect.
+    SingleProbeConfirmsAbsence,
+    /// A create may start while its dependency is unknown.
     RequiredMayBeUnknown,
-    /// The leader waits for the lease alone although clocks differ.
+    /// The leader adds no margin for clock drift before expiring a lease.
     NoMargin,
-    /// An expiry hits whichever incarnation the member has by then.
+    /// An expiry applies to the member's current incarnation instead of the incarnation that it
+    /// names.
     ExpiryOfAnyIncarnation,
-    /// A new registration leaves in place what the old one held.
-    RegistrationEndsNothing,
-    /// A report counts whatever its token.
+    /// A new registration leaves the previous incarnation's assignments active.
+    RegistrationKeepsAssignments,
+    /// A report is applied regardless of its fencing token.
     LateReportCounts,
-    /// A report that is lost is not sent again.
+    /// A lost report is not resent.
     ReportSentOnce,
-    /// A registration does not name the incarnation that it follows, and is taken whatever the present one is.
-    RegistrationNamesNobody,
+    /// A registration is accepted without checking which incarnation it succeeds.
+    RegistrationIgnoresPredecessor,
 }
 
-/// One model.
+/// The configuration of a model run.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Params {
-    /// Of these the second requires the first.
+    /// Number of instances. The second instance depends on the first.
     pub(crate) instances: usize,
-    /// The second engine never falters: it always holds its lease, and only takes over.
-    pub(crate) other_is_steady: bool,
+    /// Whether the second engine is reliable: it always holds its lease and never crashes.
+    pub(crate) second_engine_reliable: bool,
     pub(crate) faults: Faults,
-    /// Effects do not end with the lease: what an aborted call left on its way lands at any time.
+    /// Whether an aborted call can take effect at any later time.
     pub(crate) effects_outlive_lease: bool,
-    /// The provider refuses a token smaller than one that it has seen.
+    /// Whether the provider rejects calls with a stale fencing token.
     pub(crate) provider_fences: bool,
-    pub(crate) mistake: Option<Mistake>,
+    pub(crate) bug: Option<InjectedBug>,
 }
 
 impl Params {
-    pub(crate) fn errs(&self, mistake: Mistake) -> bool {
-        self.mistake == Some(mistake)
+    pub(crate) fn has_bug(&self, bug: InjectedBug) -> bool {
+        self.bug == Some(bug)
     }
 
-    /// Whether an engine's lease is not modelled, but always held.
-    pub(crate) fn steady(&self, engine: usize) -> bool {
-        self.other_is_steady && engine == 1
+    /// Returns whether the engine is assumed to always hold its lease.
+    pub(crate) fn is_reliable(&self, engine: usize) -> bool {
+        self.second_engine_reliable && engine == 1
     }
 
-    /// Whether an engine takes an answer for what it is worth.
-    pub(crate) fn counts_leases_right(&self) -> bool {
-        !self.errs(Mistake::LeaseFromReceipt) && !self.errs(Mistake::NoQuorumCheck)
+    /// Returns whether engines compute the lease correctly from a heartbeat response.
+    pub(crate) fn computes_lease_correctly(&self) -> bool {
+        !self.has_bug(InjectedBug::LeaseFromReceipt) && !self.has_bug(InjectedBug::NoQuorumCheck)
     }
 
-    /// Ticks that the leader waits beyond the lease.
+    /// Returns the number of ticks that the leader waits after a lease ends.
     pub(crate) fn margin(&self) -> u8 {
-        u8::from(!self.errs(Mistake::NoMargin))
+        u8::from(!self.has_bug(InjectedBug::NoMargin))
     }
 
-    /// Ticks without renewal after which an expiry may be proposed.
-    pub(crate) fn overdue(&self) -> u8 {
-        LEASE + self.margin()
+    /// Returns the number of ticks without a renewal after which the leader may propose an expiry.
+    pub(crate) fn expiry_ticks(&self) -> u8 {
+        LEASE_TICKS + self.margin()
     }
 }

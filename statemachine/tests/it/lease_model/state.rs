@@ -1,20 +1,22 @@
-//! Everything that the model keeps: the replicated state, two engines, two leaders, what is on its way, the world.
+//! The model's state: the replicated state, two engines, two leaders, messages in transit and the
+//! external world.
 //!
-//! All time is relative (ticks left, ticks since), and log indexes matter by their order alone: they are numbered
-//! anew after every step. So the number of states is finite without a bound on time or on the log.
+//! All times are relative (ticks remaining or elapsed). Only the order of log indexes matters, so
+//! they are renumbered after every step. The state space is therefore finite without a bound on
+//! time or log length.
 
-use super::params::{Faults, LEASE, Mistake, Params, SLOW_WINDOW};
+use super::params::{Faults, InjectedBug, LEASE_TICKS, Params, SLOW_WINDOW};
 
 pub(crate) const ENGINES: [usize; 2] = [0, 1];
 pub(crate) const INSTANCES: [usize; 2] = [0, 1];
 
-/// A log index, as incarnation or token; 0 is none.
+/// A log index, used as an incarnation or a fencing token. Zero means none.
 pub(crate) type Index = u8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum Work {
     Create,
-    Look,
+    Probe,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -23,7 +25,7 @@ pub(crate) struct Assignment {
     pub(crate) incarnation: Index,
     pub(crate) token: Index,
     pub(crate) work: Work,
-    /// Its engine is gone; a late report of it counts until a newer one is given.
+    /// Whether the engine was lost. Its report is still accepted until the instance is reassigned.
     pub(crate) lost: bool,
 }
 
@@ -39,20 +41,20 @@ pub(crate) enum Observed {
 pub(crate) struct Row {
     pub(crate) observed: Observed,
     pub(crate) id_known: bool,
-    /// A look has found nothing; the next one, after `doubt`, is final.
+    /// Whether a probe has found no object. A second probe after `late_effect_ticks` is conclusive.
     pub(crate) seen_absent: bool,
-    /// Ticks for which a lost call may still have an effect.
-    pub(crate) doubt: u8,
+    /// Remaining ticks during which a lost call may still take effect.
+    pub(crate) late_effect_ticks: u8,
     pub(crate) assignment: Option<Assignment>,
 }
 
 impl Row {
-    /// Settled: there, and nothing runs on it.
+    /// Returns whether the instance is present with no action running.
     pub(crate) fn settled(&self) -> bool {
-        self.observed == Observed::Present && self.flight().is_none()
+        self.observed == Observed::Present && self.active_assignment().is_none()
     }
 
-    pub(crate) fn flight(&self) -> Option<Assignment> {
+    pub(crate) fn active_assignment(&self) -> Option<Assignment> {
         self.assignment.filter(|assignment| !assignment.lost)
     }
 }
@@ -62,11 +64,11 @@ impl Row {
 pub(crate) struct Registration {
     pub(crate) incarnation: Index,
     pub(crate) live: bool,
-    /// The engine waits for the answer to just this registration.
+    /// Whether the engine is waiting for the response to this particular registration.
     pub(crate) awaited: bool,
 }
 
-/// What a replica knows that an engine acts on.
+/// An engine's possibly stale copy of the replicated state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Replica {
     pub(crate) registered: [Registration; 2],
@@ -74,12 +76,12 @@ pub(crate) struct Replica {
     pub(crate) settled: [bool; 2],
 }
 
-/// A heartbeat whose answer is under way.
+/// A heartbeat whose response is in transit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Beat {
-    /// Ticks of the engine's clock since it was sent.
+pub(crate) struct PendingHeartbeat {
+    /// Ticks since the heartbeat was sent, on the engine's clock.
     pub(crate) age: u8,
-    /// What the answer says: how long ago a quorum had acknowledged the leader.
+    /// Ticks since a quorum last acknowledged the leader, as reported in the response.
     pub(crate) quorum_age: u8,
 }
 
@@ -88,27 +90,28 @@ pub(crate) struct Call {
     pub(crate) instance: usize,
     pub(crate) token: Index,
     pub(crate) work: Work,
-    /// The provider has done it; a look found something, or nothing.
-    pub(crate) answered: Option<bool>,
+    /// Set once the provider has executed the call. The value is whether the object exists.
+    pub(crate) response: Option<bool>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Engine {
-    /// The registration that it acts under.
+    /// The engine's current incarnation, or 0 while unregistered.
     pub(crate) incarnation: Index,
-    /// A registration is asked for; older ones than `floor` are not its answer.
-    pub(crate) asked: bool,
+    /// Whether a registration request is pending. Only an incarnation above `floor` can be the
+    /// response.
+    pub(crate) registering: bool,
     pub(crate) floor: Index,
-    /// Ticks left on its own clock.
+    /// Remaining lease ticks, on the engine's clock.
     pub(crate) lease: u8,
     pub(crate) since_slow: u8,
-    pub(crate) beat: Option<Beat>,
+    pub(crate) beat: Option<PendingHeartbeat>,
     pub(crate) replica: Replica,
-    pub(crate) begun: [Index; 2],
+    pub(crate) started_tokens: [Index; 2],
     pub(crate) call: Option<Call>,
 }
 
-/// A leader's table of leases.
+/// A leader's lease table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Leader {
     pub(crate) incarnation: [Index; 2],
@@ -118,15 +121,15 @@ pub(crate) struct Leader {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Reign {
+pub(crate) enum Leadership {
     First,
-    /// The first leader reaches no quorum any more, and does not know.
-    Cut,
+    /// The first leader has lost its quorum but has not noticed.
+    Partitioned,
     Second,
 }
 
-/// On its way into the log. Assignments and reports are checked as they are applied, so for them nothing is lost
-/// by proposing and applying in one step.
+/// An uncommitted proposal. Assignments and reports are not listed: they are validated at apply
+/// time, so the model can propose and apply them in a single step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum Proposal {
     Expire {
@@ -136,15 +139,15 @@ pub(crate) enum Proposal {
     Register {
         engine: usize,
         awaited: bool,
-        /// The incarnation that it follows, as far as the engine's replica knew.
+        /// The incarnation that this registration succeeds, according to the engine's replica.
         after: Index,
     },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) enum Told {
-    Made,
-    NoVerdict,
+pub(crate) enum CallResult {
+    Created,
+    Indeterminate,
     Found(bool),
 }
 
@@ -153,41 +156,41 @@ pub(crate) struct Report {
     pub(crate) instance: usize,
     pub(crate) token: Index,
     pub(crate) engine: usize,
-    pub(crate) told: Told,
-    /// Its engine still has it, and would send it again.
-    pub(crate) kept: bool,
+    pub(crate) result: CallResult,
+    /// Whether the engine still holds the report and would resend it.
+    pub(crate) will_resend: bool,
 }
 
-/// What a call that is over left on its way to the provider.
+/// An aborted call that may still reach the provider.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) struct Echo {
+pub(crate) struct LateCall {
     pub(crate) instance: usize,
     pub(crate) token: Index,
-    /// Ticks left; 255 stands for ever.
-    pub(crate) left: u8,
+    /// Remaining ticks. 255 means unlimited.
+    pub(crate) ticks_left: u8,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct World {
     pub(crate) objects: [u8; 2],
-    /// The largest token of an effect.
+    /// The highest fencing token of any call that took effect.
     pub(crate) newest: [Index; 2],
-    /// The largest token that a fencing provider has seen.
+    /// The highest fencing token that the provider has seen.
     pub(crate) fence: [Index; 2],
 }
 
-/// What a step did that no step may do.
+/// An invariant violation detected during a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Wrong {
+pub(crate) enum Violation {
     TokenWentBack,
     CreatedWithoutRequired,
     LateReportChanged,
     CreatedOverUnknown,
 }
 
-/// What a run has to have come across, or it has shown nothing.
+/// Flags for the situations that a run must reach to be meaningful.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Met {
+pub(crate) struct Reached {
     pub(crate) late_effect: bool,
     pub(crate) late_id: bool,
 }
@@ -199,19 +202,19 @@ pub(crate) struct State {
     pub(crate) rows: [Row; 2],
     pub(crate) engines: [Engine; 2],
     pub(crate) leaders: [Leader; 2],
-    pub(crate) reign: Reign,
+    pub(crate) leadership: Leadership,
     pub(crate) proposals: Vec<Proposal>,
     pub(crate) reports: Vec<Report>,
-    pub(crate) echoes: Vec<Echo>,
+    pub(crate) late_calls: Vec<LateCall>,
     pub(crate) world: World,
-    pub(crate) left: Faults,
-    pub(crate) wrong: Option<Wrong>,
-    pub(crate) met: Met,
+    pub(crate) fault_budget: Faults,
+    pub(crate) violation: Option<Violation>,
+    pub(crate) reached: Reached,
 }
 
 impl State {
-    /// Both engines are registered, nothing is made, nobody holds a lease yet.
-    pub(crate) fn first(params: &Params) -> Self {
+    /// Returns the initial state: both engines are registered, with no leases and no objects.
+    pub(crate) fn initial(params: &Params) -> Self {
         let registered = [1, 2].map(|incarnation| Registration {
             incarnation,
             live: true,
@@ -221,7 +224,7 @@ impl State {
             observed: Observed::Absent,
             id_known: false,
             seen_absent: false,
-            doubt: 0,
+            late_effect_ticks: 0,
             assignment: None,
         };
         let replica = Replica {
@@ -231,13 +234,13 @@ impl State {
         };
         let engine = |incarnation| Engine {
             incarnation,
-            asked: false,
+            registering: false,
             floor: 0,
             lease: 0,
             since_slow: SLOW_WINDOW,
             beat: None,
             replica,
-            begun: [0; 2],
+            started_tokens: [0; 2],
             call: None,
         };
         let leader = |incarnation| Leader {
@@ -252,83 +255,84 @@ impl State {
             rows: [row; 2],
             engines: [engine(1), engine(2)],
             leaders: [leader([1, 2]), leader([0, 0])],
-            reign: Reign::First,
+            leadership: Leadership::First,
             proposals: Vec::new(),
             reports: Vec::new(),
-            echoes: Vec::new(),
+            late_calls: Vec::new(),
             world: World::default(),
-            left: params.faults,
-            wrong: None,
-            met: Met::default(),
+            fault_budget: params.faults,
+            violation: None,
+            reached: Reached::default(),
         }
     }
 
-    /// What a replica that has applied everything knows.
+    /// Returns a fully caught-up replica.
     pub(crate) fn replica(&self) -> Replica {
         Replica {
             registered: self.registered,
-            assigned: self.rows.map(|row| row.flight()),
+            assigned: self.rows.map(|row| row.active_assignment()),
             settled: self.rows.map(|row| row.settled()),
         }
     }
 
-    /// The leader that can commit.
-    pub(crate) fn in_power(&self) -> Option<usize> {
-        match self.reign {
-            Reign::First => Some(0),
-            Reign::Cut => None,
-            Reign::Second => Some(1),
+    /// Returns the leader that can commit entries, if any.
+    pub(crate) fn active_leader(&self) -> Option<usize> {
+        match self.leadership {
+            Leadership::First => Some(0),
+            Leadership::Partitioned => None,
+            Leadership::Second => Some(1),
         }
     }
 
-    /// Brings states that differ in nothing that matters to the same form.
+    /// Converts the state to a canonical form, so that equivalent states compare equal.
     pub(crate) fn normalize(&mut self, params: &Params) {
         let replica = self.replica();
         for (number, engine) in self.engines.iter_mut().enumerate() {
-            if params.steady(number) {
+            if params.is_reliable(number) {
                 engine.replica = replica;
             }
-            if self.left.slow_ticks == 0 {
+            if self.fault_budget.slow_ticks == 0 {
                 engine.since_slow = 0;
             }
-            if !engine.asked {
+            if !engine.registering {
                 engine.floor = 0;
             }
-            // An answer that gives no more than is held will never give more.
-            let (lease, exact) = (engine.lease, params.counts_leases_right());
+            // A response that cannot extend the lease now will never extend it.
+            let (lease, exact) = (engine.lease, params.computes_lease_correctly());
             engine.beat = engine.beat.filter(|beat| {
-                !exact || (beat.age + beat.quorum_age).saturating_add(lease) < LEASE
+                !exact || (beat.age + beat.quorum_age).saturating_add(lease) < LEASE_TICKS
             });
             for instance in INSTANCES {
                 let token = engine.replica.assigned[instance].map(|assigned| assigned.token);
-                if token != Some(engine.begun[instance]) {
-                    engine.begun[instance] = 0;
+                if token != Some(engine.started_tokens[instance]) {
+                    engine.started_tokens[instance] = 0;
                 }
             }
         }
         for leader in &mut self.leaders {
             for engine in ENGINES {
-                let known = leader.incarnation[engine] != 0 && !params.steady(engine);
-                if !known || self.left.expiries == 0 {
+                let known = leader.incarnation[engine] != 0 && !params.is_reliable(engine);
+                if !known || self.fault_budget.expiries == 0 {
                     leader.since_renewed[engine] = 0;
                 }
             }
         }
         let fence = self.world.fence;
-        // What a fence keeps out never lands.
-        self.echoes
-            .retain(|echo| !params.provider_fences || echo.token >= fence[echo.instance]);
+        // A call with a stale fencing token can never take effect.
+        self.late_calls.retain(|late_call| {
+            !params.provider_fences || late_call.token >= fence[late_call.instance]
+        });
         let rows = self.rows;
-        // A late report without an id says nothing, now or ever.
+        // A late report without a physical id can never change the state.
         self.reports.retain(|report| {
             let row = &rows[report.instance];
             let counts = row
                 .assignment
-                .is_some_and(|standing| standing.token == report.token);
-            let tells = matches!(report.told, Told::Made | Told::Found(true));
-            counts || tells || params.errs(Mistake::LateReportCounts)
+                .is_some_and(|current| current.token == report.token);
+            let has_id = matches!(report.result, CallResult::Created | CallResult::Found(true));
+            counts || has_id || params.has_bug(InjectedBug::LateReportCounts)
         });
-        if params.errs(Mistake::RegistrationNamesNobody) {
+        if params.has_bug(InjectedBug::RegistrationIgnoresPredecessor) {
             for proposal in &mut self.proposals {
                 if let Proposal::Register { after, .. } = proposal {
                     *after = 0;
@@ -338,7 +342,7 @@ impl State {
         self.proposals.sort();
         self.reports.sort();
         self.reports.dedup();
-        self.echoes.sort();
+        self.late_calls.sort();
         let mut used = [false; 256];
         used[0] = true;
         self.each_index(&mut |index| used[usize::from(*index)] = true);
@@ -352,7 +356,7 @@ impl State {
         self.index = next - 1;
     }
 
-    /// Visits all indexes that are kept anywhere.
+    /// Visits every log index stored in the state.
     fn each_index(&mut self, visit: &mut impl FnMut(&mut Index)) {
         let assignment = |assignment: &mut Option<Assignment>,
                           visit: &mut dyn FnMut(&mut Index)| {
@@ -376,7 +380,7 @@ impl State {
             for assigned in &mut engine.replica.assigned {
                 assignment(assigned, visit);
             }
-            engine.begun.iter_mut().for_each(&mut *visit);
+            engine.started_tokens.iter_mut().for_each(&mut *visit);
             if let Some(call) = &mut engine.call {
                 visit(&mut call.token);
             }
@@ -393,8 +397,8 @@ impl State {
         for report in &mut self.reports {
             visit(&mut report.token);
         }
-        for echo in &mut self.echoes {
-            visit(&mut echo.token);
+        for late_call in &mut self.late_calls {
+            visit(&mut late_call.token);
         }
         self.world.newest.iter_mut().for_each(&mut *visit);
         self.world.fence.iter_mut().for_each(&mut *visit);

@@ -1,28 +1,33 @@
-//! The steps: everything that may happen next, in any order. An engine that pauses is one that does nothing for
-//! some ticks, so it needs no step of its own; a message that is late or lost is one that does not come yet, or ever.
+//! The model's transitions, which may occur in any order.
+//!
+//! Pauses and message loss need no transitions of their own. A paused engine takes no step for
+//! several ticks, and a late or lost message is delivered later or never.
 
-use super::params::{DIES, LEASE, Mistake, Params, SLOW_WINDOW};
+use super::params::{InjectedBug, LATE_EFFECT_TICKS, LEASE_TICKS, Params, SLOW_WINDOW};
 use super::state::{
-    Beat, Call, ENGINES, Echo, Index, Leader, Proposal, Reign, Report, State, Told, Work, Wrong,
+    Call, CallResult, ENGINES, Index, LateCall, Leader, Leadership, PendingHeartbeat, Proposal,
+    Report, State, Violation, Work,
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Step {
-    /// Time passes; at most one engine's clock misses it.
+    /// The clock advances. At most one engine's clock misses the tick.
     Tick {
         slow: Option<usize>,
     },
-    /// A heartbeat is sent, and the leader says yes to it. One that takes longer to get there gives the engine less
-    /// and the leader more to wait for, so nothing is lost by letting it arrive at once.
+    /// An engine sends a heartbeat and the leader accepts it.
+    ///
+    /// Delivery is immediate. A delayed heartbeat would only shorten the engine's lease relative to
+    /// the leader's timeout, so immediate delivery is the worst case.
     Heartbeat {
         leader: usize,
         engine: usize,
     },
-    /// The answer arrives, which may take as long as it likes.
-    HearAnswer(usize),
+    /// The heartbeat response arrives, after an arbitrary delay.
+    ReceiveHeartbeatResponse(usize),
     ProposeExpiry(usize),
     Commit(Proposal),
-    CutOff,
+    PartitionLeader,
     Elect,
     Assign {
         instance: usize,
@@ -39,23 +44,23 @@ pub(crate) enum Step {
         engine: usize,
         instance: usize,
     },
-    /// The provider does it, or looks.
-    Land(usize),
+    /// The provider executes the engine's call.
+    ExecuteCall(usize),
     EndCall(usize),
-    BreakCall(usize),
-    LandLate(Echo),
+    InterruptCall(usize),
+    ExecuteLateCall(LateCall),
     Crash(usize),
-    AskToRegister(usize),
+    RequestRegistration(usize),
 }
 
 impl State {
     pub(crate) fn steps(&self, params: &Params, steps: &mut Vec<Step>) {
         steps.push(Step::Tick { slow: None });
         for engine in ENGINES {
-            self.steps_of_lease(params, engine, steps);
-            self.steps_of_calls(params, engine, steps);
+            self.lease_steps(params, engine, steps);
+            self.call_steps(params, engine, steps);
             for (instance, work) in
-                (0..params.instances).flat_map(|i| [(i, Work::Create), (i, Work::Look)])
+                (0..params.instances).flat_map(|i| [(i, Work::Create), (i, Work::Probe)])
             {
                 if self.may_assign(params, instance, work, engine) {
                     steps.push(Step::Assign {
@@ -66,67 +71,70 @@ impl State {
                 }
             }
         }
-        if self.reign == Reign::First && self.left.elections > 0 {
-            steps.push(Step::CutOff);
+        if self.leadership == Leadership::First && self.fault_budget.elections > 0 {
+            steps.push(Step::PartitionLeader);
         }
-        if self.reign == Reign::Cut {
+        if self.leadership == Leadership::Partitioned {
             steps.push(Step::Elect);
         }
         steps.extend(self.proposals.iter().copied().map(Step::Commit));
-        if self.reign != Reign::Cut {
+        if self.leadership != Leadership::Partitioned {
             for report in self.reports.iter().copied() {
                 let again = false;
                 steps.push(Step::ApplyReport { report, again });
-                if self.left.doubled > 0 {
+                if self.fault_budget.duplicate_reports > 0 {
                     let again = true;
                     steps.push(Step::ApplyReport { report, again });
                 }
             }
         }
-        let lands = |echo: &&Echo| self.accepts(params, echo.instance, echo.token);
+        let can_take_effect =
+            |late_call: &&LateCall| self.accepts(params, late_call.instance, late_call.token);
         steps.extend(
-            self.echoes
+            self.late_calls
                 .iter()
-                .filter(lands)
+                .filter(can_take_effect)
                 .copied()
-                .map(Step::LandLate),
+                .map(Step::ExecuteLateCall),
         );
     }
 
-    fn steps_of_lease(&self, params: &Params, engine: usize, steps: &mut Vec<Step>) {
-        let it = &self.engines[engine];
-        if self.left.slow_ticks > 0
-            && it.since_slow >= SLOW_WINDOW
-            && it.incarnation != 0
-            && !params.steady(engine)
+    fn lease_steps(&self, params: &Params, engine: usize, steps: &mut Vec<Step>) {
+        let local = &self.engines[engine];
+        if self.fault_budget.slow_ticks > 0
+            && local.since_slow >= SLOW_WINDOW
+            && local.incarnation != 0
+            && !params.is_reliable(engine)
         {
             steps.push(Step::Tick { slow: Some(engine) });
         }
         for leader in [0, 1] {
-            // Another one at the same moment would say the same.
-            let fresh = it.beat.is_some_and(|beat| beat.age == 0);
-            if !fresh && self.would_answer(params, leader, engine) {
+            // A second heartbeat in the same tick would get the same response.
+            let fresh = local.beat.is_some_and(|beat| beat.age == 0);
+            if !fresh && self.would_renew(params, leader, engine) {
                 steps.push(Step::Heartbeat { leader, engine });
             }
         }
-        if it.beat.is_some() {
-            steps.push(Step::HearAnswer(engine));
+        if local.beat.is_some() {
+            steps.push(Step::ReceiveHeartbeatResponse(engine));
         }
-        if self.left.expiries > 0 && self.expiry_is_due(params, engine) {
+        if self.fault_budget.expiries > 0 && self.expiry_is_due(params, engine) {
             steps.push(Step::ProposeExpiry(engine));
         }
-        if !params.steady(engine) && it.replica != self.replica() {
+        if !params.is_reliable(engine) && local.replica != self.replica() {
             steps.push(Step::CatchUp(engine));
         }
-        if it.incarnation != 0 && self.left.crashes > 0 && !params.steady(engine) {
+        if local.incarnation != 0 && self.fault_budget.crashes > 0 && !params.is_reliable(engine) {
             steps.push(Step::Crash(engine));
         }
-        if it.incarnation == 0 && (!it.asked || self.left.asked_again > 0) {
-            steps.push(Step::AskToRegister(engine));
+        if local.incarnation == 0
+            && (!local.registering || self.fault_budget.registration_retries > 0)
+        {
+            steps.push(Step::RequestRegistration(engine));
         }
     }
 
-    fn steps_of_calls(&self, params: &Params, engine: usize, steps: &mut Vec<Step>) {
+    fn call_steps(&self, params: &Params, engine: usize, steps: &mut Vec<Step>) {
         for instance in 0..params.instances {
             if self.may_begin(params, engine, instance) {
                 steps.push(Step::BeginCall { engine, instance });
@@ -135,34 +143,36 @@ impl State {
         let Some(call) = self.engines[engine].call else {
             return;
         };
-        match call.answered {
+        match call.response {
             Some(_) => steps.push(Step::EndCall(engine)),
             None if self.accepts(params, call.instance, call.token) => {
-                steps.push(Step::Land(engine));
+                steps.push(Step::ExecuteCall(engine));
             }
             None => {}
         }
-        if self.left.broken_calls > 0 {
-            steps.push(Step::BreakCall(engine));
+        if self.fault_budget.interrupted_calls > 0 {
+            steps.push(Step::InterruptCall(engine));
         }
     }
 
-    pub(crate) fn take(&mut self, params: &Params, step: Step) {
+    pub(crate) fn apply_step(&mut self, params: &Params, step: Step) {
         match step {
             Step::Tick { slow } => self.tick(params, slow),
             Step::Heartbeat { leader, engine } => self.heartbeat(leader, engine),
-            Step::HearAnswer(engine) => self.hear(params, engine),
+            Step::ReceiveHeartbeatResponse(engine) => {
+                self.receive_heartbeat_response(params, engine)
+            }
             Step::ProposeExpiry(engine) => {
-                self.left.expiries -= 1;
+                self.fault_budget.expiries -= 1;
                 self.propose_expiry(engine);
             }
             Step::Commit(proposal) => {
                 self.proposals.retain(|other| *other != proposal);
                 self.commit(params, proposal);
             }
-            Step::CutOff => {
-                self.left.elections -= 1;
-                self.reign = Reign::Cut;
+            Step::PartitionLeader => {
+                self.fault_budget.elections -= 1;
+                self.leadership = Leadership::Partitioned;
             }
             Step::Elect => self.elect(params),
             Step::Assign {
@@ -172,51 +182,52 @@ impl State {
             } => self.assign(instance, work, engine),
             Step::ApplyReport { report, again } => {
                 if again {
-                    self.left.doubled -= 1;
+                    self.fault_budget.duplicate_reports -= 1;
                 } else {
                     self.reports.retain(|other| *other != report);
                 }
-                self.judge(params, report);
+                self.apply_report(params, report);
             }
             Step::CatchUp(engine) => self.catch_up(params, engine),
             Step::BeginCall { engine, instance } => self.begin(engine, instance),
-            Step::Land(engine) => self.land(engine),
+            Step::ExecuteCall(engine) => self.execute_call(engine),
             Step::EndCall(engine) => self.end_call(params, engine),
-            Step::BreakCall(engine) => {
-                self.left.broken_calls -= 1;
+            Step::InterruptCall(engine) => {
+                self.fault_budget.interrupted_calls -= 1;
                 self.abort(params, engine, true);
             }
-            Step::LandLate(echo) => {
-                self.echoes.retain(|other| *other != echo);
-                self.met.late_effect = true;
-                self.effect(echo.instance, echo.token);
+            Step::ExecuteLateCall(late_call) => {
+                self.late_calls.retain(|other| *other != late_call);
+                self.reached.late_effect = true;
+                self.create_object(late_call.instance, late_call.token);
             }
             Step::Crash(engine) => self.crash(params, engine),
-            Step::AskToRegister(engine) => {
-                self.left.asked_again -= u8::from(self.engines[engine].asked);
-                self.ask_to_register(engine);
+            Step::RequestRegistration(engine) => {
+                self.fault_budget.registration_retries -=
+                    u8::from(self.engines[engine].registering);
+                self.request_registration(engine);
             }
         }
         self.normalize(params);
     }
 
     pub(crate) fn tick(&mut self, params: &Params, slow: Option<usize>) {
-        self.left.slow_ticks -= u8::from(slow.is_some());
+        self.fault_budget.slow_ticks -= u8::from(slow.is_some());
         for row in &mut self.rows {
-            row.doubt = row.doubt.saturating_sub(1);
+            row.late_effect_ticks = row.late_effect_ticks.saturating_sub(1);
         }
-        for echo in &mut self.echoes {
-            echo.left -= u8::from(echo.left != u8::MAX);
+        for late_call in &mut self.late_calls {
+            late_call.ticks_left -= u8::from(late_call.ticks_left != u8::MAX);
         }
-        self.echoes.retain(|echo| echo.left > 0);
-        if let Some(leader) = self.in_power() {
+        self.late_calls.retain(|late_call| late_call.ticks_left > 0);
+        if let Some(leader) = self.active_leader() {
             for since in &mut self.leaders[leader].since_renewed {
-                *since = (*since + 1).min(params.overdue());
+                *since = (*since + 1).min(params.expiry_ticks());
             }
         }
-        if self.reign != Reign::First {
+        if self.leadership != Leadership::First {
             let age = &mut self.leaders[0].quorum_age;
-            *age = (*age + 1).min(LEASE);
+            *age = (*age + 1).min(LEASE_TICKS);
         }
         for engine in ENGINES {
             self.tick_engine(params, engine, slow == Some(engine));
@@ -224,67 +235,76 @@ impl State {
     }
 
     fn tick_engine(&mut self, params: &Params, engine: usize, slow: bool) {
-        if params.steady(engine) {
+        if params.is_reliable(engine) {
             return;
         }
-        let it = &mut self.engines[engine];
+        let local = &mut self.engines[engine];
         if slow {
-            it.since_slow = 0;
+            local.since_slow = 0;
             return;
         }
-        it.since_slow = (it.since_slow + 1).min(SLOW_WINDOW);
-        if let Some(beat) = &mut it.beat {
-            beat.age = (beat.age + 1).min(LEASE);
+        local.since_slow = (local.since_slow + 1).min(SLOW_WINDOW);
+        if let Some(beat) = &mut local.beat {
+            beat.age = (beat.age + 1).min(LEASE_TICKS);
         }
-        it.lease = it.lease.saturating_sub(1);
-        if it.lease == 0 && it.call.is_some() && !params.errs(Mistake::SkipOwnLeaseCheck) {
+        local.lease = local.lease.saturating_sub(1);
+        if local.lease == 0
+            && local.call.is_some()
+            && !params.has_bug(InjectedBug::SkipOwnLeaseCheck)
+        {
             self.abort(params, engine, true);
         }
     }
 
-    pub(crate) fn would_answer(&self, params: &Params, leader: usize, engine: usize) -> bool {
+    pub(crate) fn would_renew(&self, params: &Params, leader: usize, engine: usize) -> bool {
         let (incarnation, table) = (self.engines[engine].incarnation, &self.leaders[leader]);
         let known = incarnation != 0 && incarnation == table.incarnation[engine];
-        let renews = !table.expiring[engine] || params.errs(Mistake::RenewAfterProposedExpiry);
-        let sure = table.quorum_age < LEASE || params.errs(Mistake::NoQuorumCheck);
-        known && renews && sure && !params.steady(engine)
+        let renews =
+            !table.expiring[engine] || params.has_bug(InjectedBug::RenewAfterProposedExpiry);
+        let has_quorum =
+            table.quorum_age < LEASE_TICKS || params.has_bug(InjectedBug::NoQuorumCheck);
+        known && renews && has_quorum && !params.is_reliable(engine)
     }
 
     pub(crate) fn heartbeat(&mut self, leader: usize, engine: usize) {
         let table = &mut self.leaders[leader];
         table.since_renewed[engine] = 0;
-        self.engines[engine].beat = Some(Beat {
+        self.engines[engine].beat = Some(PendingHeartbeat {
             age: 0,
             quorum_age: table.quorum_age,
         });
     }
 
-    pub(crate) fn hear(&mut self, params: &Params, engine: usize) {
-        let it = &mut self.engines[engine];
-        let Some(beat) = it.beat.take() else { return };
-        let age = match params.errs(Mistake::LeaseFromReceipt) {
+    pub(crate) fn receive_heartbeat_response(&mut self, params: &Params, engine: usize) {
+        let local = &mut self.engines[engine];
+        let Some(beat) = local.beat.take() else {
+            return;
+        };
+        let age = match params.has_bug(InjectedBug::LeaseFromReceipt) {
             true => 0,
             false => beat.age,
         };
-        let quorum_age = match params.errs(Mistake::NoQuorumCheck) {
+        let quorum_age = match params.has_bug(InjectedBug::NoQuorumCheck) {
             true => 0,
             false => beat.quorum_age,
         };
-        it.lease = it.lease.max(LEASE.saturating_sub(age + quorum_age));
+        local.lease = local
+            .lease
+            .max(LEASE_TICKS.saturating_sub(age + quorum_age));
     }
 
     pub(crate) fn expiry_is_due(&self, params: &Params, engine: usize) -> bool {
-        self.in_power().is_some_and(|leader| {
+        self.active_leader().is_some_and(|leader| {
             let table = &self.leaders[leader];
             table.incarnation[engine] != 0
-                && !params.steady(engine)
+                && !params.is_reliable(engine)
                 && !table.expiring[engine]
-                && table.since_renewed[engine] >= params.overdue()
+                && table.since_renewed[engine] >= params.expiry_ticks()
         })
     }
 
     pub(crate) fn propose_expiry(&mut self, engine: usize) {
-        if let Some(leader) = self.in_power() {
+        if let Some(leader) = self.active_leader() {
             let table = &mut self.leaders[leader];
             table.expiring[engine] = true;
             let incarnation = table.incarnation[engine];
@@ -295,19 +315,19 @@ impl State {
         }
     }
 
-    /// The other leader takes over. What the first one had proposed and not committed by now is lost.
+    /// Elects the second leader. The first leader's uncommitted proposals are lost.
     pub(crate) fn elect(&mut self, params: &Params) {
-        self.reign = Reign::Second;
+        self.leadership = Leadership::Second;
         for proposal in std::mem::take(&mut self.proposals) {
             if let Proposal::Register {
                 engine, awaited, ..
             } = proposal
             {
-                self.engines[engine].asked &= !awaited;
+                self.engines[engine].registering &= !awaited;
             }
         }
-        let since = match params.errs(Mistake::NoFullPeriodForNewLeader) {
-            true => params.overdue(),
+        let since = match params.has_bug(InjectedBug::NoFullPeriodForNewLeader) {
+            true => params.expiry_ticks(),
             false => 0,
         };
         self.leaders[1] = Leader {
@@ -316,46 +336,47 @@ impl State {
             expiring: [false; 2],
             quorum_age: 0,
         };
-        self.tell_leader(1);
+        self.sync_leader(1);
         self.leaders[1].since_renewed = [since; 2];
     }
 
     pub(crate) fn may_begin(&self, params: &Params, engine: usize, instance: usize) -> bool {
-        let it = &self.engines[engine];
-        let leased =
-            it.lease > 0 || params.steady(engine) || params.errs(Mistake::SkipOwnLeaseCheck);
-        let mine = it.replica.assigned[instance].is_some_and(|assigned| {
-            let dependencies = assigned.work == Work::Look
+        let local = &self.engines[engine];
+        let leased = local.lease > 0
+            || params.is_reliable(engine)
+            || params.has_bug(InjectedBug::SkipOwnLeaseCheck);
+        let is_assigned = local.replica.assigned[instance].is_some_and(|assigned| {
+            let dependencies = assigned.work == Work::Probe
                 || instance == 0
-                || it.replica.settled[0]
-                || params.errs(Mistake::RequiredMayBeUnknown);
+                || local.replica.settled[0]
+                || params.has_bug(InjectedBug::RequiredMayBeUnknown);
             assigned.engine == engine
-                && assigned.incarnation == it.incarnation
-                && assigned.token != it.begun[instance]
+                && assigned.incarnation == local.incarnation
+                && assigned.token != local.started_tokens[instance]
                 && dependencies
         });
-        it.incarnation != 0 && it.call.is_none() && leased && mine
+        local.incarnation != 0 && local.call.is_none() && leased && is_assigned
     }
 
     pub(crate) fn begin(&mut self, engine: usize, instance: usize) {
-        let it = &mut self.engines[engine];
-        if let Some(assigned) = it.replica.assigned[instance] {
-            it.begun[instance] = assigned.token;
-            it.call = Some(Call {
+        let local = &mut self.engines[engine];
+        if let Some(assigned) = local.replica.assigned[instance] {
+            local.started_tokens[instance] = assigned.token;
+            local.call = Some(Call {
                 instance,
                 token: assigned.token,
                 work: assigned.work,
-                answered: None,
+                response: None,
             });
         }
     }
 
-    /// Whether the provider takes a call with this token.
+    /// Returns whether the provider accepts a call with this fencing token.
     pub(crate) fn accepts(&self, params: &Params, instance: usize, token: Index) -> bool {
         !params.provider_fences || token >= self.world.fence[instance]
     }
 
-    pub(crate) fn land(&mut self, engine: usize) {
+    pub(crate) fn execute_call(&mut self, engine: usize) {
         let Some(call) = self.engines[engine].call else {
             return;
         };
@@ -363,112 +384,118 @@ impl State {
         world.fence[call.instance] = world.fence[call.instance].max(call.token);
         let found = world.objects[call.instance] > 0;
         if call.work == Work::Create {
-            self.effect(call.instance, call.token);
+            self.create_object(call.instance, call.token);
         }
         self.engines[engine].call = Some(Call {
-            answered: Some(found || call.work == Work::Create),
+            response: Some(found || call.work == Work::Create),
             ..call
         });
     }
 
-    /// Something is made; keys are not honoured, so twice makes two.
-    fn effect(&mut self, instance: usize, token: Index) {
+    /// Creates an object. The provider ignores idempotency keys, so a repeated create produces a
+    /// duplicate.
+    fn create_object(&mut self, instance: usize, token: Index) {
         let world = &mut self.world;
         world.objects[instance] = (world.objects[instance] + 1).min(2);
         if token < world.newest[instance] {
-            self.wrong = Some(Wrong::TokenWentBack);
+            self.violation = Some(Violation::TokenWentBack);
         }
         if instance == 1 && world.objects[0] == 0 {
-            self.wrong = Some(Wrong::CreatedWithoutRequired);
+            self.violation = Some(Violation::CreatedWithoutRequired);
         }
         world.newest[instance] = world.newest[instance].max(token);
     }
 
     pub(crate) fn end_call(&mut self, params: &Params, engine: usize) {
         if let Some(call) = self.engines[engine].call.take() {
-            let told = match (call.work, call.answered) {
-                (Work::Create, Some(_)) => Told::Made,
-                (Work::Look, Some(found)) => Told::Found(found),
-                (_, None) => Told::NoVerdict,
+            let result = match (call.work, call.response) {
+                (Work::Create, Some(_)) => CallResult::Created,
+                (Work::Probe, Some(found)) => CallResult::Found(found),
+                (_, None) => CallResult::Indeterminate,
             };
-            self.report(params, engine, call, told);
+            self.report(params, engine, call, result);
         }
     }
 
-    /// The call is over without a verdict; what it asked for and was not done yet may be on its way.
-    fn abort(&mut self, params: &Params, engine: usize, told: bool) {
+    /// Aborts the engine's call with an indeterminate result. A create that has not executed yet
+    /// may still take effect later.
+    fn abort(&mut self, params: &Params, engine: usize, send_report: bool) {
         let Some(call) = self.engines[engine].call.take() else {
             return;
         };
-        if call.work == Work::Create && call.answered.is_none() {
-            self.echoes.push(Echo {
+        if call.work == Work::Create && call.response.is_none() {
+            self.late_calls.push(LateCall {
                 instance: call.instance,
                 token: call.token,
-                left: match params.effects_outlive_lease {
+                ticks_left: match params.effects_outlive_lease {
                     true => u8::MAX,
-                    false => DIES,
+                    false => LATE_EFFECT_TICKS,
                 },
             });
         }
-        if told {
-            self.report(params, engine, call, Told::NoVerdict);
+        if send_report {
+            self.report(params, engine, call, CallResult::Indeterminate);
         }
     }
 
-    fn report(&mut self, params: &Params, engine: usize, call: Call, told: Told) {
+    fn report(&mut self, params: &Params, engine: usize, call: Call, result: CallResult) {
         self.reports.push(Report {
             instance: call.instance,
             token: call.token,
             engine,
-            told,
-            kept: !params.errs(Mistake::ReportSentOnce),
+            result,
+            will_resend: !params.has_bug(InjectedBug::ReportSentOnce),
         });
     }
 
     pub(crate) fn catch_up(&mut self, params: &Params, engine: usize) {
         self.engines[engine].replica = self.replica();
-        let it = &mut self.engines[engine];
-        let registered = it.replica.registered[engine];
-        if it.incarnation != 0 && (registered.incarnation != it.incarnation || !registered.live) {
-            // The registration is over, and with it everything under it, before a new one is asked for.
-            it.incarnation = 0;
-            it.lease = 0;
-            it.beat = None;
+        let local = &mut self.engines[engine];
+        let registered = local.replica.registered[engine];
+        if local.incarnation != 0
+            && (registered.incarnation != local.incarnation || !registered.live)
+        {
+            // The registration has ended. Drop the lease and abort the call before registering
+            // again.
+            local.incarnation = 0;
+            local.lease = 0;
+            local.beat = None;
             self.abort(params, engine, true);
-        } else if it.asked && registered.awaited && registered.incarnation > it.floor {
-            it.asked = false;
-            it.incarnation = registered.incarnation;
-        } else if it.asked && !self.awaits(engine) {
-            // It was answered, and an older one has overtaken it since: it is to be asked for once more.
-            self.engines[engine].asked = false;
+        } else if local.registering && registered.awaited && registered.incarnation > local.floor {
+            local.registering = false;
+            local.incarnation = registered.incarnation;
+        } else if local.registering && !self.has_pending_registration(engine) {
+            // The request is no longer pending but did not produce the current registration, so the
+            // engine must retry.
+            self.engines[engine].registering = false;
         }
     }
 
-    fn awaits(&self, engine: usize) -> bool {
+    fn has_pending_registration(&self, engine: usize) -> bool {
         self.proposals.iter().any(|proposal| {
             matches!(proposal, Proposal::Register { engine: of, awaited: true, .. } if *of == engine)
         })
     }
 
     fn crash(&mut self, params: &Params, engine: usize) {
-        self.left.crashes -= 1;
+        self.fault_budget.crashes -= 1;
         self.abort(params, engine, false);
         for report in self
             .reports
             .iter_mut()
             .filter(|report| report.engine == engine)
         {
-            report.kept = false;
+            report.will_resend = false;
         }
-        let it = &mut self.engines[engine];
-        it.incarnation = 0;
-        it.asked = false;
-        it.lease = 0;
-        it.beat = None;
-        it.begun = [0; 2];
+        let local = &mut self.engines[engine];
+        local.incarnation = 0;
+        local.registering = false;
+        local.lease = 0;
+        local.beat = None;
+        local.started_tokens = [0; 2];
     }
 
-    pub(crate) fn ask_to_register(&mut self, engine: usize) {
+    pub(crate) fn request_registration(&mut self, engine: usize) {
         for proposal in &mut self.proposals {
             if let Proposal::Register {
                 engine: of,
@@ -479,7 +506,7 @@ impl State {
                 *awaited &= *of != engine;
             }
         }
-        self.engines[engine].asked = true;
+        self.engines[engine].registering = true;
         self.engines[engine].floor = self.index;
         self.proposals.push(Proposal::Register {
             engine,

@@ -1,4 +1,4 @@
-//! A state machine with its rows beside it, and resources to put into it, for tests of what one entry does.
+//! Test fixtures: a state machine paired with its persisted rows, and a builder for resources.
 
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{
@@ -40,19 +40,19 @@ impl Member {
         applied
     }
 
-    /// Another one, which has only the rows.
+    /// Simulates a restart by loading a new state machine from the rows.
     pub(crate) fn restarted(&self) -> Member {
         Member {
-            machine: StateMachine::load(self.rows.clone()).expect("the rows make a state"),
+            machine: StateMachine::load(self.rows.clone()).expect("the rows should load"),
             rows: self.rows.clone(),
             index: self.index,
         }
     }
 }
 
-/// A resource of the type `thing` that refers to another one, or to none.
-pub(crate) fn item(name: &str, upon: Option<&str>) -> SetResource {
-    let body = format!("{name} upon {upon:?}");
+/// Builds a resource of type `thing`, optionally with a reference to another resource.
+pub(crate) fn test_resource(name: &str, dependency: Option<&str>) -> SetResource {
+    let body = format!("{name} upon {dependency:?}");
     let reference = |resource: &str| Reference {
         resource: resource.into(),
         attribute: None,
@@ -63,11 +63,11 @@ pub(crate) fn item(name: &str, upon: Option<&str>) -> SetResource {
             digest: definition_digest("thing", body.as_bytes()),
             type_name: "thing".into(),
             body: body.clone().into(),
-            references: upon.map(reference).into_iter().collect(),
+            references: dependency.map(reference).into_iter().collect(),
             depends_on: Vec::new(),
             policy: Policy::default(),
             traits: TypeTraits {
-                can_look: true,
+                can_probe: true,
                 ..TypeTraits::default()
             },
         }),

@@ -1,62 +1,66 @@
-//! Who may do what, in a story: `create_token ID GRANT … lasts=TIME`, `revoke_token ID`, `revoke_certificate NAME
-//! lasts=TIME`, and `access`, which shows all of it.
+//! Scenario commands for access control: `create_token ID GRANT … lasts=TIME`, `revoke_token ID`,
+//! `revoke_certificate NAME lasts=TIME`, and `access`, which prints the current state.
 
+use super::runner::ScenarioRunner;
 use super::script::{DAY_MS, milliseconds};
-use super::teller::Teller;
 use anneal_statemachine::StateMachine;
-use anneal_statemachine::access::{Grant, Revoked, Role, Token};
+use anneal_statemachine::access::{Grant, Revocation, Role, Token};
 use anneal_statemachine::command::CommandKind;
 use anneal_statemachine::digest::blob_digest;
 
-/// When what lasts for the time that a word says is over.
-fn end_ms(teller: &Teller, words: &[&str]) -> Option<u64> {
+/// Returns the expiry time given by a `lasts=TIME` argument, if present.
+fn expiry_ms(runner: &ScenarioRunner, words: &[&str]) -> Option<u64> {
     let lasts = words.iter().find_map(|word| word.strip_prefix("lasts="));
-    lasts.map(|time| teller.now_ms + milliseconds(time))
+    lasts.map(|time| runner.now_ms + milliseconds(time))
 }
 
-/// `operator` or `operator/web`.
+/// Parses a grant such as `operator` or `operator/web`.
 fn grant(word: &str) -> Grant {
     let (role, namespace) = match word.split_once('/') {
         Some((role, namespace)) => (role, Some(namespace.into())),
         None => (word, None),
     };
-    let role = Role::of(role).unwrap_or_else(|| panic!("no story knows the role {role}"));
+    let role = Role::from_name(role).unwrap_or_else(|| panic!("unknown role `{role}` in scenario"));
     Grant { role, namespace }
 }
 
-pub(crate) fn create_token(teller: &mut Teller, id: &str, words: &[&str]) -> Vec<String> {
+pub(crate) fn create_token(runner: &mut ScenarioRunner, id: &str, words: &[&str]) -> Vec<String> {
     let grants = words.iter().filter(|word| !word.contains('='));
     let token = Token {
         id: id.into(),
         secret: blob_digest(id.as_bytes()),
         name: format!("for {id}").into(),
         grants: grants.map(|word| grant(word)).collect(),
-        // Not what counts.
+        // The state machine must overwrite this value with the entry's timestamp.
         created_ms: u64::MAX,
-        expires_ms: end_ms(teller, words),
-        by: Some("ann".into()),
+        expires_ms: expiry_ms(runner, words),
+        created_by: Some("ann".into()),
     };
-    let request = teller.request();
-    teller.apply(CommandKind::CreateToken { request, token })
+    let request = runner.request();
+    runner.apply(CommandKind::CreateToken { request, token })
 }
 
-pub(crate) fn revoke_token(teller: &mut Teller, id: &str) -> Vec<String> {
-    let request = teller.request();
+pub(crate) fn revoke_token(runner: &mut ScenarioRunner, id: &str) -> Vec<String> {
+    let request = runner.request();
     let id = id.into();
-    teller.apply(CommandKind::RevokeToken { request, id })
+    runner.apply(CommandKind::RevokeToken { request, id })
 }
 
-pub(crate) fn revoke_certificate(teller: &mut Teller, name: &str, words: &[&str]) -> Vec<String> {
-    let certificate = Revoked {
+pub(crate) fn revoke_certificate(
+    runner: &mut ScenarioRunner,
+    name: &str,
+    words: &[&str],
+) -> Vec<String> {
+    let certificate = Revocation {
         fingerprint: blob_digest(name.as_bytes()),
         name: name.into(),
-        not_after_ms: end_ms(teller, words).expect("a certificate has an end"),
-        // Not what counts.
+        not_after_ms: expiry_ms(runner, words).expect("`revoke_certificate` requires `lasts=TIME`"),
+        // The state machine must overwrite this value with the entry's timestamp.
         revoked_ms: u64::MAX,
-        by: Some("ann".into()),
+        revoked_by: Some("ann".into()),
     };
-    let request = teller.request();
-    teller.apply(CommandKind::RevokeCertificate {
+    let request = runner.request();
+    runner.apply(CommandKind::RevokeCertificate {
         request,
         certificate,
     })
@@ -74,10 +78,10 @@ pub(crate) fn show(machine: &StateMachine) -> Vec<String> {
             end.unwrap_or_default()
         )
     };
-    let revoked = |revoked: &Revoked| {
+    let revoked = |revoked: &Revocation| {
         let (since, end) = (day(revoked.revoked_ms), day(revoked.not_after_ms));
         format!(
-            "certificate {}: revoked on {since}, ends on {end}",
+            "certificate {}: revoked on {since}, expires on {end}",
             revoked.name
         )
     };

@@ -1,75 +1,77 @@
-//! Stories: scripts of commands with what came of them, to be read and reviewed as text.
+//! Scenario tests: scripts of commands with their expected output, stored as text in
+//! `tests/stories`.
 //!
-//! A line at the margin is told to the state machine; the indented lines under it are what it said.
-//! `BLESS=1 make test CRATE=statemachine ONLY=stories::` writes them anew.
+//! Each unindented line is a command for the state machine, and the indented lines below it are the
+//! expected output. To regenerate the output, run `BLESS=1 make test CRATE=statemachine
+//! ONLY=stories::`.
 
 mod access;
+mod runner;
 mod scope;
 mod script;
-mod teller;
 
+use runner::ScenarioRunner;
 use std::fs;
 use std::path::PathBuf;
-use teller::Teller;
 
-fn stories() -> Vec<PathBuf> {
+fn scenario_files() -> Vec<PathBuf> {
     let directory = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/stories");
-    let entries = fs::read_dir(directory).expect("the stories are there");
-    let mut stories: Vec<PathBuf> = entries
-        .map(|entry| entry.expect("the directory can be read").path())
+    let entries = fs::read_dir(directory).expect("`tests/stories` should exist");
+    let mut scenarios: Vec<PathBuf> = entries
+        .map(|entry| entry.expect("`tests/stories` should be readable").path())
         .filter(|path| path.extension().is_some_and(|extension| extension == "txt"))
         .collect();
-    stories.sort();
-    stories
+    scenarios.sort();
+    scenarios
 }
 
-/// The story as it is told now.
-fn told(script: &str) -> String {
-    let mut teller = Teller::new();
-    let mut told = String::new();
+/// Runs a script and returns its commands interleaved with the actual output.
+fn run_scenario(script: &str) -> String {
+    let mut runner = ScenarioRunner::new();
+    let mut actual = String::new();
     for line in script.lines().filter(|line| !line.starts_with("    ")) {
-        told.push_str(line);
-        told.push('\n');
+        actual.push_str(line);
+        actual.push('\n');
         if line.is_empty() || line.starts_with('#') {
             continue;
         }
-        for said in teller.tell(line) {
-            told.push_str("    ");
-            told.push_str(&said);
-            told.push('\n');
+        for output in runner.run_line(line) {
+            actual.push_str("    ");
+            actual.push_str(&output);
+            actual.push('\n');
         }
     }
-    told
+    actual
 }
 
 #[test]
-fn every_story_is_told_as_written() {
+fn scenarios_match_expected_output() {
     let bless = std::env::var_os("BLESS").is_some();
-    let stories = stories();
-    assert!(stories.len() >= 6, "the stories are there");
-    let mut differ = Vec::new();
-    for path in stories {
-        let written = fs::read_to_string(&path).expect("a story can be read");
-        let told = told(&written);
-        if told == written {
+    let scenarios = scenario_files();
+    assert!(scenarios.len() >= 6, "expected at least six scenario files");
+    let mut mismatches = Vec::new();
+    for path in scenarios {
+        let expected = fs::read_to_string(&path).expect("the scenario file should be readable");
+        let actual = run_scenario(&expected);
+        if actual == expected {
             continue;
         }
         if bless {
-            fs::write(&path, told).expect("a story can be written");
+            fs::write(&path, actual).expect("the scenario file should be writable");
         } else {
-            let line = written
+            let line = expected
                 .lines()
-                .zip(told.lines())
-                .position(|(one, other)| one != other);
-            let line = line.unwrap_or_else(|| written.lines().count().min(told.lines().count()));
-            differ.push(format!(
-                "{}:{}: written {:?}, told {:?}",
+                .zip(actual.lines())
+                .position(|(left, right)| left != right);
+            let line = line.unwrap_or_else(|| expected.lines().count().min(actual.lines().count()));
+            mismatches.push(format!(
+                "{}:{}: expected {:?}, got {:?}",
                 path.display(),
                 line + 1,
-                written.lines().nth(line).unwrap_or_default(),
-                told.lines().nth(line).unwrap_or_default(),
+                expected.lines().nth(line).unwrap_or_default(),
+                actual.lines().nth(line).unwrap_or_default(),
             ));
         }
     }
-    assert!(differ.is_empty(), "{}", differ.join("\n"));
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 }

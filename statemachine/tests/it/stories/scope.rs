@@ -1,4 +1,4 @@
-//! Story words for the scope of a physical id.
+//! Scenario syntax for the scope of a physical id.
 //!
 //! A report may end with `in=LOCATION` or `in=LOCATION.ACCOUNT` (numbers), with `shared`, and with
 //! `holder=INSTANCE:LOCATION`, the scope that the engine computed for an unscoped holder.
@@ -8,7 +8,7 @@ use anneal_statemachine::command::{IdScope, ReportedScope};
 use anneal_statemachine::id::InstanceId;
 
 fn number(text: &str) -> u64 {
-    text.parse().expect("a number")
+    text.parse().expect("expected a number")
 }
 
 fn scope(text: &str) -> IdScope {
@@ -19,7 +19,7 @@ fn scope(text: &str) -> IdScope {
     }
 }
 
-/// Separates the words of a result from the words of its scope.
+/// Splits the arguments of a report into the result arguments and the scope.
 pub(crate) fn split<'a>(words: &[&'a str]) -> (Vec<&'a str>, ReportedScope) {
     let (mut result, mut reported) = (Vec::new(), ReportedScope::default());
     for word in words {
@@ -36,7 +36,8 @@ pub(crate) fn split<'a>(words: &[&'a str]) -> (Vec<&'a str>, ReportedScope) {
     (result, reported)
 }
 
-/// `co_owner INSTANCE`: whether an engine may call the provider to delete the instance's object.
+/// Runs `co_owner INSTANCE`, which shows whether an engine may call the provider to delete the
+/// instance's object.
 pub(crate) fn co_owner(machine: &StateMachine, instance: &str) -> Vec<String> {
     vec![match machine.co_owner(InstanceId(number(instance))) {
         Some(other) => format!("instance {other} still uses the object"),

@@ -1,84 +1,88 @@
-//! The words of a story: how resources and types are written. Knows nothing of the state machine's
-//! behaviour.
+//! Parses the scenario syntax for resources and types. This module does not depend on the state
+//! machine's behaviour.
 //!
-//! A resource is `name:type`, `=content` after it, then `<-` and what it refers to (`dir.path`: an
-//! attribute, `dir`: the reference id), then policies (content `in_PLACE`: its provider leads there): `!protect`, `!delete_first`, `!create_first`,
-//! `!retain`, `!was_NAME` for the name that it had before, `!at_HOOK`, `!no_replace`, `!renewed`; `!off`: its condition is false.
+//! A resource is written as `name:type`, followed by these optional parts:
+//!
+//! - `=content`. The content `in_PLACE` selects the provider's realm.
+//! - `<-` and a list of references: `dir.path` for an attribute, `dir` for the reference id.
+//! - Policies: `!protect`, `!delete_first`, `!create_first`, `!retain`, `!was_NAME` (previous
+//!   name), `!at_HOOK`, `!no_replace`, `!renewed`, and `!off` (the condition is false).
 
 use anneal_statemachine::command::{
-    Blob, Definition, DeletionPolicy, Difference, Drift, Existing, Hook, Import, OnFailure, Policy,
-    Reference, ReplacementPolicy, SetResource, StackAction, StackOptions, TypeTraits,
+    Blob, Definition, DeletionPolicy, Difference, DriftPolicy, ExistingObject, Hook, Import,
+    OnFailure, Policy, Reference, ReplacementPolicy, SetResource, StackAction, StackOptions,
+    TypeTraits,
 };
 use anneal_statemachine::digest::{blob_digest, definition_digest};
 use bytes::Bytes;
 
-/// What a type in a story can do, by its name.
+/// Returns the traits of a scenario resource type.
 pub(crate) fn traits(type_name: &str) -> TypeTraits {
     let plain = TypeTraits {
-        can_look: true,
+        can_probe: true,
         ..TypeTraits::default()
     };
     match type_name {
-        // Files and processes of one machine.
+        // A host-bound type, like files and processes.
         "file" => TypeTraits {
             host_bound: true,
-            named: true,
+            id_is_name: true,
             ..plain
         },
-        // A cloud that honours keys.
+        // A cloud API that honours idempotency keys.
         "server" => TypeTraits {
             honours_keys: true,
             lag_ms: 1000,
             ..plain
         },
-        // One that refuses smaller tokens.
+        // A provider that rejects stale fencing tokens.
         "fenced" => TypeTraits {
             fences: true,
             ..plain
         },
-        // One that promises nothing.
+        // A provider with neither idempotency keys nor fencing.
         "plain" => TypeTraits {
             lag_ms: 2000,
             ..plain
         },
         "blind" => TypeTraits {
-            can_look: false,
+            can_probe: false,
             ..plain
         },
-        // Looks at what it knows the id of.
+        // A provider that can read an object only by its physical id.
         "by_id" => TypeTraits {
             by_id_only: true,
             ..plain
         },
-        // One of a worker that undoes it, and can't change it.
+        // A worker step, which has an undo function and cannot be updated in place.
         "step" => TypeTraits {
             by_id_only: true,
-            made_anew: true,
+            replace_only: true,
             ..plain
         },
-        // The same, and it finds what it has made.
+        // Like `step`, but a probe can find the object without its id.
         "task" => TypeTraits {
-            made_anew: true,
+            replace_only: true,
             ..plain
         },
-        // One whose calls go on when their engine is lost.
+        // A provider whose calls continue after their engine is lost.
         "kept" => TypeTraits {
             outlives_engine: true,
             ..plain
         },
-        // An object that somebody else has made.
-        "external" => plain.of_reference(),
+        // A reference to an externally managed object.
+        "external" => plain.for_reference(),
         "value" => TypeTraits {
             derived_id: true,
             ..plain
         },
-        other => panic!("no story knows the type {other}"),
+        other => panic!("unknown type `{other}` in scenario"),
     }
 }
 
 pub(crate) const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
-/// Every type of the stories.
+/// All resource types available in scenarios.
 pub(crate) const TYPES: [&str; 11] = [
     "blind", "by_id", "external", "fenced", "file", "kept", "plain", "server", "step", "task",
     "value",
@@ -91,9 +95,9 @@ pub(crate) fn blob(text: &str) -> Blob {
     }
 }
 
-/// A number for the place of `=in_PLACE`.
-fn realm(what: &str) -> u32 {
-    let place = what.split_once("=in_").map_or("", |(_, place)| place);
+/// Hashes the `PLACE` of `=in_PLACE` to a realm number.
+fn realm(spec: &str) -> u32 {
+    let place = spec.split_once("=in_").map_or("", |(_, place)| place);
     place
         .bytes()
         .fold(0, |number, byte| number * 31 % 65_521 + u32::from(byte))
@@ -101,34 +105,38 @@ fn realm(what: &str) -> u32 {
 
 fn resource(text: &str) -> SetResource {
     let mut parts = text.split('!');
-    let declared = parts.next().expect("there is always a first part");
+    let declared = parts
+        .next()
+        .expect("`split` should yield at least one part");
     let mut policy = Policy::default();
-    let mut is_on = true;
+    let mut enabled = true;
     for word in parts {
         match word {
-            "off" => is_on = false,
+            "off" => enabled = false,
             "protect" => policy.protect = true,
             "delete_first" => policy.replacement = ReplacementPolicy::DeleteFirst,
             "create_first" => policy.replacement = ReplacementPolicy::CreateFirst,
             "retain" => policy.deletion = DeletionPolicy::Retain,
             "no_replace" => policy.restricted.replace = true,
-            "renewed" => policy.renewed = true,
+            "renewed" => policy.always_update = true,
             other => match (other.strip_prefix("was_"), other.strip_prefix("at_")) {
                 (Some(name), _) => policy.moved_from = Some(name.into()),
                 (_, Some(hook)) => {
-                    let hook = Hook::of(hook).expect("there is such a hook");
+                    let hook = Hook::from_name(hook).expect("the hook name should be valid");
                     policy.hooks = policy.hooks.iter().chain([hook]).collect();
                 }
-                _ => panic!("no story knows the policy {other}"),
+                _ => panic!("unknown policy `{other}` in scenario"),
             },
         }
     }
     let (declared, refers) = declared.split_once("<-").unwrap_or((declared, ""));
-    let (name, what) = declared.split_once(':').expect("a resource is name:type");
-    let type_name = what
+    let (name, spec) = declared
+        .split_once(':')
+        .expect("a resource should have the form `name:type`");
+    let type_name = spec
         .split('=')
         .next()
-        .expect("there is always a first part");
+        .expect("`split` should yield at least one part");
     let references = refers
         .split(',')
         .filter(|refers| !refers.is_empty())
@@ -142,10 +150,10 @@ fn resource(text: &str) -> SetResource {
                 attribute,
             }
         });
-    let body = format!("{what}<-{refers}");
+    let body = format!("{spec}<-{refers}");
     SetResource {
         name: name.into(),
-        definition: is_on.then(|| Definition {
+        definition: enabled.then(|| Definition {
             digest: definition_digest(type_name, body.as_bytes()),
             type_name: type_name.into(),
             body: body.clone().into(),
@@ -153,7 +161,7 @@ fn resource(text: &str) -> SetResource {
             depends_on: Vec::new(),
             policy,
             traits: TypeTraits {
-                realm: realm(what),
+                realm: realm(spec),
                 ..traits(type_name)
             },
         }),
@@ -162,8 +170,11 @@ fn resource(text: &str) -> SetResource {
     }
 }
 
-/// Resources, removals (`-name`), objects that are taken over (`import=name=id`) and options (`on_failure=…`, `timeout=…`,
-/// `drift=…`) of a change. `goes_on`: nobody has declared it; `suspend`: the stack is to sleep.
+/// Parses the arguments of a change: resources, removals (`-name`), imports (`import=name=id`) and
+/// options (`on_failure=…`, `timeout=…`, `drift=…`).
+///
+/// `automatic` marks an automatic revision that no user submitted, and `suspend` suspends the
+/// stack.
 pub(crate) fn difference(words: &[&str]) -> Difference {
     let mut difference = Difference::default();
     for word in words {
@@ -177,18 +188,20 @@ pub(crate) fn difference(words: &[&str]) -> Difference {
                 "continue" => OnFailure::Continue,
                 "halt" => OnFailure::Halt,
                 "rollback" => OnFailure::Rollback,
-                other => panic!("no story knows on_failure {other}"),
+                other => panic!("unknown `on_failure` value `{other}` in scenario"),
             };
-        } else if let Some(taken) = word.strip_prefix("import=") {
-            let (resource, id) = taken.split_once('=').expect("an import is name=id");
-            let object = Existing {
+        } else if let Some(import) = word.strip_prefix("import=") {
+            let (resource, id) = import
+                .split_once('=')
+                .expect("an import should have the form `name=id`");
+            let object = ExistingObject {
                 physical_id: id.into(),
-                ..Existing::default()
+                ..ExistingObject::default()
             };
             let resource = resource.into();
             difference.imports.push(Import { resource, object });
         } else if *word == "goes_on" {
-            difference.goes_on = true;
+            difference.automatic = true;
         } else if *word == "suspend" {
             difference.action = Some(StackAction::Suspend);
         } else if let Some(value) = word.strip_prefix("drift=") {
@@ -196,9 +209,9 @@ pub(crate) fn difference(words: &[&str]) -> Difference {
                 .options
                 .get_or_insert_with(StackOptions::default)
                 .drift = match value {
-                "heal" => Drift::Heal,
-                "report" => Drift::Report,
-                other => panic!("no story knows drift {other}"),
+                "heal" => DriftPolicy::Heal,
+                "report" => DriftPolicy::Report,
+                other => panic!("unknown `drift` value `{other}` in scenario"),
             };
         } else if let Some(value) = word.strip_prefix("timeout=") {
             difference
@@ -212,7 +225,7 @@ pub(crate) fn difference(words: &[&str]) -> Difference {
     difference
 }
 
-/// `5s`, `250ms` or `30d`.
+/// Parses a duration such as `5s`, `250ms` or `30d` into milliseconds.
 pub(crate) fn milliseconds(text: &str) -> u64 {
     let (number, unit) = match (text.strip_suffix("ms"), text.strip_suffix('d')) {
         (Some(number), _) => (number, 1),
@@ -221,6 +234,6 @@ pub(crate) fn milliseconds(text: &str) -> u64 {
     };
     number
         .parse::<u64>()
-        .expect("a time is a number with a unit")
+        .expect("a duration should be a number with a unit")
         * unit
 }

@@ -1,119 +1,120 @@
-//! Octavia: load balancers and what they are made of. Everything of one load balancer changes one after the other, and takes a moment.
+//! Fake Octavia: load balancers and their child objects. Changes are asynchronous, and a load
+//! balancer accepts only a single change at a time.
 
 use serde_json::{Value, json};
 
 use crate::{
-    call::{Answer, Call, Outcome, answered, told},
+    api::{ApiRequest, ApiResponse, ApiResult, json_response, ok_response},
     quota::Quotas,
     table::{Table, items, merge, text},
     time::{new_id, now},
     world::World,
 };
 
-/// One kind of objects.
+/// Description of an Octavia resource type.
 #[derive(Debug)]
-struct Kind {
-    /// Its collection; parts are below what they are a part of.
-    many: &'static str,
-    one: &'static str,
-    /// In words, for refusals.
-    word: &'static str,
-    /// The field that says what it belongs to.
-    of: &'static str,
-    /// What its objects say if nobody did, in JSON.
-    usual: &'static str,
+struct OctaviaKind {
+    /// Collection name in URLs. Members and rules are nested under their parent's URL.
+    plural: &'static str,
+    singular: &'static str,
+    /// Name used in error messages.
+    display_name: &'static str,
+    /// Field that holds the parent object's ID.
+    parent_field: &'static str,
+    /// Default field values, as JSON.
+    defaults: &'static str,
 }
 
-const KINDS: &[Kind] = &[
-    Kind {
-        many: "loadbalancers",
-        one: "loadbalancer",
-        word: "Load Balancer",
-        of: "",
-        usual: r#"{"vip_sg_ids": [], "additional_vips": [], "provider": "octavia", "flavor_id": null, "vip_qos_policy_id": null,
+const KINDS: &[OctaviaKind] = &[
+    OctaviaKind {
+        plural: "loadbalancers",
+        singular: "loadbalancer",
+        display_name: "Load Balancer",
+        parent_field: "",
+        defaults: r#"{"vip_sg_ids": [], "additional_vips": [], "provider": "octavia", "flavor_id": null, "vip_qos_policy_id": null,
             "availability_zone": null, "vip_vnic_type": "normal", "vip_address": "198.51.100.1"}"#,
     },
-    Kind {
-        many: "listeners",
-        one: "listener",
-        word: "Listener",
-        of: "loadbalancer_id",
-        usual: r#"{"connection_limit": -1, "default_tls_container_ref": null, "sni_container_refs": [], "default_pool_id": null,
+    OctaviaKind {
+        plural: "listeners",
+        singular: "listener",
+        display_name: "Listener",
+        parent_field: "loadbalancer_id",
+        defaults: r#"{"connection_limit": -1, "default_tls_container_ref": null, "sni_container_refs": [], "default_pool_id": null,
             "insert_headers": {}, "timeout_client_data": 50000, "timeout_member_connect": 5000, "timeout_member_data": 50000,
             "timeout_tcp_inspect": 0, "client_ca_tls_container_ref": null, "client_authentication": "NONE",
             "client_crl_container_ref": null, "allowed_cidrs": null, "tls_ciphers": null, "tls_versions": null,
             "alpn_protocols": null, "hsts_max_age": null, "hsts_include_subdomains": false, "hsts_preload": false}"#,
     },
-    Kind {
-        many: "pools",
-        one: "pool",
-        word: "Pool",
-        of: "listener_id",
-        usual: r#"{"session_persistence": null, "tls_container_ref": null, "ca_tls_container_ref": null,
+    OctaviaKind {
+        plural: "pools",
+        singular: "pool",
+        display_name: "Pool",
+        parent_field: "listener_id",
+        defaults: r#"{"session_persistence": null, "tls_container_ref": null, "ca_tls_container_ref": null,
             "crl_container_ref": null, "tls_enabled": false, "tls_ciphers": null, "tls_versions": null, "alpn_protocols": null}"#,
     },
-    Kind {
-        many: "members",
-        one: "member",
-        word: "Member",
-        of: "pool_id",
-        usual: r#"{"weight": 1, "backup": false, "subnet_id": null, "monitor_address": null, "monitor_port": null,
+    OctaviaKind {
+        plural: "members",
+        singular: "member",
+        display_name: "Member",
+        parent_field: "pool_id",
+        defaults: r#"{"weight": 1, "backup": false, "subnet_id": null, "monitor_address": null, "monitor_port": null,
             "vnic_type": "normal"}"#,
     },
-    Kind {
-        many: "healthmonitors",
-        one: "healthmonitor",
-        word: "Health Monitor",
-        of: "pool_id",
-        usual: r#"{"max_retries_down": 3, "http_method": "GET", "url_path": "/", "expected_codes": "200", "http_version": null,
+    OctaviaKind {
+        plural: "healthmonitors",
+        singular: "healthmonitor",
+        display_name: "Health Monitor",
+        parent_field: "pool_id",
+        defaults: r#"{"max_retries_down": 3, "http_method": "GET", "url_path": "/", "expected_codes": "200", "http_version": null,
             "domain_name": null}"#,
     },
-    Kind {
-        many: "l7policies",
-        one: "l7policy",
-        word: "L7 Policy",
-        of: "listener_id",
-        usual: r#"{"redirect_pool_id": null, "redirect_url": null, "redirect_prefix": null, "position": 1,
+    OctaviaKind {
+        plural: "l7policies",
+        singular: "l7policy",
+        display_name: "L7 Policy",
+        parent_field: "listener_id",
+        defaults: r#"{"redirect_pool_id": null, "redirect_url": null, "redirect_prefix": null, "position": 1,
             "redirect_http_code": null}"#,
     },
-    Kind {
-        many: "rules",
-        one: "rule",
-        word: "L7 Rule",
-        of: "l7policy_id",
-        usual: r#"{"key": null, "invert": false}"#,
+    OctaviaKind {
+        plural: "rules",
+        singular: "rule",
+        display_name: "L7 Rule",
+        parent_field: "l7policy_id",
+        defaults: r#"{"key": null, "invert": false}"#,
     },
-    Kind {
-        many: "flavors",
-        one: "flavor",
-        word: "Flavor",
-        of: "",
-        usual: r#"{"description": "", "enabled": true}"#,
+    OctaviaKind {
+        plural: "flavors",
+        singular: "flavor",
+        display_name: "Flavor",
+        parent_field: "",
+        defaults: r#"{"description": "", "enabled": true}"#,
     },
-    Kind {
-        many: "flavorprofiles",
-        one: "flavorprofile",
-        word: "Flavor Profile",
-        of: "",
-        usual: "{}",
+    OctaviaKind {
+        plural: "flavorprofiles",
+        singular: "flavorprofile",
+        display_name: "Flavor Profile",
+        parent_field: "",
+        defaults: "{}",
     },
 ];
 
-/// All of Octavia's objects, each with the `balancer` that it is of.
+/// Octavia's state. The internal `balancer` field of each object identifies its load balancer.
 #[derive(Debug, Default)]
 pub(crate) struct Balancers {
     objects: Table,
     quotas: Quotas,
 }
 
-fn refused(status: u16, message: impl Into<String>) -> Box<Answer> {
+fn error_response(status: u16, message: impl Into<String>) -> Box<ApiResponse> {
     let message: String = message.into();
     let body = json!({ "faultcode": "Client", "faultstring": message, "debuginfo": null });
-    Box::new(Answer::new(status, body))
+    Box::new(ApiResponse::new(status, body))
 }
 
-fn missing(kind: &Kind, id: &str) -> Box<Answer> {
-    refused(404, format!("{} {id} not found.", kind.word))
+fn not_found(kind: &OctaviaKind, id: &str) -> Box<ApiResponse> {
+    error_response(404, format!("{} {id} not found.", kind.display_name))
 }
 
 impl Balancers {
@@ -121,64 +122,65 @@ impl Balancers {
         all["balancers"] = self.objects.list();
     }
 
-    fn of<'a>(
+    fn filter_by<'a>(
         &'a self,
-        many: &'a str,
+        plural: &'a str,
         field: &'a str,
         id: &'a str,
     ) -> impl Iterator<Item = &'a Value> {
-        let of_kind = self.objects.of("kind", many);
+        let of_kind = self.objects.filter_by("kind", plural);
         of_kind.filter(move |object| object[field] == id)
     }
 
-    fn ids(&self, many: &str, field: &str, id: &str) -> Value {
-        let found = self.of(many, field, id);
+    fn ids(&self, plural: &str, field: &str, id: &str) -> Value {
+        let found = self.filter_by(plural, field, id);
         found.map(|object| json!({ "id": object["id"] })).collect()
     }
 
-    /// The object with what is known elsewhere, and without what is only known here.
-    fn shown(&self, kind: &Kind, object: &Value) -> Value {
-        let mut shown = object.clone();
+    /// Returns the API representation of `object`, with references to related objects added and
+    /// internal fields removed.
+    fn render(&self, kind: &OctaviaKind, object: &Value) -> Value {
+        let mut rendered = object.clone();
         let id = text(&object["id"]);
-        let one = |field: &str| json!([{ "id": object[field] }]);
-        match kind.many {
+        let reference = |field: &str| json!([{ "id": object[field] }]);
+        match kind.plural {
             "loadbalancers" => {
-                shown["listeners"] = self.ids("listeners", "balancer", id);
-                shown["pools"] = self.ids("pools", "balancer", id);
+                rendered["listeners"] = self.ids("listeners", "balancer", id);
+                rendered["pools"] = self.ids("pools", "balancer", id);
             }
             "listeners" => {
-                shown["loadbalancers"] = one("balancer");
-                shown["l7policies"] = self.ids("l7policies", "listener_id", id);
+                rendered["loadbalancers"] = reference("balancer");
+                rendered["l7policies"] = self.ids("l7policies", "listener_id", id);
             }
             "pools" => {
-                shown["loadbalancers"] = one("balancer");
-                shown["listeners"] = match object["listener_id"].is_null() {
+                rendered["loadbalancers"] = reference("balancer");
+                rendered["listeners"] = match object["listener_id"].is_null() {
                     true => json!([]),
-                    false => one("listener_id"),
+                    false => reference("listener_id"),
                 };
-                shown["members"] = self.ids("members", "pool_id", id);
-                if let Some(monitor) = self.of("healthmonitors", "pool_id", id).next() {
-                    shown["healthmonitor_id"] = monitor["id"].clone();
+                rendered["members"] = self.ids("members", "pool_id", id);
+                if let Some(monitor) = self.filter_by("healthmonitors", "pool_id", id).next() {
+                    rendered["healthmonitor_id"] = monitor["id"].clone();
                 }
             }
-            "healthmonitors" => shown["pools"] = one("pool_id"),
-            "l7policies" => shown["rules"] = self.ids("rules", "l7policy_id", id),
+            "healthmonitors" => rendered["pools"] = reference("pool_id"),
+            "l7policies" => rendered["rules"] = self.ids("rules", "l7policy_id", id),
             _ => {}
         }
-        if let Some(fields) = shown.as_object_mut() {
-            let is_known = |name: &str| match name {
+        if let Some(fields) = rendered.as_object_mut() {
+            let is_public = |name: &str| match name {
                 "kind" | "balancer" => false,
                 "loadbalancer_id" | "pool_id" | "l7policy_id" => false,
-                "listener_id" => kind.many == "l7policies",
+                "listener_id" => kind.plural == "l7policies",
                 _ => true,
             };
-            fields.retain(|name, _| is_known(name));
+            fields.retain(|name, _| is_public(name));
         }
-        shown
+        rendered
     }
 
-    /// Refuses what comes before the load balancer is through with its last change.
-    fn check_ready(&self, kind: &Kind, balancer: &str) -> Result<(), Box<Answer>> {
+    /// Returns a 409 error if the load balancer is still applying a previous change.
+    fn check_ready(&self, kind: &OctaviaKind, balancer: &str) -> Result<(), Box<ApiResponse>> {
         let Some(found) = self.objects.get(balancer) else {
             return Ok(());
         };
@@ -186,9 +188,9 @@ impl Balancers {
         if status == "ACTIVE" {
             return Ok(());
         }
-        Err(refused(
+        Err(error_response(
             409,
-            match kind.many {
+            match kind.plural {
                 "loadbalancers" => {
                     format!("Invalid state {status} of loadbalancer resource {balancer}")
                 }
@@ -197,8 +199,13 @@ impl Balancers {
         ))
     }
 
-    fn make(&mut self, kind: &Kind, project: &str, said: &Value) -> Result<Value, Box<Answer>> {
-        let mut object: Value = serde_json::from_str(kind.usual).unwrap_or_default();
+    fn create(
+        &mut self,
+        kind: &OctaviaKind,
+        project: &str,
+        spec: &Value,
+    ) -> Result<Value, Box<ApiResponse>> {
+        let mut object: Value = serde_json::from_str(kind.defaults).unwrap_or_default();
         let id = new_id();
         if has_status(kind) {
             merge(
@@ -206,19 +213,19 @@ impl Balancers {
                 &json!({
                     "name": "", "admin_state_up": true, "project_id": project, "tenant_id": project, "created_at": now_in_seconds(),
                     "updated_at": null, "tags": [], "provisioning_status": "PENDING_CREATE",
-                    "operating_status": if kind.many == "members" { "NO_MONITOR" } else { "OFFLINE" },
+                    "operating_status": if kind.plural == "members" { "NO_MONITOR" } else { "OFFLINE" },
                 }),
             );
-            if !["members", "healthmonitors", "rules"].contains(&kind.many) {
+            if !["members", "healthmonitors", "rules"].contains(&kind.plural) {
                 object["description"] = "".into();
             }
         }
-        merge(&mut object, said);
+        merge(&mut object, spec);
         object["id"] = id.as_str().into();
-        object["kind"] = kind.many.into();
+        object["kind"] = kind.plural.into();
         object["balancer"] = match (
-            kind.many,
-            object[kind.of].as_str(),
+            kind.plural,
+            object[kind.parent_field].as_str(),
             object["loadbalancer_id"].as_str(),
         ) {
             ("loadbalancers", ..) => {
@@ -229,21 +236,21 @@ impl Balancers {
                 id.into()
             }
             (_, _, Some(balancer)) => balancer.into(),
-            (_, Some(of), _) => self
+            (_, Some(parent), _) => self
                 .objects
-                .get(of)
-                .map_or(Value::Null, |of| of["balancer"].clone()),
+                .get(parent)
+                .map_or(Value::Null, |parent| parent["balancer"].clone()),
             _ => Value::Null,
         };
         self.check_ready(kind, text(&object["balancer"]))?;
-        self.check_alone(kind, &object)?;
-        if kind.many == "pools"
+        self.check_unique(kind, &object)?;
+        if kind.plural == "pools"
             && let Some(listener) = object["listener_id"].as_str()
         {
             self.objects
                 .set(listener, &json!({ "default_pool_id": object["id"] }));
         }
-        if kind.many == "rules" {
+        if kind.plural == "rules" {
             object
                 .as_object_mut()
                 .map(|fields| fields.shift_remove("name"));
@@ -251,20 +258,28 @@ impl Balancers {
         Ok(self.objects.add(object))
     }
 
-    /// Refuses a second one where only one can be.
-    fn check_alone(&self, kind: &Kind, object: &Value) -> Result<(), Box<Answer>> {
+    /// Rejects a second health monitor for a pool, or a duplicate pool member.
+    fn check_unique(&self, kind: &OctaviaKind, object: &Value) -> Result<(), Box<ApiResponse>> {
         let pool = text(&object["pool_id"]);
-        match kind.many {
-            "healthmonitors" if self.of(kind.many, "pool_id", pool).next().is_some() => {
-                Err(refused(409, "This pool already has a health monitor"))
+        match kind.plural {
+            "healthmonitors"
+                if self
+                    .filter_by(kind.plural, "pool_id", pool)
+                    .next()
+                    .is_some() =>
+            {
+                Err(error_response(
+                    409,
+                    "This pool already has a health monitor",
+                ))
             }
             "members" => {
                 let (address, port) = (&object["address"], &object["protocol_port"]);
                 let is_same =
                     |other: &Value| other["address"] == *address && other["protocol_port"] == *port;
-                match self.of(kind.many, "pool_id", pool).any(is_same) {
+                match self.filter_by(kind.plural, "pool_id", pool).any(is_same) {
                     false => Ok(()),
-                    true => Err(refused(
+                    true => Err(error_response(
                         409,
                         format!(
                             "Another member on this pool is already using ip {} on protocol_port {port}",
@@ -278,17 +293,18 @@ impl Balancers {
     }
 }
 
-/// As Octavia has it.
+/// Returns the current time in Octavia's format, without a time zone suffix.
 fn now_in_seconds() -> String {
     now().trim_end_matches('Z').to_owned()
 }
 
-fn has_status(kind: &Kind) -> bool {
-    !["flavors", "flavorprofiles"].contains(&kind.many)
+fn has_status(kind: &OctaviaKind) -> bool {
+    !["flavors", "flavorprofiles"].contains(&kind.plural)
 }
 
-/// From now on the object is on its way, and its load balancer with it; in a moment both are there, or the object is gone.
-fn set_off(world: &mut World, kind: &Kind, object: &Value, status: &'static str) {
+/// Moves the object and its load balancer to a pending status. Two ticks later both become
+/// `ACTIVE`, except that an object in `PENDING_DELETE` is removed.
+fn begin_transition(world: &mut World, kind: &OctaviaKind, object: &Value, status: &'static str) {
     if !has_status(kind) {
         return;
     }
@@ -302,78 +318,92 @@ fn set_off(world: &mut World, kind: &Kind, object: &Value, status: &'static str)
         &json!({ "provisioning_status": "PENDING_UPDATE" }),
     );
     objects.set(&id, &json!({ "provisioning_status": status }));
-    // Whether anybody answers is only known of what is looked after.
-    let is_checked = ["healthmonitors", "l7policies", "rules"].contains(&kind.many);
-    world.later(2, move |world| {
+    // Only health monitors, L7 policies and L7 rules report the operating status `ONLINE`.
+    let goes_online = ["healthmonitors", "l7policies", "rules"].contains(&kind.plural);
+    world.schedule(2, move |world| {
         let objects = &mut world.balancers.objects;
         let active = json!({ "provisioning_status": "ACTIVE" });
         match status {
             "PENDING_DELETE" => drop(objects.remove(&id)),
             _ => objects.set(&id, &active),
         }
-        if is_checked {
+        if goes_online {
             objects.set(&id, &json!({ "operating_status": "ONLINE" }));
         }
         objects.set(&balancer, &active);
     });
 }
 
-pub(crate) fn answer(world: &mut World, mut call: Call) -> Outcome {
-    let (method, path) = call.route();
+pub(crate) fn handle(world: &mut World, mut request: ApiRequest) -> ApiResult {
+    let (method, path) = request.route();
     if let ("GET", []) = (method, path.as_slice()) {
         let link = json!([{ "rel": "self", "href": format!("{}/load-balancer/v2", world.url) }]);
         let version = |id: &str, status: &str| json!({ "id": id, "status": status, "updated": "2016-12-11T00:00:00Z", "links": link });
-        return told(
+        return ok_response(
             "versions",
             json!([version("v2.0", "SUPPORTED"), version("v2.29", "CURRENT")]),
         );
     }
-    call.who = world.identity.who(&world.url, &call)?;
-    let (method, path) = call.route();
-    let nothing_there = || refused(404, "The resource could not be found.");
+    request.caller = world.identity.authenticate(&world.url, &request)?;
+    let (method, path) = request.route();
+    let unknown_path = || error_response(404, "The resource could not be found.");
     let path = match path.as_slice() {
         ["v2" | "v2.0", "lbaas", path @ ..] => path,
-        _ => return Err(nothing_there()),
+        _ => return Err(unknown_path()),
     };
     if let ["quotas", project] = path {
-        return quota(&mut world.balancers.quotas, method, project, &call.body);
+        return quota(&mut world.balancers.quotas, method, project, &request.body);
     }
-    // Parts are below what they are a part of.
-    let (within, path) = match path {
-        [_, within, many @ ("members" | "rules"), rest @ ..] => {
-            (Some(*within), [&[*many], rest].concat())
+    // Members and rules are nested under their parent's URL.
+    let (parent_id, path) = match path {
+        [_, parent_id, plural @ ("members" | "rules"), rest @ ..] => {
+            (Some(*parent_id), [&[*plural], rest].concat())
         }
         path => (None, path.to_vec()),
     };
     let kind = path
         .first()
-        .and_then(|many| KINDS.iter().find(|kind| kind.many == *many));
-    let kind = kind.ok_or_else(nothing_there)?;
+        .and_then(|plural| KINDS.iter().find(|kind| kind.plural == *plural));
+    let kind = kind.ok_or_else(unknown_path)?;
     match (method, path.as_slice()) {
-        ("GET", [_]) => list(&world.balancers, kind, &call, within),
+        ("GET", [_]) => list(&world.balancers, kind, &request, parent_id),
         ("POST", [_]) => {
-            let mut said = call.body[kind.one].clone();
-            if let Some(within) = within {
-                said[kind.of] = within.into();
+            let mut spec = request.body[kind.singular].clone();
+            if let Some(parent_id) = parent_id {
+                spec[kind.parent_field] = parent_id.into();
             }
-            let made = world.balancers.make(kind, &call.who.project, &said)?;
-            // A load balancer that is being made is told so, and no other.
-            set_off(world, kind, &made, "PENDING_CREATE");
+            let created = world
+                .balancers
+                .create(kind, &request.caller.project, &spec)?;
+            // A new load balancer reports `PENDING_CREATE`. For a new child object, the load
+            // balancer reports `PENDING_UPDATE`.
+            begin_transition(world, kind, &created, "PENDING_CREATE");
             let balancers = &world.balancers;
-            let made = balancers.objects.get(text(&made["id"])).unwrap_or(&made);
-            answered(201, kind.one, balancers.shown(kind, made))
+            let created = balancers
+                .objects
+                .get(text(&created["id"]))
+                .unwrap_or(&created);
+            json_response(201, kind.singular, balancers.render(kind, created))
         }
         (method, [_, id]) => {
             let found = world.balancers.objects.get(id);
-            let found = found.filter(|object| object["kind"] == kind.many).cloned();
-            let object = found.ok_or_else(|| missing(kind, id))?;
-            one(world, kind, method, &object, &call.body[kind.one])
+            let found = found
+                .filter(|object| object["kind"] == kind.plural)
+                .cloned();
+            let object = found.ok_or_else(|| not_found(kind, id))?;
+            handle_object(world, kind, method, &object, &request.body[kind.singular])
         }
-        _ => Err(nothing_there()),
+        _ => Err(unknown_path()),
     }
 }
 
-fn one(world: &mut World, kind: &Kind, method: &str, object: &Value, said: &Value) -> Outcome {
+fn handle_object(
+    world: &mut World,
+    kind: &OctaviaKind,
+    method: &str,
+    object: &Value,
+    spec: &Value,
+) -> ApiResult {
     let id = text(&object["id"]);
     if method != "GET" {
         world
@@ -381,53 +411,64 @@ fn one(world: &mut World, kind: &Kind, method: &str, object: &Value, said: &Valu
             .check_ready(kind, text(&object["balancer"]))?;
     }
     match method {
-        "GET" => told(kind.one, world.balancers.shown(kind, object)),
+        "GET" => ok_response(kind.singular, world.balancers.render(kind, object)),
         "PUT" => {
-            world.balancers.objects.set(id, said);
+            world.balancers.objects.set(id, spec);
             if has_status(kind) {
                 let time = json!({ "updated_at": now_in_seconds() });
                 world.balancers.objects.set(id, &time);
             }
-            set_off(world, kind, object, "PENDING_UPDATE");
+            begin_transition(world, kind, object, "PENDING_UPDATE");
             let balancers = &world.balancers;
             let changed = balancers.objects.get(id).unwrap_or(object);
-            told(kind.one, balancers.shown(kind, changed))
+            ok_response(kind.singular, balancers.render(kind, changed))
         }
         _ => {
-            let shown = world.balancers.shown(kind, object);
-            if kind.many == "loadbalancers"
-                && !(items(&shown["listeners"]).is_empty() && items(&shown["pools"]).is_empty())
+            let rendered = world.balancers.render(kind, object);
+            if kind.plural == "loadbalancers"
+                && !(items(&rendered["listeners"]).is_empty()
+                    && items(&rendered["pools"]).is_empty())
             {
                 let message = format!(
                     "Validation failure: Cannot delete Load Balancer {id} - it has children"
                 );
-                return Err(refused(400, message));
+                return Err(error_response(400, message));
             }
             match has_status(kind) {
-                true => set_off(world, kind, object, "PENDING_DELETE"),
+                true => begin_transition(world, kind, object, "PENDING_DELETE"),
                 false => drop(world.balancers.objects.remove(id)),
             }
-            Ok(Answer::empty(204))
+            Ok(ApiResponse::empty(204))
         }
     }
 }
 
-fn list(balancers: &Balancers, kind: &Kind, call: &Call, within: Option<&str>) -> Outcome {
-    let marker = call.asked("marker");
-    let fits = |object: &&Value| {
-        within.is_none_or(|within| object[kind.of] == within)
-            && call.asked("name").is_none_or(|name| object["name"] == name)
+fn list(
+    balancers: &Balancers,
+    kind: &OctaviaKind,
+    request: &ApiRequest,
+    parent_id: Option<&str>,
+) -> ApiResult {
+    let marker = request.query_param("marker");
+    let is_match = |object: &&Value| {
+        parent_id.is_none_or(|parent_id| object[kind.parent_field] == parent_id)
+            && request
+                .query_param("name")
+                .is_none_or(|name| object["name"] == name)
     };
-    let found = balancers.objects.of("kind", kind.many).filter(fits);
+    let found = balancers
+        .objects
+        .filter_by("kind", kind.plural)
+        .filter(is_match);
     // Nothing comes after the only page.
     let found = found.filter(|_| marker.is_none());
-    let found: Value = found.map(|object| balancers.shown(kind, object)).collect();
-    let mut body = json!({ kind.many: found });
-    body[format!("{}_links", kind.many)] = json!([]);
-    Ok(Answer::new(200, body))
+    let found: Value = found.map(|object| balancers.render(kind, object)).collect();
+    let mut body = json!({ kind.plural: found });
+    body[format!("{}_links", kind.plural)] = json!([]);
+    Ok(ApiResponse::new(200, body))
 }
 
-fn quota(quotas: &mut Quotas, method: &str, project: &str, body: &Value) -> Outcome {
+fn quota(quotas: &mut Quotas, method: &str, project: &str, body: &Value) -> ApiResult {
     let status = match method {
         "GET" => 200,
         "PUT" => {
@@ -435,13 +476,13 @@ fn quota(quotas: &mut Quotas, method: &str, project: &str, body: &Value) -> Outc
             202
         }
         _ => {
-            quotas.forget(project);
-            return Ok(Answer::empty(202));
+            quotas.reset(project);
+            return Ok(ApiResponse::empty(202));
         }
     };
-    let usual = json!({
+    let defaults = json!({
         "project_id": project, "tenant_id": project, "loadbalancer": -1, "load_balancer": -1, "listener": -1, "member": -1,
         "pool": -1, "healthmonitor": -1, "health_monitor": -1, "l7policy": -1, "l7rule": -1,
     });
-    answered(status, "quota", quotas.of(usual, project))
+    json_response(status, "quota", quotas.effective(defaults, project))
 }

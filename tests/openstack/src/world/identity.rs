@@ -1,4 +1,4 @@
-//! Keystone: who may call, and where the services are.
+//! Fake Keystone: authentication and the service catalog.
 
 mod objects;
 mod trust;
@@ -11,50 +11,50 @@ use std::{
 use serde_json::{Value, json};
 
 use crate::{
-    call::{Answer, Call, Outcome, Who, answered, told},
+    api::{ApiRequest, ApiResponse, ApiResult, Caller, json_response, ok_response},
     table::{Table, items, text},
     time::{new_id, new_short_id},
     world::World,
 };
 
-/// How long a token is good for.
-const TOKEN_LIFE: Duration = Duration::from_secs(3600);
-const NO_ENTRY: &str = "The request you have made requires authentication.";
+/// Token lifetime reported in `expires_at`.
+const TOKEN_LIFETIME: Duration = Duration::from_secs(3600);
+const UNAUTHORIZED_MESSAGE: &str = "The request you have made requires authentication.";
 
-/// One token that was handed out.
+/// An issued token.
 #[derive(Debug)]
 struct Session {
-    who: Who,
-    /// What the answer to the login said.
-    told: Value,
+    caller: Caller,
+    /// Body of the login response, returned again when the token is validated.
+    response_body: Value,
 }
 
 /// Projects, users, application credentials and tokens.
 #[derive(Debug, Default)]
 pub(crate) struct Identity {
     pub(crate) projects: Table,
-    /// With `password` and the `granted` roles, which nobody is shown.
+    /// Users, including the `password` and `granted` (roles) fields, which responses omit.
     pub(crate) users: Table,
     credentials: Table,
     trusts: Table,
-    /// Everything else that administrators make, by kind.
-    others: BTreeMap<&'static str, Table>,
-    /// Roles that somebody has somewhere.
+    /// All other objects that administrators create, keyed by collection name.
+    other_tables: BTreeMap<&'static str, Table>,
+    /// Role assignments, as `[scope type, scope ID, actor type, actor ID, role ID]`.
     grants: Vec<[String; 5]>,
-    /// Groups and who is in them.
+    /// Group memberships, as `(group ID, user ID)`.
     members: Vec<(String, String)>,
     sessions: BTreeMap<String, Session>,
-    /// Ids of catalog entries by what they are of: they stay the same.
+    /// IDs of catalog services and endpoints, cached to stay stable across logins.
     catalog_ids: BTreeMap<String, String>,
     /// Additional regions, which the catalog lists before the first region.
     pub(crate) regions: Vec<String>,
 }
 
 impl Identity {
-    /// The role of that name.
+    /// Returns the role called `name`, creating the role if necessary.
     pub(crate) fn role(&mut self, name: &str) -> Value {
         let roles = self.table("roles");
-        if let Some(role) = roles.of("name", name).next() {
+        if let Some(role) = roles.filter_by("name", name).next() {
             return role.clone();
         }
         roles.add(json!({
@@ -62,8 +62,8 @@ impl Identity {
         }))
     }
 
-    /// What there is before anybody makes anything.
-    pub(crate) fn begin(&mut self) {
+    /// Creates the default domain and region.
+    pub(crate) fn seed_defaults(&mut self) {
         self.table("domains").add(json!({
             "id": "default", "name": "Default", "description": "The default domain", "enabled": true, "tags": [], "options": {},
         }));
@@ -72,10 +72,10 @@ impl Identity {
     }
 
     pub(crate) fn inventory(&self, all: &mut Value) {
-        let others = self.others.iter();
+        let others = self.other_tables.iter();
         let others = others.filter(|(_, table)| table.all().next().is_some());
-        for (many, table) in others {
-            all[*many] = table.list();
+        for (plural, table) in others {
+            all[*plural] = table.list();
         }
         all["projects"] = self.projects.list();
         all["grants"] = json!(self.grants);
@@ -84,7 +84,7 @@ impl Identity {
 
     /// Adds a user who differs from `original` only in id and name.
     pub(crate) fn copy_user(&mut self, original: &str, name: &str) {
-        let user = self.users.of("name", original).next().cloned();
+        let user = self.users.filter_by("name", original).next().cloned();
         let mut user = user.unwrap_or_default();
         user["id"] = new_short_id().into();
         user["name"] = name.into();
@@ -95,36 +95,43 @@ impl Identity {
         self.sessions.clear();
     }
 
-    /// Who calls; a refusal as the services' common gate words it.
-    pub(crate) fn who(&self, url: &str, call: &Call) -> Result<Who, Box<Answer>> {
-        let token = call
+    /// Resolves the request's token to a caller, or returns the 401 response of Keystone's auth
+    /// middleware.
+    pub(crate) fn authenticate(
+        &self,
+        url: &str,
+        request: &ApiRequest,
+    ) -> Result<Caller, Box<ApiResponse>> {
+        let token = request
             .headers
             .get("x-auth-token")
             .and_then(|value| value.to_str().ok());
         let session = token.and_then(|token| self.sessions.get(token));
-        session.map(|session| session.who.clone()).ok_or_else(|| {
-            let place = format!("Keystone uri=\"{url}/identity\"");
-            Box::new(no_entry().with("www-authenticate", place))
-        })
+        session
+            .map(|session| session.caller.clone())
+            .ok_or_else(|| {
+                let location = format!("Keystone uri=\"{url}/identity\"");
+                Box::new(unauthorized().with_header("www-authenticate", location))
+            })
     }
 
-    fn user_named(&self, said: &Value) -> Option<&Value> {
+    fn find_user(&self, input: &Value) -> Option<&Value> {
         self.users
             .all()
-            .find(|user| said["id"] == user["id"] || said["name"] == user["name"])
+            .find(|user| input["id"] == user["id"] || input["name"] == user["name"])
     }
 
-    /// What a login is answered with.
-    fn token_of(&mut self, url: &str, user: &Value, project: &Value, roles: &Value) -> Value {
+    /// Builds the `token` object of a login response.
+    fn build_token(&mut self, url: &str, user: &Value, project: &Value, roles: &Value) -> Value {
         let domain = json!({ "id": "default", "name": "Default" });
-        let moment = |at: SystemTime| humantime::format_rfc3339_micros(at).to_string();
+        let timestamp = |at: SystemTime| humantime::format_rfc3339_micros(at).to_string();
         let now = SystemTime::now();
         json!({
             "methods": ["password"],
             "user": { "domain": domain, "id": user["id"], "name": user["name"], "password_expires_at": null },
             "audit_ids": [new_short_id()],
-            "expires_at": moment(now + TOKEN_LIFE),
-            "issued_at": moment(now),
+            "expires_at": timestamp(now + TOKEN_LIFETIME),
+            "issued_at": timestamp(now),
             "project": { "domain": domain, "id": project["id"], "name": project["name"] },
             "is_domain": false,
             "roles": roles,
@@ -132,17 +139,17 @@ impl Identity {
         })
     }
 
-    fn hand_out(&mut self, who: Who, token: Value) -> Answer {
-        let told = json!({ "token": token });
+    fn issue_token(&mut self, caller: Caller, token: Value) -> ApiResponse {
+        let body = json!({ "token": token });
         let id = format!("gAAAA{}{}", new_short_id(), new_short_id());
         let session = Session {
-            who,
-            told: told.clone(),
+            caller,
+            response_body: body.clone(),
         };
         self.sessions.insert(id.clone(), session);
-        Answer::new(201, told)
-            .with("x-subject-token", id)
-            .with("vary", "X-Auth-Token")
+        ApiResponse::new(201, body)
+            .with_header("x-subject-token", id)
+            .with_header("vary", "X-Auth-Token")
     }
 
     fn catalog(&mut self, url: &str, project: &str) -> Value {
@@ -185,91 +192,93 @@ impl Identity {
     }
 }
 
-fn problem(status: u16, title: &str, message: &str) -> Answer {
+fn error_response(status: u16, title: &str, message: &str) -> ApiResponse {
     let error = json!({ "code": status, "message": message, "title": title });
-    Answer::new(status, json!({ "error": error }))
+    ApiResponse::new(status, json!({ "error": error }))
 }
 
-fn no_entry() -> Answer {
-    problem(401, "Unauthorized", NO_ENTRY)
+fn unauthorized() -> ApiResponse {
+    error_response(401, "Unauthorized", UNAUTHORIZED_MESSAGE)
 }
 
-fn not_found(what: &str, id: &str) -> Box<Answer> {
-    let message = format!("Could not find {what}: {id}.");
-    Box::new(problem(404, "Not Found", &message))
+fn not_found(kind: &str, id: &str) -> Box<ApiResponse> {
+    let message = format!("Could not find {kind}: {id}.");
+    Box::new(error_response(404, "Not Found", &message))
 }
 
-pub(crate) fn answer(world: &mut World, mut call: Call) -> Outcome {
-    let (method, path) = call.route();
+pub(crate) fn handle(world: &mut World, mut request: ApiRequest) -> ApiResult {
+    let (method, path) = request.route();
     match (method, path.as_slice()) {
         ("GET", []) => {
             let version = version(&world.url);
             let body = json!({ "versions": { "values": [version] } });
-            return Ok(Answer::new(300, body));
+            return Ok(ApiResponse::new(300, body));
         }
-        ("GET", ["v3"]) => return told("version", version(&world.url)),
-        ("POST", ["v3", "auth", "tokens"]) => return log_in(world, &call),
+        ("GET", ["v3"]) => return ok_response("version", version(&world.url)),
+        ("POST", ["v3", "auth", "tokens"]) => return log_in(world, &request),
         _ => {}
     }
-    call.who = world.identity.who(&world.url, &call)?;
-    let (method, path) = call.route();
-    let (url, who) = (world.url.clone(), &call.who);
+    request.caller = world.identity.authenticate(&world.url, &request)?;
+    let (method, path) = request.route();
+    let (url, caller) = (world.url.clone(), &request.caller);
     let identity = &mut world.identity;
-    let barred = |act: &str| {
+    let forbidden = |action: &str| {
         let message =
-            format!("You are not authorized to perform the requested action: identity:{act}.");
-        Box::new(problem(403, "Forbidden", &message))
+            format!("You are not authorized to perform the requested action: identity:{action}.");
+        Box::new(error_response(403, "Forbidden", &message))
     };
     if let ["v3", objects @ ..] = path.as_slice()
-        && who.admin
-        && let Some(outcome) = objects::answer(identity, &url, &call, objects)
+        && caller.admin
+        && let Some(outcome) = objects::handle(identity, &url, &request, objects)
     {
         return outcome;
     }
     match (method, path.as_slice()) {
-        (_, ["v3", "auth", "tokens"]) => token(identity, &call),
+        (_, ["v3", "auth", "tokens"]) => handle_token(identity, &request),
         ("GET", ["v3", "auth", "catalog"]) => {
-            let place = format!("{url}/identity/v3/auth/catalog");
-            let catalog = identity.catalog(&url, &who.project);
-            Ok(Answer::new(
+            let location = format!("{url}/identity/v3/auth/catalog");
+            let catalog = identity.catalog(&url, &caller.project);
+            Ok(ApiResponse::new(
                 200,
-                json!({ "catalog": catalog, "links": { "self": place } }),
+                json!({ "catalog": catalog, "links": { "self": location } }),
             ))
         }
         ("GET", ["v3", "auth", "projects"]) => Ok(list(
             &url,
-            &call,
+            &request,
             "projects",
-            identity.projects.of("id", &who.project),
+            identity.projects.filter_by("id", &caller.project),
         )),
-        ("GET", ["v3", "projects"]) if !who.admin => Err(barred("list_projects")),
-        ("GET", ["v3", "projects"]) => Ok(list(&url, &call, "projects", identity.projects.all())),
+        ("GET", ["v3", "projects"]) if !caller.admin => Err(forbidden("list_projects")),
+        ("GET", ["v3", "projects"]) => {
+            Ok(list(&url, &request, "projects", identity.projects.all()))
+        }
         ("GET", ["v3", "projects", id]) => match identity.projects.get(id) {
-            Some(_) if !who.admin && *id != who.project => Err(barred("get_project")),
-            Some(project) => told("project", shown(&url, "projects", project)),
+            Some(_) if !caller.admin && *id != caller.project => Err(forbidden("get_project")),
+            Some(project) => ok_response("project", render(&url, "projects", project)),
             None => Err(not_found("project", id)),
         },
-        ("GET", ["v3", "users"]) if !who.admin => Err(barred("list_users")),
-        ("GET", ["v3", "users"]) => Ok(list(&url, &call, "users", identity.users.all())),
+        ("GET", ["v3", "users"]) if !caller.admin => Err(forbidden("list_users")),
+        ("GET", ["v3", "users"]) => Ok(list(&url, &request, "users", identity.users.all())),
         ("GET", ["v3", "users", id]) => match identity.users.get(id) {
-            Some(_) if !who.admin && *id != who.user => Err(barred("get_user")),
-            Some(user) => told("user", shown(&url, "users", user)),
+            Some(_) if !caller.admin && *id != caller.user => Err(forbidden("get_user")),
+            Some(user) => ok_response("user", render(&url, "users", user)),
             None => Err(not_found("user", id)),
         },
         (_, ["v3", "OS-TRUST", "trusts", rest @ ..]) => {
-            trust::answer(identity, &url, &call, rest.first().copied())
+            trust::handle(identity, &url, &request, rest.first().copied())
         }
-        (_, ["v3", "users", user, "application_credentials", ..]) if *user != who.user => {
-            Err(barred("list_application_credentials"))
+        (_, ["v3", "users", user, "application_credentials", ..]) if *user != caller.user => {
+            Err(forbidden("list_application_credentials"))
         }
         (_, ["v3", "users", _, "application_credentials", rest @ ..]) => {
-            credentials(identity, &url, &call, rest.first().copied())
+            handle_credentials(identity, &url, &request, rest.first().copied())
         }
         _ => {
             let page = "<!doctype html>\n<html lang=en>\n<title>404 Not Found</title>\n<h1>Not Found</h1>\n<p>The requested URL \
                         was not found on the server. If you entered the URL manually please check your spelling and try \
                         again.</p>\n";
-            Ok(Answer::new(404, page.into()))
+            Ok(ApiResponse::new(404, page.into()))
         }
     }
 }
@@ -284,60 +293,61 @@ fn version(url: &str) -> Value {
     })
 }
 
-/// An object without its secrets, and with a link to itself.
-fn shown(url: &str, many: &str, object: &Value) -> Value {
-    let mut shown = object.clone();
-    if let Some(fields) = shown.as_object_mut() {
+/// Returns `object` with secrets removed and a `self` link added.
+fn render(url: &str, plural: &str, object: &Value) -> Value {
+    let mut rendered = object.clone();
+    if let Some(fields) = rendered.as_object_mut() {
         fields.retain(|name, _| !["password", "secret", "granted"].contains(&name.as_str()));
     }
-    let place = format!("{url}/identity/v3/{many}/{}", text(&object["id"]));
-    shown["links"] = json!({ "self": place });
-    shown
+    let location = format!("{url}/identity/v3/{plural}/{}", text(&object["id"]));
+    rendered["links"] = json!({ "self": location });
+    rendered
 }
 
-/// Those of the objects that have the name that was asked for.
+/// Builds a list response, filtered by the `name` query parameter.
 fn list<'a>(
     url: &str,
-    call: &Call,
-    many: &str,
+    request: &ApiRequest,
+    plural: &str,
     objects: impl Iterator<Item = &'a Value>,
-) -> Answer {
-    let name = call.asked("name");
-    let found = objects.filter(|one| name.is_none_or(|name| one["name"] == name));
-    let found: Vec<Value> = found.map(|one| shown(url, many, one)).collect();
-    let (place, query) = (call.path.join("/"), call.query_after(""));
-    let mark = if query.is_empty() { "" } else { "?" };
-    let place = format!("{url}/identity/{place}{mark}{query}");
-    Answer::new(
+) -> ApiResponse {
+    let name = request.query_param("name");
+    let found = objects.filter(|item| name.is_none_or(|name| item["name"] == name));
+    let found: Vec<Value> = found.map(|item| render(url, plural, item)).collect();
+    let (location, query) = (request.path.join("/"), request.query_with_marker(""));
+    let separator = if query.is_empty() { "" } else { "?" };
+    let location = format!("{url}/identity/{location}{separator}{query}");
+    ApiResponse::new(
         200,
-        json!({ many: found, "links": { "next": null, "self": place, "previous": null } }),
+        json!({ plural: found, "links": { "next": null, "self": location, "previous": null } }),
     )
 }
 
-/// What someone who logs in is: the user, and the application credential if it was one.
-fn proven(identity: &Identity, said: &Value) -> Option<(Value, Option<Value>)> {
-    for method in items(&said["methods"]) {
+/// Verifies login credentials. Returns the user, and the application credential if the login used
+/// that method.
+fn verify_credentials(identity: &Identity, input: &Value) -> Option<(Value, Option<Value>)> {
+    for method in items(&input["methods"]) {
         match text(method) {
             "password" => {
-                let claimed = &said["password"]["user"];
-                let user = identity.user_named(claimed)?;
+                let claimed = &input["password"]["user"];
+                let user = identity.find_user(claimed)?;
                 return (user["password"] == claimed["password"]).then(|| (user.clone(), None));
             }
             "application_credential" => {
-                let claimed = &said["application_credential"];
-                let user = identity.user_named(&claimed["user"]);
-                let credential = identity.credentials.all().find(|one| {
-                    claimed["id"] == one["id"]
-                        || (claimed["name"] == one["name"]
-                            && user.is_some_and(|user| user["id"] == one["user_id"]))
+                let claimed = &input["application_credential"];
+                let user = identity.find_user(&claimed["user"]);
+                let credential = identity.credentials.all().find(|item| {
+                    claimed["id"] == item["id"]
+                        || (claimed["name"] == item["name"]
+                            && user.is_some_and(|user| user["id"] == item["user_id"]))
                 })?;
                 let user = identity.users.get(text(&credential["user_id"]))?;
                 return (credential["secret"] == claimed["secret"])
                     .then(|| (user.clone(), Some(credential.clone())));
             }
             "token" => {
-                let session = identity.sessions.get(text(&said["token"]["id"]))?;
-                return Some((identity.users.get(&session.who.user)?.clone(), None));
+                let session = identity.sessions.get(text(&input["token"]["id"]))?;
+                return Some((identity.users.get(&session.caller.user)?.clone(), None));
             }
             _ => {}
         }
@@ -345,21 +355,21 @@ fn proven(identity: &Identity, said: &Value) -> Option<(Value, Option<Value>)> {
     None
 }
 
-fn log_in(world: &mut World, call: &Call) -> Outcome {
-    let said = &call.body["auth"];
-    if !said["identity"]["methods"].is_array() {
+fn log_in(world: &mut World, request: &ApiRequest) -> ApiResult {
+    let input = &request.body["auth"];
+    if !input["identity"]["methods"].is_array() {
         let message = "Expecting to find auth in request body. The server could not comply with the request since it \
                        is either malformed or otherwise incorrect. The client is assumed to be in error.";
-        return Err(Box::new(problem(400, "Bad Request", message)));
+        return Err(Box::new(error_response(400, "Bad Request", message)));
     }
     let identity = &mut world.identity;
     let (user, credential) =
-        proven(identity, &said["identity"]).ok_or_else(|| Box::new(no_entry()))?;
-    let trust = &said["scope"]["OS-TRUST:trust"]["id"];
+        verify_credentials(identity, &input["identity"]).ok_or_else(|| Box::new(unauthorized()))?;
+    let trust = &input["scope"]["OS-TRUST:trust"]["id"];
     if let Some(id) = trust.as_str() {
         return log_in_by_trust(identity, &world.url, &user, id);
     }
-    let wanted = &said["scope"]["project"];
+    let wanted = &input["scope"]["project"];
     let project = identity.projects.all().find(|project| match &credential {
         Some(credential) => credential["project_id"] == project["id"],
         None if wanted.is_null() => project["id"] == user["default_project_id"],
@@ -370,54 +380,54 @@ fn log_in(world: &mut World, call: &Call) -> Outcome {
         .iter()
         .any(|role| role["name"] == "admin");
     if !admin && project["id"] != user["default_project_id"] {
-        return Err(Box::new(no_entry()));
+        return Err(Box::new(unauthorized()));
     }
-    let who = Who {
+    let caller = Caller {
         user: text(&user["id"]).to_owned(),
         project: text(&project["id"]).to_owned(),
         admin,
     };
-    let mut token = identity.token_of(&world.url, &user, &project, &user["granted"]);
-    token["methods"] = said["identity"]["methods"].clone();
+    let mut token = identity.build_token(&world.url, &user, &project, &user["granted"]);
+    token["methods"] = input["identity"]["methods"].clone();
     if let Some(credential) = credential {
         token["application_credential"] =
             json!({ "id": credential["id"], "name": credential["name"], "restricted": true });
     }
-    Ok(identity.hand_out(who, token))
+    Ok(identity.issue_token(caller, token))
 }
 
-/// The trustee is let in as whoever has handed on their rights.
-fn log_in_by_trust(identity: &mut Identity, url: &str, trustee: &Value, id: &str) -> Outcome {
+/// Issues a trust-scoped token, with which the trustee impersonates the trustor.
+fn log_in_by_trust(identity: &mut Identity, url: &str, trustee: &Value, id: &str) -> ApiResult {
     let trust = identity.trusts.get(id).cloned();
     let trust = trust.ok_or_else(|| not_found("trust", id))?;
     if trust["trustee_user_id"] != trustee["id"] {
         let message = "User is not a trustee.";
-        return Err(Box::new(problem(403, "Forbidden", message)));
+        return Err(Box::new(error_response(403, "Forbidden", message)));
     }
     let trustor = identity.users.get(text(&trust["trustor_user_id"]));
     let trustor = trustor.cloned().unwrap_or_default();
     let project = identity.projects.get(text(&trust["project_id"]));
     let project = project.cloned().unwrap_or_default();
-    let who = Who {
+    let caller = Caller {
         user: text(&trustor["id"]).to_owned(),
         project: text(&project["id"]).to_owned(),
         admin: items(&trust["roles"])
             .iter()
             .any(|role| role["name"] == "admin"),
     };
-    let mut token = identity.token_of(url, &trustor, &project, &trust["roles"]);
+    let mut token = identity.build_token(url, &trustor, &project, &trust["roles"]);
     token["OS-TRUST:trust"] = json!({
         "id": id,
         "impersonation": true,
         "trustor_user": { "id": trustor["id"] },
         "trustee_user": { "id": trustee["id"] },
     });
-    Ok(identity.hand_out(who, token))
+    Ok(identity.issue_token(caller, token))
 }
 
-/// Looks at a token, or ends it.
-fn token(identity: &mut Identity, call: &Call) -> Outcome {
-    let subject = call
+/// Validates or revokes the token in the `X-Subject-Token` header.
+fn handle_token(identity: &mut Identity, request: &ApiRequest) -> ApiResult {
+    let subject = request
         .headers
         .get("x-subject-token")
         .and_then(|value| value.to_str().ok());
@@ -425,33 +435,41 @@ fn token(identity: &mut Identity, call: &Call) -> Outcome {
     let Some(session) = identity.sessions.get(&subject) else {
         return Err(not_found("token", &subject));
     };
-    if call.method == "DELETE" {
+    if request.method == "DELETE" {
         identity.sessions.remove(&subject);
-        return Ok(Answer::empty(204));
+        return Ok(ApiResponse::empty(204));
     }
-    Ok(Answer::new(200, session.told.clone()).with("x-subject-token", subject))
+    Ok(
+        ApiResponse::new(200, session.response_body.clone())
+            .with_header("x-subject-token", subject),
+    )
 }
 
-/// The caller's own application credentials.
-fn credentials(identity: &mut Identity, url: &str, call: &Call, id: Option<&str>) -> Outcome {
-    let many = "application_credentials";
-    let user = &call.who.user;
-    match (call.method.as_str(), id) {
+/// Handles requests for the caller's own application credentials.
+fn handle_credentials(
+    identity: &mut Identity,
+    url: &str,
+    request: &ApiRequest,
+    id: Option<&str>,
+) -> ApiResult {
+    let plural = "application_credentials";
+    let user = &request.caller.user;
+    match (request.method.as_str(), id) {
         ("GET", None) => Ok(list(
             url,
-            call,
-            many,
-            identity.credentials.of("user_id", user),
+            request,
+            plural,
+            identity.credentials.filter_by("user_id", user),
         )),
         ("POST", None) => {
-            let said = &call.body["application_credential"];
-            let mut own = identity.credentials.of("user_id", user);
-            if own.any(|one| one["name"] == said["name"]) {
+            let input = &request.body["application_credential"];
+            let mut own = identity.credentials.filter_by("user_id", user);
+            if own.any(|item| item["name"] == input["name"]) {
                 let message = format!(
                     "Conflict occurred attempting to store application_credential - Duplicate entry found with name {}.",
-                    text(&said["name"])
+                    text(&input["name"])
                 );
-                return Err(Box::new(problem(409, "Conflict", &message)));
+                return Err(Box::new(error_response(409, "Conflict", &message)));
             }
             drop(own);
             let granted = identity.users.get(user).map(|user| items(&user["granted"]));
@@ -463,29 +481,31 @@ fn credentials(identity: &mut Identity, url: &str, call: &Call, id: Option<&str>
             });
             let credential = json!({
                 "id": new_short_id(),
-                "name": said["name"],
-                "description": said["description"],
-                "project_id": call.who.project,
+                "name": input["name"],
+                "description": input["description"],
+                "project_id": request.caller.project,
                 "user_id": user,
-                "expires_at": said["expires_at"],
-                "unrestricted": said["unrestricted"],
+                "expires_at": input["expires_at"],
+                "unrestricted": input["unrestricted"],
                 "system": null,
                 "roles": roles.collect::<Value>(),
-                "secret": said["secret"].as_str().map_or_else(new_id, str::to_owned),
+                "secret": input["secret"].as_str().map_or_else(new_id, str::to_owned),
             });
-            let made = identity.credentials.add(credential);
-            let mut told = shown(url, many, &made);
-            told["secret"] = made["secret"].clone();
-            answered(201, "application_credential", told)
+            let created = identity.credentials.add(credential);
+            let mut body = render(url, plural, &created);
+            body["secret"] = created["secret"].clone();
+            json_response(201, "application_credential", body)
         }
         ("GET", Some(id)) => match identity.credentials.get(id) {
-            Some(credential) => told("application_credential", shown(url, many, credential)),
+            Some(credential) => {
+                ok_response("application_credential", render(url, plural, credential))
+            }
             None => Err(not_found("Application Credential", id)),
         },
         ("DELETE", Some(id)) => match identity.credentials.remove(id) {
-            Some(_) => Ok(Answer::empty(204)),
+            Some(_) => Ok(ApiResponse::empty(204)),
             None => Err(not_found("Application Credential", id)),
         },
-        _ => Ok(Answer::empty(405)),
+        _ => Ok(ApiResponse::empty(405)),
     }
 }

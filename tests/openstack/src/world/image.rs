@@ -1,20 +1,20 @@
-//! Glance: images to look up.
+//! Fake Glance: image metadata and image members.
 
 use serde_json::{Value, json};
 
 use crate::{
-    call::{Answer, Call, Outcome},
-    table::{Table, items, merge, text, written},
+    api::{ApiRequest, ApiResponse, ApiResult},
+    table::{Table, items, merge, text, to_query_value},
     time::{new_id, now},
-    world::{World, compute::refusal::gone},
+    world::{World, compute::errors::plain_not_found},
 };
 
-/// Images by id, and which project is a member of which.
+/// Images by ID, and image members as `(image ID, project ID)`.
 #[derive(Debug, Default)]
 pub(crate) struct Images(pub(crate) Table, Vec<(String, String)>);
 
 impl Images {
-    /// Adds an image that anybody may use.
+    /// Adds a public, active image.
     pub(crate) fn add(&mut self, name: &str, owner: &str, size: u64) -> Value {
         let (id, time) = (new_id(), now());
         self.0.add(json!({
@@ -48,17 +48,17 @@ impl Images {
         }))
     }
 
-    /// One that is made by its fields alone: its data come later.
-    fn make(&mut self, owner: &str, said: &Value) -> Value {
+    /// Creates an image record in the `queued` state. The image data is imported later.
+    fn create(&mut self, owner: &str, spec: &Value) -> Value {
         let (id, time) = (new_id(), now());
-        let id = said["id"].as_str().unwrap_or(&id).to_owned();
+        let id = spec["id"].as_str().unwrap_or(&id).to_owned();
         let mut image = json!({
             "name": null, "status": "queued", "visibility": "shared", "protected": false, "os_hidden": false, "owner": owner,
             "disk_format": null, "container_format": null, "min_disk": 0, "min_ram": 0, "size": null, "virtual_size": null,
             "checksum": null, "os_hash_algo": null, "os_hash_value": null, "tags": [], "created_at": time, "updated_at": time,
             "self": format!("/v2/images/{id}"), "file": format!("/v2/images/{id}/file"), "schema": "/v2/schemas/image",
         });
-        merge(&mut image, said);
+        merge(&mut image, spec);
         image["id"] = id.into();
         self.0.add(image)
     }
@@ -68,70 +68,80 @@ impl Images {
     }
 }
 
-pub(crate) fn answer(world: &mut World, mut call: Call) -> Outcome {
-    let (method, path) = call.route();
+pub(crate) fn handle(world: &mut World, mut request: ApiRequest) -> ApiResult {
+    let (method, path) = request.route();
     if let ("GET", [] | ["versions"]) = (method, path.as_slice()) {
         let status = if path.is_empty() { 300 } else { 200 };
-        return Ok(Answer::new(status, versions(&world.url)));
+        return Ok(ApiResponse::new(status, versions(&world.url)));
     }
-    call.who = world.identity.who(&world.url, &call)?;
-    let (method, path) = call.route();
+    request.caller = world.identity.authenticate(&world.url, &request)?;
+    let (method, path) = request.route();
     match (method, path.as_slice()) {
-        ("GET", ["v2", "images"]) => Ok(list(&world.images, &call)),
+        ("GET", ["v2", "images"]) => Ok(list(&world.images, &request)),
         ("GET", ["v2", "images", id]) => match world.images.0.get(id) {
-            Some(image) => Ok(Answer::new(200, image.clone())),
-            None => Err(gone(&format!("No image found with ID {id}"))),
+            Some(image) => Ok(ApiResponse::new(200, image.clone())),
+            None => Err(plain_not_found(&format!("No image found with ID {id}"))),
         },
         ("POST", ["v2", "images"]) => {
-            let owner = call.who.project.clone();
-            Ok(Answer::new(201, world.images.make(&owner, &call.body)))
+            let owner = request.caller.project.clone();
+            Ok(ApiResponse::new(
+                201,
+                world.images.create(&owner, &request.body),
+            ))
         }
         (_, ["v2", "images", id, rest @ ..]) if !rest.is_empty() || method == "PATCH" => {
             match world.images.0.get(id).cloned() {
-                Some(image) => change(world, &call, image, rest),
-                None => Err(gone(&format!("No image found with ID {id}"))),
+                Some(image) => handle_image(world, &request, image, rest),
+                None => Err(plain_not_found(&format!("No image found with ID {id}"))),
             }
         }
         ("DELETE", ["v2", "images", id]) => match world.images.0.remove(id) {
-            Some(_) => Ok(Answer::empty(204)),
-            None => Err(gone(&format!("Failed to find image {id} to delete"))),
+            Some(_) => Ok(ApiResponse::empty(204)),
+            None => Err(plain_not_found(&format!(
+                "Failed to find image {id} to delete"
+            ))),
         },
-        _ => Err(gone("The resource could not be found.")),
+        _ => Err(plain_not_found("The resource could not be found.")),
     }
 }
 
-/// Fetches the data of an image, or changes what is said of it.
-fn change(world: &mut World, call: &Call, mut image: Value, path: &[&str]) -> Outcome {
+/// Handles updates, data import, activation changes and member requests for an image.
+fn handle_image(
+    world: &mut World,
+    request: &ApiRequest,
+    mut image: Value,
+    path: &[&str],
+) -> ApiResult {
     let id = text(&image["id"]).to_owned();
-    match (call.method.as_str(), path) {
+    match (request.method.as_str(), path) {
         ("PATCH", []) => {
-            for change in items(&call.body) {
+            for change in items(&request.body) {
                 let name = text(&change["path"]).trim_start_matches('/');
                 match text(&change["op"]) {
                     "remove" => drop(image.as_object_mut().map(|image| image.shift_remove(name))),
                     _ => image[name] = change["value"].clone(),
                 }
             }
-            Ok(Answer::new(200, world.images.0.add(image)))
+            Ok(ApiResponse::new(200, world.images.0.add(image)))
         }
         ("POST", ["import"]) => {
             world.images.0.set(&id, &json!({ "status": "importing" }));
-            world.later(2, move |world| {
+            world.schedule(2, move |world| {
                 world
                     .images
                     .0
                     .set(&id, &json!({ "status": "active", "size": 512 }))
             });
-            Ok(Answer::empty(202))
+            Ok(ApiResponse::empty(202))
         }
-        ("POST", ["actions", act @ ("deactivate" | "reactivate")]) => {
-            let status = if *act == "deactivate" {
+        ("POST", ["actions", action @ ("deactivate" | "reactivate")]) => {
+            let status = if *action == "deactivate" {
                 "deactivated"
             } else {
                 "active"
             };
             world.images.0.set(&id, &json!({ "status": status }));
-            Ok(Answer::empty(204))
+            Ok(ApiResponse::empty(204))
         }
         (method, ["members", rest @ ..]) => {
             let pair = |member: &str| (id.clone(), member.to_owned());
@@ -140,34 +150,34 @@ fn change(world: &mut World, call: &Call, mut image: Value, path: &[&str]) -> Ou
                 ("GET", []) => {
                     let own = members.iter().filter(|(image, _)| *image == id);
                     let own = own.map(|(_, member)| json!({ "member_id": member, "image_id": id }));
-                    Ok(Answer::new(
+                    Ok(ApiResponse::new(
                         200,
                         json!({ "members": own.collect::<Value>() }),
                     ))
                 }
                 ("POST", []) => {
-                    let member = pair(text(&call.body["member"]));
+                    let member = pair(text(&request.body["member"]));
                     if members.contains(&member) {
-                        return Ok(Answer::empty(409));
+                        return Ok(ApiResponse::empty(409));
                     }
                     members.push(member);
                     let time = now();
-                    Ok(Answer::new(
+                    Ok(ApiResponse::new(
                         200,
                         json!({
-                            "member_id": call.body["member"], "image_id": id, "status": "pending", "created_at": time,
+                            "member_id": request.body["member"], "image_id": id, "status": "pending", "created_at": time,
                             "updated_at": time, "schema": "/v2/schemas/member",
                         }),
                     ))
                 }
                 ("DELETE", [member]) => {
-                    members.retain(|one| *one != pair(member));
-                    Ok(Answer::empty(204))
+                    members.retain(|item| *item != pair(member));
+                    Ok(ApiResponse::empty(204))
                 }
-                _ => Ok(Answer::empty(405)),
+                _ => Ok(ApiResponse::empty(405)),
             }
         }
-        _ => Err(gone("The resource could not be found.")),
+        _ => Err(plain_not_found("The resource could not be found.")),
     }
 }
 
@@ -182,22 +192,25 @@ fn versions(url: &str) -> Value {
     json!({ "versions": [version("v2.17", "CURRENT"), version("v2.16", "SUPPORTED"), version("v2.0", "SUPPORTED")] })
 }
 
-fn list(images: &Images, call: &Call) -> Answer {
+fn list(images: &Images, request: &ApiRequest) -> ApiResponse {
     let matches = |image: &Value| {
-        call.query.iter().all(|(name, wanted)| match name.as_str() {
-            "limit" | "marker" | "sort" | "sort_key" | "sort_dir" | "member_status" => true,
-            "tag" => image["tags"]
-                .as_array()
-                .is_some_and(|tags| tags.iter().any(|tag| tag == wanted)),
-            _ => {
-                let wanted = wanted.strip_prefix("in:").unwrap_or(wanted);
-                let value = written(&image[name.as_str()]);
-                wanted.split(',').any(|one| one == value)
-            }
-        })
+        request
+            .query
+            .iter()
+            .all(|(name, wanted)| match name.as_str() {
+                "limit" | "marker" | "sort" | "sort_key" | "sort_dir" | "member_status" => true,
+                "tag" => image["tags"]
+                    .as_array()
+                    .is_some_and(|tags| tags.iter().any(|tag| tag == wanted)),
+                _ => {
+                    let wanted = wanted.strip_prefix("in:").unwrap_or(wanted);
+                    let value = to_query_value(&image[name.as_str()]);
+                    wanted.split(',').any(|item| item == value)
+                }
+            })
     };
-    let limit = call
-        .asked("limit")
+    let limit = request
+        .query_param("limit")
         .and_then(|limit| limit.parse().ok())
         .unwrap_or(25);
     let mut found = images
@@ -206,17 +219,17 @@ fn list(images: &Images, call: &Call) -> Answer {
         .rev()
         .filter(|image| matches(image))
         .skip_while({
-            let mut reached = call.asked("marker").is_none();
+            let mut reached = request.query_param("marker").is_none();
             move |image| {
                 let skip = !reached;
-                reached |= call
-                    .asked("marker")
+                reached |= request
+                    .query_param("marker")
                     .is_some_and(|marker| image["id"] == marker);
                 skip
             }
         });
     let page: Vec<Value> = found.by_ref().take(limit).cloned().collect();
-    let query = call.query_after("");
+    let query = request.query_with_marker("");
     let first = if query.is_empty() {
         "/v2/images".to_owned()
     } else {
@@ -226,9 +239,9 @@ fn list(images: &Images, call: &Call) -> Answer {
     if found.next().is_some()
         && let Some(last) = page.last()
     {
-        let rest = call.query_after(last["id"].as_str().unwrap_or_default());
+        let rest = request.query_with_marker(last["id"].as_str().unwrap_or_default());
         body["next"] = format!("/v2/images?{rest}").into();
     }
     body["images"] = page.into();
-    Answer::new(200, body)
+    ApiResponse::new(200, body)
 }

@@ -1,24 +1,24 @@
-//! What the cloud has in it when it starts.
+//! Initial contents of the fake cloud.
 
 use serde_json::{Value, json};
 
-use crate::{call::Who, table::text, time::new_short_id, world::World};
+use crate::{api::Caller, table::text, time::new_short_id, world::World};
 
-/// Everybody's.
+/// Password of every seeded user.
 pub(crate) const PASSWORD: &str = "secret";
-/// The only one.
+/// Name of the default region.
 pub(crate) const REGION: &str = "RegionOne";
 
-/// Projects and users `admin` and `demo`, image `tiny`, two flavors, an external network and one of the project `demo`, a
-/// volume type.
-pub(crate) fn fill(world: &mut World) {
-    world.identity.begin();
-    let admin = person(world, "admin", &["admin", "manager", "member", "reader"]);
-    let demo = person(world, "demo", &["member", "reader"]);
+/// Creates the `admin` and `demo` users and projects, the image `tiny`, two flavors, two volume
+/// types, an external network and a private network for `demo`.
+pub(crate) fn populate(world: &mut World) {
+    world.identity.seed_defaults();
+    let admin = add_user(world, "admin", &["admin", "manager", "member", "reader"]);
+    let demo = add_user(world, "demo", &["member", "reader"]);
     world.images.add("tiny", &admin.project, 1024);
     for (name, ram) in [("m1.nano", 64), ("m1.tiny", 512)] {
-        let said = json!({ "name": name, "vcpus": 1, "ram": ram, "disk": 1 });
-        world.compute.add_flavor(&said);
+        let spec = json!({ "name": name, "vcpus": 1, "ram": ram, "disk": 1 });
+        world.compute.add_flavor(&spec);
     }
     world.volumes.add_type("__DEFAULT__", json!({}));
     world
@@ -31,12 +31,12 @@ pub(crate) fn fill(world: &mut World) {
     let subnet = json!({
         "name": "public-subnet", "ip_version": 4, "cidr": "198.18.0.0/18", "gateway_ip": "198.18.0.1", "enable_dhcp": false,
     });
-    network(world, &admin, &public, subnet);
+    add_network(world, &admin, &public, subnet);
     let subnet = json!({ "name": "private-subnet", "ip_version": 4, "cidr": "10.0.0.0/18" });
-    network(world, &demo, &json!({ "name": "private" }), subnet);
+    add_network(world, &demo, &json!({ "name": "private" }), subnet);
 }
 
-fn person(world: &mut World, name: &str, roles: &[&str]) -> Who {
+fn add_user(world: &mut World, name: &str, roles: &[&str]) -> Caller {
     let identity = &mut world.identity;
     let project = identity.projects.add(json!({
         "id": new_short_id(), "name": name, "domain_id": "default", "parent_id": "default", "description": "",
@@ -53,18 +53,23 @@ fn person(world: &mut World, name: &str, roles: &[&str]) -> Who {
         "id": new_short_id(), "name": name, "domain_id": "default", "default_project_id": project["id"],
         "enabled": true, "options": {}, "password_expires_at": null, "password": PASSWORD, "granted": roles,
     }));
-    Who {
+    Caller {
         user: text(&user["id"]).to_owned(),
         project: text(&project["id"]).to_owned(),
         admin: name == "admin",
     }
 }
 
-fn network(world: &mut World, who: &Who, said: &Value, mut subnet: Value) {
+fn add_network(world: &mut World, caller: &Caller, spec: &Value, mut subnet: Value) {
     let network = &mut world.network;
-    let made = network.create("networks", who, said).and_then(|made| {
-        subnet["network_id"] = made["id"].clone();
-        network.create("subnets", who, &subnet)
-    });
-    debug_assert!(made.is_ok(), "the seed is sound: {made:?}");
+    let created = network
+        .create("networks", caller, spec)
+        .and_then(|created| {
+            subnet["network_id"] = created["id"].clone();
+            network.create("subnets", caller, &subnet)
+        });
+    debug_assert!(
+        created.is_ok(),
+        "failed to create the seed network: {created:?}"
+    );
 }

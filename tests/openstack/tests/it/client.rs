@@ -1,54 +1,57 @@
-//! A small client for the tests: a token, and calls by path.
+//! A minimal authenticated HTTP client for the tests.
 
-use anneal_openstack_stand_in::StandIn;
+use anneal_openstack_stand_in::FakeOpenStack;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-/// Somebody who has logged in.
+/// An HTTP client with a Keystone token.
 pub(crate) struct Client {
     http: reqwest::Client,
     url: String,
     token: String,
-    /// Whose token it is.
+    /// ID of the authenticated user.
     pub(crate) user: String,
 }
 
 impl Client {
-    /// Logs in with the variables of an `openrc`.
-    pub(crate) async fn log_in(cloud: &StandIn, variables: &[(&str, String)]) -> Self {
+    /// Logs in using `openrc` environment variables.
+    pub(crate) async fn log_in(cloud: &FakeOpenStack, variables: &[(&str, String)]) -> Self {
         let variable = |name: &str| {
-            let found = variables.iter().find(|(one, _)| *one == name);
+            let found = variables.iter().find(|(item, _)| *item == name);
             found
                 .map(|(_, value)| value.clone())
-                .expect("the variable is there")
+                .expect("missing `openrc` variable")
         };
         let domain = json!({ "name": variable("OS_USER_DOMAIN_NAME") });
         let user = json!({
             "name": variable("OS_USERNAME"), "password": variable("OS_PASSWORD"), "domain": domain,
         });
         let project = json!({ "name": variable("OS_PROJECT_NAME"), "domain": domain });
-        let said = json!({ "auth": {
+        let credentials = json!({ "auth": {
             "identity": { "methods": ["password"], "password": { "user": user } },
             "scope": { "project": project },
         } });
         let http = reqwest::Client::new();
-        let place = format!("{}/auth/tokens", cloud.auth_url());
-        let answer = http
-            .post(place)
-            .body(said.to_string())
+        let endpoint = format!("{}/auth/tokens", cloud.auth_url());
+        let response = http
+            .post(endpoint)
+            .body(credentials.to_string())
             .send()
             .await
-            .expect("an answer");
-        assert_eq!(answer.status(), 201);
-        let token = answer.headers()["x-subject-token"]
+            .expect("failed to send the login request");
+        assert_eq!(response.status(), 201);
+        let token = response.headers()["x-subject-token"]
             .to_str()
             .expect("text")
             .to_owned();
-        let text = answer.text().await.expect("a whole answer");
-        let told: Value = serde_json::from_str(&text).expect("JSON");
-        let user = told["token"]["user"]["id"]
+        let text = response
+            .text()
+            .await
+            .expect("failed to read the response body");
+        let body: Value = serde_json::from_str(&text).expect("JSON");
+        let user = body["token"]["user"]["id"]
             .as_str()
-            .expect("an id")
+            .expect("missing user ID")
             .to_owned();
         let url = cloud.auth_url().replace("/identity/v3", "");
         Self {
@@ -59,17 +62,17 @@ impl Client {
         }
     }
 
-    /// Sends a request; nothing comes back when the connection is cut.
+    /// Sends a request. Returns `None` if the connection is closed without a response.
     pub(crate) async fn send(
         &self,
         method: Method,
         path: &str,
         body: &Value,
     ) -> Option<reqwest::Response> {
-        let place = format!("{}{path}", self.url);
+        let endpoint = format!("{}{path}", self.url);
         let request = self
             .http
-            .request(method, place)
+            .request(method, endpoint)
             .header("x-auth-token", &self.token)
             .header("openstack-api-version", "compute 2.96, volume 3.70")
             .body(if body.is_null() {
@@ -80,11 +83,14 @@ impl Client {
         request.send().await.ok()
     }
 
-    /// The status and the body of an answer.
+    /// Sends a request and returns the response's status and JSON body.
     pub(crate) async fn call(&self, method: Method, path: &str, body: Value) -> (u16, Value) {
-        let answer = self.send(method, path, &body).await.expect("an answer");
-        let status = answer.status().as_u16();
-        let text = answer.text().await.expect("a whole answer");
+        let response = self.send(method, path, &body).await.expect("no response");
+        let status = response.status().as_u16();
+        let text = response
+            .text()
+            .await
+            .expect("failed to read the response body");
         (status, serde_json::from_str(&text).unwrap_or_default())
     }
 
@@ -104,18 +110,25 @@ impl Client {
         self.call(Method::DELETE, path, Value::Null).await.0
     }
 
-    /// Looks until the answer is as it should be.
-    pub(crate) async fn until(&self, path: &str, fits: impl Fn(u16, &Value) -> bool) -> Value {
+    /// Polls `path` until the response satisfies `predicate`, and returns the body.
+    pub(crate) async fn poll_until(
+        &self,
+        path: &str,
+        predicate: impl Fn(u16, &Value) -> bool,
+    ) -> Value {
         anneal_test_support::eventually_async(path, async || match self.get(path).await {
-            (status, body) if fits(status, &body) => Ok(body),
+            (status, body) if predicate(status, &body) => Ok(body),
             (status, body) => Err(format!("{status}: {body}")),
         })
         .await
     }
 
-    /// The id of the first object that a list has.
-    pub(crate) async fn first(&self, path: &str, key: &str) -> String {
+    /// Returns the ID of the first object in a listing.
+    pub(crate) async fn first_id(&self, path: &str, key: &str) -> String {
         let (_, body) = self.get(path).await;
-        body[key][0]["id"].as_str().expect("an object").to_owned()
+        body[key][0]["id"]
+            .as_str()
+            .expect("the listing is empty")
+            .to_owned()
     }
 }

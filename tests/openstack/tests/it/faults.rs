@@ -1,8 +1,9 @@
-//! What tests tell to go wrong goes wrong so, and the journal and the inventory say what really happened.
+//! Tests that injected faults take effect, and that the journal and inventory record the actual
+//! outcome.
 
 use std::time::{Duration, Instant};
 
-use anneal_openstack_stand_in::{Fault, StandIn};
+use anneal_openstack_stand_in::{FakeOpenStack, Fault};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -10,10 +11,12 @@ use crate::client::Client;
 
 const NETWORKS: &str = "/network/v2.0/networks";
 
-/// The networks that somebody made.
-fn made(cloud: &StandIn) -> usize {
+/// Counts the networks named `new`.
+fn created_networks(cloud: &FakeOpenStack) -> usize {
     let inventory = cloud.inventory();
-    let networks = inventory["networks"].as_array().expect("a list");
+    let networks = inventory["networks"]
+        .as_array()
+        .expect("`networks` is not an array");
     networks
         .iter()
         .filter(|network| network["name"] == "new")
@@ -21,10 +24,10 @@ fn made(cloud: &StandIn) -> usize {
 }
 
 #[tokio::test]
-async fn calls_fail_before_and_after_their_effect() {
-    let cloud = StandIn::start().await;
+async fn requests_fail_before_or_after_taking_effect() {
+    let cloud = FakeOpenStack::start().await;
     let demo = Client::log_in(&cloud, &cloud.env()).await;
-    let said = json!({ "network": { "name": "new" } });
+    let request_body = json!({ "network": { "name": "new" } });
     cloud.fault(
         Fault::on("network", "POST", "/networks$")
             .refused(503)
@@ -33,7 +36,7 @@ async fn calls_fail_before_and_after_their_effect() {
     );
     cloud.fault(
         Fault::on("network", "POST", "/networks$")
-            .denied(504)
+            .fail_after(504)
             .times(1),
     );
     cloud.fault(
@@ -41,19 +44,35 @@ async fn calls_fail_before_and_after_their_effect() {
             .cut_off()
             .times(1),
     );
-    let answer = demo
-        .send(Method::POST, NETWORKS, &said)
+    let response = demo
+        .send(Method::POST, NETWORKS, &request_body)
         .await
-        .expect("an answer");
-    assert_eq!((answer.status().as_u16(), made(&cloud)), (503, 0));
-    assert_eq!(answer.headers()["retry-after"], "3");
+        .expect("no response");
     assert_eq!(
-        (demo.post(NETWORKS, said.clone()).await.0, made(&cloud)),
+        (response.status().as_u16(), created_networks(&cloud)),
+        (503, 0)
+    );
+    assert_eq!(response.headers()["retry-after"], "3");
+    assert_eq!(
+        (
+            demo.post(NETWORKS, request_body.clone()).await.0,
+            created_networks(&cloud)
+        ),
         (504, 1)
     );
-    assert!(demo.send(Method::POST, NETWORKS, &said).await.is_none());
-    assert_eq!(made(&cloud), 2);
-    assert_eq!((demo.post(NETWORKS, said).await.0, made(&cloud)), (201, 3));
+    assert!(
+        demo.send(Method::POST, NETWORKS, &request_body)
+            .await
+            .is_none()
+    );
+    assert_eq!(created_networks(&cloud), 2);
+    assert_eq!(
+        (
+            demo.post(NETWORKS, request_body).await.0,
+            created_networks(&cloud)
+        ),
+        (201, 3)
+    );
     let journal = cloud.journal();
     let calls = journal
         .iter()
@@ -65,8 +84,8 @@ async fn calls_fail_before_and_after_their_effect() {
 }
 
 #[tokio::test]
-async fn calls_take_their_time_and_tokens_expire() {
-    let cloud = StandIn::start().await;
+async fn requests_are_delayed_and_tokens_expire() {
+    let cloud = FakeOpenStack::start().await;
     let demo = Client::log_in(&cloud, &cloud.env()).await;
     let delay = Duration::from_millis(30);
     cloud.fault(Fault::on("*", "GET", ".").delayed(delay).times(1));
@@ -80,25 +99,25 @@ async fn calls_take_their_time_and_tokens_expire() {
 }
 
 #[tokio::test]
-async fn servers_end_in_error_by_name() {
-    let cloud = StandIn::start().await;
+async fn servers_matching_name_pattern_end_in_error() {
+    let cloud = FakeOpenStack::start().await;
     let demo = Client::log_in(&cloud, &cloud.env()).await;
     let (status, _) = demo
         .post("/faults", json!({ "servers_fail": "^web-" }))
         .await;
     assert_eq!(status, 204);
-    let said = json!({ "server": {
+    let request_body = json!({ "server": {
         "name": "web-1", "networks": "none",
-        "flavorRef": demo.first("/compute/v2.1/flavors", "flavors").await,
-        "imageRef": demo.first("/image/v2/images", "images").await,
+        "flavorRef": demo.first_id("/compute/v2.1/flavors", "flavors").await,
+        "imageRef": demo.first_id("/image/v2/images", "images").await,
     } });
-    let (_, server) = demo.post("/compute/v2.1/servers", said).await;
-    let place = format!(
+    let (_, server) = demo.post("/compute/v2.1/servers", request_body).await;
+    let path = format!(
         "/compute/v2.1/servers/{}",
-        server["server"]["id"].as_str().expect("an id")
+        server["server"]["id"].as_str().expect("missing server ID")
     );
     let failed = demo
-        .until(&place, |_, body| body["server"]["status"] == "ERROR")
+        .poll_until(&path, |_, body| body["server"]["status"] == "ERROR")
         .await;
     assert_ne!(failed["server"]["fault"]["message"], Value::Null);
 }

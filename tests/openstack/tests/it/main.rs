@@ -1,6 +1,6 @@
-//! The stand-in behaves as a cloud does, and goes wrong when it is told to.
+//! Integration tests for the fake OpenStack and its fault injection.
 
 mod client;
 mod faults;
-mod life;
+mod lifecycle;
 mod sdk;

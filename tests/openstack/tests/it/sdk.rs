@@ -1,6 +1,6 @@
-//! The client library that the provider uses finds everything it looks for.
+//! Tests that the SDK used by the OpenStack provider can authenticate and discover every service.
 
-use anneal_openstack_stand_in::StandIn;
+use anneal_openstack_stand_in::FakeOpenStack;
 use openstack_sdk::{
     AsyncOpenStack,
     api::{AsyncClient as _, RestClient as _},
@@ -20,12 +20,12 @@ const SERVICES: [ServiceType; 5] = [
 ];
 
 async fn session(config: serde_json::Value) -> AsyncOpenStack {
-    let config: CloudConfig = serde_json::from_value(config).expect("a configuration");
+    let config: CloudConfig = serde_json::from_value(config).expect("invalid cloud configuration");
     let session = AsyncOpenStack::builder(&config)
         .disable_auth_cache(true)
         .connect()
         .await;
-    let session = session.expect("a session");
+    let session = session.expect("failed to open a session");
     for service in &SERVICES {
         session
             .discover_service_endpoint(service)
@@ -36,8 +36,8 @@ async fn session(config: serde_json::Value) -> AsyncOpenStack {
 }
 
 #[tokio::test]
-async fn a_password_opens_a_session_with_every_service() {
-    let cloud = StandIn::start().await;
+async fn password_login_discovers_every_service() {
+    let cloud = FakeOpenStack::start().await;
     let session = session(json!({ "region_name": "RegionOne", "auth": {
         "auth_url": cloud.auth_url(), "username": "demo", "password": "secret", "project_name": "demo",
         "user_domain_name": "Default", "project_domain_name": "Default",
@@ -53,7 +53,7 @@ async fn a_password_opens_a_session_with_every_service() {
     let compute = session
         .get_service_endpoint(&ServiceType::Compute, Some(&ApiVersion::new(2, 1)))
         .await
-        .expect("an endpoint");
+        .expect("missing compute endpoint");
     assert!(
         compute.url_str().ends_with("/compute/v2.1/"),
         "{}",
@@ -64,27 +64,28 @@ async fn a_password_opens_a_session_with_every_service() {
         .await;
     assert!(
         volume
-            .expect("an endpoint")
+            .expect("missing block storage endpoint")
             .url_str()
             .contains("/volume/v3/")
     );
 }
 
 #[tokio::test]
-async fn an_application_credential_opens_one_too() {
-    let cloud = StandIn::start().await;
+async fn application_credential_login_opens_session() {
+    let cloud = FakeOpenStack::start().await;
     let demo = Client::log_in(&cloud, &cloud.env()).await;
-    let said = json!({ "application_credential": { "name": "ci" } });
-    let place = format!("/identity/v3/users/{}/application_credentials", demo.user);
-    let (status, made) = demo.post(&place, said).await;
+    let request_body = json!({ "application_credential": { "name": "ci" } });
+    let path = format!("/identity/v3/users/{}/application_credentials", demo.user);
+    let (status, created) = demo.post(&path, request_body).await;
     assert_eq!(status, 201);
-    // The library looks for its ways to log in among what is linked, and what nothing refers to isn't.
+    // The SDK discovers auth plugins at link time, so reference this plugin to keep the linker from
+    // dropping the crate.
     std::hint::black_box(&openstack_sdk_auth_applicationcredential::ANCHOR);
     let session = session(
         json!({ "region_name": "RegionOne", "auth_type": "applicationcredential", "auth": {
         "auth_url": cloud.auth_url(),
-        "application_credential_id": made["application_credential"]["id"],
-        "application_credential_secret": made["application_credential"]["secret"],
+        "application_credential_id": created["application_credential"]["id"],
+        "application_credential_secret": created["application_credential"]["secret"],
     } }),
     )
     .await;

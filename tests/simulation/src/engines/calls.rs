@@ -1,18 +1,22 @@
-//! A call and its end, in every way in which it may end. It must not know assignments.
+//! Simulates the ways in which a provider call can complete or fail, and converts the response into
+//! an action result.
+//!
+//! This module must not depend on how assignments are scheduled.
 
 use anneal_statemachine::command::{
-    ActionResult, Done, ErrorClass, Failure, IdScope, Input, Looked, ReportedScope, Value, Waits,
+    ActionResult, ErrorClass, Failure, IdScope, Input, ProbeResult, ReportedObject, ReportedScope,
+    SignalWait, Value,
 };
 use anneal_statemachine::digest::value_digest;
 use anneal_statemachine::id::{InstanceId, Text};
 use anneal_statemachine::row::{Action, RowKey, RowValue};
 use bytes::Bytes;
 
-use crate::dice::Dice;
-use crate::reference::{Reference, Rows};
-use crate::world::{Answer, Call, Content, Verb, attributes};
+use crate::reference::{ReferenceModel, Rows};
+use crate::rng::SimRng;
+use crate::world::{Call, CallKind, CallResponse, ObjectProperties, attributes};
 
-use crate::engines::{Around, Engine, Stage, StepResult};
+use crate::engines::{AssignmentStage, Engine, EngineEnv, StepResult};
 
 /// The scope that an engine reports with the result of a call.
 pub(crate) fn scope_of(call: &Call) -> ReportedScope {
@@ -27,254 +31,269 @@ pub(crate) fn scope_of(call: &Call) -> ReportedScope {
 }
 
 impl Engine {
-    pub fn effect(
+    pub fn perform_call(
         &mut self,
         instance: InstanceId,
-        around: &mut Around,
-        dice: &mut Dice,
+        env: &mut EngineEnv,
+        rng: &mut SimRng,
     ) -> StepResult {
-        let me = self.name.expect("a running engine has registered");
+        let engine = self
+            .registration
+            .expect("a running engine should be registered");
         let running = self.running.get(&instance).expect("checked").clone();
         let mut call = running.call.clone().expect("begun");
-        if around.now_ms >= self.lease_until_ms || around.now_ms > running.not_after_ms {
-            around
-                .coverage
-                .note("call aborted at the end of lease or time");
-            if dice.percent(50) {
+        if env.now_ms >= self.lease_until_ms || env.now_ms > running.not_after_ms {
+            env.coverage
+                .record("a call is aborted at its lease end or deadline");
+            if rng.percent(50) {
                 call.in_time = false;
-                around.landing.push(call);
+                env.late_calls.push(call);
             }
-            let lost = ActionResult::NoVerdict {
+            let lost = ActionResult::Indeterminate {
                 message: "aborted".into(),
                 physical_id: None,
             };
-            return self.told(
+            return self.finish_with(
                 instance,
                 lost,
-                Some(format!("engine {me} aborts its call on i{instance}")),
+                Some(format!("engine {engine} aborts its call for i{instance}")),
             );
         }
         let verb = call.verb;
-        if verb != Verb::Look && dice.percent(around.faults.no_verdict) {
-            return self.break_off(instance, call, around, dice);
+        if verb != CallKind::Read && rng.percent(env.faults.indeterminate) {
+            return self.interrupt_call(instance, call, env, rng);
         }
-        if verb == Verb::Create && dice.percent(around.faults.half_way) {
-            return self.stop_half_way(instance, call, around, dice);
+        if verb == CallKind::Create && rng.percent(env.faults.partial_create) {
+            return self.fail_create_partway(instance, call, env, rng);
         }
-        if verb == Verb::Look && dice.percent(around.faults.no_verdict) {
-            around.coverage.note("a look ends without a verdict");
-            let lost = ActionResult::NoVerdict {
-                message: "broken off".into(),
+        if verb == CallKind::Read && rng.percent(env.faults.indeterminate) {
+            env.coverage.record("a probe is indeterminate");
+            let lost = ActionResult::Indeterminate {
+                message: "interrupted".into(),
                 physical_id: None,
             };
-            return self.told(instance, lost, None);
+            return self.finish_with(instance, lost, None);
         }
-        around.end_lost_calls(&call);
-        let answer = around.world.perform(&call, around.now_ms);
-        let said = Some(format!(
-            "  world: {verb:?} of i{} by {me}: {answer:?}",
+        env.complete_lost_calls(&call);
+        let response = env.world.perform(&call, env.now_ms);
+        let trace_line = Some(format!(
+            "  world: {verb:?} of i{} by {engine}: {response:?}",
             call.instance
         ));
-        self.running.get_mut(&instance).expect("checked").stage = Stage::Effected(answer);
-        StepResult { report: None, said }
+        self.running.get_mut(&instance).expect("checked").stage =
+            AssignmentStage::Executed(response);
+        StepResult {
+            report: None,
+            trace_line,
+        }
     }
 
-    /// The call breaks: with its effect, without it, or with an effect still to come.
-    pub fn break_off(
+    /// Interrupts a call. The call's effect is lost, applied immediately, or applied later.
+    pub fn interrupt_call(
         &mut self,
         instance: InstanceId,
         mut call: Call,
-        around: &mut Around,
-        dice: &mut Dice,
+        env: &mut EngineEnv,
+        rng: &mut SimRng,
     ) -> StepResult {
         let mut physical = None;
-        match dice.below(3) {
-            0 => around.coverage.note("no verdict, no effect"),
+        match rng.below(3) {
+            0 => env.coverage.record("an interrupted call has no effect"),
             1 => {
-                around.coverage.note("no verdict after the effect");
-                if let Answer::Present(id, _) = around.world.perform(&call, around.now_ms)
-                    && call.verb != Verb::Import
-                    && dice.percent(40)
+                env.coverage.record("an interrupted call has taken effect");
+                if let CallResponse::Present(id, _) = env.world.perform(&call, env.now_ms)
+                    && call.verb != CallKind::Import
+                    && rng.percent(40)
                 {
                     physical = Some(Text::from(id));
                 }
             }
             _ => {
-                around.coverage.note("no verdict, the effect comes later");
+                env.coverage
+                    .record("an interrupted call takes effect later");
                 call.in_time = false;
-                around.landing.push(call.clone());
+                env.late_calls.push(call.clone());
             }
         }
-        let said = format!(
-            "the {:?} of i{} breaks off (id {physical:?})",
+        let trace_line = format!(
+            "{:?} of i{} is interrupted (id {physical:?})",
             call.verb, call.instance
         );
-        let result = if dice.percent(50) {
-            ActionResult::NoVerdict {
+        let result = if rng.percent(50) {
+            ActionResult::Indeterminate {
                 message: "connection lost".into(),
                 physical_id: physical,
             }
         } else {
-            let mut failed = failure(dice, 20, false, None);
+            let mut failed = random_failure(rng, 20, false, None);
             failed.physical_id = physical;
             ActionResult::Failed(failed)
         };
-        self.told(instance, result, Some(said))
+        self.finish_with(instance, result, Some(trace_line))
     }
 
-    /// The create leaves something broken.
-    pub fn stop_half_way(
+    /// Fails a create partway through, leaving a broken object behind.
+    pub fn fail_create_partway(
         &mut self,
         instance: InstanceId,
         mut call: Call,
-        around: &mut Around,
-        dice: &mut Dice,
+        env: &mut EngineEnv,
+        rng: &mut SimRng,
     ) -> StepResult {
-        around.coverage.note("a create stops half-way");
+        env.coverage.record("a create fails partway");
         if let Some(content) = &mut call.content {
             content.plain = 999_999_999;
         }
-        let answer = around.world.perform(&call, around.now_ms);
-        let Answer::Present(id, _) = answer else {
-            let said = format!("  world: create of i{}: {answer:?}", call.instance);
-            self.running.get_mut(&instance).expect("checked").stage = Stage::Effected(answer);
+        let response = env.world.perform(&call, env.now_ms);
+        let CallResponse::Present(id, _) = response else {
+            let trace_line = format!("  world: create of i{}: {response:?}", call.instance);
+            self.running.get_mut(&instance).expect("checked").stage =
+                AssignmentStage::Executed(response);
             return StepResult {
                 report: None,
-                said: Some(said),
+                trace_line: Some(trace_line),
             };
         };
-        let mut failed = failure(dice, around.faults.permanent, false, None);
-        failed.left_something = true;
-        failed.physical_id = dice.percent(80).then(|| Text::from(id.as_str()));
-        let said = format!(
-            "the create of i{} stops half-way, leaving {id}",
-            call.instance
-        );
-        self.told(instance, ActionResult::Failed(failed), Some(said))
+        let mut failed = random_failure(rng, env.faults.permanent, false, None);
+        failed.partially_applied = true;
+        failed.physical_id = rng.percent(80).then(|| Text::from(id.as_str()));
+        let trace_line = format!("create of i{} fails partway, leaving {id}", call.instance);
+        self.finish_with(instance, ActionResult::Failed(failed), Some(trace_line))
     }
 
-    pub fn tell(
+    pub fn report_response(
         &mut self,
         instance: InstanceId,
-        answer: &Answer,
-        around: &mut Around,
-        dice: &mut Dice,
+        response: &CallResponse,
+        env: &mut EngineEnv,
+        rng: &mut SimRng,
     ) -> StepResult {
         let running = self.running.get(&instance).expect("checked").clone();
-        let powers = around.world.kinds[running.call.as_ref().expect("begun").kind].clone();
-        let unhealthy = dice.percent(around.faults.unhealthy);
-        if running.call.as_ref().expect("begun").verb == Verb::Import {
-            around.coverage.note("an object is taken over");
-            let result = imported(running.action, answer, dice);
-            return self.told(instance, result, None);
+        let capabilities = env.world.kinds[running.call.as_ref().expect("begun").kind].clone();
+        let unhealthy = rng.percent(env.faults.unhealthy);
+        if running.call.as_ref().expect("begun").verb == CallKind::Import {
+            env.coverage.record("an object is imported");
+            let result = import_result(running.action, response, rng);
+            return self.finish_with(instance, result, None);
         }
-        let result = match (running.action, answer) {
-            (Action::Look, _) if !powers.looks && !powers.derived => {
-                around.coverage.note("a provider cannot look");
-                ActionResult::Looked(Looked::CannotLook {
+        let result = match (running.action, response) {
+            (Action::Probe, _) if !capabilities.can_probe && !capabilities.derived => {
+                env.coverage.record("a provider cannot probe");
+                ActionResult::Probed(ProbeResult::Inconclusive {
                     message: "blind".into(),
                 })
             }
-            (Action::Look, Answer::Present(id, content)) => {
-                let done = done(id, content, running.inputs.clone(), false);
-                if running.aim.as_ref() == Some(content) {
-                    around.coverage.note("a look finds what was aimed at");
-                    ActionResult::Looked(Looked::AsAimed(done))
+            (Action::Probe, CallResponse::Present(id, content)) => {
+                let done = reported_object(id, content, running.inputs.clone(), false);
+                if running.target.as_ref() == Some(content) {
+                    env.coverage.record("a probe finds the target state");
+                    ActionResult::Probed(ProbeResult::MatchesTarget(done))
                 } else {
-                    around.coverage.note("a look finds something else");
-                    ActionResult::Looked(Looked::Otherwise(done))
+                    env.coverage.record("a probe finds a different state");
+                    ActionResult::Probed(ProbeResult::Differs(done))
                 }
             }
-            (Action::Look, Answer::Absent) => {
-                around.coverage.note("a look finds nothing");
-                ActionResult::Looked(Looked::Absent)
+            (Action::Probe, CallResponse::Absent) => {
+                env.coverage.record("a probe finds no object");
+                ActionResult::Probed(ProbeResult::Absent)
             }
-            (Action::Delete, Answer::Absent) => {
-                if dice.percent(30) {
+            (Action::Delete, CallResponse::Absent) => {
+                if rng.percent(30) {
                     ActionResult::Gone
                 } else {
-                    ActionResult::Done(Done::default())
+                    ActionResult::Done(ReportedObject::default())
                 }
             }
-            (_, Answer::Present(id, content)) if running.aim.as_ref() != Some(content) => {
-                around
-                    .coverage
-                    .note("a repeated create finds an older object");
+            (_, CallResponse::Present(id, content)) if running.target.as_ref() != Some(content) => {
+                env.coverage
+                    .record("a repeated create returns an outdated object");
                 let physical_id = Some(Text::from(id.as_str()));
-                ActionResult::NoVerdict {
-                    message: "made earlier, otherwise".into(),
+                ActionResult::Indeterminate {
+                    message: "object exists with different properties".into(),
                     physical_id,
                 }
             }
-            (_, Answer::Present(id, content)) if powers.signals => {
-                let done = done(id, content, running.inputs.clone(), false);
-                let result = until_signalled(around.rows, instance, done, dice);
-                around.coverage.note(match &result {
-                    ActionResult::Done(Done { waits: Some(_), .. }) => {
-                        "an action waits for a signal"
-                    }
-                    ActionResult::Failed(_) => "no signal comes in time",
-                    _ => "an action ends with a signal",
+            (_, CallResponse::Present(id, content)) if capabilities.signals => {
+                let done = reported_object(id, content, running.inputs.clone(), false);
+                let result = signal_wait_result(env.rows, instance, done, rng);
+                env.coverage.record(match &result {
+                    ActionResult::Done(ReportedObject {
+                        signal_wait: Some(_),
+                        ..
+                    }) => "an action waits for a signal",
+                    ActionResult::Failed(_) => "a signal wait times out",
+                    _ => "a signal completes an action",
                 });
                 result
             }
-            (_, Answer::Present(id, content)) => {
+            (_, CallResponse::Present(id, content)) => {
                 if unhealthy {
-                    around.coverage.note("made, but not well");
+                    env.coverage.record("an applied object is unhealthy");
                 }
-                ActionResult::Done(done(id, content, running.inputs.clone(), unhealthy))
+                ActionResult::Done(reported_object(
+                    id,
+                    content,
+                    running.inputs.clone(),
+                    unhealthy,
+                ))
             }
-            (_, Answer::Absent) => {
-                around.coverage.note("an update finds nothing");
+            (_, CallResponse::Absent) => {
+                env.coverage.record("an update finds no object");
                 ActionResult::Gone
             }
-            (_, Answer::NeedsReplace) => {
-                around.coverage.note("a provider demands a replacement");
+            (_, CallResponse::NeedsReplace) => {
+                env.coverage.record("a provider requires a replacement");
                 ActionResult::NeedsReplace {
-                    because: "shape".into(),
+                    reason: "shape".into(),
                     may_share_name: instance.0.is_multiple_of(2),
-                    along: match powers.outlives_engine {
-                        true => some_unprotected(around.rows),
+                    cascade: match capabilities.outlives_engine {
+                        true => cascade_candidates(env.rows),
                         false => Vec::new(),
                     },
                 }
             }
-            (_, Answer::Conflict) => {
-                around.coverage.note("a name is taken");
+            (_, CallResponse::Conflict) => {
+                env.coverage.record("a name is already in use");
                 let name = running
                     .call
                     .as_ref()
                     .and_then(|c| c.content.as_ref()?.name.clone());
                 ActionResult::Conflict {
-                    message: "the name is taken".into(),
+                    message: "name is already in use".into(),
                     physical_id: name.map(Text::from),
                 }
             }
-            (_, Answer::Refused) => ActionResult::NoVerdict {
+            (_, CallResponse::Rejected) => ActionResult::Indeterminate {
                 message: "refused".into(),
                 physical_id: None,
             },
         };
-        self.told(instance, result, None)
+        self.finish_with(instance, result, None)
     }
 }
 
-/// What an engine reports of a take-over: whatever goes wrong, nothing was made.
-fn imported(action: Action, answer: &Answer, dice: &mut Dice) -> ActionResult {
-    match (action, answer) {
-        (Action::Look, Answer::Present(id, content)) => {
-            ActionResult::Looked(Looked::Otherwise(done(id, content, Vec::new(), false)))
+/// Converts the response to an import into an action result. A failed import never has side
+/// effects.
+fn import_result(action: Action, response: &CallResponse, rng: &mut SimRng) -> ActionResult {
+    match (action, response) {
+        (Action::Probe, CallResponse::Present(id, content)) => ActionResult::Probed(
+            ProbeResult::Differs(reported_object(id, content, Vec::new(), false)),
+        ),
+        (Action::Probe, _) => ActionResult::Probed(ProbeResult::Absent),
+        (_, CallResponse::Present(id, content)) => {
+            ActionResult::Done(reported_object(id, content, Vec::new(), false))
         }
-        (Action::Look, _) => ActionResult::Looked(Looked::Absent),
-        (_, Answer::Present(id, content)) => {
-            ActionResult::Done(done(id, content, Vec::new(), false))
-        }
-        _ => ActionResult::Failed(failure(dice, 100, true, None)),
+        _ => ActionResult::Failed(random_failure(rng, 100, true, None)),
     }
 }
 
-/// What an engine reports of an object.
-pub fn done(physical: &str, content: &Content, inputs: Vec<Input>, unhealthy: bool) -> Done {
+/// Builds the engine's report for an existing object.
+pub fn reported_object(
+    physical: &str,
+    content: &ObjectProperties,
+    inputs: Vec<Input>,
+    unhealthy: bool,
+) -> ReportedObject {
     let values = attributes(physical, content)
         .into_iter()
         .map(|(name, bytes)| Value {
@@ -284,7 +303,7 @@ pub fn done(physical: &str, content: &Content, inputs: Vec<Input>, unhealthy: bo
             sensitive: false,
         })
         .collect();
-    Done {
+    ReportedObject {
         physical_id: Some(physical.into()),
         values,
         private: Some(Bytes::from_static(b"private")),
@@ -292,19 +311,19 @@ pub fn done(physical: &str, content: &Content, inputs: Vec<Input>, unhealthy: bo
         inputs,
         unhealthy,
         remark: None,
-        waits: None,
+        signal_wait: None,
     }
 }
 
-pub fn failure(
-    dice: &mut Dice,
+pub fn random_failure(
+    rng: &mut SimRng,
     permanent: u64,
     before_effect: bool,
     retry_after_ms: Option<u64>,
 ) -> Failure {
-    let class = if dice.percent(permanent) {
+    let class = if rng.percent(permanent) {
         ErrorClass::Permanent
-    } else if dice.percent(25) {
+    } else if rng.percent(25) {
         ErrorClass::Quota
     } else {
         ErrorClass::Transient
@@ -312,44 +331,49 @@ pub fn failure(
     Failure {
         class,
         before_effect,
-        left_something: false,
-        message: "the provider says no".into(),
-        retry_after_ms: retry_after_ms.or_else(|| dice.percent(20).then(|| dice.below(3_000))),
+        partially_applied: false,
+        message: "injected provider error".into(),
+        retry_after_ms: retry_after_ms.or_else(|| rng.percent(20).then(|| rng.below(3_000))),
         physical_id: None,
-        left: None,
+        partial_object: None,
     }
 }
 
-/// Instances that an engine says would be replaced too, whether they stand on the object or not. A protected one would keep that from
-/// ever being replaced.
-fn some_unprotected(rows: &Rows) -> Vec<InstanceId> {
-    let reference = Reference::new(rows, 0);
+/// Selects instances to report as needing a cascading replacement, whether or not they depend on
+/// the replaced object.
+///
+/// Protected instances are excluded, because they would block the replacement forever.
+fn cascade_candidates(rows: &Rows) -> Vec<InstanceId> {
+    let reference = ReferenceModel::new(rows, 0);
     let all = reference.instances.iter();
     let some = all.filter(|(id, row)| {
-        !id.0.is_multiple_of(3) && !reference.may_not_be_replaced(row.resource)
+        !id.0.is_multiple_of(3) && !reference.is_replacement_forbidden(row.resource)
     });
     some.map(|(id, _)| *id).collect()
 }
 
-/// What a provider says whose actions end with a signal: it waits until there is one, or its time is over.
-pub fn until_signalled(
+/// Returns the result of an action that waits for a signal. The action keeps waiting until a signal
+/// arrives, and fails at its deadline.
+pub fn signal_wait_result(
     rows: &Rows,
     instance: InstanceId,
-    done: Done,
-    dice: &mut Dice,
+    done: ReportedObject,
+    rng: &mut SimRng,
 ) -> ActionResult {
     let Some(RowValue::Instance(row)) = rows.get(&RowKey::Instance(instance)) else {
         return ActionResult::Done(done);
     };
     let wait = |longest_ms| {
-        let waits = Some(Waits { longest_ms });
-        ActionResult::Done(Done {
-            waits,
+        let waits = Some(SignalWait {
+            timeout_ms: longest_ms,
+        });
+        ActionResult::Done(ReportedObject {
+            signal_wait: waits,
             ..done.clone()
         })
     };
-    let Some(awaits) = &row.awaits else {
-        return wait(dice.percent(40).then(|| dice.within(50, 2_000)));
+    let Some(awaits) = &row.signal_wait else {
+        return wait(rng.percent(40).then(|| rng.between(50, 2_000)));
     };
     let counts =
         |key: &RowKey| matches!(key, RowKey::Signal(source, _) if awaits.sources.contains(source));
@@ -358,7 +382,7 @@ pub fn until_signalled(
     }
     let since_ms = row.assignment.as_ref().map_or(0, |it| it.since_ms);
     match awaits.until_ms.is_some_and(|end| since_ms >= end) {
-        true => ActionResult::Failed(failure(dice, 100, true, None)),
+        true => ActionResult::Failed(random_failure(rng, 100, true, None)),
         false => wait(None),
     }
 }

@@ -1,29 +1,31 @@
-//! The slow, obvious reference: everything that the state machine keeps by increments, worked out anew from a full
-//! dump of its rows, by the words of the design. It shares no logic with the crate and must not call its
-//! read access; only the types of rows and the digest functions are common.
+//! A slow, simple reference model that recomputes from a full dump of the rows every value that the
+//! state machine maintains incrementally.
+//!
+//! The model follows the design and shares no logic with the state machine. It must not call the
+//! state machine's queries, and uses only the row types and digest functions.
 
+mod cascade;
 mod obstacles;
-mod questions;
-mod yielding;
+mod queries;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_statemachine::access::{Revoked, Token};
+use anneal_statemachine::access::{Revocation, Token};
 use anneal_statemachine::command::{DeletionPolicy, Policy, TypeTraits};
 use anneal_statemachine::digest::{Digest, fingerprint_with};
-use anneal_statemachine::id::{InstanceId, ResourceId, StackId, Subject, Text};
+use anneal_statemachine::id::{InstanceId, ResourceId, RetrySubject, StackId, Text};
 use anneal_statemachine::row::{
-    AwaitsRow, DefinitionRow, EngineRow, InstanceRow, Observed, Predecessor, ResourceRow, Role,
-    RowChange, RowKey, RowValue, StackRow, TroubleRow, Unsettling,
+    DefinitionRow, EngineRow, InstanceRow, ObservedState, Predecessor, ResourceRow, RetryRow, Role,
+    RowChange, RowKey, RowValue, SignalWaitRow, StackRow, UnsettleCursor,
 };
 
-pub use questions::Standing;
+pub use queries::ExpectedStatus;
 
-/// All rows of a state.
+/// All persisted rows of a state machine.
 pub type Rows = BTreeMap<RowKey, RowValue>;
 
-/// Writes an entry's changes into the rows.
-pub fn write(rows: &mut Rows, changes: &[RowChange]) {
+/// Applies the row changes of a log entry to `rows`.
+pub fn apply_row_changes(rows: &mut Rows, changes: &[RowChange]) {
     for change in changes {
         match &change.value {
             Some(value) => rows.insert(change.key.clone(), value.clone()),
@@ -32,110 +34,107 @@ pub fn write(rows: &mut Rows, changes: &[RowChange]) {
     }
 }
 
-/// Where a resource stands.
+/// The expected phase of a resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Phase {
-    /// Something is in its way.
+    /// The resource is blocked.
     Waiting,
-    /// It may start now.
+    /// An action may start now.
     Ready,
-    /// An action runs on its current instance.
+    /// An action is running on the current instance.
     InFlight,
-    /// As desired.
+    /// The resource matches its desired state.
     Settled,
-    /// Not tried again by itself.
+    /// The resource has exhausted its attempts or cannot be placed on a host.
     Failed,
-    /// A person must decide.
+    /// An operator must resolve the instance's state.
     OnHold,
-    /// It is in no template any more.
+    /// The resource is no longer declared but still has instances.
     Unwanted,
 }
 
-/// Why something can't start now; nothing if it can.
+/// The reason why an action cannot start now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Obstacle {
-    /// The stack starts nothing.
+    /// The whole stack is blocked.
     Stack(&'static str),
-    /// Nothing of this kind is to be done.
-    NoNeed,
-    /// An action runs on it.
+    /// No action of this kind is needed.
+    NotNeeded,
+    /// An action is already running on the instance.
     InFlight,
-    /// What it requires is not settled: so many.
-    Requires(usize),
-    /// Something that requires it is acted on: so many.
-    RequirersInFlight(usize),
-    /// It is still required.
+    /// This many dependencies are unsettled.
+    UnsettledDependencies(usize),
+    /// This many dependents have an action running.
+    DependentsInFlight(usize),
+    /// Another instance still requires this instance.
     StillRequired,
-    /// The successor is not settled.
+    /// The replacement instance has not settled yet.
     SuccessorNotSettled,
-    /// A predecessor goes first.
+    /// A deposed instance must be deleted first.
     PredecessorFirst(InstanceId),
-    /// Its own instance has to go first.
-    UnwantedFirst(InstanceId),
-    /// It must be looked at first.
-    LookFirst,
-    /// Something it requires is looked at first.
-    LookOrder(InstanceId),
-    /// A late effect is possible still.
+    /// The resource's current instance must be deleted first.
+    DeleteFirst(InstanceId),
+    /// The instance must be probed first.
+    ProbeFirst,
+    /// A dependency must be probed first.
+    ProbeOrder(InstanceId),
+    /// A lost call may still take effect.
     LateEffect,
-    /// What it requires lives on several hosts.
+    /// The dependencies are on different hosts.
     HostsDiffer,
-    /// A name is held by something that goes.
+    /// An obsolete instance still holds the required name.
     NameHeld(InstanceId),
-    /// Its time has not come.
+    /// The retry backoff has not elapsed.
     BackingOff,
-    /// It has failed, and its time to be tried again has not come.
-    FailedForNow,
-    /// It has failed, and is not tried again by itself.
+    /// The action has failed, and its next automatic retry is not due yet.
+    FailedUntilRetry,
+    /// The action has failed and is not retried automatically.
     Failed,
-    /// A person must decide.
+    /// An operator must resolve the instance's state.
     OnHold(InstanceId),
-    /// It goes on with a signal, and its time is not over.
+    /// The action is waiting for a signal and has not timed out.
     Signal,
-    /// It waits at a hook.
+    /// The resource is paused at a hook.
     Hook,
 }
 
-/// A state, seen from its rows.
-pub struct Reference<'a> {
+/// A view of the cluster state, computed from the rows alone.
+pub struct ReferenceModel<'a> {
     /// State time of the last command.
     pub now_ms: u64,
     rows: &'a Rows,
-    /// Stacks.
     pub stacks: BTreeMap<StackId, &'a StackRow>,
-    /// Resources.
     pub resources: BTreeMap<ResourceId, &'a ResourceRow>,
-    /// Resources by stack and name.
+    /// Resource ids by stack and name.
     pub names: BTreeMap<(StackId, Text), ResourceId>,
-    /// Instances.
     pub instances: BTreeMap<InstanceId, &'a InstanceRow>,
-    /// Hosts that are gone, and not all of what lived there is forgotten.
+    /// Hosts that are being forgotten and still have instances to remove.
     pub forgetting: BTreeSet<Text>,
     /// The cluster's feature level.
     pub level: u32,
-    /// Engines.
+    /// Engines by member id.
     pub engines: BTreeMap<u64, &'a EngineRow>,
-    /// Access tokens.
+    /// Access tokens by id.
     pub tokens: BTreeMap<Text, &'a Token>,
-    /// Certificates that are no longer accepted.
-    pub revoked: BTreeMap<Digest, &'a Revoked>,
-    /// The last entry that changed either.
+    /// Revoked certificates by fingerprint.
+    pub revoked: BTreeMap<Digest, &'a Revocation>,
+    /// Log index of the last change to `tokens` or `revoked`.
     pub access_changed: u64,
-    /// Current instance of each resource.
+    /// The current instance of each resource.
     pub current: BTreeMap<ResourceId, InstanceId>,
-    /// Deposed instances of each resource.
+    /// The deposed instances of each resource.
     pub deposed: BTreeMap<ResourceId, Vec<InstanceId>>,
-    /// Who requires an instance.
-    pub requirers: BTreeMap<InstanceId, BTreeSet<InstanceId>>,
-    /// Which resources are settled.
+    /// The direct dependents of each instance.
+    pub dependents: BTreeMap<InstanceId, BTreeSet<InstanceId>>,
+    /// Whether each resource is settled.
     pub settled: BTreeMap<ResourceId, bool>,
     default_policy: Policy,
 }
 
-impl<'a> Reference<'a> {
-    /// Reads the rows and works everything out.
+impl<'a> ReferenceModel<'a> {
+    /// Indexes the rows and computes which resources are settled.
     pub fn new(rows: &'a Rows, now_ms: u64) -> Self {
-        let mut found = Reference {
+        let mut found = ReferenceModel {
             now_ms,
             rows,
             stacks: BTreeMap::new(),
@@ -150,7 +149,7 @@ impl<'a> Reference<'a> {
             access_changed: 0,
             current: BTreeMap::new(),
             deposed: BTreeMap::new(),
-            requirers: BTreeMap::new(),
+            dependents: BTreeMap::new(),
             settled: BTreeMap::new(),
             default_policy: Policy::default(),
         };
@@ -183,7 +182,7 @@ impl<'a> Reference<'a> {
         }
         let all: Vec<ResourceId> = found.resources.keys().copied().collect();
         for resource in all {
-            found.work_out_settled(resource, &mut Vec::new());
+            found.compute_settled(resource, &mut Vec::new());
         }
         found
     }
@@ -196,27 +195,27 @@ impl<'a> Reference<'a> {
             }
             Role::Deposed { .. } => self.deposed.entry(row.resource).or_default().push(id),
         }
-        for below in &row.requires {
-            self.requirers.entry(*below).or_default().insert(id);
+        for upstream in &row.requires {
+            self.dependents.entry(*upstream).or_default().insert(id);
         }
     }
 
-    pub fn work_out_settled(&mut self, resource: ResourceId, path: &mut Vec<ResourceId>) -> bool {
+    pub fn compute_settled(&mut self, resource: ResourceId, path: &mut Vec<ResourceId>) -> bool {
         if let Some(known) = self.settled.get(&resource) {
             return *known;
         }
         assert!(
             !path.contains(&resource),
-            "the desired graph has a circle: {path:?} and back to r{resource}"
+            "the desired graph has a cycle: {path:?} leads back to r{resource}"
         );
         path.push(resource);
         let Some(row) = self.resources.get(&resource).copied() else {
             return false;
         };
-        let mut settled = self.wanted(resource);
-        for below in &row.requires {
-            self.work_out_settled(*below, path);
-            settled &= self.stands_firm_on(resource, *below);
+        let mut settled = self.is_desired(resource);
+        for upstream in &row.requires {
+            self.compute_settled(*upstream, path);
+            settled &= self.sees_as_settled(resource, *upstream);
         }
         path.pop();
         settled = settled
@@ -226,43 +225,49 @@ impl<'a> Reference<'a> {
                 None => false,
                 Some(current) => {
                     let instance = self.instances[current];
-                    instance.observed == (Observed::Present { healthy: true })
+                    instance.observed == (ObservedState::Present { healthy: true })
                         && instance.assignment.is_none()
-                        && !instance.condemned
+                        && !instance.tainted
                         && !instance.delete_begun
                         && instance.fingerprint.is_some()
                         && instance.fingerprint == self.desired_fingerprint(resource)
-                        && Some(set(&instance.requires)) == self.present_requirements(resource)
+                        && Some(to_set(&instance.requires)) == self.current_dependencies(resource)
                 }
             };
         self.settled.insert(resource, settled);
         settled
     }
 
-    /// Whether a resource knows by now that what it requires is settled: the rest of a large cone waits.
-    pub fn is_told(&self, below: ResourceId, resource: ResourceId) -> bool {
-        let mut tellings = self.stacks.values().flat_map(|stack| &stack.telling);
-        tellings
-            .find(|telling| telling.resource == below)
-            .is_none_or(|telling| resource <= telling.through)
+    /// Returns whether `resource` has been notified that `upstream` settled. Large sets of
+    /// dependents are notified over several entries.
+    pub fn is_notified(&self, upstream: ResourceId, resource: ResourceId) -> bool {
+        let mut cursors = self.stacks.values().flat_map(|stack| &stack.settling);
+        cursors
+            .find(|cursor| cursor.resource == upstream)
+            .is_none_or(|cursor| resource <= cursor.through)
     }
 
-    /// It was settled and is no more, and not all that depend on it have heard.
-    pub fn unsettling(&self, below: ResourceId) -> Option<Unsettling> {
+    /// Returns the notification cursor of a resource that became unsettled, if some dependents have
+    /// not been notified yet.
+    pub fn unsettling(&self, upstream: ResourceId) -> Option<UnsettleCursor> {
         let mut all = self.stacks.values().flat_map(|stack| &stack.unsettling);
-        all.find(|unsettling| unsettling.resource == below).copied()
+        all.find(|unsettling| unsettling.resource == upstream)
+            .copied()
     }
 
-    /// What it requires is settled, and it knows; or it was, and it has not heard otherwise.
-    pub fn stands_firm_on(&self, resource: ResourceId, below: ResourceId) -> bool {
-        match self.unsettling(below) {
-            Some(rest) => rest.after < resource && resource <= rest.through,
-            None => self.settled.get(&below) == Some(&true) && self.is_told(below, resource),
+    /// Returns whether `resource` currently considers `upstream` settled, taking pending
+    /// notifications into account.
+    pub fn sees_as_settled(&self, resource: ResourceId, upstream: ResourceId) -> bool {
+        match self.unsettling(upstream) {
+            Some(cursor) => cursor.after < resource && resource <= cursor.through,
+            None => {
+                self.settled.get(&upstream) == Some(&true) && self.is_notified(upstream, resource)
+            }
         }
     }
 
-    /// A definition is desired.
-    pub fn wanted(&self, resource: ResourceId) -> bool {
+    /// Returns whether the resource has a desired definition.
+    pub fn is_desired(&self, resource: ResourceId) -> bool {
         let desired = self
             .resources
             .get(&resource)
@@ -270,16 +275,16 @@ impl<'a> Reference<'a> {
         desired.is_some_and(|desired| desired.definition.is_some())
     }
 
-    /// The current instances of all that a resource requires now; nothing if one is missing.
-    pub fn present_requirements(&self, resource: ResourceId) -> Option<BTreeSet<InstanceId>> {
+    /// Returns the current instances of all dependencies, or `None` if a dependency has no
+    /// instance.
+    pub fn current_dependencies(&self, resource: ResourceId) -> Option<BTreeSet<InstanceId>> {
         let mut all = BTreeSet::new();
-        for below in &self.resources.get(&resource)?.requires {
-            all.insert(*self.current.get(below)?);
+        for upstream in &self.resources.get(&resource)?.requires {
+            all.insert(*self.current.get(upstream)?);
         }
         Some(all)
     }
 
-    /// The row of a definition.
     pub fn definition(&self, digest: Digest) -> Option<&'a DefinitionRow> {
         match self.rows.get(&RowKey::Definition(digest)) {
             Some(RowValue::Definition(row)) => Some(row),
@@ -287,33 +292,35 @@ impl<'a> Reference<'a> {
         }
     }
 
-    /// What could not be made in place of an earlier definition, which is made again.
-    pub fn put_back(&self, resource: ResourceId) -> Option<&'a Predecessor> {
+    /// Returns the previous definition if the resource has fallen back to that definition after a
+    /// failed replacement.
+    pub fn fallback(&self, resource: ResourceId) -> Option<&'a Predecessor> {
         let predecessor = self.resources.get(&resource)?.predecessor.as_deref();
-        predecessor.filter(|earlier| earlier.put_back_after.is_some())
+        predecessor.filter(|earlier| earlier.fallback_after.is_some())
     }
 
-    /// The definition to be made, and what its type can do.
-    pub fn goal(&self, resource: ResourceId) -> Option<(Digest, TypeTraits)> {
+    /// Returns the definition to apply and the traits of its type. A fallback takes precedence over
+    /// the desired definition.
+    pub fn target_definition(&self, resource: ResourceId) -> Option<(Digest, TypeTraits)> {
         let desired = self.resources.get(&resource)?.desired.as_ref()?;
         let definition = desired.definition?;
-        Some(match self.put_back(resource) {
+        Some(match self.fallback(resource) {
             Some(earlier) => (earlier.definition, earlier.traits),
             None => (definition, desired.traits),
         })
     }
 
-    /// The fingerprint of the definition to be made with the values that are there now.
+    /// Computes the fingerprint of the target definition with the current attribute values.
     pub fn desired_fingerprint(&self, resource: ResourceId) -> Option<Digest> {
         let row = self.resources.get(&resource)?;
-        let (digest, _) = self.goal(resource)?;
+        let (digest, _) = self.target_definition(resource)?;
         let definition = self.definition(digest)?;
         Some(fingerprint_with(
             digest,
             &definition.references,
             |name, attribute| {
-                let below = self.names.get(&(row.stack, name.clone()))?;
-                let instance = self.instances.get(self.current.get(below)?)?;
+                let upstream = self.names.get(&(row.stack, name.clone()))?;
+                let instance = self.instances.get(self.current.get(upstream)?)?;
                 instance
                     .outputs
                     .iter()
@@ -323,7 +330,7 @@ impl<'a> Reference<'a> {
         ))
     }
 
-    /// The policy of a resource, or of what is left of it.
+    /// Returns the resource's policy, or its last policy if the resource is no longer declared.
     pub fn policy(&self, resource: ResourceId) -> &Policy {
         let Some(row) = self.resources.get(&resource) else {
             return &self.default_policy;
@@ -335,20 +342,21 @@ impl<'a> Reference<'a> {
         policy.unwrap_or(&self.default_policy)
     }
 
-    /// Failures of a subject.
-    pub fn trouble(&self, subject: Subject) -> Option<&'a TroubleRow> {
-        match self.rows.get(&RowKey::Trouble(subject)) {
-            Some(RowValue::Trouble(row)) => Some(row),
+    /// Returns the retry state of a resource or instance.
+    pub fn retry_state(&self, subject: RetrySubject) -> Option<&'a RetryRow> {
+        match self.rows.get(&RowKey::Retry(subject)) {
+            Some(RowValue::Retry(row)) => Some(row),
             _ => None,
         }
     }
 
-    /// It has failed, whether it is tried again all the same or not.
-    pub fn has_failed(&self, subject: Subject) -> bool {
-        self.trouble(subject).is_some_and(|trouble| trouble.failed)
+    /// Returns whether the subject has exhausted its attempts, even if an automatic retry is
+    /// scheduled.
+    pub fn has_failed(&self, subject: RetrySubject) -> bool {
+        self.retry_state(subject).is_some_and(|retry| retry.failed)
     }
 
-    /// An action runs on it: assigned, and its engine not lost.
+    /// Returns whether the instance has an assignment whose engine has not been lost.
     pub fn in_flight(&self, instance: InstanceId) -> bool {
         self.instances[&instance]
             .assignment
@@ -356,75 +364,74 @@ impl<'a> Reference<'a> {
             .is_some_and(|assignment| !assignment.lost)
     }
 
-    /// Nobody wants it any more.
-    pub fn unwanted(&self, instance: InstanceId) -> bool {
+    /// Returns whether the instance is due to be deleted.
+    pub fn is_obsolete(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
-        row.condemned
+        row.tainted
             || row.delete_begun
             || matches!(row.role, Role::Deposed { .. })
-            || !self.wanted(row.resource)
-            || self.yields(instance)
+            || !self.is_desired(row.resource)
+            || self.is_cascade_deleted(instance)
     }
 
-    /// It waits until somebody lets it go on.
+    /// Returns whether the resource is paused at a hook.
     pub fn is_at_hook(&self, resource: ResourceId) -> bool {
         let hooks = self.resources[&resource].hooks.as_ref();
-        hooks.is_some_and(|hooks| hooks.at.is_some())
+        hooks.is_some_and(|hooks| hooks.waiting_at.is_some())
     }
 
-    fn awaits(&self, resource: ResourceId) -> Option<&'a AwaitsRow> {
+    fn signal_wait(&self, resource: ResourceId) -> Option<&'a SignalWaitRow> {
         self.instances[self.current.get(&resource)?]
-            .awaits
+            .signal_wait
             .as_deref()
     }
 
-    /// It was signalled since it last looked.
-    pub fn has_news(&self, resource: ResourceId) -> bool {
-        let Some(awaits) = self.awaits(resource) else {
+    /// Returns whether the resource has received a signal that its provider has not processed yet.
+    pub fn has_new_signal(&self, resource: ResourceId) -> bool {
+        let Some(awaits) = self.signal_wait(resource) else {
             return false;
         };
         self.rows.iter().any(|(key, value)| match (key, value) {
             (RowKey::Signal(source, _), RowValue::Signal(signal)) => {
-                awaits.sources.contains(source) && signal.index > awaits.known
+                awaits.sources.contains(source) && signal.index > awaits.processed_through
             }
             _ => false,
         })
     }
 
-    /// What is wanted is there, but for a signal; until this state time, if there is an end.
+    /// Returns `Some` if the resource is up to date except for an outstanding signal. The inner
+    /// value is the deadline in state time, if any.
     pub fn awaits_signal(&self, resource: ResourceId) -> Option<Option<u64>> {
-        let awaits = self.awaits(resource)?;
+        let awaits = self.signal_wait(resource)?;
         let same = Some(awaits.fingerprint) == self.desired_fingerprint(resource);
-        (same && !self.has_news(resource)).then_some(awaits.until_ms)
+        (same && !self.has_new_signal(resource)).then_some(awaits.until_ms)
     }
 
-    /// It must not be replaced: it is protected, or its stack is.
+    /// Returns whether the resource or its stack is protected.
     pub fn is_protected(&self, resource: ResourceId) -> bool {
         let stack = self.stack_of(resource);
         stack.is_some_and(|stack| stack.options.protect) || self.policy(resource).protect
     }
 
-    /// The stack of a resource.
     pub fn stack_of(&self, resource: ResourceId) -> Option<&'a StackRow> {
         self.stacks
             .get(&self.resources.get(&resource)?.stack)
             .copied()
     }
 
-    /// It is forgotten instead of deleted.
-    pub fn retained(&self, resource: ResourceId) -> bool {
+    /// Returns whether the resource's objects are left in place instead of being deleted.
+    pub fn is_retained(&self, resource: ResourceId) -> bool {
         let stack = self.stack_of(resource);
         self.policy(resource).deletion == DeletionPolicy::Retain
             || stack.is_some_and(|stack| stack.abandoning)
     }
 }
 
-/// A change, or the rest of a large cone, is still being taken in.
-pub fn takes_in(stack: &StackRow) -> bool {
-    !stack.queue.is_empty() || !stack.telling.is_empty() || !stack.unsettling.is_empty()
+/// Returns whether the stack has queued changes or pending notifications.
+pub fn has_pending_changes(stack: &StackRow) -> bool {
+    !stack.queue.is_empty() || !stack.settling.is_empty() || !stack.unsettling.is_empty()
 }
 
-/// The ids as a set.
-pub fn set(ids: &[InstanceId]) -> BTreeSet<InstanceId> {
+pub fn to_set(ids: &[InstanceId]) -> BTreeSet<InstanceId> {
     ids.iter().copied().collect()
 }

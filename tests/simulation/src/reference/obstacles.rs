@@ -1,50 +1,51 @@
-//! What may start now, what is in its way, and which phase follows: by the words of the design's rules.
+//! The reference model's scheduling rules: which actions may start, what blocks them, and the
+//! resulting resource phase.
 
-use anneal_statemachine::id::{InstanceId, ResourceId, Subject};
-use anneal_statemachine::row::{Action, Observed, Role, StackRow, Stop};
+use anneal_statemachine::id::{InstanceId, ResourceId, RetrySubject};
+use anneal_statemachine::row::{Action, ObservedState, Role, StackRow, StopReason};
 
 use super::*;
 
-impl Reference<'_> {
-    /// What keeps a whole stack from starting anything.
+impl ReferenceModel<'_> {
+    /// Returns the reason why the stack cannot start any action.
     pub fn stack_obstacle(&self, stack: &StackRow) -> Option<Obstacle> {
-        let word = if takes_in(stack) {
+        let reason = if has_pending_changes(stack) {
             "queue"
         } else if stack.paused {
             "paused"
         } else {
             match stack.stop {
-                Some(Stop::Halted) => "halted",
-                Some(Stop::TimedOut) => "timed out",
-                Some(Stop::RollbackDue) => "rollback due",
+                Some(StopReason::Halted) => "halted",
+                Some(StopReason::TimedOut) => "timed out",
+                Some(StopReason::RollbackDue) => "rollback due",
                 None => return None,
             }
         };
-        Some(Obstacle::Stack(word))
+        Some(Obstacle::Stack(reason))
     }
 
-    pub fn trouble_obstacle(&self, subject: Subject) -> Option<Obstacle> {
-        let trouble = self.trouble(subject)?;
-        let waits = trouble.not_before_ms > self.now_ms;
-        match trouble.failed {
-            // Since the first level it is tried again all the same.
+    pub fn retry_obstacle(&self, subject: RetrySubject) -> Option<Obstacle> {
+        let retry = self.retry_state(subject)?;
+        let waits = retry.not_before_ms > self.now_ms;
+        match retry.failed {
+            // From feature level 1 on, failed actions are retried automatically.
             true if self.level == 0 => Some(Obstacle::Failed),
-            true => waits.then_some(Obstacle::FailedForNow),
+            true => waits.then_some(Obstacle::FailedUntilRetry),
             false => waits.then_some(Obstacle::BackingOff),
         }
     }
 
-    /// Why the making of a resource can't start now.
-    pub fn make_obstacle(&self, resource: ResourceId) -> Option<Obstacle> {
-        if !self.wanted(resource) || self.settled[&resource] {
-            return Some(Obstacle::NoNeed);
+    /// Returns the reason why a create or update of the resource cannot start now.
+    pub fn apply_obstacle(&self, resource: ResourceId) -> Option<Obstacle> {
+        if !self.is_desired(resource) || self.settled[&resource] {
+            return Some(Obstacle::NotNeeded);
         }
         let current = self.current.get(&resource).copied();
         if let Some(current) = current {
             if self.in_flight(current) {
                 return Some(Obstacle::InFlight);
             }
-            if let Some(obstacle) = self.make_obstacle_of_instance(current) {
+            if let Some(obstacle) = self.apply_obstacle_of_instance(current) {
                 return Some(obstacle);
             }
         }
@@ -52,18 +53,18 @@ impl Reference<'_> {
         let unsettled = row
             .requires
             .iter()
-            .filter(|below| !self.stands_firm_on(resource, **below));
+            .filter(|upstream| !self.sees_as_settled(resource, **upstream));
         let unsettled = unsettled.count();
         if unsettled > 0 {
-            return Some(Obstacle::Requires(unsettled));
+            return Some(Obstacle::UnsettledDependencies(unsettled));
         }
         if self.hosts_differ(resource) {
             return Some(Obstacle::HostsDiffer);
         }
         if let Some(current) = current {
-            let above = self.requirers_in_flight(current);
-            if above > 0 {
-                return Some(Obstacle::RequirersInFlight(above));
+            let downstream = self.dependents_in_flight(current);
+            if downstream > 0 {
+                return Some(Obstacle::DependentsInFlight(downstream));
             }
         }
         if let Some(first) = self.predecessor_first(resource) {
@@ -72,13 +73,13 @@ impl Reference<'_> {
         if self.is_at_hook(resource) {
             return Some(Obstacle::Hook);
         }
-        if let Some(holder) = self.name_held(resource) {
+        if let Some(holder) = self.obsolete_name_holder(resource) {
             return Some(Obstacle::NameHeld(holder));
         }
-        let subject = Subject::Resource(resource);
-        let obstacle = match self.trouble(subject) {
-            Some(_) if self.has_news(resource) => None,
-            Some(_) => self.trouble_obstacle(subject),
+        let subject = RetrySubject::Resource(resource);
+        let obstacle = match self.retry_state(subject) {
+            Some(_) if self.has_new_signal(resource) => None,
+            Some(_) => self.retry_obstacle(subject),
             None => {
                 let end = self.awaits_signal(resource);
                 let waits = end.is_some_and(|end| end.is_none_or(|end| self.now_ms < end));
@@ -92,61 +93,66 @@ impl Reference<'_> {
             .and_then(|stack| self.stack_obstacle(stack))
     }
 
-    /// Who holds the name that it needs, and goes.
-    pub fn name_held(&self, resource: ResourceId) -> Option<InstanceId> {
-        let holder = self.trouble(Subject::Resource(resource))?.holder?;
-        (self.instances.contains_key(&holder) && self.unwanted(holder)).then_some(holder)
+    /// Returns the obsolete instance that holds the name that this resource needs.
+    pub fn obsolete_name_holder(&self, resource: ResourceId) -> Option<InstanceId> {
+        let holder = self.retry_state(RetrySubject::Resource(resource))?.holder?;
+        (self.instances.contains_key(&holder) && self.is_obsolete(holder)).then_some(holder)
     }
 
-    pub fn make_obstacle_of_instance(&self, current: InstanceId) -> Option<Obstacle> {
+    pub fn apply_obstacle_of_instance(&self, current: InstanceId) -> Option<Obstacle> {
         let row = self.instances[&current];
-        if row.observed == Observed::Unknown && self.waits_for_person(current) {
+        if row.observed == ObservedState::Unknown && self.needs_operator(current) {
             return Some(Obstacle::OnHold(current));
         }
-        if row.observed == Observed::Unknown && !self.again_under_key(current) {
-            return Some(Obstacle::LookFirst);
+        if row.observed == ObservedState::Unknown && !self.can_repeat_create(current) {
+            return Some(Obstacle::ProbeFirst);
         }
-        self.unwanted(current)
-            .then_some(Obstacle::UnwantedFirst(current))
+        self.is_obsolete(current)
+            .then_some(Obstacle::DeleteFirst(current))
     }
 
-    /// Nobody but a person can tell what there is.
-    pub fn waits_for_person(&self, instance: InstanceId) -> bool {
+    /// Returns whether the instance is unknown and only an operator can determine its state.
+    pub fn needs_operator(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
-        row.observed == Observed::Unknown && (row.on_hold || !row.traits.can_look)
+        row.observed == ObservedState::Unknown && (row.on_hold || !row.traits.can_probe)
     }
 
-    /// Never seen, not found by a look, still wanted just so, and its provider honours keys: it is made again
-    /// under the same key, although it is `Unknown`.
-    pub fn again_under_key(&self, instance: InstanceId) -> bool {
+    /// Returns whether a lost create may be repeated under the same idempotency key while the
+    /// instance is still `Unknown`.
+    ///
+    /// The object must never have been seen, a probe must have found no object, the desired state
+    /// must be unchanged, and the provider must honour idempotency keys.
+    pub fn can_repeat_create(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
         let Some(effect) = &row.effect else {
             return false;
         };
-        let definition = self.goal(row.resource).map(|(definition, _)| definition);
-        let below = &self.resources[&row.resource].requires;
-        row.observed == Observed::Unknown
+        let definition = self
+            .target_definition(row.resource)
+            .map(|(definition, _)| definition);
+        let upstream = &self.resources[&row.resource].requires;
+        row.observed == ObservedState::Unknown
             && row.traits.honours_keys
             && !row.seen_present
             && effect.seen_absent
             && effect.action == Action::Create
-            && !self.unwanted(instance)
-            && below
+            && !self.is_obsolete(instance)
+            && upstream
                 .iter()
-                .all(|below| self.stands_firm_on(row.resource, *below))
+                .all(|upstream| self.sees_as_settled(row.resource, *upstream))
             && definition == Some(effect.definition)
-            && effect.aim.is_some()
-            && effect.aim == self.desired_fingerprint(row.resource)
+            && effect.target_fingerprint.is_some()
+            && effect.target_fingerprint == self.desired_fingerprint(row.resource)
     }
 
-    /// How many of those that require an instance are being acted on.
-    pub fn requirers_in_flight(&self, instance: InstanceId) -> usize {
-        self.requirers.get(&instance).map_or(0, |above| {
-            above.iter().filter(|a| self.in_flight(**a)).count()
+    /// Counts the instance's direct dependents that have an action running.
+    pub fn dependents_in_flight(&self, instance: InstanceId) -> usize {
+        self.dependents.get(&instance).map_or(0, |downstream| {
+            downstream.iter().filter(|a| self.in_flight(**a)).count()
         })
     }
 
-    /// A deposed instance that has to go before its successor is made.
+    /// Returns a deposed instance that must be deleted before its replacement is created.
     pub fn predecessor_first(&self, resource: ResourceId) -> Option<InstanceId> {
         let deposed = self.deposed.get(&resource)?;
         deposed
@@ -163,96 +169,97 @@ impl Reference<'_> {
             .copied()
     }
 
-    /// Why an instance can't be looked at now.
-    pub fn look_obstacle(&self, instance: InstanceId) -> Option<Obstacle> {
+    /// Returns the reason why the instance cannot be probed now.
+    pub fn probe_obstacle(&self, instance: InstanceId) -> Option<Obstacle> {
         let row = self.instances[&instance];
-        if row.observed != Observed::Unknown {
-            return Some(Obstacle::NoNeed);
+        if row.observed != ObservedState::Unknown {
+            return Some(Obstacle::NotNeeded);
         }
         if self.in_flight(instance) {
             return Some(Obstacle::InFlight);
         }
-        if self.waits_for_person(instance) {
+        if self.needs_operator(instance) {
             return Some(Obstacle::OnHold(instance));
         }
-        let making = self.trouble(Subject::Resource(row.resource));
-        let making_waits =
-            making.is_some_and(|trouble| trouble.failed) || self.name_held(row.resource).is_some();
-        if self.again_under_key(instance) && !making_waits {
-            return Some(Obstacle::NoNeed);
+        let apply_retry = self.retry_state(RetrySubject::Resource(row.resource));
+        let apply_is_blocked = apply_retry.is_some_and(|retry| retry.failed)
+            || self.obsolete_name_holder(row.resource).is_some();
+        if self.can_repeat_create(instance) && !apply_is_blocked {
+            return Some(Obstacle::NotNeeded);
         }
-        let failed = self.has_failed(Subject::Instance(instance));
+        let failed = self.has_failed(RetrySubject::Instance(instance));
         if failed && self.level == 0 {
             return Some(Obstacle::Failed);
         }
-        if let Some(below) = row
+        if let Some(upstream) = row
             .requires
             .iter()
-            .find(|below| self.is_looked_at_first(**below))
+            .find(|upstream| self.must_probe_first(**upstream))
         {
             return Some(match failed {
                 true => Obstacle::Failed,
-                false => Obstacle::LookOrder(*below),
+                false => Obstacle::ProbeOrder(*upstream),
             });
         }
         if let Some(until_ms) = self.late_effect_until(instance)
             && self.now_ms < until_ms
         {
             return Some(match failed {
-                true => Obstacle::FailedForNow,
+                true => Obstacle::FailedUntilRetry,
                 false => Obstacle::LateEffect,
             });
         }
-        if let Some(obstacle) = self.trouble_obstacle(Subject::Instance(instance)) {
+        if let Some(obstacle) = self.retry_obstacle(RetrySubject::Instance(instance)) {
             return Some(obstacle);
         }
         self.stack_of(row.resource)
             .and_then(|stack| self.stack_obstacle(stack))
     }
 
-    /// Somebody is going to look at it.
-    pub fn is_looked_at_first(&self, below: InstanceId) -> bool {
+    /// Returns whether a dependency is still due to be probed.
+    pub fn must_probe_first(&self, upstream: InstanceId) -> bool {
         let failed = self
-            .trouble(Subject::Instance(below))
-            .is_some_and(|trouble| trouble.failed);
+            .retry_state(RetrySubject::Instance(upstream))
+            .is_some_and(|retry| retry.failed);
         let unknown = self
             .instances
-            .get(&below)
-            .is_some_and(|row| row.observed == Observed::Unknown);
-        unknown && !self.waits_for_person(below) && !failed
+            .get(&upstream)
+            .is_some_and(|row| row.observed == ObservedState::Unknown);
+        unknown && !self.needs_operator(upstream) && !failed
     }
 
-    /// Seen absent once: a lost call may still land until then.
+    /// Returns the time until which a lost call may still take effect, if a probe has found the
+    /// instance absent once.
     pub fn late_effect_until(&self, instance: InstanceId) -> Option<u64> {
         let row = self.instances[&instance];
         let effect = row.effect.as_ref().filter(|effect| effect.seen_absent)?;
-        // At any moment of the last millisecond of its time it may still land.
+        // A call can take effect at any point during the last millisecond of its deadline.
         Some(effect.not_after_ms + 1 + u64::from(row.traits.lag_ms))
     }
 
-    /// Why an instance can't be deleted now.
+    /// Returns the reason why the instance cannot be deleted now.
     pub fn delete_obstacle(&self, instance: InstanceId) -> Option<Obstacle> {
         let row = self.instances[&instance];
-        if !self.unwanted(instance) {
-            return Some(Obstacle::NoNeed);
+        if !self.is_obsolete(instance) {
+            return Some(Obstacle::NotNeeded);
         }
         if self.in_flight(instance) {
             return Some(Obstacle::InFlight);
         }
-        if self.waits_for_person(instance) {
+        if self.needs_operator(instance) {
             return Some(Obstacle::OnHold(instance));
         }
         match row.observed {
-            Observed::Unknown => return Some(Obstacle::LookFirst),
-            Observed::Absent => return Some(Obstacle::NoNeed),
-            Observed::Present { .. } => {}
+            ObservedState::Unknown => return Some(Obstacle::ProbeFirst),
+            ObservedState::Absent => return Some(Obstacle::NotNeeded),
+            ObservedState::Present { .. } => {}
         }
-        let first = self.makes_way(instance);
-        let above = self.requirers.get(&instance).cloned().unwrap_or_default();
-        let in_the_way = above
+        let first = self.deletes_before_create(instance);
+        let downstream = self.dependents.get(&instance).cloned().unwrap_or_default();
+        let blocked = downstream
             .iter()
-            .any(|a| !first || self.keeps_from_going_first(*a));
-        if in_the_way {
+            .any(|a| !first || self.blocks_early_delete(*a));
+        if blocked {
             return Some(Obstacle::StillRequired);
         }
         let deposed = matches!(
@@ -262,108 +269,123 @@ impl Reference<'_> {
                 ..
             }
         );
-        // What failed half-way, or was found late, was not deposed by a successor.
+        // A tainted instance (partially created, or reported late) was not deposed by a successor,
+        // so it need not wait for a successor.
         if deposed
             && !first
-            && !row.condemned
-            && self.wanted(row.resource)
+            && !row.tainted
+            && self.is_desired(row.resource)
             && !self.settled[&row.resource]
         {
             return Some(Obstacle::SuccessorNotSettled);
         }
-        if row.role == Role::Current && !self.wanted(row.resource) && self.is_at_hook(row.resource)
+        if row.role == Role::Current
+            && !self.is_desired(row.resource)
+            && self.is_at_hook(row.resource)
         {
             return Some(Obstacle::Hook);
         }
-        if let Some(obstacle) = self.trouble_obstacle(Subject::Instance(instance)) {
+        if let Some(obstacle) = self.retry_obstacle(RetrySubject::Instance(instance)) {
             return Some(obstacle);
         }
         self.stack_of(row.resource)
             .and_then(|stack| self.stack_obstacle(stack))
     }
 
-    /// Its name keeps another resource of its stack from being made.
+    /// Returns whether the instance holds a name that blocks the creation of a resource in the same
+    /// stack.
     pub fn holds_needed_name(&self, instance: InstanceId) -> bool {
         let stack = self.resources[&self.instances[&instance].resource].stack;
         let is_held = |(id, row): (&ResourceId, &&ResourceRow)| {
-            let trouble = self.trouble(Subject::Resource(*id));
-            row.stack == stack && trouble.is_some_and(|trouble| trouble.holder == Some(instance))
+            let retry = self.retry_state(RetrySubject::Resource(*id));
+            row.stack == stack && retry.is_some_and(|retry| retry.holder == Some(instance))
         };
         self.level > 0 && self.resources.iter().any(is_held)
     }
 
-    /// It goes although others require it: what is made next of its resource waits for that, and they for what is made.
-    pub fn makes_way(&self, instance: InstanceId) -> bool {
+    /// Returns whether the instance is deleted even though other instances still require it. The
+    /// replacement waits for this deletion, and the dependents wait for the replacement.
+    pub fn deletes_before_create(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
-        if self.yields(instance) {
+        if self.is_cascade_deleted(instance) {
             return true;
         }
-        if !self.wanted(row.resource) {
+        if !self.is_desired(row.resource) {
             return self.holds_needed_name(instance);
         }
         match row.role {
-            Role::Current => self.unwanted(instance) && !self.is_declined_in_time(instance),
+            Role::Current => self.is_obsolete(instance) && !self.is_delete_revocable(instance),
             Role::Deposed {
                 before_successor, ..
             } => before_successor,
         }
     }
 
-    /// What requires an instance that goes before its successor, and must be waited for all the same.
-    pub fn keeps_from_going_first(&self, above: InstanceId) -> bool {
-        self.in_flight(above)
-            || self.instances[&above].observed == Observed::Unknown
-            // Whatever becomes of its deletion.
-            || self.yields(above)
-            || (self.unwanted(above)
-                // What has failed may never go, whenever it is tried again.
-                && !self.has_failed(Subject::Instance(above))
+    /// Returns whether a dependent blocks the deletion of an instance that is deleted before its
+    /// replacement.
+    pub fn blocks_early_delete(&self, downstream: InstanceId) -> bool {
+        self.in_flight(downstream)
+            || self.instances[&downstream].observed == ObservedState::Unknown
+            // A cascading delete blocks even if that delete has failed.
+            || self.is_cascade_deleted(downstream)
+            || (self.is_obsolete(downstream)
+                // A failed delete may never succeed despite retries, so that dependent does not
+                // block.
+                && !self.has_failed(RetrySubject::Instance(downstream))
                 && matches!(
-                    self.delete_obstacle(above),
+                    self.delete_obstacle(downstream),
                     None | Some(Obstacle::BackingOff | Obstacle::Stack(_) | Obstacle::Hook)
                 ))
     }
 
-    /// Where a resource stands; nothing if it is not counted. What only waits for time counts as waiting, and what
-    /// stops a whole stack changes no phase: both would cost more than O(1).
+    /// Returns the resource's phase, or `None` if the resource is not counted.
+    ///
+    /// Work that waits only for a timer counts as waiting, and blocking a whole stack changes no
+    /// phase. Tracking either case would cost the state machine more than O(1).
     pub fn phase(&self, resource: ResourceId) -> Option<Phase> {
         let current = self.current.get(&resource).copied();
-        if !self.wanted(resource) {
-            let something = current.is_some() || self.deposed.contains_key(&resource);
-            return something.then_some(Phase::Unwanted);
+        if !self.is_desired(resource) {
+            let has_instances = current.is_some() || self.deposed.contains_key(&resource);
+            return has_instances.then_some(Phase::Unwanted);
         }
-        let moves = current.is_some_and(|current| {
-            self.in_flight(current) || self.instances[&current].observed == Observed::Unknown
+        let is_active = current.is_some_and(|current| {
+            self.in_flight(current) || self.instances[&current].observed == ObservedState::Unknown
         });
-        if self.put_back(resource).is_some() && !moves {
+        if self.fallback(resource).is_some() && !is_active {
             return Some(Phase::Failed);
         }
         if self.settled[&resource] {
             return Some(Phase::Settled);
         }
-        let make = self.make_obstacle(resource);
-        let mut work = vec![(make, Subject::Resource(resource))];
+        let apply = self.apply_obstacle(resource);
+        let mut work = vec![(apply, RetrySubject::Resource(resource))];
         if let Some(current) = current {
             if self.in_flight(current) {
                 return Some(Phase::InFlight);
             }
-            let gave_up = self.has_failed(Subject::Resource(resource));
-            let unknown = self.instances[&current].observed == Observed::Unknown;
-            if gave_up && !unknown && self.unwanted(current) {
-                // Its remains are still deleted, which mends nothing.
+            let exhausted = self.has_failed(RetrySubject::Resource(resource));
+            let unknown = self.instances[&current].observed == ObservedState::Unknown;
+            if exhausted && !unknown && self.is_obsolete(current) {
+                // The leftover object is still deleted, but that does not fix the failure.
                 return Some(Phase::Failed);
             }
-            if self.waits_for_person(current) {
+            if self.needs_operator(current) {
                 return Some(Phase::OnHold);
             }
-            work.push((self.look_obstacle(current), Subject::Instance(current)));
-            work.push((self.delete_obstacle(current), Subject::Instance(current)));
+            work.push((
+                self.probe_obstacle(current),
+                RetrySubject::Instance(current),
+            ));
+            work.push((
+                self.delete_obstacle(current),
+                RetrySubject::Instance(current),
+            ));
         }
-        let timed = |subject: &Subject| match (subject, self.trouble(*subject)) {
-            (Subject::Instance(id), None) => self.late_effect_until(*id).is_some(),
-            (Subject::Instance(_), Some(_)) => true,
-            (Subject::Resource(id), None) => self.awaits_signal(*id).is_some(),
-            (Subject::Resource(id), Some(_)) => !self.has_news(*id),
+        let timed = |subject: &RetrySubject| match (subject, self.retry_state(*subject)) {
+            (RetrySubject::Instance(id), None) => self.late_effect_until(*id).is_some(),
+            (RetrySubject::Instance(_), Some(_)) => true,
+            (RetrySubject::Resource(id), None) => self.awaits_signal(*id).is_some(),
+            (RetrySubject::Resource(id), Some(_)) => !self.has_new_signal(*id),
         };
         let free = |o: &Option<Obstacle>| matches!(o, None | Some(Obstacle::Stack(_)));
         if work
@@ -372,9 +394,9 @@ impl Reference<'_> {
         {
             return Some(Phase::Ready);
         }
-        let failed = |(obstacle, subject): &(Option<Obstacle>, Subject)| match obstacle {
-            Some(Obstacle::Failed | Obstacle::FailedForNow) => true,
-            // Its time has come, and nobody has begun yet.
+        let failed = |(obstacle, subject): &(Option<Obstacle>, RetrySubject)| match obstacle {
+            Some(Obstacle::Failed | Obstacle::FailedUntilRetry) => true,
+            // The retry is due but has not been assigned yet.
             None | Some(Obstacle::Stack(_)) => self.has_failed(*subject),
             _ => false,
         };

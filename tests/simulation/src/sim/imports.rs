@@ -1,58 +1,66 @@
-//! People who have resources take over objects that somebody else has made. It must not know what comes of it.
+//! Simulates operators who import existing objects into resources.
+//!
+//! This module must not depend on how the state machine handles an import.
 
-use anneal_statemachine::command::{CommandKind, Existing, Import};
-use anneal_statemachine::id::{ResourceId, Subject};
+use anneal_statemachine::command::{CommandKind, ExistingObject, Import};
+use anneal_statemachine::id::{ResourceId, RetrySubject};
 use anneal_statemachine::outcome::Outcome;
-use anneal_statemachine::row::Observed;
+use anneal_statemachine::row::ObservedState;
 
-use crate::dice::Dice;
 use crate::engines::kind_of;
-use crate::laws::{Broken, broken};
-use crate::reference::Reference;
+use crate::invariants::{Violation, violated};
+use crate::reference::ReferenceModel;
+use crate::rng::SimRng;
 use crate::sim::Sim;
-use crate::world::Content;
+use crate::world::ObjectProperties;
 
 impl Sim {
-    /// An object is there, and a resource without one is to have it; now and then it is not there at all.
-    pub fn import_something(&mut self, dice: &mut Dice) -> Result<(), Broken> {
-        let now = self.reference();
-        let open: Vec<ResourceId> = now
+    /// Creates an object out of band and imports it into a resource that has no object.
+    /// Occasionally imports a nonexistent id instead.
+    pub fn import_random_object(&mut self, rng: &mut SimRng) -> Result<(), Violation> {
+        let model = self.reference();
+        let importable: Vec<ResourceId> = model
             .resources
             .keys()
-            .filter(|id| now.wanted(**id) && may_lack_object(&now, **id))
+            .filter(|id| model.is_desired(**id) && may_lack_object(&model, **id))
             .copied()
             .collect();
-        let Some(id) = dice.pick(&open).copied() else {
+        let Some(id) = rng.pick(&importable).copied() else {
             return Ok(());
         };
-        let row = now.resources[&id];
+        let row = model.resources[&id];
         let (stack, resource) = (row.stack, row.name.clone());
-        let goal = now.goal(id).and_then(|(digest, _)| now.definition(digest));
-        let definition = goal.expect("it is wanted");
+        let goal = model
+            .target_definition(id)
+            .and_then(|(digest, _)| model.definition(digest));
+        let definition = goal.expect("the resource should have a desired definition");
         let kind = kind_of(&self.world, &definition.type_name);
-        let powers = self.world.kinds[kind].clone();
-        let blueprint = self.users.newest(stack, &now);
+        let capabilities = self.world.kinds[kind].clone();
+        let blueprint = self.users.newest(stack, &model);
         let name = blueprint.get(&*resource).and_then(|it| it.name.clone());
         let hosts: Vec<String> = self.engines.iter().map(|it| it.host.clone()).collect();
-        let host = dice.pick(&hosts).cloned().filter(|_| powers.host_bound);
-        let content = Content {
-            plain: dice.below(1_000),
-            own: dice.below(6),
-            shape: dice.below(3),
-            name: name.filter(|_| powers.names),
+        let host = rng
+            .pick(&hosts)
+            .cloned()
+            .filter(|_| capabilities.host_bound);
+        let content = ObjectProperties {
+            plain: rng.below(1_000),
+            own: rng.below(6),
+            shape: rng.below(3),
+            name: name.filter(|_| capabilities.id_is_name),
         };
-        let placed = match dice.percent(90) && !powers.derived {
-            true => self.world.place(kind, host, content),
+        let placed = match rng.percent(90) && !capabilities.derived {
+            true => self.world.create_out_of_band(kind, host, content),
             false => Some("nothing".to_owned()),
         };
         let Some(physical_id) = placed else {
             return Ok(());
         };
         let request = self.next_request();
-        self.coverage.note("an import is asked for");
-        let object = Existing {
+        self.coverage.record("an import is requested");
+        let object = ExistingObject {
             physical_id: physical_id.into(),
-            ..Existing::default()
+            ..ExistingObject::default()
         };
         let items = vec![Import { resource, object }];
         self.propose(CommandKind::Import {
@@ -63,21 +71,22 @@ impl Sim {
         Ok(())
     }
 
-    /// What can't be taken over is made after all. True if anything was done.
-    pub fn give_up_imports(&mut self) -> Result<bool, Broken> {
-        let now = self.reference();
+    /// Cancels failed imports, so that the objects are created instead. Returns whether any import
+    /// was cancelled.
+    pub fn cancel_failed_imports(&mut self) -> Result<bool, Violation> {
+        let model = self.reference();
         let failed = |id: &ResourceId| {
-            let trouble = now.trouble(Subject::Resource(*id));
-            trouble.is_some_and(|trouble| trouble.failed)
+            let retry = model.retry_state(RetrySubject::Resource(*id));
+            retry.is_some_and(|retry| retry.failed)
         };
-        let given_up: Vec<_> = now
+        let cancelled: Vec<_> = model
             .resources
             .iter()
-            .filter(|(id, row)| row.import.is_some() && failed(id) && !has_object(&now, **id))
+            .filter(|(id, row)| row.import.is_some() && failed(id) && !has_object(&model, **id))
             .map(|(_, row)| (row.stack, row.name.clone()))
             .collect();
-        let any = !given_up.is_empty();
-        for (stack, resource) in given_up {
+        let any = !cancelled.is_empty();
+        for (stack, resource) in cancelled {
             let request = self.next_request();
             let kind = CommandKind::Resolve {
                 request,
@@ -87,22 +96,25 @@ impl Sim {
                 physical_id: None,
             };
             if let Outcome::Rejected(reason) = self.propose(kind)? {
-                return broken("a person's word is taken", reason.to_string());
+                return violated("an operator's resolution is accepted", reason.to_string());
             }
         }
         Ok(any)
     }
 }
 
-/// Whoever has to say what there is, because nobody can look, must not be wrong.
-fn may_lack_object(now: &Reference<'_>, id: ResourceId) -> bool {
-    let in_doubt = now.current.get(&id).is_some_and(|current| {
-        now.instances[current].observed == Observed::Unknown && !now.waits_for_person(*current)
+/// Returns whether the resource has no object, or has an unknown instance that can be probed. Other
+/// unknown instances are excluded, because the state machine has to trust the operator's answer for
+/// them.
+fn may_lack_object(model: &ReferenceModel<'_>, id: ResourceId) -> bool {
+    let in_doubt = model.current.get(&id).is_some_and(|current| {
+        model.instances[current].observed == ObservedState::Unknown
+            && !model.needs_operator(*current)
     });
-    in_doubt || !has_object(now, id)
+    in_doubt || !has_object(model, id)
 }
 
-fn has_object(now: &Reference<'_>, id: ResourceId) -> bool {
-    let current = now.current.get(&id);
-    current.is_some_and(|current| now.instances[current].observed != Observed::Absent)
+fn has_object(model: &ReferenceModel<'_>, id: ResourceId) -> bool {
+    let current = model.current.get(&id);
+    current.is_some_and(|current| model.instances[current].observed != ObservedState::Absent)
 }

@@ -1,6 +1,8 @@
-//! The leader of the simulation: finds work by the reference's judgement (never by the state machine's lists), picks
-//! engines, builds chunks, and checks that what the state machine takes or refuses is what the design demands. Some of
-//! what it proposes is wrong on purpose.
+//! The simulation's random leader, which selects work and engines, builds chunks, and checks that
+//! the state machine accepts exactly the admissible assignments.
+//!
+//! Work is selected using the reference model, never the state machine's ready lists. Some
+//! proposals are deliberately invalid.
 
 use std::collections::BTreeSet;
 
@@ -11,15 +13,15 @@ use anneal_statemachine::outcome::Outcome;
 use anneal_statemachine::row::{EngineRow, LeaseState};
 
 use crate::candidates::{Candidate, candidates};
-use crate::dice::Dice;
-use crate::laws::{Broken, because, broken};
-use crate::reference::Reference;
+use crate::invariants::{Violation, describe_obstacle, violated};
+use crate::reference::ReferenceModel;
+use crate::rng::SimRng;
 use crate::sim::Sim;
 
-/// Whether an engine may do it, by type and host.
-fn suits(now: &Reference, engine: &EngineRow, candidate: &Candidate) -> bool {
+/// Returns whether an engine is live, offers the candidate's type and runs on the required host.
+fn can_run(model: &ReferenceModel, engine: &EngineRow, candidate: &Candidate) -> bool {
     engine.lease == LeaseState::Live
-        && !now.forgetting.contains(&engine.host)
+        && !model.forgetting.contains(&engine.host)
         && engine.offers.contains(&candidate.type_name)
         && candidate
             .host
@@ -28,31 +30,32 @@ fn suits(now: &Reference, engine: &EngineRow, candidate: &Candidate) -> bool {
 }
 
 impl Sim {
-    /// One round of assigning at random: mostly right, now and then wrong. True if anything was assigned.
-    pub fn dispatch(&mut self, dice: &mut Dice, honest: bool) -> Result<bool, Broken> {
-        let now = self.reference();
-        let mut all = candidates(&now);
-        let wrong = !honest && dice.percent(15);
-        if !wrong {
+    /// Proposes a random assignment, which is occasionally invalid unless `valid_only` is set.
+    /// Returns whether any work was assigned.
+    pub fn dispatch(&mut self, rng: &mut SimRng, valid_only: bool) -> Result<bool, Violation> {
+        let model = self.reference();
+        let mut all = candidates(&model);
+        let invalid = !valid_only && rng.percent(15);
+        if !invalid {
             all.retain(|candidate| candidate.obstacle.is_none());
         }
-        let Some(mut chosen) = dice.pick(&all).cloned() else {
+        let Some(mut chosen) = rng.pick(&all).cloned() else {
             return Ok(false);
         };
-        let engines: Vec<(u64, EngineRow)> = now
+        let engines: Vec<(u64, EngineRow)> = model
             .engines
             .iter()
             .map(|(m, e)| (*m, (*e).clone()))
             .collect();
         let suitable: Vec<&(u64, EngineRow)> = engines
             .iter()
-            .filter(|(_, e)| suits(&now, e, &chosen))
+            .filter(|(_, e)| can_run(&model, e, &chosen))
             .collect();
-        let any = dice.pick(&engines).cloned();
-        let engine = dice
+        let any = rng.pick(&engines).cloned();
+        let engine = rng
             .pick(&suitable)
             .map(|e| (*e).clone())
-            .or(any.filter(|_| !honest));
+            .or(any.filter(|_| !valid_only));
         let Some((member, row)) = engine else {
             return Ok(false);
         };
@@ -60,91 +63,99 @@ impl Sim {
             member,
             incarnation: row.incarnation,
         };
-        let mut expected = chosen.obstacle.is_none() && suits(&now, &row, &chosen);
-        if wrong && dice.percent(30) {
-            self.coverage.note("a stale assign is proposed");
+        let mut expected = chosen.obstacle.is_none() && can_run(&model, &row, &chosen);
+        if invalid && rng.percent(30) {
+            self.coverage.record("a stale assignment is proposed");
             match &mut chosen.work {
-                AssignWork::Make { definition, .. } if dice.percent(50) => {
+                AssignWork::Apply { definition, .. } if rng.percent(50) => {
                     *definition = Digest([7; 32])
                 }
                 _ => name.incarnation = name.incarnation.wrapping_sub(1),
             }
             expected = false;
         }
-        let not_after_ms = self.now_ms + dice.within(100, 2_500);
+        let not_after_ms = self.now_ms + rng.between(100, 2_500);
         let item = AssignItem {
             work: chosen.work,
             engine: name,
             not_after_ms,
             chunk: None,
         };
-        let chunk = if expected && dice.percent(50) {
-            self.chunk(&item, dice)
+        let chunk = if expected && rng.percent(50) {
+            self.build_chunk(&item, rng)
         } else {
             Vec::new()
         };
         if chunk.len() > 1 {
             return self.assign_chunk(chunk);
         }
-        if !honest && dice.percent(5) {
+        if !valid_only && rng.percent(5) {
             self.delayed.push(CommandKind::Assign { items: vec![item] });
             return Ok(false);
         }
-        let text = format!("{:?} to {name}, {}", item.work, because(&chosen.obstacle));
-        let Outcome::Assigned(answers) = self.propose(CommandKind::Assign { items: vec![item] })?
+        let text = format!(
+            "{:?} to {name}, {}",
+            item.work,
+            describe_obstacle(&chosen.obstacle)
+        );
+        let Outcome::Assigned(results) = self.propose(CommandKind::Assign { items: vec![item] })?
         else {
-            return broken("an assign is answered item by item", text);
+            return violated("`Assign` returns per-item results", text);
         };
-        match (&answers[..], expected) {
+        match (&results[..], expected) {
             ([Ok(_)], true) => {
-                self.coverage.note(match chosen.work {
-                    AssignWork::Make { .. } => "a make is assigned",
-                    AssignWork::Look { .. } => "a look is assigned",
+                self.coverage.record(match chosen.work {
+                    AssignWork::Apply { .. } => "a create or update is assigned",
+                    AssignWork::Probe { .. } => "a probe is assigned",
                     AssignWork::Delete { .. } => "a delete is assigned",
                 });
                 Ok(true)
             }
             ([Err(_)], false) => {
-                self.coverage.note("an inadmissible assign is refused");
+                self.coverage
+                    .record("an inadmissible assignment is rejected");
                 Ok(false)
             }
-            (answers, true) => broken("what may start is admitted", format!("{text}: {answers:?}")),
-            (_, false) => broken("what may not start is refused", text),
+            (results, true) => violated(
+                "an admissible assignment is accepted",
+                format!("{text}: {results:?}"),
+            ),
+            (_, false) => violated("an inadmissible assignment is rejected", text),
         }
     }
 
-    fn assign_chunk(&mut self, items: Vec<AssignItem>) -> Result<bool, Broken> {
+    fn assign_chunk(&mut self, items: Vec<AssignItem>) -> Result<bool, Violation> {
         let text = format!("{:?}", items.iter().map(|i| i.work).collect::<Vec<_>>());
-        let Outcome::Assigned(answers) = self.propose(CommandKind::Assign { items })? else {
-            return broken("an assign is answered item by item", text);
+        let Outcome::Assigned(results) = self.propose(CommandKind::Assign { items })? else {
+            return violated("`Assign` returns per-item results", text);
         };
-        self.coverage.note("a chunk is assigned");
-        match answers.iter().find(|answer| answer.is_err()) {
+        self.coverage.record("a chunk is assigned");
+        match results.iter().find(|result| result.is_err()) {
             None => Ok(true),
-            Some(refused) => broken(
-                "an honest chunk is admitted",
-                format!("{text}: {refused:?} in {answers:?}"),
+            Some(rejected) => violated(
+                "a valid chunk is accepted",
+                format!("{text}: {rejected:?} in {results:?}"),
             ),
         }
     }
 
-    /// What may travel along with a first item.
-    fn chunk(&self, first: &AssignItem, dice: &mut Dice) -> Vec<AssignItem> {
-        let now = self.reference();
-        let engine = now.engines[&first.engine.member];
+    /// Builds a chunk that starts with `first`.
+    fn build_chunk(&self, first: &AssignItem, rng: &mut SimRng) -> Vec<AssignItem> {
+        let model = self.reference();
+        let engine = model.engines[&first.engine.member];
         let mut items = vec![AssignItem {
             chunk: Some(0),
             ..first.clone()
         }];
         match first.work {
-            AssignWork::Make { resource, .. } => {
-                if !now.is_new_and_seeing(resource) {
+            AssignWork::Apply { resource, .. } => {
+                if !model.is_chunkable(resource) {
                     return Vec::new();
                 }
-                let mut inside = BTreeSet::from([resource]);
-                while let Some(next) = next_to_make(&now, &inside, engine, dice) {
-                    let (definition, _) = now.goal(next).expect("wanted");
-                    let work = AssignWork::Make {
+                let mut in_chunk = BTreeSet::from([resource]);
+                while let Some(next) = next_to_create(&model, &in_chunk, engine, rng) {
+                    let (definition, _) = model.target_definition(next).expect("wanted");
+                    let work = AssignWork::Apply {
                         resource: next,
                         definition,
                     };
@@ -152,99 +163,107 @@ impl Sim {
                         work,
                         ..items[0].clone()
                     });
-                    inside.insert(next);
+                    in_chunk.insert(next);
                 }
             }
             AssignWork::Delete { instance } => {
-                let traits = now.instances[&instance].traits;
-                if !traits.can_look && !traits.derived_id {
+                let traits = model.instances[&instance].traits;
+                if !traits.can_probe && !traits.derived_id {
                     return Vec::new();
                 }
-                let mut inside = BTreeSet::from([instance]);
-                while let Some(next) = next_to_delete(&now, &inside, engine, dice) {
+                let mut in_chunk = BTreeSet::from([instance]);
+                while let Some(next) = next_to_delete(&model, &in_chunk, engine, rng) {
                     items.push(AssignItem {
                         work: AssignWork::Delete { instance: next },
                         ..items[0].clone()
                     });
-                    inside.insert(next);
+                    in_chunk.insert(next);
                 }
             }
-            AssignWork::Look { .. } => {}
+            AssignWork::Probe { .. } => {}
         }
         items
     }
 
-    /// What an earlier leader proposed is committed late; whatever it is answered is right, as long as the laws hold.
-    pub fn commit_delayed(&mut self, dice: &mut Dice) -> Result<(), Broken> {
+    /// Commits a delayed proposal from a previous leader. Any outcome is acceptable as long as the
+    /// invariants hold.
+    pub fn commit_delayed(&mut self, rng: &mut SimRng) -> Result<(), Violation> {
         if self.delayed.is_empty() {
             return Ok(());
         }
-        let at = dice.below(self.delayed.len() as u64) as usize;
+        let at = rng.below(self.delayed.len() as u64) as usize;
         let kind = self.delayed.remove(at);
         self.coverage
-            .note("an earlier leader's entry is committed late");
+            .record("a previous leader's entry is committed late");
         self.propose(kind)?;
         Ok(())
     }
 }
 
-/// A dependent that is yet to be made, and all of whose unsettled requirements are inside.
-fn next_to_make(
-    now: &Reference,
-    inside: &BTreeSet<ResourceId>,
+/// Picks a dependent that has no instance yet and whose unsettled dependencies are all in the
+/// chunk.
+fn next_to_create(
+    model: &ReferenceModel,
+    in_chunk: &BTreeSet<ResourceId>,
     engine: &EngineRow,
-    dice: &mut Dice,
+    rng: &mut SimRng,
 ) -> Option<ResourceId> {
-    let fits: Vec<ResourceId> = now
+    let fits: Vec<ResourceId> = model
         .resources
         .iter()
         .filter(|(id, row)| {
-            let (unsettled, settled): (Vec<&ResourceId>, Vec<&ResourceId>) =
-                row.requires.iter().partition(|below| !now.settled[below]);
+            let (unsettled, settled): (Vec<&ResourceId>, Vec<&ResourceId>) = row
+                .requires
+                .iter()
+                .partition(|upstream| !model.settled[upstream]);
             let hosts = settled
                 .iter()
-                .filter_map(|below| now.current.get(below))
-                .filter_map(|i| now.instances[i].host.as_ref())
+                .filter_map(|upstream| model.current.get(upstream))
+                .filter_map(|i| model.instances[i].host.as_ref())
                 .all(|host| *host == engine.host);
-            !inside.contains(id)
-                && now.wanted(**id)
-                && now.is_new_and_seeing(**id)
+            !in_chunk.contains(id)
+                && model.is_desired(**id)
+                && model.is_chunkable(**id)
                 && !unsettled.is_empty()
-                && unsettled.iter().all(|below| inside.contains(*below))
-                && now
-                    .trouble(anneal_statemachine::id::Subject::Resource(**id))
+                && unsettled
+                    .iter()
+                    .all(|upstream| in_chunk.contains(*upstream))
+                && model
+                    .retry_state(anneal_statemachine::id::RetrySubject::Resource(**id))
                     .is_none()
-                && now.engine_offers(engine, **id)
-                && (hosts || !now.is_host_bound(**id))
+                && model.engine_offers(engine, **id)
+                && (hosts || !model.is_host_bound(**id))
         })
         .map(|(id, _)| *id)
         .collect();
-    dice.pick(&fits).copied().filter(|_| dice.percent(85))
+    rng.pick(&fits).copied().filter(|_| rng.percent(85))
 }
 
-/// An unwanted instance that only instances inside require.
+/// Picks an obsolete instance whose dependents are all in the chunk.
 fn next_to_delete(
-    now: &Reference,
-    inside: &BTreeSet<InstanceId>,
+    model: &ReferenceModel,
+    in_chunk: &BTreeSet<InstanceId>,
     engine: &EngineRow,
-    dice: &mut Dice,
+    rng: &mut SimRng,
 ) -> Option<InstanceId> {
-    let fits: Vec<InstanceId> = now
+    let fits: Vec<InstanceId> = model
         .instances
         .iter()
         .filter(|(id, row)| {
-            let above = now.requirers.get(id);
-            let candidate = now.definition(row.definition).expect("made from it");
-            !inside.contains(id)
-                && (row.traits.can_look || row.traits.derived_id)
-                && now.may_follow_in_deletion(**id, inside)
-                && above.is_some_and(|above| {
-                    !above.is_empty() && above.iter().all(|a| inside.contains(a))
+            let downstream = model.dependents.get(id);
+            let candidate = model
+                .definition(row.definition)
+                .expect("the instance's definition should exist");
+            !in_chunk.contains(id)
+                && (row.traits.can_probe || row.traits.derived_id)
+                && model.can_join_delete_chunk(**id, in_chunk)
+                && downstream.is_some_and(|downstream| {
+                    !downstream.is_empty() && downstream.iter().all(|a| in_chunk.contains(a))
                 })
                 && engine.offers.contains(&candidate.type_name)
                 && (!row.traits.host_bound || row.host.as_ref() == Some(&engine.host))
         })
         .map(|(id, _)| *id)
         .collect();
-    dice.pick(&fits).copied().filter(|_| dice.percent(85))
+    rng.pick(&fits).copied().filter(|_| rng.percent(85))
 }

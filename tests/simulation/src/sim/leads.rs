@@ -1,142 +1,165 @@
-//! Another leader than the simulation's own: the product's dispatcher, where a test has both. What it proposes is
-//! committed later, in order, while other entries come in between; leaders change, and with them what was under way.
+//! Support for running a history with an external dispatcher, such as the production dispatcher,
+//! instead of the simulation's random leader.
+//!
+//! The dispatcher's proposals are committed later and in order, interleaved with other entries. A
+//! leader change may lose pending proposals.
 
 use std::collections::VecDeque;
 
 use anneal_statemachine::command::{AssignItem, CommandKind};
-use anneal_statemachine::outcome::{Assigned, Outcome, Refusal};
+use anneal_statemachine::outcome::{AssignRejection, Assigned, Outcome};
 
-use crate::dice::Dice;
-use crate::laws::{Broken, broken};
-use crate::leads::Leads;
+use crate::dispatcher::SimDispatcher;
+use crate::invariants::{Violation, violated};
+use crate::rng::SimRng;
 use crate::sim::Sim;
 
-/// The leader, and its batches that are proposed and not committed.
-pub struct Lead {
-    /// Who decides.
-    pub mind: Box<dyn Leads>,
-    /// Batches under way, the oldest first.
+/// A dispatcher and its uncommitted proposals.
+pub struct DispatcherState {
+    pub dispatcher: Box<dyn SimDispatcher>,
+    /// Proposed but uncommitted batches, oldest first.
     pub pending: VecDeque<Vec<AssignItem>>,
 }
 
-/// Batches under way, at most.
-const MOST_PENDING: usize = 3;
-/// A wait passes at least so much time, as everywhere at a history's end: its rounds are bounded.
-const LEAST_WAIT_MS: u64 = 200;
-/// Batches one after the other when nothing else happens: far more than what one history has work for.
-const MOST_BATCHES: usize = 1_000;
+/// Maximum number of uncommitted batches.
+const MAX_PENDING_BATCHES: usize = 3;
+/// Minimum clock advance per wait. The final phase has a bounded number of rounds, so each wait
+/// must make significant progress.
+const MIN_WAIT_MS: u64 = 200;
+/// Maximum number of consecutive batches with no other activity. No history has nearly this much
+/// work.
+const MAX_BATCHES: usize = 1_000;
 
 impl Sim {
-    /// Something that the leader does: it decides, a batch of its is committed, or another one takes over.
-    pub(super) fn lead(&mut self, dice: &mut Dice) -> Result<(), Broken> {
-        if dice.percent(3) {
-            return self.elect(dice);
+    /// Performs a random leader step: decides a batch, commits a batch, or elects a new leader.
+    pub(super) fn leader_step(&mut self, rng: &mut SimRng) -> Result<(), Violation> {
+        if rng.percent(3) {
+            return self.elect(rng);
         }
-        let pending = self.lead_mut().pending.len();
-        if pending < MOST_PENDING && dice.percent(60) {
+        let pending = self.leader_mut().pending.len();
+        if pending < MAX_PENDING_BATCHES && rng.percent(60) {
             self.decide()?;
         }
-        if self.lead_mut().pending.is_empty() || dice.percent(30) {
+        if self.leader_mut().pending.is_empty() || rng.percent(30) {
             return Ok(());
         }
         self.commit_oldest()
     }
 
-    /// Everything that there is to give is given. True if something was, or will be after a while.
-    pub(super) fn lead_to_the_end(&mut self) -> Result<bool, Broken> {
-        let mut moved = false;
-        for _ in 0..MOST_BATCHES {
+    /// Assigns all available work. Returns whether any work was assigned or the clock advanced to a
+    /// dispatcher timer.
+    pub(super) fn dispatch_until_idle(&mut self) -> Result<bool, Violation> {
+        let mut progressed = false;
+        for _ in 0..MAX_BATCHES {
             let decided = self.decide()?;
-            if !decided && self.lead_mut().pending.is_empty() {
+            if !decided && self.leader_mut().pending.is_empty() {
                 let now_ms = self.now_ms;
-                let wait_ms = self.lead_mut().mind.wait_ms(now_ms);
-                if let Some(wait_ms) = wait_ms.filter(|_| !moved) {
-                    self.coverage.note("the leader waits for its time");
-                    self.wait(wait_ms.max(LEAST_WAIT_MS));
-                    moved = true;
+                let wait_ms = self.leader_mut().dispatcher.wait_ms(now_ms);
+                if let Some(wait_ms) = wait_ms.filter(|_| !progressed) {
+                    self.coverage.record("the leader waits for its time");
+                    self.wait(wait_ms.max(MIN_WAIT_MS));
+                    progressed = true;
                 }
-                return Ok(moved);
+                return Ok(progressed);
             }
-            moved = true;
+            progressed = true;
             self.commit_oldest()?;
         }
-        broken("the leader runs out of work", "it goes on and on")
+        violated(
+            "the dispatcher eventually runs out of work",
+            "the batch limit was reached",
+        )
     }
 
-    fn lead_mut(&mut self) -> &mut Lead {
-        self.lead.as_mut().expect("there is one in this history")
+    fn leader_mut(&mut self) -> &mut DispatcherState {
+        self.leader
+            .as_mut()
+            .expect("the history should have an external dispatcher")
     }
 
-    /// Whatever the leader decides on, alone or as a chunk, would be taken, were it the next thing to happen.
-    fn decide(&mut self) -> Result<bool, Broken> {
+    /// Asks the dispatcher for a batch and checks that each single assignment and each chunk would
+    /// be accepted if committed immediately.
+    fn decide(&mut self) -> Result<bool, Violation> {
         let now_ms = self.now_ms;
-        let lead = self.lead.as_mut().expect("there is one in this history");
-        let items = lead.mind.decide(self.machine.state(), now_ms);
+        let leader = self
+            .leader
+            .as_mut()
+            .expect("the history should have an external dispatcher");
+        let items = leader.dispatcher.decide(self.machine.state(), now_ms);
         if items.is_empty() {
             return Ok(false);
         }
-        self.coverage.note("the leader decides on a batch");
+        self.coverage.record("the leader decides on a batch");
         if items.iter().any(|item| item.chunk.is_some()) {
-            self.coverage.note("the leader decides on a chunk");
+            self.coverage.record("the leader decides on a chunk");
         }
         for unit in units(&items) {
             let text = format!("{unit:?}");
-            let answers = self.foresee(unit);
-            if answers.iter().any(Result::is_err) {
-                let text = format!("{text}: {answers:?}");
-                return broken("the leader proposes only what may start", text);
+            let results = self.dry_run(unit);
+            if results.iter().any(Result::is_err) {
+                let text = format!("{text}: {results:?}");
+                return violated("the dispatcher proposes only admissible work", text);
             }
         }
-        if self.foresee(items.clone()).iter().any(Result::is_err) {
-            self.coverage.note("a batch gets in its own way");
+        if self.dry_run(items.clone()).iter().any(Result::is_err) {
+            self.coverage.record("items of a batch conflict");
         }
-        self.lead_mut().pending.push_back(items);
+        self.leader_mut().pending.push_back(items);
         Ok(true)
     }
 
-    /// What would be answered now.
-    fn foresee(&self, items: Vec<AssignItem>) -> Vec<Result<Assigned, Refusal>> {
+    /// Returns the results that `items` would get, by applying them to a copy of the state machine.
+    fn dry_run(&self, items: Vec<AssignItem>) -> Vec<Result<Assigned, AssignRejection>> {
         let command = self.command(CommandKind::Assign { items });
         let mut machine = self.machine.state().clone();
         match machine.apply(self.index + 1, command).outcome {
-            Outcome::Assigned(answers) => answers,
-            other => unreachable!("an assign is answered by {other:?}"),
+            Outcome::Assigned(results) => results,
+            other => unreachable!("unexpected outcome for `Assign`: {other:?}"),
         }
     }
 
-    fn commit_oldest(&mut self) -> Result<(), Broken> {
-        let Some(items) = self.lead_mut().pending.pop_front() else {
+    fn commit_oldest(&mut self) -> Result<(), Violation> {
+        let Some(items) = self.leader_mut().pending.pop_front() else {
             return Ok(());
         };
         let outcome = self.propose(CommandKind::Assign { items })?;
-        let Outcome::Assigned(answers) = outcome else {
-            return broken("an assign is answered item by item", format!("{outcome:?}"));
+        let Outcome::Assigned(results) = outcome else {
+            return violated("`Assign` returns per-item results", format!("{outcome:?}"));
         };
-        if answers.iter().any(Result::is_err) {
-            self.coverage.note("a decision is overtaken");
+        if results.iter().any(Result::is_err) {
+            self.coverage.record("a decision is overtaken");
         }
         let now_ms = self.now_ms;
-        let lead = self.lead.as_mut().expect("there is one in this history");
-        lead.mind.decided(self.machine.state(), answers, now_ms);
+        let leader = self
+            .leader
+            .as_mut()
+            .expect("the history should have an external dispatcher");
+        leader
+            .dispatcher
+            .decided(self.machine.state(), results, now_ms);
         Ok(())
     }
 
-    /// The log keeps the first of what is under way, or none, or all; nobody hears of the answers.
-    fn elect(&mut self, dice: &mut Dice) -> Result<(), Broken> {
-        self.coverage.note("another leader takes over");
-        self.say(|| "another leader takes over".into());
-        let pending = std::mem::take(&mut self.lead_mut().pending);
-        let kept = dice.below(pending.len() as u64 + 1) as usize;
-        for items in pending.into_iter().take(kept) {
+    /// Elects a new leader. A random prefix of the pending batches is committed, and no dispatcher
+    /// receives the results.
+    fn elect(&mut self, rng: &mut SimRng) -> Result<(), Violation> {
+        self.coverage.record("another leader takes over");
+        self.trace(|| "a new leader is elected".into());
+        let pending = std::mem::take(&mut self.leader_mut().pending);
+        let committed = rng.below(pending.len() as u64 + 1) as usize;
+        for items in pending.into_iter().take(committed) {
             self.propose(CommandKind::Assign { items })?;
         }
-        let lead = self.lead.as_mut().expect("there is one in this history");
-        lead.mind.elected(self.machine.state());
+        let leader = self
+            .leader
+            .as_mut()
+            .expect("the history should have an external dispatcher");
+        leader.dispatcher.elected(self.machine.state());
         Ok(())
     }
 }
 
-/// What stands alone, and chunks.
+/// Groups `items` into single assignments and chunks.
 fn units(items: &[AssignItem]) -> Vec<Vec<AssignItem>> {
     let mut units: Vec<Vec<AssignItem>> = Vec::new();
     for item in items {

@@ -1,91 +1,94 @@
-//! People who abandon and check stacks, and mark objects as not well. It must not know what comes of it.
+//! Simulates operators who abandon stacks, check stacks and mark objects unhealthy.
+//!
+//! This module must not depend on how the state machine handles these requests.
 
 use anneal_statemachine::command::{Change, CommandKind};
 use anneal_statemachine::id::{ResourceId, StackId, Text};
 use anneal_statemachine::outcome::Outcome;
-use anneal_statemachine::row::{End, ReportedDrift};
+use anneal_statemachine::row::{ReportedDrift, StackActionResult};
 
-use crate::dice::Dice;
-use crate::laws::{Broken, broken};
+use crate::invariants::{Violation, violated};
+use crate::rng::SimRng;
 use crate::sim::Sim;
-use crate::users::Meant;
+use crate::users::ExpectedDeclaration;
 
 impl Sim {
-    pub fn operate(&mut self, dice: &mut Dice) -> Result<(), Broken> {
-        let Some(stack) = self.some_stack(dice) else {
+    pub fn run_stack_operation(&mut self, rng: &mut SimRng) -> Result<(), Violation> {
+        let Some(stack) = self.random_stack(rng) else {
             return Ok(());
         };
-        match dice.below(10) {
+        match rng.below(10) {
             0 => self.abandon(stack),
-            1 => self.change_only(stack, Change::BeginCheck),
-            2 => self.end_check(stack, dice),
-            _ => self.mark(stack, dice),
+            1 => self.propose_change(stack, Change::BeginCheck),
+            2 => self.end_check(stack, rng),
+            _ => self.mark_health(stack, rng),
         }
     }
 
-    fn abandon(&mut self, stack: StackId) -> Result<(), Broken> {
+    fn abandon(&mut self, stack: StackId) -> Result<(), Violation> {
         let name = self.reference().stacks[&stack].name.to_string();
         let change = Change::Abandon { base: None };
         let entry = self.users.change(&name, change, self.wall_ms());
-        let meant = Meant {
+        let declaration = ExpectedDeclaration {
             stack: name,
             blueprint: Some(Default::default()),
         };
-        self.abandons = true;
-        let taken = self.ask(vec![entry], &meant)?;
-        self.abandons = false;
-        if taken.is_some() {
-            self.coverage.note("a stack is abandoned");
+        self.is_abandoning = true;
+        let accepted = self.submit(vec![entry], &declaration)?;
+        self.is_abandoning = false;
+        if accepted.is_some() {
+            self.coverage.record("a stack is abandoned");
         }
         Ok(())
     }
 
-    fn change_only(&mut self, stack: StackId, change: Change) -> Result<(), Broken> {
+    fn propose_change(&mut self, stack: StackId, change: Change) -> Result<(), Violation> {
         let name = self.reference().stacks[&stack].name.to_string();
         let entry = self.users.change(&name, change, self.wall_ms());
         match self.propose(entry)? {
-            Outcome::Rejected(reason) => broken("a check is taken", reason.to_string()),
+            Outcome::Rejected(reason) => violated("a stack check is accepted", reason.to_string()),
             _ => Ok(()),
         }
     }
 
-    fn end_check(&mut self, stack: StackId, dice: &mut Dice) -> Result<(), Broken> {
+    fn end_check(&mut self, stack: StackId, rng: &mut SimRng) -> Result<(), Violation> {
         let last = self.reference().stacks[&stack].last_action;
-        let found = dice.percent(50).then(|| Text::from("something"));
+        let found = rng.percent(50).then(|| Text::from("something"));
         let change = Change::EndCheck {
-            begun: last.map_or(0, |last| last.since),
-            found,
+            start_index: last.map_or(0, |last| last.since),
+            findings: found,
         };
-        self.change_only(stack, change)
+        self.propose_change(stack, change)
     }
 
-    fn mark(&mut self, stack: StackId, dice: &mut Dice) -> Result<(), Broken> {
-        let now = self.reference();
-        let all = now.resources.iter().filter(|(_, row)| row.stack == stack);
+    fn mark_health(&mut self, stack: StackId, rng: &mut SimRng) -> Result<(), Violation> {
+        let model = self.reference();
+        let all = model.resources.iter().filter(|(_, row)| row.stack == stack);
         let all: Vec<ResourceId> = all.map(|(id, _)| *id).collect();
-        let Some(id) = dice.pick(&all).copied() else {
+        let Some(id) = rng.pick(&all).copied() else {
             return Ok(());
         };
-        let resource = now.resources[&id].name.clone();
+        let resource = model.resources[&id].name.clone();
         let request = self.next_request();
         let outcome = self.propose(CommandKind::MarkHealth {
             request,
             stack,
             resource,
-            unhealthy: dice.percent(80),
+            unhealthy: rng.percent(80),
             reason: "".into(),
-            with_next_change: dice.percent(30),
+            with_next_change: rng.percent(30),
         })?;
-        if outcome == Outcome::Taken {
-            self.coverage.note("an object is marked");
+        if outcome == Outcome::Accepted {
+            self.coverage.record("an object's health is marked");
         }
         Ok(())
     }
 
-    /// What was last done to a stack has ended once everything rests, unless it waits for somebody.
-    pub fn check_actions(&self) -> Result<(), Broken> {
-        let now = self.reference();
-        for (id, row) in now.stacks.iter().filter(|(_, row)| row.named) {
+    /// Checks that the last action on each stack has finished once the cluster is quiescent. Checks
+    /// and paused stacks are exempt, because they wait for external input.
+    pub fn check_actions(&self) -> Result<(), Violation> {
+        let model = self.reference();
+        for (id, row) in model.stacks.iter().filter(|(_, row)| row.owns_name) {
             let Some(last) = row.last_action else {
                 continue;
             };
@@ -93,24 +96,27 @@ impl Sim {
             if is_check || (row.paused && !row.cancelling) {
                 continue;
             }
-            let converged = now.is_converged(*id);
-            let is_right = match last.end {
+            let converged = model.is_converged(*id);
+            let is_valid = match last.result {
                 None => false,
-                Some(End::Complete) => true,
-                Some(End::Failed) => !converged,
+                Some(StackActionResult::Complete) => true,
+                Some(StackActionResult::Failed) => !converged,
             };
-            if !is_right {
-                let text = format!("stack {id}, converged: {converged}, tells {last:?}");
-                return broken("an action comes to its end", text);
+            if !is_valid {
+                let text = format!("stack {id} (converged: {converged}) has last action {last:?}");
+                return violated("every stack action finishes", text);
             }
         }
-        for (id, row) in &now.instances {
-            let is_current = now.current.get(&row.resource) == Some(id);
+        for (id, row) in &model.instances {
+            let is_current = model.current.get(&row.resource) == Some(id);
             if row.drift == Some(ReportedDrift::Replaced)
                 && is_current
-                && now.settled[&row.resource]
+                && model.settled[&row.resource]
             {
-                return broken("what is marked is replaced", format!("i{id} is settled"));
+                return violated(
+                    "an instance marked unhealthy is replaced",
+                    format!("i{id} is settled"),
+                );
             }
         }
         Ok(())

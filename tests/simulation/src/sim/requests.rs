@@ -1,4 +1,6 @@
-//! What people ask of the simulated cluster, and what must be answered. It must not know how an answer is found.
+//! Simulates user requests and checks their outcomes.
+//!
+//! This module must not depend on how the state machine computes an outcome.
 
 use std::collections::BTreeSet;
 
@@ -6,91 +8,95 @@ use anneal_statemachine::command::{ActionResult, Change, CommandKind, ReportItem
 use anneal_statemachine::id::{InstanceId, Revision, StackId};
 use anneal_statemachine::outcome::{Outcome, Rejection};
 
-use crate::dice::Dice;
-use crate::laws::{Broken, broken};
+use crate::invariants::{Violation, violated};
+use crate::rng::SimRng;
 use crate::sim::Sim;
-use crate::users::{Meant, Sent, stack_named};
+use crate::users::{ExpectedDeclaration, SentRequest, stack_named};
 
-/// How many resources a stack declares before and after a change, and may.
-struct Room {
+/// A stack's resource count before and after a change, and the cluster's limit.
+struct ResourceLimitCheck {
     before: u64,
     after: u64,
-    most: u64,
+    limit: u64,
 }
 
-impl Room {
-    /// Refused for want of room is what has none, and nothing else.
-    fn judge(&self, sent: &Sent) -> Result<(), Broken> {
+impl ResourceLimitCheck {
+    /// Checks that a change is rejected as too large exactly when it grows the stack beyond the
+    /// limit.
+    fn check(&self, sent: &SentRequest) -> Result<(), Violation> {
         let outcome = &sent.outcome;
-        let lacks = self.after > self.before && self.after > self.most;
-        // A part tells how many there are so far; what decides, how many there would be.
+        let exceeds_limit = self.after > self.before && self.after > self.limit;
+        // A rejected part reports the count so far. A rejected commit reports the final count.
         let is_part = matches!(sent.kind, CommandKind::StagePart(_));
         let counted = |count| match is_part {
-            true => count > self.most && count <= self.after,
+            true => count > self.limit && count <= self.after,
             false => count == self.after,
         };
-        let told = |count, limit| counted(count) && limit == self.most;
-        let right = match outcome {
-            Outcome::Stack(_) => !lacks,
+        let matches_expected = |count, limit| counted(count) && limit == self.limit;
+        let is_valid = match outcome {
+            Outcome::Stack(_) => !exceeds_limit,
             Outcome::Rejected(Rejection::TooManyResources { count, limit }) => {
-                lacks && told(*count, *limit)
+                exceeds_limit && matches_expected(*count, *limit)
             }
             _ => true,
         };
-        let (before, after, most) = (self.before, self.after, self.most);
-        match right {
+        let (before, after, max) = (self.before, self.after, self.limit);
+        match is_valid {
             true => Ok(()),
-            false => broken(
-                "a stack has as many resources as there is room for",
-                format!("{before} become {after} of {most}: {outcome:?}"),
+            false => violated(
+                "the resource limit is enforced exactly",
+                format!("change from {before} to {after} resources with limit {max}: {outcome:?}"),
             ),
         }
     }
 }
 
 impl Sim {
-    pub fn declare(&mut self, dice: &mut Dice) -> Result<(), Broken> {
-        let name = format!("s{}", dice.below(self.config.stacks));
+    pub fn declare(&mut self, rng: &mut SimRng) -> Result<(), Violation> {
+        let name = format!("s{}", rng.below(self.config.stacks));
         let config = self.config.clone();
-        let author = self.author(&config);
+        let generator = self.blueprint_generator(&config);
         let wall_ms = self.wall_ms();
         let mut users = std::mem::take(&mut self.users);
-        let now = self.reference();
-        let (entries, meant) = users.declare(&name, &author, &now, dice, wall_ms);
-        let before = stack_named(&now, &name).map(|id| (id, now.stacks[&id].revision));
-        let existing = before.map(|(id, _)| now.stacks[&id].deleting);
+        let model = self.reference();
+        let (entries, declaration) = users.declare(&name, &generator, &model, rng, wall_ms);
+        let before = stack_named(&model, &name).map(|id| (id, model.stacks[&id].revision));
+        let existing = before.map(|(id, _)| model.stacks[&id].deleting);
         self.users = users;
         if existing == Some(true) {
             self.coverage
-                .note("a stack is wanted back while it is being deleted");
+                .record("a stack is redeclared during its deletion");
         }
         let staged = entries.len() > 1;
-        let room = Room {
-            before: before.map_or(0, |(id, at)| self.users.at(id, at).len() as u64),
-            after: meant.blueprint.as_ref().map_or(0, |it| it.len() as u64),
-            most: self.config.max_resources,
+        let limit_check = ResourceLimitCheck {
+            before: before.map_or(0, |(id, at)| self.users.blueprint_at(id, at).len() as u64),
+            after: declaration
+                .blueprint
+                .as_ref()
+                .map_or(0, |it| it.len() as u64),
+            limit: self.config.max_resources,
         };
         let base = match entries.last() {
             Some(CommandKind::ChangeStack(change)) => base_of(&change.change),
             Some(CommandKind::CommitStaged(commit)) => base_of(&commit.change.change),
             _ => None,
         };
-        let asked = self.users.sent.len();
-        self.ask(entries, &meant)?;
-        for sent in &self.users.sent[asked..] {
-            room.judge(sent)?;
+        let first_new = self.users.sent.len();
+        self.submit(entries, &declaration)?;
+        for sent in &self.users.sent[first_new..] {
+            limit_check.check(sent)?;
         }
         let Some(sent) = self.users.sent.last() else {
             return Ok(());
         };
         if staged && matches!(sent.outcome, Outcome::Stack(_)) {
-            self.coverage.note("a staged change is committed");
+            self.coverage.record("a staged change is committed");
         }
         match (&sent.outcome, before) {
             (Outcome::Stack(answer), Some((id, revision))) if answer.stack == id => {
                 if base.is_some_and(|base| base != revision) {
-                    return broken(
-                        "a moved base is refused",
+                    return violated(
+                        "a stale base revision is rejected",
                         format!("{base:?} at {revision}: {answer:?}"),
                     );
                 }
@@ -100,8 +106,8 @@ impl Sim {
                     revision.next()
                 };
                 if answer.revision != expected {
-                    return broken(
-                        "one change, one revision",
+                    return violated(
+                        "a change creates at most one revision",
                         format!("{answer:?} after {revision}"),
                     );
                 }
@@ -109,8 +115,8 @@ impl Sim {
             (Outcome::Rejected(Rejection::BaseMoved { current }), Some((_, revision)))
                 if *current != revision || base == Some(revision) =>
             {
-                return broken(
-                    "only a moved base is refused",
+                return violated(
+                    "a current base revision is accepted",
                     format!("{base:?} at {revision}"),
                 );
             }
@@ -123,9 +129,9 @@ impl Sim {
                         | Rejection::TooManyResources { .. }
                 );
                 if !known {
-                    return broken(
-                        "a right declaration is taken",
-                        format!("{meant:?}: {reason}"),
+                    return violated(
+                        "a valid declaration is accepted",
+                        format!("{declaration:?}: {reason}"),
                     );
                 }
             }
@@ -134,27 +140,27 @@ impl Sim {
         Ok(())
     }
 
-    pub fn some_stack(&self, dice: &mut Dice) -> Option<StackId> {
-        let now = self.reference();
-        let all: Vec<StackId> = now
+    pub fn random_stack(&self, rng: &mut SimRng) -> Option<StackId> {
+        let model = self.reference();
+        let all: Vec<StackId> = model
             .stacks
             .iter()
-            .filter(|(_, row)| row.named)
+            .filter(|(_, row)| row.owns_name)
             .map(|(id, _)| *id)
             .collect();
-        dice.pick(&all).copied()
+        rng.pick(&all).copied()
     }
 
-    pub fn ask_something(&mut self, dice: &mut Dice) -> Result<(), Broken> {
-        if self.config.operations && dice.percent(60) {
-            return self.operate(dice);
+    pub fn send_random_request(&mut self, rng: &mut SimRng) -> Result<(), Violation> {
+        if self.config.operations && rng.percent(60) {
+            return self.run_stack_operation(rng);
         }
-        let Some(stack) = self.some_stack(dice) else {
+        let Some(stack) = self.random_stack(rng) else {
             return Ok(());
         };
         let name = self.reference().stacks[&stack].name.to_string();
         let wall_ms = self.wall_ms();
-        let (change, what, blueprint) = match dice.below(10) {
+        let (change, label, blueprint) = match rng.below(10) {
             0 | 1 => (
                 Change::Delete { base: None },
                 "a stack is deleted",
@@ -163,56 +169,63 @@ impl Sim {
             2 | 3 => (Change::Pause, "a stack is paused", None),
             4 | 5 => (Change::Resume, "a stack is resumed", None),
             6 => (
-                Change::Cancel { lets_finish: false },
+                Change::Cancel {
+                    allow_finish: false,
+                },
                 "a stack is cancelled",
                 None,
             ),
-            _ => return self.roll_back_by_hand(stack, dice),
+            _ => return self.roll_back_manually(stack, rng),
         };
         let entry = self.users.change(&name, change, wall_ms);
         if self
-            .ask(
+            .submit(
                 vec![entry],
-                &Meant {
+                &ExpectedDeclaration {
                     stack: name,
                     blueprint,
                 },
             )?
             .is_some()
         {
-            self.coverage.note(what);
+            self.coverage.record(label);
         }
         Ok(())
     }
 
-    pub fn roll_back_by_hand(&mut self, stack: StackId, dice: &mut Dice) -> Result<(), Broken> {
+    pub fn roll_back_manually(
+        &mut self,
+        stack: StackId,
+        rng: &mut SimRng,
+    ) -> Result<(), Violation> {
         let mut users = std::mem::take(&mut self.users);
-        let now = self.reference();
+        let model = self.reference();
         let known: Vec<Revision> = users
             .archive
             .keys()
             .filter(|(id, _)| *id == stack)
             .map(|(_, revision)| *revision)
             .collect();
-        let to = dice.pick(&known).copied();
+        let to = rng.pick(&known).copied();
         let to = to
-            .filter(|to| now.has_past(stack, *to))
-            .unwrap_or(now.stacks[&stack].settled_revision);
-        let (entry, meant) =
-            users.roll_back(stack, Some(to), &now, &self.config.kinds, self.wall_ms());
+            .filter(|to| model.can_roll_back_to(stack, *to))
+            .unwrap_or(model.stacks[&stack].settled_revision);
+        let (entry, declaration) =
+            users.roll_back(stack, Some(to), &model, &self.config.kinds, self.wall_ms());
         self.users = users;
-        if self.ask(vec![entry], &meant)?.is_some() {
-            self.coverage.note("a stack is rolled back by hand");
+        if self.submit(vec![entry], &declaration)?.is_some() {
+            self.coverage.record("a stack is rolled back manually");
         }
         Ok(())
     }
 
-    /// The same request again gets the first answer and does nothing, if that was final.
-    pub fn resend(&mut self, dice: &mut Dice) -> Result<(), Broken> {
-        let Some(sent) = dice.pick(&self.users.sent).cloned() else {
+    /// Resends an earlier request and checks that it returns the original outcome and changes no
+    /// rows. Requests whose outcome was not final are skipped.
+    pub fn resend(&mut self, rng: &mut SimRng) -> Result<(), Violation> {
+        let Some(sent) = rng.pick(&self.users.sent).cloned() else {
             return Ok(());
         };
-        let final_answer = !matches!(
+        let is_final = !matches!(
             sent.outcome,
             Outcome::Staged { .. }
                 | Outcome::Rejected(
@@ -221,83 +234,85 @@ impl Sim {
                         | Rejection::RequestTooOld { .. }
                 )
         );
-        // What a part is answered is not kept; the commit's answer is.
-        let kept = !matches!(sent.kind, CommandKind::StagePart(_));
+        // The outcome of a staged part is not persisted, unlike the outcome of the commit.
+        let is_persisted = !matches!(sent.kind, CommandKind::StagePart(_));
         let fresh = self.wall_ms() < sent.wall_ms + 30_000;
-        if !final_answer || !kept || !fresh {
+        if !is_final || !is_persisted || !fresh {
             return Ok(());
         }
         let rows = std::rc::Rc::clone(&self.rows);
         let outcome = self.propose(sent.kind.clone())?;
-        self.coverage.note("a request is sent again");
+        self.coverage.record("a request is resent");
         if outcome != sent.outcome || rows != self.rows {
-            return broken(
-                "the same request gets the first answer",
-                format!("{outcome:?}, not {:?}", sent.outcome),
+            return violated(
+                "a resent request returns the original outcome",
+                format!("got {outcome:?}, expected {:?}", sent.outcome),
             );
         }
         Ok(())
     }
 
-    pub fn intervene(&mut self, dice: &mut Dice) -> Result<(), Broken> {
-        if self.config.imports && dice.percent(70) {
-            return self.import_something(dice);
+    pub fn intervene(&mut self, rng: &mut SimRng) -> Result<(), Violation> {
+        if self.config.imports && rng.percent(70) {
+            return self.import_random_object(rng);
         }
-        if self.config.signals && dice.percent(85) {
-            return self.signal_something(dice);
+        if self.config.signals && rng.percent(85) {
+            return self.signal_or_clear_hook(rng);
         }
-        let now = self.reference();
-        let held: Vec<InstanceId> = now
+        let model = self.reference();
+        let held: Vec<InstanceId> = model
             .instances
             .keys()
-            .filter(|id| now.waits_for_person(**id) && !now.in_flight(**id))
+            .filter(|id| model.needs_operator(**id) && !model.in_flight(**id))
             .copied()
             .collect();
-        if let Some(instance) = dice.pick(&held).copied() {
+        if let Some(instance) = rng.pick(&held).copied() {
             return self.resolve(instance);
         }
-        let failed: Vec<_> = now
+        let failed: Vec<_> = model
             .resources
             .iter()
             .filter(|(id, _)| {
-                let subject = anneal_statemachine::id::Subject::Resource(**id);
-                now.trouble(subject).is_some_and(|trouble| trouble.failed)
+                let subject = anneal_statemachine::id::RetrySubject::Resource(**id);
+                model.retry_state(subject).is_some_and(|retry| retry.failed)
             })
             .map(|(_, row)| (row.stack, row.name.clone()))
             .collect();
-        let Some((stack, resource)) = dice.pick(&failed).cloned() else {
+        let Some((stack, resource)) = rng.pick(&failed).cloned() else {
             return Ok(());
         };
         let request = self.next_request();
-        self.coverage.note("a failed resource is retried by hand");
+        self.coverage
+            .record("a failed resource is retried manually");
         let outcome = self.propose(CommandKind::Retry {
             request,
             stack,
             resource,
         })?;
         match outcome {
-            Outcome::Rejected(reason) => broken("a retry is taken", reason.to_string()),
+            Outcome::Rejected(reason) => violated("a retry is accepted", reason.to_string()),
             _ => Ok(()),
         }
     }
 
-    /// A person looks, and says what there is, once no call can land any more.
-    pub fn resolve(&mut self, instance: InstanceId) -> Result<(), Broken> {
-        let now = self.reference();
-        let row = now.instances[&instance];
+    /// Resolves an unknown instance with its true state, as an operator would. Does nothing while a
+    /// late call can still take effect.
+    pub fn resolve(&mut self, instance: InstanceId) -> Result<(), Violation> {
+        let model = self.reference();
+        let row = model.instances[&instance];
         let origin = row.origin.0;
-        let owner = now.resources[&row.resource];
+        let owner = model.resources[&row.resource];
         let (stack, resource) = (owner.stack, owner.name.clone());
         if self
-            .landing
+            .late_calls
             .iter()
             .any(|call| call.instance == origin && call.not_after_ms >= self.now_ms)
         {
             return Ok(());
         }
-        // Of what carries the tag, that which no other instance of this origin is known by.
-        let known_otherwise = |physical: &anneal_statemachine::id::Text| {
-            now.instances.iter().any(|(other, row)| {
+        // Choose an object with this tag that no other instance of the same origin already tracks.
+        let tracked_elsewhere = |physical: &anneal_statemachine::id::Text| {
+            model.instances.iter().any(|(other, row)| {
                 *other != instance
                     && row.origin.0 == origin
                     && row.physical_id.as_ref() == Some(physical)
@@ -307,14 +322,15 @@ impl Sim {
             .world
             .objects_of(origin)
             .map(|(_, o)| anneal_statemachine::id::Text::from(o.physical.as_str()))
-            .find(|physical| !known_otherwise(physical));
-        // Who says which of several it is removes the others by hand, unless somebody knows of them, or is about to.
-        let known: BTreeSet<String> = now
+            .find(|physical| !tracked_elsewhere(physical));
+        // The operator removes duplicate objects by hand, except objects that an instance tracks or
+        // a pending report names.
+        let known: BTreeSet<String> = model
             .instances
             .values()
             .filter_map(|row| row.physical_id.as_ref().map(|id| id.to_string()))
             .chain(physical_id.as_ref().map(|id| id.to_string()))
-            .chain(self.letters.iter().filter_map(told_id))
+            .chain(self.pending_reports.iter().filter_map(reported_id))
             .collect();
         let left: Vec<u64> = self
             .world
@@ -323,10 +339,11 @@ impl Sim {
             .map(|(serial, _)| serial)
             .collect();
         for serial in left {
-            self.world.vanish(serial);
+            self.world.delete_out_of_band(serial);
         }
         let request = self.next_request();
-        self.coverage.note("a person resolves what is on hold");
+        self.coverage
+            .record("an operator resolves an instance on hold");
         let kind = CommandKind::Resolve {
             request,
             stack,
@@ -335,20 +352,21 @@ impl Sim {
             physical_id,
         };
         match self.propose(kind)? {
-            Outcome::Rejected(reason) => {
-                broken("a person's word is taken", format!("i{instance}: {reason}"))
-            }
+            Outcome::Rejected(reason) => violated(
+                "an operator's resolution is accepted",
+                format!("i{instance}: {reason}"),
+            ),
             _ => Ok(()),
         }
     }
 }
 
-/// The id that a report on its way tells of.
-fn told_id(letter: &ReportItem) -> Option<String> {
-    let id = match &letter.result {
+/// Returns the physical id that an undelivered report contains.
+fn reported_id(report: &ReportItem) -> Option<String> {
+    let id = match &report.result {
         ActionResult::Done(done) => done.physical_id.as_ref()?,
         ActionResult::Failed(failure) => failure.physical_id.as_ref()?,
-        ActionResult::NoVerdict { physical_id, .. } => physical_id.as_ref()?,
+        ActionResult::Indeterminate { physical_id, .. } => physical_id.as_ref()?,
         ActionResult::LatePhysicalId { physical_id } => physical_id,
         _ => return None,
     };

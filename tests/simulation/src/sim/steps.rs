@@ -1,96 +1,97 @@
-//! The steps of a history before the faults are off. Each is a kind and a seed of its own, so that any of them can be
-//! left out and the others still mean something: that is how failing histories are shrunk.
+//! The random steps of a history, which run while fault injection is on.
+//!
+//! Each step consists of a kind and its own seed, so any step can be removed without invalidating
+//! the remaining steps. Shrinking relies on this property.
 
 use anneal_statemachine::command::{CommandKind, RegisterEngine, Settings};
 use anneal_statemachine::id::{EngineRef, InstanceId, StackId};
 use anneal_statemachine::outcome::Outcome;
 
 use crate::config::{Config, LEASE_MS, MARGIN_MS};
-use crate::dice::Dice;
-use crate::laws::{Broken, broken};
+use crate::invariants::{Violation, violated};
+use crate::rng::SimRng;
 use crate::sim::Sim;
 
-/// What a step does.
+/// The kinds of simulation step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StepKind {
-    /// Somebody declares a stack, anew or otherwise.
+    /// A user creates or updates a stack.
     Declare,
-    /// Somebody asks something else of a stack.
-    Ask,
-    /// Somebody sends an old request again.
+    /// A user deletes, pauses, resumes, cancels or rolls back a stack.
+    Request,
+    /// A user resends an earlier request.
     Resend,
-    /// Somebody decides or retries.
+    /// An operator resolves, retries, imports or signals a resource.
     Intervene,
-    /// The leader assigns.
+    /// The leader assigns work.
     Dispatch,
-    /// The leader carries on queues, fires deadlines, rolls back.
-    Tend,
-    /// An engine goes on with something.
+    /// The leader advances queues, fires deadlines and starts due rollbacks.
+    LeaderMaintenance,
+    /// An engine makes progress on its assignments.
     Engine,
-    /// Reports arrive.
-    Post,
-    /// Time passes, heartbeats are answered.
+    /// Pending reports reach the leader.
+    DeliverReports,
+    /// The clock advances and leases are renewed.
     Time,
-    /// An engine is lost, frozen, drained, or comes (back).
-    EngineTrouble,
-    /// Leases that are over are found to be.
+    /// An engine crashes, freezes, drains or registers.
+    EngineFault,
+    /// The leader expires overdue leases.
     Expire,
-    /// Somebody changes the world by hand.
+    /// An object is changed or deleted out of band.
     Tamper,
-    /// Background observation.
+    /// A background drift check runs.
     Observe,
-    /// A late call lands.
-    Land,
-    /// An earlier leader's entry is committed.
+    /// An abandoned call takes effect.
+    LateCall,
+    /// A previous leader's proposal is committed.
     Delayed,
-    /// The state is loaded from rows.
+    /// The twin state machine is reloaded from the rows.
     Reload,
-    /// Housekeeping.
-    House,
+    /// Old requests or revisions expire, a member id is allocated, or access control changes.
+    Housekeeping,
 }
 
-/// One step.
+/// A step of a history.
 #[derive(Clone, Copy, Debug)]
 pub struct Step {
-    /// What it does.
     pub kind: StepKind,
-    /// Its own chance.
+    /// The seed for this step's random choices.
     pub seed: u64,
 }
 
-/// The steps of a seed.
+/// Generates the steps of the history for `seed`.
 pub fn plan(config: &Config, seed: u64) -> Vec<Step> {
-    let mut dice = Dice::new(seed.wrapping_mul(0x5851_f42d_4c95_7f2d));
-    let storm = config.storm;
+    let mut rng = SimRng::new(seed.wrapping_mul(0x5851_f42d_4c95_7f2d));
+    let disruption = config.disruption;
     let weights = [
         (StepKind::Declare, 6),
-        (StepKind::Ask, 3),
+        (StepKind::Request, 3),
         (StepKind::Resend, 1),
         (StepKind::Intervene, 3),
         (StepKind::Dispatch, 30),
-        (StepKind::Tend, 8),
+        (StepKind::LeaderMaintenance, 8),
         (StepKind::Engine, 70),
-        (StepKind::Post, 30),
+        (StepKind::DeliverReports, 30),
         (StepKind::Time, 15),
-        (StepKind::EngineTrouble, 2 + storm / 4),
-        (StepKind::Expire, 4 + storm / 4),
-        (StepKind::Tamper, storm / 10),
+        (StepKind::EngineFault, 2 + disruption / 4),
+        (StepKind::Expire, 4 + disruption / 4),
+        (StepKind::Tamper, disruption / 10),
         (StepKind::Observe, 4),
-        (StepKind::Land, 4),
+        (StepKind::LateCall, 4),
         (StepKind::Delayed, 3),
         (StepKind::Reload, 2),
-        (StepKind::House, 2),
+        (StepKind::Housekeeping, 2),
     ];
     let weights = weights.map(|(kind, weight)| match kind {
         StepKind::Tamper | StepKind::Observe if config.deep => (kind, weight + 8),
-        StepKind::Tend if config.deep => (kind, weight / 2),
+        StepKind::LeaderMaintenance if config.deep => (kind, weight / 2),
         StepKind::Intervene if config.signals => (kind, weight + 20),
         _ => (kind, weight),
     });
     let sum: u64 = weights.iter().map(|(_, weight)| weight).sum();
     let mut steps = Vec::new();
     for _ in 0..config.steps {
-        let mut at = dice.below(sum);
+        let mut at = rng.below(sum);
         let kind = weights
             .iter()
             .find(|(_, weight)| {
@@ -98,19 +99,19 @@ pub fn plan(config: &Config, seed: u64) -> Vec<Step> {
                 at = at.saturating_sub(*weight);
                 here
             })
-            .expect("within the sum")
+            .expect("the drawn value should be below the total weight")
             .0;
         steps.push(Step {
             kind,
-            seed: dice.next_u64(),
+            seed: rng.next_u64(),
         });
     }
     steps
 }
 
 impl Sim {
-    /// What every history begins with: engines that register, small limits, a first stack.
-    pub fn open(&mut self) -> Result<(), Broken> {
+    /// Initializes the cluster: sets small limits and the feature level, and registers the engines.
+    pub fn bootstrap(&mut self) -> Result<(), Violation> {
         let request = self.next_request();
         let settings = Settings {
             request_window_ms: 60_000,
@@ -122,7 +123,7 @@ impl Sim {
             permanent_attempts: 1,
             conflict_attempts: 2,
             items_per_entry: self.config.per_entry,
-            tells_per_entry: self.config.per_entry,
+            notifications_per_entry: self.config.per_entry,
             max_resources: self.config.max_resources,
         };
         self.propose(CommandKind::ClusterSettings { request, settings })?;
@@ -141,51 +142,51 @@ impl Sim {
         self.users.request(wall_ms)
     }
 
-    /// Carries out one step.
-    pub fn step(&mut self, step: Step) -> Result<(), Broken> {
-        let mut dice = Dice::new(step.seed);
-        let dice = &mut dice;
+    /// Executes a step.
+    pub fn step(&mut self, step: Step) -> Result<(), Violation> {
+        let mut rng = SimRng::new(step.seed);
+        let rng = &mut rng;
         match step.kind {
-            StepKind::Declare => self.declare(dice),
-            StepKind::Ask => self.ask_something(dice),
-            StepKind::Resend => self.resend(dice),
-            StepKind::Intervene => self.intervene(dice),
-            StepKind::Dispatch if self.lead.is_some() => {
-                for _ in 0..dice.within(1, 3) {
-                    self.lead(dice)?;
+            StepKind::Declare => self.declare(rng),
+            StepKind::Request => self.send_random_request(rng),
+            StepKind::Resend => self.resend(rng),
+            StepKind::Intervene => self.intervene(rng),
+            StepKind::Dispatch if self.leader.is_some() => {
+                for _ in 0..rng.between(1, 3) {
+                    self.leader_step(rng)?;
                 }
                 Ok(())
             }
             StepKind::Dispatch => {
-                for _ in 0..dice.within(1, 3) {
-                    self.dispatch(dice, false)?;
+                for _ in 0..rng.between(1, 3) {
+                    self.dispatch(rng, false)?;
                 }
                 Ok(())
             }
-            StepKind::Tend => self.tend(dice).map(|_| ()),
-            StepKind::Engine => self.engine_step(dice),
-            StepKind::Post => self.deliver(dice),
-            StepKind::Time => self.pass_time(dice),
-            StepKind::EngineTrouble => self.engine_trouble(dice),
-            StepKind::Expire => self.expire(dice),
-            StepKind::Tamper => self.tamper(dice),
-            StepKind::Observe => self.observe(dice),
-            StepKind::Land => {
-                self.land(dice);
+            StepKind::LeaderMaintenance => self.run_leader_maintenance(rng).map(|_| ()),
+            StepKind::Engine => self.engine_step(rng),
+            StepKind::DeliverReports => self.deliver_reports(rng),
+            StepKind::Time => self.pass_time(rng),
+            StepKind::EngineFault => self.inject_engine_fault(rng),
+            StepKind::Expire => self.expire(rng),
+            StepKind::Tamper => self.tamper(rng),
+            StepKind::Observe => self.observe(rng),
+            StepKind::LateCall => {
+                self.execute_late_call(rng);
                 Ok(())
             }
-            StepKind::Delayed => self.commit_delayed(dice),
+            StepKind::Delayed => self.commit_delayed(rng),
             StepKind::Reload => self.reload_twin(),
-            StepKind::House => self.keep_house(dice),
+            StepKind::Housekeeping => self.run_housekeeping(rng),
         }
     }
 
-    /// Registers an engine's process anew.
-    pub fn register(&mut self, at: usize) -> Result<(), Broken> {
+    /// Starts a new engine process and registers it.
+    pub fn register(&mut self, at: usize) -> Result<(), Violation> {
         let engine = &self.engines[at];
         let present = self.reference().engines.get(&engine.member).copied();
         let register = RegisterEngine {
-            follows: Some(present.map_or(0, |present| present.incarnation)),
+            previous_incarnation: Some(present.map_or(0, |present| present.incarnation)),
             member: engine.member,
             host: engine.host.as_str().into(),
             address: "127.0.0.1:7400".into(),
@@ -202,8 +203,8 @@ impl Sim {
         let before = before.map(|found| found.engine);
         let outcome = self.propose(CommandKind::RegisterEngine(register))?;
         let Outcome::Registered(name) = outcome else {
-            return broken(
-                "registering is answered by an incarnation",
+            return violated(
+                "registration returns an incarnation",
                 format!("{outcome:?}"),
             );
         };
@@ -214,47 +215,48 @@ impl Sim {
         let engine = &mut self.engines[at];
         engine.running.clear();
         engine.replica = std::rc::Rc::clone(&self.rows);
-        engine.name = Some(name);
+        engine.registration = Some(name);
         engine.frozen = false;
         engine.lease_until_ms = now_ms + LEASE_MS;
         Ok(())
     }
 
-    /// An expiry that was proposed while the member's earlier engine was silent is committed after the later one has
-    /// registered: it concerns nobody any more.
-    fn check_late_expiry(&self, earlier: EngineRef) -> Result<(), Broken> {
+    /// Checks that a delayed expiry of a member's previous incarnation is rejected once a new
+    /// incarnation has registered.
+    fn check_late_expiry(&self, earlier: EngineRef) -> Result<(), Violation> {
         let expiry = self.command(CommandKind::ExpireEngine(earlier));
         let mut machine = self.machine.state().clone();
         let applied = machine.apply(self.index + 1, expiry);
-        let refused = matches!(applied.outcome, Outcome::Rejected(_));
-        if refused && applied.rows.is_empty() {
+        let rejected = matches!(applied.outcome, Outcome::Rejected(_));
+        if rejected && applied.rows.is_empty() {
             return Ok(());
         }
         let text = format!("{earlier}: {:?}", applied.outcome);
-        broken("an expiry concerns one incarnation", text)
+        violated("an expiry affects only its own incarnation", text)
     }
 
-    /// What the leader does besides assigning. True if a deadline had come: there may be more to it.
-    pub fn tend(&mut self, dice: &mut Dice) -> Result<bool, Broken> {
+    /// Performs the leader's duties other than dispatching. Returns whether a deadline fired, which
+    /// may have created more work.
+    pub fn run_leader_maintenance(&mut self, rng: &mut SimRng) -> Result<bool, Violation> {
         if self.reference().wants_advance() {
-            self.coverage.note("a queue is carried on");
+            self.coverage.record("queued work is advanced");
             self.propose(CommandKind::Advance)?;
-        } else if dice.percent(10) {
+        } else if rng.percent(10) {
             self.propose(CommandKind::Advance)?;
         }
         let fired = self.propose(CommandKind::FireDeadlines)?;
         let fired = matches!(fired, Outcome::Fired { count } if count > 0);
         if fired {
-            self.coverage.note("a deadline fires");
+            self.coverage.record("a deadline fires");
         }
-        if dice.percent(10) {
-            self.roll_back_undue(dice)?;
+        if rng.percent(10) {
+            self.propose_undue_rollback(rng)?;
         }
-        let now = self.reference();
-        let due: Vec<StackId> = now
+        let model = self.reference();
+        let due: Vec<StackId> = model
             .stacks
             .iter()
-            .filter(|(_, row)| row.stop == Some(anneal_statemachine::row::Stop::RollbackDue))
+            .filter(|(_, row)| row.stop == Some(anneal_statemachine::row::StopReason::RollbackDue))
             .map(|(id, _)| *id)
             .collect();
         for stack in due {
@@ -263,150 +265,160 @@ impl Sim {
         Ok(fired)
     }
 
-    /// A leader that thinks a rollback due which is not (any more) is told so.
-    pub fn roll_back_undue(&mut self, dice: &mut Dice) -> Result<(), Broken> {
-        let Some(stack) = self.some_stack(dice) else {
+    /// Checks that an automatic rollback is rejected when no rollback is due.
+    pub fn propose_undue_rollback(&mut self, rng: &mut SimRng) -> Result<(), Violation> {
+        let Some(stack) = self.random_stack(rng) else {
             return Ok(());
         };
         let mut users = std::mem::take(&mut self.users);
-        let now = self.reference();
+        let model = self.reference();
         let wall_ms = self.wall_ms();
-        let due = now.stacks[&stack].stop == Some(anneal_statemachine::row::Stop::RollbackDue);
-        let (entry, _) = users.roll_back(stack, None, &now, &self.config.kinds, wall_ms);
+        let due =
+            model.stacks[&stack].stop == Some(anneal_statemachine::row::StopReason::RollbackDue);
+        let (entry, _) = users.roll_back(stack, None, &model, &self.config.kinds, wall_ms);
         self.users = users;
         if due {
             return Ok(());
         }
-        self.coverage.note("a rollback that is not due is refused");
+        self.coverage
+            .record("a rollback that is not due is rejected");
         match self.propose(entry)? {
             Outcome::Rejected(_) => Ok(()),
-            outcome => broken(
-                "a rollback that is not due is refused",
+            outcome => violated(
+                "a rollback that is not due is rejected",
                 format!("{outcome:?}"),
             ),
         }
     }
 
-    pub fn roll_back_automatically(&mut self, stack: StackId) -> Result<(), Broken> {
+    pub fn roll_back_automatically(&mut self, stack: StackId) -> Result<(), Violation> {
         let mut users = std::mem::take(&mut self.users);
-        let now = self.reference();
-        let (entry, meant) = users.roll_back(stack, None, &now, &self.config.kinds, self.wall_ms());
+        let model = self.reference();
+        let (entry, declaration) =
+            users.roll_back(stack, None, &model, &self.config.kinds, self.wall_ms());
         self.users = users;
         let again = entry.clone();
-        let taken = self.ask(vec![entry], &meant)?.is_some();
-        if !taken {
-            let outcome = &self.users.sent.last().expect("just sent").outcome;
-            return broken(
-                "a due rollback is taken",
+        let accepted = self.submit(vec![entry], &declaration)?.is_some();
+        if !accepted {
+            let outcome = &self
+                .users
+                .sent
+                .last()
+                .expect("the request should have been recorded")
+                .outcome;
+            return violated(
+                "a due rollback is accepted",
                 format!("stack {stack}: {outcome:?}"),
             );
         }
-        self.coverage.note("a stack is rolled back by itself");
-        // The same under another request, as another leader would propose it: it is taken once only.
+        self.coverage.record("a stack is rolled back automatically");
+        // A new leader would propose the same rollback under a new request id. The duplicate must
+        // be rejected.
         let CommandKind::ChangeStack(mut again) = again else {
-            unreachable!("a rollback is a change")
+            unreachable!("a rollback is always a `ChangeStack` command")
         };
         again.request = self.next_request();
         match self.propose(CommandKind::ChangeStack(again))? {
             Outcome::Rejected(_) => Ok(()),
-            outcome => broken(
-                "an automatic rollback is taken once",
+            outcome => violated(
+                "an automatic rollback is accepted only once",
                 format!("{outcome:?}"),
             ),
         }
     }
 
-    pub fn engine_step(&mut self, dice: &mut Dice) -> Result<(), Broken> {
-        let able: Vec<usize> = (0..self.engines.len())
-            .filter(|at| self.engines[*at].name.is_some() && !self.engines[*at].frozen)
+    pub fn engine_step(&mut self, rng: &mut SimRng) -> Result<(), Violation> {
+        let active: Vec<usize> = (0..self.engines.len())
+            .filter(|at| self.engines[*at].registration.is_some() && !self.engines[*at].frozen)
             .collect();
-        let Some(at) = dice.pick(&able).copied() else {
+        let Some(at) = rng.pick(&active).copied() else {
             return Ok(());
         };
-        for _ in 0..dice.within(1, 4) {
-            self.move_engine(at, dice)?;
+        for _ in 0..rng.between(1, 4) {
+            self.advance_engine(at, rng)?;
         }
         Ok(())
     }
 
-    /// One engine compares with its rows and goes one step on with something.
-    pub fn move_engine(&mut self, at: usize, dice: &mut Dice) -> Result<(), Broken> {
-        if self.engines[at].name.is_none() || self.engines[at].frozen {
+    /// Synchronizes an engine with its replica and advances a random assignment by one stage.
+    pub fn advance_engine(&mut self, at: usize, rng: &mut SimRng) -> Result<(), Violation> {
+        if self.engines[at].registration.is_none() || self.engines[at].frozen {
             return Ok(());
         }
-        let stale = dice.percent(self.faults.stale);
-        let result = self.with_engine(at, stale, |engine, around, reference| {
-            engine.fetch(around.rows);
+        let stale = rng.percent(self.faults.stale);
+        let result = self.with_engine(at, stale, |engine, env, reference| {
+            engine.sync_assignments(env.rows);
             let mut order: Vec<InstanceId> = engine.running.keys().copied().collect();
             order.sort_by_key(|id| engine.running[id].chunk);
-            let chosen = dice.pick(&order).copied()?;
-            Some(engine.step(chosen, around, reference, dice))
+            let chosen = rng.pick(&order).copied()?;
+            Some(engine.step(chosen, env, reference, rng))
         });
         let Some(result) = result else { return Ok(()) };
-        if let Some(line) = result.said {
-            self.say(|| line);
+        if let Some(line) = result.trace_line {
+            self.trace(|| line);
         }
-        self.letters.extend(result.report);
-        match self.world.accusations.first() {
+        self.pending_reports.extend(result.report);
+        match self.world.violations.first() {
             None => Ok(()),
-            Some(wrong) => broken("the world accuses", wrong.clone()),
+            Some(violation) => violated("the world detects no violation", violation.clone()),
         }
     }
 
-    /// Some of the reports on their way arrive.
-    pub fn deliver(&mut self, dice: &mut Dice) -> Result<(), Broken> {
+    /// Delivers up to three random pending reports.
+    pub fn deliver_reports(&mut self, rng: &mut SimRng) -> Result<(), Violation> {
         let mut items = Vec::new();
-        for _ in 0..dice.within(1, 3) {
-            if self.letters.is_empty() {
+        for _ in 0..rng.between(1, 3) {
+            if self.pending_reports.is_empty() {
                 break;
             }
-            let at = dice.below(self.letters.len() as u64) as usize;
-            let letter = self.letters[at].clone();
-            if dice.percent(self.faults.post) {
-                self.coverage.note("a report arrives twice");
+            let at = rng.below(self.pending_reports.len() as u64) as usize;
+            let report = self.pending_reports[at].clone();
+            if rng.percent(self.faults.duplicate_report) {
+                self.coverage.record("a report arrives twice");
             } else {
-                self.letters.remove(at);
+                self.pending_reports.remove(at);
             }
-            if let Some(physical) = letter.result.physical_id() {
-                self.world.tell(letter.id_scope.scope.location, physical);
+            if let Some(physical) = report.result.physical_id() {
+                self.world
+                    .record_reported_id(report.id_scope.scope.location, physical);
             }
-            items.push(letter);
+            items.push(report);
         }
         if items.is_empty() {
             return Ok(());
         }
-        if let Outcome::Reported(judgements) = self.propose(CommandKind::Report { items })? {
-            for judgement in judgements {
-                use anneal_statemachine::outcome::Judgement;
-                self.coverage.note(match judgement {
-                    Judgement::Counts => "a report counts",
-                    Judgement::Late => "a report is late",
-                    Judgement::IdKept => "a late physical id is kept",
-                    Judgement::UnknownInstance => "a report is about nothing known",
+        if let Outcome::Reported(outcomes) = self.propose(CommandKind::Report { items })? {
+            for outcome in outcomes {
+                use anneal_statemachine::outcome::ReportOutcome;
+                self.coverage.record(match outcome {
+                    ReportOutcome::Counts => "a report is applied",
+                    ReportOutcome::Late => "a report is late",
+                    ReportOutcome::IdKept => "a late physical id is recorded",
+                    ReportOutcome::UnknownInstance => "a report names an unknown instance",
                 });
             }
         }
         Ok(())
     }
 
-    pub fn pass_time(&mut self, dice: &mut Dice) -> Result<(), Broken> {
-        self.wait(dice.within(1, 300));
-        self.heartbeats(dice);
-        // A supervisor starts again what has ended.
+    pub fn pass_time(&mut self, rng: &mut SimRng) -> Result<(), Violation> {
+        self.wait(rng.between(1, 300));
+        self.heartbeats(rng);
+        // A supervisor restarts crashed engines.
         for at in 0..self.engines.len() {
-            if self.engines[at].name.is_none() && dice.percent(20) {
+            if self.engines[at].registration.is_none() && rng.percent(20) {
                 self.register(at)?;
             }
         }
         Ok(())
     }
 
-    /// Heartbeats of those that can are answered, unless their expiry is due.
-    pub fn heartbeats(&mut self, dice: &mut Dice) {
+    /// Renews the leases of running engines, unless their expiry is already due.
+    pub fn heartbeats(&mut self, rng: &mut SimRng) {
         let now_ms = self.now_ms;
         for engine in &mut self.engines {
             let in_time = now_ms <= engine.lease_until_ms + MARGIN_MS;
-            if engine.name.is_some() && !engine.frozen && in_time && !dice.percent(5) {
+            if engine.registration.is_some() && !engine.frozen && in_time && !rng.percent(5) {
                 engine.lease_until_ms = now_ms + LEASE_MS;
             }
         }

@@ -1,5 +1,5 @@
-//! The floor: the same objects by the same calls, made by a program that does nothing else. It keeps no record that outlives it,
-//! and knows beforehand what to ask.
+//! Measures the *floor*: the time to manage the same objects through the same API calls, sent
+//! directly. This client persists no state and does no planning.
 
 use std::{
     sync::{Mutex, PoisonError},
@@ -13,51 +13,54 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::{
-    super::ground::is_interrupted,
-    took::{Steps, Took},
+    super::testbed::is_interrupted,
+    timings::{RunTimings, StepTiming},
 };
-use crate::openstack::{Kind, NETWORK, OpenStack, PAGE, PORT, SERVER, SUBNET, VOLUME};
+use crate::openstack::{NETWORK, ObjectKind, OpenStack, PAGE, PORT, SERVER, SUBNET, VOLUME};
 
-/// Between two listings while something is waited for.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// Interval between list requests while waiting for objects to change status.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Every name begins with it.
-const NAME: &str = "anneal-bench-floor";
+/// Prefix of every object name.
+const NAME_PREFIX: &str = "anneal-bench-floor";
 
-/// The ids of what was made of one group, in the order of its making.
+/// Kinds and IDs of the objects created for a group, in creation order.
 #[derive(Clone, Debug, Default)]
-struct Group(Vec<(&'static Kind, String)>);
+struct ObjectGroup(Vec<(&'static ObjectKind, String)>);
 
-/// One run of it.
-pub(super) struct Floor<'a> {
+/// A benchmark run that calls the OpenStack API directly.
+pub(super) struct FloorRun<'a> {
     pub(super) cloud: &'a OpenStack,
     pub(super) groups: usize,
-    /// Groups that are worked on at a time, each by one call after the other.
-    pub(super) at_a_time: usize,
-    /// Ids.
+    /// Number of groups processed concurrently. Calls within a group are sequential.
+    pub(super) concurrency: usize,
+    /// Image ID. `flavor` is also an ID.
     pub(super) image: String,
     pub(super) flavor: String,
-    pub(super) patience: Duration,
+    pub(super) timeout: Duration,
 }
 
-impl Floor<'_> {
-    /// Makes everything, changes one of them, deletes everything. Whatever goes wrong, nothing is left behind that can be deleted.
-    pub(super) async fn run(&self) -> Result<Steps, String> {
-        let made: Vec<Mutex<Group>> = (0..self.groups).map(|_| Mutex::default()).collect();
-        let steps = self.steps(&made).await;
+impl FloorRun<'_> {
+    /// Creates all objects, changes one, and deletes them all. On failure, deletes as many leftover
+    /// objects as possible.
+    pub(super) async fn run(&self) -> Result<RunTimings, String> {
+        let groups: Vec<Mutex<ObjectGroup>> = (0..self.groups).map(|_| Mutex::default()).collect();
+        let steps = self.steps(&groups).await;
         if steps.is_err()
-            && let Err(why) = self.cloud.sweep(NAME, self.patience).await
+            && let Err(error) = self.cloud.sweep(NAME_PREFIX, self.timeout).await
         {
-            eprintln!("bench: objects named {NAME}-… may still be there: {why}");
+            eprintln!(
+                "bench: cleanup failed, so objects named {NAME_PREFIX}-… may still exist: {error}"
+            );
         }
         steps
     }
 
-    async fn steps(&self, made: &[Mutex<Group>]) -> Result<Steps, String> {
-        let create = self.timed(self.create(made)).await?;
-        let change = self.timed(self.change(&made[0])).await?;
-        let delete = self.timed(self.delete(made)).await?;
-        Ok(Steps {
+    async fn steps(&self, groups: &[Mutex<ObjectGroup>]) -> Result<RunTimings, String> {
+        let create = self.timed(self.create(groups)).await?;
+        let change = self.timed(self.change(&groups[0])).await?;
+        let delete = self.timed(self.delete(groups)).await?;
+        Ok(RunTimings {
             create,
             change,
             unchanged: None,
@@ -65,131 +68,138 @@ impl Floor<'_> {
         })
     }
 
-    async fn timed(&self, step: impl Future<Output = Result<(), String>>) -> Result<Took, String> {
-        let (began, asked) = (Instant::now(), self.cloud.asked());
+    async fn timed(
+        &self,
+        step: impl Future<Output = Result<(), String>>,
+    ) -> Result<StepTiming, String> {
+        let (start, requests_before) = (Instant::now(), self.cloud.request_count());
         step.await?;
-        Ok(Took {
-            seconds: began.elapsed().as_secs_f64(),
-            calls: Some(self.cloud.asked() - asked),
+        Ok(StepTiming {
+            seconds: start.elapsed().as_secs_f64(),
+            calls: Some(self.cloud.request_count() - requests_before),
         })
     }
 
-    async fn create(&self, made: &[Mutex<Group>]) -> Result<(), String> {
-        stream::iter(made.iter().enumerate().map(Ok))
-            .try_for_each_concurrent(self.at_a_time, |(number, group)| {
+    async fn create(&self, groups: &[Mutex<ObjectGroup>]) -> Result<(), String> {
+        stream::iter(groups.iter().enumerate().map(Ok))
+            .try_for_each_concurrent(self.concurrency, |(number, group)| {
                 self.create_group(number, group)
             })
             .await?;
-        let is_there = |listed: &[String], id: &String| listed.contains(id);
-        self.until(made, &SERVER, "status=ACTIVE&", is_there)
+        let is_listed = |listed: &[String], id: &String| listed.contains(id);
+        self.poll_until(groups, &SERVER, "status=ACTIVE&", is_listed)
             .await?;
-        self.until(made, &VOLUME, "status=available&", is_there)
+        self.poll_until(groups, &VOLUME, "status=available&", is_listed)
             .await
     }
 
-    async fn create_group(&self, number: usize, group: &Mutex<Group>) -> Result<(), String> {
-        let name = format!("{NAME}-{number}");
-        let network = self.make(group, &NETWORK, json!({ "name": name })).await?;
+    async fn create_group(&self, number: usize, group: &Mutex<ObjectGroup>) -> Result<(), String> {
+        let name = format!("{NAME_PREFIX}-{number}");
+        let network = self
+            .create_object(group, &NETWORK, json!({ "name": name }))
+            .await?;
         let subnet =
             json!({ "name": name, "network_id": network, "ip_version": 4, "cidr": super::CIDR });
-        let subnet = self.make(group, &SUBNET, subnet).await?;
+        let subnet = self.create_object(group, &SUBNET, subnet).await?;
         let port =
             json!({ "name": name, "network_id": network, "fixed_ips": [{ "subnet_id": subnet }] });
-        let port = self.make(group, &PORT, port).await?;
+        let port = self.create_object(group, &PORT, port).await?;
         let server = json!({
             "name": name, "imageRef": self.image, "flavorRef": self.flavor, "networks": [{ "port": port }],
         });
-        self.make(group, &SERVER, server).await?;
+        self.create_object(group, &SERVER, server).await?;
         let volume = json!({ "name": name, "size": 1 });
-        self.make(group, &VOLUME, volume).await.map(drop)
+        self.create_object(group, &VOLUME, volume).await.map(drop)
     }
 
-    async fn make(
+    async fn create_object(
         &self,
-        group: &Mutex<Group>,
-        kind: &'static Kind,
-        said: Value,
+        group: &Mutex<ObjectGroup>,
+        kind: &'static ObjectKind,
+        properties: Value,
     ) -> Result<String, String> {
         check_interrupted()?;
-        let body = json!({ kind.key: said });
-        let answer = self.cloud.ask(Method::POST, &kind.service, kind.path, body);
-        let id = answer.await?[kind.key]["id"].as_str().map(str::to_owned);
-        let id = id.ok_or_else(|| format!("a new {} has no id", kind.key))?;
-        open(group).0.push((kind, id.clone()));
+        let body = json!({ kind.key: properties });
+        let response = self
+            .cloud
+            .request(Method::POST, &kind.service, kind.path, body);
+        let id = response.await?[kind.key]["id"].as_str().map(str::to_owned);
+        let id = id.ok_or_else(|| format!("create response for a {} has no ID", kind.key))?;
+        lock_group(group).0.push((kind, id.clone()));
         Ok(id)
     }
 
-    async fn change(&self, group: &Mutex<Group>) -> Result<(), String> {
+    async fn change(&self, group: &Mutex<ObjectGroup>) -> Result<(), String> {
         let port = ids(std::slice::from_ref(group), &PORT).pop();
         let path = format!("{}/{}", PORT.path, port.unwrap_or_default());
-        let body = json!({ PORT.key: { "name": format!("{NAME}-changed") } });
-        let answer = self.cloud.ask(Method::PUT, &PORT.service, &path, body);
-        answer.await.map(drop)
+        let body = json!({ PORT.key: { "name": format!("{NAME_PREFIX}-changed") } });
+        let response = self.cloud.request(Method::PUT, &PORT.service, &path, body);
+        response.await.map(drop)
     }
 
-    async fn delete(&self, made: &[Mutex<Group>]) -> Result<(), String> {
-        let of_neutron = |kind: &Kind| kind.service == ServiceType::Network;
+    async fn delete(&self, groups: &[Mutex<ObjectGroup>]) -> Result<(), String> {
+        let is_neutron = |kind: &ObjectKind| kind.service == ServiceType::Network;
         for first in [true, false] {
-            let delete = async |group: &Mutex<Group>| {
-                let all = open(group).0.clone();
+            let delete = async |group: &Mutex<ObjectGroup>| {
+                let all = lock_group(group).0.clone();
                 for (kind, id) in all
                     .iter()
                     .rev()
-                    .filter(|(kind, _)| of_neutron(kind) != first)
+                    .filter(|(kind, _)| is_neutron(kind) != first)
                 {
                     let path = format!("{}/{id}", kind.path);
-                    let answer = self
-                        .cloud
-                        .ask(Method::DELETE, &kind.service, &path, Value::Null);
-                    answer.await?;
+                    let response =
+                        self.cloud
+                            .request(Method::DELETE, &kind.service, &path, Value::Null);
+                    response.await?;
                 }
                 Ok::<(), String>(())
             };
-            stream::iter(made.iter().map(Ok))
-                .try_for_each_concurrent(self.at_a_time, delete)
+            stream::iter(groups.iter().map(Ok))
+                .try_for_each_concurrent(self.concurrency, delete)
                 .await?;
             if first {
                 let is_gone = |listed: &[String], id: &String| !listed.contains(id);
-                self.until(made, &SERVER, "", is_gone).await?;
-                self.until(made, &VOLUME, "", is_gone).await?;
+                self.poll_until(groups, &SERVER, "", is_gone).await?;
+                self.poll_until(groups, &VOLUME, "", is_gone).await?;
             }
         }
         Ok(())
     }
 
-    /// Lists until it is so of each object of a kind.
-    async fn until(
+    /// Lists objects of `kind` repeatedly until `is_done` holds for every created object.
+    async fn poll_until(
         &self,
-        made: &[Mutex<Group>],
-        kind: &Kind,
+        groups: &[Mutex<ObjectGroup>],
+        kind: &ObjectKind,
         query: &str,
-        is_so: impl Fn(&[String], &String) -> bool,
+        is_done: impl Fn(&[String], &String) -> bool,
     ) -> Result<(), String> {
-        let began = Instant::now();
-        let ids = ids(made, kind);
+        let start = Instant::now();
+        let ids = ids(groups, kind);
         let path = format!("{}?{query}limit={PAGE}", kind.path);
         loop {
             let listed = self.cloud.list(&kind.service, &path, kind.path).await?;
             let listed = listed.iter().filter_map(|object| object["id"].as_str());
             let listed: Vec<String> = listed.map(str::to_owned).collect();
-            let left = ids.iter().filter(|id| !is_so(&listed, id)).count();
-            if left == 0 {
+            let remaining = ids.iter().filter(|id| !is_done(&listed, id)).count();
+            if remaining == 0 {
                 return Ok(());
             }
-            if began.elapsed() > self.patience {
-                return Err(format!("{left} {} were waited for in vain", kind.path));
+            if start.elapsed() > self.timeout {
+                return Err(format!("timed out waiting for {remaining} {}", kind.path));
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }
 
-fn open(group: &Mutex<Group>) -> std::sync::MutexGuard<'_, Group> {
+fn lock_group(group: &Mutex<ObjectGroup>) -> std::sync::MutexGuard<'_, ObjectGroup> {
     group.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn ids(made: &[Mutex<Group>], kind: &Kind) -> Vec<String> {
-    let all = made.iter().flat_map(|group| open(group).0.clone());
+fn ids(groups: &[Mutex<ObjectGroup>], kind: &ObjectKind) -> Vec<String> {
+    let all = groups.iter().flat_map(|group| lock_group(group).0.clone());
     let wanted = all.filter(|(one, _)| one.path == kind.path);
     wanted.map(|(_, id)| id).collect()
 }

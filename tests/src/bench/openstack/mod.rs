@@ -1,8 +1,10 @@
-//! Networks, subnets, ports, servers and volumes of an OpenStack cloud: what Anneal takes for them, beside the floor, which is what
-//! the cloud takes. Both go by turns, so that they see the same machine.
+//! Benchmarks creating OpenStack networks, subnets, ports, servers and volumes.
+//!
+//! Anneal is compared with the *floor*, the time that the same API calls take when sent directly.
+//! The two alternate so that they run under the same machine load.
 
 mod floor;
-mod took;
+mod timings;
 
 use std::{fs, path::PathBuf};
 
@@ -13,89 +15,92 @@ use serde_json::{Map, Value, json};
 use tokio::runtime::Handle;
 
 use super::{
-    ground::{Ground, Members, at_least_one},
     markdown::{figure, head, row},
     operation::STACK,
+    testbed::{ClusterFlags, Testbed, at_least_one},
 };
 use crate::openstack::OpenStack;
-use floor::Floor;
-use took::{Steps, Took};
+use floor::FloorRun;
+use timings::{RunTimings, StepTiming};
 
-/// Of every subnet: each is alone on its network.
+/// CIDR of every subnet. Overlap is harmless because each subnet has its own network.
 const CIDR: &str = "10.91.0.0/24";
-/// Objects of a group.
-const KINDS: usize = 5;
-/// A create is to take at most so many times what the floor takes.
-const BAR: f64 = 1.2;
+/// Number of objects per group.
+const OBJECTS_PER_GROUP: usize = 5;
+/// Target for the maximum ratio of Anneal's create time to the floor's.
+const TARGET_RATIO: f64 = 1.2;
 
-/// What is to be measured.
+/// Options for `bench openstack`.
 #[derive(Args, Clone, Debug)]
 pub struct Flags {
-    /// Networks, each with a subnet, a port, a server and a volume
+    /// Number of object groups, each with a network, a subnet, a port, a server and a volume
     #[arg(long, default_value_t = 60, value_parser = at_least_one())]
     groups: usize,
-    /// On the stand-in that the tests use, instead of the cloud that the environment names
+    /// Use the fake OpenStack from the test suite instead of the cloud configured in the
+    /// environment
     #[arg(long)]
     stand_in: bool,
-    /// Calls that the floor makes at a time: each number is tried, and the best of all runs counts
+    /// Concurrency levels for the direct API calls (the floor). Each level is tried, and the best
+    /// run is reported
     #[arg(long, value_delimiter = ',', default_value = "8,16,32", value_parser = at_least_one())]
     at_a_time: Vec<usize>,
-    /// Image of the servers
+    /// Image to use for the servers
     #[arg(long, default_value = "tiny")]
     image: String,
-    /// Flavor of the servers
+    /// Flavor to use for the servers
     #[arg(long, default_value = "m1.nano")]
     flavor: String,
     #[command(flatten)]
-    members: Members,
-    /// Write all figures to this file as JSON
+    members: ClusterFlags,
+    /// Write all measurements to this file as JSON
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
 }
 
-/// Everything that was measured.
+/// All results of a benchmark run.
 #[derive(Debug, Default, Serialize)]
-struct Report {
+struct OpenStackReport {
     objects: usize,
     members: usize,
-    /// One for each number of calls at a time, in that order.
-    floor: Vec<Steps>,
-    /// One beside each of the floor's.
-    anneal: Vec<Steps>,
+    /// Timings of the direct API calls, one entry per concurrency level, in order.
+    floor: Vec<RunTimings>,
+    /// Timings of the Anneal run that followed each floor run.
+    anneal: Vec<RunTimings>,
 }
 
-/// Prints a row for each run, and then the best of them.
+/// Prints a table row for each run, followed by the best timings.
 ///
 /// # Errors
-/// What did not come to an end, in words.
+///
+/// Returns an error if a measurement fails or times out.
 pub fn run(flags: &Flags) -> Result<(), String> {
     let runtime = Handle::current();
     let cloud = runtime.block_on(async {
         match flags.stand_in {
-            true => OpenStack::stand_in().await,
-            false => OpenStack::of_environment().await,
+            true => OpenStack::fake().await,
+            false => OpenStack::from_environment().await,
         }
     })?;
     let image = format!("images?name={}", flags.image);
-    let image = runtime.block_on(id(
+    let image = runtime.block_on(find_id(
         &cloud,
         &ServiceType::Image,
         &image,
         "images",
         &flags.image,
     ))?;
-    let flavor = runtime.block_on(id(
+    let flavor = runtime.block_on(find_id(
         &cloud,
         &ServiceType::Compute,
         "flavors",
         "flavors",
         &flags.flavor,
     ))?;
-    let ground = Ground::with(cloud.variables.clone(), &flags.members)?;
-    let mut report = Report {
-        objects: flags.groups * KINDS,
+    let testbed = Testbed::with_variables(cloud.variables.clone(), &flags.members)?;
+    let mut report = OpenStackReport {
+        objects: flags.groups * OBJECTS_PER_GROUP,
         members: flags.members.count(),
-        ..Report::default()
+        ..OpenStackReport::default()
     };
     println!(
         "{}",
@@ -107,26 +112,26 @@ pub fn run(flags: &Flags) -> Result<(), String> {
             "delete s"
         ])
     );
-    for &at_a_time in &flags.at_a_time {
-        let floor = Floor {
+    for &concurrency in &flags.at_a_time {
+        let floor = FloorRun {
             cloud: &cloud,
             groups: flags.groups,
-            at_a_time,
+            concurrency,
             image: image.clone(),
             flavor: flavor.clone(),
-            patience: ground.patience,
+            timeout: testbed.timeout,
         };
         let floor = runtime.block_on(floor.run())?;
-        print_run(&format!("floor, {at_a_time} at a time"), &floor);
+        print_run(&format!("floor, concurrency {concurrency}"), &floor);
         report.floor.push(floor);
-        let ours = Ours {
+        let anneal = AnnealRun {
             flags,
-            ground: &ground,
+            testbed: &testbed,
             cloud: &cloud,
         };
-        let ours = ours.run()?;
-        print_run("anneal", &ours);
-        report.anneal.push(ours);
+        let anneal = anneal.run()?;
+        print_run("anneal", &anneal);
+        report.anneal.push(anneal);
     }
     print_best(&report);
     match &flags.json {
@@ -138,8 +143,8 @@ pub fn run(flags: &Flags) -> Result<(), String> {
     }
 }
 
-/// The id of what has that name.
-async fn id(
+/// Returns the ID of the object called `name`.
+async fn find_id(
     cloud: &OpenStack,
     service: &ServiceType,
     path: &str,
@@ -150,30 +155,31 @@ async fn id(
     let found = listed.iter().find(|object| object["name"] == *name);
     let id = found.and_then(|object| object["id"].as_str());
     id.map(str::to_owned)
-        .ok_or_else(|| format!("the cloud has no {name} among its {key}"))
+        .ok_or_else(|| format!("{name} was not found among the cloud's {key}"))
 }
 
-/// Anneal's side.
-struct Ours<'a> {
+/// A benchmark run that manages the objects through Anneal.
+struct AnnealRun<'a> {
     flags: &'a Flags,
-    ground: &'a Ground,
+    testbed: &'a Testbed,
     cloud: &'a OpenStack,
 }
 
-impl Ours<'_> {
-    /// Makes everything, changes one of them, submits the same again, deletes everything; also after a step that failed.
-    fn run(&self) -> Result<Steps, String> {
+impl AnnealRun<'_> {
+    /// Creates the stack, changes one object, resubmits the same template, and deletes the stack.
+    /// Attempts the deletion even if a step fails.
+    fn run(&self) -> Result<RunTimings, String> {
         let steps = self.steps();
         if steps.is_err() {
-            let wait = format!("--wait={}s", self.ground.patience.as_secs());
+            let wait = format!("--wait={}s", self.testbed.timeout.as_secs());
             let deleted = self
-                .ground
+                .testbed
                 .cluster
                 .anneal()
                 .run(&["stack", "delete", STACK, &wait]);
             if deleted.code != 0 {
                 eprintln!(
-                    "bench: what {STACK} has made may still be there: {}",
+                    "bench: failed to delete stack {STACK}, so its objects may still exist: {}",
                     deleted.err
                 );
             }
@@ -181,14 +187,15 @@ impl Ours<'_> {
         steps
     }
 
-    fn steps(&self) -> Result<Steps, String> {
+    fn steps(&self) -> Result<RunTimings, String> {
         let submit = |verb, changed| {
-            self.ground.put("bench.json", &self.template(changed))?;
-            // A look in the background is a call that belongs to no step.
+            self.testbed
+                .write_file("bench.json", &self.template(changed))?;
+            // Disable drift checks, whose API calls would be attributed to the measured steps.
             let never = ["--observe-interval", "0"];
             self.timed(&[&["stack", verb, STACK, "-f", "bench.json"][..], &never].concat())
         };
-        Ok(Steps {
+        Ok(RunTimings {
             create: submit("create", false)?,
             change: submit("update", true)?,
             unchanged: Some(submit("update", true)?),
@@ -196,25 +203,26 @@ impl Ours<'_> {
         })
     }
 
-    fn timed(&self, args: &[&str]) -> Result<Took, String> {
+    fn timed(&self, args: &[&str]) -> Result<StepTiming, String> {
         let before = self.calls();
-        let took = self.ground.timed_to_end(args)?;
+        let timing = self.testbed.timed_with_wait(args)?;
         let calls = self
             .calls()
             .zip(before)
             .map(|(after, before)| after - before);
-        Ok(Took {
-            seconds: took.as_secs_f64(),
+        Ok(StepTiming {
+            seconds: timing.as_secs_f64(),
             calls,
         })
     }
 
-    /// Calls of the cloud so far: as the stand-in counts them, else as the members log them, if they do.
+    /// Returns the number of API calls so far, from the fake's journal or else from the members'
+    /// logs. Returns `None` if the members do not log their calls.
     fn calls(&self) -> Option<usize> {
-        if let Some(stand_in) = &self.cloud.stand_in {
-            return Some(stand_in.journal().len());
+        if let Some(fake) = &self.cloud.fake {
+            return Some(fake.journal().len());
         }
-        let members = self.ground.cluster.members.iter();
+        let members = self.testbed.cluster.members.iter();
         let logged = members.map(|member| member.log().matches(LOGGED_CALL).count());
         Some(logged.sum()).filter(|calls| *calls > 0)
     }
@@ -226,8 +234,8 @@ impl Ours<'_> {
             resources.insert(name, resource);
         };
         for number in 0..self.flags.groups {
-            let of = |what: &str| json!({ "get_resource": format!("{what}{number}") });
-            let name = |what: &str| format!("{what}{number}");
+            let of = |kind_name: &str| json!({ "get_resource": format!("{kind_name}{number}") });
+            let name = |kind_name: &str| format!("{kind_name}{number}");
             let subnet = json!({ "network": of("network"), "cidr": CIDR });
             let mut port =
                 json!({ "network": of("network"), "fixed_ips": [{ "subnet": of("subnet") }] });
@@ -247,23 +255,25 @@ impl Ours<'_> {
     }
 }
 
-/// What the client library logs of each call.
+/// Message that the OpenStack client library logs for each API call.
 const LOGGED_CALL: &str = "Sending request";
 
-fn print_run(who: &str, steps: &Steps) {
+fn print_run(label: &str, steps: &RunTimings) {
     let seconds = steps
-        .each()
-        .map(|(_, took)| figure(took.map(|took| took.seconds), 2));
-    println!("{}", row(&[&[who.to_owned()][..], &seconds].concat()));
+        .named_steps()
+        .map(|(_, timing)| figure(timing.map(|timing| timing.seconds), 2));
+    println!("{}", row(&[&[label.to_owned()][..], &seconds].concat()));
 }
 
-fn print_best(report: &Report) {
-    let (Some(ours), Some(floor)) = (Steps::best(&report.anneal), Steps::best(&report.floor))
-    else {
+fn print_best(report: &OpenStackReport) {
+    let (Some(anneal), Some(floor)) = (
+        RunTimings::best(&report.anneal),
+        RunTimings::best(&report.floor),
+    ) else {
         return;
     };
     println!(
-        "\nThe best of each step:\n\n{}",
+        "\nBest time for each step:\n\n{}",
         head(&[
             "operation",
             "objects",
@@ -274,37 +284,46 @@ fn print_best(report: &Report) {
             "floor's calls per object",
         ])
     );
-    for ((operation, ours), (_, floor)) in ours.each().into_iter().zip(floor.each()) {
+    for ((operation, anneal), (_, floor)) in
+        anneal.named_steps().into_iter().zip(floor.named_steps())
+    {
         let objects = match operation {
             "create" | "delete" => report.objects,
             "change of 1" => 1,
             _ => 0,
         };
-        let of_one = |took: Option<Took>| {
-            let calls = took?.calls? as f64;
+        let calls_per_object = |timing: Option<StepTiming>| {
+            let calls = timing?.calls? as f64;
             Some(calls / objects.max(1) as f64)
         };
-        let ratio = ours
+        let ratio = anneal
             .zip(floor)
-            .map(|(ours, floor)| ours.seconds / floor.seconds);
+            .map(|(anneal, floor)| anneal.seconds / floor.seconds);
         println!(
             "{}",
             row(&[
                 operation.to_owned(),
                 objects.to_string(),
-                figure(ours.map(|took| took.seconds), 2),
-                figure(floor.map(|took| took.seconds), 2),
+                figure(anneal.map(|timing| timing.seconds), 2),
+                figure(floor.map(|timing| timing.seconds), 2),
                 figure(ratio, 2),
-                figure(of_one(ours), 2),
-                figure(of_one(floor), 2),
+                figure(calls_per_object(anneal), 2),
+                figure(calls_per_object(floor), 2),
             ])
         );
     }
-    let ratio = ours.create.seconds / floor.create.seconds;
-    let held = if ratio <= BAR { "held" } else { "missed" };
-    println!("\nThe bar of {BAR} times the floor for a create: {held}, at {ratio:.2}.");
-    if let Some(calls) = ours.unchanged.and_then(|took| took.calls) {
-        let held = if calls == 0 { "held" } else { "missed" };
-        println!("The bar of no call for an unchanged update: {held}, with {calls}.");
+    let ratio = anneal.create.seconds / floor.create.seconds;
+    let outcome = if ratio <= TARGET_RATIO {
+        "held"
+    } else {
+        "missed"
+    };
+    println!(
+        "\nTarget of at most {TARGET_RATIO} times the floor for a create: {outcome} (ratio \
+     {ratio:.2})."
+    );
+    if let Some(calls) = anneal.unchanged.and_then(|timing| timing.calls) {
+        let outcome = if calls == 0 { "held" } else { "missed" };
+        println!("Target of no API calls for an unchanged update: {outcome} ({calls} calls).");
     }
 }

@@ -1,131 +1,137 @@
-//! A patch of what has not begun, a pause and a cancel, in the midst of a convergence.
+//! Measures how quickly a converging stack responds to a pause, a cancel, or a patch of a resource
+//! that has not started.
 
 use std::time::Instant;
 
 use serde_json::Value;
 
 use crate::bench::{
-    ground::Ground,
     operation::STACK,
-    patch::document,
+    patch::patch_document,
     shape::{Change, Shape},
+    testbed::Testbed,
 };
 
-/// One change, and what followed.
-pub(super) struct Sample {
-    /// From the start of the command line to its return, milliseconds.
+/// Timings and effects of a single change.
+pub(super) struct ChangeSample {
+    /// Duration of the CLI command, in milliseconds.
     pub(super) committed_ms: f64,
-    /// To the moment when all that had begun is at its end, or the patched resource is settled; milliseconds.
+    /// Milliseconds until all in-flight actions finished (pause, cancel) or the patched resource
+    /// settled.
     pub(super) effective_ms: f64,
-    /// Resources whose making was reported after a pause or a cancel. Whether one of them began after it is not to be seen
-    /// from outside: there is no event of a start.
-    pub(super) made_after: Option<u64>,
-    /// Whether a patched resource was first made as it was declared before. It may have begun before the patch.
-    pub(super) made_outdated: Option<bool>,
+    /// Number of resources reported as created after a pause or cancel. No event marks the start of
+    /// an action, so these creates may have started before the change.
+    pub(super) created_after: Option<u64>,
+    /// Whether the patched resource was first created from its old definition. That create may have
+    /// started before the patch.
+    pub(super) created_outdated: Option<bool>,
 }
 
-/// The kinds of change with what was seen of each. A change that came too late, to a stack that had converged or a
-/// resource that had begun, is no sample.
+/// Returns the samples for each kind of change. A change yields no sample if the stack had already
+/// converged or the resource had already been created.
 pub(super) fn measure(
-    ground: &Ground,
+    testbed: &Testbed,
     size: usize,
     rounds: u32,
-) -> Result<Vec<(&'static str, Vec<Sample>)>, String> {
+) -> Result<Vec<(&'static str, Vec<ChangeSample>)>, String> {
     let [mut patches, mut pauses, mut cancels] = [Vec::new(), Vec::new(), Vec::new()];
-    ground.put("bench.json", &Shape::Flat.template(size, Change::Nothing))?;
+    testbed.write_file("bench.json", &Shape::Flat.template(size, Change::Nothing))?;
     for round in 0..rounds {
-        // Each in a convergence of its own: the one before may have taken most of it.
-        let converging = |change: &dyn Fn() -> Result<Option<Sample>, String>| {
-            ground.timed(&["stack", "create", STACK, "-f", "bench.json"])?;
+        // Create a new stack for each change, because the previous change may have used up most of
+        // the convergence time.
+        let converging = |change: &dyn Fn() -> Result<Option<ChangeSample>, String>| {
+            testbed.timed(&["stack", "create", STACK, "-f", "bench.json"])?;
             let sample = change()?;
-            ground.converged(STACK, Instant::now())?;
-            ground.timed_to_end(&["stack", "delete", STACK])?;
+            testbed.wait_converged(STACK, Instant::now())?;
+            testbed.timed_with_wait(&["stack", "delete", STACK])?;
             Ok::<_, String>(sample)
         };
-        patches.extend(converging(&|| patch(ground, size, round))?);
-        pauses.extend(converging(&|| interrupt(ground, "pause"))?);
-        cancels.extend(converging(&|| interrupt(ground, "cancel"))?);
+        patches.extend(converging(&|| patch(testbed, size, round))?);
+        pauses.extend(converging(&|| interrupt(testbed, "pause"))?);
+        cancels.extend(converging(&|| interrupt(testbed, "cancel"))?);
     }
     Ok(vec![
-        ("patch of a resource not begun", patches),
+        ("patch of a pending resource", patches),
         ("pause", pauses),
         ("cancel", cancels),
     ])
 }
 
-/// Patches the last resource, if it has not begun.
-fn patch(ground: &Ground, size: usize, round: u32) -> Result<Option<Sample>, String> {
+/// Patches the last resource. Returns `None` if the resource was created before the patch.
+fn patch(testbed: &Testbed, size: usize, round: u32) -> Result<Option<ChangeSample>, String> {
     let name = format!("r{}", size - 1);
-    ground.put("patch.json", &document(size - 1, round))?;
-    let began = Instant::now();
-    let committed = ground.timed(&["stack", "patch", STACK, "-f", "patch.json"])?;
+    testbed.write_file("patch.json", &patch_document(size - 1, round))?;
+    let start = Instant::now();
+    let committed = testbed.timed(&["stack", "patch", STACK, "-f", "patch.json"])?;
     let show = ["resource", "show", STACK, &name];
-    let ((), settled) = ground.until("the patched resource settles", began, || {
-        Ok((ground.json(&show)?["phase"] == "settled").then_some(()))
+    let ((), settled) = testbed.poll_until("the patched resource settles", start, || {
+        Ok((testbed.json(&show)?["phase"] == "settled").then_some(()))
     })?;
-    let of_stack = events(ground, &[])?;
-    let of_resource = events(ground, &["--resource", &name])?;
-    let changed = last(&of_stack, "revised");
-    let made = last(&of_resource, "created");
-    // Made before the change: it came too late.
-    if made <= changed {
+    let stack_events = events(testbed, &[])?;
+    let resource_events = events(testbed, &["--resource", &name])?;
+    let changed = last_event_index(&stack_events, "revised");
+    let created = last_event_index(&resource_events, "created");
+    // The patch came too late: the resource had already been created.
+    if created <= changed {
         return Ok(None);
     }
-    // Then it has to be updated, too.
-    let outdated = last(&of_resource, "updated").is_some();
-    Ok(Some(Sample {
+    // A resource that was created from the old definition also needs an update.
+    let outdated = last_event_index(&resource_events, "updated").is_some();
+    Ok(Some(ChangeSample {
         committed_ms: committed.as_secs_f64() * 1e3,
         effective_ms: settled.max(committed).as_secs_f64() * 1e3,
-        made_after: None,
-        made_outdated: Some(outdated),
+        created_after: None,
+        created_outdated: Some(outdated),
     }))
 }
 
-/// Pauses or cancels, waits until nothing runs, and resumes.
-fn interrupt(ground: &Ground, verb: &str) -> Result<Option<Sample>, String> {
-    let began = Instant::now();
-    let committed = ground.timed(&["stack", verb, STACK])?;
-    let ((), quiet) = ground.until("nothing runs", began, || {
-        let shown = ground.json(&["stack", "show", STACK])?;
+/// Pauses or cancels the stack, waits until no action is in flight, and resumes the stack.
+fn interrupt(testbed: &Testbed, verb: &str) -> Result<Option<ChangeSample>, String> {
+    let start = Instant::now();
+    let committed = testbed.timed(&["stack", verb, STACK])?;
+    let ((), drained) = testbed.poll_until("no action is in flight", start, || {
+        let shown = testbed.json(&["stack", "show", STACK])?;
         Ok((shown["counts"]["in_flight"] == 0).then_some(()))
     })?;
-    let shown = ground.json(&["stack", "show", STACK])?;
+    let shown = testbed.json(&["stack", "show", STACK])?;
     let interrupted = shown["counts"]["settled"] != shown["counts"]["total"];
-    let after = made_after(
-        &events(ground, &[])?,
+    let after = count_created_after(
+        &events(testbed, &[])?,
         if verb == "pause" {
             "paused"
         } else {
             "cancelled"
         },
     );
-    ground.timed(&["stack", "resume", STACK])?;
-    Ok(interrupted.then(|| Sample {
+    testbed.timed(&["stack", "resume", STACK])?;
+    Ok(interrupted.then(|| ChangeSample {
         committed_ms: committed.as_secs_f64() * 1e3,
-        effective_ms: quiet.max(committed).as_secs_f64() * 1e3,
-        made_after: Some(after),
-        made_outdated: None,
+        effective_ms: drained.max(committed).as_secs_f64() * 1e3,
+        created_after: Some(after),
+        created_outdated: None,
     }))
 }
 
-fn events(ground: &Ground, of: &[&str]) -> Result<Vec<Value>, String> {
-    match ground.json(&[&["stack", "events", STACK], of].concat())? {
+fn events(testbed: &Testbed, of: &[&str]) -> Result<Vec<Value>, String> {
+    match testbed.json(&[&["stack", "events", STACK], of].concat())? {
         Value::Array(events) => Ok(events),
-        other => Err(format!("`stack events` is no listing: {other}")),
+        other => Err(format!(
+            "`stack events` did not return a JSON array: {other}"
+        )),
     }
 }
 
-/// Log index of the last event of a kind.
-fn last(events: &[Value], kind: &str) -> Option<u64> {
+/// Returns the log index of the last event of the given kind.
+fn last_event_index(events: &[Value], kind: &str) -> Option<u64> {
     let of_kind = events.iter().filter(|event| event["kind"] == kind);
     of_kind.filter_map(|event| event["index"].as_u64()).max()
 }
 
-/// How many were made after the last event of a kind.
-fn made_after(events: &[Value], kind: &str) -> u64 {
-    let changed = last(events, kind);
-    let made = events.iter().filter(|event| event["kind"] == "created");
-    let after = made.filter(|event| event["index"].as_u64() > changed);
+/// Counts the resources created after the last event of the given kind.
+fn count_created_after(events: &[Value], kind: &str) -> u64 {
+    let changed = last_event_index(events, kind);
+    let created = events.iter().filter(|event| event["kind"] == "created");
+    let after = created.filter(|event| event["index"].as_u64() > changed);
     after.count() as u64
 }
 
@@ -136,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_ends_after_the_last_pause_counts() {
+    fn counts_only_creates_after_last_pause() {
         let event = |index: u64, kind: &str| json!({"index": index, "kind": kind});
         let events = [
             event(1, "paused"),
@@ -146,7 +152,7 @@ mod tests {
             event(4, "created"),
             event(5, "created"),
         ];
-        assert_eq!(made_after(&events, "paused"), 3);
-        assert_eq!(last(&events, "resumed"), None);
+        assert_eq!(count_created_after(&events, "paused"), 3);
+        assert_eq!(last_event_index(&events, "resumed"), None);
     }
 }

@@ -1,5 +1,6 @@
-//! Changes of the build: members of the released one go on with today's, and back, as long as the cluster's level is that of
-//! the released one. When it was raised there is no way back.
+//! Upgrade and downgrade faults. Members can switch between the released build and the current
+//! build while the cluster stays at the released build's feature level. After the level is raised,
+//! a downgrade is impossible.
 
 use std::time::{Duration, Instant};
 
@@ -7,133 +8,139 @@ use serde_json::Value;
 use tokio::{task::spawn_blocking, time::sleep};
 
 use super::{
-    super::run::{LOOK_EVERY, Run},
-    Failure, Kind, Need, Seen,
+    super::run::{POLL_INTERVAL, Run},
+    Failure, FaultEvidence, FaultKind, Requirement,
 };
 use crate::Build;
 
-/// All members know of a new level within this.
-const RAISED_WITHIN: Duration = Duration::from_secs(30);
+/// Time limit for a new feature level to take effect.
+const RAISE_LEVEL_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) const UPGRADE: &str = "upgrade";
 pub(super) const DOWNGRADE: &str = "downgrade";
 pub(super) const RAISE_LEVEL: &str = "raise_level";
 pub(super) const TOO_OLD: &str = "too_old";
 
-pub(super) fn kinds() -> Vec<Kind> {
-    const BUILDS: &[Need] = &[Need::Released];
+pub(super) fn kinds() -> Vec<FaultKind> {
+    const BUILDS: &[Requirement] = &[Requirement::Released];
     vec![
-        // A member of the released build ends in the middle of a large change, and today's goes on in its directory.
-        Kind::new(UPGRADE, BUILDS, |run, hold| {
+        // Stop a member on the released build during a large change, and restart it on the current
+        // build with the same data directory.
+        FaultKind::new(UPGRADE, BUILDS, |run, hold| {
             Box::pin(async move {
-                let (released, todays) = run.settings.builds()?;
-                run.replace_build(&released, todays, hold).await
+                let (released, current) = run.settings.builds()?;
+                run.replace_build(&released, current, hold).await
             })
         }),
-        // The same the other way. While one of them is there, the level can't be raised.
-        Kind::new(DOWNGRADE, BUILDS, |run, hold| {
+        // The reverse of an upgrade. The feature level cannot be raised while any member runs the
+        // released build.
+        FaultKind::new(DOWNGRADE, BUILDS, |run, hold| {
             Box::pin(async move {
-                let (released, todays) = run.settings.builds()?;
-                let seen = run.replace_build(&todays, released, hold).await?;
-                run.level_stays().await?;
+                let (released, current) = run.settings.builds()?;
+                let seen = run.replace_build(&current, released, hold).await?;
+                run.check_level_cannot_be_raised().await?;
                 Ok(seen)
             })
         }),
-        // All run today's build, and a person raises the level.
-        Kind::new(RAISE_LEVEL, BUILDS, |run, _| Box::pin(run.raise_level())),
-        // The released build is started in a directory of the new level.
-        Kind::new(TOO_OLD, BUILDS, |run, hold| {
+        // The operator raises the feature level once all members run the current build.
+        FaultKind::new(RAISE_LEVEL, BUILDS, |run, _| Box::pin(run.raise_level())),
+        // Start the released build on a data directory that is already at the new feature level.
+        FaultKind::new(TOO_OLD, BUILDS, |run, hold| {
             Box::pin(run.start_too_old(hold))
         }),
     ]
 }
 
 impl Run {
-    /// Some member that runs `from` ends, in order or at once, while a large change is taken in, and `to` goes on in its
-    /// directory.
+    /// Stops or kills a random member that runs `from` while a large change is being staged, and
+    /// restarts the member on `to` with the same data directory.
     async fn replace_build(
         &mut self,
         from: &Build,
         to: Build,
         hold: Duration,
-    ) -> Result<Seen, Failure> {
+    ) -> Result<FaultEvidence, Failure> {
         let members = self.cluster.members.iter().enumerate();
         let of_build = members.filter(|(_, member)| member.build() == from);
         let of_build: Vec<_> = of_build.map(|(position, _)| position).collect();
-        let chosen = self.chance.one(&of_build).copied();
-        let chosen = chosen.ok_or("no member runs the build that is to be replaced")?;
-        let known = self.known(chosen).await?;
+        let chosen = self.chance.choose(&of_build).copied();
+        let chosen = chosen.ok_or("no member runs the build to be replaced")?;
+        let member_info = self.member_info(chosen).await?;
         self.change_large().await;
-        self.end_for_a_start(chosen).await?;
+        self.stop_for_restart(chosen).await?;
         self.hold(hold).await;
         let binary = to.binary.display().to_string();
         self.cluster.build = to.clone();
-        self.cluster.members[chosen].restart_as(to);
+        self.cluster.members[chosen].restart_with_build(to);
         Ok(format!(
-            "member {} goes on with {binary}; it led: {}",
-            known.id, known.leads
+            "member {} restarted with {binary}; was leader: {}",
+            member_info.id, member_info.is_leader
         ))
     }
 
-    /// What a call of the command line that asks for JSON says.
-    async fn asked_in_words(&self, words: &'static [&'static str]) -> Result<Value, String> {
+    /// Runs a CLI command and returns its JSON output.
+    async fn command_json(&self, args: &'static [&'static str]) -> Result<Value, String> {
         let anneal = self.cluster.anneal();
-        let asked = spawn_blocking(move || anneal.json(words)).await;
-        asked.map_err(|error| error.to_string())?
+        let response = spawn_blocking(move || anneal.json(args)).await;
+        response.map_err(|error| error.to_string())?
     }
 
     async fn level(&self) -> Result<u64, String> {
-        let status = self.asked_in_words(&["cluster", "status"]).await?;
+        let status = self.command_json(&["cluster", "status"]).await?;
         let level = status["feature_level"].as_u64();
         level.ok_or_else(|| format!("no feature level in {status}"))
     }
 
-    /// A member does not know the next level, so that it must not be raised, also if somebody asks for it.
-    async fn level_stays(&self) -> Result<(), Failure> {
+    /// Checks that `cluster upgrade` does not raise the feature level while a member does not
+    /// support the next level.
+    async fn check_level_cannot_be_raised(&self) -> Result<(), Failure> {
         let before = self.level().await?;
-        let asked = self.asked_in_words(&["cluster", "upgrade"]).await;
+        let response = self.command_json(&["cluster", "upgrade"]).await;
         let after = self.level().await?;
         if after == before {
             return Ok(());
         }
         Err(Failure::Product(format!(
-            "the level was raised from {before} to {after}, which a member does not know: {asked:?}"
+            "the feature level was raised from {before} to {after}, which a member does not \
+             support: {response:?}"
         )))
     }
 
-    async fn raise_level(&mut self) -> Result<Seen, Failure> {
+    async fn raise_level(&mut self) -> Result<FaultEvidence, Failure> {
         let before = self.level().await?;
         let began = Instant::now();
-        let mut asked = self.asked_in_words(&["cluster", "upgrade"]).await;
+        let mut response = self.command_json(&["cluster", "upgrade"]).await;
         loop {
             match self.level().await {
                 Ok(level) if level > before => {
-                    return Ok(format!("the level is {level}, and was {before}"));
+                    return Ok(format!("raised the feature level from {before} to {level}"));
                 }
-                seen if began.elapsed() > RAISED_WITHIN => {
+                seen if began.elapsed() > RAISE_LEVEL_TIMEOUT => {
                     return Err(Failure::Product(format!(
-                        "the level was {before} and is {seen:?} {RAISED_WITHIN:?} after it was to be raised: {asked:?}"
+                        "the feature level did not rise from {before} within \
+                         {RAISE_LEVEL_TIMEOUT:?} (now {seen:?}); `cluster upgrade` returned \
+                         {response:?}"
                     )));
                 }
-                _ => sleep(LOOK_EVERY).await,
+                _ => sleep(POLL_INTERVAL).await,
             }
-            if asked.is_err() {
-                // Nobody may have led for a moment.
-                asked = self.asked_in_words(&["cluster", "upgrade"]).await;
+            if response.is_err() {
+                // The cluster may have been briefly without a leader.
+                response = self.command_json(&["cluster", "upgrade"]).await;
             }
         }
     }
 
-    async fn start_too_old(&mut self, hold: Duration) -> Result<Seen, Failure> {
-        let (released, todays) = self.settings.builds()?;
+    async fn start_too_old(&mut self, hold: Duration) -> Result<FaultEvidence, Failure> {
+        let (released, current) = self.settings.builds()?;
         let chosen = self.any_member();
-        self.end_for_a_start(chosen).await?;
-        self.cluster.members[chosen].restart_as(released);
-        let said = self.refuses_to_start(chosen).await?;
+        self.stop_for_restart(chosen).await?;
+        self.cluster.members[chosen].restart_with_build(released);
+        let output = self.expect_startup_failure(chosen).await?;
         self.hold(hold).await;
-        self.cluster.members[chosen].restart_as(todays);
+        self.cluster.members[chosen].restart_with_build(current);
         Ok(format!(
-            "member {chosen} of the released build said: {said}"
+            "member {chosen} refused to start on the released build: {output}"
         ))
     }
 }

@@ -1,5 +1,5 @@
-//! Faults of copies: a member's directory is put back to what it was earlier, as a backup, a snapshot of its machine or a disk
-//! that lost writes would.
+//! Rolls a member's data directory back to an earlier state, as a restored backup, a VM snapshot or
+//! a disk that lost writes would.
 
 use std::{
     fs, io,
@@ -10,60 +10,65 @@ use std::{
 use tokio::time::sleep;
 
 use super::{
-    super::run::{LOOK_EVERY, Run},
-    Failure, Kind, Need, Seen,
+    super::run::{POLL_INTERVAL, Run},
+    Failure, FaultEvidence, FaultKind, Requirement,
 };
 use crate::small_disk::copy_all;
 
-/// So many entries a member has acknowledged since it was copied.
+/// Number of entries that the member acknowledges after its directory is copied.
 const ENTRIES: u64 = 20;
 
-/// They come within this: the load writes all the time.
-const WRITTEN_WITHIN: Duration = Duration::from_secs(60);
+/// Time limit for writing [`ENTRIES`] entries under continuous load.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(super) fn kinds() -> Vec<Kind> {
+pub(super) fn kinds() -> Vec<FaultKind> {
     vec![
-        // It must not go on as if it had never acknowledged what came later; it is removed and joins as a new member.
-        Kind::new("restored_copy", &[Need::Level], |run, hold| {
-            Box::pin(run.restored_copy(hold))
-        }),
+        // The member must refuse to start, because acknowledged entries are missing. The harness
+        // then removes the member and joins a new member in its place.
+        FaultKind::new(
+            "restored_copy",
+            &[Requirement::CurrentLevel],
+            |run, hold| Box::pin(run.restored_copy(hold)),
+        ),
     ]
 }
 
 impl Run {
-    async fn restored_copy(&mut self, hold: Duration) -> Result<Seen, Failure> {
+    async fn restored_copy(&mut self, hold: Duration) -> Result<FaultEvidence, Failure> {
         let chosen = self.any_member();
-        let id = self.known(chosen).await?.id;
-        self.end_for_a_start(chosen).await?;
+        let id = self.member_info(chosen).await?.id;
+        self.stop_for_restart(chosen).await?;
         let directory = self.cluster.members[chosen].data_dir().to_owned();
         let copy = directory.with_extension("copy");
-        let told = |error: io::Error| format!("{}: {error}", copy.display());
-        fs::create_dir(&copy).map_err(told)?;
+        let describe_error = |error: io::Error| format!("{}: {error}", copy.display());
+        fs::create_dir(&copy).map_err(describe_error)?;
         copy_all(&directory, &copy)?;
         self.cluster.members[chosen].restart();
-        let entries = self.acknowledges_more(chosen).await?;
+        let entries = self.await_new_entries(chosen).await?;
         self.kill_now(chosen)?;
-        put_back(&copy, &directory).map_err(told)?;
+        restore_copy(&copy, &directory).map_err(describe_error)?;
         self.hold(hold).await;
         self.cluster.members[chosen].restart();
-        let said = self.refuses_to_start(chosen).await?;
-        if !said.contains("cluster remove") {
-            let why = format!("member {chosen} does not say how it comes back, but {said}");
-            return Err(Failure::Product(why));
+        let output = self.expect_startup_failure(chosen).await?;
+        if !output.contains("cluster remove") {
+            let reason = format!("member {chosen} exited without recovery instructions: {output}");
+            return Err(Failure::Product(reason));
         }
         self.remove(id).await?;
-        self.cluster.start_anew(chosen);
+        self.cluster.restart_as_new_member(chosen);
         Ok(format!(
-            "member {id} refused a copy of its directory that lacked {entries} entries"
+            "member {id} refused to start from a copy of its directory that was {entries} \
+             entries behind"
         ))
     }
 
-    /// Waits until a member that was just started has written some entries that it did not have; how many.
-    async fn acknowledges_more(&self, chosen: usize) -> Result<u64, Failure> {
+    /// Waits until a restarted member has appended at least [`ENTRIES`] new entries, and returns
+    /// their number.
+    async fn await_new_entries(&self, chosen: usize) -> Result<u64, Failure> {
         let client = self.client_of(chosen)?;
         let began = Instant::now();
         let mut first = None;
-        while began.elapsed() < WRITTEN_WITHIN {
+        while began.elapsed() < WRITE_TIMEOUT {
             if let Ok(status) = client.cluster_status(true).await {
                 let entries = status
                     .last_log_index
@@ -72,13 +77,13 @@ impl Run {
                     return Ok(entries);
                 }
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
-        Err(format!("member {chosen} has written hardly anything in {WRITTEN_WITHIN:?}").into())
+        Err(format!("member {chosen} appended too few entries in {WRITE_TIMEOUT:?}").into())
     }
 }
 
-fn put_back(copy: &Path, directory: &Path) -> io::Result<()> {
+fn restore_copy(copy: &Path, directory: &Path) -> io::Result<()> {
     fs::remove_dir_all(directory)?;
     fs::rename(copy, directory)
 }

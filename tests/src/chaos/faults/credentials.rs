@@ -1,4 +1,4 @@
-//! Certificates and encryption keys are replaced while everything runs: faults only if somebody notices.
+//! Rotates certificates and encryption keys under load. Clients should not notice the rotation.
 
 use std::time::{Duration, Instant};
 
@@ -6,33 +6,41 @@ use rustix::process::Signal;
 use tokio::time::sleep;
 
 use super::{
-    super::run::{LOOK_EVERY, Run},
-    Failure, Kind, Need, Seen,
+    super::run::{POLL_INTERVAL, Run},
+    Failure, FaultEvidence, FaultKind, Requirement,
 };
 use crate::Credentials;
 
 /// Time for every member to load new credentials.
 const RELOAD_LIMIT: Duration = Duration::from_secs(60);
 
-pub(super) fn kinds() -> Vec<Kind> {
+pub(super) fn kinds() -> Vec<FaultKind> {
     vec![
-        Kind::new("new_certificate", &[Need::Level], |run, _| {
-            let taken = "new certificates are in use";
-            Box::pin(run.renew(Credentials::renew_certificate, taken))
+        FaultKind::new("new_certificate", &[Requirement::CurrentLevel], |run, _| {
+            let expected_log = "reloaded the certificates";
+            Box::pin(run.renew(Credentials::renew_certificate, expected_log))
         }),
-        // What was encrypted with the key of before is read all the same; a member that starts next encrypts it anew.
-        Kind::new("new_encryption_key", &[Need::Level], |run, _| {
-            Box::pin(run.renew(Credentials::new_key, "a new encryption key is in use"))
-        }),
+        // Data encrypted with the previous key stays readable. A member re-encrypts that data on
+        // its next start.
+        FaultKind::new(
+            "new_encryption_key",
+            &[Requirement::CurrentLevel],
+            |run, _| Box::pin(run.renew(Credentials::new_key, "a new encryption key is in use")),
+        ),
     ]
 }
 
 impl Run {
-    /// Half of the members are told, the others find out by themselves.
-    async fn renew(&mut self, replace: fn(&Credentials), taken: &str) -> Result<Seen, Failure> {
+    /// Rotates the credentials and waits until every member logs `expected_log`. Half of the members get
+    /// SIGHUP, and the rest must detect the change themselves.
+    async fn renew(
+        &mut self,
+        replace: fn(&Credentials),
+        expected_log: &str,
+    ) -> Result<FaultEvidence, Failure> {
         let credentials = self.cluster.credentials();
         let credentials = credentials.ok_or("this cluster has no credentials")?;
-        let before: Vec<usize> = self.times_said(taken);
+        let before: Vec<usize> = self.count_log_matches(expected_log);
         replace(credentials);
         for member in self.cluster.members.iter_mut().step_by(2) {
             member.signal(Signal::HUP);
@@ -40,13 +48,13 @@ impl Run {
         let limit = self.settings.time_limit(RELOAD_LIMIT);
         let began = Instant::now();
         loop {
-            let now = self.times_said(taken);
-            let waits = now
+            let now = self.count_log_matches(expected_log);
+            let pending = now
                 .iter()
                 .zip(&before)
                 .filter(|(now, before)| now <= before)
                 .count();
-            if waits == 0 || self.stop.is_told() {
+            if pending == 0 || self.stop.is_requested() {
                 return Ok(format!(
                     "{} members after {:.1} s",
                     now.len(),
@@ -54,17 +62,17 @@ impl Run {
                 ));
             }
             if began.elapsed() > limit {
-                self.guilty(&format!("{waits} members did not say that {taken}"));
-                return Ok("not taken".to_owned());
+                self.violation(&format!("{pending} members did not log `{expected_log}`"));
+                return Ok("the new credentials were not loaded".to_owned());
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
-    fn times_said(&self, words: &str) -> Vec<usize> {
+    fn count_log_matches(&self, pattern: &str) -> Vec<usize> {
         let members = self.cluster.members.iter();
         members
-            .map(|member| member.log().matches(words).count())
+            .map(|member| member.log().matches(pattern).count())
             .collect()
     }
 }

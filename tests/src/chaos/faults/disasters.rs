@@ -1,5 +1,5 @@
-//! Disasters: more is lost than a cluster survives, and an operator has a new one begin with what is left. Each happens once, after
-//! everything else.
+//! Disasters: faults that the cluster cannot survive, after which the operator bootstraps a new
+//! cluster from the remaining data. Each disaster occurs once, after all other faults.
 
 use std::time::{Duration, Instant};
 
@@ -8,34 +8,35 @@ use tokio::time::sleep;
 
 use super::{
     super::{
-        era::Anew,
+        era::Rebootstrap,
         record::now_ns,
-        run::{HANG_GUARD, LOOK_EVERY, Run},
+        run::{HANG_GUARD, POLL_INTERVAL, Run},
     },
-    Failure, Kind, Need, Seen,
+    Failure, FaultEvidence, FaultKind, Requirement,
 };
-use crate::{cloud::now_us, judge::Beginning};
+use crate::{checker::RecoveryPoint, cloud::now_us};
 
-/// Looks in a row that have to find no call.
-const QUIET_LOOKS: u32 = 3;
+/// Number of consecutive polls that must find no provider call in progress.
+const IDLE_POLLS: u32 = 3;
 
-pub(super) fn kinds() -> Vec<Kind> {
+pub(super) fn kinds() -> Vec<FaultKind> {
     vec![
-        // All machines are lost but one voter's, whose files the new cluster begins with.
-        Kind::new("lose_quorum", &[Need::Level], |run, hold| {
+        // Lose every machine except one voter, and recover the cluster from that voter's data
+        // directory.
+        FaultKind::new("lose_quorum", &[Requirement::CurrentLevel], |run, hold| {
             Box::pin(run.lose_quorum(hold))
         }),
-        // All machines are lost, and there is a backup.
-        Kind::new("restore", &[Need::Level], |run, hold| {
+        // Lose every machine, and restore the cluster from a backup.
+        FaultKind::new("restore", &[Requirement::CurrentLevel], |run, hold| {
             Box::pin(run.restore(hold))
         }),
     ]
 }
 
 impl Run {
-    async fn lose_quorum(&mut self, hold: Duration) -> Result<Seen, Failure> {
+    async fn lose_quorum(&mut self, hold: Duration) -> Result<FaultEvidence, Failure> {
         self.archive_before_disaster().await;
-        let survivor = self.any_member_that_votes();
+        let survivor = self.any_voter();
         for lost in (0..self.cluster.members.len()).filter(|n| *n != survivor) {
             self.kill_now(lost)?;
         }
@@ -50,27 +51,30 @@ impl Run {
 
         let directory = self.cluster.members[survivor].data_dir().to_owned();
         let directory = directory.to_string_lossy();
-        let begun = self.begun(&["recover", "--data-dir", &directory]).await?;
-        if begun.index < status.last_log_index {
+        let recovered = self
+            .rebootstrap_cluster(&["recover", "--data-dir", &directory])
+            .await?;
+        if recovered.index < status.last_log_index {
             return Err(Failure::Product(format!(
-                "the survivor had {} entries, and the new cluster begins with {}",
-                status.last_log_index, begun.index
+                "the survivor had {} entries, but the new cluster starts with only {}",
+                status.last_log_index, recovered.index
             )));
         }
-        let anew = Anew {
-            at_us: self.nothing_is_left().await,
+        let rebootstrap = Rebootstrap {
+            at_us: self.await_provider_calls().await,
             known_until_ns: now_ns(),
-            ..begun
+            ..recovered
         };
-        let Beginning { index, .. } = anew.beginning();
+        let RecoveryPoint { index, .. } = rebootstrap.recovery_point();
         self.cluster.members[survivor].restart();
-        self.go_on_anew(before, anew, survivor).await?;
+        self.complete_recovery(before, rebootstrap, survivor)
+            .await?;
         Ok(format!(
-            "all but member {survivor} were lost, and a new cluster went on from index {index}"
+            "all members except {survivor} were lost; a new cluster recovered from index {index}"
         ))
     }
 
-    async fn restore(&mut self, hold: Duration) -> Result<Seen, Failure> {
+    async fn restore(&mut self, hold: Duration) -> Result<FaultEvidence, Failure> {
         let file = self.cluster.dir().join(format!("{}.backup", now_us()));
         let file = file.to_string_lossy().into_owned();
         let whole_until_ns = now_ns();
@@ -89,19 +93,19 @@ impl Run {
         let fresh = self.cluster.dir().join(format!("restored-{}", now_us()));
         let directory = fresh.to_string_lossy();
         let restore = ["restore", &file, "--data-dir", &directory];
-        let begun = self.begun(&restore).await?;
-        let anew = Anew {
-            at_us: self.nothing_is_left().await,
+        let begun = self.rebootstrap_cluster(&restore).await?;
+        let rebootstrap = Rebootstrap {
+            at_us: self.await_provider_calls().await,
             whole_until_ns,
             known_until_ns,
             ..begun
         };
-        let Beginning { index, .. } = anew.beginning();
-        let first = self.any_member_that_votes();
-        self.cluster.members[first].start_anew(fresh, Vec::new());
-        self.go_on_anew(before, anew, first).await?;
+        let RecoveryPoint { index, .. } = rebootstrap.recovery_point();
+        let first = self.any_voter();
+        self.cluster.members[first].restart_with_data_dir(fresh, Vec::new());
+        self.complete_recovery(before, rebootstrap, first).await?;
         Ok(format!(
-            "all was lost, and a new cluster went on from a backup with index {index}"
+            "all members were lost; a new cluster was restored from a backup at index {index}"
         ))
     }
 
@@ -112,34 +116,35 @@ impl Run {
         self.grant_load();
     }
 
-    /// Waits for the calls that the provider got from members before they were killed, and gives the time then. They outlive their
-    /// engines, and would be taken for calls of the next cluster.
-    async fn nothing_is_left(&self) -> u64 {
+    /// Waits for provider calls from the killed members to finish, and returns the current time.
+    /// Such calls outlive their engines, and would otherwise be attributed to the next cluster.
+    async fn await_provider_calls(&self) -> u64 {
         let began = Instant::now();
-        // One that is on its way has no file yet.
+        // A call that is still in transit has no file yet, so require several idle polls.
         let mut quiet = 0;
-        while quiet < QUIET_LOOKS && began.elapsed() < HANG_GUARD {
-            sleep(LOOK_EVERY).await;
+        while quiet < IDLE_POLLS && began.elapsed() < HANG_GUARD {
+            sleep(POLL_INTERVAL).await;
             quiet = if self.plugins.is_busy() { 0 } else { quiet + 1 };
         }
         now_us()
     }
 
-    /// Has a new cluster begin; what it says that it begins with.
-    async fn begun(&self, words: &[&str]) -> Result<Anew, Failure> {
+    /// Runs `anneal cluster` with a recovery subcommand, and returns the new cluster's id and last
+    /// log index.
+    async fn rebootstrap_cluster(&self, args: &[&str]) -> Result<Rebootstrap, Failure> {
         let credentials = self.cluster.credentials();
         let key = credentials.map(|credentials| credentials.encryption_key_file());
-        let mut all = [&["cluster"], words, &["-o", "json"]].concat();
+        let mut all = [&["cluster"], args, &["-o", "json"]].concat();
         if let Some(key) = &key {
             all.extend(["--encryption-key-file", key]);
         }
         let answer = self.command_once(&all).await?;
-        let said: Value = serde_json::from_str(&answer.out).unwrap_or_default();
-        match (answer.code, said["last_log_index"].as_u64()) {
-            (0, Some(index)) => Ok(Anew {
-                cluster_id: said["cluster_id"].as_str().unwrap_or_default().to_owned(),
+        let output: Value = serde_json::from_str(&answer.out).unwrap_or_default();
+        match (answer.code, output["last_log_index"].as_u64()) {
+            (0, Some(index)) => Ok(Rebootstrap {
+                cluster_id: output["cluster_id"].as_str().unwrap_or_default().to_owned(),
                 index,
-                ..Anew::default()
+                ..Rebootstrap::default()
             }),
             _ => Err(Failure::Product(format!(
                 "`anneal {}`: {answer:?}",

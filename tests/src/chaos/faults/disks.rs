@@ -1,4 +1,4 @@
-//! Faults of disks: slow, hanging, full, torn by a power cut, and damaged.
+//! Disk faults: slow, hung and full disks, torn writes, and corruption.
 
 use std::time::{Duration, Instant};
 
@@ -6,153 +6,171 @@ use anneal_client::{Client, RequestId, StackName, Submission};
 use tokio::time::{sleep, timeout};
 
 use super::{
-    super::run::{LOOK_EVERY, Run},
-    Failure, Kind, Need, Seen,
+    super::run::{POLL_INTERVAL, Run},
+    Failure, FaultEvidence, FaultKind, Requirement,
 };
 use crate::{Damage, SmallDisk, Wal};
 
-/// Where disks are slow or hang.
+/// The failpoint that simulates slow and hung disks.
 const FLUSH: &str = "log_before_flush";
 
-/// How long a flush takes on a slow disk. Milliseconds.
+/// Range of the flush latency on a slow disk, in milliseconds.
 const SLOW_MS: (u64, u64) = (50, 501);
 
-/// How long the disk is slow in all. Milliseconds.
+/// Total time for which the disk is slow, in milliseconds.
 const SLOW_FOR_MS: u64 = 10_000;
 
-/// Flushes of a member before its disk is slow: it is to be elected in between if it shall lead.
+/// Range of the number of normal flushes before the fault starts. Leaves time for the member to be
+/// elected, if the fault targets the leader.
 const FLUSHES_BEFORE: (u64, u64) = (120, 200);
 
-/// So often it is tried to have the disk slow while the member leads.
+/// Maximum attempts to trigger the fault while the member has the required role.
 const ATTEMPTS: usize = 3;
 
-/// A disk that is told to be slow or to hang does so within this, and a full one is noticed: the load writes all the time.
-const HAPPENS_WITHIN: Duration = Duration::from_secs(60);
+/// Time limit for a disk fault to trigger, or for a member to notice a full disk, under continuous
+/// load.
+const TRIGGER_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A member that can't go on, or can't start, ends within this once it has said so.
-const ENDS_WITHIN: Duration = Duration::from_secs(2);
+/// Time limit for a member to exit after logging a fatal error.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// While the disk of one member hangs, the others take a change within this.
-const GOES_ON_WITHIN: Duration = Duration::from_secs(30);
+/// Time limit for the cluster to commit a change while one member's disk hangs.
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A change is asked for so long at one member, before it is asked for at another.
-const ASKED_FOR: Duration = Duration::from_secs(1);
+/// How long to wait for one member before sending the change to the next member.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The template of a stack without resources.
 const EMPTY: &str = "heat_template_version: 2021-04-16\nresources: {}\n";
 
-/// Room on a small disk beside what is there: enough to start.
+/// Free space on the small disk: enough for the member to start.
 const SPARE_BYTES: u64 = 32 << 20;
 
-/// What a member says that cannot go on.
-const CANNOT_GO_ON: &str = "this member cannot go on";
+/// The messages that a member logs on a fatal error. Members before 0.2.0 log the last message.
+const FATAL_ERROR_MESSAGES: [&str; 3] = [
+    "this member cannot continue",
+    "the member stopped after a fatal error",
+    "this member cannot go on",
+];
 
-pub(super) fn kinds() -> Vec<Kind> {
-    const POINTS: &[Need] = &[Need::Failpoints, Need::Disks];
-    const DISKS: &[Need] = &[Need::Disks];
+pub(super) fn kinds() -> Vec<FaultKind> {
+    const POINTS: &[Requirement] = &[Requirement::Failpoints, Requirement::Disks];
+    const DISKS: &[Requirement] = &[Requirement::Disks];
     vec![
-        Kind::new("slow_disk_leader", POINTS, |run, _| {
+        FaultKind::new("slow_disk_leader", POINTS, |run, _| {
             Box::pin(run.slow_disk(true))
         }),
-        Kind::new("slow_disk_follower", POINTS, |run, _| {
+        FaultKind::new("slow_disk_follower", POINTS, |run, _| {
             Box::pin(run.slow_disk(false))
         }),
-        // A flush takes longer than the lease and any election.
-        Kind::new("hanging_disk_leader", POINTS, |run, hold| {
+        // A single flush takes longer than the lease and any election.
+        FaultKind::new("hanging_disk_leader", POINTS, |run, hold| {
             Box::pin(run.hanging_disk(true, hold))
         }),
-        Kind::new("hanging_disk_follower", POINTS, |run, hold| {
+        FaultKind::new("hanging_disk_follower", POINTS, |run, hold| {
             Box::pin(run.hanging_disk(false, hold))
         }),
-        // The power goes in the middle of a write.
-        Kind::new("torn_log", POINTS, |run, hold| Box::pin(run.torn_log(hold))),
-        // What was flushed is not what it was, or no more.
-        Kind::new("damaged_log", DISKS, |run, hold| {
+        // Simulate a power failure in the middle of a write.
+        FaultKind::new("torn_log", POINTS, |run, hold| Box::pin(run.torn_log(hold))),
+        // Corrupt or truncate data that was already flushed.
+        FaultKind::new("damaged_log", DISKS, |run, hold| {
             Box::pin(run.damaged_log(hold))
         }),
-        Kind::new("full_disk", DISKS, |run, hold| {
+        FaultKind::new("full_disk", DISKS, |run, hold| {
             Box::pin(run.full_disk(hold))
         }),
     ]
 }
 
 impl Run {
-    async fn slow_disk(&mut self, leads: bool) -> Result<Seen, Failure> {
+    async fn slow_disk(&mut self, leads: bool) -> Result<FaultEvidence, Failure> {
         let ms = self.chance.between(SLOW_MS.0, SLOW_MS.1);
         let times = SLOW_FOR_MS / ms;
-        let chosen = self.arm_to_wait(leads, times, ms).await?;
-        let said = self.sleeps_told(chosen);
+        let chosen = self.arm_flush_delay(leads, times, ms).await?;
+        let delays_before = self.count_flush_delays(chosen);
         let began = Instant::now();
-        while self.sleeps_told(chosen) < said + times as usize - 1 {
-            if began.elapsed() > HAPPENS_WITHIN {
-                return Err("the disk was hardly used".into());
+        while self.count_flush_delays(chosen) < delays_before + times as usize - 1 {
+            if began.elapsed() > TRIGGER_TIMEOUT {
+                return Err("too few flushes happened to trigger the disk fault".into());
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
         Ok(format!(
-            "{times} flushes of member {chosen} took {ms} ms each; it led then: {leads}"
+            "{times} flushes of member {chosen} took {ms} ms each; was leader: {leads}"
         ))
     }
 
-    /// How often a member has said that it was made to wait.
-    fn sleeps_told(&self, chosen: usize) -> usize {
-        let told = format!("failpoint {FLUSH}: sleeps");
-        self.cluster.members[chosen].log().matches(&told).count()
+    /// Counts the failpoint sleeps in a member's log.
+    fn count_flush_delays(&self, chosen: usize) -> usize {
+        // Matches both "sleeping" and the "sleeps" of members before 0.2.0.
+        let pattern = format!("failpoint {FLUSH}: sleep");
+        self.cluster.members[chosen].log().matches(&pattern).count()
     }
 
-    /// Starts a member that, after a while, waits so many times for so long before it flushes, and leads then or does not.
-    /// Returns when it waits for the first time.
-    async fn arm_to_wait(&mut self, leads: bool, times: u64, ms: u64) -> Result<usize, Failure> {
+    /// Restarts a member with a failpoint that delays `times` flushes by `ms` each, after a number
+    /// of normal flushes. `leads` selects whether the member must be the leader by then. Returns
+    /// the member's position once the first delay starts.
+    async fn arm_flush_delay(
+        &mut self,
+        leads: bool,
+        times: u64,
+        ms: u64,
+    ) -> Result<usize, Failure> {
         for _ in 0..ATTEMPTS {
             let chosen = self.follower().await?;
-            self.end_for_a_start(chosen).await?;
-            let said = self.sleeps_told(chosen);
+            self.stop_for_restart(chosen).await?;
+            let delays_before = self.count_flush_delays(chosen);
             let (low, high) = FLUSHES_BEFORE;
             let flushes = self.chance.between(low, high);
             let armed = format!("{FLUSH}={flushes}*off->{times}*return(sleep {ms})");
-            self.cluster.members[chosen].restart_armed(&armed);
+            self.cluster.members[chosen].restart_with_failpoints(&armed);
             if leads {
-                self.lead(chosen).await?;
+                self.make_leader(chosen).await?;
             }
             let began = Instant::now();
-            while self.sleeps_told(chosen) == said {
-                if began.elapsed() > HAPPENS_WITHIN {
-                    return Err("the disk was hardly used".into());
+            while self.count_flush_delays(chosen) == delays_before {
+                if began.elapsed() > TRIGGER_TIMEOUT {
+                    return Err("too few flushes happened to trigger the disk fault".into());
                 }
-                sleep(LOOK_EVERY / 5).await;
+                sleep(POLL_INTERVAL / 5).await;
             }
-            if self.is_seen_to_lead(chosen).await == leads {
+            if self.is_reported_leader(chosen).await == leads {
                 return Ok(chosen);
             }
-            self.whole().await;
+            self.await_healthy().await;
         }
-        Err(format!("its disk was never slow when it led: {leads}").into())
+        Err(format!("the disk fault never triggered in the required role (leader: {leads})").into())
     }
 
-    /// The disk of a member hangs once, and the cluster goes on.
-    async fn hanging_disk(&mut self, leads: bool, hold: Duration) -> Result<Seen, Failure> {
-        let long = self.settings.lease_is_over() + hold;
+    /// Hangs one flush of a member, and checks that the cluster still commits changes.
+    async fn hanging_disk(
+        &mut self,
+        leads: bool,
+        hold: Duration,
+    ) -> Result<FaultEvidence, Failure> {
+        let long = self.settings.lease_expiry_wait() + hold;
         let ms = u64::try_from(long.as_millis()).unwrap_or(u64::MAX);
-        let chosen = self.arm_to_wait(leads, 1, ms).await?;
+        let chosen = self.arm_flush_delay(leads, 1, ms).await?;
         let hangs = Instant::now();
-        let taken_ms = self.takes_a_change_from(chosen, hangs).await?;
+        let taken_ms = self.measure_commit_without(chosen, hangs).await?;
         let left = long.saturating_sub(hangs.elapsed());
         self.hold(left).await;
         Ok(format!(
-            "the disk of member {chosen} hung for {ms} ms; it led: {leads}; a change was taken after {taken_ms} ms"
+            "the disk of member {chosen} hung for {ms} ms; was leader: {leads}; a change was \
+             committed after {taken_ms} ms"
         ))
     }
 
-    /// Clients of every other member.
-    fn clients_beside(&self, chosen: usize) -> Vec<Client> {
+    /// Returns a client for each member except `chosen`.
+    fn clients_except(&self, chosen: usize) -> Vec<Client> {
         let others = (0..self.cluster.members.len()).filter(|n| *n != chosen);
         others.filter_map(|n| self.client_of(n).ok()).collect()
     }
 
-    /// Whether another member says that this one leads.
-    async fn is_seen_to_lead(&self, chosen: usize) -> bool {
+    /// Returns whether another member reports `chosen` as the leader.
+    async fn is_reported_leader(&self, chosen: usize) -> bool {
         let address = self.cluster.members[chosen].address();
-        for client in self.clients_beside(chosen) {
+        for client in self.clients_except(chosen) {
             if let Ok(reply) = client.members(true).await {
                 let leads = |m: &&anneal_client::v1::Member| m.id == reply.leader;
                 return reply
@@ -165,114 +183,128 @@ impl Run {
         false
     }
 
-    /// Milliseconds until a change was acknowledged that was asked for at the other members.
-    async fn takes_a_change_from(
+    /// Submits a change through the other members, and returns the milliseconds from `began` until
+    /// its acknowledgement.
+    async fn measure_commit_without(
         &mut self,
         chosen: usize,
         began: Instant,
     ) -> Result<u128, Failure> {
         let name = StackName::new("probe");
-        // Asked for again, it is the same.
+        // All attempts share one request id, so retries are idempotent.
         let submission = Submission::up(name.clone(), "probe.yaml", EMPTY);
         loop {
-            for client in self.clients_beside(chosen) {
-                if let Ok(Ok(_)) = timeout(ASKED_FOR, client.submit(&submission)).await {
+            for client in self.clients_except(chosen) {
+                if let Ok(Ok(_)) = timeout(ATTEMPT_TIMEOUT, client.submit(&submission)).await {
                     let taken_ms = began.elapsed().as_millis();
-                    let gone = client.delete_stack(&RequestId::fresh(), &name, None).await;
-                    gone.map_err(|error| Failure::Harness(error.to_string()))?;
+                    let deleted = client.delete_stack(&RequestId::fresh(), &name, None).await;
+                    deleted.map_err(|error| Failure::Harness(error.to_string()))?;
                     return Ok(taken_ms);
                 }
             }
-            if began.elapsed() > GOES_ON_WITHIN {
-                let why = format!("no change was taken for {GOES_ON_WITHIN:?} because of one disk");
-                return Err(Failure::Product(why));
+            if began.elapsed() > COMMIT_TIMEOUT {
+                let reason = format!("one hung disk blocked all changes for {COMMIT_TIMEOUT:?}");
+                return Err(Failure::Product(reason));
             }
         }
     }
 
-    async fn torn_log(&mut self, hold: Duration) -> Result<Seen, Failure> {
+    async fn torn_log(&mut self, hold: Duration) -> Result<FaultEvidence, Failure> {
         let chosen = self.any_member();
         let (low, high) = FLUSHES_BEFORE;
         let flushes = self.chance.between(low / 10, high);
-        self.end_for_a_start(chosen).await?;
+        self.stop_for_restart(chosen).await?;
         let armed = format!("{FLUSH}={flushes}*off->return(die)");
-        self.cluster.members[chosen].restart_armed(&armed);
+        self.cluster.members[chosen].restart_with_failpoints(&armed);
         let began = Instant::now();
-        while !self.died(chosen)? {
-            if began.elapsed() > HAPPENS_WITHIN {
-                return Err("it did not die".into());
+        while !self.has_crashed(chosen)? {
+            if began.elapsed() > TRIGGER_TIMEOUT {
+                return Err("the member did not crash at the failpoint".into());
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
         self.hold(hold).await;
         let wal = Wal::newest_of(self.cluster.members[chosen].data_dir());
         let wal = wal.map_err(|error| error.to_string())?;
         let (how, torn) = match self.chance.per_mille(500) {
-            true => ("half of the last write was taken away", wal.tear_last()),
-            false => ("half of a write was added", wal.begin_record()),
+            true => ("removed half of the last write", wal.tear_last()),
+            false => ("appended half of a write", wal.append_partial_record()),
         };
         torn.map_err(|error| error.to_string())?;
         self.cluster.members[chosen].restart();
         Ok(format!("member {chosen}: {how}"))
     }
 
-    async fn damaged_log(&mut self, hold: Duration) -> Result<Seen, Failure> {
+    async fn damaged_log(&mut self, hold: Duration) -> Result<FaultEvidence, Failure> {
         let chosen = self.any_member();
-        let id = self.known(chosen).await?.id;
+        let id = self.member_info(chosen).await?.id;
         self.kill_now(chosen)?;
         self.hold(hold).await;
         let all = [Damage::Flipped, Damage::Endless, Damage::CutOff];
-        let damage = *self.chance.one(&all).ok_or("no damage")?;
+        let damage = *self
+            .chance
+            .choose(&all)
+            .ok_or("no kind of damage to choose from")?;
         Wal::newest_of(self.cluster.members[chosen].data_dir())
             .and_then(|mut wal| wal.damage(damage))
             .map_err(|error| error.to_string())?;
         self.cluster.members[chosen].restart();
-        let said = self.refuses_to_start(chosen).await?;
-        if !said.contains("remove this one from the cluster") {
-            let why = format!("{damage:?}: member {chosen} ended, saying {said}");
-            return Err(Failure::Product(why));
+        let output = self.expect_startup_failure(chosen).await?;
+        if !output.contains("remove this one from the cluster") {
+            let reason = format!(
+                "{damage:?}: member {chosen} exited without recovery instructions: {output}"
+            );
+            return Err(Failure::Product(reason));
         }
         self.remove(id).await?;
-        self.cluster.start_anew(chosen);
+        self.cluster.restart_as_new_member(chosen);
         Ok(format!(
-            "member {chosen} refused a log with damage: {damage:?}"
+            "member {chosen} refused to start from a damaged log: {damage:?}"
         ))
     }
 
     fn disk(&self) -> Result<&SmallDisk, Failure> {
-        Ok(self.cluster.disk.as_ref().ok_or("there is no small disk")?)
+        Ok(self
+            .cluster
+            .disk
+            .as_ref()
+            .ok_or("no small disk is mounted")?)
     }
 
-    async fn full_disk(&mut self, hold: Duration) -> Result<Seen, Failure> {
+    async fn full_disk(&mut self, hold: Duration) -> Result<FaultEvidence, Failure> {
         let chosen = self.any_member();
-        self.end_for_a_start(chosen).await?;
+        self.stop_for_restart(chosen).await?;
         let data_dir = self.cluster.members[chosen].data_dir().to_owned();
         if self.cluster.disk.is_some() {
             return Err("a member is still on a small disk".into());
         }
-        self.cluster.disk = Some(SmallDisk::below(&data_dir, SPARE_BYTES)?);
+        self.cluster.disk = Some(SmallDisk::mount(&data_dir, SPARE_BYTES)?);
         self.cluster.members[chosen].restart();
-        self.whole().await;
+        self.await_healthy().await;
         let logged = self.cluster.members[chosen].log().len();
         self.disk()?.fill()?;
         let filled = Instant::now();
-        let (mut said, mut status) = (None, None);
+        let (mut error_logged_at, mut status) = (None, None);
         while status.is_none() {
             let member = &mut self.cluster.members[chosen];
-            status = member.ended_with();
+            status = member.exit_status();
             let log = member.log().split_off(logged);
-            if said.is_none() && log.contains(CANNOT_GO_ON) {
-                said = Some(Instant::now());
+            if error_logged_at.is_none()
+                && FATAL_ERROR_MESSAGES
+                    .iter()
+                    .any(|message| log.contains(message))
+            {
+                error_logged_at = Some(Instant::now());
             }
-            if said.map_or(filled.elapsed() > HAPPENS_WITHIN, |at| {
-                at.elapsed() > ENDS_WITHIN
+            if error_logged_at.map_or(filled.elapsed() > TRIGGER_TIMEOUT, |at| {
+                at.elapsed() > EXIT_TIMEOUT
             }) {
-                let why = format!("member {chosen} runs on a full disk; it says {log}");
-                return Err(Failure::Product(why));
+                let reason = format!("member {chosen} is still running on a full disk; log: {log}");
+                return Err(Failure::Product(reason));
             }
-            // What the member gives back of its own is no room for it either.
+            // Also fill any space that the member frees.
             self.disk()?.fill()?;
-            sleep(LOOK_EVERY / 10).await;
+            sleep(POLL_INTERVAL / 10).await;
         }
         let (ended, log) = (
             Instant::now(),
@@ -280,23 +312,23 @@ impl Run {
         );
         let code = status.and_then(|status| status.code());
         if code != Some(1) || !log.contains("No space left on device") {
-            let why = format!("on a full disk: ended with {status:?}, saying {log}");
-            return Err(Failure::Product(why));
+            let reason = format!("unexpected exit on a full disk: status {status:?}, log: {log}");
+            return Err(Failure::Product(reason));
         }
         self.hold(hold).await;
         self.disk()?.free()?;
         self.cluster.members[chosen].restart();
-        self.whole().await;
-        self.end_for_a_start(chosen).await?;
+        self.await_healthy().await;
+        self.stop_for_restart(chosen).await?;
         if let Some(disk) = self.cluster.disk.take() {
-            disk.bring_back()?;
+            disk.restore()?;
         }
         self.cluster.members[chosen].restart();
         let since = |from: Instant| ended.saturating_duration_since(from).as_millis();
         Ok(format!(
-            "member {chosen} ended {} ms after its disk was full, {} ms after it said so",
+            "member {chosen} exited {} ms after its disk filled up, {} ms after logging the error",
             since(filled),
-            since(said.unwrap_or(ended))
+            since(error_logged_at.unwrap_or(ended))
         ))
     }
 }

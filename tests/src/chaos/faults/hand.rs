@@ -1,44 +1,44 @@
-//! Faults that are done by hand behind the cluster's back.
+//! Out-of-band changes to cloud objects, which the cluster must detect as drift.
 
 use std::time::Instant;
 
 use tokio::time::sleep;
 
 use super::{
-    super::run::{HANG_GUARD, LOOK_EVERY, Run},
-    Failure, Kind, Seen,
+    super::run::{HANG_GUARD, POLL_INTERVAL, Run},
+    Failure, FaultEvidence, FaultKind,
 };
 
-/// Objects that are touched at a time, at most.
-const MOST_OBJECTS: u32 = 4;
+/// Maximum number of objects changed by one fault.
+const MAX_OBJECTS: u32 = 4;
 
-pub(super) fn kinds() -> Vec<Kind> {
+pub(super) fn kinds() -> Vec<FaultKind> {
     vec![
-        // Objects are removed and changed.
-        Kind::new("hand", &[], |run, _| Box::pin(run.by_hand())),
+        // Delete and modify objects directly in the cloud.
+        FaultKind::new("hand", &[], |run, _| Box::pin(run.inject_drift())),
     ]
 }
 
 impl Run {
-    async fn by_hand(&mut self) -> Result<Seen, Failure> {
+    async fn inject_drift(&mut self) -> Result<FaultEvidence, Failure> {
         // The cloud may be empty, or the cluster may delete the chosen objects first.
         let began = Instant::now();
-        while began.elapsed() < HANG_GUARD && !self.stop.is_told() {
+        while began.elapsed() < HANG_GUARD && !self.stop.is_requested() {
             match self.tamper().await? {
                 0 => self.grant_load(),
                 done => return Ok(format!("{done} objects removed or changed")),
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
-        Err("there was nothing to change by hand".into())
+        Err("the cloud had no objects to modify".into())
     }
 
     /// Removes or changes random objects, and returns how many.
     async fn tamper(&mut self) -> Result<u32, Failure> {
         let inventory = self.cloud.inventory().await?;
         let mut done = 0;
-        for _ in 0..MOST_OBJECTS {
-            let Some(object) = self.chance.one(&inventory) else {
+        for _ in 0..MAX_OBJECTS {
+            let Some(object) = self.chance.choose(&inventory) else {
                 break;
             };
             let (id, remove) = (object.id.clone(), self.chance.per_mille(500));

@@ -1,5 +1,7 @@
-//! What a kind of fault is. One is added by one entry in the `kinds` of the file of its nature, which says its word,
-//! what it needs, and how it is done; one file more, and it is named in [`all`].
+//! Defines a kind of fault.
+//!
+//! To add a fault, add an entry with its name, requirements and injection function to `kinds` in
+//! the matching module. A new module must also be listed in [`all`].
 
 use std::{borrow::Cow, fmt, pin::Pin, sync::Arc, time::Duration};
 
@@ -8,93 +10,96 @@ use super::{
     network, openstack, operator, points, processes,
 };
 
-/// What was seen that shows that the fault really happened.
-pub(in crate::chaos) type Seen = String;
+/// A description of the observation that proves that the fault took effect.
+pub(in crate::chaos) type FaultEvidence = String;
 
-/// A fault under way.
-pub(in crate::chaos) type Doing<'a> =
-    Pin<Box<dyn Future<Output = Result<Seen, Failure>> + Send + 'a>>;
+/// The future of a fault injection in progress.
+pub(in crate::chaos) type FaultFuture<'a> =
+    Pin<Box<dyn Future<Output = Result<FaultEvidence, Failure>> + Send + 'a>>;
 
-/// Injects a fault, sees that it happened, holds it for so long ([`Run::hold`]), and takes it back.
-type Do = dyn for<'a> Fn(&'a mut Run, Duration) -> Doing<'a> + Send + Sync;
+/// A function that injects a fault, verifies the effect, waits for the given duration
+/// ([`Run::hold`]), and reverts the fault.
+type InjectFn = dyn for<'a> Fn(&'a mut Run, Duration) -> FaultFuture<'a> + Send + Sync;
 
-/// What a kind of fault can't do without.
+/// A precondition for injecting a kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Need {
-    /// A network of its own, which needs root.
+pub enum Requirement {
+    /// An isolated network, which requires root.
     Network,
-    /// So many voters at least.
+    /// At least this many voters.
     Voters(usize),
-    /// A learner.
+    /// At least one learner.
     Learner,
-    /// Members that die or wait where they are told to.
+    /// A member binary built with failpoints.
     Failpoints,
-    /// Disks that may be spoilt and filled, which needs root.
+    /// Disks that can be corrupted and filled, which requires root.
     Disks,
-    /// The released build, beside today's.
+    /// The released build, in addition to the current build.
     Released,
-    /// A cluster that has today's level from its beginning.
-    Level,
-    /// An OpenStack cloud that can be told to fail: the stand-in.
-    StandIn,
+    /// A cluster that starts at the current feature level.
+    CurrentLevel,
+    /// The fake OpenStack cloud, which supports fault injection.
+    FakeOpenStack,
 }
 
-/// A kind of fault.
+/// A named fault, with its requirements and injection function.
 #[derive(Clone)]
-pub struct Kind {
-    word: Cow<'static, str>,
-    needs: &'static [Need],
-    act: Arc<Do>,
+pub struct FaultKind {
+    name: Cow<'static, str>,
+    needs: &'static [Requirement],
+    act: Arc<InjectFn>,
 }
 
-impl Kind {
-    /// A kind of that word in reports. The last argument does it: `|run, hold| Box::pin(run.that(hold))`.
+impl FaultKind {
+    /// Creates a kind of fault. `act` injects the fault, and usually has the form `|run, hold|
+    /// Box::pin(run.some_fault(hold))`.
     pub(in crate::chaos) fn new<D>(
-        word: impl Into<Cow<'static, str>>,
-        needs: &'static [Need],
+        name: impl Into<Cow<'static, str>>,
+        needs: &'static [Requirement],
         act: D,
     ) -> Self
     where
-        D: for<'a> Fn(&'a mut Run, Duration) -> Doing<'a> + Send + Sync + 'static,
+        D: for<'a> Fn(&'a mut Run, Duration) -> FaultFuture<'a> + Send + Sync + 'static,
     {
         Self {
-            word: word.into(),
+            name: name.into(),
             needs,
             act: Arc::new(act),
         }
     }
 
-    /// As in reports.
-    pub fn word(&self) -> &str {
-        &self.word
+    /// Returns the name used in reports and on the command line.
+    pub fn name(&self) -> &str {
+        &self.name
     }
 
-    /// What it can't do without.
-    pub fn needs(&self) -> &'static [Need] {
+    /// Returns the preconditions for injecting this fault.
+    pub fn needs(&self) -> &'static [Requirement] {
         self.needs
     }
 
-    pub(super) fn act<'a>(&self, run: &'a mut Run, hold: Duration) -> Doing<'a> {
+    pub(super) fn act<'a>(&self, run: &'a mut Run, hold: Duration) -> FaultFuture<'a> {
         (self.act)(run, hold)
     }
 }
 
-impl PartialEq for Kind {
+impl PartialEq for FaultKind {
     fn eq(&self, other: &Self) -> bool {
-        self.word == other.word
+        self.name == other.name
     }
 }
 
-impl Eq for Kind {}
+impl Eq for FaultKind {}
 
-impl fmt::Debug for Kind {
+impl fmt::Debug for FaultKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {:?}", self.word, self.needs)
+        write!(f, "{} {:?}", self.name, self.needs)
     }
 }
 
-/// Every kind there is, in the order in which seeds shuffle them.
-pub fn all() -> Vec<Kind> {
+/// Returns every kind of fault. The order is the input to the seeded shuffle, so reordering changes
+/// the schedule of every seed.
+pub fn all() -> Vec<FaultKind> {
     [
         processes::kinds(),
         hand::kinds(),

@@ -1,4 +1,4 @@
-//! Faults of membership: members that are lost and replaced, and changes of it under load.
+//! Membership faults: lost and replaced members, and membership changes under load.
 
 use std::time::{Duration, Instant};
 
@@ -6,124 +6,137 @@ use anneal_client::{Client, Error, v1};
 use tokio::time::{sleep, timeout};
 
 use super::{
-    super::run::{LOOK_EVERY, Run},
-    Failure, Kind, Need, Seen,
+    super::run::{POLL_INTERVAL, Run},
+    Failure, FaultEvidence, FaultKind, Requirement,
 };
 
 /// Time for a membership change, including an election.
 const MEMBERSHIP_CHANGE_LIMIT: Duration = Duration::from_secs(30);
 
-pub(super) fn kinds() -> Vec<Kind> {
+pub(super) fn kinds() -> Vec<FaultKind> {
     vec![
-        // A member is killed, its directory is lost, and it is removed and joins as a new one.
-        Kind::new("lose_directory", &[], |run, hold| {
+        // Kill a member and discard its data directory, then remove the member and rejoin as a new
+        // member.
+        FaultKind::new("lose_directory", &[], |run, hold| {
             Box::pin(async move {
                 let member = run.any_member();
                 run.replace(member, hold).await
             })
         }),
-        // The same, of the leader.
-        Kind::new("replace_leader", &[], |run, hold| {
+        // Like `lose_directory`, but targets the leader.
+        FaultKind::new("replace_leader", &[], |run, hold| {
             Box::pin(async move {
                 let leader = run.leader().await?;
                 run.replace(leader, hold).await
             })
         }),
-        // The leader is removed while it runs, goes on for a while, and a new member joins instead.
-        Kind::new("remove_leader", &[], |run, hold| {
+        // Remove the leader from the cluster, leave its process running for a while, and then join
+        // a new member in its place.
+        FaultKind::new("remove_leader", &[], |run, hold| {
             Box::pin(run.remove_leader(hold))
         }),
-        // Any other voter is asked to lead.
-        Kind::new("transfer_leader", &[], |run, hold| {
+        // Transfer leadership to a random voter.
+        FaultKind::new("transfer_leader", &[], |run, hold| {
             Box::pin(run.transfer_leader(hold))
         }),
-        // Voters become learners, and voters again.
-        Kind::new("demote_leader", &[], |run, hold| {
+        // Demote a voter to a learner, then promote it again.
+        FaultKind::new("demote_leader", &[], |run, hold| {
             Box::pin(async move {
                 let leader = run.leader().await?;
                 run.demote_for(leader, hold).await
             })
         }),
-        Kind::new("demote_follower", &[], |run, hold| {
+        FaultKind::new("demote_follower", &[], |run, hold| {
             Box::pin(async move {
                 let follower = run.follower().await?;
                 run.demote_for(follower, hold).await
             })
         }),
-        // A learner becomes a voter, and a learner again.
-        Kind::new("promote_learner", &[Need::Learner], |run, hold| {
+        // Promote a learner to a voter, then demote it again.
+        FaultKind::new("promote_learner", &[Requirement::Learner], |run, hold| {
             Box::pin(run.promote_for(hold))
         }),
-        // One more member joins, votes, and is removed again.
-        Kind::new("one_more", &[], |run, hold| Box::pin(run.one_more(hold))),
+        // Add a voter, then remove it again.
+        FaultKind::new("one_more", &[], |run, hold| {
+            Box::pin(run.add_and_remove_voter(hold))
+        }),
     ]
 }
 
 impl Run {
-    async fn replace(&mut self, chosen: usize, hold: Duration) -> Result<Seen, Failure> {
-        let member = self.known(chosen).await?.id;
+    async fn replace(&mut self, chosen: usize, hold: Duration) -> Result<FaultEvidence, Failure> {
+        let member = self.member_info(chosen).await?.id;
         self.kill_now(chosen)?;
         self.hold(hold).await;
         self.remove(member).await?;
-        self.cluster.start_anew(chosen);
+        self.cluster.restart_as_new_member(chosen);
         Ok(format!("member {member} was killed and removed"))
     }
 
-    async fn remove_leader(&mut self, hold: Duration) -> Result<Seen, Failure> {
+    async fn remove_leader(&mut self, hold: Duration) -> Result<FaultEvidence, Failure> {
         let chosen = self.leader().await?;
-        let known = self.known(chosen).await?;
-        self.remove(known.id).await?;
-        let next = self.another_leads(&known, &[]).await?;
+        let member_info = self.member_info(chosen).await?;
+        self.remove(member_info.id).await?;
+        let next = self.await_new_leader(&member_info, &[]).await?;
         self.hold(hold).await;
-        // It may have ended by itself, now that it is no member.
-        self.cluster.start_anew(chosen);
-        Ok(format!("member {} was removed, and {next} led", known.id))
+        // The process may already have exited, since it is no longer a member.
+        self.cluster.restart_as_new_member(chosen);
+        Ok(format!(
+            "member {} was removed, and {next} became leader",
+            member_info.id
+        ))
     }
 
-    async fn transfer_leader(&mut self, hold: Duration) -> Result<Seen, Failure> {
+    async fn transfer_leader(&mut self, hold: Duration) -> Result<FaultEvidence, Failure> {
         let (from, to) = self.leader_and_follower().await?;
-        let (from, to) = (self.known(from).await?, self.known(to).await?);
-        self.changed(to.id, |client, member| async move {
+        let (from, to) = (self.member_info(from).await?, self.member_info(to).await?);
+        self.change_membership(to.id, |client, member| async move {
             client.transfer_leader(member).await.map(drop)
         })
         .await?;
-        let next = self.another_leads(&from, &[]).await?;
+        let next = self.await_new_leader(&from, &[]).await?;
         self.hold(hold).await;
         Ok(format!(
-            "from member {} to {next}, asked for {}",
+            "leadership moved from member {} to {next} (requested: {})",
             from.id, to.id
         ))
     }
 
-    async fn demote_for(&mut self, chosen: usize, hold: Duration) -> Result<Seen, Failure> {
-        let member = self.known(chosen).await?.id;
+    async fn demote_for(
+        &mut self,
+        chosen: usize,
+        hold: Duration,
+    ) -> Result<FaultEvidence, Failure> {
+        let member = self.member_info(chosen).await?.id;
         self.demote(member).await?;
-        self.becomes(member, "learner").await?;
+        self.await_role(member, "learner").await?;
         self.hold(hold).await;
         self.promote(member).await?;
-        Ok(format!("member {member} was a learner and votes again"))
+        Ok(format!("member {member} was demoted and promoted again"))
     }
 
-    async fn promote_for(&mut self, hold: Duration) -> Result<Seen, Failure> {
-        let member = self.known(self.learner()).await?.id;
+    async fn promote_for(&mut self, hold: Duration) -> Result<FaultEvidence, Failure> {
+        let member = self.member_info(self.learner()).await?.id;
         self.promote(member).await?;
-        self.becomes(member, "voter").await?;
+        self.await_role(member, "voter").await?;
         self.hold(hold).await;
         self.demote(member).await?;
-        Ok(format!("member {member} voted and is a learner again"))
+        Ok(format!("member {member} was promoted and demoted again"))
     }
 
-    async fn one_more(&mut self, hold: Duration) -> Result<Seen, Failure> {
+    async fn add_and_remove_voter(&mut self, hold: Duration) -> Result<FaultEvidence, Failure> {
         let flags = self.settings.flags();
         let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
         let last = self.cluster.members.len();
         self.cluster.add(&flags);
         let changed = async {
-            let member = self.known(last).await?.id;
-            self.becomes(member, "voter").await?;
+            let member = self.member_info(last).await?.id;
+            self.await_role(member, "voter").await?;
             self.hold(hold).await;
             self.remove(member).await?;
-            Ok(format!("member {member} joined, voted, and was removed"))
+            Ok(format!(
+                "member {member} joined, became a voter, and was removed"
+            ))
         };
         let changed = changed.await;
         self.cluster.discard(last);
@@ -131,23 +144,23 @@ impl Run {
     }
 
     async fn promote(&self, member: u64) -> Result<(), Failure> {
-        self.changed(member, |client, member| async move {
+        self.change_membership(member, |client, member| async move {
             client.promote(member).await.map(drop)
         })
         .await
     }
 
     async fn demote(&self, member: u64) -> Result<(), Failure> {
-        self.changed(member, |client, member| async move {
+        self.change_membership(member, |client, member| async move {
             client.demote(member).await.map(drop)
         })
         .await
     }
 
-    /// Removes a member from the cluster. That it is no member any more may be an earlier try's doing, whose answer was
-    /// lost.
+    /// Removes a member from the cluster. `NotFound` counts as success, because an earlier attempt
+    /// may have succeeded and lost its response.
     pub(super) async fn remove(&self, member: u64) -> Result<(), Failure> {
-        self.changed(member, |client, member| async move {
+        self.change_membership(member, |client, member| async move {
             match client.remove_member(member).await {
                 Ok(_) | Err(Error::NotFound(_)) => Ok(()),
                 Err(error) => Err(error),
@@ -156,37 +169,37 @@ impl Run {
         .await
     }
 
-    /// Asks for a change of the membership until it is made.
-    async fn changed<Asked>(
+    /// Retries a membership change until it succeeds or the time limit expires.
+    async fn change_membership<Asked>(
         &self,
         member: u64,
-        ask: impl Fn(Client, v1::MemberVerbRequest) -> Asked,
+        send_request: impl Fn(Client, v1::MemberVerbRequest) -> Asked,
     ) -> Result<(), Failure>
     where
         Asked: Future<Output = Result<(), Error>>,
     {
         let limit = self.settings.time_limit(MEMBERSHIP_CHANGE_LIMIT);
         let began = Instant::now();
-        let mut said = String::new();
+        let mut last_error = String::new();
         while let Some(left) = limit.checked_sub(began.elapsed()) {
             let request = v1::MemberVerbRequest {
                 member,
                 ..Default::default()
             };
-            match timeout(left, ask(self.client.clone(), request)).await {
+            match timeout(left, send_request(self.client.clone(), request)).await {
                 Ok(Ok(())) => return Ok(()),
-                Ok(Err(error)) => said = error.to_string(),
-                Err(_) => said = "no answer".to_owned(),
+                Ok(Err(error)) => last_error = error.to_string(),
+                Err(_) => last_error = "no response".to_owned(),
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
         Err(Failure::Product(format!(
-            "the membership of {member} can't be changed within {limit:?}: {said}"
+            "failed to change the membership of {member} within {limit:?}: {last_error}"
         )))
     }
 
-    /// Waits until a member has that role.
-    pub(super) async fn becomes(&self, member: u64, role: &str) -> Result<(), Failure> {
+    /// Waits until `member` has the given role.
+    pub(super) async fn await_role(&self, member: u64, role: &str) -> Result<(), Failure> {
         let limit = self.settings.time_limit(MEMBERSHIP_CHANGE_LIMIT);
         let began = Instant::now();
         loop {
@@ -199,10 +212,11 @@ impl Run {
                 Ok(now) if now == role || (now == "leader" && role == "voter") => return Ok(()),
                 now if began.elapsed() > limit => {
                     return Err(Failure::Product(format!(
-                        "member {member} is {now:?} and no {role} after {limit:?}"
+                        "member {member} did not become a {role} within {limit:?}: its role \
+                         is {now:?}"
                     )));
                 }
-                _ => sleep(LOOK_EVERY).await,
+                _ => sleep(POLL_INTERVAL).await,
             }
         }
     }

@@ -1,77 +1,80 @@
-//! Faults of the network between members, which is the run's own.
+//! Network faults between members, injected on the run's isolated network.
 
 use std::time::{Duration, Instant};
 
 use super::{
-    super::{recovery::How, run::Run, who::Known},
-    Failure, Kind, Need, Seen,
+    super::{member_lookup::MemberInfo, recovery::LossKind, run::Run},
+    Failure, FaultEvidence, FaultKind, Requirement,
 };
 
-/// From one member to another.
-type Way = (usize, usize);
+/// A directed link from one member to another, by position.
+type Link = (usize, usize);
 
-/// So long a flapping line is up, or down. Milliseconds.
+/// Range of the time for which a flapping link stays up or down, in milliseconds.
 const FLAP_MS: (u64, u64) = (50, 700);
 
-pub(super) fn kinds() -> Vec<Kind> {
+pub(super) fn kinds() -> Vec<FaultKind> {
     vec![
-        // From all other members, and not from clients and the cloud.
-        Kind::new("cut_off_leader", &[Need::Network], |run, hold| {
+        // Isolate a member from all other members. Clients and the cloud remain reachable.
+        FaultKind::new("cut_off_leader", &[Requirement::Network], |run, hold| {
             Box::pin(async move {
                 let leader = run.leader().await?;
                 run.cut_off(leader, hold).await
             })
         }),
-        Kind::new("cut_off_follower", &[Need::Network], |run, hold| {
+        FaultKind::new("cut_off_follower", &[Requirement::Network], |run, hold| {
             Box::pin(async move {
                 let follower = run.follower().await?;
                 run.cut_off(follower, hold).await
             })
         }),
-        Kind::new(
+        FaultKind::new(
             "cut_off_learner",
-            &[Need::Network, Need::Learner],
+            &[Requirement::Network, Requirement::Learner],
             |run, hold| Box::pin(async move { run.cut_off(run.learner(), hold).await }),
         ),
-        // The leader and one follower do not reach each other; the others reach both.
-        Kind::new("bridge", &[Need::Network], |run, hold| {
+        // Partition the leader from one follower. The remaining members can reach both.
+        FaultKind::new("bridge", &[Requirement::Network], |run, hold| {
             Box::pin(async move {
                 let (leader, follower) = run.leader_and_follower().await?;
                 let both = vec![(leader, follower), (follower, leader)];
                 run.cut_for(&both, hold).await
             })
         }),
-        // What the leader sends to one follower is lost.
-        Kind::new("one_way", &[Need::Network], |run, hold| {
+        // Drop packets from the leader to one follower.
+        FaultKind::new("one_way", &[Requirement::Network], |run, hold| {
             Box::pin(async move {
                 let both = run.leader_and_follower().await?;
                 run.cut_for(&[both], hold).await
             })
         }),
-        // The leader and all others reach each other for moments only.
-        Kind::new("flap", &[Need::Network], |run, hold| {
+        // Repeatedly cut and restore the links between the leader and all other members.
+        FaultKind::new("flap", &[Requirement::Network], |run, hold| {
             Box::pin(run.flap(hold))
         }),
-        // The members do not reach clients from the leader; it reaches all other members and the cloud.
-        Kind::new("leader_without_clients", &[Need::Network], |run, hold| {
-            Box::pin(run.leader_without_clients(hold))
-        }),
-        // Two voters on one side, the rest on the other.
-        Kind::new(
+        // Partition the leader from the clients. The leader can still reach the other members and
+        // the cloud.
+        FaultKind::new(
+            "leader_without_clients",
+            &[Requirement::Network],
+            |run, hold| Box::pin(run.leader_without_clients(hold)),
+        ),
+        // Partition two voters from the rest of the cluster.
+        FaultKind::new(
             "leader_in_minority",
-            &[Need::Network, Need::Voters(5)],
+            &[Requirement::Network, Requirement::Voters(5)],
             |run, hold| Box::pin(run.split(true, hold)),
         ),
-        Kind::new(
+        FaultKind::new(
             "leader_in_majority",
-            &[Need::Network, Need::Voters(5)],
+            &[Requirement::Network, Requirement::Voters(5)],
             |run, hold| Box::pin(run.split(false, hold)),
         ),
     ]
 }
 
-/// All ways from one side to the other, and back.
-fn between(one: &[usize], other: &[usize]) -> Vec<Way> {
+/// Returns all links between the two groups, in both directions.
+fn links_between(one: &[usize], other: &[usize]) -> Vec<Link> {
     let pairs = one.iter().flat_map(|a| other.iter().map(|b| (*a, *b)));
     pairs.flat_map(|(a, b)| [(a, b), (b, a)]).collect()
 }
@@ -82,70 +85,83 @@ impl Run {
         all.filter(|other| *other != member).collect()
     }
 
-    async fn cut_off(&mut self, chosen: usize, hold: Duration) -> Result<Seen, Failure> {
-        let known = self.known(chosen).await?;
-        let ways = between(&[chosen], &self.all_but(chosen));
+    async fn cut_off(&mut self, chosen: usize, hold: Duration) -> Result<FaultEvidence, Failure> {
+        let member_info = self.member_info(chosen).await?;
+        let links = links_between(&[chosen], &self.all_but(chosen));
         let since = Instant::now();
-        self.cut(&ways)?;
-        self.lost(How::CutOff, known, since, &[]).await;
-        self.hold(self.settings.lease_is_over() + hold).await;
-        let seen = self.seen_from_outside(&known, &[]).await;
-        self.mend(&ways)?;
-        seen
+        self.cut(&links)?;
+        self.track_loss(LossKind::CutOff, member_info, since, &[])
+            .await;
+        self.hold(self.settings.lease_expiry_wait() + hold).await;
+        let evidence = self.confirm_isolation(&member_info, &[]).await;
+        self.restore_links(&links)?;
+        evidence
     }
 
-    /// That others elected another leader, if the one cut off led.
-    async fn seen_from_outside(&self, known: &Known, with_it: &[usize]) -> Result<Seen, Failure> {
-        let id = known.id;
-        if !known.leads {
+    /// Verifies that the other members elected a new leader, if the isolated member was the leader.
+    async fn confirm_isolation(
+        &self,
+        member_info: &MemberInfo,
+        same_side: &[usize],
+    ) -> Result<FaultEvidence, Failure> {
+        let id = member_info.id;
+        if !member_info.is_leader {
             return Ok(format!("member {id} was cut off"));
         }
-        let next = self.another_leads(known, with_it).await?;
-        Ok(format!("member {id} was cut off, and {next} led"))
+        let next = self.await_new_leader(member_info, same_side).await?;
+        Ok(format!("member {id} was cut off, and {next} became leader"))
     }
 
-    async fn split(&mut self, leader_in_minority: bool, hold: Duration) -> Result<Seen, Failure> {
+    async fn split(
+        &mut self,
+        leader_in_minority: bool,
+        hold: Duration,
+    ) -> Result<FaultEvidence, Failure> {
         let (leader, follower) = self.leader_and_follower().await?;
-        let known = self.known(leader).await?;
+        let member_info = self.member_info(leader).await?;
         let rest: Vec<_> = (0..self.cluster.members.len())
             .filter(|n| ![leader, follower].contains(n))
             .collect();
-        let (few, many) = if leader_in_minority {
+        let (minority, majority) = if leader_in_minority {
             (vec![leader, follower], rest)
         } else {
             let voters = rest.iter().filter(|&&n| n < self.settings.members);
-            let few: Vec<_> = voters.copied().take(2).collect();
-            let many = (0..self.cluster.members.len()).filter(|n| !few.contains(n));
-            (few.clone(), many.collect())
+            let minority: Vec<_> = voters.copied().take(2).collect();
+            let majority = (0..self.cluster.members.len()).filter(|n| !minority.contains(n));
+            (minority.clone(), majority.collect())
         };
-        let ways = between(&few, &many);
+        let links = links_between(&minority, &majority);
         let since = Instant::now();
-        self.cut(&ways)?;
-        let seen = if leader_in_minority {
-            self.lost(How::CutOff, known, since, &few).await;
-            self.hold(self.settings.lease_is_over() + hold).await;
-            self.seen_from_outside(&known, &few).await
+        self.cut(&links)?;
+        let evidence = if leader_in_minority {
+            self.track_loss(LossKind::CutOff, member_info, since, &minority)
+                .await;
+            self.hold(self.settings.lease_expiry_wait() + hold).await;
+            self.confirm_isolation(&member_info, &minority).await
         } else {
-            self.hold(self.settings.lease_is_over() + hold).await;
-            // The majority is served, whoever leads it by now.
+            self.hold(self.settings.lease_expiry_wait() + hold).await;
+            // The majority must have a leader, which may have changed in the meantime.
             self.leader()
                 .await
-                .map(|_| "the majority is led".to_owned())
+                .map(|_| "the majority has a leader".to_owned())
         };
-        self.mend(&ways)?;
-        Ok(format!("{few:?} apart from {many:?}; {}", seen?))
+        self.restore_links(&links)?;
+        Ok(format!(
+            "partitioned {minority:?} from {majority:?}; {}",
+            evidence?
+        ))
     }
 
-    async fn flap(&mut self, hold: Duration) -> Result<Seen, Failure> {
+    async fn flap(&mut self, hold: Duration) -> Result<FaultEvidence, Failure> {
         let leader = self.leader().await?;
-        let ways = between(&[leader], &self.all_but(leader));
-        let (began, long) = (Instant::now(), self.settings.lease_is_over() + hold);
+        let links = links_between(&[leader], &self.all_but(leader));
+        let (began, long) = (Instant::now(), self.settings.lease_expiry_wait() + hold);
         let mut cuts = 0;
-        while cuts == 0 || (began.elapsed() < long && !self.stop.is_told()) {
-            self.cut(&ways)?;
+        while cuts == 0 || (began.elapsed() < long && !self.stop.is_requested()) {
+            self.cut(&links)?;
             let down = self.chance.between(FLAP_MS.0, FLAP_MS.1);
             self.hold(Duration::from_millis(down)).await;
-            self.mend(&ways)?;
+            self.restore_links(&links)?;
             cuts += 1;
             let up = self.chance.between(FLAP_MS.0, FLAP_MS.1);
             self.hold(Duration::from_millis(up)).await;
@@ -156,52 +172,54 @@ impl Run {
         ))
     }
 
-    async fn leader_without_clients(&mut self, hold: Duration) -> Result<Seen, Failure> {
+    async fn leader_without_clients(&mut self, hold: Duration) -> Result<FaultEvidence, Failure> {
         let chosen = self.leader().await?;
-        let id = self.known(chosen).await?.id;
+        let id = self.member_info(chosen).await?.id;
         let network = self.network()?;
         network.cut_from_clients(chosen)?;
         if self.client_of(chosen)?.cluster_status(true).await.is_ok() {
-            return Err(format!("member {id} still answers clients").into());
+            return Err(format!("member {id} still responds to clients").into());
         }
-        self.hold(self.settings.lease_is_over() + hold).await;
-        // Through the others, who reach it.
+        self.hold(self.settings.lease_expiry_wait() + hold).await;
+        // This request goes through the other members, which can still reach the leader.
         let led_by = self.leader().await;
-        self.network()?.mend_to_clients(chosen)?;
-        let led_by = self.known(led_by?).await?.id;
-        Ok(format!("member {id} answered no clients; {led_by} led"))
+        self.network()?.heal_to_clients(chosen)?;
+        let led_by = self.member_info(led_by?).await?.id;
+        Ok(format!(
+            "member {id} was unreachable for clients; the leader was {led_by}"
+        ))
     }
 
-    async fn cut_for(&mut self, ways: &[Way], hold: Duration) -> Result<Seen, Failure> {
-        self.cut(ways)?;
-        self.hold(self.settings.lease_is_over() + hold).await;
-        self.mend(ways)?;
-        Ok(format!("{ways:?} were cut"))
+    async fn cut_for(&mut self, links: &[Link], hold: Duration) -> Result<FaultEvidence, Failure> {
+        self.cut(links)?;
+        self.hold(self.settings.lease_expiry_wait() + hold).await;
+        self.restore_links(links)?;
+        Ok(format!("cut links {links:?}"))
     }
 
-    /// Cuts, and sees that it is so.
-    fn cut(&self, ways: &[Way]) -> Result<(), Failure> {
+    /// Cuts the links and verifies that they are down.
+    fn cut(&self, links: &[Link]) -> Result<(), Failure> {
         let network = self.network()?;
-        for (from, to) in ways {
+        for (from, to) in links {
             network.cut(*from, *to)?;
         }
-        match ways.iter().find(|(from, to)| !network.is_cut(*from, *to)) {
-            Some(way) => Err(format!("{way:?} is not cut").into()),
+        match links.iter().find(|(from, to)| !network.is_cut(*from, *to)) {
+            Some(link) => Err(format!("link {link:?} is still up").into()),
             None => Ok(()),
         }
     }
 
-    fn mend(&self, ways: &[Way]) -> Result<(), Failure> {
+    fn restore_links(&self, links: &[Link]) -> Result<(), Failure> {
         let network = self.network()?;
-        for (from, to) in ways {
-            network.mend(*from, *to)?;
+        for (from, to) in links {
+            network.heal(*from, *to)?;
         }
         Ok(())
     }
 
     fn network(&self) -> Result<&crate::Network, Failure> {
         let network = self.cluster.network();
-        Ok(network.ok_or("there is no network to cut")?)
+        Ok(network.ok_or("this run has no isolated network")?)
     }
 }
 
@@ -210,7 +228,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_apart_does_not_reach_each_other_in_either_direction() {
-        assert_eq!(between(&[1], &[0, 2]), [(1, 0), (0, 1), (1, 2), (2, 1)]);
+    fn partition_cuts_links_in_both_directions() {
+        assert_eq!(
+            links_between(&[1], &[0, 2]),
+            [(1, 0), (0, 1), (1, 2), (2, 1)]
+        );
     }
 }

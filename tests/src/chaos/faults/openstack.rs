@@ -1,77 +1,78 @@
-//! Faults of the OpenStack cloud. The simulated one behaves badly all the time, this one only when it is told to.
+//! OpenStack faults. Unlike the simulated cloud, which fails calls throughout a run, the fake
+//! OpenStack fails calls only during these faults.
 
 use std::time::{Duration, Instant};
 
-use anneal_openstack_stand_in::{Entry, Fault, StandIn};
+use anneal_openstack_stand_in::{FakeOpenStack, Fault, JournalEntry};
 use tokio::time::sleep;
 
 use super::{
-    super::run::{LOOK_EVERY, Run},
-    Failure, Kind, Need, Seen,
+    super::run::{POLL_INTERVAL, Run},
+    Failure, FaultEvidence, FaultKind, Requirement,
 };
 
-/// Some stack asks that cloud for something within this.
-const ASKED_WITHIN: Duration = Duration::from_secs(30);
+/// Time limit for some stack to send a mutating request to OpenStack.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A real cloud is not spoilt.
-const NEEDS: &[Need] = &[Need::Level, Need::StandIn];
+/// Faults are never injected into a real cloud.
+const NEEDS: &[Requirement] = &[Requirement::CurrentLevel, Requirement::FakeOpenStack];
 
-pub(super) fn kinds() -> Vec<Kind> {
+pub(super) fn kinds() -> Vec<FaultKind> {
     vec![
-        // Calls are carried out, and a gateway says that they were lost.
-        Kind::new("openstack_loses_answers", NEEDS, |run, hold| {
-            Box::pin(run.spoil_openstack(hold, |fault| fault.denied(504)))
+        // Calls take effect, but a gateway responds with 504.
+        FaultKind::new("openstack_loses_answers", NEEDS, |run, hold| {
+            Box::pin(run.fail_openstack_calls(hold, |fault| fault.fail_after(504)))
         }),
-        // Calls are carried out, and the connection ends.
-        Kind::new("openstack_hangs_up", NEEDS, |run, hold| {
-            Box::pin(run.spoil_openstack(hold, Fault::cut_off))
+        // Calls take effect, but the connection closes without a response.
+        FaultKind::new("openstack_hangs_up", NEEDS, |run, hold| {
+            Box::pin(run.fail_openstack_calls(hold, Fault::cut_off))
         }),
-        // Calls are refused, with a word on when to come back.
-        Kind::new("openstack_is_busy", NEEDS, |run, hold| {
-            Box::pin(run.spoil_openstack(hold, |fault| fault.refused(503).retry_after(1)))
+        // Calls are rejected with 503 and a `Retry-After` header.
+        FaultKind::new("openstack_is_busy", NEEDS, |run, hold| {
+            Box::pin(run.fail_openstack_calls(hold, |fault| fault.refused(503).retry_after(1)))
         }),
     ]
 }
 
 impl Run {
-    /// All calls that change something go wrong in that way.
-    async fn spoil_openstack(
+    /// Injects the given fault into every mutating OpenStack call for the duration of `hold`.
+    async fn fail_openstack_calls(
         &mut self,
         hold: Duration,
-        spoilt: fn(Fault) -> Fault,
-    ) -> Result<Seen, Failure> {
+        configure: fn(Fault) -> Fault,
+    ) -> Result<FaultEvidence, Failure> {
         let before = self.openstack_calls().len();
         for service in ["network", "compute", "volume"] {
             for method in ["POST", "PUT", "DELETE"] {
-                if let Some(cloud) = self.openstack.stand_in() {
-                    cloud.fault(spoilt(Fault::on(service, method, ".")));
+                if let Some(cloud) = self.openstack.fake() {
+                    cloud.fault(configure(Fault::on(service, method, ".")));
                 }
             }
         }
         let began = Instant::now();
-        while self.gone_wrong_since(before) == 0 && !self.stop.is_told() {
-            if began.elapsed() > ASKED_WITHIN {
-                return Err("nobody asked for anything".into());
+        while self.failed_calls_since(before) == 0 && !self.stop.is_requested() {
+            if began.elapsed() > REQUEST_TIMEOUT {
+                return Err("no stack sent a mutating request to OpenStack".into());
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
         self.hold(hold).await;
-        self.mend_openstack();
-        Ok(format!("{} calls", self.gone_wrong_since(before)))
+        self.clear_openstack_faults();
+        Ok(format!("{} calls", self.failed_calls_since(before)))
     }
 
-    pub(in crate::chaos) fn mend_openstack(&self) {
-        if let Some(cloud) = self.openstack.stand_in() {
-            cloud.forget_faults();
+    pub(in crate::chaos) fn clear_openstack_faults(&self) {
+        if let Some(cloud) = self.openstack.fake() {
+            cloud.clear_faults();
         }
     }
 
-    fn openstack_calls(&self) -> Vec<Entry> {
-        let cloud = self.openstack.stand_in();
-        cloud.map(StandIn::journal).unwrap_or_default()
+    fn openstack_calls(&self) -> Vec<JournalEntry> {
+        let cloud = self.openstack.fake();
+        cloud.map(FakeOpenStack::journal).unwrap_or_default()
     }
 
-    fn gone_wrong_since(&self, before: usize) -> usize {
+    fn failed_calls_since(&self, before: usize) -> usize {
         let journal = self.openstack_calls();
         let since = journal.iter().skip(before);
         since

@@ -1,5 +1,5 @@
-//! Faults of moments: a member dies between two steps, where a kill from outside hardly ever meets it. Its binary is
-//! built with failpoints for it.
+//! Crashes a member at a failpoint between two steps, which an external kill would almost never
+//! hit. Requires a binary built with failpoints.
 
 use std::{
     os::unix::process::ExitStatusExt,
@@ -11,190 +11,204 @@ use rustix::process::Signal;
 use tokio::time::sleep;
 
 use super::{
-    super::run::{KEEP_ENTRIES, LOOK_EVERY, Run},
-    Failure, Kind, Need, Seen,
+    super::run::{KEEP_ENTRIES, POLL_INTERVAL, Run},
+    Failure, FaultEvidence, FaultKind, Requirement,
 };
 
-/// How a member is brought to pass a point.
+/// The condition that drives a member through a failpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
-    /// By the load on it, whoever leads.
+enum Trigger {
+    /// Client load, regardless of the member's role.
     Load,
-    /// By the load on it while it leads.
+    /// Client load while the member is the leader.
     Lead,
-    /// By being elected.
+    /// The member's election as leader.
     Elect,
-    /// By leading while another member starts.
+    /// The start of another member while this member is the leader.
     Register,
-    /// By having been away for so long that the log it lacks is gone.
+    /// Receiving a checkpoint, after being down until the missing log entries were purged.
     Receive,
 }
 
-/// A point, how a member is brought there, and how often it passes before it dies.
+/// A failpoint, its trigger, and the range of how often the member passes the failpoint before
+/// crashing.
 #[derive(Clone, Copy, Debug)]
-struct Point {
+struct Failpoint {
     name: &'static str,
-    way: Way,
+    trigger: Trigger,
     passes: (u64, u64),
 }
 
-const fn point(name: &'static str, way: Way, most_passes: u64) -> Point {
-    Point {
+const fn point(name: &'static str, trigger: Trigger, max_passes: u64) -> Failpoint {
+    Failpoint {
         name,
-        way,
-        passes: (0, most_passes + 1),
+        trigger,
+        passes: (0, max_passes + 1),
     }
 }
 
-const POINTS: [Point; 27] = [
-    point("log_before_write", Way::Load, 150),
-    point("log_before_flush", Way::Load, 150),
-    point("log_before_watermark", Way::Load, 150),
-    point("log_before_answer", Way::Load, 150),
-    point("vote_before_save", Way::Elect, 0),
-    point("vote_saved", Way::Elect, 0),
-    point("purge_before_write", Way::Load, 1),
-    point("purged", Way::Load, 1),
-    point("apply_begins", Way::Load, 150),
-    point("apply_mid_group", Way::Load, 10),
-    point("group_applied", Way::Load, 150),
-    point("rows_written", Way::Load, 150),
-    point("checkpoint_unflushed", Way::Load, 1),
-    point("checkpoint_unnamed", Way::Load, 1),
-    point("checkpoint_named", Way::Load, 1),
-    point("checkpoint_half_removed", Way::Load, 1),
-    point("checkpoint_half_received", Way::Receive, 2),
-    point("checkpoint_received", Way::Receive, 0),
-    point("install_unnamed", Way::Receive, 0),
-    point("install_named", Way::Receive, 0),
-    point("installed", Way::Receive, 0),
-    point("assign_proposed", Way::Lead, 10),
-    point("report_received", Way::Lead, 10),
-    point("report_decided", Way::Lead, 10),
-    point("registered", Way::Register, 0),
-    point("call_begins", Way::Load, 10),
-    point("call_ended", Way::Load, 10),
+const POINTS: [Failpoint; 27] = [
+    point("log_before_write", Trigger::Load, 150),
+    point("log_before_flush", Trigger::Load, 150),
+    point("log_before_watermark", Trigger::Load, 150),
+    point("log_before_answer", Trigger::Load, 150),
+    point("vote_before_save", Trigger::Elect, 0),
+    point("vote_saved", Trigger::Elect, 0),
+    point("purge_before_write", Trigger::Load, 1),
+    point("purged", Trigger::Load, 1),
+    point("apply_begins", Trigger::Load, 150),
+    point("apply_mid_group", Trigger::Load, 10),
+    point("group_applied", Trigger::Load, 150),
+    point("rows_written", Trigger::Load, 150),
+    point("checkpoint_unflushed", Trigger::Load, 1),
+    point("checkpoint_unnamed", Trigger::Load, 1),
+    point("checkpoint_named", Trigger::Load, 1),
+    point("checkpoint_half_removed", Trigger::Load, 1),
+    point("checkpoint_half_received", Trigger::Receive, 2),
+    point("checkpoint_received", Trigger::Receive, 0),
+    point("install_unnamed", Trigger::Receive, 0),
+    point("install_named", Trigger::Receive, 0),
+    point("installed", Trigger::Receive, 0),
+    point("assign_proposed", Trigger::Lead, 10),
+    point("report_received", Trigger::Lead, 10),
+    point("report_decided", Trigger::Lead, 10),
+    point("registered", Trigger::Register, 0),
+    point("call_begins", Trigger::Load, 10),
+    point("call_ended", Trigger::Load, 10),
 ];
 
-/// A member that is brought to a point dies there within this.
-const DIES_WITHIN: Duration = Duration::from_secs(90);
+/// Time limit for an armed member to crash at its failpoint.
+const CRASH_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// Leadership goes to where it is wanted within this.
-const LEADS_WITHIN: Duration = Duration::from_secs(30);
+/// Time limit for a leadership transfer.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Between two times that leadership is asked to move: it may be on its way.
-const ASKS_EVERY: Duration = Duration::from_secs(2);
+/// Minimum interval between leadership transfer requests, since the previous transfer may still be
+/// in progress.
+const TRANSFER_INTERVAL: Duration = Duration::from_secs(2);
 
-/// A member that shall receive a checkpoint is left behind within this: that much log is to be written.
-const LEFT_BEHIND_WITHIN: Duration = Duration::from_secs(90);
+/// Time limit for the load to write enough entries that a stopped member needs a checkpoint.
+const LAG_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// The leader looks every second whether log can go.
-const PURGES_WITHIN: Duration = Duration::from_millis(1_500);
+/// Time to wait for a log purge. The leader checks for purgeable entries once per second.
+const PURGE_DELAY: Duration = Duration::from_millis(1_500);
 
-/// So often a member is left behind anew that found the log it lacked after all.
+/// Maximum attempts to force a checkpoint transfer. An attempt fails if the member can still catch
+/// up from the log.
 const ATTEMPTS: usize = 3;
 
-/// Between two times that a member is started to make it register.
-const REGISTERS_EVERY: Duration = Duration::from_secs(8);
+/// Interval between the restarts that make another member register.
+const REGISTER_INTERVAL: Duration = Duration::from_secs(8);
 
-pub(super) fn kinds() -> Vec<Kind> {
-    let kind = |point: Point| {
-        Kind::new(
+pub(super) fn kinds() -> Vec<FaultKind> {
+    let kind = |point: Failpoint| {
+        FaultKind::new(
             format!("die_at_{}", point.name),
-            &[Need::Failpoints],
+            &[Requirement::Failpoints],
             move |run, hold| Box::pin(run.die_at(point, hold)),
         )
     };
     POINTS.map(kind).to_vec()
 }
 
-/// Compares the points that are planned here with those that a binary has.
-pub(in crate::chaos) fn compare(there: &[String]) -> Result<(), String> {
+/// Checks that the failpoints in the binary are exactly those in [`POINTS`].
+pub(in crate::chaos) fn check_failpoints(available: &[String]) -> Result<(), String> {
     let planned = |name: &String| POINTS.iter().any(|point| point.name == name);
-    if let Some(name) = there.iter().find(|name| !planned(name)) {
-        return Err(format!("no fault is planned at the failpoint {name}"));
+    if let Some(name) = available.iter().find(|name| !planned(name)) {
+        return Err(format!("no fault is defined for failpoint {name}"));
     }
-    let there = |point: &&Point| !there.iter().any(|name| name == point.name);
-    match POINTS.iter().find(there) {
+    let available = |point: &&Failpoint| !available.iter().any(|name| name == point.name);
+    match POINTS.iter().find(available) {
         Some(point) => Err(format!("the binary has no failpoint {}", point.name)),
         None => Ok(()),
     }
 }
 
 impl Run {
-    async fn die_at(&mut self, point: Point, hold: Duration) -> Result<Seen, Failure> {
+    async fn die_at(&mut self, point: Failpoint, hold: Duration) -> Result<FaultEvidence, Failure> {
         let passes = self.chance.between(point.passes.0, point.passes.1);
         let armed = match passes {
             0 => format!("{}=return(die)", point.name),
             passes => format!("{}={passes}*off->return(die)", point.name),
         };
         let chosen = self.follower().await?;
-        match point.way {
-            Way::Receive => self.receive_and_die(chosen, &armed).await?,
-            way => {
-                self.end_for_a_start(chosen).await?;
-                self.cluster.members[chosen].restart_armed(&armed);
-                self.lead_and_die(chosen, way).await?;
+        match point.trigger {
+            Trigger::Receive => {
+                self.crash_during_checkpoint_transfer(chosen, &armed)
+                    .await?
+            }
+            trigger => {
+                self.stop_for_restart(chosen).await?;
+                self.cluster.members[chosen].restart_with_failpoints(&armed);
+                self.drive_to_crash(chosen, trigger).await?;
             }
         }
         self.hold(hold).await;
         self.cluster.members[chosen].restart();
-        Ok(format!("member {chosen} died there after {passes} passes"))
+        Ok(format!(
+            "member {chosen} crashed at the failpoint after {passes} passes"
+        ))
     }
 
-    /// A member ends, in order or at once, to be started again.
-    pub(super) async fn end_for_a_start(&mut self, chosen: usize) -> Result<(), Failure> {
+    /// Stops a member with either SIGTERM or SIGKILL, so that the caller can restart it.
+    pub(super) async fn stop_for_restart(&mut self, chosen: usize) -> Result<(), Failure> {
         if self.chance.per_mille(500) {
             return self.kill_now(chosen);
         }
         self.cluster.members[chosen].signal(Signal::TERM);
-        match self.ends(chosen).await {
+        match self.await_exit(chosen).await {
             Some(status) if status.success() => Ok(()),
             ended => {
-                let why = format!("after SIGTERM member {chosen} ended with {ended:?}");
-                Err(Failure::Product(why))
+                let reason =
+                    format!("member {chosen} did not exit cleanly after SIGTERM: {ended:?}");
+                Err(Failure::Product(reason))
             }
         }
     }
 
-    /// Waits until an armed member dies, while the load runs and it is brought to where it has to be.
-    async fn lead_and_die(&mut self, chosen: usize, way: Way) -> Result<(), Failure> {
+    /// Drives an armed member to its failpoint under load, and waits until the member crashes.
+    async fn drive_to_crash(&mut self, chosen: usize, trigger: Trigger) -> Result<(), Failure> {
         let began = Instant::now();
-        let (mut registered, mut asked): (Option<Instant>, _) = (None, None);
+        let (mut registered, mut requested_at): (Option<Instant>, _) = (None, None);
         loop {
-            if self.died(chosen)? {
+            if self.has_crashed(chosen)? {
                 return Ok(());
             }
-            if began.elapsed() > DIES_WITHIN {
-                return Err(format!("it did not die within {DIES_WITHIN:?}").into());
+            if began.elapsed() > CRASH_TIMEOUT {
+                return Err(format!("the member did not crash within {CRASH_TIMEOUT:?}").into());
             }
-            let leads = way != Way::Load && self.leads_or_is_asked_to(chosen, &mut asked).await;
-            let due = registered.is_none_or(|at| at.elapsed() > REGISTERS_EVERY);
-            if leads && way == Way::Register && due {
+            let leads =
+                trigger != Trigger::Load && self.poll_leadership(chosen, &mut requested_at).await;
+            let due = registered.is_none_or(|at| at.elapsed() > REGISTER_INTERVAL);
+            if leads && trigger == Trigger::Register && due {
                 let mut others = (0..self.cluster.members.len()).filter(|n| *n != chosen);
-                let other = others.next_back().ok_or("nobody else registers")?;
+                let other = others
+                    .next_back()
+                    .ok_or("no other member is available to register")?;
                 self.kill_now(other)?;
                 self.cluster.members[other].restart();
                 registered = Some(Instant::now());
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Whether an armed member has died, by its point.
-    pub(super) fn died(&mut self, chosen: usize) -> Result<bool, Failure> {
-        match self.cluster.members[chosen].ended_with() {
+    /// Returns whether an armed member has crashed at its failpoint. Any other exit is a product
+    /// failure.
+    pub(super) fn has_crashed(&mut self, chosen: usize) -> Result<bool, Failure> {
+        match self.cluster.members[chosen].exit_status() {
             None => Ok(false),
             Some(status) if status.signal() == Some(Signal::KILL.as_raw()) => Ok(true),
             Some(status) => {
-                let why = format!("member {chosen} ended by itself: {status}");
-                Err(Failure::Product(why))
+                let reason = format!("member {chosen} exited unexpectedly: {status}");
+                Err(Failure::Product(reason))
             }
         }
     }
 
-    /// Whether a member leads; leadership is asked to go there if it does not, and was not asked lately.
-    async fn leads_or_is_asked_to(&self, chosen: usize, asked: &mut Option<Instant>) -> bool {
+    /// Returns whether `chosen` is the leader. If not, requests a leadership transfer, at most once
+    /// per [`TRANSFER_INTERVAL`].
+    async fn poll_leadership(&self, chosen: usize, requested_at: &mut Option<Instant>) -> bool {
         let Ok(reply) = self.client.members(false).await else {
             return false;
         };
@@ -205,75 +219,81 @@ impl Run {
         if member.id == reply.leader {
             return true;
         }
-        if asked.is_some_and(|at| at.elapsed() < ASKS_EVERY) {
+        if requested_at.is_some_and(|at| at.elapsed() < TRANSFER_INTERVAL) {
             return false;
         }
-        *asked = Some(Instant::now());
+        *requested_at = Some(Instant::now());
         let request = v1::MemberVerbRequest {
             member: member.id,
             ..Default::default()
         };
-        // One that has just started is asked again when it has caught up.
+        // The transfer fails until a restarted member has caught up. A later poll retries.
         let _ = self.client.transfer_leader(request).await;
         false
     }
 
-    /// Waits until a member leads.
-    pub(super) async fn lead(&self, chosen: usize) -> Result<(), Failure> {
+    /// Transfers leadership to `chosen` and waits until the transfer completes.
+    pub(super) async fn make_leader(&self, chosen: usize) -> Result<(), Failure> {
         let began = Instant::now();
-        let mut asked = None;
-        while !self.leads_or_is_asked_to(chosen, &mut asked).await {
-            if began.elapsed() > LEADS_WITHIN {
+        let mut requested_at = None;
+        while !self.poll_leadership(chosen, &mut requested_at).await {
+            if began.elapsed() > TRANSFER_TIMEOUT {
                 return Err(format!("leadership did not move to member {chosen}").into());
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
 
-    /// Kills a member, starts it armed once the log that it lacks is gone, and waits until it dies over a checkpoint.
-    async fn receive_and_die(&mut self, chosen: usize, armed: &str) -> Result<(), Failure> {
+    /// Kills a member, restarts it with the failpoint armed once its missing log entries are
+    /// purged, and waits until it crashes while receiving a checkpoint.
+    async fn crash_during_checkpoint_transfer(
+        &mut self,
+        chosen: usize,
+        armed: &str,
+    ) -> Result<(), Failure> {
         for _ in 0..ATTEMPTS {
-            let gone = self.leave_behind(chosen).await?;
-            self.cluster.members[chosen].restart_armed(armed);
+            let purged_index = self.leave_behind(chosen).await?;
+            self.cluster.members[chosen].restart_with_failpoints(armed);
             let began = Instant::now();
-            while began.elapsed() < DIES_WITHIN {
-                if self.died(chosen)? {
+            while began.elapsed() < CRASH_TIMEOUT {
+                if self.has_crashed(chosen)? {
                     return Ok(());
                 }
                 if let Ok(client) = self.client_of(chosen)
                     && let Ok(status) = client.cluster_status(true).await
-                    && status.last_log_index >= gone
+                    && status.last_log_index >= purged_index
                 {
-                    // The log that it lacked was still there.
+                    // The member caught up from the log, which had not been purged yet.
                     break;
                 }
-                sleep(LOOK_EVERY).await;
+                sleep(POLL_INTERVAL).await;
             }
         }
-        Err("it was sent no checkpoint".into())
+        Err("the member never received a checkpoint".into())
     }
 
-    /// Kills a member until the others have no log any more up to the index that is returned, and it does not reach that.
+    /// Kills a member and waits until the leader has purged entries that the member lacks. Returns
+    /// the index up to which the log was purged.
     async fn leave_behind(&mut self, chosen: usize) -> Result<u64, Failure> {
         let status = self.client_of(chosen)?.cluster_status(true).await;
         let end = status.map_err(|error| error.to_string())?.last_log_index;
         self.kill_now(chosen)?;
         let began = Instant::now();
-        let gone = loop {
+        let purged_index = loop {
             let leader = self.leader().await?;
             let status = self.client_of(leader)?.cluster_status(true).await;
             let checkpoint = status.map_or(0, |status| status.snapshot_index);
             if checkpoint > end + KEEP_ENTRIES {
                 break checkpoint - KEEP_ENTRIES;
             }
-            if began.elapsed() > LEFT_BEHIND_WITHIN {
-                return Err("there is too little load to leave a member behind".into());
+            if began.elapsed() > LAG_TIMEOUT {
+                return Err("the load is too low to make a member fall behind the log".into());
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         };
-        self.hold(PURGES_WITHIN).await;
-        Ok(gone)
+        self.hold(PURGE_DELAY).await;
+        Ok(purged_index)
     }
 }
 
@@ -282,12 +302,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_binary_with_other_points_is_refused() {
-        let mut there: Vec<_> = POINTS.iter().map(|one| one.name.to_owned()).collect();
-        assert_eq!(compare(&there), Ok(()));
-        there.push("new".to_owned());
-        assert!(compare(&there).is_err());
-        there.truncate(POINTS.len() - 1);
-        assert!(compare(&there).is_err());
+    fn binary_with_different_failpoints_is_rejected() {
+        let mut available: Vec<_> = POINTS.iter().map(|one| one.name.to_owned()).collect();
+        assert_eq!(check_failpoints(&available), Ok(()));
+        available.push("new".to_owned());
+        assert!(check_failpoints(&available).is_err());
+        available.truncate(POINTS.len() - 1);
+        assert!(check_failpoints(&available).is_err());
     }
 }

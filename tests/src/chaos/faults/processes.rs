@@ -1,4 +1,4 @@
-//! Faults of processes: killed, frozen, ended.
+//! Process faults: SIGKILL, SIGSTOP and SIGTERM.
 
 use std::time::{Duration, Instant};
 
@@ -7,102 +7,107 @@ use tokio::time::sleep;
 
 use super::{
     super::{
-        recovery::How,
-        run::{HANG_GUARD, LOOK_EVERY, Run},
+        recovery::LossKind,
+        run::{HANG_GUARD, POLL_INTERVAL, Run},
     },
-    Failure, Kind, Need, Seen,
+    Failure, FaultEvidence, FaultKind, Requirement,
 };
 
-/// Between two kills of a quorum, at most. Milliseconds.
+/// Maximum delay between two kills in `kill_quorum`, in milliseconds.
 const KILLS_APART_MS: u64 = 500;
 
-pub(super) fn kinds() -> Vec<Kind> {
+pub(super) fn kinds() -> Vec<FaultKind> {
     vec![
-        // `kill -9`; started again later.
-        Kind::new("kill_leader", &[], |run, hold| {
+        // Kill a member with SIGKILL, and restart it later.
+        FaultKind::new("kill_leader", &[], |run, hold| {
             Box::pin(async move {
                 let leader = run.leader().await?;
                 run.kill(leader, hold).await
             })
         }),
-        Kind::new("kill_follower", &[], |run, hold| {
+        FaultKind::new("kill_follower", &[], |run, hold| {
             Box::pin(async move {
                 let follower = run.follower().await?;
                 run.kill(follower, hold).await
             })
         }),
-        Kind::new("kill_learner", &[Need::Learner], |run, hold| {
+        FaultKind::new("kill_learner", &[Requirement::Learner], |run, hold| {
             Box::pin(async move { run.kill(run.learner(), hold).await })
         }),
-        // So many, one after the other, that the rest is no quorum.
-        Kind::new("kill_quorum", &[], |run, hold| {
+        // Kill voters in sequence until the cluster loses its quorum.
+        FaultKind::new("kill_quorum", &[], |run, hold| {
             Box::pin(run.kill_quorum(hold))
         }),
-        // All members at once.
-        Kind::new("kill_all", &[], |run, hold| Box::pin(run.kill_all(hold))),
-        // SIGSTOP until after its lease is over, then SIGCONT.
-        Kind::new("freeze_leader", &[], |run, hold| {
+        // Kill all members at once.
+        FaultKind::new("kill_all", &[], |run, hold| Box::pin(run.kill_all(hold))),
+        // Send SIGSTOP, wait until the member's lease has expired, then send SIGCONT.
+        FaultKind::new("freeze_leader", &[], |run, hold| {
             Box::pin(async move {
                 let leader = run.leader().await?;
                 run.freeze(leader, hold).await
             })
         }),
-        Kind::new("freeze_follower", &[], |run, hold| {
+        FaultKind::new("freeze_follower", &[], |run, hold| {
             Box::pin(async move {
                 let follower = run.follower().await?;
                 run.freeze(follower, hold).await
             })
         }),
-        Kind::new("freeze_learner", &[Need::Learner], |run, hold| {
+        FaultKind::new("freeze_learner", &[Requirement::Learner], |run, hold| {
             Box::pin(async move { run.freeze(run.learner(), hold).await })
         }),
-        // SIGTERM, then started again.
-        Kind::new("restart", &[], |run, hold| Box::pin(run.restart_one(hold))),
+        // Stop a member with SIGTERM, then restart it.
+        FaultKind::new("restart", &[], |run, hold| Box::pin(run.restart_one(hold))),
     ]
 }
 
 impl Run {
-    /// `kill -9` of a member that runs.
+    /// Sends SIGKILL to a member. Fails if the member has already exited.
     pub(super) fn kill_now(&mut self, member: usize) -> Result<(), Failure> {
         let member = &mut self.cluster.members[member];
-        if member.has_ended() {
+        if member.has_exited() {
             let address = member.address();
-            return Err(Failure::Product(format!("{address} ended by itself")));
+            return Err(Failure::Product(format!("{address} exited unexpectedly")));
         }
         member.kill();
         Ok(())
     }
 
-    /// Waits until a member that was just started ends by itself, with code 1; what it said.
-    pub(super) async fn refuses_to_start(&mut self, chosen: usize) -> Result<String, Failure> {
+    /// Waits until a newly started member exits with code 1, and returns its output.
+    pub(super) async fn expect_startup_failure(
+        &mut self,
+        chosen: usize,
+    ) -> Result<String, Failure> {
         let began = Instant::now();
         loop {
             let member = &mut self.cluster.members[chosen];
-            let (ended, said) = (member.ended_with(), member.said());
+            let (ended, output) = (member.exit_status(), member.current_log());
             match ended {
-                Some(status) if status.code() == Some(1) => return Ok(said),
-                None if began.elapsed() < HANG_GUARD => sleep(LOOK_EVERY).await,
+                Some(status) if status.code() == Some(1) => return Ok(output),
+                None if began.elapsed() < HANG_GUARD => sleep(POLL_INTERVAL).await,
                 ended => {
-                    let why = format!(
-                        "member {chosen} must not go on with its directory; it has ended: {ended:?}, and said {said}"
+                    let reason = format!(
+                        "member {chosen} should have refused its data directory; exit \
+                         status: {ended:?}, output: {output}"
                     );
-                    return Err(Failure::Product(why));
+                    return Err(Failure::Product(reason));
                 }
             }
         }
     }
 
-    async fn kill(&mut self, chosen: usize, hold: Duration) -> Result<Seen, Failure> {
-        let known = self.known(chosen).await?;
+    async fn kill(&mut self, chosen: usize, hold: Duration) -> Result<FaultEvidence, Failure> {
+        let member_info = self.member_info(chosen).await?;
         let since = Instant::now();
         self.kill_now(chosen)?;
-        self.lost(How::Killed, known, since, &[]).await;
+        self.track_loss(LossKind::Killed, member_info, since, &[])
+            .await;
         self.hold(hold).await;
         self.cluster.members[chosen].restart();
-        Ok(format!("member {} was killed", known.id))
+        Ok(format!("member {} was killed", member_info.id))
     }
 
-    async fn kill_quorum(&mut self, hold: Duration) -> Result<Seen, Failure> {
+    async fn kill_quorum(&mut self, hold: Duration) -> Result<FaultEvidence, Failure> {
         let mut order: Vec<_> = (0..self.settings.members).collect();
         self.chance.shuffle(&mut order);
         let rest = order.split_off(self.settings.members / 2 + 1);
@@ -117,8 +122,8 @@ impl Run {
         for member in &rest {
             let answered = self.client_of(*member)?.cluster_status(false).await;
             if let Ok(status) = answered {
-                let why = format!("a read was answered without a quorum: {status:?}");
-                return Err(Failure::Product(why));
+                let reason = format!("a read succeeded without a quorum: {status:?}");
+                return Err(Failure::Product(reason));
             }
         }
         self.hold(hold.saturating_sub(since.elapsed())).await;
@@ -126,11 +131,11 @@ impl Run {
             self.cluster.members[*member].restart();
         }
         Ok(format!(
-            "members {order:?} were killed, {rest:?} refused reads"
+            "members {order:?} were killed, and {rest:?} rejected reads"
         ))
     }
 
-    async fn kill_all(&mut self, hold: Duration) -> Result<Seen, Failure> {
+    async fn kill_all(&mut self, hold: Duration) -> Result<FaultEvidence, Failure> {
         let all = self.cluster.members.len();
         for member in 0..all {
             self.kill_now(member)?;
@@ -142,41 +147,44 @@ impl Run {
         Ok(format!("{all} members were killed"))
     }
 
-    async fn freeze(&mut self, chosen: usize, hold: Duration) -> Result<Seen, Failure> {
-        let known = self.known(chosen).await?;
+    async fn freeze(&mut self, chosen: usize, hold: Duration) -> Result<FaultEvidence, Failure> {
+        let member_info = self.member_info(chosen).await?;
         self.cluster.members[chosen].signal(Signal::STOP);
         let since = Instant::now();
         while !self.cluster.members[chosen].is_stopped() {
             if since.elapsed() > HANG_GUARD {
-                return Err(format!("member {chosen} does not stand still").into());
+                return Err(format!("member {chosen} did not stop after SIGSTOP").into());
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
-        self.lost(How::Frozen, known, since, &[]).await;
-        self.hold(self.settings.lease_is_over() + hold).await;
-        let successor = match known.leads {
-            true => Some(self.another_leads(&known, &[]).await?),
+        self.track_loss(LossKind::Frozen, member_info, since, &[])
+            .await;
+        self.hold(self.settings.lease_expiry_wait() + hold).await;
+        let successor = match member_info.is_leader {
+            true => Some(self.await_new_leader(&member_info, &[]).await?),
             false => None,
         };
-        let still = since.elapsed().as_millis();
+        let frozen_ms = since.elapsed().as_millis();
         self.cluster.members[chosen].signal(Signal::CONT);
-        let id = known.id;
+        let id = member_info.id;
         Ok(match successor {
-            None => format!("member {id} stood still for {still} ms"),
-            Some(next) => format!("member {id} stood still for {still} ms, and {next} led"),
+            None => format!("member {id} was frozen for {frozen_ms} ms"),
+            Some(next) => {
+                format!("member {id} was frozen for {frozen_ms} ms, and {next} became leader")
+            }
         })
     }
 
-    async fn restart_one(&mut self, hold: Duration) -> Result<Seen, Failure> {
+    async fn restart_one(&mut self, hold: Duration) -> Result<FaultEvidence, Failure> {
         let chosen = self.any_member();
         self.cluster.members[chosen].signal(Signal::TERM);
-        match self.ends(chosen).await {
-            None => self.guilty("a member did not end in time after SIGTERM"),
+        match self.await_exit(chosen).await {
+            None => self.violation("a member did not exit in time after SIGTERM"),
             Some(status) if status.success() => {}
-            Some(status) => self.guilty(&format!("a member ended after SIGTERM with {status}")),
+            Some(status) => self.violation(&format!("a member exited with {status} after SIGTERM")),
         }
         self.hold(hold).await;
         self.cluster.members[chosen].restart();
-        Ok(format!("member {chosen} ended and was started again"))
+        Ok(format!("member {chosen} was stopped and restarted"))
     }
 }

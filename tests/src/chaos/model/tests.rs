@@ -1,9 +1,9 @@
-//! Histories of a stack, legal and illegal.
+//! Tests the stack model with legal and illegal histories.
 
 use super::*;
 use crate::{
-    chaos::content::{Dialect, Item, Patch},
-    judge::linear::{Budget, Entry, Linear, check},
+    chaos::content::{CloudProtocol, Item, Patch},
+    checker::linear::{Budget, Entry, Linearizability, check},
 };
 
 fn content(value: u64) -> Content {
@@ -11,7 +11,7 @@ fn content(value: u64) -> Content {
         value,
         needs: Default::default(),
         mutable: true,
-        dialect: Dialect::Fenced,
+        dialect: CloudProtocol::Fenced,
     };
     Content::from([("r".to_owned(), item)])
 }
@@ -25,14 +25,14 @@ fn ok(id: u64, revision: u64, changed: bool) -> Outcome {
     }
 }
 
-fn refused(why: &str) -> Outcome {
-    Outcome::Refused(why.to_owned())
+fn refused(reason: &str) -> Outcome {
+    Outcome::Refused(reason.to_owned())
 }
 
-fn at(called_ns: u64, returned_ns: u64, did: Did) -> Entry<Recorded> {
+fn at(called_ns: u64, returned_ns: u64, did: ClientAction) -> Entry<ClientOperation> {
     let is_unknown = matches!(
         &did,
-        Did::Changed {
+        ClientAction::Changed {
             outcome: Outcome::Unknown(_),
             ..
         }
@@ -40,7 +40,7 @@ fn at(called_ns: u64, returned_ns: u64, did: Did) -> Entry<Recorded> {
     Entry {
         called_ns,
         returned_ns: (!is_unknown).then_some(returned_ns),
-        operation: Recorded {
+        operation: ClientOperation {
             client: "c".to_owned(),
             stack: "s".to_owned(),
             called_ns,
@@ -50,12 +50,17 @@ fn at(called_ns: u64, returned_ns: u64, did: Did) -> Entry<Recorded> {
     }
 }
 
-fn asked(called_ns: u64, asked: Asked, outcome: Outcome) -> Entry<Recorded> {
+fn asked(called_ns: u64, asked: StackRequest, outcome: Outcome) -> Entry<ClientOperation> {
     on(called_ns, asked, None, outcome)
 }
 
-fn on(called_ns: u64, asked: Asked, base: Option<u64>, outcome: Outcome) -> Entry<Recorded> {
-    let did = Did::Changed {
+fn on(
+    called_ns: u64,
+    asked: StackRequest,
+    base: Option<u64>,
+    outcome: Outcome,
+) -> Entry<ClientOperation> {
+    let did = ClientAction::Changed {
         asked,
         base,
         outcome,
@@ -63,30 +68,30 @@ fn on(called_ns: u64, asked: Asked, base: Option<u64>, outcome: Outcome) -> Entr
     at(called_ns, called_ns + 5, did)
 }
 
-fn shown(called_ns: u64, id: u64, revision: u64, status: &str) -> Entry<Recorded> {
-    let seen = Seen {
+fn shown(called_ns: u64, id: u64, revision: u64, status: &str) -> Entry<ClientOperation> {
+    let seen = StackSummary {
         id,
         revision,
         status: status.to_owned(),
     };
-    at(called_ns, called_ns + 5, Did::Shown(Some(seen)))
+    at(called_ns, called_ns + 5, ClientAction::Shown(Some(seen)))
 }
 
-fn read(called_ns: u64, value: u64) -> Entry<Recorded> {
+fn read(called_ns: u64, value: u64) -> Entry<ClientOperation> {
     let values = BTreeMap::from([("r".to_owned(), value)]);
-    at(called_ns, called_ns + 5, Did::Read(Some(values)))
+    at(called_ns, called_ns + 5, ClientAction::Read(Some(values)))
 }
 
-fn is_legal(history: &[Entry<Recorded>]) -> bool {
+fn is_legal(history: &[Entry<ClientOperation>]) -> bool {
     match check(&StackModel, history, Budget { steps: 10_000 }) {
-        Linear::Ok => true,
-        Linear::Illegal => false,
-        Linear::Undecided => panic!("so short a history is decided"),
+        Linearizability::Ok => true,
+        Linearizability::Illegal => false,
+        Linearizability::Undecided => panic!("a history this short must be decided"),
     }
 }
 
-fn created() -> Entry<Recorded> {
-    asked(0, Asked::Create(content(1)), ok(7, 1, true))
+fn created() -> Entry<ClientOperation> {
+    asked(0, StackRequest::Create(content(1)), ok(7, 1, true))
 }
 
 fn unknown() -> Outcome {
@@ -94,37 +99,41 @@ fn unknown() -> Outcome {
 }
 
 #[test]
-fn a_stack_is_made_changed_taken_back_and_gone() {
+fn create_update_rollback_and_delete_are_legal() {
     let history = [
         created(),
-        asked(10, Asked::Create(content(2)), refused("stack_exists")),
-        asked(20, Asked::Up(content(3)), ok(7, 2, true)),
-        asked(30, Asked::Up(content(3)), ok(7, 2, false)),
+        asked(
+            10,
+            StackRequest::Create(content(2)),
+            refused("stack_exists"),
+        ),
+        asked(20, StackRequest::Up(content(3)), ok(7, 2, true)),
+        asked(30, StackRequest::Up(content(3)), ok(7, 2, false)),
         read(40, 3),
         asked(
             50,
-            Asked::Rollback {
+            StackRequest::Rollback {
                 to: 1,
                 content: Content::new(),
             },
             ok(7, 3, true),
         ),
         read(60, 1),
-        asked(70, Asked::Pause, ok(7, 3, true)),
+        asked(70, StackRequest::Pause, ok(7, 3, true)),
         shown(80, 7, 3, "paused"),
-        asked(90, Asked::Resume, ok(7, 3, true)),
-        asked(100, Asked::Delete, ok(7, 4, true)),
+        asked(90, StackRequest::Resume, ok(7, 3, true)),
+        asked(100, StackRequest::Delete, ok(7, 4, true)),
         shown(110, 7, 4, "deleting"),
-        at(120, 125, Did::Shown(None)),
-        asked(130, Asked::Delete, refused("stack_not_found")),
-        asked(140, Asked::Up(content(9)), ok(11, 1, true)),
+        at(120, 125, ClientAction::Shown(None)),
+        asked(130, StackRequest::Delete, refused("stack_not_found")),
+        asked(140, StackRequest::Up(content(9)), ok(11, 1, true)),
     ];
     assert!(is_legal(&history));
 }
 
 #[test]
-fn a_stale_or_an_early_read_is_illegal() {
-    let changed = asked(20, Asked::Up(content(3)), ok(7, 2, true));
+fn stale_or_premature_read_is_illegal() {
+    let changed = asked(20, StackRequest::Up(content(3)), ok(7, 2, true));
     assert!(!is_legal(&[
         created(),
         changed.clone(),
@@ -138,38 +147,49 @@ fn a_stale_or_an_early_read_is_illegal() {
     ]));
     assert!(
         is_legal(&[created(), changed.clone(), shown(22, 7, 1, "converged")]),
-        "they overlap"
+        "the read overlaps the write"
     );
     assert!(
-        !is_legal(&[created(), changed, at(30, 35, Did::Shown(None))]),
-        "nobody deleted it"
+        !is_legal(&[created(), changed, at(30, 35, ClientAction::Shown(None))]),
+        "the stack was never deleted"
     );
 }
 
 #[test]
-fn a_lost_update_is_illegal() {
+fn lost_update_is_illegal() {
     let both = [
         created(),
-        on(20, Asked::Up(content(3)), Some(1), ok(7, 2, true)),
-        on(21, Asked::Up(content(4)), Some(1), ok(7, 2, true)),
+        on(20, StackRequest::Up(content(3)), Some(1), ok(7, 2, true)),
+        on(21, StackRequest::Up(content(4)), Some(1), ok(7, 2, true)),
     ];
     assert!(!is_legal(&both));
-    let late = on(21, Asked::Up(content(4)), Some(1), refused("base_moved"));
+    let late = on(
+        21,
+        StackRequest::Up(content(4)),
+        Some(1),
+        refused("base_moved"),
+    );
     assert!(is_legal(&[both[0].clone(), both[1].clone(), late.clone()]));
-    assert!(!is_legal(&[created(), late]), "nobody moved it");
+    assert!(
+        !is_legal(&[created(), late]),
+        "the base revision never moved"
+    );
     let deleted = [
         created(),
-        asked(10, Asked::Delete, ok(7, 2, true)),
+        asked(10, StackRequest::Delete, ok(7, 2, true)),
         on(
             20,
-            Asked::Patch(Patch::default()),
+            StackRequest::Patch(Patch::default()),
             Some(1),
             refused("base_moved"),
         ),
     ];
-    assert!(is_legal(&deleted), "that it is to go is another reason");
+    assert!(
+        is_legal(&deleted),
+        "base_moved is valid even while the stack is being deleted"
+    );
     let patch = |value| {
-        Asked::Patch(Patch {
+        StackRequest::Patch(Patch {
             set: content(value),
             ..Patch::default()
         })
@@ -184,12 +204,12 @@ fn a_lost_update_is_illegal() {
 }
 
 #[test]
-fn an_unknown_change_takes_effect_late_or_never_but_once() {
+fn unknown_change_takes_effect_at_most_once() {
     let late = [
         created(),
-        asked(10, Asked::Up(content(2)), unknown()),
+        asked(10, StackRequest::Up(content(2)), unknown()),
         shown(20, 7, 1, "converged"),
-        asked(30, Asked::Up(content(3)), ok(7, 2, true)),
+        asked(30, StackRequest::Up(content(3)), ok(7, 2, true)),
         read(40, 2),
     ];
     assert!(is_legal(&late));
@@ -199,30 +219,30 @@ fn an_unknown_change_takes_effect_late_or_never_but_once() {
         late[1].clone(),
         shown(20, 7, 3, "converged"),
     ];
-    assert!(!is_legal(&skipped), "one change makes one revision");
+    assert!(!is_legal(&skipped), "one change creates only one revision");
 }
 
 #[test]
-fn what_an_unknown_request_made_has_the_id_that_is_seen_first() {
-    let made = asked(0, Asked::Create(content(1)), unknown());
+fn stack_from_unknown_create_keeps_first_observed_id() {
+    let create = asked(0, StackRequest::Create(content(1)), unknown());
     assert!(is_legal(&[
-        made.clone(),
+        create.clone(),
         shown(10, 7, 1, "converged"),
         shown(20, 7, 1, "converged")
     ]));
     assert!(!is_legal(&[
-        made,
+        create,
         shown(10, 7, 1, "converged"),
         shown(20, 8, 1, "converged")
     ]));
 }
 
 #[test]
-fn a_stack_that_is_gone_does_not_come_back() {
+fn deleted_stack_does_not_reappear() {
     let history = [
         created(),
-        asked(10, Asked::Delete, ok(7, 2, true)),
-        at(20, 25, Did::Shown(None)),
+        asked(10, StackRequest::Delete, ok(7, 2, true)),
+        at(20, 25, ClientAction::Shown(None)),
         shown(30, 7, 2, "deleting"),
     ];
     assert!(!is_legal(&history));

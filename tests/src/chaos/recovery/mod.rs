@@ -1,10 +1,11 @@
-//! How long it took to go on after a member was lost: killed, frozen, or cut off.
+//! Measures recovery times after a member is killed, frozen or cut off.
 //!
-//! A fencing token is the log index of its assignment. So a call whose token is past the end of every survivor's log
-//! at the moment of the loss is under an assignment that was committed after it: an upper bound of when that was.
+//! A fencing token is the log index of its assignment. If a call's token is beyond the end of every
+//! survivor's log at the time of the loss, the assignment was committed after the loss. The arrival
+//! of that call is an upper bound for the commit time.
 //!
-//! What the lost member was acting on is watched in the rows of a survivor, so that what had good reason to wait is told
-//! apart from what was owed at once.
+//! The lost member's in-flight actions are tracked on a survivor's replica, to distinguish actions
+//! that wait for a valid reason from actions that should be reassigned immediately.
 
 mod watch;
 
@@ -14,22 +15,22 @@ use serde::{Deserialize, Serialize};
 
 pub(super) use watch::{most_advanced, watch};
 
-use crate::judge::Call;
+use crate::checker::Call;
 
-/// How a member was lost.
+/// The way in which a member was lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum How {
-    /// `kill -9`.
+pub(crate) enum LossKind {
+    /// Killed with SIGKILL.
     Killed,
-    /// SIGSTOP.
+    /// Stopped with SIGSTOP.
     Frozen,
-    /// No other member was reached.
+    /// Partitioned from the other members.
     CutOff,
 }
 
-impl How {
-    fn words(self) -> &'static str {
+impl LossKind {
+    fn as_str(self) -> &'static str {
         match self {
             Self::Killed => "killed",
             Self::Frozen => "frozen",
@@ -38,80 +39,81 @@ impl How {
     }
 }
 
-/// A member that was lost.
+/// The loss of a member, with the state needed to measure recovery.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Loss {
-    pub(crate) how: How,
-    /// Its id.
+    pub(crate) how: LossKind,
+    /// The id of the lost member.
     pub(crate) member: u64,
-    /// Microseconds since 1970.
+    /// The time of the loss, in microseconds since the Unix epoch.
     pub(crate) at_us: u64,
-    /// Whether it led.
+    /// Whether the member was the leader.
     pub(crate) led: bool,
-    /// The largest log index that any survivor had.
+    /// The largest log index of any survivor at the time of the loss.
     pub(crate) floor: u64,
-    /// What it was doing.
-    pub(crate) held: Vec<Held>,
+    /// The actions that the member had in flight.
+    pub(crate) held: Vec<InterruptedAction>,
 }
 
-/// A resource that a lost member was acting on.
+/// An action that was in flight on a lost member.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Held {
+pub(crate) struct InterruptedAction {
     pub(crate) stack: String,
     pub(crate) resource: String,
     pub(crate) instance: u64,
-    /// What was seen of it since, each change once.
-    pub(crate) sights: Vec<Sight>,
-    /// Whether it was watched until it was acted on or nothing was owed any more.
+    /// The state changes observed since the loss.
+    pub(crate) sights: Vec<Observation>,
+    /// Whether tracking finished: the action was reassigned, no longer needed recovery, or reached
+    /// the tracking time limit.
     pub(crate) to_the_end: bool,
 }
 
-/// How it stood with a resource so long after the loss.
+/// The state of an interrupted action, `after_ms` milliseconds after the loss.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Sight {
+pub(crate) struct Observation {
     pub(crate) after_ms: u64,
-    pub(crate) standing: Standing,
+    pub(crate) standing: RecoveryState,
 }
 
-/// How it stands with a resource that a lost member was acting on.
+/// The recovery state of an interrupted action.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Standing {
-    /// It is still the lost member's: its lease is not over.
+pub(crate) enum RecoveryState {
+    /// Still assigned to the lost member, whose lease has not expired.
     Held,
-    /// It is unknown, and a look at it is owed.
+    /// The instance is unknown, and a probe is due.
     Owed,
-    /// An engine acts on it again.
+    /// The action was reassigned to an engine.
     Acted {
-        /// This one.
+        /// The member that runs the engine.
         member: u64,
     },
-    /// The lost member's report had come before: nothing is unknown.
+    /// The lost member's result arrived in time, so the instance is not unknown.
     Reported,
-    /// It has good reason to wait.
-    Waits(Why),
+    /// The action is waiting for a valid reason.
+    Waits(WaitReason),
 }
 
-/// Why a resource may wait although its engine is lost.
+/// A valid reason for delaying the recovery of an interrupted action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Why {
-    /// Its stack is paused, or starts nothing for another reason.
+pub(crate) enum WaitReason {
+    /// The stack is paused, or cannot start actions for another reason.
     StackStopped,
-    /// An earlier attempt failed, and the next is due later.
+    /// An earlier attempt failed, and the retry is not due yet.
     BackingOff,
-    /// What it requires is unknown too, and is looked at first.
+    /// A dependency is also unknown, and must be probed first.
     LookOrder,
-    /// It is made again under its key, once what it requires is settled.
+    /// The create will be resent under the same idempotency key once the dependencies are settled.
     Requires,
-    /// It was looked at already, and an effect of the lost call can't be excluded yet.
+    /// The instance was probed, but the lost call could still take effect.
     LateEffect,
-    /// A person decides.
+    /// The resource is on hold until an operator resolves it.
     OnHold,
 }
 
-impl Why {
-    fn words(self) -> &'static str {
+impl WaitReason {
+    fn as_str(self) -> &'static str {
         match self {
             Self::StackStopped => "stack paused or stopped",
             Self::BackingOff => "backing off",
@@ -123,49 +125,50 @@ impl Why {
     }
 }
 
-/// What became of something that a lost member was acting on.
+/// The final classification of an interrupted action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fate {
-    /// Acted on again, after so many milliseconds in which that was owed.
-    After(u64),
-    /// Acted on again after so many milliseconds, in which it had good reason to wait.
-    Apart(Why, u64),
-    /// The lost member's report had come before the loss, or while its lease went on.
+pub(crate) enum RecoveryOutcome {
+    /// Reassigned after this many milliseconds, with no valid reason to wait.
+    Recovered(u64),
+    /// Reassigned after this many milliseconds, having waited for a valid reason.
+    Delayed(WaitReason, u64),
+    /// The lost member's result arrived before the loss or before its lease expired.
     Reported,
-    /// Not acted on again, though it was watched for long and that was owed.
+    /// Never reassigned within the tracking period, although recovery was due.
     Never,
-    /// The end came before anything could be said.
+    /// Tracking ended before the action could be classified.
     Unwatched,
 }
 
-/// Times after the loss of members.
+/// Recovery measurements for all lost members.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Recoveries {
-    /// To the first call under an assignment that is later than the loss of a leader.
-    pub(crate) leaders: BTreeMap<How, Vec<u64>>,
-    /// The fates of what they were doing, by how they were lost and whether they led.
-    pub(crate) held: BTreeMap<(How, bool), Vec<Fate>>,
+    /// Milliseconds from the loss of a leader to the first call under a newer assignment.
+    pub(crate) leaders: BTreeMap<LossKind, Vec<u64>>,
+    /// Outcomes of interrupted actions, keyed by the kind of loss and whether the member was the
+    /// leader.
+    pub(crate) actions: BTreeMap<(LossKind, bool), Vec<RecoveryOutcome>>,
 }
 
-impl How {
-    /// As in reports, of an engine or of one that led.
-    pub(crate) fn of_engine(self, led: bool) -> String {
-        let who = if led { "leading engine" } else { "engine" };
-        format!("{who} {}: its actions elsewhere", self.words())
+impl LossKind {
+    /// Returns the report label for the loss of an engine.
+    pub(crate) fn engine_label(self, led: bool) -> String {
+        let role = if led { "leading engine" } else { "engine" };
+        format!("{role} {}: its actions elsewhere", self.as_str())
     }
 
-    /// As in reports.
-    pub(crate) fn of_leader(self) -> String {
-        format!("leader {}: next assignment", self.words())
+    /// Returns the report label for the loss of a leader.
+    pub(crate) fn leader_label(self) -> String {
+        format!("leader {}: next assignment", self.as_str())
     }
 }
 
-/// As in reports.
-pub(crate) fn apart_words(why: Why) -> String {
-    why.words().to_owned()
+/// Returns the report label for a wait reason.
+pub(crate) fn wait_label(reason: WaitReason) -> String {
+    reason.as_str().to_owned()
 }
 
-/// What the journal and the watching say of every loss.
+/// Computes recovery times from the cloud's calls and the tracked actions of each loss.
 pub(crate) fn recoveries<'a>(
     losses: &[Loss],
     calls: impl Iterator<Item = &'a Call> + Clone,
@@ -180,44 +183,46 @@ pub(crate) fn recoveries<'a>(
             let of_leaders = found.leaders.entry(loss.how).or_default();
             of_leaders.extend(later.clone().map(since).min());
         }
-        let fates = found.held.entry((loss.how, loss.led)).or_default();
+        let outcomes = found.actions.entry((loss.how, loss.led)).or_default();
         for held in &loss.held {
-            let on_it = |call: &&Call| call.stack == held.stack && call.name == held.resource;
-            let called = later.clone().filter(on_it).map(since).min();
-            fates.push(held.fate(called));
+            let is_for_resource =
+                |call: &&Call| call.stack == held.stack && call.name == held.resource;
+            let called = later.clone().filter(is_for_resource).map(since).min();
+            outcomes.push(held.outcome(called));
         }
     }
     found
 }
 
-impl Held {
-    /// `called`: after so long came the first call for it under a later assignment.
-    fn fate(&self, called: Option<u64>) -> Fate {
-        let seen = |wanted: fn(&Standing) -> bool| {
+impl InterruptedAction {
+    /// Classifies the action. `called` is the time in milliseconds from the loss to the first call
+    /// for the resource under a newer assignment.
+    fn outcome(&self, called: Option<u64>) -> RecoveryOutcome {
+        let seen = |wanted: fn(&RecoveryState) -> bool| {
             let found = self.sights.iter().find(|sight| wanted(&sight.standing));
             found.map(|sight| sight.after_ms)
         };
-        let acted = seen(|standing| matches!(standing, Standing::Acted { .. }));
-        let again = called.into_iter().chain(acted).min();
-        let before = |at: &u64| again.is_none_or(|again| *at < again);
-        if seen(|standing| *standing == Standing::Reported)
+        let acted = seen(|standing| matches!(standing, RecoveryState::Acted { .. }));
+        let recovered_ms = called.into_iter().chain(acted).min();
+        let before = |at: &u64| recovered_ms.is_none_or(|recovered_ms| *at < recovered_ms);
+        if seen(|standing| *standing == RecoveryState::Reported)
             .filter(before)
             .is_some()
         {
-            return Fate::Reported;
+            return RecoveryOutcome::Reported;
         }
         let waited = self.sights.iter().filter(|sight| before(&sight.after_ms));
-        let why = waited
+        let reason = waited
             .filter_map(|sight| match sight.standing {
-                Standing::Waits(why) => Some(why),
+                RecoveryState::Waits(reason) => Some(reason),
                 _ => None,
             })
             .next();
-        match (again, why) {
-            (Some(again), Some(why)) => Fate::Apart(why, again),
-            (Some(again), None) => Fate::After(again),
-            (None, None) if self.to_the_end => Fate::Never,
-            (None, _) => Fate::Unwatched,
+        match (recovered_ms, reason) {
+            (Some(recovered_ms), Some(reason)) => RecoveryOutcome::Delayed(reason, recovered_ms),
+            (Some(recovered_ms), None) => RecoveryOutcome::Recovered(recovered_ms),
+            (None, None) if self.to_the_end => RecoveryOutcome::Never,
+            (None, _) => RecoveryOutcome::Unwatched,
         }
     }
 }
@@ -239,32 +244,35 @@ mod tests {
             in_us: in_ms * 1000,
             out_us: None,
             fault: None,
-            did: None,
+            effect: None,
         }
     }
 
-    fn held(sights: &[(u64, Standing)]) -> Held {
+    fn held(sights: &[(u64, RecoveryState)]) -> InterruptedAction {
         let sights = sights.iter().cloned();
-        Held {
+        InterruptedAction {
             stack: "s".to_owned(),
             resource: "a".to_owned(),
             instance: 5,
             sights: sights
-                .map(|(after_ms, standing)| Sight { after_ms, standing })
+                .map(|(after_ms, standing)| Observation { after_ms, standing })
                 .collect(),
             to_the_end: true,
         }
     }
 
     #[test]
-    fn a_call_under_an_assignment_from_before_the_loss_is_no_recovery() {
+    fn call_under_old_assignment_does_not_count_as_recovery() {
         let loss = Loss {
-            how: How::Killed,
+            how: LossKind::Killed,
             member: 3,
             at_us: 10_000,
             led: true,
             floor: 70,
-            held: vec![held(&[(0, Standing::Held), (1_400, Standing::Owed)])],
+            held: vec![held(&[
+                (0, RecoveryState::Held),
+                (1_400, RecoveryState::Owed),
+            ])],
         };
         let calls = [
             call("b", 69, 20),
@@ -273,31 +281,47 @@ mod tests {
             call("a", 73, 2_000),
         ];
         let found = recoveries(&[loss], calls.iter());
-        assert_eq!(found.leaders, BTreeMap::from([(How::Killed, vec![890])]));
-        let fates = vec![Fate::After(1_500)];
-        assert_eq!(found.held, BTreeMap::from([((How::Killed, true), fates)]));
+        assert_eq!(
+            found.leaders,
+            BTreeMap::from([(LossKind::Killed, vec![890])])
+        );
+        let outcomes = vec![RecoveryOutcome::Recovered(1_500)];
+        assert_eq!(
+            found.actions,
+            BTreeMap::from([((LossKind::Killed, true), outcomes)])
+        );
     }
 
     #[test]
-    fn what_had_reason_to_wait_is_told_apart_from_what_was_owed() {
-        let acted = Standing::Acted { member: 4 };
-        let waits = Standing::Waits(Why::StackStopped);
-        let paused = held(&[(0, Standing::Held), (2_500, waits), (9_000, acted.clone())]);
+    fn valid_waits_are_classified_separately() {
+        let acted = RecoveryState::Acted { member: 4 };
+        let waits = RecoveryState::Waits(WaitReason::StackStopped);
+        let paused = held(&[
+            (0, RecoveryState::Held),
+            (2_500, waits),
+            (9_000, acted.clone()),
+        ]);
         assert_eq!(
-            paused.fate(Some(9_010)),
-            Fate::Apart(Why::StackStopped, 9_000)
+            paused.outcome(Some(9_010)),
+            RecoveryOutcome::Delayed(WaitReason::StackStopped, 9_000)
         );
         let backed_off_later = held(&[
-            (0, Standing::Owed),
+            (0, RecoveryState::Owed),
             (90, acted.clone()),
-            (200, Standing::Waits(Why::BackingOff)),
+            (200, RecoveryState::Waits(WaitReason::BackingOff)),
         ]);
-        assert_eq!(backed_off_later.fate(None), Fate::After(90));
-        let reported = held(&[(0, Standing::Held), (40, Standing::Reported)]);
-        assert_eq!(reported.fate(Some(7_000)), Fate::Reported);
-        let looked_at = held(&[(0, Standing::Held), (3_000, Standing::Reported)]);
-        assert_eq!(looked_at.fate(Some(2_990)), Fate::After(2_990));
-        let forgotten = held(&[(0, Standing::Held), (2_500, Standing::Owed)]);
-        assert_eq!(forgotten.fate(None), Fate::Never);
+        assert_eq!(
+            backed_off_later.outcome(None),
+            RecoveryOutcome::Recovered(90)
+        );
+        let reported = held(&[(0, RecoveryState::Held), (40, RecoveryState::Reported)]);
+        assert_eq!(reported.outcome(Some(7_000)), RecoveryOutcome::Reported);
+        let probed = held(&[(0, RecoveryState::Held), (3_000, RecoveryState::Reported)]);
+        assert_eq!(
+            probed.outcome(Some(2_990)),
+            RecoveryOutcome::Recovered(2_990)
+        );
+        let forgotten = held(&[(0, RecoveryState::Held), (2_500, RecoveryState::Owed)]);
+        assert_eq!(forgotten.outcome(None), RecoveryOutcome::Never);
     }
 }

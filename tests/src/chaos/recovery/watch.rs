@@ -1,4 +1,4 @@
-//! Watching, in the rows of a survivor, what a lost member was acting on.
+//! Tracks a lost member's in-flight actions on a survivor's replica.
 
 use std::{
     collections::BTreeMap,
@@ -8,31 +8,31 @@ use std::{
 use anneal_client::{Client, Read, StackName, v1};
 use tokio::time::sleep;
 
-use super::{Held, Loss, Sight, Standing, Why};
+use super::{InterruptedAction, Loss, Observation, RecoveryState, WaitReason};
 
 /// Shortest interval between two polls.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const MIN_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The poll interval is the time since the loss divided by this value. That bounds the relative
 /// measurement error, and the CPU time spent on slow recoveries.
 const POLL_BACKOFF_DIVISOR: u32 = 10;
 
-/// What is not acted on again within this has not been forgotten for a moment only.
-const WATCHED_FOR: Duration = Duration::from_secs(30);
+/// Maximum tracking time. An action that is not reassigned by then counts as never recovered.
+const TRACKING_LIMIT: Duration = Duration::from_secs(30);
 
-/// Reads what the member itself has applied.
+/// Options for reading from the member's local replica.
 const LOCAL: Read = Read {
     local: true,
     show_secrets: false,
 };
 
-/// The survivor that had applied most, and the end of the longest log of all.
+/// The survivor with the highest applied index, and the last index of the longest surviving log.
 pub(crate) struct Survivor {
     pub(crate) client: Client,
     pub(crate) log_end: u64,
 }
 
-/// Asks all who may have survived.
+/// Queries all possible survivors and returns the most up-to-date member.
 pub(crate) async fn most_advanced(survivors: Vec<Client>) -> Result<Survivor, String> {
     let mut best: Option<(u64, Survivor)> = None;
     for client in survivors {
@@ -46,22 +46,22 @@ pub(crate) async fn most_advanced(survivors: Vec<Client>) -> Result<Survivor, St
             _ => best = Some((status.applied_index, Survivor { client, log_end })),
         }
     }
-    let (_, survivor) = best.ok_or("no survivor says how long its log is")?;
+    let (_, survivor) = best.ok_or("no survivor reported its last log index")?;
     Ok(survivor)
 }
 
 impl Survivor {
-    /// What a member was doing.
-    pub(crate) async fn held_by(&self, member: u64) -> Result<Vec<Held>, String> {
+    /// Returns the actions that are assigned to `member`.
+    pub(crate) async fn actions_of(&self, member: u64) -> Result<Vec<InterruptedAction>, String> {
         let stacks = self.client.list_stacks(None, true).all().await;
         let mut held = Vec::new();
         for stack in stacks.map_err(|e| e.to_string())? {
             let name = StackName::within(&stack.namespace, &stack.name);
-            // It may be gone by now.
+            // The stack may have been deleted in the meantime.
             let resources = self.client.list_resources(&name, LOCAL, true).all().await;
             for resource in resources.unwrap_or_default() {
                 if resource.engine == member {
-                    held.push(Held {
+                    held.push(InterruptedAction {
                         stack: stack.name.clone(),
                         resource: resource.name,
                         instance: resource.instance,
@@ -75,19 +75,19 @@ impl Survivor {
     }
 }
 
-/// Watches until everything that was held is acted on again or owed no more, for a while at most; `since` is when the
-/// member was lost.
+/// Polls until every interrupted action is reassigned or needs no recovery, for at most
+/// [`TRACKING_LIMIT`]. `since` is the time of the loss.
 pub(crate) async fn watch(survivor: Survivor, mut loss: Loss, since: Instant) -> Loss {
-    while since.elapsed() < WATCHED_FOR && loss.held.iter().any(|held| !held.to_the_end) {
-        // One that can't be asked now is asked again.
+    while since.elapsed() < TRACKING_LIMIT && loss.held.iter().any(|held| !held.to_the_end) {
+        // A failed read is retried on the next poll.
         if let Ok(rows) = rows(&survivor.client, &loss.held).await {
             let after_ms = u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX);
             for held in loss.held.iter_mut().filter(|held| !held.to_the_end) {
                 let key = (held.stack.clone(), held.resource.clone());
-                held.see(after_ms, rows.get(&key), loss.member);
+                held.observe(after_ms, rows.get(&key), loss.member);
             }
         }
-        sleep(LOOK_EVERY.max(since.elapsed() / POLL_BACKOFF_DIVISOR)).await;
+        sleep(MIN_POLL_INTERVAL.max(since.elapsed() / POLL_BACKOFF_DIVISOR)).await;
     }
     for held in &mut loss.held {
         held.to_the_end = true;
@@ -97,8 +97,8 @@ pub(crate) async fn watch(survivor: Survivor, mut loss: Loss, since: Instant) ->
 
 type Rows = BTreeMap<(String, String), v1::Resource>;
 
-/// The resources of every stack in question.
-async fn rows(client: &Client, held: &[Held]) -> Result<Rows, anneal_client::Error> {
+/// Reads the resources of every stack that still has a tracked action.
+async fn rows(client: &Client, held: &[InterruptedAction]) -> Result<Rows, anneal_client::Error> {
     let mut rows = Rows::new();
     for stack in client.list_stacks(None, true).all().await? {
         if held
@@ -116,31 +116,40 @@ async fn rows(client: &Client, held: &[Held]) -> Result<Rows, anneal_client::Err
     Ok(rows)
 }
 
-impl Held {
-    fn see(&mut self, after_ms: u64, row: Option<&v1::Resource>, lost: u64) {
+impl InterruptedAction {
+    fn observe(&mut self, after_ms: u64, row: Option<&v1::Resource>, lost: u64) {
         let before = self.sights.last().map(|sight| &sight.standing);
-        let left = before.is_some_and(|before| *before != Standing::Held);
-        let standing = standing(self.instance, row, lost, left);
-        self.to_the_end = matches!(standing, Standing::Acted { .. } | Standing::Reported);
+        let left = before.is_some_and(|before| *before != RecoveryState::Held);
+        let standing = recovery_state(self.instance, row, lost, left);
+        self.to_the_end = matches!(
+            standing,
+            RecoveryState::Acted { .. } | RecoveryState::Reported
+        );
         if before != Some(&standing) {
-            self.sights.push(Sight { after_ms, standing });
+            self.sights.push(Observation { after_ms, standing });
         }
     }
 }
 
-/// `left`: it was seen not to be the lost member's any more, so that what that has now is given anew.
-fn standing(instance: u64, row: Option<&v1::Resource>, lost: u64, left: bool) -> Standing {
+/// Derives the recovery state from a resource row. `left` is set once the action was seen to leave
+/// the lost member, so that an assignment to that member counts as new.
+fn recovery_state(
+    instance: u64,
+    row: Option<&v1::Resource>,
+    lost: u64,
+    left: bool,
+) -> RecoveryState {
     let Some(row) = row.filter(|row| row.instance == instance) else {
-        return Standing::Reported;
+        return RecoveryState::Reported;
     };
     if row.engine == lost && !left {
-        return Standing::Held;
+        return RecoveryState::Held;
     }
     if row.engine != 0 {
-        return Standing::Acted { member: row.engine };
+        return RecoveryState::Acted { member: row.engine };
     }
     if row.observed != "unknown" {
-        return Standing::Reported;
+        return RecoveryState::Reported;
     }
     // Members before 0.2.0 send no codes, so their text is compared instead.
     let is = |codes: &[&str], old_text: &str| match row.reason_details.first() {
@@ -162,19 +171,19 @@ fn standing(instance: u64, row: Option<&v1::Resource>, lost: u64, left: bool) ->
         "waiting_for_signal",
     ];
     if is(&stopped, "the stack") {
-        Standing::Waits(Why::StackStopped)
+        RecoveryState::Waits(WaitReason::StackStopped)
     } else if row.retry_at_ms > 0 {
-        Standing::Waits(Why::BackingOff)
+        RecoveryState::Waits(WaitReason::BackingOff)
     } else if is(&["waiting_for_refresh"], "is looked at after") {
-        Standing::Waits(Why::LookOrder)
+        RecoveryState::Waits(WaitReason::LookOrder)
     } else if is(&["waiting_for_late_effect"], "a late effect") {
-        Standing::Waits(Why::LateEffect)
+        RecoveryState::Waits(WaitReason::LateEffect)
     } else if is(&dependent, "waits for") {
-        Standing::Waits(Why::Requires)
+        RecoveryState::Waits(WaitReason::Requires)
     } else if row.phase == "on_hold" {
-        Standing::Waits(Why::OnHold)
+        RecoveryState::Waits(WaitReason::OnHold)
     } else {
-        Standing::Owed
+        RecoveryState::Owed
     }
 }
 
@@ -183,28 +192,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lost_member_that_came_back_and_is_given_it_anew_acts_on_it() {
+    fn reassignment_to_the_returned_member_counts_as_recovery() {
         let row = |engine, observed: &str| v1::Resource {
             instance: 5,
             engine,
             observed: observed.to_owned(),
             ..Default::default()
         };
-        let mut held = Held {
+        let mut held = InterruptedAction {
             stack: "s".to_owned(),
             resource: "a".to_owned(),
             instance: 5,
             sights: Vec::new(),
             to_the_end: false,
         };
-        held.see(1, Some(&row(3, "unknown")), 3);
-        held.see(2, Some(&row(3, "unknown")), 3);
-        held.see(3, Some(&row(0, "unknown")), 3);
+        held.observe(1, Some(&row(3, "unknown")), 3);
+        held.observe(2, Some(&row(3, "unknown")), 3);
+        held.observe(3, Some(&row(0, "unknown")), 3);
         assert!(!held.to_the_end);
-        held.see(4, Some(&row(3, "unknown")), 3);
+        held.observe(4, Some(&row(3, "unknown")), 3);
         assert!(held.to_the_end);
         let seen: Vec<_> = held.sights.into_iter().map(|one| one.standing).collect();
-        let acted = Standing::Acted { member: 3 };
-        assert_eq!(seen, [Standing::Held, Standing::Owed, acted]);
+        let acted = RecoveryState::Acted { member: 3 };
+        assert_eq!(seen, [RecoveryState::Held, RecoveryState::Owed, acted]);
     }
 }

@@ -1,10 +1,11 @@
-//! Pages that the member counts and searches for: a stack too large to be read whole, and the last hour.
+//! Tests for pages that rely on server-side counting and search: very large stacks and the activity
+//! of the last hour.
 
 use std::fs;
 
 use anneal_tests::{Anneal, Browser, Cluster};
 
-/// The one that fails comes last by name.
+/// Template in which the failing resource sorts last by name.
 const TEMPLATE: &str = "heat_template_version: 2021-04-16
 resources:
   many:
@@ -15,7 +16,7 @@ resources:
 ";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_finds_one_failure_among_many_and_knows_what_was_done_before_anybody_looked() {
+async fn follower_shows_failure_in_large_stack_and_past_activity() {
     let cluster = Cluster::start(2, &[]);
     let (anneal, file) = (cluster.anneal(), cluster.dir().join("there"));
     let template = TEMPLATE.replace("FILE", &file.display().to_string());
@@ -27,30 +28,32 @@ async fn a_follower_finds_one_failure_among_many_and_knows_what_was_done_before_
     let follower = Anneal::against(cluster.members[1].address(), cluster.dir());
     let opened = follower.json(&["ui", "--no-browser"]).expect("an address");
     let browser = Browser::open(1280, 900).await;
-    browser.go(opened["url"].as_str().expect("a text")).await;
+    browser
+        .navigate(opened["url"].as_str().expect("a string"))
+        .await;
     browser.press("large").await;
-    browser.sees("zone_Last").await;
+    browser.wait_for_text("zone_Last").await;
     let page = browser.run("return location.href").await;
-    let page = page.as_str().expect("a text");
-    browser.go(&format!("{page}/resource/zz")).await;
-    browser.sees("wanted-so").await;
+    let page = page.as_str().expect("a string");
+    browser.navigate(&format!("{page}/resource/zz")).await;
+    browser.wait_for_text("wanted-so").await;
     browser.press("Cluster").await;
-    browser.sees("1,200 objects created").await;
-    browser.sees_in(".chart .scale", "/s").await;
-    browser.sees_in(".chart .times", "min ago").await;
+    browser.wait_for_text("1,200 objects created").await;
+    browser.wait_for_text_in(".chart .scale", "/s").await;
+    browser.wait_for_text_in(".chart .times", "min ago").await;
 
-    for (query, said) in [
+    for (query, expected) in [
         ("", "Showing the first 300"),
         ("q=119&in=many", "12 resources found"),
         ("q=LAST&in=many", "No matching resources"),
         ("q=LAST", "1 resource found"),
         ("phase=failed", "zone_Last"),
     ] {
-        browser.go(&format!("{page}/resources?{query}")).await;
-        browser.sees(said).await;
+        browser.navigate(&format!("{page}/resources?{query}")).await;
+        browser.wait_for_text(expected).await;
     }
     fs::write(&file, "").expect("a file");
     anneal.ok(&["up", "large.yaml"]);
-    browser.sees("No matching resources").await;
-    assert_eq!(browser.complaints().await, [""; 0]);
+    browser.wait_for_text("No matching resources").await;
+    assert_eq!(browser.console_errors().await, [""; 0]);
 }

@@ -1,11 +1,13 @@
-//! What a member shows to browsers, looked at with one. Each test ends by asking the browser whether it had to complain: of an error in a
-//! script, or of something that the strict content policy forbids.
+//! Tests for the web UI in a real browser.
+//!
+//! Each test ends by checking the browser console for script errors and Content Security Policy
+//! violations.
 
 mod access;
+mod accessibility;
 mod changes;
 mod cluster;
-mod everybody;
+mod fixture;
 mod large;
 mod stack;
 mod stacks;
-mod stage;

@@ -1,11 +1,11 @@
-//! One stack: its graph, and why each resource is where it is.
+//! Tests for the stack page: the dependency graph and the explanation of each resource's phase.
 
 use std::os::unix::fs::symlink;
 
-use super::stage::{DESK, FINE, GATED, HELD_UP, Stage};
+use super::fixture::{BLOCKED, BrowserFixture, DESKTOP, GATED, HEALTHY};
 
-/// Whether a line of the graph goes behind a box.
-const CROSSES: &str = "
+/// Script that returns whether any edge of the graph passes behind a node.
+const HAS_HIDDEN_EDGE: &str = "
     const boxes = [...document.querySelectorAll('.boxes > li')];
     const isHidden = ({ x, y }) => boxes.some(it =>
         x > it.offsetLeft + 1 && x < it.offsetLeft + it.offsetWidth - 1 &&
@@ -14,147 +14,180 @@ const CROSSES: &str = "
         Array.from({ length: 50 }, (_, at) => line.getPointAtLength(line.getTotalLength() * at / 50)).some(isHidden))";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_waits_leads_to_what_holds_it_up_and_goes_on_when_that_is_mended() {
-    let stage = Stage::new(DESK).await;
-    let browser = &stage.browser;
-    // A way longer than is told step by step, and a layer wider than the window.
-    let after = |name: String, other: String| {
+async fn waiting_resource_links_to_blocker_and_resumes_after_fix() {
+    let fixture = BrowserFixture::new(DESKTOP).await;
+    let browser = &fixture.browser;
+    // Add a dependency chain too long to be listed in full, and a layer wider than the window.
+    let depending_on = |name: String, other: String| {
         format!("  {name}: {{ type: OS::Heat::None, depends_on: {other} }}\n")
     };
-    let long = (1..15).map(|n| after(format!("r{n}"), format!("r{}", n - 1)));
-    let wide = (0..8).map(|n| after(format!("w{n}"), "web".into()));
+    let long = (1..15).map(|n| depending_on(format!("r{n}"), format!("r{}", n - 1)));
+    let wide = (0..8).map(|n| depending_on(format!("w{n}"), "web".into()));
     let others: String = long
         .chain(wide)
-        .chain([after("r0".into(), "web".into())])
+        .chain([depending_on("r0".into(), "web".into())])
         .collect();
-    stage.declare("stack create shop", &format!("{HELD_UP}{others}"));
+    fixture.declare("stack create shop", &format!("{BLOCKED}{others}"));
 
     browser.press("shop").await;
-    stage.shows(1, "failed").await;
-    browser.lists(".box.is-failed .name", &["net"]).await;
-    browser.sees("Blocks 24 other resources").await;
-    assert_eq!(browser.run(CROSSES).await, false);
-    browser.press("Retry").await;
-    browser.sees("Retrying all failed resources").await;
-
-    stage.select("r14").await;
-    browser.sees("waiting for r13").await;
+    fixture.wait_for_status(1, "failed").await;
     browser
-        .sees_in(".chain", "was not found or is not executable")
+        .wait_for_texts(".box.is-failed .name", &["net"])
+        .await;
+    browser.wait_for_text("Blocks 24 other resources").await;
+    assert_eq!(browser.run(HAS_HIDDEN_EDGE).await, false);
+    browser.press("Retry").await;
+    browser
+        .wait_for_text("Retrying all failed resources")
+        .await;
+
+    fixture.select("r14").await;
+    browser.wait_for_text("waiting for r13").await;
+    browser
+        .wait_for_text_in(".chain", "was not found or is not executable")
         .await;
     browser.press("net").await;
     browser
-        .sees_in(".events", "was not found or is not executable")
+        .wait_for_text_in(".events", "was not found or is not executable")
         .await;
-    // While it is broken: once mended, it might be tried again by itself first.
+    // Retry while the resource is still broken. After the fix, an automatic retry could run first.
     browser.press("Retry now").await;
-    browser.sees("Retrying net").await;
+    browser.wait_for_text("Retrying net").await;
 
-    symlink("/bin/true", stage.cluster.dir().join("connect")).expect("a program");
-    stage.anneal("stack update shop -f stack.yaml");
-    stage.shows(1, "converged").await;
-    browser.lists(".box:not(.is-settled)", &[]).await;
-    browser.sees_in(".events", "created").await;
+    symlink("/bin/true", fixture.cluster.dir().join("connect")).expect("a program");
+    fixture.anneal("stack update shop -f stack.yaml");
+    fixture.wait_for_status(1, "converged").await;
+    browser.wait_for_texts(".box:not(.is-settled)", &[]).await;
+    browser.wait_for_text_in(".events", "created").await;
     browser.press("Cluster").await;
-    browser.sees_in(".events", "retry shop / net").await;
-    stage.end().await;
+    browser
+        .wait_for_text_in(".events", "retry shop / net")
+        .await;
+    fixture.finish().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_open_resource_is_followed_when_it_starts_goes_and_comes_back() {
-    let stage = Stage::new(DESK).await;
-    let browser = &stage.browser;
+async fn resource_panel_follows_start_removal_and_recreation() {
+    let fixture = BrowserFixture::new(DESKTOP).await;
+    let browser = &fixture.browser;
     let late = "  late: { type: Anneal::Command, depends_on: slow, properties: { create: 'echo at last' } }";
     let work = format!("{GATED}{late}");
-    stage.declare("stack create work", &work);
-    stage.visit("stacks/default/work/resource/late").await;
-    browser.sees("waiting for slow").await;
-    stage.write("gate", "");
-    browser.sees_in(".log", "at last").await;
-    stage.declare("up work", FINE);
-    browser.sees("no longer in the stack").await;
-    stage.declare("up work", &work);
+    fixture.declare("stack create work", &work);
+    fixture.visit("stacks/default/work/resource/late").await;
+    browser.wait_for_text("waiting for slow").await;
+    fixture.write("gate", "");
+    browser.wait_for_text_in(".log", "at last").await;
+    fixture.declare("up work", HEALTHY);
+    browser.wait_for_text("no longer in the stack").await;
+    fixture.declare("up work", &work);
     browser
-        .sees_in(".resource", "up to date with the template")
+        .wait_for_text_in(".resource", "up to date with the template")
         .await;
-    stage.end().await;
+    fixture.finish().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn drift_that_somebody_else_has_found_is_shown_beside_what_was_declared() {
-    let stage = Stage::new(DESK).await;
-    let browser = &stage.browser;
+async fn drift_found_by_another_client_is_shown_beside_declared_value() {
+    let fixture = BrowserFixture::new(DESKTOP).await;
+    let browser = &fixture.browser;
     let page = "resources:
   other: { type: OS::Heat::None }
   page: { type: Anneal::File, properties: { path: DIR/page, content: one } }";
-    stage.declare("up site --drift report", page);
-    // With the words by which the member joins differences.
+    fixture.declare("up site --drift report", page);
+    // The value contains the separators that the member uses to join differences.
     let other = "two\", is 3; /mode: 4";
-    stage.write("page", other);
-    stage.cluster.anneal().run(&["stack", "check", "site"]);
+    fixture.write("page", other);
+    fixture.cluster.anneal().run(&["stack", "check", "site"]);
 
-    browser.sees_in(".rows", "1 drifted").await;
+    browser.wait_for_text_in(".rows", "1 drifted").await;
     browser.press("site").await;
-    browser.sees("Drift detected").await;
-    browser.lists(".box.is-drifted .name", &["page"]).await;
+    browser.wait_for_text("Drift detected").await;
+    browser
+        .wait_for_texts(".box.is-drifted .name", &["page"])
+        .await;
     browser.press("Resources").await;
-    browser.lists(".rows .what", &["other", "page"]).await;
+    browser
+        .wait_for_texts(".rows .what", &["other", "page"])
+        .await;
     browser.choose("Phase", "drifted").await;
-    browser.lists(".rows .what", &["page"]).await;
+    browser.wait_for_texts(".rows .what", &["page"]).await;
     browser.press("page").await;
-    browser.lists(".differs td", &["one", other]).await;
-    browser.sees_in(".sides", "(before drift)").await;
-    browser.sees("when the drift was first detected").await;
+    browser.wait_for_texts(".differs td", &["one", other]).await;
+    browser
+        .wait_for_text_in(".sides", "(before drift)")
+        .await;
+    browser
+        .wait_for_text("when the drift was first detected")
+        .await;
 
-    stage.write("page", "three");
+    fixture.write("page", "three");
     browser.press("Check drift").await;
-    browser.lists(".differs td", &["one", "three"]).await;
-    stage.write("page", "one");
-    stage.anneal("stack check site");
-    browser.lists(".differs, .is-drifted", &[]).await;
-    stage.end().await;
+    browser
+        .wait_for_texts(".differs td", &["one", "three"])
+        .await;
+    fixture.write("page", "one");
+    fixture.anneal("stack check site");
+    browser.wait_for_texts(".differs, .is-drifted", &[]).await;
+    fixture.finish().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_folded_box_tells_of_drift_in_it() {
-    let stage = Stage::new(DESK).await;
-    let browser = &stage.browser;
+async fn collapsed_node_shows_drift_of_its_resources() {
+    let fixture = BrowserFixture::new(DESKTOP).await;
+    let browser = &fixture.browser;
     let fleet = "resources:
   disks: { type: OS::Heat::ResourceGroup, properties: { count: 130, resource_def: { type: OS::Heat::None } } }
   one: { type: Anneal::File, properties: { path: DIR/one, content: one } }
   two: { type: Anneal::File, properties: { path: DIR/two, content: two } }
 ";
-    stage.declare("up fleet --drift report", fleet);
+    fixture.declare("up fleet --drift report", fleet);
     browser.press("fleet").await;
-    browser.sees_in(".box.is-settled", "2 × File").await;
-    stage.write("two", "other");
-    stage.cluster.anneal().run(&["stack", "check", "fleet"]);
-    browser.lists(".box.is-drifted .title", &["2 × File"]).await;
-    browser.sees_in(".box.is-drifted .kind", "1 drifted").await;
-    stage.end().await;
+    browser
+        .wait_for_text_in(".box.is-settled", "2 × File")
+        .await;
+    fixture.write("two", "other");
+    fixture.cluster.anneal().run(&["stack", "check", "fleet"]);
+    browser
+        .wait_for_texts(".box.is-drifted .title", &["2 × File"])
+        .await;
+    browser
+        .wait_for_text_in(".box.is-drifted .kind", "1 drifted")
+        .await;
+    fixture.finish().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_folded_stack_names_what_fails_moves_and_waits() {
-    let stage = Stage::new(DESK).await;
-    let browser = &stage.browser;
-    // The member explains a stack by its first thousand names, and these have nothing to say.
+async fn collapsed_stack_lists_failed_running_and_waiting_resources() {
+    let fixture = BrowserFixture::new(DESKTOP).await;
+    let browser = &fixture.browser;
+    // The member explains only the first 1,000 resources by name, and none of these `disks` is
+    // blocked or failed.
     let fleet = "resources:
   disks: { type: OS::Heat::ResourceGroup, properties: { count: 1100, resource_def: { type: OS::Heat::None } } }
   slow: { type: Anneal::Command, properties: { create: [sleep, '600'] } }
   web: { type: OS::Heat::Value, depends_on: zone, properties: { value: 1 } }
   zone: { type: Anneal::Command, properties: { create: [DIR/missing] } }
 ";
-    stage.declare("stack create fleet", fleet);
+    fixture.declare("stack create fleet", fleet);
     browser.press("fleet").await;
-    browser.sees_in(".box.is-settled", "1,100 × None").await;
-    browser.sees_in(".box.is-failed .kind", "1 failed").await;
-    browser.lists(".box.is-waiting .title", &["web"]).await;
     browser
-        .sees_in(".reasons", "was not found or is not executable")
+        .wait_for_text_in(".box.is-settled", "1,100 × None")
         .await;
-    browser.lists(".side .name", &["zone", "slow", "web"]).await;
+    browser
+        .wait_for_text_in(".box.is-failed .kind", "1 failed")
+        .await;
+    browser
+        .wait_for_texts(".box.is-waiting .title", &["web"])
+        .await;
+    browser
+        .wait_for_text_in(".reasons", "was not found or is not executable")
+        .await;
+    browser
+        .wait_for_texts(".side .name", &["zone", "slow", "web"])
+        .await;
     browser.click("//a[span='2 × Command']").await;
-    browser.lists(".rows .name", &["slow", "zone"]).await;
-    stage.end().await;
+    browser
+        .wait_for_texts(".rows .name", &["slow", "zone"])
+        .await;
+    fixture.finish().await;
 }

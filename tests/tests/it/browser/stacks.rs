@@ -1,77 +1,89 @@
-//! The list of stacks.
+//! Tests for the stack list of the web UI.
 
 use anneal_client::{StackName, Submission};
-use anneal_tests::PATIENCE;
+use anneal_tests::TEST_TIMEOUT;
 use futures_util::{StreamExt as _, stream};
 
-use super::stage::{DESK, FINE, HELD_UP, Stage};
+use super::fixture::{BLOCKED, BrowserFixture, DESKTOP, HEALTHY};
 
-/// More than the page asks for at once. A debug build takes minutes to make 10,000, which the variable can ask for.
-const MANY: usize = 1200;
-const HOW_MANY: &str = "ANNEAL_BROWSER_STACKS";
+/// Number of stacks to create, chosen to exceed the page size. Set `ANNEAL_BROWSER_STACKS` to
+/// override; 10,000 stacks take minutes in a debug build.
+const DEFAULT_STACK_COUNT: usize = 1200;
+const STACK_COUNT_VARIABLE: &str = "ANNEAL_BROWSER_STACKS";
 
 const NAMES: &str = ".rows .name";
 const SEARCH: &str = "Search by name, tag or reason";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_has_failed_stands_first_and_stacks_are_found_by_word_status_and_namespace() {
-    let stage = Stage::new(DESK).await;
-    let browser = &stage.browser;
-    stage.declare("up blog --tag public", FINE);
-    stage.declare("up mail --namespace office", FINE);
-    stage.declare("stack create shop", HELD_UP);
-    for said in ["failed: net", "0 of 2", "created", ", from 127.0.0.1"] {
-        browser.sees_in(".rows > :first-child", said).await;
+async fn failed_stacks_sort_first_and_filters_narrow_the_list() {
+    let fixture = BrowserFixture::new(DESKTOP).await;
+    let browser = &fixture.browser;
+    fixture.declare("up blog --tag public", HEALTHY);
+    fixture.declare("up mail --namespace office", HEALTHY);
+    fixture.declare("stack create shop", BLOCKED);
+    for expected in ["failed: net", "0 of 2", "created", ", from 127.0.0.1"] {
+        browser
+            .wait_for_text_in(".rows > :first-child", expected)
+            .await;
     }
-    browser.lists(NAMES, &["shop", "blog", "mail"]).await;
+    browser
+        .wait_for_texts(NAMES, &["shop", "blog", "mail"])
+        .await;
 
     for (word, found) in [("MAI", "mail"), ("public", "blog"), ("net", "shop")] {
         browser.fill(SEARCH, word).await;
-        browser.lists(NAMES, &[found]).await;
+        browser.wait_for_texts(NAMES, &[found]).await;
     }
     browser.fill(SEARCH, "nowhere").await;
     browser.press("Show all").await;
     browser.click("//button[span='converged']").await;
-    browser.lists(NAMES, &["blog", "mail"]).await;
+    browser.wait_for_texts(NAMES, &["blog", "mail"]).await;
     browser.choose("Namespace", "office").await;
-    browser.lists(NAMES, &["mail"]).await;
+    browser.wait_for_texts(NAMES, &["mail"]).await;
 
     let query = "?status=converged&namespace=office";
-    browser.until("location.search", query).await;
-    stage.visit(&format!("stacks{query}")).await;
-    browser.lists(NAMES, &["mail"]).await;
-    stage.end().await;
+    browser.wait_for_value("location.search", query).await;
+    fixture.visit(&format!("stacks{query}")).await;
+    browser.wait_for_texts(NAMES, &["mail"]).await;
+    fixture.finish().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_many_stacks_a_screenful_is_drawn_and_each_is_found() {
-    let stage = Stage::new(DESK).await;
-    let browser = &stage.browser;
-    browser.go("about:blank").await;
-    let many = std::env::var(HOW_MANY).map_or(MANY, |it| it.parse().expect("a number"));
-    let client = stage.cluster.entrance().client(PATIENCE).expect("a client");
+async fn long_list_renders_only_visible_rows_and_is_searchable() {
+    let fixture = BrowserFixture::new(DESKTOP).await;
+    let browser = &fixture.browser;
+    browser.navigate("about:blank").await;
+    let count = std::env::var(STACK_COUNT_VARIABLE)
+        .map_or(DEFAULT_STACK_COUNT, |it| it.parse().expect("a number"));
+    let client = fixture
+        .cluster
+        .connector()
+        .client(TEST_TIMEOUT)
+        .expect("a client");
     let create = async |n| {
         let name = StackName::new(format!("s{n:04}"));
-        let submission = Submission::up(name, "empty.yaml", stage.template("resources: {}"));
+        let submission = Submission::up(name, "empty.yaml", fixture.template("resources: {}"));
         client.submit(&submission).await.expect("a stack");
     };
-    stream::iter(1..many).for_each_concurrent(32, create).await;
-    stage.declare("stack create zoo", HELD_UP);
+    stream::iter(1..count).for_each_concurrent(32, create).await;
+    fixture.declare("stack create zoo", BLOCKED);
 
-    stage.visit("stacks").await;
+    fixture.visit("stacks").await;
     browser
-        .sees(&format!("{},{:03} stacks", many / 1000, many % 1000))
+        .wait_for_text(&format!("{},{:03} stacks", count / 1000, count % 1000))
         .await;
-    browser.sees_in(".rows > :first-child", "zoo").await;
-    browser.run("scrollTo(0, document.body.scrollHeight)").await;
-    browser.sees(&format!("s{:04}", many - 1)).await;
     browser
-        .until("document.querySelectorAll('.rows > li').length < 50", true)
+        .wait_for_text_in(".rows > :first-child", "zoo")
+        .await;
+    browser.run("scrollTo(0, document.body.scrollHeight)").await;
+    browser.wait_for_text(&format!("s{:04}", count - 1)).await;
+    browser
+        .wait_for_value("document.querySelectorAll('.rows > li').length < 50", true)
         .await;
     browser.fill(SEARCH, "s0471").await;
-    browser.lists(NAMES, &["s0471"]).await;
-    stage.declare("up s0471-new", FINE);
-    stage.anneal("stack delete s0471");
-    browser.lists(NAMES, &["s0471-new"]).await;
-    stage.end().await;
+    browser.wait_for_texts(NAMES, &["s0471"]).await;
+    fixture.declare("up s0471-new", HEALTHY);
+    fixture.anneal("stack delete s0471");
+    browser.wait_for_texts(NAMES, &["s0471-new"]).await;
+    fixture.finish().await;
 }

@@ -26,7 +26,7 @@ impl Stack {
         }
     }
 
-    /// Runs `up`, and returns whether it succeeded and what it printed.
+    /// Runs `up`, and returns whether the command succeeded along with its combined output.
     fn up(&self, resources: &Value, flags: &[&str]) -> (bool, String) {
         let template = json!({ "heat_template_version": "2021-04-16", "resources": resources });
         fs::write(self.cluster.dir().join("s.json"), template.to_string()).expect("a template");
@@ -38,8 +38,8 @@ impl Stack {
             "--observe-interval=0",
             WAIT,
         ];
-        let ran = self.anneal.run(&[&up[..], flags].concat());
-        (ran.code == 0, format!("{}{}", ran.out, ran.err))
+        let result = self.anneal.run(&[&up[..], flags].concat());
+        (result.code == 0, format!("{}{}", result.out, result.err))
     }
 
     fn converge(&self, resources: &Value, flags: &[&str]) {
@@ -79,7 +79,9 @@ fn server_with_port() -> Value {
 }
 
 async fn get(cloud: &OpenStack, service: ServiceType, path: String) -> Value {
-    let response = cloud.ask(Method::GET, &service, &path, Value::Null).await;
+    let response = cloud
+        .request(Method::GET, &service, &path, Value::Null)
+        .await;
     response.expect("the object exists")
 }
 
@@ -123,13 +125,13 @@ async fn a_rollback_returns_the_port_to_the_old_server() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_old_server_gets_its_port_back_when_the_successor_ends_in_error() {
-    let cloud = OpenStack::stand_in().await.expect("a cloud");
+async fn old_server_regains_port_when_successor_fails() {
+    let cloud = OpenStack::fake().await.expect("a cloud");
     let stack = Stack::new(&cloud, "no-host");
     let mut resources = server_with_port();
     stack.converge(&resources, &[]);
     let (old, port) = (stack.id("vm"), stack.id("port"));
-    cloud.stand_in.as_ref().expect("a fake").fail_servers(".");
+    cloud.fake.as_ref().expect("a fake").fail_servers(".");
     resources["vm"]["properties"]["user_data"] = json!("two");
     let (succeeded, output) = stack.up(&resources, &["--on-failure=rollback"]);
     assert!(!succeeded, "{output}");
@@ -285,7 +287,7 @@ async fn a_retained_volume_outlives_the_server_that_uses_it() {
     assert_eq!(volume["volume"]["status"], "available");
     let service = ServiceType::BlockStorage;
     let deleted = cloud
-        .ask(Method::DELETE, &service, &path, Value::Null)
+        .request(Method::DELETE, &service, &path, Value::Null)
         .await;
     deleted.expect("the volume is deleted");
 }

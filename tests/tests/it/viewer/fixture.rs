@@ -3,11 +3,12 @@
 use std::fs;
 
 use anneal_client::{Client, NewToken, RequestId, v1};
-use anneal_tests::{Anneal, Launch, MemberProcess, PATIENCE, eventually};
+use anneal_tests::{Anneal, Launch, MemberProcess, TEST_TIMEOUT, eventually};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-/// The stack with most of the secrets. It has two revisions and a snapshot of the first.
+/// The stack with most of the secrets. The stack has two revisions and a snapshot of the first
+/// revision.
 pub(super) const STACK: &str = "vault";
 /// A stack in CloudFormation's format.
 pub(super) const CFN_STACK: &str = "legacy";
@@ -18,7 +19,8 @@ pub(super) const SERVER: &str = "PUBLIC-server";
 /// The paths of the nested stacks in [`STACK`].
 pub(super) const NESTED: [&str; 4] = ["nested/", "conditional/", "inline/", "group/"];
 
-/// Every secret that the test writes itself contains this prefix and a name.
+/// Names of the secrets that the test supplies. Each secret's value is `PLANTED-` followed by its
+/// name.
 const PLANTED: [&str; 15] = [
     "old-parameter",
     "new-parameter",
@@ -37,7 +39,7 @@ const PLANTED: [&str; 15] = [
     "no-echo",
 ];
 
-/// Ordinary values next to the secrets. Masking everything would hide them.
+/// Non-secret values that a viewer must still see. These catch redaction that masks too much.
 pub(super) const PUBLIC: [&str; 8] = [
     "PUBLIC-parameter",
     "PUBLIC-parameter-default",
@@ -117,7 +119,8 @@ outputs:
   nested: {value: [{get_attr: [nested, id]}, {get_attr: [conditional, copy]}]}
 "#;
 
-/// Interpolates its secrets into scripts, so that they are only part of a sensitive property.
+/// Nested template that interpolates its secrets into scripts, so that each secret is only part of
+/// a sensitive property.
 const NESTED_TEMPLATE: &str = r#"
 heat_template_version: 2021-04-16
 parameters:
@@ -207,7 +210,7 @@ impl Fixture {
                 role: (*role).to_owned(),
                 namespace: Some((*namespace).to_owned()),
             });
-            let (request, token) = (RequestId::fresh(), NewToken::draw());
+            let (request, token) = (RequestId::fresh(), NewToken::generate());
             let created = client.create_token(&request, &token, name, grants.collect(), None);
             created.await.expect("a token");
             token.text().to_owned()
@@ -273,12 +276,16 @@ impl Fixture {
         let signal = json!({ "id": secret, "status": "FAILURE", "reason": reason }).to_string();
         self.cli()
             .ok(&["resource", "signal", STACK, "handle", "--data", &signal]);
-        eventually("the signal has failed the wait condition", PATIENCE, || {
-            let wait = self.cli().json(&["resource", "show", STACK, "wait"])?;
-            (wait["phase"] == "failed")
-                .then_some(())
-                .ok_or(wait.to_string())
-        });
+        eventually(
+            "the signal has failed the wait condition",
+            TEST_TIMEOUT,
+            || {
+                let wait = self.cli().json(&["resource", "show", STACK, "wait"])?;
+                (wait["phase"] == "failed")
+                    .then_some(())
+                    .ok_or(wait.to_string())
+            },
+        );
         self.resources = self.wait_for_resources(STACK, "conditional/copy");
         for (resource, attribute) in [
             ("random", "value"),
@@ -318,10 +325,10 @@ impl Fixture {
         .await;
     }
 
-    /// Waits until `expected` exists and every resource has settled, unless it is meant not to.
-    /// Returns the names of all resources.
+    /// Waits until `expected` exists and every resource has settled, except for resources that are
+    /// designed to fail or wait. Returns the names of all resources.
     fn wait_for_resources(&self, stack: &str, expected: &str) -> Vec<String> {
-        eventually("the resources are at rest", PATIENCE, || {
+        eventually("the resources are at rest", TEST_TIMEOUT, || {
             let listing = self.cli().json(&["stack", "resources", stack])?;
             let resources = listing.as_array().into_iter().flatten();
             let name = |resource: &Value| resource["name"].as_str().unwrap_or_default().to_owned();
@@ -361,15 +368,15 @@ impl Fixture {
         fs::write(self.home.path().join(name), text).expect("a file");
     }
 
-    /// The command line of an administrator.
+    /// Returns a CLI runner with administrator access.
     pub(super) fn cli(&self) -> Anneal {
         Anneal::against(self.member.address(), self.home.path())
     }
 
-    /// The command line of the holder of an access token.
+    /// Returns a CLI runner that authenticates with `token`.
     pub(super) fn cli_with(&self, token: &str) -> Anneal {
         self.cli()
-            .showing(vec![("ANNEAL_TOKEN".to_owned(), token.to_owned())])
+            .with_variables(vec![("ANNEAL_TOKEN".to_owned(), token.to_owned())])
     }
 
     pub(super) fn address(&self) -> &str {

@@ -1,10 +1,10 @@
-//! Secrets that reach a response in another form, or whose schema is not built in.
+//! Tests for secrets that reach a response in encoded form, or whose schema is not built in.
 
 use anneal_client::{
     Client,
     worker::{Failed, Step, Worker},
 };
-use anneal_tests::{PATIENCE, eventually};
+use anneal_tests::{TEST_TIMEOUT, eventually};
 use axum::{
     Router,
     http::{HeaderMap, StatusCode},
@@ -14,8 +14,8 @@ use serde_json::{Value, json};
 
 use super::fixture::Fixture;
 
-/// Creates the stack `app`. Its hidden parameter `password` needs escaping in JSON and MIME, and
-/// the secret in its hidden parameter `users` is a key.
+/// Creates the stack `app`. The hidden parameter `password` needs escaping in JSON and MIME, and
+/// the hidden parameter `users` has its secret in a map key.
 fn create(fixture: &Fixture, resources: &Value, flags: &[&str]) {
     let template = json!({
         "heat_template_version": "2021-04-16",
@@ -51,7 +51,8 @@ async fn encoded_secrets_and_secret_keys_are_masked() {
         )
     };
     let password = json!({"get_param": "password"});
-    // The password in a message without a mark, as earlier releases stored it.
+    // A MIME message that contains the password but is not marked as sensitive, as earlier releases
+    // stored such messages.
     let unmarked =
         "Content-Transfer-Encoding: base64\n\nZWNobyBQTEFOVEVELSLDvCI=\n\n--boundary--\n";
     let resources = json!({
@@ -102,7 +103,7 @@ async fn a_token_that_a_server_quotes_without_its_scheme_is_masked() {
         &[],
     );
     let viewer = fixture.cli_with(&fixture.viewer);
-    let events = eventually("the request has failed", PATIENCE, || {
+    let events = eventually("the request has failed", TEST_TIMEOUT, || {
         let events = viewer.ok(&["stack", "events", "app"]).out;
         match events.contains("invalid token") {
             true => Ok(events),

@@ -1,7 +1,7 @@
-//! A viewer receives no secret from any RPC, REST route or web UI call.
+//! Tests that a viewer receives no secret from any RPC, REST route or web UI call.
 //!
 //! The calls are enumerated from the protocol descriptors and from the router, so a new call fails
-//! the test until `rpc.rs` or `rest.rs` states what a viewer gets from it.
+//! the test until `rpc.rs` or `rest.rs` lists the expected result for a viewer.
 
 mod fixture;
 mod indirect;
@@ -133,10 +133,10 @@ resources:
     let events = ["stack", "events", STACK];
     assert!(admin.ok(&events).out.contains("first-secret"));
     assert!(!viewer.ok(&events).out.contains("first-secret"));
-    let refused = viewer.run(&logs);
+    let denied = viewer.run(&logs);
     assert!(
-        refused.code != 0 && refused.err.contains("needs the role operator"),
-        "{refused:?}"
+        denied.code != 0 && denied.err.contains("needs the role operator"),
+        "{denied:?}"
     );
 }
 
@@ -160,10 +160,10 @@ resources: {handle: {type: OS::Heat::WaitConditionHandle}}";
         "--data",
         &body.to_string(),
     ]);
-    // An access token that does not exist makes the caller anonymous, as a remote server is.
-    let nobody = format!("anneal_00000000_{}", "x".repeat(44));
+    // An unknown access token makes the caller anonymous, like a remote server that sends a signal.
+    let unknown_token = format!("anneal_00000000_{}", "x".repeat(44));
     let path = format!("/v1/signal/{token}");
-    let (status, response) = fixture.http(&nobody, "POST", &path, &body).await;
+    let (status, response) = fixture.http(&unknown_token, "POST", &path, &body).await;
     assert_eq!(status, 200, "{response}");
 
     let audit = cli
@@ -242,12 +242,15 @@ fn local_state_is_ignored_by_git() {
     cli.ok(&["up", "app.yaml"]);
     assert!(ignores_all());
 
-    // The directory of an earlier release has none.
-    fs::remove_file(&path).expect("it exists");
+    // Simulate a state directory from an earlier release, which has no `.gitignore`.
+    fs::remove_file(&path).expect("the path exists");
     cli.ok(&["stack", "list"]);
     assert!(ignores_all());
 
-    fs::write(&path, "state/\n").expect("it is writable");
+    fs::write(&path, "state/\n").expect("the file is writable");
     cli.ok(&["stack", "list"]);
-    assert_eq!(fs::read_to_string(&path).expect("it exists"), "state/\n");
+    assert_eq!(
+        fs::read_to_string(&path).expect("the path exists"),
+        "state/\n"
+    );
 }

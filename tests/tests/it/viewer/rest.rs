@@ -11,8 +11,8 @@ const METHODS: [&str; 5] = ["GET", "POST", "PUT", "PATCH", "DELETE"];
 const PROJECT: &str = "/v1/{project}";
 const STACK_PATH: &str = "/v1/{project}/stacks/{stack}/{id}";
 
-/// The methods that a viewer may use on each path, and those that are forbidden. `P` and `S` stand
-/// for [`PROJECT`] and [`STACK_PATH`]. The router must reject every other method.
+/// The allowed and the forbidden methods for a viewer on each path. `P` and `S` abbreviate
+/// [`PROJECT`] and [`STACK_PATH`]. The router must reject every other method.
 const ROUTES: [(&str, &str, &str); 41] = [
     ("/", "GET", ""),
     ("/v1/signal", "", "POST"),
@@ -57,7 +57,7 @@ const ROUTES: [(&str, &str, &str); 41] = [
     ("P/services", "", "GET"),
 ];
 
-/// The stacks that the viewer's listings include.
+/// Query string that includes nested, hidden and deleted stacks in listings.
 const LISTED: &str = "show_nested=true&show_hidden=true&show_deleted=true";
 
 struct Api<'a> {
@@ -131,8 +131,8 @@ impl Api<'_> {
         (status, response)
     }
 
-    /// Checks that at least one of `paths` gets the expected status. The others may not apply to
-    /// their object, such as the export of a nested stack.
+    /// Checks that at least one of `paths` returns the expected status. A route may not apply to
+    /// every object; for example, a nested stack cannot be exported.
     async fn check(&mut self, method: &str, paths: &[String], expected: u16) {
         let mut has_matched = false;
         for path in paths {

@@ -97,7 +97,8 @@ fn reads(method: &str, fixture: &Fixture) -> Option<Vec<Value>> {
     })
 }
 
-/// Returns the JSON pointers of the boolean fields of a request, including those of its stack.
+/// Returns the JSON pointers of all boolean fields of a request, including fields of nested
+/// messages.
 fn flags(message: &MessageDescriptor) -> Vec<String> {
     let mut found = Vec::new();
     for field in message.fields().filter(|field| !field.is_list()) {
@@ -186,7 +187,7 @@ pub(super) async fn call_all_as_viewer(
                 .await;
             continue;
         };
-        // A browser session cannot start another one.
+        // A browser session cannot start another session.
         let is_denied = is_browser && method.name() == "SignIn";
         for request in requests.iter().flat_map(|it| with_flags(&method, it)) {
             let expected = match is_denied || asks_for_secrets(&request) {
@@ -198,8 +199,8 @@ pub(super) async fn call_all_as_viewer(
                 .await;
         }
     }
-    // This log contains a random string that no longer exists. Whatever the response is, it must
-    // not contain that string.
+    // This log contains a random string that has since been replaced. The call may succeed or fail,
+    // but must not reveal the string.
     let request = json!({ "stack": { "name": STACK }, "name": "rotated_printer" });
     let response = transport
         .call(&method("anneal.v1.Resources.Logs"), &request)
@@ -207,7 +208,7 @@ pub(super) async fn call_all_as_viewer(
     transcript.record(format!("Resources.Logs {request}"), format!("{response:?}"));
 }
 
-/// Makes the viewer's requests with `show_secrets`, which must reveal every secret.
+/// Sends the viewer's requests as an operator with `show_secrets`, which must reveal every secret.
 pub(super) async fn read_all_as_operator(
     transport: &Transport,
     fixture: &Fixture,
@@ -233,7 +234,8 @@ pub(super) async fn read_all_as_operator(
 /// Reads a log with small limits and with cursors that point into its lines, and records the
 /// pieces joined together.
 pub(super) async fn read_logs_in_pieces(transport: &Transport, transcript: &mut Transcript) {
-    /// Shorter than any secret, so that a server that honours it cannot recognize one.
+    /// Shorter than any secret, so that a server that redacts each piece separately cannot
+    /// recognize a secret.
     const PIECE_BYTES: usize = 3;
     let logs = method("anneal.v1.Resources.Logs");
     let read = async |after: &str, max_bytes: usize| {
@@ -311,7 +313,7 @@ impl Transport {
         }
     }
 
-    /// Makes a call, checks its status, and records the response.
+    /// Calls `method`, checks the status, and records the response.
     async fn expect(
         &self,
         method: &MethodDescriptor,
@@ -336,7 +338,7 @@ impl Transport {
     ) -> (Vec<DynamicMessage>, Status) {
         let path = format!("/{}/{}", method.parent_service().full_name(), method.name());
         let mut messages = Vec::new();
-        // Keeps a message, and returns whether a stream that never ends has caught up.
+        // Stores a message, and returns whether an infinite stream has caught up.
         let mut receive = |message: DynamicMessage| {
             let has_caught_up = match method.name() {
                 "Watch" if request["with_stack"] == true && request["stack"] == STACK => {

@@ -1,4 +1,4 @@
-//! `anneal cluster backup`, `inspect`, `restore` and `recover`: what the cluster knows, in one file, and clusters that begin with it.
+//! `anneal cluster backup`, `inspect`, `restore` and `recover`: backups and disaster recovery.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -6,64 +6,69 @@ use std::time::Duration;
 
 use anneal_client::Client;
 use anneal_node::backup;
-use anneal_node::member::{self, Begun, Config, KeptCredentials, KeySource, LISTEN};
+use anneal_node::member::{self, Config, KeptCredentials, KeySource, LISTEN, RebootstrapSummary};
 use clap::Args;
 use serde::Serialize;
 use tokio::io::AsyncWriteExt;
 
 use crate::author::author;
-use crate::call::Call;
-use crate::cli::{CallLimit, Form};
+use crate::cli::{OutputFormat, RequestTimeout};
+use crate::client_error::failure;
 use crate::command::serve;
+use crate::context::CliContext;
 use crate::exit::{Failure, Outcome};
 use crate::output::{self, Out, text};
-use crate::refusal::failure;
 use crate::{encryption_key, member_error};
 
-/// Makes one.
+/// Arguments of `anneal cluster backup`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "The file has the secrets of all stacks in it, and is readable to you alone. In a cluster with an encryption key \
-they are encrypted with it, and `restore` needs the same key, also after the cluster's key has been rotated. Members make backups by themselves with `anneal serve --backup-dir DIR`."
+    after_help = "The backup contains the secrets of all stacks, so the file is readable only by you. If \
+     the cluster has an encryption key, the secrets are encrypted and `restore` needs that \
+     same key, even after the cluster's key has been rotated.\n\nTo schedule automatic \
+     backups, start members with `anneal serve --backup-dir DIR`."
 )]
 pub(crate) struct Backup {
-    /// Where to write it; - for standard output
+    /// Output file, or `-` for standard output
     file: PathBuf,
 
     #[command(flatten)]
-    pub(super) limit: CallLimit,
+    pub(super) limit: RequestTimeout,
 }
 
-/// Checks one.
+/// Arguments of `anneal cluster inspect`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Names of stacks are encrypted if the cluster has an encryption key: it is needed to show them."
+    after_help = "If the cluster has an encryption key, that key is required to show the stack names."
 )]
 pub(crate) struct Inspect {
-    /// The backup
+    /// Backup file
     file: PathBuf,
 
     #[command(flatten)]
-    key: Key,
+    key: EncryptionKeyArgs,
 }
 
-/// Begins with one.
+/// Arguments of `anneal cluster restore`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Then start the member: anneal serve --data-dir DIR. It looks at whatever was under way, and makes, changes and \
-deletes nothing before `anneal cluster resume`, which shows first what would be done. More members join with --join.\n\n\
-A backup does not know which credentials were revoked after it was written, so a restore revokes every token that you \
-do not keep. Certificates stay valid, because members need theirs to form the cluster, unless you pass --revoke-certificates."
+    after_help = "After restoring, start the member with `anneal serve --data-dir DIR`. The member probes \
+     the actions that were in progress, but does not create, update or delete anything until \
+     you run `anneal cluster resume`, which first lists the pending actions. Add more \
+     members with --join.\n\nA backup does not record which credentials were revoked after \
+     it was written, so a restore revokes every token that you do not keep. Certificates \
+     stay valid, because members need theirs to form the cluster, unless you pass \
+     --revoke-certificates."
 )]
 pub(crate) struct Restore {
-    /// The backup
+    /// Backup file
     file: PathBuf,
 
-    /// Where the first member of the new cluster will keep what it knows; must be empty, or not there
+    /// Data directory for the first member of the new cluster; must be empty or not exist
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
 
-    /// Keep the token with this id valid; may be repeated
+    /// Keep the token with this ID valid. May be repeated
     #[arg(long, value_name = "ID")]
     keep_token: Vec<String>,
 
@@ -71,44 +76,47 @@ pub(crate) struct Restore {
     #[arg(long, conflicts_with = "keep_token")]
     keep_tokens: bool,
 
-    /// Revoke every certificate issued until now, including those of members
+    /// Revoke all certificates issued so far, including member certificates
     #[arg(long)]
     revoke_certificates: bool,
 
     #[command(flatten)]
-    key: Key,
+    key: EncryptionKeyArgs,
 }
 
-/// Begins with what a member has left.
+/// Arguments of `anneal cluster recover`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Only when more than half of the voters are gone for good. Take the member that has come furthest: `anneal cluster \
-members --local` tells, or the log of each. Its files of before stay beside the new ones. Members of before can't take part any more: \
-start them with empty directories and --join."
+    after_help = "Use this command only if more than half of the voters are permanently lost. Recover \
+     from the member with the highest log index, as shown by `anneal cluster members \
+     --local` or in each member's log. The member's previous files are preserved next to the \
+     new files. Other members of the old cluster cannot rejoin with their data: start them \
+     with empty data directories and --join."
 )]
 pub(crate) struct Recover {
-    /// The data directory of the member, which must have ended
+    /// Data directory of the member, which must be stopped
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
 
     #[command(flatten)]
-    key: Key,
+    key: EncryptionKeyArgs,
 }
 
-/// With what the files are encrypted.
+/// Source of the key with which the backup or data directory is encrypted.
 #[derive(Debug, Args)]
-struct Key {
-    /// The file with the cluster's encryption key, as for `anneal serve`. Else ANNEAL_ENCRYPTION_KEY counts
+struct EncryptionKeyArgs {
+    /// File containing the cluster's encryption key, as for `anneal serve`. Takes precedence over
+    /// ANNEAL_ENCRYPTION_KEY
     #[arg(long, value_name = "FILE", conflicts_with = "encryption_key_command")]
     encryption_key_file: Option<PathBuf>,
 
-    /// A shell command that prints this key
+    /// Shell command that prints the encryption key
     #[arg(long, value_name = "COMMAND")]
     encryption_key_command: Option<String>,
 }
 
 #[derive(Serialize)]
-struct Contents {
+struct BackupSummary {
     cluster_id: String,
     last_log_index: u64,
     made_ms: u64,
@@ -116,19 +124,20 @@ struct Contents {
     feature_level: u32,
     stacks: u64,
     resources: u64,
-    /// Of the first stacks; `None` if they are encrypted, and there is no key.
+    /// Names of the first stacks, or `None` if the names are encrypted and no key was given.
     stack_names: Option<Vec<String>>,
     members: Vec<String>,
     encrypted: bool,
-    /// The id of the encryption key that a restore needs; `None` if there is none, or it was not recorded.
+    /// ID of the encryption key that a restore needs, or `None` if the backup is unencrypted or
+    /// does not record the ID.
     key_id: Option<String>,
 }
 
-/// Stacks that are named to people.
-const NAMED: usize = 20;
+/// Maximum number of stack names in table output.
+const MAX_LISTED_STACKS: usize = 20;
 
 #[derive(Serialize)]
-struct Began {
+struct NewClusterJson {
     cluster_id: String,
     last_log_index: u64,
     stacks: u64,
@@ -148,56 +157,58 @@ struct TokenName {
 }
 
 impl Backup {
-    pub(super) async fn run(self, call: &Call, client: &Client) -> Outcome {
+    pub(super) async fn run(self, ctx: &CliContext, client: &Client) -> Outcome {
         let mut backup = client.backup().await.map_err(failure)?;
         if self.file == Path::new("-") {
             let mut out = std::io::stdout().lock();
             while let Some(data) = backup.next().await.map_err(failure)? {
                 let written = out.write_all(&data);
-                written.map_err(|error| unwritten(&self.file, &error))?;
+                written.map_err(|error| write_error(&self.file, &error))?;
             }
-            return out.flush().map_err(|error| unwritten(&self.file, &error));
+            return out.flush().map_err(|error| write_error(&self.file, &error));
         }
-        let mut unfinished = self.file.clone().into_os_string();
-        unfinished.push(".unfinished");
-        let unfinished = PathBuf::from(unfinished);
+        let mut temp_path = self.file.clone().into_os_string();
+        temp_path.push(".unfinished");
+        let temp_path = PathBuf::from(temp_path);
         let saved = async {
             let mut options = tokio::fs::OpenOptions::new();
             options.write(true).create(true).truncate(true).mode(0o600);
-            let io = |error| unwritten(&unfinished, &error);
-            let mut file = options.open(&unfinished).await.map_err(io)?;
+            let io = |error| write_error(&temp_path, &error);
+            let mut file = options.open(&temp_path).await.map_err(io)?;
             while let Some(data) = backup.next().await.map_err(failure)? {
                 file.write_all(&data).await.map_err(io)?;
             }
             file.flush().await.map_err(io)?;
             file.sync_all().await.map_err(io)?;
-            let contents = contents(&unfinished, None).await?;
-            std::fs::rename(&unfinished, &self.file).map_err(io)?;
+            let contents = read_summary(&temp_path, None).await?;
+            std::fs::rename(&temp_path, &self.file).map_err(io)?;
             Ok(contents)
         };
-        let saved: Outcome<Contents> = saved.await;
+        let saved: Outcome<BackupSummary> = saved.await;
         if saved.is_err() {
-            // It may not even be there.
-            let _ = std::fs::remove_file(&unfinished);
+            // Ignore errors: the temporary file may not have been created.
+            let _ = std::fs::remove_file(&temp_path);
         }
-        tell(call, &self.file, saved?)
+        print_summary(ctx, &self.file, saved?)
     }
 }
 
 impl Inspect {
-    pub(super) async fn run(self, call: &Call) -> Outcome {
+    pub(super) async fn run(self, ctx: &CliContext) -> Outcome {
         let in_environment = self.key.is_absent();
-        let mut contents = contents(&self.file, self.key.source()).await;
-        // The key in the environment is today's. A backup from before it was changed is whole all the same.
+        let mut contents = read_summary(&self.file, self.key.source()).await;
+        // The environment holds the current key. A backup taken before a key rotation is still
+        // valid, so retry without a key.
         if in_environment && contents.is_err() {
-            contents = self::contents(&self.file, None).await;
+            contents = self::read_summary(&self.file, None).await;
         }
         let contents = contents?;
         let is_hidden = contents.stack_names.is_none();
-        tell(call, &self.file, contents)?;
+        print_summary(ctx, &self.file, contents)?;
         if is_hidden {
             output::note(
-                "the names of its stacks are encrypted: to see them, give the key that the cluster had then, --encryption-key-file FILE",
+                "the stack names are encrypted; to show them, pass the key that the cluster \
+                 used at the time of the backup with --encryption-key-file FILE",
             );
         }
         Ok(())
@@ -205,38 +216,38 @@ impl Inspect {
 }
 
 impl Restore {
-    pub(super) async fn run(self, call: &Call) -> Outcome {
+    pub(super) async fn run(self, ctx: &CliContext) -> Outcome {
         let config = self.key.config(&self.data_dir);
         let kept = KeptCredentials {
             all_tokens: self.keep_tokens,
             token_ids: self.keep_token,
             certificates: !self.revoke_certificates,
         };
-        let begun = member::restore_keeping(&self.file, &config, &kept, &author()).await;
-        let begun = begun.map_err(member_error::failure)?;
-        began(call, &self.data_dir, begun, !kept.certificates)
+        let cluster = member::restore_keeping(&self.file, &config, &kept, &author()).await;
+        let cluster = cluster.map_err(member_error::failure)?;
+        print_new_cluster(ctx, &self.data_dir, cluster, !kept.certificates)
     }
 }
 
 impl Recover {
-    pub(super) async fn run(self, call: &Call) -> Outcome {
+    pub(super) async fn run(self, ctx: &CliContext) -> Outcome {
         let mut config = self.key.config(&self.data_dir);
-        // The others are asked whether they still work.
-        config.tls = serve::tls_files(call)?;
-        let begun = member::recover(&config, &author()).await;
-        began(
-            call,
+        // Recovery contacts the other members to check whether they are still running.
+        config.tls = serve::tls_files(ctx)?;
+        let cluster = member::recover(&config, &author()).await;
+        print_new_cluster(
+            ctx,
             &self.data_dir,
-            begun.map_err(member_error::failure)?,
+            cluster.map_err(member_error::failure)?,
             false,
         )
     }
 }
 
-impl Key {
+impl EncryptionKeyArgs {
     fn config(self, data_dir: &Path) -> Config {
         let mut config = Config::new(data_dir);
-        // It says where it really is when it starts.
+        // Placeholder: the member announces its real address when it starts.
         config.listen = Some(LISTEN.to_owned());
         config.encryption = self.source();
         config
@@ -249,16 +260,16 @@ impl Key {
     fn source(self) -> Option<KeySource> {
         let file = self.encryption_key_file.map(KeySource::File);
         let command = self.encryption_key_command.map(KeySource::Command);
-        file.or(command).or_else(encryption_key::given)
+        file.or(command).or_else(encryption_key::from_env)
     }
 }
 
-async fn contents(file: &Path, key: Option<KeySource>) -> Outcome<Contents> {
+async fn read_summary(file: &Path, key: Option<KeySource>) -> Outcome<BackupSummary> {
     let head = backup::inspect(file);
-    let head = head.map_err(|error| Failure::refused(format!("{}: {error}", file.display())))?;
+    let head = head.map_err(|error| Failure::new(format!("{}: {error}", file.display())))?;
     let stack_names = backup::stack_names(file, &head, key.as_ref()).await;
     let stack_names = stack_names.map_err(member_error::failure)?;
-    Ok(Contents {
+    Ok(BackupSummary {
         cluster_id: head.cluster_id,
         last_log_index: head.index,
         made_ms: head.made_ms,
@@ -273,19 +284,19 @@ async fn contents(file: &Path, key: Option<KeySource>) -> Outcome<Contents> {
     })
 }
 
-fn tell(call: &Call, file: &Path, contents: Contents) -> Outcome {
+fn print_summary(ctx: &CliContext, file: &Path, contents: BackupSummary) -> Outcome {
     let mut out = Out::new();
-    match call.form() {
-        Form::Json => out.json(&contents)?,
-        Form::Table => {
-            let made = std::time::UNIX_EPOCH + Duration::from_millis(contents.made_ms);
+    match ctx.format() {
+        OutputFormat::Json => out.json(&contents)?,
+        OutputFormat::Table => {
+            let created_at = std::time::UNIX_EPOCH + Duration::from_millis(contents.made_ms);
             out.line(&format!(
-                "{}: whole; cluster {}, {} with {}, as of {} (log entry {}){}",
+                "{}: valid backup of cluster {}, {} with {}, taken at {} (log entry {}){}",
                 file.display(),
                 contents.cluster_id,
-                text::number(contents.stacks, "stack"),
-                text::number(contents.resources, "resource"),
-                humantime::format_rfc3339_seconds(made),
+                text::pluralize(contents.stacks, "stack"),
+                text::pluralize(contents.resources, "resource"),
+                humantime::format_rfc3339_seconds(created_at),
                 contents.last_log_index,
                 match (&contents.key_id, contents.encrypted) {
                     (Some(id), _) => format!("; encrypted with key {}", text::printable(id)),
@@ -294,80 +305,94 @@ fn tell(call: &Call, file: &Path, contents: Contents) -> Outcome {
                 },
             ))?;
             let names = contents.stack_names.unwrap_or_default();
-            for name in names.iter().take(NAMED) {
+            for name in names.iter().take(MAX_LISTED_STACKS) {
                 out.line(&format!("  {}", text::printable(name)))?;
             }
-            let named = names.len().min(NAMED) as u64;
-            if named > 0 && contents.stacks > named {
-                out.line(&format!("  and {} more", contents.stacks - named))?;
+            let listed = names.len().min(MAX_LISTED_STACKS) as u64;
+            if listed > 0 && contents.stacks > listed {
+                out.line(&format!("  and {} more", contents.stacks - listed))?;
             }
         }
     }
-    out.done()
+    out.finish()
 }
 
-fn began(call: &Call, data_dir: &Path, begun: Begun, certificates_revoked: bool) -> Outcome {
-    let [revoked_tokens, kept_tokens] = [&begun.revoked_tokens, &begun.kept_tokens].map(|tokens| {
-        let names = tokens.iter().map(|token| TokenName {
-            id: token.id.to_string(),
-            name: token.name.to_string(),
+fn print_new_cluster(
+    ctx: &CliContext,
+    data_dir: &Path,
+    cluster: RebootstrapSummary,
+    certificates_revoked: bool,
+) -> Outcome {
+    let [revoked_tokens, kept_tokens] =
+        [&cluster.revoked_tokens, &cluster.kept_tokens].map(|tokens| {
+            let names = tokens.iter().map(|token| TokenName {
+                id: token.id.to_string(),
+                name: token.name.to_string(),
+            });
+            names.collect::<Vec<_>>()
         });
-        names.collect::<Vec<_>>()
-    });
     let mut out = Out::new();
-    if matches!(call.form(), Form::Json) {
-        out.json(&Began {
-            cluster_id: begun.cluster_id,
-            last_log_index: begun.index,
-            stacks: begun.stacks,
-            resources: begun.resources,
-            undecided: begun.undecided,
-            missing: begun.missing,
-            before: begun.before,
+    if matches!(ctx.format(), OutputFormat::Json) {
+        out.json(&NewClusterJson {
+            cluster_id: cluster.cluster_id,
+            last_log_index: cluster.index,
+            stacks: cluster.stacks,
+            resources: cluster.resources,
+            undecided: cluster.uncommitted,
+            missing: cluster.missing,
+            before: cluster.previous_dir,
             revoked_tokens,
             kept_tokens,
             certificates_revoked,
         })?;
-        return out.done();
+        return out.finish();
     }
     out.line(&format!(
-        "{}: a new cluster with {} and {}, as of log entry {}",
+        "{}: created a new cluster with {} and {}, as of log entry {}",
         data_dir.display(),
-        text::number(begun.stacks, "stack"),
-        text::number(begun.resources, "resource"),
-        begun.index,
+        text::pluralize(cluster.stacks, "stack"),
+        text::pluralize(cluster.resources, "resource"),
+        cluster.index,
     ))?;
-    if begun.undecided > 0 {
-        out.line(&match begun.undecided {
-            1 => "the last log entry was perhaps never confirmed by a quorum; it counts from now on".to_owned(),
+    if cluster.uncommitted > 0 {
+        out.line(&match cluster.uncommitted {
+            1 => "the last log entry may not have been committed by a quorum; it is now treated \
+             as committed"
+                .to_owned(),
             more => format!(
-                "the last {more} log entries were perhaps never confirmed by a quorum; they count from now on"
+                "the last {more} log entries may not have been committed by a quorum; they \
+                 are now treated as committed"
             ),
         })?;
     }
-    if begun.missing > 0 {
+    if cluster.missing > 0 {
         out.line(&format!(
-            "missing: {} or more that other members had. If one of these members is still there, recover from its directory instead",
-            match begun.missing {
+            "missing at least {} that other members had. If one of those members is still \
+             available, recover from its data directory instead",
+            match cluster.missing {
                 1 => "1 log entry".to_owned(),
                 more => format!("{more} log entries"),
             },
         ))?;
     }
-    if let Some(before) = begun.before {
-        out.line(&format!("the files of before: {}", before.display()))?;
+    if let Some(before) = cluster.previous_dir {
+        out.line(&format!(
+            "the previous files were saved in {}",
+            before.display()
+        ))?;
     }
     for line in credential_lines(&revoked_tokens, &kept_tokens, certificates_revoked) {
         out.line(&line)?;
     }
     out.line(&format!(
-        "next: anneal serve --data-dir {}, with its other flags; then anneal cluster resume --preview",
+        "next: run `anneal serve --data-dir {}` with the member's other flags, then `anneal \
+         cluster resume --preview`",
         data_dir.display()
     ))?;
-    out.done()
+    out.finish()
 }
 
-/// Describes what became of the previous cluster's credentials.
+/// Describes which of the previous cluster's credentials were kept or revoked.
 fn credential_lines(
     revoked: &[TokenName],
     kept: &[TokenName],
@@ -386,7 +411,7 @@ fn credential_lines(
         ),
     ];
     for (tokens, fate) in groups.into_iter().filter(|(tokens, _)| !tokens.is_empty()) {
-        let count = text::number(tokens.len() as u64, "token");
+        let count = text::pluralize(tokens.len() as u64, "token");
         lines.push(format!("{count} {fate}"));
         let line = |token: &TokenName| format!("  {}  {}", token.id, text::printable(&token.name));
         lines.extend(tokens.iter().map(line));
@@ -405,6 +430,6 @@ fn credential_lines(
     lines
 }
 
-fn unwritten(file: &Path, error: &std::io::Error) -> Failure {
-    Failure::refused(format!("can't write {}: {error}", file.display()))
+fn write_error(file: &Path, error: &std::io::Error) -> Failure {
+    Failure::new(format!("cannot write {}: {error}", file.display()))
 }

@@ -1,4 +1,5 @@
-//! `anneal cluster pause` and `resume`: the whole cluster stands still, and goes on once it is known what there is.
+//! `anneal cluster pause` and `resume`: stop all changes cluster-wide, and resume after refreshing
+//! every stack.
 
 use std::collections::BTreeMap;
 
@@ -7,56 +8,58 @@ use clap::Args;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use serde::Serialize;
 
-use crate::call::Call;
-use crate::cli::{CallLimit, Form};
+use crate::cli::{OutputFormat, RequestTimeout};
+use crate::client_error::failure;
+use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::Outcome;
 use crate::output::listing::Listing;
 use crate::output::{Out, note, text};
-use crate::refusal::failure;
 
-/// Stacks that are looked at at a time.
-const AT_A_TIME: usize = 8;
+/// Maximum number of stacks that are refreshed concurrently.
+const CONCURRENT_REFRESHES: usize = 8;
 
-/// Pauses everything.
+/// Arguments of `anneal cluster pause`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "What runs comes to its end, and what is not known is looked at. Changes are still taken, and wait. Each stack can \
-also be paused by itself: anneal stack pause."
+    after_help = "Running actions finish, and resources in an unknown state are still probed. New changes \
+     are accepted, but wait until the cluster is resumed. To pause a single stack, use \
+     `anneal stack pause`."
 )]
 pub(crate) struct Pause {
     #[command(flatten)]
-    pub(super) limit: CallLimit,
+    pub(super) limit: RequestTimeout,
 }
 
-/// Goes on.
+/// Arguments of `anneal cluster resume`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Every stack is read first, as by `anneal stack check`, so that what is there is known before anything is done. It lists \
-what is due, and goes on at once: to decide first, ask with --preview."
+    after_help = "Every stack is refreshed first, as with `anneal stack check`, so that the actual state \
+     is known before any action starts. The command lists the pending actions and then \
+     resumes without asking for confirmation. To review the actions first, use --preview."
 )]
 pub(crate) struct Resume {
-    /// Only show what would be done
+    /// Show the pending actions without resuming
     #[arg(long)]
     preview: bool,
 
-    /// Go on at once, without reading anything first
-    #[arg(long, conflicts_with = "preview")]
-    unread: bool,
+    /// Resume immediately, without refreshing the stacks
+    #[arg(long, alias = "unread", conflicts_with = "preview")]
+    no_refresh: bool,
 
     #[command(flatten)]
-    pub(super) limit: CallLimit,
+    pub(super) limit: RequestTimeout,
 }
 
 #[derive(Serialize)]
-struct Paused {
+struct PauseJson {
     paused: bool,
     changed: bool,
 }
 
-/// What is due for one resource.
+/// The action that is pending for a resource when the cluster resumes.
 #[derive(Serialize)]
-struct Due {
+struct PendingAction {
     namespace: String,
     stack: String,
     resource: String,
@@ -66,15 +69,15 @@ struct Due {
     may_duplicate: bool,
 }
 
-/// Pages of the audit log, newest first, that are searched for a restore. Few requests can follow a
+/// Number of audit log pages, newest first, to search for a restore. Few requests can follow a
 /// restore while the cluster is still paused.
 const AUDIT_PAGES: usize = 10;
 
-const DUE: &[&str] = &["stack", "resource", "action", "because"];
+const PENDING_COLUMNS: &[&str] = &["stack", "resource", "action", "reason"];
 
-pub(super) async fn pause(call: &Call, client: &Client) -> Outcome {
+pub(super) async fn pause(ctx: &CliContext, client: &Client) -> Outcome {
     let reply = client.pause_cluster(&RequestId::fresh()).await;
-    tell(call, true, reply.map_err(failure)?.changed)?;
+    print_pause_state(ctx, true, reply.map_err(failure)?.changed)?;
     let engines = client.engines(false).await.map_err(failure)?;
     match engines
         .iter()
@@ -83,48 +86,46 @@ pub(super) async fn pause(call: &Call, client: &Client) -> Outcome {
     {
         0 => {}
         running => note(&format!(
-            "{} still on the way to the end: `anneal stack cancel NAME` ends what a stack has running",
-            text::number(running, "action")
+            "{} still running; to interrupt a stack's actions, run `anneal stack cancel NAME`",
+            text::pluralize(running, "action")
         )),
     }
     Ok(())
 }
 
 impl Resume {
-    pub(super) async fn run(self, call: &Call) -> Outcome {
-        let session = call.open(Purpose::Act).await?;
-        let outcome = session.unless_interrupted(self.ask(call, &session.client));
+    pub(super) async fn run(self, ctx: &CliContext) -> Outcome {
+        let session = ctx.open(Purpose::Execute).await?;
+        let outcome = session.unless_interrupted(self.refresh_and_resume(ctx, &session.client));
         let outcome = outcome.await;
         session.close().await;
         outcome?
     }
 
-    async fn ask(&self, call: &Call, client: &Client) -> Outcome {
-        if !self.unread {
-            note(
-                "looks at everything first; where a machine does not answer, that takes some seconds",
-            );
+    async fn refresh_and_resume(&self, ctx: &CliContext, client: &Client) -> Outcome {
+        if !self.no_refresh {
+            note("refreshing all stacks; this can take several seconds if a host is unreachable");
             let restored = is_paused_since_restore(client).await;
-            let due = due(client, restored).await?;
+            let due = pending_actions(client, restored).await?;
             warnings(&due, restored).iter().for_each(|line| note(line));
             if self.preview {
-                let mut listing = Listing::open(call.form(), DUE);
+                let mut listing = Listing::open(ctx.format(), PENDING_COLUMNS);
                 listing.page(due, row, |due| due)?;
-                return listing.close("all is as declared: nothing would be done");
+                return listing.close("No changes. All resources are up to date.");
             }
-            if matches!(call.form(), Form::Table) && !due.is_empty() {
-                let mut listing = Listing::open(call.form(), DUE);
+            if matches!(ctx.format(), OutputFormat::Table) && !due.is_empty() {
+                let mut listing = Listing::open(ctx.format(), PENDING_COLUMNS);
                 listing.page(due, row, |due| due)?;
                 listing.close("")?;
             }
         }
         let reply = client.resume_cluster(&RequestId::fresh()).await;
-        tell(call, false, reply.map_err(failure)?.changed)
+        print_pause_state(ctx, false, reply.map_err(failure)?.changed)
     }
 }
 
-/// Whether the cluster was restored or recovered and has not been resumed since. False if the audit
-/// log cannot be read: the answer only selects warnings.
+/// Returns `true` if the cluster was restored or recovered and has not been resumed since. Returns
+/// `false` if the audit log cannot be read, because the result only selects warnings.
 async fn is_paused_since_restore(client: &Client) -> bool {
     let mut pages = client.audit(None, "");
     for _ in 0..AUDIT_PAGES {
@@ -142,15 +143,15 @@ async fn is_paused_since_restore(client: &Client) -> bool {
     false
 }
 
-fn warnings(due: &[Due], restored: bool) -> Vec<String> {
+fn warnings(due: &[PendingAction], restored: bool) -> Vec<String> {
     let mut warnings = Vec::new();
     let at_risk = due.iter().filter(|due| due.may_duplicate).count() as u64;
     if at_risk > 0 {
         warnings.push(format!(
-            "warning: {} may be created a second time, because objects that the lost cluster created \
-             later cannot be found. Look for these objects before you resume, and import each one: \
-             anneal stack import STACK RESOURCE ID",
-            text::number(at_risk, "resource")
+            "warning: {} may be created a second time, because objects that the lost cluster \
+             created later cannot be found. Check for these objects before you resume, and \
+             import each with `anneal stack import STACK RESOURCE ID`",
+            text::pluralize(at_risk, "resource")
         ));
     }
     if restored {
@@ -164,17 +165,21 @@ fn warnings(due: &[Due], restored: bool) -> Vec<String> {
     warnings
 }
 
-/// Reads every stack, and lists what is not as declared.
-async fn due(client: &Client, restored: bool) -> Outcome<Vec<Due>> {
+/// Refreshes every stack and returns the actions that resuming would start.
+async fn pending_actions(client: &Client, restored: bool) -> Outcome<Vec<PendingAction>> {
     let stacks = client.list_stacks(None, false).all().await;
     let stacks = stacks.map_err(failure)?.into_iter();
-    let looks = stacks.map(|stack| due_in(client, stack, restored));
-    let due = stream::iter(looks).buffered(AT_A_TIME);
-    let due: Vec<Vec<Due>> = due.try_collect().await?;
+    let refreshes = stacks.map(|stack| pending_actions_in_stack(client, stack, restored));
+    let due = stream::iter(refreshes).buffered(CONCURRENT_REFRESHES);
+    let due: Vec<Vec<PendingAction>> = due.try_collect().await?;
     Ok(due.into_iter().flatten().collect())
 }
 
-async fn due_in(client: &Client, stack: v1::Stack, restored: bool) -> Outcome<Vec<Due>> {
+async fn pending_actions_in_stack(
+    client: &Client,
+    stack: v1::Stack,
+    restored: bool,
+) -> Outcome<Vec<PendingAction>> {
     let name = StackName::within(&stack.namespace, &stack.name);
     let checked = client.check(&RequestId::fresh(), &name).await;
     let checked = checked.map_err(failure)?;
@@ -182,18 +187,19 @@ async fn due_in(client: &Client, stack: v1::Stack, restored: bool) -> Outcome<Ve
     let risks = checked.may_duplicate.into_iter();
     let mut risks: BTreeMap<String, String> = risks.map(|it| (it.resource, it.message)).collect();
     if restored {
-        let why = "no search takes place unless the template is submitted again with --adopt";
+        let reason =
+            "existing objects are searched for only if the template is resubmitted with --adopt";
         let unsearched = checked.unsearched.into_iter();
-        risks.extend(unsearched.map(|resource| (resource, why.to_owned())));
+        risks.extend(unsearched.map(|resource| (resource, reason.to_owned())));
     }
     let mut add = |resource: String, action, because: String| {
         let risk = risks.get(&resource);
         let because = match risk {
             // The warning comes first, because the table shortens long cells.
-            Some(why) => format!("may duplicate an object: {why}; {because}"),
+            Some(reason) => format!("may duplicate an object: {reason}; {because}"),
             None => because,
         };
-        due.push(Due {
+        due.push(PendingAction {
             may_duplicate: risk.is_some(),
             namespace: name.namespace.clone(),
             stack: name.name.clone(),
@@ -202,86 +208,91 @@ async fn due_in(client: &Client, stack: v1::Stack, restored: bool) -> Outcome<Ve
             because,
         });
     };
-    let unread = checked.failures.into_iter();
-    let mut unread: BTreeMap<String, String> = unread.map(|it| (it.resource, it.message)).collect();
+    let read_failures = checked.failures.into_iter();
+    let mut read_failures: BTreeMap<String, String> =
+        read_failures.map(|it| (it.resource, it.message)).collect();
     let drifts = checked.drifts.into_iter();
-    let drifts: BTreeMap<String, String> = drifts.map(in_words).collect();
-    let left = checked.left.into_iter();
-    let left: BTreeMap<String, String> = left.map(|it| (it.resource, it.physical_id)).collect();
+    let drifts: BTreeMap<String, String> = drifts.map(describe_drift).collect();
+    let leftovers = checked.left.into_iter();
+    let leftovers: BTreeMap<String, String> =
+        leftovers.map(|it| (it.resource, it.physical_id)).collect();
     let mut resources = client.list_resources(&name, Read::default(), true);
     while let Some(page) = resources.next().await.map_err(failure)? {
         for resource in page {
             if resource.phase == "settled" {
                 continue;
             }
-            let (action, because) = match left.get(&resource.name) {
-                Some(id) => ("take_back", format!("a lost cluster has left it: {id}")),
-                None => next(&resource, drifts.get(&resource.name)),
+            let (action, because) = match leftovers.get(&resource.name) {
+                Some(id) => ("take_back", format!("left behind by a lost cluster: {id}")),
+                None => next_action(&resource, drifts.get(&resource.name)),
             };
-            let (action, because) = match unread.remove(&resource.name) {
-                Some(why) if action != "delete" => ("look", why),
+            let (action, because) = match read_failures.remove(&resource.name) {
+                Some(reason) if action != "delete" => ("look", reason),
                 _ => (action, because),
             };
             add(resource.name, action, because);
         }
     }
-    // As declared, as far as anybody knows.
-    for (resource, why) in unread {
-        add(resource, "none", why);
+    // The remaining resources could not be read, but were settled when last observed.
+    for (resource, reason) in read_failures {
+        add(resource, "none", reason);
     }
     Ok(due)
 }
 
-/// A resource, and what was found there.
-fn in_words(drift: v1::Drift) -> (String, String) {
+/// Returns the name of a drifted resource and a description of the drift.
+fn describe_drift(drift: v1::Drift) -> (String, String) {
     let paths = drift.differences.iter();
     let paths: Vec<&str> = paths.map(|difference| difference.path.as_str()).collect();
     let found = match (drift.vanished, paths.is_empty()) {
-        (true, _) => "it has vanished".to_owned(),
-        (false, true) => "it differs".to_owned(),
-        (false, false) => format!("it differs: {}", paths.join(", ")),
+        (true, _) => "the object no longer exists".to_owned(),
+        (false, true) => "the object has drifted".to_owned(),
+        (false, false) => format!("drifted properties: {}", paths.join(", ")),
     };
     (drift.resource, found)
 }
 
-/// What happens next to a resource that is not settled, and why.
-fn next(resource: &v1::Resource, found: Option<&String>) -> (&'static str, String) {
+/// Predicts the next action for an unsettled resource, and returns the action with its reason.
+fn next_action(resource: &v1::Resource, found: Option<&String>) -> (&'static str, String) {
     let found = |otherwise: &str| found.cloned().unwrap_or_else(|| otherwise.to_owned());
     match resource.phase.as_str() {
-        "unwanted" => ("delete", "it is declared no longer".to_owned()),
+        "unwanted" => ("delete", "no longer declared in the template".to_owned()),
         "on_hold" => ("none", resource.reason.clone()),
         _ if resource.observed == "unknown" => ("look", resource.reason.clone()),
-        // A failed resource is tried again when the cluster goes on.
+        // A failed resource is retried when the cluster resumes.
         "failed" if resource.observed == "absent" => ("create", resource.reason.clone()),
         "failed" => ("update", resource.reason.clone()),
         _ if resource.observed == "absent" || resource.physical_id.is_empty() => {
-            ("create", found("nothing is known to be there"))
+            ("create", found("no object is known to exist"))
         }
         "waiting" => ("none", resource.reason.clone()),
-        _ => ("update", found("it is not as declared")),
+        _ => ("update", found("differs from the template")),
     }
 }
 
-fn row(due: &Due) -> Vec<String> {
+fn row(due: &PendingAction) -> Vec<String> {
     let stack = StackName::within(&due.namespace, &due.stack);
     vec![
         stack.to_string(),
         due.resource.clone(),
-        due.action.to_owned(),
+        text::display_name(due.action),
         due.because.clone(),
     ]
 }
 
-fn tell(call: &Call, paused: bool, changed: bool) -> Outcome {
+fn print_pause_state(ctx: &CliContext, paused: bool, changed: bool) -> Outcome {
     let mut out = Out::new();
-    match (call.form(), paused, changed) {
-        (Form::Json, ..) => out.json(&Paused { paused, changed })?,
-        (Form::Table, true, true) => {
-            out.line("paused: nothing is made, changed or deleted until `anneal cluster resume`")?;
+    match (ctx.format(), paused, changed) {
+        (OutputFormat::Json, ..) => out.json(&PauseJson { paused, changed })?,
+        (OutputFormat::Table, true, true) => {
+            out.line(
+                "cluster paused: no resources are created, updated or deleted until you run \
+             `anneal cluster resume`",
+            )?;
         }
-        (Form::Table, true, false) => out.line("paused already")?,
-        (Form::Table, false, true) => out.line("it goes on")?,
-        (Form::Table, false, false) => out.line("it was not paused")?,
+        (OutputFormat::Table, true, false) => out.line("the cluster is already paused")?,
+        (OutputFormat::Table, false, true) => out.line("cluster resumed")?,
+        (OutputFormat::Table, false, false) => out.line("the cluster is not paused")?,
     }
-    out.done()
+    out.finish()
 }

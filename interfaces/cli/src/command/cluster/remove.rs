@@ -1,4 +1,4 @@
-//! `anneal cluster remove`: a member goes for good, once nothing runs there.
+//! `anneal cluster remove`: drains a member and then removes the member permanently.
 
 use std::time::Duration;
 
@@ -6,73 +6,79 @@ use anneal_client::Client;
 use clap::Args;
 use tokio::time::Instant;
 
-use super::{find, reached, replace::rests, request, tell};
-use crate::call::Call;
-use crate::cli::{CallLimit, Patience, Wait};
+use super::{
+    find_member, member_request, print_member_change, replace::wait_until_idle, wait_for_members,
+};
+use crate::cli::{RequestTimeout, WaitArgs, WaitMode};
+use crate::client_error::failure;
+use crate::context::CliContext;
 use crate::exit::{Failure, Outcome};
-use crate::refusal::failure;
 
-/// Actions on the member may take so long to end where --wait does not say how long.
-const RESTS_WITHIN: Duration = Duration::from_secs(60);
+/// Time to wait for the member's running actions to finish when `--wait` is not given.
+const DEFAULT_DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Removes a member.
+/// Arguments of `anneal cluster remove`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "It gets nothing new, and goes once nothing runs there any more: for that, this waits a minute, or as long as --wait says. What \
-still runs on a member that goes at once (--now), or does not answer, has to be looked at, and a command without `read` waits for a person."
+    after_help = "The member is drained first and removed once its running actions have finished. The \
+     command waits up to one minute for them, or as long as --wait specifies. If the member \
+     is unreachable or removed with --now, its unfinished actions must be probed, and a \
+     command resource without `read` is put on hold until an operator resolves it."
 )]
 pub(crate) struct Remove {
-    /// Id or HOST:PORT of the member
+    /// ID or HOST:PORT of the member
     member: String,
 
-    /// Don't wait for what runs there
+    /// Do not wait for the member's running actions to finish
     #[arg(long)]
     now: bool,
 
     #[command(flatten)]
-    wait: Wait,
+    wait: WaitArgs,
 
     #[command(flatten)]
-    pub(super) limit: CallLimit,
+    pub(super) limit: RequestTimeout,
 }
 
 impl Remove {
-    pub(super) async fn run(self, call: &Call, client: &Client) -> Outcome {
-        let asked = request(&self.member)?;
+    pub(super) async fn run(self, ctx: &CliContext, client: &Client) -> Outcome {
+        let target = member_request(&self.member)?;
         let members = client.members(false).await.map_err(failure)?.members;
-        let found = find(&members, &asked);
+        let found = find_member(&members, &target);
         let reply = if let Some(member) = found.filter(|member| member.reachable && !self.now) {
-            let drained = client.drain_member(asked.clone()).await;
+            let drained = client.drain_member(target.clone()).await;
             let was_in_service = drained.map_err(failure)?.changed;
-            let deadline = match self.wait.patience() {
-                Patience::Committed => Some(Instant::now() + RESTS_WITHIN),
-                Patience::Limited(limit) => Some(Instant::now() + limit),
-                Patience::Endless => None,
+            let deadline = match self.wait.mode() {
+                WaitMode::UntilCommitted => Some(Instant::now() + DEFAULT_DRAIN_TIMEOUT),
+                WaitMode::Limited(limit) => Some(Instant::now() + limit),
+                WaitMode::Unlimited => None,
             };
-            if let Err(still) = rests(client, member.id, deadline).await {
-                let Failure::GaveUp(still) = still else {
-                    return Err(still);
+            if let Err(error) = wait_until_idle(client, member.id, deadline).await {
+                let Failure::GaveUp(error) = error else {
+                    return Err(error);
                 };
                 let id = member.id;
                 return Err(Failure::GaveUp(format!(
-                    "{still}. It was not removed, and gets nothing new: wait longer with --wait, or remove it at once with --now, or put it back \
-                     in service: anneal cluster undrain {id}"
+                    "{error}. The member is drained but was not removed. Wait longer with \
+                     --wait, remove it immediately with --now, or return it to service with \
+                     `anneal cluster undrain {id}`"
                 )));
             }
-            let removed = client.remove_member(asked.clone()).await;
+            let removed = client.remove_member(target.clone()).await;
             if removed.is_err() && was_in_service {
-                // A member that stays works on. The reason why it stays is what is told, whatever comes of this.
-                let _ = client.undrain_member(asked.clone()).await;
+                // The removal failed, so return the member to service. Report the removal error
+                // even if undraining fails.
+                let _ = client.undrain_member(target.clone()).await;
             }
             removed
         } else {
-            client.remove_member(asked.clone()).await
+            client.remove_member(target.clone()).await
         };
         let reply = reply.map_err(failure)?;
-        reached(client, &self.wait, "removed", |members| {
-            find(members, &asked).is_none()
+        wait_for_members(client, &self.wait, "removed", |members| {
+            find_member(members, &target).is_none()
         })
         .await?;
-        tell(call, &self.member, "removed", reply)
+        print_member_change(ctx, &self.member, "removed", reply)
     }
 }

@@ -1,5 +1,5 @@
-//! `anneal cluster replace`: a new member takes the place of an old one, step by step. Each step can be repeated, so that whoever was
-//! interrupted starts the same command again.
+//! `anneal cluster replace`: swaps an old member for a new member. Every step is idempotent, so an
+//! interrupted replacement is resumed by running the command again.
 
 use std::time::Duration;
 
@@ -7,71 +7,75 @@ use anneal_client::{Client, Error, v1};
 use clap::Args;
 use tokio::time::{Instant, sleep};
 
-use super::{LOOK_EVERY, find, request, tell};
-use crate::call::Call;
-use crate::cli::{CallLimit, Patience, Wait};
+use super::{POLL_INTERVAL, find_member, member_request, print_member_change};
+use crate::cli::{RequestTimeout, WaitArgs, WaitMode};
+use crate::client_error::failure;
+use crate::context::CliContext;
 use crate::duration;
 use crate::exit::{Failure, Outcome};
 use crate::output;
-use crate::refusal::failure;
 
-/// Replaces a member.
+/// Arguments of `anneal cluster replace`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Start the new member, before or meanwhile: anneal serve --data-dir DIR --join HOST:PORT. The old one gets nothing new, comes to rest, \
-hands leadership over if it has it, and is removed once the new one votes. If it is gone already, the rest is done all the same. Started \
-again, the command goes on where it was."
+    after_help = "Start the new member before or during this command with `anneal serve --data-dir DIR \
+     --join HOST:PORT`. Once the new member is a voter, the old member is drained, transfers \
+     leadership if it is the leader, and is removed. The replacement also works if the old \
+     member is already down. If the command is interrupted, run it again to continue."
 )]
 pub(crate) struct Replace {
-    /// Id or HOST:PORT of the member that goes
+    /// ID or HOST:PORT of the member to remove
     old: String,
 
-    /// Id or HOST:PORT of the one that comes [default: the one that has joined for it]
+    /// ID or HOST:PORT of the new member [default: the member that has just joined]
     #[arg(long, value_name = "MEMBER")]
     by: Option<String>,
 
-    /// Longest time for the new member to vote, and for the old one to come to rest
+    /// Time limit for the new member to become a voter and the old member to drain
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse)]
     within: Duration,
 
     #[command(flatten)]
-    pub(super) limit: CallLimit,
+    pub(super) limit: RequestTimeout,
 }
 
 impl Replace {
-    pub(super) async fn run(self, call: &Call, client: &Client) -> Outcome {
-        let asked = request(&self.old)?;
+    pub(super) async fn run(self, ctx: &CliContext, client: &Client) -> Outcome {
+        let target = member_request(&self.old)?;
         let members = client.members(false).await.map_err(failure)?.members;
-        let Some(old) = find(&members, &asked).cloned() else {
-            return Err(Failure::refused(format!(
-                "there is no member {}: perhaps it was replaced already. The members: anneal cluster members",
+        let Some(old) = find_member(&members, &target).cloned() else {
+            return Err(Failure::new(format!(
+                "member {} not found; it may have been replaced already. To list the \
+                 members, run `anneal cluster members`",
                 self.old
             )));
         };
         let deadline = Instant::now() + self.within;
         let new = self.successor(client, members, &old, deadline).await?;
-        let (old, old_answers) = (old.id, old.reachable);
-        output::note(&format!("member {new}: waits until it votes"));
+        let (old, old_is_reachable) = (old.id, old.reachable);
+        output::note(&format!("waiting for member {new} to become a voter"));
         let by_id = |member| v1::MemberVerbRequest {
             member,
             address: String::new(),
         };
-        votes(client, new, deadline).await?;
+        promote_when_caught_up(client, new, deadline).await?;
         client.drain_member(by_id(old)).await.map_err(failure)?;
-        if old_answers {
-            output::note(&format!("member {old}: waits until nothing runs there"));
-            rests(client, old, Some(deadline)).await?;
+        if old_is_reachable {
+            output::note(&format!(
+                "waiting for member {old} to finish its running actions"
+            ));
+            wait_until_idle(client, old, Some(deadline)).await?;
         }
         let reply = client.remove_member(by_id(old)).await.map_err(failure)?;
-        tell(
-            call,
+        print_member_change(
+            ctx,
             &format!("member {old}"),
             &format!("replaced by member {new}"),
             reply,
         )
     }
 
-    /// Who takes its place; waits until somebody has joined for that.
+    /// Returns the ID of the replacement member, waiting for a new member to join if necessary.
     async fn successor(
         &self,
         client: &Client,
@@ -80,98 +84,106 @@ impl Replace {
         deadline: Instant,
     ) -> Outcome<u64> {
         if let Some(by) = &self.by {
-            let found = find(&members, &request(by)?);
-            let found =
-                found.ok_or_else(|| Failure::refused(format!("there is no member {by}")))?;
+            let found = find_member(&members, &member_request(by)?);
+            let found = found.ok_or_else(|| Failure::new(format!("member {by} not found")))?;
             return match found.id == old.id {
-                true => Err(Failure::Usage("a member can't replace itself".into())),
+                true => Err(Failure::Usage("a member cannot replace itself".into())),
                 false => Ok(found.id),
             };
         }
-        let mut is_told = false;
+        let mut hint_printed = false;
         loop {
-            if let Some(new) = newcomer(&members, old) {
+            if let Some(new) = infer_replacement(&members, old) {
                 return Ok(new);
             }
             if Instant::now() > deadline {
-                return Err(Failure::GaveUp("gave up waiting: nobody has joined".into()));
+                return Err(Failure::GaveUp(
+                    "timed out waiting for a new member to join".into(),
+                ));
             }
-            if !is_told {
+            if !hint_printed {
                 output::note(
-                    "waits for the new member: start it with anneal serve --data-dir DIR --join HOST:PORT. If it is among the members \
-                     already, say which one it is: --by MEMBER",
+                    "waiting for the new member; start it with `anneal serve --data-dir DIR \
+                     --join HOST:PORT`. If it has already joined, select it with --by MEMBER",
                 );
-                is_told = true;
+                hint_printed = true;
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
             members = client.members(false).await.map_err(failure)?.members;
         }
     }
 }
 
-/// The member that has come for this one: one that is about to vote, or the newest where there is one more than a cluster usually
-/// has, which is an odd number. The others were there before, and nobody would take their places.
-fn newcomer(members: &[v1::Member], old: &v1::Member) -> Option<u64> {
+/// Infers which member joined to replace `old`.
+///
+/// Prefers a learner that is about to become a voter. Otherwise selects the newest voter, provided
+/// that the cluster has one voter more than the usual odd number. Members that predate `old` are
+/// never selected as that voter.
+fn infer_replacement(members: &[v1::Member], old: &v1::Member) -> Option<u64> {
     let others = members.iter().filter(|member| member.id != old.id);
     let (learners, voters): (Vec<_>, Vec<_>) = others.partition(|member| member.role == "learner");
-    // Ids grow.
+    // Member IDs increase monotonically.
     let newest = |members: &[&v1::Member]| members.iter().map(|member| member.id).max();
-    let coming = learners.iter().filter(|learner| learner.becomes_voter);
-    let coming = coming.map(|learner| learner.id).max();
-    coming.or_else(|| match voters.len() % 2 {
+    let promotable = learners.iter().filter(|learner| learner.becomes_voter);
+    let promotable = promotable.map(|learner| learner.id).max();
+    promotable.or_else(|| match voters.len() % 2 {
         1 => newest(&voters).filter(|newest| *newest > old.id),
         _ => None,
     })
 }
 
-/// Makes it a voter, once it has caught up.
-async fn votes(client: &Client, member: u64, deadline: Instant) -> Outcome {
+/// Promotes the member to a voter, retrying until the member has caught up.
+async fn promote_when_caught_up(client: &Client, member: u64, deadline: Instant) -> Outcome {
     loop {
-        let asked = v1::MemberVerbRequest {
+        let target = v1::MemberVerbRequest {
             member,
             address: String::new(),
         };
-        match client.promote(asked).await {
+        match client.promote(target).await {
             Ok(_) => return Ok(()),
             Err(error) if Instant::now() > deadline => return Err(failure(error)),
-            // It takes as long as its copy of the state does.
-            Err(Error::Unavailable(_)) => sleep(LOOK_EVERY).await,
+            // The member is still receiving its copy of the state.
+            Err(Error::Unavailable(_)) => sleep(POLL_INTERVAL).await,
             Err(error) => return Err(failure(error)),
         }
     }
 }
 
-/// With `--wait`: until nothing runs on the member's engine.
-pub(super) async fn at_rest(
+/// Waits until the member's engine has no running actions. Returns immediately without `--wait`.
+pub(super) async fn wait_for_drain_if_requested(
     client: &Client,
-    wait: &Wait,
-    asked: &v1::MemberVerbRequest,
+    wait: &WaitArgs,
+    target: &v1::MemberVerbRequest,
 ) -> Outcome {
-    let deadline = match wait.patience() {
-        Patience::Committed => return Ok(()),
-        Patience::Endless => None,
-        Patience::Limited(limit) => Some(Instant::now() + limit),
+    let deadline = match wait.mode() {
+        WaitMode::UntilCommitted => return Ok(()),
+        WaitMode::Unlimited => None,
+        WaitMode::Limited(limit) => Some(Instant::now() + limit),
     };
     let members = client.members(false).await.map_err(failure)?.members;
-    match find(&members, asked) {
-        Some(member) => rests(client, member.id, deadline).await,
+    match find_member(&members, target) {
+        Some(member) => wait_until_idle(client, member.id, deadline).await,
         None => Ok(()),
     }
 }
 
-pub(super) async fn rests(client: &Client, member: u64, deadline: Option<Instant>) -> Outcome {
+pub(super) async fn wait_until_idle(
+    client: &Client,
+    member: u64,
+    deadline: Option<Instant>,
+) -> Outcome {
     loop {
         let engines = client.engines(false).await.map_err(failure)?;
         let engine = engines.iter().find(|engine| engine.member_id == member);
         let running = engine.filter(|engine| engine.lease != "expired");
         match running.map_or(0, |engine| engine.in_flight) {
             0 => return Ok(()),
-            left if deadline.is_some_and(|deadline| Instant::now() > deadline) => {
+            remaining if deadline.is_some_and(|deadline| Instant::now() > deadline) => {
                 return Err(Failure::GaveUp(format!(
-                    "gave up waiting: {left} actions still run on member {member}"
+                    "timed out waiting: {remaining} actions are still running on member {member}"
                 )));
             }
-            _ => sleep(LOOK_EVERY).await,
+            _ => sleep(POLL_INTERVAL).await,
         }
     }
 }
@@ -190,15 +202,19 @@ mod tests {
     }
 
     #[test]
-    fn nobody_who_was_there_before_is_taken_for_the_new_member() {
+    fn existing_member_is_not_mistaken_for_the_replacement() {
         let three = members(&[(1, "voter"), (5, "leader"), (6, "voter")]);
-        assert_eq!(newcomer(&three, &three[0]), None);
+        assert_eq!(infer_replacement(&three, &three[0]), None);
         let mut joining = members(&[(1, "voter"), (5, "leader"), (6, "voter"), (9, "learner")]);
-        assert_eq!(newcomer(&joining, &joining[0]), None, "it stays a learner");
+        assert_eq!(
+            infer_replacement(&joining, &joining[0]),
+            None,
+            "a permanent learner is not a replacement"
+        );
         joining[3].becomes_voter = true;
-        assert_eq!(newcomer(&joining, &joining[0]), Some(9));
+        assert_eq!(infer_replacement(&joining, &joining[0]), Some(9));
         let joined = members(&[(1, "voter"), (5, "leader"), (6, "voter"), (9, "voter")]);
-        assert_eq!(newcomer(&joined, &joined[0]), Some(9));
-        assert_eq!(newcomer(&joined, &joined[3]), None);
+        assert_eq!(infer_replacement(&joined, &joined[0]), Some(9));
+        assert_eq!(infer_replacement(&joined, &joined[3]), None);
     }
 }

@@ -1,63 +1,64 @@
-//! `anneal cluster revoke`: a certificate that fell into other hands, or whose holder has left, is good for nothing from now on.
+//! `anneal cluster revoke`: revokes a certificate that was compromised or whose owner has left.
 
 use std::path::PathBuf;
 
 use anneal_client::{Client, RequestId, v1};
 use clap::Args;
 
-use crate::call::Call;
 use crate::certificates::pem;
-use crate::cli::{CallLimit, Form};
+use crate::cli::{OutputFormat, RequestTimeout};
+use crate::client_error::failure;
+use crate::context::CliContext;
 use crate::exit::{Failure, Outcome};
 use crate::output::listing::Listing;
 use crate::output::{Out, access};
-use crate::refusal::failure;
 
-/// Revokes a certificate.
+/// Arguments of `anneal cluster revoke`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Members refuse it from now on, whoever shows it, and end its connections. Without its key the file is no secret: keep what \
-`anneal tls` has made."
+    after_help = "Members reject the certificate from now on and close the connections that use it. \
+     Revoking requires the certificate file, so keep a copy of each certificate that `anneal \
+     tls` issues. A certificate without its key is not secret."
 )]
 pub(crate) struct Revoke {
-    /// The certificate's file
+    /// Certificate file
     certificate: PathBuf,
 
     #[command(flatten)]
-    pub(super) limit: CallLimit,
+    pub(super) limit: RequestTimeout,
 }
 
 impl Revoke {
-    pub(super) async fn run(self, call: &Call, client: &Client) -> Outcome {
+    pub(super) async fn run(self, ctx: &CliContext, client: &Client) -> Outcome {
         let revoked = self.request()?;
         let name = revoked.name.clone();
-        let answer = client
+        let response = client
             .revoke_certificate(&RequestId::fresh(), revoked)
             .await;
-        answer.map_err(failure)?;
+        response.map_err(failure)?;
         let mut out = Out::new();
-        match call.form() {
-            Form::Table => out.line(&format!("{name}: revoked"))?,
-            Form::Json => out.json(&access::Gone::of(&name))?,
+        match ctx.format() {
+            OutputFormat::Table => out.line(&format!("{name}: revoked"))?,
+            OutputFormat::Json => out.json(&access::Revocation::new(&name))?,
         }
-        out.done()
+        out.finish()
     }
 
     fn request(&self) -> Outcome<v1::RevokeCertificateRequest> {
-        let found = pem::certificates(&self.certificate)?;
-        // The first is the holder's; those after it are of authorities in between.
+        let found = pem::read_certificates(&self.certificate)?;
+        // The first certificate is the leaf. Any further certificates belong to intermediate CAs.
         let identity = &found[0].identity;
         if identity.is_authority {
-            return Err(Failure::refused_with(
+            return Err(Failure::with_hint(
                 format!(
-                    "{} is an authority's, and vouches for others",
+                    "{} is a CA certificate and cannot be revoked",
                     self.certificate.display()
                 ),
-                "start members with another --tls-ca to trust it no more",
+                "to stop trusting this CA, restart the members with a different --tls-ca",
             ));
         }
         Ok(v1::RevokeCertificateRequest {
-            fingerprint: bytes(&identity.signed).unwrap_or_default().into(),
+            fingerprint: decode_hex(&identity.tbs_digest).unwrap_or_default().into(),
             name: identity.name().to_owned(),
             not_after_ms: u64::try_from(identity.not_after).unwrap_or_default() * 1000,
             ..Default::default()
@@ -65,16 +66,16 @@ impl Revoke {
     }
 }
 
-/// From hexadecimal.
-fn bytes(digits: &str) -> Option<Vec<u8>> {
+/// Decodes a hexadecimal string.
+fn decode_hex(digits: &str) -> Option<Vec<u8>> {
     let byte = |at: usize| u8::from_str_radix(digits.get(2 * at..2 * at + 2)?, 16).ok();
     (0..digits.len() / 2).map(byte).collect()
 }
 
-/// Lists what was revoked.
-pub(super) async fn list(call: &Call, client: &Client, local: bool) -> Outcome {
-    let known = client.access(local).await.map_err(failure)?;
-    let mut listing = Listing::open(call.form(), access::REVOKED);
-    listing.page(known.revoked, access::revoked_row, access::Revoked::from)?;
-    listing.close("no certificate was revoked")
+/// Lists the revoked certificates.
+pub(super) async fn list(ctx: &CliContext, client: &Client, local: bool) -> Outcome {
+    let reply = client.access(local).await.map_err(failure)?;
+    let mut listing = Listing::open(ctx.format(), access::REVOKED_COLUMNS);
+    listing.page(reply.revoked, access::revoked_row, access::Revoked::from)?;
+    listing.close("no revoked certificates")
 }

@@ -1,4 +1,5 @@
-//! The types of a provider of Terraform, as that on this machine tells them. No member is needed.
+//! Queries a Terraform provider on this machine for its resource types, without contacting a
+//! member.
 
 use std::sync::Arc;
 
@@ -7,106 +8,114 @@ use anneal_provider::{Hosts, TypeSchema, nearest};
 use anneal_terraform::install::Address;
 use serde_json::Value;
 
-use super::install::{Wanted, places, refused};
+use super::install::{ProviderRequirement, install_error, places};
 use crate::exit::{Failure, Outcome};
 use crate::providers;
 
-/// The beginning of a data source's name, which tells it from a resource type's.
-const DATA: &str = "data.";
-/// The registry that need not be named, and whose the first providers are that people look for.
-const USUAL: (&str, &str) = ("registry.terraform.io", "hashicorp");
+/// Prefix that distinguishes a data source from a resource type.
+const DATA_SOURCE_PREFIX: &str = "data.";
+/// Default registry host, which source addresses may omit, and the namespace whose providers are
+/// searched first.
+const DEFAULT_SOURCE: (&str, &str) = ("registry.terraform.io", "hashicorp");
 
-/// A provider that was chosen.
-pub(super) struct Hosted {
+/// A Terraform provider, resolved to a specific version.
+pub(super) struct LocalProvider {
     hosts: Arc<dyn Hosts>,
-    /// As templates name it.
+    /// Source address in the short form that templates use.
     source: String,
-    program: Value,
-    names: Vec<String>,
+    plugin: Value,
+    type_names: Vec<String>,
 }
 
-impl Hosted {
-    /// The one that was asked for.
-    pub(super) async fn wanted(wanted: &Wanted) -> Outcome<Self> {
-        Self::choose(&wanted.source, &wanted.constraint.to_string()).await
+impl LocalProvider {
+    /// Resolves the provider given on the command line.
+    pub(super) async fn resolve(requirement: &ProviderRequirement) -> Outcome<Self> {
+        Self::choose(&requirement.source, &requirement.constraint.to_string()).await
     }
 
-    /// One of those on this machine, which has this type if any has.
+    /// Finds the installed provider that defines the type `kind`. If no provider does, returns the
+    /// provider whose name matches best.
     pub(super) async fn with_type(kind: &str) -> Outcome<Self> {
-        let name = kind.strip_prefix(DATA).unwrap_or(kind);
-        let word = name.split('_').next().unwrap_or(name);
-        let there = places()?.sources().map_err(refused)?;
-        let is_usual = |source: &Address| (source.host(), source.namespace()) == USUAL;
-        // A provider's types begin with its own name. There are others beside it, such as google-beta.
-        let rest_of = |source: &Address| source.kind().strip_prefix(word).map(str::to_owned);
-        let mut meant: Vec<_> = there
+        let name = kind.strip_prefix(DATA_SOURCE_PREFIX).unwrap_or(kind);
+        let prefix = name.split('_').next().unwrap_or(name);
+        let installed = places()?.sources().map_err(install_error)?;
+        let is_default_source =
+            |source: &Address| (source.host(), source.namespace()) == DEFAULT_SOURCE;
+        // Type names start with the provider's name. Variants such as `google-beta` share that
+        // prefix.
+        let suffix_of = |source: &Address| source.kind().strip_prefix(prefix).map(str::to_owned);
+        let mut candidates: Vec<_> = installed
             .iter()
-            .filter_map(|source| Some((rest_of(source)?, !is_usual(source), source)))
+            .filter_map(|source| Some((suffix_of(source)?, !is_default_source(source), source)))
             .filter(|(rest, ..)| rest.is_empty() || rest.starts_with('-'))
             .collect();
-        meant.sort();
+        candidates.sort();
         let mut first = None;
-        for (_, _, source) in meant {
+        for (_, _, source) in candidates {
             let hosted = Self::choose(source, "").await?;
-            if hosted.has(kind) {
+            if hosted.has_type(kind) {
                 return Ok(hosted);
             }
             first.get_or_insert(hosted);
         }
-        first.ok_or_else(|| nobody_has(kind, word, &there.iter().collect::<Vec<_>>()))
+        first.ok_or_else(|| no_provider_error(kind, prefix, &installed.iter().collect::<Vec<_>>()))
     }
 
     async fn choose(source: &Address, versions: &str) -> Outcome<Self> {
         let registry = providers::registry();
         let hosts = registry.hosts().cloned();
-        let hosts = hosts.ok_or_else(|| Failure::refused("this program hosts no providers"))?;
-        let program = hosts.choose(&source.to_string(), versions, None).await;
-        let program = program.map_err(Failure::refused)?;
-        let names = hosts.names(&program).await.map_err(Failure::refused)?;
+        let hosts =
+            hosts.ok_or_else(|| Failure::new("this build does not support Terraform providers"))?;
+        let plugin = hosts.choose(&source.to_string(), versions, None).await;
+        let plugin = plugin.map_err(Failure::new)?;
+        let names = hosts.names(&plugin).await.map_err(Failure::new)?;
         Ok(Self {
             hosts,
-            source: short(source),
-            program,
-            names,
+            source: short_source(source),
+            plugin,
+            type_names: names,
         })
     }
 
-    fn has(&self, kind: &str) -> bool {
-        self.names.iter().any(|name| name == kind)
+    fn has_type(&self, kind: &str) -> bool {
+        self.type_names.iter().any(|name| name == kind)
     }
 
-    /// All its types, by name.
+    /// Returns all of the provider's types, sorted by name.
     pub(super) async fn types(&self) -> Outcome<Vec<v1::ProviderType>> {
-        let mut names: Vec<&str> = self.names.iter().map(String::as_str).collect();
+        let mut names: Vec<&str> = self.type_names.iter().map(String::as_str).collect();
         names.sort_unstable();
-        self.described(&names).await
+        self.describe_types(&names).await
     }
 
-    /// This type alone.
-    pub(super) async fn only(&self, kind: &str) -> Outcome<Vec<v1::ProviderType>> {
-        if self.has(kind) {
-            return self.described(&[kind]).await;
+    /// Returns only the type `kind`, or an error that suggests a similar name.
+    pub(super) async fn single_type(&self, kind: &str) -> Outcome<Vec<v1::ProviderType>> {
+        if self.has_type(kind) {
+            return self.describe_types(&[kind]).await;
         }
-        let names = || self.names.iter().map(String::as_str);
-        let data_source = format!("{DATA}{kind}");
+        let names = || self.type_names.iter().map(String::as_str);
+        let data_source = format!("{DATA_SOURCE_PREFIX}{kind}");
         let near = names()
             .find(|name| *name == data_source)
             .or_else(|| nearest(kind, names()));
         let hint = match near {
             Some(near) => format!("did you mean {near}?"),
-            None => format!("its types: anneal provider list --provider {}", self.source),
+            None => format!(
+                "to list the provider's types, run `anneal provider list --provider {}`",
+                self.source
+            ),
         };
         let message = format!("{} {} has no type {kind}", self.source, self.version());
-        Err(Failure::refused_with(message, hint))
+        Err(Failure::with_hint(message, hint))
     }
 
     fn version(&self) -> &str {
-        self.program["version"].as_str().unwrap_or_default()
+        self.plugin["version"].as_str().unwrap_or_default()
     }
 
-    async fn described(&self, names: &[&str]) -> Outcome<Vec<v1::ProviderType>> {
-        let types = self.hosts.types(&self.program, names).await;
-        let types = types.map_err(Failure::refused)?;
+    async fn describe_types(&self, names: &[&str]) -> Outcome<Vec<v1::ProviderType>> {
+        let types = self.hosts.types(&self.plugin, names).await;
+        let types = types.map_err(Failure::new)?;
         let described = types.schemas().iter().map(|schema| {
             let schema = TypeSchema {
                 source: Some(self.source.clone().into()),
@@ -125,22 +134,23 @@ impl Hosted {
     }
 }
 
-/// As people write it.
-fn short(source: &Address) -> String {
+/// Formats a source address without the default registry host.
+fn short_source(source: &Address) -> String {
     let full = source.to_string();
-    let usual = full.strip_prefix(USUAL.0);
-    let usual = usual.and_then(|rest| rest.strip_prefix('/'));
-    usual.map_or(full.clone(), str::to_owned)
+    let stripped = full.strip_prefix(DEFAULT_SOURCE.0);
+    let stripped = stripped.and_then(|rest| rest.strip_prefix('/'));
+    stripped.map_or(full.clone(), str::to_owned)
 }
 
-fn nobody_has(kind: &str, word: &str, there: &[&Address]) -> Failure {
-    let message = format!("no provider on this machine has the type {kind}");
-    let near = nearest(word, there.iter().map(|source| source.kind()));
+fn no_provider_error(kind: &str, prefix: &str, installed: &[&Address]) -> Failure {
+    let message = format!("no installed provider defines the type {kind}");
+    let near = nearest(prefix, installed.iter().map(|source| source.kind()));
     let hint = match near {
-        Some(near) => format!("did you mean {}?", kind.replacen(word, near, 1)),
+        Some(near) => format!("did you mean {}?", kind.replacen(prefix, near, 1)),
         None => format!(
-            "name the provider: anneal provider schema {kind} --provider SOURCE, such as hashicorp/{word}"
+            "specify the provider with `anneal provider schema {kind} --provider SOURCE`, \
+             for example hashicorp/{prefix}"
         ),
     };
-    Failure::refused_with(message, hint)
+    Failure::with_hint(message, hint)
 }

@@ -1,39 +1,43 @@
-//! `anneal provider install` and `list --installed`: Terraform's providers in the host directory of this machine.
+//! `anneal provider install` and `list --installed`: manage the Terraform providers in this
+//! machine's host directory.
 
 use std::str::FromStr;
 
 use anneal_provider::default_host_dir;
-use anneal_terraform::install::{self, Address, Constraint, Error, Installed, Origin, Places};
+use anneal_terraform::install::{
+    self, Address, Constraint, Error, Installed, Origin, ProviderSources,
+};
 use clap::Args;
 use serde::Serialize;
 
-use crate::call::Call;
-use crate::cli::Form;
+use crate::cli::OutputFormat;
+use crate::context::CliContext;
 use crate::exit::{Failure, Outcome};
 use crate::output::Out;
 use crate::output::listing::Listing;
 
-/// Installs a provider.
+/// Arguments of `anneal provider install`.
 #[derive(Debug, Args)]
 pub(crate) struct Install {
-    /// The provider, such as hashicorp/aws; with `@` and a version, or what Terraform takes for one (`@~> 5.0`), the newest that
-    /// fits
+    /// Provider to install, such as hashicorp/aws. Append `@` and a version or a Terraform version
+    /// constraint (`@~> 5.0`) to install the newest matching version
     #[arg(value_name = "SOURCE[@VERSION]")]
-    wanted: Wanted,
+    requirement: ProviderRequirement,
 
-    /// Take it from this folder, zip file or mirror [default: where Terraform's settings say, the registry last]
+    /// Install from this directory, zip file or mirror [default: the sources in Terraform's CLI
+    /// configuration, then the registry]
     #[arg(long, value_name = "DIR|URL", value_parser = Origin::parse)]
     from: Option<Origin>,
 }
 
-/// A provider, and which of its versions will do.
+/// A provider source address with a version constraint.
 #[derive(Clone, Debug)]
-pub(super) struct Wanted {
+pub(super) struct ProviderRequirement {
     pub(super) source: Address,
     pub(super) constraint: Constraint,
 }
 
-impl FromStr for Wanted {
+impl FromStr for ProviderRequirement {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self, Error> {
@@ -46,7 +50,7 @@ impl FromStr for Wanted {
 }
 
 #[derive(Serialize)]
-struct Json {
+struct InstalledJson {
     source: String,
     version: String,
     sha256: String,
@@ -55,7 +59,7 @@ struct Json {
     signed_by: Option<String>,
 }
 
-impl From<Installed> for Json {
+impl From<Installed> for InstalledJson {
     fn from(installed: Installed) -> Self {
         Self {
             source: installed.chosen.source.to_string(),
@@ -68,19 +72,19 @@ impl From<Installed> for Json {
 }
 
 impl Install {
-    /// Installs it and says where.
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
+    /// Installs the provider and prints the path of its executable.
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         let places = places()?;
-        let Wanted { source, constraint } = &self.wanted;
+        let ProviderRequirement { source, constraint } = &self.requirement;
         let installed = install::install(&places, source, constraint, self.from.as_ref()).await;
-        let installed = Json::from(installed.map_err(refused)?);
+        let installed = InstalledJson::from(installed.map_err(install_error)?);
         let mut out = Out::new();
-        match call.form() {
-            Form::Json => out.json(&installed)?,
-            Form::Table => {
+        match ctx.format() {
+            OutputFormat::Json => out.json(&installed)?,
+            OutputFormat::Table => {
                 let signed = installed
                     .signed_by
-                    .map(|key| format!(", signed by the key {key}"));
+                    .map(|key| format!(", signed by key {key}"));
                 out.line(&format!(
                     "installed {} {}{}: {}",
                     installed.source,
@@ -90,33 +94,35 @@ impl Install {
                 ))?;
             }
         }
-        out.done()
+        out.finish()
     }
 }
 
-/// Lists what is installed on this machine.
-pub(crate) async fn list(call: &Call) -> Outcome {
-    let installed = install::installed(&places()?).await.map_err(refused)?;
-    let mut listing = Listing::open(call.form(), &["provider", "version", "program"]);
-    let row = |one: &Installed| {
+/// Lists the providers installed on this machine.
+pub(crate) async fn list(ctx: &CliContext) -> Outcome {
+    let installed = install::installed(&places()?)
+        .await
+        .map_err(install_error)?;
+    let mut listing = Listing::open(ctx.format(), &["provider", "version", "program"]);
+    let row = |provider: &Installed| {
         vec![
-            one.chosen.source.to_string(),
-            one.chosen.version.to_string(),
-            one.program.display().to_string(),
+            provider.chosen.source.to_string(),
+            provider.chosen.version.to_string(),
+            provider.program.display().to_string(),
         ]
     };
-    listing.page(installed, row, Json::from)?;
+    listing.page(installed, row, InstalledJson::from)?;
     listing.close("no providers are installed on this machine")
 }
 
-pub(super) fn places() -> Outcome<Places> {
-    let places = Places::of_this_host(&default_host_dir()).map_err(refused)?;
+pub(super) fn places() -> Outcome<ProviderSources> {
+    let places = ProviderSources::of_this_host(&default_host_dir()).map_err(install_error)?;
     if let Some(problem) = places.warning() {
         crate::providers::warn(problem);
     }
     Ok(places)
 }
 
-pub(super) fn refused(error: Error) -> Failure {
-    Failure::refused_with(error.message(), error.advice())
+pub(super) fn install_error(error: Error) -> Failure {
+    Failure::with_hint(error.message(), error.advice())
 }

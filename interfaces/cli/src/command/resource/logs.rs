@@ -1,4 +1,4 @@
-//! `anneal resource logs`: what the commands or the process of a resource have printed.
+//! `anneal resource logs`: shows the output of a resource's commands or process.
 
 use std::time::Duration;
 
@@ -7,46 +7,48 @@ use clap::Args;
 use serde::Serialize;
 use tokio::time::sleep;
 
-use super::Named;
-use crate::call::Call;
-use crate::cli::Form;
-use crate::command::stack::Reading;
+use super::ResourceArgs;
+use crate::cli::OutputFormat;
+use crate::client_error::failure;
+use crate::command::stack::ReadArgs;
+use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::Outcome;
 use crate::interrupt::Interrupts;
 use crate::output::{self, Out, text};
-use crate::refusal::failure;
 
-/// Between two looks for more.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// An answer with so much is followed by another at once.
-const MUCH_BYTES: usize = 64 * 1024;
+/// Polling interval with `--follow`.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// A response of at least this many bytes suggests a backlog, so the next request is sent
+/// immediately.
+const BACKLOG_BYTES: usize = 64 * 1024;
 
-/// Shows output.
+/// Arguments of `anneal resource logs`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Of a process, the output of the one before it comes first. The output is kept on the host where it was \
-printed, up to a bound; what the stack hides is masked. Only Anneal::Command and Anneal::Process have any."
+    after_help = "Only Anneal::Command and Anneal::Process resources have logs. For a process, the output \
+     of the previous process is shown first. Logs are stored on the host that produced them, \
+     up to a size limit. The stack's hidden values are masked."
 )]
 pub(crate) struct Logs {
     #[command(flatten)]
-    named: Named,
+    target: ResourceArgs,
 
-    /// Only the last N lines of what there is
+    /// Show only the last N lines
     #[arg(long, value_name = "N")]
     tail: Option<usize>,
 
-    /// Go on with what is printed from now on, until interrupted
+    /// Stream new output until interrupted
     #[arg(short, long)]
     follow: bool,
 
     #[command(flatten)]
-    pub(super) reading: Reading,
+    pub(super) read: ReadArgs,
 }
 
-/// The answer as JSON.
+/// JSON output of `anneal resource logs`.
 #[derive(Serialize)]
-struct Printed {
+struct LogsJson {
     resource: String,
     host: String,
     member: u64,
@@ -55,29 +57,29 @@ struct Printed {
 }
 
 impl Logs {
-    pub(super) async fn run(self, call: &Call) -> Outcome {
-        call.with(Purpose::Look, async |client| {
-            let mut reply = self.ask(call, client, "").await.map_err(failure)?;
+    pub(super) async fn run(self, ctx: &CliContext) -> Outcome {
+        ctx.with_session(Purpose::RequestOnly, async |client| {
+            let mut reply = self.fetch(ctx, client, "").await.map_err(failure)?;
             if let Some(lines) = self.tail {
                 reply.text = last_lines(&reply.text, lines).to_owned();
             }
             let mut out = Out::new();
             if !self.follow {
-                self.show(call, &mut out, reply)?;
-                return out.done();
+                self.show(ctx, &mut out, reply)?;
+                return out.finish();
             }
             let mut interrupts = Interrupts::listen()?;
             loop {
                 let (end, length) = (reply.end.clone(), reply.text.len());
                 if length > 0 {
-                    self.show(call, &mut out, reply)?;
+                    self.show(ctx, &mut out, reply)?;
                     out.flush()?;
                 }
                 let more = async {
-                    if length < MUCH_BYTES {
-                        sleep(LOOK_EVERY).await;
+                    if length < BACKLOG_BYTES {
+                        sleep(POLL_INTERVAL).await;
                     }
-                    self.ask_on(call, client, &end).await
+                    self.fetch_more(ctx, client, &end).await
                 };
                 reply = tokio::select! {
                     more = more => match more? {
@@ -87,48 +89,54 @@ impl Logs {
                     () = interrupts.next() => break,
                 };
             }
-            out.done()
+            out.finish()
         })
         .await
     }
 
-    async fn ask(&self, call: &Call, client: &Client, after: &str) -> Result<v1::LogsReply, Error> {
-        let (resource, read) = (self.named.name(call), self.reading.read());
+    async fn fetch(
+        &self,
+        ctx: &CliContext,
+        client: &Client,
+        after: &str,
+    ) -> Result<v1::LogsReply, Error> {
+        let (resource, read) = (self.target.name(ctx), self.read.options());
         client
             .resource_logs(&resource, read, after, self.follow)
             .await
     }
 
-    /// What has come since; none if the resource is gone. Once it has begun, this outlives every member.
-    async fn ask_on(
+    /// Fetches the output after the cursor `after`, retrying while no member is reachable. Returns
+    /// `None` if the resource no longer exists.
+    async fn fetch_more(
         &self,
-        call: &Call,
+        ctx: &CliContext,
         client: &Client,
         after: &str,
     ) -> Outcome<Option<v1::LogsReply>> {
         loop {
-            match self.ask(call, client, after).await {
+            match self.fetch(ctx, client, after).await {
                 Ok(reply) => return Ok(Some(reply)),
-                Err(Error::Unavailable(_)) => output::note("no member answers; trying again"),
-                // Its successor has printed nothing yet.
-                Err(Error::NotFound(refusal)) if refusal.reason == "no_logs" => {}
+                Err(Error::Unavailable(_)) => output::note("no member is reachable; retrying"),
+                // The replacement instance has not produced output yet.
+                Err(Error::NotFound(rejection)) if rejection.reason == "no_logs" => {}
                 Err(Error::NotFound(_)) => return Ok(None),
                 Err(error) => return Err(failure(error)),
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
-    fn show(&self, call: &Call, out: &mut Out, reply: v1::LogsReply) -> Outcome {
-        if call.form() == Form::Table {
+    fn show(&self, ctx: &CliContext, out: &mut Out, reply: v1::LogsReply) -> Outcome {
+        if ctx.format() == OutputFormat::Table {
             out.text(&reply.text)?;
             return match reply.text.is_empty() || reply.text.ends_with('\n') {
                 true => Ok(()),
                 false => out.line(""),
             };
         }
-        let printed = Printed {
-            resource: self.named.resource.clone(),
+        let printed = LogsJson {
+            resource: self.target.resource.clone(),
             host: reply.host,
             member: reply.member,
             last_printed_at: text::time(reply.changed_ms),
@@ -156,7 +164,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_lines_are_counted_with_and_without_an_end() {
+    fn last_lines_handles_missing_trailing_newline() {
         let text = "one\ntwo\n\nfour\n";
         assert_eq!(last_lines(text, 0), "");
         assert_eq!(last_lines(text, 1), "four\n");

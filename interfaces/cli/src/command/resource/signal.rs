@@ -1,27 +1,30 @@
-//! `anneal resource signal`, `metadata` and `clear-hook`: telling a resource something from outside, and what it was told.
+//! `anneal resource signal`, `metadata` and `clear-hook`: send signals, show received signals and
+//! clear hooks.
 
 use clap::Args;
 
-use super::{Named, ask};
-use crate::call::Call;
-use crate::cli::{CallLimit, Form, Wait};
-use crate::command::stack::Reading;
+use super::{ResourceArgs, change_resource};
+use crate::cli::{OutputFormat, RequestTimeout, WaitArgs};
+use crate::client_error::failure;
+use crate::command::stack::ReadArgs;
+use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
 use crate::output::Out;
-use crate::refusal::failure;
 
-/// Tells a resource something.
+/// Arguments of `anneal resource signal`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "A wait condition goes on once its handle was signalled so often. Servers signal with the handle's own attributes \
-(curl_cli, or endpoint and token), and need no access to the cluster. A wait fails at {\"status\": \"FAILURE\", \"reason\": \"no disk\"}."
+    after_help = "A wait condition completes once its handle has received the required number of signals. \
+     Servers send signals using the handle's attributes (curl_cli, or endpoint and token) \
+     and need no cluster credentials. To fail a wait condition, send a signal such as \
+     {\"status\": \"FAILURE\", \"reason\": \"no disk\"}."
 )]
 pub(crate) struct Signal {
     #[command(flatten)]
-    named: Named,
+    target: ResourceArgs,
 
-    /// What is told: a JSON object, such as {"status": "SUCCESS", "data": "10.0.0.7"}
+    /// Signal payload as a JSON object, such as {"status": "SUCCESS", "data": "10.0.0.7"}
     #[arg(
         long,
         value_name = "JSON",
@@ -30,54 +33,56 @@ pub(crate) struct Signal {
     )]
     data: String,
 
-    /// Name of the signal: a later one of the same name takes its place [default: the next number]
+    /// Signal ID. A later signal with the same ID replaces the earlier signal [default: the next
+    /// number]
     #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
     id: String,
 
     #[command(flatten)]
-    wait: Wait,
+    wait: WaitArgs,
 
     #[command(flatten)]
-    pub(super) limit: CallLimit,
+    pub(super) limit: RequestTimeout,
 }
 
-/// Shows what it was told.
+/// Arguments of `anneal resource metadata`.
 #[derive(Debug, Args)]
 pub(crate) struct Metadata {
     #[command(flatten)]
-    named: Named,
+    target: ResourceArgs,
 
     #[command(flatten)]
-    pub(super) reading: Reading,
+    pub(super) read: ReadArgs,
 }
 
-/// Lets it go on.
+/// Arguments of `anneal resource clear-hook`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "The environment says where resources wait: resource_registry: {resources: {NAME: {hooks: pre-update}}}. \
-`anneal resource show` and the stack's events tell which hook one waits at."
+    after_help = "Hooks are set in the environment, for example `resource_registry: {resources: {NAME: {hooks: pre-update}}}`. \
+     To find the hook at which a resource is paused, use `anneal resource show` or `anneal \
+     stack events`."
 )]
 pub(crate) struct ClearHook {
     #[command(flatten)]
-    named: Named,
+    target: ResourceArgs,
 
-    /// The hook at which it waits
+    /// Hook to clear
     #[arg(value_name = "HOOK", value_parser = ["pre-create", "pre-update", "pre-delete", "post-create", "post-update", "post-delete"])]
     hook: String,
 
     #[command(flatten)]
-    wait: Wait,
+    wait: WaitArgs,
 
     #[command(flatten)]
-    pub(super) limit: CallLimit,
+    pub(super) limit: RequestTimeout,
 }
 
 impl Signal {
-    pub(super) async fn run(self, call: &Call) -> Outcome {
-        let (named, wait) = (&self.named, &self.wait);
-        ask(
-            call,
-            named,
+    pub(super) async fn run(self, ctx: &CliContext) -> Outcome {
+        let (target, wait) = (&self.target, &self.wait);
+        change_resource(
+            ctx,
+            target,
             wait,
             "signalled",
             async |client, request, resource| {
@@ -90,13 +95,13 @@ impl Signal {
 }
 
 impl ClearHook {
-    pub(super) async fn run(self, call: &Call) -> Outcome {
-        let (named, wait) = (&self.named, &self.wait);
-        ask(
-            call,
-            named,
+    pub(super) async fn run(self, ctx: &CliContext) -> Outcome {
+        let (target, wait) = (&self.target, &self.wait);
+        change_resource(
+            ctx,
+            target,
             wait,
-            "let go on",
+            "hook cleared",
             async |client, request, resource| {
                 client.clear_hook(request, resource, &self.hook).await
             },
@@ -106,20 +111,21 @@ impl ClearHook {
 }
 
 impl Metadata {
-    pub(super) async fn run(self, call: &Call) -> Outcome {
-        call.with(Purpose::Look, async |client| {
-            let resource = self.named.name(call);
-            let reply = client.resource_metadata(&resource, self.reading.read());
+    pub(super) async fn run(self, ctx: &CliContext) -> Outcome {
+        ctx.with_session(Purpose::RequestOnly, async |client| {
+            let resource = self.target.name(ctx);
+            let reply = client.resource_metadata(&resource, self.read.options());
             let reply = reply.await.map_err(failure)?;
-            let said: serde_json::Value = serde_json::from_str(&reply.json).map_err(|error| {
-                Failure::refused(format!("the cluster's answer is no JSON: {error}"))
-            })?;
+            let metadata: serde_json::Value =
+                serde_json::from_str(&reply.json).map_err(|error| {
+                    Failure::new(format!("the cluster returned invalid JSON: {error}"))
+                })?;
             let mut out = Out::new();
-            match call.form() {
-                Form::Table => out.text(&format!("{said:#}\n"))?,
-                Form::Json => out.json(&said)?,
+            match ctx.format() {
+                OutputFormat::Table => out.text(&format!("{metadata:#}\n"))?,
+                OutputFormat::Json => out.json(&metadata)?,
             }
-            out.done()
+            out.finish()
         })
         .await
     }

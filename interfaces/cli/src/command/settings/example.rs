@@ -1,29 +1,33 @@
-//! A configuration file with every key, all of them commented out.
+//! Generates an example configuration file in which every key is commented out.
 
-use super::keys::{Key, Keys, Kind};
+use super::keys::{ConfigKey, ConfigKeys, ValueKind};
 
-/// Letters of a line.
+/// Maximum line width, in characters.
 const WIDTH: usize = 100;
 
-const HEAD: &str = "\
-# With what a member of Anneal is started: anneal serve --config FILE
+const HEADER: &str = "\
+# Configuration of an Anneal member. To use this file, run: anneal serve --config FILE
 #
-# Each key is also a flag (--listen) and a variable (ANNEAL_LISTEN). A flag counts before the variable, and that before this file.
-# What is commented out has its default. After a change: anneal config check FILE
+# Each key is also a flag (--listen) and an environment variable (ANNEAL_LISTEN). Flags override
+# environment variables, which override this file. Commented-out keys use their defaults.
+# To validate this file after editing, run: anneal config check FILE
 ";
 
-/// Its text.
+/// Returns the contents of the example file.
 pub(crate) fn example() -> String {
-    let mut text = HEAD.to_owned();
+    let mut text = HEADER.to_owned();
     let mut heading = None;
-    for key in Keys::known()
+    for key in ConfigKeys::load()
         .all()
         .filter(|key| !key.argument.is_hide_set())
     {
-        let own = key.argument.get_help_heading();
-        if own != heading {
-            text.push_str(&format!("\n# --- {} ---\n", own.unwrap_or("Others")));
-            heading = own;
+        let key_heading = key.argument.get_help_heading();
+        if key_heading != heading {
+            text.push_str(&format!(
+                "\n# --- {} ---\n",
+                key_heading.unwrap_or("Others")
+            ));
+            heading = key_heading;
         }
         let help = key.argument.get_help().map(ToString::to_string);
         text.push('\n');
@@ -33,11 +37,11 @@ pub(crate) fn example() -> String {
     text
 }
 
-/// A text in lines that fit.
+/// Wraps `text` into TOML comment lines.
 fn commented(text: &str) -> String {
     let mut lines = vec![String::from("#")];
     for word in text.split_whitespace() {
-        let line = lines.last_mut().expect("there is always one");
+        let line = lines.last_mut().expect("`lines` starts with one element");
         match line.len() + 1 + word.len() > WIDTH {
             true => lines.push(format!("# {word}")),
             false => {
@@ -49,21 +53,21 @@ fn commented(text: &str) -> String {
     lines.join("\n") + "\n"
 }
 
-/// The default, or what a value looks like.
-fn value(key: &Key<'_>) -> String {
+/// Returns the key's default value, or a placeholder that shows the expected form.
+fn value(key: &ConfigKey<'_>) -> String {
     let default = key.argument.get_default_values().first();
     let default = default.map(|value| value.to_string_lossy().into_owned());
     let names = key.argument.get_value_names().unwrap_or_default();
     let name = names.first().map(ToString::to_string).unwrap_or_default();
     match (key.kind(), default) {
-        (Kind::Switch, _) => "false".into(),
+        (ValueKind::Switch, _) => "false".into(),
         (_, Some(number)) if number.parse::<u64>().is_ok() => number,
         (_, Some(text)) => format!("{text:?}"),
-        (Kind::List, None) => match name.split_once('=') {
+        (ValueKind::List, None) => match name.split_once('=') {
             Some((key, value)) => format!("{{ {key} = {value:?} }}"),
             None => format!("[{name:?}]"),
         },
-        (Kind::One, None) => format!("{name:?}"),
+        (ValueKind::Single, None) => format!("{name:?}"),
     }
 }
 
@@ -72,13 +76,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_that_is_commented_out_is_a_key() {
+    fn commented_settings_are_valid_keys() {
         let lines = example();
         let keys = lines.lines().filter_map(|line| line.strip_prefix('#'));
         let keys = keys.filter(|line| line.starts_with(|first: char| first.is_ascii_lowercase()));
         let text: String = keys.map(|line| format!("{line}\n")).collect();
         let document = toml_edit::Document::parse(text).expect("TOML");
-        let known = Keys::known();
+        let known = ConfigKeys::load();
         assert!(document.iter().count() > 25);
         assert!(document.iter().all(|(name, _)| known.get(name).is_some()));
     }

@@ -1,4 +1,4 @@
-//! What can be set, as the command line defines it.
+//! Derives the configuration keys from the clap definition of `anneal serve`.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -8,63 +8,66 @@ use clap::error::ContextKind;
 use clap::{Arg, ArgAction, Args, Command, ValueHint};
 
 use super::COMMAND;
-use crate::cli::Tls;
+use crate::cli::TlsArgs;
 use crate::command::serve::Serve;
 
-/// Prefix of every variable.
+/// Prefix of the environment variable for each key.
 const PREFIX: &str = "ANNEAL_";
-/// Names the file, and can't be in it.
-const FILE: &str = "config";
+/// The flag that selects the configuration file, which is not a valid key inside the file.
+const CONFIG_FLAG: &str = "config";
 
-/// All flags of a member: those of `anneal serve`, and of its certificates.
-pub(super) struct Keys(Command);
+/// All configuration keys of a member: the flags of `anneal serve` and the TLS flags.
+pub(super) struct ConfigKeys(Command);
 
-/// How many values a key has.
+/// The number of values that a key takes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
-    /// It is true or false.
+pub(super) enum ValueKind {
+    /// A boolean.
     Switch,
-    /// One.
-    One,
-    /// Any number.
+    /// A single value.
+    Single,
+    /// Any number of values.
     List,
 }
 
-/// The same flag, neither required nor requiring another: each may be set in another place, and all are checked together at the end.
+/// Removes a flag's `required` and `requires` constraints. Each value may come from a different
+/// source, so the constraints are checked only after merging.
 pub(super) fn optional(argument: Arg) -> Arg {
     argument.required(false).requires(Resettable::Reset)
 }
 
-impl Keys {
-    pub(super) fn known() -> Self {
-        let command = Tls::augment_args(Serve::augment_args(Command::new(COMMAND)));
+impl ConfigKeys {
+    pub(super) fn load() -> Self {
+        let command = TlsArgs::augment_args(Serve::augment_args(Command::new(COMMAND)));
         let mut command = command.mut_args(optional);
         command.build();
         Self(command)
     }
 
-    /// Each of them, as it is listed in the help.
-    pub(super) fn all(&self) -> impl Iterator<Item = Key<'_>> {
+    /// Iterates over the keys in help order.
+    pub(super) fn all(&self) -> impl Iterator<Item = ConfigKey<'_>> {
         let arguments = self.0.get_arguments();
-        let keys = arguments.filter_map(|argument| Key::of(argument, &self.0));
-        keys.filter(|key| !["help", "version", FILE].contains(&key.name))
+        let keys = arguments.filter_map(|argument| ConfigKey::of(argument, &self.0));
+        keys.filter(|key| !["help", "version", CONFIG_FLAG].contains(&key.name))
     }
 
-    pub(super) fn get(&self, name: &str) -> Option<Key<'_>> {
+    pub(super) fn get(&self, name: &str) -> Option<ConfigKey<'_>> {
         self.all().find(|key| key.name == name)
     }
 
-    /// The names of those whose argument is one of these.
-    pub(super) fn names_of(&self, is_one: impl Fn(&str) -> bool) -> Vec<String> {
+    /// Returns the names of the keys whose clap argument ID satisfies `predicate`.
+    pub(super) fn names_of(&self, predicate: impl Fn(&str) -> bool) -> Vec<String> {
         let keys = self
             .all()
-            .filter(|key| is_one(key.argument.get_id().as_str()));
+            .filter(|key| predicate(key.argument.get_id().as_str()));
         keys.map(|key| key.name.to_owned()).collect()
     }
 
-    /// `--insecure=false` says that something set elsewhere is not to be so, and `--insecure=true` is `--insecure`. The words without
-    /// them, and what was switched off.
-    pub(super) fn without_values_of_switches(
+    /// Normalizes switches that have an explicit value.
+    ///
+    /// `--insecure=true` becomes `--insecure`. `--insecure=false` is removed, and overrides the
+    /// environment and the file. Returns the new arguments and the names of the disabled switches.
+    pub(super) fn normalize_switches(
         &self,
         arguments: &[OsString],
     ) -> (Vec<OsString>, BTreeSet<String>) {
@@ -72,7 +75,10 @@ impl Keys {
         for word in arguments {
             let flag = word.to_str().and_then(|word| word.strip_prefix("--"));
             let switch = flag.and_then(|flag| flag.split_once('='));
-            let is_switch = |name| self.get(name).is_some_and(|key| key.kind() == Kind::Switch);
+            let is_switch = |name| {
+                self.get(name)
+                    .is_some_and(|key| key.kind() == ValueKind::Switch)
+            };
             match switch {
                 Some((name, "false")) if is_switch(name) => {
                     off.insert(name.to_owned());
@@ -85,16 +91,16 @@ impl Keys {
     }
 }
 
-/// One of them.
+/// A configuration key and the flag that defines the key.
 #[derive(Clone, Copy)]
-pub(super) struct Key<'a> {
-    /// That of the flag, without dashes.
+pub(super) struct ConfigKey<'a> {
+    /// The flag's long name, without the leading dashes.
     pub(super) name: &'a str,
     pub(super) argument: &'a Arg,
     command: &'a Command,
 }
 
-impl<'a> Key<'a> {
+impl<'a> ConfigKey<'a> {
     fn of(argument: &'a Arg, command: &'a Command) -> Option<Self> {
         Some(Self {
             name: argument.get_long()?,
@@ -103,29 +109,29 @@ impl<'a> Key<'a> {
         })
     }
 
-    pub(super) fn kind(&self) -> Kind {
+    pub(super) fn kind(&self) -> ValueKind {
         match self.argument.get_action() {
-            ArgAction::SetTrue => Kind::Switch,
-            ArgAction::Append => Kind::List,
-            _ => Kind::One,
+            ArgAction::SetTrue => ValueKind::Switch,
+            ArgAction::Append => ValueKind::List,
+            _ => ValueKind::Single,
         }
     }
 
-    /// The variable that sets it too.
+    /// Returns the name of the key's environment variable.
     pub(super) fn variable(&self) -> String {
         match self.argument.get_env() {
-            Some(own) => own.to_string_lossy().into_owned(),
+            Some(explicit) => explicit.to_string_lossy().into_owned(),
             None => PREFIX.to_owned() + &self.name.replace('-', "_").to_uppercase(),
         }
     }
 
-    /// A command may have a password in it.
+    /// Returns `true` if the value is a shell command, which may contain a password.
     pub(super) fn is_secret(&self) -> bool {
         self.argument.get_value_hint() == ValueHint::CommandString
     }
 
-    /// Whether only one of both can be given.
-    pub(super) fn excludes(&self, other: &Self) -> bool {
+    /// Returns `true` if the two keys are mutually exclusive.
+    pub(super) fn conflicts_with(&self, other: &Self) -> bool {
         let names = |one: &Self, other: &Self| {
             let excluded = one.command.get_arg_conflicts_with(one.argument);
             excluded
@@ -135,19 +141,20 @@ impl<'a> Key<'a> {
         names(self, other) || names(other, self)
     }
 
-    /// What its flag says of a value, if it does not take it.
-    pub(super) fn objection(&self, value: &str) -> Option<String> {
-        // What else is in the environment is not asked about.
-        let alone = self
+    /// Returns the error message of the flag's parser if the parser rejects `value`.
+    pub(super) fn validation_error(&self, value: &str) -> Option<String> {
+        // Ignore environment variables, so that only this value is validated.
+        let isolated = self
             .command
             .clone()
             .mut_args(|argument| argument.env(Resettable::Reset));
         let word = format!("--{}={value}", self.name);
-        let error = alone.try_get_matches_from([COMMAND, &word]).err()?;
-        let why = std::error::Error::source(&error).map(ToString::to_string);
+        let error = isolated.try_get_matches_from([COMMAND, &word]).err()?;
+        let reason = std::error::Error::source(&error).map(ToString::to_string);
         let choices = || Some(format!("expected {}", error.get(ContextKind::ValidValue)?));
         Some(
-            why.or_else(choices)
+            reason
+                .or_else(choices)
                 .unwrap_or_else(|| "expected a value".into()),
         )
     }

@@ -1,28 +1,28 @@
-//! What was set by flags, variables and the file, laid over each other.
+//! Merges settings from flags, environment variables and the configuration file.
 
 use std::collections::BTreeSet;
 use std::env;
 use std::ffi::OsString;
 use std::path::Path;
 
-use super::file::{self, Problems};
-use super::keys::{Key, Keys, Kind};
+use super::file::{self, ConfigErrors};
+use super::keys::{ConfigKey, ConfigKeys, ValueKind};
 
-/// Where a value comes from; what is further down here counts more.
+/// The source of a value, in increasing order of precedence.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Origin {
-    /// Nobody has set it.
+    /// The key is not set.
     Default,
-    /// The configuration file, at this line.
+    /// The configuration file, with the line number.
     File(usize),
-    /// This variable.
+    /// The named environment variable.
     Variable(String),
-    /// The command line.
+    /// A command-line flag.
     Flag,
 }
 
 impl Origin {
-    /// The order in which they count; two lines of the file are alike.
+    /// Returns the source's precedence. All lines of the file rank equally.
     fn rank(&self) -> u8 {
         match self {
             Self::Default => 0,
@@ -33,43 +33,42 @@ impl Origin {
     }
 }
 
-/// A key and what counts for it.
+/// The effective value of a key.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Setting {
-    /// The flag without its dashes.
+    /// The flag's long name, without the leading dashes.
     pub(crate) name: String,
-    /// None of them: it is not set. Of what is on the command line, the command line knows the values.
+    /// Empty if the key is unset, or if the key is set by a flag, whose values stay on the command
+    /// line.
     pub(crate) values: Vec<String>,
-    /// Who says so.
     pub(crate) origin: Origin,
-    /// Whether it has any number of values.
     pub(crate) is_list: bool,
-    /// Whether it is true or false.
+    /// Whether the key is a boolean.
     pub(crate) is_switch: bool,
-    /// Whether nobody should see the value.
+    /// Whether the value must be masked in output.
     pub(crate) is_secret: bool,
-    /// Whether the help is silent about it.
+    /// Whether the flag is hidden from `--help`.
     pub(crate) is_hidden: bool,
-    /// The command line looks at its variable by itself.
-    is_read_there: bool,
+    /// Whether clap itself reads the key's environment variable.
+    is_read_by_clap: bool,
 }
 
-/// All keys.
+/// The effective settings for all keys.
 #[derive(Debug)]
 pub(crate) struct Settings(pub(crate) Vec<Setting>);
 
 impl Settings {
-    /// What a member gets from the environment and this file.
-    pub(crate) fn of(file: Option<&Path>) -> Result<Self, Problems> {
-        Self::gather(&Keys::known(), file, &BTreeSet::new())
+    /// Loads the settings from the environment and the optional configuration file.
+    pub(crate) fn load(file: Option<&Path>) -> Result<Self, ConfigErrors> {
+        Self::load_with_flags(&ConfigKeys::load(), file, &BTreeSet::new())
     }
 
-    /// The same, where these flags are given.
-    pub(super) fn gather(
-        keys: &Keys,
+    /// Loads the settings, treating the keys in `given` as set on the command line.
+    pub(super) fn load_with_flags(
+        keys: &ConfigKeys,
         file: Option<&Path>,
         given: &BTreeSet<String>,
-    ) -> Result<Self, Problems> {
+    ) -> Result<Self, ConfigErrors> {
         let entries = match file {
             Some(path) => file::read(keys, path)?,
             None => Vec::new(),
@@ -77,10 +76,10 @@ impl Settings {
         let (mut found, mut problems) = (Vec::new(), Vec::new());
         for key in keys.all() {
             let entry = entries.iter().find(|entry| entry.name == key.name);
-            let set = match (given.contains(key.name), variable(&key), entry) {
+            let set = match (given.contains(key.name), read_env_value(&key), entry) {
                 (true, ..) => Some((Vec::new(), Origin::Flag)),
-                (_, Err(why), _) => {
-                    problems.push(why);
+                (_, Err(reason), _) => {
+                    problems.push(reason);
                     None
                 }
                 (_, Ok(Some(values)), _) => Some((values, Origin::Variable(key.variable()))),
@@ -90,17 +89,17 @@ impl Settings {
             found.push((key, set));
         }
         if !problems.is_empty() {
-            return Err(Problems(problems));
+            return Err(ConfigErrors(problems));
         }
-        let gives_way = |key: &Key<'_>, origin: &Origin| {
+        let is_overridden = |key: &ConfigKey<'_>, origin: &Origin| {
             let mut others = found.iter();
             others.any(|(other, set)| match set {
-                Some((_, of)) => of.rank() > origin.rank() && key.excludes(other),
+                Some((_, of)) => of.rank() > origin.rank() && key.conflicts_with(other),
                 None => false,
             })
         };
         let settings = found.iter().map(|(key, set)| match set {
-            Some((values, origin)) if !gives_way(key, origin) => {
+            Some((values, origin)) if !is_overridden(key, origin) => {
                 Setting::new(key, values.clone(), origin.clone())
             }
             _ => Setting::new(key, defaults(key), Origin::Default),
@@ -108,12 +107,12 @@ impl Settings {
         Ok(Self(settings.collect()))
     }
 
-    /// What the command line does not have yet, as flags.
-    pub(crate) fn words(&self) -> Vec<OsString> {
+    /// Returns flags for the settings that clap would not otherwise see.
+    pub(crate) fn to_flags(&self) -> Vec<OsString> {
         let missing = self.0.iter().filter(|setting| match &setting.origin {
             Origin::Default | Origin::Flag => false,
             Origin::File(_) => true,
-            Origin::Variable(_) => !setting.is_read_there,
+            Origin::Variable(_) => !setting.is_read_by_clap,
         });
         let words = missing.flat_map(|setting| {
             let name = &setting.name;
@@ -130,29 +129,30 @@ impl Settings {
 }
 
 impl Setting {
-    fn new(key: &Key<'_>, values: Vec<String>, origin: Origin) -> Self {
+    fn new(key: &ConfigKey<'_>, values: Vec<String>, origin: Origin) -> Self {
         Self {
             name: key.name.to_owned(),
             values,
             origin,
-            is_list: key.kind() == Kind::List,
-            is_switch: key.kind() == Kind::Switch,
+            is_list: key.kind() == ValueKind::List,
+            is_switch: key.kind() == ValueKind::Switch,
             is_secret: key.is_secret(),
             is_hidden: key.argument.is_hide_set(),
-            is_read_there: key.argument.get_env().is_some(),
+            is_read_by_clap: key.argument.get_env().is_some(),
         }
     }
 }
 
-fn defaults(key: &Key<'_>) -> Vec<String> {
+fn defaults(key: &ConfigKey<'_>) -> Vec<String> {
     let values = key.argument.get_default_values().iter();
     values
         .map(|value| value.to_string_lossy().into_owned())
         .collect()
 }
 
-/// What the variable of a key says. One that is empty is not set, as in files that list all of them.
-fn variable(key: &Key<'_>) -> Result<Option<Vec<String>>, String> {
+/// Reads and validates a key's environment variable. An empty variable counts as unset, because
+/// environment files often list every variable.
+fn read_env_value(key: &ConfigKey<'_>) -> Result<Option<Vec<String>>, String> {
     let name = key.variable();
     let Some(value) = env::var_os(&name).filter(|value| !value.is_empty()) else {
         return Ok(None);
@@ -164,20 +164,21 @@ fn variable(key: &Key<'_>) -> Result<Option<Vec<String>>, String> {
         .into_string()
         .map_err(|_| format!("{name}: expected UTF-8"))?;
     let values = match key.kind() {
-        Kind::Switch => {
-            let on = switch(&text).ok_or_else(|| format!("{name}: expected true or false"))?;
+        ValueKind::Switch => {
+            let on =
+                parse_switch(&text).ok_or_else(|| format!("{name}: expected true or false"))?;
             return Ok(Some(vec![on.to_string()]));
         }
-        Kind::One => vec![text],
-        Kind::List => text.split(',').map(|one| one.trim().to_owned()).collect(),
+        ValueKind::Single => vec![text],
+        ValueKind::List => text.split(',').map(|item| item.trim().to_owned()).collect(),
     };
-    match values.iter().find_map(|value| key.objection(value)) {
-        Some(why) => Err(format!("{name}: {why}")),
+    match values.iter().find_map(|value| key.validation_error(value)) {
+        Some(reason) => Err(format!("{name}: {reason}")),
         None => Ok(Some(values)),
     }
 }
 
-fn switch(text: &str) -> Option<bool> {
+fn parse_switch(text: &str) -> Option<bool> {
     match text.to_lowercase().as_str() {
         "true" | "yes" | "on" | "1" => Some(true),
         "false" | "no" | "off" | "0" => Some(false),

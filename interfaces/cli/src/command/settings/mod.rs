@@ -1,7 +1,8 @@
-//! With what a member is started: a flag counts before its variable, and that before the configuration file.
+//! Layered configuration for `anneal serve`: flags override environment variables, which override
+//! the configuration file.
 //!
-//! Knows no single flag: each one of `anneal serve` is a key of the file (`data-dir`) and a variable (`ANNEAL_DATA_DIR`) by being
-//! defined there.
+//! No setting is listed here. Every flag of `anneal serve` automatically becomes a file key
+//! (`data-dir`) and an environment variable (`ANNEAL_DATA_DIR`).
 
 mod example;
 mod file;
@@ -15,20 +16,21 @@ use clap::parser::ValueSource;
 use clap::{Args, CommandFactory};
 
 pub(crate) use example::example;
-pub(crate) use file::Problems;
+pub(crate) use file::ConfigErrors;
 pub(crate) use layers::{Origin, Setting, Settings};
 
 use crate::command::Cli;
-use keys::Keys;
+use keys::ConfigKeys;
 
-/// The command whose flags can be set elsewhere.
+/// The only subcommand whose flags can also come from the environment or a file.
 const COMMAND: &str = "serve";
 
-/// The flag that names the file. It is read before all others, so that they can come from there.
+/// The `--config` flag, which is parsed first so that the file can supply the other flags.
 #[derive(Debug, Clone, Args)]
-pub(crate) struct File {
-    /// A TOML file whose keys are these flags without their dashes: data-dir = "/var/lib/anneal/member". Flags count before it,
-    /// and so do variables: ANNEAL_DATA_DIR. `anneal config` checks one, and prints an example
+pub(crate) struct ConfigFileArg {
+    /// TOML configuration file. The keys are these flags without the leading dashes, such as
+    /// data-dir = "/var/lib/anneal/member". Flags and environment variables (ANNEAL_DATA_DIR)
+    /// override the file. Use `anneal config` to validate a file or print an example
     #[arg(
         id = "config",
         long = "config",
@@ -39,16 +41,18 @@ pub(crate) struct File {
     pub(crate) path: Option<PathBuf>,
 }
 
-/// The arguments of `anneal serve` with all that the environment and the configuration file add to them; those of other commands as
-/// they are.
-pub(crate) fn completed(arguments: Vec<OsString>) -> Result<Vec<OsString>, Problems> {
+/// Extends the arguments of `anneal serve` with settings from the environment and the configuration
+/// file. Arguments of other commands are returned unchanged.
+pub(crate) fn merge_into_arguments(
+    arguments: Vec<OsString>,
+) -> Result<Vec<OsString>, ConfigErrors> {
     if !arguments.iter().any(|word| word == COMMAND) {
         return Ok(arguments);
     }
-    let keys = Keys::known();
-    let (plain, off) = keys.without_values_of_switches(&arguments);
+    let keys = ConfigKeys::load();
+    let (plain, off) = keys.normalize_switches(&arguments);
     let lenient = Cli::command().mut_subcommand(COMMAND, |serve| serve.mut_args(keys::optional));
-    // What is wrong with them is said when they are parsed for good, and so is the help that is asked for.
+    // The final parse reports invalid arguments and handles `--help`.
     let Ok(parsed) = lenient.try_get_matches_from(&plain) else {
         return Ok(plain);
     };
@@ -59,12 +63,12 @@ pub(crate) fn completed(arguments: Vec<OsString>) -> Result<Vec<OsString>, Probl
     let mut given = off;
     given.extend(keys.names_of(is_given));
     let file = serve.get_one::<PathBuf>("config");
-    let settings = Settings::gather(&keys, file.map(PathBuf::as_path), &given)?;
-    // Flags end where `--` is.
+    let settings = Settings::load_with_flags(&keys, file.map(PathBuf::as_path), &given)?;
+    // Insert the extra flags before any `--` separator.
     let end = plain.iter().position(|word| word == "--");
     let (before, after) = plain.split_at(end.unwrap_or(plain.len()));
     let mut all = before.to_vec();
-    all.extend(settings.words());
+    all.extend(settings.to_flags());
     all.extend_from_slice(after);
     Ok(all)
 }
@@ -73,36 +77,39 @@ pub(crate) fn completed(arguments: Vec<OsString>) -> Result<Vec<OsString>, Probl
 mod tests {
     use super::*;
 
-    fn completed_by(file: &str, flags: &[&str]) -> Vec<String> {
+    fn merged_arguments(file: &str, flags: &[&str]) -> Vec<String> {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let path = directory.path().join("anneal.toml");
         std::fs::write(&path, file).expect("a file");
-        let path = path.to_str().expect("its name is plain");
+        let path = path.to_str().expect("the path should be UTF-8");
         let words = [&["anneal", "serve", "--config", path], flags].concat();
-        let words = completed(words.into_iter().map(OsString::from).collect());
-        let words = words.expect("nothing is wrong").into_iter().skip(4);
+        let words = merge_into_arguments(words.into_iter().map(OsString::from).collect());
+        let words = words
+            .expect("the settings should be valid")
+            .into_iter()
+            .skip(4);
         words
             .map(|word| word.into_string().expect("text"))
             .collect()
     }
 
     #[test]
-    fn a_flag_hides_what_the_file_says_of_it() {
+    fn flag_overrides_file_setting() {
         let file = "join = ['a:1', 'b:1']\ninsecure = true\ncapacity = 3\n";
         assert_eq!(
-            completed_by(file, &[]),
+            merged_arguments(file, &[]),
             ["--join=a:1", "--join=b:1", "--insecure", "--capacity=3"]
         );
         assert_eq!(
-            completed_by(file, &["--join", "c:1", "--insecure=false"]),
+            merged_arguments(file, &["--join", "c:1", "--insecure=false"]),
             ["--join", "c:1", "--capacity=3"]
         );
     }
 
     #[test]
-    fn a_flag_may_require_what_the_file_says() {
+    fn file_setting_satisfies_flag_requirement() {
         assert_eq!(
-            completed_by(
+            merged_arguments(
                 "backup-dir = 'b'\nbackup-every = '2h'",
                 &["--backup-keep=5"]
             ),
@@ -111,13 +118,13 @@ mod tests {
     }
 
     #[test]
-    fn other_commands_are_left_alone() {
+    fn other_commands_are_unchanged() {
         for words in [
             vec!["anneal", "stack", "show", "serve"],
             vec!["anneal", "up"],
         ] {
             let words: Vec<OsString> = words.into_iter().map(OsString::from).collect();
-            assert_eq!(completed(words.clone()), Ok(words));
+            assert_eq!(merge_into_arguments(words.clone()), Ok(words));
         }
     }
 }

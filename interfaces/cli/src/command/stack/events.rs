@@ -1,59 +1,59 @@
-//! `anneal stack events|watch`: what happened, and what happens.
+//! `anneal stack events` and `watch`: list past events and stream new events.
 
 use std::collections::VecDeque;
 
 use anneal_client::{Cursor, Error, From, WatchItem, v1};
 use clap::Args;
 
-use super::{Named, Reading};
-use crate::call::Call;
-use crate::cli::{CallLimit, Form};
+use super::{ReadArgs, StackArgs};
+use crate::cli::{OutputFormat, RequestTimeout};
+use crate::client_error::failure;
+use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::Outcome;
 use crate::interrupt::Interrupts;
 use crate::output::{self, JsonArray, Out, json, table, text};
-use crate::refusal::failure;
 
-/// Lists events.
+/// Arguments of `anneal stack events`.
 #[derive(Debug, Args)]
 pub(crate) struct Events {
     #[command(flatten)]
-    named: Named,
+    target: StackArgs,
 
-    /// Only those of this resource
+    /// Show only the events of this resource
     #[arg(long, value_name = "NAME")]
     resource: Option<String>,
 
-    /// Only the last N
+    /// Show only the last N events
     #[arg(long, value_name = "N")]
     last: Option<usize>,
 
     #[command(flatten)]
-    pub(crate) reading: Reading,
+    pub(crate) read: ReadArgs,
 }
 
 impl Events {
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
-        call.with(Purpose::Look, async |client| {
-            let stack = call.stack(&self.named.stack);
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        ctx.with_session(Purpose::RequestOnly, async |client| {
+            let stack = ctx.stack(&self.target.stack);
             let mut pages =
-                client.list_events(&stack, self.resource.as_deref(), self.reading.read());
-            let mut writer = Writer::open(call.form());
-            let mut kept = VecDeque::new();
+                client.list_events(&stack, self.resource.as_deref(), self.read.options());
+            let mut writer = EventWriter::open(ctx.format());
+            let mut recent = VecDeque::new();
             while let Some(page) = pages.next().await.map_err(failure)? {
                 for event in page {
                     match self.last {
                         None => writer.event(event)?,
                         Some(last) => {
-                            kept.push_back(event);
-                            if kept.len() > last {
-                                kept.pop_front();
+                            recent.push_back(event);
+                            if recent.len() > last {
+                                recent.pop_front();
                             }
                         }
                     }
                 }
             }
-            for event in kept {
+            for event in recent {
                 writer.event(event)?;
             }
             writer.close()
@@ -62,18 +62,18 @@ impl Events {
     }
 }
 
-struct Writer {
+struct EventWriter {
     out: Out,
     array: Option<JsonArray>,
     empty: bool,
 }
 
-impl Writer {
-    fn open(form: Form) -> Self {
+impl EventWriter {
+    fn open(format: OutputFormat) -> Self {
         let out = Out::new();
-        let array = match form {
-            Form::Json => Some(JsonArray::new()),
-            Form::Table => None,
+        let array = match format {
+            OutputFormat::Json => Some(JsonArray::new()),
+            OutputFormat::Table => None,
         };
         Self {
             out,
@@ -96,36 +96,37 @@ impl Writer {
             None if self.empty => self.out.line("no events")?,
             None => {}
         }
-        self.out.done()
+        self.out.finish()
     }
 }
 
-/// Shows events as they happen.
+/// Arguments of `anneal stack watch`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Begins with the newest revision, with -o json with the oldest event that is kept (so does --after 0). \
-Goes on until it is interrupted or the stack is deleted, and rides out members that come and go."
+    after_help = "Starts at the latest revision. With -o json or --after 0, starts at the oldest retained \
+     event. Runs until interrupted or until the stack is deleted, and reconnects \
+     automatically if a member becomes unavailable."
 )]
 pub(crate) struct Watch {
     #[command(flatten)]
-    named: Named,
+    target: StackArgs,
 
-    /// Only what comes after this log index
+    /// Show only events after this log index
     #[arg(long, value_name = "INDEX", conflicts_with = "from_now")]
     after: Option<u64>,
 
-    /// Only what comes from now on
+    /// Show only new events
     #[arg(long)]
     from_now: bool,
 
     #[command(flatten)]
-    pub(crate) limit: CallLimit,
+    pub(crate) limit: RequestTimeout,
 }
 
 impl Watch {
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
-        call.with(Purpose::Look, async |client| {
-            let stack = call.stack(&self.named.stack);
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        ctx.with_session(Purpose::RequestOnly, async |client| {
+            let stack = ctx.stack(&self.target.stack);
             let from = match self.after {
                 Some(index) => From::After(Cursor::through(index)),
                 None if self.from_now => From::Now,
@@ -133,10 +134,11 @@ impl Watch {
             };
             let mut watch = client.watch(&stack, from, false);
             let mut out = Out::new();
-            // A person wants to see what happens, and not everything that ever did.
-            let is_whole = call.form() == Form::Json || from != From::Oldest;
-            let mut past = (!is_whole).then(Past::default);
-            let mut heard = false;
+            // Table output skips older revisions by default, because the full history is rarely of
+            // interest.
+            let show_all = ctx.format() == OutputFormat::Json || from != From::Oldest;
+            let mut backlog = (!show_all).then(EventBacklog::default);
+            let mut established = false;
             let mut interrupts = Interrupts::listen()?;
             loop {
                 let next = tokio::select! {
@@ -144,60 +146,62 @@ impl Watch {
                     () = interrupts.next() => break,
                 };
                 if !matches!(next, Ok(Some(WatchItem::Event(_))))
-                    && let Some(past) = past.take()
+                    && let Some(backlog) = backlog.take()
                 {
-                    past.tell(&mut out, &self.named.stack)?;
+                    backlog.print(&mut out, &self.target.stack)?;
                 }
                 match next {
                     Ok(Some(WatchItem::Event(event))) => {
-                        heard = true;
-                        if let Some(past) = &mut past {
-                            past.event(event);
+                        established = true;
+                        if let Some(backlog) = &mut backlog {
+                            backlog.push(event);
                             continue;
                         }
-                        match call.form() {
-                            Form::Json => out.json_line(&json::Event::from(event))?,
-                            Form::Table => {
+                        match ctx.format() {
+                            OutputFormat::Json => out.json_line(&json::Event::from(event))?,
+                            OutputFormat::Table => {
                                 out.line(&table::event(&event))?;
                                 out.flush()?;
                             }
                         }
                     }
-                    Ok(Some(_)) => heard = true,
+                    Ok(Some(_)) => established = true,
                     Ok(None) => break,
-                    // Once it has begun, a watch outlives every member.
-                    Err(Error::Unavailable(_)) if heard => {
-                        output::note("no member answers; trying again");
+                    // Once the watch is established, keep retrying through member outages.
+                    Err(Error::Unavailable(_)) if established => {
+                        output::note("no member is reachable; retrying");
                     }
                     Err(error) => return Err(failure(error)),
                 }
             }
-            out.done()
+            out.finish()
         })
         .await
     }
 }
 
-/// What had happened when a watch began: it is told from the newest revision on.
+/// Buffers the events that precede a watch, keeping only the events since the latest revision.
 #[derive(Default)]
-struct Past {
-    left_out: usize,
+struct EventBacklog {
+    skipped: usize,
     events: Vec<v1::Event>,
 }
 
-impl Past {
-    fn event(&mut self, event: v1::Event) {
+impl EventBacklog {
+    fn push(&mut self, event: v1::Event) {
         if event.kind == "revised" {
-            self.left_out += self.events.len();
+            self.skipped += self.events.len();
             self.events.clear();
         }
         self.events.push(event);
     }
 
-    fn tell(self, out: &mut Out, stack: &str) -> Outcome {
-        if self.left_out > 0 {
-            let left_out = text::number(self.left_out as u64, "earlier event");
-            out.line(&format!("({left_out}: anneal stack events {stack})"))?;
+    fn print(self, out: &mut Out, stack: &str) -> Outcome {
+        if self.skipped > 0 {
+            let skipped = text::pluralize(self.skipped as u64, "earlier event");
+            out.line(&format!(
+                "({skipped} not shown; see `anneal stack events {stack}`)"
+            ))?;
         }
         for event in &self.events {
             out.line(&table::event(event))?;

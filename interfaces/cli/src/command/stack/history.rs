@@ -1,52 +1,53 @@
-//! `anneal stack history`: the revisions of a stack, and who made them.
+//! `anneal stack history`: lists a stack's revisions and their authors.
 
 use std::collections::VecDeque;
 
 use clap::Args;
 
-use super::{Named, Reading};
-use crate::call::Call;
+use super::{ReadArgs, StackArgs};
+use crate::client_error::failure;
+use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::Outcome;
-use crate::output::history::{REVISIONS, Revision, row};
+use crate::output::history::{REVISION_COLUMNS, Revision, row};
 use crate::output::listing::Listing;
-use crate::refusal::failure;
 
-/// Lists revisions.
+/// Arguments of `anneal stack history`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Whoever makes a revision is USER@HOST as the command line knows it, or what ANNEAL_BY says: a CI system sets \
-it to the person behind a job. To go back to one: anneal stack rollback STACK --to N."
+    after_help = "A revision's author is the USER@HOST that ran the command, or the value of ANNEAL_BY, \
+     which a CI system can set to the user who triggered the job. To roll back to a \
+     revision, run `anneal stack rollback STACK --to N`."
 )]
 pub(crate) struct History {
     #[command(flatten)]
-    named: Named,
+    target: StackArgs,
 
-    /// Only the last N
+    /// Show only the last N revisions
     #[arg(long, value_name = "N")]
     last: Option<usize>,
 
     #[command(flatten)]
-    pub(crate) reading: Reading,
+    pub(crate) read: ReadArgs,
 }
 
 impl History {
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
-        call.with(Purpose::Look, async |client| {
-            let stack = call.stack(&self.named.stack);
-            let mut pages = client.history(&stack, self.reading.read());
-            let mut listing = Listing::open(call.form(), REVISIONS);
-            let mut kept = VecDeque::new();
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        ctx.with_session(Purpose::RequestOnly, async |client| {
+            let stack = ctx.stack(&self.target.stack);
+            let mut pages = client.history(&stack, self.read.options());
+            let mut listing = Listing::open(ctx.format(), REVISION_COLUMNS);
+            let mut recent = VecDeque::new();
             while let Some(page) = pages.next().await.map_err(failure)? {
                 match self.last {
                     None => listing.page(page, row, Revision::from)?,
                     Some(last) => {
-                        kept.extend(page);
-                        kept.drain(..kept.len().saturating_sub(last));
+                        recent.extend(page);
+                        recent.drain(..recent.len().saturating_sub(last));
                     }
                 }
             }
-            listing.page(kept.into(), row, Revision::from)?;
+            listing.page(recent.into(), row, Revision::from)?;
             listing.close("no revisions")
         })
         .await

@@ -1,4 +1,4 @@
-//! `anneal stack import`: objects that somebody else has made become resources' own.
+//! `anneal stack import`: brings existing objects under a stack's management.
 
 use std::path::PathBuf;
 
@@ -6,24 +6,27 @@ use anneal_client::{RequestId, ResourceName};
 use clap::Args;
 
 use super::tfstate;
-use crate::call::Call;
-use crate::cli::Inputs;
-use crate::cli::{CallLimit, Form, Wait};
+use crate::cli::TemplateInputs;
+use crate::cli::{OutputFormat, RequestTimeout, WaitArgs};
+use crate::client_error::failure;
+use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
-use crate::follow::{Change, follow_if_asked};
+use crate::follow::{CommittedChange, finish_change};
 use crate::output::{Out, json, table};
-use crate::refusal::failure;
 
-/// Imports objects.
+/// Arguments of `anneal stack import`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "With --tfstate, a new stack takes over all that a state file of Terraform or OpenTofu has, and the template that says \
-the same is written: STACK.yaml, and beside it STACK.secrets.yaml with what is secret. Nothing is made, changed or deleted; where that \
-can't be, nothing is taken over. A state that is kept elsewhere comes by a pipe: `terraform state pull | anneal stack import shop \
---tfstate -`.\n\nA single resource must be declared and have no object yet. What differs from its declaration is then changed, \
-and deleting the resource deletes the object. One that would have to be replaced is not taken over. To import while a stack \
-is created or updated, so that nothing else is made before: `--import RESOURCE=ID` there."
+    after_help = "With --tfstate, all objects in a Terraform or OpenTofu state file are imported into a \
+     new stack. An equivalent template is written to STACK.yaml, and its secrets to \
+     STACK.secrets.yaml. If the import would create, update or delete any object, nothing is \
+     imported. To import a remote state, use a pipe: `terraform state pull | anneal stack \
+     import shop --tfstate -`.\n\nTo import a single object, the resource must be declared \
+     in the template and must not have an object yet. The object is then updated to match \
+     the template, and deleting the resource deletes the object. An object that would have \
+     to be replaced is not imported. To import before Anneal creates an object itself, pass \
+     `--import RESOURCE=ID` when you create or update the stack."
 )]
 pub(crate) struct Import {
     /// Name of the stack
@@ -33,98 +36,98 @@ pub(crate) struct Import {
     #[arg(required_unless_present = "tfstate", requires = "id")]
     resource: Option<String>,
 
-    /// The object's id, as its provider calls it: a path, the id of a server
+    /// Provider-specific ID of the object, such as a path or a server ID
     #[arg(value_name = "ID")]
     id: Option<String>,
 
-    /// Show what would be taken over, and changed of it, and change nothing
+    /// Show what would be imported and changed, without applying anything
     #[arg(long, conflicts_with = "wait")]
     preview: bool,
 
-    /// Take over all that this state file has, `-` for standard input
+    /// Import all objects in this Terraform state file, or `-` for standard input
     #[arg(long, value_name = "FILE", conflicts_with_all = ["resource", "id"])]
     tfstate: Option<PathBuf>,
 
     #[command(flatten)]
-    wait: Wait,
+    wait: WaitArgs,
 
     #[command(flatten)]
-    pub(crate) limit: CallLimit,
+    pub(crate) limit: RequestTimeout,
 
     #[command(flatten)]
-    pub(crate) moving: Moving,
+    pub(crate) tfstate_args: TfstateArgs,
 }
 
-/// Options that go with a state file.
+/// Options for importing a Terraform state file.
 #[derive(Debug, Args)]
 #[command(next_help_heading = "With --tfstate")]
-pub(crate) struct Moving {
-    /// Directory with the .tf files, which say what was asked for and what is the provider's own doing [default: that of the state
-    /// file]
+pub(crate) struct TfstateArgs {
+    /// Directory containing the .tf files, used to distinguish configured values from provider
+    /// defaults [default: the state file's directory]
     #[arg(long, value_name = "DIR", requires = "tfstate")]
     configuration: Option<PathBuf>,
 
-    /// Where to write the template [default: STACK.yaml; with --preview it is not written]
+    /// Path for the generated template [default: STACK.yaml, or no file with --preview]
     #[arg(long, value_name = "FILE", requires = "tfstate")]
     template: Option<PathBuf>,
 
-    /// Take over also what would then be changed, as the preview shows it
+    /// Import even if objects would then be updated, as shown by --preview
     #[arg(long, requires = "tfstate")]
     accept_changes: bool,
 
     #[command(flatten)]
-    pub(crate) inputs: Inputs,
+    pub(crate) inputs: TemplateInputs,
 }
 
 impl Import {
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         if let Some(file) = &self.tfstate {
-            let request = tfstate::Request {
+            let request = tfstate::TfstateImport {
                 stack: &self.stack,
                 file,
-                configuration: self.moving.configuration.as_deref(),
-                template: self.moving.template.as_deref(),
-                accept_changes: self.moving.accept_changes,
+                configuration: self.tfstate_args.configuration.as_deref(),
+                template: self.tfstate_args.template.as_deref(),
+                accept_changes: self.tfstate_args.accept_changes,
                 preview: self.preview,
-                inputs: &self.moving.inputs,
+                inputs: &self.tfstate_args.inputs,
                 wait: &self.wait,
             };
-            return request.run(call).await;
+            return request.run(ctx).await;
         }
         let (Some(resource), Some(id)) = (&self.resource, &self.id) else {
             let message =
-                "name a resource and the id of its object, or a state file: --tfstate FILE";
+                "specify a resource and an object ID, or a state file with --tfstate FILE";
             return Err(Failure::Usage(message.to_owned()));
         };
-        let resource = ResourceName::new(call.stack(&self.stack), resource);
+        let resource = ResourceName::new(ctx.stack(&self.stack), resource);
         if self.preview {
-            return Self::preview(call, &resource, id).await;
+            return Self::preview(ctx, &resource, id).await;
         }
-        let session = call.open_to_change(&self.wait).await?;
+        let session = ctx.open_to_change(&self.wait).await?;
         let outcome = async {
             let reply = session
                 .client
                 .import_resource(&RequestId::fresh(), &resource, id)
                 .await
                 .map_err(failure)?;
-            let change = Change::of(&resource.stack, reply, "importing");
-            follow_if_asked(call, &session, change, self.wait.patience()).await
+            let change = CommittedChange::from_reply(&resource.stack, reply, "importing");
+            finish_change(ctx, &session, change, self.wait.mode()).await
         }
         .await;
         session.close().await;
         outcome
     }
 
-    async fn preview(call: &Call, resource: &ResourceName, id: &str) -> Outcome {
-        call.with(Purpose::Look, async |client| {
+    async fn preview(ctx: &CliContext, resource: &ResourceName, id: &str) -> Outcome {
+        ctx.with_session(Purpose::RequestOnly, async |client| {
             let reply = client.preview_import(resource, id).await;
             let reply = reply.map_err(failure)?;
             let mut out = Out::new();
-            match call.form() {
-                Form::Table => out.text(&table::check(&reply))?,
-                Form::Json => out.json(&json::Check::from(reply))?,
+            match ctx.format() {
+                OutputFormat::Table => out.text(&table::check(&reply))?,
+                OutputFormat::Json => out.json(&json::Check::from(reply))?,
             }
-            out.done()
+            out.finish()
         })
         .await
     }

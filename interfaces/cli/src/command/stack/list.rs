@@ -1,65 +1,65 @@
-//! `anneal stack list|resources`: listings, written page by page.
+//! `anneal stack list` and `resources`: listings that are printed page by page.
 
 use anneal_client::v1;
 use clap::{Args, ValueEnum};
 
-use super::{Named, Reading};
-use crate::call::Call;
-use crate::cli::Form;
+use super::{ReadArgs, StackArgs};
+use crate::cli::OutputFormat;
+use crate::client_error::failure;
+use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::Outcome;
 use crate::output::listing::Listing;
 use crate::output::{json, table};
-use crate::refusal::failure;
 
-/// Lists stacks.
+/// Arguments of `anneal stack list`.
 #[derive(Debug, Args)]
 pub(crate) struct List {
-    /// Of every namespace
+    /// List stacks in all namespaces
     #[arg(long)]
     all_namespaces: bool,
 
-    /// Only those with this tag (of several: with all)
+    /// Show only stacks with this tag. If repeated, all tags must match
     #[arg(long = "tag", value_name = "TAG")]
     tags: Vec<String>,
 
-    /// Only those with one of these tags
+    /// Show only stacks with at least one of these tags. May be repeated
     #[arg(long = "any-tag", value_name = "TAG")]
     any_tags: Vec<String>,
 
-    /// Only those without this tag (of several: without any)
+    /// Exclude stacks with this tag. If repeated, any of the tags excludes a stack
     #[arg(long = "not-tag", value_name = "TAG")]
     not_tags: Vec<String>,
 
-    /// Those that are gone instead: the last 1000
+    /// List the 1000 most recently deleted stacks instead
     #[arg(long)]
     deleted: bool,
 
     #[command(flatten)]
-    pub(crate) reading: Reading,
+    pub(crate) read: ReadArgs,
 }
 
 impl List {
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
-        call.with(Purpose::Look, async |client| {
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        ctx.with_session(Purpose::RequestOnly, async |client| {
             let mut pages = client.find_stacks(v1::ListStacksRequest {
-                namespace: call.namespace().to_owned(),
+                namespace: ctx.namespace().to_owned(),
                 all_namespaces: self.all_namespaces,
-                local: self.reading.local,
+                local: self.read.local,
                 tags: self.tags,
                 tags_any: self.any_tags,
                 not_tags_any: self.not_tags,
                 deleted: self.deleted,
                 ..Default::default()
             });
-            let mut listing = Listing::open(call.form(), table::STACKS);
+            let mut listing = Listing::open(ctx.format(), table::STACK_COLUMNS);
             while let Some(page) = pages.next().await.map_err(failure)? {
                 let row = match self.all_namespaces {
-                    true => table::stack_row_anywhere,
+                    true => table::qualified_stack_row,
                     false => table::stack_row,
                 };
                 listing.page(page, row, |stack| {
-                    json::Stack::new(stack, self.reading.show_secrets)
+                    json::Stack::new(stack, self.read.show_secrets)
                 })?;
             }
             listing.close("no stacks")
@@ -68,55 +68,56 @@ impl List {
     }
 }
 
-/// The phases of a resource.
+/// Resource phases accepted by `--phase`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 #[value(rename_all = "snake_case")]
 pub(crate) enum Phase {
-    /// On what it requires.
+    /// Waiting for dependencies.
     Waiting,
-    /// To be assigned.
+    /// Ready to be assigned to an engine.
     Ready,
-    /// Being acted on.
+    /// An action is running.
     InFlight,
-    /// As desired.
+    /// Up to date with the template.
     Settled,
-    /// And not tried again.
+    /// All regular attempts have failed.
     Failed,
-    /// Until a person decides.
+    /// Waiting for an operator to resolve the resource's state.
     OnHold,
-    /// To be deleted.
+    /// No longer declared, and waiting to be deleted.
     Unwanted,
 }
 
-/// Lists the resources of a stack.
+/// Arguments of `anneal stack resources`.
 #[derive(Debug, Args)]
 pub(crate) struct Resources {
     #[command(flatten)]
-    named: Named,
+    target: StackArgs,
 
-    /// Only those in this phase: waiting, ready, in_flight, settled, failed, on_hold or unwanted
+    /// Show only resources in this phase: waiting, ready, in_flight, settled, failed, on_hold or
+    /// unwanted
     #[arg(long, value_name = "PHASE", value_enum, hide_possible_values = true)]
     phase: Option<Phase>,
 
     #[command(flatten)]
-    pub(crate) reading: Reading,
+    pub(crate) read: ReadArgs,
 }
 
 impl Resources {
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         let phase = self.phase.and_then(|phase| phase.to_possible_value());
-        call.with(Purpose::Look, async |client| {
-            let stack = call.stack(&self.named.stack);
-            // What a table does not show need not be read.
-            let brief = call.form() == Form::Table;
-            let mut pages = client.list_resources(&stack, self.reading.read(), brief);
-            let mut listing = Listing::open(call.form(), table::RESOURCES);
+        ctx.with_session(Purpose::RequestOnly, async |client| {
+            let stack = ctx.stack(&self.target.stack);
+            // Tables omit the details, so request the brief form.
+            let brief = ctx.format() == OutputFormat::Table;
+            let mut pages = client.list_resources(&stack, self.read.options(), brief);
+            let mut listing = Listing::open(ctx.format(), table::RESOURCE_COLUMNS);
             while let Some(mut page) = pages.next().await.map_err(failure)? {
                 if let Some(phase) = &phase {
                     page.retain(|resource: &v1::Resource| resource.phase == phase.get_name());
                 }
                 listing.page(page, table::resource_row, |resource| {
-                    json::Resource::new(resource, self.reading.show_secrets)
+                    json::Resource::new(resource, self.read.show_secrets)
                 })?;
             }
             listing.close("no resources")

@@ -1,4 +1,4 @@
-//! `anneal stack …`: the verbs on whole stacks.
+//! `anneal stack`: operations on whole stacks.
 
 pub(crate) mod events;
 pub(crate) mod history;
@@ -17,97 +17,98 @@ use std::time::Duration;
 use anneal_client::Read;
 use clap::{Args, Subcommand};
 
-use crate::call::Call;
-use crate::cli::CallLimit;
+use crate::cli::RequestTimeout;
+use crate::context::CliContext;
 use crate::exit::Outcome;
 use crate::limits::TemplateLimits;
 
-/// What to do with a stack.
+/// Subcommands of `anneal stack`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Stack {
-    /// Create a stack; refused if it exists
+    /// Create a stack; fails if the stack already exists
     Create(submit::Create),
-    /// Replace a stack's template; refused if there is no such stack
+    /// Update a stack's template; fails if the stack does not exist
     Update(submit::Update),
-    /// Set or remove single resources, without the rest of the template
+    /// Set or remove individual resources without resubmitting the whole template
     Patch(submit::Patch),
-    /// Show what an update would do, and change nothing
+    /// Show the changes that an update would make, without applying them
     Preview(preview::Preview),
-    /// Take over objects that exist already: one, or all that a state file of Terraform has
+    /// Import an existing object, or all objects in a Terraform state file
     Import(import::Import),
-    /// Create a stack around the objects of an exported one
+    /// Create a stack from an export, adopting the existing objects
     Adopt(submit::Adopt),
-    /// Write a stack down as Heat exports it, with the ids of its objects
+    /// Export a stack and its object IDs in Heat's format
     Export(show::Export),
-    /// Delete a stack and what it made
+    /// Delete a stack and its resources
     Delete(verb::Delete),
-    /// Forget a stack, and leave what it made where it is
+    /// Remove a stack from Anneal without deleting its resources
     #[command(
-        after_help = "What the stack has made stays where it is, and nobody looks after it any more. To have it managed again, here or \
-elsewhere, write it down before: `anneal stack export`, then `anneal stack adopt`."
+        after_help = "The stack's objects are left in place and are no longer managed. To manage them \
+         again later, in this or another cluster, run `anneal stack export` before \
+         abandoning the stack, and pass the result to `anneal stack adopt`."
     )]
     Abandon(verb::Delete),
-    /// Read every resource now, and show what is not as desired
+    /// Refresh all resources now and show any drift
     Check(verb::Check),
-    /// List the stacks of the namespace
+    /// List the stacks in the namespace
     List(list::List),
-    /// Show a stack, or its template
+    /// Show a stack's status or template
     Show(show::Show),
-    /// List the resources of a stack
+    /// List a stack's resources
     Resources(list::Resources),
-    /// Show the outputs of a stack, or one of them
+    /// Show a stack's outputs, or a single output
     Outputs(show::Outputs),
-    /// List what happened to a stack
+    /// List a stack's events
     Events(events::Events),
-    /// List the revisions of a stack: when, by whom, and which one is current
+    /// List a stack's revisions with their time and author
     History(history::History),
-    /// Show what happens to a stack, as it happens
+    /// Stream a stack's events as they occur
     Watch(events::Watch),
-    /// Show the graph of a stack, in DOT (or JSON)
+    /// Print a stack's dependency graph as DOT or JSON
     Graph(show::Graph),
-    /// Say why a stack is not further than it is
+    /// Explain what is blocking a stack from converging
     Explain(show::Explain),
-    /// Start nothing new; what runs finishes
-    Pause(verb::Plain),
-    /// Go on after a pause, or wake the servers of a suspended stack
-    Resume(verb::Plain),
-    /// Suspend the servers of a stack; everything else stays as it is
-    Suspend(verb::Plain),
-    /// Interrupt what the stack is doing: pause it, or go back
+    /// Pause a stack; running actions finish, but no new actions start
+    Pause(verb::StackActionArgs),
+    /// Resume a paused stack, or the servers of a suspended stack
+    Resume(verb::StackActionArgs),
+    /// Suspend a stack's servers, leaving other resources unchanged
+    Suspend(verb::StackActionArgs),
+    /// Cancel the change in progress, and pause or roll back the stack
     Cancel(verb::Cancel),
-    /// Go back to the last settled revision, or to a given one
+    /// Roll back to the last settled revision or a given revision
     Rollback(verb::Rollback),
-    /// Keep what a stack declares now, and go back to it later
+    /// Manage snapshots of a stack's template and inputs
     #[command(subcommand)]
     Snapshot(snapshot::Snapshot),
 }
 
-/// The stack meant.
+/// Positional argument that selects a stack.
 #[derive(Debug, Clone, Args)]
-pub(crate) struct Named {
+pub(crate) struct StackArgs {
     /// Name of the stack
     #[arg(value_name = "STACK")]
     pub(crate) stack: String,
 }
 
-/// How to read.
+/// Options shared by read-only commands.
 #[derive(Debug, Clone, Args)]
-pub(crate) struct Reading {
+pub(crate) struct ReadArgs {
     #[command(flatten)]
-    pub(crate) limit: CallLimit,
+    pub(crate) limit: RequestTimeout,
 
-    /// Read the asked member's copy as it is; it may be behind
+    /// Read from the contacted member's local replica, which may be stale
     #[arg(long)]
     pub(crate) local: bool,
 
-    /// Show hidden parameters, random strings and what is computed from them
+    /// Show hidden parameters, random strings and values derived from them
     #[arg(long)]
     pub(crate) show_secrets: bool,
 }
 
-impl Reading {
-    /// The same in the client's words.
-    pub(crate) fn read(&self) -> Read {
+impl ReadArgs {
+    /// Converts the flags to the client's read options.
+    pub(crate) fn options(&self) -> Read {
         Read {
             local: self.local,
             show_secrets: self.show_secrets,
@@ -116,11 +117,11 @@ impl Reading {
 }
 
 impl Stack {
-    /// The limit of one call, if given.
+    /// Returns the request timeout, if `--timeout` was given.
     pub(crate) fn call_timeout(&self) -> Option<Duration> {
         match self {
             Self::Create(_) | Self::Update(_) | Self::Adopt(_) => None,
-            Self::Export(export) => export.reading.limit.timeout,
+            Self::Export(export) => export.read.limit.timeout,
             Self::Abandon(abandon) => abandon.limit.timeout,
             Self::Suspend(suspend) => suspend.limit.timeout,
             Self::Snapshot(snapshot) => snapshot.call_timeout(),
@@ -129,15 +130,15 @@ impl Stack {
             Self::Import(import) => import.limit.timeout,
             Self::Delete(delete) => delete.limit.timeout,
             Self::Check(check) => check.limit.timeout,
-            Self::List(list) => list.reading.limit.timeout,
-            Self::Show(show) => show.reading.limit.timeout,
-            Self::Resources(resources) => resources.reading.limit.timeout,
-            Self::Outputs(outputs) => outputs.reading.limit.timeout,
-            Self::Events(events) => events.reading.limit.timeout,
-            Self::History(history) => history.reading.limit.timeout,
+            Self::List(list) => list.read.limit.timeout,
+            Self::Show(show) => show.read.limit.timeout,
+            Self::Resources(resources) => resources.read.limit.timeout,
+            Self::Outputs(outputs) => outputs.read.limit.timeout,
+            Self::Events(events) => events.read.limit.timeout,
+            Self::History(history) => history.read.limit.timeout,
             Self::Watch(watch) => watch.limit.timeout,
-            Self::Graph(graph) => graph.reading.limit.timeout,
-            Self::Explain(explain) => explain.reading.limit.timeout,
+            Self::Graph(graph) => graph.read.limit.timeout,
+            Self::Explain(explain) => explain.read.limit.timeout,
             Self::Pause(pause) => pause.limit.timeout,
             Self::Resume(resume) => resume.limit.timeout,
             Self::Cancel(cancel) => cancel.limit.timeout,
@@ -145,7 +146,7 @@ impl Stack {
         }
     }
 
-    /// The bounds of the template that it submits, if it does.
+    /// Returns the template limits, if the command submits a template.
     pub(crate) fn template_limits(&self) -> Option<TemplateLimits> {
         match self {
             Self::Create(create) => Some(create.document.inputs.limits),
@@ -153,39 +154,38 @@ impl Stack {
             Self::Adopt(adopt) => Some(adopt.inputs.limits),
             Self::Patch(patch) => Some(patch.inputs.limits),
             Self::Preview(preview) => Some(preview.document.inputs.limits),
-            Self::Import(import) => Some(import.moving.inputs.limits),
+            Self::Import(import) => Some(import.tfstate_args.inputs.limits),
             _ => None,
         }
     }
 
-    /// Does it.
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         match self {
-            Self::Create(create) => create.run(call).await,
-            Self::Update(update) => update.run(call).await,
-            Self::Patch(patch) => patch.run(call).await,
-            Self::Preview(preview) => preview.run(call).await,
-            Self::Import(import) => import.run(call).await,
-            Self::Adopt(adopt) => adopt.run(call).await,
-            Self::Export(export) => export.run(call).await,
-            Self::Delete(delete) => delete.run(call).await,
-            Self::Abandon(abandon) => abandon.abandon(call).await,
-            Self::Suspend(suspend) => suspend.suspend(call).await,
-            Self::Snapshot(snapshot) => snapshot.run(call).await,
-            Self::Check(check) => check.run(call).await,
-            Self::List(list) => list.run(call).await,
-            Self::Show(show) => show.run(call).await,
-            Self::Resources(resources) => resources.run(call).await,
-            Self::Outputs(outputs) => outputs.run(call).await,
-            Self::Events(events) => events.run(call).await,
-            Self::History(history) => history.run(call).await,
-            Self::Watch(watch) => watch.run(call).await,
-            Self::Graph(graph) => graph.run(call).await,
-            Self::Explain(explain) => explain.run(call).await,
-            Self::Pause(pause) => pause.pause(call).await,
-            Self::Resume(resume) => resume.resume(call).await,
-            Self::Cancel(cancel) => cancel.run(call).await,
-            Self::Rollback(rollback) => rollback.run(call).await,
+            Self::Create(create) => create.run(ctx).await,
+            Self::Update(update) => update.run(ctx).await,
+            Self::Patch(patch) => patch.run(ctx).await,
+            Self::Preview(preview) => preview.run(ctx).await,
+            Self::Import(import) => import.run(ctx).await,
+            Self::Adopt(adopt) => adopt.run(ctx).await,
+            Self::Export(export) => export.run(ctx).await,
+            Self::Delete(delete) => delete.run(ctx).await,
+            Self::Abandon(abandon) => abandon.abandon(ctx).await,
+            Self::Suspend(suspend) => suspend.suspend(ctx).await,
+            Self::Snapshot(snapshot) => snapshot.run(ctx).await,
+            Self::Check(check) => check.run(ctx).await,
+            Self::List(list) => list.run(ctx).await,
+            Self::Show(show) => show.run(ctx).await,
+            Self::Resources(resources) => resources.run(ctx).await,
+            Self::Outputs(outputs) => outputs.run(ctx).await,
+            Self::Events(events) => events.run(ctx).await,
+            Self::History(history) => history.run(ctx).await,
+            Self::Watch(watch) => watch.run(ctx).await,
+            Self::Graph(graph) => graph.run(ctx).await,
+            Self::Explain(explain) => explain.run(ctx).await,
+            Self::Pause(pause) => pause.pause(ctx).await,
+            Self::Resume(resume) => resume.resume(ctx).await,
+            Self::Cancel(cancel) => cancel.run(ctx).await,
+            Self::Rollback(rollback) => rollback.run(ctx).await,
         }
     }
 }

@@ -1,106 +1,111 @@
-//! `anneal stack preview`: what a submission would do. Changes nothing.
+//! `anneal stack preview`: shows the plan for a submission without applying the plan.
 
-use anneal_client::{Client, More, Submission, v1};
+use anneal_client::{Client, Submission, SubmitOptions, v1};
 use clap::Args;
 
-use super::{Named, submit::warn};
-use crate::call::Call;
-use crate::cli::{CallLimit, Form};
-use crate::command::change::{Base, Document};
+use super::{StackArgs, submit::warn};
+use crate::cli::{OutputFormat, RequestTimeout};
+use crate::client_error::{failure, with_sources};
+use crate::command::change::{BaseRevision, TemplateArgs};
+use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::Outcome;
 use crate::output::problems::Sources;
 use crate::output::{self, Out, json, table};
-use crate::refusal::{failure, with_sources};
-use crate::submission::Gathered;
+use crate::submission::TemplateBundle;
 
-/// Previews a submission.
+/// Arguments of `anneal stack preview`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "To apply exactly what was shown: --plan ID, with the same files and parameters."
+    after_help = "To apply exactly the previewed plan, pass --plan ID with the same files and parameters."
 )]
 pub(crate) struct Preview {
     #[command(flatten)]
-    named: Named,
+    target: StackArgs,
 
     #[command(flatten)]
-    pub(crate) document: Document,
+    pub(crate) document: TemplateArgs,
 
-    /// The file is a patch document
+    /// Treat the file as a patch document
     #[arg(long)]
     patch: bool,
 
     #[command(flatten)]
-    base: Base,
+    base: BaseRevision,
 
     #[command(flatten)]
-    pub(crate) limit: CallLimit,
+    pub(crate) limit: RequestTimeout,
 }
 
 impl Preview {
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
-        let gathered = Gathered::read(&self.document.file, &self.document.inputs)?;
-        let sources = gathered.sources();
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        let bundle = TemplateBundle::read(&self.document.file, &self.document.inputs)?;
+        let sources = bundle.sources();
         let verb = if self.patch {
             v1::Verb::Patch
         } else {
             v1::Verb::Up
         };
-        let mut submission = gathered.submission(verb, call.stack(&self.named.stack));
+        let mut submission = bundle.submission(verb, ctx.stack(&self.target.stack));
         submission.base_revision = self.base.base_revision;
-        let session = call.open_or_make(Purpose::Look).await?;
-        let more = More::default();
-        let outcome = preview(call, &session.client, &submission, &more, &sources).await;
+        let session = ctx.open_or_create(Purpose::RequestOnly).await?;
+        let more = SubmitOptions::default();
+        let outcome = preview(ctx, &session.client, &submission, &more, &sources).await;
         session.close().await;
         outcome
     }
 }
 
-/// Asks what a submission would do, and shows it.
+/// Requests a plan for the submission and prints the plan.
 pub(crate) async fn preview(
-    call: &Call,
+    ctx: &CliContext,
     client: &Client,
     submission: &Submission,
-    more: &More,
+    more: &SubmitOptions,
     sources: &Sources,
 ) -> Outcome {
     let mut preview = client
         .preview_with(submission, more)
         .await
         .map_err(|error| with_sources(error, sources))?;
-    let is_there = preview.summary.base_revision > 0;
+    let stack_exists = preview.summary.base_revision > 0;
     let mut out = Out::new();
-    match call.form() {
-        Form::Json => {
+    match ctx.format() {
+        OutputFormat::Json => {
             let mut resources = Vec::new();
             while let Some(resource) = preview.next().await.map_err(failure)? {
                 resources.push(resource);
             }
             out.json(&json::Preview::new(preview.summary, resources))?;
         }
-        Form::Table => {
+        OutputFormat::Table => {
             warn(&preview.summary.warnings, sources);
             while let Some(resource) = preview.next().await.map_err(failure)? {
                 out.line(&table::preview(&resource))?;
             }
-            out.line(&table::preview_sum(&preview.summary))?;
-            let (sum, plan) = (&preview.summary, &preview.summary.plan_id);
+            out.line(&table::preview_summary(&preview.summary))?;
+            let (summary, plan) = (&preview.summary, &preview.summary.plan_id);
             if !plan.is_empty() {
                 out.line(&format!("plan: {plan}"))?;
             }
-            let changes = sum.create + sum.update + sum.replace + sum.delete + sum.take_back;
+            let changes = summary.create
+                + summary.update
+                + summary.replace
+                + summary.delete
+                + summary.take_back;
             if !plan.is_empty() && changes > 0 {
                 out.line(&format!(
-                    "  to apply just this, or be refused if anything has changed since: --plan {plan}, with the same files \
-                     and parameters"
+                    "  to apply exactly this plan, pass --plan {plan} with the same files \
+                     and parameters; the command fails if the plan is out of date"
                 ))?;
             }
         }
     }
-    out.done()?;
-    if is_there && call.form() == Form::Table {
+    out.finish()?;
+    if stack_exists && ctx.format() == OutputFormat::Table {
         output::note(&format!(
-            "note: this goes by what was last seen of the world; to look now, and mend what differs: anneal stack check {}",
+            "note: this plan is based on the last observed state; to refresh the state and \
+             repair drift, run `anneal stack check {}`",
             submission.stack.name
         ));
     }

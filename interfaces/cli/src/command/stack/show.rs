@@ -1,74 +1,77 @@
-//! `anneal stack show|outputs|graph|explain`: one stack, looked at.
+//! `anneal stack show`, `export`, `outputs`, `graph` and `explain`: read-only views of a stack.
 
 use std::path::PathBuf;
 
 use anneal_client::{Client, StackName, v1};
 use clap::Args;
 
-use super::{Named, Reading, to_tfstate};
-use crate::call::Call;
-use crate::cli::Form;
+use super::{ReadArgs, StackArgs, to_tfstate};
+use crate::cli::OutputFormat;
+use crate::client_error::failure;
+use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
 use crate::output::listing::Listing;
 use crate::output::{self, Out, dot, json, table, text};
-use crate::refusal::failure;
 
-/// Shows a stack.
+/// Arguments of `anneal stack show`.
 #[derive(Debug, Args)]
 pub(crate) struct Show {
     #[command(flatten)]
-    named: Named,
+    target: StackArgs,
 
-    /// Print the stored template instead: whole, in normal form, without comments
+    /// Print the stored template instead, normalized and without comments
     #[arg(long)]
     template: bool,
 
     #[command(flatten)]
-    pub(crate) reading: Reading,
+    pub(crate) read: ReadArgs,
 }
 
 impl Show {
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
-        call.with(Purpose::Look, async |client| {
-            let stack = call.stack(&self.named.stack);
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        ctx.with_session(Purpose::RequestOnly, async |client| {
+            let stack = ctx.stack(&self.target.stack);
             let mut out = Out::new();
             if self.template {
                 let text = client
-                    .stack_template(&stack, self.reading.read())
+                    .stack_template(&stack, self.read.options())
                     .await
                     .map_err(failure)?;
                 out.bytes(text.as_bytes())?;
-                return out.done();
+                return out.finish();
             }
             let stack = client
-                .show_stack(&stack, self.reading.read())
+                .show_stack(&stack, self.read.options())
                 .await
                 .map_err(failure)?;
-            let secrets = self.reading.show_secrets;
-            match call.form() {
-                Form::Table => out.text(&table::stack(&stack, secrets))?,
-                Form::Json => out.stack(stack, secrets)?,
+            let secrets = self.read.show_secrets;
+            match ctx.format() {
+                OutputFormat::Table => out.text(&table::stack(&stack, secrets))?,
+                OutputFormat::Json => out.stack(stack, secrets)?,
             }
-            out.done()
+            out.finish()
         })
         .await
     }
 }
 
-/// Writes a stack down.
+/// Arguments of `anneal stack export`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "What is printed is JSON, as `openstack stack export` writes it: the template, environment, parameters and files, \
-and the id of each resource's object. `anneal stack adopt` makes a stack of it again. Hidden parameters are left out, unless \
---show-secrets is given.\n\nWith --tfstate it is a state file, by which Terraform manages the same objects; all that it has is in clear, so \
---show-secrets is wanted too. A file that is there already is followed: it becomes FILE.backup, and the new one has its lineage."
+    after_help = "Prints JSON in the format of `openstack stack export`: the template, environment, \
+     parameters, files and each resource's object ID. `anneal stack adopt` creates a stack \
+     from this output. Hidden parameters are omitted unless --show-secrets is given.\n\nWith \
+     --tfstate, writes a state file with which Terraform can manage the same objects. State \
+     files contain secrets in plain text, so --show-secrets is required. An existing state \
+     file is copied to FILE.backup, and the new file continues its lineage."
 )]
 pub(crate) struct Export {
     #[command(flatten)]
-    named: Named,
+    target: StackArgs,
 
-    /// Write a state file of Terraform instead, with what its providers have made [default: to standard output]
+    /// Export the resources of Terraform providers as a Terraform state file instead [default:
+    /// standard output]
     #[arg(
         long,
         value_name = "FILE",
@@ -79,139 +82,142 @@ pub(crate) struct Export {
     tfstate: Option<PathBuf>,
 
     #[command(flatten)]
-    pub(crate) reading: Reading,
+    pub(crate) read: ReadArgs,
 }
 
 impl Export {
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
-        call.with(Purpose::Look, async |client| {
-            let stack = call.stack(&self.named.stack);
-            let text = client.export_stack(&stack, self.reading.read()).await;
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        ctx.with_session(Purpose::RequestOnly, async |client| {
+            let stack = ctx.stack(&self.target.stack);
+            let text = client.export_stack(&stack, self.read.options()).await;
             let text = text.map_err(failure)?;
             if let Some(file) = &self.tfstate {
-                let outputs = client.outputs(&stack, &[], self.reading.read()).await;
+                let outputs = client.outputs(&stack, &[], self.read.options()).await;
                 return to_tfstate::export(&text, outputs.map_err(failure)?, file);
             }
             let mut out = Out::new();
             out.bytes(&text)?;
-            out.done()
+            out.finish()
         })
         .await
     }
 }
 
-/// Shows the outputs of a stack.
+/// Arguments of `anneal stack outputs`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "With KEY, the bare value is printed, ready for a script; a secret only with --show-secrets."
+    after_help = "With KEY, only the raw value is printed, for use in scripts. Secret values are masked \
+     unless --show-secrets is given."
 )]
 pub(crate) struct Outputs {
     #[command(flatten)]
-    named: Named,
+    target: StackArgs,
 
-    /// Print the value of this output alone
+    /// Print only the value of this output
     key: Option<String>,
 
     #[command(flatten)]
-    pub(crate) reading: Reading,
+    pub(crate) read: ReadArgs,
 }
 
 impl Outputs {
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
-        call.with(Purpose::Look, async |client| {
-            let stack = call.stack(&self.named.stack);
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        ctx.with_session(Purpose::RequestOnly, async |client| {
+            let stack = ctx.stack(&self.target.stack);
             let names: Vec<String> = self.key.iter().cloned().collect();
             let outputs = client
-                .outputs(&stack, &names, self.reading.read())
+                .outputs(&stack, &names, self.read.options())
                 .await
                 .map_err(failure)?;
             match &self.key {
-                Some(key) => self.one(call, key, outputs),
-                None => self.all(call, outputs),
+                Some(key) => self.print_one(ctx, key, outputs),
+                None => self.print_all(ctx, outputs),
             }
         })
         .await
     }
 
-    fn all(&self, call: &Call, outputs: Vec<v1::Output>) -> Outcome {
-        let secrets = self.reading.show_secrets;
+    fn print_all(&self, ctx: &CliContext, outputs: Vec<v1::Output>) -> Outcome {
+        let secrets = self.read.show_secrets;
         let mut out = Out::new();
-        match call.form() {
-            Form::Table if outputs.is_empty() => out.line("no outputs")?,
-            Form::Table => out.text(&table::outputs(&outputs, secrets))?,
-            Form::Json => out.outputs(outputs, secrets)?,
+        match ctx.format() {
+            OutputFormat::Table if outputs.is_empty() => out.line("no outputs")?,
+            OutputFormat::Table => out.text(&table::outputs(&outputs, secrets))?,
+            OutputFormat::Json => out.outputs(outputs, secrets)?,
         }
-        out.done()
+        out.finish()
     }
 
-    fn one(&self, call: &Call, key: &str, outputs: Vec<v1::Output>) -> Outcome {
-        let secrets = self.reading.show_secrets;
+    fn print_one(&self, ctx: &CliContext, key: &str, outputs: Vec<v1::Output>) -> Outcome {
+        let secrets = self.read.show_secrets;
         let Some(output) = outputs.into_iter().find(|output| output.name == key) else {
-            return Err(Failure::refused_with(
-                format!("stack {} has no output {key}", self.named.stack),
-                format!("its outputs: anneal stack outputs {}", self.named.stack),
+            return Err(Failure::with_hint(
+                format!("stack {} has no output {key}", self.target.stack),
+                format!(
+                    "to list the outputs, run `anneal stack outputs {}`",
+                    self.target.stack
+                ),
             ));
         };
         if !output.error.is_empty() {
-            let (key, why) = (text::cell(key), text::indented(&output.error, 2));
-            return Err(Failure::refused(format!(
-                "output {key} has no value: {why}"
-            )));
+            let (key, reason) = (text::cell(key), text::indented(&output.error, 2));
+            return Err(Failure::new(format!("output {key} has no value: {reason}")));
         }
-        // JSON has the values of random strings.
-        let is_secret = output.hidden || (output.sensitive && call.form() == Form::Table);
+        // Random strings are masked in tables but not in JSON.
+        let is_secret = output.hidden || (output.sensitive && ctx.format() == OutputFormat::Table);
         let mut out = Out::new();
-        match call.form() {
-            Form::Table if output::on_terminal() => {
+        match ctx.format() {
+            OutputFormat::Table if output::is_interactive() => {
                 out.line(&table::output_value(&output, secrets))?;
             }
-            // For a program, as it is.
-            Form::Table => {
+            // Output is piped, so print the value without sanitizing.
+            OutputFormat::Table => {
                 out.bytes(table::output_value(&output, secrets).as_bytes())?;
                 out.line("")?;
             }
-            Form::Json => {
+            OutputFormat::Json => {
                 let value = json::outputs(vec![output], secrets).remove(key);
                 out.json(&value)?;
             }
         }
-        out.done()?;
+        out.finish()?;
         if is_secret && !secrets {
             output::note(
-                "note: this is no value, but stands for a secret one; --show-secrets prints it",
+                "note: this output is secret and was masked; use --show-secrets to print its \
+                 value",
             );
         }
         Ok(())
     }
 }
 
-/// Shows the graph.
+/// Arguments of `anneal stack graph`.
 #[derive(Debug, Args)]
-#[command(after_help = "anneal stack graph web | dot -Tsvg > web.svg")]
+#[command(after_help = "Example: anneal stack graph web | dot -Tsvg > web.svg")]
 pub(crate) struct Graph {
     #[command(flatten)]
-    named: Named,
+    target: StackArgs,
 
     #[command(flatten)]
-    pub(crate) reading: Reading,
+    pub(crate) read: ReadArgs,
 }
 
 impl Graph {
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
-        call.with(Purpose::Look, async |client| {
-            let stack = call.stack(&self.named.stack);
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        ctx.with_session(Purpose::RequestOnly, async |client| {
+            let stack = ctx.stack(&self.target.stack);
             let nodes = client
-                .graph(&stack, self.reading.read())
+                .graph(&stack, self.read.options())
                 .await
                 .map_err(failure)?;
-            match call.form() {
-                Form::Table => {
+            match ctx.format() {
+                OutputFormat::Table => {
                     let mut out = Out::new();
                     dot::write(&mut out, &stack.name, &nodes)?;
-                    out.done()
+                    out.finish()
                 }
-                Form::Json => {
-                    let mut listing = Listing::open(Form::Json, &[]);
+                OutputFormat::Json => {
+                    let mut listing = Listing::open(OutputFormat::Json, &[]);
                     listing.page(nodes, |_| Vec::new(), json::GraphNode::from)?;
                     listing.close("")
                 }
@@ -221,45 +227,45 @@ impl Graph {
     }
 }
 
-/// Explains a stack.
+/// Arguments of `anneal stack explain`.
 #[derive(Debug, Args)]
 pub(crate) struct Explain {
     #[command(flatten)]
-    named: Named,
+    target: StackArgs,
 
     #[command(flatten)]
-    pub(crate) reading: Reading,
+    pub(crate) read: ReadArgs,
 }
 
 impl Explain {
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
-        call.with(Purpose::Look, async |client| {
-            let stack = call.stack(&self.named.stack);
-            explain(call, client, &stack, None, &self.reading).await
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        ctx.with_session(Purpose::RequestOnly, async |client| {
+            let stack = ctx.stack(&self.target.stack);
+            explain(ctx, client, &stack, None, &self.read).await
         })
         .await
     }
 }
 
-/// Why the stack, or one of its resources, is not further than it is.
+/// Prints the reasons why a stack, or one of its resources, is blocked.
 pub(crate) async fn explain(
-    call: &Call,
+    ctx: &CliContext,
     client: &Client,
     stack: &StackName,
     resource: Option<&str>,
-    reading: &Reading,
+    reading: &ReadArgs,
 ) -> Outcome {
     let reply = client
-        .explain(stack, resource, reading.read())
+        .explain(stack, resource, reading.options())
         .await
         .map_err(failure)?;
     let mut out = Out::new();
-    match call.form() {
-        Form::Table => {
+    match ctx.format() {
+        OutputFormat::Table => {
             let subject = resource.unwrap_or(&stack.name);
             out.text(&table::explanation(subject, &reply))?;
         }
-        Form::Json => out.json(&json::Explanation::from(reply))?,
+        OutputFormat::Json => out.json(&json::Explanation::from(reply))?,
     }
-    out.done()
+    out.finish()
 }

@@ -1,4 +1,4 @@
-//! `anneal stack snapshot …`: what a stack declares at one moment, kept for going back to.
+//! `anneal stack snapshot`: saves a stack's template and inputs so that they can be restored later.
 
 use std::time::Duration;
 
@@ -6,146 +6,150 @@ use anneal_client::v1;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
-use super::verb::{Verb, converged};
-use super::{Named, Reading};
-use crate::call::Call;
-use crate::cli::{CallLimit, Wait};
+use super::verb::{StackOperation, converged};
+use super::{ReadArgs, StackArgs};
+use crate::cli::{RequestTimeout, WaitArgs};
+use crate::client_error::failure;
+use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::Outcome;
-use crate::follow::{Change, follow_if_asked};
+use crate::follow::{CommittedChange, finish_change};
 use crate::output::listing::Listing;
 use crate::output::text;
-use crate::refusal::failure;
 
-/// What to do with snapshots.
+/// Subcommands of `anneal stack snapshot`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Snapshot {
-    /// Keep what a stack declares now: its template, parameters, environment and files
+    /// Save the stack's current template, parameters, environment and files
     Take(Take),
-    /// List the snapshots of a stack
+    /// List a stack's snapshots
     List(List),
-    /// Go back to what a snapshot keeps
+    /// Restore a stack to a snapshot
     Restore(Restore),
-    /// Forget a snapshot
+    /// Delete a snapshot
     Delete(Delete),
 }
 
-/// Takes one.
+/// Arguments of `anneal stack snapshot take`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Data on servers and volumes is not part of it. The stack remembers every revision since its oldest snapshot."
+    after_help = "Snapshots do not include the data on servers or volumes. The stack retains every \
+     revision since its oldest snapshot."
 )]
 pub(crate) struct Take {
     #[command(flatten)]
-    named: Named,
+    target: StackArgs,
 
-    /// What to call it
+    /// Name of the snapshot
     #[arg(long, value_name = "NAME", default_value = "")]
     name: String,
 
     #[command(flatten)]
-    limit: CallLimit,
+    limit: RequestTimeout,
 }
 
-/// Lists them.
+/// Arguments of `anneal stack snapshot list`.
 #[derive(Debug, Args)]
 pub(crate) struct List {
     #[command(flatten)]
-    named: Named,
+    target: StackArgs,
 
     #[command(flatten)]
-    reading: Reading,
+    read: ReadArgs,
 }
 
-/// Goes back to one.
+/// Arguments of `anneal stack snapshot restore`.
 #[derive(Debug, Args)]
 pub(crate) struct Restore {
     #[command(flatten)]
-    named: Named,
+    target: StackArgs,
 
-    /// Its id, as `stack snapshot list` shows it
+    /// Snapshot ID, as shown by `anneal stack snapshot list`
     id: String,
 
     #[command(flatten)]
-    wait: Wait,
+    wait: WaitArgs,
 
     #[command(flatten)]
-    limit: CallLimit,
+    limit: RequestTimeout,
 }
 
-/// Forgets one.
+/// Arguments of `anneal stack snapshot delete`.
 #[derive(Debug, Args)]
 pub(crate) struct Delete {
     #[command(flatten)]
-    named: Named,
+    target: StackArgs,
 
-    /// Its id, as `stack snapshot list` shows it
+    /// Snapshot ID, as shown by `anneal stack snapshot list`
     id: String,
 
     #[command(flatten)]
-    limit: CallLimit,
+    limit: RequestTimeout,
 }
 
 impl Snapshot {
-    /// The limit of one call, if given.
+    /// Returns the request timeout, if `--timeout` was given.
     pub(crate) fn call_timeout(&self) -> Option<Duration> {
         match self {
             Self::Take(take) => take.limit.timeout,
-            Self::List(list) => list.reading.limit.timeout,
+            Self::List(list) => list.read.limit.timeout,
             Self::Restore(restore) => restore.limit.timeout,
             Self::Delete(delete) => delete.limit.timeout,
         }
     }
 
-    /// Does it.
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         match self {
-            Self::Take(take) => take.run(call).await,
-            Self::List(list) => list.run(call).await,
-            Self::Restore(restore) => restore.run(call).await,
-            Self::Delete(delete) => delete.run(call).await,
+            Self::Take(take) => take.run(ctx).await,
+            Self::List(list) => list.run(ctx).await,
+            Self::Restore(restore) => restore.run(ctx).await,
+            Self::Delete(delete) => delete.run(ctx).await,
         }
     }
 }
 
 impl Take {
-    async fn run(self, call: &Call) -> Outcome {
-        noted(call, &self.named, "kept", async |client, request, stack| {
-            client.take_snapshot(request, stack, &self.name).await
-        })
+    async fn run(self, ctx: &CliContext) -> Outcome {
+        commit_snapshot_change(
+            ctx,
+            &self.target,
+            "snapshot created",
+            async |client, request, stack| client.take_snapshot(request, stack, &self.name).await,
+        )
         .await
     }
 }
 
 impl Delete {
-    async fn run(self, call: &Call) -> Outcome {
-        let words = "as it was; the snapshot is gone";
-        noted(call, &self.named, words, async |client, request, stack| {
+    async fn run(self, ctx: &CliContext) -> Outcome {
+        let verb = "snapshot deleted";
+        commit_snapshot_change(ctx, &self.target, verb, async |client, request, stack| {
             client.delete_snapshot(request, stack, &self.id).await
         })
         .await
     }
 }
 
-/// A change of which nothing follows.
-async fn noted(
-    call: &Call,
-    named: &Named,
-    words: &'static str,
-    ask: impl AsyncFnOnce(
+/// Sends a snapshot request and prints the result. These requests start no actions, so the command
+/// does not wait.
+async fn commit_snapshot_change(
+    ctx: &CliContext,
+    target: &StackArgs,
+    verb: &'static str,
+    send: impl AsyncFnOnce(
         &anneal_client::Client,
         &anneal_client::RequestId,
         &anneal_client::StackName,
     ) -> Result<v1::ChangeReply, anneal_client::Error>,
 ) -> Outcome {
-    let stack = call.stack(&named.stack);
-    let wait = Wait::default();
-    let session = call.open_to_change(&wait).await?;
+    let stack = ctx.stack(&target.stack);
+    let wait = WaitArgs::default();
+    let session = ctx.open_to_change(&wait).await?;
     let outcome = async {
         let request = anneal_client::RequestId::fresh();
-        let reply = ask(&session.client, &request, &stack).await;
-        let change = Change::of(&stack, reply.map_err(failure)?, words);
-        follow_if_asked(call, &session, change, wait.patience()).await
+        let reply = send(&session.client, &request, &stack).await;
+        let change = CommittedChange::from_reply(&stack, reply.map_err(failure)?, verb);
+        finish_change(ctx, &session, change, wait.mode()).await
     }
     .await;
     session.close().await;
@@ -153,15 +157,15 @@ async fn noted(
 }
 
 impl Restore {
-    async fn run(self, call: &Call) -> Outcome {
-        Verb {
-            named: &self.named,
+    async fn run(self, ctx: &CliContext) -> Outcome {
+        StackOperation {
+            target: &self.target,
             wait: &self.wait,
-            words: "going back",
+            verb: "restoring snapshot",
             goal: converged,
             deletes: false,
         }
-        .run(call, async |client, request, stack| {
+        .run(ctx, async |client, request, stack| {
             client.restore_snapshot(request, stack, &self.id).await
         })
         .await
@@ -179,16 +183,16 @@ fn row(snapshot: &v1::Snapshot) -> Vec<String> {
     ]
 }
 
-/// A snapshot as JSON.
+/// JSON representation of a snapshot.
 #[derive(Debug, Serialize)]
-struct Shown {
+struct SnapshotJson {
     id: String,
     name: String,
     revision: u64,
     time: String,
 }
 
-impl From<v1::Snapshot> for Shown {
+impl From<v1::Snapshot> for SnapshotJson {
     fn from(snapshot: v1::Snapshot) -> Self {
         Self {
             time: text::time(snapshot.created_ms),
@@ -200,12 +204,12 @@ impl From<v1::Snapshot> for Shown {
 }
 
 impl List {
-    async fn run(self, call: &Call) -> Outcome {
-        call.with(Purpose::Look, async |client| {
-            let stack = call.stack(&self.named.stack);
-            let snapshots = client.snapshots(&stack, self.reading.read()).await;
-            let mut listing = Listing::open(call.form(), COLUMNS);
-            listing.page(snapshots.map_err(failure)?, row, Shown::from)?;
+    async fn run(self, ctx: &CliContext) -> Outcome {
+        ctx.with_session(Purpose::RequestOnly, async |client| {
+            let stack = ctx.stack(&self.target.stack);
+            let snapshots = client.snapshots(&stack, self.read.options()).await;
+            let mut listing = Listing::open(ctx.format(), COLUMNS);
+            listing.page(snapshots.map_err(failure)?, row, SnapshotJson::from)?;
             listing.close("no snapshots")
         })
         .await

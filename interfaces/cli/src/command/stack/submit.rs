@@ -1,34 +1,34 @@
-//! `anneal stack create|update|patch`: submissions.
+//! `anneal stack create`, `update`, `adopt` and `patch`: commands that submit a document.
 
 use std::path::{Path, PathBuf};
 
-use anneal_client::{More, Text, v1};
+use anneal_client::{SubmitOptions, Text, v1};
 use clap::Args;
 
-use super::Named;
-use crate::call::Call;
-use crate::cli::Inputs;
-use crate::cli::{CallLimit, Wait};
-use crate::command::change::{Base, Document, Imports, Plan, StackOptions};
+use super::StackArgs;
+use crate::cli::TemplateInputs;
+use crate::cli::{RequestTimeout, WaitArgs};
+use crate::client_error::with_sources;
+use crate::command::change::{BaseRevision, Imports, Plan, StackOptions, TemplateArgs};
+use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
-use crate::follow::{Change, follow_if_asked};
+use crate::follow::{CommittedChange, finish_change};
 use crate::output;
 use crate::output::problems::{self, Sources};
-use crate::refusal::with_sources;
-use crate::submission::Gathered;
+use crate::submission::TemplateBundle;
 
-/// Creates a stack.
+/// Arguments of `anneal stack create`.
 #[derive(Debug, Args)]
 pub(crate) struct Create {
     #[command(flatten)]
-    named: Named,
+    target: StackArgs,
 
     #[command(flatten)]
-    pub(crate) document: Document,
+    pub(crate) document: TemplateArgs,
 
     #[command(flatten)]
-    wait: Wait,
+    wait: WaitArgs,
 
     #[command(flatten)]
     plan: Plan,
@@ -41,34 +41,36 @@ pub(crate) struct Create {
 }
 
 impl Create {
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
-        let gathered = Gathered::read(&self.document.file, &self.document.inputs)?;
-        Request {
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        let bundle = TemplateBundle::read(&self.document.file, &self.document.inputs)?;
+        SubmitCommand {
             verb: v1::Verb::Create,
-            named: self.named,
-            gathered,
+            target: self.target,
+            bundle,
             wait: self.wait,
             base: None,
             plan: self.plan.plan,
-            more: self.imports.into(),
+            extra: self.imports.into(),
             options: self.options,
         }
-        .run(call)
+        .run(ctx)
         .await
     }
 }
 
-/// Updates a stack.
+/// Arguments of `anneal stack update`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Parameters that are not given return to their defaults. With --keep they stay, and so do the template, files and \
-parts of the environment that are not given; `stack patch` changes single resources."
+    after_help = "Omitted parameters are reset to their defaults. With --keep, omitted parameters keep \
+     their current values, as do the template, files and environment sections. To change \
+     individual resources, use `anneal stack patch`."
 )]
 pub(crate) struct Update {
     #[command(flatten)]
-    named: Named,
+    target: StackArgs,
 
-    /// The template, `-` for standard input. Files that it includes are looked for relative to it
+    /// Template file, or `-` for standard input. Included files are resolved relative to the
+    /// template
     #[arg(
         short,
         long,
@@ -80,21 +82,21 @@ pub(crate) struct Update {
     file: Option<PathBuf>,
 
     #[command(flatten)]
-    pub(crate) inputs: Inputs,
+    pub(crate) inputs: TemplateInputs,
 
-    /// Keep what is not given as it is
+    /// Keep the current value of any input that is not specified
     #[arg(long)]
     keep: bool,
 
-    /// Return a parameter to its default, with --keep (may be repeated)
+    /// Reset a parameter to its default when using --keep. May be repeated
     #[arg(long = "clear-parameter", value_name = "KEY", requires = "keep")]
     clear_parameters: Vec<String>,
 
     #[command(flatten)]
-    wait: Wait,
+    wait: WaitArgs,
 
     #[command(flatten)]
-    base: Base,
+    base: BaseRevision,
 
     #[command(flatten)]
     plan: Plan,
@@ -107,99 +109,99 @@ pub(crate) struct Update {
 }
 
 impl Update {
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
-        let gathered = match &self.file {
-            Some(file) => Gathered::read(file, &self.inputs)?,
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        let bundle = match &self.file {
+            Some(file) => TemplateBundle::read(file, &self.inputs)?,
             None => without_template(Text::new("(no template)", ""), &self.inputs)?,
         };
-        Request {
+        SubmitCommand {
             verb: v1::Verb::Update,
-            named: self.named,
-            gathered,
+            target: self.target,
+            bundle,
             wait: self.wait,
             base: self.base.base_revision,
             plan: self.plan.plan,
-            more: More {
+            extra: SubmitOptions {
                 keep_absent: self.keep,
                 clear_parameters: self.clear_parameters,
                 ..self.imports.into()
             },
             options: self.options,
         }
-        .run(call)
+        .run(ctx)
         .await
     }
 }
 
-/// What goes with a document that is no template of its own.
-fn without_template(document: Text, inputs: &Inputs) -> Outcome<Gathered> {
-    let nothing = Text::new(document.name.clone(), "{}");
-    let gathered = Gathered::around(nothing, Path::new("."), inputs)?.complete()?;
-    Ok(Gathered {
-        document,
-        ..gathered
-    })
+/// Loads the environments and parameters for a document that is not a template, and so has no
+/// includes to resolve.
+fn without_template(document: Text, inputs: &TemplateInputs) -> Outcome<TemplateBundle> {
+    let empty = Text::new(document.name.clone(), "{}");
+    let bundle = TemplateBundle::load_for_document(empty, Path::new("."), inputs)?.into_bundle()?;
+    Ok(TemplateBundle { document, ..bundle })
 }
 
-/// Creates a stack around objects that are there.
+/// Arguments of `anneal stack adopt`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "The file is what `anneal stack export` or `openstack stack export` has written. Each resource takes over the \
-object that it had, and what differs from its declaration is changed; those without one are made. Nothing else may manage the \
-objects any more: abandon the stack there first."
+    after_help = "FILE is the output of `anneal stack export` or `openstack stack export`. Each resource \
+     adopts its existing object, which is then updated to match the template. Resources \
+     without an object are created. No other system may still manage the objects, so abandon \
+     the original stack first."
 )]
 pub(crate) struct Adopt {
     #[command(flatten)]
-    named: Named,
+    target: StackArgs,
 
-    /// The exported stack
+    /// File containing the exported stack
     #[arg(short, long, value_name = "FILE")]
     file: PathBuf,
 
     #[command(flatten)]
-    pub(crate) inputs: Inputs,
+    pub(crate) inputs: TemplateInputs,
 
     #[command(flatten)]
-    wait: Wait,
+    wait: WaitArgs,
 
     #[command(flatten)]
     options: StackOptions,
 }
 
 impl Adopt {
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         let name = self.file.display().to_string();
         let data = std::fs::read(&self.file)
-            .map_err(|error| Failure::refused(format!("{name} can't be read: {error}")))?;
-        Request {
+            .map_err(|error| Failure::new(format!("cannot read {name}: {error}")))?;
+        SubmitCommand {
             verb: v1::Verb::Create,
-            named: self.named,
-            gathered: without_template(Text::new(name, data), &self.inputs)?,
+            target: self.target,
+            bundle: without_template(Text::new(name, data), &self.inputs)?,
             wait: self.wait,
             base: None,
             plan: None,
-            more: More {
+            extra: SubmitOptions {
                 is_export: true,
-                ..More::default()
+                ..SubmitOptions::default()
             },
             options: self.options,
         }
-        .run(call)
+        .run(ctx)
         .await
     }
 }
 
-/// Patches a stack.
+/// Arguments of `anneal stack patch`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "A patch document has any of `resources` (whole definitions by name), `remove` (names), \
-`parameters` and `outputs`. Its cost does not depend on the size of the stack."
+    after_help = "A patch document may contain `resources` (complete definitions by name), `remove` \
+     (resource names), `parameters` and `outputs`. The cost of a patch does not depend on \
+     the size of the stack."
 )]
 pub(crate) struct Patch {
     #[command(flatten)]
-    named: Named,
+    target: StackArgs,
 
-    /// The patch document, `-` for standard input; not needed when only parameters change
+    /// Patch document, or `-` for standard input. Optional if only parameters change
     #[arg(
         short,
         long,
@@ -209,84 +211,85 @@ pub(crate) struct Patch {
     file: Option<PathBuf>,
 
     #[command(flatten)]
-    pub(crate) inputs: Inputs,
+    pub(crate) inputs: TemplateInputs,
 
     #[command(flatten)]
-    wait: Wait,
+    wait: WaitArgs,
 
     #[command(flatten)]
-    base: Base,
+    base: BaseRevision,
 
     #[command(flatten)]
     plan: Plan,
 
     #[command(flatten)]
-    pub(crate) limit: CallLimit,
+    pub(crate) limit: RequestTimeout,
 }
 
 impl Patch {
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
-        let gathered = match &self.file {
-            Some(file) => Gathered::read(file, &self.inputs)?,
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        let bundle = match &self.file {
+            Some(file) => TemplateBundle::read(file, &self.inputs)?,
             None => {
-                let nothing = Text::new("(no patch document)", "{}");
-                Gathered::around(nothing, Path::new("."), &self.inputs)?.complete()?
+                let empty = Text::new("(no patch document)", "{}");
+                TemplateBundle::load_for_document(empty, Path::new("."), &self.inputs)?
+                    .into_bundle()?
             }
         };
-        Request {
+        SubmitCommand {
             verb: v1::Verb::Patch,
-            named: self.named,
-            gathered,
+            target: self.target,
+            bundle,
             wait: self.wait,
             base: self.base.base_revision,
             plan: self.plan.plan,
-            more: More::default(),
+            extra: SubmitOptions::default(),
             options: StackOptions::default(),
         }
-        .run(call)
+        .run(ctx)
         .await
     }
 }
 
-/// What all three ask for.
-struct Request {
+/// A submission built by `create`, `update`, `adopt` or `patch`.
+struct SubmitCommand {
     verb: v1::Verb,
-    named: Named,
-    gathered: Gathered,
-    wait: Wait,
+    target: StackArgs,
+    bundle: TemplateBundle,
+    wait: WaitArgs,
     base: Option<u64>,
     plan: Option<String>,
-    more: More,
+    extra: SubmitOptions,
     options: StackOptions,
 }
 
-impl Request {
-    async fn run(mut self, call: &Call) -> Outcome {
-        let sources = self.gathered.sources();
-        let stack = call.stack(&self.named.stack);
-        let mut submission = self.gathered.submission(self.verb, stack.clone());
+impl SubmitCommand {
+    async fn run(mut self, ctx: &CliContext) -> Outcome {
+        let sources = self.bundle.sources();
+        let stack = ctx.stack(&self.target.stack);
+        let mut submission = self.bundle.submission(self.verb, stack.clone());
         if let tags @ Some(_) = self.options.tags() {
-            self.more.tags = tags;
+            self.extra.tags = tags;
         }
         submission.options = self.options.into();
         submission.base_revision = self.base;
         submission.plan_id = self.plan;
         let session = match self.verb {
             v1::Verb::Create => {
-                let purpose = Purpose::of(self.wait.patience());
-                call.open_or_make(purpose).await?
+                let purpose = Purpose::for_wait_mode(self.wait.mode());
+                ctx.open_or_create(purpose).await?
             }
-            _ => call.open_to_change(&self.wait).await?,
+            _ => ctx.open_to_change(&self.wait).await?,
         };
         let outcome = async {
             let reply = session
                 .client
-                .submit_with(&submission, &self.more)
+                .submit_with(&submission, &self.extra)
                 .await
                 .map_err(|error| with_sources(error, &sources))?;
             warn(&reply.warnings, &sources);
-            let change = Change::submitted(&stack, &reply);
-            follow_if_asked(call, &session, change, self.wait.patience()).await
+            let change = CommittedChange::submitted(&stack, &reply);
+            finish_change(ctx, &session, change, self.wait.mode()).await
         }
         .await;
         session.close().await;
@@ -294,7 +297,7 @@ impl Request {
     }
 }
 
-/// Tells warnings on standard error, with the lines they are on.
+/// Prints warnings to standard error, with source excerpts.
 pub(crate) fn warn(warnings: &[v1::Problem], sources: &Sources) {
     if !warnings.is_empty() {
         output::note(problems::show(warnings, sources).trim_end());

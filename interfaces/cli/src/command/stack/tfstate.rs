@@ -1,145 +1,165 @@
-//! `anneal stack import STACK --tfstate FILE`: takes over all that a state file of Terraform has, and writes the template that says it.
+//! `anneal stack import STACK --tfstate FILE`: imports all objects in a Terraform state file and
+//! generates an equivalent template.
 //!
-//! Which properties a template needs is found out by previews: the provider's own plan says what would change without them.
+//! The properties that the template needs are found by repeated previews: each provider's plan
+//! shows which properties would change if omitted.
 
 use std::fs::OpenOptions;
 use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-use anneal_client::{Client, Error, More, Submission, Text, v1};
-use anneal_node::submit::KNOWN_BYTES;
-use anneal_template::Rendering;
+use anneal_client::{Client, Error, Submission, SubmitOptions, Text, v1};
+use anneal_node::submit::MAX_IMPORT_STATE_BYTES;
+use anneal_template::TemplateRenderer;
 use anneal_terraform::state_file::StateFile;
 use serde_json::{Map, Value as Json, json};
 
 use super::submit::warn;
-use crate::call::Call;
-use crate::cli::Inputs;
-use crate::cli::{Form, Wait};
+use crate::cli::TemplateInputs;
+use crate::cli::{OutputFormat, WaitArgs};
+use crate::client_error::with_sources;
+use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
-use crate::follow::{Change, follow_if_asked};
+use crate::follow::{CommittedChange, finish_change};
 use crate::output::problems::Sources;
 use crate::output::{self, Out, table, text};
-use crate::refusal::with_sources;
-use crate::submission::{Gathered, read_document};
+use crate::submission::{TemplateBundle, read_document};
 use crate::tfstate::configuration::Configuration;
-use crate::tfstate::{Object, Programs, Written, objects, template};
+use crate::tfstate::{GeneratedTemplate, ImportedObject, ProviderPlugins, objects, template};
 
-/// So often providers are asked what is missing in a template. Twice will do for nearly all.
-const ROUNDS: usize = 8;
+/// Maximum number of previews used to refine the template. Two are enough in nearly all cases.
+const MAX_PREVIEW_ROUNDS: usize = 8;
 
-/// An import of a state file, as the command line asks for it.
-pub(super) struct Request<'a> {
+/// The command-line options of a state file import.
+pub(super) struct TfstateImport<'a> {
     pub(super) stack: &'a str,
     pub(super) file: &'a Path,
     pub(super) configuration: Option<&'a Path>,
     pub(super) template: Option<&'a Path>,
     pub(super) accept_changes: bool,
     pub(super) preview: bool,
-    pub(super) inputs: &'a Inputs,
-    pub(super) wait: &'a Wait,
+    pub(super) inputs: &'a TemplateInputs,
+    pub(super) wait: &'a WaitArgs,
 }
 
-/// The preview of a template.
-struct Previewed {
+/// The preview of a generated template.
+struct ImportPreview {
     summary: v1::PreviewSummary,
     resources: Vec<v1::PreviewResource>,
 }
 
-impl Previewed {
-    /// Nothing would be made, or left out.
-    fn takes_all(&self) -> bool {
+impl ImportPreview {
+    /// Returns `true` if every resource would be imported, with none created or rejected.
+    fn imports_all(&self) -> bool {
         self.resources.iter().all(|it| it.action == "import")
     }
 
-    /// Nothing would be made, changed or left out.
+    /// Returns `true` if every resource would be imported without any property changes.
     fn is_clean(&self) -> bool {
         let is_clean = |it: &v1::PreviewResource| it.action == "import" && it.properties.is_empty();
         self.resources.iter().all(is_clean)
     }
 }
 
-impl Request<'_> {
-    pub(super) async fn run(self, call: &Call) -> Outcome {
+impl TfstateImport<'_> {
+    pub(super) async fn run(self, ctx: &CliContext) -> Outcome {
         let state = self.state()?;
         self.check_size(&state)?;
         let mut configuration = self.configuration();
-        let says = |file: &PathBuf| {
+        let configures_providers = |file: &PathBuf| {
             let text = std::fs::read_to_string(file).unwrap_or_default();
             text.contains("providers")
         };
-        configuration.is_said_elsewhere = self.inputs.environments.iter().any(says);
-        let found = objects(&state, &configuration, &mut Programs::new()).await?;
-        let mut all = found.objects;
-        if all.is_empty() {
-            return Err(Failure::refused(format!(
-                "{} has no resource that could be taken over",
+        configuration.has_provider_environment =
+            self.inputs.environments.iter().any(configures_providers);
+        let found = objects(&state, &configuration, &mut ProviderPlugins::new()).await?;
+        let mut imported = found.objects;
+        if imported.is_empty() {
+            return Err(Failure::new(format!(
+                "{} contains no importable resources",
                 self.file.display()
             )));
         }
         let purpose = match self.preview {
-            true => Purpose::Look,
-            false => Purpose::of(self.wait.patience()),
+            true => Purpose::RequestOnly,
+            false => Purpose::for_wait_mode(self.wait.mode()),
         };
-        let session = call.open_or_make(purpose).await?;
+        let session = ctx.open_or_create(purpose).await?;
         let outcome = async {
             let client = &session.client;
-            let (written, previewed) =
-                self.converge(call, client, &mut all, &state, &configuration).await?;
-            let notes = configuration.notes.iter().chain(&found.notes).chain(&written.notes);
+            let (generated, previewed) = self
+                .refine_template(ctx, client, &mut imported, &state, &configuration)
+                .await?;
+            let notes = configuration
+                .notes
+                .iter()
+                .chain(&found.notes)
+                .chain(&generated.notes);
             let notes: Vec<&str> = notes.map(String::as_str).collect();
-            self.show(call, &all, &written, &previewed, &notes)?;
+            self.show(ctx, &imported, &generated, &previewed, &notes)?;
             if self.preview {
-                return self.write(self.template, &written).map(drop);
+                return self.write(self.template, &generated).map(drop);
             }
-            if !previewed.takes_all() {
-                return Err(Failure::refused_with(
-                    "nothing was taken over: not all of it can be, as shown above",
-                    "mend what is said there, or take it out of the state file that is read here",
+            if !previewed.imports_all() {
+                return Err(Failure::with_hint(
+                    "import aborted: some resources cannot be imported, as shown above",
+                    "fix the reported problems, or remove those resources from the state file",
                 ));
             }
             if !previewed.is_clean() && !self.accept_changes {
-                return Err(Failure::refused_with(
-                    "nothing was taken over: it would not stay as it is",
+                return Err(Failure::with_hint(
+                    "import aborted: some objects would be changed",
                     match configuration.files {
-                        0 => "name the directory of its .tf files with --configuration: they may say more, such as default_tags. Or say --accept-changes to have these made",
-                        _ => "apply or take back what Terraform still has to change, or say --accept-changes to have these made",
+                        0 => {
+                            "pass the directory of the .tf files with --configuration, since \
+                         they may contain further settings such as default_tags, or pass \
+                         --accept-changes to apply the changes"
+                        }
+                        _ => {
+                            "apply or revert the pending Terraform changes, or pass \
+                         --accept-changes to apply them during the import"
+                        }
                     },
                 ));
             }
-            let usual = PathBuf::from(format!("{}.yaml", self.stack));
-            let files = self.write(Some(self.template.unwrap_or(&usual)), &written)?;
-            let (submission, more) = self.submission(call, &all, &written)?;
+            let default_path = PathBuf::from(format!("{}.yaml", self.stack));
+            let files = self.write(Some(self.template.unwrap_or(&default_path)), &generated)?;
+            let (submission, more) = self.submission(ctx, &imported, &generated)?;
             let submitted = client.submit_with(&submission, &more).await;
             let reply = match submitted {
                 Ok(reply) => reply,
                 Err(error) => {
-                    // What can't have been done leaves nothing.
+                    // Remove the generated files, unless the submission may have been committed.
                     if !matches!(error, Error::OutcomeUnknown { .. }) {
-                        files.iter().for_each(|file| drop(std::fs::remove_file(file)));
+                        files
+                            .iter()
+                            .for_each(|file| drop(std::fs::remove_file(file)));
                     }
-                    return Err(with_sources(error, &sources(&written)));
+                    return Err(with_sources(error, &sources(&generated)));
                 }
             };
             for file in &files {
                 output::note(&format!("wrote {}", file.display()));
             }
             output::note(match has_deposed(&state) {
-                // Whoever forgets a resource forgets these too, and nobody deletes them.
+                // `terraform state rm` also drops deposed objects, which would then never be
+                // deleted.
                 true => {
-                    "note: Terraform still manages these objects too, and has earlier ones to delete: `terraform apply` does that. Only \
-                     then have it forget them"
+                    "note: Terraform still manages these objects, and has deposed objects to \
+                     delete. Run `terraform apply` before you remove the objects from its \
+                     state"
                 }
                 false => {
-                    "note: Terraform still manages these objects too. Once all is well, have it forget them, in the directory of its \
-                     configuration: terraform state list | xargs -d '\\n' terraform state rm"
+                    "note: Terraform still manages these objects. After verifying the stack, \
+                     remove them from its state by running this in the configuration \
+                     directory: terraform state list | xargs -d '\\n' terraform state rm"
                 }
             });
-            let stack = call.stack(self.stack);
-            let change = Change::submitted(&stack, &reply);
-            follow_if_asked(call, &session, change, self.wait.patience()).await
+            let stack = ctx.stack(self.stack);
+            let change = CommittedChange::submitted(&stack, &reply);
+            finish_change(ctx, &session, change, self.wait.mode()).await
         }
         .await;
         session.close().await;
@@ -148,40 +168,44 @@ impl Request<'_> {
 
     fn state(&self) -> Outcome<StateFile> {
         if self.file.is_dir() {
-            return Err(Failure::refused_with(
+            return Err(Failure::with_hint(
                 format!("{} is a directory", self.file.display()),
-                "name the state file in it, terraform.tfstate; where there is none, in that directory: \
-                 terraform state pull | anneal stack import STACK --tfstate -",
+                "pass the path of terraform.tfstate; for a remote state, run this in that \
+                 directory: terraform state pull | anneal stack import STACK --tfstate -",
             ));
         }
         let text = read_document(self.file, &self.inputs.limits.limits())?;
         StateFile::read(&text.data).map_err(|other| {
             let file = self.file.display();
-            Failure::refused_with(format!("{file}: {}", other.message), other.advice)
+            Failure::with_hint(format!("{file}: {}", other.message), other.advice)
         })
     }
 
-    /// All that is known of the objects goes into one entry of the log. Providers need not be asked about more.
+    /// Rejects a state that is too large before any provider is called. All imported state must fit
+    /// in a single log entry.
     fn check_size(&self, state: &StateFile) -> Outcome {
         let managed = state.resources.iter().filter(|it| !it.is_data_source());
         let instances = managed.flat_map(|it| &it.instances);
         let known = instances.filter_map(|it| it.attributes.as_ref());
         let bytes: usize = known.map(|it| it.get().len()).sum();
-        match bytes > KNOWN_BYTES {
-            true => Err(Failure::refused_with(
+        match bytes > MAX_IMPORT_STATE_BYTES {
+            true => Err(Failure::with_hint(
                 format!(
-                    "{} has {} MiB of objects, and {} can be taken over at once",
+                    "{} contains {} MiB of object state, but at most {} MiB can be imported \
+                     at once",
                     self.file.display(),
                     bytes >> 20,
-                    KNOWN_BYTES >> 20
+                    MAX_IMPORT_STATE_BYTES >> 20
                 ),
-                "divide the state first: `terraform state mv -state-out=FILE` moves resources into another one",
+                "split the state first: `terraform state mv -state-out=FILE` moves resources \
+                 to another state file",
             )),
             false => Ok(()),
         }
     }
 
-    /// That of the state file's own directory, unless another one is named.
+    /// Reads the Terraform configuration from `--configuration`, or from the state file's directory
+    /// by default.
     fn configuration(&self) -> Configuration {
         let beside = match self.file == Path::new("-") {
             true => Some(Path::new(".")),
@@ -198,92 +222,94 @@ impl Request<'_> {
         dir.map(Configuration::read).unwrap_or_default()
     }
 
-    /// Finds the template with which nothing changes, as far as there is one.
-    async fn converge(
+    /// Refines the template until its preview shows no changes or no further property can be added.
+    async fn refine_template(
         &self,
-        call: &Call,
+        ctx: &CliContext,
         client: &Client,
-        all: &mut [Object],
+        imported: &mut [ImportedObject],
         state: &StateFile,
         configuration: &Configuration,
-    ) -> Outcome<(Written, Previewed)> {
+    ) -> Outcome<(GeneratedTemplate, ImportPreview)> {
         let mut round = 1;
         let mut last = None;
         loop {
-            let written = template(all, state, configuration)?;
-            let (submission, more) = self.submission(call, all, &written)?;
+            let generated = template(imported, state, configuration)?;
+            let (submission, more) = self.submission(ctx, imported, &generated)?;
             let previewed = preview(client, &submission, &more).await;
-            let is_last = round == ROUNDS;
+            let is_last = round == MAX_PREVIEW_ROUNDS;
             round += 1;
             let previewed = match previewed {
                 Ok(previewed) => previewed,
-                Err(error) if !is_last && mend(all, error.problems()) => continue,
-                // Saying more has only made it worse: the preview before tells what is really wrong.
+                Err(error) if !is_last && fix_rejected_properties(imported, error.problems()) => {
+                    continue;
+                }
+                // The added properties caused this error, so return the previous preview, which
+                // shows the real problem.
                 Err(error) => {
                     let last = last.filter(|_| !error.problems().is_empty());
-                    return last.ok_or_else(|| with_sources(error, &sources(&written)));
+                    return last.ok_or_else(|| with_sources(error, &sources(&generated)));
                 }
             };
             let mut more = false;
             for resource in &previewed.resources {
-                if let Some(object) = all.iter_mut().find(|it| it.name == resource.name) {
+                if let Some(object) = imported.iter_mut().find(|it| it.name == resource.name) {
                     more |= match resource.action == "refuse" && resource.properties.is_empty() {
-                        true => object.say_all(),
-                        false => object.say(&resource.properties),
+                        true => object.include_all(),
+                        false => object.include(&resource.properties),
                     };
                 }
             }
             if !more || is_last {
-                warn(&previewed.summary.warnings, &sources(&written));
-                return Ok((written, previewed));
+                warn(&previewed.summary.warnings, &sources(&generated));
+                return Ok((generated, previewed));
             }
-            last = Some((written, previewed));
+            last = Some((generated, previewed));
         }
     }
 
-    /// The submission of a template whose resources have their objects already.
+    /// Builds a submission in the stack export format, so that each resource adopts its existing
+    /// object.
     fn submission(
         &self,
-        call: &Call,
-        all: &[Object],
-        written: &Written,
-    ) -> Outcome<(Submission, More)> {
-        let resources: Map<String, Json> = all.iter().map(Object::exported).collect();
+        ctx: &CliContext,
+        imported: &[ImportedObject],
+        generated: &GeneratedTemplate,
+    ) -> Outcome<(Submission, SubmitOptions)> {
+        let resources: Map<String, Json> = imported.iter().map(ImportedObject::exported).collect();
         let document = json!({
-            "template": written.text,
-            "environment": written.environment(),
+            "template": generated.text,
+            "environment": generated.environment(),
             "resources": resources,
         });
-        let nothing = Text::new("template", "{}");
-        let gathered = Gathered::around(nothing, Path::new("."), self.inputs)?.complete()?;
+        let empty = Text::new("template", "{}");
+        let bundle =
+            TemplateBundle::load_for_document(empty, Path::new("."), self.inputs)?.into_bundle()?;
         let document = Text::new("template", document.to_string());
-        let gathered = Gathered {
-            document,
-            ..gathered
-        };
-        let submission = gathered.submission(v1::Verb::Create, call.stack(self.stack));
-        let more = More {
+        let bundle = TemplateBundle { document, ..bundle };
+        let submission = bundle.submission(v1::Verb::Create, ctx.stack(self.stack));
+        let more = SubmitOptions {
             is_export: true,
-            ..More::default()
+            ..SubmitOptions::default()
         };
         Ok((submission, more))
     }
 
     fn show(
         &self,
-        call: &Call,
-        all: &[Object],
-        written: &Written,
-        previewed: &Previewed,
+        ctx: &CliContext,
+        imported: &[ImportedObject],
+        generated: &GeneratedTemplate,
+        previewed: &ImportPreview,
         notes: &[&str],
     ) -> Outcome {
         let address = |name: &str| {
-            let object = all.iter().find(|object| object.name == name);
+            let object = imported.iter().find(|object| object.name == name);
             object.map_or("", |object| &object.address)
         };
         let mut out = Out::new();
-        match call.form() {
-            Form::Json if self.preview => {
+        match ctx.format() {
+            OutputFormat::Json if self.preview => {
                 let resources = previewed.resources.iter().map(|resource| {
                     json!({
                         "name": resource.name,
@@ -297,25 +323,25 @@ impl Request<'_> {
                 out.json(&json!({
                     "resources": resources.collect::<Vec<_>>(),
                     "notes": notes,
-                    "template": written.text,
+                    "template": generated.text,
                 }))?;
             }
-            Form::Json => {}
-            Form::Table => {
+            OutputFormat::Json => {}
+            OutputFormat::Table => {
                 for resource in &previewed.resources {
                     let from = text::cell(address(&resource.name));
                     let shown = table::preview(resource);
                     let (line, changes) = shown.split_once('\n').unwrap_or((&shown, ""));
-                    out.line(&format!("{line}  was {from}"))?;
+                    out.line(&format!("{line}  from {from}"))?;
                     if !changes.is_empty() {
                         out.line(changes)?;
                     }
                 }
-                out.line(&table::preview_sum(&previewed.summary))?;
+                out.line(&table::preview_summary(&previewed.summary))?;
             }
         }
-        out.done()?;
-        if call.form() == Form::Table {
+        out.finish()?;
+        if ctx.format() == OutputFormat::Table {
             for note in notes {
                 output::note(&format!("note: {note}"));
             }
@@ -323,12 +349,12 @@ impl Request<'_> {
         Ok(())
     }
 
-    /// Writes the template, and its secrets beside it. Neither takes the place of a file that is there.
-    fn write(&self, to: Option<&Path>, written: &Written) -> Outcome<Vec<PathBuf>> {
+    /// Writes the template and its secrets file, without overwriting existing files.
+    fn write(&self, to: Option<&Path>, generated: &GeneratedTemplate) -> Outcome<Vec<PathBuf>> {
         let Some(to) = to else {
             return Ok(Vec::new());
         };
-        let secrets = (!written.secrets.is_empty()).then(|| secrets_of(to));
+        let secrets = (!generated.secrets.is_empty()).then(|| secrets_path(to));
         let environments = self.inputs.environments.iter().chain(&secrets);
         let environments = environments.map(|file| format!(" -e {}", file.display()));
         let stack = match to.file_stem().is_some_and(|stem| stem == self.stack) {
@@ -336,19 +362,19 @@ impl Request<'_> {
             false => format!(" {} -f", self.stack),
         };
         let head = format!(
-            "# Managed by Terraform before. `anneal up{}{stack} {}` keeps it so.\n",
+            "# Imported from Terraform. Apply with `anneal up{}{stack} {}`.\n",
             text::cell(&environments.collect::<String>()),
             text::cell(&to.display().to_string()),
         );
-        let mut files = vec![(to.to_owned(), head + &written.text, 0o666)];
+        let mut files = vec![(to.to_owned(), head + &generated.text, 0o666)];
         if let Some(beside) = secrets {
             let mut secrets = String::new();
-            let environment = written.environment().to_string();
-            Rendering::begin(&environment, &mut secrets)
-                .map_err(|error| Failure::refused(error.to_string()))?;
+            let environment = generated.environment().to_string();
+            TemplateRenderer::begin(&environment, &mut secrets)
+                .map_err(|error| Failure::new(error.to_string()))?;
             files.push((beside, secrets, 0o600));
         }
-        let mut made = Vec::new();
+        let mut created = Vec::new();
         for (path, text, mode) in files {
             let open = OpenOptions::new()
                 .write(true)
@@ -356,78 +382,83 @@ impl Request<'_> {
                 .mode(mode)
                 .open(&path);
             if open.is_ok() {
-                made.push(path.clone());
+                created.push(path.clone());
             }
             let result = open.and_then(|mut file| file.write_all(text.as_bytes()));
             if let Err(error) = result {
-                made.iter()
+                created
+                    .iter()
                     .for_each(|file| drop(std::fs::remove_file(file)));
-                return Err(Failure::refused_with(
-                    format!("{} can't be written: {error}", path.display()),
-                    "--template FILE names another place; nothing was taken over",
+                return Err(Failure::with_hint(
+                    format!("cannot write {}: {error}", path.display()),
+                    "no resources were imported; choose another path with --template FILE",
                 ));
             }
         }
-        Ok(made)
+        Ok(created)
     }
 }
 
-/// Whether Terraform has replaced something, and has still to delete what was there before.
+/// Returns `true` if the state has deposed objects, which Terraform has replaced but not yet
+/// deleted.
 fn has_deposed(state: &StateFile) -> bool {
     let mut instances = state.resources.iter().flat_map(|it| &it.instances);
     instances.any(|instance| instance.deposed.is_some())
 }
 
-/// Where the values of a template's hidden parameters are.
-fn secrets_of(template: &Path) -> PathBuf {
+/// Returns the path of the file that holds the values of a template's hidden parameters.
+fn secrets_path(template: &Path) -> PathBuf {
     template.with_extension("secrets.yaml")
 }
 
-fn sources(written: &Written) -> Sources {
+fn sources(generated: &GeneratedTemplate) -> Sources {
     let mut sources = Sources::default();
-    sources.add("template", written.text.as_bytes());
+    sources.add("template", generated.text.as_bytes());
     sources
 }
 
 async fn preview(
     client: &Client,
     submission: &Submission,
-    more: &More,
-) -> Result<Previewed, Error> {
+    more: &SubmitOptions,
+) -> Result<ImportPreview, Error> {
     let mut preview = client.preview_with(submission, more).await?;
     let mut resources = Vec::new();
     while let Some(resource) = preview.next().await? {
         resources.push(resource);
     }
-    Ok(Previewed {
+    Ok(ImportPreview {
         summary: preview.summary,
         resources,
     })
 }
 
-/// Leaves out one property of each resource whose provider does not take it, or says all of those that lack something. Whether there was
-/// anything to do.
-fn mend(all: &mut [Object], problems: &[v1::Problem]) -> bool {
-    let mut mended = false;
-    for object in all {
-        let within = format!("resources.{}.", object.name);
-        let own = problems.iter().filter(|it| it.severity != "warning");
-        let own: Vec<&str> = own
-            .filter_map(|it| it.field.strip_prefix(&within))
+/// Adjusts each object that has validation errors, and returns `true` if any object changed.
+///
+/// Omits one rejected property if possible. Otherwise assumes that a property is missing and
+/// includes all properties.
+fn fix_rejected_properties(imported: &mut [ImportedObject], problems: &[v1::Problem]) -> bool {
+    let mut changed = false;
+    for object in imported {
+        let prefix = format!("resources.{}.", object.name);
+        let errors = problems.iter().filter(|it| it.severity != "warning");
+        let errors: Vec<&str> = errors
+            .filter_map(|it| it.field.strip_prefix(&prefix))
             .collect();
-        if own.is_empty() {
+        if errors.is_empty() {
             continue;
         }
-        let properties = own
+        let properties = errors
             .iter()
             .filter_map(|field| field.strip_prefix("properties."));
         let mut properties: Vec<&str> = properties
             .filter_map(|field| field.split(['.', '[']).next())
             .collect();
-        // Of two that exclude each other the shorter name is the usual one.
+        // Of two conflicting properties, the shorter name is usually the intended property, so omit
+        // the longer name first.
         properties.sort_by_key(|name| std::cmp::Reverse(name.len()));
-        let left_out = properties.iter().any(|name| object.leave_out(name));
-        mended |= left_out || object.say_all();
+        let omitted = properties.iter().any(|name| object.omit(name));
+        changed |= omitted || object.include_all();
     }
-    mended
+    changed
 }

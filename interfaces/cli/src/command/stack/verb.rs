@@ -1,187 +1,188 @@
-//! `anneal stack delete|check|pause|resume|cancel|rollback`: changes that need no document.
+//! Stack commands that take no document, such as `delete`, `check`, `pause`, `resume`, `cancel` and
+//! `rollback`.
 
 use anneal_client::{Client, Error, Goal, RequestId, StackName, v1};
 use clap::Args;
 
-use super::Named;
-use crate::call::{Call, Session};
-use crate::cli::{CallLimit, Form, Patience, Wait};
-use crate::command::change::Base;
+use super::StackArgs;
+use crate::cli::{OutputFormat, RequestTimeout, WaitArgs, WaitMode};
+use crate::client_error::failure;
+use crate::command::change::BaseRevision;
+use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
-use crate::exit::{DIFFERED, Failure, Outcome, REFUSED};
-use crate::follow::{Change, conclude, watch_it_go};
+use crate::exit::{DRIFT_DETECTED, FAILURE, Failure, Outcome};
+use crate::follow::{CommittedChange, finish_with_goal, watch_before_delete};
 use crate::output::{Out, json, table};
-use crate::refusal::failure;
 
-/// What delete and abandon take.
+/// Arguments of `anneal stack delete` and `abandon`.
 #[derive(Debug, Args)]
 pub(crate) struct Delete {
     #[command(flatten)]
-    named: Named,
+    target: StackArgs,
 
     #[command(flatten)]
-    wait: Wait,
+    wait: WaitArgs,
 
     #[command(flatten)]
-    base: Base,
+    base: BaseRevision,
 
     #[command(flatten)]
-    pub(crate) limit: CallLimit,
+    pub(crate) limit: RequestTimeout,
 }
 
 impl Delete {
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         let base = self.base.base_revision;
-        Verb {
-            named: &self.named,
+        StackOperation {
+            target: &self.target,
             wait: &self.wait,
-            words: "being deleted",
+            verb: "being deleted",
             goal: |_| Goal::Deleted,
             deletes: true,
         }
-        .run(call, async |client, request, stack| {
+        .run(ctx, async |client, request, stack| {
             client.delete_stack(request, stack, base).await
         })
         .await
     }
 
-    pub(crate) async fn abandon(self, call: &Call) -> Outcome {
+    pub(crate) async fn abandon(self, ctx: &CliContext) -> Outcome {
         let base = self.base.base_revision;
-        Verb {
-            named: &self.named,
+        StackOperation {
+            target: &self.target,
             wait: &self.wait,
-            words: "being forgotten",
+            verb: "being abandoned",
             goal: |_| Goal::Deleted,
             deletes: true,
         }
-        .run(call, async |client, request, stack| {
+        .run(ctx, async |client, request, stack| {
             client.abandon_stack(request, stack, base).await
         })
         .await
     }
 }
 
-/// What pause, suspend and resume take.
+/// Arguments of `anneal stack pause`, `suspend` and `resume`.
 #[derive(Debug, Args)]
-pub(crate) struct Plain {
+pub(crate) struct StackActionArgs {
     #[command(flatten)]
-    named: Named,
+    target: StackArgs,
 
     #[command(flatten)]
-    wait: Wait,
+    wait: WaitArgs,
 
     #[command(flatten)]
-    pub(crate) limit: CallLimit,
+    pub(crate) limit: RequestTimeout,
 }
 
-impl Plain {
-    pub(crate) async fn pause(self, call: &Call) -> Outcome {
-        Verb {
-            named: &self.named,
+impl StackActionArgs {
+    pub(crate) async fn pause(self, ctx: &CliContext) -> Outcome {
+        StackOperation {
+            target: &self.target,
             wait: &self.wait,
-            words: "paused",
+            verb: "paused",
             goal: |_| Goal::Quiet,
             deletes: false,
         }
-        .run(call, async |client, request, stack| {
+        .run(ctx, async |client, request, stack| {
             client.pause(request, stack).await
         })
         .await
     }
 
-    pub(crate) async fn suspend(self, call: &Call) -> Outcome {
-        Verb {
-            named: &self.named,
+    pub(crate) async fn suspend(self, ctx: &CliContext) -> Outcome {
+        StackOperation {
+            target: &self.target,
             wait: &self.wait,
-            words: "being suspended",
+            verb: "being suspended",
             goal: converged,
             deletes: false,
         }
-        .run(call, async |client, request, stack| {
+        .run(ctx, async |client, request, stack| {
             client.suspend(request, stack).await
         })
         .await
     }
 
-    pub(crate) async fn resume(self, call: &Call) -> Outcome {
-        Verb {
-            named: &self.named,
+    pub(crate) async fn resume(self, ctx: &CliContext) -> Outcome {
+        StackOperation {
+            target: &self.target,
             wait: &self.wait,
-            words: "resumed",
+            verb: "resumed",
             goal: converged,
             deletes: false,
         }
-        .run(call, async |client, request, stack| {
+        .run(ctx, async |client, request, stack| {
             client.resume(request, stack).await
         })
         .await
     }
 }
 
-/// Interrupts a stack.
+/// Arguments of `anneal stack cancel`.
 #[derive(Debug, Args)]
 pub(crate) struct Cancel {
     #[command(flatten)]
-    named: Named,
+    target: StackArgs,
 
-    /// Go back to the last settled revision instead of pausing
+    /// Roll back to the last settled revision instead of pausing
     #[arg(long)]
     rollback: bool,
 
     #[command(flatten)]
-    wait: Wait,
+    wait: WaitArgs,
 
     #[command(flatten)]
-    pub(crate) limit: CallLimit,
+    pub(crate) limit: RequestTimeout,
 }
 
 impl Cancel {
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         let rollback = self.rollback;
-        Verb {
-            named: &self.named,
+        StackOperation {
+            target: &self.target,
             wait: &self.wait,
-            words: if rollback { "going back" } else { "paused" },
+            verb: if rollback { "rolling back" } else { "paused" },
             goal: if rollback { converged } else { |_| Goal::Quiet },
             deletes: false,
         }
-        .run(call, async |client, request, stack| {
+        .run(ctx, async |client, request, stack| {
             client.cancel(request, stack, rollback).await
         })
         .await
     }
 }
 
-/// Goes back.
+/// Arguments of `anneal stack rollback`.
 #[derive(Debug, Args)]
 pub(crate) struct Rollback {
     #[command(flatten)]
-    named: Named,
+    target: StackArgs,
 
-    /// To this revision instead of the last settled one
+    /// Revision to roll back to [default: the last settled revision]
     #[arg(long, value_name = "N")]
     to: Option<u64>,
 
     #[command(flatten)]
-    wait: Wait,
+    wait: WaitArgs,
 
     #[command(flatten)]
-    base: Base,
+    base: BaseRevision,
 
     #[command(flatten)]
-    pub(crate) limit: CallLimit,
+    pub(crate) limit: RequestTimeout,
 }
 
 impl Rollback {
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
-        Verb {
-            named: &self.named,
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        StackOperation {
+            target: &self.target,
             wait: &self.wait,
-            words: "going back",
+            verb: "rolling back",
             goal: converged,
             deletes: false,
         }
-        .run(call, async |client, request, stack| {
+        .run(ctx, async |client, request, stack| {
             client
                 .rollback(request, stack, self.to, self.base.base_revision)
                 .await
@@ -190,34 +191,34 @@ impl Rollback {
     }
 }
 
-/// What all of them do: ask, then follow if that was asked for.
-pub(super) struct Verb<'a> {
-    pub(super) named: &'a Named,
-    pub(super) wait: &'a Wait,
-    pub(super) words: &'static str,
+/// The common flow of these commands: send a request, then wait for the goal if `--wait` is given.
+pub(super) struct StackOperation<'a> {
+    pub(super) target: &'a StackArgs,
+    pub(super) wait: &'a WaitArgs,
+    pub(super) verb: &'static str,
     pub(super) goal: fn(&v1::ChangeReply) -> Goal,
     pub(super) deletes: bool,
 }
 
-impl Verb<'_> {
+impl StackOperation<'_> {
     pub(super) async fn run(
         self,
-        call: &Call,
-        ask: impl AsyncFnOnce(&Client, &RequestId, &StackName) -> Result<v1::ChangeReply, Error>,
+        ctx: &CliContext,
+        send: impl AsyncFnOnce(&Client, &RequestId, &StackName) -> Result<v1::ChangeReply, Error>,
     ) -> Outcome {
-        let stack = call.stack(&self.named.stack);
-        let session = call.open_to_change(self.wait).await?;
+        let stack = ctx.stack(&self.target.stack);
+        let session = ctx.open_to_change(self.wait).await?;
         let outcome = async {
-            let since = match self.deletes {
-                true => watch_it_go(&session.client, &stack, self.wait.patience()).await?,
+            let watch = match self.deletes {
+                true => watch_before_delete(&session.client, &stack, self.wait.mode()).await?,
                 false => None,
             };
-            let reply = ask(&session.client, &RequestId::fresh(), &stack)
+            let reply = send(&session.client, &RequestId::fresh(), &stack)
                 .await
                 .map_err(failure)?;
             let goal = (self.goal)(&reply);
-            let change = Change::of(&stack, reply, self.words).with(since);
-            conclude(call, &session, change, goal, self.wait.patience()).await
+            let change = CommittedChange::from_reply(&stack, reply, self.verb).with_watch(watch);
+            finish_with_goal(ctx, &session, change, goal, self.wait.mode()).await
         }
         .await;
         session.close().await;
@@ -225,73 +226,74 @@ impl Verb<'_> {
     }
 }
 
-/// Reads everything now.
+/// Arguments of `anneal stack check`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Differences are healed or only reported, as the stack's --drift says; with --wait, this follows \
-the healing to its end. Exits with 1 if something could not be read."
+    after_help = "Drift is repaired or only reported, depending on the stack's --drift policy. With \
+     --wait, the command waits for the repair to complete. Exits with code 1 if a resource \
+     could not be read."
 )]
 pub(crate) struct Check {
     #[command(flatten)]
-    named: Named,
+    target: StackArgs,
 
     #[command(flatten)]
-    wait: Wait,
+    wait: WaitArgs,
 
-    /// Exit with 6 if something was not as it should be
+    /// Exit with code 6 if drift is detected
     #[arg(long)]
     detailed_exitcode: bool,
 
     #[command(flatten)]
-    pub(crate) limit: CallLimit,
+    pub(crate) limit: RequestTimeout,
 }
 
 impl Check {
-    pub(crate) async fn run(self, call: &Call) -> Outcome {
-        // Somebody has to read the resources, so an embedded member is an engine too.
-        let session = call.open(Purpose::Act).await?;
-        let outcome = self.ask(call, &session).await;
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        // Reading resources requires an engine, so the embedded member must execute actions.
+        let session = ctx.open(Purpose::Execute).await?;
+        let outcome = self.check_and_wait(ctx, &session).await;
         session.close().await;
         outcome
     }
 
-    async fn ask(&self, call: &Call, session: &Session) -> Outcome {
-        let stack = call.stack(&self.named.stack);
+    async fn check_and_wait(&self, ctx: &CliContext, session: &Session) -> Outcome {
+        let stack = ctx.stack(&self.target.stack);
         let request = RequestId::fresh();
         let checked = session.client.check(&request, &stack);
         let reply = session.unless_interrupted(checked).await?;
         let reply = reply.map_err(failure)?;
         let mut out = Out::new();
         let index = reply.index;
-        let unread = !reply.failures.is_empty();
-        let differed = self.detailed_exitcode && !reply.drifts.is_empty();
-        match call.form() {
-            Form::Table => out.text(&table::check(&reply))?,
-            Form::Json => out.json(&json::Check::from(reply))?,
+        let has_read_failures = !reply.failures.is_empty();
+        let has_drift = self.detailed_exitcode && !reply.drifts.is_empty();
+        match ctx.format() {
+            OutputFormat::Table => out.text(&table::check(&reply))?,
+            OutputFormat::Json => out.json(&json::Check::from(reply))?,
         }
-        out.done()?;
-        let healed = match self.wait.patience() {
-            Patience::Committed => Ok(()),
-            patience => {
-                let change = Change {
+        out.finish()?;
+        let repaired = match self.wait.mode() {
+            WaitMode::UntilCommitted => Ok(()),
+            wait_mode => {
+                let change = CommittedChange {
                     stack: &stack,
                     id: 0,
                     revision: 0,
                     index,
                     changed: true,
                     verb: "checked",
-                    looks: false,
-                    since: None,
+                    refresh_external: false,
+                    deletion_watch: None,
                 };
                 let goal = Goal::Converged { revision: 0 };
-                crate::follow::quietly(call, session, change, goal, patience).await
+                crate::follow::wait_quietly(ctx, session, change, goal, wait_mode).await
             }
         };
-        healed?;
-        // What could not be read is listed in the answer.
-        match (unread, differed) {
-            (true, _) => Err(Failure::Silent(REFUSED)),
-            (false, true) => Err(Failure::Silent(DIFFERED)),
+        repaired?;
+        // The output already lists the resources that could not be read.
+        match (has_read_failures, has_drift) {
+            (true, _) => Err(Failure::Silent(FAILURE)),
+            (false, true) => Err(Failure::Silent(DRIFT_DETECTED)),
             (false, false) => Ok(()),
         }
     }

@@ -1,36 +1,36 @@
-//! `anneal tls show`: what certificates say, in words.
+//! `anneal tls show`: prints a human-readable description of certificates.
 
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde::Serialize;
 
-use super::DIRECTORY;
-use crate::call::Call;
-use crate::certificates::pem::{self, Certificate, Key};
-use crate::certificates::{now, words};
-use crate::cli::Form;
-use crate::exit::{Failure, Outcome, REFUSED};
+use super::DEFAULT_DIRECTORY;
+use crate::certificates::pem::{self, Certificate, KeyStatus};
+use crate::certificates::{describe, now};
+use crate::cli::OutputFormat;
+use crate::context::CliContext;
+use crate::exit::{FAILURE, Failure, Outcome};
 use crate::output::{self, Out, table};
 
-/// Explains certificates.
+/// Arguments of `anneal tls show`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Takes certificates of any maker, as PEM or DER. The key of FILE.crt is looked for in FILE.key. Who signed a \
-certificate is not checked."
+    after_help = "Accepts PEM or DER certificates from any issuer. The key for FILE.crt is read from \
+     FILE.key. Signatures are not verified."
 )]
 pub(crate) struct Show {
-    /// The certificates [default: every .crt in --dir]
+    /// Certificate files [default: all .crt files in --dir]
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
 
-    /// Where certificates are looked for if none is named
-    #[arg(long = "dir", value_name = "DIR", default_value = DIRECTORY)]
+    /// Directory to search if no FILE is given
+    #[arg(long = "dir", value_name = "DIR", default_value = DEFAULT_DIRECTORY)]
     directory: PathBuf,
 }
 
 #[derive(Serialize)]
-struct Json<'a> {
+struct CertificateJson<'a> {
     file: String,
     common_name: Option<&'a str>,
     purpose: &'static str,
@@ -42,62 +42,67 @@ struct Json<'a> {
     addresses: Vec<String>,
     begins: String,
     ends: String,
-    /// Null without a key beside it that can be read.
+    /// Null if no readable key file exists next to the certificate.
     key_fits: Option<bool>,
     fingerprint: &'a str,
 }
 
-/// A certificate, and where it was found.
-struct Found {
+/// A certificate and its key, with the paths from which they were read.
+struct LoadedCertificate {
     file: PathBuf,
     certificate: Certificate,
     key_file: PathBuf,
-    key: Key,
+    key: KeyStatus,
 }
 
 impl Show {
-    pub(super) fn run(self, call: &Call) -> Outcome {
+    pub(super) fn run(self, ctx: &CliContext) -> Outcome {
         let files = match self.files.is_empty() {
-            true => within(&self.directory)?,
+            true => certificate_files_in(&self.directory)?,
             false => self.files,
         };
         let (mut found, mut failed) = (Vec::new(), false);
         for file in files {
-            match look(&file) {
+            match load_certificates(&file) {
                 Ok(certificates) => found.extend(certificates),
                 Err(failure) => {
-                    output::complain(&failure);
+                    output::print_failure(&failure);
                     failed = true;
                 }
             }
         }
         if found.is_empty() {
-            return Err(Failure::Silent(REFUSED));
+            return Err(Failure::Silent(FAILURE));
         }
         let mut out = Out::new();
-        match call.form() {
-            Form::Json => out.json(&found.iter().map(Found::json).collect::<Vec<_>>())?,
-            Form::Table => {
-                let blocks: Vec<String> = found.iter().map(Found::block).collect();
+        match ctx.format() {
+            OutputFormat::Json => out.json(
+                &found
+                    .iter()
+                    .map(LoadedCertificate::json)
+                    .collect::<Vec<_>>(),
+            )?,
+            OutputFormat::Table => {
+                let blocks: Vec<String> = found.iter().map(LoadedCertificate::block).collect();
                 out.text(&blocks.join("\n"))?;
             }
         }
-        out.done()?;
+        out.finish()?;
         match failed {
-            true => Err(Failure::Silent(REFUSED)),
+            true => Err(Failure::Silent(FAILURE)),
             false => Ok(()),
         }
     }
 }
 
-/// The certificates of a directory, by name.
-fn within(directory: &Path) -> Outcome<Vec<PathBuf>> {
-    let shown = directory.display();
+/// Lists the `.crt` files in a directory, sorted by name.
+fn certificate_files_in(directory: &Path) -> Outcome<Vec<PathBuf>> {
+    let display_path = directory.display();
     let entries = std::fs::read_dir(directory).and_then(Iterator::collect::<Result<Vec<_>, _>>);
     let entries = entries.map_err(|error| {
-        Failure::refused_with(
-            format!("cannot read {shown}: {error}"),
-            "name the certificates, or where they are: --dir DIR",
+        Failure::with_hint(
+            format!("cannot read {display_path}: {error}"),
+            "pass the certificate files, or their directory with --dir DIR",
         )
     })?;
     let paths = entries.iter().map(std::fs::DirEntry::path);
@@ -106,19 +111,19 @@ fn within(directory: &Path) -> Outcome<Vec<PathBuf>> {
         .collect();
     files.sort();
     match files.is_empty() {
-        true => Err(Failure::refused(format!(
-            "there is no certificate (.crt) in {shown}"
+        true => Err(Failure::new(format!(
+            "no .crt files found in {display_path}"
         ))),
         false => Ok(files),
     }
 }
 
-fn look(file: &Path) -> Outcome<Vec<Found>> {
+fn load_certificates(file: &Path) -> Outcome<Vec<LoadedCertificate>> {
     let key_file = file.with_extension("key");
-    let key = pem::key(&key_file);
-    let found = pem::certificates(file)?
+    let key = pem::read_key(&key_file);
+    let found = pem::read_certificates(file)?
         .into_iter()
-        .map(|certificate| Found {
+        .map(|certificate| LoadedCertificate {
             file: file.to_owned(),
             certificate,
             key_file: key_file.clone(),
@@ -127,11 +132,11 @@ fn look(file: &Path) -> Outcome<Vec<Found>> {
     Ok(found.collect())
 }
 
-impl Found {
-    fn key_fits(&self) -> Option<bool> {
+impl LoadedCertificate {
+    fn key_matches(&self) -> Option<bool> {
         match &self.key {
-            Key::Public(public) => Some(*public == self.certificate.identity.public_key),
-            Key::Missing | Key::Unreadable(_) => None,
+            KeyStatus::Public(public) => Some(*public == self.certificate.identity.public_key),
+            KeyStatus::Missing | KeyStatus::Unreadable(_) => None,
         }
     }
 
@@ -139,10 +144,10 @@ impl Found {
         let identity = &self.certificate.identity;
         let file = self.key_file.display();
         let key = match &self.key {
-            Key::Missing => format!("there is no {file}"),
-            Key::Unreadable(why) => format!("{file} can't be used: {why}"),
-            Key::Public(_) if self.key_fits() == Some(true) => format!("{file} fits"),
-            Key::Public(_) => format!("{file} does not fit: it is another certificate's"),
+            KeyStatus::Missing => format!("{file} not found"),
+            KeyStatus::Unreadable(reason) => format!("{file} cannot be used: {reason}"),
+            KeyStatus::Public(_) if self.key_matches() == Some(true) => format!("{file} matches"),
+            KeyStatus::Public(_) => format!("{file} does not match this certificate"),
         };
         table::block(&[
             ("file", self.file.display().to_string()),
@@ -153,16 +158,16 @@ impl Found {
                     .clone()
                     .unwrap_or_else(|| "none".into()),
             ),
-            ("purpose", words::purpose(identity).into()),
-            ("identity", words::role(identity)),
-            ("reached as", words::hosts(identity)),
-            ("valid from", words::time(identity.not_before)),
+            ("purpose", describe::purpose(identity).into()),
+            ("identity", describe::role(identity)),
+            ("hosts", describe::hosts(identity)),
+            ("valid from", describe::time(identity.not_before)),
             (
                 "valid until",
                 format!(
                     "{}, {}",
-                    words::time(identity.not_after),
-                    words::end(identity, now())
+                    describe::time(identity.not_after),
+                    describe::validity(identity, now())
                 ),
             ),
             ("key", key),
@@ -170,21 +175,21 @@ impl Found {
         ])
     }
 
-    fn json(&self) -> Json<'_> {
+    fn json(&self) -> CertificateJson<'_> {
         let identity = &self.certificate.identity;
-        Json {
+        CertificateJson {
             file: self.file.display().to_string(),
             common_name: identity.common_name.as_deref(),
-            purpose: words::purpose(identity),
+            purpose: describe::purpose(identity),
             is_authority: identity.is_authority,
             for_servers: identity.for_servers,
             for_clients: identity.for_clients,
             uris: &identity.uris,
             dns_names: &identity.dns_names,
             addresses: identity.addresses.iter().map(ToString::to_string).collect(),
-            begins: words::time(identity.not_before),
-            ends: words::time(identity.not_after),
-            key_fits: self.key_fits(),
+            begins: describe::time(identity.not_before),
+            ends: describe::time(identity.not_after),
+            key_fits: self.key_matches(),
             fingerprint: &identity.fingerprint,
         }
     }

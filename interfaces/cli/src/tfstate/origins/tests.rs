@@ -1,4 +1,4 @@
-//! Which references the source proves for an argument.
+//! Tests for tracing an argument back to the references in the Terraform source.
 
 use anneal_terraform::language::read;
 use serde_json::json;
@@ -22,8 +22,8 @@ output "ids" { value = a_net.n[*].id }
 resource "a_net" "n" { owner = var.owner }
 "#;
 
-/// The origins of the string `same` at `path` (`*` and numbers are elements) of instance 1 of
-/// `resource`, when `a_thing.it` has this body.
+/// Traces the string `same` at `path` in instance 1 of `resource`, with `body` as the body of
+/// `a_thing.it`. In `path`, `*` and numbers select elements.
 fn origins_in(resource: &str, body: &str, path: &str) -> String {
     let root = format!("{ROOT}resource \"a_thing\" \"it\" {{\n{body}\n}}\n");
     let mut sources = Sources::default();

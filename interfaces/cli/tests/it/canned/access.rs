@@ -1,13 +1,13 @@
-//! Who may do what, as the canned cluster says.
+//! Canned responses of the `Access` service.
 
 use anneal_client::v1;
 use anneal_client::v1::access_server::Access;
 use tonic::{Code, Request, Response};
 
-use super::messages::refusal;
-use super::services::{Answer, Canned};
+use super::messages::error_status;
+use super::services::{Canned, RpcResult};
 
-const MADE_MS: u64 = 1_767_225_600_000;
+const TIMESTAMP_MS: u64 = 1_767_225_600_000;
 
 fn grants() -> Vec<v1::Grant> {
     let grant = |role: &str, namespace: Option<&str>| v1::Grant {
@@ -17,7 +17,7 @@ fn grants() -> Vec<v1::Grant> {
     vec![grant("operator", Some("web")), grant("viewer", None)]
 }
 
-fn revoked() -> Answer<v1::ChangeReply> {
+fn changed_reply() -> RpcResult<v1::ChangeReply> {
     Ok(Response::new(v1::ChangeReply {
         changed: true,
         index: 42,
@@ -27,18 +27,18 @@ fn revoked() -> Answer<v1::ChangeReply> {
 
 #[tonic::async_trait]
 impl Access for Canned {
-    async fn who_am_i(&self, _: Request<v1::WhoAmIRequest>) -> Answer<v1::WhoAmIReply> {
+    async fn who_am_i(&self, _: Request<v1::WhoAmIRequest>) -> RpcResult<v1::WhoAmIReply> {
         Ok(Response::new(v1::WhoAmIReply {
             known_by: "token".into(),
             name: "deploy".into(),
             id: "a1b2c3d4".into(),
             grants: grants(),
             member: false,
-            expires_ms: MADE_MS,
+            expires_ms: TIMESTAMP_MS,
         }))
     }
 
-    async fn sign_in(&self, _: Request<v1::SignInRequest>) -> Answer<v1::SignInReply> {
+    async fn sign_in(&self, _: Request<v1::SignInRequest>) -> RpcResult<v1::SignInReply> {
         Ok(Response::new(v1::SignInReply {
             code: "Q7x".into(),
             address: "10.0.0.7:7400".into(),
@@ -46,19 +46,19 @@ impl Access for Canned {
         }))
     }
 
-    async fn create_token(&self, _: Request<v1::CreateTokenRequest>) -> Answer<v1::ChangeReply> {
-        revoked()
+    async fn create_token(&self, _: Request<v1::CreateTokenRequest>) -> RpcResult<v1::ChangeReply> {
+        changed_reply()
     }
 
     async fn revoke_token(
         &self,
         request: Request<v1::RevokeTokenRequest>,
-    ) -> Answer<v1::ChangeReply> {
+    ) -> RpcResult<v1::ChangeReply> {
         match request.into_inner().id.as_str() {
-            "a1b2c3d4" => revoked(),
+            "a1b2c3d4" => changed_reply(),
             id => {
                 let text = format!("there is no token {id}");
-                Err(refusal(Code::NotFound, "token_not_found", text))
+                Err(error_status(Code::NotFound, "token_not_found", text))
             }
         }
     }
@@ -66,23 +66,23 @@ impl Access for Canned {
     async fn revoke_certificate(
         &self,
         _: Request<v1::RevokeCertificateRequest>,
-    ) -> Answer<v1::ChangeReply> {
-        revoked()
+    ) -> RpcResult<v1::ChangeReply> {
+        changed_reply()
     }
 
-    async fn list(&self, _: Request<v1::ListAccessRequest>) -> Answer<v1::ListAccessReply> {
+    async fn list(&self, _: Request<v1::ListAccessRequest>) -> RpcResult<v1::ListAccessReply> {
         let token = v1::Token {
             id: "a1b2c3d4".into(),
             name: "deploy".into(),
             grants: grants(),
-            created_ms: MADE_MS,
+            created_ms: TIMESTAMP_MS,
             expires_ms: 0,
             by: "ann@desk".into(),
         };
         let certificate = v1::RevokedCertificate {
             fingerprint: "ab".repeat(32),
             name: "laptop".into(),
-            revoked_ms: MADE_MS,
+            revoked_ms: TIMESTAMP_MS,
             not_after_ms: 0,
             by: "ann@desk".into(),
         };

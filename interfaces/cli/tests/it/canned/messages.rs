@@ -1,10 +1,10 @@
-//! The answers.
+//! Protobuf messages that the fake cluster returns.
 
 use anneal_client::v1;
 use prost::Message;
 use tonic::{Code, Status};
 
-/// A stack, by its name.
+/// Returns the stack for the scenario that `name` selects, or a `NotFound` status.
 pub(crate) fn stack(name: &str) -> Result<v1::Stack, Status> {
     let counts = |settled, in_flight, failed| v1::Counts {
         settled,
@@ -53,7 +53,7 @@ pub(crate) fn stack(name: &str) -> Result<v1::Stack, Status> {
     })
 }
 
-/// Outputs of every kind.
+/// Returns string, list, sensitive, hidden and failed outputs.
 pub(crate) fn outputs() -> Vec<v1::Output> {
     let output = |name: &str, json: &str| v1::Output {
         name: name.into(),
@@ -82,7 +82,7 @@ pub(crate) fn outputs() -> Vec<v1::Output> {
     ]
 }
 
-/// A settled and a failed resource.
+/// Returns a settled resource and a failed resource.
 pub(crate) fn resources() -> Vec<v1::Resource> {
     let attribute = |name: &str, json: &str, hidden| v1::Attribute {
         name: name.into(),
@@ -129,7 +129,7 @@ pub(crate) fn resources() -> Vec<v1::Resource> {
     ]
 }
 
-/// Two events of a stack.
+/// Returns the events of a stack. The stack `rolled` also has failure and rollback events.
 pub(crate) fn events(stack: &str) -> Vec<v1::Event> {
     let event = |index, resource: &str, kind: &str, text: &str| v1::Event {
         index,
@@ -162,9 +162,9 @@ pub(crate) fn events(stack: &str) -> Vec<v1::Event> {
     events
 }
 
-/// What became of a stack whose name somebody has taken since, as a watch tells it that began before: the deletion, and not the
-/// new stack.
-pub(crate) fn last_events(stack: &str) -> Vec<v1::Event> {
+/// Returns the final events of a deleted stack whose name has since been reused. A watch that
+/// started earlier reports the deletion, not the new stack.
+pub(crate) fn deleted_stack_events(stack: &str) -> Vec<v1::Event> {
     let [revised, deleted] = events(stack).try_into().expect("two events");
     vec![
         v1::Event {
@@ -178,8 +178,8 @@ pub(crate) fn last_events(stack: &str) -> Vec<v1::Event> {
     ]
 }
 
-/// Those of the new stack.
-pub(crate) fn events_anew(stack: &str) -> Vec<v1::Event> {
+/// Returns the events of the recreated stack.
+pub(crate) fn recreated_stack_events(stack: &str) -> Vec<v1::Event> {
     let mut events = events(stack);
     for event in &mut events {
         event.index += 10;
@@ -189,7 +189,7 @@ pub(crate) fn events_anew(stack: &str) -> Vec<v1::Event> {
     events
 }
 
-/// Old and new value of a property.
+/// Returns a sample change of `property`, with old and new values.
 pub(crate) fn change(property: &str) -> v1::PropertyChange {
     let (before, after) = match property {
         "content" => (r#""port = 80\nuser = a\n""#, r#""port = 8080\nuser = a\n""#),
@@ -205,9 +205,9 @@ pub(crate) fn change(property: &str) -> v1::PropertyChange {
     }
 }
 
-/// Three revisions: made, changed by somebody who did not say who, taken back.
+/// Returns three revisions: a create, an update without an author, and a rollback.
 pub(crate) fn revisions() -> Vec<v1::Revision> {
-    let made = |revision: u64, by: &str, change: &str| v1::Revision {
+    let new_revision = |revision: u64, by: &str, change: &str| v1::Revision {
         revision,
         time_ms: 1_700_000_000_000 + revision * 60_000,
         by: by.into(),
@@ -217,18 +217,18 @@ pub(crate) fn revisions() -> Vec<v1::Revision> {
     vec![
         v1::Revision {
             settled: true,
-            ..made(1, "ann@laptop", "create")
+            ..new_revision(1, "ann@laptop", "create")
         },
-        made(2, "", "update"),
+        new_revision(2, "", "update"),
         v1::Revision {
             rollback_to: 1,
             current: true,
-            ..made(3, "anneal (--on-failure rollback)", "rollback")
+            ..new_revision(3, "anneal (--on-failure rollback)", "rollback")
         },
     ]
 }
 
-/// What is wrong with the stack `bad`.
+/// Returns the compile errors of the stack `bad`.
 pub(crate) fn problems() -> Vec<v1::Problem> {
     vec![v1::Problem {
         severity: "error".into(),
@@ -242,8 +242,8 @@ pub(crate) fn problems() -> Vec<v1::Problem> {
     }]
 }
 
-/// A refusal with its stable word.
-pub(crate) fn refusal(code: Code, reason: &str, message: String) -> Status {
+/// Builds an error status with the machine-readable `reason` in its details.
+pub(crate) fn error_status(code: Code, reason: &str, message: String) -> Status {
     let detail = v1::ErrorDetail {
         reason: reason.into(),
         problems: if reason == "invalid_template" {
@@ -257,9 +257,9 @@ pub(crate) fn refusal(code: Code, reason: &str, message: String) -> Status {
     Status::with_details(code, message, detail.encode_to_vec().into())
 }
 
-/// There is no such stack.
+/// Returns the error status for a stack that does not exist.
 pub(crate) fn not_found(stack: &str) -> Status {
-    refusal(
+    error_status(
         Code::NotFound,
         "stack_not_found",
         format!("there is no stack {stack} in namespace default"),

@@ -1,6 +1,14 @@
-//! A cluster that answers from a script, so that what the binary makes of each answer can be held against a committed
-//! copy. What a stack does is in its name: `web` converged, `broken` failed, `slow` never ends, `bad` does not
-//! compile, `rolled` failed and went back, `anew` was deleted and made anew by somebody, `nothing` is not there.
+//! A fake cluster with canned responses, for comparing the CLI's output with golden files.
+//!
+//! The stack name selects the scenario:
+//!
+//! - `web` has converged.
+//! - `broken` has failed.
+//! - `slow` never converges.
+//! - `bad` does not compile.
+//! - `rolled` failed and was rolled back.
+//! - `anew` was deleted and then recreated by another user.
+//! - `nothing` does not exist.
 
 mod access;
 mod messages;
@@ -22,7 +30,7 @@ use tonic::transport::Server;
 
 use services::Canned;
 
-/// The running server; it ends with the value.
+/// A running fake server that shuts down on drop.
 pub(crate) struct CannedCluster {
     address: SocketAddr,
     stop: Option<oneshot::Sender<()>>,
@@ -30,10 +38,10 @@ pub(crate) struct CannedCluster {
 }
 
 impl CannedCluster {
-    /// Starts it on a free port.
+    /// Starts the server on a free loopback port.
     pub(crate) fn start() -> Self {
         let (stop, stopped) = oneshot::channel();
-        let (tell, told) = std::sync::mpsc::channel();
+        let (address_tx, address_rx) = std::sync::mpsc::channel();
         let thread = thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread()
                 .enable_all()
@@ -41,8 +49,9 @@ impl CannedCluster {
                 .expect("a runtime");
             runtime.block_on(async move {
                 let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-                tell.send(listener.local_addr().expect("an address"))
-                    .expect("somebody waits for the address");
+                address_tx
+                    .send(listener.local_addr().expect("an address"))
+                    .expect("the caller waits for the address");
                 let serve = Server::builder()
                     .add_service(StacksServer::new(Canned))
                     .add_service(ResourcesServer::new(Canned))
@@ -51,7 +60,7 @@ impl CannedCluster {
                     .add_service(AccessServer::new(Canned))
                     .add_service(ClusterServer::new(Canned))
                     .serve_with_incoming(TcpListenerStream::new(listener));
-                // Streams that never end would hold up an orderly end.
+                // A graceful shutdown would wait forever for the infinite watch streams.
                 tokio::select! {
                     served = serve => served.expect("the server serves"),
                     _ = stopped => {}
@@ -59,13 +68,13 @@ impl CannedCluster {
             });
         });
         Self {
-            address: told.recv().expect("the server starts"),
+            address: address_rx.recv().expect("the server starts"),
             stop: Some(stop),
             thread: Some(thread),
         }
     }
 
-    /// HOST:PORT.
+    /// Returns the server's address as `HOST:PORT`.
     pub(crate) fn endpoint(&self) -> String {
         self.address.to_string()
     }
@@ -74,12 +83,12 @@ impl CannedCluster {
 impl Drop for CannedCluster {
     fn drop(&mut self) {
         if let Some(stop) = self.stop.take() {
-            // The server may have ended by itself already.
+            // The server may already have stopped.
             let _ = stop.send(());
         }
         if let Some(thread) = self.thread.take() {
-            let ended = thread.join();
-            assert!(ended.is_ok() || thread::panicking(), "the server panicked");
+            let joined = thread.join();
+            assert!(joined.is_ok() || thread::panicking(), "the server panicked");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The services that give the answers.
+//! gRPC service implementations of the fake cluster.
 
 use std::pin::Pin;
 
@@ -14,22 +14,22 @@ use tokio_stream::{Stream, StreamExt};
 use tonic::{Code, Request, Response, Status, Streaming};
 
 use super::messages::{
-    change, events, events_anew, last_events, not_found, outputs, problems, refusal, resources,
-    revisions, stack,
+    change, deleted_stack_events, error_status, events, not_found, outputs, problems,
+    recreated_stack_events, resources, revisions, stack,
 };
 
-pub(super) type Answer<T> = Result<Response<T>, Status>;
-type Many<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
+pub(super) type RpcResult<T> = Result<Response<T>, Status>;
+type ResponseStream<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
-/// All services.
+/// Implements every gRPC service with canned responses.
 #[derive(Clone, Copy)]
 pub(crate) struct Canned;
 
-fn many<T: Send + 'static>(items: Vec<T>) -> Many<T> {
+fn stream_of<T: Send + 'static>(items: Vec<T>) -> ResponseStream<T> {
     Box::pin(tokio_stream::iter(items.into_iter().map(Ok)))
 }
 
-fn changed(name: &str) -> Answer<v1::ChangeReply> {
+fn change_reply(name: &str) -> RpcResult<v1::ChangeReply> {
     stack(name)?;
     Ok(Response::new(v1::ChangeReply {
         stack_id: 12,
@@ -39,7 +39,7 @@ fn changed(name: &str) -> Answer<v1::ChangeReply> {
     }))
 }
 
-async fn header(chunks: Streaming<v1::SubmitChunk>) -> Result<v1::SubmitHeader, Status> {
+async fn read_header(chunks: Streaming<v1::SubmitChunk>) -> Result<v1::SubmitHeader, Status> {
     let mut chunks = chunks;
     let mut header = None;
     while let Some(chunk) = chunks.next().await {
@@ -50,31 +50,35 @@ async fn header(chunks: Streaming<v1::SubmitChunk>) -> Result<v1::SubmitHeader, 
     let header = header.ok_or_else(|| Status::invalid_argument("no header"))?;
     if header.name == "bad" {
         let message = "the template does not compile".to_string();
-        return Err(refusal(Code::InvalidArgument, "invalid_template", message));
+        return Err(error_status(
+            Code::InvalidArgument,
+            "invalid_template",
+            message,
+        ));
     }
     if header.base_revision.is_some_and(|base| base != 3) {
         let message = "the stack is at revision 3".to_string();
-        return Err(refusal(Code::Aborted, "base_moved", message));
+        return Err(error_status(Code::Aborted, "base_moved", message));
     }
     Ok(header)
 }
 
 #[tonic::async_trait]
 impl Stacks for Canned {
-    type PreviewStream = Many<v1::PreviewItem>;
-    type TemplateStream = Many<v1::TextChunk>;
-    type GraphStream = Many<v1::GraphChunk>;
-    type OverviewStream = Many<v1::Overview>;
-    type ExportStream = Many<v1::TextChunk>;
+    type PreviewStream = ResponseStream<v1::PreviewItem>;
+    type TemplateStream = ResponseStream<v1::TextChunk>;
+    type GraphStream = ResponseStream<v1::GraphChunk>;
+    type OverviewStream = ResponseStream<v1::Overview>;
+    type ExportStream = ResponseStream<v1::TextChunk>;
 
     async fn submit(
         &self,
         request: Request<Streaming<v1::SubmitChunk>>,
-    ) -> Answer<v1::SubmitReply> {
-        let header = header(request.into_inner()).await?;
+    ) -> RpcResult<v1::SubmitReply> {
+        let header = read_header(request.into_inner()).await?;
         if header.verb() == v1::Verb::Create && header.name == "web" {
             let message = "stack web exists already in namespace default".to_string();
-            return Err(refusal(Code::AlreadyExists, "stack_exists", message));
+            return Err(error_status(Code::AlreadyExists, "stack_exists", message));
         }
         stack(&header.name)?;
         Ok(Response::new(v1::SubmitReply {
@@ -90,9 +94,9 @@ impl Stacks for Canned {
     async fn preview(
         &self,
         request: Request<Streaming<v1::SubmitChunk>>,
-    ) -> Answer<Self::PreviewStream> {
+    ) -> RpcResult<Self::PreviewStream> {
         use v1::preview_item::Item;
-        header(request.into_inner()).await?;
+        read_header(request.into_inner()).await?;
         let resource = |name: &str, action: &str, properties: &[&str], because: &str| {
             Item::Resource(v1::PreviewResource {
                 name: name.into(),
@@ -129,39 +133,39 @@ impl Stacks for Canned {
             .into_iter()
             .map(|item| v1::PreviewItem { item: Some(item) })
             .collect();
-        Ok(Response::new(many(items)))
+        Ok(Response::new(stream_of(items)))
     }
 
     async fn validate(
         &self,
         _request: Request<Streaming<v1::SubmitChunk>>,
-    ) -> Answer<v1::ValidateReply> {
+    ) -> RpcResult<v1::ValidateReply> {
         Ok(Response::new(v1::ValidateReply {
             problems: problems(),
         }))
     }
 
-    async fn delete(&self, request: Request<v1::DeleteRequest>) -> Answer<v1::ChangeReply> {
-        changed(&request.into_inner().name)
+    async fn delete(&self, request: Request<v1::DeleteRequest>) -> RpcResult<v1::ChangeReply> {
+        change_reply(&request.into_inner().name)
     }
 
-    async fn pause(&self, request: Request<v1::StackVerbRequest>) -> Answer<v1::ChangeReply> {
-        changed(&request.into_inner().name)
+    async fn pause(&self, request: Request<v1::StackVerbRequest>) -> RpcResult<v1::ChangeReply> {
+        change_reply(&request.into_inner().name)
     }
 
-    async fn resume(&self, request: Request<v1::StackVerbRequest>) -> Answer<v1::ChangeReply> {
-        changed(&request.into_inner().name)
+    async fn resume(&self, request: Request<v1::StackVerbRequest>) -> RpcResult<v1::ChangeReply> {
+        change_reply(&request.into_inner().name)
     }
 
-    async fn cancel(&self, request: Request<v1::CancelRequest>) -> Answer<v1::ChangeReply> {
-        changed(&request.into_inner().name)
+    async fn cancel(&self, request: Request<v1::CancelRequest>) -> RpcResult<v1::ChangeReply> {
+        change_reply(&request.into_inner().name)
     }
 
-    async fn rollback(&self, request: Request<v1::RollbackRequest>) -> Answer<v1::ChangeReply> {
-        changed(&request.into_inner().name)
+    async fn rollback(&self, request: Request<v1::RollbackRequest>) -> RpcResult<v1::ChangeReply> {
+        change_reply(&request.into_inner().name)
     }
 
-    async fn check(&self, request: Request<v1::StackVerbRequest>) -> Answer<v1::CheckReply> {
+    async fn check(&self, request: Request<v1::StackVerbRequest>) -> RpcResult<v1::CheckReply> {
         stack(&request.into_inner().name)?;
         Ok(Response::new(v1::CheckReply {
             left: Vec::new(),
@@ -193,15 +197,18 @@ impl Stacks for Canned {
         }))
     }
 
-    async fn show(&self, request: Request<v1::StackRef>) -> Answer<v1::Stack> {
+    async fn show(&self, request: Request<v1::StackRef>) -> RpcResult<v1::Stack> {
         Ok(Response::new(stack(&request.into_inner().name)?))
     }
 
-    async fn list(&self, request: Request<v1::ListStacksRequest>) -> Answer<v1::ListStacksReply> {
+    async fn list(
+        &self,
+        request: Request<v1::ListStacksRequest>,
+    ) -> RpcResult<v1::ListStacksReply> {
         if request.get_ref().namespace == "empty" {
             return Ok(Response::new(v1::ListStacksReply::default()));
         }
-        // Two pages.
+        // Split the list into two pages to exercise pagination.
         let (name, next) = match request.into_inner().page_token.as_str() {
             "" => ("broken", "2"),
             _ => ("web", ""),
@@ -216,21 +223,21 @@ impl Stacks for Canned {
         }))
     }
 
-    async fn template(&self, request: Request<v1::StackRef>) -> Answer<Self::TemplateStream> {
+    async fn template(&self, request: Request<v1::StackRef>) -> RpcResult<Self::TemplateStream> {
         stack(&request.into_inner().name)?;
         let parts = ["heat_template_version: 2021-04-16\n", "resources: {}\n"];
         let parts = parts.map(|text| v1::TextChunk {
             data: text.as_bytes().to_vec().into(),
         });
-        Ok(Response::new(many(parts.into())))
+        Ok(Response::new(stream_of(parts.into())))
     }
 
-    async fn outputs(&self, request: Request<v1::OutputsRequest>) -> Answer<v1::OutputsReply> {
+    async fn outputs(&self, request: Request<v1::OutputsRequest>) -> RpcResult<v1::OutputsReply> {
         let names = request.into_inner().names;
         let mut outputs = outputs();
         outputs.retain(|output| names.is_empty() || names.contains(&output.name));
         if outputs.is_empty() {
-            return Err(refusal(
+            return Err(error_status(
                 Code::NotFound,
                 "output_not_found",
                 format!("there is no output {}", names.join(", ")),
@@ -239,15 +246,15 @@ impl Stacks for Canned {
         Ok(Response::new(v1::OutputsReply { outputs }))
     }
 
-    async fn overview(&self, _: Request<v1::StackRef>) -> Answer<Self::OverviewStream> {
-        Err(refusal(
+    async fn overview(&self, _: Request<v1::StackRef>) -> RpcResult<Self::OverviewStream> {
+        Err(error_status(
             Code::Unimplemented,
             "",
-            "only pages ask for this".into(),
+            "only the web UI calls this method".into(),
         ))
     }
 
-    async fn graph(&self, request: Request<v1::StackRef>) -> Answer<Self::GraphStream> {
+    async fn graph(&self, request: Request<v1::StackRef>) -> RpcResult<Self::GraphStream> {
         stack(&request.into_inner().name)?;
         let chunk = |resource: v1::Resource| v1::GraphChunk {
             nodes: vec![v1::GraphNode {
@@ -257,12 +264,12 @@ impl Stacks for Canned {
                 requires: resource.requires,
             }],
         };
-        Ok(Response::new(many(
+        Ok(Response::new(stream_of(
             resources().into_iter().map(chunk).collect(),
         )))
     }
 
-    async fn history(&self, request: Request<v1::HistoryRequest>) -> Answer<v1::HistoryReply> {
+    async fn history(&self, request: Request<v1::HistoryRequest>) -> RpcResult<v1::HistoryReply> {
         let request = request.into_inner();
         stack(&request.stack.unwrap_or_default().name)?;
         let (revisions, next_page_token) = match request.page_token.as_str() {
@@ -275,35 +282,38 @@ impl Stacks for Canned {
         }))
     }
 
-    async fn suspend(&self, request: Request<v1::StackVerbRequest>) -> Answer<v1::ChangeReply> {
-        changed(&request.into_inner().name)
+    async fn suspend(&self, request: Request<v1::StackVerbRequest>) -> RpcResult<v1::ChangeReply> {
+        change_reply(&request.into_inner().name)
     }
 
-    async fn begin_check(&self, request: Request<v1::StackVerbRequest>) -> Answer<v1::ChangeReply> {
-        changed(&request.into_inner().name)
+    async fn begin_check(
+        &self,
+        request: Request<v1::StackVerbRequest>,
+    ) -> RpcResult<v1::ChangeReply> {
+        change_reply(&request.into_inner().name)
     }
 
-    async fn abandon(&self, request: Request<v1::DeleteRequest>) -> Answer<v1::ChangeReply> {
-        changed(&request.into_inner().name)
+    async fn abandon(&self, request: Request<v1::DeleteRequest>) -> RpcResult<v1::ChangeReply> {
+        change_reply(&request.into_inner().name)
     }
 
-    async fn export(&self, request: Request<v1::StackRef>) -> Answer<Self::ExportStream> {
+    async fn export(&self, request: Request<v1::StackRef>) -> RpcResult<Self::ExportStream> {
         stack(&request.into_inner().name)?;
         let parts = [r#"{"name":"web","#, r#""resources":{}}"#];
         let parts = parts.map(|text| v1::TextChunk {
             data: text.as_bytes().to_vec().into(),
         });
-        Ok(Response::new(many(parts.into())))
+        Ok(Response::new(stream_of(parts.into())))
     }
 
     async fn take_snapshot(
         &self,
         request: Request<v1::SnapshotRequest>,
-    ) -> Answer<v1::ChangeReply> {
-        changed(&request.into_inner().name)
+    ) -> RpcResult<v1::ChangeReply> {
+        change_reply(&request.into_inner().name)
     }
 
-    async fn snapshots(&self, request: Request<v1::StackRef>) -> Answer<v1::SnapshotsReply> {
+    async fn snapshots(&self, request: Request<v1::StackRef>) -> RpcResult<v1::SnapshotsReply> {
         stack(&request.into_inner().name)?;
         Ok(Response::new(v1::SnapshotsReply {
             snapshots: vec![v1::Snapshot {
@@ -318,18 +328,18 @@ impl Stacks for Canned {
     async fn restore_snapshot(
         &self,
         request: Request<v1::SnapshotRequest>,
-    ) -> Answer<v1::ChangeReply> {
-        changed(&request.into_inner().name)
+    ) -> RpcResult<v1::ChangeReply> {
+        change_reply(&request.into_inner().name)
     }
 
     async fn delete_snapshot(
         &self,
         request: Request<v1::SnapshotRequest>,
-    ) -> Answer<v1::ChangeReply> {
-        changed(&request.into_inner().name)
+    ) -> RpcResult<v1::ChangeReply> {
+        change_reply(&request.into_inner().name)
     }
 
-    async fn explain(&self, request: Request<v1::ExplainRequest>) -> Answer<v1::ExplainReply> {
+    async fn explain(&self, request: Request<v1::ExplainRequest>) -> RpcResult<v1::ExplainReply> {
         let request = request.into_inner();
         stack(&request.stack.unwrap_or_default().name)?;
         Ok(Response::new(v1::ExplainReply {
@@ -351,7 +361,7 @@ impl Resources for Canned {
     async fn list(
         &self,
         request: Request<v1::ListResourcesRequest>,
-    ) -> Answer<v1::ListResourcesReply> {
+    ) -> RpcResult<v1::ListResourcesReply> {
         stack(&request.into_inner().stack.unwrap_or_default().name)?;
         Ok(Response::new(v1::ListResourcesReply {
             resources: resources(),
@@ -359,11 +369,11 @@ impl Resources for Canned {
         }))
     }
 
-    async fn show(&self, request: Request<v1::ResourceRef>) -> Answer<v1::Resource> {
+    async fn show(&self, request: Request<v1::ResourceRef>) -> RpcResult<v1::Resource> {
         let name = request.into_inner().name;
         let found = resources().into_iter().find(|found| found.name == name);
         let missing = || {
-            refusal(
+            error_status(
                 Code::NotFound,
                 "resource_not_found",
                 format!("stack web has no resource {name}"),
@@ -372,19 +382,19 @@ impl Resources for Canned {
         Ok(Response::new(found.ok_or_else(missing)?))
     }
 
-    async fn retry(&self, request: Request<v1::ResourceVerbRequest>) -> Answer<v1::ChangeReply> {
-        changed(&request.into_inner().stack)
+    async fn retry(&self, request: Request<v1::ResourceVerbRequest>) -> RpcResult<v1::ChangeReply> {
+        change_reply(&request.into_inner().stack)
     }
 
-    async fn resolve(&self, request: Request<v1::ResolveRequest>) -> Answer<v1::ChangeReply> {
-        changed(&request.into_inner().stack)
+    async fn resolve(&self, request: Request<v1::ResolveRequest>) -> RpcResult<v1::ChangeReply> {
+        change_reply(&request.into_inner().stack)
     }
 
-    async fn import(&self, request: Request<v1::ImportRequest>) -> Answer<v1::ChangeReply> {
-        changed(&request.into_inner().stack)
+    async fn import(&self, request: Request<v1::ImportRequest>) -> RpcResult<v1::ChangeReply> {
+        change_reply(&request.into_inner().stack)
     }
 
-    async fn preview_import(&self, _: Request<v1::ImportRequest>) -> Answer<v1::CheckReply> {
+    async fn preview_import(&self, _: Request<v1::ImportRequest>) -> RpcResult<v1::CheckReply> {
         Ok(Response::new(v1::CheckReply {
             read: 1,
             ..Default::default()
@@ -394,22 +404,26 @@ impl Resources for Canned {
     async fn mark_health(
         &self,
         request: Request<v1::MarkHealthRequest>,
-    ) -> Answer<v1::ChangeReply> {
-        changed(&request.into_inner().stack)
+    ) -> RpcResult<v1::ChangeReply> {
+        change_reply(&request.into_inner().stack)
     }
 
-    async fn restart(&self, request: Request<v1::ResourceRef>) -> Answer<v1::RestartReply> {
+    async fn restart(&self, request: Request<v1::ResourceRef>) -> RpcResult<v1::RestartReply> {
         if request.into_inner().name != "server" {
-            let why = "resource page: nothing of type Anneal::File runs".to_owned();
-            return Err(refusal(Code::FailedPrecondition, "not_restarted", why));
+            let message = "resource page: nothing of type Anneal::File runs".to_owned();
+            return Err(error_status(
+                Code::FailedPrecondition,
+                "not_restarted",
+                message,
+            ));
         }
         Ok(Response::new(v1::RestartReply {}))
     }
 
-    async fn logs(&self, request: Request<v1::LogsRequest>) -> Answer<v1::LogsReply> {
+    async fn logs(&self, request: Request<v1::LogsRequest>) -> RpcResult<v1::LogsReply> {
         if request.into_inner().name != "server" {
-            let why = "resource page: nothing that it has printed is kept".to_owned();
-            return Err(refusal(Code::NotFound, "no_logs", why));
+            let message = "resource page: nothing that it has printed is kept".to_owned();
+            return Err(error_status(Code::NotFound, "no_logs", message));
         }
         Ok(Response::new(v1::LogsReply {
             text: "listening on port 80\nready\n".to_owned(),
@@ -423,32 +437,43 @@ impl Resources for Canned {
 
 #[tonic::async_trait]
 impl Signals for Canned {
-    async fn send(&self, request: Request<v1::SignalRequest>) -> Answer<v1::ChangeReply> {
+    async fn send(&self, request: Request<v1::SignalRequest>) -> RpcResult<v1::ChangeReply> {
         let request = request.into_inner();
         if request.name != "server" {
-            let why = "resource page is of type Anneal::File, which takes no signals".to_owned();
-            return Err(refusal(Code::FailedPrecondition, "takes_no_signals", why));
+            let message =
+                "resource page is of type Anneal::File, which takes no signals".to_owned();
+            return Err(error_status(
+                Code::FailedPrecondition,
+                "takes_no_signals",
+                message,
+            ));
         }
-        changed(&request.stack)
+        change_reply(&request.stack)
     }
 
-    async fn metadata(&self, _: Request<v1::MetadataRequest>) -> Answer<v1::MetadataReply> {
+    async fn metadata(&self, _: Request<v1::MetadataRequest>) -> RpcResult<v1::MetadataReply> {
         Ok(Response::new(v1::MetadataReply {
             json: r#"{"disk": {"status": "SUCCESS"}}"#.into(),
             changed_ms: 1_700_000_000_000,
         }))
     }
 
-    async fn clear_hook(&self, request: Request<v1::ClearHookRequest>) -> Answer<v1::ChangeReply> {
-        changed(&request.into_inner().stack)
+    async fn clear_hook(
+        &self,
+        request: Request<v1::ClearHookRequest>,
+    ) -> RpcResult<v1::ChangeReply> {
+        change_reply(&request.into_inner().stack)
     }
 }
 
 #[tonic::async_trait]
 impl Events for Canned {
-    type WatchStream = Many<v1::WatchReply>;
+    type WatchStream = ResponseStream<v1::WatchReply>;
 
-    async fn list(&self, request: Request<v1::ListEventsRequest>) -> Answer<v1::ListEventsReply> {
+    async fn list(
+        &self,
+        request: Request<v1::ListEventsRequest>,
+    ) -> RpcResult<v1::ListEventsReply> {
         let name = request.into_inner().stack.unwrap_or_default().name;
         stack(&name)?;
         Ok(Response::new(v1::ListEventsReply {
@@ -458,13 +483,13 @@ impl Events for Canned {
         }))
     }
 
-    async fn watch(&self, request: Request<v1::WatchRequest>) -> Answer<Self::WatchStream> {
+    async fn watch(&self, request: Request<v1::WatchRequest>) -> RpcResult<Self::WatchStream> {
         let request = request.into_inner();
         let stack = stack(&request.stack).map_err(|_| not_found(&request.stack))?;
         let never_ends = stack.status == "converging";
         let events = match (request.stack.as_str(), request.with_stack) {
-            ("anew", true) => events_anew(&request.stack),
-            ("anew", false) => last_events(&request.stack),
+            ("anew", true) => recreated_stack_events(&request.stack),
+            ("anew", false) => deleted_stack_events(&request.stack),
             (name, _) => events(name),
         };
         let mut replies: Vec<v1::WatchReply> = events
@@ -482,28 +507,29 @@ impl Events for Canned {
         }
         if never_ends && request.with_stack {
             return Ok(Response::new(Box::pin(
-                many(replies).chain(tokio_stream::pending()),
+                stream_of(replies).chain(tokio_stream::pending()),
             )));
         }
-        Ok(Response::new(many(replies)))
+        Ok(Response::new(stream_of(replies)))
     }
 }
 
-fn verb(request: v1::MemberVerbRequest) -> Answer<v1::MemberVerbReply> {
+fn member_reply(request: v1::MemberVerbRequest) -> RpcResult<v1::MemberVerbReply> {
     if request.member == 3 || request.member == 0 {
         return Ok(Response::new(v1::MemberVerbReply {
             leader: 1,
             changed: true,
         }));
     }
-    Err(refusal(
+    Err(error_status(
         Code::NotFound,
         "member_not_found",
         format!("there is no member {}", request.member),
     ))
 }
 
-/// One that is well, one of the first release, one that is down after its state was found to differ.
+/// Returns three members: a healthy member, a member that runs the first release, and a member that
+/// went down after its state diverged.
 fn releases() -> Vec<v1::MemberRelease> {
     let member = |id, version: &str, newest_level| v1::MemberRelease {
         id,
@@ -524,9 +550,9 @@ fn releases() -> Vec<v1::MemberRelease> {
 
 #[tonic::async_trait]
 impl Cluster for Canned {
-    type BackupStream = Many<v1::BackupChunk>;
+    type BackupStream = ResponseStream<v1::BackupChunk>;
 
-    async fn members(&self, _request: Request<v1::MembersRequest>) -> Answer<v1::MembersReply> {
+    async fn members(&self, _request: Request<v1::MembersRequest>) -> RpcResult<v1::MembersReply> {
         let member = |id, role: &str| v1::Member {
             id,
             address: format!("127.0.0.1:740{id}"),
@@ -547,7 +573,7 @@ impl Cluster for Canned {
         }))
     }
 
-    async fn status(&self, _request: Request<v1::MembersRequest>) -> Answer<v1::ClusterStatus> {
+    async fn status(&self, _request: Request<v1::MembersRequest>) -> RpcResult<v1::ClusterStatus> {
         Ok(Response::new(v1::ClusterStatus {
             cluster_id: "c-1".into(),
             leader: 1,
@@ -575,18 +601,20 @@ impl Cluster for Canned {
         }))
     }
 
-    async fn backup(&self, _: Request<v1::MembersRequest>) -> Answer<Self::BackupStream> {
-        Err(Status::unimplemented("nobody asks for it"))
+    async fn backup(&self, _: Request<v1::MembersRequest>) -> RpcResult<Self::BackupStream> {
+        Err(Status::unimplemented(
+            "the fake cluster does not support backups",
+        ))
     }
 
-    async fn clear_alarm(&self, _: Request<v1::ClearAlarmRequest>) -> Answer<v1::ChangeReply> {
+    async fn clear_alarm(&self, _: Request<v1::ClearAlarmRequest>) -> RpcResult<v1::ChangeReply> {
         Ok(Response::new(v1::ChangeReply {
             changed: true,
             ..Default::default()
         }))
     }
 
-    async fn audit(&self, _: Request<v1::AuditRequest>) -> Answer<v1::AuditReply> {
+    async fn audit(&self, _: Request<v1::AuditRequest>) -> RpcResult<v1::AuditReply> {
         let entry = v1::AuditEntry {
             index: 40,
             time_ms: 1_700_000_000_000,
@@ -602,32 +630,35 @@ impl Cluster for Canned {
         }))
     }
 
-    async fn drain(&self, request: Request<v1::MemberVerbRequest>) -> Answer<v1::MemberVerbReply> {
-        verb(request.into_inner())
+    async fn drain(
+        &self,
+        request: Request<v1::MemberVerbRequest>,
+    ) -> RpcResult<v1::MemberVerbReply> {
+        member_reply(request.into_inner())
     }
 
     async fn undrain(
         &self,
         request: Request<v1::MemberVerbRequest>,
-    ) -> Answer<v1::MemberVerbReply> {
-        verb(request.into_inner())
+    ) -> RpcResult<v1::MemberVerbReply> {
+        member_reply(request.into_inner())
     }
 
-    async fn pause(&self, _: Request<v1::ClusterVerbRequest>) -> Answer<v1::ChangeReply> {
+    async fn pause(&self, _: Request<v1::ClusterVerbRequest>) -> RpcResult<v1::ChangeReply> {
         Ok(Response::new(v1::ChangeReply {
             changed: true,
             ..Default::default()
         }))
     }
 
-    async fn resume(&self, _: Request<v1::ClusterVerbRequest>) -> Answer<v1::ChangeReply> {
+    async fn resume(&self, _: Request<v1::ClusterVerbRequest>) -> RpcResult<v1::ChangeReply> {
         Ok(Response::new(v1::ChangeReply {
             changed: true,
             ..Default::default()
         }))
     }
 
-    async fn upgrade(&self, _request: Request<v1::UpgradeRequest>) -> Answer<v1::UpgradeReply> {
+    async fn upgrade(&self, _request: Request<v1::UpgradeRequest>) -> RpcResult<v1::UpgradeReply> {
         Ok(Response::new(v1::UpgradeReply {
             feature_level: 2,
             changed: true,
@@ -637,30 +668,39 @@ impl Cluster for Canned {
     async fn promote(
         &self,
         request: Request<v1::MemberVerbRequest>,
-    ) -> Answer<v1::MemberVerbReply> {
-        verb(request.into_inner())
+    ) -> RpcResult<v1::MemberVerbReply> {
+        member_reply(request.into_inner())
     }
 
-    async fn demote(&self, request: Request<v1::MemberVerbRequest>) -> Answer<v1::MemberVerbReply> {
-        verb(request.into_inner())
+    async fn demote(
+        &self,
+        request: Request<v1::MemberVerbRequest>,
+    ) -> RpcResult<v1::MemberVerbReply> {
+        member_reply(request.into_inner())
     }
 
-    async fn remove(&self, request: Request<v1::MemberVerbRequest>) -> Answer<v1::MemberVerbReply> {
-        verb(request.into_inner())
+    async fn remove(
+        &self,
+        request: Request<v1::MemberVerbRequest>,
+    ) -> RpcResult<v1::MemberVerbReply> {
+        member_reply(request.into_inner())
     }
 
     async fn transfer_leader(
         &self,
         request: Request<v1::MemberVerbRequest>,
-    ) -> Answer<v1::MemberVerbReply> {
-        verb(request.into_inner())
+    ) -> RpcResult<v1::MemberVerbReply> {
+        member_reply(request.into_inner())
     }
 
-    async fn activity(&self, _request: Request<v1::MembersRequest>) -> Answer<v1::ActivityReply> {
-        Err(Status::unimplemented("only pages ask this"))
+    async fn activity(
+        &self,
+        _request: Request<v1::MembersRequest>,
+    ) -> RpcResult<v1::ActivityReply> {
+        Err(Status::unimplemented("only the web UI calls this method"))
     }
 
-    async fn engines(&self, _request: Request<v1::MembersRequest>) -> Answer<v1::EnginesReply> {
+    async fn engines(&self, _request: Request<v1::MembersRequest>) -> RpcResult<v1::EnginesReply> {
         Ok(Response::new(v1::EnginesReply {
             engines: vec![v1::Engine {
                 member_id: 1,
@@ -678,7 +718,7 @@ impl Cluster for Canned {
     async fn forget_host(
         &self,
         _request: Request<v1::ForgetHostRequest>,
-    ) -> Answer<v1::ChangeReply> {
+    ) -> RpcResult<v1::ChangeReply> {
         Ok(Response::new(v1::ChangeReply {
             changed: true,
             ..Default::default()
@@ -688,7 +728,7 @@ impl Cluster for Canned {
     async fn providers(
         &self,
         _request: Request<v1::ProvidersRequest>,
-    ) -> Answer<v1::ProvidersReply> {
+    ) -> RpcResult<v1::ProvidersReply> {
         Ok(Response::new(v1::ProvidersReply {
             types: vec![v1::ProviderType {
                 provider: "OS::Heat".into(),

@@ -1,4 +1,4 @@
-//! Runs the real binary, away from the settings of whoever runs the tests.
+//! Helpers that run the `anneal` binary, isolated from the developer's own settings.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -6,52 +6,52 @@ use std::process::{Command, Output};
 use anneal_test_support::{Daemon, isolated_command};
 use tempfile::NamedTempFile;
 
-/// How a run ended.
+/// Exit code and captured output of a finished command.
 #[derive(Debug)]
-pub(crate) struct Ended {
-    /// The exit code; -1 when a signal ended it.
+pub(crate) struct CliOutput {
+    /// The exit code, or -1 if the process was terminated by a signal.
     pub(crate) code: i32,
-    /// All of standard output.
     pub(crate) stdout: String,
-    /// All of standard error.
+    /// Standard error, without lines that start with `LOCAL_MEMBER_NOTE`.
     pub(crate) stderr: String,
 }
 
-/// How it is told that a member runs at the default address, as one may where tests are run.
-pub(crate) const OF_A_MEMBER: &str = "note: a member runs on this machine";
+/// Prefix of the note that a member is listening on the default address. The note is filtered out
+/// because a developer may be running such a member during the tests.
+pub(crate) const LOCAL_MEMBER_NOTE: &str = "note: a member is running on this machine";
 
-impl From<Output> for Ended {
+impl From<Output> for CliOutput {
     fn from(output: Output) -> Self {
-        let stderr = String::from_utf8(output.stderr).expect("messages are UTF-8");
+        let stderr = String::from_utf8(output.stderr).expect("stderr is UTF-8");
         let lines = stderr.split_inclusive('\n');
         Self {
             code: output.status.code().unwrap_or(-1),
-            stdout: String::from_utf8(output.stdout).expect("answers are UTF-8"),
+            stdout: String::from_utf8(output.stdout).expect("stdout is UTF-8"),
             stderr: lines
-                .filter(|line| !line.starts_with(OF_A_MEMBER))
+                .filter(|line| !line.starts_with(LOCAL_MEMBER_NOTE))
                 .collect(),
         }
     }
 }
 
-/// The binary, ready to be given arguments.
+/// Returns an isolated `Command` for the `anneal` binary.
 pub(crate) fn command() -> Command {
     isolated_command(env!("CARGO_BIN_EXE_anneal"))
 }
 
-/// Runs it with these arguments.
-pub(crate) fn anneal(arguments: &[&str]) -> Ended {
+/// Runs `anneal` to completion.
+pub(crate) fn anneal(arguments: &[&str]) -> CliOutput {
     let output = command().args(arguments).output();
     output.expect("the binary starts").into()
 }
 
-/// Runs it in a directory.
-pub(crate) fn anneal_in(directory: &Path, arguments: &[&str]) -> Ended {
+/// Runs `anneal` to completion in `directory`.
+pub(crate) fn anneal_in(directory: &Path, arguments: &[&str]) -> CliOutput {
     let output = command().current_dir(directory).args(arguments).output();
     output.expect("the binary starts").into()
 }
 
-/// A member on a free port, with labels; it ends with the value.
+/// A member process on a free port. The process is killed on drop.
 pub(crate) struct Member {
     _process: Daemon,
     _log: NamedTempFile,
@@ -59,16 +59,17 @@ pub(crate) struct Member {
 }
 
 impl Member {
-    /// Starts it in this directory.
+    /// Starts a member in `directory` with the given engine labels.
     pub(crate) fn start(directory: &Path, labels: &[&str]) -> Self {
         let labels = labels.iter().flat_map(|label| ["--label", label]);
         let mut serve = command();
         serve.args(["serve", "--data-dir", "data"]).args(labels);
-        Self::run(serve.current_dir(directory))
+        Self::spawn(serve.current_dir(directory))
     }
 
-    /// Starts it by this command, which says everything but where it listens.
-    pub(crate) fn run(serve: &mut Command) -> Self {
+    /// Spawns the `serve` command with a `--listen` flag for a free port, and waits until the
+    /// member is serving.
+    pub(crate) fn spawn(serve: &mut Command) -> Self {
         let log = NamedTempFile::new().expect("a log file");
         let mut process = Daemon::spawn(serve.args(["--listen", "127.0.0.1:0"]), log.path());
         Self {
@@ -78,13 +79,14 @@ impl Member {
         }
     }
 
-    /// Runs a command that asks it.
-    pub(crate) fn ask(&self, arguments: &[&str]) -> Ended {
+    /// Runs a client command against this member.
+    pub(crate) fn run_client(&self, arguments: &[&str]) -> CliOutput {
         anneal(&[&["--endpoints", &self.address], arguments].concat())
     }
 }
 
-/// Holds a text against the committed one; with `BLESS` set, writes it.
+/// Asserts that `text` matches the golden file `name`. If `BLESS` is set, overwrites the file
+/// instead.
 pub(crate) fn compare_with_golden(name: &str, text: &str) {
     let path: PathBuf = [env!("CARGO_MANIFEST_DIR"), "tests", "golden", name]
         .iter()
@@ -103,10 +105,11 @@ pub(crate) fn compare_with_golden(name: &str, text: &str) {
         .position(|(old, new)| old != new)
         .unwrap_or_else(|| committed.lines().count().min(text.lines().count()));
     panic!(
-        "{} differs from line {} on:\n  committed: {}\n  now:       {}\nIf that is meant, write it anew with BLESS=1.",
+        "{} differs at line {}:\n  committed: {}\n  actual:    {}\nIf the change is \
+         intended, rerun with BLESS=1 to update the file.",
         path.display(),
         line + 1,
-        committed.lines().nth(line).unwrap_or("(its end)"),
-        text.lines().nth(line).unwrap_or("(its end)")
+        committed.lines().nth(line).unwrap_or("(end of file)"),
+        text.lines().nth(line).unwrap_or("(end of file)")
     );
 }

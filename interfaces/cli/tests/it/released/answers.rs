@@ -1,23 +1,25 @@
-//! What a program that read an old answer misses in a new one: its exit code, a field, the kind of a value, a word.
+//! Finds changes in a command's output that would break a script: a different exit code, a missing
+//! field, a different JSON type or a different keyword.
 
 use serde_json::Value;
 
-use crate::program::Ended;
+use crate::program::CliOutput;
 
-/// What `stack.yaml` holds in the recordings.
+/// Contents of `stack.yaml` when the recordings were created.
 pub(crate) const TEMPLATE: &str =
     "heat_template_version: 2021-04-16\nresources:\n  a: { type: OS::Heat::Nome }\n";
 
-/// An answer as it was.
-pub(crate) struct Recorded {
+/// The recorded result of a command in an earlier release.
+pub(crate) struct RecordedOutput {
     code: i32,
-    /// What was said in JSON: one value, or one a line.
-    said: Option<Vec<Value>>,
+    /// Standard output as a single JSON document or one document per line. `None` if the output is
+    /// not JSON.
+    json: Option<Vec<Value>>,
 }
 
-impl Recorded {
-    /// Reads it from a recording: standard output, then standard error after `! `, then the exit code.
-    pub(crate) fn read(text: &str) -> Self {
+impl RecordedOutput {
+    /// Parses a recorded block: stdout, then stderr lines prefixed with `! `, then the exit code.
+    pub(crate) fn parse(text: &str) -> Self {
         let lines = text.lines().filter(|line| !line.starts_with("! "));
         let (codes, output): (Vec<&str>, Vec<&str>) =
             lines.partition(|line| line.starts_with("exit "));
@@ -25,73 +27,74 @@ impl Recorded {
             .last()
             .and_then(|line| line["exit ".len()..].parse().ok());
         Self {
-            code: code.expect("an exit code ends an answer"),
-            said: json(&output.join("\n")),
+            code: code.expect("a recorded block ends with an exit code"),
+            json: parse_json(&output.join("\n")),
         }
     }
 }
 
-fn json(text: &str) -> Option<Vec<Value>> {
-    if let Ok(whole) = serde_json::from_str(text) {
-        return Some(vec![whole]);
+fn parse_json(text: &str) -> Option<Vec<Value>> {
+    if let Ok(document) = serde_json::from_str(text) {
+        return Some(vec![document]);
     }
     let lines = text.lines().map(serde_json::from_str);
     lines.collect::<Result<Vec<Value>, _>>().ok()
 }
 
-/// What is missing now.
-pub(crate) fn lost(then: &Recorded, now: &Ended) -> Vec<String> {
-    let mut lost = Vec::new();
-    if now.code != then.code {
-        let why = now.stderr.trim_end();
-        lost.push(format!("exit code {} was {}: {why}", now.code, then.code));
+/// Describes each incompatibility between the recorded output and the current output.
+pub(crate) fn find_regressions(old: &RecordedOutput, new: &CliOutput) -> Vec<String> {
+    let mut regressions = Vec::new();
+    if new.code != old.code {
+        let stderr = new.stderr.trim_end();
+        regressions.push(format!("exit code {} was {}: {stderr}", new.code, old.code));
     }
-    if let Some(said) = &then.said {
-        match json(&now.stdout) {
-            None => lost.push(format!("no JSON any more: {}", now.stdout)),
-            Some(now) => compare("", &said.clone().into(), &now.into(), &mut lost),
+    if let Some(old_json) = &old.json {
+        match parse_json(&new.stdout) {
+            None => regressions.push(format!("output is no longer JSON: {}", new.stdout)),
+            Some(new) => compare("", &old_json.clone().into(), &new.into(), &mut regressions),
         }
     }
-    lost
+    regressions
 }
 
-fn compare(at: &str, then: &Value, now: &Value, lost: &mut Vec<String>) {
-    match (then, now) {
-        // Nothing was there then; what is there now may be of any kind.
+fn compare(path: &str, old: &Value, new: &Value, regressions: &mut Vec<String>) {
+    match (old, new) {
+        // A value that used to be null may now have any type.
         (Value::Null, _)
         | (Value::Number(_), Value::Number(_))
         | (Value::Bool(_), Value::Bool(_)) => {}
-        (Value::String(then), Value::String(now)) => {
-            if is_word(then) && then != now {
-                lost.push(format!("{at} was {then:?}, and is {now:?}"));
+        (Value::String(old), Value::String(new)) => {
+            if is_keyword(old) && old != new {
+                regressions.push(format!("{path} was {old:?}, and is {new:?}"));
             }
         }
-        (Value::Object(then), Value::Object(now)) => {
-            for (name, then) in then {
-                match now.get(name) {
-                    None => lost.push(format!("{at}.{name} is gone")),
-                    Some(now) => compare(&format!("{at}.{name}"), then, now, lost),
+        (Value::Object(old), Value::Object(new)) => {
+            for (name, old) in old {
+                match new.get(name) {
+                    None => regressions.push(format!("{path}.{name} is missing")),
+                    Some(new) => compare(&format!("{path}.{name}"), old, new, regressions),
                 }
             }
         }
-        (Value::Array(then), Value::Array(now)) => {
-            if now.len() < then.len() {
-                lost.push(format!(
-                    "{at} had {} items, and has {}",
-                    then.len(),
-                    now.len()
+        (Value::Array(old), Value::Array(new)) => {
+            if new.len() < old.len() {
+                regressions.push(format!(
+                    "{path} had {} items, and has {}",
+                    old.len(),
+                    new.len()
                 ));
             }
-            for (place, (then, now)) in then.iter().zip(now).enumerate() {
-                compare(&format!("{at}[{place}]"), then, now, lost);
+            for (index, (old, new)) in old.iter().zip(new).enumerate() {
+                compare(&format!("{path}[{index}]"), old, new, regressions);
             }
         }
-        _ => lost.push(format!("{at} was {then}, and is {now}")),
+        _ => regressions.push(format!("{path} was {old}, and is {new}")),
     }
 }
 
-/// Programs compare words such as `converged`; sentences are for people, and may be put better.
-fn is_word(text: &str) -> bool {
+/// Returns whether `text` is a keyword such as `converged`. Scripts compare keywords, whereas
+/// sentences may be reworded.
+fn is_keyword(text: &str) -> bool {
     !text.is_empty()
         && text
             .bytes()

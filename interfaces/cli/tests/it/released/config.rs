@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::Value;
 
 use super::releases;
-use crate::program::{Ended, command};
+use crate::program::{CliOutput, command};
 
 /// Keys that are valid only together, by their common prefix.
 const GROUPS: [&str; 2] = ["tls-", "backup-"];
@@ -17,9 +17,9 @@ fn source_of(key: &str, file: &str, variable: Option<(String, &str)>) -> Result<
     fs::write(&path, file).expect("a configuration file");
     let mut check = command();
     check.args(["config", "check", "-o", "json"]).arg(path);
-    let ended = Ended::from(check.envs(variable).output().expect("the binary starts"));
+    let result = CliOutput::from(check.envs(variable).output().expect("the binary starts"));
     // The exit code is ignored: the command also checks the files that the values name.
-    let listed: Vec<Value> = serde_json::from_str(&ended.stdout).map_err(|_| ended.stderr)?;
+    let listed: Vec<Value> = serde_json::from_str(&result.stdout).map_err(|_| result.stderr)?;
     let entry = listed.iter().find(|entry| entry["key"] == key);
     let source = entry.and_then(|entry| entry["source"].as_str());
     source.map(str::to_owned).ok_or("not listed".to_owned())

@@ -1,9 +1,11 @@
-//! What earlier releases offered is still offered. Each of them left in `tests/released/` what its binary said of itself
-//! and what it answered; the README there says what is held, and how a release adds its own.
+//! Backward compatibility tests for the CLI.
+//!
+//! `tests/released/` holds the recorded help and output of each release. The README in that
+//! directory lists the guarantees and explains how to record a new release.
 
 mod answers;
 mod config;
-mod offer;
+mod help_parser;
 
 #[path = "../../../../../tests/released/4b966fbe/client.rs"]
 mod client_of_4b966fbe;
@@ -15,7 +17,7 @@ use std::path::{Path, PathBuf};
 use crate::canned::CannedCluster;
 use crate::program::{anneal, anneal_in};
 
-/// The directory of each release.
+/// Returns the recording directory of every release.
 fn releases() -> Vec<PathBuf> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/released");
     let entries = std::fs::read_dir(&root).expect("the recordings of releases");
@@ -26,12 +28,12 @@ fn releases() -> Vec<PathBuf> {
     releases
 }
 
-fn recorded(release: &Path, name: &str) -> String {
+fn read_recording(release: &Path, name: &str) -> String {
     let path = release.join(name);
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// The blocks of a recording: what follows `$ anneal ` on its first line, and the rest.
+/// Splits a recording into pairs of command line (the text after `$ anneal `) and output.
 fn blocks(text: &str) -> impl Iterator<Item = (&str, &str)> {
     let line = "=".repeat(100);
     let blocks: Vec<&str> = text.split(line.as_str()).collect();
@@ -41,46 +43,51 @@ fn blocks(text: &str) -> impl Iterator<Item = (&str, &str)> {
     })
 }
 
-/// `--help` last: everything before it is read, and nothing is done.
-fn refusal_of(arguments: &[&str]) -> Option<String> {
-    let ended = anneal(&[arguments, &["--help"]].concat());
-    (ended.code != 0).then_some(ended.stderr)
+/// Returns the usage error for `arguments`, if any. Appending `--help` parses the arguments without
+/// running the command.
+fn usage_error(arguments: &[&str]) -> Option<String> {
+    let result = anneal(&[arguments, &["--help"]].concat());
+    (result.code != 0).then_some(result.stderr)
 }
 
 #[test]
-fn every_verb_and_flag_is_still_taken() {
-    let made_up = refusal_of(&["stack", "show", "--made-up"]);
-    assert!(made_up.is_some(), "a flag that nobody knows is refused");
+fn released_commands_and_flags_are_still_accepted() {
+    let unknown_flag = usage_error(&["stack", "show", "--made-up"]);
+    assert!(unknown_flag.is_some(), "an unknown flag must be rejected");
     let mut broken = Vec::new();
     for release in releases() {
-        let help = recorded(&release, "help.txt");
-        let more = recorded(&release, "also_taken.txt");
-        let more = more.lines().filter(|line| !line.starts_with('#'));
+        let help = read_recording(&release, "help.txt");
+        let extra = read_recording(&release, "also_taken.txt");
+        let extra = extra.lines().filter(|line| !line.starts_with('#'));
         let lines: Vec<String> = blocks(&help)
-            .flat_map(|(command, shown)| offer::command_lines(command, shown))
-            .chain(more.map(str::to_owned))
+            .flat_map(|(command, help_text)| help_parser::command_lines(command, help_text))
+            .chain(extra.map(str::to_owned))
             .collect();
         assert!(lines.len() > 80, "{}: {lines:?}", release.display());
         for line in lines {
             let words: Vec<&str> = line.split_whitespace().collect();
-            if let Some(why) = refusal_of(&words) {
-                broken.push(format!("anneal {line}\n{why}"));
+            if let Some(error) = usage_error(&words) {
+                broken.push(format!("anneal {line}\n{error}"));
             }
         }
     }
-    assert!(broken.is_empty(), "no longer taken:\n{}", broken.join("\n"));
+    assert!(
+        broken.is_empty(),
+        "no longer accepted:\n{}",
+        broken.join("\n")
+    );
 }
 
 #[test]
-fn every_variable_is_still_heeded() {
+fn released_environment_variables_are_still_documented() {
     let mut broken = Vec::new();
     for release in releases() {
-        let help = recorded(&release, "help.txt");
-        for (command, shown) in blocks(&help) {
+        let help = read_recording(&release, "help.txt");
+        for (command, help_text) in blocks(&help) {
             let words: Vec<&str> = command.split_whitespace().collect();
-            let now = anneal(&words).stdout;
-            let now = offer::variables(&now);
-            for variable in offer::variables(shown).difference(&now) {
+            let current = anneal(&words).stdout;
+            let current = help_parser::variables(&current);
+            for variable in help_parser::variables(help_text).difference(&current) {
                 broken.push(format!("anneal {command}: {variable}"));
             }
         }
@@ -92,46 +99,53 @@ fn every_variable_is_still_heeded() {
     );
 }
 
-/// Wrong results that programs can't have relied on, by command and by what is said of the difference.
-const CORRECTED: [(&str, &str); 1] = [
-    // It was 0 although some resources could not be read.
+/// Intentional bug fixes that are exempt from the check, as pairs of command prefix and difference
+/// prefix.
+const INTENTIONAL_CHANGES: [(&str, &str); 1] = [
+    // Earlier releases exited with 0 even if some resources could not be read.
     ("stack check", "exit code 1 was 0"),
 ];
 
 #[test]
-fn every_answer_still_has_what_programs_read_from_it() {
+fn released_exit_codes_and_json_fields_are_preserved() {
     let cluster = CannedCluster::start();
     let directory = tempfile::tempdir().expect("a directory");
     std::fs::write(directory.path().join("stack.yaml"), answers::TEMPLATE).expect("a template");
     let mut broken = Vec::new();
     for release in releases() {
-        let text = recorded(&release, "answers.txt");
-        for (question, then) in blocks(&text) {
+        let text = read_recording(&release, "answers.txt");
+        for (command_line, old) in blocks(&text) {
             let endpoint = cluster.endpoint();
-            let mut arguments: Vec<&str> = question.split_whitespace().collect();
+            let mut arguments: Vec<&str> = command_line.split_whitespace().collect();
             arguments.extend(["--endpoints", &endpoint]);
-            let now = anneal_in(directory.path(), &arguments);
-            let mut lost = answers::lost(&answers::Recorded::read(then), &now);
-            lost.retain(|lost| {
-                let is_corrected =
-                    |it: &&(&str, &str)| question.starts_with(it.0) && lost.starts_with(it.1);
-                !CORRECTED.iter().any(|it| is_corrected(&it))
+            let current = anneal_in(directory.path(), &arguments);
+            let mut regressions =
+                answers::find_regressions(&answers::RecordedOutput::parse(old), &current);
+            regressions.retain(|regressions| {
+                let is_corrected = |entry: &&(&str, &str)| {
+                    command_line.starts_with(entry.0) && regressions.starts_with(entry.1)
+                };
+                !INTENTIONAL_CHANGES.iter().any(|entry| is_corrected(&entry))
             });
-            broken.extend(lost.iter().map(|lost| format!("anneal {question}: {lost}")));
+            broken.extend(
+                regressions
+                    .iter()
+                    .map(|regressions| format!("anneal {command_line}: {regressions}")),
+            );
         }
     }
     assert!(
         broken.is_empty(),
-        "programs relied on it:\n{}",
+        "incompatible output changes:\n{}",
         broken.join("\n")
     );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn programs_written_against_the_client_library_still_run() {
+async fn released_client_programs_still_compile_and_run() {
     let cluster = CannedCluster::start();
-    let done = client_of_ece02ab::run(&cluster.endpoint()).await;
-    done.expect("the program of ece02ab runs to its end");
+    let result = client_of_ece02ab::run(&cluster.endpoint()).await;
+    result.expect("the client program of ece02ab succeeds");
     // This program only has to compile.
     let _ = client_of_4b966fbe::program;
 }

@@ -1,4 +1,4 @@
-//! A handshake over loopback in which each side checks the other's certificate, as members and clients do.
+//! Performs a mutual TLS handshake over loopback, as members and clients do.
 
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
@@ -14,59 +14,60 @@ use rustls::{
     ClientConfig, ClientConnection, RootCertStore, ServerConfig, ServerConnection, Stream,
 };
 
-/// Who has this certificate calls who has that one, under a name; what the first of them to refuse says.
-pub(crate) fn between(tls: &Path, server: &str, client: &str, name: &str) -> Result<(), String> {
+/// Connects to the server name `name` using the certificates named `server` and `client`. Returns
+/// the client's error if there is one, and otherwise the server's.
+pub(crate) fn run(tls: &Path, server: &str, client: &str, name: &str) -> Result<(), String> {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("an address");
-    let served = serving(tls, server);
+    let server_side = server_config(tls, server);
     let server = thread::spawn(move || -> Result<(), String> {
-        let (mut socket, _) = listener.accept().map_err(text)?;
-        let mut connection = ServerConnection::new(served).map_err(text)?;
+        let (mut socket, _) = listener.accept().map_err(to_message)?;
+        let mut connection = ServerConnection::new(server_side).map_err(to_message)?;
         let mut stream = Stream::new(&mut connection, &mut socket);
         let mut greeting = [0; 5];
-        stream.read_exact(&mut greeting).map_err(text)?;
-        stream.write_all(&greeting).map_err(text)
+        stream.read_exact(&mut greeting).map_err(to_message)?;
+        stream.write_all(&greeting).map_err(to_message)
     });
-    let called = call(
-        calling(tls, client),
+    let client_result = connect(
+        client_config(tls, client),
         name,
         TcpStream::connect(address).expect("a connection"),
     );
-    let served = server.join().expect("no panic");
-    called.and(served)
+    let server_side = server.join().expect("no panic");
+    client_result.and(server_side)
 }
 
-fn call(config: Arc<ClientConfig>, name: &str, mut socket: TcpStream) -> Result<(), String> {
-    let name = ServerName::try_from(name.to_owned()).map_err(text)?;
-    let mut connection = ClientConnection::new(config, name).map_err(text)?;
+fn connect(config: Arc<ClientConfig>, name: &str, mut socket: TcpStream) -> Result<(), String> {
+    let name = ServerName::try_from(name.to_owned()).map_err(to_message)?;
+    let mut connection = ClientConnection::new(config, name).map_err(to_message)?;
     let mut stream = Stream::new(&mut connection, &mut socket);
-    stream.write_all(b"hello").map_err(text)?;
-    let mut answer = [0; 5];
-    stream.read_exact(&mut answer).map_err(text)?;
-    assert_eq!(&answer, b"hello");
+    stream.write_all(b"hello").map_err(to_message)?;
+    let mut echo = [0; 5];
+    stream.read_exact(&mut echo).map_err(to_message)?;
+    assert_eq!(&echo, b"hello");
     Ok(())
 }
 
-fn serving(tls: &Path, name: &str) -> Arc<ServerConfig> {
+fn server_config(tls: &Path, name: &str) -> Arc<ServerConfig> {
     let provider = Arc::new(default_provider());
     let verifier = WebPkiClientVerifier::builder_with_provider(roots(tls), provider.clone());
     let (certificates, key) = identity(tls, name);
     let config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .expect("versions")
-        .with_client_cert_verifier(verifier.build().expect("an authority"))
+        .with_client_cert_verifier(verifier.build().expect("a valid CA certificate"))
         .with_single_cert(certificates, key);
-    Arc::new(config.expect("a key that fits"))
+    Arc::new(config.expect("the key matches the certificate"))
 }
 
-fn calling(tls: &Path, name: &str) -> Arc<ClientConfig> {
+fn client_config(tls: &Path, name: &str) -> Arc<ClientConfig> {
     let (certificates, key) = identity(tls, name);
     let config = ClientConfig::builder_with_provider(Arc::new(default_provider()))
         .with_safe_default_protocol_versions()
         .expect("versions")
         .with_root_certificates(roots(tls))
         .with_client_auth_cert(certificates, key);
-    Arc::new(config.expect("a key that fits"))
+    Arc::new(config.expect("the key matches the certificate"))
 }
 
 fn roots(tls: &Path) -> Arc<RootCertStore> {
@@ -74,7 +75,7 @@ fn roots(tls: &Path) -> Arc<RootCertStore> {
     for certificate in CertificateDer::pem_file_iter(tls.join("ca.crt")).expect("a file") {
         roots
             .add(certificate.expect("a certificate"))
-            .expect("an authority");
+            .expect("a valid CA certificate");
     }
     Arc::new(roots)
 }
@@ -88,6 +89,6 @@ fn identity(tls: &Path, name: &str) -> (Vec<CertificateDer<'static>>, PrivateKey
     )
 }
 
-fn text(error: impl ToString) -> String {
+fn to_message(error: impl ToString) -> String {
     error.to_string()
 }

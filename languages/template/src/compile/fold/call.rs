@@ -1,4 +1,4 @@
-//! Functions where they are called: their arguments are folded, and what can be computed is.
+//! Folds function calls. A call is evaluated immediately if all of its arguments are known.
 
 use anneal_definition::problem::Reported;
 use anneal_definition::value::{Entries, Value};
@@ -7,11 +7,11 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
 use super::{Folded, Folder};
-use crate::compile::condition::{Decided, holds};
+use crate::compile::condition::{EvaluatedConditions, holds};
 use crate::compile::nested::references_in;
+use crate::field_path::Step;
 use crate::function::{self, Function};
-use crate::misread::{Misread, Wanted};
-use crate::place::Step;
+use crate::misread::{ExpectedType, Misread};
 use crate::tree::{Entry, NodeKind, NodeRef};
 use crate::{files, parameter};
 use anneal_definition::ProblemCode;
@@ -28,41 +28,42 @@ impl<'t> Folder<'_, 't, '_> {
             Function::If => self.if_then_else(entry, schema),
             Function::GetParam => {
                 let get = |folder: &mut Self, entry| folder.get_param(entry, schema);
-                self.put_in(entry, get).map(Some)
+                self.substitute(entry, get).map(Some)
             }
             Function::GetFile => {
                 let get = |folder: &mut Self, entry| folder.get_file(entry, schema);
-                self.put_in(entry, get).map(Some)
+                self.substitute(entry, get).map(Some)
             }
-            Function::ResourceFacade => self.put_in(entry, Self::facade).map(Some),
+            Function::ResourceFacade => self.substitute(entry, Self::facade).map(Some),
             Function::GetResource => self.get_resource(entry).map(Some),
             Function::GetAttr => self.get_attr(entry).map(Some),
             _ => {
                 let compute = |folder: &mut Self, entry| folder.computed(function, entry, schema);
-                self.put_in(entry, compute).map(Some)
+                self.substitute(entry, compute).map(Some)
             }
         };
         self.place.leave();
         folded
     }
 
-    /// What stands in the place of a function, as long as all of that together has a bound.
-    fn put_in(
+    /// Computes a function result with `compute`, and charges the result against the total size
+    /// limit.
+    fn substitute(
         &mut self,
         entry: Entry<'t>,
-        make: impl FnOnce(&mut Self, Entry<'t>) -> Result<Value, Reported>,
+        compute: impl FnOnce(&mut Self, Entry<'t>) -> Result<Value, Reported>,
     ) -> Result<Value, Reported> {
         let limit = self.scope.limits.gathered_bytes;
         if self.uses.gathered_bytes > limit {
-            // That was told.
+            // The error was reported when the limit was first exceeded.
             return Err(Reported);
         }
         if let Err(exhausted) = budget::spend(0) {
             return Err(self.error(entry.key, exhausted));
         }
-        let value = make(self, entry)?;
+        let value = compute(self, entry)?;
         function::check_depth(&value, self.scope.limits)
-            .map_err(|why| self.error(entry.key, why))?;
+            .map_err(|reason| self.error(entry.key, reason))?;
         let weight = value.weight();
         self.uses.gathered_bytes += weight;
         if let Err(exhausted) = function::charge_result(weight, self.uses.gathered_bytes) {
@@ -71,7 +72,7 @@ impl<'t> Folder<'_, 't, '_> {
         match self.uses.gathered_bytes > limit {
             true => {
                 let message =
-                    format!("what is put together up to here has more than {limit} bytes");
+                    format!("function results exceed the total size limit of {limit} bytes");
                 Err(self.error(entry.key, message))
             }
             false => Ok(value),
@@ -86,26 +87,27 @@ impl<'t> Folder<'_, 't, '_> {
     ) -> Result<Value, Reported> {
         let mut arguments = self.arguments(function, entry.value, schema)?;
         if let Value::Map(entries) = &mut arguments {
-            self.take_out_unknown(function, entry, entries);
+            self.remove_unknown_keys(function, entry, entries);
         }
-        if function == Function::ListConcatUnique && self.is_to_be_told_apart(entry.value) {
+        if function == Function::ListConcatUnique && self.needs_keep_first_marker(entry.value) {
             arguments = self
-                .let_first_stay(entry.value, arguments)
+                .add_keep_first_marker(entry.value, arguments)
                 .map_err(|message| self.error(entry.key, message))?;
         }
-        if function.makes_text_of_params() {
-            self.warn_of_params(entry.value);
+        if function.interpolates_params() {
+            self.warn_about_params(entry.value);
         }
         let result = if arguments.is_pending() {
-            function::check_form(function, &arguments).map(|()| Value::call(function, arguments))
+            function::validate_arguments(function, &arguments)
+                .map(|()| Value::call(function, arguments))
         } else {
             function::apply(function, arguments, self.scope.limits)
         };
         result.map_err(|message| self.error(entry.key, message))
     }
 
-    /// What a function is given. Where that is handed on as it is, it is read as what the function stands for: a mode in maps
-    /// that are merged is still one.
+    /// Folds a function's arguments. Arguments that pass through to the result use the result's
+    /// schema, so that a file mode inside `map_merge` is still read verbatim.
     fn arguments(
         &mut self,
         function: Function,
@@ -117,9 +119,9 @@ impl<'t> Folder<'_, 't, '_> {
                 Function::MapMerge | Function::ListConcat | Function::ListConcatUnique,
                 NodeKind::List,
             ) => self.list(node, schema),
-            // A map of one may be a function itself.
+            // A single-key map may itself be a function call.
             (Function::Repeat, NodeKind::Map) if node.len() > 1 => {
-                let item = schema.and_then(PropertySchema::of_items);
+                let item = schema.and_then(PropertySchema::item_schema);
                 let arguments = self.entries(node, |name| item.filter(|_| name == "template"))?;
                 Ok(arguments.unwrap_or(Value::Null))
             }
@@ -127,9 +129,14 @@ impl<'t> Folder<'_, 't, '_> {
         }
     }
 
-    /// Heat ignores keys that a function does not know. So is done here, but not in silence.
-    fn take_out_unknown(&mut self, function: Function, entry: Entry<'t>, arguments: &mut Entries) {
-        let known = function.keys();
+    /// Removes unknown argument keys. Heat ignores such keys silently; this also emits a warning.
+    fn remove_unknown_keys(
+        &mut self,
+        function: Function,
+        entry: Entry<'t>,
+        arguments: &mut Entries,
+    ) {
+        let known = function.argument_keys();
         if known.is_empty() {
             return;
         }
@@ -147,29 +154,34 @@ impl<'t> Folder<'_, 't, '_> {
         }
     }
 
-    /// Of equal items the first stays, as in Heat. The first releases kept the last, and what they have stored must come out as
-    /// it did, so what is read and stored from now on begins with null, which adds nothing to any list. Notes that, if so.
-    pub(super) fn is_to_be_told_apart(&mut self, lists: NodeRef<'t>) -> bool {
+    /// Returns whether the arguments of `list_concat_unique` need a leading null, and if so records
+    /// the node for storage.
+    ///
+    /// The function keeps the first of several duplicates, as in Heat. Early releases kept the
+    /// last, and the definitions that they stored must still evaluate the same. New calls are
+    /// distinguished by a leading null, which contributes no items.
+    pub(super) fn needs_keep_first_marker(&mut self, lists: NodeRef<'t>) -> bool {
         let first = lists.items().into_iter().flatten().next();
-        let is_told_apart = first.is_some_and(|first| first.kind() == NodeKind::Null);
-        let is_stored = !self.reporter.collector.is_placed(self.reporter.source);
-        // What is read for once is stored as it is written.
-        if is_told_apart || is_stored || self.constant.is_some() {
+        let has_marker = first.is_some_and(|first| first.kind() == NodeKind::Null);
+        let is_stored = !self.reporter.collector.has_positions(self.reporter.source);
+        // In constant contexts the source is stored unmodified, without the marker.
+        if has_marker || is_stored || self.constant.is_some() {
             return false;
         }
-        self.uses.written.push(lists.index());
+        self.uses.verbatim_nodes.push(lists.index());
         true
     }
 
-    /// The lists with null before them. Where they are not written one by one, they are one list.
-    fn let_first_stay(&self, node: NodeRef<'t>, arguments: Value) -> Result<Value, String> {
+    /// Prepends the null marker to the argument lists. If the arguments are not a literal list,
+    /// they are first concatenated into a single list.
+    fn add_keep_first_marker(&self, node: NodeRef<'t>, arguments: Value) -> Result<Value, String> {
         let lists = match (arguments, node.kind()) {
             (Value::List(mut lists), NodeKind::List) => {
                 lists.insert(0, Value::Null);
                 lists
             }
             (arguments, _) if arguments.is_pending() => {
-                function::check_form(Function::ListConcat, &arguments)?;
+                function::validate_arguments(Function::ListConcat, &arguments)?;
                 vec![Value::Null, Value::call(Function::ListConcat, arguments)]
             }
             (arguments, _) => {
@@ -180,16 +192,17 @@ impl<'t> Folder<'_, 't, '_> {
         Ok(Value::List(lists))
     }
 
-    /// What is put into a text is meant as it is written.
-    fn warn_of_params(&mut self, arguments: NodeRef<'t>) {
+    /// Warns about unquoted `params` that YAML reinterprets, because the user probably expects them
+    /// to be inserted verbatim.
+    fn warn_about_params(&mut self, arguments: NodeRef<'t>) {
         let params = arguments.get("params").and_then(NodeRef::entries);
         for misread in params
             .into_iter()
             .flatten()
             .filter_map(|param| Misread::of(param.value))
         {
-            // The others are told where they are read.
-            if !misread.surprises(Wanted::Anything) {
+            // `unquoted` already warns about the other scalars.
+            if !misread.surprises(ExpectedType::Anything) {
                 let (source, path) = (self.reporter.source, self.place.text());
                 let collector = &mut *self.reporter.collector;
                 collector.warning(source, misread.position, path, misread.message());
@@ -199,7 +212,7 @@ impl<'t> Folder<'_, 't, '_> {
 
     fn if_then_else(&mut self, entry: Entry<'t>, schema: Option<&PropertySchema>) -> Folded {
         let Some(conditions) = self.conditions else {
-            return Err(self.error(entry.key, "if cannot be used in a condition"));
+            return Err(self.error(entry.key, "`if` cannot be used in a condition"));
         };
         let branches: Vec<NodeRef<'t>> = entry.value.items().into_iter().flatten().collect();
         if !(2..=3).contains(&branches.len()) {
@@ -208,14 +221,14 @@ impl<'t> Folder<'_, 't, '_> {
                 "if takes [condition, value if true, value if false?]",
             ));
         }
-        let chosen = if holds(branches[0], self, &mut Decided(conditions))? {
+        let chosen = if holds(branches[0], self, &mut EvaluatedConditions(conditions))? {
             1
         } else {
             2
         };
-        // Another parameter value may choose the other branch.
+        // A later parameter change may select the other branch.
         if let Some(other) = branches.get(3 - chosen) {
-            self.leave_out(*other, schema);
+            self.scan_disabled(*other, schema);
         }
         let Some(branch) = branches.get(chosen) else {
             return Ok(None);
@@ -226,16 +239,15 @@ impl<'t> Folder<'_, 't, '_> {
         folded
     }
 
-    /// A name that comes from a hidden parameter would be shown by whatever names it.
-    pub(super) fn hidden_name(&mut self, entry: Entry<'t>) -> Reported {
+    /// Rejects a name that comes from a hidden parameter, because names are displayed unmasked.
+    pub(super) fn reject_hidden_name(&mut self, entry: Entry<'t>) -> Reported {
         self.error(entry.value, "a name must not come from a hidden parameter")
     }
 
-    /// What the resource says that the template stands for.
+    /// Folds `resource_facade`, which reads a setting of the parent resource of a nested template.
     fn facade(&mut self, entry: Entry<'t>) -> Result<Value, Reported> {
         let Some(meta) = self.scope.level.facade else {
-            let message =
-                "resource_facade has a meaning only in a template that stands for a resource";
+            let message = "resource_facade can be used only in a nested template";
             return Err(self.error(entry.key, message));
         };
         match entry.value.text() {
@@ -243,16 +255,17 @@ impl<'t> Folder<'_, 't, '_> {
                 references_in(&meta.metadata, &mut self.uses.references);
                 match (&meta.metadata, self.constant) {
                     (Value::Null, _) => Ok(Value::Map(Entries::new())),
-                    (metadata, Some(what)) if metadata.is_pending() => {
+                    (metadata, Some(subject)) if metadata.is_pending() => {
                         let message = format!(
-                            "{what} cannot use these metadata: they refer to resources, which are not there yet"
+                            "{subject} cannot use the parent's metadata, because the \
+                             metadata references resources that do not exist yet"
                         );
                         Err(self.error(entry.value, message))
                     }
                     (metadata, _) => Ok(metadata.clone()),
                 }
             }
-            Some("deletion_policy") => Ok(Value::Text(meta.deletion_policy.word().to_owned())),
+            Some("deletion_policy") => Ok(Value::Text(meta.deletion_policy.as_str().to_owned())),
             Some("update_policy") => Ok(Value::Map(Entries::new())),
             _ => {
                 let message = "resource_facade takes metadata, deletion_policy or update_policy";
@@ -266,15 +279,15 @@ impl<'t> Folder<'_, 't, '_> {
         entry: Entry<'t>,
         schema: Option<&PropertySchema>,
     ) -> Result<Value, Reported> {
-        if let Some(what) = self.constant.filter(|_| self.conditions.is_none()) {
-            return Err(self.error(entry.key, format!("{what} cannot use files")));
+        if let Some(subject) = self.constant.filter(|_| self.conditions.is_none()) {
+            return Err(self.error(entry.key, format!("{subject} cannot use files")));
         }
         let Some(path) = entry.value.text() else {
             return Err(self.error(
                 entry.value,
                 format!(
-                    "get_file takes a path as it is, not {}",
-                    entry.value.in_words()
+                    "get_file requires a literal path, not {}",
+                    entry.value.describe_type()
                 ),
             ));
         };
@@ -289,7 +302,7 @@ impl<'t> Folder<'_, 't, '_> {
             return Err(self.error(
                 entry.value,
                 format!(
-                    "the file {path:?} is {} bytes long; at most {limit} are taken",
+                    "the file {path:?} is {} bytes long, but the limit is {limit}",
                     content.len()
                 ),
             ));
@@ -303,7 +316,7 @@ impl<'t> Folder<'_, 't, '_> {
             return Ok(Value::Map(Entries::from_iter([(BASE64.to_owned(), bytes)])));
         }
         let message =
-            format!("the file {path:?} is not text in UTF-8: it is given in base64, as in Heat");
+            format!("the file {path:?} is not valid UTF-8, so it is base64-encoded, as in Heat");
         let at = self.place.text();
         self.reporter.warning(entry.value, at, message);
         Ok(bytes)
@@ -316,7 +329,7 @@ impl<'t> Folder<'_, 't, '_> {
     ) -> Result<Value, Reported> {
         let mut arguments = self.fold_present(entry.value)?;
         if arguments.strip() {
-            return Err(self.hidden_name(entry));
+            return Err(self.reject_hidden_name(entry));
         }
         let (name, path) = match &arguments {
             Value::Text(name) => (name.as_str(), &[][..]),
@@ -347,7 +360,8 @@ impl<'t> Folder<'_, 't, '_> {
             parameter::PROJECT_ID => return Ok(Value::Text(self.scope.namespace.to_owned())),
             parameter::STACK_ID => {
                 return match self.constant {
-                    Some(what) => Err(self.error(entry.value, format!("{what} cannot use OS::stack_id: the id does not exist yet when it is needed"))),
+                    Some(subject) => Err(self.error(entry.value, format!("{subject} cannot use OS::stack_id, because the stack id is not assigned \
+                     until after compilation"))),
                     None => Ok(Value::call(Function::StackId, Value::Null)),
                 };
             }
@@ -359,7 +373,7 @@ impl<'t> Folder<'_, 't, '_> {
                 .scope
                 .parameters
                 .names()
-                .chain(parameter::PSEUDO.iter().copied());
+                .chain(parameter::PSEUDO_PARAMETERS.iter().copied());
             return Err(self.reporter.unknown_as(
                 ProblemCode::UnknownParameter,
                 entry.value,
@@ -370,17 +384,18 @@ impl<'t> Folder<'_, 't, '_> {
             ));
         };
         self.uses.parameters.insert(name.to_owned());
-        // Its own problem has been told.
+        // The parameter's own error has already been reported.
         let parameter = parameter.ok_or(Reported)?;
         if let Some(schema) = schema {
-            self.check_written(name, path, parameter.hidden, schema, entry)?;
+            self.check_verbatim(name, path, parameter.hidden, schema, entry)?;
         }
         if let Some(value) = self.scope.parameters.expression(name) {
             references_in(value, &mut self.uses.references);
             return match self.constant {
-                Some(what) => {
+                Some(subject) => {
                     let message = format!(
-                        "{what} cannot use the parameter {name:?} here: its value comes from a resource, which is not there yet"
+                        "{subject} cannot use the parameter {name:?}, because its value \
+                         comes from a resource that does not exist yet"
                     );
                     Err(self.error(entry.value, message))
                 }
@@ -402,8 +417,9 @@ impl<'t> Folder<'_, 't, '_> {
         Ok(function::select_parameter(&value, path))
     }
 
-    /// A mode counts as it is written, and of a parameter only what was read is known.
-    pub(super) fn check_written(
+    /// Rejects an unquoted parameter value that YAML reinterprets, if the property needs the source
+    /// text (a file mode, for example). Only the parsed value of a parameter is stored.
+    pub(super) fn check_verbatim(
         &mut self,
         name: &str,
         path: &[Value],
@@ -417,12 +433,13 @@ impl<'t> Folder<'_, 't, '_> {
                 continue;
             };
             if schema.at(inside).is_some_and(|schema| schema.as_written) {
-                let what = match hidden {
-                    true => "it is not read as it is written".to_owned(),
-                    false => misread.in_words(),
+                let subject = match hidden {
+                    true => "YAML changes an unquoted value".to_owned(),
+                    false => misread.describe(),
                 };
                 let message = format!(
-                    "{what} in the parameter {name:?}, but here it counts as it is written: quote it there"
+                    "{subject} in the parameter {name:?}, but this property needs the \
+                     literal text: quote the parameter value"
                 );
                 return Err(self.error(entry.value, message));
             }

@@ -1,8 +1,9 @@
-//! Folds a part of a template into a value: parameters, conditions and files are put in, functions whose
-//! arguments are known are computed, and what is left waits for values of resources.
+//! Constant-folds a template node into a value. Parameters, conditions and files are substituted,
+//! and functions with known arguments are evaluated. Calls that depend on other resources remain in
+//! the value.
 
 mod call;
-mod left_out;
+mod disabled;
 mod reference;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,36 +16,36 @@ use anneal_definition::{
 };
 
 use crate::compile::condition::Conditions;
-use crate::compile::nested::{Level, Nest};
+use crate::compile::nested::{CompositeKind, NestingLevel};
+use crate::field_path::{FieldPath, Step};
 use crate::function::{self, Function};
 use crate::literal::Reporter;
-use crate::misread::{Misread, Wanted, wanted};
+use crate::misread::{ExpectedType, Misread, wanted};
 use crate::parameter::Parameters;
-use crate::place::{Place, Step};
 use crate::tree::{Entry, NodeKind, NodeRef};
 use anneal_definition::ProblemMessage;
 
-/// What a name in a reference is.
+/// The result of looking up a resource name in a reference.
 pub(crate) enum Neighbour<'a> {
-    /// No resource at all.
+    /// No resource has this name.
     Missing,
-    /// A resource that a condition leaves out.
-    LeftOut,
-    /// A resource whose type is not known; that has been told.
+    /// The resource is disabled by its condition.
+    Disabled,
+    /// The resource's type is unknown. The error has already been reported.
     Untyped,
     Typed(&'a TypeSchema),
-    /// One that stands for others.
-    Nesting(&'a Nest),
+    /// The resource is a nested template or group.
+    Composite(&'a CompositeKind),
 }
 
-/// The resources that can be referred to.
+/// The resources that can be referenced from a template.
 pub(crate) trait Neighbours {
     fn neighbour(&self, name: &str) -> Neighbour<'_>;
-    /// Names for suggestions.
+    /// Returns the candidate names for spelling suggestions.
     fn names(&self) -> Box<dyn Iterator<Item = &str> + '_>;
 }
 
-/// All that folding looks at beside the text.
+/// The context in which nodes are folded.
 #[derive(Clone, Copy)]
 pub(crate) struct Scope<'a> {
     pub(crate) stack_name: &'a str,
@@ -53,18 +54,19 @@ pub(crate) struct Scope<'a> {
     pub(crate) files: &'a Files,
     pub(crate) limits: &'a Limits,
     pub(crate) neighbours: &'a dyn Neighbours,
-    pub(crate) level: Level<'a>,
+    pub(crate) level: NestingLevel<'a>,
 }
 
-/// What a part of a text was found to use.
+/// The parameters, files and references used by the folded nodes.
 #[derive(Debug, Default)]
 pub(crate) struct Uses {
     pub(crate) parameters: BTreeSet<String>,
     pub(crate) files: BTreeMap<String, Arc<[u8]>>,
     pub(crate) references: BTreeSet<Reference>,
-    /// What [`write_json`](crate::literal::write_json) writes otherwise than it is read.
-    pub(crate) written: Vec<u32>,
-    /// Bytes of what was put in the place of functions so far.
+    /// Indices of the nodes that [`write_json`](crate::literal::write_json) must store in a form
+    /// other than their parsed value.
+    pub(crate) verbatim_nodes: Vec<u32>,
+    /// Total size of the function results so far, in bytes.
     gathered_bytes: usize,
     /// Bytes of the maps that `get_attr` without an attribute name has produced so far.
     attribute_bytes: usize,
@@ -84,12 +86,12 @@ impl Uses {
 
 pub(crate) struct Folder<'a, 't, 'c> {
     pub(crate) scope: Scope<'a>,
-    /// None while conditions are being decided.
+    /// `None` while the conditions themselves are being evaluated.
     pub(crate) conditions: Option<&'a Conditions>,
     pub(crate) reporter: Reporter<'c>,
-    pub(crate) place: Place<'t>,
+    pub(crate) place: FieldPath<'t>,
     pub(crate) uses: Uses,
-    /// What is being folded, if values of resources are of no use there.
+    /// Set if the value must not depend on resources. Describes the context for error messages.
     pub(crate) constant: Option<&'static str>,
 }
 
@@ -105,15 +107,16 @@ impl<'t> Folder<'_, 't, '_> {
         self.reporter.error(node, path, message)
     }
 
-    /// The value of a part; none if an `if` removed it. The schema tells only where text is meant as written.
+    /// Folds a node. Returns `None` if an `if` without an else branch removes the value. `schema`
+    /// only determines how literals are interpreted, and is not validated here.
     pub(crate) fn fold(&mut self, node: NodeRef<'t>, schema: Option<&PropertySchema>) -> Folded {
         match node.kind() {
             NodeKind::List => {
-                let items = schema.and_then(PropertySchema::of_items);
+                let items = schema.and_then(PropertySchema::item_schema);
                 self.list(node, items).map(Some)
             }
             NodeKind::Map => self.map(node, schema),
-            NodeKind::Text => Ok(Some(Value::Text(node.written().to_owned()))),
+            NodeKind::Text => Ok(Some(Value::Text(node.raw_text().to_owned()))),
             NodeKind::Null => Ok(Some(Value::Null)),
             NodeKind::Bool(_) | NodeKind::Int | NodeKind::Float => {
                 self.unquoted(node, schema).map(Some)
@@ -121,18 +124,19 @@ impl<'t> Folder<'_, 't, '_> {
         }
     }
 
-    /// A word or number without quotes. Where text is wanted, what is written counts.
+    /// Folds an unquoted boolean or number. If the schema expects a string, the source text is used
+    /// verbatim.
     fn unquoted(
         &mut self,
         node: NodeRef<'t>,
         schema: Option<&PropertySchema>,
     ) -> Result<Value, Reported> {
-        if counts_as_written(node, schema) {
-            self.uses.written.push(node.index());
-            return Ok(Value::Text(node.written().to_owned()));
+        if is_verbatim(node, schema) {
+            self.uses.verbatim_nodes.push(node.index());
+            return Ok(Value::Text(node.raw_text().to_owned()));
         }
-        let wanted = schema.map_or(Wanted::Anything, wanted);
-        if let Some(misread) = Misread::of(node).filter(|misread| misread.surprises(wanted)) {
+        let expected = schema.map_or(ExpectedType::Anything, wanted);
+        if let Some(misread) = Misread::of(node).filter(|misread| misread.surprises(expected)) {
             let message = match schema.is_some_and(|schema| schema.secret) {
                 true => Misread::HIDDEN_MESSAGE.to_owned(),
                 false => misread.message(),
@@ -150,25 +154,25 @@ impl<'t> Folder<'_, 't, '_> {
         }
     }
 
-    /// The value of a part that cannot be removed.
+    /// Folds a node in a position where a value is required.
     pub(crate) fn fold_present(&mut self, node: NodeRef<'t>) -> Result<Value, Reported> {
         match self.fold(node, None)? {
             Some(value) => Ok(value),
             None => Err(self.error(
                 node,
-                "the condition is false and there is no third argument: nothing is left here",
+                "a value is required here, but the `if` condition is false and has no else value",
             )),
         }
     }
 
-    /// A list, given what is said of its items.
+    /// Folds a list whose items have the schema `inner`.
     fn list(
         &mut self,
         node: NodeRef<'t>,
         inner: Option<&PropertySchema>,
     ) -> Result<Value, Reported> {
-        if inner.is_none_or(|inner| wanted(inner) == Wanted::Anything) {
-            self.warn_of_words(node);
+        if inner.is_none_or(|inner| wanted(inner) == ExpectedType::Anything) {
+            self.warn_about_booleans(node);
         }
         let mut items = Vec::with_capacity(node.len());
         let mut failed = None;
@@ -190,25 +194,26 @@ impl<'t> Folder<'_, 't, '_> {
                 .into_iter()
                 .flatten()
                 .next()
-                .expect("a map of one has an entry");
-            if let Some(function) = Function::named(entry.name()) {
+                .expect("the map has exactly one entry");
+            if let Some(function) = Function::from_name(entry.name()) {
                 return self.call(function, entry, schema);
             }
             self.check_name(entry, schema)?;
         }
-        self.entries(node, |name| schema?.of_key(name))
+        self.entries(node, |name| schema?.key_schema(name))
     }
 
-    /// Among texts `no` is one too, rather than a boolean: `[de, no, se]`.
-    fn warn_of_words(&mut self, list: NodeRef<'t>) {
+    /// Warns about booleans in a list of strings. In `[de, no, se]`, `no` is probably meant as a
+    /// string.
+    fn warn_about_booleans(&mut self, list: NodeRef<'t>) {
         let items = || list.items().into_iter().flatten();
         let is_word = |item: &NodeRef<'t>| matches!(item.kind(), NodeKind::Bool(_));
         if !items().any(|item| is_word(&item)) || !items().any(|item| item.text().is_some()) {
             return;
         }
         for word in items().filter(is_word).filter_map(Misread::of) {
-            // The others are told where they are read.
-            if !word.surprises(Wanted::Anything) {
+            // `unquoted` already warns about the other booleans.
+            if !word.surprises(ExpectedType::Anything) {
                 let (source, path) = (self.reporter.source, self.place.text());
                 let collector = &mut *self.reporter.collector;
                 collector.warning(source, word.position, path, word.message());
@@ -216,7 +221,7 @@ impl<'t> Folder<'_, 't, '_> {
         }
     }
 
-    /// A map that is no function, given what is said of each value.
+    /// Folds a map that is not a function call. `inner` returns the schema for each key.
     fn entries<'s>(
         &mut self,
         node: NodeRef<'t>,
@@ -238,23 +243,23 @@ impl<'t> Folder<'_, 't, '_> {
         failed.map_or(Ok(Some(Value::Map(entries))), Err)
     }
 
-    /// Finds what was meant as a function and is none.
+    /// Rejects a single-key map whose key is a misspelt or unsupported function name.
     fn check_name(
         &mut self,
         entry: Entry<'t>,
         schema: Option<&PropertySchema>,
     ) -> Result<(), Reported> {
         let name = entry.name();
-        let schema = schema.map(|schema| schema.of_only_item().unwrap_or(schema));
+        let schema = schema.map(|schema| schema.single_item_schema().unwrap_or(schema));
         if let Some(Nested::Keys(keys)) = schema.and_then(|schema| schema.nested.as_ref())
             && keys.contains_key(name)
         {
             return Ok(());
         }
-        if let Some(instead) = function::replaced_by(name)
+        if let Some(instead) = function::replacement_hint(name)
             && (name.starts_with("Fn::") || entry.value.text().is_some())
         {
-            let message = format!("{name} is a function of CloudFormation; {instead}");
+            let message = format!("{name} is a CloudFormation function; {instead}");
             return Err(self.error(entry.key, message));
         }
         let takes_map = schema.is_none_or(|schema| {
@@ -266,7 +271,7 @@ impl<'t> Folder<'_, 't, '_> {
                     )
                 })
         });
-        if function::misspelt(name).is_none()
+        if function::suggest_for_typo(name).is_none()
             && (takes_map || nearest(name, Function::names()).is_none())
         {
             return Ok(());
@@ -278,8 +283,9 @@ impl<'t> Folder<'_, 't, '_> {
     }
 }
 
-/// Whether a word or number without quotes stands for the text that is written, not for what YAML makes of it.
-fn counts_as_written(node: NodeRef<'_>, schema: Option<&PropertySchema>) -> bool {
+/// Returns whether an unquoted boolean or number is used as its source text instead of its YAML
+/// value.
+fn is_verbatim(node: NodeRef<'_>, schema: Option<&PropertySchema>) -> bool {
     let Some(schema) = schema else { return false };
     if schema.as_written {
         return true;
@@ -289,10 +295,10 @@ fn counts_as_written(node: NodeRef<'_>, schema: Option<&PropertySchema>) -> bool
         NodeKind::Int => node.number().is_none() || Misread::of(node).is_some(),
         _ => Misread::of(node).is_some(),
     };
-    wanted(schema) == Wanted::Text && is_other()
+    wanted(schema) == ExpectedType::Text && is_other()
 }
 
-/// Every path that a `get_file` in the part names, and where.
+/// Returns the path and node of every `get_file` below `node`.
 pub(crate) fn included_files<'t>(node: NodeRef<'t>) -> Vec<(&'t str, NodeRef<'t>)> {
     let mut found = Vec::new();
     let mut open = vec![node];

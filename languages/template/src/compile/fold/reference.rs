@@ -1,4 +1,4 @@
-//! `get_resource` and `get_attr`: what refers to other resources, and whether it may.
+//! Folds and validates references to other resources: `get_resource` and `get_attr`.
 
 use anneal_definition::body::GET_RESOURCE;
 use anneal_definition::problem::Reported;
@@ -6,21 +6,21 @@ use anneal_definition::value::{Entries, Value};
 use anneal_definition::{Reference, TypeSchema};
 
 use super::{Folder, Neighbour};
-use crate::compile::nested::OF_MEMBER;
+use crate::compile::nested::MEMBER_PREFIX;
 use crate::function::{self, Function};
 use crate::tree::Entry;
 use anneal_definition::ProblemCode;
 
-/// Memory of a `get_attr` call beside the names in it, in bytes.
+/// Memory of a `get_attr` call in bytes, excluding its names.
 const ATTRIBUTE_CALL_BYTES: usize = 400;
 
 impl<'a> Neighbour<'a> {
-    /// None if its type is not known.
+    /// Returns the resource's schema, or `None` if the resource has no known type.
     fn schema(&self) -> Option<&'a TypeSchema> {
         match self {
             Self::Typed(schema) => Some(schema),
-            Self::Nesting(nest) => Some(nest.schema()),
-            Self::Missing | Self::LeftOut | Self::Untyped => None,
+            Self::Composite(nest) => Some(nest.schema()),
+            Self::Missing | Self::Disabled | Self::Untyped => None,
         }
     }
 }
@@ -29,25 +29,26 @@ impl<'a, 't> Folder<'a, 't, '_> {
     pub(super) fn get_resource(&mut self, entry: Entry<'t>) -> Result<Value, Reported> {
         let mut argument = self.fold_present(entry.value)?;
         if argument.strip() {
-            return Err(self.hidden_name(entry));
+            return Err(self.reject_hidden_name(entry));
         }
         let Value::Text(resource) = argument else {
             return Err(self.error(
                 entry.value,
                 format!(
                     "get_resource takes the name of a resource, not {}",
-                    argument.in_words()
+                    argument.describe_type()
                 ),
             ));
         };
         let schema = self.neighbour(&resource, entry)?.schema();
         if schema.is_some_and(|schema| schema.no_reference_id) {
             let message = format!(
-                "{resource} has no id that get_resource could give: name one of its attributes, as in get_attr: [{resource}, name]"
+                "{resource} has no id for get_resource to return; use an attribute instead, \
+                 such as get_attr: [{resource}, name]"
             );
             return Err(self.error(entry.value, message));
         }
-        let resource = self.scope.level.name_of(&resource);
+        let resource = self.scope.level.qualified_name(&resource);
         self.uses.references.insert(Reference {
             resource: resource.clone(),
             attribute: None,
@@ -61,7 +62,7 @@ impl<'a, 't> Folder<'a, 't, '_> {
             return Err(self.error(entry.value, form));
         };
         if parts.iter().take(2).any(|part| part.unmarked().1) {
-            return Err(self.hidden_name(entry));
+            return Err(self.reject_hidden_name(entry));
         }
         let resource = match parts.first() {
             Some(Value::Text(resource)) => resource.clone(),
@@ -74,13 +75,13 @@ impl<'a, 't> Folder<'a, 't, '_> {
             _ => return Err(self.error(entry.value, form)),
         };
         let neighbour = self.neighbour(&resource, entry)?;
-        if let (Neighbour::Nesting(nest), Some(Value::Text(_))) = (&neighbour, parts.get(1)) {
-            nest.name_attribute(&mut parts);
+        if let (Neighbour::Composite(nest), Some(Value::Text(_))) = (&neighbour, parts.get(1)) {
+            nest.join_attribute_name(&mut parts);
         }
         if let Some(Value::Text(attribute)) = parts.get(1) {
             self.check_attribute(&resource, attribute, &neighbour, entry)?;
         }
-        let resource = self.scope.level.name_of(&resource);
+        let resource = self.scope.level.qualified_name(&resource);
         parts[0] = Value::Text(resource.clone());
         match parts.get(1) {
             None => self.all_attributes(&resource, &neighbour, entry),
@@ -100,8 +101,9 @@ impl<'a, 't> Folder<'a, 't, '_> {
         }
     }
 
-    /// What `get_resource` gives where more is wanted than an id: this attribute, if the other resource has it.
-    pub(crate) fn whole(&mut self, value: Value, attribute: Option<&str>) -> Value {
+    /// Rewrites a `get_resource` call to a `get_attr` of `attribute`, if the target has that
+    /// attribute. Used for properties that need more than an id.
+    pub(crate) fn substitute_attribute(&mut self, value: Value, attribute: Option<&str>) -> Value {
         let (Some(attribute), Value::Call(call)) = (attribute, &value) else {
             return value;
         };
@@ -131,7 +133,9 @@ impl<'a, 't> Folder<'a, 't, '_> {
     ) -> Result<(), Reported> {
         match neighbour.schema() {
             Some(schema) if !schema.any_attribute && !schema.attributes.contains_key(attribute) => {
-                if matches!(neighbour, Neighbour::Nesting(_)) && attribute.starts_with(OF_MEMBER) {
+                if matches!(neighbour, Neighbour::Composite(_))
+                    && attribute.starts_with(MEMBER_PREFIX)
+                {
                     return Ok(());
                 }
                 let path = self.place.text();
@@ -155,17 +159,17 @@ impl<'a, 't> Folder<'a, 't, '_> {
         }
     }
 
-    /// A map of all attributes that the type names.
+    /// Returns a map of all attributes that the resource's type declares.
     fn all_attributes(
         &mut self,
         resource: &str,
         neighbour: &Neighbour<'_>,
         entry: Entry<'t>,
     ) -> Result<Value, Reported> {
-        // Its own problem has been told.
+        // The error about the unknown type has already been reported.
         let schema = neighbour.schema().ok_or(Reported)?;
         if schema.any_attribute && schema.attributes.is_empty() {
-            return Err(self.error(entry.value, format!("the type of {resource:?} does not name its attributes: name the one that is meant")));
+            return Err(self.error(entry.value, format!("the type of {resource:?} does not declare its attributes; specify an attribute name")));
         }
         let each = ATTRIBUTE_CALL_BYTES + 2 * resource.len();
         let bytes: usize = schema
@@ -194,16 +198,18 @@ impl<'a, 't> Folder<'a, 't, '_> {
         Ok(Value::Map(all))
     }
 
-    /// A resource that is referred to.
+    /// Looks up a referenced resource, and reports an error if the reference is not allowed.
     fn neighbour(&mut self, resource: &str, entry: Entry<'t>) -> Result<Neighbour<'a>, Reported> {
-        if let Some(what) = self.constant {
-            return Err(self.error(entry.key, format!("{what} cannot refer to resources")));
+        if let Some(subject) = self.constant {
+            return Err(self.error(entry.key, format!("{subject} cannot refer to resources")));
         }
         match self.scope.neighbours.neighbour(resource) {
-            found @ (Neighbour::Typed(_) | Neighbour::Untyped | Neighbour::Nesting(_)) => Ok(found),
-            Neighbour::LeftOut => Err(self.error(
+            found @ (Neighbour::Typed(_) | Neighbour::Untyped | Neighbour::Composite(_)) => {
+                Ok(found)
+            }
+            Neighbour::Disabled => Err(self.error(
                 entry.value,
-                format!("the resource {resource:?} is left out: its condition is false"),
+                format!("the resource {resource:?} is disabled because its condition is false"),
             )),
             Neighbour::Missing => {
                 let path = self.place.text();

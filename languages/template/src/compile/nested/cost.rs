@@ -4,9 +4,9 @@ use anneal_definition::nested::Scale;
 use anneal_definition::value::{Entries, Value};
 use anneal_definition::{CompiledResource, ParameterValues, Reference};
 
-/// Memory of a name beside its characters, in bytes.
+/// Memory of a name in bytes, excluding its characters.
 pub(crate) const NAME_BYTES: usize = 48;
-/// Memory of a group member beside its properties, in bytes.
+/// Memory of a group member in bytes, excluding its properties.
 const MEMBER_BYTES: usize = 256;
 /// The properties in which a group defines its members.
 const MEMBER_DEFINITIONS: [&str; 3] = ["resource_def", "resource", "resource_properties"];
@@ -23,7 +23,7 @@ pub(crate) fn references_bytes(references: &[Reference]) -> usize {
     names_bytes(resources.chain(attributes))
 }
 
-/// Returns the memory of a resource's names and edges. Its texts have limits of their own.
+/// Returns the memory of a resource's names and edges. The body and source have their own limits.
 pub(crate) fn edges_bytes(resource: &CompiledResource) -> usize {
     let edges = resource.definition.as_ref().map_or(0, |definition| {
         references_bytes(&definition.references) + names_bytes(&definition.depends_on)

@@ -1,28 +1,32 @@
-//! Names include cycles.
+//! Describes include cycles for error messages.
 //!
-//! A template may include itself as long as a condition or a zero count ends the recursion, and
-//! that is only known once its parameters are. Expansion is depth-first, so an endless recursion
-//! reaches the depth limit after a few expansions. The chain of enclosing templates then names the
-//! cycle, and no other template is expanded.
+//! A template may include itself as long as a condition or a zero count ends the recursion, which
+//! is known only once its parameters are resolved. Expansion is depth-first, so an endless
+//! recursion reaches the depth limit after a few expansions. The chain of enclosing templates then
+//! identifies the cycle, and no other template is expanded.
 
 use anneal_definition::Files;
 
-use super::{Around, LEVELS, Nest};
+use super::{CompositeKind, IncludeChain, MAX_NESTING_DEPTH};
 use crate::compile::fold::Scope;
 
 /// Returns the error for a resource that is nested too deeply to be expanded.
-pub(super) fn depth_error(nest: &Nest, scope: Scope<'_>) -> String {
-    let cycle = match (nest, scope.level.around) {
-        (Nest::Template(loaded), around) => include_cycle(around, &loaded.path, scope.files),
+pub(super) fn depth_error(nest: &CompositeKind, scope: Scope<'_>) -> String {
+    let cycle = match (nest, scope.level.include_chain) {
+        (CompositeKind::Template(loaded), around) => {
+            include_cycle(around, &loaded.path, scope.files)
+        }
         (_, Some(around)) => include_cycle(around.outer, around.path, scope.files),
         (_, None) => None,
     };
     match cycle {
         Some(cycle) => format!(
             "include cycle {cycle}: remove one of these includes, or end the recursion within \
-             {LEVELS} levels with a condition or a zero count"
+             {MAX_NESTING_DEPTH} levels with a condition or a zero count"
         ),
-        None => format!("templates and groups are nested more than {LEVELS} levels deep"),
+        None => {
+            format!("templates and groups are nested more than {MAX_NESTING_DEPTH} levels deep")
+        }
     }
 }
 
@@ -31,7 +35,7 @@ pub(super) fn depth_error(nest: &Nest, scope: Scope<'_>) -> String {
 ///
 /// Files are also compared by content, because symbolic links give one file many paths.
 pub(crate) fn include_cycle(
-    around: Option<&Around<'_>>,
+    around: Option<&IncludeChain<'_>>,
     path: &str,
     files: &Files,
 ) -> Option<String> {
@@ -40,7 +44,7 @@ pub(crate) fn include_cycle(
     chain.reverse();
     chain.push(path);
     let same = |a: &str, b: &str| a == b || files.get(a).is_some_and(|a| Some(a) == files.get(b));
-    // The innermost cycle is the one that does not end. It is shown from where it was entered.
+    // The innermost cycle is the endless one. Rotate the cycle to start at its entry point.
     let previous = |end: usize| (0..end).rfind(|start| same(chain[*start], chain[end]));
     let mut ends = (1..chain.len()).rev();
     let (mut start, mut end) = ends.find_map(|end| Some((previous(end)?, end)))?;

@@ -1,47 +1,55 @@
-//! Compiles what a resource stands for, into the one stack.
+//! Expands nested templates and groups into resources of the enclosing stack.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anneal_definition::body::write_text;
-use anneal_definition::nested::{KEPT, KNOWN, KNOWN_AT, KNOWN_ATTRIBUTE, REFUSED, is_sensitive};
+use anneal_definition::nested::{
+    GROUP_STATE_PREFIX, REJECTED_PREFIX, RESOLVED_ATTRIBUTE, RESOLVED_PREFIX, RESOLVER_SUFFIX,
+    is_sensitive,
+};
 use anneal_definition::value::{Entries, Value};
 use anneal_definition::{
     CompiledResource, CustomCheck, Fragment, Meta, ParameterValue, Position, budget,
 };
 use serde_json::Value as Json;
 
-use super::batches::After;
+use super::batches::BatchDependency;
 use super::cost::{member_bytes, member_count};
 use super::cycle::{depth_error, include_cycle};
-use super::group::{Before, Group, Member, REMOVAL_POLICIES};
-use super::join::{self, Has, Joint, references_in};
+use super::group::{Group, Member, PreviousGroup, REMOVAL_POLICIES};
+use super::join::{self, CompositeContents, ExpandedComposite, references_in};
 use super::known::{check_deferred_count, keep_group_state};
-use super::template::{Loaded, output};
-use super::{Around, HIDDEN_WITHIN, LEVELS, Level, Nest};
+use super::template::{LoadedTemplate, output};
+use super::{CompositeKind, HAS_NESTED_HIDDEN, IncludeChain, MAX_NESTING_DEPTH, NestingLevel};
 use crate::compile::fold::{Scope, Uses};
-use crate::compile::resource::{ANYTHING, Outline, ResourceCompiler, Said, State};
-use crate::compile::{Nobody, Whole, decide};
+use crate::compile::resource::{
+    Outline, PERMISSIVE_SCHEMA, ResourceCompiler, ResourceKind, ResourceSpec,
+};
+use crate::compile::{NoNeighbours, TemplateCompiler, evaluate_conditions};
 use crate::literal::Reporter;
 use crate::tree::Entry;
 use anneal_definition::ProblemMessage;
 
-/// The resources of a stack while they are compiled, those of all levels.
+/// Accumulates the resources of all nesting levels during compilation.
 #[derive(Default)]
-pub(crate) struct Grown {
+pub(crate) struct ExpandedResources {
     pub(crate) resources: Vec<CompiledResource>,
-    /// Where each is written. What stands in a template or group is where that is used.
+    /// The source position of each resource. A nested resource has the position of its outermost
+    /// parent.
     pub(crate) positions: Vec<Position>,
-    pub(crate) joints: BTreeMap<String, Joint>,
+    pub(crate) composites: BTreeMap<String, ExpandedComposite>,
     pub(crate) custom_checks: Vec<CustomCheck>,
-    /// What groups keep for the next revision.
-    pub(crate) kept: BTreeMap<String, ParameterValue>,
+    /// Internal state to store for the next revision, by hidden parameter name.
+    pub(crate) internal_state: BTreeMap<String, ParameterValue>,
 }
 
-impl Grown {
-    /// What is in the resource at a path.
-    pub(super) fn has(&mut self, path: &str) -> Option<&mut join::Has> {
-        self.joints.get_mut(path).map(|joint| &mut joint.has)
+impl ExpandedResources {
+    /// Returns the contents of the composite at `path`.
+    pub(super) fn contents_mut(&mut self, path: &str) -> Option<&mut join::CompositeContents> {
+        self.composites
+            .get_mut(path)
+            .map(|joint| &mut joint.contents)
     }
 
     fn push(&mut self, resource: CompiledResource, position: Position) {
@@ -50,12 +58,12 @@ impl Grown {
     }
 }
 
-/// A resource that stands for others.
+/// A nested template or group that is being expanded.
 #[derive(Clone)]
-pub(super) struct Stem<'t> {
-    /// Its name in the stack.
+pub(super) struct Composite<'t> {
+    /// The composite's full name in the stack.
     pub(super) name: String,
-    /// Where it is written, or the group that it is in.
+    /// The composite's entry in the source, or the entry of the enclosing group.
     pub(super) entry: Entry<'t>,
     position: Position,
     pub(super) depends_on: BTreeSet<String>,
@@ -64,224 +72,258 @@ pub(super) struct Stem<'t> {
 }
 
 impl<'a> ResourceCompiler<'a, '_> {
-    /// Compiles a resource, and what it stands for. What is wrong is told.
-    pub(crate) fn add(&mut self, outline: &Outline<'_, 'a>, scope: Scope<'_>, grown: &mut Grown) {
+    /// Compiles a resource, or expands a composite. Problems are reported to the collector.
+    pub(crate) fn add(
+        &mut self,
+        outline: &Outline<'_, 'a>,
+        scope: Scope<'_>,
+        expanded: &mut ExpandedResources,
+    ) {
         let position = scope.level.position.unwrap_or(outline.position());
-        let State::Nesting(nest) = &outline.state else {
+        let ResourceKind::Composite(nest) = &outline.state else {
             if let Some(resource) = self.compile(outline, scope) {
-                grown.push(resource, position);
+                expanded.push(resource, position);
             }
             return;
         };
         let errors_before = self.collector.errors();
-        let said = self.read(outline, nest.schema(), scope);
+        let spec = self.read(outline, nest.schema(), scope);
         if self.collector.errors() > errors_before {
             return;
         }
-        let stem = Stem {
-            name: scope.level.name_of(outline.name),
+        let composite = Composite {
+            name: scope.level.qualified_name(outline.name),
             entry: outline.entry,
             position,
-            depends_on: said.depends_on,
-            meta: said.meta,
-            update_policy: said.update_policy,
+            depends_on: spec.depends_on,
+            meta: spec.meta,
+            update_policy: spec.update_policy,
         };
-        let mut uses = said.uses;
-        self.expand(nest, said.properties, &stem, scope, grown, &mut uses);
+        let mut uses = spec.uses;
+        self.expand(
+            nest,
+            spec.properties,
+            &composite,
+            scope,
+            expanded,
+            &mut uses,
+        );
         if self.collector.errors() > errors_before {
             return;
         }
-        if let Some(mut resource) = self.finish(outline, None, &stem.meta, uses, scope) {
+        if let Some(mut resource) = self.finish(outline, None, &composite.meta, uses, scope) {
             resource.fragment.nests = true;
-            grown.push(resource, position);
+            expanded.push(resource, position);
         }
     }
 
     pub(super) fn expand(
         &mut self,
-        nest: &Nest,
+        nest: &CompositeKind,
         mut properties: Entries,
-        stem: &Stem<'_>,
+        composite: &Composite<'_>,
         scope: Scope<'_>,
-        grown: &mut Grown,
+        expanded: &mut ExpandedResources,
         uses: &mut Uses,
     ) -> Option<()> {
-        if scope.level.depth >= LEVELS {
-            self.tell(stem, "", depth_error(nest, scope));
+        if scope.level.depth >= MAX_NESTING_DEPTH {
+            self.report_error(composite, "", depth_error(nest, scope));
             self.templates.stop_expanding();
             return None;
         }
-        if let Nest::Stack = nest {
-            return self.stack(&properties, stem, scope, grown, uses);
+        if let CompositeKind::Stack = nest {
+            return self.stack(&properties, composite, scope, expanded, uses);
         }
         let errors_before = self.collector.errors();
         let mut given = BTreeSet::new();
         properties
             .values()
             .for_each(|value| references_in(value, &mut given));
-        if let Nest::Template(loaded) = nest {
-            self.charged(budget::spend(loaded.included.len()), stem.entry)?;
-            // Another value may need those that are not used now.
+        if let CompositeKind::Template(loaded) = nest {
+            self.charged(budget::spend(loaded.included.len()), composite.entry)?;
+            // Store all included files, because other parameter values may need files that are
+            // unused now.
             let included = loaded.included.iter();
             uses.files
                 .extend(included.map(|(path, content)| (path.clone(), content.clone())));
         }
-        let begin = grown.resources.len();
-        let used = self.awaited(nest, &mut properties, stem, scope, grown);
+        let begin = expanded.resources.len();
+        let used = self.resolve_deferred(nest, &mut properties, composite, scope, expanded);
         if self.collector.errors() > errors_before {
             return None;
         }
-        let has = match nest {
-            Nest::Stack => return None,
+        let contents = match nest {
+            CompositeKind::Stack => return None,
             _ if used == Some(Json::Null) => {
-                self.check_one(nest, properties, stem, scope, uses);
-                keep_group_state(&mut grown.kept, self.around.previous, &stem.name);
-                Has::Unknown
+                self.check_sample_member(nest, properties, composite, scope, uses);
+                keep_group_state(
+                    &mut expanded.internal_state,
+                    self.context.previous,
+                    &composite.name,
+                );
+                CompositeContents::Unknown
             }
-            Nest::Template(loaded) => {
-                self.template(loaded, properties, stem, scope, grown, uses)?
+            CompositeKind::Template(loaded) => {
+                self.template(loaded, properties, composite, scope, expanded, uses)?
             }
-            Nest::Group(group) => self.group(*group, &properties, stem, scope, grown, uses)?,
+            CompositeKind::Group(group) => {
+                self.group(*group, &properties, composite, scope, expanded, uses)?
+            }
         };
-        let before = stem.bind(&mut grown.resources[begin..], &given);
-        let refused = format!("{REFUSED}{}", stem.name);
-        let refused = self
-            .around
+        let before = composite.bind(&mut expanded.resources[begin..], &given);
+        let rejected = format!("{REJECTED_PREFIX}{}", composite.name);
+        let rejected = self
+            .context
             .previous
-            .and_then(|values| values.get_key_value(&refused));
-        if let (Some((name, value)), true) = (refused, used.is_some()) {
-            grown.kept.insert(name.clone(), value.clone());
+            .and_then(|values| values.get_key_value(&rejected));
+        if let (Some((name, value)), true) = (rejected, used.is_some()) {
+            expanded.internal_state.insert(name.clone(), value.clone());
         }
-        let refused = refused.filter(|_| used.is_some());
-        let refused = refused.and_then(|(_, value)| value.value.get("why")?.as_str());
-        let joint = Joint {
-            has,
-            before,
+        let rejected = rejected.filter(|_| used.is_some());
+        let rejected = rejected.and_then(|(_, value)| value.value.get("why")?.as_str());
+        let joint = ExpandedComposite {
+            contents,
+            depends_on: before,
             used,
-            refused: refused.map(str::to_owned),
+            rejection: rejected.map(str::to_owned),
         };
-        if let (Some(wanted), Nest::Group(_)) = (self.around.wanted, nest) {
-            wanted.note_attributes(&stem.name, &joint);
+        if let (Some(target), CompositeKind::Group(_)) = (self.context.inspection, nest) {
+            target.capture_attributes(&composite.name, &joint);
         }
-        grown.joints.insert(stem.name.clone(), joint);
+        expanded.composites.insert(composite.name.clone(), joint);
         Some(())
     }
 
-    /// Puts in what the stack knows by now of properties that say which resources there are and wait for others. Gives what it put in;
-    /// null if not all is known, none if there are no such properties. What they are is an attribute of a resource of its own: once that
-    /// is there, or changes, the leader has the stack compiled again.
-    fn awaited(
+    /// Substitutes the resolved values of deferred properties, which determine the composite's
+    /// contents but reference other resources.
+    ///
+    /// Returns the substituted values, null if some are still unknown, or `None` if the composite
+    /// has no deferred properties. A helper resource exposes the values as an attribute. The leader
+    /// recompiles the stack when that attribute becomes known or changes.
+    fn resolve_deferred(
         &mut self,
-        nest: &Nest,
+        nest: &CompositeKind,
         properties: &mut Entries,
-        stem: &Stem<'_>,
+        composite: &Composite<'_>,
         scope: Scope<'_>,
-        grown: &mut Grown,
+        expanded: &mut ExpandedResources,
     ) -> Option<Json> {
-        let says_which =
-            |(name, value): &(&String, &Value)| value.is_pending() && nest.decides_by(name);
-        let awaited: Entries = properties
+        let is_deferred = |(name, value): &(&String, &Value)| {
+            value.is_pending() && nest.determines_contents(name)
+        };
+        let deferred: Entries = properties
             .iter()
-            .filter(says_which)
+            .filter(is_deferred)
             .map(|(name, value)| (name.clone(), value.clone()))
             .collect();
-        if awaited.is_empty() {
+        if deferred.is_empty() {
             return None;
         }
-        let name = format!("{KNOWN}{}", stem.name);
-        let (previous, deployed) = (self.around.previous, self.around.deployed);
-        let path = deployed.stored_path(KNOWN, &stem.name, previous);
-        let known = previous.and_then(|values| values.get(&format!("{KNOWN}{path}")));
+        let name = format!("{RESOLVED_PREFIX}{}", composite.name);
+        let (previous, deployed) = (self.context.previous, self.context.deployed);
+        let path = deployed.stored_path(RESOLVED_PREFIX, &composite.name, previous);
+        let known = previous.and_then(|values| values.get(&format!("{RESOLVED_PREFIX}{path}")));
         if let Err(message) = check_deferred_count(nest, previous, &path) {
-            self.tell(stem, "count", message);
+            self.report_error(composite, "count", message);
         }
         let given = known.and_then(|known| known.value.as_object());
-        let is_all = given.is_some_and(|known| awaited.keys().all(|name| known.contains_key(name)));
+        let is_all =
+            given.is_some_and(|known| deferred.keys().all(|name| known.contains_key(name)));
         let known = known.filter(|_| is_all);
         if let (Some(known), Some(given)) = (known, given) {
-            grown.kept.insert(name, known.clone());
-            for name in awaited.keys() {
+            expanded.internal_state.insert(name, known.clone());
+            for name in deferred.keys() {
                 let is_secret =
-                    matches!(nest, Nest::Template(_)) && is_sensitive(&known.value, name);
+                    matches!(nest, CompositeKind::Template(_)) && is_sensitive(&known.value, name);
                 let value = Value::from_json(&given[name]).marked(is_secret);
                 properties.insert(name.clone(), value);
             }
-            // Until now nobody has looked at them.
+            // The resolved values have not been validated against the schema yet.
             let all = std::mem::take(properties);
-            *properties = self.read_values(all, nest.schema(), stem.entry, scope);
+            *properties = self.read_values(all, nest.schema(), composite.entry, scope);
         }
-        let attributes = Entries::from_iter([(KNOWN_ATTRIBUTE.to_owned(), Value::Map(awaited))]);
+        let attributes =
+            Entries::from_iter([(RESOLVED_ATTRIBUTE.to_owned(), Value::Map(deferred))]);
         let resource = CompiledResource {
-            name: format!("{}{KNOWN_AT}", stem.name),
+            name: format!("{}{RESOLVER_SUFFIX}", composite.name),
             fragment: Fragment {
                 text: "{}".to_owned(),
-                parameters: vec![KNOWN.to_owned()],
+                parameters: vec![RESOLVED_PREFIX.to_owned()],
                 ..Fragment::default()
             },
-            definition: Some(join::giving(attributes, Entries::new(), Vec::new())),
+            definition: Some(join::helper_definition(
+                attributes,
+                Entries::new(),
+                Vec::new(),
+            )),
         };
-        grown.push(resource, stem.position);
+        expanded.push(resource, composite.position);
         Some(known.map_or(Json::Null, |known| known.value.clone()))
     }
 
-    /// Compiles a single member of a group whose count is not known yet, to tell what is wrong with it, and what it uses.
-    fn check_one(
+    /// Compiles a single member of a group whose size is not known yet, to report the member's
+    /// errors and record the files and parameters that it uses.
+    fn check_sample_member(
         &mut self,
-        nest: &Nest,
+        nest: &CompositeKind,
         mut properties: Entries,
-        stem: &Stem<'_>,
+        composite: &Composite<'_>,
         scope: Scope<'_>,
         uses: &mut Uses,
     ) {
-        let Nest::Group(group) = nest else { return };
-        properties.retain(|name, value| !(value.is_pending() && nest.decides_by(name)));
+        let CompositeKind::Group(group) = nest else {
+            return;
+        };
+        properties.retain(|name, value| !(value.is_pending() && nest.determines_contents(name)));
         for size in ["min_size", "max_size"] {
             if nest.schema().properties.contains_key(size) {
                 properties.insert(size.to_owned(), Value::Number(1.into()));
                 properties.shift_remove("desired_capacity");
             }
         }
-        let mut forgotten = Grown::default();
-        self.group(*group, &properties, stem, scope, &mut forgotten, uses);
+        let mut discarded = ExpandedResources::default();
+        self.group(*group, &properties, composite, scope, &mut discarded, uses);
     }
 
-    pub(super) fn tell(
+    pub(super) fn report_error(
         &mut self,
-        stem: &Stem<'_>,
+        composite: &Composite<'_>,
         property: &str,
         message: impl Into<ProblemMessage>,
     ) {
-        let position = stem.entry.value.position();
+        let position = composite.entry.value.position();
         let path = match property {
-            "" => format!("resources.{}", stem.entry.name()),
-            property => format!("resources.{}.properties.{property}", stem.entry.name()),
+            "" => format!("resources.{}", composite.entry.name()),
+            property => format!("resources.{}.properties.{property}", composite.entry.name()),
         };
         self.collector.error(self.source, position, path, message);
     }
 
     fn template(
         &mut self,
-        loaded: &Loaded,
+        loaded: &LoadedTemplate,
         properties: Entries,
-        stem: &Stem<'_>,
+        composite: &Composite<'_>,
         scope: Scope<'_>,
-        grown: &mut Grown,
+        expanded: &mut ExpandedResources,
         uses: &mut Uses,
-    ) -> Option<Has> {
-        self.charged(budget::spend_bytes(loaded.footprint), stem.entry)?;
+    ) -> Option<CompositeContents> {
+        self.charged(budget::spend_bytes(loaded.footprint), composite.entry)?;
         let sections = loaded.sections()?;
-        if loaded.hides() {
-            let said = ParameterValue {
+        if loaded.has_hidden_parameters() {
+            let marker = ParameterValue {
                 value: true.into(),
                 hidden: true,
                 given: false,
             };
-            grown.kept.insert(HIDDEN_WITHIN.to_owned(), said);
+            expanded
+                .internal_state
+                .insert(HAS_NESTED_HIDDEN.to_owned(), marker);
         }
-        let defaults = &self.around.environment.defaults;
-        let given_in = (self.source, stem.entry.value.position());
+        let defaults = &self.context.environment.defaults;
+        let given_in = (self.source, composite.entry.value.position());
         let mut parameters = loaded.parameters(properties, defaults, given_in, self.collector);
-        grown
+        expanded
             .custom_checks
             .append(&mut parameters.take_custom_checks());
         if self.templates.has_stopped() {
@@ -290,43 +332,44 @@ impl<'a> ResourceCompiler<'a, '_> {
         }
         let _parameters = budget::hold(parameters.weight()).ok()?;
         let errors_before = self.collector.errors();
-        let path = format!("{}/", stem.name);
-        let stack_name = stem.stack_name(scope);
-        let own = stem.own_name(scope);
-        let around = Around {
+        let path = format!("{}/", composite.name);
+        let stack_name = composite.stack_name(scope);
+        let own = composite.own_name(scope);
+        let around = IncludeChain {
             path: &loaded.path,
-            outer: scope.level.around,
+            outer: scope.level.include_chain,
         };
         let scope = Scope {
             stack_name: &stack_name,
             parameters: &parameters,
-            neighbours: &Nobody,
-            level: Level {
+            neighbours: &NoNeighbours,
+            level: NestingLevel {
                 path: &path,
                 folder: loaded.folder(),
-                facade: Some(&stem.meta),
-                around: Some(&around),
-                position: Some(stem.position),
+                facade: Some(&composite.meta),
+                include_chain: Some(&around),
+                position: Some(composite.position),
                 depth: scope.level.depth + 1,
             },
             ..scope
         };
         let source = loaded.source;
-        let outer = self.collector.enter(&named_with(own, &loaded.path));
+        let outer = self.collector.enter(&heat_resource_path(own, &loaded.path));
         let collector = &mut *self.collector;
-        let conditions = decide(sections.conditions, scope, Reporter { collector, source });
-        let mut compiler = ResourceCompiler::new(self.collector, source, self.around, &conditions);
+        let conditions =
+            evaluate_conditions(sections.conditions, scope, Reporter { collector, source });
+        let mut compiler = ResourceCompiler::new(self.collector, source, self.context, &conditions);
         compiler.templates = self.templates.clone();
         compiler.compiled_bytes = self.compiled_bytes;
-        let begin = grown.resources.len();
-        let whole = Whole {
+        let begin = expanded.resources.len();
+        let whole = TemplateCompiler {
             sections: &sections,
             scope,
             conditions: &conditions,
             source,
         };
         let mut used = Uses::default();
-        let outputs = whole.compile(&mut compiler, grown, &mut used);
+        let outputs = whole.compile(&mut compiler, expanded, &mut used);
         let (bytes, is_out_of_memory) = (compiler.compiled_bytes, compiler.is_out_of_memory);
         self.collector.leave(outer);
         if self.collector.errors() > errors_before {
@@ -336,76 +379,79 @@ impl<'a> ResourceCompiler<'a, '_> {
         }
         self.compiled_bytes = bytes;
         self.is_out_of_memory |= is_out_of_memory;
-        // All files belong to the resource that is written in the stack's template.
+        // Attribute all files to the enclosing resource in the root template.
         uses.files.append(&mut used.files);
-        for resource in &mut grown.resources[begin..] {
+        for resource in &mut expanded.resources[begin..] {
             let files = std::mem::take(&mut resource.fragment.files).into_iter();
             uses.files
                 .extend(files.map(|file| (file.path, file.content)));
             let parameters = &mut resource.fragment.parameters;
-            parameters.retain(|name| name == KNOWN);
+            parameters.retain(|name| name == RESOLVED_PREFIX);
         }
         let outputs = outputs?;
-        if let Some(wanted) = self.around.wanted {
-            wanted.note(&stem.name, loaded, &parameters, &outputs);
+        if let Some(target) = self.context.inspection {
+            target.capture_template(&composite.name, loaded, &parameters, &outputs);
         }
         let outputs = outputs.into_iter().map(|found| {
             let value = output(&found.body);
             budget::retain(value.weight()).ok()?;
             Some((found.name, value))
         });
-        Some(Has::Outputs(outputs.collect::<Option<_>>()?))
+        Some(CompositeContents::Outputs(outputs.collect::<Option<_>>()?))
     }
 
     fn group(
         &mut self,
         group: Group,
         properties: &Entries,
-        stem: &Stem<'_>,
+        composite: &Composite<'_>,
         scope: Scope<'_>,
-        grown: &mut Grown,
+        expanded: &mut ExpandedResources,
         uses: &mut Uses,
-    ) -> Option<Has> {
-        let name = format!("{KEPT}{}", stem.name);
-        let (previous, deployed) = (self.around.previous, self.around.deployed);
-        let path = deployed.stored_path(KEPT, &stem.name, previous);
-        let kept = previous.and_then(|values| values.get(&format!("{KEPT}{path}")));
-        let before = Before {
-            kept: kept.map(|kept| &kept.value),
+    ) -> Option<CompositeContents> {
+        let name = format!("{GROUP_STATE_PREFIX}{}", composite.name);
+        let (previous, deployed) = (self.context.previous, self.context.deployed);
+        let path = deployed.stored_path(GROUP_STATE_PREFIX, &composite.name, previous);
+        let state = previous.and_then(|values| values.get(&format!("{GROUP_STATE_PREFIX}{path}")));
+        let before = PreviousGroup {
+            state: state.map(|state| &state.value),
             path: &path,
             deployed: deployed.groups,
-            most: scope.limits.resources.saturating_sub(grown.resources.len()),
+            max_members: scope
+                .limits
+                .resources
+                .saturating_sub(expanded.resources.len()),
         };
         // `members` rejects a larger count without allocating anything.
-        let count = member_count(properties, self.around.previous, &stem.name);
-        let count = if count > before.most { 0 } else { count };
+        let count = member_count(properties, self.context.previous, &composite.name);
+        let count = if count > before.max_members { 0 } else { count };
         let bytes = count.saturating_mul(member_bytes(properties));
-        self.charged(budget::admit(count, true), stem.entry)?;
+        self.charged(budget::admit(count, true), composite.entry)?;
         let _members = budget::hold(bytes).ok()?;
-        self.charged(budget::spend_bytes(bytes), stem.entry)?;
-        let found = match group.members(properties, &stem.update_policy, &before) {
+        self.charged(budget::spend_bytes(bytes), composite.entry)?;
+        let found = match group.members(properties, &composite.update_policy, &before) {
             Ok(found) => found,
             Err((property, message)) => {
-                self.tell(stem, property, message);
+                self.report_error(composite, property, message);
                 return None;
             }
         };
         for message in found.warnings {
-            let (own, position) = (stem.entry.name(), stem.entry.value.position());
+            let (own, position) = (composite.entry.name(), composite.entry.value.position());
             let path = format!("resources.{own}.properties.{REMOVAL_POLICIES}");
             self.collector.warning(self.source, position, path, message);
         }
-        if !found.kept.is_null() {
+        if !found.state.is_null() {
             let value = ParameterValue {
-                value: found.kept,
+                value: found.state,
                 hidden: true,
                 given: false,
             };
-            grown.kept.insert(name, value);
+            expanded.internal_state.insert(name, value);
         }
-        if let Some(wanted) = self.around.wanted {
-            wanted.note_group(&stem.name, &found.members);
-            wanted.note_removal_entries(&stem.name, found.listed);
+        if let Some(target) = self.context.inspection {
+            target.capture_group(&composite.name, &found.members);
+            target.capture_removal_entries(&composite.name, found.listed);
         }
         let names: Vec<String> = found
             .members
@@ -414,41 +460,43 @@ impl<'a> ResourceCompiler<'a, '_> {
             .collect();
         let errors_before = self.collector.errors();
         for (index, member) in found.members.into_iter().enumerate() {
-            let after = found.batches.before(index);
+            let after = found.batches.dependency_of(index);
             let after = after.map(|after| match after {
-                After::Member(earlier) => format!("{}/{}", stem.name, names[earlier]),
-                After::Pause(batch) => {
-                    let name = format!("{}//pause{batch}", stem.name);
-                    if found.batches.begins(index) {
-                        let ended = names[found.batches.ended_before(index)]
+                BatchDependency::Member(earlier) => {
+                    format!("{}/{}", composite.name, names[earlier])
+                }
+                BatchDependency::Pause(batch) => {
+                    let name = format!("{}//pause{batch}", composite.name);
+                    if found.batches.starts_batch(index) {
+                        let ended = names[found.batches.previous_batch(index)]
                             .iter()
-                            .map(|name| format!("{}/{name}", stem.name));
+                            .map(|name| format!("{}/{name}", composite.name));
                         let pause = found.batches.pause(name.clone(), ended.collect());
-                        grown.push(pause, stem.position);
+                        expanded.push(pause, composite.position);
                     }
                     name
                 }
             });
-            self.member(member, after, stem, scope, grown, uses);
-            // The others have the same fault.
+            self.member(member, after, composite, scope, expanded, uses);
+            // The remaining members would repeat the same error.
             if self.collector.errors() > errors_before {
                 return None;
             }
         }
-        Some(Has::Members {
+        Some(CompositeContents::Members {
             names,
             removed: found.removed,
         })
     }
 
-    /// Compiles a member of a group. What is wrong is told of the group.
+    /// Compiles a group member. Problems are reported at the group's position.
     fn member(
         &mut self,
         member: Member,
         after: Option<String>,
-        group: &Stem<'_>,
+        group: &Composite<'_>,
         scope: Scope<'_>,
-        grown: &mut Grown,
+        expanded: &mut ExpandedResources,
         uses: &mut Uses,
     ) -> Option<()> {
         let (entry, position) = (group.entry, group.position);
@@ -459,13 +507,13 @@ impl<'a> ResourceCompiler<'a, '_> {
             ..Meta::default()
         });
         let definition = match self.resolve_type(&name, &member.type_name, entry.value, scope) {
-            State::Nesting(nest) => {
+            ResourceKind::Composite(nest) => {
                 let errors_before = self.collector.errors();
                 let properties = self.read_values(member.properties, nest.schema(), entry, scope);
                 if self.collector.errors() > errors_before {
                     return None;
                 }
-                let stem = Stem {
+                let composite = Composite {
                     name: name.clone(),
                     entry,
                     position,
@@ -475,27 +523,27 @@ impl<'a> ResourceCompiler<'a, '_> {
                 };
                 let mut scope = scope;
                 scope.level.depth += 1;
-                self.expand(&nest, properties, &stem, scope, grown, uses)?;
+                self.expand(&nest, properties, &composite, scope, expanded, uses)?;
                 None
             }
-            State::Defined { type_name, schema } => {
-                let schema = schema.unwrap_or(&ANYTHING);
+            ResourceKind::Defined { type_name, schema } => {
+                let schema = schema.unwrap_or(&PERMISSIVE_SCHEMA);
                 let properties = self.read_values(member.properties, schema, entry, scope);
                 let mut found = Uses::default();
                 let provider = self.provider(&type_name, schema, entry, scope, &mut found);
                 uses.parameters.append(&mut found.parameters);
                 let values = properties.values();
                 values.for_each(|value| references_in(value, &mut found.references));
-                let said = Said {
+                let spec = ResourceSpec {
                     properties,
                     depends_on,
                     meta,
                     update_policy: Json::Null,
                     uses: found,
                 };
-                Some(said.definition(type_name, provider))
+                Some(spec.definition(type_name, provider))
             }
-            State::Broken | State::LeftOut => return None,
+            ResourceKind::Invalid | ResourceKind::Disabled => return None,
         };
         let mut text = "{\"type\":".to_owned();
         write_text(&member.type_name, &mut text);
@@ -511,28 +559,28 @@ impl<'a> ResourceCompiler<'a, '_> {
             definition,
         };
         self.check_total(entry, &resource, scope)?;
-        grown.push(resource, position);
+        expanded.push(resource, position);
         Some(())
     }
 }
 
-impl Stem<'_> {
-    /// What a template that it stands for knows as the name of its stack.
+impl Composite<'_> {
+    /// Returns the `OS::stack_name` of the nested template.
     pub(super) fn stack_name(&self, scope: Scope<'_>) -> String {
         let name = format!("{}-{}", scope.stack_name, self.own_name(scope));
         name.replace('/', "-")
     }
 
-    /// Its name in the template that it stands in.
+    /// Returns the composite's name relative to its enclosing template.
     fn own_name(&self, scope: Scope<'_>) -> &str {
         let own = self.name.strip_prefix(scope.level.path);
         own.unwrap_or(&self.name)
     }
 }
 
-/// A resource with the template that it stands for, as Heat names them in messages. `own`: its name, with those of the groups that it
-/// is a member of.
-fn named_with(own: &str, file: &str) -> String {
+/// Formats a resource and its nested template as Heat does in messages. `own` is the resource's
+/// name, prefixed with the names of its enclosing groups.
+fn heat_resource_path(own: &str, file: &str) -> String {
     let (groups, own) = own.rsplit_once('/').unwrap_or(("", own));
     let groups = groups.split('/').filter(|name| !name.is_empty());
     let mut named: String = groups

@@ -1,4 +1,5 @@
-//! Heat's groups: which members one has, and what each is to be. Knows values, not how members are compiled.
+//! Computes the members of Heat's group types and their definitions. Compiling the members is left
+//! to `expand.rs`.
 
 mod adoption;
 mod auto_scaling;
@@ -13,33 +14,33 @@ use anneal_definition::value::{Call, Entries, Value};
 use anneal_definition::{Constraint, Kind, PropertySchema, TypeSchema};
 use serde_json::{Value as Json, json};
 
-pub use self::adoption::note_group;
+pub use self::adoption::adopt_group;
 pub(super) use self::auto_scaling::keep_across_rollback;
 pub(crate) use self::deployed::{Deployed, former_names};
 pub(super) use self::removal::REMOVAL_POLICIES;
 use super::batches::{Batches, check_policy};
 use anneal_definition::ProblemMessage;
 
-/// A type whose resources are groups of others.
+/// A resource type that expands to a group of members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Group {
-    /// So many alike.
+    /// `OS::Heat::ResourceGroup`: `count` identical members.
     Resource,
-    /// One of each type in a list, after each other.
+    /// `OS::Heat::ResourceChain`: a member per listed type, created sequentially by default.
     Chain,
-    /// As many alike as its scaling policies say.
+    /// `OS::Heat::AutoScalingGroup`: identical members whose number is set by scaling policies.
     AutoScaling,
 }
 
-/// What a group is to have.
+/// The desired members of a group.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Members {
     pub(super) members: Vec<Member>,
-    /// Those that were once there and are never again.
+    /// Names of removed members, which are not reused.
     pub(super) removed: Vec<String>,
-    /// What the next revision has to know; null: nothing.
-    pub(super) kept: Json,
-    /// In what order they are made and changed.
+    /// State to store for the next revision, or null.
+    pub(super) state: Json,
+    /// The order in which members are created and updated.
     pub(super) batches: Batches,
     /// The entries of `removal_policies`.
     pub(super) listed: BTreeSet<String>,
@@ -47,7 +48,7 @@ pub(super) struct Members {
     pub(super) warnings: Vec<String>,
 }
 
-/// What a member is to be.
+/// The definition of a group member.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Member {
     pub(super) name: String,
@@ -56,22 +57,22 @@ pub(super) struct Member {
     pub(super) metadata: Value,
 }
 
-/// What the last revision knows of a group.
-pub(super) struct Before<'k> {
-    /// What it has left for this one; none: there was no such group.
-    pub(super) kept: Option<&'k Json>,
+/// The state of a group before this revision.
+pub(super) struct PreviousGroup<'k> {
+    /// The state stored by the previous revision, or `None` for a new group.
+    pub(super) state: Option<&'k Json>,
     /// The group's path in the deployed stack.
     pub(super) path: &'k str,
     /// The state of the members. `None` if no stack is being updated.
     pub(super) deployed: Option<&'k dyn DeployedGroups>,
-    /// So many members may be made at most.
-    pub(super) most: usize,
+    /// Maximum number of members that fit within the resource limit.
+    pub(super) max_members: usize,
 }
 
-/// What a group keeps from one revision to the next.
-struct Kept<'k>(Option<&'k Json>);
+/// Read access to a group's stored state.
+struct StoredGroupState<'k>(Option<&'k Json>);
 
-impl Kept<'_> {
+impl StoredGroupState<'_> {
     fn number(&self, name: &str) -> Option<u64> {
         self.0?.get(name)?.as_u64()
     }
@@ -85,7 +86,7 @@ impl Kept<'_> {
 
 static SCHEMAS: LazyLock<BTreeMap<Group, TypeSchema>> = LazyLock::new(|| {
     [Group::Resource, Group::Chain, Group::AutoScaling]
-        .map(|group| (group, group.described()))
+        .map(|group| (group, group.build_schema()))
         .into()
 });
 
@@ -103,7 +104,7 @@ impl Group {
         &SCHEMAS[&self]
     }
 
-    fn described(self) -> TypeSchema {
+    fn build_schema(self) -> TypeSchema {
         let of = PropertySchema::of;
         let size = || PropertySchema {
             constraints: vec![Constraint::Range {
@@ -153,65 +154,70 @@ impl Group {
         }
     }
 
-    /// The members of a group with these properties. `update_policy`: what the resource says of it.
+    /// Computes the members of a group from its properties and its `update_policy`.
     ///
     /// # Errors
-    /// The property that is wrong, and why.
+    ///
+    /// Returns the name of the invalid property and a message.
     pub(super) fn members(
         self,
         properties: &Entries,
         update_policy: &Json,
-        before: &Before<'_>,
-    ) -> Found<Members> {
+        previous: &PreviousGroup<'_>,
+    ) -> GroupResult<Members> {
         check_policy(
             update_policy,
             "update_policy",
             &["rolling_update", "batch_create"],
         )?;
-        let given = Given(properties);
+        let group_properties = GroupProperties(properties);
         match self {
-            Self::Resource => given.resource_group(update_policy, before),
-            Self::Chain => given.chain(),
-            Self::AutoScaling => auto_scaling::members(&given, before),
+            Self::Resource => group_properties.resource_group(update_policy, previous),
+            Self::Chain => group_properties.chain(),
+            Self::AutoScaling => auto_scaling::members(&group_properties, previous),
         }
     }
 }
 
 /// The properties of a group.
-struct Given<'p>(&'p Entries);
+struct GroupProperties<'p>(&'p Entries);
 
-pub(super) type Found<T> = Result<T, (&'static str, ProblemMessage)>;
+pub(super) type GroupResult<T> = Result<T, (&'static str, ProblemMessage)>;
 
-impl Given<'_> {
-    /// A value that has to be known before anything is made; none if it is not given.
-    fn known(&self, name: &'static str) -> Found<Option<Json>> {
+impl GroupProperties<'_> {
+    /// Returns a property that must be known at compile time, or `None` if the property is unset.
+    fn known(&self, name: &'static str) -> GroupResult<Option<Json>> {
         match self.0.get(name) {
             None => Ok(None),
             Some(value) if value.is_pending() => Err((
                 name,
-                "it hangs on a value that a resource has only once it is there".into(),
+                "must not depend on a resource that does not exist yet".into(),
             )),
             Some(value) => Ok(Some(value.to_json())),
         }
     }
 
-    fn size(&self, name: &'static str) -> Found<Option<usize>> {
+    fn size(&self, name: &'static str) -> GroupResult<Option<usize>> {
         match self.known(name)? {
             None | Some(Json::Null) => Ok(None),
             Some(value) => match value.as_u64().and_then(|size| usize::try_from(size).ok()) {
                 Some(size) => Ok(Some(size)),
                 None => Err((
                     name,
-                    format!("must be a whole number from 0 on, not {value}").into(),
+                    format!("must be a non-negative integer, not {value}").into(),
                 )),
             },
         }
     }
 
-    /// A resource as it stands in a property.
-    fn resource(&self, property: &'static str) -> Found<Member> {
-        let Some(Value::Map(said)) = self.0.get(property).map(|value| value.unmarked().0) else {
-            return Err((property, "must be a map with a type, known here".into()));
+    /// Parses the member definition in `property`.
+    fn resource(&self, property: &'static str) -> GroupResult<Member> {
+        let Some(Value::Map(definition)) = self.0.get(property).map(|value| value.unmarked().0)
+        else {
+            return Err((
+                property,
+                "must be a map with a `type` that is known at compile time".into(),
+            ));
         };
         let mut member = Member {
             name: String::new(),
@@ -219,59 +225,66 @@ impl Given<'_> {
             properties: Entries::new(),
             metadata: Value::Null,
         };
-        for (key, value) in said {
+        for (key, value) in definition {
             match (key.as_str(), value.unmarked().0) {
                 ("type", Value::Text(type_name)) => member.type_name.clone_from(type_name),
                 ("properties", Value::Map(properties)) => member.properties.clone_from(properties),
                 ("properties" | "metadata", Value::Null) => {}
                 ("properties", other) => {
-                    let other = other.in_words();
+                    let other = other.describe_type();
                     let message = format!(
-                        "its properties must be a map whose keys are known here, not {other}"
+                        "`properties` must be a map whose keys are known at compile time, \
+                         not {other}"
                     );
                     return Err((property, message.into()));
                 }
                 ("metadata", _) => member.metadata = value.clone(),
                 ("type", _) => {}
                 (other, _) => {
-                    let message = format!("has a type, properties and metadata, and no {other:?}");
+                    let message = format!(
+                        "unknown key {other:?}; expected one of type, properties, metadata"
+                    );
                     return Err((property, message.into()));
                 }
             }
         }
         match member.type_name.is_empty() {
-            true => Err((property, "needs the `type` of its members".into())),
+            true => Err((property, "must specify the `type` of the members".into())),
             false => Ok(member),
         }
     }
 
-    fn resource_group(&self, update_policy: &Json, before: &Before<'_>) -> Found<Members> {
+    fn resource_group(
+        &self,
+        update_policy: &Json,
+        previous: &PreviousGroup<'_>,
+    ) -> GroupResult<Members> {
         let count = self.size("count")?.unwrap_or(1);
-        check_count("count", count, before)?;
+        check_count("count", count, previous)?;
         let member = self.resource("resource_def")?;
         let variable = self.known("index_var")?;
         let variable = variable.as_ref().and_then(Json::as_str);
         let variable = variable.unwrap_or("%index%");
-        let removals = removal::apply(self, count, before)?;
+        let removals = removal::apply(self, count, previous)?;
         let members = removals.members.into_iter().map(|name| Member {
             properties: indexed(&member.properties, variable, &name),
-            metadata: put(&member.metadata, variable, &name),
+            metadata: substitute_index(&member.metadata, variable, &name),
             type_name: member.type_name.clone(),
             name,
         });
         let members = members.collect();
         let mut now = json!({ "count": count, "removed": removals.removed });
-        let policy = match before.kept {
+        let policy = match previous.state {
             None => &update_policy["batch_create"],
             Some(_) => &update_policy["rolling_update"],
         };
-        let batches = Batches::of(&member, count, policy, before.kept, &mut now);
+        let batches = Batches::of(&member, count, policy, previous.state, &mut now);
         if !removals.resolved.is_empty() {
             now[removal::RESOLVED] = json!(removals.resolved);
         }
         Ok(Members {
             members,
-            kept: now,
+            state: now,
             removed: removals.removed.into_iter().collect(),
             batches,
             listed: removals.listed,
@@ -279,17 +292,17 @@ impl Given<'_> {
         })
     }
 
-    fn chain(&self) -> Found<Members> {
+    fn chain(&self) -> GroupResult<Members> {
         let types = self.known("resources")?;
         let types = types.iter().filter_map(Json::as_array).flatten();
-        let said = self.0.get("resource_properties");
-        let properties = match said.map(|value| value.unmarked().0) {
+        let shared = self.0.get("resource_properties");
+        let properties = match shared.map(|value| value.unmarked().0) {
             None | Some(Value::Null) => Entries::new(),
             Some(Value::Map(properties)) => properties.clone(),
             Some(other) => {
                 let message = format!(
-                    "must be a map whose keys are known here, not {}",
-                    other.in_words()
+                    "must be a map whose keys are known at compile time, not {}",
+                    other.describe_type()
                 );
                 return Err(("resource_properties", message.into()));
             }
@@ -311,21 +324,25 @@ impl Given<'_> {
             members,
             batches: match concurrent {
                 true => Batches::default(),
-                false => Batches::one_by_one(),
+                false => Batches::sequential(),
             },
             ..Members::default()
         })
     }
 }
 
-/// Whether there is room for so many, before any is made.
-fn check_count(property: &'static str, count: usize, before: &Before<'_>) -> Found<()> {
-    match count > before.most {
+/// Checks `count` against the resource limit before any member is allocated.
+fn check_count(
+    property: &'static str,
+    count: usize,
+    previous: &PreviousGroup<'_>,
+) -> GroupResult<()> {
+    match count > previous.max_members {
         true => Err((
             property,
             format!(
-                "there is room for {} resources more, not for {count}",
-                before.most
+                "the resource limit allows {} more resources, but the group has {count} members",
+                previous.max_members
             )
             .into(),
         )),
@@ -333,25 +350,30 @@ fn check_count(property: &'static str, count: usize, before: &Before<'_>) -> Fou
     }
 }
 
-/// The properties of one member: its name in place of the variable, wherever that stands in a text.
+/// Replaces the index variable with the member's name in all strings of `properties`.
 fn indexed(properties: &Entries, variable: &str, name: &str) -> Entries {
     let entries = properties.iter();
     entries
-        .map(|(key, value)| (key.clone(), put(value, variable, name)))
+        .map(|(key, value)| (key.clone(), substitute_index(value, variable, name)))
         .collect()
 }
 
-fn put(value: &Value, variable: &str, name: &str) -> Value {
+fn substitute_index(value: &Value, variable: &str, name: &str) -> Value {
     match value {
         Value::Text(text) if !variable.is_empty() => Value::Text(text.replace(variable, name)),
-        Value::List(items) => {
-            Value::List(items.iter().map(|item| put(item, variable, name)).collect())
-        }
+        Value::List(items) => Value::List(
+            items
+                .iter()
+                .map(|item| substitute_index(item, variable, name))
+                .collect(),
+        ),
         Value::Map(entries) => Value::Map(indexed(entries, variable, name)),
-        Value::Sensitive(inner) => Value::Sensitive(Box::new(put(inner, variable, name))),
+        Value::Sensitive(inner) => {
+            Value::Sensitive(Box::new(substitute_index(inner, variable, name)))
+        }
         Value::Call(call) => Value::Call(Box::new(Call {
             function: call.function,
-            arguments: put(&call.arguments, variable, name),
+            arguments: substitute_index(&call.arguments, variable, name),
         })),
         other => other.clone(),
     }

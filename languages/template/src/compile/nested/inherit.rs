@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use anneal_definition::order::needed;
+use anneal_definition::order::dependency_names;
 use anneal_definition::{
     CompiledResource, Definition, DeletionPolicy, Meta, Placement, Reference, budget,
 };
 
 use super::cost::names_bytes;
-use super::expand::Stem;
+use super::expand::Composite;
 
-impl Stem<'_> {
+impl Composite<'_> {
     /// Applies the dependencies and policies of this template or group to its `resources`. `given`
     /// holds the references in its properties. A resource that uses such a reference already
     /// depends on the target; as in Heat, all resources depend on the target of an unused
@@ -38,7 +38,7 @@ impl Stem<'_> {
         let bytes = names_bytes(&before);
         for definition in resources.iter_mut().filter_map(|it| it.definition.as_mut()) {
             // A resource that depends on a sibling gets these dependencies transitively.
-            if !needed(definition).any(|name| name.starts_with(&own)) {
+            if !dependency_names(definition).any(|name| name.starts_with(&own)) {
                 if budget::retain(bytes).is_err() {
                     break;
                 }

@@ -1,69 +1,73 @@
-//! What the resource gives that stands for others: it refers to them for just what is asked of it.
+//! Builds the definitions of composite resources. A composite's definition contains only the
+//! attributes that are actually referenced.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use anneal_definition::body::{self, Beside};
-use anneal_definition::nested::{KNOWN_AT, KNOWN_ATTRIBUTE, with_marks};
-use anneal_definition::order::needed;
+use anneal_definition::body::{self, BodyExtras};
+use anneal_definition::nested::{RESOLVED_ATTRIBUTE, RESOLVER_SUFFIX, with_marks};
+use anneal_definition::order::dependency_names;
 use anneal_definition::value::{Entries, Value};
 use anneal_definition::{CompiledOutput, CompiledResource, Definition, Meta, Reference, budget};
 use serde_json::Value as Json;
 
-use super::OF_MEMBER;
+use super::MEMBER_PREFIX;
 use super::cost::{NAME_BYTES, names_bytes, references_bytes};
 use crate::function::{self, Function};
 
-/// The type of such a resource, if it is referred to. Its attributes are its property `attributes`.
+/// The resource type of a referenced composite. Its attributes are the entries of its `attributes`
+/// property.
 pub(super) const TYPE: &str = "Anneal::Nested";
-/// Attributes of a group as a whole.
-pub(super) const OF_GROUP: [&str; 4] = ["refs", "refs_map", "current_size", "removed_rsrc_list"];
-/// Attributes of a group that ask each of its members for another one.
-pub(super) const OF_EACH: [&str; 3] = ["attributes", "outputs", "outputs_list"];
-/// What stands between the name of an attribute and the way into it.
-const WAY: char = '\u{1f}';
-/// The output of a template that is what `get_resource` gives for it.
+/// Attributes that describe a group as a whole.
+pub(super) const GROUP_ATTRIBUTES: [&str; 4] =
+    ["refs", "refs_map", "current_size", "removed_rsrc_list"];
+/// Group attributes that collect a named attribute from each member.
+pub(super) const PER_MEMBER_ATTRIBUTES: [&str; 3] = ["attributes", "outputs", "outputs_list"];
+/// Separates an attribute name from the path into the attribute.
+const PATH_SEPARATOR: char = '\u{1f}';
+/// The output that overrides the result of `get_resource` for a nested template.
 const ID: &str = "OS::stack_id";
 
-/// Memory of the call that reads an attribute of one member, beside the names in it, in bytes.
+/// Memory of the call that reads an attribute of a member, in bytes, excluding its names.
 const MEMBER_CALL_BYTES: usize = 256;
 
-/// A resource that stands for others.
+/// A nested template or group after expansion.
 #[derive(Debug)]
-pub(crate) struct Joint {
-    pub(super) has: Has,
-    /// What it waits for itself.
-    pub(super) before: BTreeSet<String>,
-    /// The values that say which others there are, where they are those of resources; null as long as none is known.
+pub(crate) struct ExpandedComposite {
+    pub(super) contents: CompositeContents,
+    /// The dependencies of the composite itself.
+    pub(super) depends_on: BTreeSet<String>,
+    /// The values of the deferred properties used for the expansion. Null while they are unknown,
+    /// and `None` if no property is deferred.
     pub(super) used: Option<Json>,
-    /// Why the values that are known by now can't be used.
-    pub(super) refused: Option<String>,
+    /// The reason why the latest resolved values were rejected.
+    pub(super) rejection: Option<String>,
 }
 
-/// What is in it.
+/// The contents of a composite.
 #[derive(Debug)]
-pub(super) enum Has {
+pub(super) enum CompositeContents {
     /// The outputs of a template.
     Outputs(BTreeMap<String, Value>),
-    /// The members of a group, by name, without their path.
+    /// The members of a group, by name relative to the group.
     Members {
         names: Vec<String>,
         removed: Vec<String>,
     },
-    /// That hangs on a value that is not there yet.
+    /// The contents depend on a value that is not known yet.
     Unknown,
 }
 
-/// An attribute of members: its name, and the way into it.
-struct Part<'x> {
+/// A member attribute and a path into its value.
+struct MemberAttribute<'x> {
     name: &'x str,
     path: Vec<Value>,
 }
 
-impl Joint {
-    /// The value of an attribute of the resource at this path.
+impl ExpandedComposite {
+    /// Returns the expression for the attribute `name` of the composite at `path`.
     fn attribute(&self, path: &str, name: &str, exists: &dyn Fn(&str) -> bool) -> Value {
-        if let Some(member) = name.strip_prefix(OF_MEMBER) {
+        if let Some(member) = name.strip_prefix(MEMBER_PREFIX) {
             let (member, attribute) = member
                 .split_once('.')
                 .map_or((member, None), |(member, attribute)| {
@@ -72,26 +76,26 @@ impl Joint {
             return match attribute {
                 _ if !exists(&format!("{path}/{member}")) => Value::Null,
                 None => id_of(path, member),
-                Some(name) => attribute_of(path, member, &Part::plain(name)),
+                Some(name) => attribute_of(path, member, &MemberAttribute::plain(name)),
             };
         }
-        let (members, removed) = match &self.has {
-            Has::Outputs(outputs) => {
+        let (members, removed) = match &self.contents {
+            CompositeContents::Outputs(outputs) => {
                 let output = outputs.get(name);
                 let output = output.filter(|value| budget::spend_bytes(value.weight()).is_ok());
                 return output.cloned().unwrap_or(Value::Null);
             }
-            Has::Unknown => return Value::Null,
-            Has::Members { names, removed } => (names, removed),
+            CompositeContents::Unknown => return Value::Null,
+            CompositeContents::Members { names, removed } => (names, removed),
         };
         let list = |of: &dyn Fn(&String) -> Value| Value::List(members.iter().map(of).collect());
         let map = |of: &dyn Fn(&String) -> Value| {
             let entries = members.iter().map(|member| (member.clone(), of(member)));
             Value::Map(entries.collect())
         };
-        let (name, way) = named_parts(name);
+        let (name, subpath) = decode_attribute_path(name);
         let each = MEMBER_CALL_BYTES + path.len() + name.len();
-        let each = each + way.iter().map(Value::weight).sum::<usize>();
+        let each = each + subpath.iter().map(Value::weight).sum::<usize>();
         let bytes = members.len().saturating_mul(each);
         if budget::spend_bytes(bytes)
             .and_then(|()| budget::probe(bytes))
@@ -99,9 +103,9 @@ impl Joint {
         {
             return Value::Null;
         }
-        let part = |name| Part {
+        let part = |name| MemberAttribute {
             name,
-            path: way.clone(),
+            path: subpath.clone(),
         };
         match (name.as_str(), name.split_once('.')) {
             ("refs", _) => list(&|member| id_of(path, member)),
@@ -120,29 +124,29 @@ impl Joint {
         }
     }
 
-    /// What a group gives as a whole.
-    pub(super) fn of_group(&self, path: &str) -> Vec<(&'static str, Value)> {
-        let attributes = OF_GROUP.into_iter();
+    /// Returns all attributes that describe the group as a whole.
+    pub(super) fn group_attributes(&self, path: &str) -> Vec<(&'static str, Value)> {
+        let attributes = GROUP_ATTRIBUTES.into_iter();
         attributes
             .map(|name| (name, self.attribute(path, name, &|_| true)))
             .collect()
     }
 
-    /// Whether it is not known yet what it stands for.
-    pub(crate) fn awaits(&self) -> bool {
-        matches!(self.has, Has::Unknown)
+    /// Returns whether the composite's contents are still unknown.
+    pub(crate) fn is_deferred(&self) -> bool {
+        matches!(self.contents, CompositeContents::Unknown)
     }
 
-    /// What `get_resource` gives, if a template says so.
+    /// Returns the template's `OS::stack_id` output, which overrides the result of `get_resource`.
     fn id(&self) -> Option<&Value> {
-        match &self.has {
-            Has::Outputs(outputs) => outputs.get(ID),
-            Has::Members { .. } | Has::Unknown => None,
+        match &self.contents {
+            CompositeContents::Outputs(outputs) => outputs.get(ID),
+            CompositeContents::Members { .. } | CompositeContents::Unknown => None,
         }
     }
 }
 
-impl<'x> Part<'x> {
+impl<'x> MemberAttribute<'x> {
     fn plain(name: &'x str) -> Self {
         Self {
             name,
@@ -151,20 +155,27 @@ impl<'x> Part<'x> {
     }
 }
 
-/// One name for an attribute of members and the way into it. Names of attributes have no such character.
-pub(super) fn name_with(name: &str, way: &[Value]) -> String {
-    match way.is_empty() {
+/// Encodes an attribute name and a path as a single name. Attribute names never contain the
+/// separator.
+pub(super) fn encode_attribute_path(name: &str, subpath: &[Value]) -> String {
+    match subpath.is_empty() {
         true => name.to_owned(),
-        false => format!("{name}{WAY}{}", Value::List(way.to_vec()).to_json()),
+        false => format!(
+            "{name}{PATH_SEPARATOR}{}",
+            Value::List(subpath.to_vec()).to_json()
+        ),
     }
 }
 
-fn named_parts(name: &str) -> (String, Vec<Value>) {
-    let Some((name, way)) = name.split_once(WAY) else {
+fn decode_attribute_path(name: &str) -> (String, Vec<Value>) {
+    let Some((name, subpath)) = name.split_once(PATH_SEPARATOR) else {
         return (name.to_owned(), Vec::new());
     };
-    let way = serde_json::from_str::<Vec<Json>>(way).unwrap_or_default();
-    (name.to_owned(), way.iter().map(Value::from_json).collect())
+    let subpath = serde_json::from_str::<Vec<Json>>(subpath).unwrap_or_default();
+    (
+        name.to_owned(),
+        subpath.iter().map(Value::from_json).collect(),
+    )
 }
 
 fn id_of(path: &str, member: &str) -> Value {
@@ -174,14 +185,14 @@ fn id_of(path: &str, member: &str) -> Value {
     )
 }
 
-fn attribute_of(path: &str, member: &str, attribute: &Part<'_>) -> Value {
+fn attribute_of(path: &str, member: &str, attribute: &MemberAttribute<'_>) -> Value {
     let names = [format!("{path}/{member}"), attribute.name.to_owned()];
     let parts = names.map(Value::Text).into_iter();
     let parts = parts.chain(attribute.path.iter().cloned());
     Value::call(Function::GetAttr, Value::List(parts.collect()))
 }
 
-/// What a value refers to.
+/// Adds all resource references in `value` to `found`.
 pub(crate) fn references_in(value: &Value, found: &mut BTreeSet<Reference>) {
     match value {
         Value::List(items) => items.iter().for_each(|item| references_in(item, found)),
@@ -189,7 +200,10 @@ pub(crate) fn references_in(value: &Value, found: &mut BTreeSet<Reference>) {
             .values()
             .for_each(|value| references_in(value, found)),
         Value::Sensitive(inner) => references_in(inner, found),
-        Value::Call(call) => match (Function::in_body(call.function.name), &call.arguments) {
+        Value::Call(call) => match (
+            Function::from_body_name(call.function.name),
+            &call.arguments,
+        ) {
             (Some(Function::GetResource), Value::Text(resource)) => {
                 found.insert(Reference {
                     resource: resource.clone(),
@@ -212,61 +226,63 @@ pub(crate) fn references_in(value: &Value, found: &mut BTreeSet<Reference>) {
     }
 }
 
-/// Attributes that are asked for, by resource.
-type Asked<'x> = BTreeMap<&'x str, BTreeSet<Option<String>>>;
+/// The referenced attributes of each composite. `None` is the reference id.
+type ReferencedAttributes<'x> = BTreeMap<&'x str, BTreeSet<Option<String>>>;
 
-/// Makes something of each of these resources that is referred to. `resources`: all of the stack. Gives what is asked for and not there:
-/// the resource that is asked, and the name of what it does not have. Outputs may ask for that: as in Heat, they have no value then.
+/// Adds a definition to each referenced composite. `resources` must be all resources of the stack.
+///
+/// Returns the references to missing members as `(composite, member)` pairs. References from
+/// outputs are not included: as in Heat, such outputs are null.
 pub(crate) fn join(
     resources: &mut [CompiledResource],
-    joints: &BTreeMap<String, Joint>,
+    composites: &BTreeMap<String, ExpandedComposite>,
     outputs: &[CompiledOutput],
 ) -> Vec<(String, String)> {
-    if joints.is_empty() {
+    if composites.is_empty() {
         return Vec::new();
     }
     let mut order: Vec<usize> = (0..resources.len()).collect();
     order.sort_unstable_by(|a, b| resources[*a].name.cmp(&resources[*b].name));
-    let place = |name: &str| {
+    let index_of = |name: &str| {
         let found = order.binary_search_by(|at| resources[*at].name.as_str().cmp(name));
         found.ok().map(|at| order[at])
     };
-    let exists = |name: &str| place(name).is_some();
-    let asked = all_asked(resources, joints, outputs, &exists);
-    let mut missing = missing(&asked, joints, &exists);
+    let exists = |name: &str| index_of(name).is_some();
+    let referenced = referenced_attributes(resources, composites, outputs, &exists);
+    let mut missing = missing(&referenced, composites, &exists);
     if !missing.is_empty() && !outputs.is_empty() {
-        let by_resources = all_asked(resources, joints, &[], &exists);
-        missing = self::missing(&by_resources, joints, &exists);
+        let by_resources = referenced_attributes(resources, composites, &[], &exists);
+        missing = self::missing(&by_resources, composites, &exists);
     }
-    let mut made = Vec::new();
-    for (path, attributes) in &asked {
-        let last = last_of(path, resources, joints, &order);
-        let definition = definition(path, &joints[*path], attributes, last, &exists);
+    let mut definitions = Vec::new();
+    for (path, attributes) in &referenced {
+        let last = final_resources(path, resources, composites, &order);
+        let definition = definition(path, &composites[*path], attributes, last, &exists);
         let edges = references_bytes(&definition.references) + names_bytes(&definition.depends_on);
         if budget::retain(definition.body.len() + edges).is_err() {
             return Vec::new();
         }
-        made.extend(place(path).map(|at| (at, definition)));
+        definitions.extend(index_of(path).map(|at| (at, definition)));
     }
-    drop(asked);
-    for (at, definition) in made {
+    drop(referenced);
+    for (at, definition) in definitions {
         resources[at].definition = Some(definition);
     }
     missing
 }
 
-/// The members that are asked for and not there, each with its group.
+/// Returns the referenced members that do not exist, as `(composite, member)` pairs.
 fn missing(
-    asked: &Asked<'_>,
-    joints: &BTreeMap<String, Joint>,
+    referenced: &ReferencedAttributes<'_>,
+    composites: &BTreeMap<String, ExpandedComposite>,
     exists: &dyn Fn(&str) -> bool,
 ) -> Vec<(String, String)> {
-    let known = asked
+    let known = referenced
         .iter()
-        .filter(|(path, _)| !matches!(joints[**path].has, Has::Unknown));
+        .filter(|(path, _)| !matches!(composites[**path].contents, CompositeContents::Unknown));
     let members = known.flat_map(|(path, attributes)| {
         let names = attributes.iter().flatten();
-        let members = names.filter_map(|name| name.strip_prefix(OF_MEMBER));
+        let members = names.filter_map(|name| name.strip_prefix(MEMBER_PREFIX));
         members.map(move |member| (*path, member.split('.').next().unwrap_or(member)))
     });
     members
@@ -275,19 +291,19 @@ fn missing(
         .collect()
 }
 
-fn all_asked<'x>(
+fn referenced_attributes<'x>(
     resources: &[CompiledResource],
-    joints: &'x BTreeMap<String, Joint>,
+    composites: &'x BTreeMap<String, ExpandedComposite>,
     outputs: &[CompiledOutput],
     exists: &dyn Fn(&str) -> bool,
-) -> Asked<'x> {
-    let mut asked: Asked<'x> = BTreeMap::new();
+) -> ReferencedAttributes<'x> {
+    let mut referenced: ReferencedAttributes<'x> = BTreeMap::new();
     let mut open = Vec::new();
-    let mut ask = |resource: &str, attribute: Option<&String>, open: &mut Vec<_>| {
-        let Some((path, _)) = joints.get_key_value(resource) else {
+    let mut request = |resource: &str, attribute: Option<&String>, open: &mut Vec<_>| {
+        let Some((path, _)) = composites.get_key_value(resource) else {
             return;
         };
-        let attributes = asked.entry(path.as_str()).or_default();
+        let attributes = referenced.entry(path.as_str()).or_default();
         let bytes = NAME_BYTES + attribute.map_or(0, String::len);
         if attributes.insert(attribute.cloned()) && budget::retain(bytes).is_ok() {
             open.push((path, attribute.cloned()));
@@ -298,45 +314,49 @@ fn all_asked<'x>(
         .filter_map(|resource| resource.definition.as_ref());
     for definition in definitions {
         for reference in &definition.references {
-            ask(&reference.resource, reference.attribute.as_ref(), &mut open);
+            request(&reference.resource, reference.attribute.as_ref(), &mut open);
         }
         for name in &definition.depends_on {
-            ask(name, None, &mut open);
+            request(name, None, &mut open);
         }
     }
-    // The stack is not complete before these have what they are to have.
-    let following = joints.iter().filter(|(_, joint)| joint.used.is_some());
-    following.for_each(|(path, _)| ask(path, None, &mut open));
+    // A composite with deferred properties always gets a definition, so that the stack cannot
+    // converge before the composite is fully expanded.
+    let following = composites
+        .iter()
+        .filter(|(_, composite)| composite.used.is_some());
+    following.for_each(|(path, _)| request(path, None, &mut open));
     for reference in outputs.iter().flat_map(|output| &output.references) {
-        ask(&reference.resource, reference.attribute.as_ref(), &mut open);
+        request(&reference.resource, reference.attribute.as_ref(), &mut open);
     }
-    // What one of them gives or waits for may be another one.
+    // A composite can reference or depend on other composites, so iterate to a fixed point.
     while let Some((path, attribute)) = open.pop() {
-        let joint = &joints[path];
+        let composite = &composites[path];
         let mut found = BTreeSet::new();
         let value = match attribute {
-            Some(attribute) => Some(joint.attribute(path, &attribute, exists)),
-            None => joint.id().cloned(),
+            Some(attribute) => Some(composite.attribute(path, &attribute, exists)),
+            None => composite.id().cloned(),
         };
         value
             .iter()
             .for_each(|value| references_in(value, &mut found));
         for reference in found {
-            ask(&reference.resource, reference.attribute.as_ref(), &mut open);
+            request(&reference.resource, reference.attribute.as_ref(), &mut open);
         }
-        joint
-            .before
+        composite
+            .depends_on
             .iter()
-            .for_each(|name| ask(name, None, &mut open));
+            .for_each(|name| request(name, None, &mut open));
     }
-    asked
+    referenced
 }
 
-/// The resources below a path that no other one there needs: when they are settled, all are.
-fn last_of(
+/// Returns the resources below `path` that have no dependents below `path`. Once these are settled,
+/// all resources of the composite are settled.
+fn final_resources(
     path: &str,
     resources: &[CompiledResource],
-    joints: &BTreeMap<String, Joint>,
+    composites: &BTreeMap<String, ExpandedComposite>,
     order: &[usize],
 ) -> Vec<String> {
     let below = format!("{path}/");
@@ -346,12 +366,12 @@ fn last_of(
         .iter()
         .copied()
         .take_while(|at| name(*at).starts_with(&below))
-        .filter(|at| resources[*at].definition.is_some() && !joints.contains_key(name(*at)))
+        .filter(|at| resources[*at].definition.is_some() && !composites.contains_key(name(*at)))
         .collect();
     let definitions = within
         .iter()
         .filter_map(|at| resources[*at].definition.as_ref());
-    let needed: BTreeSet<&str> = definitions.flat_map(needed).collect();
+    let needed: BTreeSet<&str> = definitions.flat_map(dependency_names).collect();
     let last = within.iter().map(|at| name(*at));
     last.filter(|name| !needed.contains(name))
         .map(str::to_owned)
@@ -360,59 +380,72 @@ fn last_of(
 
 fn definition(
     path: &str,
-    joint: &Joint,
-    asked: &BTreeSet<Option<String>>,
+    composite: &ExpandedComposite,
+    referenced: &BTreeSet<Option<String>>,
     last: Vec<String>,
     exists: &dyn Fn(&str) -> bool,
 ) -> Definition {
-    let named = asked.iter().flatten();
+    let named = referenced.iter().flatten();
     // All attributes are in memory until the definition is encoded.
     let mut held = Vec::new();
     let attributes = named.map_while(|name| {
-        let value = joint.attribute(path, name, exists);
+        let value = composite.attribute(path, name, exists);
         held.push(budget::hold(value.weight()).ok()?);
         Some((name.clone(), value))
     });
-    let mut beside = Entries::new();
-    if let Some(id) = joint.id() {
-        beside.insert("reference_id".to_owned(), id.clone());
+    let mut extra = Entries::new();
+    if let Some(id) = composite.id() {
+        extra.insert("reference_id".to_owned(), id.clone());
     }
-    if let Some(used) = &joint.used {
-        let known = format!("{path}{KNOWN_AT}");
-        let known = [known, KNOWN_ATTRIBUTE.to_owned()].map(Value::Text);
+    if let Some(used) = &composite.used {
+        let known = format!("{path}{RESOLVER_SUFFIX}");
+        let known = [known, RESOLVED_ATTRIBUTE.to_owned()].map(Value::Text);
         let known = Value::call(Function::GetAttr, Value::List(known.into()));
-        beside.insert("known".to_owned(), known);
-        beside.insert("used".to_owned(), with_marks(used));
+        extra.insert("known".to_owned(), known);
+        extra.insert("used".to_owned(), with_marks(used));
     }
-    if let Some(why) = &joint.refused {
-        beside.insert("refused".to_owned(), Value::Text(why.clone()));
+    if let Some(reason) = &composite.rejection {
+        extra.insert("refused".to_owned(), Value::Text(reason.clone()));
     }
     let mut depends_on: BTreeSet<String> = last.into_iter().collect();
-    if depends_on.iter().all(|name| name.ends_with(KNOWN_AT)) {
-        // Nothing in it waits for them.
-        depends_on.extend(joint.before.iter().cloned());
+    if depends_on
+        .iter()
+        .all(|name| name.ends_with(RESOLVER_SUFFIX))
+    {
+        // No nested resource carries the composite's dependencies, so add them directly.
+        depends_on.extend(composite.depends_on.iter().cloned());
     }
-    giving(
+    helper_definition(
         attributes.collect(),
-        beside,
+        extra,
         depends_on.into_iter().collect(),
     )
 }
 
-/// The same definition of a resource that stands for others, which fails for this reason while what it was worked out with is not what is
-/// known; none if the body is none of such a resource.
-pub fn refusing(body: &[u8], why: &str) -> Option<Vec<u8>> {
+/// Adds a rejection reason to the body of a composite. The resource then fails with that reason
+/// while the values used for its expansion differ from the resolved values. Returns `None` if
+/// `body` does not belong to a composite.
+pub fn with_rejection(body: &[u8], reason: &str) -> Option<Vec<u8>> {
     let (type_name, mut properties) = body::decode_resource(body, function::resolve).ok()?;
     if type_name != TYPE {
         return None;
     }
-    properties.insert("refused".to_owned(), Value::Text(why.to_owned()));
-    Some(body::encode_resource(TYPE, &properties, Beside::default()))
+    properties.insert("refused".to_owned(), Value::Text(reason.to_owned()));
+    Some(body::encode_resource(
+        TYPE,
+        &properties,
+        BodyExtras::default(),
+    ))
 }
 
-/// A resource that has these attributes. `beside`: its other properties.
-pub(super) fn giving(attributes: Entries, beside: Entries, depends_on: Vec<String>) -> Definition {
-    let mut properties = beside;
+/// Builds the definition of a helper resource that reports `attributes`. `extra` holds its other
+/// properties.
+pub(super) fn helper_definition(
+    attributes: Entries,
+    extra: Entries,
+    depends_on: Vec<String>,
+) -> Definition {
+    let mut properties = extra;
     properties.insert("attributes".to_owned(), Value::Map(attributes));
     let mut references = BTreeSet::new();
     properties
@@ -420,7 +453,7 @@ pub(super) fn giving(attributes: Entries, beside: Entries, depends_on: Vec<Strin
         .for_each(|value| references_in(value, &mut references));
     Definition {
         type_name: Arc::from(TYPE),
-        body: body::encode_resource(TYPE, &properties, Beside::default()),
+        body: body::encode_resource(TYPE, &properties, BodyExtras::default()),
         references: references.into_iter().collect(),
         depends_on,
         meta: Arc::new(Meta::default()),

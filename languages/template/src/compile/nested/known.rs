@@ -1,45 +1,49 @@
 //! Carries the stored state of groups and scaling policies from one revision to another.
 
-use anneal_definition::nested::{KEPT, KNOWN, SCALED};
+use anneal_definition::nested::{GROUP_STATE_PREFIX, LAST_SIGNAL_PREFIX, RESOLVED_PREFIX};
 use anneal_definition::{CompiledResource, ParameterValues};
 use serde_json::Value as Json;
 
-use super::Nest;
+use super::CompositeKind;
 use super::group::{Group, keep_across_rollback};
 
-/// Puts into the parameter values of an earlier revision what was heard of signals since: going back does not have them done again. Only
-/// of policies for which `has` holds there.
-pub fn bring_heard(
+/// Copies the processed scaling signals and group state from `now` into the values of an earlier
+/// revision, so that a rollback does not replay the signals. Signals are copied only for policies
+/// for which `has_policy` is true.
+pub fn carry_scaling_state(
     values: &mut ParameterValues,
     now: &ParameterValues,
-    has: impl Fn(&str) -> bool,
+    has_policy: impl Fn(&str) -> bool,
 ) {
     for (name, present) in now {
-        if name.strip_prefix(SCALED).is_some_and(&has) {
-            values.insert(name.clone(), present.clone());
-        } else if name.starts_with(KEPT)
-            && let Some(kept) = values.get_mut(name)
-            && let Some(kept) = kept.value.as_object_mut()
+        if name
+            .strip_prefix(LAST_SIGNAL_PREFIX)
+            .is_some_and(&has_policy)
         {
-            keep_across_rollback(kept, &present.value);
+            values.insert(name.clone(), present.clone());
+        } else if name.starts_with(GROUP_STATE_PREFIX)
+            && let Some(state) = values.get_mut(name)
+            && let Some(state) = state.value.as_object_mut()
+        {
+            keep_across_rollback(state, &present.value);
         }
     }
 }
 
-/// Keeps which signals were heard of policies that are still there.
-pub(crate) fn keep_heard(
+/// Carries over the last processed signal of each scaling policy that is still declared.
+pub(crate) fn keep_processed_signals(
     values: &mut ParameterValues,
     previous: Option<&ParameterValues>,
     resources: &[CompiledResource],
 ) {
-    let heard = previous
+    let signals = previous
         .into_iter()
         .flatten()
-        .filter(|(name, _)| name.starts_with(SCALED));
-    for (name, value) in heard {
+        .filter(|(name, _)| name.starts_with(LAST_SIGNAL_PREFIX));
+    for (name, value) in signals {
         if resources
             .iter()
-            .any(|resource| name.strip_prefix(SCALED) == Some(&resource.name))
+            .any(|resource| name.strip_prefix(LAST_SIGNAL_PREFIX) == Some(&resource.name))
         {
             values.insert(name.clone(), value.clone());
         }
@@ -53,7 +57,7 @@ pub(super) fn keep_group_state(
     previous: Option<&ParameterValues>,
     path: &str,
 ) {
-    let key = format!("{KEPT}{path}");
+    let key = format!("{GROUP_STATE_PREFIX}{path}");
     let candidates = previous
         .into_iter()
         .flat_map(|all| all.range(key.clone()..));
@@ -68,7 +72,7 @@ pub(super) fn keep_group_state(
 /// Rejects a `count` that another resource has resolved to null, if the default of 1 would then
 /// delete members. A missing attribute is not a request to shrink the group.
 pub(super) fn check_deferred_count(
-    nest: &Nest,
+    nest: &CompositeKind,
     previous: Option<&ParameterValues>,
     path: &str,
 ) -> Result<(), String> {
@@ -78,9 +82,11 @@ pub(super) fn check_deferred_count(
             .value
             .get("count")
     };
-    let members = count(KEPT).and_then(Json::as_u64).unwrap_or(0);
-    let is_null = count(KNOWN).is_some_and(Json::is_null);
-    if matches!(nest, Nest::Group(Group::Resource)) && is_null && members > 1 {
+    let members = count(GROUP_STATE_PREFIX)
+        .and_then(Json::as_u64)
+        .unwrap_or(0);
+    let is_null = count(RESOLVED_PREFIX).is_some_and(Json::is_null);
+    if matches!(nest, CompositeKind::Group(Group::Resource)) && is_null && members > 1 {
         return Err(format!(
             "`count` resolved to null, which would shrink the group from {members} members to 1; \
              check the attribute that `count` refers to"

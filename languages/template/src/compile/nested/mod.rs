@@ -1,9 +1,9 @@
-//! Resources that stand for others: a template that is named as a type, and groups. What they stand for becomes resources of the
-//! one stack, each named by its path: `web/server`, `group/0`.
+//! Expands composite resources: nested templates and groups. Their contents are flattened into the
+//! stack and named by path, such as `web/server` or `group/0`.
 //!
-//! Inside, a parameter may be a value that waits for a resource outside, so that dependencies lead from one level into the other. The
-//! resource that stands for the others is nothing by itself, unless somebody refers to it: then it waits for all of them, and gives
-//! what is asked of it (`join.rs`).
+//! A parameter of a nested template may reference a resource of the parent, so dependencies can
+//! cross levels. A composite gets its own definition only if it is referenced. That definition
+//! depends on all of its contents and provides the requested attributes (see `join.rs`).
 
 mod batches;
 mod cost;
@@ -11,7 +11,7 @@ mod cycle;
 mod expand;
 mod group;
 mod inherit;
-mod inside;
+mod inspect;
 mod join;
 mod known;
 mod size;
@@ -29,90 +29,91 @@ use crate::files::STACK;
 pub use batches::longest_pause_ms;
 pub(crate) use cost::{edges_bytes, references_bytes};
 pub(crate) use cycle::include_cycle;
-pub(crate) use expand::Grown;
-pub use group::note_group;
+pub(crate) use expand::ExpandedResources;
+pub use group::adopt_group;
 pub(crate) use group::{Deployed, Group, former_names};
-pub use inside::Through;
-pub(crate) use inside::Wanted;
-pub use join::refusing;
+pub(crate) use inspect::InspectionTarget;
+pub use inspect::NestedLookup;
+pub use join::with_rejection;
 pub(crate) use join::{join, references_in};
-pub use known::bring_heard;
-pub(crate) use known::keep_heard;
+pub use known::carry_scaling_state;
+pub(crate) use known::keep_processed_signals;
 pub(crate) use size::SizeEstimator;
-pub(crate) use template::{Loaded, Templates};
+pub(crate) use template::{LoadedTemplate, TemplateCache};
 
-/// What an attribute of a single member begins with: `resource.0.address`.
-pub(crate) const OF_MEMBER: &str = "resource.";
-/// The name among them that says that a template within the stack declares a hidden one.
-const HIDDEN_WITHIN: &str = "$hidden";
-/// Templates in templates: Heat takes 5 levels.
-const LEVELS: usize = 32;
+/// Prefix of an attribute that selects a single member, as in `resource.0.address`.
+pub(crate) const MEMBER_PREFIX: &str = "resource.";
+/// Name of the hidden parameter that is set if a nested template declares a hidden parameter.
+const HAS_NESTED_HIDDEN: &str = "$hidden";
+/// Maximum nesting depth of templates and groups. Heat allows 5 levels.
+const MAX_NESTING_DEPTH: usize = 32;
 
-/// A template's place among those of a stack; by default it is the stack's own.
+/// The position of a template in the nesting hierarchy. The default is the root template.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Level<'a> {
-    /// What stands before the names of its resources: `web/`.
+pub(crate) struct NestingLevel<'a> {
+    /// Prefix of the template's resource names, such as `web/`.
     pub(crate) path: &'a str,
-    /// Where its relative paths lead from.
+    /// The directory against which relative paths are resolved.
     pub(crate) folder: &'a str,
-    /// What the resource says that it stands for.
+    /// The settings of the parent resource, for `resource_facade`.
     pub(crate) facade: Option<&'a Meta>,
-    /// Where the outermost of these resources is written.
+    /// Position of the outermost enclosing resource in the root template.
     pub(crate) position: Option<Position>,
-    /// How many templates and groups are around it.
+    /// Number of enclosing templates and groups.
     pub(crate) depth: usize,
-    /// The template that it is, if that stands for a resource.
-    pub(crate) around: Option<&'a Around<'a>>,
+    /// The chain of nested templates, starting with this template. `None` for the root template.
+    pub(crate) include_chain: Option<&'a IncludeChain<'a>>,
 }
 
-/// A template that stands for a resource, and those around it.
+/// A linked list of a nested template and the templates that enclose it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Around<'a> {
+pub(crate) struct IncludeChain<'a> {
     pub(crate) path: &'a str,
     pub(crate) outer: Option<&'a Self>,
 }
 
-impl Around<'_> {
-    /// Whether this or one around it is the template.
-    pub(crate) fn is_in(&self, path: &str) -> bool {
-        self.path == path || self.outer.is_some_and(|outer| outer.is_in(path))
+impl IncludeChain<'_> {
+    /// Returns whether the chain contains the template at `path`.
+    pub(crate) fn includes(&self, path: &str) -> bool {
+        self.path == path || self.outer.is_some_and(|outer| outer.includes(path))
     }
 }
 
-impl Level<'_> {
-    /// What one of its resources is called in the stack.
-    pub(crate) fn name_of(&self, resource: &str) -> String {
+impl NestingLevel<'_> {
+    /// Returns the full name in the stack of a resource of this template.
+    pub(crate) fn qualified_name(&self, resource: &str) -> String {
         format!("{}{resource}", self.path)
     }
 }
 
-/// Whether what is asked of a member is the member itself, or one further in (`1.resource.server`): what follows is an attribute of it.
-fn ends_with_member(mut asked: &str) -> bool {
-    while let Some((_, further)) = asked.split_once('.') {
-        match further.strip_prefix(OF_MEMBER) {
-            Some(inner) => asked = inner,
+/// Returns whether `selector` ends with a member name, as `1` and `1.resource.server` do. If so,
+/// the next argument of `get_attr` is an attribute of that member.
+fn ends_with_member(mut selector: &str) -> bool {
+    while let Some((_, further)) = selector.split_once('.') {
+        match further.strip_prefix(MEMBER_PREFIX) {
+            Some(inner) => selector = inner,
             None => return false,
         }
     }
     true
 }
 
-/// Whether the resources of a type stand for others.
-pub fn nests(type_name: &str) -> bool {
-    Nest::named(type_name).is_some() || is_template_file(type_name)
+/// Returns whether resources of this type expand to other resources.
+pub fn is_composite_type(type_name: &str) -> bool {
+    CompositeKind::named(type_name).is_some() || is_template_file(type_name)
 }
 
-/// What a type stands for.
+/// The kind of a composite resource.
 #[derive(Clone)]
-pub(crate) enum Nest {
-    Template(Rc<Loaded>),
-    /// The template is in a property.
+pub(crate) enum CompositeKind {
+    Template(Rc<LoadedTemplate>),
+    /// An `OS::Heat::Stack`, whose template is given in a property.
     Stack,
     Group(Group),
 }
 
-impl Nest {
-    /// That of a type which has a name.
+impl CompositeKind {
+    /// Returns the kind of a built-in composite type.
     pub(crate) fn named(type_name: &str) -> Option<Self> {
         match type_name {
             STACK => Some(Self::Stack),
@@ -128,10 +129,10 @@ impl Nest {
         }
     }
 
-    /// Whether a property says which resources it stands for.
-    fn decides_by(&self, property: &str) -> bool {
+    /// Returns whether `property` determines which resources the composite contains.
+    fn determines_contents(&self, property: &str) -> bool {
         match self {
-            Self::Template(loaded) => loaded.deciding.contains(property),
+            Self::Template(loaded) => loaded.condition_parameters.contains(property),
             Self::Stack => false,
             Self::Group(_) => {
                 !["resource_def", "resource", "resource_properties"].contains(&property)
@@ -139,11 +140,12 @@ impl Nest {
         }
     }
 
-    /// Makes one name of the parts by which an attribute is called: what is asked of each member (`[group, outputs, address]`), and of
-    /// a single one (`[group, resource.0, address]`).
-    pub(crate) fn name_attribute(&self, parts: &mut Vec<Value>) {
+    /// Joins the `get_attr` arguments that select a member attribute into a single attribute name.
+    /// Handles attributes of all members (`[group, outputs, address]`) and of a single member
+    /// (`[group, resource.0, address]`).
+    pub(crate) fn join_attribute_name(&self, parts: &mut Vec<Value>) {
         if let Self::Stack = self {
-            return stack::name_attribute(parts);
+            return stack::join_attribute_name(parts);
         }
         let [_, Value::Text(attribute), rest @ ..] = parts.as_slice() else {
             return;
@@ -152,21 +154,22 @@ impl Nest {
             Some(Value::Text(next)) => Some(next),
             _ => None,
         };
-        if let Some(member) = attribute.strip_prefix(OF_MEMBER) {
+        if let Some(member) = attribute.strip_prefix(MEMBER_PREFIX) {
             if let (true, Some(next)) = (ends_with_member(member), next) {
                 let name = format!("{attribute}.{next}");
                 parts.splice(1..3, [Value::Text(name)]);
             }
             return;
         }
-        let is_of_group = join::OF_GROUP.contains(&attribute.as_str());
+        let is_of_group = join::GROUP_ATTRIBUTES.contains(&attribute.as_str());
         if matches!(self, Self::Template(_)) || is_of_group || rest.iter().any(Value::is_pending) {
             return;
         }
-        // What follows leads into the attribute of each member.
-        let name = match next.filter(|_| join::OF_EACH.contains(&attribute.as_str())) {
-            Some(next) => join::name_with(&format!("{attribute}.{next}"), &rest[1..]),
-            None => join::name_with(attribute, rest),
+        // The remaining arguments are a path into the attribute of each member.
+        let name = match next.filter(|_| join::PER_MEMBER_ATTRIBUTES.contains(&attribute.as_str()))
+        {
+            Some(next) => join::encode_attribute_path(&format!("{attribute}.{next}"), &rest[1..]),
+            None => join::encode_attribute_path(attribute, rest),
         };
         parts.splice(1.., [Value::Text(name)]);
     }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use anneal_definition::{Files, Limits};
 
-use super::LEVELS;
+use super::MAX_NESTING_DEPTH;
 use crate::environment::{Registry, is_template_file};
 use crate::files::{self, folder_of};
 use crate::tree::{NodeRef, Tree};
@@ -20,8 +20,8 @@ pub(crate) struct SizeEstimator<'a> {
     limits: &'a Limits,
     /// Bounds by path.
     templates: BTreeMap<&'a str, usize>,
-    /// Contents of the templates that are being read. A cycle counts as empty, so that the
-    /// expansion gets to name it.
+    /// Contents of the templates that are being read. A cycle counts as empty, and is reported
+    /// later by the expansion.
     enclosing: Vec<&'a [u8]>,
 }
 
@@ -46,7 +46,10 @@ impl<'a> SizeEstimator<'a> {
     }
 
     fn resource(&mut self, resource: NodeRef<'_>, folder: &str, depth: usize) -> Option<usize> {
-        let type_name = resource.get("type")?.text().filter(|_| depth < LEVELS)?;
+        let type_name = resource
+            .get("type")?
+            .text()
+            .filter(|_| depth < MAX_NESTING_DEPTH)?;
         let type_name = self.registry.resolve("", type_name).ok()?;
         if is_template_file(&type_name) {
             return self.template(&type_name, folder, depth + 1);

@@ -1,17 +1,18 @@
-//! `OS::Heat::Stack`: a template in a property. What it says becomes part of the one stack, as if the template were named as the type.
+//! Expands `OS::Heat::Stack`, whose template is given in a property. The template's resources are
+//! flattened into the enclosing stack, as if the template were used as the resource type.
 
 use std::sync::{Arc, LazyLock};
 
 use anneal_definition::value::{Entries, Value};
 use anneal_definition::{Kind, Meta, PropertySchema, TypeSchema};
 
-use super::Nest;
-use super::expand::{Grown, Stem};
-use super::join::Has;
+use super::CompositeKind;
+use super::expand::{Composite, ExpandedResources};
+use super::join::CompositeContents;
 use crate::compile::fold::{Scope, Uses};
-use crate::compile::resource::{ResourceCompiler, Surroundings};
+use crate::compile::resource::{ResourceCompiler, StackContext};
 
-/// The attribute with all outputs, or the way to one of them.
+/// The attribute that holds all outputs, and the prefix of the attributes for single outputs.
 const OUTPUTS: &str = "outputs";
 const STACK_NAME: &str = "stack_name";
 const MINUTE_MS: u64 = 60_000;
@@ -33,34 +34,36 @@ pub(super) static SCHEMA: LazyLock<TypeSchema> = LazyLock::new(|| {
     }
 });
 
-/// Makes `[stack, outputs, address]` the attribute `outputs.address`, which waits for that output alone.
-pub(super) fn name_attribute(parts: &mut Vec<Value>) {
+/// Rewrites `[stack, outputs, address]` to the attribute `outputs.address`, which depends only on
+/// that output.
+pub(super) fn join_attribute_name(parts: &mut Vec<Value>) {
     if let [_, Value::Text(attribute), Value::Text(output), ..] = parts.as_slice()
         && attribute == OUTPUTS
     {
-        let name = Value::Text(name_of(output));
+        let name = Value::Text(output_attribute(output));
         parts.splice(1..3, [name]);
     }
 }
 
-fn name_of(output: &str) -> String {
+fn output_attribute(output: &str) -> String {
     format!("{OUTPUTS}.{output}")
 }
 
 impl ResourceCompiler<'_, '_> {
-    /// Compiles the template with its parameters. What is wrong is told.
+    /// Compiles the nested template with its parameters. Problems are reported to the collector.
     pub(super) fn stack(
         &mut self,
         properties: &Entries,
-        stem: &Stem<'_>,
+        composite: &Composite<'_>,
         scope: Scope<'_>,
-        grown: &mut Grown,
+        expanded: &mut ExpandedResources,
         uses: &mut Uses,
     ) -> Option<()> {
         let text = match properties.get("template").map(|value| value.unmarked().0) {
             Some(value) if value.is_pending() => {
-                let message = "has to be known before anything is made".to_owned();
-                self.tell(stem, "template", message);
+                let message =
+                    "must be known at compile time and cannot depend on resources".to_owned();
+                self.report_error(composite, "template", message);
                 return None;
             }
             Some(Value::Text(text)) => text.clone(),
@@ -69,37 +72,38 @@ impl ResourceCompiler<'_, '_> {
         let region = match region(properties) {
             Ok(region) => region,
             Err(message) => {
-                self.tell(stem, "context", message);
+                self.report_error(composite, "context", message);
                 return None;
             }
         };
         let templates = self.templates.clone();
-        let defaults = &self.around.environment.defaults;
-        let loaded = templates.of_text(&text, &stem.name, defaults, scope, self.collector)?;
-        let providers = region.map(|region| self.around.providers.in_region(region));
-        let around = Surroundings {
-            providers: providers.as_ref().unwrap_or(self.around.providers),
-            ..self.around
+        let defaults = &self.context.environment.defaults;
+        let loaded =
+            templates.load_source(&text, &composite.name, defaults, scope, self.collector)?;
+        let providers = region.map(|region| self.context.providers.in_region(region));
+        let context = StackContext {
+            providers: providers.as_ref().unwrap_or(self.context.providers),
+            ..self.context
         };
-        let stem = stem.within(properties);
+        let composite = composite.with_stack_timeout(properties);
         let errors_before = self.collector.errors();
-        let mut inner = self.beside(around);
+        let mut inner = self.with_context(context);
         let given = parameters(properties);
-        let given = inner.read_values(given, &loaded.schema, stem.entry, scope);
-        let is_right = inner.collector.errors() == errors_before;
-        let nest = Nest::Template(loaded);
-        let done = is_right.then(|| inner.expand(&nest, given, &stem, scope, grown, uses));
+        let given = inner.read_values(given, &loaded.schema, composite.entry, scope);
+        let is_valid = inner.collector.errors() == errors_before;
+        let nest = CompositeKind::Template(loaded);
+        let done = is_valid.then(|| inner.expand(&nest, given, &composite, scope, expanded, uses));
         let (bytes, is_out_of_memory) = (inner.compiled_bytes, inner.is_out_of_memory);
         self.compiled_bytes = bytes;
         self.is_out_of_memory |= is_out_of_memory;
         done??;
-        if let Some(Has::Outputs(outputs)) = grown.has(&stem.name) {
+        if let Some(CompositeContents::Outputs(outputs)) = expanded.contents_mut(&composite.name) {
             let all = std::mem::take(outputs);
             let each = all
                 .iter()
-                .map(|(name, value)| (name_of(name), value.clone()));
+                .map(|(name, value)| (output_attribute(name), value.clone()));
             *outputs = each.collect();
-            let name = Value::Text(stem.stack_name(scope));
+            let name = Value::Text(composite.stack_name(scope));
             outputs.insert(STACK_NAME.to_owned(), name);
             outputs.insert(OUTPUTS.to_owned(), Value::Map(all.into_iter().collect()));
         }
@@ -107,19 +111,20 @@ impl ResourceCompiler<'_, '_> {
     }
 }
 
-impl Stem<'_> {
-    /// The same with the time that the stack has: each of its resources may take that long.
-    fn within(&self, properties: &Entries) -> Self {
+impl Composite<'_> {
+    /// Returns a copy that uses the `timeout` property as the timeout of each nested resource,
+    /// unless the composite already has a timeout.
+    fn with_stack_timeout(&self, properties: &Entries) -> Self {
         let minutes = properties
             .get("timeout")
             .and_then(|it| it.to_json().as_u64());
-        let mut stem = self.clone();
+        let mut composite = self.clone();
         if let (Some(minutes), None) = (minutes, self.meta.timeout_ms) {
             let mut meta = Meta::clone(&self.meta);
             meta.timeout_ms = Some(minutes.saturating_mul(MINUTE_MS));
-            stem.meta = Arc::new(meta);
+            composite.meta = Arc::new(meta);
         }
-        stem
+        composite
     }
 }
 
@@ -134,7 +139,7 @@ fn parameters(properties: &Entries) -> Entries {
         .collect()
 }
 
-/// Where its resources are to be.
+/// Returns the region that the `context` property selects for the nested resources.
 fn region(properties: &Entries) -> Result<Option<&str>, String> {
     let Some(Value::Map(context)) = properties.get("context").map(|it| it.unmarked().0) else {
         return Ok(None);
@@ -145,16 +150,17 @@ fn region(properties: &Entries) -> Result<Option<&str>, String> {
             (_, Value::Null) => {}
             ("region_name", Value::Text(name)) => region = Some(name.as_str()),
             ("region_name", other) => {
-                let other = other.in_words();
+                let other = other.describe_type();
                 return Err(format!(
-                    "region_name: must be text that is known here, not {other}"
+                    "region_name must be a string that is known at compile time, not {other}"
                 ));
             }
             ("credential_secret_id", _) => {
-                let message = "credential_secret_id: secrets are not fetched from Barbican. Credentials of another cloud stand in `providers`";
+                let message = "credential_secret_id is not supported, because secrets are not fetched from \
+                 Barbican; configure the other cloud's credentials in `providers`";
                 return Err(message.to_owned());
             }
-            (other, _) => return Err(format!("has a region_name, and no {other:?}")),
+            (other, _) => return Err(format!("unknown key {other:?}; expected region_name")),
         }
     }
     Ok(region)

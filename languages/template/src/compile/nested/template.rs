@@ -1,4 +1,5 @@
-//! Templates that stand for a resource type: their parameters are its properties, their outputs its attributes.
+//! Loads templates that are used as resource types. A template's parameters become the type's
+//! properties, and its outputs become the attributes.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,23 +18,23 @@ use crate::environment::is_template_file;
 use crate::files::{self, folder_of};
 use crate::function::{self, Function};
 use crate::head::{self, Sections};
+use crate::legacy::translate_legacy;
 use crate::literal::Reporter;
-use crate::older::in_todays_words;
-use crate::parameter::{self, Declaration, Given, ParameterKind, Parameters};
+use crate::parameter::{self, Declaration, ParameterKind, Parameters, SuppliedValue};
 use crate::source::read;
 use crate::tree::Tree;
 
-/// A template file, read once for all resources that it stands for.
-pub(crate) struct Loaded {
-    /// The path under which it was supplied.
+/// A parsed template file, shared by all resources that use the template.
+pub(crate) struct LoadedTemplate {
+    /// The path under which the file was supplied.
     pub(crate) path: String,
     pub(crate) tree: Tree,
     pub(crate) source: SourceId,
     pub(crate) schema: TypeSchema,
     declared: Vec<Declaration>,
-    /// Parameters that its conditions look at.
-    pub(super) deciding: BTreeSet<String>,
-    /// The file itself and all that it names, whether that is used by now or not.
+    /// The parameters that the template's conditions read.
+    pub(super) condition_parameters: BTreeSet<String>,
+    /// The template file and all of its includes, even those that are currently unused.
     pub(super) included: Files,
     /// Memory of the whole template as values, in bytes. Each instance processes about that much.
     pub(super) footprint: usize,
@@ -43,16 +44,16 @@ pub(crate) struct Loaded {
 /// instance, and a few templates can have billions of instances.
 const MAX_FAILED_INSTANCES: usize = 100;
 
-/// The templates that were read so far; none for one whose problem has been told.
+/// Cache of the loaded templates. An entry is `None` if loading failed and the error was reported.
 #[derive(Clone, Default)]
-pub(crate) struct Templates {
-    loaded: Rc<RefCell<BTreeMap<String, Option<Rc<Loaded>>>>>,
+pub(crate) struct TemplateCache {
+    loaded: Rc<RefCell<BTreeMap<String, Option<Rc<LoadedTemplate>>>>>,
     /// Cache of the direct includes of each file, so that a file is parsed for includes only once.
     includes: Rc<RefCell<BTreeMap<String, Vec<String>>>>,
     failed_instances: Rc<Cell<usize>>,
 }
 
-impl Templates {
+impl TemplateCache {
     /// Counts an instance of a nested template that had errors.
     pub(super) fn record_failure(&self) {
         self.failed_instances.update(|count| count + 1);
@@ -68,14 +69,15 @@ impl Templates {
         self.failed_instances.get() >= MAX_FAILED_INSTANCES
     }
 
-    /// The template that a text in this scope names. The outer error: it was not supplied.
+    /// Loads the template file `name`, relative to `scope`. Returns an error if the file was not
+    /// supplied, and `Ok(None)` if its errors have been reported.
     pub(crate) fn load(
         &self,
         name: &str,
-        defaults: &BTreeMap<String, Given>,
+        defaults: &BTreeMap<String, SuppliedValue>,
         scope: Scope<'_>,
         collector: &mut Collector,
-    ) -> Result<Option<Rc<Loaded>>, String> {
+    ) -> Result<Option<Rc<LoadedTemplate>>, String> {
         let found = files::find(scope.files, scope.level.folder, name);
         let Some((path, content)) = found else {
             return Err(format!("the template {name:?} was not supplied"));
@@ -83,26 +85,27 @@ impl Templates {
         Ok(self.read(path, content, defaults, scope, collector))
     }
 
-    /// The template that has this text. If it came from a file, what it names is found from there.
-    pub(crate) fn of_text(
+    /// Loads a template from its source. If the source matches a supplied file, relative paths are
+    /// resolved against that file.
+    pub(crate) fn load_source(
         &self,
         text: &str,
         resource: &str,
-        defaults: &BTreeMap<String, Given>,
+        defaults: &BTreeMap<String, SuppliedValue>,
         scope: Scope<'_>,
         collector: &mut Collector,
-    ) -> Option<Rc<Loaded>> {
+    ) -> Option<Rc<LoadedTemplate>> {
         budget::spend(scope.files.len() / KEYS_PER_STEP).ok()?;
         let mut files = scope.files.iter();
         if let Some((path, content)) = files.find(|(_, content)| ***content == *text.as_bytes()) {
             return self.read(path, content, defaults, scope, collector);
         }
         let name = format!("template of {}", resource.replace('/', "."));
-        let path = files::path_from(scope.level.folder, &name);
+        let path = files::resolve_path(scope.level.folder, &name);
         self.read(&path, text.as_bytes(), defaults, scope, collector)
     }
 
-    /// Returns a file and all that it includes, transitively.
+    /// Returns a file and all of its transitive includes.
     fn included(&self, path: &str, scope: Scope<'_>) -> Files {
         let mut includes = self.includes.borrow_mut();
         let mut found = Files::new();
@@ -130,26 +133,33 @@ impl Templates {
         found
     }
 
-    /// Reads a template, unless that was done.
+    /// Parses a template, or returns the cached result.
     fn read(
         &self,
         path: &str,
         content: &[u8],
-        defaults: &BTreeMap<String, Given>,
+        defaults: &BTreeMap<String, SuppliedValue>,
         scope: Scope<'_>,
         collector: &mut Collector,
-    ) -> Option<Rc<Loaded>> {
+    ) -> Option<Rc<LoadedTemplate>> {
         if let Some(known) = self.loaded.borrow().get(path) {
             return known.clone();
         }
         let source = collector.source(path);
         let loaded = match std::str::from_utf8(content) {
-            Ok(text) => Loaded::read(path, text, source, scope, collector).map(|loaded| Loaded {
-                included: self.included(path, scope),
-                ..loaded
+            Ok(text) => LoadedTemplate::read(path, text, source, scope, collector).map(|loaded| {
+                LoadedTemplate {
+                    included: self.included(path, scope),
+                    ..loaded
+                }
             }),
             Err(_) => {
-                collector.error(source, Position::default(), String::new(), "not UTF-8 text");
+                collector.error(
+                    source,
+                    Position::default(),
+                    String::new(),
+                    "the file is not valid UTF-8",
+                );
                 None
             }
         };
@@ -167,7 +177,7 @@ impl Templates {
     }
 }
 
-impl Loaded {
+impl LoadedTemplate {
     fn read(
         path: &str,
         text: &str,
@@ -178,7 +188,7 @@ impl Loaded {
         let tree = read(text, source, scope.limits, collector)?;
         let errors_before = collector.errors();
         let mut reporter = Reporter { collector, source };
-        let tree = in_todays_words(tree, scope.limits, &mut reporter)?;
+        let tree = translate_legacy(tree, scope.limits, &mut reporter)?;
         let footprint = tree.root().footprint();
         // The tree is kept for all instances. A node takes a quarter of the memory of a value.
         if let Err(exhausted) = budget::retain(text.len() + footprint / 4) {
@@ -188,7 +198,8 @@ impl Loaded {
         let sections = head::sections(tree.root(), &mut reporter)?;
         for (name, section) in [("providers", sections.providers), ("moved", sections.moved)] {
             if let Some(section) = section {
-                let message = "stands in the stack's own template, for all that are in it";
+                let message = "this section is allowed only in the root template, and applies to all \
+                 nested templates";
                 reporter.error(section, name, message);
             }
         }
@@ -205,7 +216,7 @@ impl Loaded {
             source,
             schema,
             declared,
-            deciding: deciding(&tree),
+            condition_parameters: find_condition_parameters(&tree),
             included: Files::new(),
             footprint,
             tree,
@@ -216,42 +227,46 @@ impl Loaded {
         folder_of(&self.path)
     }
 
-    /// What it lacks to stand for a type that there is, in Heat's words; none: nothing.
-    pub(crate) fn lacks(&self, type_name: &str, facade: &TypeSchema) -> Option<String> {
+    /// Checks that the template has the required properties and the attributes of the type that it
+    /// overrides. Returns Heat's error message for the first missing item.
+    pub(crate) fn check_facade(&self, type_name: &str, facade: &TypeSchema) -> Option<String> {
         let required = facade.properties.iter().filter(|(_, it)| it.required);
         let mut properties = required.map(|(name, _)| ("Required property", name));
         let mut attributes = facade.attributes.keys().map(|name| ("Attribute", name));
         let is_declared = |name: &String| self.schema.properties.contains_key(name);
-        // Each resource has this one.
-        let is_there = |name: &String| name == "show" || self.schema.attributes.contains_key(name);
+        // Every resource has the `show` attribute implicitly.
+        let has_attribute =
+            |name: &String| name == "show" || self.schema.attributes.contains_key(name);
         let lacking = properties.find(|(_, name)| !is_declared(name));
-        let (what, name) = lacking.or_else(|| attributes.find(|(_, name)| !is_there(name)))?;
+        let (category, name) =
+            lacking.or_else(|| attributes.find(|(_, name)| !has_attribute(name)))?;
         Some(format!(
-            "{what} {name} for facade {type_name} missing in provider"
+            "{category} {name} for facade {type_name} missing in provider"
         ))
     }
 
-    /// Whether it declares hidden parameters.
-    pub(super) fn hides(&self) -> bool {
+    /// Returns whether the template declares hidden parameters.
+    pub(super) fn has_hidden_parameters(&self) -> bool {
         self.declared.iter().any(|declared| declared.hidden)
     }
 
-    /// Its sections; what is wrong with them was told when it was read.
+    /// Returns the template's sections. Their problems were already reported during loading.
     pub(crate) fn sections(&self) -> Option<Sections<'_>> {
-        let mut told = Collector::new(0);
-        let source = told.source("");
+        let mut discarded = Collector::new(0);
+        let source = discarded.source("");
         let mut reporter = Reporter {
-            collector: &mut told,
+            collector: &mut discarded,
             source,
         };
         head::sections(self.tree.root(), &mut reporter)
     }
 
-    /// The values of its parameters, from the properties of a resource. Those that wait for other resources stay as they are.
+    /// Resolves the template's parameters from the properties of the parent resource. Values that
+    /// depend on other resources remain unevaluated.
     pub(crate) fn parameters(
         &self,
         mut properties: Entries,
-        defaults: &BTreeMap<String, Given>,
+        defaults: &BTreeMap<String, SuppliedValue>,
         given_in: (SourceId, Position),
         collector: &mut Collector,
     ) -> Parameters {
@@ -264,13 +279,13 @@ impl Loaded {
             let mut declaration = declaration.clone();
             match properties.swap_remove(name) {
                 Some(value) if value.is_pending() => {
-                    let value = function::of_kind(value, declaration.kind);
+                    let value = function::defer_coercion(value, declaration.kind);
                     parameters.set_expression(name.clone(), value.marked(declaration.hidden));
                     continue;
                 }
                 Some(mut value) => {
                     declaration.hidden |= value.strip();
-                    let value = Given {
+                    let value = SuppliedValue {
                         value: value.to_json(),
                         source,
                         position: Some(position),
@@ -308,31 +323,32 @@ fn direct_includes(path: &str, content: &[u8], scope: Scope<'_>) -> Vec<String> 
     named.into_iter().cloned().collect()
 }
 
-/// The parameters that conditions look at: in their section, of resources and outputs, and in `if`.
-fn deciding(tree: &Tree) -> BTreeSet<String> {
+/// Returns the parameters that are read by conditions: in the `conditions` section, in the
+/// `condition` of a resource or output, and in `if`.
+fn find_condition_parameters(tree: &Tree) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
-    // Each with whether it is about a condition.
+    // Each node is paired with whether the node is inside a condition.
     let mut open = vec![(tree.root(), false)];
-    while let Some((node, decides)) = open.pop() {
+    while let Some((node, in_condition)) = open.pop() {
         open.extend(
             node.items()
                 .into_iter()
                 .flatten()
-                .map(|item| (item, decides)),
+                .map(|item| (item, in_condition)),
         );
         for entry in node.entries().into_iter().flatten() {
             let name = entry.name();
-            if decides && name == Function::GetParam.name() {
+            if in_condition && name == Function::GetParam.name() {
                 let listed = entry.value.items().and_then(|mut items| items.next());
                 let parameter = listed.unwrap_or(entry.value).text();
                 found.extend(parameter.map(str::to_owned));
             } else if name == Function::If.name() {
                 let parts = entry.value.items().into_iter().flatten().enumerate();
-                open.extend(parts.map(|(index, part)| (part, decides || index == 0)));
+                open.extend(parts.map(|(index, part)| (part, in_condition || index == 0)));
             } else {
                 open.push((
                     entry.value,
-                    decides || ["condition", "conditions"].contains(&name),
+                    in_condition || ["condition", "conditions"].contains(&name),
                 ));
             }
         }
@@ -346,7 +362,8 @@ fn schema(declared: &[Declaration], sections: &Sections<'_>) -> TypeSchema {
             ParameterKind::String => Kind::String,
             ParameterKind::Number => Kind::Number,
             ParameterKind::Boolean => Kind::Boolean,
-            // Text with commas, and JSON as text, are read as a parameter's value.
+            // These types also accept comma-separated or JSON strings, which parameter resolution
+            // parses.
             ParameterKind::CommaDelimitedList | ParameterKind::Json => Kind::Any,
         };
         let schema = PropertySchema {
@@ -369,8 +386,8 @@ fn schema(declared: &[Declaration], sections: &Sections<'_>) -> TypeSchema {
     }
 }
 
-/// The value of an output, as far as it is known.
+/// Decodes a compiled output, which may contain unevaluated calls.
 pub(super) fn output(body: &[u8]) -> Value {
-    // It was written a moment ago.
+    // Decoding cannot fail, because this compilation has just encoded the body.
     body::decode_output(body, function::resolve).unwrap_or(Value::Null)
 }

@@ -1,13 +1,13 @@
-//! Reads what a resource waits for beyond what it refers to.
+//! Parses a resource's explicit dependencies.
 
 use std::collections::BTreeSet;
 
 use crate::compile::fold::{Folder, Neighbour};
-use crate::place::Step;
+use crate::field_path::Step;
 use crate::tree::{Entry, NodeKind, NodeRef};
 use anneal_definition::ProblemCode;
 
-/// Reads `depends_on`: a name or a list of names. Problems are told.
+/// Parses `depends_on`, which is a name or a list of names, and reports any problems.
 pub(super) fn read_depends_on<'t>(
     entry: Entry<'t>,
     own: &str,
@@ -30,7 +30,7 @@ pub(super) fn read_depends_on<'t>(
                 entry.value,
                 format!(
                     "must be a name or a list of names, not {}",
-                    entry.value.in_words()
+                    entry.value.describe_type()
                 ),
             );
         }
@@ -47,7 +47,10 @@ fn add_dependency<'t>(
     let Some(name) = node.text() else {
         folder.error(
             node,
-            format!("must be the name of a resource, not {}", node.in_words()),
+            format!(
+                "must be the name of a resource, not {}",
+                node.describe_type()
+            ),
         );
         return;
     };
@@ -56,10 +59,10 @@ fn add_dependency<'t>(
         return;
     }
     match folder.scope.neighbours.neighbour(name) {
-        // Nothing to wait for.
-        Neighbour::LeftOut => {}
-        Neighbour::Typed(_) | Neighbour::Untyped | Neighbour::Nesting(_) => {
-            names.insert(folder.scope.level.name_of(name));
+        // A dependency on a disabled resource is ignored.
+        Neighbour::Disabled => {}
+        Neighbour::Typed(_) | Neighbour::Untyped | Neighbour::Composite(_) => {
+            names.insert(folder.scope.level.qualified_name(name));
         }
         Neighbour::Missing => {
             let path = folder.place.text();

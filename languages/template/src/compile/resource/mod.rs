@@ -1,14 +1,14 @@
-//! Compiles one resource of a text. Knows its neighbours by name and type only.
+//! Compiles a single resource. Only the names and types of the other resources are needed.
 
 mod depends_on;
 mod properties;
-mod said;
+mod spec;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use anneal_definition::budget::{self, Charged};
-use anneal_definition::nested::{KNOWN, SCALING_POLICY};
+use anneal_definition::budget::{self, ChargeResult};
+use anneal_definition::nested::{RESOLVED_PREFIX, SCALING_POLICY};
 use anneal_definition::problem::{Collector, Reported, SourceId};
 use anneal_definition::value::Value;
 use anneal_definition::{
@@ -16,19 +16,21 @@ use anneal_definition::{
     body,
 };
 
-use crate::compile::condition::{Conditions, Decided, holds};
+use crate::compile::condition::{Conditions, EvaluatedConditions, holds};
 use crate::compile::fold::{Folder, Neighbour, Scope, Uses};
-use crate::compile::nested::{Deployed, Nest, Templates, Wanted, edges_bytes, include_cycle};
-use crate::compile::provider::{Configured, Providers, provider_of};
+use crate::compile::nested::{
+    CompositeKind, Deployed, InspectionTarget, TemplateCache, edges_bytes, include_cycle,
+};
+use crate::compile::provider::{ConfiguredProvider, Providers, provider_of};
 use crate::environment::{Environment, is_template_file};
+use crate::field_path::{FieldPath, Step};
 use crate::files;
+use crate::implicit::ImplicitRules;
 use crate::literal::{Reporter, write_json};
-use crate::place::{Place, Step};
 use crate::tree::{Entry, NodeKind, NodeRef};
-use crate::unwritten::Rules;
 use anneal_definition::ProblemCode;
 
-pub(crate) use said::Said;
+pub(crate) use spec::ResourceSpec;
 
 const KEYS: &[&str] = &[
     "type",
@@ -48,46 +50,48 @@ const KEYS: &[&str] = &[
     "timeout",
 ];
 
-/// A group whose members are described by a type that is not there.
+/// An unsupported group type, which gets a dedicated error message.
 const INSTANCE_GROUP: &str = "OS::Heat::InstanceGroup";
 
-/// Characters of a resource name.
-const NAME_CHARACTERS: usize = 255;
-/// Memory that a compiled resource takes beside its texts, in bytes.
+/// Maximum length of a resource name, in characters.
+const MAX_NAME_CHARS: usize = 255;
+/// Memory of a compiled resource in bytes, excluding its body, source and files.
 const RESOURCE_BYTES: usize = 600;
 
-/// What is known of a resource before any is compiled.
+/// The result of the first pass over a resource, which runs before any resource is compiled.
 pub(crate) struct Outline<'t, 'a> {
     pub(crate) name: &'t str,
     pub(crate) entry: Entry<'t>,
-    pub(crate) state: State<'a>,
-    /// Parameters that its condition depends on.
+    pub(crate) state: ResourceKind<'a>,
+    /// The parameters that the resource's condition depends on.
     parameters: BTreeSet<String>,
 }
 
-/// What becomes of a resource.
-pub(crate) enum State<'a> {
-    /// Its problem has been told.
-    Broken,
-    LeftOut,
+/// The classification of a resource after the first pass.
+pub(crate) enum ResourceKind<'a> {
+    /// The resource is invalid, and the error has been reported.
+    Invalid,
+    Disabled,
     Defined {
         type_name: Arc<str>,
         schema: Option<&'a TypeSchema>,
     },
-    /// It stands for others.
-    Nesting(Nest),
+    /// The resource is a nested template or group.
+    Composite(CompositeKind),
 }
 
 impl Outline<'_, '_> {
     pub(crate) fn as_neighbour(&self) -> Neighbour<'_> {
         match &self.state {
-            State::Broken | State::Defined { schema: None, .. } => Neighbour::Untyped,
-            State::LeftOut => Neighbour::LeftOut,
-            State::Defined {
+            ResourceKind::Invalid | ResourceKind::Defined { schema: None, .. } => {
+                Neighbour::Untyped
+            }
+            ResourceKind::Disabled => Neighbour::Disabled,
+            ResourceKind::Defined {
                 schema: Some(schema),
                 ..
             } => Neighbour::Typed(schema),
-            State::Nesting(nest) => Neighbour::Nesting(nest),
+            ResourceKind::Composite(nest) => Neighbour::Composite(nest),
         }
     }
 
@@ -96,34 +100,34 @@ impl Outline<'_, '_> {
     }
 }
 
-/// A name's type and what is known of it.
-type Resolved<'a> = (Arc<str>, Option<&'a TypeSchema>);
+/// A resolved type name and its schema.
+type ResolvedType<'a> = (Arc<str>, Option<&'a TypeSchema>);
 
-/// What the resources of all templates of a stack are compiled with.
+/// The context shared by all templates of a stack.
 #[derive(Clone, Copy)]
-pub(crate) struct Surroundings<'a> {
+pub(crate) struct StackContext<'a> {
     pub(crate) environment: &'a Environment,
     pub(crate) catalog: &'a dyn Catalog,
     pub(crate) providers: &'a Providers,
-    /// The values of the revision before: groups keep something there.
+    /// The parameter values of the previous revision, which include the stored state of groups.
     pub(crate) previous: Option<&'a ParameterValues>,
-    /// A nested template of which more is to be told.
-    pub(crate) wanted: Option<&'a Wanted>,
+    /// The nested template or group to capture for inspection.
+    pub(crate) inspection: Option<&'a InspectionTarget>,
     pub(crate) deployed: Deployed<'a>,
 }
 
-/// Compiles the resources of one text after the other.
+/// Compiles the resources of a single template.
 pub(crate) struct ResourceCompiler<'a, 'c> {
     pub(crate) collector: &'c mut Collector,
     pub(crate) source: SourceId,
-    pub(crate) around: Surroundings<'a>,
+    pub(crate) context: StackContext<'a>,
     conditions: &'a Conditions,
-    pub(crate) templates: Templates,
-    /// What types written in the text stand for, where no resource has aliases of its own.
-    types: BTreeMap<String, Resolved<'a>>,
+    pub(crate) templates: TemplateCache,
+    /// Cache of resolved types. Bypassed for lookups if the registry has aliases.
+    types: BTreeMap<String, ResolvedType<'a>>,
     plain_meta: Arc<Meta>,
     pub(crate) compiled_bytes: usize,
-    /// That was told; nothing more is compiled.
+    /// Set after an out-of-memory error was reported. No further resources are compiled.
     pub(crate) is_out_of_memory: bool,
 }
 
@@ -131,15 +135,15 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
     pub(crate) fn new(
         collector: &'c mut Collector,
         source: SourceId,
-        around: Surroundings<'a>,
+        context: StackContext<'a>,
         conditions: &'a Conditions,
     ) -> Self {
         Self {
             collector,
             source,
-            around,
+            context,
             conditions,
-            templates: Templates::default(),
+            templates: TemplateCache::default(),
             types: BTreeMap::new(),
             plain_meta: Arc::new(Meta::default()),
             compiled_bytes: 0,
@@ -147,17 +151,20 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         }
     }
 
-    /// Another one for the same text, in other surroundings.
-    pub(crate) fn beside<'x>(&'x mut self, around: Surroundings<'x>) -> ResourceCompiler<'x, 'x> {
+    /// Creates a compiler for the same template with a different context.
+    pub(crate) fn with_context<'x>(
+        &'x mut self,
+        context: StackContext<'x>,
+    ) -> ResourceCompiler<'x, 'x> {
         ResourceCompiler {
             templates: self.templates.clone(),
             compiled_bytes: self.compiled_bytes,
-            ..ResourceCompiler::new(self.collector, self.source, around, self.conditions)
+            ..ResourceCompiler::new(self.collector, self.source, context, self.conditions)
         }
     }
 
     /// Reports a failed charge as an error of the resource `at`.
-    pub(crate) fn charged(&mut self, result: Charged, at: Entry<'_>) -> Option<()> {
+    pub(crate) fn charged(&mut self, result: ChargeResult, at: Entry<'_>) -> Option<()> {
         let Err(exhausted) = result else {
             return Some(());
         };
@@ -167,13 +174,17 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         None
     }
 
-    /// What the types that were met so far say of each other.
-    pub(crate) fn rules(&self) -> Rules {
+    /// Returns the implicit dependency rules of the types resolved so far.
+    pub(crate) fn rules(&self) -> ImplicitRules {
         let types = self.types.values();
-        Rules::of(types.filter_map(|(name, schema)| Some((&**name, (*schema)?))))
+        ImplicitRules::of(types.filter_map(|(name, schema)| Some((&**name, (*schema)?))))
     }
 
-    fn folder<'s, 't, 'x>(&'x mut self, scope: Scope<'s>, place: Place<'t>) -> Folder<'s, 't, 'x>
+    fn folder<'s, 't, 'x>(
+        &'x mut self,
+        scope: Scope<'s>,
+        place: FieldPath<'t>,
+    ) -> Folder<'s, 't, 'x>
     where
         'a: 's,
     {
@@ -190,12 +201,13 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         }
     }
 
-    /// Looks at name, keys, condition and type. The scope needs no neighbours yet.
+    /// Validates a resource's name and keys, and resolves its condition and type. Does not use
+    /// `scope.neighbours`.
     pub(crate) fn outline<'t>(&mut self, entry: Entry<'t>, scope: Scope<'_>) -> Outline<'t, 'a> {
         let mut outline = Outline {
             name: entry.name(),
             entry,
-            state: State::Broken,
+            state: ResourceKind::Invalid,
             parameters: BTreeSet::new(),
         };
         let room = budget::probe(entry.value.footprint());
@@ -203,15 +215,15 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
             return outline;
         }
         let (source, conditions) = (self.source, self.conditions);
-        let mut folder = self.folder(scope, Place::at(&["resources", entry.name()]));
-        if let Some(message) = bad_name(entry.name()) {
+        let mut folder = self.folder(scope, FieldPath::at(&["resources", entry.name()]));
+        if let Some(message) = name_error(entry.name()) {
             folder.error(entry.key, message);
             return outline;
         }
         let Some(keys) = entry.value.entries() else {
             folder.error(
                 entry.value,
-                format!("must be a map, not {}", entry.value.in_words()),
+                format!("must be a map, not {}", entry.value.describe_type()),
             );
             return outline;
         };
@@ -222,7 +234,7 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
                 "type" => written_type = Some(key.value),
                 "condition" if key.value.kind() != NodeKind::Null => {
                     folder.place.enter(Step::Key("condition"));
-                    condition = holds(key.value, &mut folder, &mut Decided(conditions));
+                    condition = holds(key.value, &mut folder, &mut EvaluatedConditions(conditions));
                     folder.place.leave();
                 }
                 other if KEYS.contains(&other) => {}
@@ -244,7 +256,8 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
                 Some(type_name) if !type_name.is_empty() => (node, type_name),
                 _ => {
                     let path = folder.place.text_with("type");
-                    let message = format!("must be the name of a type, not {}", node.in_words());
+                    let message =
+                        format!("must be the name of a type, not {}", node.describe_type());
                     folder
                         .reporter
                         .collector
@@ -254,90 +267,90 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
             },
         };
         outline.state = match condition {
-            Err(Reported) => State::Broken,
-            Ok(false) => State::LeftOut,
+            Err(Reported) => ResourceKind::Invalid,
+            Ok(false) => ResourceKind::Disabled,
             Ok(true) => {
-                let name = scope.level.name_of(entry.name());
+                let name = scope.level.qualified_name(entry.name());
                 self.resolve_type(&name, type_name.1, type_name.0, scope)
             }
         };
         outline
     }
 
-    /// What becomes of a resource of this type.
+    /// Resolves a resource's type through the registry, the catalog and the supplied templates.
     pub(crate) fn resolve_type(
         &mut self,
         resource: &str,
         type_name: &str,
         node: NodeRef<'_>,
         scope: Scope<'_>,
-    ) -> State<'a> {
-        let registry = &self.around.environment.registry;
+    ) -> ResourceKind<'a> {
+        let registry = &self.context.environment.registry;
         if let (true, Some(known)) = (registry.is_empty(), self.types.get(type_name)) {
             return defined(known.clone());
         }
         let own = resource.strip_prefix(scope.level.path).unwrap_or(resource);
         let path = || format!("resources.{own}.type");
-        let mut tell = |message: String| {
+        let mut report = |message: String| {
             let position = node.position();
             self.collector.error(self.source, position, path(), message);
-            State::Broken
+            ResourceKind::Invalid
         };
-        let around = scope.level.around;
-        let is_around = |name: &str| {
-            let path = files::path_from(scope.level.folder, name);
-            around.is_some_and(|around| around.is_in(&path) || around.is_in(name))
+        let chain = scope.level.include_chain;
+        let is_enclosing = |name: &str| {
+            let path = files::resolve_path(scope.level.folder, name);
+            chain.is_some_and(|chain| chain.includes(&path) || chain.includes(name))
         };
-        let resolved = match registry.resolve_but(resource, type_name, is_around) {
+        let resolved = match registry.resolve_excluding(resource, type_name, is_enclosing) {
             Ok(resolved) => resolved,
-            Err(message) => return tell(message),
+            Err(message) => return report(message),
         };
-        if let Some(schema) = self.around.catalog.resource_type(&resolved) {
-            let found: Resolved<'a> = match self.types.get(&resolved) {
+        if let Some(schema) = self.context.catalog.resource_type(&resolved) {
+            let found: ResolvedType<'a> = match self.types.get(&resolved) {
                 Some(known) => known.clone(),
                 None => (Arc::from(resolved.as_str()), Some(schema)),
             };
             self.types.insert(resolved, found.clone());
             return defined(found);
         }
-        if let Some(nest) = Nest::named(&resolved) {
-            return State::Nesting(nest);
+        if let Some(nest) = CompositeKind::named(&resolved) {
+            return ResourceKind::Composite(nest);
         }
         if resolved == INSTANCE_GROUP {
-            return tell(format!(
-                "{resolved} needs an AWS::AutoScaling::LaunchConfiguration, which is not supported: OS::Heat::AutoScalingGroup says itself \
-                 what its members are"
+            return report(format!(
+                "{resolved} requires AWS::AutoScaling::LaunchConfiguration, which is not \
+                 supported; use OS::Heat::AutoScalingGroup, which defines its members inline"
             ));
         }
         if is_template_file(&resolved) {
-            let defaults = &self.around.environment.defaults;
+            let defaults = &self.context.environment.defaults;
             return match self
                 .templates
                 .load(&resolved, defaults, scope, self.collector)
             {
                 Ok(Some(loaded)) => {
-                    let facade = self.around.catalog.resource_type(type_name);
-                    match facade.and_then(|facade| loaded.lacks(type_name, facade)) {
+                    let facade = self.context.catalog.resource_type(type_name);
+                    match facade.and_then(|facade| loaded.check_facade(type_name, facade)) {
                         Some(message) => {
                             let (source, position) = (self.source, node.position());
                             self.collector.error(source, position, path(), message);
-                            State::Broken
+                            ResourceKind::Invalid
                         }
-                        None => State::Nesting(Nest::Template(loaded)),
+                        None => ResourceKind::Composite(CompositeKind::Template(loaded)),
                     }
                 }
-                Ok(None) => State::Broken,
+                Ok(None) => ResourceKind::Invalid,
                 Err(message) => {
                     self.collector
                         .error(self.source, node.position(), path(), message);
-                    State::Broken
+                    ResourceKind::Invalid
                 }
             };
         }
         // Inside a template, an alias to that template is ignored so that it can wrap the real type.
         if let Ok(target) = registry.resolve(resource, type_name)
             && let Some((target, _)) = files::find(scope.files, scope.level.folder, &target)
-            && let Some(cycle) = include_cycle(around, target, scope.files)
+            && let Some(cycle) = include_cycle(chain, target, scope.files)
         {
             let message = format!(
                 "include cycle {cycle}: the resource registry maps {type_name:?} to an enclosing \
@@ -345,25 +358,25 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
             );
             self.collector
                 .error(self.source, node.position(), path(), message);
-            return State::Broken;
+            return ResourceKind::Invalid;
         }
         let message = if resolved == type_name {
             format!("unknown resource type {type_name:?}")
         } else {
             format!(
-                "unknown resource type {resolved:?}, for which {type_name:?} stands in the environment"
+                "unknown resource type {resolved:?}, to which the environment maps {type_name:?}"
             )
         };
-        if provider_of(&resolved).is_some() && self.around.providers.has_problem() {
-            // It may be one of those that can't be had, which has been told.
-            return State::Broken;
+        if provider_of(&resolved).is_some() && self.context.providers.has_problem() {
+            // The type may belong to a provider whose error has already been reported.
+            return ResourceKind::Invalid;
         }
-        let hosted = self.around.catalog.hosted_names();
-        let message = message + &of_no_provider(&resolved, &hosted);
+        let hosted = self.context.catalog.plugin_type_names();
+        let message = message + &undeclared_provider_hint(&resolved, &hosted);
         let message = ProblemCode::UnknownResourceType
             .message(message)
             .with("name", &resolved);
-        let known = self.around.catalog.type_names().chain(registry.names());
+        let known = self.context.catalog.type_names().chain(registry.names());
         let known = known.chain(hosted.iter().map(String::as_str));
         self.collector.unknown_word(
             self.source,
@@ -373,10 +386,10 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
             &resolved,
             known,
         );
-        State::Broken
+        ResourceKind::Invalid
     }
 
-    /// Compiles a resource; none if something is wrong with it, which has been told.
+    /// Compiles a resource. Returns `None` after reporting an error.
     pub(crate) fn compile(
         &mut self,
         outline: &Outline<'_, 'a>,
@@ -386,43 +399,45 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
             return None;
         }
         let (definition, uses) = match &outline.state {
-            State::Broken => {
-                self.check_broken(outline, scope);
+            ResourceKind::Invalid => {
+                self.check_invalid(outline, scope);
                 return None;
             }
-            State::LeftOut => {
-                let schema = self.type_left_out(outline);
-                let mut folder =
-                    self.folder(scope, Place::at(&["resources", outline.name, "properties"]));
+            ResourceKind::Disabled => {
+                let schema = self.disabled_schema(outline);
+                let mut folder = self.folder(
+                    scope,
+                    FieldPath::at(&["resources", outline.name, "properties"]),
+                );
                 for entry in outline.entry.value.entries().into_iter().flatten() {
                     match schema.filter(|_| entry.name() == "properties") {
-                        Some(schema) => properties::leave_out(entry.value, schema, &mut folder),
-                        None => folder.leave_out(entry.value, None),
+                        Some(schema) => properties::scan_disabled(entry.value, schema, &mut folder),
+                        None => folder.scan_disabled(entry.value, None),
                     }
                 }
                 (None, folder.uses)
             }
-            State::Defined { type_name, schema } => {
+            ResourceKind::Defined { type_name, schema } => {
                 let errors_before = self.collector.errors();
-                let schema = schema.unwrap_or(&ANYTHING);
-                let mut said = self.read(outline, schema, scope);
+                let schema = schema.unwrap_or(&PERMISSIVE_SCHEMA);
+                let mut spec = self.read(outline, schema, scope);
                 let provider =
-                    self.provider(type_name, schema, outline.entry, scope, &mut said.uses);
+                    self.provider(type_name, schema, outline.entry, scope, &mut spec.uses);
                 if self.collector.errors() > errors_before {
                     return None;
                 }
-                let definition = said.definition(type_name.clone(), provider);
-                (Some(definition), said.uses)
+                let definition = spec.definition(type_name.clone(), provider);
+                (Some(definition), spec.uses)
             }
-            // These are made of what is in them.
-            State::Nesting(_) => (None, Uses::default()),
+            // The definition of a composite is built later from its contents.
+            ResourceKind::Composite(_) => (None, Uses::default()),
         };
         let meta = definition.as_ref().map(|definition| &definition.meta);
         let meta = meta.unwrap_or(&self.plain_meta).clone();
         self.finish(outline, definition, &meta, uses, scope)
     }
 
-    /// A resource, with its text and all that this uses.
+    /// Builds the resource's fragment, assembles the compiled resource and checks the size limits.
     pub(crate) fn finish(
         &mut self,
         outline: &Outline<'_, 'a>,
@@ -437,11 +452,11 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
             .as_ref()
             .is_some_and(|it| *it.type_name == *SCALING_POLICY)
         {
-            parameters.insert(KNOWN.to_owned());
+            parameters.insert(RESOLVED_PREFIX.to_owned());
         }
         let mut text = String::new();
-        uses.written.sort_unstable();
-        write_json(outline.entry.value, &uses.written, &mut text);
+        uses.verbatim_nodes.sort_unstable();
+        write_json(outline.entry.value, &uses.verbatim_nodes, &mut text);
         text.shrink_to_fit();
         let fragment = Fragment {
             text,
@@ -454,7 +469,7 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
             nests: false,
         };
         let resource = CompiledResource {
-            name: scope.level.name_of(outline.name),
+            name: scope.level.qualified_name(outline.name),
             fragment,
             definition,
         };
@@ -462,23 +477,27 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         Some(resource)
     }
 
-    /// The schema of a resource that a condition leaves out. Whether there is one is told when the resource is there.
-    fn type_left_out(&self, outline: &Outline<'_, 'a>) -> Option<&'a TypeSchema> {
+    /// Returns the schema of a disabled resource. An unknown type is not reported until the
+    /// resource is enabled.
+    fn disabled_schema(&self, outline: &Outline<'_, 'a>) -> Option<&'a TypeSchema> {
         let type_name = outline.entry.value.get("type")?.text()?;
-        let registry = &self.around.environment.registry;
+        let registry = &self.context.environment.registry;
         let resolved = registry.resolve(outline.name, type_name).ok()?;
-        self.around.catalog.resource_type(&resolved)
+        self.context.catalog.resource_type(&resolved)
     }
 
-    /// Of a resource whose type is unknown the properties can still be folded, to tell what is wrong in them.
-    fn check_broken(&mut self, outline: &Outline<'_, 'a>, scope: Scope<'_>) {
-        let mut folder = self.folder(scope, Place::at(&["resources", outline.name, "properties"]));
+    /// Folds the properties of an invalid resource, to report their errors as well.
+    fn check_invalid(&mut self, outline: &Outline<'_, 'a>, scope: Scope<'_>) {
+        let mut folder = self.folder(
+            scope,
+            FieldPath::at(&["resources", outline.name, "properties"]),
+        );
         if let Some(properties) = outline.entry.value.get("properties") {
             let _ = folder.fold(properties, None);
         }
     }
 
-    /// Whether there is room for one more.
+    /// Charges a compiled resource to the budget and checks the size limits.
     pub(crate) fn check_total(
         &mut self,
         at: Entry<'_>,
@@ -490,7 +509,7 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         let charged = budget::spend_bytes(edges).and_then(|()| budget::retain(edges));
         self.charged(charged, at)?;
         let (limits, source, position) = (scope.limits, self.source, at.key.position());
-        let mut tell = |message: String| {
+        let mut report = |message: String| {
             let path = format!("resources.{}", at.name());
             self.collector.error(source, position, path, message);
         };
@@ -500,16 +519,16 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         let before = self.compiled_bytes;
         self.compiled_bytes += both;
         if body > limits.definition_bytes {
-            let most = limits.definition_bytes;
-            tell(format!(
-                "its definition has {body} bytes; at most {most} are taken"
+            let max_bytes = limits.definition_bytes;
+            report(format!(
+                "the definition is {body} bytes, but the limit is {max_bytes}"
             ));
             return None;
         }
         if both > limits.resource_bytes {
-            tell(format!(
-                "its text and its definition have {both} bytes together; at most {} are taken: put long texts into files, and \
-                 name them with get_file",
+            report(format!(
+                "the resource's source and definition total {both} bytes, but the limit is \
+                 {}; move long strings into files and include them with get_file",
                 limits.resource_bytes
             ));
             return None;
@@ -517,24 +536,27 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         let limit = limits.compiled_bytes;
         if self.compiled_bytes > limit {
             if before <= limit {
-                tell(format!(
-                    "from here on, all definitions together have more than {limit} bytes"
+                report(format!(
+                    "the total size of all definitions exceeds {limit} bytes at this resource"
                 ));
             }
             return None;
         }
-        // Each resource that includes a file keeps it.
+        // Each resource stores its own copy of an included file.
         let files = resource.fragment.files.iter();
         let files: usize = files.map(|file| file.content.len()).sum();
         if !limits.memory.grants(RESOURCE_BYTES + both + files) {
-            tell("there is not enough memory for this resource and those after it".to_owned());
+            report(
+                "not enough memory to compile this resource and the remaining resources".to_owned(),
+            );
             self.is_out_of_memory = true;
             return None;
         }
         Some(())
     }
 
-    /// The provider of a type, as a resource says; none if nothing is declared, or if that is wrong, which is told.
+    /// Returns the resource's provider. Returns `None` if no provider is declared, or after
+    /// reporting an error.
     pub(crate) fn provider(
         &mut self,
         type_name: &str,
@@ -542,9 +564,9 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         at: Entry<'_>,
         scope: Scope<'_>,
         uses: &mut Uses,
-    ) -> Option<&'a Configured> {
-        let providers = self.around.providers;
-        let mut folder = self.folder(scope, Place::at(&["resources", at.name()]));
+    ) -> Option<&'a ConfiguredProvider> {
+        let providers = self.context.providers;
+        let mut folder = self.folder(scope, FieldPath::at(&["resources", at.name()]));
         let provider = providers.of(type_name, schema, at, &mut folder);
         uses.parameters.append(&mut folder.uses.parameters);
         let provider = provider.ok().flatten()?;
@@ -553,25 +575,25 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
     }
 }
 
-/// What to do about a type whose name looks like one of Terraform's, if no provider that has such names is declared.
-fn of_no_provider(type_name: &str, hosted: &[String]) -> String {
+/// Returns a hint for a type name that resembles a Terraform type whose provider is not declared.
+/// Otherwise returns an empty string.
+fn undeclared_provider_hint(type_name: &str, hosted: &[String]) -> String {
     let provider = provider_of(type_name);
     let begins = |known: &String| provider_of(known) == provider;
     match provider {
         Some(name) if !hosted.iter().any(begins) => format!(
-            ": types of Terraform's providers need them declared, such as `providers: {{ {name}: {{ source: hashicorp/{name} }} }}`"
+            ": declare the Terraform provider first, for example `providers: {{ {name}: {{ source: hashicorp/{name} }} }}`"
         ),
         _ => String::new(),
     }
 }
 
-/// What becomes of a resource whose type is known.
-fn defined((type_name, schema): Resolved<'_>) -> State<'_> {
-    State::Defined { type_name, schema }
+fn defined((type_name, schema): ResolvedType<'_>) -> ResourceKind<'_> {
+    ResourceKind::Defined { type_name, schema }
 }
 
-/// Stands for the schema of a type that has none.
-pub(crate) static ANYTHING: TypeSchema = TypeSchema {
+/// A schema that accepts all properties and attributes, for types without a schema.
+pub(crate) static PERMISSIVE_SCHEMA: TypeSchema = TypeSchema {
     source: None,
     properties: BTreeMap::new(),
     attributes: BTreeMap::new(),
@@ -582,15 +604,15 @@ pub(crate) static ANYTHING: TypeSchema = TypeSchema {
     comes_after: Vec::new(),
 };
 
-fn bad_name(name: &str) -> Option<String> {
+fn name_error(name: &str) -> Option<String> {
     if name.is_empty() {
-        return Some("a resource needs a name".to_owned());
+        return Some("a resource name must not be empty".to_owned());
     }
     if name.contains('/') || name.chars().any(char::is_control) {
         return Some(
             "the name of a resource must not contain '/' or control characters".to_owned(),
         );
     }
-    (name.chars().count() > NAME_CHARACTERS)
-        .then(|| format!("the name is longer than {NAME_CHARACTERS} characters"))
+    (name.chars().count() > MAX_NAME_CHARS)
+        .then(|| format!("the name is longer than {MAX_NAME_CHARS} characters"))
 }

@@ -1,4 +1,4 @@
-//! Reads the properties of one resource against the schema of its type. Knows nothing of its neighbours.
+//! Folds a resource's properties and validates them against the schema of its type.
 
 use std::collections::BTreeSet;
 
@@ -6,45 +6,46 @@ use anneal_definition::problem::Reported;
 use anneal_definition::value::{Entries, Value};
 use anneal_definition::{Kind, Nested, PropertySchema, TypeSchema};
 
+use crate::coerce::{Coercer, PathStep, SchemaViolation};
 use crate::compile::fold::Folder;
-use crate::fit::{Fitting, Misfit, PathStep};
+use crate::field_path::{FieldPath, Step};
 use crate::function::Function;
-use crate::place::{Place, Step};
 use crate::tree::{Entry, NodeKind, NodeRef};
 use anneal_definition::ProblemCode;
 
 /// Reads the properties of a resource against its schema.
 pub(super) struct PropertyReader<'x, 'a, 't, 'c> {
     pub(super) schema: &'x TypeSchema,
-    /// Nothing is made of them, so none has to be there.
-    pub(super) made_already: bool,
+    /// True for an external resource, which is never created and so has no required properties.
+    pub(super) is_external: bool,
     pub(super) folder: &'x mut Folder<'a, 't, 'c>,
 }
 
-/// Notes what has to be known of the properties of a resource that a condition leaves out.
-pub(super) fn leave_out<'t>(
+/// Records the included files and verbatim scalars in the properties of a disabled resource.
+pub(super) fn scan_disabled<'t>(
     section: NodeRef<'t>,
     schema: &TypeSchema,
     folder: &mut Folder<'_, 't, '_>,
 ) {
     if is_function(section, schema) {
-        return folder.leave_out(section, Some(&all_properties(schema)));
+        return folder.scan_disabled(section, Some(&all_properties(schema)));
     }
     for entry in section.entries().into_iter().flatten() {
-        folder.leave_out(entry.value, schema.properties.get(entry.name()));
+        folder.scan_disabled(entry.value, schema.properties.get(entry.name()));
     }
 }
 
-/// Whether the properties are all one function's result.
+/// Returns whether the whole `properties` section is a function call.
 fn is_function(section: NodeRef<'_>, schema: &TypeSchema) -> bool {
     let first = section.entries().into_iter().flatten().next();
     section.len() == 1
         && first.is_some_and(|entry| {
-            Function::named(entry.name()).is_some() && !schema.properties.contains_key(entry.name())
+            Function::from_name(entry.name()).is_some()
+                && !schema.properties.contains_key(entry.name())
         })
 }
 
-/// What is said of all properties as one map.
+/// Returns a schema for the whole `properties` section as a map.
 fn all_properties(schema: &TypeSchema) -> PropertySchema {
     PropertySchema {
         nested: Some(Nested::Keys(schema.properties.clone())),
@@ -53,7 +54,8 @@ fn all_properties(schema: &TypeSchema) -> PropertySchema {
 }
 
 impl<'x, 't> PropertyReader<'x, '_, 't, '_> {
-    /// All properties; that of a missing one is told. `resource`: where to tell it if there is no section.
+    /// Reads all properties and reports missing required properties. If `section` is absent, errors
+    /// are reported at `resource`.
     pub(super) fn read(&mut self, section: Option<Entry<'t>>, resource: Entry<'t>) -> Entries {
         let mut read = Entries::new();
         let mut given = BTreeSet::new();
@@ -72,7 +74,7 @@ impl<'x, 't> PropertyReader<'x, '_, 't, '_> {
                 _ => {
                     self.folder.error(
                         section.value,
-                        format!("must be a map, not {}", section.value.in_words()),
+                        format!("must be a map, not {}", section.value.describe_type()),
                     );
                 }
             }
@@ -83,14 +85,14 @@ impl<'x, 't> PropertyReader<'x, '_, 't, '_> {
         read
     }
 
-    /// The same of properties that are values already.
+    /// Like [`Self::read`], for properties that are already folded.
     pub(super) fn read_values(&mut self, properties: Entries, resource: Entry<'t>) -> Entries {
         let mut read = Entries::new();
         let mut given = BTreeSet::new();
         self.folder.place.enter(Step::Key("properties"));
         for (name, value) in properties {
             let schema = self.property(&name, resource.key, &mut given);
-            self.keep(&name, value, schema, resource.key, &mut read);
+            self.coerce_and_insert(&name, value, schema, resource.key, &mut read);
         }
         self.folder.place.leave();
         self.check_required(&given, resource.key);
@@ -99,7 +101,7 @@ impl<'x, 't> PropertyReader<'x, '_, 't, '_> {
 
     fn check_required(&mut self, given: &BTreeSet<String>, at: NodeRef<'t>) {
         for (name, property) in &self.schema.properties {
-            if self.made_already {
+            if self.is_external {
                 break;
             }
             if property.required && property.default.is_none() && !given.contains(name.as_str()) {
@@ -126,8 +128,8 @@ impl<'x, 't> PropertyReader<'x, '_, 't, '_> {
             Some((Value::Map(entries), secret)) => (entries.clone(), secret),
             Some((other, _)) => {
                 let message = format!(
-                    "must be a map whose keys are known here, not {}",
-                    other.in_words()
+                    "must be a map whose keys are known at compile time, not {}",
+                    other.describe_type()
                 );
                 self.folder.error(section.value, message);
                 given.extend(self.schema.properties.keys().cloned());
@@ -136,7 +138,7 @@ impl<'x, 't> PropertyReader<'x, '_, 't, '_> {
         };
         for (name, value) in entries {
             let schema = self.property(&name, section.value, given);
-            self.keep(&name, value.marked(secret), schema, section.value, read);
+            self.coerce_and_insert(&name, value.marked(secret), schema, section.value, read);
         }
     }
 
@@ -145,13 +147,13 @@ impl<'x, 't> PropertyReader<'x, '_, 't, '_> {
         let schema = self.property(entry.name(), entry.key, given);
         match self.folder.fold(entry.value, schema) {
             Ok(Some(value)) => {
-                let whole = schema.and_then(|schema| schema.whole.as_deref());
-                let value = self.folder.whole(value, whole);
+                let whole = schema.and_then(|schema| schema.reference_attribute.as_deref());
+                let value = self.folder.substitute_attribute(value, whole);
                 let null = schema.and_then(|schema| schema.null.as_ref());
                 if value == Value::Null && null.is_none() {
                     given.remove(entry.name());
                 }
-                self.keep(entry.name(), value, schema, entry.value, read);
+                self.coerce_and_insert(entry.name(), value, schema, entry.value, read);
             }
             Ok(None) => {
                 given.remove(entry.name());
@@ -161,7 +163,8 @@ impl<'x, 't> PropertyReader<'x, '_, 't, '_> {
         self.folder.place.leave();
     }
 
-    /// The schema of a property; none if any is taken. That it is unknown is told.
+    /// Returns the schema of a property. An undeclared property yields `None`, and is an error
+    /// unless the type accepts any property.
     fn property(
         &mut self,
         name: &str,
@@ -183,14 +186,14 @@ impl<'x, 't> PropertyReader<'x, '_, 't, '_> {
             }
             return None;
         };
-        if let Some(reason) = &property.refused {
+        if let Some(reason) = &property.unsupported {
             self.folder.error(at, reason.clone());
         }
         given.insert(name.to_owned());
         Some(property)
     }
 
-    fn keep(
+    fn coerce_and_insert(
         &mut self,
         name: &str,
         value: Value,
@@ -198,20 +201,20 @@ impl<'x, 't> PropertyReader<'x, '_, 't, '_> {
         at: NodeRef<'t>,
         read: &mut Entries,
     ) {
-        // Null is as if it were not there, unless the type says what it means.
+        // A null value counts as unset, unless the schema defines a meaning for null.
         let null = schema.and_then(|schema| schema.null.as_ref());
         let value = match (value, null) {
             (Value::Null, None) => return,
-            (Value::Null, Some(said)) => Value::from_json(said),
+            (Value::Null, Some(replacement)) => Value::from_json(replacement),
             (value, _) => value,
         };
         let value = match schema {
             None => value,
             Some(schema) => {
-                let mut fitting = Fitting::default();
-                let fitted = fitting.fit(value, schema, false);
-                for misfit in fitting.misfits {
-                    self.tell(misfit, at);
+                let mut coercer = Coercer::default();
+                let fitted = coercer.coerce(value, schema, false);
+                for violation in coercer.violations {
+                    self.report_violation(violation, at);
                 }
                 fitted
             }
@@ -219,10 +222,11 @@ impl<'x, 't> PropertyReader<'x, '_, 't, '_> {
         read.insert(name.to_owned(), value);
     }
 
-    /// Tells a misfit, as near to its spot as the text goes: inside of a function's result there is none.
-    fn tell(&mut self, misfit: Misfit, value: NodeRef<'t>) {
+    /// Reports a schema violation at the closest source node. Values inside a function result have
+    /// no node of their own.
+    fn report_violation(&mut self, violation: SchemaViolation, value: NodeRef<'t>) {
         let mut at = value;
-        for step in &misfit.path {
+        for step in &violation.path {
             let inner = match step {
                 PathStep::Key(key) => at.get(key),
                 PathStep::Index(index) => at.items().into_iter().flatten().nth(*index),
@@ -232,28 +236,28 @@ impl<'x, 't> PropertyReader<'x, '_, 't, '_> {
                 None => break,
             }
         }
-        let mut path: Place<'_> = self.folder.place.clone();
-        for step in &misfit.path {
+        let mut path: FieldPath<'_> = self.folder.place.clone();
+        for step in &violation.path {
             path.enter(step.as_step());
         }
         let (collector, source) = (
             &mut *self.folder.reporter.collector,
             self.folder.reporter.source,
         );
-        match misfit.unknown {
+        match violation.unknown {
             Some((word, known)) => {
                 let known = known.iter().map(String::as_str);
                 collector.unknown_word(
                     source,
                     at.position(),
                     path.text(),
-                    misfit.message,
+                    violation.message,
                     &word,
                     known,
                 );
             }
             None => {
-                collector.error(source, at.position(), path.text(), misfit.message);
+                collector.error(source, at.position(), path.text(), violation.message);
             }
         }
     }
@@ -269,12 +273,12 @@ mod tests {
     use crate::compile;
     use anneal_definition::{Input, Limits, MapCatalog, SourceText};
 
-    /// What becomes of the properties of a subnet, whose gateway may be none.
+    /// Compiles a subnet with a nullable gateway and returns its body.
     fn compiled(properties: &str) -> String {
-        compiled_with(or_none(PropertySchema::of(Kind::String)), properties)
+        compiled_with(nullable(PropertySchema::of(Kind::String)), properties)
     }
 
-    fn or_none(gateway: PropertySchema) -> PropertySchema {
+    fn nullable(gateway: PropertySchema) -> PropertySchema {
         PropertySchema {
             null: Some(json!("")),
             ..gateway
@@ -315,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn a_null_that_means_something_is_kept_and_others_are_not() {
+    fn null_is_dropped_unless_the_schema_defines_it() {
         let closed = r#"{"properties":{"gateway":""},"type":"Test::Subnet","v":1}"#;
         for null in [
             "null",
@@ -328,7 +332,7 @@ mod tests {
         }
         let required = PropertySchema::of(Kind::String).required();
         assert_eq!(
-            compiled_with(or_none(required), "{ gateway: null }"),
+            compiled_with(nullable(required), "{ gateway: null }"),
             closed
         );
         let open = r#"{"properties":{},"type":"Test::Subnet","v":1}"#;
@@ -336,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn a_null_can_be_the_value_itself() {
+    fn schema_can_pass_null_through() {
         let any = PropertySchema {
             null: Some(json!(null)),
             ..PropertySchema::of(Kind::Any).required()

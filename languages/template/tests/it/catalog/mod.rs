@@ -21,7 +21,7 @@ fn attributes<const N: usize>(list: [(&str, bool); N]) -> BTreeMap<String, Attri
         .collect()
 }
 
-/// Values, random strings, files, servers.
+/// Returns a catalog with value, random string, file and server types.
 pub(crate) fn catalog() -> MapCatalog {
     let port = PropertySchema {
         constraints: vec![Constraint::Range {
@@ -83,7 +83,7 @@ pub(crate) fn catalog() -> MapCatalog {
             (
                 "client_name",
                 PropertySchema {
-                    refused: Some("client_name means nothing without OpenStack".to_owned()),
+                    unsupported: Some("client_name means nothing without OpenStack".to_owned()),
                     ..PropertySchema::of(Kind::String)
                 },
             ),

@@ -1,4 +1,4 @@
-//! What the functions and operators of the language do. `TABLE` lists them.
+//! YAQL's built-in functions and operators. `TABLE` lists all functions.
 
 mod collections;
 mod numbers;
@@ -8,279 +8,291 @@ mod text;
 use anneal_definition::budget::KEYS_PER_STEP;
 
 use super::evaluator::{Evaluator, Scope};
-use super::item::{Item, Many, Map, Shape};
+use super::item::{Collection, Item, Map, Shape};
 use super::parser::{Node, NodeKind};
-use super::{Failure, Outcome};
+use super::{YaqlError, YaqlResult};
 
-pub(super) use numbers::operate;
+pub(super) use numbers::apply_operator;
 
-/// How a function is called.
+/// The syntax used to call a function.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum CallKind {
-    /// `name(a)`
-    Function,
-    /// `a.name()`
+    /// Function syntax: `name(a)`.
+    Builtin,
+    /// Method syntax: `a.name()`.
     Method,
 }
 
 impl CallKind {
     pub(super) fn name(self) -> &'static str {
         match self {
-            Self::Function => "function",
+            Self::Builtin => "function",
             Self::Method => "method",
         }
     }
 
     pub(super) fn other(self) -> Self {
         match self {
-            Self::Function => Self::Method,
-            Self::Method => Self::Function,
+            Self::Builtin => Self::Method,
+            Self::Method => Self::Builtin,
         }
     }
 }
 
-/// A function: how it may be called, how many arguments it takes at least and at most (what stands before the point is
-/// one of them), and what it does.
-pub(super) struct Function {
+/// A built-in function: its allowed call syntaxes, its minimum and maximum argument count
+/// (including the receiver), and its implementation.
+pub(super) struct Builtin {
     name: &'static str,
     kinds: &'static [CallKind],
-    arguments: (usize, usize),
-    run: Run,
+    arity: (usize, usize),
+    run: Implementation,
 }
 
-enum Run {
-    By(fn(&mut Call<'_, '_>) -> Outcome<Item>),
-    Refused(&'static str),
+enum Implementation {
+    Native(fn(&mut Call<'_, '_>) -> YaqlResult<Item>),
+    Unsupported(&'static str),
 }
 
-const FUNCTION: &[CallKind] = &[CallKind::Function];
+const FUNCTION: &[CallKind] = &[CallKind::Builtin];
 const METHOD: &[CallKind] = &[CallKind::Method];
-const BOTH: &[CallKind] = &[CallKind::Function, CallKind::Method];
-const ANY: usize = usize::MAX;
+const BOTH: &[CallKind] = &[CallKind::Builtin, CallKind::Method];
+const VARIADIC: usize = usize::MAX;
 
-const fn row(
+const fn builtin(
     name: &'static str,
     kinds: &'static [CallKind],
-    least: usize,
-    most: usize,
-    run: fn(&mut Call<'_, '_>) -> Outcome<Item>,
-) -> Function {
-    Function {
+    min_args: usize,
+    max_args: usize,
+    run: fn(&mut Call<'_, '_>) -> YaqlResult<Item>,
+) -> Builtin {
+    Builtin {
         name,
         kinds,
-        arguments: (least, most),
-        run: Run::By(run),
+        arity: (min_args, max_args),
+        run: Implementation::Native(run),
     }
 }
 
-const fn refused(name: &'static str, kinds: &'static [CallKind], why: &'static str) -> Function {
-    Function {
+const fn unsupported(
+    name: &'static str,
+    kinds: &'static [CallKind],
+    reason: &'static str,
+) -> Builtin {
+    Builtin {
         name,
         kinds,
-        arguments: (0, ANY),
-        run: Run::Refused(why),
+        arity: (0, VARIADIC),
+        run: Implementation::Unsupported(reason),
     }
 }
 
-const CHANCE: &str = "it would give another value each time";
-const TIME: &str = "there are no dates here";
-const ENDLESS: &str = "what it gives has no end";
+const NONDETERMINISTIC: &str = "its result is not deterministic";
+const NO_DATETIME: &str = "date and time values are not implemented";
+const INFINITE: &str = "it produces an infinite sequence";
 
-const TABLE: &[Function] = &[
-    // Whatever there is.
-    row("coalesce", FUNCTION, 0, ANY, queries::coalesce),
-    row("switch", FUNCTION, 0, ANY, queries::switch),
-    row("selectCase", FUNCTION, 0, ANY, queries::select_case),
-    row("switchCase", METHOD, 1, ANY, queries::switch_case),
-    row("assert", METHOD, 2, 3, queries::assert),
-    row("let", FUNCTION, 0, ANY, queries::only_before_arrow),
-    row("with", FUNCTION, 0, ANY, queries::only_before_arrow),
-    row("unpack", METHOD, 1, ANY, queries::only_before_arrow),
-    row("bool", FUNCTION, 1, 1, |call| {
-        Ok(Item::Bool(call.value(0)?.holds()))
+const TABLE: &[Builtin] = &[
+    // Control flow and type checks.
+    builtin("coalesce", FUNCTION, 0, VARIADIC, queries::coalesce),
+    builtin("switch", FUNCTION, 0, VARIADIC, queries::switch),
+    builtin("selectCase", FUNCTION, 0, VARIADIC, queries::select_case),
+    builtin("switchCase", METHOD, 1, VARIADIC, queries::switch_case),
+    builtin("assert", METHOD, 2, 3, queries::assert),
+    builtin("let", FUNCTION, 0, VARIADIC, queries::only_before_arrow),
+    builtin("with", FUNCTION, 0, VARIADIC, queries::only_before_arrow),
+    builtin("unpack", METHOD, 1, VARIADIC, queries::only_before_arrow),
+    builtin("bool", FUNCTION, 1, 1, |call| {
+        Ok(Item::Bool(call.value(0)?.is_truthy()))
     }),
-    row("isBoolean", FUNCTION, 1, 1, |call| {
-        call.is(|item| matches!(item, Item::Bool(_)))
+    builtin("isBoolean", FUNCTION, 1, 1, |call| {
+        call.test_argument(|item| matches!(item, Item::Bool(_)))
     }),
-    row("isString", FUNCTION, 1, 1, |call| {
-        call.is(|item| matches!(item, Item::Text(_)))
+    builtin("isString", FUNCTION, 1, 1, |call| {
+        call.test_argument(|item| matches!(item, Item::Text(_)))
     }),
-    row("isInteger", FUNCTION, 1, 1, |call| {
-        call.is(|item| matches!(item, Item::Int(_)))
+    builtin("isInteger", FUNCTION, 1, 1, |call| {
+        call.test_argument(|item| matches!(item, Item::Int(_)))
     }),
-    row("isNumber", FUNCTION, 1, 1, |call| {
-        call.is(|item| item.as_float().is_some())
+    builtin("isNumber", FUNCTION, 1, 1, |call| {
+        call.test_argument(|item| item.as_float().is_some())
     }),
-    row("isDict", FUNCTION, 1, 1, |call| {
-        call.is(|item| matches!(item, Item::Map(_)))
+    builtin("isDict", FUNCTION, 1, 1, |call| {
+        call.test_argument(|item| matches!(item, Item::Map(_)))
     }),
-    row("isList", FUNCTION, 1, 1, |call| {
-        call.is(|item| matches!(item, Item::Many(many) if many.shape == Shape::List))
+    builtin("isList", FUNCTION, 1, 1, |call| {
+        call.test_argument(
+            |item| matches!(item, Item::Collection(collection) if collection.shape == Shape::List),
+        )
     }),
-    row("isSet", FUNCTION, 1, 1, |call| {
-        call.is(|item| matches!(item, Item::Many(many) if many.shape == Shape::Set))
+    builtin("isSet", FUNCTION, 1, 1, |call| {
+        call.test_argument(
+            |item| matches!(item, Item::Collection(collection) if collection.shape == Shape::Set),
+        )
     }),
-    row("isIterable", FUNCTION, 1, 1, |call| {
-        call.is(|item| matches!(item, Item::Many(_)))
+    builtin("isIterable", FUNCTION, 1, 1, |call| {
+        call.test_argument(|item| matches!(item, Item::Collection(_)))
     }),
-    row("isRegex", FUNCTION, 1, 1, |call| {
-        call.is(|item| matches!(item, Item::Pattern(_)))
+    builtin("isRegex", FUNCTION, 1, 1, |call| {
+        call.test_argument(|item| matches!(item, Item::Pattern(_)))
     }),
-    // Lists: what is in them.
-    row("where", METHOD, 2, 2, queries::filter),
-    row("filter", METHOD, 2, 2, queries::filter),
-    row("select", METHOD, 2, 2, queries::select),
-    row("map", METHOD, 2, 2, queries::select),
-    row("selectMany", METHOD, 2, 2, queries::select_many),
-    row("skip", METHOD, 2, 2, queries::skip),
-    row("limit", METHOD, 2, 2, queries::limit),
-    row("take", METHOD, 2, 2, queries::limit),
-    row("takeWhile", METHOD, 2, 2, queries::take_while),
-    row("skipWhile", METHOD, 2, 2, queries::skip_while),
-    row("first", METHOD, 1, 2, queries::first),
-    row("last", METHOD, 1, 2, queries::last),
-    row("single", METHOD, 1, 1, queries::single),
-    row("any", BOTH, 1, 2, queries::any),
-    row("all", BOTH, 1, 2, queries::all),
-    row("distinct", BOTH, 1, 2, queries::distinct),
-    row("orderBy", METHOD, 2, 2, |call| {
+    // Queries over collection items.
+    builtin("where", METHOD, 2, 2, queries::filter),
+    builtin("filter", METHOD, 2, 2, queries::filter),
+    builtin("select", METHOD, 2, 2, queries::select),
+    builtin("map", METHOD, 2, 2, queries::select),
+    builtin("selectMany", METHOD, 2, 2, queries::select_many),
+    builtin("skip", METHOD, 2, 2, queries::skip),
+    builtin("limit", METHOD, 2, 2, queries::limit),
+    builtin("take", METHOD, 2, 2, queries::limit),
+    builtin("takeWhile", METHOD, 2, 2, queries::take_while),
+    builtin("skipWhile", METHOD, 2, 2, queries::skip_while),
+    builtin("first", METHOD, 1, 2, queries::first),
+    builtin("last", METHOD, 1, 2, queries::last),
+    builtin("single", METHOD, 1, 1, queries::single),
+    builtin("any", BOTH, 1, 2, queries::any),
+    builtin("all", BOTH, 1, 2, queries::all),
+    builtin("distinct", BOTH, 1, 2, queries::distinct),
+    builtin("orderBy", METHOD, 2, 2, |call| {
         queries::order_by(call, true)
     }),
-    row("orderByDescending", METHOD, 2, 2, |call| {
+    builtin("orderByDescending", METHOD, 2, 2, |call| {
         queries::order_by(call, false)
     }),
-    row("thenBy", METHOD, 2, 2, |call| queries::then_by(call, true)),
-    row("thenByDescending", METHOD, 2, 2, |call| {
+    builtin("thenBy", METHOD, 2, 2, |call| queries::then_by(call, true)),
+    builtin("thenByDescending", METHOD, 2, 2, |call| {
         queries::then_by(call, false)
     }),
-    row("groupBy", METHOD, 2, 4, queries::group_by),
-    row("aggregate", METHOD, 2, 3, queries::aggregate),
-    row("reduce", METHOD, 2, 3, queries::aggregate),
-    row("accumulate", METHOD, 2, 3, queries::accumulate),
-    row("sum", METHOD, 1, 2, queries::sum),
-    row("max", BOTH, 1, 2, queries::max),
-    row("min", BOTH, 1, 2, queries::min),
-    row("zip", METHOD, 1, ANY, queries::zip),
-    row("zipLongest", METHOD, 1, ANY, queries::zip_longest),
-    row("join", METHOD, 2, 4, queries::join),
-    row("indexWhere", METHOD, 2, 2, queries::index_where),
-    row("lastIndexWhere", METHOD, 2, 2, queries::last_index_where),
-    row("splitWhere", METHOD, 2, 2, queries::split_where),
-    row("sliceWhere", METHOD, 2, 2, queries::slice_where),
-    // Lists, sets and maps as a whole.
-    row("list", FUNCTION, 0, ANY, collections::list),
-    row("toList", METHOD, 1, 1, collections::to_list),
-    row("memorize", METHOD, 1, 1, collections::to_list),
-    row("set", FUNCTION, 0, ANY, collections::set),
-    row("toSet", METHOD, 1, 1, collections::to_set),
-    row("dict", FUNCTION, 0, ANY, collections::dict),
-    row("toDict", METHOD, 2, 3, collections::to_dict),
-    row("len", BOTH, 1, 1, collections::len),
-    row("count", METHOD, 1, 1, collections::len),
-    row("flatten", METHOD, 1, 1, collections::flatten),
-    row("append", BOTH, 1, ANY, collections::append),
-    row("concat", BOTH, 1, ANY, collections::concat),
-    row("enumerate", BOTH, 1, 2, collections::enumerate),
-    row("reverse", METHOD, 1, 1, collections::reverse),
-    row("repeat", METHOD, 1, 2, collections::repeat),
-    row("range", FUNCTION, 1, 3, collections::range),
-    row("slice", METHOD, 2, 2, collections::slice),
-    row("splitAt", METHOD, 2, 2, collections::split_at),
-    row(
+    builtin("groupBy", METHOD, 2, 4, queries::group_by),
+    builtin("aggregate", METHOD, 2, 3, queries::aggregate),
+    builtin("reduce", METHOD, 2, 3, queries::aggregate),
+    builtin("accumulate", METHOD, 2, 3, queries::accumulate),
+    builtin("sum", METHOD, 1, 2, queries::sum),
+    builtin("max", BOTH, 1, 2, queries::max),
+    builtin("min", BOTH, 1, 2, queries::min),
+    builtin("zip", METHOD, 1, VARIADIC, queries::zip),
+    builtin("zipLongest", METHOD, 1, VARIADIC, queries::zip_longest),
+    builtin("join", METHOD, 2, 4, queries::join),
+    builtin("indexWhere", METHOD, 2, 2, queries::index_where),
+    builtin("lastIndexWhere", METHOD, 2, 2, queries::last_index_where),
+    builtin("splitWhere", METHOD, 2, 2, queries::split_where),
+    builtin("sliceWhere", METHOD, 2, 2, queries::slice_where),
+    // Operations on lists, sets and maps.
+    builtin("list", FUNCTION, 0, VARIADIC, collections::list),
+    builtin("toList", METHOD, 1, 1, collections::to_list),
+    builtin("memorize", METHOD, 1, 1, collections::to_list),
+    builtin("set", FUNCTION, 0, VARIADIC, collections::set),
+    builtin("toSet", METHOD, 1, 1, collections::to_set),
+    builtin("dict", FUNCTION, 0, VARIADIC, collections::dict),
+    builtin("toDict", METHOD, 2, 3, collections::to_dict),
+    builtin("len", BOTH, 1, 1, collections::len),
+    builtin("count", METHOD, 1, 1, collections::len),
+    builtin("flatten", METHOD, 1, 1, collections::flatten),
+    builtin("append", BOTH, 1, VARIADIC, collections::append),
+    builtin("concat", BOTH, 1, VARIADIC, collections::concat),
+    builtin("enumerate", BOTH, 1, 2, collections::enumerate),
+    builtin("reverse", METHOD, 1, 1, collections::reverse),
+    builtin("repeat", METHOD, 1, 2, collections::repeat),
+    builtin("range", FUNCTION, 1, 3, collections::range),
+    builtin("slice", METHOD, 2, 2, collections::slice),
+    builtin("splitAt", METHOD, 2, 2, collections::split_at),
+    builtin(
         "defaultIfEmpty",
         METHOD,
         2,
         2,
         collections::default_if_empty,
     ),
-    row("contains", METHOD, 2, 2, collections::contains),
-    row("insert", METHOD, 3, 3, collections::insert),
-    row("insertMany", METHOD, 3, 3, collections::insert_many),
-    row("delete", METHOD, 1, ANY, collections::delete),
-    row("deleteAll", METHOD, 2, 2, collections::delete_all),
-    row("replaceMany", METHOD, 3, 4, collections::replace_many),
-    row("get", METHOD, 2, 3, collections::get),
-    row("set", METHOD, 2, ANY, collections::set_keys),
-    row("keys", METHOD, 1, 1, collections::keys),
-    row("values", METHOD, 1, 1, collections::values),
-    row("items", METHOD, 1, 1, collections::items),
-    row("containsKey", METHOD, 2, 2, collections::contains_key),
-    row("containsValue", METHOD, 2, 2, collections::contains_value),
-    row("mergeWith", METHOD, 2, 5, collections::merge_with),
-    row("union", METHOD, 2, 2, collections::union),
-    row("intersect", METHOD, 2, 2, collections::intersect),
-    row("difference", METHOD, 2, 2, collections::difference),
-    row(
+    builtin("contains", METHOD, 2, 2, collections::contains),
+    builtin("insert", METHOD, 3, 3, collections::insert),
+    builtin("insertMany", METHOD, 3, 3, collections::insert_many),
+    builtin("delete", METHOD, 1, VARIADIC, collections::delete),
+    builtin("deleteAll", METHOD, 2, 2, collections::delete_all),
+    builtin("replaceMany", METHOD, 3, 4, collections::replace_many),
+    builtin("get", METHOD, 2, 3, collections::get),
+    builtin("set", METHOD, 2, VARIADIC, collections::set_keys),
+    builtin("keys", METHOD, 1, 1, collections::keys),
+    builtin("values", METHOD, 1, 1, collections::values),
+    builtin("items", METHOD, 1, 1, collections::items),
+    builtin("containsKey", METHOD, 2, 2, collections::contains_key),
+    builtin("containsValue", METHOD, 2, 2, collections::contains_value),
+    builtin("mergeWith", METHOD, 2, 5, collections::merge_with),
+    builtin("union", METHOD, 2, 2, collections::union),
+    builtin("intersect", METHOD, 2, 2, collections::intersect),
+    builtin("difference", METHOD, 2, 2, collections::difference),
+    builtin(
         "symmetricDifference",
         METHOD,
         2,
         2,
         collections::symmetric_difference,
     ),
-    row("add", METHOD, 1, ANY, collections::add),
-    row("remove", METHOD, 1, ANY, collections::remove),
-    // Text.
-    row("str", FUNCTION, 1, 1, text::str),
-    row("toUpper", METHOD, 1, 1, text::to_upper),
-    row("toLower", METHOD, 1, 1, text::to_lower),
-    row("split", METHOD, 1, 3, text::split),
-    row("rightSplit", METHOD, 1, 3, text::right_split),
-    row("trim", METHOD, 1, 2, text::trim),
-    row("trimLeft", METHOD, 1, 2, text::trim_left),
-    row("trimRight", METHOD, 1, 2, text::trim_right),
-    row("norm", BOTH, 1, 2, text::norm),
-    row("isEmpty", BOTH, 1, 3, text::is_empty),
-    row("replace", METHOD, 2, 4, text::replace),
-    row("substring", METHOD, 2, 3, text::substring),
-    row("indexOf", METHOD, 2, 4, text::index_of),
-    row("lastIndexOf", METHOD, 2, 4, text::last_index_of),
-    row("toCharArray", METHOD, 1, 1, text::to_char_array),
-    row("startsWith", METHOD, 1, ANY, text::starts_with),
-    row("endsWith", METHOD, 1, ANY, text::ends_with),
-    row("regex", FUNCTION, 1, 4, text::regex),
-    row("escapeRegex", FUNCTION, 1, 1, text::escape_regex),
-    row("matches", METHOD, 2, 2, text::matches),
-    row("search", METHOD, 2, 3, text::search),
-    row("searchAll", METHOD, 2, 3, text::search_all),
-    row("replaceBy", METHOD, 3, 4, text::replace_by),
-    row("hex", FUNCTION, 1, 1, numbers::hex),
-    // Numbers.
-    row("int", FUNCTION, 1, 1, numbers::int),
-    row("float", FUNCTION, 1, 1, numbers::float),
-    row("abs", FUNCTION, 1, 1, numbers::abs),
-    row("sign", FUNCTION, 1, 1, numbers::sign),
-    row("round", FUNCTION, 1, 2, numbers::round),
-    row("pow", FUNCTION, 2, 3, numbers::pow),
-    row("bitwiseAnd", FUNCTION, 2, 2, numbers::bitwise_and),
-    row("bitwiseOr", FUNCTION, 2, 2, numbers::bitwise_or),
-    row("bitwiseXor", FUNCTION, 2, 2, numbers::bitwise_xor),
-    row("bitwiseNot", FUNCTION, 1, 1, numbers::bitwise_not),
-    row("shiftBitsLeft", FUNCTION, 2, 2, numbers::shift_bits_left),
-    row("shiftBitsRight", FUNCTION, 2, 2, numbers::shift_bits_right),
-    // What can't be had.
-    refused("random", FUNCTION, CHANCE),
-    refused("now", FUNCTION, CHANCE),
-    refused("datetime", FUNCTION, TIME),
-    refused("timespan", FUNCTION, TIME),
-    refused("sequence", FUNCTION, ENDLESS),
-    refused("cycle", METHOD, ENDLESS),
-    refused("def", FUNCTION, "there are no functions of one's own"),
-    refused("lambda", FUNCTION, "there are no functions of one's own"),
-    refused("generate", FUNCTION, "range and select do most of it"),
-    refused(
-        "generateMany",
+    builtin("add", METHOD, 1, VARIADIC, collections::add),
+    builtin("remove", METHOD, 1, VARIADIC, collections::remove),
+    // Strings and regular expressions.
+    builtin("str", FUNCTION, 1, 1, text::str),
+    builtin("toUpper", METHOD, 1, 1, text::to_upper),
+    builtin("toLower", METHOD, 1, 1, text::to_lower),
+    builtin("split", METHOD, 1, 3, text::split),
+    builtin("rightSplit", METHOD, 1, 3, text::right_split),
+    builtin("trim", METHOD, 1, 2, text::trim),
+    builtin("trimLeft", METHOD, 1, 2, text::trim_left),
+    builtin("trimRight", METHOD, 1, 2, text::trim_right),
+    builtin("norm", BOTH, 1, 2, text::norm),
+    builtin("isEmpty", BOTH, 1, 3, text::is_empty),
+    builtin("replace", METHOD, 2, 4, text::replace),
+    builtin("substring", METHOD, 2, 3, text::substring),
+    builtin("indexOf", METHOD, 2, 4, text::index_of),
+    builtin("lastIndexOf", METHOD, 2, 4, text::last_index_of),
+    builtin("toCharArray", METHOD, 1, 1, text::to_char_array),
+    builtin("startsWith", METHOD, 1, VARIADIC, text::starts_with),
+    builtin("endsWith", METHOD, 1, VARIADIC, text::ends_with),
+    builtin("regex", FUNCTION, 1, 4, text::regex),
+    builtin("escapeRegex", FUNCTION, 1, 1, text::escape_regex),
+    builtin("matches", METHOD, 2, 2, text::matches),
+    builtin("search", METHOD, 2, 3, text::search),
+    builtin("searchAll", METHOD, 2, 3, text::search_all),
+    builtin("replaceBy", METHOD, 3, 4, text::replace_by),
+    builtin("hex", FUNCTION, 1, 1, numbers::hex),
+    // Numeric functions.
+    builtin("int", FUNCTION, 1, 1, numbers::int),
+    builtin("float", FUNCTION, 1, 1, numbers::float),
+    builtin("abs", FUNCTION, 1, 1, numbers::abs),
+    builtin("sign", FUNCTION, 1, 1, numbers::sign),
+    builtin("round", FUNCTION, 1, 2, numbers::round),
+    builtin("pow", FUNCTION, 2, 3, numbers::pow),
+    builtin("bitwiseAnd", FUNCTION, 2, 2, numbers::bitwise_and),
+    builtin("bitwiseOr", FUNCTION, 2, 2, numbers::bitwise_or),
+    builtin("bitwiseXor", FUNCTION, 2, 2, numbers::bitwise_xor),
+    builtin("bitwiseNot", FUNCTION, 1, 1, numbers::bitwise_not),
+    builtin("shiftBitsLeft", FUNCTION, 2, 2, numbers::shift_bits_left),
+    builtin("shiftBitsRight", FUNCTION, 2, 2, numbers::shift_bits_right),
+    // Unsupported functions, with the reason reported to the user.
+    unsupported("random", FUNCTION, NONDETERMINISTIC),
+    unsupported("now", FUNCTION, NONDETERMINISTIC),
+    unsupported("datetime", FUNCTION, NO_DATETIME),
+    unsupported("timespan", FUNCTION, NO_DATETIME),
+    unsupported("sequence", FUNCTION, INFINITE),
+    unsupported("cycle", METHOD, INFINITE),
+    unsupported(
+        "def",
         FUNCTION,
-        "range and selectMany do most of it",
+        "user-defined functions are not implemented",
     ),
+    unsupported(
+        "lambda",
+        FUNCTION,
+        "user-defined functions are not implemented",
+    ),
+    unsupported("generate", FUNCTION, "use range and select instead"),
+    unsupported("generateMany", FUNCTION, "use range and selectMany instead"),
 ];
 
-pub(super) fn find(name: &str, kind: CallKind) -> Option<&'static Function> {
+pub(super) fn find(name: &str, kind: CallKind) -> Option<&'static Builtin> {
     TABLE
         .iter()
         .find(|function| function.name == name && function.kinds.contains(&kind))
 }
 
-/// All names, for suggestions.
+/// Returns the names of all functions callable as `kind`, for "did you mean" suggestions.
 pub(super) fn names(kind: CallKind) -> impl Iterator<Item = &'static str> {
     let of_kind = TABLE
         .iter()
@@ -288,27 +300,28 @@ pub(super) fn names(kind: CallKind) -> impl Iterator<Item = &'static str> {
     of_kind.map(|function| function.name)
 }
 
-impl Function {
-    pub(super) fn refusal(&self) -> Option<&'static str> {
+impl Builtin {
+    pub(super) fn unsupported_reason(&self) -> Option<&'static str> {
         match self.run {
-            Run::By(_) => None,
-            Run::Refused(why) => Some(why),
+            Implementation::Native(_) => None,
+            Implementation::Unsupported(reason) => Some(reason),
         }
     }
 
-    pub(super) fn takes(&self, arguments: usize) -> bool {
-        (self.arguments.0..=self.arguments.1).contains(&arguments)
+    pub(super) fn accepts_arity(&self, arguments: usize) -> bool {
+        (self.arity.0..=self.arity.1).contains(&arguments)
     }
 
-    pub(super) fn run(&self, call: &mut Call<'_, '_>) -> Outcome<Item> {
+    pub(super) fn run(&self, call: &mut Call<'_, '_>) -> YaqlResult<Item> {
         match self.run {
-            Run::By(run) => run(call),
-            Run::Refused(why) => Err(why.into()),
+            Implementation::Native(run) => run(call),
+            Implementation::Unsupported(reason) => Err(reason.into()),
         }
     }
 }
 
-/// A call that is being computed. Its arguments are numbered from 0; what stands before the point is the first.
+/// A function call being evaluated. Arguments are indexed from 0, and a method's receiver is
+/// argument 0.
 pub(super) struct Call<'c, 'l> {
     pub(super) evaluator: &'c mut Evaluator<'l>,
     pub(super) receiver: Option<Item>,
@@ -321,8 +334,9 @@ impl<'c> Call<'c, '_> {
         self.arguments.len() + usize::from(self.receiver.is_some())
     }
 
-    /// The expression of an argument: by its place, or by its name (`name => …`).
-    fn node(&self, place: usize, name: &str) -> Option<&'c Node> {
+    /// Returns the unevaluated argument that was passed by name (`name => …`) or at position
+    /// `index`.
+    fn node(&self, index: usize, name: &str) -> Option<&'c Node> {
         let named = self.arguments.iter().find_map(|node| match &node.kind {
             NodeKind::Pair(key, value) => match &key.kind {
                 NodeKind::Word(_, word) if word == name => Some(&**value),
@@ -330,102 +344,103 @@ impl<'c> Call<'c, '_> {
             },
             _ => None,
         });
-        let at = place.checked_sub(usize::from(self.receiver.is_some()))?;
-        let placed = self.arguments.get(at);
-        named.or(placed.filter(|node| !matches!(node.kind, NodeKind::Pair(..))))
+        let at = index.checked_sub(usize::from(self.receiver.is_some()))?;
+        let positional = self.arguments.get(at);
+        named.or(positional.filter(|node| !matches!(node.kind, NodeKind::Pair(..))))
     }
 
-    /// An argument that must be there.
-    fn value(&mut self, place: usize) -> Outcome<Item> {
-        if let (0, Some(receiver)) = (place, &self.receiver) {
+    /// Evaluates a required argument.
+    fn value(&mut self, index: usize) -> YaqlResult<Item> {
+        if let (0, Some(receiver)) = (index, &self.receiver) {
             return Ok(receiver.clone());
         }
-        match self.node(place, "") {
+        match self.node(index, "") {
             Some(node) => self.evaluator.evaluate(node, self.scope),
-            None => Err(format!("argument {} is missing", place + 1).into()),
+            None => Err(format!("argument {} is missing", index + 1).into()),
         }
     }
 
-    /// An argument that need not be there.
-    fn option(&mut self, place: usize, name: &str) -> Outcome<Option<Item>> {
-        let node = self.node(place, name);
+    /// Evaluates an optional argument.
+    fn optional(&mut self, index: usize, name: &str) -> YaqlResult<Option<Item>> {
+        let node = self.node(index, name);
         node.map(|node| self.evaluator.evaluate(node, self.scope))
             .transpose()
     }
 
-    /// All arguments from a place on.
-    fn rest(&mut self, place: usize) -> Outcome<Vec<Item>> {
+    /// Evaluates all arguments from position `index` onwards.
+    fn rest(&mut self, index: usize) -> YaqlResult<Vec<Item>> {
         // Finding each argument scans all of them for a name.
         let count = self.count();
         self.evaluator.charge(count * count / KEYS_PER_STEP)?;
-        (place..count).map(|at| self.value(at)).collect()
+        (index..count).map(|at| self.value(at)).collect()
     }
 
-    /// What an expression among the arguments gives for some values.
-    fn apply(&mut self, node: &Node, values: impl IntoIterator<Item = Item>) -> Outcome<Item> {
+    /// Evaluates the lambda argument `node` with `values` as its parameters.
+    fn apply(&mut self, node: &Node, values: impl IntoIterator<Item = Item>) -> YaqlResult<Item> {
         self.evaluator.apply(node, self.scope, values)
     }
 
-    /// An expression among the arguments that is there to be applied.
-    fn function(&self, place: usize) -> Outcome<&'c Node> {
-        let node = self.node(place, "");
-        node.ok_or_else(|| format!("argument {} is missing", place + 1).into())
+    /// Returns a required lambda argument without evaluating it.
+    fn lambda(&self, index: usize) -> YaqlResult<&'c Node> {
+        let node = self.node(index, "");
+        node.ok_or_else(|| format!("argument {} is missing", index + 1).into())
     }
 
-    fn is(&mut self, fits: fn(&Item) -> bool) -> Outcome<Item> {
-        Ok(Item::Bool(fits(&self.value(0)?)))
+    fn test_argument(&mut self, predicate: fn(&Item) -> bool) -> YaqlResult<Item> {
+        Ok(Item::Bool(predicate(&self.value(0)?)))
     }
 
-    fn many(&mut self, place: usize) -> Outcome<std::rc::Rc<Many>> {
-        match self.value(place)? {
-            Item::Many(many) => {
+    fn collection(&mut self, index: usize) -> YaqlResult<std::rc::Rc<Collection>> {
+        match self.value(index)? {
+            Item::Collection(collection) => {
                 // Many functions copy or scan the list, however short their result is.
-                self.evaluator.charge(many.items.len() / KEYS_PER_STEP)?;
-                Ok(many)
+                self.evaluator
+                    .charge(collection.items.len() / KEYS_PER_STEP)?;
+                Ok(collection)
             }
-            other => Err(unfit("a list", &other)),
+            other => Err(type_error("a list", &other)),
         }
     }
 
-    fn map(&mut self, place: usize) -> Outcome<std::rc::Rc<Map>> {
-        match self.value(place)? {
+    fn map(&mut self, index: usize) -> YaqlResult<std::rc::Rc<Map>> {
+        match self.value(index)? {
             Item::Map(map) => Ok(map),
-            other => Err(unfit("a map", &other)),
+            other => Err(type_error("a map", &other)),
         }
     }
 
-    fn text(&mut self, place: usize) -> Outcome<std::rc::Rc<str>> {
-        match self.value(place)? {
+    fn text(&mut self, index: usize) -> YaqlResult<std::rc::Rc<str>> {
+        match self.value(index)? {
             Item::Text(text) => Ok(text),
-            other => Err(unfit("a string", &other)),
+            other => Err(type_error("a string", &other)),
         }
     }
 
-    fn whole(&mut self, place: usize) -> Outcome<i128> {
-        match self.value(place)? {
+    fn integer(&mut self, index: usize) -> YaqlResult<i128> {
+        match self.value(index)? {
             Item::Int(number) => Ok(number),
-            other => Err(unfit("a whole number", &other)),
+            other => Err(type_error("an integer", &other)),
         }
     }
 
-    /// A whole number that need not be there.
-    fn whole_option(&mut self, place: usize, name: &str) -> Outcome<Option<i128>> {
-        match self.option(place, name)? {
+    /// Evaluates an optional integer argument.
+    fn optional_integer(&mut self, index: usize, name: &str) -> YaqlResult<Option<i128>> {
+        match self.optional(index, name)? {
             None => Ok(None),
             Some(Item::Int(number)) => Ok(Some(number)),
-            Some(other) => Err(unfit("a whole number", &other)),
+            Some(other) => Err(type_error("an integer", &other)),
         }
     }
 
-    fn sequence(&mut self, items: Vec<Item>) -> Outcome<Item> {
-        self.evaluator.many(Shape::Sequence, items)
+    fn sequence(&mut self, items: Vec<Item>) -> YaqlResult<Item> {
+        self.evaluator.collection(Shape::Sequence, items)
     }
 
-    fn list(&mut self, items: Vec<Item>) -> Outcome<Item> {
-        self.evaluator.many(Shape::List, items)
+    fn list(&mut self, items: Vec<Item>) -> YaqlResult<Item> {
+        self.evaluator.collection(Shape::List, items)
     }
 }
 
-fn unfit(wanted: &str, given: &Item) -> Failure {
-    format!("takes {wanted}, not {}", given.in_words()).into()
+fn type_error(expected: &str, actual: &Item) -> YaqlError {
+    format!("expected {expected}, found {}", actual.describe_type()).into()
 }

@@ -1,11 +1,11 @@
-//! Functions that apply an expression to each item, and choices between expressions.
+//! YAQL conditionals, and query functions that apply a lambda to each item of a collection.
 
 use super::numbers::{greater, plus};
-use super::{Call, Item, Outcome, Shape, unfit};
+use super::{Call, Item, Shape, YaqlResult, type_error};
 use crate::interpreter::parser::{Node, NodeKind};
 
-/// The first value that is not null.
-pub(super) fn coalesce(call: &mut Call<'_, '_>) -> Outcome<Item> {
+/// Returns the first argument that is not null.
+pub(super) fn coalesce(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     for node in call.arguments {
         match call.apply(node, [])? {
             Item::Null => {}
@@ -15,31 +15,31 @@ pub(super) fn coalesce(call: &mut Call<'_, '_>) -> Outcome<Item> {
     Ok(Item::Null)
 }
 
-/// The value of the first `condition => value` whose condition holds.
-pub(super) fn switch(call: &mut Call<'_, '_>) -> Outcome<Item> {
+/// Returns the value of the first `condition => value` argument whose condition is true.
+pub(super) fn switch(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     for node in call.arguments {
         let NodeKind::Pair(condition, value) = &node.kind else {
-            return Err("takes condition => value, …".into());
+            return Err("expected condition => value arguments".into());
         };
-        if call.apply(condition, [])?.holds() {
+        if call.apply(condition, [])?.is_truthy() {
             return call.apply(value, []);
         }
     }
     Ok(Item::Null)
 }
 
-/// Which condition is the first that holds; their number if none does.
-pub(super) fn select_case(call: &mut Call<'_, '_>) -> Outcome<Item> {
+/// Returns the index of the first true condition, or the number of conditions if all are false.
+pub(super) fn select_case(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     for (index, node) in call.arguments.iter().enumerate() {
-        if call.apply(node, [])?.holds() {
+        if call.apply(node, [])?.is_truthy() {
             return Ok(Item::Int(index as i128));
         }
     }
     Ok(Item::Int(call.arguments.len() as i128))
 }
 
-pub(super) fn switch_case(call: &mut Call<'_, '_>) -> Outcome<Item> {
-    let case = usize::try_from(call.whole(0)?).ok();
+pub(super) fn switch_case(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
+    let case = usize::try_from(call.integer(0)?).ok();
     let chosen = case.and_then(|case| call.arguments.get(case));
     match chosen.or(call.arguments.last()) {
         Some(node) => call.apply(node, []),
@@ -47,62 +47,67 @@ pub(super) fn switch_case(call: &mut Call<'_, '_>) -> Outcome<Item> {
     }
 }
 
-pub(super) fn assert(call: &mut Call<'_, '_>) -> Outcome<Item> {
+pub(super) fn assert(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     let value = call.value(0)?;
-    let condition = call.function(1)?;
-    if call.apply(condition, [value.clone()])?.holds() {
+    let condition = call.lambda(1)?;
+    if call.apply(condition, [value.clone()])?.is_truthy() {
         return Ok(value);
     }
-    let message = call.option(2, "message")?;
+    let message = call.optional(2, "message")?;
     Err(message
-        .map_or("the assertion fails".to_owned(), |message| {
-            message.printed()
+        .map_or("assertion failed".to_owned(), |message| {
+            message.to_display_string()
         })
         .into())
 }
 
-pub(super) fn only_before_arrow(_: &mut Call<'_, '_>) -> Outcome<Item> {
-    Err("its names have a meaning only behind an arrow: let(a => 1) -> $a".into())
+pub(super) fn only_before_arrow(_: &mut Call<'_, '_>) -> YaqlResult<Item> {
+    Err("let, with and unpack must be followed by ->, as in let(a => 1) -> $a".into())
 }
 
-/// For each item whether an expression holds.
-fn decided(call: &mut Call<'_, '_>) -> Outcome<Vec<(Item, bool)>> {
-    let (many, condition) = (call.many(0)?, call.function(1)?);
-    let items = many.items.iter();
+/// Pairs each item with the result of the predicate argument.
+fn evaluate_predicate(call: &mut Call<'_, '_>) -> YaqlResult<Vec<(Item, bool)>> {
+    let (collection, condition) = (call.collection(0)?, call.lambda(1)?);
+    let items = collection.items.iter();
     items
-        .map(|item| Ok((item.clone(), call.apply(condition, [item.clone()])?.holds())))
+        .map(|item| {
+            Ok((
+                item.clone(),
+                call.apply(condition, [item.clone()])?.is_truthy(),
+            ))
+        })
         .collect()
 }
 
-pub(super) fn filter(call: &mut Call<'_, '_>) -> Outcome<Item> {
-    let decided = decided(call)?.into_iter();
-    let kept = decided.filter_map(|(item, holds)| holds.then_some(item));
-    call.sequence(kept.collect())
+pub(super) fn filter(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
+    let evaluated = evaluate_predicate(call)?.into_iter();
+    let retained = evaluated.filter_map(|(item, is_match)| is_match.then_some(item));
+    call.sequence(retained.collect())
 }
 
-/// What an expression gives for each item.
-fn each(call: &mut Call<'_, '_>) -> Outcome<Vec<Item>> {
-    let (many, selector) = (call.many(0)?, call.function(1)?);
-    let items = many.items.iter();
+/// Applies the selector argument to each item and returns the results.
+fn map_items(call: &mut Call<'_, '_>) -> YaqlResult<Vec<Item>> {
+    let (collection, selector) = (call.collection(0)?, call.lambda(1)?);
+    let items = collection.items.iter();
     items
         .map(|item| call.apply(selector, [item.clone()]))
         .collect()
 }
 
-pub(super) fn select(call: &mut Call<'_, '_>) -> Outcome<Item> {
-    let selected = each(call)?;
+pub(super) fn select(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
+    let selected = map_items(call)?;
     call.sequence(selected)
 }
 
-pub(super) fn select_many(call: &mut Call<'_, '_>) -> Outcome<Item> {
+pub(super) fn select_many(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     let mut joined = Vec::new();
-    for selected in each(call)? {
+    for selected in map_items(call)? {
         match selected {
-            Item::Many(many) => {
-                call.evaluator.spend(many.items.len())?;
+            Item::Collection(collection) => {
+                call.evaluator.spend(collection.items.len())?;
                 call.evaluator
-                    .check_items(joined.len() + many.items.len())?;
-                joined.extend(many.items.iter().cloned());
+                    .check_items(joined.len() + collection.items.len())?;
+                joined.extend(collection.items.iter().cloned());
             }
             other => joined.push(other),
         }
@@ -110,146 +115,159 @@ pub(super) fn select_many(call: &mut Call<'_, '_>) -> Outcome<Item> {
     call.sequence(joined)
 }
 
-/// How many items a number means; below 0 there are none.
-fn number_of_items(call: &mut Call<'_, '_>) -> Outcome<usize> {
-    match usize::try_from(call.whole(1)?) {
+/// Evaluates argument 1 as an item count, rejecting negative values.
+fn number_of_items(call: &mut Call<'_, '_>) -> YaqlResult<usize> {
+    match usize::try_from(call.integer(1)?) {
         Ok(count) => Ok(count),
-        Err(_) => Err("takes a number of items from 0 on".into()),
+        Err(_) => Err("the item count must be a non-negative integer".into()),
     }
 }
 
-pub(super) fn skip(call: &mut Call<'_, '_>) -> Outcome<Item> {
-    let (many, count) = (call.many(0)?, number_of_items(call)?);
-    call.sequence(many.items.iter().skip(count).cloned().collect())
+pub(super) fn skip(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
+    let (collection, count) = (call.collection(0)?, number_of_items(call)?);
+    call.sequence(collection.items.iter().skip(count).cloned().collect())
 }
 
-pub(super) fn limit(call: &mut Call<'_, '_>) -> Outcome<Item> {
-    let (many, count) = (call.many(0)?, number_of_items(call)?);
-    call.sequence(many.items.iter().take(count).cloned().collect())
+pub(super) fn limit(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
+    let (collection, count) = (call.collection(0)?, number_of_items(call)?);
+    call.sequence(collection.items.iter().take(count).cloned().collect())
 }
 
-/// How many of the first items fit a condition.
-fn fitting(call: &mut Call<'_, '_>) -> Outcome<usize> {
-    let (many, condition) = (call.many(0)?, call.function(1)?);
-    for (index, item) in many.items.iter().enumerate() {
-        if !call.apply(condition, [item.clone()])?.holds() {
+/// Returns the number of leading items that satisfy the predicate argument.
+fn count_leading_matches(call: &mut Call<'_, '_>) -> YaqlResult<usize> {
+    let (collection, condition) = (call.collection(0)?, call.lambda(1)?);
+    for (index, item) in collection.items.iter().enumerate() {
+        if !call.apply(condition, [item.clone()])?.is_truthy() {
             return Ok(index);
         }
     }
-    Ok(many.items.len())
+    Ok(collection.items.len())
 }
 
-pub(super) fn take_while(call: &mut Call<'_, '_>) -> Outcome<Item> {
-    let (many, count) = (call.many(0)?, fitting(call)?);
-    call.sequence(many.items[..count].to_vec())
+pub(super) fn take_while(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
+    let (collection, count) = (call.collection(0)?, count_leading_matches(call)?);
+    call.sequence(collection.items[..count].to_vec())
 }
 
-pub(super) fn skip_while(call: &mut Call<'_, '_>) -> Outcome<Item> {
-    let (many, count) = (call.many(0)?, fitting(call)?);
-    call.sequence(many.items[count..].to_vec())
+pub(super) fn skip_while(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
+    let (collection, count) = (call.collection(0)?, count_leading_matches(call)?);
+    call.sequence(collection.items[count..].to_vec())
 }
 
-fn or_default(call: &mut Call<'_, '_>, found: Option<Item>) -> Outcome<Item> {
+fn or_default(call: &mut Call<'_, '_>, found: Option<Item>) -> YaqlResult<Item> {
     match found {
         Some(item) => Ok(item),
         None => {
-            let default = call.option(1, "default")?;
-            default.ok_or_else(|| "the list is empty; a value for this case can be given".into())
+            let default = call.optional(1, "default")?;
+            default
+                .ok_or_else(|| "the list is empty; pass a default value to handle this case".into())
         }
     }
 }
 
-pub(super) fn first(call: &mut Call<'_, '_>) -> Outcome<Item> {
-    let found = call.many(0)?.items.first().cloned();
+pub(super) fn first(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
+    let found = call.collection(0)?.items.first().cloned();
     or_default(call, found)
 }
 
-pub(super) fn last(call: &mut Call<'_, '_>) -> Outcome<Item> {
-    let found = call.many(0)?.items.last().cloned();
+pub(super) fn last(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
+    let found = call.collection(0)?.items.last().cloned();
     or_default(call, found)
 }
 
-pub(super) fn single(call: &mut Call<'_, '_>) -> Outcome<Item> {
-    match &call.many(0)?.items[..] {
+pub(super) fn single(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
+    match &call.collection(0)?.items[..] {
         [only] => Ok(only.clone()),
-        items => Err(format!("takes a list of one item, not of {}", items.len()).into()),
+        items => Err(format!(
+            "expected a list with exactly one item, found {} items",
+            items.len()
+        )
+        .into()),
     }
 }
 
-pub(super) fn any(call: &mut Call<'_, '_>) -> Outcome<Item> {
+pub(super) fn any(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     if call.count() == 1 {
-        return Ok(Item::Bool(!call.many(0)?.items.is_empty()));
+        return Ok(Item::Bool(!call.collection(0)?.items.is_empty()));
     }
-    let (many, condition) = (call.many(0)?, call.function(1)?);
-    for item in &many.items {
-        if call.apply(condition, [item.clone()])?.holds() {
+    let (collection, condition) = (call.collection(0)?, call.lambda(1)?);
+    for item in &collection.items {
+        if call.apply(condition, [item.clone()])?.is_truthy() {
             return Ok(Item::Bool(true));
         }
     }
     Ok(Item::Bool(false))
 }
 
-pub(super) fn all(call: &mut Call<'_, '_>) -> Outcome<Item> {
+pub(super) fn all(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     if call.count() == 1 {
-        return Ok(Item::Bool(call.many(0)?.items.iter().all(Item::holds)));
+        return Ok(Item::Bool(
+            call.collection(0)?.items.iter().all(Item::is_truthy),
+        ));
     }
-    let (count, fitting) = (call.many(0)?.items.len(), fitting(call)?);
-    Ok(Item::Bool(fitting == count))
+    let (count, matching) = (
+        call.collection(0)?.items.len(),
+        count_leading_matches(call)?,
+    );
+    Ok(Item::Bool(matching == count))
 }
 
-pub(super) fn distinct(call: &mut Call<'_, '_>) -> Outcome<Item> {
-    let many = call.many(0)?;
+pub(super) fn distinct(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
+    let collection = call.collection(0)?;
     let selector = call.node(1, "keySelector");
     let mut seen = std::collections::BTreeSet::new();
-    let mut kept = Vec::new();
-    for item in &many.items {
+    let mut retained = Vec::new();
+    for item in &collection.items {
         let key = match selector {
             Some(selector) => call.apply(selector, [item.clone()])?,
             None => item.clone(),
         };
-        if seen.insert(call.evaluator.identity(&key)?) {
-            kept.push(item.clone());
+        if seen.insert(call.evaluator.canonical_key(&key)?) {
+            retained.push(item.clone());
         }
     }
-    call.sequence(kept)
+    call.sequence(retained)
 }
 
-pub(super) fn order_by(call: &mut Call<'_, '_>, is_rising: bool) -> Outcome<Item> {
-    let keys = each(call)?;
-    let items = call.many(0)?.items.clone();
+pub(super) fn order_by(call: &mut Call<'_, '_>, is_ascending: bool) -> YaqlResult<Item> {
+    let keys = map_items(call)?;
+    let items = call.collection(0)?.items.clone();
     let keyed = keys.into_iter().map(|key| vec![key]).zip(items).collect();
-    call.evaluator.sort(keyed, vec![is_rising])
+    call.evaluator.sort(keyed, vec![is_ascending])
 }
 
-pub(super) fn then_by(call: &mut Call<'_, '_>, is_rising: bool) -> Outcome<Item> {
-    let many = call.many(0)?;
-    if many.order.rising.is_empty() {
-        return Err("stands behind orderBy".into());
+pub(super) fn then_by(call: &mut Call<'_, '_>, is_ascending: bool) -> YaqlResult<Item> {
+    let collection = call.collection(0)?;
+    if collection.order.ascending.is_empty() {
+        return Err("thenBy must follow orderBy".into());
     }
-    let mut keys = many.order.keys.clone();
-    for (keys, key) in keys.iter_mut().zip(each(call)?) {
+    let mut keys = collection.order.keys.clone();
+    for (keys, key) in keys.iter_mut().zip(map_items(call)?) {
         keys.push(key);
     }
-    let mut rising = many.order.rising.clone();
-    rising.push(is_rising);
-    let keyed = keys.into_iter().zip(many.items.iter().cloned()).collect();
-    call.evaluator.sort(keyed, rising)
+    let mut ascending = collection.order.ascending.clone();
+    ascending.push(is_ascending);
+    let keyed = keys
+        .into_iter()
+        .zip(collection.items.iter().cloned())
+        .collect();
+    call.evaluator.sort(keyed, ascending)
 }
 
-/// `groupBy(key, value?, aggregator?)`: pairs of a key and the list of its values.
-pub(super) fn group_by(call: &mut Call<'_, '_>) -> Outcome<Item> {
-    let many = call.many(0)?;
-    let key_selector = call.function(1)?;
-    let value_selector = given(call, 2, "valueSelector");
-    let aggregator = given(call, 3, "aggregator");
+/// Implements `groupBy(key, value?, aggregator?)`. Returns a `[key, values]` pair for each group.
+pub(super) fn group_by(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
+    let collection = call.collection(0)?;
+    let key_selector = call.lambda(1)?;
+    let value_selector = non_null_argument(call, 2, "valueSelector");
+    let aggregator = non_null_argument(call, 3, "aggregator");
     let mut groups: indexmap::IndexMap<String, (Item, Vec<Item>)> = indexmap::IndexMap::new();
-    for item in &many.items {
+    for item in &collection.items {
         let key = call.apply(key_selector, [item.clone()])?;
         let value = match value_selector {
             Some(selector) => call.apply(selector, [item.clone()])?,
             None => item.clone(),
         };
-        let group = groups.entry(call.evaluator.identity(&key)?);
+        let group = groups.entry(call.evaluator.canonical_key(&key)?);
         group.or_insert_with(|| (key, Vec::new())).1.push(value);
     }
     let mut pairs = Vec::with_capacity(groups.len());
@@ -257,20 +275,21 @@ pub(super) fn group_by(call: &mut Call<'_, '_>) -> Outcome<Item> {
         let values = call.list(values)?;
         let pair = match aggregator {
             None => call.list(vec![key, values])?,
-            Some(aggregator) => aggregated(call, aggregator, key, values)?,
+            Some(aggregator) => apply_aggregator(call, aggregator, key, values)?,
         };
         pairs.push(pair);
     }
     call.sequence(pairs)
 }
 
-/// An aggregator takes the values. Older ones take the pair of a key and its values, and give such a pair.
-fn aggregated(
+/// Applies a `groupBy` aggregator to a group's values. If that fails, falls back to the legacy
+/// convention, in which the aggregator takes and returns a `[key, values]` pair.
+fn apply_aggregator(
     call: &mut Call<'_, '_>,
     aggregator: &Node,
     key: Item,
     values: Item,
-) -> Outcome<Item> {
+) -> YaqlResult<Item> {
     match call.apply(aggregator, [values.clone()]) {
         Ok(value) => call.list(vec![key, value]),
         Err(failure) => {
@@ -280,35 +299,36 @@ fn aggregated(
     }
 }
 
-/// An argument that need not be there; null is the same as none.
-fn given<'c>(call: &Call<'c, '_>, place: usize, name: &str) -> Option<&'c Node> {
-    call.node(place, name)
+/// Returns an optional unevaluated argument, treating a literal null as absent.
+fn non_null_argument<'c>(call: &Call<'c, '_>, index: usize, name: &str) -> Option<&'c Node> {
+    call.node(index, name)
         .filter(|node| !matches!(node.kind, NodeKind::Constant(Item::Null)))
 }
 
-/// One value out of all, from the first or a given one on; each step is kept if wanted.
-fn folded(
+/// Folds the collection with `step`, starting from `start` or else the first item. Passes each
+/// intermediate value to `on_value`.
+fn fold_items(
     call: &mut Call<'_, '_>,
     start: Option<Item>,
-    mut step: impl FnMut(&mut Call<'_, '_>, Item, Item) -> Outcome<Item>,
-    mut keep: impl FnMut(&Item),
-) -> Outcome<Item> {
-    let many = call.many(0)?;
-    let mut items = many.items.iter().cloned();
+    mut step: impl FnMut(&mut Call<'_, '_>, Item, Item) -> YaqlResult<Item>,
+    mut on_value: impl FnMut(&Item),
+) -> YaqlResult<Item> {
+    let collection = call.collection(0)?;
+    let mut items = collection.items.iter().cloned();
     let Some(mut value) = start.or_else(|| items.next()) else {
-        return Err("the list is empty; a value to begin with can be given".into());
+        return Err("the list is empty; pass an initial value to handle this case".into());
     };
-    keep(&value);
+    on_value(&value);
     for item in items {
         value = step(call, value, item)?;
-        keep(&value);
+        on_value(&value);
     }
     Ok(value)
 }
 
-pub(super) fn aggregate(call: &mut Call<'_, '_>) -> Outcome<Item> {
-    let (selector, seed) = (call.function(1)?, call.option(2, "seed")?);
-    folded(
+pub(super) fn aggregate(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
+    let (selector, seed) = (call.lambda(1)?, call.optional(2, "seed")?);
+    fold_items(
         call,
         seed,
         |call, a, b| call.apply(selector, [a, b]),
@@ -316,10 +336,10 @@ pub(super) fn aggregate(call: &mut Call<'_, '_>) -> Outcome<Item> {
     )
 }
 
-pub(super) fn accumulate(call: &mut Call<'_, '_>) -> Outcome<Item> {
-    let (selector, seed) = (call.function(1)?, call.option(2, "seed")?);
+pub(super) fn accumulate(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
+    let (selector, seed) = (call.lambda(1)?, call.optional(2, "seed")?);
     let mut steps = Vec::new();
-    folded(
+    fold_items(
         call,
         seed,
         |call, a, b| call.apply(selector, [a, b]),
@@ -328,9 +348,9 @@ pub(super) fn accumulate(call: &mut Call<'_, '_>) -> Outcome<Item> {
     call.sequence(steps)
 }
 
-pub(super) fn sum(call: &mut Call<'_, '_>) -> Outcome<Item> {
-    let initial = call.option(1, "initial")?;
-    folded(
+pub(super) fn sum(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
+    let initial = call.optional(1, "initial")?;
+    fold_items(
         call,
         initial,
         |call, a, b| plus(&a, &b, call.evaluator),
@@ -338,90 +358,98 @@ pub(super) fn sum(call: &mut Call<'_, '_>) -> Outcome<Item> {
     )
 }
 
-/// `max(a, b)`, or of a list with a value to begin with.
-pub(super) fn max(call: &mut Call<'_, '_>) -> Outcome<Item> {
+/// Implements `max(a, b)` and `list.max(initial?)`.
+pub(super) fn max(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     extreme(call, |a, b| Ok(if greater(&b, &a)? { b } else { a }))
 }
 
-pub(super) fn min(call: &mut Call<'_, '_>) -> Outcome<Item> {
+pub(super) fn min(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     extreme(call, |a, b| Ok(if greater(&b, &a)? { a } else { b }))
 }
 
-fn extreme(call: &mut Call<'_, '_>, choose: impl Fn(Item, Item) -> Outcome<Item>) -> Outcome<Item> {
+fn extreme(
+    call: &mut Call<'_, '_>,
+    choose: impl Fn(Item, Item) -> YaqlResult<Item>,
+) -> YaqlResult<Item> {
     if call.receiver.is_none() && call.count() == 2 {
         let (a, b) = (call.value(0)?, call.value(1)?);
         return choose(a, b);
     }
-    let initial = call.option(1, "initial")?;
+    let initial = call.optional(1, "initial")?;
     let step = |call: &mut Call<'_, '_>, a, b: Item| {
         call.evaluator.charge(b.extent().size)?;
         choose(a, b)
     };
-    folded(call, initial, step, |_| {})
+    fold_items(call, initial, step, |_| {})
 }
 
-/// All lists among the arguments from a place on.
-fn lists(call: &mut Call<'_, '_>) -> Outcome<Vec<std::rc::Rc<super::Many>>> {
-    let places = 0..call.count();
+/// Evaluates all positional arguments as collections.
+fn lists(call: &mut Call<'_, '_>) -> YaqlResult<Vec<std::rc::Rc<super::Collection>>> {
+    let indices = 0..call.count();
     let is_pair = |node: &&Node| matches!(node.kind, NodeKind::Pair(..));
     let named = call.arguments.iter().filter(is_pair).count();
-    places
+    indices
         .take(call.count() - named)
-        .map(|at| call.many(at))
+        .map(|at| call.collection(at))
         .collect()
 }
 
-pub(super) fn zip(call: &mut Call<'_, '_>) -> Outcome<Item> {
+pub(super) fn zip(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     let lists = lists(call)?;
     let shortest = lists.iter().map(|list| list.items.len()).min();
-    zipped(call, &lists, shortest.unwrap_or_default(), &Item::Null)
+    zip_lists(call, &lists, shortest.unwrap_or_default(), &Item::Null)
 }
 
-pub(super) fn zip_longest(call: &mut Call<'_, '_>) -> Outcome<Item> {
+pub(super) fn zip_longest(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     let lists = lists(call)?;
-    let default = call.option(usize::MAX, "default")?.unwrap_or(Item::Null);
+    let default = call.optional(usize::MAX, "default")?.unwrap_or(Item::Null);
     let longest = lists.iter().map(|list| list.items.len()).max();
-    zipped(call, &lists, longest.unwrap_or_default(), &default)
+    zip_lists(call, &lists, longest.unwrap_or_default(), &default)
 }
 
-fn zipped(
+fn zip_lists(
     call: &mut Call<'_, '_>,
-    lists: &[std::rc::Rc<super::Many>],
+    lists: &[std::rc::Rc<super::Collection>],
     length: usize,
     default: &Item,
-) -> Outcome<Item> {
+) -> YaqlResult<Item> {
     let tuples = (0..length).map(|at| {
         let tuple = lists
             .iter()
             .map(|list| list.items.get(at).unwrap_or(default).clone());
         call.list(tuple.collect())
     });
-    let tuples = tuples.collect::<Outcome<_>>()?;
+    let tuples = tuples.collect::<YaqlResult<_>>()?;
     call.sequence(tuples)
 }
 
-/// `list.join(separator)`, `separator.join(list)`, or `list.join(other, condition, selector)`.
-pub(super) fn join(call: &mut Call<'_, '_>) -> Outcome<Item> {
+/// Implements `list.join(separator)`, `separator.join(list)` and `list.join(other, condition,
+/// selector)`.
+pub(super) fn join(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     if call.count() == 2 {
-        let (many, separator) = match (call.value(0)?, call.value(1)?) {
-            (Item::Many(many), Item::Text(separator))
-            | (Item::Text(separator), Item::Many(many)) => (many, separator),
-            (Item::Many(_), other) => return Err(unfit("a string between the items", &other)),
-            (_, other) => return Err(unfit("a list and a string between its items", &other)),
+        let (collection, separator) = match (call.value(0)?, call.value(1)?) {
+            (Item::Collection(collection), Item::Text(separator))
+            | (Item::Text(separator), Item::Collection(collection)) => (collection, separator),
+            (Item::Collection(_), other) => return Err(type_error("a string separator", &other)),
+            (_, other) => return Err(type_error("a list and a string separator", &other)),
         };
-        call.evaluator.charge(many.items.len())?;
-        let printed: Vec<String> = many.items.iter().map(Item::printed).collect();
+        call.evaluator.charge(collection.items.len())?;
+        let printed: Vec<String> = collection
+            .items
+            .iter()
+            .map(Item::to_display_string)
+            .collect();
         let length = printed.iter().map(String::len).sum::<usize>();
         let between = separator.len().saturating_mul(printed.len());
         call.evaluator.check_text(length.saturating_add(between))?;
         return call.evaluator.text(printed.join(&*separator));
     }
-    let (ours, theirs) = (call.many(0)?, call.many(1)?);
-    let (condition, selector) = (call.function(2)?, call.function(3)?);
+    let (ours, theirs) = (call.collection(0)?, call.collection(1)?);
+    let (condition, selector) = (call.lambda(2)?, call.lambda(3)?);
     let mut joined = Vec::new();
     for a in &ours.items {
         for b in &theirs.items {
-            if call.apply(condition, [a.clone(), b.clone()])?.holds() {
+            if call.apply(condition, [a.clone(), b.clone()])?.is_truthy() {
                 joined.push(call.apply(selector, [a.clone(), b.clone()])?);
             }
         }
@@ -429,41 +457,49 @@ pub(super) fn join(call: &mut Call<'_, '_>) -> Outcome<Item> {
     call.sequence(joined)
 }
 
-fn place(found: Option<usize>) -> Item {
+fn index_or_minus_one(found: Option<usize>) -> Item {
     Item::Int(found.map_or(-1, |at| at as i128))
 }
 
-pub(super) fn index_where(call: &mut Call<'_, '_>) -> Outcome<Item> {
-    Ok(place(decided(call)?.iter().position(|(_, holds)| *holds)))
+pub(super) fn index_where(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
+    Ok(index_or_minus_one(
+        evaluate_predicate(call)?
+            .iter()
+            .position(|(_, is_match)| *is_match),
+    ))
 }
 
-pub(super) fn last_index_where(call: &mut Call<'_, '_>) -> Outcome<Item> {
-    Ok(place(decided(call)?.iter().rposition(|(_, holds)| *holds)))
+pub(super) fn last_index_where(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
+    Ok(index_or_minus_one(
+        evaluate_predicate(call)?
+            .iter()
+            .rposition(|(_, is_match)| *is_match),
+    ))
 }
 
-/// Lists of what stands between the items that fit.
-pub(super) fn split_where(call: &mut Call<'_, '_>) -> Outcome<Item> {
-    let decided = decided(call)?;
-    let mut parts: Vec<&[(Item, bool)]> = decided.split(|(_, holds)| *holds).collect();
-    // After the last one that fits there is a part only if something is in it.
+/// Splits a collection at the items that satisfy the predicate, dropping those items.
+pub(super) fn split_where(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
+    let evaluated = evaluate_predicate(call)?;
+    let mut parts: Vec<&[(Item, bool)]> = evaluated.split(|(_, is_match)| *is_match).collect();
+    // Omit the empty part after a trailing separator.
     if parts.last().is_some_and(|part| part.is_empty()) {
         parts.pop();
     }
     lists_of(call, &parts)
 }
 
-/// Lists of neighbours that all fit, or all don't.
-pub(super) fn slice_where(call: &mut Call<'_, '_>) -> Outcome<Item> {
-    let decided = decided(call)?;
-    let parts: Vec<&[(Item, bool)]> = decided.chunk_by(|(_, a), (_, b)| a == b).collect();
+/// Groups consecutive items for which the predicate returns the same result.
+pub(super) fn slice_where(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
+    let evaluated = evaluate_predicate(call)?;
+    let parts: Vec<&[(Item, bool)]> = evaluated.chunk_by(|(_, a), (_, b)| a == b).collect();
     lists_of(call, &parts)
 }
 
-fn lists_of(call: &mut Call<'_, '_>, parts: &[&[(Item, bool)]]) -> Outcome<Item> {
+fn lists_of(call: &mut Call<'_, '_>, parts: &[&[(Item, bool)]]) -> YaqlResult<Item> {
     let lists = parts.iter().map(|part| {
         let items = part.iter().map(|(item, _)| item.clone()).collect();
-        call.evaluator.many(Shape::List, items)
+        call.evaluator.collection(Shape::List, items)
     });
-    let lists = lists.collect::<Outcome<_>>()?;
+    let lists = lists.collect::<YaqlResult<_>>()?;
     call.sequence(lists)
 }

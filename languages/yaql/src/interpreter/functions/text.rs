@@ -1,27 +1,30 @@
-//! Functions of strings and patterns. Places in a string are counted in characters.
+//! YAQL string and regular expression functions. String offsets are counted in characters.
 
 use anneal_definition::budget::{self, BYTES_PER_STEP};
-use anneal_definition::pattern::{Linear, searching};
+use anneal_definition::pattern::{Linear, compile_unanchored};
 
-use super::{Call, Evaluator, Item, Outcome, unfit};
+use super::{Call, Evaluator, Item, YaqlResult, type_error};
 
-pub(super) fn str(call: &mut Call<'_, '_>) -> Outcome<Item> {
+pub(super) fn str(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     let value = call.value(0)?;
     call.evaluator.spend(value.extent().size)?;
-    call.evaluator.text(value.printed())
+    call.evaluator.text(value.to_display_string())
 }
 
-pub(super) fn to_upper(call: &mut Call<'_, '_>) -> Outcome<Item> {
+pub(super) fn to_upper(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     let upper = call.text(0)?.to_uppercase();
     call.evaluator.text(upper)
 }
 
-pub(super) fn to_lower(call: &mut Call<'_, '_>) -> Outcome<Item> {
+pub(super) fn to_lower(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     let lower = call.text(0)?.to_lowercase();
     call.evaluator.text(lower)
 }
 
-fn texts<'p>(call: &mut Call<'_, '_>, parts: impl Iterator<Item = &'p str>) -> Outcome<Item> {
+fn string_list<'p>(
+    call: &mut Call<'_, '_>,
+    parts: impl Iterator<Item = &'p str>,
+) -> YaqlResult<Item> {
     let mut found = Vec::new();
     for part in parts {
         call.evaluator.spend(1)?;
@@ -32,35 +35,38 @@ fn texts<'p>(call: &mut Call<'_, '_>, parts: impl Iterator<Item = &'p str>) -> O
     call.list(found)
 }
 
-/// `text.split(separator?, maxSplits?)`: without a separator at any spaces. A pattern splits too.
-pub(super) fn split(call: &mut Call<'_, '_>) -> Outcome<Item> {
-    let splits = call.whole_option(2, "maxSplits")?;
-    let (text, separator) = match (call.value(0)?, call.option(1, "separator")?) {
+/// Implements `text.split(separator?, maxSplits?)`. The separator is a string or a regular
+/// expression, and defaults to whitespace.
+pub(super) fn split(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
+    let splits = call.optional_integer(2, "maxSplits")?;
+    let (text, separator) = match (call.value(0)?, call.optional(1, "separator")?) {
         (Item::Pattern(pattern), Some(Item::Text(text)))
         | (Item::Text(text), Some(Item::Pattern(pattern))) => {
-            // Here 0 splits are as many as there are.
-            let most = splits.filter(|splits| *splits > 0).and_then(parts_of);
+            // With a regular expression, `maxSplits` of 0 means unlimited.
+            let limit = splits.filter(|splits| *splits > 0).and_then(max_parts);
             pattern.charge_search(&text)?;
             let mut parts = Vec::new();
-            for part in pattern.splitn(&text, most.unwrap_or(usize::MAX)) {
+            for part in pattern.splitn(&text, limit.unwrap_or(usize::MAX)) {
                 charge_match(&text, call.evaluator)?;
                 call.evaluator.check_items(parts.len())?;
                 parts.push(part);
             }
-            return texts(call, parts.into_iter());
+            return string_list(call, parts.into_iter());
         }
         (Item::Text(text), separator) => (text, separator),
-        (other, _) => return Err(unfit("a string", &other)),
+        (other, _) => return Err(type_error("a string", &other)),
     };
-    let most = splits.and_then(parts_of).unwrap_or(usize::MAX);
+    let limit = splits.and_then(max_parts).unwrap_or(usize::MAX);
     match separator {
-        None | Some(Item::Null) if most == usize::MAX => texts(call, text.split_whitespace()),
+        None | Some(Item::Null) if limit == usize::MAX => {
+            string_list(call, text.split_whitespace())
+        }
         None | Some(Item::Null) => {
             let mut parts = Vec::new();
             let mut rest = text.trim_start();
             while !rest.is_empty() {
                 let end = rest.find(char::is_whitespace);
-                match end.filter(|_| parts.len() + 1 < most) {
+                match end.filter(|_| parts.len() + 1 < limit) {
                     Some(end) => {
                         parts.push(&rest[..end]);
                         rest = rest[end..].trim_start();
@@ -68,85 +74,87 @@ pub(super) fn split(call: &mut Call<'_, '_>) -> Outcome<Item> {
                     None => parts.push(std::mem::take(&mut rest)),
                 }
             }
-            texts(call, parts.into_iter())
+            string_list(call, parts.into_iter())
         }
         Some(Item::Text(separator)) if !separator.is_empty() => {
-            texts(call, text.splitn(most, &*separator))
+            string_list(call, text.splitn(limit, &*separator))
         }
         Some(Item::Text(_)) => Err("the separator must not be empty".into()),
-        Some(other) => Err(unfit("a string or a pattern to split at", &other)),
+        Some(other) => Err(type_error("a string or a pattern as the separator", &other)),
     }
 }
 
 /// Charges one of several matches in `text`. Finding each can scan the rest of the text, but rarely
 /// does, so only a fraction of a scan is charged.
-fn charge_match(text: &str, evaluator: &mut Evaluator<'_>) -> Outcome<()> {
+fn charge_match(text: &str, evaluator: &mut Evaluator<'_>) -> YaqlResult<()> {
     evaluator.charge(1 + text.len() / (4 * BYTES_PER_STEP))
 }
 
-/// How many parts so many splits make; none if there is no bound.
-fn parts_of(splits: i128) -> Option<usize> {
+/// Converts a maximum number of splits to a maximum number of parts. Returns `None` (unlimited) for
+/// a negative number.
+fn max_parts(splits: i128) -> Option<usize> {
     usize::try_from(splits).ok()?.checked_add(1)
 }
 
-pub(super) fn right_split(call: &mut Call<'_, '_>) -> Outcome<Item> {
-    let splits = call.whole_option(2, "maxSplits")?;
-    let most = splits.and_then(parts_of).unwrap_or(usize::MAX);
+pub(super) fn right_split(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
+    let splits = call.optional_integer(2, "maxSplits")?;
+    let limit = splits.and_then(max_parts).unwrap_or(usize::MAX);
     let text = call.text(0)?;
-    let mut parts: Vec<&str> = match call.option(1, "separator")? {
+    let mut parts: Vec<&str> = match call.optional(1, "separator")? {
         Some(Item::Text(separator)) if !separator.is_empty() => {
-            let parts = text.rsplitn(most, &*separator);
+            let parts = text.rsplitn(limit, &*separator);
             let parts: Vec<&str> = parts.collect();
             call.evaluator.spend(parts.len())?;
             parts
         }
-        None | Some(Item::Null) if most == usize::MAX => text.split_whitespace().rev().collect(),
-        _ => return Err("takes a separator that is not empty".into()),
+        None | Some(Item::Null) if limit == usize::MAX => text.split_whitespace().rev().collect(),
+        _ => return Err("the separator must be a non-empty string".into()),
     };
     parts.reverse();
-    texts(call, parts.into_iter())
+    string_list(call, parts.into_iter())
 }
 
-/// The text without some characters at its start, its end or both: spaces, or those that are given.
-fn trimmed(call: &mut Call<'_, '_>, at: usize, start: bool, end: bool) -> Outcome<String> {
+/// Trims characters from the start, the end or both ends of a string. Argument `at` lists the
+/// characters and defaults to whitespace.
+fn trimmed(call: &mut Call<'_, '_>, at: usize, start: bool, end: bool) -> YaqlResult<String> {
     let text = call.text(0)?;
-    let characters = call.option(at, "chars")?;
-    let unwanted: Box<dyn Fn(char) -> bool> = match characters {
+    let characters = call.optional(at, "chars")?;
+    let should_trim: Box<dyn Fn(char) -> bool> = match characters {
         None | Some(Item::Null) => Box::new(char::is_whitespace),
         Some(Item::Text(characters)) => {
             call.evaluator
                 .charge(text.len().saturating_mul(characters.len()) / BYTES_PER_STEP)?;
             Box::new(move |c| characters.contains(c))
         }
-        Some(other) => return Err(unfit("characters as a string", &other)),
+        Some(other) => return Err(type_error("a string of characters to trim", &other)),
     };
     let mut rest = &*text;
     if start {
-        rest = rest.trim_start_matches(&*unwanted);
+        rest = rest.trim_start_matches(&*should_trim);
     }
     if end {
-        rest = rest.trim_end_matches(&*unwanted);
+        rest = rest.trim_end_matches(&*should_trim);
     }
     Ok(rest.to_owned())
 }
 
-pub(super) fn trim(call: &mut Call<'_, '_>) -> Outcome<Item> {
+pub(super) fn trim(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     let text = trimmed(call, 1, true, true)?;
     call.evaluator.text(text)
 }
 
-pub(super) fn trim_left(call: &mut Call<'_, '_>) -> Outcome<Item> {
+pub(super) fn trim_left(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     let text = trimmed(call, 1, true, false)?;
     call.evaluator.text(text)
 }
 
-pub(super) fn trim_right(call: &mut Call<'_, '_>) -> Outcome<Item> {
+pub(super) fn trim_right(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     let text = trimmed(call, 1, false, true)?;
     call.evaluator.text(text)
 }
 
-/// Null if nothing is left of it.
-pub(super) fn norm(call: &mut Call<'_, '_>) -> Outcome<Item> {
+/// Trims a string and returns null if the result is empty.
+pub(super) fn norm(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     if let Item::Null = call.value(0)? {
         return Ok(Item::Null);
     }
@@ -157,37 +165,46 @@ pub(super) fn norm(call: &mut Call<'_, '_>) -> Outcome<Item> {
     }
 }
 
-pub(super) fn is_empty(call: &mut Call<'_, '_>) -> Outcome<Item> {
+pub(super) fn is_empty(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     if let Item::Null = call.value(0)? {
         return Ok(Item::Bool(true));
     }
-    let trims = call.option(1, "trim")?.is_none_or(|trims| trims.holds());
+    let trims = call
+        .optional(1, "trim")?
+        .is_none_or(|trims| trims.is_truthy());
     Ok(Item::Bool(match trims {
         true => trimmed(call, 2, true, true)?.is_empty(),
         false => call.text(0)?.is_empty(),
     }))
 }
 
-/// In a string: `replace(old, new, count?)`, `replace(map, count?)`, with a pattern too. In a list: `replace(place, value, count?)`.
-pub(super) fn replace(call: &mut Call<'_, '_>) -> Outcome<Item> {
+/// Implements `replace`. Strings support `replace(old, new, count?)`, where `old` may be a regular
+/// expression, and `replace(map, count?)`. Lists support `replace(index, value, count?)`.
+pub(super) fn replace(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     match (call.value(0)?, call.value(1)?) {
         (Item::Text(text), Item::Map(map)) => {
-            let count = call.whole_option(2, "count")?;
+            let count = call.optional_integer(2, "count")?;
             let mut text = text.to_string();
             for (old, new) in map.pairs() {
-                text = exchanged(&text, &old.printed(), &new.printed(), count, call.evaluator)?;
+                text = replace_literal(
+                    &text,
+                    &old.to_display_string(),
+                    &new.to_display_string(),
+                    count,
+                    call.evaluator,
+                )?;
             }
             call.evaluator.text(text)
         }
         (Item::Text(text), Item::Text(old)) => {
-            let (new, count) = (call.text(2)?, call.whole_option(3, "count")?);
-            let text = exchanged(&text, &old, &new, count, call.evaluator)?;
+            let (new, count) = (call.text(2)?, call.optional_integer(3, "count")?);
+            let text = replace_literal(&text, &old, &new, count, call.evaluator)?;
             call.evaluator.text(text)
         }
         (Item::Pattern(pattern), Item::Text(text)) | (Item::Text(text), Item::Pattern(pattern)) => {
-            let (new, count) = (call.text(2)?, call.whole_option(3, "count")?);
-            let new = references(&new);
-            exchanged_by(call, &pattern, &text, count, |_, found| {
+            let (new, count) = (call.text(2)?, call.optional_integer(3, "count")?);
+            let new = convert_group_references(&new);
+            replace_matches(call, &pattern, &text, count, |_, found| {
                 // No group is longer than the match, and each reference starts with a `$`.
                 let longest = new.matches('$').count().saturating_mul(found[0].len());
                 budget::probe(longest)?;
@@ -197,33 +214,34 @@ pub(super) fn replace(call: &mut Call<'_, '_>) -> Outcome<Item> {
                 Ok(out)
             })
         }
-        (Item::Many(_), _) => {
+        (Item::Collection(_), _) => {
             let value = call.value(2)?;
-            super::collections::replaced(call, vec![value])
+            super::collections::replace_range(call, vec![value])
         }
-        (other, _) => Err(unfit("a string or a list", &other)),
+        (other, _) => Err(type_error("a string or a list", &other)),
     }
 }
 
-fn exchanged(
+fn replace_literal(
     text: &str,
     old: &str,
     new: &str,
     count: Option<i128>,
     evaluator: &mut Evaluator<'_>,
-) -> Outcome<String> {
-    let most = count.and_then(|count| usize::try_from(count).ok());
-    let found = text.matches(old).take(most.unwrap_or(usize::MAX)).count();
+) -> YaqlResult<String> {
+    let limit = count.and_then(|count| usize::try_from(count).ok());
+    let found = text.matches(old).take(limit.unwrap_or(usize::MAX)).count();
     evaluator.check_text(text.len().saturating_add(found.saturating_mul(new.len())))?;
     Ok(text.replacen(old, new, found))
 }
 
-/// Python's `\1` and `\g<name>` as Rust's crates write them.
-fn references(text: &str) -> String {
+/// Converts Python's `\1` and `\g<name>` group references to the `regex` crate's replacement
+/// syntax.
+fn convert_group_references(text: &str) -> String {
     let mut out = String::new();
     let escaped = text.replace('$', "$$");
     let mut rest = escaped.as_str();
-    // Without a `>`, looking for the end of each name would scan the rest again and again.
+    // Stop looking for named groups once no `>` remains, to avoid quadratic scanning.
     let mut has_names = true;
     while let Some(at) = rest.find('\\') {
         out.push_str(&rest[..at]);
@@ -236,7 +254,7 @@ fn references(text: &str) -> String {
         let name = after.strip_prefix("g<").filter(|_| has_names);
         let named = name.and_then(|name| name.split_once('>'));
         has_names &= name.is_some() == named.is_some();
-        let (put, taken) = match (digits.is_empty(), named) {
+        let (converted, consumed) = match (digits.is_empty(), named) {
             (false, _) => (format!("${{{digits}}}"), digits.len()),
             (_, Some((name, _))) => (format!("${{{name}}}"), name.len() + 3),
             _ if after.starts_with('n') => ("\n".to_owned(), 1),
@@ -244,52 +262,53 @@ fn references(text: &str) -> String {
             _ if after.starts_with('\\') => ("\\".to_owned(), 1),
             _ => ("\\".to_owned(), 0),
         };
-        out.push_str(&put);
-        rest = &after[taken..];
+        out.push_str(&converted);
+        rest = &after[consumed..];
     }
     out + rest
 }
 
-/// Each part that a pattern finds gives way to what is made of it. A count of 0 is all of them.
-fn exchanged_by(
+/// Replaces up to `count` matches of `pattern` with the result of `replacement`. A `count` of 0
+/// replaces all matches.
+fn replace_matches(
     call: &mut Call<'_, '_>,
     pattern: &Linear,
     text: &str,
     count: Option<i128>,
-    mut make: impl FnMut(&mut Call<'_, '_>, &regex::Captures<'_>) -> Outcome<String>,
-) -> Outcome<Item> {
-    let most = count.and_then(|count| usize::try_from(count).ok());
-    let most = most.filter(|most| *most > 0).unwrap_or(usize::MAX);
+    mut replacement: impl FnMut(&mut Call<'_, '_>, &regex::Captures<'_>) -> YaqlResult<String>,
+) -> YaqlResult<Item> {
+    let limit = count.and_then(|count| usize::try_from(count).ok());
+    let limit = limit.filter(|limit| *limit > 0).unwrap_or(usize::MAX);
     let (mut out, mut end) = (String::new(), 0);
     pattern.charge_search(text)?;
-    for found in pattern.captures_iter(text).take(most) {
+    for found in pattern.captures_iter(text).take(limit) {
         charge_match(text, call.evaluator)?;
-        let whole = found.get_match();
-        out.push_str(&text[end..whole.start()]);
-        out.push_str(&make(call, &found)?);
+        let full_match = found.get_match();
+        out.push_str(&text[end..full_match.start()]);
+        out.push_str(&replacement(call, &found)?);
         call.evaluator.spend(1)?;
         call.evaluator.check_text(out.len())?;
-        end = whole.end();
+        end = full_match.end();
     }
     out.push_str(&text[end..]);
     call.evaluator.text(out)
 }
 
-pub(super) fn replace_by(call: &mut Call<'_, '_>) -> Outcome<Item> {
+pub(super) fn replace_by(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     let (pattern, text) = pattern_and_text(call)?;
-    let (maker, count) = (call.function(2)?, call.whole_option(3, "count")?);
-    exchanged_by(call, &pattern, &text, count, |call, found| {
+    let (replacer, count) = (call.lambda(2)?, call.optional_integer(3, "count")?);
+    replace_matches(call, &pattern, &text, count, |call, found| {
         let groups = groups(call, &text, found)?;
-        match call.apply(maker, groups)? {
+        match call.apply(replacer, groups)? {
             Item::Text(text) => Ok(text.to_string()),
-            other => Err(unfit("an expression that gives a string", &other)),
+            other => Err(type_error("an expression that returns a string", &other)),
         }
     })
 }
 
-pub(super) fn substring(call: &mut Call<'_, '_>) -> Outcome<Item> {
-    let (text, start) = (call.text(0)?, call.whole(1)?);
-    let length = call.whole_option(2, "length")?;
+pub(super) fn substring(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
+    let (text, start) = (call.text(0)?, call.integer(1)?);
+    let length = call.optional_integer(2, "length")?;
     let characters = text.chars().count() as i128;
     let start = if start < 0 { start + characters } else { start }.max(0);
     let length = length.filter(|length| *length >= 0).unwrap_or(characters);
@@ -302,23 +321,24 @@ pub(super) fn substring(call: &mut Call<'_, '_>) -> Outcome<Item> {
     call.evaluator.text(part)
 }
 
-/// Where something stands in a string or a list; -1 if it does not.
-pub(super) fn index_of(call: &mut Call<'_, '_>) -> Outcome<Item> {
-    place(call, false)
+/// Returns the index of the first occurrence in a string or list, or -1 if the value does not
+/// occur.
+pub(super) fn index_of(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
+    find_index(call, false)
 }
 
-pub(super) fn last_index_of(call: &mut Call<'_, '_>) -> Outcome<Item> {
-    place(call, true)
+pub(super) fn last_index_of(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
+    find_index(call, true)
 }
 
-fn place(call: &mut Call<'_, '_>, is_last: bool) -> Outcome<Item> {
+fn find_index(call: &mut Call<'_, '_>, is_last: bool) -> YaqlResult<Item> {
     let found = match call.value(0)? {
-        Item::Many(many) => {
-            let wanted = call.value(1)?;
+        Item::Collection(collection) => {
+            let needle = call.value(1)?;
             let mut found = None;
-            for (index, item) in many.items.iter().enumerate() {
+            for (index, item) in collection.items.iter().enumerate() {
                 call.evaluator.spend(1)?;
-                if call.evaluator.is_same(item, &wanted)? {
+                if call.evaluator.is_same(item, &needle)? {
                     found = Some(index);
                     if !is_last {
                         break;
@@ -329,8 +349,8 @@ fn place(call: &mut Call<'_, '_>, is_last: bool) -> Outcome<Item> {
         }
         Item::Text(text) => {
             let part = call.text(1)?;
-            let start = call.whole_option(2, "start")?.unwrap_or(0);
-            let length = call.whole_option(3, "length")?;
+            let start = call.optional_integer(2, "start")?.unwrap_or(0);
+            let length = call.optional_integer(3, "length")?;
             let characters: Vec<char> = text.chars().collect();
             let count = characters.len() as i128;
             let start = if start < 0 { start + count } else { start }.clamp(0, count);
@@ -345,36 +365,39 @@ fn place(call: &mut Call<'_, '_>, is_last: bool) -> Outcome<Item> {
             };
             byte.map(|byte| start as usize + within[..byte].chars().count())
         }
-        other => return Err(unfit("a string or a list", &other)),
+        other => return Err(type_error("a string or a list", &other)),
     };
     Ok(Item::Int(found.map_or(-1, |at| at as i128)))
 }
 
-pub(super) fn to_char_array(call: &mut Call<'_, '_>) -> Outcome<Item> {
+pub(super) fn to_char_array(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     let text = call.text(0)?;
-    texts(call, text.split("").filter(|part| !part.is_empty()))
+    string_list(call, text.split("").filter(|part| !part.is_empty()))
 }
 
-pub(super) fn starts_with(call: &mut Call<'_, '_>) -> Outcome<Item> {
-    affixed(call, |text, part| text.starts_with(part))
+pub(super) fn starts_with(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
+    matches_any_affix(call, |text, part| text.starts_with(part))
 }
 
-pub(super) fn ends_with(call: &mut Call<'_, '_>) -> Outcome<Item> {
-    affixed(call, |text, part| text.ends_with(part))
+pub(super) fn ends_with(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
+    matches_any_affix(call, |text, part| text.ends_with(part))
 }
 
-fn affixed(call: &mut Call<'_, '_>, fits: fn(&str, &str) -> bool) -> Outcome<Item> {
+fn matches_any_affix(
+    call: &mut Call<'_, '_>,
+    predicate: fn(&str, &str) -> bool,
+) -> YaqlResult<Item> {
     let text = call.text(0)?;
     for at in 1..call.count() {
-        if fits(&text, &call.text(at)?) {
+        if predicate(&text, &call.text(at)?) {
             return Ok(Item::Bool(true));
         }
     }
     Ok(Item::Bool(false))
 }
 
-/// `regex(pattern, ignoreCase?, multiLine?, dotAll?)`
-pub(super) fn regex(call: &mut Call<'_, '_>) -> Outcome<Item> {
+/// Implements `regex(pattern, ignoreCase?, multiLine?, dotAll?)`.
+pub(super) fn regex(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     let pattern = call.text(0)?;
     let mut flags = String::new();
     for (at, (name, flag)) in [
@@ -385,37 +408,40 @@ pub(super) fn regex(call: &mut Call<'_, '_>) -> Outcome<Item> {
     .into_iter()
     .enumerate()
     {
-        if call.option(at + 1, name)?.is_some_and(|flag| flag.holds()) {
+        if call
+            .optional(at + 1, name)?
+            .is_some_and(|flag| flag.is_truthy())
+        {
             flags.push_str(flag);
         }
     }
-    compiled(&pattern, &flags, call.evaluator)
+    compile_regex(&pattern, &flags, call.evaluator)
 }
 
-/// To compile one costs much more than to use it.
-const STEPS_OF_A_PATTERN: usize = 10_000;
+/// Steps charged for compiling a regular expression, which costs much more than matching it.
+const REGEX_COMPILE_STEPS: usize = 10_000;
 
-fn compiled(pattern: &str, flags: &str, evaluator: &mut Evaluator<'_>) -> Outcome<Item> {
+fn compile_regex(pattern: &str, flags: &str, evaluator: &mut Evaluator<'_>) -> YaqlResult<Item> {
     // `searching` charges the budget with the actual cost, which is low for a cached pattern.
-    evaluator.count(STEPS_OF_A_PATTERN)?;
-    let (compiled, bytes) = searching(pattern, flags)?;
+    evaluator.count(REGEX_COMPILE_STEPS)?;
+    let (compiled, bytes) = compile_unanchored(pattern, flags)?;
     evaluator.allocate(bytes)?;
     Ok(Item::Pattern(compiled))
 }
 
-pub(super) fn escape_regex(call: &mut Call<'_, '_>) -> Outcome<Item> {
+pub(super) fn escape_regex(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     let escaped = regex::escape(&call.text(0)?);
     call.evaluator.text(escaped)
 }
 
-/// Whether a pattern is found in a text.
-pub(super) fn is_found(
+/// Returns `true` if `pattern` matches anywhere in `text`.
+pub(super) fn regex_matches(
     text: &Item,
     pattern: &Item,
     evaluator: &mut Evaluator<'_>,
-) -> Outcome<bool> {
+) -> YaqlResult<bool> {
     let compiled = match pattern {
-        Item::Text(pattern) => compiled(pattern, "", evaluator)?,
+        Item::Text(pattern) => compile_regex(pattern, "", evaluator)?,
         other => other.clone(),
     };
     match (text, &compiled) {
@@ -424,37 +450,42 @@ pub(super) fn is_found(
             pattern.charge_search(text)?;
             Ok(pattern.is_match(text))
         }
-        (Item::Text(_), other) => Err(unfit("a pattern", other)),
-        (other, _) => Err(unfit("a string to look through", other)),
+        (Item::Text(_), other) => Err(type_error("a pattern", other)),
+        (other, _) => Err(type_error("a string to search", other)),
     }
 }
 
-/// `pattern.matches(text)`, or `text.matches(pattern)`.
-pub(super) fn matches(call: &mut Call<'_, '_>) -> Outcome<Item> {
+/// Implements `pattern.matches(text)` and `text.matches(pattern)`.
+pub(super) fn matches(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     let (a, b) = (call.value(0)?, call.value(1)?);
     let found = match &a {
-        Item::Pattern(_) => is_found(&b, &a, call.evaluator)?,
-        _ => is_found(&a, &b, call.evaluator)?,
+        Item::Pattern(_) => regex_matches(&b, &a, call.evaluator)?,
+        _ => regex_matches(&a, &b, call.evaluator)?,
     };
     Ok(Item::Bool(found))
 }
 
 type PatternAndText = (std::sync::Arc<Linear>, std::rc::Rc<str>);
 
-fn pattern_and_text(call: &mut Call<'_, '_>) -> Outcome<PatternAndText> {
+fn pattern_and_text(call: &mut Call<'_, '_>) -> YaqlResult<PatternAndText> {
     match (call.value(0)?, call.value(1)?) {
         (Item::Pattern(pattern), Item::Text(text)) | (Item::Text(text), Item::Pattern(pattern)) => {
             call.evaluator.check_text(text.len())?;
             pattern.charge_search(&text)?;
             Ok((pattern, text))
         }
-        (Item::Pattern(_), other) => Err(unfit("a string to look through", &other)),
-        (_, other) => Err(unfit("a pattern, as regex gives it", &other)),
+        (Item::Pattern(_), other) => Err(type_error("a string to search", &other)),
+        (_, other) => Err(type_error("a pattern created with regex()", &other)),
     }
 }
 
-/// What was found: `$1` (or `$`) is the whole, `$2` the first group, each with value, start and end.
-fn groups(call: &mut Call<'_, '_>, text: &str, found: &regex::Captures<'_>) -> Outcome<Vec<Item>> {
+/// Converts a match to lambda arguments: `$1` (or `$`) is the whole match, `$2` the first group,
+/// and so on. Each is a map with `value`, `start` and `end`.
+fn groups(
+    call: &mut Call<'_, '_>,
+    text: &str,
+    found: &regex::Captures<'_>,
+) -> YaqlResult<Vec<Item>> {
     let characters = |byte: usize| Item::Int(text[..byte].chars().count() as i128);
     let each = found.iter().map(|group| {
         let (value, start, end) = match group {
@@ -477,24 +508,28 @@ fn groups(call: &mut Call<'_, '_>, text: &str, found: &regex::Captures<'_>) -> O
     each.collect()
 }
 
-/// The first part that fits, or what an expression makes of it.
-pub(super) fn search(call: &mut Call<'_, '_>) -> Outcome<Item> {
+/// Returns the first match, or the result of applying the optional selector to it.
+pub(super) fn search(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     let (pattern, text) = pattern_and_text(call)?;
     match pattern.captures(&text) {
-        Some(found) => selected(call, &text, &found),
+        Some(found) => select_match(call, &text, &found),
         None => Ok(Item::Null),
     }
 }
 
-pub(super) fn search_all(call: &mut Call<'_, '_>) -> Outcome<Item> {
+pub(super) fn search_all(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     let (pattern, text) = pattern_and_text(call)?;
     let found = pattern.captures_iter(&text);
-    let found = found.map(|found| selected(call, &text, &found));
-    let found = found.collect::<Outcome<_>>()?;
+    let found = found.map(|found| select_match(call, &text, &found));
+    let found = found.collect::<YaqlResult<_>>()?;
     call.sequence(found)
 }
 
-fn selected(call: &mut Call<'_, '_>, text: &str, found: &regex::Captures<'_>) -> Outcome<Item> {
+fn select_match(
+    call: &mut Call<'_, '_>,
+    text: &str,
+    found: &regex::Captures<'_>,
+) -> YaqlResult<Item> {
     call.evaluator.spend(1)?;
     charge_match(text, call.evaluator)?;
     match call.node(2, "selector") {

@@ -1,6 +1,8 @@
 //! Redacts templates, environments and files.
 
-use anneal_planner::submit::{NothingKnown, Refused, Stored as _, each_desired, read_fragment};
+use anneal_planner::submit::{
+    StackReader as _, SubmitError, UnknownValues, each_desired, read_fragment,
+};
 use anneal_proto::stored::v1::Head;
 use anneal_provider::is_hosted;
 use anneal_statemachine::row::DesiredRow;
@@ -16,10 +18,10 @@ use super::{
 use crate::service::mask::MASK;
 
 /// Parses a stored document. An empty string is a document that the stack does not have.
-fn parse(json: &str) -> Result<Value, Refused> {
+fn parse(json: &str) -> Result<Value, SubmitError> {
     match json {
         "" => Ok(Value::Null),
-        json => serde_json::from_str(json).map_err(Refused::storage),
+        json => serde_json::from_str(json).map_err(SubmitError::storage),
     }
 }
 
@@ -36,7 +38,7 @@ impl Redactor {
         });
     }
 
-    pub(super) fn scan_head(&self, head: &Head) -> Result<(), Refused> {
+    pub(super) fn scan_head(&self, head: &Head) -> Result<(), SubmitError> {
         let (template, environment) = (parse(&head.template)?, parse(&head.environment)?);
         let files = head.files.iter();
         let files: Vec<(&str, &[u8])> = files.map(|it| (&*it.path, &*it.content)).collect();
@@ -48,7 +50,7 @@ impl Redactor {
         Ok(())
     }
 
-    pub(super) fn scan_fragment(&self, fragment: &Fragment) -> Result<(), Refused> {
+    pub(super) fn scan_fragment(&self, fragment: &Fragment) -> Result<(), SubmitError> {
         let resource = parse(&fragment.text)?;
         let files = fragment.files.iter();
         let files: Vec<(&str, &[u8])> = files.map(|it| (&*it.path, &*it.content)).collect();
@@ -76,7 +78,7 @@ impl Redactor {
 
     /// Records the secret properties of a plugin or worker type. Its schema is not available here,
     /// but the compiler has marked those properties in the definition.
-    fn scan_definition(&self, desired: &DesiredRow) -> Result<(), Refused> {
+    fn scan_definition(&self, desired: &DesiredRow) -> Result<(), SubmitError> {
         let is_built_in = |name: &str| !is_hosted(name) && self.registry.schema(name).is_some();
         let digest = desired.definition.filter(|digest| {
             self.replica.read(|state| {
@@ -88,8 +90,8 @@ impl Redactor {
             return Ok(());
         };
         let definition = self.replica.definition(digest)?;
-        let evaluated = evaluate_partial(&definition.body, &NothingKnown);
-        let evaluated = evaluated.map_err(Refused::storage)?;
+        let evaluated = evaluate_partial(&definition.body, &UnknownValues);
+        let evaluated = evaluated.map_err(SubmitError::storage)?;
         let scanner = &mut self.loaded.borrow_mut().scanner;
         if let Some(types) = &mut scanner.external_types {
             types.add_definition(&definition.type_name, evaluated.properties);
@@ -109,8 +111,8 @@ impl Redactor {
         &self,
         head: &Head,
         earlier: &[&DesiredRow],
-    ) -> Result<(), Refused> {
-        let for_each = |scan: &dyn Fn(&DesiredRow) -> Result<(), Refused>| {
+    ) -> Result<(), SubmitError> {
+        let for_each = |scan: &dyn Fn(&DesiredRow) -> Result<(), SubmitError>| {
             let mut result = earlier.iter().try_for_each(|desired| scan(desired));
             each_desired(&self.replica, self.stack, |_, desired| {
                 if result.is_ok() {
@@ -138,7 +140,7 @@ impl Redactor {
     }
 
     /// Redacts the stored JSON of a template or of one resource.
-    pub(in crate::service) fn document(&self, json: &mut String) -> Result<(), Refused> {
+    pub(in crate::service) fn document(&self, json: &mut String) -> Result<(), SubmitError> {
         let mut source = parse(json)?;
         if self.source(&mut source, "") {
             *json = source.to_string();

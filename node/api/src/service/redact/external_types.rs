@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_provider::{TypeSchema, is_hosted};
-use anneal_template::nests;
+use anneal_template::is_composite_type;
 use serde_json::{Map, Value};
 
 /// The known properties of the types that are not built in.
@@ -54,7 +54,7 @@ impl ExternalTypes {
 /// Whether `name` is `PROVIDER_TYPE` or `data.TYPE`. Other maps also have the keys `type` and
 /// `properties`, such as a JSON schema in a request body.
 pub(super) fn is_terraform_type(name: &str) -> bool {
-    is_hosted(name) && !nests(name) && (name.contains('_') || name.starts_with("data."))
+    is_hosted(name) && !is_composite_type(name) && (name.contains('_') || name.starts_with("data."))
 }
 
 fn add_keys(value: Value, keys: &mut BTreeSet<String>) {

@@ -11,7 +11,7 @@ use anneal_statemachine::id::InstanceId;
 use tonic::Status;
 
 use super::Redactor;
-use crate::access::permit::refused;
+use crate::access::permit::permission_denied;
 
 /// Signs cursors. Another member, or this one after a restart, treats them as absent and returns
 /// the end of the log again.
@@ -30,7 +30,7 @@ impl Redactor {
                 // An instance that was never updated still has its original secrets.
                 let row = state.instance(instance).map(|it| it.row);
                 row.is_none_or(|row| {
-                    row.updated_s > 0 && u64::from(row.made_s) * 1000 <= horizon_ms
+                    row.updated_s > 0 && u64::from(row.created_s) * 1000 <= horizon_ms
                 })
             })
         });
@@ -48,7 +48,7 @@ impl Redactor {
     ) -> Result<(), Status> {
         self.load_resource(&request.name);
         if self.has_outlived_secrets(instance) {
-            return Err(refused(&format!(
+            return Err(permission_denied(&format!(
                 "the log of resource {} may contain a secret that has since been replaced and can \
                  no longer be masked: reading it needs the role operator",
                 request.name

@@ -24,9 +24,9 @@ use std::{
     sync::Arc,
 };
 
-use anneal_definition::{nested::is_kept, provider::HOSTED};
+use anneal_definition::{nested::is_internal_parameter, provider::PLUGIN_KEY};
 use anneal_planner::submit::{
-    Refused, read_fragment, read_head, read_parameters, values::is_secret_by_type,
+    SubmitError, read_fragment, read_head, read_parameters, values::is_secret_by_type,
 };
 use anneal_provider::Registry;
 use anneal_statemachine::{
@@ -48,10 +48,10 @@ use crate::access::disclosure::Disclosure;
 const REVISIONS: usize = 100;
 /// Dependency edges followed for each resource of a response, even when the batch's are used up.
 const MIN_EDGES: usize = 16;
-/// Further dependency edges followed for one batch, such as a page of resources. They are visited
-/// under the state lock, and each can cost one read of attributes.
+/// Additional dependency edges followed per batch, such as a page of resources. Edges are visited
+/// under the state lock, and each can cost a read of attributes.
 const BATCH_EDGES: usize = 2_000;
-/// Secrets that a stream accumulates before it starts again with none, to bound its memory.
+/// Number of secrets after which a stream clears its set and reloads, to bound memory use.
 const STREAM_SECRETS: usize = 50_000;
 
 /// Finds and masks the secrets of one stack.
@@ -59,7 +59,8 @@ pub(crate) struct Redactor {
     replica: Replica,
     registry: Arc<Registry>,
     stack: StackId,
-    /// In a cell because expression evaluation adds to it through a shared reference.
+    /// Wrapped in a `RefCell` because expression evaluation adds secrets through a shared
+    /// reference.
     loaded: RefCell<Loaded>,
 }
 
@@ -151,7 +152,7 @@ impl Redactor {
     }
 
     /// Whether the stack's secrets are unknown, so that no free text can be shown.
-    fn is_blind(&self) -> bool {
+    fn are_secrets_unknown(&self) -> bool {
         let loaded = self.loaded.borrow();
         loaded.has_failed || !loaded.has_parameters
     }
@@ -163,7 +164,11 @@ impl Redactor {
     }
 
     /// Reads and decodes a blob, unless it was read before or its revision has just expired.
-    fn new_blob<T>(&self, digest: Digest, decode: fn(&[u8]) -> Result<T, Refused>) -> Option<T> {
+    fn new_blob<T>(
+        &self,
+        digest: Digest,
+        decode: fn(&[u8]) -> Result<T, SubmitError>,
+    ) -> Option<T> {
         if !self.loaded.borrow_mut().blobs.insert(digest) {
             return None;
         }
@@ -176,10 +181,10 @@ impl Redactor {
     pub(super) fn load_parameters(&self, digest: Option<Digest>) {
         let parameters = digest.and_then(|digest| self.new_blob(digest, read_parameters));
         for (name, mut parameter) in parameters.into_iter().flatten() {
-            if parameter.hidden && !is_kept(&name) {
+            if parameter.hidden && !is_internal_parameter(&name) {
                 if let Some(credentials) = parameter.value.as_object_mut() {
                     // The choice of provider plugin is stored with the credentials, but is public.
-                    credentials.remove(HOSTED);
+                    credentials.remove(PLUGIN_KEY);
                 }
                 self.loaded.borrow_mut().secrets.add_value(&parameter.value);
             }
@@ -259,8 +264,8 @@ impl Redactor {
             if revision.0 > changed_at {
                 continue;
             }
-            let key = RowKey::Past(self.stack, revision, name.into());
-            if let Some(Some(RowValue::Past(Some(row)))) = self.checked(reader.newest().get(&key)) {
+            let key = RowKey::Undo(self.stack, revision, name.into());
+            if let Some(Some(RowValue::Undo(Some(row)))) = self.checked(reader.newest().get(&key)) {
                 fragments.push(row.fragment);
                 changed_at = row.revision.0;
             }

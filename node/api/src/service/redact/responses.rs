@@ -1,6 +1,6 @@
 //! Redacts resources, events, explanations and outputs.
 
-use anneal_definition::{Known, Lookup};
+use anneal_definition::{KnownValue, Lookup};
 use anneal_planner::submit::values::is_secret_by_type;
 use anneal_proto::v1::{self, watch_reply::Reply};
 use anneal_provider::shown_id;
@@ -20,7 +20,8 @@ use crate::{
     },
 };
 
-/// Kinds of events whose text does not quote an error, an id or a user. Any other kind is assumed to.
+/// Event kinds whose text never quotes an error, an id or a user. All other kinds are assumed to
+/// contain such text.
 const ROUTINE_EVENTS: [&str; 19] = [
     "at_hook",
     "begun",
@@ -49,7 +50,7 @@ const DEPLOYMENTS: &str = "deployments";
 impl Redactor {
     /// Masks the loaded secrets in free text.
     pub(in crate::service) fn text(&self, text: &mut String) {
-        if self.is_blind() && !text.is_empty() {
+        if self.are_secrets_unknown() && !text.is_empty() {
             MASK.clone_into(text);
         }
         self.loaded.borrow().secrets.scrub(text);
@@ -57,7 +58,7 @@ impl Redactor {
 
     /// Masks the loaded secrets in a value, and returns whether there was any.
     pub(in crate::service) fn value(&self, value: &mut Value) -> bool {
-        if self.is_blind() {
+        if self.are_secrets_unknown() {
             *value = MASK.into();
             return true;
         }
@@ -98,7 +99,7 @@ impl Redactor {
             |state| state.instance(instance).is_some(),
             |exists, rows| !exists || is_secret_id(rows, instance, id).unwrap_or(true),
         );
-        if is_marked || self.is_blind() || self.loaded.borrow().secrets.occurs_in(id) {
+        if is_marked || self.are_secrets_unknown() || self.loaded.borrow().secrets.occurs_in(id) {
             MASK.clone_into(id);
         }
     }
@@ -211,7 +212,7 @@ pub(in crate::service) struct MarkingLookup<'a> {
 }
 
 impl MarkingLookup<'_> {
-    fn marked(&self, resource: &str, mut known: Known) -> Known {
+    fn marked(&self, resource: &str, mut known: KnownValue) -> KnownValue {
         if let Some(redactor) = self.redactor.filter(|_| !known.sensitive) {
             redactor.load_resource(resource);
             known.sensitive = redactor.value(&mut known.value.clone());
@@ -225,11 +226,11 @@ impl Lookup for MarkingLookup<'_> {
         self.values.stack_id()
     }
 
-    fn reference_id(&self, resource: &str) -> Option<Known> {
+    fn reference_id(&self, resource: &str) -> Option<KnownValue> {
         Some(self.marked(resource, self.values.reference_id(resource)?))
     }
 
-    fn attribute(&self, resource: &str, attribute: &str) -> Option<Known> {
+    fn attribute(&self, resource: &str, attribute: &str) -> Option<KnownValue> {
         Some(self.marked(resource, self.values.attribute(resource, attribute)?))
     }
 }

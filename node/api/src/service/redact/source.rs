@@ -7,7 +7,7 @@
 use std::collections::{BTreeSet, HashSet};
 
 use anneal_provider::{Nested, PropertySchema, Registry, is_hosted};
-use anneal_template::{Limits, document, folder_of, functions, nests, path_from};
+use anneal_template::{Limits, document, folder_of, functions, is_composite_type, resolve_path};
 use serde_json::{Map, Value};
 
 use super::{
@@ -53,7 +53,8 @@ pub(super) struct Masking<'a> {
     pub(super) folder: &'a str,
 }
 
-/// Parses `text` if it is a template. `Some(Err(_))` means that it could not be inspected.
+/// Parses `text` if it is a template. `Some(Err(_))` means that the template could not be
+/// inspected.
 pub(super) fn parse_template(text: &str) -> Option<Result<Value, String>> {
     let has_version = VERSION_KEYS.iter().any(|key| text.contains(key));
     let parsed = has_version.then(|| document(text, &Limits::default()))?;
@@ -278,7 +279,7 @@ impl Masking<'_> {
         let mut terraform_types = Vec::new();
         for name in self.scanner.resolve(type_name) {
             match self.registry.schema(&name) {
-                Some(schema) if !nests(&name) && !is_hosted(&name) => {
+                Some(schema) if !is_composite_type(&name) && !is_hosted(&name) => {
                     add_secret_keys(&schema.properties, &mut secret_keys);
                 }
                 _ => hidden_keys.clone_from(&self.scanner.hidden),
@@ -362,7 +363,7 @@ impl Masking<'_> {
             Value::Object(entries) if is_reference(entries) => {}
             Value::Object(entries) => match entries.get(GET_FILE).and_then(Value::as_str) {
                 Some(path) if entries.len() == 1 => {
-                    let paths = [path_from(self.folder, path), path.to_owned()];
+                    let paths = [resolve_path(self.folder, path), path.to_owned()];
                     self.scanner.secret_files.extend(paths);
                 }
                 _ => entries

@@ -7,47 +7,48 @@ use super::*;
 const MIB: u64 = 1 << 20;
 const LONG: Duration = Duration::from_secs(60);
 
-fn share(used: u64, expected: u64, is_working: bool) -> Share {
-    Share {
+fn share(used: u64, expected: u64, is_working: bool) -> Reservation {
+    Reservation {
         used: used * MIB,
         expected: expected * MIB,
         is_working,
     }
 }
 
-/// Returns the verdict for claim `id` on a machine with 1,400 MiB. `claims` are ordered by age.
-fn judged(claims: &[Share], id: u64, wanted: Share, free: u64) -> Verdict {
-    let held = Held {
+/// Returns the admission decision for claim `id` on a machine with 1,400 MiB. `claims` are ordered
+/// by age.
+fn decide(claims: &[Reservation], id: u64, wanted: Reservation, free: u64) -> Admission {
+    let held = ClaimTable {
         claims: (0..).zip(claims.iter().copied()).collect(),
-        ..Held::default()
+        ..ClaimTable::default()
     };
     let memory = Memory {
         limit: 1_400 * MIB,
         free: free * MIB,
     };
-    held.judge(id, wanted, || Some(memory))
+    held.admit(id, wanted, || Some(memory))
 }
 
 #[test]
 fn oversized_claim_is_rejected_and_contended_claim_waits() {
     // The headroom is 175 MiB.
-    let nothing = share(0, 0, false);
-    let alone = |expected| judged(&[nothing], 0, share(0, expected, false), 1_300);
-    assert_eq!(alone(1_125), Verdict::Granted);
-    let (needed, there) = (1_126 * MIB, 1_125 * MIB);
-    assert_eq!(alone(1_126), Verdict::Never { needed, there });
+    let empty = share(0, 0, false);
+    let alone = |expected| decide(&[empty], 0, share(0, expected, false), 1_300);
+    assert_eq!(alone(1_125), Admission::Granted);
+    let (needed, available) = (1_126 * MIB, 1_125 * MIB);
+    assert_eq!(alone(1_126), Admission::Never { needed, available });
     // Another submission is compiling: it uses 500 MiB, and will use 100 more.
-    let claims = [nothing, share(500, 600, true)];
-    let beside = |expected| judged(&claims, 0, share(0, expected, false), 800);
-    assert_eq!(beside(525), Verdict::Granted);
-    assert_eq!(beside(526), Verdict::Later);
-    assert_eq!(beside(1_125), Verdict::Later);
-    assert!(matches!(beside(1_126), Verdict::Never { .. }));
+    let claims = [empty, share(500, 600, true)];
+    let beside = |expected| decide(&claims, 0, share(0, expected, false), 800);
+    assert_eq!(beside(525), Admission::Granted);
+    assert_eq!(beside(526), Admission::Later);
+    assert_eq!(beside(1_125), Admission::Later);
+    assert!(matches!(beside(1_126), Admission::Never { .. }));
 }
 
 fn claim_in(pool: &Pool, namespace: &str) -> Claim {
     let claim = pool.claim();
-    claim.belongs_to(namespace);
+    claim.set_namespace(namespace);
     claim
 }
 
@@ -71,7 +72,7 @@ async fn uploads_of_one_namespace_leave_memory_for_others() {
     first.upload(mib(150), mib(160)).await.unwrap();
     let refused = second.upload(mib(150), mib(160)).await;
     assert!(
-        matches!(&refused, Err(Refused::Unavailable(why)) if why.reason == "busy"),
+        matches!(&refused, Err(SubmitError::Unavailable(error)) if error.reason == "busy"),
         "{refused:?}"
     );
     let other = claim_in(&pool, "other");
@@ -82,9 +83,9 @@ async fn uploads_of_one_namespace_leave_memory_for_others() {
 async fn one_large_allocation_is_checked_in_full() {
     let (pool, _free) = pool(1_000, LONG);
     let claim = pool.claim();
-    let taken = tokio::task::spawn_blocking(move || claim.take(mib(2_000))).await;
+    let taken = tokio::task::spawn_blocking(move || claim.allocate(mib(2_000))).await;
     assert!(
-        matches!(taken, Ok(Err(Refused::NoMemory { .. }))),
+        matches!(taken, Ok(Err(SubmitError::NoMemory { .. }))),
         "{taken:?}"
     );
 }
@@ -92,23 +93,26 @@ async fn one_large_allocation_is_checked_in_full() {
 #[test]
 fn small_claim_does_not_wait() {
     let claims = [share(100, 1_100, true), share(0, 0, false)];
-    assert_eq!(judged(&claims, 1, share(0, 2, false), 0), Verdict::Granted);
-    assert_eq!(judged(&claims, 1, share(0, 3, false), 0), Verdict::Later);
+    assert_eq!(
+        decide(&claims, 1, share(0, 2, false), 0),
+        Admission::Granted
+    );
+    assert_eq!(decide(&claims, 1, share(0, 3, false), 0), Admission::Later);
     let many = [share(0, 2, false); 17];
-    assert_ne!(judged(&many, 0, share(0, 2, false), 0), Verdict::Granted);
+    assert_ne!(decide(&many, 0, share(0, 2, false), 0), Admission::Granted);
 }
 
 /// Returns a pool on a fake machine whose free memory, in MiB, the test controls.
-fn pool(free: u64, patience: Duration) -> (Pool, Arc<AtomicU64>) {
+fn pool(free: u64, wait_timeout: Duration) -> (Pool, Arc<AtomicU64>) {
     let free = Arc::new(AtomicU64::new(free));
-    let told = Arc::clone(&free);
+    let reported = Arc::clone(&free);
     let machine = move || {
         Some(Memory {
             limit: 1_400 * MIB,
-            free: told.load(Ordering::Relaxed) * MIB,
+            free: reported.load(Ordering::Relaxed) * MIB,
         })
     };
-    (Pool::asking(machine, patience), free)
+    (Pool::with_memory_source(machine, wait_timeout), free)
 }
 
 fn mib(count: usize) -> usize {
@@ -119,10 +123,10 @@ fn mib(count: usize) -> usize {
 async fn claim_waits_for_released_memory() {
     let (pool, free) = pool(1_000, LONG);
     let (first, second) = (pool.claim(), pool.claim());
-    first.expect(0, mib(600)).await.unwrap();
-    let waiting = second.expect(0, mib(600));
+    first.reserve_total(0, mib(600)).await.unwrap();
+    let waiting = second.reserve_total(0, mib(600));
     tokio::pin!(waiting);
-    let early = timeout(LOOK_AGAIN * 2, &mut waiting).await;
+    let early = timeout(POLL_INTERVAL * 2, &mut waiting).await;
     assert!(early.is_err(), "{early:?}");
     free.store(1_100, Ordering::Relaxed);
     drop(first);
@@ -133,10 +137,10 @@ async fn claim_waits_for_released_memory() {
 async fn waiting_claim_times_out() {
     let (pool, _free) = pool(1_000, Duration::from_millis(1));
     let first = pool.claim();
-    first.expect(mib(600), mib(800)).await.unwrap();
-    let refused = pool.claim().expect(0, mib(700)).await;
+    first.reserve_total(mib(600), mib(800)).await.unwrap();
+    let refused = pool.claim().reserve_total(0, mib(700)).await;
     assert!(
-        matches!(&refused, Err(Refused::Unavailable(why)) if why.reason == "busy"),
+        matches!(&refused, Err(SubmitError::Unavailable(error)) if error.reason == "busy"),
         "{refused:?}"
     );
 }
@@ -145,15 +149,15 @@ async fn waiting_claim_times_out() {
 async fn released_memory_is_reused() {
     let (pool, free) = pool(300, LONG);
     let first = pool.claim();
-    first.expect(mib(100), mib(100)).await.unwrap();
+    first.reserve_total(mib(100), mib(100)).await.unwrap();
     drop(first);
     let second = pool.claim();
-    let expecting = second.expect(0, mib(800));
-    let given_back = async {
-        sleep(LOOK_AGAIN).await;
+    let expecting = second.reserve_total(0, mib(800));
+    let released = async {
+        sleep(POLL_INTERVAL).await;
         free.store(1_200, Ordering::Relaxed);
     };
-    let (granted, ()) = tokio::join!(expecting, given_back);
+    let (granted, ()) = tokio::join!(expecting, released);
     granted.unwrap();
 }
 
@@ -161,18 +165,21 @@ async fn released_memory_is_reused() {
 async fn growing_claim_fails_with_a_reason() {
     let (pool, free) = pool(1_000, LONG);
     let claim = pool.claim();
-    claim.expect(0, mib(40)).await.unwrap();
+    claim.reserve_total(0, mib(40)).await.unwrap();
     let growing = claim.clone();
     let grown = tokio::task::spawn_blocking(move || {
         (0..1_000).find(|_| {
-            let refused = growing.take(mib(1)).is_err();
+            let refused = growing.allocate(mib(1)).is_err();
             free.fetch_sub(1, Ordering::Relaxed);
             refused
         })
     });
     // The headroom is 175 MiB, and a claim reserves an eighth more than it uses.
-    let stopped_at = grown.await.unwrap().expect("it ends");
+    let stopped_at = grown
+        .await
+        .unwrap()
+        .expect("an allocation should eventually fail");
     assert!((700..=825).contains(&stopped_at), "{stopped_at}");
-    let why = claim.check().unwrap_err().to_string();
-    assert!(why.contains("more memory"), "{why}");
+    let error = claim.check().unwrap_err().to_string();
+    assert!(error.contains("more memory"), "{error}");
 }

@@ -5,15 +5,15 @@ use std::collections::BTreeSet;
 use anneal_definition::{
     Compiled, CompiledPatch, CompiledResource, Definition, EvaluateError, Evaluated,
     EvaluatedOutput, Evaluator, Fragment, Head, Input, Locator, Lookup, PartlyEvaluated,
-    PatchInput, Position, Problems, RenderError, Step, StoredText, WholeText,
-    body::{self, Beside},
+    PatchInput, PatchedTemplate, Position, Problems, RenderError, Step, StoredText,
+    body::{self, BodyExtras},
     problem::Collector,
     value::{Callee, Entries, Value as Expression},
 };
 use anneal_provider::Companion;
 
 use super::*;
-use crate::submit::{Claim, fake::Shelf};
+use crate::submit::{Claim, fake::FakeStore};
 
 const TYPE: &str = "OS::Heat::Value";
 
@@ -37,7 +37,7 @@ fn resource(name: &str, word: &str) -> CompiledResource {
         },
         definition: Some(Definition {
             type_name: TYPE.into(),
-            body: body::encode_resource(TYPE, &properties, Beside::default()),
+            body: body::encode_resource(TYPE, &properties, BodyExtras::default()),
             references: Vec::new(),
             depends_on: Vec::new(),
             meta: Arc::default(),
@@ -159,7 +159,7 @@ impl Frontend for Assignments {
         patch: SourceText<'_>,
         _: &BTreeMap<String, Value>,
         _: &Limits,
-    ) -> Result<WholeText, Problems> {
+    ) -> Result<PatchedTemplate, Problems> {
         Err(no_patches(patch))
     }
 
@@ -192,8 +192,8 @@ impl Frontend for Assignments {
 }
 
 /// Plans `source` against `shelf`. An empty source keeps the stored one.
-fn plan(shelf: &Shelf, source: &str) -> Result<Difference, Refused> {
-    let received = Received {
+fn plan(shelf: &FakeStore, source: &str) -> Result<Difference, SubmitError> {
+    let received = ReceivedSubmission {
         header: v1::SubmitHeader {
             namespace: "default".to_owned(),
             name: "web".to_owned(),
@@ -201,7 +201,7 @@ fn plan(shelf: &Shelf, source: &str) -> Result<Difference, Refused> {
             keep_absent: source.is_empty(),
             ..Default::default()
         },
-        document: Text {
+        document: SubmittedFile {
             name: "values.txt".to_owned(),
             data: source.to_owned().into(),
         },
@@ -209,7 +209,7 @@ fn plan(shelf: &Shelf, source: &str) -> Result<Difference, Refused> {
         files: Files::new(),
         memory: Claim::unbounded(),
         is_export: false,
-        left: Exported::default(),
+        exported: Exported::default(),
     };
     let registry = Registry::built_in(&Companion::this_program());
     let compiler = Compiler::new(Arc::new(Assignments), Arc::new(registry));
@@ -223,9 +223,9 @@ fn changed(difference: &Difference) -> Vec<&str> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn planner_creates_and_updates_a_stack_in_another_language() {
-    let created = plan(&Shelf::default(), "a = one\nb = two\nc = three").unwrap();
+    let created = plan(&FakeStore::default(), "a = one\nb = two\nc = three").unwrap();
     assert_eq!(changed(&created), ["a", "b", "c"]);
-    let shelf = Shelf::with(created);
+    let shelf = FakeStore::with(created);
 
     let updated = plan(&shelf, "a = one\nb = four").unwrap();
     assert_eq!(changed(&updated), ["b"]);
@@ -237,7 +237,7 @@ async fn planner_creates_and_updates_a_stack_in_another_language() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn planner_reports_the_problems_of_another_language() {
-    let Err(Refused::Invalid(invalid)) = plan(&Shelf::default(), "a = one\nb") else {
+    let Err(SubmitError::Invalid(invalid)) = plan(&FakeStore::default(), "a = one\nb") else {
         panic!("the second line is invalid");
     };
     let problem = &invalid.problems[0];

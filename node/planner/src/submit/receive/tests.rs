@@ -23,29 +23,29 @@ fn part(kind: Kind, name: &str, offset: u64, data: impl Into<Bytes>) -> v1::Subm
     }
 }
 
-fn receive(chunks: Vec<v1::SubmitChunk>) -> Result<Received, Refused> {
-    let mut receiver = Receiver::new(Arc::default(), Claim::unbounded());
+fn receive(chunks: Vec<v1::SubmitChunk>) -> Result<ReceivedSubmission, SubmitError> {
+    let mut receiver = SubmissionReceiver::new(Arc::default(), Claim::unbounded());
     for chunk in chunks {
-        receiver.take(chunk)?;
+        receiver.push(chunk)?;
     }
     let bytes = receiver.bytes as u64;
     let end = Chunk::End(v1::SubmitEnd { bytes });
-    receiver.take(v1::SubmitChunk { chunk: Some(end) })?;
-    receiver.end()
+    receiver.push(v1::SubmitChunk { chunk: Some(end) })?;
+    receiver.finish()
 }
 
 #[test]
-fn a_submission_that_was_cut_off_is_refused() {
-    let mut receiver = Receiver::new(Arc::default(), Claim::unbounded());
-    receiver.take(header("web")).unwrap();
+fn truncated_submission_is_rejected() {
+    let mut receiver = SubmissionReceiver::new(Arc::default(), Claim::unbounded());
+    receiver.push(header("web")).unwrap();
     receiver
-        .take(part(Kind::Template, "t", 0, "resources: {}"))
+        .push(part(Kind::Template, "t", 0, "resources: {}"))
         .unwrap();
-    assert!(matches!(receiver.end(), Err(Refused::Argument(_))));
+    assert!(matches!(receiver.finish(), Err(SubmitError::Argument(_))));
 }
 
 #[test]
-fn parts_become_texts_and_two_environments_of_one_name_stay_two() {
+fn chunks_are_joined_and_same_named_environments_stay_separate() {
     let received = receive(vec![
         header("web"),
         part(Kind::Template, "t", 0, "ab"),
@@ -61,19 +61,20 @@ fn parts_become_texts_and_two_environments_of_one_name_stay_two() {
     assert_eq!(received.header.namespace, "default");
 }
 
-/// Takes chunks until one is refused, with small bounds; how many were taken, and what was said.
-fn refused_at(chunks: Vec<v1::SubmitChunk>) -> Option<(usize, String)> {
+/// Feeds chunks to a receiver with small limits. Returns the index and error message of the first
+/// rejected chunk.
+fn first_rejection(chunks: Vec<v1::SubmitChunk>) -> Option<(usize, String)> {
     let limits = Limits {
         text_bytes: 100,
         scalar_bytes: 10,
         ..Limits::default()
     };
-    let mut receiver = Receiver::new(Arc::new(limits), Claim::unbounded());
-    let take = |(taken, chunk)| Some((taken, receiver.take(chunk).err()?.to_string()));
+    let mut receiver = SubmissionReceiver::new(Arc::new(limits), Claim::unbounded());
+    let take = |(index, chunk)| Some((index, receiver.push(chunk).err()?.to_string()));
     (0..).zip(chunks).find_map(take)
 }
 
-fn told(size: u64, mut chunk: v1::SubmitChunk) -> v1::SubmitChunk {
+fn with_announced_size(size: u64, mut chunk: v1::SubmitChunk) -> v1::SubmitChunk {
     if let Some(Chunk::Text(part)) = &mut chunk.chunk {
         part.size = size;
     }
@@ -81,7 +82,7 @@ fn told(size: u64, mut chunk: v1::SubmitChunk) -> v1::SubmitChunk {
 }
 
 #[test]
-fn the_first_byte_too_many_is_refused_and_named() {
+fn first_byte_over_a_limit_is_rejected() {
     let text = |kind, name: &str, offset, length| part(kind, name, offset, vec![b'x'; length]);
     let fits = vec![
         header("web"),
@@ -90,8 +91,8 @@ fn the_first_byte_too_many_is_refused_and_named() {
         text(Kind::Environment, "e", 0, 90),
         text(Kind::File, "f", 0, 10),
     ];
-    assert_eq!(refused_at(fits.clone()), None);
-    for (chunk, flag, what) in [
+    assert_eq!(first_rejection(fits.clone()), None);
+    for (chunk, flag, subject) in [
         (
             text(Kind::Template, "t", 100, 1),
             TEMPLATE_FLAG,
@@ -110,47 +111,56 @@ fn the_first_byte_too_many_is_refused_and_named() {
     ] {
         let mut chunks = fits[..3].to_vec();
         chunks.push(chunk);
-        let (taken, said) = refused_at(chunks).expect("too large");
-        assert_eq!(taken, 3, "{said}");
-        assert!(said.starts_with(what) && said.contains(flag), "{said}");
+        let (index, message) =
+            first_rejection(chunks).expect("the oversized chunk should be rejected");
+        assert_eq!(index, 3, "{message}");
+        assert!(
+            message.starts_with(subject) && message.contains(flag),
+            "{message}"
+        );
     }
     let mut together = fits;
     together.push(text(Kind::File, "g", 0, 1));
-    let (taken, said) = refused_at(together).expect("too large");
-    assert!(taken == 5 && said.contains("together"), "{said}");
+    let (index, message) =
+        first_rejection(together).expect("the oversized submission should be rejected");
+    assert!(index == 5 && message.contains("together"), "{message}");
 }
 
 #[test]
-fn what_says_how_large_it_is_is_refused_before_it_has_come() {
-    let first = told(1_000, part(Kind::Template, "t", 0, "x"));
-    let (taken, said) = refused_at(vec![header("web"), first]).expect("too large");
-    assert!(taken == 1 && said.contains("(it has 1000 bytes)"), "{said}");
-    let fits = told(4, part(Kind::Template, "t", 0, "ab"));
+fn announced_size_is_checked_before_data_arrives() {
+    let first = with_announced_size(1_000, part(Kind::Template, "t", 0, "x"));
+    let (index, message) =
+        first_rejection(vec![header("web"), first]).expect("the announced size should be rejected");
+    assert!(
+        index == 1 && message.contains("(actual size: 1000 bytes)"),
+        "{message}"
+    );
+    let fits = with_announced_size(4, part(Kind::Template, "t", 0, "ab"));
     let rest = part(Kind::Template, "t", 2, "cd");
     let received = receive(vec![header("web"), fits, rest]).unwrap();
     assert_eq!(&*received.document.data, b"abcd");
 }
 
 #[test]
-fn a_part_that_was_lost_is_noticed() {
+fn missing_chunk_is_detected() {
     let chunks = vec![
         header("web"),
         part(Kind::Template, "t", 0, "ab"),
         part(Kind::Template, "t", 3, "d"),
     ];
-    assert!(matches!(receive(chunks), Err(Refused::Argument(_))));
+    assert!(matches!(receive(chunks), Err(SubmitError::Argument(_))));
     assert!(matches!(
         receive(vec![part(Kind::Template, "t", 0, "")]),
-        Err(Refused::Argument(_))
+        Err(SubmitError::Argument(_))
     ));
     assert!(matches!(
         receive(vec![header("web")]),
-        Err(Refused::Argument(_))
+        Err(SubmitError::Argument(_))
     ));
 }
 
 #[test]
-fn stack_names_are_those_of_heat() {
+fn stack_names_follow_heat_rules() {
     for good in ["a", "Web-1.2_x"] {
         assert!(check_name("stack name", good).is_ok(), "{good}");
     }
@@ -161,7 +171,7 @@ fn stack_names_are_those_of_heat() {
 }
 
 #[test]
-fn a_text_of_several_pieces_is_joined_in_order() {
+fn buffers_are_joined_in_order() {
     let sizes = [PIECE_BYTES / 2, PIECE_BYTES, 3, PIECE_BYTES + 1, 0, 7];
     let mut chunks = vec![header("web")];
     let mut text = Vec::new();
@@ -179,7 +189,7 @@ fn a_text_of_several_pieces_is_joined_in_order() {
 }
 
 #[test]
-fn only_ids_that_carry_their_time_are_request_ids() {
+fn request_id_must_be_uuid_v7() {
     assert!(request_id(&Uuid::now_v7().to_string()).is_ok());
     assert!(request_id(&Uuid::new_v4().to_string()).is_err());
     assert!(request_id("").is_err());

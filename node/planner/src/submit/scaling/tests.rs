@@ -26,11 +26,16 @@ impl Activity for History {
         self.changing
     }
 
-    fn outdated_before_ms(&self) -> Result<u64, Refused> {
+    fn outdated_before_ms(&self) -> Result<u64, SubmitError> {
         Ok(self.updated_ms)
     }
 
-    fn last_change(&self, _: &str, index: u64, _: u64) -> Result<Option<MemberChange>, Refused> {
+    fn last_change(
+        &self,
+        _: &str,
+        index: u64,
+        _: u64,
+    ) -> Result<Option<MemberChange>, SubmitError> {
         Ok(self.changes.iter().rfind(|it| it.index > index).copied())
     }
 }
@@ -65,7 +70,7 @@ fn size(policies: &[Policy], values: &ParameterValues, history: &History) -> Opt
     let accepted = accept(policies, values, history, 2).unwrap()?;
     for values in [&accepted.scaled, &accepted.processed] {
         let again = accept(policies, values, history, 3).unwrap();
-        assert!(again.is_none(), "a signal counts once");
+        assert!(again.is_none(), "a signal should be processed only once");
     }
     Some(Scale::of(&accepted.scaled, "group").unwrap().size)
 }
@@ -169,12 +174,12 @@ fn cooldown_of_a_resize_without_a_record_still_applies() {
 }
 
 #[test]
-fn a_size_is_adjusted_as_heat_adjusts_it() {
-    let adjusted = |size, kind: &str, adjustment: i64, least: Option<u64>| {
-        let said = json!({
-            "adjustment_type": kind, "scaling_adjustment": adjustment, "min_adjustment_step": least,
+fn size_adjustment_matches_heat() {
+    let adjusted = |size, kind: &str, adjustment: i64, min_step: Option<u64>| {
+        let properties = json!({
+            "adjustment_type": kind, "scaling_adjustment": adjustment, "min_adjustment_step": min_step,
         });
-        adjusted(size, said.as_object().unwrap())
+        adjusted_size(size, properties.as_object().unwrap())
     };
     assert_eq!(adjusted(3, "change_in_capacity", 2, None), 5);
     assert_eq!(adjusted(3, "change_in_capacity", -5, None), 0);
@@ -182,7 +187,11 @@ fn a_size_is_adjusted_as_heat_adjusts_it() {
     let percent = "percent_change_in_capacity";
     assert_eq!(adjusted(10, percent, 25, None), 12);
     assert_eq!(adjusted(10, percent, -25, None), 8);
-    assert_eq!(adjusted(3, percent, 10, None), 4, "less than one is one");
+    assert_eq!(
+        adjusted(3, percent, 10, None),
+        4,
+        "a delta below 1 should round up"
+    );
     assert_eq!(adjusted(3, percent, -10, None), 2);
     assert_eq!(adjusted(10, percent, 10, Some(3)), 13);
 }

@@ -1,62 +1,63 @@
-//! The newest entries of the log, in memory: what replication and apply read, so that they need not read
-//! the disk. It also holds everything that is not on disk yet.
+//! In-memory cache of recent log entries, which spares replication and apply from reading the disk.
 //!
-//! Knows nothing of the disk but how far it has come.
+//! The cache also holds every entry that is not durable yet. It performs no I/O and only tracks the
+//! durable index.
 
 use std::collections::VecDeque;
 
 use crate::types::{Entry, EntryPayload};
 
-/// Bytes of memory counted for an entry beside its command.
+/// Estimated memory overhead per entry in bytes, excluding the command.
 const ENTRY_OVERHEAD_BYTES: usize = 128;
 
-/// A contiguous run of the newest entries.
-pub(super) struct Cache {
+/// A contiguous run of the most recent log entries.
+pub(super) struct EntryCache {
     entries: VecDeque<Entry>,
     bytes: usize,
     limit_bytes: usize,
-    /// The first index that is not on disk for certain: from here on nothing is dropped.
-    undurable: u64,
+    /// First index that is not known to be durable. Entries from this index on are never evicted.
+    first_undurable: u64,
 }
 
-impl Cache {
+impl EntryCache {
     pub(super) fn new(limit_bytes: usize) -> Self {
         Self {
             entries: VecDeque::new(),
             bytes: 0,
             limit_bytes,
-            undurable: 0,
+            first_undurable: 0,
         }
     }
 
-    /// The index of the oldest entry held.
+    /// Returns the index of the oldest cached entry.
     pub(super) fn first(&self) -> Option<u64> {
         self.entries.front().map(|entry| entry.log_id.index)
     }
 
-    /// Adds the next entry.
+    /// Appends an entry, which must directly follow the last cached entry.
     pub(super) fn push(&mut self, entry: Entry) {
         if let Some(last) = self.entries.back() {
             assert_eq!(
                 entry.log_id.index,
                 last.log_id.index + 1,
-                "the log has no holes"
+                "log indexes must be contiguous"
             );
         }
         self.bytes += cost(&entry);
         self.entries.push_back(entry);
     }
 
-    /// Everything up to and including this index is on disk; the oldest may go.
-    pub(super) fn durable(&mut self, index: u64) {
-        self.undurable = self.undurable.max(index + 1);
+    /// Marks entries up to and including `index` as durable, and evicts the oldest entries if the
+    /// cache is over its limit.
+    pub(super) fn mark_durable(&mut self, index: u64) {
+        self.first_undurable = self.first_undurable.max(index + 1);
         self.shrink();
     }
 
     fn shrink(&mut self) {
         while self.bytes > self.limit_bytes {
             match self.entries.front() {
-                Some(entry) if entry.log_id.index < self.undurable => self.drop_first(),
+                Some(entry) if entry.log_id.index < self.first_undurable => self.drop_first(),
                 _ => return,
             }
         }
@@ -68,28 +69,28 @@ impl Cache {
         }
     }
 
-    /// Forgets everything from this index on.
+    /// Removes all entries from `index` on.
     pub(super) fn truncate_from(&mut self, index: u64) {
         while self
             .entries
             .back()
             .is_some_and(|entry| entry.log_id.index >= index)
         {
-            let entry = self.entries.pop_back().expect("just looked at");
+            let entry = self.entries.pop_back().expect("`back` returned an entry");
             self.bytes -= cost(&entry);
         }
-        self.undurable = self.undurable.min(index);
+        self.first_undurable = self.first_undurable.min(index);
     }
 
-    /// Forgets everything up to and including this index.
+    /// Removes all entries up to and including `index`.
     pub(super) fn purge(&mut self, index: u64) {
         while self.first().is_some_and(|first| first <= index) {
             self.drop_first();
         }
     }
 
-    /// The entries held from `start` up to, not including, `end`, but no more of them than `max_bytes`
-    /// (and always one, if there is one).
+    /// Returns the cached entries in `start..end`. Stops at `max_bytes`, but returns at least one
+    /// entry if available.
     pub(super) fn range(&self, start: u64, end: u64, max_bytes: usize) -> Vec<Entry> {
         let Some(first) = self.first() else {
             return Vec::new();
@@ -113,7 +114,7 @@ impl Cache {
     }
 }
 
-/// Bytes of memory that an entry takes, nearly.
+/// Returns the approximate memory usage of an entry in bytes.
 pub(super) fn cost(entry: &Entry) -> usize {
     ENTRY_OVERHEAD_BYTES
         + match &entry.payload {
@@ -149,29 +150,29 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_on_disk_is_never_dropped() {
-        let mut cache = Cache::new(2 * cost(&entry(0)));
+    fn entries_are_not_evicted_until_durable() {
+        let mut cache = EntryCache::new(2 * cost(&entry(0)));
         (1..=5).for_each(|index| cache.push(entry(index)));
         assert_eq!(cache.first(), Some(1));
-        cache.durable(2);
+        cache.mark_durable(2);
         assert_eq!(cache.first(), Some(3));
-        cache.durable(5);
+        cache.mark_durable(5);
         assert_eq!(cache.first(), Some(4));
     }
 
     #[test]
-    fn a_truncated_index_is_not_on_disk_any_more() {
-        let mut cache = Cache::new(0);
+    fn truncation_resets_durable_index() {
+        let mut cache = EntryCache::new(0);
         (1..=3).for_each(|index| cache.push(entry(index)));
         cache.truncate_from(2);
-        cache.durable(1);
+        cache.mark_durable(1);
         cache.push(entry(2));
         assert_eq!(indexes(&cache.range(0, 9, usize::MAX)), [2]);
     }
 
     #[test]
-    fn a_range_is_cut_by_bytes_but_never_to_nothing() {
-        let mut cache = Cache::new(usize::MAX);
+    fn range_respects_byte_limit_but_returns_at_least_one_entry() {
+        let mut cache = EntryCache::new(usize::MAX);
         (1..=5).for_each(|index| cache.push(entry(index)));
         assert_eq!(indexes(&cache.range(2, 5, usize::MAX)), [2, 3, 4]);
         assert_eq!(indexes(&cache.range(2, 5, 2 * cost(&entry(0)))), [2, 3]);

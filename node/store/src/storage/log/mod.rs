@@ -1,12 +1,13 @@
-//! The Raft log on disk: a RocksDB of its own, one writer thread, one flush for all that waits.
+//! The on-disk Raft log: a dedicated RocksDB database with a single writer thread that flushes
+//! pending writes as a group.
 //!
-//! An appended entry can be read at once, from memory, and is reported as appended once it is on disk.
-//! Records carry checksums, and a log that lacks something it may have promised is not opened. Knows
-//! nothing of commands, and of Raft only the contract of its storage trait.
+//! An appended entry is immediately readable from memory, and is acknowledged once it is durable.
+//! Records are checksummed, and a log that is missing acknowledged data fails to open. This module
+//! treats commands as opaque and depends only on Raft's storage contract.
 
 mod cache;
 mod open;
-mod renew;
+mod reencrypt;
 mod size;
 mod store;
 mod watermark;
@@ -28,10 +29,10 @@ use rocksdb::{ColumnFamily, DB, Direction, IteratorMode, Options, ReadOptions, W
 use tokio::sync::watch;
 
 use self::{
-    cache::Cache,
+    cache::EntryCache,
     size::LogSize,
     watermark::Watermark,
-    writer::{Write, Writer},
+    writer::{LogWriter, WriteRequest},
 };
 use crate::{
     codec,
@@ -39,9 +40,9 @@ use crate::{
     types::{Entry, EntryPayload, LogId, Membership, Vote},
 };
 
-/// Column family of entries, by index.
+/// Column family of log entries, keyed by index.
 const ENTRIES: &str = "log";
-/// Column family of what there is one of.
+/// Column family of single-valued metadata, such as the vote.
 const META: &str = "meta";
 
 const VOTE: &[u8] = b"vote";
@@ -49,60 +50,62 @@ const COMMITTED: &[u8] = b"committed";
 const PURGED: &[u8] = b"purged";
 const IDENTITY: &[u8] = b"identity";
 const ROSTER: &[u8] = b"roster";
-const STOOD: &[u8] = b"stood";
+const VOTE_HISTORY: &[u8] = b"stood";
 
-/// The log store; clones share it.
+/// Handle to the Raft log store. Clones share the same store.
 #[derive(Clone)]
 pub struct LogStore {
     db: Arc<Database>,
     seals: Seals,
-    shared: Arc<Shared>,
-    writer: Arc<Writer>,
+    shared: Arc<LogShared>,
+    writer: Arc<LogWriter>,
 }
 
-/// What readers and the writer thread share.
-struct Shared {
-    state: Mutex<State>,
+/// State shared between readers and the writer thread.
+struct LogShared {
+    state: Mutex<LogStoreState>,
 }
 
-struct State {
-    cache: Cache,
+struct LogStoreState {
+    cache: EntryCache,
     size: LogSize,
     last: Option<LogId>,
     purged: Option<LogId>,
     vote: Option<Vote>,
-    /// Members that this one has voted for, or followed, and in which term last.
-    stood: BTreeMap<u64, u64>,
-    /// The last entry that is known to be decided. None up to it is ever cut off.
-    decided: Option<u64>,
+    /// The latest term in which this member voted for or followed each member.
+    vote_history: BTreeMap<u64, u64>,
+    /// Index of the last entry known to be committed. Entries up to this index are never truncated.
+    committed_index: Option<u64>,
 }
 
-impl Shared {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state
-            .lock()
-            .expect("no holder of the log's lock panics")
+impl LogShared {
+    fn lock(&self) -> MutexGuard<'_, LogStoreState> {
+        self.state.lock().expect("log state lock is not poisoned")
     }
 
-    fn durable(&self, index: u64) {
-        self.lock().cache.durable(index);
+    fn mark_durable(&self, index: u64) {
+        self.lock().cache.mark_durable(index);
     }
 }
 
 impl LogStore {
-    /// Opens the log in this directory, made if it is not there, holding up to `cache_bytes` of the newest
-    /// entries in memory.
+    /// Opens or creates the log in `directory`, caching up to `cache_bytes` of recent entries in
+    /// memory.
     ///
     /// # Errors
-    /// `InvalidData` if anything but the unfinished end of the last write is damaged.
+    ///
+    /// Returns `InvalidData` for any corruption other than an incomplete final write.
     pub fn open(directory: &Path, cache_bytes: usize) -> io::Result<Self> {
         Self::open_sealed(directory, cache_bytes, &Seals::default())
     }
 
-    /// The same with entries encrypted. Those that are not, or not with the newest key, are sealed anew first.
+    /// Like [`Self::open`], but encrypts entries with `seals`. Existing entries that do not use the
+    /// current key are re-encrypted first.
     ///
     /// # Errors
-    /// As [`Self::open`], and if there is no key for what is there.
+    ///
+    /// Fails in the same cases as [`Self::open`], or if the key for existing entries is
+    /// unavailable.
     pub fn open_sealed(directory: &Path, cache_bytes: usize, seals: &Seals) -> io::Result<Self> {
         Self::open_tuned(directory, cache_bytes, seals, |_| {})
     }
@@ -124,20 +127,20 @@ impl LogStore {
     ) -> io::Result<Self> {
         let mut db = open::database(directory, &tune)?;
         let acknowledged = Watermark::open(directory)?;
-        let state = open::state(&db, cache_bytes, seals)?;
-        // Before anything is written: a log that grows again would hide that its end is lost.
-        open::check_end(&state, db.latest_sequence_number(), acknowledged.said())?;
-        if renew::is_due(&db, seals)? {
-            renew::renew(&db, seals)?;
-            // Closed and opened, it has removed every file that it needs no more.
+        let state = open::load_state(&db, cache_bytes, seals)?;
+        // Check before writing, because new writes would hide a lost tail.
+        open::check_end(&state, db.latest_sequence_number(), acknowledged.value())?;
+        if reencrypt::is_due(&db, seals)? {
+            reencrypt::reencrypt(&db, seals)?;
+            // Reopen the database so that RocksDB deletes all obsolete files.
             drop(db);
             db = open::database(directory, &tune)?;
         }
         let db = Arc::new(Database::new(db));
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(LogShared {
             state: Mutex::new(state),
         });
-        let writer = Writer::start(db.clone(), shared.clone(), acknowledged, seals.clone())?;
+        let writer = LogWriter::start(db.clone(), shared.clone(), acknowledged, seals.clone())?;
         Ok(Self {
             db,
             seals: seals.clone(),
@@ -146,44 +149,46 @@ impl LogStore {
         })
     }
 
-    /// Ends with an error once nothing is written any more, because the thread that writes has ended.
-    pub(crate) fn writing(&self) -> watch::Receiver<()> {
+    /// Returns a watch whose `changed` method fails once the writer thread has exited.
+    pub(crate) fn writer_alive(&self) -> watch::Receiver<()> {
         self.writer.alive()
     }
 
-    /// Ends with an error once the database is closed.
+    /// Returns a watch whose `changed` method fails once the database is closed.
     pub(crate) fn closed(&self) -> watch::Receiver<()> {
         self.db.closed()
     }
 
-    /// Which member of which cluster this log belongs to, if it was said.
+    /// Returns the cluster and member that own this log, if recorded.
     pub fn identity(&self) -> io::Result<Option<Identity>> {
         read_meta(&self.db, IDENTITY)
     }
 
-    /// Says so, durably.
+    /// Durably records the cluster and member that own this log.
     pub fn set_identity(&self, identity: &Identity) -> io::Result<()> {
         self.set_meta(IDENTITY, identity)
     }
 
-    /// What its member knew of the members.
+    /// Returns the stored roster, if any.
     pub fn roster(&self) -> io::Result<Option<Roster>> {
         read_meta(&self.db, ROSTER)
     }
 
-    /// Keeps it, durably. It is written in turn: an earlier one that waits to be written must not replace it.
+    /// Durably stores the roster. The write goes through the writer queue, so that an older queued
+    /// roster cannot overwrite it.
     pub async fn set_roster(&self, roster: &Roster) -> io::Result<()> {
         let roster = roster.encode_to_vec();
-        let write = |done| Write::Roster {
+        let write = |done| WriteRequest::Roster {
             roster,
             done: Some(done),
         };
-        self.written(write).await
+        self.write_and_wait(write).await
     }
 
-    /// Keeps it with what is written next: a process that dies leaves it, a machine that dies may not.
-    pub fn keep_roster(&self, roster: &Roster) -> io::Result<()> {
-        self.writer.send(Write::Roster {
+    /// Queues the roster for writing without a sync. Once written, the roster survives a process
+    /// crash but may be lost in a power failure.
+    pub fn queue_roster(&self, roster: &Roster) -> io::Result<()> {
+        self.writer.send(WriteRequest::Roster {
             roster: roster.encode_to_vec(),
             done: None,
         })
@@ -195,40 +200,43 @@ impl LogStore {
         let written = message.encode_to_vec();
         let written = self
             .db
-            .put_cf_opt(meta_of(&self.db), key, written, &options);
+            .put_cf_opt(meta_cf(&self.db), key, written, &options);
         written.map_err(io_error)
     }
 
-    /// The newest entry, or the last one purged.
+    /// Returns the ID of the last entry, or of the last purged entry if the log is empty.
     pub fn last(&self) -> Option<LogId> {
         let state = self.shared.lock();
         state.last.or(state.purged)
     }
 
-    /// The last vote, and the newest entry.
+    /// Returns the current vote and the last log ID, read atomically.
     pub fn vote_and_last(&self) -> (Option<Vote>, Option<LogId>) {
         let state = self.shared.lock();
         (state.vote, state.last.or(state.purged))
     }
 
-    /// Members that this one has voted for, or followed, and in which term last.
-    pub(crate) fn stood(&self) -> BTreeMap<u64, u64> {
-        self.shared.lock().stood.clone()
+    /// Returns the latest term in which this member voted for or followed each member.
+    pub(crate) fn vote_history(&self) -> BTreeMap<u64, u64> {
+        self.shared.lock().vote_history.clone()
     }
 
-    /// Forgets others than these, from the next vote on also after a restart. Who has the present vote stays: the membership
-    /// that lists it may not have come yet.
-    pub(crate) fn retain_stood(&self, stays: impl Fn(u64) -> bool) {
+    /// Removes the members for which `stays` returns `false` from the vote history. The change is
+    /// persisted with the next vote.
+    ///
+    /// The member that holds the current vote is always kept, because the membership that lists it
+    /// may not have arrived yet.
+    pub(crate) fn retain_vote_history(&self, stays: impl Fn(u64) -> bool) {
         let mut state = self.shared.lock();
         let voted_for = state.vote.map(|vote| vote.leader_id.node_id);
         state
-            .stood
+            .vote_history
             .retain(|member, _| stays(*member) || voted_for == Some(*member));
     }
 
-    /// The newest membership in the log that came after this index.
+    /// Returns the latest membership in the log after `index`, if any.
     pub fn membership_after(&self, index: u64) -> io::Result<Option<Membership>> {
-        let newest = self.db.iterator_cf(entries_of(&self.db), IteratorMode::End);
+        let newest = self.db.iterator_cf(entries_cf(&self.db), IteratorMode::End);
         for item in newest {
             let (key, record) = item.map_err(io_error)?;
             let found = open::index_of(&key)?;
@@ -243,34 +251,37 @@ impl LogStore {
         Ok(None)
     }
 
-    /// The last entry purged.
+    /// Returns the ID of the last purged entry.
     pub fn purged(&self) -> Option<LogId> {
         self.shared.lock().purged
     }
 
-    /// The last entry known to be committed, as far as it was saved.
+    /// Returns the stored ID of the last committed entry, which may lag behind the actual commit
+    /// index.
     pub fn committed(&self) -> io::Result<Option<LogId>> {
         read_log_id(&self.db, COMMITTED)
     }
 
-    /// Whoever has applied an entry knows that it was decided, though the log may not have heard of it.
-    pub(crate) fn is_decided(&self, index: u64) {
+    /// Marks entries up to `index` as committed. An applied entry is known to be committed even if
+    /// the stored commit index is older.
+    pub(crate) fn mark_committed(&self, index: u64) {
         let mut state = self.shared.lock();
-        state.decided = state.decided.max(Some(index));
+        state.committed_index = state.committed_index.max(Some(index));
     }
 
-    /// Bytes of the entries after this index.
+    /// Returns the approximate size in bytes of the entries after `index`.
     pub fn bytes_after(&self, index: u64) -> u64 {
         self.shared.lock().size.bytes_after(index)
     }
 
-    /// The oldest index to keep so that no more than `bytes` are kept, as nearly as is recorded.
+    /// Returns the approximate oldest index at which the retained entries fit within `bytes`.
     pub fn oldest_within(&self, bytes: u64) -> u64 {
         self.shared.lock().size.oldest_within(bytes)
     }
 
-    /// Some of the entries that follow this one, as many as a message takes; `None` if it is not in the log.
-    pub fn following(&self, after: LogId) -> io::Result<Option<Vec<Entry>>> {
+    /// Reads up to one message's worth of entries following `after`. Returns `None` if the log does
+    /// not contain `after`.
+    pub fn entries_after(&self, after: LogId) -> io::Result<Option<Vec<Entry>>> {
         let next = after.index + 1;
         let found = match self.purged() {
             Some(purged) if purged.index >= after.index => purged == after,
@@ -280,13 +291,13 @@ impl LogStore {
             }
         };
         match found {
-            true => self.read(next, u64::MAX, store::READ_BYTES).map(Some),
+            true => self.read(next, u64::MAX, store::MAX_READ_BYTES).map(Some),
             false => Ok(None),
         }
     }
 
-    /// Entries from `start` up to, not including, `end`, as long as they hold no more than `max_bytes` (and one
-    /// in any case); those that were purged are left out.
+    /// Reads the entries in `start..end`, skipping purged entries. Stops at `max_bytes`, but
+    /// returns at least one entry if available.
     fn read(&self, start: u64, end: u64, max_bytes: usize) -> io::Result<Vec<Entry>> {
         let (cached_from, cached, start) = {
             let state = self.shared.lock();
@@ -303,13 +314,13 @@ impl LogStore {
             return Ok(cached);
         }
         let mut entries = self.read_disk(start, end.min(cached_from), max_bytes)?;
-        // Nothing on disk before what is in memory: the log begins there.
+        // If no entries on disk precede the cache, the log starts at the first cached entry.
         let next = entries
             .last()
             .map_or(cached_from, |entry| entry.log_id.index + 1);
         let bytes: usize = entries.iter().map(cache::cost).sum();
         if next == cached_from && next < end && bytes < max_bytes {
-            // What left the cache since is on disk by now: read on there, not here.
+            // Entries evicted from the cache in the meantime are durable, so read them from disk.
             let state = self.shared.lock();
             if state.cache.first().is_some_and(|first| first <= next) {
                 entries.extend(state.cache.range(next, end, max_bytes - bytes));
@@ -328,14 +339,14 @@ impl LogStore {
         let mode = IteratorMode::From(&from, Direction::Forward);
         let mut entries: Vec<Entry> = Vec::new();
         let mut bytes = 0;
-        for item in self.db.iterator_cf_opt(entries_of(&self.db), options, mode) {
+        for item in self.db.iterator_cf_opt(entries_cf(&self.db), options, mode) {
             let (key, record) = item.map_err(io_error)?;
             let index = open::index_of(&key)?;
             let entry = codec::raft::read_sealed_record(index, Bytes::from(record), &self.seals)?;
             if let Some(last) = entries.last()
                 && entry.log_id.index != last.log_id.index + 1
             {
-                return Err(open::hole(last.log_id.index, entry.log_id.index));
+                return Err(open::gap_error(last.log_id.index, entry.log_id.index));
             }
             bytes += cache::cost(&entry);
             if bytes > max_bytes && !entries.is_empty() {
@@ -347,16 +358,18 @@ impl LogStore {
     }
 }
 
-fn entries_of(db: &DB) -> &ColumnFamily {
-    db.cf_handle(ENTRIES).expect("opened with it")
+fn entries_cf(db: &DB) -> &ColumnFamily {
+    db.cf_handle(ENTRIES)
+        .expect("the column family is created on open")
 }
 
-fn meta_of(db: &DB) -> &ColumnFamily {
-    db.cf_handle(META).expect("opened with it")
+fn meta_cf(db: &DB) -> &ColumnFamily {
+    db.cf_handle(META)
+        .expect("the column family is created on open")
 }
 
 fn read_meta<M: Message + Default>(db: &DB, key: &[u8]) -> io::Result<Option<M>> {
-    let Some(bytes) = db.get_cf(meta_of(db), key).map_err(io_error)? else {
+    let Some(bytes) = db.get_cf(meta_cf(db), key).map_err(io_error)? else {
         return Ok(None);
     };
     let message = M::decode(bytes.as_slice()).map_err(codec::DecodeError::from)?;
@@ -367,7 +380,7 @@ fn read_log_id(db: &DB, key: &[u8]) -> io::Result<Option<LogId>> {
     Ok(read_meta(db, key)?.map(codec::raft::read_log_id))
 }
 
-/// The half-open range of indexes that any range of them is.
+/// Converts a range of indexes to half-open `(start, end)` bounds.
 fn half_open(range: &impl std::ops::RangeBounds<u64>) -> (u64, u64) {
     let start = match range.start_bound() {
         Bound::Included(index) => *index,

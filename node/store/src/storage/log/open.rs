@@ -1,7 +1,7 @@
-//! Opening a log, and refusing one that lacks what it may have promised.
+//! Opens the log database and verifies that no acknowledged data is missing.
 //!
-//! RocksDB drops the unfinished end of its last write, which nobody was ever told of. Anything else
-//! that is missing or does not match its checksum is an error.
+//! RocksDB discards an incomplete final write, which was never acknowledged. Any other missing data
+//! or checksum mismatch is an error.
 
 use std::{collections::BTreeMap, io, path::Path};
 
@@ -12,27 +12,29 @@ use rocksdb::{
 };
 
 use super::{
-    COMMITTED, Cache, ENTRIES, LogSize, META, PURGED, STOOD, State, VOTE, cache, entries_of,
-    read_log_id, read_meta, watermark::Acknowledged,
+    COMMITTED, ENTRIES, EntryCache, LogSize, LogStoreState, META, PURGED, VOTE, VOTE_HISTORY,
+    cache, entries_cf, read_log_id, read_meta, watermark::Acknowledged,
 };
 use crate::{
     codec,
-    storage::{io_error, say_little},
+    storage::{io_error, minimize_info_log},
     types::{Entry, LogId},
 };
 
-/// Bytes of log in one memtable before it becomes a file.
+/// Memtable size at which log entries are flushed to a table file.
 const MEMTABLE_BYTES: usize = 16 << 20;
-/// Memtables' worth of RocksDB's own log that may be there, and that a restart replays. Votes and the like are so few that
-/// their memtable is never full: without a bound it would hold on to every file since it was begun.
+/// Limit on RocksDB's write-ahead log, in memtable sizes, which also bounds replay at startup.
+///
+/// The metadata memtable never fills up, so without a limit it would pin every WAL file since its
+/// first write.
 const WAL_MEMTABLES: u64 = 2;
 
-/// `tune` has the last word on the options of the whole database.
+/// Opens the log database. `tune` can override any database-wide option.
 pub(super) fn database(directory: &Path, tune: impl FnOnce(&mut Options)) -> io::Result<DB> {
-    database_of(directory, MEMTABLE_BYTES, tune)
+    database_with_memtable(directory, MEMTABLE_BYTES, tune)
 }
 
-fn database_of(
+fn database_with_memtable(
     directory: &Path,
     memtable_bytes: usize,
     tune: impl FnOnce(&mut Options),
@@ -42,7 +44,7 @@ fn database_of(
     options.create_missing_column_families(true);
     options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
     options.set_max_total_wal_size(WAL_MEMTABLES * memtable_bytes as u64);
-    say_little(&mut options);
+    minimize_info_log(&mut options);
     tune(&mut options);
     let mut entries = Options::default();
     entries.set_write_buffer_size(memtable_bytes);
@@ -55,9 +57,9 @@ fn database_of(
         let error = io_error(error);
         let text = match error.kind() {
             io::ErrorKind::InvalidData => format!(
-                "the log in {} is damaged, and may lack entries that this member has acknowledged: {error}. \
-                 If the other members are well, remove this one from the cluster and let it join with an \
-                 empty directory",
+                "the log in {} is corrupt and may be missing entries that this member has \
+                 acknowledged: {error}. If the other members are healthy, remove this one \
+                 from the cluster and rejoin with an empty data directory",
                 directory.display()
             ),
             _ => format!("cannot open the log in {}: {error}", directory.display()),
@@ -66,63 +68,67 @@ fn database_of(
     })
 }
 
-/// Reads what is kept in memory, and with it checks the newest part of the log.
-pub(super) fn state(db: &DB, cache_bytes: usize, seals: &Seals) -> io::Result<State> {
+/// Loads the log's in-memory state, validating the most recent entries in the process.
+pub(super) fn load_state(db: &DB, cache_bytes: usize, seals: &Seals) -> io::Result<LogStoreState> {
     let purged = read_log_id(db, PURGED)?;
-    let decided = read_log_id(db, COMMITTED)?;
-    let newest = newest(db, purged, cache_bytes, seals)?;
+    let committed = read_log_id(db, COMMITTED)?;
+    let newest = read_tail(db, purged, cache_bytes, seals)?;
     let vote = read_meta(db, VOTE)?.map(codec::raft::read_vote);
-    let mut stood = read_meta(db, STOOD)?.map_or_else(BTreeMap::new, codec::raft::read_stood);
-    // A release that did not keep them has written the last vote alone.
-    stood.extend(vote.map(|vote| (vote.leader_id.node_id, vote.leader_id.term)));
-    let mut state = State {
-        cache: Cache::new(cache_bytes),
+    let mut vote_history =
+        read_meta(db, VOTE_HISTORY)?.map_or_else(BTreeMap::new, codec::raft::read_vote_history);
+    // Older releases stored only the last vote, without a vote history.
+    vote_history.extend(vote.map(|vote| (vote.leader_id.node_id, vote.leader_id.term)));
+    let mut state = LogStoreState {
+        cache: EntryCache::new(cache_bytes),
         size: LogSize::default(),
         last: newest.last().map(|entry| entry.log_id),
         purged,
         vote,
-        stood,
-        decided: decided.map(|last| last.index),
+        vote_history,
+        committed_index: committed.map(|last| last.index),
     };
     for entry in newest {
         state.size.append(entry.log_id.index, cache::cost(&entry));
         state.cache.push(entry);
     }
     if let Some(last) = state.last {
-        state.cache.durable(last.index);
+        state.cache.mark_durable(last.index);
     }
     Ok(state)
 }
 
-/// Refuses a log that ends, at this write, before what it has acknowledged.
+/// Fails if the log ends before the acknowledged watermark. `sequence` is RocksDB's latest sequence
+/// number.
 pub(super) fn check_end(
-    state: &State,
+    state: &LogStoreState,
     sequence: u64,
     acknowledged: Acknowledged,
 ) -> io::Result<()> {
     let last = state.last.or(state.purged).map_or(0, |last| last.index);
-    let what = if last < acknowledged.index {
+    let problem = if last < acknowledged.index {
         format!(
             "the log ends at entry {last}, but this member has acknowledged entries up to {}",
             acknowledged.index
         )
     } else if sequence < acknowledged.sequence {
         format!(
-            "the log ends at write {sequence}, but this member has acknowledged writes up to {}, votes among them",
+            "the log ends at write {sequence}, but this member has acknowledged writes up to \
+             {}, including votes",
             acknowledged.sequence
         )
     } else {
         return Ok(());
     };
     let text = format!(
-        "{what}: its end is lost. If the other members are well, remove this one from the cluster and let it join \
-         with an empty directory"
+        "{problem}: the end of the log is lost. If the other members are healthy, remove \
+         this one from the cluster and rejoin with an empty data directory"
     );
     Err(io::Error::new(io::ErrorKind::InvalidData, text))
 }
 
-/// The newest entries, oldest first: as many as the cache takes, and one in any case.
-fn newest(
+/// Reads enough recent entries to fill the cache, and at least one entry if available. Returns them
+/// oldest first.
+fn read_tail(
     db: &DB,
     purged: Option<LogId>,
     cache_bytes: usize,
@@ -131,7 +137,7 @@ fn newest(
     let start = purged.map_or(0, |purged| purged.index + 1);
     let mut newest: Vec<Entry> = Vec::new();
     let mut bytes = 0;
-    for item in db.iterator_cf(entries_of(db), IteratorMode::End) {
+    for item in db.iterator_cf(entries_cf(db), IteratorMode::End) {
         let (key, record) = item.map_err(io_error)?;
         let index = index_of(&key)?;
         if index < start || (bytes > cache_bytes && !newest.is_empty()) {
@@ -141,7 +147,7 @@ fn newest(
         if let Some(later) = newest.last()
             && later.log_id.index != index + 1
         {
-            return Err(hole(index, later.log_id.index));
+            return Err(gap_error(index, later.log_id.index));
         }
         bytes += cache::cost(&entry);
         newest.push(entry);
@@ -151,17 +157,17 @@ fn newest(
     Ok(newest)
 }
 
-/// The log must begin right after what was purged.
+/// Verifies that the log starts directly after the last purged entry.
 fn check_start(db: &DB, start: u64, cached: Option<&Entry>) -> io::Result<()> {
     if cached.is_none_or(|entry| entry.log_id.index == start) {
         return Ok(());
     }
     let from = start.to_be_bytes();
     let mode = IteratorMode::From(&from, rocksdb::Direction::Forward);
-    match db.iterator_cf(entries_of(db), mode).next() {
+    match db.iterator_cf(entries_cf(db), mode).next() {
         Some(item) => match index_of(&item.map_err(io_error)?.0)? {
             index if index == start => Ok(()),
-            index => Err(hole(start.saturating_sub(1), index)),
+            index => Err(gap_error(start.saturating_sub(1), index)),
         },
         None => Ok(()),
     }
@@ -171,14 +177,14 @@ pub(super) fn index_of(key: &[u8]) -> io::Result<u64> {
     let bytes = key.try_into().map_err(|_| {
         io::Error::new(
             io::ErrorKind::InvalidData,
-            "the log has a key that is no index",
+            "the log contains a key that is not a valid index",
         )
     })?;
     Ok(u64::from_be_bytes(bytes))
 }
 
-pub(super) fn hole(before: u64, after: u64) -> io::Error {
-    let text = format!("the log has a hole: after entry {before} comes {after}");
+pub(super) fn gap_error(before: u64, after: u64) -> io::Error {
+    let text = format!("the log has a gap: entry {before} is followed by entry {after}");
     io::Error::new(io::ErrorKind::InvalidData, text)
 }
 
@@ -200,9 +206,9 @@ mod tests {
     }
 
     #[test]
-    fn one_vote_does_not_hold_on_to_all_that_was_written_since() {
+    fn single_vote_does_not_pin_wal_files() {
         let directory = tempfile::tempdir().unwrap();
-        let db = database_of(directory.path(), SMALL, |_| {}).unwrap();
+        let db = database_with_memtable(directory.path(), SMALL, |_| {}).unwrap();
         let family = |name| db.cf_handle(name).unwrap();
         db.put_cf(family(META), VOTE, b"a vote").unwrap();
         let record = [7; SMALL / 8];
@@ -211,12 +217,12 @@ mod tests {
             let key = (index as u64).to_be_bytes();
             db.put_cf(family(ENTRIES), key, record).unwrap();
         }
-        // Memtables become files, and files go, next door.
-        let began = Instant::now();
+        // RocksDB flushes memtables and deletes WAL files in the background.
+        let started = Instant::now();
         while wal_bytes(directory.path()) > 6 * SMALL as u64 {
             assert!(
-                began.elapsed() < Duration::from_secs(30),
-                "{} bytes of {written} are kept",
+                started.elapsed() < Duration::from_secs(30),
+                "the WAL still holds {} of {written} bytes",
                 wal_bytes(directory.path())
             );
             std::thread::park_timeout(Duration::from_millis(10));

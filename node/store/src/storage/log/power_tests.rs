@@ -1,7 +1,7 @@
-//! The power fails at any moment: what was acknowledged by then is found again.
+//! Tests that acknowledged writes survive a power failure at any point.
 //!
-//! RocksDB is told to keep what is not flushed in the memory of this process, so that the files hold at any moment just
-//! what a machine would find in them that lost its power then. They are copied, and the copy is opened.
+//! RocksDB is configured to buffer unflushed data in process memory, so the files always hold
+//! exactly the data that would survive a power failure. The tests copy the files and open the copy.
 
 use std::{collections::BTreeMap, fs, io, path::Path};
 
@@ -39,89 +39,95 @@ fn open(directory: &Path) -> LogStore {
     LogStore::open_with(directory, CACHE_BYTES, |options| {
         options.set_manual_wal_flush(true);
     })
-    .expect("a log that nobody has damaged")
+    .expect("an undamaged log should open")
 }
 
-/// The log as it is found after the power has failed just now.
+/// Simulates a power failure by copying the log's files and opening the copy.
 fn after_power_failure(directory: &Path) -> (TempDir, LogStore) {
-    let found = tempfile::tempdir().unwrap();
+    let recovered = tempfile::tempdir().unwrap();
     for file in fs::read_dir(directory).unwrap() {
         let file = file.unwrap();
-        fs::copy(file.path(), found.path().join(file.file_name())).unwrap();
+        fs::copy(file.path(), recovered.path().join(file.file_name())).unwrap();
     }
-    let log = open(found.path());
-    (found, log)
+    let log = open(recovered.path());
+    (recovered, log)
 }
 
 async fn append(log: &mut LogStore, entries: impl IntoIterator<Item = u64>) {
-    let (told, flushed) = TypeConfig::oneshot::<io::Result<()>>();
+    let (sender, flushed) = TypeConfig::oneshot::<io::Result<()>>();
     let entries: Vec<Entry> = entries.into_iter().map(entry).collect();
-    log.append(entries, IOFlushed::signal(told)).await.unwrap();
-    flushed.await.expect("the writer answers").unwrap();
+    log.append(entries, IOFlushed::signal(sender))
+        .await
+        .unwrap();
+    flushed
+        .await
+        .expect("the writer should acknowledge the append")
+        .unwrap();
 }
 
 #[tokio::test]
-async fn entries_that_were_acknowledged_are_found() {
+async fn acknowledged_entries_survive_power_failure() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = open(directory.path());
     for index in 0..8 {
         append(&mut log, [index]).await;
-        let (_found, mut found) = after_power_failure(directory.path());
-        let state = found.get_log_state().await.unwrap();
+        let (_found, mut recovered) = after_power_failure(directory.path());
+        let state = recovered.get_log_state().await.unwrap();
         assert_eq!(state.last_log_id, Some(id(index)));
     }
 }
 
 #[tokio::test]
-async fn a_vote_that_was_given_is_not_given_again() {
+async fn saved_vote_survives_power_failure() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = open(directory.path());
     for term in 1..=3 {
         let vote = Vote::new(term, 1);
         log.save_vote(&vote).await.unwrap();
-        let (_found, mut found) = after_power_failure(directory.path());
-        assert_eq!(found.read_vote().await.unwrap(), Some(vote));
+        let (_found, mut recovered) = after_power_failure(directory.path());
+        assert_eq!(recovered.read_vote().await.unwrap(), Some(vote));
     }
 }
 
-/// Else one that stood for election, and whose files are rolled back then, could not be told so.
+/// Without the vote history, a former candidate whose files were rolled back could not be detected.
 #[tokio::test]
-async fn whom_it_has_voted_for_is_known_after_the_next_vote_too() {
+async fn vote_history_survives_later_votes_and_power_failure() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = open(directory.path());
     let votes = [Vote::new(2, 7), Vote::new(3, 8), Vote::new(4, 8)];
     for vote in votes {
         log.save_vote(&vote).await.unwrap();
     }
-    let stood = BTreeMap::from([(7, 2), (8, 4)]);
-    assert_eq!(log.stood(), stood);
-    let (files, mut found) = after_power_failure(directory.path());
-    assert_eq!(found.stood(), stood);
-    found.retain_stood(|member| member == 8);
-    found.save_vote(&Vote::new(5, 9)).await.unwrap();
-    drop(found);
-    let found = open(files.path());
-    assert_eq!(found.stood(), BTreeMap::from([(8, 4), (9, 5)]));
+    let history = BTreeMap::from([(7, 2), (8, 4)]);
+    assert_eq!(log.vote_history(), history);
+    let (files, mut recovered) = after_power_failure(directory.path());
+    assert_eq!(recovered.vote_history(), history);
+    recovered.retain_vote_history(|member| member == 8);
+    recovered.save_vote(&Vote::new(5, 9)).await.unwrap();
+    drop(recovered);
+    let recovered = open(files.path());
+    assert_eq!(recovered.vote_history(), BTreeMap::from([(8, 4), (9, 5)]));
 }
 
-/// An acknowledgement that outlived its entry would be a damaged log, and a member that never starts again.
+/// A watermark that still covered truncated entries would look like corruption and prevent the
+/// member from starting.
 #[tokio::test]
-async fn what_was_cut_off_does_not_come_back_and_nothing_is_missed() {
+async fn truncation_survives_power_failure_without_tripping_watermark() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = open(directory.path());
     append(&mut log, 0..=6).await;
     log.truncate_after(Some(id(3))).await.unwrap();
-    let (_found, mut found) = after_power_failure(directory.path());
-    let last = found.get_log_state().await.unwrap().last_log_id;
+    let (_found, mut recovered) = after_power_failure(directory.path());
+    let last = recovered.get_log_state().await.unwrap().last_log_id;
     assert_eq!(last, Some(id(3)));
     append(&mut log, 4..=5).await;
-    let (_found, mut found) = after_power_failure(directory.path());
-    let last = found.get_log_state().await.unwrap().last_log_id;
-    assert_eq!(last, Some(id(5)), "and what came after it is gone");
+    let (_found, mut recovered) = after_power_failure(directory.path());
+    let last = recovered.get_log_state().await.unwrap().last_log_id;
+    assert_eq!(last, Some(id(5)), "the truncated entries must not reappear");
 }
 
 #[tokio::test]
-async fn a_roster_that_waits_to_be_written_does_not_replace_a_later_one() {
+async fn queued_roster_does_not_overwrite_newer_roster() {
     let directory = tempfile::tempdir().unwrap();
     let log = open(directory.path());
     let roster = |member_id| Roster {
@@ -129,11 +135,11 @@ async fn a_roster_that_waits_to_be_written_does_not_replace_a_later_one() {
         ..Roster::default()
     };
     for earlier in 1..1_000 {
-        log.keep_roster(&roster(earlier)).unwrap();
+        log.queue_roster(&roster(earlier)).unwrap();
     }
     log.set_roster(&roster(1_000)).await.unwrap();
-    let (_files, found) = after_power_failure(directory.path());
-    assert_eq!(found.roster().unwrap(), Some(roster(1_000)));
+    let (_files, recovered) = after_power_failure(directory.path());
+    assert_eq!(recovered.roster().unwrap(), Some(roster(1_000)));
     drop(log);
     let reopened = open(directory.path());
     assert_eq!(reopened.roster().unwrap(), Some(roster(1_000)));

@@ -1,60 +1,63 @@
-//! How many bytes of log there are, and from which index on: so that it is kept by bytes as well as by count.
+//! Tracks the size of the log, so that retention can be limited in bytes as well as in entries.
 //!
-//! A mark is set every [`MARK_BYTES`]; what lies between two marks is not told apart.
+//! The cumulative size is sampled every [`SAMPLE_BYTES`], so results are only accurate to that
+//! granularity.
 
 use std::collections::VecDeque;
 
-/// Bytes between two marks: fine enough against logs of hundreds of MiB.
-const MARK_BYTES: u64 = 1 << 20;
+/// Number of bytes between samples. Precise enough for logs of hundreds of MiB.
+const SAMPLE_BYTES: u64 = 1 << 20;
 
-/// Bytes appended, with marks.
+/// Cumulative size of the appended entries, sampled by log index.
 #[derive(Default)]
 pub(super) struct LogSize {
-    /// Bytes ever appended, truncated ones included.
+    /// Total bytes ever appended, including truncated entries.
     total: u64,
-    /// Index of an entry, and the total before it.
-    marks: VecDeque<(u64, u64)>,
+    /// Pairs of an entry index and the value of `total` before that entry.
+    samples: VecDeque<(u64, u64)>,
 }
 
 impl LogSize {
     pub(super) fn append(&mut self, index: u64, bytes: usize) {
         if self
-            .marks
+            .samples
             .back()
-            .is_none_or(|(_, at)| self.total >= at + MARK_BYTES)
+            .is_none_or(|(_, at)| self.total >= at + SAMPLE_BYTES)
         {
-            self.marks.push_back((index, self.total));
+            self.samples.push_back((index, self.total));
         }
         self.total += bytes as u64;
     }
 
     pub(super) fn truncate_from(&mut self, index: u64) {
         while self
-            .marks
+            .samples
             .back()
-            .is_some_and(|(marked, _)| *marked >= index)
+            .is_some_and(|(sampled, _)| *sampled >= index)
         {
-            self.marks.pop_back();
+            self.samples.pop_back();
         }
     }
 
     pub(super) fn purge(&mut self, index: u64) {
         while self
-            .marks
+            .samples
             .get(1)
-            .is_some_and(|(marked, _)| *marked <= index)
+            .is_some_and(|(sampled, _)| *sampled <= index)
         {
-            self.marks.pop_front();
+            self.samples.pop_front();
         }
     }
 
-    /// Bytes after this index, as far as marks tell.
+    /// Returns the approximate number of bytes appended after `index`.
     pub(super) fn bytes_after(&self, index: u64) -> u64 {
-        let marked = self.marks.partition_point(|(marked, _)| *marked <= index);
-        let at = match marked
+        let sampled = self
+            .samples
+            .partition_point(|(sampled, _)| *sampled <= index);
+        let at = match sampled
             .checked_sub(1)
             .or(Some(0))
-            .and_then(|mark| self.marks.get(mark))
+            .and_then(|sample| self.samples.get(sample))
         {
             Some((_, at)) => *at,
             None => return 0,
@@ -62,13 +65,13 @@ impl LogSize {
         self.total - at
     }
 
-    /// The oldest marked index after which there are no more than `bytes`.
+    /// Returns the oldest sampled index that is followed by at most `bytes` of log.
     pub(super) fn oldest_within(&self, bytes: u64) -> u64 {
         let enough = self.total.saturating_sub(bytes);
-        let mark = self.marks.partition_point(|(_, at)| *at < enough);
-        self.marks
-            .get(mark)
-            .or(self.marks.back())
+        let sample = self.samples.partition_point(|(_, at)| *at < enough);
+        self.samples
+            .get(sample)
+            .or(self.samples.back())
             .map_or(0, |(index, _)| *index)
     }
 }
@@ -77,26 +80,26 @@ impl LogSize {
 mod tests {
     use super::*;
 
-    const ENTRY: usize = MARK_BYTES as usize / 4;
+    const ENTRY: usize = SAMPLE_BYTES as usize / 4;
 
-    fn of(entries: u64) -> LogSize {
+    fn with_entries(entries: u64) -> LogSize {
         let mut size = LogSize::default();
         (1..=entries).for_each(|index| size.append(index, ENTRY));
         size
     }
 
     #[test]
-    fn the_oldest_index_within_a_size_leaves_no_more_than_that() {
-        let size = of(40);
-        let kept = size.oldest_within(4 * MARK_BYTES);
+    fn oldest_within_respects_byte_limit() {
+        let size = with_entries(40);
+        let kept = size.oldest_within(4 * SAMPLE_BYTES);
         assert!((21..=25).contains(&kept), "{kept}");
-        assert!(size.bytes_after(kept) <= 4 * MARK_BYTES);
+        assert!(size.bytes_after(kept) <= 4 * SAMPLE_BYTES);
         assert_eq!(size.oldest_within(u64::MAX), 1);
     }
 
     #[test]
-    fn purged_and_truncated_marks_are_forgotten() {
-        let mut size = of(40);
+    fn purge_and_truncation_drop_samples() {
+        let mut size = with_entries(40);
         size.purge(20);
         assert_eq!(size.oldest_within(u64::MAX), 17);
         size.truncate_from(1);

@@ -1,6 +1,5 @@
-//! The log as the Raft library wants it.
-//!
-//! Knows nothing of how it is stored; that is next door.
+//! Implements openraft's log storage traits for `LogStore`. The on-disk layout is handled by the
+//! sibling modules.
 
 use std::{fmt::Debug, io, ops::RangeBounds};
 
@@ -13,12 +12,12 @@ use openraft::{
 };
 use tokio::sync::oneshot;
 
-use super::{LogStore, cache, half_open, writer::Write};
+use super::{LogStore, cache, half_open, writer::WriteRequest};
 use crate::types::{Entry, LogId, TypeConfig, Vote};
 
-/// Bytes of entries in one message to a peer: well under gRPC's limit, and large enough that the cost
-/// of a message does not count.
-pub(super) const READ_BYTES: usize = 2 << 20;
+/// Maximum size of the entries in one replication message. Well below the gRPC limit, yet large
+/// enough to amortize per-message overhead.
+pub(super) const MAX_READ_BYTES: usize = 2 << 20;
 
 impl RaftLogReader<TypeConfig> for LogStore {
     async fn try_get_log_entries<R>(&mut self, range: R) -> io::Result<Vec<Entry>>
@@ -30,7 +29,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        self.read(start, end, READ_BYTES)
+        self.read(start, end, MAX_READ_BYTES)
     }
 
     async fn entries_stream<R>(
@@ -41,13 +40,13 @@ impl RaftLogReader<TypeConfig> for LogStore {
         R: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
         let (start, end) = half_open(&range);
-        let pieces = Pieces {
+        let chunks = ChunkedEntries {
             log: self.clone(),
             next: start,
             end,
-            piece: Vec::new().into_iter(),
+            chunk: Vec::new().into_iter(),
         };
-        futures_util::stream::iter(pieces)
+        futures_util::stream::iter(chunks)
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
@@ -55,33 +54,33 @@ impl RaftLogReader<TypeConfig> for LogStore {
     }
 }
 
-/// A range of entries, read piece by piece.
-struct Pieces {
+/// Iterator that reads a range of entries in bounded chunks.
+struct ChunkedEntries {
     log: LogStore,
     next: u64,
     end: u64,
-    piece: std::vec::IntoIter<Entry>,
+    chunk: std::vec::IntoIter<Entry>,
 }
 
-impl Iterator for Pieces {
+impl Iterator for ChunkedEntries {
     type Item = io::Result<Entry>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        if let Some(entry) = self.piece.next() {
+        if let Some(entry) = self.chunk.next() {
             self.next = entry.log_id.index + 1;
             return Some(Ok(entry));
         }
         if self.next >= self.end {
             return None;
         }
-        match self.log.read(self.next, self.end, READ_BYTES) {
-            Ok(entries) => self.piece = entries.into_iter(),
+        match self.log.read(self.next, self.end, MAX_READ_BYTES) {
+            Ok(entries) => self.chunk = entries.into_iter(),
             Err(error) => {
                 self.end = self.next;
                 return Some(Err(error));
             }
         }
-        let entry = self.piece.next()?;
+        let entry = self.chunk.next()?;
         self.next = entry.log_id.index + 1;
         Some(Ok(entry))
     }
@@ -106,24 +105,28 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         let vote = *vote;
         failpoint::pass(Failpoint::VoteBeforeSave);
-        let mut stood = self.stood();
-        stood.insert(vote.leader_id.node_id, vote.leader_id.term);
-        self.written(|done| Write::Vote { vote, stood, done })
-            .await?;
+        let mut vote_history = self.vote_history();
+        vote_history.insert(vote.leader_id.node_id, vote.leader_id.term);
+        self.write_and_wait(|done| WriteRequest::Vote {
+            vote,
+            vote_history,
+            done,
+        })
+        .await?;
         failpoint::pass(Failpoint::VoteSaved);
         let mut state = self.shared.lock();
         state.vote = Some(vote);
         state
-            .stood
+            .vote_history
             .insert(vote.leader_id.node_id, vote.leader_id.term);
         Ok(())
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         if let Some(committed) = committed {
-            self.is_decided(committed.index);
+            self.mark_committed(committed.index);
         }
-        self.writer.send(Write::Committed(committed))
+        self.writer.send(WriteRequest::Committed(committed))
     }
 
     async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
@@ -144,15 +147,16 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 state.cache.push(entry.clone());
             }
         }
-        self.writer.send(Write::Append { entries, flushed })
+        self.writer.send(WriteRequest::Append { entries, flushed })
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
         let index = last.map_or(0, |last| last.index + 1);
-        self.check_undecided(index)?;
-        self.written(|done| Write::TruncateFrom { index, done })
+        self.check_uncommitted(index)?;
+        self.write_and_wait(|done| WriteRequest::TruncateFrom { index, done })
             .await?;
-        // Not before the writer is done: until then it reports older appends as on disk.
+        // Update the cache only after the writer has finished, because until then it may still mark
+        // older appends as durable.
         let mut state = self.shared.lock();
         state.cache.truncate_from(index);
         state.size.truncate_from(index);
@@ -164,56 +168,59 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn purge(&mut self, upto: LogId) -> io::Result<()> {
         failpoint::pass(Failpoint::PurgeBeforeWrite);
-        self.written(|done| Write::Purge { upto, done }).await?;
+        self.write_and_wait(|done| WriteRequest::Purge { upto, done })
+            .await?;
         failpoint::pass(Failpoint::Purged);
         let mut state = self.shared.lock();
         state.cache.purge(upto.index);
         state.size.purge(upto.index);
-        // By index: a checkpoint can end the log at an entry of an earlier term than one that was never decided.
-        state.purged = Some(further(state.purged, upto));
-        state.last = Some(further(state.last, upto));
+        // Compare indexes, not log IDs: a checkpoint can end at an entry with a lower term than an
+        // uncommitted entry in the log.
+        state.purged = Some(max_by_index(state.purged, upto));
+        state.last = Some(max_by_index(state.last, upto));
         Ok(())
     }
 }
 
 impl LogStore {
-    /// Adds entries at the end, and waits until they are on disk.
-    pub async fn add(&mut self, entries: Vec<Entry>) -> io::Result<()> {
-        let (told, flushed) = TypeConfig::oneshot::<io::Result<()>>();
-        self.append(entries, IOFlushed::signal(told)).await?;
-        let ended = || io::Error::other("the log writer has ended");
+    /// Appends entries and waits until they are durable.
+    pub async fn append_durably(&mut self, entries: Vec<Entry>) -> io::Result<()> {
+        let (sender, flushed) = TypeConfig::oneshot::<io::Result<()>>();
+        self.append(entries, IOFlushed::signal(sender)).await?;
+        let ended = || io::Error::other("the log writer has stopped");
         flushed.await.map_err(|_| ended())?
     }
 
-    /// Refuses to cut off, from this index on, what was decided: no leader can have other entries there unless a quorum has
-    /// lost them.
-    fn check_undecided(&self, index: u64) -> io::Result<()> {
-        let decided = self.shared.lock().decided;
-        let Some(decided) = decided.filter(|decided| *decided >= index) else {
+    /// Rejects a truncation from `index` that would remove committed entries. A leader can only
+    /// have conflicting entries in that range if a quorum lost data.
+    fn check_uncommitted(&self, index: u64) -> io::Result<()> {
+        let committed = self.shared.lock().committed_index;
+        let Some(committed) = committed.filter(|committed| *committed >= index) else {
             return Ok(());
         };
         let text = format!(
-            "the leader has other entries than this member from {index} on, though those up to {decided} were decided here. \
-             That comes of files that were rolled back, here or on other members. Nothing was removed: stop all members, and \
-             keep their directories until it is clear whose are right"
+            "the leader's log conflicts with this member's log from entry {index}, although \
+             entries up to {committed} are committed here. Files were rolled back on this \
+             member or on other members. No entries were removed. Stop all members and keep \
+             their data directories until you have determined which are correct"
         );
         Err(io::Error::new(io::ErrorKind::InvalidData, text))
     }
 
-    pub(super) async fn written(
+    pub(super) async fn write_and_wait(
         &self,
-        write: impl FnOnce(oneshot::Sender<io::Result<()>>) -> Write,
+        write: impl FnOnce(oneshot::Sender<io::Result<()>>) -> WriteRequest,
     ) -> io::Result<()> {
         let (done, written) = oneshot::channel();
         self.writer.send(write(done))?;
         written
             .await
-            .map_err(|_| io::Error::other("the log writer has ended"))?
+            .map_err(|_| io::Error::other("the log writer has stopped"))?
     }
 }
 
-/// Whichever is further in the log. Raft's own order of ids is by term first.
-fn further(known: Option<LogId>, upto: LogId) -> LogId {
+/// Returns the log ID with the higher index. Raft's own ordering compares terms first.
+fn max_by_index(known: Option<LogId>, upto: LogId) -> LogId {
     match known {
         Some(known) if known.index >= upto.index => known,
         _ => upto,
@@ -232,15 +239,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_log_that_is_purged_beyond_its_end_ends_there_whatever_the_terms() {
+    async fn purge_past_end_advances_last_log_id_regardless_of_term() {
         let directory = tempfile::tempdir().unwrap();
         let mut log = LogStore::open(directory.path(), 1 << 10).unwrap();
-        let undecided = (0..=4).map(|index| Entry {
+        let uncommitted = (0..=4).map(|index| Entry {
             log_id: id(6, index),
             payload: EntryPayload::Blank,
         });
-        log.append(undecided, IOFlushed::noop()).await.unwrap();
-        // What a checkpoint contains, which the leader of term 7 sent.
+        log.append(uncommitted, IOFlushed::noop()).await.unwrap();
+        // Purge up to a checkpoint sent by the leader of term 7.
         log.purge(id(5, 10)).await.unwrap();
         let state = log.get_log_state().await.unwrap();
         assert_eq!(state.last_purged_log_id, Some(id(5, 10)));
@@ -256,7 +263,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_was_decided_is_never_cut_off() {
+    async fn committed_entries_are_never_truncated() {
         let directory = tempfile::tempdir().unwrap();
         let mut log = LogStore::open(directory.path(), 1 << 10).unwrap();
         let entries = (0..=9).map(|index| Entry {
@@ -268,8 +275,8 @@ mod tests {
         let refused = log.truncate_after(Some(id(1, 4))).await.unwrap_err();
         assert!(refused.to_string().contains("up to 5"), "{refused}");
         log.truncate_after(Some(id(1, 8))).await.unwrap();
-        // Applied, though nobody has told the log that it was decided.
-        log.is_decided(7);
+        // Entry 7 was applied, although its commit index was never saved to the log.
+        log.mark_committed(7);
         log.truncate_after(Some(id(1, 6))).await.unwrap_err();
         assert_eq!(log.last(), Some(id(1, 8)));
         drop(log);
@@ -280,7 +287,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_vote_that_is_cut_off_is_noticed() {
+    async fn truncated_vote_record_is_detected_on_open() {
         let directory = tempfile::tempdir().unwrap();
         let mut log = LogStore::open(directory.path(), 1 << 10).unwrap();
         let entries = [0, 1].map(|index| Entry {
@@ -288,7 +295,7 @@ mod tests {
             payload: EntryPayload::Blank,
         });
         log.append(entries, IOFlushed::noop()).await.unwrap();
-        // Answered, what was asked for before is on disk: the next vote is a write of its own.
+        // Saving a vote flushes all earlier writes, so the second vote is a separate write.
         log.save_vote(&Vote::new(1, 1)).await.unwrap();
         log.save_vote(&Vote::new(7, 1)).await.unwrap();
         drop(log);
@@ -301,6 +308,6 @@ mod tests {
         let file = std::fs::File::options().write(true).open(newest).unwrap();
         file.set_len(file.metadata().unwrap().len() - 1).unwrap();
         let error = LogStore::open(directory.path(), 1 << 10).err().unwrap();
-        assert!(error.to_string().contains("votes among them"), "{error}");
+        assert!(error.to_string().contains("including votes"), "{error}");
     }
 }

@@ -1,10 +1,14 @@
-//! How far the log was acknowledged, beside the log: so that a log that ends earlier is known to be damaged.
+//! Records the last acknowledged write in a separate file, so that a truncated log is detected.
 //!
-//! RocksDB drops an unfinished write at the end of its own log, and cannot tell it from a finished one that was cut
-//! off, or whose length was spoilt, later. This file can: it is written after each flush, before anybody is told. It
-//! counts writes, votes among them, by RocksDB's own sequence number; the index of the last entry is there for people, and
-//! for what was written before writes were counted. It is flushed only when the index is lowered, since it may claim too
-//! little, and never too much.
+//! RocksDB discards an incomplete record at the end of its write-ahead log, and cannot distinguish
+//! such a record from a complete record that was later truncated or whose length field was
+//! corrupted. The watermark can, because it is written after each flush and before the write is
+//! acknowledged.
+//!
+//! Writes, including votes, are tracked by RocksDB's sequence number. The last entry index is also
+//! stored, for error messages and for files written before sequence numbers were tracked. The file
+//! is only synced when the index is lowered: a watermark that is too low is harmless, but it must
+//! never be too high.
 
 use std::{
     fs::{File, OpenOptions},
@@ -13,116 +17,116 @@ use std::{
     path::Path,
 };
 
-/// A number and its checksum.
-const BYTES: usize = 12;
+/// Size of one field: a `u64` followed by its CRC-32C.
+const FIELD_BYTES: usize = 12;
 
-/// What was acknowledged for certain; 0 where that is not known.
+/// Lower bound on the acknowledged writes. A field is 0 if unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Acknowledged {
-    /// The last entry.
+    /// Index of the last acknowledged entry.
     pub(super) index: u64,
-    /// The last write, by RocksDB's sequence number, which never falls.
+    /// RocksDB sequence number of the last acknowledged write. Never decreases.
     pub(super) sequence: u64,
 }
 
-/// The file.
+/// The `ACKNOWLEDGED` file and its current contents.
 pub(super) struct Watermark {
     file: File,
-    said: Acknowledged,
+    value: Acknowledged,
 }
 
 impl Watermark {
-    /// Opens it in the log's directory.
+    /// Opens or creates the watermark file in the log's directory.
     pub(super) fn open(directory: &Path) -> io::Result<Self> {
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(false);
         let file = options.open(directory.join("ACKNOWLEDGED"))?;
-        let said = Acknowledged {
+        let value = Acknowledged {
             index: read(&file, 0)?,
-            sequence: read(&file, BYTES as u64)?,
+            sequence: read(&file, FIELD_BYTES as u64)?,
         };
-        Ok(Self { file, said })
+        Ok(Self { file, value })
     }
 
-    /// What it says.
-    pub(super) fn said(&self) -> Acknowledged {
-        self.said
+    pub(super) fn value(&self) -> Acknowledged {
+        self.value
     }
 
-    /// What comes after this index is about to go: an older claim must not come back.
+    /// Durably lowers the index before a truncation, so that the higher value cannot reappear after
+    /// a crash.
     pub(super) fn lower(&mut self, index: u64) -> io::Result<()> {
-        self.said.index = index;
+        self.value.index = index;
         self.write()?;
         self.file.sync_data()
     }
 
-    /// Every write up to this one is on disk and about to be acknowledged, and so are the entries up to `last` if any
-    /// were written.
+    /// Records that all writes up to `sequence` are durable and about to be acknowledged. `last` is
+    /// the last entry index, if entries were written.
     pub(super) fn raise(&mut self, last: Option<u64>, sequence: u64) -> io::Result<()> {
-        let index = last.unwrap_or(self.said.index);
-        self.said = Acknowledged { index, sequence };
+        let index = last.unwrap_or(self.value.index);
+        self.value = Acknowledged { index, sequence };
         self.write()
     }
 
     fn write(&self) -> io::Result<()> {
-        let mut bytes = [0; 2 * BYTES];
-        for (number, place) in [self.said.index, self.said.sequence]
+        let mut bytes = [0; 2 * FIELD_BYTES];
+        for (number, field) in [self.value.index, self.value.sequence]
             .iter()
-            .zip(bytes.chunks_exact_mut(BYTES))
+            .zip(bytes.chunks_exact_mut(FIELD_BYTES))
         {
             let number = number.to_be_bytes();
-            place[..8].copy_from_slice(&number);
-            place[8..].copy_from_slice(&crc32c::crc32c(&number).to_be_bytes());
+            field[..8].copy_from_slice(&number);
+            field[8..].copy_from_slice(&crc32c::crc32c(&number).to_be_bytes());
         }
         self.file.write_all_at(&bytes, 0)
     }
 }
 
-/// The number at an offset; 0 if there is none, or it was torn.
+/// Reads the field at `offset`. Returns 0 if the field is missing or its checksum does not match.
 fn read(file: &File, offset: u64) -> io::Result<u64> {
-    let mut bytes = [0; BYTES];
+    let mut bytes = [0; FIELD_BYTES];
     match file.read_exact_at(&mut bytes, offset) {
         Ok(()) => {}
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(0),
         Err(error) => return Err(error),
     }
     let (number, crc) = bytes.split_at(8);
-    let whole = crc32c::crc32c(number).to_be_bytes() == crc;
-    let number = u64::from_be_bytes(number.try_into().expect("eight bytes"));
-    Ok(if whole { number } else { 0 })
+    let is_valid = crc32c::crc32c(number).to_be_bytes() == crc;
+    let number = u64::from_be_bytes(number.try_into().expect("the slice is eight bytes long"));
+    Ok(if is_valid { number } else { 0 })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn said(directory: &Path) -> (u64, u64) {
-        let said = Watermark::open(directory).unwrap().said();
-        (said.index, said.sequence)
+    fn read_watermark(directory: &Path) -> (u64, u64) {
+        let value = Watermark::open(directory).unwrap().value();
+        (value.index, value.sequence)
     }
 
     #[test]
-    fn a_watermark_that_is_torn_claims_nothing() {
+    fn torn_watermark_field_reads_as_zero() {
         let directory = tempfile::tempdir().unwrap();
-        assert_eq!(said(directory.path()), (0, 0));
+        assert_eq!(read_watermark(directory.path()), (0, 0));
         let mut watermark = Watermark::open(directory.path()).unwrap();
         watermark.raise(Some(77), 500).unwrap();
         watermark.raise(None, 501).unwrap();
-        assert_eq!(said(directory.path()), (77, 501));
+        assert_eq!(read_watermark(directory.path()), (77, 501));
         watermark.file.write_all_at(&[9], 7).unwrap();
-        assert_eq!(said(directory.path()), (0, 501));
+        assert_eq!(read_watermark(directory.path()), (0, 501));
         watermark.file.write_all_at(&[9], 19).unwrap();
-        assert_eq!(said(directory.path()), (0, 0));
+        assert_eq!(read_watermark(directory.path()), (0, 0));
     }
 
     #[test]
-    fn a_watermark_from_before_writes_were_counted_is_of_entries_alone() {
+    fn old_watermark_without_sequence_number_is_readable() {
         let directory = tempfile::tempdir().unwrap();
         let mut watermark = Watermark::open(directory.path()).unwrap();
         watermark.raise(Some(77), 500).unwrap();
-        watermark.file.set_len(BYTES as u64).unwrap();
-        assert_eq!(said(directory.path()), (77, 0));
+        watermark.file.set_len(FIELD_BYTES as u64).unwrap();
+        assert_eq!(read_watermark(directory.path()), (77, 0));
         watermark.lower(70).unwrap();
-        assert_eq!(said(directory.path()), (70, 500));
+        assert_eq!(read_watermark(directory.path()), (70, 500));
     }
 }

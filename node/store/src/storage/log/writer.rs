@@ -1,8 +1,8 @@
-//! The one thread that writes the log: everything that waits is written as one batch and flushed once.
+//! The log writer thread. All pending writes are combined into one batch and flushed together.
 //!
-//! Order is kept: what is asked for later never reaches the disk before what was asked for earlier, votes
-//! and entries alike. After a failed write nothing is written any more, since the log on disk could have
-//! a hole. Knows nothing of Raft but the order it demands.
+//! Votes and entries reach the disk in submission order. After a failed write, all further writes
+//! fail, since they could leave a gap in the log. This module depends on Raft only for that
+//! ordering requirement.
 
 use std::{
     collections::BTreeMap,
@@ -17,91 +17,92 @@ use std::{
 
 use anneal_failpoint::{self as failpoint, Failpoint};
 use anneal_seal::Seals;
-use anneal_telemetry::{measures::MEASURES, pace::Total};
+use anneal_telemetry::{metrics::METRICS, pace::ByteCounter};
 use openraft::storage::IOFlushed;
 use prost::Message;
 use rocksdb::{DB, WriteBatch};
 use tokio::sync::{oneshot, watch};
 
-use super::{COMMITTED, PURGED, ROSTER, STOOD, Shared, VOTE, watermark::Watermark};
+use super::{COMMITTED, LogShared, PURGED, ROSTER, VOTE, VOTE_HISTORY, watermark::Watermark};
 use crate::{
     codec,
     storage::{Database, io_error},
     types::{Entry, LogId, TypeConfig, Vote},
 };
 
-/// Bytes of one group: a flush of 1 MiB costs little more than one of 4 KiB; a larger one delays the first in it.
-const GROUP_BYTES: usize = 4 << 20;
-/// Writes of one group, for the same reason.
-const GROUP_WRITES: usize = 4096;
-/// Writes that may wait; who asks for more waits with them.
-const QUEUE_WRITES: usize = 8192;
+/// Maximum size of a group. Flushing 1 MiB costs little more than flushing 4 KiB, but a larger
+/// group delays its first write.
+const MAX_GROUP_BYTES: usize = 4 << 20;
+/// Maximum number of writes per group, which bounds the delay of the first write.
+const MAX_GROUP_WRITES: usize = 4096;
+/// Capacity of the write queue. Senders block while the queue is full.
+const QUEUE_CAPACITY: usize = 8192;
 
-static WRITTEN: Total = Total::new("bytes written to the log");
+static WRITTEN: ByteCounter = ByteCounter::new("bytes written to the log");
 
-/// One thing to write, and whom to tell.
-pub(super) enum Write {
+/// A request to the writer thread, with its completion callback if any.
+pub(super) enum WriteRequest {
     Append {
         entries: Vec<Entry>,
         flushed: IOFlushed<TypeConfig>,
     },
     Vote {
         vote: Vote,
-        /// All members that this one has voted for or followed, with their last term. From the last vote alone, one that
-        /// stood earlier, and whose files were rolled back since, could not be told so.
-        stood: BTreeMap<u64, u64>,
-        done: Done,
+        /// The latest term in which this member voted for or followed each member. The last vote
+        /// alone is not enough to detect an earlier candidate whose files were rolled back.
+        vote_history: BTreeMap<u64, u64>,
+        done: ResultSender,
     },
-    /// Not worth a flush of its own: what is lost of it is found again from the leader.
+    /// Saves the commit index without a flush, since a lost value is recovered from the leader.
     Committed(Option<LogId>),
-    /// Nor is this, unless somebody waits for it: others know it too.
+    /// Saves the roster. Only flushed if `done` is set, since peers hold the same information.
     Roster {
         roster: Vec<u8>,
-        done: Option<Done>,
+        done: Option<ResultSender>,
     },
     TruncateFrom {
         index: u64,
-        done: Done,
+        done: ResultSender,
     },
     Purge {
         upto: LogId,
-        done: Done,
+        done: ResultSender,
     },
 }
 
-/// Tells whoever asked for a write how it ended.
-pub(super) type Done = oneshot::Sender<io::Result<()>>;
+/// Reports the result of a write to the requester.
+pub(super) type ResultSender = oneshot::Sender<io::Result<()>>;
 
-/// The way to the writer thread; when the last one is dropped, the thread writes what waits and ends.
-pub(super) struct Writer {
-    queue: Option<SyncSender<Write>>,
+/// Handle to the writer thread. On drop, the thread finishes the queued writes and exits.
+pub(super) struct LogWriter {
+    queue: Option<SyncSender<WriteRequest>>,
     thread: Option<JoinHandle<()>>,
-    /// Its sender goes with the thread.
+    /// The thread owns the sender, so the channel closes when the thread exits.
     alive: watch::Receiver<()>,
 }
 
-impl Writer {
+impl LogWriter {
     pub(super) fn start(
         db: Arc<Database>,
-        shared: Arc<Shared>,
+        shared: Arc<LogShared>,
         acknowledged: Watermark,
         seals: Seals,
     ) -> io::Result<Self> {
-        let (queue, waiting) = sync_channel(QUEUE_WRITES);
-        let (living, alive) = watch::channel(());
+        let (queue, receiver) = sync_channel(QUEUE_CAPACITY);
+        let (alive_tx, alive) = watch::channel(());
         let thread = std::thread::Builder::new()
             .name("log-writer".into())
             .spawn(move || {
-                // Dropped by a panic too.
-                let _living = living;
-                Loop {
+                // The sender is also dropped if the thread panics.
+                let _alive_tx = alive_tx;
+                WriterLoop {
                     db,
                     shared,
                     seals,
                     acknowledged,
                     failed: None,
                 }
-                .run(&waiting);
+                .run(&receiver);
             })?;
         Ok(Self {
             queue: Some(queue),
@@ -110,46 +111,46 @@ impl Writer {
         })
     }
 
-    /// Ends with an error once the thread has ended, in whichever way.
+    /// Returns a watch whose `changed` method fails once the thread has exited or panicked.
     pub(super) fn alive(&self) -> watch::Receiver<()> {
         self.alive.clone()
     }
 
-    pub(super) fn send(&self, write: Write) -> io::Result<()> {
-        let gone = || io::Error::other("the log writer has ended");
+    pub(super) fn send(&self, write: WriteRequest) -> io::Result<()> {
+        let stopped = || io::Error::other("the log writer has stopped");
         self.queue
             .as_ref()
-            .ok_or_else(gone)?
+            .ok_or_else(stopped)?
             .send(write)
-            .map_err(|_| gone())
+            .map_err(|_| stopped())
     }
 }
 
-impl Drop for Writer {
+impl Drop for LogWriter {
     fn drop(&mut self) {
         self.queue = None;
         if let Some(thread) = self.thread.take() {
-            // A panic of the writer has been reported by its own thread.
+            // The writer thread has already reported its own panic.
             let _ = thread.join();
         }
     }
 }
 
-struct Loop {
+struct WriterLoop {
     db: Arc<Database>,
-    shared: Arc<Shared>,
+    shared: Arc<LogShared>,
     seals: Seals,
     acknowledged: Watermark,
     failed: Option<(io::ErrorKind, String)>,
 }
 
-impl Loop {
-    fn run(mut self, waiting: &Receiver<Write>) {
-        while let Ok(first) = waiting.recv() {
-            let mut group = Group::default();
+impl WriterLoop {
+    fn run(mut self, receiver: &Receiver<WriteRequest>) {
+        while let Ok(first) = receiver.recv() {
+            let mut group = WriteGroup::default();
             group.add(&self.db, &self.seals, first);
             while !group.is_full() {
-                match waiting.try_recv() {
+                match receiver.try_recv() {
                     Ok(write) => group.add(&self.db, &self.seals, write),
                     Err(TryRecvError::Empty | TryRecvError::Disconnected) => break,
                 }
@@ -158,7 +159,7 @@ impl Loop {
         }
     }
 
-    fn write(&mut self, group: Group) {
+    fn write(&mut self, group: WriteGroup) {
         let result = match &self.failed {
             Some((kind, text)) => Err(io::Error::new(*kind, text.clone())),
             None => self.write_group(group.batch, group.sync, group.truncated_to, group.last),
@@ -167,20 +168,20 @@ impl Loop {
             self.failed
                 .get_or_insert_with(|| (error.kind(), error.to_string()));
         }
-        for told in group.told {
+        for completion in group.completions {
             let result = match &result {
                 Ok(()) => Ok(()),
                 Err(error) => Err(io::Error::new(error.kind(), error.to_string())),
             };
-            match told {
-                Told::Appended { last, flushed } => {
+            match completion {
+                Completion::Appended { last, flushed } => {
                     if let (Ok(()), Some(last)) = (&result, last) {
-                        self.shared.durable(last);
+                        self.shared.mark_durable(last);
                     }
                     flushed.io_completed(result);
                 }
-                // Nobody waits any more: then nobody needs the answer.
-                Told::Done(done) => drop(done.send(result)),
+                // Sending only fails if the requester is no longer waiting.
+                Completion::Reply(done) => drop(done.send(result)),
             }
         }
     }
@@ -202,9 +203,9 @@ impl Loop {
             return Ok(());
         }
         failpoint::pass(Failpoint::LogBeforeFlush);
-        let began = Instant::now();
+        let started = Instant::now();
         self.db.flush_wal(true).map_err(io_error)?;
-        MEASURES.flushed(began.elapsed());
+        METRICS.record_flush(started.elapsed());
         failpoint::pass(Failpoint::LogBeforeWatermark);
         let sequence = self.db.latest_sequence_number();
         self.acknowledged.raise(last, sequence)?;
@@ -213,37 +214,37 @@ impl Loop {
     }
 }
 
-enum Told {
+enum Completion {
     Appended {
         last: Option<u64>,
         flushed: IOFlushed<TypeConfig>,
     },
-    Done(Done),
+    Reply(ResultSender),
 }
 
-/// Writes that reach the disk together.
+/// A group of writes that is written and flushed together.
 #[derive(Default)]
-struct Group {
+struct WriteGroup {
     batch: WriteBatch,
     writes: usize,
     sync: bool,
-    /// The last index kept, if some go.
+    /// Last index that remains after a truncation, if the group contains a truncation.
     truncated_to: Option<u64>,
-    /// The last index written.
+    /// Index of the last entry appended by this group.
     last: Option<u64>,
-    told: Vec<Told>,
+    completions: Vec<Completion>,
 }
 
-impl Group {
+impl WriteGroup {
     fn is_full(&self) -> bool {
-        self.batch.size_in_bytes() >= GROUP_BYTES || self.writes >= GROUP_WRITES
+        self.batch.size_in_bytes() >= MAX_GROUP_BYTES || self.writes >= MAX_GROUP_WRITES
     }
 
-    fn add(&mut self, db: &DB, seals: &Seals, write: Write) {
-        let (log, meta) = (super::entries_of(db), super::meta_of(db));
+    fn add(&mut self, db: &DB, seals: &Seals, write: WriteRequest) {
+        let (log, meta) = (super::entries_cf(db), super::meta_cf(db));
         self.writes += 1;
         match write {
-            Write::Append { entries, flushed } => {
+            WriteRequest::Append { entries, flushed } => {
                 self.sync = true;
                 let last = entries.last().map(|entry| entry.log_id.index);
                 self.last = last.or(self.last);
@@ -252,43 +253,54 @@ impl Group {
                     let record = codec::raft::sealed_record(entry, seals);
                     self.batch.put_cf(log, key, record);
                 }
-                self.told.push(Told::Appended { last, flushed });
+                self.completions
+                    .push(Completion::Appended { last, flushed });
             }
-            Write::Vote { vote, stood, done } => {
+            WriteRequest::Vote {
+                vote,
+                vote_history,
+                done,
+            } => {
                 self.sync = true;
                 self.batch
                     .put_cf(meta, VOTE, codec::raft::vote(&vote).encode_to_vec());
-                self.batch
-                    .put_cf(meta, STOOD, codec::raft::stood(&stood).encode_to_vec());
-                self.told.push(Told::Done(done));
+                self.batch.put_cf(
+                    meta,
+                    VOTE_HISTORY,
+                    codec::raft::vote_history(&vote_history).encode_to_vec(),
+                );
+                self.completions.push(Completion::Reply(done));
             }
-            Write::Committed(None) => self.batch.delete_cf(meta, COMMITTED),
-            Write::Committed(Some(id)) => {
+            WriteRequest::Committed(None) => self.batch.delete_cf(meta, COMMITTED),
+            WriteRequest::Committed(Some(id)) => {
                 self.batch
                     .put_cf(meta, COMMITTED, codec::raft::log_id(&id).encode_to_vec());
             }
-            Write::Roster { roster, done } => {
+            WriteRequest::Roster { roster, done } => {
                 self.batch.put_cf(meta, ROSTER, roster);
                 self.sync |= done.is_some();
-                self.told.extend(done.map(Told::Done));
+                self.completions.extend(done.map(Completion::Reply));
             }
-            Write::TruncateFrom { index, done } => {
-                // What replaces these entries may be in a checkpoint, which is flushed by itself: they must not come back
-                // beside it.
+            WriteRequest::TruncateFrom { index, done } => {
+                // Sync the truncation. A checkpoint that replaces these entries is synced
+                // separately, and the entries must not reappear next to it after a crash.
                 self.sync = true;
-                let kept = index.saturating_sub(1);
-                self.truncated_to = Some(self.truncated_to.map_or(kept, |other| other.min(kept)));
+                let last_kept = index.saturating_sub(1);
+                self.truncated_to = Some(
+                    self.truncated_to
+                        .map_or(last_kept, |other| other.min(last_kept)),
+                );
                 self.last = None;
                 self.batch
                     .delete_range_cf(log, index.to_be_bytes(), u64::MAX.to_be_bytes());
-                self.told.push(Told::Done(done));
+                self.completions.push(Completion::Reply(done));
             }
-            Write::Purge { upto, done } => {
+            WriteRequest::Purge { upto, done } => {
                 let id = codec::raft::log_id(&upto).encode_to_vec();
                 self.batch.put_cf(meta, PURGED, id);
                 let end = (upto.index + 1).to_be_bytes();
                 self.batch.delete_range_cf(log, 0u64.to_be_bytes(), end);
-                self.told.push(Told::Done(done));
+                self.completions.push(Completion::Reply(done));
             }
         }
     }

@@ -1,6 +1,6 @@
 //! Creates one object of every type.
 
-use anneal_provider::Checked;
+use anneal_provider::ConstraintCheck;
 use serde_json::{Value, json};
 
 use crate::support::{Cloud, Resource};
@@ -15,7 +15,7 @@ pub(super) struct Catalog<'a> {
 }
 
 impl<'a> Catalog<'a> {
-    /// Leaves out the types whose service a real cloud lacks.
+    /// Creates the objects, skipping types whose service a real cloud lacks.
     pub(super) async fn create(cloud: &'a Cloud) -> Self {
         let mut catalog = Self {
             cloud,
@@ -36,11 +36,11 @@ impl<'a> Catalog<'a> {
             catalog.add(type_name, quota).await;
         }
         let octavia = cloud.check("octavia.loadbalancer", &json!("any")).await;
-        if !matches!(octavia, Checked::NotKnown(_)) {
+        if !matches!(octavia, ConstraintCheck::NotKnown(_)) {
             catalog.load_balancer(&project, &subnet).await;
         }
         let location = std::env::var("ANNEAL_TEST_IMAGE_URL").ok();
-        let fake = cloud.stand_in.as_ref().map(|_| "http://127.0.0.1/image");
+        let fake = cloud.fake.as_ref().map(|_| "http://127.0.0.1/image");
         if let Some(location) = fake.or(location.as_deref()) {
             let image = json!({
                 "location": location, "disk_format": "raw", "container_format": "bare", "tags": ["a"],

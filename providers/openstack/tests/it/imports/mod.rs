@@ -5,19 +5,19 @@ mod catalog;
 use std::collections::BTreeSet;
 
 use anneal_provider::{
-    ActionKind, Aim, PlanRequest, PlannedAction, Prior, Provider, ReadRequest, Verdict,
+    ActionKind, Aim, FailureEffect, PlanRequest, PlannedAction, Prior, Provider, ReadRequest,
 };
 use serde_json::{Value, json};
 
 use self::catalog::{Catalog, heat_id};
-use crate::support::{Cloud, Ground, Resource, found, prior, values, writes_during};
+use crate::support::{Cloud, Fixtures, Resource, found, prior, values, writes_during};
 
 const GROUP: &str = "OS::Neutron::SecurityGroup";
 const SERVER: &str = "OS::Nova::Server";
 const SUBNET: &str = "OS::Neutron::Subnet";
 const NO_DRIFT: [&str; 0] = [];
 
-/// Asserts that at most one request was sent, and that it carries nothing but the ownership tag.
+/// Asserts that at most one write was sent, and that the write contains only the ownership tag.
 fn assert_only_tagged(writes: &[String], type_name: &str) {
     assert!(writes.len() <= 1, "{type_name}: {writes:#?}");
     for write in writes {
@@ -35,11 +35,11 @@ fn has_generated_id(type_name: &str) -> bool {
 
 #[tokio::test]
 async fn every_type_is_found_after_a_lost_cluster_and_imports_with_an_empty_plan() {
-    let Some(cloud) = Cloud::of_admin().await else {
+    let Some(cloud) = Cloud::try_start_as_admin().await else {
         return;
     };
     let originals = Catalog::create(&cloud).await.resources;
-    if cloud.stand_in.is_some() {
+    if cloud.fake.is_some() {
         let covered: BTreeSet<&str> = originals.iter().map(|it| it.type_name).collect();
         let all = cloud.provider.schemas().iter().map(|it| it.name.as_str());
         assert_eq!(covered, all.collect(), "every type needs a catalog entry");
@@ -72,7 +72,8 @@ async fn every_type_is_found_after_a_lost_cluster_and_imports_with_an_empty_plan
         }
         imported.push(resource);
     }
-    // Each delete fails if an earlier one left something behind, such as a server's implicit port.
+    // A delete fails if an earlier delete leaked a dependent object, such as a server's implicit
+    // port.
     for resource in imported.into_iter().rev() {
         resource.delete().await;
     }
@@ -91,21 +92,26 @@ async fn adoption_ignores_the_floating_ip_of_another_resource() {
 #[tokio::test]
 async fn an_object_in_error_is_refused_and_left_untouched() {
     let cloud = Cloud::start().await;
-    let Some(stand_in) = &cloud.stand_in else {
+    let Some(fake) = &cloud.fake else {
         return;
     };
     let declared =
         json!({ "image": "tiny", "flavor": "m1.nano", "networks": [{ "network": "private" }] });
     let healthy = Resource::create(&cloud, "healthy", SERVER, declared.clone()).await;
-    stand_in.fail_servers("broken");
+    fake.fail_servers("broken");
     let failure = cloud.try_create("broken", SERVER, &declared).await;
-    let Verdict::LeftBehind(broken) = failure.expect_err("no host").verdict else {
-        panic!("the server stays in ERROR");
+    let FailureEffect::LeftBehind(broken) =
+        failure.expect_err("the server should fail to boot").verdict
+    else {
+        panic!("the server should be left behind in ERROR");
     };
     let mut resource = healthy.in_new_cluster();
     let writes = writes_during(&cloud, async {
         let refused = resource.try_import(&broken.physical_id).await;
-        assert_eq!(refused.expect_err("refused").verdict, Verdict::NothingDone);
+        assert_eq!(
+            refused.expect_err("refused").verdict,
+            FailureEffect::NothingDone
+        );
     });
     assert_eq!(writes.await, [""; 0]);
 }
@@ -127,7 +133,13 @@ async fn a_different_immutable_property_is_refused_by_the_import_and_its_preview
             aim: Some(Aim::new(ActionKind::Update, Some(&properties))),
         };
         let ctx = cloud.call("preview");
-        let read = found(cloud.provider.read(&ctx, request).await.expect("a read"));
+        let read = found(
+            cloud
+                .provider
+                .read(&ctx, request)
+                .await
+                .expect("the read should succeed"),
+        );
         let request = PlanRequest {
             type_name: SUBNET,
             prior: Some(prior(&read.made)),
@@ -135,7 +147,12 @@ async fn a_different_immutable_property_is_refused_by_the_import_and_its_preview
             unknown: &[],
             config: &ctx.config,
         };
-        cloud.provider.plan(request).await.expect("a plan").action
+        cloud
+            .provider
+            .plan(request)
+            .await
+            .expect("planning should succeed")
+            .action
     };
     let mut resource = subnet.in_new_cluster();
     assert_eq!(preview(&resource.declared).await, PlannedAction::Nothing);
@@ -162,22 +179,24 @@ async fn a_different_immutable_property_is_refused_by_the_import_and_its_preview
 #[tokio::test]
 async fn a_composite_id_must_name_the_declared_link() {
     let cloud = Cloud::start().await;
-    let mut ground = Ground::of(&cloud);
-    let (net, subnet) = ground.network("10.96.0.0/24").await;
-    let router = ground.add("router", "OS::Neutron::Router", json!({})).await;
+    let mut fixtures = Fixtures::new(&cloud);
+    let (net, subnet) = fixtures.network("10.96.0.0/24").await;
+    let router = fixtures
+        .add("router", "OS::Neutron::Router", json!({}))
+        .await;
     let declared = json!({ "router": router, "subnet": subnet });
     let link = Resource::create(&cloud, "link", "OS::Neutron::RouterInterface", declared).await;
     let other = format!("{router}:subnet_id={net}");
     assert!(link.in_new_cluster().try_import(&other).await.is_err());
     link.delete().await;
-    ground.clear().await;
+    fixtures.clear().await;
 }
 
 #[tokio::test]
 async fn an_imported_server_keeps_its_interfaces_password_and_flavor() {
     let cloud = Cloud::start().await;
-    let mut ground = Ground::of(&cloud);
-    let (_, subnet) = ground.network("10.97.0.0/24").await;
+    let mut fixtures = Fixtures::new(&cloud);
+    let (_, subnet) = fixtures.network("10.97.0.0/24").await;
     let networks = json!([{ "subnet": subnet }, { "network": "private" }]);
     let declared = json!({ "image": "tiny", "flavor": "m1.nano", "networks": networks });
     let original = Resource::create(&cloud, "server", SERVER, declared).await;
@@ -199,7 +218,7 @@ async fn an_imported_server_keeps_its_interfaces_password_and_flavor() {
     let flavor = &original.made.attributes["show"]["flavor"];
     assert_eq!(server.attribute("show").await["flavor"], *flavor);
     server.delete().await;
-    ground.clear().await;
+    fixtures.clear().await;
 }
 
 #[tokio::test]

@@ -1,6 +1,7 @@
-//! What the tests of the provider share: a cloud, calls, and the steps of an object's life.
+//! Shared test helpers: a cloud, call contexts, and wrappers for the provider operations.
 //!
-//! The cloud is the stand-in of `tests/openstack`, or a real one if `ANNEAL_TEST_CLOUD` names one of `clouds.yaml`.
+//! Tests use the fake cloud from `tests/openstack`, unless `ANNEAL_TEST_CLOUD` names an entry in
+//! `clouds.yaml`.
 
 mod resource;
 
@@ -10,10 +11,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anneal_openstack::OpenStackProvider;
-use anneal_openstack_stand_in::{Fault, StandIn};
+use anneal_openstack_stand_in::{FakeOpenStack, Fault};
 use anneal_provider::{
-    ActionKind, Aim, Applied, ApplyRequest, BootTime, CallContext, Checked, Failure, Found, Made,
-    Observed, Prior, Provider, ReadRequest, Values,
+    ActionKind, Aim, Applied, ApplyRequest, BootTime, CallContext, ConstraintCheck, Failure, Found,
+    ObjectState, Observed, Prior, Provider, ReadRequest, Values,
 };
 use serde_json::{Value, json};
 use tokio::sync::watch;
@@ -21,23 +22,24 @@ use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::resource::{Resource, writes_during};
 
-/// Names a real cloud of `clouds.yaml`.
+/// Environment variable that selects a real cloud from `clouds.yaml`.
 pub(crate) const REAL_CLOUD: &str = "ANNEAL_TEST_CLOUD";
-/// Names the same cloud with its administrator's credentials.
+/// Environment variable that selects the `clouds.yaml` entry with admin credentials for the same
+/// cloud.
 const REAL_CLOUD_OF_ADMIN: &str = "ANNEAL_TEST_ADMIN_CLOUD";
 
-/// A cloud and the provider that is tried on it.
+/// A fake or real cloud, and the provider under test.
 pub(crate) struct Cloud {
     pub(crate) provider: OpenStackProvider,
-    /// None if the cloud is a real one.
-    pub(crate) stand_in: Option<StandIn>,
+    /// The fake cloud, or `None` when testing against a real cloud.
+    pub(crate) fake: Option<FakeOpenStack>,
     config: Arc<Value>,
     lease: watch::Sender<BootTime>,
-    /// Tells this run's instances from those of others on the same cloud.
+    /// Unique prefix that separates this test's instances from other runs on the same cloud.
     run: String,
 }
 
-fn named(variable: &str) -> Option<String> {
+fn env_var(variable: &str) -> Option<String> {
     std::env::var(variable).ok().filter(|name| !name.is_empty())
 }
 
@@ -45,52 +47,53 @@ static RUNS: AtomicU64 = AtomicU64::new(0);
 
 impl Cloud {
     pub(crate) async fn start() -> Self {
-        Self::start_with(StandIn::env).await
+        Self::start_with(FakeOpenStack::env).await
     }
 
-    /// The same with its administrator's credentials, unless it is a real one.
+    /// Like [`Self::start`], but uses admin credentials on the fake cloud.
     pub(crate) async fn start_as_admin() -> Self {
-        Self::start_with(StandIn::admin_env).await
+        Self::start_with(FakeOpenStack::admin_env).await
     }
 
-    /// The same, also where a real one's administrator is known; none if that is not so.
-    pub(crate) async fn of_admin() -> Option<Self> {
-        if named(REAL_CLOUD).is_none() {
+    /// Starts with admin credentials. Returns `None` for a real cloud without
+    /// `ANNEAL_TEST_ADMIN_CLOUD`.
+    pub(crate) async fn try_start_as_admin() -> Option<Self> {
+        if env_var(REAL_CLOUD).is_none() {
             return Some(Self::start_as_admin().await);
         }
-        let name = named(REAL_CLOUD_OF_ADMIN)?;
+        let name = env_var(REAL_CLOUD_OF_ADMIN)?;
         let mut cloud = Self::start().await;
         cloud.config = Arc::new(json!({ "cloud": name }));
         Some(cloud)
     }
 
-    async fn start_with(credentials: fn(&StandIn) -> Vec<(&'static str, String)>) -> Self {
-        let real = named(REAL_CLOUD);
-        let (stand_in, config) = match real {
+    async fn start_with(credentials: fn(&FakeOpenStack) -> Vec<(&'static str, String)>) -> Self {
+        let real = env_var(REAL_CLOUD);
+        let (fake, config) = match real {
             Some(name) => (None, json!({ "cloud": name })),
             None => {
-                let stand_in = StandIn::start().await;
-                let config = config_of(credentials(&stand_in));
-                (Some(stand_in), config)
+                let fake = FakeOpenStack::start().await;
+                let config = config_of(credentials(&fake));
+                (Some(fake), config)
             }
         };
         let (lease, _) = watch::channel(BootTime::now().after(Duration::from_secs(3600)));
         let run = RUNS.fetch_add(1, Ordering::Relaxed);
         Self {
             provider: OpenStackProvider::default(),
-            stand_in,
+            fake,
             config: Arc::new(config),
             lease,
             run: format!("test-{}-{run}", std::process::id()),
         }
     }
 
-    /// Arranges a fault; false if the cloud is a real one, which has none.
+    /// Injects a fault. Returns `false` on a real cloud, which does not support fault injection.
     pub(crate) fn fault(&self, fault: Fault) -> bool {
-        if let Some(stand_in) = &self.stand_in {
-            stand_in.fault(fault);
+        if let Some(fake) = &self.fake {
+            fake.fault(fault);
         }
-        self.stand_in.is_some()
+        self.fake.is_some()
     }
 
     pub(crate) fn call(&self, resource: &str) -> CallContext {
@@ -117,13 +120,13 @@ impl Cloud {
     pub(crate) async fn forget_names(&self) {
         let port = json!({ "network": "no-such-network" });
         let created = self.try_create("none", "OS::Neutron::Port", &port).await;
-        created.expect_err("an unknown network");
+        created.expect_err("the unknown network should be rejected");
     }
 
-    /// Whether there is what a template calls so.
-    pub(crate) async fn check(&self, constraint: &str, called: &Value) -> Checked {
+    /// Checks a name or an ID against a custom constraint.
+    pub(crate) async fn check(&self, constraint: &str, reference: &Value) -> ConstraintCheck {
         self.provider
-            .check_constraint(&self.config, constraint, called)
+            .check_constraint(&self.config, constraint, reference)
             .await
     }
 
@@ -132,7 +135,7 @@ impl Cloud {
         name: &str,
         type_name: &str,
         properties: &Value,
-    ) -> Result<Made, Failure> {
+    ) -> Result<ObjectState, Failure> {
         let properties = values(properties);
         let request = ApplyRequest::Create {
             type_name,
@@ -144,7 +147,12 @@ impl Cloud {
             .map(done)
     }
 
-    pub(crate) async fn create(&self, name: &str, type_name: &str, properties: &Value) -> Made {
+    pub(crate) async fn create(
+        &self,
+        name: &str,
+        type_name: &str,
+        properties: &Value,
+    ) -> ObjectState {
         let made = self.try_create(name, type_name, properties).await;
         made.unwrap_or_else(|failure| panic!("{name}: {failure}"))
     }
@@ -153,7 +161,7 @@ impl Cloud {
         &self,
         name: &str,
         type_name: &str,
-        made: &Made,
+        made: &ObjectState,
         properties: &Value,
     ) -> Applied {
         let properties = values(properties);
@@ -167,7 +175,7 @@ impl Cloud {
         applied.unwrap_or_else(|failure| panic!("{name}: {failure}"))
     }
 
-    pub(crate) async fn delete(&self, name: &str, type_name: &str, made: &Made) {
+    pub(crate) async fn delete(&self, name: &str, type_name: &str, made: &ObjectState) {
         let request = ApplyRequest::Delete {
             type_name,
             prior: prior(made),
@@ -180,7 +188,7 @@ impl Cloud {
         }
     }
 
-    pub(crate) async fn read(&self, name: &str, type_name: &str, made: &Made) -> Observed {
+    pub(crate) async fn read(&self, name: &str, type_name: &str, made: &ObjectState) -> Observed {
         let request = ReadRequest {
             type_name,
             prior: prior(made),
@@ -190,45 +198,48 @@ impl Cloud {
         read.unwrap_or_else(|failure| panic!("{name}: {failure}"))
     }
 
-    /// The look after a create whose end nobody heard of.
-    pub(crate) async fn look(&self, name: &str, type_name: &str, properties: &Value) -> Observed {
+    /// Probes for the object, as the engine does after a lost create.
+    pub(crate) async fn probe(&self, name: &str, type_name: &str, properties: &Value) -> Observed {
         let properties = values(properties);
         let request = ReadRequest {
             type_name,
             prior: Prior::default(),
             aim: Some(Aim::new(ActionKind::Create, Some(&properties))),
         };
-        let look = self.provider.look(&self.call(name), request).await;
-        look.unwrap_or_else(|failure| panic!("{name}: {failure}"))
+        let observed = self.provider.look(&self.call(name), request).await;
+        observed.unwrap_or_else(|failure| panic!("{name}: {failure}"))
     }
 }
 
-/// What a test needs around what it is about, in the order in which it was made.
-pub(crate) struct Ground<'a> {
+/// Supporting resources for a test, in creation order.
+pub(crate) struct Fixtures<'a> {
     cloud: &'a Cloud,
-    pub(crate) made: Vec<(&'static str, &'static str, Made)>,
+    pub(crate) created: Vec<(&'static str, &'static str, ObjectState)>,
 }
 
-impl<'a> Ground<'a> {
-    pub(crate) fn of(cloud: &'a Cloud) -> Self {
+impl<'a> Fixtures<'a> {
+    pub(crate) fn new(cloud: &'a Cloud) -> Self {
         let made = Vec::new();
-        Self { cloud, made }
+        Self {
+            cloud,
+            created: made,
+        }
     }
 
-    /// Makes an object, and gives its id.
+    /// Creates a resource and returns its physical ID.
     pub(crate) async fn add(
         &mut self,
         name: &'static str,
         type_name: &'static str,
-        said: Value,
+        properties: Value,
     ) -> String {
-        let made = self.cloud.create(name, type_name, &said).await;
+        let made = self.cloud.create(name, type_name, &properties).await;
         let id = made.physical_id.clone();
-        self.made.push((name, type_name, made));
+        self.created.push((name, type_name, made));
         id
     }
 
-    /// A network with one subnet.
+    /// Creates a network with a subnet, and returns both IDs.
     pub(crate) async fn network(&mut self, cidr: &str) -> (String, String) {
         let net = self.add("net", "OS::Neutron::Net", json!({})).await;
         let of_net = json!({ "network": net, "cidr": cidr });
@@ -236,15 +247,16 @@ impl<'a> Ground<'a> {
         (net, subnet)
     }
 
-    /// Deletes everything. It fails if something else is still there that needs it.
+    /// Deletes the resources in reverse order. Panics if a leaked object still depends on any of
+    /// them.
     pub(crate) async fn clear(self) {
-        for (name, type_name, made) in self.made.iter().rev() {
+        for (name, type_name, made) in self.created.iter().rev() {
             self.cloud.delete(name, type_name, made).await;
         }
     }
 }
 
-/// Variables as `clouds.yaml` would have them.
+/// Converts `OS_*` environment variables to a `clouds.yaml` entry.
 pub(crate) fn config_of(variables: Vec<(&'static str, String)>) -> Value {
     let mut auth = Values::new();
     let mut region = Value::Null;
@@ -261,10 +273,13 @@ pub(crate) fn config_of(variables: Vec<(&'static str, String)>) -> Value {
 }
 
 pub(crate) fn values(value: &Value) -> Values {
-    value.as_object().expect("a map").clone()
+    value
+        .as_object()
+        .expect("the value is a JSON object")
+        .clone()
 }
 
-pub(crate) fn prior(made: &Made) -> Prior<'_> {
+pub(crate) fn prior(made: &ObjectState) -> Prior<'_> {
     Prior {
         properties: None,
         attributes: Some(&made.attributes),
@@ -273,24 +288,27 @@ pub(crate) fn prior(made: &Made) -> Prior<'_> {
     }
 }
 
-pub(crate) fn done(applied: Applied) -> Made {
+pub(crate) fn done(applied: Applied) -> ObjectState {
     match applied {
         Applied::Done(made) => made,
-        other => panic!("done expected, but it is {other:?}"),
+        other => panic!("expected `Applied::Done`, got {other:?}"),
     }
 }
 
 pub(crate) fn found(observed: Observed) -> Found {
     match observed {
         Observed::Present(found) => *found,
-        other @ Observed::Absent { .. } => panic!("present expected, but it is {other:?}"),
+        other @ Observed::Absent { .. } => panic!("expected `Observed::Present`, got {other:?}"),
     }
 }
 
-/// The differences, as a person would see them.
-pub(crate) fn told(found: &Found) -> Vec<String> {
-    let told = |one: &anneal_provider::PropertyDifference| {
-        format!("{}: {} is {}", one.path, one.desired, one.found)
+/// Formats each difference as `PATH: DESIRED is FOUND`.
+pub(crate) fn format_differences(found: &Found) -> Vec<String> {
+    let describe = |difference: &anneal_provider::PropertyDifference| {
+        format!(
+            "{}: {} is {}",
+            difference.path, difference.desired, difference.found
+        )
     };
-    found.differences.iter().map(told).collect()
+    found.differences.iter().map(describe).collect()
 }

@@ -2,7 +2,7 @@
 
 use anneal_provider::{
     Applied, ApplyRequest, CallContext, Failure, HandoverRequest, HandoverStep, ImportRequest,
-    LookUpRequest, Made, PlanRequest, PlannedAction, Prior, Provider, ReadRequest, Values,
+    LookUpRequest, ObjectState, PlanRequest, PlannedAction, Prior, Provider, ReadRequest, Values,
 };
 use serde_json::Value;
 
@@ -15,7 +15,7 @@ pub(crate) struct Resource<'a> {
     pub(crate) type_name: &'static str,
     pub(crate) declared: Value,
     applied: Option<Values>,
-    pub(crate) made: Made,
+    pub(crate) made: ObjectState,
 }
 
 impl<'a> Resource<'a> {
@@ -45,7 +45,7 @@ impl<'a> Resource<'a> {
             type_name: self.type_name,
             declared: self.declared.clone(),
             applied: None,
-            made: Made::default(),
+            made: ObjectState::default(),
         }
     }
 
@@ -94,7 +94,7 @@ impl<'a> Resource<'a> {
             config: &self.ctx.config,
         };
         let plan = self.cloud.provider.plan(request).await;
-        plan.expect("a plan").action
+        plan.expect("planning should succeed").action
     }
 
     pub(crate) async fn try_update(&self) -> Result<Applied, Failure> {
@@ -169,7 +169,7 @@ impl<'a> Resource<'a> {
 /// The requests that changed the fake cloud while `action` ran, as `METHOD path body`. Always empty
 /// on a real cloud.
 pub(crate) async fn writes_during(cloud: &Cloud, action: impl Future<Output = ()>) -> Vec<String> {
-    let journal = || cloud.stand_in.iter().flat_map(|it| it.journal());
+    let journal = || cloud.fake.iter().flat_map(|it| it.journal());
     let before = journal().count();
     action.await;
     journal()

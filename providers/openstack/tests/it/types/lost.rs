@@ -1,15 +1,17 @@
-//! Calls that were carried out and never answered: what they made is found, and made no second time. On the stand-in only.
+//! Tests that objects of the less common types are found again and not duplicated after a lost
+//! response. These run only against the fake cloud.
 
 use anneal_openstack_stand_in::Fault;
-use anneal_provider::{Observed, Verdict};
+use anneal_provider::{FailureEffect, Observed};
 use serde_json::{Value, json};
 
-use super::{own, with};
-use crate::support::{Cloud, done, found, told};
+use super::{unique_name, with};
+use crate::support::{Cloud, done, format_differences, found};
 
-/// What is made, and by which call.
+/// Returns the test cases: a resource type, its properties, and the service and request whose
+/// response is lost.
 fn lost(cloud: &Cloud) -> Vec<(&'static str, Value, &'static str, &'static str)> {
-    let named = |word: &str| json!({ "name": own(cloud, word) });
+    let named = |word: &str| json!({ "name": unique_name(cloud, word) });
     let typed = |word: &str| with(&named(word), &json!({ "type": "test" }));
     vec![
         (
@@ -130,35 +132,46 @@ fn lost(cloud: &Cloud) -> Vec<(&'static str, Value, &'static str, &'static str)>
 }
 
 #[tokio::test]
-async fn what_was_made_without_an_answer_is_found_and_made_once() {
+async fn lost_create_is_found_and_not_duplicated() {
     let cloud = Cloud::start_as_admin().await;
-    let Some(stand_in) = &cloud.stand_in else {
+    let Some(fake) = &cloud.fake else {
         return;
     };
-    // Whoever calls Neutron for the first time gets a security group.
+    // Neutron creates a default security group on a project's first request, so trigger that before
+    // taking an inventory.
     cloud.check("neutron.network", &json!("public")).await;
-    for (number, (type_name, made_of, service, call)) in lost(&cloud).into_iter().enumerate() {
+    for (number, (type_name, properties, service, call)) in lost(&cloud).into_iter().enumerate() {
         let name = format!("lost-{number}");
-        let before = stand_in.inventory();
-        let (method, path) = call.split_once(' ').expect("a method and a path");
-        cloud.fault(Fault::on(service, method, path).denied(504).times(1));
-        let failure = cloud.try_create(&name, type_name, &made_of).await;
-        let failure = failure.expect_err("it is not answered");
-        let there = match failure.verdict {
-            // What has an id is known by that.
-            Verdict::LeftBehind(made) => *made,
-            Verdict::Unknown => found(cloud.look(&name, type_name, &made_of).await).made,
+        let before = fake.inventory();
+        let (method, path) = call
+            .split_once(' ')
+            .expect("the pattern has a method and a path");
+        cloud.fault(Fault::on(service, method, path).fail_after(504).times(1));
+        let failure = cloud.try_create(&name, type_name, &properties).await;
+        let failure = failure.expect_err("the response should be lost");
+        let existing = match failure.verdict {
+            // The object's ID is already known, so no probe is needed.
+            FailureEffect::LeftBehind(made) => *made,
+            FailureEffect::Unknown => found(cloud.probe(&name, type_name, &properties).await).made,
             verdict => panic!("{type_name}: {verdict:?}"),
         };
-        let whole = done(cloud.update(&name, type_name, &there, &made_of).await);
-        let read = found(cloud.read(&name, type_name, &whole).await);
-        assert_eq!(told(&read), Vec::<String>::new(), "{type_name}");
-        cloud.delete(&name, type_name, &whole).await;
-        let again = cloud.look(&name, type_name, &made_of).await;
+        let completed = done(cloud.update(&name, type_name, &existing, &properties).await);
+        let read = found(cloud.read(&name, type_name, &completed).await);
+        assert_eq!(
+            format_differences(&read),
+            Vec::<String>::new(),
+            "{type_name}"
+        );
+        cloud.delete(&name, type_name, &completed).await;
+        let again = cloud.probe(&name, type_name, &properties).await;
         assert!(
             matches!(again, Observed::Absent { .. }),
-            "{type_name} was made once"
+            "{type_name} should have been created only once"
         );
-        assert_eq!(stand_in.inventory(), before, "{type_name} has left nothing");
+        assert_eq!(
+            fake.inventory(),
+            before,
+            "{type_name} should leave no objects behind"
+        );
     }
 }

@@ -1,71 +1,89 @@
-//! The life of one of each lesser type: made, seen as it was declared, changed in place or replaced, deleted. On the stand-in, and on a
-//! real cloud by `make test-openstack`, if it knows the administrator's credentials.
+//! Lifecycle tests of the less common resource types: create, read, update or replace, and delete.
+//! They run against the fake cloud, or against a real cloud with `make test-openstack` if admin
+//! credentials are configured.
 
 mod balancers;
+mod identity;
 mod lost;
 mod networks;
-mod people;
 mod servers;
 
-use crate::support::{Cloud, done, found, told};
-use anneal_provider::{Applied, Made, Observed};
+use crate::support::{Cloud, done, format_differences, found};
+use anneal_provider::{Applied, ObjectState, Observed};
 use serde_json::{Value, json};
 
-/// An id that nothing has.
-const NOBODY: &str = "00000000-0000-4000-8000-000000000000";
+/// A UUID that no object has.
+const UNKNOWN_ID: &str = "00000000-0000-4000-8000-000000000000";
 
-/// What becomes of one object.
-struct Life {
+/// The inputs and expected results of a lifecycle test for a resource type.
+struct Lifecycle {
     type_name: &'static str,
-    made_of: Value,
-    /// Properties that change in place, and what the service tells of the object then.
+    initial: Value,
+    /// Properties to update in place. `expected` holds the fields that the service must report
+    /// afterwards.
     changed: Value,
-    shows: Value,
-    /// Properties that ask for a successor.
+    expected: Value,
+    /// Properties whose change must force a replacement.
     replaced: Value,
 }
 
-/// The properties with others in their place.
-fn with(properties: &Value, others: &Value) -> Value {
+/// Returns `properties` with `overrides` applied.
+fn with(properties: &Value, overrides: &Value) -> Value {
     let mut all = properties.clone();
-    for (name, value) in others.as_object().into_iter().flatten() {
+    for (name, value) in overrides.as_object().into_iter().flatten() {
         all[name.as_str()] = value.clone();
     }
     all
 }
 
-/// Whether `whole` has all that `part` says.
-fn has(whole: &Value, part: &Value) -> bool {
-    match (whole, part) {
-        (Value::Object(whole), Value::Object(part)) => part
-            .iter()
-            .all(|(key, value)| whole.get(key).is_some_and(|there| has(there, value))),
-        // Neutron tells some numbers as texts.
-        (Value::String(whole), Value::Number(part)) => *whole == part.to_string(),
-        (whole, part) => whole == part,
+/// Returns whether `actual` contains every field of `expected`, recursively.
+fn contains_fields(actual: &Value, expected: &Value) -> bool {
+    match (actual, expected) {
+        (Value::Object(actual), Value::Object(expected)) => expected.iter().all(|(key, value)| {
+            actual
+                .get(key)
+                .is_some_and(|existing| contains_fields(existing, value))
+        }),
+        // Neutron reports some numbers as strings.
+        (Value::String(actual), Value::Number(expected)) => *actual == expected.to_string(),
+        (actual, expected) => actual == expected,
     }
 }
 
-impl Life {
-    /// All but its end.
-    async fn lived(&self, cloud: &Cloud) -> Made {
+impl Lifecycle {
+    /// Creates and updates the resource, checking each step, but does not delete it.
+    async fn create_and_update(&self, cloud: &Cloud) -> ObjectState {
         let (name, type_name) = (self.type_name, self.type_name);
-        let made = cloud.create(name, type_name, &self.made_of).await;
+        let made = cloud.create(name, type_name, &self.initial).await;
         let read = found(cloud.read(name, type_name, &made).await);
-        assert_eq!(told(&read), Vec::<String>::new(), "{name} has not drifted");
-        let again = done(cloud.update(name, type_name, &made, &self.made_of).await);
-        assert_eq!(again.physical_id, made.physical_id, "{name} is the same");
+        assert_eq!(
+            format_differences(&read),
+            Vec::<String>::new(),
+            "{name} should have no drift"
+        );
+        let again = done(cloud.update(name, type_name, &made, &self.initial).await);
+        assert_eq!(
+            again.physical_id, made.physical_id,
+            "{name} should keep its physical ID"
+        );
 
-        let changed = with(&self.made_of, &self.changed);
+        let changed = with(&self.initial, &self.changed);
         let made = done(cloud.update(name, type_name, &again, &changed).await);
         assert_eq!(
             made.physical_id, again.physical_id,
-            "{name} is changed in place"
+            "{name} should be updated in place"
         );
         let read = found(cloud.read(name, type_name, &made).await);
-        assert_eq!(told(&read), Vec::<String>::new(), "{name} has not drifted");
+        assert_eq!(
+            format_differences(&read),
+            Vec::<String>::new(),
+            "{name} should have no drift"
+        );
         let shows = &read.made.attributes["show"];
-        assert!(has(shows, &self.shows), "{name} shows {shows}");
+        assert!(
+            contains_fields(shows, &self.expected),
+            "{name} has unexpected fields: {shows}"
+        );
 
         if self.replaced != json!({}) {
             let other = with(&changed, &self.replaced);
@@ -78,39 +96,42 @@ impl Life {
         made
     }
 
-    /// From its creation to its end.
-    async fn live(&self, cloud: &Cloud) {
-        let made = self.lived(cloud).await;
-        self.end(cloud, &made).await;
+    /// Runs the whole lifecycle, including deletion.
+    async fn run(&self, cloud: &Cloud) {
+        let made = self.create_and_update(cloud).await;
+        self.delete(cloud, &made).await;
     }
 
-    async fn end(&self, cloud: &Cloud, made: &Made) {
+    async fn delete(&self, cloud: &Cloud, made: &ObjectState) {
         let (name, type_name) = (self.type_name, self.type_name);
         cloud.delete(name, type_name, made).await;
         let read = cloud.read(name, type_name, made).await;
-        assert!(matches!(read, Observed::Absent { .. }), "{name} is gone");
-        // Who deletes what is gone has nothing to do.
+        assert!(
+            matches!(read, Observed::Absent { .. }),
+            "{name} should be deleted"
+        );
+        // Deleting an absent object must succeed.
         cloud.delete(name, type_name, made).await;
     }
 }
 
-fn life(
+fn lifecycle(
     type_name: &'static str,
-    made_of: Value,
+    initial: Value,
     changed: Value,
-    shows: Value,
+    expected: Value,
     replaced: Value,
-) -> Life {
-    Life {
+) -> Lifecycle {
+    Lifecycle {
         type_name,
-        made_of,
+        initial,
         changed,
-        shows,
+        expected,
         replaced,
     }
 }
 
-/// A name that nobody else uses.
-fn own(cloud: &Cloud, word: &str) -> String {
+/// Returns a name that is unique to this test run.
+fn unique_name(cloud: &Cloud, word: &str) -> String {
     cloud.call(word).instance_id
 }

@@ -1,5 +1,5 @@
-//! What the agent on a server is told: the configuration, the values of its inputs, and where to signal. Knows nothing of what comes
-//! of it.
+//! Builds the config that an agent receives, including the input values and the signal URL. Results
+//! are evaluated in the `outcome` module.
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Map, Value, json};
@@ -12,21 +12,21 @@ use crate::request::Values;
 use crate::signal_token::SIGNAL_PATH;
 use crate::value::as_text;
 
-/// Characters of the id under which an agent knows what it has done already.
+/// Length of a config id. Agents use the id to skip configs that they have already run.
 const ID_CHARACTERS: usize = 32;
 
-/// The input that says why something is deployed.
+/// The input that holds the lifecycle action.
 const ACTION: &str = "deploy_action";
 
-/// Why something is deployed.
+/// The lifecycle action that triggered a deployment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Action {
+pub(super) enum DeployAction {
     Create,
     Update,
 }
 
-impl Action {
-    pub(super) fn word(self) -> &'static str {
+impl DeployAction {
+    pub(super) fn as_str(self) -> &'static str {
         match self {
             Self::Create => "CREATE",
             Self::Update => "UPDATE",
@@ -34,19 +34,19 @@ impl Action {
     }
 }
 
-/// The action for which a server was told to do this.
-pub(super) fn action_of(to_do: &Value) -> Action {
-    let mut inputs = to_do["inputs"].as_array().into_iter().flatten();
+/// Returns the lifecycle action recorded in a server's config.
+pub(super) fn action_of(server_config: &Value) -> DeployAction {
+    let mut inputs = server_config["inputs"].as_array().into_iter().flatten();
     let is_update =
-        |input: &Value| input["name"] == ACTION && input["value"] == Action::Update.word();
+        |input: &Value| input["name"] == ACTION && input["value"] == DeployAction::Update.as_str();
     match inputs.any(is_update) {
-        true => Action::Update,
-        false => Action::Create,
+        true => DeployAction::Update,
+        false => DeployAction::Create,
     }
 }
 
-/// What all servers are told alike.
-pub(super) struct Told {
+/// The part of a deployment's config that is the same for all servers.
+pub(super) struct DeploymentSpec {
     name: String,
     config: Map<String, Value>,
     body: Value,
@@ -55,15 +55,15 @@ pub(super) struct Told {
     pub(super) outputs: Vec<Value>,
 }
 
-impl Told {
-    pub(super) fn of(
+impl DeploymentSpec {
+    pub(super) fn parse(
         ctx: &CallContext,
         properties: &Values,
         structured: bool,
     ) -> Result<Self, Failure> {
         let config = match given(properties, "config") {
             Some(Value::Object(config)) => config.clone(),
-            // A text of its own.
+            // `config` is an inline script instead of a config definition.
             Some(other) => [("config".to_owned(), other.clone())].into_iter().collect(),
             None => Map::new(),
         };
@@ -78,7 +78,7 @@ impl Told {
         Ok(Self {
             name: optional_text(properties, "name")?.unwrap_or_else(|| physical_name(ctx)),
             body: match structured {
-                true => filled(body, properties, &inputs)?,
+                true => substitute_inputs(body, properties, &inputs)?,
                 false => body,
             },
             inputs,
@@ -87,15 +87,16 @@ impl Told {
         })
     }
 
-    /// What a server has to do. `is_first`: it had nothing to do before. `signals`: the token and the address to signal with.
-    pub(super) fn to_do(
+    /// Builds the config for a single server. `is_first` is set for the server's first deployment.
+    /// `signals` holds the signal token and the base URL.
+    pub(super) fn server_config(
         &self,
         ctx: &CallContext,
-        (action, is_first): (Action, bool),
+        (action, is_first): (DeployAction, bool),
         signals: (&str, &str),
         server: (&str, &Value),
     ) -> Value {
-        // Another one for each action: an agent does each id once.
+        // Each action needs a new id, because an agent runs each id only once.
         let seed = format!("{} {} {}", ctx.idempotency_key, ctx.fencing_token, server.0);
         let id = self
             .config
@@ -103,34 +104,34 @@ impl Told {
             .filter(|id| is_first && id.is_string());
         let id = id.cloned();
         let id = id.unwrap_or_else(|| digest(seed.as_bytes())[..ID_CHARACTERS].into());
-        let own = own_inputs(ctx, action, signals, server);
-        let inputs = with_own(self.inputs.clone(), own);
-        let said = |name: &str| self.config.get(name).cloned();
+        let standard = standard_inputs(ctx, action, signals, server);
+        let inputs = merge_standard_inputs(self.inputs.clone(), standard);
+        let setting = |name: &str| self.config.get(name).cloned();
         json!({
             "id": id,
             "name": self.name,
-            "group": said("group").unwrap_or_else(|| "Heat::Ungrouped".into()),
+            "group": setting("group").unwrap_or_else(|| "Heat::Ungrouped".into()),
             "config": self.body,
             "inputs": inputs,
             "outputs": self.outputs,
-            "options": said("options").unwrap_or_else(|| json!({})),
+            "options": setting("options").unwrap_or_else(|| json!({})),
         })
     }
 }
 
-/// The declared ones with their values, and those that were given all the same.
+/// Returns the declared inputs with their values, followed by values that have no declaration.
 fn inputs(declared: Vec<Value>, values: &Values) -> Vec<Value> {
-    let named = |input: &Value| input["name"].as_str().unwrap_or_default().to_owned();
+    let name_of = |input: &Value| input["name"].as_str().unwrap_or_default().to_owned();
     let undeclared = values.keys().filter(|name| {
         let mut declared = declared.iter();
-        !declared.any(|input| named(input) == **name)
+        !declared.any(|input| name_of(input) == **name)
     });
     let undeclared: Vec<Value> = undeclared
         .map(|name| json!({"name": name, "type": "String"}))
         .collect();
     let mut all: Vec<Value> = declared.into_iter().chain(undeclared).collect();
     for input in &mut all {
-        let given = values.get(&named(input)).or(input.get("value"));
+        let given = values.get(&name_of(input)).or(input.get("value"));
         let value = given.or(input.get("default")).cloned();
         let value = value.unwrap_or_default();
         if let Value::Object(input) = input {
@@ -140,24 +141,26 @@ fn inputs(declared: Vec<Value>, values: &Values) -> Vec<Value> {
     all
 }
 
-/// Whoever makes a configuration for one server may have put in what every deployment is told. Where that says how to signal, it is
-/// of another place than this one.
-fn with_own(mut inputs: Vec<Value>, mut own: Vec<Value>) -> Vec<Value> {
+/// Merges the standard `deploy_*` inputs into `inputs`. A config built for a specific server may
+/// already contain them, with signal settings for another endpoint, so they are overwritten. Only
+/// `deploy_action` is preserved.
+fn merge_standard_inputs(mut inputs: Vec<Value>, mut standard: Vec<Value>) -> Vec<Value> {
     let has = |inputs: &[Value], name: &Value| inputs.iter().any(|input| input["name"] == *name);
-    own.retain(|input| input["name"] != ACTION || !has(&inputs, &input["name"]));
-    inputs.retain(|input| !has(&own, &input["name"]));
-    inputs.extend(own);
+    standard.retain(|input| input["name"] != ACTION || !has(&inputs, &input["name"]));
+    inputs.retain(|input| !has(&standard, &input["name"]));
+    inputs.extend(standard);
     inputs
 }
 
-/// What every deployment is told.
-fn own_inputs(
+/// Returns the standard `deploy_*` inputs that every deployment receives.
+fn standard_inputs(
     ctx: &CallContext,
-    action: Action,
+    action: DeployAction,
     (token, base): (&str, &str),
     (server_name, server): (&str, &Value),
 ) -> Vec<Value> {
-    // In a group the signal says by its id which server it is of. Such a name may have any characters.
+    // In a group, the signal id identifies the server. Server names may contain any character, so
+    // encode them.
     let id = match server_name {
         "" => String::new(),
         name => format!(".{}", utf8_percent_encode(name, NON_ALPHANUMERIC)),
@@ -171,7 +174,7 @@ fn own_inputs(
         (
             ACTION,
             "Name of the current action being deployed",
-            action.word().into(),
+            action.as_str().into(),
         ),
         (
             "deploy_stack_id",
@@ -203,15 +206,15 @@ fn own_inputs(
     inputs.map(input).into()
 }
 
-/// A structured configuration with the values of its inputs in their places.
-fn filled(body: Value, properties: &Values, inputs: &[Value]) -> Result<Value, Failure> {
+/// Replaces the input references in a structured config with their values.
+fn substitute_inputs(body: Value, properties: &Values, inputs: &[Value]) -> Result<Value, Failure> {
     let key = optional_text(properties, "input_key")?.unwrap_or_else(|| "get_input".to_owned());
     let strict =
         given(properties, "input_values_validate").and_then(Value::as_str) == Some("STRICT");
-    put(body, &key, strict, inputs)
+    substitute(body, &key, strict, inputs)
 }
 
-fn put(value: Value, key: &str, strict: bool, inputs: &[Value]) -> Result<Value, Failure> {
+fn substitute(value: Value, key: &str, strict: bool, inputs: &[Value]) -> Result<Value, Failure> {
     Ok(match value {
         Value::Object(entries) => {
             if let (1, Some(name)) = (entries.len(), entries.get(key).and_then(as_text)) {
@@ -225,11 +228,13 @@ fn put(value: Value, key: &str, strict: bool, inputs: &[Value]) -> Result<Value,
             }
             let filled = entries
                 .into_iter()
-                .map(|(name, value)| Ok((name, put(value, key, strict, inputs)?)));
+                .map(|(name, value)| Ok((name, substitute(value, key, strict, inputs)?)));
             Value::Object(filled.collect::<Result<_, Failure>>()?)
         }
         Value::Array(items) => {
-            let filled = items.into_iter().map(|item| put(item, key, strict, inputs));
+            let filled = items
+                .into_iter()
+                .map(|item| substitute(item, key, strict, inputs));
             Value::Array(filled.collect::<Result<_, _>>()?)
         }
         plain => plain,

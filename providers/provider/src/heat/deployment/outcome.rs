@@ -1,60 +1,66 @@
-//! What agents have signalled: outputs by name, among them how the tool has ended. Knows nothing of what they were told.
+//! Evaluates the signals from deployment agents, which carry the exit code and the named outputs.
+//! Configs are built in the `derive` module.
 
 use serde_json::{Map, Value};
 
-use super::Kept;
+use super::DeploymentState;
 use crate::failure::Failure;
 use crate::request::{Signal, Values};
 use crate::value::as_text;
 
 const STATUS: &str = "deploy_status_code";
-const ALWAYS: [&str; 3] = ["deploy_stdout", "deploy_stderr", STATUS];
+const STANDARD_OUTPUTS: [&str; 3] = ["deploy_stdout", "deploy_stderr", STATUS];
 
-/// The attributes of a deployment that is done on all servers. None: not all have signalled.
-pub(super) fn judge(
+/// Returns the deployment's attributes once all servers have signalled success, or `None` while
+/// signals are outstanding. Fails if any server reported a failure.
+pub(super) fn evaluate_signals(
     signals: &[Signal],
-    kept: &Kept,
+    state: &DeploymentState,
     group: bool,
 ) -> Result<Option<Values>, Failure> {
-    let mut told: Vec<(&String, &Value)> = Vec::new();
-    let mut wrong = Vec::new();
-    for name in kept.to_do.keys() {
-        let Some(signal) = signal_of(signals, kept, name, group) else {
+    let mut results: Vec<(&String, &Value)> = Vec::new();
+    let mut failures = Vec::new();
+    for name in state.to_do.keys() {
+        let Some(signal) = latest_signal(signals, state, name, group) else {
             continue;
         };
-        let what = match name.as_str() {
+        let prefix = match name.as_str() {
             "" => String::new(),
             name => format!("{name}: "),
         };
-        let problems = problems(&signal.said, &kept.outputs).into_iter();
-        wrong.extend(problems.map(|problem| format!("{what}{problem}")));
-        told.push((name, &signal.said));
+        let problems = problems(&signal.said, &state.outputs).into_iter();
+        failures.extend(problems.map(|problem| format!("{prefix}{problem}")));
+        results.push((name, &signal.said));
     }
-    if !wrong.is_empty() {
-        return Err(Failure::refused(wrong.join("; ")));
+    if !failures.is_empty() {
+        return Err(Failure::refused(failures.join("; ")));
     }
-    if told.len() < kept.to_do.len() {
+    if results.len() < state.to_do.len() {
         return Ok(None);
     }
-    let declared = kept
+    let declared = state
         .outputs
         .iter()
         .filter_map(|output| output["name"].as_str());
-    let names = ALWAYS.into_iter().chain(declared);
+    let names = STANDARD_OUTPUTS.into_iter().chain(declared);
     let mut attributes = Values::new();
     for name in names {
         match group {
             false => {
-                let said = told.first().and_then(|(_, said)| said.get(name));
-                attributes.insert(name.to_owned(), said.cloned().unwrap_or_default());
+                let payload = results.first().and_then(|(_, payload)| payload.get(name));
+                attributes.insert(name.to_owned(), payload.cloned().unwrap_or_default());
             }
             true => {
-                let by_server = told.iter().map(|(server, said)| {
-                    let value = said.get(name).cloned().unwrap_or_default();
+                let by_server = results.iter().map(|(server, payload)| {
+                    let value = payload.get(name).cloned().unwrap_or_default();
                     ((*server).clone(), value)
                 });
                 let by_server: Map<String, Value> = by_server.collect();
-                let plural = if ALWAYS.contains(&name) { "s" } else { "" };
+                let plural = if STANDARD_OUTPUTS.contains(&name) {
+                    "s"
+                } else {
+                    ""
+                };
                 attributes.insert(format!("{name}{plural}"), by_server.into());
             }
         }
@@ -62,37 +68,42 @@ pub(super) fn judge(
     Ok(Some(attributes))
 }
 
-/// What a server has signalled of what it has to do now.
-fn signal_of<'s>(
+/// Returns the latest signal that a server sent for its current config.
+fn latest_signal<'s>(
     signals: &'s [Signal],
-    kept: &Kept,
+    state: &DeploymentState,
     name: &str,
     group: bool,
 ) -> Option<&'s Signal> {
-    let since = kept.since.get(name).copied().unwrap_or_default();
-    let is_of = |signal: &&Signal| signal.number > since && (!group || signal.id == *name);
-    // Whoever says something else later has the last word.
+    let since = state.since.get(name).copied().unwrap_or_default();
+    let is_relevant = |signal: &&Signal| signal.number > since && (!group || signal.id == *name);
+    // A later signal overrides earlier signals.
     signals
         .iter()
-        .filter(is_of)
+        .filter(is_relevant)
         .max_by_key(|signal| signal.number)
 }
 
-/// Whether a server has signalled that it has failed.
-pub(super) fn has_failed(signals: &[Signal], kept: &Kept, name: &str, group: bool) -> bool {
-    let signal = signal_of(signals, kept, name, group);
-    signal.is_some_and(|signal| !problems(&signal.said, &kept.outputs).is_empty())
+/// Returns `true` if the server's latest signal reports a failure.
+pub(super) fn has_failed(
+    signals: &[Signal],
+    state: &DeploymentState,
+    name: &str,
+    group: bool,
+) -> bool {
+    let signal = latest_signal(signals, state, name, group);
+    signal.is_some_and(|signal| !problems(&signal.said, &state.outputs).is_empty())
 }
 
-/// Whether these are the attributes of a deployment that is done on all servers.
-pub(super) fn has_ended(attributes: &Values) -> bool {
+/// Returns `true` if `attributes` belong to a deployment that completed on all servers.
+pub(super) fn is_complete(attributes: &Values) -> bool {
     attributes.contains_key(STATUS) || attributes.contains_key(&format!("{STATUS}s"))
 }
 
-/// What says that the tool has failed: its status, and outputs that are for errors.
-fn problems(said: &Value, outputs: &[Value]) -> Vec<String> {
+/// Returns the errors in a signal payload: a non-zero exit code and any non-empty error outputs.
+fn problems(payload: &Value, outputs: &[Value]) -> Vec<String> {
     let mut problems = Vec::new();
-    let status = said.get(STATUS).and_then(as_text);
+    let status = payload.get(STATUS).and_then(as_text);
     if let Some(status) = status.filter(|status| !matches!(status.trim(), "" | "0")) {
         let text = "Deployment exited with non-zero status code";
         problems.push(format!("{STATUS} : {text}: {status}"));
@@ -102,7 +113,7 @@ fn problems(said: &Value, outputs: &[Value]) -> Vec<String> {
         .filter(|output| output["error_output"] == true)
     {
         let name = output["name"].as_str().unwrap_or_default();
-        let value = said.get(name).and_then(as_text);
+        let value = payload.get(name).and_then(as_text);
         if let Some(value) = value.filter(|value| !value.is_empty()) {
             problems.push(format!("{name} : {value}"));
         }

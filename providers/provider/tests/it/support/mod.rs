@@ -1,25 +1,25 @@
-//! What the tests of all providers share: a host of their own, calls, and values.
+//! Shared helpers for provider tests: an isolated host, call contexts and request builders.
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anneal_provider::{
-    Aim, Applied, ApplyRequest, BootTime, CallContext, Failure, Found, LogsRequest, Made, Observed,
-    Prior, Provider, ReadRequest, Seals, Values,
+    Aim, Applied, ApplyRequest, BootTime, CallContext, Failure, Found, LogsRequest, ObjectState,
+    Observed, Prior, Provider, ReadRequest, Seals, Values,
 };
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-/// A host with its directory, and calls made on it.
+/// A test host with a temporary directory.
 pub(crate) struct Host {
     pub(crate) dir: tempfile::TempDir,
     cluster: String,
-    /// With what its records are sealed.
+    /// Keys that encrypt the host's records.
     pub(crate) seals: Seals,
 }
 
-/// One call, with the ends that its engine holds.
+/// A call context, together with the lease sender that an engine would hold.
 pub(crate) struct Call {
     pub(crate) ctx: CallContext,
     pub(crate) lease: watch::Sender<BootTime>,
@@ -34,8 +34,9 @@ impl Host {
         }
     }
 
-    /// One of a cluster like no other. All tests share one process table, where what an instance runs is known by its name.
-    pub(crate) fn of_its_own_cluster() -> Self {
+    /// Creates a host with a unique cluster id. All tests share the process table, where processes
+    /// are identified by instance id.
+    pub(crate) fn with_unique_cluster() -> Self {
         let host = Self::new();
         let name = host.dir.path().file_name().unwrap();
         Self {
@@ -44,7 +45,7 @@ impl Host {
         }
     }
 
-    /// What is in its directory, beside the records of the providers.
+    /// Lists the temporary directory, excluding the providers' records.
     pub(crate) fn entries(&self) -> Vec<String> {
         let entries = std::fs::read_dir(self.dir.path()).unwrap();
         let names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());
@@ -82,8 +83,8 @@ pub(crate) fn values(value: Value) -> Values {
     value.as_object().unwrap().clone()
 }
 
-/// What a state machine would know of what was made.
-pub(crate) fn prior(made: &Made) -> Prior<'_> {
+/// Returns the prior state that the state machine would store for `made`.
+pub(crate) fn prior(made: &ObjectState) -> Prior<'_> {
     Prior {
         properties: None,
         attributes: Some(&made.attributes),
@@ -113,7 +114,7 @@ pub(crate) async fn update(
     provider: &dyn Provider,
     call: &Call,
     type_name: &str,
-    made: &Made,
+    made: &ObjectState,
     properties: &Values,
 ) -> Result<Applied, Failure> {
     provider
@@ -133,7 +134,7 @@ pub(crate) async fn delete(
     provider: &dyn Provider,
     call: &Call,
     type_name: &str,
-    made: &Made,
+    made: &ObjectState,
 ) -> Result<Applied, Failure> {
     provider
         .apply(
@@ -151,7 +152,7 @@ pub(crate) async fn read(
     provider: &dyn Provider,
     call: &Call,
     type_name: &str,
-    made: &Made,
+    made: &ObjectState,
 ) -> Observed {
     provider
         .read(
@@ -166,8 +167,8 @@ pub(crate) async fn read(
         .unwrap()
 }
 
-/// The look after a call was lost, of which nothing is known but its aim.
-pub(crate) async fn look(
+/// Probes after a lost call, for which only the intended action is known.
+pub(crate) async fn probe(
     provider: &dyn Provider,
     call: &Call,
     type_name: &str,
@@ -181,8 +182,8 @@ pub(crate) async fn look(
     provider.look(&call.ctx, request).await.unwrap()
 }
 
-/// The same, of a look that comes to nothing.
-pub(crate) async fn failed_look(
+/// Like [`probe`], but expects a failure.
+pub(crate) async fn failed_probe(
     provider: &dyn Provider,
     call: &Call,
     type_name: &str,
@@ -196,8 +197,8 @@ pub(crate) async fn failed_look(
     provider.look(&call.ctx, request).await.unwrap_err()
 }
 
-/// The end of what an instance has printed.
-pub(crate) async fn printed(
+/// Returns the last `max_bytes` of an instance's output.
+pub(crate) async fn log_tail(
     provider: &dyn Provider,
     call: &Call,
     max_bytes: usize,
@@ -211,44 +212,53 @@ pub(crate) async fn printed(
     logs.map(|logs| logs.text)
 }
 
-pub(crate) fn done(applied: Result<Applied, Failure>) -> Made {
+pub(crate) fn expect_done(applied: Result<Applied, Failure>) -> ObjectState {
     match applied.unwrap() {
         Applied::Done(made) => made,
-        other => panic!("done expected, but it is {other:?}"),
+        other => panic!("expected `Done`, got {other:?}"),
     }
 }
 
-pub(crate) fn found(observed: Observed) -> Found {
+pub(crate) fn expect_present(observed: Observed) -> Found {
     match observed {
         Observed::Present(found) => *found,
-        other @ Observed::Absent { .. } => panic!("present expected, but it is {other:?}"),
+        other @ Observed::Absent { .. } => panic!("expected `Present`, got {other:?}"),
     }
 }
 
-/// The differences, as a person would see them.
-pub(crate) fn told(found: &Found) -> Vec<String> {
+/// Formats each difference as `path: desired is found`.
+pub(crate) fn format_differences(found: &Found) -> Vec<String> {
     found
         .differences
         .iter()
-        .map(|one| format!("{}: {} is {}", one.path, one.desired, one.found))
+        .map(|difference| {
+            format!(
+                "{}: {} is {}",
+                difference.path, difference.desired, difference.found
+            )
+        })
         .collect()
 }
 
-/// Tells a story in which something must come to pass before a time is over, which a busy machine may not manage: then it
-/// says so, and is told again with so many times as much time. What no machine can be blamed for panics.
-pub(crate) async fn with_enough_time(mut story: impl AsyncFnMut(f64) -> Result<(), String>) {
-    let mut too_late = String::new();
-    for times_as_much in [1.0, 6.0, 36.0] {
-        match story(times_as_much).await {
+/// Runs a timing-sensitive scenario, retrying with longer timeouts on a busy machine.
+///
+/// The scenario receives a factor by which to scale its timeouts. The scenario returns `Err` if the
+/// machine was too slow, and panics on any other failure.
+pub(crate) async fn retry_with_longer_timeouts(
+    mut scenario: impl AsyncFnMut(f64) -> Result<(), String>,
+) {
+    let mut last_error = String::new();
+    for time_scale in [1.0, 6.0, 36.0] {
+        match scenario(time_scale).await {
             Ok(()) => return,
-            Err(what) => too_late = what,
+            Err(error) => last_error = error,
         }
     }
-    panic!("not with much time either: {too_late}");
+    panic!("the scenario failed even with the longest timeouts: {last_error}");
 }
 
-/// Whether a process runs (a zombie does not).
-pub(crate) fn runs(pid: &str) -> bool {
+/// Returns whether the process is running. Zombies do not count.
+pub(crate) fn is_running(pid: &str) -> bool {
     let stat = std::fs::read_to_string(Path::new("/proc").join(pid).join("stat"));
     stat.is_ok_and(|stat| {
         !stat

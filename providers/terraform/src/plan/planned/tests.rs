@@ -1,4 +1,4 @@
-//! Plans that providers may make, and those that they may not.
+//! Tests for valid and invalid provider plans.
 
 use serde_json::{Value as Json, json};
 
@@ -36,7 +36,7 @@ fn schema() -> Block {
     )
 }
 
-/// A state with nothing but a name, and these.
+/// Returns a minimal state that has only a name, extended with `more`.
 fn with(more: Json) -> Json {
     let mut all = json!({"name": "n", "list": [], "set": [], "map": {}});
     if let (Json::Object(all), Json::Object(more)) = (&mut all, more) {
@@ -51,7 +51,7 @@ fn faults(prior: &Json, config: Json, planned: Json) -> Vec<String> {
 }
 
 #[test]
-fn a_provider_decides_what_is_left_open() {
+fn provider_may_choose_unset_values() {
     let prior = with(json!({"secret": "OLD"}));
     for (config, planned) in [
         (json!({}), json!({})),
@@ -77,67 +77,67 @@ fn a_provider_decides_what_is_left_open() {
 }
 
 #[test]
-fn a_provider_keeps_to_the_configuration() {
+fn plan_that_contradicts_configuration_is_reported() {
     for (config, planned, wanted) in [
         (
             json!({}),
             json!({"name": "m"}),
-            r#"name: "m" is planned where "n" is wanted"#,
+            r#"name: planned "m", but the configuration has "n""#,
         ),
         (
             json!({"zone": "a"}),
             json!({"zone": "b"}),
-            r#"zone: "b" is planned where "a" is wanted"#,
+            r#"zone: planned "b", but the configuration has "a""#,
         ),
         (
             json!({}),
             json!({"secret": "s"}),
-            "secret: a secret value is planned where null is wanted",
+            "secret: planned a secret value, but the configuration has null",
         ),
         (
             json!({"password": "p"}),
             json!({"password": "p2"}),
-            "password: it is planned, and only a configuration may hold it",
+            "password: a value was planned for a write-only attribute",
         ),
         (
             json!({}),
             json!({"list": null}),
-            "list: null is planned where [] is wanted",
+            "list: planned null, but the configuration has []",
         ),
         (
             json!({}),
             json!({"list": [{}]}),
-            "list: 1 are planned where 0 are wanted",
+            "list: planned 1 element(s), but the configuration has 0",
         ),
         (
             json!({"list": [{"port": "1"}]}),
             json!({"list": [{"port": "2"}]}),
-            r#"list[0].port: "2" is planned where "1" is wanted"#,
+            r#"list[0].port: planned "2", but the configuration has "1""#,
         ),
         (
             json!({"map": {"a": {}}}),
             json!({"map": {"a": {}, "b": {}}}),
-            "map.b: it is planned, and nobody wants it",
+            "map.b: the element was planned, but is not in the configuration",
         ),
         (
             json!({"single": {}}),
             json!({}),
-            "single: null is planned where {} is wanted",
+            "single: planned null, but the configuration has {}",
         ),
         (
             json!({}),
             json!({"single": {}}),
-            "single: {} is planned where null is wanted",
+            "single: planned {}, but the configuration has null",
         ),
         (
             json!({"objects": [{"a": "1"}]}),
             json!({"objects": [{"a": "2"}]}),
-            r#"objects[0].a: "2" is planned where "1" is wanted"#,
+            r#"objects[0].a: planned "2", but the configuration has "1""#,
         ),
         (
             json!({"objects": [{"a": "1"}]}),
             json!({}),
-            r#"objects: null is planned where [{"a":"1"}] is wanted"#,
+            r#"objects: planned null, but the configuration has [{"a":"1"}]"#,
         ),
     ] {
         assert_eq!(faults(&Json::Null, config, planned), [wanted]);
@@ -145,7 +145,7 @@ fn a_provider_keeps_to_the_configuration() {
 }
 
 #[test]
-fn what_is_known_does_not_become_unknown() {
+fn known_value_cannot_be_planned_as_unknown() {
     let config = value(&with(json!({"list": [{"port": "1"}]})));
     let mut planned = config.entries().clone();
     for name in ["name", "list"] {
@@ -160,8 +160,8 @@ fn what_is_known_does_not_become_unknown() {
     assert_eq!(
         found,
         [
-            r#"name: a value that is not known yet is planned where "n" is wanted"#,
-            r#"list: a value that is not known yet is planned where [{"port":"1"}] is wanted"#,
+            r#"name: planned an unknown value, but the configuration has "n""#,
+            r#"list: planned an unknown value, but the configuration has [{"port":"1"}]"#,
         ]
     );
     let same = Value::Map(planned);
@@ -169,10 +169,10 @@ fn what_is_known_does_not_become_unknown() {
 }
 
 #[test]
-fn a_deletion_leaves_nothing() {
-    let there = value(&with(json!({})));
-    let faults = |config, planned| plan_faults(&schema(), &there, config, planned).len();
+fn plan_is_null_exactly_when_configuration_is_null() {
+    let present = value(&with(json!({})));
+    let faults = |config, planned| plan_faults(&schema(), &present, config, planned).len();
     assert_eq!(faults(&Value::Null, &Value::Null), 0);
-    assert_eq!(faults(&Value::Null, &there), 1);
-    assert_eq!(faults(&there, &Value::Null), 1);
+    assert_eq!(faults(&Value::Null, &present), 1);
+    assert_eq!(faults(&present, &Value::Null), 1);
 }

@@ -1,4 +1,4 @@
-//! What is proposed for a configuration and a state.
+//! Tests for merging a configuration with a prior state.
 
 use serde_json::{Value as Json, json};
 
@@ -15,7 +15,7 @@ fn check(schema: &Block, prior: &Json, config: &Json, wanted: &Json) {
 }
 
 #[test]
-fn what_the_configuration_leaves_open_stays_as_it_was() {
+fn unset_computed_attributes_keep_prior_values() {
     let schema = block(
         [
             ("id", computed()),
@@ -44,7 +44,7 @@ fn what_the_configuration_leaves_open_stays_as_it_was() {
 }
 
 #[test]
-fn blocks_are_as_many_as_configured_and_keep_what_was_computed() {
+fn blocks_follow_configuration_and_keep_computed_values() {
     let rule = || block([("id", computed()), ("port", text())], []);
     let one = |nesting| block([], [("rule", nested(nesting, rule()))]);
     let x = json!({"id": "1", "port": "x"});
@@ -89,7 +89,7 @@ fn blocks_are_as_many_as_configured_and_keep_what_was_computed() {
 }
 
 #[test]
-fn a_predecessor_in_a_set_has_one_successor() {
+fn prior_set_element_is_matched_at_most_once() {
     let member = block([("id", computed()), ("name", text())], []);
     let schema = block([], [("member", nested(Nesting::Set, member))]);
     let prior = json!({"member": [{"id": "1", "name": "a"}, {"id": "2", "name": "a"}]});
@@ -111,20 +111,25 @@ fn a_predecessor_in_a_set_has_one_successor() {
 }
 
 #[test]
-fn an_attribute_that_was_taken_out_goes_with_what_was_computed_in_it() {
+fn removed_attribute_drops_its_computed_values() {
     let mut login = objects(Nesting::Single, [("name", text()), ("id", computed())]);
     login.computed = true;
     let schema = block([("login", login)], []);
-    let said = json!({"login": {"name": "eve", "id": "1"}});
-    check(&schema, &said, &json!({}), &json!({"login": null}));
+    let configured = json!({"login": {"name": "eve", "id": "1"}});
+    check(&schema, &configured, &json!({}), &json!({"login": null}));
     let chosen = json!({"login": {"name": null, "id": "1"}});
     check(&schema, &chosen, &json!({}), &chosen);
     let changed = json!({"login": {"name": "bob", "id": "1"}});
-    check(&schema, &said, &json!({"login": {"name": "bob"}}), &changed);
+    check(
+        &schema,
+        &configured,
+        &json!({"login": {"name": "bob"}}),
+        &changed,
+    );
 }
 
 #[test]
-fn what_a_data_source_will_tell_is_unknown() {
+fn unread_data_source_has_unknown_computed_values() {
     let rule = |nesting| nested(nesting, block([("id", computed()), ("port", text())], []));
     let schema = block(
         [("id", computed()), ("name", text())],
@@ -144,7 +149,7 @@ fn what_a_data_source_will_tell_is_unknown() {
 }
 
 #[test]
-fn what_is_unknown_stays_unknown() {
+fn unknown_configuration_stays_unknown() {
     let rule = nested(Nesting::List, block([("port", text())], []));
     let schema = block([("name", text_or_computed())], [("rule", rule)]);
     let unknown = ["name", "rule"].map(|name| (name.to_owned(), Value::Unknown));

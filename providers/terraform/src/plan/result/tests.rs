@@ -1,4 +1,4 @@
-//! What may come of a plan.
+//! Tests for checking apply results against plans.
 
 use serde_json::json;
 
@@ -8,7 +8,7 @@ use crate::schema::examples::{block, nested, of, text};
 
 const UNKNOWN: &str = "?";
 
-/// The text `?` is unknown.
+/// Converts JSON to a value, treating the string `?` as unknown.
 fn value(json: &serde_json::Value) -> Value {
     fn marked(value: Value) -> Value {
         match value {
@@ -40,7 +40,7 @@ fn schema() -> Block {
 }
 
 #[test]
-fn what_was_unknown_may_be_anything() {
+fn unknown_planned_value_accepts_any_result() {
     for (planned, actual) in [
         (json!({"name": "?"}), json!({"name": "x"})),
         (json!({"name": "?"}), json!({"name": null})),
@@ -66,7 +66,7 @@ fn what_was_unknown_may_be_anything() {
 }
 
 #[test]
-fn what_was_known_is_as_planned() {
+fn known_planned_value_must_match_result() {
     let set = |ids: &[&str]| {
         let items: Vec<_> = ids
             .iter()

@@ -1,4 +1,4 @@
-//! A host directory, and folders of providers beside it, for one test.
+//! Test fixtures: a temporary host directory and plugin directories.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -6,12 +6,14 @@ use std::fs;
 use std::io::{Cursor, Write};
 use std::path::{Path, PathBuf};
 
-use anneal_terraform::install::{Address, Chosen, Constraint, Error, Places, Platform, choose};
+use anneal_terraform::install::{
+    Address, Constraint, Error, Platform, ProviderSources, SelectedProvider, choose,
+};
 use tempfile::TempDir;
 use zip::ZipWriter;
 use zip::write::SimpleFileOptions;
 
-/// Gone when dropped.
+/// A temporary directory that simulates a host. Removed on drop.
 pub(crate) struct Host {
     dir: TempDir,
 }
@@ -27,29 +29,32 @@ impl Host {
         self.dir.path().join(name)
     }
 
-    /// Only these folders.
-    pub(crate) fn places(&self, folders: &[&str]) -> Places {
+    /// Returns provider sources that consist only of the given directories.
+    pub(crate) fn places(&self, folders: &[&str]) -> ProviderSources {
         let folders = folders.iter().map(|name| self.path(name));
-        Places::in_folders(&self.path("host"), folders)
+        ProviderSources::in_folders(&self.path("host"), folders)
     }
 
-    /// What a CLI configuration file says, and nothing else.
-    pub(crate) fn told(&self, settings: &str) -> Result<Places, Error> {
+    /// Returns the provider sources for a CLI configuration file with the given contents.
+    pub(crate) fn with_cli_config(&self, settings: &str) -> Result<ProviderSources, Error> {
         let file = self.path("settings.tfrc");
         fs::write(&file, settings).unwrap();
-        self.told_by(&[("TF_CLI_CONFIG_FILE", file.to_str().unwrap())])
+        self.with_environment(&[("TF_CLI_CONFIG_FILE", file.to_str().unwrap())])
     }
 
-    /// What an environment says.
-    pub(crate) fn told_by(&self, variables: &[(&str, &str)]) -> Result<Places, Error> {
+    /// Returns the provider sources for the given environment variables.
+    pub(crate) fn with_environment(
+        &self,
+        variables: &[(&str, &str)],
+    ) -> Result<ProviderSources, Error> {
         let variables: BTreeMap<OsString, OsString> = variables
             .iter()
             .map(|(name, value)| (name.into(), value.into()))
             .collect();
-        Places::of_environment(&self.path("host"), &variables)
+        ProviderSources::of_environment(&self.path("host"), &variables)
     }
 
-    /// What is below a folder, whatever is on its way there included.
+    /// Lists all files under a directory recursively, including files in staging directories.
     pub(crate) fn files_in(&self, name: &str) -> Vec<String> {
         let top = self.path(name);
         let (mut open, mut found) = (vec![top.clone()], Vec::new());
@@ -69,12 +74,12 @@ impl Host {
     }
 }
 
-/// This machine's platform.
-pub(crate) fn here() -> String {
-    Platform::this().to_string()
+/// Returns the current platform, such as `linux_amd64`.
+pub(crate) fn current_platform() -> String {
+    Platform::current().to_string()
 }
 
-/// Puts an unpacked provider into a folder; gives its program.
+/// Writes an unpacked provider into `folder` and returns the path of the executable.
 pub(crate) fn put(
     folder: &Path,
     source: &str,
@@ -94,7 +99,7 @@ pub(crate) fn put(
     file
 }
 
-/// A zip file with these files.
+/// Builds a zip archive from pairs of file name and content.
 pub(crate) fn zip(files: &[(&str, &str)]) -> Vec<u8> {
     let mut zip = ZipWriter::new(Cursor::new(Vec::new()));
     for (name, text) in files {
@@ -105,13 +110,13 @@ pub(crate) fn zip(files: &[(&str, &str)]) -> Vec<u8> {
     zip.finish().unwrap().into_inner()
 }
 
-/// The packed provider `acme/box`.
+/// Builds a zip archive of the provider `acme/box`.
 pub(crate) fn packed(version: &str, program: &str) -> Vec<u8> {
     let name = format!("terraform-provider-box_v{version}_x5");
     zip(&[("LICENSE.txt", "free"), (&name, program)])
 }
 
-/// Puts a packed provider into a folder.
+/// Writes an archive of `acme/box` into `folder`, in the packed layout.
 pub(crate) fn put_packed(folder: &Path, version: &str, platform: &str, bytes: &[u8]) -> PathBuf {
     let dir = folder.join("registry.terraform.io/acme/box");
     fs::create_dir_all(&dir).unwrap();
@@ -120,12 +125,12 @@ pub(crate) fn put_packed(folder: &Path, version: &str, platform: &str, bytes: &[
     file
 }
 
-/// Chooses `acme/box`.
-pub(crate) async fn choice(
-    places: &Places,
+/// Selects a version of `acme/box`.
+pub(crate) async fn select_box(
+    places: &ProviderSources,
     constraint: &str,
-    before: Option<&Chosen>,
-) -> Result<Chosen, Error> {
+    before: Option<&SelectedProvider>,
+) -> Result<SelectedProvider, Error> {
     let constraint: Constraint = constraint.parse().unwrap();
     choose(places, &"acme/box".parse().unwrap(), &constraint, before).await
 }

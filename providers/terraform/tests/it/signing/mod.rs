@@ -1,4 +1,4 @@
-//! Signs as GnuPG does with an Ed25519 key, to be a registry's publisher.
+//! Creates GnuPG-compatible Ed25519 signatures for the fake registry.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -10,11 +10,11 @@ pub(crate) struct Signer(Ed25519KeyPair);
 
 impl Signer {
     pub(crate) fn new() -> Self {
-        let made = Ed25519KeyPair::generate_pkcs8(&SystemRandom::new()).unwrap();
-        Self(Ed25519KeyPair::from_pkcs8(made.as_ref()).unwrap())
+        let generated = Ed25519KeyPair::generate_pkcs8(&SystemRandom::new()).unwrap();
+        Self(Ed25519KeyPair::from_pkcs8(generated.as_ref()).unwrap())
     }
 
-    /// The key as text.
+    /// Returns the ASCII-armored public key.
     pub(crate) fn public_key(&self) -> String {
         let curve = [0x2b, 0x06, 0x01, 0x04, 0x01, 0xda, 0x47, 0x0f, 0x01];
         let mut body = vec![4, 0, 0, 0, 0, 22, 9];
@@ -27,7 +27,7 @@ impl Signer {
         )
     }
 
-    /// A signature of a document.
+    /// Returns a detached binary signature of `document`.
     pub(crate) fn sign(&self, document: &[u8]) -> Vec<u8> {
         let mut body = vec![4, 0, 22, 8, 0, 0];
         let end = [4, 0xff, 0, 0, 0, 6];

@@ -1,4 +1,4 @@
-//! A server on loopback for one test, with pages and a record of who asked for what.
+//! A loopback HTTP server for tests, which serves fixed responses and records the requested paths.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -10,29 +10,29 @@ use axum::response::{IntoResponse, Response};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
-/// Ends when dropped.
-pub(crate) struct Site {
+/// A fake HTTP server that stops when dropped.
+pub(crate) struct FakeServer {
     pub(crate) address: String,
-    state: Arc<Mutex<Pages>>,
+    state: Arc<Mutex<ServerState>>,
     server: JoinHandle<()>,
 }
 
 #[derive(Default)]
-struct Pages {
+struct ServerState {
     pages: BTreeMap<String, Vec<u8>>,
-    detours: BTreeMap<String, String>,
-    asked: Vec<String>,
-    /// Asked for with every page if there is one.
+    redirects: BTreeMap<String, String>,
+    requested_paths: Vec<String>,
+    /// The `Authorization` header that every request must carry, if any.
     token: Option<String>,
 }
 
-impl Site {
+impl FakeServer {
     pub(crate) async fn open() -> Self {
-        let state = Arc::new(Mutex::new(Pages::default()));
+        let state = Arc::new(Mutex::new(ServerState::default()));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let router = Router::new()
-            .fallback(answer)
+            .fallback(handle_request)
             .with_state(Arc::clone(&state));
         let server = tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
         Self {
@@ -51,37 +51,40 @@ impl Site {
         state.pages.insert(path.to_owned(), page.into());
     }
 
-    pub(crate) fn refer(&self, path: &str, to: &str) {
+    pub(crate) fn redirect(&self, path: &str, to: &str) {
         let mut state = self.state.lock().unwrap();
-        state.detours.insert(path.to_owned(), to.to_owned());
+        state.redirects.insert(path.to_owned(), to.to_owned());
     }
 
-    pub(crate) fn ask_for_token(&self, token: &str) {
+    pub(crate) fn require_token(&self, token: &str) {
         self.state.lock().unwrap().token = Some(format!("Bearer {token}"));
     }
 
-    /// The paths that were asked for since the last look.
-    pub(crate) fn asked(&self) -> Vec<String> {
-        std::mem::take(&mut self.state.lock().unwrap().asked)
+    /// Returns the paths requested since the last call, and clears the list.
+    pub(crate) fn requested_paths(&self) -> Vec<String> {
+        std::mem::take(&mut self.state.lock().unwrap().requested_paths)
     }
 }
 
-impl Drop for Site {
+impl Drop for FakeServer {
     fn drop(&mut self) {
         self.server.abort();
     }
 }
 
-async fn answer(State(state): State<Arc<Mutex<Pages>>>, request: Request) -> Response {
+async fn handle_request(
+    State(state): State<Arc<Mutex<ServerState>>>,
+    request: Request,
+) -> Response {
     let mut state = state.lock().unwrap();
     let path = request.uri().path().to_owned();
-    state.asked.push(path.clone());
+    state.requested_paths.push(path.clone());
     let given = request.headers().get(header::AUTHORIZATION);
     let given = given.map(|value| value.to_str().unwrap().to_owned());
     if given != state.token {
         return StatusCode::UNAUTHORIZED.into_response();
     }
-    if let Some(to) = state.detours.get(&path) {
+    if let Some(to) = state.redirects.get(&path) {
         return (StatusCode::FOUND, [(header::LOCATION, to.clone())]).into_response();
     }
     match state.pages.get(&path) {

@@ -1,49 +1,46 @@
-//! What can be done to a server.
+//! Server actions (`POST /servers/{id}/action`).
 
 use serde_json::{Value, json};
 
 use super::{
     attach, boot,
-    refusal::{bad, invalid, nothing_there, refused},
+    errors::{bad_request, error_response, invalid_field, no_route},
     resize,
     server::Server,
 };
 use crate::{
-    call::{Answer, Call, Outcome, told},
-    table::{merge, python, text},
+    api::{ApiRequest, ApiResponse, ApiResult, ok_response},
+    table::{merge, python_repr, text},
     time::new_short_id,
     world::World,
 };
 
-/// A server that isn't in a state to be acted on so.
-fn conflict(server: &Server, action: &str) -> Box<Answer> {
+/// Builds the 409 response for an action that the server's current state does not allow.
+fn conflict(server: &Server, action: &str) -> Box<ApiResponse> {
     let (id, state) = (&server.id, server.state);
     if let Some(task) = server.task {
-        return refused(
+        return error_response(
             409,
             format!("Cannot '{action}' instance {id} while it is in task_state {task}"),
         );
     }
-    refused(
+    error_response(
         409,
         format!("Cannot '{action}' instance {id} while it is in vm_state {state}"),
     )
 }
 
-/// The server, if it is in one of these states and nothing goes on with it.
-pub(super) fn ready<'a>(
+/// Returns the server if its state is in `states`, no task is in progress and no lock prevents
+/// `action`.
+pub(super) fn require_state<'a>(
     world: &'a mut World,
     id: &str,
     action: &str,
     states: &[&str],
-) -> Result<&'a mut Server, Box<Answer>> {
-    let server = world
-        .compute
-        .servers
-        .get_mut(id)
-        .ok_or_else(nothing_there)?;
+) -> Result<&'a mut Server, Box<ApiResponse>> {
+    let server = world.compute.servers.get_mut(id).ok_or_else(no_route)?;
     if server.locked && action != "unlock" {
-        return Err(refused(409, format!("Instance {id} is locked")));
+        return Err(error_response(409, format!("Instance {id} is locked")));
     }
     if server.task.is_some() || !states.contains(&server.state) {
         return Err(conflict(server, action));
@@ -51,25 +48,25 @@ pub(super) fn ready<'a>(
     Ok(server)
 }
 
-/// Begins a task that ends in a state a moment later.
-fn begin(world: &mut World, id: &str, task: &'static str, state: &'static str) {
+/// Starts `task`, which moves the server to `state` after a tick.
+fn begin_task(world: &mut World, id: &str, task: &'static str, state: &'static str) {
     if let Some(server) = world.compute.servers.get_mut(id) {
         let now = server.state;
-        server.turn(now, Some(task));
+        server.set_state(now, Some(task));
     }
     let id = id.to_owned();
-    world.later(1, move |world| {
+    world.schedule(1, move |world| {
         let server = world.compute.servers.get_mut(&id);
         if let Some(server) = server.filter(|server| server.task == Some(task)) {
-            server.turn(state, None);
+            server.set_state(state, None);
         }
     });
 }
 
-pub(super) fn act(world: &mut World, call: &Call, id: &str) -> Outcome {
-    let said = call.body.as_object().and_then(|body| body.iter().next());
-    let Some((name, said)) = said else {
-        return Err(bad("Malformed request body"));
+pub(super) fn handle_action(world: &mut World, request: &ApiRequest, id: &str) -> ApiResult {
+    let args = request.body.as_object().and_then(|body| body.iter().next());
+    let Some((name, args)) = args else {
+        return Err(bad_request("Malformed request body"));
     };
     let simple = [
         ("os-start", "start", "stopped", "powering-on", "active"),
@@ -81,20 +78,20 @@ pub(super) fn act(world: &mut World, call: &Call, id: &str) -> Outcome {
         ("shelve", "shelve", "active", "shelving", "shelved"),
         ("unshelve", "unshelve", "shelved", "unshelving", "active"),
     ];
-    if let Some((_, action, from, task, to)) = simple.into_iter().find(|one| one.0 == name) {
-        ready(world, id, action, &[from])?;
-        begin(world, id, task, to);
-        return Ok(Answer::empty(202));
+    if let Some((_, action, from, task, to)) = simple.into_iter().find(|item| item.0 == name) {
+        require_state(world, id, action, &[from])?;
+        begin_task(world, id, task, to);
+        return Ok(ApiResponse::empty(202));
     }
     match name.as_str() {
         "reboot" => {
-            let hard = match text(&said["type"]).to_uppercase().as_str() {
+            let hard = match text(&args["type"]).to_uppercase().as_str() {
                 "HARD" => true,
                 "SOFT" => false,
                 _ => {
                     let kinds = "['HARD', 'Hard', 'hard', 'SOFT', 'Soft', 'soft']";
-                    let problem = format!("{} is not one of {kinds}", python(&said["type"]));
-                    return Err(invalid("type", &said["type"], &problem));
+                    let problem = format!("{} is not one of {kinds}", python_repr(&args["type"]));
+                    return Err(invalid_field("type", &args["type"], &problem));
                 }
             };
             let states: &[&str] = if hard {
@@ -102,59 +99,53 @@ pub(super) fn act(world: &mut World, call: &Call, id: &str) -> Outcome {
             } else {
                 &["active"]
             };
-            ready(world, id, "reboot", states)?;
-            begin(
+            require_state(world, id, "reboot", states)?;
+            begin_task(
                 world,
                 id,
                 if hard { "rebooting_hard" } else { "rebooting" },
                 "active",
             );
         }
-        "rebuild" => return rebuild(world, call, id, said),
-        "resize" => resize::resize(world, id, said)?,
+        "rebuild" => return rebuild(world, request, id, args),
+        "resize" => resize::resize(world, id, args)?,
         "confirmResize" => {
             resize::confirm(world, id)?;
-            return Ok(Answer::empty(204));
+            return Ok(ApiResponse::empty(204));
         }
         "revertResize" => resize::revert(world, id)?,
         "lock" | "unlock" => {
-            let server = world
-                .compute
-                .servers
-                .get_mut(id)
-                .ok_or_else(nothing_there)?;
+            let server = world.compute.servers.get_mut(id).ok_or_else(no_route)?;
             server.locked = name == "lock";
         }
         "addSecurityGroup" | "removeSecurityGroup" => {
-            let group = text(&said["name"]).to_owned();
-            attach::security_group(world, call, id, &group, name == "addSecurityGroup")?;
+            let group = text(&args["name"]).to_owned();
+            attach::change_security_group(world, request, id, &group, name == "addSecurityGroup")?;
         }
         "os-getConsoleOutput" => {
-            ready(world, id, "get_console_output", &["active", "stopped"])?;
-            return told("output", "FAKE CONSOLE OUTPUT\nANOTHER\nLAST LINE");
+            require_state(world, id, "get_console_output", &["active", "stopped"])?;
+            return ok_response("output", "FAKE CONSOLE OUTPUT\nANOTHER\nLAST LINE");
         }
-        "os-getVNCConsole" | "os-getSPICEConsole" if call.version < 6 => {
-            return told(
+        "os-getVNCConsole" | "os-getSPICEConsole" if request.version < 6 => {
+            return ok_response(
                 "console",
-                json!({ "type": said["type"], "url": console(world) }),
+                json!({ "type": args["type"], "url": console_url(world) }),
             );
         }
-        "os-resetState" if call.who.admin => {
-            let state = if said["state"] == "active" {
+        "os-resetState" if request.caller.admin => {
+            let state = if args["state"] == "active" {
                 "active"
             } else {
                 "error"
             };
-            let server = world
-                .compute
-                .servers
-                .get_mut(id)
-                .ok_or_else(nothing_there)?;
-            server.turn(state, None);
+            let server = world.compute.servers.get_mut(id).ok_or_else(no_route)?;
+            server.set_state(state, None);
         }
-        "forceDelete" => return super::servers::end(world, id).map(|_| Answer::empty(202)),
+        "forceDelete" => {
+            return super::servers::hard_delete(world, id).map(|_| ApiResponse::empty(202));
+        }
         "createImage" => {
-            ready(
+            require_state(
                 world,
                 id,
                 "createImage",
@@ -162,77 +153,80 @@ pub(super) fn act(world: &mut World, call: &Call, id: &str) -> Outcome {
             )?;
             let image = world
                 .images
-                .add(text(&said["name"]), &call.who.project, 512);
-            let place = format!("{}/image/v2/images/{}", world.url, text(&image["id"]));
-            let body = if call.version >= 45 {
+                .add(text(&args["name"]), &request.caller.project, 512);
+            let location = format!("{}/image/v2/images/{}", world.url, text(&image["id"]));
+            let body = if request.version >= 45 {
                 json!({ "image_id": image["id"] })
             } else {
                 Value::Null
             };
-            return Ok(Answer::new(202, body).with("location", place));
+            return Ok(ApiResponse::new(202, body).with_header("location", location));
         }
-        _ => return Err(bad(format!("There is no such action: {name}"))),
+        _ => return Err(bad_request(format!("There is no such action: {name}"))),
     }
-    Ok(Answer::empty(202))
+    Ok(ApiResponse::empty(202))
 }
 
-fn console(world: &World) -> String {
+fn console_url(world: &World) -> String {
     format!("{}/console?token={}", world.url, new_short_id())
 }
 
-pub(super) fn remote_console(world: &mut World, call: &Call, id: &str) -> Outcome {
-    if call.version < 6 {
-        return Err(nothing_there());
+pub(super) fn remote_console(world: &mut World, request: &ApiRequest, id: &str) -> ApiResult {
+    if request.version < 6 {
+        return Err(no_route());
     }
-    ready(world, id, "get_vnc_console", &["active"])?;
-    let said = &call.body["remote_console"];
+    require_state(world, id, "get_vnc_console", &["active"])?;
+    let args = &request.body["remote_console"];
     let protocols = ["vnc", "spice", "serial", "rdp", "mks"];
-    if !protocols.contains(&text(&said["protocol"])) {
-        let all = python(&json!(protocols));
-        let problem = format!("{} is not one of {all}", python(&said["protocol"]));
-        return Err(invalid("protocol", &said["protocol"], &problem));
+    if !protocols.contains(&text(&args["protocol"])) {
+        let all = python_repr(&json!(protocols));
+        let problem = format!("{} is not one of {all}", python_repr(&args["protocol"]));
+        return Err(invalid_field("protocol", &args["protocol"], &problem));
     }
-    let url = console(world);
-    told(
+    let url = console_url(world);
+    ok_response(
         "remote_console",
-        json!({ "protocol": said["protocol"], "type": said["type"], "url": url }),
+        json!({ "protocol": args["protocol"], "type": args["type"], "url": url }),
     )
 }
 
-fn rebuild(world: &mut World, call: &Call, id: &str, said: &Value) -> Outcome {
-    let image = text(&said["imageRef"]).to_owned();
+fn rebuild(world: &mut World, request: &ApiRequest, id: &str, args: &Value) -> ApiResult {
+    let image = text(&args["imageRef"]).to_owned();
     if world.images.0.get(&image).is_none() {
-        return Err(bad("Cannot find image for rebuild"));
+        return Err(bad_request("Cannot find image for rebuild"));
     }
-    let server = ready(world, id, "rebuild", &["active", "stopped", "error"])?;
-    for (name, value) in said.as_object().into_iter().flatten() {
+    let server = require_state(world, id, "rebuild", &["active", "stopped", "error"])?;
+    for (name, value) in args.as_object().into_iter().flatten() {
         match name.as_str() {
             "imageRef" => server.image = Some(image.clone()),
             "name" => server.name = value.clone(),
             "metadata" => server.metadata = value.clone(),
-            "description" if call.version >= 19 => server.description = value.clone(),
-            _ => merge(&mut server.said, &json!({ name.as_str(): value })),
+            "description" if request.version >= 19 => server.description = value.clone(),
+            _ => merge(&mut server.spec, &json!({ name.as_str(): value })),
         }
     }
     server.fault = Value::Null;
     let fails = text(&server.name).to_owned();
-    let fails = world.failing.iter().any(|pattern| pattern.is_match(&fails));
+    let fails = world
+        .failing_servers
+        .iter()
+        .any(|pattern| pattern.is_match(&fails));
     let after = if fails { "error" } else { "active" };
-    begin(world, id, "rebuilding", after);
+    begin_task(world, id, "rebuilding", after);
     if fails {
         let id = id.to_owned();
-        world.later(1, move |world| {
+        world.schedule(1, move |world| {
             boot::fail(world, &id, "No valid host was found.")
         });
     }
     let server = world.compute.servers.get(id).cloned().unwrap_or_default();
-    let mut shown = server.show(world, call);
-    if call.version >= 57 {
-        shown["user_data"] = server.said["user_data"].clone();
+    let mut rendered = server.render(world, request);
+    if request.version >= 57 {
+        rendered["user_data"] = server.spec["user_data"].clone();
     }
-    shown["adminPass"] = match &said["adminPass"] {
+    rendered["adminPass"] = match &args["adminPass"] {
         Value::Null => new_short_id()[..12].into(),
         password => password.clone(),
     };
-    Ok(Answer::new(202, json!({ "server": shown })))
+    Ok(ApiResponse::new(202, json!({ "server": rendered })))
 }

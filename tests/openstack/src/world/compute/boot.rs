@@ -1,166 +1,178 @@
-//! A new server gets its ports and volumes, and runs.
+//! Builds a new server: allocates its ports and volumes, then starts the server.
 
 use serde_json::{Value, json};
 
 use super::{
     attach,
-    refusal::{bad, invalid, refused},
+    errors::{bad_request, error_response, invalid_field},
     server::{Disk, Server},
     servers::release,
 };
 use crate::{
-    call::{Answer, Call, Who},
-    table::{items, python, text},
+    api::{ApiRequest, ApiResponse, Caller},
+    table::{items, python_repr, text},
     time::now,
     world::{World, volume},
 };
 
-/// A port that is there already, or one to be made on a network.
+/// A requested interface: either an existing port, or a new port on a network.
 #[derive(Clone, Debug)]
-pub(super) struct Wish {
+pub(super) struct PortRequest {
     port: Option<String>,
     network: String,
     ip: Option<String>,
 }
 
-/// What was checked when the call came, and is done a moment later.
+/// The validated parts of a create request, which the build applies a tick later.
 #[derive(Clone, Debug)]
-pub(super) struct Plan {
-    who: Who,
-    wishes: Vec<Wish>,
+pub(super) struct BuildPlan {
+    caller: Caller,
+    ports: Vec<PortRequest>,
     groups: Vec<String>,
     disks: Vec<Value>,
 }
 
-pub(super) fn plan(
+pub(super) fn plan_build(
     world: &World,
-    call: &Call,
-    said: &Value,
+    request: &ApiRequest,
+    spec: &Value,
     has_image: bool,
-) -> Result<Plan, Box<Answer>> {
-    let devices = devices(said);
+) -> Result<BuildPlan, Box<ApiResponse>> {
+    let devices = block_devices(spec);
     let boots = devices
         .iter()
         .any(|disk| disk["boot_index"] == 0 || disk["boot_index"] == "0");
-    let disks = disks(world, call, &devices)?;
+    let disks = validate_disks(world, request, &devices)?;
 
     if !has_image && !boots {
-        return Err(bad("Missing imageRef attribute"));
+        return Err(bad_request("Missing imageRef attribute"));
     }
     let mut groups = Vec::new();
-    for group in items(&said["security_groups"]) {
+    for group in items(&spec["security_groups"]) {
         let name = text(&group["name"]);
         if name != "default" {
-            match world.network.find_groups(&call.who, name).as_slice() {
-                [one] => groups.push(one.clone()),
+            match world.network.find_groups(&request.caller, name).as_slice() {
+                [item] => groups.push(item.clone()),
                 [] => {
                     let text = format!("Unable to find security_group with name or id '{name}'");
-                    return Err(bad(text));
+                    return Err(bad_request(text));
                 }
                 _ => {
                     let text = format!(
                         "Multiple security groups found matching '{name}'. Use an ID to be more specific."
                     );
-                    return Err(refused(409, text));
+                    return Err(error_response(409, text));
                 }
             }
         }
     }
-    Ok(Plan {
-        who: call.who.clone(),
-        wishes: wishes(world, call, &said["networks"])?,
+    Ok(BuildPlan {
+        caller: request.caller.clone(),
+        ports: port_requests(world, request, &spec["networks"])?,
         groups,
         disks,
     })
 }
 
-/// The ports that a server shall have.
-fn wishes(world: &World, call: &Call, said: &Value) -> Result<Vec<Wish>, Box<Answer>> {
-    let who = &call.who;
-    match said {
-        Value::String(word) if word == "none" && call.version >= 37 => return Ok(Vec::new()),
-        Value::Array(list) if !list.is_empty() && list.iter().all(addressed) => {
-            return list.iter().map(|one| wish(world, who, one)).collect();
+/// Resolves the request's `networks` field to the ports that the server needs.
+fn port_requests(
+    world: &World,
+    request: &ApiRequest,
+    spec: &Value,
+) -> Result<Vec<PortRequest>, Box<ApiResponse>> {
+    let caller = &request.caller;
+    match spec {
+        Value::String(word) if word == "none" && request.version >= 37 => return Ok(Vec::new()),
+        Value::Array(list) if !list.is_empty() && list.iter().all(has_valid_fixed_ip) => {
+            return list
+                .iter()
+                .map(|item| parse_port_request(world, caller, item))
+                .collect();
         }
         Value::Null => {}
         Value::Array(list) if list.is_empty() => {}
-        Value::String(word) if word == "auto" && call.version >= 37 => {}
+        Value::String(word) if word == "auto" && request.version >= 37 => {}
         other => {
             let problem = format!(
                 "{} is not valid under any of the given schemas",
-                python(other)
+                python_repr(other)
             );
-            return Err(invalid("networks", other, &problem));
+            return Err(invalid_field("networks", other, &problem));
         }
     }
-    let own = world.network.networks_for_servers(who);
-    match own.as_slice() {
-        [] if said == "auto" => Err(bad(
+    let candidates = world.network.networks_for_servers(caller);
+    match candidates.as_slice() {
+        [] if spec == "auto" => Err(bad_request(
             "Unable to automatically allocate a network for project. Ensure the network exists.",
         )),
         [] => Ok(Vec::new()),
-        [one] => Ok(vec![Wish {
+        [item] => Ok(vec![PortRequest {
             port: None,
-            network: one.clone(),
+            network: item.clone(),
             ip: None,
         }]),
-        _ => Err(refused(
+        _ => Err(error_response(
             409,
             "Multiple possible networks found, use a Network ID to be more specific.",
         )),
     }
 }
 
-/// Whether the address that an entry may ask for is one.
-fn addressed(said: &Value) -> bool {
-    said["fixed_ip"]
+/// Returns whether the entry's `fixed_ip` is absent or a valid IP address.
+fn has_valid_fixed_ip(spec: &Value) -> bool {
+    spec["fixed_ip"]
         .as_str()
         .is_none_or(|ip| ip.parse::<std::net::IpAddr>().is_ok())
 }
 
-fn wish(world: &World, who: &Who, said: &Value) -> Result<Wish, Box<Answer>> {
-    let ip = said["fixed_ip"].as_str().map(str::to_owned);
-    if let Some(id) = said["port"].as_str() {
-        let port = world.network.get("ports", who, id);
-        let port = port.map_err(|_| bad(format!("Port id {id} could not be found.")))?;
+fn parse_port_request(
+    world: &World,
+    caller: &Caller,
+    spec: &Value,
+) -> Result<PortRequest, Box<ApiResponse>> {
+    let ip = spec["fixed_ip"].as_str().map(str::to_owned);
+    if let Some(id) = spec["port"].as_str() {
+        let port = world.network.get("ports", caller, id);
+        let port = port.map_err(|_| bad_request(format!("Port id {id} could not be found.")))?;
         if !text(&port["device_id"]).is_empty() {
-            return Err(refused(409, format!("Port {id} is still in use.")));
+            return Err(error_response(409, format!("Port {id} is still in use.")));
         }
         let network = text(&port["network_id"]).to_owned();
-        return Ok(Wish {
+        return Ok(PortRequest {
             port: Some(id.to_owned()),
             network,
             ip,
         });
     }
-    let id = text(&said["uuid"]);
-    let network = world.network.get("networks", who, id);
-    let network = network.map_err(|_| bad(format!("Network {id} could not be found.")))?;
+    let id = text(&spec["uuid"]);
+    let network = world.network.get("networks", caller, id);
+    let network = network.map_err(|_| bad_request(format!("Network {id} could not be found.")))?;
     if items(&network["subnets"]).is_empty() {
-        return Err(bad(format!(
+        return Err(bad_request(format!(
             "Network {id} requires a subnet in order to boot instances on."
         )));
     }
     let holder = ip
         .as_ref()
-        .and_then(|ip| Some((ip, world.network.holder(id, ip)?)));
+        .and_then(|ip| Some((ip, world.network.device_with_address(id, ip)?)));
     if let Some((ip, holder)) = holder {
-        return Err(bad(format!(
+        return Err(bad_request(format!(
             "Fixed IP address {ip} is already in use on instance {holder}."
         )));
     }
 
-    Ok(Wish {
+    Ok(PortRequest {
         port: None,
         network: id.to_owned(),
         ip,
     })
 }
 
-/// The block devices that were asked for; those said in the old way in the newer one.
-fn devices(said: &Value) -> Vec<Value> {
-    let mut devices = items(&said["block_device_mapping_v2"]).to_vec();
-    for old in items(&said["block_device_mapping"]) {
+/// Returns the requested block devices, with legacy mappings converted to the
+/// `block_device_mapping_v2` format.
+fn block_devices(spec: &Value) -> Vec<Value> {
+    let mut devices = items(&spec["block_device_mapping_v2"]).to_vec();
+    for old in items(&spec["block_device_mapping"]) {
         let (source, id) = match &old["volume_id"] {
             Value::Null => ("snapshot", &old["snapshot_id"]),
             volume => ("volume", volume),
@@ -175,8 +187,12 @@ fn devices(said: &Value) -> Vec<Value> {
     devices
 }
 
-/// The volumes that a server shall have.
-fn disks(world: &World, call: &Call, devices: &[Value]) -> Result<Vec<Value>, Box<Answer>> {
+/// Validates the block devices and returns the volume-backed devices.
+fn validate_disks(
+    world: &World,
+    request: &ApiRequest,
+    devices: &[Value],
+) -> Result<Vec<Value>, Box<ApiResponse>> {
     let mut disks = Vec::new();
     for disk in devices {
         let (source, id) = (text(&disk["source_type"]), text(&disk["uuid"]));
@@ -187,27 +203,30 @@ fn disks(world: &World, call: &Call, devices: &[Value]) -> Result<Vec<Value>, Bo
             "local"
         });
         let known = match source {
-            "volume" => world.volumes.usable(&call.who, id).map_err(|_| {
-                bad(format!(
-                    "Block Device Mapping is Invalid: failed to get volume {id}."
-                ))
-            }),
-            "image" if world.images.0.get(id).is_none() => Err(bad(format!(
+            "volume" => world
+                .volumes
+                .check_attachable(&request.caller, id)
+                .map_err(|_| {
+                    bad_request(format!(
+                        "Block Device Mapping is Invalid: failed to get volume {id}."
+                    ))
+                }),
+            "image" if world.images.0.get(id).is_none() => Err(bad_request(format!(
                 "Block Device Mapping is Invalid: failed to get image {id}."
             ))),
-            "snapshot" if !world.volumes.has_snapshot(id) => Err(bad(format!(
+            "snapshot" if !world.volumes.has_snapshot(id) => Err(bad_request(format!(
                 "Block Device Mapping is Invalid: failed to get snapshot {id}."
             ))),
             _ => Ok(()),
         };
         known?;
         if source == "volume" {
-            attach::check_version(world, call, id)?;
+            attach::check_multiattach_support(world, request, id)?;
         }
         if target == "volume" {
             let sized = !disk["volume_size"].is_null();
             if ["image", "blank"].contains(&source) && !sized {
-                return Err(bad(
+                return Err(bad_request(
                     "Images with destination_type 'volume' need to have a non-zero size specified",
                 ));
             }
@@ -217,26 +236,30 @@ fn disks(world: &World, call: &Call, devices: &[Value]) -> Result<Vec<Value>, Bo
     Ok(disks)
 }
 
-/// Ports and volumes are made. What can't be had ends the server in ERROR.
-pub(super) fn prepare(world: &mut World, id: &str, plan: Plan) {
+/// Allocates the server's ports and volumes. Any failure puts the server in `ERROR`.
+pub(super) fn prepare(world: &mut World, id: &str, plan: BuildPlan) {
     let Some(server) = world
         .compute
         .servers
         .get(id)
-        .filter(|one| one.task == Some("scheduling"))
+        .filter(|item| item.task == Some("scheduling"))
     else {
         return;
     };
     let name = text(&server.name).to_owned();
-    if world.failing.iter().any(|pattern| pattern.is_match(&name)) {
+    if world
+        .failing_servers
+        .iter()
+        .any(|pattern| pattern.is_match(&name))
+    {
         return fail(
             world,
             id,
             "No valid host was found. There are not enough hosts available.",
         );
     }
-    for wish in &plan.wishes {
-        if plug(world, id, &plan.who, wish, &plan.groups).is_err() {
+    for requested_port in &plan.ports {
+        if plug(world, id, &plan.caller, requested_port, &plan.groups).is_err() {
             let text = format!(
                 "Build of instance {id} aborted: Failed to allocate the network(s), not rescheduling."
             );
@@ -244,19 +267,23 @@ pub(super) fn prepare(world: &mut World, id: &str, plan: Plan) {
         }
     }
     for disk in &plan.disks {
-        if let Err(refusal) = add_disk(world, id, &plan.who, disk) {
-            let why = text(&refusal.body["badRequest"]["message"]).to_owned();
-            return abort(world, id, &format!("Build of instance {id} aborted: {why}"));
+        if let Err(error) = add_disk(world, id, &plan.caller, disk) {
+            let reason = text(&error.body["badRequest"]["message"]).to_owned();
+            return abort(
+                world,
+                id,
+                &format!("Build of instance {id} aborted: {reason}"),
+            );
         }
     }
     if let Some(server) = world.compute.servers.get_mut(id) {
         server.task = Some("spawning");
     }
     let id = id.to_owned();
-    world.later(1, move |world| run(world, &id));
+    world.schedule(1, move |world| finish_build(world, &id));
 }
 
-/// Ends a build that had begun: what the server has by now it has no more.
+/// Aborts a build, releasing the ports and volumes allocated so far.
 fn abort(world: &mut World, id: &str, message: &str) {
     if let Some(server) = world.compute.servers.get_mut(id) {
         let had = std::mem::take(&mut server.disks);
@@ -271,18 +298,18 @@ fn abort(world: &mut World, id: &str, message: &str) {
 
 pub(super) fn fail(world: &mut World, id: &str, message: &str) {
     if let Some(server) = world.compute.servers.get_mut(id) {
-        server.turn("error", None);
+        server.set_state("error", None);
         server.fault = json!({ "code": 500, "created": now(), "message": message, "details": "" });
     }
 }
 
-/// It runs as soon as its volumes are there.
-fn run(world: &mut World, id: &str) {
+/// Moves the server to `ACTIVE` once its volumes are ready, checking again every tick.
+fn finish_build(world: &mut World, id: &str) {
     let Some(server) = world
         .compute
         .servers
         .get(id)
-        .filter(|one| one.task == Some("spawning"))
+        .filter(|item| item.task == Some("spawning"))
     else {
         return;
     };
@@ -304,50 +331,53 @@ fn run(world: &mut World, id: &str) {
         .any(|state| state == "creating" || state == "downloading")
     {
         let id = id.to_owned();
-        return world.later(1, move |world| run(world, &id));
+        return world.schedule(1, move |world| finish_build(world, &id));
     }
     for disk in &disks {
-        volume::attached(world, &disk.volume, &disk.attachment, id, &disk.device);
+        volume::complete_attachment(world, &disk.volume, &disk.attachment, id, &disk.device);
     }
     if let Some(server) = world.compute.servers.get_mut(id) {
-        server.turn("active", None);
+        server.set_state("active", None);
         server.launched = Some(now());
     }
 }
 
-/// Gives a server a port; one that is made for it goes with it. The port's id.
+/// Attaches a port to a server and returns the port's ID. A port created here is deleted with the
+/// server.
 pub(super) fn plug(
     world: &mut World,
     id: &str,
-    who: &Who,
-    wish: &Wish,
+    caller: &Caller,
+    requested_port: &PortRequest,
     groups: &[String],
-) -> Result<String, Box<Answer>> {
-    let cloud = Who {
+) -> Result<String, Box<ApiResponse>> {
+    let admin = Caller {
         admin: true,
-        ..who.clone()
+        ..caller.clone()
     };
-    let mut said =
+    let mut spec =
         json!({ "device_id": id, "device_owner": "compute:nova", "binding:host_id": "mini" });
-    if let Some(port) = &wish.port {
-        world.network.update("ports", &cloud, port, &said)?;
+    if let Some(port) = &requested_port.port {
+        world.network.update("ports", &admin, port, &spec)?;
         return Ok(port.clone());
     }
-    said["network_id"] = wish.network.clone().into();
-    let network = world.network.get("networks", who, &wish.network)?;
-    if !who.owns(&network) && network["shared"] != true {
-        return Err(refused(
+    spec["network_id"] = requested_port.network.clone().into();
+    let network = world
+        .network
+        .get("networks", caller, &requested_port.network)?;
+    if !caller.owns(&network) && network["shared"] != true {
+        return Err(error_response(
             403,
             "It is not allowed to create an interface on an external network",
         ));
     }
-    if let Some(ip) = &wish.ip {
-        said["fixed_ips"] = json!([{ "ip_address": ip }]);
+    if let Some(ip) = &requested_port.ip {
+        spec["fixed_ips"] = json!([{ "ip_address": ip }]);
     }
     if !groups.is_empty() {
-        said["security_groups"] = json!(groups);
+        spec["security_groups"] = json!(groups);
     }
-    let port = world.network.create("ports", &cloud, &said)?;
+    let port = world.network.create("ports", &admin, &spec)?;
     let port = text(&port["id"]).to_owned();
     if let Some(server) = world.compute.servers.get_mut(id) {
         server.own_ports.insert(port.clone());
@@ -355,49 +385,54 @@ pub(super) fn plug(
     Ok(port)
 }
 
-/// A wish for a port, as `os-interface` has it.
-pub(super) fn wish_for(port: Option<&str>, network: &str, ip: Option<&str>) -> Wish {
-    Wish {
+/// Builds a `PortRequest` from the fields of an `os-interface` request.
+pub(super) fn new_port_request(port: Option<&str>, network: &str, ip: Option<&str>) -> PortRequest {
+    PortRequest {
         port: port.map(str::to_owned),
         network: network.to_owned(),
         ip: ip.map(str::to_owned),
     }
 }
 
-/// Reserves a volume for a server, after making it if it must be.
-fn add_disk(world: &mut World, id: &str, who: &Who, said: &Value) -> Result<(), Box<Answer>> {
-    let source = text(&said["source_type"]);
+/// Reserves a volume for a server, creating the volume first if necessary.
+fn add_disk(
+    world: &mut World,
+    id: &str,
+    caller: &Caller,
+    spec: &Value,
+) -> Result<(), Box<ApiResponse>> {
+    let source = text(&spec["source_type"]);
     let volume = if source == "volume" {
-        text(&said["uuid"]).to_owned()
+        text(&spec["uuid"]).to_owned()
     } else {
-        let mut wanted = json!({ "size": said["volume_size"], "name": "", "description": "" });
+        let mut wanted = json!({ "size": spec["volume_size"], "name": "", "description": "" });
         let from = match source {
             "image" => "imageRef",
             "snapshot" => "snapshot_id",
             _ => "",
         };
         if !from.is_empty() {
-            wanted[from] = said["uuid"].clone();
+            wanted[from] = spec["uuid"].clone();
         }
-        if !said["volume_type"].is_null() {
-            wanted["volume_type"] = said["volume_type"].clone();
+        if !spec["volume_type"].is_null() {
+            wanted["volume_type"] = spec["volume_type"].clone();
         }
-        let made = volume::create(world, who, &wanted)?;
-        text(&made["id"]).to_owned()
+        let created = volume::create(world, caller, &wanted)?;
+        text(&created["id"]).to_owned()
     };
-    let attachment = volume::reserve(world, who, &volume, id)?;
+    let attachment = volume::reserve(world, caller, &volume, id)?;
     let Some(server) = world.compute.servers.get_mut(id) else {
         return Ok(());
     };
-    let device = said["device_name"]
+    let device = spec["device_name"]
         .as_str()
         .map_or_else(|| server.next_device(), str::to_owned);
     server.disks.push(Disk {
         volume,
         attachment,
         device,
-        goes_with_server: said["delete_on_termination"] == true,
-        tag: said["tag"].clone(),
+        delete_on_termination: spec["delete_on_termination"] == true,
+        tag: spec["tag"].clone(),
     });
     Ok(())
 }

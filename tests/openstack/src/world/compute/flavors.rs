@@ -1,130 +1,133 @@
-//! Flavors, their extra specs and who may use them.
+//! Flavors, with their extra specs and access lists.
 
 use serde_json::{Value, json};
 
 use super::{
     Compute,
-    refusal::{bad, checked, nothing_there, refused},
+    errors::{bad_request, error_response, no_route, validate_body},
     server::links,
 };
 use crate::{
-    call::{Answer, Call, Outcome, told},
+    api::{ApiRequest, ApiResponse, ApiResult, ok_response},
     table::{items, merge, text},
     time::new_id,
     world::World,
 };
 
 impl Compute {
-    /// Adds a flavor, with what is left open.
-    pub(crate) fn add_flavor(&mut self, said: &Value) -> Value {
-        let id = said["id"]
+    /// Adds a flavor, using defaults for omitted fields.
+    pub(crate) fn add_flavor(&mut self, spec: &Value) -> Value {
+        let id = spec["id"]
             .as_str()
             .filter(|id| *id != "auto")
             .map_or_else(new_id, str::to_owned);
-        let public = &said["os-flavor-access:is_public"];
+        let public = &spec["os-flavor-access:is_public"];
         self.flavors.add(json!({
             "id": id,
-            "name": said["name"],
-            "ram": said["ram"],
-            "disk": said["disk"],
-            "vcpus": said["vcpus"],
-            "swap": said["swap"].as_u64().unwrap_or(0),
-            "OS-FLV-EXT-DATA:ephemeral": said["OS-FLV-EXT-DATA:ephemeral"].as_u64().unwrap_or(0),
+            "name": spec["name"],
+            "ram": spec["ram"],
+            "disk": spec["disk"],
+            "vcpus": spec["vcpus"],
+            "swap": spec["swap"].as_u64().unwrap_or(0),
+            "OS-FLV-EXT-DATA:ephemeral": spec["OS-FLV-EXT-DATA:ephemeral"].as_u64().unwrap_or(0),
             "OS-FLV-DISABLED:disabled": false,
             "os-flavor-access:is_public": public.as_bool().unwrap_or(true),
-            "rxtx_factor": said["rxtx_factor"].as_f64().unwrap_or(1.0),
-            "description": said["description"],
+            "rxtx_factor": spec["rxtx_factor"].as_f64().unwrap_or(1.0),
+            "description": spec["description"],
             "extra_specs": {},
             "projects": [],
         }))
     }
 }
 
-fn show(call: &Call, url: &str, flavor: &Value) -> Value {
-    let mut shown = flavor.clone();
-    if let Some(fields) = shown.as_object_mut() {
+fn render(request: &ApiRequest, url: &str, flavor: &Value) -> Value {
+    let mut rendered = flavor.clone();
+    if let Some(fields) = rendered.as_object_mut() {
         fields.shift_remove("projects");
-        if call.version < 55 {
+        if request.version < 55 {
             fields.shift_remove("description");
         }
-        if call.version < 61 {
+        if request.version < 61 {
             fields.shift_remove("extra_specs");
         }
     }
-    if call.version < 75 && flavor["swap"] == 0 {
-        shown["swap"] = "".into();
+    if request.version < 75 && flavor["swap"] == 0 {
+        rendered["swap"] = "".into();
     }
-    shown["links"] = links(url, "flavors", text(&flavor["id"]));
-    shown
+    rendered["links"] = links(url, "flavors", text(&flavor["id"]));
+    rendered
 }
 
-fn visible(call: &Call, flavor: &Value) -> bool {
-    call.who.admin
+fn is_visible(request: &ApiRequest, flavor: &Value) -> bool {
+    request.caller.admin
         || flavor["os-flavor-access:is_public"] == true
         || items(&flavor["projects"])
             .iter()
-            .any(|one| *one == *call.who.project)
+            .any(|item| *item == *request.caller.project)
 }
 
-pub(super) fn answer(world: &mut World, call: &Call, path: &[&str]) -> Outcome {
+pub(super) fn handle(world: &mut World, request: &ApiRequest, path: &[&str]) -> ApiResult {
     let url = world.url.clone();
     let flavors = &mut world.compute.flavors;
     let rule = "os_compute_api:os-flavor-manage";
-    let act = match call.method.as_str() {
+    let action = match request.method.as_str() {
         "POST" => "create",
         "PUT" => "update",
         _ => "delete",
     };
 
-    if call.method != "GET" && path != ["action"] && !call.who.admin {
-        return Err(refused(
+    if request.method != "GET" && path != ["action"] && !request.caller.admin {
+        return Err(error_response(
             403,
-            format!("Policy doesn't allow {rule}:{act} to be performed."),
+            format!("Policy doesn't allow {rule}:{action} to be performed."),
         ));
     }
-    match (call.method.as_str(), path) {
+    match (request.method.as_str(), path) {
         ("GET", [] | ["detail"]) => {
-            let public = call.asked("is_public").unwrap_or("true").to_lowercase();
+            let public = request
+                .query_param("is_public")
+                .unwrap_or("true")
+                .to_lowercase();
             let wanted = |flavor: &&Value| match public.as_str() {
-                _ if !call.who.admin => visible(call, flavor),
+                _ if !request.caller.admin => is_visible(request, flavor),
                 "none" => true,
                 word => flavor["os-flavor-access:is_public"] == ["true", "1"].contains(&word),
             };
             let mut found: Vec<&Value> = flavors.all().filter(wanted).collect();
-            let key = match call.asked("sort_key") {
+            let key = match request.query_param("sort_key") {
                 None | Some("flavorid") => "id",
                 Some("memory_mb") => "ram",
                 Some("root_gb") => "disk",
                 Some(key) => key,
             };
             found.sort_by_key(|flavor| (flavor[key].as_u64(), text(&flavor[key]).to_owned()));
-            if call.asked("sort_dir") == Some("desc") {
+            if request.query_param("sort_dir") == Some("desc") {
                 found.reverse();
             }
-            let at = call
-                .asked("marker")
-                .and_then(|id| found.iter().position(|one| one["id"] == id));
-            let limit = call
-                .asked("limit")
+            let at = request
+                .query_param("marker")
+                .and_then(|id| found.iter().position(|entry| entry["id"] == id));
+            let limit = request
+                .query_param("limit")
                 .and_then(|limit| limit.parse().ok())
                 .unwrap_or(1000);
             let page = found
                 .into_iter()
                 .skip(at.map_or(0, |at| at + 1))
                 .take(limit);
-            let shown = page.map(|flavor| match path {
+            let rendered = page.map(|flavor| match path {
                 [] => {
-                    let mut one = json!({
+                    let mut entry = json!({
                         "id": flavor["id"], "name": flavor["name"], "links": links(&url, "flavors", text(&flavor["id"])),
                     });
-                    if call.version >= 55 {
-                        one["description"] = flavor["description"].clone();
+                    if request.version >= 55 {
+                        entry["description"] = flavor["description"].clone();
                     }
-                    one
+                    entry
                 }
-                _ => show(call, &url, flavor),
+                _ => render(request, &url, flavor),
             });
-            told("flavors", shown.collect::<Value>())
+            ok_response("flavors", rendered.collect::<Value>())
         }
         ("POST", []) => {
             let known = [
@@ -139,133 +142,139 @@ pub(super) fn answer(world: &mut World, call: &Call, path: &[&str]) -> Outcome {
                 "os-flavor-access:is_public",
                 "description",
             ];
-            let known = if call.version >= 55 {
+            let known = if request.version >= 55 {
                 &known
             } else {
                 &known[..9]
             };
-            let said = checked(
-                &call.body,
+            let spec = validate_body(
+                &request.body,
                 "flavor",
                 &["name", "ram", "vcpus", "disk"],
                 known,
             )?;
 
-            let named = |one: &Value| one["name"] == said["name"];
+            let named = |entry: &Value| entry["name"] == spec["name"];
             if flavors.all().any(named) {
-                let text = format!("Flavor with name {} already exists.", text(&said["name"]));
-                return Err(refused(409, text));
+                let text = format!("Flavor with name {} already exists.", text(&spec["name"]));
+                return Err(error_response(409, text));
             }
-            if flavors.get(text(&said["id"])).is_some() {
-                let text = format!("Flavor with ID {} already exists.", text(&said["id"]));
-                return Err(refused(409, text));
+            if flavors.get(text(&spec["id"])).is_some() {
+                let text = format!("Flavor with ID {} already exists.", text(&spec["id"]));
+                return Err(error_response(409, text));
             }
-            let made = world.compute.add_flavor(said);
-            told("flavor", show(call, &url, &made))
+            let created = world.compute.add_flavor(spec);
+            ok_response("flavor", render(request, &url, &created))
         }
         (method, [id, rest @ ..]) => {
-            let found = flavors.get(id).filter(|flavor| visible(call, flavor));
+            let found = flavors.get(id).filter(|flavor| is_visible(request, flavor));
             let Some(flavor) = found.cloned() else {
-                return Err(refused(404, format!("Flavor {id} could not be found.")));
+                return Err(error_response(
+                    404,
+                    format!("Flavor {id} could not be found."),
+                ));
             };
             match (method, rest) {
-                ("GET", []) => told("flavor", show(call, &url, &flavor)),
-                ("PUT", []) if call.version >= 55 => {
-                    let description = call.body["flavor"]["description"].clone();
+                ("GET", []) => ok_response("flavor", render(request, &url, &flavor)),
+                ("PUT", []) if request.version >= 55 => {
+                    let description = request.body["flavor"]["description"].clone();
                     flavors.set(id, &json!({ "description": description }));
-                    let changed = flavors.get(id).map(|flavor| show(call, &url, flavor));
-                    told("flavor", changed)
+                    let changed = flavors.get(id).map(|flavor| render(request, &url, flavor));
+                    ok_response("flavor", changed)
                 }
                 ("DELETE", []) => {
                     flavors.remove(id);
-                    Ok(Answer::empty(202))
+                    Ok(ApiResponse::empty(202))
                 }
                 (_, ["os-extra_specs", key @ ..]) => {
                     let mut specs = flavor["extra_specs"].clone();
-                    let answer = extra_specs(call, id, &mut specs, key.first().copied())?;
+                    let response = extra_specs(request, id, &mut specs, key.first().copied())?;
                     flavors.set(id, &json!({ "extra_specs": specs }));
-                    Ok(answer)
+                    Ok(response)
                 }
                 ("GET", ["os-flavor-access"]) => {
                     if flavor["os-flavor-access:is_public"] == true {
-                        return Err(refused(
+                        return Err(error_response(
                             404,
                             "Access list not available for public flavors.",
                         ));
                     }
-                    told("flavor_access", access(&flavor))
+                    ok_response("flavor_access", access_list(&flavor))
                 }
-                ("POST", ["action"]) => change_access(world, call, &flavor),
-                _ => Err(nothing_there()),
+                ("POST", ["action"]) => change_access(world, request, &flavor),
+                _ => Err(no_route()),
             }
         }
-        _ => Err(nothing_there()),
+        _ => Err(no_route()),
     }
 }
 
-fn extra_specs(call: &Call, id: &str, specs: &mut Value, key: Option<&str>) -> Outcome {
+fn extra_specs(request: &ApiRequest, id: &str, specs: &mut Value, key: Option<&str>) -> ApiResult {
     let missing = |key: &str| {
-        refused(
+        error_response(
             404,
             format!("Flavor {id} has no extra specs with key {key}."),
         )
     };
-    match (call.method.as_str(), key) {
-        ("GET", None) => told("extra_specs", specs.clone()),
+    match (request.method.as_str(), key) {
+        ("GET", None) => ok_response("extra_specs", specs.clone()),
         ("POST", None) => {
-            if !call.body["extra_specs"].is_object() {
-                return Err(bad("'extra_specs' is a required property"));
+            if !request.body["extra_specs"].is_object() {
+                return Err(bad_request("'extra_specs' is a required property"));
             }
 
-            merge(specs, &call.body["extra_specs"]);
-            told("extra_specs", call.body["extra_specs"].clone())
+            merge(specs, &request.body["extra_specs"]);
+            ok_response("extra_specs", request.body["extra_specs"].clone())
         }
         ("PUT", Some(key)) => {
-            if call.body[key].is_null() {
-                return Err(bad("Request body and URI mismatch"));
+            if request.body[key].is_null() {
+                return Err(bad_request("Request body and URI mismatch"));
             }
-            specs[key] = call.body[key].clone();
-            Ok(Answer::new(200, json!({ key: specs[key] })))
+            specs[key] = request.body[key].clone();
+            Ok(ApiResponse::new(200, json!({ key: specs[key] })))
         }
         (_, Some(key)) if specs[key].is_null() => Err(missing(key)),
-        ("GET", Some(key)) => Ok(Answer::new(200, json!({ key: specs[key] }))),
+        ("GET", Some(key)) => Ok(ApiResponse::new(200, json!({ key: specs[key] }))),
         ("DELETE", Some(key)) => {
             if let Some(specs) = specs.as_object_mut() {
                 specs.shift_remove(key);
             }
-            Ok(Answer::empty(200))
+            Ok(ApiResponse::empty(200))
         }
-        _ => Err(nothing_there()),
+        _ => Err(no_route()),
     }
 }
 
-fn access(flavor: &Value) -> Value {
+fn access_list(flavor: &Value) -> Value {
     let projects = items(&flavor["projects"]).iter();
     projects
         .map(|project| json!({ "flavor_id": flavor["id"], "tenant_id": project }))
         .collect()
 }
 
-fn change_access(world: &mut World, call: &Call, flavor: &Value) -> Outcome {
-    if !call.who.admin {
+fn change_access(world: &mut World, request: &ApiRequest, flavor: &Value) -> ApiResult {
+    if !request.caller.admin {
         let text = "Policy doesn't allow os_compute_api:os-flavor-access:add_tenant_access to be performed.";
-        return Err(refused(403, text));
+        return Err(error_response(403, text));
     }
     let id = text(&flavor["id"]);
     let mut projects = items(&flavor["projects"]).to_vec();
-    let project = |name: &str| call.body[name]["tenant"].clone();
+    let project = |name: &str| request.body[name]["tenant"].clone();
     let (added, removed) = (project("addTenantAccess"), project("removeTenantAccess"));
     let has = |project: &Value| projects.contains(project);
     if added.is_string() {
         if flavor["os-flavor-access:is_public"] == true {
-            return Err(refused(409, "Can not add access to a public flavor."));
+            return Err(error_response(
+                409,
+                "Can not add access to a public flavor.",
+            ));
         }
         if has(&added) {
             let text = format!(
                 "Flavor access already exists for flavor {id} and project {} combination.",
                 text(&added)
             );
-            return Err(refused(409, text));
+            return Err(error_response(409, text));
         }
         projects.push(added);
     } else if removed.is_string() {
@@ -274,15 +283,18 @@ fn change_access(world: &mut World, call: &Call, flavor: &Value) -> Outcome {
                 "Flavor access not found for {id} / {} combination.",
                 text(&removed)
             );
-            return Err(refused(404, text));
+            return Err(error_response(404, text));
         }
-        projects.retain(|one| *one != removed);
+        projects.retain(|item| *item != removed);
     } else {
-        return Err(bad("There is no such action"));
+        return Err(bad_request("There is no such action"));
     }
     world
         .compute
         .flavors
         .set(id, &json!({ "projects": projects }));
-    told("flavor_access", world.compute.flavors.get(id).map(access))
+    ok_response(
+        "flavor_access",
+        world.compute.flavors.get(id).map(access_list),
+    )
 }

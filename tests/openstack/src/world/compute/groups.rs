@@ -4,11 +4,11 @@ use serde_json::{Value, json};
 
 use super::{
     Compute,
-    refusal::{bad, checked, invalid, nothing_there, refused},
+    errors::{bad_request, error_response, invalid_field, no_route, validate_body},
 };
 use crate::{
-    call::{Answer, Call, Outcome, told},
-    table::{items, python, text},
+    api::{ApiRequest, ApiResponse, ApiResult, ok_response},
+    table::{items, python_repr, text},
     time::new_id,
     world::World,
 };
@@ -21,9 +21,9 @@ const POLICIES: [&str; 4] = [
 ];
 
 impl Compute {
-    /// A new server is in the group that its hints name.
-    pub(super) fn join_group(&mut self, group: &str, server: &str) -> Result<(), Box<Answer>> {
-        let missing = || bad(format!("Instance group {group} could not be found."));
+    /// Adds a new server to the group named in its scheduler hints.
+    pub(super) fn join_group(&mut self, group: &str, server: &str) -> Result<(), Box<ApiResponse>> {
+        let missing = || bad_request(format!("Instance group {group} could not be found."));
         let group = self.groups.get_mut(group).ok_or_else(missing)?;
         if let Some(members) = group["members"].as_array_mut() {
             members.push(server.into());
@@ -31,9 +31,9 @@ impl Compute {
         Ok(())
     }
 
-    /// The ids of the groups that a server is in.
+    /// Returns the IDs of the groups that contain `server`.
     pub(super) fn groups_with(&self, server: &str) -> Value {
-        let member = |group: &&Value| items(&group["members"]).iter().any(|one| one == server);
+        let member = |group: &&Value| items(&group["members"]).iter().any(|item| item == server);
         self.groups
             .all()
             .filter(member)
@@ -44,87 +44,93 @@ impl Compute {
     pub(super) fn leave_groups(&mut self, server: &str) {
         for group in self.groups.all_mut() {
             if let Some(members) = group["members"].as_array_mut() {
-                members.retain(|one| one != server);
+                members.retain(|item| item != server);
             }
         }
     }
 }
 
-/// A group as this microversion has it.
-fn show(call: &Call, group: &Value) -> Value {
-    let mut shown = group.clone();
-    if let Some(fields) = shown.as_object_mut() {
-        if call.version < 13 {
+/// Renders a group for the request's microversion.
+fn render(request: &ApiRequest, group: &Value) -> Value {
+    let mut rendered = group.clone();
+    if let Some(fields) = rendered.as_object_mut() {
+        if request.version < 13 {
             fields.shift_remove("project_id");
             fields.shift_remove("user_id");
         }
-        if call.version < 64 {
+        if request.version < 64 {
             fields.shift_remove("policy");
             fields.shift_remove("rules");
         }
     }
-    if call.version < 64 {
-        shown["policies"] = json!([group["policy"]]);
-        shown["metadata"] = json!({});
+    if request.version < 64 {
+        rendered["policies"] = json!([group["policy"]]);
+        rendered["metadata"] = json!({});
     }
-    shown
+    rendered
 }
 
-pub(super) fn answer(world: &mut World, call: &Call, id: Option<&str>) -> Outcome {
+pub(super) fn handle(world: &mut World, request: &ApiRequest, id: Option<&str>) -> ApiResult {
     let groups = &mut world.compute.groups;
-    let missing = |id: &str| refused(404, format!("Instance group {id} could not be found."));
-    match (call.method.as_str(), id) {
+    let missing =
+        |id: &str| error_response(404, format!("Instance group {id} could not be found."));
+    match (request.method.as_str(), id) {
         ("GET", None) => {
-            let everybody = call.who.admin && call.asked("all_projects").is_some();
-            let mine = |group: &&Value| everybody || group["project_id"] == *call.who.project;
-            let own = groups.all().filter(mine).map(|group| show(call, group));
-            told("server_groups", own.collect::<Value>())
+            let all_projects =
+                request.caller.admin && request.query_param("all_projects").is_some();
+            let is_visible =
+                |group: &&Value| all_projects || group["project_id"] == *request.caller.project;
+            let own = groups
+                .all()
+                .filter(is_visible)
+                .map(|group| render(request, group));
+            ok_response("server_groups", own.collect::<Value>())
         }
         ("POST", None) => {
-            let known: &[&str] = match call.version {
+            let known: &[&str] = match request.version {
                 64.. => &["name", "policy", "rules"],
                 _ => &["name", "policies"],
             };
-            let said = checked(&call.body, "server_group", &known[..2], known)?;
-            let policy = if call.version < 64 {
-                &said["policies"][0]
+            let spec = validate_body(&request.body, "server_group", &known[..2], known)?;
+            let policy = if request.version < 64 {
+                &spec["policies"][0]
             } else {
-                &said["policy"]
+                &spec["policy"]
             };
             if !POLICIES.contains(&text(policy)) {
-                let all = python(&json!(POLICIES));
-                let problem = format!("{} is not one of {all}", python(policy));
-                return Err(invalid(known[1], policy, &problem));
+                let all = python_repr(&json!(POLICIES));
+                let problem = format!("{} is not one of {all}", python_repr(policy));
+                return Err(invalid_field(known[1], policy, &problem));
             }
-            if said["rules"]
+            if spec["rules"]
                 .as_object()
                 .is_some_and(|rules| !rules.is_empty())
                 && policy != "anti-affinity"
             {
-                return Err(bad("Only anti-affinity policy supports rules."));
+                return Err(bad_request("Only anti-affinity policy supports rules."));
             }
 
-            let made = groups.add(json!({
-                "id": new_id(), "name": said["name"], "policy": policy, "members": [], "project_id": call.who.project,
-                "user_id": call.who.user,
-                "rules": said["rules"].as_object().map_or_else(|| json!({}), |rules| rules.clone().into()),
+            let created = groups.add(json!({
+                "id": new_id(), "name": spec["name"], "policy": policy, "members": [], "project_id": request.caller.project,
+                "user_id": request.caller.user,
+                "rules": spec["rules"].as_object().map_or_else(|| json!({}), |rules| rules.clone().into()),
             }));
-            told("server_group", show(call, &made))
+            ok_response("server_group", render(request, &created))
         }
         (method, Some(id)) => {
             let group = groups
                 .get(id)
-                .filter(|group| call.who.owns(group))
+                .filter(|group| request.caller.owns(group))
                 .ok_or_else(|| missing(id))?;
             match method {
-                "GET" => told("server_group", show(call, group)),
+                "GET" => ok_response("server_group", render(request, group)),
                 "DELETE" => {
                     groups.remove(id);
-                    Ok(Answer::empty(204))
+                    Ok(ApiResponse::empty(204))
                 }
-                _ => Err(nothing_there()),
+                _ => Err(no_route()),
             }
         }
-        _ => Err(nothing_there()),
+        _ => Err(no_route()),
     }
 }

@@ -1,14 +1,14 @@
-//! Key pairs, each user's own.
+//! Key pairs, which are scoped to a user.
 
 use md5::{Digest as _, Md5};
 use serde_json::{Value, json};
 
 use super::{
     Compute,
-    refusal::{bad, checked, nothing_there, refused},
+    errors::{bad_request, error_response, no_route, validate_body},
 };
 use crate::{
-    call::{Answer, Call, Outcome, told},
+    api::{ApiRequest, ApiResponse, ApiResult, ok_response},
     table::text,
     time::now_in_micros,
 };
@@ -20,13 +20,13 @@ impl Compute {
     }
 }
 
-pub(super) fn answer(compute: &mut Compute, call: &Call, name: Option<&str>) -> Outcome {
-    let user = match call.asked("user_id") {
-        Some(user) if call.version >= 10 && call.who.admin => user.to_owned(),
-        _ => call.who.user.clone(),
+pub(super) fn handle(compute: &mut Compute, request: &ApiRequest, name: Option<&str>) -> ApiResult {
+    let user = match request.query_param("user_id") {
+        Some(user) if request.version >= 10 && request.caller.admin => user.to_owned(),
+        _ => request.caller.user.clone(),
     };
     let key = |name: &str| (user.clone(), name.to_owned());
-    match (call.method.as_str(), name) {
+    match (request.method.as_str(), name) {
         ("GET", None) => {
             let own = compute
                 .keypairs
@@ -34,20 +34,22 @@ pub(super) fn answer(compute: &mut Compute, call: &Call, name: Option<&str>) -> 
                 .filter(|((owner, _), _)| *owner == user);
             let mut own: Vec<&Value> = own.map(|(_, pair)| pair).collect();
             own.sort_by(|a, b| text(&a["name"]).cmp(text(&b["name"])));
-            let marker = call.asked("marker").filter(|_| call.version >= 35);
+            let marker = request
+                .query_param("marker")
+                .filter(|_| request.version >= 35);
             let at = marker.and_then(|name| own.iter().position(|pair| pair["name"] == name));
-            let limit = call
-                .asked("limit")
+            let limit = request
+                .query_param("limit")
                 .and_then(|limit| limit.parse().ok())
                 .unwrap_or(1000);
             let page = own.into_iter().skip(at.map_or(0, |at| at + 1)).take(limit);
-            let shown = page.map(|pair| {
+            let rendered = page.map(|pair| {
                 let names: &[&str] = &["name", "public_key", "fingerprint", "type"];
-                json!({ "keypair": picked(call, pair, names) })
+                json!({ "keypair": select_fields(request, pair, names) })
             });
-            told("keypairs", shown.collect::<Value>())
+            ok_response("keypairs", rendered.collect::<Value>())
         }
-        ("POST", None) => create(compute, call, &user),
+        ("POST", None) => create(compute, request, &user),
         ("GET", Some(name)) => match compute.keypairs.get(&key(name)) {
             Some(pair) => {
                 let all: Vec<&str> = pair
@@ -56,88 +58,96 @@ pub(super) fn answer(compute: &mut Compute, call: &Call, name: Option<&str>) -> 
                     .flat_map(|pair| pair.keys())
                     .map(String::as_str)
                     .collect();
-                told("keypair", picked(call, pair, &all))
+                ok_response("keypair", select_fields(request, pair, &all))
             }
-            None => Err(missing(&user, name)),
+            None => Err(not_found(&user, name)),
         },
         ("DELETE", Some(name)) => match compute.keypairs.shift_remove(&key(name)) {
-            Some(_) => Ok(Answer::empty(if call.version < 2 { 202 } else { 204 })),
-            None => Err(missing(&user, name)),
+            Some(_) => Ok(ApiResponse::empty(if request.version < 2 {
+                202
+            } else {
+                204
+            })),
+            None => Err(not_found(&user, name)),
         },
-        _ => Err(nothing_there()),
+        _ => Err(no_route()),
     }
 }
 
-fn missing(user: &str, name: &str) -> Box<Answer> {
-    refused(404, format!("Keypair {name} not found for user {user}"))
+fn not_found(user: &str, name: &str) -> Box<ApiResponse> {
+    error_response(404, format!("Keypair {name} not found for user {user}"))
 }
 
-/// Those fields of a key pair that this microversion tells.
-fn picked(call: &Call, pair: &Value, names: &[&str]) -> Value {
+/// Returns the fields in `names`, omitting `type` below microversion 2.2.
+fn select_fields(request: &ApiRequest, pair: &Value, names: &[&str]) -> Value {
     let names = names
         .iter()
-        .filter(|name| **name != "type" || call.version >= 2);
+        .filter(|name| **name != "type" || request.version >= 2);
     let fields = names.map(|name| ((*name).to_owned(), pair[*name].clone()));
     Value::Object(fields.collect())
 }
 
-fn create(compute: &mut Compute, call: &Call, user: &str) -> Outcome {
+fn create(compute: &mut Compute, request: &ApiRequest, user: &str) -> ApiResult {
     let known = ["name", "public_key", "type", "user_id"];
-    let needed = if call.version >= 92 {
+    let needed = if request.version >= 92 {
         &known[..2]
     } else {
         &known[..1]
     };
-    let said = checked(&call.body, "keypair", needed, &known)?;
-    let name = text(&said["name"]);
-    let user = match said["user_id"].as_str() {
-        Some(other) if other != user && !call.who.admin => {
+    let spec = validate_body(&request.body, "keypair", needed, &known)?;
+    let name = text(&spec["name"]);
+    let user = match spec["user_id"].as_str() {
+        Some(other) if other != user && !request.caller.admin => {
             let text = "Policy doesn't allow os_compute_api:os-keypairs:create to be performed.";
-            return Err(refused(403, text));
+            return Err(error_response(403, text));
         }
-        said => said.unwrap_or(user),
+        spec => spec.unwrap_or(user),
     };
 
-    let kind = said["type"].as_str().unwrap_or("ssh");
-    let public = match said["public_key"].as_str() {
+    let kind = spec["type"].as_str().unwrap_or("ssh");
+    let public = match spec["public_key"].as_str() {
         Some(key) => key.to_owned(),
 
         None => "ssh-rsa AAAAB3NzaC1yc2EAAAADAQABAAAAgQC7 Generated-by-Nova".to_owned(),
     };
     let Some(fingerprint) = fingerprint(&public) else {
-        return Err(bad(
+        return Err(bad_request(
             "Keypair data is invalid: failed to generate fingerprint",
         ));
     };
     if compute.has_key(user, name) {
-        return Err(refused(409, format!("Key pair '{name}' already exists.")));
+        return Err(error_response(
+            409,
+            format!("Key pair '{name}' already exists."),
+        ));
     }
     let pair = json!({
         "name": name, "public_key": public, "fingerprint": fingerprint, "type": kind, "user_id": user,
         "id": compute.keypairs.len() + 1, "created_at": now_in_micros(), "updated_at": null, "deleted": false, "deleted_at": null,
     });
-    let mut shown = picked(
-        call,
+    let mut rendered = select_fields(
+        request,
         &pair,
         &["name", "public_key", "fingerprint", "type", "user_id"],
     );
-    if said["public_key"].is_null() {
-        shown["private_key"] =
+    if spec["public_key"].is_null() {
+        rendered["private_key"] =
             "-----BEGIN RSA PRIVATE KEY-----\nof a stand-in\n-----END RSA PRIVATE KEY-----\n"
                 .into();
     }
     compute
         .keypairs
         .insert((user.to_owned(), name.to_owned()), pair);
-    let status = if call.version < 2 { 200 } else { 201 };
-    Ok(Answer::new(status, json!({ "keypair": shown })))
+    let status = if request.version < 2 { 200 } else { 201 };
+    Ok(ApiResponse::new(status, json!({ "keypair": rendered })))
 }
 
-/// The MD5 of the key, as `ssh-keygen -E md5` has it; nothing if it is no key.
+/// Returns the key's MD5 fingerprint as printed by `ssh-keygen -E md5`, or `None` if the key is
+/// invalid.
 fn fingerprint(public: &str) -> Option<String> {
     let mut words = public.split_whitespace();
     let kind = words.next()?;
-    let blob = decoded(words.next()?)?;
+    let blob = base64_decode(words.next()?)?;
     let known = kind.starts_with("ssh-") || kind.starts_with("ecdsa-") || kind.starts_with("sk-");
     if !known || blob.is_empty() {
         return None;
@@ -147,17 +157,16 @@ fn fingerprint(public: &str) -> Option<String> {
     Some(bytes.join(":"))
 }
 
-/// Base64.
-fn decoded(text: &str) -> Option<Vec<u8>> {
-    const SIGNS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let (mut bits, mut held, mut out) = (0_u32, 0, Vec::new());
-    for sign in text.trim_end_matches('=').bytes() {
-        let value = SIGNS.iter().position(|one| *one == sign)?;
+fn base64_decode(text: &str) -> Option<Vec<u8>> {
+    const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+    let (mut bits, mut bit_count, mut out) = (0_u32, 0, Vec::new());
+    for symbol in text.trim_end_matches('=').bytes() {
+        let value = ALPHABET.iter().position(|item| *item == symbol)?;
         bits = bits << 6 | u32::try_from(value).ok()?;
-        held += 6;
-        if held >= 8 {
-            held -= 8;
-            out.push((bits >> held & 0xff).try_into().ok()?);
+        bit_count += 6;
+        if bit_count >= 8 {
+            bit_count -= 8;
+            out.push((bits >> bit_count & 0xff).try_into().ok()?);
         }
     }
     Some(out)

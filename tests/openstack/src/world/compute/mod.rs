@@ -1,14 +1,14 @@
-//! Nova: versions, and which file knows what.
+//! Fake Nova: microversion negotiation and request routing.
 
 mod actions;
 mod aggregates;
 mod attach;
 mod boot;
+pub(crate) mod errors;
 mod flavors;
 mod groups;
 mod keypairs;
 mod listing;
-pub(crate) mod refusal;
 mod resize;
 mod server;
 mod servers;
@@ -17,197 +17,208 @@ use indexmap::IndexMap;
 use serde_json::{Value, json};
 
 use crate::{
-    call::{Answer, Call, Outcome, Who, told},
+    api::{ApiRequest, ApiResponse, ApiResult, Caller, ok_response},
     quota::Quotas,
     table::Table,
     world::World,
 };
-use refusal::{nothing_there, refused};
+use errors::{error_response, no_route};
 use server::Server;
 
-/// The newest microversion, 2.100.
-const NEWEST: u32 = 100;
+/// Highest supported microversion (2.100).
+const MAX_MICROVERSION: u32 = 100;
 
-/// All of Nova's objects.
+/// Nova's state.
 #[derive(Debug, Default)]
 pub(crate) struct Compute {
     servers: IndexMap<String, Server>,
     flavors: Table,
-    /// By user and name.
+    /// Key pairs, keyed by user ID and name.
     keypairs: IndexMap<(String, String), Value>,
     groups: Table,
     aggregates: aggregates::Aggregates,
     quotas: Quotas,
-    /// Deleted servers are kept until somebody ends them.
-    pub(crate) keeps_deleted: bool,
+    /// Whether deleted servers are soft-deleted and retained until force-deleted.
+    pub(crate) soft_delete: bool,
 }
 
-/// Everything there is, servers as the administrator sees them at the newest version.
+/// Adds Nova's objects to `all`. Servers are rendered for an administrator at the highest
+/// microversion.
 pub(crate) fn inventory(world: &World, all: &mut Value) {
     all["flavors"] = world.compute.flavors.list();
     all["keypairs"] = world.compute.keypairs.values().cloned().collect();
     all["server_groups"] = world.compute.groups.list();
     all["aggregates"] = world.compute.aggregates.list();
-    let viewer = Call {
-        version: NEWEST,
-        who: Who {
+    let viewer = ApiRequest {
+        version: MAX_MICROVERSION,
+        caller: Caller {
             admin: true,
-            ..Who::default()
+            ..Caller::default()
         },
-        ..Call::default()
+        ..ApiRequest::default()
     };
     let servers = world.compute.servers.values();
-    all["servers"] = servers.map(|server| server.show(world, &viewer)).collect();
+    all["servers"] = servers
+        .map(|server| server.render(world, &viewer))
+        .collect();
 }
 
-/// The microversion that a call asks for.
-fn version(call: &Call) -> Result<u32, Box<Answer>> {
-    let header = |name: &str| call.headers.get(name).and_then(|value| value.to_str().ok());
+/// Parses the requested microversion from the headers. Defaults to 2.1.
+fn requested_microversion(request: &ApiRequest) -> Result<u32, Box<ApiResponse>> {
+    let header = |name: &str| {
+        request
+            .headers
+            .get(name)
+            .and_then(|value| value.to_str().ok())
+    };
     let modern = header("openstack-api-version").and_then(|value| {
         let mut services = value
             .split(',')
-            .filter_map(|one| one.trim().split_once(' '));
+            .filter_map(|item| item.trim().split_once(' '));
         services
             .find(|(service, _)| *service == "compute")
             .map(|(_, version)| version.trim())
     });
-    let Some(asked) = modern.or_else(|| header("x-openstack-nova-api-version")) else {
+    let Some(requested) = modern.or_else(|| header("x-openstack-nova-api-version")) else {
         return Ok(1);
     };
-    if asked == "latest" {
-        return Ok(NEWEST);
+    if requested == "latest" {
+        return Ok(MAX_MICROVERSION);
     }
-    let minor = asked
+    let minor = requested
         .strip_prefix("2.")
         .and_then(|minor| minor.parse().ok());
     match minor {
-        Some(minor) if (1..=NEWEST).contains(&minor) => Ok(minor),
-        Some(_) => Err(refused(
+        Some(minor) if (1..=MAX_MICROVERSION).contains(&minor) => Ok(minor),
+        Some(_) => Err(error_response(
             406,
             format!(
-                "Version {asked} is not supported by the API. Minimum is 2.1 and maximum is 2.{NEWEST}."
+                "Version {requested} is not supported by the API. Minimum is 2.1 and maximum is 2.{MAX_MICROVERSION}."
             ),
         )),
-        None => Err(refused(
+        None => Err(error_response(
             400,
             format!(
-                "API Version String {asked} is of invalid format. Must be of format MajorNum.MinorNum."
+                "API Version String {requested} is of invalid format. Must be of format MajorNum.MinorNum."
             ),
         )),
     }
 }
 
-pub(crate) fn answer(world: &mut World, mut call: Call) -> Outcome {
-    let (method, path) = call.route();
+pub(crate) fn handle(world: &mut World, mut request: ApiRequest) -> ApiResult {
+    let (method, path) = request.route();
     if let ("GET", []) = (method, path.as_slice()) {
         let old = json!({
             "id": "v2.0", "status": "SUPPORTED", "version": "", "min_version": "", "updated": "2011-01-21T11:33:21Z",
             "links": [{ "rel": "self", "href": format!("{}/compute/v2/", world.url) }],
         });
-        return told("versions", json!([old, current(&world.url)]));
+        return ok_response("versions", json!([old, current_version(&world.url)]));
     }
     if let ("GET", ["v2.1"]) = (method, path.as_slice()) {
-        let mut version = current(&world.url);
+        let mut version = current_version(&world.url);
         version["media-types"] = json!([{
             "base": "application/json", "type": "application/vnd.openstack.compute+json;version=2.1",
         }]);
-        return told("version", version);
+        return ok_response("version", version);
     }
-    call.who = world.identity.who(&world.url, &call)?;
-    call.version = version(&call)?;
-    let headers = |answer: Answer| {
-        let version = format!("2.{}", call.version);
-        answer
-            .with("openstack-api-version", format!("compute {version}"))
-            .with("x-openstack-nova-api-version", version)
-            .with(
+    request.caller = world.identity.authenticate(&world.url, &request)?;
+    request.version = requested_microversion(&request)?;
+    let headers = |response: ApiResponse| {
+        let version = format!("2.{}", request.version);
+        response
+            .with_header("openstack-api-version", format!("compute {version}"))
+            .with_header("x-openstack-nova-api-version", version)
+            .with_header(
                 "vary",
                 "OpenStack-API-Version, X-OpenStack-Nova-API-Version",
             )
     };
-    match routed(world, &call) {
-        Ok(answer) => Ok(headers(answer)),
-        Err(refusal) => Err(Box::new(headers(*refusal))),
+    match dispatch(world, &request) {
+        Ok(response) => Ok(headers(response)),
+        Err(error) => Err(Box::new(headers(*error))),
     }
 }
 
-fn current(url: &str) -> Value {
+fn current_version(url: &str) -> Value {
     json!({
-        "id": "v2.1", "status": "CURRENT", "version": format!("2.{NEWEST}"), "min_version": "2.1",
+        "id": "v2.1", "status": "CURRENT", "version": format!("2.{MAX_MICROVERSION}"), "min_version": "2.1",
         "updated": "2013-07-23T11:33:21Z",
         "links": [{ "rel": "self", "href": format!("{url}/compute/v2.1/") }],
     })
 }
 
-fn routed(world: &mut World, call: &Call) -> Outcome {
-    let (method, path) = call.route();
+fn dispatch(world: &mut World, request: &ApiRequest) -> ApiResult {
+    let (method, path) = request.route();
     let path = match path.as_slice() {
         ["v2.1" | "v2", path @ ..] => path,
-        _ => return Err(nothing_there()),
+        _ => return Err(no_route()),
     };
     match (method, path) {
-        ("GET", ["servers"]) => listing::list(world, call, false),
-        ("GET", ["servers", "detail"]) => listing::list(world, call, true),
-        ("POST", ["servers"]) => servers::create(world, call),
+        ("GET", ["servers"]) => listing::list(world, request, false),
+        ("GET", ["servers", "detail"]) => listing::list(world, request, true),
+        ("POST", ["servers"]) => servers::create(world, request),
         (_, ["servers", id, rest @ ..]) => {
             let server = world.compute.servers.get(*id);
-            if server.is_none_or(|server| !server.belongs_to(&call.who)) {
-                return Err(refused(404, format!("Instance {id} could not be found.")));
+            if server.is_none_or(|server| !server.belongs_to(&request.caller)) {
+                return Err(error_response(
+                    404,
+                    format!("Instance {id} could not be found."),
+                ));
             }
             match (method, rest) {
                 ("GET", []) => {
-                    let server = server.map(|server| server.show(world, call));
-                    told("server", server)
+                    let server = server.map(|server| server.render(world, request));
+                    ok_response("server", server)
                 }
-                ("PUT", []) => servers::update(world, call, id),
+                ("PUT", []) => servers::update(world, request, id),
                 ("DELETE", []) => servers::delete(world, id),
-                ("POST", ["action"]) => actions::act(world, call, id),
-                ("POST", ["remote-consoles"]) => actions::remote_console(world, call, id),
+                ("POST", ["action"]) => actions::handle_action(world, request, id),
+                ("POST", ["remote-consoles"]) => actions::remote_console(world, request, id),
                 (_, ["metadata", key @ ..]) => {
-                    servers::metadata(world, call, id, key.first().copied())
+                    servers::metadata(world, request, id, key.first().copied())
                 }
-                (_, ["tags", tag @ ..]) => servers::tags(world, call, id, tag.first().copied()),
-                ("GET", ["ips"]) => told("addresses", server::plain_addresses(world, id)),
+                (_, ["tags", tag @ ..]) => servers::tags(world, request, id, tag.first().copied()),
+                ("GET", ["ips"]) => ok_response("addresses", server::plain_addresses(world, id)),
                 (_, ["os-interface", port @ ..]) => {
-                    attach::interfaces(world, call, id, port.first().copied())
+                    attach::handle_interfaces(world, request, id, port.first().copied())
                 }
                 (_, ["os-volume_attachments", volume @ ..]) => {
-                    attach::volumes(world, call, id, volume.first().copied())
+                    attach::handle_volumes(world, request, id, volume.first().copied())
                 }
                 ("GET", ["os-security-groups"]) => {
-                    told("security_groups", server::groups_of(world, id))
+                    ok_response("security_groups", server::security_groups_of(world, id))
                 }
-                _ => Err(nothing_there()),
+                _ => Err(no_route()),
             }
         }
-        (_, ["flavors", rest @ ..]) => flavors::answer(world, call, rest),
+        (_, ["flavors", rest @ ..]) => flavors::handle(world, request, rest),
         (_, ["os-keypairs", name @ ..]) => {
-            keypairs::answer(&mut world.compute, call, name.first().copied())
+            keypairs::handle(&mut world.compute, request, name.first().copied())
         }
-        (_, ["os-server-groups", id @ ..]) => groups::answer(world, call, id.first().copied()),
+        (_, ["os-server-groups", id @ ..]) => groups::handle(world, request, id.first().copied()),
         (_, ["os-aggregates", rest @ ..]) => {
-            aggregates::answer(&mut world.compute.aggregates, call, rest)
+            aggregates::handle(&mut world.compute.aggregates, request, rest)
         }
-        ("GET", ["os-services"]) if call.who.admin => told(
+        ("GET", ["os-services"]) if request.caller.admin => ok_response(
             "services",
             json!([{
                 "binary": "nova-compute", "host": "mini", "id": 4, "zone": "nova", "status": "enabled", "state": "up",
                 "updated_at": crate::time::now_in_micros(), "disabled_reason": null,
             }]),
         ),
-        (_, ["os-quota-sets", project]) if call.who.admin => {
+        (_, ["os-quota-sets", project]) if request.caller.admin => {
             let quotas = &mut world.compute.quotas;
-            if call.method == "PUT" {
-                quotas.put(project, &call.body["quota_set"]);
-            } else if call.method == "DELETE" {
-                quotas.forget(project);
-                return Ok(Answer::empty(202));
+            if request.method == "PUT" {
+                quotas.put(project, &request.body["quota_set"]);
+            } else if request.method == "DELETE" {
+                quotas.reset(project);
+                return Ok(ApiResponse::empty(202));
             }
-            let mut quota = quotas.of(quota(), project);
-            if call.method == "GET" {
+            let mut quota = quotas.effective(default_quota(), project);
+            if request.method == "GET" {
                 quota["id"] = (*project).into();
             }
-            told("quota_set", quota)
+            ok_response("quota_set", quota)
         }
         ("GET", ["os-availability-zone", detail @ ..]) => {
             let hosts = match detail {
@@ -216,19 +227,19 @@ fn routed(world: &mut World, call: &Call) -> Outcome {
                 }
                 _ => Value::Null,
             };
-            told(
+            ok_response(
                 "availabilityZoneInfo",
                 json!([{ "zoneName": "nova", "zoneState": { "available": true }, "hosts": hosts }]),
             )
         }
-        ("GET", ["limits"]) => told("limits", limits(world, call)),
-        ("GET", ["extensions"]) => told("extensions", json!([])),
-        _ => Err(nothing_there()),
+        ("GET", ["limits"]) => ok_response("limits", limits(world, request)),
+        ("GET", ["extensions"]) => ok_response("extensions", json!([])),
+        _ => Err(no_route()),
     }
 }
 
-/// What projects may usually have.
-fn quota() -> Value {
+/// Returns the default project quota.
+fn default_quota() -> Value {
     json!({
         "cores": 1_000_000, "fixed_ips": -1, "floating_ips": -1, "injected_file_content_bytes": 10240,
         "injected_file_path_bytes": 255, "injected_files": 5, "instances": 100_000, "key_pairs": 100_000, "metadata_items": 128,
@@ -237,20 +248,20 @@ fn quota() -> Value {
     })
 }
 
-fn limits(world: &World, call: &Call) -> Value {
+fn limits(world: &World, request: &ApiRequest) -> Value {
     let servers = || {
         let all = world.compute.servers.values();
-        all.filter(|server| server.project == call.who.project)
+        all.filter(|server| server.project == request.caller.project)
     };
     let sum = |field: &str| {
         servers()
-            .filter_map(|one| one.flavor[field].as_u64())
+            .filter_map(|item| item.flavor[field].as_u64())
             .sum::<u64>()
     };
     let groups = world
         .compute
         .groups
-        .of("project_id", &call.who.project)
+        .filter_by("project_id", &request.caller.project)
         .count();
     let mut absolute = json!({
         "maxTotalInstances": 100_000, "maxTotalCores": 1_000_000, "maxTotalRAMSize": 1_000_000_000, "maxServerMeta": 128,
@@ -258,7 +269,7 @@ fn limits(world: &World, call: &Call) -> Value {
         "totalRAMUsed": sum("ram"), "totalCoresUsed": sum("vcpus"), "totalInstancesUsed": servers().count(),
         "totalServerGroupsUsed": groups,
     });
-    // What Nova once did itself has no limits here any more.
+    // Limits for features that Nova has removed appear only in older microversions.
     let older = [
         (
             35,
@@ -274,7 +285,7 @@ fn limits(world: &World, call: &Call) -> Value {
         (56, &["maxPersonality", "maxPersonalitySize"][..]),
     ];
     for (last, names) in older {
-        for name in names.iter().filter(|_| call.version <= last) {
+        for name in names.iter().filter(|_| request.version <= last) {
             absolute[*name] = (if name.starts_with("total") { 0 } else { -1 }).into();
         }
     }

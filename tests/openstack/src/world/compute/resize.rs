@@ -1,67 +1,67 @@
-//! A server changes its flavor, and somebody says whether that is well.
+//! Resizes a server to another flavor, and confirms or reverts the resize.
 
 use serde_json::Value;
 
 use super::{
-    actions::ready,
-    refusal::{bad, refused},
+    actions::require_state,
+    errors::{bad_request, error_response},
 };
-use crate::{call::Answer, table::text, world::World};
+use crate::{api::ApiResponse, table::text, world::World};
 
-pub(super) fn resize(world: &mut World, id: &str, said: &Value) -> Result<(), Box<Answer>> {
-    let wanted = text(&said["flavorRef"])
+pub(super) fn resize(world: &mut World, id: &str, args: &Value) -> Result<(), Box<ApiResponse>> {
+    let wanted = text(&args["flavorRef"])
         .rsplit('/')
         .next()
         .unwrap_or_default();
     let flavor = world.compute.flavors.get(wanted).cloned();
-    let server = ready(world, id, "resize", &["active", "stopped"])?;
+    let server = require_state(world, id, "resize", &["active", "stopped"])?;
     let Some(flavor) = flavor else {
-        return Err(bad(format!("Flavor {wanted} could not be found.")));
+        return Err(bad_request(format!("Flavor {wanted} could not be found.")));
     };
     if flavor["id"] == server.flavor["id"] {
-        return Err(bad("When resizing, instances must change flavor!"));
+        return Err(bad_request("When resizing, instances must change flavor!"));
     }
     let state = server.state;
-    server.turn(state, Some("resize_prep"));
+    server.set_state(state, Some("resize_prep"));
     let id = id.to_owned();
-    world.later(2, move |world| {
+    world.schedule(2, move |world| {
         let server = world.compute.servers.get_mut(&id);
         if let Some(server) = server.filter(|server| server.task == Some("resize_prep")) {
             server.old_flavor = std::mem::replace(&mut server.flavor, flavor);
-            server.turn("resized", None);
+            server.set_state("resized", None);
         }
     });
     Ok(())
 }
 
-pub(super) fn confirm(world: &mut World, id: &str) -> Result<(), Box<Answer>> {
-    let server = unconfirmed(world, id, "confirmResize")?;
+pub(super) fn confirm(world: &mut World, id: &str) -> Result<(), Box<ApiResponse>> {
+    let server = require_pending_resize(world, id, "confirmResize")?;
     server.old_flavor = Value::Null;
-    server.turn("active", None);
+    server.set_state("active", None);
     Ok(())
 }
 
-pub(super) fn revert(world: &mut World, id: &str) -> Result<(), Box<Answer>> {
-    let server = unconfirmed(world, id, "revertResize")?;
-    server.turn("resized", Some("resize_reverting"));
+pub(super) fn revert(world: &mut World, id: &str) -> Result<(), Box<ApiResponse>> {
+    let server = require_pending_resize(world, id, "revertResize")?;
+    server.set_state("resized", Some("resize_reverting"));
     let id = id.to_owned();
-    world.later(1, move |world| {
+    world.schedule(1, move |world| {
         if let Some(server) = world.compute.servers.get_mut(&id) {
             server.flavor = server.old_flavor.take();
-            server.turn("active", None);
+            server.set_state("active", None);
         }
     });
     Ok(())
 }
 
-fn unconfirmed<'a>(
+fn require_pending_resize<'a>(
     world: &'a mut World,
     id: &str,
     action: &str,
-) -> Result<&'a mut super::server::Server, Box<Answer>> {
-    let server = ready(world, id, action, &["resized"])?;
+) -> Result<&'a mut super::server::Server, Box<ApiResponse>> {
+    let server = require_state(world, id, action, &["resized"])?;
     if server.old_flavor.is_null() {
-        return Err(refused(400, "Instance has not been resized."));
+        return Err(error_response(400, "Instance has not been resized."));
     }
     Ok(server)
 }

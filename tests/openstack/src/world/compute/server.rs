@@ -1,27 +1,27 @@
-//! One server, and how each microversion tells of it.
+//! A server's state and its representation in each microversion.
 
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
 use crate::{
-    call::{Call, Who},
+    api::{ApiRequest, Caller},
     table::{items, text},
     time::now,
     world::World,
 };
 
-/// A volume that a server has.
+/// A volume attached to a server.
 #[derive(Clone, Debug)]
 pub(super) struct Disk {
     pub(super) volume: String,
     pub(super) attachment: String,
     pub(super) device: String,
-    pub(super) goes_with_server: bool,
+    pub(super) delete_on_termination: bool,
     pub(super) tag: Value,
 }
 
-/// A server. Its addresses are those of its ports, which Neutron has.
+/// A Nova server. IP addresses are not stored here but read from the server's Neutron ports.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Server {
     pub(super) id: String,
@@ -32,21 +32,21 @@ pub(super) struct Server {
     pub(super) state: &'static str,
     pub(super) task: Option<&'static str>,
     pub(super) fault: Value,
-    /// The flavor as it was then.
+    /// Copy of the flavor, taken when the server was created or resized.
     pub(super) flavor: Value,
-    /// The one before a resize that isn't confirmed yet.
+    /// Previous flavor, while a resize awaits confirmation.
     pub(super) old_flavor: Value,
-    /// Its id, or nothing when the server boots from a volume.
+    /// Image ID, or `None` if the server boots from a volume.
     pub(super) image: Option<String>,
-    /// What was said when it was made, for what never changes.
-    pub(super) said: Value,
+    /// Body of the create request. Supplies the attributes that have no dedicated field.
+    pub(super) spec: Value,
     pub(super) hints: Value,
     pub(super) metadata: Value,
     pub(super) tags: Value,
     pub(super) description: Value,
     pub(super) locked: bool,
     pub(super) disks: Vec<Disk>,
-    /// Ports that Nova made, and deletes with the server.
+    /// Ports that Nova created and deletes with the server.
     pub(super) own_ports: BTreeSet<String>,
     pub(super) created: String,
     pub(super) updated: String,
@@ -54,18 +54,18 @@ pub(super) struct Server {
 }
 
 impl Server {
-    pub(super) fn belongs_to(&self, who: &Who) -> bool {
-        who.admin || self.project == who.project
+    pub(super) fn belongs_to(&self, caller: &Caller) -> bool {
+        caller.admin || self.project == caller.project
     }
 
-    /// Notes a change of state.
-    pub(super) fn turn(&mut self, state: &'static str, task: Option<&'static str>) {
+    /// Sets the VM state and task state, and updates the modification time.
+    pub(super) fn set_state(&mut self, state: &'static str, task: Option<&'static str>) {
         self.state = state;
         self.task = task;
         self.updated = now();
     }
 
-    /// Nova's word for state and task together.
+    /// Returns the API `status`, derived from the VM state and the task state.
     pub(super) fn status(&self) -> &'static str {
         match (self.state, self.task.unwrap_or_default()) {
             ("active", "rebooting" | "reboot_pending" | "reboot_started") => "REBOOT",
@@ -89,7 +89,7 @@ impl Server {
         }
     }
 
-    fn power(&self) -> u8 {
+    fn power_state(&self) -> u8 {
         match self.state {
             "active" | "resized" => 1,
             "paused" => 3,
@@ -98,53 +98,52 @@ impl Server {
         }
     }
 
-    /// The link to a server.
     pub(super) fn links(&self, url: &str) -> Value {
         links(url, "servers", &self.id)
     }
 
-    /// What `GET /servers/{id}` says at the call's microversion.
-    pub(super) fn show(&self, world: &World, call: &Call) -> Value {
-        let (url, version) = (&world.url, call.version);
+    /// Renders the server as `GET /servers/{id}` does for the request's microversion.
+    pub(super) fn render(&self, world: &World, request: &ApiRequest) -> Value {
+        let (url, version) = (&world.url, request.version);
         let status = self.status();
-        let placed = self.launched.is_some() || self.task == Some("spawning");
-        let mut shown = json!({
+        let is_scheduled = self.launched.is_some() || self.task == Some("spawning");
+        let mut rendered = json!({
             "id": self.id,
             "name": self.name,
             "status": status,
             "tenant_id": self.project,
             "user_id": self.user,
             "metadata": self.metadata,
-            "hostId": if placed { "b1c9f0c1cf4f0b9d7ef1e6c1e7d6f2b60a0a9ae4a1cd77a6bd1b4b0f" } else { "" },
+            "hostId": if is_scheduled { "b1c9f0c1cf4f0b9d7ef1e6c1e7d6f2b60a0a9ae4a1cd77a6bd1b4b0f" } else { "" },
             "image": self.image.as_ref().map_or_else(|| json!(""), |id| {
                 json!({ "id": id, "links": [{ "rel": "bookmark", "href": format!("{url}/compute/images/{id}") }] })
             }),
-            "flavor": self.flavor_at(url, version),
+            "flavor": self.render_flavor(url, version),
             "created": self.created,
             "updated": self.updated,
             "addresses": addresses(world, &self.id),
-            "accessIPv4": self.said["accessIPv4"].as_str().unwrap_or_default(),
-            "accessIPv6": self.said["accessIPv6"].as_str().unwrap_or_default(),
+            "accessIPv4": self.spec["accessIPv4"].as_str().unwrap_or_default(),
+            "accessIPv6": self.spec["accessIPv6"].as_str().unwrap_or_default(),
             "links": self.links(url),
             "OS-DCF:diskConfig": self.disk_config(),
-            "OS-EXT-AZ:availability_zone": if placed { "nova" } else { "" },
-            "config_drive": if self.said["config_drive"].as_str().is_some_and(|word| word.eq_ignore_ascii_case("true"))
-                || self.said["config_drive"] == true { "True" } else { "" },
-            "key_name": self.said["key_name"],
+            "OS-EXT-AZ:availability_zone": if is_scheduled { "nova" } else { "" },
+            "config_drive": if self.spec["config_drive"].as_str().is_some_and(|word| word.eq_ignore_ascii_case("true"))
+                || self.spec["config_drive"] == true { "True" } else { "" },
+            "key_name": self.spec["key_name"],
             "OS-SRV-USG:launched_at": self.launched.as_ref().map(|time| format!("{}.000000", time.trim_end_matches('Z'))),
             "OS-SRV-USG:terminated_at": null,
             "OS-EXT-STS:task_state": self.task,
             "OS-EXT-STS:vm_state": self.state,
-            "OS-EXT-STS:power_state": self.power(),
+            "OS-EXT-STS:power_state": self.power_state(),
             "os-extended-volumes:volumes_attached": self.volumes(version),
         });
         if ["ACTIVE", "BUILD", "REBUILD", "RESIZE", "VERIFY_RESIZE"].contains(&status) {
-            shown["progress"] = 0.into();
+            rendered["progress"] = 0.into();
         }
         if !self.fault.is_null() {
-            shown["fault"] = self.fault.clone();
-            if !call.who.admin
-                && let Some(fault) = shown["fault"].as_object_mut()
+            rendered["fault"] = self.fault.clone();
+            if !request.caller.admin
+                && let Some(fault) = rendered["fault"].as_object_mut()
             {
                 fault.shift_remove("details");
             }
@@ -158,16 +157,16 @@ impl Server {
             .map(|group| json!({ "name": group["name"] }))
             .collect();
         if !names.is_empty() {
-            shown["security_groups"] = names.into();
+            rendered["security_groups"] = names.into();
         }
-        if call.who.admin {
-            self.show_to_admin(version, placed, &mut shown);
+        if request.caller.admin {
+            self.add_admin_fields(version, is_scheduled, &mut rendered);
         }
-        self.show_newer(world, version, &mut shown);
-        shown
+        self.add_versioned_fields(world, version, &mut rendered);
+        rendered
     }
 
-    fn show_newer(&self, world: &World, version: u32, shown: &mut Value) {
+    fn add_versioned_fields(&self, world: &World, version: u32, rendered: &mut Value) {
         let newer = [
             (9, "locked", json!(self.locked)),
             (19, "description", self.description.clone()),
@@ -175,70 +174,70 @@ impl Server {
             (
                 63,
                 "trusted_image_certificates",
-                self.said["trusted_image_certificates"].clone(),
+                self.spec["trusted_image_certificates"].clone(),
             ),
             (71, "server_groups", world.compute.groups_with(&self.id)),
             (73, "locked_reason", Value::Null),
             (
                 90,
                 "OS-EXT-SRV-ATTR:hostname",
-                self.said["hostname"].clone(),
+                self.spec["hostname"].clone(),
             ),
             (
                 96,
                 "pinned_availability_zone",
-                self.said["availability_zone"].clone(),
+                self.spec["availability_zone"].clone(),
             ),
             (100, "scheduler_hints", self.hints.clone()),
         ];
         for (since, name, value) in newer {
             if version >= since {
-                shown[name] = value;
+                rendered[name] = value;
             }
         }
     }
 
-    fn show_to_admin(&self, version: u32, placed: bool, shown: &mut Value) {
-        let host = placed.then_some("mini");
+    fn add_admin_fields(&self, version: u32, is_scheduled: bool, rendered: &mut Value) {
+        let host = is_scheduled.then_some("mini");
         for name in ["host", "hypervisor_hostname"] {
-            shown[format!("OS-EXT-SRV-ATTR:{name}")] = host.into();
+            rendered[format!("OS-EXT-SRV-ATTR:{name}")] = host.into();
         }
-        shown["OS-EXT-SRV-ATTR:instance_name"] = format!("instance-{}", &self.id[..8]).into();
+        rendered["OS-EXT-SRV-ATTR:instance_name"] = format!("instance-{}", &self.id[..8]).into();
         if version >= 3 {
             let more = [
-                ("hostname", self.said["hostname"].clone()),
+                ("hostname", self.spec["hostname"].clone()),
                 ("kernel_id", json!("")),
                 ("ramdisk_id", json!("")),
                 ("launch_index", json!(0)),
                 ("reservation_id", json!(format!("r-{}", &self.id[..8]))),
                 ("root_device_name", json!("/dev/vda")),
-                ("user_data", self.said["user_data"].clone()),
+                ("user_data", self.spec["user_data"].clone()),
             ];
             for (name, value) in more {
-                shown[format!("OS-EXT-SRV-ATTR:{name}")] = value;
+                rendered[format!("OS-EXT-SRV-ATTR:{name}")] = value;
             }
         }
         if version >= 16 {
-            shown["host_status"] = if placed { "UP" } else { "" }.into();
+            rendered["host_status"] = if is_scheduled { "UP" } else { "" }.into();
         }
     }
 
     pub(super) fn disk_config(&self) -> &str {
-        self.said["OS-DCF:diskConfig"].as_str().unwrap_or("MANUAL")
+        self.spec["OS-DCF:diskConfig"].as_str().unwrap_or("MANUAL")
     }
 
     fn volumes(&self, version: u32) -> Value {
-        let shown = self.disks.iter().map(|disk| {
+        let rendered = self.disks.iter().map(|disk| {
             let mut volume = json!({ "id": disk.volume });
             if version >= 3 {
-                volume["delete_on_termination"] = disk.goes_with_server.into();
+                volume["delete_on_termination"] = disk.delete_on_termination.into();
             }
             volume
         });
-        shown.collect()
+        rendered.collect()
     }
 
-    fn flavor_at(&self, url: &str, version: u32) -> Value {
+    fn render_flavor(&self, url: &str, version: u32) -> Value {
         let flavor = &self.flavor;
         if version < 47 {
             let id = text(&flavor["id"]);
@@ -253,15 +252,15 @@ impl Server {
     }
 }
 
-/// The two links that Nova gives with an object.
-pub(super) fn links(url: &str, many: &str, id: &str) -> Value {
+/// Returns the `self` and `bookmark` links of a Nova object.
+pub(super) fn links(url: &str, plural: &str, id: &str) -> Value {
     json!([
-        { "rel": "self", "href": format!("{url}/compute/v2.1/{many}/{id}") },
-        { "rel": "bookmark", "href": format!("{url}/compute/{many}/{id}") },
+        { "rel": "self", "href": format!("{url}/compute/v2.1/{plural}/{id}") },
+        { "rel": "bookmark", "href": format!("{url}/compute/{plural}/{id}") },
     ])
 }
 
-/// The addresses of a server by the names of its networks.
+/// Returns a server's addresses, keyed by network name.
 pub(super) fn addresses(world: &World, server: &str) -> Value {
     let mut all = json!({});
     for port in world.network.ports_of(server) {
@@ -282,7 +281,7 @@ pub(super) fn addresses(world: &World, server: &str) -> Value {
         };
         for ip in items(&port["fixed_ips"]) {
             add(&ip["ip_address"], "fixed");
-            for floating in world.network.floating_of(text(&port["id"])) {
+            for floating in world.network.floating_ips_of(text(&port["id"])) {
                 if floating["fixed_ip_address"] == ip["ip_address"] {
                     add(&floating["floating_ip_address"], "floating");
                 }
@@ -292,7 +291,7 @@ pub(super) fn addresses(world: &World, server: &str) -> Value {
     all
 }
 
-/// The same without what newer answers have of each.
+/// Returns a server's addresses without the `OS-EXT-IPS` extension fields.
 pub(super) fn plain_addresses(world: &World, server: &str) -> Value {
     let mut all = addresses(world, server);
     for address in all
@@ -307,20 +306,20 @@ pub(super) fn plain_addresses(world: &World, server: &str) -> Value {
     all
 }
 
-/// The security groups of a server's ports, as Nova once had its own.
-pub(super) fn groups_of(world: &World, server: &str) -> Value {
+/// Returns the security groups of a server's ports in Nova's legacy format.
+pub(super) fn security_groups_of(world: &World, server: &str) -> Value {
     let mut groups: Vec<Value> = Vec::new();
     for port in world.network.ports_of(server) {
         let found = items(&port["security_groups"])
             .iter()
             .filter_map(|id| world.network.group(text(id)));
         for group in found {
-            let shown = json!({
+            let rendered = json!({
                 "id": group["id"], "name": group["name"], "description": group["description"],
                 "tenant_id": group["project_id"], "rules": [],
             });
-            if !groups.contains(&shown) {
-                groups.push(shown);
+            if !groups.contains(&rendered) {
+                groups.push(rendered);
             }
         }
     }

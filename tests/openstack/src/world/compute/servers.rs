@@ -1,21 +1,22 @@
-//! Servers are made, changed and deleted.
+//! Creates, updates and deletes servers.
 
 use serde_json::{Value, json};
 
 use super::{
     boot,
-    refusal::{bad, checked, invalid, nothing_there, refused},
+    errors::{bad_request, error_response, invalid_field, no_route, validate_body},
     server::Server,
 };
 use crate::{
-    call::{Answer, Call, Outcome, told},
-    table::{items, python, text},
+    api::{ApiRequest, ApiResponse, ApiResult, ok_response},
+    table::{items, python_repr, text},
     time::{new_id, new_short_id, now},
     world::{World, volume},
 };
 
-/// What may be said of a new server, since which microversion and up to which.
-const SAYABLE: &[(&str, u32, u32)] = &[
+/// Fields accepted in a create request, each with the first and last microversion that supports the
+/// field.
+const CREATE_FIELDS: &[(&str, u32, u32)] = &[
     ("name", 1, u32::MAX),
     ("flavorRef", 1, u32::MAX),
     ("imageRef", 1, u32::MAX),
@@ -44,48 +45,51 @@ const SAYABLE: &[(&str, u32, u32)] = &[
     ("hostname", 90, u32::MAX),
 ];
 
-/// Whether the body is one that this microversion takes.
-fn check(call: &Call) -> Result<&Value, Box<Answer>> {
-    let now = SAYABLE
+/// Validates a create request against its microversion and returns the `server` object.
+fn validate_create(request: &ApiRequest) -> Result<&Value, Box<ApiResponse>> {
+    let supported = CREATE_FIELDS
         .iter()
-        .filter(|(_, from, to)| (*from..=*to).contains(&call.version));
-    let known: Vec<&str> = now.map(|(name, ..)| *name).collect();
+        .filter(|(_, from, to)| (*from..=*to).contains(&request.version));
+    let known: Vec<&str> = supported.map(|(name, ..)| *name).collect();
     let needed = ["name", "flavorRef", "networks"];
-    let needed = if call.version >= 37 {
+    let needed = if request.version >= 37 {
         &needed
     } else {
         &needed[..2]
     };
-    let said = checked(&call.body, "server", needed, &known)?;
-    check_name(&said["name"])?;
-    for (name, value) in said["metadata"].as_object().into_iter().flatten() {
+    let spec = validate_body(&request.body, "server", needed, &known)?;
+    check_name(&spec["name"])?;
+    for (name, value) in spec["metadata"].as_object().into_iter().flatten() {
         if !value.is_string() {
-            return Err(invalid(
+            return Err(invalid_field(
                 name,
                 value,
-                &format!("{} is not of type 'string'", python(value)),
+                &format!("{} is not of type 'string'", python_repr(value)),
             ));
         }
     }
-    let data = text(&said["user_data"]);
-    let sound = |sign: char| sign.is_ascii_alphanumeric() || "+/=\n".contains(sign);
-    if !data.chars().all(sound) {
-        return Err(invalid(
+    let data = text(&spec["user_data"]);
+    let is_allowed =
+        |character: char| character.is_ascii_alphanumeric() || "+/=\n".contains(character);
+    if !data.chars().all(is_allowed) {
+        return Err(invalid_field(
             "user_data",
-            &said["user_data"],
+            &spec["user_data"],
             &format!("'{data}' is not a 'base64'"),
         ));
     }
-    if said["availability_zone"]
+    if spec["availability_zone"]
         .as_str()
         .is_some_and(|zone| zone.split(':').next() != Some("nova"))
     {
-        return Err(bad("The requested availability zone is not available"));
+        return Err(bad_request(
+            "The requested availability zone is not available",
+        ));
     }
-    Ok(said)
+    Ok(spec)
 }
 
-fn check_name(name: &Value) -> Result<(), Box<Answer>> {
+fn check_name(name: &Value) -> Result<(), Box<ApiResponse>> {
     let name = text(name);
     let problem = match name.chars().count() {
         0 => "'' should be non-empty".to_owned(),
@@ -93,58 +97,58 @@ fn check_name(name: &Value) -> Result<(), Box<Answer>> {
         _ if name.trim() != name => format!("'{name}' does not match any of the regexes"),
         _ => return Ok(()),
     };
-    Err(invalid("name", &name.into(), &problem))
+    Err(invalid_field("name", &name.into(), &problem))
 }
 
-pub(super) fn create(world: &mut World, call: &Call) -> Outcome {
-    let said = check(call)?;
+pub(super) fn create(world: &mut World, request: &ApiRequest) -> ApiResult {
+    let spec = validate_create(request)?;
 
-    let flavor = text(&said["flavorRef"]);
+    let flavor = text(&spec["flavorRef"]);
     let flavor = flavor.rsplit('/').next().unwrap_or_default();
     let Some(flavor) = world.compute.flavors.get(flavor).cloned() else {
-        return Err(bad(format!("Flavor {flavor} could not be found.")));
+        return Err(bad_request(format!("Flavor {flavor} could not be found.")));
     };
-    let image = text(&said["imageRef"]);
+    let image = text(&spec["imageRef"]);
     let image = image.rsplit('/').next().filter(|id| !id.is_empty());
     if image.is_some_and(|id| world.images.0.get(id).is_none()) {
-        return Err(bad("Can not find requested image"));
+        return Err(bad_request("Can not find requested image"));
     }
-    let key = said["key_name"].as_str();
-    if key.is_some_and(|name| !world.compute.has_key(&call.who.user, name)) {
-        return Err(bad("Invalid key_name provided."));
+    let key = spec["key_name"].as_str();
+    if key.is_some_and(|name| !world.compute.has_key(&request.caller.user, name)) {
+        return Err(bad_request("Invalid key_name provided."));
     }
-    let plan = boot::plan(world, call, said, image.is_some())?;
+    let plan = boot::plan_build(world, request, spec, image.is_some())?;
     let hints = ["os:scheduler_hints", "OS-SCH-HNT:scheduler_hints"];
     let hints = hints
         .iter()
-        .map(|name| &call.body[*name])
+        .map(|name| &request.body[*name])
         .find(|hints| hints.is_object());
     let hints = hints.cloned().unwrap_or_else(|| json!({}));
     let count = |name: &str| {
-        said[name]
+        spec[name]
             .as_u64()
-            .or_else(|| text(&said[name]).parse().ok())
+            .or_else(|| text(&spec[name]).parse().ok())
     };
-    let most = count("max_count")
+    let max_count = count("max_count")
         .or(count("min_count"))
         .unwrap_or(1)
         .max(1);
-    if count("min_count").is_some_and(|least| least > most) {
-        return Err(bad("min_count must be <= max_count"));
+    if count("min_count").is_some_and(|min_count| min_count > max_count) {
+        return Err(bad_request("min_count must be <= max_count"));
     }
     let mut first = String::new();
-    for number in 1..=most {
-        let name = match most {
-            1 => said["name"].clone(),
-            _ => format!("{}-{number}", text(&said["name"])).into(),
+    for number in 1..=max_count {
+        let name = match max_count {
+            1 => spec["name"].clone(),
+            _ => format!("{}-{number}", text(&spec["name"])).into(),
         };
         let time = now();
         let server = Server {
             id: new_id(),
-            project: call.who.project.clone(),
-            user: call.who.user.clone(),
-            description: match call.version {
-                19.. => said["description"].clone(),
+            project: request.caller.project.clone(),
+            user: request.caller.user.clone(),
+            description: match request.version {
+                19.. => spec["description"].clone(),
                 _ => name.clone(),
             },
             name,
@@ -152,13 +156,13 @@ pub(super) fn create(world: &mut World, call: &Call) -> Outcome {
             task: Some("scheduling"),
             flavor: flavor.clone(),
             image: image.map(str::to_owned),
-            said: said_with_host(said),
+            spec: with_default_hostname(spec),
 
             hints: hints.clone(),
-            metadata: said["metadata"]
+            metadata: spec["metadata"]
                 .as_object()
                 .map_or_else(|| json!({}), |all| all.clone().into()),
-            tags: said["tags"]
+            tags: spec["tags"]
                 .as_array()
                 .map_or_else(|| json!([]), |all| all.clone().into()),
             created: time.clone(),
@@ -174,11 +178,11 @@ pub(super) fn create(world: &mut World, call: &Call) -> Outcome {
         if first.is_empty() {
             first.clone_from(&id);
         }
-        world.later(1, move |world| boot::prepare(world, &id, plan));
+        world.schedule(1, move |world| boot::prepare(world, &id, plan));
     }
-    if said["return_reservation_id"] == true {
+    if spec["return_reservation_id"] == true {
         let id = format!("r-{}", &first[..8]);
-        return Ok(Answer::new(202, json!({ "reservation_id": id })));
+        return Ok(ApiResponse::new(202, json!({ "reservation_id": id })));
     }
     let server = world
         .compute
@@ -186,12 +190,12 @@ pub(super) fn create(world: &mut World, call: &Call) -> Outcome {
         .get(&first)
         .cloned()
         .unwrap_or_default();
-    let groups = items(&said["security_groups"]);
+    let groups = items(&spec["security_groups"]);
     let groups = match groups {
         [] => json!([{ "name": "default" }]),
         groups => json!(groups),
     };
-    let password = said["adminPass"]
+    let password = spec["adminPass"]
         .as_str()
         .map_or_else(|| new_short_id()[..12].to_owned(), str::to_owned);
     let body = json!({
@@ -201,24 +205,26 @@ pub(super) fn create(world: &mut World, call: &Call) -> Outcome {
         "security_groups": groups,
         "adminPass": password,
     });
-    let place = format!("{}/compute/v2.1/servers/{first}", world.url);
-    Ok(Answer::new(202, json!({ "server": body })).with("location", place))
+    let location = format!("{}/compute/v2.1/servers/{first}", world.url);
+    Ok(ApiResponse::new(202, json!({ "server": body })).with_header("location", location))
 }
 
-/// The name that a machine calls itself stays as it was at first.
-fn said_with_host(said: &Value) -> Value {
-    let mut said = said.clone();
-    if said["hostname"].is_null() {
-        let name = text(&said["name"]).to_lowercase().replace([' ', '_'], "-");
-        let sound = |sign: &char| sign.is_ascii_alphanumeric() || ".-".contains(*sign);
-        let name: String = name.chars().filter(sound).collect();
-        said["hostname"] = name.trim_matches(['.', '-']).into();
+/// Returns the request body with a default `hostname` derived from the server's name. Renaming the
+/// server later does not change the hostname.
+fn with_default_hostname(spec: &Value) -> Value {
+    let mut spec = spec.clone();
+    if spec["hostname"].is_null() {
+        let name = text(&spec["name"]).to_lowercase().replace([' ', '_'], "-");
+        let is_allowed =
+            |character: &char| character.is_ascii_alphanumeric() || ".-".contains(*character);
+        let name: String = name.chars().filter(is_allowed).collect();
+        spec["hostname"] = name.trim_matches(['.', '-']).into();
     }
-    said
+    spec
 }
 
-pub(super) fn update(world: &mut World, call: &Call, id: &str) -> Outcome {
-    let known: &[&str] = match call.version {
+pub(super) fn update(world: &mut World, request: &ApiRequest, id: &str) -> ApiResult {
+    let known: &[&str] = match request.version {
         90.. => &[
             "name",
             "OS-DCF:diskConfig",
@@ -236,61 +242,63 @@ pub(super) fn update(world: &mut World, call: &Call, id: &str) -> Outcome {
         ],
         _ => &["name", "OS-DCF:diskConfig", "accessIPv4", "accessIPv6"],
     };
-    let said = checked(&call.body, "server", &[], known)?;
+    let spec = validate_body(&request.body, "server", &[], known)?;
     let Some(server) = world.compute.servers.get_mut(id) else {
-        return Err(nothing_there());
+        return Err(no_route());
     };
-    for (name, value) in said.as_object().into_iter().flatten() {
+    for (name, value) in spec.as_object().into_iter().flatten() {
         match name.as_str() {
             "name" => {
                 check_name(value)?;
                 server.name = value.clone();
             }
             "description" => server.description = value.clone(),
-            _ => server.said[name.as_str()] = value.clone(),
+            _ => server.spec[name.as_str()] = value.clone(),
         }
     }
     server.updated = now();
     let server = server.clone();
-    told("server", server.show(world, call))
+    ok_response("server", server.render(world, request))
 }
 
-/// A server goes, or is kept for a while if it ever ran.
-pub(super) fn delete(world: &mut World, id: &str) -> Outcome {
-    let keeps = world.compute.keeps_deleted;
+/// Deletes a server. If soft deletion is enabled, a server that was ever launched is only
+/// soft-deleted.
+pub(super) fn delete(world: &mut World, id: &str) -> ApiResult {
+    let soft_delete = world.compute.soft_delete;
     let server = world.compute.servers.get_mut(id);
-    let Some(server) = server.filter(|server| keeps && server.launched.is_some()) else {
-        return end(world, id);
+    let Some(server) = server.filter(|server| soft_delete && server.launched.is_some()) else {
+        return hard_delete(world, id);
     };
     if server.locked {
-        return Err(refused(409, format!("Instance {id} is locked")));
+        return Err(error_response(409, format!("Instance {id} is locked")));
     }
     server.task = Some("soft-deleting");
     let id = id.to_owned();
-    world.later(1, move |world| {
+    world.schedule(1, move |world| {
         let server = world.compute.servers.get_mut(&id);
         if let Some(server) = server.filter(|server| server.task == Some("soft-deleting")) {
-            server.turn("soft-delete", None);
+            server.set_state("soft-delete", None);
         }
     });
-    Ok(Answer::empty(204))
+    Ok(ApiResponse::empty(204))
 }
 
-/// A server goes in a moment, and what is only its own with it.
-pub(super) fn end(world: &mut World, id: &str) -> Outcome {
+/// Permanently deletes a server after a tick, together with the ports and volumes that the server
+/// owns.
+pub(super) fn hard_delete(world: &mut World, id: &str) -> ApiResult {
     let Some(server) = world.compute.servers.get_mut(id) else {
-        return Err(nothing_there());
+        return Err(no_route());
     };
     if server.locked {
-        return Err(refused(409, format!("Instance {id} is locked")));
+        return Err(error_response(409, format!("Instance {id} is locked")));
     }
     server.task = Some("deleting");
     let id = id.to_owned();
-    world.later(1, move |world| gone(world, &id));
-    Ok(Answer::empty(204))
+    world.schedule(1, move |world| finish_delete(world, &id));
+    Ok(ApiResponse::empty(204))
 }
 
-fn gone(world: &mut World, id: &str) {
+fn finish_delete(world: &mut World, id: &str) {
     let Some(server) = world.compute.servers.shift_remove(id) else {
         return;
     };
@@ -298,89 +306,102 @@ fn gone(world: &mut World, id: &str) {
     world.compute.leave_groups(id);
 }
 
-/// Lets go of a server's ports and volumes; what was only its own goes.
+/// Detaches a server's ports and volumes. Ports created by Nova and volumes with
+/// `delete_on_termination` are deleted.
 pub(super) fn release(world: &mut World, server: &Server) {
-    world.network.leave(&server.id, &server.own_ports);
+    world.network.release_ports(&server.id, &server.own_ports);
     for disk in &server.disks {
         volume::detach(world, &disk.volume, &disk.attachment);
-        if disk.goes_with_server {
+        if disk.delete_on_termination {
             volume::remove(world, &disk.volume);
         }
     }
 }
 
-/// `…/metadata` and `…/metadata/{key}`.
-pub(super) fn metadata(world: &mut World, call: &Call, id: &str, key: Option<&str>) -> Outcome {
+/// Handles `…/metadata` and `…/metadata/{key}`.
+pub(super) fn metadata(
+    world: &mut World,
+    request: &ApiRequest,
+    id: &str,
+    key: Option<&str>,
+) -> ApiResult {
     let Some(server) = world.compute.servers.get_mut(id) else {
-        return Err(nothing_there());
+        return Err(no_route());
     };
     let all = &mut server.metadata;
-    let answer = match (call.method.as_str(), key) {
-        ("GET", None) => return told("metadata", all.clone()),
+    let response = match (request.method.as_str(), key) {
+        ("GET", None) => return ok_response("metadata", all.clone()),
         ("POST" | "PUT", None) => {
-            let Some(said) = call.body["metadata"].as_object() else {
-                return Err(bad("'metadata' is a required property"));
+            let Some(spec) = request.body["metadata"].as_object() else {
+                return Err(bad_request("'metadata' is a required property"));
             };
-            if call.method == "PUT" {
+            if request.method == "PUT" {
                 *all = json!({});
             }
-            for (key, value) in said {
+            for (key, value) in spec {
                 all[key.as_str()] = value.clone();
             }
-            told("metadata", all.clone())
+            ok_response("metadata", all.clone())
         }
-        ("GET", Some(key)) if !all[key].is_null() => return told("meta", json!({ key: all[key] })),
+        ("GET", Some(key)) if !all[key].is_null() => {
+            return ok_response("meta", json!({ key: all[key] }));
+        }
         ("PUT", Some(key)) => {
-            all[key] = call.body["meta"][key].clone();
-            told("meta", json!({ key: all[key] }))
+            all[key] = request.body["meta"][key].clone();
+            ok_response("meta", json!({ key: all[key] }))
         }
         ("DELETE", Some(key)) if !all[key].is_null() => {
             if let Some(all) = all.as_object_mut() {
                 all.shift_remove(key);
             }
-            Ok(Answer::empty(204))
+            Ok(ApiResponse::empty(204))
         }
-        _ => return Err(refused(404, "Metadata item was not found")),
+        _ => return Err(error_response(404, "Metadata item was not found")),
     };
     server.updated = now();
-    answer
+    response
 }
 
-/// `…/tags` and `…/tags/{tag}`.
-pub(super) fn tags(world: &mut World, call: &Call, id: &str, tag: Option<&str>) -> Outcome {
+/// Handles `…/tags` and `…/tags/{tag}`.
+pub(super) fn tags(
+    world: &mut World,
+    request: &ApiRequest,
+    id: &str,
+    tag: Option<&str>,
+) -> ApiResult {
     let server = world
         .compute
         .servers
         .get_mut(id)
-        .filter(|_| call.version >= 26);
+        .filter(|_| request.version >= 26);
     let Some(server) = server else {
-        return Err(nothing_there());
+        return Err(no_route());
     };
     let mut tags = items(&server.tags).to_vec();
-    let missing = |tag: &str| refused(404, format!("Instance {id} has no tag '{tag}'"));
-    let answer = match (call.method.as_str(), tag) {
-        ("GET", None) => told("tags", tags.clone()),
+    let missing = |tag: &str| error_response(404, format!("Instance {id} has no tag '{tag}'"));
+    let response = match (request.method.as_str(), tag) {
+        ("GET", None) => ok_response("tags", tags.clone()),
         ("PUT", None) => {
-            tags = items(&call.body["tags"]).to_vec();
-            told("tags", tags.clone())
+            tags = items(&request.body["tags"]).to_vec();
+            ok_response("tags", tags.clone())
         }
         ("DELETE", None) => {
             tags.clear();
-            Ok(Answer::empty(204))
+            Ok(ApiResponse::empty(204))
         }
-        ("GET", Some(tag)) if tags.iter().any(|one| one == tag) => Ok(Answer::empty(204)),
-        ("PUT", Some(tag)) if tags.iter().any(|one| one == tag) => Ok(Answer::empty(204)),
+        ("GET", Some(tag)) if tags.iter().any(|item| item == tag) => Ok(ApiResponse::empty(204)),
+        ("PUT", Some(tag)) if tags.iter().any(|item| item == tag) => Ok(ApiResponse::empty(204)),
         ("PUT", Some(tag)) => {
             tags.push(tag.into());
-            Ok(Answer::empty(201))
+            Ok(ApiResponse::empty(201))
         }
-        ("DELETE", Some(tag)) if tags.iter().any(|one| one == tag) => {
-            tags.retain(|one| one != tag);
-            Ok(Answer::empty(204))
+        ("DELETE", Some(tag)) if tags.iter().any(|item| item == tag) => {
+            tags.retain(|item| item != tag);
+            Ok(ApiResponse::empty(204))
         }
         (_, Some(tag)) => return Err(missing(tag)),
-        _ => return Err(nothing_there()),
+        _ => return Err(no_route()),
     };
     server.tags = tags.into();
-    answer
+    response
 }

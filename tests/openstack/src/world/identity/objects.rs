@@ -1,27 +1,36 @@
-//! What administrators make in Keystone: domains, projects, people, roles, and where the services are.
+//! Keystone objects managed by administrators: domains, projects, users, groups, roles, regions,
+//! services and endpoints.
 
 use serde_json::{Value, json};
 
-use super::{Identity, list, not_found, problem, shown};
+use super::{Identity, error_response, list, not_found, render};
 use crate::{
-    call::{Answer, Call, Outcome, answered, told},
+    api::{ApiRequest, ApiResponse, ApiResult, json_response, ok_response},
     table::{Table, merge, text},
     time::new_short_id,
 };
 
-/// One kind, and what its objects say if nobody did, in JSON.
+/// A Keystone resource type, with its default field values as JSON.
 #[derive(Debug)]
-struct Kind {
-    many: &'static str,
-    one: &'static str,
-    usual: &'static str,
+struct KeystoneKind {
+    plural: &'static str,
+    singular: &'static str,
+    defaults: &'static str,
 }
 
-const fn kind(many: &'static str, one: &'static str, usual: &'static str) -> Kind {
-    Kind { many, one, usual }
+const fn kind(
+    plural: &'static str,
+    singular: &'static str,
+    defaults: &'static str,
+) -> KeystoneKind {
+    KeystoneKind {
+        plural,
+        singular,
+        defaults,
+    }
 }
 
-const KINDS: &[Kind] = &[
+const KINDS: &[KeystoneKind] = &[
     kind(
         "domains",
         "domain",
@@ -56,8 +65,9 @@ const KINDS: &[Kind] = &[
     kind("endpoints", "endpoint", r#"{"enabled": true}"#),
 ];
 
-/// What users and projects have of their own; everything else that is said of them is told once more after a change.
-const OWN: &[&str] = &[
+/// Built-in fields of users and projects. An update response repeats all other fields under
+/// `extra`.
+const BUILTIN_FIELDS: &[&str] = &[
     "id",
     "name",
     "description",
@@ -74,75 +84,83 @@ const OWN: &[&str] = &[
 ];
 
 impl Identity {
-    pub(super) fn table(&mut self, many: &'static str) -> &mut Table {
-        match many {
+    pub(super) fn table(&mut self, plural: &'static str) -> &mut Table {
+        match plural {
             "projects" => &mut self.projects,
             "users" => &mut self.users,
-            _ => self.others.entry(many).or_default(),
+            _ => self.other_tables.entry(plural).or_default(),
         }
     }
 
-    fn check(&mut self, kind: &Kind, object: &Value) -> Result<(), Box<Answer>> {
+    fn check_unique_name(
+        &mut self,
+        kind: &KeystoneKind,
+        object: &Value,
+    ) -> Result<(), Box<ApiResponse>> {
         let same = |other: &&Value| {
             other["id"] != object["id"]
                 && other["name"] == object["name"]
                 && other["domain_id"] == object["domain_id"]
         };
-        let has_name = ["domains", "projects", "users", "groups", "roles"].contains(&kind.many);
-        let (one, name) = (kind.one, text(&object["name"]));
-        if !has_name || self.table(kind.many).all().find(same).is_none() {
+        let has_name = ["domains", "projects", "users", "groups", "roles"].contains(&kind.plural);
+        let (singular, name) = (kind.singular, text(&object["name"]));
+        if !has_name || self.table(kind.plural).all().find(same).is_none() {
             return Ok(());
         }
-        let why = match kind.many {
+        let reason = match kind.plural {
             "projects" => format!(
                 "it is not permitted to have two projects with either the same name or same id in the same domain: name is {name}, project id {}",
                 text(&object["id"])
             ),
             _ => format!("Duplicate entry found with name {name}"),
         };
-        let message = format!("Conflict occurred attempting to store {one} - {why}.");
-        Err(Box::new(problem(409, "Conflict", &message)))
+        let message = format!("Conflict occurred attempting to store {singular} - {reason}.");
+        Err(Box::new(error_response(409, "Conflict", &message)))
     }
 
-    fn make(&mut self, kind: &Kind, said: &Value) -> Result<Value, Box<Answer>> {
-        let mut object: Value = serde_json::from_str(kind.usual).unwrap_or_default();
-        merge(&mut object, said);
+    fn create(&mut self, kind: &KeystoneKind, spec: &Value) -> Result<Value, Box<ApiResponse>> {
+        let mut object: Value = serde_json::from_str(kind.defaults).unwrap_or_default();
+        merge(&mut object, spec);
         if object["id"].is_null() {
             object["id"] = new_short_id().into();
-        } else if self.table(kind.many).get(text(&object["id"])).is_some() {
+        } else if self.table(kind.plural).get(text(&object["id"])).is_some() {
             let message = format!(
                 "Conflict occurred attempting to store {} - Duplicate ID, {}..",
-                kind.one,
+                kind.singular,
                 text(&object["id"])
             );
-            return Err(Box::new(problem(409, "Conflict", &message)));
+            return Err(Box::new(error_response(409, "Conflict", &message)));
         }
-        self.check(kind, &object)?;
-        match kind.many {
+        self.check_unique_name(kind, &object)?;
+        match kind.plural {
             "projects" if object["parent_id"].is_null() => {
                 object["parent_id"] = object["domain_id"].clone();
             }
             "endpoints" => object["region"] = object["region_id"].clone(),
             _ => {}
         }
-        Ok(self.table(kind.many).add(object))
+        Ok(self.table(kind.plural).add(object))
     }
 
-    fn before_it_goes(&mut self, kind: &Kind, object: &Value) -> Result<(), Box<Answer>> {
+    fn before_delete(
+        &mut self,
+        kind: &KeystoneKind,
+        object: &Value,
+    ) -> Result<(), Box<ApiResponse>> {
         let id = text(&object["id"]).to_owned();
-        let barred = |message: &str| Err(Box::new(problem(403, "Forbidden", message)));
-        match kind.many {
+        let forbidden = |message: &str| Err(Box::new(error_response(403, "Forbidden", message)));
+        match kind.plural {
             "domains" if object["enabled"] == true => {
-                barred("Cannot delete a domain that is enabled, please disable it first.")
+                forbidden("Cannot delete a domain that is enabled, please disable it first.")
             }
             "domains" => {
                 for many in ["projects", "users", "groups", "roles"] {
                     let table = self.table(many);
                     let within = table
-                        .of("domain_id", &id)
-                        .map(|one| text(&one["id"]).to_owned());
-                    for one in within.collect::<Vec<_>>() {
-                        table.remove(&one);
+                        .filter_by("domain_id", &id)
+                        .map(|item| text(&item["id"]).to_owned());
+                    for item in within.collect::<Vec<_>>() {
+                        table.remove(&item);
                     }
                 }
                 Ok(())
@@ -150,11 +168,11 @@ impl Identity {
             "regions"
                 if self
                     .table("endpoints")
-                    .of("region_id", &id)
+                    .filter_by("region_id", &id)
                     .next()
                     .is_some() =>
             {
-                barred(&format!(
+                forbidden(&format!(
                     "Unable to delete region {id} because it or its child regions have associated endpoints."
                 ))
             }
@@ -163,171 +181,191 @@ impl Identity {
     }
 }
 
-/// Answers if the path is of these objects, and who calls is the administrator.
-pub(super) fn answer(
+/// Handles an administrator's request, or returns `None` if the path is not handled here.
+pub(super) fn handle(
     identity: &mut Identity,
     url: &str,
-    call: &Call,
+    request: &ApiRequest,
     path: &[&str],
-) -> Option<Outcome> {
+) -> Option<ApiResult> {
     match path {
-        ["role_assignments"] => return Some(assignments(identity, url, call)),
+        ["role_assignments"] => return Some(list_assignments(identity, url, request)),
         [
-            places @ ("projects" | "domains"),
-            place,
-            holders @ ("users" | "groups"),
-            holder,
+            scope_type @ ("projects" | "domains"),
+            scope_id,
+            actor_type @ ("users" | "groups"),
+            actor_id,
             "roles",
             role,
         ] => {
-            let grant = [*places, *place, *holders, *holder, *role].map(str::to_owned);
-            return Some(grants(identity, call, grant));
+            let grant = [*scope_type, *scope_id, *actor_type, *actor_id, *role].map(str::to_owned);
+            return Some(handle_grant(identity, request, grant));
         }
-        ["groups", group, "users", user] => return Some(member(identity, call, group, user)),
-        ["users", user, "groups"] => return Some(groups_of(identity, url, call, user)),
+        ["groups", group, "users", user] => {
+            return Some(handle_membership(identity, request, group, user));
+        }
+        ["users", user, "groups"] => return Some(groups_of(identity, url, request, user)),
         _ => {}
     }
-    let kind = KINDS.iter().find(|kind| Some(&kind.many) == path.first())?;
-    Some(match (call.method.as_str(), path) {
+    let kind = KINDS
+        .iter()
+        .find(|kind| Some(&kind.plural) == path.first())?;
+    Some(match (request.method.as_str(), path) {
         ("GET", [_]) => {
-            // Roles of a domain are listed by themselves.
-            let domain = match kind.many {
-                "roles" => Some(call.asked("domain_id").map_or(Value::Null, Value::from)),
+            // Domain-specific roles are listed only when `domain_id` is given.
+            let domain = match kind.plural {
+                "roles" => Some(
+                    request
+                        .query_param("domain_id")
+                        .map_or(Value::Null, Value::from),
+                ),
                 _ => None,
             };
-            let fits = |one: &&Value| {
+            let is_match = |item: &&Value| {
                 domain
                     .as_ref()
-                    .is_none_or(|domain| one["domain_id"] == *domain)
-                    && call.query.iter().all(|(name, wanted)| {
-                        name == "name" || one.get(name).is_none_or(|value| value == wanted)
+                    .is_none_or(|domain| item["domain_id"] == *domain)
+                    && request.query.iter().all(|(name, wanted)| {
+                        name == "name" || item.get(name).is_none_or(|value| value == wanted)
                     })
             };
-            let objects = identity.table(kind.many).all().filter(fits);
-            Ok(list(url, call, kind.many, objects))
+            let objects = identity.table(kind.plural).all().filter(is_match);
+            Ok(list(url, request, kind.plural, objects))
         }
         ("POST", [_]) => {
-            let made = identity.make(kind, &call.body[kind.one]);
-            made.and_then(|made| answered(201, kind.one, shown(url, kind.many, &made)))
+            let created = identity.create(kind, &request.body[kind.singular]);
+            created.and_then(|created| {
+                json_response(201, kind.singular, render(url, kind.plural, &created))
+            })
         }
-        (method, [_, id]) => match identity.table(kind.many).get(id).cloned() {
-            None => Err(not_found(kind.one, id)),
-            Some(object) => one(identity, url, call, kind, method, object),
+        (method, [_, id]) => match identity.table(kind.plural).get(id).cloned() {
+            None => Err(not_found(kind.singular, id)),
+            Some(object) => handle_object(identity, url, request, kind, method, object),
         },
         _ => return None,
     })
 }
 
-fn one(
+fn handle_object(
     identity: &mut Identity,
     url: &str,
-    call: &Call,
-    kind: &Kind,
+    request: &ApiRequest,
+    kind: &KeystoneKind,
     method: &str,
     mut object: Value,
-) -> Outcome {
+) -> ApiResult {
     match method {
-        "GET" => told(kind.one, shown(url, kind.many, &object)),
+        "GET" => ok_response(kind.singular, render(url, kind.plural, &object)),
         "PATCH" => {
-            merge(&mut object, &call.body[kind.one]);
-            identity.check(kind, &object)?;
-            identity.table(kind.many).add(object.clone());
-            let mut shown = shown(url, kind.many, &object);
-            if ["users", "projects"].contains(&kind.many) {
-                let mut more = object;
-                if let Some(fields) = more.as_object_mut() {
-                    fields.retain(|name, _| !OWN.contains(&name.as_str()));
+            merge(&mut object, &request.body[kind.singular]);
+            identity.check_unique_name(kind, &object)?;
+            identity.table(kind.plural).add(object.clone());
+            let mut rendered = render(url, kind.plural, &object);
+            if ["users", "projects"].contains(&kind.plural) {
+                let mut extra = object;
+                if let Some(fields) = extra.as_object_mut() {
+                    fields.retain(|name, _| !BUILTIN_FIELDS.contains(&name.as_str()));
                 }
-                shown["extra"] = more;
+                rendered["extra"] = extra;
             }
-            told(kind.one, shown)
+            ok_response(kind.singular, rendered)
         }
         "DELETE" => {
-            identity.before_it_goes(kind, &object)?;
-            identity.table(kind.many).remove(text(&object["id"]));
-            Ok(Answer::empty(204))
+            identity.before_delete(kind, &object)?;
+            identity.table(kind.plural).remove(text(&object["id"]));
+            Ok(ApiResponse::empty(204))
         }
-        _ => Ok(Answer::empty(405)),
+        _ => Ok(ApiResponse::empty(405)),
     }
 }
 
-/// A role that somebody has somewhere: projects or domains, which; users or groups, which; the role.
-fn grants(identity: &mut Identity, call: &Call, grant: [String; 5]) -> Outcome {
+/// Adds or removes a role assignment, given as `[scope type, scope ID, actor type, actor ID, role
+/// ID]`.
+fn handle_grant(identity: &mut Identity, request: &ApiRequest, grant: [String; 5]) -> ApiResult {
     let known = identity.grants.contains(&grant);
-    match call.method.as_str() {
+    match request.method.as_str() {
         "PUT" => {
             if !known {
                 identity.grants.push(grant);
             }
-            Ok(Answer::empty(204))
+            Ok(ApiResponse::empty(204))
         }
         "DELETE" if known => {
-            identity.grants.retain(|one| *one != grant);
-            Ok(Answer::empty(204))
+            identity.grants.retain(|item| *item != grant);
+            Ok(ApiResponse::empty(204))
         }
         _ => {
-            let [_, place, _, holder, role] = grant;
+            let [_, scope_id, _, actor_id, role] = grant;
             let message = format!(
-                "Could not find role assignment with role: {role}, user or group: {holder}, project, domain, or system: {place}."
+                "Could not find role assignment with role: {role}, user or group: {actor_id}, project, domain, or system: {scope_id}."
             );
-            Err(Box::new(problem(404, "Not Found", &message)))
+            Err(Box::new(error_response(404, "Not Found", &message)))
         }
     }
 }
 
-fn assignments(identity: &Identity, url: &str, call: &Call) -> Outcome {
-    let fits = |holders: &str, holder: &str| {
-        let asked = call.asked(&format!("{}.id", holders.trim_end_matches('s')));
-        asked == Some(holder)
+fn list_assignments(identity: &Identity, url: &str, request: &ApiRequest) -> ApiResult {
+    let is_match = |actor_type: &str, actor_id: &str| {
+        let requested = request.query_param(&format!("{}.id", actor_type.trim_end_matches('s')));
+        requested == Some(actor_id)
     };
-    let one = |[places, place, holders, holder, role]: &[String; 5]| {
-        let (scope, who) = (places.trim_end_matches('s'), holders.trim_end_matches('s'));
-        let link = format!("{url}/identity/v3/{places}/{place}/{holders}/{holder}/roles/{role}");
+    let render_assignment = |[scope_type, place, actor_type, actor_id, role]: &[String; 5]| {
+        let (scope, actor) = (
+            scope_type.trim_end_matches('s'),
+            actor_type.trim_end_matches('s'),
+        );
+        let link =
+            format!("{url}/identity/v3/{scope_type}/{place}/{actor_type}/{actor_id}/roles/{role}");
         json!({
-            "links": { "assignment": link }, "scope": { scope: { "id": place } }, who: { "id": holder }, "role": { "id": role },
+            "links": { "assignment": link }, "scope": { scope: { "id": place } }, actor: { "id": actor_id }, "role": { "id": role },
         })
     };
     let granted = identity.grants.iter();
-    let granted = granted.filter(|[_, _, holders, holder, _]| fits(holders, holder));
+    let granted = granted.filter(|[_, _, actor_type, actor_id, _]| is_match(actor_type, actor_id));
     let place = format!(
         "{url}/identity/v3/role_assignments?{}",
-        call.query_after("")
+        request.query_with_marker("")
     );
-    Ok(Answer::new(
+    Ok(ApiResponse::new(
         200,
         json!({
-            "role_assignments": granted.map(one).collect::<Value>(),
+            "role_assignments": granted.map(render_assignment).collect::<Value>(),
             "links": { "next": null, "self": place, "previous": null },
         }),
     ))
 }
 
-fn member(identity: &mut Identity, call: &Call, group: &str, user: &str) -> Outcome {
+fn handle_membership(
+    identity: &mut Identity,
+    request: &ApiRequest,
+    group: &str,
+    user: &str,
+) -> ApiResult {
     let pair = (group.to_owned(), user.to_owned());
     let known = identity.members.contains(&pair);
-    match call.method.as_str() {
+    match request.method.as_str() {
         "PUT" => {
             if !known {
                 identity.members.push(pair);
             }
         }
-        "DELETE" if known => identity.members.retain(|one| *one != pair),
+        "DELETE" if known => identity.members.retain(|item| *item != pair),
         _ => {
             let message = format!("User '{user}' not found in group '{group}'");
-            return Err(Box::new(problem(404, "Not Found", &message)));
+            return Err(Box::new(error_response(404, "Not Found", &message)));
         }
     }
-    Ok(Answer::empty(204))
+    Ok(ApiResponse::empty(204))
 }
 
-fn groups_of(identity: &mut Identity, url: &str, call: &Call, user: &str) -> Outcome {
+fn groups_of(identity: &mut Identity, url: &str, request: &ApiRequest, user: &str) -> ApiResult {
     if identity.users.get(user).is_none() {
         return Err(not_found("user", user));
     }
     let members = identity.members.clone();
     let is_in = |group: &&Value| {
         let mut members = members.iter();
-        members.any(|(one, member)| group["id"] == one.as_str() && member == user)
+        members.any(|(item, member)| group["id"] == item.as_str() && member == user)
     };
     let groups = identity.table("groups").all().filter(is_in);
     let groups: Vec<Value> = groups
@@ -337,5 +375,5 @@ fn groups_of(identity: &mut Identity, url: &str, call: &Call, user: &str) -> Out
             group
         })
         .collect();
-    Ok(list(url, call, "groups", groups.iter()))
+    Ok(list(url, request, "groups", groups.iter()))
 }

@@ -1,87 +1,98 @@
-//! Trusts: rights that somebody has handed on to somebody else, who logs in with them.
+//! Keystone trusts, with which a trustor delegates roles to a trustee.
 
 use serde_json::{Value, json};
 
-use super::{Identity, not_found, problem, shown};
+use super::{Identity, error_response, not_found, render};
 use crate::{
-    call::{Answer, Call, Outcome, answered, told},
+    api::{ApiRequest, ApiResponse, ApiResult, json_response, ok_response},
     table::items,
     time::new_short_id,
 };
 
-/// Whoever calls sees and makes what they hand on themselves.
-pub(super) fn answer(identity: &mut Identity, url: &str, call: &Call, id: Option<&str>) -> Outcome {
-    let who = &call.who;
-    let barred = |act: &str| {
+/// Handles trust requests. Callers can delegate only their own roles, and only administrators can
+/// see other users' trusts.
+pub(super) fn handle(
+    identity: &mut Identity,
+    url: &str,
+    request: &ApiRequest,
+    id: Option<&str>,
+) -> ApiResult {
+    let caller = &request.caller;
+    let forbidden = |action: &str| {
         let message =
-            format!("You are not authorized to perform the requested action: identity:{act}.");
-        Box::new(problem(403, "Forbidden", &message))
+            format!("You are not authorized to perform the requested action: identity:{action}.");
+        Box::new(error_response(403, "Forbidden", &message))
     };
     let is_own = |trust: &Value| {
         let own = [&trust["trustor_user_id"], &trust["trustee_user_id"]];
-        who.admin || own.iter().any(|user| **user == *who.user)
+        caller.admin || own.iter().any(|user| **user == *caller.user)
     };
-    let many = "OS-TRUST/trusts";
-    match (call.method.as_str(), id) {
-        ("GET", None) if call.asked("trustor_user_id") != Some(&who.user) && !who.admin => {
-            Err(barred("list_trusts"))
+    let plural = "OS-TRUST/trusts";
+    match (request.method.as_str(), id) {
+        ("GET", None)
+            if request.query_param("trustor_user_id") != Some(&caller.user) && !caller.admin =>
+        {
+            Err(forbidden("list_trusts"))
         }
         ("GET", None) => {
-            let asked = call.asked("trustor_user_id");
+            let requested = request.query_param("trustor_user_id");
             let trusts = identity.trusts.all();
-            let trusts =
-                trusts.filter(|trust| asked.is_none_or(|user| trust["trustor_user_id"] == user));
-            // Their roles are told one by one.
+            let trusts = trusts
+                .filter(|trust| requested.is_none_or(|user| trust["trustor_user_id"] == user));
+            // Listings omit the roles, which are returned only for an individual trust.
             let trusts = trusts.map(|trust| {
-                let mut trust = shown(url, many, trust);
+                let mut trust = render(url, plural, trust);
                 trust["roles"].take();
                 trust
             });
-            told("trusts", trusts.collect::<Value>())
+            ok_response("trusts", trusts.collect::<Value>())
         }
         ("POST", None) => {
-            let said = &call.body["trust"];
-            let (trustor, project) = (&said["trustor_user_id"], &said["project_id"]);
-            if *trustor != *who.user || *project != *who.project {
-                return Err(barred("create_trust"));
+            let spec = &request.body["trust"];
+            let (trustor, project) = (&spec["trustor_user_id"], &spec["project_id"]);
+            if *trustor != *caller.user || *project != *caller.project {
+                return Err(forbidden("create_trust"));
             }
-            let granted = identity.users.get(&who.user);
+            let granted = identity.users.get(&caller.user);
             let granted = granted.map(|user| items(&user["granted"]).to_vec());
-            let asked = items(&said["roles"]).iter().map(|role| {
+            let requested = items(&spec["roles"]).iter().map(|role| {
                 let granted = granted.iter().flatten();
-                granted.clone().find(|one| one["id"] == role["id"]).cloned()
+                granted
+                    .clone()
+                    .find(|item| item["id"] == role["id"])
+                    .cloned()
             });
-            let Some(roles) = asked.collect::<Option<Vec<Value>>>() else {
+            let Some(roles) = requested.collect::<Option<Vec<Value>>>() else {
                 let message = "At least one role should be specified, which the trustor has.";
-                return Err(Box::new(problem(403, "Forbidden", message)));
+                return Err(Box::new(error_response(403, "Forbidden", message)));
             };
-            let made = identity.trusts.add(json!({
+            let created = identity.trusts.add(json!({
                 "id": new_short_id(),
                 "trustor_user_id": trustor,
-                "trustee_user_id": said["trustee_user_id"],
+                "trustee_user_id": spec["trustee_user_id"],
                 "project_id": project,
-                "impersonation": said["impersonation"],
-                "expires_at": said["expires_at"],
+                "impersonation": spec["impersonation"],
+                "expires_at": spec["expires_at"],
                 "remaining_uses": null,
                 "deleted_at": null,
                 "roles": roles,
             }));
-            let trust = shown(url, many, &made);
-            answered(201, "trust", trust)
+            let trust = render(url, plural, &created);
+            json_response(201, "trust", trust)
         }
         ("GET", Some(id)) => match identity.trusts.get(id) {
-            Some(trust) if !is_own(trust) => Err(barred("get_trust")),
-            Some(trust) => told("trust", shown(url, many, trust)),
+            Some(trust) if !is_own(trust) => Err(forbidden("get_trust")),
+            Some(trust) => ok_response("trust", render(url, plural, trust)),
             None => Err(not_found("trust", id)),
         },
         ("DELETE", Some(id)) => match identity.trusts.get(id).map(is_own) {
             Some(true) => {
                 identity.trusts.remove(id);
-                Ok(Answer::empty(204))
+                Ok(ApiResponse::empty(204))
             }
-            Some(false) => Err(barred("delete_trust")),
+            Some(false) => Err(forbidden("delete_trust")),
             None => Err(not_found("trust", id)),
         },
-        _ => Ok(Answer::empty(405)),
+        _ => Ok(ApiResponse::empty(405)),
     }
 }

@@ -1,48 +1,52 @@
-//! Addresses and blocks of them, as numbers.
+//! Arithmetic on IP addresses and CIDR blocks.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// An address as a number.
-pub(super) fn number(text: &str) -> Option<u128> {
+/// Parses an IPv4 or IPv6 address into an integer.
+pub(super) fn parse_ip(text: &str) -> Option<u128> {
     Some(match text.parse().ok()? {
         IpAddr::V4(address) => u32::from(address).into(),
         IpAddr::V6(address) => address.into(),
     })
 }
 
-/// A block of addresses.
+/// A CIDR block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Block {
+pub(super) struct Cidr {
     pub(super) first: u128,
-    /// How many of the address's bits are the block's.
-    pub(super) length: u32,
+    /// Prefix length in bits.
+    pub(super) prefix_len: u32,
     pub(super) v6: bool,
 }
 
-impl Block {
-    /// `10.0.0.0/8`; bits below the length are dropped, as Neutron does.
+impl Cidr {
+    /// Parses a CIDR such as `10.0.0.0/8`. Host bits are cleared, as in Neutron.
     pub(super) fn parse(text: &str) -> Option<Self> {
-        let (address, length) = text
+        let (address, prefix_len) = text
             .split_once('/')
             .map_or((text, None), |(a, l)| (a, Some(l)));
         let v6 = address.contains(':');
         let bits = if v6 { 128 } else { 32 };
-        let length = length.map_or(Some(bits), |length| length.parse().ok())?;
-        if length > bits {
+        let prefix_len = prefix_len.map_or(Some(bits), |prefix_len| prefix_len.parse().ok())?;
+        if prefix_len > bits {
             return None;
         }
-        let mask = u128::MAX.checked_shl(bits - length).unwrap_or(0);
-        let first = number(address)? & mask;
-        Some(Self { first, length, v6 })
+        let mask = u128::MAX.checked_shl(bits - prefix_len).unwrap_or(0);
+        let first = parse_ip(address)? & mask;
+        Some(Self {
+            first,
+            prefix_len,
+            v6,
+        })
     }
 
     pub(super) fn last(&self) -> u128 {
         let bits = if self.v6 { 128 } else { 32 };
-        let size = 1_u128.checked_shl(bits - self.length).unwrap_or(0);
+        let size = 1_u128.checked_shl(bits - self.prefix_len).unwrap_or(0);
         self.first.wrapping_add(size.wrapping_sub(1))
     }
 
-    pub(super) fn has(&self, address: u128) -> bool {
+    pub(super) fn contains(&self, address: u128) -> bool {
         (self.first..=self.last()).contains(&address)
     }
 
@@ -50,16 +54,16 @@ impl Block {
         self.v6 == other.v6 && self.first <= other.last() && other.first <= self.last()
     }
 
-    /// An address of the block's family as text.
-    pub(super) fn write(&self, address: u128) -> String {
+    /// Formats `address` in the block's IP version.
+    pub(super) fn format_address(&self, address: u128) -> String {
         match u32::try_from(address) {
             Ok(number) if !self.v6 => Ipv4Addr::from(number).to_string(),
             _ => Ipv6Addr::from(address).to_string(),
         }
     }
 
-    /// The first and the last address that may be given to somebody.
-    pub(super) fn usable(&self) -> (u128, u128) {
+    /// Returns the first and last addresses that can be assigned to hosts.
+    pub(super) fn host_range(&self) -> (u128, u128) {
         match (self.v6, self.last() - self.first) {
             (_, 0 | 1) => (self.first, self.last()),
             (true, _) => (self.first + 1, self.last()),
@@ -68,8 +72,8 @@ impl Block {
     }
 }
 
-impl std::fmt::Display for Block {
+impl std::fmt::Display for Cidr {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}/{}", self.write(self.first), self.length)
+        write!(f, "{}/{}", self.format_address(self.first), self.prefix_len)
     }
 }

@@ -1,369 +1,367 @@
-//! What the objects of each kind may say of themselves, and what they say if nobody did.
+//! Field schemas of Neutron's resource types, with validation and default values.
 
 use serde_json::{Value, json};
 
-use super::refusal::{bad, invalid, refused};
+use super::errors::{bad_request, error_response, invalid_field};
 use crate::{
-    call::{Answer, Who},
+    api::{ApiResponse, Caller},
     table::text,
 };
 
-/// What a field's value must be.
+/// Type of a field's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Is {
-    /// Text of at most 255 characters.
+pub(super) enum FieldType {
+    /// A string of at most 255 characters.
     Text,
-    /// True or false, also as words.
+    /// A boolean, or its string form.
     Flag,
-    /// A whole number, also as digits.
+    /// An integer, or its string form.
     Number,
-    /// The id of an object.
+    /// A UUID.
     Id,
-    /// Checked elsewhere, or not at all.
-    Anything,
+    /// Any value. Validated elsewhere, if at all.
+    Any,
 }
 
-/// When a field may be said.
+/// Specifies which requests may set a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum When {
-    /// It must be said at the creation.
-    Needed,
-    /// The same, and it may be said later.
-    Kept,
-    /// At the creation; else it has this value, in JSON.
-    Made(&'static str),
-    /// At the creation and later.
-    Always(&'static str),
-    /// Only later; before, it has this value.
-    Later(&'static str),
-    /// Never: it is the cloud's to say.
-    Never,
+pub(super) enum Mutability {
+    /// Required on create and immutable afterwards.
+    RequiredImmutable,
+    /// Required on create and updatable afterwards.
+    RequiredMutable,
+    /// Optional on create and immutable afterwards. Holds the default value as JSON.
+    CreateOnly(&'static str),
+    /// Optional on create and updatable afterwards. Holds the default value as JSON.
+    Mutable(&'static str),
+    /// Settable only by an update. Holds the initial value as JSON.
+    UpdateOnly(&'static str),
+    /// Set only by the server.
+    ReadOnly,
 }
 
-/// One field.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Field {
     name: &'static str,
-    is: Is,
-    when: When,
-    /// Only the administrator sees it.
+    field_type: FieldType,
+    mutability: Mutability,
+    /// Whether only administrators can read the field.
     hidden: bool,
-    /// Only the administrator sets it.
+    /// Whether only administrators can set the field.
     reserved: bool,
 }
 
-const fn field(name: &'static str, is: Is, when: When) -> Field {
+const fn field(name: &'static str, field_type: FieldType, mutability: Mutability) -> Field {
     Field {
         name,
-        is,
-        when,
+        field_type,
+        mutability,
         hidden: false,
         reserved: false,
     }
 }
 
-const fn hidden(name: &'static str, is: Is, when: When) -> Field {
+const fn hidden(name: &'static str, field_type: FieldType, mutability: Mutability) -> Field {
     Field {
         hidden: true,
         reserved: true,
-        ..field(name, is, when)
+        ..field(name, field_type, mutability)
     }
 }
 
-const fn reserved(name: &'static str, is: Is, when: When) -> Field {
+const fn reserved(name: &'static str, field_type: FieldType, mutability: Mutability) -> Field {
     Field {
         reserved: true,
-        ..field(name, is, when)
+        ..field(name, field_type, mutability)
     }
 }
 
-/// Stands for a value that nobody said, where nothing is a value too.
-pub(super) const UNSAID: &str = "\"\"";
+/// Default that marks a field as omitted, for fields where null is a meaningful value.
+pub(super) const OMITTED: &str = "\"\"";
 
-/// A kind of object.
+/// Schema of a Neutron resource type.
 #[derive(Debug)]
-pub(super) struct Kind {
-    pub(super) one: &'static str,
-    pub(super) many: &'static str,
-    /// The exception for one that isn't there, and the words before its id.
-    pub(super) missing: (&'static str, &'static str),
+pub(super) struct NeutronKind {
+    pub(super) singular: &'static str,
+    pub(super) plural: &'static str,
+    /// Exception name and message prefix of the type's 404 error.
+    pub(super) not_found: (&'static str, &'static str),
     fields: &'static [Field],
 }
 
-use Is::{Anything, Flag, Id, Number, Text};
-use When::{Always, Kept, Later, Made, Needed, Never};
+use FieldType::{Any, Flag, Id, Number, Text};
+use Mutability::{CreateOnly, Mutable, ReadOnly, RequiredImmutable, RequiredMutable, UpdateOnly};
 
-/// What every object has.
+/// Fields shared by all resource types.
 const COMMON: &[Field] = &[
-    field("id", Id, Never),
-    field("tenant_id", Text, Made("null")),
-    field("project_id", Text, Made("null")),
-    field("description", Text, Always("\"\"")),
-    field("created_at", Text, Never),
-    field("updated_at", Text, Never),
-    field("revision_number", Number, Never),
-    field("tags", Anything, Never),
+    field("id", Id, ReadOnly),
+    field("tenant_id", Text, CreateOnly("null")),
+    field("project_id", Text, CreateOnly("null")),
+    field("description", Text, Mutable("\"\"")),
+    field("created_at", Text, ReadOnly),
+    field("updated_at", Text, ReadOnly),
+    field("revision_number", Number, ReadOnly),
+    field("tags", Any, ReadOnly),
 ];
 
-pub(super) const KINDS: &[Kind] = &[
-    Kind {
-        one: "network",
-        many: "networks",
-        missing: ("NetworkNotFound", "Network"),
+pub(super) const KINDS: &[NeutronKind] = &[
+    NeutronKind {
+        singular: "network",
+        plural: "networks",
+        not_found: ("NetworkNotFound", "Network"),
         fields: &[
-            field("name", Text, Always("\"\"")),
-            field("admin_state_up", Flag, Always("true")),
-            field("status", Text, Never),
-            field("subnets", Anything, Never),
-            reserved("shared", Flag, Always("false")),
-            reserved("router:external", Flag, Always("false")),
-            reserved("is_default", Flag, Always("false")),
-            hidden("provider:network_type", Text, Always("null")),
-            hidden("provider:physical_network", Text, Always("null")),
-            hidden("provider:segmentation_id", Number, Always("null")),
-            field("mtu", Number, Always("0")),
-            field("availability_zone_hints", Anything, Made("[]")),
-            field("availability_zones", Anything, Never),
-            field("ipv4_address_scope", Anything, Never),
-            field("ipv6_address_scope", Anything, Never),
-            field("port_security_enabled", Flag, Always("true")),
-            field("qos_policy_id", Anything, Always("null")),
-            field("dns_domain", Text, Always("\"\"")),
-            field("l2_adjacency", Flag, Never),
-            hidden("segments", Anything, Made("null")),
+            field("name", Text, Mutable("\"\"")),
+            field("admin_state_up", Flag, Mutable("true")),
+            field("status", Text, ReadOnly),
+            field("subnets", Any, ReadOnly),
+            reserved("shared", Flag, Mutable("false")),
+            reserved("router:external", Flag, Mutable("false")),
+            reserved("is_default", Flag, Mutable("false")),
+            hidden("provider:network_type", Text, Mutable("null")),
+            hidden("provider:physical_network", Text, Mutable("null")),
+            hidden("provider:segmentation_id", Number, Mutable("null")),
+            field("mtu", Number, Mutable("0")),
+            field("availability_zone_hints", Any, CreateOnly("[]")),
+            field("availability_zones", Any, ReadOnly),
+            field("ipv4_address_scope", Any, ReadOnly),
+            field("ipv6_address_scope", Any, ReadOnly),
+            field("port_security_enabled", Flag, Mutable("true")),
+            field("qos_policy_id", Any, Mutable("null")),
+            field("dns_domain", Text, Mutable("\"\"")),
+            field("l2_adjacency", Flag, ReadOnly),
+            hidden("segments", Any, CreateOnly("null")),
         ],
     },
-    Kind {
-        one: "subnet",
-        many: "subnets",
-        missing: ("SubnetNotFound", "Subnet"),
+    NeutronKind {
+        singular: "subnet",
+        plural: "subnets",
+        not_found: ("SubnetNotFound", "Subnet"),
         fields: &[
-            field("network_id", Id, Needed),
-            field("ip_version", Number, Needed),
-            field("cidr", Anything, Made("null")),
-            field("name", Text, Always("\"\"")),
-            field("gateway_ip", Anything, Always("\"\"")),
-            field("allocation_pools", Anything, Always("null")),
-            field("dns_nameservers", Anything, Always("[]")),
-            field("host_routes", Anything, Always("[]")),
-            field("enable_dhcp", Flag, Always("true")),
-            field("ipv6_ra_mode", Anything, Made("null")),
-            field("ipv6_address_mode", Anything, Made("null")),
-            field("subnetpool_id", Anything, Made("null")),
-            field("prefixlen", Number, Made("null")),
-            field("use_default_subnetpool", Flag, Made("null")),
-            field("service_types", Anything, Always("[]")),
-            field("router:external", Flag, Never),
+            field("network_id", Id, RequiredImmutable),
+            field("ip_version", Number, RequiredImmutable),
+            field("cidr", Any, CreateOnly("null")),
+            field("name", Text, Mutable("\"\"")),
+            field("gateway_ip", Any, Mutable("\"\"")),
+            field("allocation_pools", Any, Mutable("null")),
+            field("dns_nameservers", Any, Mutable("[]")),
+            field("host_routes", Any, Mutable("[]")),
+            field("enable_dhcp", Flag, Mutable("true")),
+            field("ipv6_ra_mode", Any, CreateOnly("null")),
+            field("ipv6_address_mode", Any, CreateOnly("null")),
+            field("subnetpool_id", Any, CreateOnly("null")),
+            field("prefixlen", Number, CreateOnly("null")),
+            field("use_default_subnetpool", Flag, CreateOnly("null")),
+            field("service_types", Any, Mutable("[]")),
+            field("router:external", Flag, ReadOnly),
             Field {
                 hidden: true,
-                ..field("segment_id", Anything, Always("null"))
+                ..field("segment_id", Any, Mutable("null"))
             },
         ],
     },
-    Kind {
-        one: "port",
-        many: "ports",
-        missing: ("PortNotFound", "Port"),
+    NeutronKind {
+        singular: "port",
+        plural: "ports",
+        not_found: ("PortNotFound", "Port"),
         fields: &[
-            field("network_id", Id, Needed),
-            field("name", Text, Always("\"\"")),
-            field("admin_state_up", Flag, Always("true")),
-            field("status", Text, Never),
-            field("mac_address", Anything, Always("null")),
-            field("fixed_ips", Anything, Always(UNSAID)),
-            field("device_id", Text, Always("\"\"")),
-            field("device_owner", Text, Always("\"\"")),
-            field("security_groups", Anything, Always(UNSAID)),
-            field("allowed_address_pairs", Anything, Always("[]")),
-            field("extra_dhcp_opts", Anything, Always("[]")),
-            field("port_security_enabled", Flag, Always("null")),
-            field("binding:vnic_type", Text, Always("\"normal\"")),
-            hidden("binding:host_id", Text, Always("\"\"")),
-            hidden("binding:profile", Anything, Always("{}")),
-            hidden("binding:vif_type", Text, Never),
-            hidden("binding:vif_details", Anything, Never),
-            field("qos_policy_id", Anything, Always("null")),
-            field("qos_network_policy_id", Anything, Never),
-            hidden("resource_request", Anything, Never),
-            field("dns_name", Text, Always("\"\"")),
-            field("dns_domain", Text, Always("\"\"")),
-            field("dns_assignment", Anything, Never),
-            field("ip_allocation", Text, Never),
-            field("numa_affinity_policy", Anything, Made("null")),
-            field("device_profile", Anything, Made("null")),
+            field("network_id", Id, RequiredImmutable),
+            field("name", Text, Mutable("\"\"")),
+            field("admin_state_up", Flag, Mutable("true")),
+            field("status", Text, ReadOnly),
+            field("mac_address", Any, Mutable("null")),
+            field("fixed_ips", Any, Mutable(OMITTED)),
+            field("device_id", Text, Mutable("\"\"")),
+            field("device_owner", Text, Mutable("\"\"")),
+            field("security_groups", Any, Mutable(OMITTED)),
+            field("allowed_address_pairs", Any, Mutable("[]")),
+            field("extra_dhcp_opts", Any, Mutable("[]")),
+            field("port_security_enabled", Flag, Mutable("null")),
+            field("binding:vnic_type", Text, Mutable("\"normal\"")),
+            hidden("binding:host_id", Text, Mutable("\"\"")),
+            hidden("binding:profile", Any, Mutable("{}")),
+            hidden("binding:vif_type", Text, ReadOnly),
+            hidden("binding:vif_details", Any, ReadOnly),
+            field("qos_policy_id", Any, Mutable("null")),
+            field("qos_network_policy_id", Any, ReadOnly),
+            hidden("resource_request", Any, ReadOnly),
+            field("dns_name", Text, Mutable("\"\"")),
+            field("dns_domain", Text, Mutable("\"\"")),
+            field("dns_assignment", Any, ReadOnly),
+            field("ip_allocation", Text, ReadOnly),
+            field("numa_affinity_policy", Any, CreateOnly("null")),
+            field("device_profile", Any, CreateOnly("null")),
         ],
     },
-    Kind {
-        one: "router",
-        many: "routers",
-        missing: ("RouterNotFound", "Router"),
+    NeutronKind {
+        singular: "router",
+        plural: "routers",
+        not_found: ("RouterNotFound", "Router"),
         fields: &[
-            field("name", Text, Always("\"\"")),
-            field("admin_state_up", Flag, Always("true")),
-            field("status", Text, Never),
-            field("external_gateway_info", Anything, Always("null")),
-            field("routes", Anything, Later("[]")),
-            field("availability_zone_hints", Anything, Made("[]")),
-            field("availability_zones", Anything, Never),
-            field("flavor_id", Anything, Made("null")),
-            hidden("distributed", Flag, Always("false")),
-            hidden("ha", Flag, Always("false")),
+            field("name", Text, Mutable("\"\"")),
+            field("admin_state_up", Flag, Mutable("true")),
+            field("status", Text, ReadOnly),
+            field("external_gateway_info", Any, Mutable("null")),
+            field("routes", Any, UpdateOnly("[]")),
+            field("availability_zone_hints", Any, CreateOnly("[]")),
+            field("availability_zones", Any, ReadOnly),
+            field("flavor_id", Any, CreateOnly("null")),
+            hidden("distributed", Flag, Mutable("false")),
+            hidden("ha", Flag, Mutable("false")),
         ],
     },
-    Kind {
-        one: "security_group",
-        many: "security-groups",
-        missing: ("SecurityGroupNotFound", "Security group"),
+    NeutronKind {
+        singular: "security_group",
+        plural: "security-groups",
+        not_found: ("SecurityGroupNotFound", "Security group"),
         fields: &[
-            field("name", Text, Always("\"\"")),
-            field("stateful", Flag, Always("true")),
-            field("security_group_rules", Anything, Never),
-            field("shared", Flag, Never),
+            field("name", Text, Mutable("\"\"")),
+            field("stateful", Flag, Mutable("true")),
+            field("security_group_rules", Any, ReadOnly),
+            field("shared", Flag, ReadOnly),
         ],
     },
-    Kind {
-        one: "security_group_rule",
-        many: "security-group-rules",
-        missing: ("SecurityGroupRuleNotFound", "Security group rule"),
+    NeutronKind {
+        singular: "security_group_rule",
+        plural: "security-group-rules",
+        not_found: ("SecurityGroupRuleNotFound", "Security group rule"),
         fields: &[
-            field("security_group_id", Id, Needed),
-            field("direction", Text, Needed),
-            field("ethertype", Text, Made("\"IPv4\"")),
-            field("protocol", Anything, Made("null")),
-            field("port_range_min", Number, Made("null")),
-            field("port_range_max", Number, Made("null")),
-            field("remote_ip_prefix", Anything, Made("null")),
-            field("remote_group_id", Anything, Made("null")),
-            field("remote_address_group_id", Anything, Made("null")),
-            field("normalized_cidr", Anything, Never),
-            field("belongs_to_default_sg", Anything, Never),
+            field("security_group_id", Id, RequiredImmutable),
+            field("direction", Text, RequiredImmutable),
+            field("ethertype", Text, CreateOnly("\"IPv4\"")),
+            field("protocol", Any, CreateOnly("null")),
+            field("port_range_min", Number, CreateOnly("null")),
+            field("port_range_max", Number, CreateOnly("null")),
+            field("remote_ip_prefix", Any, CreateOnly("null")),
+            field("remote_group_id", Any, CreateOnly("null")),
+            field("remote_address_group_id", Any, CreateOnly("null")),
+            field("normalized_cidr", Any, ReadOnly),
+            field("belongs_to_default_sg", Any, ReadOnly),
         ],
     },
-    Kind {
-        one: "default_security_group_rule",
-        many: "default-security-group-rules",
-        missing: (
+    NeutronKind {
+        singular: "default_security_group_rule",
+        plural: "default-security-group-rules",
+        not_found: (
             "DefaultSecurityGroupRuleNotFound",
             "Default Security Group rule",
         ),
         fields: &[
-            field("direction", Text, Needed),
-            field("ethertype", Text, Made("\"IPv4\"")),
-            field("protocol", Anything, Made("null")),
-            field("port_range_min", Number, Made("null")),
-            field("port_range_max", Number, Made("null")),
-            field("remote_ip_prefix", Anything, Made("null")),
-            field("remote_group_id", Anything, Made("null")),
-            field("remote_address_group_id", Anything, Made("null")),
-            field("used_in_default_sg", Flag, Needed),
-            field("used_in_non_default_sg", Flag, Needed),
+            field("direction", Text, RequiredImmutable),
+            field("ethertype", Text, CreateOnly("\"IPv4\"")),
+            field("protocol", Any, CreateOnly("null")),
+            field("port_range_min", Number, CreateOnly("null")),
+            field("port_range_max", Number, CreateOnly("null")),
+            field("remote_ip_prefix", Any, CreateOnly("null")),
+            field("remote_group_id", Any, CreateOnly("null")),
+            field("remote_address_group_id", Any, CreateOnly("null")),
+            field("used_in_default_sg", Flag, RequiredImmutable),
+            field("used_in_non_default_sg", Flag, RequiredImmutable),
         ],
     },
-    Kind {
-        one: "floatingip",
-        many: "floatingips",
-        missing: ("FloatingIPNotFound", "Floating IP"),
+    NeutronKind {
+        singular: "floatingip",
+        plural: "floatingips",
+        not_found: ("FloatingIPNotFound", "Floating IP"),
         fields: &[
-            field("floating_network_id", Id, Needed),
-            field("floating_ip_address", Anything, Made("null")),
-            field("subnet_id", Anything, Made("null")),
-            field("port_id", Anything, Always("null")),
-            field("fixed_ip_address", Anything, Always("null")),
-            field("router_id", Anything, Never),
-            field("status", Text, Never),
-            field("port_details", Anything, Never),
-            field("port_forwardings", Anything, Never),
-            field("qos_policy_id", Anything, Always("null")),
-            field("dns_name", Text, Made("\"\"")),
-            field("dns_domain", Text, Made("\"\"")),
+            field("floating_network_id", Id, RequiredImmutable),
+            field("floating_ip_address", Any, CreateOnly("null")),
+            field("subnet_id", Any, CreateOnly("null")),
+            field("port_id", Any, Mutable("null")),
+            field("fixed_ip_address", Any, Mutable("null")),
+            field("router_id", Any, ReadOnly),
+            field("status", Text, ReadOnly),
+            field("port_details", Any, ReadOnly),
+            field("port_forwardings", Any, ReadOnly),
+            field("qos_policy_id", Any, Mutable("null")),
+            field("dns_name", Text, CreateOnly("\"\"")),
+            field("dns_domain", Text, CreateOnly("\"\"")),
         ],
     },
-    Kind {
-        one: "subnetpool",
-        many: "subnetpools",
-        missing: ("SubnetPoolNotFound", "Subnet pool"),
+    NeutronKind {
+        singular: "subnetpool",
+        plural: "subnetpools",
+        not_found: ("SubnetPoolNotFound", "Subnet pool"),
         fields: &[
-            field("name", Text, Kept),
-            field("prefixes", Anything, Kept),
-            field("default_prefixlen", Number, Always("null")),
-            field("min_prefixlen", Number, Always("8")),
-            field("max_prefixlen", Number, Always("32")),
-            field("address_scope_id", Anything, Always("null")),
-            reserved("shared", Flag, Made("false")),
-            reserved("is_default", Flag, Always("false")),
-            field("default_quota", Number, Always("null")),
-            field("ip_version", Number, Never),
+            field("name", Text, RequiredMutable),
+            field("prefixes", Any, RequiredMutable),
+            field("default_prefixlen", Number, Mutable("null")),
+            field("min_prefixlen", Number, Mutable("8")),
+            field("max_prefixlen", Number, Mutable("32")),
+            field("address_scope_id", Any, Mutable("null")),
+            reserved("shared", Flag, CreateOnly("false")),
+            reserved("is_default", Flag, Mutable("false")),
+            field("default_quota", Number, Mutable("null")),
+            field("ip_version", Number, ReadOnly),
         ],
     },
-    Kind {
-        one: "address_scope",
-        many: "address-scopes",
-        missing: ("AddressScopeNotFound", "Address scope"),
+    NeutronKind {
+        singular: "address_scope",
+        plural: "address-scopes",
+        not_found: ("AddressScopeNotFound", "Address scope"),
         fields: &[
-            field("name", Text, Always("\"\"")),
-            field("ip_version", Number, Needed),
-            reserved("shared", Flag, Always("false")),
+            field("name", Text, Mutable("\"\"")),
+            field("ip_version", Number, RequiredImmutable),
+            reserved("shared", Flag, Mutable("false")),
         ],
     },
-    Kind {
-        one: "rbac_policy",
-        many: "rbac-policies",
-        missing: ("RbacPolicyNotFound", "RBAC policy of type unknown with ID"),
+    NeutronKind {
+        singular: "rbac_policy",
+        plural: "rbac-policies",
+        not_found: ("RbacPolicyNotFound", "RBAC policy of type unknown with ID"),
         fields: &[
-            field("object_type", Text, Needed),
-            field("object_id", Id, Needed),
-            field("action", Text, Needed),
-            field("target_tenant", Text, Always("null")),
+            field("object_type", Text, RequiredImmutable),
+            field("object_id", Id, RequiredImmutable),
+            field("action", Text, RequiredImmutable),
+            field("target_tenant", Text, Mutable("null")),
         ],
     },
-    Kind {
-        one: "trunk",
-        many: "trunks",
-        missing: ("TrunkNotFound", "Trunk"),
+    NeutronKind {
+        singular: "trunk",
+        plural: "trunks",
+        not_found: ("TrunkNotFound", "Trunk"),
         fields: &[
-            field("name", Text, Always("\"\"")),
-            field("port_id", Id, Needed),
-            field("admin_state_up", Flag, Always("true")),
-            field("sub_ports", Anything, Made("[]")),
-            field("status", Text, Never),
+            field("name", Text, Mutable("\"\"")),
+            field("port_id", Id, RequiredImmutable),
+            field("admin_state_up", Flag, Mutable("true")),
+            field("sub_ports", Any, CreateOnly("[]")),
+            field("status", Text, ReadOnly),
         ],
     },
-    Kind {
-        one: "policy",
-        many: "policies",
-        missing: ("QosPolicyNotFound", "QoS policy"),
+    NeutronKind {
+        singular: "policy",
+        plural: "policies",
+        not_found: ("QosPolicyNotFound", "QoS policy"),
         fields: &[
-            field("name", Text, Kept),
-            reserved("shared", Flag, Always("false")),
-            field("is_default", Flag, Always("false")),
-            field("rules", Anything, Never),
+            field("name", Text, RequiredMutable),
+            reserved("shared", Flag, Mutable("false")),
+            field("is_default", Flag, Mutable("false")),
+            field("rules", Any, ReadOnly),
         ],
     },
 ];
 
-/// The kind whose collection has this name in a path.
-pub(super) fn kind(many: &str) -> Option<&'static Kind> {
-    KINDS.iter().find(|kind| kind.many == many)
+/// Looks up a resource type by the collection name used in URLs.
+pub(super) fn kind(plural: &str) -> Option<&'static NeutronKind> {
+    KINDS.iter().find(|kind| kind.plural == plural)
 }
 
-impl Kind {
+impl NeutronKind {
     fn field(&self, name: &str) -> Option<&'static Field> {
         let mut all = self.fields.iter().chain(COMMON);
         all.find(|field| field.name == name)
     }
 
-    /// Whether objects have such a field at all.
-    pub(super) fn has(&self, name: &str) -> bool {
+    pub(super) fn has_field(&self, name: &str) -> bool {
         self.field(name).is_some()
     }
 
-    /// The key of a list in bodies.
-    pub(super) fn key(&self) -> String {
-        self.many.replace('-', "_")
+    /// Returns the JSON key that wraps a list of this type.
+    pub(super) fn list_key(&self) -> String {
+        self.plural.replace('-', "_")
     }
 
-    /// Takes out what only the administrator sees.
-    pub(super) fn hide(&self, object: &mut Value) {
+    /// Removes the fields that only administrators can read.
+    pub(super) fn remove_admin_fields(&self, object: &mut Value) {
         if let Some(object) = object.as_object_mut() {
             for field in self.fields.iter().filter(|field| field.hidden) {
                 object.shift_remove(field.name);
@@ -371,136 +369,157 @@ impl Kind {
         }
     }
 
-    /// The object that `said` asks for, with what it leaves open.
-    pub(super) fn create(&self, who: &Who, said: &Value) -> Result<Value, Box<Answer>> {
+    /// Validates a create request and returns the new object, with defaults for omitted fields.
+    pub(super) fn create(&self, caller: &Caller, spec: &Value) -> Result<Value, Box<ApiResponse>> {
         let mut object = json!({});
-        for (name, value) in said.as_object().into_iter().flatten() {
+        for (name, value) in spec.as_object().into_iter().flatten() {
             let Some(field) = self.field(name) else {
-                return Err(bad(format!("Unrecognized attribute(s) '{name}'")));
+                return Err(bad_request(format!("Unrecognized attribute(s) '{name}'")));
             };
-            if matches!(field.when, Never | Later(_)) {
-                return Err(bad(format!("Attribute '{name}' not allowed in POST")));
+            if matches!(field.mutability, ReadOnly | UpdateOnly(_)) {
+                return Err(bad_request(format!(
+                    "Attribute '{name}' not allowed in POST"
+                )));
             }
             if !field.is_default(value) {
-                field.allow(who, "create", self.one)?;
+                field.check_policy(caller, "create", self.singular)?;
             }
-            object[name.as_str()] = field.take(value)?;
+            object[name.as_str()] = field.coerce(value)?;
         }
         for field in self.fields.iter().chain(COMMON) {
             if object.get(field.name).is_some() {
                 continue;
             }
-            object[field.name] = match field.when {
-                Needed | Kept => {
+            object[field.name] = match field.mutability {
+                RequiredImmutable | RequiredMutable => {
                     let name = field.name;
                     let text = format!(
                         "Failed to parse request. Required attribute '{name}' not specified"
                     );
-                    return Err(bad(text));
+                    return Err(bad_request(text));
                 }
-                Made(value) | Always(value) | Later(value) => {
+                CreateOnly(value) | Mutable(value) | UpdateOnly(value) => {
                     serde_json::from_str(value).unwrap_or_default()
                 }
-                Never => Value::Null,
+                ReadOnly => Value::Null,
             };
         }
-        let asked = [&said["project_id"], &said["tenant_id"]];
-        let asked = asked.into_iter().map(text).find(|id| !id.is_empty());
-        let project = asked.unwrap_or(&who.project);
-        if project != who.project && !who.admin {
+        let requested = [&spec["project_id"], &spec["tenant_id"]];
+        let requested = requested.into_iter().map(text).find(|id| !id.is_empty());
+        let project = requested.unwrap_or(&caller.project);
+        if project != caller.project && !caller.admin {
             let text = "Specifying 'project_id' other than the authenticated project in request is not allowed for the \
                         current user.";
-            return Err(bad(text));
+            return Err(bad_request(text));
         }
         object["project_id"] = project.into();
         object["tenant_id"] = project.into();
         Ok(object)
     }
 
-    /// The fields that `said` changes.
-    pub(super) fn change(&self, who: &Who, said: &Value) -> Result<Value, Box<Answer>> {
+    /// Validates an update request and returns the changed fields.
+    pub(super) fn validate_update(
+        &self,
+        caller: &Caller,
+        spec: &Value,
+    ) -> Result<Value, Box<ApiResponse>> {
         let mut changes = json!({});
-        for (name, value) in said.as_object().into_iter().flatten() {
+        for (name, value) in spec.as_object().into_iter().flatten() {
             let Some(field) = self.field(name) else {
-                return Err(bad(format!("Unrecognized attribute(s) '{name}'")));
+                return Err(bad_request(format!("Unrecognized attribute(s) '{name}'")));
             };
-            if !matches!(field.when, Always(_) | Later(_) | Kept) {
-                return Err(bad(format!("Cannot update read-only attribute {name}")));
+            if !matches!(
+                field.mutability,
+                Mutable(_) | UpdateOnly(_) | RequiredMutable
+            ) {
+                return Err(bad_request(format!(
+                    "Cannot update read-only attribute {name}"
+                )));
             }
-            field.allow(who, "update", self.one)?;
-            changes[name.as_str()] = field.take(value)?;
+            field.check_policy(caller, "update", self.singular)?;
+            changes[name.as_str()] = field.coerce(value)?;
         }
         Ok(changes)
     }
 }
 
 impl Field {
-    /// To say what is so anyway is no privilege, where it is known what is.
+    /// Returns whether `value` is the default of a publicly readable field. Setting such a value
+    /// requires no privileges.
     fn is_default(&self, value: &Value) -> bool {
-        let (Made(default) | Always(default)) = self.when else {
+        let (CreateOnly(default) | Mutable(default)) = self.mutability else {
             return false;
         };
         !self.hidden
             && serde_json::from_str::<Value>(default).is_ok_and(|default| default == *value)
     }
 
-    fn allow(&self, who: &Who, act: &str, one: &str) -> Result<(), Box<Answer>> {
-        if who.admin || !self.reserved {
+    fn check_policy(
+        &self,
+        caller: &Caller,
+        action: &str,
+        singular: &str,
+    ) -> Result<(), Box<ApiResponse>> {
+        if caller.admin || !self.reserved {
             return Ok(());
         }
-        let rule = format!("{act}_{one}");
+        let rule = format!("{action}_{singular}");
         let text = format!(
             "(rule:{rule} and rule:{rule}:{}) is disallowed by policy",
             self.name
         );
-        Err(refused(403, "PolicyNotAuthorized", text))
+        Err(error_response(403, "PolicyNotAuthorized", text))
     }
 
-    /// The value, as the object will have it.
-    fn take(&self, value: &Value) -> Result<Value, Box<Answer>> {
-        let nothing = matches!(self.when, Made("null") | Always("null"));
-        let said = match value {
+    /// Validates `value` and converts the value to the field's type.
+    fn coerce(&self, value: &Value) -> Result<Value, Box<ApiResponse>> {
+        let is_nullable = matches!(self.mutability, CreateOnly("null") | Mutable("null"));
+        let literal = match value {
             Value::String(text) => format!("'{text}'"),
-            Value::Null if nothing => return Ok(Value::Null),
+            Value::Null if is_nullable => return Ok(Value::Null),
             Value::Null => "None".to_owned(),
             other => other.to_string(),
         };
-        match self.is {
+        match self.field_type {
             Text => match value {
-                Value::String(text) if text.chars().count() > 255 => Err(invalid(
+                Value::String(text) if text.chars().count() > 255 => Err(invalid_field(
                     self.name,
-                    format!("{said} exceeds maximum length of 255"),
+                    format!("{literal} exceeds maximum length of 255"),
                 )),
                 Value::String(_) => Ok(value.clone()),
-                _ => Err(invalid(
+                _ => Err(invalid_field(
                     self.name,
-                    format!("'{said}' is not a valid string"),
+                    format!("'{literal}' is not a valid string"),
                 )),
             },
-            Flag => match (value, said.trim_matches('\'').to_lowercase().as_str()) {
+            Flag => match (value, literal.trim_matches('\'').to_lowercase().as_str()) {
                 (Value::Bool(_), _) => Ok(value.clone()),
                 (_, "true" | "1") => Ok(true.into()),
                 (_, "false" | "0") => Ok(false.into()),
                 _ => {
                     let text = format!(
-                        "Invalid input for operation: {said} cannot be converted to boolean."
+                        "Invalid input for operation: {literal} cannot be converted to boolean."
                     );
-                    Err(refused(400, "InvalidInput", text))
+                    Err(error_response(400, "InvalidInput", text))
                 }
             },
-            Number => match said.trim_matches('\'').parse::<i64>() {
+            Number => match literal.trim_matches('\'').parse::<i64>() {
                 Ok(number) => Ok(number.into()),
                 Err(_) => {
-                    let said = said.trim_matches('\'');
-                    let text = format!("Invalid input for operation: '{said}' is not an integer.");
-                    Err(refused(400, "InvalidInput", text))
+                    let literal = literal.trim_matches('\'');
+                    let text =
+                        format!("Invalid input for operation: '{literal}' is not an integer.");
+                    Err(error_response(400, "InvalidInput", text))
                 }
             },
             Id => match value {
                 Value::String(id) if uuid::Uuid::parse_str(id).is_ok() => Ok(value.clone()),
-                _ => Err(invalid(self.name, format!("{said} is not a valid UUID"))),
+                _ => Err(invalid_field(
+                    self.name,
+                    format!("{literal} is not a valid UUID"),
+                )),
             },
-            Anything => Ok(value.clone()),
+            Any => Ok(value.clone()),
         }
     }
 }

@@ -4,17 +4,17 @@ use serde_json::{Value, json};
 
 use super::{
     Network,
-    address::Block,
-    refusal::{invalid, refused},
+    address::Cidr,
+    errors::{error_response, invalid_field},
 };
 use crate::{
-    call::{Answer, Who},
+    api::{ApiResponse, Caller},
     table::{items, merge, text},
     time::{new_id, now},
 };
 
-/// What makes two rules the same, besides protocol and prefix.
-const SAME: [&str; 7] = [
+/// Fields that identify a rule, in addition to its protocol and remote prefix.
+const RULE_KEY_FIELDS: [&str; 7] = [
     "security_group_id",
     "direction",
     "ethertype",
@@ -25,111 +25,127 @@ const SAME: [&str; 7] = [
 ];
 
 impl Network {
-    /// The id of the group that ports of a project have if nobody says otherwise; made when it is first needed.
+    /// Returns the ID of the project's default security group, creating the group on first use.
     pub(crate) fn default_group(&mut self, project: &str) -> String {
         let known = self
             .groups
-            .of("project_id", project)
+            .filter_by("project_id", project)
             .find(|group| group["name"] == "default");
         if let Some(group) = known {
             return text(&group["id"]).to_owned();
         }
         let (id, time) = (new_id(), now());
-        let made = self.groups.add(json!({
+        let created = self.groups.add(json!({
             "id": id, "name": "default", "stateful": true, "tenant_id": project, "project_id": project,
             "description": "Default security group", "shared": false, "tags": [], "created_at": time, "updated_at": time,
             "revision_number": 1,
         }));
-        self.begin(&made, "used_in_default_sg");
+        self.add_default_rules(&created, "used_in_default_sg");
         id
     }
 
-    pub(super) fn create_group(&mut self, mut object: Value) -> Result<Value, Box<Answer>> {
+    pub(super) fn create_group(&mut self, mut object: Value) -> Result<Value, Box<ApiResponse>> {
         if object["name"] == "default" {
             let text = "Default security group already exists.";
-            return Err(refused(409, "SecurityGroupDefaultAlreadyExists", text));
+            return Err(error_response(
+                409,
+                "SecurityGroupDefaultAlreadyExists",
+                text,
+            ));
         }
         object["shared"] = false.into();
-        let made = self.groups.add(object);
-        self.begin(&made, "used_in_non_default_sg");
-        Ok(made)
+        let created = self.groups.add(object);
+        self.add_default_rules(&created, "used_in_non_default_sg");
+        Ok(created)
     }
 
     pub(super) fn create_rule(
         &mut self,
-        who: &Who,
+        caller: &Caller,
         mut object: Value,
-    ) -> Result<Value, Box<Answer>> {
-        let group = self.get("security-groups", who, text(&object["security_group_id"]))?;
+    ) -> Result<Value, Box<ApiResponse>> {
+        let group = self.get(
+            "security-groups",
+            caller,
+            text(&object["security_group_id"]),
+        )?;
         object["belongs_to_default_sg"] = (group["name"] == "default").into();
-        check(&mut object)?;
+        validate_rule(&mut object)?;
         if let Some(remote) = object["remote_group_id"].as_str() {
-            self.get("security-groups", who, remote)?;
+            self.get("security-groups", caller, remote)?;
         }
-        if let Some(rule) = self.rules.all().find(|rule| same(rule, &object)) {
+        if let Some(rule) = self.rules.all().find(|rule| is_duplicate(rule, &object)) {
             let text = format!(
                 "Security group rule already exists. Rule id is {}.",
                 text(&rule["id"])
             );
-            return Err(refused(409, "SecurityGroupRuleExists", text));
+            return Err(error_response(409, "SecurityGroupRuleExists", text));
         }
         Ok(self.rules.add(object))
     }
 
-    pub(super) fn before_group_goes(
+    pub(super) fn before_delete_group(
         &mut self,
-        who: &Who,
+        caller: &Caller,
         group: &Value,
-    ) -> Result<(), Box<Answer>> {
+    ) -> Result<(), Box<ApiResponse>> {
         let id = text(&group["id"]).to_owned();
         let used = |port: &Value| {
             items(&port["security_groups"])
                 .iter()
-                .any(|one| *one == *id)
+                .any(|item| *item == *id)
         };
         if self.ports.all().any(used) {
-            return Err(refused(
+            return Err(error_response(
                 409,
                 "SecurityGroupInUse",
                 format!("Security Group {id} in use."),
             ));
         }
-        if group["name"] == "default" && !who.admin {
+        if group["name"] == "default" && !caller.admin {
             let text = "Insufficient rights for removing default security group.";
-            return Err(refused(409, "SecurityGroupCannotRemoveDefault", text));
+            return Err(error_response(
+                409,
+                "SecurityGroupCannotRemoveDefault",
+                text,
+            ));
         }
-        let gone =
+        let obsolete =
             |rule: &&Value| rule["security_group_id"] == *id || rule["remote_group_id"] == *id;
-        let gone = self
+        let obsolete = self
             .rules
             .all()
-            .filter(gone)
+            .filter(obsolete)
             .map(|rule| text(&rule["id"]).to_owned());
-        for rule in gone.collect::<Vec<_>>() {
+        for rule in obsolete.collect::<Vec<_>>() {
             self.rules.remove(&rule);
         }
         Ok(())
     }
 }
 
-/// Refuses a rule that makes no sense, and spells the others as Neutron does.
-pub(super) fn check(object: &mut Value) -> Result<(), Box<Answer>> {
+/// Validates a rule and normalizes its fields as Neutron does.
+pub(super) fn validate_rule(object: &mut Value) -> Result<(), Box<ApiResponse>> {
     if !["ingress", "egress"].contains(&text(&object["direction"])) {
         let text = format!("{} is not in valid_values", text(&object["direction"]));
-        return Err(invalid("direction", text));
+        return Err(invalid_field("direction", text));
     }
     if !["IPv4", "IPv6"].contains(&text(&object["ethertype"])) {
         let text = format!(
             "Security group rule for ethertype '{}' not supported. Allowed values are ['IPv4', 'IPv6'].",
             text(&object["ethertype"])
         );
-        return Err(refused(400, "SecurityGroupRuleInvalidEtherType", text));
+        return Err(error_response(
+            400,
+            "SecurityGroupRuleInvalidEtherType",
+            text,
+        ));
     }
-    object["protocol"] = protocol(&object["protocol"])?;
+    object["protocol"] = normalize_protocol(&object["protocol"])?;
     if object["ethertype"] == "IPv6" && ["icmp", "icmpv6"].contains(&text(&object["protocol"])) {
         object["protocol"] = "ipv6-icmp".into();
     }
-    ports(object)?;
+    validate_port_range(object)?;
     let remotes = [
         "remote_group_id",
         "remote_ip_prefix",
@@ -142,19 +158,27 @@ pub(super) fn check(object: &mut Value) -> Result<(), Box<Answer>> {
         > 1
     {
         let text = "Only one of remote_ip_prefix or remote_group_id or remote_address_group_id may be provided.";
-        return Err(refused(400, "SecurityGroupMultipleRemoteEntites", text));
+        return Err(error_response(
+            400,
+            "SecurityGroupMultipleRemoteEntites",
+            text,
+        ));
     }
     if let Some(prefix) = object["remote_ip_prefix"].as_str() {
-        let Some(block) = Block::parse(prefix) else {
+        let Some(block) = Cidr::parse(prefix) else {
             let text = format!("Invalid CIDR {prefix} given as IP prefix.");
-            return Err(refused(400, "InvalidCIDR", text));
+            return Err(error_response(400, "InvalidCIDR", text));
         };
         if block.v6 != (object["ethertype"] == "IPv6") {
             let text = format!(
                 "Conflicting value ethertype {} for CIDR {prefix}",
                 text(&object["ethertype"])
             );
-            return Err(refused(400, "SecurityGroupRuleParameterConflict", text));
+            return Err(error_response(
+                400,
+                "SecurityGroupRuleParameterConflict",
+                text,
+            ));
         }
         let prefix = if prefix.contains('/') {
             prefix.to_owned()
@@ -169,20 +193,26 @@ pub(super) fn check(object: &mut Value) -> Result<(), Box<Answer>> {
     Ok(())
 }
 
-/// Whether two rules say the same of the same group.
-pub(super) fn same(rule: &Value, other: &Value) -> bool {
-    SAME.iter().all(|name| rule[*name] == other[*name])
-        && number(&rule["protocol"]) == number(&other["protocol"])
-        && prefix(rule) == prefix(other)
+/// Returns whether two rules belong to the same group and match the same traffic.
+pub(super) fn is_duplicate(rule: &Value, other: &Value) -> bool {
+    RULE_KEY_FIELDS
+        .iter()
+        .all(|name| rule[*name] == other[*name])
+        && protocol_number(&rule["protocol"]) == protocol_number(&other["protocol"])
+        && remote_prefix(rule) == remote_prefix(other)
 }
 
-pub(super) fn change(before: &Value, changes: &Value) -> Result<(), Box<Answer>> {
+pub(super) fn validate_update(before: &Value, changes: &Value) -> Result<(), Box<ApiResponse>> {
     let renamed = changes
         .get("name")
         .is_some_and(|name| *name != before["name"]);
     if before["name"] == "default" && renamed {
         let text = "Updating default security group not allowed.";
-        return Err(refused(409, "SecurityGroupCannotUpdateDefault", text));
+        return Err(error_response(
+            409,
+            "SecurityGroupCannotUpdateDefault",
+            text,
+        ));
     }
     Ok(())
 }
@@ -216,8 +246,8 @@ const PROTOCOLS: [(&str, u8); 25] = [
     ("vrrp", 112),
 ];
 
-/// The number of a protocol, which may be said by its name.
-fn number(protocol: &Value) -> Option<u8> {
+/// Returns the number of a protocol given by name or by number.
+fn protocol_number(protocol: &Value) -> Option<u8> {
     let word = protocol.as_str()?;
     let named = PROTOCOLS.iter().find(|(name, _)| *name == word);
     named
@@ -225,41 +255,45 @@ fn number(protocol: &Value) -> Option<u8> {
         .or_else(|| word.parse().ok())
 }
 
-/// The remote prefix of a rule; one that has every address in it is none.
-fn prefix(rule: &Value) -> Option<&str> {
+/// Returns a rule's remote prefix, treating `0.0.0.0/0` and `::/0` as unset.
+fn remote_prefix(rule: &Value) -> Option<&str> {
     rule["remote_ip_prefix"]
         .as_str()
         .filter(|prefix| !["0.0.0.0/0", "::/0"].contains(prefix))
 }
 
-/// A protocol as Neutron stores it: names in small letters, numbers as text.
-fn protocol(said: &Value) -> Result<Value, Box<Answer>> {
-    let word = match said {
+/// Normalizes a protocol to Neutron's stored form: a lowercase name or a numeric string.
+fn normalize_protocol(spec: &Value) -> Result<Value, Box<ApiResponse>> {
+    let word = match spec {
         Value::Null => return Ok(Value::Null),
         Value::String(word) => word.to_lowercase(),
         other => other.to_string(),
     };
     match word.as_str() {
         "any" | "-1" => Ok(Value::Null),
-        _ if number(&word.as_str().into()).is_some() => Ok(word.into()),
+        _ if protocol_number(&word.as_str().into()).is_some() => Ok(word.into()),
         _ => {
             let text = format!(
                 "Security group rule protocol {word} not supported. Only protocol values (None, 'any', {}) and integer \
                  representations [0 to 255] are supported.",
                 PROTOCOLS.map(|(name, _)| format!("'{name}'")).join(", ")
             );
-            Err(refused(400, "SecurityGroupRuleInvalidProtocol", text))
+            Err(error_response(
+                400,
+                "SecurityGroupRuleInvalidProtocol",
+                text,
+            ))
         }
     }
 }
 
-fn ports(rule: &Value) -> Result<(), Box<Answer>> {
+fn validate_port_range(rule: &Value) -> Result<(), Box<ApiResponse>> {
     let (first, last) = (
         rule["port_range_min"].as_i64(),
         rule["port_range_max"].as_i64(),
     );
     let protocol = text(&rule["protocol"]);
-    let numbered = [
+    let with_ports = [
         "tcp", "udp", "dccp", "sctp", "udplite", "6", "17", "33", "132", "136",
     ];
     if first.is_none() && last.is_none() {
@@ -267,14 +301,18 @@ fn ports(rule: &Value) -> Result<(), Box<Answer>> {
     }
     if protocol.is_empty() {
         let text = "Must also specify protocol if port range is given.";
-        return Err(refused(400, "SecurityGroupProtocolRequiredWithPorts", text));
+        return Err(error_response(
+            400,
+            "SecurityGroupProtocolRequiredWithPorts",
+            text,
+        ));
     }
-    if numbered.contains(&protocol) {
+    if with_ports.contains(&protocol) {
         if first.is_some() && last.is_some() && first <= last && first != Some(0) {
             return Ok(());
         }
         let text = "For TCP/UDP protocols, port_range_min must be <= port_range_max";
-        return Err(refused(400, "SecurityGroupInvalidPortRange", text));
+        return Err(error_response(400, "SecurityGroupInvalidPortRange", text));
     }
     if protocol.contains("icmp") {
         let names = [
@@ -287,7 +325,7 @@ fn ports(rule: &Value) -> Result<(), Box<Answer>> {
                     "Invalid value for ICMP {field} ({name}) {}. It must be 0 to 255.",
                     value.unwrap_or_default()
                 );
-                return Err(refused(400, "SecurityGroupInvalidIcmpValue", text));
+                return Err(error_response(400, "SecurityGroupInvalidIcmpValue", text));
             }
         }
         if first.is_none() {
@@ -295,10 +333,14 @@ fn ports(rule: &Value) -> Result<(), Box<Answer>> {
                 "ICMP code (port-range-max) {} is provided but ICMP type (port-range-min) is missing.",
                 last.unwrap_or_default()
             );
-            return Err(refused(400, "SecurityGroupMissingIcmpType", text));
+            return Err(error_response(400, "SecurityGroupMissingIcmpType", text));
         }
         return Ok(());
     }
     let text = format!("Invalid port range for protocol {protocol}: it has no ports.");
-    Err(refused(400, "SecurityGroupInvalidProtocolForPort", text))
+    Err(error_response(
+        400,
+        "SecurityGroupInvalidProtocolForPort",
+        text,
+    ))
 }

@@ -1,18 +1,18 @@
-//! Lists: filters by any field, chosen fields, pages.
+//! Neutron listings: filtering, field selection and pagination.
 
 use serde_json::{Value, json};
 
 use super::{
-    fields::Kind,
-    refusal::{bad, refused},
+    errors::{bad_request, error_response},
+    fields::NeutronKind,
 };
 use crate::{
-    call::{Answer, Call, Outcome},
-    table::{items, text, written},
+    api::{ApiRequest, ApiResponse, ApiResult},
+    table::{items, text, to_query_value},
 };
 
-/// What a query says that is no filter.
-const MANNERS: [&str; 6] = [
+/// Query parameters that are not filters.
+const NON_FILTER_PARAMS: [&str; 6] = [
     "fields",
     "limit",
     "marker",
@@ -21,17 +21,23 @@ const MANNERS: [&str; 6] = [
     "page_reverse",
 ];
 
-/// The objects that the query asks for, of those that the caller may see.
-pub(super) fn list(kind: &Kind, call: &Call, url: &str, mut objects: Vec<Value>) -> Outcome {
+/// Filters, sorts and paginates `objects`, which must already be limited to objects visible to the
+/// caller.
+pub(super) fn list(
+    kind: &NeutronKind,
+    request: &ApiRequest,
+    url: &str,
+    mut objects: Vec<Value>,
+) -> ApiResult {
     let mut filters: Vec<(&str, Vec<&str>)> = Vec::new();
-    for (name, value) in &call.query {
-        if MANNERS.contains(&name.as_str())
+    for (name, value) in &request.query {
+        if NON_FILTER_PARAMS.contains(&name.as_str())
             || value.is_empty() && name != "device_id" && name != "name"
         {
             continue;
         }
-        if !kind.has(name) && !name.contains("tags") {
-            return Err(bad(format!(
+        if !kind.has_field(name) && !name.contains("tags") {
+            return Err(bad_request(format!(
                 "['{name}'] is invalid attribute for filtering"
             )));
         }
@@ -45,52 +51,52 @@ pub(super) fn list(kind: &Kind, call: &Call, url: &str, mut objects: Vec<Value>)
             .iter()
             .all(|(name, wanted)| matches(object, name, wanted))
     });
-    sort(call, &mut objects);
+    sort(request, &mut objects);
     let mut body = json!({});
-    page(kind, call, url, &mut objects, &mut body)?;
-    let key = kind.key();
+    paginate(kind, request, url, &mut objects, &mut body)?;
+    let key = kind.list_key();
     body[key.as_str()] = objects
         .into_iter()
-        .map(|object| chosen(call, object))
+        .map(|object| select_fields(request, object))
         .collect();
-    Ok(Answer::new(200, body))
+    Ok(ApiResponse::new(200, body))
 }
 
 fn matches(object: &Value, name: &str, wanted: &[&str]) -> bool {
     let tags = || items(&object["tags"]);
-    let mut asked = wanted.iter().flat_map(|one| one.split(','));
+    let mut requested = wanted.iter().flat_map(|item| item.split(','));
     match name {
-        "tags" => asked.all(|tag| tags().iter().any(|one| one == tag)),
-        "tags-any" => asked.any(|tag| tags().iter().any(|one| one == tag)),
-        "not-tags" => !asked.all(|tag| tags().iter().any(|one| one == tag)),
-        "not-tags-any" => !asked.any(|tag| tags().iter().any(|one| one == tag)),
-        "fixed_ips" => wanted.iter().all(|one| {
-            let (field, value) = one.split_once('=').unwrap_or((one, ""));
+        "tags" => requested.all(|tag| tags().iter().any(|item| item == tag)),
+        "tags-any" => requested.any(|tag| tags().iter().any(|item| item == tag)),
+        "not-tags" => !requested.all(|tag| tags().iter().any(|item| item == tag)),
+        "not-tags-any" => !requested.any(|tag| tags().iter().any(|item| item == tag)),
+        "fixed_ips" => wanted.iter().all(|item| {
+            let (field, value) = item.split_once('=').unwrap_or((item, ""));
             items(&object[name]).iter().any(|ip| match field {
                 "ip_address_substr" => text(&ip["ip_address"]).contains(value),
                 _ => ip[field] == value,
             })
         }),
-        _ => wanted.iter().any(|one| is(&object[name], one)),
+        _ => wanted.iter().any(|item| value_matches(&object[name], item)),
     }
 }
 
-fn is(value: &Value, wanted: &str) -> bool {
+fn value_matches(value: &Value, wanted: &str) -> bool {
     match value {
         Value::Bool(flag) => match wanted.to_lowercase().as_str() {
             "true" | "1" => *flag,
             "false" | "0" => !flag,
             _ => false,
         },
-        Value::Array(values) => values.iter().any(|one| is(one, wanted)),
+        Value::Array(values) => values.iter().any(|item| value_matches(item, wanted)),
         Value::Null => wanted == "null" || wanted.is_empty(),
-        other => written(other) == wanted,
+        other => to_query_value(other) == wanted,
     }
 }
 
-fn sort(call: &Call, objects: &mut [Value]) {
+fn sort(request: &ApiRequest, objects: &mut [Value]) {
     let values = |wanted: &str| -> Vec<&str> {
-        let all = call.query.iter().filter(|(name, _)| name == wanted);
+        let all = request.query.iter().filter(|(name, _)| name == wanted);
         all.map(|(_, value)| value.as_str()).collect()
     };
     let (keys, directions) = (values("sort_key"), values("sort_dir"));
@@ -103,32 +109,34 @@ fn sort(call: &Call, objects: &mut [Value]) {
             objects.reverse();
         }
     }
-    if keys.is_empty() && (call.asked("limit").is_some() || call.asked("marker").is_some()) {
+    if keys.is_empty()
+        && (request.query_param("limit").is_some() || request.query_param("marker").is_some())
+    {
         objects.sort_by(|a, b| text(&a["id"]).cmp(text(&b["id"])));
     }
 }
 
-/// Cuts the list to the page that was asked for, and says where the next one is.
-fn page(
-    kind: &Kind,
-    call: &Call,
+/// Truncates `objects` to the requested page and adds pagination links to `body`.
+fn paginate(
+    kind: &NeutronKind,
+    request: &ApiRequest,
     url: &str,
     objects: &mut Vec<Value>,
     body: &mut Value,
-) -> Result<(), Box<Answer>> {
-    if let Some(marker) = call.asked("marker") {
+) -> Result<(), Box<ApiResponse>> {
+    if let Some(marker) = request.query_param("marker") {
         match objects.iter().position(|object| object["id"] == marker) {
             Some(at) => drop(objects.drain(..=at)),
             None => objects.clear(),
         }
     }
-    let Some(limit) = call.asked("limit") else {
+    let Some(limit) = request.query_param("limit") else {
         return Ok(());
     };
     let limit: usize = limit.parse().map_err(|_| {
         let text =
             format!("Bad limit request: Limit must be an integer 0 or greater and not '{limit}'.");
-        refused(400, "BadRequest", text)
+        error_response(400, "BadRequest", text)
     })?;
     if limit == 0 {
         return Ok(());
@@ -136,8 +144,11 @@ fn page(
     let full = objects.len() >= limit;
     objects.truncate(limit);
     let link = |to: &str, object: &Value, more: &str| {
-        let (place, rest) = (call.path.join("/"), call.query_after(text(&object["id"])));
-        json!({ "rel": to, "href": format!("{url}/network/{place}?{rest}{more}") })
+        let (path, rest) = (
+            request.path.join("/"),
+            request.query_with_marker(text(&object["id"])),
+        );
+        json!({ "rel": to, "href": format!("{url}/network/{path}?{rest}{more}") })
     };
     let mut links = Vec::new();
     if let (true, Some(last)) = (full, objects.last()) {
@@ -147,15 +158,15 @@ fn page(
         links.push(link("previous", first, "&page_reverse=True"));
     }
     if !links.is_empty() {
-        body[format!("{}_links", kind.key())] = links.into();
+        body[format!("{}_links", kind.list_key())] = links.into();
     }
 
     Ok(())
 }
 
-/// Only the fields that were asked for.
-pub(super) fn chosen(call: &Call, object: Value) -> Value {
-    let wanted: Vec<&str> = call
+/// Retains only the fields named by the `fields` query parameter, if present.
+pub(super) fn select_fields(request: &ApiRequest, object: Value) -> Value {
+    let wanted: Vec<&str> = request
         .query
         .iter()
         .filter(|(name, value)| name == "fields" && !value.is_empty())

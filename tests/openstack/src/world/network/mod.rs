@@ -1,34 +1,34 @@
-//! Neutron: what its objects have in common, and which file knows the rest of each kind.
+//! Fake Neutron: request routing and the behaviour shared by all resource types.
 
 mod address;
 mod defaults;
+mod errors;
 mod fields;
 mod floating;
 mod groups;
 mod listing;
 mod networks;
-mod parts;
 mod ports;
-mod refusal;
 mod routers;
 mod subnets;
+mod subresources;
 mod tags;
 mod trunks;
 
 use serde_json::{Value, json};
 
 use crate::{
-    call::{Answer, Call, Outcome, Who, answered, told},
+    api::{ApiRequest, ApiResponse, ApiResult, Caller, json_response, ok_response},
     quota::Quotas,
     table::{Table, merge, text},
     time::{new_id, now},
     world::World,
 };
-use defaults::Defaults;
-use fields::{KINDS, Kind, kind};
-use refusal::{bad, refused};
+use defaults::DefaultRules;
+use errors::{bad_request, error_response};
+use fields::{KINDS, NeutronKind, kind};
 
-/// All of Neutron's objects.
+/// Neutron's state.
 #[derive(Debug, Default)]
 pub(crate) struct Network {
     networks: Table,
@@ -37,25 +37,25 @@ pub(crate) struct Network {
     routers: Table,
     groups: Table,
     rules: Table,
-    defaults: Defaults,
-    floating: Table,
+    defaults: DefaultRules,
+    floating_ips: Table,
     pools: Table,
     policies: Table,
     scopes: Table,
-    shares: Table,
+    rbac_policies: Table,
     trunks: Table,
     segments: Table,
-    /// Rules of policies, and forwarded ports.
-    parts: Table,
+    /// Sub-resources: QoS policy rules and port forwardings.
+    subresources: Table,
     quotas: Quotas,
-    /// The segment of the newest network, and the newest port's hardware address.
-    segment: u64,
-    hardware: u32,
+    /// Most recently allocated segmentation ID.
+    last_segmentation_id: u64,
+    last_mac_suffix: u32,
 }
 
 impl Network {
-    fn table(&self, kind: &Kind) -> &Table {
-        match kind.one {
+    fn table(&self, kind: &NeutronKind) -> &Table {
+        match kind.singular {
             "network" => &self.networks,
             "subnet" => &self.subnets,
             "port" => &self.ports,
@@ -63,17 +63,17 @@ impl Network {
             "security_group" => &self.groups,
             "security_group_rule" => &self.rules,
             "default_security_group_rule" => &self.defaults.0,
-            "floatingip" => &self.floating,
+            "floatingip" => &self.floating_ips,
             "subnetpool" => &self.pools,
             "address_scope" => &self.scopes,
-            "rbac_policy" => &self.shares,
+            "rbac_policy" => &self.rbac_policies,
             "trunk" => &self.trunks,
             _ => &self.policies,
         }
     }
 
-    fn table_mut(&mut self, kind: &Kind) -> &mut Table {
-        match kind.one {
+    fn table_mut(&mut self, kind: &NeutronKind) -> &mut Table {
+        match kind.singular {
             "network" => &mut self.networks,
             "subnet" => &mut self.subnets,
             "port" => &mut self.ports,
@@ -81,10 +81,10 @@ impl Network {
             "security_group" => &mut self.groups,
             "security_group_rule" => &mut self.rules,
             "default_security_group_rule" => &mut self.defaults.0,
-            "floatingip" => &mut self.floating,
+            "floatingip" => &mut self.floating_ips,
             "subnetpool" => &mut self.pools,
             "address_scope" => &mut self.scopes,
-            "rbac_policy" => &mut self.shares,
+            "rbac_policy" => &mut self.rbac_policies,
             "trunk" => &mut self.trunks,
             _ => &mut self.policies,
         }
@@ -93,57 +93,60 @@ impl Network {
     pub(crate) fn inventory(&self, all: &mut Value) {
         for kind in KINDS {
             let objects = self.table(kind).all();
-            all[kind.key()] = objects.map(|object| self.whole(kind, object)).collect();
+            all[kind.list_key()] = objects
+                .map(|object| self.with_derived_fields(kind, object))
+                .collect();
         }
     }
 
-    /// Makes an object, of the kind whose collection is named.
+    /// Creates an object in the collection `plural`.
     pub(crate) fn create(
         &mut self,
-        many: &str,
-        who: &Who,
-        said: &Value,
-    ) -> Result<Value, Box<Answer>> {
-        let kind = kind(many).ok_or_else(nothing_there)?;
-        let mut object = kind.create(who, said)?;
+        plural: &str,
+        caller: &Caller,
+        spec: &Value,
+    ) -> Result<Value, Box<ApiResponse>> {
+        let kind = kind(plural).ok_or_else(no_route)?;
+        let mut object = kind.create(caller, spec)?;
         let time = now();
-        let counted = ["network", "port", "router", "security_group"].contains(&kind.one);
+        let starts_at_revision_one =
+            ["network", "port", "router", "security_group"].contains(&kind.singular);
         merge(
             &mut object,
             &json!({
-                "id": new_id(), "created_at": time, "updated_at": time, "revision_number": u8::from(counted), "tags": [],
+                "id": new_id(), "created_at": time, "updated_at": time, "revision_number": u8::from(starts_at_revision_one), "tags": [],
             }),
         );
-        let made = match kind.one {
+        let created = match kind.singular {
             "network" => self.create_network(object),
-            "subnet" => self.create_subnet(who, object),
-            "port" => self.create_port(who, object),
-            "router" => self.create_router(who, object),
+            "subnet" => self.create_subnet(caller, object),
+            "port" => self.create_port(caller, object),
+            "router" => self.create_router(caller, object),
             "security_group" => self.create_group(object),
-            "security_group_rule" => self.create_rule(who, object),
-            "default_security_group_rule" => self.create_default_rule(who, object),
-            "floatingip" => self.create_floating(who, object),
+            "security_group_rule" => self.create_rule(caller, object),
+            "default_security_group_rule" => self.create_default_rule(caller, object),
+            "floatingip" => self.create_floating(caller, object),
             "subnetpool" => Ok(self.create_pool(object)),
             "address_scope" => Ok(self.scopes.add(object)),
-            "rbac_policy" => self.create_share(object),
-            "trunk" => self.create_trunk(who, object),
+            "rbac_policy" => self.create_rbac_policy(object),
+            "trunk" => self.create_trunk(caller, object),
             _ => Ok(self.create_policy(object)),
         }?;
-        let mut made = self.whole(kind, &made);
-        if kind.one == "network" && made["is_default"].is_null() {
-            made["is_default"] = false.into();
+        let mut created = self.with_derived_fields(kind, &created);
+        if kind.singular == "network" && created["is_default"].is_null() {
+            created["is_default"] = false.into();
         }
-        Ok(made)
+        Ok(created)
     }
 
-    fn create_share(&mut self, object: Value) -> Result<Value, Box<Answer>> {
-        let told_by = ["object_type", "object_id", "action", "target_tenant"];
-        let is_same = |other: &Value| told_by.iter().all(|name| other[*name] == object[*name]);
-        if self.shares.all().any(is_same) {
+    fn create_rbac_policy(&mut self, object: Value) -> Result<Value, Box<ApiResponse>> {
+        let key_fields = ["object_type", "object_id", "action", "target_tenant"];
+        let is_same = |other: &Value| key_fields.iter().all(|name| other[*name] == object[*name]);
+        if self.rbac_policies.all().any(is_same) {
             let text = "An RBAC policy already exists with those values.";
-            return Err(refused(409, "DuplicateRbacPolicy", text));
+            return Err(error_response(409, "DuplicateRbacPolicy", text));
         }
-        Ok(self.shares.add(object))
+        Ok(self.rbac_policies.add(object))
     }
 
     fn create_policy(&mut self, mut object: Value) -> Value {
@@ -151,69 +154,78 @@ impl Network {
         self.policies.add(object)
     }
 
-    /// Changes an object.
     pub(crate) fn update(
         &mut self,
-        many: &str,
-        who: &Who,
+        plural: &str,
+        caller: &Caller,
         id: &str,
-        said: &Value,
-    ) -> Result<Value, Box<Answer>> {
-        let kind = kind(many).ok_or_else(nothing_there)?;
-        let before = self.find(kind, who, id)?;
-        if !who.owns(&before) {
-            let text = format!("rule:update_{} is disallowed by policy", kind.one);
-            return Err(refused(403, "PolicyNotAuthorized", text));
+        spec: &Value,
+    ) -> Result<Value, Box<ApiResponse>> {
+        let kind = kind(plural).ok_or_else(no_route)?;
+        let before = self.find(kind, caller, id)?;
+        if !caller.owns(&before) {
+            let text = format!("rule:update_{} is disallowed by policy", kind.singular);
+            return Err(error_response(403, "PolicyNotAuthorized", text));
         }
-        let mut changes = kind.change(who, said)?;
-        match kind.one {
-            "subnet" => self.change_subnet(&before, &mut changes)?,
-            "port" => self.change_port(who, &before, &mut changes)?,
-            "router" => self.change_router(who, &before, &mut changes)?,
-            "security_group" => groups::change(&before, &changes)?,
-            "floatingip" => self.change_floating(who, &before, &mut changes)?,
+        let mut changes = kind.validate_update(caller, spec)?;
+        match kind.singular {
+            "subnet" => self.update_subnet(&before, &mut changes)?,
+            "port" => self.update_port(caller, &before, &mut changes)?,
+            "router" => self.update_router(caller, &before, &mut changes)?,
+            "security_group" => groups::validate_update(&before, &changes)?,
+            "floatingip" => self.update_floating(caller, &before, &mut changes)?,
             _ => {}
         }
         let table = self.table_mut(kind);
         table.set(id, &changes);
         touch(table, id);
         let after = table.get(id).cloned().unwrap_or_default();
-        Ok(self.whole(kind, &after))
+        Ok(self.with_derived_fields(kind, &after))
     }
 
-    /// Deletes an object.
-    pub(crate) fn delete(&mut self, many: &str, who: &Who, id: &str) -> Result<(), Box<Answer>> {
-        let kind = kind(many).ok_or_else(nothing_there)?;
-        let object = self.find(kind, who, id)?;
-        if !who.owns(&object) {
-            let text = format!("rule:delete_{} is disallowed by policy", kind.one);
-            return Err(refused(403, "PolicyNotAuthorized", text));
+    pub(crate) fn delete(
+        &mut self,
+        plural: &str,
+        caller: &Caller,
+        id: &str,
+    ) -> Result<(), Box<ApiResponse>> {
+        let kind = kind(plural).ok_or_else(no_route)?;
+        let object = self.find(kind, caller, id)?;
+        if !caller.owns(&object) {
+            let text = format!("rule:delete_{} is disallowed by policy", kind.singular);
+            return Err(error_response(403, "PolicyNotAuthorized", text));
         }
-        match kind.one {
-            "network" => self.before_network_goes(id)?,
-            "subnet" => self.before_subnet_goes(id)?,
+        match kind.singular {
+            "network" => self.before_delete_network(id)?,
+            "subnet" => self.before_delete_subnet(id)?,
             "port" => {
-                self.check_untrunked(id)?;
-                self.before_port_goes(&object)?;
+                self.check_not_in_trunk(id)?;
+                self.before_delete_port(&object)?;
             }
-            "router" => self.before_router_goes(id)?,
-            "security_group" => self.before_group_goes(who, &object)?,
-            "floatingip" => self.before_floating_goes(&object),
+            "router" => self.before_delete_router(id)?,
+            "security_group" => self.before_delete_group(caller, &object)?,
+            "floatingip" => self.before_delete_floating(&object),
             _ => {}
         }
         self.table_mut(kind).remove(id);
         Ok(())
     }
 
-    /// The object, if it exists for the caller.
-    fn find(&self, kind: &Kind, who: &Who, id: &str) -> Result<Value, Box<Answer>> {
+    /// Returns the stored object, or a 404 error if the object is missing or hidden from the
+    /// caller.
+    fn find(
+        &self,
+        kind: &NeutronKind,
+        caller: &Caller,
+        id: &str,
+    ) -> Result<Value, Box<ApiResponse>> {
         let found = self
             .table(kind)
             .get(id)
-            .filter(|object| self.visible(who, object));
-        let (exception, words) = kind.missing;
+            .filter(|object| self.is_visible(caller, object));
+        let (exception, display_name) = kind.not_found;
         found.cloned().ok_or_else(|| {
-            let end = match kind.one {
+            let suffix = match kind.singular {
                 "security_group" | "security_group_rule" | "default_security_group_rule" => {
                     "does not exist"
                 }
@@ -221,48 +233,59 @@ impl Network {
                 "rbac_policy" => "not found",
                 _ => "could not be found.",
             };
-            refused(404, exception, format!("{words} {id} {end}"))
+            error_response(404, exception, format!("{display_name} {id} {suffix}"))
         })
     }
 
-    /// The same with the collection's name, for the other services.
-    pub(crate) fn get(&self, many: &str, who: &Who, id: &str) -> Result<Value, Box<Answer>> {
-        let kind = kind(many).ok_or_else(nothing_there)?;
-        let object = self.find(kind, who, id)?;
-        Ok(self.whole(kind, &object))
+    /// Looks up an object by collection name and ID, including its derived fields. Also used by the
+    /// other services.
+    pub(crate) fn get(
+        &self,
+        plural: &str,
+        caller: &Caller,
+        id: &str,
+    ) -> Result<Value, Box<ApiResponse>> {
+        let kind = kind(plural).ok_or_else(no_route)?;
+        let object = self.find(kind, caller, id)?;
+        Ok(self.with_derived_fields(kind, &object))
     }
 
-    /// What belongs to the caller or lies on a network of theirs, and what is there for everybody.
-    fn visible(&self, who: &Who, object: &Value) -> bool {
-        let open =
+    /// Returns whether the caller can see `object`. Visible objects are the caller's own, objects
+    /// on the caller's networks, and public objects such as shared networks.
+    fn is_visible(&self, caller: &Caller, object: &Value) -> bool {
+        let is_public =
             |network: &Value| network["shared"] == true || network["router:external"] == true;
-        let on = self.networks.get(text(&object["network_id"]));
-        who.owns(object)
-            || open(object)
-            || on.is_some_and(|on| who.owns(on) || !object["cidr"].is_null() && open(on))
+        let network_of_object = self.networks.get(text(&object["network_id"]));
+        caller.owns(object)
+            || is_public(object)
+            || network_of_object.is_some_and(|network_of_object| {
+                caller.owns(network_of_object)
+                    || !object["cidr"].is_null() && is_public(network_of_object)
+            })
             || !object["used_in_default_sg"].is_null()
     }
 
-    /// The object with what is known elsewhere.
-    fn whole(&self, kind: &Kind, object: &Value) -> Value {
+    /// Returns `object` with the fields that are derived from related objects.
+    fn with_derived_fields(&self, kind: &NeutronKind, object: &Value) -> Value {
         let mut object = object.clone();
         let id = text(&object["id"]).to_owned();
-        match kind.one {
+        match kind.singular {
             "network" => {
-                let subnets = self.subnets.of("network_id", &id);
+                let subnets = self.subnets.filter_by("network_id", &id);
                 object["subnets"] = subnets.map(|subnet| subnet["id"].clone()).collect();
             }
             "security_group" => {
-                let rules =
-                    self.rules
-                        .of("security_group_id", &id)
-                        .enumerate()
-                        .map(|(at, rule)| {
-                            let mut rule = rule.clone();
-                            // Neutron tells its own number for the rule here, and nowhere else.
-                            rule["standard_attr_id"] = at.into();
-                            rule
-                        });
+                let rules = self
+                    .rules
+                    .filter_by("security_group_id", &id)
+                    .enumerate()
+                    .map(|(at, rule)| {
+                        let mut rule = rule.clone();
+                        // Neutron exposes `standard_attr_id` only for rules embedded in their
+                        // group.
+                        rule["standard_attr_id"] = at.into();
+                        rule
+                    });
                 object["security_group_rules"] = rules.collect();
             }
             "security_group_rule" => {
@@ -270,11 +293,11 @@ impl Network {
             }
             "subnet" => {
                 let network = self.networks.get(text(&object["network_id"]));
-                let outside = network.is_some_and(|network| network["router:external"] == true);
-                object["router:external"] = outside.into();
+                let external = network.is_some_and(|network| network["router:external"] == true);
+                object["router:external"] = external.into();
             }
             "address_scope" | "rbac_policy" => {
-                let lacks = [
+                let omitted = [
                     "description",
                     "created_at",
                     "updated_at",
@@ -282,19 +305,19 @@ impl Network {
                     "tags",
                 ];
                 if let Some(fields) = object.as_object_mut() {
-                    fields.retain(|name, _| !lacks.contains(&name.as_str()));
+                    fields.retain(|name, _| !omitted.contains(&name.as_str()));
                 }
             }
             "policy" => object["rules"] = self.rules_of(&id),
-            "port" => object["dns_assignment"] = ports::names(&object),
+            "port" => object["dns_assignment"] = ports::dns_assignment(&object),
             "floatingip" => {
                 object["port_details"] = self.port_details(&object);
-                object["port_forwardings"] = self.forwarded(&id);
+                object["port_forwardings"] = self.port_forwardings(&id);
                 if let Some(first) = object["port_forwardings"].get(0) {
                     let port = self.ports.get(text(&first["internal_port_id"]));
                     let subnet = port.map(|port| text(&port["fixed_ips"][0]["subnet_id"]));
-                    let outside = text(&object["floating_network_id"]);
-                    let router = self.router_between(subnet.unwrap_or_default(), outside);
+                    let external = text(&object["floating_network_id"]);
+                    let router = self.router_between(subnet.unwrap_or_default(), external);
                     object["router_id"] = router.into();
                 }
             }
@@ -304,7 +327,7 @@ impl Network {
     }
 }
 
-/// Counts a change of an object.
+/// Increments an object's revision number and updates its timestamp.
 fn touch(table: &mut Table, id: &str) {
     if let Some(object) = table.get_mut(id) {
         let revision = object["revision_number"].as_u64().unwrap_or_default();
@@ -313,36 +336,36 @@ fn touch(table: &mut Table, id: &str) {
     }
 }
 
-fn nothing_there() -> Box<Answer> {
-    refused(404, "HTTPNotFound", "The resource could not be found.")
+fn no_route() -> Box<ApiResponse> {
+    error_response(404, "HTTPNotFound", "The resource could not be found.")
 }
 
-pub(crate) fn answer(world: &mut World, mut call: Call) -> Outcome {
-    if let ("GET", []) = (call.route().0, call.route().1.as_slice()) {
-        return told("versions", json!([version(&world.url)]));
+pub(crate) fn handle(world: &mut World, mut request: ApiRequest) -> ApiResult {
+    if let ("GET", []) = (request.route().0, request.route().1.as_slice()) {
+        return ok_response("versions", json!([version(&world.url)]));
     }
-    call.who = world.identity.who(&world.url, &call)?;
+    request.caller = world.identity.authenticate(&world.url, &request)?;
     let url = &world.url;
     let network = &mut world.network;
-    network.default_group(&call.who.project);
-    let (method, path) = call.route();
+    network.default_group(&request.caller.project);
+    let (method, path) = request.route();
     let path = match path.as_slice() {
         ["v2.0", path @ ..] => path,
-        _ => return Err(nothing_there()),
+        _ => return Err(no_route()),
     };
     match (method, path) {
-        ("GET", []) => told("resources", resources(url)),
-        ("GET", ["extensions"]) => told("extensions", extensions()),
+        ("GET", []) => ok_response("resources", resources(url)),
+        ("GET", ["extensions"]) => ok_response("extensions", extensions()),
         ("GET", ["extensions", alias]) => {
             let all = extensions();
             let found = all
                 .as_array()
                 .into_iter()
                 .flatten()
-                .find(|one| one["alias"] == *alias);
+                .find(|item| item["alias"] == *alias);
             found.map_or_else(
-                || Err(nothing_there()),
-                |one| told("extension", one.clone()),
+                || Err(no_route()),
+                |item| ok_response("extension", item.clone()),
             )
         }
         (
@@ -350,132 +373,164 @@ pub(crate) fn answer(world: &mut World, mut call: Call) -> Outcome {
             [
                 "routers",
                 id,
-                act @ ("add_router_interface" | "remove_router_interface"),
+                action @ ("add_router_interface" | "remove_router_interface"),
             ],
         ) => {
-            let (id, adds) = (id.to_string(), *act == "add_router_interface");
-            network.router_interface(&call.who, &id, adds, &call.body)
+            let (id, adds) = (id.to_string(), *action == "add_router_interface");
+            network.router_interface(&request.caller, &id, adds, &request.body)
         }
         (
             "PUT",
             [
                 "routers",
                 id,
-                act @ ("add_extraroutes" | "remove_extraroutes"),
+                action @ ("add_extraroutes" | "remove_extraroutes"),
             ],
-        ) => network.extra_routes(&call.who, id, *act == "add_extraroutes", &call.body),
-        ("PUT", ["trunks", id, act @ ("add_subports" | "remove_subports")]) => {
-            network.sub_ports(&call.who, id, *act == "add_subports", &call.body)
+        ) => network.update_extra_routes(
+            &request.caller,
+            id,
+            *action == "add_extraroutes",
+            &request.body,
+        ),
+        ("PUT", ["trunks", id, action @ ("add_subports" | "remove_subports")]) => network
+            .update_subports(
+                &request.caller,
+                id,
+                *action == "add_subports",
+                &request.body,
+            ),
+        (_, ["segments", rest @ ..]) => trunks::handle_segments(network, &request, rest),
+        (_, ["quotas", project, rest @ ..]) if request.caller.admin => {
+            quota(&mut network.quotas, &request, project, rest)
         }
-        (_, ["segments", rest @ ..]) => trunks::segments(network, &call, rest),
-        (_, ["quotas", project, rest @ ..]) if call.who.admin => {
-            quota(&mut network.quotas, &call, project, rest)
+        ("GET", ["networks", _, "dhcp-agents"]) if request.caller.admin => {
+            ok_response("agents", json!([]))
         }
-        ("GET", ["networks", _, "dhcp-agents"]) if call.who.admin => told("agents", json!([])),
         ("GET", ["networks", _, "dhcp-agents"]) => {
             let text = "rule:get_dhcp-agents is disallowed by policy";
-            Err(refused(403, "PolicyNotAuthorized", text))
+            Err(error_response(403, "PolicyNotAuthorized", text))
         }
-        (_, ["qos", rest @ ..]) => objects(network, url, &call, rest),
-        _ => objects(network, url, &call, path),
+        (_, ["qos", rest @ ..]) => handle_objects(network, url, &request, rest),
+        _ => handle_objects(network, url, &request, path),
     }
 }
 
-/// What all kinds can do.
-fn objects(network: &mut Network, url: &str, call: &Call, path: &[&str]) -> Outcome {
-    let many = path.first().copied().unwrap_or_default();
-    let kind = kind(many).ok_or_else(nothing_there)?;
-    let who = &call.who;
-    let shown = |mut object: Value| {
-        if !who.admin {
-            kind.hide(&mut object);
+/// Handles the operations common to all resource types.
+fn handle_objects(
+    network: &mut Network,
+    url: &str,
+    request: &ApiRequest,
+    path: &[&str],
+) -> ApiResult {
+    let plural = path.first().copied().unwrap_or_default();
+    let kind = kind(plural).ok_or_else(no_route)?;
+    let caller = &request.caller;
+    let redact = |mut object: Value| {
+        if !caller.admin {
+            kind.remove_admin_fields(&mut object);
         }
         object
     };
-    let said = || {
-        let said = &call.body[kind.one];
-        let missing = || bad(format!("Unable to find '{}' in request body", kind.one));
-        said.is_object().then_some(said).ok_or_else(missing)
+    let spec = || {
+        let spec = &request.body[kind.singular];
+        let missing = || {
+            bad_request(format!(
+                "Unable to find '{}' in request body",
+                kind.singular
+            ))
+        };
+        spec.is_object().then_some(spec).ok_or_else(missing)
     };
-    match (call.method.as_str(), path) {
+    match (request.method.as_str(), path) {
         ("GET", [_]) => {
-            let seen = network
+            let visible_objects = network
                 .table(kind)
                 .all()
-                .filter(|object| network.visible(who, object));
-            let seen = seen
-                .map(|object| shown(network.whole(kind, object)))
+                .filter(|object| network.is_visible(caller, object));
+            let visible_objects = visible_objects
+                .map(|object| redact(network.with_derived_fields(kind, object)))
                 .collect();
-            listing::list(kind, call, url, seen)
+            listing::list(kind, request, url, visible_objects)
         }
         ("GET", [_, id]) => {
-            let object = network.find(kind, who, id)?;
-            let object = shown(network.whole(kind, &object));
-            told(kind.one, listing::chosen(call, object))
+            let object = network.find(kind, caller, id)?;
+            let object = redact(network.with_derived_fields(kind, &object));
+            ok_response(kind.singular, listing::select_fields(request, object))
         }
         ("POST", [_]) => {
-            if let Some(all) = call.body[kind.key()].as_array() {
-                return many_at_once(network, kind, who, all);
+            if let Some(all) = request.body[kind.list_key()].as_array() {
+                return bulk_create(network, kind, caller, all);
             }
-            let made = network.create(many, who, said()?)?;
-            answered(201, kind.one, shown(made))
+            let created = network.create(plural, caller, spec()?)?;
+            json_response(201, kind.singular, redact(created))
         }
         ("PUT", [_, id]) => {
-            let changed = network.update(many, who, id, said()?)?;
-            told(kind.one, shown(changed))
+            let changed = network.update(plural, caller, id, spec()?)?;
+            ok_response(kind.singular, redact(changed))
         }
         ("DELETE", [_, id]) => {
-            network.delete(many, who, id)?;
-            Ok(Answer::empty(204))
+            network.delete(plural, caller, id)?;
+            Ok(ApiResponse::empty(204))
         }
-        (_, [_, id, parts @ ..]) if parts.first().is_some_and(|many| parts::are_parts(many)) => {
-            network.find(kind, who, id)?;
-            parts::answer(network, call, id, parts)
+        (_, [_, id, parts @ ..])
+            if parts
+                .first()
+                .is_some_and(|plural| subresources::is_subresource(plural)) =>
+        {
+            network.find(kind, caller, id)?;
+            subresources::handle(network, request, id, parts)
         }
         (_, [_, id, "tags", tag @ ..]) => {
-            network.find(kind, who, id)?;
-            tags::answer(network.table_mut(kind), call, id, tag.first().copied())
+            network.find(kind, caller, id)?;
+            tags::handle(network.table_mut(kind), request, id, tag.first().copied())
         }
-        _ => Err(nothing_there()),
+        _ => Err(no_route()),
     }
 }
 
-/// All are made, or none.
-fn many_at_once(network: &mut Network, kind: &Kind, who: &Who, all: &[Value]) -> Outcome {
-    let mut made: Vec<Value> = Vec::new();
-    for said in all {
-        match network.create(kind.many, who, said) {
-            Ok(object) => made.push(object),
-            Err(refusal) => {
-                for object in made {
-                    network.delete(kind.many, who, text(&object["id"]))?;
+/// Creates several objects atomically: a failure rolls back the objects already created.
+fn bulk_create(
+    network: &mut Network,
+    kind: &NeutronKind,
+    caller: &Caller,
+    all: &[Value],
+) -> ApiResult {
+    let mut created: Vec<Value> = Vec::new();
+    for spec in all {
+        match network.create(kind.plural, caller, spec) {
+            Ok(object) => created.push(object),
+            Err(error) => {
+                for object in created {
+                    network.delete(kind.plural, caller, text(&object["id"]))?;
                 }
-                return Err(refusal);
+                return Err(error);
             }
         }
     }
-    if !who.admin {
-        made.iter_mut().for_each(|object| kind.hide(object));
+    if !caller.admin {
+        created
+            .iter_mut()
+            .for_each(|object| kind.remove_admin_fields(object));
     }
-    answered(201, &kind.key(), made)
+    json_response(201, &kind.list_key(), created)
 }
 
-fn quota(quotas: &mut Quotas, call: &Call, project: &str, rest: &[&str]) -> Outcome {
-    let usual = json!({
+fn quota(quotas: &mut Quotas, request: &ApiRequest, project: &str, rest: &[&str]) -> ApiResult {
+    let defaults = json!({
         "network": 100_000, "subnet": 100_000, "subnetpool": -1, "port": 100_000, "router_route": 30, "router": 100_000,
         "floatingip": 100_000, "rbac_policy": 10, "security_group": 100_000, "security_group_rule": 1_000_000, "trunk": -1,
     });
-    match (call.method.as_str(), rest) {
-        ("GET", ["default"]) => told("quota", usual),
-        ("GET", _) => told("quota", quotas.of(usual, project)),
+    match (request.method.as_str(), rest) {
+        ("GET", ["default"]) => ok_response("quota", defaults),
+        ("GET", _) => ok_response("quota", quotas.effective(defaults, project)),
         ("PUT", _) => {
-            quotas.put(project, &call.body["quota"]);
-            told("quota", quotas.of(usual, project))
+            quotas.put(project, &request.body["quota"]);
+            ok_response("quota", quotas.effective(defaults, project))
         }
-        _ if quotas.forget(project) => Ok(Answer::empty(204)),
+        _ if quotas.reset(project) => Ok(ApiResponse::empty(204)),
         _ => {
             let text = format!("Quota for project {project} could not be found.");
-            Err(refused(404, "TenantQuotaNotFound", text))
+            Err(error_response(404, "TenantQuotaNotFound", text))
         }
     }
 }
@@ -489,14 +544,14 @@ fn version(url: &str) -> Value {
 }
 
 fn resources(url: &str) -> Value {
-    let resource = |kind: &Kind| {
-        let link = json!({ "rel": "self", "href": format!("{url}/network/v2.0/{}", kind.many) });
-        json!({ "name": kind.one, "collection": kind.key(), "links": [link] })
+    let resource = |kind: &NeutronKind| {
+        let link = json!({ "rel": "self", "href": format!("{url}/network/v2.0/{}", kind.plural) });
+        json!({ "name": kind.singular, "collection": kind.list_key(), "links": [link] })
     };
     KINDS.iter().map(resource).collect()
 }
 
-/// The extensions that the stand-in behaves as if it had.
+/// Returns the API extensions that the fake advertises.
 fn extensions() -> Value {
     let aliases = [
         "address-scope",

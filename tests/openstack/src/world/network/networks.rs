@@ -2,48 +2,48 @@
 
 use serde_json::{Value, json};
 
-use super::{Network, refusal::refused};
+use super::{Network, errors::error_response};
 use crate::{
-    call::{Answer, Who},
+    api::{ApiResponse, Caller},
     table::{items, merge, text},
 };
 
-/// What the cloud carries networks with that nobody said anything of.
-const OVERHEAD: u64 = 58;
+/// Encapsulation overhead in bytes of Geneve, the default network type.
+const GENEVE_OVERHEAD: u64 = 58;
 
-/// No zone has agents here.
-pub(super) fn no_zone(object: &Value) -> Result<(), Box<Answer>> {
+/// Rejects any availability zone hint, because the fake has no zone with network agents.
+pub(super) fn reject_zone_hints(object: &Value) -> Result<(), Box<ApiResponse>> {
     match items(&object["availability_zone_hints"]) {
         [] => Ok(()),
         [zone, ..] => {
             let text = format!("AvailabilityZone {} could not be found.", text(zone));
-            Err(refused(404, "AvailabilityZoneNotFound", text))
+            Err(error_response(404, "AvailabilityZoneNotFound", text))
         }
     }
 }
 
 impl Network {
-    pub(super) fn create_network(&mut self, mut object: Value) -> Result<Value, Box<Answer>> {
+    pub(super) fn create_network(&mut self, mut object: Value) -> Result<Value, Box<ApiResponse>> {
         if object["provider:network_type"].is_null() {
-            self.segment += 1;
+            self.last_segmentation_id += 1;
             merge(
                 &mut object,
-                &json!({ "provider:network_type": "geneve", "provider:segmentation_id": self.segment }),
+                &json!({ "provider:network_type": "geneve", "provider:segmentation_id": self.last_segmentation_id }),
             );
         }
         let flat = ["flat", "vlan"].contains(&text(&object["provider:network_type"]));
 
-        let most = if flat { 1500 } else { 1500 - OVERHEAD };
+        let max_mtu = if flat { 1500 } else { 1500 - GENEVE_OVERHEAD };
         if object["mtu"] == 0 {
-            object["mtu"] = most.into();
+            object["mtu"] = max_mtu.into();
         }
-        if object["mtu"].as_u64() > Some(most) {
+        if object["mtu"].as_u64() > Some(max_mtu) {
             let text = format!(
-                "Invalid input for operation: Requested MTU is too big, maximum is {most}."
+                "Invalid input for operation: Requested MTU is too big, maximum is {max_mtu}."
             );
-            return Err(refused(400, "InvalidInput", text));
+            return Err(error_response(400, "InvalidInput", text));
         }
-        no_zone(&object)?;
+        reject_zone_hints(&object)?;
         if let Some(fields) = object.as_object_mut() {
             fields.shift_remove("segments");
         }
@@ -59,11 +59,11 @@ impl Network {
         Ok(self.networks.add(object))
     }
 
-    /// Its subnets go with it, unless a port is left.
-    pub(super) fn before_network_goes(&mut self, id: &str) -> Result<(), Box<Answer>> {
+    /// Deletes a network's subnets, or fails if the network still has ports.
+    pub(super) fn before_delete_network(&mut self, id: &str) -> Result<(), Box<ApiResponse>> {
         let ports: Vec<&str> = self
             .ports
-            .of("network_id", id)
+            .filter_by("network_id", id)
             .map(|port| text(&port["id"]))
             .collect();
         if !ports.is_empty() {
@@ -72,9 +72,9 @@ impl Network {
                  for these ports is: {}.",
                 ports.join(",")
             );
-            return Err(refused(409, "NetworkInUse", text));
+            return Err(error_response(409, "NetworkInUse", text));
         }
-        let subnets = self.subnets.of("network_id", id);
+        let subnets = self.subnets.filter_by("network_id", id);
         let subnets: Vec<String> = subnets
             .map(|subnet| text(&subnet["id"]).to_owned())
             .collect();
@@ -84,9 +84,10 @@ impl Network {
         Ok(())
     }
 
-    /// What carries each network, for the administrator.
-    pub(super) fn segments(&self, who: &Who) -> Value {
-        let seen = self.networks.all().filter(|_| who.admin);
+    /// Returns the segments of all networks. The list is empty unless the caller is an
+    /// administrator.
+    pub(super) fn segments(&self, caller: &Caller) -> Value {
+        let visible_networks = self.networks.all().filter(|_| caller.admin);
         let segment = |network: &Value| {
             json!({
                 "id": network["id"], "network_id": network["id"], "name": null, "description": null,
@@ -96,7 +97,7 @@ impl Network {
                 "updated_at": network["created_at"], "revision_number": 0,
             })
         };
-        let more = self.segments.all().filter(|_| who.admin).cloned();
-        seen.map(segment).chain(more).collect()
+        let extra = self.segments.all().filter(|_| caller.admin).cloned();
+        visible_networks.map(segment).chain(extra).collect()
     }
 }

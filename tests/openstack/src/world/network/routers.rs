@@ -4,78 +4,91 @@ use serde_json::{Value, json};
 
 use super::{
     Network,
-    address::{Block, number},
-    networks::no_zone,
-    refusal::refused,
+    address::{Cidr, parse_ip},
+    errors::error_response,
+    networks::reject_zone_hints,
     touch,
 };
 use crate::{
-    call::{Answer, Outcome, Who},
+    api::{ApiResponse, ApiResult, Caller},
     table::{items, text},
 };
 
-const INSIDE: &str = "network:router_interface";
-const OUTSIDE: &str = "network:router_gateway";
+const INTERFACE_OWNER: &str = "network:router_interface";
+const GATEWAY_OWNER: &str = "network:router_gateway";
 
-fn bad_router(reason: impl std::fmt::Display) -> Box<Answer> {
-    refused(400, "BadRequest", format!("Bad router request: {reason}."))
+fn bad_router(reason: impl std::fmt::Display) -> Box<ApiResponse> {
+    error_response(400, "BadRequest", format!("Bad router request: {reason}."))
 }
 
-/// An interface's port, and the subnets that a call has joined to the router or taken from it.
-type Joined = (Value, Vec<Value>);
+/// A router interface's port, and the IDs of the subnets that a request added or removed.
+type InterfaceChange = (Value, Vec<Value>);
 
 fn subnets_of(port: &Value) -> Vec<Value> {
     let ips = items(&port["fixed_ips"]).iter();
     ips.map(|ip| ip["subnet_id"].clone()).collect()
 }
 
-/// Only the administrator says more of a gateway than its network.
-fn may_say(who: &Who, act: &str, info: &Value) -> Result<(), Box<Answer>> {
+/// Rejects `enable_snat` and `external_fixed_ips` unless the caller is an administrator.
+fn check_gateway_policy(
+    caller: &Caller,
+    action: &str,
+    info: &Value,
+) -> Result<(), Box<ApiResponse>> {
     let names = ["enable_snat", "external_fixed_ips"];
-    let said = names.into_iter().filter(|name| !info[*name].is_null());
-    let rule = format!("rule:{act}_router:external_gateway_info");
-    let more: Vec<String> = said.map(|name| format!(" and {rule}:{name}")).collect();
-    if who.admin || more.is_empty() {
+    let specified = names.into_iter().filter(|name| !info[*name].is_null());
+    let rule = format!("rule:{action}_router:external_gateway_info");
+    let more: Vec<String> = specified
+        .map(|name| format!(" and {rule}:{name}"))
+        .collect();
+    if caller.admin || more.is_empty() {
         return Ok(());
     }
     let text = format!(
-        "(rule:{act}_router and ({rule} and ({rule}:network_id{}))) is disallowed by policy",
+        "(rule:{action}_router and ({rule} and ({rule}:network_id{}))) is disallowed by policy",
         more.concat()
     );
-    Err(refused(403, "PolicyNotAuthorized", text))
+    Err(error_response(403, "PolicyNotAuthorized", text))
 }
 
 impl Network {
     pub(super) fn create_router(
         &mut self,
-        who: &Who,
+        caller: &Caller,
         mut object: Value,
-    ) -> Result<Value, Box<Answer>> {
+    ) -> Result<Value, Box<ApiResponse>> {
         let info = object["external_gateway_info"].clone();
-        may_say(who, "create", &info)?;
-        no_zone(&object)?;
-        object["external_gateway_info"] = self.gateway(who, text(&object["id"]), &info)?;
+        check_gateway_policy(caller, "create", &info)?;
+        reject_zone_hints(&object)?;
+        object["external_gateway_info"] =
+            self.create_gateway(caller, text(&object["id"]), &info)?;
         object["status"] = "ACTIVE".into();
         object["availability_zones"] = json!([]);
         Ok(self.routers.add(object))
     }
 
-    /// Makes the port that a router has on an external network; what the router says of it.
-    fn gateway(&mut self, who: &Who, router: &str, info: &Value) -> Result<Value, Box<Answer>> {
+    /// Creates a router's gateway port on an external network and returns the
+    /// `external_gateway_info`.
+    fn create_gateway(
+        &mut self,
+        caller: &Caller,
+        router: &str,
+        info: &Value,
+    ) -> Result<Value, Box<ApiResponse>> {
         let Some(id) = info["network_id"].as_str() else {
             return Ok(Value::Null);
         };
-        let network = self.get("networks", who, id)?;
+        let network = self.get("networks", caller, id)?;
         if network["router:external"] != true {
             return Err(bad_router(format!(
                 "Network {id} is not an external network"
             )));
         }
-        let said = json!({
-            "network_id": id, "device_id": router, "device_owner": OUTSIDE,
+        let spec = json!({
+            "network_id": id, "device_id": router, "device_owner": GATEWAY_OWNER,
             "fixed_ips": info["external_fixed_ips"].as_array().filter(|ips| !ips.is_empty()),
         });
-        let port = self.own_port(said)?;
+        let port = self.create_service_port(spec)?;
         Ok(json!({
             "network_id": id,
             "enable_snat": info["enable_snat"].as_bool().unwrap_or(true),
@@ -83,105 +96,115 @@ impl Network {
         }))
     }
 
-    /// A port that the cloud makes for itself.
-    pub(super) fn own_port(&mut self, mut said: Value) -> Result<Value, Box<Answer>> {
-        if let Some(fields) = said.as_object_mut() {
+    /// Creates a service port with administrator rights.
+    pub(super) fn create_service_port(
+        &mut self,
+        mut spec: Value,
+    ) -> Result<Value, Box<ApiResponse>> {
+        if let Some(fields) = spec.as_object_mut() {
             fields.retain(|_, value| !value.is_null());
         }
-        let cloud = Who {
+        let admin = Caller {
             admin: true,
-            ..Who::default()
+            ..Caller::default()
         };
-        self.create("ports", &cloud, &said)
+        self.create("ports", &admin, &spec)
     }
 
-    pub(super) fn change_router(
+    pub(super) fn update_router(
         &mut self,
-        who: &Who,
+        caller: &Caller,
         before: &Value,
         changes: &mut Value,
-    ) -> Result<(), Box<Answer>> {
+    ) -> Result<(), Box<ApiResponse>> {
         if changes.get("routes").is_some() {
             self.check_routes(text(&before["id"]), &changes["routes"])?;
         }
         let Some(info) = changes.get("external_gateway_info").cloned() else {
             return Ok(());
         };
-        may_say(who, "update", &info)?;
-        let (id, had) = (text(&before["id"]), &before["external_gateway_info"]);
-        let same = info["network_id"] == had["network_id"] && info["external_fixed_ips"].is_null();
-        if same && !had.is_null() {
-            let mut kept = had.clone();
+        check_gateway_policy(caller, "update", &info)?;
+        let (id, previous) = (text(&before["id"]), &before["external_gateway_info"]);
+        let same =
+            info["network_id"] == previous["network_id"] && info["external_fixed_ips"].is_null();
+        if same && !previous.is_null() {
+            let mut updated = previous.clone();
             if let Some(snat) = info["enable_snat"].as_bool() {
-                kept["enable_snat"] = snat.into();
+                updated["enable_snat"] = snat.into();
             }
-            changes["external_gateway_info"] = kept;
+            changes["external_gateway_info"] = updated;
             return Ok(());
         }
-        if info["network_id"] != had["network_id"]
-            && self.floating.all().any(|one| one["router_id"] == id)
+        if info["network_id"] != previous["network_id"]
+            && self.floating_ips.all().any(|item| item["router_id"] == id)
         {
             let text = format!(
                 "Gateway cannot be updated for router {id}, since a gateway to external network {} is required by one or \
                  more floating IPs.",
-                text(&had["network_id"])
+                text(&previous["network_id"])
             );
-            return Err(refused(409, "RouterExternalGatewayInUseByFloatingIp", text));
+            return Err(error_response(
+                409,
+                "RouterExternalGatewayInUseByFloatingIp",
+                text,
+            ));
         }
-        let old = self.ports_of_router(id, OUTSIDE);
-        changes["external_gateway_info"] = self.gateway(who, id, &info)?;
+        let old = self.ports_of_router(id, GATEWAY_OWNER);
+        changes["external_gateway_info"] = self.create_gateway(caller, id, &info)?;
         for port in old {
             self.ports.remove(text(&port["id"]));
         }
         Ok(())
     }
 
-    /// Every next hop must lie on a network that the router is on.
-    fn check_routes(&self, router: &str, routes: &Value) -> Result<(), Box<Answer>> {
+    /// Checks that every next hop is on a subnet connected to the router.
+    fn check_routes(&self, router: &str, routes: &Value) -> Result<(), Box<ApiResponse>> {
         let reached = |hop: &Value| {
-            let ports = self.ports.of("device_id", router);
+            let ports = self.ports.filter_by("device_id", router);
             let subnets = ports
                 .flat_map(|port| items(&port["fixed_ips"]))
                 .filter_map(|ip| {
                     let subnet = self.subnets.get(text(&ip["subnet_id"]))?;
-                    Block::parse(text(&subnet["cidr"]))
+                    Cidr::parse(text(&subnet["cidr"]))
                 });
-            number(text(hop)).is_some_and(|hop| subnets.into_iter().any(|block| block.has(hop)))
+            parse_ip(text(hop))
+                .is_some_and(|hop| subnets.into_iter().any(|block| block.contains(hop)))
         };
         if items(routes).iter().all(|route| reached(&route["nexthop"])) {
             return Ok(());
         }
         let text = format!(
             "Invalid format for routes: {}, the nexthop is not connected with router",
-            crate::table::python(routes)
+            crate::table::python_repr(routes)
         );
-        Err(refused(400, "InvalidRoutes", text))
+        Err(error_response(400, "InvalidRoutes", text))
     }
 
     fn ports_of_router(&self, router: &str, owner: &str) -> Vec<Value> {
-        let ports = self.ports.of("device_id", router);
+        let ports = self.ports.filter_by("device_id", router);
         ports
             .filter(|port| port["device_owner"] == owner)
             .cloned()
             .collect()
     }
 
-    pub(super) fn before_router_goes(&mut self, id: &str) -> Result<(), Box<Answer>> {
-        let inside = self.ports_of_router(id, INSIDE);
-        let ids: Vec<&str> = inside.iter().map(|port| text(&port["id"])).collect();
+    pub(super) fn before_delete_router(&mut self, id: &str) -> Result<(), Box<ApiResponse>> {
+        let interfaces = self.ports_of_router(id, INTERFACE_OWNER);
+        let ids: Vec<&str> = interfaces.iter().map(|port| text(&port["id"])).collect();
         if !ids.is_empty() {
             let text = format!("Router {id} has ports still attached: {}", ids.join(", "));
-            return Err(refused(409, "RouterInUse", text));
+            return Err(error_response(409, "RouterInUse", text));
         }
-        for port in self.ports_of_router(id, OUTSIDE) {
+        for port in self.ports_of_router(id, GATEWAY_OWNER) {
             self.ports.remove(text(&port["id"]));
         }
         Ok(())
     }
 
-    /// The router that leads from a subnet to an external network.
-    pub(super) fn router_between(&self, subnet: &str, outside: &str) -> Option<String> {
-        let leads = |router: &&Value| router["external_gateway_info"]["network_id"] == outside;
+    /// Returns the ID of the router that connects `subnet` to an external network.
+    pub(super) fn router_between(&self, subnet: &str, external_network: &str) -> Option<String> {
+        let has_gateway =
+            |router: &&Value| router["external_gateway_info"]["network_id"] == external_network;
         let has = |port: &Value| {
             items(&port["fixed_ips"])
                 .iter()
@@ -190,21 +213,21 @@ impl Network {
         let mut routers = self
             .routers
             .all()
-            .filter(leads)
+            .filter(has_gateway)
             .map(|router| text(&router["id"]));
-        let found = routers.find(|id| self.ports_of_router(id, INSIDE).iter().any(has));
+        let found = routers.find(|id| self.ports_of_router(id, INTERFACE_OWNER).iter().any(has));
         found.map(str::to_owned)
     }
 
     pub(super) fn router_interface(
         &mut self,
-        who: &Who,
+        caller: &Caller,
         id: &str,
         adds: bool,
-        said: &Value,
-    ) -> Outcome {
-        let router = self.get("routers", who, id)?;
-        let (subnet, port) = (said["subnet_id"].as_str(), said["port_id"].as_str());
+        spec: &Value,
+    ) -> ApiResult {
+        let router = self.get("routers", caller, id)?;
+        let (subnet, port) = (spec["subnet_id"].as_str(), spec["port_id"].as_str());
         let (port, subnets) = match (adds, subnet, port) {
             (_, None, None) => {
                 return Err(bad_router("Either subnet_id or port_id must be specified"));
@@ -212,12 +235,12 @@ impl Network {
             (true, Some(_), Some(_)) => {
                 return Err(bad_router("Cannot specify both subnet-id and port-id"));
             }
-            (true, Some(subnet), None) => self.add_subnet(who, &router, subnet)?,
-            (true, None, Some(port)) => self.add_port(who, &router, port)?,
+            (true, Some(subnet), None) => self.add_subnet(caller, &router, subnet)?,
+            (true, None, Some(port)) => self.add_port(caller, &router, port)?,
             (false, subnet, port) => self.remove_interface(id, subnet, port)?,
         };
         touch(&mut self.routers, id);
-        Ok(Answer::new(
+        Ok(ApiResponse::new(
             200,
             json!({
                 "id": id,
@@ -232,18 +255,22 @@ impl Network {
 
     fn add_subnet(
         &mut self,
-        who: &Who,
+        caller: &Caller,
         router: &Value,
         subnet: &str,
-    ) -> Result<Joined, Box<Answer>> {
-        let subnet = self.get("subnets", who, subnet)?;
+    ) -> Result<InterfaceChange, Box<ApiResponse>> {
+        let subnet = self.get("subnets", caller, subnet)?;
         let (id, router_id) = (text(&subnet["id"]), text(&router["id"]));
         let has = |port: &Value| {
             items(&port["fixed_ips"])
                 .iter()
                 .any(|ip| ip["subnet_id"] == id)
         };
-        if self.ports_of_router(router_id, INSIDE).iter().any(has) {
+        if self
+            .ports_of_router(router_id, INTERFACE_OWNER)
+            .iter()
+            .any(has)
+        {
             return Err(bad_router(format!(
                 "Router already has a port on subnet {id}"
             )));
@@ -255,61 +282,70 @@ impl Network {
         }
         let address = json!({ "subnet_id": id, "ip_address": subnet["gateway_ip"] });
         let joined = vec![subnet["id"].clone()];
-        // All IPv6 subnets of a network are on one port.
+        // A router uses a single port for all IPv6 subnets of a network.
         if subnet["ip_version"] == 6
             && let Some(port) = self.ipv6_port(router_id, &subnet["network_id"])
         {
             let mut addresses = items(&port["fixed_ips"]).to_vec();
             addresses.push(address);
-            return Ok((self.readdress(&port, &addresses)?, joined));
+            return Ok((self.set_fixed_ips(&port, &addresses)?, joined));
         }
-        let port = self.own_port(json!({
-            "network_id": subnet["network_id"], "device_id": router_id, "device_owner": INSIDE,
+        let port = self.create_service_port(json!({
+            "network_id": subnet["network_id"], "device_id": router_id, "device_owner": INTERFACE_OWNER,
             "binding:host_id": "router", "project_id": router["project_id"], "fixed_ips": [address],
         }))?;
         Ok((port, joined))
     }
 
-    /// The port that a router has on the IPv6 subnets of a network.
+    /// Returns the router's port on the IPv6 subnets of `network`, if any.
     fn ipv6_port(&self, router: &str, network: &Value) -> Option<Value> {
         let is_v6 = |ip: &Value| text(&ip["ip_address"]).contains(':');
-        let mut ports = self.ports_of_router(router, INSIDE).into_iter();
+        let mut ports = self.ports_of_router(router, INTERFACE_OWNER).into_iter();
         ports.find(|port| {
             port["network_id"] == *network && items(&port["fixed_ips"]).iter().any(is_v6)
         })
     }
 
-    /// Gives a router's port these addresses and no others.
-    fn readdress(&mut self, port: &Value, addresses: &[Value]) -> Result<Value, Box<Answer>> {
-        let cloud = Who {
+    /// Replaces the fixed IPs of a router port.
+    fn set_fixed_ips(
+        &mut self,
+        port: &Value,
+        addresses: &[Value],
+    ) -> Result<Value, Box<ApiResponse>> {
+        let admin = Caller {
             admin: true,
-            ..Who::default()
+            ..Caller::default()
         };
-        let said = json!({ "fixed_ips": addresses });
-        self.update("ports", &cloud, text(&port["id"]), &said)
+        let spec = json!({ "fixed_ips": addresses });
+        self.update("ports", &admin, text(&port["id"]), &spec)
     }
 
-    fn add_port(&mut self, who: &Who, router: &Value, port: &str) -> Result<Joined, Box<Answer>> {
-        let found = self.get("ports", who, port)?;
+    fn add_port(
+        &mut self,
+        caller: &Caller,
+        router: &Value,
+        port: &str,
+    ) -> Result<InterfaceChange, Box<ApiResponse>> {
+        let found = self.get("ports", caller, port)?;
         let user = text(&found["device_id"]);
         if !user.is_empty() {
             let text = format!(
                 "Unable to complete operation on port {port} for network {}. Port already has an attached device {user}.",
                 text(&found["network_id"])
             );
-            return Err(refused(409, "PortInUse", text));
+            return Err(error_response(409, "PortInUse", text));
         }
         if items(&found["fixed_ips"]).is_empty() {
             return Err(bad_router("Router port must have at least one fixed IP"));
         }
-        let said = json!({
-            "device_id": router["id"], "device_owner": INSIDE, "binding:host_id": "router", "security_groups": [],
+        let spec = json!({
+            "device_id": router["id"], "device_owner": INTERFACE_OWNER, "binding:host_id": "router", "security_groups": [],
         });
-        let cloud = Who {
+        let admin = Caller {
             admin: true,
-            ..Who::default()
+            ..Caller::default()
         };
-        let port = self.update("ports", &cloud, port, &said)?;
+        let port = self.update("ports", &admin, port, &spec)?;
         let joined = subnets_of(&port);
         Ok((port, joined))
     }
@@ -319,58 +355,65 @@ impl Network {
         router: &str,
         subnet: Option<&str>,
         port: Option<&str>,
-    ) -> Result<Joined, Box<Answer>> {
+    ) -> Result<InterfaceChange, Box<ApiResponse>> {
         let on = |port: &Value, subnet: &str| {
             items(&port["fixed_ips"])
                 .iter()
                 .any(|ip| ip["subnet_id"] == subnet)
         };
-        let mut ports = self.ports_of_router(router, INSIDE).into_iter();
-        let found = ports.find(|one| match port {
-            Some(port) => one["id"] == port,
-            None => subnet.is_some_and(|subnet| on(one, subnet)),
+        let mut ports = self.ports_of_router(router, INTERFACE_OWNER).into_iter();
+        let found = ports.find(|item| match port {
+            Some(port) => item["id"] == port,
+            None => subnet.is_some_and(|subnet| on(item, subnet)),
         });
         let found = found.ok_or_else(|| match (subnet, port) {
             (_, Some(port)) => {
                 let text = format!("Router {router} does not have an interface with id {port}");
-                refused(404, "RouterInterfaceNotFound", text)
+                error_response(404, "RouterInterfaceNotFound", text)
             }
             (subnet, None) => {
                 let subnet = subnet.unwrap_or_default();
                 let text = format!("Router {router} has no interface on subnet {subnet}");
-                refused(404, "RouterInterfaceNotFoundForSubnet", text)
+                error_response(404, "RouterInterfaceNotFoundForSubnet", text)
             }
         })?;
-        let leaves = match (subnet, port) {
+        let removed = match (subnet, port) {
             (Some(subnet), None) => vec![Value::from(subnet)],
             _ => subnets_of(&found),
         };
-        for subnet in &leaves {
-            self.needs_no_interface(router, text(subnet))?;
+        for subnet in &removed {
+            self.check_interface_unused(router, text(subnet))?;
         }
-        let mut stays = items(&found["fixed_ips"]).to_vec();
-        stays.retain(|ip| !leaves.contains(&ip["subnet_id"]));
-        if stays.is_empty() {
+        let mut remaining = items(&found["fixed_ips"]).to_vec();
+        remaining.retain(|ip| !removed.contains(&ip["subnet_id"]));
+        if remaining.is_empty() {
             self.ports.remove(text(&found["id"]));
         } else {
-            self.readdress(&found, &stays)?;
+            self.set_fixed_ips(&found, &remaining)?;
         }
-        Ok((found, leaves))
+        Ok((found, removed))
     }
 
-    /// Refuses if floating IPs or routes lead through a router's interface on a subnet.
-    fn needs_no_interface(&self, router: &str, subnet: &str) -> Result<(), Box<Answer>> {
-        let on = |port: &Value| subnets_of(port).iter().any(|one| one == subnet);
-        let needed = self.floating.of("router_id", router).any(|floating| {
-            let port = self.ports.get(text(&floating["port_id"]));
-            port.is_some_and(on)
-        });
+    /// Fails if a floating IP or a route depends on the router's interface on `subnet`.
+    fn check_interface_unused(&self, router: &str, subnet: &str) -> Result<(), Box<ApiResponse>> {
+        let on = |port: &Value| subnets_of(port).iter().any(|item| item == subnet);
+        let needed = self
+            .floating_ips
+            .filter_by("router_id", router)
+            .any(|floating| {
+                let port = self.ports.get(text(&floating["port_id"]));
+                port.is_some_and(on)
+            });
         if needed {
             let text = format!(
                 "Router interface for subnet {subnet} on router {router} cannot be deleted, as it is required by one or \
                  more floating IPs."
             );
-            return Err(refused(409, "RouterInterfaceInUseByFloatingIP", text));
+            return Err(error_response(
+                409,
+                "RouterInterfaceInUseByFloatingIP",
+                text,
+            ));
         }
         let routes = self
             .routers
@@ -380,16 +423,16 @@ impl Network {
         let block = self
             .subnets
             .get(subnet)
-            .and_then(|subnet| Block::parse(text(&subnet["cidr"])));
+            .and_then(|subnet| Cidr::parse(text(&subnet["cidr"])));
         let mut hops = routes
             .iter()
-            .filter_map(|route| number(text(&route["nexthop"])));
-        if block.is_some_and(|block| hops.any(|hop| block.has(hop))) {
+            .filter_map(|route| parse_ip(text(&route["nexthop"])));
+        if block.is_some_and(|block| hops.any(|hop| block.contains(hop))) {
             let text = format!(
                 "Router interface for subnet {subnet} on router {router} cannot be deleted, as it is required by one or \
                  more routes."
             );
-            return Err(refused(409, "RouterInterfaceInUseByRoute", text));
+            return Err(error_response(409, "RouterInterfaceInUseByRoute", text));
         }
         Ok(())
     }

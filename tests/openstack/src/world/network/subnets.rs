@@ -1,68 +1,74 @@
-//! Subnets: their blocks, gateways and pools.
+//! Subnets, with their CIDRs, gateways and allocation pools.
 
 use serde_json::{Value, json};
 
 use super::{
     Network,
-    address::{Block, number},
-    refusal::{bad, invalid, refused},
+    address::{Cidr, parse_ip},
+    errors::{bad_request, error_response, invalid_field},
     touch,
 };
 use crate::{
-    call::{Answer, Who},
+    api::{ApiResponse, Caller},
     table::{items, merge, text},
 };
 
 impl Network {
     pub(super) fn create_subnet(
         &mut self,
-        who: &Who,
+        caller: &Caller,
         mut object: Value,
-    ) -> Result<Value, Box<Answer>> {
+    ) -> Result<Value, Box<ApiResponse>> {
         let network = text(&object["network_id"]).to_owned();
-        self.get("networks", who, &network)?;
-        check_words(&object)?;
+        self.get("networks", caller, &network)?;
+        validate_fields(&object)?;
 
-        let block = self.block(&object)?;
+        let block = self.resolve_cidr(&object)?;
         let version = if block.v6 { 6 } else { 4 };
         if object["ip_version"] != version {
             let text = format!(
                 "Invalid input for operation: cidr '{block}' does not match the ip_version '{}'.",
                 object["ip_version"]
             );
-            return Err(refused(400, "InvalidInput", text));
+            return Err(error_response(400, "InvalidInput", text));
         }
         let mixed = |other: &Value| {
             other["ip_version"] == object["ip_version"]
                 && other["subnetpool_id"] != object["subnetpool_id"]
         };
-        if self.subnets.of("network_id", &network).any(mixed) {
+        if self.subnets.filter_by("network_id", &network).any(mixed) {
             let text =
                 "Subnets hosted on the same network must be allocated from the same subnet pool.";
-            return Err(refused(400, "NetworkSubnetPoolAffinityError", text));
+            return Err(error_response(400, "NetworkSubnetPoolAffinityError", text));
         }
         let overlaps = |other: &Value| {
-            Block::parse(text(&other["cidr"])).is_some_and(|other| other.overlaps(&block))
+            Cidr::parse(text(&other["cidr"])).is_some_and(|other| other.overlaps(&block))
         };
-        if self.subnets.of("network_id", &network).any(overlaps) {
+        if self.subnets.filter_by("network_id", &network).any(overlaps) {
             let text = format!(
                 "Invalid input for operation: Requested subnet with cidr: {block} for network: {network} overlaps with \
                  another subnet."
             );
-            return Err(refused(400, "InvalidInput", text));
+            return Err(error_response(400, "InvalidInput", text));
         }
         if object["gateway_ip"] == "" {
-            // A router's announcements come from the first address of all, which is anycast to routers.
-            let own = ["slaac", "dhcpv6-stateless"].contains(&text(&object["ipv6_address_mode"]));
-            let first = if own { block.first } else { block.usable().0 };
-            object["gateway_ip"] = block.write(first).into();
+            // On SLAAC subnets, the default gateway is the block's first address, which is the
+            // subnet-router anycast address.
+            let is_slaac =
+                ["slaac", "dhcpv6-stateless"].contains(&text(&object["ipv6_address_mode"]));
+            let first = if is_slaac {
+                block.first
+            } else {
+                block.host_range().0
+            };
+            object["gateway_ip"] = block.format_address(first).into();
         }
         check_gateway(&object["gateway_ip"], &block)?;
         if object["dns_nameservers"].is_null() {
             object["dns_nameservers"] = json!([]);
         }
         object["cidr"] = block.to_string().into();
-        let pools = pools(&block, &object["gateway_ip"], &object["allocation_pools"])?;
+        let pools = allocation_pools(&block, &object["gateway_ip"], &object["allocation_pools"])?;
         object["allocation_pools"] = pools;
         if let Some(fields) = object.as_object_mut() {
             fields.shift_remove("prefixlen");
@@ -75,50 +81,53 @@ impl Network {
     pub(super) fn create_pool(&mut self, mut object: Value) -> Value {
         let prefixes = items(&object["prefixes"])
             .first()
-            .and_then(|one| Block::parse(text(one)));
+            .and_then(|item| Cidr::parse(text(item)));
         let v6 = prefixes.is_some_and(|block| block.v6);
         object["ip_version"] = (if v6 { 6 } else { 4 }).into();
         for name in ["default_prefixlen", "min_prefixlen", "max_prefixlen"] {
-            // Neutron stores these as numbers and tells them as text.
-            let length = object[name].as_u64().unwrap_or(8);
-            object[name] = length.to_string().into();
+            // Neutron returns prefix lengths as strings.
+            let prefix_len = object[name].as_u64().unwrap_or(8);
+            object[name] = prefix_len.to_string().into();
         }
         self.pools.add(object)
     }
 
-    /// The block that a new subnet asks for, or the next free one of its pool.
-    fn block(&self, object: &Value) -> Result<Block, Box<Answer>> {
+    /// Returns the requested CIDR, or allocates the next free block from the subnet pool.
+    fn resolve_cidr(&self, object: &Value) -> Result<Cidr, Box<ApiResponse>> {
         let pool = text(&object["subnetpool_id"]);
         if let Some(cidr) = object["cidr"].as_str() {
-            return Block::parse(cidr)
+            return Cidr::parse(cidr)
                 .filter(|_| cidr.contains('/'))
                 .ok_or_else(|| {
                     let text =
                         format!("Invalid input for operation: {cidr} is not in a CIDR format.");
-                    refused(400, "InvalidInput", text)
+                    error_response(400, "InvalidInput", text)
                 });
         }
         let Some(pool) = self.pools.get(pool) else {
             let text =
                 "Bad subnets request: a subnetpool must be specified in the absence of a cidr.";
-            return Err(refused(400, "BadRequest", text));
+            return Err(error_response(400, "BadRequest", text));
         };
-        let length = object["prefixlen"]
+        let prefix_len = object["prefixlen"]
             .as_u64()
             .or(text(&pool["default_prefixlen"]).parse().ok());
-        let length = length
-            .and_then(|length| u32::try_from(length).ok())
+        let prefix_len = prefix_len
+            .and_then(|prefix_len| u32::try_from(prefix_len).ok())
             .unwrap_or(26);
-        let taken = self.subnets.of("subnetpool_id", text(&pool["id"]));
-        let taken: Vec<Block> = taken
-            .filter_map(|one| Block::parse(text(&one["cidr"])))
+        let taken = self.subnets.filter_by("subnetpool_id", text(&pool["id"]));
+        let taken: Vec<Cidr> = taken
+            .filter_map(|item| Cidr::parse(text(&item["cidr"])))
             .collect();
-        for whole in items(&pool["prefixes"])
+        for prefix in items(&pool["prefixes"])
             .iter()
-            .filter_map(|one| Block::parse(text(one)))
+            .filter_map(|item| Cidr::parse(text(item)))
         {
-            let mut block = Block { length, ..whole };
-            while whole.has(block.first) && whole.has(block.last()) {
+            let mut block = Cidr {
+                prefix_len,
+                ..prefix
+            };
+            while prefix.contains(block.first) && prefix.contains(block.last()) {
                 if !taken.iter().any(|other| other.overlaps(&block)) {
                     return Ok(block);
                 }
@@ -126,20 +135,20 @@ impl Network {
             }
         }
         let text = "Failed to allocate subnet: Insufficient prefix space to allocate subnet size.";
-        Err(refused(400, "SubnetAllocationError", text))
+        Err(error_response(400, "SubnetAllocationError", text))
     }
 
-    pub(super) fn change_subnet(
+    pub(super) fn update_subnet(
         &self,
         before: &Value,
         changes: &mut Value,
-    ) -> Result<(), Box<Answer>> {
-        let Some(block) = Block::parse(text(&before["cidr"])) else {
+    ) -> Result<(), Box<ApiResponse>> {
+        let Some(block) = Cidr::parse(text(&before["cidr"])) else {
             return Ok(());
         };
         let mut after = before.clone();
         merge(&mut after, changes);
-        check_words(&after)?;
+        validate_fields(&after)?;
         if let Some(gateway) = changes.get("gateway_ip") {
             check_gateway(gateway, &block)?;
             let id = &before["id"];
@@ -157,17 +166,17 @@ impl Network {
                     text(&before["gateway_ip"]),
                     text(&port["id"])
                 );
-                return Err(refused(409, "GatewayIpInUse", text));
+                return Err(error_response(409, "GatewayIpInUse", text));
             }
         }
         if changes.get("allocation_pools").is_some() {
             changes["allocation_pools"] =
-                pools(&block, &after["gateway_ip"], &after["allocation_pools"])?;
+                allocation_pools(&block, &after["gateway_ip"], &after["allocation_pools"])?;
         }
         Ok(())
     }
 
-    pub(super) fn before_subnet_goes(&mut self, id: &str) -> Result<(), Box<Answer>> {
+    pub(super) fn before_delete_subnet(&mut self, id: &str) -> Result<(), Box<ApiResponse>> {
         let used = |port: &Value| {
             items(&port["fixed_ips"])
                 .iter()
@@ -177,39 +186,42 @@ impl Network {
             let text = format!(
                 "Unable to complete operation on subnet {id}: One or more ports have an IP allocation from this subnet."
             );
-            return Err(refused(409, "SubnetInUse", text));
+            return Err(error_response(409, "SubnetInUse", text));
         }
         Ok(())
     }
 
     pub(super) fn subnets_of(&self, network: &str) -> Vec<Value> {
-        self.subnets.of("network_id", network).cloned().collect()
+        self.subnets
+            .filter_by("network_id", network)
+            .cloned()
+            .collect()
     }
 }
 
-/// What must be addresses, and what must be a version.
-fn check_words(object: &Value) -> Result<(), Box<Answer>> {
+/// Validates the IP version, DNS servers and host route next hops.
+fn validate_fields(object: &Value) -> Result<(), Box<ApiResponse>> {
     if object["ip_version"] != 4 && object["ip_version"] != 6 {
-        return Err(invalid(
+        return Err(invalid_field(
             "ip_version",
             format!("{} is not in valid_values", object["ip_version"]),
         ));
     }
-    let odd = |word: &Value| number(text(word)).is_none();
+    let is_invalid = |word: &Value| parse_ip(text(word)).is_none();
     if let Some(server) = items(&object["dns_nameservers"])
         .iter()
-        .find(|one| odd(one))
+        .find(|item| is_invalid(item))
     {
         let word = text(server);
         let reason =
             format!("'{word}' is not a valid nameserver. '{word}' is not a valid IP address");
-        return Err(invalid("dns_nameservers", reason));
+        return Err(invalid_field("dns_nameservers", reason));
     }
     let hops = items(&object["host_routes"])
         .iter()
         .map(|route| &route["nexthop"]);
-    match hops.into_iter().find(|hop| odd(hop)) {
-        Some(hop) => Err(invalid(
+    match hops.into_iter().find(|hop| is_invalid(hop)) {
+        Some(hop) => Err(invalid_field(
             "host_routes",
             format!("'{}' is not a valid IP address", text(hop)),
         )),
@@ -217,15 +229,16 @@ fn check_words(object: &Value) -> Result<(), Box<Answer>> {
     }
 }
 
-fn check_gateway(gateway: &Value, block: &Block) -> Result<(), Box<Answer>> {
+fn check_gateway(gateway: &Value, block: &Cidr) -> Result<(), Box<ApiResponse>> {
     match gateway {
         Value::Null => Ok(()),
-        Value::String(ip) if number(ip).is_some() => {
-            let at = number(ip).unwrap_or_default();
-            let ends = !block.v6 && (at == block.first || at == block.last()) && block.length < 31;
-            if ends {
+        Value::String(ip) if parse_ip(ip).is_some() => {
+            let at = parse_ip(ip).unwrap_or_default();
+            let is_reserved =
+                !block.v6 && (at == block.first || at == block.last()) && block.prefix_len < 31;
+            if is_reserved {
                 let text = "Gateway is not valid on subnet.";
-                return Err(refused(
+                return Err(error_response(
                     400,
                     "InvalidInput",
                     format!("Invalid input for operation: {text}"),
@@ -233,55 +246,65 @@ fn check_gateway(gateway: &Value, block: &Block) -> Result<(), Box<Answer>> {
             }
             Ok(())
         }
-        other => Err(invalid(
+        other => Err(invalid_field(
             "gateway_ip",
             format!("'{}' is not a valid IP address", text(other)),
         )),
     }
 }
 
-/// The pools that were asked for, or all of the block but the gateway.
-fn pools(block: &Block, gateway: &Value, asked: &Value) -> Result<Value, Box<Answer>> {
-    if let Some(asked) = asked.as_array().filter(|asked| !asked.is_empty()) {
+/// Validates the requested allocation pools. The default is every host address except the gateway.
+fn allocation_pools(
+    block: &Cidr,
+    gateway: &Value,
+    requested: &Value,
+) -> Result<Value, Box<ApiResponse>> {
+    if let Some(requested) = requested
+        .as_array()
+        .filter(|requested| !requested.is_empty())
+    {
         let mut spans: Vec<(u128, u128)> = Vec::new();
-        for pool in asked {
+        for pool in requested {
             let (Some(start), Some(end)) =
-                (number(text(&pool["start"])), number(text(&pool["end"])))
+                (parse_ip(text(&pool["start"])), parse_ip(text(&pool["end"])))
             else {
-                return Err(bad(format!(
+                return Err(bad_request(format!(
                     "Invalid input for allocation_pools. Reason: Invalid data format for IP pool: '{pool}'."
                 )));
             };
             let span = format!("{}-{}", text(&pool["start"]), text(&pool["end"]));
             if end < start {
                 let text = format!("The allocation pool {span} is not valid.");
-                return Err(refused(400, "InvalidAllocationPool", text));
+                return Err(error_response(400, "InvalidAllocationPool", text));
             }
-            if !block.has(start) || !block.has(end) {
+            if !block.contains(start) || !block.contains(end) {
                 let text =
                     format!("The allocation pool {span} spans beyond the subnet cidr {block}.");
-                return Err(refused(400, "OutOfBoundsAllocationPool", text));
+                return Err(error_response(400, "OutOfBoundsAllocationPool", text));
             }
             if spans.iter().any(|(a, b)| start <= *b && *a <= end) {
                 let text =
                     format!("Found overlapping allocation pools: {span} for subnet {block}.");
-                return Err(refused(409, "OverlappingAllocationPools", text));
+                return Err(error_response(409, "OverlappingAllocationPools", text));
             }
-            if number(text(gateway)).is_some_and(|ip| (start..=end).contains(&ip)) {
+            if parse_ip(text(gateway)).is_some_and(|ip| (start..=end).contains(&ip)) {
                 let text = format!(
                     "Gateway ip {} conflicts with allocation pool {span}.",
                     text(gateway)
                 );
-                return Err(refused(409, "GatewayConflictWithAllocationPools", text));
+                return Err(error_response(
+                    409,
+                    "GatewayConflictWithAllocationPools",
+                    text,
+                ));
             }
             spans.push((start, end));
         }
-        return Ok(asked.clone().into());
+        return Ok(requested.clone().into());
     }
-    let (first, last) = block.usable();
-    let pool =
-        |start: u128, end: u128| json!({ "start": block.write(start), "end": block.write(end) });
-    let gateway = number(text(gateway)).filter(|ip| (first..=last).contains(ip));
+    let (first, last) = block.host_range();
+    let pool = |start: u128, end: u128| json!({ "start": block.format_address(start), "end": block.format_address(end) });
+    let gateway = parse_ip(text(gateway)).filter(|ip| (first..=last).contains(ip));
     let mut pools = Vec::new();
     match gateway {
         Some(ip) => {

@@ -1,39 +1,45 @@
-//! Tags of any object.
+//! Tags on Neutron objects.
 
 use serde_json::{Value, json};
 
 use super::{
-    refusal::{bad, refused},
+    errors::{bad_request, error_response},
     touch,
 };
 use crate::{
-    call::{Answer, Call, Outcome, told},
+    api::{ApiRequest, ApiResponse, ApiResult, ok_response},
     table::{Table, items},
 };
 
-/// `…/tags` and `…/tags/{tag}`.
-pub(super) fn answer(table: &mut Table, call: &Call, id: &str, tag: Option<&str>) -> Outcome {
+/// Handles `…/tags` and `…/tags/{tag}`.
+pub(super) fn handle(
+    table: &mut Table,
+    request: &ApiRequest,
+    id: &str,
+    tag: Option<&str>,
+) -> ApiResult {
     let Some(object) = table.get_mut(id) else {
-        return Ok(Answer::empty(404));
+        return Ok(ApiResponse::empty(404));
     };
-    let has = |tag: &str| items(&object["tags"]).iter().any(|one| one == tag);
-    let missing = |tag: &str| refused(404, "TagNotFound", format!("Tag {tag} could not be found."));
-    let answer = match (call.method.as_str(), tag) {
-        ("GET", None) => return told("tags", object["tags"].clone()),
-        ("GET", Some(tag)) if has(tag) => return Ok(Answer::empty(204)),
+    let has = |tag: &str| items(&object["tags"]).iter().any(|item| item == tag);
+    let missing =
+        |tag: &str| error_response(404, "TagNotFound", format!("Tag {tag} could not be found."));
+    let response = match (request.method.as_str(), tag) {
+        ("GET", None) => return ok_response("tags", object["tags"].clone()),
+        ("GET", Some(tag)) if has(tag) => return Ok(ApiResponse::empty(204)),
         ("GET", Some(tag)) => return Err(missing(tag)),
         ("PUT", None) => {
-            let Some(tags) = call.body["tags"].as_array() else {
-                return Err(bad("Invalid tags body"));
+            let Some(tags) = request.body["tags"].as_array() else {
+                return Err(bad_request("Invalid tags body"));
             };
-            let mut kept: Vec<Value> = Vec::new();
+            let mut unique: Vec<Value> = Vec::new();
             for tag in tags {
-                if !kept.contains(tag) {
-                    kept.push(tag.clone());
+                if !unique.contains(tag) {
+                    unique.push(tag.clone());
                 }
             }
-            object["tags"] = kept.into();
-            Answer::new(200, json!({ "tags": object["tags"] }))
+            object["tags"] = unique.into();
+            ApiResponse::new(200, json!({ "tags": object["tags"] }))
         }
         ("PUT", Some(tag)) => {
             if !has(tag)
@@ -41,21 +47,21 @@ pub(super) fn answer(table: &mut Table, call: &Call, id: &str, tag: Option<&str>
             {
                 tags.push(tag.into());
             }
-            Answer::empty(201)
+            ApiResponse::empty(201)
         }
         ("DELETE", None) => {
             object["tags"] = json!([]);
-            Answer::empty(204)
+            ApiResponse::empty(204)
         }
         ("DELETE", Some(tag)) if !has(tag) => return Err(missing(tag)),
         ("DELETE", Some(tag)) => {
             if let Some(tags) = object["tags"].as_array_mut() {
-                tags.retain(|one| one != tag);
+                tags.retain(|item| item != tag);
             }
-            Answer::empty(204)
+            ApiResponse::empty(204)
         }
-        _ => return Ok(Answer::empty(405)),
+        _ => return Ok(ApiResponse::empty(405)),
     };
     touch(table, id);
-    Ok(answer)
+    Ok(response)
 }

@@ -1,10 +1,10 @@
-//! Trunks, segments, and what is said of routers' routes one by one.
+//! Trunks, network segments, and atomic updates of a router's extra routes.
 
 use serde_json::{Value, json};
 
-use super::{Network, kind, refusal::refused};
+use super::{Network, errors::error_response, kind};
 use crate::{
-    call::{Answer, Call, Outcome, Who, told},
+    api::{ApiRequest, ApiResponse, ApiResult, Caller, ok_response},
     table::{items, merge, text},
     time::{new_id, now},
 };
@@ -12,74 +12,81 @@ use crate::{
 impl Network {
     pub(super) fn create_trunk(
         &mut self,
-        who: &Who,
+        caller: &Caller,
         mut object: Value,
-    ) -> Result<Value, Box<Answer>> {
-        let ports = kind("ports").ok_or_else(super::nothing_there)?;
-        self.find(ports, who, text(&object["port_id"]))?;
+    ) -> Result<Value, Box<ApiResponse>> {
+        let ports = kind("ports").ok_or_else(super::no_route)?;
+        self.find(ports, caller, text(&object["port_id"]))?;
         object["status"] = "DOWN".into();
         Ok(self.trunks.add(object))
     }
 
-    /// Refuses to delete a port that carries others, or is carried.
-    pub(super) fn check_untrunked(&self, port: &str) -> Result<(), Box<Answer>> {
+    /// Fails if `port` is the parent port or a subport of a trunk.
+    pub(super) fn check_not_in_trunk(&self, port: &str) -> Result<(), Box<ApiResponse>> {
         for trunk in self.trunks.all() {
             let trunk_id = text(&trunk["id"]);
             if trunk["port_id"] == port {
                 let message =
                     format!("Port {port} is currently a parent port for trunk {trunk_id}.");
-                return Err(refused(409, "PortInUseAsTrunkParent", message));
+                return Err(error_response(409, "PortInUseAsTrunkParent", message));
             }
             if items(&trunk["sub_ports"])
                 .iter()
-                .any(|one| one["port_id"] == port)
+                .any(|item| item["port_id"] == port)
             {
                 let message = format!("Port {port} is currently a subport for trunk {trunk_id}.");
-                return Err(refused(409, "PortInUseAsSubPort", message));
+                return Err(error_response(409, "PortInUseAsSubPort", message));
             }
         }
         Ok(())
     }
 
-    /// Adds ports to a trunk, or takes them from it.
-    pub(super) fn sub_ports(&mut self, who: &Who, id: &str, adds: bool, said: &Value) -> Outcome {
-        let trunks = kind("trunks").ok_or_else(super::nothing_there)?;
-        let mut trunk = self.find(trunks, who, id)?;
-        let mut there = items(&trunk["sub_ports"]).to_vec();
-        for said in items(&said["sub_ports"]) {
-            let port = text(&said["port_id"]);
-            let at = there.iter().position(|one| one["port_id"] == port);
+    /// Adds subports to a trunk, or removes subports if `adds` is false.
+    pub(super) fn update_subports(
+        &mut self,
+        caller: &Caller,
+        id: &str,
+        adds: bool,
+        spec: &Value,
+    ) -> ApiResult {
+        let trunks = kind("trunks").ok_or_else(super::no_route)?;
+        let mut trunk = self.find(trunks, caller, id)?;
+        let mut subports = items(&trunk["sub_ports"]).to_vec();
+        for spec in items(&spec["sub_ports"]) {
+            let port = text(&spec["port_id"]);
+            let at = subports.iter().position(|item| item["port_id"] == port);
             match (adds, at) {
-                (true, _) => there.push(said.clone()),
-                (false, Some(at)) => drop(there.remove(at)),
+                (true, _) => subports.push(spec.clone()),
+                (false, Some(at)) => drop(subports.remove(at)),
                 (false, None) => {
                     let message = format!("SubPort {port} on trunk {id} could not be found.");
-                    return Err(refused(404, "SubPortNotFound", message));
+                    return Err(error_response(404, "SubPortNotFound", message));
                 }
             }
         }
-        trunk["sub_ports"] = there.into();
-        Ok(Answer::new(200, self.trunks.add(trunk)))
+        trunk["sub_ports"] = subports.into();
+        Ok(ApiResponse::new(200, self.trunks.add(trunk)))
     }
 
-    /// Adds routes to a router, or takes them from it: those that are there, or gone, change nothing.
-    pub(super) fn extra_routes(
+    /// Adds or removes a router's extra routes. Adding an existing route or removing a missing
+    /// route is not an error.
+    pub(super) fn update_extra_routes(
         &mut self,
-        who: &Who,
+        caller: &Caller,
         id: &str,
         adds: bool,
-        said: &Value,
-    ) -> Outcome {
-        let routers = kind("routers").ok_or_else(super::nothing_there)?;
-        let router = self.find(routers, who, id)?;
-        let said = items(&said["router"]["routes"]);
+        spec: &Value,
+    ) -> ApiResult {
+        let routers = kind("routers").ok_or_else(super::no_route)?;
+        let router = self.find(routers, caller, id)?;
+        let spec = items(&spec["router"]["routes"]);
         let mut routes = items(&router["routes"]).to_vec();
-        routes.retain(|route| !said.contains(route));
+        routes.retain(|route| !spec.contains(route));
         if adds {
-            routes.extend_from_slice(said);
+            routes.extend_from_slice(spec);
         }
-        let mut changed = self.update("routers", who, id, &json!({ "routes": routes }))?;
-        // Only this call tells all that Neutron keeps of a router.
+        let mut changed = self.update("routers", caller, id, &json!({ "routes": routes }))?;
+        // Neutron exposes these internal router fields only in this response.
         merge(
             &mut changed,
             &json!({
@@ -87,70 +94,79 @@ impl Network {
                 "enable_default_route_bfd": false,
             }),
         );
-        told("router", changed)
+        ok_response("router", changed)
     }
 }
 
-/// Segments beyond the one that every network has.
-pub(super) fn segments(network: &mut Network, call: &Call, path: &[&str]) -> Outcome {
+/// Handles segment requests. Only segments added after a network's creation can be updated or
+/// deleted.
+pub(super) fn handle_segments(
+    network: &mut Network,
+    request: &ApiRequest,
+    path: &[&str],
+) -> ApiResult {
     let missing = |id: &str| {
-        refused(
+        error_response(
             404,
             "SegmentNotFound",
             format!("Segment {id} could not be found."),
         )
     };
-    let all = network.segments(&call.who);
-    let said = &call.body["segment"];
-    match (call.method.as_str(), path) {
+    let all = network.segments(&request.caller);
+    let spec = &request.body["segment"];
+    match (request.method.as_str(), path) {
         ("GET", []) => {
-            let of = call.asked("network_id");
-            let asked: Vec<&str> = call
+            let network_id = request.query_param("network_id");
+            let requested: Vec<&str> = request
                 .query
                 .iter()
                 .filter(|(name, _)| name == "id")
                 .map(|(_, id)| id.as_str())
                 .collect();
-            let fits = |segment: &&Value| {
-                of.is_none_or(|of| segment["network_id"] == of)
-                    && (asked.is_empty() || asked.contains(&text(&segment["id"])))
-                    && call
-                        .asked("name")
+            let is_match = |segment: &&Value| {
+                network_id.is_none_or(|network_id| segment["network_id"] == network_id)
+                    && (requested.is_empty() || requested.contains(&text(&segment["id"])))
+                    && request
+                        .query_param("name")
                         .is_none_or(|name| segment["name"] == name)
-                    && call.asked("marker").is_none()
+                    && request.query_param("marker").is_none()
             };
-            told(
+            ok_response(
                 "segments",
-                items(&all).iter().filter(fits).cloned().collect::<Value>(),
+                items(&all)
+                    .iter()
+                    .filter(is_match)
+                    .cloned()
+                    .collect::<Value>(),
             )
         }
         ("POST", []) => {
-            let mut made = json!({ "name": null, "description": "", "physical_network": null, "segmentation_id": 2000 });
-            merge(&mut made, said);
+            let mut created = json!({ "name": null, "description": "", "physical_network": null, "segmentation_id": 2000 });
+            merge(&mut created, spec);
             let time = now();
             merge(
-                &mut made,
+                &mut created,
                 &json!({ "id": new_id(), "created_at": time, "updated_at": time, "revision_number": 0 }),
             );
-            crate::call::answered(201, "segment", network.segments.add(made))
+            crate::api::json_response(201, "segment", network.segments.add(created))
         }
         (method, [id]) => match (method, network.segments.get(id).cloned()) {
-            ("GET", _) => match items(&all).iter().find(|one| one["id"] == *id) {
-                Some(segment) => told("segment", segment.clone()),
+            ("GET", _) => match items(&all).iter().find(|item| item["id"] == *id) {
+                Some(segment) => ok_response("segment", segment.clone()),
                 None => Err(missing(id)),
             },
             (_, None) => Err(missing(id)),
             ("PUT", Some(mut segment)) => {
-                merge(&mut segment, said);
+                merge(&mut segment, spec);
                 let count = segment["revision_number"].as_u64().unwrap_or_default();
                 segment["revision_number"] = (count + 1).into();
-                told("segment", network.segments.add(segment))
+                ok_response("segment", network.segments.add(segment))
             }
             (_, Some(_)) => {
                 network.segments.remove(id);
-                Ok(Answer::empty(204))
+                Ok(ApiResponse::empty(204))
             }
         },
-        _ => Err(super::nothing_there()),
+        _ => Err(super::no_route()),
     }
 }

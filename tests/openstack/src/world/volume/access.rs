@@ -1,71 +1,71 @@
-//! Which projects may use a volume type that isn't everybody's.
+//! Project access lists of private volume types.
 
 use serde_json::{Value, json};
 
 use crate::{
-    call::{Answer, Call, Outcome, Who, told},
+    api::{ApiRequest, ApiResponse, ApiResult, Caller, ok_response},
     table::{Table, items, text},
-    world::compute::refusal::{bad, nothing_there, refused},
+    world::compute::errors::{bad_request, error_response, no_route},
 };
 
-/// Whether the caller sees a type at all.
-pub(super) fn visible(who: &Who, kind: &Value) -> bool {
-    let given = || {
+/// Returns whether the caller can see the volume type.
+pub(super) fn is_visible(caller: &Caller, kind: &Value) -> bool {
+    let granted = || {
         items(&kind["projects"])
             .iter()
-            .any(|one| *one == *who.project)
+            .any(|item| *item == *caller.project)
     };
-    who.admin || kind["is_public"] == true || given()
+    caller.admin || kind["is_public"] == true || granted()
 }
 
-/// `…/os-volume-type-access`
-pub(super) fn list(call: &Call, kind: &Value) -> Outcome {
-    if !call.who.admin {
+/// Handles `GET …/os-volume-type-access`.
+pub(super) fn list(request: &ApiRequest, kind: &Value) -> ApiResult {
+    if !request.caller.admin {
         let text = "Policy doesn't allow volume_extension:volume_type_access:get_all_for_type to be performed.";
-        return Err(refused(403, text));
+        return Err(error_response(403, text));
     }
     if kind["is_public"] == true {
-        return Err(refused(
+        return Err(error_response(
             404,
             "Access list not available for public volume types.",
         ));
     }
     let projects = items(&kind["projects"]).iter();
-    let given = projects.map(|one| json!({ "volume_type_id": kind["id"], "project_id": one }));
-    told("volume_type_access", given.collect::<Value>())
+    let granted = projects.map(|item| json!({ "volume_type_id": kind["id"], "project_id": item }));
+    ok_response("volume_type_access", granted.collect::<Value>())
 }
 
-/// `…/action`
-pub(super) fn change(types: &mut Table, call: &Call, kind: &Value) -> Outcome {
+/// Handles `POST …/action`, which grants or revokes a project's access.
+pub(super) fn handle_action(types: &mut Table, request: &ApiRequest, kind: &Value) -> ApiResult {
     let mut projects = items(&kind["projects"]).to_vec();
-    let said = call.body.as_object().and_then(|body| body.iter().next());
-    let Some((act, said)) = said else {
-        return Err(nothing_there());
+    let args = request.body.as_object().and_then(|body| body.iter().next());
+    let Some((action, args)) = args else {
+        return Err(no_route());
     };
-    let project = &said["project"];
+    let project = &args["project"];
     let has = projects.contains(project);
     let pair = format!("{} / {} combination", text(&kind["id"]), text(project));
-    match (act.as_str(), has) {
+    match (action.as_str(), has) {
         ("addProjectAccess" | "removeProjectAccess", _) if kind["is_public"] == true => {
             let text = "Invalid volume type: Type access modification is not applicable to public volume type.";
-            return Err(bad(text));
+            return Err(bad_request(text));
         }
         ("addProjectAccess", false) => projects.push(project.clone()),
         ("addProjectAccess", true) => {
-            return Err(refused(
+            return Err(error_response(
                 409,
                 format!("Volume type access for {pair} already exists."),
             ));
         }
-        ("removeProjectAccess", true) => projects.retain(|one| one != project),
+        ("removeProjectAccess", true) => projects.retain(|item| item != project),
         ("removeProjectAccess", false) => {
-            return Err(refused(
+            return Err(error_response(
                 404,
                 format!("Volume type access not found for {pair}."),
             ));
         }
-        _ => return Err(bad(format!("There is no such action: {act}"))),
+        _ => return Err(bad_request(format!("There is no such action: {action}"))),
     }
     types.set(text(&kind["id"]), &json!({ "projects": projects }));
-    Ok(Answer::empty(202))
+    Ok(ApiResponse::empty(202))
 }

@@ -1,31 +1,31 @@
-//! What holds a volume: servers, and whoever asks for an attachment.
+//! Volume attachments, created by Nova or through the attachments API.
 
 use serde_json::{Value, json};
 
-use super::volumes::{find, turn};
+use super::volumes::{apply_changes, find};
 use crate::{
-    call::{Answer, Call, Outcome, Who, told},
+    api::{ApiRequest, ApiResponse, ApiResult, Caller, ok_response},
     table::{items, text},
     time::{new_id, now_in_micros},
     world::{
         World,
-        compute::refusal::{bad, nothing_there, refused},
+        compute::errors::{bad_request, error_response, no_route},
     },
 };
 
-/// Holds a volume for a server; the attachment's id.
+/// Reserves a volume for a server and returns the attachment ID.
 pub(crate) fn reserve(
     world: &mut World,
-    who: &Who,
+    caller: &Caller,
     id: &str,
     server: &str,
-) -> Result<String, Box<Answer>> {
-    let volume = find(world, who, id)?;
+) -> Result<String, Box<ApiResponse>> {
+    let volume = find(world, caller, id)?;
     let status = text(&volume["status"]);
     let shared = volume["multiattach"] == true && status == "in-use";
-    // A volume that a new server is made with is reserved while it is still being made.
+    // A volume created for a new server is reserved before its creation has finished.
     if !shared && !["available", "creating", "downloading"].contains(&status) {
-        return Err(not_free(world, id, status));
+        return Err(not_reservable(world, id, status));
     }
     let attachment = new_id();
     world.volumes.attachments.add(json!({
@@ -33,128 +33,138 @@ pub(crate) fn reserve(
         "attach_mode": "null", "connection_info": {}, "project_id": volume["project_id"],
     }));
     if ["available", "in-use"].contains(&status) {
-        turn(world, id, &json!({ "status": "reserved" }));
+        apply_changes(world, id, &json!({ "status": "reserved" }));
     }
     Ok(attachment)
 }
 
-/// A volume that no server can have as long as it is in this state.
-pub(crate) fn not_free(world: &World, id: &str, status: &str) -> Box<Answer> {
-    let free = match world.volumes.is_shared(id) {
+/// Builds the error for a volume that cannot be reserved in its current status.
+pub(crate) fn not_reservable(world: &World, id: &str, status: &str) -> Box<ApiResponse> {
+    let allowed = match world.volumes.is_multiattach(id) {
         true => "available or in-use or downloading",
         false => "available or downloading",
     };
-    bad(format!(
-        "Invalid volume: Volume {id} status must be {free} to reserve, but the current status is {status}."
+    bad_request(format!(
+        "Invalid volume: Volume {id} status must be {allowed} to reserve, but the current status is {status}."
     ))
 }
 
-/// The volume is in use from now on.
-pub(crate) fn attached(world: &mut World, id: &str, attachment: &str, server: &str, device: &str) {
+/// Completes an attachment and sets the volume to `in-use`.
+pub(crate) fn complete_attachment(
+    world: &mut World,
+    id: &str,
+    attachment: &str,
+    server: &str,
+    device: &str,
+) {
     let time = now_in_micros();
     let Some(volume) = world.volumes.volumes.get(id) else {
         return;
     };
     let mut all = items(&volume["attachments"]).to_vec();
-    if all.iter().any(|one| one["attachment_id"] == attachment) {
+    if all.iter().any(|item| item["attachment_id"] == attachment) {
         return;
     }
     all.push(json!({
         "id": id, "attachment_id": attachment, "volume_id": id, "server_id": server, "host_name": null, "device": device,
         "attached_at": time,
     }));
-    turn(
+    apply_changes(
         world,
         id,
         &json!({ "attachments": all, "status": "in-use" }),
     );
-    let held = json!({ "status": "attached", "attached_at": time, "attach_mode": "rw" });
-    world.volumes.attachments.set(attachment, &held);
+    let changes = json!({ "status": "attached", "attached_at": time, "attach_mode": "rw" });
+    world.volumes.attachments.set(attachment, &changes);
 }
 
-/// A server is about to let go of a volume.
-pub(crate) fn detaching(world: &mut World, id: &str) {
-    turn(world, id, &json!({ "status": "detaching" }));
+/// Sets the volume's status to `detaching`.
+pub(crate) fn begin_detach(world: &mut World, id: &str) {
+    apply_changes(world, id, &json!({ "status": "detaching" }));
 }
 
-/// Ends an attachment; without another the volume is available again.
+/// Removes an attachment. The volume becomes `available` once no attachment remains.
 pub(crate) fn detach(world: &mut World, id: &str, attachment: &str) {
     world.volumes.attachments.remove(attachment);
     let Some(volume) = world.volumes.volumes.get(id) else {
         return;
     };
-    let mut left = items(&volume["attachments"]).to_vec();
-    left.retain(|one| one["attachment_id"] != attachment);
-    let held = world.volumes.attachments.of("volume_id", id);
-    let held: Vec<&str> = held.map(|one| text(&one["status"])).collect();
+    let mut remaining = items(&volume["attachments"]).to_vec();
+    remaining.retain(|item| item["attachment_id"] != attachment);
+    let statuses = world.volumes.attachments.filter_by("volume_id", id);
+    let statuses: Vec<&str> = statuses.map(|item| text(&item["status"])).collect();
     let status = match text(&volume["status"]) {
-        _ if held.contains(&"attached") => "in-use",
-        _ if !held.is_empty() => "reserved",
+        _ if statuses.contains(&"attached") => "in-use",
+        _ if !statuses.is_empty() => "reserved",
         status @ ("error" | "deleting" | "creating") => status,
         _ => "available",
     };
-    let changes = json!({ "attachments": left, "status": status });
-    turn(world, id, &changes);
+    let changes = json!({ "attachments": remaining, "status": status });
+    apply_changes(world, id, &changes);
 }
 
-pub(super) fn answer(world: &mut World, call: &Call, path: &[&str]) -> Outcome {
-    if call.version < 27 {
-        return Err(refused(404, "The resource could not be found."));
+pub(super) fn handle(world: &mut World, request: &ApiRequest, path: &[&str]) -> ApiResult {
+    if request.version < 27 {
+        return Err(error_response(404, "The resource could not be found."));
     }
-    let who = &call.who;
-    match (call.method.as_str(), path) {
+    let caller = &request.caller;
+    match (request.method.as_str(), path) {
         ("GET", [] | ["detail"]) => {
-            let own = world.volumes.attachments.all().filter(|one| who.owns(one));
-            let shown = own.map(|one| match path {
+            let own = world
+                .volumes
+                .attachments
+                .all()
+                .filter(|item| caller.owns(item));
+            let rendered = own.map(|item| match path {
                 [] => json!({
-                    "id": one["id"], "volume_id": one["volume_id"], "instance": one["instance"], "status": one["status"],
+                    "id": item["id"], "volume_id": item["volume_id"], "instance": item["instance"], "status": item["status"],
                 }),
-                _ => show(one),
+                _ => render(item),
             });
-            told("attachments", shown.collect::<Value>())
+            ok_response("attachments", rendered.collect::<Value>())
         }
         ("POST", []) => {
-            let said = &call.body["attachment"];
-            let volume = text(&said["volume_uuid"]);
-            let server = text(&said["instance_uuid"]).to_owned();
-            let id = reserve(world, who, volume, &server)?;
-            told("attachment", world.volumes.attachments.get(&id).map(show))
+            let spec = &request.body["attachment"];
+            let volume = text(&spec["volume_uuid"]);
+            let server = text(&spec["instance_uuid"]).to_owned();
+            let id = reserve(world, caller, volume, &server)?;
+            ok_response("attachment", world.volumes.attachments.get(&id).map(render))
         }
         (method, [id, rest @ ..]) => {
             let found = world
                 .volumes
                 .attachments
                 .get(id)
-                .filter(|one| who.owns(one));
+                .filter(|item| caller.owns(item));
             let Some(found) = found.cloned() else {
                 let text = format!(
                     "Volume attachment could not be found with filter: attachment_id = {id}."
                 );
-                return Err(refused(404, text));
+                return Err(error_response(404, text));
             };
             let volume = text(&found["volume_id"]);
             match (method, rest) {
-                ("GET", []) => told("attachment", show(&found)),
-                ("PUT", []) => told("attachment", show(&found)),
+                ("GET", []) => ok_response("attachment", render(&found)),
+                ("PUT", []) => ok_response("attachment", render(&found)),
                 ("POST", ["action"]) => {
-                    attached(world, volume, id, text(&found["instance"]), "/dev/vdb");
-                    Ok(Answer::empty(204))
+                    complete_attachment(world, volume, id, text(&found["instance"]), "/dev/vdb");
+                    Ok(ApiResponse::empty(204))
                 }
                 ("DELETE", []) => {
                     detach(world, volume, id);
-                    told("attachments", json!([]))
+                    ok_response("attachments", json!([]))
                 }
-                _ => Err(nothing_there()),
+                _ => Err(no_route()),
             }
         }
-        _ => Err(nothing_there()),
+        _ => Err(no_route()),
     }
 }
 
-fn show(attachment: &Value) -> Value {
-    let mut shown = attachment.clone();
-    if let Some(fields) = shown.as_object_mut() {
+fn render(attachment: &Value) -> Value {
+    let mut rendered = attachment.clone();
+    if let Some(fields) = rendered.as_object_mut() {
         fields.shift_remove("project_id");
     }
-    shown
+    rendered
 }

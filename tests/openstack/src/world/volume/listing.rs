@@ -1,15 +1,15 @@
-//! Lists of volumes and snapshots: filters and pages.
+//! Volume and snapshot listings, with filtering and pagination.
 
 use serde_json::{Value, json};
 
 use crate::{
-    call::{Answer, Call},
-    table::{text, written},
-    world::compute::refusal::{bad, refused},
+    api::{ApiRequest, ApiResponse},
+    table::{text, to_query_value},
+    world::compute::errors::{bad_request, error_response},
 };
 
-/// What a query says that is no filter.
-const MANNERS: [&str; 8] = [
+/// Query parameters that are not filters.
+const NON_FILTER_PARAMS: [&str; 8] = [
     "all_tenants",
     "limit",
     "marker",
@@ -20,23 +20,28 @@ const MANNERS: [&str; 8] = [
     "with_count",
 ];
 
-/// The objects that the caller asks for, the newest first.
-pub(super) fn chosen<'a>(
-    call: &Call,
+/// Returns the objects that match the request's filters, newest first.
+pub(super) fn filter_objects<'a>(
+    request: &ApiRequest,
     objects: impl DoubleEndedIterator<Item = &'a Value>,
 ) -> Vec<&'a Value> {
-    let everybody = call.who.admin && call.asked("all_tenants").is_some_and(|word| word != "0");
-    let mine = |object: &&Value| everybody || object["project_id"] == call.who.project.as_str();
+    let all_projects = request.caller.admin
+        && request
+            .query_param("all_tenants")
+            .is_some_and(|word| word != "0");
+    let is_visible =
+        |object: &&Value| all_projects || object["project_id"] == request.caller.project.as_str();
     let matches = |object: &&Value| {
-        call.query
+        request
+            .query
             .iter()
-            .all(|(name, wanted)| is(object, name, wanted))
+            .all(|(name, wanted)| matches_filter(object, name, wanted))
     };
-    objects.rev().filter(mine).filter(matches).collect()
+    objects.rev().filter(is_visible).filter(matches).collect()
 }
 
-fn is(object: &Value, name: &str, wanted: &str) -> bool {
-    if MANNERS.contains(&name) {
+fn matches_filter(object: &Value, name: &str, wanted: &str) -> bool {
+    if NON_FILTER_PARAMS.contains(&name) {
         return true;
     }
     if name == "metadata" {
@@ -52,46 +57,46 @@ fn is(object: &Value, name: &str, wanted: &str) -> bool {
     match &object[name] {
         Value::Bool(flag) => flag.to_string() == wanted.to_lowercase(),
         Value::Null => object.get(name).is_none(),
-        other => written(other) == wanted,
+        other => to_query_value(other) == wanted,
     }
 }
 
-/// One page, with the link to the next.
-pub(super) fn page(
-    call: &Call,
+/// Builds the response for the requested page, with a link to the next page if this page is full.
+pub(super) fn paginate(
+    request: &ApiRequest,
     url: &str,
-    many: &str,
+    plural: &str,
     objects: Vec<&Value>,
     show: impl Fn(&Value) -> Value,
-) -> Result<Answer, Box<Answer>> {
+) -> Result<ApiResponse, Box<ApiResponse>> {
     let count = objects.len();
-    let number = |name: &str| match call.asked(name).map(str::parse::<usize>) {
+    let number = |name: &str| match request.query_param(name).map(str::parse::<usize>) {
         None => Ok(None),
         Some(Ok(number)) => Ok(Some(number)),
-        Some(Err(_)) => Err(bad(format!("{name} param must be an integer"))),
+        Some(Err(_)) => Err(bad_request(format!("{name} param must be an integer"))),
     };
     let mut start = number("offset")?.unwrap_or(0);
-    if let Some(marker) = call.asked("marker") {
+    if let Some(marker) = request.query_param("marker") {
         let at = objects.iter().position(|object| object["id"] == marker);
-        start +=
-            1 + at.ok_or_else(|| refused(404, format!("Volume {marker} could not be found.")))?;
+        start += 1 + at
+            .ok_or_else(|| error_response(404, format!("Volume {marker} could not be found.")))?;
     }
     let limit = number("limit")?.unwrap_or(1000);
     let page: Vec<&Value> = objects.into_iter().skip(start).take(limit).collect();
-    let mut body = json!({ many: page.iter().map(|object| show(object)).collect::<Value>() });
+    let mut body = json!({ plural: page.iter().map(|object| show(object)).collect::<Value>() });
     if let Some(last) = page.last()
         && page.len() == limit
     {
-        let rest = call.query_after(text(&last["id"]));
-        let href = format!("{url}/volume/{}?{rest}", call.path.join("/"));
-        body[format!("{many}_links")] = json!([{ "rel": "next", "href": href }]);
+        let rest = request.query_with_marker(text(&last["id"]));
+        let href = format!("{url}/volume/{}?{rest}", request.path.join("/"));
+        body[format!("{plural}_links")] = json!([{ "rel": "next", "href": href }]);
     }
-    if call.version >= 45
-        && call
-            .asked("with_count")
+    if request.version >= 45
+        && request
+            .query_param("with_count")
             .is_some_and(|word| word.eq_ignore_ascii_case("true"))
     {
         body["count"] = count.into();
     }
-    Ok(Answer::new(200, body))
+    Ok(ApiResponse::new(200, body))
 }

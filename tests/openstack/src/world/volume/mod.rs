@@ -1,4 +1,4 @@
-//! Cinder: versions, and which file knows what.
+//! Fake Cinder: microversion negotiation and request routing.
 
 mod access;
 mod actions;
@@ -12,21 +12,22 @@ mod volumes;
 use serde_json::{Value, json};
 
 use crate::{
-    call::{Answer, Call, Outcome, Who, told},
+    api::{ApiRequest, ApiResponse, ApiResult, Caller, ok_response},
     quota::Quotas,
     table::{Table, items, text},
     world::{
         World,
-        compute::refusal::{nothing_there, refused},
+        compute::errors::{error_response, no_route},
     },
 };
-pub(crate) use attachments::{attached, detach, detaching, not_free, reserve};
+pub(crate) use attachments::{begin_detach, complete_attachment, detach, not_reservable, reserve};
 pub(crate) use volumes::{create, remove};
 
-/// The newest microversion, 3.71.
-const NEWEST: u32 = 71;
+/// Highest supported microversion (3.71).
+const MAX_MICROVERSION: u32 = 71;
 
-/// All of Cinder's objects. They have a `project_id`, which is shown under another name.
+/// Cinder's state. Objects store their owner as `project_id`, which responses expose under an
+/// extension name.
 #[derive(Debug, Default)]
 pub(crate) struct Volumes {
     volumes: Table,
@@ -34,7 +35,7 @@ pub(crate) struct Volumes {
     types: Table,
     attachments: Table,
     specs: Table,
-    /// By the volume types that they are of.
+    /// Encryption settings, keyed by volume type ID.
     encryptions: Table,
     quotas: Quotas,
 }
@@ -49,12 +50,13 @@ impl Volumes {
         all["encryptions"] = self.encryptions.list();
     }
 
-    /// Whether a new server can have the volume; else its state, if it is there at all.
-    pub(crate) fn usable(&self, who: &Who, id: &str) -> Result<(), Option<String>> {
+    /// Checks whether a volume can be attached. The error holds the volume's status, or `None` if
+    /// the volume was not found.
+    pub(crate) fn check_attachable(&self, caller: &Caller, id: &str) -> Result<(), Option<String>> {
         let volume = self
             .volumes
             .get(id)
-            .filter(|volume| who.owns(volume))
+            .filter(|volume| caller.owns(volume))
             .ok_or(None)?;
         let status = text(&volume["status"]);
         if status == "available" || (status == "in-use" && volume["multiattach"] == true) {
@@ -63,22 +65,22 @@ impl Volumes {
         Err(Some(status.to_owned()))
     }
 
-    /// Whether several servers may have a volume.
-    pub(crate) fn is_shared(&self, id: &str) -> bool {
+    /// Returns whether the volume can be attached to several servers.
+    pub(crate) fn is_multiattach(&self, id: &str) -> bool {
         let volume = self.volumes.get(id);
         volume.is_some_and(|volume| volume["multiattach"] == true)
     }
 
-    /// The servers that have a volume.
-    pub(crate) fn users(&self, id: &str) -> String {
-        let held = self
+    /// Returns the IDs of the servers attached to a volume, separated by commas.
+    pub(crate) fn attached_servers(&self, id: &str) -> String {
+        let attachments = self
             .volumes
             .get(id)
             .map(|volume| items(&volume["attachments"]));
-        let servers = held
+        let servers = attachments
             .unwrap_or_default()
             .iter()
-            .map(|one| text(&one["server_id"]));
+            .map(|item| text(&item["server_id"]));
         servers.collect::<Vec<_>>().join(", ")
     }
 
@@ -86,7 +88,7 @@ impl Volumes {
         self.snapshots.get(id).is_some()
     }
 
-    /// The state of a volume; `error` for one that isn't there.
+    /// Returns a volume's status, or `error` if the volume does not exist.
     pub(crate) fn status(&self, id: &str) -> String {
         self.volumes
             .get(id)
@@ -95,29 +97,29 @@ impl Volumes {
     }
 }
 
-fn version(call: &Call) -> Result<u32, Box<Answer>> {
-    let header = call
+fn requested_microversion(request: &ApiRequest) -> Result<u32, Box<ApiResponse>> {
+    let header = request
         .headers
         .get("openstack-api-version")
         .and_then(|value| value.to_str().ok());
-    let asked = header.and_then(|value| {
+    let requested = header.and_then(|value| {
         let mut services = value
             .split(',')
-            .filter_map(|one| one.trim().split_once(' '));
+            .filter_map(|item| item.trim().split_once(' '));
         services
             .find(|(service, _)| *service == "volume")
             .map(|(_, version)| version.trim())
     });
-    match asked {
+    match requested {
         None => Ok(0),
-        Some("latest") => Ok(NEWEST),
-        Some(asked) => {
-            let minor = asked
+        Some("latest") => Ok(MAX_MICROVERSION),
+        Some(requested) => {
+            let minor = requested
                 .strip_prefix("3.")
                 .and_then(|minor| minor.parse().ok());
-            minor.filter(|minor| *minor <= NEWEST).ok_or_else(|| {
-                let text = format!("Version {asked} is not supported by the API. Minimum is 3.0 and maximum is 3.{NEWEST}.");
-                refused(406, text)
+            minor.filter(|minor| *minor <= MAX_MICROVERSION).ok_or_else(|| {
+                let text = format!("Version {requested} is not supported by the API. Minimum is 3.0 and maximum is 3.{MAX_MICROVERSION}.");
+                error_response(406, text)
             })
         }
     }
@@ -125,7 +127,7 @@ fn version(call: &Call) -> Result<u32, Box<Answer>> {
 
 fn versions(url: &str) -> Value {
     json!([{
-        "id": "v3.0", "status": "CURRENT", "version": format!("3.{NEWEST}"), "min_version": "3.0",
+        "id": "v3.0", "status": "CURRENT", "version": format!("3.{MAX_MICROVERSION}"), "min_version": "3.0",
         "updated": "2023-08-31T00:00:00Z",
         "links": [
             { "rel": "describedby", "type": "text/html", "href": "https://docs.openstack.org/" },
@@ -135,76 +137,77 @@ fn versions(url: &str) -> Value {
     }])
 }
 
-pub(crate) fn answer(world: &mut World, mut call: Call) -> Outcome {
-    let (method, path) = call.route();
+pub(crate) fn handle(world: &mut World, mut request: ApiRequest) -> ApiResult {
+    let (method, path) = request.route();
     if let ("GET", [] | ["v3"]) = (method, path.as_slice()) {
         let status = if path.is_empty() { 300 } else { 200 };
-        return Ok(Answer::new(
+        return Ok(ApiResponse::new(
             status,
             json!({ "versions": versions(&world.url) }),
         ));
     }
-    call.who = world.identity.who(&world.url, &call)?;
-    call.version = version(&call)?;
-    let version = format!("volume 3.{}", call.version);
-    let headers = |answer: Answer| {
-        answer
-            .with("openstack-api-version", version.clone())
-            .with("vary", "OpenStack-API-Version")
+    request.caller = world.identity.authenticate(&world.url, &request)?;
+    request.version = requested_microversion(&request)?;
+    let version = format!("volume 3.{}", request.version);
+    let headers = |response: ApiResponse| {
+        response
+            .with_header("openstack-api-version", version.clone())
+            .with_header("vary", "OpenStack-API-Version")
     };
-    match routed(world, &call) {
-        Ok(answer) => Ok(headers(answer)),
-        Err(refusal) => Err(Box::new(headers(*refusal))),
+    match dispatch(world, &request) {
+        Ok(response) => Ok(headers(response)),
+        Err(error) => Err(Box::new(headers(*error))),
     }
 }
 
-fn routed(world: &mut World, call: &Call) -> Outcome {
-    let (method, path) = call.route();
-    // The project may stand in the path, as in older catalogs.
+fn dispatch(world: &mut World, request: &ApiRequest) -> ApiResult {
+    let (method, path) = request.route();
+    // Older service catalogs include the project ID in the path.
     let path = match path.as_slice() {
-        ["v3", project, path @ ..] if *project == call.who.project => path,
+        ["v3", project, path @ ..] if *project == request.caller.project => path,
         ["v3", path @ ..] => path,
-        _ => return Err(nothing_there()),
+        _ => return Err(no_route()),
     };
     match (method, path) {
-        (_, ["volumes", rest @ ..]) => volumes::answer(world, call, rest),
-        (_, ["snapshots", rest @ ..]) => snapshots::answer(world, call, rest),
-        (_, ["types", rest @ ..]) => types::answer(world, call, rest),
-        (_, ["attachments", rest @ ..]) => attachments::answer(world, call, rest),
-        ("GET", ["backups"] | ["backups", "detail"]) => told("backups", json!([])),
-        // Backups are not modelled: any id restores at once, and only the journal shows it.
+        (_, ["volumes", rest @ ..]) => volumes::handle(world, request, rest),
+        (_, ["snapshots", rest @ ..]) => snapshots::handle(world, request, rest),
+        (_, ["types", rest @ ..]) => types::handle(world, request, rest),
+        (_, ["attachments", rest @ ..]) => attachments::handle(world, request, rest),
+        ("GET", ["backups"] | ["backups", "detail"]) => ok_response("backups", json!([])),
+        // Backups are not modelled: a restore succeeds immediately for any ID and is visible only
+        // in the journal.
         ("POST", ["backups", backup, "restore"]) => {
-            let volume = &call.body["restore"]["volume_id"];
+            let volume = &request.body["restore"]["volume_id"];
             let restore = json!({ "backup_id": backup, "volume_id": volume });
-            Ok(Answer::new(202, json!({ "restore": restore })))
+            Ok(ApiResponse::new(202, json!({ "restore": restore })))
         }
-        (_, ["qos-specs", rest @ ..]) => qos::specs(world, call, rest),
-        (_, ["os-quota-sets", project]) if call.who.admin => {
+        (_, ["qos-specs", rest @ ..]) => qos::handle_specs(world, request, rest),
+        (_, ["os-quota-sets", project]) if request.caller.admin => {
             let quotas = &mut world.volumes.quotas;
-            if call.method == "PUT" {
-                quotas.put(project, &call.body["quota_set"]);
-            } else if call.method == "DELETE" {
-                quotas.forget(project);
-                return Ok(Answer::empty(200));
+            if request.method == "PUT" {
+                quotas.put(project, &request.body["quota_set"]);
+            } else if request.method == "DELETE" {
+                quotas.reset(project);
+                return Ok(ApiResponse::empty(200));
             }
-            let mut quota = quotas.of(quota(), project);
-            if call.method == "GET" {
+            let mut quota = quotas.effective(default_quota(), project);
+            if request.method == "GET" {
                 quota["id"] = (*project).into();
             }
-            told("quota_set", quota)
+            ok_response("quota_set", quota)
         }
-        ("GET", ["limits"]) => told("limits", limits(world, call)),
-        ("GET", ["os-availability-zone"]) => told(
+        ("GET", ["limits"]) => ok_response("limits", limits(world, request)),
+        ("GET", ["os-availability-zone"]) => ok_response(
             "availabilityZoneInfo",
             json!([{ "zoneName": "nova", "zoneState": { "available": true } }]),
         ),
-        ("GET", ["extensions"]) => told("extensions", json!([])),
-        _ => Err(nothing_there()),
+        ("GET", ["extensions"]) => ok_response("extensions", json!([])),
+        _ => Err(no_route()),
     }
 }
 
-/// What projects may usually have.
-fn quota() -> Value {
+/// Returns the default project quota.
+fn default_quota() -> Value {
     json!({
         "volumes": 100_000, "per_volume_gigabytes": -1, "snapshots": 100_000, "gigabytes": 100_000_000, "backups": 10,
         "backup_gigabytes": 1000, "volumes_fake": -1, "gigabytes_fake": -1, "snapshots_fake": -1, "volumes___DEFAULT__": -1,
@@ -212,10 +215,10 @@ fn quota() -> Value {
     })
 }
 
-fn limits(world: &World, call: &Call) -> Value {
+fn limits(world: &World, request: &ApiRequest) -> Value {
     let own = |table: &Table| -> Vec<u64> {
-        let own = table.of("project_id", &call.who.project);
-        own.map(|one| one["size"].as_u64().unwrap_or_default())
+        let own = table.filter_by("project_id", &request.caller.project);
+        own.map(|item| item["size"].as_u64().unwrap_or_default())
             .collect()
     };
     let volumes = own(&world.volumes.volumes);
@@ -231,10 +234,10 @@ fn limits(world: &World, call: &Call) -> Value {
     })
 }
 
-/// The two links that Cinder gives with an object.
-fn links(url: &str, many: &str, id: &str) -> Value {
+/// Returns the `self` and `bookmark` links of a Cinder object.
+fn links(url: &str, plural: &str, id: &str) -> Value {
     json!([
-        { "rel": "self", "href": format!("{url}/volume/v3/{many}/{id}") },
-        { "rel": "bookmark", "href": format!("{url}/volume/{many}/{id}") },
+        { "rel": "self", "href": format!("{url}/volume/v3/{plural}/{id}") },
+        { "rel": "bookmark", "href": format!("{url}/volume/{plural}/{id}") },
     ])
 }

@@ -1,162 +1,176 @@
-//! QoS specs, the volume types that they hold for, and how types are encrypted.
+//! QoS specs, their associations with volume types, and volume type encryption.
 
 use serde_json::{Value, json};
 
 use super::links;
 use crate::{
-    call::{Answer, Call, Outcome, told},
+    api::{ApiRequest, ApiResponse, ApiResult, ok_response},
     table::{merge, text},
     time::{new_id, now_in_micros},
     world::{
         World,
-        compute::refusal::{bad, nothing_there, refused},
+        compute::errors::{bad_request, error_response, no_route},
     },
 };
 
-/// What is said of specs beside their name, and who heeds them.
-fn keys(said: &Value) -> Value {
-    let mut keys = said.clone();
+/// Returns the key-value pairs of a QoS spec, excluding `name` and `consumer`.
+fn spec_values(spec: &Value) -> Value {
+    let mut keys = spec.clone();
     if let Some(keys) = keys.as_object_mut() {
         keys.retain(|name, _| name != "name" && name != "consumer");
     }
     keys
 }
 
-fn barred(act: &str) -> Box<Answer> {
-    refused(
+fn forbidden(action: &str) -> Box<ApiResponse> {
+    error_response(
         403,
-        format!("Policy doesn't allow volume_extension:{act} to be performed."),
+        format!("Policy doesn't allow volume_extension:{action} to be performed."),
     )
 }
 
-pub(super) fn specs(world: &mut World, call: &Call, path: &[&str]) -> Outcome {
-    if !call.who.admin {
-        return Err(barred("qos_specs_manage"));
+pub(super) fn handle_specs(world: &mut World, request: &ApiRequest, path: &[&str]) -> ApiResult {
+    if !request.caller.admin {
+        return Err(forbidden("qos_specs_manage"));
     }
     let (url, volumes) = (world.url.clone(), &mut world.volumes);
-    let said = &call.body["qos_specs"];
-    let (id, rest) = match (call.method.as_str(), path) {
-        ("GET", []) => return told("qos_specs", volumes.specs.list()),
+    let spec = &request.body["qos_specs"];
+    let (id, rest) = match (request.method.as_str(), path) {
+        ("GET", []) => return ok_response("qos_specs", volumes.specs.list()),
         ("POST", []) => {
-            let name = text(&said["name"]);
-            if volumes.specs.of("name", name).next().is_some() {
-                return Err(refused(409, format!("QoS Specs {name} already exists.")));
+            let name = text(&spec["name"]);
+            if volumes.specs.filter_by("name", name).next().is_some() {
+                return Err(error_response(
+                    409,
+                    format!("QoS Specs {name} already exists."),
+                ));
             }
-            let consumer = said["consumer"].as_str().unwrap_or("back-end");
-            let made = volumes.specs.add(json!({
-                "id": new_id(), "name": name, "consumer": consumer, "specs": keys(said),
+            let consumer = spec["consumer"].as_str().unwrap_or("back-end");
+            let created = volumes.specs.add(json!({
+                "id": new_id(), "name": name, "consumer": consumer, "specs": spec_values(spec),
             }));
-            let links = links(&url, "qos-specs", text(&made["id"]));
-            return Ok(Answer::new(
+            let links = links(&url, "qos-specs", text(&created["id"]));
+            return Ok(ApiResponse::new(
                 200,
-                json!({ "qos_specs": made, "links": links }),
+                json!({ "qos_specs": created, "links": links }),
             ));
         }
         (_, [id, rest @ ..]) => (*id, rest),
-        _ => return Err(nothing_there()),
+        _ => return Err(no_route()),
     };
     let Some(mut specs) = volumes.specs.get(id).cloned() else {
-        return Err(refused(404, format!("No such QoS spec {id}.")));
+        return Err(error_response(404, format!("No such QoS spec {id}.")));
     };
-    let kind = call.asked("vol_type_id").unwrap_or_default();
-    match (call.method.as_str(), rest) {
+    let kind = request.query_param("vol_type_id").unwrap_or_default();
+    match (request.method.as_str(), rest) {
         ("GET", []) => {
             let links = links(&url, "qos-specs", id);
-            Ok(Answer::new(
+            Ok(ApiResponse::new(
                 200,
                 json!({ "qos_specs": specs, "links": links }),
             ))
         }
         ("PUT", []) => {
-            merge(&mut specs["specs"], &keys(said));
-            if !said["consumer"].is_null() {
-                specs["consumer"] = said["consumer"].clone();
+            merge(&mut specs["specs"], &spec_values(spec));
+            if !spec["consumer"].is_null() {
+                specs["consumer"] = spec["consumer"].clone();
             }
             volumes.specs.add(specs);
-            told("qos_specs", said.clone())
+            ok_response("qos_specs", spec.clone())
         }
         ("PUT", ["delete_keys"]) => {
-            for key in crate::table::items(&call.body["keys"]) {
+            for key in crate::table::items(&request.body["keys"]) {
                 let keys = specs["specs"].as_object_mut();
                 if keys.and_then(|keys| keys.shift_remove(text(key))).is_none() {
                     let message = format!("QoS spec {id} has no spec with key {}.", text(key));
-                    return Err(refused(404, message));
+                    return Err(error_response(404, message));
                 }
             }
             volumes.specs.add(specs);
-            Ok(Answer::empty(202))
+            Ok(ApiResponse::empty(202))
         }
-        ("DELETE", []) if volumes.types.of("qos_specs_id", id).next().is_some() => {
-            Err(bad("Qos specs still in use."))
+        ("DELETE", []) if volumes.types.filter_by("qos_specs_id", id).next().is_some() => {
+            Err(bad_request("Qos specs still in use."))
         }
         ("DELETE", []) => {
             volumes.specs.remove(id);
-            Ok(Answer::empty(202))
+            Ok(ApiResponse::empty(202))
         }
         ("GET", ["associations"]) => {
-            let one = |kind: &Value| json!({ "association_type": "volume_type", "name": kind["name"], "id": kind["id"] });
-            let joined = volumes.types.of("qos_specs_id", id).map(one);
-            told("qos_associations", joined.collect::<Value>())
+            let association = |kind: &Value| json!({ "association_type": "volume_type", "name": kind["name"], "id": kind["id"] });
+            let associated = volumes.types.filter_by("qos_specs_id", id).map(association);
+            ok_response("qos_associations", associated.collect::<Value>())
         }
-        ("GET", [act @ ("associate" | "disassociate")]) => {
-            let joined = if *act == "associate" {
+        ("GET", [action @ ("associate" | "disassociate")]) => {
+            let associated = if *action == "associate" {
                 json!(id)
             } else {
                 Value::Null
             };
-            volumes.types.set(kind, &json!({ "qos_specs_id": joined }));
-            Ok(Answer::empty(202))
+            volumes
+                .types
+                .set(kind, &json!({ "qos_specs_id": associated }));
+            Ok(ApiResponse::empty(202))
         }
-        _ => Err(nothing_there()),
+        _ => Err(no_route()),
     }
 }
 
-/// The encryption of a volume type, which has one or none.
-pub(super) fn encryption(world: &mut World, call: &Call, kind: &str, own: Option<&str>) -> Outcome {
+/// Handles requests for a volume type's encryption settings. A type has at most a single encryption
+/// spec.
+pub(super) fn handle_encryption(
+    world: &mut World,
+    request: &ApiRequest,
+    kind: &str,
+    encryption_id: Option<&str>,
+) -> ApiResult {
     let table = &mut world.volumes.encryptions;
-    let there = table.get(kind).cloned();
+    let existing = table.get(kind).cloned();
     let missing = || {
         let message = format!("Volume type encryption for type {kind} does not exist.");
-        refused(404, message)
+        error_response(404, message)
     };
-    let said = &call.body["encryption"];
-    match (call.method.as_str(), there) {
-        ("GET", there) => {
-            let mut shown = there.unwrap_or_else(|| json!({}));
-            shown
+    let spec = &request.body["encryption"];
+    match (request.method.as_str(), existing) {
+        ("GET", existing) => {
+            let mut rendered = existing.unwrap_or_else(|| json!({}));
+            rendered
                 .as_object_mut()
                 .map(|fields| fields.shift_remove("id"));
-            Ok(Answer::new(200, shown))
+            Ok(ApiResponse::new(200, rendered))
         }
         ("POST", Some(_)) => {
             let message = format!("Volume type encryption for type {kind} already exists.");
-            Err(bad(message))
+            Err(bad_request(message))
         }
         ("POST", None) => {
-            let own = new_id();
-            let mut made = json!({
-                "id": kind, "encryption_id": own, "cipher": null, "key_size": null, "provider": null,
+            let encryption_id = new_id();
+            let mut created = json!({
+                "id": kind, "encryption_id": encryption_id, "cipher": null, "key_size": null, "provider": null,
                 "control_location": "front-end", "volume_type_id": kind, "deleted_at": null, "deleted": false,
                 "created_at": now_in_micros(), "updated_at": null,
             });
-            merge(&mut made, said);
-            table.add(made);
-            let mut told = said.clone();
+            merge(&mut created, spec);
+            table.add(created);
+            let mut body = spec.clone();
             merge(
-                &mut told,
-                &json!({ "volume_type_id": kind, "encryption_id": own }),
+                &mut body,
+                &json!({ "volume_type_id": kind, "encryption_id": encryption_id }),
             );
-            Ok(Answer::new(200, json!({ "encryption": told })))
+            Ok(ApiResponse::new(200, json!({ "encryption": body })))
         }
-        (method, Some(there)) if own.is_some_and(|own| there["encryption_id"] == own) => {
+        (method, Some(existing))
+            if encryption_id
+                .is_some_and(|encryption_id| existing["encryption_id"] == encryption_id) =>
+        {
             match method {
                 "PUT" => {
-                    table.set(kind, said);
-                    told("encryption", said.clone())
+                    table.set(kind, spec);
+                    ok_response("encryption", spec.clone())
                 }
                 _ => {
                     table.remove(kind);
-                    Ok(Answer::empty(202))
+                    Ok(ApiResponse::empty(202))
                 }
             }
         }

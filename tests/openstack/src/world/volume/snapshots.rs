@@ -4,44 +4,47 @@ use serde_json::{Value, json};
 
 use super::{listing, volumes::find};
 use crate::{
-    call::{Answer, Call, Outcome, answered, told},
+    api::{ApiRequest, ApiResponse, ApiResult, json_response, ok_response},
     table::{merge, text},
     time::{new_id, now_in_micros},
     world::{
         World,
-        compute::refusal::{bad, checked, nothing_there, refused},
+        compute::errors::{bad_request, error_response, no_route, validate_body},
     },
 };
 
-pub(super) fn answer(world: &mut World, call: &Call, path: &[&str]) -> Outcome {
-    match (call.method.as_str(), path) {
+pub(super) fn handle(world: &mut World, request: &ApiRequest, path: &[&str]) -> ApiResult {
+    match (request.method.as_str(), path) {
         ("GET", [] | ["detail"]) => {
-            let snapshots = listing::chosen(call, world.volumes.snapshots.all());
+            let snapshots = listing::filter_objects(request, world.volumes.snapshots.all());
             let detailed = !path.is_empty();
-            listing::page(call, &world.url, "snapshots", snapshots, |one| {
-                show(one, detailed)
+            listing::paginate(request, &world.url, "snapshots", snapshots, |item| {
+                render(item, detailed)
             })
         }
-        ("POST", []) => create(world, call),
+        ("POST", []) => create(world, request),
         (method, [id, rest @ ..]) => {
             let found = world
                 .volumes
                 .snapshots
                 .get(id)
-                .filter(|one| call.who.owns(one));
+                .filter(|item| request.caller.owns(item));
             let Some(found) = found.cloned() else {
-                return Err(refused(404, format!("Snapshot {id} could not be found.")));
+                return Err(error_response(
+                    404,
+                    format!("Snapshot {id} could not be found."),
+                ));
             };
             match (method, rest) {
-                ("GET", []) => told("snapshot", show(&found, true)),
+                ("GET", []) => ok_response("snapshot", render(&found, true)),
                 ("PUT", []) => {
-                    merge_words(world, call, id)?;
+                    update(world, request, id)?;
                     let changed = world.volumes.snapshots.get(id);
-                    told("snapshot", changed.map(|one| show(one, false)))
+                    ok_response("snapshot", changed.map(|item| render(item, false)))
                 }
                 ("DELETE", []) => {
                     if !["available", "error"].contains(&text(&found["status"])) {
-                        return Err(bad(
+                        return Err(bad_request(
                             "Invalid snapshot: Snapshot status must be available or error.",
                         ));
                     }
@@ -50,47 +53,48 @@ pub(super) fn answer(world: &mut World, call: &Call, path: &[&str]) -> Outcome {
                         .snapshots
                         .set(id, &json!({ "status": "deleting" }));
                     let id = (*id).to_owned();
-                    world.later(1, move |world| {
+                    world.schedule(1, move |world| {
                         world.volumes.snapshots.remove(&id);
                     });
-                    Ok(Answer::empty(202))
+                    Ok(ApiResponse::empty(202))
                 }
-                ("GET", ["metadata"]) => told("metadata", found["metadata"].clone()),
+                ("GET", ["metadata"]) => ok_response("metadata", found["metadata"].clone()),
                 ("POST" | "PUT", ["metadata"]) => {
                     let mut all = if method == "PUT" {
                         json!({})
                     } else {
                         found["metadata"].clone()
                     };
-                    merge(&mut all, &call.body["metadata"]);
+                    merge(&mut all, &request.body["metadata"]);
                     world.volumes.snapshots.set(id, &json!({ "metadata": all }));
-                    told("metadata", all)
+                    ok_response("metadata", all)
                 }
-                _ => Err(nothing_there()),
+                _ => Err(no_route()),
             }
         }
-        _ => Err(nothing_there()),
+        _ => Err(no_route()),
     }
 }
 
-fn show(snapshot: &Value, detailed: bool) -> Value {
-    let mut shown = snapshot.clone();
-    if let Some(fields) = shown.as_object_mut() {
+fn render(snapshot: &Value, detailed: bool) -> Value {
+    let mut rendered = snapshot.clone();
+    if let Some(fields) = rendered.as_object_mut() {
         fields.shift_remove("project_id");
     }
     if detailed {
-        shown["os-extended-snapshot-attributes:project_id"] = snapshot["project_id"].clone();
-        shown["os-extended-snapshot-attributes:progress"] = (if snapshot["status"] == "available" {
-            "100%"
-        } else {
-            "0%"
-        })
-        .into();
+        rendered["os-extended-snapshot-attributes:project_id"] = snapshot["project_id"].clone();
+        rendered["os-extended-snapshot-attributes:progress"] =
+            (if snapshot["status"] == "available" {
+                "100%"
+            } else {
+                "0%"
+            })
+            .into();
     }
-    shown
+    rendered
 }
 
-fn create(world: &mut World, call: &Call) -> Outcome {
+fn create(world: &mut World, request: &ApiRequest) -> ApiResult {
     let known = [
         "volume_id",
         "name",
@@ -100,41 +104,41 @@ fn create(world: &mut World, call: &Call) -> Outcome {
         "force",
         "metadata",
     ];
-    let said = checked(&call.body, "snapshot", &known[..1], &known)?;
-    let volume = find(world, &call.who, text(&said["volume_id"]))?;
+    let spec = validate_body(&request.body, "snapshot", &known[..1], &known)?;
+    let volume = find(world, &request.caller, text(&spec["volume_id"]))?;
 
-    let forced = said["force"] == true || call.version >= 66;
+    let forced = spec["force"] == true || request.version >= 66;
     let status = text(&volume["status"]);
     if status != "available" && !(forced && status == "in-use") {
-        return Err(bad(format!(
+        return Err(bad_request(format!(
             "Invalid volume: Volume {} status must be available, but current status is: {status}.",
             text(&volume["id"])
         )));
     }
     let id = new_id();
-    let made = world.volumes.snapshots.add(json!({
+    let created = world.volumes.snapshots.add(json!({
         "id": id,
-        "name": if said["name"].is_null() { said["display_name"].clone() } else { said["name"].clone() },
-        "description": said["description"],
+        "name": if spec["name"].is_null() { spec["display_name"].clone() } else { spec["name"].clone() },
+        "description": spec["description"],
         "volume_id": volume["id"],
         "status": "creating",
         "size": volume["size"],
-        "metadata": said["metadata"].as_object().map_or_else(|| json!({}), |all| all.clone().into()),
+        "metadata": spec["metadata"].as_object().map_or_else(|| json!({}), |all| all.clone().into()),
         "created_at": now_in_micros(),
         "updated_at": null,
-        "project_id": call.who.project,
+        "project_id": request.caller.project,
     }));
-    world.later(1, move |world| {
+    world.schedule(1, move |world| {
         let ready = json!({ "status": "available", "updated_at": now_in_micros() });
         world.volumes.snapshots.set(&id, &ready);
     });
-    answered(202, "snapshot", show(&made, false))
+    json_response(202, "snapshot", render(&created, false))
 }
 
-fn merge_words(world: &mut World, call: &Call, id: &str) -> Result<(), Box<Answer>> {
-    let said = checked(&call.body, "snapshot", &[], &["name", "description"])?;
+fn update(world: &mut World, request: &ApiRequest, id: &str) -> Result<(), Box<ApiResponse>> {
+    let spec = validate_body(&request.body, "snapshot", &[], &["name", "description"])?;
 
-    world.volumes.snapshots.set(id, said);
+    world.volumes.snapshots.set(id, spec);
     world
         .volumes
         .snapshots

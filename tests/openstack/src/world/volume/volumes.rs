@@ -4,154 +4,162 @@ use serde_json::{Value, json};
 
 use super::{access, actions, links, listing, types};
 use crate::{
-    call::{Answer, Call, Outcome, Who, answered, told},
-    table::{items, merge, python, text},
+    api::{ApiRequest, ApiResponse, ApiResult, Caller, json_response, ok_response},
+    table::{items, merge, python_repr, text},
     time::{new_id, now_in_micros},
     world::{
         World,
-        compute::refusal::{bad, checked, invalid, nothing_there, refused},
+        compute::errors::{bad_request, error_response, invalid_field, no_route, validate_body},
     },
 };
 
-/// The id of the service that has all volumes.
-const SERVICE: &str = "4f1cde0b-8ee5-4d1c-9d5c-6a3a2f0f9b7e";
+/// UUID of the volume service that hosts every volume.
+const SERVICE_UUID: &str = "4f1cde0b-8ee5-4d1c-9d5c-6a3a2f0f9b7e";
 
-pub(super) fn answer(world: &mut World, call: &Call, path: &[&str]) -> Outcome {
-    let who = &call.who;
-    match (call.method.as_str(), path) {
+pub(super) fn handle(world: &mut World, request: &ApiRequest, path: &[&str]) -> ApiResult {
+    let caller = &request.caller;
+    match (request.method.as_str(), path) {
         ("GET", [] | ["detail"]) => {
             let volumes = &world.volumes.volumes;
             let show = |volume: &Value| match path {
                 [] => json!({
                     "id": volume["id"], "name": volume["name"], "links": links(&world.url, "volumes", text(&volume["id"])),
                 }),
-                _ => show(&world.url, call, volume),
+                _ => render(&world.url, request, volume),
             };
-            listing::page(
-                call,
+            listing::paginate(
+                request,
                 &world.url,
                 "volumes",
-                listing::chosen(call, volumes.all()),
+                listing::filter_objects(request, volumes.all()),
                 show,
             )
         }
         ("POST", []) => {
-            let said = &call.body["volume"];
-            if !said.is_object() {
-                return Err(bad("'volume' is a required property"));
+            let spec = &request.body["volume"];
+            if !spec.is_object() {
+                return Err(bad_request("'volume' is a required property"));
             }
-            let made = create(world, who, said)?;
-            answered(202, "volume", brief(&world.url, call, &made))
+            let created = create(world, caller, spec)?;
+            json_response(202, "volume", render_brief(&world.url, request, &created))
         }
         (method, [id, rest @ ..]) => {
-            let volume = find(world, who, id)?;
+            let volume = find(world, caller, id)?;
             match (method, rest) {
-                ("GET", []) => told("volume", show(&world.url, call, &volume)),
+                ("GET", []) => ok_response("volume", render(&world.url, request, &volume)),
                 ("PUT", []) => {
-                    change(world, call, id)?;
-                    let volume = find(world, who, id)?;
-                    told("volume", brief(&world.url, call, &volume))
+                    update(world, request, id)?;
+                    let volume = find(world, caller, id)?;
+                    ok_response("volume", render_brief(&world.url, request, &volume))
                 }
                 ("DELETE", []) => {
-                    delete(world, call, &volume)?;
-                    Ok(Answer::empty(202))
+                    delete(world, request, &volume)?;
+                    Ok(ApiResponse::empty(202))
                 }
-                ("POST", ["action"]) => actions::act(world, call, &volume),
-                (_, ["metadata", key @ ..]) => metadata(world, call, &volume, key.first().copied()),
-                _ => Err(nothing_there()),
+                ("POST", ["action"]) => actions::handle_action(world, request, &volume),
+                (_, ["metadata", key @ ..]) => {
+                    metadata(world, request, &volume, key.first().copied())
+                }
+                _ => Err(no_route()),
             }
         }
-        _ => Err(nothing_there()),
+        _ => Err(no_route()),
     }
 }
 
-pub(super) fn find(world: &World, who: &Who, id: &str) -> Result<Value, Box<Answer>> {
+pub(super) fn find(world: &World, caller: &Caller, id: &str) -> Result<Value, Box<ApiResponse>> {
     let volume = world
         .volumes
         .volumes
         .get(id)
-        .filter(|volume| who.owns(volume));
+        .filter(|volume| caller.owns(volume));
     volume
         .cloned()
-        .ok_or_else(|| refused(404, format!("Volume {id} could not be found.")))
+        .ok_or_else(|| error_response(404, format!("Volume {id} could not be found.")))
 }
 
-/// The same without whose it is, as the answers to changes have it.
-fn brief(url: &str, call: &Call, volume: &Value) -> Value {
-    let mut shown = show(url, call, volume);
-    if let Some(fields) = shown.as_object_mut() {
+/// Renders a volume for create and update responses, which omit the `os-vol-*` attributes and image
+/// metadata.
+fn render_brief(url: &str, request: &ApiRequest, volume: &Value) -> Value {
+    let mut rendered = render(url, request, volume);
+    if let Some(fields) = rendered.as_object_mut() {
         fields.retain(|name, _| !name.starts_with("os-vol-") && name != "volume_image_metadata");
     }
-    shown
+    rendered
 }
 
-/// What Cinder says of a volume.
-fn show(url: &str, call: &Call, volume: &Value) -> Value {
-    let mut shown = volume.clone();
+/// Renders a volume for the request's caller and microversion.
+fn render(url: &str, request: &ApiRequest, volume: &Value) -> Value {
+    let mut rendered = volume.clone();
     let project = volume["project_id"].clone();
-    if let Some(fields) = shown.as_object_mut() {
+    if let Some(fields) = rendered.as_object_mut() {
         fields.shift_remove("project_id");
         if volume["volume_image_metadata"].is_null() {
             fields.shift_remove("volume_image_metadata");
         }
     }
     merge(
-        &mut shown,
+        &mut rendered,
         &json!({
             "links": links(url, "volumes", text(&volume["id"])),
             "os-vol-tenant-attr:tenant_id": project,
         }),
     );
-    if call.who.admin {
-        let more = json!({
+    if request.caller.admin {
+        let admin_fields = json!({
             "os-vol-host-attr:host": "mini@fake#fake", "os-vol-mig-status-attr:migstat": null,
             "os-vol-mig-status-attr:name_id": null,
         });
-        merge(&mut shown, &more);
+        merge(&mut rendered, &admin_fields);
     }
     let newer = [
         (13, "group_id", Value::Null),
         (48, "shared_targets", json!(true)),
-        (48, "service_uuid", json!(SERVICE)),
+        (48, "service_uuid", json!(SERVICE_UUID)),
         (63, "volume_type_id", volume["volume_type_id"].clone()),
         (65, "consumes_quota", json!(true)),
     ];
-    if call.who.admin && call.version >= 61 {
-        shown["provider_id"] = Value::Null;
-        shown["cluster_name"] = Value::Null;
+    if request.caller.admin && request.version >= 61 {
+        rendered["provider_id"] = Value::Null;
+        rendered["cluster_name"] = Value::Null;
     }
-    if let Some(fields) = shown.as_object_mut() {
+    if let Some(fields) = rendered.as_object_mut() {
         fields.shift_remove("volume_type_id");
-        if !call.who.admin {
+        if !request.caller.admin {
             fields.shift_remove("migration_status");
         }
     }
     for (since, name, value) in newer {
-        if call.version >= since {
-            shown[name] = value;
+        if request.version >= since {
+            rendered[name] = value;
         }
     }
-    shown
+    rendered
 }
 
-/// Makes a volume, which is `available` a moment later.
-pub(crate) fn create(world: &mut World, who: &Who, said: &Value) -> Result<Value, Box<Answer>> {
-    let mut size = said["size"]
+/// Creates a volume, which becomes `available` after a tick, or after two ticks if created from an
+/// image.
+pub(crate) fn create(
+    world: &mut World,
+    caller: &Caller,
+    spec: &Value,
+) -> Result<Value, Box<ApiResponse>> {
+    let mut size = spec["size"]
         .as_u64()
-        .or_else(|| text(&said["size"]).parse().ok());
+        .or_else(|| text(&spec["size"]).parse().ok());
     let mut bootable = false;
     let mut image_metadata = Value::Null;
-    if let Some(id) = said["snapshot_id"].as_str() {
+    if let Some(id) = spec["snapshot_id"].as_str() {
         let snapshot = world
             .volumes
             .snapshots
             .get(id)
-            .filter(|snapshot| who.owns(snapshot));
-        let snapshot =
-            snapshot.ok_or_else(|| refused(404, format!("Snapshot {id} could not be found.")))?;
+            .filter(|snapshot| caller.owns(snapshot));
+        let snapshot = snapshot
+            .ok_or_else(|| error_response(404, format!("Snapshot {id} could not be found.")))?;
         let old = snapshot["size"].as_u64();
         if let Some(size) = size.filter(|size| Some(*size) < old) {
-            return Err(bad(format!(
+            return Err(bad_request(format!(
                 "Invalid input received: Volume size '{size}'GB cannot be smaller than the snapshot size {}GB. They must be \
                  >= original snapshot size.",
                 old.unwrap_or_default()
@@ -161,16 +169,16 @@ pub(crate) fn create(world: &mut World, who: &Who, said: &Value) -> Result<Value
         let source = world.volumes.volumes.get(text(&snapshot["volume_id"]));
         bootable = source.is_some_and(|source| source["bootable"] == "true");
     }
-    if let Some(id) = said["source_volid"].as_str() {
-        let source = find(world, who, id)?;
+    if let Some(id) = spec["source_volid"].as_str() {
+        let source = find(world, caller, id)?;
         bootable = source["bootable"] == "true";
         image_metadata = source["volume_image_metadata"].clone();
         size = size.or(source["size"].as_u64());
     }
-    let image = said["imageRef"].as_str().or(said["image_id"].as_str());
+    let image = spec["imageRef"].as_str().or(spec["image_id"].as_str());
     if let Some(id) = image {
         let Some(image) = world.images.0.get(id) else {
-            return Err(bad(
+            return Err(bad_request(
                 "Invalid image identifier or unable to access requested image.",
             ));
         };
@@ -188,31 +196,35 @@ pub(crate) fn create(world: &mut World, who: &Who, said: &Value) -> Result<Value
     }
     let Some(size) = size.filter(|size| *size > 0) else {
         let text = "The server could not comply with the request since it is either malformed or otherwise incorrect.";
-        return Err(match &said["size"] {
-            Value::Null => bad(text),
-            size => invalid(
+        return Err(match &spec["size"] {
+            Value::Null => bad_request(text),
+            size => invalid_field(
                 "size",
                 size,
-                &format!("{} is less than the minimum of 1", python(size)),
+                &format!("{} is less than the minimum of 1", python_repr(size)),
             ),
         });
     };
-    let kind = said["volume_type"].as_str().unwrap_or(types::DEFAULT);
-    let named = |one: &&Value| one["id"] == kind || one["name"] == kind;
+    let kind = spec["volume_type"].as_str().unwrap_or(types::DEFAULT_TYPE);
+    let named = |item: &&Value| item["id"] == kind || item["name"] == kind;
     let types = world.volumes.types.all();
-    let found = types.filter(named).find(|one| access::visible(who, one));
+    let found = types
+        .filter(named)
+        .find(|item| access::is_visible(caller, item));
     let Some(kind) = found.cloned() else {
-        return Err(refused(
+        return Err(error_response(
             404,
             format!("Volume type with name {kind} could not be found."),
         ));
     };
-    let zone = said["availability_zone"].as_str().unwrap_or("nova");
+    let zone = spec["availability_zone"].as_str().unwrap_or("nova");
     if zone != "nova" {
-        return Err(bad(format!("Availability zone '{zone}' is invalid.")));
+        return Err(bad_request(format!(
+            "Availability zone '{zone}' is invalid."
+        )));
     }
-    let either = |a: &str, b: &str| match &said[a] {
-        Value::Null => said[b].clone(),
+    let either = |a: &str, b: &str| match &spec[a] {
+        Value::Null => spec[b].clone(),
         value => value.clone(),
     };
     let id = new_id();
@@ -228,36 +240,36 @@ pub(crate) fn create(world: &mut World, who: &Who, said: &Value) -> Result<Value
         "bootable": (bootable && image.is_none()).to_string(),
         "encrypted": false,
         "multiattach": kind["extra_specs"]["multiattach"] == "<is> True",
-        "snapshot_id": said["snapshot_id"],
-        "source_volid": said["source_volid"],
+        "snapshot_id": spec["snapshot_id"],
+        "source_volid": spec["source_volid"],
         "consistencygroup_id": null,
         "replication_status": null,
         "migration_status": null,
-        "metadata": said["metadata"].as_object().map_or_else(|| json!({}), |all| all.clone().into()),
+        "metadata": spec["metadata"].as_object().map_or_else(|| json!({}), |all| all.clone().into()),
         "attachments": [],
-        "user_id": who.user,
-        "project_id": who.project,
+        "user_id": caller.user,
+        "project_id": caller.project,
         "created_at": now_in_micros(),
         "updated_at": null,
         "volume_image_metadata": null,
     });
-    let made = world.volumes.volumes.add(volume);
+    let created = world.volumes.volumes.add(volume);
     let ready = json!({
         "status": "available", "bootable": bootable.to_string(), "volume_image_metadata": image_metadata,
     });
-    let moments = if image.is_some() { 2 } else { 1 };
+    let ticks = if image.is_some() { 2 } else { 1 };
     if image.is_some() {
         let id = id.clone();
-        world.later(1, move |world| {
-            turn(world, &id, &json!({ "status": "downloading" }))
+        world.schedule(1, move |world| {
+            apply_changes(world, &id, &json!({ "status": "downloading" }))
         });
     }
-    world.later(moments, move |world| turn(world, &id, &ready));
-    Ok(made)
+    world.schedule(ticks, move |world| apply_changes(world, &id, &ready));
+    Ok(created)
 }
 
-/// Notes a change of a volume.
-pub(super) fn turn(world: &mut World, id: &str, changes: &Value) {
+/// Applies `changes` to a volume and updates its timestamp.
+pub(super) fn apply_changes(world: &mut World, id: &str, changes: &Value) {
     world.volumes.volumes.set(id, changes);
     world
         .volumes
@@ -265,7 +277,7 @@ pub(super) fn turn(world: &mut World, id: &str, changes: &Value) {
         .set(id, &json!({ "updated_at": now_in_micros() }));
 }
 
-fn change(world: &mut World, call: &Call, id: &str) -> Result<(), Box<Answer>> {
+fn update(world: &mut World, request: &ApiRequest, id: &str) -> Result<(), Box<ApiResponse>> {
     let known = [
         "name",
         "description",
@@ -273,22 +285,22 @@ fn change(world: &mut World, call: &Call, id: &str) -> Result<(), Box<Answer>> {
         "display_name",
         "display_description",
     ];
-    let said = checked(&call.body, "volume", &[], &known)?;
+    let spec = validate_body(&request.body, "volume", &[], &known)?;
     let mut changes = json!({});
-    for (name, value) in said.as_object().into_iter().flatten() {
+    for (name, value) in spec.as_object().into_iter().flatten() {
         changes[name.trim_start_matches("display_")] = value.clone();
     }
 
-    turn(world, id, &changes);
+    apply_changes(world, id, &changes);
     Ok(())
 }
 
-fn delete(world: &mut World, call: &Call, volume: &Value) -> Result<(), Box<Answer>> {
+fn delete(world: &mut World, request: &ApiRequest, volume: &Value) -> Result<(), Box<ApiResponse>> {
     let id = text(&volume["id"]);
-    let snapshots = world.volumes.snapshots.of("volume_id", id);
-    let snapshots: Vec<String> = snapshots.map(|one| text(&one["id"]).to_owned()).collect();
-    let cascade = call
-        .asked("cascade")
+    let snapshots = world.volumes.snapshots.filter_by("volume_id", id);
+    let snapshots: Vec<String> = snapshots.map(|item| text(&item["id"]).to_owned()).collect();
+    let cascade = request
+        .query_param("cascade")
         .is_some_and(|word| word.eq_ignore_ascii_case("true"));
     let idle = [
         "available",
@@ -298,11 +310,11 @@ fn delete(world: &mut World, call: &Call, volume: &Value) -> Result<(), Box<Answ
         "error_managing",
     ];
     let free = idle.contains(&text(&volume["status"])) && items(&volume["attachments"]).is_empty();
-    let forced = call
-        .asked("force")
+    let forced = request
+        .query_param("force")
         .is_some_and(|word| word.eq_ignore_ascii_case("true"));
     if !(free || forced) || !snapshots.is_empty() && !cascade {
-        return Err(bad(
+        return Err(bad_request(
             "Invalid volume: Volume status must be available or error or error_restoring or error_extending or \
              error_managing and must not be migrating, attached, belong to a group, have snapshots, awaiting a transfer, \
              or be disassociated from snapshots after volume transfer.",
@@ -315,17 +327,22 @@ fn delete(world: &mut World, call: &Call, volume: &Value) -> Result<(), Box<Answ
     Ok(())
 }
 
-/// Takes a volume away, in a moment.
+/// Sets a volume to `deleting` and removes the volume a tick later.
 pub(crate) fn remove(world: &mut World, id: &str) {
-    turn(world, id, &json!({ "status": "deleting" }));
+    apply_changes(world, id, &json!({ "status": "deleting" }));
     let id = id.to_owned();
-    world.later(1, move |world| {
+    world.schedule(1, move |world| {
         world.volumes.volumes.remove(&id);
     });
 }
 
-/// `…/metadata` and `…/metadata/{key}`.
-fn metadata(world: &mut World, call: &Call, volume: &Value, key: Option<&str>) -> Outcome {
+/// Handles `…/metadata` and `…/metadata/{key}`.
+fn metadata(
+    world: &mut World,
+    request: &ApiRequest,
+    volume: &Value,
+    key: Option<&str>,
+) -> ApiResult {
     let mut all = volume["metadata"].clone();
     let missing = || {
         let text = format!(
@@ -333,31 +350,33 @@ fn metadata(world: &mut World, call: &Call, volume: &Value, key: Option<&str>) -
             text(&volume["id"]),
             key.unwrap_or_default()
         );
-        refused(404, text)
+        error_response(404, text)
     };
-    let answer = match (call.method.as_str(), key) {
-        ("GET", None) => return told("metadata", all),
-        ("GET", Some(key)) if !all[key].is_null() => return told("meta", json!({ key: all[key] })),
+    let response = match (request.method.as_str(), key) {
+        ("GET", None) => return ok_response("metadata", all),
+        ("GET", Some(key)) if !all[key].is_null() => {
+            return ok_response("meta", json!({ key: all[key] }));
+        }
         ("POST", None) => {
-            merge(&mut all, &call.body["metadata"]);
-            told("metadata", all.clone())
+            merge(&mut all, &request.body["metadata"]);
+            ok_response("metadata", all.clone())
         }
         ("PUT", None) => {
-            all = call.body["metadata"].clone();
-            told("metadata", all.clone())
+            all = request.body["metadata"].clone();
+            ok_response("metadata", all.clone())
         }
         ("PUT", Some(key)) => {
-            all[key] = call.body["meta"][key].clone();
-            told("meta", json!({ key: all[key] }))
+            all[key] = request.body["meta"][key].clone();
+            ok_response("meta", json!({ key: all[key] }))
         }
         ("DELETE", Some(key)) if !all[key].is_null() => {
             if let Some(all) = all.as_object_mut() {
                 all.shift_remove(key);
             }
-            Ok(Answer::empty(200))
+            Ok(ApiResponse::empty(200))
         }
         _ => return Err(missing()),
     };
-    turn(world, text(&volume["id"]), &json!({ "metadata": all }));
-    answer
+    apply_changes(world, text(&volume["id"]), &json!({ "metadata": all }));
+    response
 }

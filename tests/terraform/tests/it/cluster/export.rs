@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::json;
 
-use super::Stage;
+use super::ClusterFixture;
 
 const EXPORT: &[&str] = &[
     "stack",
@@ -16,23 +16,23 @@ const EXPORT: &[&str] = &[
 ];
 
 /// Applies `resources` with a second provider configuration, `rehearsal.other`.
-fn up_with_alias(stage: &Stage, resources: &str) {
-    stage.declare(resources);
-    let config = format!("{{ endpoint: \"{}\" }}", stage.url);
+fn up_with_alias(fixture: &ClusterFixture, resources: &str) {
+    fixture.declare(resources);
+    let config = format!("{{ endpoint: \"{}\" }}", fixture.url);
     let alias = format!(
         "providers:\n  rehearsal.other: {{ source: anneal/rehearsal, config: {config} }}\n"
     );
-    let template = stage.read("stack.yaml").replace("providers:\n", &alias);
-    fs::write(stage.in_dir("stack.yaml"), template).unwrap();
-    stage.anneal().ok(&["up", "stack.yaml"]);
+    let template = fixture.read("stack.yaml").replace("providers:\n", &alias);
+    fs::write(fixture.in_dir("stack.yaml"), template).unwrap();
+    fixture.anneal().ok(&["up", "stack.yaml"]);
 }
 
 #[test]
 fn nested_resources_are_exported_like_top_level_ones() {
-    let stage = Stage::new(1);
-    stage.up("  it: { type: rehearsal_thing, properties: { name: theirs } }\n");
-    let theirs = &stage.attributes("it")["id"];
-    stage
+    let fixture = ClusterFixture::new(1);
+    fixture.up("  it: { type: rehearsal_thing, properties: { name: theirs } }\n");
+    let external_id = &fixture.attributes("it")["id"];
+    fixture
         .anneal()
         .ok(&["stack", "abandon", "stack", "--wait=60s"]);
     let part = format!(
@@ -41,7 +41,7 @@ parameters:
   outer: {{ type: string }}
   word: {{ type: string, hidden: true, default: hush-hush }}
 resources:
-  theirs: {{ type: rehearsal_thing, external_id: {theirs} }}
+  theirs: {{ type: rehearsal_thing, external_id: {external_id} }}
   base: {{ type: rehearsal_thing, properties: {{ name: base, refs: [{{ get_param: outer }}] }} }}
   own:
     type: rehearsal_thing
@@ -54,15 +54,15 @@ resources:
       refs: [{{ get_resource: base }}, {{ get_resource: theirs }}]
 "
     );
-    fs::write(stage.in_dir("part.yaml"), part).unwrap();
+    fs::write(fixture.in_dir("part.yaml"), part).unwrap();
     up_with_alias(
-        &stage,
+        &fixture,
         "  top: { type: rehearsal_thing, properties: { name: top } }
   part: { type: part.yaml, properties: { outer: { get_resource: top } } }
 ",
     );
-    stage.anneal().ok(EXPORT);
-    let state = stage.state("out.tfstate");
+    fixture.anneal().ok(EXPORT);
+    let state = fixture.state("out.tfstate");
     let resources = state["resources"].as_array().unwrap();
     let names: Vec<_> = resources.iter().map(|it| &it["name"]).collect();
     assert_eq!(names, ["own", "part_base", "top"]);
@@ -85,8 +85,8 @@ resources:
 }
 
 #[test]
-fn conflicting_addresses_are_refused_with_both_names() {
-    let stage = Stage::new(1);
+fn conflicting_addresses_are_rejected_with_both_names() {
+    let fixture = ClusterFixture::new(1);
     let thing = |name: &str, address: &str, provider: &str| {
         format!(
             "  {name}: {{ type: rehearsal_thing, provider: {provider}, properties: {{ name: {name} }}, metadata: {{ terraform: \"rehearsal_thing.{address}\" }} }}\n"
@@ -102,34 +102,34 @@ fn conflicting_addresses_are_refused_with_both_names() {
         ("pet[1]", "rehearsal.other", "different providers"),
     ] {
         let resources = thing("one", "pet[0]", "rehearsal") + &thing("two", address, provider);
-        up_with_alias(&stage, &resources);
-        let export = stage.anneal().run(EXPORT);
+        up_with_alias(&fixture, &resources);
+        let export = fixture.anneal().run(EXPORT);
         assert_eq!(export.code, 1, "{export:?}");
         assert!(
             export.err.contains("one and two") && export.err.contains(conflict),
             "{export:?}"
         );
-        assert!(!stage.in_dir("out.tfstate").exists());
+        assert!(!fixture.in_dir("out.tfstate").exists());
     }
 }
 
 #[test]
 fn state_file_is_not_overwritten_if_it_would_lose_an_external_object() {
-    let stage = Stage::new(1);
-    stage.up("  it: { type: rehearsal_thing, properties: { name: it } }\n");
-    let id = &stage.attributes("it")["id"];
-    stage.anneal().ok(EXPORT);
-    stage
+    let fixture = ClusterFixture::new(1);
+    fixture.up("  it: { type: rehearsal_thing, properties: { name: it } }\n");
+    let id = &fixture.attributes("it")["id"];
+    fixture.anneal().ok(EXPORT);
+    fixture
         .anneal()
         .ok(&["stack", "abandon", "stack", "--wait=60s"]);
-    let before = stage.read("out.tfstate");
-    stage.up(&format!(
+    let before = fixture.read("out.tfstate");
+    fixture.up(&format!(
         "  it: {{ type: rehearsal_thing, external_id: {id} }}\n"
     ));
-    let export = stage.anneal().run(EXPORT);
+    let export = fixture.anneal().run(EXPORT);
     assert!(
-        export.err.contains("has not: rehearsal_thing.it"),
+        export.err.contains("not in the stack: rehearsal_thing.it"),
         "{export:?}"
     );
-    assert_eq!(stage.read("out.tfstate"), before);
+    assert_eq!(fixture.read("out.tfstate"), before);
 }

@@ -1,7 +1,8 @@
-//! Templates whose types a Terraform provider brings, with real members and the simulated cloud as the witness.
+//! Tests templates with Terraform resource types on a real cluster, verified against the simulated
+//! cloud's journal.
 
 mod export;
-mod moving;
+mod migration;
 mod references;
 mod viewer;
 
@@ -10,37 +11,38 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use anneal_tests::cloud::{Did, Happened, read_journal};
-use anneal_tests::{Anneal, Cluster, PATIENCE, Variables, eventually};
+use anneal_tests::cloud::{CallEffect, JournalEvent, read_journal};
+use anneal_tests::{Anneal, Cluster, TEST_TIMEOUT, Variables, eventually};
 use serde_json::Value as Json;
 use tempfile::TempDir;
 
 use crate::cloud::start_cloud;
 
-/// A cluster whose members find the provider, and its cloud.
-struct Stage {
+/// A cluster with the test provider installed, and a simulated cloud.
+struct ClusterFixture {
     cluster: Cluster,
     url: String,
-    /// By which members and commands find the provider.
+    /// Environment variables with which members and CLI commands locate the provider.
     variables: Variables,
     dir: TempDir,
 }
 
-impl Stage {
+impl ClusterFixture {
     fn new(members: usize) -> Self {
-        let dir = TempDir::with_prefix("anneal-test-").expect("a directory");
+        let dir =
+            TempDir::with_prefix("anneal-test-").expect("failed to create a temporary directory");
         install(&dir.path().join("plugins"), "1.0.0");
         let variable = |name: &str, path: &str| {
             let path = dir.path().join(path);
             (name.to_owned(), path.display().to_string())
         };
-        // Nothing is looked for anywhere else, on no server either.
+        // Use only the local mirror, so that no registry is contacted.
         let mirror = dir.path().join("plugins");
         let settings = format!(
             "provider_installation {{\n  filesystem_mirror {{\n    path = \"{}\"\n  }}\n}}\n",
             mirror.display()
         );
-        fs::write(dir.path().join("terraformrc"), settings).expect("a file");
+        fs::write(dir.path().join("terraformrc"), settings).expect("failed to write `terraformrc`");
         let variables = vec![
             variable("ANNEAL_HOST_DIR", "host"),
             variable("TF_CLI_CONFIG_FILE", "terraformrc"),
@@ -55,7 +57,7 @@ impl Stage {
     }
 
     fn anneal(&self) -> Anneal {
-        self.cluster.anneal().showing(self.variables.clone())
+        self.cluster.anneal().with_variables(self.variables.clone())
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -67,7 +69,8 @@ impl Stage {
             "heat_template_version: 2021-04-16\nproviders:\n  rehearsal: {{ source: anneal/rehearsal, version: \"~> 1.0\", config: {{ endpoint: \"{}\" }} }}\nresources:\n{resources}",
             self.url
         );
-        fs::write(self.cluster.dir().join("stack.yaml"), template).expect("a template");
+        fs::write(self.cluster.dir().join("stack.yaml"), template)
+            .expect("failed to write the template");
     }
 
     fn up(&self, resources: &str) {
@@ -77,36 +80,37 @@ impl Stage {
 
     fn attributes(&self, resource: &str) -> BTreeMap<String, Json> {
         let shown = self.anneal().json(&["resource", "show", "stack", resource]);
-        let shown = shown.expect("a resource");
+        let shown = shown.expect("failed to show the resource");
         let attributes = shown["attributes"].as_object().expect("attributes");
         attributes.clone().into_iter().collect()
     }
 
-    /// What has happened in the cloud, but for looks.
-    fn effects(&self) -> Vec<Did> {
-        let journal = read_journal(&self.path("cloud.jsonl")).expect("a journal");
+    /// Returns the effects recorded by the cloud, excluding reads.
+    fn effects(&self) -> Vec<CallEffect> {
+        let journal =
+            read_journal(&self.path("cloud.jsonl")).expect("failed to read the cloud's journal");
         let effects = journal.into_iter().filter_map(|record| match record.what {
-            Happened::Effect(did) => Some(did),
+            JournalEvent::Effect(did) => Some(did),
             _ => None,
         });
-        let looks = |did: &Did| matches!(did, Did::Looked { .. });
-        effects.filter(|did| !looks(did)).collect()
+        let is_read = |did: &CallEffect| matches!(did, CallEffect::Looked { .. });
+        effects.filter(|did| !is_read(did)).collect()
     }
 
-    fn count(&self, is_it: impl Fn(&Did) -> bool) -> usize {
-        self.effects().iter().filter(|did| is_it(did)).count()
+    fn count(&self, predicate: impl Fn(&CallEffect) -> bool) -> usize {
+        self.effects().iter().filter(|did| predicate(did)).count()
     }
 }
 
-fn is_made(did: &Did) -> bool {
-    matches!(did, Did::Created { .. })
+fn is_created(did: &CallEffect) -> bool {
+    matches!(did, CallEffect::Created { .. })
 }
 
-fn is_deleted(did: &Did) -> bool {
-    matches!(did, Did::Deleted { .. })
+fn is_deleted(did: &CallEffect) -> bool {
+    matches!(did, CallEffect::Deleted { .. })
 }
 
-/// Lays the provider out as Terraform's cache does.
+/// Installs the provider in the directory layout of Terraform's plugin cache.
 fn install(cache: &Path, version: &str) {
     let platform = match std::env::consts::ARCH {
         "aarch64" => "linux_arm64",
@@ -116,126 +120,145 @@ fn install(cache: &Path, version: &str) {
         .join("registry.terraform.io/anneal/rehearsal")
         .join(version)
         .join(platform);
-    fs::create_dir_all(&dir).expect("a directory");
-    let program = dir.join(format!("terraform-provider-rehearsal_v{version}"));
-    symlink(env!("CARGO_BIN_EXE_terraform-provider-rehearsal"), program).expect("a link");
+    fs::create_dir_all(&dir).expect("failed to create the plugin directory");
+    let executable = dir.join(format!("terraform-provider-rehearsal_v{version}"));
+    symlink(
+        env!("CARGO_BIN_EXE_terraform-provider-rehearsal"),
+        executable,
+    )
+    .expect("failed to link the provider binary");
 }
 
 #[test]
-fn what_a_provider_brings_is_made_changed_replaced_healed_and_deleted() {
-    let stage = Stage::new(1);
-    let two = |value: u32, place: &str| {
+fn terraform_resource_is_created_updated_replaced_and_deleted() {
+    let fixture = ClusterFixture::new(1);
+    let two_resources = |value: u32, place: &str| {
         format!(
             "  first:\n    type: rehearsal_thing\n    properties: {{ name: one, value: {value}, place: {place}, port: [{{ number: 80 }}] }}\n  second:\n    type: rehearsal_thing\n    properties: {{ name: two, refs: [{{ get_resource: first }}], comment: {{ get_attr: [first, port, 0, number] }} }}\n"
         )
     };
-    stage.up(&two(1, "here"));
-    assert_eq!(stage.count(is_made), 2);
-    let first = stage.attributes("first");
-    let second = stage.attributes("second");
+    fixture.up(&two_resources(1, "here"));
+    assert_eq!(fixture.count(is_created), 2);
+    let first = fixture.attributes("first");
+    let second = fixture.attributes("second");
     assert_eq!(second["refs"][0], first["id"]);
     assert_eq!(second["comment"], "80");
 
-    // Nothing has changed, so nothing happens.
-    let before = stage.effects().len();
-    stage.up(&two(1, "here"));
-    assert_eq!(stage.effects().len(), before);
+    // Applying an unchanged template has no effect.
+    let before = fixture.effects().len();
+    fixture.up(&two_resources(1, "here"));
+    assert_eq!(fixture.effects().len(), before);
 
-    // In place.
-    stage.up(&two(2, "here"));
-    assert_eq!((stage.count(is_made), stage.count(is_deleted)), (2, 0));
-    assert_eq!(stage.attributes("first")["value"], 2);
+    // Changing `value` updates the object in place.
+    fixture.up(&two_resources(2, "here"));
+    assert_eq!(
+        (fixture.count(is_created), fixture.count(is_deleted)),
+        (2, 0)
+    );
+    assert_eq!(fixture.attributes("first")["value"], 2);
 
-    // This one can only be had anew.
-    stage.up(&two(2, "there"));
-    assert_eq!((stage.count(is_made), stage.count(is_deleted)), (3, 1));
+    // Changing `place` forces a replacement.
+    fixture.up(&two_resources(2, "there"));
+    assert_eq!(
+        (fixture.count(is_created), fixture.count(is_deleted)),
+        (3, 1)
+    );
 
-    let anneal = stage.anneal();
+    let anneal = fixture.anneal();
     anneal.ok(&["stack", "delete", "stack", "--wait=90s"]);
-    assert_eq!(stage.count(is_made), stage.count(is_deleted));
+    assert_eq!(fixture.count(is_created), fixture.count(is_deleted));
 }
 
 #[test]
-fn a_create_that_outlives_its_engine_is_taken_up_and_not_made_twice() {
-    let mut stage = Stage::new(1);
-    let wait = stage.path("wait");
-    fs::write(&wait, "").expect("a file");
-    stage.declare(&format!(
+fn create_that_outlives_its_engine_is_not_repeated() {
+    let mut fixture = ClusterFixture::new(1);
+    let wait = fixture.path("wait");
+    fs::write(&wait, "").expect("failed to create the wait file");
+    fixture.declare(&format!(
         "  slow:\n    type: rehearsal_thing\n    properties: {{ name: slow, fault: wait, while_file: \"{}\" }}\n",
         wait.display()
     ));
-    let anneal = stage.anneal();
+    let anneal = fixture.anneal();
     anneal.ok(&["stack", "create", "stack", "-f", "stack.yaml"]);
-    eventually("it is being made", PATIENCE, || {
+    eventually("the create is in flight", TEST_TIMEOUT, || {
         let shown = anneal.json(&["resource", "show", "stack", "slow"])?;
         match shown["phase"] == "in_flight" {
             true => Ok(()),
             false => Err(shown.to_string()),
         }
     });
-    stage.cluster.members[0].kill();
-    stage.cluster.members[0].restart();
-    fs::remove_file(&wait).expect("the file");
-    eventually("the stack converges", PATIENCE, || {
+    fixture.cluster.members[0].kill();
+    fixture.cluster.members[0].restart();
+    fs::remove_file(&wait).expect("failed to remove the wait file");
+    eventually("the stack converges", TEST_TIMEOUT, || {
         let shown = anneal.json(&["stack", "show", "stack"])?;
         match shown["status"] == "converged" {
             true => Ok(()),
             false => Err(shown.to_string()),
         }
     });
-    assert_eq!(stage.count(is_made), 1);
+    assert_eq!(fixture.count(is_created), 1);
 }
 
 #[test]
-fn a_mistake_is_told_with_its_place_before_anything_is_made() {
-    let stage = Stage::new(1);
-    stage.declare(
+fn validate_reports_template_errors_with_line_numbers() {
+    let fixture = ClusterFixture::new(1);
+    fixture.declare(
         "  one:\n    type: rehearsal_thing\n    properties:\n      name: one\n      valeu: 7\n  two: { type: rehearsal_thnig, properties: {} }\n  three: { type: aws_s3_bucket }\n",
     );
-    let answer = stage.anneal().run(&["validate", "stack.yaml"]);
-    let said = format!("{}{}", answer.out, answer.err);
-    assert_ne!(answer.code, 0, "{said}");
+    let result = fixture.anneal().run(&["validate", "stack.yaml"]);
+    let output = format!("{}{}", result.out, result.err);
+    assert_ne!(result.code, 0, "{output}");
     for words in [
         "`value`",
         "rehearsal_thing",
         "providers: { aws: { source: hashicorp/aws } }",
     ] {
-        assert!(said.contains(words), "{words} in {said}");
+        assert!(output.contains(words), "expected {words} in {output}");
     }
-    assert!(said.contains(":11:"), "line 11 in {said}");
+    assert!(output.contains(":11:"), "expected line 11 in {output}");
 }
 
 #[test]
-fn a_plan_that_would_replace_more_than_was_shown_is_refused() {
-    let stage = Stage::new(1);
-    let strict = stage.path("strict");
-    let valued = |value: u32| {
+fn plan_is_rejected_if_update_became_replacement() {
+    let fixture = ClusterFixture::new(1);
+    let strict = fixture.path("strict");
+    let with_value = |value: u32| {
         let file = strict.display();
         format!(
             "  one:\n    type: rehearsal_thing\n    properties: {{ name: one, value: {value}, fault: replace, while_file: {file} }}\n"
         )
     };
-    stage.up(&valued(1));
-    stage.declare(&valued(2));
-    let shown = || {
-        let preview = stage.anneal().json(&["up", "stack.yaml", "--preview"]);
-        let preview = preview.expect("a preview");
+    fixture.up(&with_value(1));
+    fixture.declare(&with_value(2));
+    let run_preview = || {
+        let preview = fixture.anneal().json(&["up", "stack.yaml", "--preview"]);
+        let preview = preview.expect("failed to preview the change");
         let action = preview["resources"][0]["action"].as_str();
-        let plan = preview["plan_id"].as_str().expect("a plan");
-        (action.expect("an action").to_owned(), plan.to_owned())
+        let plan = preview["plan_id"].as_str().expect("missing `plan_id`");
+        (
+            action.expect("missing `action`").to_owned(),
+            plan.to_owned(),
+        )
     };
-    let (action, plan) = shown();
+    let (action, plan) = run_preview();
     assert_eq!(action, "update");
 
-    // The declaration and the stack are as they were, and the provider means something else by them.
-    fs::write(&strict, "").expect("a file");
-    let refused = stage.anneal().run(&["up", "stack.yaml", "--plan", &plan]);
-    assert_ne!(refused.code, 0, "{}", refused.out);
-    assert!(refused.err.contains("stale"), "{}", refused.err);
-    assert_eq!((stage.count(is_made), stage.count(is_deleted)), (1, 0));
+    // The template and the stack are unchanged, but the provider now plans a replacement.
+    fs::write(&strict, "").expect("failed to create the fault file");
+    let rejected = fixture.anneal().run(&["up", "stack.yaml", "--plan", &plan]);
+    assert_ne!(rejected.code, 0, "{}", rejected.out);
+    assert!(rejected.err.contains("stale"), "{}", rejected.err);
+    assert_eq!(
+        (fixture.count(is_created), fixture.count(is_deleted)),
+        (1, 0)
+    );
 
-    let (action, plan) = shown();
+    let (action, plan) = run_preview();
     assert_eq!(action, "replace");
-    stage.anneal().ok(&["up", "stack.yaml", "--plan", &plan]);
-    assert_eq!((stage.count(is_made), stage.count(is_deleted)), (2, 1));
+    fixture.anneal().ok(&["up", "stack.yaml", "--plan", &plan]);
+    assert_eq!(
+        (fixture.count(is_created), fixture.count(is_deleted)),
+        (2, 1)
+    );
 }

@@ -1,8 +1,8 @@
-//! An import writes only the references that the `.tf` source has.
+//! Tests that an import writes only references that exist in the `.tf` source.
 
 use std::fs;
 
-use super::{Stage, is_deleted};
+use super::{ClusterFixture, is_deleted};
 
 const RESOURCES: &str = "  role: { type: rehearsal_thing, properties: { name: orders } }
   table:
@@ -19,10 +19,10 @@ outputs:
 
 #[test]
 fn equal_strings_do_not_become_references() {
-    let stage = Stage::new(1);
-    let anneal = stage.anneal();
-    stage.up(RESOURCES);
-    let id = &stage.attributes("role")["id"];
+    let fixture = ClusterFixture::new(1);
+    let anneal = fixture.anneal();
+    fixture.up(RESOURCES);
+    let id = &fixture.attributes("role")["id"];
     anneal.ok(&[
         "stack",
         "export",
@@ -32,7 +32,7 @@ fn equal_strings_do_not_become_references() {
         "in.tfstate",
     ]);
     anneal.ok(&["stack", "abandon", "stack", "--wait=60s"]);
-    stage.configure(&format!(
+    fixture.write_main_tf(&format!(
         r#"provider "rehearsal" {{ endpoint = "{}" }}
 variable "place" {{}}
 locals {{ roles = [rehearsal_thing.role.id] }}
@@ -46,7 +46,7 @@ resource "rehearsal_thing" "table" {{
 output "literal" {{ value = {id} }}
 output "traced" {{ value = local.roles }}
 "#,
-        stage.url
+        fixture.url
     ));
     let import = anneal.ok(&[
         "stack",
@@ -56,8 +56,14 @@ output "traced" {{ value = local.roles }}
         "in.tfstate",
         "--wait=90s",
     ]);
-    assert!(import.err.contains("left out: literal\n"), "{}", import.err);
-    let template = stage.read("moved.yaml");
+    assert!(
+        import
+            .err
+            .contains("cannot be traced to a resource: literal\n"),
+        "{}",
+        import.err
+    );
+    let template = fixture.read("moved.yaml");
     let compact: String = template.split_whitespace().collect();
     for expected in [
         "comment:get_attr:-role-name",
@@ -69,17 +75,17 @@ output "traced" {{ value = local.roles }}
 
     // Replacing the role must not replace the table, whose `place` merely equals the role's id.
     let changed = template.replace("name: orders", "name: orders\n      place: elsewhere");
-    fs::write(stage.in_dir("moved.yaml"), changed).unwrap();
+    fs::write(fixture.in_dir("moved.yaml"), changed).unwrap();
     anneal.ok(&["up", "moved.yaml"]);
-    assert_eq!(stage.count(is_deleted), 1);
+    assert_eq!(fixture.count(is_deleted), 1);
 }
 
 #[test]
 fn ignored_arguments_and_names_with_an_unknown_alternative_do_not_become_references() {
-    let stage = Stage::new(1);
-    let anneal = stage.anneal();
+    let fixture = ClusterFixture::new(1);
+    let anneal = fixture.anneal();
     let role = "{ get_attr: [role, name] }";
-    stage.up(&format!(
+    fixture.up(&format!(
         "  role: {{ type: rehearsal_thing, properties: {{ name: orders }} }}
   table:
     type: rehearsal_thing
@@ -94,7 +100,7 @@ fn ignored_arguments_and_names_with_an_unknown_alternative_do_not_become_referen
     let export = ["stack", "export", "stack", "--show-secrets"];
     anneal.ok(&[&export[..], &["--tfstate", "in.tfstate"]].concat());
     anneal.ok(&["stack", "abandon", "stack", "--wait=60s"]);
-    stage.configure(&format!(
+    fixture.write_main_tf(&format!(
         r#"provider "rehearsal" {{ endpoint = "{}" }}
 variable "given" {{}}
 resource "rehearsal_thing" "role" {{ name = "orders" }}
@@ -107,11 +113,11 @@ resource "rehearsal_thing" "table" {{
   lifecycle {{ ignore_changes = [stack] }}
 }}
 "#,
-        stage.url
+        fixture.url
     ));
     let import = ["stack", "import", "moved", "--wait=90s"];
     anneal.ok(&[&import[..], &["--tfstate", "in.tfstate"]].concat());
-    let template = stage.read("moved.yaml");
+    let template = fixture.read("moved.yaml");
     let compact: String = template.split_whitespace().collect();
     assert!(!compact.contains("get_attr"), "{template}");
     // A generated id cannot be equal by coincidence.

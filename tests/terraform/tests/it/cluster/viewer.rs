@@ -1,11 +1,11 @@
-//! Viewers do not see the secret properties of Terraform types.
+//! Tests that the viewer role cannot see secret properties of Terraform resources.
 
-use super::Stage;
+use super::ClusterFixture;
 
 #[test]
 fn secret_properties_are_masked_even_if_their_resource_is_not_deployed() {
-    let stage = Stage::new(1);
-    stage.up(r#"
+    let fixture = ClusterFixture::new(1);
+    fixture.up(r#"
   deployed:
     type: rehearsal_thing
     properties: { name: PUBLIC-deployed, secret: PLANTED-1, port: [{ number: 8080 }] }
@@ -19,11 +19,11 @@ fn secret_properties_are_masked_even_if_their_resource_is_not_deployed() {
       count: 0
       resource_def: { type: rehearsal_thing, properties: { name: member, password: PLANTED-3 } }
 "#);
-    let created = stage
+    let created = fixture
         .anneal()
         .ok(&["token", "create", "auditor", "--role", "viewer"]);
     let token = vec![("ANNEAL_TOKEN".to_owned(), created.out.trim().to_owned())];
-    let viewer = stage.cluster.anneal().showing(token);
+    let viewer = fixture.cluster.anneal().with_variables(token);
     for command in [
         &["stack", "export", "stack"][..],
         &["stack", "show", "stack", "--template"],

@@ -1,4 +1,4 @@
-//! Every call, in both versions of the protocol.
+//! Tests every provider RPC in protocol versions 5 and 6.
 
 use anneal_terraform::Version;
 use anneal_terraform::value::Value;
@@ -8,7 +8,7 @@ use anneal_terraform::wire::{
 };
 use serde_json::json;
 
-use super::stage::{Stage, Types, wire};
+use super::fixture::{PluginFixture, SchemaCodec, encode};
 
 const THING: &str = "rehearsal_thing";
 
@@ -17,32 +17,32 @@ fn text(text: &str) -> Value {
 }
 
 #[tokio::test]
-async fn both_versions_answer_all_calls() {
-    let stage = Stage::new().await;
+async fn both_protocol_versions_support_all_calls() {
+    let fixture = PluginFixture::new().await;
     let versions = [("5", Version::V5), ("6", Version::V6)];
     for (protocol, version) in versions {
-        let provider = stage.provider(&[("REHEARSAL_PROTOCOL", protocol)]);
-        let client = stage.connect(&stage.host(), &provider).await;
+        let provider = fixture.provider(&[("REHEARSAL_PROTOCOL", protocol)]);
+        let client = fixture.connect(&fixture.host(), &provider).await;
         assert_eq!(client.version(), version);
-        let types = Types::of(&client).await;
+        let types = SchemaCodec::fetch(&client).await;
         let prepared = client.prepare_config(types.config(&json!({}))).await;
         assert!(prepared.unwrap().config.is_some());
-        let asked = ValidateConfigRequest {
+        let request = ValidateConfigRequest {
             type_name: THING.to_owned(),
             config: Some(types.thing(&json!({"name": "a", "value": 10_000_000}))),
             client_capabilities: None,
         };
-        let validated = client.validate_resource(&asked);
+        let validated = client.validate_resource(&request);
         assert_eq!(validated.await.unwrap().diagnostics.len(), 1);
 
         let name = format!("in version {protocol}");
-        let given = json!({"name": name, "value": 7, "password": "swordfish", "port": [{"number": 80}],
+        let attributes = json!({"name": name, "value": 7, "password": "swordfish", "port": [{"number": 80}],
             "disk": {"size": 1}, "label": {"a": {"text": "b"}}, "rule": [{"name": "r"}]});
-        let creation = types.creation(&client, &given).await;
-        let made = client.apply("a", &creation).await.unwrap();
-        assert_eq!(made.diagnostics, []);
-        client.taken("a").await.unwrap();
-        let state = types.read(made.new_state.as_ref());
+        let creation = types.plan_create(&client, &attributes).await;
+        let created = client.apply("a", &creation).await.unwrap();
+        assert_eq!(created.diagnostics, []);
+        client.acknowledge("a").await.unwrap();
+        let state = types.decode_thing(created.new_state.as_ref());
         assert!(state.is_wholly_known() && state.get("password").unwrap().is_null());
         assert_eq!(
             state.get("password_length"),
@@ -52,36 +52,36 @@ async fn both_versions_answer_all_calls() {
             panic!("no id: {state:?}");
         };
 
-        let asked = ReadResourceRequest {
+        let request = ReadResourceRequest {
             type_name: THING.to_owned(),
-            current_state: made.new_state.clone(),
-            private: made.private.clone(),
+            current_state: created.new_state.clone(),
+            private: created.private.clone(),
             ..ReadResourceRequest::default()
         };
-        let read = client.read(&asked);
+        let read = client.read(&request);
         let read = read.await.unwrap();
-        assert_eq!(types.read(read.new_state.as_ref()), state);
+        assert_eq!(types.decode_thing(read.new_state.as_ref()), state);
 
-        let asked = ImportResourceStateRequest {
+        let request = ImportResourceStateRequest {
             type_name: THING.to_owned(),
             id,
             ..ImportResourceStateRequest::default()
         };
-        let found = client.import(&asked);
+        let found = client.import(&request);
         assert_eq!(found.await.unwrap().imported_resources.len(), 1);
 
         let source = &types.0.data_sources[THING];
-        let asked = ReadDataSourceRequest {
+        let request = ReadDataSourceRequest {
             type_name: THING.to_owned(),
-            config: Some(wire(source, &json!({ "name": name }))),
+            config: Some(encode(source, &json!({ "name": name }))),
             client_capabilities: None,
         };
-        let data = client.read_data_source(&asked);
+        let data = client.read_data_source(&request);
         let data = data.await.unwrap();
         let data = Value::from_wire(data.state.as_ref(), &source.block.implied_type()).unwrap();
         assert_eq!(data.get("value"), Some(&Value::Number("7".to_owned())));
 
-        let asked = UpgradeResourceStateRequest {
+        let request = UpgradeResourceStateRequest {
             type_name: THING.to_owned(),
             version: 0,
             raw_state: Some(RawState {
@@ -89,43 +89,46 @@ async fn both_versions_answer_all_calls() {
                 ..RawState::default()
             }),
         };
-        let upgraded = client.upgrade_state(&asked);
-        let upgraded = types.read(upgraded.await.unwrap().upgraded_state.as_ref());
+        let upgraded = client.upgrade_state(&request);
+        let upgraded = types.decode_thing(upgraded.await.unwrap().upgraded_state.as_ref());
         assert_eq!(upgraded.get("name"), Some(&text("of old")));
 
         let elsewhere = types.thing(&json!({"name": name, "place": "elsewhere"}));
-        let asked = PlanResourceChangeRequest {
+        let request = PlanResourceChangeRequest {
             type_name: THING.to_owned(),
-            prior_state: made.new_state.clone(),
+            prior_state: created.new_state.clone(),
             proposed_new_state: Some(elsewhere.clone()),
             config: Some(elsewhere),
-            prior_private: made.private.clone(),
+            prior_private: created.private.clone(),
             ..PlanResourceChangeRequest::default()
         };
-        let replaced = client.plan(&asked);
+        let replaced = client.plan(&request);
         assert_eq!(replaced.await.unwrap().requires_replace.len(), 1);
 
         let deletion = ApplyResourceChangeRequest {
             type_name: THING.to_owned(),
-            prior_state: made.new_state,
-            planned_private: made.private,
+            prior_state: created.new_state,
+            planned_private: created.private,
             ..ApplyResourceChangeRequest::default()
         };
         let deleted = client.apply("b", &deletion).await.unwrap();
         assert_eq!(deleted.diagnostics, []);
-        assert!(types.read(deleted.new_state.as_ref()).is_null());
-        client.taken("b").await.unwrap();
+        assert!(types.decode_thing(deleted.new_state.as_ref()).is_null());
+        client.acknowledge("b").await.unwrap();
         assert_eq!(client.stop().await, Ok(None));
     }
-    stage.end().await;
+    fixture.finish().await;
 }
 
 #[tokio::test]
-async fn faults_are_as_they_are_told() {
-    let stage = Stage::new().await;
-    let client = stage.connect(&stage.host(), &stage.provider(&[])).await;
-    let types = Types::of(&client).await;
-    // Whether there is an error, whether there is a state, and how many objects there are then.
+async fn injected_faults_have_expected_effects() {
+    let fixture = PluginFixture::new().await;
+    let client = fixture
+        .connect(&fixture.host(), &fixture.provider(&[]))
+        .await;
+    let types = SchemaCodec::fetch(&client).await;
+    // Expected tuple: an error is returned, a state is returned, and the total number of objects
+    // created.
     let faults = [
         ("fail_before", (true, false, 0)),
         ("fail_after", (true, true, 1)),
@@ -133,44 +136,44 @@ async fn faults_are_as_they_are_told() {
         ("fail_before@delete", (false, true, 3)),
     ];
     for (fault, expected) in faults {
-        let given = json!({"name": fault, "fault": fault});
-        let creation = types.creation(&client, &given).await;
-        let answer = client.apply(fault, &creation).await.unwrap();
-        let state = types.read(answer.new_state.as_ref());
+        let attributes = json!({"name": fault, "fault": fault});
+        let creation = types.plan_create(&client, &attributes).await;
+        let result = client.apply(fault, &creation).await.unwrap();
+        let state = types.decode_thing(result.new_state.as_ref());
         let found = (
-            !answer.diagnostics.is_empty(),
+            !result.diagnostics.is_empty(),
             !state.is_null(),
-            stage.made(),
+            fixture.created_count(),
         );
         assert_eq!(found, expected, "{fault}");
         let is_as_planned = state.is_null() || state.get("name") == Some(&text(fault));
         assert_eq!(is_as_planned, fault != "inconsistent");
-        client.taken(fault).await.unwrap();
+        client.acknowledge(fault).await.unwrap();
     }
 
     let old = &types.0.resources["rehearsal_old"];
-    let config = wire(old, &json!({"name": "old"}));
-    let asked = PlanResourceChangeRequest {
+    let config = encode(old, &json!({"name": "old"}));
+    let request = PlanResourceChangeRequest {
         type_name: "rehearsal_old".to_owned(),
         proposed_new_state: Some(config.clone()),
         config: Some(config),
         ..PlanResourceChangeRequest::default()
     };
-    let planned = client.plan(&asked).await.unwrap();
-    let of = old.block.implied_type();
-    let note = Value::from_wire(planned.planned_state.as_ref(), &of).unwrap();
+    let planned = client.plan(&request).await.unwrap();
+    let ty = old.block.implied_type();
+    let note = Value::from_wire(planned.planned_state.as_ref(), &ty).unwrap();
     assert!(planned.legacy_type_system);
     assert_eq!(note.get("note"), Some(&text("")));
     drop(client);
-    stage.end().await;
+    fixture.finish().await;
 }
 
 #[tokio::test]
-async fn schemas_may_be_as_large_as_those_of_the_largest_clouds() {
-    let stage = Stage::new().await;
-    let provider = stage.provider(&[("REHEARSAL_TYPES", "3000")]);
-    let client = stage.connect(&stage.host(), &provider).await;
-    assert_eq!(Types::of(&client).await.0.resources.len(), 3002);
+async fn loads_schema_with_thousands_of_types() {
+    let fixture = PluginFixture::new().await;
+    let provider = fixture.provider(&[("REHEARSAL_TYPES", "3000")]);
+    let client = fixture.connect(&fixture.host(), &provider).await;
+    assert_eq!(SchemaCodec::fetch(&client).await.0.resources.len(), 3002);
     drop(client);
-    stage.end().await;
+    fixture.finish().await;
 }

@@ -1,7 +1,8 @@
-//! Anneal as the host of a provider: real processes, and the simulated cloud as the witness.
+//! Tests Anneal's plugin host with real provider processes, verified against the simulated cloud's
+//! journal.
 
 mod calls;
-mod keeping;
+mod fixture;
 mod restarts;
-mod stage;
-mod starting;
+mod startup;
+mod supervision;

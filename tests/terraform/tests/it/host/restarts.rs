@@ -1,4 +1,5 @@
-//! Plugin processes are replaced when they are old or their credentials are rejected.
+//! Tests that plugin processes are replaced when they are too old or their credentials are
+//! rejected.
 
 use std::fs;
 use std::time::Duration;
@@ -8,13 +9,13 @@ use anneal_terraform::{Client, Lifetime, Outcome};
 use anneal_test_support::eventually_async;
 use serde_json::json;
 
-use super::stage::{Stage, Types};
+use super::fixture::{PluginFixture, SchemaCodec};
 
 const NEVER: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// Whether a refresh of a missing object succeeds.
+/// Returns whether refreshing a missing object succeeds.
 async fn can_read(client: &Client) -> bool {
-    let types = Types::of(client).await;
+    let types = SchemaCodec::fetch(client).await;
     let request = ReadResourceRequest {
         type_name: "rehearsal_thing".to_owned(),
         current_state: Some(types.thing(&json!({"id": "none", "name": "none"}))),
@@ -26,53 +27,59 @@ async fn can_read(client: &Client) -> bool {
 #[tokio::test]
 async fn authentication_failures_restart_a_plugin_only_after_its_minimum_lifetime() {
     for (min, restarts) in [(Duration::ZERO, true), (NEVER, false)] {
-        let stage = Stage::new().await;
-        let key = stage.file("key");
-        let provider = stage.provider(&[("REHEARSAL_CREDENTIALS", key.to_str().unwrap())]);
-        let host = stage.host().with_lifetime(Lifetime { min, max: NEVER });
-        let client = stage.connect(&host, &provider).await;
-        let first = stage.providers();
+        let fixture = PluginFixture::new().await;
+        let key = fixture.file("key");
+        let provider = fixture.provider(&[("REHEARSAL_CREDENTIALS", key.to_str().unwrap())]);
+        let host = fixture.host().with_lifetime(Lifetime { min, max: NEVER });
+        let client = fixture.connect(&host, &provider).await;
+        let first = fixture.providers();
         assert!(can_read(&client).await);
-        assert_eq!(stage.providers(), first);
+        assert_eq!(fixture.providers(), first);
 
         fs::write(&key, "renewed").unwrap();
         for _ in 0..3 {
             assert_eq!(can_read(&client).await, restarts);
         }
         drop(client);
-        stage.end().await;
+        fixture.finish().await;
     }
 }
 
 #[tokio::test]
 async fn old_plugin_is_replaced_and_finishes_its_calls() {
-    let stage = Stage::new().await;
-    let (provider, hold) = (stage.provider(&[]), stage.file("hold"));
-    let host = stage.host().with_lifetime(Lifetime {
+    let fixture = PluginFixture::new().await;
+    let (provider, hold) = (fixture.provider(&[]), fixture.file("hold"));
+    let host = fixture.host().with_lifetime(Lifetime {
         min: Duration::ZERO,
         max: Duration::from_millis(200),
     });
-    let client = stage.connect(&host, &provider).await;
+    let client = fixture.connect(&host, &provider).await;
     let thing = json!({"name": "slow", "fault": "hang", "while_file": hold});
-    let creation = Types::of(&client).await.creation(&client, &thing).await;
+    let creation = SchemaCodec::fetch(&client)
+        .await
+        .plan_create(&client, &thing)
+        .await;
     let caller = client.clone();
     let call = tokio::spawn(async move { caller.apply("slow-1", &creation).await });
-    eventually_async("the object exists", async || stage.made() == 1).await;
-    eventually_async("one process remains", async || stage.providers().len() == 1).await;
-    let old = stage.providers()[0];
+    eventually_async("the object exists", async || fixture.created_count() == 1).await;
+    eventually_async("one process remains", async || {
+        fixture.providers().len() == 1
+    })
+    .await;
+    let old = fixture.providers()[0];
 
     eventually_async("a successor serves new calls", async || {
         assert!(can_read(&client).await);
-        stage.providers().iter().any(|pid| *pid != old)
+        fixture.providers().iter().any(|pid| *pid != old)
     })
     .await;
     assert_eq!(client.outcome("slow-1").await.unwrap(), Outcome::Runs);
     fs::remove_file(&hold).unwrap();
     assert_eq!(call.await.unwrap().unwrap().diagnostics, []);
     eventually_async("the old process exits", async || {
-        !stage.providers().contains(&old)
+        !fixture.providers().contains(&old)
     })
     .await;
     drop(client);
-    stage.end().await;
+    fixture.finish().await;
 }

@@ -1,167 +1,188 @@
-//! A call outlives its engine, and the host that it was made from knows how it ended.
+//! Tests provider calls that outlive their engine. Only the originating host knows the result of
+//! such a call.
 
 use std::fs;
 
-use anneal_tests::{PATIENCE, eventually};
+use anneal_tests::{TEST_TIMEOUT, eventually};
 
-use super::stage::{Stage, host};
+use super::fixture::{MultiHostFixture, host};
 
 const SLOW: &[&str] = &["resource", "explain", "stack", "slow"];
 
 #[test]
-fn a_create_that_outlives_its_engine_is_taken_up_on_its_own_host() {
-    let mut stage = Stage::new(3, &[]);
-    let wait = stage.path("wait");
-    let lost = stage.begin_slowly(&wait);
-    stage.cluster.members[lost].kill();
+fn lost_create_is_resumed_on_original_host() {
+    let mut fixture = MultiHostFixture::new(3, &[]);
+    let wait = fixture.path("wait");
+    let lost = fixture.start_blocked_create(&wait);
+    fixture.cluster.members[lost].kill();
 
-    // Two hosts are there that could ask the cloud, and neither does.
+    // The two remaining hosts could query the cloud, but must wait for the original host.
     let forget = format!("anneal engine forget {}", host(lost));
-    stage.is_explained(SLOW, &["create", &host(lost), &forget]);
-    fs::remove_file(&wait).expect("the file");
-    stage.cluster.members[lost].restart();
-    stage.converges("stack");
-    assert_eq!(stage.made().len(), 1);
+    fixture.wait_for_output(SLOW, &["create", &host(lost), &forget]);
+    fs::remove_file(&wait).expect("failed to remove the wait file");
+    fixture.cluster.members[lost].restart();
+    fixture.wait_for_convergence("stack");
+    assert_eq!(fixture.created().len(), 1);
 }
 
-/// The machine that made the only thing is gone, and the thing is there.
-fn lose_the_machine(stage: &mut Stage) {
-    let wait = stage.path("wait");
-    let lost = stage.begin_slowly(&wait);
-    stage.cluster.members[lost].kill();
-    fs::remove_file(&wait).expect("the file");
-    eventually("it is made", PATIENCE, || {
-        let made = stage.made().len();
-        (made == 1)
+/// Permanently removes the host that is creating the stack's only resource. The create still takes
+/// effect.
+fn lose_host_during_create(fixture: &mut MultiHostFixture) {
+    let wait = fixture.path("wait");
+    let lost = fixture.start_blocked_create(&wait);
+    fixture.cluster.members[lost].kill();
+    fs::remove_file(&wait).expect("failed to remove the wait file");
+    eventually("the object is created", TEST_TIMEOUT, || {
+        let created = fixture.created().len();
+        (created == 1)
             .then_some(())
-            .ok_or_else(|| format!("{made} were"))
+            .ok_or_else(|| format!("{created} objects created"))
     });
     let host = host(lost);
-    stage.is_explained(SLOW, &[&host]);
-    stage.anneal().ok(&["engine", "forget", &host]);
+    fixture.wait_for_output(SLOW, &[&host]);
+    fixture.anneal().ok(&["engine", "forget", &host]);
 }
 
 #[test]
-fn what_a_lost_machine_has_made_is_found_by_what_names_it() {
-    is_found(Stage::new(3, &[]));
+fn object_of_lost_host_is_found_by_identity() {
+    assert_object_is_recovered(MultiHostFixture::new(3, &[]));
 }
 
 #[test]
-fn without_an_identity_it_is_imported_by_its_name() {
-    is_found(Stage::new(3, &[("REHEARSAL_IDENTITY", "name")]));
+fn object_without_identity_is_imported_by_name() {
+    assert_object_is_recovered(MultiHostFixture::new(3, &[("REHEARSAL_IDENTITY", "name")]));
 }
 
 #[test]
-fn where_the_cloud_chooses_ids_it_is_found_in_a_listing() {
-    is_found(Stage::new(3, &[("REHEARSAL_IDENTITY", "listed")]));
+fn object_with_generated_id_is_found_by_listing() {
+    assert_object_is_recovered(MultiHostFixture::new(
+        3,
+        &[("REHEARSAL_IDENTITY", "listed")],
+    ));
 }
 
-fn is_found(mut stage: Stage) {
-    lose_the_machine(&mut stage);
-    stage.converges("stack");
-    let shown = stage.anneal().json(&["resource", "show", "stack", "slow"]);
-    let made = stage.made();
-    assert_eq!(made.len(), 1);
-    assert_eq!(shown.expect("a resource")["physical_id"], made[0].as_str());
+fn assert_object_is_recovered(mut fixture: MultiHostFixture) {
+    lose_host_during_create(&mut fixture);
+    fixture.wait_for_convergence("stack");
+    let shown = fixture
+        .anneal()
+        .json(&["resource", "show", "stack", "slow"]);
+    let created = fixture.created();
+    assert_eq!(created.len(), 1);
+    assert_eq!(
+        shown.expect("failed to show the resource")["physical_id"],
+        created[0].as_str()
+    );
 }
 
 #[test]
-fn what_nothing_names_waits_for_a_person_who_is_told_what_to_type() {
-    let mut stage = Stage::new(3, &[("REHEARSAL_IDENTITY", "none")]);
-    lose_the_machine(&mut stage);
+fn unidentifiable_object_waits_for_operator_to_resolve() {
+    let mut fixture = MultiHostFixture::new(3, &[("REHEARSAL_IDENTITY", "none")]);
+    lose_host_during_create(&mut fixture);
     let resolve = "anneal resource resolve stack slow --absent";
-    stage.is_explained(SLOW, &[resolve]);
-    stage.is_explained(&["stack", "explain", "stack"], &[resolve]);
-    let made = stage.made();
-    let present = format!("--present={}", made[0]);
-    let anneal = stage.anneal();
+    fixture.wait_for_output(SLOW, &[resolve]);
+    fixture.wait_for_output(&["stack", "explain", "stack"], &[resolve]);
+    let created = fixture.created();
+    let present = format!("--present={}", created[0]);
+    let anneal = fixture.anneal();
     anneal.ok(&["resource", "resolve", "stack", "slow", &present]);
-    stage.converges("stack");
+    fixture.wait_for_convergence("stack");
     anneal.ok(&["stack", "delete", "stack", "--wait=90s"]);
-    assert_eq!(stage.made().len(), 1);
+    assert_eq!(fixture.created().len(), 1);
 }
 
 #[test]
-fn what_is_kept_of_calls_goes_once_the_log_has_their_results() {
-    let mut stage = Stage::new(1, &[]);
-    let calls = stage.host_dir(0).join("terraform/calls");
-    let kept = || fs::read_dir(&calls).map_or(0, Iterator::count);
-    stage.declare(
+fn call_records_are_removed_once_results_are_committed() {
+    let mut fixture = MultiHostFixture::new(1, &[]);
+    let calls = fixture.host_dir(0).join("terraform/calls");
+    let record_count = || fs::read_dir(&calls).map_or(0, Iterator::count);
+    fixture.declare(
         "stack",
         "  one: { type: rehearsal_thing, properties: { name: one } }\n  two: { type: rehearsal_thing, properties: { name: two, fault: fail_after@create } }\n",
     );
-    let anneal = stage.anneal();
+    let anneal = fixture.anneal();
     anneal.ok(&["stack", "create", "stack", "-f", "stack.yaml"]);
-    stage.is_explained(&["stack", "explain", "stack"], &["it was done"]);
-    // What nobody tries again any more would stay for ever.
+    fixture.wait_for_output(
+        &["stack", "explain", "stack"],
+        &["the outcome of the interrupted call is unknown"],
+    );
+    // No retry follows an abandon, so only the cleanup can remove the failed call's record.
     anneal.ok(&["stack", "abandon", "stack"]);
-    stage.cluster.members[0].kill();
-    stage.cluster.members[0].restart();
-    eventually("nothing is kept", PATIENCE, || match kept() {
-        0 => Ok(()),
-        kept => Err(format!("{kept} are")),
-    });
+    fixture.cluster.members[0].kill();
+    fixture.cluster.members[0].restart();
+    eventually(
+        "all call records are removed",
+        TEST_TIMEOUT,
+        || match record_count() {
+            0 => Ok(()),
+            record_count => Err(format!("{record_count} records remain")),
+        },
+    );
 }
 
 #[test]
-fn what_a_lost_create_has_made_is_in_the_region_that_it_was_begun_in() {
-    let mut stage = Stage::new(1, &[]);
-    let wait = stage.path("wait");
-    fs::write(&wait, "").expect("a file");
-    stage.declare_in_region(
+fn lost_create_is_attributed_to_its_original_region() {
+    let mut fixture = MultiHostFixture::new(1, &[]);
+    let wait = fixture.path("wait");
+    fs::write(&wait, "").expect("failed to create the wait file");
+    fixture.declare_in_region(
         "stack",
         &format!(
             "  slow:\n    type: rehearsal_thing\n    properties: {{ name: slow, fault: wait@create, while_file: \"{}\" }}\n",
             wait.display()
         ),
     );
-    let anneal = stage.anneal();
+    let anneal = fixture.anneal();
     let file = ["-f", "stack.yaml"];
     let create = ["stack", "create", "stack", "-p", "where=west"];
     anneal.ok(&[&create[..], &file].concat());
-    stage.has_begun();
-    stage.cluster.members[0].kill();
-    stage.cluster.members[0].restart();
+    fixture.wait_for_call_record();
+    fixture.cluster.members[0].kill();
+    fixture.cluster.members[0].restart();
     let update = ["stack", "update", "stack", "-p", "where=east"];
     anneal.ok(&[&update[..], &file].concat());
-    fs::remove_file(&wait).expect("the file");
-    // What was secret in the configuration leads elsewhere by now: that is found when the object is next looked at.
-    stage.converges("stack");
+    fs::remove_file(&wait).expect("failed to remove the wait file");
+    // The hidden region parameter has changed. The next refresh detects the change.
+    fixture.wait_for_convergence("stack");
     anneal.ok(&["stack", "check", "stack", "--wait"]);
     eventually(
-        "it is replaced by one in the other region",
-        PATIENCE,
+        "the object is replaced in the new region",
+        TEST_TIMEOUT,
         || {
-            let (made, deleted) = (stage.made().len(), stage.deleted().len());
-            ((made, deleted) == (2, 1))
+            let (created, deleted) = (fixture.created().len(), fixture.deleted().len());
+            ((created, deleted) == (2, 1))
                 .then_some(())
-                .ok_or_else(|| format!("{made} were made, {deleted} deleted"))
+                .ok_or_else(|| format!("{created} objects created, {deleted} deleted"))
         },
     );
-    stage.converges("stack");
+    fixture.wait_for_convergence("stack");
 }
 
 #[test]
-fn another_region_from_a_hidden_parameter_moves_objects_when_they_are_looked_at() {
-    let stage = Stage::new(1, &[]);
-    stage.declare_in_region(
+fn changing_hidden_region_moves_objects_on_next_refresh() {
+    let fixture = MultiHostFixture::new(1, &[]);
+    fixture.declare_in_region(
         "stack",
         "  it: { type: rehearsal_thing, properties: { name: it } }\n",
     );
-    let anneal = stage.anneal();
+    let anneal = fixture.anneal();
     let create = ["stack", "create", "stack", "-f", "stack.yaml", "--wait"];
     anneal.ok(&[&create[..], &["-p", "where=west"]].concat());
     let update = ["stack", "update", "stack", "-f", "stack.yaml", "--wait"];
     anneal.ok(&[&update[..], &["-p", "where=west"]].concat());
     anneal.ok(&["stack", "check", "stack", "--wait"]);
-    assert_eq!(stage.made().len(), 1);
+    assert_eq!(fixture.created().len(), 1);
     anneal.ok(&[&update[..], &["-p", "where=east"]].concat());
     anneal.ok(&["stack", "check", "stack", "--wait"]);
-    eventually("it is made in the other region", PATIENCE, || {
-        let made = stage.made().len();
-        (made == 2)
-            .then_some(())
-            .ok_or_else(|| format!("{made} were"))
-    });
-    stage.converges("stack");
+    eventually(
+        "the object is created in the new region",
+        TEST_TIMEOUT,
+        || {
+            let created = fixture.created().len();
+            (created == 2)
+                .then_some(())
+                .ok_or_else(|| format!("{created} objects created"))
+        },
+    );
+    fixture.wait_for_convergence("stack");
 }

@@ -1,28 +1,28 @@
-//! Files that providers and Terraform's settings read on the host.
+//! Tests the credentials files and Terraform CLI configuration that are read on the host.
 
 use std::fs;
 
 use anneal_tests::Anneal;
 
-use super::stage::{Stage, install};
+use super::fixture::{MultiHostFixture, install};
 
 #[test]
 fn up_uses_a_renewed_credentials_file() {
     let key = tempfile::NamedTempFile::new().unwrap();
-    let stage = Stage::new(
+    let fixture = MultiHostFixture::new(
         1,
         &[("REHEARSAL_CREDENTIALS", key.path().to_str().unwrap())],
     );
     for value in [1, 2] {
         fs::write(key.path(), format!("key-{value}")).unwrap();
         let properties = format!("{{ name: it, value: {value} }}");
-        stage.declare(
+        fixture.declare(
             "stack",
             &format!("  it: {{ type: rehearsal_thing, properties: {properties} }}\n"),
         );
-        stage.anneal().ok(&["up", "stack.yaml"]);
+        fixture.anneal().ok(&["up", "stack.yaml"]);
     }
-    assert_eq!((stage.made().len(), stage.updated().len()), (1, 1));
+    assert_eq!((fixture.created().len(), fixture.updated().len()), (1, 1));
 }
 
 #[test]
@@ -41,7 +41,7 @@ resources: { it: { type: rehearsal_thing, properties: { name: it } } }
     ];
     let variables = variables
         .map(|(name, path)| (name.to_owned(), dir.path().join(path).display().to_string()));
-    let anneal = Anneal::in_dir(dir.path()).showing(variables.to_vec());
+    let anneal = Anneal::in_dir(dir.path()).with_variables(variables.to_vec());
     for command in [
         &["validate", "stack.yaml"][..],
         &["provider", "list", "--installed"],

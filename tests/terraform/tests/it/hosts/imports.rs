@@ -1,83 +1,87 @@
-//! One object, and two stacks that want it.
+//! Tests import and adoption when two stacks claim the same object.
 
 use std::fs;
 
-use super::stage::Stage;
+use super::fixture::MultiHostFixture;
 
 #[test]
-fn a_create_in_which_the_provider_dies_takes_no_object_of_another_stack() {
-    let stage = Stage::new(1, &[]);
-    let anneal = stage.anneal();
-    let thing = |more: &str| {
-        format!("  it: {{ type: rehearsal_thing, properties: {{ name: one{more} }} }}\n")
+fn crashed_create_does_not_adopt_object_of_another_stack() {
+    let fixture = MultiHostFixture::new(1, &[]);
+    let anneal = fixture.anneal();
+    let thing = |extra: &str| {
+        format!("  it: {{ type: rehearsal_thing, properties: {{ name: one{extra} }} }}\n")
     };
-    stage.declare("first", &thing(""));
+    fixture.declare("first", &thing(""));
     anneal.ok(&["stack", "create", "first", "-f", "first.yaml", "--wait"]);
-    let made = stage.made();
+    let created = fixture.created();
 
-    let dies = stage.path("dies");
-    fs::write(&dies, "").expect("a file");
+    let crash_file = fixture.path("dies");
+    fs::write(&crash_file, "").expect("failed to create the fault file");
     let fault = format!(
         ", fault: crash_before@create, while_file: \"{}\"",
-        dies.display()
+        crash_file.display()
     );
-    stage.declare("second", &thing(&fault));
+    fixture.declare("second", &thing(&fault));
     anneal.ok(&["stack", "create", "second", "-f", "second.yaml"]);
-    let held = format!("physical id {} is held by instance", made[0]);
-    stage.is_explained(&["stack", "explain", "second"], &[&held]);
+    let held = format!("physical id {} is held by instance", created[0]);
+    fixture.wait_for_output(&["stack", "explain", "second"], &[&held]);
     anneal.ok(&["stack", "delete", "second", "--wait=90s"]);
     anneal.ok(&["stack", "check", "first", "--wait"]);
-    stage.converges("first");
-    assert_eq!(stage.made(), made, "it is there, and was not made again");
+    fixture.wait_for_convergence("first");
+    assert_eq!(
+        fixture.created(),
+        created,
+        "the object should still exist without being recreated"
+    );
 }
 
 #[test]
-fn an_object_of_one_stack_is_not_imported_by_another() {
-    let stage = Stage::new(1, &[]);
-    let anneal = stage.anneal();
-    let thing = |more: &str| {
-        format!("  it: {{ type: rehearsal_thing, properties: {{ name: one{more} }} }}\n")
+fn import_rejects_object_owned_by_another_stack() {
+    let fixture = MultiHostFixture::new(1, &[]);
+    let anneal = fixture.anneal();
+    let thing = |extra: &str| {
+        format!("  it: {{ type: rehearsal_thing, properties: {{ name: one{extra} }} }}\n")
     };
-    stage.declare("first", &thing(""));
+    fixture.declare("first", &thing(""));
     anneal.ok(&["stack", "create", "first", "-f", "first.yaml", "--wait"]);
-    let made = stage.made();
+    let created = fixture.created();
 
-    // It has nothing of its own.
-    stage.declare("second", &thing(", fault: fail_before@create"));
+    // The create fails, so the second stack has no object of its own.
+    fixture.declare("second", &thing(", fault: fail_before@create"));
     anneal.ok(&["stack", "create", "second", "-f", "second.yaml"]);
-    stage.is_explained(
+    fixture.wait_for_output(
         &["stack", "explain", "second"],
         &["rehearsed: nothing was done"],
     );
-    let import = ["stack", "import", "second", "it", &made[0]];
-    let refused = anneal.run(&import);
-    let held = format!("physical id {} is held by another instance", made[0]);
+    let import = ["stack", "import", "second", "it", &created[0]];
+    let rejected = anneal.run(&import);
+    let held = format!("physical id {} is held by another instance", created[0]);
     assert!(
-        refused.code != 0 && refused.err.contains(&held),
-        "{refused:?}"
+        rejected.code != 0 && rejected.err.contains(&held),
+        "{rejected:?}"
     );
 
-    // One that is let go can be had.
+    // An abandoned object can be imported.
     anneal.ok(&["stack", "abandon", "first"]);
     anneal.ok(&import);
-    stage.converges("second");
-    assert_eq!(stage.made(), made);
+    fixture.wait_for_convergence("second");
+    assert_eq!(fixture.created(), created);
 }
 
 #[test]
-fn what_a_lost_cluster_has_made_is_adopted_by_its_identity_if_it_is_as_declared() {
-    let stage = Stage::new(1, &[]);
+fn orphaned_object_is_adopted_only_if_it_matches_template() {
+    let fixture = MultiHostFixture::new(1, &[]);
     let declare = |value: u64| {
         let things = format!(
             "  same: {{ type: rehearsal_thing, properties: {{ name: same, value: 1 }} }}\n  other: {{ type: rehearsal_thing, properties: {{ name: other, value: {value} }} }}\n"
         );
-        stage.declare("stack", &things);
+        fixture.declare("stack", &things);
     };
-    let anneal = stage.anneal();
+    let anneal = fixture.anneal();
     let ids = || {
         ["same", "other"].map(|name| {
             let shown = anneal.json(&["resource", "show", "stack", name]);
-            shown.expect("a resource")["physical_id"].clone()
+            shown.expect("failed to show the resource")["physical_id"].clone()
         })
     };
     declare(1);
@@ -89,25 +93,31 @@ fn what_a_lost_cluster_has_made_is_adopted_by_its_identity_if_it_is_as_declared(
     let preview = anneal
         .run(&["up", "stack.yaml", "--adopt", "--preview"])
         .out;
-    assert!(preview.contains(same.as_str().expect("an id")), "{preview}");
+    assert!(
+        preview.contains(same.as_str().expect("missing physical ID")),
+        "{preview}"
+    );
     anneal.ok(&["up", "stack.yaml", "--adopt"]);
     let now = ids();
     assert_eq!(now[0], same);
-    assert_ne!(now[1], other, "it may be somebody else's");
-    assert_eq!((stage.made().len(), stage.deleted().len()), (3, 0));
+    assert_ne!(
+        now[1], other,
+        "an object that differs from the template should not be adopted"
+    );
+    assert_eq!((fixture.created().len(), fixture.deleted().len()), (3, 0));
 }
 
 #[test]
-fn what_another_stack_has_is_not_adopted() {
-    let stage = Stage::new(1, &[]);
-    stage.declare(
+fn object_owned_by_another_stack_is_not_adopted() {
+    let fixture = MultiHostFixture::new(1, &[]);
+    fixture.declare(
         "stack",
         "  it: { type: rehearsal_thing, properties: { name: it } }\n",
     );
-    let anneal = stage.anneal();
+    let anneal = fixture.anneal();
     anneal.ok(&["up", "stack.yaml"]);
     anneal.ok(&["stack", "create", "other", "-f", "stack.yaml", "--adopt"]);
-    stage.is_explained(&["stack", "events", "other"], &["is held by"]);
+    fixture.wait_for_output(&["stack", "events", "other"], &["is held by"]);
     anneal.ok(&["stack", "delete", "other", "--wait=90s"]);
-    assert_eq!(stage.deleted(), [""; 0]);
+    assert_eq!(fixture.deleted(), [""; 0]);
 }

@@ -1,11 +1,11 @@
-//! Terraform's providers in clusters of several hosts.
+//! Tests Terraform providers in clusters that span several hosts.
 
 mod calls;
 mod credentials;
+mod distribution;
+mod fixture;
 mod imports;
 mod previews;
-mod programs;
-mod replacing;
+mod replacement;
 mod results;
 mod safety;
-mod stage;

@@ -1,41 +1,44 @@
-//! A preview tells what would be done to the objects as they are, and no secret.
+//! Tests that previews reflect the actual state of objects and reveal no secrets.
 
 use serde_json::json;
 
-use super::stage::Stage;
+use super::fixture::MultiHostFixture;
 
-fn declare(stage: &Stage, properties: &str) {
+fn declare(fixture: &MultiHostFixture, properties: &str) {
     let thing =
         format!("  one: {{ type: rehearsal_thing, properties: {{ name: one, {properties} }} }}\n");
-    stage.declare("stack", &thing);
+    fixture.declare("stack", &thing);
 }
 
-fn preview(stage: &Stage) -> String {
-    stage.anneal().ok(&["up", "stack.yaml", "--preview"]).out
+fn preview(fixture: &MultiHostFixture) -> String {
+    fixture.anneal().ok(&["up", "stack.yaml", "--preview"]).out
 }
 
 #[test]
-fn a_plan_is_refused_after_drift_that_nobody_has_seen_and_the_next_one_shows_that() {
-    let stage = Stage::new(1, &[]);
-    declare(&stage, "value: 1");
-    stage.anneal().ok(&["up", "stack.yaml"]);
-    declare(&stage, "value: 2");
-    let thing = json!({ "id": stage.made()[0], "value": 7 });
-    for (by_hand, then) in [("change", "value: 7 → 2"), ("remove", "it has vanished")] {
-        let plan = stage.plan();
-        stage.by_hand(by_hand, &thing);
+fn undetected_drift_invalidates_plan_and_appears_in_next_preview() {
+    let fixture = MultiHostFixture::new(1, &[]);
+    declare(&fixture, "value: 1");
+    fixture.anneal().ok(&["up", "stack.yaml"]);
+    declare(&fixture, "value: 2");
+    let thing = json!({ "id": fixture.created()[0], "value": 7 });
+    for (operation, expected) in [
+        ("change", "value: 7 → 2"),
+        ("remove", "the object no longer exists"),
+    ] {
+        let plan = fixture.plan();
+        fixture.modify_out_of_band(operation, &thing);
 
-        let refused = stage.anneal().run(&["up", "stack.yaml", "--plan", &plan]);
-        assert!(refused.err.contains("stale"), "{}", refused.err);
-        let shown = preview(&stage);
-        assert!(shown.contains(then), "{shown}");
+        let rejected = fixture.anneal().run(&["up", "stack.yaml", "--plan", &plan]);
+        assert!(rejected.err.contains("stale"), "{}", rejected.err);
+        let shown = preview(&fixture);
+        assert!(shown.contains(expected), "{shown}");
     }
-    assert_eq!(stage.made().len(), 1);
+    assert_eq!(fixture.created().len(), 1);
 }
 
 #[test]
-fn a_data_source_that_is_asked_otherwise_has_a_plan() {
-    let stage = Stage::new(1, &[]);
+fn data_source_with_changed_arguments_is_previewed() {
+    let fixture = MultiHostFixture::new(1, &[]);
     let things = |name: &str| {
         format!(
             "  one: {{ type: rehearsal_thing, properties: {{ name: one }} }}
@@ -44,33 +47,33 @@ fn a_data_source_that_is_asked_otherwise_has_a_plan() {
 "
         )
     };
-    stage.declare("stack", &things("one"));
-    stage.anneal().ok(&["up", "stack.yaml"]);
-    stage.declare("stack", &things("two"));
-    let shown = preview(&stage);
+    fixture.declare("stack", &things("one"));
+    fixture.anneal().ok(&["up", "stack.yaml"]);
+    fixture.declare("stack", &things("two"));
+    let shown = preview(&fixture);
     assert!(shown.contains("name: one → two"), "{shown}");
-    assert!(!shown.contains("can't plan"), "{shown}");
+    assert!(!shown.contains("failed to plan"), "{shown}");
 }
 
 #[test]
-fn a_provider_that_refuses_a_hidden_value_does_not_tell_it() {
-    let stage = Stage::new(1, &[]);
+fn validation_error_does_not_reveal_hidden_value() {
+    let fixture = MultiHostFixture::new(1, &[]);
     let thing =
         "  one: { type: rehearsal_thing, properties: { name: one, value: { get_param: pin } } }
 parameters:
   pin: { type: number, hidden: true }
 ";
-    stage.declare("stack", thing);
-    let refused = stage
+    fixture.declare("stack", thing);
+    let rejected = fixture
         .anneal()
         .run(&["up", "stack.yaml", "-p", "pin=987654321"]);
-    assert!(refused.err.contains("is more than"), "{}", refused.err);
-    assert!(!refused.err.contains("987654321"), "{}", refused.err);
+    assert!(rejected.err.contains("is more than"), "{}", rejected.err);
+    assert!(!rejected.err.contains("987654321"), "{}", rejected.err);
 }
 
 #[test]
-fn drift_beside_a_secret_is_not_shown_and_makes_a_plan_stale_all_the_same() {
-    let stage = Stage::new(1, &[]);
+fn drift_on_resource_with_secret_invalidates_plan() {
+    let fixture = MultiHostFixture::new(1, &[]);
     let with = |value: u32| {
         let thing = format!(
             "  one: {{ type: rehearsal_thing, properties: {{ name: one, value: {value}, comment: {{ get_param: word }} }} }}
@@ -78,34 +81,34 @@ parameters:
   word: {{ type: string, hidden: true, default: sesame }}
 "
         );
-        stage.declare("stack", &thing);
+        fixture.declare("stack", &thing);
     };
     with(1);
-    stage.anneal().ok(&["up", "stack.yaml"]);
+    fixture.anneal().ok(&["up", "stack.yaml"]);
     with(2);
-    let plan = stage.plan();
-    stage.by_hand("change", &json!({ "id": stage.made()[0], "value": 7 }));
-    let refused = stage.anneal().run(&["up", "stack.yaml", "--plan", &plan]);
-    assert!(refused.err.contains("stale"), "{}", refused.err);
+    let plan = fixture.plan();
+    fixture.modify_out_of_band("change", &json!({ "id": fixture.created()[0], "value": 7 }));
+    let rejected = fixture.anneal().run(&["up", "stack.yaml", "--plan", &plan]);
+    assert!(rejected.err.contains("stale"), "{}", rejected.err);
 }
 
 #[test]
-fn a_secret_of_the_provider_is_not_shown_where_an_object_has_drifted_to_it() {
-    let stage = Stage::new(1, &[]);
-    let up = |value: u32, more: &[&str]| {
+fn drifted_value_equal_to_provider_secret_is_redacted() {
+    let fixture = MultiHostFixture::new(1, &[]);
+    let up = |value: u32, extra_args: &[&str]| {
         let thing = format!(
             "  one: {{ type: rehearsal_thing, properties: {{ name: one, value: {value} }} }}\n"
         );
-        stage.declare_in_region("stack", &thing);
-        let words = [&["up", "stack.yaml", "-p", "where=987654"], more].concat();
-        stage.anneal().ok(&words).out
+        fixture.declare_in_region("stack", &thing);
+        let args = [&["up", "stack.yaml", "-p", "where=987654"], extra_args].concat();
+        fixture.anneal().ok(&args).out
     };
     up(1, &["--drift", "report"]);
-    stage.by_hand(
+    fixture.modify_out_of_band(
         "change",
-        &json!({ "id": stage.made()[0], "value": 987_654 }),
+        &json!({ "id": fixture.created()[0], "value": 987_654 }),
     );
-    let checked = stage.anneal().ok(&["stack", "check", "stack"]).out;
+    let checked = fixture.anneal().ok(&["stack", "check", "stack"]).out;
     for shown in [checked, up(2, &["--preview"])] {
         assert!(
             shown.contains("value") && !shown.contains("987654"),

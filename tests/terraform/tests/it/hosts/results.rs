@@ -3,16 +3,16 @@
 use std::fs;
 
 use anneal_test_support::write_executable;
-use anneal_tests::{PATIENCE, eventually};
+use anneal_tests::{TEST_TIMEOUT, eventually};
 
-use super::stage::{Stage, install};
+use super::fixture::{MultiHostFixture, install};
 
 const LEGACY: &[(&str, &str)] = &[("REHEARSAL_LEGACY", "1")];
 const UP: &[&str] = &["up", "stack.yaml"];
 const INCONSISTENT: &str = "inconsistent result after apply for rehearsal_thing: ";
 const UPDATE: &[&str] = &["stack", "update", "stack", "-f", "stack.yaml"];
 
-impl Stage {
+impl MultiHostFixture {
     /// Declares one object, whose `fault` is active while the file `fault` exists. The provider cannot
     /// read `comment` back from the cloud.
     fn declare_faulty(&self, fault: &str, properties: &str) {
@@ -38,14 +38,14 @@ impl Stage {
         assert!(up.err.contains(message), "{up:?}");
     }
 
-    /// The numbers of objects that were created and deleted.
+    /// Returns how many objects were created and how many were deleted.
     fn created_and_deleted(&self) -> (usize, usize) {
-        (self.made().len(), self.deleted().len())
+        (self.created().len(), self.deleted().len())
     }
 
     /// Waits until the resource has failed `count` attempts.
     fn wait_for_attempts(&self, count: usize) {
-        eventually("attempts have failed", PATIENCE, || {
+        eventually("attempts have failed", TEST_TIMEOUT, || {
             let events = self
                 .anneal()
                 .run(&["stack", "events", "stack", "-o", "json"])
@@ -58,143 +58,146 @@ impl Stage {
 
 #[test]
 fn failed_update_stays_failed_until_it_is_applied() {
-    let mut stage = Stage::new(1, LEGACY);
-    stage.declare_faulty("fail_with_plan", "comment: old");
-    stage.anneal().ok(UP);
-    stage.enable_fault();
-    stage.declare_faulty("fail_with_plan", "comment: new");
-    stage.anneal().ok(UPDATE);
-    stage.wait_for_attempts(2);
-    let shown = stage.anneal().json(&["resource", "show", "stack", "it"]);
+    let mut fixture = MultiHostFixture::new(1, LEGACY);
+    fixture.declare_faulty("fail_with_plan", "comment: old");
+    fixture.anneal().ok(UP);
+    fixture.enable_fault();
+    fixture.declare_faulty("fail_with_plan", "comment: new");
+    fixture.anneal().ok(UPDATE);
+    fixture.wait_for_attempts(2);
+    let shown = fixture.anneal().json(&["resource", "show", "stack", "it"]);
     assert_eq!(shown.unwrap()["attributes"]["comment"], "old");
 
-    stage.cluster.members[0].kill();
-    stage.disable_fault();
-    stage.cluster.members[0].restart();
-    stage.converges("stack");
-    assert_eq!((stage.made().len(), stage.updated().len()), (1, 1));
+    fixture.cluster.members[0].kill();
+    fixture.disable_fault();
+    fixture.cluster.members[0].restart();
+    fixture.wait_for_convergence("stack");
+    assert_eq!((fixture.created().len(), fixture.updated().len()), (1, 1));
 }
 
 #[test]
 fn reverting_a_failed_update_writes_the_old_value_again() {
-    let stage = Stage::new(1, LEGACY);
-    stage.declare_faulty("fail_with_plan", "comment: old");
-    stage.anneal().ok(UP);
-    stage.enable_fault();
-    stage.declare_faulty("fail_with_plan", "comment: new");
-    stage.anneal().ok(UPDATE);
-    stage.wait_for_attempts(1);
-    stage.declare_faulty("fail_with_plan", "comment: old");
-    stage.anneal().ok(UPDATE);
-    stage.wait_for_attempts(2);
-    stage.disable_fault();
-    stage.converges("stack");
-    assert_eq!((stage.made().len(), stage.updated().len()), (1, 1));
+    let fixture = MultiHostFixture::new(1, LEGACY);
+    fixture.declare_faulty("fail_with_plan", "comment: old");
+    fixture.anneal().ok(UP);
+    fixture.enable_fault();
+    fixture.declare_faulty("fail_with_plan", "comment: new");
+    fixture.anneal().ok(UPDATE);
+    fixture.wait_for_attempts(1);
+    fixture.declare_faulty("fail_with_plan", "comment: old");
+    fixture.anneal().ok(UPDATE);
+    fixture.wait_for_attempts(2);
+    fixture.disable_fault();
+    fixture.wait_for_convergence("stack");
+    assert_eq!((fixture.created().len(), fixture.updated().len()), (1, 1));
 }
 
 #[test]
 fn failed_update_that_a_refresh_confirms_is_not_repeated() {
-    let stage = Stage::new(1, &[]);
-    stage.declare_faulty("fail_after", "value: 1");
-    stage.anneal().ok(UP);
-    stage.enable_fault();
-    stage.declare_faulty("fail_after", "value: 2");
-    stage.anneal().ok(UP);
-    assert_eq!(stage.updated().len(), 1);
+    let fixture = MultiHostFixture::new(1, &[]);
+    fixture.declare_faulty("fail_after", "value: 1");
+    fixture.anneal().ok(UP);
+    fixture.enable_fault();
+    fixture.declare_faulty("fail_after", "value: 2");
+    fixture.anneal().ok(UP);
+    assert_eq!(fixture.updated().len(), 1);
 }
 
 #[test]
 fn result_of_an_update_that_outlives_its_engine_is_kept() {
-    let mut stage = Stage::new(1, &[]);
-    stage.declare_faulty("hang", "comment: old");
-    stage.anneal().ok(UP);
-    stage.enable_fault();
-    stage.declare_faulty("hang", "comment: new");
-    stage.anneal().ok(UPDATE);
-    eventually("the update takes effect", PATIENCE, || {
-        stage.updated().pop().ok_or_else(|| "no update".to_owned())
+    let mut fixture = MultiHostFixture::new(1, &[]);
+    fixture.declare_faulty("hang", "comment: old");
+    fixture.anneal().ok(UP);
+    fixture.enable_fault();
+    fixture.declare_faulty("hang", "comment: new");
+    fixture.anneal().ok(UPDATE);
+    eventually("the update takes effect", TEST_TIMEOUT, || {
+        fixture
+            .updated()
+            .pop()
+            .ok_or_else(|| "no update".to_owned())
     });
-    stage.cluster.members[0].kill();
-    stage.disable_fault();
-    stage.cluster.members[0].restart();
-    stage.converges("stack");
-    assert_eq!(stage.updated().len(), 1);
+    fixture.cluster.members[0].kill();
+    fixture.disable_fault();
+    fixture.cluster.members[0].restart();
+    fixture.wait_for_convergence("stack");
+    assert_eq!(fixture.updated().len(), 1);
 }
 
 #[test]
 fn inconsistent_create_keeps_the_object_until_the_operator_marks_it() {
     for (variables, fault) in [(&[][..], "inconsistent"), (LEGACY, "leave_unknown")] {
-        let stage = Stage::new(1, variables);
-        stage.enable_fault();
-        stage.declare_faulty(fault, "value: 1");
-        stage.up_fails_with(INCONSISTENT);
-        stage.anneal().ok(&["resource", "retry", "stack", "it"]);
-        stage.up_fails_with("anneal resource mark");
-        assert_eq!(stage.created_and_deleted(), (1, 0));
+        let fixture = MultiHostFixture::new(1, variables);
+        fixture.enable_fault();
+        fixture.declare_faulty(fault, "value: 1");
+        fixture.up_fails_with(INCONSISTENT);
+        fixture.anneal().ok(&["resource", "retry", "stack", "it"]);
+        fixture.up_fails_with("anneal resource mark");
+        assert_eq!(fixture.created_and_deleted(), (1, 0));
 
-        stage.disable_fault();
+        fixture.disable_fault();
         for verb in ["mark", "retry"] {
-            stage.anneal().ok(&["resource", verb, "stack", "it"]);
+            fixture.anneal().ok(&["resource", verb, "stack", "it"]);
         }
-        stage.converges("stack");
-        assert_eq!(stage.created_and_deleted(), (2, 1));
+        fixture.wait_for_convergence("stack");
+        assert_eq!(fixture.created_and_deleted(), (2, 1));
     }
 }
 
 #[test]
 fn object_of_an_inconsistent_create_is_replaced_once_per_change_and_can_be_deleted() {
-    let stage = Stage::new(1, &[]);
-    stage.enable_fault();
+    let fixture = MultiHostFixture::new(1, &[]);
+    fixture.enable_fault();
     for value in [1, 2, 2] {
-        stage.declare_faulty("inconsistent", &format!("value: {value}"));
-        stage.up_fails_with(INCONSISTENT);
+        fixture.declare_faulty("inconsistent", &format!("value: {value}"));
+        fixture.up_fails_with(INCONSISTENT);
     }
-    assert_eq!(stage.created_and_deleted(), (2, 1));
+    assert_eq!(fixture.created_and_deleted(), (2, 1));
     let delete = ["stack", "delete", "stack", "--wait=90s"];
-    stage.anneal().ok(&delete);
-    assert_eq!(stage.created_and_deleted(), (2, 2));
+    fixture.anneal().ok(&delete);
+    assert_eq!(fixture.created_and_deleted(), (2, 2));
 }
 
 #[test]
 fn inconsistent_successor_does_not_delete_its_predecessor() {
-    let stage = Stage::new(1, &[]);
+    let fixture = MultiHostFixture::new(1, &[]);
     let declare = |properties: &str| {
         let policy = "replacement_policy: create_first";
         let properties = format!("properties: {{ name: it, {properties} }}");
         let resource = format!("  it: {{ type: rehearsal_thing, {policy}, {properties} }}\n");
-        stage.declare("stack", &resource);
+        fixture.declare("stack", &resource);
     };
     declare("place: here");
-    stage.anneal().ok(UP);
+    fixture.anneal().ok(UP);
     declare("place: there, fault: inconsistent");
-    stage.up_fails_with(INCONSISTENT);
-    assert_eq!(stage.created_and_deleted(), (2, 0));
+    fixture.up_fails_with(INCONSISTENT);
+    assert_eq!(fixture.created_and_deleted(), (2, 0));
 }
 
 #[test]
 fn retry_of_a_failed_update_does_not_replace_the_object() {
-    let stage = Stage::new(1, &[]);
+    let fixture = MultiHostFixture::new(1, &[]);
     let fault = "fail_with_partial_state@update";
-    stage.declare_faulty(fault, "secret: hush-hush, value: 1");
-    stage.anneal().ok(UP);
-    stage.enable_fault();
-    stage.declare_faulty(fault, "secret: hush-hush, value: 2");
-    stage.up_fails_with("the provider now plans a replacement");
-    assert_eq!(stage.created_and_deleted(), (1, 0));
+    fixture.declare_faulty(fault, "secret: hush-hush, value: 1");
+    fixture.anneal().ok(UP);
+    fixture.enable_fault();
+    fixture.declare_faulty(fault, "secret: hush-hush, value: 2");
+    fixture.up_fails_with("the provider now plans a replacement");
+    assert_eq!(fixture.created_and_deleted(), (1, 0));
 }
 
 #[test]
 fn create_without_a_state_is_not_repeated_when_no_object_is_found() {
-    let stage = Stage::new(1, &[]);
-    stage.enable_fault();
-    stage.declare_faulty("ignore@create", "value: 1");
-    let anneal = stage.anneal();
+    let fixture = MultiHostFixture::new(1, &[]);
+    fixture.enable_fault();
+    fixture.declare_faulty("ignore@create", "value: 1");
+    let anneal = fixture.anneal();
     anneal.ok(&["stack", "create", "stack", "-f", "stack.yaml"]);
-    stage.is_explained(&["stack", "explain", "stack"], &["resource resolve"]);
-    stage.disable_fault();
+    fixture.wait_for_output(&["stack", "explain", "stack"], &["resource resolve"]);
+    fixture.disable_fault();
     anneal.ok(&["resource", "resolve", "stack", "it", "--absent"]);
-    stage.converges("stack");
-    assert_eq!(stage.created_and_deleted(), (1, 0));
+    fixture.wait_for_convergence("stack");
+    assert_eq!(fixture.created_and_deleted(), (1, 0));
 }
 
 #[test]
@@ -204,72 +207,75 @@ fn inconsistent_update_fails_and_keeps_the_object() {
         (LEGACY, "leave_unknown", "comment is still unknown"),
         (LEGACY, "return_null", "returned no state"),
     ] {
-        let stage = Stage::new(1, variables);
-        stage.declare_faulty(fault, "value: 1");
-        stage.anneal().ok(UP);
-        stage.enable_fault();
-        stage.declare_faulty(fault, "value: 2");
-        stage.up_fails_with(message);
-        stage.disable_fault();
-        stage.anneal().ok(UP);
-        assert_eq!((stage.made().len(), stage.deleted().len()), (1, 0));
+        let fixture = MultiHostFixture::new(1, variables);
+        fixture.declare_faulty(fault, "value: 1");
+        fixture.anneal().ok(UP);
+        fixture.enable_fault();
+        fixture.declare_faulty(fault, "value: 2");
+        fixture.up_fails_with(message);
+        fixture.disable_fault();
+        fixture.anneal().ok(UP);
+        assert_eq!((fixture.created().len(), fixture.deleted().len()), (1, 0));
     }
 }
 
 #[test]
 fn legacy_sdk_may_deviate_from_its_plan() {
-    let stage = Stage::new(1, LEGACY);
-    stage.enable_fault();
-    stage.declare_faulty("inconsistent", "value: 1");
-    stage.anneal().ok(UP);
-    assert_eq!((stage.made().len(), stage.deleted().len()), (1, 0));
+    let fixture = MultiHostFixture::new(1, LEGACY);
+    fixture.enable_fault();
+    fixture.declare_faulty("inconsistent", "value: 1");
+    fixture.anneal().ok(UP);
+    assert_eq!((fixture.created().len(), fixture.deleted().len()), (1, 0));
 }
 
 #[test]
 fn object_of_a_create_without_a_state_is_found_and_not_created_twice() {
-    let stage = Stage::new(1, &[]);
-    stage.enable_fault();
-    stage.declare_faulty("return_null@create", "value: 1");
-    stage.anneal().ok(UP);
-    let shown = stage.anneal().json(&["resource", "show", "stack", "it"]);
+    let fixture = MultiHostFixture::new(1, &[]);
+    fixture.enable_fault();
+    fixture.declare_faulty("return_null@create", "value: 1");
+    fixture.anneal().ok(UP);
+    let shown = fixture.anneal().json(&["resource", "show", "stack", "it"]);
     assert_eq!(
-        stage.made(),
+        fixture.created(),
         [shown.unwrap()["physical_id"].as_str().unwrap()]
     );
 }
 
 #[test]
 fn delete_that_returns_a_state_does_not_forget_the_object() {
-    let stage = Stage::new(1, &[]);
-    stage.enable_fault();
-    stage.declare_faulty("ignore@delete", "value: 1");
-    stage.anneal().ok(UP);
-    stage.anneal().ok(&["stack", "delete", "stack"]);
-    stage.is_explained(&["stack", "events", "stack"], &["still has a state"]);
-    stage.disable_fault();
-    eventually("the object is deleted", PATIENCE, || {
-        stage.deleted().pop().ok_or_else(|| "no delete".to_owned())
+    let fixture = MultiHostFixture::new(1, &[]);
+    fixture.enable_fault();
+    fixture.declare_faulty("ignore@delete", "value: 1");
+    fixture.anneal().ok(UP);
+    fixture.anneal().ok(&["stack", "delete", "stack"]);
+    fixture.wait_for_output(&["stack", "events", "stack"], &["still has a state"]);
+    fixture.disable_fault();
+    eventually("the object is deleted", TEST_TIMEOUT, || {
+        fixture
+            .deleted()
+            .pop()
+            .ok_or_else(|| "no delete".to_owned())
     });
 }
 
 #[test]
 fn object_is_not_deleted_for_a_successor_that_cannot_be_planned() {
-    let stage = Stage::new(1, &[]);
-    stage.declare_faulty("none", "place: here");
-    stage.anneal().ok(UP);
-    stage.declare_faulty("reject_create", "place: there");
-    stage.anneal().ok(UPDATE);
-    stage.is_explained(
+    let fixture = MultiHostFixture::new(1, &[]);
+    fixture.declare_faulty("none", "place: here");
+    fixture.anneal().ok(UP);
+    fixture.declare_faulty("reject_create", "place: there");
+    fixture.anneal().ok(UPDATE);
+    fixture.wait_for_output(
         &["stack", "explain", "stack"],
         &["cannot plan a new object"],
     );
-    assert!(stage.deleted().is_empty());
+    assert!(fixture.deleted().is_empty());
 }
 
 #[test]
 fn older_provider_never_gets_the_state_of_a_newer_schema() {
-    let stage = Stage::new(1, &[]);
-    let newer = install(&stage.plugins(0), "1.1.0");
+    let fixture = MultiHostFixture::new(1, &[]);
+    let newer = install(&fixture.plugins(0), "1.1.0");
     let provider = fs::read_link(&newer).unwrap();
     fs::remove_file(&newer).unwrap();
     let script = format!(
@@ -278,17 +284,17 @@ fn older_provider_never_gets_the_state_of_a_newer_schema() {
     );
     write_executable(&newer, script.as_bytes());
     let declare = |version: &str, value: u32| {
-        stage.declare_faulty("none", &format!("value: {value}"));
-        let file = stage.cluster.dir().join("stack.yaml");
+        fixture.declare_faulty("none", &format!("value: {value}"));
+        let file = fixture.cluster.dir().join("stack.yaml");
         let template = fs::read_to_string(&file).unwrap();
         fs::write(file, template.replace("~> 1.0", version)).unwrap();
     };
     declare("1.1.0", 1);
-    stage.anneal().ok(UP);
+    fixture.anneal().ok(UP);
     declare("1.0.0", 2);
-    stage.up_fails_with("written by a newer provider version");
-    assert!(stage.updated().is_empty());
+    fixture.up_fails_with("written by a newer provider version");
+    assert!(fixture.updated().is_empty());
     declare("1.1.0", 2);
-    stage.anneal().ok(UP);
-    assert_eq!((stage.made().len(), stage.updated().len()), (1, 1));
+    fixture.anneal().ok(UP);
+    assert_eq!((fixture.created().len(), fixture.updated().len()), (1, 1));
 }

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use anneal_definition::nested::KEPT;
+use anneal_definition::nested::GROUP_STATE_PREFIX;
 use anneal_definition::{ParameterValue, ParameterValues};
 use serde_json::{Value as Json, json};
 
 use super::{Group, auto_scaling};
-use crate::compile::nested::batches::ROLLED;
+use crate::compile::nested::batches::ROLLOUT;
 
 /// The exclusive limit on an adopted `ResourceGroup`'s member numbers. Each unused number below the
 /// highest is stored as removed, so the limit bounds the size of that list.
@@ -19,7 +19,7 @@ const MAX_MEMBER_NUMBER: u64 = 100_000;
 /// An export does not always reveal a group's type, for example inside a nested template. Any
 /// resource with numbered members therefore gets the state of both kinds of group. The compiler
 /// reads only the keys of the actual type.
-pub fn note_group(
+pub fn adopt_group(
     values: &mut ParameterValues,
     group: &str,
     type_name: &str,
@@ -28,30 +28,30 @@ pub fn note_group(
     let numbers: BTreeSet<u64> = members.iter().filter_map(|name| number(name)).collect();
     let is_numbered = numbers.len() == members.len();
     let mut names = members.to_vec();
-    let mut kept = json!({ ROLLED: null });
+    let mut state = json!({ ROLLOUT: null });
     match Group::named(type_name) {
-        Some(Group::Resource) => adopt_resource_group(&numbers, members.len(), &mut kept),
+        Some(Group::Resource) => adopt_resource_group(&numbers, members.len(), &mut state),
         Some(Group::AutoScaling) if is_numbered => {
-            auto_scaling::adopt(numbers.into_iter().collect(), &mut kept);
+            auto_scaling::adopt(numbers.into_iter().collect(), &mut state);
         }
         // Heat gives the members random names.
         Some(Group::AutoScaling) => {
             let numbers = 0..members.len() as u64;
             names = numbers.clone().map(|number| number.to_string()).collect();
-            auto_scaling::adopt(numbers.collect(), &mut kept);
+            auto_scaling::adopt(numbers.collect(), &mut state);
         }
         None if is_numbered && !members.is_empty() => {
-            adopt_resource_group(&numbers, members.len(), &mut kept);
-            auto_scaling::adopt(numbers.into_iter().collect(), &mut kept);
+            adopt_resource_group(&numbers, members.len(), &mut state);
+            auto_scaling::adopt(numbers.into_iter().collect(), &mut state);
         }
         Some(Group::Chain) | None => return names,
     }
-    let kept = ParameterValue {
-        value: kept,
+    let state = ParameterValue {
+        value: state,
         hidden: true,
         given: false,
     };
-    values.insert(format!("{KEPT}{group}"), kept);
+    values.insert(format!("{GROUP_STATE_PREFIX}{group}"), state);
     names
 }
 
@@ -61,10 +61,10 @@ fn number(name: &str) -> Option<u64> {
     (number.to_string() == name).then_some(number.into())
 }
 
-fn adopt_resource_group(numbers: &BTreeSet<u64>, count: usize, kept: &mut Json) {
+fn adopt_resource_group(numbers: &BTreeSet<u64>, count: usize, state: &mut Json) {
     let highest = numbers.range(..MAX_MEMBER_NUMBER).next_back();
     let unused = (0..highest.copied().unwrap_or(0)).filter(|number| !numbers.contains(number));
     let removed: BTreeSet<String> = unused.map(|number| number.to_string()).collect();
-    kept["count"] = count.into();
-    kept["removed"] = json!(removed);
+    state["count"] = count.into();
+    state["removed"] = json!(removed);
 }

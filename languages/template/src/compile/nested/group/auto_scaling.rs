@@ -6,7 +6,9 @@ use std::collections::BTreeSet;
 use anneal_definition::nested::{GROUP_COOLDOWN, LAST_SCALING, MemberHealth, SCALED_MS, SCALED_TO};
 use serde_json::{Map, Value as Json, json};
 
-use super::{Before, Found, Given, Kept, Member, Members, check_count};
+use super::{
+    GroupProperties, GroupResult, Member, Members, PreviousGroup, StoredGroupState, check_count,
+};
 use crate::compile::nested::batches::{Batches, check_batch};
 use anneal_definition::ProblemCode;
 
@@ -16,21 +18,21 @@ const MEMBERS: &str = "members";
 const NEXT: &str = "next";
 
 /// The numbers of a group's members.
-struct Numbers {
-    /// In ascending order, which is the order of age.
+struct MemberNumbers {
+    /// In ascending order, so the oldest member comes first.
     members: Vec<u64>,
     next: u64,
 }
 
-impl Numbers {
-    fn read(kept: &Kept<'_>) -> Self {
-        let first = kept.number("first").unwrap_or(0);
-        let end = first + kept.number("size").unwrap_or(0);
-        let members = match kept.0.and_then(|kept| kept.get(MEMBERS)?.as_array()) {
+impl MemberNumbers {
+    fn read(state: &StoredGroupState<'_>) -> Self {
+        let first = state.number("first").unwrap_or(0);
+        let end = first + state.number("size").unwrap_or(0);
+        let members = match state.0.and_then(|state| state.get(MEMBERS)?.as_array()) {
             Some(listed) => listed.iter().filter_map(Json::as_u64).collect(),
             None => (first..end).collect(),
         };
-        let next = kept.number(NEXT).unwrap_or(end);
+        let next = state.number(NEXT).unwrap_or(end);
         Self { members, next }
     }
 
@@ -42,7 +44,7 @@ impl Numbers {
         self.members.windows(2).any(|pair| pair[1] != pair[0] + 1)
     }
 
-    fn resize(&mut self, size: usize, before: &Before<'_>) -> Found<()> {
+    fn resize(&mut self, size: usize, before: &PreviousGroup<'_>) -> GroupResult<()> {
         let allows_gaps = before.deployed.is_none_or(|stack| stack.allows_gaps());
         if size < self.members.len() {
             self.shrink(size, before);
@@ -63,7 +65,7 @@ impl Numbers {
     }
 
     /// Removes the least healthy members, and the oldest among equally healthy ones.
-    fn shrink(&mut self, size: usize, before: &Before<'_>) {
+    fn shrink(&mut self, size: usize, before: &PreviousGroup<'_>) {
         let health = before.deployed.map(|stack| stack.health(before.path));
         let health = health.unwrap_or_default();
         let mut by_priority = self.members.clone();
@@ -75,40 +77,44 @@ impl Numbers {
         self.members = survivors.into_iter().collect();
     }
 
-    /// Writes only what `first` and `size` do not imply, so that the stored bytes of a group with
-    /// consecutive numbers are the same in every release.
-    fn write(&self, kept: &mut Json) {
+    /// Writes only the fields that `first` and `size` do not imply, so that the stored bytes of a
+    /// group with consecutive numbers are the same in every release.
+    fn write(&self, state: &mut Json) {
         if self.has_gaps() {
-            kept[MEMBERS] = json!(self.members);
+            state[MEMBERS] = json!(self.members);
         }
         if self.next != self.first() + self.members.len() as u64 {
-            kept[NEXT] = self.next.into();
+            state[NEXT] = self.next.into();
         }
     }
 }
 
-/// Adds to `kept` the state of an exported group whose members have these ascending `numbers`.
-pub(super) fn adopt(numbers: Vec<u64>, kept: &mut Json) {
-    let numbers = Numbers {
+/// Adds to `state` the state of an exported group whose members have these ascending `numbers`.
+pub(super) fn adopt(numbers: Vec<u64>, state: &mut Json) {
+    let numbers = MemberNumbers {
         next: numbers.last().map_or(0, |last| last + 1),
         members: numbers,
     };
-    kept[SCALED_TO] = numbers.members.len().into();
-    kept["size"] = numbers.members.len().into();
-    kept["first"] = numbers.first().into();
-    numbers.write(kept);
+    state[SCALED_TO] = numbers.members.len().into();
+    state["size"] = numbers.members.len().into();
+    state["first"] = numbers.first().into();
+    numbers.write(state);
 }
 
-pub(super) fn members(given: &Given<'_>, before: &Before<'_>) -> Found<Members> {
+pub(super) fn members(
+    given: &GroupProperties<'_>,
+    before: &PreviousGroup<'_>,
+) -> GroupResult<Members> {
     let (min, max) = (given.size("min_size")?, given.size("max_size")?);
     let (min, max) = (min.unwrap_or(0), max.unwrap_or(usize::MAX));
     if min > max {
-        let message = ProblemCode::MinSizeAboveMaxSize.message("it is more than `max_size`");
+        let message =
+            ProblemCode::MinSizeAboveMaxSize.message("must not be greater than `max_size`");
         return Err(("min_size", message));
     }
-    let wanted = given.size("desired_capacity")?;
-    if wanted.is_some_and(|wanted| !(min..=max).contains(&wanted)) {
-        let message = format!("must be from `min_size` to `max_size`: from {min} to {max}");
+    let desired = given.size("desired_capacity")?;
+    if desired.is_some_and(|desired| !(min..=max).contains(&desired)) {
+        let message = format!("must be between `min_size` ({min}) and `max_size` ({max})");
         let message = ProblemCode::DesiredCapacityOutOfRange.message(message);
         return Err((
             "desired_capacity",
@@ -116,32 +122,32 @@ pub(super) fn members(given: &Given<'_>, before: &Before<'_>) -> Found<Members> 
         ));
     }
     let member = given.resource("resource")?;
-    let kept = Kept(before.kept);
-    let asked = requested_size(&kept, wanted).unwrap_or(min);
-    let is_new_request = kept.number(SCALED_TO).is_some()
-        || wanted.is_some_and(|wanted| Some(wanted as u64) != kept.number("wanted"));
+    let state = StoredGroupState(before.state);
+    let requested = requested_size(&state, desired).unwrap_or(min);
+    let is_new_request = state.number(SCALED_TO).is_some()
+        || desired.is_some_and(|desired| Some(desired as u64) != state.number("wanted"));
     // Members that a higher `min_size` added stay when it is lowered again, as in Heat.
-    let size = match kept.number("size") {
-        Some(present) if !is_new_request => asked.max(present as usize),
-        _ => asked,
+    let size = match state.number("size") {
+        Some(present) if !is_new_request => requested.max(present as usize),
+        _ => requested,
     };
     let size = size.clamp(min, max);
     check_count("min_size", size, before)?;
-    let mut numbers = Numbers::read(&kept);
+    let mut numbers = MemberNumbers::read(&state);
     numbers.resize(size, before)?;
     let updates = given.known("rolling_updates")?.unwrap_or_default();
     check_batch(&updates, "rolling_updates")?;
     let mut now = json!({
-        "asked": asked, "first": numbers.first(), "size": size, "min": min, "max": max,
-        "wanted": wanted, SCALED_MS: kept.number(SCALED_MS),
+        "asked": requested, "first": numbers.first(), "size": size, "min": min, "max": max,
+        "wanted": desired, SCALED_MS: state.number(SCALED_MS),
     });
     // A new group creates all members at once.
-    let updates = before.kept.map_or(Json::Null, |_| updates);
-    let batches = Batches::of(&member, size, &updates, before.kept, &mut now);
+    let updates = before.state.map_or(Json::Null, |_| updates);
+    let batches = Batches::of(&member, size, &updates, before.state, &mut now);
     numbers.write(&mut now);
-    if let Some(last) = before.kept.and_then(|kept| kept.get(LAST_SCALING)) {
+    if let Some(last) = before.state.and_then(|state| state.get(LAST_SCALING)) {
         now[LAST_SCALING] = last.clone();
-        if kept.number(SCALED_TO).is_some() {
+        if state.number(SCALED_TO).is_some() {
             now[LAST_SCALING][GROUP_COOLDOWN] = given.known("cooldown")?.unwrap_or_default();
         }
     }
@@ -151,15 +157,15 @@ pub(super) fn members(given: &Given<'_>, before: &Before<'_>) -> Found<Members> 
     };
     Ok(Members {
         members: numbers.members.iter().map(numbered).collect(),
-        kept: now,
+        state: now,
         batches,
         ..Members::default()
     })
 }
 
 /// Returns the size that a policy set, until `desired_capacity` changes.
-fn requested_size(kept: &Kept<'_>, desired: Option<usize>) -> Option<usize> {
-    let number = |name: &str| kept.number(name).map(|number| number as usize);
+fn requested_size(state: &StoredGroupState<'_>, desired: Option<usize>) -> Option<usize> {
+    let number = |name: &str| state.number(name).map(|number| number as usize);
     match number(SCALED_TO) {
         Some(size) => Some(size),
         None if desired != number("wanted") => desired.or(number("asked")),
@@ -178,8 +184,8 @@ pub(in crate::compile::nested) fn keep_across_rollback(
     };
     earlier.insert(SCALED_MS.to_owned(), scaled_ms.clone());
     let restored = Json::Object(earlier.clone());
-    let next = Numbers::read(&Kept(Some(present))).next;
-    if next > Numbers::read(&Kept(Some(&restored))).next {
+    let next = MemberNumbers::read(&StoredGroupState(Some(present))).next;
+    if next > MemberNumbers::read(&StoredGroupState(Some(&restored))).next {
         // Keep the key order that `members` writes, because stored values are compared as bytes.
         let last = earlier.shift_remove(LAST_SCALING);
         earlier.insert(NEXT.to_owned(), next.into());

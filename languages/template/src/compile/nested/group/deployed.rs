@@ -17,7 +17,7 @@ pub(crate) struct Deployed<'a> {
 
 impl Deployed<'_> {
     /// Returns the path under which `previous` stores the `prefix` value of the resource at `path`.
-    /// The paths differ if `moved` renames the resource or one that contains it.
+    /// The paths differ if `moved` renames the resource or an enclosing resource.
     pub(crate) fn stored_path(
         &self,
         prefix: &str,

@@ -7,7 +7,7 @@ use anneal_definition::value::Value;
 use serde_json::Value as Json;
 use sha2::{Digest as _, Sha256};
 
-use super::{Before, Found, Given, Kept};
+use super::{GroupProperties, GroupResult, PreviousGroup, StoredGroupState};
 
 /// The property that lists the members to remove.
 pub(in crate::compile::nested) const REMOVAL_POLICIES: &str = "removal_policies";
@@ -32,7 +32,11 @@ pub(super) struct Removals {
 }
 
 /// Chooses the `count` members of a group. As in Heat, an entry is a member name or a reference.
-pub(super) fn apply(given: &Given<'_>, count: usize, before: &Before<'_>) -> Found<Removals> {
+pub(super) fn apply(
+    given: &GroupProperties<'_>,
+    count: usize,
+    before: &PreviousGroup<'_>,
+) -> GroupResult<Removals> {
     let mut removals = Removals::default();
     let entries = entries(given, &mut removals.warnings)?;
     let is_secret = given.0.get(REMOVAL_POLICIES).is_some_and(Value::is_marked);
@@ -40,11 +44,11 @@ pub(super) fn apply(given: &Given<'_>, count: usize, before: &Before<'_>) -> Fou
         true => "a hidden entry".to_owned(),
         false => format!("{entry:?}"),
     };
-    let kept = Kept(before.kept);
-    let was_removed: BTreeSet<String> = kept.names("removed").into_iter().collect();
+    let state = StoredGroupState(before.state);
+    let was_removed: BTreeSet<String> = state.names("removed").into_iter().collect();
     let existing: Vec<String> = all_names()
         .filter(|name| !was_removed.contains(name))
-        .take(kept.number("count").unwrap_or(0) as usize)
+        .take(state.number("count").unwrap_or(0) as usize)
         .collect();
     let mode = given.known("removal_policies_mode")?;
     if mode.as_ref().and_then(Json::as_str) != Some("update") {
@@ -53,7 +57,7 @@ pub(super) fn apply(given: &Given<'_>, count: usize, before: &Before<'_>) -> Fou
     let names: BTreeSet<&String> = existing.iter().chain(&was_removed).collect();
     let mut unmatched = BTreeSet::new();
     for entry in &entries {
-        let resolved = before.kept.map(|kept| &kept[RESOLVED][digest(entry)]);
+        let resolved = before.state.map(|state| &state[RESOLVED][digest(entry)]);
         match resolved.and_then(Json::as_str) {
             Some(member) => removals.remove_by_reference(entry, member),
             None if names.contains(entry) => removals.removed.extend([entry.clone()]),
@@ -97,10 +101,10 @@ impl Removals {
         self.resolved.insert(digest(reference), member.to_owned());
     }
 
-    /// Removes the member that `entry` references. Returns false if there is none.
+    /// Removes the member that `entry` references. Returns false if no member matches.
     ///
-    /// Only a newly listed reference removes a member. Otherwise an unchanged template could
-    /// delete one, for example a new member that was given the address of an old entry.
+    /// Only a newly listed reference removes a member. Otherwise an unchanged template could delete
+    /// a member, for example a new member that was given the address of an old entry.
     fn match_reference(&mut self, entry: &str, references: &MemberReferences, label: &str) -> bool {
         let Some(member) = references.members.get(entry) else {
             return false;
@@ -136,7 +140,10 @@ fn all_names() -> impl Iterator<Item = String> {
     (0_usize..).map(|index| index.to_string())
 }
 
-fn entries(given: &Given<'_>, warnings: &mut Vec<String>) -> Found<BTreeSet<String>> {
+fn entries(
+    given: &GroupProperties<'_>,
+    warnings: &mut Vec<String>,
+) -> GroupResult<BTreeSet<String>> {
     let policies = given.known(REMOVAL_POLICIES)?;
     let mut entries = BTreeSet::new();
     for policy in policies.iter().filter_map(Json::as_array).flatten() {

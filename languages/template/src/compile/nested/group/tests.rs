@@ -5,15 +5,15 @@ use anneal_definition::{ParameterValue, ParameterValues};
 
 use super::*;
 
-fn members(group: Group, properties: Json, policy: Json, kept: Option<&Json>) -> Members {
+fn members(group: Group, properties: Json, policy: Json, state: Option<&Json>) -> Members {
     let Value::Map(properties) = Value::from_json(&properties) else {
-        panic!("a map");
+        panic!("expected a map");
     };
-    let before = Before {
-        kept,
+    let before = PreviousGroup {
+        state,
         path: "g",
         deployed: None,
-        most: 10,
+        max_members: 10,
     };
     group.members(&properties, &policy, &before).unwrap()
 }
@@ -24,7 +24,7 @@ fn names(members: &Members) -> String {
 }
 
 #[test]
-fn what_was_removed_from_a_group_never_comes_again() {
+fn removed_member_names_are_not_reused() {
     let of = |count: u64, removed: Json| {
         json!({
             "count": count,
@@ -42,36 +42,36 @@ fn what_was_removed_from_a_group_never_comes_again() {
         Group::Resource,
         of(2, json!([1])),
         Json::Null,
-        Some(&first.kept),
+        Some(&first.state),
     );
     assert_eq!(names(&second), "0 2");
     let third = members(
         Group::Resource,
         of(3, json!(["0"])),
         Json::Null,
-        Some(&second.kept),
+        Some(&second.state),
     );
     assert_eq!(names(&third), "2 3 4");
     assert_eq!(third.removed, ["0", "1"]);
 }
 
 #[test]
-fn a_scaled_group_keeps_its_size_until_another_one_is_wanted() {
-    let of = |wanted: u64| {
+fn scaled_group_keeps_its_size_until_desired_capacity_changes() {
+    let of = |desired: u64| {
         json!({
-            "resource": { "type": "T" }, "min_size": 1, "max_size": 4, "desired_capacity": wanted,
+            "resource": { "type": "T" }, "min_size": 1, "max_size": 4, "desired_capacity": desired,
         })
     };
     let scaled =
-        |wanted, kept: Option<&Json>| members(Group::AutoScaling, of(wanted), Json::Null, kept);
+        |desired, state: Option<&Json>| members(Group::AutoScaling, of(desired), Json::Null, state);
     let first = scaled(2, None);
     assert_eq!(names(&first), "0 1");
-    let kept = ParameterValue {
-        value: first.kept,
+    let state = ParameterValue {
+        value: first.state,
         hidden: true,
         given: false,
     };
-    let mut values = ParameterValues::from([("$group.g".to_owned(), kept)]);
+    let mut values = ParameterValues::from([("$group.g".to_owned(), state)]);
     let scale = Scale::of(&values, "g").unwrap();
     assert_eq!((scale.size, scale.min, scale.max), (2, 1, 4));
     let scale = Scale {
@@ -83,38 +83,42 @@ fn a_scaled_group_keeps_its_size_until_another_one_is_wanted() {
     assert_eq!(
         Scale::of(&values, "g"),
         Some(scale),
-        "the next policy goes on from there"
+        "the next policy starts from the requested size"
     );
     let larger = scaled(2, Some(&values["$group.g"].value));
-    assert_eq!(larger.kept[SCALED_TO], Json::Null);
-    assert_eq!(larger.kept[SCALED_MS], 7);
+    assert_eq!(larger.state[SCALED_TO], Json::Null);
+    assert_eq!(larger.state[SCALED_MS], 7);
     assert_eq!(names(&larger), "0 1 2");
-    let wanted = scaled(1, Some(&larger.kept));
-    assert_eq!(names(&wanted), "2", "the oldest go first");
-    let most = scaled(4, Some(&wanted.kept));
+    let desired = scaled(1, Some(&larger.state));
+    assert_eq!(names(&desired), "2", "the oldest members are removed first");
+    let most = scaled(4, Some(&desired.state));
     assert_eq!(names(&most), "2 3 4 5");
     let mut fewer = of(4);
     (fewer["max_size"], fewer["desired_capacity"]) = (1.into(), Json::Null);
-    let bounded = members(Group::AutoScaling, fewer, Json::Null, Some(&most.kept));
+    let bounded = members(Group::AutoScaling, fewer, Json::Null, Some(&most.state));
     assert_eq!(names(&bounded), "5");
-    let again = scaled(4, Some(&bounded.kept));
-    assert_eq!(names(&again), "5 6 7 8", "once there is room again");
+    let again = scaled(4, Some(&bounded.state));
+    assert_eq!(
+        names(&again),
+        "5 6 7 8",
+        "the group grows when `max_size` is raised"
+    );
 }
 
 #[test]
-fn a_group_from_elsewhere_keeps_its_members() {
-    let noted = |type_name: &str, names: &[&str]| {
+fn adopted_group_keeps_its_members() {
+    let adopt = |type_name: &str, names: &[&str]| {
         let mut values = ParameterValues::new();
         let names: Vec<String> = names.iter().map(ToString::to_string).collect();
-        let names = note_group(&mut values, "g", type_name, &names);
+        let names = adopt_group(&mut values, "g", type_name, &names);
         (names.join(" "), values["$group.g"].value.clone())
     };
-    let (here, kept) = noted("OS::Heat::ResourceGroup", &["1", "3"]);
+    let (here, state) = adopt("OS::Heat::ResourceGroup", &["1", "3"]);
     let properties = json!({"count": 2, "resource_def": {"type": "T"}});
-    let found = members(Group::Resource, properties, Json::Null, Some(&kept));
+    let found = members(Group::Resource, properties, Json::Null, Some(&state));
     assert_eq!((&*here, &*names(&found)), ("1 3", "1 3"));
-    let (here, kept) = noted("OS::Heat::AutoScalingGroup", &["x7qk", "b2", "zz"]);
+    let (here, state) = adopt("OS::Heat::AutoScalingGroup", &["x7qk", "b2", "zz"]);
     let properties = json!({"min_size": 1, "max_size": 4, "resource": {"type": "T"}});
-    let found = members(Group::AutoScaling, properties, Json::Null, Some(&kept));
+    let found = members(Group::AutoScaling, properties, Json::Null, Some(&state));
     assert_eq!((&*here, &*names(&found)), ("0 1 2", "0 1 2"));
 }

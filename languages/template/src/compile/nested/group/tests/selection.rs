@@ -3,7 +3,7 @@
 use anneal_definition::nested::{DeployedGroups, MemberHealth, MemberReferences};
 
 use super::*;
-use crate::compile::nested::bring_heard;
+use crate::compile::nested::carry_scaling_state;
 
 #[derive(Default)]
 struct FakeStack {
@@ -42,33 +42,38 @@ impl FakeStack {
         }
     }
 
-    fn update(&self, group: Group, properties: Value, kept: Option<&Json>) -> Found<Members> {
+    fn update(
+        &self,
+        group: Group,
+        properties: Value,
+        state: Option<&Json>,
+    ) -> GroupResult<Members> {
         let Value::Map(properties) = properties else {
             panic!("properties are a map");
         };
-        let before = Before {
-            kept,
+        let before = PreviousGroup {
+            state,
             path: "g",
             deployed: Some(self),
-            most: 20,
+            max_members: 20,
         };
         group.members(&properties, &Json::Null, &before)
     }
 
-    fn try_resize(&self, size: u64, kept: Option<&Json>) -> Found<Members> {
+    fn try_resize(&self, size: u64, state: Option<&Json>) -> GroupResult<Members> {
         let properties = json!({
             "resource": {"type": "T"}, "min_size": 0, "max_size": 20, "desired_capacity": size,
         });
-        self.update(Group::AutoScaling, Value::from_json(&properties), kept)
+        self.update(Group::AutoScaling, Value::from_json(&properties), state)
     }
 
     fn resize(&self, size: u64, before: &Members) -> Members {
-        self.try_resize(size, Some(&before.kept)).unwrap()
+        self.try_resize(size, Some(&before.state)).unwrap()
     }
 
-    fn remove(&self, count: u64, entries: &[&str], mode: &str, kept: Option<&Json>) -> Members {
+    fn remove(&self, count: u64, entries: &[&str], mode: &str, state: Option<&Json>) -> Members {
         let properties = removing(count, entries, mode);
-        self.update(Group::Resource, properties, kept).unwrap()
+        self.update(Group::Resource, properties, state).unwrap()
     }
 }
 
@@ -84,7 +89,9 @@ fn scaling_group(size: u64) -> Members {
 }
 
 fn resource_group(count: u64) -> Json {
-    FakeStack::default().remove(count, &[], "append", None).kept
+    FakeStack::default()
+        .remove(count, &[], "append", None)
+        .state
 }
 
 #[test]
@@ -107,8 +114,8 @@ fn chosen_members_stay_and_numbers_are_not_reused() {
     assert_eq!(names(&shrunk), "0 2");
     let stack = FakeStack::with(&[("0", MemberHealth::Broken)]);
     assert_eq!(
-        stack.resize(2, &shrunk).kept.to_string(),
-        shrunk.kept.to_string()
+        stack.resize(2, &shrunk).state.to_string(),
+        shrunk.state.to_string()
     );
     assert_eq!(names(&stack.resize(3, &shrunk)), "0 2 4");
     assert_eq!(names(&stack.resize(1, &stack.resize(0, &shrunk))), "4");
@@ -121,7 +128,7 @@ fn old_feature_level_refuses_gaps_and_numbers_consecutively() {
         ..FakeStack::with(&[(name, MemberHealth::Broken)])
     };
     let three = scaling_group(3);
-    let (_, message) = stack("1").try_resize(2, Some(&three.kept)).unwrap_err();
+    let (_, message) = stack("1").try_resize(2, Some(&three.state)).unwrap_err();
     let message = message.text;
     assert!(message.contains("anneal cluster upgrade"), "{message}");
     let shrunk = stack("2").resize(2, &three);
@@ -133,7 +140,7 @@ fn old_feature_level_refuses_gaps_and_numbers_consecutively() {
 fn rollback_does_not_free_member_numbers() {
     let values = |members: &Members| {
         let value = ParameterValue {
-            value: members.kept.clone(),
+            value: members.state.clone(),
             hidden: true,
             given: false,
         };
@@ -143,10 +150,10 @@ fn rollback_does_not_free_member_numbers() {
     for (size, grown) in [(2, "0 1 4"), (0, "4")] {
         let earlier = scaling_group(size);
         let mut restored = values(&earlier);
-        bring_heard(&mut restored, &values(&stack.resize(4, &earlier)), |_| true);
-        let kept = &restored["$group.g"].value;
-        let same = stack.try_resize(size, Some(kept)).unwrap();
-        assert_eq!(same.kept.to_string(), kept.to_string(), "no changes");
+        carry_scaling_state(&mut restored, &values(&stack.resize(4, &earlier)), |_| true);
+        let state = &restored["$group.g"].value;
+        let same = stack.try_resize(size, Some(state)).unwrap();
+        assert_eq!(same.state.to_string(), state.to_string(), "no changes");
         assert_eq!(names(&stack.resize(size + 1, &same)), grown);
     }
 }
@@ -156,12 +163,12 @@ fn removal_by_name_or_reference_is_stable_in_both_modes() {
     for (entry, mode) in [("ref-0", "append"), ("ref-0", "update"), ("0", "update")] {
         let shrunk = FakeStack::default().remove(2, &[entry], mode, Some(&resource_group(3)));
         assert_eq!(names(&shrunk), "1 2");
-        assert!(!shrunk.kept.to_string().contains("ref-0"), "can be secret");
+        assert!(!shrunk.state.to_string().contains("ref-0"), "can be secret");
         let stack = FakeStack {
             listed: vec![entry],
             ..FakeStack::default()
         };
-        let again = stack.remove(2, &[entry], mode, Some(&shrunk.kept));
+        let again = stack.remove(2, &[entry], mode, Some(&shrunk.state));
         assert_eq!(again, shrunk);
         assert_eq!(again.warnings, [""; 0]);
     }
@@ -169,15 +176,15 @@ fn removal_by_name_or_reference_is_stable_in_both_modes() {
 
 #[test]
 fn unmatched_entry_warns_without_revealing_a_secret() {
-    let (stack, kept) = (FakeStack::default(), resource_group(3));
-    let shrunk = stack.remove(2, &["typo"], "append", Some(&kept));
+    let (stack, state) = (FakeStack::default(), resource_group(3));
+    let shrunk = stack.remove(2, &["typo"], "append", Some(&state));
     assert_eq!(names(&shrunk), "0 1");
     assert!(shrunk.warnings[0].starts_with("\"typo\" matches no member of g"));
     let Value::Map(mut properties) = removing(2, &["typo"], "append") else {
         panic!("properties are a map");
     };
     properties[REMOVAL_POLICIES] = properties[REMOVAL_POLICIES].clone().marked(true);
-    let hidden = stack.update(Group::Resource, Value::Map(properties), Some(&kept));
+    let hidden = stack.update(Group::Resource, Value::Map(properties), Some(&state));
     assert!(hidden.unwrap().warnings[0].starts_with("a hidden entry matches no member"));
 }
 
@@ -186,7 +193,7 @@ fn listed_name_is_not_given_to_a_new_member() {
     let stack = FakeStack::default();
     let created = stack.remove(2, &["0", "3"], "append", None);
     assert_eq!(names(&created), "1 2");
-    let grown = stack.remove(3, &["0", "3"], "append", Some(&created.kept));
+    let grown = stack.remove(3, &["0", "3"], "append", Some(&created.state));
     assert_eq!(names(&grown), "1 2 4");
 }
 
@@ -196,33 +203,33 @@ fn reference_that_was_already_listed_removes_nothing() {
         listed: vec!["ref-0"],
         ..FakeStack::default()
     };
-    let kept = resource_group(2);
-    let unchanged = stack.remove(2, &["ref-0"], "append", Some(&kept));
-    assert_eq!(unchanged.kept, kept);
+    let state = resource_group(2);
+    let unchanged = stack.remove(2, &["ref-0"], "append", Some(&state));
+    assert_eq!(unchanged.state, state);
     assert!(unchanged.warnings[0].contains("list \"0\" to remove"));
-    let by_name = stack.remove(2, &["ref-0", "0"], "append", Some(&kept));
+    let by_name = stack.remove(2, &["ref-0", "0"], "append", Some(&state));
     assert_eq!((&*names(&by_name), by_name.warnings.len()), ("1 2", 0));
 }
 
 #[test]
 fn lowering_min_size_keeps_the_members() {
-    let with_min = |min: u64, kept: Option<&Json>| {
+    let with_min = |min: u64, state: Option<&Json>| {
         let properties = json!({"resource": {"type": "T"}, "min_size": min, "max_size": 9});
-        members(Group::AutoScaling, properties, Json::Null, kept)
+        members(Group::AutoScaling, properties, Json::Null, state)
     };
-    let raised = with_min(4, Some(&with_min(1, None).kept));
-    let lowered = with_min(1, Some(&raised.kept));
+    let raised = with_min(4, Some(&with_min(1, None).state));
+    let lowered = with_min(1, Some(&raised.state));
     assert_eq!(names(&lowered), "0 1 2 3");
-    assert_eq!(with_min(1, Some(&lowered.kept)), lowered);
+    assert_eq!(with_min(1, Some(&lowered.state)), lowered);
 }
 
 #[test]
 fn update_mode_keeps_removed_names_while_a_reference_is_unresolved() {
     let stack = FakeStack::default();
     let without_record = stack.remove(2, &["0"], "update", Some(&resource_group(3)));
-    let unchanged = stack.remove(2, &["ref-0"], "update", Some(&without_record.kept));
-    assert_eq!(unchanged.kept, without_record.kept);
-    let cleared = stack.remove(2, &[], "update", Some(&unchanged.kept));
+    let unchanged = stack.remove(2, &["ref-0"], "update", Some(&without_record.state));
+    assert_eq!(unchanged.state, without_record.state);
+    let cleared = stack.remove(2, &[], "update", Some(&unchanged.state));
     assert_eq!(names(&cleared), "0 1");
 }
 
@@ -242,13 +249,19 @@ fn adopted_group_keeps_its_member_numbers_even_if_its_type_is_unknown() {
     let exported = ["10", "2", "7"].map(str::to_owned);
     for type_name in ["OS::Heat::AutoScalingGroup", ""] {
         let mut values = ParameterValues::new();
-        assert_eq!(note_group(&mut values, "g", type_name, &exported), exported);
-        let (stack, kept) = (FakeStack::default(), &values["$group.g"].value);
-        let adopted = stack.try_resize(1, Some(kept)).unwrap();
+        assert_eq!(
+            adopt_group(&mut values, "g", type_name, &exported),
+            exported
+        );
+        let (stack, state) = (FakeStack::default(), &values["$group.g"].value);
+        let adopted = stack.try_resize(1, Some(state)).unwrap();
         assert_eq!(names(&adopted), "2 7 10");
         assert_eq!(names(&stack.resize(4, &adopted)), "2 7 10 11");
         if type_name.is_empty() {
-            assert_eq!(names(&stack.remove(3, &[], "append", Some(kept))), "2 7 10");
+            assert_eq!(
+                names(&stack.remove(3, &[], "append", Some(state))),
+                "2 7 10"
+            );
         }
     }
 }

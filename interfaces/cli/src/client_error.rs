@@ -1,0 +1,267 @@
+//! Converts client library errors into user-facing messages with hints.
+//!
+//! Hints are selected by the stable reason codes of rejections. This module does not depend on any
+//! individual command.
+
+use anneal_client::{Attempt, Error};
+
+use crate::exit::{FAILURE, Failure};
+use crate::output::problems::{self, Sources};
+use crate::output::{self, text};
+
+/// Converts a client error into a command failure.
+pub(crate) fn failure(error: Error) -> Failure {
+    match &error {
+        Error::Unavailable(attempts) => unavailable(attempts),
+        Error::OutcomeUnknown {
+            request_id,
+            attempts,
+        } => Failure::with_hint(
+            format!(
+                "the connection was lost after the request was sent; the request may have \
+                 been committed, or may still be (request ID {request_id}){}",
+                format_attempts(attempts)
+            ),
+            "check the result before retrying, with `anneal stack show NAME` or `anneal \
+             cluster status`",
+        ),
+        Error::Endpoints(error) => Failure::Usage(error.to_string()),
+        other => match other.refusal() {
+            Some(rejection) => {
+                let message = match rejection.message.as_str() {
+                    "" if rejection.is_not_implemented() => {
+                        "the member runs an older release that does not support this \
+                         operation; connect to another member with --endpoints"
+                            .to_owned()
+                    }
+                    "" => format!(
+                        "the member returned an error: {}",
+                        rejection.code.description()
+                    ),
+                    phrase => text::printable(phrase).into_owned(),
+                };
+                Failure::with_hint(message, hint_for(&error))
+            }
+            None => Failure::new(error.to_string()),
+        },
+    }
+}
+
+/// Converts a submission error into a command failure, printing any template problems with source
+/// excerpts.
+pub(crate) fn with_sources(error: Error, sources: &Sources) -> Failure {
+    if error.problems().is_empty() {
+        return failure(error);
+    }
+    output::note(problems::show(error.problems(), sources).trim_end());
+    output::note(&format!(
+        "error: the template was rejected: {}",
+        problems::summarize(error.problems(), unlisted(&error))
+    ));
+    Failure::Silent(FAILURE)
+}
+
+/// Maximum number of problems that a rejection includes.
+const MAX_LISTED_PROBLEMS: usize = 100;
+
+/// Returns the number of errors omitted from a rejection.
+///
+/// Members report the total only as an "(and N more)" suffix of the message. If the problem list is
+/// not full, such a suffix may come from the template's own text and is ignored.
+fn unlisted(error: &Error) -> usize {
+    if let Some(last) = error.problems().last().filter(|last| !last.code.is_empty()) {
+        return usize::try_from(last.omitted).unwrap_or(usize::MAX);
+    }
+    // FROZEN: members before 0.2.0 send no codes, and give the count only in this text.
+    if error.problems().len() < MAX_LISTED_PROBLEMS {
+        return 0;
+    }
+    let message = error.refusal().map_or("", |rejection| &rejection.message);
+    let more = message
+        .strip_suffix(" more)")
+        .and_then(|message| message.rsplit_once(" (and "))
+        .and_then(|(_, more)| more.parse::<usize>().ok());
+    more.map_or(0, |more| (more + 1).saturating_sub(error.problems().len()))
+}
+
+fn unavailable(attempts: &[Attempt]) -> Failure {
+    // If a member responded, do not suggest `anneal serve`, which would bootstrap a separate
+    // cluster.
+    let has_members = attempts
+        .iter()
+        .any(|it| matches!(it.reason(), Some("no_leader" | "no_quorum" | "not_leader")));
+    let hint = match has_members {
+        true => {
+            "start the unreachable members. To see one member's local view, run `anneal \
+             cluster members --local`. If half or more of the members are permanently lost, \
+             see `anneal cluster recover --help`"
+        }
+        false => {
+            "specify the members with --endpoints or ANNEAL_ENDPOINTS, or start a member \
+             with `anneal serve --data-dir DIR`"
+        }
+    };
+    Failure::with_hint(
+        format!(
+            "cluster unavailable: no member could serve the request{}",
+            format_attempts(attempts)
+        ),
+        hint,
+    )
+}
+
+/// Returns the failure for when no endpoints are configured and no local state or default member is
+/// found.
+pub(crate) fn no_cluster(attempts: &[Attempt]) -> Failure {
+    Failure::with_hint(
+        format!(
+            "no cluster found: no ./.anneal in this directory, and no member running on this \
+             machine{}",
+            format_attempts(attempts)
+        ),
+        "change to the directory where you ran `anneal up`, specify members with --endpoints \
+         or ANNEAL_ENDPOINTS, or start a member with `anneal serve --data-dir DIR`",
+    )
+}
+
+fn format_attempts(attempts: &[Attempt]) -> String {
+    attempts
+        .iter()
+        .map(|attempt| {
+            format!(
+                "\n  {}: {}",
+                attempt.endpoint,
+                text::indented(&explain_tls_error(&attempt.why), 4)
+            )
+        })
+        .collect()
+}
+
+/// Prefixes a known TLS library error with an explanation in terms of CLI flags.
+fn explain_tls_error(reason: &str) -> String {
+    let known = [
+        (
+            "UnknownIssuer",
+            "the member's certificate is not signed by the CA in --tls-ca",
+        ),
+        (
+            "NotValidForName",
+            "the member's certificate is not valid for this host name or address",
+        ),
+        (
+            "InvalidContentType",
+            "the member does not use TLS; omit the --tls-* flags",
+        ),
+        (
+            "invalid peer certificate: Expired",
+            "the member's certificate has expired",
+        ),
+    ];
+    let found = known.iter().find(|(pattern, _)| reason.contains(pattern));
+    found.map_or_else(
+        || reason.to_owned(),
+        |(_, phrase)| format!("{phrase} ({reason})"),
+    )
+}
+
+fn hint_for(error: &Error) -> String {
+    let rejection = error.refusal();
+    let reason = rejection.map_or("", |rejection| rejection.reason.as_str());
+    match (error, reason) {
+        (Error::AlreadyExists(_), _) => {
+            "use `anneal stack update` to update the stack, or `anneal up` to create or \
+             update as needed"
+                .into()
+        }
+        (Error::NotFound(_), "stack_not_found") => {
+            "to list all stacks, run `anneal stack list --all-namespaces`".into()
+        }
+        (Error::NotFound(_), "token_not_found") => {
+            "to list the token IDs, run `anneal token list`".into()
+        }
+        (Error::Refused(_), "not_allowed") => {
+            "run `anneal whoami` to see your identity and roles, or select another namespace \
+             with --namespace NAME"
+                .into()
+        }
+        (Error::BaseMoved(rejection), _) if rejection.revision > 0 => format!(
+            "the stack is now at revision {}; review that revision and try again",
+            rejection.revision
+        ),
+        (Error::Refused(_), "stack_protected") => {
+            "remove the protection first with `anneal stack update NAME -f FILE --protect=false`"
+                .into()
+        }
+        (Error::Refused(_), "resource_protected") => {
+            "remove `protect: true` from the resource first, in a separate update".into()
+        }
+        (Error::Refused(_), "level_held_back") => {
+            "upgrade those members, or remove permanently lost members with `anneal cluster \
+             remove ID`"
+                .into()
+        }
+        (Error::HistoryGone(_), _) => "use --from-now to watch only new events".into(),
+        _ => String::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn missing_cluster_error_suggests_changing_directory() {
+        let text = no_cluster(&[Attempt {
+            endpoint: "127.0.0.1:1".into(),
+            why: "Connection refused".into(),
+        }])
+        .to_string();
+        for phrase in [
+            "no ./.anneal in this directory",
+            "Connection refused",
+            "change to the directory",
+        ] {
+            assert!(text.contains(phrase), "{text}");
+        }
+    }
+
+    #[test]
+    fn omitted_error_count_is_parsed_from_rejection() {
+        let rejected = |message: &str, listed: usize| {
+            Error::Invalid(anneal_client::Refusal {
+                code: tonic::Code::InvalidArgument,
+                reason: "invalid_template".into(),
+                message: message.into(),
+                problems: vec![anneal_client::v1::Problem::default(); listed],
+                revision: 0,
+            })
+        };
+        let many = "x.yaml:1:1: unknown (and 3 more) (and 149 more)";
+        assert_eq!(unlisted(&rejected(many, MAX_LISTED_PROBLEMS)), 50);
+        let all = "x.yaml:1:1: unknown (and 99 more)";
+        assert_eq!(unlisted(&rejected(all, MAX_LISTED_PROBLEMS)), 0);
+        let named = "x.yaml:1:1: does not satisfy allowed_pattern: x (and 149 more)";
+        assert_eq!(unlisted(&rejected(named, 1)), 0);
+    }
+
+    #[test]
+    fn unavailable_error_lists_each_endpoint() {
+        let failure = failure(Error::Unavailable(vec![
+            Attempt {
+                endpoint: "127.0.0.1:1".into(),
+                why: "connection refused".into(),
+            },
+            Attempt {
+                endpoint: "127.0.0.1:2".into(),
+                why: "no leader [no_leader]".into(),
+            },
+        ]));
+        assert_eq!(failure.code(), 1);
+        let text = failure.to_string();
+        assert!(text.contains("127.0.0.1:1: connection refused"), "{text}");
+        assert!(text.contains("127.0.0.1:2: no leader"), "{text}");
+        // The hint must not suggest bootstrapping a new cluster when members exist.
+        assert!(text.contains("cluster members --local"), "{text}");
+        assert!(!text.contains("anneal serve"), "{text}");
+    }
+}

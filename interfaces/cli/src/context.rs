@@ -1,0 +1,293 @@
+//! Connection and output settings shared by all commands: endpoints, namespace, output format and
+//! request timeout.
+//!
+//! This module does not depend on any individual command.
+
+use std::time::Duration;
+
+use anneal_client::{Client, ClientBuilder, EndpointError, Error, StackName};
+use tokio::net::TcpStream;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::author::author;
+use crate::cli::{GlobalArgs, OutputFormat, TlsArgs, WaitArgs};
+use crate::client_error::{failure, no_cluster};
+use crate::embedded::{Embedded, Purpose};
+use crate::exit::{Failure, Outcome};
+use crate::interrupt::Interrupts;
+use crate::limits::TemplateLimits;
+use crate::output::{self, Out};
+use crate::tls::ClientPem;
+use crate::token;
+
+/// Endpoint used when no endpoints are configured and no embedded cluster exists. Matches the
+/// default `--listen` address of `anneal serve`.
+const DEFAULT_ENDPOINT: &str = "127.0.0.1:7400";
+
+/// Notice printed when the embedded cluster is created. A user who also runs a member might
+/// otherwise assume that the member manages the stack.
+const LOCAL_STATE_NOTICE: &str = "Using local state in ./.anneal. Drift is repaired only while a command is running. To use a \
+ running cluster instead, pass --endpoints HOST:PORT.";
+
+/// Time to wait for the default member before treating the member as absent or printing a notice.
+const DEFAULT_MEMBER_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Default interval between progress lines. CI systems may kill a job that prints no output for too
+/// long.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Polling interval while waiting for the embedded engine, which takes a few milliseconds to
+/// register.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Global options of one CLI invocation, from which commands open their sessions.
+#[derive(Debug)]
+pub(crate) struct CliContext {
+    common: GlobalArgs,
+    request_timeout: Duration,
+    /// Template limits for the embedded member, which has no flags of its own.
+    template_limits: TemplateLimits,
+}
+
+/// A client connection, together with the embedded member if the command uses local state.
+pub(crate) struct Session {
+    pub(crate) client: Client,
+    embedded: Option<Embedded>,
+}
+
+impl CliContext {
+    pub(crate) fn new(common: GlobalArgs, limit: Duration, templates: TemplateLimits) -> Self {
+        Self {
+            common,
+            request_timeout: limit,
+            template_limits: templates,
+        }
+    }
+
+    pub(crate) fn format(&self) -> OutputFormat {
+        self.common.output
+    }
+
+    /// Returns the interval between progress lines, or `None` if progress lines are disabled.
+    pub(crate) fn progress_interval(&self) -> Option<Duration> {
+        let given = self.common.progress_interval;
+        Some(given.unwrap_or(PROGRESS_INTERVAL)).filter(|interval| !interval.is_zero())
+    }
+
+    /// Returns the progress interval for JSON output. Scripts may treat any extra output as an
+    /// error, so progress is printed only if the interval was set explicitly.
+    pub(crate) fn json_progress_interval(&self) -> Option<Duration> {
+        self.common.progress_interval.and(self.progress_interval())
+    }
+
+    pub(crate) fn namespace(&self) -> &str {
+        &self.common.namespace
+    }
+
+    /// Returns the paths given by the TLS flags.
+    pub(crate) fn tls(&self) -> &TlsArgs {
+        &self.common.tls
+    }
+
+    /// Qualifies a stack name with the selected namespace.
+    pub(crate) fn stack(&self, name: &str) -> StackName {
+        StackName::within(self.namespace(), name)
+    }
+
+    /// Returns `true` if `--endpoints` or `ANNEAL_ENDPOINTS` is set.
+    pub(crate) fn has_endpoints(&self) -> bool {
+        !self.common.endpoints.is_empty()
+    }
+
+    /// Connects to the configured endpoints. Without endpoints, falls back to the embedded cluster
+    /// if it exists, and then to the default local member.
+    pub(crate) async fn open(&self, purpose: Purpose) -> Outcome<Session> {
+        if self.has_endpoints() {
+            return self.connect_to_endpoints(&self.common.endpoints.join(","));
+        }
+        match Embedded::open_existing(purpose, self.template_limits).await? {
+            Some(embedded) => self.connect_to_embedded(embedded, purpose).await,
+            None => self.connect_to_default_member().await,
+        }
+    }
+
+    /// Returns `true` if a member responds at the default endpoint.
+    async fn default_member_is_running(&self) -> bool {
+        let probe = async {
+            // Probe with a plain TCP connection first, because the client retries refused
+            // connections.
+            TcpStream::connect(DEFAULT_ENDPOINT).await.ok()?;
+            let session = self.connect_to_endpoints(DEFAULT_ENDPOINT).ok()?;
+            session.client.members(true).await.ok()
+        };
+        matches!(timeout(DEFAULT_MEMBER_TIMEOUT, probe).await, Ok(Some(_)))
+    }
+
+    /// Connects to the default local member, or fails with a "no cluster found" error.
+    async fn connect_to_default_member(&self) -> Outcome<Session> {
+        let session = self.connect_to_endpoints(DEFAULT_ENDPOINT)?;
+        let client = session.client.clone();
+        let mut request = Box::pin(client.members(true));
+        let result = match timeout(DEFAULT_MEMBER_TIMEOUT, &mut request).await {
+            Ok(result) => result,
+            Err(_) => {
+                output::note(&format!(
+                    "no ./.anneal in this directory; waiting for a member at {DEFAULT_ENDPOINT}"
+                ));
+                request.await
+            }
+        };
+        match result {
+            Err(Error::Unavailable(attempts)) => Err(no_cluster(&attempts)),
+            _ => Ok(session),
+        }
+    }
+
+    /// Like [`CliContext::open`], but creates the embedded cluster if no endpoints are configured
+    /// and no local state exists.
+    pub(crate) async fn open_or_create(&self, purpose: Purpose) -> Outcome<Session> {
+        if self.has_endpoints() {
+            return self.open(purpose).await;
+        }
+        if self.default_member_is_running().await {
+            output::note(&format!(
+                "note: a member is running on this machine, but this command uses local \
+                 state; to use the member, pass --endpoints {DEFAULT_ENDPOINT}"
+            ));
+        }
+        let is_new = !Embedded::exists();
+        // Requests alone can be served by an embedded member that another process is running.
+        if purpose == Purpose::RequestOnly && !is_new {
+            return self.open(purpose).await;
+        }
+        let embedded = Embedded::open_or_create(purpose, self.template_limits).await?;
+        if is_new && self.format() == OutputFormat::Table {
+            let mut out = Out::new();
+            // Ignore write errors: a closed stdout must not prevent the stack from being created.
+            let _ = out.line(LOCAL_STATE_NOTICE).and_then(|()| out.finish());
+        }
+        self.connect_to_embedded(embedded, purpose).await
+    }
+
+    /// Like [`CliContext::open`], but derives the purpose from the `--wait` flag of a mutating
+    /// command.
+    pub(crate) async fn open_to_change(&self, wait: &WaitArgs) -> Outcome<Session> {
+        self.open(Purpose::for_wait_mode(wait.mode())).await
+    }
+
+    /// Runs `operation` in a new session, and closes the session even if the operation fails.
+    pub(crate) async fn with_session(
+        &self,
+        purpose: Purpose,
+        operation: impl AsyncFnOnce(&Client) -> Outcome,
+    ) -> Outcome {
+        let session = self.open(purpose).await?;
+        let outcome = operation(&session.client).await;
+        session.close().await;
+        outcome
+    }
+
+    fn connect_to_endpoints(&self, endpoints: &str) -> Outcome<Session> {
+        let mut builder = self.client_builder(endpoints)?;
+        if let Some(pem) = ClientPem::read(&self.common.tls)? {
+            builder = builder.tls(pem.into_client_config());
+        }
+        if let Some(token) = token::load(self.common.token_file.as_deref())? {
+            let with_token = builder.token(&token);
+            builder = with_token.map_err(|error| Failure::Usage(error.to_string()))?;
+        }
+        Ok(Session {
+            client: builder.build().map_err(usage_error)?,
+            embedded: None,
+        })
+    }
+
+    async fn connect_to_embedded(&self, embedded: Embedded, purpose: Purpose) -> Outcome<Session> {
+        let session = Session {
+            client: self
+                .client_builder(embedded.address())?
+                .build()
+                .map_err(usage_error)?,
+            embedded: Some(embedded),
+        };
+        if purpose != Purpose::RequestOnly
+            && let Err(failure) = self.wait_for_engine(&session.client).await
+        {
+            session.close().await;
+            return Err(failure);
+        }
+        Ok(session)
+    }
+
+    /// Waits for the embedded engine to register, because a stack without an available engine is
+    /// reported as failed.
+    async fn wait_for_engine(&self, client: &Client) -> Outcome {
+        let deadline = Instant::now() + self.request_timeout;
+        loop {
+            let engines = client.engines(false).await.map_err(failure)?;
+            if engines.iter().any(|engine| engine.lease == "live") {
+                return Ok(());
+            }
+            if Instant::now() >= deadline {
+                return Err(Failure::new(
+                    "timed out waiting for the embedded engine to start",
+                ));
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    fn client_builder(&self, endpoints: &str) -> Outcome<ClientBuilder> {
+        let builder = Client::builder(endpoints).map_err(usage_error)?;
+        let builder = builder.call_deadline(self.request_timeout).by(author());
+        // Propagate the trace context of a traced CI pipeline.
+        Ok(match std::env::var("TRACEPARENT") {
+            Ok(trace) => builder.trace(&trace),
+            Err(_) => builder,
+        })
+    }
+}
+
+fn usage_error(error: EndpointError) -> Failure {
+    Failure::Usage(error.to_string())
+}
+
+impl Session {
+    /// Returns `true` if the session uses the embedded cluster, which stops when its command exits.
+    pub(crate) fn is_embedded(&self) -> bool {
+        self.embedded.is_some()
+    }
+
+    /// Allows the embedded member to start executing actions. Call this after the change has been
+    /// committed.
+    pub(crate) fn start_executing(&self) {
+        if let Some(embedded) = &self.embedded {
+            embedded.start_executing();
+        }
+    }
+
+    /// Awaits `response`. With an embedded cluster, Ctrl-C cancels only the wait, so that the
+    /// engine can still finish its running actions.
+    pub(crate) async fn unless_interrupted<T>(
+        &self,
+        response: impl Future<Output = T>,
+    ) -> Outcome<T> {
+        if !self.is_embedded() {
+            return Ok(response.await);
+        }
+        let mut interrupts = Interrupts::listen()?;
+        tokio::select! {
+            response = response => Ok(response),
+            () = interrupts.next() => {
+                Err(Failure::GaveUp("interrupted while waiting for a response".into()))
+            }
+        }
+    }
+
+    /// Shuts down the embedded member, if any, after its running actions have finished.
+    pub(crate) async fn close(self) {
+        if let Some(embedded) = self.embedded {
+            embedded.close().await;
+        }
+    }
+}

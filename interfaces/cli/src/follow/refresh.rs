@@ -1,0 +1,124 @@
+//! Refreshes a stack's existing and external objects before the CLI reports that the stack is up to
+//! date.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use anneal_client::{Client, Read, RequestId, StackName, v1};
+use tokio::time::timeout;
+
+use crate::cli::WaitMode;
+use crate::exit::Outcome;
+use crate::interrupt::Interrupts;
+use crate::output::{self, table, text};
+
+/// Maximum stack size for a foreground refresh. Larger stacks would take too long, and are covered
+/// by background drift checks.
+const MAX_REFRESHED_RESOURCES: u64 = 10_000;
+/// Maximum number of drifted resources, and of unreadable resources, that are listed.
+const MAX_LISTED_RESOURCES: usize = 5;
+/// Delay after which a notice explains that the command is waiting for a refresh.
+const NOTICE_DELAY: Duration = Duration::from_secs(2);
+
+/// The result of a refresh.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct RefreshResult {
+    /// Whether any resource differs from the template.
+    pub(crate) has_drift: bool,
+    /// Whether any resource was skipped or could not be read.
+    pub(crate) is_incomplete: bool,
+}
+
+impl RefreshResult {
+    const SKIPPED: Self = Self {
+        has_drift: false,
+        is_incomplete: true,
+    };
+}
+
+/// Refreshes the stack's resources within the wait timeout.
+///
+/// Drift is repaired or reported according to the stack's policy. An unreadable resource produces a
+/// note instead of a failure, and keeps its last observed state.
+pub(crate) async fn refresh_stack(
+    client: &Client,
+    stack: &StackName,
+    wait_mode: WaitMode,
+) -> RefreshResult {
+    let limit = wait_mode.limit();
+    let mut refreshed = pin!(check_stack(client, stack));
+    if let Ok(refreshed) = timeout(limit.min(NOTICE_DELAY), &mut refreshed).await {
+        return refreshed;
+    }
+    if limit > NOTICE_DELAY {
+        output::note("refreshing existing resources; use --no-refresh to skip this step");
+        if let Ok(refreshed) = timeout(limit - NOTICE_DELAY, refreshed).await {
+            return refreshed;
+        }
+    }
+    output::note("note: timed out before all resources were refreshed");
+    RefreshResult::SKIPPED
+}
+
+/// Refreshes the stack and returns its new state. Returns `None` if the user interrupts or the
+/// stack cannot be fetched.
+pub(super) async fn refresh_and_fetch(
+    client: &Client,
+    stack: &StackName,
+    wait_mode: WaitMode,
+) -> Outcome<Option<v1::Stack>> {
+    let mut interrupts = Interrupts::listen()?;
+    tokio::select! {
+        _ = refresh_stack(client, stack, wait_mode) => {}
+        () = interrupts.next() => return Ok(None),
+    }
+    Ok(client.show_stack(stack, Read::default()).await.ok())
+}
+
+async fn check_stack(client: &Client, stack: &StackName) -> RefreshResult {
+    let result = client.show_stack(stack, Read::default()).await;
+    let counts = result.ok().and_then(|stack| stack.counts);
+    let total = counts.map_or(0, |counts| counts.total);
+    if total > MAX_REFRESHED_RESOURCES {
+        output::note(&format!(
+            "note: skipped refreshing {total} resources because the stack is too large; to \
+             refresh them, run `anneal stack check {}`",
+            stack.name
+        ));
+        return RefreshResult::SKIPPED;
+    }
+    let checked = match client.check(&RequestId::fresh(), stack).await {
+        Ok(checked) => checked,
+        Err(error) => {
+            output::note(&format!("note: cannot refresh the stack: {error}"));
+            return RefreshResult::SKIPPED;
+        }
+    };
+    print_notes(&checked.failures, |failure| {
+        let reason = text::indented(&failure.message, 2);
+        format!("cannot refresh {}: {reason}", failure.resource)
+    });
+    print_notes(&checked.drifts, |drift| match drift.vanished {
+        true => format!("{} no longer exists", drift.resource),
+        false => {
+            let differences = table::differences(drift).join("\n  ");
+            format!(
+                "{} differs from the template\n  {differences}",
+                drift.resource
+            )
+        }
+    });
+    RefreshResult {
+        has_drift: !checked.drifts.is_empty(),
+        is_incomplete: !checked.failures.is_empty(),
+    }
+}
+
+fn print_notes<T>(items: &[T], describe: impl Fn(&T) -> String) {
+    for item in items.iter().take(MAX_LISTED_RESOURCES) {
+        output::note(&format!("note: {}", describe(item)));
+    }
+    if let Some(more @ 1..) = items.len().checked_sub(MAX_LISTED_RESOURCES) {
+        output::note(&format!("note: and {more} more"));
+    }
+}

@@ -1,0 +1,383 @@
+//! Reports the result of a change as text with reasons and hints, or as the stack in JSON, and
+//! selects the exit code.
+
+use anneal_client::{Error, Goal, Read, StackName, v1};
+
+use super::failures::FailureReport;
+use super::summary::ChangeSummary;
+use super::{ChangeTracker, CommittedChange, WaitResult};
+use crate::cli::OutputFormat;
+use crate::client_error::failure;
+use crate::context::{CliContext, Session};
+use crate::exit::{Failure, Outcome};
+use crate::output::{self, Out, table, text};
+
+/// Reports that the change was committed, without waiting for the change to complete.
+pub(super) async fn report_committed(
+    ctx: &CliContext,
+    session: &Session,
+    change: &CommittedChange<'_>,
+    goal: Goal,
+) -> Outcome {
+    match ctx.format() {
+        OutputFormat::Json => print_current_stack(session, change).await?,
+        OutputFormat::Table => {
+            let mut out = Out::new();
+            out.line(&committed_line(change))?;
+            out.finish()?;
+        }
+    }
+    if session.is_embedded() && has_pending_work(session, change.stack, goal).await {
+        let notice = "note: the embedded cluster stops when this command exits";
+        output::note(&format!(
+            "{notice}; {}",
+            continuation_hint(change.stack, goal)
+        ));
+    }
+    Ok(())
+}
+
+/// Returns `true` if the change may still have pending actions.
+async fn has_pending_work(session: &Session, stack: &StackName, goal: Goal) -> bool {
+    let result = session.client.show_stack(stack, Read::default()).await;
+    match (result, goal) {
+        (Err(Error::NotFound(_)), _) => false,
+        (Ok(stack), Goal::Converged { .. }) => stack.status != "converged",
+        _ => true,
+    }
+}
+
+/// Suggests the command that continues a change on an embedded cluster. The hint is never `anneal
+/// up`, which would submit a different revision.
+fn continuation_hint(stack: &StackName, goal: Goal) -> String {
+    let name = &stack.name;
+    match goal {
+        Goal::Deleted => format!("to delete the remaining resources, run: anneal down {name}"),
+        Goal::Quiet => format!("to end the pause, run: anneal stack resume {name} --wait"),
+        Goal::Converged { .. } => {
+            format!("to apply the change, run: anneal stack resume {name} --wait")
+        }
+    }
+}
+
+fn committed_line(change: &CommittedChange<'_>) -> String {
+    let CommittedChange {
+        stack,
+        revision,
+        verb,
+        ..
+    } = change;
+    if change.changed {
+        format!("{stack}: {verb}, revision {revision}")
+    } else {
+        format!("{stack}: no changes, revision {revision}")
+    }
+}
+
+/// Builds a placeholder for a deleted stack, which can no longer be queried.
+fn deleted_stack(change: &CommittedChange<'_>) -> v1::Stack {
+    v1::Stack {
+        name: change.stack.name.clone(),
+        id: change.id,
+        namespace: change.stack.namespace.clone(),
+        revision: change.revision,
+        status: "deleted".into(),
+        ..Default::default()
+    }
+}
+
+/// Reports the result of the wait. The returned failure, if any, determines the exit code.
+pub(super) async fn report_result(
+    ctx: &CliContext,
+    session: &Session,
+    change: &CommittedChange<'_>,
+    goal: Goal,
+    end: WaitResult,
+    tracker: &ChangeTracker,
+) -> Outcome {
+    match end {
+        WaitResult::Reached(_) | WaitResult::Gone if goal == Goal::Deleted => {
+            report_deleted(ctx, change, &tracker.summary)
+        }
+        WaitResult::Reached(observed) => {
+            report_reached(
+                ctx,
+                session,
+                change,
+                *observed,
+                Headline::Status,
+                &tracker.summary,
+            )
+            .await
+        }
+        WaitResult::ReachedThenRevised => report_reached_then_revised(ctx, session, change).await,
+        WaitResult::Gone => report_superseded(ctx, session, change, goal, "").await,
+        WaitResult::Superseded(by) => report_superseded(ctx, session, change, goal, &by).await,
+        WaitResult::Failed(observed) => report_failed(ctx, session, change, *observed).await,
+        WaitResult::RolledBack(observed) => report_rolled_back(ctx, change, *observed, tracker),
+        WaitResult::TimedOut => {
+            report_detached(ctx, session, change, goal, "timed out waiting").await
+        }
+        WaitResult::Interrupted => report_detached(ctx, session, change, goal, "interrupted").await,
+    }
+}
+
+fn report_deleted(
+    ctx: &CliContext,
+    change: &CommittedChange<'_>,
+    summary: &ChangeSummary,
+) -> Outcome {
+    let mut out = Out::new();
+    match ctx.format() {
+        OutputFormat::Json => out.stack(deleted_stack(change), false)?,
+        OutputFormat::Table => {
+            out.line(&format!("{}: deleted", change.stack))?;
+            print_summary(&mut out, summary)?;
+        }
+    }
+    out.finish()
+}
+
+/// Prints the summary line. On a terminal, the other progress output disappears with the progress
+/// bar.
+fn print_summary(out: &mut Out, summary: &ChangeSummary) -> Outcome {
+    match summary.line() {
+        line if line.is_empty() => Ok(()),
+        line => out.line(&line),
+    }
+}
+
+/// Selects the first line of the report for a stack that reached its goal.
+#[derive(Clone, Copy)]
+pub(crate) enum Headline {
+    /// The stack's status, revision and resource counts.
+    Status,
+    /// The submission changed nothing.
+    NoChanges,
+    /// The submission changed nothing, but some resources could not be checked for drift.
+    NoChangesUnverified,
+}
+
+impl Headline {
+    fn line(self, name: &StackName, stack: &v1::Stack) -> String {
+        let counts = stack.counts.unwrap_or_default();
+        let revision = stack.revision;
+        let status = format!(
+            "{name}: {} at revision {revision}, {}",
+            stack.status,
+            text::counts(&counts)
+        );
+        match self {
+            Self::Status => status,
+            Self::NoChanges => {
+                let resources = text::pluralize(counts.total, "resource");
+                let verb = if counts.total == 1 { "is" } else { "are" };
+                format!("No changes. {resources} {verb} up to date (revision {revision}).")
+            }
+            Self::NoChangesUnverified => {
+                format!("No changes, but not all resources could be refreshed. {status}")
+            }
+        }
+    }
+}
+
+/// Reports a stack that reached its goal.
+pub(crate) async fn report_reached(
+    ctx: &CliContext,
+    session: &Session,
+    change: &CommittedChange<'_>,
+    observed: v1::Stack,
+    headline: Headline,
+    summary: &ChangeSummary,
+) -> Outcome {
+    let stack = match observed.status.as_str() {
+        "converged" => observed,
+        // The observed state includes outputs only for a converged stack, so fetch the stack again.
+        _ => {
+            let result = session.client.show_stack(change.stack, Read::default());
+            result.await.unwrap_or(observed)
+        }
+    };
+    let mut out = Out::new();
+    match ctx.format() {
+        OutputFormat::Json => out.stack(stack, false)?,
+        OutputFormat::Table => {
+            out.line(&headline.line(change.stack, &stack))?;
+            print_summary(&mut out, summary)?;
+            if !stack.outputs.is_empty() {
+                out.line("\nOutputs:")?;
+                out.text(&table::outputs(&stack.outputs, false))?;
+            }
+            // For a converged stack, the reason describes drift that is reported but not repaired.
+            if stack.status == "converged" && !stack.reason.is_empty() {
+                output::note(&format!("note: {}", text::indented(&stack.reason, 2)));
+            }
+        }
+    }
+    out.finish()
+}
+
+/// Reports a revision that converged and has since been followed by a newer revision.
+async fn report_reached_then_revised(
+    ctx: &CliContext,
+    session: &Session,
+    change: &CommittedChange<'_>,
+) -> Outcome {
+    if ctx.format() == OutputFormat::Json {
+        return print_current_stack(session, change).await;
+    }
+    let mut out = Out::new();
+    out.line(&format!(
+        "{}: revision {} converged; a newer revision has been submitted since",
+        change.stack, change.revision
+    ))?;
+    out.finish()
+}
+
+/// Reports a change that was superseded before reaching its goal. `by` describes the newer change,
+/// if known.
+async fn report_superseded(
+    ctx: &CliContext,
+    session: &Session,
+    change: &CommittedChange<'_>,
+    goal: Goal,
+    by: &str,
+) -> Outcome {
+    if ctx.format() == OutputFormat::Json {
+        print_current_stack(session, change).await?;
+    }
+    let stack = change.stack;
+    let result = session.client.show_stack(stack, Read::default()).await;
+    let operation = match goal {
+        Goal::Deleted => "the deletion".to_owned(),
+        Goal::Quiet => "the pause".to_owned(),
+        Goal::Converged { .. } => format!("revision {}", change.revision),
+    };
+    let message = match result.map(|stack| stack.status) {
+        Err(Error::NotFound(_)) => {
+            format!("{stack}: the stack was deleted before {operation} completed")
+        }
+        Ok(status) if status == "deleting" => {
+            format!("{stack}: the stack is being deleted, so {operation} will not complete")
+        }
+        _ => {
+            let next = match session.is_embedded() {
+                true => continuation_hint(stack, Goal::Converged { revision: 0 }),
+                false => format!(
+                    "to follow the newer change, run: anneal stack watch {}",
+                    stack.name
+                ),
+            };
+            format!("{stack}: {operation} was superseded by another change: {by}\n  {next}")
+        }
+    };
+    Err(Failure::Superseded(message))
+}
+
+/// Reports that the wait ended early, and how to follow or continue the change.
+async fn report_detached(
+    ctx: &CliContext,
+    session: &Session,
+    change: &CommittedChange<'_>,
+    goal: Goal,
+    reason: &str,
+) -> Outcome {
+    let stack = change.stack;
+    if ctx.format() == OutputFormat::Json {
+        print_current_stack(session, change).await?;
+    }
+    let hint = match session.is_embedded() {
+        true => continuation_hint(stack, goal),
+        false => format!(
+            "the change continues in the cluster; to follow it, run: anneal stack watch {}",
+            stack.name
+        ),
+    };
+    Err(Failure::GaveUp(format!("{stack}: {reason}\n  {hint}")))
+}
+
+/// Prints the stack's current state as JSON. Scripts expect this object regardless of the exit
+/// code.
+async fn print_current_stack(session: &Session, change: &CommittedChange<'_>) -> Outcome {
+    let result = session.client.show_stack(change.stack, Read::default());
+    let stack = match result.await {
+        Ok(stack) => stack,
+        Err(Error::NotFound(_)) => deleted_stack(change),
+        Err(error) => return Err(failure(error)),
+    };
+    let mut out = Out::new();
+    out.stack(stack, false)?;
+    out.finish()
+}
+
+fn report_rolled_back(
+    ctx: &CliContext,
+    change: &CommittedChange<'_>,
+    stack: v1::Stack,
+    tracker: &ChangeTracker,
+) -> Outcome {
+    let mut message = format!(
+        "{}: revision {} failed: {}; the stack was rolled back and is now at revision {}",
+        change.stack,
+        change.revision,
+        tracker.halt_reason(),
+        stack.revision
+    );
+    message.push_str(&FailureReport::of_events(tracker.failures()).text(change.stack));
+    if ctx.format() == OutputFormat::Json {
+        let mut out = Out::new();
+        out.stack(stack, false)?;
+        out.finish()?;
+    }
+    Err(Failure::StackFailed(message))
+}
+
+async fn report_failed(
+    ctx: &CliContext,
+    session: &Session,
+    change: &CommittedChange<'_>,
+    observed: v1::Stack,
+) -> Outcome {
+    if ctx.format() == OutputFormat::Json {
+        print_current_stack(session, change).await?;
+    }
+    let failures = FailureReport::of_stack(&session.client, change.stack).await;
+    let mut message = format!("{}: failed", change.stack);
+    let reason = match failures.is_empty() {
+        true => observed.reason,
+        false => output::classify::reason_without_resources(&observed),
+    };
+    if !reason.is_empty() {
+        message.push_str(&format!(": {}", text::indented(&reason, 2)));
+    }
+    let waiting = observed.counts.unwrap_or_default().waiting;
+    if !failures.is_empty() && waiting > 0 {
+        message.push_str(&match waiting {
+            1 => "; 1 resource is blocked by:".to_owned(),
+            waiting => format!("; {waiting} resources are blocked by:"),
+        });
+    }
+    message.push_str(&failures.text(change.stack));
+    message.push_str(&format!(
+        "\n  for details, run `anneal stack events {}`; to retry, run the same command again \
+         or use `anneal resource retry`",
+        change.stack.name
+    ));
+    Err(Failure::StackFailed(message))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hint_never_undoes_the_requested_change() {
+        let stack = StackName::new("web");
+        let hint = |goal| continuation_hint(&stack, goal);
+        assert!(hint(Goal::Deleted).ends_with("anneal down web"));
+        assert!(hint(Goal::Quiet).contains("end the pause"));
+        for goal in [Goal::Deleted, Goal::Quiet, Goal::Converged { revision: 1 }] {
+            assert!(!hint(goal).contains("anneal up"));
+        }
+    }
+}

@@ -1,0 +1,218 @@
+//! Builds the summary line of a change from its events, such as `1 created: page; 2 updated: a, b`.
+
+use std::collections::BTreeMap;
+
+use anneal_client::{Goal, v1};
+
+use crate::output::classify;
+
+/// Maximum number of resources tracked by name. Further resources are summarized as "and more".
+const MAX_TRACKED_RESOURCES: usize = 10_000;
+
+/// Maximum number of names listed for each kind of change.
+const MAX_LISTED_NAMES: usize = 5;
+
+/// The net effect of a change on a resource. Later events override earlier events, except that a
+/// create and a delete combine into a replacement.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum ResourceEffect {
+    Imported,
+    Created,
+    Updated,
+    Replaced,
+    Reused,
+    Deleted,
+}
+
+impl ResourceEffect {
+    const ALL: [Self; 6] = [
+        Self::Imported,
+        Self::Created,
+        Self::Updated,
+        Self::Replaced,
+        Self::Reused,
+        Self::Deleted,
+    ];
+
+    fn from_event(event: &v1::Event) -> Option<Self> {
+        Some(match event.kind.as_str() {
+            "created" if classify::is_import(event) => Self::Imported,
+            "created" => Self::Created,
+            "updated" => Self::Updated,
+            "replacing" => Self::Replaced,
+            "taken_back" => Self::Reused,
+            "instance_deleted" => Self::Deleted,
+            _ => return None,
+        })
+    }
+
+    fn then(self, next: Self) -> Self {
+        match (self, next) {
+            (Self::Created | Self::Replaced, Self::Deleted)
+            | (Self::Deleted | Self::Replaced, Self::Created | Self::Updated) => Self::Replaced,
+            (Self::Created, Self::Updated) => Self::Created,
+            // An import is always followed by an update, which may be a no-op.
+            (Self::Imported, Self::Updated) => Self::Imported,
+            // The deletion concerns the successor, which is obsolete once the earlier instance is
+            // reused.
+            (Self::Reused, Self::Deleted) => Self::Reused,
+            (_, next) => next,
+        }
+    }
+
+    fn label(self) -> &'static str {
+        match self {
+            Self::Imported => "imported",
+            Self::Created => "created",
+            Self::Updated => "updated",
+            Self::Replaced => "replaced",
+            Self::Reused => "reused",
+            Self::Deleted => "deleted",
+        }
+    }
+}
+
+/// Accumulates the net effect of a change on each resource.
+#[derive(Debug, Default)]
+pub(crate) struct ChangeSummary {
+    resources: BTreeMap<String, ResourceEffect>,
+    /// Whether the whole stack is being deleted, in which case a deletion is never part of a
+    /// replacement.
+    is_stack_deletion: bool,
+    /// Whether more resources changed than are tracked by name.
+    truncated: bool,
+    /// Whether the change found external objects, which Anneal only reads.
+    pub(super) found_external: bool,
+}
+
+impl ChangeSummary {
+    /// Creates an empty summary for a change with the given goal.
+    pub(super) fn for_goal(goal: Goal) -> Self {
+        Self {
+            is_stack_deletion: goal == Goal::Deleted,
+            ..Self::default()
+        }
+    }
+
+    /// Updates the summary with an event.
+    pub(super) fn record(&mut self, event: &v1::Event) {
+        self.found_external |= event.kind == "found";
+        let Some(effect) = ResourceEffect::from_event(event) else {
+            return;
+        };
+        if let Some(before) = self.resources.get_mut(&event.resource) {
+            *before = match (self.is_stack_deletion, effect) {
+                (true, ResourceEffect::Deleted) => effect,
+                _ => before.then(effect),
+            };
+        } else if self.resources.len() < MAX_TRACKED_RESOURCES {
+            self.resources.insert(event.resource.clone(), effect);
+        } else {
+            self.truncated = true;
+        }
+    }
+
+    /// Formats the summary as a single line, which is empty if no resource changed.
+    pub(super) fn line(&self) -> String {
+        let mut parts = Vec::new();
+        for effect in ResourceEffect::ALL {
+            let matching = self.resources.iter().filter(|(_, it)| **it == effect);
+            let names: Vec<&str> = matching.map(|(name, _)| name.as_str()).collect();
+            if names.is_empty() {
+                continue;
+            }
+            let mut listed = names[..names.len().min(MAX_LISTED_NAMES)].join(", ");
+            if names.len() > MAX_LISTED_NAMES {
+                listed.push_str(", …");
+            }
+            parts.push(format!("{} {}: {listed}", names.len(), effect.label()));
+        }
+        if self.truncated {
+            parts.push("and more".into());
+        }
+        parts.join("; ")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn line(events: &[(&str, &str)]) -> String {
+        summarize(ChangeSummary::default(), events)
+    }
+
+    fn summarize(mut summary: ChangeSummary, events: &[(&str, &str)]) -> String {
+        for (resource, kind) in events {
+            summary.record(&v1::Event {
+                resource: (*resource).into(),
+                kind: (*kind).into(),
+                ..Default::default()
+            });
+        }
+        summary.line()
+    }
+
+    #[test]
+    fn summary_lists_changed_resources() {
+        assert_eq!(line(&[("", "converged")]), "");
+        assert_eq!(
+            line(&[
+                ("config", "updated"),
+                ("a", "created"),
+                ("a", "updated"),
+                ("b", "created")
+            ]),
+            "2 created: a, b; 1 updated: config"
+        );
+    }
+
+    #[test]
+    fn create_and_delete_in_either_order_is_a_replacement() {
+        for order in [
+            ["replacing", "created", "instance_deleted"],
+            ["replacing", "instance_deleted", "created"],
+        ] {
+            let events = order.map(|kind| ("server", kind));
+            assert_eq!(line(&events), "1 replaced: server");
+        }
+        assert_eq!(line(&[("old", "instance_deleted")]), "1 deleted: old");
+    }
+
+    #[test]
+    fn imported_resource_is_not_counted_as_created() {
+        let mut summary = ChangeSummary::default();
+        for (kind, text) in [
+            ("created", "taken over: it was there before"),
+            ("updated", "done"),
+        ] {
+            summary.record(&v1::Event {
+                resource: "vpc".into(),
+                kind: kind.into(),
+                text: text.into(),
+                ..Default::default()
+            });
+        }
+        assert_eq!(summary.line(), "1 imported: vpc");
+    }
+
+    #[test]
+    fn resource_created_during_stack_deletion_counts_as_deleted() {
+        let events = ["created", "instance_deleted"].map(|kind| ("c", kind));
+        let summary = ChangeSummary::for_goal(Goal::Deleted);
+        assert_eq!(summarize(summary, &events), "1 deleted: c");
+    }
+
+    #[test]
+    fn reused_instance_stays_reused_after_successor_deletion() {
+        let events = ["replacing", "taken_back", "instance_deleted"].map(|kind| ("c", kind));
+        assert_eq!(line(&events), "1 reused: c");
+    }
+
+    #[test]
+    fn long_name_lists_are_truncated() {
+        let names: Vec<String> = (0..12).map(|number| format!("r{number:02}")).collect();
+        let events: Vec<_> = names.iter().map(|name| (&**name, "created")).collect();
+        assert_eq!(line(&events), "12 created: r00, r01, r02, r03, r04, …");
+    }
+}

@@ -1,0 +1,264 @@
+//! Translates a single cluster event into Heat events.
+
+use anneal_proto::{codes, v1};
+
+use crate::formatting::{HeatState, coded_stack_reason, failure_reason, stack_reason};
+
+/// An event as reported to Heat clients.
+#[derive(Clone)]
+pub(super) struct HeatEvent {
+    pub(super) position: EventPosition,
+    pub(super) event: v1::Event,
+    pub(super) state: HeatState,
+    pub(super) reason: String,
+}
+
+impl HeatEvent {
+    /// Returns whether the event is about a stack rather than a resource. The resource name is then
+    /// empty, or the path of a nested stack.
+    pub(super) fn is_stack_event(&self) -> bool {
+        let resource = &self.event.resource;
+        resource.is_empty() || resource.ends_with('/')
+    }
+}
+
+/// Sort key of an event: the log index and the position within the log entry. Event ids encode both
+/// numbers, so each must fit in 48 bits.
+pub(super) type EventPosition = (u64, u64);
+
+/// Number of slots reserved per event, for the event itself and the events of its enclosing nested
+/// stacks.
+pub(super) const SLOTS_PER_EVENT: u64 = 256;
+/// The slot of the event itself, midway between the start and end events of its nested stacks.
+pub(super) const BASE_SLOT: u64 = SLOTS_PER_EVENT / 2;
+/// Maximum number of per-resource events derived from a single cluster event.
+const MAX_FAN_OUT: u64 = 1 << 20;
+/// A sequence number that sorts after all real events of a log entry.
+const LAST_SEQUENCE: u32 = (1 << 18) - 1;
+
+/// Order of the Heat events derived from a single cluster event.
+#[derive(Clone, Copy)]
+pub(super) enum Rank {
+    /// The action starts.
+    Start,
+    /// A stack-wide action starts on each resource.
+    ResourceStart,
+    /// A stack-wide action ends on each resource.
+    ResourceEnd,
+    /// The action ends.
+    End,
+}
+
+/// Returns the position of a Heat event derived from `event`. `number` distinguishes events of the
+/// same rank.
+pub(super) fn event_position(event: &v1::Event, rank: Rank, number: u64) -> EventPosition {
+    position_in_entry(event.index, event.sequence, rank, number)
+}
+
+fn position_in_entry(index: u64, sequence: u32, rank: Rank, number: u64) -> EventPosition {
+    let ranked = u64::from(sequence) * 4 + rank as u64;
+    (
+        index,
+        (ranked * MAX_FAN_OUT + number % MAX_FAN_OUT) * SLOTS_PER_EVENT + BASE_SLOT,
+    )
+}
+
+/// Returns the position of another slot reserved for the same event.
+pub(super) fn with_slot(position: EventPosition, slot: u64) -> EventPosition {
+    (
+        position.0,
+        position.1 / SLOTS_PER_EVENT * SLOTS_PER_EVENT + slot,
+    )
+}
+
+/// Translates a cluster event into zero, one or two Heat events. A finished action yields both a
+/// start and an end event, because Heat clients expect both.
+pub(super) fn translate_event(event: v1::Event) -> Vec<HeatEvent> {
+    let implies_start = matches!(
+        &*event.kind,
+        "created" | "updated" | "instance_deleted" | "failed" | "unchanged" | "snapshot_taken"
+    );
+    let Some(state) = event_state(&event) else {
+        return Vec::new();
+    };
+    if state.is_in_progress() && event.begun_index > 0 {
+        return vec![start_event(&state, event)];
+    }
+    let rank = match state.is_in_progress() {
+        true => Rank::Start,
+        false => Rank::End,
+    };
+    let end = HeatEvent {
+        position: event_position(&event, rank, 0),
+        reason: status_reason(&event, &state),
+        state,
+        event,
+    };
+    let start_was_reported = end.event.begun_ms > 0 && end.event.begun_index == 0;
+    if !implies_start || end.state.is_in_progress() || start_was_reported {
+        return vec![end];
+    }
+    vec![start_event(&end.state, end.event.clone()), end]
+}
+
+/// Builds the `IN_PROGRESS` event for the action in `state`.
+fn start_event(state: &HeatState, mut event: v1::Event) -> HeatEvent {
+    let mut position = event_position(&event, Rank::Start, 0);
+    if event.begun_index > 0 {
+        (event.index, event.time_ms) = (event.begun_index, event.begun_ms);
+        position = position_in_entry(event.index, LAST_SEQUENCE, Rank::Start, event.instance);
+    }
+    let state = HeatState::new(&state.action, "in_progress");
+    HeatEvent {
+        position: position,
+        reason: match event.resource.is_empty() {
+            true => stack_reason(&state, ""),
+            false => STATE_CHANGED.to_owned(),
+        },
+        state,
+        event,
+    }
+}
+
+/// Heat's default status reason for resource events.
+pub(super) const STATE_CHANGED: &str = "state changed";
+
+fn status_reason(event: &v1::Event, state: &HeatState) -> String {
+    if event.resource.is_empty() {
+        return coded_stack_reason(state, &event.code, &event.text);
+    }
+    let argument = |name| event.argument(name).unwrap_or_default();
+    match &*event.code {
+        codes::MARKED_HEALTHY | codes::MARKED_UNHEALTHY => {
+            event.argument("reason").unwrap_or(STATE_CHANGED).to_owned()
+        }
+        codes::HOOK_REACHED => {
+            let (action, hook) = (argument("action"), argument("hook"));
+            format!("{action} paused until Hook {hook} is cleared")
+        }
+        codes::HOOK_CLEARED => format!("Hook {} is cleared", argument("hook")),
+        _ if state.has_failed() => {
+            let own = event.resource.rsplit('/').next().unwrap_or_default();
+            failure_reason(own, &event.message())
+        }
+        _ => STATE_CHANGED.to_owned(),
+    }
+}
+
+/// Returns the state reported while a resource waits at a hook, which is its state before the
+/// action.
+fn state_at_hook(event: &v1::Event) -> HeatState {
+    match event.argument("hook") == Some("pre-create") {
+        true => HeatState::new("init", "complete"),
+        false => HeatState::new("create", "complete"),
+    }
+}
+
+fn event_state(event: &v1::Event) -> Option<HeatState> {
+    let default_action = if event.revision > 1 {
+        "update"
+    } else {
+        "create"
+    };
+    if event.resource.is_empty() {
+        if !event.action.is_empty() {
+            return Some(HeatState::new(&event.action, &event.action_status));
+        }
+        return Some(match &*event.kind {
+            "deleting" => HeatState::new("delete", "in_progress"),
+            "deleted" => HeatState::new("delete", "complete"),
+            _ => return None,
+        });
+    }
+    Some(match &*event.kind {
+        "created" => HeatState::new("create", "complete"),
+        "updated" | "taken_back" => HeatState::new("update", "complete"),
+        "instance_deleted" => HeatState::new("delete", "complete"),
+        "failed" if !event.action.is_empty() => HeatState::new(&event.action, "failed"),
+        "failed" | "on_hold" => HeatState::new(default_action, "failed"),
+        "begun" | "awaits_signal" if !event.action.is_empty() => {
+            HeatState::new(&event.action, "in_progress")
+        }
+        "signalled" => HeatState::new("signal", "complete"),
+        "drifted" if event.code == codes::MARKED_HEALTHY => HeatState::new("check", "complete"),
+        "gone" | "drifted" => HeatState::new("check", "failed"),
+        "at_hook" | "hook_cleared" => state_at_hook(event),
+        _ => return None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn summarize(event: v1::Event) -> Vec<(EventPosition, String, u64)> {
+        let translated = translate_event(event).into_iter();
+        translated
+            .map(|heat_event| {
+                (
+                    heat_event.position,
+                    heat_event.state.label(),
+                    heat_event.event.time_ms,
+                )
+            })
+            .collect()
+    }
+
+    #[test]
+    fn start_event_is_identical_during_and_after_the_action() {
+        let running = v1::Event {
+            index: 5,
+            time_ms: 50,
+            resource: "a".to_owned(),
+            kind: "begun".to_owned(),
+            action: "create".to_owned(),
+            instance: 3,
+            begun_index: 5,
+            begun_ms: 50,
+            ..Default::default()
+        };
+        let ended = v1::Event {
+            index: 9,
+            time_ms: 90,
+            kind: "created".to_owned(),
+            action: String::new(),
+            ..running.clone()
+        };
+        let begun = summarize(running);
+        assert_eq!(begun[0].1, "CREATE_IN_PROGRESS");
+        let ended = summarize(ended);
+        assert_eq!(ended[0], begun[0]);
+        assert_eq!((&*ended[1].1, ended[1].2), ("CREATE_COMPLETE", 90));
+        assert!(begun[0].0 < ended[1].0);
+        assert!(
+            begun[0].0.1 < 1 << 48,
+            "the position must fit in an event id"
+        );
+    }
+
+    #[test]
+    fn health_mark_reports_the_operators_reason() {
+        let translate = |code: &str, reason: &str| {
+            let event = v1::Event {
+                resource: "a".to_owned(),
+                kind: "drifted".to_owned(),
+                code: code.to_owned(),
+                arguments: [("reason".to_owned(), reason.to_owned())].into(),
+                ..Default::default()
+            };
+            let translated = translate_event(event).remove(0);
+            (translated.state.label(), translated.reason)
+        };
+        let expect = |state: &str, reason: &str| (state.to_owned(), reason.to_owned());
+
+        assert_eq!(
+            translate(codes::MARKED_UNHEALTHY, "tired"),
+            expect("CHECK_FAILED", "tired")
+        );
+
+        assert_eq!(
+            translate(codes::MARKED_HEALTHY, "rested"),
+            expect("CHECK_COMPLETE", "rested")
+        );
+    }
+}

@@ -1,0 +1,284 @@
+//! Formats states, status reasons, timestamps and parameter values as Heat does.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use anneal_proto::{codes, v1};
+use serde_json::Value;
+
+/// A Heat action and its status, such as `CREATE` and `COMPLETE`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct HeatState {
+    pub(crate) action: String,
+    pub(crate) status: String,
+}
+
+impl HeatState {
+    pub(crate) fn new(action: &str, status: &str) -> Self {
+        Self {
+            action: action.to_uppercase(),
+            status: status.to_uppercase(),
+        }
+    }
+
+    pub(crate) fn label(&self) -> String {
+        format!("{}_{}", self.action, self.status)
+    }
+
+    pub(crate) fn is_in_progress(&self) -> bool {
+        self.status == "IN_PROGRESS"
+    }
+
+    pub(crate) fn has_failed(&self) -> bool {
+        self.status == "FAILED"
+    }
+}
+
+/// Returns the Heat state of a stack.
+pub(crate) fn stack_state(stack: &v1::Stack) -> HeatState {
+    if !stack.action.is_empty() {
+        return HeatState::new(&stack.action, &stack.action_status);
+    }
+    // The last change was made by a release that did not record actions, so infer the action.
+    let action = match (&*stack.status, stack.revision) {
+        ("deleting" | "deleted", _) => "DELETE",
+        (_, 1) => "CREATE",
+        _ => "UPDATE",
+    };
+    let status = match &*stack.status {
+        "converged" | "deleted" => "COMPLETE",
+        "failed" => "FAILED",
+        "deleting" if stack.stuck => "FAILED",
+        _ => "IN_PROGRESS",
+    };
+    HeatState::new(action, status)
+}
+
+/// Formats a stack's status reason with the exact wording that Heat clients match on.
+pub(crate) fn stack_reason(state: &HeatState, reason: &str) -> String {
+    let action = &state.action;
+    match &*state.status {
+        "IN_PROGRESS" => format!("Stack {action} started"),
+        "COMPLETE" => format!("Stack {action} completed successfully"),
+        _ => format!("Resource {action} failed: {reason}"),
+    }
+}
+
+/// As [`stack_reason`], but with Heat's own text if `code` is a timeout or a pause.
+pub(crate) fn coded_stack_reason(state: &HeatState, code: &str, reason: &str) -> String {
+    match code {
+        codes::STACK_TIMED_OUT if state.has_failed() => TIMED_OUT.to_owned(),
+        codes::STACK_PAUSED if state.has_failed() => cancelled_reason(state),
+        _ => stack_reason(state, reason),
+    }
+}
+
+/// Returns the code of the last, most specific part of a reason, or the empty string.
+pub(crate) fn last_code(details: &[v1::CodedMessage]) -> &str {
+    details.last().map_or("", |detail| &detail.code)
+}
+
+/// Formats the cluster's failure `message` for the resource at `path` as a Heat status reason.
+pub(crate) fn failure_reason(path: &str, message: &v1::CodedMessage) -> String {
+    match message.code == codes::ACTION_RESTRICTED {
+        true => exception(message).1,
+        false => format_failure(path, message),
+    }
+}
+
+/// Returns the exception class and the text with which Heat reports a failure.
+fn exception(failure: &v1::CodedMessage) -> (&'static str, String) {
+    let argument = |name| failure.argument(name).unwrap_or_default();
+    let text = match &*failure.code {
+        codes::WAIT_CONDITION_TIMED_OUT => {
+            return ("WaitConditionTimeout", argument("reason").into());
+        }
+        codes::WAIT_CONDITION_FAILED => return ("WaitConditionFailure", argument("reason").into()),
+        codes::ACTION_RESTRICTED => format!("{} is restricted for resource.", argument("action")),
+        codes::ACTION_ABORTED => format!("{} aborted", argument("action").to_uppercase()),
+        _ => failure.text.clone(),
+    };
+    ("ValueError", text)
+}
+
+/// Returns the Heat state of a resource.
+pub(crate) fn resource_state(resource: &v1::Resource) -> HeatState {
+    if last_code(&resource.reason_details) == codes::ACTION_RESTRICTED {
+        let last = if resource.updated_ms > 0 {
+            "update"
+        } else {
+            "create"
+        };
+        return HeatState::new(last, "complete");
+    }
+    if !resource.last_action.is_empty() {
+        return HeatState::new(&resource.last_action, &resource.last_action_status);
+    }
+    let has_object = resource.observed == "present";
+    match (&*resource.phase, &*resource.action) {
+        (_, action @ ("create" | "update" | "delete")) => HeatState::new(action, "in_progress"),
+        ("failed" | "on_hold", _) if has_object => HeatState::new("update", "failed"),
+        ("failed" | "on_hold", _) => HeatState::new("create", "failed"),
+        ("unwanted", _) => HeatState::new("delete", "in_progress"),
+        _ if has_object => HeatState::new("create", "complete"),
+        _ => HeatState::new("init", "complete"),
+    }
+}
+
+/// Formats a resource's status reason. A failure includes the provider's message and the failed
+/// resource's path, relative to the stack at `path`.
+pub(crate) fn resource_reason(path: &str, resource: &v1::Resource) -> String {
+    match (&*resource.failed, &resource.failure_detail) {
+        (_, None) => non_empty_or(&resource.failure, &resource.reason).to_owned(),
+        ("", Some(message)) => exception(message).1,
+        (name, Some(message)) => format_failure(name.strip_prefix(path).unwrap_or(name), message),
+    }
+}
+
+/// Formats a failure as Heat does: exception name, resource path and message.
+pub(crate) fn format_failure(name: &str, message: &v1::CodedMessage) -> String {
+    let resource_path = name.replace('/', ".resources.");
+    let (kind, message) = exception(message);
+    format!("{kind}: resources.{resource_path}: {message}")
+}
+
+/// Returns the status reason for a cancelled stack action.
+pub(crate) fn cancelled_reason(state: &HeatState) -> String {
+    format!("Stack {} cancelled", state.action)
+}
+
+/// Heat's status reason for a stack that timed out.
+pub(crate) const TIMED_OUT: &str = "Timed out";
+
+/// Formats a timestamp such as `2026-12-17T19:24:13Z`. Returns null for 0, which means unknown.
+pub(crate) fn format_time(ms: u64) -> Value {
+    if ms == 0 {
+        return Value::Null;
+    }
+    let time = UNIX_EPOCH + Duration::from_millis(ms);
+    humantime::format_rfc3339_seconds(time).to_string().into()
+}
+
+/// Formats a parameter value as Heat does, which is always as a string.
+pub(crate) fn format_parameter(json: &str) -> String {
+    match serde_json::from_str(json) {
+        Ok(Value::String(text)) => text,
+        Ok(Value::Bool(flag)) => if flag { "True" } else { "False" }.to_owned(),
+        Ok(Value::Array(items)) if items.iter().all(Value::is_string) => {
+            let items: Vec<&str> = items.iter().filter_map(Value::as_str).collect();
+            items.join(",")
+        }
+        Ok(Value::Null) => String::new(),
+        Ok(value @ (Value::Array(_) | Value::Object(_))) => python_json(&value),
+        _ => json.to_owned(),
+    }
+}
+
+/// Serializes JSON with Python's spacing, because Heat clients compare the result as a string.
+fn python_json(value: &Value) -> String {
+    match value {
+        Value::Array(items) => {
+            let items: Vec<String> = items.iter().map(python_json).collect();
+            format!("[{}]", items.join(", "))
+        }
+        Value::Object(entries) => {
+            let entry = |(key, value): (&String, &Value)| {
+                format!("{}: {}", Value::from(&**key), python_json(value))
+            };
+            let entries: Vec<String> = entries.iter().map(entry).collect();
+            format!("{{{}}}", entries.join(", "))
+        }
+        other => other.to_string(),
+    }
+}
+
+/// Returns `text`, or `fallback` if `text` is empty.
+pub(crate) fn non_empty_or<'a>(text: &'a str, fallback: &'a str) -> &'a str {
+    match text {
+        "" => fallback,
+        text => text,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Builds a message whose text is irrelevant to Heat's answer.
+    fn coded(code: &str, name: &str, value: &str) -> v1::CodedMessage {
+        v1::CodedMessage {
+            code: code.to_owned(),
+            arguments: [(name.to_owned(), value.to_owned())].into(),
+            text: "no room: full".to_owned(),
+        }
+    }
+
+    #[test]
+    fn parameter_values_are_formatted_as_strings() {
+        for (json, text) in [
+            ("\"a\"", "a"),
+            ("5", "5"),
+            ("true", "True"),
+            ("[\"a\",\"b\"]", "a,b"),
+            ("{\"a\":1,\"b\":[1,\"c\"]}", "{\"a\": 1, \"b\": [1, \"c\"]}"),
+        ] {
+            assert_eq!(format_parameter(json), text);
+        }
+    }
+
+    #[test]
+    fn failure_reason_has_resource_path_but_no_attempt_count() {
+        assert_eq!(
+            failure_reason("g/0", &coded("external", "text", "no room: full")),
+            "ValueError: resources.g.resources.0: no room: full"
+        );
+        assert_eq!(
+            failure_reason(
+                "w",
+                &coded(codes::WAIT_CONDITION_TIMED_OUT, "reason", "0 of 1 received")
+            ),
+            "WaitConditionTimeout: resources.w: 0 of 1 received"
+        );
+        assert_eq!(
+            failure_reason(
+                "w",
+                &coded(codes::WAIT_CONDITION_FAILED, "reason", "broken")
+            ),
+            "WaitConditionFailure: resources.w: broken"
+        );
+        assert_eq!(
+            failure_reason("a", &coded(codes::ACTION_ABORTED, "action", "create")),
+            "ValueError: resources.a: CREATE aborted"
+        );
+        let restricted = coded(codes::ACTION_RESTRICTED, "action", "update");
+        assert_eq!(
+            failure_reason("a", &restricted),
+            "update is restricted for resource."
+        );
+        let resource = v1::Resource {
+            reason_details: vec![coded(codes::FAILED, "attempts", "1"), restricted],
+            last_action: "update".to_owned(),
+            last_action_status: "failed".to_owned(),
+            ..Default::default()
+        };
+        assert_eq!(resource_state(&resource).label(), "CREATE_COMPLETE");
+    }
+
+    #[test]
+    fn stack_failure_reasons_use_heats_wording() {
+        let failed = HeatState::new("update", "failed");
+        let cases = [
+            (codes::STACK_PAUSED, "Stack UPDATE cancelled"),
+            (codes::STACK_TIMED_OUT, "Timed out"),
+            ("external", "Resource UPDATE failed: no room"),
+        ];
+        for (code, expected) in cases {
+            assert_eq!(coded_stack_reason(&failed, code, "no room"), expected);
+        }
+    }
+
+    #[test]
+    fn times_are_whole_seconds_in_utc() {
+        assert_eq!(format_time(1_797_535_453_999), "2026-12-17T19:24:13Z");
+        assert_eq!(format_time(0), Value::Null);
+    }
+}

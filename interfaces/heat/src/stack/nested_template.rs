@@ -1,0 +1,103 @@
+//! Finds the template of a nested stack in the root stack's export, or synthesizes the template of
+//! a group.
+
+use anneal_proto::v1;
+use anneal_template::{Limits, document, folder_of, resolve_path};
+use serde_json::{Map, Value, json};
+
+/// Group properties that hold the member definition.
+const MEMBER_PROPERTIES: [&str; 2] = ["resource_def", "resource"];
+
+/// Returns the template of the nested stack at `path`. Returns `None` for a group, which has no
+/// template of its own.
+pub(super) fn find_template(export: &Value, path: &str) -> Option<Value> {
+    let mut folder = String::new();
+    let mut template = Some(export["template"].clone());
+    let mut resource = Value::Null;
+    for name in path.split_terminator('/') {
+        resource = match &template {
+            Some(template) => template["resources"][name].clone(),
+            None => member_definition(&resource, name)?,
+        };
+        template = resolve_template(export, &resource, &mut folder);
+    }
+    template
+}
+
+/// Synthesizes a group's template from its member definitions.
+pub(super) fn group_template(members: &[v1::Output]) -> Value {
+    let members = members.iter().map(|member| {
+        let definition = serde_json::from_str(&member.json).unwrap_or(Value::Null);
+        (member.name.clone(), definition)
+    });
+    json!({
+        "heat_template_version": "2015-04-30",
+        "resources": members.collect::<Map<String, Value>>(),
+    })
+}
+
+/// Returns the definition of the group member `name`.
+fn member_definition(group: &Value, name: &str) -> Option<Value> {
+    let properties = &group["properties"];
+    let definition = MEMBER_PROPERTIES
+        .iter()
+        .find_map(|key| properties.get(*key));
+    definition.cloned().or_else(|| {
+        // A resource chain lists only the types of its members.
+        let types = properties["resources"].as_array()?;
+        Some(json!({ "type": types.get(name.parse::<usize>().ok()?)? }))
+    })
+}
+
+/// Returns the template that `resource` expands to, and updates `folder` to the directory from
+/// which that template resolves file names.
+fn resolve_template(export: &Value, resource: &Value, folder: &mut String) -> Option<Value> {
+    let type_name = resource["type"].as_str()?;
+    let alias = export["environment"]["resource_registry"][type_name].as_str();
+    let inline = &resource["properties"]["template"];
+    let file = match type_name {
+        "OS::Heat::Stack" => match (inline["get_file"].as_str(), inline) {
+            (Some(file), _) => file,
+            (None, Value::String(text)) => return document(text, &Limits::default()).ok(),
+            (None, inline) => return inline.is_object().then(|| inline.clone()),
+        },
+        type_name => alias.unwrap_or(type_name),
+    };
+    let files = &export["files"];
+    let path = resolve_path(folder, file);
+    let path = if files.get(&path).is_some() {
+        &path
+    } else {
+        file
+    };
+    let template = document(files.get(path)?.as_str()?, &Limits::default()).ok()?;
+    *folder = folder_of(path).to_owned();
+    Some(template)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn template_is_found_through_aliases_groups_and_folders() {
+        let export = json!({
+            "environment": { "resource_registry": { "My::Web": "lib/web.yaml" } },
+            "template": { "resources": {
+                "web": { "type": "My::Web" },
+                "all": { "type": "OS::Heat::ResourceGroup", "properties": { "resource_def": { "type": "My::Web" } } },
+                "far": { "type": "OS::Heat::Stack", "properties": { "template": "resources: {x: {type: T}}" } },
+            }},
+            "files": {
+                "lib/web.yaml": "resources: {disk: {type: disk.yaml}}",
+                "lib/disk.yaml": "description: a disk",
+            },
+        });
+        let disk = json!({ "description": "a disk" });
+        assert_eq!(find_template(&export, "web/disk/"), Some(disk.clone()));
+        assert_eq!(find_template(&export, "all/1/disk/"), Some(disk));
+        assert_eq!(find_template(&export, "all/"), None);
+        let far = json!({ "resources": { "x": { "type": "T" } } });
+        assert_eq!(find_template(&export, "far/"), Some(far));
+    }
+}

@@ -1,0 +1,175 @@
+//! Maintains the internal state that the cluster stores among a stack's parameter values: resolved
+//! deferred properties and processed scaling signals.
+
+use serde_json::{Value as Json, json};
+
+use super::{REJECTED_PREFIX, RESOLVED_ATTRIBUTE, RESOLVED_PREFIX, RESOLVER_SUFFIX};
+use crate::definition::{ParameterValue, ParameterValues};
+use crate::value::Value;
+
+/// The key under which a map of resolved properties lists those that are sensitive.
+const SENSITIVE: &str = "$sensitive";
+
+/// Records which of the resolved properties in `known` are sensitive, so that they keep their mark
+/// when the stack is compiled with them. `pointers` lists the sensitive properties of the resource
+/// that resolved them, as JSON pointers.
+pub fn mark_sensitive_properties(mut known: Json, pointers: &[String]) -> Json {
+    let Some(properties) = known.as_object_mut() else {
+        return known;
+    };
+    let is_sensitive = |name: &&String| {
+        let name = name.replace('~', "~0").replace('/', "~1");
+        let own = format!("/attributes/{RESOLVED_ATTRIBUTE}/{name}/");
+        let mut pointers = pointers.iter().map(|pointer| format!("{pointer}/"));
+        pointers.any(|pointer| pointer.starts_with(&own) || own.starts_with(&pointer))
+    };
+    let sensitive: Vec<String> = properties.keys().filter(is_sensitive).cloned().collect();
+    if !sensitive.is_empty() {
+        properties.insert(SENSITIVE.to_owned(), sensitive.into());
+    }
+    known
+}
+
+/// Whether [`mark_sensitive_properties`] has recorded the property `name` as sensitive.
+pub fn is_sensitive(known: &Json, name: &str) -> bool {
+    let names = known.get(SENSITIVE).and_then(Json::as_array);
+    names.is_some_and(|names| names.iter().any(|it| it == name))
+}
+
+/// Converts resolved properties to a value in which the sensitive ones are marked.
+pub fn with_marks(known: &Json) -> Value {
+    let Some(properties) = known.as_object() else {
+        return Value::from_json(known);
+    };
+    let properties = properties.iter().filter(|(name, _)| *name != SENSITIVE);
+    let marked = properties.map(|(name, value)| {
+        let value = Value::from_json(value).marked(is_sensitive(known, name));
+        (name.clone(), value)
+    });
+    Value::Map(marked.collect())
+}
+
+/// Compares resolved properties without their marks. Values that an earlier release stored have no
+/// marks, and adding them would change the definitions of an unchanged stack.
+fn has_same_values(one: &Json, other: &Json) -> bool {
+    with_marks(one).to_json() == with_marks(other).to_json()
+}
+
+/// Stores the deferred properties that the helper `resource` has resolved. Returns whether the
+/// values changed. Values that are already in use or were rejected are ignored.
+pub fn store_resolved(values: &mut ParameterValues, resource: &str, known: Json) -> bool {
+    let Some(path) = resource.strip_suffix(RESOLVER_SUFFIX) else {
+        return false;
+    };
+    let (name, rejected) = (
+        format!("{RESOLVED_PREFIX}{path}"),
+        format!("{REJECTED_PREFIX}{path}"),
+    );
+    let is_used = values
+        .get(&name)
+        .is_some_and(|used| has_same_values(&used.value, &known));
+    let is_rejected = |rejected: &ParameterValue| has_same_values(&rejected.value["known"], &known);
+    if is_used || values.get(&rejected).is_some_and(is_rejected) {
+        return false;
+    }
+    values.remove(&rejected);
+    let value = ParameterValue {
+        value: known,
+        hidden: true,
+        given: false,
+    };
+    values.insert(name, value);
+    true
+}
+
+/// Records that the values resolved by the helper `resource` were rejected, and the reason.
+pub fn reject_resolved(values: &mut ParameterValues, resource: &str, known: Json, reason: &str) {
+    if let Some(path) = resource.strip_suffix(RESOLVER_SUFFIX) {
+        let value = ParameterValue {
+            value: json!({ "known": known, "why": reason }),
+            hidden: true,
+            given: false,
+        };
+        values.insert(format!("{REJECTED_PREFIX}{path}"), value);
+    }
+}
+
+/// Marks the deferred properties of a failed revision (`now`) as rejected in the values of the
+/// rollback target. Returns the paths of the affected composites.
+pub fn reject_on_rollback(
+    values: &mut ParameterValues,
+    now: &ParameterValues,
+    reason: &str,
+) -> Vec<String> {
+    let mut rejected = Vec::new();
+    for (name, before) in values
+        .iter()
+        .filter(|(name, _)| name.starts_with(RESOLVED_PREFIX))
+    {
+        let path = &name[RESOLVED_PREFIX.len()..];
+        let known = now.get(name).filter(|known| known.value != before.value);
+        let known = known.map(|known| json!({ "known": known.value, "why": reason }));
+        let earlier = now.get(&format!("{REJECTED_PREFIX}{path}"));
+        if let Some(value) = known.or_else(|| earlier.map(|earlier| earlier.value.clone())) {
+            rejected.push((path.to_owned(), value));
+        }
+    }
+    let reject = |(path, value): (String, Json)| {
+        let value = ParameterValue {
+            value,
+            hidden: true,
+            given: false,
+        };
+        values.insert(format!("{REJECTED_PREFIX}{path}"), value);
+        path
+    };
+    rejected.into_iter().map(reject).collect()
+}
+
+/// Clears all rejections of deferred properties, because a new submission may have fixed the cause.
+pub fn clear_rejections(values: &mut ParameterValues) {
+    values.retain(|name, _| !name.starts_with(REJECTED_PREFIX));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_sensitive_properties_are_marked() {
+        let resolved = json!({ "password": "swordfish", "pass": 1 });
+        let known =
+            mark_sensitive_properties(resolved.clone(), &["/attributes/known/password".to_owned()]);
+        assert!(is_sensitive(&known, "password") && !is_sensitive(&known, "pass"));
+        assert_eq!(with_marks(&known).to_json(), resolved);
+        assert_eq!(mark_sensitive_properties(resolved.clone(), &[]), resolved);
+    }
+
+    #[test]
+    fn sensitivity_mark_alone_does_not_count_as_a_change() {
+        let mut values = ParameterValues::new();
+        let marked = |password: &str| {
+            mark_sensitive_properties(json!({ "password": password }), &[String::new()])
+        };
+        assert!(store_resolved(
+            &mut values,
+            "inner//known",
+            json!({ "password": "old" })
+        ));
+        assert!(!store_resolved(&mut values, "inner//known", marked("old")));
+        assert!(store_resolved(&mut values, "inner//known", marked("new")));
+        assert!(is_sensitive(&values["$known.inner"].value, "password"));
+    }
+
+    #[test]
+    fn rejected_value_is_ignored_until_it_changes() {
+        let mut values = ParameterValues::new();
+        let counted = "counted//known";
+        assert!(store_resolved(&mut values, counted, json!(1)));
+        assert!(!store_resolved(&mut values, counted, json!(1)));
+        reject_resolved(&mut values, counted, json!(2), "no room");
+        assert!(!store_resolved(&mut values, counted, json!(2)));
+        assert!(store_resolved(&mut values, counted, json!(3)));
+        assert!(values.keys().eq(["$known.counted"]), "{values:?}");
+    }
+}

@@ -1,0 +1,60 @@
+//! Carries provider secrets from one revision to the next.
+
+use std::collections::BTreeSet;
+
+use anneal_definition::provider::PREFIX;
+use anneal_definition::{Limits, ParameterValue, ParameterValues};
+
+use crate::function::Function;
+use crate::tree::{NodeRef, Tree};
+
+/// Copies the current secrets into the parameter values of a rollback target. Passwords may have
+/// been rotated since that revision, and objects created since then must still be deleted. `texts`
+/// holds the head and the environment of the target revision.
+pub fn carry_provider_secrets(
+    values: &mut ParameterValues,
+    now: &ParameterValues,
+    texts: [&str; 2],
+) {
+    let used = parameters_of_providers(texts);
+    for (name, present) in now.iter().filter(|(_, present)| present.hidden) {
+        match values.get_mut(name) {
+            Some(value) if name.starts_with(PREFIX) => value.value = present.value.clone(),
+            Some(value) if used.contains(name) && value.hidden => *value = present.clone(),
+            None if name.starts_with(PREFIX) => {
+                let retained = ParameterValue {
+                    given: true,
+                    ..present.clone()
+                };
+                values.insert(name.clone(), retained);
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Returns the parameters that the `providers` sections in `texts` reference by name.
+fn parameters_of_providers(texts: [&str; 2]) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    // Stored documents were parsed successfully before. Skip any document that fails to parse now.
+    let trees: Vec<Tree> = texts
+        .iter()
+        .filter_map(|text| Tree::read(text, &Limits::default()).ok())
+        .collect();
+    let mut open: Vec<NodeRef<'_>> = trees
+        .iter()
+        .filter_map(|tree| tree.root().get("providers"))
+        .collect();
+    while let Some(node) = open.pop() {
+        open.extend(node.items().into_iter().flatten());
+        for entry in node.entries().into_iter().flatten() {
+            open.push(entry.value);
+            if node.len() == 1 && entry.name() == Function::GetParam.name() {
+                let listed = entry.value.items().and_then(|mut items| items.next());
+                let name = listed.unwrap_or(entry.value).text();
+                names.extend(name.map(str::to_owned));
+            }
+        }
+    }
+    names
+}

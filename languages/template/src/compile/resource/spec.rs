@@ -1,0 +1,134 @@
+//! Reads a resource's properties, dependencies and settings.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use anneal_definition::body::{self, BodyExtras};
+use anneal_definition::value::Entries;
+use anneal_definition::{Definition, Meta, TypeSchema};
+use serde_json::Value as Json;
+
+use super::depends_on::read_depends_on;
+use super::properties::PropertyReader;
+use super::{KEYS, Outline, ResourceCompiler, ResourceKind};
+use crate::compile::fold::{Scope, Uses};
+use crate::compile::provider::ConfiguredProvider;
+use crate::field_path::FieldPath;
+use crate::tree::Entry;
+
+impl<'a> ResourceCompiler<'a, '_> {
+    /// Reads all keys of a resource except its type, condition and provider, and reports any
+    /// problems.
+    pub(crate) fn read(
+        &mut self,
+        outline: &Outline<'_, 'a>,
+        schema: &TypeSchema,
+        scope: Scope<'_>,
+    ) -> ResourceSpec {
+        let is_composite = matches!(outline.state, ResourceKind::Composite(_));
+        let plain_meta = self.plain_meta.clone();
+        let mut folder = self.folder(scope, FieldPath::at(&["resources", outline.name]));
+        let mut meta = Meta::default();
+        let mut update_policy = Json::Null;
+        let mut depends_on = BTreeSet::new();
+        let mut properties = None;
+        for entry in outline.entry.value.entries().into_iter().flatten() {
+            match entry.name() {
+                "type" | "condition" | "provider" => {}
+                "properties" => properties = Some(entry),
+                "depends_on" => read_depends_on(entry, outline.name, &mut depends_on, &mut folder),
+                "update_policy" if is_composite => {
+                    update_policy = crate::compile::meta::read_update_policy(entry, &mut folder);
+                }
+                "metadata" => {
+                    let own = outline.name;
+                    meta.metadata = crate::compile::meta::read_metadata(
+                        entry,
+                        own,
+                        &mut depends_on,
+                        &mut folder,
+                    );
+                }
+                other if KEYS.contains(&other) => {
+                    crate::compile::meta::read(entry, &mut meta, &mut folder)
+                }
+                _ => {}
+            }
+        }
+        let mut reader = PropertyReader {
+            schema,
+            is_external: meta.external_id.is_some(),
+            folder: &mut folder,
+        };
+        let properties = reader.read(properties, outline.entry);
+        if body::resource_depth(&properties) > body::MAX_DEPTH {
+            folder.error(outline.entry.key, body::too_deep_message());
+        }
+        let uses = folder.uses;
+        let guards = &self.context.environment.registry.guards;
+        guards.apply_to(&scope.level.qualified_name(outline.name), &mut meta);
+        ResourceSpec {
+            properties,
+            depends_on,
+            meta: match meta == *plain_meta {
+                true => plain_meta,
+                false => Arc::new(meta),
+            },
+            update_policy,
+            uses,
+        }
+    }
+
+    /// Validates already folded properties against `schema`. Problems are reported at the resource
+    /// `at`.
+    pub(crate) fn read_values(
+        &mut self,
+        properties: Entries,
+        schema: &TypeSchema,
+        at: Entry<'_>,
+        scope: Scope<'_>,
+    ) -> Entries {
+        let mut folder = self.folder(scope, FieldPath::at(&["resources", at.name()]));
+        let mut reader = PropertyReader {
+            schema,
+            is_external: false,
+            folder: &mut folder,
+        };
+        let properties = reader.read_values(properties, at);
+        if body::resource_depth(&properties) > body::MAX_DEPTH {
+            folder.error(at.key, body::too_deep_message());
+        }
+        properties
+    }
+}
+
+/// A resource's folded properties, dependencies and settings.
+pub(crate) struct ResourceSpec {
+    pub(crate) properties: Entries,
+    pub(crate) depends_on: BTreeSet<String>,
+    pub(crate) meta: Arc<Meta>,
+    /// The update policy of a nested template or group, or null.
+    pub(crate) update_policy: Json,
+    pub(crate) uses: Uses,
+}
+
+impl ResourceSpec {
+    /// Builds the definition of a resource with this spec, type and provider.
+    pub(crate) fn definition(
+        &self,
+        type_name: Arc<str>,
+        provider: Option<&ConfiguredProvider>,
+    ) -> Definition {
+        let extras = BodyExtras {
+            external_id: self.meta.external_id.as_deref(),
+            provider: provider.map(|provider| provider.body.as_str()),
+        };
+        Definition {
+            body: body::encode_resource(&type_name, &self.properties, extras),
+            type_name,
+            references: self.uses.references.iter().cloned().collect(),
+            depends_on: self.depends_on.iter().cloned().collect(),
+            meta: self.meta.clone(),
+        }
+    }
+}

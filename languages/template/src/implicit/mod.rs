@@ -1,0 +1,248 @@
+//! Derives implicit dependencies. Resource types declare rules ([`ComesAfter`](crate::ComesAfter)),
+//! and property values determine which pairs of resources match. This module contains no
+//! type-specific logic.
+
+mod selector;
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+
+use anneal_definition::lookup::LookupTable;
+use anneal_definition::order::{build_graph, by_name, dependency_names};
+use anneal_definition::{Catalog, CompiledResource, Definition, Limits, TypeSchema};
+
+use selector::PropertySelector;
+
+pub(crate) use selector::Bodies;
+
+/// Memory of a dependency in bytes, excluding its name.
+const DEPENDENCY_BYTES: usize = 64;
+
+/// The implicit dependency rules of a set of resource types.
+#[derive(Debug, Default)]
+pub(crate) struct ImplicitRules {
+    /// By type of the dependent: the path to compare, and the id of the matching path in `first`.
+    after: BTreeMap<String, Vec<(PropertySelector, usize)>>,
+    /// By type of the dependency: the paths to compare, each with its id.
+    first: BTreeMap<String, Vec<(PropertySelector, usize)>>,
+}
+
+/// A resource that is matched against the rules.
+#[derive(Clone, Copy)]
+pub(crate) struct Resource<'x> {
+    /// The index that identifies the resource in the result.
+    pub(crate) number: usize,
+    pub(crate) type_name: &'x str,
+    pub(crate) body: &'x [u8],
+}
+
+impl<'x> Resource<'x> {
+    pub(crate) fn new(number: usize, definition: &'x Definition) -> Self {
+        Self {
+            number,
+            type_name: &definition.type_name,
+            body: &definition.body,
+        }
+    }
+}
+
+/// The indices of a dependent and its dependency.
+pub(crate) type Pair = (usize, usize);
+
+/// The search for implicit dependencies exceeded a limit.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct LimitExceeded {
+    /// The index of the resource at which the limit was exceeded.
+    pub(crate) resource: usize,
+    pub(crate) message: String,
+}
+
+impl ImplicitRules {
+    /// Collects the rules of `types`.
+    pub(crate) fn of<'x>(types: impl IntoIterator<Item = (&'x str, &'x TypeSchema)>) -> Self {
+        let mut rules = Self::default();
+        let mut numbers = BTreeMap::new();
+        for (type_name, schema) in types {
+            for rule in &schema.comes_after {
+                let next = numbers.len();
+                let first = (&rule.type_name, &rule.others);
+                let number = *numbers.entry(first).or_insert(next);
+                if number == next {
+                    let selectors = rules.first.entry(rule.type_name.clone()).or_default();
+                    selectors.push((PropertySelector::parse(&rule.others), number));
+                }
+                let selectors = rules.after.entry(type_name.to_owned()).or_default();
+                selectors.push((PropertySelector::parse(&rule.own), number));
+            }
+        }
+        rules
+    }
+
+    /// Collects the rules of all types in the catalog.
+    pub(crate) fn of_all(catalog: &dyn Catalog) -> Self {
+        let types = catalog.type_names();
+        Self::of(types.filter_map(|name| Some((name, catalog.resource_type(name)?))))
+    }
+
+    /// Returns whether no type has a rule.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.after.is_empty()
+    }
+
+    /// Returns whether a resource of this type can have implicit dependencies.
+    pub(crate) fn can_be_dependent(&self, type_name: &str) -> bool {
+        self.after.contains_key(type_name)
+    }
+
+    /// Returns whether a resource of this type can be an implicit dependency.
+    pub(crate) fn can_be_dependency(&self, type_name: &str) -> bool {
+        self.first.contains_key(type_name)
+    }
+
+    /// Returns the largest number of resources that a path on the dependency side traverses.
+    pub(crate) fn max_hops(&self) -> usize {
+        let selectors = self.first.values().flatten();
+        selectors
+            .map(|(selector, _)| selector.hop_count())
+            .max()
+            .unwrap_or(0)
+    }
+
+    /// Returns the values of `resource` that are compared with its potential dependencies.
+    pub(crate) fn compared_values(
+        &self,
+        resource: Resource<'_>,
+        bodies: &Bodies<'_>,
+    ) -> BTreeSet<String> {
+        let selectors = self.after.get(resource.type_name).into_iter().flatten();
+        selectors
+            .flat_map(|(selector, _)| selector.select(resource.body, bodies).values)
+            .collect()
+    }
+
+    /// Returns the sorted, distinct pairs of a resource in `after` and an implicit dependency in
+    /// `first`. Fails after `limit` steps.
+    pub(crate) fn pairs<'x>(
+        &self,
+        after: impl Iterator<Item = Resource<'x>>,
+        first: impl Iterator<Item = Resource<'x>>,
+        bodies: &Bodies<'_>,
+        limit: usize,
+    ) -> Result<Vec<Pair>, LimitExceeded> {
+        let mut steps = 0;
+        let mut count = |resource: usize, more: usize| {
+            steps += more;
+            if steps <= limit {
+                return Ok(());
+            }
+            let message = format!(
+                "finding implicit dependencies takes more than {limit} steps; the limit was \
+                 reached at this resource"
+            );
+            Err(LimitExceeded { resource, message })
+        };
+        let mut index: LookupTable<(usize, String), Vec<usize>> = LookupTable::with_capacity(0);
+        for resource in first {
+            for (selector, number) in self.first.get(resource.type_name).into_iter().flatten() {
+                let selected = selector.select(resource.body, bodies);
+                count(resource.number, selected.steps)?;
+                for value in selected.values {
+                    index.get_or_default((*number, value)).push(resource.number);
+                }
+            }
+        }
+        let mut pairs = Vec::new();
+        for resource in after {
+            for (selector, number) in self.after.get(resource.type_name).into_iter().flatten() {
+                let selected = selector.select(resource.body, bodies);
+                count(resource.number, selected.steps)?;
+                for value in selected.values {
+                    let found = index.get(&(*number, value)).map_or(&[][..], Vec::as_slice);
+                    count(resource.number, 1 + found.len())?;
+                    let others = found.iter().filter(|first| **first != resource.number);
+                    pairs.extend(others.map(|first| (resource.number, *first)));
+                }
+            }
+        }
+        pairs.sort_unstable();
+        pairs.dedup();
+        Ok(pairs)
+    }
+}
+
+/// Adds implicit dependencies to all resources, skipping those that already exist or would close a
+/// cycle.
+pub(crate) fn add(
+    resources: &mut [CompiledResource],
+    rules: &ImplicitRules,
+    limits: &Limits,
+) -> Result<(), LimitExceeded> {
+    let by_name = by_name(resources);
+    let ranks: LookupTable<&str, usize> = by_name
+        .iter()
+        .enumerate()
+        .map(|(rank, at)| (resources[*at].name.as_str(), rank))
+        .collect();
+    let ranked = |rank: usize| resources[by_name[rank]].definition.as_ref();
+    let all = || (0..by_name.len()).filter_map(|rank| Some(Resource::new(rank, ranked(rank)?)));
+    let bodies = |name: &str| {
+        let definition = ranked(*ranks.get(name)?)?;
+        Some(Cow::Borrowed(definition.body.as_slice()))
+    };
+    let at = |exceeded: LimitExceeded| LimitExceeded {
+        resource: by_name[exceeded.resource],
+        ..exceeded
+    };
+    let mut pairs = rules
+        .pairs(all(), all(), &bodies, limits.implicit_dependencies)
+        .map_err(at)?;
+    let name = |rank: usize| resources[by_name[rank]].name.as_str();
+    let mut written: (usize, BTreeSet<&str>) = (usize::MAX, BTreeSet::new());
+    pairs.retain(|(after, first)| {
+        if written.0 != *after {
+            written = (
+                *after,
+                ranked(*after)
+                    .into_iter()
+                    .flat_map(dependency_names)
+                    .collect(),
+            );
+        }
+        !written.1.contains(name(*first))
+    });
+    let bytes = pairs
+        .iter()
+        .map(|(_, first)| DEPENDENCY_BYTES + name(*first).len())
+        .sum();
+    if !limits.memory.grants(bytes) {
+        let resource = pairs.first().map_or(0, |(after, _)| by_name[*after]);
+        let message = "not enough memory to add the implicit dependencies".to_owned();
+        return Err(LimitExceeded { resource, message });
+    }
+    let open = build_graph(resources, &by_name).add_acyclic(&pairs);
+    let found = pairs.iter().zip(open).filter(|(_, open)| *open);
+    let found = found
+        .map(|((after, first), _)| (by_name[*after], name(*first).to_owned()))
+        .collect();
+    add_dependencies(resources, found);
+    Ok(())
+}
+
+/// Adds dependencies, given as pairs of the dependent's index and the dependency's name.
+pub(crate) fn add_dependencies(resources: &mut [CompiledResource], found: Vec<(usize, String)>) {
+    let mut changed = BTreeSet::new();
+    for (at, name) in found {
+        if let Some(definition) = &mut resources[at].definition {
+            definition.depends_on.push(name);
+            changed.insert(at);
+        }
+    }
+    for at in changed {
+        if let Some(definition) = &mut resources[at].definition {
+            definition.depends_on.sort_unstable();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

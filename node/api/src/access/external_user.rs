@@ -1,0 +1,129 @@
+//! Users who authenticate with a token from an external identity service, and delegate their
+//! permissions to the stacks that they submit.
+//!
+//! This module does not depend on any particular identity service.
+
+use std::{fmt, sync::Arc};
+
+use anneal_definition::Delegated;
+pub use anneal_statemachine::access::{Grant, Role};
+use tonic::{
+    Status, async_trait,
+    codegen::http::{HeaderMap, HeaderValue, header::AUTHORIZATION},
+};
+
+use super::{caller::BEARER, permit::unauthenticated, token};
+
+/// An external identity service that validates tokens, such as Keystone.
+#[async_trait]
+pub trait Identities: fmt::Debug + Send + Sync {
+    /// Returns the owner of a token, or `None` if the token is invalid or expired.
+    ///
+    /// # Errors
+    ///
+    /// Returns the reason if the service cannot be reached.
+    async fn validate_token(&self, token: &str) -> Result<Option<ExternalIdentity>, String>;
+
+    /// Delegates the token owner's permissions to the cluster. The delegation outlives the token.
+    ///
+    /// # Errors
+    ///
+    /// Returns the reason if the service rejects the request or cannot be reached.
+    async fn delegate(&self, token: &str) -> Result<Delegated, String>;
+}
+
+/// A user's identity as reported by the external service.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ExternalIdentity {
+    /// Display name.
+    pub name: String,
+    /// The user's roles in this cluster.
+    pub grants: Vec<Grant>,
+    /// Expiry time of the token, in milliseconds since the Unix epoch.
+    pub expires_ms: u64,
+}
+
+/// A user who was authenticated by an external identity service.
+#[derive(Clone)]
+pub struct ExternalUser {
+    pub(crate) identity: ExternalIdentity,
+    token: Arc<str>,
+    identities: Arc<dyn Identities>,
+}
+
+impl ExternalUser {
+    /// Validates a token with the identity service.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the token is invalid or the service is unavailable.
+    pub async fn authenticate(
+        identities: Arc<dyn Identities>,
+        token: String,
+    ) -> Result<Self, Status> {
+        let identity = identities.validate_token(&token).await;
+        let identity = identity.map_err(|why| {
+            anneal_telemetry::warn!(%why, "failed to validate a token with the identity service");
+            Status::unavailable(format!(
+                "cannot validate the token with the identity service: {why}"
+            ))
+        })?;
+        let identity =
+            identity.ok_or_else(|| unauthenticated("the token is invalid or has expired"))?;
+        Ok(Self {
+            identity,
+            token: token.into(),
+            identities,
+        })
+    }
+
+    /// Returns the token as an `Authorization` header value.
+    pub fn authorization_header(&self) -> Option<HeaderValue> {
+        format!("{BEARER}{}", self.token).parse().ok()
+    }
+
+    /// Delegates the user's permissions to the cluster.
+    ///
+    /// # Errors
+    ///
+    /// See [`Identities::delegate`].
+    pub(crate) async fn delegate(&self) -> Result<Delegated, String> {
+        self.identities.delegate(&self.token).await
+    }
+}
+
+/// Omits the token, which is secret.
+impl fmt::Debug for ExternalUser {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.identity.fmt(f)
+    }
+}
+
+impl PartialEq for ExternalUser {
+    fn eq(&self, other: &Self) -> bool {
+        self.token == other.token && self.identity == other.identity
+    }
+}
+
+impl Eq for ExternalUser {}
+
+/// Returns the request's external token, if any. A bearer token is also removed from the headers,
+/// so that it is not parsed as an Anneal token.
+pub fn take_external_token(headers: &mut HeaderMap) -> Option<String> {
+    let presented = |name: &str| headers.get(name)?.to_str().ok();
+    let is_external = |presented: &&str| {
+        !presented.is_empty()
+            && !token::is_access_token(presented)
+            && !token::is_signal_token(presented)
+    };
+    let bearer =
+        presented(AUTHORIZATION.as_str()).and_then(|presented| presented.strip_prefix(BEARER));
+    let Some(bearer) = bearer else {
+        return presented(token::HEAT_HEADER)
+            .filter(is_external)
+            .map(str::to_owned);
+    };
+    let bearer = Some(bearer).filter(is_external)?.to_owned();
+    headers.remove(AUTHORIZATION);
+    Some(bearer)
+}

@@ -1,0 +1,221 @@
+//! The layout of a stack's overview. Nodes and edges are expensive to compute and rarely change, so
+//! they are cached. Phases are cheap and change constantly, so they are counted on each rendering.
+
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
+
+use anneal_proto::v1;
+use anneal_statemachine::{
+    StateMachine,
+    digest::Digest,
+    id::{ResourceId, Revision, StackId, Text},
+    view::Phase,
+};
+use anneal_store::replica::Replica;
+
+use super::{
+    IDLE_RATIO, counts_to_proto,
+    fold::{Graph, GraphBuilder},
+    phases::PhaseCounter,
+    position,
+};
+
+/// Number of resources read per acquisition of the state lock. A batch blocks writers for a few
+/// milliseconds. With smaller batches, a busy writer would delay the reader by seconds in total.
+const READ_BATCH_SIZE: usize = 50_000;
+
+/// A stack's graph with the position of each node.
+pub(super) struct StackLayout {
+    stack: StackId,
+    graph: Graph,
+    positions: Vec<(f64, f64)>,
+    version: LayoutVersion,
+    /// Last applied log index when the computation started.
+    pub(super) index: u64,
+    computed_at: Instant,
+    compute_time: Duration,
+}
+
+/// Cache key of a layout. The graph is unchanged as long as the version is unchanged.
+#[derive(Clone, Copy, PartialEq)]
+struct LayoutVersion {
+    revision: Revision,
+    resources: u64,
+    /// The log index while a change is being applied incrementally, because any entry can then
+    /// alter the graph.
+    pending_change_index: Option<u64>,
+}
+
+impl LayoutVersion {
+    fn of(state: &StateMachine, index: u64, stack: StackId) -> Option<Self> {
+        let view = state.stack(stack)?;
+        Some(Self {
+            revision: view.row.revision,
+            resources: view.counts.total(),
+            pending_change_index: state.has_pending_changes(stack).then_some(index),
+        })
+    }
+}
+
+impl StackLayout {
+    /// Computes the layout of `stack`. Returns `None` if the stack no longer exists.
+    pub(super) fn compute(replica: &Replica, stack: StackId) -> Option<Self> {
+        let started = Instant::now();
+        let (version, index) = replica
+            .read_at(|state, index| Some((LayoutVersion::of(state, index, stack)?, index)))?;
+        let mut graph = build_graph(replica, stack);
+        if graph.nodes.len() > 1 {
+            for from in (0..graph.members.len()).step_by(READ_BATCH_SIZE) {
+                replica.read(|state| {
+                    graph.connect(from..from + READ_BATCH_SIZE, |id| state.requires(id));
+                });
+            }
+        }
+        let edges: Vec<_> = graph.edges.iter().copied().collect();
+        Some(Self {
+            positions: position::compute_positions(graph.nodes.len(), &edges),
+            stack,
+            graph,
+            version,
+            index,
+            computed_at: Instant::now(),
+            compute_time: started.elapsed(),
+        })
+    }
+
+    pub(super) fn is_outdated(&self, replica: &Replica) -> bool {
+        replica.read_at(|state, index| LayoutVersion::of(state, index, self.stack))
+            != Some(self.version)
+    }
+
+    /// Returns whether recomputing the layout now would exceed the CPU share set by `IDLE_RATIO`.
+    pub(super) fn is_recent(&self) -> bool {
+        self.computed_at.elapsed() < IDLE_RATIO * self.compute_time
+    }
+
+    /// Renders the overview with the current resource phases.
+    pub(super) fn render(&self, replica: &Replica) -> v1::Overview {
+        let mut phases = PhaseCounter::new(self.graph.nodes.len());
+        let mut drifted = vec![0; self.graph.nodes.len()];
+        for members in self.graph.members.chunks(READ_BATCH_SIZE) {
+            replica.read(|state| {
+                // Check the stack first: querying each resource for drift doubles the rendering
+                // time.
+                let has_drift = state.stack(self.stack).is_some_and(|it| it.drifted > 0);
+                for (id, node) in members {
+                    if let Some(resource) = state.resource_brief(*id)
+                        && let Some(phase) = resource.phase
+                    {
+                        phases.count(*node, resource.name, phase);
+                        if has_drift && phase == Phase::Settled && resource.has_drifted() {
+                            drifted[*node as usize] += 1;
+                        }
+                    }
+                }
+            });
+        }
+        let nodes = self.graph.nodes.iter().zip(&self.positions);
+        let nodes = nodes.zip(phases.per_node.iter().zip(drifted));
+        let nodes = nodes.map(|((node, (x, y)), (counted, drifted))| v1::OverviewNode {
+            name: node.name.clone(),
+            r#type: node.type_name.to_string(),
+            folded: node.folded,
+            counts: Some(counts_to_proto(counted)),
+            x: *x,
+            y: *y,
+            drifted,
+        });
+        let edges = self.graph.edges.iter();
+        v1::Overview {
+            revision: self.version.revision.0,
+            nodes: nodes.collect(),
+            edges: edges
+                .map(|&(from, to)| v1::OverviewEdge { from, to })
+                .collect(),
+            notable: phases.notable(),
+        }
+    }
+}
+
+/// Builds the folded graph of `stack`. Each pass reads memory sequentially and copies no names,
+/// because CPU cache misses dominate at a million resources.
+fn build_graph(replica: &Replica, stack: StackId) -> Graph {
+    let mut ids = ids_by_name(replica, stack);
+    let mut builder = GraphBuilder::new(ids.len());
+    if !builder.is_unfolded() {
+        ids.sort_unstable();
+    }
+    // `visible` holds each resource with its path id. `definitions` holds each digest with an index
+    // into `visible`.
+    let mut visible: Vec<(ResourceId, u32)> = Vec::with_capacity(ids.len());
+    let mut definitions: Vec<(Digest, usize)> = Vec::with_capacity(ids.len());
+    for batch in ids.chunks(READ_BATCH_SIZE) {
+        replica.read(|state| {
+            for id in batch {
+                if let Some(resource) = state.resource_brief(*id)
+                    && let Some(definition) = resource.phase.and(resource.definition())
+                {
+                    definitions.push((definition, visible.len()));
+                    visible.push((*id, builder.path(resource.name)));
+                }
+            }
+        });
+    }
+    let types = resolve_types(replica, definitions, &mut builder);
+    for ((id, path_id), type_id) in visible.into_iter().zip(types) {
+        if let Some(type_id) = type_id {
+            builder.add_resource(id, path_id, type_id);
+        }
+    }
+    builder.finish()
+}
+
+fn ids_by_name(replica: &Replica, stack: StackId) -> Vec<ResourceId> {
+    let mut ids = Vec::new();
+    let mut after: Option<Text> = None;
+    loop {
+        after = replica.read(|state| {
+            let before = ids.len();
+            ids.extend(
+                state
+                    .resources_after(stack, after.as_ref())
+                    .take(READ_BATCH_SIZE),
+            );
+            let last = state.resource_brief(*ids[before..].last()?)?;
+            Some(last.name.clone())
+        });
+        if after.is_none() {
+            return ids;
+        }
+    }
+}
+
+/// Returns the type id of each definition, at the index paired with its digest. An entry is `None`
+/// if the definition has since been removed.
+fn resolve_types(
+    replica: &Replica,
+    mut definitions: Vec<(Digest, usize)>,
+    builder: &mut GraphBuilder,
+) -> Vec<Option<u32>> {
+    let mut types = vec![None; definitions.len()];
+    definitions.sort_unstable_by_key(|(digest, _)| {
+        digest.0.first_chunk().copied().map(u64::from_be_bytes)
+    });
+    for batch in definitions.chunks(READ_BATCH_SIZE) {
+        replica.read(|state| {
+            // The state interns type names, so compare pointers instead of strings.
+            let mut numbers = BTreeMap::new();
+            let found = state.type_names(batch.iter().map(|(digest, _)| *digest));
+            for ((_, at), name) in batch.iter().zip(found) {
+                types[*at] = name.map(|name| {
+                    *numbers
+                        .entry(name.as_ptr())
+                        .or_insert_with(|| builder.intern_type(name))
+                });
+            }
+        });
+    }
+    types
+}

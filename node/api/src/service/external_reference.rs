@@ -1,0 +1,27 @@
+//! Presents the events of resources that reference an existing object (`external_id`). The state
+//! machine records such a resource as created, although no object was created.
+
+use anneal_statemachine::{
+    event::{Event, EventKind},
+    row::{RowKey, RowValue},
+};
+use anneal_store::replica::Rows;
+
+/// The event kind reported instead of `created`.
+pub(super) const KIND: &str = "found";
+
+/// Whether the event is the creation of an external reference. Returns `false` if the instance has
+/// since been deleted.
+///
+/// # Errors
+///
+/// Fails if the instance row cannot be read.
+pub(super) fn is_reference_creation(event: &Event, rows: &Rows<'_>) -> std::io::Result<bool> {
+    let (Some(instance), EventKind::Created) = (event.instance, event.kind) else {
+        return Ok(false);
+    };
+    Ok(match rows.get(&RowKey::Instance(instance))? {
+        Some(RowValue::Instance(row)) => row.traits.is_reference(),
+        _ => false,
+    })
+}

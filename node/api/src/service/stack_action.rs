@@ -1,0 +1,91 @@
+//! Derives Heat's per-resource action and status from actions on the whole stack.
+
+use anneal_statemachine::{command::StackAction, row::LastAction, view::Phase};
+
+type ActionAndStatus = (&'static str, &'static str);
+
+/// Returns the action that a healthy resource inherits if the stack's last action was an adopt,
+/// check, suspend, resume or snapshot.
+pub(super) fn inherited_action(last: Option<LastAction>) -> Option<ActionAndStatus> {
+    let LastAction {
+        action,
+        result: end,
+        ..
+    } = last?;
+    match action {
+        StackAction::Check if end.is_none() => Some((action.as_str(), "in_progress")),
+        StackAction::Adopt
+        | StackAction::Check
+        | StackAction::Suspend
+        | StackAction::Resume
+        | StackAction::Snapshot => Some((action.as_str(), "complete")),
+        _ => None,
+    }
+}
+
+/// Returns the action and status of a nested template or group whose resources have the combined
+/// `phase`. `is_new` means that the latest revision added those resources.
+pub(super) fn container_action(
+    last: Option<LastAction>,
+    phase: Phase,
+    is_new: bool,
+) -> ActionAndStatus {
+    let status = match phase {
+        Phase::Settled => "complete",
+        Phase::Failed | Phase::OnHold => "failed",
+        _ => "in_progress",
+    };
+    if let (Some((action, _)), Phase::Settled) = (inherited_action(last), phase) {
+        return (action, status);
+    }
+    let action = match last.map(|last| last.action) {
+        None | Some(StackAction::Create | StackAction::Adopt) => "create",
+        Some(StackAction::Delete) => "delete",
+        Some(_) if is_new => "create",
+        Some(_) => "update",
+    };
+    (action, status)
+}
+
+#[cfg(test)]
+mod tests {
+    use anneal_statemachine::row::StackActionResult;
+
+    use super::*;
+
+    fn last(action: StackAction, end: Option<StackActionResult>) -> Option<LastAction> {
+        Some(LastAction {
+            action,
+            since: 1,
+            result: end,
+            wall_ms: 0,
+        })
+    }
+
+    #[test]
+    fn healthy_resources_inherit_the_stack_action() {
+        let suspended = last(StackAction::Suspend, Some(StackActionResult::Complete));
+        assert_eq!(inherited_action(suspended), Some(("suspend", "complete")));
+        let checking = last(StackAction::Check, None);
+        assert_eq!(inherited_action(checking), Some(("check", "in_progress")));
+        assert_eq!(inherited_action(last(StackAction::Update, None)), None);
+    }
+
+    #[test]
+    fn container_reports_update_unless_newly_added() {
+        let updated = last(StackAction::Update, None);
+        assert_eq!(
+            container_action(updated, Phase::Settled, false),
+            ("update", "complete")
+        );
+        assert_eq!(
+            container_action(updated, Phase::Failed, true),
+            ("create", "failed")
+        );
+        let suspended = last(StackAction::Suspend, Some(StackActionResult::Complete));
+        assert_eq!(
+            container_action(suspended, Phase::Settled, false),
+            ("suspend", "complete")
+        );
+    }
+}

@@ -1,0 +1,170 @@
+//! Plans the import of objects that come with provider state from another tool or cluster. Each
+//! object is read from this member and compared using its provider's plan. Has no side effects.
+
+use std::collections::{BTreeSet, HashMap};
+
+use anneal_definition::{KnownValue, Lookup, PartlyEvaluated};
+use anneal_provider::{ImportRequest, ObjectState, PlannedAction, Prior, PropertyPath, Values};
+use anneal_statemachine::{
+    StateMachine,
+    command::{Definition, ExistingObject, Import},
+    id::Text,
+    row::ID_SUFFIX_SEPARATOR,
+};
+use futures_util::{StreamExt as _, stream};
+use tokio::runtime::Handle;
+
+use super::{
+    change::{self, SecretMask},
+    planner::Planner,
+    read_call::MAX_CONCURRENT_READS,
+    resource::{PlannedChange, evaluate},
+};
+use crate::submit::SubmitError;
+
+/// The state of each imported object, or the reason why the import would be rejected.
+pub(super) type ImportedObjects = HashMap<Text, Result<ObjectState, String>>;
+
+/// Returns the imports that carry provider state in addition to an id.
+pub(super) fn imports_with_state(imports: Vec<Import>) -> Vec<(Text, ExistingObject)> {
+    let with_state = imports.into_iter();
+    let with_state = with_state.filter(|import| !import.object.private.is_empty());
+    with_state
+        .map(|import| (import.resource, import.object))
+        .collect()
+}
+
+impl Planner<'_> {
+    /// Reads the imported objects concurrently. Blocks.
+    pub(super) fn read_imports(&self, with_state: Vec<(Text, ExistingObject)>) -> ImportedObjects {
+        let reads = with_state.into_iter().filter_map(|(name, object)| {
+            let definition = self.declared(&name)?;
+            // A resource without an external object has nothing to read.
+            if definition.traits.derived_id {
+                return None;
+            }
+            let is_owned = self.is_owned(definition, &object);
+            Some(async move {
+                if is_owned {
+                    let reason = "another resource already owns the object; run `anneal stack abandon` on \
+                     its stack to release it";
+                    return (name, Err(reason.to_owned()));
+                }
+                let request = ImportRequest {
+                    type_name: &definition.type_name,
+                    physical_id: &object.physical_id,
+                    properties: &Values::new(),
+                    private: &object.private,
+                };
+                let read = self.call_provider(&name, definition, async |it, ctx| it.import(ctx, request).await);
+                let read = read.await;
+                (name, read)
+            })
+        });
+        let reads = stream::iter(reads).buffer_unordered(MAX_CONCURRENT_READS);
+        Handle::current().block_on(reads.collect())
+    }
+
+    /// Returns whether another resource owns the object. Distinct objects that merely share an id
+    /// have already been given a suffix.
+    fn is_owned(&self, definition: &Definition, object: &ExistingObject) -> bool {
+        let (type_name, realm) = (&definition.type_name, definition.traits.realm);
+        let id = &object.physical_id;
+        let has_owner = |state: &StateMachine| !state.holders(type_name, realm, id).is_empty();
+        !id.contains(ID_SUFFIX_SEPARATOR) && self.replica().read(has_owner)
+    }
+
+    /// Plans the changes that an object would undergo after its import.
+    pub(super) fn plan_import(
+        &self,
+        definition: &Definition,
+        read: &Result<ObjectState, String>,
+        lookup: &dyn Lookup,
+    ) -> Result<PlannedChange, SubmitError> {
+        let rejected = |because: String| PlannedChange {
+            reason: because,
+            attributes: Some(Values::new()),
+            ..PlannedChange::new("refuse")
+        };
+        let state = match read {
+            Ok(state) => state,
+            Err(reason) => return Ok(rejected(reason.clone())),
+        };
+        let after = evaluate(self.evaluator, &definition.body, lookup)?;
+        let prior = Prior {
+            properties: None,
+            attributes: Some(&state.attributes),
+            physical_id: Some(&state.physical_id),
+            private: &state.private,
+        };
+        let (action, attributes) = match self.provider_plan(definition, Some(prior), &after) {
+            Ok(planned) => planned,
+            Err(reason) => return Ok(rejected(reason)),
+        };
+        let reference_id = state.reference_id.as_ref().map(|id| KnownValue {
+            value: id.clone().into(),
+            sensitive: false,
+        });
+        let secret_attributes: BTreeSet<String> = state.secret_attributes.iter().cloned().collect();
+        let import_change = PlannedChange {
+            has_unknown_values: !after.unknown.is_empty(),
+            reference_id,
+            ..PlannedChange::new("import")
+        };
+        let top = |paths: &[PropertyPath]| -> BTreeSet<String> {
+            let names = paths.iter().filter_map(PropertyPath::top);
+            names.map(str::to_owned).collect()
+        };
+        Ok(match action {
+            PlannedAction::Nothing => PlannedChange {
+                attributes: Some(state.attributes.clone()),
+                secret_attributes,
+                ..import_change
+            },
+            PlannedAction::Update { changed } => {
+                let changed = top(&changed);
+                let planned = PartlyEvaluated {
+                    properties: attributes.clone(),
+                    ..after
+                };
+                let secret = secret_attributes.iter().map(|name| format!("/{name}"));
+                let mask = SecretMask {
+                    pointers: secret.chain(planned.sensitive.iter().cloned()).collect(),
+                    schema: None,
+                };
+                let before = &state.attributes;
+                PlannedChange {
+                    changes: change::property_changes(
+                        &changed,
+                        before,
+                        &planned,
+                        &mask,
+                        &self.value_budget,
+                    ),
+                    properties: changed.into_iter().collect(),
+                    attributes: Some(attributes),
+                    secret_attributes,
+                    ..import_change
+                }
+            }
+            PlannedAction::Create | PlannedAction::Replace { .. } => {
+                let because = match &action {
+                    PlannedAction::Replace { because } => top(because),
+                    _ => BTreeSet::new(),
+                };
+                let names: Vec<String> = because.into_iter().collect();
+                let reason = match names.is_empty() {
+                    true => "the object would have to be replaced".to_owned(),
+                    false => format!(
+                        "the object would have to be replaced: {} cannot be changed in place",
+                        names.join(", ")
+                    ),
+                };
+                PlannedChange {
+                    properties: names,
+                    ..rejected(reason)
+                }
+            }
+        })
+    }
+}

@@ -1,0 +1,356 @@
+//! Searches for objects that a lost cluster left behind and that resources would adopt. The search
+//! runs on this member and has no side effects.
+
+use std::{collections::HashMap, pin::pin, sync::Arc, time::Duration};
+
+use anneal_definition::{Evaluator, Lookup};
+use anneal_proto::v1;
+use anneal_provider::{BootTime, CallContext, LookUpRequest, Provider, Registry, Values};
+use anneal_resource::{
+    config::{ResolvedConfig, declared_config},
+    secrets::{Secrets, masked},
+};
+use anneal_statemachine::{
+    StateMachine,
+    command::Difference,
+    digest::Digest,
+    id::{StackId, Text},
+    row::ObservedState,
+};
+use anneal_store::replica::Replica;
+use futures_util::{StreamExt as _, stream};
+use tokio::{sync::watch, time::sleep};
+
+use super::read_call::{MAX_CONCURRENT_READS, read_only_context};
+use crate::submit::{
+    PAGE, StackReader as _, SubmitError, read_parameters,
+    values::{SecretScope, StackValues},
+};
+
+/// Timeout for the whole search, because a user is waiting for the preview. Remaining resources are
+/// searched for when they are created.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Maximum number of resources per search. More would not finish before the timeout, and each one
+/// uses memory until then.
+const MAX_SEARCH_TARGETS: usize = 10_000;
+const SEARCH_TIMED_OUT: &str = "the search timed out";
+
+/// The resources to search for, and the results that are known before the search.
+#[derive(Default)]
+pub(crate) struct LeftoverSearch {
+    targets: Vec<SearchTarget>,
+    results: LeftoverResults,
+}
+
+/// Results of a search for leftover objects, by resource name.
+#[derive(Default)]
+pub struct LeftoverResults {
+    /// Physical ids of the objects that were found.
+    pub physical_ids: HashMap<String, String>,
+    /// Resources whose search was inconclusive, with the reason.
+    pub inconclusive: HashMap<String, String>,
+    /// Resources for which nothing was found although an object may exist, with the reason.
+    pub may_duplicate: HashMap<String, String>,
+    /// Resources of an existing stack that will be created without a search.
+    pub unsearched: Vec<String>,
+}
+
+struct SearchTarget {
+    name: String,
+    type_name: String,
+    provider: Arc<dyn Provider>,
+    properties: Values,
+    /// Secret property values to mask in the results.
+    secrets: Vec<String>,
+    host_bound: bool,
+    configured: ResolvedConfig,
+    /// The host that must run the search, if different from this member's host.
+    remote_host: Option<Text>,
+}
+
+impl LeftoverSearch {
+    /// Prepares a search for the resources in `difference` that adopt leftover objects. Properties
+    /// are evaluated as far as `values` allows.
+    ///
+    /// # Errors
+    /// Returns an error if the compiled definitions or parameters cannot be decoded.
+    pub(super) fn for_change(
+        evaluator: &dyn Evaluator,
+        registry: &Registry,
+        replica: &Replica,
+        difference: &Difference,
+        values: &dyn Lookup,
+    ) -> Result<Self, SubmitError> {
+        let imports = difference.imports.iter();
+        let target: Vec<_> = imports
+            .filter(|import| import.object.is_leftover())
+            .collect();
+        if target.is_empty() {
+            return Ok(Self::default());
+        }
+        let set = difference.set.iter();
+        let definitions: HashMap<_, _> = set
+            .filter_map(|set| Some((&set.name, set.definition.as_ref()?)))
+            .collect();
+        let parameters = match &difference.parameters {
+            Some(blob) => read_parameters(&blob.bytes)?,
+            None => Default::default(),
+        };
+        let own_host = own_host(replica);
+        let mut search = Self::default();
+        for import in target {
+            let Some(definition) = definitions.get(&import.resource) else {
+                continue;
+            };
+            if !search.has_room_for(&import.resource) {
+                continue;
+            }
+            let named = (&*import.resource, &*definition.type_name);
+            let body = &definition.body;
+            let configured = declared_config(registry.schema(named.1), body);
+            let configured = configured
+                .and_then(|provider_config| ResolvedConfig::resolve(provider_config, &parameters));
+            let host = definition.policy.placement.host.as_ref();
+            let target = SearchTarget::new(evaluator, registry, named, body, values, configured)?;
+            search.add(
+                named,
+                target.map(|it| it.with_host(host, own_host.as_ref())),
+            );
+        }
+        Ok(search)
+    }
+
+    /// Prepares a search for the declared resources of `stack` that are waiting for the cluster to
+    /// resume.
+    pub(crate) fn for_stack(
+        evaluator: &dyn Evaluator,
+        registry: &Registry,
+        replica: &Replica,
+        stack: StackId,
+    ) -> Result<Self, SubmitError> {
+        let values = StackValues {
+            replica,
+            registry,
+            stack,
+            secret: SecretScope::Any,
+        };
+        let parameters = replica.read(|state| state.stack(stack)?.row.parameters);
+        let rows = replica.rows();
+        let own_host = own_host(replica);
+        let mut search = Self::default();
+        let mut after = None;
+        loop {
+            let unsearched = &mut search.results.unsearched;
+            let (last, page) = replica
+                .read(|state| pending_adoptions_after(state, stack, after.as_ref(), unsearched));
+            for (name, definition, host) in page {
+                if !search.has_room_for(&name) {
+                    continue;
+                }
+                let definition = replica.definition(definition)?;
+                let named = (&*name, &*definition.type_name);
+                let body = &definition.body;
+                let schema = registry.schema(named.1);
+                let configured = ResolvedConfig::read(&rows.newest(), schema, body, parameters);
+                let configured = configured.map_err(SubmitError::storage)?;
+                let target =
+                    SearchTarget::new(evaluator, registry, named, body, &values, configured)?;
+                let target = target.map(|it| it.with_host(host.as_ref(), own_host.as_ref()));
+                search.add(named, target);
+            }
+            match last {
+                None => return Ok(search),
+                last => after = last,
+            }
+        }
+    }
+
+    pub(super) fn merge(mut self, others: Self) -> Self {
+        self.targets.extend(others.targets);
+        self.results
+            .inconclusive
+            .extend(others.results.inconclusive);
+        self.results
+            .may_duplicate
+            .extend(others.results.may_duplicate);
+        self
+    }
+
+    /// Adds a resource to search for. `target` is `None` if this member has no provider for the
+    /// type, as with worker types.
+    fn add(&mut self, (name, type_name): (&str, &str), target: Option<SearchTarget>) {
+        let risk = match &target {
+            Some(target) => (target.provider).duplicate_risk(type_name, &target.properties),
+            None => Some(format!("objects of {type_name} cannot be searched for")),
+        };
+        let risk = risk.map(|reason| (name.to_owned(), reason));
+        self.results.may_duplicate.extend(risk);
+        self.targets.extend(target);
+    }
+
+    /// Returns whether another resource fits in the search. If not, records `name` as inconclusive.
+    fn has_room_for(&mut self, name: &str) -> bool {
+        let has_room = self.targets.len() < MAX_SEARCH_TARGETS;
+        if !has_room {
+            let inconclusive = &mut self.results.inconclusive;
+            inconclusive.insert(name.to_owned(), SEARCH_TIMED_OUT.to_owned());
+        }
+        has_room
+    }
+
+    pub(crate) async fn run(self, replica: &Replica, stack: &str) -> LeftoverResults {
+        let mut found = self.results;
+        // Mark every resource as timed out until its search completes.
+        let names = self.targets.iter().map(|target| &target.name);
+        let inconclusive = names.map(|name| (name.clone(), SEARCH_TIMED_OUT.to_owned()));
+        found.inconclusive.extend(inconclusive);
+        let searches = self.targets.into_iter().map(|target| async move {
+            let result = target.search(replica, stack).await;
+            let mask = |text| masked(text, &target.secrets);
+            let result = result.map(|id| id.map(mask)).map_err(mask);
+            (target.name, result)
+        });
+        let searches = stream::iter(searches).buffer_unordered(MAX_CONCURRENT_READS);
+        let mut searches = pin!(searches.take_until(sleep(SEARCH_TIMEOUT)));
+        while let Some((name, result)) = searches.next().await {
+            found.inconclusive.remove(&name);
+            match result {
+                Ok(None) => {}
+                Ok(Some(id)) => {
+                    found.may_duplicate.remove(&name);
+                    found.physical_ids.insert(name, id);
+                }
+                Err(reason) => drop(found.inconclusive.insert(name, reason)),
+            }
+        }
+        found
+    }
+
+    /// Runs the search and annotates `resources` with the results. A resource whose object was
+    /// found gets the action `take_back`.
+    pub(crate) async fn annotate(
+        self,
+        replica: &Replica,
+        stack: &str,
+        resources: &mut [v1::PreviewResource],
+    ) {
+        let found = self.run(replica, stack).await;
+        for resource in resources {
+            if let Some(id) = found.physical_ids.get(&resource.name) {
+                resource.action = "take_back".to_owned();
+                resource.because = format!("adopts an object left by a lost cluster: {id}");
+            } else if let Some(reason) = found.inconclusive.get(&resource.name) {
+                resource.because =
+                    format!("could not check for an object left by a lost cluster: {reason}");
+            } else if let Some(reason) = found.may_duplicate.get(&resource.name) {
+                resource.because = format!("may duplicate an object of a lost cluster: {reason}");
+            }
+        }
+    }
+}
+
+fn own_host(replica: &Replica) -> Option<Text> {
+    replica.read(|state| Some(state.engine(replica.member_id())?.row.host.clone()))
+}
+
+/// Name, definition digest and host of a resource that is waiting to adopt an object.
+type PendingAdoption = (Text, Digest, Option<Text>);
+
+/// Returns the last name in the page of resources that follows `after` (`None` if the page is
+/// empty), and the resources that adopt any leftover object. Adds to `unsearched` the resources
+/// that have no object and import none.
+fn pending_adoptions_after(
+    state: &StateMachine,
+    stack: StackId,
+    after: Option<&Text>,
+    unsearched: &mut Vec<String>,
+) -> (Option<Text>, Vec<PendingAdoption>) {
+    let mut last = None;
+    let mut waiting = Vec::new();
+    let page = state.resources_after(stack, after).take(PAGE);
+    for resource in page.filter_map(|id| state.resource(id)) {
+        last = Some(resource.name.clone());
+        let definition = resource.desired.and_then(|desired| desired.definition);
+        let has_object = resource.desired.is_some_and(|it| !it.traits.derived_id);
+        let is_absent = resource
+            .current
+            .is_none_or(|it| it.row.observed == ObservedState::Absent);
+        if definition.is_some() && has_object && is_absent && resource.import.is_none() {
+            unsearched.push(resource.name.to_string());
+        }
+        if let (Some(import), Some(definition)) = (resource.import, definition)
+            && import.is_leftover()
+        {
+            let policy = resource
+                .desired
+                .and_then(|desired| desired.policy.as_deref());
+            let host = policy.and_then(|policy| policy.placement.host.clone());
+            waiting.push((resource.name.clone(), definition, host));
+        }
+    }
+    (last, waiting)
+}
+
+impl SearchTarget {
+    /// Evaluates the resource's properties for a search. Returns `None` if this member has no
+    /// provider for the type.
+    fn new(
+        evaluator: &dyn Evaluator,
+        registry: &Registry,
+        (name, type_name): (&str, &str),
+        body: &[u8],
+        values: &dyn Lookup,
+        configured: Option<ResolvedConfig>,
+    ) -> Result<Option<Self>, SubmitError> {
+        let (Some(schema), Some(provider)) =
+            (registry.schema(type_name), registry.provider(type_name))
+        else {
+            return Ok(None);
+        };
+        let known = evaluator.evaluate_partial(body, values);
+        let known = known.map_err(|error| SubmitError::Internal(error.to_string()))?;
+        Ok(Some(Self {
+            name: name.to_owned(),
+            type_name: type_name.to_owned(),
+            provider: Arc::clone(provider),
+            host_bound: schema.is_host_bound(&known.properties),
+            secrets: Secrets::at(&known.properties, &known.sensitive).texts,
+            properties: known.properties,
+            configured: configured.unwrap_or_default(),
+            remote_host: None,
+        }))
+    }
+
+    /// Records the resource's host. Objects that are not host-bound can be searched for from any
+    /// member.
+    fn with_host(mut self, host: Option<&Text>, own: Option<&Text>) -> Self {
+        self.remote_host = host
+            .filter(|host| self.host_bound && Some(*host) != own)
+            .cloned();
+        self
+    }
+
+    /// Returns the physical id of the leftover object, if any, or the reason why the search failed.
+    async fn search(&self, replica: &Replica, stack: &str) -> Result<Option<String>, String> {
+        if let Some(host) = &self.remote_host {
+            return Err(format!(
+                "host {host} will be searched when the cluster resumes"
+            ));
+        }
+        let cluster_id = &replica.addressee().cluster_id;
+        let (_lease, lease) = watch::channel(BootTime::NEVER);
+        let ctx = CallContext {
+            instance_id: format!("{cluster_id}-0"),
+            host_bound: self.host_bound,
+            stack: stack.into(),
+            ..read_only_context(replica, &self.name, &self.configured, SEARCH_TIMEOUT, lease)
+        };
+        let request = LookUpRequest {
+            type_name: &self.type_name,
+            properties: Some(&self.properties),
+        };
+        let found = self.provider.left_by_another_cluster(&ctx, request).await;
+        found.map_err(|failure| failure.message)
+    }
+}

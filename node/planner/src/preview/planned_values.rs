@@ -1,0 +1,61 @@
+//! Resolves references to the values that resources will have after a change, as far as they have
+//! been planned.
+
+use anneal_definition::{KnownValue, Lookup};
+
+use super::planner::Planner;
+use crate::submit::values::StackValues;
+
+/// A [`Lookup`] that prefers planned values and falls back to the current ones.
+pub(super) struct PlannedValues<'a> {
+    planner: &'a Planner<'a>,
+    values: StackValues<'a>,
+}
+
+impl<'a> PlannedValues<'a> {
+    pub(super) fn new(planner: &'a Planner<'a>) -> Self {
+        let values = planner.values();
+        Self { planner, values }
+    }
+
+    /// Returns the planned value, `Some(None)` if the new value is unknown, or `None` if the value
+    /// does not change.
+    fn planned_value(&self, resource: &str, attribute: Option<&str>) -> Option<Option<KnownValue>> {
+        let (change, _) = self.planner.planned(resource)?;
+        let attributes = change.attributes.as_ref()?;
+        let is_replaced = matches!(change.action, "create" | "replace");
+        Some(match attribute {
+            None if change.reference_id.is_some() => change.reference_id.clone(),
+            // An in-place update preserves the id.
+            None if !is_replaced => return None,
+            None => None,
+            Some(name) => attributes.get(name).map(|value| KnownValue {
+                value: value.clone(),
+                sensitive: change.secret_attributes.contains(name),
+            }),
+        })
+    }
+}
+
+impl Lookup for PlannedValues<'_> {
+    fn stack_id(&self) -> Option<String> {
+        self.planner.stack().map(|id| id.to_string())
+    }
+
+    fn reference_id(&self, resource: &str) -> Option<KnownValue> {
+        match self.planned_value(resource, None) {
+            Some(found) => found,
+            None => self.values.reference_id(self.planner.stored_name(resource)),
+        }
+    }
+
+    fn attribute(&self, resource: &str, attribute: &str) -> Option<KnownValue> {
+        match self.planned_value(resource, Some(attribute)) {
+            Some(found) => found,
+            None => {
+                let stored = self.planner.stored_name(resource);
+                self.values.attribute(stored, attribute)
+            }
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! Read-only provider calls made during a preview.
+
+use std::{sync::Arc, time::Duration};
+
+use anneal_provider::{BootTime, CallContext, Failure, Provider, default_host_dir};
+use anneal_resource::{config::ResolvedConfig, secrets::masked};
+use anneal_statemachine::command::Definition;
+use anneal_store::replica::Replica;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use super::planner::Planner;
+
+/// Maximum number of concurrent reads.
+pub(super) const MAX_CONCURRENT_READS: usize = 32;
+/// Timeout for reading one object.
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
+
+impl Planner<'_> {
+    /// Runs a read-only call on the provider of `definition`. Errors are returned as messages, with
+    /// the provider's secrets masked.
+    pub(super) async fn call_provider<T>(
+        &self,
+        resource: &str,
+        definition: &Definition,
+        call: impl AsyncFnOnce(&dyn Provider, &CallContext) -> Result<T, Failure>,
+    ) -> Result<T, String> {
+        let type_name = &*definition.type_name;
+        let provider = self.provider(type_name);
+        let provider =
+            provider.ok_or(format!("this member has no provider for type {type_name}"))?;
+        let configured = self.provider_config(definition);
+        let (_lease, lease) = watch::channel(BootTime::NEVER);
+        let ctx = read_only_context(self.replica(), resource, &configured, READ_TIMEOUT, lease);
+        match tokio::time::timeout(READ_TIMEOUT, call(&**provider, &ctx)).await {
+            Ok(result) => result.map_err(|failure| masked(failure.message, &configured.secrets)),
+            Err(_) => Err(format!(
+                "the provider did not respond within {} s",
+                READ_TIMEOUT.as_secs()
+            )),
+        }
+    }
+}
+
+/// Returns the context for a read-only call. The call changes no object, so the context has no real
+/// instance or lease.
+pub(super) fn read_only_context(
+    replica: &Replica,
+    resource: &str,
+    configured: &ResolvedConfig,
+    time_limit: Duration,
+    lease: watch::Receiver<BootTime>,
+) -> CallContext {
+    CallContext {
+        instance_id: "preview".to_owned(),
+        idempotency_key: "preview".to_owned(),
+        fencing_token: 0,
+        host_bound: false,
+        stack: "preview".into(),
+        resource: resource.into(),
+        not_after: BootTime::now().after(time_limit),
+        lease,
+        cancel: CancellationToken::new(),
+        host_dir: Arc::from(default_host_dir()),
+        seals: replica.host_seals(),
+        signal_url: Arc::default(),
+        config: Arc::clone(&configured.config),
+        nested_id: None,
+        progress: None,
+    }
+}

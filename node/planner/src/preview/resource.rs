@@ -1,0 +1,455 @@
+//! Plans the action for a single resource (create, update, replace, reuse or no change) and
+//! explains the choice. Uses the provider's plan, or the type's schema if no plan is available.
+
+use std::collections::BTreeSet;
+
+use anneal_definition::{
+    Evaluator, KnownValue, Lookup, PartlyEvaluated, body::external_id as stands_for,
+};
+use anneal_proto::v1;
+use anneal_provider::{
+    OnChange, PlanRequest, PlannedAction, Prior, PropertyPath, TypeSchema, Values, is_hosted,
+};
+use anneal_resource::{
+    secrets::{Secrets, masked},
+    values::canonical,
+};
+use anneal_statemachine::{
+    command::Definition,
+    digest::{Digest, value_digest},
+    id::{InstanceId, Text},
+    row::{InstanceRow, ObservedState},
+};
+use tokio::runtime::Handle;
+
+use super::{
+    change::{self, SecretMask},
+    planner::Planner,
+    refresh::DriftedAttribute,
+};
+use crate::submit::{SubmitError, property_path};
+
+/// The planned change to a resource.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(super) struct PlannedChange {
+    pub(super) action: &'static str,
+    pub(super) properties: Vec<String>,
+    /// Old and new property values, with secrets masked.
+    pub(super) changes: Vec<v1::PropertyChange>,
+    pub(super) reason: String,
+    pub(super) has_unknown_values: bool,
+    /// New attribute values that are already known, or `None` if no attribute changes.
+    pub(super) attributes: Option<Values>,
+    /// Names of the attributes that contain a secret.
+    pub(super) secret_attributes: BTreeSet<String>,
+    /// Reference id of an imported object, which is not in the stored state yet.
+    pub(super) reference_id: Option<KnownValue>,
+    /// The provider's planning error, for types whose changes cannot be predicted from the schema.
+    pub(super) plan_error: Option<String>,
+    /// Digest of the refreshed values of the changed properties, including values that are not
+    /// displayed.
+    pub(super) value_digest: Option<Digest>,
+}
+
+/// The existing instances of a resource.
+#[derive(Debug, Clone, Default)]
+pub(super) struct ResourceInstances {
+    pub(super) current: Option<(InstanceId, InstanceRow, Text)>,
+    /// Healthy deposed instances.
+    pub(super) deposed: Vec<InstanceRow>,
+}
+
+impl PlannedChange {
+    pub(super) fn new(action: &'static str) -> Self {
+        Self {
+            action,
+            ..Self::default()
+        }
+    }
+
+    fn set_plan_error(&mut self, error: String) {
+        if !self.reason.is_empty() {
+            self.reason += "; ";
+        }
+        self.reason += &format!("the provider failed to plan the change: {error}");
+        self.plan_error = Some(error);
+    }
+
+    /// Notes that the resource was renamed from `before`. An otherwise unchanged resource gets the
+    /// action `take_back`.
+    pub(super) fn note_rename(&mut self, before: &str) {
+        let because = std::mem::take(&mut self.reason);
+        self.reason = match (self.action, because.as_str()) {
+            ("unchanged", _) => {
+                self.action = "take_back";
+                format!("renamed from {before}; the existing object is kept")
+            }
+            (_, "") => format!("renamed from {before}"),
+            (_, because) => format!("renamed from {before}; {because}"),
+        };
+    }
+}
+
+impl Planner<'_> {
+    /// Plans the change that brings a resource in line with `definition`.
+    pub(super) fn plan_resource(
+        &self,
+        name: &Text,
+        definition: &Definition,
+        instances: &ResourceInstances,
+        lookup: &dyn Lookup,
+    ) -> Result<PlannedChange, SubmitError> {
+        let can_reuse_deposed = instances
+            .deposed
+            .iter()
+            .any(|it| it.definition == definition.digest);
+        let current = instances.current.as_ref();
+        let is_being_deleted = current.is_some_and(|(_, row, _)| row.delete_begun || row.tainted);
+        let current = current.filter(|(_, row, _)| may_exist(row) && !is_being_deleted);
+        let Some((instance, row, type_name)) = current else {
+            return match self.imported(name) {
+                _ if can_reuse_deposed => Ok(PlannedChange::new("take_back")),
+                Some(read) => self.plan_import(definition, read, lookup),
+                None => self.plan_create(definition, is_being_deleted, lookup),
+            };
+        };
+        if **type_name != *definition.type_name {
+            let because = format!(
+                "the type changes from {type_name} to {}",
+                definition.type_name
+            );
+            return Ok(PlannedChange {
+                reason: because,
+                ..self.plan_replace(definition)
+            });
+        }
+        let after = evaluate(self.evaluator, &definition.body, lookup)?;
+        let applied_body = self.applied_body(row)?;
+        let values = self.values();
+        let before = match self.applied_properties(*instance)? {
+            Some(properties) => properties,
+            None => evaluate(self.evaluator, &applied_body, &values)?.properties,
+        };
+        let mut changed = changed_properties(&before, &after);
+        if changed.is_empty() && row.definition == definition.digest {
+            return Ok(PlannedChange::new("unchanged"));
+        }
+        if can_reuse_deposed {
+            return Ok(PlannedChange::new("take_back"));
+        }
+        let external_id = stands_for(&definition.body);
+        if external_id != stands_for(&applied_body) {
+            return Ok(PlannedChange {
+                reason: "external_id changes".to_owned(),
+                ..self.plan_replace(definition)
+            });
+        }
+        if external_id.is_some() {
+            return Ok(PlannedChange {
+                reason: "the external object is only read".to_owned(),
+                attributes: Some(Values::new()),
+                ..PlannedChange::new("update")
+            });
+        }
+        if self.changes_location(type_name, &applied_body, &definition.body) {
+            let because = "the provider configuration now targets a different location".to_owned();
+            return Ok(PlannedChange {
+                reason: because,
+                ..self.plan_replace(definition)
+            });
+        }
+        let (mut attributes, mut drifted) = (Values::new(), Vec::new());
+        let planned = match self.refresh(name, definition, (*instance, row))? {
+            Ok(Some(found)) => {
+                let prior = Prior {
+                    properties: Some(&before),
+                    attributes: None,
+                    physical_id: row.physical_id.as_deref(),
+                    private: &found.private,
+                };
+                let planned = self.provider_plan(definition, Some(prior), &after);
+                if let Ok((_, planned)) = &planned {
+                    drifted = self.drifted_attributes(
+                        name,
+                        (&applied_body, definition),
+                        &found.attributes,
+                        planned,
+                    )?;
+                }
+                attributes = found.attributes;
+                planned
+            }
+            Ok(None) => {
+                return Ok(PlannedChange {
+                    reason: "the object no longer exists".to_owned(),
+                    ..self.plan_create(definition, false, lookup)?
+                });
+            }
+            // The read error may quote a secret from the previously applied properties.
+            Err(error) => Err(masked(error, &Secrets::at(&before, &after.sensitive).texts)),
+        };
+        let mut planned_change = PlannedChange {
+            has_unknown_values: !after.unknown.is_empty(),
+            attributes: Some(Values::new()),
+            ..PlannedChange::new("update")
+        };
+        match planned {
+            Ok((PlannedAction::Replace { because }, _)) => {
+                planned_change.action = "replace";
+                let paths: Vec<String> = because.iter().map(PropertyPath::to_string).collect();
+                planned_change.reason = format!("{} cannot be changed in place", paths.join(", "));
+                self.plan_replacement_attributes(definition, &after, &mut planned_change);
+            }
+            Ok((PlannedAction::Update { changed: paths }, attributes)) => {
+                changed.extend(
+                    paths
+                        .iter()
+                        .filter_map(PropertyPath::top)
+                        .map(str::to_owned),
+                );
+                planned_change.attributes = Some(attributes);
+            }
+            Ok((_, attributes)) => planned_change.attributes = Some(attributes),
+            Err(error) => {
+                self.plan_from_schema(definition, &changed, &mut planned_change);
+                // Only the provider can determine whether a configuration change moves the object.
+                let is_configured = self.schema(type_name).is_some_and(|it| it.source.is_some());
+                if is_hosted(type_name) || is_configured {
+                    planned_change.set_plan_error(error);
+                }
+            }
+        }
+        self.mark_secret_attributes(definition, &after, &mut planned_change);
+        planned_change.changes =
+            self.displayed_changes(type_name, &applied_body, &changed, (before, after), drifted)?;
+        attributes.retain(|name, _| changed.contains(name));
+        planned_change.value_digest = Some(value_digest(&canonical(&attributes.into())));
+        planned_change.properties = changed.into_iter().collect();
+        Ok(planned_change)
+    }
+
+    /// Requests a plan from the provider. Errors are returned as messages, with secrets masked.
+    pub(super) fn provider_plan(
+        &self,
+        definition: &Definition,
+        prior: Option<Prior<'_>>,
+        after: &PartlyEvaluated,
+    ) -> Result<(PlannedAction, Values), String> {
+        let type_name = &*definition.type_name;
+        let provider = self.provider(type_name);
+        let provider =
+            provider.ok_or_else(|| format!("this member has no provider for type {type_name}"))?;
+        let unknown = after.unknown.iter();
+        let unknown = unknown.map(|pointer| property_path(&after.properties, pointer));
+        let configured = self.provider_config(definition);
+        let request = PlanRequest {
+            type_name,
+            prior,
+            properties: &after.properties,
+            unknown: &unknown.collect::<Vec<_>>(),
+            config: &configured.config,
+        };
+        match Handle::current().block_on(provider.plan(request)) {
+            Ok(plan) => Ok((plan.action, plan.attributes)),
+            Err(failure) => {
+                let mut secrets = Secrets::at(&after.properties, &after.sensitive).texts;
+                secrets.extend(configured.secrets);
+                Err(masked(failure.message, &secrets))
+            }
+        }
+    }
+
+    /// Records the attributes of the replacement that are known in advance. Terraform providers
+    /// plan the replacement as a create, so dependents that refer to an unchanged name are not
+    /// replaced.
+    pub(super) fn plan_replacement_attributes(
+        &self,
+        definition: &Definition,
+        after: &PartlyEvaluated,
+        planned_change: &mut PlannedChange,
+    ) {
+        planned_change.attributes = Some(Values::new());
+        if !is_hosted(&definition.type_name) || stands_for(&definition.body).is_some() {
+            return;
+        }
+        let mut known = match self.provider_plan(definition, None, after) {
+            Ok((_, known)) => known,
+            Err(error) => return planned_change.set_plan_error(error),
+        };
+        // Plans omit secrets. Assume that declared secrets keep their declared values.
+        for (name, value) in &after.properties {
+            if value.is_string() && !known.contains_key(name) {
+                known.insert(name.clone(), value.clone());
+                planned_change.secret_attributes.insert(name.clone());
+            }
+        }
+        planned_change.attributes = Some(known);
+    }
+
+    pub(super) fn mark_secret_attributes(
+        &self,
+        definition: &Definition,
+        after: &PartlyEvaluated,
+        planned_change: &mut PlannedChange,
+    ) {
+        if let Some(attributes) = &planned_change.attributes {
+            let schema = self.schema(&definition.type_name);
+            let secret = change::secret_attributes(schema, after, attributes);
+            planned_change.secret_attributes.extend(secret);
+        }
+    }
+
+    /// Returns the old and new property values for display. Secrets in the old values are located
+    /// through the previously applied definition.
+    fn displayed_changes(
+        &self,
+        type_name: &str,
+        applied_body: &[u8],
+        changed: &BTreeSet<String>,
+        (mut before, mut after): (Values, PartlyEvaluated),
+        drifted: Vec<DriftedAttribute>,
+    ) -> Result<Vec<v1::PropertyChange>, SubmitError> {
+        let applied = evaluate(self.evaluator, applied_body, &self.values())?;
+        // Also mask old values that can no longer be resolved, because they may have been secrets.
+        let secret = [&applied.sensitive, &applied.unknown, &after.sensitive];
+        let mask = SecretMask {
+            pointers: secret.into_iter().flatten().cloned().collect(),
+            schema: self.schema(type_name),
+        };
+        // Show drifted values only for resources without secrets. The provider may have moved or
+        // reordered a secret.
+        for it in drifted.into_iter().filter(|_| mask.pointers.is_empty()) {
+            before.insert(it.name.clone(), it.actual);
+            after.properties.insert(it.name, it.planned);
+        }
+        Ok(change::property_changes(
+            changed,
+            &before,
+            &after,
+            &mask,
+            &self.value_budget,
+        ))
+    }
+
+    fn plan_create(
+        &self,
+        definition: &Definition,
+        is_being_deleted: bool,
+        lookup: &dyn Lookup,
+    ) -> Result<PlannedChange, SubmitError> {
+        let unknown = match definition.references.is_empty() {
+            true => false,
+            false => !evaluate(self.evaluator, &definition.body, lookup)?
+                .unknown
+                .is_empty(),
+        };
+        Ok(PlannedChange {
+            has_unknown_values: unknown,
+            attributes: Some(Values::new()),
+            reason: match (is_being_deleted, stands_for(&definition.body)) {
+                (true, _) => "the existing object is being deleted".to_owned(),
+                (false, Some(id)) => {
+                    format!("references the external object {id}, which is only read")
+                }
+                (false, None) => String::new(),
+            },
+            ..PlannedChange::new("create")
+        })
+    }
+
+    pub(super) fn plan_replace(&self, definition: &Definition) -> PlannedChange {
+        PlannedChange {
+            has_unknown_values: !definition.references.is_empty(),
+            attributes: Some(Values::new()),
+            ..PlannedChange::new("replace")
+        }
+    }
+
+    fn plan_from_schema(
+        &self,
+        definition: &Definition,
+        changed: &BTreeSet<String>,
+        planned_change: &mut PlannedChange,
+    ) {
+        let Some(schema) = self.schema(&definition.type_name) else {
+            return;
+        };
+        let with_policy = |wanted: OnChange| -> Vec<&str> {
+            let names = changed.iter().map(String::as_str);
+            names
+                .filter(|name| on_change(schema, name) == wanted)
+                .collect()
+        };
+        let (replacing, depending) = (
+            with_policy(OnChange::Replace),
+            with_policy(OnChange::Depends),
+        );
+        if !replacing.is_empty() {
+            planned_change.action = "replace";
+            planned_change.reason = format!("{} cannot be changed in place", replacing.join(", "));
+        } else if !depending.is_empty() {
+            planned_change.reason =
+                format!("changing {} may require replacement", depending.join(", "));
+        }
+    }
+}
+
+fn on_change(schema: &TypeSchema, property: &str) -> OnChange {
+    let property = schema.property(property);
+    property.map_or(OnChange::Depends, |property| property.update)
+}
+
+fn may_exist(row: &InstanceRow) -> bool {
+    row.observed != ObservedState::Absent || row.seen_present
+}
+
+pub(super) fn evaluate(
+    evaluator: &dyn Evaluator,
+    body: &[u8],
+    lookup: &dyn Lookup,
+) -> Result<PartlyEvaluated, SubmitError> {
+    evaluator.evaluate_partial(body, lookup).map_err(|error| {
+        SubmitError::Internal(format!("failed to evaluate a resource definition: {error}"))
+    })
+}
+
+/// Returns the names of the properties that differ or whose new value is unknown.
+fn changed_properties(before: &Values, after: &PartlyEvaluated) -> BTreeSet<String> {
+    let mut changed: BTreeSet<String> = before
+        .keys()
+        .chain(after.properties.keys())
+        .filter(|name| before.get(*name) != after.properties.get(*name))
+        .cloned()
+        .collect();
+    let unknown = after.unknown.iter();
+    changed.extend(
+        unknown
+            .map(|pointer| property_path(&after.properties, pointer))
+            .filter_map(|path| path.top().map(str::to_owned)),
+    );
+    changed
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn values(json: serde_json::Value) -> Values {
+        json.as_object().cloned().unwrap()
+    }
+
+    #[test]
+    fn differing_and_unknown_properties_count_as_changed() {
+        let before = values(json!({"same": 1, "other": 1, "gone": 1, "address": "a"}));
+        let after = PartlyEvaluated {
+            type_name: "T".to_owned(),
+            properties: values(json!({"same": 1, "other": 2, "new": [null], "address": null})),
+            unknown: vec!["/new/0".to_owned(), "/address".to_owned()],
+            sensitive: Vec::new(),
+        };
+        let names: Vec<String> = changed_properties(&before, &after).into_iter().collect();
+        assert_eq!(names, ["address", "gone", "new", "other"]);
+    }
+}

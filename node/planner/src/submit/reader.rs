@@ -1,0 +1,160 @@
+//! The read interface that submissions use for stored stacks. All reads are point lookups or pages,
+//! so the state lock is never held for long. Independent of the storage implementation.
+
+use std::collections::BTreeMap;
+
+use anneal_definition::{Lookup, nested::MemberHealth};
+use anneal_provider::Registry;
+use anneal_statemachine::{
+    command::StackOptions,
+    digest::Digest,
+    id::{Revision, StackId, Text},
+    row::{DefinitionRow, DesiredRow, RevisionRow, StopReason},
+};
+use bytes::Bytes;
+
+use super::error::SubmitError;
+
+/// Number of resources per page. Reading a page takes a fraction of a millisecond.
+pub const PAGE: usize = 500;
+
+/// A snapshot of a stack's top-level state.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CurrentStack {
+    /// The stack's id.
+    pub id: StackId,
+    /// The newest revision.
+    pub revision: Revision,
+    /// The last revision that settled.
+    pub settled_revision: Revision,
+    /// The stack's options.
+    pub options: StackOptions,
+    /// Digest of the head blob, which holds the template without its resources.
+    pub head: Option<Digest>,
+    /// Digest of the parameter values blob.
+    pub parameters: Option<Digest>,
+    /// Whether the stack is being deleted.
+    pub deleting: bool,
+    /// Whether an operator has paused the stack.
+    pub paused: bool,
+    /// Set if a failure has stopped the stack.
+    pub stop: Option<StopReason>,
+    /// Whether a change is still being applied incrementally. The desired state is readable during
+    /// that time, but the resources' state and the change's history are not.
+    pub has_pending_changes: bool,
+}
+
+/// A page of a stack's desired resources, sorted by name.
+#[derive(Debug, Clone, Default)]
+pub struct DesiredPage {
+    /// The desired resources in this page.
+    pub desired: Vec<(Text, DesiredRow)>,
+    /// The last name scanned, or `None` if no names remain.
+    pub last: Option<Text>,
+}
+
+/// Reads the desired state of a stack's newest revision. Results are stable even while that
+/// revision is being applied incrementally.
+pub trait StackReader: Send + Sync {
+    /// Looks up a stack by namespace and name.
+    fn stack(&self, namespace: &str, name: &str) -> Option<CurrentStack>;
+
+    /// Returns whether the stack matches its newest revision and has no obsolete objects.
+    fn is_converged(&self, stack: StackId) -> bool;
+
+    /// Returns the desired state of `resource`, or `None` if the resource is not declared.
+    fn desired(&self, stack: StackId, resource: &str) -> Option<DesiredRow>;
+
+    /// Returns the desired resources among the next `PAGE` names after `after`.
+    fn desired_after(&self, stack: StackId, after: Option<&Text>) -> DesiredPage;
+
+    /// Returns the sorted names of the resources that depend directly on `resource`.
+    fn dependents(&self, stack: StackId, resource: &str) -> Vec<Text>;
+
+    /// Returns the sorted names of the resources whose definitions use `parameter`.
+    fn users_of_parameter(&self, stack: StackId, parameter: &str) -> Vec<Text>;
+
+    /// Returns the physical id of the resource's object, and the id that `get_resource` resolves
+    /// to.
+    fn ids(&self, stack: StackId, resource: &str) -> Vec<String>;
+
+    /// Returns a lookup for the reference ids and attributes of the stack's objects.
+    fn lookup<'a>(&'a self, registry: &'a Registry, stack: StackId) -> Box<dyn Lookup + 'a>;
+
+    /// Returns the health of each member of `group`, by name.
+    fn member_health(&self, stack: StackId, group: &str) -> BTreeMap<String, MemberHealth>;
+
+    /// Returns whether `resource` has, or may have, an object.
+    fn may_exist(&self, stack: StackId, resource: &str) -> bool;
+
+    /// Returns the cluster's feature level.
+    fn feature_level(&self) -> u32;
+
+    /// Returns whether an instance of a type without external objects already uses `physical_id`.
+    fn is_id_in_use(&self, type_name: &str, physical_id: &str) -> bool;
+
+    /// Returns the provider's private data for each instance that owns an object with `physical_id`
+    /// in `realm`.
+    ///
+    /// # Errors
+    /// Returns an error if storage cannot be read.
+    fn owner_states(
+        &self,
+        type_name: &str,
+        realm: u32,
+        physical_id: &str,
+    ) -> Result<Vec<Bytes>, SubmitError>;
+
+    /// Reads a blob by digest.
+    ///
+    /// # Errors
+    /// Returns an error if storage cannot be read, or the blob does not exist.
+    fn blob(&self, digest: Digest) -> Result<Bytes, SubmitError>;
+
+    /// Reads a definition by digest.
+    ///
+    /// # Errors
+    /// Returns an error if storage cannot be read, or the definition does not exist.
+    fn definition(&self, digest: Digest) -> Result<DefinitionRow, SubmitError>;
+
+    /// Returns the stack-level values that `revision` replaced, or `None` if that history is no
+    /// longer retained.
+    ///
+    /// # Errors
+    /// Returns an error if storage cannot be read.
+    fn revision(
+        &self,
+        stack: StackId,
+        revision: Revision,
+    ) -> Result<Option<RevisionRow>, SubmitError>;
+
+    /// Returns the previous desired state of each resource that `revision` changed, sorted by name.
+    /// `None` marks a resource that the revision added.
+    ///
+    /// # Errors
+    /// Returns an error if storage cannot be read.
+    fn resource_history(
+        &self,
+        stack: StackId,
+        revision: Revision,
+    ) -> Result<Vec<(Text, Option<DesiredRow>)>, SubmitError>;
+}
+
+/// Calls `visit` for each desired resource of `stack`, in name order.
+pub fn each_desired(
+    stored: &dyn StackReader,
+    stack: StackId,
+    mut visit: impl FnMut(Text, DesiredRow),
+) {
+    let mut after = None;
+    loop {
+        let page = stored.desired_after(stack, after.as_ref());
+        for (name, desired) in page.desired {
+            visit(name, desired);
+        }
+        if page.last.is_none() {
+            return;
+        }
+        after = page.last;
+    }
+}

@@ -1,0 +1,273 @@
+//! Tracks active assignments and selects the next batch to propose.
+//!
+//! This module does no I/O: state and time are arguments, and batches are returned as values. The
+//! scheduler updates each engine's load from applied entries and batch outcomes. If it misses
+//! changes, it recounts from the state machine.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use anneal_provider::{Registry, TypeSchema};
+use anneal_statemachine::StateMachine;
+use anneal_statemachine::event::{Event, EventKind};
+use anneal_statemachine::id::{EngineRef, InstanceId, Text, Token};
+use anneal_statemachine::outcome::{AssignRejection, Assigned};
+use anneal_statemachine::view::AssignmentView;
+
+use super::candidate::{Candidate, Candidates};
+use super::cooldown::Cooldowns;
+use super::load::LoadKind;
+use super::select::{SelectedWork, SelectionContext, Selector};
+
+/// An assignment that the scheduler believes to be active.
+struct TrackedAssignment {
+    engine: EngineRef,
+    token: Token,
+    chunk: Option<u32>,
+    type_name: Text,
+    load_kind: LoadKind,
+    /// Whether this assignment counts towards its engine's load.
+    counts_as_load: bool,
+    /// When the assignment was selected. `None` if it was recovered from the state machine.
+    selected_at: Option<Instant>,
+}
+
+impl TrackedAssignment {
+    /// Returns the chunk that this assignment belongs to, if it is a provider call within a chunk.
+    fn chunk_key(&self) -> Option<ChunkKey> {
+        let chunk = self.chunk.filter(|_| self.load_kind == LoadKind::Call)?;
+        Some((self.engine, self.token, chunk))
+    }
+}
+
+/// Identifies a chunk by engine, fencing token and chunk number.
+type ChunkKey = (EngineRef, Token, u32);
+
+/// Scheduling state for one leadership.
+pub struct Scheduler {
+    selector: Selector,
+    tracked: BTreeMap<InstanceId, TrackedAssignment>,
+    /// The unfinished provider calls of each chunk. They run sequentially, so a chunk counts as a
+    /// single call until its last call ends.
+    chunk_calls: BTreeMap<ChunkKey, BTreeSet<InstanceId>>,
+    cooldowns: Cooldowns,
+}
+
+impl Scheduler {
+    pub fn new(registry: &Registry) -> Self {
+        Self {
+            selector: Selector::new(registry),
+            tracked: BTreeMap::new(),
+            chunk_calls: BTreeMap::new(),
+            cooldowns: Cooldowns::default(),
+        }
+    }
+
+    /// Registers a type declared by a worker.
+    pub fn declare(&mut self, schema: &TypeSchema) {
+        self.selector.declare(schema);
+    }
+
+    /// Selects the next batch. The batch is empty if no work can be assigned right now.
+    pub fn select_batch(
+        &mut self,
+        machine: &StateMachine,
+        now_ms: u64,
+        now: Instant,
+        candidates: &[Candidate],
+    ) -> Vec<SelectedWork> {
+        let cooldowns = &self.cooldowns;
+        self.selector.select_batch(&SelectionContext {
+            machine,
+            now_ms,
+            now,
+            candidates: Candidates::new(candidates),
+            is_excluded: &|work| cooldowns.is_cooling_down(work),
+        })
+    }
+
+    /// Records the per-item outcomes of a proposed batch. Items without an outcome are treated as
+    /// not assigned. `machine` may already have advanced past the batch's entry.
+    pub fn on_batch_outcome(
+        &mut self,
+        machine: &StateMachine,
+        picked: Vec<SelectedWork>,
+        outcomes: Vec<Result<Assigned, AssignRejection>>,
+        now: Instant,
+    ) {
+        let mut outcomes = outcomes.into_iter();
+        let mut accepted = Vec::new();
+        for picked in picked {
+            match outcomes.next() {
+                Some(Ok(assigned)) => {
+                    self.selector.on_outcome(&picked, true);
+                    accepted.push((assigned.instance, assigned.token));
+                    self.track(
+                        assigned.instance,
+                        tracked_assignment(picked, assigned.token),
+                    );
+                }
+                Some(Err(refusal)) => {
+                    anneal_telemetry::debug!(work = ?picked.work, engine = %picked.item.engine, %refusal, "refused");
+                    self.selector.on_outcome(&picked, false);
+                    self.cooldowns.on_rejected(picked.work, now);
+                }
+                None => self.selector.on_outcome(&picked, false),
+            }
+        }
+        // Some assignments may have completed before this outcome arrived.
+        for (instance, token) in accepted {
+            if !is_assignment_active(machine, instance, token) {
+                self.untrack(instance);
+            }
+        }
+    }
+
+    /// Starts tracking an assignment that the selector has already accounted for.
+    fn track(&mut self, instance: InstanceId, mut tracked: TrackedAssignment) {
+        if let Some(key) = tracked.chunk_key() {
+            let remaining = self.chunk_calls.entry(key).or_default();
+            // The chunk's first call was rejected, so this call carries the chunk's load.
+            if remaining.is_empty() && !tracked.counts_as_load {
+                self.selector.add_load(tracked.engine, tracked.load_kind);
+                tracked.counts_as_load = true;
+            }
+            remaining.insert(instance);
+        }
+        self.tracked.insert(instance, tracked);
+    }
+
+    /// Stops tracking a finished assignment. If its chunk has unfinished calls, the load moves to
+    /// the next of them.
+    fn untrack(&mut self, instance: InstanceId) {
+        let Some(ended) = self.tracked.remove(&instance) else {
+            return;
+        };
+        self.selector.action_ended(&ended.type_name);
+        let next_call = ended.chunk_key().and_then(|key| {
+            let remaining = self.chunk_calls.get_mut(&key)?;
+            remaining.remove(&instance);
+            let next_call = remaining.first().copied();
+            if next_call.is_none() {
+                self.chunk_calls.remove(&key);
+            }
+            next_call
+        });
+        match next_call.and_then(|next_call| self.tracked.get_mut(&next_call)) {
+            Some(next_call) => next_call.counts_as_load |= ended.counts_as_load,
+            None if ended.counts_as_load => {
+                self.selector.remove_load(ended.engine, ended.load_kind)
+            }
+            None => {}
+        }
+    }
+
+    /// Updates the tracked assignments from the changed instances and the events of applied
+    /// entries.
+    pub fn on_applied(
+        &mut self,
+        machine: &StateMachine,
+        instances: &[InstanceId],
+        events: &[Event],
+        now: Instant,
+    ) {
+        for event in events {
+            if let (EventKind::Declined, Some(instance)) = (event.kind, event.instance) {
+                let resource = event.resource.as_ref().map(|(resource, _)| *resource);
+                self.cooldowns.declined(instance, resource, now);
+            }
+        }
+        for instance in instances {
+            let Some(tracked) = self.tracked.get(instance) else {
+                continue;
+            };
+            if is_assignment_active(machine, *instance, tracked.token) {
+                continue;
+            }
+            if let (LoadKind::Inline, Some(since)) = (tracked.load_kind, tracked.selected_at) {
+                self.selector.record_completion(tracked.engine, since, now);
+            }
+            self.untrack(*instance);
+        }
+    }
+
+    /// Records how many of an engine's calls are only waiting.
+    pub fn set_waiting_calls(&mut self, engine: EngineRef, waiting: u32) {
+        self.selector.set_waiting_calls(engine, waiting);
+    }
+
+    /// Rebuilds the load counts from the state machine. Pending proposals remain counted.
+    pub fn recount(&mut self, machine: &StateMachine, candidates: &[Candidate]) {
+        let before: Vec<InstanceId> = self.tracked.keys().copied().collect();
+        for instance in before {
+            self.untrack(instance);
+        }
+        self.selector.set_engines(candidates);
+        let assigned: Vec<AssignmentView> = machine
+            .engines()
+            .flat_map(|found| machine.assignments_of(found.engine))
+            .collect();
+        for assignment in assigned {
+            let load_kind = self.selector.load_kind(&assignment.type_name);
+            let tracked = TrackedAssignment {
+                engine: assignment.engine,
+                token: assignment.token,
+                chunk: assignment.chunk.map(|(chunk, _)| chunk),
+                type_name: assignment.type_name,
+                load_kind,
+                counts_as_load: false,
+                selected_at: None,
+            };
+            self.selector.action_started(&tracked.type_name);
+            let counts_as_load = tracked.chunk_key().is_none();
+            if counts_as_load {
+                self.selector.add_load(tracked.engine, load_kind);
+            }
+            self.track(
+                assignment.instance,
+                TrackedAssignment {
+                    counts_as_load,
+                    ..tracked
+                },
+            );
+        }
+    }
+
+    /// Ends the cooldowns that have expired.
+    pub fn expire_cooldowns(&mut self, now: Instant) {
+        self.cooldowns.remove_expired(now);
+    }
+
+    /// Returns when the earliest cooldown expires.
+    pub fn next_cooldown_expiry(&self) -> Option<Instant> {
+        self.cooldowns.next_expiry()
+    }
+
+    /// Returns the time until a rate limit allows more ready work to start.
+    pub fn rate_wait(&self) -> Option<Duration> {
+        self.selector.rate_wait_ms().map(Duration::from_millis)
+    }
+
+    /// Returns whether the last selection stopped early, before it had examined all ready work.
+    pub fn was_truncated(&self) -> bool {
+        self.selector.was_truncated()
+    }
+}
+
+fn tracked_assignment(picked: SelectedWork, token: Token) -> TrackedAssignment {
+    TrackedAssignment {
+        engine: picked.item.engine,
+        token,
+        chunk: picked.item.chunk,
+        type_name: picked.type_name,
+        load_kind: picked.load_kind,
+        counts_as_load: picked.counts_as_load,
+        selected_at: Some(picked.selected_at),
+    }
+}
+
+fn is_assignment_active(machine: &StateMachine, instance: InstanceId, token: Token) -> bool {
+    let instance = machine.instance(instance);
+    let assignment = instance.and_then(|instance| instance.row.assignment.as_deref());
+    assignment.is_some_and(|assignment| assignment.token == token && !assignment.lost)
+}

@@ -1,0 +1,76 @@
+//! Finds the dependents that must be deleted before an object can be replaced.
+
+use std::sync::Arc;
+
+use anneal_definition::Evaluator;
+use anneal_provider::{CallContext, Registry};
+use anneal_resource::along::{ReplacementCascade, may_cascade};
+use anneal_statemachine::command::ActionResult;
+use anneal_statemachine::id::{InstanceId, StackId, Text};
+use anneal_store::replica::Replica;
+
+use super::executor::Executor;
+use super::outcome;
+
+/// Asks the providers which dependents are replaced along with the named resource. The planner
+/// supplies this function. It blocks, and returns a message if the answer cannot be determined now.
+pub type ReplacedAlong =
+    fn(&dyn Evaluator, &Registry, &Replica, StackId, &Text) -> Result<ReplacementCascade, String>;
+
+/// Adds the affected dependents to a `NeedsReplace` result. Other results are returned unchanged.
+pub(super) async fn add_dependents(
+    shared: &Executor,
+    ctx: &CallContext,
+    (stack, instance): (StackId, InstanceId),
+    mut result: ActionResult,
+) -> ActionResult {
+    let ActionResult::NeedsReplace {
+        may_share_name,
+        cascade: along,
+        ..
+    } = &mut result
+    else {
+        return result;
+    };
+    let replica = shared.replica.clone();
+    if !replica.read(|state| may_cascade(state, instance, *may_share_name)) {
+        return result;
+    }
+    let registry = Arc::clone(&shared.env.registry);
+    let replaced_along = shared.env.replaced_along;
+    let evaluator = Arc::clone(&shared.env.evaluator);
+    let name = ctx.resource.clone();
+    let planning = tokio::task::spawn_blocking(move || {
+        replaced_along(&*evaluator, &registry, &replica, stack, &name)
+    });
+    let found = tokio::select! {
+        found = planning => found.unwrap_or_else(|error| Err(error.to_string())),
+        reason = super::call::wait_for_abort(ctx) => Err(reason.to_owned()),
+    };
+    let found = match found {
+        Ok(found) => found,
+        Err(reason) => {
+            return outcome::transient_failure(format!(
+                "the resource must be replaced, but the dependents to delete first could not \
+                 be determined: {reason}"
+            ));
+        }
+    };
+    match found.create_first {
+        Some(dependent) if found.forces_delete_first => {
+            return outcome::permanent_failure(format!(
+                "the resource must be deleted before it is replaced, but {dependent} depends \
+                 on it and must stay until its own replacement exists. Use the same \
+                 replacement_policy for both resources"
+            ));
+        }
+        // The dependent's policy propagates to its dependencies, like Terraform's
+        // `create_before_destroy`.
+        Some(_) => *may_share_name = false,
+        None => {}
+    }
+    // Report the dependents even if they are not deleted first, because some of them may be
+    // protected.
+    *along = found.instances;
+    result
+}

@@ -1,0 +1,485 @@
+//! Executes assigned actions, either individually or as the sequential steps of a chunk.
+//!
+//! The steps of a chunk do not wait for each other's results to be committed. Each step is checked
+//! against the replica just before its call. A step that cannot start is declined, as are the steps
+//! that depend on it.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex};
+use std::time::Instant;
+
+use anneal_failpoint::{self as failpoint, Failpoint};
+use anneal_provider::{BootTime, Progress};
+use anneal_statemachine::StateMachine;
+use anneal_statemachine::command::{ActionResult, ReportItem, ReportedObject, ReportedScope};
+use anneal_statemachine::id::{InstanceId, Text, Token};
+use anneal_statemachine::row::Action;
+use anneal_statemachine::view::AssignmentView;
+use anneal_store::{
+    codec,
+    replica::{COMMAND_BYTES, Replica, Rows},
+};
+use anneal_telemetry::metrics::{ActionLabels, METRICS};
+use prost::Message;
+use tokio_util::sync::CancellationToken;
+
+use super::call::{self, try_call_now};
+use super::definitions::DefinitionCache;
+use super::id_scope::{Scopes, spare_shared_object};
+use super::ledger::AssignedAction;
+use super::preflight::{self, ActionSnapshot, ChunkProgress, DeclineReason};
+use super::progress::{CallProgress, WaitTracker};
+use super::request::{PreparedAction, ProviderEnv, ProviderRequest};
+use super::traced::TracedAction;
+use super::{cascade, handover, outcome, takeover};
+use crate::lease::Engine;
+
+/// State shared by all actions running on this engine.
+pub(super) struct Executor {
+    pub(super) replica: Replica,
+    pub(super) engine: Arc<Engine>,
+    pub(super) env: ProviderEnv,
+    definitions: Mutex<DefinitionCache>,
+    running: Mutex<BTreeMap<InstanceId, RunningCall>>,
+}
+
+/// A provider call in progress.
+pub(super) struct RunningCall {
+    pub(super) token: Token,
+    cancel: CancellationToken,
+    /// Whether the operator can cancel the call.
+    cancellable: bool,
+    /// Whether interrupting the call is harmless, so that it can be cancelled automatically.
+    cancels_safely: bool,
+}
+
+/// The result of preparing one step.
+enum PreparedStep {
+    /// The assignment has ended, so no result is reported.
+    Dropped,
+    Finished(ActionResult),
+    Call(Box<ProviderRequest>),
+}
+
+impl Executor {
+    pub(super) fn new(replica: Replica, engine: Arc<Engine>, env: ProviderEnv) -> Self {
+        Self {
+            replica,
+            engine,
+            env,
+            definitions: Mutex::default(),
+            running: Mutex::default(),
+        }
+    }
+
+    /// Runs the leading actions that complete without blocking. Returns the remaining actions,
+    /// which must be passed to `run_chunk`.
+    pub(super) fn run_inline(
+        &self,
+        mut actions: VecDeque<AssignedAction>,
+        chunk: &mut ChunkProgress,
+    ) -> VecDeque<AssignedAction> {
+        while let Some(action) = actions.front() {
+            if !action.is_inline || !self.engine.holds_lease() {
+                break;
+            }
+            let result = match self.prepare(action, chunk) {
+                PreparedStep::Dropped => None,
+                PreparedStep::Finished(result) => Some(result),
+                PreparedStep::Call(request) => {
+                    let ctx = self.context(&request, CancellationToken::new(), None);
+                    if !ctx.may_act() {
+                        break;
+                    }
+                    match try_call_now(&*request.provider, &ctx, request.operation()) {
+                        Some(response) => Some(self.finish_step(*request, response, chunk, None)),
+                        None => break,
+                    }
+                }
+            };
+            if let Some(action) = actions.pop_front()
+                && let Some(result) = result
+            {
+                self.report(&action, result, ReportedScope::default());
+            }
+        }
+        actions
+    }
+
+    /// Runs `actions` sequentially.
+    pub(super) async fn run_chunk(
+        self: Arc<Self>,
+        actions: VecDeque<AssignedAction>,
+        mut chunk: ChunkProgress,
+    ) {
+        for action in actions {
+            if !self.wait_for_lease(&action).await {
+                return;
+            }
+            match self.prepare(&action, &chunk) {
+                PreparedStep::Dropped => {}
+                PreparedStep::Finished(result) => {
+                    self.report(&action, result, ReportedScope::default())
+                }
+                PreparedStep::Call(request) => {
+                    // Hold the guard until the result is queued, so that shutdown waits for both
+                    // the call and its report.
+                    let guard = CallGuard::begin(&self, &request);
+                    let mut scopes = Scopes::before_call(&self.replica, &request);
+                    let result = self
+                        .call_provider(*request, &guard, &mut scopes, &mut chunk)
+                        .await;
+                    let scope = scopes.for_report(&result);
+                    self.report(&action, result, scope);
+                }
+            }
+        }
+    }
+
+    async fn call_provider(
+        &self,
+        request: ProviderRequest,
+        guard: &CallGuard<'_>,
+        scopes: &mut Scopes,
+        chunk: &mut ChunkProgress,
+    ) -> ActionResult {
+        let progress = Arc::new(CallProgress::new(
+            Arc::clone(&self.engine),
+            request.snapshot.assignment.clone(),
+            Arc::clone(&guard.wait_tracker),
+            scopes.clone(),
+        ));
+        let ctx = self.context(&request, guard.cancel.clone(), Some(progress.clone()));
+        if !ctx.may_act() {
+            return outcome::declined(DeclineReason::Expired.to_string());
+        }
+        // Check again: a cancellation between the preflight check and the call's registration would
+        // otherwise be missed.
+        if self.is_revoked(&request) {
+            return outcome::declined(DeclineReason::Revoked.to_string());
+        }
+        if let Some(spared) = spare_shared_object(&self.replica, &request) {
+            chunk.done.insert(request.snapshot.assignment.instance);
+            return spared;
+        }
+        let operation = match takeover::check(self, &request, scopes, &ctx).await {
+            Ok(operation) => operation,
+            Err(refused) => return refused,
+        };
+        failpoint::pass(Failpoint::CallBegins);
+        let traced = TracedAction::begin(&request.snapshot);
+        let started_at = Instant::now();
+        let response = handover::call(self, &ctx, &request, operation).await;
+        failpoint::pass(Failpoint::CallEnded);
+        scopes.after_call(&request, &response);
+        let elapsed = started_at.elapsed();
+        let r#type = request.snapshot.assignment.type_name.to_string();
+        let action = request.snapshot.assignment.action.to_string();
+        let remarks = progress.remarks(&request);
+        let subject = (
+            request.snapshot.assignment.stack,
+            request.snapshot.assignment.instance,
+        );
+        let result = self.finish_step(
+            request,
+            response,
+            chunk,
+            progress.take_physical_id().as_deref(),
+        );
+        let mut result = cascade::add_dependents(self, &ctx, subject, result).await;
+        let labels = ActionLabels {
+            r#type,
+            action,
+            result: result_label(&result).replace(' ', "_"),
+        };
+        METRICS.record_action(labels, elapsed);
+        traced.end(&result);
+        if let ActionResult::Done(done) = &mut result {
+            done.remark = remarks;
+        }
+        result
+    }
+
+    fn finish_step(
+        &self,
+        request: ProviderRequest,
+        response: call::ProviderResponse,
+        chunk: &mut ChunkProgress,
+        reported_id: Option<&str>,
+    ) -> ActionResult {
+        let (instance, action) = (
+            request.snapshot.assignment.instance,
+            request.snapshot.assignment.action,
+        );
+        let name = request.snapshot.assignment.name.clone();
+        let mut result = request.into_result(response);
+        match &mut result {
+            // The instance is waiting for signals, so dependent steps must not start.
+            ActionResult::Done(ReportedObject {
+                signal_wait: Some(_),
+                ..
+            }) => {}
+            ActionResult::Done(done) if action != Action::Delete => {
+                chunk.done.insert(instance);
+                chunk.produced.add(name, done.values.clone());
+            }
+            ActionResult::Done(_) | ActionResult::Gone => {
+                chunk.done.insert(instance);
+            }
+            ActionResult::Indeterminate { physical_id, .. } if physical_id.is_none() => {
+                *physical_id = reported_id.map(Text::from);
+            }
+            ActionResult::Failed(failed)
+                if !failed.before_effect && failed.physical_id.is_none() =>
+            {
+                failed.physical_id = reported_id.map(Text::from);
+            }
+            _ => {}
+        }
+        result
+    }
+
+    /// Waits until the engine holds a lease. Returns `false` if the incarnation that received the
+    /// assignment has ended.
+    async fn wait_for_lease(&self, action: &AssignedAction) -> bool {
+        let mut end = self.engine.lease_end();
+        loop {
+            if *self.engine.incarnation().borrow() != Some(action.assignment.engine) {
+                return false;
+            }
+            if self.engine.holds_lease() {
+                return true;
+            }
+            end.mark_unchanged();
+            if self.engine.holds_lease() {
+                return true;
+            }
+            if end.changed().await.is_err() {
+                return false;
+            }
+        }
+    }
+
+    fn prepare(&self, action: &AssignedAction, chunk: &ChunkProgress) -> PreparedStep {
+        if *self.engine.draining().borrow() && action.assignment.action != Action::Probe {
+            return PreparedStep::Finished(outcome::declined(DeclineReason::Draining.to_string()));
+        }
+        match self.try_prepare(action, chunk) {
+            Ok(Ok(PreparedAction::Call(request))) => PreparedStep::Call(request),
+            Ok(Ok(PreparedAction::Finished(result))) => PreparedStep::Finished(result),
+            Ok(Err(DeclineReason::AssignmentEnded)) => PreparedStep::Dropped,
+            Ok(Err(reason)) => PreparedStep::Finished(outcome::declined(reason.to_string())),
+            // A storage failure is fatal for the member. Decline all actions until the member has
+            // stopped.
+            Err(error) => {
+                anneal_telemetry::error!(instance = %action.assignment.instance, %error, "failed to read from storage");
+                PreparedStep::Finished(outcome::declined(format!(
+                    "this member cannot read its storage: {error}"
+                )))
+            }
+        }
+    }
+
+    fn try_prepare(
+        &self,
+        action: &AssignedAction,
+        chunk: &ChunkProgress,
+    ) -> std::io::Result<Result<PreparedAction, DeclineReason>> {
+        let reader = self.replica.rows();
+        let newest = reader.newest();
+        let definition = lock(&self.definitions).get(&newest, action.assignment.definition)?;
+        let Some(definition) = definition else {
+            return Ok(Err(DeclineReason::NoDefinition));
+        };
+        let references = &definition.references;
+        let gather = |machine: &StateMachine| {
+            preflight::check_and_snapshot(machine, action, references, chunk)
+        };
+        let env = &self.env;
+        let finish = |facts: Result<ActionSnapshot, DeclineReason>, rows: &Rows<'_>| match facts {
+            Ok(facts) => {
+                let definition = Arc::clone(&definition);
+                ProviderRequest::prepare(env, rows, definition, facts, chunk).map(Ok)
+            }
+            Err(reason) => Ok(Err(reason)),
+        };
+        if references.is_empty() {
+            return finish(self.replica.read(gather), &newest);
+        }
+        // Read memory and storage consistently, so that the values belong to the instances in the
+        // snapshot.
+        self.replica.read_then(gather, finish)
+    }
+
+    fn context(
+        &self,
+        request: &ProviderRequest,
+        cancel: CancellationToken,
+        call_progress: Option<Arc<CallProgress>>,
+    ) -> anneal_provider::CallContext {
+        let not_after = self
+            .engine
+            .to_boot_time(request.snapshot.assignment.not_after_ms);
+        // Without a lease, state time cannot be converted. Use a deadline in the past to prevent
+        // the call.
+        let not_after = not_after.unwrap_or(BootTime { boot_ms: 0 });
+        let progress = call_progress.map(|call_progress| call_progress as Arc<dyn Progress>);
+        request.context(&self.env, not_after, cancel, progress)
+    }
+
+    fn report(&self, assigned: &AssignedAction, result: ActionResult, scope: ReportedScope) {
+        anneal_telemetry::debug!(
+            instance = %assigned.assignment.instance,
+            token = %assigned.assignment.token,
+            action = %assigned.assignment.action,
+            result = result_label(&result),
+            "action finished"
+        );
+        queue_report(&self.engine, &assigned.assignment, result, scope);
+    }
+
+    /// Cancels the running calls that match `predicate`.
+    pub(super) fn cancel(&self, predicate: impl Fn(InstanceId, &RunningCall) -> bool) {
+        for (instance, running) in &*lock(&self.running) {
+            if predicate(*instance, running) {
+                running.cancel.cancel();
+            }
+        }
+    }
+
+    /// Cancels the calls that the operator cancelled, and superseded calls that are safe to
+    /// interrupt. All other calls run to completion, because a half-finished migration is worse
+    /// than an unnecessary one.
+    pub(super) fn cancel_superseded(&self) {
+        let running: Vec<(InstanceId, Token, bool)> = lock(&self.running)
+            .iter()
+            .filter(|(_, call)| call.cancellable || call.cancels_safely)
+            .filter(|(_, call)| !call.cancel.is_cancelled())
+            .map(|(instance, call)| (*instance, call.token, call.cancels_safely))
+            .collect();
+        if running.is_empty() {
+            return;
+        }
+        let over: Vec<(InstanceId, Token)> = self.replica.read(|machine| {
+            let is_over = |(instance, _, cancels_safely): &(InstanceId, Token, bool)| {
+                machine.assignment(*instance).is_none_or(|assignment| {
+                    assignment.cancel || (*cancels_safely && assignment.superseded)
+                })
+            };
+            let over = running.into_iter().filter(is_over);
+            over.map(|(instance, token, _)| (instance, token)).collect()
+        });
+        if !over.is_empty() {
+            self.cancel(|instance, call| over.contains(&(instance, call.token)));
+        }
+    }
+
+    /// Returns whether the request's assignment has ended, or was revoked or cancelled, since the
+    /// request was prepared.
+    fn is_revoked(&self, request: &ProviderRequest) -> bool {
+        let (instance, token) = (
+            request.snapshot.assignment.instance,
+            request.snapshot.assignment.token,
+        );
+        self.replica.read(|machine| {
+            machine.assignment(instance).is_none_or(|now| {
+                now.token != token || now.revoked || (now.cancel && now.action != Action::Probe)
+            })
+        })
+    }
+}
+
+/// Guard that registers a call as running until dropped.
+struct CallGuard<'a> {
+    shared: &'a Executor,
+    instance: InstanceId,
+    token: Token,
+    cancel: CancellationToken,
+    wait_tracker: Arc<WaitTracker>,
+}
+
+impl<'a> CallGuard<'a> {
+    fn begin(shared: &'a Executor, request: &ProviderRequest) -> Self {
+        let (instance, token) = (
+            request.snapshot.assignment.instance,
+            request.snapshot.assignment.token,
+        );
+        let cancel = CancellationToken::new();
+        let running = RunningCall {
+            token,
+            cancel: cancel.clone(),
+            cancellable: request.snapshot.traits.cancellable,
+            cancels_safely: request.cancels_safely(),
+        };
+        lock(&shared.running).insert(instance, running);
+        shared.engine.call_started();
+        Self {
+            shared,
+            instance,
+            token,
+            cancel,
+            wait_tracker: Arc::new(WaitTracker::new(Arc::clone(&shared.engine))),
+        }
+    }
+}
+
+impl Drop for CallGuard<'_> {
+    fn drop(&mut self) {
+        let mut running = lock(&self.shared.running);
+        if running
+            .get(&self.instance)
+            .is_some_and(|running| running.token == self.token)
+        {
+            running.remove(&self.instance);
+        }
+        drop(running);
+        // Stop any background work that the provider started for this call.
+        self.cancel.cancel();
+        self.wait_tracker.end();
+        self.shared.engine.call_ended();
+    }
+}
+
+/// Maximum size of an encoded report. The report must fit into a log entry along with any smaller
+/// reports batched before it.
+const MAX_REPORT_BYTES: usize = COMMAND_BYTES - (4 << 20);
+
+/// Encodes a result and queues it for the leader.
+pub(super) fn queue_report(
+    engine: &Engine,
+    assignment: &AssignmentView,
+    result: ActionResult,
+    id_scope: ReportedScope,
+) {
+    let mut item = ReportItem {
+        instance: assignment.instance,
+        token: assignment.token,
+        engine: assignment.engine,
+        result,
+        id_scope,
+    };
+    let mut report = codec::report(&item).encode_to_vec();
+    if report.len() > MAX_REPORT_BYTES {
+        item.result = outcome::too_large(item.result, report.len());
+        report = codec::report(&item).encode_to_vec();
+    }
+    engine.report(assignment.stack, report.into());
+}
+
+pub(super) fn result_label(result: &ActionResult) -> &'static str {
+    match result {
+        ActionResult::Done(_) => "done",
+        ActionResult::NeedsReplace { .. } => "needs replacement",
+        ActionResult::Declined { .. } => "declined",
+        ActionResult::Failed(_) => "failed",
+        ActionResult::Indeterminate { .. } => "no verdict",
+        ActionResult::Probed(_) => "looked",
+        ActionResult::Gone => "gone",
+        ActionResult::Conflict { .. } => "conflict",
+        ActionResult::LatePhysicalId { .. } => "late physical id",
+    }
+}
+
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    mutex.lock().expect("mutex is not poisoned")
+}

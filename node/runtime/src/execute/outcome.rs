@@ -1,0 +1,408 @@
+//! Converts provider responses into the state machine's `ActionResult`.
+//!
+//! Any ambiguous response is reported as an unknown outcome, which causes the instance to be
+//! probed. A probe costs one read, whereas a wrong assumption could orphan an object.
+
+use std::collections::BTreeSet;
+
+use anneal_provider::{
+    Applied, Failure, FailureClass, FailureEffect, ObjectState, Observed, TypeSchema,
+};
+use anneal_resource::{
+    secrets::{Secrets, contains_secret, masked},
+    values::reported_value,
+};
+use anneal_statemachine::command::{
+    ActionResult, ErrorClass, Failure as Failed, Input, PartialObject, ProbeResult, ReportedObject,
+    SignalWait, Value,
+};
+use bytes::Bytes;
+
+/// The inputs of an action, which are reported along with the provider's response.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ActionInputs {
+    /// The evaluated properties, in canonical form.
+    pub(crate) properties: Option<Bytes>,
+    /// Digests of the values that the definition references.
+    pub(crate) inputs: Vec<Input>,
+    /// Secrets to redact from the response.
+    pub(crate) secrets: Secrets,
+}
+
+/// Converts the response to a create, update or delete.
+pub(crate) fn from_apply(
+    schema: &TypeSchema,
+    used: ActionInputs,
+    response: Result<Applied, Failure>,
+) -> ActionResult {
+    match response.map_err(|failure| redact_failure(failure, &used.secrets)) {
+        Ok(Applied::Done(object)) => {
+            let secrets = used.secrets.clone();
+            ActionResult::Done(reported_object(schema, object, Some(used), &secrets))
+        }
+        Ok(Applied::Waits {
+            made: object,
+            longest,
+        }) => {
+            let secrets = used.secrets.clone();
+            let millis =
+                |time: std::time::Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+            ActionResult::Done(ReportedObject {
+                signal_wait: Some(SignalWait {
+                    timeout_ms: longest.map(millis),
+                }),
+                ..reported_object(schema, object, Some(used), &secrets)
+            })
+        }
+        Ok(Applied::Deleted) => ActionResult::Done(ReportedObject::default()),
+        Ok(Applied::NeedsReplace { because }) => {
+            let paths: Vec<String> = because.iter().map(ToString::to_string).collect();
+            ActionResult::NeedsReplace {
+                reason: paths.join(", ").into(),
+                may_share_name: must_delete_first(schema, &used),
+                cascade: Vec::new(),
+            }
+        }
+        Ok(Applied::Gone) => ActionResult::Gone,
+        Ok(Applied::Conflict {
+            physical_id,
+            message,
+        }) => ActionResult::Conflict {
+            message: masked(message, &used.secrets.texts).into(),
+            physical_id: Some(physical_id.into()),
+        },
+        Err(failure) => from_failure(schema, &used.secrets, failure),
+    }
+}
+
+/// The state that a probe compares the object against, along with the secrets to redact.
+#[derive(Clone, Debug)]
+pub(crate) enum ProbeTarget {
+    /// No action was lost, so the object is compared with its last applied state.
+    LastApplied(Secrets),
+    /// The target of a lost action.
+    LostAction(ActionInputs),
+    /// The target of the lost action can no longer be reconstructed.
+    Unknown(Secrets),
+}
+
+/// Converts the response to a probe.
+pub(crate) fn from_probe(
+    schema: &TypeSchema,
+    target: ProbeTarget,
+    response: Result<Observed, Failure>,
+) -> ActionResult {
+    let (used, secrets, known) = match target {
+        ProbeTarget::LastApplied(secrets) => (None, secrets, true),
+        ProbeTarget::LostAction(used) => (Some(used.clone()), used.secrets, true),
+        ProbeTarget::Unknown(secrets) => (None, secrets, false),
+    };
+    let response = response.map_err(|failure| redact_failure(failure, &secrets));
+    match response {
+        Ok(Observed::Absent { .. }) => ActionResult::Probed(ProbeResult::Absent),
+        Ok(Observed::Present(found)) if found.as_aimed && known => ActionResult::Probed(
+            ProbeResult::MatchesTarget(reported_object(schema, found.made, used, &secrets)),
+        ),
+        // Without the target's inputs, the object's fingerprint is unknown. A subsequent update
+        // establishes it.
+        Ok(Observed::Present(found)) => ActionResult::Probed(ProbeResult::Differs(
+            reported_object(schema, found.made, None, &secrets),
+        )),
+        Err(failure) if failure.verdict == FailureEffect::CannotTell => {
+            ActionResult::Probed(ProbeResult::Inconclusive {
+                message: failure.message.into(),
+            })
+        }
+        Err(failure) => from_failure(schema, &secrets, failure),
+    }
+}
+
+/// Returns whether the old object must be deleted before its replacement can be created.
+fn must_delete_first(schema: &TypeSchema, used: &ActionInputs) -> bool {
+    let properties = used.properties.as_deref().unwrap_or(b"{}");
+    let properties = serde_json::from_slice(properties).unwrap_or_default();
+    schema.deletes_before_create(&properties)
+}
+
+/// Converts the result of a repeated import into a probe result. An import whose outcome is unknown
+/// is probed by repeating it, and a permanent failure counts as absent.
+pub(crate) fn import_as_probe(ended: ActionResult) -> ActionResult {
+    match ended {
+        ActionResult::Done(done) => ActionResult::Probed(ProbeResult::Differs(done)),
+        ActionResult::Failed(failed) if failed.class == ErrorClass::Permanent => {
+            ActionResult::Probed(ProbeResult::Absent)
+        }
+        other => other,
+    }
+}
+
+/// Returns the result for a call whose outcome is unknown.
+pub(crate) fn indeterminate(message: impl Into<String>, physical_id: Option<&str>) -> ActionResult {
+    ActionResult::Indeterminate {
+        message: message.into().into(),
+        physical_id: physical_id.map(Into::into),
+    }
+}
+
+/// Replaces a result that is too large for the log with a permanent failure. The object exists, but
+/// cannot be used.
+pub(crate) fn too_large(result: ActionResult, bytes: usize) -> ActionResult {
+    let physical_id = match result {
+        ActionResult::Done(done)
+        | ActionResult::Probed(ProbeResult::MatchesTarget(done) | ProbeResult::Differs(done)) => {
+            done.physical_id
+        }
+        _ => None,
+    };
+    ActionResult::Failed(Failed {
+        class: ErrorClass::Permanent,
+        before_effect: false,
+        partially_applied: true,
+        message: format!(
+            "the provider's result is {} MiB, which is too large to store",
+            bytes >> 20
+        )
+        .into(),
+        retry_after_ms: None,
+        partial_object: None,
+        physical_id: physical_id.filter(|id| id.len() < MAX_REPORTED_ID_BYTES),
+    })
+}
+
+/// Maximum length of the physical id that is retained from an oversized result.
+const MAX_REPORTED_ID_BYTES: usize = 4_096;
+
+/// Returns the result for an action that was not started.
+pub(crate) fn declined(reason: impl Into<String>) -> ActionResult {
+    ActionResult::Declined {
+        reason: reason.into().into(),
+    }
+}
+
+/// Returns a result that requests a replacement whose name does not conflict with the existing
+/// object.
+pub(super) fn needs_replacement(because: &str) -> ActionResult {
+    ActionResult::NeedsReplace {
+        reason: because.into(),
+        may_share_name: false,
+        cascade: Vec::new(),
+    }
+}
+
+/// Returns a permanent failure that had no side effects, such as an invalid definition.
+pub(super) fn permanent_failure(message: String) -> ActionResult {
+    failure_before_effect(ErrorClass::Permanent, message)
+}
+
+/// Returns a transient failure that had no side effects.
+pub(super) fn transient_failure(message: String) -> ActionResult {
+    failure_before_effect(ErrorClass::Transient, message)
+}
+
+fn failure_before_effect(class: ErrorClass, message: String) -> ActionResult {
+    ActionResult::Failed(Failed {
+        class,
+        before_effect: true,
+        partially_applied: false,
+        message: message.into(),
+        retry_after_ms: None,
+        physical_id: None,
+        partial_object: None,
+    })
+}
+
+/// Redacts a failure message, which may quote the provider's input.
+fn redact_failure(failure: Failure, secrets: &Secrets) -> Failure {
+    Failure {
+        message: masked(failure.message, &secrets.texts),
+        ..failure
+    }
+}
+
+fn from_failure(schema: &TypeSchema, secrets: &Secrets, failure: Failure) -> ActionResult {
+    let retry_after_ms = failure
+        .retry_after
+        .map(|wait| u64::try_from(wait.as_millis()).unwrap_or(u64::MAX));
+    let (before_effect, left) = match failure.verdict {
+        // Only `Failed` can carry a retry delay, so use it even though the outcome is unknown.
+        FailureEffect::Unknown if retry_after_ms.is_some() => (false, None),
+        FailureEffect::Unknown | FailureEffect::CannotTell => {
+            return indeterminate(failure.message, None);
+        }
+        FailureEffect::NothingDone if failure.class == FailureClass::Aborted => {
+            return declined(failure.message);
+        }
+        FailureEffect::NothingDone => (true, None),
+        FailureEffect::LeftBehind(object) => (false, Some(object)),
+    };
+    ActionResult::Failed(Failed {
+        class: match failure.class {
+            FailureClass::Transient | FailureClass::Aborted => ErrorClass::Transient,
+            FailureClass::Quota => ErrorClass::Quota,
+            FailureClass::Permanent => ErrorClass::Permanent,
+        },
+        before_effect,
+        partially_applied: left.is_some(),
+        message: failure.message.into(),
+        retry_after_ms,
+        partial_object: left.as_ref().map(|object| {
+            Box::new(PartialObject {
+                values: reported_values(schema, object, secrets),
+                private: object.private.clone(),
+            })
+        }),
+        physical_id: left.map(|object| object.physical_id.into()),
+    })
+}
+
+fn reported_object(
+    schema: &TypeSchema,
+    object: ObjectState,
+    used: Option<ActionInputs>,
+    secrets: &Secrets,
+) -> ReportedObject {
+    let used = used.unwrap_or_default();
+    ReportedObject {
+        values: reported_values(schema, &object, secrets),
+        physical_id: Some(object.physical_id.into()),
+        private: Some(object.private),
+        properties: used.properties,
+        inputs: used.inputs,
+        unhealthy: false,
+        remark: None,
+        signal_wait: None,
+    }
+}
+
+fn reported_values(schema: &TypeSchema, object: &ObjectState, secrets: &Secrets) -> Vec<Value> {
+    let secret: BTreeSet<&str> = schema
+        .attributes
+        .iter()
+        .filter(|attribute| {
+            let computed_from = attribute.computed_from.as_deref();
+            attribute.secret
+                || computed_from.is_some_and(|property| secrets.covers_property(property))
+        })
+        .map(|attribute| attribute.name.as_str())
+        .chain(object.secret_attributes.iter().map(String::as_str))
+        .collect();
+    let reference = object.reference_id.as_ref().unwrap_or(&object.physical_id);
+    // The reference id can itself be secret. For example, the id of a random string is its value.
+    let reference_secret = object.attributes.iter().any(|(name, found)| {
+        secret.contains(name.as_str()) && found.as_str() == Some(reference.as_str())
+    });
+    let reference = serde_json::Value::from(reference.as_str());
+    let reference_secret = reference_secret || contains_secret(&reference, &secrets.texts);
+    let mut values = vec![reported_value(None, &reference, reference_secret)];
+    for (name, found) in &object.attributes {
+        let sensitive = secret.contains(name.as_str()) || contains_secret(found, &secrets.texts);
+        values.push(reported_value(Some(name), found, sensitive));
+    }
+    values
+}
+
+#[cfg(test)]
+mod tests {
+    use anneal_provider::AttributeSchema;
+    use anneal_provider::Kind;
+    use serde_json::json;
+
+    use super::*;
+
+    fn schema() -> TypeSchema {
+        let mut schema = TypeSchema::new("T", "A type.");
+        schema.attributes = vec![AttributeSchema::new("token", Kind::String, "A secret.").secret()];
+        schema
+    }
+
+    #[test]
+    fn partial_create_reports_data_needed_for_delete() {
+        let object = ObjectState {
+            physical_id: "i-1".to_owned(),
+            attributes: [("token".to_owned(), json!("t"))].into_iter().collect(),
+            private: Bytes::from_static(b"how to delete it"),
+            ..ObjectState::default()
+        };
+        let failure = Failure::left_behind(FailureClass::Transient, object, "half-way");
+        let ActionResult::Failed(failed) =
+            from_apply(&schema(), ActionInputs::default(), Err(failure))
+        else {
+            panic!("expected a failure");
+        };
+        assert_eq!(failed.physical_id.as_deref(), Some("i-1"));
+        let left = failed
+            .partial_object
+            .expect("the failure includes the partial object");
+        assert_eq!(left.private, "how to delete it");
+        let named: Vec<_> = left
+            .values
+            .iter()
+            .map(|value| (value.name.as_deref(), value.sensitive))
+            .collect();
+        assert_eq!(named, [(None, false), (Some("token"), true)]);
+    }
+
+    #[test]
+    fn retry_delay_is_reported_for_unknown_outcome() {
+        let wait = std::time::Duration::from_secs(7);
+        let lost = |wait| Failure::unknown_outcome(FailureClass::Transient, "502").after(wait);
+        let ActionResult::Failed(failed) =
+            from_apply(&schema(), ActionInputs::default(), Err(lost(Some(wait))))
+        else {
+            panic!("expected a failure with a retry delay");
+        };
+        assert_eq!(failed.retry_after_ms, Some(7_000));
+        assert!(
+            !failed.before_effect && !failed.partially_applied,
+            "the outcome must remain unknown"
+        );
+        let ended = from_apply(&schema(), ActionInputs::default(), Err(lost(None)));
+        assert!(matches!(ended, ActionResult::Indeterminate { .. }));
+    }
+
+    #[test]
+    fn cannot_tell_is_inconclusive_for_probe_and_unknown_for_apply() {
+        let blind = || Failure::cannot_tell("there is no way to look");
+        let unknown_target = ProbeTarget::Unknown(Secrets::default());
+        let found = from_probe(&schema(), unknown_target, Err(blind()));
+        assert!(
+            matches!(found, ActionResult::Probed(ProbeResult::Inconclusive { message }) if &*message == "there is no way to look")
+        );
+        let ended = from_apply(&schema(), ActionInputs::default(), Err(blind()));
+        assert!(matches!(ended, ActionResult::Indeterminate { .. }));
+    }
+
+    #[test]
+    fn probe_without_target_still_redacts_secrets() {
+        let secrets = || Secrets {
+            texts: vec!["swordfish".to_owned()],
+            at: Vec::new(),
+        };
+        let failure = Failure::unknown_outcome(FailureClass::Transient, "no swordfish here");
+        let failed = from_probe(&schema(), ProbeTarget::Unknown(secrets()), Err(failure));
+        let ActionResult::Indeterminate { message, .. } = failed else {
+            panic!("expected an unknown outcome");
+        };
+        assert_eq!(&*message, "no *** here");
+        let object = ObjectState {
+            physical_id: "i-1".to_owned(),
+            attributes: [("url".to_owned(), json!("x:swordfish@y"))]
+                .into_iter()
+                .collect(),
+            ..ObjectState::default()
+        };
+        let present = || Ok(Observed::present(object.clone(), Vec::new()));
+        let found = from_probe(&schema(), ProbeTarget::Unknown(secrets()), present());
+        let ActionResult::Probed(ProbeResult::Differs(done)) = found else {
+            panic!("expected a present object that differs");
+        };
+        assert!(done.values.iter().any(|value| value.sensitive));
+        // If no action was lost, the expected state is known.
+        let found = from_probe(&schema(), ProbeTarget::LastApplied(secrets()), present());
+        let ActionResult::Probed(ProbeResult::MatchesTarget(done)) = found else {
+            panic!("expected a matching object");
+        };
+        assert!(done.values.iter().any(|value| value.sensitive));
+        assert_eq!((done.properties, done.inputs.len()), (None, 0));
+    }
+}

@@ -1,0 +1,245 @@
+//! Checks, immediately before a provider call, that an assignment may still start, and captures the
+//! state that the call needs.
+//!
+//! This code runs under the replica's lock and reads only a small amount of in-memory state. It
+//! knows nothing about storage, providers or leases.
+
+use std::collections::BTreeSet;
+
+use anneal_resource::values::ChunkValues;
+use anneal_statemachine::StateMachine;
+use anneal_statemachine::command::{ExistingObject, Reference, TypeTraits};
+use anneal_statemachine::digest::Digest;
+use anneal_statemachine::id::{InstanceId, Text};
+use anneal_statemachine::row::{Action, InstanceRow, ObservedState};
+use anneal_statemachine::view::{AssignmentView, Dependencies};
+
+use super::ledger::AssignedAction;
+
+/// The reason why an assigned action was not started.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum DeclineReason {
+    /// The replica no longer contains the assignment, so no result is reported.
+    #[error("the assignment is no longer active")]
+    AssignmentEnded,
+    #[error("the desired state has changed, or the stack is not starting new actions")]
+    Revoked,
+    /// A dependency changed after the assignment, or was never created.
+    #[error("dependency {0} has changed")]
+    DependencyChanged(Text),
+    /// An earlier step in the same chunk did not succeed, or is waiting for a signal.
+    #[error("instance {0}, an earlier step in the same chunk, is not ready")]
+    Predecessor(InstanceId),
+    /// Another instance still depends on the instance to be deleted.
+    #[error("still required by instance {0}")]
+    StillRequired(InstanceId),
+    /// The lease expired, the deadline passed, or the call was cancelled.
+    #[error("the action expired before it could start")]
+    Expired,
+    #[error("the engine is draining")]
+    Draining,
+    #[error("the resource definition is missing from this replica")]
+    NoDefinition,
+    #[error("this engine has no provider for type {0}")]
+    NoProvider(Text),
+}
+
+/// Snapshot of the in-memory state that an action needs, taken just before its call.
+#[derive(Clone, Debug)]
+pub(crate) struct ActionSnapshot {
+    pub(crate) assignment: AssignmentView,
+    pub(crate) namespace: Text,
+    pub(crate) stack_name: Text,
+    /// Trace context of the stack's most recent change.
+    pub(crate) trace: Option<Text>,
+    /// Digest of the stack's parameter values.
+    pub(crate) parameters: Option<Digest>,
+    /// The definition that was last applied to the instance.
+    pub(crate) applied_definition: Digest,
+    /// The resource's current desired definition, or `None` if the resource is no longer declared.
+    pub(crate) desired: Option<Digest>,
+    /// An existing object to import instead of creating a new object.
+    pub(crate) import: Option<ExistingObject>,
+    /// Present if the instance is waiting for signals.
+    pub(crate) signal_wait: Option<AwaitedSignals>,
+    /// Whether in-place updates are forbidden for this resource.
+    pub(crate) no_update: bool,
+    /// Capabilities of the resource type.
+    pub(crate) traits: TypeTraits,
+    /// Whether the instance was left behind by a failed or lost create.
+    pub(crate) tainted: bool,
+    /// For a create that was lost within a chunk before its inputs were recorded, the state of the
+    /// preceding steps.
+    pub(crate) lost_predecessors: Option<LostPredecessors>,
+    /// The instance that provides each referenced value, or `None` if the referenced resource has
+    /// no instance.
+    pub(crate) sources: Vec<(Reference, Option<InstanceId>)>,
+    /// Whether this probe concerns a call that was started on this engine's host, which can
+    /// determine the call's outcome.
+    pub(crate) probes_local_call: bool,
+}
+
+/// The signals that an instance is waiting for.
+#[derive(Clone, Debug)]
+pub(crate) struct AwaitedSignals {
+    /// The instances whose signals are passed to the provider.
+    pub(crate) sources: Box<[InstanceId]>,
+    pub(crate) timed_out: bool,
+}
+
+/// The state of the steps that preceded a lost create in its chunk.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum LostPredecessors {
+    /// A preceding step was never created, so the lost create cannot have been called.
+    NeverCreated,
+    /// The preceding instances, all of which now exist.
+    Present(Box<[InstanceId]>),
+}
+
+/// The results of the steps completed so far in a chunk.
+#[derive(Debug, Default)]
+pub(crate) struct ChunkProgress {
+    /// Attribute values of the completed steps.
+    pub(crate) produced: ChunkValues,
+    /// Instances that were successfully applied or deleted.
+    pub(crate) done: BTreeSet<InstanceId>,
+}
+
+/// Checks that `action` may start now, and returns a snapshot of the state that it needs.
+pub(crate) fn check_and_snapshot(
+    machine: &StateMachine,
+    action: &AssignedAction,
+    references: &[Reference],
+    progress: &ChunkProgress,
+) -> Result<ActionSnapshot, DeclineReason> {
+    let instance = action.assignment.instance;
+    let assignment = machine
+        .assignment(instance)
+        .ok_or(DeclineReason::AssignmentEnded)?;
+    if assignment.token != action.assignment.token || assignment.engine != action.assignment.engine
+    {
+        return Err(DeclineReason::AssignmentEnded);
+    }
+    if assignment.revoked {
+        return Err(DeclineReason::Revoked);
+    }
+    match assignment.action {
+        Action::Create | Action::Update => check_dependencies(machine, instance, progress)?,
+        Action::Delete => check_no_dependents(machine, instance, progress)?,
+        Action::Probe => {}
+    }
+    let row = machine
+        .instance(instance)
+        .ok_or(DeclineReason::AssignmentEnded)?
+        .row;
+    let stack = machine
+        .stack(assignment.stack)
+        .ok_or(DeclineReason::AssignmentEnded)?;
+    let resource = machine
+        .resource(row.resource)
+        .ok_or(DeclineReason::AssignmentEnded)?;
+    let current = resource.current.filter(|current| current.id == instance);
+    let source = |reference: &Reference| {
+        // During an update, the instance depends on both the old and the new instance of a
+        // dependency. Use the current instance.
+        let named = machine.resource_named(assignment.stack, &reference.resource);
+        let named = named.and_then(|named| machine.resource(named));
+        (
+            reference.clone(),
+            named.and_then(|named| Some(named.current?.id)),
+        )
+    };
+    Ok(ActionSnapshot {
+        namespace: stack.row.namespace.clone(),
+        stack_name: stack.row.name.clone(),
+        trace: machine.trace(assignment.stack).cloned(),
+        parameters: stack.row.parameters,
+        applied_definition: row.definition,
+        desired: resource.desired.and_then(|desired| desired.definition),
+        import: current.and(resource.import).cloned(),
+        signal_wait: row.signal_wait.as_deref().map(|awaits| AwaitedSignals {
+            sources: awaits.sources.clone(),
+            timed_out: awaits
+                .until_ms
+                .is_some_and(|until_ms| assignment.since_ms >= until_ms),
+        }),
+        no_update: resource
+            .policy
+            .is_some_and(|policy| policy.restricted.update),
+        traits: row.traits,
+        tainted: row.tainted,
+        lost_predecessors: predecessors_of_lost_create(machine, row),
+        sources: references.iter().map(source).collect(),
+        // Such a probe is only assigned to engines on the host that started the call.
+        probes_local_call: assignment.action == Action::Probe
+            && row
+                .effect
+                .as_ref()
+                .is_some_and(|effect| effect.host.is_some()),
+        assignment: assignment.clone(),
+    })
+}
+
+/// Returns the state of the preceding steps if the instance's create was lost within a chunk. Such
+/// a create has no target fingerprint, which is recorded either at assignment or once all
+/// dependencies have been observed.
+fn predecessors_of_lost_create(
+    machine: &StateMachine,
+    row: &InstanceRow,
+) -> Option<LostPredecessors> {
+    let effect = row.effect.as_ref()?;
+    if effect.action != Action::Create || effect.target_fingerprint.is_some() || row.seen_present {
+        return None;
+    }
+    let required = row.requires.iter();
+    let required = required.filter_map(|id| Some(machine.instance(*id)?.row));
+    let required: Vec<&InstanceRow> = required.collect();
+    // A lost inline instance counts as absent immediately, although later steps may have been
+    // called with its value. Recreating the instance may yield a different value.
+    let never_created = |it: &&InstanceRow| {
+        it.observed == ObservedState::Absent && !it.seen_present && !it.traits.derived_id
+    };
+    if !effect.in_doubt || required.iter().any(never_created) {
+        return Some(LostPredecessors::NeverCreated);
+    }
+    let is_unchanged = |it: &&InstanceRow| {
+        matches!(it.observed, ObservedState::Present { .. })
+            && !(it.traits.derived_id && it.had_lost_call)
+    };
+    let all = required.iter().all(is_unchanged);
+    all.then(|| LostPredecessors::Present(row.requires.clone()))
+}
+
+/// Checks that all dependencies are settled, or were created earlier in this chunk.
+fn check_dependencies(
+    machine: &StateMachine,
+    instance: InstanceId,
+    progress: &ChunkProgress,
+) -> Result<(), DeclineReason> {
+    match machine
+        .dependencies(instance)
+        .ok_or(DeclineReason::AssignmentEnded)?
+    {
+        Dependencies::Settled => Ok(()),
+        Dependencies::InChunk(first) => {
+            match first.iter().find(|first| !progress.done.contains(first)) {
+                Some(missing) => Err(DeclineReason::Predecessor(*missing)),
+                None => Ok(()),
+            }
+        }
+        Dependencies::Changed(name) => Err(DeclineReason::DependencyChanged(name)),
+    }
+}
+
+/// Checks that every instance that depends on `instance` was deleted earlier in this chunk.
+fn check_no_dependents(
+    machine: &StateMachine,
+    instance: InstanceId,
+    progress: &ChunkProgress,
+) -> Result<(), DeclineReason> {
+    let mut dependents = machine.dependent_instances(instance);
+    match dependents.find(|other| !progress.done.contains(other)) {
+        Some(other) => Err(DeclineReason::StillRequired(other)),
+        None => Ok(()),
+    }
+}

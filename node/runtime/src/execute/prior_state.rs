@@ -1,0 +1,53 @@
+//! Loads an instance's stored state for a provider call.
+
+use anneal_provider::Values as Properties;
+use anneal_statemachine::id::InstanceId;
+use anneal_statemachine::row::Action;
+use anneal_store::replica::Rows;
+use bytes::Bytes;
+
+use super::preflight::ActionSnapshot;
+
+/// The properties, attributes and private data last stored for an instance.
+#[derive(Default)]
+pub(super) struct PriorState {
+    pub(super) properties: Option<Properties>,
+    pub(super) attributes: Properties,
+    pub(super) private: Bytes,
+    /// The object was imported, and has not been updated successfully since.
+    pub(super) is_fresh_import: bool,
+}
+
+impl PriorState {
+    pub(super) fn for_action(rows: &Rows<'_>, snapshot: &ActionSnapshot) -> std::io::Result<Self> {
+        let instance = snapshot.assignment.instance;
+        match snapshot.assignment.action {
+            Action::Create => Ok(Self::default()),
+            // Deleting an inline type only removes its record, so the provider needs only the
+            // private data.
+            Action::Delete if snapshot.traits.derived_id => Ok(Self {
+                private: rows.private(instance)?.unwrap_or_default(),
+                ..Self::default()
+            }),
+            Action::Delete | Action::Update | Action::Probe => Self::load(rows, instance),
+        }
+    }
+
+    pub(super) fn load(rows: &Rows<'_>, instance: InstanceId) -> std::io::Result<Self> {
+        let properties = rows.properties(instance)?;
+        let attributes = rows.attributes(instance)?;
+        Ok(Self {
+            is_fresh_import: properties.as_deref() == Some(super::import::NO_PROPERTIES),
+            // Treat unreadable properties as unknown. Providers must handle unknown properties
+            // anyway.
+            properties: properties.and_then(|bytes| serde_json::from_slice(&bytes).ok()),
+            attributes: attributes
+                .into_iter()
+                .filter_map(|(name, row)| {
+                    Some((name.to_string(), serde_json::from_slice(&row.bytes).ok()?))
+                })
+                .collect(),
+            private: rows.private(instance)?.unwrap_or_default(),
+        })
+    }
+}

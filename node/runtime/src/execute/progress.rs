@@ -1,0 +1,106 @@
+//! Receives progress reports from a running provider call: the physical id, the waiting state and
+//! remarks for the user.
+
+use std::sync::{Arc, Mutex};
+
+use anneal_provider::Progress;
+use anneal_statemachine::command::ActionResult;
+use anneal_statemachine::id::Text;
+use anneal_statemachine::view::AssignmentView;
+
+use super::executor::{lock, queue_report};
+use super::id_scope::Scopes;
+use super::request::ProviderRequest;
+use crate::lease::Engine;
+
+/// Keeps the engine's count of waiting calls in sync with the state of one call.
+pub(super) struct WaitTracker {
+    engine: Arc<Engine>,
+    /// Whether the call is waiting, or `None` once the call has ended.
+    is_waiting: Mutex<Option<bool>>,
+}
+
+impl WaitTracker {
+    pub(super) fn new(engine: Arc<Engine>) -> Self {
+        Self {
+            engine,
+            is_waiting: Mutex::new(Some(false)),
+        }
+    }
+
+    fn set(&self, is_waiting: bool) {
+        if let Some(before) = &mut *lock(&self.is_waiting)
+            && *before != is_waiting
+        {
+            *before = is_waiting;
+            self.engine.set_call_waiting(is_waiting);
+        }
+    }
+
+    /// Marks the call as ended. Later updates through remaining references are ignored.
+    pub(super) fn end(&self) {
+        if lock(&self.is_waiting).take() == Some(true) {
+            self.engine.set_call_waiting(false);
+        }
+    }
+}
+
+/// Collects the progress of one provider call. The physical id is reported to the leader as soon as
+/// it is known, so that the object can be found if this engine dies. The id is also retained in
+/// case the call ends with an unknown outcome.
+pub(super) struct CallProgress {
+    engine: Arc<Engine>,
+    assignment: AssignmentView,
+    reported_id: Mutex<Option<String>>,
+    remarks: Mutex<Vec<String>>,
+    wait_tracker: Arc<WaitTracker>,
+    scopes: Scopes,
+}
+
+impl CallProgress {
+    pub(super) fn new(
+        engine: Arc<Engine>,
+        assignment: AssignmentView,
+        wait_tracker: Arc<WaitTracker>,
+        scopes: Scopes,
+    ) -> Self {
+        Self {
+            engine,
+            assignment,
+            reported_id: Mutex::default(),
+            remarks: Mutex::default(),
+            wait_tracker,
+            scopes,
+        }
+    }
+
+    pub(super) fn take_physical_id(&self) -> Option<String> {
+        lock(&self.reported_id).take()
+    }
+
+    /// Returns the call's remarks with the request's secrets redacted.
+    pub(super) fn remarks(&self, request: &ProviderRequest) -> Option<Text> {
+        let remarks = lock(&self.remarks).join("; ");
+        (!remarks.is_empty()).then(|| request.redact(remarks).into())
+    }
+}
+
+impl Progress for CallProgress {
+    fn physical_id(&self, physical_id: &str) {
+        let before = lock(&self.reported_id).replace(physical_id.to_owned());
+        if before.as_deref() != Some(physical_id) {
+            let physical_id = physical_id.into();
+            let result = ActionResult::LatePhysicalId { physical_id };
+            let scope = self.scopes.for_report(&result);
+            queue_report(&self.engine, &self.assignment, result, scope);
+        }
+    }
+
+    fn waiting(&self, waiting: bool) {
+        self.wait_tracker.set(waiting);
+    }
+
+    fn remark(&self, remark: &str) {
+        lock(&self.remarks).push(remark.to_owned());
+    }
+}

@@ -1,0 +1,647 @@
+//! Builds the provider request for an assignment from its definition, referenced values and prior
+//! state.
+//!
+//! This module reads storage. The `preflight` module checks whether the action may start, and the
+//! `call` module performs the call.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use anneal_definition::{EvaluateError, Evaluator, body::external_id};
+use anneal_provider::{
+    ActionKind, Aim, Applied, ApplyRequest, BootTime, CallContext, ImportRequest, LookUpRequest,
+    PartialProperties, Prior, Progress, Provider, ReadRequest, ReceivedSignals, Registry, Seals,
+    Signal, Values as Properties, shown_id,
+};
+use anneal_resource::{
+    config::{self, ResolvedConfig},
+    parameters::read_parameters,
+    refer::read_request,
+    secrets::{Secrets, masked, texts_at, texts_of},
+    values::{ChunkValues, ResolvedValues, StoredValue, UnreadableValue, canonical},
+};
+use anneal_statemachine::command::{ActionResult, ExistingObject, ProbeResult, ReportedObject};
+use anneal_statemachine::digest::fingerprint;
+use anneal_statemachine::row::{Action, DefinitionRow};
+use anneal_store::{cluster_id::id_at_creation, replica::Rows};
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use super::call::{ProviderOperation, ProviderResponse};
+use super::outcome::{self, ActionInputs, ProbeTarget};
+use super::preflight::{ActionSnapshot, ChunkProgress, DeclineReason, LostPredecessors};
+use super::prior_state::PriorState;
+use super::{external, import, nested, signals};
+
+/// The environment shared by all provider calls of an engine.
+#[derive(Clone)]
+pub struct ProviderEnv {
+    /// Computes the properties of a definition.
+    pub evaluator: Arc<dyn Evaluator>,
+    pub registry: Arc<Registry>,
+    /// Identifies this cluster in ownership tags.
+    pub cluster_id: Arc<str>,
+    /// Directory for the records and locks shared by all engines on this host.
+    pub host_dir: Arc<Path>,
+    /// Encrypts the records in `host_dir`.
+    pub seals: Seals,
+    /// The time at which the engine's lease expires.
+    pub lease: watch::Receiver<BootTime>,
+    /// Base URL to which external systems send signals.
+    pub signal_url: Arc<str>,
+    /// Finds the dependents that a replacement affects.
+    pub replaced_along: super::ReplacedAlong,
+}
+
+/// Maximum size of the evaluated properties. Large enough for a scalar of the default maximum size,
+/// and small enough that the report fits into a log entry.
+const MAX_PROPERTIES_BYTES: usize = 20 << 20;
+
+/// A fully prepared request to a provider.
+pub(crate) struct ProviderRequest {
+    pub(crate) snapshot: ActionSnapshot,
+    pub(crate) provider: Arc<dyn Provider>,
+    registry: Arc<Registry>,
+    evaluator: Arc<dyn Evaluator>,
+    definition: Arc<DefinitionRow>,
+    properties: Properties,
+    used: Option<ActionInputs>,
+    /// Secrets to redact when a probe is not given the properties, because they may differ from the
+    /// properties of the lost action.
+    secrets: Secrets,
+    /// For a probe whose original inputs are unknown: the properties that are still certain, and
+    /// the names of the omitted properties.
+    partial_properties: Option<(Properties, Vec<String>)>,
+    config: ResolvedConfig,
+    /// The id of the existing object that this resource references but does not manage.
+    external_id: Option<String>,
+    prior_state: PriorState,
+    /// Signals received so far, if the instance is waiting for signals.
+    signals: Vec<Signal>,
+    /// The id that Heat clients see, if the resource is a nested stack.
+    nested_id: Option<String>,
+}
+
+/// The result of preparing a provider request.
+pub(crate) enum PreparedAction {
+    /// The provider has to be called.
+    Call(Box<ProviderRequest>),
+    /// The action ended without a provider call.
+    Finished(ActionResult),
+}
+
+impl ProviderRequest {
+    /// Prepares the provider request for an action.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if storage cannot be read, in which case the member is about to shut down.
+    pub(crate) fn prepare(
+        env: &ProviderEnv,
+        rows: &Rows<'_>,
+        definition: Arc<DefinitionRow>,
+        snapshot: ActionSnapshot,
+        progress: &ChunkProgress,
+    ) -> std::io::Result<PreparedAction> {
+        let type_name = &definition.type_name;
+        let Some(provider) = env.registry.provider(type_name) else {
+            let reason = DeclineReason::NoProvider(type_name.clone());
+            return Ok(PreparedAction::Finished(outcome::declined(
+                reason.to_string(),
+            )));
+        };
+        let before = PriorState::for_action(rows, &snapshot)?;
+        let signals = signals::read(rows, &snapshot)?;
+        let nested_id = nested::id(&env.cluster_id, rows, &definition, &snapshot)?;
+        let mut request = Self {
+            provider: Arc::clone(provider),
+            registry: Arc::clone(&env.registry),
+            evaluator: Arc::clone(&env.evaluator),
+            properties: Properties::new(),
+            used: None,
+            secrets: Secrets::default(),
+            partial_properties: None,
+            config: ResolvedConfig::default(),
+            external_id: external_id(&definition.body),
+            prior_state: before,
+            signals,
+            nested_id,
+            snapshot,
+            definition,
+        };
+        if let Some(result) = request.protect_external_object(rows)? {
+            return Ok(PreparedAction::Finished(result));
+        }
+        let moved_from = request.moved_from(rows)?;
+        if moved_from.is_some() && request.snapshot.assignment.action == Action::Update {
+            let because = "the location in its provider configuration";
+            return Ok(PreparedAction::Finished(outcome::needs_replacement(
+                because,
+            )));
+        }
+        let applied = moved_from.as_ref().unwrap_or(&*request.definition);
+        let schema = env.registry.schema(&applied.type_name);
+        let parameters = request.snapshot.parameters;
+        match ResolvedConfig::read(rows, schema, &applied.body, parameters)? {
+            Some(configured) => request.config = configured,
+            None => {
+                let reason = "the secrets for the provider configuration are missing";
+                return Ok(PreparedAction::Finished(outcome::declined(reason)));
+            }
+        }
+        let ended = match request.snapshot.assignment.action {
+            Action::Delete => {
+                request.collect_prior_secrets(rows, progress)?;
+                None
+            }
+            Action::Create | Action::Update => request.evaluate(rows, progress)?,
+            Action::Probe => request.prepare_probe(rows, progress)?,
+        };
+        if moved_from.is_some() {
+            // The probe reads the old location, so its result cannot be the target of the lost
+            // update.
+            request.discard_target();
+        }
+        Ok(match ended {
+            Some(result) => PreparedAction::Finished(result),
+            None => PreparedAction::Call(Box::new(request)),
+        })
+    }
+
+    /// Returns the result of an action that would otherwise modify an object referenced through
+    /// `external_id`.
+    fn protect_external_object(&self, rows: &Rows<'_>) -> std::io::Result<Option<ActionResult>> {
+        let snapshot = &self.snapshot;
+        let external_id_of = |digest| {
+            let definition = rows.definition(digest)?;
+            Ok::<_, std::io::Error>(definition.and_then(|it| external_id(&it.body)))
+        };
+        let no_op = || Some(ActionResult::Done(ReportedObject::default()));
+        Ok(match snapshot.assignment.action {
+            Action::Delete if self.external_id.is_some() => no_op(),
+            // The resource may now reference this same object through `external_id`.
+            Action::Delete => match (snapshot.desired, &snapshot.assignment.physical_id) {
+                (Some(desired), Some(id)) if desired != snapshot.assignment.definition => {
+                    let referred = external_id_of(desired)?;
+                    referred
+                        .filter(|it| **it == *shown_id(id))
+                        .and_then(|_| no_op())
+                }
+                _ => None,
+            },
+            Action::Update if snapshot.traits.is_reference() || self.external_id.is_some() => {
+                let before = external_id_of(snapshot.applied_definition)?;
+                (before != self.external_id).then(|| outcome::needs_replacement("external_id"))
+            }
+            _ => None,
+        })
+    }
+
+    /// Returns the previously applied definition if its provider configuration points to a
+    /// different location than the new definition.
+    fn moved_from(&self, rows: &Rows<'_>) -> std::io::Result<Option<DefinitionRow>> {
+        let assignment = &self.snapshot.assignment;
+        let updates = assignment.lost_action.unwrap_or(assignment.action) == Action::Update;
+        let schema = self.registry.schema(&self.definition.type_name);
+        let configured = schema.is_some_and(|schema| schema.source.is_some());
+        if !updates || !configured || self.snapshot.applied_definition == assignment.definition {
+            return Ok(None);
+        }
+        let applied = rows.definition(self.snapshot.applied_definition)?;
+        Ok(applied.filter(|applied| {
+            let before = config::public_config(schema, &applied.body);
+            let now = config::public_config(schema, &self.definition.body);
+            before != now && !self.provider.is_same_place(&before, &now)
+        }))
+    }
+
+    /// Discards the target of the lost action, so that the probe cannot report a match.
+    fn discard_target(&mut self) {
+        if let Some(used) = self.used.take() {
+            self.secrets = used.secrets;
+        }
+        self.partial_properties = None;
+    }
+
+    /// Loads the available values that the definition references.
+    fn values(
+        &self,
+        rows: &Rows<'_>,
+        progress: &ChunkProgress,
+    ) -> std::io::Result<Result<ResolvedValues, UnreadableValue>> {
+        let sources = &self.snapshot.sources;
+        let mut failed = None;
+        let values = ResolvedValues::collect(
+            self.snapshot.assignment.stack.to_string(),
+            &self.definition.references,
+            &progress.produced,
+            |reference| {
+                let (_, source) = sources
+                    .iter()
+                    .find(|(candidate, _)| candidate == reference)?;
+                let stored = rows.attribute((*source)?, reference.attribute.as_ref());
+                Some(
+                    stored
+                        .unwrap_or_else(|error| {
+                            failed = Some(error);
+                            None
+                        })
+                        .map(StoredValue::from),
+                )
+            },
+        );
+        match failed {
+            Some(error) => Err(error),
+            None => Ok(values),
+        }
+    }
+
+    fn evaluate(
+        &mut self,
+        rows: &Rows<'_>,
+        progress: &ChunkProgress,
+    ) -> std::io::Result<Option<ActionResult>> {
+        let values = match self.values(rows, progress)? {
+            Ok(values) => values,
+            Err(unreadable) => return Ok(Some(outcome::permanent_failure(unreadable.to_string()))),
+        };
+        let evaluated = match self.evaluator.evaluate(&self.definition.body, &values) {
+            Ok(evaluated) => evaluated,
+            Err(error @ (EvaluateError::NotKnown(_) | EvaluateError::StackIdNotKnown)) => {
+                return Ok(Some(outcome::declined(error.to_string())));
+            }
+            Err(error) => return Ok(Some(outcome::permanent_failure(error.to_string()))),
+        };
+        let properties = serde_json::Value::Object(evaluated.properties);
+        let bytes = canonical(&properties);
+        if bytes.len() > MAX_PROPERTIES_BYTES {
+            return Ok(Some(outcome::permanent_failure(format!(
+                "the evaluated properties are {} MiB, which exceeds the limit of {} MiB",
+                bytes.len() >> 20,
+                MAX_PROPERTIES_BYTES >> 20
+            ))));
+        }
+        let secrets = self.secrets(rows, &values, &properties, &evaluated.sensitive)?;
+        self.used = Some(ActionInputs {
+            properties: Some(bytes),
+            inputs: values.inputs().to_vec(),
+            secrets,
+        });
+        if let serde_json::Value::Object(properties) = properties {
+            self.properties = properties;
+        }
+        Ok(None)
+    }
+
+    /// Collects the secrets in the stored properties. Probes and deletes pass these properties to
+    /// the provider, so its messages must be redacted.
+    fn collect_prior_secrets(
+        &mut self,
+        rows: &Rows<'_>,
+        progress: &ChunkProgress,
+    ) -> std::io::Result<()> {
+        let Some(applied) = &self.prior_state.properties else {
+            return Ok(());
+        };
+        let Ok(values) = self.values(rows, progress)? else {
+            return Ok(());
+        };
+        if let Ok(evaluated) = self
+            .evaluator
+            .evaluate_partial(&self.definition.body, &values)
+        {
+            let applied = serde_json::Value::Object(applied.clone());
+            let secrets = self.secrets(rows, &values, &applied, &evaluated.sensitive)?;
+            self.used = Some(ActionInputs {
+                secrets,
+                ..ActionInputs::default()
+            });
+        }
+        Ok(())
+    }
+
+    /// Returns the secrets to redact: the values of sensitive properties, and the sensitive
+    /// attributes and hidden parameters from which they may be derived.
+    fn secrets(
+        &self,
+        rows: &Rows<'_>,
+        values: &ResolvedValues,
+        properties: &serde_json::Value,
+        sensitive: &[String],
+    ) -> std::io::Result<Secrets> {
+        if sensitive.is_empty() {
+            return Ok(Secrets::default());
+        }
+        let mut texts = texts_at(properties, sensitive);
+        let mut add = |secret: &serde_json::Value| texts.extend(texts_of(secret));
+        values.sensitive().for_each(&mut add);
+        if let Some(parameters) = self.snapshot.parameters {
+            let stored = rows.blob(parameters)?.unwrap_or_default();
+            // Unreadable parameters cannot have been used in a definition.
+            let parameters = read_parameters(&stored).unwrap_or_default();
+            let hidden = parameters.values().filter(|parameter| parameter.hidden);
+            hidden.for_each(|parameter| add(&parameter.value));
+        }
+        Ok(Secrets {
+            texts,
+            at: sensitive.to_vec(),
+        })
+    }
+
+    /// Prepares a probe. The target of the lost action is known if its inputs can be reconstructed,
+    /// which is verified against the recorded fingerprint.
+    fn prepare_probe(
+        &mut self,
+        rows: &Rows<'_>,
+        progress: &ChunkProgress,
+    ) -> std::io::Result<Option<ActionResult>> {
+        let lost = self.snapshot.assignment.lost_action;
+        if !matches!(lost, Some(Action::Create | Action::Update)) {
+            self.collect_prior_secrets(rows, progress)?;
+            self.secrets = self
+                .used
+                .take()
+                .map(|used| used.secrets)
+                .unwrap_or_default();
+            return Ok(None);
+        }
+        let unknown = self.evaluate(rows, progress)?.is_some();
+        if !unknown && self.import().is_some() {
+            return Ok(None);
+        }
+        let inputs = self.used.as_ref().map_or(&[][..], |used| &used.inputs);
+        let definition = self.snapshot.assignment.definition;
+        let found = fingerprint(definition, &self.definition.references, inputs);
+        let known = match (
+            self.snapshot.assignment.target_fingerprint,
+            &self.snapshot.lost_predecessors,
+        ) {
+            // The target is known if every reference resolves to an instance that the lost create
+            // required.
+            (None, Some(LostPredecessors::Present(required))) => {
+                let mut sources = self.snapshot.sources.iter();
+                sources.all(|(_, source)| source.is_some_and(|source| required.contains(&source)))
+            }
+            (aim, _) => aim == Some(found),
+        };
+        if unknown || !known {
+            self.secrets = self
+                .used
+                .take()
+                .map(|used| used.secrets)
+                .unwrap_or_default();
+            self.partial_properties = self.partial_properties();
+        }
+        Ok(None)
+    }
+
+    /// Returns the properties that contain no references, and the names of the remaining
+    /// properties. Properties without references cannot have changed since the lost action.
+    fn partial_properties(&self) -> Option<(Properties, Vec<String>)> {
+        let stack = self.snapshot.assignment.stack.to_string();
+        let no_values =
+            ResolvedValues::collect(stack, &[], &ChunkValues::default(), |_| None).ok()?;
+        let evaluated = self
+            .evaluator
+            .evaluate_partial(&self.definition.body, &no_values)
+            .ok()?;
+        let top = |pointer: &String| {
+            let name = pointer.split('/').nth(1).unwrap_or_default();
+            name.replace("~1", "/").replace("~0", "~")
+        };
+        let mut left_out: Vec<String> = evaluated.unknown.iter().map(top).collect();
+        left_out.sort();
+        left_out.dedup();
+        let mut properties = evaluated.properties;
+        properties.retain(|name, _| left_out.binary_search(name).is_err());
+        Some((properties, left_out))
+    }
+
+    /// Returns the provider operation for this request.
+    pub(crate) fn operation(&self) -> ProviderOperation<'_> {
+        let type_name = &*self.definition.type_name;
+        let prior = self.prior();
+        if let Some(object) = self.import() {
+            if object.is_leftover() {
+                return ProviderOperation::Adopt(LookUpRequest {
+                    type_name,
+                    properties: Some(&self.properties),
+                });
+            }
+            return ProviderOperation::Import(ImportRequest {
+                type_name,
+                physical_id: &object.physical_id,
+                properties: &self.properties,
+                private: &object.private,
+            });
+        }
+        if let Some(id) = &self.external_id {
+            return ProviderOperation::ReadExternal(read_request(
+                type_name,
+                id,
+                &self.properties,
+                prior,
+            ));
+        }
+        match self.snapshot.assignment.action {
+            Action::Create => ProviderOperation::Apply(ApplyRequest::Create {
+                type_name,
+                properties: &self.properties,
+            }),
+            Action::Update => {
+                let update = ApplyRequest::Update {
+                    type_name,
+                    prior,
+                    properties: &self.properties,
+                    heard: self
+                        .snapshot
+                        .signal_wait
+                        .as_ref()
+                        .map(|awaits| ReceivedSignals {
+                            signals: &self.signals,
+                            time_is_over: awaits.timed_out,
+                        }),
+                };
+                match self.snapshot.no_update {
+                    true => ProviderOperation::ReplaceOnly(update),
+                    false => ProviderOperation::Apply(update),
+                }
+            }
+            Action::Delete => ProviderOperation::Apply(ApplyRequest::Delete {
+                type_name,
+                prior,
+                half_made: self.snapshot.tainted,
+            }),
+            Action::Probe => ProviderOperation::Probe(ReadRequest {
+                type_name,
+                prior,
+                aim: self.snapshot.assignment.lost_action.map(|lost| Aim {
+                    action: action_kind(lost),
+                    properties: self.used.as_ref().map(|_| &self.properties),
+                    certain: self
+                        .partial_properties
+                        .as_ref()
+                        .map(|(properties, left_out)| PartialProperties {
+                            properties,
+                            left_out,
+                        }),
+                }),
+            }),
+        }
+    }
+
+    /// Returns the object to import, also when probing an import whose outcome is unknown.
+    fn import(&self) -> Option<&ExistingObject> {
+        let assignment = &self.snapshot.assignment;
+        let creates = assignment.lost_action.unwrap_or(assignment.action) == Action::Create;
+        let object = self.snapshot.import.as_ref();
+        object.filter(|object| {
+            // An object that was adopted from a lost cluster, or created in its absence, carries
+            // this instance's ownership tag and is probed like any other object.
+            let is_probe = assignment.action == Action::Probe && object.is_leftover();
+            creates && self.used.is_some() && !is_probe
+        })
+    }
+
+    /// Adds an import hint to a conflict, because the user may want this resource to manage the
+    /// existing object.
+    fn add_import_hint(&self, applied: Applied) -> Applied {
+        let Applied::Conflict {
+            physical_id,
+            message,
+        } = applied
+        else {
+            return applied;
+        };
+        let (stack, resource) = (&self.snapshot.stack_name, &self.snapshot.assignment.name);
+        Applied::Conflict {
+            message: format!(
+                "{message}. To import the existing object, run `anneal stack import {stack} \
+                 {resource} {physical_id}`. To adopt all objects of a lost cluster, run \
+                 `anneal up --adopt`"
+            ),
+            physical_id,
+        }
+    }
+
+    fn prior(&self) -> Prior<'_> {
+        Prior {
+            properties: self.prior_state.properties.as_ref(),
+            attributes: Some(&self.prior_state.attributes),
+            physical_id: self.snapshot.assignment.physical_id.as_deref(),
+            private: &self.prior_state.private,
+        }
+    }
+
+    /// Returns whether the call can safely be interrupted.
+    pub(crate) fn cancels_safely(&self) -> bool {
+        let schema = self.registry.schema(&self.definition.type_name);
+        schema.is_some_and(|schema| schema.is_safe_to_cancel(&self.properties))
+    }
+
+    /// Builds the context that is passed to the provider.
+    pub(crate) fn context(
+        &self,
+        env: &ProviderEnv,
+        not_after: BootTime,
+        cancel: CancellationToken,
+        progress: Option<Arc<dyn Progress>>,
+    ) -> CallContext {
+        let cluster = |instance| id_at_creation(&env.cluster_id, instance);
+        let assignment = &self.snapshot.assignment;
+        let (origin, instance, key) = (assignment.origin, assignment.instance, assignment.key);
+        let action = assignment.lost_action.unwrap_or(assignment.action);
+        CallContext {
+            instance_id: format!("{}-{origin}", cluster(origin)),
+            idempotency_key: format!("{}-{instance}-{action}-{key}", cluster(instance)),
+            fencing_token: assignment.token.0,
+            host_bound: self.snapshot.traits.host_bound || self.snapshot.probes_local_call,
+            stack: self.snapshot.stack_name.clone(),
+            resource: assignment.name.clone(),
+            not_after,
+            lease: env.lease.clone(),
+            cancel,
+            host_dir: Arc::clone(&env.host_dir),
+            seals: env.seals.clone(),
+            signal_url: Arc::clone(&env.signal_url),
+            config: Arc::clone(&self.config.config),
+            nested_id: self.nested_id.clone(),
+            progress,
+        }
+    }
+
+    /// Redacts this request's secrets from a provider message.
+    pub(crate) fn redact(&self, text: String) -> String {
+        let used = self.used.iter().flat_map(|used| &used.secrets.texts);
+        let all = used.chain(&self.secrets.texts).chain(&self.config.secrets);
+        masked(text, &all.cloned().collect::<Vec<_>>())
+    }
+
+    /// Converts the provider's response into the action result.
+    pub(crate) fn into_result(mut self, response: ProviderResponse) -> ActionResult {
+        let secrets = self.config.secrets.iter();
+        self.secrets.texts.extend(secrets.clone().cloned());
+        let is_apply = !matches!(response, ProviderResponse::Observed(_));
+        if is_apply || self.used.is_some() {
+            let used = self.used.get_or_insert_default();
+            used.secrets.texts.extend(secrets.cloned());
+        }
+        let schema = self.registry.schema(&self.definition.type_name);
+        let schema = schema.expect("a type with a provider has a schema");
+        match response {
+            ProviderResponse::Imported(applied) => {
+                import::result(schema, &self.snapshot, self.used, applied)
+            }
+            ProviderResponse::Applied(Ok(Applied::NeedsReplace { because }))
+                if self.prior_state.is_fresh_import =>
+            {
+                outcome::permanent_failure(import::not_replaced(&because))
+            }
+            ProviderResponse::Applied(outcome) => {
+                let outcome = outcome.map(|applied| self.add_import_hint(applied));
+                let imports = self.import().is_some();
+                let mut used = self.used.unwrap_or_default();
+                if !imports {
+                    return outcome::from_apply(schema, used, outcome);
+                }
+                // An import does not modify the object. A subsequent update applies the desired
+                // properties.
+                used.properties = None;
+                let ended = outcome::from_apply(schema, used, outcome);
+                match self.snapshot.assignment.action {
+                    Action::Probe => outcome::import_as_probe(ended),
+                    _ => ended,
+                }
+            }
+            ProviderResponse::Observed(outcome) if self.external_id.is_some() => {
+                let id = self.external_id.unwrap_or_default();
+                external::result_from_read(schema, self.used.unwrap_or_default(), &id, outcome)
+            }
+            ProviderResponse::Observed(outcome) => {
+                let target = match self.snapshot.assignment.lost_action {
+                    None => ProbeTarget::LastApplied(self.secrets),
+                    Some(_) => self
+                        .used
+                        .map_or(ProbeTarget::Unknown(self.secrets), ProbeTarget::LostAction),
+                };
+                match outcome::from_probe(schema, target, outcome) {
+                    ActionResult::Probed(ProbeResult::Inconclusive { .. })
+                        if self.snapshot.lost_predecessors
+                            == Some(LostPredecessors::NeverCreated) =>
+                    {
+                        ActionResult::Probed(ProbeResult::Absent)
+                    }
+                    found => found,
+                }
+            }
+        }
+    }
+}
+
+fn action_kind(action: Action) -> ActionKind {
+    match action {
+        Action::Create => ActionKind::Create,
+        Action::Update | Action::Probe => ActionKind::Update,
+        Action::Delete => ActionKind::Delete,
+    }
+}

@@ -1,0 +1,612 @@
+//! The leader's side of drift detection. Schedules reads, sends them to engines and proposes the
+//! differences.
+
+mod persistent_checks;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anneal_proto::engine::v1::{self as proto, from_leader, observation_answer::Found};
+use anneal_proto::log::v1::Observed;
+use anneal_provider::Registry;
+use anneal_statemachine::command::{CommandKind, DriftObservation, ObserveItem};
+use anneal_statemachine::event::EventKind;
+use anneal_statemachine::id::{EngineRef, InstanceId, StackId, Text};
+use anneal_statemachine::view::StackView;
+use anneal_store::{
+    codec,
+    replica::{AppliedChanges, Leadership, ProposeError, Replica},
+};
+use prost::Message;
+use tokio::sync::{broadcast, mpsc, oneshot};
+
+use super::notifications::UNSOLICITED;
+use super::page::{ReadPage, ReadTarget, page};
+use super::schedule::{READS_PER_TURN, ScanSchedule};
+use super::{
+    CheckRequest, DriftReport, DriftedResource, MaskedDifference, ReadFailure, RefreshSettings,
+};
+use crate::budget::{PARTS_PER_TOKEN, TokenBucket};
+use crate::lease::hub::{EngineHub, ReadResponse};
+
+/// Maximum number of outstanding reads across all engines. Batched reads count as a fraction of a
+/// read.
+const MAX_PENDING_READS: usize = 256;
+/// Maximum number of pages scanned before other work is handled.
+const MAX_PAGES: usize = 16;
+/// How long to wait for an engine's response. Longer than the engine's own read timeout.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(40);
+/// How long a check waits for a suitable engine, since a member that has just started has none.
+/// Longer than a lease, after which a lost engine's work has been reassigned.
+const ENGINE_WAIT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Polling interval while a check waits for an engine.
+const ENGINE_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Maximum number of differences per log entry.
+const MAX_ENTRY_ITEMS: usize = 256;
+
+/// A read that was requested from an engine and has no response yet.
+struct PendingRead {
+    resource: Text,
+    deadline: Instant,
+    /// The check that is waiting for this read, or `None` for a background refresh.
+    check: Option<u64>,
+    parts: usize,
+}
+
+/// A drift check in progress.
+struct ActiveCheck {
+    stack: StackId,
+    cursor: Option<Text>,
+    listed: bool,
+    /// Whether the check is waiting for an engine that can read its next page. The wait ends at
+    /// `engine_deadline`.
+    waiting_for_engine: bool,
+    engine_deadline: Instant,
+    pending_reads: usize,
+    report: DriftReport,
+    requester: CheckRequester,
+}
+
+/// The recipient of a check's result.
+enum CheckRequester {
+    /// A caller that is waiting for the result.
+    Caller(oneshot::Sender<DriftReport>),
+    /// The result is stored with the stack. Contains the log index of the entry that started the
+    /// check.
+    Stack(u64),
+}
+
+/// Coordinates drift detection for one leadership.
+pub(super) struct DriftCoordinator {
+    replica: Replica,
+    leadership: Leadership,
+    hub: Arc<EngineHub>,
+    started_at: Instant,
+    schedule: ScanSchedule<StackId, Text>,
+    budget: TokenBucket,
+    /// Types whose providers batch concurrent reads.
+    batched_types: BTreeSet<Text>,
+    pending: BTreeMap<InstanceId, PendingRead>,
+    /// Total cost of the pending reads, in budget parts.
+    pending_parts: usize,
+    checks: BTreeMap<u64, ActiveCheck>,
+    last_check: u64,
+    last_request: u64,
+    last_engine: Option<EngineRef>,
+    differences: VecDeque<ObserveItem>,
+}
+
+impl DriftCoordinator {
+    pub(super) fn new(
+        replica: Replica,
+        leadership: Leadership,
+        hub: Arc<EngineHub>,
+        registry: &Registry,
+        settings: RefreshSettings,
+    ) -> Self {
+        let batched = registry
+            .schemas()
+            .filter(|schema| schema.limits.reads_at_a_time.is_some());
+        Self {
+            replica,
+            leadership,
+            hub,
+            started_at: Instant::now(),
+            schedule: ScanSchedule::default(),
+            budget: TokenBucket::new(settings.reads_per_second, 0),
+            batched_types: batched.map(|schema| schema.name.as_str().into()).collect(),
+            pending: BTreeMap::new(),
+            pending_parts: 0,
+            checks: BTreeMap::new(),
+            last_check: 0,
+            last_request: 0,
+            last_engine: None,
+            differences: VecDeque::new(),
+        }
+    }
+
+    pub(super) async fn run(
+        mut self,
+        mut responses: mpsc::Receiver<ReadResponse>,
+        mut requests: mpsc::Receiver<CheckRequest>,
+    ) -> Result<(), ProposeError> {
+        let mut changes = self.replica.changes();
+        self.sync_all_stacks();
+        loop {
+            self.expire_pending_reads();
+            self.advance_checks();
+            let mut wait = self.advance_scans();
+            if self.checks.values().any(|check| check.waiting_for_engine) {
+                wait = wait.min(ENGINE_POLL_INTERVAL);
+            }
+            self.propose().await?;
+            self.complete_checks().await?;
+            tokio::select! {
+                response = responses.recv() => match response {
+                    Some(response) => self.handle_response(response),
+                    None => return Ok(()),
+                },
+                Some(request) = requests.recv() => {
+                    self.begin_check(request.stack, CheckRequester::Caller(request.reply));
+                }
+                seen = changes.recv() => match seen {
+                    Ok(changes) => self.on_applied(&changes),
+                    Err(broadcast::error::RecvError::Lagged(_)) => self.sync_all_stacks(),
+                    Err(broadcast::error::RecvError::Closed) => return Ok(()),
+                },
+                () = tokio::time::sleep(wait) => {}
+            }
+            while let Ok(response) = responses.try_recv() {
+                self.handle_response(response);
+            }
+        }
+    }
+
+    fn now_ms(&self) -> u64 {
+        u64::try_from(self.started_at.elapsed().as_millis()).unwrap_or(u64::MAX)
+    }
+
+    // Stack tracking
+
+    fn sync_all_stacks(&mut self) {
+        let now: BTreeMap<StackId, u64> = self.replica.read(|machine| {
+            let interval = |stack: StackView<'_>| (stack.id, stack.row.options.observe_interval_ms);
+            machine.stacks().map(interval).collect()
+        });
+        let gone: Vec<StackId> = self
+            .schedule
+            .stacks()
+            .filter(|stack| !now.contains_key(stack))
+            .collect();
+        for stack in gone {
+            self.schedule.remove(stack);
+        }
+        for (stack, interval_ms) in now {
+            self.schedule
+                .set_interval(stack, interval_ms, self.now_ms(), rand::random());
+        }
+        for (stack, begun) in self.replica.read(persistent_checks::unfinished_checks) {
+            self.begin_persistent_check(stack, begun);
+        }
+    }
+
+    fn on_applied(&mut self, changes: &AppliedChanges) {
+        if changes.all {
+            return self.sync_all_stacks();
+        }
+        for event in &changes.events {
+            if let (EventKind::Checking, Some(stack)) = (event.kind, event.stack) {
+                self.begin_persistent_check(stack, event.index);
+            }
+        }
+        let concerns = |kind| matches!(kind, EventKind::Revised | EventKind::Deleted);
+        let touched = changes.events.iter().filter(|event| concerns(event.kind));
+        for stack in touched.filter_map(|event| event.stack) {
+            let interval_ms = self.replica.read(|machine| {
+                machine
+                    .stack(stack)
+                    .map(|stack| stack.row.options.observe_interval_ms)
+            });
+            match interval_ms {
+                Some(interval_ms) => {
+                    self.schedule
+                        .set_interval(stack, interval_ms, self.now_ms(), rand::random());
+                }
+                None => self.schedule.remove(stack),
+            }
+        }
+    }
+
+    // Background refresh
+
+    /// Requests the reads that are due and within budget. Returns how long the caller may sleep.
+    fn advance_scans(&mut self) -> Duration {
+        let mut pages = 0;
+        loop {
+            if pages == MAX_PAGES {
+                // Yield to other work. Pages without readable resources use no budget, so the
+                // budget does not bound this loop.
+                return Duration::ZERO;
+            }
+            let now_ms = self.now_ms();
+            let parts = self
+                .budget
+                .available_parts(now_ms)
+                .min(READS_PER_TURN * PARTS_PER_TOKEN);
+            let Some(next_at_ms) = self.schedule.next_at_ms() else {
+                return self.until_next_timeout();
+            };
+            if next_at_ms > now_ms {
+                let wait = Duration::from_millis(next_at_ms - now_ms);
+                return wait.min(self.until_next_timeout());
+            }
+            if parts < PARTS_PER_TOKEN {
+                let wait = Duration::from_millis(self.budget.wait_ms().max(1));
+                return wait.min(self.until_next_timeout());
+            }
+            if parts > self.free_parts() {
+                // The next response or timeout wakes the loop.
+                return self.until_next_timeout();
+            }
+            let Some((stack, after)) = self.schedule.next_turn(now_ms) else {
+                return self.until_next_timeout();
+            };
+            let page = self.page(stack, after.as_ref(), parts);
+            self.budget
+                .spend_parts(page.targets.iter().map(ReadTarget::parts).sum());
+            pages += 1;
+            self.schedule
+                .record_progress(stack, page.last, page.ended, now_ms, rand::random());
+            for (target, refused) in self.request_reads(page.targets, None) {
+                anneal_telemetry::debug!(resource = %target.name, refused, "skipped refresh");
+            }
+        }
+    }
+
+    /// Returns the remaining capacity for pending reads, in budget parts.
+    fn free_parts(&self) -> usize {
+        (MAX_PENDING_READS * PARTS_PER_TOKEN).saturating_sub(self.pending_parts)
+    }
+
+    fn page(&self, stack: StackId, after: Option<&Text>, max_parts: usize) -> ReadPage {
+        self.replica
+            .read(|machine| page(machine, stack, after, max_parts, &self.batched_types))
+    }
+
+    fn until_next_timeout(&self) -> Duration {
+        let first = self.pending.values().map(|pending| pending.deadline).min();
+        first.map_or(Duration::MAX, |until| {
+            until.saturating_duration_since(Instant::now())
+        })
+    }
+
+    // Explicit checks
+
+    fn begin_check(&mut self, stack: StackId, requester: CheckRequester) {
+        self.last_check += 1;
+        let check = ActiveCheck {
+            stack,
+            cursor: None,
+            listed: false,
+            waiting_for_engine: false,
+            engine_deadline: Instant::now() + ENGINE_WAIT_TIMEOUT,
+            pending_reads: 0,
+            report: DriftReport::default(),
+            requester,
+        };
+        self.checks.insert(self.last_check, check);
+    }
+
+    fn advance_checks(&mut self) {
+        let unlisted: Vec<u64> = self
+            .checks
+            .iter()
+            .filter(|(_, check)| !check.listed)
+            .map(|(id, _)| *id)
+            .collect();
+        for id in unlisted {
+            while self.free_parts() >= PARTS_PER_TOKEN && self.request_next_page(id) {}
+        }
+    }
+
+    /// Requests the reads for the next page of a check. Returns `false` if no pages remain or the
+    /// check has to wait.
+    fn request_next_page(&mut self, id: u64) -> bool {
+        let Some(check) = self.checks.get(&id).filter(|check| !check.listed) else {
+            return false;
+        };
+        let (stack, after) = (check.stack, check.cursor.clone());
+        let may_wait = Instant::now() < check.engine_deadline;
+        let page = self.page(stack, after.as_ref(), self.free_parts());
+        let waits = may_wait
+            && page
+                .targets
+                .iter()
+                .any(|target| self.pick_engine(target).is_none());
+        if let Some(check) = self.checks.get_mut(&id) {
+            check.waiting_for_engine = waits;
+        }
+        if waits {
+            return false;
+        }
+        // If an instance is already being read, wait for that read to finish and then retry the
+        // page.
+        if page
+            .targets
+            .iter()
+            .any(|target| self.pending.contains_key(&target.instance))
+        {
+            return false;
+        }
+        let pending = page.targets.len();
+        let refused = self.request_reads(page.targets, Some(id));
+        let Some(check) = self.checks.get_mut(&id) else {
+            return false;
+        };
+        check.cursor = page.last.or(after);
+        check.listed = page.ended;
+        check.pending_reads += pending - refused.len();
+        check
+            .report
+            .failures
+            .extend(refused.into_iter().map(|(target, message)| ReadFailure {
+                resource: target.name,
+                message,
+            }));
+        true
+    }
+
+    /// Completes the checks that have no pending reads. Their differences have already been
+    /// proposed.
+    async fn complete_checks(&mut self) -> Result<(), ProposeError> {
+        let ended: Vec<u64> = self
+            .checks
+            .iter()
+            .filter(|(_, check)| check.listed && check.pending_reads == 0)
+            .map(|(id, _)| *id)
+            .collect();
+        for id in ended {
+            let Some(check) = self.checks.remove(&id) else {
+                continue;
+            };
+            match check.requester {
+                // The caller may have stopped waiting.
+                CheckRequester::Caller(reply) => drop(reply.send(check.report)),
+                CheckRequester::Stack(begun) => {
+                    let found = check.report.summary();
+                    self.propose_check_result(check.stack, begun, found).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    // Read requests
+
+    /// Sends read requests to engines. Returns the targets that could not be requested, each with a
+    /// reason.
+    fn request_reads(
+        &mut self,
+        targets: Vec<ReadTarget>,
+        check: Option<u64>,
+    ) -> Vec<(ReadTarget, String)> {
+        let mut requests: BTreeMap<EngineRef, Vec<ReadTarget>> = BTreeMap::new();
+        let mut refused = Vec::new();
+        // Skip instances that are already being read. The response goes to the original requester.
+        let (pending, targets): (Vec<ReadTarget>, Vec<ReadTarget>) = targets
+            .into_iter()
+            .partition(|target| self.pending.contains_key(&target.instance));
+        debug_assert!(
+            check.is_none() || pending.is_empty(),
+            "a check must wait for pending reads of its instances"
+        );
+        // Send all reads of a batched type to the same engine.
+        let mut engine_by_type: BTreeMap<Text, Option<EngineRef>> = BTreeMap::new();
+        for target in targets {
+            let engine = match target.batched {
+                false => self.pick_engine(&target),
+                true => *engine_by_type
+                    .entry(target.type_name.clone())
+                    .or_insert_with(|| self.pick_engine(&target)),
+            };
+            match engine {
+                Some(engine) => requests.entry(engine).or_default().push(target),
+                None => {
+                    let host = target
+                        .host
+                        .as_ref()
+                        .map_or(String::new(), |host| format!(" on host {host}"));
+                    let reason =
+                        format!("no live engine{host} offers the type {}", target.type_name);
+                    refused.push((target, reason));
+                }
+            }
+        }
+        for (engine, targets) in requests {
+            self.last_request += 1;
+            let instances = targets.iter().map(|target| proto::ObservedInstance {
+                stack: target.stack.0,
+                resource: target.resource.0,
+                instance: target.instance.0,
+            });
+            let request = proto::ObservationRequest {
+                sequence: self.last_request,
+                instances: instances.collect(),
+            };
+            if !self
+                .hub
+                .send(engine, from_leader::Message::Observe(request))
+            {
+                let reason = || format!("engine {engine} is unreachable");
+                refused.extend(targets.into_iter().map(|target| (target, reason())));
+                continue;
+            }
+            for target in targets {
+                let pending = PendingRead {
+                    parts: target.parts(),
+                    resource: target.name,
+                    deadline: Instant::now() + RESPONSE_TIMEOUT,
+                    check,
+                };
+                self.pending_parts += pending.parts;
+                self.pending.insert(target.instance, pending);
+            }
+        }
+        refused
+    }
+
+    /// Removes a pending read after its response or timeout.
+    fn remove_pending(&mut self, instance: InstanceId) -> Option<PendingRead> {
+        let pending = self.pending.remove(&instance)?;
+        self.pending_parts -= pending.parts;
+        Some(pending)
+    }
+
+    /// Picks an engine that can read `target`, in round-robin order. Batched reads of a stack
+    /// always go to the same engine.
+    fn pick_engine(&mut self, target: &ReadTarget) -> Option<EngineRef> {
+        let mut fitting: Vec<EngineRef> = self.replica.read(|machine| {
+            let offers = |row: &anneal_statemachine::row::EngineRow| {
+                row.offers(&target.type_name)
+                    && target.host.as_ref().is_none_or(|host| *host == row.host)
+            };
+            machine
+                .engines()
+                .filter(|found| offers(found.row))
+                .map(|found| found.engine)
+                .collect()
+        });
+        self.hub.retain_available(&mut fitting);
+        if target.batched && !fitting.is_empty() {
+            let turn = usize::try_from(target.stack.0).unwrap_or_default() % fitting.len();
+            return Some(fitting[turn]);
+        }
+        let after = fitting
+            .iter()
+            .find(|engine| Some(**engine) > self.last_engine);
+        let engine = after.or(fitting.first()).copied();
+        self.last_engine = engine.or(self.last_engine);
+        engine
+    }
+
+    // Read responses
+
+    fn handle_response(&mut self, response: ReadResponse) {
+        let instance = InstanceId(response.response.instance);
+        if response.response.sequence == UNSOLICITED {
+            // An unsolicited report must not complete a pending read of the same instance.
+            if let Some(Found::Different(different)) = response.response.found {
+                self.differences.extend(decode_item(&different));
+            }
+            return;
+        }
+        let Some(pending) = self.remove_pending(instance) else {
+            return;
+        };
+        let Some(found) = response.response.found else {
+            return;
+        };
+        let mut note = |update: &mut dyn FnMut(&mut DriftReport)| {
+            if let Some(check) = pending.check.and_then(|id| self.checks.get_mut(&id)) {
+                check.pending_reads -= 1;
+                update(&mut check.report);
+            }
+        };
+        match found {
+            Found::Same(_) => note(&mut |report| report.read += 1),
+            Found::PassedOver(_) => note(&mut |_| {}),
+            Found::Failed(failed) => {
+                anneal_telemetry::debug!(resource = %pending.resource, reason = failed.reason, "refresh failed");
+                note(&mut |report| {
+                    report.failures.push(ReadFailure {
+                        resource: pending.resource.clone(),
+                        message: failed.reason.clone(),
+                    });
+                });
+            }
+            Found::Different(different) => {
+                let Some(item) = decode_item(&different) else {
+                    return note(&mut |_| {});
+                };
+                note(&mut |report| {
+                    report.read += 1;
+                    report
+                        .drifts
+                        .extend(drift(&pending.resource, &item.observation, &different));
+                });
+                self.differences.push_back(item);
+            }
+        }
+    }
+
+    fn expire_pending_reads(&mut self) {
+        let now = Instant::now();
+        let late: Vec<InstanceId> = self
+            .pending
+            .iter()
+            .filter(|(_, pending)| pending.deadline <= now)
+            .map(|(instance, _)| *instance)
+            .collect();
+        for instance in late {
+            let Some(pending) = self.remove_pending(instance) else {
+                continue;
+            };
+            if let Some(check) = pending.check.and_then(|id| self.checks.get_mut(&id)) {
+                check.pending_reads -= 1;
+                check.report.failures.push(ReadFailure {
+                    resource: pending.resource,
+                    message: "the engine did not respond".into(),
+                });
+            }
+        }
+    }
+
+    /// Proposes the differences found so far.
+    async fn propose(&mut self) -> Result<(), ProposeError> {
+        while !self.differences.is_empty() {
+            let count = self.differences.len().min(MAX_ENTRY_ITEMS);
+            let items = self.differences.drain(..count).collect();
+            let command = CommandKind::Observe { items };
+            let committed = self
+                .replica
+                .propose_until_applied(&self.leadership, command)
+                .await?;
+            for check in self.checks.values_mut() {
+                check.report.index = committed.index;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn decode_item(different: &proto::ObservedDifference) -> Option<ObserveItem> {
+    let observed = Observed::decode(different.observed.clone()).map_err(Into::into);
+    match observed.and_then(codec::read_observed) {
+        Ok(item) => Some(item),
+        Err(error) => {
+            anneal_telemetry::error!(%error, "failed to decode observation");
+            None
+        }
+    }
+}
+
+fn drift(
+    resource: &Text,
+    seen: &DriftObservation,
+    different: &proto::ObservedDifference,
+) -> Option<DriftedResource> {
+    if *seen == DriftObservation::InSync {
+        return None;
+    }
+    let difference = |difference: &proto::PropertyDifference| MaskedDifference {
+        path: difference.path.clone(),
+        desired: difference.desired.clone(),
+        found: difference.found.clone(),
+    };
+    Some(DriftedResource {
+        resource: resource.clone(),
+        vanished: *seen == DriftObservation::Vanished,
+        differences: different.differences.iter().map(difference).collect(),
+    })
+}

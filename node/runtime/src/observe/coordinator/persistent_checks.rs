@@ -1,0 +1,64 @@
+//! Drift checks that are started and ended by log entries. Their result is stored with the stack,
+//! and they survive a leader change.
+
+use anneal_statemachine::StateMachine;
+use anneal_statemachine::command::{Change, ChangeStack, CommandKind, StackAction};
+use anneal_statemachine::id::{RequestId, StackId};
+use anneal_statemachine::view::StackView;
+use anneal_store::replica::ProposeError;
+
+use super::{CheckRequester, DriftCoordinator};
+
+impl DriftCoordinator {
+    /// Starts the check requested by the entry at log index `begun`, unless that check is already
+    /// running. A new leader restarts unfinished checks.
+    pub(super) fn begin_persistent_check(&mut self, stack: StackId, begun: u64) {
+        let mut checks = self.checks.values();
+        if !checks
+            .any(|check| matches!(check.requester, CheckRequester::Stack(known) if known == begun))
+        {
+            self.begin_check(stack, CheckRequester::Stack(begun));
+        }
+    }
+
+    pub(super) async fn propose_check_result(
+        &self,
+        stack: StackId,
+        begun: u64,
+        found: Option<String>,
+    ) -> Result<(), ProposeError> {
+        let names = self.replica.read(|machine| {
+            let row = machine.stack(stack)?.row;
+            Some((row.namespace.clone(), row.name.clone()))
+        });
+        let Some((namespace, name)) = names else {
+            return Ok(());
+        };
+        let command = CommandKind::ChangeStack(ChangeStack {
+            request: RequestId(*uuid::Uuid::now_v7().as_bytes()),
+            namespace,
+            name,
+            author: None,
+            change: Change::EndCheck {
+                start_index: begun,
+                findings: found.map(Into::into),
+            },
+        });
+        let proposed = self
+            .replica
+            .propose_until_applied(&self.leadership, command)
+            .await;
+        proposed.map(drop)
+    }
+}
+
+/// Returns the stacks with an unfinished check, each with the log index of the entry that started
+/// the check.
+pub(super) fn unfinished_checks(machine: &StateMachine) -> Vec<(StackId, u64)> {
+    let unfinished = |stack: StackView<'_>| {
+        let last = stack.row.last_action?;
+        let is_open = last.action == StackAction::Check && last.result.is_none();
+        is_open.then_some((stack.id, last.since))
+    };
+    machine.stacks().filter_map(unfinished).collect()
+}

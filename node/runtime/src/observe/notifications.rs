@@ -1,0 +1,131 @@
+//! Reacts to change notifications from providers, such as a process exit, by reading the instance
+//! immediately instead of at its next refresh.
+//!
+//! Differences are sent to the leader as unsolicited responses. A notification only identifies the
+//! instance, not the change.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anneal_provider::ChangeListener;
+use anneal_statemachine::StateMachine;
+use anneal_statemachine::id::InstanceId;
+use anneal_store::cluster_id::id_at_creation;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+
+use super::read::{DriftReader, RefreshOutcome};
+
+/// Sequence number of an unsolicited response. Request sequence numbers start at 1.
+pub(super) const UNSOLICITED: u64 = 0;
+/// Delays before successive reads of a notified instance. Retries are needed because the instance
+/// may not be settled in the local replica yet, or the report may be lost in a leader change.
+const READ_DELAYS_MS: [u64; 8] = [0, 250, 500, 1_000, 2_000, 4_000, 8_000, 16_000];
+
+/// Forwards provider notifications for this cluster's instances to the read loop.
+struct NotificationSender {
+    cluster_id: Arc<str>,
+    instances: mpsc::UnboundedSender<InstanceId>,
+}
+
+impl ChangeListener for NotificationSender {
+    fn look_at(&self, instance_id: &str) {
+        // Ignore instances that belong to other clusters on this host.
+        let Some((cluster, number)) = instance_id.rsplit_once('-') else {
+            return;
+        };
+        let instance = number.parse().map(InstanceId);
+        if let Ok(instance) = instance
+            && id_at_creation(&self.cluster_id, instance) == cluster
+        {
+            // Sending only fails when the member is shutting down.
+            let _ = self.instances.send(instance);
+        }
+    }
+
+    fn cannot_watch(&self, message: &str) {
+        anneal_telemetry::warn!("{message}");
+    }
+}
+
+/// Starts every provider's watch on this host, and reads the notified instances until the member
+/// shuts down.
+pub(super) async fn run(reader: Arc<DriftReader>) {
+    let (instances, mut notifications) = mpsc::unbounded_channel();
+    // Holding the sender here keeps the channel open.
+    let listener = Arc::new(NotificationSender {
+        cluster_id: reader.env.cluster_id.clone(),
+        instances,
+    });
+    let mut watches = JoinSet::new();
+    for provider in reader.env.registry.providers() {
+        let provider = Arc::clone(provider);
+        let host_dir = Arc::clone(&reader.env.host_dir);
+        let listener = Arc::clone(&listener);
+        watches.spawn(async move { provider.watch(&host_dir, &*listener).await });
+    }
+    let mut reads = JoinSet::new();
+    // Instances that are being read, and whether another notification has arrived since the read
+    // started.
+    let mut in_progress: BTreeMap<InstanceId, bool> = BTreeMap::new();
+    loop {
+        let instance = tokio::select! {
+            Some(instance) = notifications.recv() => {
+                if let Some(more) = in_progress.get_mut(&instance) {
+                    *more = true;
+                    continue;
+                }
+                instance
+            }
+            Some(Ok(instance)) = reads.join_next() => {
+                if in_progress.remove(&instance) != Some(true) {
+                    continue;
+                }
+                instance
+            }
+        };
+        in_progress.insert(instance, false);
+        let reader = Arc::clone(&reader);
+        reads.spawn(async move {
+            read_until_reported(&reader, instance).await;
+            instance
+        });
+    }
+}
+
+/// Reads an instance repeatedly until it is in sync or its drift has been recorded in the log.
+async fn read_until_reported(reader: &DriftReader, instance: InstanceId) {
+    let mut reported = false;
+    for wait_ms in READ_DELAYS_MS {
+        tokio::time::sleep(Duration::from_millis(wait_ms)).await;
+        let exists = |machine: &StateMachine| machine.instance(instance).is_some();
+        if !reader.replica.read(exists) {
+            return;
+        }
+        let semaphore = reader.limits.semaphore_for(&reader.replica, instance);
+        let Ok(_permit) = semaphore.acquire_owned().await else {
+            return;
+        };
+        let settled = match reader.settled(instance) {
+            Ok(settled) => settled,
+            // The drift was reported, and the instance is already being repaired.
+            Err(_) if reported => return,
+            Err(_) => continue,
+        };
+        if reported && settled.drifted {
+            return;
+        }
+        match reader.read(&settled).await {
+            Ok(RefreshOutcome::Same) => return,
+            Ok(different @ RefreshOutcome::Different(..)) => {
+                reported = true;
+                let seen = settled.last_change;
+                reader
+                    .send_response(UNSOLICITED, instance, seen, different)
+                    .await;
+            }
+            Ok(RefreshOutcome::Failed(_) | RefreshOutcome::Skipped(_)) | Err(_) => {}
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! Audit records for membership changes.
+//!
+//! Raft changes the membership directly, without a state machine command, so a separate entry adds
+//! the request to the audit log.
+
+use anneal_statemachine::{command::CommandKind, id::RequestId};
+
+use super::{MembershipError, ProposeError, Replica};
+use crate::{attribution, types::MemberNode};
+
+impl Replica {
+    /// Writes an audit record for a requested membership change.
+    ///
+    /// Called before the change, so that no change goes unrecorded. Automatic changes have no
+    /// requester and are not recorded.
+    pub(super) async fn audit_membership_change(
+        &self,
+        action: &str,
+        member_id: u64,
+        node: &MemberNode,
+    ) -> Result<(), MembershipError> {
+        let Some(by) = attribution::current_caller() else {
+            return Ok(());
+        };
+        let kind = CommandKind::AuditNote {
+            request: self.audit_request_id(action, member_id, &by),
+            action: action.into(),
+            target: format!("member {member_id} at {}", node.address).into(),
+        };
+        match self.propose(kind).await {
+            // A cluster at the first release's feature level has no audit log.
+            Ok(_) | Err(ProposeError::LevelTooLow { .. }) => Ok(()),
+            Err(ProposeError::NotLeader(leader)) => Err(MembershipError::NotLeader(leader)),
+            Err(error) => Err(MembershipError::Unavailable(error.to_string())),
+        }
+    }
+
+    /// Derives a request ID from the action, member, current membership and requester, so that a
+    /// request retried after a leader change is recorded only once.
+    fn audit_request_id(&self, action: &str, member_id: u64, by: &str) -> RequestId {
+        let metrics = self.metrics();
+        let membership = metrics.membership_config.log_id();
+        let asked = format!("{action} {member_id} {membership:?} {by}");
+        let digest = blake3::hash(asked.as_bytes());
+        let mut request = [0; 16];
+        request.copy_from_slice(&digest.as_bytes()[..16]);
+        RequestId(request)
+    }
+
+    /// Writes an audit record for a member that has joined, with that member as the requester.
+    pub(super) async fn audit_join(&self, member_id: u64, node: &MemberNode) {
+        let requester = format!("member {member_id}");
+        let audited = attribution::with_attribution(
+            attribution::Attribution::for_member(requester),
+            self.audit_membership_change("join", member_id, node),
+        );
+        if let Err(error) = audited.await {
+            anneal_telemetry::warn!(member_id, %error, "failed to write the audit record for a joined member");
+        }
+    }
+}

@@ -1,0 +1,272 @@
+//! Ownership tags, which record the instance that an object belongs to. A probe uses the tag to
+//! find an object whose create response was lost.
+//!
+//! The create request itself writes the tag. The tag is visible in the cloud's own tools, but is
+//! stripped from property and attribute values.
+
+use anneal_provider::{CallContext, Failure, Values, physical_name};
+use serde_json::{Value, json};
+
+use crate::cloud::exchange::{ServiceRequest, url_encode};
+use crate::object::descriptor::TypeDescriptor;
+use crate::object::{Call, ResourceType};
+
+/// Where a resource type stores its ownership tag.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum TagLocation {
+    /// The tag is appended to the description.
+    Description,
+    /// The tag is a metadata entry with the key [`KEY`].
+    Metadata,
+    /// The object is created under a generated name that serves as the tag, and is then renamed to
+    /// its declared name, if any.
+    Name,
+    /// No tag is needed, because these fields identify the object uniquely.
+    UniqueFields(&'static [&'static str]),
+    /// No tag is stored. The type overrides `find` instead.
+    None,
+}
+
+/// Metadata key of the ownership tag.
+pub(crate) const KEY: &str = "anneal";
+
+/// Prefix of the ownership tag in a description.
+const TAG_PREFIX: &str = "[anneal ";
+
+/// Formats the ownership tag of the calling instance.
+pub(crate) fn format_tag(ctx: &CallContext) -> String {
+    format!("{TAG_PREFIX}{}]", ctx.instance_id)
+}
+
+/// Strips a trailing ownership tag from `text`.
+pub(crate) fn strip_tag(text: &str) -> &str {
+    match text.rfind(TAG_PREFIX) {
+        Some(at) if text.ends_with(']') => text[..at].trim_end(),
+        _ => text,
+    }
+}
+
+/// The instance named by the ownership tag at the end of a text.
+pub(crate) fn instance_in(text: &str) -> Option<&str> {
+    text.rsplit_once(TAG_PREFIX)?.1.strip_suffix(']')
+}
+
+impl TagLocation {
+    /// Returns the name of the field that holds the tag.
+    pub(crate) fn field(self) -> Option<&'static str> {
+        match self {
+            Self::Description => Some("description"),
+            Self::Metadata => Some("metadata"),
+            Self::Name | Self::UniqueFields(_) | Self::None => None,
+        }
+    }
+
+    /// Adds the tag to the body of a create request, or of an update that overwrites the tagged
+    /// field.
+    pub(crate) fn add_to(self, ctx: &CallContext, body: &mut Values) {
+        match self {
+            Self::Description => {
+                let description = body.get("description").and_then(Value::as_str);
+                let tagged = format!("{} {}", description.unwrap_or_default(), format_tag(ctx));
+                body.insert("description".to_owned(), tagged.trim_start().into());
+            }
+            Self::Metadata => {
+                let metadata = body.entry("metadata").or_insert_with(|| json!({}));
+                if let Value::Object(metadata) = metadata {
+                    metadata.insert(KEY.to_owned(), ctx.instance_id.clone().into());
+                }
+            }
+            Self::Name => {
+                body.insert("name".to_owned(), physical_name(ctx).into());
+            }
+            Self::UniqueFields(_) | Self::None => {}
+        }
+    }
+
+    /// Returns the value of `field` without the ownership tag.
+    pub(crate) fn strip(self, field: &str, value: &Value) -> Value {
+        match (self, field, value) {
+            (Self::Description, "description", Value::String(text)) => strip_tag(text).into(),
+            (Self::Metadata, "metadata", Value::Object(metadata)) => {
+                let mut metadata = metadata.clone();
+                metadata.remove(KEY);
+                metadata.into()
+            }
+            _ => value.clone(),
+        }
+    }
+
+    /// Returns the ID of the instance that the object's tag names.
+    pub(crate) fn instance_on(self, object: &Value) -> Option<&str> {
+        match self {
+            Self::Description => instance_in(object["description"].as_str()?),
+            Self::Metadata => object["metadata"][KEY].as_str(),
+            Self::Name | Self::UniqueFields(_) | Self::None => None,
+        }
+    }
+
+    /// Returns whether the object carries the tag of the calling instance.
+    pub(crate) fn is_on(self, ctx: &CallContext, object: &Value) -> bool {
+        match self {
+            Self::Description => object["description"]
+                .as_str()
+                .is_some_and(|description| description.ends_with(&format_tag(ctx))),
+            Self::Metadata => object["metadata"][KEY] == ctx.instance_id,
+            Self::Name => object["name"] == physical_name(ctx),
+            Self::UniqueFields(_) | Self::None => false,
+        }
+    }
+}
+
+/// Finds the ID of the object that carries this instance's tag, filtering by name first if
+/// possible.
+pub(crate) async fn find<T: ResourceType + ?Sized>(
+    kind: &T,
+    call: &Call<'_>,
+    properties: Option<&Values>,
+) -> Result<Option<String>, Failure> {
+    let descriptor = kind.descriptor();
+    if let TagLocation::UniqueFields(_) = descriptor.tag {
+        let objects = call.cloud.list_all(&descriptor.collection, "").await?;
+        return find_owned(kind, call, properties, &objects).await;
+    }
+    let query = if descriptor.tag == TagLocation::Name {
+        format!("name={}", name_query(descriptor, &physical_name(call.ctx)))
+    } else if call.schema.property("name").is_none() {
+        String::new()
+    } else {
+        match properties.map(|properties| properties.get("name").and_then(Value::as_str)) {
+            Some(Some(name)) if !name.is_empty() => {
+                format!("name={}", name_query(descriptor, name))
+            }
+            Some(_) => format!("name={}", name_query(descriptor, &physical_name(call.ctx))),
+            // The properties are unknown, so the name cannot be used as a filter.
+            None => String::new(),
+        }
+    };
+    let query = match descriptor.collection.path {
+        // These listings cannot filter by name, and omit private objects by default.
+        "flavors" | "types" => "is_public=None".to_owned(),
+        _ => query,
+    };
+    let is_own = |object: &&Value| descriptor.tag.is_on(call.ctx, object);
+    let mut objects = call.cloud.list_all(&descriptor.collection, &query).await?;
+    if query.starts_with("name=") && !objects.iter().any(|object| is_own(&object)) {
+        // The name may derive from a resource that was recreated since, so search all objects for
+        // the tag.
+        objects = call.cloud.list_all(&descriptor.collection, "").await?;
+    }
+    find_owned(kind, call, properties, &objects).await
+}
+
+/// Returns the properties, or fails if they are unknown. An untagged object can only be identified
+/// by its properties.
+pub(crate) fn require_properties(properties: Option<&Values>) -> Result<&Values, Failure> {
+    properties.ok_or_else(|| {
+        Failure::cannot_tell(
+            "cannot look up the object because its properties are unknown; check whether it \
+             exists, then run `anneal resource resolve`",
+        )
+    })
+}
+
+/// Returns the ID of the object among `objects` that belongs to this instance.
+///
+/// # Errors
+///
+/// Fails if ownership is ambiguous: the type is tagged by its name, and an object with the declared
+/// name exists.
+pub(crate) async fn find_owned<T: ResourceType + ?Sized>(
+    kind: &T,
+    call: &Call<'_>,
+    properties: Option<&Values>,
+    objects: &[Value],
+) -> Result<Option<String>, Failure> {
+    let descriptor = kind.descriptor();
+    let id = |object: &Value| object["id"].as_str().map(str::to_owned);
+    if let TagLocation::UniqueFields(fields) = descriptor.tag {
+        let wanted = kind
+            .fields(call, require_properties(properties)?, None)
+            .await?;
+        let is_alike = |object: &&Value| {
+            let mut fields = fields.iter();
+            fields.all(|field| wanted.get(*field).unwrap_or(&Value::Null) == &object[*field])
+        };
+        return Ok(objects.iter().find(is_alike).and_then(id));
+    }
+    if let Some(owned) = objects
+        .iter()
+        .find(|object| descriptor.tag.is_on(call.ctx, object))
+    {
+        return Ok(id(owned));
+    }
+    let declared = properties.and_then(|properties| properties.get("name"));
+    if descriptor.tag == TagLocation::Name
+        && let Some(name) = declared
+        && objects.iter().any(|object| object["name"] == *name)
+    {
+        let message = format!(
+            "an object named {name} exists but has no ownership tag; check whether it \
+             belongs to this resource, then run `anneal resource resolve`"
+        );
+        return Err(Failure::cannot_tell(message));
+    }
+    Ok(None)
+}
+
+/// Writes the ownership tag to an existing object.
+pub(crate) async fn tag_existing(
+    call: &Call<'_>,
+    descriptor: &TypeDescriptor,
+    object: &Value,
+) -> Result<(), Failure> {
+    let collection = descriptor.collection;
+    let path = collection.object_path(crate::object::descriptor::id(object)?);
+    let mut body = Values::new();
+    match descriptor.tag {
+        // These types have no tag field, and an existing object must keep its name.
+        TagLocation::Name | TagLocation::UniqueFields(_) | TagLocation::None => return Ok(()),
+        TagLocation::Description => {
+            let description = descriptor.tag.strip("description", &object["description"]);
+            body.insert("description".to_owned(), description);
+            descriptor.tag.add_to(call.ctx, &mut body);
+            let body = json!({ collection.key: body });
+            call.send(ServiceRequest::partial_update(
+                collection.service,
+                path,
+                &body,
+            ))
+            .await?;
+        }
+        TagLocation::Metadata => {
+            descriptor.tag.add_to(call.ctx, &mut body);
+            let body = Value::Object(body);
+            // `POST` merges into the existing metadata.
+            let request =
+                ServiceRequest::post(collection.service, format!("{path}/metadata"), &body);
+            call.send(request).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Encodes `name` as a listing filter. Nova treats the filter as a regular expression, so the name
+/// is escaped and anchored.
+fn name_query(descriptor: &TypeDescriptor, name: &str) -> String {
+    match descriptor.collection.service {
+        crate::cloud::Service::Compute => url_encode(&format!("^{}$", regex::escape(name))),
+        _ => url_encode(name),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tag_is_stripped_only_from_end_of_description() {
+        assert_eq!(strip_tag("for the web [anneal c-1]"), "for the web");
+        assert_eq!(strip_tag("[anneal c-1]"), "");
+        assert_eq!(strip_tag("[anneal c-1] and more"), "[anneal c-1] and more");
+    }
+}

@@ -1,0 +1,491 @@
+//! Runs the `create`, `read`, `update` and `delete` commands and interprets their output.
+
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::output::CommandLog;
+use super::ownership::{
+    CreateCheck, ReadOutcome, lock_for_create, record_owner, release_ownership,
+};
+use super::schema::{ENDED_ATTRIBUTE, on_change};
+use super::spec::CommandSpec;
+use super::{CommandProvider, RECORDS};
+use crate::call::CallContext;
+use crate::failure::{Failure, FailureClass, FailureEffect};
+use crate::guard::{self, BackgroundProcess, CommandExit, GuardedCommand, Termination};
+use crate::path::PropertyPath;
+use crate::request::{Applied, ObjectState, Prior, Values};
+use crate::schema::OnChange;
+use crate::value::as_text;
+
+/// Maximum size of `ANNEAL_ATTRIBUTES`. Larger attributes are omitted, because Linux limits an
+/// environment variable to 128 KiB.
+const VARIABLE_MAX_BYTES: usize = 96 * 1024;
+/// The exit code by which `read` reports that the object does not exist.
+const ABSENT_CODE: i32 = 1;
+
+struct Invocation<'a> {
+    action: &'a str,
+    program: &'a [String],
+    spec: &'a CommandSpec,
+    physical_id: Option<&'a str>,
+    attributes: Option<&'a Values>,
+}
+
+impl CommandProvider {
+    async fn run(
+        &self,
+        ctx: &CallContext,
+        invocation: Invocation<'_>,
+    ) -> Result<CommandExit, Failure> {
+        let mut environment = invocation.spec.environment.clone();
+        let mut variable =
+            |name: &str, value: String| environment.push((format!("ANNEAL_{name}"), value));
+        variable("INSTANCE_ID", ctx.instance_id.clone());
+        variable("IDEMPOTENCY_KEY", ctx.idempotency_key.clone());
+        variable("FENCING_TOKEN", ctx.fencing_token.to_string());
+        variable("ACTION", invocation.action.to_owned());
+        variable("STACK", ctx.stack.to_string());
+        variable("RESOURCE", ctx.resource.to_string());
+        variable(
+            "PHYSICAL_ID",
+            invocation.physical_id.unwrap_or_default().to_owned(),
+        );
+        let attributes = invocation
+            .attributes
+            .map(|attributes| Value::Object(attributes.clone()).to_string());
+        let attributes = attributes.filter(|text| text.len() <= VARIABLE_MAX_BYTES);
+        variable("ATTRIBUTES", attributes.unwrap_or_default());
+        // Do not log `read`: periodic refreshes would push all other output out of the log.
+        let output =
+            (invocation.action != "read").then(|| CommandLog::start(ctx, invocation.action));
+        let command = GuardedCommand {
+            program: invocation.program.to_vec(),
+            environment,
+            working_directory: invocation.spec.working_directory.clone(),
+            timeout: Some(invocation.spec.timeout),
+            // A background refresh (token 0) takes no lock, so a refresh neither blocks an action
+            // nor waits for the action.
+            exclusive: ctx.fencing_token > 0,
+            log: output.as_ref().map(|output| output.path.clone()),
+            log_key: output.as_ref().and_then(|output| output.key.clone()),
+        };
+        let ended = guard::run(&self.companion, ctx, command).await;
+        if let Some(output) = output {
+            output.finish(&ended);
+        }
+        if let Ok(ended) = &ended
+            && let Some(left) = background_warning(invocation.action, ended)
+        {
+            ctx.remark(&left);
+        }
+        ended
+    }
+
+    pub(super) async fn create(
+        &self,
+        ctx: &CallContext,
+        spec: CommandSpec,
+    ) -> Result<Applied, Failure> {
+        let _lock = lock_for_create(ctx, &spec).await?;
+        let ours = match self.check_before_create(ctx, &spec).await? {
+            CreateCheck::Run { ours } => ours,
+            CreateCheck::Skip(applied) => return Ok(applied),
+            CreateCheck::Adopt(printed) => return self.adopt(ctx, spec, printed).await,
+        };
+        let spec = CommandSpec {
+            ours: Some(ours),
+            ..spec
+        };
+        RECORDS.save(ctx, &spec)?;
+        let run = Invocation {
+            action: "create",
+            program: &spec.create,
+            spec: &spec,
+            physical_id: None,
+            attributes: None,
+        };
+        let ended = self.run(ctx, run).await.inspect_err(|failure| {
+            // A command that can never start leaves no object to delete, so remove the record,
+            // which may contain secrets. Keep the record after a transient failure, because another
+            // engine may still be running the command.
+            if (failure.class, &failure.verdict)
+                == (FailureClass::Permanent, &FailureEffect::NothingDone)
+            {
+                RECORDS.remove(ctx);
+            }
+        })?;
+        if ended.termination != Termination::Exited(0) {
+            return Err(self.create_failed(ctx, &spec, &ended).await);
+        }
+        let object = created_object(ctx, &spec, &ended);
+        record_owner(ctx, &spec, &object.physical_id);
+        Ok(Applied::Done(object))
+    }
+
+    /// Adopts an existing object, then runs `update`, if defined, to bring the object to the
+    /// desired state.
+    async fn adopt(
+        &self,
+        ctx: &CallContext,
+        spec: CommandSpec,
+        printed: Values,
+    ) -> Result<Applied, Failure> {
+        let spec = CommandSpec {
+            ours: Some(false),
+            ..spec
+        };
+        let id = physical_id_of(&printed).unwrap_or_else(|| ctx.idempotency_key.clone());
+        RECORDS.save(ctx, &spec)?;
+        let Some(program) = &spec.update else {
+            record_owner(ctx, &spec, &id);
+            return Ok(Applied::Done(spec.to_object(id, printed)));
+        };
+        let changed = self
+            .run_update(ctx, program, &spec, id.clone(), printed)
+            .await;
+        // Ownership only transfers once the update succeeds. Do not report the object as left
+        // behind, or the engine would delete the object.
+        let changed = changed.map_err(|failure| match failure.verdict {
+            FailureEffect::LeftBehind(_) => Failure::nothing_done(failure.class, failure.message),
+            _ => failure,
+        })?;
+        record_owner(ctx, &spec, &id);
+        Ok(changed)
+    }
+
+    /// Builds the failure for a `create` that did not exit with 0. An object is reported as left
+    /// behind, and thus deleted, only if the object certainly did not exist before the create.
+    async fn create_failed(
+        &self,
+        ctx: &CallContext,
+        spec: &CommandSpec,
+        ended: &CommandExit,
+    ) -> Failure {
+        let failure = command_failure("create", spec, ended, None);
+        let ours = spec.ours == Some(true);
+        let leftover = match spec.effective_read() {
+            None => Err(
+                "cannot check for a partially created object without a `read` command".to_owned(),
+            ),
+            Some(_) => match self.run_read(ctx, spec, Prior::default()).await {
+                Ok(ReadOutcome::Absent) => Ok(false),
+                Ok(ReadOutcome::Exists(_)) if ours => Ok(true),
+                Ok(ReadOutcome::Exists(_)) => {
+                    Err("the object found by `read` may have existed before this create".to_owned())
+                }
+                Ok(ReadOutcome::Inconclusive(reason)) | Err(reason) => Err(format!(
+                    "`read` could not determine whether an object was created ({reason})"
+                )),
+            },
+        };
+        match leftover {
+            Ok(true) => {
+                let object = created_object(ctx, spec, ended);
+                Failure::left_behind(failure.class, object, failure.message)
+            }
+            Ok(false) => {
+                RECORDS.remove(ctx);
+                failure
+            }
+            Err(reason) => {
+                // If the object was absent before the create, keep the record: a later `read` may
+                // succeed and needs to know the owner.
+                if !ours {
+                    RECORDS.remove(ctx);
+                }
+                if spec.delete.is_none() {
+                    return failure;
+                }
+                let message = format!("{}\nNothing was deleted: {reason}", failure.message);
+                Failure::nothing_done(failure.class, message)
+            }
+        }
+    }
+
+    pub(super) async fn update(
+        &self,
+        ctx: &CallContext,
+        prior: Prior<'_>,
+        spec: &CommandSpec,
+    ) -> Result<Applied, Failure> {
+        let previous =
+            CommandSpec::from_prior_or_host(ctx, prior)?.and_then(|previous| previous.made_of);
+        let desired = spec.made_of.as_ref();
+        let changed = match (&previous, desired) {
+            (Some(previous), Some(desired)) => previous.changed_to(&self.schemas[0], desired),
+            _ => Vec::new(),
+        };
+        let effect =
+            |path: &PropertyPath| on_change(path.top().unwrap_or_default(), spec.update.is_some());
+        let because: Vec<PropertyPath> = changed
+            .iter()
+            .filter(|path| effect(path) == Some(OnChange::Replace))
+            .cloned()
+            .collect();
+        if !because.is_empty() {
+            return Ok(Applied::NeedsReplace { because });
+        }
+        let physical_id = prior.physical_id.unwrap_or(&ctx.idempotency_key).to_owned();
+        let before = prior.attributes.cloned().unwrap_or_default();
+        // Skip the command if the changed properties only affect stored state. No detected change
+        // means drift or unknown previous properties, and then the command runs.
+        let skip_command = !changed.is_empty() && changed.iter().all(|path| effect(path).is_none());
+        let Some(program) = spec.update.as_ref().filter(|_| !skip_command) else {
+            return Ok(Applied::Done(spec.to_object(physical_id, before)));
+        };
+        self.run_update(ctx, program, spec, physical_id, before)
+            .await
+    }
+
+    /// Runs the `update` command. The previous attributes are kept if the command prints none.
+    async fn run_update(
+        &self,
+        ctx: &CallContext,
+        program: &[String],
+        spec: &CommandSpec,
+        physical_id: String,
+        before: Values,
+    ) -> Result<Applied, Failure> {
+        let run = Invocation {
+            action: "update",
+            program,
+            spec,
+            physical_id: Some(&physical_id),
+            attributes: Some(&before),
+        };
+        let ended = self.run(ctx, run).await?;
+        if ended.termination != Termination::Exited(0) {
+            let unfinished = CommandSpec {
+                made_of: None,
+                ..spec.clone()
+            };
+            let unfinished = unfinished.to_object(physical_id, before);
+            return Err(command_failure("update", spec, &ended, Some(unfinished)));
+        }
+        let printed = attributes_of(&ended);
+        let mut attributes = if printed.is_empty() { before } else { printed };
+        attributes.remove(ENDED_ATTRIBUTE);
+        let attributes = with_background_warning(attributes, "update", &ended);
+        Ok(Applied::Done(spec.to_object(physical_id, attributes)))
+    }
+
+    pub(super) async fn delete(
+        &self,
+        ctx: &CallContext,
+        prior: Prior<'_>,
+        tainted: bool,
+    ) -> Result<Applied, Failure> {
+        let Some(spec) = CommandSpec::from_prior_or_host(ctx, prior)? else {
+            return Err(Failure::refused(
+                "cannot delete the object: its `delete` command is not known",
+            ));
+        };
+        // The first release tainted any object found after a failed create without checking
+        // ownership. Do not delete such an object.
+        let not_ours = tainted && !prior.private.is_empty() && spec.ours.is_none();
+        let Some(program) = spec.delete.as_ref().filter(|_| !not_ours) else {
+            release_ownership(ctx, &spec, prior.physical_id);
+            RECORDS.remove(ctx);
+            return Ok(Applied::Deleted);
+        };
+        let run = Invocation {
+            action: "delete",
+            program,
+            spec: &spec,
+            physical_id: prior.physical_id,
+            attributes: prior.attributes,
+        };
+        let ended = self.run(ctx, run).await?;
+        if ended.termination == Termination::Exited(0) {
+            release_ownership(ctx, &spec, prior.physical_id);
+            RECORDS.remove(ctx);
+            return Ok(Applied::Deleted);
+        }
+        // Many `delete` commands fail if the object is already gone.
+        if spec.effective_read().is_some()
+            && matches!(
+                self.run_read(ctx, &spec, prior).await,
+                Ok(ReadOutcome::Absent)
+            )
+        {
+            release_ownership(ctx, &spec, prior.physical_id);
+            RECORDS.remove(ctx);
+            return Ok(Applied::Gone);
+        }
+        let physical_id = prior.physical_id.unwrap_or(&ctx.idempotency_key).to_owned();
+        let object = spec.to_object(physical_id, prior.attributes.cloned().unwrap_or_default());
+        Err(command_failure("delete", &spec, &ended, Some(object)))
+    }
+
+    /// Runs `read` and returns the printed attributes, or `None` if the object does not exist.
+    pub(super) async fn read_attributes(
+        &self,
+        ctx: &CallContext,
+        spec: &CommandSpec,
+        prior: Prior<'_>,
+    ) -> Result<Option<Values>, Failure> {
+        match self.run_read(ctx, spec, prior).await? {
+            ReadOutcome::Exists(printed) => Ok(Some(printed)),
+            ReadOutcome::Absent => Ok(None),
+            ReadOutcome::Inconclusive(failure) => Err(failure),
+        }
+    }
+
+    /// Runs the `read` command and interprets the exit code.
+    pub(super) async fn run_read(
+        &self,
+        ctx: &CallContext,
+        spec: &CommandSpec,
+        prior: Prior<'_>,
+    ) -> Result<ReadOutcome, Failure> {
+        let Some(program) = &spec.read else {
+            return Err(Failure::cannot_tell(
+                "cannot read the object: the resource has no `read` command",
+            ));
+        };
+        let run = Invocation {
+            action: "read",
+            program,
+            spec,
+            physical_id: prior.physical_id,
+            attributes: prior.attributes,
+        };
+        let ended = self.run(ctx, run).await?;
+        Ok(match ended.termination {
+            Termination::Exited(0) => ReadOutcome::Exists(attributes_of(&ended)),
+            Termination::Exited(ABSENT_CODE) => ReadOutcome::Absent,
+            _ => ReadOutcome::Inconclusive(command_failure("read", spec, &ended, None)),
+        })
+    }
+}
+
+/// Returns a warning that lists the background processes killed when the command exited, if any.
+fn background_warning(action: &str, ended: &CommandExit) -> Option<String> {
+    let describe = |left: &BackgroundProcess| format!("process {} ({})", left.pid, left.name);
+    let left: Vec<String> = ended.background.iter().map(describe).collect();
+    let verb = match left.len() {
+        0 => return None,
+        1 => "was",
+        _ => "were",
+    };
+    Some(format!(
+        "{} {verb} started in the background by `{action}` and killed when the command \
+         exited; use Anneal::Process for long-running processes",
+        left.join(", ")
+    ))
+}
+
+/// Adds the background process warning as an attribute, so that the warning stays visible until the
+/// next successful create or update.
+fn with_background_warning(mut attributes: Values, action: &str, ended: &CommandExit) -> Values {
+    if let Some(left) = background_warning(action, ended) {
+        attributes.insert(ENDED_ATTRIBUTE.to_owned(), left.into());
+    }
+    attributes
+}
+
+fn created_object(ctx: &CallContext, spec: &CommandSpec, ended: &CommandExit) -> ObjectState {
+    let attributes = with_background_warning(attributes_of(ended), "create", ended);
+    let physical_id = physical_id_of(&attributes).unwrap_or_else(|| ctx.idempotency_key.clone());
+    spec.to_object(physical_id, attributes)
+}
+
+/// Parses the last line of output as a JSON object. Returns an empty map if the line is not a JSON
+/// object.
+fn attributes_of(ended: &CommandExit) -> Values {
+    let line = ended
+        .last_line
+        .as_deref()
+        .map(str::trim)
+        .filter(|line| line.starts_with('{'));
+    line.and_then(|line| serde_json::from_str(line).ok())
+        .unwrap_or_default()
+}
+
+pub(super) fn physical_id_of(attributes: &Values) -> Option<String> {
+    attributes
+        .get("id")
+        .and_then(as_text)
+        .filter(|id| !id.is_empty())
+}
+
+/// Builds a failure from the command's exit status and the tail of its stderr.
+fn command_failure(
+    action: &str,
+    spec: &CommandSpec,
+    ended: &CommandExit,
+    object: Option<ObjectState>,
+) -> Failure {
+    let how = match ended.termination {
+        Termination::Exited(code) => format!("`{action}` ended with exit code {code}"),
+        Termination::Signalled(signal) => format!("`{action}` was killed by signal {signal}"),
+        Termination::TimedOut { after_ms } => {
+            // The call's deadline may be shorter than the command's timeout.
+            let time = Duration::from_millis(after_ms)
+                .min(spec.timeout)
+                .as_secs_f64();
+            let seconds = (time * 10.0).round() / 10.0;
+            format!(
+                "`{action}` {} after {seconds} seconds and was killed",
+                crate::TIMED_OUT
+            )
+        }
+    };
+    let errors = ended.error_tail.trim_end();
+    let message = if errors.is_empty() {
+        how
+    } else {
+        format!("{how}: {errors}")
+    };
+    let message = match background_warning(action, ended) {
+        Some(left) => format!("{message}\n{left}"),
+        None => message,
+    };
+    // The guard has killed the command's processes, so the command can have no further effect.
+    match object {
+        Some(object) => Failure::left_behind(FailureClass::Transient, object, message),
+        None => Failure::nothing_done(FailureClass::Transient, message),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::hostile::corrupted;
+    use crate::read_values::{from_private, to_private};
+
+    const PRINTED: &[u8] = br#"{"id": "i-7", "port": 80, "list": [1.5e3, null, {"a": "\u00e9"}]}"#;
+
+    fn spec() -> CommandSpec {
+        let properties = serde_json::json!({"create": "true", "timeout_seconds": 1.5, "environment": {"A": "b"}});
+        CommandSpec::parse(properties.as_object().unwrap()).unwrap()
+    }
+
+    proptest! {
+        #[test]
+        fn arbitrary_output_yields_valid_attributes(line in corrupted(PRINTED.to_vec())) {
+            let ended = CommandExit {
+                termination: Termination::Exited(0),
+                last_line: Some(String::from_utf8_lossy(&line).into_owned()),
+                error_tail: String::new(),
+                background: Vec::new(),
+            };
+            let attributes = attributes_of(&ended);
+            let _ = physical_id_of(&attributes);
+            let text = serde_json::to_string(&attributes).unwrap();
+            prop_assert_eq!(serde_json::from_str::<Values>(&text).unwrap(), attributes);
+        }
+
+        #[test]
+        fn corrupted_private_data_is_rejected_or_round_trips(bytes in corrupted(to_private(&spec()).to_vec())) {
+            if let Some(spec) = from_private::<CommandSpec>(&bytes) {
+                let again = from_private::<CommandSpec>(&to_private(&spec));
+                prop_assert_eq!(format!("{:?}", Some(spec)), format!("{again:?}"));
+            }
+        }
+    }
+}

@@ -1,0 +1,215 @@
+//! Determines who owns the object found by `read`. An instance may only update or delete an object
+//! that is known to belong to the instance.
+//!
+//! `read` does not report who created an object, so the provider also runs `read` before `create`.
+//! An object belongs to the instance only if the object was absent at that point. The result is
+//! recorded before `create` starts, so that a later probe can use the result.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::actions::physical_id_of;
+use super::spec::CommandSpec;
+use super::{CommandProvider, RECORDS};
+use crate::call::CallContext;
+use crate::failure::{Failure, FailureClass};
+use crate::host_lock::HostLock;
+use crate::read_values::{digest, to_private};
+use crate::request::{Applied, Prior, Values};
+use crate::wait::ensure_active;
+
+/// Polling interval while a concurrent create holds the lock.
+const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The result of running the `read` command.
+pub(super) enum ReadOutcome {
+    Exists(Values),
+    Absent,
+    /// The command exited with neither 0 nor 1, or was killed.
+    Inconclusive(Failure),
+}
+
+/// The decision based on running `read` before a create.
+pub(super) enum CreateCheck {
+    /// Run the create. `ours` is `true` if the object was certainly absent, so any object found
+    /// later belongs to this create.
+    Run { ours: bool },
+    /// Do not run the create, and return this result.
+    Skip(Applied),
+    /// The object already exists and `adopt` is set. Holds the attributes printed by `read`.
+    Adopt(Values),
+}
+
+/// The owner of an object found after a lost create.
+pub(super) enum ObjectOwnership {
+    Ours,
+    Foreign,
+    Unknown,
+}
+
+impl CommandProvider {
+    /// Runs `read` to decide whether to create the object, adopt the object or report a conflict.
+    pub(super) async fn check_before_create(
+        &self,
+        ctx: &CallContext,
+        spec: &CommandSpec,
+    ) -> Result<CreateCheck, Failure> {
+        if spec.effective_read().is_none() {
+            return Ok(CreateCheck::Run { ours: false });
+        }
+        let printed = match self.run_read(ctx, spec, Prior::default()).await {
+            Ok(ReadOutcome::Absent) => return Ok(CreateCheck::Run { ours: true }),
+            Ok(ReadOutcome::Exists(printed)) => printed,
+            // Some `read` commands only work after `create` has run, because they depend on its
+            // output.
+            Ok(ReadOutcome::Inconclusive(_)) => return Ok(CreateCheck::Run { ours: false }),
+            Err(failure) if failure.class == FailureClass::Permanent => {
+                return Ok(CreateCheck::Run { ours: false });
+            }
+            Err(failure) => return Err(Failure::nothing_done(failure.class, failure.message)),
+        };
+        let id = physical_id_of(&printed).unwrap_or_else(|| ctx.idempotency_key.clone());
+        let attempt = RECORDS.load::<CommandSpec>(ctx)?;
+        if let Some(attempt) = attempt.filter(|attempt| attempt.ours == Some(true)) {
+            let message = "an earlier attempt left a partially created object, which will be deleted \
+             before the retry";
+            let object = attempt.to_object(id, printed);
+            return Err(Failure::left_behind(
+                FailureClass::Transient,
+                object,
+                message,
+            ));
+        }
+        if spec.adopt {
+            return Ok(CreateCheck::Adopt(printed));
+        }
+        let id = match last_object(ctx, spec)? {
+            Some(LastObject { physical_id: None }) => return Ok(CreateCheck::Run { ours: false }),
+            // The object belongs to the instance being replaced. Report that instance's id, so that
+            // the engine deletes the old object first.
+            Some(LastObject {
+                physical_id: Some(holder),
+            }) => holder,
+            None => id,
+        };
+        let message = "`read` found an existing object that this resource did not create, so `create` was \
+         not run. Remove the object, or set `adopt: true` to adopt it (it will then be \
+         deleted with the resource)";
+        Ok(CreateCheck::Skip(Applied::Conflict {
+            physical_id: id,
+            message: message.to_owned(),
+        }))
+    }
+}
+
+/// Takes a host-wide lock that serializes creates with the same `read` command. Without the lock,
+/// two creates could both find the object absent, and the create that fails would claim the other's
+/// object.
+pub(super) async fn lock_for_create(
+    ctx: &CallContext,
+    spec: &CommandSpec,
+) -> Result<Option<HostLock>, Failure> {
+    let Some(read) = spec.effective_read() else {
+        return Ok(None);
+    };
+    let read_inputs = to_private(&(read, &spec.environment, &spec.working_directory));
+    let name = format!("look-{}", &digest(&read_inputs)[..32]);
+    let path = ctx.host_dir.join("locks").join(name);
+    loop {
+        ensure_active(ctx)?;
+        let lock = HostLock::try_take(&path).map_err(|error| {
+            let message = format!("cannot lock {}: {error}", path.display());
+            Failure::nothing_done(FailureClass::Transient, message)
+        })?;
+        if lock.is_some() {
+            return Ok(lock);
+        }
+        tokio::time::sleep(LOCK_POLL_INTERVAL).await;
+    }
+}
+
+/// Determines the owner of an object found after a lost create.
+pub(super) fn determine_ownership(
+    ctx: &CallContext,
+    spec: &CommandSpec,
+) -> Result<ObjectOwnership, Failure> {
+    let attempt = RECORDS.load::<CommandSpec>(ctx)?;
+    Ok(match attempt.map(|attempt| attempt.ours) {
+        _ if spec.adopt => ObjectOwnership::Ours,
+        // The first release did not record ownership and claimed any object found after a lost
+        // create.
+        Some(None | Some(true)) => ObjectOwnership::Ours,
+        // Without a record on this host, the `create` command never started.
+        None if ctx.host_bound => ObjectOwnership::Foreign,
+        // Claiming the object is harmless if the resource never deletes the object.
+        _ if spec.delete.is_none() => ObjectOwnership::Ours,
+        None | Some(Some(false)) => ObjectOwnership::Unknown,
+    })
+}
+
+/// Records that a probe found no object, so that an object that appears later is not attributed to
+/// the lost create.
+pub(super) fn record_absence(ctx: &CallContext) -> Result<(), Failure> {
+    let attempt = RECORDS.load::<CommandSpec>(ctx)?;
+    if let Some(mut attempt) = attempt.filter(|attempt| attempt.ours == Some(true)) {
+        attempt.ours = Some(false);
+        // If the write fails, the next probe retries.
+        let _ = RECORDS.save(ctx, &attempt);
+    }
+    Ok(())
+}
+
+/// The last object that a resource owned at the location checked by its `read` command.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+struct LastObject {
+    /// `None` if the object outlived its instance because the resource has no `delete` command.
+    physical_id: Option<String>,
+}
+
+/// Returns the key of the `LastObject` record. The key omits the instance id, because the record
+/// outlives the instance.
+fn last_object_key(ctx: &CallContext, spec: &CommandSpec) -> String {
+    let cluster = ctx.instance_id.rsplit_once('-').map(|(cluster, _)| cluster);
+    let identity = (cluster, &*ctx.stack, &*ctx.resource, &spec.read);
+    format!("last {}", digest(&to_private(&identity)))
+}
+
+fn last_object(ctx: &CallContext, spec: &CommandSpec) -> Result<Option<LastObject>, Failure> {
+    RECORDS.load_as(ctx, &last_object_key(ctx, spec))
+}
+
+/// Records that the resource owns this object, so that a replacement instance can identify its
+/// predecessor.
+pub(super) fn record_owner(ctx: &CallContext, spec: &CommandSpec, physical_id: &str) {
+    if spec.effective_read().is_some() {
+        let physical_id = Some(physical_id.to_owned());
+        // If the write fails, the next instance reports a conflict, whose message explains how to
+        // proceed.
+        let _ = RECORDS.save_as(
+            ctx,
+            &last_object_key(ctx, spec),
+            &LastObject { physical_id },
+        );
+    }
+}
+
+/// Updates the `LastObject` record after an instance is deleted. Without a `delete` command the
+/// object remains, and the resource's next instance may reuse the object.
+pub(super) fn release_ownership(ctx: &CallContext, spec: &CommandSpec, physical_id: Option<&str>) {
+    let Ok(last) = last_object(ctx, spec) else {
+        // The read error is reported by the next call that needs the record.
+        return;
+    };
+    let found = last.and_then(|last| last.physical_id);
+    if spec.effective_read().is_none() || (found.is_some() && found.as_deref() != physical_id) {
+        // Ownership is not tracked, or a successor already owns the object.
+        return;
+    }
+    let name = last_object_key(ctx, spec);
+    if spec.delete.is_some() {
+        return RECORDS.remove_as(ctx, &name);
+    }
+    // If the write fails, the next instance reports a conflict.
+    let _ = RECORDS.save_as(ctx, &name, &LastObject { physical_id: None });
+}

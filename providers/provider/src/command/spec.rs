@@ -1,0 +1,100 @@
+//! The parsed properties of an `Anneal::Command`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::RECORDS;
+use crate::call::CallContext;
+use crate::compare::PropertyDigests;
+use crate::failure::Failure;
+use crate::read_values::{
+    boolean, from_private, optional_seconds, optional_text, program, text_map, to_private,
+};
+use crate::request::{ObjectState, Prior, Values};
+
+/// The command timeout if `timeout_seconds` is not set.
+pub(super) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// The parsed properties of an `Anneal::Command`. Stored as the instance's private data, so that
+/// the object can be read and deleted without the template.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct CommandSpec {
+    pub(super) create: Vec<String>,
+    pub(super) update: Option<Vec<String>>,
+    pub(super) read: Option<Vec<String>>,
+    pub(super) delete: Option<Vec<String>>,
+    pub(super) environment: Vec<(String, String)>,
+    pub(super) working_directory: Option<PathBuf>,
+    pub(super) timeout: Duration,
+    #[serde(default)]
+    pub(super) adopt: bool,
+    /// Digests of the last applied properties. `None` if the object may not match them, for example
+    /// after a failed update.
+    pub(super) made_of: Option<PropertyDigests>,
+    /// Whether the object found by `read` belongs to this instance because the object was absent
+    /// before the create. `None` in data written by the first release, which did not check.
+    #[serde(default)]
+    pub(super) ours: Option<bool>,
+}
+
+impl CommandSpec {
+    pub(super) fn parse(properties: &Values) -> Result<Self, Failure> {
+        let create = program(properties, "create")?;
+        Ok(Self {
+            create: create
+                .ok_or_else(|| Failure::refused("required property `create` is missing"))?,
+            update: program(properties, "update")?,
+            read: program(properties, "read")?,
+            delete: program(properties, "delete")?,
+            environment: text_map(properties, "environment")?,
+            working_directory: optional_text(properties, "working_directory")?.map(PathBuf::from),
+            timeout: optional_seconds(properties, "timeout_seconds")?.unwrap_or(DEFAULT_TIMEOUT),
+            adopt: boolean(properties, "adopt", false)?,
+            made_of: Some(PropertyDigests::of(properties)),
+            ours: None,
+        })
+    }
+
+    /// Returns the `read` command, unless the command is a no-op such as `true`. A no-op always
+    /// succeeds and does not prove that the object exists.
+    pub(super) fn effective_read(&self) -> Option<&[String]> {
+        let always_succeeds =
+            |word: &str| matches!(word.trim(), "true" | ":" | "exit 0" | "/bin/true");
+        self.read.as_deref().filter(|read| match read {
+            [program] => !always_succeeds(program),
+            [shell, flag, script] if (shell.as_str(), flag.as_str()) == ("sh", "-c") => {
+                !always_succeeds(script)
+            }
+            _ => true,
+        })
+    }
+
+    /// Recovers the spec from the instance's private data, falling back to its previous properties.
+    pub(super) fn from_prior(prior: Prior<'_>) -> Option<Self> {
+        from_private(prior.private).or_else(|| Self::parse(prior.properties?).ok())
+    }
+
+    /// Recovers the spec from the instance's private data, then from this host's record, then from
+    /// the previous properties.
+    pub(super) fn from_prior_or_host(
+        ctx: &CallContext,
+        prior: Prior<'_>,
+    ) -> Result<Option<Self>, Failure> {
+        let spec = match from_private(prior.private) {
+            None => RECORDS.load(ctx)?,
+            spec => spec,
+        };
+        Ok(spec.or_else(|| Self::parse(prior.properties?).ok()))
+    }
+
+    pub(super) fn to_object(&self, physical_id: String, attributes: Values) -> ObjectState {
+        ObjectState {
+            physical_id,
+            attributes,
+            private: to_private(self),
+            ..ObjectState::default()
+        }
+    }
+}

@@ -1,0 +1,231 @@
+//! File system helpers shared by files and directories: path resolution, exclusive creation and
+//! error conversion.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Component, Path, PathBuf};
+
+use rustix::fs::{CWD, RenameFlags, renameat_with};
+use rustix::io::Errno;
+
+use super::tag::TagOwner;
+use crate::call::CallContext;
+use crate::failure::{Failure, FailureClass};
+use crate::instance_record::InstanceRecords;
+use crate::read_values::digest;
+use crate::request::Applied;
+
+/// Runs file system work on a blocking thread. The work continues if the caller is dropped, so
+/// `work` must check `may_act` before any side effect.
+pub(super) async fn run_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> T {
+    match tokio::task::spawn_blocking(work).await {
+        Ok(value) => value,
+        Err(error) => std::panic::resume_unwind(error.into_panic()),
+    }
+}
+
+/// Returns the absolute path with `.` and `..` resolved lexically, without following symbolic
+/// links.
+pub(super) fn absolute(path: &str) -> Result<PathBuf, Failure> {
+    normalize(path, Path::new(path))
+}
+
+/// The base directory for relative paths, per cluster: the engine's working directory when the
+/// cluster first used a relative path on this host.
+const BASE_DIRECTORIES: InstanceRecords = InstanceRecords {
+    kind: "working_directories",
+};
+
+/// Resolves `path` against the cluster's recorded base directory, as long as that directory exists.
+/// Otherwise, an engine restarted in another directory would create a second object.
+pub(super) fn absolute_for(ctx: &CallContext, path: &str) -> Result<PathBuf, Failure> {
+    if path.is_empty() || Path::new(path).is_absolute() {
+        return absolute(path);
+    }
+    let cluster = ctx
+        .instance_id
+        .rsplit_once('-')
+        .map_or("", |(cluster, _)| cluster);
+    let known: Option<String> = BASE_DIRECTORIES.load_as(ctx, cluster)?;
+    let from = match known.filter(|known| Path::new(known).is_dir()) {
+        Some(known) => known,
+        None => {
+            let now = std::env::current_dir().ok();
+            let now = now.and_then(|now| now.to_str().map(str::to_owned));
+            let now = now.ok_or_else(|| {
+                Failure::refused(format!(
+                    "path `{path}`: the working directory is unavailable or not valid UTF-8; \
+                     use an absolute path"
+                ))
+            })?;
+            BASE_DIRECTORIES.save_as(ctx, cluster, &now)?;
+            now
+        }
+    };
+    normalize(path, &Path::new(&from).join(path))
+}
+
+/// Makes `whole` absolute and resolves `.` and `..` lexically. `path` is the original input, for
+/// error messages.
+fn normalize(path: &str, whole: &Path) -> Result<PathBuf, Failure> {
+    let refused =
+        |error: &dyn std::fmt::Display| Failure::refused(format!("path `{path}`: {error}"));
+    if path.contains('\0') {
+        return Err(refused(&"contains a NUL byte"));
+    }
+    let whole = std::path::absolute(whole).map_err(|error| refused(&error))?;
+    let mut plain = PathBuf::new();
+    for component in whole.components() {
+        match component {
+            Component::ParentDir => {
+                plain.pop();
+            }
+            Component::CurDir => {}
+            other => plain.push(other),
+        }
+    }
+    if plain.file_name().is_none() {
+        return Err(refused(&"does not end in a file name"));
+    }
+    Ok(plain)
+}
+
+/// Returns the path as a physical id. The conversion is lossless, because non-UTF-8 paths are
+/// rejected earlier.
+pub(super) fn as_id(path: &Path) -> String {
+    path.to_string_lossy().into_owned()
+}
+
+/// Returns the directory that contains `path`.
+pub(super) fn parent(path: &Path) -> &Path {
+    path.parent()
+        .expect("an absolute path that names a file has a parent")
+}
+
+/// Returns the temporary path at which an object is staged: a hidden name in the target directory,
+/// unique per instance and fencing token.
+pub(super) fn staging_path(path: &Path, instance_id: &str, fencing_token: u64) -> PathBuf {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    // Most file systems limit names to 255 bytes, so truncate a long name.
+    let name = &name[..name.floor_char_boundary(100)];
+    let instance = &digest(instance_id.as_bytes())[..16];
+    parent(path).join(format!(".{name}.anneal-{instance}-{fencing_token}"))
+}
+
+/// Renames a staged object to `path` unless `path` exists. Returns `false` if `path` exists.
+pub(super) fn rename_noreplace(staged: &Path, path: &Path) -> io::Result<bool> {
+    match renameat_with(CWD, staged, CWD, path, RenameFlags::NOREPLACE) {
+        Ok(()) => Ok(true),
+        Err(Errno::EXIST | Errno::NOTEMPTY) => Ok(false),
+        Err(Errno::INVAL | Errno::NOSYS | Errno::NOTSUP) if staged.is_file() => {
+            match fs::hard_link(staged, path) {
+                Ok(()) => fs::remove_file(staged).map(|()| true),
+                Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(false),
+                Err(error) => Err(error),
+            }
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Syncs the parent directory of `path`, so that a rename or deletion is durable.
+pub(super) fn sync_parent(path: &Path) -> io::Result<()> {
+    File::open(parent(path))?.sync_all()
+}
+
+/// Returns the failure for a call that was cancelled, or whose lease or deadline has expired.
+pub(super) fn expired_error() -> Failure {
+    Failure::nothing_done(
+        FailureClass::Aborted,
+        "the lease or the call's deadline expired before the operation started",
+    )
+}
+
+/// Returns the failure for a delete that is blocked by a mount. The mounted file system is not ours
+/// and hides the directory beneath.
+pub(super) fn mount_point_error(path: &Path) -> Failure {
+    let message = format!(
+        "cannot delete {}: a file system is mounted there; unmount it first",
+        path.display()
+    );
+    Failure::nothing_done(FailureClass::Transient, message)
+}
+
+/// Converts an I/O error that occurred before any side effect.
+pub(super) fn error_before_effect(operation: &str, path: &Path, error: &io::Error) -> Failure {
+    Failure::nothing_done(classify(error), error_message(operation, path, error))
+}
+
+/// Converts an I/O error after which the operation may or may not have taken effect.
+pub(super) fn error_with_unknown_outcome(
+    operation: &str,
+    path: &Path,
+    error: &io::Error,
+) -> Failure {
+    Failure::unknown_outcome(classify(error), error_message(operation, path, error))
+}
+
+/// Returns `true` if the error means that the path does not exist.
+pub(super) fn is_not_found(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
+    )
+}
+
+/// Returns the conflict result for a path that is already in use.
+pub(super) fn conflict(path: &Path, owner: &TagOwner, hint: &str) -> Applied {
+    let ownership = match owner {
+        TagOwner::Other(instance) => format!("belongs to another instance ({instance})"),
+        TagOwner::Ours | TagOwner::Untagged => "does not belong to this resource".to_owned(),
+    };
+    let message = format!("{} already exists and {ownership}{hint}", path.display());
+    Applied::Conflict {
+        physical_id: as_id(path),
+        message,
+    }
+}
+
+fn error_message(operation: &str, path: &Path, error: &io::Error) -> String {
+    let hint = match error.kind() {
+        io::ErrorKind::NotFound if !parent(path).exists() => {
+            " (the parent directory does not exist)"
+        }
+        _ => "",
+    };
+    format!("cannot {operation} {}: {error}{hint}", path.display())
+}
+
+fn classify(error: &io::Error) -> FailureClass {
+    use io::ErrorKind as Is;
+    match error.kind() {
+        Is::StorageFull | Is::QuotaExceeded => FailureClass::Quota,
+        Is::NotFound
+        | Is::PermissionDenied
+        | Is::NotADirectory
+        | Is::IsADirectory
+        | Is::ReadOnlyFilesystem => FailureClass::Permanent,
+        Is::InvalidInput | Is::InvalidFilename | Is::FileTooLarge => FailureClass::Permanent,
+        _ => FailureClass::Transient,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_are_normalized_lexically() {
+        assert_eq!(
+            absolute("/no/such/../dir/./x").unwrap(),
+            Path::new("/no/dir/x")
+        );
+        assert_eq!(absolute("/a//b/").unwrap(), Path::new("/a/b"));
+        for wrong in ["", "/", "/a/..", "/a\0b"] {
+            assert!(absolute(wrong).is_err(), "{wrong:?}");
+        }
+        assert!(absolute("relative").unwrap().is_absolute());
+    }
+}

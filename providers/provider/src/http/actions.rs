@@ -1,0 +1,205 @@
+//! Creates, updates and deletes objects over HTTP.
+
+use super::clients::HttpClients;
+use super::exchange::{ApiResponse, exchange};
+use super::ownership::{clear_pending_create, with_original_token};
+use super::spec::{HttpSpec, Placeholders, RequestSpec};
+use super::{HttpProvider, drifted_fields, without_effect};
+use crate::call::CallContext;
+use crate::failure::{Failure, FailureClass};
+use crate::path::PropertyPath;
+use crate::request::{Applied, ObjectState, Prior};
+use crate::schema::OnChange;
+
+/// Returns the effect of changing property `name`, or `None` if the remote object is unaffected.
+fn on_change(name: &str, spec: &HttpSpec) -> Option<OnChange> {
+    match name {
+        "url" => Some(OnChange::Replace),
+        "create" | "body" if spec.create.is_none() => None,
+        "create" | "body" if spec.update.is_none() => Some(OnChange::Replace),
+        "create" | "body" | "update" => Some(OnChange::InPlace),
+        _ => None,
+    }
+}
+
+impl HttpProvider {
+    pub(super) async fn send(
+        &self,
+        ctx: &CallContext,
+        spec: &HttpSpec,
+        action: &RequestSpec,
+        id: Option<&str>,
+    ) -> Result<ApiResponse, Failure> {
+        if action.needs_id() {
+            // An empty id or `.` would address the whole collection, and `..` would address its
+            // parent.
+            let id = id.filter(|id| !["", ".", ".."].contains(id));
+            id.ok_or_else(|| Failure::refused("the id of the object is not known"))?;
+        }
+        let placeholders = Placeholders { ctx, id };
+        let is_change = matches!(action.method.as_str(), "POST" | "PUT" | "PATCH");
+        let body = action
+            .body
+            .as_ref()
+            .or(spec.body.as_ref().filter(|_| is_change));
+        let clients = HttpClients::with_ca(spec.ca_file.as_deref())?;
+        exchange(
+            clients.for_url(&spec.url),
+            spec,
+            action,
+            &placeholders,
+            body,
+        )
+        .await
+    }
+
+    pub(super) async fn create(
+        &self,
+        ctx: &CallContext,
+        spec: HttpSpec,
+    ) -> Result<Applied, Failure> {
+        let Some(action) = &spec.create else {
+            let action = spec
+                .read
+                .as_ref()
+                .expect("a spec without `create` has `read`");
+            let response = self
+                .send(ctx, &spec, action, None)
+                .await
+                .map_err(without_effect)?;
+            if !action.expects(response.status) {
+                return Err(without_effect(Failure {
+                    class: FailureClass::Transient,
+                    ..response.failure("read")
+                }));
+            }
+            return Ok(Applied::Done(spec.to_object(
+                spec.url_id(),
+                Some(&response),
+                None,
+            )));
+        };
+        // Do not create an object whose id could not be extracted afterwards.
+        spec.validate_id_pointers()?;
+        if let Some(applied) = self.check_before_create(ctx, &spec, action).await? {
+            return Ok(applied);
+        }
+        let sent = self.send_create(ctx, &spec, action).await;
+        clear_pending_create(ctx, &sent);
+        let object = sent?;
+        ctx.report_physical_id(&object.physical_id);
+        Ok(Applied::Done(object))
+    }
+
+    async fn send_create(
+        &self,
+        ctx: &CallContext,
+        spec: &HttpSpec,
+        create: &RequestSpec,
+    ) -> Result<ObjectState, Failure> {
+        let create = with_original_token(ctx, spec, create)?;
+        let response = self.send(ctx, spec, &create, None).await?;
+        if !create.expects(response.status) {
+            return Err(response.failure("create"));
+        }
+        self.created_object(spec.clone(), &response)
+    }
+
+    pub(super) async fn update(
+        &self,
+        ctx: &CallContext,
+        prior: Prior<'_>,
+        spec: HttpSpec,
+    ) -> Result<Applied, Failure> {
+        let previous = HttpSpec::from_prior(prior);
+        let changed = match previous
+            .as_ref()
+            .and_then(|previous| previous.made_of.as_ref())
+            .zip(spec.made_of.as_ref())
+        {
+            Some((previous, now)) => previous.changed_to(&self.schemas[0], now),
+            None => Vec::new(),
+        };
+        let effect = |path: &PropertyPath| on_change(path.top().unwrap_or_default(), &spec);
+        let because: Vec<PropertyPath> = changed
+            .iter()
+            .filter(|path| effect(path) == Some(OnChange::Replace))
+            .cloned()
+            .collect();
+        if !because.is_empty() {
+            return Ok(Applied::NeedsReplace { because });
+        }
+        let id = spec.id_or_url(prior.physical_id);
+        let skip_request = !changed.is_empty() && changed.iter().all(|path| effect(path).is_none());
+        if let Some(action) = spec
+            .update
+            .as_ref()
+            .filter(|_| spec.create.is_some() && !skip_request)
+        {
+            let response = self.send(ctx, &spec, action, Some(&id)).await?;
+            return match () {
+                () if response.is_not_found() => Ok(Applied::Gone),
+                () if !action.expects(response.status) => Err(response.failure("update")),
+                () => {
+                    let spec = spec.with_observed_fields(&response);
+                    Ok(Applied::Done(spec.to_object(
+                        id,
+                        Some(&response),
+                        prior.attributes,
+                    )))
+                }
+            };
+        }
+        // The remote object needs no change, but read it again because `attributes` may have
+        // changed.
+        let spec = HttpSpec {
+            seen_fields: previous
+                .map(|previous| previous.seen_fields)
+                .unwrap_or_default(),
+            ..spec
+        };
+        let Some(action) = &spec.read else {
+            return Ok(Applied::Done(spec.to_object(id, None, prior.attributes)));
+        };
+        let response = self
+            .send(ctx, &spec, action, Some(&id))
+            .await
+            .map_err(without_effect)?;
+        match () {
+            () if response.is_not_found() => Ok(Applied::Gone),
+            () if !action.expects(response.status) => Err(without_effect(response.failure("read"))),
+            () if spec.create.is_some() && !drifted_fields(&spec, &response).is_empty() => {
+                // The object has drifted and cannot be updated in place.
+                let because = drifted_fields(&spec, &response)
+                    .into_iter()
+                    .map(|difference| difference.path)
+                    .collect();
+                Ok(Applied::NeedsReplace { because })
+            }
+            () => Ok(Applied::Done(spec.to_object(
+                id,
+                Some(&response),
+                prior.attributes,
+            ))),
+        }
+    }
+
+    pub(super) async fn delete(
+        &self,
+        ctx: &CallContext,
+        prior: Prior<'_>,
+    ) -> Result<Applied, Failure> {
+        let spec = HttpSpec::from_prior(prior).ok_or_else(|| {
+            Failure::refused("cannot delete the object: its request settings are not known")
+        })?;
+        let Some(action) = spec.delete.as_ref().filter(|_| spec.create.is_some()) else {
+            return Ok(Applied::Deleted);
+        };
+        let response = self.send(ctx, &spec, action, prior.physical_id).await?;
+        match () {
+            () if action.expects(response.status) => Ok(Applied::Deleted),
+            () if response.is_not_found() => Ok(Applied::Gone),
+            () => Err(response.failure("delete")),
+        }
+    }
+}

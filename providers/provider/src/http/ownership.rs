@@ -1,0 +1,254 @@
+//! Determines whether an object found on the server belongs to the calling instance.
+//!
+//! An object belongs to the instance if the search request or the object's fields contain the
+//! ownership tag (the instance id or idempotency key). An untagged object belongs to the instance
+//! only if the object did not exist before the create.
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::HttpProvider;
+use super::fields::{check_tags, differences, present_fields};
+use super::spec::{HttpSpec, Placeholders, RequestSpec};
+use crate::call::CallContext;
+use crate::failure::{Failure, FailureClass, FailureEffect};
+use crate::instance_record::InstanceRecords;
+use crate::request::Applied;
+
+/// Stores a `PendingCreate` per instance on the host until the outcome of the create is known.
+const RECORDS: InstanceRecords = InstanceRecords { kind: "http" };
+
+/// The data needed to probe or resend a create whose outcome is not known yet.
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct PendingCreate {
+    /// The ids of the objects that existed before the create. `None` if no search was made.
+    ids: Option<Vec<String>>,
+    /// The idempotency key and fencing token of the first attempt. Only set if the body contains
+    /// `{token}`.
+    first: Option<(String, u64)>,
+}
+
+/// An object returned by a search, with the evidence about its owner.
+pub(super) struct Candidate {
+    pub(super) id: String,
+    /// Whether the object's ownership tag names this instance. `None` if the object has no tag.
+    pub(super) ours: Option<bool>,
+    /// Whether the object's ownership tag names any instance of this cluster.
+    pub(super) of_this_cluster: bool,
+    /// Whether the object's ownership tag names a cluster from which this cluster was restored.
+    pub(super) of_predecessor: bool,
+    /// Whether the object has at least one declared field and no field differs from the
+    /// declaration.
+    pub(super) as_declared: bool,
+    /// The object as the server returned it.
+    pub(super) object: Value,
+}
+
+/// A request that finds the object of a lost create.
+pub(super) struct Finder {
+    pub(super) action: RequestSpec,
+    /// `true` for a `find` request, which may return a list. `false` for a read of a known URL.
+    pub(super) lists: bool,
+    /// Whether the request filters by the ownership tag, so that every result belongs to this
+    /// instance.
+    pub(super) by_tag: bool,
+}
+
+pub(super) fn contains_tag_placeholder(text: &str) -> bool {
+    text.contains("{instance}") || text.contains("{key}")
+}
+
+impl HttpSpec {
+    /// Returns the request that finds the object of a lost create, if the resource has a suitable
+    /// request.
+    pub(super) fn finder(&self) -> Option<Finder> {
+        if let Some(find) = &self.find {
+            let headers = self.headers.iter().chain(&find.headers);
+            let mut texts = headers.map(|(_, value)| value).chain([&find.path]);
+            let body = find.body.as_ref().map(Value::to_string);
+            return Some(Finder {
+                action: find.clone(),
+                lists: true,
+                by_tag: texts.any(|text| contains_tag_placeholder(text))
+                    || body.is_some_and(|it| contains_tag_placeholder(&it)),
+            });
+        }
+        let read = self.read.as_ref().filter(|read| !read.needs_id())?;
+        Some(Finder::at(read.clone()))
+    }
+
+    /// Returns a request that reads the object which `create` would overwrite. Only a PUT to a
+    /// fixed path can overwrite an object.
+    pub(super) fn overwrite_finder(&self, create: &RequestSpec) -> Option<Finder> {
+        if create.method != "PUT" || contains_tag_placeholder(&create.path) || create.needs_id() {
+            return None;
+        }
+        let read = self.read.as_ref().filter(|read| read.path == create.path);
+        let get_request = || RequestSpec {
+            method: "GET".to_owned(),
+            body: None,
+            expected: Vec::new(),
+            ..create.clone()
+        };
+        Some(Finder::at(read.cloned().unwrap_or_else(get_request)))
+    }
+
+    pub(super) fn candidate(&self, ctx: &CallContext, id: String, object: &Value) -> Candidate {
+        let own = self.create.as_ref().and_then(|create| create.body.as_ref());
+        let placeholders = Placeholders { ctx, id: None };
+        let body = own.or(self.body.as_ref());
+        let is_ours =
+            |placeholder: &str, actual: &str| actual == placeholders.expand_text(placeholder);
+        let of_this_cluster = |_: &str, actual: &str| ctx.is_of_this_cluster(actual);
+        let of_predecessor = |_: &str, actual: &str| ctx.is_of_predecessor(actual);
+        let desired = self.desired();
+        Candidate {
+            id,
+            ours: body.and_then(|body| check_tags(body, object, is_ours)),
+            of_this_cluster: body.and_then(|body| check_tags(body, object, of_this_cluster))
+                == Some(true),
+            of_predecessor: body.and_then(|body| check_tags(body, object, of_predecessor))
+                == Some(true),
+            object: object.clone(),
+            as_declared: desired.is_some_and(|desired| {
+                !present_fields(desired, object).is_empty()
+                    && differences(desired, object, &[]).is_empty()
+            }),
+        }
+    }
+}
+
+impl Finder {
+    fn at(action: RequestSpec) -> Self {
+        Self {
+            by_tag: contains_tag_placeholder(&action.path),
+            lists: false,
+            action,
+        }
+    }
+}
+
+impl HttpProvider {
+    /// Searches for existing objects before a create and records their ids. Returns a conflict if
+    /// the create would overwrite an object that this instance does not own.
+    pub(super) async fn check_before_create(
+        &self,
+        ctx: &CallContext,
+        spec: &HttpSpec,
+        create: &RequestSpec,
+    ) -> Result<Option<Applied>, Failure> {
+        let replaced = spec.overwrite_finder(create);
+        let replaces = replaced.is_some();
+        let finder = replaced.or_else(|| spec.finder());
+        let Some(finder) = finder.filter(|finder| !finder.by_tag && !spec.adopt) else {
+            return Ok(None);
+        };
+        let mut found = match self.search(ctx, spec, &finder).await {
+            Ok(found) => found,
+            // The search will never succeed, so proceed without the check.
+            Err(failure) if failure.class == FailureClass::Permanent => return Ok(None),
+            Err(failure) => return Err(failure),
+        };
+        found.retain(|candidate| candidate.ours != Some(true));
+        if let Some(existing) = found.first().filter(|_| replaces) {
+            let message = "the object already exists and was not created by this resource, so `create` was \
+             not sent. Remove the object, or set `adopt: true` to overwrite it (it will then \
+             be deleted with the resource)";
+            return Ok(Some(Applied::Conflict {
+                physical_id: existing.id.clone(),
+                message: message.to_owned(),
+            }));
+        }
+        let pending = RECORDS.load::<PendingCreate>(ctx)?.unwrap_or_default();
+        let ids = Some(found.into_iter().map(|candidate| candidate.id).collect());
+        let pending = PendingCreate { ids, ..pending };
+        RECORDS.save(ctx, &pending).map(|()| None)
+    }
+}
+
+/// Returns the objects that belong to the lost create, or `None` if the owner of any object is
+/// unknown.
+pub(super) fn filter_owned(
+    ctx: &CallContext,
+    spec: &HttpSpec,
+    finder: &Finder,
+    found: Vec<Candidate>,
+) -> Result<Option<Vec<Candidate>>, Failure> {
+    let pending = RECORDS.load::<PendingCreate>(ctx)?;
+    let is_owned = |candidate: &Candidate| {
+        let is_new = || Some(!pending.as_ref()?.ids.as_ref()?.contains(&candidate.id));
+        let certain = (finder.by_tag || spec.adopt).then_some(true);
+        certain.or(candidate.ours).or_else(is_new)
+    };
+    let mut ours = Vec::new();
+    for candidate in found {
+        match is_owned(&candidate) {
+            Some(true) => ours.push(candidate),
+            Some(false) => {}
+            None => return Ok(None),
+        }
+    }
+    Ok(Some(ours))
+}
+
+/// Returns the create request with `{token}` in the body pinned to the value of the first attempt.
+/// Servers reject a different payload under the same idempotency key.
+pub(super) fn with_original_token(
+    ctx: &CallContext,
+    spec: &HttpSpec,
+    create: &RequestSpec,
+) -> Result<RequestSpec, Failure> {
+    if spec.idempotency_header.is_none() || !spec.body_varies(create) {
+        return Ok(create.clone());
+    }
+    let pending = RECORDS.load::<PendingCreate>(ctx)?.unwrap_or_default();
+    let first = pending.first.clone();
+    let first = first.filter(|(key, _)| *key == ctx.idempotency_key);
+    let fencing_token = match first {
+        Some((_, token)) => token,
+        None => {
+            let first = Some((ctx.idempotency_key.clone(), ctx.fencing_token));
+            RECORDS.save(ctx, &PendingCreate { first, ..pending })?;
+            ctx.fencing_token
+        }
+    };
+    let original_ctx = CallContext {
+        fencing_token,
+        ..ctx.clone()
+    };
+    let placeholders = Placeholders {
+        ctx: &original_ctx,
+        id: None,
+    };
+    let body = create.body.as_ref().or(spec.body.as_ref());
+    Ok(RequestSpec {
+        body: body.map(|body| placeholders.expand_body(body)),
+        ..create.clone()
+    })
+}
+
+/// Clears the `PendingCreate` record once the outcome of the request is known.
+pub(super) fn clear_pending_create<T>(ctx: &CallContext, result: &Result<T, Failure>) {
+    let effect = result.as_ref().err().map(|failure| &failure.verdict);
+    if effect == Some(&FailureEffect::Unknown) {
+        return;
+    }
+    let Ok(pending) = RECORDS.load::<PendingCreate>(ctx) else {
+        // The read error is reported by the next call that needs the record.
+        return;
+    };
+    match pending.and_then(|pending| pending.first) {
+        // Keep the original token after a failure, because servers may also remember the key of a
+        // rejected request.
+        Some(first) if effect.is_some() => {
+            let pending = PendingCreate {
+                ids: None,
+                first: Some(first),
+            };
+            // If the write fails, the server may reject the next attempt's payload, and that error
+            // is reported.
+            let _ = RECORDS.save(ctx, &pending);
+        }
+        _ => RECORDS.remove(ctx),
+    }
+}

@@ -1,0 +1,166 @@
+//! Finds the object of a lost create: by ownership tag, by URL, or by resending the create with the
+//! same idempotency key.
+//!
+//! An object is reported as absent only if the server confirms the absence. Inconclusive cases are
+//! left to the operator.
+
+use serde_json::Value;
+
+use super::exchange::ApiResponse;
+use super::ownership::{Candidate, Finder, filter_owned, with_original_token};
+use super::spec::{HttpSpec, RequestSpec};
+use super::{HttpProvider, without_effect};
+use crate::call::CallContext;
+use crate::failure::Failure;
+use crate::request::{ActionKind, Found, ObjectState};
+
+/// The result of probing for the object of a lost create.
+pub(super) enum LostCreateOutcome {
+    /// The create had no effect.
+    Absent,
+    /// The object exists and has this id.
+    Known(String),
+    /// The create was resent and returned this object.
+    Resent(Box<Found>),
+}
+
+impl HttpProvider {
+    /// Finds the object created by a lost call. `lost` is the action of that call, if known.
+    pub(super) async fn find(
+        &self,
+        ctx: &CallContext,
+        spec: &HttpSpec,
+        lost: Option<ActionKind>,
+    ) -> Result<LostCreateOutcome, Failure> {
+        let Some(create) = &spec.create else {
+            return Ok(LostCreateOutcome::Known(spec.url_id()));
+        };
+        let finder = spec.finder();
+        if let Some(finder) = &finder {
+            let found = self.search(ctx, spec, finder).await?;
+            if let Some(mut ours) = filter_owned(ctx, spec, finder, found)? {
+                return match ours.len() {
+                    0 => Ok(LostCreateOutcome::Absent),
+                    1 => Ok(LostCreateOutcome::Known(ours.remove(0).id)),
+                    // The server may have ignored the tag filter, so no result can safely be
+                    // claimed or deleted.
+                    count => {
+                        let message =
+                            format!("`find` returned {count} objects; expected at most one");
+                        Err(Failure::cannot_tell(message))
+                    }
+                };
+            }
+        }
+        let by_key = spec.idempotency_header.is_some() && lost == Some(ActionKind::Create);
+        // Resending a PUT could overwrite an object whose owner is unknown.
+        if by_key && (finder.is_none() || create.method != "PUT") {
+            return self.resend_create(ctx, spec, create).await;
+        }
+        Err(Failure::cannot_tell(match finder {
+            None => {
+                "cannot determine the outcome of the interrupted create: the resource has \
+             neither `find` nor `idempotency_header`"
+            }
+            Some(_) => {
+                "found an object, but cannot determine whether the interrupted create \
+                 produced it; run `anneal resource resolve` to specify whether it belongs to \
+                 this resource"
+            }
+        }))
+    }
+
+    /// Sends the finder's request and returns all objects in the response.
+    pub(super) async fn search(
+        &self,
+        ctx: &CallContext,
+        spec: &HttpSpec,
+        finder: &Finder,
+    ) -> Result<Vec<Candidate>, Failure> {
+        let action = &finder.action;
+        if finder.lists {
+            spec.validate_id_pointers()
+                .map_err(|failure| Failure::cannot_tell(failure.message))?;
+        }
+        let sent = self.send(ctx, spec, action, None).await;
+        let response = sent.map_err(without_effect)?;
+        if response.is_not_found() && !action.expects(response.status) {
+            return Ok(Vec::new());
+        }
+        if !action.expects(response.status) {
+            return Err(without_effect(response.failure("find")));
+        }
+        // A successful read of a known URL proves existence regardless of the body. A `find`
+        // response must be valid JSON.
+        let body = match finder.lists {
+            true => response.parsed("find")?,
+            false => response.json(),
+        };
+        let items = match body.pointer(&spec.find_items) {
+            _ if !finder.lists => std::slice::from_ref(&body),
+            None | Some(Value::Null) => &[][..],
+            Some(Value::Array(items)) => items,
+            Some(item) => std::slice::from_ref(item),
+        };
+        let to_candidate = |object: &Value| {
+            let id = spec.id_in(object);
+            let id = id.or_else(|| (!spec.needs_id()).then(|| spec.url_id()));
+            let id = id.ok_or_else(|| {
+                let message = format!("`find` returned an object without an id at {}", spec.id);
+                Failure::cannot_tell(message)
+            })?;
+            Ok(spec.candidate(ctx, id, object))
+        };
+        items.iter().map(to_candidate).collect()
+    }
+
+    /// Resends the create with the same idempotency key. The server applies the create at most
+    /// once, and the response identifies the object.
+    async fn resend_create(
+        &self,
+        ctx: &CallContext,
+        spec: &HttpSpec,
+        create: &RequestSpec,
+    ) -> Result<LostCreateOutcome, Failure> {
+        let create = with_original_token(ctx, spec, create)?;
+        let response = self.send(ctx, spec, &create, None).await?;
+        if !create.expects(response.status) {
+            return match response.status {
+                // The collection itself does not exist, so the object cannot exist.
+                404 | 410 => Ok(LostCreateOutcome::Absent),
+                // Ambiguous: the server may have rejected the first request too, or may have
+                // created the object and now rejects the reused key or the duplicate name.
+                400 | 422 => Err(Failure::cannot_tell(format!(
+                    "{}\nThe first request may have created the object; run `anneal resource \
+                     resolve` to specify whether it exists",
+                    response.failure("repeated create")
+                ))),
+                _ => Err(response.failure("create")),
+            };
+        }
+        let created = self.created_object(spec.clone(), &response)?;
+        Ok(LostCreateOutcome::Resent(Box::new(Found {
+            made: created,
+            as_aimed: true,
+            differences: Vec::new(),
+        })))
+    }
+
+    /// Builds the object state from the response to a create.
+    pub(super) fn created_object(
+        &self,
+        spec: HttpSpec,
+        response: &ApiResponse,
+    ) -> Result<ObjectState, Failure> {
+        let id = spec.id_in(&response.json());
+        let Some(id) = id.or_else(|| (!spec.needs_id()).then(|| spec.url_id())) else {
+            let message = format!("the create response has no id at {}", spec.id);
+            return Err(Failure::unknown_outcome(
+                crate::failure::FailureClass::Permanent,
+                message,
+            ));
+        };
+        let spec = spec.with_observed_fields(response);
+        Ok(spec.to_object(id, Some(response), None))
+    }
+}

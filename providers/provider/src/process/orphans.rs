@@ -1,0 +1,84 @@
+//! Uses this host's records to find processes that a lost cluster left running for the same
+//! resource.
+
+use std::fs;
+
+use super::output::ResourceKey;
+use super::record::{ProcessRecord, SupervisionSettings};
+use crate::call::CallContext;
+use crate::failure::Failure;
+use crate::name::physical_name;
+use crate::process_id::tagged_processes;
+
+/// A running process that another cluster started.
+pub(super) struct OrphanProcess {
+    pub(super) record: ProcessRecord,
+    pub(super) terms: SupervisionSettings,
+}
+
+impl OrphanProcess {
+    /// Returns a copy of `ctx` with the orphan's original instance id.
+    pub(super) fn context(&self, ctx: &CallContext) -> CallContext {
+        CallContext {
+            instance_id: self.terms.instance_id.clone(),
+            ..ctx.clone()
+        }
+    }
+
+    fn physical_id(&self, ctx: &CallContext) -> String {
+        physical_name(&self.context(ctx))
+    }
+
+    fn is_running(&self) -> bool {
+        self.record.is_supervised().unwrap_or(true)
+            || !tagged_processes(&self.terms.instance_id, &self.record.dir).is_empty()
+    }
+}
+
+/// Returns all running orphans of the calling resource.
+fn find_all(ctx: &CallContext) -> Vec<OrphanProcess> {
+    let own = ProcessRecord::of(ctx);
+    let Some(Ok(records)) = own.dir.parent().map(fs::read_dir) else {
+        return Vec::new();
+    };
+    let orphan = |entry: fs::DirEntry| {
+        let record = ProcessRecord::at(entry.path());
+        let terms = record.settings()?;
+        let is_orphan = ctx.is_of_another_cluster(&terms.instance_id)
+            && ResourceKey::of(&record)?.is_same_resource(ctx);
+        let orphan = OrphanProcess { record, terms };
+        (is_orphan && orphan.is_running()).then_some(orphan)
+    };
+    records.flatten().filter_map(orphan).collect()
+}
+
+/// Returns the physical id of the resource's running orphan. Fails if several orphans are running.
+pub(super) fn find(ctx: &CallContext) -> Result<Option<String>, Failure> {
+    let found = find_all(ctx);
+    if found.len() > 1 {
+        let pid = |found: &OrphanProcess| found.record.state().process.map(|process| process.pid);
+        let describe = |found: &OrphanProcess| match pid(found) {
+            Some(pid) => format!("{} (process {pid})", found.physical_id(ctx)),
+            None => found.physical_id(ctx),
+        };
+        let ids: Vec<String> = found.iter().map(describe).collect();
+        return Err(Failure::refused(format!(
+            "found several processes from lost clusters: {}. Choose one with --import {}=ID",
+            ids.join(", "),
+            ctx.resource
+        )));
+    }
+    Ok(found.first().map(|found| found.physical_id(ctx)))
+}
+
+/// Returns the running orphan with this physical id.
+pub(super) fn find_by_id(ctx: &CallContext, physical_id: &str) -> Result<OrphanProcess, Failure> {
+    let mut candidates = find_all(ctx).into_iter();
+    let found = candidates.find(|candidates| candidates.physical_id(ctx) == physical_id);
+    found.ok_or_else(|| {
+        Failure::refused(format!(
+            "cannot import {physical_id}: no process with this id from another cluster is \
+             running on this host"
+        ))
+    })
+}

@@ -1,0 +1,363 @@
+//! Tests that `Anneal::Command` never modifies or deletes a foreign object unless asked to adopt
+//! it.
+
+use std::fs;
+use std::path::PathBuf;
+
+use crate::support::{
+    Call, Host, create, delete, expect_done, expect_present, failed_probe, prior, probe, values,
+};
+use anneal_provider::{
+    ActionKind, Aim, Applied, ApplyRequest, CommandProvider, Companion, Failure, FailureEffect,
+    ObjectState, Observed, Provider, Values,
+};
+use anneal_test_support::eventually_async;
+use serde_json::{Value, json};
+
+const COMMAND: &str = "Anneal::Command";
+
+fn provider() -> CommandProvider {
+    CommandProvider::new(Companion {
+        program: PathBuf::from(env!("CARGO_BIN_EXE_anneal-companion")),
+    })
+}
+
+/// Returns the properties of a command that manages a directory. Entries of `more` add or override
+/// properties, and `null` removes a property.
+fn directory(path: &str, more: Value) -> Values {
+    let mut wanted = values(json!({
+        "create": format!("mkdir {path}"),
+        "read": format!("test -d {path}"),
+        "delete": format!("rm -r {path}"),
+    }));
+    wanted.extend(values(more));
+    wanted.retain(|_, value| !value.is_null());
+    wanted
+}
+
+/// Creates a foreign directory with data that must survive.
+fn foreign_directory(host: &Host) -> String {
+    let path = host.path("orders");
+    fs::create_dir(&path).unwrap();
+    fs::write(format!("{path}/rows"), "three years").unwrap();
+    path
+}
+
+fn is_untouched(path: &str) -> bool {
+    fs::read_to_string(format!("{path}/rows")).is_ok_and(|rows| rows == "three years")
+}
+
+async fn expect_conflict(provider: &CommandProvider, call: &Call, wanted: &Values) -> String {
+    match create(provider, call, COMMAND, wanted).await.unwrap() {
+        Applied::Conflict { message, .. } => message,
+        other => panic!("expected a conflict, got {other:?}"),
+    }
+}
+
+/// Runs a create and drops the call once the directory exists, as if the engine had died.
+async fn interrupt_create(
+    provider: &CommandProvider,
+    call: &Call,
+    path: &str,
+    more: Value,
+) -> Values {
+    let mut wanted = directory(path, more);
+    let cut_off = json!(format!("mkdir {path} && sleep 1000"));
+    wanted.insert("create".to_owned(), cut_off);
+    tokio::select! {
+        ended = create(provider, call, COMMAND, &wanted) => panic!("the command should hang, but returned {ended:?}"),
+        () = eventually_async("the directory is created", async || fs::exists(path).unwrap()) => {}
+    }
+    wanted
+}
+
+#[tokio::test]
+async fn existing_object_conflicts_without_running_create() {
+    let (host, provider) = (Host::new(), provider());
+    let path = foreign_directory(&host);
+    let overwriting = json!({"create": format!("rm {path}/rows")});
+    for (token, more) in [json!({}), overwriting].into_iter().enumerate() {
+        let call = host.call("1", token as u64 + 1);
+        let message = expect_conflict(&provider, &call, &directory(&path, more)).await;
+        assert!(
+            message.contains("found an existing object") && message.contains("adopt: true"),
+            "{message}"
+        );
+    }
+    assert!(is_untouched(&path));
+}
+
+#[tokio::test]
+async fn failed_create_without_usable_read_reports_no_leftover() {
+    let (host, provider) = (Host::new(), provider());
+    let path = foreign_directory(&host);
+    let failure = async |more: Value, call: &Call| {
+        let wanted = directory(&path, more);
+        create(&provider, call, COMMAND, &wanted).await.unwrap_err()
+    };
+    let blind = failure(json!({"read": null}), &host.call("1", 1)).await;
+    assert!(
+        blind.message.contains(
+            "Nothing was deleted: cannot check for a partially created object without a `read`"
+        ),
+        "{blind}"
+    );
+    // The same applies if `read` always succeeds or is inconclusive.
+    let yes = failure(json!({"read": "true"}), &host.call("2", 1)).await;
+    let unclear = failure(json!({"read": "exit 2"}), &host.call("3", 1)).await;
+    assert!(
+        unclear.message.contains("`read` ended with exit code 2"),
+        "{unclear}"
+    );
+    for failure in [blind, yes, unclear] {
+        assert!(failure.message.contains("File exists"), "{failure}");
+        assert_eq!(failure.verdict, FailureEffect::NothingDone);
+    }
+    // Without a `delete` script, the message does not mention deletion.
+    let never = failure(json!({"read": null, "delete": null}), &host.call("4", 1)).await;
+    assert!(!never.message.contains("deleted"), "{never}");
+    assert!(is_untouched(&path));
+}
+
+#[tokio::test]
+async fn leftover_is_owned_only_if_read_reported_absent_before() {
+    let (host, provider) = (Host::new(), provider());
+    let path = host.path("made");
+    let partial = json!({"create": format!("mkdir {path}; exit 1")});
+    let failure = create(
+        &provider,
+        &host.call("1", 1),
+        COMMAND,
+        &directory(&path, partial.clone()),
+    )
+    .await
+    .unwrap_err();
+    let FailureEffect::LeftBehind(left) = failure.verdict else {
+        panic!("expected a leftover directory: {failure:?}");
+    };
+    assert_eq!(
+        delete_tainted(&provider, &host.call("1", 2), &left).await,
+        Ok(Applied::Deleted)
+    );
+    assert!(!fs::exists(&path).unwrap());
+
+    // `ls` exits with 2 for a missing path, which counts as inconclusive.
+    let mut unsure = directory(&path, partial);
+    unsure.insert("read".to_owned(), json!(format!("ls {path}")));
+    let failure = create(&provider, &host.call("2", 3), COMMAND, &unsure)
+        .await
+        .unwrap_err();
+    assert_eq!(failure.verdict, FailureEffect::NothingDone);
+    assert!(
+        failure
+            .message
+            .contains("may have existed before this create"),
+        "{failure}"
+    );
+    assert!(fs::exists(&path).unwrap());
+}
+
+async fn delete_tainted(
+    provider: &CommandProvider,
+    call: &Call,
+    made: &ObjectState,
+) -> Result<Applied, Failure> {
+    let request = ApplyRequest::Delete {
+        type_name: COMMAND,
+        prior: prior(made),
+        half_made: true,
+    };
+    provider.apply(&call.ctx, request).await
+}
+
+#[tokio::test]
+async fn probe_distinguishes_lost_create_from_existing_object() {
+    let (host, provider) = (Host::new(), provider());
+    let path = host.path("made");
+    let wanted = interrupt_create(&provider, &host.call("1", 1), &path, json!({})).await;
+    let aim = Aim::new(ActionKind::Create, Some(&wanted));
+    let observed = expect_present(probe(&provider, &host.call("1", 2), COMMAND, aim).await);
+    assert!(observed.as_aimed);
+    assert_eq!(
+        delete(&provider, &host.call("1", 3), COMMAND, &observed.made).await,
+        Ok(Applied::Deleted)
+    );
+
+    // The engine of a second instance was lost before its command started.
+    let path = foreign_directory(&host);
+    let wanted = directory(&path, json!({}));
+    let aim = Aim::new(ActionKind::Create, Some(&wanted));
+    let absent = probe(&provider, &host.call("2", 4), COMMAND, aim).await;
+    assert!(
+        matches!(absent, Observed::Absent { because: Some(_) }),
+        "{absent:?}"
+    );
+    // If another host may have run the create, the probe is inconclusive.
+    let mut elsewhere = host.call("2", 5);
+    elsewhere.ctx.host_bound = false;
+    let failure = failed_probe(&provider, &elsewhere, COMMAND, aim).await;
+    assert_eq!(failure.verdict, FailureEffect::CannotTell);
+    assert!(is_untouched(&path));
+}
+
+#[tokio::test]
+async fn object_appearing_after_absent_probe_is_foreign() {
+    let (host, provider) = (Host::new(), provider());
+    let path = host.path("orders");
+    let wanted = interrupt_create(&provider, &host.call("1", 1), &path, json!({})).await;
+    fs::remove_dir(&path).unwrap();
+    let aim = Aim::new(ActionKind::Create, Some(&wanted));
+    let observed = probe(&provider, &host.call("1", 2), COMMAND, aim).await;
+    assert_eq!(observed, Observed::absent());
+    foreign_directory(&host);
+    expect_conflict(&provider, &host.call("1", 3), &directory(&path, json!({}))).await;
+    assert!(is_untouched(&path));
+}
+
+#[tokio::test]
+async fn unreadable_leftover_is_reported_by_next_attempt() {
+    let (host, provider) = (Host::new(), provider());
+    let path = host.path("made");
+    // `read` works before the create, and fails temporarily afterwards.
+    let read = format!("if [ -e {path}.broken ]; then exit 7; else test -d {path}; fi");
+    let create_fails = format!("mkdir {path}; touch {path}.broken; exit 1");
+    let wanted = directory(&path, json!({"read": read, "create": create_fails}));
+    let failure = create(&provider, &host.call("1", 1), COMMAND, &wanted)
+        .await
+        .unwrap_err();
+    assert_eq!(failure.verdict, FailureEffect::NothingDone, "{failure}");
+    fs::remove_file(format!("{path}.broken")).unwrap();
+    let failure = create(&provider, &host.call("1", 2), COMMAND, &wanted)
+        .await
+        .unwrap_err();
+    assert!(
+        matches!(failure.verdict, FailureEffect::LeftBehind(_)),
+        "{failure:?}"
+    );
+}
+
+#[tokio::test]
+async fn adoption_is_opt_in_and_keeps_object_on_failure() {
+    let (host, provider) = (Host::new(), provider());
+    let path = foreign_directory(&host);
+    let bad = json!({"adopt": true, "update": format!("touch {path}/seen; exit 1")});
+    let failure = create(
+        &provider,
+        &host.call("1", 1),
+        COMMAND,
+        &directory(&path, bad),
+    )
+    .await
+    .unwrap_err();
+    assert_eq!(failure.verdict, FailureEffect::NothingDone, "{failure}");
+    assert!(is_untouched(&path) && fs::exists(format!("{path}/seen")).unwrap());
+
+    let good = directory(&path, json!({"adopt": true}));
+    let made = expect_done(create(&provider, &host.call("1", 2), COMMAND, &good).await);
+    assert!(is_untouched(&path));
+    assert_eq!(
+        delete(&provider, &host.call("1", 3), COMMAND, &made).await,
+        Ok(Applied::Deleted)
+    );
+    assert!(!fs::exists(&path).unwrap());
+}
+
+#[tokio::test]
+async fn undeleted_object_is_reused_only_by_successor() {
+    let (host, provider) = (Host::new(), provider());
+    let path = host.path("settings");
+    let wanted = |size: u32| {
+        let create = format!("echo {size} > {path}");
+        values(json!({"create": create, "read": format!("test -f {path}")}))
+    };
+    let made = expect_done(create(&provider, &host.call("1", 1), COMMAND, &wanted(1)).await);
+    assert_eq!(
+        delete(&provider, &host.call("1", 2), COMMAND, &made).await,
+        Ok(Applied::Deleted)
+    );
+    let mut other = host.call("2", 3);
+    other.ctx.resource = "other".into();
+    expect_conflict(&provider, &other, &wanted(2)).await;
+    assert_eq!(fs::read_to_string(&path).unwrap(), "1\n");
+    expect_done(create(&provider, &host.call("3", 4), COMMAND, &wanted(3)).await);
+    assert_eq!(fs::read_to_string(&path).unwrap(), "3\n");
+    expect_conflict(&provider, &host.call("4", 5), &wanted(4)).await;
+}
+
+#[tokio::test]
+async fn successor_conflict_reports_predecessor_id() {
+    let (host, provider) = (Host::new(), provider());
+    let wanted = directory(&host.path("made"), json!({}));
+    let made = expect_done(create(&provider, &host.call("1", 1), COMMAND, &wanted).await);
+    let successor = host.call("2", 2);
+    let applied = create(&provider, &successor, COMMAND, &wanted).await;
+    // The state machine uses the physical id to determine which instance to delete first.
+    assert!(
+        matches!(&applied, Ok(Applied::Conflict { physical_id, .. }) if *physical_id == made.physical_id),
+        "{applied:?}"
+    );
+    assert_eq!(
+        delete(&provider, &host.call("1", 3), COMMAND, &made).await,
+        Ok(Applied::Deleted)
+    );
+    expect_done(create(&provider, &successor, COMMAND, &wanted).await);
+}
+
+#[tokio::test]
+async fn concurrent_creates_yield_one_success_and_one_conflict() {
+    let (host, provider) = (Host::new(), provider());
+    let path = host.path("made");
+    let wanted = directory(&path, json!({"create": format!("sleep 0.3; mkdir {path}")}));
+    let calls = [host.call("1", 1), host.call("2", 2)];
+    let (one, other) = tokio::join!(
+        create(&provider, &calls[0], COMMAND, &wanted),
+        create(&provider, &calls[1], COMMAND, &wanted)
+    );
+    let ended = [one.unwrap(), other.unwrap()];
+    let done = ended.iter().filter(|one| matches!(one, Applied::Done(_)));
+    let conflicts = ended
+        .iter()
+        .filter(|one| matches!(one, Applied::Conflict { .. }));
+    assert_eq!((done.count(), conflicts.count()), (1, 1), "{ended:?}");
+}
+
+#[tokio::test]
+async fn tainted_object_from_first_release_is_not_deleted() {
+    let (host, provider) = (Host::new(), provider());
+    let path = foreign_directory(&host);
+    let script = |script: String| json!(["sh", "-c", script]);
+    let private = json!({
+        "create": script(format!("mkdir {path}")), "update": null, "read": null,
+        "delete": script(format!("rm -r {path}")), "environment": [], "working_directory": null,
+        "timeout": {"secs": 600, "nanos": 0}, "made_of": null,
+    });
+    let left = ObjectState {
+        physical_id: "cluster-1-create-1".to_owned(),
+        private: private.to_string().into(),
+        ..ObjectState::default()
+    };
+    assert_eq!(
+        delete_tainted(&provider, &host.call("1", 2), &left).await,
+        Ok(Applied::Deleted)
+    );
+    assert!(is_untouched(&path));
+    // An object that the first release created successfully is deleted as usual.
+    assert_eq!(
+        delete(&provider, &host.call("1", 3), COMMAND, &left).await,
+        Ok(Applied::Deleted)
+    );
+    assert!(!fs::exists(&path).unwrap());
+}
+
+#[tokio::test]
+async fn failed_delete_of_missing_object_reports_gone() {
+    let (host, provider) = (Host::new(), provider());
+    let path = host.path("made");
+    let wanted = directory(&path, json!({}));
+    let made = expect_done(create(&provider, &host.call("1", 1), COMMAND, &wanted).await);
+    fs::remove_dir(&path).unwrap();
+    assert_eq!(
+        delete(&provider, &host.call("1", 2), COMMAND, &made).await,
+        Ok(Applied::Gone)
+    );
+}

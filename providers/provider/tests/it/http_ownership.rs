@@ -1,0 +1,429 @@
+//! Tests that `Anneal::Http` distinguishes foreign objects from the results of lost creates, and
+//! never replaces or deletes a foreign object.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use crate::support::{
+    Call, Host, create, delete, expect_done, expect_present, failed_probe, probe, values,
+};
+use anneal_provider::{
+    ActionKind, Aim, Applied, FailureEffect, HttpProvider, ImportRequest, LookUpRequest, Observed,
+    Provider, Values,
+};
+use axum::body::Bytes;
+use axum::extract::State;
+use axum::http::{HeaderMap, Method, StatusCode, Uri};
+use axum::response::{IntoResponse, Response};
+use axum::{Router, routing::any};
+use serde_json::{Value, json};
+
+const HTTP: &str = "Anneal::Http";
+
+/// A fake REST API that stores objects by path. Names are not unique, and each idempotency key is
+/// bound to a single payload and effect.
+#[derive(Default)]
+struct FakeSite {
+    objects: BTreeMap<String, Value>,
+    keys: BTreeMap<String, (Value, String)>,
+    /// Execute the next mutating request, but return an error.
+    drop_response: bool,
+    /// Return an error for the next mutating request without executing it.
+    drop_request: bool,
+}
+
+type Shared = Arc<Mutex<FakeSite>>;
+
+async fn serve() -> (String, Shared) {
+    let site = Shared::default();
+    let router = Router::new()
+        .fallback(any(handle_request))
+        .with_state(Arc::clone(&site));
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(async { axum::serve(listener, router).await });
+    (url, site)
+}
+
+async fn handle_request(
+    State(site): State<Shared>,
+    method: Method,
+    uri: Uri,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Response {
+    let mut site = site.lock().unwrap();
+    let changes = method != Method::GET;
+    if changes && std::mem::take(&mut site.drop_request) {
+        return StatusCode::BAD_GATEWAY.into_response();
+    }
+    let key = headers.get("idempotency-key");
+    let key = key.map(|key| key.to_str().unwrap().to_owned());
+    let body: Value = serde_json::from_slice(&body).unwrap_or_default();
+    let done = site.execute(&method, &uri, key, body);
+    if changes && std::mem::take(&mut site.drop_response) {
+        return StatusCode::BAD_GATEWAY.into_response();
+    }
+    done
+}
+
+impl FakeSite {
+    fn execute(
+        &mut self,
+        method: &Method,
+        uri: &Uri,
+        key: Option<String>,
+        body: Value,
+    ) -> Response {
+        let path = uri.path().to_owned();
+        let respond =
+            |status: StatusCode, object: &Value| (status, object.to_string()).into_response();
+        match (method.as_str(), uri.query()) {
+            ("POST", _) => {
+                let known = key.as_ref().and_then(|key| self.keys.get(key));
+                match known {
+                    Some((first, _)) if *first != body => {
+                        return StatusCode::UNPROCESSABLE_ENTITY.into_response();
+                    }
+                    Some((_, path)) => return respond(StatusCode::CREATED, &self.objects[path]),
+                    None => {}
+                }
+                let id = (self.objects.len() + 1).to_string();
+                let path = format!("{path}/{id}");
+                if let Some(key) = key {
+                    self.keys.insert(key, (body.clone(), path.clone()));
+                }
+                let mut object = body;
+                object["id"] = json!(id);
+                let response = respond(StatusCode::CREATED, &object);
+                self.objects.insert(path, object);
+                response
+            }
+            ("GET", Some(query)) => {
+                let (field, name) = query.split_once('=').unwrap();
+                let named = |object: &&Value| object[field] == name;
+                let items: Vec<&Value> = self.objects.values().filter(named).collect();
+                respond(StatusCode::OK, &json!(items))
+            }
+            ("GET", None) => match self.objects.get(&path) {
+                Some(object) => respond(StatusCode::OK, object),
+                None => StatusCode::NOT_FOUND.into_response(),
+            },
+            ("PUT", _) => {
+                let response = respond(StatusCode::OK, &body);
+                self.objects.insert(path, body);
+                response
+            }
+            ("DELETE", _) => match self.objects.remove(&path) {
+                Some(_) => StatusCode::NO_CONTENT.into_response(),
+                None => StatusCode::NOT_FOUND.into_response(),
+            },
+            _ => StatusCode::METHOD_NOT_ALLOWED.into_response(),
+        }
+    }
+}
+
+/// Returns the properties of an object that is created by `PUT` at a fixed path.
+fn page(url: &str, more: Value) -> Values {
+    let mut page = values(json!({
+        "url": url, "body": {"text": "ours"},
+        "create": {"method": "PUT", "path": "/page"}, "read": {"path": "/page"}, "delete": {"path": "/page"},
+    }));
+    page.extend(values(more));
+    page.retain(|_, value| !value.is_null());
+    page
+}
+
+/// Returns the properties of an object that is looked up by a non-unique name.
+fn named(url: &str, more: Value) -> Values {
+    let mut named = values(json!({
+        "url": format!("{url}/things"), "body": {"name": "web"},
+        "create": {}, "read": {"path": "/{id}"}, "delete": {"path": "/{id}"}, "find": {"path": "?name=web"},
+    }));
+    named.extend(values(more));
+    named.retain(|_, value| !value.is_null());
+    named
+}
+
+fn lost_create(properties: &Values) -> Aim<'_> {
+    Aim::new(ActionKind::Create, Some(properties))
+}
+
+#[tokio::test]
+async fn put_does_not_overwrite_existing_object() {
+    let (host, provider, (url, site)) = (Host::new(), HttpProvider::default(), serve().await);
+    let theirs = json!({"text": "theirs"});
+    site.lock()
+        .unwrap()
+        .objects
+        .insert("/page".to_owned(), theirs.clone());
+    // The conflict is detected even without `read`, by a `GET` on the same path.
+    for (token, more) in [json!({}), json!({"read": null})].into_iter().enumerate() {
+        let call = host.call("1", token as u64 + 1);
+        let applied = create(&provider, &call, HTTP, &page(&url, more))
+            .await
+            .unwrap();
+        let Applied::Conflict { message, .. } = applied else {
+            panic!("expected a conflict, got {applied:?}");
+        };
+        assert!(message.contains("adopt: true"), "{message}");
+        assert_eq!(site.lock().unwrap().objects["/page"], theirs);
+    }
+    let adopting = page(&url, json!({"adopt": true}));
+    let made = expect_done(create(&provider, &host.call("1", 3), HTTP, &adopting).await);
+    assert_eq!(site.lock().unwrap().objects["/page"]["text"], "ours");
+    assert_eq!(
+        delete(&provider, &host.call("1", 4), HTTP, &made).await,
+        Ok(Applied::Deleted)
+    );
+    expect_done(create(&provider, &host.call("2", 5), HTTP, &page(&url, json!({}))).await);
+}
+
+#[tokio::test]
+async fn lost_put_is_found_only_by_the_host_that_sent_it() {
+    let (host, provider, (url, site)) = (Host::new(), HttpProvider::default(), serve().await);
+    let wanted = page(&url, json!({}));
+    site.lock().unwrap().drop_response = true;
+    create(&provider, &host.call("1", 1), HTTP, &wanted)
+        .await
+        .unwrap_err();
+    assert!(
+        expect_present(probe(&provider, &host.call("1", 2), HTTP, lost_create(&wanted)).await)
+            .as_aimed
+    );
+    // Another host has no record that the path was empty before the create.
+    let elsewhere = Host::new();
+    let failure = failed_probe(
+        &provider,
+        &elsewhere.call("1", 3),
+        HTTP,
+        lost_create(&wanted),
+    )
+    .await;
+    assert_eq!(failure.verdict, FailureEffect::CannotTell);
+    assert!(
+        failure.message.contains("anneal resource resolve"),
+        "{failure}"
+    );
+}
+
+#[tokio::test]
+async fn tagged_object_is_recognized_from_any_host() {
+    let (host, provider, (url, site)) = (Host::new(), HttpProvider::default(), serve().await);
+    let wanted = page(
+        &url,
+        json!({"body": {"text": "ours", "owner": "{instance}"}}),
+    );
+    site.lock().unwrap().drop_response = true;
+    create(&provider, &host.call("1", 1), HTTP, &wanted)
+        .await
+        .unwrap_err();
+    let elsewhere = Host::new();
+    let observed = probe(
+        &provider,
+        &elsewhere.call("1", 2),
+        HTTP,
+        lost_create(&wanted),
+    )
+    .await;
+    assert!(expect_present(observed).as_aimed);
+    let others = probe(
+        &provider,
+        &elsewhere.call("2", 3),
+        HTTP,
+        lost_create(&wanted),
+    )
+    .await;
+    assert_eq!(others, Observed::absent());
+}
+
+#[tokio::test]
+async fn lost_create_claims_only_new_objects_with_its_name() {
+    let (host, provider, (url, site)) = (Host::new(), HttpProvider::default(), serve().await);
+    let theirs = json!({"id": "theirs", "name": "web"});
+    site.lock()
+        .unwrap()
+        .objects
+        .insert("/things/theirs".to_owned(), theirs);
+    let wanted = named(&url, json!({}));
+    // The create is dropped, so the only object with this name is the pre-existing object.
+    site.lock().unwrap().drop_request = true;
+    create(&provider, &host.call("1", 1), HTTP, &wanted)
+        .await
+        .unwrap_err();
+    let observed = probe(&provider, &host.call("1", 2), HTTP, lost_create(&wanted)).await;
+    assert_eq!(observed, Observed::absent());
+    // The create succeeds, but its response is lost.
+    site.lock().unwrap().drop_response = true;
+    create(&provider, &host.call("1", 3), HTTP, &wanted)
+        .await
+        .unwrap_err();
+    let observed =
+        expect_present(probe(&provider, &host.call("1", 4), HTTP, lost_create(&wanted)).await);
+    assert_eq!(observed.made.physical_id, "2");
+    assert_eq!(
+        delete(&provider, &host.call("1", 5), HTTP, &observed.made).await,
+        Ok(Applied::Deleted)
+    );
+    let leftover: Vec<String> = site.lock().unwrap().objects.keys().cloned().collect();
+    assert_eq!(leftover, ["/things/theirs"]);
+    // Without a record of the pre-existing objects, the probe is inconclusive unless an idempotency
+    // key is configured.
+    let elsewhere = Host::new();
+    let failure = failed_probe(
+        &provider,
+        &elsewhere.call("2", 6),
+        HTTP,
+        lost_create(&wanted),
+    )
+    .await;
+    assert_eq!(failure.verdict, FailureEffect::CannotTell);
+    let keyed = named(&url, json!({"idempotency_header": "Idempotency-Key"}));
+    let observed = expect_present(
+        probe(
+            &provider,
+            &elsewhere.call("2", 7),
+            HTTP,
+            lost_create(&keyed),
+        )
+        .await,
+    );
+    assert_ne!(observed.made.physical_id, "theirs");
+}
+
+#[tokio::test]
+async fn resent_create_keeps_its_original_payload() {
+    let (host, provider, (url, site)) = (Host::new(), HttpProvider::default(), serve().await);
+    let body = json!({"name": "web", "token": "{token}"});
+    let more = json!({"body": body, "find": null, "idempotency_header": "Idempotency-Key"});
+    let wanted = named(&url, more);
+    site.lock().unwrap().drop_response = true;
+    create(&provider, &host.call("1", 1), HTTP, &wanted)
+        .await
+        .unwrap_err();
+    // Another host does not know the original fencing token, so the payload differs. The server's
+    // rejection concerns the key, not the object.
+    let elsewhere = Host::new();
+    let failure = failed_probe(
+        &provider,
+        &elsewhere.call("1", 2),
+        HTTP,
+        lost_create(&wanted),
+    )
+    .await;
+    assert_eq!(failure.verdict, FailureEffect::CannotTell, "{failure}");
+    for token in 3..5 {
+        let observed = probe(
+            &provider,
+            &host.call("1", token),
+            HTTP,
+            lost_create(&wanted),
+        )
+        .await;
+        assert_eq!(expect_present(observed).made.physical_id, "1");
+    }
+    let made = expect_done(create(&provider, &host.call("1", 5), HTTP, &wanted).await);
+    assert_eq!(made.attributes["body"]["token"], "1");
+    assert_eq!(site.lock().unwrap().objects.len(), 1);
+}
+
+#[tokio::test]
+async fn invalid_id_pointer_prevents_create() {
+    let (host, provider, (url, site)) = (Host::new(), HttpProvider::default(), serve().await);
+    // Values that come from other resources cannot be checked during validation, so they are
+    // checked at call time.
+    for more in [
+        json!({"id": "id"}),
+        json!({"find": {"path": "?name=web", "items": "items"}}),
+    ] {
+        let wanted = named(&url, more);
+        let failure = create(&provider, &host.call("1", 1), HTTP, &wanted)
+            .await
+            .unwrap_err();
+        assert_eq!(failure.verdict, FailureEffect::NothingDone, "{failure}");
+        assert!(failure.message.contains("must start with `/`"), "{failure}");
+        let failure = failed_probe(&provider, &host.call("1", 2), HTTP, lost_create(&wanted)).await;
+        assert_eq!(failure.verdict, FailureEffect::CannotTell, "{failure}");
+    }
+    assert!(site.lock().unwrap().objects.is_empty());
+}
+
+#[tokio::test]
+async fn invalid_json_pointers_fail_validation() {
+    let (provider, url) = (HttpProvider::default(), "http://127.0.0.1:1");
+    let more = json!({"id": "id", "find": {"items": "items"}, "attributes": {"a": "b"}});
+    let wrong = provider.validate(HTTP, &named(url, more), &[]).await;
+    let at: Vec<String> = wrong.iter().map(|one| one.path.to_string()).collect();
+    assert_eq!(at, ["id", "find.items", "attributes.a"]);
+}
+
+#[tokio::test]
+async fn forgotten_object_is_found_by_its_tag() {
+    let (host, provider, (url, site)) = (Host::new(), HttpProvider::default(), serve().await);
+    let marked = json!({"name": "web", "size": 2, "owner": "{instance}"});
+    let by_mark = json!({"body": marked, "find": {"path": "?owner={instance}"}});
+    for more in [json!({"body": marked}), by_mark] {
+        let wanted = named(&url, more);
+        let leftover = async |call: &Call| {
+            let request = LookUpRequest {
+                type_name: HTTP,
+                properties: Some(&wanted),
+            };
+            provider.left_by_another_cluster(&call.ctx, request).await
+        };
+        assert_eq!(leftover(&host.call("1", 2)).await, Ok(None));
+        let made = expect_done(create(&provider, &host.call("1", 1), HTTP, &wanted).await);
+        assert_eq!(
+            leftover(&host.call("1", 2)).await,
+            Ok(Some(made.physical_id))
+        );
+        assert_eq!(leftover(&host.call("2", 2)).await, Ok(None));
+        site.lock().unwrap().objects.clear();
+    }
+}
+
+#[tokio::test]
+async fn new_cluster_adopts_object_by_path_or_matching_fields() {
+    let (host, provider, (url, site)) = (Host::new(), HttpProvider::default(), serve().await);
+    let leftover = async |call: &Call, wanted: &Values| {
+        let request = LookUpRequest {
+            type_name: HTTP,
+            properties: Some(wanted),
+        };
+        provider.left_by_another_cluster(&call.ctx, request).await
+    };
+    let marked = json!({"name": "web", "size": 2, "owner": "{instance}"});
+    let all = [page(&url, json!({})), named(&url, json!({"body": marked}))];
+    let (call, mut lost) = (host.call("1", 2), host.call("7", 1));
+    lost.ctx.instance_id = "lost-7".to_owned();
+    for wanted in &all {
+        assert_eq!(leftover(&call, wanted).await, Ok(None));
+        let before = expect_done(create(&provider, &lost, HTTP, wanted).await);
+        let id = leftover(&call, wanted).await.unwrap();
+        assert_eq!(id.as_ref(), Some(&before.physical_id));
+        let request = ImportRequest {
+            type_name: HTTP,
+            physical_id: &before.physical_id,
+            properties: wanted,
+            private: &[],
+        };
+        let made = provider.import(&call.ctx, request).await.unwrap();
+        assert_eq!(made.physical_id, before.physical_id);
+    }
+    // Neither object can be adopted: the first belongs to another resource of this cluster, and the
+    // second differs from the declaration.
+    let objects = || site.lock().unwrap();
+    objects().objects.retain(|path, _| path == "/page");
+    expect_done(create(&provider, &host.call("2", 1), HTTP, &all[1]).await);
+    let theirs = json!({"id": "theirs", "name": "web", "size": 3, "owner": "lost-8"});
+    objects()
+        .objects
+        .insert("/things/theirs".to_owned(), theirs);
+    assert_eq!(leftover(&call, &all[1]).await, Ok(None));
+    for id in ["one", "two"] {
+        let theirs = json!({"id": id, "name": "web", "size": 2, "owner": "lost-8"});
+        objects().objects.insert(format!("/things/{id}"), theirs);
+    }
+    let failure = leftover(&call, &all[1]).await.unwrap_err();
+    assert!(failure.message.contains("one, two"), "{failure}");
+}

@@ -1,0 +1,231 @@
+//! The ordered list of directories and servers in which providers are searched.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::env;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anneal_provider::PluginPeers;
+
+use super::address::Address;
+use super::digest::DigestCache;
+use super::error::Error;
+use super::filter::ProviderFilter;
+use super::folder::{self, Package};
+use super::peers::Peers;
+use super::platform::Platform;
+use super::settings::{InstallMethod, Services, Settings, Variables, path_variable};
+
+/// The subdirectory of the host directory into which Anneal installs providers.
+const INSTALL_DIR: &str = "providers";
+/// The default value of `XDG_DATA_DIRS`.
+const DATA_DIRS: &str = "/usr/local/share:/usr/share";
+
+/// The directories, peers and servers from which a host obtains providers.
+#[derive(Clone, Debug)]
+pub struct ProviderSources {
+    host_dir: PathBuf,
+    platform: Platform,
+    overrides: BTreeMap<Address, PathBuf>,
+    /// Local directories in search order. The first entry is Anneal's plugin directory.
+    folders: Vec<(PathBuf, ProviderFilter)>,
+    servers: Vec<(InstallMethod, ProviderFilter)>,
+    services: Services,
+    peers: Peers,
+    warning: Option<String>,
+}
+
+impl ProviderSources {
+    /// Returns this host's sources: Anneal's plugin directory, followed by the sources in
+    /// Terraform's CLI configuration.
+    ///
+    /// `host_dir` is [`anneal_provider::default_host_dir`] or the host directory of a call's
+    /// context.
+    ///
+    /// # Errors
+    /// Fails if the CLI configuration cannot be parsed.
+    pub fn of_this_host(host_dir: &Path) -> Result<Self, Error> {
+        Self::of_environment(host_dir, &env::vars_os().collect())
+    }
+
+    /// Like [`Self::of_this_host`], but reads `variables` instead of the process environment.
+    ///
+    /// # Errors
+    /// Fails if the CLI configuration cannot be parsed.
+    pub fn of_environment(
+        host_dir: &Path,
+        variables: &BTreeMap<OsString, OsString>,
+    ) -> Result<Self, Error> {
+        let settings = Settings::read(variables)?;
+        let mut places = Self::in_folders(host_dir, settings.cache);
+        places.overrides = settings.overrides;
+        places.services = settings.services;
+        places.warning = settings.warning;
+        match settings.methods {
+            None => {
+                let implied = implied_folders(variables).into_iter();
+                let implied = implied.map(|folder| (folder, ProviderFilter::default()));
+                places.folders.extend(implied);
+                places
+                    .servers
+                    .push((InstallMethod::Registry, ProviderFilter::default()));
+            }
+            Some(methods) => {
+                for (method, filter_rules) in methods {
+                    match method {
+                        InstallMethod::Folder(folder) => {
+                            places.folders.push((folder, filter_rules))
+                        }
+                        server => places.servers.push((server, filter_rules)),
+                    }
+                }
+            }
+        }
+        Ok(places)
+    }
+
+    /// Creates sources that consist only of Anneal's plugin directory and `folders`. No server is
+    /// queried.
+    pub fn in_folders(host_dir: &Path, folders: impl IntoIterator<Item = PathBuf>) -> Self {
+        let own = host_dir.join(INSTALL_DIR);
+        let folders = std::iter::once(own).chain(folders);
+        Self {
+            host_dir: host_dir.to_owned(),
+            platform: Platform::current(),
+            overrides: BTreeMap::new(),
+            folders: folders
+                .map(|folder| (folder, ProviderFilter::default()))
+                .collect(),
+            servers: Vec::new(),
+            services: Services::default(),
+            peers: Peers::default(),
+            warning: None,
+        }
+    }
+
+    /// Returns a non-fatal problem with Terraform's CLI configuration, if any.
+    pub fn warning(&self) -> Option<&str> {
+        self.warning.as_deref()
+    }
+
+    /// Adds the other cluster members as a source. Members are queried before any server.
+    #[must_use]
+    pub fn with_peers(self, lenders: Option<Arc<dyn PluginPeers>>) -> Self {
+        Self {
+            peers: Peers::new(lenders),
+            ..self
+        }
+    }
+
+    pub(super) fn peers(&self) -> &Peers {
+        &self.peers
+    }
+
+    /// Returns the directory into which Anneal installs providers.
+    pub fn install_dir(&self) -> PathBuf {
+        self.host_dir.join(INSTALL_DIR)
+    }
+
+    /// Returns the addresses of all providers found on this host, without querying any server.
+    ///
+    /// # Errors
+    /// Fails if a directory cannot be read.
+    pub fn sources(&self) -> Result<BTreeSet<Address>, Error> {
+        let mut found: BTreeSet<Address> = self.overrides.keys().cloned().collect();
+        for (folder, filter_rules) in &self.folders {
+            let addresses = folder::sources(folder)?.into_iter();
+            found.extend(addresses.filter(|source| filter_rules.allows(source)));
+        }
+        Ok(found)
+    }
+
+    /// Returns the platform for which providers must be built.
+    pub(super) fn platform(&self) -> &Platform {
+        &self.platform
+    }
+
+    pub(super) fn services(&self) -> &Services {
+        &self.services
+    }
+
+    pub(super) fn digests(&self) -> DigestCache {
+        DigestCache::in_host_dir(&self.host_dir)
+    }
+
+    /// Returns the provider's development build, if `dev_overrides` has an entry for the provider.
+    pub(super) fn override_of(&self, source: &Address) -> Result<Option<PathBuf>, Error> {
+        let Some(dir) = self.overrides.get(source) else {
+            return Ok(None);
+        };
+        let program = folder::find_executable(dir, source)?;
+        program.map(Some).ok_or_else(|| {
+            let message = format!(
+                "the `dev_overrides` directory {} contains no executable for this provider",
+                dir.display()
+            );
+            Error::permanent(
+                message,
+                "build the provider, or remove the entry from Terraform's CLI configuration",
+            )
+        })
+    }
+
+    /// Lists a provider's local packages for all platforms, in search order.
+    pub(super) fn packages(&self, source: &Address) -> Result<Vec<Package>, Error> {
+        let mut found = Vec::new();
+        for folder in self.folders_for(source) {
+            found.extend(folder::packages(folder, source)?);
+        }
+        Ok(found)
+    }
+
+    /// Like `packages`, but skips Anneal's plugin directory.
+    pub(super) fn external_packages(&self, source: &Address) -> Result<Vec<Package>, Error> {
+        let mut found = Vec::new();
+        for folder in self.folders_for(source).skip(1) {
+            found.extend(folder::packages(folder, source)?);
+        }
+        Ok(found)
+    }
+
+    /// Returns the servers whose `include` and `exclude` patterns allow the provider.
+    pub(super) fn servers_for(&self, source: &Address) -> Vec<InstallMethod> {
+        let applicable = self
+            .servers
+            .iter()
+            .filter(|(_, filter_rules)| filter_rules.allows(source));
+        applicable.map(|(server, _)| server.clone()).collect()
+    }
+
+    fn folders_for(&self, source: &Address) -> impl Iterator<Item = &Path> {
+        let applicable = self
+            .folders
+            .iter()
+            .filter(|(_, filter_rules)| filter_rules.allows(source));
+        applicable.map(|(folder, _)| folder.as_path())
+    }
+
+    /// Formats the directories searched for a provider, for use in messages.
+    pub(super) fn searched_dirs(&self, source: &Address) -> String {
+        let folders = self.folders_for(source);
+        let folders: Vec<_> = folders.map(|folder| folder.display().to_string()).collect();
+        folders.join(", ")
+    }
+}
+
+/// Returns the directories that Terraform searches by default. Directories relative to the working
+/// directory are omitted, because they would differ between members.
+fn implied_folders(variables: &Variables) -> Vec<PathBuf> {
+    let home = path_variable(variables, "HOME");
+    let share = home.as_ref().map(|home| home.join(".local/share"));
+    let data_home = path_variable(variables, "XDG_DATA_HOME").or(share);
+    let data_dirs = path_variable(variables, "XDG_DATA_DIRS").unwrap_or_else(|| DATA_DIRS.into());
+    let data = data_home.into_iter().chain(env::split_paths(&data_dirs));
+    let mut folders: Vec<_> = home
+        .map(|home| home.join(".terraform.d/plugins"))
+        .into_iter()
+        .collect();
+    folders.extend(data.map(|data| data.join("terraform/plugins")));
+    folders
+}

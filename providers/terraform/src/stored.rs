@@ -1,0 +1,66 @@
+//! The record persisted for each object between calls, including the last state that the provider
+//! returned. The format is durable, so fields may only be added.
+
+use anneal_provider::Failure;
+use bytes::Bytes;
+use prost::Message;
+
+/// The persisted record of a provider-managed object.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct StoredObject {
+    /// The schema version that `state` conforms to.
+    #[prost(int64, tag = "1")]
+    pub(crate) schema_version: i64,
+    /// The object's state, in the JSON format of Terraform state files.
+    #[prost(string, tag = "2")]
+    pub(crate) state: String,
+    /// Opaque data that belongs to the provider.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub(crate) private: Bytes,
+    /// Whether the object must be replaced because its create failed partway.
+    #[prost(bool, tag = "4")]
+    pub(crate) is_tainted: bool,
+    /// The idempotency key of the call that produced this state. Reading the key back proves that
+    /// the call's response has been persisted.
+    #[prost(string, tag = "5")]
+    pub(crate) key: String,
+    /// The provider's [`Realm`](crate::realm::Realm) when this record was written. Empty if
+    /// unknown.
+    #[prost(string, tag = "6")]
+    pub(crate) realm: String,
+    /// The object's state if its last update took effect despite the error. Same format as `state`;
+    /// empty if the outcome of that update is known.
+    #[prost(string, tag = "7")]
+    pub(crate) unconfirmed: String,
+    /// Set after a failure whose retries must not replace the object.
+    #[prost(message, optional, tag = "8")]
+    pub(crate) guard: Option<ReplaceGuard>,
+}
+
+/// Blocks the replacement of an object for as long as a failed request is merely retried.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct ReplaceGuard {
+    /// The digest of the provider's executable and the resource's configuration.
+    #[prost(string, tag = "1")]
+    pub(crate) request: String,
+    /// The failure, as it is reported to the operator.
+    #[prost(string, tag = "2")]
+    pub(crate) cause: String,
+}
+
+impl StoredObject {
+    /// Decodes an instance's private data. Returns `None` if `private` is empty.
+    ///
+    /// # Errors
+    /// Fails if the bytes are not a valid record.
+    pub(crate) fn from_private(private: &[u8]) -> Result<Option<Self>, Failure> {
+        if private.is_empty() {
+            return Ok(None);
+        }
+        let stored = Self::decode(private);
+        let stored = stored.map_err(|error| {
+            Failure::cannot_tell(format!("cannot decode the object's stored state: {error}"))
+        })?;
+        Ok(Some(stored))
+    }
+}

@@ -1,0 +1,34 @@
+//! The plugin supervisor: a small process that starts a provider plugin, forwards calls, and stores
+//! the responses to apply calls. A supervisor outlives the engines that connect to it.
+//!
+//! Messages are forwarded unparsed, except for the errors in responses. Compatibility between
+//! releases depends only on [`message`] and on the file layout in [`place`].
+
+mod busy;
+mod calls;
+mod launch;
+pub(crate) mod message;
+mod output;
+mod place;
+mod plugin;
+mod process;
+mod serve;
+mod start_error;
+
+pub(crate) use calls::{decode_record, remove_unneeded};
+pub(crate) use launch::{launch_main, supervisor_main};
+pub(crate) use place::{SupervisorDir, connect_supervisor};
+pub use plugin::Lifetime;
+pub(crate) use process::start_main;
+pub(crate) use serve::{ACKNOWLEDGE, AWAIT, END, OUTCOME, START};
+pub use start_error::{StartError, StartProblem};
+
+/// The hidden subcommand that spawns a supervisor and then exits.
+pub(crate) const LAUNCH_SUBCOMMAND: &str = "launch-provider-keeper";
+
+/// The hidden subcommand that runs the supervisor of a provider plugin.
+pub(crate) const SUPERVISE_SUBCOMMAND: &str = "keep-provider";
+
+/// The hidden subcommand that executes a provider plugin, set up to be killed when its supervisor
+/// exits.
+pub(crate) const START_SUBCOMMAND: &str = "start-provider";

@@ -1,0 +1,137 @@
+//! Starts a supervisor as a daemon in its own session. A lock ensures a single supervisor per
+//! directory.
+
+use std::ffi::OsString;
+use std::fs;
+use std::io::{self, BufRead as _, BufReader};
+use std::path::PathBuf;
+use std::process::{Command, ExitCode, Stdio};
+use std::time::{Duration, Instant};
+
+use anneal_provider::HostLock;
+use rustix::process::setsid;
+
+use super::message::PluginSpec;
+use super::place::{SupervisorDir, connect_supervisor};
+use super::serve::serve;
+use crate::supervisor::SUPERVISE_SUBCOMMAND;
+
+/// The line that a new supervisor prints once it is listening, or has found another supervisor
+/// listening.
+const READY: &str = "ready";
+/// How long to wait for the lock. A supervisor that is shutting down stops its plugin and exits
+/// within this time.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(15);
+const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Spawns a supervisor and exits once the supervisor is listening, which detaches the supervisor
+/// from the engine.
+pub(crate) fn launch_main(arguments: &[OsString]) -> ExitCode {
+    match launch(arguments) {
+        Ok(status_line) if status_line == READY => ExitCode::SUCCESS,
+        Ok(status_line) => {
+            eprintln!("{status_line}");
+            ExitCode::FAILURE
+        }
+        Err(error) => {
+            eprintln!("{error}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn launch(arguments: &[OsString]) -> io::Result<String> {
+    let mut supervisor = Command::new("/proc/self/exe")
+        .arg(SUPERVISE_SUBCOMMAND)
+        .args(arguments)
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .current_dir("/")
+        .spawn()?;
+    let mut status_line = String::new();
+    let stdout = supervisor.stdout.take().expect("stdout is piped");
+    BufReader::new(stdout).read_line(&mut status_line)?;
+    match status_line.trim_end() {
+        "" => Err(io::Error::other("the supervisor exited immediately")),
+        status_line => Ok(status_line.to_owned()),
+    }
+}
+
+/// Runs the supervisor process.
+pub(crate) fn supervisor_main(arguments: &[OsString]) -> ExitCode {
+    // `setsid` fails only if this process already leads a process group or session.
+    let _ = setsid();
+    // Use a single thread, because the plugin's parent-death signal fires when the spawning thread
+    // exits.
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    match runtime.and_then(|runtime| runtime.block_on(supervise(arguments))) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            // The launcher reads this message from stdout, unless the launcher has already exited.
+            println!("{error}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+/// Removes the directories of killed supervisors. A supervisor that exits normally removes its own
+/// directory.
+fn remove_stale_dirs(place: &SupervisorDir) {
+    let all = place.dir.parent().map(fs::read_dir);
+    for entry in all.into_iter().flatten().flatten().flatten() {
+        let other = SupervisorDir { dir: entry.path() };
+        if other.dir == place.dir || HostLock::is_held(&other.lock()).unwrap_or(true) {
+            continue;
+        }
+        // A supervisor that starts concurrently waits for the lock and then recreates the
+        // directory.
+        if let Ok(Some(lock)) = HostLock::try_take(&other.lock()) {
+            let _ = fs::remove_file(other.socket());
+            let _ = fs::remove_dir_all(other.provider());
+            drop(lock);
+            let _ = fs::remove_dir(&other.dir);
+        }
+    }
+}
+
+async fn supervise(arguments: &[OsString]) -> io::Result<()> {
+    let [dir, spec] = arguments else {
+        return Err(io::Error::other(
+            "the supervisor was started without its arguments",
+        ));
+    };
+    let spec: PluginSpec = serde_json::from_slice(spec.as_encoded_bytes())?;
+    let place = SupervisorDir {
+        dir: PathBuf::from(dir),
+    };
+    let deadline = Instant::now() + LOCK_TIMEOUT;
+    let lock = loop {
+        match HostLock::try_take(&place.lock()) {
+            Ok(Some(lock)) => break lock,
+            // `NotFound` means that the previous supervisor just removed the directory, so retry.
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+            Ok(None) | Err(_) => {}
+        }
+        if connect_supervisor(&place).await.is_ok() {
+            println!("{READY}");
+            return Ok(());
+        }
+        if Instant::now() >= deadline {
+            let message = format!(
+                "another process holds {} but does not accept connections",
+                place.lock().display()
+            );
+            return Err(io::Error::other(message));
+        }
+        tokio::time::sleep(LOCK_POLL_INTERVAL).await;
+    };
+    remove_stale_dirs(&place);
+    let served = serve(&place, spec, || println!("{READY}")).await;
+    drop(lock);
+    // Fails if a new supervisor is already using the directory.
+    let _ = fs::remove_dir(&place.dir);
+    served
+}

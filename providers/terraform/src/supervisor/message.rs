@@ -1,0 +1,103 @@
+//! Messages and gRPC metadata that engines and supervisors exchange in addition to the plugin
+//! protocol.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use bytes::Bytes;
+use prost::{Enumeration, Message};
+use serde::{Deserialize, Serialize};
+
+/// Request metadata that holds the idempotency key. The supervisor runs the call at most once per
+/// key.
+pub(crate) const KEY: &str = "anneal-key";
+/// Request metadata that holds the provider's realm for a keyed call. The value may be secret.
+pub(crate) const REALM: &str = "anneal-realm-bin";
+/// Response metadata which indicates that the body is a stored [`CallRecord`] and not the plugin's
+/// raw response.
+pub(crate) const IS_RECORD: &str = "anneal-answer";
+/// Error metadata which indicates that the plugin is unavailable. The value is `begun` if the
+/// plugin may have received the request, and `never` otherwise.
+pub(crate) const GONE: &str = "anneal-gone";
+
+/// The plugin that a supervisor runs. Passed on the command line, so must not contain secrets.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct PluginSpec {
+    pub(crate) executable: PathBuf,
+    /// The provider's name, for messages.
+    pub(crate) name: String,
+    /// How long the plugin may take to complete the handshake.
+    pub(crate) start: Duration,
+    /// How long the supervisor may be idle before exiting.
+    pub(crate) idle: Duration,
+    /// Engines of release `4b966fbe` do not send this field.
+    #[serde(default)]
+    pub(crate) lifetime: super::Lifetime,
+}
+
+/// Asks the supervisor to start the plugin unless the plugin is already running.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct StartRequest {
+    /// The JSON-encoded key for encrypting stored responses. Empty if the engine has no key.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub(crate) write_key: Bytes,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct StartResponse {
+    /// The plugin's protocol version, or 0 if the plugin failed to start.
+    #[prost(uint32, tag = "1")]
+    pub(crate) version: u32,
+    /// The kind of start failure.
+    #[prost(enumeration = "super::StartProblem", tag = "2")]
+    pub(crate) problem: i32,
+    /// A user-facing description of the start failure.
+    #[prost(string, tag = "3")]
+    pub(crate) message: String,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct KeyRequest {
+    #[prost(string, tag = "1")]
+    pub(crate) key: String,
+}
+
+/// The status of a keyed call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Enumeration)]
+#[repr(i32)]
+pub(crate) enum State {
+    Unknown = 0,
+    Runs = 1,
+    Answered = 2,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct OutcomeResponse {
+    #[prost(enumeration = "State", tag = "1")]
+    pub(crate) state: i32,
+    /// The response in its stored encoding, which may be encrypted.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub(crate) answer: Bytes,
+}
+
+/// The stored result of a keyed call.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct CallRecord {
+    /// The plugin's response. If `None`, the other fields describe the error.
+    #[prost(bytes = "bytes", optional, tag = "1")]
+    pub(crate) response: Option<Bytes>,
+    /// The gRPC status code of the error.
+    #[prost(int32, tag = "2")]
+    pub(crate) code: i32,
+    #[prost(string, tag = "3")]
+    pub(crate) message: String,
+    /// Whether the plugin or its supervisor exited or was unavailable.
+    #[prost(bool, tag = "4")]
+    pub(crate) gone: bool,
+    /// Whether the plugin may have received the request.
+    #[prost(bool, tag = "5")]
+    pub(crate) begun: bool,
+    /// The provider's realm at the time of the call. Empty if unknown.
+    #[prost(string, tag = "6")]
+    pub(crate) realm: String,
+}

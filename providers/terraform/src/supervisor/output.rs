@@ -1,0 +1,101 @@
+//! Buffers the tail of a plugin's output for error messages. The output may contain secrets and is
+//! never written to disk.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use serde_json::Value;
+
+/// Capacity of the buffer, large enough to hold the start of a Go panic with many goroutines.
+const BUFFER_BYTES: usize = 256 * 1024;
+/// Maximum amount of output quoted in a message.
+const EXCERPT_BYTES: usize = 2 * 1024;
+/// Line prefixes that mark the start of a Go crash report.
+const CRASH_PREFIXES: [&str; 2] = ["panic: ", "fatal error: "];
+
+/// A ring buffer of plugin output. Clones share the buffer.
+#[derive(Clone, Debug, Default)]
+pub(super) struct PluginOutput(Arc<Mutex<VecDeque<u8>>>);
+
+impl PluginOutput {
+    pub(super) fn add(&self, bytes: &[u8]) {
+        let mut buffer = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let fitting = &bytes[bytes.len().saturating_sub(BUFFER_BYTES)..];
+        let excess = (buffer.len() + fitting.len()).saturating_sub(BUFFER_BYTES);
+        buffer.drain(..excess);
+        buffer.extend(fitting);
+    }
+
+    /// Returns the output to quote in a message: the start of a panic if the plugin panicked, and
+    /// otherwise the last lines.
+    pub(super) fn excerpt(&self) -> String {
+        let mut buffer = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let text = String::from_utf8_lossy(buffer.make_contiguous()).into_owned();
+        // In a full buffer the first line may be truncated and have lost its log level, so skip
+        // that line.
+        let cut = usize::from(buffer.len() == BUFFER_BYTES);
+        drop(buffer);
+        let lines: Vec<String> = text.lines().skip(cut).filter_map(format_line).collect();
+        let panic = lines
+            .iter()
+            .position(|line| CRASH_PREFIXES.iter().any(|begin| line.starts_with(begin)));
+        if let Some(panic) = panic {
+            let excerpt = lines[panic..].join("\n");
+            return excerpt[..excerpt.floor_char_boundary(EXCERPT_BYTES)]
+                .trim_end()
+                .to_owned();
+        }
+        let excerpt = lines.join("\n");
+        let from = excerpt.ceil_char_boundary(excerpt.len().saturating_sub(EXCERPT_BYTES));
+        excerpt[from..].trim().to_owned()
+    }
+}
+
+/// Formats a line of output for users. Extracts the message from structured logs, and drops blank
+/// lines and verbose log levels.
+fn format_line(line: &str) -> Option<String> {
+    let Ok(Value::Object(entry)) = serde_json::from_str(line) else {
+        // Go's logger writes a date and a time before the level.
+        let mut first = line.split_whitespace().take(3);
+        let is_detail = first.any(|word| matches!(word, "[INFO]" | "[DEBUG]" | "[TRACE]"));
+        return (!is_detail && !line.trim().is_empty()).then(|| line.to_owned());
+    };
+    let text = |name: &str| entry.get(name).and_then(Value::as_str);
+    let Some(message) = text("@message") else {
+        return Some(line.to_owned());
+    };
+    match text("@level") {
+        Some("trace" | "debug") => None,
+        _ => Some(match text("error") {
+            Some(error) => format!("{message}: {error}"),
+            None => message.to_owned(),
+        }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn excerpt_shows_panic_start_or_last_relevant_lines() {
+        let printed = PluginOutput::default();
+        printed.add(b"2025/01/02 03:04:05 [DEBUG] waiting\n[TRACE] more\n");
+        assert_eq!(printed.excerpt(), "");
+        printed.add(b"{\"@level\":\"debug\",\"@message\":\"details\"}\n");
+        printed.add(
+            b"{\"@level\":\"error\",\"@message\":\"no region\",\"error\":\"none set\"}\nplain\n",
+        );
+        assert_eq!(printed.excerpt(), "no region: none set\nplain");
+        printed.add(&[b'x'; 2 * BUFFER_BYTES]);
+        assert_eq!(printed.excerpt(), "");
+        printed.add(b"\npanic: out of luck\n\ngoroutine 1 [running]:\n");
+        printed.add(&b"main.main()\n".repeat(1_000));
+        let excerpt = printed.excerpt();
+        assert!(
+            excerpt.starts_with("panic: out of luck\ngoroutine 1"),
+            "{excerpt}"
+        );
+        assert!(excerpt.len() <= EXCERPT_BYTES);
+    }
+}

@@ -1,0 +1,153 @@
+//! Decides when to restart a plugin process, and retires the old process.
+//!
+//! Most providers read credential files only when they are configured, so only a new process picks
+//! up renewed credentials.
+
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use prost::Message as _;
+use serde::{Deserialize, Serialize};
+use tokio::sync::OwnedSemaphorePermit;
+use tonic::Status;
+
+use super::busy::{ActivityCounter, ActivityGuard};
+use super::process::PluginProcess;
+use crate::diagnostics::{error_summary, is_authentication_error};
+use crate::wire::{
+    ApplyResourceChangeResponse, DiagnosticsResponse, ImportResourceStateResponse,
+    PlanResourceChangeResponse, ReadDataSourceResponse, ReadResourceResponse,
+};
+
+/// Number of authentication failures after which a process is replaced. A single failure may be a
+/// fluke. The failures need not be consecutive, because many calls succeed without using the
+/// credentials.
+pub(super) const AUTH_FAILURES_MAX: u32 = 2;
+/// Maximum number of replaced processes that are still finishing calls. Each can take hundreds of
+/// MiB, so further restarts wait.
+pub(super) const RETIRING_MAX: usize = 3;
+
+/// Limits on how long a plugin process receives new calls.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Lifetime {
+    /// The minimum time between two restarts, which bounds their cost while credentials stay invalid.
+    pub min: Duration,
+    /// The age at which a process is replaced even without failures.
+    pub max: Duration,
+}
+
+impl Default for Lifetime {
+    fn default() -> Self {
+        Self {
+            // Allows a restart within the 15 s over which a failing action is retried.
+            min: Duration::from_secs(5),
+            // The shortest session that AWS STS issues.
+            max: Duration::from_secs(15 * 60),
+        }
+    }
+}
+
+/// A plugin process and the state that determines when to restart the process.
+pub(super) struct Plugin {
+    pub(super) process: PluginProcess,
+    lifetime: Lifetime,
+    started: Instant,
+    /// The start of the process, or the last failed attempt to start its successor.
+    last_restart: Mutex<Instant>,
+    auth_failures: AtomicU32,
+    calls: ActivityCounter,
+}
+
+/// Keeps a plugin process from being retired while a call uses it.
+pub(super) struct PluginGuard {
+    pub(super) plugin: Arc<Plugin>,
+    _call: ActivityGuard,
+}
+
+/// A plugin's response to a call.
+pub(super) struct PluginResponse {
+    pub(super) bytes: Bytes,
+    pub(super) is_auth_failure: bool,
+}
+
+impl Plugin {
+    pub(super) fn new(process: PluginProcess, lifetime: Lifetime) -> Arc<Self> {
+        Arc::new(Self {
+            process,
+            lifetime,
+            started: Instant::now(),
+            last_restart: Mutex::new(Instant::now()),
+            auth_failures: AtomicU32::new(0),
+            calls: ActivityCounter::default(),
+        })
+    }
+
+    pub(super) fn guard(self: &Arc<Self>) -> PluginGuard {
+        PluginGuard {
+            plugin: Arc::clone(self),
+            _call: self.calls.begin(),
+        }
+    }
+
+    pub(super) fn may_restart(&self) -> bool {
+        let last = self.last_restart.lock();
+        last.unwrap_or_else(PoisonError::into_inner).elapsed() >= self.lifetime.min
+    }
+
+    pub(super) fn needs_restart(&self) -> bool {
+        let is_rejected = self.auth_failures.load(Ordering::Relaxed) >= AUTH_FAILURES_MAX;
+        self.may_restart() && (is_rejected || self.started.elapsed() >= self.lifetime.max)
+    }
+
+    pub(super) fn postpone_restart(&self) {
+        let last = self.last_restart.lock();
+        *last.unwrap_or_else(PoisonError::into_inner) = Instant::now();
+    }
+
+    /// Stops the process once its calls have ended, and then releases `permit`.
+    pub(super) async fn retire(self: Arc<Self>, permit: OwnedSemaphorePermit) {
+        self.calls.idle().await;
+        self.process.stop().await;
+        drop(permit);
+    }
+}
+
+impl PluginGuard {
+    /// Forwards a call, and counts the response if it reports an authentication failure.
+    pub(super) async fn call(&self, path: &str, request: Bytes) -> Result<PluginResponse, Status> {
+        let bytes = self.plugin.process.call(path, request).await?;
+        let is_auth_failure = is_auth_failure(path, bytes.clone());
+        if is_auth_failure {
+            self.plugin.auth_failures.fetch_add(1, Ordering::Relaxed);
+        }
+        Ok(PluginResponse {
+            bytes,
+            is_auth_failure,
+        })
+    }
+}
+
+fn is_auth_failure(path: &str, response: Bytes) -> bool {
+    let diagnostics = match path.rsplit('/').next().unwrap_or_default() {
+        // Any rejected configuration counts: a provider may cache the failure.
+        "Configure" | "ConfigureProvider" => {
+            let response = DiagnosticsResponse::decode(response);
+            return response.is_ok_and(|it| error_summary(&it.diagnostics).is_some());
+        }
+        "ReadResource" => ReadResourceResponse::decode(response).map(|it| it.diagnostics),
+        "ReadDataSource" => ReadDataSourceResponse::decode(response).map(|it| it.diagnostics),
+        "PlanResourceChange" => {
+            PlanResourceChangeResponse::decode(response).map(|it| it.diagnostics)
+        }
+        "ApplyResourceChange" => {
+            ApplyResourceChangeResponse::decode(response).map(|it| it.diagnostics)
+        }
+        "ImportResourceState" => {
+            ImportResourceStateResponse::decode(response).map(|it| it.diagnostics)
+        }
+        _ => return false,
+    };
+    error_summary(&diagnostics.unwrap_or_default()).is_some_and(|it| is_authentication_error(&it))
+}

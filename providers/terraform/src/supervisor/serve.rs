@@ -1,0 +1,495 @@
+//! The supervisor's gRPC server, which handles calls from engines.
+
+use std::collections::HashMap;
+use std::convert::Infallible;
+use std::fs;
+use std::future::Future;
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use bytes::Bytes;
+use prost::Message;
+use tokio::net::UnixListener;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::{Mutex, Notify, Semaphore, watch};
+use tonic::codegen::http;
+use tonic::metadata::MetadataValue;
+use tonic::server::NamedService;
+use tonic::transport::Server;
+use tonic::{Code, Request, Response, Status};
+
+use super::busy::{ActivityCounter, connections};
+use super::calls::{CallProgress, CallStore, wait_until_finished};
+use super::message::{
+    CallRecord, GONE, IS_RECORD, KEY, KeyRequest, PluginSpec, REALM, StartRequest, StartResponse,
+    State,
+};
+use super::place::{ShortPath, SupervisorDir, create_private_dir};
+use super::plugin::{AUTH_FAILURES_MAX, Plugin, PluginGuard, RETIRING_MAX};
+use super::process::PluginProcess;
+use super::start_error::{StartError, StartProblem};
+use crate::connection::{MESSAGE_MAX_BYTES, RawCodec};
+use crate::wire::{DiagnosticsResponse, Empty, Severity};
+
+/// The method that starts the plugin unless the plugin is already running.
+pub(crate) const START: &str = "/anneal.ProviderKeeper/Start";
+/// The method that returns the status of a keyed call.
+pub(crate) const OUTCOME: &str = "/anneal.ProviderKeeper/Outcome";
+/// The method that waits for a keyed call to finish and returns its status.
+pub(crate) const AWAIT: &str = "/anneal.ProviderKeeper/Await";
+/// The method that acknowledges a stored response, so that the response can be discarded.
+pub(crate) const ACKNOWLEDGE: &str = "/anneal.ProviderKeeper/Taken";
+/// The method that shuts the supervisor down once all running calls have finished.
+pub(crate) const END: &str = "/anneal.ProviderKeeper/End";
+
+/// Maximum concurrent calls per connection, set high enough that no engine reaches the limit.
+const STREAMS_MAX: u32 = 1_000_000;
+
+/// Interval for checking whether the host directory has been deleted.
+const REMOVAL_POLL_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Methods whose response depends only on the executable and the request. Responses are cached,
+/// because large providers take seconds to produce them.
+const CACHEABLE_METHODS: [&str; 5] = [
+    "/GetSchema",
+    "/GetProviderSchema",
+    "/GetResourceIdentitySchemas",
+    "/PrepareProviderConfig",
+    "/ValidateProviderConfig",
+];
+
+/// Builds the error status for an unavailable plugin. `begun` is `true` if the plugin may have
+/// received the request.
+pub(super) fn unavailable_status(message: impl Into<String>, begun: bool) -> Status {
+    let mut status = Status::unavailable(message);
+    let begun = if begun { "begun" } else { "never" };
+    let begun = MetadataValue::from_static(begun);
+    status.metadata_mut().insert(GONE, begun);
+    status
+}
+
+/// Serves engines until the idle timeout expires or a shutdown is requested. Calls `ready` once the
+/// socket is listening.
+pub(super) async fn serve(
+    place: &SupervisorDir,
+    spec: PluginSpec,
+    ready: impl FnOnce(),
+) -> io::Result<()> {
+    let here = ShortPath::to(&place.dir, false)?;
+    // The lock is held, so any existing sockets were left by a dead supervisor.
+    let _ = fs::remove_file(place.socket());
+    let _ = fs::remove_dir_all(place.provider());
+    create_private_dir(&place.provider())?;
+    let listener = UnixListener::bind(here.path.join("socket"))?;
+    let mut terminated = signal(SignalKind::terminate())?;
+    let idle = spec.idle;
+    let supervisor = Arc::new(Supervisor {
+        sockets: ShortPath::to(&place.provider(), true)?,
+        calls: CallStore::open(place.clone())?,
+        spec,
+        process: Mutex::default(),
+        retiring: Arc::new(Semaphore::new(RETIRING_MAX)),
+        configured: Mutex::default(),
+        response_cache: Mutex::default(),
+        busy: ActivityCounter::default(),
+        shutdown: Notify::new(),
+    });
+    ready();
+
+    let incoming = connections(listener, supervisor.busy.clone());
+    let end = async {
+        tokio::select! {
+            () = supervisor.busy.idle_for(idle) => {}
+            () = wait_for_removal(place) => {}
+            _ = terminated.recv() => {}
+            () = supervisor.shutdown.notified() => {}
+        }
+        // From now on, engines start a new supervisor, which waits for this supervisor to release
+        // the lock.
+        let _ = fs::remove_file(place.socket());
+    };
+    let served = Server::builder()
+        .max_concurrent_streams(Some(STREAMS_MAX))
+        .add_service(SupervisorService::<5>(Arc::clone(&supervisor)))
+        .add_service(SupervisorService::<6>(Arc::clone(&supervisor)))
+        .add_service(SupervisorService::<0>(Arc::clone(&supervisor)))
+        .serve_with_incoming_shutdown(incoming, end)
+        .await;
+    // Let running calls finish, even if their callers have disconnected.
+    supervisor.busy.idle().await;
+    if let Some(plugin) = supervisor.process.lock().await.take() {
+        plugin.process.stop().await;
+    }
+    let _ = fs::remove_dir_all(place.provider());
+    served.map_err(io::Error::other)
+}
+
+/// Waits until the host directory is deleted, after which no engine can find this supervisor.
+async fn wait_for_removal(place: &SupervisorDir) {
+    while place.lock().exists() {
+        tokio::time::sleep(REMOVAL_POLL_INTERVAL).await;
+    }
+}
+
+/// The accepted configuration request and its response. The request is replayed after a plugin
+/// restart.
+struct AcceptedConfig {
+    path: String,
+    request: Bytes,
+    response: Bytes,
+}
+
+struct Supervisor {
+    spec: PluginSpec,
+    /// The directory in which the plugin creates its socket.
+    sockets: ShortPath,
+    /// The process that gets new calls.
+    process: Mutex<Option<Arc<Plugin>>>,
+    /// Each replaced process holds a permit until its last call has ended.
+    retiring: Arc<Semaphore>,
+    /// Lock order: acquire `process` before `configured`.
+    configured: Mutex<Option<AcceptedConfig>>,
+    /// The latest request and response for each of the [`CACHEABLE_METHODS`], by path.
+    response_cache: Mutex<HashMap<String, (Bytes, Bytes)>>,
+    calls: CallStore,
+    busy: ActivityCounter,
+    shutdown: Notify,
+}
+
+impl Supervisor {
+    /// Returns the plugin process for the next call, starting a new process if the current process
+    /// has exited or needs a restart.
+    async fn process(&self) -> Result<PluginGuard, StartError> {
+        let mut slot = self.process.lock().await;
+        let Some(current) = slot.clone().filter(|plugin| plugin.process.is_running()) else {
+            return Ok(slot.insert(self.start_plugin().await?).guard());
+        };
+        if current.needs_restart()
+            && let Ok(permit) = Arc::clone(&self.retiring).try_acquire_owned()
+        {
+            match self.start_plugin().await {
+                Ok(successor) => {
+                    tokio::spawn(current.retire(permit));
+                    return Ok(slot.insert(successor).guard());
+                }
+                // The old process may still work. If not, its own errors reach the caller.
+                Err(_) => current.postpone_restart(),
+            }
+        }
+        Ok(current.guard())
+    }
+
+    /// Starts a plugin process and replays the configuration that the previous process accepted.
+    async fn start_plugin(&self) -> Result<Arc<Plugin>, StartError> {
+        let process = PluginProcess::start(&self.spec, &self.sockets.path).await?;
+        if let Some(configured) = &*self.configured.lock().await {
+            let request = configured.request.clone();
+            let answer = process.call(&configured.path, request).await;
+            let rejection = match answer {
+                Ok(answer) => configure_error(&answer),
+                Err(status) => Some(status.message().to_owned()),
+            };
+            if let Some(rejection) = rejection {
+                process.stop().await;
+                let name = &self.spec.name;
+                let message = format!(
+                    "provider {name}: the restarted plugin rejected its configuration: \
+                     {rejection}"
+                );
+                return Err(StartError::new(StartProblem::Configuration, message));
+            }
+        }
+        Ok(Plugin::new(process, self.spec.lifetime))
+    }
+
+    /// Forwards a call exactly once.
+    async fn forward(&self, path: &str, request: Bytes) -> Result<Bytes, Status> {
+        let process = self.process().await;
+        let process = process.map_err(|error| unavailable_status(error.message, false))?;
+        Ok(process.call(path, request).await?.bytes)
+    }
+
+    /// Forwards a call without side effects. After an authentication failure, the call is retried
+    /// until a new process has handled it, so that a preview succeeds as soon as the credentials
+    /// are renewed.
+    async fn query(&self, path: &str, request: Bytes) -> Result<Bytes, Status> {
+        let mut retries = AUTH_FAILURES_MAX;
+        loop {
+            let process = self.process().await;
+            let process = process.map_err(|error| unavailable_status(error.message, false))?;
+            let response = process.call(path, request.clone()).await?;
+            if !response.is_auth_failure || retries == 0 || !process.plugin.may_restart() {
+                return Ok(response.bytes);
+            }
+            retries -= 1;
+        }
+    }
+
+    /// Forwards a call to a cacheable method, or returns the cached response if the request is
+    /// unchanged.
+    async fn forward_cached(&self, path: &str, request: Bytes) -> Result<Bytes, Status> {
+        let mut cache = self.response_cache.lock().await;
+        if let Some((_, answer)) = cache
+            .get(path)
+            .filter(|(cached_request, _)| *cached_request == request)
+        {
+            return Ok(answer.clone());
+        }
+        let answer = self.forward(path, request.clone()).await?;
+        cache.insert(path.to_owned(), (request, answer.clone()));
+        Ok(answer)
+    }
+
+    /// Configures the plugin once. Later calls receive the original response, but a rejected
+    /// configuration can be sent again.
+    async fn configure(&self, path: &str, request: Bytes) -> Result<Bytes, Status> {
+        let process = self.process().await;
+        let process = process.map_err(|error| unavailable_status(error.message, false))?;
+        let mut configured = self.configured.lock().await;
+        if let Some(configured) = &*configured {
+            return Ok(configured.response.clone());
+        }
+        let answer = process.call(path, request.clone()).await?.bytes;
+        if configure_error(&answer).is_none() {
+            *configured = Some(AcceptedConfig {
+                path: path.to_owned(),
+                request,
+                response: answer.clone(),
+            });
+        }
+        Ok(answer)
+    }
+
+    /// Runs a keyed call at most once and returns the response in its stored encoding. The call
+    /// continues if the caller disconnects.
+    async fn run_once(
+        self: &Arc<Self>,
+        key: &str,
+        realm: &str,
+        path: &str,
+        request: &Bytes,
+    ) -> Result<Bytes, Status> {
+        loop {
+            let found = self.calls.state(key, true).await?;
+            if found.state() == State::Answered {
+                return Ok(found.answer);
+            }
+            let Some(sender) = self.calls.begin(key) else {
+                continue;
+            };
+            let mut progress = sender.subscribe();
+            let (supervisor, request) = (Arc::clone(self), request.clone());
+            let (key, realm, path) = (key.to_owned(), realm.to_owned(), path.to_owned());
+            tokio::spawn(async move {
+                supervisor
+                    .run_keyed_call(&key, realm, &path, request, &sender)
+                    .await;
+            });
+            if let CallProgress::Finished(answer) = wait_until_finished(&mut progress).await {
+                return Ok(answer);
+            }
+        }
+    }
+
+    async fn run_keyed_call(
+        &self,
+        key: &str,
+        realm: String,
+        path: &str,
+        request: Bytes,
+        sender: &watch::Sender<CallProgress>,
+    ) {
+        let _busy = self.busy.begin();
+        let answer = match self.calls.claim(key).await {
+            Ok(true) => self.forward(path, request).await,
+            Ok(false) => {
+                self.calls.unregister(key);
+                sender.send_replace(CallProgress::ClaimedElsewhere);
+                return;
+            }
+            Err(error) => {
+                let message = format!("cannot record the start of the change: {error}");
+                Err(unavailable_status(message, false))
+            }
+        };
+        let answer = answer.map_or_else(
+            |status| error_record(&status),
+            |response| CallRecord {
+                response: Some(response),
+                ..CallRecord::default()
+            },
+        );
+        let answer = CallRecord { realm, ..answer };
+        self.calls.finish(key, &answer, sender).await;
+    }
+
+    async fn start(&self, request: StartRequest) -> Result<StartResponse, Status> {
+        let write_key = match &request.write_key {
+            none if none.is_empty() => None,
+            key => Some(serde_json::from_slice(key).map_err(|error| {
+                Status::invalid_argument(format!("cannot parse the encryption key: {error}"))
+            })?),
+        };
+        if write_key.is_some() {
+            self.calls.seal_with(write_key);
+        }
+        Ok(match self.process().await {
+            Ok(process) => StartResponse {
+                version: process.plugin.process.version,
+                ..StartResponse::default()
+            },
+            Err(error) => StartResponse {
+                version: 0,
+                problem: error.problem.into(),
+                message: error.message,
+            },
+        })
+    }
+
+    async fn handle(
+        self: Arc<Self>,
+        path: &str,
+        request: Request<Bytes>,
+    ) -> Result<Response<Bytes>, Status> {
+        let key = request.metadata().get(KEY).cloned();
+        let realm = request.metadata().get_bin(REALM);
+        let realm = realm.and_then(|realm| realm.to_bytes().ok());
+        let realm = String::from_utf8_lossy(&realm.unwrap_or_default()).into_owned();
+        let request = request.into_inner();
+        let answer = match path {
+            START => encoded(&self.start(read(request)?).await?),
+            OUTCOME => encoded(
+                &self
+                    .calls
+                    .state(&read::<KeyRequest>(request)?.key, false)
+                    .await?,
+            ),
+            AWAIT => encoded(
+                &self
+                    .calls
+                    .state(&read::<KeyRequest>(request)?.key, true)
+                    .await?,
+            ),
+            ACKNOWLEDGE => {
+                self.calls
+                    .acknowledge(&read::<KeyRequest>(request)?.key)
+                    .await?;
+                encoded(&Empty {})
+            }
+            END => {
+                self.shutdown.notify_one();
+                encoded(&Empty {})
+            }
+            _ if path.ends_with("/Configure") || path.ends_with("/ConfigureProvider") => {
+                self.configure(path, request).await?
+            }
+            _ if CACHEABLE_METHODS
+                .iter()
+                .any(|method| path.ends_with(method)) =>
+            {
+                self.forward_cached(path, request).await?
+            }
+            _ => match key.as_ref().and_then(|key| key.to_str().ok()) {
+                Some(key) => {
+                    let mut answer =
+                        Response::new(self.run_once(key, &realm, path, &request).await?);
+                    let yes = MetadataValue::from_static("yes");
+                    answer.metadata_mut().insert(IS_RECORD, yes);
+                    return Ok(answer);
+                }
+                None => self.query(path, request).await?,
+            },
+        };
+        Ok(Response::new(answer))
+    }
+}
+
+fn error_record(status: &Status) -> CallRecord {
+    let gone_marker = status.metadata().get(GONE);
+    CallRecord {
+        response: None,
+        code: Code::into(status.code()),
+        message: status.message().to_owned(),
+        gone: gone_marker.is_some(),
+        begun: gone_marker.is_some_and(|gone_marker| gone_marker == "begun"),
+        realm: String::new(),
+    }
+}
+
+/// Returns the first error in a `Configure` response, or `None` if the plugin accepted the
+/// configuration.
+fn configure_error(answer: &Bytes) -> Option<String> {
+    let answer = DiagnosticsResponse::decode(answer.clone());
+    let diagnostics = match answer {
+        Ok(answer) => answer.diagnostics,
+        Err(error) => return Some(format!("cannot decode the response: {error}")),
+    };
+    let mut errors = diagnostics
+        .into_iter()
+        .filter(|diagnostic| diagnostic.severity() == Severity::Error);
+    let error = errors.next()?;
+    Some([error.summary, error.detail].join(": "))
+}
+
+fn read<M: Message + Default>(request: Bytes) -> Result<M, Status> {
+    M::decode(request).map_err(|error| Status::invalid_argument(error.to_string()))
+}
+
+fn encoded(answer: &impl Message) -> Bytes {
+    answer.encode_to_vec().into()
+}
+
+/// A gRPC service of the supervisor. `VERSION` 5 or 6 proxies that plugin protocol, and 0 is the
+/// supervisor's control service.
+struct SupervisorService<const VERSION: u8>(Arc<Supervisor>);
+
+impl<const VERSION: u8> Clone for SupervisorService<VERSION> {
+    fn clone(&self) -> Self {
+        Self(Arc::clone(&self.0))
+    }
+}
+
+impl NamedService for SupervisorService<5> {
+    const NAME: &'static str = "tfplugin5.Provider";
+}
+
+impl NamedService for SupervisorService<6> {
+    const NAME: &'static str = "tfplugin6.Provider";
+}
+
+impl NamedService for SupervisorService<0> {
+    const NAME: &'static str = "anneal.ProviderKeeper";
+}
+
+type ResponseFuture =
+    Pin<Box<dyn Future<Output = Result<http::Response<tonic::body::Body>, Infallible>> + Send>>;
+
+impl<const VERSION: u8> tower::Service<http::Request<tonic::body::Body>>
+    for SupervisorService<VERSION>
+{
+    type Response = http::Response<tonic::body::Body>;
+    type Error = Infallible;
+    type Future = ResponseFuture;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: http::Request<tonic::body::Body>) -> ResponseFuture {
+        let supervisor = Arc::clone(&self.0);
+        Box::pin(async move {
+            let path = request.uri().path().to_owned();
+            let answer = tower::service_fn(move |request| {
+                let (supervisor, path) = (Arc::clone(&supervisor), path.clone());
+                async move { supervisor.handle(&path, request).await }
+            });
+            let mut grpc = tonic::server::Grpc::new(RawCodec)
+                .max_decoding_message_size(MESSAGE_MAX_BYTES)
+                .max_encoding_message_size(MESSAGE_MAX_BYTES);
+            Ok(grpc.unary(answer, request).await)
+        })
+    }
+}

@@ -1,0 +1,171 @@
+//! Handles probe results. An instance leaves the `Unknown` state only through a probe, a late
+//! report or an operator's `resolve`.
+
+use crate::command::{ProbeResult, ReportedObject};
+use crate::context::ApplyContext;
+use crate::event::EventKind;
+use crate::id::{InstanceId, RetrySubject, Text};
+use crate::level::Feature;
+use crate::message::Message;
+use crate::row::{Action, AssignmentRow, ObservedState};
+
+impl ApplyContext<'_> {
+    pub(super) fn on_probed(
+        &mut self,
+        id: InstanceId,
+        assignment: &AssignmentRow,
+        result: ProbeResult,
+    ) {
+        self.clear_retry_state(RetrySubject::Instance(id));
+        match result {
+            ProbeResult::Absent => self.on_probed_absent(id, assignment),
+            ProbeResult::MatchesTarget(done) => self.on_probed_present(id, assignment, done, true),
+            ProbeResult::Differs(done) => self.on_probed_present(id, assignment, done, false),
+            ProbeResult::Inconclusive { message } => self.on_probe_inconclusive(id, &message),
+        }
+    }
+
+    fn on_probed_absent(&mut self, id: InstanceId, assignment: &AssignmentRow) {
+        let row = &self.state.instance(id).row;
+        if row.seen_present {
+            self.emit_instance(id, EventKind::Gone, Message::RefreshedGone);
+            self.forget(id);
+            return;
+        }
+        if self.is_absence_certain(id, assignment) {
+            self.emit_instance(id, EventKind::Looked, Message::RefreshedAbsent);
+            self.mark_followers_not_called(id);
+            self.set_absent(id);
+            return;
+        }
+        self.emit_instance(id, EventKind::Looked, Message::RefreshedNotYetPresent);
+        let now_ms = self.stamp.state_ms;
+        self.edit(id, |row| {
+            row.assignment = None;
+            let fences = row.traits.fences;
+            if let Some(effect) = &mut row.effect {
+                effect.seen_absent = true;
+                if fences {
+                    // The probe has fenced off older calls. Only an effect that already happened
+                    // can still become visible.
+                    effect.not_after_ms = effect.not_after_ms.min(now_ms);
+                }
+            }
+        });
+    }
+
+    /// Records that the creates after this instance in a lost chunk were never called.
+    ///
+    /// Must run before the instance is forgotten. Otherwise a provider that needs the create's
+    /// inputs to probe would put these instances on hold.
+    fn mark_followers_not_called(&mut self, id: InstanceId) {
+        if !self.state.has(Feature::FollowersWereNotCalled) {
+            return;
+        }
+        let followers: Vec<InstanceId> = self.state.requirers_of(id).collect();
+        for follower in followers {
+            let row = &self.state.instance(follower).row;
+            let was_lost = row.is_unknown() && !row.seen_present;
+            let effect = row.effect.as_ref().filter(|_| was_lost);
+            if effect.is_some_and(|lost_effect| {
+                lost_effect.action == Action::Create && lost_effect.target_fingerprint.is_none()
+            }) {
+                self.edit_metadata(follower, |row| {
+                    if let Some(effect) = &mut row.effect {
+                        effect.in_doubt = false;
+                    }
+                });
+            }
+        }
+    }
+
+    /// Returns whether a probe that found no object proves that the object does not exist.
+    fn is_absence_certain(&self, id: InstanceId, assignment: &AssignmentRow) -> bool {
+        let row = &self.state.instance(id).row;
+        let (Some(effect), Some(quiet_from_ms)) = (&row.effect, row.effect_visible_from_ms())
+        else {
+            return true;
+        };
+        if row.traits.fences && row.traits.lag_ms == 0 {
+            return true;
+        }
+        effect.seen_absent && assignment.since_ms >= quiet_from_ms
+    }
+
+    /// Records that the instance definitely has no object.
+    pub(crate) fn set_absent(&mut self, id: InstanceId) {
+        self.set_physical_id(id, None);
+        self.edit(id, |row| {
+            row.assignment = None;
+            row.effect = None;
+            row.on_hold = false;
+            row.observed = ObservedState::Absent;
+        });
+        self.set_requires(id, Box::default());
+    }
+
+    fn on_probed_present(
+        &mut self,
+        id: InstanceId,
+        assignment: &AssignmentRow,
+        done: ReportedObject,
+        matches_target: bool,
+    ) {
+        if self.handle_id_conflict(id, assignment.token, &done) {
+            return;
+        }
+        let effect = self.state.instance(id).row.effect.clone();
+        let apply_effect = effect.filter(|effect| effect.action != Action::Delete);
+        let realm = apply_effect
+            .as_ref()
+            .map(|effect| self.realm_of(id, effect.definition));
+        self.edit(id, |row| {
+            row.assignment = None;
+            row.effect = None;
+            match apply_effect {
+                Some(effect) if matches_target => {
+                    row.fingerprint = effect.target_fingerprint;
+                    row.definition = effect.definition;
+                    row.traits.realm = realm.unwrap_or(row.traits.realm);
+                }
+                // After a lost delete, the object keeps its previous fingerprint and is deleted
+                // again.
+                None if matches_target => {}
+                _ => row.fingerprint = None,
+            }
+        });
+        self.record_present(id, done);
+        let message = if matches_target {
+            Message::RefreshedMatching
+        } else {
+            Message::RefreshedDifferent
+        };
+        self.emit_instance(id, EventKind::Looked, message);
+    }
+
+    fn on_probe_inconclusive(&mut self, id: InstanceId, message: &Text) {
+        let row = &self.state.instance(id).row;
+        if row
+            .effect
+            .as_ref()
+            .is_some_and(|lost_effect| lost_effect.host.is_some())
+        {
+            // The original host cannot determine the result, but any host may still find the object
+            // by its name or id.
+            self.emit_instance(id, EventKind::Looked, Message::external(message));
+            self.edit(id, |row| {
+                row.assignment = None;
+                if let Some(effect) = &mut row.effect {
+                    effect.host = None;
+                }
+            });
+            return;
+        }
+        self.edit(id, |row| {
+            row.assignment = None;
+            row.on_hold = true;
+        });
+        self.wake_unknown_requirers(id);
+        self.emit_instance(id, EventKind::OnHold, Message::external(message));
+    }
+}

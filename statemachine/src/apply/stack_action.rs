@@ -1,0 +1,232 @@
+//! Tracks the last stack-level action, its result, and recently deleted stacks.
+//!
+//! This information is only reported to users. The convergence rules never read it.
+
+use crate::command::StackAction;
+use crate::context::ApplyContext;
+use crate::event::EventKind;
+use crate::id::{RequestId, StackId, Text};
+use crate::level::Feature;
+use crate::message::Message;
+use crate::row::{
+    DeletedStackRow, LastAction, RowKey, RowValue, Snapshot, StackActionResult, StopReason,
+};
+use crate::state::Stack;
+
+/// Maximum number of deleted stacks to keep a record of. The oldest record is evicted first.
+const MAX_DELETED_STACKS: usize = 1000;
+
+impl ApplyContext<'_> {
+    /// Records that a stack-level action starts with the current log entry.
+    pub(crate) fn begin_action(&mut self, id: StackId, action: StackAction) {
+        if self.state.has(Feature::StackActionHistory) && action != StackAction::Expand {
+            self.edit_stack(id).last_action = Some(LastAction {
+                action,
+                since: self.index,
+                result: None,
+                wall_ms: self.stamp.wall_ms,
+            });
+        }
+    }
+
+    pub(crate) fn end_action(&mut self, id: StackId, end: StackActionResult) {
+        if let Some(last) = &mut self.edit_stack(id).last_action {
+            last.result = Some(end);
+        }
+    }
+
+    /// Stops the stack after a failure or timeout. The stack action is marked as failed
+    /// immediately, even if provider calls are still running.
+    pub(crate) fn stop_stack(&mut self, id: StackId, stop: StopReason, message: Message) {
+        self.edit_stack(id).stop = Some(stop);
+        self.fail_action(id);
+        self.emit(Some(id), EventKind::Halted, message);
+    }
+
+    /// Marks the stack action in progress as failed. A drift check is exempt, because only
+    /// `EndCheck` finishes a check.
+    pub(crate) fn fail_action(&mut self, id: StackId) {
+        let in_progress =
+            |last: LastAction| last.result.is_none() && last.action != StackAction::Check;
+        if self
+            .state
+            .stack(id)
+            .row
+            .last_action
+            .is_some_and(in_progress)
+        {
+            self.end_action(id, StackActionResult::Failed);
+        }
+    }
+
+    /// Marks a failed stack action as in progress again, unless the stack has converged.
+    pub(crate) fn resume_action(&mut self, id: StackId) {
+        let stack = self.state.stack(id);
+        let has_failed = |last: &LastAction| last.result == Some(StackActionResult::Failed);
+        if !stack.converged && stack.row.last_action.as_ref().is_some_and(has_failed) {
+            let last = &mut self.edit_stack(id).last_action;
+            *last = last.map(|last| LastAction {
+                result: None,
+                ..last
+            });
+        }
+    }
+
+    /// Finishes the stack action if the stack has converged or is stuck. Returns `true` if the
+    /// action completed successfully.
+    ///
+    /// A drift check in progress is exempt, because only `EndCheck` finishes a check.
+    pub(crate) fn conclude_action(
+        &mut self,
+        id: StackId,
+        converged: bool,
+        was_converged: bool,
+    ) -> bool {
+        let stack = self.state.stack(id);
+        let Some(last) = stack.row.last_action.filter(|_| stack.row.owns_name) else {
+            return false;
+        };
+        let in_progress = last.result.is_none() && last.action != StackAction::Check;
+        if converged {
+            // A failed action also completes if the stack has since recovered.
+            let completes =
+                in_progress || (last.result == Some(StackActionResult::Failed) && !was_converged);
+            if completes {
+                self.end_action(id, StackActionResult::Complete);
+            }
+            return completes;
+        }
+        if in_progress && is_stuck(stack) {
+            self.end_action(id, StackActionResult::Failed);
+            self.emit(Some(id), EventKind::Stuck, Message::Stuck);
+        }
+        false
+    }
+
+    /// Starts a drift check. If another stack action is in progress, the check still runs but is
+    /// not recorded as the last action, and the result is `true`.
+    pub(crate) fn begin_check(&mut self, id: StackId) -> bool {
+        let last = self.state.stack(id).row.last_action;
+        let is_busy = last.is_some_and(|last| last.result.is_none());
+        if !is_busy {
+            self.begin_action(id, StackAction::Check);
+        }
+        self.emit(Some(id), EventKind::Checking, Message::CheckStarted);
+        is_busy
+    }
+
+    /// Records the result of a drift check. Returns `true` if the result was ignored because the
+    /// check was never requested or another stack action has superseded the check.
+    pub(crate) fn end_check(
+        &mut self,
+        id: StackId,
+        start_index: u64,
+        findings: Option<Text>,
+    ) -> bool {
+        let last = self.state.stack(id).row.last_action;
+        let in_progress = last.is_some_and(|last| last.result.is_none());
+        let is_this_check = last.is_some_and(|action| {
+            action.action == StackAction::Check && action.since == start_index
+        });
+        if in_progress && !is_this_check {
+            return true;
+        }
+        if !in_progress {
+            if start_index != 0 {
+                return true;
+            }
+            self.begin_action(id, StackAction::Check);
+        }
+        self.end_action(
+            id,
+            findings
+                .as_ref()
+                .map_or(StackActionResult::Complete, |_| StackActionResult::Failed),
+        );
+        let message = findings
+            .as_ref()
+            .map_or(Message::CheckPassed, Message::external);
+        self.emit(Some(id), EventKind::Checked, message);
+        false
+    }
+
+    /// Takes a snapshot of the current revision. The snapshot is recorded as the last stack action
+    /// only if the previous action completed successfully.
+    pub(crate) fn take_snapshot(&mut self, id: StackId, request: RequestId, name: Text) -> bool {
+        let wall_ms = self.stamp.wall_ms;
+        let last = self.state.stack(id).row.last_action;
+        let is_complete = last.is_some_and(|last| last.result == Some(StackActionResult::Complete));
+        if is_complete {
+            self.begin_action(id, StackAction::Snapshot);
+            self.end_action(id, StackActionResult::Complete);
+        }
+        self.emit(Some(id), EventKind::SnapshotTaken, Message::SnapshotTaken);
+        if !is_complete {
+            self.set_event_action(None);
+        }
+        let row = self.edit_stack(id);
+        row.snapshots.push(Snapshot {
+            id: request,
+            name,
+            revision: row.revision,
+            wall_ms,
+        });
+        false
+    }
+
+    /// Deletes a snapshot. Returns `true` if the snapshot did not exist.
+    pub(crate) fn delete_snapshot(&mut self, id: StackId, snapshot: RequestId) -> bool {
+        let snapshots = &mut self.edit_stack(id).snapshots;
+        let before = snapshots.len();
+        snapshots.retain(|existing| existing.id != snapshot);
+        snapshots.len() == before
+    }
+
+    /// Adds a stack that is about to be removed to the list of deleted stacks.
+    pub(crate) fn record_deleted_stack(&mut self, id: StackId) {
+        let row = &self.state.stack(id).row;
+        if !row.owns_name || !self.state.has(Feature::StackActionHistory) {
+            return;
+        }
+        let deleted = DeletedStackRow {
+            namespace: row.namespace.clone(),
+            name: row.name.clone(),
+            revision: row.revision,
+            tags: row.options.tags.clone(),
+            created_wall_ms: row.created_wall_ms,
+            deleted_wall_ms: self.stamp.wall_ms,
+        };
+        self.put(
+            RowKey::DeletedStack(id),
+            RowValue::DeletedStack(Box::new(deleted.clone())),
+        );
+        self.state.deleted_stacks.insert(id, deleted);
+        if self.state.deleted_stacks.len() > MAX_DELETED_STACKS {
+            let deleted = self.state.deleted_stacks.iter();
+            let oldest = deleted.min_by_key(|(id, deleted)| (deleted.deleted_wall_ms, **id));
+            let oldest = *oldest
+                .expect("the list of deleted stacks is over its limit, so it is not empty")
+                .0;
+            self.state.deleted_stacks.remove(&oldest);
+            self.remove(RowKey::DeletedStack(oldest));
+        }
+    }
+}
+
+/// Returns whether no action is running and only failed work can still start. Engine availability
+/// is ignored, because an engine may register later.
+fn is_stuck(stack: &Stack) -> bool {
+    let expires_history = stack.row.deleting && !stack.expired_history.is_empty();
+    let is_empty = stack.row.deleting && stack.names.is_empty();
+    if stack.running > 0 || stack.has_pending_changes() || expires_history || is_empty {
+        return false;
+    }
+    if stack.row.paused {
+        return stack.row.cancelling;
+    }
+    match stack.row.stop {
+        Some(StopReason::RollbackDue) => false,
+        Some(StopReason::Halted | StopReason::TimedOut) => true,
+        None => stack.lanes.iter().all(|lane| lane.count <= lane.failed),
+    }
+}

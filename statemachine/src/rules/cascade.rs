@@ -1,0 +1,253 @@
+//! Cascading deletes for delete-before-create replacements.
+//!
+//! Dependents that cannot be updated in place are deleted first, transitively, and recreated after
+//! the replacement. Otherwise their own deletion would run against an object that no longer exists.
+
+use crate::command::{DeletionPolicy, Hook};
+use crate::context::ApplyContext;
+use crate::id::{InstanceId, ResourceId, StackId, Text};
+use crate::row::Action;
+use crate::rules::delete::deletes_before_create;
+use crate::rules::settle::desired_fingerprint;
+use crate::state::State;
+use crate::state::displacement::may_delete_before_create;
+use std::collections::BTreeSet;
+
+/// Returns the dependency whose replacement requires this instance to be deleted first, if any.
+pub(crate) fn cascade_source(state: &State, id: InstanceId) -> Option<ResourceId> {
+    let row = &state.instance(id).row;
+    let owner = state.resource(row.resource);
+    let early_deletes = &state.stack(owner.row.stack).early_deletes;
+    let deleting = |action| action == Action::Delete;
+    let exists = row.is_present()
+        || row
+            .in_flight()
+            .is_some_and(|assignment| deleting(assignment.action));
+    if early_deletes.is_empty() || !exists || !requires_replacement(state, id) {
+        return None;
+    }
+    let owner_of = |required: InstanceId| state.instance(required).row.resource;
+    let required = row.requires.iter().copied();
+    let mut required = required.filter(|required| early_deletes.contains(required));
+    // A first delete attempt does not make the instance unusable, because the attempt can still be
+    // declined.
+    let is_first = row.in_flight().is_some_and(|flight| flight.first_delete);
+    let is_broken = row.tainted || (row.delete_begun && !is_first);
+    let is_obsolete = !row.is_current() || owner.definition().is_none() || is_broken;
+    let first = match is_obsolete {
+        true => required.next(),
+        false => required.find(|required| refers_to(state, id, owner_of(*required))),
+    }?;
+    let may_delete =
+        is_obsolete || !(is_exempt_from_cascade(state, row.resource) || is_up_to_date(state, id));
+    (may_delete && !is_never_deleted(state, id)).then(|| owner_of(first))
+}
+
+/// Returns whether the instance's object is never deleted, because the object is retained or
+/// externally managed.
+fn is_never_deleted(state: &State, id: InstanceId) -> bool {
+    let row = &state.instance(id).row;
+    let policy = state.resource(row.resource).policy();
+    let is_retained = policy.is_some_and(|policy| policy.deletion == DeletionPolicy::Retain);
+    (is_retained && !row.tainted) || row.traits.is_reference()
+}
+
+/// Returns whether the pending change requires a new object, either because the type cannot be
+/// updated in place or because the provider reported so for this change.
+fn requires_replacement(state: &State, id: InstanceId) -> bool {
+    let row = &state.instance(id).row;
+    let resource = state.resource(row.resource);
+    let type_name = |digest| &state.catalogue.definition(digest).type_name;
+    // Prefer the desired traits, since the type may have gained in-place updates after the object
+    // was created.
+    let same_type = |digest: &_| type_name(*digest) == type_name(row.definition);
+    match resource.definition().filter(same_type) {
+        _ if row.cascade_replace => true,
+        Some(_) if row.is_current() => resource.traits().replace_only,
+        _ => row.traits.replace_only,
+    }
+}
+
+/// Returns whether the instance references a value of `required`. An ordering-only dependency does
+/// not cause a cascade.
+fn refers_to(state: &State, id: InstanceId, required: ResourceId) -> bool {
+    let row = &state.instance(id).row;
+    let name: &Text = &state.resource(required).row.name;
+    let definitions = [
+        Some(row.definition),
+        state.resource(row.resource).definition(),
+    ];
+    let mut references = definitions
+        .into_iter()
+        .flatten()
+        .flat_map(|digest| state.catalogue.definition(digest).references.iter());
+    references.any(|reference| reference.resource == *name)
+}
+
+/// Returns whether a cascade must skip the resource because the resource cannot be replaced or has
+/// a pending hook.
+fn is_exempt_from_cascade(state: &State, id: ResourceId) -> bool {
+    let hooks = state.resource(id).row.hooks.as_deref();
+    is_irreplaceable(state, id)
+        || hooks.is_some_and(|armed| {
+            armed.waiting_at.is_some() || armed.pending.contains(Hook::PreUpdate)
+        })
+}
+
+fn is_irreplaceable(state: &State, id: ResourceId) -> bool {
+    let resource = state.resource(id);
+    let policy = resource.policy();
+    state.stack(resource.row.stack).row.options.protect
+        || policy.is_some_and(|policy| policy.protect || policy.restricted.replace)
+}
+
+/// Returns the resource name of the first instance in `ids` that must not be replaced.
+pub(crate) fn first_irreplaceable<'s>(state: &'s State, ids: &[InstanceId]) -> Option<&'s Text> {
+    let instances = ids.iter().filter_map(|id| state.instances.get(id));
+    let mut owners = instances.map(|instance| instance.row.resource);
+    let first = owners.find(|owner| is_irreplaceable(state, *owner))?;
+    Some(&state.resource(first).row.name)
+}
+
+/// Returns whether the instance's dependencies are settled and its fingerprint is up to date, so
+/// that no replacement is needed.
+fn is_up_to_date(state: &State, id: InstanceId) -> bool {
+    let row = &state.instance(id).row;
+    state.resource(row.resource).unsettled == 0
+        && row.fingerprint.is_some()
+        && row.fingerprint == desired_fingerprint(state, row.resource)
+}
+
+/// Returns the deposed instances whose replacement may have cascaded to `dependents` and can still
+/// be undone.
+fn replaced_dependencies(state: &State, dependents: BTreeSet<InstanceId>) -> BTreeSet<InstanceId> {
+    let (mut pending, mut seen) = (Vec::from_iter(dependents.iter().copied()), dependents);
+    let mut replaced = BTreeSet::new();
+    while let Some(id) = pending.pop() {
+        let dependency = state.instance(id).row.requires.iter();
+        for dependency in dependency.filter(|dependency| seen.insert(**dependency)) {
+            let row = &state.instance(*dependency).row;
+            if row.cascade_replace {
+                pending.push(*dependency);
+            }
+            let owner = state.resource(row.resource);
+            let is_absent = |successor| state.instance(successor).row.is_absent();
+            let is_replaced = owner.definition().is_some() && owner.current.is_none_or(is_absent);
+            let is_newest = owner.deposed().next_back() == Some(*dependency);
+            if row.is_delete_first() && row.is_restorable() && is_replaced && is_newest {
+                replaced.insert(*dependency);
+            }
+        }
+    }
+    replaced
+}
+
+impl ApplyContext<'_> {
+    /// If `id` is replaced delete-first, flags the instances in `cascade` that depend on `id`
+    /// directly or through each other.
+    pub(crate) fn start_cascade(&mut self, id: InstanceId, cascade: &[InstanceId]) {
+        if !cascade.is_empty() && self.state.instance(id).row.may_delete_before_create() {
+            let cascade: BTreeSet<&InstanceId> = cascade.iter().collect();
+            self.flag_dependents(id, true, |state, dependent| {
+                cascade.contains(&dependent) && state.instance(dependent).row.is_current()
+            });
+        }
+    }
+
+    /// Clears the cascade flags of a restored instance and its transitive dependents. Returns other
+    /// replaced instances that may have caused these flags.
+    pub(crate) fn cancel_cascade(&mut self, id: InstanceId) -> BTreeSet<InstanceId> {
+        self.set_cascade_replace(id, false);
+        let spared = self.flag_dependents(id, false, |state, dependent| {
+            state.instance(dependent).row.cascade_replace
+        });
+        replaced_dependencies(self.state, spared)
+    }
+
+    /// Sets the cascade flag to `cascade` on the transitive dependents that match `filter`, and
+    /// returns them. The traversal stops at dependents that do not match.
+    fn flag_dependents(
+        &mut self,
+        id: InstanceId,
+        cascade: bool,
+        filter: impl Fn(&State, InstanceId) -> bool,
+    ) -> BTreeSet<InstanceId> {
+        let (mut pending, mut found) = (vec![id], BTreeSet::new());
+        while let Some(dependency) = pending.pop() {
+            let dependent = self.state.requirers_of(dependency);
+            pending
+                .extend(dependent.filter(|dependent| {
+                    filter(self.state, *dependent) && found.insert(*dependent)
+                }));
+        }
+        found
+            .iter()
+            .for_each(|id| self.set_cascade_replace(*id, cascade));
+        found
+    }
+
+    /// Recomputes whether an instance is part of a cascading delete, and whether its own deletion
+    /// cascades to dependents.
+    pub(crate) fn update_cascade(&mut self, id: InstanceId) {
+        let cascades = cascade_source(self.state, id).is_some();
+        let instance = self.state.instance_mut(id);
+        if instance.cascade_delete != cascades {
+            instance.cascade_delete = cascades;
+            let (owner, requires) = (instance.row.resource, instance.row.requires.clone());
+            self.enqueue(owner);
+            for required in requires {
+                if may_delete_before_create(self.state, required) {
+                    let dependency = self.state.instance(required).row.resource;
+                    self.enqueue(dependency);
+                }
+            }
+        }
+        // An object that is never deleted causes no cascade.
+        let deletes_before_create =
+            deletes_before_create(self.state, id) && !is_never_deleted(self.state, id);
+        let stack = self.stack_of(id);
+        let list = &mut self.state.stack_mut(stack).early_deletes;
+        let has_changed = match deletes_before_create {
+            true => list.insert(id),
+            false => list.remove(&id),
+        };
+        if has_changed {
+            self.wake_cascade_dependents(id);
+        }
+    }
+
+    /// Returns whether the resource's current instance depends on an instance that is deleted
+    /// before its replacement.
+    pub(crate) fn may_cascade_delete(&self, id: ResourceId) -> bool {
+        let resource = self.state.resource(id);
+        let early_deletes = &self.state.stack(resource.row.stack).early_deletes;
+        let current = resource.current.filter(|_| !early_deletes.is_empty());
+        current.is_some_and(|current| {
+            let mut requires = self.state.instance(current).row.requires.iter();
+            requires.any(|required| early_deletes.contains(required))
+        })
+    }
+
+    /// Re-evaluates the dependents that a deletion of this instance could cascade to.
+    pub(crate) fn wake_cascade_dependents(&mut self, id: InstanceId) {
+        let requirers = self.state.requirers_of(id);
+        let affected = requirers.filter(|requirer| requires_replacement(self.state, *requirer));
+        let owners: Vec<ResourceId> = affected
+            .map(|requirer| self.state.instance(requirer).row.resource)
+            .collect();
+        owners.into_iter().for_each(|owner| self.enqueue(owner));
+    }
+
+    /// Re-evaluates cascading deletes after the stack's `protect` option has changed.
+    pub(crate) fn on_protection_changed(&mut self, id: StackId) {
+        let early_deletes = self.state.stack(id).early_deletes.clone();
+        for instance in early_deletes {
+            self.wake_cascade_dependents(instance);
+        }
+    }
+
+    fn stack_of(&self, id: InstanceId) -> StackId {
+        let owner = self.state.instance(id).row.resource;
+        self.state.resource(owner).row.stack
+    }
+}

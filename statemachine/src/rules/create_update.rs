@@ -1,0 +1,121 @@
+//! Decides whether a resource may be created or updated now, and if not, why. The only engine
+//! property considered is the host.
+
+use crate::id::{InstanceId, ResourceId};
+use crate::outcome::WaitReason;
+use crate::row::Action;
+use crate::rules::Readiness;
+use crate::rules::failure::retry_readiness;
+use crate::rules::hook::hook_readiness;
+use crate::rules::placement::required_host;
+use crate::rules::probe::{can_repeat_create, probe_readiness};
+use crate::rules::signal::{is_signalled, signal_readiness};
+use crate::state::State;
+
+/// Returns whether a create or update of the resource may start. `covered` returns `true` for an
+/// unsettled dependency that is created earlier in the same chunk.
+pub(crate) fn apply_readiness(
+    state: &State,
+    id: ResourceId,
+    covered: impl Fn(ResourceId) -> bool,
+) -> Readiness {
+    let resource = state.resource(id);
+    if resource.definition().is_none() || resource.settled {
+        return Readiness::Idle;
+    }
+    if let Some(wait) = current_instance_wait(state, id) {
+        return Readiness::Blocked(wait);
+    }
+    if let Some(wait) = dependency_wait(state, id, covered) {
+        return Readiness::Blocked(wait);
+    }
+    if let Err((first, second)) = required_host(state, id) {
+        return Readiness::Blocked(WaitReason::HostsDiffer(first, second));
+    }
+    let action = match required_action(state, id) {
+        Ok(action) => action,
+        Err(wait) => return Readiness::Blocked(wait),
+    };
+    if let Some(at_hook) = hook_readiness(state, id, action) {
+        return at_hook;
+    }
+    let Some(retry_state) = &resource.retry_state else {
+        return signal_readiness(state, id).unwrap_or(Readiness::Now(action));
+    };
+    if let Some(holder) = obsolete_name_holder(state, id) {
+        return Readiness::Blocked(WaitReason::NameHeld(holder));
+    }
+    if is_signalled(state, id) {
+        return Readiness::Now(action);
+    }
+    retry_readiness(state, retry_state, action)
+}
+
+/// Returns the obsolete instance that holds the name that the resource needs, if any.
+pub(crate) fn obsolete_name_holder(state: &State, id: ResourceId) -> Option<InstanceId> {
+    let holder = state.resource(id).retry_state.as_ref()?.holder?;
+    let instance = state.instances.get(&holder)?;
+    instance.unwanted.then_some(holder)
+}
+
+/// Returns the reason to wait if the current instance has an action in flight or needs a probe.
+fn current_instance_wait(state: &State, id: ResourceId) -> Option<WaitReason> {
+    let current = state.resource(id).current?;
+    let row = &state.instance(current).row;
+    if let Some(flight) = row.in_flight() {
+        return Some(WaitReason::InFlight {
+            action: flight.action,
+            engine: flight.engine,
+        });
+    }
+    if row.is_unknown() && !can_repeat_create(state, current) {
+        return Some(match probe_readiness(state, current) {
+            Readiness::Later(_, _, reason) | Readiness::Blocked(reason) => reason,
+            Readiness::Now(_) | Readiness::Idle => WaitReason::Ready,
+        });
+    }
+    None
+}
+
+fn dependency_wait(
+    state: &State,
+    id: ResourceId,
+    covered: impl Fn(ResourceId) -> bool,
+) -> Option<WaitReason> {
+    let resource = state.resource(id);
+    if resource.unsettled == 0 {
+        return None;
+    }
+    let is_blocking =
+        |required: &&ResourceId| !state.sees_as_settled(**required, id) && !covered(**required);
+    let first = resource.row.requires.iter().find(is_blocking)?;
+    Some(WaitReason::Requires {
+        first: state.resource(*first).row.name.clone(),
+        count: resource.unsettled,
+    })
+}
+
+/// Returns the action that brings the resource to its desired state, or the reason to wait.
+fn required_action(state: &State, id: ResourceId) -> Result<Action, WaitReason> {
+    let resource = state.resource(id);
+    if let Some(current) = resource.current {
+        let instance = state.instance(current);
+        if instance.row.is_present() && !state.wanted(current) {
+            return Err(WaitReason::UnwantedFirst(current));
+        }
+        let count = instance.busy_requirers;
+        if count > 0 {
+            return Err(WaitReason::RequirersInFlight { count });
+        }
+        if instance.row.is_present() {
+            return Ok(Action::Update);
+        }
+    }
+    let predecessor = resource
+        .deposed()
+        .find(|deposed| state.instance(*deposed).row.is_delete_first());
+    match predecessor {
+        Some(predecessor) => Err(WaitReason::PredecessorFirst(predecessor)),
+        None => Ok(Action::Create),
+    }
+}

@@ -1,0 +1,204 @@
+//! Selects a resource's current instance by forgetting absent instances, restoring deposed
+//! instances and starting replacements. These steps need no provider call or separate log entry.
+
+use crate::command::TypeTraits;
+use crate::context::ApplyContext;
+use crate::event::EventKind;
+use crate::id::{InstanceId, ResourceId};
+use crate::level::Feature;
+use crate::message::Message;
+use crate::row::{ObservedState, Role};
+use crate::rules::probe::can_repeat_create;
+use crate::rules::settle::desired_fingerprint;
+use crate::state::State;
+use std::collections::BTreeSet;
+
+impl ApplyContext<'_> {
+    /// Performs the first applicable step. Returns `true` if the resource changed and must be
+    /// re-evaluated.
+    pub(crate) fn update_current_instance(&mut self, id: ResourceId) -> bool {
+        self.repair_pending_drift(id)
+            || self.move_renamed(id)
+            || self.forget_absent(id)
+            || self.start_fallback(id)
+            || (self.dependents_notified(id)
+                && (self.restore_deposed(id) || self.replace_on_type_change(id)))
+    }
+
+    /// Starts repairing reported drift of the current instance if the policy allows a repair.
+    fn repair_pending_drift(&mut self, id: ResourceId) -> bool {
+        let Some(current) = self.state.resource(id).current else {
+            return false;
+        };
+        self.state.instance(current).row.drift.is_some() && self.repair_reported_drift(current)
+    }
+
+    /// Forgets an instance that has no object and is obsolete or cannot be reused.
+    fn forget_absent(&mut self, id: ResourceId) -> bool {
+        let leftover = self.state.instances_of(id).find(|instance| {
+            self.state.instance(*instance).row.is_absent()
+                && (!self.state.wanted(*instance) || is_unusable(self.state, *instance))
+        });
+        if let Some(instance) = leftover {
+            self.forget(instance);
+        }
+        leftover.is_some()
+    }
+
+    /// Restores a deposed instance if that instance matches the desired state or its replacement
+    /// was never created.
+    fn restore_deposed(&mut self, id: ResourceId) -> bool {
+        let Some(deposed) = instance_to_restore(self.state, id) else {
+            return false;
+        };
+        let mut pending = BTreeSet::from([deposed]);
+        while let Some(deposed) = pending.pop_first() {
+            self.restore_instance(deposed);
+            // A cascade flag does not record which replacement set it, so also undo other
+            // replacements beneath a flagged instance and let their providers plan again. Keeping
+            // the flag might delete an object unnecessarily, and only clearing the flag would
+            // delete a dependency that is still in use.
+            pending.extend(self.cancel_cascade(deposed));
+        }
+        true
+    }
+
+    fn restore_instance(&mut self, deposed: InstanceId) {
+        let id = self.state.instance(deposed).row.resource;
+        if let Some(current) = self.state.resource(id).current {
+            if self.state.instance(current).row.is_absent() {
+                self.forget(current);
+            } else {
+                self.depose(current, false);
+            }
+        }
+        self.set_role(deposed, Role::Current);
+        self.clear_delete_first(id);
+        self.enqueue(id);
+        if self.state.resource_mut(id).row.replacing.take().is_some() {
+            self.touch_resource(id);
+        }
+        self.emit_instance(deposed, EventKind::Restored, Message::InstanceReused);
+    }
+
+    /// Clears the delete-before-create flag on all deposed instances, since no replacement is
+    /// pending.
+    fn clear_delete_first(&mut self, id: ResourceId) {
+        let deposed: Vec<InstanceId> = self.state.resource(id).deposed().collect();
+        for instance in deposed {
+            if let Role::Deposed {
+                since,
+                before_successor: true,
+            } = self.state.instance(instance).row.role
+            {
+                let role = Role::Deposed {
+                    since,
+                    before_successor: false,
+                };
+                self.set_role(instance, role);
+            }
+        }
+    }
+
+    /// Replaces the current instance if the resource's type has changed, without consulting the
+    /// provider.
+    fn replace_on_type_change(&mut self, id: ResourceId) -> bool {
+        let resource = self.state.resource(id);
+        let (Some(current), Some(definition)) = (resource.current, resource.definition()) else {
+            return false;
+        };
+        let row = &self.state.instance(current).row;
+        let catalogue = &self.state.catalogue;
+        if resource.unsettled > 0
+            || !row.is_present()
+            || !self.state.wanted(current)
+            || catalogue.definition(row.definition).type_name
+                == catalogue.definition(definition).type_name
+        {
+            return false;
+        }
+        // Neither provider knows how the other names its objects, so assume a clash unless a type
+        // has no external object.
+        let is_external = |traits: TypeTraits| !traits.derived_id;
+        let may_share_name = is_external(row.traits) && is_external(resource.traits());
+        self.replace(id, Message::TypeChanged, may_share_name);
+        true
+    }
+
+    /// Deposes the current instance so that a replacement is created. `may_share_name` indicates
+    /// that deleting the old object could delete the new object.
+    pub(crate) fn replace(&mut self, id: ResourceId, reason: Message, may_share_name: bool) {
+        let resource = self.state.resource(id);
+        let current = resource
+            .current
+            .expect("a resource that is being replaced has a current instance");
+        let policy = resource.policy().map(|policy| policy.replacement);
+        let may_share_name = may_share_name && self.state.has(Feature::ReplacementOrderByType);
+        let delete_first = policy.unwrap_or_default().deletes_first(may_share_name);
+        let desired = desired_fingerprint(self.state, id).map(Box::new);
+        self.emit_instance(current, EventKind::Replacing, reason);
+        self.depose(current, delete_first);
+        self.state.resource_mut(id).row.replacing = desired;
+        self.touch_resource(id);
+        self.enqueue(id);
+    }
+
+    pub(crate) fn depose(&mut self, id: InstanceId, before_successor: bool) {
+        let role = Role::Deposed {
+            since: self.index,
+            before_successor,
+        };
+        self.set_role(id, role);
+    }
+}
+
+/// Returns whether an absent instance must not be reused.
+///
+/// A lost call may still report an id, and the next create may use a different type or host. A new
+/// instance is then needed, so that the late id stays associated with the original type and host.
+fn is_unusable(state: &State, id: InstanceId) -> bool {
+    let row = &state.instance(id).row;
+    let definition = state.resource(row.resource).definition();
+    let type_name = |digest| &state.catalogue.definition(digest).type_name;
+    let other_type =
+        definition.is_some_and(|definition| type_name(definition) != type_name(row.definition));
+    row.had_lost_call && (other_type || (row.effect.is_none() && row.traits.host_bound))
+}
+
+/// Returns the deposed instance that should become current again, if any.
+fn instance_to_restore(state: &State, id: ResourceId) -> Option<InstanceId> {
+    let resource = state.resource(id);
+    if !resource.has_deposed() || resource.definition().is_none() || resource.unsettled > 0 {
+        return None;
+    }
+    let desired = desired_fingerprint(state, id)?;
+    let never_created = match resource.current {
+        None => true,
+        Some(current) => {
+            let row = &state.instance(current).row;
+            if row.in_flight().is_some() || (row.is_unknown() && !can_repeat_create(state, current))
+            {
+                return None;
+            }
+            let matches_desired = row.observed == ObservedState::Present { healthy: true }
+                && state.wanted(current)
+                && row.fingerprint == Some(desired);
+            if matches_desired || row.is_unknown() {
+                return None;
+            }
+            row.is_absent()
+        }
+    };
+    let newest_first = || {
+        let deposed = resource.deposed().rev();
+        deposed.filter(|deposed| state.instance(*deposed).row.is_restorable())
+    };
+    newest_first()
+        .find(|deposed| state.instance(*deposed).row.fingerprint == Some(desired))
+        .or_else(|| {
+            let replacement_required = resource.row.replacing.as_deref() == Some(&desired);
+            newest_first()
+                .next()
+                .filter(|_| never_created && !replacement_required)
+        })
+}

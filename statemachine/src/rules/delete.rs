@@ -1,0 +1,197 @@
+//! Decides whether an obsolete instance may be deleted now, and if not, why. Deletion is
+//! irreversible, and dependents are deleted first.
+
+use crate::command::DeletionPolicy;
+use crate::context::ApplyContext;
+use crate::event::EventKind;
+use crate::id::{InstanceId, ResourceId};
+use crate::message::Message;
+use crate::outcome::WaitReason;
+use crate::row::{Action, Role};
+use crate::rules::Readiness;
+use crate::rules::failure::retry_readiness;
+use crate::rules::hook::hook_readiness;
+use crate::state::State;
+use crate::state::displacement::name_claimant;
+
+/// Returns whether a delete of the instance may start. `covered` returns `true` for a dependent
+/// that is deleted earlier in the same chunk.
+pub(crate) fn delete_readiness(
+    state: &State,
+    id: InstanceId,
+    covered: impl Fn(InstanceId) -> bool,
+) -> Readiness {
+    let instance = state.instance(id);
+    if let Some(flight) = instance.row.in_flight() {
+        return Readiness::Blocked(WaitReason::InFlight {
+            action: flight.action,
+            engine: flight.engine,
+        });
+    }
+    if state.wanted(id) || !instance.row.is_present() {
+        return Readiness::Idle;
+    }
+    if let Some(wait) = delete_blocker(state, id, covered) {
+        return Readiness::Blocked(wait);
+    }
+    let resource = instance.row.resource;
+    if instance.row.is_current()
+        && state.resource(resource).definition().is_none()
+        && let Some(at_hook) = hook_readiness(state, resource, Action::Delete)
+    {
+        return at_hook;
+    }
+    let Some(retry_state) = &instance.retry_state else {
+        return Readiness::Now(Action::Delete);
+    };
+    retry_readiness(state, retry_state, Action::Delete)
+}
+
+/// Returns the reason an obsolete instance cannot be deleted yet, if any.
+fn delete_blocker(
+    state: &State,
+    id: InstanceId,
+    covered: impl Fn(InstanceId) -> bool,
+) -> Option<WaitReason> {
+    let row = &state.instance(id).row;
+    let still_required = |requirer: InstanceId| {
+        let owner = state.instance(requirer).row.resource;
+        WaitReason::StillRequired {
+            first: state.resource(owner).row.name.clone(),
+        }
+    };
+    let desired = state.resource(row.resource).definition().is_some();
+    if deletes_before_create(state, id) {
+        return state
+            .requirers_of(id)
+            .find(|requirer| !covered(*requirer) && blocks_early_delete(state, *requirer))
+            .map(still_required);
+    }
+    if let Role::Deposed { .. } = row.role
+        && desired
+        && !row.tainted
+        && !state.resource(row.resource).settled
+    {
+        return Some(WaitReason::SuccessorNotSettled);
+    }
+    state
+        .requirers_of(id)
+        .find(|requirer| !covered(*requirer))
+        .map(still_required)
+}
+
+/// Returns whether an instance is deleted even though other instances still depend on it.
+///
+/// The replacement cannot be created until this instance is gone, and the dependents wait for the
+/// replacement, so waiting for the dependents would deadlock. This applies to:
+///
+/// - the old instance in a `delete_first` replacement
+/// - the current instance of a desired resource, if tainted or partially deleted
+/// - an instance of a removed resource that holds a name that another resource needs
+/// - an instance whose deletion cascades from any of these ([`cascade`](super::cascade))
+pub(crate) fn deletes_before_create(state: &State, id: InstanceId) -> bool {
+    let instance = state.instance(id);
+    instance.cascade_delete
+        || match state.resource(instance.row.resource).definition() {
+            // A first delete that has not started will be declined, so dependents must stay
+            // attached.
+            Some(_) => {
+                instance.row.may_delete_before_create() && !instance.row.is_delete_revocable()
+            }
+            None => name_claimant(state, id).is_some(),
+        }
+}
+
+/// Returns whether a delete-before-create deletion must wait for this dependent because the
+/// dependent is busy, `Unknown` or about to be deleted. A cascading delete is awaited even after a
+/// failure.
+fn blocks_early_delete(state: &State, requirer: InstanceId) -> bool {
+    let instance = state.instance(requirer);
+    instance.cascade_delete
+        || instance.row.in_flight().is_some()
+        || instance.row.is_unknown()
+        || (!state.wanted(requirer) && instance.slot.is_awaited())
+}
+
+/// Returns an instance that is ready for deletion but must be retained. Under `deletion_policy:
+/// retain`, tainted instances and orphans are still deleted, because they never represented the
+/// resource.
+fn instance_to_retain(state: &State, id: ResourceId) -> Option<InstanceId> {
+    let row = &state.resource(id).row;
+    if state.stack(row.stack).abandons(&row.name) {
+        // Dependents are abandoned too, so the order does not matter.
+        let is_abandoned =
+            |id: &InstanceId| state.instance(*id).row.is_present() && !state.wanted(*id);
+        return state.instances_of(id).find(is_abandoned);
+    }
+    let policy = state.resource(id).policy()?;
+    if policy.deletion != DeletionPolicy::Retain {
+        return None;
+    }
+    let is_untainted = |instance: &InstanceId| !state.instance(*instance).row.tainted;
+    let mut instances = state.instances_of(id).filter(is_untainted);
+    instances.find(|instance| {
+        let readiness = delete_readiness(state, *instance, |_| false);
+        matches!(
+            readiness,
+            Readiness::Now(_)
+                | Readiness::Later(..)
+                | Readiness::Blocked(WaitReason::Failed { .. })
+        )
+    })
+}
+
+impl ApplyContext<'_> {
+    /// Forgets the next instance with `deletion_policy: retain`. Returns `false` if no such
+    /// instance is ready.
+    ///
+    /// Runs after all other rules, because the deletion order is only known then and forgetting is
+    /// irreversible.
+    pub(crate) fn retain_next(&mut self) -> bool {
+        while let Some(id) = self.retaining.pop_first() {
+            if !self.state.resources.contains_key(&id) {
+                continue;
+            }
+            if let Some(instance) = instance_to_retain(self.state, id) {
+                self.retain_instance(instance);
+                return true;
+            }
+        }
+        false
+    }
+
+    fn retain_instance(&mut self, instance: InstanceId) {
+        self.emit_instance(instance, EventKind::Forgotten, Message::Retained);
+        let retained_id = self.state.instance(instance).row.physical_id.clone();
+        self.forget(instance);
+        if let Some(tombstone) = self.state.tombstones.get_mut(&instance) {
+            tombstone.retained = retained_id;
+            self.touch_tombstone(instance);
+        }
+    }
+
+    /// Queues the resource for `retain_next` if the resource has an instance to retain.
+    pub(crate) fn queue_retention(&mut self, id: ResourceId) {
+        if instance_to_retain(self.state, id).is_some() {
+            self.retaining.insert(id);
+        }
+    }
+
+    /// Updates the stack's count of obsolete instances.
+    pub(crate) fn count_unwanted(&mut self, id: InstanceId, unwanted: bool) {
+        let instance = self.state.instance_mut(id);
+        if instance.unwanted == unwanted {
+            return;
+        }
+        instance.unwanted = unwanted;
+        let owner: ResourceId = instance.row.resource;
+        let stack = self.state.resource(owner).row.stack;
+        let count = &mut self.state.stack_mut(stack).unwanted;
+        match unwanted {
+            true => *count += 1,
+            false => *count -= 1,
+        }
+        self.schedule_stack_check(stack);
+        self.wake_blocked(id);
+    }
+}

@@ -1,0 +1,140 @@
+//! Decides when to probe an instance. An `Unknown` instance must be probed before any other action,
+//! and only information from a provider or an operator resolves that state.
+
+use crate::digest::{Digest, fingerprint_with};
+use crate::id::InstanceId;
+use crate::outcome::WaitReason;
+use crate::row::{Action, ObservedState};
+use crate::rules::Readiness;
+use crate::rules::create_update::obsolete_name_holder;
+use crate::rules::failure::{failed_without_retry, retry_readiness};
+use crate::rules::settle::desired_fingerprint;
+use crate::state::State;
+
+/// Returns whether a probe of the instance may start.
+pub(crate) fn probe_readiness(state: &State, id: InstanceId) -> Readiness {
+    let instance = state.instance(id);
+    let row = &instance.row;
+    if let Some(flight) = row.in_flight() {
+        return Readiness::Blocked(WaitReason::InFlight {
+            action: flight.action,
+            engine: flight.engine,
+        });
+    }
+    if row.observed != ObservedState::Unknown {
+        return Readiness::Idle;
+    }
+    if row.on_hold || !row.traits.can_probe {
+        return Readiness::Blocked(WaitReason::OnHold(id));
+    }
+    // A create that can be repeated under its idempotency key needs no probe, unless the create is
+    // blocked. Other instances, including the holder of a contested name, may be waiting for the
+    // result.
+    let apply_failed = state
+        .resource(row.resource)
+        .retry_state
+        .as_ref()
+        .is_some_and(|retry_state| retry_state.failed);
+    let apply_blocked = apply_failed || obsolete_name_holder(state, row.resource).is_some();
+    if can_repeat_create(state, id) && !apply_blocked {
+        return Readiness::Idle;
+    }
+    let first = row
+        .requires
+        .iter()
+        .find(|required| must_probe_first(state, **required));
+    let late_until_ms = late_effect_until(state, id);
+    let retry_state = instance.retry_state.as_deref();
+    if let Some(retry_state) = retry_state.filter(|retry_state| retry_state.failed) {
+        // Report the failure in preference to any other wait reason.
+        return match (retry_readiness(state, retry_state, Action::Probe), first) {
+            (Readiness::Later(action, from_ms, reason), None) => {
+                Readiness::Later(action, late_until_ms.unwrap_or(0).max(from_ms), reason)
+            }
+            _ => Readiness::Blocked(failed_without_retry(retry_state.attempts)),
+        };
+    }
+    if let Some(first) = first {
+        return Readiness::Blocked(WaitReason::ProbeOrder(*first));
+    }
+    match (late_until_ms, retry_state) {
+        (Some(until_ms), retry_state)
+            if retry_state.is_none_or(|retry_state| until_ms >= retry_state.not_before_ms) =>
+        {
+            Readiness::Later(Action::Probe, until_ms, WaitReason::LateEffect { until_ms })
+        }
+        (_, Some(retry_state)) => retry_readiness(state, retry_state, Action::Probe),
+        (_, None) => Readiness::Now(Action::Probe),
+    }
+}
+
+/// If a probe has found no object, returns the state time until which a lost call may still take
+/// effect.
+pub(crate) fn late_effect_until(state: &State, id: InstanceId) -> Option<u64> {
+    let row = &state.instance(id).row;
+    let seen_absent = row.effect.as_ref().is_some_and(|effect| effect.seen_absent);
+    row.effect_visible_from_ms().filter(|_| seen_absent)
+}
+
+/// Returns whether a dependency must be probed before its dependents, whose target fingerprints
+/// depend on the result. Dependencies that cannot be probed are skipped.
+fn must_probe_first(state: &State, required: InstanceId) -> bool {
+    state.instances.get(&required).is_some_and(|instance| {
+        instance.row.observed == ObservedState::Unknown
+            && !instance.row.on_hold
+            && instance.row.traits.can_probe
+            && !instance
+                .retry_state
+                .as_ref()
+                .is_some_and(|retry_state| retry_state.failed)
+    })
+}
+
+/// Returns whether a lost create can be repeated under the same idempotency key.
+///
+/// This requires that the provider honours keys, the object was never seen, a probe found no
+/// object, and the desired state is unchanged.
+pub(crate) fn can_repeat_create(state: &State, id: InstanceId) -> bool {
+    let row = &state.instance(id).row;
+    let Some(effect) = row.effect.as_deref().filter(|_| row.is_unknown()) else {
+        return false;
+    };
+    row.traits.honours_keys
+        && !row.seen_present
+        && effect.seen_absent
+        && effect.action == Action::Create
+        && effect.target_fingerprint.is_some()
+        && state.wanted(id)
+        && state.resource(row.resource).unsettled == 0
+        && state.resource(row.resource).definition() == Some(effect.definition)
+        && effect.target_fingerprint == desired_fingerprint(state, row.resource)
+}
+
+/// Computes the target fingerprint of a lost action from the instance's dependencies. Returns
+/// `None` if the state of a dependency is not known.
+pub(crate) fn compute_target_fingerprint(
+    state: &State,
+    id: InstanceId,
+    definition: Digest,
+) -> Option<Digest> {
+    let row = &state.instance(id).row;
+    let stack = state.stack(state.resource(row.resource).row.stack);
+    let mut all_known = true;
+    let references = &state.catalogue.definition(definition).references;
+    let target = fingerprint_with(definition, references, |name, attribute| {
+        let dependency = stack.names.get(name).and_then(|resource| {
+            row.requires
+                .iter()
+                .filter_map(|required| state.instances.get(required))
+                .find(|instance| instance.row.resource == *resource)
+        });
+        match dependency {
+            Some(instance) if instance.row.is_present() => instance.row.output(attribute),
+            _ => {
+                all_known = false;
+                None
+            }
+        }
+    });
+    all_known.then_some(target)
+}

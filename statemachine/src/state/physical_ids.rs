@@ -1,0 +1,191 @@
+//! The index from (type, host, physical id) to the instances that hold the id. At most one of them
+//! is unscoped. Conflicts between holders are resolved elsewhere.
+
+use crate::command::IdScope;
+use crate::digest::Digest;
+use crate::id::InstanceId;
+use crate::row::{ID_SUFFIX_SEPARATOR, is_plugin_type};
+use crate::state::State;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Returns the part of a physical id that is shown to users, without the disambiguating suffix. If
+/// the result is empty, only the instance identifies the object. Only ids of provider plugin types
+/// have a suffix.
+pub(crate) fn display_id<'id>(type_name: &str, physical_id: &'id str) -> &'id str {
+    let parts = physical_id
+        .split_once(ID_SUFFIX_SEPARATOR)
+        .filter(|_| is_plugin_type(type_name));
+    parts.map_or(physical_id, |(display, _)| display)
+}
+
+/// Returns whether two physical ids of an instance refer to the same object. Users and imports
+/// specify ids without the disambiguating suffix.
+pub(crate) fn is_same_object(type_name: &str, first: &str, second: &str) -> bool {
+    let display = display_id(type_name, first);
+    first == second || (!display.is_empty() && display == display_id(type_name, second))
+}
+
+/// An index from physical ids to the instances that hold them.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct PhysicalIdIndex {
+    /// Unscoped holders, keyed by a 128-bit digest of the type, host and id. Collisions are
+    /// negligible at 10^6 ids.
+    by_name: BTreeMap<[u8; 16], InstanceId>,
+    /// Unscoped holders by display id, for physical ids that have a suffix.
+    by_display_id: BTreeSet<([u8; 16], InstanceId)>,
+    /// Instances whose ids have a scope. They are in neither of the other two indexes.
+    scoped: BTreeSet<([u8; 16], IdScope, InstanceId)>,
+}
+
+/// Returns the index key of the display id, if the display id differs from the physical id.
+fn display_id_key(type_name: &str, physical_id: &str) -> Option<[u8; 16]> {
+    let display = display_id(type_name, physical_id);
+    let has_suffix = !display.is_empty() && display.len() < physical_id.len();
+    has_suffix.then(|| key(type_name, None, display))
+}
+
+fn key(type_name: &str, host: Option<&str>, physical_id: &str) -> [u8; 16] {
+    let mut hasher = blake3::Hasher::new();
+    for part in [type_name, host.unwrap_or_default(), physical_id] {
+        hasher.update(&(part.len() as u64).to_le_bytes());
+        hasher.update(part.as_bytes());
+    }
+    let digest = Digest(*hasher.finalize().as_bytes());
+    let mut key = [0; 16];
+    key.copy_from_slice(&digest.0[..16]);
+    key
+}
+
+/// Returns the inclusive ranges of scopes that overlap `scope`. Ranges keep a lookup cheap when
+/// many instances report the same id.
+fn overlapping(scope: IdScope) -> [Option<(IdScope, IdScope)>; 2] {
+    let last_in = |location| IdScope {
+        location,
+        account: u64::MAX,
+    };
+    let any_account = scope.in_any_account();
+    match (scope.location, scope.account) {
+        (0, _) => [Some((IdScope::default(), last_in(u64::MAX))), None],
+        (location, 0) => [Some((any_account, last_in(location))), None],
+        _ => [Some((any_account, any_account)), Some((scope, scope))],
+    }
+}
+
+impl PhysicalIdIndex {
+    /// Returns the unscoped holder of an id.
+    pub(crate) fn holder(
+        &self,
+        type_name: &str,
+        host: Option<&str>,
+        physical_id: &str,
+    ) -> Option<InstanceId> {
+        self.by_name
+            .get(&key(type_name, host, physical_id))
+            .copied()
+    }
+
+    /// Returns all holders of an id whose scopes overlap `scope`, starting with the unscoped
+    /// holder.
+    pub(crate) fn holders(
+        &self,
+        type_name: &str,
+        host: Option<&str>,
+        physical_id: &str,
+        scope: IdScope,
+    ) -> impl Iterator<Item = InstanceId> + use<'_> {
+        let key = key(type_name, host, physical_id);
+        let ranges = overlapping(scope).into_iter().flatten();
+        let scoped = ranges.flat_map(move |(first, last)| {
+            let all = (key, first, InstanceId(0))..=(key, last, InstanceId(u64::MAX));
+            self.scoped.range(all).map(|(.., holder)| *holder)
+        });
+        self.by_name.get(&key).copied().into_iter().chain(scoped)
+    }
+
+    /// Returns the holders of provider plugin objects that have this display id.
+    pub(crate) fn with_display_id(
+        &self,
+        type_name: &str,
+        display: &str,
+    ) -> impl Iterator<Item = InstanceId> {
+        let key = key(type_name, None, display);
+        let all = (key, InstanceId(0))..=(key, InstanceId(u64::MAX));
+        self.by_display_id.range(all).map(|(_, holder)| *holder)
+    }
+
+    pub(crate) fn insert(
+        &mut self,
+        type_name: &str,
+        host: Option<&str>,
+        physical_id: &str,
+        scope: IdScope,
+        instance: InstanceId,
+    ) {
+        if scope.is_scoped() {
+            let key = key(type_name, host, physical_id);
+            self.scoped.insert((key, scope, instance));
+            return;
+        }
+        let before = self
+            .by_name
+            .insert(key(type_name, host, physical_id), instance);
+        assert!(
+            before.is_none_or(|holder| holder == instance),
+            "no two instances hold the same physical id"
+        );
+        let display = display_id_key(type_name, physical_id);
+        self.by_display_id
+            .extend(display.map(|key| (key, instance)));
+    }
+
+    pub(crate) fn remove(
+        &mut self,
+        type_name: &str,
+        host: Option<&str>,
+        physical_id: &str,
+        scope: IdScope,
+        instance: InstanceId,
+    ) {
+        let key = key(type_name, host, physical_id);
+        self.scoped.remove(&(key, scope, instance));
+        if self.by_name.get(&key) == Some(&instance) {
+            self.by_name.remove(&key);
+        }
+        if let Some(key) = display_id_key(type_name, physical_id) {
+            self.by_display_id.remove(&(key, instance));
+        }
+    }
+}
+
+impl State {
+    /// Returns the other instances of `id`'s type and host that hold `physical_id` in a scope that
+    /// overlaps `scope`.
+    pub(crate) fn other_holders(
+        &self,
+        id: InstanceId,
+        physical_id: &str,
+        scope: IdScope,
+    ) -> impl Iterator<Item = InstanceId> + use<'_> {
+        let row = &self.instance(id).row;
+        let type_name = &self.catalogue.definition(row.definition).type_name;
+        let host = row.host.as_deref();
+        let holders = self
+            .physical_ids
+            .holders(type_name, host, physical_id, scope);
+        holders.filter(move |holder| *holder != id)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_plugin_type_ids_have_a_suffix() {
+        let id = "logs@anneal:7";
+        assert_eq!(display_id("aws_s3_bucket", id), "logs");
+        assert_eq!(display_id("OS::Swift::Container", id), id);
+        assert!(is_same_object("aws_s3_bucket", id, "logs"));
+        assert!(!is_same_object("OS::Swift::Container", id, "logs"));
+    }
+}

@@ -1,0 +1,116 @@
+//! The reference model's rules for cascading replacement. When an instance is deleted before its
+//! replacement, dependents that cannot be updated in place are deleted first.
+
+use anneal_statemachine::command::Hook;
+use anneal_statemachine::digest::Digest;
+use anneal_statemachine::id::{InstanceId, ResourceId};
+use anneal_statemachine::row::{Action, ObservedState, Role};
+
+use super::*;
+
+impl ReferenceModel<'_> {
+    /// Returns whether a delete is running on the instance.
+    pub fn is_deleting(&self, instance: InstanceId) -> bool {
+        let assignment = self.instances[&instance].assignment.as_ref();
+        assignment.is_some_and(|it| !it.lost && it.action == Action::Delete)
+    }
+
+    /// Returns whether the running delete is a first attempt that the engine can still decline if
+    /// the resource is desired again.
+    pub fn is_delete_revocable(&self, instance: InstanceId) -> bool {
+        let row = self.instances[&instance];
+        let is_first = row.assignment.as_ref().is_some_and(|it| it.first_delete);
+        self.is_deleting(instance) && is_first && !row.tainted
+    }
+
+    /// Returns whether the instance must be deleted before any of its dependencies as part of a
+    /// cascade.
+    pub fn is_cascade_deleted(&self, instance: InstanceId) -> bool {
+        let upstream = &self.instances[&instance].requires;
+        upstream
+            .iter()
+            .any(|upstream| self.is_deleted_before(instance, *upstream))
+    }
+
+    /// Returns whether `instance` must be deleted before its dependency `upstream`.
+    pub fn is_deleted_before(&self, instance: InstanceId, upstream: InstanceId) -> bool {
+        let row = self.instances[&instance];
+        let is_present = matches!(row.observed, ObservedState::Present { .. });
+        if !(self.is_deleting(instance) || (is_present && !self.in_flight(instance))) {
+            return false;
+        }
+        if !self.requires_replacement(instance) || !self.deletes_before_create(upstream) {
+            return false;
+        }
+        if self.is_never_deleted(instance) || self.is_never_deleted(upstream) {
+            return false;
+        }
+        // The instance is obsolete regardless of the dependency's replacement.
+        let can_be_declined =
+            self.is_deleting(instance) && row.assignment.as_ref().is_some_and(|it| it.first_delete);
+        if row.role != Role::Current
+            || !self.is_desired(row.resource)
+            || row.tainted
+            || (row.delete_begun && !can_be_declined)
+        {
+            return true;
+        }
+        self.refers_to(instance, self.instances[&upstream].resource)
+            && !self.is_replacement_forbidden(row.resource)
+            && !self.is_up_to_date(instance)
+    }
+
+    /// Returns whether the object is never deleted, because it is retained or external.
+    fn is_never_deleted(&self, instance: InstanceId) -> bool {
+        let row = self.instances[&instance];
+        let is_retained = self.policy(row.resource).deletion == DeletionPolicy::Retain;
+        (is_retained && !row.tainted) || row.traits.is_reference()
+    }
+
+    fn requires_replacement(&self, instance: InstanceId) -> bool {
+        let row = self.instances[&instance];
+        let type_name = |digest: Digest| self.definition(digest).map(|it| &it.type_name);
+        match self.target_definition(row.resource) {
+            _ if row.cascade_replace => true,
+            Some((definition, traits))
+                if row.role == Role::Current
+                    && type_name(definition) == type_name(row.definition) =>
+            {
+                traits.replace_only
+            }
+            _ => row.traits.replace_only,
+        }
+    }
+
+    /// Returns whether the instance's current or target definition references a value of
+    /// `upstream`.
+    fn refers_to(&self, instance: InstanceId, upstream: ResourceId) -> bool {
+        let row = self.instances[&instance];
+        let name = &self.resources[&upstream].name;
+        let goal = self
+            .target_definition(row.resource)
+            .map(|(definition, _)| definition);
+        let definitions = [Some(row.definition), goal].into_iter().flatten();
+        let mut definitions = definitions.filter_map(|digest| self.definition(digest));
+        definitions.any(|it| it.references.iter().any(|it| it.resource == *name))
+    }
+
+    pub fn is_replacement_forbidden(&self, resource: ResourceId) -> bool {
+        let policy = self.policy(resource);
+        let hooks = self.resources[&resource].hooks.as_ref();
+        let is_protected = |stack: &StackRow| stack.options.protect;
+        self.stack_of(resource).is_some_and(is_protected)
+            || policy.protect
+            || policy.restricted.replace
+            || hooks
+                .is_some_and(|it| it.waiting_at.is_some() || it.pending.contains(Hook::PreUpdate))
+    }
+
+    fn is_up_to_date(&self, instance: InstanceId) -> bool {
+        let row = self.instances[&instance];
+        let mut upstream = self.resources[&row.resource].requires.iter();
+        row.fingerprint.is_some()
+            && row.fingerprint == self.desired_fingerprint(row.resource)
+            && upstream.all(|upstream| self.sees_as_settled(row.resource, *upstream))
+    }
+}

@@ -1,0 +1,348 @@
+//! Disaster recovery, following the documented procedure.
+//!
+//! The new cluster starts paused. Clients resubmit their desired state, the operator resumes the
+//! cluster, and the other members join. The harness then checks the result, deletes all stacks and
+//! restarts the load.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::{Duration, Instant},
+};
+
+use anneal_client::{
+    Error, Read, RequestId, ResourceName, StackName, Submission, SubmitOptions, v1,
+};
+use tokio::time::sleep;
+
+use super::{
+    content::{Content, is_adoptable, template},
+    era::{Rebootstrap, without_pause_status},
+    evidence::Evidence,
+    failure::Failure,
+    finish::{HoldPolicy, lock},
+    history::{Outcome, StackRequest},
+    inventory_checks::expected_objects,
+    load::OBSERVE_MS,
+    record::{ClientAction, ClientOperation, now_ns, summarize, values},
+    run::{HANG_GUARD, POLL_INTERVAL, Run},
+    shared::STACKS,
+};
+use crate::{
+    checker::{
+        diff_against_declared, effects_while_paused, group_inventory, is_by_provider,
+        wrongly_untracked,
+    },
+    cloud::{Behaviour, Object, now_us},
+};
+
+/// The desired content of each stack. `None` means that the stack should not exist.
+type DesiredStacks = BTreeMap<String, Option<Content>>;
+
+impl Run {
+    /// Stops all clients and returns the evidence that they recorded.
+    pub(super) async fn end_era(&mut self) -> Result<Evidence, Failure> {
+        self.abort_load();
+        self.end_load().await?;
+        self.collect_evidence().await?;
+        for history in self.histories.clone() {
+            let broken = lock(&history).violations.clone();
+            self.report_violations("answer", broken);
+        }
+        let ended = std::mem::take(&mut self.evidence.ended);
+        let before = std::mem::take(&mut self.evidence);
+        self.evidence.ended = ended;
+        Ok(before)
+    }
+
+    /// Completes the recovery of a new cluster whose first member has just started from the
+    /// surviving data.
+    pub(super) async fn complete_recovery(
+        &mut self,
+        before: Evidence,
+        mut rebootstrap: Rebootstrap,
+        first: usize,
+    ) -> Result<(), Failure> {
+        self.await_pause().await?;
+        rebootstrap.found = self.read_recovered_stacks().await?;
+        let desired = self.desired_stacks(&before);
+        self.resubmit_and_adopt(&desired).await?;
+        // An object that cannot be read now may be gone, and its dependents would then reference a
+        // missing object. Like a careful operator, resume only once every object is readable.
+        self.cloud.set_behaviour(&Behaviour::reliable()).await?;
+        self.command(&["cluster", "resume", "--preview"]).await?;
+        let journal = self.cloud.journal()?;
+        let premature = effects_while_paused(&journal, rebootstrap.at_us, now_us());
+        self.report_violations(
+            "the cluster changed an object before it was resumed",
+            premature,
+        );
+        self.command(&["cluster", "resume"]).await?;
+        for other in (0..self.cluster.members.len()).filter(|n| *n != first) {
+            self.cluster.restart_as_new_member(other);
+        }
+        self.await_healthy().await;
+        self.log("the new cluster is healthy");
+
+        self.purge_openstack().await?;
+        let late = Duration::from_millis(Behaviour::reliable().late_ms);
+        let since = Duration::from_micros(now_us().saturating_sub(rebootstrap.at_us));
+        sleep(late.saturating_sub(since)).await;
+        self.check_all(HoldPolicy::Resolve).await;
+        self.check_recovery(&desired, &rebootstrap).await?;
+        self.delete_all().await?;
+        self.check_replicas_agree().await;
+        self.evidence.ended.push((before, rebootstrap));
+
+        self.cloud.set_behaviour(&self.faulty_behaviour()).await?;
+        self.begin_load().await?;
+        self.await_progress().await;
+        Ok(())
+    }
+
+    /// Resolves resources that are on hold, as `stack explain` instructs the operator to: checks
+    /// the cloud and reports whether the provider created the object.
+    pub(super) async fn resolve_holds(&mut self, stack: &v1::Stack) -> Result<(), Failure> {
+        if stack.counts.is_none_or(|it| it.on_hold == 0) && !stack.stuck && stack.status != "failed"
+        {
+            return Ok(());
+        }
+        let name = StackName::within(&stack.namespace, &stack.name);
+        let all = self.client.list_resources(&name, Read::default(), true);
+        let all = all.all().await.map_err(|error| error.to_string())?;
+        self.replace_adopted(&name, &all).await;
+        let inventory = self.cloud.inventory().await?;
+        // Obsolete resources can be on hold too. The cluster rejects `resolve` for any resource
+        // that is not on hold.
+        for held in all
+            .iter()
+            .filter(|it| matches!(&*it.phase, "on_hold" | "unwanted"))
+        {
+            let existing = inventory.iter().find(|object| {
+                let place = (&object.body.stack, &object.body.name);
+                is_by_provider(&object.instance) && place == (&stack.name, &held.name)
+            });
+            // `--present` is rejected if the object belongs to another instance.
+            let present = existing.map(|it| format!("--present={}", it.id));
+            for resolution in present.into_iter().chain(["--absent".to_owned()]) {
+                let args = ["resource", "resolve", &stack.name, &held.name, &resolution];
+                if self.command_once(&args).await?.code == 0 {
+                    self.log(&args.join(" "));
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Approves the replacement of adopted objects, as their error message tells the operator to.
+    ///
+    /// An adopted object may need replacing before its first update, because a dependency that it
+    /// references was recreated. The engine never does that without approval.
+    async fn replace_adopted(&self, stack: &StackName, resources: &[v1::Resource]) {
+        for resource in resources {
+            if resource.reason.contains("`anneal resource mark`") {
+                let name = ResourceName::new(stack.clone(), resource.name.clone());
+                let (request, reason) = (RequestId::fresh(), "replacement approved");
+                // A failed request is repeated by the caller's next poll.
+                let marked = self.client.mark_resource(&request, &name, true, reason);
+                if marked.await.is_ok() {
+                    self.log(&format!("resource mark {stack} {}", resource.name));
+                }
+            }
+        }
+    }
+
+    async fn await_pause(&self) -> Result<(), Failure> {
+        let began = Instant::now();
+        loop {
+            let status = self.client.cluster_status(false).await;
+            match status {
+                Ok(status) if status.leader != 0 && status.paused => return Ok(()),
+                Ok(status) if status.leader != 0 => {
+                    let reason = format!("the re-bootstrapped cluster is not paused: {status:?}");
+                    return Err(Failure::Product(reason));
+                }
+                other if began.elapsed() > HANG_GUARD => {
+                    let reason = format!("the new cluster is not responding: {other:?}");
+                    return Err(Failure::Product(reason));
+                }
+                _ => sleep(POLL_INTERVAL).await,
+            }
+        }
+    }
+
+    /// Reads the status and template of every stack that may exist.
+    async fn read_recovered_stacks(&self) -> Result<Vec<ClientOperation>, Failure> {
+        let mut found = Vec::new();
+        for stack in self.all_stacks() {
+            let (name, called_ns) = (StackName::new(&stack), now_ns());
+            let shown = self.client.show_stack(&name, Read::default()).await;
+            let read = self.client.stack_template(&name, Read::default()).await;
+            let did = match (shown, read) {
+                (Ok(shown), Ok(text)) => vec![
+                    ClientAction::Shown(Some(without_pause_status(summarize(&shown)))),
+                    ClientAction::Read(Some(values(&text)?)),
+                ],
+                (Err(Error::NotFound(_)), Err(Error::NotFound(_))) => {
+                    vec![ClientAction::Shown(None)]
+                }
+                other => {
+                    let reason = format!("failed to read {stack} from the new cluster: {other:?}");
+                    return Err(Failure::Product(reason));
+                }
+            };
+            found.extend(did.into_iter().map(|did| ClientOperation {
+                client: "run".to_owned(),
+                stack: stack.clone(),
+                called_ns,
+                returned_ns: now_ns(),
+                did,
+            }));
+        }
+        Ok(found)
+    }
+
+    fn all_stacks(&self) -> Vec<String> {
+        let stories = self
+            .histories
+            .iter()
+            .map(|history| lock(history).stack.clone());
+        stories.chain(STACKS.map(str::to_owned)).collect()
+    }
+
+    /// Returns the content that clients most recently requested for each stack, to the best of
+    /// their knowledge.
+    fn desired_stacks(&self, before: &Evidence) -> DesiredStacks {
+        let last_requested =
+            |history: &std::sync::Arc<std::sync::Mutex<super::load::StackHistory>>| {
+                let history = lock(history);
+                (
+                    history.stack.clone(),
+                    history.expected.likely().cloned().flatten(),
+                )
+            };
+        let mut desired: DesiredStacks = self.histories.iter().map(last_requested).collect();
+        for stack in STACKS {
+            let of_stack = before
+                .operations
+                .iter()
+                .filter(|operation| operation.stack == stack);
+            let whole = of_stack.filter_map(|operation| match &operation.did {
+                ClientAction::Changed {
+                    asked: StackRequest::Up(content) | StackRequest::Create(content),
+                    outcome: Outcome::Ok { index, .. },
+                    ..
+                } => Some((index, content)),
+                _ => None,
+            });
+            let last = whole.max_by_key(|(index, _)| **index);
+            desired.insert(stack.to_owned(), last.map(|(_, content)| content.clone()));
+        }
+        desired
+    }
+
+    /// Resubmits the desired content of every stack, adopting existing objects.
+    async fn resubmit_and_adopt(&self, desired: &DesiredStacks) -> Result<(), Failure> {
+        for (stack, desired_content) in desired {
+            let name = StackName::new(stack);
+            let done = match desired_content {
+                Some(content) => {
+                    let text = template(content, stack, &self.outside);
+                    let mut submission = Submission::up(name, "chaos.json", text);
+                    submission.options.observe_interval_ms = Some(OBSERVE_MS);
+                    let more = SubmitOptions {
+                        adopt: true,
+                        ..SubmitOptions::default()
+                    };
+                    let done = self.client.submit_with(&submission, &more).await;
+                    done.map(drop)
+                }
+                None => self.delete(&name).await,
+            };
+            done.map_err(|error| Failure::Product(format!("failed to resubmit {stack}: {error}")))?;
+        }
+        Ok(())
+    }
+
+    async fn delete(&self, name: &StackName) -> Result<(), Error> {
+        let request = RequestId::fresh();
+        match self.client.delete_stack(&request, name, None).await {
+            Ok(_) | Err(Error::NotFound(_)) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Checks that each desired object exists exactly once. Objects that the previous cluster
+    /// created and the new cluster could not know about are removed directly from the cloud.
+    async fn check_recovery(
+        &mut self,
+        desired: &DesiredStacks,
+        rebootstrap: &Rebootstrap,
+    ) -> Result<(), Failure> {
+        let ids = self.known_ids().await;
+        let inventory = self.cloud.inventory().await?;
+        let is_known = |object: &&Object| ids.contains(&object.id);
+        let (known, left): (Vec<&Object>, Vec<&Object>) = inventory.iter().partition(is_known);
+        let journal = self.cloud.journal()?;
+        let violations = wrongly_untracked(
+            &left,
+            &known,
+            &journal,
+            rebootstrap.recovery_point(),
+            is_adoptable,
+        );
+        self.report_violations("object exists but belongs to no stack", violations);
+        let existing_ids: BTreeSet<_> = known.iter().map(|object| object.id.clone()).collect();
+        let lost = ids.difference(&existing_ids).cloned().collect();
+        self.report_violations("object is recorded in a stack but does not exist", lost);
+        for object in &left {
+            self.cloud.remove(&object.id).await?;
+        }
+
+        let known: Vec<Object> = known.into_iter().cloned().collect();
+        let (exists, wrong) = group_inventory(&known);
+        self.report_violations("inventory", wrong);
+        for (stack, desired_content) in desired {
+            let actual = exists.get(stack).cloned().unwrap_or_default();
+            let desired_content = desired_content
+                .as_ref()
+                .map(expected_objects)
+                .unwrap_or_default();
+            self.report_violations(
+                "declared",
+                diff_against_declared(stack, &actual, &[desired_content]),
+            );
+        }
+        self.log(&format!(
+            "{} objects are tracked, {} were left over",
+            known.len(),
+            left.len()
+        ));
+        Ok(())
+    }
+
+    /// Deletes all stacks, so that the next era starts with an empty cloud.
+    async fn delete_all(&mut self) -> Result<(), Failure> {
+        for stack in self.all_stacks() {
+            let deleted = self.delete(&StackName::new(&stack)).await;
+            deleted.map_err(|error| Failure::Product(format!("{stack}: {error}")))?;
+        }
+        let began = Instant::now();
+        loop {
+            let listed = self.client.list_stacks(None, false).all().await;
+            match listed {
+                Ok(stacks) if stacks.is_empty() => break,
+                other if began.elapsed() > HANG_GUARD => {
+                    let reason =
+                        format!("stacks still exist {HANG_GUARD:?} after deletion: {other:?}");
+                    return Err(Failure::Product(reason));
+                }
+                _ => sleep(POLL_INTERVAL).await,
+            }
+        }
+        let left = self.cloud.inventory().await?;
+        let left = left.iter().map(|object| format!("{object:?}")).collect();
+        self.report_violations("object still exists after all stacks were deleted", left);
+        Ok(())
+    }
+}

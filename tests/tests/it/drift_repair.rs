@@ -1,0 +1,151 @@
+//! Tests that changes outside of Anneal are detected and repaired automatically.
+
+use std::{fs, path::Path};
+
+use anneal_tests::{Anneal, Cluster, TEST_TIMEOUT, eventually};
+use serde_json::Value;
+
+fn template(dir: &Path) -> String {
+    let dir = dir.display();
+    format!(
+        "heat_template_version: 2021-04-16
+resources:
+  home:
+    type: Anneal::Directory
+    properties: {{ path: {dir}/home }}
+  page:
+    type: Anneal::File
+    properties:
+      path: {{ list_join: ['/', [{{ get_attr: [home, path] }}, page.txt]] }}
+      content: as declared
+  note:
+    type: Anneal::File
+    properties:
+      path: {dir}/note
+      content: {{ get_attr: [page, digest] }}
+"
+    )
+}
+
+fn create(cluster: &Cluster, flags: &[&str]) -> Anneal {
+    fs::write(cluster.dir().join("stack.yaml"), template(cluster.dir())).expect("a template");
+    let anneal = cluster.anneal();
+    anneal.ok(&[
+        &["stack", "create", "kept", "-f", "stack.yaml", "--wait=60s"],
+        flags,
+    ]
+    .concat());
+    anneal
+}
+
+fn content(path: &Path) -> Result<String, String> {
+    fs::read_to_string(path).map_err(|e| e.to_string())
+}
+
+fn wait_for_repair(page: &Path) {
+    eventually("the file is repaired", TEST_TIMEOUT, || {
+        match content(page)? {
+            text if text == "as declared" => Ok(()),
+            text => Err(text),
+        }
+    });
+}
+
+#[test]
+fn edited_file_is_repaired_in_background() {
+    let cluster = Cluster::start(1, &[]);
+    create(&cluster, &["--observe-interval", "500ms"]);
+    let page = cluster.dir().join("home/page.txt");
+    assert_eq!(content(&page).as_deref(), Ok("as declared"));
+    fs::write(&page, "edited by hand").expect("an edit");
+    wait_for_repair(&page);
+    fs::remove_file(&page).expect("a removal");
+    wait_for_repair(&page);
+}
+
+#[test]
+fn check_without_drift_writes_single_log_entry() {
+    let cluster = Cluster::start(1, &[]);
+    let anneal = create(&cluster, &["--observe-interval", "0"]);
+    let index = |anneal: &Anneal| {
+        let status = anneal.json(&["cluster", "status"]).expect("a status");
+        status["last_log_index"].as_u64().expect("an index")
+    };
+    let before = index(&anneal);
+    let checked = anneal.ok(&["stack", "check", "kept"]);
+    assert_eq!(index(&anneal), before + 1, "{}{}", checked.out, checked.err);
+}
+
+#[test]
+fn report_only_drift_lists_changed_properties() {
+    let cluster = Cluster::start(1, &[]);
+    let anneal = create(&cluster, &["--observe-interval", "0", "--drift", "report"]);
+    let page = cluster.dir().join("home/page.txt");
+    fs::write(&page, "edited by hand").expect("an edit");
+    let check = anneal.run(&["stack", "check", "kept"]);
+    assert!(
+        check.out.contains("page") && check.out.contains("content"),
+        "{}{}",
+        check.out,
+        check.err
+    );
+    let events = anneal.json(&["stack", "events", "kept"]).expect("events");
+    let drifted = events.as_array().into_iter().flatten().any(|e| {
+        e["resource"] == "page" && e["kind"].as_str().is_some_and(|k| k.contains("drift"))
+    });
+    assert!(drifted, "{events}");
+    assert_eq!(content(&page).as_deref(), Ok("edited by hand"));
+}
+
+#[test]
+fn exited_process_is_restarted_without_periodic_refresh() {
+    let cluster = Cluster::start(1, &[]);
+    fs::write(
+        cluster.dir().join("stack.yaml"),
+        "heat_template_version: 2021-04-16
+resources:
+  sleeper:
+    type: Anneal::Process
+    properties: { command: [sleep, '100000'], restart: never }
+outputs:
+  pid: { value: { get_attr: [sleeper, pid] } }
+",
+    )
+    .expect("a template");
+    let anneal = cluster.anneal();
+    anneal.ok(&[
+        "stack",
+        "create",
+        "kept",
+        "-f",
+        "stack.yaml",
+        "--wait=60s",
+        "--observe-interval",
+        "0",
+    ]);
+    let pid = |anneal: &Anneal| -> Result<i64, String> {
+        let shown = anneal.json(&["resource", "show", "kept", "sleeper"])?;
+        shown["attributes"]["pid"]
+            .as_i64()
+            .ok_or_else(|| shown.to_string())
+    };
+    let first = pid(&anneal).expect("a pid");
+    let process =
+        rustix::process::Pid::from_raw(i32::try_from(first).expect("a pid")).expect("a pid");
+    rustix::process::kill_process(process, rustix::process::Signal::KILL)
+        .expect("the process is running");
+    let second = eventually("another process runs", TEST_TIMEOUT, || {
+        match pid(&anneal)? {
+            second if second != first && Path::new(&format!("/proc/{second}")).exists() => {
+                Ok(second)
+            }
+            same => Err(format!("{same}")),
+        }
+    });
+    anneal.ok(&["stack", "delete", "kept", "--wait=60s"]);
+    assert!(
+        !Path::new(&format!("/proc/{second}")).exists(),
+        "the process must exit when its resource is deleted"
+    );
+    assert_eq!(anneal.json(&["stack", "list"]), Ok(Value::Array(vec![])));
+}
